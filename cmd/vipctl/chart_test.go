@@ -64,6 +64,64 @@ func TestAgentOfChart(t *testing.T) {
 	}
 }
 
+func TestChartAppliesImageValuesToAgent(t *testing.T) {
+	const (
+		defaultRepository = "repository: ghcr.io/vipctl/vipctl"
+		mirror            = "repository: mirror.example/vipctl"
+		pinnedTag         = `tag: "v1.2.3@sha256:0123"`
+	)
+	type container struct {
+		Image          string
+		Args           []string
+		ReadinessProbe struct{ Exec struct{ Command []string } }
+	}
+	for _, tt := range []struct {
+		name    string
+		changes []string
+		image   string
+		args    []string
+		probe   []string
+	}{
+		{
+			name:    "mirror",
+			changes: []string{defaultRepository, mirror},
+			image:   "mirror.example/vipctl:v0.1.0",
+			args:    []string{"agent", "--no-color"},
+			probe:   []string{"/vipctl", "agent", "--ready"},
+		},
+		{
+			name:    "pinned digest",
+			changes: []string{`tag: ""`, pinnedTag},
+			image:   "ghcr.io/vipctl/vipctl:v1.2.3@sha256:0123",
+			args:    []string{"agent", "--no-color"},
+		},
+		{
+			name:    "agent.image takes precedence",
+			changes: []string{defaultRepository, mirror, `tag: ""`, pinnedTag, `image: ""`, "image: mirror.example/agent:v2"},
+			image:   "mirror.example/agent:v2",
+			args:    []string{"--no-color"},
+			probe:   []string{"/vipctl-agent", "--ready"},
+		},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			changes := append(tt.changes, "agent:\n  enabled: false", "agent:\n  enabled: true", "  args: []", "  args: [--no-color]")
+			rendered, err := yaml.Marshal(agentContainer(t, chartObject(t, "agent.yaml", changes...)))
+			if err != nil {
+				t.Fatal(err)
+			}
+			var got container
+			if err := yaml.Unmarshal(rendered, &got); err != nil {
+				t.Fatal(err)
+			}
+			want := container{Image: tt.image, Args: tt.args}
+			want.ReadinessProbe.Exec.Command = tt.probe
+			if !reflect.DeepEqual(got, want) {
+				t.Errorf("container = %+v; want %+v", got, want)
+			}
+		})
+	}
+}
+
 // TestAgentMayRead has a process read a file as the agent of the chart would read a certificate of etcd, with the user and the
 // capabilities that the container gets, and no way to more.
 func TestAgentMayRead(t *testing.T) {

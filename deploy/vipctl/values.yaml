@@ -8,7 +8,9 @@ image:
 agent:
   enabled: false
   networkCapabilities: false  # NET_ADMIN, as root: a node that was cut off then gives up the VIP at once when it is back
-  image: ""  # ghcr.io/vipctl/vipctl-agent with the chart's appVersion
+  # Defaults to ghcr.io/vipctl/vipctl-agent at the chart's appVersion. If image.repository or image.tag is changed, it defaults
+  # to that image instead, so that a mirror or a pinned digest also applies to the agent.
+  image: ""
   certificates: /system/secrets/etcd  # if SELinux is enforcing, /system/secrets/kubernetes/kube-apiserver
   args: []  # such as --listen=:9634 for metrics
   resources:

@@ -1,4 +1,7 @@
 {{- if (.Values.agent).enabled }}
+{{- /* Users who mirror or pin the vipctl image get that image, which has the agent as a subcommand. */}}
+{{- $isCustomImage := or .Values.image.tag (ne .Values.image.repository "ghcr.io/vipctl/vipctl") }}
+{{- $useVipctlImage := and $isCustomImage (not .Values.agent.image) }}
 {{- $certificates := .Values.agent.certificates | default "/system/secrets/etcd" }}
 # deploy/agent.yaml, with options. Always in kube-system: Talos's pod security forbids hostPath elsewhere.
 apiVersion: apps/v1
@@ -26,12 +29,25 @@ spec:
       {{- end }}
       containers:
         - name: vipctl-agent
-          image: {{ .Values.agent.image | default (printf "ghcr.io/vipctl/vipctl-agent:%s" .Chart.AppVersion) }}
           imagePullPolicy: {{ .Values.image.pullPolicy }}
+          {{- if $useVipctlImage }}
+          image: {{ include "vipctl.image" . }}
+          args:
+            - agent
+            {{- range .Values.agent.args }}
+            - {{ . | quote }}
+            {{- end }}
+          {{- /* A pinned tag may be older than the --ready flag. */}}
+          {{- if not .Values.image.tag }}
+          readinessProbe: {exec: {command: [/vipctl, agent, --ready]}, timeoutSeconds: 5}
+          {{- end }}
+          {{- else }}
+          image: {{ .Values.agent.image | default (printf "ghcr.io/vipctl/vipctl-agent:%s" .Chart.AppVersion) }}
           {{- with .Values.agent.args }}
           args: {{- toYaml . | nindent 12 }}
           {{- end }}
           readinessProbe: {exec: {command: [/vipctl-agent, --ready]}, timeoutSeconds: 5}
+          {{- end }}
           resources: {{- toYaml .Values.agent.resources | nindent 12 }}
           securityContext:
             allowPrivilegeEscalation: false
