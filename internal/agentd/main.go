@@ -5,7 +5,6 @@ import (
 	"errors"
 	"flag"
 	"fmt"
-	"io"
 	"log"
 	"os"
 	"os/signal"
@@ -24,24 +23,13 @@ It runs on every control-plane node: https://github.com/vipctl/vipctl/blob/main/
 func Main() int {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	args := os.Args[1:]
-	if len(args) > 0 && args[0] == "agent" { // as in manifests with the image of vipctl
-		args = args[1:]
-	}
 
-	var options Options
-	flags := flag.NewFlagSet("vipctl-agent", flag.ContinueOnError)
-	options.AddTo(flags)
-	version := flags.Bool("version", false, "print the version")
-	flags.SetOutput(io.Discard)
-	err := flags.Parse(args)
-	switch {
-	case errors.Is(err, flag.ErrHelp):
+	var cmdline commandLine
+	err := parseArgs(cmdline.flags(), os.Args[1:])
+	if errors.Is(err, flag.ErrHelp) {
 		fmt.Print(about)
-		flags.VisitAll(func(f *flag.Flag) { fmt.Printf("  --%-13s %s\n", f.Name, f.Usage) })
+		cmdline.flags().VisitAll(func(f *flag.Flag) { fmt.Printf("  --%-13s %s\n", f.Name, f.Usage) })
 		return 0
-	case err == nil && flags.NArg() > 0:
-		err = fmt.Errorf("unknown argument %q", flags.Arg(0))
 	}
 	if err != nil {
 		fmt.Fprintf(os.Stderr, "error: %v\nhint: see vipctl-agent --help\n", err)
@@ -49,10 +37,10 @@ func Main() int {
 	}
 
 	switch {
-	case *version:
+	case cmdline.version:
 		info, _ := debug.ReadBuildInfo()
 		fmt.Printf("vipctl-agent %s (%s)\n", info.Main.Version, info.GoVersion)
-	case options.Ready:
+	case cmdline.Ready:
 		sentence, isReady := Ready(ctx)
 		fmt.Println(text.Printable(sentence))
 		if !isReady {
@@ -60,7 +48,7 @@ func Main() int {
 		}
 	default:
 		lines := log.New(os.Stderr, "", 0)
-		err := Run(ctx, options, func(format string, args ...any) { lines.Print(text.Printable(fmt.Sprintf(format, args...))) })
+		err := Run(ctx, cmdline.Options, func(format string, args ...any) { lines.Print(text.Printable(fmt.Sprintf(format, args...))) })
 		if err, ok := errors.AsType[ListenError](err); ok {
 			fmt.Fprintf(os.Stderr, "error: %v\nhint: %s\n", err, err.Hint())
 			return 2
