@@ -21,35 +21,86 @@ import (
 
 var update = flag.Bool("update", false, "add what is exported to testdata/exported.txt")
 
-// TestExportedStays holds the packages under pkg/ to what they exported at the last release. Each
-// line of the file must still be true, as in Go's own api/*.txt.
-func TestExportedStays(t *testing.T) {
+// TestExportedAPIIsCompatible compares the packages under pkg/ with testdata/exported.txt. Every
+// line of the file must still hold, as in Go's own api/*.txt. Everything exported must also be in
+// the file: any commit can be released, and an unrecorded type could later change unnoticed.
+func TestExportedAPIIsCompatible(t *testing.T) {
 	const file = "testdata/exported.txt"
 	data, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)
 	}
-	exported := exported(t)
-	released := strings.Split(strings.TrimSpace(string(data)), "\n")
+	current := exported(t)
+	recorded := strings.Split(strings.TrimSpace(string(data)), "\n")
 	if *update {
-		released = slices.Compact(slices.Sorted(slices.Values(slices.Concat(released, exported))))
-		if err := os.WriteFile(file, []byte(strings.Join(released, "\n")+"\n"), 0o644); err != nil {
+		recorded = slices.Compact(slices.Sorted(slices.Values(slices.Concat(recorded, current))))
+		if err := os.WriteFile(file, []byte(strings.Join(recorded, "\n")+"\n"), 0o644); err != nil {
 			t.Fatal(err)
 		}
 	}
-	renamed := renamed(exported)
-	gone := slices.DeleteFunc(released, func(line string) bool {
-		return slices.Contains(exported, line) || slices.Contains(exported, renamed(line))
-	})
-	if len(gone) > 0 {
-		t.Errorf(`others may import this, and it is gone or has changed:
+
+	broken, unrecorded := compareAPI(recorded, current)
+	if len(broken) > 0 {
+		t.Errorf(`this part of the Go API was removed or changed:
 
 %s
 
-Keep it as it was, put what is better beside it, and mark the old "// Deprecated:".
-docs/architecture.md says more under "The Go API".
-If it must go, take these lines out of internal/archtest/%s, add what replaces them with
-"go test ./internal/archtest -update", and give the reason in the commit.`, strings.Join(gone, "\n"), file)
+Restore it, add the replacement next to it, and mark the old name "// Deprecated:".
+If it was never released, delete its lines from internal/archtest/%s.`, strings.Join(broken, "\n"), file)
+	}
+	if len(unrecorded) > 0 {
+		t.Errorf(`this part of the Go API is not recorded:
+
+%s
+
+Run "go test ./internal/archtest -update" to record it.`, strings.Join(unrecorded, "\n"))
+	}
+}
+
+// compareAPI returns the recorded lines that no longer hold, and the current lines that are not recorded.
+func compareAPI(recorded, current []string) (broken, unrecorded []string) {
+	withNewNames := renamed(current)
+	for _, line := range recorded {
+		if !slices.Contains(current, line) && !slices.Contains(current, withNewNames(line)) {
+			broken = append(broken, line)
+		}
+	}
+	for _, line := range current {
+		if !slices.Contains(recorded, line) {
+			unrecorded = append(unrecorded, line)
+		}
+	}
+	return broken, unrecorded
+}
+
+// TestLostComparabilityIsDetected follows a type through the two commits that it takes to break
+// "==": one adds the type, and a later one adds a slice to it.
+func TestLostComparabilityIsDetected(t *testing.T) {
+	apiOf := func(source string) []string {
+		files := token.NewFileSet()
+		file, err := parser.ParseFile(files, "p.go", "package p\n"+source, 0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		pkg, err := new(types.Config).Check("p", files, []*ast.File{file}, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return api(pkg)
+	}
+	const isComparable = "type Member struct, comparable with =="
+	added := apiOf("type Member struct{ ID int }")
+	if _, unrecorded := compareAPI(nil, added); !slices.Contains(unrecorded, isComparable) {
+		t.Errorf("unrecorded = %q; want %q", unrecorded, isComparable)
+	}
+	for _, changed := range []string{
+		"type Member struct{ ID int; Addrs []string }",
+		"type Member struct{ ID int; addrs []string }",
+		"type Member struct{ ID int; extra extra }; type extra struct{ labels map[string]string }",
+	} {
+		if broken, _ := compareAPI(added, apiOf(changed)); !slices.Equal(broken, []string{isComparable}) {
+			t.Errorf("%s: broken = %q; want %q", changed, broken, isComparable)
+		}
 	}
 }
 
@@ -107,36 +158,47 @@ func exported(t *testing.T) (lines []string) {
 			lines = append(lines, dir+": "+line)
 		}
 	}
-	return append(lines, behind(t, lines, compiled, from)...)
+	return append(lines, exposedInternalTypes(t, lines, compiled, from)...)
 }
 
-// behind lists the members of types under internal/ that the documents of pkg/report are made of. Nobody else can name these
-// types, but whoever has a document uses its parts.
-func behind(t *testing.T, exported []string, compiled map[string]string, from types.Importer) (lines []string) {
+// exposedInternalTypes lists the members of the internal types that the public API exposes. Other
+// programs cannot name these types, but they can use their fields and methods. Lines start with the
+// package name instead of the import path, which is free to change.
+func exposedInternalTypes(t *testing.T, public []string, compiled map[string]string, from types.Importer) (lines []string) {
 	t.Helper()
-	names := make(map[string]string) // the import path by the name of the package
+	importPaths := make(map[string]string) // by package name
 	for name := range compiled {
-		if strings.HasPrefix(name, module+"internal/") {
-			names[path.Base(name)] = name
+		if strings.HasPrefix(name, module) && strings.Contains(name, "/internal/") {
+			importPaths[path.Base(name)] = name
 		}
 	}
-	field, seen := regexp.MustCompile(`^(?:pkg/report|internal/.*): type \w+ struct, .*\b(\w+)\.(\w+)`), make(map[string]bool)
-	all := slices.Clone(exported)
-	for i := 0; i < len(all); i++ { // what is added can have further ones behind it
-		m := field.FindStringSubmatch(all[i])
-		if m == nil || names[m[1]] == "" || seen[m[1]+m[2]] {
-			continue
+	qualifiedName := regexp.MustCompile(`\b([a-z]\w*)\.([A-Z]\w*)`)
+	seen := make(map[string]bool)
+	all := slices.Clone(public)
+	for i := 0; i < len(all); i++ { // an exposed type can expose further types
+		if strings.HasPrefix(all[i], "pkg/commands/") {
+			continue // these packages only take internal types as parameters, which other programs cannot create
 		}
-		seen[m[1]+m[2]] = true
-		pkg, err := from.Import(names[m[1]])
-		if err != nil {
-			t.Fatal(err)
-		}
-		for _, line := range members(m[2], pkg.Scope().Lookup(m[2]).Type().(*types.Named)) {
-			all = append(all, strings.TrimPrefix(pkg.Path(), module)+": "+line)
+		for _, match := range qualifiedName.FindAllStringSubmatch(all[i], -1) {
+			qualified, pkgName, typeName := match[0], match[1], match[2]
+			if importPaths[pkgName] == "" || seen[qualified] {
+				continue
+			}
+			seen[qualified] = true
+			pkg, err := from.Import(importPaths[pkgName])
+			if err != nil {
+				t.Fatal(err)
+			}
+			object := pkg.Scope().Lookup(typeName)
+			if object == nil { // a public package has the same name
+				continue
+			}
+			for _, line := range members(typeName, types.Unalias(object.Type()).(*types.Named)) {
+				all = append(all, "internal/"+pkgName+": "+line)
+			}
 		}
 	}
-	return all[len(exported):]
+	return all[len(public):]
 }
 
 // api says in one line each what a package exports.

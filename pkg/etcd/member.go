@@ -50,7 +50,10 @@ func (c *Conn) Leadership(ctx context.Context) (Leadership, error) {
 	return Leadership{resp.GetHeader().GetMemberId(), resp.GetLeader()}, explain(ctx, err, begun)
 }
 
-// Member is a voting member of etcd.
+// Member is a voting etcd member.
+//
+// Member is not comparable, because Addrs is a slice. Programs written before that field was added
+// must compare ID, and use ID as the map key.
 type Member struct {
 	ID   uint64
 	Name string // on Talos, the host name of its node when etcd was started there
