@@ -1,6 +1,7 @@
 # This workflow has not run yet. Its commands were checked against talosctl's help and source, and its drills in the lab.
 #
-# It tries vipctl on real Talos machines in QEMU, with the newest patch of the last three minor releases.
+# It tests vipctl on real Talos machines in QEMU. The Talos releases are pinned, so that a new one cannot block a vipctl
+# release. Update them in a commit of their own.
 name: real Talos
 on:
   schedule:
@@ -15,7 +16,10 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        minor: ["1", "2", "3"] # 1 is the newest
+        include:
+          - {from: v1.12.10, to: v1.12.11}
+          - {from: v1.13.8, to: v1.13.9}
+          - {from: v1.14.0, to: v1.14.1}
     runs-on: ubuntu-24.04
     timeout-minutes: 150
     steps:
@@ -23,17 +27,13 @@ jobs:
         with:
           persist-credentials: false
       - run: sudo apt-get update && sudo apt-get install -y --no-install-recommends qemu-system-x86 ovmf
-      - name: Upgrade from the release before it, then run the drills
+      - name: Upgrade Talos, then run the drills
         env:
-          MINOR: ${{ matrix.minor }}
-        run: |
-          read -r from to < <(git ls-remote --tags https://github.com/siderolabs/talos |
-            sed -nE 's|.*\srefs/tags/(v[0-9]+\.[0-9]+\.[0-9]+)$|\1|p' | sort -V |
-            awk -F. '$2 != minor { print from, to; minor = $2 } { from = to; to = $0 } END { print from, to }' |
-            tail -n "$MINOR" | head -n 1)
-          hack/real-talos/run "$from" "$to" reports
+          FROM: ${{ matrix.from }}
+          TO: ${{ matrix.to }}
+        run: hack/real-talos/run "$FROM" "$TO" reports
       - if: always()
         uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
         with:
-          name: reports-${{ matrix.minor }}
+          name: reports-${{ matrix.to }}
           path: reports

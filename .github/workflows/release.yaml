@@ -5,6 +5,12 @@ name: release
 on:
   push:
     tags: ["v*"]
+  workflow_dispatch: # run on a tag; see "Releasing" in CONTRIBUTING.md
+    inputs:
+      skip-real-talos:
+        description: Release without running the real Talos jobs
+        type: boolean
+        default: false
 permissions: {}
 
 jobs:
@@ -14,12 +20,20 @@ jobs:
     uses: ./.github/workflows/test.yaml
 
   real-talos:
+    if: ${{ !inputs.skip-real-talos }}
     permissions:
       contents: read
     uses: ./.github/workflows/real-talos.yaml
 
   release:
     needs: [test, real-talos]
+    # Without a status function such as cancelled(), a skipped real-talos job would also skip this one.
+    if: >-
+      !cancelled() && github.ref_type == 'tag' && needs.test.result == 'success' &&
+      (needs.real-talos.result == 'success' || inputs.skip-real-talos)
+    env:
+      # If a release candidate is tagged on the same commit, goreleaser would otherwise pick that tag.
+      GORELEASER_CURRENT_TAG: ${{ github.ref_name }}
     runs-on: ubuntu-24.04
     timeout-minutes: 90
     permissions:
@@ -61,6 +75,7 @@ jobs:
 
   stranger: # Does it work for somebody without an account?
     needs: release
+    if: ${{ !cancelled() && needs.release.result == 'success' }}
     runs-on: ubuntu-24.04
     timeout-minutes: 30
     permissions:

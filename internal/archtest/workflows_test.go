@@ -26,7 +26,7 @@ func TestJobsHaveGo(t *testing.T) {
 		var workflow struct {
 			Jobs map[string]struct {
 				RunsOn   string `yaml:"runs-on"`
-				Strategy struct{ Matrix map[string][]string }
+				Strategy struct{ Matrix struct{ OS []string } }
 				Steps    []step
 			}
 		}
@@ -34,7 +34,7 @@ func TestJobsHaveGo(t *testing.T) {
 			t.Fatalf("%s: %v", file, err)
 		}
 		for name, job := range workflow.Jobs {
-			hasMac := slices.ContainsFunc(append(job.Strategy.Matrix["os"], job.RunsOn), func(r string) bool { return strings.HasPrefix(r, "macos-") })
+			hasMac := slices.ContainsFunc(append(job.Strategy.Matrix.OS, job.RunsOn), func(r string) bool { return strings.HasPrefix(r, "macos-") })
 			needs := slices.IndexFunc(job.Steps, func(s step) bool { return strings.HasPrefix(s.Run, "go ") })
 			has := slices.IndexFunc(job.Steps, func(s step) bool { return strings.HasPrefix(s.Uses, "actions/setup-go@") })
 			if hasMac && needs >= 0 && (has < 0 || has > needs) {

@@ -107,10 +107,10 @@ func (o *rollOptions) complete(args []string, dash int) error {
 		what, hint string
 	}{
 		{o.Continue && (len(o.Left) > 1 || o.All || dash >= 0 || o.NoReboot), "--continue takes the nodes and the command from the earlier roll", "vipctl roll --continue, or with the ID of a run"},
-		{o.All && named, "give either --all or names of nodes", "a command comes after --, such as vipctl roll --all -- talosctl -n {} upgrade"},
+		{o.All && named, "give either --all or names of nodes", "a command comes after --, such as vipctl roll --all -- talosctl -n {} upgrade --image IMAGE"},
 		{!o.All && !named && !o.Continue, "no node is named", "vipctl roll cp-1 cp-3, or --all for all control-plane nodes"},
 		{dash >= 0 && !hasCommand, "there is no command after --", "leave out -- to reboot the nodes"},
-		{hasCommand && !strings.Contains(strings.Join(o.Command, " "), "{}"), "the command does not name the node", "put {} in place of its address, such as talosctl -n {} upgrade"},
+		{hasCommand && !strings.Contains(strings.Join(o.Command, " "), "{}"), "the command does not name the node", "put {} in place of its address, such as talosctl -n {} upgrade --image IMAGE"},
 		{o.NoReboot && !hasCommand, "--no-reboot needs a command", "vipctl roll --all --no-reboot -- COMMAND {}"},
 		{o.NodeTimeout < time.Second, "--node-timeout is too short", "such as --node-timeout 30m"},
 	} {
