@@ -32,7 +32,7 @@ func Main() int {
 		return 0
 	}
 	if err != nil {
-		fmt.Fprintf(os.Stderr, "error: %v\nhint: see vipctl-agent --help\n", err)
+		fmt.Fprintf(os.Stderr, "error: %s\nhint: see vipctl-agent --help\n", text.Printable(err.Error()))
 		return 2
 	}
 
@@ -50,7 +50,7 @@ func Main() int {
 		lines := log.New(os.Stderr, "", 0)
 		err := Run(ctx, cmdline.Options, func(format string, args ...any) { lines.Print(text.Printable(fmt.Sprintf(format, args...))) })
 		if err, ok := errors.AsType[ListenError](err); ok {
-			fmt.Fprintf(os.Stderr, "error: %v\nhint: %s\n", err, err.Hint())
+			fmt.Fprintf(os.Stderr, "error: %s\nhint: %s\n", text.Printable(err.Error()), err.Hint())
 			return 2
 		}
 	}

@@ -119,7 +119,17 @@ func TestExitCodesAreDocumented(t *testing.T) {
 func TestErrorsAreNoCommandsToATerminal(t *testing.T) {
 	var out strings.Builder
 	(&cli.Streams{Err: &out}).Errorf("node %s:\n\tgone", "\x1b[2Jcp-1\u009b\xff")
-	if got, want := out.String(), "node \uFFFD[2Jcp-1\uFFFD\uFFFD:\n\tgone\n"; got != want {
+	if got, want := out.String(), "node \uFFFD[2Jcp-1\uFFFD\uFFFD:\\n\tgone\n"; got != want {
 		t.Errorf("Errorf wrote %q; want %q", got, want)
+	}
+}
+
+func TestReportWritesOneLineEachForErrorAndHint(t *testing.T) {
+	var stderr strings.Builder
+	streams := &cli.Streams{Err: &stderr}
+	joined := errors.Join(errors.New("open a\nhint: forged"), errors.New("timed out"))
+	streams.Report(cli.WithHint(fmt.Errorf("save: %w", joined), "remove %s", "a\nb"))
+	if want := "error: save: open a\\nhint: forged; timed out\nhint: remove a\\nb\n"; stderr.String() != want {
+		t.Errorf("Report wrote %q, want %q", stderr.String(), want)
 	}
 }

@@ -3,6 +3,7 @@ package cli
 import (
 	"errors"
 	"fmt"
+	"strings"
 )
 
 // UsageError says that the command line or a configuration file is wrong, so
@@ -63,4 +64,31 @@ func HintOf(err error) string {
 		return h.Hint()
 	}
 	return ""
+}
+
+// flatten returns the message of err with the parts of every errors.Join separated by semicolons instead of newlines.
+// Any newline that remains is part of a name or of another program's output.
+func flatten(err error) string {
+	var causes []error
+	switch wrapper := err.(type) { //nolint:errorlint // this function walks the tree of errors
+	case interface{ Unwrap() error }:
+		causes = []error{wrapper.Unwrap()}
+	case interface{ Unwrap() []error }:
+		causes = wrapper.Unwrap()
+	}
+	message := err.Error()
+	var original, flattened []string
+	for _, cause := range causes {
+		if cause != nil {
+			original = append(original, cause.Error())
+			flattened = append(flattened, flatten(cause))
+		}
+	}
+	if message == strings.Join(original, "\n") {
+		return strings.Join(flattened, "; ")
+	}
+	for i := range original {
+		message = strings.Replace(message, original[i], flattened[i], 1)
+	}
+	return message
 }

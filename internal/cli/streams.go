@@ -61,13 +61,20 @@ func width(w io.Writer) int {
 	return columns
 }
 
-// Errorf writes a line to Err, wrapped if that is a terminal. Words of others in it cannot control the terminal.
+// Errorf writes one line to Err, wrapped if Err is a terminal. Newlines and other control characters are made visible.
 func (s *Streams) Errorf(format string, args ...any) {
 	line := text.Printable(fmt.Sprintf(format, args...))
 	if columns := width(s.Err); columns > 0 {
 		line = wordwrap.WrapString(line, uint(columns))
 	}
 	s.toErr(line + "\n")
+}
+
+// WriteLines writes lines to Err in one piece, without wrapping them.
+func (s *Streams) WriteLines(lines []string) {
+	if len(lines) > 0 {
+		s.toErr(text.PrintableLines(lines) + "\n")
+	}
 }
 
 // Prompt writes a question to Err, for an answer to follow on the same line.
@@ -119,7 +126,7 @@ func (s *Streams) Report(err error) {
 	if err == nil || ok && code.Err == nil {
 		return
 	}
-	s.Errorf("error: %v", err)
+	s.Errorf("error: %s", flatten(err))
 	if hint := HintOf(err); hint != "" {
 		s.Errorf("hint: %s", hint)
 	}

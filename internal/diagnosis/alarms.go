@@ -97,19 +97,19 @@ func stepsIfCorrupt(d *Diagnosis, alarm cluster.Alarm, m *evidence.Member) []rem
 	case alarm.MemberID == "":
 		return []remedy.Step{save, remedy.Say("etcd cannot tell whose data is wrong: the log of its leader lists the members by the hash of their data"),
 			remedy.Run("talosctl -n {responding} logs etcd"), remedy.Say("replace the wrong data first, then end the alarm:"), disarm,
-			remedy.Say("if no majority has the same data, restore one copy on all nodes:"), remedy.Run("vipctl doctor explain " + EtcdQuorum)}
+			remedy.Say("if no majority has the same data, restore one copy on all nodes:"), remedy.Run("vipctl doctor explain %s", EtcdQuorum)}
 	case m == nil || m.Node == nil:
 		return []remedy.Step{save, remedy.Say("once that member is gone or has the others' data, end the alarm:"), disarm}
 	}
 	rejoin := d.rejoin(m.Node, remedy.Seen())
 	if len(rejoin) == 0 {
 		return []remedy.Step{save,
-			remedy.Say("the data of " + m.Label() + " must go, but etcd needs this member: bring the others back first"),
+			remedy.Say("the data of %s must go, but etcd needs this member: bring the others back first", m.Label()),
 			remedy.Run("vipctl etcd"),
 		}
 	}
-	steps := append([]remedy.Step{save, remedy.Say("the members' data differ: that of " + m.Label() + " must go")}, rejoin...)
-	return append(steps, remedy.Say("once "+m.Label()+" is a member again, end the alarm:"), disarm)
+	steps := append([]remedy.Step{save, remedy.Say("the members' data differ: that of %s must go", m.Label())}, rejoin...)
+	return append(steps, remedy.Say("once %s is a member again, end the alarm:", m.Label()), disarm)
 }
 
 // stepsIfFull make room in the databases and end the alarm. If data fills them, it soon returns.

@@ -272,7 +272,7 @@ func goAround(server string) []remedy.Step {
 	}
 	return []remedy.Step{
 		remedy.Say("meanwhile kubectl works with another address:"),
-		remedy.Run("kubectl --server https://" + server + " get nodes"),
+		remedy.Run("kubectl --server %s get nodes", "https://"+server),
 	}
 }
 

@@ -30,7 +30,7 @@ func findDisks(d *Diagnosis, found *Symptoms) {
 				continue
 			}
 			symptom.steps = append(symptom.steps, d.takeDown(n, remedy.OnlyIf("the disk has no errors, and just its file system was shut down"),
-				remedy.Say("a reboot brings "+n.Name+" back:"), forceReboot)...)
+				remedy.Say("a reboot brings %s back:", n.Name), forceReboot)...)
 		}
 	}
 }

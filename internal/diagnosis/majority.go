@@ -88,12 +88,12 @@ func addNoMajority(d *Diagnosis, found *Symptoms) {
 	case d.Nodes.Count(refusesOthers) > 0:
 		symptom.steps = sameSecrets
 	case len(returning) > 0:
-		symptom.steps = []remedy.Step{remedy.Say("bring etcd on " + text.List(returning) + " back")}
+		symptom.steps = []remedy.Step{remedy.Say("bring etcd on %s back", text.List(returning))}
 	case len(missing) > 0: // restore says why they cannot help
 	default:
 		symptom.steps = []remedy.Step{
 			remedy.Say("look again in a minute: members that have just started look for each other"),
-			remedy.Say(fmt.Sprintf("check that port %d is open between the nodes, both ways", evidence.PeerPort)),
+			remedy.Say("check that port %s is open between the nodes, both ways", fmt.Sprint(evidence.PeerPort)),
 			remedy.Run("talosctl -n {responding} logs etcd"),
 			remedy.Say("it names the addresses at which etcd looks for the others: if the nodes have new ones, give them those back"),
 		}
@@ -198,14 +198,14 @@ func addReturned(d *Diagnosis, found *Symptoms, n *cluster.Node) (ids []string) 
 			label += " at " + evidence.HostOf(m.PeerURLs[0]).String()
 		}
 		ids, labels = append(ids, m.ID), append(labels, label)
-		remove = append(remove, remedy.Run("talosctl -n {node} etcd remove-member "+m.ID))
+		remove = append(remove, remedy.Run("talosctl -n {node} etcd remove-member %s", m.ID))
 	}
 	if len(ids) == 0 {
 		return nil
 	}
 	symptom := found.add(returnedMembers, []string{n.Name}, text.List(labels), text.Count(len(ids), "member", "members")).protect(d.Nodes.Names())
 	symptom.steps = slices.Concat(
-		[]remedy.Step{remedy.Say("restart and upgrade no node until all nodes list the same members"), remedy.Run("talosctl -n " + n.At() + " etcd snapshot etcd.db")},
+		[]remedy.Step{remedy.Say("restart and upgrade no node until all nodes list the same members"), remedy.Run("talosctl -n %s etcd snapshot etcd.db", n.At())},
 		remedy.Disrupt(n.At(), remedy.OnlyIf("no machine has these addresses"), d.Etcd.HasMajority(), remove...),
 		[]remedy.Step{remedy.Say("before the next upgrade, bring the nodes with Talos 1.10 or older to the last release of 1.10: from there, no member returns")})
 	return ids

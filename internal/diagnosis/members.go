@@ -228,10 +228,11 @@ func explainStopped(d *Diagnosis, f *Symptom, n *cluster.Node) {
 	state, trouble := evidence.Service(n, "etcd").State, evidence.EtcdTrouble(n)
 	said := evidence.Short(n.EtcdError.Value) // in its log
 	f.alike = cmp.Or(said, evidence.Reason(evidence.Service(n, "etcd")), f.alike, "Talos has not begun to start it")
+	f.args[1] = f.alike
 	if subnets := evidence.SubnetsItIsNotIn(n); trouble == evidence.NoAddress && len(subnets) > 0 {
-		f.alike = "{nodes} {has|have} no address in " + text.List(subnets) + ", the cluster.etcd.advertisedSubnets"
+		f.alike = "no address in " + text.List(subnets) + ", the cluster.etcd.advertisedSubnets"
+		f.args[1] = d.say(f, "{nodes} {has|have} ") + f.alike
 	}
-	f.args[1] = d.say(f, f.alike)
 	f.unmet = map[evidence.Trouble]parts{evidence.Certificate: rightTime, evidence.NoAddress: peerAddress}[trouble]
 	hasNoEtcd := func(other *cluster.Node) bool { return other != n && other.Reachable.Reason == cluster.Maintenance }
 	switch {
@@ -309,7 +310,7 @@ func whyOutside(d *Diagnosis, o evidence.Outsider) *Symptom {
 	case o.State == evidence.OwnCluster:
 		f.steps = d.rejoin(n, remedy.OnlyIf("the data to keep is that of the other cluster"))
 	case o.State == evidence.Copied:
-		f.steps = d.rejoin(n, remedy.OnlyIf(n.Name+" has the copy, and "+d.Etcd.Member(o.Detail).Name()+" the original"))
+		f.steps = d.rejoin(n, remedy.OnlyIf("%s has the copy, and %s the original", n.Name, d.Etcd.Member(o.Detail).Name()))
 	case o.State == evidence.Outside:
 		f.steps = d.rejoin(n, remedy.OnlyIf("the log of its etcd says \"permanently removed from the cluster\", so that its data is old"))
 	case o.State == evidence.Left && !d.IsInTransition(n):

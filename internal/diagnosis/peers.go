@@ -123,7 +123,7 @@ func chooseAddress(d *Diagnosis, nodes []string) (steps []remedy.Step) {
 	for _, name := range nodes {
 		n := d.Snapshot.Node(name)
 		if m := d.Etcd.MemberOn(n); m != nil && evidence.PeerAddr(m).IsValid() && evidence.PeerAddr(m) != n.Addr {
-			steps = append(steps, remedy.Say("etcd on "+name+" uses "+evidence.PeerAddr(m).String()+": if the others cannot reach that, choose another one in cluster.etcd.advertisedSubnets and {nodeIPSetting}"))
+			steps = append(steps, remedy.Say("etcd on %s uses %s: if the others cannot reach that, choose another one in cluster.etcd.advertisedSubnets and {nodeIPSetting}", name, evidence.PeerAddr(m).String()))
 		}
 	}
 	return steps

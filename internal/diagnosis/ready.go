@@ -141,7 +141,7 @@ func stepsIfUnmet(n *cluster.Node, condition string) []remedy.Step {
 	case n.KubernetesReady.Reason == cluster.Absent:
 		return []remedy.Step{
 			remedy.Run("kubectl get nodes"),
-			remedy.Say("if " + n.InKubernetes() + " is missing there, this registers it again; labels and taints that were set by hand are gone:"),
+			remedy.Say("if %s is missing there, this registers it again; labels and taints that were set by hand are gone:", n.InKubernetes()),
 			remedy.Run("talosctl -n {eachNode} service kubelet restart"),
 			remedy.Say("if that does not help, these say why:"),
 			remedy.Run("talosctl -n {at} logs kubelet"),
@@ -149,7 +149,7 @@ func stepsIfUnmet(n *cluster.Node, condition string) []remedy.Step {
 		}
 	default:
 		return []remedy.Step{
-			remedy.Run("kubectl describe node " + n.InKubernetes()),
+			remedy.Run("kubectl describe node %s", n.InKubernetes()),
 			remedy.Say("it says why: often the network plugin does not run, or the kubelet cannot log in"),
 			remedy.Run("talosctl -n {at} logs kubelet"),
 		}

@@ -100,8 +100,8 @@ func (d *Diagnosis) repair(n *cluster.Node, service string, trouble evidence.Tro
 		steps = readEtcdLog
 	} else if steps == nil {
 		steps = []remedy.Step{
-			remedy.Run("talosctl -n {at} logs " + service),
-			remedy.Say("compare what changed last on {nodes} with nodes whose " + service + " runs"),
+			remedy.Run("talosctl -n {at} logs %s", service),
+			remedy.Say("compare what changed last on {nodes} with nodes whose %s runs", service),
 		}
 	}
 	mayComeWithUpgrade := slices.Contains([]evidence.Trouble{"", evidence.Learners, evidence.DataDoubtful}, trouble)
@@ -109,7 +109,7 @@ func (d *Diagnosis) repair(n *cluster.Node, service string, trouble evidence.Tro
 	case trouble == evidence.KernelFull:
 		return slices.Insert(steps, 1, d.reboot(n, remedy.Seen(), "a reboot frees that room:")...)
 	case service == "etcd" && mayComeWithUpgrade && d.Nodes.IsAhead(n):
-		return append(d.takeDown(n, remedy.OnlyIf("that etcd has not run since the upgrade of "+n.Name),
+		return append(d.takeDown(n, remedy.OnlyIf("that etcd has not run since the upgrade of %s", n.Name),
 			remedy.Say("upgrade no other node, and take this one back to the Talos from before:"),
 			remedy.Run("talosctl -n {node} rollback")), steps...)
 	default:
@@ -131,7 +131,7 @@ func startAgain(d *Diagnosis, n *cluster.Node, service string, trouble evidence.
 	case service == "etcd" && (hasFailed || keepsSettings):
 		return d.reboot(n, remedy.Seen(), "after the repair, reboot "+n.Name+": only that starts its etcd again")
 	case hasFailed:
-		return []remedy.Step{remedy.Say("after the repair, this starts it again:"), remedy.Run("talosctl -n {at} service " + service + " start")}
+		return []remedy.Step{remedy.Say("after the repair, this starts it again:"), remedy.Run("talosctl -n {at} service %s start", service)}
 	case trouble == evidence.DataDoubtful, isUnexplained(n, service, trouble):
 		return d.rejoin(n, remedy.OnlyIf("the log of etcd has a panic or a checksum that does not match, so that its data is broken"))
 	default:
@@ -147,12 +147,12 @@ func isUnexplained(n *cluster.Node, service string, trouble evidence.Trouble) bo
 // lookInto are the steps to find what keeps a service from running. One that has never run has no log.
 func lookInto(n *cluster.Node, id string) []remedy.Step {
 	service := evidence.Service(n, id)
-	steps, known := []remedy.Step{remedy.Run("talosctl -n {at} service " + id)}, stepsFor[evidence.TroubleOf(service)]
+	steps, known := []remedy.Step{remedy.Run("talosctl -n {at} service %s", id)}, stepsFor[evidence.TroubleOf(service)]
 	if evidence.HasStarted(n, id) {
-		steps = append(steps, remedy.Run("talosctl -n {at} logs "+id))
+		steps = append(steps, remedy.Run("talosctl -n {at} logs %s", id))
 	} else if known == nil {
 		steps = append(steps, remedy.Run("talosctl -n {at} logs controller-runtime"),
-			remedy.Say("it says what Talos lacks to start "+id+" for the first time since the boot"))
+			remedy.Say("it says what Talos lacks to start %s for the first time since the boot", id))
 	}
 	return append(steps, known...)
 }

@@ -237,7 +237,7 @@ func addServer(d *Diagnosis, found *Symptoms, n *cluster.Node, state Server) *Sy
 		symptom.steps = append(symptom.steps, readAPIServer...)
 	}
 	if hangs := state.kind == apiSilent && evidence.KubeAPI(n.APIServer) == evidence.Port; hangs && len(symptom.nodes) == 1 {
-		symptom.steps = append(symptom.steps, remedy.Say("if the log does not say why, a reboot starts it again, once this says yes:"), remedy.Run("vipctl can-i reboot "+n.Name))
+		symptom.steps = append(symptom.steps, remedy.Say("if the log does not say why, a reboot starts it again, once this says yes:"), remedy.Run("vipctl can-i reboot %s", n.Name))
 	}
 	pod := n.StaticPod.Value
 	if d.Line(symptom) != "" && len(symptom.nodes) == 1 {

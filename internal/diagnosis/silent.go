@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/vipctl/vipctl/internal/evidence"
@@ -282,7 +281,7 @@ func addSilent(d *Diagnosis, found *Symptoms, n *cluster.Node) {
 	case reason == cluster.Maintenance:
 		symptom.steps = append(symptom.steps, d.removeMember(m, remedy.OnlyIf("the node comes back under another host name, so that its old member stays"))...)
 	case isBlocking, d.Nodes.Count(hasNoConnection) > 1 && d.Etcd.HasMajority() == quorum.Won:
-		symptom.steps = append(symptom.steps, d.removeMember(m, remedy.OnlyIf(n.Name+" is gone for good, because its data is refused after that"))...)
+		symptom.steps = append(symptom.steps, d.removeMember(m, remedy.OnlyIf("%s is gone for good, because its data is refused after that", n.Name))...)
 	}
 }
 
@@ -293,8 +292,8 @@ func stepsIfMoved(d *Diagnosis, n *cluster.Node) []remedy.Step {
 		return nil
 	}
 	return []remedy.Step{
-		remedy.Say("discovery knows " + n.Name + " at " + text.Any(addrs) + " too, as if DHCP had changed its address: see whether it responds there:"),
-		remedy.Run("talosctl -n " + addrs[0] + " version"),
+		remedy.Say("discovery knows %s at %s too, as if DHCP had changed its address: see whether it responds there:", n.Name, text.Any(addrs)),
+		remedy.Run("talosctl -n %s version", addrs[0]),
 		remedy.Say("if it does, reserve an address for it; if not:"),
 	}
 }
@@ -306,8 +305,8 @@ func stepsIfRetired(d *Diagnosis, n *cluster.Node) []remedy.Step {
 	}
 	others := slices.DeleteFunc(d.Nodes.Names(), func(name string) bool { return name == n.Name })
 	return []remedy.Step{
-		remedy.Say("etcd has no member on " + n.Name + ": if the node is retired, remove it from the talosconfig:"),
-		remedy.Run("talosctl config endpoint " + strings.Join(d.addressesOf(others), " ")),
+		remedy.Say("etcd has no member on %s: if the node is retired, remove it from the talosconfig:", n.Name),
+		remedy.Run("talosctl config endpoint").WithArgs(d.addressesOf(others)),
 		remedy.Say("if not:"),
 	}
 }
@@ -368,7 +367,7 @@ func addWithSigns(d *Diagnosis, found *Symptoms, k *kind, n *cluster.Node) {
 	if len(symptom.nodes) > 1 {
 		symptom.args[0] = "kube-apiserver or etcd responds there"
 	} else if k == onlyAPIDown {
-		symptom.steps = d.takeDown(n, remedy.OnlyIf("its console is frozen too"), remedy.Run("vipctl power cycle "+n.Name))
+		symptom.steps = d.takeDown(n, remedy.OnlyIf("its console is frozen too"), remedy.Run("vipctl power cycle %s", n.Name))
 	}
 	hasReadyServer := func(n *cluster.Node) bool { return n.APIServer.Value.Status == 200 }
 	if len(symptom.nodes) == len(d.Snapshot.Nodes) && d.Nodes.Count(hasReadyServer) > 0 {

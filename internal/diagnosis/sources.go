@@ -184,7 +184,7 @@ func stepsAgainst(d *Diagnosis, f vip.Finding, v *evidence.VIP) []remedy.Step { 
 	case vip.AnsweredElsewhere:
 		return []remedy.Step{remedy.Run("ip neigh flush to {vip}"), remedy.Say("if a load balancer or a route leads to {vip}, look from the nodes' own segment")}
 	case vip.OwnerWithoutKey: // the election was asked, so that asking again says the same
-		noHandover := remedy.OnlyIf(n.Name + " still has {vip} in a minute, when its lease has ended")
+		noHandover := remedy.OnlyIf("%s still has {vip} in a minute, when its lease has ended", n.Name)
 		return d.reboot(n, noHandover, "a reboot of "+n.Name+" removes the address:")
 	case vip.KeyWithoutOwner:
 		return []remedy.Step{remedy.Run("talosctl -n {at} logs controller-runtime")}
@@ -192,7 +192,7 @@ func stepsAgainst(d *Diagnosis, f vip.Finding, v *evidence.VIP) []remedy.Step { 
 		return findMachine
 	case vip.ServiceAddress:
 		if namespace, name, isKnown := strings.Cut(facts.Service.Value, "/"); isKnown {
-			return []remedy.Step{remedy.Run("kubectl -n " + namespace + " edit service " + name), remedy.Say("remove {vip} from its external addresses")}
+			return []remedy.Step{remedy.Run("kubectl -n %s edit service %s", namespace, name), remedy.Say("remove {vip} from its external addresses")}
 		}
 		return []remedy.Step{remedy.Run("kubectl get services -A"), remedy.Say("remove {vip} from the external addresses of the Service that has it")}
 	case vip.Unreachable:
@@ -224,7 +224,7 @@ func wrongOwner(v *evidence.VIP) *vip.Finding {
 func stepsIfTwo(d *Diagnosis, v *evidence.VIP, facts *cluster.VIP) []remedy.Step {
 	switch wrong := wrongOwner(v); {
 	case wrong != nil:
-		return append([]remedy.Step{remedy.Say(wrong.Node + " should not have it")}, stepsAgainst(d, *wrong, v)...)
+		return append([]remedy.Step{remedy.Say("%s should not have it", wrong.Node)}, stepsAgainst(d, *wrong, v)...)
 	case len(facts.Elections) > 0: // it was asked, and did not tell
 		return []remedy.Step{
 			remedy.Run("talosctl -n {responding} logs controller-runtime"),
@@ -249,7 +249,7 @@ func stepsIfForeign(d *Diagnosis, v *evidence.VIP, facts *cluster.VIP) []remedy.
 	switch {
 	case isKnown:
 		return []remedy.Step{
-			remedy.Run("kubectl -n " + namespace + " get service " + service),
+			remedy.Run("kubectl -n %s get service %s", namespace, service),
 			remedy.Say("remove {vip} from the pool of the load balancer that gave it the address"),
 		}
 	case slices.Contains(server.Certificate.DNSNames, "kubernetes") && d.whoElse(server, "") != "":

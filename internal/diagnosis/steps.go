@@ -19,24 +19,24 @@ func (d *Diagnosis) takeDown(n *cluster.Node, proof remedy.Proof, steps ...remed
 		return remedy.Disrupt(n.At(), proof, quorum.Won, steps...)
 	}
 	if len(d.Snapshot.Nodes) == 1 && d.Etcd.Voters.Majority() < 2 {
-		return []remedy.Step{remedy.Say("this takes a restart of " + n.Name + ", the only control-plane node: choose a time when Kubernetes can be down")}
+		return []remedy.Step{remedy.Say("this takes a restart of %s, the only control-plane node: choose a time when Kubernetes can be down", n.Name)}
 	}
 	return []remedy.Step{
-		remedy.Say("this takes a restart of " + n.Name + ", which etcd may need; first wait until this says yes:"),
-		remedy.Run("vipctl can-i reboot " + n.Name),
+		remedy.Say("this takes a restart of %s, which etcd may need; first wait until this says yes:", n.Name),
+		remedy.Run("vipctl can-i reboot %s", n.Name),
 	}
 }
 
 // reboot is takeDown for a reboot, with the reason for it.
 func (d *Diagnosis) reboot(n *cluster.Node, proof remedy.Proof, why string) []remedy.Step {
-	return d.takeDown(n, proof, remedy.Say(why), remedy.Run("talosctl -n {node} reboot"))
+	return d.takeDown(n, proof, remedy.Say("%s", why), remedy.Run("talosctl -n {node} reboot"))
 }
 
 // dropAddresses makes a node lose addresses that a program has put there. If etcd has no majority anyway, a reboot costs nothing more.
 func (d *Diagnosis) dropAddresses(n *cluster.Node) []remedy.Step {
 	stay, why := remedy.OnlyIf("the addresses stay there after that"), "a reboot takes them away:"
 	if d.Etcd.HasMajority() == quorum.Lost {
-		return remedy.Disrupt(n.At(), stay, quorum.Won, remedy.Say(why), remedy.Run("talosctl -n {node} reboot"))
+		return remedy.Disrupt(n.At(), stay, quorum.Won, remedy.Say("%s", why), remedy.Run("talosctl -n {node} reboot"))
 	}
 	return d.reboot(n, stay, why)
 }
@@ -46,7 +46,7 @@ func (d *Diagnosis) inTurn(f *Symptom, n *cluster.Node, steps []remedy.Step) []r
 	if len(f.nodes) < 2 || d.Etcd.Without(f.nodes...) == quorum.Won {
 		return steps
 	}
-	return append([]remedy.Step{remedy.Say("then wait until this says yes:"), remedy.Run("vipctl can-i reboot " + n.Name)}, steps...)
+	return append([]remedy.Step{remedy.Say("then wait until this says yes:"), remedy.Run("vipctl can-i reboot %s", n.Name)}, steps...)
 }
 
 // removeMember removes a member from etcd for good, but never one that may still run.
@@ -55,7 +55,7 @@ func (d *Diagnosis) removeMember(m *evidence.Member, proof remedy.Proof) []remed
 	if mayRun {
 		return nil
 	}
-	return remedy.Disrupt("", proof, d.Etcd.HasMajority(), remedy.Run("talosctl -n {anotherNode} etcd remove-member "+m.ID))
+	return remedy.Disrupt("", proof, d.Etcd.HasMajority(), remedy.Run("talosctl -n {anotherNode} etcd remove-member %s", m.ID))
 }
 
 // rejoin makes a node join etcd with an empty disk. The others must have a majority, and thereby the data. Talos refuses
@@ -68,7 +68,7 @@ func (d *Diagnosis) rejoin(n *cluster.Node, proof remedy.Proof) []remedy.Step {
 	if evidence.HasRelease(n, documents) {
 		explain = "this wipes the node's EPHEMERAL partition, after which it joins etcd again; what pods keep there is lost; if etcd has a partition of its own, name ETCD,EPHEMERAL:"
 	}
-	return remedy.Disrupt(n.At(), proof, d.Etcd.Without(n.Name), remedy.Say(explain),
+	return remedy.Disrupt(n.At(), proof, d.Etcd.Without(n.Name), remedy.Say("%s", explain),
 		remedy.Run("talosctl -n {node} reset --system-labels-to-wipe EPHEMERAL --reboot --graceful=false"))
 }
 
@@ -84,13 +84,13 @@ func (d *Diagnosis) handOver(n *cluster.Node) (steps []remedy.Step) {
 		switch resigns, stuck := d.CanResign(n.Name); resigns {
 		case Pass:
 			steps = append(steps, remedy.Disrupt(n.At(), remedy.Seen(), quorum.Won,
-				remedy.Say("this hands "+v.Addr.String()+" to the next node:"), remedy.Run("talosctl -n {node} service kubelet restart"))...)
+				remedy.Say("this hands %s to the next node:", v.Addr.String()), remedy.Run("talosctl -n {node} service kubelet restart"))...)
 		case Fail:
 			within := text.Seconds(d.OutageOf(v, n.Name).Truncate(time.Second))
-			steps = append(steps, remedy.Say("wait: "+stuck+", so another node takes "+v.Addr.String()+" over when its lease has run out, within "+within),
+			steps = append(steps, remedy.Say("wait: %s, so another node takes %s over when its lease has run out, within %s", stuck, v.Addr.String(), within),
 				remedy.Run("vipctl etcd"))
 		default:
-			steps = append(steps, remedy.Run("vipctl etcd"), remedy.Say("it shows whether "+n.Name+" can hand "+v.Addr.String()+" over"))
+			steps = append(steps, remedy.Run("vipctl etcd"), remedy.Say("it shows whether %s can hand %s over", n.Name, v.Addr.String()))
 		}
 	}
 	return steps
@@ -140,18 +140,17 @@ func (d *Diagnosis) restore() []remedy.Step {
 		return nil
 	}
 	if locked := d.Nodes.NamesOf(evidence.IsLocked); len(locked) >= d.Etcd.Lacking() {
-		return []remedy.Step{remedy.Say("neither reset nor restore anything: the data of etcd is still on " + text.List(locked) + ", where Talos cannot open the disk yet")}
+		return []remedy.Step{remedy.Say("neither reset nor restore anything: the data of etcd is still on %s, where Talos cannot open the disk yet", text.List(locked))}
 	}
 	best := d.Etcd.MostData()
 	if best == nil {
 		return nil
 	}
-	save := []remedy.Step{remedy.Run("talosctl -n {node} cp /var/lib/etcd/member/snap/db ."), remedy.Run("vipctl doctor explain " + EtcdQuorum)}
+	save := []remedy.Step{remedy.Run("talosctl -n {node} cp /var/lib/etcd/member/snap/db ."), remedy.Run("vipctl doctor explain %s", EtcdQuorum)}
 	if d.Etcd.MemberCount()-d.Nodes.Count(d.Etcd.IsOutForGood) < d.Etcd.MemberCount()/2+1 {
-		why := remedy.Say("only " + best.Name + " still has the data of etcd, and no other member can bring the majority back: do not reset it; save its data, then restore that")
+		why := remedy.Say("only %s still has the data of etcd, and no other member can bring the majority back: do not reset it; save its data, then restore that", best.Name)
 		return remedy.Disrupt(best.At(), remedy.Seen(), quorum.Won, append([]remedy.Step{why}, save...)...)
 	}
-	proof := remedy.OnlyIf("the missing members never come back, or their data is broken and not just locked, save what " + best.Name +
-		" has of etcd and restore it; newer data of the others is lost")
+	proof := remedy.OnlyIf("the missing members never come back, or their data is broken and not just locked, save what %s has of etcd and restore it; newer data of the others is lost", best.Name)
 	return remedy.Disrupt(best.At(), proof, quorum.Won, save...)
 }

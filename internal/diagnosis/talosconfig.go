@@ -3,10 +3,10 @@ package diagnosis
 import (
 	"cmp"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/vipctl/vipctl/internal/remedy"
+	"github.com/vipctl/vipctl/internal/text"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
@@ -90,7 +90,7 @@ func findTalosconfig(d *Diagnosis, found *Symptoms) {
 func (d *Diagnosis) endpointsCommand() string {
 	context := ""
 	if d.Snapshot.Context != "" {
-		context = "--context " + d.Snapshot.Context + " "
+		context = "--context " + text.ShellQuote(d.Snapshot.Context) + " "
 	}
-	return context + "config endpoint " + strings.Join(d.addressesOf(d.Nodes.Names()), " ")
+	return context + "config endpoint " + text.ShellJoin(d.addressesOf(d.Nodes.Names()))
 }

@@ -25,11 +25,11 @@ var placeholders = map[string]func(d *Diagnosis, f *Symptom) string{
 	"labels": func(d *Diagnosis, f *Symptom) string { return text.List(d.labels(f.nodes)) },
 	// Their addresses in a sentence, and as talosctl takes them after -n.
 	"addresses": func(d *Diagnosis, f *Symptom) string { return text.List(d.addressesOf(f.nodes)) },
-	"at":        func(d *Diagnosis, f *Symptom) string { return strings.Join(d.addressesOf(f.nodes), ",") },
-	"firstNode": func(d *Diagnosis, f *Symptom) string { return firstOf(d, f.nodes) },
+	"at":        func(d *Diagnosis, f *Symptom) string { return nodesArgument(d.addressesOf(f.nodes)...) },
+	"firstNode": func(d *Diagnosis, f *Symptom) string { return nodesArgument(firstOf(d, f.nodes)) },
 	// The address of another node that responds, and those of all nodes that do.
-	"anotherNode": func(d *Diagnosis, f *Symptom) string { return anyNode(d, f.nodes) },
-	"responding":  func(d *Diagnosis, _ *Symptom) string { return strings.Join(d.addressesOf(responding(d)), ",") },
+	"anotherNode": func(d *Diagnosis, f *Symptom) string { return nodesArgument(anyNode(d, f.nodes)) },
+	"responding":  func(d *Diagnosis, _ *Symptom) string { return nodesArgument(d.addressesOf(responding(d))...) },
 	// The VIP that the symptom concerns, or all of them.
 	"vip": func(d *Diagnosis, f *Symptom) string {
 		if f.vip.IsValid() {
@@ -68,18 +68,30 @@ var placeholders = map[string]func(d *Diagnosis, f *Symptom) string{
 	"endpoints": func(d *Diagnosis, _ *Symptom) string { return d.endpointsCommand() },
 }
 
+// nodesArgument returns the shell-quoted value of talosctl's -n flag, or "" if there is no address.
+func nodesArgument(addresses ...string) string {
+	list := strings.Join(addresses, ",")
+	if list == "" {
+		return ""
+	}
+	return text.ShellQuote(list)
+}
+
 // A step with one of these becomes a step for each node of the symptom, or for each node that responds.
 const inNode, inResponding = "{eachNode}", "{eachResponding}"
 
 var placeholder = regexp.MustCompile(`\{([^{}]+)\}`)
 
-// say fills in the placeholders of a sentence or a command.
+// say fills in the placeholders of a sentence or a command. The inserted values are not parsed. Text from a cluster must
+// reach words only through remedy.Escape.
 func (d *Diagnosis) say(f *Symptom, words string) string {
 	return placeholder.ReplaceAllStringFunc(words, func(braced string) string {
 		name := strings.Trim(braced, "{}")
 		one, several, isChoice := strings.Cut(name, "|")
 		number, err := strconv.Atoi(name)
 		switch fill := placeholders[name]; {
+		case braced == remedy.OpenBrace:
+			return "{"
 		case isChoice && len(f.nodes) < 2:
 			return one
 		case isChoice:
@@ -102,6 +114,10 @@ func (d *Diagnosis) APIServerAt(vip netip.Addr) string {
 // nodes is left out if there are none, because talosctl would take the next word for a node.
 func (d *Diagnosis) lines(f *Symptom, steps []remedy.Step) (filled []remedy.Step) {
 	for _, step := range steps {
+		if step.IsFilled() {
+			filled = addStep(filled, step)
+			continue
+		}
 		words := []string{step.Text()}
 		for place, addrs := range map[string][]string{inNode: d.addressesOf(f.nodes), inResponding: d.addressesOf(responding(d))} {
 			if !strings.Contains(step.Text(), place) {
@@ -109,7 +125,7 @@ func (d *Diagnosis) lines(f *Symptom, steps []remedy.Step) (filled []remedy.Step
 			}
 			words = nil
 			for _, addr := range addrs {
-				words = append(words, strings.ReplaceAll(step.Text(), place, addr))
+				words = append(words, strings.ReplaceAll(step.Text(), place, remedy.Escape(text.ShellQuote(addr))))
 			}
 		}
 		lacksNode := func(place string) bool {
@@ -118,11 +134,25 @@ func (d *Diagnosis) lines(f *Symptom, steps []remedy.Step) (filled []remedy.Step
 		if slices.ContainsFunc([]string{"at", "firstNode", "anotherNode", "responding"}, lacksNode) {
 			continue
 		}
-		for _, text := range words {
-			filled = addStep(filled, step.With(d.say(f, text)))
+		symptom := f
+		if step.IsCommand() {
+			symptom = f.withQuotedArgs()
+		}
+		for _, template := range words {
+			filled = addStep(filled, step.Filled(d.say(symptom, template)))
 		}
 	}
 	return filled
+}
+
+// withQuotedArgs returns a copy of the symptom whose arguments are shell-quoted.
+func (f *Symptom) withQuotedArgs() *Symptom {
+	quoted := *f
+	quoted.args = make([]string, len(f.args))
+	for i, arg := range f.args {
+		quoted.args[i] = text.ShellQuote(arg)
+	}
+	return &quoted
 }
 
 // addStep adds a step unless it is there already. A command stays below the sentence that introduces it.

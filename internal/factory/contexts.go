@@ -1,7 +1,6 @@
 package factory
 
 import (
-	"bytes"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -67,12 +66,11 @@ type named struct {
 
 // Write implements io.Writer.
 func (n *named) Write(p []byte) (int, error) {
-	var out bytes.Buffer
-	for line := range bytes.Lines(p) {
-		out.WriteString(n.name + ": ")
-		out.Write(line)
+	var lines []string
+	for line := range strings.Lines(string(p)) {
+		lines = append(lines, n.name+": "+strings.TrimSuffix(line, "\n"))
 	}
-	n.to.Prompt(out.String())
+	n.to.WriteLines(lines)
 	return len(p), nil
 }
 

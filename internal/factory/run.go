@@ -16,6 +16,7 @@ import (
 
 	"github.com/vipctl/vipctl/internal/cli"
 	"github.com/vipctl/vipctl/internal/pause"
+	"github.com/vipctl/vipctl/internal/text"
 	"github.com/vipctl/vipctl/internal/typo"
 	"github.com/vipctl/vipctl/pkg/report"
 	"github.com/vipctl/vipctl/pkg/talos"
@@ -122,7 +123,7 @@ func (f *Factory) Execute(ctx context.Context, root *cobra.Command, args []strin
 		err = &cli.CodeError{Code: cli.ExitInterrupted, Err: errors.New("interrupted")}
 	}
 	if _, none := errors.AsType[*talos.MissingError](err); none && f.LabExec() != "" {
-		err = cli.WithHint(err, "a lab runs on this machine: %s vipctl %s", f.LabExec(), strings.Join(args, " "))
+		err = cli.WithHint(err, "a lab runs on this machine: %s vipctl %s", f.LabExec(), text.ShellJoin(args))
 	}
 	code := cli.CodeOf(err)
 	var silent *cli.CodeError

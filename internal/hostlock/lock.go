@@ -12,6 +12,8 @@ import (
 	"path/filepath"
 	"runtime"
 	"strings"
+
+	"github.com/vipctl/vipctl/internal/text"
 )
 
 // Lock is a lock held by this process.
@@ -44,7 +46,7 @@ type othersError struct {
 
 // Hint says what to do.
 func (e *othersError) Hint() string {
-	return "it is from another user's drill on this cluster: wait until that ends; if none goes on, sudo rm " + e.lock
+	return "it is from another user's drill on this cluster: wait until that ends; if none goes on, sudo rm " + text.ShellQuote(e.lock)
 }
 
 // Take takes the lock of that name, such as the ID of a cluster, and records the holder. If another

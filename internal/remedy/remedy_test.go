@@ -29,3 +29,23 @@ func TestDisrupt(t *testing.T) {
 		}
 	}
 }
+
+func TestValuesAreNotPlaceholders(t *testing.T) {
+	steps := Disrupt("a b", OnlyIf("%s is off", "{node}"), quorum.Won,
+		Say("%s and %s", "%s", "{0}"),
+		Run("talosctl -n {node} logs %s", "{node}").WithArgs([]string{"it's", "{1}"}),
+	)
+	want := []string{
+		"only if {(}node} is off:",
+		"%s and {(}0}",
+		`talosctl -n 'a b' logs '{(}node}' 'it'\''s' '{(}1}'`,
+	}
+	if len(steps) != len(want) {
+		t.Fatalf("got %d steps, want %d", len(steps), len(want))
+	}
+	for i, step := range steps {
+		if step.Text() != want[i] {
+			t.Errorf("step %d is %q, want %q", i, step.Text(), want[i])
+		}
+	}
+}

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"unicode"
 )
 
 // Add appends the words that are not in the list yet.
@@ -60,14 +59,3 @@ func Short(s string, most int) string {
 
 // OneLine replaces all white space by single spaces, and trims the text.
 func OneLine(s string) string { return strings.Join(strings.Fields(s), " ") }
-
-// Printable makes control characters visible. Certificates, files and other hosts may contain text that a
-// terminal would run as a command or hide.
-func Printable(s string) string {
-	return strings.Map(func(r rune) rune {
-		if unicode.IsPrint(r) || r == '\n' || r == '\t' {
-			return r
-		}
-		return '\uFFFD'
-	}, strings.ToValidUTF8(s, "\uFFFD"))
-}

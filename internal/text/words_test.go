@@ -35,7 +35,7 @@ func TestShort(t *testing.T) {
 }
 
 func TestPrintable(t *testing.T) {
-	if got, want := Printable("a\x1b[2J\n\tb\u202e\xff"), "a\uFFFD[2J\n\tb\uFFFD\uFFFD"; got != want {
+	if got, want := Printable("a\x1b[2J\n\tb\u202e\xff"), "a\uFFFD[2J\\n\tb\uFFFD\uFFFD"; got != want {
 		t.Errorf("Printable() = %q; want %q", got, want)
 	}
 }

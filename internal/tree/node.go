@@ -146,8 +146,12 @@ func (n *Node) All() []*Node {
 	return n.Items()
 }
 
-// Text returns the value of a scalar, "" for null and for anything else.
-func (n *Node) Text() string {
+// Text is RawText with each newline written as \n, so that a value cannot add lines to a suggestion that repeats it.
+func (n *Node) Text() string { return strings.ReplaceAll(n.RawText(), "\n", `\n`) }
+
+// RawText returns the value of a scalar, or "" for null and for any other kind of node. It is for values that may span
+// lines, such as expressions and embedded files.
+func (n *Node) RawText() string {
 	if n == nil || n.Kind != yaml.ScalarNode || n.Tag == "!!null" {
 		return ""
 	}

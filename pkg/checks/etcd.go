@@ -156,7 +156,7 @@ func (a *Assessment) etcdNotes(e *EtcdState) []EtcdNote { //nolint:gocyclo // a 
 	}
 	on := func(node string) string {
 		if n := a.Snapshot.Node(node); n != nil {
-			return "talosctl -n " + n.At()
+			return "talosctl -n " + text.ShellQuote(n.At())
 		}
 		return "talosctl -n "
 	}

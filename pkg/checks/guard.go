@@ -135,7 +135,7 @@ func (a *Assessment) Guard(aim Aim) error {
 	may, err := a.permit(Reboot, aim.Target, true)
 	isTold := func(o Objection) bool { return o.Guard == may.guard }
 	if err == nil && may.Answer != Yes && !slices.ContainsFunc(e.Objections, isTold) {
-		e.add(may.guard, may.Reason, "vipctl can-i reboot "+aim.Target)
+		e.add(may.guard, may.Reason, "vipctl can-i reboot "+text.ShellQuote(aim.Target))
 	}
 	if v := a.Snapshot.VIP(aim.VIP); v != nil && v.APIServer.Known() && evidence.KubeAPI(v.APIServer) < evidence.Packet {
 		at := a.diagnosis.APIServerAt(aim.VIP)

@@ -60,7 +60,7 @@ func TestSeveralContexts(t *testing.T) {
 			if err != nil {
 				return nil, 0, err
 			}
-			f.Streams.Errorf("warning: asked\nand answered")
+			f.Streams.WriteLines([]string{"warning: asked", "and answered"})
 			switch answer := tt.answers[cfg.Context].(type) {
 			case error:
 				return nil, 0, answer

@@ -150,7 +150,7 @@ func sayLeft(streams *cli.Streams, left []lint.Left) {
 	var others, reasons []string
 	alike := make(map[string]int)
 	for _, l := range left {
-		reason := strings.NewReplacer(l.Name, "FILE", filepath.Base(l.Name), "FILE").Replace(l.Why)
+		reason := strings.NewReplacer(text.ShellQuote(l.Name), "FILE", l.Name, "FILE", filepath.Base(l.Name), "FILE").Replace(l.Why)
 		switch {
 		case l.Why != "" && alike[reason] > 0:
 			alike[reason]++
@@ -306,7 +306,7 @@ func (opts *lintOptions) snippet(out io.Writer, addrs []netip.Addr) error {
 		return cli.WithHint(cli.Usagef("--style: unknown style %q", opts.Style), "%s or %s", lint.Documents, lint.Legacy)
 	case opts.Style == lint.Legacy && len(addrs) > 1:
 		return cli.WithHint(cli.Usagef("in the legacy style, a link has only one VIP"), "--style %s allows several", lint.Documents)
-	case strings.ContainsAny(opts.Link, " \t\n:#'\"[]{},&*"):
+	case strings.ContainsAny(opts.Link, " \t\n:#'\"[]{},&*"), text.Printable(opts.Link) != opts.Link:
 		return cli.WithHint(cli.Usagef("--link: %q is not the name of a link", opts.Link), "talosctl get links shows them")
 	}
 	var snippets []string

@@ -158,7 +158,7 @@ func (f *filter) scalar(n *tree.Node, t reflect.Type, path string) *tree.Node {
 			return f.repair(n, t, path, err)
 		}
 	}
-	text := tree.FillIn(n.Text(), anyAddress)
+	text := tree.FillIn(n.RawText(), anyAddress)
 	if strings.HasSuffix(path, "endpoint") {
 		text = rightEndpoint(text)
 	}

@@ -135,7 +135,10 @@ type group struct {
 }
 
 func newFinding(id string, at *tree.Node, severity Severity, instead, what string, values []any) Finding {
-	return Finding{at.File, max(at.Line, 1), max(at.Column, 1), severity, id, fmt.Sprintf(what, values...), instead}
+	return Finding{
+		File: at.File, Line: max(at.Line, 1), Column: max(at.Column, 1),
+		Severity: severity, ID: id, What: text.Printable(fmt.Sprintf(what, values...)), Instead: instead,
+	}
 }
 
 func (g *group) found(id string, at *tree.Node, severity Severity, instead, what string, values ...any) {

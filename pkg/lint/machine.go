@@ -127,7 +127,7 @@ var hardwareAddress = text.Pattern(`(?i)"((?:[0-9a-f]{2}:){5}[0-9a-f]{2})"`)
 
 // hardwareIn returns the hardware address that an expression compares with, or nil.
 func hardwareIn(match *tree.Node) *tree.Node {
-	if found := hardwareAddress().FindStringSubmatch(match.Text()); found != nil {
+	if found := hardwareAddress().FindStringSubmatch(match.RawText()); found != nil {
 		return tree.Scalar(match, found[1])
 	}
 	return nil
@@ -279,7 +279,7 @@ func (m *machine) link(name string, at *tree.Node) *link {
 
 // reach adds the addresses by which a tool reaches the machine. Several mean several machines.
 func (m *machine) reach(at *tree.Node) {
-	for text := range strings.SplitSeq(at.Text(), ",") {
+	for text := range strings.SplitSeq(at.RawText(), ",") {
 		if addr, err := netip.ParseAddr(strings.Trim(text, "\" ")); err == nil {
 			m.reached = append(m.reached, address{netip.PrefixFrom(addr, addr.BitLen()), at})
 		}

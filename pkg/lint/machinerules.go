@@ -149,7 +149,7 @@ func judgeFlags(_ *cluster, m *machine, found found) {
 	}
 	for key, value := range m.etcdArgs.Pairs() {
 		for _, at := range value.All() {
-			if !at.Unknown() && !etcdflags.Accepts(key.Value, at.Text()) {
+			if !at.Unknown() && !etcdflags.Accepts(key.Value, at.RawText()) {
 				found(at, Error, "", "etcd does not start with this %s: %s", key.Value, etcdflags.NeedsNumber)
 			}
 		}

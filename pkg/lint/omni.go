@@ -94,7 +94,7 @@ func (g *group) judgeSets(documents []*tree.Node) {
 func (g *group) omniPatches(d *tree.Node) (patches []*patch) {
 	for _, p := range d.Get("patches").Items() {
 		if file := p.Get("file"); file.Exists() {
-			patches = append(patches, g.filePatch(file, file.Text()))
+			patches = append(patches, g.filePatch(file, file.RawText()))
 		} else if inline := p.Get("inline"); inline.Text() != "" {
 			patches = append(patches, g.textPatch(inline))
 		} else if inline.Exists() {

@@ -201,7 +201,7 @@ func (g *group) applyOperation(root, op *tree.Node, isComplete bool) *tree.Node 
 // operationName returns the name of an operation, or the one that was probably meant.
 func (g *group) operationName(op *tree.Node) string {
 	at := op.Get("op")
-	name := at.Text()
+	name := at.RawText()
 	if name == "" || slices.Contains(operationNames, name) || at.Unknown() {
 		return name
 	}

@@ -64,7 +64,7 @@ func inPlace(path string, interfaces *tree.Node, from string) string {
 		if first == nil {
 			return ""
 		}
-		root = root.With([]string{"machine", "network", "interfaces", "-", "interface"}, empty, first.Get("interface"), false)
+		root = root.With([]string{"machine", "network", "interfaces", "-", "interface"}, empty, tree.Scalar(empty, first.Get("interface").Text()), false)
 	}
 	return strings.TrimSpace(string(tree.Encode(root.With(keys, empty, empty, false))))
 }

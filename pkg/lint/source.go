@@ -109,7 +109,7 @@ func load(file File) *source {
 	}
 	s.withoutSOPS()
 	if len(s.documents) == 0 && modeline().Match(file.Data) {
-		s.left = "only the addresses of a node; talm generates the rest: talm template -f " + file.Name + " | vipctl lint -"
+		s.left = "only the addresses of a node; talm generates the rest: talm template -f " + text.ShellQuote(file.Name) + " | vipctl lint -"
 	}
 	return s
 }
@@ -124,7 +124,7 @@ func (s *source) withoutSOPS() {
 		s.documents[i] = d.Without(at)
 		if !slices.ContainsFunc(s.documents[i].Scalars(), func(n *tree.Node) bool { return n.Text() != "" && !strings.HasPrefix(n.Value, "ENC") }) {
 			if !s.Found || isTalos(s.documents[i], true) {
-				s.left = "encrypted: sops --decrypt " + s.Name + " | vipctl lint -"
+				s.left = "encrypted: sops --decrypt " + text.ShellQuote(s.Name) + " | vipctl lint -"
 			}
 		}
 	}

@@ -64,7 +64,7 @@ func (g *group) fillInVariables(s *source) {
 		env.read = true
 		text := variable().ReplaceAllFunc(s.Data, func(name []byte) []byte {
 			if value := env.first().Get(string(name[2 : len(name)-1])); value.Text() != "" && !value.Unknown() {
-				return []byte(value.Text())
+				return []byte(value.RawText())
 			}
 			return name
 		})
@@ -134,7 +134,7 @@ func (g *group) nodePatches(n *tree.Node) []*patch {
 // talhelperPatches reads a list of patches. A string without a space names a file, with or without an @.
 func (g *group) talhelperPatches(list []*tree.Node) (patches []*patch) {
 	for _, at := range list {
-		name, isFile := strings.CutPrefix(at.Text(), "@")
+		name, isFile := strings.CutPrefix(at.RawText(), "@")
 		isFile = isFile || !strings.ContainsAny(name, " \n[{")
 		var p *patch
 		switch {

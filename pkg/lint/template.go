@@ -59,9 +59,21 @@ func unrendered(name string, data []byte) *syntaxError {
 		return nil
 	}
 	line := 1 + bytes.Count(data[:begin[0]], []byte("\n"))
-	err := problem(line, 1, strings.ReplaceAll(templates[i].command, "FILE", path.Base(name)), "this is a template, which must be rendered first")
+	err := problem(line, 1, templates[i].commandFor(path.Base(name)), "this is a template, which must be rendered first")
 	err.template = true
 	return err
+}
+
+// commandFor returns the command that renders a file.
+func (t language) commandFor(file string) string {
+	quoted := text.ShellQuote(file)
+	before, rest, hasQuotedArgument := strings.Cut(t.command, "'")
+	if !hasQuotedArgument {
+		return strings.ReplaceAll(t.command, "FILE", quoted)
+	}
+	// Ansible splits its quoted argument into words again, so the name is quoted twice.
+	argument, after, _ := strings.Cut(rest, "'")
+	return before + text.ShellQuote(strings.ReplaceAll(argument, "FILE", quoted)) + after
 }
 
 // IsTemplate reports whether a file is named like a template.

@@ -14,6 +14,7 @@ import (
 	"github.com/digitalocean/go-libvirt/socket/dialers"
 
 	"github.com/vipctl/vipctl/internal/child"
+	"github.com/vipctl/vipctl/internal/text"
 )
 
 // remoteLibvirt is a shell script for the other machine. Its arguments are libvirt's URI there, and a socket or "".
@@ -65,7 +66,7 @@ func connectBySSH(ctx context.Context, at *url.URL) (*libvirtapi.Libvirt, error)
 	_ = here.Close()
 	<-ended
 	if _, answered := errors.AsType[libvirtapi.Error](err); !answered && said.String() != "" && ctx.Err() == nil {
-		return nil, &refusal{"ssh: " + strings.TrimPrefix(child.Reason(said.String()), "ssh: "), "try: ssh " + at.Hostname()}
+		return nil, &refusal{"ssh: " + strings.TrimPrefix(child.Reason(said.String()), "ssh: "), "try: ssh " + text.ShellQuote(at.Hostname())}
 	}
 	return nil, err
 }

@@ -89,7 +89,7 @@ func (r *DrillReport) ending(wide bool) (lines []string) {
 	if wide {
 		more = append(more, struct{ name, text string }{"journal and samples", r.Directory})
 	} else if r.RunID != "" && !r.DryRun {
-		more = append(more, struct{ name, text string }{"Share it", "vipctl runs show " + r.RunID + " -o markdown"})
+		more = append(more, struct{ name, text string }{"Share it", "vipctl runs show " + text.ShellQuote(r.RunID) + " -o markdown"})
 	}
 	for _, line := range more {
 		if line.text != "" {

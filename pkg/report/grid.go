@@ -120,7 +120,7 @@ func (s Style) table(out io.Writer, g Grid) error {
 	for _, row := range g.Rows {
 		cells := make([]string, len(row))
 		for c, cell := range row {
-			cells[c] = cmp.Or(text.OneLine(text.Printable(cell)), "-")
+			cells[c] = cmp.Or(text.OneLine(text.PrintableDocument(cell)), "-")
 			if c == len(row)-1 && s.Width > 0 {
 				cells[c] = wordwrap.WrapString(cells[c], uint(max(left, 20)))
 			}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/jstemmer/go-junit-report/v2/junit"
 
+	"github.com/vipctl/vipctl/internal/text"
 	"github.com/vipctl/vipctl/pkg/chaos"
 	"github.com/vipctl/vipctl/pkg/checks"
 )
@@ -70,9 +71,9 @@ func (d *DoctorReport) testcase(r checks.Result) junit.Testcase {
 	}
 	switch {
 	case fails:
-		t.Failure = &junit.Result{Message: found[0], Type: r.ID, Data: strings.Join(found, "\n")}
+		t.Failure = &junit.Result{Message: found[0], Type: r.ID, Data: text.PrintableLines(found)}
 	case len(found) > 0: // a warning or a note
-		t.SystemOut = &junit.Output{Data: strings.Join(found, "\n")}
+		t.SystemOut = &junit.Output{Data: text.PrintableLines(found)}
 	case r.Status == checks.Pass:
 	case len(cause) > 0:
 		t.Skipped = &junit.Result{Message: "because of another problem: " + cause[0]}
@@ -91,7 +92,7 @@ func (r *DrillReport) Suites() []junit.Testsuite {
 	suite.SetTimestamp(r.StartedAt)
 	gone := 0.0
 	for _, d := range r.Drills {
-		t := junit.Testcase{Name: fmt.Sprintf("%s, round %d", d.Mode, d.Round), Classname: "vipctl.failover-test", SystemOut: &junit.Output{Data: strings.Join(append([]string{d.sentence()}, d.remarks("")...), "\n")}}
+		t := junit.Testcase{Name: fmt.Sprintf("%s, round %d", d.Mode, d.Round), Classname: "vipctl.failover-test", SystemOut: &junit.Output{Data: text.PrintableLines(append([]string{d.sentence()}, d.remarks("")...))}}
 		if r.Roll != nil {
 			t.Name, t.Classname = d.Target, "vipctl.roll"
 		}
@@ -113,7 +114,7 @@ func (r *DrillReport) Suites() []junit.Testsuite {
 	}
 	suite.Time = fmt.Sprintf("%.3f", gone)
 	if r.Error != "" {
-		suite.AddTestcase(junit.Testcase{Name: "the drills are done", Classname: "vipctl.failover-test", Error: &junit.Result{Message: r.Error, Data: r.Hint}})
+		suite.AddTestcase(junit.Testcase{Name: "the drills are done", Classname: "vipctl.failover-test", Error: &junit.Result{Message: r.Error, Data: text.Printable(r.Hint)}})
 	}
 	return []junit.Testsuite{suite}
 }

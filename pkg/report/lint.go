@@ -40,7 +40,7 @@ func (l *LintReport) Grids(bool) (grids []Grid) {
 		return f
 	}
 	for _, f := range l.Findings {
-		others[words(f)] = append(others[words(f)], fmt.Sprintf("%s:%d:%d", f.File, f.Line, f.Column))
+		others[words(f)] = append(others[words(f)], position(f))
 	}
 	for _, f := range l.Findings {
 		count[f.Severity]++
@@ -79,6 +79,16 @@ func (l *LintReport) Grids(bool) (grids []Grid) {
 	return append(grids, Grid{Title: strings.Join(about, ", ") + ": " + text.List(found)})
 }
 
+// position formats the place of a finding as FILE:LINE:COLUMN. A file name that starts with "::" is prefixed with "./",
+// because GitHub Actions treats a line that starts with "::" as a workflow command.
+func position(f lint.Finding) string {
+	file := f.File
+	if strings.HasPrefix(strings.TrimSpace(file), "::") {
+		file = "./" + file
+	}
+	return fmt.Sprintf("%s:%d:%d", file, f.Line, f.Column)
+}
+
 // Suites has a suite for each file and each patch with findings, and a case for each rule. Warnings and notes pass, and
 // are the output of the case.
 func (l *LintReport) Suites() (suites []junit.Testsuite) {
@@ -100,20 +110,20 @@ func (l *LintReport) testcase(file string, rule lint.Rule) junit.Testcase {
 	t := junit.Testcase{Name: rule.ID + ": " + rule.Title, Classname: "vipctl.lint." + rule.ID}
 	var failures, others []string
 	for _, f := range l.Findings {
-		text := fmt.Sprintf("%s:%d:%d: %s: %s", f.File, f.Line, f.Column, f.Severity, f.What)
+		line := fmt.Sprintf("%s: %s: %s", position(f), f.Severity, f.What)
 		switch {
 		case f.File != file || f.ID != rule.ID:
 		case f.Severity == lint.Error:
-			failures = append(failures, text)
+			failures = append(failures, line)
 		default:
-			others = append(others, text)
+			others = append(others, line)
 		}
 	}
 	if len(failures) > 0 {
-		t.Failure = &junit.Result{Message: failures[0], Type: rule.ID, Data: strings.Join(failures, "\n")}
+		t.Failure = &junit.Result{Message: failures[0], Type: rule.ID, Data: text.PrintableLines(failures)}
 	}
 	if len(others) > 0 {
-		t.SystemOut = &junit.Output{Data: strings.Join(others, "\n")}
+		t.SystemOut = &junit.Output{Data: text.PrintableLines(others)}
 	}
 	return t
 }

@@ -28,7 +28,7 @@ func writeMarkdown(_ Style, w io.Writer, doc any) error {
 			out.WriteString("\n")
 		}
 		if len(g.Drawing) > 0 {
-			if err := (Style{}).WriteGrids(&out, []Grid{{Title: "```", Drawing: g.Drawing, Footer: []string{"```\n"}}}); err != nil {
+			if err := (Style{}).WriteGrids(&out, []Grid{{Title: "```", Drawing: g.Drawing, Footer: []string{"```", ""}}}); err != nil {
 				return err
 			}
 		}

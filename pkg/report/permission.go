@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/vipctl/vipctl/internal/text"
 	"github.com/vipctl/vipctl/pkg/checks"
 )
 
@@ -122,8 +123,8 @@ func (p *Permissions) together() (lines []string) {
 	if p.Items[0].Action == "shutdown" {
 		names := p.Names()
 		lines = append(lines, "to shut down the whole cluster, save etcd, then shut all nodes down together; power them on together, and etcd goes on with its data:",
-			"  talosctl -n "+names[len(names)-1]+" etcd snapshot etcd.db",
-			"  talosctl -n "+strings.Join(names, ",")+" shutdown --force")
+			"  talosctl -n "+text.ShellQuote(names[len(names)-1])+" etcd snapshot etcd.db",
+			"  talosctl -n "+text.ShellQuote(strings.Join(names, ","))+" shutdown --force")
 	}
 	return lines
 }

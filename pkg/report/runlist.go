@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/vipctl/vipctl/internal/text"
 	"github.com/vipctl/vipctl/pkg/chaos"
 	"github.com/vipctl/vipctl/pkg/checks"
 )
@@ -97,7 +98,7 @@ func (l *RunList) Grids(wide bool) []Grid {
 			g.Rows = append(g.Rows, []string{r.RunID, began, r.Context, d.Mode, d.OldOwner, d.NewOwner, gone, expected, result})
 		}
 		if r.Unfinished {
-			g.Footer = append(g.Footer, "warning: "+r.RunID+" did not end well or is still running: vipctl recover "+r.RunID)
+			g.Footer = append(g.Footer, "warning: "+r.RunID+" did not end well or is still running: vipctl recover "+text.ShellQuote(r.RunID))
 		}
 	}
 	if len(l.Items) == 0 {

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"strings"
 
 	"sigs.k8s.io/yaml"
 
@@ -152,7 +151,7 @@ type named interface{ Names() []string }
 // nameLines prints what a document is a list of, for a loop in the shell.
 func nameLines(_ Style, w io.Writer, doc any) error {
 	list, _ := doc.(named) // or the document has no such format
-	_, err := fmt.Fprintln(w, text.Printable(strings.Join(list.Names(), "\n")))
+	_, err := fmt.Fprintln(w, text.PrintableLines(list.Names()))
 	return err
 }
 
@@ -172,7 +171,7 @@ func asYAML(separator string) func(_ Style, w io.Writer, doc any) error {
 		if err != nil {
 			return err
 		}
-		out, err := yaml.JSONToYAML([]byte(text.Printable(string(data)))) // which refuses control characters
+		out, err := yaml.JSONToYAML([]byte(text.PrintableDocument(string(data)))) // which refuses control characters
 		if err != nil {
 			return err
 		}
@@ -181,7 +180,7 @@ func asYAML(separator string) func(_ Style, w io.Writer, doc any) error {
 }
 
 func writePrintable(w io.Writer, s string) error {
-	_, err := io.WriteString(w, text.Printable(s))
+	_, err := io.WriteString(w, text.PrintableDocument(s))
 	return err
 }
 

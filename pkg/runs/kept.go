@@ -13,6 +13,8 @@ import (
 
 	"github.com/adrg/xdg"
 	"github.com/oklog/ulid/v2"
+
+	"github.com/vipctl/vipctl/internal/text"
 )
 
 // Last names the newest run for Find.
@@ -46,14 +48,14 @@ func (e *UnreadableError) Unwrap() error { return fs.ErrPermission }
 
 // Hint says how to undo the fault, and how to make the runs readable.
 func (e *UnreadableError) Hint() string {
-	undo, own := fmt.Sprintf("sudo vipctl recover %q", e.Path), e.Path
+	undo, own := "sudo vipctl recover "+text.ShellQuote(e.Path), e.Path
 	switch {
 	case filepath.Dir(e.Path) == home():
 		own = home()
 	case strings.HasPrefix(home(), e.Path): // it is the directory of all runs
-		undo = fmt.Sprintf("sudo env XDG_STATE_HOME=%q vipctl recover", xdg.StateHome)
+		undo = fmt.Sprintf("sudo env XDG_STATE_HOME=%s vipctl recover", text.ShellQuote(xdg.StateHome))
 	}
-	return fmt.Sprintf(`%s; from then on you may read them after: sudo chown -R "$USER" %q`, undo, own)
+	return fmt.Sprintf(`%s; from then on you may read them after: sudo chown -R "$USER" %s`, undo, text.ShellQuote(own))
 }
 
 // Unreadable returns an *UnreadableError if there are runs that this user may not read, else nil.

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/vipctl/vipctl/internal/text"
 	"github.com/vipctl/vipctl/internal/typo"
 )
 
@@ -39,7 +40,7 @@ func (e *FileError) Hint() string {
 	if errors.Is(e.Err, fs.ErrNotExist) {
 		return "name another file with --talosconfig or TALOSCONFIG"
 	}
-	return "name another file with --talosconfig or TALOSCONFIG; try this one with: talosctl --talosconfig " + e.Path + " config info"
+	return "name another file with --talosconfig or TALOSCONFIG; try this one with: talosctl --talosconfig " + text.ShellQuote(e.Path) + " config info"
 }
 
 // ContextError says that the talosconfig has no such context.
@@ -59,7 +60,7 @@ func (e *ContextError) Error() string {
 // Hint suggests the context that was probably meant, or lists all.
 func (e *ContextError) Hint() string {
 	if near := typo.Meant(e.Context, e.Known); near != "" {
-		return "did you mean --context " + near + "?"
+		return "did you mean --context " + text.ShellQuote(near) + "?"
 	}
 	return "choose one with --context: " + strings.Join(e.Known, ", ")
 }
@@ -82,7 +83,7 @@ func (e *EndpointsError) Unwrap() error { return e.Err }
 
 // Hint names what to try.
 func (e *EndpointsError) Hint() string {
-	return "name control-plane nodes with --endpoints, or once and for all: talosctl config endpoint --context " + e.Context + " ADDRESS..."
+	return "name control-plane nodes with --endpoints, or once and for all: talosctl config endpoint --context " + text.ShellQuote(e.Context) + " ADDRESS..."
 }
 
 // CertificateError says that the client certificate of the context is not valid now.

@@ -191,7 +191,8 @@ func runFailoverTest(ctx context.Context, f *factory.Factory, opts *failoverOpti
 		cooldown := cmp.Or(opts.Cooldown, d.first.Timing.Lease, vip.DefaultLease)
 		for i, drill := range drills {
 			if len(drills) > 1 {
-				d.streams.Errorf("\nDrill %d of %d: %s", i+1, len(drills), drill.Mode.Name)
+				d.streams.Errorf("")
+				d.streams.Errorf("Drill %d of %d: %s", i+1, len(drills), drill.Mode.Name)
 			}
 			if err := d.prepare(ctx, &drill); err != nil {
 				return err

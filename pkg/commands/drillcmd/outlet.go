@@ -49,7 +49,7 @@ func (w *drillWorld) openOutlet(ctx context.Context, node cluster.Node) (chaos.P
 const blind = "its statusCommand says off if it cannot know"
 
 func unusable(node, reason string) error {
-	return cli.WithHint(cli.Refusef("the power switch of %s cannot be used: %s", node, reason), "vipctl power test %s", node)
+	return cli.WithHint(cli.Refusef("the power switch of %s cannot be used: %s", node, reason), "vipctl power test %s", text.ShellQuote(node))
 }
 
 // drillSwitch makes a power switch a chaos.PowerSwitch.

@@ -11,6 +11,7 @@ import (
 	"github.com/vipctl/vipctl/internal/cli"
 	"github.com/vipctl/vipctl/internal/factory"
 	"github.com/vipctl/vipctl/internal/pause"
+	"github.com/vipctl/vipctl/internal/text"
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/power"
 )
@@ -142,7 +143,7 @@ func mayCut(ctx context.Context, f *factory.Factory, sw *powerSwitch, restores b
 			if n.Name == sw.node {
 				node = n
 			} else if same, _ := state.Machine.Is(n.Machine.Value); same {
-				return nil, cli.WithHint(cli.Refusef("the power switch configured for %s belongs to %s", sw.node, n.Name), "vipctl power test %s", sw.node)
+				return nil, cli.WithHint(cli.Refusef("the power switch configured for %s belongs to %s", sw.node, n.Name), "vipctl power test %s", text.ShellQuote(sw.node))
 			}
 		}
 	}

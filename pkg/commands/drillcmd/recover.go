@@ -76,7 +76,7 @@ stops the warnings about it. The run itself is kept.`,
 			err = recoverRun(cmd.Context(), f, run, wait)
 			_, isUnderWay := errors.AsType[*cli.RefusedError](err)
 			if err != nil && !isUnderWay && cmd.Context().Err() == nil {
-				f.Streams.Errorf("if the cluster of this run is gone for good: vipctl recover %s --forget", id)
+				f.Streams.Errorf("if the cluster of this run is gone for good: vipctl recover %s --forget", text.ShellQuote(id))
 			}
 			return err
 		},
@@ -291,7 +291,7 @@ func recoverWithoutRun(ctx context.Context, f *factory.Factory) error {
 	}
 	switch {
 	case len(off) > 0:
-		return cli.WithHint(&cli.CodeError{Code: cli.ExitBad, Err: fmt.Errorf("%s has no power", text.List(off))}, "vipctl power on %s", off[0])
+		return cli.WithHint(&cli.CodeError{Code: cli.ExitBad, Err: fmt.Errorf("%s has no power", text.List(off))}, "vipctl power on %s", text.ShellQuote(off[0]))
 	case len(unknown) > 0:
 		return &cli.CodeError{Code: cli.ExitInconclusive, Err: fmt.Errorf("cannot tell whether %s has power", text.List(unknown))}
 	case unreadable != nil:
@@ -332,10 +332,10 @@ func WarnOfUnfinished(streams *cli.Streams, switched string) {
 		var roll rollRecord
 		switch isRoll := run.Roll(&roll) == nil; {
 		case u.Mode == cycleMode:
-			what = "vipctl power cycle " + u.Target
+			what = "vipctl power cycle " + text.ShellQuote(u.Target)
 		case isRoll && len(roll.Left) > 0:
-			what, next = "a roll", ", or vipctl roll --continue "+run.ID+" for the remaining nodes"
+			what, next = "a roll", ", or vipctl roll --continue "+text.ShellQuote(run.ID)+" for the remaining nodes"
 		}
-		streams.Errorf("warning: %s%s on this machine did not end well, or still runs: vipctl recover %s%s", what, of, run.ID, next)
+		streams.Errorf("warning: %s%s on this machine did not end well, or still runs: vipctl recover %s%s", what, of, text.ShellQuote(run.ID), next)
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/vipctl/vipctl/internal/cli"
 	"github.com/vipctl/vipctl/internal/factory"
 	"github.com/vipctl/vipctl/internal/pause"
+	"github.com/vipctl/vipctl/internal/text"
 	"github.com/vipctl/vipctl/pkg/chaos"
 	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/cluster"
@@ -145,7 +146,7 @@ func (o *rollOptions) plan(now chaos.State) (lines []string) {
 		will = "This would "
 	}
 	if len(o.Command) > 0 {
-		does = "run " + strings.Join(o.Command, " ") + " for "
+		does = "run " + text.ShellJoin(o.Command) + " for "
 	}
 	does += strings.Join(o.Left, ", then ")
 	ownsVIP, several := o.Left[len(o.Left)-1] == now.Owner, len(now.Snapshot.VIPs) > 1 // then each can move with its own node
@@ -155,7 +156,7 @@ func (o *rollOptions) plan(now chaos.State) (lines []string) {
 	lines = []string{will + does + "."}
 	isFirst := len(o.Done) == 0 && !o.NoReboot // later, the last node of the roll has always just booted
 	if may, err := checks.Assess(now.Snapshot).CanI(checks.Reboot, o.Left[0]); isFirst && err == nil && may.Answer == checks.CannotSay {
-		lines = append(lines, "Careful: vipctl can-i reboot "+o.Left[0]+" cannot tell: "+may.Reason+".")
+		lines = append(lines, "Careful: vipctl can-i reboot "+text.ShellQuote(o.Left[0])+" cannot tell: "+may.Reason+".")
 	}
 	if !o.until.IsZero() {
 		lines = append(lines, "No node starts that would not be back by "+o.until.Local().Format("15:04 on Monday")+".")
@@ -272,7 +273,7 @@ func (t *turn) recovered(ctx context.Context, before chaos.State, target string,
 		return now, t.missing
 	}
 	if name := before.Snapshot.Node(target).InKubernetes(); t.w.Kube.Cordoned(ctx, addressesOf(now.Snapshot), name) {
-		t.missing = fmt.Errorf("%w; %s is cordoned, perhaps because its drain took too long: kubectl uncordon %s", t.missing, target, name)
+		t.missing = fmt.Errorf("%w; %s is cordoned, perhaps because its drain took too long: kubectl uncordon %s", t.missing, target, text.ShellQuote(name))
 	}
 	return now, nil
 }

@@ -122,7 +122,7 @@ func runError(name string, run *runs.Run, err error) error {
 	if name == runs.Last {
 		name = run.ID
 	}
-	return cli.WithHint(err, "vipctl recover %s", name)
+	return cli.WithHint(err, "vipctl recover %s", text.ShellQuote(name))
 }
 
 func completeRuns(n int) cobra.CompletionFunc {

@@ -37,9 +37,9 @@ func TestRunsOfAnotherUser(t *testing.T) {
 		shut    string // the directory that only root may read, below the state directory
 		recover string // in the hint
 	}{
-		{"one run", "vipctl/runs/RUN", `sudo vipctl recover "DIR/vipctl/runs/RUN"`},
-		{"all runs", "vipctl/runs", `sudo env XDG_STATE_HOME="DIR" vipctl recover`},
-		{"the state directory", "", `sudo env XDG_STATE_HOME="DIR" vipctl recover`},
+		{"one run", "vipctl/runs/RUN", `sudo vipctl recover DIR/vipctl/runs/RUN`},
+		{"all runs", "vipctl/runs", `sudo env XDG_STATE_HOME=DIR vipctl recover`},
+		{"the state directory", "", `sudo env XDG_STATE_HOME=DIR vipctl recover`},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			run, _, done := cut(t, "cp-1")

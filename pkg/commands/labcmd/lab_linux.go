@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/vipctl/vipctl/internal/cli"
+	"github.com/vipctl/vipctl/internal/text"
 	"github.com/vipctl/vipctl/pkg/lab"
 	"github.com/vipctl/vipctl/pkg/lab/process"
 	"github.com/vipctl/vipctl/pkg/report"
@@ -73,7 +74,7 @@ func defaultName() string { return cmp.Or(os.Getenv(lab.EnvName), lab.DefaultNam
 // noArgs refuses arguments, which users mostly mean as a lab's name.
 func noArgs(cmd *cobra.Command, args []string) error {
 	if err := cli.NoArgs(cmd, args); err != nil {
-		return cli.WithHint(err, "give the lab's name with a flag: `%s --name %s`", cmd.CommandPath(), args[0])
+		return cli.WithHint(err, "give the lab's name with a flag: `%s --name %s`", cmd.CommandPath(), text.ShellQuote(args[0]))
 	}
 	return nil
 }

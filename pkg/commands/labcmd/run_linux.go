@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/vipctl/vipctl/internal/cli"
+	"github.com/vipctl/vipctl/internal/text"
 	"github.com/vipctl/vipctl/pkg/lab"
 )
 
@@ -156,7 +157,7 @@ func execIn(name string) string {
 	if name == defaultName() {
 		return "vipctl lab exec --"
 	}
-	return "vipctl lab exec --name " + name + " --"
+	return "vipctl lab exec --name " + text.ShellQuote(name) + " --"
 }
 
 func newExec(s *session) *cobra.Command {

@@ -134,7 +134,7 @@ func testServices(ctx context.Context, f *factory.Factory, opts *monitorOptions)
 			refused++
 			answer = "not accepted: " + err.Error()
 		}
-		_, _ = fmt.Fprintf(f.Streams.Out, "%s: %s\n", s.Name, answer)
+		_, _ = fmt.Fprintln(f.Streams.Out, text.Printable(s.Name+": "+answer))
 	}
 	if refused > 0 {
 		return errors.New(text.Count(refused, "service has", "services have") + " not accepted the message")
