@@ -72,7 +72,7 @@ func TestMonitorBlames(t *testing.T) {
 			kill -INT $monitor; wait $monitor || :
 			run; sleep 5
 			for node in cp-1 cp-2 cp-3; do fault undo power-off $node; done
-			until_recorded "$known" 1; sleep 10`, "unknown", "cp-1, cp-2 and cp-3 crashed or lost power, and booted at the same moment", [2]float64{0.1, 0.99}},
+			until_recorded "$known" 1; sleep 10`, "unknown", "cp-1, cp-2 and cp-3 booted at about the same time, each after a crash or power loss", [2]float64{0.1, 0.99}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			lab := lab.in(t)

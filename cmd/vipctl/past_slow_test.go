@@ -22,23 +22,22 @@ type past struct {
 const settle = "wait 65s"
 
 var allPast = []past{
-	{"all were rebooted by one command", []string{"reboot NODE OWNER LEADER"}, "ALL were shut down at the same moment", false},
+	{"all were rebooted by one command", []string{"reboot NODE OWNER LEADER"}, "ALL shut down at about the same time", false},
 	{"all lost power", []string{"power-off NODE", "power-off OWNER", "power-off LEADER", "wait 5s", "undo --all"},
-		"ALL crashed or lost power, and booted at the same moment", false},
+		"ALL booted at about the same time", false},
 	{"the switch was off", []string{settle, "link-down NODE", "link-down OWNER", "link-down LEADER", "wait 45s", "undo --all"},
-		"no control-plane node could reach another, but none rebooted", false},
-	{"one hung", []string{settle, "freeze NODE", "wait 2m", "undo --all"}, "NODE hung, but did not reboot", false},
-	{"the leader of etcd hung", []string{settle, "freeze LEADER", "wait 1m", "undo --all"}, "LEADER hung, but did not reboot", false},
+		"several etcd members lost contact with each other", false},
+	{"one hung", []string{settle, "freeze NODE", "wait 2m", "undo --all"}, "other etcd members could not reach NODE, which did not reboot", false},
+	{"the leader of etcd hung", []string{settle, "freeze LEADER", "wait 1m", "undo --all"}, "other etcd members could not reach LEADER, which did not reboot", false},
 	{"one rebooted soon after another", []string{"reboot NODE", "wait 25s", "reboot OWNER"},
-		`OWNER rebooted \d+ s after NODE: if nobody ordered that`, true},
-	{"the leader of etcd rebooted, and the VIP stayed", []string{settle, "reboot LEADER"}, "etcd had to elect another leader because LEADER", false},
+		`OWNER rebooted \d+ s after NODE: if that was not planned`, true},
 	{"one crashed twice", []string{"power-off NODE", "undo --all", "sound", "wait 30s", "power-off NODE", "undo --all"},
-		"NODE crashed again", true},
-	{"a disk was full", []string{settle, "etcd-kill NODE --disk-full"}, "etcd on NODE exited, and runs again: its disk was full", false},
-	{"the database of etcd was full", []string{"etcd-nospace NODE", "wait 10s", "undo --all"}, "etcd's database on NODE had reached its quota", false},
-	{"etcd was killed", []string{settle, "etcd-kill NODE"}, "etcd on NODE exited, and runs again: the reason is unknown, as when it is killed", false},
+		"NODE crashed within minutes of the previous boot", true},
+	{"a disk was full", []string{settle, "etcd-kill NODE --disk-full"}, "etcd on NODE exited and was restarted: its disk was full", false},
+	{"the database of etcd was full", []string{"etcd-nospace NODE", "wait 10s", "undo --all"}, "the etcd database on NODE reached its quota", false},
+	{"etcd was killed", []string{settle, "etcd-kill NODE"}, "etcd on NODE exited and was restarted: the reason is unknown", false},
 	{"a kube-apiserver was killed", []string{"apiserver-kill NODE --once --memory"}, "the kube-apiserver of NODE was killed for lack of memory", false},
-	{"a certificate had expired", []string{settle, "etcd-kill NODE --expired-cert", "wait 45s", "undo --all"}, "the other nodes refused the certificate of etcd on NODE: it had expired", false},
+	{"a certificate had expired", []string{settle, "etcd-kill NODE --expired-cert", "wait 45s", "undo --all"}, "etcd peer connections of NODE failed certificate validation", false},
 }
 
 // TestPast makes trouble, ends it, and waits a minute. Doctor must say that all is well, what happened, and nothing else. With -artifacts

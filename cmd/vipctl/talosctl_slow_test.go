@@ -63,6 +63,8 @@ func talosctl(args []string) error {
 		_, err = c.EtcdAlarmDisarm(ctx)
 	case "etcd defrag":
 		_, err = c.EtcdDefragment(ctx)
+	case "etcd forfeit-leadership":
+		_, err = c.EtcdForfeitLeadership(ctx, &machineapi.EtcdForfeitLeadershipRequest{})
 	case "etcd remove-member":
 		id, _ := strconv.ParseUint(words[2], 16, 64)
 		return c.EtcdRemoveMemberByID(ctx, &machineapi.EtcdRemoveMemberByIDRequest{MemberId: id})

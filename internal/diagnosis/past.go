@@ -9,51 +9,47 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// What is over, by what the nodes' etcds logged of each other.
+// Notes about past events. Each note states what the nodes recorded. An inference follows the label "Likely cause", and
+// only if the logs of several nodes support it.
 var (
-	networkWasDown = &kind{Check: EtcdPeers, Grade: Note,
-		what: "no control-plane node could reach another, but none rebooted: check the network between them, such as a switch or its power"}
+	membersLostContact = &kind{Check: EtcdPeers, Grade: Note,
+		what: "several etcd members lost contact with each other. Likely cause: the network between the nodes"}
+	pairLostContact = &kind{Check: EtcdPeers, Grade: Note,
+		what: "the etcd members on {nodes} lost contact with each other"}
 	wasCutOff = &kind{Check: EtcdPeers, Grade: Note,
-		what: "{nodes} and the other nodes could not reach each other, but {it|they} did not reboot: check {its|their} cable, network card and switch port"}
+		what: "etcd on {nodes} kept running but lost contact with other members. Likely cause: the network connection of {nodes}"}
+	wasStalled = &kind{Check: EtcdPeers, Grade: Note,
+		what: "other etcd members could not reach {nodes}, which did not reboot. Likely cause: the node or its etcd was stalled"}
 	hadExpired = &kind{Check: EtcdPeers, Grade: Note,
-		what: "the other nodes refused the certificate of etcd on {nodes}: it had expired, or the clock of {nodes} was wrong"}
-	hung = &kind{Check: EtcdPeers, Grade: Note,
-		what: "{nodes} hung, but did not reboot: check {its|their} disk and, if it is a virtual machine, what its host did then, such as a backup"}
-	leaderWentDown = &kind{Check: EtcdOneLeader, Grade: Note,
-		what: "etcd had to elect another leader because {nodes} went down: every kube-apiserver failed until then, wherever the VIP was"}
-	leaderWasRemoved = &kind{Check: EtcdOneLeader, Grade: Note,
-		what: "etcd had to elect another leader, and the former one is not a member any more: before you delete a machine, let its node leave etcd"}
-	hadNoLeader = &kind{Check: EtcdOneLeader, Grade: Note,
-		what: "etcd had no leader, but no node rebooted: check the network between the nodes, and the disks or the host that they share"}
-	slowLeader = &kind{Check: EtcdOneLeader, Grade: Note,
-		what: "{nodes} lost the leadership of etcd{| in turn}, so every kube-apiserver failed for a moment: {its disk, machine or network was|the disks or the host that they share were} too slow, for example during a backup"}
-	lostLeader = &kind{Check: EtcdOneLeader, Grade: Note,
-		what: "{nodes} lost the leader of etcd for a moment, but the other nodes did not: {its|their} disk, machine or network was too slow"}
-	hadNoMajority = &kind{Check: EtcdQuorum, Grade: Note,
-		what: "etcd had no majority until {nodes} booted: the Kubernetes API and the VIP were down"}
-	wasAway = &kind{Check: NodesUp, Grade: Note, instead: []*kind{crashedOnce},
-		what: "{nodes} did not respond until {it|they} booted{1}{2}"}
+		what: "etcd peer connections of {nodes} failed certificate validation. Likely cause: an expired certificate or a wrong clock"}
 	wasMissed = &kind{Check: EtcdPeers, Grade: Note,
-		what: "the other nodes could not reach {nodes}, which {has|have} booted since: whether {it|they} also went down then is unknown"}
+		what: "other etcd members could not reach {nodes}, which has rebooted since"}
+	hadNoLeader = &kind{Check: EtcdOneLeader, Grade: Note,
+		what: "etcd had no leader, and no node rebooted"}
+	leaderReplaced = &kind{Check: EtcdOneLeader, Grade: Note,
+		what: "etcd members lost contact with their leader on {nodes}{| in turn} and held an election"}
+	lostLeader = &kind{Check: EtcdOneLeader, Grade: Note,
+		what: "etcd on {nodes} temporarily had no leader"}
+	hadNoQuorum = &kind{Check: EtcdQuorum, Grade: Note,
+		what: "etcd had no quorum until {nodes} booted, so the Kubernetes API was unavailable"}
+	wasAway = &kind{Check: NodesUp, Grade: Note, instead: []*kind{crashedOnce},
+		what: "other etcd members could not reach {nodes} until it booted{1}"}
 	serversRestarted = &kind{Check: APIServerReady, Grade: Note,
-		what: "the kube-apiserver of {nodes} restarted, but {the node|the nodes} did not: {1}"}
+		what: "the kube-apiserver on {nodes} restarted without a reboot{1}"}
 	hadNoSpace = &kind{Check: EtcdAlarms, Grade: Note,
-		what: "etcd's database on {nodes} had reached its quota: Kubernetes could not write anything until the alarm was disarmed"}
+		what: "the etcd database on {nodes} reached its quota, which blocked writes until the alarm was disarmed"}
 	etcdHasEnded = &kind{Check: EtcdVoters, Grade: Note,
-		what: "etcd on {nodes} exited, and runs again: {1}"}
-	runtimeEnded = &kind{Check: EtcdVoters, Grade: Note, instead: []*kind{etcdHasEnded},
-		what: "etcd and the kube-apiserver on {nodes} exited together, but {the node|the nodes} did not reboot: the container runtime crashed, or memory ran out"}
+		what: "etcd on {nodes} exited and was restarted: {1}"}
 )
 
-// pastDay is how far back doctor looks.
+// pastDay is the age of the oldest events that doctor reports.
 const pastDay = 24 * time.Hour
 
-// findPast finds what happened in the last day and is over. One log shows that a node missed another; whether that node, its cable or
-// what connects all of them was the cause shows only if the logs of all nodes are compared.
+// findPast reports the events of the last day that are over, the oldest first.
 func findPast(d *Diagnosis, found *Symptoms) {
 	before := len(*found)
 	for _, e := range episodes(d) {
-		explain(d, found, &e)
+		reportEpisode(d, found, &e)
 	}
 	findEnded(d, found)
 	findSpaceAlarms(d, found)
@@ -65,10 +61,7 @@ func findPast(d *Diagnosis, found *Symptoms) {
 func findEnded(d *Diagnosis, found *Symptoms) {
 	for _, n := range d.Snapshot.Each() {
 		for _, e := range d.etcdEnds(n) {
-			if e.Of == "" && d.serverRestarted(n).Sub(e.To).Abs() < time.Minute {
-				found.addPast(e.To, e.To, runtimeEnded, []string{n.Name})
-			}
-			found.joinPast(e.To, e.To, etcdHasEnded, n.Name, ended(evidence.Short(e.Of)))
+			found.joinPast(e.To, e.To, etcdHasEnded, n.Name, exitReason(evidence.Short(e.Of)))
 		}
 	}
 }
@@ -84,21 +77,18 @@ func findSpaceAlarms(d *Diagnosis, found *Symptoms) {
 	}
 }
 
-// ended says why a process ended, in words if they are known.
-func ended(why string) string {
-	switch trouble := evidence.TroubleIn(why); {
-	case why == "":
-		return "the reason is unknown, as when it is killed for lack of memory"
-	case trouble == evidence.DiskFull:
-		return "its disk was full"
-	case trouble == evidence.DiskFails:
-		return "its disk failed: " + why
-	case trouble == evidence.Killed:
-		return "it was killed (" + why + "), for lack of memory or because it did not respond"
-	case why == "exit code 1":
-		return "it gave up (" + why + "), and its log says why"
+// exitReason describes why a process exited, given its last error or exit code.
+func exitReason(lastError string) string {
+	if lastError == "" {
+		return "the reason is unknown"
 	}
-	return why
+	if evidence.TroubleIn(lastError) == evidence.DiskFull {
+		return "its disk was full"
+	}
+	if evidence.TroubleIn(lastError) == evidence.Killed {
+		return "it was killed (" + lastError + ")"
+	}
+	return lastError
 }
 
 // findRestartedServers finds kube-apiservers that restarted without their nodes, and not because etcd was gone.
@@ -108,9 +98,9 @@ func findRestartedServers(d *Diagnosis, found *Symptoms) {
 		together := d.Nodes.NamesOf(func(other *cluster.Node) bool {
 			return !at.IsZero() && d.serverRestarted(other).Sub(at).Abs() < time.Minute
 		})
-		why := "an upgrade of Kubernetes, a change of the configuration or a new certificate does that"
+		why := ". Likely cause: a Kubernetes upgrade, a configuration change or a renewed certificate"
 		if code := n.StaticPod.Value.Ended.ExitCode; code != 0 {
-			why = ended(fmt.Sprintf("exit code %d", code))
+			why = ": " + exitReason(fmt.Sprintf("exit code %d", code))
 		}
 		lackedEtcd := slices.ContainsFunc(*found, func(f *Symptom) bool {
 			return slices.ContainsFunc(f.past, func(s span) bool { return s.covers(at) })
@@ -121,100 +111,114 @@ func findRestartedServers(d *Diagnosis, found *Symptoms) {
 	}
 }
 
-// serverRestarted is when the kube-apiserver of a node was last started again, the zero time if that was not in the last day or the
-// node had just booted.
+// serverRestarted returns when the kube-apiserver of a node last restarted, or the zero time if it did not within the
+// last day. A start soon after the boot or after the start of etcd, which waits for the bootstrap, is not a restart.
 func (d *Diagnosis) serverRestarted(n *cluster.Node) time.Time {
 	pod := n.StaticPod.Value
+	if !pod.Ready || pod.Ended.Reason == "OOMKilled" || d.Nodes.Ago(n, pod.StartedAt) >= pastDay {
+		return time.Time{}
+	}
 	at := d.Nodes.ByOurClock(n, pod.StartedAt)
-	hadBooted := !n.BootTime.Known() || at.Sub(n.BootTime.Value) <= evidence.QuietAfterFailure
-	if !pod.Ready || pod.Ended.Reason == "OOMKilled" || hadBooted || d.Nodes.Ago(n, pod.StartedAt) >= pastDay {
+	if !n.BootTime.Known() || at.Sub(n.BootTime.Value) <= evidence.QuietAfterFailure {
+		return time.Time{}
+	}
+	sinceEtcdStart := pod.StartedAt.Sub(evidence.Service(n, "etcd").Since)
+	if pod.Restarts == 0 && sinceEtcdStart.Abs() <= evidence.QuietAfterFailure {
 		return time.Time{}
 	}
 	return at
 }
 
-// explain says why members missed each other.
-func explain(d *Diagnosis, found *Symptoms, e *episode) { //nolint:gocyclo // one case for each cause
-	const election = 5 * time.Second // takes less
-	by, of := func(e pastEvent) string { return e.by }, func(e pastEvent) string { return e.of }
-	led := e.nodes(of, func(e pastEvent) bool { return e.What == cluster.LeaderLost })
-	isMissing := slices.ContainsFunc(e.events, func(e pastEvent) bool { return e.What == cluster.PeerLost })
-	leaderlessBy := e.nodes(by, func(e pastEvent) bool { return e.What == cluster.LeaderLost })
-	leaderless := e.nodes(by, func(e pastEvent) bool { return e.What == cluster.LeaderLost && e.lasted() > election })
-	inAll := slices.DeleteFunc(d.Nodes.Names(), func(name string) bool {
-		return slices.ContainsFunc(e.events, func(e pastEvent) bool { return e.What == cluster.PeerLost && e.by != name && e.of != name })
-	})
-	lost := e.nodes(of, func(e pastEvent) bool { return e.What == cluster.PeerLost })
-	switch {
-	case !isMissing:
-		lost = led
-	case len(inAll) == 1: // which misses the others as well
-		lost = inAll
+// reportEpisode adds the notes for an episode.
+func reportEpisode(d *Diagnosis, found *Symptoms, e *episode) {
+	hasCertificateError := slices.ContainsFunc(e.events, func(event pastEvent) bool { return event.Why != "" })
+	if common := e.commonNodes(d); hasCertificateError && len(common) == 1 {
+		found.addPast(e.from, e.to, hadExpired, common)
+		return
 	}
-	hadEtcd := func(name string) bool { return !d.etcdEndedAt(name, e) }
-	switch all := len(d.Snapshot.Nodes); {
-	case slices.Contains(led, ""):
-		found.addPast(e.from, e.to, leaderWasRemoved, nil)
-	case len(inAll) == 1 && slices.ContainsFunc(e.events, func(e pastEvent) bool { return e.Why != "" }):
-		found.addPast(e.from, e.to, hadExpired, inAll)
-	case len(e.bootedSince(d, e.from.Add(-apart))) > 0:
-		explainReboots(d, found, e, led)
-	case !slices.ContainsFunc(lost, hadEtcd): // so it was neither the machines nor their network
-	case all > 2 && len(leaderless) == all && !isMissing:
-		found.addPast(e.from, e.to, hadNoLeader, nil)
-	case all > 2 && (len(leaderless) == all || len(inAll) == 0):
-		found.addPast(e.from, e.to, networkWasDown, nil)
-	case len(leaderlessBy) == 1 && !isMissing && !slices.Contains(led, leaderlessBy[0]): // so there was no election
-		found.addPast(e.from, e.to, lostLeader, leaderlessBy)
-	case len(led) > 0 && !isMissing:
-		found.joinPast(e.from, e.to, slowLeader, led[0])
-	case len(inAll) != 1:
-	case len(e.bootedLater(d, inAll)) > 0:
-		found.addPast(e.from, e.to, wasMissed, inAll)
-	case e.noticed(inAll[0]):
-		found.addPast(e.from, e.to, wasCutOff, inAll)
-	case d.Snapshot.Node(inAll[0]).Past.Known(): // else it may have noticed
-		found.addPast(e.from, e.to, hung, inAll)
+	if len(e.bootedSince(d, e.from.Add(-apart))) > 0 {
+		reportReboots(d, found, e)
+		return
+	}
+	for _, n := range d.Snapshot.Each() {
+		since, wasLost := e.lostSince(n.Name)
+		if wasLost && n.BootTime.Value.After(e.to) && e.to.Sub(since) > evidence.QuietAfterFailure {
+			found.addPast(since, e.to, wasMissed, []string{n.Name})
+		}
+	}
+	e = e.withoutRestarts(d)
+	if slices.ContainsFunc(e.events, pastEvent.isPeerLoss) {
+		reportLostPeers(d, found, e)
+	} else if len(e.events) > 0 {
+		reportLostLeader(d, found, e)
 	}
 }
 
-// explainReboots says what is not said of reboots already: how long a node was away before, and what it did to etcd.
-func explainReboots(d *Diagnosis, found *Symptoms, e *episode, led []string) {
-	booted, missed := e.bootedSince(d, e.from), map[string]time.Time{}
-	for _, event := range slices.Backward(e.events) {
-		missed[event.of] = event.From
+// reportLostPeers reports an episode in which running members could not reach each other.
+func reportLostPeers(d *Diagnosis, found *Symptoms, e *episode) {
+	common, leaderless := e.commonNodes(d), e.leaderlessFor(electionTime)
+	allLeaderless := len(d.Snapshot.Nodes) > 2 && len(leaderless) == len(d.Snapshot.Nodes)
+	if len(common) == 0 || allLeaderless {
+		found.addPast(e.from, e.to, membersLostContact, nil)
+		return
 	}
-	if without := e.withoutMajority(d, booted); without != nil {
-		found.addPast(without.From, without.To, hadNoMajority, booted)
-		booted = slices.DeleteFunc(booted, func(name string) bool { // leaves those that had been gone before
-			since, isMissed := missed[name]
-			return !isMissed || since.After(without.From.Add(-apart))
-		})
+	// In a short outage, only one pair of members may fail a probe. The isolated member is the one without a leader.
+	if len(common) == 2 && len(leaderless) == 1 && slices.Contains(common, leaderless[0]) {
+		common = leaderless
+	}
+	switch {
+	case len(common) == 2:
+		found.addPast(e.from, e.to, pairLostContact, common)
+	case e.noticed(common[0]):
+		found.addPast(e.from, e.to, wasCutOff, common)
+	case d.Snapshot.Node(common[0]).Past.Known(): // without its log, a stall cannot be told from a network failure
+		found.addPast(e.from, e.to, wasStalled, common)
+	}
+}
+
+// reportLostLeader reports an episode that consists of leader losses. The logs do not show their cause.
+func reportLostLeader(d *Diagnosis, found *Symptoms, e *episode) {
+	leaderless, first := e.leaderlessFor(electionTime), e.events[0]
+	hasOneObserver := !slices.ContainsFunc(e.events, func(event pastEvent) bool { return event.by != first.by })
+	switch {
+	case len(leaderless) == len(d.Snapshot.Nodes):
+		found.addPast(e.from, e.to, hadNoLeader, nil)
+	case len(leaderless) > 0:
+		found.addPast(e.from, e.to, lostLeader, leaderless)
+	case hasOneObserver:
+		found.addPast(e.from, e.to, lostLeader, []string{first.by})
+	default:
+		found.joinPast(e.from, e.to, leaderReplaced, first.of)
+	}
+}
+
+// reportReboots reports an episode in which nodes booted: a loss of quorum, and nodes that crashed or were unreachable
+// for long. A planned reboot or shutdown that kept the quorum is not reported.
+func reportReboots(d *Diagnosis, found *Symptoms, e *episode) {
+	booted := e.bootedSince(d, e.from)
+	noQuorum := e.withoutMajority(d, booted)
+	if noQuorum != nil {
+		found.addPast(noQuorum.From, noQuorum.To, hadNoQuorum, booted)
 	}
 	for _, name := range booted {
-		n, since, how, then := d.Snapshot.Node(name), e.from, "", ""
-		if at, isMissed := missed[name]; isMissed {
-			since = at
+		n := d.Snapshot.Node(name)
+		since, wasLost := e.lostSince(name)
+		if !wasLost || since.After(n.BootTime.Value) {
+			continue
 		}
-		_, crashed := d.Nodes.HasCrashed(n)
-		_, ordered := d.Nodes.WasShutDown(n)
-		wasLong := n.BootTime.Value.Sub(since) > evidence.QuietAfterFailure
-		switch {
-		case crashed && wasLong:
-			how = ": it had hung, lost power or lost its network"
-		case crashed:
-			how = ": it had crashed or lost power"
-		case ordered:
-			how = ": it was still running, so its etcd or its network had failed"
+		if noQuorum != nil && since.After(noQuorum.From.Add(-apart)) { // the note about the quorum covers this node
+			continue
 		}
-		hasLed := slices.Contains(led, name) && len(booted) < len(d.Snapshot.Nodes)
-		if hasLed {
-			then = "; it led etcd, so every kube-apiserver failed for a moment"
+		if _, crashed := d.Nodes.HasCrashed(n); crashed {
+			found.addPast(since, n.BootTime.Value, wasAway, []string{name}, " after a crash or power loss")
+			continue
 		}
-		if crashed || wasLong {
-			found.addPast(since, n.BootTime.Value, wasAway, []string{name}, how, then)
-		} else if hasLed {
-			found.addPast(e.from, e.from, leaderWentDown, []string{name})
+		unexplainedUntil := n.BootTime.Value
+		if ago, wasShutDown := d.Nodes.WasShutDown(n); wasShutDown {
+			unexplainedUntil = d.Snapshot.TakenAt.Add(-ago)
+		}
+		if unexplainedUntil.Sub(since) > evidence.QuietAfterFailure {
+			found.addPast(since, n.BootTime.Value, wasAway, []string{name}, "")
 		}
 	}
 }

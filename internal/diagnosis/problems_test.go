@@ -47,7 +47,7 @@ func TestProblems(t *testing.T) {
 		})), "fail vip-answers [cp-1]"},
 		{"the kernel has given up the disk of one", snap.Healthy(3, snap.KubeletIs(3, "Waiting"), snap.Node(3, func(n *cluster.Node) {
 			n.Logs = []cluster.LogLine{{Of: cluster.KernelLog, Line: "nvme nvme0: Disabling device after reset failure: -19"}}
-		})), "fail kubelet-runs [cp-3]"},
+		})), "fail kubelet-runs [cp-3]; warn nodes-up [cp-3]"},
 		{"all is well", snap.Healthy(3), ""},
 		{"five nodes", snap.Healthy(5), ""},
 		{"a single node is sound as what it is", snap.Healthy(1), "note etcd-quorum []"},

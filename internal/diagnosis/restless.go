@@ -16,11 +16,11 @@ var (
 		means: "clients lose their connections each time", shows: meansAndEffects,
 		do: []remedy.Step{
 			remedy.Run("vipctl owner --history"),
-			remedy.Say("it says why each time: a node that loses its session with etcd is too slow or cut off for moments; see the log of its etcd:"),
+			remedy.Say("if the history shows that a node lost its etcd session, read the etcd log:"),
 			remedy.Run("talosctl -n {at} logs etcd"),
 		}}
 	manyTerms = &kind{Check: EtcdOneLeader, Grade: Note,
-		what: "etcd has elected a leader {1} times: unless this cluster is years old, its members lose each other again and again, because of a slow disk or network (\"took too long\" in talosctl logs etcd shows when)"}
+		what: "etcd is in raft term {1}, which is high unless the cluster is years old. Likely cause: repeated elections due to a slow disk or network (search talosctl logs etcd for \"took too long\")"}
 )
 
 const (

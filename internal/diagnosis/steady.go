@@ -1,6 +1,7 @@
 package diagnosis
 
 import (
+	"maps"
 	"slices"
 	"time"
 
@@ -14,76 +15,68 @@ import (
 // Nodes that may fail at any time.
 var (
 	crashesAgain = &kind{Check: NodesUp, Grade: Note, instead: []*kind{wasAway},
-		what:    "{nodes} crashed again {1} ago, {2} the previous boot{4}",
+		what:    "{nodes} crashed {2} the previous boot, and booted {1} ago{4}",
 		forbids: ban{actions: allActions, answer: Unknown, why: "{nodes} crashed {2} the previous boot, and booted {1} ago: wait until {it has|they have} run for {3}"},
 		do: []remedy.Step{
 			remedy.Run("talosctl -n {at} memory"),
 			remedy.Say("if that is not short, check the console, the power supply and the BMC's log: what the kernel said last is only there"),
 		}}
 	crashedOnce = &kind{Check: NodesUp, Grade: Note,
-		what: "{nodes} crashed or lost power, and booted {1} ago; the end of {its|their} log is lost"}
+		what: "{nodes} booted {1} ago after a crash or power loss"}
 	crashedSoon = &kind{Check: NodesUp, Grade: Note, instead: []*kind{wasAway},
-		what:    "{nodes} crashed {1} ago, only {2} after the previous boot: find out why before another node gets a new release",
+		what:    "{nodes} crashed within {2} of the previous boot, and booted {1} ago: find the cause before upgrading another node",
 		forbids: ban{actions: onlyUpgrade, answer: Unknown}}
 	rebootedToo = &kind{Check: NodesUp, Grade: Note,
-		what:    "{nodes} rebooted {1} after {2}: if nobody ordered that, find out why before another node goes down: a host, a watchdog or a power supply can do that",
+		what:    "{nodes} rebooted {1} after {2}: if that was not planned, find the cause before taking another node down",
 		forbids: ban{actions: allActions, answer: Unknown}}
 	hadRebootedToo   = like(rebootedToo, func(k *kind) { k.forbids = ban{} })
-	wentDownTogether = &kind{Check: NodesUp, Grade: Note,
-		what:    "{nodes} {2} at the same moment, but not {1}: look for what only they share, such as a power strip, a UPS, a hypervisor or a driver",
+	shutDownTogether = &kind{Check: NodesUp, Grade: Note,
+		what:    "{nodes} shut down at about the same time and booted again. To reboot nodes one at a time, use vipctl roll",
 		instead: []*kind{crashedSoon, crashedOnce, rebootedToo, hadRebootedToo}}
-	allRebooted = &kind{Check: NodesUp, Grade: Note,
-		what:    "{nodes} were shut down at the same moment, and booted again: one command, one change or their host did that; vipctl roll takes nodes down one after the other",
-		instead: []*kind{crashedSoon, crashedOnce, leaderWentDown, rebootedToo, hadRebootedToo}}
-	allLostPower = &kind{Check: NodesUp, Grade: Note,
-		what:    "{nodes} crashed or lost power, and booted at the same moment: look for what they share, such as a power supply or a hypervisor",
-		instead: []*kind{crashedSoon, crashedOnce, leaderWentDown, rebootedToo, hadRebootedToo}}
+	// A node does not record when it crashed, so nodes that booted together may have gone down far apart.
+	bootedTogether = &kind{Check: NodesUp, Grade: Note,
+		what:    "{nodes} booted at about the same time, each after a crash or power loss",
+		instead: []*kind{crashedSoon, crashedOnce, rebootedToo, hadRebootedToo}}
 	etcdEndsAgain = &kind{Check: EtcdVoters, Grade: Note, needs: machine, instead: []*kind{etcdHasEnded},
 		what:    "etcd on {nodes} keeps exiting, most recently {1} ago{2}",
 		forbids: ban{actions: allActions, answer: Unknown, why: "etcd on {nodes} keeps exiting, most recently {1} ago: wait until it has run for ten minutes"},
 		do:      readEtcdLog}
 )
 
-// sameMoment is how far apart two nodes go down that have the same cause.
+// sameMoment is the longest gap between two shutdowns or boots that count as simultaneous.
 const sameMoment = 15 * time.Second
 
-// findCommonEnd finds nodes that went down within the last day at the same moment. What has booted since may have gone down with them.
+// findCommonEnd reports nodes that shut down together, or booted together after a crash, within the last day.
 func findCommonEnd(d *Diagnosis, found *Symptoms) {
+	findSimultaneous(d, found, bootedTogether, d.Nodes.HasCrashed)
+	findSimultaneous(d, found, shutDownTogether, d.Nodes.WasShutDown)
+}
+
+// findSimultaneous reports each group of nodes on which an event occurred less than sameMoment after the previous one.
+func findSimultaneous(d *Diagnosis, found *Symptoms, k *kind, event func(*cluster.Node) (ago time.Duration, occurred bool)) {
+	times := map[string]time.Time{}
 	for _, n := range d.Snapshot.Each() {
-		wentDown, how := d.Nodes.HasCrashed, "crashed or lost power"
-		if _, crashed := d.Nodes.HasCrashed(n); !crashed {
-			wentDown, how = d.Nodes.WasShutDown, "were shut down"
+		if ago, occurred := event(n); occurred && ago < pastDay {
+			times[n.Name] = d.Snapshot.TakenAt.Add(-ago)
 		}
-		ago, wasDown := wentDown(n)
-		if !wasDown {
-			continue
+	}
+	names := slices.SortedFunc(maps.Keys(times), func(a, b string) int { return times[a].Compare(times[b]) })
+	for len(names) > 0 {
+		size := 1
+		for size < len(names) && times[names[size]].Sub(times[names[size-1]]) < sameMoment {
+			size++
 		}
-		same := []string{n.Name}
-		for range d.Snapshot.Nodes { // each may have gone down shortly after the one before
-			same = d.Nodes.NamesOf(func(other *cluster.Node) bool {
-				otherAgo, alsoDown := wentDown(other)
-				return alsoDown && slices.ContainsFunc(same, func(name string) bool {
-					sameAgo, _ := wentDown(d.Snapshot.Node(name))
-					return (sameAgo - otherAgo).Abs() < sameMoment
-				})
-			})
-		}
-		ranOn := d.Nodes.NamesOf(func(n *cluster.Node) bool {
-			hasBootedSince := n.BootTime.Known() && d.Snapshot.TakenAt.Sub(n.BootTime.Value) < ago
-			return !slices.Contains(same, n.Name) && !hasBootedSince
-		})
-		k := map[bool]*kind{true: allLostPower, false: allRebooted}[how != "were shut down"]
-		if len(ranOn) > 0 {
-			k = wentDownTogether
-		}
-		if ago < pastDay && len(same) > 1 {
-			began, ended := d.Snapshot.TakenAt.Add(-ago), time.Time{}
-			for _, name := range same {
-				ended = slices.MaxFunc([]time.Time{ended, d.Snapshot.Node(name).BootTime.Value}, time.Time.Compare)
+		from, to := times[names[0]], times[names[size-1]]
+		group := d.Nodes.NamesOf(func(n *cluster.Node) bool { return slices.Contains(names[:size], n.Name) })
+		for _, name := range group {
+			if booted := d.Snapshot.Node(name).BootTime.Value; booted.After(to) {
+				to = booted
 			}
-			found.addPast(began, slices.MaxFunc([]time.Time{began, ended}, time.Time.Compare), k, same, text.List(ranOn), how)
-			return
 		}
+		if size > 1 {
+			found.addPast(from, to, k, group)
+		}
+		names = names[size:]
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/vipctl/vipctl/internal/logline"
 	"github.com/vipctl/vipctl/internal/text"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
@@ -100,11 +101,9 @@ func TroubleOf(s cluster.Service) Trouble {
 	return TroubleIn(s.Why)
 }
 
-// LostDisk reports whether the services of a node have lost their disk, with what one of them says of it. If none does, one must have
-// stopped while the kernel reports errors of a disk or its file system.
-func LostDisk(n *cluster.Node) (said string, lost bool) {
-	held := Held(n)
-	for _, s := range held {
+// StorageError returns the error of a service that failed to read or write its files.
+func StorageError(n *cluster.Node) (message string, failed bool) {
+	for _, s := range Held(n) {
 		switch {
 		case TroubleOf(s) == DiskFails:
 			return Reason(s), true
@@ -112,10 +111,21 @@ func LostDisk(n *cluster.Node) (said string, lost bool) {
 			return Short(n.EtcdError.Value), true
 		}
 	}
-	return "", len(held) > 0 && slices.ContainsFunc(n.Logs, func(l cluster.LogLine) bool { return l.Of == cluster.KernelLog && brokenDisk.MatchString(l.Line) })
+	return "", false
 }
 
-var brokenDisk = regexp.MustCompile(`I/O error|^(nvme|ata|XFS|EXT4)`)
+// KernelDiskError returns the disk error in the kernel log of a node on which a service is down, or "" if there is none.
+func KernelDiskError(n *cluster.Node) string {
+	if len(Held(n)) == 0 {
+		return ""
+	}
+	for _, log := range n.Logs {
+		if log.Of == cluster.KernelLog && logline.IsDiskError(log.Line) {
+			return log.Line
+		}
+	}
+	return ""
+}
 
 // EtcdTrouble finds what keeps a node's etcd from running, also by its log.
 func EtcdTrouble(n *cluster.Node) Trouble {

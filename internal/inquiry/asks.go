@@ -70,8 +70,10 @@ func stillRunning(d *diagnosis.Diagnosis, n *cluster.Node) (logs []string) {
 	lost, _ := evidence.LostTo(n)
 	_, left := d.Nodes.HoldsBoot(n)
 	held := evidence.Held(n)
-	isDisk := func(s cluster.Service) bool { return evidence.TroubleOf(s) == evidence.DiskFails }
-	if left > 0 || lost >= evidence.ManyLost || len(held) > 1 || slices.ContainsFunc(held, isDisk) {
+	mayBeDisk := func(s cluster.Service) bool {
+		return evidence.TroubleOf(s) == evidence.DiskFails || (s.ID == "etcd" && evidence.EndsByItself(s))
+	}
+	if left > 0 || lost >= evidence.ManyLost || len(held) > 1 || slices.ContainsFunc(held, mayBeDisk) {
 		logs = append(logs, cluster.KernelLog)
 	}
 	return logs

@@ -16,6 +16,9 @@ import (
 	"github.com/vipctl/vipctl/pkg/talos"
 )
 
+// maxKernelMessageAge is the age beyond which a kernel message is not evidence for a current failure.
+const maxKernelMessageAge = time.Hour
+
 // inquiry is one closer look at a cluster.
 type inquiry struct {
 	snap    *cluster.Snapshot
@@ -68,7 +71,8 @@ func (q *inquiry) readLog(ctx context.Context, log nodeLog, at cluster.Node) {
 	line := cluster.LogLine{Of: log.of}
 	switch log.of {
 	case cluster.KernelLog:
-		line.Line, line.Times = logline.OfKernel(words)
+		nodeTime := q.snap.TakenAt.Add(evidence.Seconds(evidence.ClockOf(&at).Ahead))
+		line.Line, line.Times = logline.OfKernel(words, nodeTime.Add(-maxKernelMessageAge))
 	case "etcd": // it runs, or its log would have been read before
 		line.Line = logline.SlowDisk(words)
 		q.noteSilence(at, words)

@@ -13,10 +13,24 @@ var ofDmesg = regexp.MustCompile(`^\w+: +\w+: \[([^\]]*)\]: `)
 // linkDown is how network cards report that they have lost their link.
 var linkDown = regexp.MustCompile(`[Ll]ink (is |status definitely )?[Dd]own`)
 
+// installableDisk matches the block devices that Talos can be installed on. It excludes optical drives, loop devices and
+// network block devices such as rbd.
+const installableDisk = `(sd[a-z]|x?vd[a-z]|nvme\d|mmcblk\d|md\d|dm-\d)`
+
+// diskError matches failed requests, unresponsive NVMe controllers, and failures of XFS, which Talos uses for its own data.
+var diskError = regexp.MustCompile(strings.Join([]string{
+	`(I/O|critical medium|device offline|timeout) error, dev ` + installableDisk,
+	`nvme nvme\d+: (I/O .*timeout|Device not ready|controller is down|.*(reset|probe) failure)`,
+	`XFS \(` + installableDisk + `\w*\): .*([Cc]orruption|I/O [Ee]rror|log mount failed|has been shut down)`,
+}, "|"))
+
+// IsDiskError reports whether a kernel message is an error of a disk that can be the system disk.
+func IsDiskError(message string) bool { return diskError.MatchString(message) }
+
 // broken are lines that report a fault whatever their level is, the gravest first. Talos writes into the kernel's log too: of what
 // it reports there, only failed tasks and volumes count, and the controllers that make what a control plane is made of.
 var broken = []*regexp.Regexp{
-	regexp.MustCompile(`I/O error, dev|nvme\S* .*(timeout|not ready|reset failure)|^ata[\d.]+: (exception|failed command)|XFS \(\S+\): .*([Cc]orruption|failed)|EXT4-fs error`),
+	diskError,
 	regexp.MustCompile(`Out of memory: Killed process|invoked oom-killer|Memory cgroup out of memory|Sending SIGKILL to cgroup`),
 	regexp.MustCompile(`nf_conntrack: table full`),
 	regexp.MustCompile(`blocked for more than \d+ seconds|soft lockup|Detected (Tx|Hardware) Unit Hang|NETDEV WATCHDOG`),
@@ -24,11 +38,16 @@ var broken = []*regexp.Regexp{
 	regexp.MustCompile(`controller failed.*"(k8s\.(ControlPlaneStaticPod|RenderSecretsStaticPod|RenderConfigsStaticPod|ManifestApply)|block\.VolumeManager)Controller"|error adding member: `),
 }
 
-// OfKernel returns what the kernel's log (dmesg) reports as broken, and how many lines are alike; "" if nothing certainly is.
-func OfKernel(log string) (line string, times int) {
+// OfKernel returns the most severe fault in the kernel log (dmesg) and the number of similar lines, or "" if there is none.
+// It ignores kernel messages from before since. Messages of Talos count at any age, because Talos logs a failed boot task
+// or volume only once.
+func OfKernel(log string, since time.Time) (line string, times int) {
 	worst := len(broken)
 	for one := range strings.Lines(log) {
 		words := strings.TrimSpace(ofDmesg.ReplaceAllString(colours.ReplaceAllString(one, ""), ""))
+		if at, ok := loggedAt(one); ok && at.Before(since) && !strings.HasPrefix(words, "[talos]") {
+			continue
+		}
 		for grade, fault := range broken[:min(worst+1, len(broken))] {
 			if !fault.MatchString(words) || isConsequence(words) {
 				continue
@@ -44,25 +63,31 @@ func OfKernel(log string) (line string, times int) {
 	return show(line), times
 }
 
+// loggedAt returns the timestamp of a kernel log line.
+func loggedAt(line string) (at time.Time, ok bool) {
+	header := ofDmesg.FindStringSubmatch(line)
+	if header == nil {
+		return time.Time{}, false
+	}
+	at, err := time.Parse(time.RFC3339, header[1])
+	return at, err == nil
+}
+
 // KernelBefore returns what the kernel's log reports as broken in the two minutes before that time, or else a link that went down then;
 // "" if it has neither.
 func KernelBefore(log string, at time.Time) string {
 	var near strings.Builder
 	down := ""
 	for line := range strings.Lines(log) {
-		header := ofDmesg.FindStringSubmatch(line)
-		if header == nil {
-			continue
-		}
-		if logged, err := time.Parse(time.RFC3339, header[1]); err != nil || logged.After(at) || at.Sub(logged) > 2*time.Minute {
+		if logged, ok := loggedAt(line); !ok || logged.After(at) || at.Sub(logged) > 2*time.Minute {
 			continue
 		}
 		near.WriteString(line)
-		if words := strings.TrimPrefix(line, header[0]); linkDown.MatchString(words) {
+		if words := ofDmesg.ReplaceAllString(line, ""); linkDown.MatchString(words) {
 			down = show(words)
 		}
 	}
-	line, _ := OfKernel(near.String())
+	line, _ := OfKernel(near.String(), time.Time{})
 	return cmp.Or(line, down)
 }
 

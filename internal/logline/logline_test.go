@@ -47,13 +47,21 @@ func TestOfKernel(t *testing.T) {
 		{"a disk fails, again and again", kern + "I/O error, dev sda, sector 8\n" + kern + "I/O error, dev sda, sector 16\n", "I/O error, dev sda, sector 16", 2},
 		{"a disk is worse than what follows from it", kern + "nvme nvme0: I/O tag 27 timeout, reset controller\n" + talos + `volume status {"volume": "EPHEMERAL", "phase": "waiting -> failed", "error": "no such device"}` + "\n",
 			"nvme nvme0: I/O tag 27 timeout, reset controller", 1},
+		{"a medium error", kern + "critical medium error, dev nvme0n1, sector 8 op 0x0:(READ)\n", "critical medium error, dev nvme0n1, sector 8 op 0x0:(READ)", 1},
+		{"XFS shut down", kern + "XFS (dm-0): log I/O error -5\n", "XFS (dm-0): log I/O error -5", 1},
+		{"the file system of a storage volume", kern + "EXT4-fs error (device sde): ext4_find_entry:1683: inode #2\n", "", 0},
+		{"an optical drive", kern + "I/O error, dev sr0, sector 0\n", "", 0},
+		{"a network block device", kern + "XFS (rbd0): log I/O error -5\n", "", 0},
+		{"an NVMe setting", kern + "nvme nvme0: Shutdown timeout set to 8 seconds\n", "", 0},
+		{"an old disk error", "kern:     err: [2026-11-20T11:04:59Z]: I/O error, dev sda, sector 8\n", "", 0},
+		{"an old boot failure", "user: warning: [2026-11-20T11:04:59Z]: [talos] task mountUserDisks (1/1): failed: no such device\n", "no such device", 1},
 		{"the table of connections is full", "kern: warning: [2026-12-01T11:04:59Z]: nf_conntrack: nf_conntrack: table full, dropping packet\n", "nf_conntrack: nf_conntrack: table full, dropping packet", 1},
 		{"a task of the boot", talos + "task mountUserDisks (1/1): failed: no such device\n", "no such device", 1},
 		{"a controller that makes the static pods", talos + `controller failed {"controller": "k8s.ControlPlaneStaticPodController", "error": "extra arg \"config\" is not allowed"}` + "\n", `extra arg "config" is not allowed`, 1},
 		{"it waits for a kube-apiserver", talos + `controller failed {"controller": "k8s.ManifestApplyController", "error": "dial tcp [::1]:6443: connect: connection refused"}` + "\n", "", 0},
 		{"a good boot", talos + "service[etcd](Preparing): Running pre state\n" + "kern:    info: [2026-12-01T11:04:59Z]: eth0: link becomes ready\n", "", 0},
 	} {
-		if got, times := OfKernel(tt.log); got != tt.want || times != tt.times {
+		if got, times := OfKernel(tt.log, time.Date(2026, 12, 1, 11, 0, 0, 0, time.UTC)); got != tt.want || times != tt.times {
 			t.Errorf("%s: %q, %d times; want %q, %d times", tt.name, got, times, tt.want, tt.times)
 		}
 	}

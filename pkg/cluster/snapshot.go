@@ -301,6 +301,9 @@ type Event struct {
 	Of string `json:"of"`
 	// Why is the error if it did not reach the member because a certificate had expired, else "".
 	Why string `json:"why,omitempty"`
+	// Transferred is set on a LeaderLost event if the leader handed over its leadership on request. Only the former
+	// and the new leader log a transfer.
+	Transferred bool `json:"transferred,omitempty"`
 }
 
 // EventKind is a kind of Event.

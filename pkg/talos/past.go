@@ -30,51 +30,139 @@ func readPast(ctx context.Context, c *connection) ([]cluster.Event, error) {
 	return pastOf(log), err
 }
 
-// pastOf reads a log of etcd, the oldest line first.
-func pastOf(log []byte) (events []cluster.Event) {
-	const repeated = time.Minute // etcd repeats every 5 s that it does not reach a member
-	var run []byte               // what etcd has logged since its last start
-	var leaderless *cluster.Event
-	lost := map[string]int{} // where events has the last time that a member was lost
+const (
+	// probeGap is the longest gap between failed probes of one outage. etcd repeats a failed probe every 5s.
+	probeGap = time.Minute
+	// minDisconnect separates an outage from the stream resets that occur whenever a member joins.
+	minDisconnect = 5 * time.Second
+	// transferTimeout is how long after its start a leadership transfer can cause a leader change. Raft aborts a
+	// transfer after one election timeout, which is 1s by default.
+	transferTimeout = 2 * time.Second
+)
+
+// etcdLogEntry holds the fields of an etcd log line that pastOf uses.
+type etcdLogEntry struct {
+	TS           time.Time
+	Msg          string
+	Error        string
+	RemotePeerID string `json:"remote-peer-id"`
+	PeerID       string `json:"peer-id"`
+}
+
+// pastParser turns etcd log entries into events.
+type pastParser struct {
+	events     []cluster.Event
+	leaderless *cluster.Event // the current period without a leader, or nil
+	transferAt time.Time      // the start of the last leadership transfer
+	peers      map[string]*peerState
+}
+
+// peerState tracks the connection to another etcd member.
+type peerState struct {
+	starting       bool      // the peer was added, or the local etcd started, and no connection has succeeded yet
+	disconnectedAt time.Time // zero while the streams are connected
+	lastEvent      int       // the index of the last PeerLost event, or -1
+}
+
+// pastOf extracts the events from an etcd log, which must start with the oldest line.
+func pastOf(log []byte) []cluster.Event {
+	parser := pastParser{peers: map[string]*peerState{}}
+	var run []byte // the lines since etcd last started
 	for line := range bytes.Lines(log) {
-		var said struct {
-			TS    time.Time
-			Msg   string
-			Error string
-			Peer  string `json:"remote-peer-id"`
-			ID    string `json:"peer-id"`
-		}
-		if json.Unmarshal(line, &said) != nil {
+		var entry etcdLogEntry
+		if json.Unmarshal(line, &entry) != nil {
 			run = append(run, line...)
 			continue
 		}
-		at, peer := said.TS.UTC(), loggedID(cmp.Or(said.Peer, said.ID))
-		leader := ofRaft.FindStringSubmatch(said.Msg)
-		switch i, isKnown := lost[peer]; {
-		case said.Msg == "Running: " || said.Msg == "starting an etcd server":
+		at := entry.TS.UTC()
+		switch entry.Msg {
+		case "Running: ", "starting an etcd server":
 			if why, isFatal := logline.OfProgram(string(run)); isFatal {
-				events = append(events, cluster.Event{What: cluster.EtcdEnded, From: at, To: at, Of: why})
+				parser.events = append(parser.events, cluster.Event{What: cluster.EtcdEnded, From: at, To: at, Of: why})
 			}
 			run = nil
-		case said.Msg == "message exceeded backend quota; raising alarm": // server/etcdserver/server.go of etcd v3.7.4
-			events = append(events, cluster.Event{What: cluster.SpaceAlarm, From: at, To: at})
-		case leader != nil && leader[1] == "lost leader":
-			leaderless = &cluster.Event{What: cluster.LeaderLost, From: at, Of: loggedID(leader[2])}
-		case leader != nil && leader[1] == "changed leader from":
-			events = append(events, cluster.Event{What: cluster.LeaderLost, From: at, To: at, Of: loggedID(leader[2])})
-		case leader != nil && leaderless != nil:
-			leaderless.To = at
-			events, leaderless = append(events, *leaderless), nil
-		case !isLoss(said.Msg):
-		case isKnown && at.Sub(events[i].To) < repeated:
-			events[i].To, events[i].Why = at, cmp.Or(events[i].Why, refusal(said.Error))
+		case "message exceeded backend quota; raising alarm": // server/etcdserver/server.go of etcd v3.7.4
+			parser.events = append(parser.events, cluster.Event{What: cluster.SpaceAlarm, From: at, To: at})
 		default:
-			lost[peer] = len(events)
-			events = append(events, cluster.Event{What: cluster.PeerLost, From: at, To: at, Of: peer, Why: refusal(said.Error)})
+			parser.trackLeader(at, entry.Msg)
+			parser.trackPeer(at, entry)
 		}
 		run = append(run, line...)
 	}
-	return events
+	return parser.events
+}
+
+// trackLeader records leader changes. The transfer messages are from raft.go of go.etcd.io/raft v3.7.0.
+func (p *pastParser) trackLeader(at time.Time, message string) {
+	if strings.Contains(message, "starts to transfer leadership") || strings.Contains(message, "received MsgTimeoutNow") {
+		p.transferAt = at
+		return
+	}
+	match := ofRaft.FindStringSubmatch(message)
+	if match == nil {
+		return
+	}
+	event := cluster.Event{
+		What:        cluster.LeaderLost,
+		From:        at,
+		To:          at,
+		Of:          loggedID(match[2]),
+		Transferred: at.Sub(p.transferAt) < transferTimeout,
+	}
+	switch {
+	case match[1] == "lost leader":
+		p.leaderless = &event
+	case match[1] == "changed leader from":
+		p.events = append(p.events, event)
+	case p.leaderless != nil:
+		p.leaderless.To = at
+		p.events = append(p.events, *p.leaderless)
+		p.leaderless = nil
+	}
+}
+
+// trackPeer records failed probes and lasting disconnections. A peer cannot be lost before its first connection: etcd
+// also probes a member that has been added but has not started yet. The messages are from
+// server/etcdserver/api/rafthttp of etcd v3.7.4.
+func (p *pastParser) trackPeer(at time.Time, entry etcdLogEntry) {
+	id := loggedID(cmp.Or(entry.RemotePeerID, entry.PeerID))
+	peer := p.peers[id]
+	if peer == nil {
+		peer = &peerState{lastEvent: -1}
+		p.peers[id] = peer
+	}
+	switch message := entry.Msg; {
+	case message == "starting remote peer":
+		peer.starting, peer.disconnectedAt = true, time.Time{}
+	case message == "peer became active", strings.HasPrefix(message, "established TCP streaming"):
+		if !peer.disconnectedAt.IsZero() && at.Sub(peer.disconnectedAt) >= minDisconnect {
+			p.recordLoss(id, at, "")
+		}
+		peer.starting, peer.disconnectedAt = false, time.Time{}
+	case peer.starting && refusal(entry.Error) == "":
+	case message == "prober detected unhealthy status":
+		p.recordLoss(id, at, refusal(entry.Error))
+	case strings.HasPrefix(message, "peer became inactive"), strings.HasPrefix(message, "lost TCP streaming"):
+		if peer.disconnectedAt.IsZero() {
+			peer.disconnectedAt = at
+		}
+	}
+}
+
+// recordLoss records that a peer was unreachable until the given time. It extends the last event of the same outage.
+func (p *pastParser) recordLoss(id string, until time.Time, why string) {
+	peer, from := p.peers[id], until
+	if !peer.disconnectedAt.IsZero() {
+		from = peer.disconnectedAt
+	}
+	if peer.lastEvent >= 0 {
+		if last := &p.events[peer.lastEvent]; from.Sub(last.To) < probeGap {
+			last.To, last.Why = until, cmp.Or(last.Why, why)
+			return
+		}
+	}
+	peer.lastEvent = len(p.events)
+	p.events = append(p.events, cluster.Event{What: cluster.PeerLost, From: from, To: until, Of: id, Why: why})
 }
 
 // refusal is an error of etcd if that says that a certificate has expired, else "". A wrong clock looks the same.
@@ -89,9 +177,4 @@ func refusal(err string) string {
 func loggedID(id string) string {
 	number, _ := strconv.ParseUint(id, 16, 64)
 	return memberID(number)
-}
-
-// isLoss reports whether an etcd says with that message that it does not reach another member.
-func isLoss(message string) bool {
-	return message == "prober detected unhealthy status" || strings.HasPrefix(message, "peer became inactive") || strings.HasPrefix(message, "lost TCP streaming")
 }

@@ -27,6 +27,24 @@ func TestPastOf(t *testing.T) {
 		{"its database had reached its quota", line(1, "message exceeded backend quota; raising alarm", ""), []cluster.Event{{What: cluster.SpaceAlarm, From: at(1), To: at(1)}}},
 		{"there was no leader", line(1, "raft.node: c3d3020cf75b8728 lost leader 32c10803f765c91 at term 2", "") + line(30, "raft.node: c3d3020cf75b8728 elected leader c3d3020cf75b8728 at term 3", ""),
 			[]cluster.Event{{What: cluster.LeaderLost, From: at(1), To: at(30), Of: "032c10803f765c91"}}},
+		{"streams were reset twice while members joined",
+			line(1, "lost TCP streaming connection with remote peer", peer) + line(1, "established TCP streaming connection with remote peer", peer) +
+				line(30, "lost TCP streaming connection with remote peer", peer) + line(30, "established TCP streaming connection with remote peer", peer), nil},
+		{"a new member was probed before it started",
+			line(1, "starting remote peer", peer) + line(6, "prober detected unhealthy status", peer) + line(11, "prober detected unhealthy status", peer), nil},
+		{"a member was disconnected after it had joined",
+			line(1, "starting remote peer", peer) + line(2, "peer became active", peer) +
+				line(10, "lost TCP streaming connection with remote peer", peer) + line(25, "peer became active", peer),
+			[]cluster.Event{{What: cluster.PeerLost, From: at(10), To: at(25), Of: "032c10803f765c91"}}},
+		{"the leadership was transferred, and later lost",
+			line(1, "c3d3020cf75b8728 [term 2] received MsgTimeoutNow from 32c10803f765c91 and starts an election to get leadership.", "") +
+				line(1, "raft.node: c3d3020cf75b8728 lost leader 32c10803f765c91 at term 3", "") +
+				line(1, "raft.node: c3d3020cf75b8728 elected leader c3d3020cf75b8728 at term 3", "") +
+				line(20, "raft.node: c3d3020cf75b8728 changed leader from c3d3020cf75b8728 to 32c10803f765c91 at term 4", ""),
+			[]cluster.Event{
+				{What: cluster.LeaderLost, From: at(1), To: at(1), Of: "032c10803f765c91", Transferred: true},
+				{What: cluster.LeaderLost, From: at(20), To: at(20), Of: "c3d3020cf75b8728"},
+			}},
 		{"it still has none", line(1, "raft.node: c3d3020cf75b8728 lost leader 32c10803f765c91 at term 2", ""), nil},
 		{"it ended for lack of space", `{"level":"fatal","ts":"2026-12-23T03:12:00Z","msg":"failed to save Raft hard state and entries","error":"write 0.wal: no space left on device"}` + "\n" + line(5, "starting an etcd server", ""),
 			[]cluster.Event{{What: cluster.EtcdEnded, From: at(5), To: at(5), Of: "failed to save Raft hard state and entries: write 0.wal: no space left on device"}}},

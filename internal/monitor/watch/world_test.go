@@ -382,7 +382,7 @@ func TestReasonInTheLogsOfAllNodes(t *testing.T) {
 	w.parted = [2]time.Duration{45 * time.Second, 60 * time.Second}
 	w.run(3 * time.Minute)
 	n := len(w.said)
-	if !strings.HasSuffix(w.said[n-2], "cp-1 released it and is still running; cp-3 has it now") || !strings.Contains(w.said[n-1], "now known why 10.5.0.50 was gone: no control-plane node could reach another") {
+	if !strings.HasSuffix(w.said[n-2], "cp-1 released it and is still running; cp-3 has it now") || !strings.Contains(w.said[n-1], "now known why 10.5.0.50 was gone: several etcd members lost contact") {
 		t.Errorf("told:\n%s", strings.Join(w.said, "\n"))
 	}
 }
