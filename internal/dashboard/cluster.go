@@ -17,7 +17,7 @@ import (
 
 // cluster shows one cluster: its VIPs, its nodes, what is wrong, and what happened last.
 func (m *model) cluster(s watch.State, now time.Time) []string {
-	lines := []string{m.between(m.paint.bold(s.Context), now.Format(time.TimeOnly)+"   ? keys")}
+	lines := []string{m.between(m.paint.bold(text.Printable(s.Context)), now.Format(time.TimeOnly)+"   ? keys")}
 	events := slices.DeleteFunc(slices.Clone(m.Events()), func(e monitor.Event) bool { return e.Context != s.Context && e.Context != "" })
 	for _, v := range s.VIPs {
 		lines = append(lines, m.vip(v, events, now)...)
@@ -60,7 +60,7 @@ func (m *model) vip(v watch.VIP, events []monitor.Event, now time.Time) []string
 	var state, answers string
 	switch v.Answers {
 	case "":
-		answers = v.Unknowable
+		answers = text.Printable(v.Unknowable)
 	case watch.Yes:
 		answers = m.paint.good("answers")
 	case watch.Doubtful:
@@ -74,7 +74,7 @@ func (m *model) vip(v watch.VIP, events []monitor.Event, now time.Time) []string
 	case v.Owner == "":
 		state = m.paint.warn("no node reports that it has it")
 	default:
-		state = "on " + m.paint.bold(v.Owner)
+		state = "on " + m.paint.bold(text.Printable(v.Owner))
 		if !v.Since.IsZero() {
 			state += " for " + length(max(0, now.Sub(v.Since)))
 		}

@@ -168,3 +168,12 @@ func BenchmarkDraw(b *testing.B) {
 		m.draw(now)
 	}
 }
+
+func TestNamesCannotForgeLines(t *testing.T) {
+	state, now := looked(t, "healthy", "prod\nforged", watch.VIP{Answers: watch.Yes})
+	state.VIPs[0].Owner = "cp-3\nforged"
+	screen := screenOf(120, 24, []watch.State{state}).draw(now)
+	if strings.Count(screen, `\nforged`) != 2 {
+		t.Errorf("the context and the owner are not on one line each:\n%s", screen)
+	}
+}
