@@ -215,7 +215,7 @@ func linkHere(d *Diagnosis, v *evidence.VIP) (link string) {
 
 func findAnswer(d *Diagnosis, found *Symptoms, v *evidence.VIP, facts *cluster.VIP) {
 	symptom := addAnswer(d, found, v, facts)
-	if works := d.servesNow(v.Addr); symptom != nil && works != "" && symptom.Grade == Fail {
+	if works := d.servesNow(v.Addr); symptom != nil && works != "" && (symptom.Grade == Fail || symptom.kind == vipEtcdFailing) {
 		symptom.next = goAround(works)
 	}
 	for _, w := range v.Witnesses {
@@ -239,7 +239,7 @@ func addAnswer(d *Diagnosis, found *Symptoms, v *evidence.VIP, facts *cluster.VI
 	switch {
 	case d.Snapshot.Forwarded || !asked || server.HandshakeOnly():
 		return nil
-	case server.Lost >= evidence.ManyLost && server.Lost < server.Tried:
+	case isPartiallyReachable(v, server):
 		return found.addForVIP(v.Addr, someLost, suspects(v), fmt.Sprint(server.Tried), fmt.Sprint(server.Lost))
 	case evidence.IsClosed(facts.APIServer, facts.Apid.Known()) && (owner == nil || !d.Nodes.IsFiltered(owner)):
 		if owner == nil || evidence.IsClosed(owner.APIServer, evidence.Responds(owner)) { // without an owner the VIP may be about to move
@@ -254,9 +254,20 @@ func addAnswer(d *Diagnosis, found *Symptoms, v *evidence.VIP, facts *cluster.VI
 		return found.addForVIP(v.Addr, vipExpired, ownerOf(v), server.Certificate.NotAfter.UTC().Format(time.DateOnly))
 	case !evidence.Serves(server.Status):
 		return found.addForVIP(v.Addr, vipNotReady, ownerOf(v), fmt.Sprint(server.Status))
+	case d.IsOwnerEtcdFailing(v):
+		return found.addForVIP(v.Addr, vipEtcdFailing, ownerOf(v))
 	default:
 		return nil
 	}
+}
+
+// isPartiallyReachable reports whether only some connections reach a VIP. The count of lost connections does not prove
+// that the others arrived: they may have failed locally, and older snapshots do not count "no route to host".
+func isPartiallyReachable(v *evidence.VIP, server cluster.APIServer) bool {
+	if len(v.Owners) == 0 && server.Reason == cluster.NoConnection {
+		return false
+	}
+	return server.Lost >= evidence.ManyLost && server.Lost < server.Tried
 }
 
 // addSilentVIP adds a VIP on which nothing answers. If it has no owner, another symptom says what happens to it.

@@ -26,7 +26,7 @@ var (
 	agentUnable = &kind{Check: VIPAgents, Grade: Warn, needs: memberNeeds | localEtcd | majority, IsLatent: true,
 		what:  "the {agent|agents} on {nodes} {is|are} unable to move the VIPs: {2}",
 		means: "if the node that has the VIP crashes, the VIP can be gone for up to {1}",
-		do:    []remedy.Step{remedy.Run("vipctl doctor explain %s", VIPAgents), remedy.Run("kubectl -n kube-system logs --prefix -l app=vipctl-agent")}}
+		do:    []remedy.Step{remedy.Run("vipctl doctor explain %s", VIPAgents), remedy.Run("kubectl -n kube-system logs --prefix --tail=-1 -l app=vipctl-agent")}}
 	lookAtAgents = []remedy.Step{remedy.Run("kubectl -n kube-system get pods -o wide -l app=vipctl-agent"), remedy.Run("kubectl -n kube-system describe daemonset vipctl-agent")}
 )
 

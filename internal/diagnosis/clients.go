@@ -252,8 +252,11 @@ func whyPathFails(d *Diagnosis, at cluster.Endpoint) string {
 
 // servesNow is the address, with the port, of another VIP or else a node whose kube-apiserver serves from here; "" if none does.
 func (d *Diagnosis) servesNow(but netip.Addr) string {
-	for _, v := range d.Snapshot.VIPs {
-		if v.Addr != but && evidence.Serves(v.APIServer.Value.Status) && !evidence.IsStranger(v.APIServer.Value) {
+	for i, v := range d.Snapshot.VIPs {
+		if v.Addr == but || d.IsOwnerEtcdFailing(&d.VIPs[i]) {
+			continue
+		}
+		if evidence.Serves(v.APIServer.Value.Status) && !evidence.IsStranger(v.APIServer.Value) {
 			return d.APIServerAt(v.Addr)
 		}
 	}

@@ -58,10 +58,19 @@ var (
 		do:   useThree}
 	useThree       = []remedy.Step{remedy.Say("use three or five control-plane nodes")}
 	severalLeaders = &kind{Check: EtcdOneLeader, Grade: Fail, needs: majorityNeeds,
-		what: "the members of etcd do not agree on a leader: {1}",
+		what:  "the members of etcd do not agree on a leader: {1}",
+		means: "the VIP can move only while a quorum follows one leader",
 		do: []remedy.Step{
 			remedy.Say("look again in a few seconds: an election takes about one"),
 			remedy.Say("if it stays like that, a node is cut off from the others"),
+		}}
+	oldTerm = &kind{Check: EtcdOneLeader, Grade: Fail, breaks: localEtcd, needs: majorityNeeds | followerNeeds,
+		what:  "etcd on {nodes} is in an older term than the quorum: {1}",
+		means: "etcd has a quorum, but requests through {nodes} may fail until {the member catches|the members catch} up",
+		shows: meansAndEffects,
+		do: []remedy.Step{
+			remedy.Say("retry in a few seconds; if the term does not advance, read the etcd log:"),
+			remedy.Run("talosctl -n {at} logs etcd"),
 		}}
 	elections = &kind{Check: EtcdVoters, Grade: Fail, breaks: votes, needs: memberNeeds | localEtcd,
 		what: "etcd held {1} during this look{2}", means: "each election takes a second or more, and renews every lease",
@@ -172,7 +181,11 @@ func findEvenVoters(d *Diagnosis, found *Symptoms) {
 // findDisagreement finds members that follow different leaders, or do not list the same members.
 func findDisagreement(d *Diagnosis, found *Symptoms) {
 	if follow := followers(d); len(follow) > 1 {
-		found.add(severalLeaders, nil, strings.Join(follow, "; "))
+		k, behind := severalLeaders, nodesInOldTerm(d)
+		if len(behind) > 0 {
+			k = oldTerm
+		}
+		found.add(k, behind, strings.Join(follow, "; "))
 	}
 	var returned []string
 	for _, n := range d.Snapshot.Each() {
@@ -186,6 +199,29 @@ func findDisagreement(d *Diagnosis, found *Symptoms) {
 			found.add(memberLists, differs.MissingFrom, Differs(differs))
 		}
 	}
+}
+
+// nodesInOldTerm returns the nodes whose etcd member follows the leader of an older term. The result is empty unless a
+// quorum follows the leader of the latest term.
+func nodesInOldTerm(d *Diagnosis) (names []string) {
+	var latest uint64
+	for _, m := range d.Etcd.Members {
+		latest = max(latest, m.Said().Term)
+	}
+	votes := 0
+	for _, m := range d.Etcd.Members {
+		switch status := m.Said(); {
+		case status.Leader == "":
+		case status.Term < latest:
+			names = append(names, m.Name())
+		case !m.Learner:
+			votes++
+		}
+	}
+	if votes < d.Etcd.Voters.Majority() {
+		return nil
+	}
+	return names
 }
 
 // addReturned adds members that have come back to one node's list, and returns their IDs.

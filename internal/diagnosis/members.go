@@ -90,7 +90,7 @@ var (
 		what: "etcd on {nodes} is running, but not healthy{2}", do: readLog}
 	memberHangs = &kind{Check: EtcdVoters, Grade: Fail, breaks: localEtcd, needs: followerNeeds | majority,
 		what:  "etcd on {nodes} is running, but does not respond",
-		means: "its kube-apiserver fails with it", do: readLog}
+		means: "the kube-apiserver on the same node depends on this member", do: readLog}
 	noData = &kind{Check: EtcdVoters, Grade: Fail, breaks: localEtcd, needs: etcdNeeds,
 		what: "etcd on {nodes} has no data: it waits to join other members, or to be bootstrapped",
 		do: []remedy.Step{

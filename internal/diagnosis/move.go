@@ -48,11 +48,14 @@ func (d *Diagnosis) MoveOf(v *evidence.VIP, gone ...string) Move {
 
 // wouldServe says whether clients would be served if the node had the VIP, and if not, why.
 func wouldServe(d *Diagnosis, n *cluster.Node, v *evidence.VIP) (Grade, string) {
-	if api := d.ServerOf(n); api.kind != nil {
+	switch api := d.ServerOf(n); {
+	case api.kind == apiEtcdFailing: // the node cannot win the election until its etcd member works again
+	case api.kind != nil:
 		return api.Serves, "but " + d.say(&Symptom{kind: api.kind, nodes: []string{n.Name}, args: []string{api.detail}}, api.kind.what)
-	} else if api.Serves != Pass {
+	case api.Serves != Pass:
 		return api.Serves, "whose kube-apiserver may not be ready"
-	} else if _, again := d.Nodes.LastRestart(n); again {
+	}
+	if _, again := d.Nodes.LastRestart(n); again {
 		return Unknown, "whose kube-apiserver keeps restarting"
 	}
 	found := &Symptoms{}

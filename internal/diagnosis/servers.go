@@ -25,6 +25,14 @@ var (
 		what: "the kube-apiserver of {nodes} is not ready: {1}"}
 	apiSilent = &kind{Check: APIServerReady, Grade: Fail, breaks: localAPIServer, needs: apiServerNeeds,
 		what: "the kube-apiserver of {nodes} does not respond: {1}"}
+	apiEtcdFailing = &kind{Check: APIServerReady, Grade: Unknown, needs: apiServerNeeds | talosAPI,
+		what:  "the kube-apiserver of {nodes} may not be ready: its local etcd member is down, has no leader or timed out",
+		means: "a kube-apiserver uses only the etcd member on its own node",
+		do:    lookAtEtcd}
+	vipEtcdFailing = &kind{Check: VIPAnswers, Grade: Unknown, needs: answerNeeds | talosAPI,
+		what:   "the kube-apiserver on {vip} may not be ready: the etcd member on its owner {nodes} is down, has no leader or timed out",
+		effect: "requests to {vip} may fail, because {nodes} owns the VIP",
+		do:     lookAtEtcd}
 	otherProgram = &kind{Check: APIServerReady, Grade: Fail, breaks: localAPIServer, needs: machine,
 		what:  "what answers on port {port} of {nodes} is not its kube-apiserver: its certificate names {1}",
 		means: "the kube-apiserver cannot use its port, and if the VIP is there, nothing serves Kubernetes on it",
@@ -95,7 +103,8 @@ var (
 	readAPIServer = []remedy.Step{remedy.Run("talosctl -n {firstNode} containers -k"), remedy.Run("talosctl -n {firstNode} logs -k ID")}
 )
 
-// Server says whether a node's kube-apiserver serves, and if not, why.
+// Server is the state of a node's kube-apiserver. Pass means that the kube-apiserver is running and that nothing
+// indicates a failure, which is weaker than evidence.IsServerReady.
 type Server struct {
 	Serves Grade // Pass, Fail or Unknown
 	kind   *kind // nil if nothing is wrong, or nothing is known
@@ -120,7 +129,7 @@ func (d *Diagnosis) ServerOf(n *cluster.Node) Server { //nolint:gocyclo // one c
 		return Server{Fail, certificateExpired, port.Certificate.NotAfter.UTC().Format(time.DateOnly)}
 	case evidence.IsStranger(port):
 		return Server{Fail, otherProgram, text.List(evidence.CertificateNames(port.Certificate))}
-	case port.Status == 200:
+	case evidence.IsServerReady(n.APIServer):
 		return Server{Serves: Pass}
 	case d.Nodes.IsFiltered(n):
 		return Server{Fail, apiFiltered, ""}
@@ -138,16 +147,30 @@ func (d *Diagnosis) ServerOf(n *cluster.Node) Server { //nolint:gocyclo // one c
 		return Server{Unknown, apiSilentHere, port.Error + ready}
 	case isSilent:
 		return Server{Fail, apiSilent, port.Error}
-	case n.StaticPod.Reason == cluster.Absent && port.Answered:
-		return Server{Serves: Pass}
-	case !told:
-		return Server{Serves: Unknown}
-	case !pod.Ready:
+	case told && !pod.Ready:
 		return Server{Fail, apiNotReady, "its kubelet says so (pod " + cmp.Or(pod.Phase, "without a phase") + ")"}
+	case !told && (n.StaticPod.Reason != cluster.Absent || !port.Answered):
+		return Server{Serves: Unknown}
+	case evidence.IsLocalEtcdFailing(n):
+		return Server{Serves: Unknown, kind: apiEtcdFailing}
 	default:
 		return Server{Serves: Pass}
 	}
 }
+
+// IsOwnerEtcdFailing reports whether the kube-apiserver on a VIP did not confirm its readiness, and depends on an etcd
+// member that is failing.
+func (d *Diagnosis) IsOwnerEtcdFailing(v *evidence.VIP) bool {
+	owner := d.Snapshot.Node(v.Holder())
+	if owner == nil || evidence.IsServerReady(d.Snapshot.VIP(v.Addr).APIServer) {
+		return false
+	}
+	return d.MayLackEtcd(owner)
+}
+
+// MayLackEtcd reports whether a node's kube-apiserver is running but did not confirm its readiness, and the etcd member
+// on the node is failing.
+func (d *Diagnosis) MayLackEtcd(n *cluster.Node) bool { return d.ServerOf(n).kind == apiEtcdFailing }
 
 // readyAnyway says what calls a kube-apiserver ready regardless of its port, "" if nothing does.
 func readyAnyway(n *cluster.Node) string {

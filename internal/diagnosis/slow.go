@@ -28,13 +28,41 @@ var (
 			remedy.Run("talosctl -n {at} dashboard"),
 		}}
 	slowPath = like(slowPathHits, func(k *kind) { k.Grade, k.IsLatent = Warn, true }) // etcd copes with it
+
+	requestsTimeOut = &kind{Check: NodesAnswer, Grade: Warn, breaks: talosAPI, needs: machine | network,
+		what:  "the Talos API on {nodes} responds, but requests for {1} timed out",
+		means: "the checks that need this data are inconclusive",
+		shows: meansAndEffects,
+		do: []remedy.Step{
+			remedy.Say("run vipctl doctor again; if requests still time out, check the CPU, memory and disk load:"),
+			remedy.Run("talosctl -n {at} dashboard"),
+		}}
 )
+
+// timedOutRequests names the Talos API requests that timed out on a node. Each request depends on a different component,
+// so a single timeout points to that component, and several point to the node or the path to the node.
+func timedOutRequests(n *cluster.Node) (requests []string) {
+	if n.LatestEtcd().Reason == cluster.Silent {
+		requests = append(requests, "etcd status")
+	}
+	if n.Peers.Reason == cluster.Silent {
+		requests = append(requests, "network connections")
+	}
+	if n.Agent.Reason == cluster.Silent {
+		requests = append(requests, "containers")
+	}
+	return requests
+}
 
 func findSlow(d *Diagnosis, found *Symptoms) {
 	for _, n := range d.Snapshot.Each() {
 		i := slices.IndexFunc(n.Logs, func(l cluster.LogLine) bool { return l.Of == "etcd" && l.Line != "" })
 		if i >= 0 && !evidence.StoppedEtcd(n) {
 			found.addAlike("", slowDisk, []string{n.Name}, n.Logs[i].Line)
+		}
+		isStageKnown := n.Stage.Known() // otherwise findSilent reports the node
+		if requests := timedOutRequests(n); isStageKnown && len(requests) > 1 {
+			found.add(requestsTimeOut, []string{n.Name}, text.List(requests))
 		}
 		if d.Nodes.IsFarFromHere(n) {
 			late, k := d.Etcd.LateMembers(), slowPath

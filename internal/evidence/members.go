@@ -209,10 +209,23 @@ func isAPIServerIll(n *cluster.Node) bool {
 	return n.APIServer.Value.Status >= 500 || n.StaticPod.Known() && !n.StaticPod.Value.Ready
 }
 
-// Hangs reports whether Talos has a member running that answers neither vipctl nor its kube-apiserver. If only vipctl
-// gets no answer, its status is just unknown.
+// Hangs reports whether a member is running but does not respond. A status request that timed out is not sufficient,
+// because the node or the path to the node may be slow. Either the kube-apiserver on the node must be failing too, or
+// only the etcd requests timed out.
 func (m *Member) Hangs() bool {
-	return m.State == Unknown && Service(m.Node, "etcd").State == "Running" && m.Node.LatestEtcd().Reason == cluster.Silent && isAPIServerIll(m.Node)
+	if m.State != Unknown {
+		return false
+	}
+	n := m.Node
+	if Service(n, "etcd").State != "Running" || n.LatestEtcd().Reason != cluster.Silent {
+		return false
+	}
+	if isAPIServerIll(n) {
+		return true
+	}
+	// The request for the connections has the same deadline as the etcd requests, but does not involve etcd.
+	onlyEtcdTimedOut := n.Members.Reason == cluster.Silent && n.Peers.Known() && n.EtcdTook.Value >= LateAnswer
+	return onlyEtcdTimedOut && !IsServerReady(n.APIServer)
 }
 
 func (s *Nodes) hasLeader() bool {

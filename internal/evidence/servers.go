@@ -7,9 +7,28 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// Serves reports whether this answer to /readyz comes from a kube-apiserver that serves: 200 if it is ready, 401 or 403
-// to a client without credentials (Talos turns anonymous requests off).
+// Serves reports whether a /readyz status is one that a working kube-apiserver returns: 200, or 401 or 403 to a client
+// without credentials. Only 200 proves readiness: see IsServerReady.
 func Serves(status int) bool { return slices.Contains([]int{200, 401, 403}, status) }
+
+// IsServerReady reports whether a kube-apiserver confirmed its readiness. With anonymous authentication disabled, a
+// kube-apiserver returns 401 whether or not it is ready. Its pod then has no readiness probe either, so the Ready
+// condition only shows that the container runs (Talos internal/app/machined/pkg/controllers/k8s/internal/k8stemplates/
+// apiserver.go).
+func IsServerReady(server cluster.Fact[cluster.APIServer]) bool { return server.Value.Status == 200 }
+
+// IsLocalEtcdFailing reports whether the etcd member on a node is stopped, has no leader, or failed a request. On Talos
+// a kube-apiserver uses only the member on its own node. Listing the members is a linearizable read, like the
+// readiness check of a kube-apiserver.
+func IsLocalEtcdFailing(n *cluster.Node) bool {
+	if !Responds(n) {
+		return false
+	}
+	if status, known := n.LatestEtcd().Get(); known && status.Leader == "" {
+		return true
+	}
+	return StoppedEtcd(n) || IsUnanswered(n.Members)
+}
 
 // IsClosed reports whether the port of a kube-apiserver accepts no connections from here although the Talos API there
 // responds: a firewall or VPN is in the way, so nothing is known about the server.

@@ -46,7 +46,7 @@ func All() []Check { //nolint:funlen // a table
 			"clients reach no node, or any of several", nil, ofVIP(needsNothing)},
 		{diagnosis.VIPSourcesAgree, VIPs, "every other source that could be asked names the same owner",
 			"some clients may be sent elsewhere", nil, ofVIP(knowsSources)},
-		{diagnosis.VIPAnswers, VIPs, "a ready kube-apiserver answers on the VIP",
+		{diagnosis.VIPAnswers, VIPs, "a kube-apiserver responds on the VIP with no sign of failure",
 			"kubectl and everything else that uses the VIP fails", nil, ofVIP(directly(knowsAnswer))},
 		{diagnosis.VIPAnsweredByOwner, VIPs, "the server that answers on the VIP is its owner's",
 			"connections from here end at another machine", nil, ofVIP(directly(knowsCertificate))},
@@ -57,7 +57,7 @@ func All() []Check { //nolint:funlen // a table
 
 		{diagnosis.KubeletRuns, Kubernetes, "the kubelet runs on every control-plane node",
 			"a node without a kubelet cannot have the VIP, and Kubernetes calls it not ready", nil, nodesReport(itsKubelet)},
-		{diagnosis.APIServerReady, Kubernetes, "every control-plane node's own kube-apiserver is ready",
+		{diagnosis.APIServerReady, Kubernetes, "every control plane node runs a kube-apiserver with no sign of failure",
 			"if the VIP is there or moves there, nothing answers on it, and Talos leaves it there", nil, nodesReport(itsAPIServer)},
 		{diagnosis.CertificateHasVIP, Kubernetes, "the certificate that answers on the VIP covers it",
 			"clients refuse the connection", nil, ofVIP(directly(knowsCertificate))},
@@ -89,7 +89,7 @@ func All() []Check { //nolint:funlen // a table
 		{diagnosis.EtcdQuorum, Etcd, "etcd keeps its majority if any one node fails",
 			"without a majority no node can take the VIP over", nil, ofMembers(knowsMajority)},
 		{diagnosis.EtcdOneLeader, Etcd, "every member follows one leader in one term",
-			"no lease is granted, so the VIP cannot move", nil, nodesReport(itsEtcd)},
+			"the VIP can move only while a quorum follows one leader", nil, nodesReport(itsEtcd)},
 		{diagnosis.EtcdNotOnVIP, Etcd, "etcd does not advertise the VIP",
 			"members lose each other when the VIP moves", nil, ofVIP(nodesReport(itsAdvertised))},
 	}

@@ -14,7 +14,7 @@ import (
 // Line sums a category up in a few words, for people who only want to know that all is well.
 type Line struct {
 	Category Category
-	Status   Status // Pass, Warn or Fail; Unknown if no node responds, so that nothing is known
+	Status   Status // Pass, Warn or Fail; Unknown if the state of the category could not be determined
 	Text     string
 }
 
@@ -94,8 +94,31 @@ func (a *Assessment) passes(category Category, results []Result) Status {
 		return Unknown
 	case category == VIPs && slices.ContainsFunc(a.VIPs, isSilent):
 		return Warn
+	case a.isInconclusive(category):
+		return Unknown
 	default:
 		return Pass
+	}
+}
+
+// isInconclusive reports whether the state of a category is unknown although its nodes respond. An unreachable node is
+// reported in the line for the nodes instead.
+func (a *Assessment) isInconclusive(category Category) bool {
+	d := a.diagnosis
+	switch category {
+	case VIPs:
+		return slices.ContainsFunc(d.VIPs, func(v evidence.VIP) bool { return d.IsOwnerEtcdFailing(&v) })
+	case Kubernetes:
+		return d.Nodes.Count(d.MayLackEtcd) > 0
+	case Etcd:
+		if len(d.Etcd.Members) == 0 {
+			return d.Nodes.WasEtcdAsked()
+		}
+		return slices.ContainsFunc(d.Etcd.Members, func(m *evidence.Member) bool {
+			return m.State == evidence.Unknown && evidence.Responds(m.Node) && evidence.IsUnanswered(m.Node.LatestEtcd())
+		})
+	default:
+		return false
 	}
 }
 
@@ -165,12 +188,16 @@ func (a *Assessment) vipsLine() string {
 }
 
 func (a *Assessment) serversLine() string {
-	ready := a.diagnosis.Nodes.Count(func(n *cluster.Node) bool { return a.diagnosis.ServerOf(n).Serves == diagnosis.Pass })
+	passes := func(n *cluster.Node) bool { return a.diagnosis.ServerOf(n).Serves == diagnosis.Pass }
+	ready := a.diagnosis.Nodes.Count(func(n *cluster.Node) bool { return passes(n) && evidence.IsServerReady(n.APIServer) })
 	isAsked := func(n *cluster.Node) bool {
 		return n.StaticPod.Reason != cluster.NotAsked || evidence.Silent(n) && n.APIServer.Known()
 	}
 	if a.diagnosis.Nodes.Count(isAsked) == 0 {
 		return "not looked at"
+	}
+	if passing := a.diagnosis.Nodes.Count(passes); passing > ready {
+		return a.runningServersLine(passing)
 	}
 	isUnknown := func(n *cluster.Node) bool { return a.diagnosis.ServerOf(n).Serves == diagnosis.Unknown }
 	many := "kube-apiservers ready"
@@ -178,6 +205,16 @@ func (a *Assessment) serversLine() string {
 		many = "kube-apiservers known to be ready"
 	}
 	return some(ready, len(a.Snapshot.Nodes), "kube-apiserver ready", many)
+}
+
+// runningServersLine summarizes kube-apiservers that are running but did not confirm their readiness.
+func (a *Assessment) runningServersLine(passing int) string {
+	lackEtcd := a.diagnosis.Nodes.NamesOf(a.diagnosis.MayLackEtcd)
+	line := some(passing+len(lackEtcd), len(a.Snapshot.Nodes), "kube-apiserver running", "kube-apiservers running")
+	if len(lackEtcd) > 0 {
+		return line + "; may be failing on " + text.List(lackEtcd)
+	}
+	return line + "; readiness not verified"
 }
 
 func (a *Assessment) etcdLine() string {

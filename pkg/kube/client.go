@@ -6,12 +6,10 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"net"
 	"net/http"
 	"net/netip"
 	"net/url"
-	"os"
 	"slices"
 	"sync"
 	"time"
@@ -154,39 +152,6 @@ func clockOf(resp *http.Response, asked time.Time, took time.Duration) cluster.C
 	}
 	const half = time.Second / 2
 	return cluster.Clock{Ahead: date.Add(half).Sub(asked.Add(took / 2)).Seconds(), Error: (half + took/2).Seconds()}
-}
-
-// connections is how many connections are opened to a VIP at once, each from another port. A path that is
-// broken for some ports only, such as one leg of a bond, goes unnoticed once in 250 times if it loses half
-// of them.
-const connections = 8
-
-// Client ports on Linux range from 32768 to 60999.
-const (
-	firstPort = 32768
-	portsEach = (61000 - firstPort) / connections
-)
-
-// countLost opens connections, and counts those that are not established before the context ends. A refused
-// one was not lost.
-func countLost(ctx context.Context, at netip.AddrPort) (lost int) {
-	failed := make(chan bool, connections)
-	for i := range connections {
-		go func() { // the kernel would choose neighbouring ports, which could all take the same path
-			port := firstPort + i*portsEach + rand.IntN(portsEach) //nolint:gosec // any port will do
-			conn, err := (&net.Dialer{LocalAddr: &net.TCPAddr{Port: port}}).DialContext(ctx, "tcp", at.String())
-			if err == nil {
-				_ = conn.Close()
-			}
-			failed <- errors.Is(err, os.ErrDeadlineExceeded) || err != nil && errors.Is(context.Cause(ctx), context.DeadlineExceeded)
-		}()
-	}
-	for range connections {
-		if <-failed {
-			lost++
-		}
-	}
-	return lost
 }
 
 // ProbeTLS returns the TLS configuration for looking at a kube-apiserver. It accepts any certificate,

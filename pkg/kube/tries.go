@@ -9,10 +9,60 @@ import (
 	"net/netip"
 	"os"
 	"sync"
+	"syscall"
 	"time"
 
+	"github.com/vipctl/vipctl/internal/neterror"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
+
+// connections is how many connections are opened to an address at once, each from a different source port. A path
+// that drops half of all source ports, such as a bond with one broken leg, goes unnoticed once in 250 times.
+const connections = 8
+
+// Ephemeral ports on Linux range from 32768 to 60999. Each connection uses its own part of that range, because the
+// kernel would choose adjacent ports, which could all take the same path.
+const (
+	firstPort = 32768
+	portsEach = (61000 - firstPort) / connections
+)
+
+// dialFromRange connects from a random source port in the given part of the ephemeral range.
+func dialFromRange(ctx context.Context, at netip.AddrPort, part int) (net.Conn, error) {
+	port := firstPort + part*portsEach + rand.IntN(portsEach) //nolint:gosec // any port will do
+	dialer := net.Dialer{LocalAddr: &net.TCPAddr{Port: port}}
+	return dialer.DialContext(ctx, "tcp", at.String())
+}
+
+// isLost reports whether a dial error means that the connection did not reach the host. A refused connection did.
+func isLost(err error) bool {
+	if errors.Is(err, context.DeadlineExceeded) || errors.Is(err, os.ErrDeadlineExceeded) {
+		return true
+	}
+	return neterror.Is(err, syscall.ETIMEDOUT, syscall.EHOSTUNREACH, syscall.EHOSTDOWN, syscall.ENETUNREACH)
+}
+
+// countLost opens several connections at once, and counts the connections that do not reach the host.
+func countLost(ctx context.Context, at netip.AddrPort) (lost int) {
+	results := make(chan bool, connections)
+	for part := range connections {
+		go func() {
+			conn, err := dialFromRange(ctx, at, part)
+			if err == nil {
+				_ = conn.Close()
+				results <- false
+				return
+			}
+			results <- isLost(err) || errors.Is(context.Cause(ctx), context.DeadlineExceeded)
+		}()
+	}
+	for range connections {
+		if <-results {
+			lost++
+		}
+	}
+	return lost
+}
 
 // triesLimit is how long one of the connections of Try may take. The kernel repeats a lost packet after 0.2 s at the earliest, or
 // after a second if it is the first.
@@ -31,7 +81,7 @@ func (c *Client) Try(ctx context.Context, at netip.AddrPort) cluster.Tries {
 	for i := range connections {
 		wg.Go(func() {
 			begun := time.Now()
-			isShown, err := knock(ctx, at, firstPort+i*portsEach+rand.IntN(portsEach)) //nolint:gosec // any port will do
+			isShown, err := fetchCertificate(ctx, at, i)
 			took := time.Since(begun).Seconds()
 			lock.Lock()
 			defer lock.Unlock()
@@ -43,7 +93,7 @@ func (c *Client) Try(ctx context.Context, at netip.AddrPort) cluster.Tries {
 				}
 			case err == nil:
 				tries.Stalled++
-			case errors.Is(err, context.DeadlineExceeded), errors.Is(err, os.ErrDeadlineExceeded): // else it was refused
+			case isLost(err):
 				tries.Lost++
 			}
 		})
@@ -52,9 +102,9 @@ func (c *Client) Try(ctx context.Context, at netip.AddrPort) cluster.Tries {
 	return tries
 }
 
-// knock connects from a port of ours, and reports whether the server then sent its certificate.
-func knock(ctx context.Context, at netip.AddrPort, from int) (isShown bool, err error) {
-	conn, err := (&net.Dialer{LocalAddr: &net.TCPAddr{Port: from}}).DialContext(ctx, "tcp", at.String())
+// fetchCertificate connects as dialFromRange does, and reports whether the server then sent its certificate.
+func fetchCertificate(ctx context.Context, at netip.AddrPort, part int) (isShown bool, err error) {
+	conn, err := dialFromRange(ctx, at, part)
 	if err != nil {
 		return false, err
 	}

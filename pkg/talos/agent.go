@@ -2,12 +2,15 @@ package talos
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"strings"
 
 	"github.com/siderolabs/talos/pkg/machinery/api/common"
 	machineapi "github.com/siderolabs/talos/pkg/machinery/api/machine"
 	"github.com/siderolabs/talos/pkg/machinery/constants"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"github.com/vipctl/vipctl/internal/agentlog"
 	"github.com/vipctl/vipctl/pkg/cluster"
@@ -26,6 +29,9 @@ func ofAgent() question {
 		var last agentlog.State
 		runs := fact(Agents, Complete, func(n *cluster.Node) *cluster.Fact[bool] { return &n.Agent }, func(ctx context.Context, c *connection) (bool, error) {
 			agents, err := containersOf(ctx, c, agentContainer)
+			if errors.Is(err, context.DeadlineExceeded) || status.Code(err) == codes.DeadlineExceeded {
+				return false, missing(cluster.Silent, "the request to list containers timed out")
+			}
 			agents = slices.DeleteFunc(agents, func(a *machineapi.ContainerInfo) bool { return a.GetStatus() != "CONTAINER_RUNNING" })
 			for _, a := range agents {
 				_ = c.readAgentLog(ctx, a, func(line []byte) { // it runs, even if its log cannot be read

@@ -49,7 +49,7 @@ func TestWhetherAnAgentRuns(t *testing.T) {
 				return talostest.Hang(ctx, asked)
 			}
 			return nil
-		}, cluster.Fact[bool]{Reason: cluster.Silent, Detail: "it takes connections, and does not answer"}},
+		}, cluster.Fact[bool]{Reason: cluster.Silent, Detail: "the request to list containers timed out"}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			bubble(t, func(t *testing.T, w *talostest.Network) {
