@@ -103,29 +103,34 @@ func handshakes(samples []outage.Sample) []outage.Sample {
 // takes milliseconds.
 const foundLate = 500 * time.Millisecond
 
-// Cause says why the VIP was not gone for as long as its election takes; "" if there is no other reason.
-// The new owner announces itself once, and a machine that misses this goes on asking the old one. After a
-// power cut, the next node normally wins only when the lease ends, so a node that wins sooner had help.
+// Cause explains an outage that differs from the duration of the election, or returns "". It reports only what an
+// agent logged or the drill observed. A short outage alone does not show that a lease was revoked.
 func (o Outcome) Cause() string {
 	if o.Agent != nil && o.Length() != Longer {
 		return fmt.Sprintf("The lease of %s did not have to expire, because the agent on %s moved the VIP. By its log, the VIP was gone for %s: %s.",
 			o.Owner, o.Agent.Node, text.Seconds(o.Agent.Gone), o.Agent.Reason)
 	}
-	if o.Mode.CutsPower && o.Length() == Shorter && o.NewOwner != "" && o.NewOwner != o.Owner {
-		return fmt.Sprintf("The lease of %s was revoked and did not have to expire: vipctl monitor --fast-failover does that.", o.Owner)
-	}
+	return o.lateDiscovery()
+}
+
+// lateDiscovery describes a delay between the new owner acquiring the VIP and this machine reaching it, or returns "".
+// The new owner sends one gratuitous ARP, and a machine that misses it keeps sending to the old owner.
+func (o Outcome) lateDiscovery() string {
 	added, connects := firstAt(o.Moments, AddressAdded, o.NewOwner), firstAt(o.Moments, TCPConnects, "")
-	found := cmp.Or(firstAt(o.Moments, NeighbourMoved, o.NewOwner), connects)
-	sawItMove := o.NewOwner != "" && added > 0
-	wasGoneSince := connects >= added
-	if !sawItMove || !wasGoneSince || found-added < foundLate {
+	if o.NewOwner == "" || added == 0 || connects < added {
 		return ""
 	}
-	announcement := ": its announcement (gratuitous ARP) was lost"
-	if _, nobodyListened := o.Unwatched[Announced]; nobodyListened {
-		announcement = ""
-	} else if firstAt(o.Moments, Announced, o.NewOwner) > 0 {
-		announcement = ": its announcement (gratuitous ARP) did not get here"
+	found := cmp.Or(firstAt(o.Moments, NeighbourMoved, o.NewOwner), connects)
+	if found-added < foundLate {
+		return ""
 	}
-	return fmt.Sprintf("%s had the VIP after %s, but was found there only %s later%s.", o.NewOwner, text.Waited(added-o.FaultAt), text.Waited(found-added), announcement)
+	delay := fmt.Sprintf("%s acquired the VIP after %s, but this machine reached it only %s later.",
+		o.NewOwner, text.Waited(added-o.FaultAt), text.Waited(found-added))
+	if _, isUnwatched := o.Unwatched[Announced]; isUnwatched {
+		return delay
+	}
+	if firstAt(o.Moments, Announced, o.NewOwner) > 0 {
+		return delay + " Another node received the gratuitous ARP, so this machine probably missed it."
+	}
+	return delay + " No gratuitous ARP was observed, so it was probably lost."
 }

@@ -23,10 +23,10 @@ func TestCause(t *testing.T) {
 		want      string
 	}{
 		{"found at once", []Moment{added, at(TCPConnects, "", 4.1)}, nil, ""},
-		{"nobody heard of it", []Moment{added, connects}, nil, "cp-2 had the VIP after 4 s, but was found there only 2 s later: its announcement (gratuitous ARP) was lost."},
-		{"others did", []Moment{added, at(Announced, "cp-2", 4), connects}, nil, "cp-2 had the VIP after 4 s, but was found there only 2 s later: its announcement (gratuitous ARP) did not get here."},
-		{"nobody listened", []Moment{added, connects}, map[string]string{Announced: "not authorized"}, "cp-2 had the VIP after 4 s, but was found there only 2 s later."},
-		{"the old owner forwards meanwhile", []Moment{added, connects, at(NeighbourMoved, "cp-2", 12)}, nil, "cp-2 had the VIP after 4 s, but was found there only 8 s later: its announcement (gratuitous ARP) was lost."},
+		{"nobody heard of it", []Moment{added, connects}, nil, "cp-2 acquired the VIP after 4 s, but this machine reached it only 2 s later. No gratuitous ARP was observed, so it was probably lost."},
+		{"others did", []Moment{added, at(Announced, "cp-2", 4), connects}, nil, "cp-2 acquired the VIP after 4 s, but this machine reached it only 2 s later. Another node received the gratuitous ARP, so this machine probably missed it."},
+		{"nobody listened", []Moment{added, connects}, map[string]string{Announced: "not authorized"}, "cp-2 acquired the VIP after 4 s, but this machine reached it only 2 s later."},
+		{"the old owner forwards meanwhile", []Moment{added, connects, at(NeighbourMoved, "cp-2", 12)}, nil, "cp-2 acquired the VIP after 4 s, but this machine reached it only 8 s later. No gratuitous ARP was observed, so it was probably lost."},
 		{"this machine knew at once, and the kube-apiserver was slow", []Moment{added, at(NeighbourMoved, "cp-2", 4), connects}, nil, ""},
 		{"another had it before", []Moment{at(AddressAdded, "cp-3", 1), added, at(TCPConnects, "", 4.1)}, nil, ""},
 		{"no outage was seen", []Moment{added, at(NeighbourMoved, "cp-2", 12)}, nil, ""},
@@ -37,25 +37,19 @@ func TestCause(t *testing.T) {
 	}
 }
 
-// TestCauseOfAShortOutage: without help, the next node cannot win before the lease of a dead one has expired.
+// TestCauseOfAShortOutage checks that only an agent's log counts as evidence of a revoked lease.
 func TestCauseOfAShortOutage(t *testing.T) {
 	gone := func(lasted time.Duration) []Probe {
 		return []Probe{{Name: "tcp", Measurement: outage.Measurement{State: outage.Closed, Outage: outage.Window{Lower: lasted, Upper: lasted}}}}
 	}
-	for _, tt := range []struct {
-		mode     string
-		newOwner string
-		lasted   time.Duration
-		want     string
-	}{
-		{"hard", "cp-2", 600 * time.Millisecond, "The lease of cp-1 was revoked and did not have to expire: vipctl monitor --fast-failover does that."},
-		{"hard", "cp-2", 50 * time.Second, ""},
-		{"hard", "cp-1", 600 * time.Millisecond, ""},
-		{"graceful", "cp-2", 0, ""},
-	} {
-		o := Outcome{Mode: Modes[slices.Index(ModeNames(), tt.mode)], Owner: "cp-1", NewOwner: tt.newOwner, AckAt: 1, Probes: gone(tt.lasted), Predicted: vip.Prediction{Lower: 40 * time.Second, Upper: time.Minute}}
-		if got := o.Cause(); got != tt.want {
-			t.Errorf("%s to %s after %v: Cause = %q; want %q", tt.mode, tt.newOwner, tt.lasted, got, tt.want)
+	for _, interrupted := range []bool{false, true} {
+		o := Outcome{
+			Mode: Modes[slices.Index(ModeNames(), "hard")], Owner: "cp-1", OwnerLeads: vip.OwnerLeads, NewOwner: "cp-2",
+			AckAt: 1, Interrupted: interrupted, Probes: gone(8 * time.Second),
+			Predicted: vip.Prediction{Lower: 62 * time.Second, Upper: 66 * time.Second},
+		}
+		if got := o.Cause(); got != "" || o.Length() != Shorter {
+			t.Errorf("interrupted %t: Cause = %q, Length = %q; want no cause for a shorter outage", interrupted, got, o.Length())
 		}
 	}
 	o := Outcome{Mode: Modes[slices.Index(ModeNames(), "hard")], Owner: "cp-1", NewOwner: "cp-2", AckAt: 1, Probes: gone(400 * time.Millisecond), Predicted: vip.Prediction{Upper: time.Second},
