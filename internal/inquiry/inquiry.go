@@ -4,6 +4,7 @@ package inquiry
 
 import (
 	"context"
+	"net/netip"
 	"slices"
 	"sync"
 	"time"
@@ -14,6 +15,7 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/kube"
 	"github.com/vipctl/vipctl/pkg/talos"
+	"github.com/vipctl/vipctl/pkg/vip"
 )
 
 // maxKernelMessageAge is the age beyond which a kernel message is not evidence for a current failure.
@@ -96,25 +98,29 @@ func (q *inquiry) noteSilence(at cluster.Node, etcdLog string) {
 	}
 }
 
-// readMoves notes when each VIP moved within the last hour.
+// readMoves records when each VIP moved within the last hour.
 func (q *inquiry) readMoves(ctx context.Context, nodes []cluster.Node) {
-	moves := make([][]time.Time, len(q.snap.VIPs))
+	logs := make([]vip.Log, len(nodes))
 	var wg sync.WaitGroup
-	for _, n := range nodes {
-		wg.Go(func() {
-			turns := q.nodes.VIPLog(ctx, n).Turns
-			q.writing.Lock()
-			defer q.writing.Unlock()
-			for _, turn := range turns {
-				i := slices.IndexFunc(q.snap.VIPs, func(v cluster.VIP) bool { return v.Addr == turn.VIP })
-				if i >= 0 && turn.Took && q.snap.TakenAt.Sub(turn.At) < time.Hour {
-					moves[i] = append(moves[i], turn.At)
-				}
-			}
-		})
+	for i, n := range nodes {
+		wg.Go(func() { logs[i] = q.nodes.VIPLog(ctx, n) })
 	}
 	wg.Wait()
-	for i := range q.snap.VIPs {
-		q.snap.VIPs[i].Moved = append([]time.Time{}, slices.SortedFunc(slices.Values(moves[i]), time.Time.Compare)...)
+	q.writing.Lock()
+	defer q.writing.Unlock()
+	for i, v := range q.snap.VIPs {
+		q.snap.VIPs[i].Moved = recentMoves(v.Addr, logs, q.snap.TakenAt)
 	}
+}
+
+// recentMoves returns when a node logged that it acquired the VIP in the hour before now. A change between two links of
+// the owner is not a move. The result is never nil, which would mean that the logs were not read.
+func recentMoves(addr netip.Addr, logs []vip.Log, now time.Time) []time.Time {
+	times := []time.Time{}
+	for _, m := range vip.Moves(addr, "", logs, 0, now) {
+		if m.To != "" && now.Sub(m.At) < time.Hour {
+			times = append(times, m.At)
+		}
+	}
+	return times
 }

@@ -55,7 +55,7 @@ cp-1  10.5.0.2  2023-11-14 22:13:20  -
 		}, 0, `10.5.0.50 is on cp-1 since 2023-11-15 09:00:00; 2 moves since 2023-11-14 22:13
 WHEN                 FROM  TO    WITHOUT OWNER  WHY
 2023-11-15 08:00:00  -     cp-2  unknown        -
-2023-11-15 09:00:00  cp-2  cp-1  under 1 s      an agent moved it: cp-2 did not serve the Kubernetes API
+2023-11-15 09:00:00  cp-2  cp-1  under 1 s      moved by an agent: cp-2 did not serve the Kubernetes API
 `},
 		{"one is silent", "", func(n []*talostest.Node) { n[2].Gate(talostest.Hang) }, 0, `10.5.0.50 is on cp-1 since 2023-11-15 09:00:00; 2 moves since 2023-11-14 22:13
 WHEN                 FROM   TO    WITHOUT OWNER  WHY
@@ -63,7 +63,7 @@ WHEN                 FROM   TO    WITHOUT OWNER  WHY
 2023-11-15 09:00:00  cp-2   cp-1  under 1 s      -
 
 NODE  ADDRESS   LOG SINCE  ERROR
-cp-3  10.5.0.4  -          addresses: it takes connections, and does not answer
+cp-3  10.5.0.4  -          it takes connections, and does not answer
 `},
 		{"no log may be read", "", func(nodes []*talostest.Node) {
 			for _, n := range nodes {

@@ -1,7 +1,6 @@
 package commands
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -9,7 +8,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/vipctl/vipctl/internal/agentlog"
 	"github.com/vipctl/vipctl/internal/cli"
 	"github.com/vipctl/vipctl/internal/factory"
 	"github.com/vipctl/vipctl/pkg/checks"
@@ -125,7 +123,7 @@ func (opts *ownerOptions) owner(ctx context.Context, f *factory.Factory) (*repor
 
 // ownerHistory reads when each VIP of one cluster moved.
 func ownerHistory(ctx context.Context, f *factory.Factory) (*report.OwnershipHistory, cli.ExitCode, error) {
-	o, err := f.Observer(factory.Question{Facts: talos.Past, NodesOnly: true})
+	o, err := f.Observer(factory.Question{Facts: talos.Agents, NodesOnly: true})
 	if err != nil {
 		return nil, 0, err
 	}
@@ -136,7 +134,7 @@ func ownerHistory(ctx context.Context, f *factory.Factory) (*report.OwnershipHis
 	if err != nil {
 		return nil, 0, err
 	}
-	logs, byAgents := readLogs(ctx, o, assessment.Snapshot.Nodes)
+	logs := readLogs(ctx, o, assessment.Snapshot.Nodes)
 	if ctx.Err() != nil {
 		return nil, 0, ctx.Err()
 	}
@@ -145,7 +143,6 @@ func ownerHistory(ctx context.Context, f *factory.Factory) (*report.OwnershipHis
 		return nil, 0, err
 	}
 	doc := report.NewHistory(assessment, logs)
-	explainMoves(assessment, doc, byAgents)
 	doc.Nodes = chooseNodes(&f.Flags, doc.Nodes)
 	if !slices.ContainsFunc(logs, func(l vip.Log) bool { return l.Error == "" }) {
 		return doc, cli.ExitInconclusive, nil
@@ -153,41 +150,35 @@ func ownerHistory(ctx context.Context, f *factory.Factory) (*report.OwnershipHis
 	return doc, cli.ExitOK, nil
 }
 
-// readLogs reads the logs of all responding nodes in parallel, and what their agents have moved.
-func readLogs(ctx context.Context, o *factory.Observer, nodes []cluster.Node) (logs []vip.Log, byAgents []agentlog.Move) {
-	logs = make([]vip.Log, len(nodes))
-	moves := make([][]agentlog.Move, len(nodes))
+// readLogs reads the logs of all reachable nodes and their agents in parallel.
+func readLogs(ctx context.Context, o *factory.Observer, nodes []cluster.Node) []vip.Log {
+	logs := make([]vip.Log, len(nodes))
 	var reading sync.WaitGroup
 	for i, n := range nodes {
 		if !n.Reachable.Known() {
 			logs[i] = vip.Log{Node: n.Name, Error: n.Reachable.Why()}
 			continue
 		}
-		reading.Go(func() { logs[i] = o.Talos.VIPLog(ctx, n) })
-		if n.Agent.Value {
-			reading.Go(func() { moves[i], _ = o.Talos.AgentMoves(ctx, n) }) // without them, the nodes' logs have to do
-		}
+		reading.Go(func() {
+			logs[i] = o.Talos.VIPLog(ctx, n)
+			if n.Agent.Value {
+				logs[i].AgentMoves = readAgentMoves(ctx, o, n)
+			}
+		})
 	}
 	reading.Wait()
-	return logs, slices.Concat(moves...)
+	return logs
 }
 
-// explainMoves says of each move by an agent why that moved the VIP, unless all nodes together have a better reason. The owner's log only
-// shows that it lost its lease.
-func explainMoves(a *checks.Assessment, doc *report.OwnershipHistory, byAgents []agentlog.Move) {
-	for _, v := range doc.VIPs {
-		for i := range v.Moves {
-			m := &v.Moves[i]
-			found, ok := agentlog.Find(byAgents, v.VIP, m.From, m.At)
-			if !ok {
-				continue
-			}
-			m.Reason = "an agent moved it: " + cmp.Or(a.WhyAt(m.At), found.Reason)
-			if m.GoneAtMostSeconds != nil { // counted from the last line of a log
-				m.GoneAtMostSeconds = new(min(*m.GoneAtMostSeconds, found.Gone.Seconds()))
-			}
-		}
+// readAgentMoves returns the moves that a node's agent logged. An unreadable log is ignored, because the nodes' own logs
+// still show the moves.
+func readAgentMoves(ctx context.Context, o *factory.Observer, n cluster.Node) []vip.AgentMove {
+	logged, _ := o.Talos.AgentMoves(ctx, n)
+	var moves []vip.AgentMove
+	for _, m := range logged {
+		moves = append(moves, vip.AgentMove{At: m.At, VIP: m.VIP, From: m.From, To: m.To, Downtime: m.Gone, Reason: m.Reason})
 	}
+	return moves
 }
 
 // chooseVIPs limits an assessment to the VIPs in --vip, if there are any.

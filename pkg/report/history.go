@@ -1,7 +1,6 @@
 package report
 
 import (
-	"cmp"
 	"fmt"
 	"math"
 	"net/netip"
@@ -52,9 +51,6 @@ func NewHistory(a *checks.Assessment, logs []vip.Log) *OwnershipHistory {
 	lease := time.Duration(a.Snapshot.LeaseTTL * float64(time.Second))
 	for _, v := range a.VIPs {
 		h := VIPHistory{VIP: v.Addr, Verdict: v.Verdict, Owner: v.Owner, Moves: vip.Moves(v.Addr, v.Owner, logs, lease, a.Snapshot.TakenAt)}
-		for i := range h.Moves { // what all nodes say together explains more than the two that a move concerns
-			h.Moves[i].Reason = cmp.Or(a.WhyAt(h.Moves[i].At), h.Moves[i].Reason)
-		}
 		h.Since = moment(vip.OwnerSince(v.Owner, h.Moves))
 		doc.VIPs = append(doc.VIPs, h)
 	}

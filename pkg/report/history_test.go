@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/vipctl/vipctl/internal/golden"
+	"github.com/vipctl/vipctl/internal/snap"
 	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/vip"
@@ -36,6 +37,30 @@ func someLogs() []vip.Log {
 	}
 }
 
+// TestHistoryIgnoresUnrelatedEvents checks that an event on another node does not become the reason for a move.
+func TestHistoryIgnoresUnrelatedEvents(t *testing.T) {
+	s := snap.Healthy(3)
+	moved := s.TakenAt.Add(-time.Hour)
+	bystander := s.Node("cp-3")
+	bystander.BootTime = cluster.Got(moved.Add(-100 * time.Hour))
+	bystander.Past = cluster.Got([]cluster.Event{{What: cluster.EtcdEnded, From: moved.Add(-time.Minute), To: moved.Add(-time.Minute)}})
+	if checks.Assess(s).WhyAt(moved) == "" {
+		t.Fatal("the snapshot has no event shortly before the move")
+	}
+	addr, since := s.VIPs[0].Addr, moved.Add(-time.Hour)
+	agentMove := vip.AgentMove{At: moved, VIP: addr, From: "cp-2", To: "cp-1", Reason: "cp-2 was unreachable"}
+	for want, agentMoves := range map[string][]vip.AgentMove{"": nil, "moved by an agent: cp-2 was unreachable": {agentMove}} {
+		moves := historyOf(s,
+			vip.Log{Node: "cp-1", Since: since, Turns: []vip.Turn{{VIP: addr, At: moved, Took: true}}},
+			vip.Log{Node: "cp-2", Since: since, Turns: []vip.Turn{{VIP: addr, At: moved}}},
+			vip.Log{Node: "cp-3", Since: since, AgentMoves: agentMoves},
+		).VIPs[0].Moves
+		if len(moves) != 1 || moves[0].Reason != want {
+			t.Errorf("the moves are %+v; want one with the reason %q", moves, want)
+		}
+	}
+}
+
 func TestHistoryScreens(t *testing.T) {
 	zone := time.Local
 	time.Local = time.FixedZone("", 3600)
@@ -51,6 +76,7 @@ func TestHistoryScreens(t *testing.T) {
 		quiet[i].Turns = nil
 	}
 	nightly := someLogs()
+	nightly[1].Since = nightly[0].Since
 	nightly[0].Turns, nightly[2].Turns = []vip.Turn{turn(true, at(1, 9, 0))}, nil
 	for night := range 3 { // they take turns, a little later each time
 		from, to := &nightly[night%2*2], &nightly[2-night%2*2]

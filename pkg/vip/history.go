@@ -21,8 +21,21 @@ type Log struct {
 	// Gaps are the times between two boots of which it says nothing: a node that crashes loses the last lines of its log,
 	// and with them a VIP that it had for a moment.
 	Gaps []Gap
+	// AgentMoves are the moves that the vipctl agent on this node logged, oldest first.
+	AgentMoves []AgentMove
 	// Error is why the log could not be read.
 	Error string
+}
+
+// AgentMove is a move of a VIP as logged by the agent that caused it.
+type AgentMove struct {
+	// At is when the VIP responded again, by the clock of the agent's node.
+	At       time.Time
+	VIP      netip.Addr
+	From, To string
+	// Downtime is how long the agent could not reach the VIP.
+	Downtime time.Duration
+	Reason   string
 }
 
 // Gap is the time from the last line of one boot to the first line of the next.
@@ -62,7 +75,8 @@ type Move struct {
 	OverlapSeconds *float64 `json:"overlapSeconds,omitempty"`
 	// GoneAtMostSeconds replaces GoneSeconds if From crashed, and counts from the last line of its log; or if another node, which
 	// crashed about then, may have had the VIP in between. Beside OverlapSeconds, it is the lease of a node that lost its session: if
-	// it stood still, nothing answered on the VIP until the lease had expired.
+	// it stood still, nothing answered on the VIP until the lease had expired. If an agent moved the VIP, it is at most the
+	// downtime that the agent measured.
 	GoneAtMostSeconds *float64 `json:"goneAtMostSeconds,omitempty"`
 	// Reason is an explanation for people, "" if there is nothing to explain.
 	Reason string `json:"reason,omitempty"`
@@ -72,35 +86,23 @@ type Move struct {
 // different servers.
 const Handover = time.Second
 
-// tenure is a period in which a node had the VIP.
-type tenure struct {
-	node           string
-	began, ended   time.Time
-	beganBeforeLog bool // its log began at began, when it already had the VIP
-	isCurrent      bool // it still has the VIP, and ended is the end of the history
-	release        Turn // how it ended
-}
-
 // Moves returns the moves of a VIP that the logs of all control-plane nodes show, oldest first. owner is the node that
 // has it now, "" if unknown; lease is the time to live of the owner's lease, 0 for that of Talos.
 //
 // A node's log may start over with each boot. If some node must have had the VIP but no log says which, it is one of
 // those whose logs do not go back that far.
 func Moves(addr netip.Addr, owner string, logs []Log, lease time.Duration, now time.Time) []Move {
-	var all []tenure
-	for _, l := range logs {
-		all = append(all, l.tenures(addr, now)...)
-	}
-	slices.SortStableFunc(all, func(a, b tenure) int { return a.began.Compare(b.began) })
+	all := allTenures(addr, logs, now)
+	lease = Timing{Lease: lease}.effective().Lease
 	moves := []Move{}
 	for i, t := range all {
 		if i > 0 {
-			moves = append(moves, between(all[i-1], t, logs, Timing{Lease: lease}.effective().Lease)...)
+			moves = append(moves, between(predecessor(all[:i], t), t, logs, lease)...)
 		} else if !t.beganBeforeLog {
-			moves = append(moves, first(t, logs, Timing{Lease: lease}.effective().Lease))
+			moves = append(moves, first(t, logs, lease))
 		}
 	}
-	if len(all) == 0 || slices.ContainsFunc(all, func(t tenure) bool { return t.isCurrent }) {
+	if len(all) == 0 || all[len(all)-1].endUnknown || slices.ContainsFunc(all, func(t tenure) bool { return t.isCurrent }) {
 		return moves
 	}
 	last := slices.MaxFunc(all, func(a, b tenure) int { return a.ended.Compare(b.ended) })
@@ -111,49 +113,14 @@ func Moves(addr netip.Addr, owner string, logs []Log, lease time.Duration, now t
 	m := last.left(successors)
 	if len(successors) == 0 {
 		m.gone(last, max(0, now.Sub(last.ended)))
-		m.Reason = reason(last.why(), "no node has taken it")
+		m.Reason = reason(last.why(), "no node has acquired the VIP since")
 	}
 	return append(moves, m)
 }
 
-// tenures are the periods in which the node had the VIP.
-func (l *Log) tenures(addr netip.Addr, now time.Time) (all []tenure) {
-	turns := slices.DeleteFunc(slices.Clone(l.Turns), func(t Turn) bool { return t.VIP != addr })
-	for i := len(turns) - 2; i >= 0; i-- { // a clock that was set back was wrong before
-		if turns[i].At.After(turns[i+1].At) {
-			turns[i].At = turns[i+1].At
-		}
-	}
-	links := map[string]bool{} // those on which it has the VIP
-	for _, t := range turns {
-		last := len(all) - 1
-		hasIt := last >= 0 && all[last].isCurrent
-		if t.Crashed {
-			clear(links)
-		} else if links[t.Link] = t.Took; !t.Took {
-			delete(links, t.Link)
-		}
-		switch {
-		case !t.Took && hasIt && len(links) > 0: // it has it on another link
-		case t.Took && !hasIt:
-			end := now
-			if t.At.After(now) { // by a clock that is ahead
-				end = t.At
-			}
-			all = append(all, tenure{node: l.Node, began: t.At, ended: end, isCurrent: true})
-		case !t.Took && hasIt:
-			all[last].ended, all[last].isCurrent, all[last].release = t.At, false, t
-		case !t.Took && last < 0:
-			all = append(all, tenure{node: l.Node, began: l.Since, ended: t.At, beganBeforeLog: true, release: t})
-		}
-	}
-	return all
-}
-
-// mayHaveRunAt reports whether a node that seems to have crashed may still have run at that time, because it booted later. Then it
-// may have released the VIP before, and its log lacks that.
-func mayHaveRunAt(at time.Time, t tenure, logs []Log) bool {
-	return slices.Contains(crashedAt(t.ended, "", logs), t.node) && slices.Contains(crashedAt(at, "", logs), t.node)
+// isLogged reports whether a node's log covers the given time.
+func isLogged(node string, at time.Time, logs []Log) bool {
+	return !slices.Contains(unheard(logs, at), node) && !slices.Contains(crashedAt(at, "", logs), node)
 }
 
 // crashedAt are the nodes other than that one which crashed or booted about that time, so that their logs may lack that they had
@@ -182,6 +149,9 @@ func unheard(logs []Log, after time.Time) (nodes []string) {
 // first is how the first owner in the logs got the VIP. The owner before it may have crashed, and that node's log may
 // start over before its lease had expired.
 func first(t tenure, logs []Log, lease time.Duration) Move {
+	if t.agentMove != nil {
+		return t.movedByAgent(tenure{node: t.agentMove.From, endUnknown: true})
+	}
 	others := slices.DeleteFunc(slices.Clone(logs), func(l Log) bool { return l.Node == t.node })
 	before := unheard(others, t.began.Add(-longestFailover(lease)))
 	if len(before) == len(others) { // no log goes back that far: it may have been any node, or none
@@ -190,53 +160,98 @@ func first(t tenure, logs []Log, lease time.Duration) Move {
 	return t.taken(before)
 }
 
-// between is how the VIP got from one node to the next one whose log has it. If the time between them is long enough for
-// a third node to have had it and crashed, there are two moves.
+// between returns the moves from tenure a to the next known tenure b. There are two moves if a node without a log of
+// that time owned the VIP in between, or probably did.
 func between(a, b tenure, logs []Log, lease time.Duration) []Move {
-	gone, hidden := b.began.Sub(a.ended), unheard(logs, a.ended)
-	if b.beganBeforeLog && gone > 0 {
-		return []Move{a.left(hidden)}
+	if agent := b.agentMove; agent != nil {
+		if agent.From == a.node {
+			return []Move{b.movedByAgent(a)}
+		}
+		if !isLogged(agent.From, b.began, logs) {
+			return []Move{a.left([]string{agent.From}), b.movedByAgent(tenure{node: agent.From, endUnknown: true})}
+		}
 	}
-	if gone > shortestFailover(lease) && len(hidden) > 0 && !a.release.Crashed {
-		return []Move{a.left(hidden), b.taken(hidden)}
+	if a.endUnknown {
+		return afterUnknownEnd(a, b)
+	}
+	gap, unloggedNodes := b.began.Sub(a.ended), unheard(logs, a.ended)
+	if b.beganBeforeLog && gap > 0 {
+		return []Move{a.left(unloggedNodes)}
+	}
+	if gap > shortestFailover(lease) && len(unloggedNodes) > 0 && !a.release.Crashed {
+		return []Move{a.left(unloggedNodes), b.taken(unloggedNodes)}
 	}
 	m := Move{At: b.began, From: a.node, To: b.node, Reason: a.why()}
-	if gone >= 0 {
-		m.addGap(a, gone, logs, lease)
+	if gap >= 0 {
+		m.addGap(a, gap, logs, lease)
 		return []Move{m}
 	}
-	both := min(-gone, b.ended.Sub(b.began))
-	m.OverlapSeconds = new(both.Seconds())
-	if a.release.SessionLost { // the other could only take it once the lease had expired
+	overlap := b.overlap(a)
+	m.OverlapSeconds = new(overlap.Seconds())
+	if a.release.SessionLost { // b could only be elected once the lease had expired
 		m.GoneAtMostSeconds = new(lease.Seconds())
-		m.Reason = a.node + " stood still (as for a backup of the machine) or was cut off"
 	}
-	if both >= Handover {
-		m.Reason = reason(m.Reason, "both had it for "+text.Seconds(both.Round(100*time.Millisecond)))
+	if overlap >= Handover {
+		m.Reason = reason(m.Reason, "both nodes had the address for "+text.Seconds(overlap.Round(100*time.Millisecond)))
 	}
 	return []Move{m}
 }
 
-// addGap says for how long no node had the VIP between two tenures, as far as the logs show.
-func (m *Move) addGap(a tenure, gone time.Duration, logs []Log, lease time.Duration) {
-	hasCrashed, others := a.release.Crashed && a.node != m.To, crashedAt(a.ended, a.node, logs)
+// afterUnknownEnd returns the moves from tenure a, whose end no log shows, to tenure b.
+func afterUnknownEnd(a, b tenure) []Move {
+	if !b.beganBeforeLog {
+		return []Move{b.taken([]string{a.node})}
+	}
+	if a.node == b.node { // the node's log begins during the same tenure
+		return nil
+	}
+	return []Move{a.left([]string{b.node})}
+}
+
+// movedByAgent returns the move that began the tenure, with the reason that the agent logged. The agent's measurement
+// bounds the downtime unless the nodes' logs show the time between release and acquisition.
+func (t tenure) movedByAgent(previous tenure) Move {
+	m := Move{
+		At:     t.began,
+		From:   previous.node,
+		To:     t.node,
+		Reason: reason("moved by an agent: "+t.agentMove.Reason, previous.kernelMessage()),
+	}
+	gap, downtime := t.began.Sub(previous.ended), t.agentMove.Downtime
 	switch {
-	case hasCrashed && mayHaveRunAt(m.At, a, logs):
-		m.Reason = a.why() + ", perhaps after it had released the VIP"
-		if gone <= longestFailover(lease) {
-			m.gone(a, gone)
+	case previous.endUnknown, previous.release.Crashed:
+		m.GoneAtMostSeconds = new(downtime.Seconds())
+	case gap >= 0:
+		m.GoneSeconds = new(gap.Seconds())
+	default:
+		if !t.endUnknown {
+			m.OverlapSeconds = new(t.overlap(previous).Seconds())
 		}
-		return
-	case !a.release.Crashed && len(others) > 0 && gone > shortestFailover(lease):
-		m.GoneAtMostSeconds = new(gone.Seconds())
-		m.Reason = reason(m.Reason, text.List(others)+" crashed about then, and may have had it in between")
-		return
-	case !hasCrashed, gone <= longestFailover(lease): // a node that crashed may have logged nothing for hours
-		m.gone(a, gone)
+		m.GoneAtMostSeconds = new(downtime.Seconds())
 	}
-	if hasCrashed && gone+Handover < shortestFailover(lease) {
-		m.Reason = reason(m.Reason, "its lease was revoked") // it cannot have expired yet
+	return m
+}
+
+// addGap records how long no node owned the VIP after tenure a, as far as the logs show.
+func (m *Move) addGap(a tenure, gap time.Duration, logs []Log, lease time.Duration) {
+	if a.release.Crashed {
+		// The node may have logged nothing for hours before it crashed, which makes a longer bound useless.
+		isBoundUseful := gap <= longestFailover(lease) || a.node == m.To
+		if isBoundUseful {
+			m.GoneAtMostSeconds = new(gap.Seconds())
+		}
+		m.Reason = reason(m.Reason, possibleOwners(unheard(logs, a.ended)))
+		return
 	}
+	// After a release, etcd elects the next candidate within milliseconds. A longer gap is not evidence of an outage
+	// while the log of a candidate is missing.
+	candidates := slices.Concat(unheard(logs, a.ended), crashedAt(a.ended, a.node, logs))
+	if gap > Handover && len(candidates) > 0 {
+		m.GoneAtMostSeconds = new(gap.Seconds())
+		m.Reason = reason(m.Reason, possibleOwners(candidates))
+		return
+	}
+	m.GoneSeconds = new(gap.Seconds())
 }
 
 // gone records how long no node had the VIP after the tenure.
@@ -258,20 +273,32 @@ func (t tenure) taken(from []string) Move {
 	return Move{At: t.began, To: t.node, PerhapsFrom: from, Reason: unlogged(from)}
 }
 
-// why is the reason that the node released the VIP, "" for an ordinary handover.
+// why describes how the tenure ended according to the node's logs. It is "" for an ordinary handover.
 func (t tenure) why() string {
-	fault := t.release.Fault
-	if fault != "" {
-		fault = "its kernel reported: " + fault
-	}
 	switch {
 	case t.release.Crashed:
-		return t.node + " crashed"
+		return t.node + " rebooted without logging a release (probably a crash)"
 	case t.release.SessionLost:
-		return reason(t.node+" lost its session with etcd", fault)
+		return reason(t.node+" lost its etcd session", t.kernelMessage())
 	default:
-		return fault
+		return t.kernelMessage()
 	}
+}
+
+// kernelMessage quotes the error that the kernel logged shortly before the release, which need not be its cause.
+func (t tenure) kernelMessage() string {
+	if t.release.Fault == "" {
+		return ""
+	}
+	return "earlier kernel message on " + t.node + ": " + t.release.Fault
+}
+
+// possibleOwners names the nodes that may have owned the VIP between two known tenures.
+func possibleOwners(nodes []string) string {
+	if len(nodes) == 0 {
+		return ""
+	}
+	return unlogged(nodes) + " and may have owned the VIP in between"
 }
 
 func unlogged(nodes []string) string {

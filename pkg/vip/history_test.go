@@ -3,6 +3,7 @@ package vip
 import (
 	"fmt"
 	"net/netip"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -101,18 +102,25 @@ func TestMoves(t *testing.T) {
 			[]string{"30 - -> cp-1", "500 cp-1 -> cp-2? (cp-2 has no log of that time)", "800 cp-2? -> cp-3 (cp-2 has no log of that time)"}},
 		{"the owner that crashed is still off", "cp-3", []string{"cp-1 since 0: +30 -500", "cp-2", "cp-3 since 0: +800"}, "800",
 			[]string{"30 - -> cp-1", "500 cp-1 -> cp-2? (cp-2 has no log of that time)", "800 cp-2? -> cp-3 (cp-2 has no log of that time)"}},
-		{"one that was off has nothing to do with a quick move", "cp-3", []string{"cp-1 since 0: +130 -500", "cp-2 since 900", "cp-3 since 0: +505"}, "505",
-			[]string{"130 cp-2? -> cp-1 (cp-2 has no log of that time)", "505 cp-1 -> cp-3 gone 5"}},
+		{"a node without a log may have owned the VIP for a few seconds", "cp-3", []string{"cp-1 since 0: +130 -500", "cp-2 since 900", "cp-3 since 0: +505"}, "505",
+			[]string{"130 cp-2? -> cp-1 (cp-2 has no log of that time)", "505 cp-1 -> cp-3 gone at most 5 (cp-2 has no log of that time and may have owned the VIP in between)"}},
+		{"a handover is too quick for a node without a log", "cp-3", []string{"cp-1 since 0: -500", "cp-2", "cp-3 since 0: +500.01"}, "500.01",
+			[]string{"500.01 cp-1 -> cp-3 gone 0.01"}},
+		{"the second link of a former owner wins for a moment", "cp-3",
+			[]string{"cp-1 since 0: -510/eth0 +510.01/eth1 -510.04/eth1", "cp-2 since 0: +509.5/eth0 -520/eth0", "cp-3 since 0: +520.5/eth0"}, "520.5",
+			[]string{"509.5 cp-1 -> cp-2 both 0.5", "520.5 cp-2 -> cp-3 gone 0.5"}},
+		{"a second owner comes and goes", "cp-3", []string{"cp-1 since 0: +505 -510", "cp-2 since 0: +100 -520", "cp-3 since 0: +520.5"}, "520.5",
+			[]string{"100 - -> cp-2", "505 cp-2 -> cp-1 both 5 (both nodes had the address for 5 s)", "520.5 cp-2 -> cp-3 gone 0.5"}},
 		{"no quorum for a while", "cp-2", []string{"cp-1 since 0: +100 -500!", "cp-2 since 0: +800", "cp-3 since 0"}, "800",
-			[]string{"100 - -> cp-1", "800 cp-1 -> cp-2 gone 300 (cp-1 lost its session with etcd)"}},
+			[]string{"100 - -> cp-1", "800 cp-1 -> cp-2 gone 300 (cp-1 lost its etcd session)"}},
 		{"cut off, with an overlap", "cp-2", []string{"cp-1 since 0: +100 -550.8!", "cp-2 since 0: +550", "cp-3 since 0"}, "550",
-			[]string{"100 - -> cp-1", "550 cp-1 -> cp-2 gone at most 60 both 0.8 (cp-1 stood still (as for a backup of the machine) or was cut off)"}},
+			[]string{"100 - -> cp-1", "550 cp-1 -> cp-2 gone at most 60 both 0.8 (cp-1 lost its etcd session)"}},
 		{"two owners", "cp-2", []string{"cp-1 since 0: +100 -560", "cp-2 since 0: +550", "cp-3 since 0"}, "550",
-			[]string{"100 - -> cp-1", "550 cp-1 -> cp-2 both 10 (both had it for 10 s)"}},
+			[]string{"100 - -> cp-1", "550 cp-1 -> cp-2 both 10 (both nodes had the address for 10 s)"}},
 		{"two owners to this moment", "", []string{"cp-1 since 0: +100", "cp-2 since 0: +9990", "cp-3 since 0"}, "",
-			[]string{"100 - -> cp-1", "9990 cp-1 -> cp-2 both 10 (both had it for 10 s)"}},
+			[]string{"100 - -> cp-1", "9990 cp-1 -> cp-2 both 10 (both nodes had the address for 10 s)"}},
 		{"no node has it now", "", []string{"cp-1 since 0: +100 -9990", "cp-2 since 0", "cp-3 since 0"}, "",
-			[]string{"100 - -> cp-1", "9990 cp-1 -> - gone 10 (no node has taken it)"}},
+			[]string{"100 - -> cp-1", "9990 cp-1 -> - gone 10 (no node has acquired the VIP since)"}},
 		{"its new owner is silent", "", []string{"cp-1 since 0: +130 -9990", "cp-2", "cp-3 since 0"}, "",
 			[]string{"130 cp-2? -> cp-1 (cp-2 has no log of that time)", "9990 cp-1 -> cp-2? (cp-2 has no log of that time)"}},
 		{"its new owner shows the address and not its log", "cp-2", []string{"cp-1 since 0: +100 -500", "cp-2", "cp-3"}, "500",
@@ -126,29 +134,29 @@ func TestMoves(t *testing.T) {
 		{"a clock that was set back", "cp-2", []string{"cp-1 since 0: +4100 -500", "cp-2 since 0: +500.01", "cp-3 since 0"}, "500.01",
 			[]string{"500 - -> cp-1", "500.01 cp-1 -> cp-2 gone 0.01"}},
 		{"a crash, minutes after the last line of the log of that boot", "cp-2", []string{"cp-1 since 0: +130 x300", "cp-2 since 0: +800", "cp-3 since 900"}, "800",
-			[]string{"130 cp-3? -> cp-1 (cp-3 has no log of that time)", "800 cp-1 -> cp-2 (cp-1 crashed)"}},
+			[]string{"130 cp-3? -> cp-1 (cp-3 has no log of that time)", "800 cp-1 -> cp-2 (cp-1 rebooted without logging a release (probably a crash); cp-3 has no log of that time and may have owned the VIP in between)"}},
 		{"a crash, and etcd elected a leader while the lease ran out", "cp-2", []string{"cp-1 since 0: +100 x711", "cp-2 since 0: +800", "cp-3 since 0"}, "800",
-			[]string{"100 - -> cp-1", "800 cp-1 -> cp-2 gone at most 89 (cp-1 crashed)"}},
+			[]string{"100 - -> cp-1", "800 cp-1 -> cp-2 gone at most 89 (cp-1 rebooted without logging a release (probably a crash))"}},
 		{"a crash right after a line of the log", "cp-2", []string{"cp-1 since 0: +100 x755", "cp-2 since 0: +800", "cp-3 since 0"}, "800",
-			[]string{"100 - -> cp-1", "800 cp-1 -> cp-2 gone at most 45 (cp-1 crashed)"}},
-		{"a crash, after which the lease was revoked", "cp-2", []string{"cp-1 since 0: +100 x785", "cp-2 since 0: +800", "cp-3 since 0"}, "800",
-			[]string{"100 - -> cp-1", "800 cp-1 -> cp-2 gone at most 15 (cp-1 crashed; its lease was revoked)"}},
+			[]string{"100 - -> cp-1", "800 cp-1 -> cp-2 gone at most 45 (cp-1 rebooted without logging a release (probably a crash))"}},
+		{"a quick failover does not show that the lease was revoked", "cp-2", []string{"cp-1 since 0: +100 x785", "cp-2 since 0: +800", "cp-3 since 0"}, "800",
+			[]string{"100 - -> cp-1", "800 cp-1 -> cp-2 gone at most 15 (cp-1 rebooted without logging a release (probably a crash))"}},
 		{"a crash of the only control plane", "cp-1", []string{"cp-1 since 0: +100 x300 +800"}, "800",
-			[]string{"100 - -> cp-1", "800 cp-1 -> cp-1 gone at most 500 (cp-1 crashed)"}},
+			[]string{"100 - -> cp-1", "800 cp-1 -> cp-1 gone at most 500 (cp-1 rebooted without logging a release (probably a crash))"}},
 		{"a crash, and no quorum since", "", []string{"cp-1 since 0: +100 x9000", "cp-2 since 0", "cp-3 since 0"}, "",
-			[]string{"100 - -> cp-1", "9000 cp-1 -> - gone at most 1e+03 (cp-1 crashed; no node has taken it)"}},
+			[]string{"100 - -> cp-1", "9000 cp-1 -> - gone at most 1e+03 (cp-1 rebooted without logging a release (probably a crash); no node has acquired the VIP since)"}},
 		{"a node that was reset after it had the VIP for a moment", "cp-2", []string{"cp-1 since 0: +100 -500", "cp-2 since 0: +568.3", "cp-3 since 0: ?470-540"}, "568.3",
-			[]string{"100 - -> cp-1", "568.3 cp-1 -> cp-2 gone at most 68.3 (cp-3 crashed about then, and may have had it in between)"}},
+			[]string{"100 - -> cp-1", "568.3 cp-1 -> cp-2 gone at most 68.3 (cp-3 has no log of that time and may have owned the VIP in between)"}},
 		{"the owner let go, and was reset before its log was on the disk", "cp-2", []string{"cp-1 since 0: +100 x437.3 ?437.3-530", "cp-2 since 0: +505.6", "cp-3 since 0"}, "505.6",
-			[]string{"100 - -> cp-1", "505.6 cp-1 -> cp-2 gone at most 68.3 (cp-1 crashed, perhaps after it had released the VIP)"}},
+			[]string{"100 - -> cp-1", "505.6 cp-1 -> cp-2 gone at most 68.3 (cp-1 rebooted without logging a release (probably a crash))"}},
 		{"it had booted again before another took over", "cp-2", []string{"cp-1 since 0: +100 x437.3 ?437.3-480", "cp-2 since 0: +505.6", "cp-3 since 0"}, "505.6",
-			[]string{"100 - -> cp-1", "505.6 cp-1 -> cp-2 gone at most 68.3 (cp-1 crashed)"}},
+			[]string{"100 - -> cp-1", "505.6 cp-1 -> cp-2 gone at most 68.3 (cp-1 rebooted without logging a release (probably a crash))"}},
 		{"a node that was reset later", "cp-2", []string{"cp-1 since 0: +100 -500", "cp-2 since 0: +505.6", "cp-3 since 0: ?501-600"}, "505.6",
 			[]string{"100 - -> cp-1", "505.6 cp-1 -> cp-2 gone 5.6"}},
 		{"on two links of one node", "cp-2", []string{"cp-1 since 0: +100/eth0 +500/eth1 -500.02/eth0 -900/eth1", "cp-2 since 0: +900.01/eth0", "cp-3 since 0"}, "900.01",
 			[]string{"100 - -> cp-1", "900.01 cp-1 -> cp-2 gone 0.01"}},
 		{"a crash of a node with two links", "cp-2", []string{"cp-1 since 0: +100/eth0 +500/eth1 -500.02/eth0 x755/eth1", "cp-2 since 0: +800", "cp-3 since 0"}, "800",
-			[]string{"100 - -> cp-1", "800 cp-1 -> cp-2 gone at most 45 (cp-1 crashed)"}},
+			[]string{"100 - -> cp-1", "800 cp-1 -> cp-2 gone at most 45 (cp-1 rebooted without logging a release (probably a crash))"}},
 		{"another VIP", "cp-1", []string{"cp-1 since 0: +100 10.5.0.51=+100 10.5.0.51=-300", "cp-2 since 0: 10.5.0.51=+300.01", "cp-3 since 0"}, "100",
 			[]string{"100 - -> cp-1"}},
 	} {
@@ -171,5 +179,79 @@ func TestMoves(t *testing.T) {
 		if got := OwnerSince(tt.owner, moves); !got.Equal(since) {
 			t.Errorf("%s: %q has it since %v; want %v", tt.name, tt.owner, got, since)
 		}
+	}
+}
+
+func TestMovesUseAgentLogs(t *testing.T) {
+	addr := netip.MustParseAddr("10.5.0.50")
+	moved := func(second, from, to string) AgentMove {
+		return AgentMove{At: atSecond(t, second), VIP: addr, From: from, To: to, Downtime: 500 * time.Millisecond, Reason: "why"}
+	}
+	otherVIP := moved("500", "cp-1", "cp-2")
+	otherVIP.VIP = addr.Next()
+	const byAgent = " (moved by an agent: why)"
+	for _, tt := range []struct {
+		name  string
+		logs  []string
+		agent []AgentMove
+		want  []string
+	}{
+		{
+			name:  "two moves through a node that is down",
+			logs:  []string{"cp-1 since 0: +100 x300", "cp-2", "cp-3 since 0: +520"},
+			agent: []AgentMove{moved("500", "cp-1", "cp-2"), moved("520.01", "cp-2", "cp-3")},
+			want:  []string{"100 - -> cp-1", "500 cp-1 -> cp-2 gone at most 0.5" + byAgent, "520 cp-2 -> cp-3 gone at most 0.5" + byAgent},
+		},
+		{
+			name:  "only the second move is in an agent's log",
+			logs:  []string{"cp-1 since 0: -500", "cp-2", "cp-3 since 0: +520"},
+			agent: []AgentMove{moved("520.01", "cp-2", "cp-3")},
+			want:  []string{"500 cp-1 -> cp-2? (cp-2 has no log of that time)", "520 cp-2 -> cp-3 gone at most 0.5" + byAgent},
+		},
+		{
+			name:  "only the first move is in an agent's log",
+			logs:  []string{"cp-1 since 510", "cp-2", "cp-3 since 0: +520"},
+			agent: []AgentMove{moved("500", "cp-1", "cp-2")},
+			want:  []string{"500 cp-1 -> cp-2 gone at most 0.5" + byAgent, "520 cp-2? -> cp-3 (cp-2 has no log of that time)"},
+		},
+		{
+			name:  "the new owner's log begins during its tenure",
+			logs:  []string{"cp-1 since 510", "cp-2 since 600: -700", "cp-3 since 0: +700.01"},
+			agent: []AgentMove{moved("500", "cp-1", "cp-2")},
+			want:  []string{"500 cp-1 -> cp-2 gone at most 0.5" + byAgent, "700.01 cp-2 -> cp-3 gone 0.01"},
+		},
+		{
+			name:  "an agent's reason belongs to one move",
+			logs:  []string{"cp-1 since 0: -500 +510 -520", "cp-2 since 0: +500.01 -509.99 +520.01"},
+			agent: []AgentMove{moved("500.02", "cp-1", "cp-2")},
+			want:  []string{"500.01 cp-1 -> cp-2 gone 0.01" + byAgent, "510 cp-2 -> cp-1 gone 0.01", "520.01 cp-1 -> cp-2 gone 0.01"},
+		},
+		{
+			name:  "an owner with two links is disconnected, and its successor crashes",
+			logs:  []string{"cp-1 since 0: -510/eth0 +510.01/eth1 -510.04/eth1", "cp-2 since 0: +500/eth0 x501/eth0", "cp-3 since 0: +520.5/eth0"},
+			agent: []AgentMove{moved("500.01", "cp-1", "cp-2"), moved("520.51", "cp-2", "cp-3")},
+			want:  []string{"500 cp-1 -> cp-2 gone at most 0.5 both 1" + byAgent, "520.5 cp-2 -> cp-3 gone at most 0.5" + byAgent},
+		},
+		{
+			name:  "the agent moved another VIP",
+			logs:  []string{"cp-1 since 0: -500", "cp-2 since 0: +500.01"},
+			agent: []AgentMove{otherVIP},
+			want:  []string{"500.01 cp-1 -> cp-2 gone 0.01"},
+		},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			var logs []Log
+			for _, l := range tt.logs {
+				logs = append(logs, logged(t, l))
+			}
+			logs[len(logs)-1].AgentMoves = tt.agent
+			var got []string
+			for _, m := range Moves(addr, "", logs, 0, atSecond(t, "10000")) {
+				got = append(got, told(m))
+			}
+			if !slices.Equal(got, tt.want) {
+				t.Errorf("the moves are\n%s\nwant\n%s", strings.Join(got, "\n"), strings.Join(tt.want, "\n"))
+			}
+		})
 	}
 }
