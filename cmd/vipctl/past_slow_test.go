@@ -59,7 +59,7 @@ func TestPast(t *testing.T) {
 			if _, notes, isWell := strings.Cut(out.Replace(r.stdout), "\nall is well now"); !isWell || !isNoted(notes) {
 				t.Errorf("want only the note %q\n%s", x.note, r)
 			}
-			if r := l.on("can-i", "upgrade", in.Replace("LEADER")); x.waits != strings.HasPrefix(r.stdout, "cannot tell: ") || !x.waits && r.code != 0 {
+			if r := l.on("can-i", "upgrade", in.Replace("LEADER")); x.waits != strings.HasPrefix(r.stdout, "cannot tell\n") || !x.waits && r.code != 0 {
 				t.Errorf("has to wait: %v\n%s", x.waits, r)
 			}
 		})

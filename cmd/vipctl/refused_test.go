@@ -48,6 +48,25 @@ func TestDrillIsRefused(t *testing.T) {
 	}
 }
 
+func TestAcceptedAlarmDoesNotHideMissingSuccessor(t *testing.T) {
+	t.Parallel()
+	lab := newLab(t, "--lease-ttl", "5s", "--vip-nodes", "cp-1")
+	lab.fault("inject", "etcd-nospace", "cp-1")
+	lab.untouched(func() {
+		doc := lab.tries(4, "--mode", "graceful", "--dry-run")
+		if !strings.Contains(doc.Error, "etcd-alarms (overridable)") || !strings.Contains(doc.Error, "successor (overridable)") {
+			t.Errorf("error = %q; want the blockers etcd-alarms and successor", doc.Error)
+		}
+		doc = lab.tries(4, "--mode", "graceful", "--dry-run", "--accept", "etcd-alarms")
+		if strings.Contains(doc.Error, "etcd-alarms") || !strings.Contains(doc.Error, "successor (overridable)") {
+			t.Errorf("error = %q; want only the blocker successor", doc.Error)
+		}
+		if r := lab.on("failover-test", "--mode", "graceful", "--dry-run"); !strings.Contains(r.stderr, "\n  successor (overridable): ") {
+			t.Errorf("want each blocker on its own line\n%s", r)
+		}
+	})
+}
+
 func testDryRun(t *testing.T, lab *testLab) {
 	lab.untouched(func() {
 		doc := lab.tries(0, "--mode", "hard", "--dry-run")
@@ -89,7 +108,7 @@ func testSecondDrill(t *testing.T, lab *testLab) {
 		if second.code != 4 || !strings.Contains(second.stderr, "is running on this cluster") {
 			t.Errorf("a second drill at the same time; want exit code 4\n%s", second)
 		}
-		if asked := lab.on("can-i", "reboot", "-o", "json"); asked.code != 3 || strings.Count(asked.stdout, "is running on this cluster") != 3 {
+		if asked := lab.on("can-i", "reboot", "-o", "json"); asked.code != 3 || strings.Count(asked.stdout, `"id": "drill"`) != 3 {
 			t.Errorf("can-i during a drill; want no for each node\n%s", asked)
 		}
 		first.signal(syscall.SIGINT)

@@ -66,6 +66,20 @@ func HintOf(err error) string {
 	return ""
 }
 
+// listError is an error that people read as a list. Lines returns at least one line.
+type listError interface {
+	error
+	Lines() []string
+}
+
+// linesOf returns the lines to print for err: those of a listError to which no wrapper has added text, or else one line.
+func linesOf(err error) []string {
+	if list, ok := errors.AsType[listError](err); ok && list.Error() == err.Error() {
+		return list.Lines()
+	}
+	return []string{flatten(err)}
+}
+
 // flatten returns the message of err with the parts of every errors.Join separated by semicolons instead of newlines.
 // Any newline that remains is part of a name or of another program's output.
 func flatten(err error) string {

@@ -126,7 +126,11 @@ func (s *Streams) Report(err error) {
 	if err == nil || ok && code.Err == nil {
 		return
 	}
-	s.Errorf("error: %s", flatten(err))
+	lines := linesOf(err)
+	s.Errorf("error: %s", lines[0])
+	for _, line := range lines[1:] {
+		s.Errorf("%s", line)
+	}
 	if hint := HintOf(err); hint != "" {
 		s.Errorf("hint: %s", hint)
 	}

@@ -23,33 +23,36 @@ var (
 	onlyReset   = []string{"reset"}
 )
 
-// Objection is a reason against an action on a node.
-type Objection struct {
-	Answer Grade // Fail or Unknown
-	Why    string
-	Check  string // ID of the check that found it
-	// IsOwn means that the node itself would not come back well.
-	IsOwn bool
-	// IsPast means that other nodes have had trouble which is over, but may return.
-	IsPast bool
+// Blocking returns the symptoms that block an action on a node.
+func (d *Diagnosis) Blocking(action, node string) Symptoms {
+	var blocking Symptoms
+	for _, f := range d.Symptoms() {
+		if f.Blocks(action) && slices.Contains(f.protects(), node) {
+			blocking = append(blocking, f)
+		}
+	}
+	return blocking
 }
 
-// Objections are the reasons against an action on a node that follow from what is wrong. A node that may be gone may have nothing
-// to lose.
-func (d *Diagnosis) Objections(action, node string) (against []Objection) {
+// Blocks reports whether the symptom blocks the action on the nodes that it protects.
+func (f *Symptom) Blocks(action string) bool {
+	return slices.Contains(f.forbids.actions, action)
+}
+
+// Affects reports whether the symptom or one of its direct effects is on the node.
+func (f *Symptom) Affects(node string) bool { return f.isAt(node) }
+
+// BlockReason returns the reason why a blocking symptom makes the action unsafe.
+func (d *Diagnosis) BlockReason(f *Symptom) string {
+	return d.say(f, cmp.Or(f.forbids.why, f.what))
+}
+
+// BlocksCertainly reports whether a blocking symptom proves that the action is harmful. That is never the case for a
+// node that may already be down.
+func (d *Diagnosis) BlocksCertainly(f *Symptom, node string) bool {
 	n := d.Snapshot.Node(node)
-	mayBeGone := n != nil && evidence.Silent(n) && !d.Etcd.Runs(n)
-	for _, f := range d.Symptoms() {
-		if !slices.Contains(f.forbids.actions, action) || !slices.Contains(f.protects(), node) {
-			continue
-		}
-		answer := f.forbids.answer
-		if mayBeGone {
-			answer = Unknown
-		}
-		against = append(against, Objection{answer, d.say(f, cmp.Or(f.forbids.why, f.what)), f.Check, f.isAt(node), f.Grade == Note})
-	}
-	return against
+	mayBeDown := n != nil && evidence.Silent(n) && !d.Etcd.Runs(n)
+	return f.forbids.answer == Fail && !mayBeDown
 }
 
 // protects are the nodes to which the symptom forbids something.

@@ -140,7 +140,7 @@ func (r *run) makeFault(ctx context.Context) (err error) {
 func (r *run) baseline(ctx, observing context.Context) error {
 	r.seen = r.World.Observe(observing, r.before, r.target.Name)
 	r.vipProber = r.seen.Probers[0]
-	if err := r.enter(Baseline, fmt.Sprintf("the cluster is healthy and %s owns %s; probing it for %s", r.before.Owner, r.World.VIP, text.Seconds(r.Baseline))); err != nil {
+	if err := r.enter(Baseline, fmt.Sprintf("%s owns %s; probing it for %s", r.before.Owner, r.World.VIP, text.Seconds(r.Baseline))); err != nil {
 		return err
 	}
 	if err := r.awaitBaseline(ctx); err != nil {

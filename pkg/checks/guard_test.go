@@ -9,6 +9,7 @@ import (
 
 	"github.com/vipctl/vipctl/internal/diagnosis"
 	"github.com/vipctl/vipctl/internal/snap"
+	"github.com/vipctl/vipctl/internal/text"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
@@ -19,38 +20,43 @@ func TestGuard(t *testing.T) {
 		name string
 		s    *cluster.Snapshot
 		aim  Aim
-		want string // the reasons; "" for none
+		want string // the blocker IDs
 	}{
 		{"a healthy cluster", snap.Healthy(3), aim, ""},
 		{"another target than the owner", snap.Healthy(3), Aim{VIP: snap.TestVIP, Target: "cp-2"}, ""},
 		{"an endpoint that no node has does no harm", snap.Healthy(3, snap.Endpoint(cluster.Endpoint{Name: "old", Error: "nobody answers there"})), aim, ""},
-		{"a node is rebooting", snap.Healthy(3, snap.Stage(2, cluster.Stage{Stage: "rebooting"})), aim, "cp-2 is rebooting"},
-		{"a voter is not healthy", snap.Healthy(3, snap.Follows(3, "")), aim, "etcd on cp-3 has no leader"},
-		{"two leaders", snap.Healthy(3, snap.Follows(3, "a3")), aim, "the members of etcd do not agree on a leader: cp-1 and cp-2 follow cp-1 in term 3; cp-3 follows cp-3 in term 3"},
-		{"an alarm", snap.Healthy(3, snap.Alarm("a2", "NOSPACE")), aim, "etcd has the alarm NOSPACE of cp-2"},
+		{"a node is rebooting", snap.Healthy(3, snap.Stage(2, cluster.Stage{Stage: "rebooting"})), aim, "nodes-up nodes-ready etcd-voters-healthy quorum"},
+		{"a voter is not healthy", snap.Healthy(3, snap.Follows(3, "")), aim, "etcd-one-leader quorum"},
+		{"two leaders", snap.Healthy(3, snap.Follows(3, "a3")), aim, "etcd-one-leader quorum"},
+		{"an alarm", snap.Healthy(3, snap.Alarm("a2", "NOSPACE")), aim, "etcd-alarms"},
 		{"a database that is nearly full", snap.Healthy(3, snap.Quota(2, "2147483648"), snap.Database(2, 1900)), aim, ""},
-		{"two voters", snap.Healthy(2), aim, "etcd has 2 voters, and a drill needs 3"},
-		{"no owner", snap.Healthy(3, snap.Lets(), snap.Nobody), aim, "192.0.2.50: every node answered and none holds the address"},
-		{"two owners", snap.Healthy(3, snap.Carries(3, "192.0.2.50/32", "eth0")), aim, "192.0.2.50: cp-1 and cp-3 hold the address"},
-		{"another owner", snap.Healthy(3, snap.Moved(2)), aim, "192.0.2.50 has moved from cp-1 to cp-2"},
-		{"a node that does not tell its addresses", snap.Healthy(3, snap.Node(3, func(n *cluster.Node) { n.Addresses = snap.Missing[[]cluster.Address](cluster.Silent) })), aim, "cp-3: addresses unknown: because of silent; 192.0.2.50 is on cp-1, and cp-3 may have it too"},
-		{"two nodes of one name", snap.Healthy(3, snap.Node(2, func(n *cluster.Node) { n.Hostname = cluster.Got("cp-1") })), aim, "192.0.2.1 and 192.0.2.2 are both called cp-1"},
-		{"a ghost key in the election", snap.Healthy(3, snap.Elects(1, "cp-1", "cp-9", "cp-2")), aim, "ghost key in the election: cp-9 is not a control-plane node, and its key 642 is there"},
-		{"an endpoint is the VIP", snap.Healthy(3, snap.Endpoint(cluster.Endpoint{Name: "vip", Addresses: []netip.Addr{snap.TestVIP}})), aim, "endpoint vip of the talosconfig is the VIP"},
+		{"two voters", snap.Healthy(2), aim, "quorum"},
+		{"no owner", snap.Healthy(3, snap.Lets(), snap.Nobody), aim, "owner vip-answers"},
+		{"two owners", snap.Healthy(3, snap.Carries(3, "192.0.2.50/32", "eth0")), aim, "owner"},
+		{"another owner", snap.Healthy(3, snap.Moved(2)), aim, "owner"},
+		{"a node that does not tell its addresses", snap.Healthy(3, snap.Node(3, func(n *cluster.Node) { n.Addresses = snap.Missing[[]cluster.Address](cluster.Silent) })), aim, "etcd-peer-addresses owner successor"},
+		{"two nodes of one name", snap.Healthy(3, snap.Node(2, func(n *cluster.Node) { n.Hostname = cluster.Got("cp-1") })), aim, "hostnames-differ"},
+		{"a ghost key in the election", snap.Healthy(3, snap.Elects(1, "cp-1", "cp-9", "cp-2")), aim, "election successor"},
+		{"an endpoint is the VIP", snap.Healthy(3, snap.Endpoint(cluster.Endpoint{Name: "vip", Addresses: []netip.Addr{snap.TestVIP}})), aim, "endpoint-not-vip"},
 		{"a node has a name that Talos made up", snap.Healthy(3, snap.Named(3, "talos-u4e-prh")), aim, ""},
-		{"a target that is no node", snap.Healthy(3), Aim{VIP: snap.TestVIP, Target: "cp-9"}, `no control-plane node is called "cp-9"`},
-		{"a VIP that was not seen", snap.Healthy(3), Aim{VIP: snap.NodeAddr(77), Target: "cp-1"}, "192.0.2.77 was not seen"},
-		{"boot time not known", snap.Healthy(3, snap.Node(1, func(n *cluster.Node) { n.BootTime = snap.Missing[time.Time](cluster.Silent) })), aim, "cp-1: boot time not known: because of silent"},
-		{"one of three is off", snap.Healthy(3, snap.Off(3)), aim, "cp-3 (192.0.2.3) does not respond: because of noConnection"},
-		{"two members reach each other by way of the owner only", snap.Healthy(3, snap.Parted(2, 3)), aim, "etcd on cp-2 (192.0.2.2) and cp-3 (192.0.2.3) cannot reach each other"},
-		{"etcd looks for members where they are not", snap.Healthy(3, snap.MovedTo("198.51.100.", 2, 3)), aim, "etcd looks for cp-2 and cp-3 at 198.51.100.2 and 198.51.100.3, but they are at 192.0.2.2 and 192.0.2.3"},
-		{"a node is reached through another only", snap.Healthy(3, snap.Via(2)), aim, "cp-2 cannot be reached from here: no answer"},
-		{"the next owner may be in another subnet", snap.Healthy(3, snap.Elsewhere(3)), aim, "192.0.2.50 may go to cp-3, but cp-3 has no address in the subnet of 192.0.2.50"},
-		{"the VIP does not answer from here, and all else is well", snap.Healthy(3, snap.Server(cluster.APIServer{Reason: cluster.NoConnection, Error: "no connection within 5 s"})), aim,
-			"192.0.2.50:6443 does not answer from here, so the drill could not be measured: no connection within 5 s"},
-		{"no other node serves", snap.Healthy(3, snap.ServerOf(2, snap.APIServer(2, 500)), snap.ServerOf(3, snap.APIServer(3, 500))), aim, "the kube-apiserver of cp-2 and cp-3 is not ready: HTTP 500"},
+		{"a target that is no node", snap.Healthy(3), Aim{VIP: snap.TestVIP, Target: "cp-9"}, "target"},
+		{"a VIP that was not seen", snap.Healthy(3), Aim{VIP: snap.NodeAddr(77), Target: "cp-1"}, "owner"},
+		{"boot time not known", snap.Healthy(3, snap.Node(1, func(n *cluster.Node) { n.BootTime = snap.Missing[time.Time](cluster.Silent) })), aim, "uptime"},
+		{"one of three is off", snap.Healthy(3, snap.Off(3)), aim, "nodes-answer quorum owner"},
+		{"two members reach each other by way of the owner only", snap.Healthy(3, snap.Parted(2, 3)), aim, "etcd-peers-connected quorum"},
+		{"etcd looks for members where they are not", snap.Healthy(3, snap.MovedTo("198.51.100.", 2, 3)), aim, "etcd-peer-addresses etcd-peers-connected quorum"},
+		{"a node is reached through another only", snap.Healthy(3, snap.Via(2)), aim, "reachable"},
+		{"the next owner may be in another subnet", snap.Healthy(3, snap.Elsewhere(3)), aim, "successor"},
+		{"the VIP does not answer from here, and all else is well", snap.Healthy(3, snap.Server(cluster.APIServer{Reason: cluster.NoConnection, Error: "no connection within 5 s"})), aim, "vip-answers"},
+		{"no other node serves", snap.Healthy(3, snap.ServerOf(2, snap.APIServer(2, 500)), snap.ServerOf(3, snap.APIServer(3, 500))), aim, "apiserver-ready successor"},
 	} {
-		expect(t, tt.name, Assess(tt.s).Guard(tt.aim), tt.want)
+		var ids []string
+		if refused, ok := errors.AsType[*GuardError](Assess(tt.s).Guard(tt.aim)); ok {
+			ids = blockerIDs(refused.blockers())
+		}
+		if got := strings.Join(ids, " "); got != tt.want {
+			t.Errorf("%s: blockers = %q; want %q", tt.name, got, tt.want)
+		}
 	}
 }
 
@@ -110,31 +116,31 @@ func expect(t *testing.T, name string, err error, want string) {
 func TestGuardHintIsTheFirst(t *testing.T) {
 	err := Assess(snap.Healthy(3, snap.Alarm("a1", "NOSPACE"), snap.Lets(), snap.Nobody)).Guard(Aim{VIP: snap.TestVIP, Target: "cp-9"})
 	guard, ok := errors.AsType[*GuardError](err)
-	if !ok || len(guard.Objections) != 3 || guard.Hint() != "talosctl -n 192.0.2.1 etcd defrag" {
-		t.Errorf("Guard = %#v; want three objections, and what to do about the first", err)
+	if !ok || len(guard.Objections) != 4 || guard.Hint() != "talosctl -n 192.0.2.1 etcd defrag" {
+		t.Errorf("Guard = %#v; want four objections, and what to do about the first", err)
 	}
 }
 
 // A person may lower most guards, and never that of the quorum.
 func TestAccept(t *testing.T) {
 	guard, _ := errors.AsType[*GuardError](Assess(snap.Healthy(3, snap.Off(3), snap.Alarm("a1", "NOSPACE"))).Guard(Aim{VIP: snap.TestVIP, Target: "cp-1"}))
-	accepted, left := guard.Accept([]string{diagnosis.NodesAnswer, diagnosis.EtcdAlarms, guardQuorum, guardOwner})
+	accepted, left := guard.Accept([]string{diagnosis.NodesAnswer, diagnosis.EtcdAlarms, BlockerQuorum, BlockerOwner})
 	var names []string
 	for _, o := range accepted {
-		names = append(names, o.Guard)
+		names = text.Add(names, o.Guard)
 	}
 	if got := strings.Join(names, " "); got != "nodes-answer etcd-alarms" || left == nil || !strings.Contains(left.Error(), "cp-3 may have it too") {
 		t.Errorf("accepted %s, left %v; want the two that may be, and the others left", got, left)
 	}
-	if rest := left.(*GuardError); rest.Objections[0].Guard != guardOwner || rest.Objections[1].Guard != guardQuorum { //nolint:errorlint,forcetypeassert // it is one
+	if rest := left.(*GuardError); strings.Join(blockerIDs(rest.blockers()), " ") != "quorum owner" { //nolint:errorlint,forcetypeassert // it is one
 		t.Errorf("left are %+v; want owner and quorum", rest.Objections)
 	}
 }
 
 // A drill of a node that would not start again was refused for lack of a successor in earlier releases.
 func TestAcceptByAnEarlierName(t *testing.T) {
-	refused := &GuardError{Objections: []Objection{{Guard: guardReturn, Reason: "its etcd would not start again"}}}
-	for _, name := range []string{guardReturn, guardSuccessor} {
+	refused := &GuardError{Objections: []Objection{{Guard: BlockerReturn, Reason: "its etcd would not start again"}}}
+	for _, name := range []string{BlockerReturn, BlockerSuccessor} {
 		if accepted, left := refused.Accept([]string{name}); len(accepted) != 1 || left != nil {
 			t.Errorf("--accept %s leaves %v; want it accepted", name, left)
 		}
@@ -142,7 +148,7 @@ func TestAcceptByAnEarlierName(t *testing.T) {
 }
 
 func TestGuardHintIsWhole(t *testing.T) {
-	e := &GuardError{[]Objection{{}, {do: []string{"only if no node is joining just now:", "talosctl -n 192.0.2.1 etcd members", "and then more"}}}}
+	e := &BlockedError{Blockers: []Blocker{{}, Blocker{}.withFix("only if no node is joining just now:", "talosctl -n 192.0.2.1 etcd members", "and then more")}}
 	if got, want := e.Hint(), "only if no node is joining just now: talosctl -n 192.0.2.1 etcd members"; got != want {
 		t.Errorf("Hint = %q; want %q", got, want)
 	}

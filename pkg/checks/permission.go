@@ -3,9 +3,6 @@ package checks
 import (
 	"slices"
 
-	"github.com/vipctl/vipctl/internal/diagnosis"
-	"github.com/vipctl/vipctl/internal/evidence"
-	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/vip"
 )
 
@@ -41,8 +38,8 @@ type Permission struct {
 	VIPs []MovedVIP `json:"vips"`
 	// Never means that waiting does not help: the cluster is too small.
 	Never bool `json:"never,omitempty"`
-
-	guard string // the guard that refuses a drill for the same reason, "" if the answer is yes
+	// Blockers are all reasons against the action; missing if the answer is yes. Reason repeats the first.
+	Blockers []Blocker `json:"blockers,omitempty"`
 }
 
 // MovedVIP is a VIP whose owner goes down.
@@ -66,44 +63,43 @@ const (
 // that cannot be judged, or if the other nodes have not been up for long enough to rely on them. The node is given by name
 // or address; an unknown one is an *UnknownNameError.
 func (a *Assessment) CanI(action Action, asked string) (Permission, error) {
-	return a.permit(action, asked, false)
-}
-
-// permit collects the reasons against an action, and answers with the one that decides. What the other nodes have been through does
-// not count for drills, which take down nodes shortly after each other, and require every kube-apiserver to be ready.
-func (a *Assessment) permit(action Action, asked string, isDrill bool) (Permission, error) {
 	name, err := a.nodeOrMember(asked)
 	if err != nil {
 		return Permission{}, err
 	}
-	n, against := a.Snapshot.Node(name), &reasons{}
-	p := Permission{Action: action.Name, Node: name, Address: name, VIPs: []MovedVIP{}}
-	if n != nil {
+	p := Permission{Action: action.Name, Node: name, Address: name, Answer: Yes, VIPs: []MovedVIP{}}
+	if n := a.Snapshot.Node(name); n != nil {
 		p.Address = n.At()
 	}
-	a.againstLoss(name, action, against)
-	a.becauseOf(false, name, action, against)
-	a.againstBoot(n, action, against)
-	isServed, own, failing := a.servers(name)
-	isSeen := func(n *cluster.Node) bool { return evidence.Responds(n) || a.diagnosis.Etcd.IsGone(n) }
-	against.no(!isServed && own == diagnosis.Pass && len(failing) == 0 && a.diagnosis.Nodes.Count(isSeen) == len(a.Snapshot.Nodes), guardSuccessor, noOtherServes)
 	for i := range a.diagnosis.VIPs {
-		p.VIPs = append(p.VIPs, a.againstMove(&a.diagnosis.VIPs[i], name, against)...)
-	}
-	if len(*against) == 0 && !isDrill { // what the others lack is less certain
-		a.againstOthers(name, action, against)
-	}
-	decides := against.first()
-	p.Answer, p.Reason, p.Never, p.guard = decides.answer, decides.why, decides.isForever, decides.guard
-	switch p.Answer {
-	case Yes:
-		p.Reason = a.whyYes(name, action)
-	case No:
-		for i := range p.VIPs {
-			p.VIPs[i].Seconds = nil
+		if moved, _ := a.checkMove(&a.diagnosis.VIPs[i], name); moved != nil {
+			p.VIPs = append(p.VIPs, *moved)
 		}
 	}
+	for _, b := range a.Blockers(Request{Action: action, Node: name}) {
+		p.Block(b)
+	}
+	if p.Answer == Yes {
+		p.Reason = a.whyYes(name, action)
+	}
 	return p, nil
+}
+
+// Block adds a blocker and updates the answer. The first certain blocker decides, or else the first blocker.
+func (p *Permission) Block(b Blocker) {
+	p.Blockers = append(p.Blockers, b)
+	if p.Answer == No || (p.Answer == CannotSay && !b.Certain) {
+		return
+	}
+	p.Answer, p.Reason, p.Never = CannotSay, b.Reason, b.permanent
+	if !b.Certain {
+		return
+	}
+	p.Answer = No
+	p.Blockers = slices.Insert(p.Blockers[:len(p.Blockers)-1], 0, b)
+	for i := range p.VIPs {
+		p.VIPs[i].Seconds = nil
+	}
 }
 
 // InOrder answers for every control-plane node, in the order in which to take them down: the leader of etcd and the

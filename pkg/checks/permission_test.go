@@ -11,7 +11,6 @@ import (
 
 	"pgregory.net/rapid"
 
-	"github.com/vipctl/vipctl/internal/diagnosis"
 	"github.com/vipctl/vipctl/internal/snap"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
@@ -260,7 +259,7 @@ func TestNoDrillWhereCanISaysNo(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if slices.ContainsFunc(a.diagnosis.Objections("reboot", target), func(o diagnosis.Objection) bool { return o.IsPast }) {
+		if _, recent := a.checkSymptoms(Reboot, target, nil); len(recent) > 0 {
 			t.Skip("drills and rolls make nodes fail shortly after each other")
 		}
 		guarded := a.Guard(Aim{VIP: snap.TestVIP, Target: target})

@@ -24,8 +24,9 @@ func newCanICommand(f *factory.Factory) *cobra.Command {
 		Use:   "can-i ACTION [NODE]",
 		Short: "Check whether a node can be rebooted, shut down, upgraded, reset or removed now",
 		Long: `can-i says whether etcd and the VIP survive if a control-plane node goes down now:
-yes (exit code 0), no (3) or cannot tell (7). It also says where the VIP moves. The
-actions are reboot, shutdown, upgrade, reset and remove. Nothing is done to the node.
+yes (exit code 0), no (3) or cannot tell (7). It lists every blocker, or says where the
+VIP moves. The actions are reboot, shutdown, upgrade, reset and remove. Nothing is done to
+the node.
 
 Without NODE it answers for every control-plane node, in the order in which to take them
 down, with the VIP's owner last. With --wait it returns as soon as the answer is yes. To
@@ -116,13 +117,11 @@ func refuseDuringDrill(ctx context.Context, observer *factory.Observer, snapshot
 		return nil
 	}
 	running := drillcmd.Running(ctx, observer, snapshot)
+	if running == nil {
+		return nil
+	}
 	for i := range items {
-		if p := &items[i]; running != nil && isYes(*p) {
-			p.Answer, p.Reason = checks.No, running.Error()
-			for j := range p.VIPs {
-				p.VIPs[j].Seconds = nil
-			}
-		}
+		items[i].Block(checks.Blocker{ID: checks.BlockerDrill, Reason: running.Error(), Certain: true})
 	}
 	return running
 }

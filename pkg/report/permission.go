@@ -2,6 +2,7 @@ package report
 
 import (
 	"encoding/json"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -75,28 +76,69 @@ func (p *Permissions) Names() (names []string) {
 	return names
 }
 
-// Grids answers in a sentence for one node, and in a row a node for all.
+// Grids renders the answer and its blockers for one node, or a table for all nodes.
 func (p *Permissions) Grids(bool) []Grid {
+	var g Grid
 	if p.one {
-		permission := p.Items[0]
-		word := map[string]string{checks.Yes: "yes", checks.No: "no", checks.CannotSay: "cannot tell"}[permission.Answer]
-		g := Grid{Title: word + ": " + permission.Reason}
-		if moves := moves(permission); moves != "" {
-			g.Footer = []string{"  " + moves}
-		}
+		g = answerGrid(p.Items[0])
 		g.Footer = append(g.Footer, p.notes()...)
-		return append([]Grid{g}, problems(p.causes)...)
+	} else {
+		g = answersGrid(p.Items)
+		g.Footer = append(p.notes(), p.together()...)
 	}
-	g := Grid{Header: []string{"NODE", "ADDRESS", "ANSWER", "WHY"}}
-	for _, permission := range p.Items {
-		why := permission.Reason
-		if moves := moves(permission); moves != "" {
-			why += "; " + moves
-		}
-		g.Rows = append(g.Rows, []string{permission.Node, permission.Address, permission.Answer, why})
-	}
-	g.Footer = append(p.notes(), p.together()...)
 	return append([]Grid{g}, problems(p.causes)...)
+}
+
+// answerGrid renders the answer for one node, with a line for each blocker.
+func answerGrid(p checks.Permission) Grid {
+	g := Grid{Title: p.Answer}
+	if p.Answer == checks.CannotSay {
+		g.Title = "cannot tell"
+	}
+	if len(p.Blockers) == 0 {
+		g.Title += ": " + p.Reason
+	}
+	width := 0
+	for _, b := range p.Blockers {
+		width = max(width, len(b.ID))
+	}
+	for _, b := range p.Blockers {
+		g.Footer = append(g.Footer, fmt.Sprintf("  %-*s  %s", width, b.ID, blockerReason(b)))
+	}
+	if moves := moves(p); moves != "" {
+		g.Footer = append(g.Footer, "  "+moves)
+	}
+	return g
+}
+
+// answersGrid renders a row for each blocker of each node, and one row for a node without blockers.
+func answersGrid(permissions []checks.Permission) Grid {
+	g := Grid{Header: []string{"NODE", "ADDRESS", "ANSWER", "BLOCKER", "WHY"}}
+	hasBlockers := false
+	for _, p := range permissions {
+		if len(p.Blockers) == 0 {
+			g.Rows = append(g.Rows, []string{p.Node, p.Address, p.Answer, "", p.Reason})
+		}
+		for _, b := range p.Blockers {
+			hasBlockers = true
+			g.Rows = append(g.Rows, []string{p.Node, p.Address, p.Answer, b.ID, blockerReason(b)})
+		}
+		if moves := moves(p); moves != "" {
+			row := g.Rows[len(g.Rows)-1]
+			row[len(row)-1] += "; " + moves
+		}
+	}
+	if !hasBlockers {
+		return g.without("BLOCKER")
+	}
+	return g
+}
+
+func blockerReason(b checks.Blocker) string {
+	if b.Overridable {
+		return text.OneLine(b.Reason) + " (overridable)"
+	}
+	return text.OneLine(b.Reason)
 }
 
 // notes name what a drain would wait for.

@@ -26,7 +26,8 @@ type disturbOptions struct {
 	chaos.Limits
 	DryRun bool
 	Yes    bool
-	Accept []string // guards to override
+	Accept []string // IDs of the blockers to override
+	isRoll bool
 	// outlives is how long this command can still take a node down after its process has died. Other machines must wait
 	// that long.
 	outlives time.Duration
@@ -88,7 +89,7 @@ func disturb(ctx context.Context, f *factory.Factory, opts disturbOptions, allVI
 func (d *disturbance) locked(ctx context.Context, do func(context.Context, *disturbance) error) (err error) {
 	stop := d.streams.Waiting("looking at the cluster")
 	defer stop()
-	if d.first, err = d.state(ctx); err != nil {
+	if d.first, err = d.initialState(ctx); err != nil {
 		return err
 	}
 	d.Kube.LeaseDuration = d.outlives
@@ -127,12 +128,15 @@ func (d *disturbance) announce(ctx context.Context, drills []chaos.Drill, plan [
 	if err != nil {
 		return err
 	}
-	d.doc.Accepted = accepted
+	d.doc.Accepted = checks.Objections(accepted)
 	for _, line := range plan {
 		d.streams.Errorf("%s", line)
 	}
-	for _, o := range accepted {
-		d.streams.Errorf("accepted (%s): %s", o.Guard, o.Reason)
+	for _, b := range accepted {
+		d.streams.Errorf("accepted (%s): %s", b.ID, b.Reason)
+	}
+	if slices.ContainsFunc(accepted, func(b checks.Blocker) bool { return b.ID == checks.BlockerSuccessor }) {
+		d.streams.Errorf("warning: without a successor, the Kubernetes API can stay down until the node is back, regardless of the expected downtime")
 	}
 	for _, node := range d.unproved {
 		d.streams.Errorf("The power switch of %s does not identify its machine: make sure that the configuration file names the right one.", node)
@@ -181,7 +185,7 @@ func (d *disturbance) world(number int) chaos.World {
 			return now, cmp.Or(d.stillLocked(ctx), err) // if another drill has started, that explains more than what it did to the cluster
 		},
 		Guard: func(now chaos.State, target string) error {
-			_, err := d.guard(now, target)
+			_, err := d.preflight(now, target)
 			return err
 		},
 		Talos: func(n cluster.Node) chaos.TalosAPI { return drillNode{d.Talos.Node(n)} },
@@ -214,34 +218,6 @@ func (w *drillWorld) checkRole(drills []chaos.Drill) error {
 		return cli.WithHint(cli.Refusef("the role %s may not move etcd's lead", roles), "talosctl -n NODE config new FILE --roles os:admin, and --talosconfig FILE")
 	}
 	return nil
-}
-
-// checkDrills refuses what a guard would refuse later, before the plan is shown. accepted are the objections that --accept
-// overrides.
-func (w *drillWorld) checkDrills(ctx context.Context, now chaos.State, drills []chaos.Drill) (accepted []checks.Objection, err error) {
-	for i, d := range drills {
-		target, err := chaos.Aim(d, now)
-		if err != nil {
-			return nil, cli.Refusef("%w", err)
-		}
-		more, err := w.guard(now, target.Name)
-		if err != nil {
-			return nil, err
-		}
-		accepted = addNew(accepted, more)
-		if !d.Mode.NeedsPower {
-			continue
-		}
-		anyNode := i > 0 && d.Target == "" // an earlier drill can move the VIP to any node
-		for _, n := range now.Snapshot.Nodes {
-			if anyNode || n.Name == target.Name {
-				if _, err := w.openOutlet(ctx, n); err != nil {
-					return nil, err
-				}
-			}
-		}
-	}
-	return accepted, nil
 }
 
 // confirm asks a person to type the name of the node that is about to be disturbed.

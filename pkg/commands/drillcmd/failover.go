@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
 	"net/netip"
 	"slices"
 	"strings"
@@ -168,45 +167,32 @@ func planMove(o *factory.Observer, assessment *checks.Assessment, v checks.VIP) 
 			m.to = c.Hostname
 		}
 	}
-	// A kube-apiserver that is not ready answers 500. Right after a crash none is ready, until etcd has a new leader.
-	isReady := func(server cluster.APIServer) bool {
-		return server.Answered && server.Status != http.StatusInternalServerError
-	}
-	isServed, isNextReady := isReady(assessment.Snapshot.VIP(v.Addr).APIServer.Value), false
 	for i, n := range assessment.Snapshot.Nodes {
-		switch isNext := n.Hostname.Value == m.to || m.to == ""; {
+		switch {
 		case n.Name == m.from || n.Hostname.Value == m.from:
 			m.owner = &assessment.Snapshot.Nodes[i]
 		case n.Reachable.Known():
 			m.others = append(m.others, n)
-			isNextReady = isNextReady || isNext && (isReady(n.APIServer.Value) || n.APIServer.Value.Answered && !isServed)
 		}
 	}
 	m.alsoOn = slices.DeleteFunc(slices.Clone(v.Owners), func(name string) bool { return name == m.from || m.owner != nil && name == m.owner.Name })
-	return m, m.refuse(assessment, v, isNextReady)
+	return m, m.preflight(assessment)
 }
 
-// refuse returns an error if no other node would take the VIP and serve the Kubernetes API.
-func (m *vipMove) refuse(assessment *checks.Assessment, v checks.VIP, isNextReady bool) error {
-	switch state := assessment.Etcd(); {
-	case state.Verdict == checks.EtcdNoQuorum:
-		return cli.WithHint(cli.Refusef("etcd has no majority, so no node can win %s", v.Addr), "vipctl etcd")
-	case state.Verdict == checks.EtcdUnknown:
-		return cli.WithHint(cli.Refusef("it is unknown whether etcd has a majority, without which no node can win %s", v.Addr), "vipctl etcd")
-	case m.from == "" || len(m.leases) == 0 && m.owner == nil:
-		hint := "with the role os:admin, vipctl can move it all the same"
-		if factory.HasRole(m.Talosconfig, "os:admin") { // no node campaigns
-			hint = "vipctl doctor"
-		}
-		return cli.WithHint(cli.Refusef("%s: %s", v.Addr, v.Reason), "%s", hint)
-	case len(m.leases) > 0 && m.to == "":
-		return cli.WithHint(cli.Refusef("no other node waits for %s", v.Addr), "vipctl owner --election")
-	case !isNextReady && m.to == "":
-		return cli.WithHint(cli.Refusef("no other node serves the Kubernetes API"), "vipctl doctor")
-	case !isNextReady:
-		return cli.WithHint(cli.Refusef("%s, which is next, does not serve the Kubernetes API", m.to), "vipctl doctor")
+// preflight refuses the move if the safety policy reports a blocker.
+func (m *vipMove) preflight(assessment *checks.Assessment) error {
+	blockers := assessment.Blockers(checks.Request{
+		Action:    checks.Failover,
+		Node:      m.from,
+		VIPs:      []netip.Addr{m.vip.Addr()},
+		ByLease:   len(m.leases) > 0,
+		Successor: m.to,
+	})
+	isOwnerUnknown := len(blockers) == 1 && blockers[0].ID == checks.BlockerOwner
+	if isOwnerUnknown && !factory.HasRole(m.Talosconfig, "os:admin") {
+		return cli.WithHint(refusal(blockers), "with the os:admin role, vipctl can read the owner from the election")
 	}
-	return nil
+	return refusal(blockers)
 }
 
 // withoutLeftovers returns the newest view of the election, without keys from before a crash. It is empty if no node

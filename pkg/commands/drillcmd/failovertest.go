@@ -93,7 +93,7 @@ other safety measures.`,
 	fs.StringVar(&opts.Target, "target", "", "node to disturb (default the VIP's owner)")
 	fs.StringVar(&opts.Leader, "leader", anyLeader, "which node must lead etcd when the fault is triggered: owner, other or any; needs the role os:admin")
 	fs.DurationVar(&opts.Cooldown, "cooldown", 0, "time between two faults (default the lease of the VIP's owner)")
-	fs.StringSliceVar(&opts.Accept, "accept", nil, "safety checks to override, by the names shown when they refuse a drill")
+	fs.StringSliceVar(&opts.Accept, "accept", nil, "IDs of the blockers to override, as listed in a refusal")
 	_ = cmd.RegisterFlagCompletionFunc("mode", cli.CompleteList(drillModes))
 	_ = cmd.RegisterFlagCompletionFunc("target", cli.CompleteList(f.NodeNames))
 	_ = cmd.RegisterFlagCompletionFunc("leader", cli.CompleteWord(chaos.LeaderOwner, chaos.LeaderOther, anyLeader))
@@ -160,11 +160,11 @@ func (o *failoverOptions) complete() error {
 	return nil
 }
 
-// checkAccept rejects guards that --accept cannot override.
+// checkAccept rejects IDs that --accept cannot override.
 func checkAccept(names, acceptable []string) error {
 	for _, name := range names {
 		if !slices.Contains(acceptable, name) {
-			return cli.WithHint(cli.Usagef("--accept: %q is not a guard that can be overridden", name), "one or more of %s", strings.Join(acceptable, ", "))
+			return cli.WithHint(cli.Usagef("--accept: %q is not an overridable blocker", name), "one or more of %s", strings.Join(acceptable, ", "))
 		}
 	}
 	return nil

@@ -104,9 +104,6 @@ func (w *drillWorld) stillLocked(ctx context.Context) error {
 	return nil
 }
 
-// guardDrill is the guard that --accept names to cut a node's power during a drill.
-const guardDrill = "drill"
-
 // lockForCut locks the cluster while a person cuts a node's power. It refuses if a drill or a roll is running, or if the
 // power of another node is still to be restored: two nodes would be down at once. If the cluster cannot be seen, nothing is
 // locked.
@@ -129,8 +126,12 @@ func lockForCut(ctx context.Context, f *factory.Factory, snapshot *cluster.Snaps
 			}
 		}
 	}
+	if _, isRefused := errors.AsType[*cli.RefusedError](err); isRefused {
+		running := checks.Blocker{ID: checks.BlockerDrill, Reason: err.Error(), Certain: true, Overridable: true}
+		return nil, cli.WithHint(refusal([]checks.Blocker{running}), "cutting the power of %s now can take two nodes down at once", node)
+	}
 	if err != nil {
-		return nil, cli.WithHint(err, "two nodes can be down at once; to cut the power of %s all the same: --accept %s", node, guardDrill)
+		return nil, cli.WithHint(err, "to cut the power of %s without the lock, add --accept %s", node, checks.BlockerDrill)
 	}
 	return unlock, nil
 }

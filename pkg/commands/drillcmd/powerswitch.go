@@ -12,6 +12,7 @@ import (
 	"github.com/vipctl/vipctl/internal/factory"
 	"github.com/vipctl/vipctl/internal/pause"
 	"github.com/vipctl/vipctl/internal/text"
+	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/power"
 )
@@ -81,7 +82,7 @@ func newPowerCutCommand(f *factory.Factory, cmd *cobra.Command, consequence stri
 		if !yes && !f.Streams.Interactive {
 			return cli.WithHint(cli.Usagef("%s must be confirmed, but there is no terminal to ask on", cmd.CommandPath()), "add --yes")
 		}
-		if err := checkAccept(accept, []string{guardDrill}); err != nil {
+		if err := checkAccept(accept, []string{checks.BlockerDrill}); err != nil {
 			return err
 		}
 		sw, err := openSwitch(f, args[0])
@@ -93,6 +94,7 @@ func newPowerCutCommand(f *factory.Factory, cmd *cobra.Command, consequence stri
 			return err
 		}
 		WarnOfUnfinished(f.Streams, sw.node)
+		warnOfBlockers(f.Streams, snapshot, sw.node)
 		if !yes {
 			f.Streams.Errorf("%s %s.", sw.node, consequence)
 			if err := confirm(cmd.Context(), f.Streams, sw.node); err != nil {
@@ -117,9 +119,20 @@ func newPowerCutCommand(f *factory.Factory, cmd *cobra.Command, consequence stri
 		return showPower(cmd.Context(), f, true, sw)
 	}
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
-	cmd.Flags().StringSliceVar(&accept, "accept", nil, guardDrill+" cuts the power even while a drill or a roll is running: two nodes can be down at once")
-	_ = cmd.RegisterFlagCompletionFunc("accept", cli.CompleteList(func(*cobra.Command) []string { return []string{guardDrill} }))
+	cmd.Flags().StringSliceVar(&accept, "accept", nil, checks.BlockerDrill+" cuts the power even while a drill or a roll is running: two nodes can be down at once")
+	_ = cmd.RegisterFlagCompletionFunc("accept", cli.CompleteList(func(*cobra.Command) []string { return []string{checks.BlockerDrill} }))
 	return cmd
+}
+
+// warnOfBlockers prints the blockers of a reboot of the node. They do not refuse a power cut, which is the last resort
+// for a broken cluster. The snapshot is nil if the cluster is unreachable.
+func warnOfBlockers(streams *cli.Streams, snapshot *cluster.Snapshot, node string) {
+	if snapshot == nil || snapshot.Node(node) == nil {
+		return
+	}
+	for _, b := range checks.Assess(snapshot).Blockers(checks.Request{Action: checks.Reboot, Node: node}) {
+		streams.Errorf("warning: %s: %s", b.ID, b.Reason)
+	}
 }
 
 // mayCut refuses if the switch belongs to another machine, or if restores is true and it cannot switch the node back on. If

@@ -84,16 +84,13 @@ Ctrl-C stops after the current node, a second one at once. docs/roll.md has more
 	fs.StringVar(&opts.Until, "until", "", "start no node that would not be back by then, such as 04:00, or 2026-05-01T04:00:00Z; --continue does the rest")
 	fs.BoolVar(&opts.DryRun, "dry-run", false, "check the cluster and show the order, but disturb no node")
 	fs.BoolVarP(&opts.Yes, "yes", "y", false, "do not ask")
-	fs.StringSliceVar(&opts.Accept, "accept", nil, "safety checks to override, by the names shown when they refuse a roll; quorum only with one or two control-plane nodes")
+	fs.StringSliceVar(&opts.Accept, "accept", nil, "IDs of the blockers to override, as listed in a refusal; quorum only with one or two control plane nodes")
 	_ = cmd.RegisterFlagCompletionFunc("accept", cli.CompleteList(func(*cobra.Command) []string { return rollAcceptable() }))
 	return cmd
 }
 
-// guardQuorum is the guard of that name in pkg/checks, which refuses a node that etcd needs. A cluster with one or two
-// control-plane nodes needs every one.
-const guardQuorum = "quorum"
-
-func rollAcceptable() []string { return append(checks.Acceptable(), guardQuorum) }
+// rollAcceptable returns the IDs that --accept takes. Quorum is overridable only with one or two control plane nodes.
+func rollAcceptable() []string { return append(checks.Acceptable(), checks.BlockerQuorum) }
 
 // complete validates the flags. The arguments from dash on are the command; -1 means that there is none.
 func (o *rollOptions) complete(args []string, dash int) error {

@@ -42,7 +42,7 @@ func TestRollUsage(t *testing.T) {
 		"--all -- no-such-program {}":    {"the command cannot run", "-- sh -c"},
 		"--all --node-timeout 1ms":       {"--node-timeout is too short", "30m"},
 		"--all --until dawn":             {`--until: "dawn" is not a time`, "--until 04:00"},
-		"--all --accept uptime":          {`"uptime" is not a guard that can be overridden`, "quorum"},
+		"--all --accept uptime":          {`"uptime" is not an overridable blocker`, "quorum"},
 		"--continue --all":               {"--continue takes the nodes and the command from the earlier roll", "ID of a run"},
 		"--continue -- talosctl -n {} x": {"--continue takes the nodes and the command from the earlier roll", "ID of a run"},
 		"--all":                          {"must be confirmed, but there is no terminal", "--yes"},

@@ -32,6 +32,7 @@ func (o *rollOptions) run(ctx context.Context, f *factory.Factory) error {
 	if len(o.Command) > 0 {
 		o.outlives = o.NodeTimeout
 	}
+	o.isRoll = true
 	return disturb(ctx, f, o.disturbOptions, true, func(ctx context.Context, d *disturbance) error {
 		if err := o.choose(checks.Assess(d.first.Snapshot)); err != nil {
 			return err
@@ -42,7 +43,7 @@ func (o *rollOptions) run(ctx context.Context, f *factory.Factory) error {
 			return nil
 		}
 		if err := d.announce(ctx, drills, o.plan(d.first)); err != nil {
-			return hintAtQuorum(err, d.first.Snapshot)
+			return hintAtQuorum(err)
 		}
 		if !o.DryRun {
 			_ = d.run.KeepRoll(o.rollRecord) // for --continue; if it fails, so does the first turn, before anything is done to its node
@@ -169,7 +170,7 @@ func (o *rollOptions) plan(now chaos.State) (lines []string) {
 
 // acceptsOutage reports whether etcd needs every node, and a person accepts that the Kubernetes API is gone.
 func acceptsOutage(accept []string, snapshot *cluster.Snapshot) bool {
-	return len(snapshot.Nodes) < 3 && slices.Contains(accept, guardQuorum)
+	return len(snapshot.Nodes) < 3 && slices.Contains(accept, checks.BlockerQuorum)
 }
 
 // lastBoot says how long etcd took to run after a node's last boot, "" if that is unknown.
@@ -184,10 +185,11 @@ func lastBoot(snapshot *cluster.Snapshot) string {
 	return ""
 }
 
-// hintAtQuorum adds how to roll a cluster that has too few nodes to lose one.
-func hintAtQuorum(err error, snapshot *cluster.Snapshot) error {
-	if _, isRefused := errors.AsType[*checks.GuardError](err); isRefused && len(snapshot.Nodes) < 3 {
-		return cli.WithHint(err, "if the Kubernetes API can be gone while a node reboots: --accept quorum")
+// hintAtQuorum explains the cost of overriding the quorum blocker in a cluster that cannot tolerate a failure.
+func hintAtQuorum(err error) error {
+	isSmallCluster := func(b checks.Blocker) bool { return b.ID == checks.BlockerQuorum && b.Overridable }
+	if blocked, ok := errors.AsType[*checks.BlockedError](err); ok && slices.ContainsFunc(blocked.Blockers, isSmallCluster) {
+		return cli.WithHint(err, "with --accept quorum, the Kubernetes API is down while each node reboots")
 	}
 	return err
 }

@@ -1,18 +1,15 @@
 package drillcmd
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
-	"strings"
 
 	"github.com/vipctl/vipctl/internal/cli"
 	"github.com/vipctl/vipctl/internal/factory"
 	"github.com/vipctl/vipctl/internal/hostlock"
-	"github.com/vipctl/vipctl/internal/text"
 	"github.com/vipctl/vipctl/pkg/chaos"
 	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/cluster"
@@ -88,6 +85,11 @@ func (w *drillWorld) state(ctx context.Context) (chaos.State, error) {
 	if err != nil {
 		return chaos.State{}, err
 	}
+	return w.stateOf(now)
+}
+
+// stateOf is state for an existing assessment.
+func (w *drillWorld) stateOf(now *checks.Assessment) (chaos.State, error) {
 	i := slices.IndexFunc(now.VIPs, func(v checks.VIP) bool { return v.Addr == w.vip })
 	if i < 0 {
 		return chaos.State{}, cli.Refusef("%s was not seen", w.vip)
@@ -100,63 +102,6 @@ func (w *drillWorld) state(ctx context.Context) (chaos.State, error) {
 	default:
 		return chaos.State{}, cli.WithHint(cli.Refusef("%s: %s", w.vip, v.Reason), "vipctl owner")
 	}
-}
-
-// guard returns an error if the target must not be disturbed now. accepted are the objections that --accept overrides.
-func (w *drillWorld) guard(now chaos.State, target string) (accepted []checks.Objection, err error) {
-	if n := now.Snapshot.Node(target); n != nil && len(w.named) > 0 {
-		isNamed := slices.Contains(w.named, n.Name) || slices.Contains(w.named, n.Hostname.Value) || slices.Contains(w.named, n.At())
-		if !isNamed {
-			return nil, cli.WithHint(cli.Refusef("the drill would disturb %s, which --nodes does not name", n.Name), "leave out --nodes, which chooses no target")
-		}
-	}
-	accepted, err = w.guardVIP(now, checks.Aim{VIP: w.vip, Target: target, Owner: now.Owner})
-	for _, other := range w.others {
-		more, otherErr := w.guardVIP(now, checks.Aim{VIP: other, Target: target})
-		err = cmp.Or(err, otherErr)
-		accepted = addNew(accepted, more)
-	}
-	return accepted, err
-}
-
-// addNew adds the objections that the list does not have yet.
-func addNew(list, more []checks.Objection) []checks.Objection {
-	for _, o := range more {
-		if !slices.ContainsFunc(list, func(has checks.Objection) bool { return has.Guard == o.Guard && has.Reason == o.Reason }) {
-			list = append(list, o)
-		}
-	}
-	return list
-}
-
-// guardVIP is guard for one of the VIPs.
-func (w *drillWorld) guardVIP(now chaos.State, aim checks.Aim) (accepted []checks.Objection, err error) {
-	guard, ok := errors.AsType[*checks.GuardError](checks.Assess(now.Snapshot).Guard(aim))
-	if !ok {
-		return nil, nil
-	}
-	accepted, err = guard.Accept(w.Accept)
-	left, ok := errors.AsType[*checks.GuardError](err)
-	if !ok {
-		return accepted, nil
-	}
-	isQuorum := func(o checks.Objection) bool { return o.Guard == guardQuorum }
-	if i := slices.IndexFunc(left.Objections, isQuorum); i >= 0 && acceptsOutage(w.Accept, now.Snapshot) {
-		accepted = append(accepted, left.Objections[i])
-		left.Objections = slices.Delete(left.Objections, i, i+1)
-	}
-	if len(left.Objections) == 0 {
-		return accepted, nil
-	}
-	var names []string
-	for _, o := range left.Objections {
-		names = text.Add(names, o.Guard)
-	}
-	override := ""
-	if !slices.ContainsFunc(names, func(name string) bool { return !slices.Contains(checks.Acceptable(), name) }) {
-		override = fmt.Sprintf(" (--accept %s overrides this)", strings.Join(names, ","))
-	}
-	return accepted, cli.Refusef("the cluster is not ready for this%s: %w", override, left)
 }
 
 // whole looks at the cluster, and returns an error that says what is not yet as it was before the fault. Without before, etcd

@@ -1,0 +1,63 @@
+package checks
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/vipctl/vipctl/internal/evidence"
+	"github.com/vipctl/vipctl/internal/text"
+	"github.com/vipctl/vipctl/pkg/cluster"
+)
+
+// whyYes explains why an action without blockers is safe.
+func (a *Assessment) whyYes(name string, action Action) (why string) {
+	n, voters, rest := a.Snapshot.Node(name), a.diagnosis.Etcd.Voters, a.diagnosis.Etcd.Removed(name)
+	certain, _ := a.diagnosis.Etcd.Left(name)
+	switch {
+	case n != nil && evidence.Silent(n):
+		why = "it does not respond, but etcd has a majority without it"
+	case action.Leaves:
+		why = fmt.Sprintf("etcd goes on with %s, and then needs %d", text.Count(len(rest.Votes), "member", "members"), rest.Majority())
+	default:
+		why = fmt.Sprintf("etcd keeps %d of %s, and needs %d", certain, text.Count(len(voters.Votes), "member", "members"), voters.Majority())
+	}
+	if n != nil && !evidence.Silent(n) {
+		why += a.whatElse(n, action, certain == voters.Majority())
+	}
+	if names := a.diagnosis.Nodes.JustBooted(name); len(names) > 0 {
+		why += "; " + text.List(names) + text.Verb(names, " has", " have") + " only just booted"
+	}
+	for i := range a.diagnosis.VIPs {
+		if v := &a.diagnosis.VIPs[i]; v.Holder() == name && evidence.IsInCloud(n) {
+			why += "; the cloud's API moves " + v.Addr.String() + ", and whether its token is still valid cannot be checked from here"
+		}
+	}
+	if action.Name == "upgrade" && n != nil {
+		why += beforeUpgrade(n)
+	}
+	return why
+}
+
+// whatElse is worth knowing of an action that is allowed. isLast says that etcd needs all other members then.
+func (a *Assessment) whatElse(n *cluster.Node, action Action, isLast bool) (words string) {
+	silent := a.diagnosis.Nodes.NamesOf(evidence.Silent)
+	if len(silent) > 0 && !action.Leaves && isLast {
+		words = "; " + text.List(silent) + text.Verb(silent, " does", " do") + " not respond, so no further node can go"
+	}
+	if action.Name == "reset" && evidence.StoppedEtcd(n) {
+		words += "; its etcd does not run, so talosctl reset needs --graceful=false"
+	}
+	return words
+}
+
+// beforeUpgrade is what to do before the node gets a newer release of Talos, "" if nothing.
+func beforeUpgrade(n *cluster.Node) (do string) {
+	gone := evidence.GoneArguments(n)
+	for _, release := range slices.Sorted(maps.Keys(gone)) {
+		if !evidence.HasRelease(n, release) {
+			do += fmt.Sprintf("; for Talos 1.%d remove %s from its cluster.etcd.extraArgs first, or its etcd will not start", release, text.List(gone[release]))
+		}
+	}
+	return do
+}

@@ -1,0 +1,153 @@
+package checks
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/vipctl/vipctl/internal/evidence"
+	"github.com/vipctl/vipctl/internal/quorum"
+	"github.com/vipctl/vipctl/internal/text"
+)
+
+// checkEtcd returns the reasons why etcd cannot lose the node's member.
+func (a *Assessment) checkEtcd(action Action, node string) []Blocker {
+	removal := a.checkRemoval(action, node)
+	if a.diagnosis.Etcd.HasMajority() != quorum.Lost {
+		return append(removal, a.checkQuorum(action, node)...)
+	}
+	lost := "etcd has no majority"
+	if action.Name == "reset" {
+		lost += ", and may need the data of this node"
+	}
+	return append([]Blocker{certain(BlockerQuorum, "%s: %s", lost, a.diagnosis.WhyNoMajority())}, removal...)
+}
+
+// checkRemoval blocks the removal of an etcd member that is still running.
+func (a *Assessment) checkRemoval(action Action, node string) []Blocker {
+	if action.Name != "remove" {
+		return nil
+	}
+	n := a.Snapshot.Node(node)
+	switch {
+	case a.isHealthyVoter(node):
+		return []Blocker{certain(action.Name, "it is a healthy member of etcd, which would keep restarting: talosctl reset has it leave first")}
+	case n != nil && a.diagnosis.Etcd.Runs(n):
+		return []Blocker{certain(action.Name, "only its Talos API does not respond: it runs, and its etcd would keep restarting")}
+	case n != nil && a.diagnosis.Etcd.MayHaveMember(n):
+		return []Blocker{uncertain(action.Name, "whether its etcd runs is unknown: if it does, it would keep restarting")}
+	}
+	return nil
+}
+
+// checkQuorum blocks an action after which etcd would have no quorum, or might have none.
+func (a *Assessment) checkQuorum(action Action, node string) []Blocker {
+	voters, nodes := a.diagnosis.Etcd.Voters, len(a.Snapshot.Nodes)
+	size := len(voters.Votes)
+	mayBeMember := func(o evidence.Outsider) bool { return o.State != evidence.Joining && o.State != evidence.Left }
+	switch {
+	case size == 0:
+		return []Blocker{uncertain(BlockerQuorum, "the members of etcd are unknown")}
+	case size == 1 && slices.ContainsFunc(a.diagnosis.Etcd.Outsiders, mayBeMember):
+		return []Blocker{uncertain(BlockerQuorum, "of %d nodes, only one is known to be a member of etcd", nodes)}
+	case size == 1 && a.isHealthyVoter(node):
+		return []Blocker{onlyVoterBlocker(action, nodes)}
+	}
+
+	needs := fmt.Sprintf("etcd needs %d of its %d members", voters.Majority(), size)
+	isHealthyPair := size == 2 && nodes == 2 && voters.Without() == quorum.Won
+	after := a.survives(node, action)
+	switch doubtful := a.doubtful(node); {
+	case after == quorum.Won:
+		return nil
+	case after == quorum.Lost && isHealthyPair:
+		b := certain(BlockerQuorum, "etcd needs both of its two members: %s; with a third control-plane node, one can go", totalOutage)
+		b.permanent = true
+		return []Blocker{b}
+	case after == quorum.Lost:
+		return []Blocker{certain(BlockerQuorum, "%s", strings.Join(append(a.missingMembers(node), needs), ", and "))}
+	case len(doubtful) > 0:
+		return []Blocker{uncertain(BlockerQuorum, "cannot tell whether etcd on %s is reliable, and %s", text.List(doubtful), needs)}
+	default:
+		return []Blocker{uncertain(BlockerQuorum, "cannot tell whether %s reach each other, and %s", text.List(a.unseen(node)), needs)}
+	}
+}
+
+const totalOutage = "meanwhile the VIP and the Kubernetes API are down"
+
+// onlyVoterBlocker returns the blocker for an action on the only voting etcd member.
+func onlyVoterBlocker(action Action, nodes int) Blocker {
+	b := Blocker{ID: BlockerQuorum, Certain: true, permanent: nodes == 1}
+	switch {
+	case action.Leaves:
+		b.Reason = "no other node has the data of etcd: everything in Kubernetes would be lost"
+	case nodes > 1:
+		b.Reason = "no other member of etcd votes: " + totalOutage
+	default:
+		b.Reason = "it is the only control-plane node: " + totalOutage
+	}
+	return b
+}
+
+func (a *Assessment) isHealthyVoter(node string) bool {
+	return slices.ContainsFunc(a.diagnosis.Etcd.Members, func(m *evidence.Member) bool {
+		return m.Name() == node && !m.Learner && m.IsWell()
+	})
+}
+
+// survives says whether etcd has a majority after the action. Removing a member also requires one.
+func (a *Assessment) survives(name string, action Action) quorum.Answer {
+	if !action.Leaves {
+		return a.diagnosis.Etcd.Without(name)
+	}
+	if rest := a.diagnosis.Etcd.Removed(name).Without(); rest != quorum.Won {
+		return rest
+	}
+	return a.diagnosis.Etcd.Voters.Without()
+}
+
+// doubtful are the members of etcd that may or may not be healthy, without that node's.
+func (a *Assessment) doubtful(but string) (labels []string) {
+	for _, m := range a.diagnosis.Etcd.Members {
+		if votes, isVoter := a.diagnosis.Etcd.Voters.Votes[m.ID]; isVoter && votes == quorum.Pending && m.Name() != but && m.ID != but {
+			labels = append(labels, m.Label())
+		}
+	}
+	return labels
+}
+
+// unseen are the members of etcd that may or may not reach each other, without that node's.
+func (a *Assessment) unseen(but string) (labels []string) {
+	for _, pair := range a.diagnosis.Etcd.Unseen {
+		if pair[0].Name() != but && pair[1].Name() != but {
+			labels = text.Add(labels, pair[0].Label(), pair[1].Label())
+		}
+	}
+	return labels
+}
+
+// missingMembers say which members etcd already has to do without.
+func (a *Assessment) missingMembers(but string) (words []string) {
+	var ill, silent []string
+	for _, m := range a.diagnosis.Etcd.Members {
+		switch {
+		case m.Learner, m.Name() == but, m.ID == but, m.IsWell():
+		case m.State == evidence.Leaving:
+			words = append(words, m.Label()+" is "+m.Detail)
+		case m.IsKnown():
+			ill = append(ill, m.Label())
+		default:
+			silent = append(silent, m.Label())
+		}
+	}
+	if len(silent) > 0 {
+		words = append(words, text.List(silent)+text.Verb(silent, " does", " do")+" not respond")
+	}
+	if len(ill) > 0 {
+		words = append(words, "etcd on "+text.List(ill)+" is not healthy")
+	}
+	for _, gap := range a.diagnosis.Etcd.Gaps() {
+		words = append(words, gap.String())
+	}
+	return words
+}

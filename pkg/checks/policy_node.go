@@ -1,0 +1,102 @@
+package checks
+
+import (
+	"slices"
+
+	"github.com/vipctl/vipctl/internal/diagnosis"
+	"github.com/vipctl/vipctl/internal/evidence"
+	"github.com/vipctl/vipctl/internal/text"
+	"github.com/vipctl/vipctl/pkg/cluster"
+)
+
+// checkReturn returns the reasons why the node could not own and serve a VIP again after the action.
+func (a *Assessment) checkReturn(action Action, node string) []Blocker {
+	n := a.Snapshot.Node(node)
+	if n != nil && a.diagnosis.Etcd.IsGone(n) { // the node is already down
+		return nil
+	}
+	var blockers []Blocker
+	if n != nil && !action.Leaves {
+		blockers = a.checkBoot(n)
+	}
+	if a.diagnosis.Nodes.HidesAlarms() {
+		blockers = append(blockers, uncertain(diagnosis.EtcdAlarms, "%s", alarmsHidden))
+	}
+	return blockers
+}
+
+// checkBoot returns the reasons why etcd or kube-apiserver might not start after a boot.
+func (a *Assessment) checkBoot(n *cluster.Node) []Blocker {
+	var blockers []Blocker
+	isConfigUnknown := evidence.IsUnanswered(n.EtcdConfig) || (evidence.IsUnanswered(n.Stage) && !n.Services.Known())
+	if isConfigUnknown && a.diagnosis.Etcd.HasHealthyMember(n) { // a reboot cannot make an unhealthy member worse
+		blockers = append(blockers, uncertain(BlockerReturn, "cannot tell whether its etcd and its kube-apiserver would start again"))
+	}
+	if !a.needsKubelet(n) {
+		return blockers
+	}
+	if n.Services.Known() && !evidence.MayGoDown(n) {
+		return append(blockers, certain(BlockerReturn, "its kubelet is not running, so its kube-apiserver would not start again"))
+	}
+	return append(blockers, uncertain(BlockerReturn, "its kubelet is not running, so its kube-apiserver may not start again"))
+}
+
+// needsKubelet reports whether a node's kube-apiserver serves although its kubelet does not run, and a boot is not known to help:
+// it would not start again.
+func (a *Assessment) needsKubelet(n *cluster.Node) bool {
+	if evidence.Silent(n) || !evidence.IsStopped(n, "kubelet") {
+		return false
+	}
+	trouble := evidence.TroubleOf(evidence.Service(n, "kubelet"))
+	isCuredByBoot := slices.Contains([]evidence.Trouble{evidence.KernelFull, evidence.NoContainer}, trouble)
+	return !isCuredByBoot && !a.diagnosis.IsInTransition(n) && a.diagnosis.ServerOf(n).Serves != diagnosis.Fail
+}
+
+// apiServers is the state of the kube-apiservers from the point of view of one node.
+type apiServers struct {
+	own          diagnosis.Grade // whether the node's own kube-apiserver serves
+	hasReliable  bool            // another kube-apiserver may serve and is not crash-looping
+	crashLooping []string        // other nodes whose kube-apiserver may serve but keeps exiting
+}
+
+func (a *Assessment) apiServersWithout(node string) apiServers {
+	servers := apiServers{own: diagnosis.Fail}
+	for _, n := range a.Snapshot.Each() {
+		pod := n.StaticPod.Value
+		hasCrashed := slices.Contains([]string{"OOMKilled", "Error"}, pod.Ended.Reason)
+		isRecent := a.diagnosis.Nodes.Ago(n, pod.Ended.At) < evidence.QuietAfterFailure
+		switch serves := a.diagnosis.ServerOf(n).Serves; {
+		case n.Name == node:
+			servers.own = serves
+		case serves == diagnosis.Fail:
+		case pod.Restarts >= evidence.ManyRestarts && hasCrashed && isRecent:
+			servers.crashLooping = append(servers.crashLooping, n.Name)
+		default:
+			servers.hasReliable = true
+		}
+	}
+	return servers
+}
+
+// checkLastAPIServer blocks an action on the node with the last serving kube-apiserver. An unreachable node may still
+// serve, which makes the blocker uncertain unless isOnlyConcern reports that all other facts are known to be safe.
+func (a *Assessment) checkLastAPIServer(servers apiServers, isOnlyConcern bool) []Blocker {
+	if servers.hasReliable || len(servers.crashLooping) > 0 || servers.own == diagnosis.Fail {
+		return nil
+	}
+	isObserved := func(n *cluster.Node) bool { return evidence.Responds(n) || a.diagnosis.Etcd.IsGone(n) }
+	allObserved := a.diagnosis.Nodes.Count(isObserved) == len(a.Snapshot.Nodes)
+	return []Blocker{{
+		ID:      BlockerSuccessor,
+		Reason:  "no other kube-apiserver serves: meanwhile the Kubernetes API is down; repair one first",
+		Certain: servers.own == diagnosis.Pass && (allObserved || isOnlyConcern),
+	}}
+}
+
+// checkCrashLoops blocks an action that would leave only crash-looping kube-apiservers.
+func checkCrashLoops(servers apiServers) []Blocker {
+	if servers.hasReliable || len(servers.crashLooping) == 0 {
+		return nil
+	}
+	return []Blocker{uncertain(BlockerStability, "no other kube-apiserver is reliable: that of %s keeps exiting", text.List(servers.crashLooping))}
+}

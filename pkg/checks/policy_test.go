@@ -1,0 +1,110 @@
+package checks
+
+import (
+	"fmt"
+	"net/netip"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/vipctl/vipctl/internal/diagnosis"
+	"github.com/vipctl/vipctl/internal/golden"
+	"github.com/vipctl/vipctl/internal/snap"
+	"github.com/vipctl/vipctl/internal/text"
+	"github.com/vipctl/vipctl/pkg/cluster"
+)
+
+func blockerIDs(blockers []Blocker) []string {
+	var ids []string
+	for _, b := range blockers {
+		ids = text.Add(ids, b.ID)
+	}
+	return ids
+}
+
+func rebootOfOwner(procedure Procedure) Request {
+	return Request{Action: Reboot, Procedure: procedure, Node: "cp-1", VIPs: []netip.Addr{snap.TestVIP}}
+}
+
+// onlyOwnerHasVIP removes the VIP from the machine configuration of cp-2 and cp-3.
+func onlyOwnerHasVIP(s *cluster.Snapshot) {
+	for i := 2; i <= 3; i++ {
+		snap.Configured(i)(s)
+		snap.Campaigns(i)(s)
+	}
+}
+
+func TestOverrideLeavesOtherBlockers(t *testing.T) {
+	noSpace, badArgument := snap.Alarm("a1", "NOSPACE"), snap.Argument(1, "enable-v2")
+	for _, tt := range []struct {
+		name      string
+		snapshot  *cluster.Snapshot
+		procedure Procedure
+		accept    string
+		want      []string
+	}{
+		{"an alarm does not hide a missing successor", snap.Healthy(3, onlyOwnerHasVIP, noSpace), Drill, diagnosis.EtcdAlarms, []string{BlockerSuccessor}},
+		{"a missing successor does not hide a failing boot", snap.Healthy(3, onlyOwnerHasVIP, badArgument), Drill, BlockerSuccessor, []string{BlockerReturn}},
+		{"a missing successor does not hide a failing handover", snap.Healthy(5, snap.Elsewhere(2), snap.Follows(1, "")), Manual, BlockerSuccessor, []string{BlockerOwner}},
+		{"quorum does not hide a failing boot", snap.Healthy(2, badArgument), Roll, BlockerQuorum, []string{BlockerReturn}},
+		{"a roll of one node needs only quorum", snap.Healthy(1), Roll, BlockerQuorum, nil},
+		{"a roll of two nodes needs only quorum", snap.Healthy(2), Roll, BlockerQuorum, nil},
+		{"a drill cannot override quorum", snap.Healthy(2), Drill, BlockerQuorum, []string{BlockerQuorum}},
+		{"a roll of three nodes cannot override quorum", snap.Healthy(3, snap.Parted(2, 3)), Roll, BlockerQuorum, []string{diagnosis.EtcdPeers, BlockerQuorum}},
+	} {
+		_, remaining := Override(Assess(tt.snapshot).Blockers(rebootOfOwner(tt.procedure)), []string{tt.accept})
+		if got := blockerIDs(remaining); !slices.Equal(got, tt.want) {
+			t.Errorf("%s: --accept %s leaves %+v; want %v", tt.name, tt.accept, remaining, tt.want)
+		}
+	}
+}
+
+func TestCanIListsEveryBlocker(t *testing.T) {
+	p, err := Assess(snap.Healthy(3, onlyOwnerHasVIP, snap.Alarm("a1", "NOSPACE"))).CanI(Reboot, "cp-1")
+	if want := []string{diagnosis.EtcdAlarms, BlockerSuccessor}; err != nil || !slices.Equal(blockerIDs(p.Blockers), want) {
+		t.Fatalf("CanI = %+v, %v; want the blockers %v", p, err, want)
+	}
+	if p.Answer != No || p.Reason != p.Blockers[0].Reason {
+		t.Errorf("CanI = %+v; want no, with the reason of the first blocker", p)
+	}
+}
+
+func TestCertainBlockerDecides(t *testing.T) {
+	p := Permission{Answer: Yes, VIPs: []MovedVIP{{Seconds: new(1.0)}}}
+	p.Block(uncertain(BlockerQuorum, "first"))
+	p.Block(certain(BlockerDrill, "second"))
+	if p.Answer != No || p.Reason != "second" || p.VIPs[0].Seconds != nil {
+		t.Errorf("permission = %+v; want no for the second reason, without a failover time", p)
+	}
+	if got, want := blockerIDs(p.Blockers), []string{BlockerDrill, BlockerQuorum}; !slices.Equal(got, want) {
+		t.Errorf("blockers = %v; want %v", got, want)
+	}
+}
+
+func TestRefusalText(t *testing.T) {
+	var got strings.Builder
+	for _, s := range []*cluster.Snapshot{snap.Healthy(3, onlyOwnerHasVIP, snap.Alarm("a1", "NOSPACE")), snap.Healthy(3, snap.Off(3))} {
+		refusal := &BlockedError{Blockers: Assess(s).Blockers(rebootOfOwner(Drill))}
+		fmt.Fprintf(&got, "%s\nhint: %s\nas one line: %v\n\n", strings.Join(refusal.Lines(), "\n"), refusal.Hint(), refusal)
+	}
+	golden.Compare(t, "testdata/refusals.txt", got.String())
+}
+
+func TestDocsListOverridableBlockers(t *testing.T) {
+	page, err := os.ReadFile("../../docs/safety.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var documented []string
+	for line := range strings.Lines(string(page)) {
+		cells := strings.Split(line, "|")
+		if len(cells) > 2 && strings.TrimSpace(cells[2]) == "yes" {
+			documented = append(documented, strings.Split(strings.ReplaceAll(strings.TrimSpace(cells[1]), "`", ""), ", ")...)
+		}
+	}
+	slices.Sort(documented)
+	if want := slices.Sorted(slices.Values(Acceptable())); !slices.Equal(documented, want) {
+		t.Errorf("docs/safety.md lists %v as overridable; want %v", documented, want)
+	}
+}

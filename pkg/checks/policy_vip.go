@@ -1,0 +1,96 @@
+package checks
+
+import (
+	"slices"
+	"time"
+
+	"github.com/vipctl/vipctl/internal/diagnosis"
+	"github.com/vipctl/vipctl/internal/evidence"
+	"github.com/vipctl/vipctl/internal/text"
+	"github.com/vipctl/vipctl/pkg/cluster"
+)
+
+// checkMove returns the reasons why a VIP could not move away from the node. If the node owns the VIP, checkMove also
+// returns the expected move.
+func (a *Assessment) checkMove(v *evidence.VIP, node string) (*MovedVIP, []Blocker) {
+	if len(v.Owners) > 1 && slices.Contains(v.Owners, node) {
+		return a.checkSharedVIP(v, node)
+	}
+	next := a.diagnosis.MoveOf(v, node)
+	served, why := next.Verdict()
+	isOwner := v.Holder() == node || (len(v.Owners) == 0 && v.Last == node)
+	if !isOwner {
+		mayOwn := len(v.Owners) == 0 && slices.Contains(v.Silent, node)
+		if mayOwn && served != diagnosis.Pass {
+			return nil, []Blocker{uncertain(BlockerSuccessor, "it may have %s, and %s", v.Addr, why)}
+		}
+		return nil, nil
+	}
+
+	moved := &MovedVIP{VIP: v.Addr.String(), To: next.Names()}
+	if a.diagnosis.Nodes.IsByOthers(v) {
+		return moved, []Blocker{uncertain(BlockerSuccessor, "Talos does not manage %s, so where it moves is unknown", v.Addr)}
+	}
+	isAPIDown, mayAPIBeDown := a.isAPIDown()
+	if served == diagnosis.Fail && isAPIDown { // the move cannot make the outage worse
+		return moved, nil
+	}
+
+	var blockers []Blocker
+	if served != diagnosis.Pass {
+		blockers = append(blockers, Blocker{ID: BlockerSuccessor, Reason: why, Certain: served == diagnosis.Fail})
+	}
+	blockers = append(blockers, a.checkHandover(v, node)...)
+	if served == diagnosis.Fail && mayAPIBeDown {
+		for i := range blockers {
+			blockers[i].Certain = false
+		}
+	}
+	if len(blockers) == 0 && !evidence.IsInCloud(a.Snapshot.Node(node)) {
+		moved.Seconds = new(a.diagnosis.OutageOf(v, node).Seconds())
+	}
+	return moved, blockers
+}
+
+// isAPIDown reports whether every kube-apiserver refuses connections, and whether none is known to respond.
+func (a *Assessment) isAPIDown() (certainly, possibly bool) {
+	refuses := func(n *cluster.Node) bool { return evidence.KubeAPI(n.APIServer) == evidence.Host }
+	responds := func(n *cluster.Node) bool {
+		return evidence.KubeAPI(n.APIServer) >= evidence.Packet || a.diagnosis.ServerOf(n).Serves == diagnosis.Pass
+	}
+	return a.diagnosis.Nodes.Count(refuses) == len(a.Snapshot.Nodes), a.diagnosis.Nodes.Count(responds) == 0
+}
+
+// checkHandover blocks an action on an owner that cannot resign from the election.
+func (a *Assessment) checkHandover(v *evidence.VIP, node string) []Blocker {
+	resigns, why := a.diagnosis.CanResign(node)
+	if resigns == diagnosis.Unknown {
+		return []Blocker{uncertain(BlockerOwner, "%s", why)}
+	}
+	n := a.Snapshot.Node(node)
+	isUnreachable := n != nil && evidence.Silent(n) // waiting for a handover would not help
+	if resigns == diagnosis.Pass || isUnreachable {
+		return nil
+	}
+	within := text.Seconds(a.diagnosis.OutageOf(v, node).Truncate(time.Second))
+	return []Blocker{certain(BlockerOwner, "%s, so it cannot hand %s over: wait until another node has it, for up to %s", why, v.Addr, within)}
+}
+
+// checkSharedVIP is checkMove for a node that shares a VIP with other nodes. The node that was not elected must go down
+// first: if Talos elects that node next, it does not announce an address that it already has.
+func (a *Assessment) checkSharedVIP(v *evidence.VIP, node string) (*MovedVIP, []Blocker) {
+	others := slices.DeleteFunc(slices.Clone(v.Owners), func(other string) bool { return other == node })
+	moved := &MovedVIP{VIP: v.Addr.String(), To: others}
+	wrong := a.diagnosis.WrongOwners(v)
+	if len(wrong) == len(v.Owners) {
+		return moved, []Blocker{uncertain(BlockerOwner, "%s %s %s too: vipctl owner --election shows which node etcd elected; reboot the other one",
+			text.List(others), text.Verb(others, "has", "have"), v.Addr)}
+	}
+	if !slices.Contains(wrong, node) {
+		return moved, []Blocker{uncertain(BlockerOwner, "%s has %s too, but should not: remove it from that node first", text.List(wrong), v.Addr)}
+	}
+	timing := a.TimingOf(v.Addr)
+	timing.Untold = true // the remaining owner announces nothing
+	moved.Seconds = new(timing.Handover().Upper.Seconds())
+	return moved, nil
+}
