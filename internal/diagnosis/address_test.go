@@ -35,3 +35,21 @@ func TestWhatBecomesOfTheVIP(t *testing.T) {
 		}
 	}
 }
+
+func TestRecentBootDoesNotExplainOutageWhileEtcdCrashes(t *testing.T) {
+	booted := []snap.Change{snap.Lets(), snap.Nobody, snap.BootedAll(90 * time.Second)}
+	if !Of(snap.Healthy(3, booted...)).vipsReturnByThemselves() {
+		t.Fatal("the VIP is not expected to return after all nodes booted")
+	}
+	crashing := snap.Node(1, func(n *cluster.Node) {
+		for i := range n.Services.Value {
+			if service := &n.Services.Value[i]; service.ID == "etcd" {
+				service.State = "Waiting"
+				service.Why = `Error running Containerd(etcd), going to restart forever: task "etcd" failed: exit code 1`
+			}
+		}
+	})
+	if Of(snap.Healthy(3, append(booted, crashing)...)).vipsReturnByThemselves() {
+		t.Error("the outage is attributed to the boot, although etcd keeps exiting")
+	}
+}

@@ -104,7 +104,16 @@ func findNotUp(d *Diagnosis, found *Symptoms) {
 // when it starts.
 func (d *Diagnosis) vipsReturnByThemselves() bool {
 	hasBooted := func(n *cluster.Node) bool { return d.Nodes.HasBootedWithin(bootsWithVIP, n) }
-	return len(d.Snapshot.Nodes) > 1 && d.Nodes.Count(hasBooted) == len(d.Snapshot.Nodes) && len(d.Snapshot.Alarms()) == 0 && d.Nodes.Count(d.isHeldBack) < len(d.Snapshot.Nodes)
+	etcdKeepsExiting := func(n *cluster.Node) bool { return evidence.EndsByItself(evidence.Service(n, "etcd")) }
+	nodes := len(d.Snapshot.Nodes)
+	if nodes < 2 || d.Nodes.Count(hasBooted) < nodes {
+		return false
+	}
+	// An alarm or a crashing etcd explains the outage better than the recent boot does.
+	if len(d.Snapshot.Alarms()) > 0 || d.Nodes.Count(etcdKeepsExiting) > 0 {
+		return false
+	}
+	return d.Nodes.Count(d.isHeldBack) < nodes
 }
 
 // isHeldBack reports whether something that does not pass by itself keeps a node from having the VIP.
