@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/netip"
 	"regexp"
+	"slices"
 	"strconv"
 	"time"
 )
@@ -54,4 +55,9 @@ func Find(moves []Move, vip netip.Addr, from string, at time.Time) (found Move, 
 		}
 	}
 	return found, ok
+}
+
+// Since returns the moves that were logged at or after start.
+func Since(moves []Move, start time.Time) []Move {
+	return slices.DeleteFunc(slices.Clone(moves), func(m Move) bool { return m.At.Before(start) })
 }

@@ -43,3 +43,11 @@ func TestFind(t *testing.T) {
 		}
 	}
 }
+
+func TestSinceDropsEarlierMoves(t *testing.T) {
+	fault := time.Date(2026, 1, 1, 0, 0, 30, 0, time.UTC)
+	moves := []Move{{At: fault.Add(-20 * time.Second), Reason: "earlier"}, {At: fault.Add(time.Second), Reason: "later"}}
+	if got := Since(moves, fault); len(got) != 1 || got[0].Reason != "later" {
+		t.Errorf("Since = %+v; want only the later move", got)
+	}
+}

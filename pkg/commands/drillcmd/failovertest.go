@@ -236,12 +236,15 @@ func (d *disturbance) agentMove(ctx context.Context, out chaos.Outcome) *chaos.A
 	if out.FaultAt == 0 || out.NewOwner == out.Owner {
 		return nil
 	}
+	// A move that was logged before the fault belongs to an earlier drill. The margin covers clock skew.
+	const margin = 2 * time.Second
+	faultAt := d.clock.Start.Add(out.FaultAt + checks.Assess(d.first.Snapshot).ClockAhead())
 	for _, n := range d.first.Snapshot.Nodes {
 		if !n.Agent.Value {
 			continue
 		}
 		moves, _ := d.Talos.AgentMoves(ctx, n)
-		if m, ok := agentlog.Find(moves, d.vip, out.Owner, d.clock.Start.Add(out.FaultAt)); ok {
+		if m, ok := agentlog.Find(agentlog.Since(moves, faultAt.Add(-margin)), d.vip, out.Owner, faultAt); ok {
 			return &chaos.AgentMove{Node: n.Name, Gone: m.Gone, Reason: m.Reason}
 		}
 	}
