@@ -17,8 +17,8 @@ var troubles = []struct {
 	happens func(l *testLab, owner, leader, bystander string)
 	moves   []int
 }{
-	{"the owner is cut off for 5 s", func(l *testLab, owner, _, _ string) { l.cutOff(5*time.Second, owner) }, []int{1, 2}},
-	{"the owner is cut off for 20 s", func(l *testLab, owner, _, _ string) { l.cutOff(20*time.Second, owner) }, []int{1, 2}},
+	{"the owner is cut off for 5s", func(l *testLab, owner, _, _ string) { l.cutOff(5*time.Second, owner) }, []int{1, 2}},
+	{"the owner is cut off for 20s", func(l *testLab, owner, _, _ string) { l.cutOff(20*time.Second, owner) }, []int{1, 2}},
 	{"a follower cannot reach the owner", func(l *testLab, owner, _, bystander string) {
 		l.cutOff(5*time.Second, bystander, "--from", owner)
 	}, []int{0}},

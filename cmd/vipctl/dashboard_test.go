@@ -30,9 +30,9 @@ func TestDashboard(t *testing.T) {
 	s.until("10.5.0.50  on " + owner)
 	s.until("nothing is wrong")
 	lab.fault("inject", "power-off", owner)
-	s.until(`10.5.0.50  GONE for \d+ s`)
+	s.until(`10.5.0.50  GONE for \d+s`)
 	s.until(owner + ` +no answer`)
-	s.until(`10.5.0.50  on cp-\d for \d+ s`)
+	s.until(`10.5.0.50  on cp-\d for \d+s`)
 	s.until(`last gone at \S+ for \d`)
 	s.until(`no: ` + owner + ` does not respond`)
 	for _, size := range [][2]int{{60, 12}, {200, 50}, {80, 24}} {

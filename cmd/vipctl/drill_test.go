@@ -60,7 +60,7 @@ func TestDrillsMeasureTheTruth(t *testing.T) {
 		t.Errorf("graceful: %s, hard: %s; want that only the hard one waits for the lease", graceful.Outage, hard.Outage)
 	}
 	if s := hard.Outage.Seconds; s == nil || *s < 3 || *s > 13 {
-		t.Errorf("hard: %s; want 3 to 13 s", hard.Outage)
+		t.Errorf("hard: %s; want 3 to 13s", hard.Outage)
 	}
 	lab.neverWrong(answers)
 	for _, what := range []string{chaos.ElectionWon, chaos.AddressAdded, chaos.Announced, chaos.NeighbourMoved} {
@@ -90,12 +90,12 @@ func TestDrillsInRounds(t *testing.T) {
 	}
 	for i, d := range doc.Drills {
 		if d.Round != i+1 || d.ObjectiveSeconds != 1 {
-			t.Errorf("drill %d is round %d, objective %v s; want its round, and 1 s", i+1, d.Round, d.ObjectiveSeconds)
+			t.Errorf("drill %d is round %d, objective %v s; want its round, and 1s", i+1, d.Round, d.ObjectiveSeconds)
 		}
 	}
 	doc = lab.drills(3, "--mode", "hard", "--max-outage", "hard=2s,graceful=1h")
 	if len(doc.Drills) != 1 || doc.Drills[0].Result != "objectiveMissed" || doc.Result != "objectiveMissed" {
-		t.Errorf("an objective of 2 s: %+v; want it missed", doc)
+		t.Errorf("an objective of 2s: %+v; want it missed", doc)
 	}
 	t.Run("an interrupt after the fault waits until all is whole", func(t *testing.T) { testInterruptOnce(t, lab.in(t)) })
 }

@@ -142,9 +142,9 @@ func rowOf(leader string, drills []report.Drill) string {
 		}
 	}
 	role := cmp.Or(map[string]string{chaos.LeaderOwner: "leads", chaos.LeaderOther: "follows"}[leader], "either")
-	expected := fmt.Sprintf("%.0f - %.0f s", lower, upper)
+	expected := fmt.Sprintf("%.0f - %.0fs", lower, upper)
 	if lower == 0 {
-		expected = fmt.Sprintf("under %.0f s", upper)
+		expected = fmt.Sprintf("under %.0fs", upper)
 	}
 	if upper == 0 {
 		expected = "no time"

@@ -62,7 +62,7 @@ func TestMonitorBlames(t *testing.T) {
 			other=$(vipctl owner -o json | jq -r '[.nodes[].node] - [.vips[0].owner] | first'); fault inject leftover-vip "$other"
 			until [ "$(vipctl owner -o json | jq -r '.vips[0].verdict')" = splitBrain ]; do sleep 0.1; done
 			sleep 5; fault undo leftover-vip; sleep 5`, "", "", [2]float64{1, 1}},
-		{"the next owner crashes as well, 2 s after it took the VIP", `run
+		{"the next owner crashes as well, 2s after it took the VIP", `run
 			fault inject power-off "$first"; fault undo power-off "$first"
 			until next=$(owner) && [ -n "$next" ] && [ "$next" != "$first" ]; do sleep 0.1; done
 			sleep 1; fault inject power-off "$next"; fault undo power-off "$next"

@@ -30,7 +30,7 @@ var allPast = []past{
 	{"one hung", []string{settle, "freeze NODE", "wait 2m", "undo --all"}, "other etcd members could not reach NODE, which did not reboot", false},
 	{"the leader of etcd hung", []string{settle, "freeze LEADER", "wait 1m", "undo --all"}, "other etcd members could not reach LEADER, which did not reboot", false},
 	{"one rebooted soon after another", []string{"reboot NODE", "wait 25s", "reboot OWNER"},
-		`OWNER rebooted \d+ s after NODE: if that was not planned`, true},
+		`OWNER rebooted \d+s after NODE: if that was not planned`, true},
 	{"one crashed twice", []string{"power-off NODE", "undo --all", "sound", "wait 30s", "power-off NODE", "undo --all"},
 		"NODE crashed within minutes of the previous boot", true},
 	{"a disk was full", []string{settle, "etcd-kill NODE --disk-full"}, "etcd on NODE exited and was restarted: its disk was full", false},

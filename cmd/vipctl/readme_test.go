@@ -42,8 +42,8 @@ func TestREADMEHasWhatWasMeasured(t *testing.T) {
 	}
 	readme := page(t, "README.md")
 	for _, want := range []string{
-		fmt.Sprintf("| reboots or shuts down | less than %.1f s |", slices.Max(planned)+0.05),
-		fmt.Sprintf("| crashes or loses power | %.0f - %.0f s |", slices.Min(times["hard"]), slices.Max(times["hard"])),
+		fmt.Sprintf("| reboots or shuts down | less than %.1fs |", slices.Max(planned)+0.05),
+		fmt.Sprintf("| crashes or loses power | %.0f - %.0fs |", slices.Min(times["hard"]), slices.Max(times["hard"])),
 	} {
 		if !strings.Contains(readme, want) {
 			t.Errorf("the README lacks %q", want)

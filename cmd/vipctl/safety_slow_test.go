@@ -116,7 +116,7 @@ var everyday = []mishap{
 			t.Error(err)
 		}
 	}},
-	{what: "the network of its machine is gone for 15 s", do: func(_ *testing.T, a *accident) {
+	{what: "the network of its machine is gone for 15s", do: func(_ *testing.T, a *accident) {
 		a.lab.sh("link=$(ip -o route show 10.5.0.0/24 | sed 's/.*dev //; s/ .*//'); ip link set $link down; sleep 15; ip link set $link up")
 	}},
 }
@@ -165,7 +165,7 @@ func TestWholeWhateverHappens(t *testing.T) {
 	var table strings.Builder
 	for _, m := range all {
 		if took := rows[m.group()]; len(took) > 0 {
-			fmt.Fprintf(&table, "| %s | %d | %.0f s |\n", m.group(), len(took), slices.Max(took).Seconds())
+			fmt.Fprintf(&table, "| %s | %d | %.0fs |\n", m.group(), len(took), slices.Max(took).Seconds())
 			delete(rows, m.group())
 		}
 	}
@@ -229,7 +229,7 @@ func (l *testLab) survives(m mishap, state, config, ails string) time.Duration {
 	took := time.Since(from)
 	a.signal("KILL", "$drill $guardian") // what was stopped
 	_ = typed.Close()
-	l.t.Logf("whole after %.1f s, vipctl recover: %v", took.Seconds(), recovered)
+	l.t.Logf("whole after %.1fs, vipctl recover: %v", took.Seconds(), recovered)
 	return took
 }
 

@@ -90,18 +90,18 @@ const cutLate = 25 * time.Second
 
 // lateCuts are drills whose BMC is late.
 var lateCuts = []mishap{
-	{what: "the power is cut 25 s late", late: true},
-	{what: "the power is cut 25 s late, after Ctrl-C", late: true, line: atATerminal, at: 3 * time.Second, do: func(t *testing.T, a *accident) { a.press(t, "\x03") }},
-	{what: "the power is cut 25 s late, after vipctl was killed", late: true, at: 3 * time.Second, do: func(_ *testing.T, a *accident) { a.signal("KILL", "$drill") }},
-	{what: "the power is cut 25 s late, and the process that stands by was killed", late: true, at: 3 * time.Second, do: func(_ *testing.T, a *accident) { a.signal("KILL", "$guardian") }},
+	{what: "the power is cut 25s late", late: true},
+	{what: "the power is cut 25s late, after Ctrl-C", late: true, line: atATerminal, at: 3 * time.Second, do: func(t *testing.T, a *accident) { a.press(t, "\x03") }},
+	{what: "the power is cut 25s late, after vipctl was killed", late: true, at: 3 * time.Second, do: func(_ *testing.T, a *accident) { a.signal("KILL", "$drill") }},
+	{what: "the power is cut 25s late, and the process that stands by was killed", late: true, at: 3 * time.Second, do: func(_ *testing.T, a *accident) { a.signal("KILL", "$guardian") }},
 }
 
 // ailingBMC are mishaps of the node's power switch, from when the node is off.
 var ailingBMC = []mishap{
-	{what: "the BMC hangs for 15 s", at: time.Second, do: ails("hangs")},
-	{what: "the BMC refuses for 15 s", at: time.Second, do: ails("refuses")},
-	{what: "the BMC accepts requests for 15 s, and does nothing", at: time.Second, do: ails("loses")},
-	{what: "the BMC says for 15 s that the node is on", at: time.Second, do: ails("lies")},
+	{what: "the BMC hangs for 15s", at: time.Second, do: ails("hangs")},
+	{what: "the BMC refuses for 15s", at: time.Second, do: ails("refuses")},
+	{what: "the BMC accepts requests for 15s, and does nothing", at: time.Second, do: ails("loses")},
+	{what: "the BMC says for 15s that the node is on", at: time.Second, do: ails("lies")},
 }
 
 // ailingBMCs puts one in front of each BMC of the lab, and returns the configuration file that

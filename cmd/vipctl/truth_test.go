@@ -42,16 +42,16 @@ func (l *testLab) holdsToTruth(doc report.DrillReport) {
 		}
 		longest := (back - lost.At).Seconds()
 		shortest := longest - lost.Took.Seconds()
-		l.t.Logf("%s (leader %v) %s -> %s: %s, truth %.4f s, predicted %.3g - %.3g s, lost %d, flapping %v", d.Mode, d.OwnerWasEtcdLeader,
+		l.t.Logf("%s (leader %v) %s -> %s: %s, truth %.4fs, predicted %.3g - %.3g s, lost %d, flapping %v", d.Mode, d.OwnerWasEtcdLeader,
 			d.OldOwner, d.NewOwner, d.Outage, longest, d.Predicted.LowerSeconds, d.Predicted.UpperSeconds, d.Outage.Lost, d.Outage.Flapping)
 		if d.NewOwner != by || d.NewOwner == d.OldOwner {
 			l.t.Errorf("%s: owner %q, then %q; in truth then %q", d.Mode, d.OldOwner, d.NewOwner, by)
 		}
 		if d.Outage.UpperSeconds == nil || d.Outage.Seconds == nil || longest < d.Outage.LowerSeconds || shortest > *d.Outage.UpperSeconds {
-			l.t.Errorf("%s: measured %s; the truth is %.6f to %.6f s (%+v to %v, fault %v), outside its bounds", d.Mode, d.Outage, shortest, longest, lost, back, fault)
+			l.t.Errorf("%s: measured %s; the truth is %.6f to %.6fs (%+v to %v, fault %v), outside its bounds", d.Mode, d.Outage, shortest, longest, lost, back, fault)
 		}
 		if longest < d.Predicted.LowerSeconds-early.Seconds() || longest > d.Predicted.UpperSeconds+late.Seconds() || d.Predicted.Basis == "" {
-			l.t.Errorf("%s: predicted %+v; the truth is %.3f s", d.Mode, d.Predicted, longest)
+			l.t.Errorf("%s: predicted %+v; the truth is %.3fs", d.Mode, d.Predicted, longest)
 		}
 		if want := 0.22; d.ResolutionSeconds != want {
 			l.t.Errorf("resolution %v s; want %v, an interval and a timeout", d.ResolutionSeconds, want)

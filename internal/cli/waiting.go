@@ -25,7 +25,7 @@ func (s *Streams) Clock(since time.Time, before, after string) (stop func()) {
 			case <-done:
 				return
 			case <-second.C:
-				s.Status(fmt.Sprintf("%s... %.0f s%s", before, time.Since(since).Seconds(), after))
+				s.Status(fmt.Sprintf("%s... %.0fs%s", before, time.Since(since).Seconds(), after))
 			}
 		}
 	})

@@ -236,7 +236,7 @@ func (m *model) wrap(words, indent string) []string {
 func length(d time.Duration) string {
 	switch {
 	case d < 2*time.Minute:
-		return fmt.Sprintf("%d s", int(max(0, d).Seconds()))
+		return fmt.Sprintf("%ds", int(max(0, d).Seconds()))
 	case d < 2*time.Hour:
 		return fmt.Sprintf("%d min", int(d.Minutes()))
 	case d < 48*time.Hour:

@@ -17,7 +17,7 @@ func TestWhatBecomesOfTheVIP(t *testing.T) {
 		s    *cluster.Snapshot
 		want string
 	}{
-		{"its owner is off", snap.Healthy(3, snap.Off(1), snap.Nobody), "192.0.2.50 is down: another node takes it over within 65 s"},
+		{"its owner is off", snap.Healthy(3, snap.Off(1), snap.Nobody), "192.0.2.50 is down: another node takes it over within 65s"},
 		{"and the next owner may not serve", snap.Healthy(3, snap.Off(1), snap.Nobody, snap.ServerOf(2, dead)), "192.0.2.50 is down; 192.0.2.50 may go to cp-2, but the kube-apiserver of cp-2 does not respond: connection refused"},
 		{"and no node waits for it", snap.Healthy(3, snap.Off(1), snap.Nobody, snap.Campaigns(2), snap.Campaigns(3)), "192.0.2.50 is down, and no node campaigns for it"},
 		{"all nodes have just booted, as after a power cut", snap.Healthy(3, snap.Lets(), snap.Nobody, snap.Campaigns(1), snap.Campaigns(2), snap.Campaigns(3), snap.BootedAll(90*time.Second)),
@@ -27,7 +27,7 @@ func TestWhatBecomesOfTheVIP(t *testing.T) {
 		{"its owner is silent, and runs", snap.Healthy(3, snap.Down(1, cluster.Silent), snap.Nobody, snap.TalksTo(1)), "192.0.2.50 does not respond from here, and may be on cp-1"},
 		{"its owner is silent, and the VIP answers", snap.Healthy(3, snap.Down(1, cluster.Silent)), ""},
 		{"its owner is silent, and the VIP was not asked", snap.Healthy(3, snap.Off(1), unasked), ""},
-		{"no node has it, and the VIP was not asked", snap.Healthy(3, snap.Lets(), unasked), "192.0.2.50 is down: if its owner crashed, another node takes it over within 65 s"},
+		{"no node has it, and the VIP was not asked", snap.Healthy(3, snap.Lets(), unasked), "192.0.2.50 is down: if its owner crashed, another node takes it over within 65s"},
 	} {
 		d := Of(tt.s)
 		if got := whatIsDown(d, &d.VIPs[0]); got != tt.want {

@@ -16,7 +16,7 @@ import (
 func TestTroublesOfNodes(t *testing.T) {
 	hidden := func(i int) snap.Change {
 		return snap.Node(i, func(n *cluster.Node) {
-			n.APIServer = cluster.Got(cluster.APIServer{Reason: cluster.NoConnection, Error: "no connection within 5 s"})
+			n.APIServer = cluster.Got(cluster.APIServer{Reason: cluster.NoConnection, Error: "no connection within 5s"})
 			n.Apid = cluster.Got(cluster.Certificate{Fingerprint: fmt.Sprint("t", i)})
 		})
 	}
@@ -24,10 +24,10 @@ func TestTroublesOfNodes(t *testing.T) {
 		return snap.ServerOf(i, cluster.APIServer{Reason: cluster.Refused, Error: "connection refused"})
 	}
 	hiddenVIP := snap.OnVIP(func(v *cluster.VIP) {
-		v.APIServer = cluster.Got(cluster.APIServer{Reason: cluster.NoConnection, Error: "no connection within 5 s"})
+		v.APIServer = cluster.Got(cluster.APIServer{Reason: cluster.NoConnection, Error: "no connection within 5s"})
 		v.Apid = cluster.Got(cluster.Certificate{Fingerprint: "t1"})
 	})
-	hanging := cluster.APIServer{Reason: cluster.Silent, Error: "no answer within 5 s"}
+	hanging := cluster.APIServer{Reason: cluster.Silent, Error: "no answer within 5s"}
 	hangs := func(i int) snap.Change { return snap.ServerOf(i, hanging) }
 	refusesVIP := snap.Server(cluster.APIServer{Reason: cluster.Refused, Error: "connection refused"})
 	stops := func(i int, state string, ago time.Duration) snap.Change {
@@ -228,7 +228,7 @@ func TestTroublesOfNodes(t *testing.T) {
 		{"it refuses, and the kubelet calls the pod ready", snap.Healthy(3, snap.All(refuses), refusesVIP), "fail apiserver-ready [cp-1 cp-2 cp-3]"},
 		{"none says anything, and the kubelets call the pods ready", snap.Healthy(3, snap.All(hangs), snap.Server(hanging)), "warn apiserver-ready [cp-1 cp-2 cp-3]"},
 		{"only that of the VIP is closed", snap.Healthy(3, hiddenVIP), "note vip-answers []"},
-		{"it takes connections on the VIP, and then says nothing", snap.Healthy(3, snap.Server(cluster.APIServer{Reason: cluster.Silent, Error: "no answer from 192.0.2.50:6443 within 2.5 s", Tried: 8, Lost: 8})), "fail vip-answers [cp-1]"},
+		{"it takes connections on the VIP, and then says nothing", snap.Healthy(3, snap.Server(cluster.APIServer{Reason: cluster.Silent, Error: "no answer from 192.0.2.50:6443 within 2.5s", Tried: 8, Lost: 8})), "fail vip-answers [cp-1]"},
 		{"it refuses on the VIP alone", snap.Healthy(3, refusesVIP), "fail vip-answers [cp-1]"},
 
 		// Ways to the Kubernetes API.

@@ -46,8 +46,8 @@ func TestOwnerWithoutAMajority(t *testing.T) {
 		s    *cluster.Snapshot
 		want string
 	}{
-		{"two of three are off", snap.Healthy(3, snap.Off(2), snap.Off(3), snap.Follows(1, "")), "cp-1 gives 192.0.2.50 up within 60 s, and no node has it until etcd has a majority again"},
-		{"with a lease of 5 s", snap.Healthy(3, snap.Off(2), snap.Off(3), snap.Follows(1, ""), func(s *cluster.Snapshot) { s.LeaseTTL = 5 }), "cp-1 gives 192.0.2.50 up within 5 s, and no node has it until etcd has a majority again"},
+		{"two of three are off", snap.Healthy(3, snap.Off(2), snap.Off(3), snap.Follows(1, "")), "cp-1 gives 192.0.2.50 up within 60s, and no node has it until etcd has a majority again"},
+		{"with a lease of 5s", snap.Healthy(3, snap.Off(2), snap.Off(3), snap.Follows(1, ""), func(s *cluster.Snapshot) { s.LeaseTTL = 5 }), "cp-1 gives 192.0.2.50 up within 5s, and no node has it until etcd has a majority again"},
 		{"one of three is off", snap.Healthy(3, snap.Off(3)), ""},
 		{"no node has it", snap.Healthy(3, snap.Off(2), snap.Off(3), snap.Follows(1, ""), snap.Lets()), ""},
 	} {

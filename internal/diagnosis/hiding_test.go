@@ -88,7 +88,7 @@ var irreplaceable = map[string]string{
 
 const (
 	onlyFromHere    = "a firewall keeps clients from one kube-apiserver, which works: only connections from here show that"
-	onlyThePort     = "a kube-apiserver has just become ready: its kubelet says so up to 15 s after its port does"
+	onlyThePort     = "a kube-apiserver has just become ready: its kubelet says so up to 15s after its port does"
 	onlyConnections = "one member responds, and only its connections show that another one runs"
 	onlyTheOthers   = "one node is cut off from both others: if those do not respond either, it says the same as if they were off"
 	onlyTheNode     = "one node is cut off from another: this snapshot lacks retransmissions, so connections with a node that is off look the same"

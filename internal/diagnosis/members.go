@@ -56,7 +56,7 @@ var memberKinds = map[evidence.MemberState]*kind{
 	evidence.Stopped: {Check: EtcdVoters, Grade: Fail, breaks: localEtcd, needs: etcdNeeds,
 		what: "etcd is not running on {nodes}: {2}"},
 	evidence.Slow: {Check: EtcdVoters, Grade: Warn, breaks: localEtcd, needs: memberNeeds,
-		what: "etcd on {nodes} took {2} s to answer: less than 0.1 s is normal", means: "its disk or machine stalls, so etcd cannot rely on it",
+		what: "etcd on {nodes} took {2}s to answer: less than 0.1s is normal", means: "its disk or machine stalls, so etcd cannot rely on it",
 		do: []remedy.Step{
 			remedy.Run("talosctl -n {at} logs etcd"),
 			remedy.Say("\"took too long\" there shows when: check what else uses the disk at these times, such as a backup"),
@@ -79,7 +79,7 @@ var (
 	learnerSilent = &kind{Check: EtcdLearners, Grade: Fail, breaks: localEtcd | learnerPlace, needs: followerNeeds | talosAPI,
 		what: "{1} is a learner that does not respond", do: lookAtEtcd}
 	manySlow = &kind{Check: EtcdVoters, Grade: Fail, breaks: localEtcd, needs: memberNeeds,
-		what:  "etcd on {nodes} took up to {2} s to answer: less than 0.1 s is normal",
+		what:  "etcd on {nodes} took up to {2}s to answer: less than 0.1s is normal",
 		means: "etcd may lose its leader at any time, and kube-apiservers fail meanwhile",
 		do: []remedy.Step{
 			remedy.Say("check what their disks share, such as a host or a storage system, and what else uses it"),

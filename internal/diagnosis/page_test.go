@@ -39,12 +39,12 @@ func examples() []example {
 		n.Services.Value[1].Since = snap.TestTime.Add(-47 * time.Minute)
 	})
 	return []example{
-		{diagnosis.NodesAnswer, snap.Healthy(3, snap.Off(3), silent(3, cluster.NoConnection, "no connection within 5 s"))},
+		{diagnosis.NodesAnswer, snap.Healthy(3, snap.Off(3), silent(3, cluster.NoConnection, "no connection within 5s"))},
 		{diagnosis.NodesAnswer, snap.Healthy(3, snap.Off(3), silent(3, cluster.Refused, "connection refused"))},
 		{diagnosis.NodesAnswer, snap.Healthy(3, snap.Off(3), silent(3, cluster.Maintenance, "it is in maintenance mode"))},
 		{diagnosis.NodesAnswer, snap.Healthy(3, snap.Mute(3))},
 		{diagnosis.NodesAnswer, snap.Healthy(3, snap.StallsHere(3))},
-		{diagnosis.NodesAnswer, snap.Healthy(3, snap.All(func(i int) snap.Change { return silent(i, cluster.NoConnection, "no connection within 5 s") }), snap.Nobody)},
+		{diagnosis.NodesAnswer, snap.Healthy(3, snap.All(func(i int) snap.Change { return silent(i, cluster.NoConnection, "no connection within 5s") }), snap.Nobody)},
 		{diagnosis.NodesUp, snap.Healthy(3, stage(3, "booting", "time: time is not synced"))},
 		{diagnosis.NodesUp, snap.Healthy(3, stage(3, "rebooting"), kubeletStops)},
 		{diagnosis.NodesReady, snap.Healthy(3, stage(2, "running", "nodeReady: cp-2 is not ready"), snap.Node(2, func(n *cluster.Node) { n.KubernetesReady = cluster.Got(false) }))},
@@ -67,7 +67,7 @@ func examples() []example {
 		{diagnosis.VIPOneOwner, snap.Healthy(3, snap.Carries(2, "192.0.2.50/32", "eth0"))},
 		{diagnosis.VIPSourcesAgree, snap.Healthy(3, snap.Answering(snap.Hardware(1), snap.Hardware(9)))},
 		{diagnosis.VIPSourcesAgree, snap.Healthy(3, snap.Answering(snap.Hardware(2)))},
-		{diagnosis.VIPAnswers, snap.Healthy(3, snap.Server(cluster.APIServer{Reason: cluster.NoConnection, Error: "no connection within 5 s"}))},
+		{diagnosis.VIPAnswers, snap.Healthy(3, snap.Server(cluster.APIServer{Reason: cluster.NoConnection, Error: "no connection within 5s"}))},
 		{diagnosis.VIPAnsweredByOwner, snap.Healthy(3, snap.Server(snap.APIServer(2, 200)))},
 		{diagnosis.VIPUsed, snap.Healthy(3, snap.EndpointIs("192.0.2.2"))},
 		{diagnosis.VIPUsed, snap.Healthy(3, snap.NoVIPs, snap.EndpointServer(404, "proxy.example"))},

@@ -82,10 +82,10 @@ var breakages = []breakage{
 		n.Stage.Value = cluster.Stage{Stage: "running", Unmet: append(n.Stage.Value.Unmet, "staticPods: kube-system/kube-apiserver-"+n.Name+" not ready")}
 	}},
 	{"a kube-apiserver that hangs", diagnosis.APIServerReady, "apiserver", func(_ *cluster.Snapshot, n *cluster.Node) {
-		n.APIServer, n.StaticPod.Value.Ready = cluster.Got(cluster.APIServer{Reason: cluster.Silent, Error: "no answer within 5 s"}), false
+		n.APIServer, n.StaticPod.Value.Ready = cluster.Got(cluster.APIServer{Reason: cluster.Silent, Error: "no answer within 5s"}), false
 	}},
 	{"a firewall before its kube-apiserver", diagnosis.APIServerReady, "apiserver", func(_ *cluster.Snapshot, n *cluster.Node) {
-		n.APIServer = cluster.Got(cluster.APIServer{Reason: cluster.NoConnection, Error: "no connection within 5 s"})
+		n.APIServer = cluster.Got(cluster.APIServer{Reason: cluster.NoConnection, Error: "no connection within 5s"})
 	}},
 	{"an expired certificate", "apiserver-certificate-lasts", "apiserver", func(s *cluster.Snapshot, n *cluster.Node) {
 		n.APIServer.Value.Certificate.NotAfter = s.TakenAt.Add(-time.Hour)

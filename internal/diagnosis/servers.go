@@ -84,7 +84,7 @@ var (
 	apiRefusesHere = &kind{Check: APIServerReady, Grade: Fail, breaks: localAPIServer, needs: apiServerNeeds,
 		what: "port {port} of {nodes} does not respond from here: {1}", means: "kubectl fails from here",
 		do: []remedy.Step{
-			remedy.Say("look again in half a minute: that may be 15 s old"),
+			remedy.Say("look again in half a minute: that may be 15s old"),
 			remedy.Say("if it stays like that, check that port {port} is open from here"),
 		}}
 	apiSilentHere = graded(Unknown, apiRefusesHere)

@@ -72,7 +72,7 @@ var numbers = strings.Fields(`auth-token-ttl backend-batch-limit election-timeou
 	max-snapshots max-txn-ops max-wals quota-backend-bytes snapshot-count`)
 
 // NeedsNumber is what to say if Accepts is false.
-const NeedsNumber = "a whole number is expected: 8 GiB are 8589934592, and 1 s is 1000"
+const NeedsNumber = "a whole number is expected: 8 GiB are 8589934592, and 1s is 1000"
 
 // Accepts reports whether a flag that must be a whole number is one. Talos does not pass on an empty value.
 func Accepts(name, value string) bool {

@@ -36,7 +36,7 @@ func TestClockAhead(t *testing.T) {
 		{"two nodes are two minutes ahead, and ours is wrong", clocks(0, 120, 120), 2 * time.Minute, true},
 		{"of two nodes one agrees with ours", clocks(120, 0), 0, false},
 		{"of two nodes neither does: the nearer one counts", clocks(120, 90), 90 * time.Second, true},
-		{"all are 59 s ahead, which clients tolerate", clocks(59, 59, 59), 59 * time.Second, false},
+		{"all are 59s ahead, which clients tolerate", clocks(59, 59, 59), 59 * time.Second, false},
 		{"only the kube-apiservers tell the time", snap.Healthy(3, byServer), 2 * time.Minute, true},
 		{"no node tells the time", noTimeServer, 0, false},
 	} {

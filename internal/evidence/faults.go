@@ -31,7 +31,7 @@ var releaseFaults = []struct {
 	},
 	// siderolabs/talos#13883. The key is that of a candidate that waits.
 	{
-		what:  "a candidate whose link goes down can leave a ghost key, behind which a failover waits for up to 60 s",
+		what:  "a candidate whose link goes down can leave a ghost key, behind which a failover waits for up to 60s",
 		fixed: []string{"1.12.11", "1.13.8", "1.14.0-beta.1"},
 	},
 	// siderolabs/talos#11900, #11902

@@ -43,7 +43,7 @@ func TestStateOfAMember(t *testing.T) {
 		{"it has not applied 5,001 entries, and refuses requests", snap.Healthy(3, logs(5901)), "behind"},
 
 		{"it answers after a second, the others at once", snap.Healthy(3, takes(0.01, 0.01, 1)), "slow, unsure"},
-		{"it answers after 0.9 s, the others at once", snap.Healthy(3, takes(0.01, 0.01, 0.9)), "healthy"},
+		{"it answers after 0.9s, the others at once", snap.Healthy(3, takes(0.01, 0.01, 0.9)), "healthy"},
 		{"it answers after half a second and another one after two, as disks that stall", snap.Healthy(3, takes(0.01, 2, 0.5)), "slow, unsure"},
 		{"it names a leader, but gets no answer from it", snap.Healthy(3, noList, snap.ServerOf(3, snap.APIServer(3, 500))), "healthy, unsure"},
 		{"all answer after a second, as from far away", snap.Healthy(3, takes(1, 1, 1)), "healthy"},

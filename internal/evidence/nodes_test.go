@@ -51,7 +51,7 @@ func TestWhatFails(t *testing.T) {
 					got += what
 				}
 				if fails && ago.Round(time.Second) != 20*time.Second {
-					t.Errorf("%s: %s failed %v ago; want 20 s", tt.name, what, ago)
+					t.Errorf("%s: %s failed %v ago; want 20s", tt.name, what, ago)
 				}
 			}
 		}

@@ -17,7 +17,7 @@ func TestSight(t *testing.T) {
 		{"a node answers", "++++++++++", 11 * time.Second, nil},
 		{"it refuses", "rrrrrrrrrr", 11 * time.Second, nil},
 		{"some answers are lost", "+-++-+-+-+", 11 * time.Second, nil},
-		{"none answers for 0.7 s", "+------+++", 11 * time.Second, []Span{{10 * time.Second, 10700 * ms}}},
+		{"none answers for 0.7s", "+------+++", 11 * time.Second, []Span{{10 * time.Second, 10700 * ms}}},
 		{"none answers at first: nor did one before, perhaps", "--++++++++", 11 * time.Second, []Span{{0, 10200 * ms}}},
 		{"none answers any more", "++--------", 12 * time.Second, []Span{{10100 * ms, 12 * time.Second}}},
 		{"none has ever answered", "----------", 12 * time.Second, []Span{{0, 12 * time.Second}}},

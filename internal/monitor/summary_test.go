@@ -73,10 +73,10 @@ func TestUnfinished(t *testing.T) {
 		mark          time.Time
 		left, closing string
 	}{
-		{"a VIP was down", []Event{over("b", Rebooted, -9), down}, at(3), "outage a 180 s", "gap  300 s"},
-		{"no node could be reached", []Event{blind}, at(3), "gap c 180 s", "gap  300 s"},
+		{"a VIP was down", []Event{over("b", Rebooted, -9), down}, at(3), "outage a 180s", "gap  300s"},
+		{"no node could be reached", []Event{blind}, at(3), "gap c 180s", "gap  300s"},
 		{"the outage was over", []Event{down, over("a", Rebooted, 2)}, at(8), "", ""},
-		{"its cause was still being looked for", []Event{down, over("a", "", 2.9)}, at(3), "", "gap  300 s, outage a 60 s"},
+		{"its cause was still being looked for", []Event{down, over("a", "", 2.9)}, at(3), "", "gap  300s, outage a 60s"},
 		{"a release before this one has left one like that", []Event{over("a", "", -90)}, at(8), "", ""},
 		{"there was no monitor before", nil, time.Time{}, "", ""},
 	} {

@@ -23,10 +23,10 @@ func TestCause(t *testing.T) {
 		want      string
 	}{
 		{"found at once", []Moment{added, at(TCPConnects, "", 4.1)}, nil, ""},
-		{"nobody heard of it", []Moment{added, connects}, nil, "cp-2 acquired the VIP after 4 s, but this machine reached it only 2 s later. No gratuitous ARP was observed, so it was probably lost."},
-		{"others did", []Moment{added, at(Announced, "cp-2", 4), connects}, nil, "cp-2 acquired the VIP after 4 s, but this machine reached it only 2 s later. Another node received the gratuitous ARP, so this machine probably missed it."},
-		{"nobody listened", []Moment{added, connects}, map[string]string{Announced: "not authorized"}, "cp-2 acquired the VIP after 4 s, but this machine reached it only 2 s later."},
-		{"the old owner forwards meanwhile", []Moment{added, connects, at(NeighbourMoved, "cp-2", 12)}, nil, "cp-2 acquired the VIP after 4 s, but this machine reached it only 8 s later. No gratuitous ARP was observed, so it was probably lost."},
+		{"nobody heard of it", []Moment{added, connects}, nil, "cp-2 acquired the VIP after 4s, but this machine reached it only 2s later. No gratuitous ARP was observed, so it was probably lost."},
+		{"others did", []Moment{added, at(Announced, "cp-2", 4), connects}, nil, "cp-2 acquired the VIP after 4s, but this machine reached it only 2s later. Another node received the gratuitous ARP, so this machine probably missed it."},
+		{"nobody listened", []Moment{added, connects}, map[string]string{Announced: "not authorized"}, "cp-2 acquired the VIP after 4s, but this machine reached it only 2s later."},
+		{"the old owner forwards meanwhile", []Moment{added, connects, at(NeighbourMoved, "cp-2", 12)}, nil, "cp-2 acquired the VIP after 4s, but this machine reached it only 8s later. No gratuitous ARP was observed, so it was probably lost."},
 		{"this machine knew at once, and the kube-apiserver was slow", []Moment{added, at(NeighbourMoved, "cp-2", 4), connects}, nil, ""},
 		{"another had it before", []Moment{at(AddressAdded, "cp-3", 1), added, at(TCPConnects, "", 4.1)}, nil, ""},
 		{"no outage was seen", []Moment{added, at(NeighbourMoved, "cp-2", 12)}, nil, ""},
@@ -54,7 +54,7 @@ func TestCauseOfAShortOutage(t *testing.T) {
 	}
 	o := Outcome{Mode: Modes[slices.Index(ModeNames(), "hard")], Owner: "cp-1", NewOwner: "cp-2", AckAt: 1, Probes: gone(400 * time.Millisecond), Predicted: vip.Prediction{Upper: time.Second},
 		Agent: &AgentMove{"cp-3", 357 * time.Millisecond, "cp-1 was dead or cut off"}}
-	const want = "The lease of cp-1 did not have to expire, because the agent on cp-3 moved the VIP. By its log, the VIP was gone for 0.357 s: cp-1 was dead or cut off."
+	const want = "The lease of cp-1 did not have to expire, because the agent on cp-3 moved the VIP. By its log, the VIP was gone for 0.357s: cp-1 was dead or cut off."
 	if got := o.Cause(); got != want {
 		t.Errorf("with an agent: Cause = %q; want %q", got, want)
 	}

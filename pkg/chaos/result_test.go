@@ -71,7 +71,7 @@ func TestAnOpenConnectionIsDeadSinceTheVIPWasGone(t *testing.T) {
 	}
 	Measure(probes, "cp-1", outage.Config{Fault: 10 * time.Second, Settle: time.Second, Interval: testInterval, Timeout: testTimeout})
 	if open := probes[1].Outage; open.Start != 13*time.Second {
-		t.Errorf("an open connection that survived the VIP's outage at first was dead for %+v; want from 13 s on", open)
+		t.Errorf("an open connection that survived the VIP's outage at first was dead for %+v; want from 13s on", open)
 	}
 }
 

@@ -50,8 +50,8 @@ var talosRows = map[string][]row{
 		{"one has none", snap.Healthy(3, snap.Named(3, "")), Fail, "cp-3"},
 	},
 	"clocks-agree": {
-		{"one is 5 s ahead", snap.Healthy(3, snap.Clock(2, 5, 0.02)), Warn, "cp-2"},
-		{"one is 5 s behind", snap.Healthy(3, snap.Clock(2, -5, 0.02)), Warn, "cp-2"},
+		{"one is 5s ahead", snap.Healthy(3, snap.Clock(2, 5, 0.02)), Warn, "cp-2"},
+		{"one is 5s behind", snap.Healthy(3, snap.Clock(2, -5, 0.02)), Warn, "cp-2"},
 		{"one is two minutes ahead", snap.Healthy(3, snap.Clock(3, 120, 0.02)), Fail, "cp-3"},
 		{"one is a minute ahead, to the tenth of a second", snap.Healthy(3, snap.Clock(2, 0, 0), snap.Clock(3, 60, 0)), Warn, "cp-3"},
 		{"a second is allowed", snap.Healthy(3, snap.Clock(1, 0, 0), snap.Clock(2, 0, 0), snap.Clock(3, 1, 0)), Pass, ""},

@@ -69,7 +69,7 @@ func TestCandidateLease(t *testing.T) {
 	unknown := snap.Candidate(2, func(c *cluster.Candidate) { c.Remaining = snap.Missing[float64](cluster.Silent) })
 	e := Assess(snap.Healthy(3, snap.Elects(9, "cp-1", "cp-2"), snap.Candidate(1, left(41)), unknown)).VIPs[0].Election
 	if c := e.Candidates[0]; *c.TTLSeconds != 60 || *c.RemainingSeconds != 41 || *c.AgeSeconds != 19 || c.Error != "" {
-		t.Errorf("the owner's lease: %+v; want 41 of 60 s left, renewed 19 s ago", c)
+		t.Errorf("the owner's lease: %+v; want 41 of 60s left, renewed 19s ago", c)
 	}
 	if c := e.Candidates[1]; c.TTLSeconds != nil || c.Error != "because of silent" {
 		t.Errorf("a lease that is not known: %+v; want the error, and no times", c)
@@ -90,21 +90,21 @@ func TestPredictedCrash(t *testing.T) {
 		s          *cluster.Snapshot
 		notes      string
 	}{
-		{"the owner follows", "41 - 42.5 s, leads false", snap.Healthy(3, queue, leads(2)), ""},
-		{"the owner leads etcd", "61.8 - 65.5 s, leads true", snap.Healthy(3, queue), ofLeader},
-		{"the owner leads etcd, and one other waits", "61.8 - 65.5 s, leads true", snap.Healthy(3, snap.Elects(9, "cp-1", "cp-2")), ""},
-		{"the leader is unknown", "41 - 65.5 s", snap.Healthy(3, queue, snap.Follows(3, "a3")), ofLeader},
-		{"a ghost key ahead of the next", "55 - 56.5 s, leads false", snap.Healthy(3, snap.Elects(9, "cp-1", "old", "cp-2"), snap.Candidate(2, left(55)), leads(2)), ""},
-		{"a ghost key of which nothing is known", "60 - 61.5 s, leads false", snap.Healthy(3, snap.Elects(9, "cp-1", "old", "cp-2"), leads(2),
+		{"the owner follows", "41-42.5s, leads false", snap.Healthy(3, queue, leads(2)), ""},
+		{"the owner leads etcd", "61.8-65.5s, leads true", snap.Healthy(3, queue), ofLeader},
+		{"the owner leads etcd, and one other waits", "61.8-65.5s, leads true", snap.Healthy(3, snap.Elects(9, "cp-1", "cp-2")), ""},
+		{"the leader is unknown", "41-65.5s", snap.Healthy(3, queue, snap.Follows(3, "a3")), ofLeader},
+		{"a ghost key ahead of the next", "55-56.5s, leads false", snap.Healthy(3, snap.Elects(9, "cp-1", "old", "cp-2"), snap.Candidate(2, left(55)), leads(2)), ""},
+		{"a ghost key of which nothing is known", "60-61.5s, leads false", snap.Healthy(3, snap.Elects(9, "cp-1", "old", "cp-2"), leads(2),
 			snap.Candidate(2, func(c *cluster.Candidate) { c.Remaining = snap.Missing[float64](cluster.Silent) })), ""},
-		{"what is left of the lease is not known", "39.5 - 60.5 s, leads false", snap.Healthy(3, queue, leads(2),
+		{"what is left of the lease is not known", "39.5-60.5s, leads false", snap.Healthy(3, queue, leads(2),
 			snap.Candidate(1, func(c *cluster.Candidate) { c.Remaining = snap.Missing[float64](cluster.Silent) })), ""},
-		{"the same with a lease that was given by hand", "2.833 - 5.5 s, leads false", snap.Healthy(3, queue, leads(2), func(s *cluster.Snapshot) { s.LeaseTTL = 5 },
+		{"the same with a lease that was given by hand", "2.833-5.5s, leads false", snap.Healthy(3, queue, leads(2), func(s *cluster.Snapshot) { s.LeaseTTL = 5 },
 			snap.Candidate(1, func(c *cluster.Candidate) { c.TTL = snap.Missing[float64](cluster.Silent) })), ""},
 		{"no candidate waits", "", snap.Healthy(3, snap.Elects(9, "cp-1")), "no candidate waits behind cp-1: if it crashes, the VIP is gone until there is one"},
 		{"the first key is a ghost", "", snap.Healthy(3, snap.Elects(9, "old", "cp-2")), "the first key is a ghost: cp-2 takes the VIP when the leases ahead of it have run out"},
 		{"two voters", "", snap.Healthy(2, snap.Elects(9, "cp-1", "cp-2")), noMajority},
-		{"the next one is silent, and may run", "41 - 42.5 s, leads false", snap.Healthy(3, snap.Elects(9, "cp-1", "cp-3"), leads(2), snap.Down(3, cluster.NoConnection)), "cp-3 does not answer: if it is gone already, its lease is running out"},
+		{"the next one is silent, and may run", "41-42.5s, leads false", snap.Healthy(3, snap.Elects(9, "cp-1", "cp-3"), leads(2), snap.Down(3, cluster.NoConnection)), "cp-3 does not answer: if it is gone already, its lease is running out"},
 		{"the next one is off", "", snap.Healthy(3, snap.Elects(9, "cp-1", "cp-3"), leads(2), snap.Off(3)), noMajority},
 	} {
 		e := Assess(tt.s).VIPs[0].Election

@@ -208,7 +208,7 @@ func (a *Assessment) etcdNotes(e *EtcdState) []EtcdNote { //nolint:gocyclo // a 
 }
 
 // span writes a prediction as "61 - 64 s".
-func span(p vip.Prediction) string { return text.Figure(p.Lower) + " - " + text.Seconds(p.Upper) }
+func span(p vip.Prediction) string { return text.Range(p.Lower, p.Upper) }
 
 // Survives says whether etcd keeps its quorum without the members of those nodes,
 // host names or IDs: Pass, Fail, or Unknown if it depends on members that could not be

@@ -164,7 +164,7 @@ func TestEtcdNotes(t *testing.T) {
 		want string // about: message (hint)
 	}{
 		{"nothing", snap.Healthy(3, leads), ""},
-		{"the owner leads", snap.Healthy(3), "leaderOwnsVIP: cp-1 leads etcd and owns 192.0.2.50: a crash takes 61.8 - 65.5 s instead of 39.5 - 60.5 s (talosctl -n 192.0.2.1 etcd forfeit-leadership)"},
+		{"the owner leads", snap.Healthy(3), "leaderOwnsVIP: cp-1 leads etcd and owns 192.0.2.50: a crash takes 61.8-65.5s instead of 39.5-60.5s (talosctl -n 192.0.2.1 etcd forfeit-leadership)"},
 		{"the owner leads, and agents make that a matter of a second", snap.Healthy(3, snap.Agents(true, true, true)), ""},
 		{"the owner leads, and without it there is no quorum", snap.Healthy(1), ""},
 		{"four voters", snap.Healthy(4, leads), ""},
@@ -233,9 +233,9 @@ func TestWithout(t *testing.T) {
 	}{
 		{"a node by its name", snap.Healthy(3), "cp-2", "[cp-2] pass 2/2 0 0 false"},
 		{"the same by address, member, its ID with a leading zero, and host name", snap.Healthy(3, snap.Named(2, "two")), "192.0.2.2 a2 0a2 two cp-2", "[cp-2] pass 2/2 0 0 false"},
-		{"the owner, which leads etcd", snap.Healthy(3), "cp-1", "[cp-1] pass 2/2 0 0 true 192.0.2.50 of cp-1 62-66 s"},
-		{"the owner, which follows", snap.Healthy(3, follower), "cp-1", "[cp-1] pass 2/2 0 0 false 192.0.2.50 of cp-1 40-60 s"},
-		{"the owner and the leader", snap.Healthy(5, follower), "cp-1 cp-3", "[cp-1 cp-3] pass 3/3 0 0 true 192.0.2.50 of cp-1 62-66 s"},
+		{"the owner, which leads etcd", snap.Healthy(3), "cp-1", "[cp-1] pass 2/2 0 0 true 192.0.2.50 of cp-1 62-66s"},
+		{"the owner, which follows", snap.Healthy(3, follower), "cp-1", "[cp-1] pass 2/2 0 0 false 192.0.2.50 of cp-1 40-60s"},
+		{"the owner and the leader", snap.Healthy(5, follower), "cp-1 cp-3", "[cp-1 cp-3] pass 3/3 0 0 true 192.0.2.50 of cp-1 62-66s"},
 		{"two of three", snap.Healthy(3), "cp-1 cp-3", "[cp-1 cp-3] fail 1/2 0 0 true 192.0.2.50 of cp-1"},
 		{"one of five", snap.Healthy(5), "cp-5", "[cp-5] pass 4/3 0 1 false"},
 		{"another than the one that is off", snap.Healthy(3, snap.Off(3)), "cp-2", "[cp-2] fail 1/2 0 0 false"},
@@ -253,7 +253,7 @@ func TestWithout(t *testing.T) {
 			for _, v := range loss.VIPs {
 				got += " " + v.VIP + " of " + v.Owner
 				if v.Predicted != nil {
-					got += fmt.Sprintf(" %.0f-%.0f s", v.Predicted.LowerSeconds, v.Predicted.UpperSeconds)
+					got += fmt.Sprintf(" %.0f-%.0fs", v.Predicted.LowerSeconds, v.Predicted.UpperSeconds)
 				}
 			}
 		}

@@ -47,7 +47,7 @@ func TestGuard(t *testing.T) {
 		{"etcd looks for members where they are not", snap.Healthy(3, snap.MovedTo("198.51.100.", 2, 3)), aim, "etcd-peer-addresses etcd-peers-connected quorum"},
 		{"a node is reached through another only", snap.Healthy(3, snap.Via(2)), aim, "reachable"},
 		{"the next owner may be in another subnet", snap.Healthy(3, snap.Elsewhere(3)), aim, "successor"},
-		{"the VIP does not answer from here, and all else is well", snap.Healthy(3, snap.Server(cluster.APIServer{Reason: cluster.NoConnection, Error: "no connection within 5 s"})), aim, "vip-answers"},
+		{"the VIP does not answer from here, and all else is well", snap.Healthy(3, snap.Server(cluster.APIServer{Reason: cluster.NoConnection, Error: "no connection within 5s"})), aim, "vip-answers"},
 		{"no other node serves", snap.Healthy(3, snap.ServerOf(2, snap.APIServer(2, 500)), snap.ServerOf(3, snap.APIServer(3, 500))), aim, "apiserver-ready successor"},
 	} {
 		var ids []string

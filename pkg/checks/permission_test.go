@@ -96,11 +96,11 @@ func TestCanI(t *testing.T) {
 		{"another one's kubelet does not run", snap.Healthy(3, snap.KubeletIs(2, "Failed")), "reboot", "cp-3", "yes: etcd keeps 2 of 3 members, and needs 2"},
 		{"its kubelet has stopped because it goes down", snap.Healthy(3, snap.KubeletIs(2, "Finished"), snap.Stage(2, cluster.Stage{Stage: "rebooting"})), "reboot", "cp-2", "yes: etcd keeps 2 of 3 members, and needs 2"},
 		{"it is about to be wiped", snap.Healthy(3, snap.KubeletIs(2, "Failed")), "reset", "cp-2", "yes: etcd goes on with 2 members, and then needs 2"},
-		{"another one crashes again and again", snap.Healthy(3, snap.Crashed(2, 2, time.Minute)), "reboot", "cp-3", "unknown: cp-2 crashed within minutes of the previous boot, and booted 20 s ago: wait until it has run for ten minutes"},
+		{"another one crashes again and again", snap.Healthy(3, snap.Crashed(2, 2, time.Minute)), "reboot", "cp-3", "unknown: cp-2 crashed within minutes of the previous boot, and booted 20s ago: wait until it has run for ten minutes"},
 		{"that one itself", snap.Healthy(3, snap.Crashed(2, 2, time.Minute)), "reboot", "cp-2", "yes: etcd keeps 2 of 3 members, and needs 2"},
 		{"etcd can do without it, too", snap.Healthy(5, snap.Crashed(2, 2, time.Minute)), "reboot", "cp-3", "yes: etcd keeps 4 of 5 members, and needs 3; cp-2 has only just booted"},
 		{"another one crashed after it had run for months", snap.Healthy(3, snap.Crashed(2, 1, 1000*time.Hour)), "reboot", "cp-3", "yes: etcd keeps 2 of 3 members, and needs 2; cp-2 has only just booted"},
-		{"another one crashes every two hours", snap.Healthy(3, snap.Crashed(2, 9, 2*time.Hour)), "reboot", "cp-3", "unknown: cp-2 crashed 120 minutes after the previous boot, and booted 20 s ago: wait until it has run for 4 hours"},
+		{"another one crashes every two hours", snap.Healthy(3, snap.Crashed(2, 9, 2*time.Hour)), "reboot", "cp-3", "unknown: cp-2 crashed 120 minutes after the previous boot, and booted 20s ago: wait until it has run for 4 hours"},
 		{"another one crashed hours after a reboot, and all have often been rebooted", snap.Healthy(3, snap.Crashed(2, 9, 2*time.Hour), snap.Node(1, func(n *cluster.Node) { n.StaticPod.Value.Restarts = 9 }), snap.Node(3, func(n *cluster.Node) { n.StaticPod.Value.Restarts = 8 })), "reboot", "cp-3", "yes: etcd keeps 2 of 3 members, and needs 2; cp-2 has only just booted"},
 		{"Talos will reboot another one, because its boot does not end", snap.Healthy(3, snap.HeldBoot(2)), "reboot", "cp-3", "no: Talos reboots cp-2 in 18 minutes, because its boot does not end: repair that first"},
 		{"that one itself, whose boot does not end", snap.Healthy(3, snap.HeldBoot(2)), "reboot", "cp-2", "yes: etcd keeps 2 of 3 members, and needs 2"},
@@ -109,7 +109,7 @@ func TestCanI(t *testing.T) {
 		{"there is no kube-apiserver to lose", snap.Healthy(3, snap.All(snap.NotGiven)), "upgrade", "cp-1", "yes: etcd keeps 2 of 3 members, and needs 2; 192.0.2.50 to [cp-2 cp-3]"},
 		{"a drill made another one crash", snap.Healthy(3, snap.Crashed(2, 2, time.Minute), snap.Node(2, func(n *cluster.Node) { n.Drilled = true })), "reboot", "cp-3", "yes: etcd keeps 2 of 3 members, and needs 2; cp-2 has only just booted"},
 		{"another one was rebooted on purpose", snap.Healthy(3, snap.Crashed(2, 2, time.Minute), snap.Node(2, func(n *cluster.Node) { n.StaticPod.Value.Ended.Reason = "Completed" })), "reboot", "cp-3", "yes: etcd keeps 2 of 3 members, and needs 2; cp-2 has only just booted"},
-		{"the etcd of another one ends again and again", snap.Healthy(3, snap.EtcdEnds(2, 5*time.Minute, 20*time.Second)), "reboot", "cp-3", "unknown: etcd on cp-2 keeps exiting, most recently 20 s ago: wait until it has run for ten minutes"},
+		{"the etcd of another one ends again and again", snap.Healthy(3, snap.EtcdEnds(2, 5*time.Minute, 20*time.Second)), "reboot", "cp-3", "unknown: etcd on cp-2 keeps exiting, most recently 20s ago: wait until it has run for ten minutes"},
 		{"it ended once", snap.Healthy(3, snap.EtcdEnds(2, time.Hour, 20*time.Second)), "reboot", "cp-3", "yes: etcd keeps 2 of 3 members, and needs 2"},
 		{"the kube-apiserver of one that may be next does not stay up", snap.Healthy(3, snap.Node(2, func(n *cluster.Node) {
 			n.StaticPod.Value.Restarts, n.StaticPod.Value.StartedAt = 5, snap.TestTime.Add(-20*time.Second)

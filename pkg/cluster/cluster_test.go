@@ -73,8 +73,8 @@ func TestParseRefuses(t *testing.T) {
 // Older snapshots say in words only why a fact is missing.
 func TestOlderSnapshots(t *testing.T) {
 	for text, want := range map[string]Reason{
-		"no answer from 10.5.0.2:50000 within 5 s: no connection comes about":              NoConnection,
-		"no answer from 10.5.0.2:50000 within 5 s: it takes connections, and says nothing": Silent,
+		"no answer from 10.5.0.2:50000 within 5s: no connection comes about":              NoConnection,
+		"no answer from 10.5.0.2:50000 within 5s: it takes connections, and says nothing": Silent,
 		"No route to host":                      NoConnection,
 		"connection refused":                    Refused,
 		"its certificate expired on 2026-12-16": Expired,

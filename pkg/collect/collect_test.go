@@ -364,7 +364,7 @@ func TestSnapshotOfALook(t *testing.T) {
 			t.Fatalf("Collect = %v after %s; want it after 500ms", err, l.took)
 		}
 		if snap.Kind != cluster.Kind || snap.APIVersion != cluster.APIVersion || snap.Context != "lab" || snap.Forwarded || !snap.TakenAt.Equal(time.Now()) || snap.EtcdLaterAfter != 0.5 {
-			t.Errorf("snapshot = %+v; want its kind, context, time, and etcd 0.5 s later", snap)
+			t.Errorf("snapshot = %+v; want its kind, context, time, and etcd 0.5s later", snap)
 		}
 		if len(snap.VIPs) != 2 || snap.VIPs[0].Addr != given || snap.VIPs[1].Addr != talostest.VIP {
 			t.Errorf("VIPs = %+v; want the one that was given and the one that is configured", snap.VIPs)

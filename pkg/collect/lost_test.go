@@ -35,7 +35,7 @@ func TestHowLongANodeIsAwaited(t *testing.T) {
 				l.opts.Facts = talos.Elections
 				snap, err := l.collect(t.Context(), "10.5.0.2", "10.5.0.3")
 				if isQuick := l.took < 2*time.Second; err != nil || isQuick != tt.isQuick || snap.Node("cp-3").Reachable.Known() == tt.isQuick {
-					t.Errorf("Collect = %v after %s, and cp-3 is %+v; want it given up within 2 s: %t; else it is read through another node", err, l.took, snap.Node("cp-3"), tt.isQuick)
+					t.Errorf("Collect = %v after %s, and cp-3 is %+v; want it given up within 2s: %t; else it is read through another node", err, l.took, snap.Node("cp-3"), tt.isQuick)
 				}
 			})
 		})
@@ -58,7 +58,7 @@ func TestNodeThatWasJustLost(t *testing.T) {
 		l.opts.Facts = talos.Elections
 		snap, err := l.collect(t.Context(), "10.5.0.2", "10.5.0.3")
 		if err != nil || l.took > 2*time.Second || snap.Node("cp-1").Peers.Value[0].Retransmits != 3 {
-			t.Errorf("Collect = %v after %s, and cp-1 has %+v; want less than 2 s, and the newest connections", err, l.took, snap.Node("cp-1").Peers)
+			t.Errorf("Collect = %v after %s, and cp-1 has %+v; want less than 2s, and the newest connections", err, l.took, snap.Node("cp-1").Peers)
 		}
 	})
 }

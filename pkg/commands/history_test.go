@@ -34,7 +34,7 @@ func TestHistory(t *testing.T) {
 	const moves = `10.5.0.50 is on cp-1 since 2023-11-15 09:00:00; 2 moves since 2023-11-14 22:13
 WHEN                 FROM  TO    WITHOUT OWNER
 2023-11-15 08:00:00  -     cp-2  unknown
-2023-11-15 09:00:00  cp-2  cp-1  under 1 s
+2023-11-15 09:00:00  cp-2  cp-1  under 1s
 `
 	for _, tt := range []struct {
 		name    string
@@ -55,12 +55,12 @@ cp-1  10.5.0.2  2023-11-14 22:13:20  -
 		}, 0, `10.5.0.50 is on cp-1 since 2023-11-15 09:00:00; 2 moves since 2023-11-14 22:13
 WHEN                 FROM  TO    WITHOUT OWNER  WHY
 2023-11-15 08:00:00  -     cp-2  unknown        -
-2023-11-15 09:00:00  cp-2  cp-1  under 1 s      moved by an agent: cp-2 did not serve the Kubernetes API
+2023-11-15 09:00:00  cp-2  cp-1  under 1s      moved by an agent: cp-2 did not serve the Kubernetes API
 `},
 		{"one is silent", "", func(n []*talostest.Node) { n[2].Gate(talostest.Hang) }, 0, `10.5.0.50 is on cp-1 since 2023-11-15 09:00:00; 2 moves since 2023-11-14 22:13
 WHEN                 FROM   TO    WITHOUT OWNER  WHY
 2023-11-15 08:00:00  cp-3?  cp-2  unknown        cp-3 has no log of that time
-2023-11-15 09:00:00  cp-2   cp-1  under 1 s      -
+2023-11-15 09:00:00  cp-2   cp-1  under 1s      -
 
 NODE  ADDRESS   LOG SINCE  ERROR
 cp-3  10.5.0.4  -          it takes connections, and does not answer

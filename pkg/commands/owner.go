@@ -37,7 +37,7 @@ which rows -o wide shows.
 It compares this with other sources: the certificate served on the VIP; the hardware
 addresses that answer for it, if this machine is on the same segment and has CAP_NET_RAW;
 and this machine's neighbour table. If it finds two owners, no owner or conflicting
-answers, it looks again after 2 s, because a handover can look like any of these.
+answers, it looks again after 2s, because a handover can look like any of these.
 
 --election reads the VIP's queue from etcd: which node is next, how long each lease still
 runs, and how long the VIP would be gone if its owner crashed now. It needs the role

@@ -47,11 +47,11 @@ func TestWatch(t *testing.T) {
 		}{
 			{"the first look", func() {}, 0, "10.5.0.50  owned  cp-1  cp-1 holds the address"},
 			{"the owner lets go", func() { nodes[0].Lose(factorytest.TheVIP) }, 0, "10.5.0.50  unowned  cp-1 -> -  every node answered and none holds the address"},
-			{"another takes it", func() { nodes[1].Win(factorytest.TheVIP) }, 0, "10.5.0.50  owned  - -> cp-2  cp-2 holds the address (unowned for 0.1 s)"},
+			{"another takes it", func() { nodes[1].Win(factorytest.TheVIP) }, 0, "10.5.0.50  owned  - -> cp-2  cp-2 holds the address (unowned for 0.1s)"},
 			{"another address means nothing", func() { nodes[1].Carry("10.5.0.77/32") }, 0, ""},
-			{"a second one takes it", func() { nodes[2].Win(factorytest.TheVIP) }, 0, "10.5.0.50  disputed  cp-2 -> cp-2,cp-3  cp-2 and cp-3 hold the address; seen once only, so it may be a handover (owned for 0.2 s)"},
-			{"and keeps it for two seconds", func() {}, 2 * time.Second, "10.5.0.50  splitBrain  cp-2,cp-3 -> cp-2,cp-3  cp-2 and cp-3 hold the address; seen twice (disputed for 2 s)"},
-			{"and lets go", func() { nodes[2].Lose(factorytest.TheVIP) }, 0, "10.5.0.50  owned  cp-2,cp-3 -> cp-2  cp-2 holds the address (splitBrain for 0.2 s)"},
+			{"a second one takes it", func() { nodes[2].Win(factorytest.TheVIP) }, 0, "10.5.0.50  disputed  cp-2 -> cp-2,cp-3  cp-2 and cp-3 hold the address; seen once only, so it may be a handover (owned for 0.2s)"},
+			{"and keeps it for two seconds", func() {}, 2 * time.Second, "10.5.0.50  splitBrain  cp-2,cp-3 -> cp-2,cp-3  cp-2 and cp-3 hold the address; seen twice (disputed for 2s)"},
+			{"and lets go", func() { nodes[2].Lose(factorytest.TheVIP) }, 0, "10.5.0.50  owned  cp-2,cp-3 -> cp-2  cp-2 holds the address (splitBrain for 0.2s)"},
 			{"a node falls silent", func() { nodes[2].Gate(talostest.Hang) }, 5 * time.Second, "gap: cp-3 does not answer, last heard at "},
 			{"and speaks again", func() { nodes[2].Gate(nil) }, 10 * time.Second, "seen again: cp-3, after "},
 			{"a node joins", func() {
@@ -199,7 +199,7 @@ func TestWatchAsksTheVIP(t *testing.T) {
 		want := []string{
 			"0s 10.5.0.50  owned  cp-1  cp-1 holds the address",
 			"22s 10.5.0.50  does not answer from here, last heard at " + begun.Add(18*time.Second).Format("15:04:05.000") + ": connection refused",
-			"32s 10.5.0.50  answers again, after 14 s",
+			"32s 10.5.0.50  answers again, after 14s",
 		}
 		if !slices.Equal(got, want) {
 			t.Errorf("the watch says\n%s\nwant\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))

@@ -296,7 +296,7 @@ func TestWhyAMemberToldNothing(t *testing.T) {
 		{denied, cluster.Unauthorized, "os:admin"},
 		{rpctypes.ErrGRPCNotSupportedForLearner, cluster.Unsupported, "etcd: it is a learner, which answers no such question"},
 		{rpctypes.ErrGRPCTimeout, cluster.Silent, "etcd: it found no quorum in time"},
-		{status.FromContextError(context.DeadlineExceeded).Err(), cluster.Silent, "etcd does not answer within 2 s"},
+		{status.FromContextError(context.DeadlineExceeded).Err(), cluster.Silent, "etcd does not answer within 2s"},
 		{errors.New("dial tcp: connect: connection refused"), cluster.Refused, "etcd: connection refused: etcd does not run there"},
 		{errors.New("write: broken pipe"), cluster.WrongCertificate, "etcd: it hangs up: it refuses our certificate, or is about to stop"},
 		{errors.New("read: connection reset by peer"), cluster.WrongCertificate, "etcd: it hangs up: it refuses our certificate, or is about to stop"},

@@ -127,13 +127,13 @@ func (w *watcher) etcdComesBack(node string) {
 		return s.GetState() == "Running" && s.GetHealth().GetHealthy()
 	})
 	if took := w.restarted(node, "etcd"); took < 5*time.Second || took > 20*time.Second {
-		w.t.Errorf("etcd was started %v after it was killed; want 5 s", took)
+		w.t.Errorf("etcd was started %v after it was killed; want 5s", took)
 	}
 }
 
 func (w *watcher) apiserverComesBack(node string) {
 	if took := w.restarted(node, "apiserver"); took < time.Second || took > 4*time.Second {
-		w.t.Errorf("the apiserver was started %v after it was killed; want 1 s", took)
+		w.t.Errorf("the apiserver was started %v after it was killed; want 1s", took)
 	}
 	eventually(w.t, "the apiserver is running again", func() bool { return w.answers(w.addrs[node]) })
 	if !w.carries(node, "10.5.0.50/32") {

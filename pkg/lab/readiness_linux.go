@@ -51,17 +51,17 @@ func (r *readiness) see(e truth.Event, since time.Duration) (string, error) {
 		case i < 0 || r.apis != (e.Kind == truth.Listening):
 		case !r.apis:
 			r.booting = slices.Delete(r.booting, i, i+1)
-			return fmt.Sprintf("%s booted (%.1f s)", e.Node, after), nil
+			return fmt.Sprintf("%s booted (%.1fs)", e.Node, after), nil
 		case strings.HasSuffix(e.Detail, fmt.Sprintf(":%d", talosapi.Port)):
 			r.booting = slices.Delete(r.booting, i, i+1)
-			return fmt.Sprintf("%s answers (%.1f s)", e.Node, after), nil
+			return fmt.Sprintf("%s answers (%.1fs)", e.Node, after), nil
 		}
 	case truth.AddressAdded:
 		i := slices.IndexFunc(r.free, func(vip netip.Addr) bool { return e.Detail == prefixOf(vip) })
 		if i >= 0 {
 			vip := r.free[i]
 			r.free = slices.Delete(r.free, i, i+1)
-			return fmt.Sprintf("%s is held by %s (%.1f s)", vip, e.Node, after), nil
+			return fmt.Sprintf("%s is held by %s (%.1fs)", vip, e.Node, after), nil
 		}
 	case truth.ProcessStarted:
 		if e.Detail == "agent" {

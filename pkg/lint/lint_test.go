@@ -66,7 +66,7 @@ func TestCases(t *testing.T) {
 			"cp-1.yaml:5:9: error: cp-1 does not have the VIP 10.34.179.2, but cp-2 and cp-3 do: it never takes it over; the VIP is the endpoint of the cluster",
 		},
 		"etcd-election-timeout": {
-			"cp-1.yaml:9:35: note: if the owner of the VIP leads etcd and crashes, the VIP is gone for 69.8 - 85.5 s with these timeouts, instead of 61.8 - 65.5 s",
+			"cp-1.yaml:9:35: note: if the owner of the VIP leads etcd and crashes, the VIP is gone for 69.8-85.5s with these timeouts, instead of 61.8-65.5s",
 		},
 		"vip-and-nothing-else-on-the-link": {
 			"documents.yaml:10:7: error: eth0 has a VIP but neither an IPv4 address nor DHCP: a document that configures any link turns off default DHCP on all",

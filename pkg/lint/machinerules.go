@@ -109,7 +109,7 @@ func judgeTimeouts(_ *cluster, m *machine, found found) {
 		return
 	}
 	if election < heartbeatsPerElection*heartbeat || election > longestElection {
-		found(at, Error, "", "etcd does not start with an election-timeout of %s and a heartbeat-interval of %s: the timeout must be at least five heartbeats and at most 50 s",
+		found(at, Error, "", "etcd does not start with an election-timeout of %s and a heartbeat-interval of %s: the timeout must be at least five heartbeats and at most 50s",
 			text.Seconds(election), text.Seconds(heartbeat))
 		return
 	}
@@ -139,7 +139,7 @@ func milliseconds(args *tree.Node, name string, usual time.Duration) (time.Durat
 // crash returns how long the VIP is gone if its owner leads etcd and crashes.
 func crash(election, heartbeat time.Duration) string {
 	p := vip.Timing{Election: election, Heartbeat: heartbeat}.Crash(vip.OwnerLeads)
-	return text.Figure(p.Lower) + " - " + text.Seconds(p.Upper)
+	return text.Range(p.Lower, p.Upper)
 }
 
 // judgeFlags finds flags with which etcd does not start.
@@ -191,7 +191,7 @@ func judgeNotice(m *machine, v *virtualIP, found found) {
 	if m.release >= withKubeDocuments {
 		instead = "apiVersion: v1alpha1\nkind: SysctlConfig\nparams:\n  " + notice + ": \"1\""
 	}
-	found(v.at, Note, instead, "%s moves without an announcement: other machines can keep asking its last owner for up to 50 s", v.addr)
+	found(v.at, Note, instead, "%s moves without an announcement: other machines can keep asking its last owner for up to 50s", v.addr)
 }
 
 // isType reports whether Talos accepts this as the type of a machine.

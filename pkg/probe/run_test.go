@@ -48,7 +48,7 @@ func TestRunKeepsItsScheduleWhateverHappens(t *testing.T) {
 
 		samples := recorder.Samples(0)
 		if len(samples) != 501 {
-			t.Fatalf("%d samples in 10 s; want 501", len(samples))
+			t.Fatalf("%d samples in 10s; want 501", len(samples))
 		}
 		for k, s := range samples {
 			want := outage.Sample{Sent: time.Duration(k) * 20 * ms, Result: outage.OK, By: "cp-1"}

@@ -21,14 +21,14 @@ func TestOutageString(t *testing.T) {
 		m    outage.Measurement
 		want string
 	}{
-		{"seconds", closed(12_630*time.Millisecond, 12_600*time.Millisecond, 12_840*time.Millisecond), "12.63 s (12.60 - 12.84)"},
-		{"bounds are rounded outwards", closed(12_634*time.Millisecond, 12_609*time.Millisecond, 12_841*time.Millisecond), "12.63 s (12.60 - 12.85)"},
-		{"exact bounds stay, in hundredths", closed(2030*time.Millisecond, 2030*time.Millisecond, 2030*time.Millisecond), "2.03 s (2.03 - 2.03)"},
-		{"exact bounds stay, in thousandths", closed(580*time.Millisecond, 290*time.Millisecond, 587*time.Millisecond), "0.580 s (0.290 - 0.587)"},
-		{"milliseconds below a second", closed(12*time.Millisecond, 0, 41_200_300), "0.012 s (0.000 - 0.042)"},
-		{"no upper bound", closed(2*time.Second, time.Second, outage.Unbounded), "2.00 s (1.00 - ...)"},
-		{"none", outage.Measurement{Samples: 9, State: outage.None, Outage: outage.Window{Upper: 219_400_000}}, "less than 0.220 s"},
-		{"open", outage.Measurement{Samples: 9, State: outage.Open, Outage: outage.Window{Lower: 150 * time.Second, Upper: outage.Unbounded}}, "not back after 150.00 s"},
+		{"seconds", closed(12_630*time.Millisecond, 12_600*time.Millisecond, 12_840*time.Millisecond), "12.63s (12.60 - 12.84)"},
+		{"bounds are rounded outwards", closed(12_634*time.Millisecond, 12_609*time.Millisecond, 12_841*time.Millisecond), "12.63s (12.60 - 12.85)"},
+		{"exact bounds stay, in hundredths", closed(2030*time.Millisecond, 2030*time.Millisecond, 2030*time.Millisecond), "2.03s (2.03 - 2.03)"},
+		{"exact bounds stay, in thousandths", closed(580*time.Millisecond, 290*time.Millisecond, 587*time.Millisecond), "0.580s (0.290 - 0.587)"},
+		{"milliseconds below a second", closed(12*time.Millisecond, 0, 41_200_300), "0.012s (0.000 - 0.042)"},
+		{"no upper bound", closed(2*time.Second, time.Second, outage.Unbounded), "2.00s (1.00 - ...)"},
+		{"none", outage.Measurement{Samples: 9, State: outage.None, Outage: outage.Window{Upper: 219_400_000}}, "less than 0.220s"},
+		{"open", outage.Measurement{Samples: 9, State: outage.Open, Outage: outage.Window{Lower: 150 * time.Second, Upper: outage.Unbounded}}, "not back after 150.00s"},
 		{"inconclusive", outage.Measurement{Samples: 9, State: outage.Inconclusive}, "inconclusive"},
 		{"no samples", outage.Measurement{}, "not measured"},
 	} {
@@ -59,14 +59,14 @@ func TestDrillInASentence(t *testing.T) {
 		change func(*chaos.Outcome)
 		want   string
 	}{
-		{"an outage", func(*chaos.Outcome) {}, "The VIP was gone for 0.022 s (0.001 - 0.042; expected under 1 s) and moved from cp-1 to cp-2.\nGone again 12 s after the fault, for 0.3 s."},
+		{"an outage", func(*chaos.Outcome) {}, "The VIP was gone for 0.022s (0.001 - 0.042; expected under 1s) and moved from cp-1 to cp-2.\nGone again 12s after the fault, for 0.3s."},
 		{"a probe lost before it", func(o *chaos.Outcome) {
 			o.Probes[0].Later[0].Start, o.Probes[0].Later[0].End = 5010*time.Millisecond, 5020*time.Millisecond
 		},
-			"The VIP was gone for 0.022 s (0.001 - 0.042; expected under 1 s) and moved from cp-1 to cp-2.\nGone already 0.01 s after the fault, for 0.01 s."},
+			"The VIP was gone for 0.022s (0.001 - 0.042; expected under 1s) and moved from cp-1 to cp-2.\nGone already 0.01s after the fault, for 0.01s."},
 		{"none seen", func(o *chaos.Outcome) {
 			o.Probes[0].Measurement = outage.Measurement{Samples: 9, State: outage.None, Outage: outage.Window{Upper: 23 * time.Millisecond}}
-		}, "The VIP was gone for less than 0.023 s (expected under 1 s) and moved from cp-1 to cp-2."},
+		}, "The VIP was gone for less than 0.023s (expected under 1s) and moved from cp-1 to cp-2."},
 		{"a busy machine", func(o *chaos.Outcome) {
 			o.Result, o.Probes[0].Measurement = chaos.ResultInconclusive, outage.Measurement{Samples: 900, Suspect: 310, State: outage.Inconclusive}
 		}, "The VIP moved from cp-1 to cp-2. How long it was gone is unknown.\ninconclusive: this machine was too busy: 310 of 900 probes were too late\n" +
@@ -80,7 +80,7 @@ func TestDrillInASentence(t *testing.T) {
 		{"too long", func(o *chaos.Outcome) {
 			o.Result, o.Objective, o.Probes[0].Later = chaos.ResultObjectiveMissed, time.Millisecond, nil
 		},
-			"The VIP was gone for 0.022 s (0.001 - 0.042; expected under 1 s) and moved from cp-1 to cp-2.\nobjective missed: the VIP should be gone for at most 0.001 s"},
+			"The VIP was gone for 0.022s (0.001 - 0.042; expected under 1s) and moved from cp-1 to cp-2.\nobjective missed: the VIP should be gone for at most 0.001s"},
 		{"refused", func(o *chaos.Outcome) {
 			o.FaultAt, o.Result, o.Err = 0, chaos.ResultRefused, &chaos.RefusedError{Reason: "cp-3 is down", Remedy: "bring it back"}
 		}, "The VIP was not moved.\nrefused: cp-3 is down\nhint: bring it back"},
@@ -104,8 +104,8 @@ func TestPlan(t *testing.T) {
 	got := Plan("192.0.2.50", now, []chaos.Drill{{Mode: mode("hard")}, {Mode: mode("graceful")}})
 	want := []string{
 		"This will cut the power of cp-1 and switch it on again.",
-		"cp-1 owns 192.0.2.50: kubectl and everything else that uses the VIP will fail for 39.5 - 60.5 s.",
-		"Drill 2 will reboot the owner: under 1 s.",
+		"cp-1 owns 192.0.2.50: kubectl and everything else that uses the VIP will fail for 39.5-60.5s.",
+		"Drill 2 will reboot the owner: under 1s.",
 	}
 	if !slices.Equal(got, want) {
 		t.Errorf("Plan = %q; want %q", got, want)

@@ -75,7 +75,7 @@ func queued(t *testing.T, queue ...cluster.Candidate) *cluster.Snapshot {
 	s := saved(t, "healthy")
 	s.VIPs[0].Elections = []cluster.ElectionView{
 		{Node: "cp-1", Election: cluster.Got(cluster.Election{Revision: 42, Candidates: queue})},
-		{Node: "cp-2", Election: cluster.Fact[cluster.Election]{Reason: cluster.Silent, Detail: "no answer from 10.5.0.3:2379 within 5 s"}},
+		{Node: "cp-2", Election: cluster.Fact[cluster.Election]{Reason: cluster.Silent, Detail: "no answer from 10.5.0.3:2379 within 5s"}},
 	}
 	return s
 }
@@ -116,7 +116,7 @@ func TestScreens(t *testing.T) {
 	none := saved(t, "healthy")
 	none.VIPs = nil
 	relayed := saved(t, "healthy")
-	relayed.Nodes[1].Via, relayed.Nodes[1].ViaReason = "10.5.0.2", "no answer from 10.5.0.3:50000 within 1.7 s"
+	relayed.Nodes[1].Via, relayed.Nodes[1].ViaReason = "10.5.0.2", "no answer from 10.5.0.3:50000 within 1.7s"
 	stale := append([]cluster.Candidate{candidate("cp-3", "a3", 41), candidate("cp-9", "a9", 58)}, someQueue()[1:]...)
 	keyless := someQueue()
 	keyless[1].TTL, keyless[1].Remaining = cluster.Fact[float64]{}, cluster.Fact[float64]{Reason: cluster.Absent, Detail: "the lease has ended"}

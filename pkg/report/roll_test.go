@@ -41,11 +41,11 @@ func TestRollReport(t *testing.T) {
 	slow := *r
 	slow.Drills = slices.Clone(r.Drills[:1])
 	slow.Drills[0].Probes = append(slices.Clone(slow.Drills[0].Probes), Probe{Name: chaos.HTTPS, Outage: &Outage{State: string(outage.Closed), Seconds: new(23.1), UpperSeconds: new(23.4)}})
-	if said := slow.Back(); !strings.Contains(said, "the Kubernetes API did not answer for 23.10 s") {
+	if said := slow.Back(); !strings.Contains(said, "the Kubernetes API did not answer for 23.10s") {
 		t.Errorf("the screen says %q; want for how long the API refused requests", said)
 	}
 	for format, want := range map[string][]string{
-		Table: {"cp-1  1m12s ", "cp-2  -           cp-2    no time ", "cp-3  -           -       -", "cp-3: stopped: cp-1 does not answer\ncp-3: hint: vipctl doctor\n2 of 3 nodes done; left: cp-3 (vipctl roll --continue). 192.0.2.50 was gone for less than 0.362 s in total; 192.0.2.51 was gone for less than 0.090 s."},
+		Table: {"cp-1  1m12s ", "cp-2  -           cp-2    no time ", "cp-3  -           -       -", "cp-3: stopped: cp-1 does not answer\ncp-3: hint: vipctl doctor\n2 of 3 nodes done; left: cp-3 (vipctl roll --continue). 192.0.2.50 was gone for less than 0.362s in total; 192.0.2.51 was gone for less than 0.090s."},
 		JUnit: {`name="cp-3" classname="vipctl.roll"`, `<failure message="stopped: cp-1 does not answer`},
 		HTML:  {"<h1>2 of 3 nodes done"}, Markdown: {"| cp-1 | 1m12s |"}, JSON: {`"left": [`, `"result": "stopped"`}, Wide: {"Drill 1: reboot cp-1"},
 	} {

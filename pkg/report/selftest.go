@@ -43,6 +43,6 @@ func (s *Selftest) Grids(bool) []Grid {
 		verdict = "Do not trust what this machine measures now: try a less busy one."
 	}
 	return []Grid{{Title: verdict, Footer: []string{
-		fmt.Sprintf("An outage of %.3f s was measured as %s; %d of %d probes were sent too late.", s.TrueSeconds, s.Outage, s.Suspect, s.Samples),
+		fmt.Sprintf("An outage of %.3fs was measured as %s; %d of %d probes were sent too late.", s.TrueSeconds, s.Outage, s.Suspect, s.Samples),
 	}}}
 }

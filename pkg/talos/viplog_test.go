@@ -135,7 +135,7 @@ func TestVIPLog(t *testing.T) {
 			"since 01T08:00:00, +10.5.0.50 02T08:00:00, -10.5.0.50 02T09:00:00 crashed, nothing 02T09:00:00 to 14T22:13:20", 0},
 		{"the newer file cannot be read", booted, func(_ *talostest.Network, n *talostest.Node) { n.Log(logFile+".1", firstBoot+firstEnabled) }, early, 0},
 		{"one that sends slowly", booted + enabled, slow(4 * time.Second), early + ", +10.5.0.50 15T08:00:00.012", 20 * time.Second},
-		{"one that does not come to an end", strings.Repeat(booted, 100), slow(4 * time.Second), "it has sent its log for 60 s, and has not come to the end", time.Minute},
+		{"one that does not come to an end", strings.Repeat(booted, 100), slow(4 * time.Second), "it has sent its log for 60s, and has not come to the end", time.Minute},
 		{"one that hangs", booted, slow(time.Hour), "it takes connections, and does not answer", DefaultTimeout},
 		{"one that may not be read", booted, refuse("Logs", status.Error(codes.PermissionDenied, "not authorized")), "not authorized", 0},
 		{"one of which the kernel's log may not be read", removing, refuse("Dmesg", status.Error(codes.PermissionDenied, "not authorized")),

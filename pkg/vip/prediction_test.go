@@ -30,7 +30,7 @@ func TestPredict(t *testing.T) {
 		{"neighbours are not told of a handover", Timing.Handover, Timing{Untold: true}, 0, 53 * s},
 		{"nor of a short crash", crash(OwnerFollows), Timing{Lease: 6 * s, Untold: true}, 3500 * ms, 53 * s},
 		{"after a long one they ask anyway", crash(OwnerFollows), Timing{Untold: true}, 39500 * ms, 60500 * ms},
-		{"an election timeout of 5 s", crash(OwnerLeads), Timing{Election: 5 * s}, 69800 * ms, 85500 * ms},
+		{"an election timeout of 5s", crash(OwnerLeads), Timing{Election: 5 * s}, 69800 * ms, 85500 * ms},
 		{"a heartbeat of 500 ms", crash(OwnerLeads), Timing{Heartbeat: 500 * ms}, 61 * s, 65500 * ms},
 		{"no lease is shorter than one and a half election timeouts", crash(OwnerFollows), Timing{Lease: 5 * s, Election: 5 * s}, 8*s - 8*s/3 - 500*ms, 8500 * ms},
 		{"an agent replaces a follower", crash(OwnerFollows), Timing{Agents: true}, 0, s},
@@ -95,16 +95,16 @@ func TestCrashNow(t *testing.T) {
 		lower, upper     time.Duration
 		basis            string // a part of it
 	}{
-		{"what is left of a follower's lease runs out", 60 * s, 51 * s, nil, OwnerFollows, 51 * s, 52500 * time.Millisecond, "51 s left of the owner's lease of 60 s"},
-		{"a lease at its end is gone soon", 60 * s, 0, nil, OwnerFollows, 0, 1500 * time.Millisecond, "0 s left"},
-		{"etcd tells of an expired lease with less than nothing", 60 * s, -s, nil, OwnerFollows, 0, 1500 * time.Millisecond, "0 s left"},
+		{"what is left of a follower's lease runs out", 60 * s, 51 * s, nil, OwnerFollows, 51 * s, 52500 * time.Millisecond, "51s left of the owner's lease of 60s"},
+		{"a lease at its end is gone soon", 60 * s, 0, nil, OwnerFollows, 0, 1500 * time.Millisecond, "0s left"},
+		{"etcd tells of an expired lease with less than nothing", 60 * s, -s, nil, OwnerFollows, 0, 1500 * time.Millisecond, "0s left"},
 		{"a leader's lease begins again, whatever is left", 60 * s, 41 * s, nil, OwnerLeads, 61800 * time.Millisecond, 65500 * time.Millisecond, "etcd leader"},
-		{"no lease given means Talos's", 0, 41 * s, nil, OwnerLeads, 61800 * time.Millisecond, 65500 * time.Millisecond, "60 s"},
+		{"no lease given means Talos's", 0, 41 * s, nil, OwnerLeads, 61800 * time.Millisecond, 65500 * time.Millisecond, "60s"},
 		{"an unknown leader spans both", 60 * s, 41 * s, nil, LeadershipUnknown, 41 * s, 65500 * time.Millisecond, "not known"},
 		{"a ghost with less left than the owner adds nothing", 60 * s, 51 * s, []time.Duration{12 * s}, OwnerFollows, 51 * s, 52500 * time.Millisecond, "(1)"},
 		{"a ghost with more left outlasts the owner", 60 * s, 43 * s, []time.Duration{12 * s, 58 * s}, OwnerFollows, 58 * s, 59500 * time.Millisecond, "(2)"},
 		{"a ghost's lease begins again as the leader's does", 60 * s, 43 * s, []time.Duration{58 * s}, OwnerLeads, 61800 * time.Millisecond, 65500 * time.Millisecond, "renewed"},
-		{"a short lease", 5 * s, 4 * s, nil, OwnerFollows, 4 * s, 5500 * time.Millisecond, "4 s left of the owner's lease of 5 s"},
+		{"a short lease", 5 * s, 4 * s, nil, OwnerFollows, 4 * s, 5500 * time.Millisecond, "4s left of the owner's lease of 5s"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {

@@ -157,7 +157,7 @@ func TestReportMove(t *testing.T) {
 	a.connectNowhere()
 	a.connectNowhere()
 	if len(moved) != 1 || moved[0].Gone != 350*ms || moved[0].From != "cp-1" || moved[0].To != "cp-2" {
-		t.Errorf("it reported %+v; want one move from cp-1 to cp-2 after 0.35 s", moved)
+		t.Errorf("it reported %+v; want one move from cp-1 to cp-2 after 0.35s", moved)
 	}
 }
 

@@ -53,7 +53,7 @@ func TestLongOutage(t *testing.T) {
 		_ = pause.For(t.Context(), tick)
 	}
 	if n := accepted.Load(); n > 2 {
-		t.Errorf("%d connections to the etcd of one node in 1.5 s; want one each second", n)
+		t.Errorf("%d connections to the etcd of one node in 1.5s; want one each second", n)
 	}
 }
 

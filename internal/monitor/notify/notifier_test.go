@@ -169,12 +169,12 @@ func TestServiceThatIsDown(t *testing.T) {
 		n = notifier(file, 5*time.Second, flaky, steady)
 		time.Sleep(5 * time.Minute)
 		n.Notify(over("1", 605))
-		if got := steady.received(); got != "was gone for 605 s (605 - 605)" {
+		if got := steady.received(); got != "was gone for 605s (605 - 605)" {
 			t.Errorf("the other service received %q", got)
 		}
 		flaky.isDown(false)
 		time.Sleep(longestPause)
-		if got, want := flaky.received(), at+"  "+unreachable+"; was gone for 605 s (605 - 605)"; got != want {
+		if got, want := flaky.received(), at+"  "+unreachable+"; was gone for 605s (605 - 605)"; got != want {
 			t.Errorf("it received %q; want %q", got, want)
 		}
 		time.Sleep(time.Hour)
@@ -257,7 +257,7 @@ func TestServiceThatNeverAccepts(t *testing.T) {
 		n.Notify(over("2", 70))
 		p.isDown(false)
 		time.Sleep(longestPause)
-		if got := p.received(); got != "was gone for 70 s (70 - 70)" {
+		if got := p.received(); got != "was gone for 70s (70 - 70)" {
 			t.Errorf("it received %q; want the second message", got)
 		}
 		n.Close()
@@ -323,7 +323,7 @@ func TestOutagesInARow(t *testing.T) {
 			for i := range 10 {
 				outage(n, contextOf(i), fmt.Sprint(i))
 				got := p.received()
-				if !strings.Contains(got, "has been unreachable at 10.5.0.50") || !strings.Contains(got, "was gone for 13 s") {
+				if !strings.Contains(got, "has been unreachable at 10.5.0.50") || !strings.Contains(got, "was gone for 13s") {
 					t.Errorf("%s: outage %d sends %q; want its start and its end", name, i+1, got)
 				}
 			}
@@ -357,12 +357,12 @@ func TestVIPThatFlaps(t *testing.T) {
 		n.Notify(down("long", 5))
 		time.Sleep(time.Minute)
 		n.Notify(over("long", 65))
-		if got := p.received(); !strings.Contains(got, "has been unreachable") || !strings.Contains(got, "was gone for 65 s") {
+		if got := p.received(); !strings.Contains(got, "has been unreachable") || !strings.Contains(got, "was gone for 65s") {
 			t.Errorf("an outage of more than a minute sends %q; want its start and its end", got)
 		}
 		time.Sleep(11 * time.Minute)
 		outage(n, "prod", "new")
-		if got := p.received(); !strings.Contains(got, "has been unreachable") || !strings.Contains(got, "was gone for 13 s") {
+		if got := p.received(); !strings.Contains(got, "has been unreachable") || !strings.Contains(got, "was gone for 13s") {
 			t.Errorf("a new outage sends %q; want its start and its end", got)
 		}
 	})
@@ -490,7 +490,7 @@ func TestHeartbeatIsInTime(t *testing.T) {
 			}
 			last = time.Now()
 			if apart := last.Sub(accepted); !accepted.IsZero() && apart > 61*time.Second {
-				t.Errorf("call %d is %v after the last good one; want 61 s at most", calls.Load()+1, apart)
+				t.Errorf("call %d is %v after the last good one; want 61s at most", calls.Load()+1, apart)
 			}
 			return true
 		}, t.Logf)

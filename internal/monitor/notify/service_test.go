@@ -118,7 +118,7 @@ func takeMail(conn net.Conn, received chan delivery) {
 
 const (
 	secret   = "hunter2hunter2hunter2abc"
-	sentence = "10.5.0.50 was gone for 52.3 s: cp-1 rebooted"
+	sentence = "10.5.0.50 was gone for 52.3s: cp-1 rebooted"
 )
 
 func send(t *testing.T, url string) error {

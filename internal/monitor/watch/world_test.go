@@ -68,7 +68,7 @@ func (w *world) happens(what any) {
 	for _, r := range w.tracker.next(w.now, start.Add(w.now), what) {
 		w.events = append(w.events, r)
 		if !r.IsUnexplained() {
-			w.said = append(w.said, fmt.Sprintf("%.0f s: %s", w.now.Seconds(), r.Sentence()))
+			w.said = append(w.said, fmt.Sprintf("%.0fs: %s", w.now.Seconds(), r.Sentence()))
 		}
 	}
 }
@@ -232,79 +232,79 @@ func TestWhatPeopleAreTold(t *testing.T) {
 		"nothing happens":          {},
 		"another node is rebooted": {map[time.Duration]change{30 * s: dies("cp-2"), 60 * s: boots("cp-2")}, nil},
 		"the owner crashes": {map[time.Duration]change{30 * s: dies("cp-1"), 80 * s: moves("cp-2"), 120 * s: boots("cp-1")}, []string{
-			"35 s: 10.5.0.50 does not answer: cp-1, which had it, does not answer either",
-			"84 s: 10.5.0.50 was gone for 49.98 s (49.46 - 50.98): cp-1 does not answer; cp-2 has it now",
-			"120 s: now known why 10.5.0.50 was gone: cp-1 crashed or lost power",
+			"35s: 10.5.0.50 does not answer: cp-1, which had it, does not answer either",
+			"84s: 10.5.0.50 was gone for 49.98s (49.46 - 50.98): cp-1 does not answer; cp-2 has it now",
+			"120s: now known why 10.5.0.50 was gone: cp-1 crashed or lost power",
 		}},
 		"the owner crashes, and another monitor has the next node take the VIP": {map[time.Duration]change{30 * s: dies("cp-1"), 31 * s: moves("cp-2"), 60 * s: boots("cp-1")}, []string{
-			"35 s: 10.5.0.50 was gone for 0.981 s (0.46 - 1.981): cp-1 does not answer; cp-2 has it now",
-			"60 s: now known why 10.5.0.50 was gone: cp-1 crashed or lost power",
+			"35s: 10.5.0.50 was gone for 0.981s (0.46 - 1.981): cp-1 does not answer; cp-2 has it now",
+			"60s: now known why 10.5.0.50 was gone: cp-1 crashed or lost power",
 		}},
 		"the owner crashes, and an agent moves the VIP": {map[time.Duration]change{30 * s: dies("cp-1"), 31 * s: movedByAgent("cp-1 was dead or cut off"), 60 * s: boots("cp-1")}, []string{
-			"35 s: 10.5.0.50 was gone for 0.981 s (0.46 - 1.981): cp-1 does not answer; cp-2 has it now, moved by the agent after 0.4 s",
-			"60 s: now known why 10.5.0.50 was gone: cp-1 crashed or lost power",
+			"35s: 10.5.0.50 was gone for 0.981s (0.46 - 1.981): cp-1 does not answer; cp-2 has it now, moved by the agent after 0.4s",
+			"60s: now known why 10.5.0.50 was gone: cp-1 crashed or lost power",
 		}},
 		"only the other nodes cannot reach the owner, and an agent moves the VIP": {map[time.Duration]change{30 * s: movedByAgent("cp-1 was dead or cut off")}, []string{
-			"34 s: 10.5.0.50 was gone for under 0.271 s: according to the agent, cp-1 was dead or cut off; cp-2 has it now, moved by the agent after 0.4 s",
+			"34s: 10.5.0.50 was gone for under 0.271s: according to the agent, cp-1 was dead or cut off; cp-2 has it now, moved by the agent after 0.4s",
 		}},
 		"an agent moves the VIP between two probes, and the next owner crashes as well": {map[time.Duration]change{
 			30 * s: func(w *world) { dies("cp-1")(w); w.owner = "cp-2" }, 36 * s: dies("cp-2"), 38 * s: moves("cp-3"), 60 * s: boots("cp-1"), 61 * s: boots("cp-2")}, []string{
-			"35 s: 10.5.0.50 was gone for an unknown time: cp-1 does not answer; cp-2 has it now",
-			"42 s: 10.5.0.50 was gone for 1.981 s (1.46 - 2.981): cp-2 does not answer; cp-3 has it now",
-			"60 s: now known why 10.5.0.50 was gone: cp-1 crashed or lost power",
-			"61 s: now known why 10.5.0.50 was gone: cp-2 crashed or lost power",
+			"35s: 10.5.0.50 was gone for an unknown time: cp-1 does not answer; cp-2 has it now",
+			"42s: 10.5.0.50 was gone for 1.981s (1.46 - 2.981): cp-2 does not answer; cp-3 has it now",
+			"60s: now known why 10.5.0.50 was gone: cp-1 crashed or lost power",
+			"61s: now known why 10.5.0.50 was gone: cp-2 crashed or lost power",
 		}},
 		"the owner reboots": {map[time.Duration]change{30 * s: moves("cp-2"), 35 * s: dies("cp-1"), 60 * s: boots("cp-1")}, []string{
-			"34 s: 10.5.0.50 was gone for under 0.271 s: cp-1 released it and is still running; cp-2 has it now",
-			"40 s: now known why 10.5.0.50 was gone: cp-1 was shut down or is rebooting",
-			"60 s: now known why 10.5.0.50 was gone: cp-1 rebooted",
+			"34s: 10.5.0.50 was gone for under 0.271s: cp-1 released it and is still running; cp-2 has it now",
+			"40s: now known why 10.5.0.50 was gone: cp-1 was shut down or is rebooting",
+			"60s: now known why 10.5.0.50 was gone: cp-1 rebooted",
 		}},
 		"another monitor, or vipctl failover, revokes its lease": {map[time.Duration]change{30 * s: func(w *world) {
 			w.owner, w.logs = "cp-2", map[string]vip.Log{"cp-1": {Turns: []vip.Turn{{VIP: theVIP, At: start.Add(w.now), Replaced: true}}}}
 		}}, []string{
-			"34 s: 10.5.0.50 was gone for under 0.271 s: cp-1 lost the election while it was running, as after vipctl failover; cp-2 has it now",
+			"34s: 10.5.0.50 was gone for under 0.271s: cp-1 lost the election while it was running, as after vipctl failover; cp-2 has it now",
 		}},
 		"its kubelet is restarted": {map[time.Duration]change{30 * s: func(w *world) {
 			w.owner, w.kubelet = "cp-2", map[string]time.Duration{"cp-1": w.now}
 		}}, []string{
-			"34 s: 10.5.0.50 was gone for under 0.271 s: cp-1 released it because its kubelet was restarted; cp-2 has it now",
+			"34s: 10.5.0.50 was gone for under 0.271s: cp-1 released it because its kubelet was restarted; cp-2 has it now",
 		}},
 		"its kube-apiserver dies": {map[time.Duration]change{30 * s: serves("cp-1", false), 60 * s: serves("cp-1", true)}, []string{
-			"35 s: 10.5.0.50 does not answer: the kube-apiserver of cp-1 did not listen",
-			"64 s: 10.5.0.50 was gone for 29.98 s (29.96 - 30.98): the kube-apiserver of cp-1 did not listen",
+			"35s: 10.5.0.50 does not answer: the kube-apiserver of cp-1 did not listen",
+			"64s: 10.5.0.50 was gone for 29.98s (29.96 - 30.98): the kube-apiserver of cp-1 did not listen",
 		}},
 		"the monitor is cut off": {map[time.Duration]change{30 * s: sees(false), 60 * s: sees(true)}, []string{
-			"35 s: 10.5.0.50 does not answer: no node can be reached from here, either",
-			"64 s: nothing is known about 10.5.0.50 for 30.02 s: no node could be reached from here; it answers again",
+			"35s: 10.5.0.50 does not answer: no node can be reached from here, either",
+			"64s: nothing is known about 10.5.0.50 for 30.02s: no node could be reached from here; it answers again",
 		}},
 		"the monitor is cut off soon after a move": {map[time.Duration]change{30 * s: moves("cp-2"), 40 * s: sees(false), 60 * s: sees(true)}, []string{
-			"34 s: 10.5.0.50 was gone for under 0.271 s: cp-1 released it and is still running; cp-2 has it now",
-			"45 s: 10.5.0.50 does not answer: no node can be reached from here, either",
-			"64 s: nothing is known about 10.5.0.50 for 20.02 s: no node could be reached from here; it answers again",
+			"34s: 10.5.0.50 was gone for under 0.271s: cp-1 released it and is still running; cp-2 has it now",
+			"45s: 10.5.0.50 does not answer: no node can be reached from here, either",
+			"64s: nothing is known about 10.5.0.50 for 20.02s: no node could be reached from here; it answers again",
 		}},
 		"the VIP moves while the monitor is cut off": {map[time.Duration]change{30 * s: sees(false), 45 * s: moves("cp-2"), 60 * s: sees(true)}, []string{
-			"35 s: 10.5.0.50 does not answer: no node can be reached from here, either",
-			"64 s: nothing is known about 10.5.0.50 for 30.98 s: no node could be reached from here",
-			"64 s: 10.5.0.50 was gone for an unknown time: cp-1 released it and is still running; cp-2 has it now",
+			"35s: 10.5.0.50 does not answer: no node can be reached from here, either",
+			"64s: nothing is known about 10.5.0.50 for 30.98s: no node could be reached from here",
+			"64s: 10.5.0.50 was gone for an unknown time: cp-1 released it and is still running; cp-2 has it now",
 		}},
 		"nobody has it for a while": {map[time.Duration]change{30 * s: moves(""), 60 * s: moves("cp-3")}, []string{
-			"35 s: 10.5.0.50 does not answer",
-			"64 s: 10.5.0.50 was gone for 29.98 s (29.46 - 30.25): cp-1 released it and is still running; cp-3 has it now",
+			"35s: 10.5.0.50 does not answer",
+			"64s: 10.5.0.50 was gone for 29.98s (29.46 - 30.25): cp-1 released it and is still running; cp-3 has it now",
 		}},
 		"all nodes lose power at once": {map[time.Duration]change{30 * s: func(w *world) { dies("cp-1")(w); dies("cp-2")(w); dies("cp-3")(w) },
 			90 * s: func(w *world) { boots("cp-1")(w); boots("cp-2")(w); boots("cp-3")(w) }, 100 * s: moves("cp-2")}, []string{
-			"35 s: 10.5.0.50 does not answer: no node can be reached from here, either",
-			"104 s: 10.5.0.50 was gone for 70.98 s (7.42 - 70.98): cp-1 crashed or lost power; cp-2 has it now",
+			"35s: 10.5.0.50 does not answer: no node can be reached from here, either",
+			"104s: 10.5.0.50 was gone for 70.98s (7.42 - 70.98): cp-1 crashed or lost power; cp-2 has it now",
 		}},
 		"the VIP is gone when the monitor is no longer cut off": {map[time.Duration]change{30 * s: sees(false), 55 * s: serves("cp-1", false), 60 * s: sees(true), 70 * s: serves("cp-1", true)}, []string{
-			"35 s: 10.5.0.50 does not answer: no node can be reached from here, either",
-			"74 s: nothing is known about 10.5.0.50 for 33.04 s: no node could be reached from here",
-			"74 s: 10.5.0.50 was gone for 7.941 s (7.919 - 40.98): the kube-apiserver of cp-1 did not listen",
+			"35s: 10.5.0.50 does not answer: no node can be reached from here, either",
+			"74s: nothing is known about 10.5.0.50 for 33.04s: no node could be reached from here",
+			"74s: 10.5.0.50 was gone for 7.941s (7.919 - 40.98): the kube-apiserver of cp-1 did not listen",
 		}},
 		"all nodes lose power": {map[time.Duration]change{30 * s: dies("cp-1"), 31 * s: dies("cp-2"), 32 * s: dies("cp-3"),
 			90 * s: boots("cp-1"), 91 * s: boots("cp-2"), 92 * s: boots("cp-3"), 150 * s: moves("cp-1")}, []string{
-			"35 s: 10.5.0.50 does not answer: no node can be reached from here, either",
-			"154 s: 10.5.0.50 was gone for 120 s (119.5 - 121): cp-1 crashed or lost power",
+			"35s: 10.5.0.50 does not answer: no node can be reached from here, either",
+			"154s: 10.5.0.50 was gone for 120s (119.5 - 121): cp-1 crashed or lost power",
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -315,7 +315,7 @@ func TestWhatPeopleAreTold(t *testing.T) {
 				}
 				w.run(at + time.Second)
 			}
-			if got, want := strings.Join(w.said, "\n"), strings.Join(append([]string{"0 s: watching 10.5.0.50, which is on cp-1"}, tt.want...), "\n"); got != want {
+			if got, want := strings.Join(w.said, "\n"), strings.Join(append([]string{"0s: watching 10.5.0.50, which is on cp-1"}, tt.want...), "\n"); got != want {
 				t.Errorf("told:\n%s\nwant:\n%s", got, want)
 			}
 		})
@@ -332,9 +332,9 @@ func TestMonitorThatStartsDuringAnOutage(t *testing.T) {
 	w.run(30 * time.Second)
 	w.boot("cp-1")
 	w.run(time.Minute)
-	want := `0 s: watching 10.5.0.50, whose owner is not yet known
-5 s: 10.5.0.50 was gone for at least 0.46 s: cp-1 does not answer; fast failover moved it to cp-2
-30 s: now known why 10.5.0.50 was gone: cp-1 crashed or lost power`
+	want := `0s: watching 10.5.0.50, whose owner is not yet known
+5s: 10.5.0.50 was gone for at least 0.46s: cp-1 does not answer; fast failover moved it to cp-2
+30s: now known why 10.5.0.50 was gone: cp-1 crashed or lost power`
 	if got := strings.Join(w.said, "\n"); got != want {
 		t.Errorf("told:\n%s\nwant:\n%s", got, want)
 	}
@@ -350,9 +350,9 @@ func TestShortOutage(t *testing.T) {
 	w.run(17 * time.Second)
 	w.boot("cp-1")
 	w.run(30 * time.Second)
-	const want = `0 s: watching 10.5.0.50, which is on cp-1
-15 s: 10.5.0.50 was gone for 0.357 s (0.107 - 0.607): cp-1 does not answer; cp-2 has it now, moved by the agent after 0.4 s
-17 s: now known why 10.5.0.50 was gone: cp-1 crashed or lost power`
+	const want = `0s: watching 10.5.0.50, which is on cp-1
+15s: 10.5.0.50 was gone for 0.357s (0.107 - 0.607): cp-1 does not answer; cp-2 has it now, moved by the agent after 0.4s
+17s: now known why 10.5.0.50 was gone: cp-1 crashed or lost power`
 	if got := strings.Join(w.said, "\n"); got != want {
 		t.Errorf("told:\n%s\nwant:\n%s", got, want)
 	}

@@ -150,7 +150,7 @@ func TestPage(t *testing.T) {
 		{"all is well", []watch.State{healthy}, []monitor.Event{watched}, []string{"The VIP answers, and all is well", "none has been recorded", "100 %"}},
 		{"its owner says since when it has it", []watch.State{moving}, nil, []string{"on cp-1 since 3 March, 12:00"}},
 		{"it was gone", []watch.State{healthy}, []monitor.Event{watched, crashed("prod", 26*time.Hour, 52.4)},
-			[]string{"52.4 s (52.15 - 52.65)", "cp-1 → cp-2", "cp-1 crashed or lost power", "99.993 %"}},
+			[]string{"52.4s (52.15 - 52.65)", "cp-1 → cp-2", "cp-1 crashed or lost power", "99.993 %"}},
 		{"fast failover ended it", []watch.State{isOn}, []monitor.Event{watched, quick}, []string{"Fast failover is on", "lost power; moved by fast failover"}},
 		{"fast failover cannot act", []watch.State{isStuck}, nil, []string{"something needs attention", "could not move a VIP now: etcd does not answer"}},
 		{"it is down", []watch.State{down}, nil, []string{"The VIP is down", "does not answer"}},
@@ -194,12 +194,12 @@ func TestDays(t *testing.T) {
 		status, title string
 	}{
 		{[]monitor.Event{watching}, good, "answered all the time"},
-		{[]monitor.Event{watching, event(monitor.Outage, 0.5)}, good, "gone for at least 0.5 s"},
-		{[]monitor.Event{watching, event(monitor.Outage, 52)}, bad, "gone for at least 52 s"},
+		{[]monitor.Event{watching, event(monitor.Outage, 0.5)}, good, "gone for at least 0.5s"},
+		{[]monitor.Event{watching, event(monitor.Outage, 52)}, bad, "gone for at least 52s"},
 		{[]monitor.Event{watching, event(monitor.Losses, 60)}, doubt, "some connections were lost"},
 		{[]monitor.Event{unprobed}, none, "not probed from here"},
 		{[]monitor.Event{unprobed, event(monitor.Outage, 0.5)}, none, "not probed from here"},
-		{[]monitor.Event{unprobed, event(monitor.Outage, 52)}, bad, "gone for at least 52 s"},
+		{[]monitor.Event{unprobed, event(monitor.Outage, 52)}, bad, "gone for at least 52s"},
 	} {
 		record := monitor.Records(tt.events, noon, noon.Add(2*time.Hour))[0]
 		if got, want := dayOf(record, noon), (day{tt.status, "Tuesday, 3 March: " + tt.title}); got != want {

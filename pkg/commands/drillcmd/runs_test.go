@@ -41,7 +41,7 @@ func TestRuns(t *testing.T) {
 		{line: "list", out: "hard  "},
 		{line: "-o name", out: now + "\n" + soft + "\n" + hard + "\n"},
 		{line: "show " + soft, out: "The VIP was gone for less than "},
-		{line: "show last", out: "An existing connection was dead for 8.11 s"},
+		{line: "show last", out: "An existing connection was dead for 8.11s"},
 		{line: "show " + hard + " -o markdown", out: "The VIP was gone for "},
 		{line: "show " + hard + " -o html", out: "<h1>The VIP was gone for "},
 		{line: "show " + hard + " -o junit", out: `<testcase name="hard, round 1" classname="vipctl.failover-test" time="`},

@@ -38,7 +38,7 @@ func addSpecFlags(cmd *cobra.Command) *specFlags {
 	fl.IntVar(&f.spec.Subnets, "subnets", f.spec.Subnets, "2 puts the smaller half of the control-plane nodes behind a router, in 10.5.1.0/24")
 	fl.StringVar(&f.spec.TalosVersion, "talos-version", f.spec.TalosVersion, "the Talos version that the nodes imitate, v1.8 or later")
 	fl.StringVar(&f.spec.ConfigStyle, "config-style", "", "how machine configurations define the VIP: legacy or documents (default: documents from v1.12 on)")
-	fl.BoolVar(&f.spec.TalosTiming, "talos-timing", false, "time checks as Talos does: etcd's health first after 5 s (not at once), static pods and logs every 15 s (not every second)")
+	fl.BoolVar(&f.spec.TalosTiming, "talos-timing", false, "time checks as Talos does: etcd's health first after 5s (not at once), static pods and logs every 15s (not every second)")
 	fl.DurationVar(&f.spec.HCloudCall, "hcloud-call", 0, "run on Hetzner Cloud, whose API takes this long for a call: the next owner makes three before it adds the VIP (default: no cloud)")
 	fl.BoolVar(&f.spec.VIPTraffic, "vip-traffic", false, "let nodes send packets from the VIP while they have it: clients then follow a former owner that was cut off and returns")
 	fl.BoolVar(&f.spec.NoBootstrap, "no-bootstrap", false, "start the cluster without etcd, as it is before \"talosctl bootstrap\"")

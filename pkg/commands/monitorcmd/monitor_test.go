@@ -55,11 +55,11 @@ func TestMonitorBehindAProxy(t *testing.T) {
 			}
 			text := fmt.Sprint(e.Type, " ", e.OldOwner, "->", e.NewOwner) // these nodes have no boot to tell the cause by
 			if e.Seconds != nil {
-				text += fmt.Sprintf(" %.1f s", *e.Seconds)
+				text += fmt.Sprintf(" %.1fs", *e.Seconds)
 			}
 			got = append(got, text)
 		}
-		want := "watching ->cp-1, outage cp-1->cp-2 0.2 s, down cp-2->, outage cp-2->cp-3 100.0 s"
+		want := "watching ->cp-1, outage cp-1->cp-2 0.2s, down cp-2->, outage cp-2->cp-3 100.0s"
 		if strings.Join(got, ", ") != want {
 			t.Errorf("it says\n%s\nwant\n%s\n%s", strings.Join(got, ", "), want, h.Err)
 		}
@@ -139,12 +139,12 @@ func TestMonitorRestartsDuringAnOutage(t *testing.T) {
 			func(nodes []*talostest.Node) { nodes[0].Lose(factorytest.TheVIP) },
 			func([]*talostest.Node) {},
 			func(nodes []*talostest.Node) { nodes[1].Win(factorytest.TheVIP) },
-			"watching ->cp-1, down cp-1->, watching ->, down cp-1->, outage cp-1->cp-2 430 s"},
+			"watching ->cp-1, down cp-1->, watching ->, down cp-1->, outage cp-1->cp-2 430s"},
 		{"it is over",
 			func(nodes []*talostest.Node) { nodes[0].Lose(factorytest.TheVIP) },
 			func(nodes []*talostest.Node) { nodes[1].Win(factorytest.TheVIP) },
 			func([]*talostest.Node) {},
-			"watching ->cp-1, down cp-1->, watching ->cp-2, outage cp-1->cp-2 310 s"},
+			"watching ->cp-1, down cp-1->, watching ->cp-2, outage cp-1->cp-2 310s"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			state := t.TempDir()
@@ -176,7 +176,7 @@ func TestMonitorRestartsDuringAnOutage(t *testing.T) {
 					}
 					text := fmt.Sprint(e.Type, " ", e.OldOwner, "->", e.NewOwner)
 					if e.Seconds != nil {
-						text += fmt.Sprintf(" %.0f s", *e.Seconds)
+						text += fmt.Sprintf(" %.0fs", *e.Seconds)
 					}
 					got = append(got, text)
 				}

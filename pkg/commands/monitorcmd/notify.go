@@ -34,7 +34,7 @@ func (o *notifyOptions) register(fs *pflag.FlagSet) {
 	fs.StringVar(&o.File, "notify-file", "", "file with a URL for --notify on each line")
 	fs.DurationVar(&o.After, "notify-after", 5*time.Second, "how long the VIP must be gone for a message")
 	fs.BoolVar(&o.Test, "notify-test", false, "send a test message now and show which services accept it")
-	fs.StringVar(&o.Heartbeat, "heartbeat", "", "URL to call every 30 s while the cluster can be seen (default $VIPCTL_HEARTBEAT)")
+	fs.StringVar(&o.Heartbeat, "heartbeat", "", "URL to call every 30s while the cluster can be seen (default $VIPCTL_HEARTBEAT)")
 }
 
 // complete parses all URLs, so that mistakes show before the monitor starts.

@@ -83,7 +83,7 @@ func TestReportAfterAClockThatWasBehind(t *testing.T) {
 	if err := rec.close(); err != nil {
 		t.Fatal(err)
 	}
-	if out, stderr, code := newHarness(t).RunLine("monitor report --state " + dir); code != 0 || !strings.Contains(out, began.Local().Format(time.DateTime)+"  at least 1 s") {
+	if out, stderr, code := newHarness(t).RunLine("monitor report --state " + dir); code != 0 || !strings.Contains(out, began.Local().Format(time.DateTime)+"  at least 1s") {
 		t.Errorf("monitor report = exit code %d, %s%s; want the outage of %v", code, out, stderr, began)
 	}
 }
@@ -141,7 +141,7 @@ func TestMonitorThatStartsWithAnUnsetClock(t *testing.T) {
 				t.Fatalf("monitor report = exit code %d, %s%s", code, out, stderr)
 			}
 			if v := r.VIPs[0]; v.GoneSeconds == 0 || len(v.Outages) != 1 || *v.Outages[0].Seconds < 70 || !v.Outages[0].StartedAt.Equal(began) {
-				t.Errorf("it was gone for %v s: %+v; want the outage of 70 s at %v", v.GoneSeconds, v.Outages, began)
+				t.Errorf("it was gone for %v s: %+v; want the outage of 70s at %v", v.GoneSeconds, v.Outages, began)
 			}
 		})
 	}

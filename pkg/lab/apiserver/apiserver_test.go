@@ -302,6 +302,6 @@ func TestChildStopsAtSIGTERM(t *testing.T) {
 			t.Errorf("exit after SIGTERM = %v; want code 0", err)
 		}
 	case <-time.After(10 * time.Second):
-		t.Error("still running 10 s after SIGTERM")
+		t.Error("still running 10s after SIGTERM")
 	}
 }

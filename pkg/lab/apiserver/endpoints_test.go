@@ -57,7 +57,7 @@ func TestEndpoints(t *testing.T) {
 	}
 	entry := await("once it is ready", 1).Kvs[0]
 	if lease, err := client.TimeToLive(t.Context(), clientv3.LeaseID(entry.Lease)); err != nil || lease.GrantedTTL != 15 {
-		t.Errorf("the entry's lease is %+v, %v; want 15 s", lease, err)
+		t.Errorf("the entry's lease is %+v, %v; want 15s", lease, err)
 	}
 	var slice discoveryv1.EndpointSlice
 	for deadline := time.Now().Add(patience); len(slice.Endpoints) == 0 && time.Now().Before(deadline); {

@@ -84,7 +84,7 @@ func (s *segment) until(what string, holds func() bool) {
 	s.t.Helper()
 	for end := time.Now().Add(10 * time.Second); !holds(); time.Sleep(time.Millisecond) {
 		if time.Now().After(end) {
-			s.t.Fatalf("after 10 s it is still not true that %s", what)
+			s.t.Fatalf("after 10s it is still not true that %s", what)
 		}
 	}
 }

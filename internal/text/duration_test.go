@@ -1,0 +1,39 @@
+package text
+
+import (
+	"testing"
+	"time"
+)
+
+func TestDurationFormats(t *testing.T) {
+	const ms = time.Millisecond
+	for _, tt := range []struct{ got, want string }{
+		{Seconds(0), "0s"},
+		{Seconds(time.Microsecond), "0.001s"},
+		{Seconds(12 * ms), "0.012s"},
+		{Seconds(424 * ms), "0.42s"},
+		{Seconds(1400 * ms), "1.4s"},
+		{Seconds(4988 * ms), "5s"},
+		{Seconds(52_440 * ms), "52.4s"},
+		{Seconds(time.Minute), "60s"},
+		{Seconds(12_345_678 * ms), "12346s"},
+		{Seconds(-1500 * ms), "-1.5s"},
+		{Range(2833*ms, 5500*ms), "2.8-5.5s"},
+		{Waited(5003 * ms), "5s"},
+		{Waited(420 * ms), "0.4s"},
+		{Waited(99 * ms), "0.099s"},
+		{Roughly(90 * time.Second), "90s"},
+		{Roughly(47 * time.Minute), "47m"},
+		{Roughly(3 * time.Hour), "3h"},
+		{Roughly(120 * time.Hour), "5d"},
+		{Setting(10 * time.Second), "10s"},
+		{Setting(90 * time.Second), "1m30s"},
+		{Setting(10 * time.Minute), "10m"},
+		{Setting(time.Hour), "1h"},
+		{Setting(70 * time.Minute), "1h10m"},
+	} {
+		if tt.got != tt.want {
+			t.Errorf("got %q; want %q", tt.got, tt.want)
+		}
+	}
+}
