@@ -29,17 +29,35 @@ func Args(least, most int, what, example string) cobra.PositionalArgs {
 	}
 }
 
-// KnownCommand refuses an argument that names no command, and says which was
-// probably meant.
+// KnownCommand rejects an unknown subcommand and suggests similar ones. If a similar command is disruptive, it suggests
+// none: the disruptive command must not be run by mistake, and the others are unlikely to be what the user meant.
 func KnownCommand(cmd *cobra.Command, args []string) error {
 	if len(args) == 0 {
 		return nil
 	}
 	err := Usagef("unknown command %q", args[0])
-	if near := cmd.SuggestionsFor(args[0]); len(near) > 0 {
-		return WithHint(err, "did you mean %s?", strings.Join(near, " or "))
+	similar := slices.Compact(cmd.SuggestionsFor(args[0]))
+	anyDisruptive := slices.ContainsFunc(cmd.Commands(), func(sub *cobra.Command) bool {
+		return slices.Contains(similar, sub.Name()) && isDisruptive(sub)
+	})
+	if len(similar) == 0 || anyDisruptive {
+		return WithHint(err, `run "%s --help" to list the commands`, cmd.CommandPath())
 	}
-	return WithHint(err, "%s --help lists the commands", cmd.CommandPath())
+	return WithHint(err, "did you mean %s?", strings.Join(similar, " or "))
+}
+
+const disruptiveAnnotation = "vipctl.dev/disruptive"
+
+// MarkDisruptive prevents KnownCommand from suggesting cmd. A command with a --yes flag is disruptive without the mark.
+func MarkDisruptive(cmd *cobra.Command) {
+	if cmd.Annotations == nil {
+		cmd.Annotations = map[string]string{}
+	}
+	cmd.Annotations[disruptiveAnnotation] = "true"
+}
+
+func isDisruptive(cmd *cobra.Command) bool {
+	return cmd.Annotations[disruptiveAnnotation] != "" || cmd.Flag("yes") != nil
 }
 
 // CompletionLimit is how long a completion can ask a cluster. After that, it offers nothing.

@@ -22,14 +22,6 @@ import (
 	"github.com/vipctl/vipctl/pkg/talos"
 )
 
-// The groups of the help page.
-const (
-	GroupFirst = "first"
-	GroupLook  = "look"
-	GroupDrill = "drill"
-	GroupOther = "other"
-)
-
 // Root makes root a command line with these commands.
 func (f *Factory) Root(root *cobra.Command, commands ...*cobra.Command) *cobra.Command {
 	root.SilenceErrors, root.SilenceUsage = true, true
@@ -43,13 +35,6 @@ func (f *Factory) Root(root *cobra.Command, commands ...*cobra.Command) *cobra.C
 	})
 	f.Flags.bindOutput(root)
 
-	root.AddGroup(
-		&cobra.Group{ID: GroupFirst, Title: "Begin with:"},
-		&cobra.Group{ID: GroupLook, Title: "Look:"},
-		&cobra.Group{ID: GroupDrill, Title: "Drill:"},
-		&cobra.Group{ID: GroupOther, Title: "Other:"},
-	)
-	root.SetHelpCommandGroupID(GroupOther)
 	root.AddCommand(commands...)
 	root.InitDefaultHelpCmd()
 	if help, _, err := root.Find([]string{"help"}); err == nil && help != root {

@@ -34,7 +34,6 @@ reboot or upgrade all nodes in this order, use vipctl roll.`,
 		Example: `  vipctl can-i reboot cp-2
   vipctl can-i reboot cp-2 --wait 10m
   vipctl can-i upgrade`,
-		GroupID: factory.GroupLook,
 		ValidArgsFunction: func(cmd *cobra.Command, args []string, _ string) (offers []cobra.Completion, _ cobra.ShellCompDirective) {
 			switch len(args) {
 			case 0:

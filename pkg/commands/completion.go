@@ -47,7 +47,6 @@ func newCompletionCommand(f *factory.Factory) *cobra.Command {
 		Example: `  source <(vipctl completion bash)
   vipctl completion zsh > "${fpath[1]}/_vipctl"
   vipctl completion fish > ~/.config/fish/completions/vipctl.fish`,
-		GroupID:   factory.GroupOther,
 		ValidArgs: shellNames,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 1 && shells[args[0]] != nil {

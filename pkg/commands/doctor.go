@@ -48,8 +48,8 @@ To ignore a check, give a reason and an end date in the configuration file.`,
   vipctl doctor --only vip-one-owner,etcd-quorum
   vipctl doctor -o json --save snapshot.json
   vipctl doctor --from snapshot.json`,
-		GroupID: factory.GroupFirst, SuggestFor: []string{"health"},
-		Args: cli.NoArgs,
+		SuggestFor: []string{"health"},
+		Args:       cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			opts.FailOn = strings.ToLower(opts.FailOn) // the output says FAIL, so people type that
 			if opts.FailOn != "warn" && opts.FailOn != "fail" {

@@ -37,8 +37,7 @@ Name them by node name or address, or by the member's host name or ID. The exit 
   vipctl etcd --without cp-2,cp-3
   vipctl etcd --save snapshot.json
   vipctl etcd --from snapshot.json`,
-		GroupID: factory.GroupLook,
-		Args:    cli.NoArgs,
+		Args: cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := snapshot.check(cmd); err != nil {
 				return err

@@ -53,7 +53,6 @@ file is not YAML.`,
   vipctl lint clusterconfig/ ~/.talos/config
   vipctl lint controlplane.yaml --config-patch @patch.yaml
   vipctl lint --vip 10.5.0.50 --link eth0 > patch.yaml`,
-		GroupID: factory.GroupLook,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := factory.RefuseEmpty(cmd.Flags(), "vip", "link", "config-patch", "config-patch-control-plane", "config-patch-worker"); err != nil {
 				return err

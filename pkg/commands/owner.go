@@ -60,8 +60,7 @@ inferred; a question mark follows their names.`,
   vipctl owner --history
   vipctl owner --watch
   vipctl owner --watch -o json | jq -c 'select(.type == "change")'`,
-		GroupID: factory.GroupLook,
-		Args:    cli.NoArgs,
+		Args: cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := opts.check(cmd); err != nil {
 				return err

@@ -2,9 +2,11 @@ package commands
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
+	"github.com/vipctl/vipctl/internal/cli"
 	"github.com/vipctl/vipctl/internal/factory"
 	"github.com/vipctl/vipctl/pkg/commands/drillcmd"
 	"github.com/vipctl/vipctl/pkg/commands/labcmd"
@@ -12,29 +14,47 @@ import (
 	"github.com/vipctl/vipctl/pkg/report"
 )
 
+// helpGroups lists the sections of "vipctl --help" and their commands, in display order.
+var helpGroups = []struct {
+	id, title string
+	commands  []string
+}{
+	{id: "core", title: "Core Commands:", commands: []string{"owner", "etcd", "doctor", "failover-test", "completion"}},
+	{id: "monitoring", title: "Monitoring Commands:", commands: []string{"status", "dashboard", "monitor"}},
+	{id: "maintenance", title: "Maintenance Commands:", commands: []string{"can-i", "lint", "roll", "power"}},
+	{id: "failover", title: "Fast Failover Commands:", commands: []string{"failover", "agent"}},
+	{id: "testing", title: "Testing Commands:", commands: []string{"runs", "recover", "selftest", "lab"}},
+	{id: "other", title: "Other Commands:", commands: []string{"version", "help"}},
+}
+
+// disruptiveCommands are never suggested for a typo. Commands with a --yes flag need not be listed.
+var disruptiveCommands = []string{"agent", "runs prune", "lab down", "lab power", "lab fault inject"}
+
+// Help lists commands in the order in which they are added. Cobra only has a global setting for this.
+func init() { cobra.EnableCommandSorting = false }
+
 func newRootCommand(f *factory.Factory) *cobra.Command {
 	showVersion := false
 	root := &cobra.Command{
 		Use:   "vipctl",
-		Short: "Show, check and test the virtual IP of a Talos control plane",
-		Long: `vipctl shows which node owns a Talos Linux control plane's virtual (shared) IP
-and checks the setup. It can also trigger a failover, with safety checks, and
-measure how long it takes. "vipctl lab" lets you try all of it on one Linux
-machine, without a cluster.`,
-		Example: `  # which node has the VIP, and is anything wrong?
-  vipctl status
+		Short: "Inspect, check and test the virtual IP of a Talos control plane",
+		Long: `vipctl shows which Talos Linux control plane node owns the virtual IP (VIP),
+checks etcd and the VIP configuration, and measures failover time. To try it
+without a cluster, use "vipctl lab" on any Linux machine.`,
+		Example: `  # Show which node owns the VIP
+  vipctl owner
 
-  # what does it mean, and what can you do about it?
+  # Show etcd members and quorum
+  vipctl etcd
+
+  # Check the control plane for problems
   vipctl doctor
 
-  # follow the VIP and the nodes while you work on them
-  vipctl dashboard
+  # Reboot the VIP owner and measure the failover time
+  vipctl failover-test --mode graceful
 
-  # what did last night's outage look like?
-  vipctl owner --history
-
-  # without a cluster: start one on this machine and measure two failovers
-  vipctl lab run --lease-ttl 5s -- vipctl failover-test --mode graceful,hard --yes`,
+  # Run a command against a temporary emulated cluster
+  vipctl lab run -- vipctl owner`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if showVersion {
 				return printVersion(f)
@@ -42,32 +62,55 @@ machine, without a cluster.`,
 			return cmd.Help()
 		},
 	}
-	root.Flags().BoolVar(&showVersion, "version", false, "print vipctl's version")
-	return f.Root(root, allCommands(f)...)
+	root.Flags().BoolVar(&showVersion, "version", false, "print the vipctl version")
+	f.Root(root, allCommands(f)...)
+	groupCommands(root)
+	for _, path := range disruptiveCommands {
+		if cmd, rest, err := root.Find(strings.Fields(path)); err == nil && len(rest) == 0 { // lab has subcommands only on Linux
+			cli.MarkDisruptive(cmd)
+		}
+	}
+	return root
 }
 
-// allCommands returns the commands in the order in which vipctl suggests them after a mistyped name.
+// groupCommands groups and orders the subcommands of root as helpGroups specifies.
+func groupCommands(root *cobra.Command) {
+	for _, group := range helpGroups {
+		root.AddGroup(&cobra.Group{ID: group.id, Title: group.title})
+		for _, name := range group.commands {
+			commands := root.Commands()
+			cmd := commands[slices.IndexFunc(commands, func(c *cobra.Command) bool { return c.Name() == name })]
+			cmd.GroupID = group.id
+			root.RemoveCommand(cmd)
+			root.AddCommand(cmd)
+		}
+	}
+}
+
 func allCommands(f *factory.Factory) []*cobra.Command {
-	lab := labcmd.New(f.Streams)
-	lab.GroupID = factory.GroupDrill
+	canI := newCanICommand(f)
+	canI.SuggestFor = append(canI.SuggestFor, "reboot", "upgrade")
 	all := slices.Concat([]*cobra.Command{
 		f.Printing(&report.StatusReport{}, f.OnClusters(newStatusCommand(f))),
 		f.OnClusters(newOwnerCommand(f)),
 		f.OnClusters(newEtcdCommand(f)),
 		f.Printing(&report.DoctorReport{}, f.OnClusters(newDoctorCommand(f))),
-		f.Printing(&report.Permissions{}, f.OnCluster(newCanICommand(f))),
+		f.Printing(&report.Permissions{}, f.OnCluster(canI)),
 		f.Printing(&report.LintReport{}, f.Reading(newLintCommand(f))),
 	}, monitorcmd.New(f, showStatus), drillcmd.New(f), []*cobra.Command{
-		lab,
+		labcmd.New(f.Streams),
 		newCompletionCommand(f),
 		newVersionCommand(f),
 		newExitCodesTopic(),
 		labcmd.NewProcess(),
 	})
+	const proxyNote = " (with a proxy such as Omni, list all control plane nodes)"
 	for _, cmd := range all {
-		does := map[string]string{"owner": "show", "can-i": "show", "failover-test": "disturb", "roll": "disturb"}[cmd.Name()]
-		if does != "" {
-			cmd.Flags().Lookup("nodes").Usage = does + " only these nodes; through a proxy such as Omni, name all control-plane nodes"
+		switch cmd.Name() {
+		case "owner", "can-i":
+			cmd.Flags().Lookup("nodes").Usage = "show only these nodes" + proxyNote
+		case "failover-test", "roll":
+			cmd.Flags().Lookup("nodes").Usage = "disrupt only these nodes" + proxyNote
 		}
 	}
 	return all

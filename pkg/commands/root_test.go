@@ -79,8 +79,8 @@ func TestBadInput(t *testing.T) {
 		err, hint string
 	}{
 		{"ownr", 2, `unknown command "ownr"`, "did you mean owner or power?"},
-		{"frobnicate", 2, `unknown command "frobnicate"`, "vipctl --help lists the commands"},
-		{"reboot cp-2", 2, `unknown command "reboot"`, "did you mean roll?"},
+		{"frobnicate", 2, `unknown command "frobnicate"`, "vipctl --help"},
+		{"reboot cp-2", 2, `unknown command "reboot"`, "can-i"},
 		{"health", 2, `unknown command "health"`, "did you mean doctor?"},
 		{"help ownr", 2, `unknown command "ownr"`, "did you mean owner or power?"},
 		{"help lab falt", 2, `unknown command "falt"`, "did you mean fault?"},

@@ -27,9 +27,8 @@ vipctl doctor says what a problem means and what to do about it; vipctl dashboar
 the same as it changes.`,
 		Example: `  vipctl status
   vipctl status --all-contexts`,
-		GroupID: factory.GroupFirst,
-		Args:    cli.NoArgs,
-		RunE:    func(cmd *cobra.Command, _ []string) error { return showStatus(cmd.Context(), f) },
+		Args: cli.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error { return showStatus(cmd.Context(), f) },
 	}
 }
 

@@ -25,7 +25,6 @@ func newVersionCommand(f *factory.Factory) *cobra.Command {
 		Use:     "version",
 		Short:   "Print vipctl's version",
 		Example: "  vipctl version\n  vipctl version -o json",
-		GroupID: factory.GroupOther,
 		Args:    cli.NoArgs,
 		RunE:    func(*cobra.Command, []string) error { return printVersion(f) },
 	}

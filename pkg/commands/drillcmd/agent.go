@@ -25,8 +25,7 @@ no other credential and opens no port. Install it in the cluster:
 Of all agents, only the one beside etcd's leader acts.`,
 		Example: `  vipctl agent
   vipctl agent --listen :9634`,
-		GroupID: factory.GroupOther,
-		Args:    cli.NoArgs,
+		Args: cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if options.Ready {
 				return printReady(cmd, f)

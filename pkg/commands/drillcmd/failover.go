@@ -42,8 +42,7 @@ To have this done by itself after a crash, run vipctl monitor --fast-failover. T
 how long a crash takes without it, run vipctl failover-test.`,
 		Example: `  vipctl failover
   vipctl failover --vip 10.5.0.50 --yes`,
-		GroupID: factory.GroupDrill,
-		Args:    cli.NoArgs,
+		Args: cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if !cmd.Flags().Changed("timeout") { // a dead node must not prolong the outage
 				f.Flags.Timeout = 2 * time.Second

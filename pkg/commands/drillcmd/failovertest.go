@@ -66,8 +66,7 @@ other safety measures.`,
 
   # cut the power three times; each time the VIP must be back within 65 seconds
   vipctl failover-test --mode hard --rounds 3 --max-outage 65s`,
-		GroupID: factory.GroupDrill,
-		Args:    cli.NoArgs,
+		Args: cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := cmp.Or(opts.complete(), factory.RefuseEmpty(cmd.Flags(), choosing...)); err != nil {
 				return err

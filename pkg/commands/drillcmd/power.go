@@ -31,7 +31,6 @@ switch.`,
 		Example: `  vipctl power status
   vipctl power test cp-1
   vipctl power cycle cp-1`,
-		GroupID:                    factory.GroupOther,
 		SuggestionsMinimumDistance: 2,
 		Args:                       cli.KnownCommand,
 		RunE:                       func(cmd *cobra.Command, _ []string) error { return cmd.Help() },

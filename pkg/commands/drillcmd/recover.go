@@ -40,7 +40,6 @@ stops the warnings about it. The run itself is kept.`,
 		Example: `  vipctl recover
   vipctl recover 01KTE2TTB1M9WZKXWGD4FDF6VN
   vipctl recover 01KTE2TTB1M9WZKXWGD4FDF6VN --forget`,
-		GroupID: factory.GroupOther,
 		ValidArgsFunction: func(_ *cobra.Command, args []string, _ string) ([]cobra.Completion, cobra.ShellCompDirective) {
 			if len(args) > 0 {
 				return nil, cobra.ShellCompDirectiveNoFileComp

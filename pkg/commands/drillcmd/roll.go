@@ -65,8 +65,6 @@ Ctrl-C stops after the current node, a second one at once. docs/roll.md has more
 
   # do the rest of a roll that stopped
   vipctl roll --continue`,
-		GroupID:           factory.GroupDrill,
-		SuggestFor:        []string{"reboot", "upgrade"},
 		ValidArgsFunction: cli.CompleteArgs(5, f.NodeNames),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			_, err := f.Format(&report.DrillReport{})

@@ -30,7 +30,6 @@ directory, or last. Without a command it lists the runs.`,
 		Example: `  vipctl runs list
   vipctl runs show last -o markdown
   vipctl runs compare 01KTE2TTB1M9WZKXWGD4FDF6VN last`,
-		GroupID:                    factory.GroupOther,
 		SuggestionsMinimumDistance: 2,
 		Args:                       cli.KnownCommand,
 		RunE:                       func(*cobra.Command, []string) error { return listRuns(f) },

@@ -33,7 +33,6 @@ func newSelftestCommand(f *factory.Factory) *cobra.Command {
 that outage as failover-test would. It shows how many probes were sent too late, and whether
 the true length lies within the measured bounds.`,
 		Example: "  vipctl selftest",
-		GroupID: factory.GroupOther,
 		Args:    cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if pacer.Interval < time.Millisecond || pacer.Timeout < time.Millisecond {

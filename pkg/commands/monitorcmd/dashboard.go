@@ -32,8 +32,7 @@ With several contexts it begins with a row for each cluster; enter opens one. In
 with -o json, it prints what vipctl status prints, and ends.`,
 		Example: `  vipctl dashboard
   vipctl dashboard --all-contexts`,
-		GroupID: factory.GroupFirst,
-		Args:    cli.NoArgs,
+		Args: cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			switch {
 			case os.Getenv(insideDashboard) != "":

@@ -92,8 +92,7 @@ their file changes.`,
   vipctl monitor --all-contexts
   vipctl monitor -o json
   vipctl monitor report --since 30d`,
-		GroupID: factory.GroupLook,
-		Args:    cli.NoArgs,
+		Args: cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := opts.Notify.complete(cmd.Flags()); err != nil {
 				return err
