@@ -30,12 +30,12 @@ type BusyError struct {
 }
 
 func (e *BusyError) Error() string {
-	return fmt.Sprintf("a drill or roll of %s is running on this cluster, from this machine", cmp.Or(e.Holder, "somebody else"))
+	return fmt.Sprintf("a drill or roll started by %s on this machine is still running on this cluster", cmp.Or(e.Holder, "another user"))
 }
 
 // Hint says what to do.
 func (e *BusyError) Hint() string {
-	return fmt.Sprintf("one at a time: wait until it has ended; the command of a roll goes on if the roll is killed (lock: %s)", e.Lock)
+	return fmt.Sprintf("wait for it to finish. If a roll was killed, its command may still hold the lock %s", e.Lock)
 }
 
 // othersError says that the lock file belongs to another user and cannot be read.
@@ -46,7 +46,7 @@ type othersError struct {
 
 // Hint says what to do.
 func (e *othersError) Hint() string {
-	return "it is from another user's drill on this cluster: wait until that ends; if none goes on, sudo rm " + text.ShellQuote(e.lock)
+	return "another user's drill or roll created the lock file. Wait for that run to finish. If none is running, run: sudo rm " + text.ShellQuote(e.lock)
 }
 
 // Take takes the lock of that name, such as the ID of a cluster, and records the holder. If another

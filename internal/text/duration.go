@@ -29,14 +29,14 @@ func Figure(d time.Duration) string {
 		return "-" + Figure(-d)
 	}
 	if d > 0 {
-		d = max(d.Round(precision(d)), time.Millisecond)
+		d = max(d.Round(Precision(d)), time.Millisecond)
 	}
 	// d.Seconds() adds two floats, which can produce digits such as 1.4000000000000001.
 	return strconv.FormatFloat(float64(d)/float64(time.Second), 'f', -1, 64)
 }
 
-// precision returns the unit to which d is rounded for display.
-func precision(d time.Duration) time.Duration {
+// Precision returns the unit to which d is rounded for display.
+func Precision(d time.Duration) time.Duration {
 	switch {
 	case d < 100*time.Millisecond:
 		return time.Millisecond

@@ -68,7 +68,7 @@ const (
 
 var (
 	errDryRun    = errors.New("dry run")
-	errAbandoned = errors.New("stopped before the cluster had recovered")
+	errAbandoned = errors.New("exited before the cluster recovered")
 )
 
 // run is a Drill in progress.
@@ -171,7 +171,7 @@ func (r *run) note(kind Kind, detail string) error {
 		Phase: r.out.Phase, Kind: kind, Detail: detail, Predicted: r.out.Predicted,
 	})
 	if err != nil {
-		err = fmt.Errorf("journal: %w", err)
+		err = fmt.Errorf("cannot write the journal: %w", err)
 		if r.out.FaultAt > 0 && !r.journalFailed {
 			r.journalFailed = true
 			r.addError(err)
@@ -207,7 +207,7 @@ func (r *run) noteInterrupt() {
 	select {
 	case <-r.stop:
 		r.stop, r.out.Interrupted = nil, true
-		_ = r.note(KindInterrupted, "interrupted: undoing the fault and waiting for the cluster to recover; Ctrl-C again exits at once")
+		_ = r.note(KindInterrupted, "Interrupted. Waiting for recovery (Ctrl-C again to exit now)")
 	default:
 	}
 }

@@ -3,6 +3,8 @@ package chaos
 import (
 	"context"
 	"fmt"
+
+	"github.com/vipctl/vipctl/internal/text"
 	"time"
 )
 
@@ -48,11 +50,11 @@ func (g Guardian) StandBy(said <-chan string) (whole bool, err error) {
 	if !g.Power.cutAsked().IsZero() {
 		g.Power.remember(time.Now()) // it may have asked for the cut at the last moment
 	}
-	g.Note(KindOrphaned, silent+": switching "+g.Target+" on")
+	g.Note(KindOrphaned, silent+". Powering on "+g.Target)
 	if err := SwitchOn(ctx, g.Mode, g.Power); err != nil {
 		return false, g.noteFailure(err)
 	}
-	g.Note(KindRecovered, g.Target+" is switched on")
+	g.Note(KindRecovered, g.Target+" is powered on")
 	return false, g.awaitLateCut(ctx)
 }
 
@@ -65,7 +67,7 @@ func (g Guardian) awaitEnd(said <-chan string) (last, silent string) {
 		case line, alive := <-said:
 			switch {
 			case !alive:
-				return "", "vipctl has ended"
+				return "", "vipctl exited"
 			case line == SaysDone, line == SaysLate:
 				return line, ""
 			case line == SaysCut:
@@ -76,7 +78,7 @@ func (g Guardian) awaitEnd(said <-chan string) (last, silent string) {
 			quiet += SignOfLife
 		}
 	}
-	return "", fmt.Sprintf("vipctl has given no sign of life for %s", hangsAfter)
+	return "", "vipctl sent no heartbeat for " + text.Setting(hangsAfter)
 }
 
 // awaitLateCut waits for a cut that may still come, and undoes it.
@@ -84,10 +86,10 @@ func (g Guardian) awaitLateCut(ctx context.Context) error {
 	came := false
 	err := g.Power.Settle(ctx, func() {
 		came = true
-		g.Note(KindOrphaned, "the power of "+g.Target+" was cut late: switching it on")
+		g.Note(KindOrphaned, "A delayed power cut took effect. Powering on "+g.Target)
 	})
 	if err == nil && came {
-		g.Note(KindRecovered, g.Target+" is switched on")
+		g.Note(KindRecovered, g.Target+" is powered on")
 	}
 	return g.noteFailure(err)
 }
@@ -95,7 +97,7 @@ func (g Guardian) awaitLateCut(ctx context.Context) error {
 // noteFailure records err, if not nil, and returns it.
 func (g Guardian) noteFailure(err error) error {
 	if err != nil {
-		g.Note(KindFailed, fmt.Sprintf("%s cannot be switched on, so do it by hand: %v", g.Target, err))
+		g.Note(KindFailed, fmt.Sprintf("Cannot power on %s: %v. Power it on manually.", g.Target, err))
 	}
 	return err
 }

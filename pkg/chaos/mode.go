@@ -1,6 +1,7 @@
 package chaos
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -15,6 +16,8 @@ type Mode struct {
 	Name string
 	// Does completes "This will ...", and calls the node "the owner" or "the leader".
 	Does string
+	// Doing is the progress message for the fault, and refers to the node as Does does. It is optional.
+	Doing string
 	// OnLeader says that the fault concerns etcd's leader instead of the VIP's owner.
 	OnLeader bool
 	// Reboots says that the cluster has not recovered before the target has booted.
@@ -33,32 +36,54 @@ type Mode struct {
 
 // Modes are all modes, gentlest first.
 var Modes = []Mode{
-	{Name: "forfeit", Does: "move etcd leadership away from the leader (the VIP must not move)", OnLeader: true,
-		New: forfeit, Predict: stays},
-	{Name: "soft", Does: "restart the kubelet of the owner",
-		New: restartKubelet, Predict: handover},
-	{Name: "graceful", Does: "reboot the owner", Reboots: true,
-		New: reboot("default"), Predict: handover},
-	{Name: "powercycle", Does: "reboot the owner through its firmware, without kexec", Reboots: true,
-		New: reboot("powercycle"), Predict: handover},
-	{Name: "shutdown", Does: "shut down the owner and switch it on again", Reboots: true, NeedsPower: true,
-		New: shutDown, Predict: handover},
-	{Name: "force", Does: "reboot the owner without stopping its workloads (Talos 1.12 and later)", Reboots: true,
-		New: forceReboot, Predict: func(t vip.Timing, _ vip.Leadership) vip.Prediction { return t.Force() }},
-	{Name: "hard", Does: "cut the power of the owner and switch it on again", Reboots: true, NeedsPower: true, CutsPower: true,
-		New: cutPower, Predict: vip.Timing.Crash},
+	{
+		Name: "forfeit", Does: "transfer etcd leadership away from the leader (the VIP must not move)",
+		Doing:    "Transferring etcd leadership away from the leader",
+		OnLeader: true, New: forfeit, Predict: stays,
+	},
+	{
+		Name: "soft", Does: "restart the kubelet on the owner", Doing: "Restarting the kubelet on the owner",
+		New: restartKubelet, Predict: handover,
+	},
+	{
+		Name: "graceful", Does: "reboot the owner", Doing: "Rebooting the owner",
+		Reboots: true, New: reboot("default"), Predict: handover,
+	},
+	{
+		Name: "powercycle", Does: "reboot the owner through its firmware, without kexec", Doing: "Rebooting the owner without kexec",
+		Reboots: true, New: reboot("powercycle"), Predict: handover,
+	},
+	{
+		Name: "shutdown", Does: "shut down the owner and then power it on again", Doing: "Shutting down the owner",
+		Reboots: true, NeedsPower: true, New: shutDown, Predict: handover,
+	},
+	{
+		Name: "force", Does: "reboot the owner without stopping its workloads (Talos 1.12+)", Doing: "Force-rebooting the owner",
+		Reboots: true, New: forceReboot, Predict: func(t vip.Timing, _ vip.Leadership) vip.Prediction { return t.Force() },
+	},
+	{
+		Name: "hard", Does: "cut power to the owner and then power it on again", Doing: "Cutting power to the owner",
+		Reboots: true, NeedsPower: true, CutsPower: true, New: cutPower, Predict: vip.Timing.Crash,
+	},
 }
 
 // On returns Does with the name of the node.
-func (m Mode) On(node string) string {
-	return strings.NewReplacer("the owner", node, "the leader", node).Replace(m.Does)
+func (m Mode) On(node string) string { return withNode(m.Does, node) }
+
+// progress returns Doing with the name of the node.
+func (m Mode) progress(node string) string {
+	return withNode(cmp.Or(m.Doing, "Disrupting the owner"), node)
+}
+
+func withNode(phrase, node string) string {
+	return strings.NewReplacer("the owner", node, "the leader", node).Replace(phrase)
 }
 
 func handover(t vip.Timing, _ vip.Leadership) vip.Prediction { return t.Handover() }
 
 // stays is the prediction for a fault that does not concern the VIP's owner.
 func stays(vip.Timing, vip.Leadership) vip.Prediction {
-	return vip.Prediction{Basis: "nothing is done to the VIP's owner"}
+	return vip.Prediction{Basis: "the VIP's owner is not disrupted"}
 }
 
 // ModeNames returns the names of all modes, in the order of Modes.

@@ -107,7 +107,7 @@ const foundLate = 500 * time.Millisecond
 // agent logged or the drill observed. A short outage alone does not show that a lease was revoked.
 func (o Outcome) Cause() string {
 	if o.Agent != nil && o.Length() != Longer {
-		return fmt.Sprintf("The lease of %s did not have to expire, because the agent on %s moved the VIP. By its log, the VIP was gone for %s: %s.",
+		return fmt.Sprintf("The lease of %s did not have to expire, because the agent on %s moved the VIP. The agent logged %s of downtime (%s).",
 			o.Owner, o.Agent.Node, text.Seconds(o.Agent.Gone), o.Agent.Reason)
 	}
 	return o.lateDiscovery()

@@ -23,13 +23,13 @@ func (r *run) inject(ctx, undoing context.Context) (accepted bool) {
 	if rejected, ok := errors.AsType[*RejectedError](err); ok {
 		r.releaseGuardian()
 		r.addError(rejected)
-		_ = r.enter(Refused, "nothing was touched: "+rejected.Error())
+		_ = r.enter(Refused, "The request was rejected and no node was disrupted: "+rejected.Error())
 		return false
 	}
 	if err != nil {
 		r.noteInterrupt()
 		if !r.out.Interrupted {
-			r.fail(fmt.Errorf("inject: %w", err))
+			r.fail(fmt.Errorf("cannot inject the fault: %w", err))
 		}
 		return false
 	}
@@ -49,7 +49,7 @@ func (r *run) observe(undoing context.Context) {
 		}
 		if owner := r.newOwner(); owner != noted {
 			noted = owner
-			_ = r.note(KindMoved, fmt.Sprintf("%s has %s", owner, r.World.VIP))
+			_ = r.note(KindMoved, fmt.Sprintf("%s acquired %s", owner, r.World.VIP))
 		}
 		r.noteDownAndBack()
 		if r.now()-r.out.FaultAt >= r.Outage {
@@ -57,7 +57,7 @@ func (r *run) observe(undoing context.Context) {
 				break
 			}
 			r.out.TimedOut = true
-			_ = r.note(KindTimedOut, fmt.Sprintf("%s is not back after %s", r.World.VIP, text.Seconds(r.Outage)))
+			_ = r.note(KindTimedOut, fmt.Sprintf("%s is still down after %s", r.World.VIP, text.Setting(r.Outage)))
 			return
 		}
 		r.pause(undoing, samplePause)

@@ -170,12 +170,12 @@ func configOf(name, node, target string, cfg outage.Config) outage.Config {
 // Changes lists the changes in how samples are evaluated, newest last. A report says how many of them it
 // knows, so every change of Measure needs a line here.
 var Changes = []string{
-	"a node's own address and an open connection need not stay good for the settle time",
-	"the node that the fault is done to is asked less often at its own address",
-	"an open connection is dead from when the VIP was gone, and not from when it was next used",
-	"of several outages the failover is the one in which the address moved, and not the first",
-	"how long the VIP was gone is not known where other nodes did not answer for most of that time either",
-	"a probe of the VIP counts unless every other node was silent at the time, and what happens after the VIP has moved and answered is not the failover",
+	"probes of node addresses and of open connections no longer wait for the settle time",
+	"the target node's own address is probed less often",
+	"an open connection counts as stalled from the start of the VIP outage, not from its next request",
+	"if there are several outages, the failover is the one in which the VIP moved, not the first",
+	"the downtime is inconclusive if the other nodes were also unreachable for most of it",
+	"a failed VIP probe is ignored only if all other nodes were also unreachable, and outages after the VIP is up on its new owner are reported separately",
 }
 
 // Measure evaluates the samples of each prober for a fault on the target.
@@ -315,11 +315,11 @@ func (o Outcome) Doubt() string {
 	late := p.Suspect - p.Excused
 	switch {
 	case p.Excused > late:
-		return fmt.Sprintf("%d of %d probes failed while other nodes did not answer either: the cause may be this machine's network, not the VIP", p.Excused, p.Measurement.Samples)
+		return fmt.Sprintf("%d of %d probes failed while the other nodes were also unreachable, so the cause may be this machine's network", p.Excused, p.Measurement.Samples)
 	case late > 0:
-		return fmt.Sprintf("this machine was too busy: %d of %d probes were too late", late, p.Measurement.Samples)
+		return fmt.Sprintf("this machine was overloaded and sent %d of %d probes late", late, p.Measurement.Samples)
 	default:
-		return "the VIP was not probed until it had settled"
+		return "probing ended before the VIP was stable"
 	}
 }
 
@@ -328,13 +328,13 @@ func (o Outcome) Hint() string {
 	var hinted interface{ Hint() string }
 	switch {
 	case o.Phase == NotRecovered && o.Mode.NeedsPower:
-		return "make sure that " + o.Target + " has power: vipctl recover"
+		return o.Target + " may still be powered off. To restore it, run: vipctl recover"
 	case o.Phase == NotRecovered:
-		return "wait until the cluster has recovered: vipctl doctor --wait 10m"
+		return "to wait for the cluster to recover, run: vipctl doctor --wait 10m"
 	case errors.As(o.Err, &hinted):
 		return hinted.Hint()
 	case o.Doubt() != "":
-		return "try again, or from a less busy machine: vipctl selftest says whether it can measure a failover"
+		return "retry, or use a less busy machine. To check this machine, run: vipctl selftest"
 	default:
 		return ""
 	}

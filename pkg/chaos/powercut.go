@@ -18,7 +18,7 @@ const (
 )
 
 // MainsOnly is the advice for a node that does not boot although its switch says that it is on.
-const MainsOnly = "a plug restores only the mains: press the machine's power button, and set its BIOS to power on when the mains return"
+const MainsOnly = "a smart plug only restores AC power. Press the machine's power button, and set its BIOS to power on after AC power loss"
 
 // CutPower returns the fault that cuts a node's power and restores it.
 func CutPower(power PowerSwitch) Fault {
@@ -97,14 +97,14 @@ func switchOn(ctx context.Context, power PowerSwitch) error {
 
 // awaitPower waits until the switch reports that the power is on, or off.
 func awaitPower(ctx context.Context, power PowerSwitch, on bool) error {
-	last := errors.New("the power switch did not answer")
+	last := errors.New("the power controller did not respond")
 	for {
 		is, err := power.Powered(ctx)
 		switch {
 		case err == nil && is == on:
 			return nil
 		case err == nil:
-			last = fmt.Errorf("the power switch accepted the request, but the node's power is still %s", map[bool]string{true: "on", false: "off"}[is])
+			last = fmt.Errorf("the power controller accepted the request, but power is still %s", map[bool]string{true: "on", false: "off"}[is])
 		case ctx.Err() == nil:
 			last = err
 		}

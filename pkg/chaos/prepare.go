@@ -34,7 +34,7 @@ func (r *run) plan(ctx context.Context) (err error) {
 		return err
 	}
 	if r.Confirmed != "" && target.Name != r.Confirmed {
-		return &RefusedError{Guard: "owner", Reason: fmt.Sprintf("the VIP has moved from %s to %s", r.Confirmed, target.Name), Remedy: "try again"}
+		return &RefusedError{Guard: "owner", Reason: fmt.Sprintf("the VIP moved from %s to %s after confirmation", r.Confirmed, target.Name), Remedy: "run the command again"}
 	}
 	r.target, r.out.Target, r.out.Owner, r.out.OwnerLeads = target, target.Name, r.before.Owner, r.before.Leads()
 	r.out.Leader, r.out.KubePrism = r.before.Leader, kubePrism(r.before.Snapshot)
@@ -50,7 +50,7 @@ func Aim(d Drill, now State) (cluster.Node, error) {
 	}
 	name = cmp.Or(d.Target, name)
 	if name == "" {
-		return cluster.Node{}, &RefusedError{Guard: "leader", Reason: "cannot tell which node leads etcd", Remedy: "vipctl etcd"}
+		return cluster.Node{}, &RefusedError{Guard: "leader", Reason: "cannot determine the etcd leader", Remedy: "to check etcd, run: vipctl etcd"}
 	}
 	if n := now.Snapshot.Node(name); n != nil {
 		return *n, nil
@@ -59,7 +59,7 @@ func Aim(d Drill, now State) (cluster.Node, error) {
 	for _, n := range now.Snapshot.Nodes {
 		known = append(known, n.Name)
 	}
-	return cluster.Node{}, &RefusedError{Guard: "target", Reason: fmt.Sprintf("no control-plane node is called %q", name), Remedy: "choose from " + text.List(known)}
+	return cluster.Node{}, &RefusedError{Guard: "target", Reason: fmt.Sprintf("control plane node %q not found", name), Remedy: "the control plane nodes are " + text.List(known)}
 }
 
 // Predict returns how long the VIP would be gone if the drill ran now.
@@ -96,7 +96,7 @@ func (r *run) wantedLeader() string {
 // moveLeader makes a node etcd's leader, and checks the result. The VIP stays where it is.
 func (r *run) moveLeader(ctx context.Context, to string) error {
 	if r.DryRun {
-		return r.note(KindArranged, to+" would be made to lead etcd")
+		return r.note(KindArranged, "Would transfer etcd leadership to "+to)
 	}
 	if err := r.World.Guard(r.before, to); err != nil {
 		return err
@@ -109,10 +109,10 @@ func (r *run) moveLeader(ctx context.Context, to string) error {
 		return err
 	}
 	if now.Leader != to {
-		return &RefusedError{Guard: "leader", Reason: fmt.Sprintf("%s did not become the etcd leader", to), Remedy: "leave out --leader"}
+		return &RefusedError{Guard: "leader", Reason: fmt.Sprintf("%s did not become the etcd leader", to), Remedy: "omit --leader"}
 	}
 	r.before = now
-	return r.note(KindArranged, to+" leads etcd now")
+	return r.note(KindArranged, "Transferred etcd leadership to "+to)
 }
 
 // makeFault prepares the fault for the target, without injecting it.
@@ -140,7 +140,7 @@ func (r *run) makeFault(ctx context.Context) (err error) {
 func (r *run) baseline(ctx, observing context.Context) error {
 	r.seen = r.World.Observe(observing, r.before, r.target.Name)
 	r.vipProber = r.seen.Probers[0]
-	if err := r.enter(Baseline, fmt.Sprintf("%s owns %s; probing it for %s", r.before.Owner, r.World.VIP, text.Seconds(r.Baseline))); err != nil {
+	if err := r.enter(Baseline, fmt.Sprintf("Preflight checks passed. Probing %s on %s for %s", r.World.VIP, r.before.Owner, text.Setting(r.Baseline))); err != nil {
 		return err
 	}
 	if err := r.awaitBaseline(ctx); err != nil {
@@ -154,7 +154,7 @@ func (r *run) baseline(ctx, observing context.Context) error {
 	if r.release, err = r.World.StandBy(observing, r.Drill, r.before, r.target); err != nil {
 		return err
 	}
-	return r.note(KindInjecting, "now: "+r.Mode.On(r.target.Name))
+	return r.note(KindInjecting, r.Mode.progress(r.target.Name))
 }
 
 // guardAgain refuses the drill if the cluster has changed during the baseline. A dry run ends here.
@@ -167,9 +167,9 @@ func (r *run) guardAgain(ctx context.Context) error {
 	case err != nil:
 		return err
 	case now.Owner != r.before.Owner:
-		return &RefusedError{Guard: "owner", Reason: fmt.Sprintf("the VIP has moved from %s to %s", r.before.Owner, now.Owner), Remedy: "try again"}
+		return &RefusedError{Guard: "owner", Reason: fmt.Sprintf("the VIP moved from %s to %s during the preflight checks", r.before.Owner, now.Owner), Remedy: "run the command again"}
 	case r.Leader != "" && now.Leader != r.before.Leader:
-		return &RefusedError{Guard: "leader", Reason: "etcd has elected another leader", Remedy: "try again"}
+		return &RefusedError{Guard: "leader", Reason: "the etcd leader changed during the preflight checks", Remedy: "run the command again"}
 	case r.DryRun:
 		return errDryRun
 	}
@@ -199,14 +199,14 @@ func (r *run) awaitBaseline(ctx context.Context) error {
 	case failed > 0:
 		return &RefusedError{
 			Guard:  GuardBaseline,
-			Reason: fmt.Sprintf("the VIP does not answer reliably: %d of %d probes failed before the fault", failed, good+failed),
-			Remedy: "find out why, or try a less busy machine: vipctl cannot measure an outage like this",
+			Reason: fmt.Sprintf("the VIP is not reliably reachable: %d of %d baseline probes failed", failed, good+failed),
+			Remedy: "check the network path to the VIP, or use a less busy machine",
 		}
 	case good == 0 || good < due/2:
 		return &RefusedError{
 			Guard:  GuardBaseline,
-			Reason: fmt.Sprintf("this machine is too slow to probe every %s: it sent %d of %d probes in time", r.Interval, good, due),
-			Remedy: "try a longer --interval, or a less busy machine",
+			Reason: fmt.Sprintf("this machine is too slow to probe every %s: only %d of %d probes were sent on time", text.Setting(r.Interval), good, due),
+			Remedy: "increase --interval, or use a less busy machine",
 		}
 	}
 	return nil
@@ -239,12 +239,12 @@ func (r *run) endUntouched(ctx context.Context, err error) {
 	r.releaseGuardian()
 	switch {
 	case ctx.Err() != nil:
-		r.addError(errors.New("interrupted before the fault: this drill disturbed no node"))
-		_ = r.enter(Aborted, "interrupted: this drill disturbed no node")
+		r.addError(errors.New("interrupted before the node was disrupted"))
+		_ = r.enter(Aborted, "Interrupted before the node was disrupted")
 	case errors.Is(err, errDryRun):
-		_ = r.enter(Aborted, "dry run: no node was disturbed")
+		_ = r.enter(Aborted, "Dry run: stopping before the disruption")
 	default:
 		r.addError(err)
-		_ = r.enter(Refused, "refused: "+err.Error())
+		_ = r.enter(Refused, "Refused: "+err.Error())
 	}
 }

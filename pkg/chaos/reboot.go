@@ -30,8 +30,8 @@ func forceReboot(t Target) (Fault, error) {
 	if v, err := semver.ParseTolerant(version); err != nil || v.LT(semver.MustParse("1.12.0-beta.0")) {
 		return Fault{}, &RefusedError{
 			Guard:  "version",
-			Reason: fmt.Sprintf("the node runs Talos %q, which would reboot gracefully instead", version),
-			Remedy: "use --mode graceful, or --mode hard with a power switch; forced reboots need Talos 1.12 or later",
+			Reason: fmt.Sprintf("forced reboots require Talos 1.12 or later, but the node runs %q", version),
+			Remedy: "use --mode graceful, or --mode hard with a power controller",
 		}
 	}
 	return reboot("force")(t)

@@ -16,16 +16,16 @@ func (r *run) recoverAndVerify(undoing context.Context) {
 	limited, cancel := context.WithTimeout(undoing, r.Recovery)
 	defer cancel()
 	if r.fault.Recover != nil && undoing.Err() == nil {
-		_ = r.enter(Recovering, "")
+		_ = r.enter(Recovering, "Restoring power to "+r.target.Name)
 		if err := r.fault.Recover(limited); err != nil {
-			r.fail(fmt.Errorf("undo: %w", err))
+			r.fail(fmt.Errorf("cannot revert the fault: %w", err))
 		} else {
-			_ = r.note(KindRecovered, r.target.Name+" is switched on")
+			_ = r.note(KindRecovered, r.target.Name+" is powered on")
 			r.switchedOnAt = r.now()
 		}
 	}
 	if undoing.Err() == nil {
-		_ = r.enter(Verifying, "waiting for the cluster to recover")
+		_ = r.enter(Verifying, "Waiting for the cluster to recover")
 	}
 	var missing error
 	for limited.Err() == nil {
@@ -34,26 +34,26 @@ func (r *run) recoverAndVerify(undoing context.Context) {
 		now, err := r.World.Whole(limited, r.before, r.target.Name, mustHaveBooted)
 		r.noteBoot(now)
 		if err == nil && !r.hasAnsweredFor(r.Settle, r.out.FaultAt) {
-			err = fmt.Errorf("the VIP did not answer every probe in the last %s", text.Seconds(r.Settle))
+			err = fmt.Errorf("the VIP has not been stable for %s", text.Setting(r.Settle))
 		}
 		if err == nil && !r.isServed() {
-			err = errors.New("the VIP takes connections, but its kube-apiserver is not ready")
+			err = errors.New("kube-apiserver on the VIP is not ready")
 		}
 		if err == nil {
 			r.out.NewOwner = now.Owner
 			r.releaseGuardian()
-			_ = r.enter(Recovered, "the cluster has recovered"+r.lateCut())
+			_ = r.enter(Recovered, "Cluster recovered"+r.lateCut())
 			return
 		}
 		if isNews := missing == nil || err.Error() != missing.Error(); isNews && limited.Err() == nil {
 			missing = err
 			r.out.SplitBrain = r.out.SplitBrain || errors.Is(err, ErrSplitBrain)
-			_ = r.note(KindWaiting, "not yet: "+err.Error())
+			_ = r.note(KindWaiting, "Waiting for recovery: "+err.Error())
 		}
 		r.thinSamples()
 		r.pause(limited, wholePause)
 	}
-	why := fmt.Errorf("not recovered within %s", text.Seconds(r.Recovery))
+	why := fmt.Errorf("not recovered within %s", text.Setting(r.Recovery))
 	if undoing.Err() != nil {
 		why = errAbandoned
 	}
@@ -101,10 +101,10 @@ func (r *run) noteBoot(now State) {
 	case HasBooted(r.before.Snapshot, now.Snapshot, r.target.Name):
 		r.switchedOnAt = 0
 		r.power.CutCame()
-		_ = r.note(KindBooted, r.target.Name+" has power again: it has booted")
+		_ = r.note(KindBooted, r.target.Name+" has booted")
 	case r.now()-r.switchedOnAt > bootLimit && (node == nil || !node.Reachable.Known()):
 		r.switchedOnAt = 0
-		_ = r.note(KindWaiting, fmt.Sprintf("the power switch says that %s is on, but it has not booted after %s; %s", r.target.Name, text.Seconds(bootLimit), MainsOnly))
+		_ = r.note(KindWaiting, fmt.Sprintf("%s has not booted after %s, although its power controller reports that power is on. Hint: %s", r.target.Name, text.Setting(bootLimit), MainsOnly))
 	}
 }
 
@@ -113,7 +113,7 @@ func (r *run) lateCut() string {
 	if r.power == nil || r.power.MayCutUntil().IsZero() {
 		return ""
 	}
-	return fmt.Sprintf("; the power switch of %s has not yet done what it was asked to: if it cuts the power before %s, vipctl switches the node on again",
+	return fmt.Sprintf(". %s has a pending power-off request that may take effect until %s. If it does, vipctl will power the node back on.",
 		r.target.Name, r.power.MayCutUntil().Format(time.TimeOnly))
 }
 

@@ -40,7 +40,7 @@ type World struct {
 
 // ErrSplitBrain is wrapped by the error of a Look that saw two nodes hold the VIP for longer than a
 // handover.
-var ErrSplitBrain = errors.New("two nodes hold the VIP")
+var ErrSplitBrain = errors.New("two nodes own the VIP")
 
 // State is the cluster at one moment.
 type State struct {

@@ -37,7 +37,13 @@ func (a *Assessment) checkDrill(r Request) []Blocker {
 		b := certain(BlockerQuorum, "etcd has %s, and a drill needs %d", text.Count(voters, "voter", "voters"), diagnosis.MinVoters)
 		blockers = append(blockers, b.withFix("add control-plane nodes: three can lose one, and two cannot"))
 	}
-	return slices.Concat(blockers, a.checkDirectPaths(), a.checkElections(r.VIPs), a.checkTarget(r), a.checkMeasurable(r.VIPs))
+	// The invariants list every etcd alarm, so the target's blockers would only repeat them in other words.
+	isAlarm := func(b Blocker) bool { return b.ID == diagnosis.EtcdAlarms && b.Certain }
+	target := a.checkTarget(r)
+	if slices.ContainsFunc(blockers, isAlarm) {
+		target = slices.DeleteFunc(target, isAlarm)
+	}
+	return slices.Concat(blockers, a.checkDirectPaths(), a.checkElections(r.VIPs), target, a.checkMeasurable(r.VIPs))
 }
 
 // checkInvariants returns the violations of the conditions that must hold before and after a drill. If owner is set,

@@ -61,7 +61,7 @@ func NewAnalysis(r *DrillReport, samples func(drill int, probe string) []outage.
 		}
 	}
 	if len(a.Differences) > 0 && r.Probing == nil {
-		a.Unknown = "the report does not contain the drill's --interval, --probe-timeout and --settle, and their defaults give other figures"
+		a.Unknown = "the report does not record --interval, --probe-timeout or --settle, and the defaults give different results"
 		a.Differences = []Difference{}
 	}
 	if len(a.Differences) > 0 {
@@ -139,22 +139,22 @@ func (s *Series) Of(name string) []outage.Sample {
 func (a *Analysis) Grids(bool) []Grid {
 	switch {
 	case a.Judged == 0:
-		return []Grid{{Title: "No drill of this run has samples to judge."}}
+		return []Grid{{Title: "This run has no samples to analyze."}}
 	case a.Unknown != "":
-		return []Grid{{Title: "The stored samples cannot be judged again: " + a.Unknown + "."}}
+		return []Grid{{Title: "Cannot analyze the stored samples: " + a.Unknown + "."}}
 	case len(a.Differences) == 0:
-		return []Grid{{Title: fmt.Sprintf("The stored samples give the same figures (%d probers).", a.Judged)}}
+		return []Grid{{Title: fmt.Sprintf("The stored samples match the report (%d probe series).", a.Judged)}}
 	}
 	by := "an older vipctl"
 	if a.Version != "" {
 		by = "vipctl " + a.Version
 	}
-	g := Grid{Title: "Judged differently now than by " + by + ":", Header: []string{"DRILL", "PROBE", "WAS", "IS"}}
+	g := Grid{Title: "These results differ from the report written by " + by + ":", Header: []string{"DRILL", "PROBE", "REPORTED", "RECALCULATED"}}
 	for _, d := range a.Differences {
 		g.Rows = append(g.Rows, []string{fmt.Sprint(d.Drill), d.Probe, d.Was.String(), d.Is.String()})
 	}
 	for _, reason := range a.Reasons {
-		g.Footer = append(g.Footer, "changed since: "+reason)
+		g.Footer = append(g.Footer, "Changed since that version: "+reason)
 	}
 	return []Grid{g}
 }

@@ -2,7 +2,6 @@ package report
 
 import (
 	"cmp"
-	"fmt"
 	"math"
 	"slices"
 	"strconv"
@@ -81,20 +80,20 @@ func (c *Comparison) Grids(wide bool) []Grid {
 			strconv.Itoa(m.After.Rounds), string(m.Change), m.Before.String(), m.After.String()})
 	}
 	if len(c.Modes) == 0 {
-		return []Grid{{Title: "The two runs have no measured drill of the same mode."}}
+		return []Grid{{Title: "The two runs have no measured mode in common."}}
 	}
 	if !wide {
 		g = g.without("BOUNDS BEFORE", "BOUNDS AFTER")
-		g.Footer = append(g.Footer, "These are medians. The length of a failover varies by chance, so the change is judged by its bounds: -o wide.")
+		g.Footer = append(g.Footer, "Values are medians. CHANGE compares their bounds, which -o wide shows.")
 	}
 	for _, mode := range c.Missing {
-		g.Footer = append(g.Footer, "Only one of the runs has measured "+mode+".")
+		g.Footer = append(g.Footer, "Mode "+mode+" was measured in only one of the runs.")
 	}
 	return []Grid{g}
 }
 
 func (t Typical) String() string {
-	return fmt.Sprintf("%s - %s s", outward(t.LowerSeconds, 2, math.Floor), outward(t.UpperSeconds, 2, math.Ceil))
+	return boundsText(t.LowerSeconds, t.UpperSeconds)
 }
 
 // modes are those of the drills, in their order.

@@ -3,7 +3,6 @@ package report
 import (
 	"cmp"
 	"fmt"
-	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -16,90 +15,134 @@ import (
 	"github.com/vipctl/vipctl/pkg/vip"
 )
 
-// Plan says what the drills will do. For the first one, it goes by the cluster as it is now.
+// Plan describes what the drills will do. The first drill is described for the current state of the cluster.
 func Plan(address string, now chaos.State, drills []chaos.Drill) []string {
 	var lines []string
 	for i, d := range drills {
-		gone, will, target := Span(chaos.Predict(d, now)), "will", now.Owner
+		downtime, will, target := Span(chaos.Predict(d, now)), "will", now.Owner
 		if d.DryRun {
 			will = "would"
 		}
 		if i > 0 {
-			lines = append(lines, fmt.Sprintf("Drill %d %s %s: %s.", i+1, will, d.Mode.On(cmp.Or(d.Target, "the owner")), gone))
+			lines = append(lines, fmt.Sprintf("Drill %d %s %s (downtime %s).", i+1, will, d.Mode.On(cmp.Or(d.Target, "the owner")), downtime))
 			continue
 		}
 		if n, err := chaos.Aim(d, now); err == nil {
 			target = n.Name
 		}
 		lines = append(lines, fmt.Sprintf("This %s %s.", will, d.Mode.On(target)))
-		if target == now.Owner && !d.Mode.OnLeader {
-			owns := "owns " + address
-			if now.Leads() == vip.OwnerLeads {
-				owns += " and leads etcd"
-			}
-			lines = append(lines, fmt.Sprintf("%s %s: kubectl and everything else that uses the VIP %s fail for %s.", now.Owner, owns, will, gone))
-		} else {
-			lines = append(lines, fmt.Sprintf("%s owns %s, which should stay there.", now.Owner, address))
+		if target != now.Owner || d.Mode.OnLeader {
+			lines = append(lines, fmt.Sprintf("%s should stay on %s, with no downtime.", address, now.Owner))
+			continue
 		}
+		role := ""
+		if now.Leads() == vip.OwnerLeads {
+			role = " and is the etcd leader"
+		}
+		lines = append(lines,
+			fmt.Sprintf("%s owns %s%s.", now.Owner, address, role),
+			fmt.Sprintf("Expected downtime for kubectl and other clients of the VIP: %s.", downtime))
 	}
 	return lines
 }
 
-// Grids shows one drill in a sentence, and several in a table. When wide, it also shows the phases and the probers of each.
+// Grids returns the result table, followed by remarks. When wide, the details of each drill come first.
 func (r *DrillReport) Grids(wide bool) []Grid {
 	var grids []Grid
-	var all Grid
+	var remarks []string
 	for i, d := range r.Drills {
-		name := ""
-		switch {
-		case r.DryRun && d.Result == chaos.ResultPass && (r.Roll != nil || len(r.Drills) == 1): // the last line says so
-		case r.Roll != nil:
-			name = d.Target + ": "
-			all.Header = []string{"NODE", "BACK AFTER", "VIP ON", "VIP GONE FOR", "RESULT"}
-			all.Rows = append(all.Rows, d.turn())
-		case len(r.Drills) > 1:
-			name = fmt.Sprintf("drill %d: ", i+1)
-			all.Header = []string{"DRILL", "MODE", "FROM", "TO", "GONE FOR", "EXPECTED", "RESULT"}
-			all.Rows = append(all.Rows, []string{strconv.Itoa(i + 1), d.Mode, d.OldOwner, d.NewOwner, d.Outage.String(), span(d.Predicted), words(d.Result)})
-		default:
-			all.Footer = append(all.Footer, d.sentence())
+		prefix := ""
+		if r.Roll != nil {
+			prefix = d.Target + ": "
+		} else if len(r.Drills) > 1 {
+			prefix = fmt.Sprintf("Drill %d: ", i+1)
 		}
 		if wide {
-			grids = append(grids, d.details(fmt.Sprintf("Drill %d: %s", i+1, d.did()))...)
+			grids = append(grids, d.details(r.heading(i))...)
 		}
-		all.Footer = append(all.Footer, d.remarks(name)...)
+		remarks = append(remarks, d.remarks(prefix)...)
 	}
 	if r.Roll != nil && !r.DryRun {
-		all.Footer = append(all.Footer, r.rolled())
+		remarks = append(remarks, r.rollSummary()...)
 	}
-	all.Footer = append(all.Footer, r.summary()...)
-	all.Footer = append(all.Footer, r.ending(wide)...)
-	return append(grids, all)
+	results := r.results()
+	results.Footer = slices.Concat(remarks, r.summary(), r.ending(wide))
+	if len(results.Rows) > 0 && len(results.Footer) > 0 {
+		results.Footer = slices.Insert(results.Footer, 0, "")
+	}
+	return append(grids, results)
 }
 
-// ending says that a run was dry, why it ended early, and where to read more.
+// results returns a table with a row for each drill, or for each node of a roll.
+func (r *DrillReport) results() Grid {
+	if r.Roll != nil {
+		return r.rollResults()
+	}
+	g := Grid{Header: []string{"DRILL", "MODE", "FAILOVER", "DOWNTIME", "EXPECTED", "RESULT"}}
+	for i, d := range r.Drills {
+		failover, downtime := "-", "-"
+		if d.touched() {
+			failover, downtime = d.OldOwner+" -> "+cmp.Or(d.NewOwner, "?"), d.Outage.String()
+		}
+		if d.touched() && d.NewOwner == d.OldOwner {
+			failover = "none (" + d.OldOwner + ")"
+		}
+		g.Rows = append(g.Rows, []string{strconv.Itoa(i + 1), d.Mode, failover, downtime, span(d.Predicted), verdict(d.Result, r.DryRun)})
+	}
+	if len(r.Drills) == 1 {
+		return g.without("DRILL")
+	}
+	return g
+}
+
+// verdict returns the text of the RESULT column. Results that neither pass nor fail keep their own name.
+func verdict(result chaos.Result, isDryRun bool) string {
+	switch result {
+	case chaos.ResultPass:
+		if isDryRun {
+			return "DRY RUN"
+		}
+		return "PASS"
+	case chaos.ResultObjectiveMissed, chaos.ResultNotRecovered, chaos.ResultSplitBrain:
+		return "FAIL"
+	default:
+		return strings.ToUpper(string(result))
+	}
+}
+
+// heading returns the title of the drill or roll step with index i.
+func (r *DrillReport) heading(i int) string {
+	unit := "Drill"
+	if r.Roll != nil {
+		unit = "Step"
+	}
+	return fmt.Sprintf("%s %d: %s", unit, i+1, r.Drills[i].did())
+}
+
+// ending returns the last lines: whether this was a dry run, why the run ended early, and where to find details.
 func (r *DrillReport) ending(wide bool) (lines []string) {
 	if r.DryRun {
-		lines = []string{"Dry run: nothing was touched."}
+		lines = []string{"Dry run: no changes were made."}
 		if r.Roll != nil && r.Result == chaos.ResultPass {
 			lines[0] += " The order would be " + strings.Join(r.Roll.Left, ", ") + "."
 		}
 	}
-	more := []struct{ name, text string }{{"error", r.Error}, {"hint", r.Hint}}
-	if wide {
-		more = append(more, struct{ name, text string }{"journal and samples", r.Directory})
-	} else if r.RunID != "" && !r.DryRun {
-		more = append(more, struct{ name, text string }{"Share it", "vipctl runs show " + text.ShellQuote(r.RunID) + " -o markdown"})
+	if r.Error != "" {
+		lines = append(lines, "error: "+r.Error)
 	}
-	for _, line := range more {
-		if line.text != "" {
-			lines = append(lines, line.name+": "+line.text)
-		}
+	if r.Hint != "" {
+		lines = append(lines, "hint: "+r.Hint)
+	}
+	if wide && r.Directory != "" {
+		return append(lines, "Journal and samples: "+r.Directory)
+	}
+	if !wide && r.RunID != "" && !r.DryRun {
+		return append(lines, "Full report:", "$ vipctl runs show "+text.ShellQuote(r.RunID)+" -o html > report.html")
 	}
 	return lines
 }
 
-// summary sums up the rounds of each mode that has several.
+// summary returns a line of statistics for each mode that has several rounds.
 func (r *DrillReport) summary() (lines []string) {
 	for _, mode := range r.modes() {
 		all := r.outages(mode)
@@ -107,22 +150,22 @@ func (r *DrillReport) summary() (lines []string) {
 		if n < 2 {
 			continue
 		}
-		text := fmt.Sprintf("%s: %d rounds, %s to %s", mode, n, all[0].short(), all[n-1].short())
+		line := fmt.Sprintf("%s: %d rounds, min %s, max %s", mode, n, all[0].short(), all[n-1].short())
 		if n > 2 {
-			text += ", median " + median(all).short()
+			line += ", median " + median(all).short()
 		}
 		if unseen, most := bounds(all); *all[n-1].Seconds <= unseen {
-			text = fmt.Sprintf("%s: %d rounds, each %s", mode, n, lessThan(most))
+			line = fmt.Sprintf("%s: %d rounds, each %s", mode, n, lessThan(most))
 		}
 		if typical := r.typical(mode); n >= outage.EnoughRounds {
-			text += fmt.Sprintf("; the true median lies within %s (95 %%)", newTypical(typical, all))
+			line += fmt.Sprintf(" (95%% confidence interval of the median: %s)", newTypical(typical, all))
 		}
-		lines = append(lines, text)
+		lines = append(lines, line)
 	}
 	return lines
 }
 
-// bounds returns how long the longest outage that failed no probe can have been, and the longest of all.
+// bounds returns the highest upper bound of the outages in which no probe failed, and of all outages.
 func bounds(all []*Outage) (unseen, most float64) {
 	for _, o := range all {
 		most = max(most, *o.UpperSeconds)
@@ -133,80 +176,50 @@ func bounds(all []*Outage) (unseen, most float64) {
 	return unseen, most
 }
 
-// sentence is the answer with its bounds: how long the VIP was gone, and where it went.
-func (d Drill) sentence() string {
-	length, bounds := d.Outage.figures()
-	if bounds != "" {
-		bounds += "; "
-	}
-	return d.outageSentence(length+" ("+bounds+"expected "+span(d.Predicted)+")", "")
-}
-
-// headline is sentence without the bounds.
-func (d Drill) headline() string {
-	aside := map[chaos.Length]string{chaos.AsExpected: "as expected", chaos.Shorter: "less than expected", chaos.Longer: "longer than expected"}[d.Length]
-	if d.Cause != "" && d.Length == chaos.AsExpected {
-		aside = ""
-	}
-	return d.outageSentence(d.Outage.short(), aside)
-}
-
-// headline sums up the whole run.
+// headline summarizes the whole run.
 func (r *DrillReport) headline() string {
-	if r.Roll != nil {
-		return r.rolled()
-	}
-	switch len(r.Drills) {
-	case 0:
-		return "No failover was tested: " + words(r.Result)
-	case 1:
-		return r.Drills[0].headline()
+	result := verdict(r.Result, r.DryRun)
+	switch {
+	case r.Roll != nil:
+		return result + ": " + r.rollProgress()
+	case len(r.Drills) == 0:
+		return result + ": No failover was tested."
+	case len(r.Drills) == 1:
+		return result + ": " + r.Drills[0].sentence()
 	default:
-		return fmt.Sprintf("Failover of %s: %d drills, %s", r.VIP, len(r.Drills), words(r.Result))
+		return fmt.Sprintf("%s: %d failover drills on %s", result, len(r.Drills), r.VIP)
 	}
 }
 
-// outageSentence says how long the VIP was gone, with an aside, and where it went. gone does not matter if that is unknown.
-func (d Drill) outageSentence(gone, aside string) string {
-	said, went := "The VIP was gone for "+gone, "moved from "+d.OldOwner+" to "+d.NewOwner
+// sentence reports where the VIP moved and how long it was down.
+func (d Drill) sentence() string {
+	if !d.touched() {
+		return "No node was disrupted."
+	}
+	move := ""
 	if d.NewOwner == d.OldOwner {
-		went = "stayed on " + d.OldOwner
+		move = "The VIP stayed on " + d.OldOwner + ". "
+	} else if d.NewOwner != "" {
+		move = "The VIP moved from " + d.OldOwner + " to " + d.NewOwner + ". "
 	}
-	switch {
-	case !d.touched():
-		return "The VIP was not moved."
-	case d.Outage != nil && d.Outage.Seconds != nil:
-	case d.Outage != nil && d.Outage.State == string(outage.Open):
-		said = "The VIP was " + d.Outage.String()
-	case d.NewOwner != "":
-		return "The VIP " + went + ". How long it was gone is unknown."
-	default:
-		return "How long the VIP was gone is unknown."
+	if d.Outage == nil || (d.Outage.Seconds == nil && d.Outage.State != string(outage.Open)) {
+		return move + "Downtime is unknown."
 	}
-	if aside != "" {
-		said += ", " + aside
-	}
-	if d.NewOwner == "" {
-		return said + "."
-	}
-	if aside != "" {
-		said += ","
-	}
-	return said + " and " + went + "."
+	return fmt.Sprintf("%sDowntime was %s (expected %s).", move, d.Outage, span(d.Predicted))
 }
 
 // touched reports whether the fault was injected, or may have been.
 func (d Drill) touched() bool { return d.FaultAt != nil && d.Result != chaos.ResultRefused }
 
-// did says what the drill did, as in "cut the power of cp-3".
+// did describes the action, as in "reboot cp-3".
 func (d Drill) did() string {
 	if mode, isKnown := chaos.ModeNamed(d.Mode); isKnown {
 		return mode.On(cmp.Or(d.Target, "the owner"))
 	}
-	return d.Mode
+	return d.Mode + " for " + d.Target
 }
 
-// probe returns the view of the prober of that name, nil if there is none.
+// probe returns the results of the named prober, or nil if there is none.
 func (d Drill) probe(name string) *Probe {
 	if i := slices.IndexFunc(d.Probes, func(p Probe) bool { return p.Name == name }); i >= 0 {
 		return &d.Probes[i]
@@ -214,20 +227,72 @@ func (d Drill) probe(name string) *Probe {
 	return nil
 }
 
-// kept says how long an existing connection was dead, if that is longer than new ones failed.
-func (d Drill) kept() string {
+// stalledConnections reports how long an open connection stalled, if that exceeds the downtime.
+func (d Drill) stalledConnections() string {
 	p := d.probe(chaos.Reused)
 	isKnown := p != nil && p.Outage != nil && d.Outage != nil
 	if !isKnown || d.Outage.UpperSeconds == nil || p.Outage.LowerSeconds <= *d.Outage.UpperSeconds {
 		return ""
 	}
 	if p.Outage.Seconds == nil {
-		return "An existing connection was still dead " + text.Waited(duration(p.Outage.LowerSeconds)) + " later, when the drill ended."
+		return "Open connections were still stalled after " + seconds(p.Outage.LowerSeconds) + ", when probing ended."
 	}
-	return "An existing connection was dead for " + p.Outage.String() + "."
+	return "Open connections stalled for " + p.Outage.short() + "."
 }
 
-// cluster is what it was before the fault, and in the end.
+// apiOutages reports the periods in which /readyz failed on the VIP, except those that a VIP outage accounts for.
+func (d Drill) apiOutages() (lines []string) {
+	const (
+		slack     = 1.0 // seconds; /readyz is probed less often than TCP, so its windows are less exact
+		maxListed = 3
+	)
+	p := d.probe(chaos.HTTPS)
+	if p == nil || p.Outage == nil || d.Outage == nil {
+		return nil
+	}
+	total := 0.0
+	for _, w := range p.Outage.Windows {
+		covers := func(down Window) bool {
+			return down.FromAtSeconds-slack <= w.FromAtSeconds && w.end() <= down.end()+slack
+		}
+		if !slices.ContainsFunc(d.Outage.Windows, covers) {
+			lines = append(lines, "The Kubernetes API was also unavailable "+w.period()+".")
+			total += w.end() - w.FromAtSeconds
+		}
+	}
+	if len(lines) > maxListed {
+		return []string{fmt.Sprintf("The Kubernetes API was also unavailable %d times, for %s in total.", len(lines), seconds(total))}
+	}
+	return lines
+}
+
+// period returns the duration and start of a window, as in "for 2s at +68s".
+func (w Window) period() string {
+	if w.ToAtSeconds == nil {
+		return "from " + offset(w.FromAtSeconds) + " until probing ended"
+	}
+	return "for " + seconds(*w.ToAtSeconds-w.FromAtSeconds) + " at " + offset(w.FromAtSeconds)
+}
+
+// offset formats a time relative to the fault, as in "+68s".
+func offset(at float64) string {
+	if at < 0 {
+		return seconds(at)
+	}
+	return "+" + seconds(at)
+}
+
+// phaseTitle returns the display name of a phase. The names in JSON are fixed.
+func phaseTitle(name string) string {
+	titles := map[string]string{
+		chaos.AddressGone: "VIP released", chaos.AddressAdded: "VIP acquired", chaos.LeadsEtcd: "etcd leader elected",
+		chaos.ReadyzGood: "/readyz succeeds", chaos.WatchOpen: "watch reopened", chaos.TargetAnswers: "node reachable",
+		chaos.ClusterWhole: "cluster recovered",
+	}
+	return cmp.Or(titles[name], name)
+}
+
+// cluster compares the cluster before the fault with the cluster at the end.
 func (d Drill) cluster() Grid {
 	leader, whole := d.EtcdLeader, "no"
 	for _, p := range d.Phases {
@@ -235,28 +300,28 @@ func (d Drill) cluster() Grid {
 		case chaos.LeadsEtcd:
 			leader = p.Node
 		case chaos.ClusterWhole:
-			whole = "yes, after " + tenths(p.AtSeconds)
+			whole = "yes, after " + seconds(p.AtSeconds)
 		}
 	}
-	return Grid{Header: []string{"THE CLUSTER", "BEFORE", "AFTER"}, Rows: [][]string{
-		{"has the VIP", d.OldOwner, d.NewOwner}, {"leads etcd", d.EtcdLeader, leader}, {"all nodes are healthy", "yes", whole},
+	return Grid{Header: []string{"CLUSTER", "BEFORE", "AFTER"}, Rows: [][]string{
+		{"VIP owner", d.OldOwner, d.NewOwner}, {"etcd leader", d.EtcdLeader, leader}, {"all nodes healthy", "yes", whole},
 	}}
 }
 
 // clients says what each kind of client noticed.
 func (d Drill) clients() Grid {
-	g := Grid{Header: []string{"CLIENT", "CUT OFF FOR"}, Rows: [][]string{{"kubectl and other new connections", d.Outage.all()}}}
+	g := Grid{Header: []string{"CLIENT", "DOWNTIME"}, Rows: [][]string{{"kubectl and other new connections", d.Outage.all()}}}
 	if p := d.probe(chaos.Reused); p != nil {
-		g.Rows = append(g.Rows, []string{"an existing connection", p.Outage.all()})
+		g.Rows = append(g.Rows, []string{"open connections", p.Outage.all()})
 		if !slices.ContainsFunc(d.Unwatched, func(u Unwatched) bool { return u.Name == chaos.WatchOpen }) {
-			g.Rows = append(g.Rows, []string{"a running watch", d.watch()})
+			g.Rows = append(g.Rows, []string{"watches", d.watch()})
 		}
 	}
 	switch d.KubePrism {
 	case chaos.KubePrismOn:
-		g.Rows = append(g.Rows, []string{"pods and kubelets", "not cut off: with KubePrism they do not need the VIP"})
+		g.Rows = append(g.Rows, []string{"pods and kubelets", "none (KubePrism bypasses the VIP)"})
 	case chaos.KubePrismOff:
-		g.Rows = append(g.Rows, []string{"kubelets", "as long as the VIP, if they use it: KubePrism is off"})
+		g.Rows = append(g.Rows, []string{"kubelets", "same as the VIP, if used (KubePrism is off)"})
 	}
 	return g
 }
@@ -272,13 +337,13 @@ func (d Drill) watch() string {
 		case p.Name == chaos.WatchOpen && noticed > 0 && p.AtSeconds-noticed < 1:
 			return at
 		case p.Name == chaos.WatchOpen && noticed > 0:
-			return at + "; it noticed after " + text.Waited(duration(noticed))
+			return at + " (disconnect detected after " + text.Waited(duration(noticed)) + ")"
 		}
 	}
 	if noticed == 0 {
-		return "it noticed nothing by the end of the drill"
+		return "no disconnect detected"
 	}
-	return "it noticed after " + text.Waited(duration(noticed)) + ", and was not open again by the end of the drill"
+	return "not reopened (disconnect detected after " + text.Waited(duration(noticed)) + ")"
 }
 
 // remarks are what else there is to know of a drill, the worst first.
@@ -300,19 +365,19 @@ func (d Drill) wrong() (lines []string) {
 		lines = append(lines, words(d.Result)+": "+d.Doubt)
 	case d.Objective == "missed" || d.Objective == "unknown": // below
 	case d.Result == chaos.ResultObjectiveMissed && d.Predicted.UpperSeconds == 0:
-		lines = append(lines, "the VIP moved, although its owner was left alone")
+		lines = append(lines, "The VIP moved although its owner was not disrupted.")
 	case d.Result == chaos.ResultObjectiveMissed:
-		lines = append(lines, "the VIP did not come back by itself in time")
+		lines = append(lines, "The VIP did not fail over within --drill-timeout.")
 	default:
 		lines = append(lines, words(d.Result)+map[chaos.Result]string{
-			chaos.ResultSplitBrain: ": two nodes had the VIP at the same time", chaos.ResultInterrupted: ": the drill was stopped and the fault undone",
+			chaos.ResultSplitBrain: ": two nodes owned the VIP at the same time", chaos.ResultInterrupted: ": stopped by the user, and the cluster has recovered",
 		}[d.Result])
 	}
 	switch {
 	case d.Objective == "missed":
-		lines = append(lines, "objective missed: the VIP should be gone for at most "+seconds(d.ObjectiveSeconds))
+		lines = append(lines, "objective missed: downtime exceeded the limit of "+seconds(d.ObjectiveSeconds))
 	case d.Objective == "unknown" && d.Outage != nil && d.Outage.Seconds != nil:
-		lines = append(lines, "inconclusive: cannot tell whether that met the objective of at most "+seconds(d.ObjectiveSeconds))
+		lines = append(lines, "inconclusive: the measurement is too imprecise to compare with the limit of "+seconds(d.ObjectiveSeconds))
 	}
 	return lines
 }
@@ -322,49 +387,47 @@ func (d Drill) notes() (lines []string) {
 	if d.Hint != "" {
 		lines = append(lines, "hint: "+d.Hint)
 	}
-	for _, text := range []string{d.Cause, d.kept()} {
-		if text != "" {
-			lines = append(lines, text)
+	if d.Length == chaos.Longer {
+		lines = append(lines, "Downtime was longer than expected.")
+	}
+	for _, note := range []string{d.Cause, d.stalledConnections()} {
+		if note != "" {
+			lines = append(lines, note)
 		}
 	}
 	if d.Outage == nil {
 		return lines
 	}
 	for _, w := range d.Outage.Interruptions {
-		length := "and not back by the end"
-		if w.ToAtSeconds != nil {
-			length = "for " + text.Waited(duration(*w.ToAtSeconds-w.FromAtSeconds))
-		}
-		again := "again"
-		if w.FromAtSeconds < d.Outage.Windows[0].FromAtSeconds {
-			again = "already"
-		}
-		lines = append(lines, fmt.Sprintf("Gone %s %s after the fault, %s.", again, text.Waited(duration(w.FromAtSeconds)), length))
+		lines = append(lines, "The VIP was also down "+w.period()+".")
 	}
-	return lines
+	return append(lines, d.apiOutages()...)
 }
 
 func (d Drill) details(title string) []Grid {
 	about := Grid{Title: title, Rows: [][]string{
-		{"expected", span(d.Predicted)}, {"because", d.Predicted.Basis}, {"resolution", seconds(d.ResolutionSeconds)},
+		{"Expected:", span(d.Predicted)}, {"Basis:", d.Predicted.Basis}, {"Resolution:", seconds(d.ResolutionSeconds)},
 	}}
+	if d.Outage.measured() {
+		about.Rows = append(about.Rows, []string{"Measured:", boundsText(d.Outage.LowerSeconds, *d.Outage.UpperSeconds)})
+	}
 	if d.Outage != nil && d.Outage.Flapping {
-		about.Rows = append(about.Rows, []string{"flapping", fmt.Sprintf("%d spells of failure", len(d.Outage.Windows)-len(d.Outage.Interruptions))})
+		about.Rows = append(about.Rows, []string{"Flapping:", fmt.Sprintf("%d periods of failed probes", len(d.Outage.Windows)-len(d.Outage.Interruptions))})
 	}
 	if d.Outage != nil && d.Outage.Partial {
-		about.Rows = append(about.Rows, []string{"partial", "some probes were answered in the outage"})
+		about.Rows = append(about.Rows, []string{"Partial:", "some probes succeeded during the outage"})
 	}
 	if !d.touched() {
 		return []Grid{about}
 	}
-	phases := Grid{Header: []string{"AFTER THE FAULT", "PHASE", "NODE"}}
+	phases := Grid{Header: []string{"TIME", "EVENT", "NODE"}}
 	for _, p := range d.Phases {
-		phases.Rows = append(phases.Rows, []string{fmt.Sprintf("%+.3f s", p.AtSeconds), p.Name, p.Node})
+		phases.Rows = append(phases.Rows, []string{timestamp(p.AtSeconds), phaseTitle(p.Name), p.Node})
 	}
 	for _, u := range d.Unwatched {
-		phases.Footer = append(phases.Footer, "not watched: "+u.Name+": "+u.Why)
+		phases.Footer = append(phases.Footer, fmt.Sprintf("Could not observe %q: %s", phaseTitle(u.Name), u.Why))
 	}
-	probes := Grid{Header: []string{"PROBE", "TARGET", "GONE FOR", "SAMPLES", "LOST", "LATE", "SUSPECT"}}
+	probes := Grid{Header: []string{"PROBE", "TARGET", "DOWNTIME", "SAMPLES", "LOST", "LATE", "SUSPECT"}}
 	for _, p := range d.Probes {
 		lost := 0
 		if p.Outage != nil {
@@ -384,44 +447,38 @@ func words(r chaos.Result) string {
 	return cmp.Or(several[r], string(r))
 }
 
-// String prints the outage with its bounds: "12.63 s (12.60 - 12.84)".
+// timestamp formats the time of an event. It keeps milliseconds, because the events of a failover are that close.
+func timestamp(at float64) string { return fmt.Sprintf("%+.3fs", at) }
+
+// String returns the duration of the outage with its margin of error, as in "12.6s ±0.3s". The margin is rounded up,
+// so that the printed range contains the measured bounds.
 func (o *Outage) String() string {
-	length, bounds := o.figures()
-	if bounds != "" {
-		return length + " (" + bounds + ")"
+	if !o.measured() || o.State == string(outage.None) {
+		return o.short()
 	}
-	return length
+	value := duration(*o.Seconds)
+	shown := value.Round(text.Precision(value))
+	margin := max(shown-duration(o.LowerSeconds), duration(*o.UpperSeconds)-shown)
+	return text.Seconds(shown) + " ±" + text.Seconds(roundUp(margin, text.Precision(max(value, margin))))
 }
 
-// figures are the length of the outage, and its bounds if it has any. These are rounded outwards, so that the truth lies
-// between the printed ones too.
-func (o *Outage) figures() (length, bounds string) {
+// lessThan describes an outage of which only the upper bound is known.
+func lessThan(upper float64) string { return "less than " + text.Seconds(upperBound(upper)) }
+
+// short returns the duration of the outage without its margin of error.
+func (o *Outage) short() string {
 	switch {
 	case o == nil:
-		return "not measured", ""
+		return "not measured"
 	case o.State == string(outage.None) && o.UpperSeconds != nil:
-		return lessThan(*o.UpperSeconds), ""
-	case o.State == string(outage.Open):
-		return "not back after " + outward(o.LowerSeconds, digits(o.LowerSeconds), math.Floor) + " s", ""
+		return "<" + text.Seconds(upperBound(*o.UpperSeconds))
+	case o.State == string(outage.Open), o.Seconds != nil && o.UpperSeconds == nil:
+		return ">" + text.Seconds(lowerBound(o.LowerSeconds))
 	case o.Seconds == nil:
-		return o.State, ""
+		return "unknown"
+	default:
+		return seconds(*o.Seconds)
 	}
-	n, upper := digits(*o.Seconds), "..."
-	if o.UpperSeconds != nil {
-		upper = outward(*o.UpperSeconds, n, math.Ceil)
-	}
-	return fmt.Sprintf("%.*f s", n, *o.Seconds), outward(o.LowerSeconds, n, math.Floor) + " - " + upper
-}
-
-// lessThan is the length of an outage of which only the upper bound is known.
-func lessThan(upper float64) string {
-	return "less than " + outward(upper, digits(upper), math.Ceil) + " s"
-}
-
-// short is the length alone.
-func (o *Outage) short() string {
-	length, _ := o.figures()
-	return length
 }
 
 // all is String, and how long it was gone later.
@@ -431,50 +488,40 @@ func (o *Outage) all() string {
 		return length
 	}
 	for _, w := range o.Interruptions {
-		if w.ToAtSeconds == nil {
-			return length + ", and again until the end"
-		}
-		length += ", and again " + text.Waited(duration(*w.ToAtSeconds-w.FromAtSeconds))
+		length += ", and " + w.period()
 	}
 	return length
 }
 
-// digits is how many decimals a length deserves: hundredths of a second,
-// milliseconds below one.
-func digits(seconds float64) int {
-	if seconds < 1 {
-		return 3
-	}
-	return 2
-}
+// boundsText formats a range, rounded outward.
+func boundsText(lower, upper float64) string { return text.Range(lowerBound(lower), upperBound(upper)) }
 
-// outward rounds in one direction. It counts whole nanoseconds, because the float 2.03 would be rounded down to 2.02.
-func outward(seconds float64, digits int, round func(float64) float64) string {
-	scale := math.Pow10(9 - digits)
-	ns := math.Round(seconds * 1e9)
-	return fmt.Sprintf("%.*f", digits, round(ns/scale)*scale/1e9)
-}
+// lowerBound rounds a number of seconds down to the displayed precision.
+func lowerBound(s float64) time.Duration { return duration(s).Truncate(text.Precision(duration(s))) }
+
+// upperBound rounds a number of seconds up to the displayed precision.
+func upperBound(s float64) time.Duration { return roundUp(duration(s), text.Precision(duration(s))) }
+
+func roundUp(d, unit time.Duration) time.Duration { return (d + unit - 1).Truncate(unit) }
 
 // seconds formats a number of seconds.
 func seconds(s float64) string { return text.Seconds(duration(s)) }
 
-// Span prints a prediction: "40 - 60 s", "under 1 s", "no time".
+// Span formats a prediction: "40-60s", "under 1s" or "0s".
 func Span(p vip.Prediction) string { return span(checks.NewPrediction(p)) }
 
-// span rounds outwards, to tenths.
+// span formats a prediction, rounded outward to tenths of a second.
 func span(p checks.Prediction) string {
-	tenths := func(s float64, round func(float64) float64) string {
-		return text.Figure(time.Duration(round(math.Round(s*1e9)/1e8)) * 100 * time.Millisecond)
-	}
-	upper := tenths(p.UpperSeconds, math.Ceil) + " s"
+	const tenth = 100 * time.Millisecond
+	lower, upper := duration(p.LowerSeconds).Truncate(tenth), roundUp(duration(p.UpperSeconds), tenth)
 	switch {
 	case p.Basis == "":
 		return "unknown"
 	case p.UpperSeconds == 0:
-		return "no time"
+		return "0s"
 	case p.LowerSeconds == 0:
-		return "under " + upper
+		return "under " + text.Seconds(upper)
 	default:
-		return tenths(p.LowerSeconds, math.Floor) + " - " + upper
+		return text.Range(lower, upper)
 	}
 }

@@ -2,8 +2,6 @@ package report
 
 import (
 	"fmt"
-
-	"github.com/vipctl/vipctl/internal/text"
 )
 
 // FailoverReport says which VIPs were moved.
@@ -30,13 +28,13 @@ func NewFailover() *FailoverReport { return &FailoverReport{meta(KindFailover), 
 // Grids has a sentence for each move.
 func (r *FailoverReport) Grids(bool) (all []Grid) {
 	for _, m := range r.Moves {
-		failed := "It answers again."
+		failed := "The VIP is reachable again."
 		switch {
 		case m.UpperSeconds == nil:
 		case *m.LowerSeconds == 0:
-			failed = "New connections failed for less than " + text.Seconds(duration(*m.UpperSeconds)) + "."
+			failed = "Downtime was " + lessThan(*m.UpperSeconds) + "."
 		default:
-			failed = fmt.Sprintf("New connections failed for %s - %s.", text.Figure(duration(*m.LowerSeconds)), text.Seconds(duration(*m.UpperSeconds)))
+			failed = "Downtime was " + boundsText(*m.LowerSeconds, *m.UpperSeconds) + "."
 		}
 		all = append(all, Grid{Title: fmt.Sprintf("%s moved from %s to %s. %s", m.VIP, m.From, m.To, failed)})
 	}

@@ -76,7 +76,7 @@ func (d *DoctorReport) testcase(r checks.Result) junit.Testcase {
 		t.SystemOut = &junit.Output{Data: text.PrintableLines(found)}
 	case r.Status == checks.Pass:
 	case len(cause) > 0:
-		t.Skipped = &junit.Result{Message: "because of another problem: " + cause[0]}
+		t.Skipped = &junit.Result{Message: "caused by another problem: " + cause[0]}
 	case r.Status == checks.Unknown:
 		t.Error = &junit.Result{Message: r.Message, Type: r.ID}
 	default:
@@ -89,12 +89,16 @@ func (d *DoctorReport) testcase(r checks.Result) junit.Testcase {
 // if the drill is inconclusive.
 func (r *DrillReport) Suites() []junit.Testsuite {
 	suite := junit.Testsuite{Name: "failover of " + r.VIP}
+	class := "vipctl.failover-test"
+	if r.Roll != nil {
+		class = "vipctl.roll"
+	}
 	suite.SetTimestamp(r.StartedAt)
 	gone := 0.0
 	for _, d := range r.Drills {
-		t := junit.Testcase{Name: fmt.Sprintf("%s, round %d", d.Mode, d.Round), Classname: "vipctl.failover-test", SystemOut: &junit.Output{Data: text.PrintableLines(append([]string{d.sentence()}, d.remarks("")...))}}
+		t := junit.Testcase{Name: fmt.Sprintf("%s, round %d", d.Mode, d.Round), Classname: class, SystemOut: &junit.Output{Data: text.PrintableLines(append([]string{d.sentence()}, d.remarks("")...))}}
 		if r.Roll != nil {
-			t.Name, t.Classname = d.Target, "vipctl.roll"
+			t.Name = d.Target
 		}
 		if d.Outage != nil && d.Outage.Seconds != nil {
 			t.Time = fmt.Sprintf("%.3f", *d.Outage.Seconds)
@@ -114,7 +118,7 @@ func (r *DrillReport) Suites() []junit.Testsuite {
 	}
 	suite.Time = fmt.Sprintf("%.3f", gone)
 	if r.Error != "" {
-		suite.AddTestcase(junit.Testcase{Name: "the drills are done", Classname: "vipctl.failover-test", Error: &junit.Result{Message: r.Error, Data: text.Printable(r.Hint)}})
+		suite.AddTestcase(junit.Testcase{Name: "the run completes", Classname: class, Error: &junit.Result{Message: r.Error, Data: text.Printable(r.Hint)}})
 	}
 	return []junit.Testsuite{suite}
 }
@@ -128,7 +132,7 @@ func (l *List[D]) Suites() (all []junit.Testsuite) {
 		if i.Failure != nil {
 			suite := junit.Testsuite{Name: i.Failure.Context}
 			suite.AddTestcase(junit.Testcase{
-				Name: "the cluster can be asked", Classname: "vipctl",
+				Name: "the cluster is reachable", Classname: "vipctl",
 				Error: &junit.Result{Message: i.Failure.Error, Data: i.Failure.Hint},
 			})
 			all = append(all, suite)

@@ -4,6 +4,8 @@ import (
 	"io"
 	"slices"
 	"strings"
+
+	"github.com/vipctl/vipctl/internal/text"
 )
 
 // writeMarkdown prints a document's tables as those of GitHub and GitLab.
@@ -33,7 +35,11 @@ func writeMarkdown(_ Style, w io.Writer, doc any) error {
 			}
 		}
 		for _, line := range g.Footer {
-			out.WriteString(markdown(line) + "\n\n")
+			if strings.HasPrefix(line, "$ ") { // an indented code block needs no escaping
+				out.WriteString("    " + text.Printable(line) + "\n\n")
+			} else if line != "" {
+				out.WriteString(markdown(line) + "\n\n")
+			}
 		}
 	}
 	return writePrintable(w, strings.TrimRight(out.String(), "\n")+"\n")

@@ -2,6 +2,7 @@ package report
 
 import (
 	"encoding/json"
+	"strings"
 
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
@@ -85,13 +86,13 @@ func NewPowerTest(state PowerState) *PowerTest {
 
 // Grids shows the verdict, and what it rests on.
 func (p *PowerTest) Grids(bool) []Grid {
-	offered := map[bool]string{true: "offered", false: "not offered"}
+	supported := map[bool]string{true: "supported", false: "not supported"}
 	return []Grid{
-		{Title: p.Verdict + ": " + p.Reason},
-		{Rows: [][]string{{"power", p.Power}, {"switch on", offered[p.CanOn]}, {"switch off", offered[p.CanOff]}}},
-		{Header: []string{"MACHINE", "UUID", "SERIAL", "NAME"}, Rows: [][]string{
-			{"of the switch", p.Machine.UUID, p.Machine.Serial, p.Machine.Name},
-			{"of the node", p.NodeMachine.UUID, p.NodeMachine.Serial, p.Node},
+		{Title: strings.ToUpper(p.Verdict) + ": " + p.Reason},
+		{Rows: [][]string{{"Power state:", p.Power}, {"Power-on:", supported[p.CanOn]}, {"Power-off:", supported[p.CanOff]}}},
+		{Header: []string{"SOURCE", "UUID", "SERIAL", "NAME"}, Rows: [][]string{
+			{"controller", p.Machine.UUID, p.Machine.Serial, p.Machine.Name},
+			{"Talos", p.NodeMachine.UUID, p.NodeMachine.Serial, p.Node},
 		}},
 	}
 }

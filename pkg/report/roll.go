@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 	"time"
 
@@ -17,30 +18,22 @@ type Roll struct {
 	Left []string `json:"left"`
 }
 
-// Back says how long the last node was gone, and the VIP.
+// Back reports the result for the most recent node: when it was back, and the downtime of the VIPs.
 func (r *DrillReport) Back() string {
 	last := r.Drills[len(r.Drills)-1]
-	did, vip := "done", " stayed on "
+	node, owner := last.Target+" is done.", cmp.Or(last.NewOwner, "an unknown node")
 	if back := last.backAfter(); back != "" {
-		did = "back after " + back
+		node = last.Target + " is back after " + back + "."
 	}
-	if gone := last.goneFor(); gone != "" {
-		vip = " was gone for " + gone + ", and is on "
+	vip := fmt.Sprintf("%s stayed on %s.", r.VIP, owner)
+	if downtime := last.goneFor(); downtime != "" {
+		vip = fmt.Sprintf("%s is on %s (downtime %s).", r.VIP, owner, downtime)
 	}
-	return last.Target + " is " + did + ", the cluster has recovered; " + r.VIP + vip + cmp.Or(last.NewOwner, "?") + last.unready() + otherVIPs([]Drill{last})
+	return strings.Join(slices.Concat([]string{node, vip}, last.apiOutages(), otherVIPs([]Drill{last})), " ")
 }
 
-// unready says how long the Kubernetes API refused requests on the VIP, if that is seconds longer than connections failed; else "".
-func (d Drill) unready() string {
-	p := d.probe(chaos.HTTPS)
-	if p == nil || p.Outage == nil || p.Outage.Seconds == nil || *p.Outage.Seconds < d.Outage.most()+2 {
-		return ""
-	}
-	return ", where the Kubernetes API did not answer for " + p.Outage.short()
-}
-
-// otherVIPs says for how long the other VIPs of the cluster were gone in the drills; "" if there are none.
-func otherVIPs(drills []Drill) (said string) {
+// otherVIPs returns a sentence on the downtime of each additional VIP of the cluster.
+func otherVIPs(drills []Drill) (lines []string) {
 	var vips []string
 	gone := map[string]float64{}
 	for _, d := range drills {
@@ -56,16 +49,21 @@ func otherVIPs(drills []Drill) (said string) {
 		}
 	}
 	for _, vip := range vips {
-		switch most := gone[vip]; {
-		case math.IsInf(most, 1):
-			said += "; how long " + vip + " was gone is unknown"
-		case most > 0:
-			said += "; " + vip + " was gone for " + lessThan(most)
-		default:
-			said += "; " + vip + " answered every probe"
-		}
+		lines = append(lines, totalDowntime(vip, gone[vip]))
 	}
-	return said
+	return lines
+}
+
+// totalDowntime describes the upper bound of a VIP's downtime, which is infinite if it is unknown.
+func totalDowntime(vip string, most float64) string {
+	switch {
+	case math.IsInf(most, 1):
+		return "The downtime of " + vip + " is unknown."
+	case most > 0:
+		return vip + " was down for " + lessThan(most) + " in total."
+	default:
+		return "No probe of " + vip + " failed."
+	}
 }
 
 // most returns how long it was gone at most, including interruptions. It is infinite if that is unknown.
@@ -80,19 +78,25 @@ func (o *Outage) most() float64 {
 	return most
 }
 
-// turn is a node's row: its name, after how long it was back, which node has the VIP, and for how long that was gone.
-func (d Drill) turn() []string {
-	if !d.touched() {
-		return []string{d.Target, "-", "-", "-", words(d.Result)}
+// rollResults returns a table with a row for each node. Nodes that pass a dry run have no row.
+func (r *DrillReport) rollResults() Grid {
+	g := Grid{Header: []string{"NODE", "BACK AFTER", "VIP OWNER", "VIP DOWNTIME", "RESULT"}}
+	for _, d := range r.Drills {
+		result := verdict(d.Result, r.DryRun)
+		if d.touched() {
+			g.Rows = append(g.Rows, []string{d.Target, cmp.Or(d.backAfter(), "-"), cmp.Or(d.NewOwner, "?"), cmp.Or(d.goneFor(), "none"), result})
+		} else if d.Result != chaos.ResultPass {
+			g.Rows = append(g.Rows, []string{d.Target, "-", "-", "-", result})
+		}
 	}
-	return []string{d.Target, cmp.Or(d.backAfter(), "-"), cmp.Or(d.NewOwner, "?"), cmp.Or(d.goneFor(), "no time"), words(d.Result)}
+	return g
 }
 
 // backAfter is how long the node did not answer, or "".
 func (d Drill) backAfter() (back string) {
 	for _, p := range d.Phases {
 		if p.Name == chaos.TargetAnswers {
-			back = duration(p.AtSeconds).Round(time.Second).String()
+			back = text.Seconds(duration(p.AtSeconds).Round(time.Second))
 		}
 	}
 	return back
@@ -106,22 +110,26 @@ func (d Drill) goneFor() string {
 	return d.Outage.short()
 }
 
-// rolled sums up a roll.
-func (r *DrillReport) rolled() string {
-	line := fmt.Sprintf("%d of %s done", len(r.Roll.Done), text.Count(len(r.Roll.Done)+len(r.Roll.Left), "node", "nodes"))
-	if len(r.Roll.Left) > 0 {
-		line += "; left: " + strings.Join(r.Roll.Left, ", ") + " (vipctl roll --continue)"
-	}
+// rollProgress reports how many nodes are done.
+func (r *DrillReport) rollProgress() string {
+	return fmt.Sprintf("%d of %s done.", len(r.Roll.Done), text.Count(len(r.Roll.Done)+len(r.Roll.Left), "node", "nodes"))
+}
+
+// rollSummary reports the progress of a roll, its total downtime, and how to resume it.
+func (r *DrillReport) rollSummary() []string {
+	lines := []string{r.rollProgress()}
 	gone := 0.0
 	for _, d := range r.Drills {
 		if most := d.Outage.most(); d.touched() && (math.IsInf(most, 1) || d.NewOwner != d.OldOwner || d.Outage.Lost > 0) {
 			gone += most
 		}
 	}
-	if math.IsInf(gone, 1) {
-		line += ". It is not known how long " + r.VIP + " was gone"
-	} else if gone > 0 {
-		line += ". " + r.VIP + " was gone for " + lessThan(gone) + " in total"
+	if gone > 0 {
+		lines[0] += " " + totalDowntime(r.VIP, gone)
 	}
-	return line + otherVIPs(r.Drills) + "."
+	lines = append(lines, otherVIPs(r.Drills)...)
+	if len(r.Roll.Left) > 0 {
+		lines = append(lines, "To resume with "+text.List(r.Roll.Left)+":", "$ vipctl roll --continue")
+	}
+	return lines
 }

@@ -1,8 +1,8 @@
 package report
 
 import (
+	"cmp"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/vipctl/vipctl/internal/text"
@@ -68,7 +68,7 @@ func (l *RunList) Names() (ids []string) {
 
 // Grids shows a row for each drill, and one for a whole roll.
 func (l *RunList) Grids(wide bool) []Grid {
-	g := Grid{Header: []string{"RUN", "BEGAN", "CONTEXT", "MODE", "FROM", "TO", "GONE FOR", "EXPECTED", "RESULT"}}
+	g := Grid{Header: []string{"RUN", "STARTED", "CONTEXT", "MODE", "FROM", "TO", "DOWNTIME", "EXPECTED", "RESULT"}}
 	format := "Jan 02 15:04"
 	if wide {
 		format = "2006-01-02 15:04"
@@ -84,25 +84,19 @@ func (l *RunList) Grids(wide bool) []Grid {
 			drills[0].Result = r.Result
 		}
 		for _, d := range drills {
-			result := words(d.Result)
-			switch {
-			case r.DryRun && d.Result == chaos.ResultPass:
-				result = "dry run"
-			case result == "":
-				result = "no report"
-			}
+			result := cmp.Or(verdict(d.Result, r.DryRun), "no report")
 			gone, expected := "", ""
 			if d.Outage != nil {
-				gone, expected = strings.Replace(d.Outage.short(), "less than ", "< ", 1), span(d.Predicted)
+				gone, expected = d.Outage.short(), span(d.Predicted)
 			}
 			g.Rows = append(g.Rows, []string{r.RunID, began, r.Context, d.Mode, d.OldOwner, d.NewOwner, gone, expected, result})
 		}
 		if r.Unfinished {
-			g.Footer = append(g.Footer, "warning: "+r.RunID+" did not end well or is still running: vipctl recover "+text.ShellQuote(r.RunID))
+			g.Footer = append(g.Footer, "warning: a run did not finish or is still running. To restore the cluster:", "$ vipctl recover "+text.ShellQuote(r.RunID))
 		}
 	}
 	if len(l.Items) == 0 {
-		return []Grid{{Title: "There are no runs yet: vipctl failover-test starts one."}}
+		return []Grid{{Title: "No runs found. Use \"vipctl failover-test\" to run a drill."}}
 	}
 	if !wide {
 		g = g.without("CONTEXT", "FROM", "TO", "EXPECTED")

@@ -38,11 +38,11 @@ func NewSelftest(m outage.Measurement, fault, length, resolution time.Duration) 
 
 // Grids says it in two lines.
 func (s *Selftest) Grids(bool) []Grid {
-	verdict := "This machine can measure a failover: it detects every outage of " + seconds(s.ResolutionSeconds) + " or more."
+	verdict := "PASS: This machine can measure failovers. It detects outages of " + seconds(s.ResolutionSeconds) + " or longer."
 	if !s.Good {
-		verdict = "Do not trust what this machine measures now: try a less busy one."
+		verdict = "FAIL: Measurements on this machine are unreliable. Use a less busy machine."
 	}
 	return []Grid{{Title: verdict, Footer: []string{
-		fmt.Sprintf("An outage of %.3fs was measured as %s; %d of %d probes were sent too late.", s.TrueSeconds, s.Outage, s.Suspect, s.Samples),
+		fmt.Sprintf("A %s outage was measured as %s. %d of %d probes were sent late.", seconds(s.TrueSeconds), s.Outage, s.Suspect, s.Samples),
 	}}}
 }

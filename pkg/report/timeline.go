@@ -70,7 +70,7 @@ func (d Drill) last() (end float64) {
 func (d Drill) timelineTo(end float64, owners []stretch) timeline {
 	margin := max(0.1, 0.3*end)
 	t := timeline{From: -margin, To: end + margin}
-	t.add("leads etcd", d.leaders(t)...)
+	t.add("etcd leader", d.leaders(t)...)
 	for _, p := range d.Probes {
 		if p.Outage == nil {
 			continue

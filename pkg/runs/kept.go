@@ -40,7 +40,7 @@ func kept(id string) *Run { return &Run{ID: id, Path: filepath.Join(home(), id)}
 type UnreadableError struct{ Path string }
 
 func (e *UnreadableError) Error() string {
-	return fmt.Sprintf("you may not read %s, so it is not known whether a drill left something to undo", e.Path)
+	return fmt.Sprintf("cannot check for unfinished runs: permission denied on %s", e.Path)
 }
 
 // Unwrap returns fs.ErrPermission.
@@ -55,7 +55,7 @@ func (e *UnreadableError) Hint() string {
 	case strings.HasPrefix(home(), e.Path): // it is the directory of all runs
 		undo = fmt.Sprintf("sudo env XDG_STATE_HOME=%s vipctl recover", text.ShellQuote(xdg.StateHome))
 	}
-	return fmt.Sprintf(`%s; from then on you may read them after: sudo chown -R "$USER" %s`, undo, text.ShellQuote(own))
+	return fmt.Sprintf(`first run: %s. Then, to make the runs readable, run: sudo chown -R "$USER" %s`, undo, text.ShellQuote(own))
 }
 
 // Unreadable returns an *UnreadableError if there are runs that this user may not read, else nil.
@@ -100,7 +100,7 @@ func Find(run string) (*Run, error) {
 	if run == Last {
 		all := All()
 		if len(all) == 0 {
-			return nil, cmp.Or(Unreadable(), errors.New("there is no run yet"))
+			return nil, cmp.Or(Unreadable(), errors.New("no runs found"))
 		}
 		run = all[len(all)-1]
 	}
@@ -114,7 +114,7 @@ func Find(run string) (*Run, error) {
 		return nil, denied(dir)
 	}
 	if err != nil || !info.IsDir() {
-		return nil, fmt.Errorf("there is no run %s", run)
+		return nil, fmt.Errorf("run %s not found", run)
 	}
 	if dir, err = filepath.Abs(dir); err != nil { // its last part is the ID
 		return nil, err

@@ -10,11 +10,11 @@ import (
 // BusyError says that another drill on the same cluster is running on this machine.
 type BusyError struct{ Lock string }
 
-func (e *BusyError) Error() string { return "another drill on this cluster is running on this machine" }
+func (e *BusyError) Error() string { return "another drill started from this machine is running on this cluster" }
 
 // Hint says what to do.
 func (e *BusyError) Hint() string {
-	return fmt.Sprintf("one drill at a time: wait until it ends (lock: %s)", e.Lock)
+	return fmt.Sprintf("wait for the other drill to finish (lock file: %s)", e.Lock)
 }
 
 // Lock is LockAs for a holder without a name.

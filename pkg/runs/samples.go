@@ -98,7 +98,7 @@ func (r *Run) Samples() iter.Seq2[Sample, error] {
 			n++
 		}
 		if err := cmp.Or(lines.Err(), unread); err != nil {
-			yield(Sample{}, fmt.Errorf("%s of run %s, after %d samples: %w", samplesName, r.ID, n, err))
+			yield(Sample{}, fmt.Errorf("cannot read %s of run %s after %d samples: %w", samplesName, r.ID, n, err))
 		}
 	}
 }

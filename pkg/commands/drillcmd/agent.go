@@ -15,14 +15,19 @@ func newAgentCommand(f *factory.Factory) *cobra.Command {
 	var options agentd.Options
 	cmd := &cobra.Command{
 		Use:   "agent",
-		Short: "Move the VIP within a second after a crash; runs on the control-plane nodes",
-		Long: `agent moves the VIP to the next node if its owner dies, within a second instead of a minute.
-It must run on every control-plane node, where it finds the certificates of etcd. It needs
-no other credential and opens no port. Install it in the cluster:
+		Short: "Run the fast failover agent on a control plane node",
+		Long: `agent moves the VIP to the next node when its owner crashes, without waiting for
+the owner's etcd lease to expire. A failover then takes seconds instead of up to
+a minute. It takes longer if the owner is also the etcd leader, because etcd
+must elect a new leader first. See docs/measurements.md for measured times.
 
-  kubectl apply -f https://github.com/vipctl/vipctl/releases/latest/download/agent.yaml
+Run the agent on every control plane node. Only the agent on the etcd leader
+moves the VIP. It authenticates with the node's etcd client certificate, which
+gives it full access to etcd. It opens no port unless --listen is set.
 
-Of all agents, only the one beside etcd's leader acts.`,
+To install the agent, run:
+
+  $ kubectl apply -f https://github.com/vipctl/vipctl/releases/latest/download/agent.yaml`,
 		Example: `  vipctl agent
   vipctl agent --listen :9634`,
 		Args: cli.NoArgs,

@@ -47,8 +47,8 @@ type disturbance struct {
 // canConfirm refuses a drill if there is no terminal on which to confirm it.
 func (o *disturbOptions) canConfirm(streams *cli.Streams) error {
 	if !o.Yes && !o.DryRun && !streams.Interactive {
-		return cli.WithHint(cli.Usagef("a drill must be confirmed, but there is no terminal to ask on"),
-			"add --yes, or see what would happen with --dry-run")
+		return cli.WithHint(cli.Usagef("--yes is required when not running interactively"),
+			"add --yes to proceed, or --dry-run to preview the steps")
 	}
 	return nil
 }
@@ -62,7 +62,7 @@ func disturb(ctx context.Context, f *factory.Factory, opts disturbOptions, allVI
 		return &cli.RefusedError{Err: err}
 	}
 	WarnOfUnfinished(f.Streams, "")
-	stop := f.Streams.Waiting("looking at the cluster")
+	stop := f.Streams.Waiting("Checking the cluster")
 	w, err := connectDrillWorld(ctx, f, allVIPs)
 	stop()
 	if err != nil {
@@ -87,7 +87,7 @@ func disturb(ctx context.Context, f *factory.Factory, opts disturbOptions, allVI
 
 // locked calls do while the cluster is locked.
 func (d *disturbance) locked(ctx context.Context, do func(context.Context, *disturbance) error) (err error) {
-	stop := d.streams.Waiting("looking at the cluster")
+	stop := d.streams.Waiting("Checking the cluster")
 	defer stop()
 	if d.first, err = d.initialState(ctx); err != nil {
 		return err
@@ -122,7 +122,7 @@ func (d *disturbance) announce(ctx context.Context, drills []chaos.Drill, plan [
 	if err := d.checkRole(drills); err != nil {
 		return err
 	}
-	stop := d.streams.Waiting("looking at the cluster")
+	stop := d.streams.Waiting("Running preflight checks")
 	accepted, err := d.checkDrills(ctx, d.first, drills)
 	stop()
 	if err != nil {
@@ -130,19 +130,23 @@ func (d *disturbance) announce(ctx context.Context, drills []chaos.Drill, plan [
 	}
 	d.doc.Accepted = checks.Objections(accepted)
 	for _, line := range plan {
+		if strings.HasPrefix(line, "$ ") {
+			d.streams.WriteLines([]string{line}) // commands are never wrapped
+			continue
+		}
 		d.streams.Errorf("%s", line)
 	}
 	for _, b := range accepted {
-		d.streams.Errorf("accepted (%s): %s", b.ID, b.Reason)
+		d.streams.Errorf("warning: overriding %s: %s", b.ID, b.Reason)
 	}
 	if slices.ContainsFunc(accepted, func(b checks.Blocker) bool { return b.ID == checks.BlockerSuccessor }) {
-		d.streams.Errorf("warning: without a successor, the Kubernetes API can stay down until the node is back, regardless of the expected downtime")
+		d.streams.Errorf("warning: no other node can take over the VIP, so the Kubernetes API may stay down until the node is back, regardless of the expected downtime")
 	}
 	for _, node := range d.unproved {
-		d.streams.Errorf("The power switch of %s does not identify its machine: make sure that the configuration file names the right one.", node)
+		d.streams.Errorf("warning: the power controller for %s reports no machine identity. Check that the config file points to the correct machine.", node)
 	}
 	if d.noLease != "" {
-		d.streams.Errorf("Only drills from this machine are blocked meanwhile, because Kubernetes grants no Lease: %s.", d.noLease)
+		d.streams.Errorf("warning: runs started from other machines are not blocked, because the Kubernetes Lease could not be acquired: %s", d.noLease)
 	}
 	if d.Yes || d.DryRun {
 		return nil
@@ -213,9 +217,11 @@ func (w *drillWorld) checkRole(drills []chaos.Drill) error {
 	isAdmin, movesLeader := factory.HasRole(w.Talosconfig, "os:admin"), func(d chaos.Drill) bool { return d.Mode.OnLeader }
 	switch roles := strings.Join(w.Talosconfig.Roles(), ", "); {
 	case !isAdmin && !factory.HasRole(w.Talosconfig, "os:operator"):
-		return cli.WithHint(cli.Refusef("the role %s may not disturb a node", roles), "talosctl -n NODE config new FILE --roles os:operator, and --talosconfig FILE")
+		return cli.WithHint(cli.Refusef("disrupting a node requires the os:operator or os:admin role (current roles: %s)", roles),
+			"create a talosconfig for --talosconfig with: talosctl -n NODE config new FILE --roles os:operator")
 	case !isAdmin && slices.ContainsFunc(drills, movesLeader):
-		return cli.WithHint(cli.Refusef("the role %s may not move etcd's lead", roles), "talosctl -n NODE config new FILE --roles os:admin, and --talosconfig FILE")
+		return cli.WithHint(cli.Refusef("transferring etcd leadership requires the os:admin role (current roles: %s)", roles),
+			"create a talosconfig for --talosconfig with: talosctl -n NODE config new FILE --roles os:admin")
 	}
 	return nil
 }
@@ -224,7 +230,7 @@ func (w *drillWorld) checkRole(drills []chaos.Drill) error {
 func confirm(ctx context.Context, streams *cli.Streams, node string) error {
 	typed, err := answerTo(ctx, streams, "Type "+node+" to continue: ")
 	if err == nil && typed != node {
-		return cli.WithHint(cli.Refusef("not confirmed: %q is not %s", typed, node), "nothing was touched")
+		return cli.WithHint(cli.Refusef("not confirmed: %q does not match %s", typed, node), "no changes were made")
 	}
 	return err
 }
@@ -239,5 +245,5 @@ func answerTo(ctx context.Context, streams *cli.Streams, question string) (strin
 }
 
 func stateError(err error) error {
-	return cli.WithHint(fmt.Errorf("the run's state cannot be saved: %w", err), "set XDG_STATE_HOME to a directory that you can write to")
+	return cli.WithHint(fmt.Errorf("cannot save the state of the run: %w", err), "set XDG_STATE_HOME to a writable directory")
 }

@@ -67,7 +67,7 @@ func endingBy(err error) ending {
 // interruption says how far a run came that Ctrl-C ended between two drills.
 func interruption(done []report.Drill) string {
 	if len(done) == 0 {
-		return "interrupted: nothing was touched"
+		return "interrupted before any node was disrupted"
 	}
 	return "interrupted after " + done[len(done)-1].Target
 }
@@ -100,6 +100,9 @@ func finishDrills(f *factory.Factory, run *runs.Run, doc *report.DrillReport, er
 	forPeople := f.ForPeople()
 	if forPeople && len(doc.Drills) == 0 && err != nil {
 		return &cli.CodeError{Code: worst.code, Err: errors.Join(err, failed)}
+	}
+	if forPeople && f.Streams.Width() != 0 {
+		f.Streams.Errorf("") // separates the result from the progress lines
 	}
 	failed = errors.Join(failed, f.Write(doc))
 	isOneScreen := forPeople && f.Streams.Width() != 0 // stdout and stderr are one terminal, which already has the errors

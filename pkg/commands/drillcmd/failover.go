@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/vipctl/vipctl/internal/cli"
 	"github.com/vipctl/vipctl/internal/factory"
@@ -31,18 +32,19 @@ func newFailoverCommand(f *factory.Factory) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "failover",
 		Short: "Move the VIP to the next node now",
-		Long: `failover moves the VIP from its owner to the next node in the election: before you work on
-the owner, or during an outage. It then says for how long new connections failed.
+		Long: `failover moves the VIP from its owner to the next node in the election and
+reports the downtime. Use it before maintenance on the owner, or during an
+outage. It refuses to move the VIP if no other node can serve it.
 
-With the role os:admin it ends the owner's lease in etcd, which takes some milliseconds.
-With os:operator, or through a proxy such as Omni, it restarts the owner's kubelet, which
-does not help if the owner is dead. It refuses if no other node would serve the VIP.
+With the os:admin role, failover revokes the owner's etcd lease, which takes
+milliseconds. With os:operator, or through a proxy such as Omni, it restarts the
+owner's kubelet instead. That method does not work if the owner is down.
 
-To have this done by itself after a crash, run vipctl monitor --fast-failover. To find out
-how long a crash takes without it, run vipctl failover-test.`,
+To fail over automatically after a crash, use "vipctl monitor --fast-failover".
+To measure the downtime of a reboot or crash, use "vipctl failover-test".`,
 		Example: `  vipctl failover
   vipctl failover --vip 10.5.0.50 --yes`,
-		Args: cli.NoArgs,
+		Args: failoverArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if !cmd.Flags().Changed("timeout") { // a dead node must not prolong the outage
 				f.Flags.Timeout = 2 * time.Second
@@ -50,19 +52,40 @@ how long a crash takes without it, run vipctl failover-test.`,
 			return moveVIPs(cmd.Context(), f, yes)
 		},
 	}
-	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "skip the confirmation prompt")
+	cmd.SetFlagErrorFunc(failoverFlagError)
 	return cmd
+}
+
+// suggestFailoverTest is the hint for a command line that confuses failover with failover-test.
+const suggestFailoverTest = `did you mean "vipctl failover-test"?`
+
+// failoverArgs rejects all arguments, and suggests failover-test for "failover test".
+func failoverArgs(cmd *cobra.Command, args []string) error {
+	if len(args) > 0 && args[0] == "test" {
+		return cli.WithHint(cli.Usagef("unknown command %q for %q", args[0], cmd.CommandPath()), suggestFailoverTest)
+	}
+	return cli.NoArgs(cmd, args)
+}
+
+// failoverFlagError suggests failover-test for an unknown flag that belongs to that command.
+func failoverFlagError(cmd *cobra.Command, err error) error {
+	unknown, isUnknown := errors.AsType[*pflag.NotExistError](err)
+	if isUnknown && slices.Contains([]string{"mode", "m", "rounds", "max-outage"}, unknown.GetSpecifiedName()) {
+		return cli.WithHint(&cli.UsageError{Err: err}, suggestFailoverTest)
+	}
+	return cmd.Parent().FlagErrorFunc()(cmd, err)
 }
 
 // moveVIPs moves the VIPs that --vip names, or all that one node has.
 func moveVIPs(ctx context.Context, f *factory.Factory, yes bool) error {
 	if !yes && !f.Streams.Interactive {
-		return cli.WithHint(cli.Usagef("a failover must be confirmed, but there is no terminal to ask on"), "add --yes")
+		return cli.WithHint(cli.Usagef("--yes is required when not running interactively"), "add --yes to move the VIP without a prompt")
 	}
 	if err := mayMove(f); err != nil {
 		return err
 	}
-	stop := f.Streams.Waiting("looking at the cluster")
+	stop := f.Streams.Waiting("Checking the cluster")
 	defer stop()
 	o, err := f.Observer(factory.Question{Facts: talos.Everything, QueueIfAdmin: true})
 	if err != nil {
@@ -81,23 +104,23 @@ func moveVIPs(ctx context.Context, f *factory.Factory, yes bool) error {
 		return cli.Refusef("no node has a VIP configured")
 	}
 	for _, m := range moves {
-		f.Streams.Errorf("This moves %s from %s to %s. Open connections to it break.", m.vip.Addr(), m.from, cmp.Or(m.to, "another node"))
+		f.Streams.Errorf("This will move %s from %s to %s. Open connections to the VIP will be dropped.", m.vip.Addr(), m.from, cmp.Or(m.to, "another node"))
 		if len(m.alsoOn) > 0 {
-			f.Streams.Errorf("warning: %s %s it too, and will keep it: vipctl doctor says why", text.List(m.alsoOn), text.Verb(m.alsoOn, "has", "have"))
+			f.Streams.Errorf("warning: the VIP is also assigned to %s and will not be removed there. Run \"vipctl doctor\" for details.", text.List(m.alsoOn))
 		}
 	}
 	if !yes {
-		answer, err := answerTo(ctx, f.Streams, "Continue? ")
+		answer, err := answerTo(ctx, f.Streams, "Continue? [y/N] ")
 		if err != nil {
 			return err
 		}
 		if !slices.Contains([]string{"y", "yes"}, strings.ToLower(answer)) {
-			return cli.WithHint(cli.Refusef("not confirmed"), "answer yes; nothing was touched")
+			return cli.WithHint(cli.Refusef("not confirmed"), "no changes were made; type yes to confirm")
 		}
 	}
 	doc := report.NewFailover()
 	for _, m := range moves {
-		stop := f.Streams.Waiting("moving " + m.vip.Addr().String())
+		stop := f.Streams.Waiting("Moving " + m.vip.Addr().String())
 		done, err := m.do(ctx)
 		stop()
 		if err != nil {
@@ -120,7 +143,7 @@ func planMoves(o *factory.Observer, assessment *checks.Assessment) ([]*vipMove, 
 			return nil, err
 		}
 		if len(moves) > 0 && len(o.NamedVIPs) == 0 && m.from != moves[0].from {
-			return nil, cli.WithHint(cli.Usagef("the VIPs are on %s and %s", moves[0].from, m.from), "name those to move, such as --vip %s", v.Addr)
+			return nil, cli.WithHint(cli.Usagef("the VIPs have different owners: %s and %s", moves[0].from, m.from), "select the VIP to move, for example --vip %s", v.Addr)
 		}
 		moves = append(moves, m)
 	}
@@ -134,8 +157,8 @@ func mayMove(f *factory.Factory) error {
 		return err
 	}
 	if !factory.HasRole(cfg, "os:admin") && !factory.HasRole(cfg, "os:operator") {
-		return cli.WithHint(cli.Refusef("a failover needs the role os:admin or os:operator, and the context %s has %s", cfg.Context, strings.Join(cfg.Roles(), ", ")),
-			"use another talosconfig: --talosconfig FILE")
+		return cli.WithHint(cli.Refusef("failover requires the os:admin or os:operator role, but context %s has %s", cfg.Context, strings.Join(cfg.Roles(), ", ")),
+			"select a different talosconfig with --talosconfig FILE")
 	}
 	return nil
 }
@@ -189,7 +212,7 @@ func (m *vipMove) preflight(assessment *checks.Assessment) error {
 	})
 	isOwnerUnknown := len(blockers) == 1 && blockers[0].ID == checks.BlockerOwner
 	if isOwnerUnknown && !factory.HasRole(m.Talosconfig, "os:admin") {
-		return cli.WithHint(refusal(blockers), "with the os:admin role, vipctl can read the owner from the election")
+		return cli.WithHint(refusal(blockers), "use a talosconfig with the os:admin role, so that vipctl can read the owner from the etcd election")
 	}
 	return refusal(blockers)
 }
@@ -238,7 +261,7 @@ func (m *vipMove) do(ctx context.Context) (done report.Move, err error) {
 		case ctx.Err() != nil:
 			return done, ctx.Err()
 		case err != nil:
-			return done, cli.WithHint(fmt.Errorf("%s has left %s, and does not answer on another node within %s", m.vip.Addr(), m.from, text.Seconds(moveLimit)), "vipctl doctor")
+			return done, cli.WithHint(fmt.Errorf("%s was released by %s but did not become reachable on another node within %s", m.vip.Addr(), m.from, text.Seconds(moveLimit)), "to find the cause, run: vipctl doctor")
 		}
 		if done.To == "" {
 			done.To = m.nextOwner(waiting)
@@ -287,7 +310,7 @@ func (m *vipMove) release(ctx context.Context) error {
 			return err
 		}
 	}
-	err := errors.New("no other node responds")
+	err := errors.New("no other node is reachable")
 	for _, n := range m.others {
 		if err = m.revoke(ctx, n); err == nil {
 			return nil

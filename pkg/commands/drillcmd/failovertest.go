@@ -8,12 +8,14 @@ import (
 	"strings"
 	"time"
 
+	"github.com/mitchellh/go-wordwrap"
 	"github.com/spf13/cobra"
 
 	"github.com/vipctl/vipctl/internal/agentlog"
 	"github.com/vipctl/vipctl/internal/cli"
 	"github.com/vipctl/vipctl/internal/factory"
 	"github.com/vipctl/vipctl/internal/pause"
+	"github.com/vipctl/vipctl/internal/text"
 	"github.com/vipctl/vipctl/internal/typo"
 	"github.com/vipctl/vipctl/pkg/chaos"
 	"github.com/vipctl/vipctl/pkg/checks"
@@ -41,30 +43,32 @@ func newFailoverTestCommand(f *factory.Factory, runF func(context.Context, *fail
 	opts := &failoverOptions{}
 	var modes strings.Builder
 	for _, m := range chaos.Modes {
-		fmt.Fprintf(&modes, "  %-10s  %s\n", m.Name, m.Does)
+		fmt.Fprintf(&modes, "  %-10s  %s\n", m.Name, strings.ReplaceAll(wordwrap.WrapString(m.Does, 66), "\n", "\n"+strings.Repeat(" ", 14)))
 	}
 	cmd := &cobra.Command{
 		Use:   "failover-test --mode MODE[,MODE...]",
-		Short: "Trigger a failover and measure how long the VIP is gone",
-		Long: `failover-test takes the VIP from its owner, measures how long the address is gone,
-and waits for the cluster to recover. The modes:
+		Short: "Trigger a failover and measure the downtime",
+		Long: `failover-test runs a drill: it disrupts the VIP's owner, measures how long the
+VIP is down, and waits for the cluster to recover.
 
+Modes:
 ` + modes.String() + `
-The cluster must be healthy before the drill, and is checked again right before the
-fault. vipctl names the node and asks you to confirm. Ctrl-C before the fault leaves
-everything as it was. After the fault, the first Ctrl-C undoes it and waits for the
-cluster to recover; a second one exits at once.
+The cluster must pass preflight checks at the start and again just before the
+fault. vipctl shows the target node and asks for confirmation.
 
-The modes shutdown and hard need the node's power switch in the configuration file. If
-vipctl dies, another process switches the node back on. docs/safety.md describes the
-other safety measures.`,
-		Example: `  # try it on this machine, without a cluster
-  vipctl lab run --lease-ttl 5s -- vipctl failover-test --mode graceful,hard --yes
+Before the fault, Ctrl-C exits without disrupting a node. After the fault, the
+first Ctrl-C reverts it and waits for recovery, and a second exits immediately.
 
-  # see what would happen
+The shutdown and hard modes require a power controller for the node in the
+config file. If vipctl crashes, a background process powers the node back on.
+See docs/safety.md for the other safeguards.`,
+		Example: `  # Try it in a local lab, without a cluster
+  vipctl lab run --lease-ttl 5s -- vipctl failover-test -m graceful,hard --yes
+
+  # Preview a drill
   vipctl failover-test --mode graceful --dry-run
 
-  # cut the power three times; each time the VIP must be back within 65 seconds
+  # Cut power three times, and fail if any downtime exceeds 65s
   vipctl failover-test --mode hard --rounds 3 --max-outage 65s`,
 		Args: cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -78,20 +82,20 @@ other safety measures.`,
 		},
 	}
 	fs := cmd.Flags()
-	fs.StringSliceVarP(&opts.ModeNames, "mode", "m", nil, "drills to run, in the order given: "+strings.Join(chaos.ModeNames(), ", "))
-	fs.IntVar(&opts.Rounds, "rounds", 1, "how many times to run each mode")
-	fs.DurationVar(&opts.Interval, "interval", 20*time.Millisecond, "time between two probes")
-	fs.DurationVar(&opts.Timeout, "probe-timeout", 200*time.Millisecond, "how long a probe waits before it counts as failed")
-	fs.DurationVar(&opts.Baseline, "baseline", 5*time.Second, "how long the VIP must answer before the fault")
-	fs.DurationVar(&opts.Settle, "settle", 15*time.Second, "how long the VIP must answer after the last outage")
-	fs.DurationVar(&opts.Outage, "drill-timeout", 150*time.Second, "how long to wait for the VIP to come back")
+	fs.StringSliceVarP(&opts.ModeNames, "mode", "m", nil, "modes to run, in the order given: "+strings.Join(chaos.ModeNames(), ", "))
+	fs.IntVar(&opts.Rounds, "rounds", 1, "number of times to run each mode")
+	fs.DurationVar(&opts.Interval, "interval", 20*time.Millisecond, "interval between probes")
+	fs.DurationVar(&opts.Timeout, "probe-timeout", 200*time.Millisecond, "timeout for each probe")
+	fs.DurationVar(&opts.Baseline, "baseline", 5*time.Second, "how long the VIP must be reachable before the fault")
+	fs.DurationVar(&opts.Settle, "settle", 15*time.Second, "how long the VIP must stay reachable after the last outage")
+	fs.DurationVar(&opts.Outage, "drill-timeout", 150*time.Second, "how long to wait for the VIP to become reachable again")
 	fs.DurationVar(&opts.Recovery, "recovery-timeout", 30*time.Minute, "how long to wait for the cluster to recover")
-	fs.StringSliceVar(&opts.MaxOutages, "max-outage", nil, "longest outage allowed, for all modes (such as 2s) or for one (such as hard=65s)")
-	fs.BoolVar(&opts.DryRun, "dry-run", false, "run every step up to the fault, then stop")
-	fs.BoolVarP(&opts.Yes, "yes", "y", false, "do not ask for confirmation")
-	fs.StringVar(&opts.Target, "target", "", "node to disturb (default the VIP's owner)")
-	fs.StringVar(&opts.Leader, "leader", anyLeader, "which node must lead etcd when the fault is triggered: owner, other or any; needs the role os:admin")
-	fs.DurationVar(&opts.Cooldown, "cooldown", 0, "time between two faults (default the lease of the VIP's owner)")
+	fs.StringSliceVar(&opts.MaxOutages, "max-outage", nil, "maximum allowed downtime, for all modes (2s) or for one mode (hard=65s)")
+	fs.BoolVar(&opts.DryRun, "dry-run", false, "run the checks without injecting a fault")
+	fs.BoolVarP(&opts.Yes, "yes", "y", false, "skip the confirmation prompt")
+	fs.StringVar(&opts.Target, "target", "", "node to disrupt (default: the VIP's owner)")
+	fs.StringVar(&opts.Leader, "leader", anyLeader, "node to make etcd leader before the fault: owner, other or any (owner and other require the os:admin role)")
+	fs.DurationVar(&opts.Cooldown, "cooldown", 0, "minimum time between faults (default: the TTL of the owner's lease)")
 	fs.StringSliceVar(&opts.Accept, "accept", nil, "IDs of the blockers to override, as listed in a refusal")
 	_ = cmd.RegisterFlagCompletionFunc("mode", cli.CompleteList(drillModes))
 	_ = cmd.RegisterFlagCompletionFunc("target", cli.CompleteList(f.NodeNames))
@@ -107,7 +111,7 @@ var choosing = []string{"talosconfig", "context", "nodes", "endpoints", "cluster
 // complete validates the flags and fills in the fields that follow from them.
 func (o *failoverOptions) complete() error {
 	if len(o.ModeNames) == 0 {
-		return cli.WithHint(cli.Usagef("--mode is required"), "such as --mode graceful, which reboots the VIP's owner; --help lists all modes")
+		return cli.WithHint(cli.Usagef("--mode is required"), "for example, --mode graceful reboots the VIP's owner; see --help for all modes")
 	}
 	for _, name := range o.ModeNames {
 		mode, isKnown := chaos.ModeNamed(name)
@@ -117,7 +121,7 @@ func (o *failoverOptions) complete() error {
 		o.Modes = append(o.Modes, mode)
 	}
 	if o.Rounds < 1 {
-		return cli.WithHint(cli.Usagef("--rounds: %d is less than one round", o.Rounds), "such as --rounds 3")
+		return cli.WithHint(cli.Usagef("--rounds must be at least 1, got %d", o.Rounds), "for example, --rounds 3")
 	}
 	for _, d := range []struct {
 		flag         string
@@ -128,7 +132,7 @@ func (o *failoverOptions) complete() error {
 		{"drill-timeout", o.Outage, time.Second}, {"recovery-timeout", o.Recovery, time.Second},
 	} {
 		if d.value < d.least {
-			return cli.WithHint(cli.Usagef("--%s: %s is too short", d.flag, d.value), "at least %s", d.least)
+			return cli.WithHint(cli.Usagef("--%s: %s is too short", d.flag, text.Setting(d.value)), "the minimum is %s", text.Setting(d.least))
 		}
 	}
 	if err := checkAccept(o.Accept, checks.Acceptable()); err != nil {
@@ -139,17 +143,17 @@ func (o *failoverOptions) complete() error {
 		o.Leader = ""
 	case chaos.LeaderOwner, chaos.LeaderOther:
 	default:
-		return cli.WithHint(cli.Usagef("--leader: %q is not owner, other or any", o.Leader), "such as --leader other")
+		return cli.WithHint(cli.Usagef("--leader must be owner, other or any, got %q", o.Leader), "for example, --leader other")
 	}
 	o.Objectives = map[string]time.Duration{}
-	for _, text := range o.MaxOutages {
-		mode, value, found := strings.Cut(text, "=")
+	for _, limit := range o.MaxOutages {
+		mode, value, found := strings.Cut(limit, "=")
 		if !found {
-			mode, value = "", text
+			mode, value = "", limit
 		}
 		d, err := time.ParseDuration(value)
 		if err != nil || d <= 0 {
-			return cli.WithHint(cli.Usagef("--max-outage: %q is not a positive duration", text), "such as 2s, or hard=65s")
+			return cli.WithHint(cli.Usagef("--max-outage: %q is not a positive duration", limit), "for example, 2s or hard=65s")
 		}
 		if mode != "" && !slices.Contains(chaos.ModeNames(), mode) {
 			return unknownMode("max-outage", mode)
@@ -163,7 +167,7 @@ func (o *failoverOptions) complete() error {
 func checkAccept(names, acceptable []string) error {
 	for _, name := range names {
 		if !slices.Contains(acceptable, name) {
-			return cli.WithHint(cli.Usagef("--accept: %q is not an overridable blocker", name), "one or more of %s", strings.Join(acceptable, ", "))
+			return cli.WithHint(cli.Usagef("--accept: %q is not an overridable blocker", name), "valid values are %s", strings.Join(acceptable, ", "))
 		}
 	}
 	return nil
@@ -205,15 +209,21 @@ func runFailoverTest(ctx context.Context, f *factory.Factory, opts *failoverOpti
 			if drill.DryRun {
 				continue
 			}
-			stop := d.streams.Waiting("waiting for the lease to expire before the next drill")
-			err := pause.For(ctx, time.Until(d.clock.Start.Add(out.FaultAt+cooldown)))
-			stop()
-			if err != nil {
+			if err := d.coolDown(ctx, d.clock.Start.Add(out.FaultAt+cooldown)); err != nil {
 				return err
 			}
 		}
 		return nil
 	})
+}
+
+// coolDown waits until the next drill may start, and reports the wait.
+func (d *disturbance) coolDown(ctx context.Context, until time.Time) error {
+	if remaining := time.Until(until).Round(time.Second); remaining > 0 {
+		d.screen.print(time.Now(), fmt.Sprintf("Waiting %s before the next drill (--cooldown)", text.Seconds(remaining)))
+		defer d.streams.Clock(time.Now(), clockIndent+"Cooling down ", " of "+text.Seconds(remaining))()
+	}
+	return pause.For(ctx, time.Until(until))
 }
 
 // drills returns the selected drills in order. They have no World yet.

@@ -122,7 +122,7 @@ func launchGuardian(ctx context.Context, task guardianTask, secrets []string) (i
 	_ = json.NewEncoder(in).Encode(task)
 	if answer, _ := bufio.NewReader(out).ReadString('\n'); strings.TrimSpace(answer) != guardianReady {
 		_ = cmd.Process.Kill()
-		return nil, errors.New("the process that would switch the node back on does not start: " + strings.TrimSpace(answer))
+		return nil, errors.New("cannot start the background process that restores power: " + strings.TrimSpace(answer))
 	}
 	return in, nil
 }
@@ -131,7 +131,7 @@ func launchGuardian(ctx context.Context, task guardianTask, secrets []string) (i
 func newGuardianCommand(f *factory.Factory) *cobra.Command {
 	return &cobra.Command{
 		Use:    guardianName,
-		Short:  "Switch a node on again where its drill cannot (started by failover-test)",
+		Short:  "Restore a node's power if vipctl exits early (started by failover-test)",
 		Hidden: true,
 		Args:   cli.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
@@ -150,7 +150,7 @@ func runGuardian(streams *cli.Streams) error {
 		err = json.Unmarshal(first, &task)
 	}
 	if err != nil || task.Undo.Power == nil {
-		return cli.WithHint(cli.Usagef("%s is started by failover-test", guardianName), "vipctl recover")
+		return cli.WithHint(cli.Usagef("%s is an internal command that failover-test starts", guardianName), "to restore a node after an interrupted drill, run: vipctl recover")
 	}
 	sw, err := power.New(task.Undo.Power.Settings, task.Password)
 	if err == nil {

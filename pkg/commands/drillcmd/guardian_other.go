@@ -13,7 +13,7 @@ const canStandBy = false
 
 // ownSession refuses, because closing the window would end the guardian as well.
 func ownSession(*exec.Cmd) error {
-	return cli.Refusef("on this system nobody could switch the node on again if vipctl was closed; use another --mode, or Linux or macOS")
+	return cli.Refusef("this mode requires Linux or macOS, where a background process can restore power if vipctl exits; use a different --mode")
 }
 
 func ignoreSignals() {}

@@ -96,10 +96,10 @@ func (w *drillWorld) stillLocked(ctx context.Context) error {
 	}
 	err := w.lease.Renew(ctx)
 	if held, isHeld := errors.AsType[*kube.HeldError](err); isHeld {
-		return cli.Refusef("this drill has lost its Lease, perhaps because this machine slept: %w", held)
+		return cli.Refusef("this run lost its Kubernetes Lease, possibly because this machine was suspended: %w", held)
 	}
 	if err != nil {
-		return cli.WithHint(cli.Refusef("another drill can have started, because the Lease of this one cannot be renewed: %w", err), "vipctl doctor")
+		return cli.WithHint(cli.Refusef("cannot renew the Kubernetes Lease, so another run may have started: %w", err), "to check the cluster, run: vipctl doctor")
 	}
 	return nil
 }
@@ -121,17 +121,17 @@ func lockForCut(ctx context.Context, f *factory.Factory, snapshot *cluster.Snaps
 		for _, n := range snapshot.Nodes {
 			if n.Name != node && isGuarded(clusterID(snapshot), n.Name) {
 				unlock()
-				err = cli.Refusef("vipctl is still restoring the power of %s", n.Name)
+				err = cli.Refusef("vipctl is still restoring power to %s", n.Name)
 				break
 			}
 		}
 	}
 	if _, isRefused := errors.AsType[*cli.RefusedError](err); isRefused {
 		running := checks.Blocker{ID: checks.BlockerDrill, Reason: err.Error(), Certain: true, Overridable: true}
-		return nil, cli.WithHint(refusal([]checks.Blocker{running}), "cutting the power of %s now can take two nodes down at once", node)
+		return nil, cli.WithHint(refusal([]checks.Blocker{running}), "cutting power to %s now could take two nodes down at once", node)
 	}
 	if err != nil {
-		return nil, cli.WithHint(err, "to cut the power of %s without the lock, add --accept %s", node, checks.BlockerDrill)
+		return nil, cli.WithHint(err, "to cut power to %s without the lock, add --accept %s", node, checks.BlockerDrill)
 	}
 	return unlock, nil
 }
@@ -179,11 +179,11 @@ func machineLockName(snapshot *cluster.Snapshot, vip netip.Addr) string {
 func machineLockError(err error) error {
 	busy, ok := errors.AsType[*hostlock.BusyError](err)
 	if !ok {
-		return fmt.Errorf("the lock of this machine: %w", err)
+		return fmt.Errorf("cannot acquire the local lock: %w", err)
 	}
 	for run, u := range unfinished() { // only those of this user
 		if u.Holder == busy.Holder {
-			return &cli.RefusedError{Err: cli.WithHint(busy, "%s; its run is in %s", busy.Hint(), run.Path)}
+			return &cli.RefusedError{Err: cli.WithHint(busy, "%s. The run directory is %s", busy.Hint(), run.Path)}
 		}
 	}
 	return &cli.RefusedError{Err: busy}
@@ -194,7 +194,7 @@ func machineLockError(err error) error {
 var holder = sync.OnceValue(newHolder)
 
 func newHolder() string {
-	name := "somebody"
+	name := "unknown"
 	if u, err := user.Current(); err == nil {
 		name = u.Username
 	}

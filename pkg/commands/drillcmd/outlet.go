@@ -18,8 +18,8 @@ import (
 func (w *drillWorld) openOutlet(ctx context.Context, node cluster.Node) (chaos.PowerSwitch, error) {
 	p := w.Settings.Nodes[node.Name].Power
 	if p == nil {
-		return nil, cli.WithHint(cli.Refusef("the configuration file names no power switch for %s", node.Name),
-			"add nodes.%s.power to the configuration file (--config), or choose a --mode that needs none", node.Name)
+		return nil, cli.WithHint(cli.Refusef("no power controller is configured for %s", node.Name),
+			"add nodes.%s.power to the config file (--config), or choose a --mode that does not need one", node.Name)
 	}
 	sw, err := openPower(node.Name, p)
 	if err != nil {
@@ -27,7 +27,7 @@ func (w *drillWorld) openOutlet(ctx context.Context, node cluster.Node) (chaos.P
 	}
 	state, err := sw.Read(ctx)
 	if err != nil {
-		return nil, cli.Refusef("power switch of %s: %w", node.Name, err)
+		return nil, cli.Refusef("cannot query the power controller for %s: %w", node.Name, err)
 	}
 	if power.TakesFailureForOff(ctx, sw) {
 		return nil, unusable(node.Name, blind)
@@ -36,8 +36,8 @@ func (w *drillWorld) openOutlet(ctx context.Context, node cluster.Node) (chaos.P
 	case verdict == "fail":
 		return nil, unusable(node.Name, reason)
 	case verdict == "unknown" && w.Yes: // then no person compares them
-		return nil, cli.WithHint(cli.Refusef("the power switch of %s is not proven to be its own: %s", node.Name, reason),
-			"leave out --yes, or check it yourself and add verified: true to nodes.%s.power in the configuration file", node.Name)
+		return nil, cli.WithHint(cli.Refusef("cannot verify that the power controller belongs to %s: %s", node.Name, reason),
+			"omit --yes to confirm interactively, or check the controller manually and set nodes.%s.power.verified to true in the config file", node.Name)
 	case verdict == "unknown":
 		w.unproved = text.Add(w.unproved, node.Name)
 	}
@@ -46,10 +46,10 @@ func (w *drillWorld) openOutlet(ctx context.Context, node cluster.Node) (chaos.P
 }
 
 // blind is why a switch that power.TakesFailureForOff finds is unusable.
-const blind = "its statusCommand says off if it cannot know"
+const blind = "statusCommand reports \"off\" even when it cannot query the outlet"
 
 func unusable(node, reason string) error {
-	return cli.WithHint(cli.Refusef("the power switch of %s cannot be used: %s", node, reason), "vipctl power test %s", text.ShellQuote(node))
+	return cli.WithHint(cli.Refusef("cannot use the power controller for %s: %s", node, reason), "for details, run: vipctl power test %s", text.ShellQuote(node))
 }
 
 // drillSwitch makes a power switch a chaos.PowerSwitch.

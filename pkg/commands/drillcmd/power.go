@@ -24,10 +24,10 @@ import (
 func newPowerCommand(f *factory.Factory) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "power",
-		Short: "Switch a node's power and test its power switch",
-		Long: `power uses the power switches in the configuration file, such as BMCs and hypervisors. A
-NODE is a host name from that file. vipctl power test says whether a drill can rely on a
-switch.`,
+		Short: "Control node power and test power controllers",
+		Long: `power operates the power controllers in the config file, such as BMCs and
+hypervisors. NODE is a hostname from that file. Use "vipctl power test" to check
+a controller before a drill.`,
 		Example: `  vipctl power status
   vipctl power test cp-1
   vipctl power cycle cp-1`,
@@ -54,8 +54,8 @@ switch.`,
 func newPowerStatusCommand(f *factory.Factory) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "status [NODE]",
-		Short:   "Show whether nodes have power",
-		Long:    "status asks the power switch of one node, or all switches. Nothing is switched.",
+		Short:   "Show the power state of nodes",
+		Long:    "status queries the power controller of one node, or of all configured nodes.\nIt does not change the power state.",
 		Example: "  vipctl power status\n  vipctl power status cp-1 -o json",
 		Args:    cli.Args(0, 1, "one node", "cp-1"),
 		RunE: func(cmd *cobra.Command, nodes []string) error {
@@ -89,17 +89,17 @@ func newPowerStatusCommand(f *factory.Factory) *cobra.Command {
 func sayNoPower(f *factory.Factory) {
 	path, _ := factory.ConfigPath(f.Flags.Config)
 	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
-		f.Streams.Errorf("there is no configuration file %s, so no power switch is known", path)
+		f.Streams.Errorf("No power controllers are configured: %s does not exist.", path)
 	} else {
-		f.Streams.Errorf("the configuration file %s names no power switch", path)
+		f.Streams.Errorf("No power controllers are configured in %s.", path)
 	}
-	f.Streams.Errorf("hint: see docs/power.md, or name another file with --config")
+	f.Streams.Errorf("hint: see docs/power.md, or select a different file with --config")
 }
 
 // showPower asks the switches in parallel and prints the answers. If one does not answer, the exit code is 1.
 func showPower(ctx context.Context, f *factory.Factory, one bool, switches ...*powerSwitch) error {
 	doc := &report.PowerStates{One: one, Items: make([]report.PowerState, len(switches))}
-	stop := f.Streams.Waiting("asking the power switches")
+	stop := f.Streams.Waiting("Querying power controllers")
 	var asked sync.WaitGroup
 	for i, sw := range switches {
 		asked.Go(func() {
@@ -142,8 +142,8 @@ func openSwitch(f *factory.Factory, node string) (*powerSwitch, error) {
 	}
 	p := cfg.Nodes[node].Power
 	if p == nil {
-		return nil, cli.WithHint(cli.Usagef("the configuration file names no power switch for %s", node),
-			"add nodes.%s.power to the configuration file (--config); it has those of: %s", node, cmp.Or(strings.Join(nodesWithPower(cfg), ", "), "none"))
+		return nil, cli.WithHint(cli.Usagef("no power controller is configured for %s", node),
+			"add nodes.%s.power to the config file (--config). Configured nodes: %s", node, cmp.Or(strings.Join(nodesWithPower(cfg), ", "), "none"))
 	}
 	sw, err := openPower(node, p)
 	return &powerSwitch{sw, node, p, cfg}, err
@@ -152,7 +152,7 @@ func openSwitch(f *factory.Factory, node string) (*powerSwitch, error) {
 func openPower(node string, p *config.Power) (power.Switch, error) {
 	sw, err := p.Switch()
 	if err != nil {
-		return nil, cli.Usagef("power switch of %s: %w", node, err)
+		return nil, cli.Usagef("invalid power controller settings for %s: %w", node, err)
 	}
 	return sw, nil
 }
@@ -172,15 +172,18 @@ func nodesWithPower(cfg *config.Config) []string {
 func newPowerTestCommand(f *factory.Factory) *cobra.Command {
 	return f.OnCluster(&cobra.Command{
 		Use:   "test NODE",
-		Short: "Check whether a drill can rely on a node's power switch",
-		Long: `test asks a node's power switch whether the node has power, and whether it can switch it on,
-and off at once. It compares the UUID and serial number that the switch reports for its machine
-with those that Talos reports for the node. It also runs a statusCommand without the programs
-that it calls: it must not say off then. Nothing is switched.
+		Short: "Check that a node's power controller is safe to use in a drill",
+		Long: `test checks a node's power controller without changing the power state:
 
-The exit code is 0 if all is well, 3 if not, and 7 if vipctl cannot tell whether the switch
-belongs to the node. In that case check it by hand, then add "verified: true" to the switch in
-the configuration file.`,
+  - The controller must report the power state, and support both power-on and
+    immediate power-off.
+  - Its machine UUID or serial number must match what Talos reports.
+  - A statusCommand must not report "off" when the programs that it calls are
+    unavailable.
+
+The exit code is 0 if all checks pass, 3 if one fails, and 7 if vipctl cannot
+verify that the controller belongs to the node. In that case, verify it manually
+and add "verified: true" to the controller in the config file.`,
 		Example: "  vipctl power test cp-1",
 		Args:    cli.Args(1, 1, "one node", "cp-1"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -188,7 +191,7 @@ the configuration file.`,
 			if err != nil {
 				return err
 			}
-			stop := f.Streams.Waiting("asking the power switch and the nodes")
+			stop := f.Streams.Waiting("Querying the power controller and the nodes")
 			defer stop()
 			state, readErr := sw.Read(cmd.Context())
 			if readErr != nil && !state.CanOff {
@@ -210,7 +213,7 @@ the configuration file.`,
 			case readErr != nil: // it is switching off, or does not say whether it is on
 				doc.Verdict, doc.Reason = "fail", errors.Unwrap(readErr).Error()
 			case power.TakesFailureForOff(cmd.Context(), sw.Switch):
-				doc.Verdict, doc.Reason = "fail", "its statusCommand says off if it cannot reach the outlet, so a silent outlet looks switched off"
+				doc.Verdict, doc.Reason = "fail", blind
 			}
 			stop()
 			return cmp.Or(f.Write(doc), cli.Exit(map[string]cli.ExitCode{"pass": cli.ExitOK, "fail": cli.ExitBad, "unknown": cli.ExitInconclusive}[doc.Verdict]))
@@ -224,18 +227,18 @@ func judgePower(s power.State, verified bool, node cluster.Node) (verdict, reaso
 	same, known := s.Machine.Is(node.Machine.Value)
 	switch {
 	case !s.On && node.Reachable.Known():
-		return "fail", "it says that its machine is off, but " + node.Name + " answers"
+		return "fail", "the controller reports that power is off, but " + node.Name + " is reachable"
 	case !s.CanOff || !s.CanOn:
-		return "fail", "it does not offer to switch both on and off"
+		return "fail", "the controller does not support both power-on and power-off"
 	case same:
-		return "pass", "it switches " + node.Name
+		return "pass", "the controller belongs to " + node.Name
 	case known:
-		return "fail", "it switches another machine"
+		return "fail", "the controller belongs to a different machine"
 	case verified:
-		return "pass", "the configuration file says that it was checked"
+		return "pass", "the controller is marked as verified in the config file"
 	case !node.Machine.Known():
-		return "unknown", "Talos does not identify the machine of " + node.Name + ": " + node.Machine.Why()
+		return "unknown", "Talos reports no UUID or serial number for " + node.Name + ": " + node.Machine.Why()
 	default:
-		return "unknown", "it does not identify its machine"
+		return "unknown", "the controller reports no UUID or serial number to match with the node"
 	}
 }

@@ -41,18 +41,18 @@ func cyclePower(ctx context.Context, f *factory.Factory, sw *powerSwitch, before
 		case <-back.Done():
 		}
 	}()
-	f.Streams.Errorf("cutting the power of %s", sw.node)
-	defer f.Streams.Waiting("waiting for " + sw.node)()
+	f.Streams.Errorf("Cutting power to %s", sw.node)
+	defer f.Streams.Waiting("Waiting for " + sw.node)()
 	cutErr, restoreErr := chaos.PowerCycle(ctx, back, outlet)
 	end(restoreErr == nil) // before writing anything, because a write can block
 	if restoreErr != nil {
-		return cli.WithHint(&cli.CodeError{Code: cli.ExitNotWhole, Err: fmt.Errorf("%s may be without power: %w", sw.node, restoreErr)}, "vipctl power on %s", text.ShellQuote(sw.node))
+		return cli.WithHint(&cli.CodeError{Code: cli.ExitNotWhole, Err: fmt.Errorf("%s may still be powered off: %w", sw.node, restoreErr)}, "to restore power, run: vipctl power on %s", text.ShellQuote(sw.node))
 	}
 	if until := outlet.MayCutUntil(); !until.IsZero() {
 		f.Streams.Errorf("%s", lateCut(sw.node, until))
 	}
 	if cutErr != nil && ctx.Err() != nil {
-		return &cli.CodeError{Code: cli.ExitInterrupted, Err: fmt.Errorf("interrupted: %s has power", sw.node)}
+		return &cli.CodeError{Code: cli.ExitInterrupted, Err: fmt.Errorf("interrupted; %s is powered on", sw.node)}
 	}
 	if no, ok := errors.AsType[*chaos.RejectedError](cutErr); ok {
 		return no.Err
@@ -84,7 +84,7 @@ func (sw *powerSwitch) protectCycle(ctx context.Context, before *cluster.Snapsho
 
 // lateCut says that a node can still lose its power.
 func lateCut(node string, until time.Time) string {
-	return fmt.Sprintf("%s can still lose its power until %s, because its switch has not yet done what it was asked to; if so, vipctl switches it on again", node, until.Format(time.TimeOnly))
+	return fmt.Sprintf("%s has a pending power-off request that may take effect until %s. If it does, vipctl will power the node back on.", node, until.Format(time.TimeOnly))
 }
 
 // awaitBoot waits until the node shows that it has booted.
@@ -92,7 +92,7 @@ func awaitBoot(ctx context.Context, f *factory.Factory, node string, before *clu
 	if before == nil {
 		return nil
 	}
-	f.Streams.Errorf("the power is back; waiting until %s has booted", node)
+	f.Streams.Errorf("Power restored. Waiting for %s to boot", node)
 	answers := func(s *cluster.Snapshot) bool { n := s.Node(node); return n != nil && n.Reachable.Known() }
 	for end := time.Now().Add(bootsWithin); time.Now().Before(end); {
 		if now, err := lookAtNodes(ctx, f); err == nil {
@@ -103,8 +103,8 @@ func awaitBoot(ctx context.Context, f *factory.Factory, node string, before *clu
 			}
 		}
 		if pause.For(ctx, factory.LookAgainAfter) != nil {
-			return &cli.CodeError{Code: cli.ExitInterrupted, Err: fmt.Errorf("interrupted: %s has power, but may not have booted", node)}
+			return &cli.CodeError{Code: cli.ExitInterrupted, Err: fmt.Errorf("interrupted; %s is powered on but may not have booted yet", node)}
 		}
 	}
-	return cli.WithHint(&cli.CodeError{Code: cli.ExitNotWhole, Err: fmt.Errorf("the power switch says that %s is on, but it has not booted after %s", node, text.Seconds(bootsWithin))}, "%s", chaos.MainsOnly)
+	return cli.WithHint(&cli.CodeError{Code: cli.ExitNotWhole, Err: fmt.Errorf("%s did not boot within %s, although its power controller reports that power is on", node, text.Setting(bootsWithin))}, "%s", chaos.MainsOnly)
 }

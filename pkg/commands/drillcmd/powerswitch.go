@@ -27,8 +27,8 @@ const (
 func newPowerOnCommand(f *factory.Factory) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "on NODE",
-		Short:   "Switch a node on",
-		Long:    "on switches a node on and returns once its switch says that it has power.",
+		Short:   "Power on a node",
+		Long:    "on powers on a node and waits until its power controller confirms the change.",
 		Example: "  vipctl power on cp-1",
 		Args:    cli.Args(1, 1, "one node", "cp-1"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -49,28 +49,32 @@ func newPowerOnCommand(f *factory.Factory) *cobra.Command {
 func newPowerOffCommand(f *factory.Factory) *cobra.Command {
 	return newPowerCutCommand(f, &cobra.Command{
 		Use:   "off NODE",
-		Short: "Cut a node's power",
-		Long: `off cuts a node's power at once, without a shutdown, and leaves it off. It asks first, and
-refuses if the switch turns out to belong to another machine, or while a drill or a roll runs.`,
+		Short: "Cut power to a node",
+		Long: `off cuts power to a node immediately, without a shutdown, and leaves it off.
+It asks for confirmation first. It refuses if the power controller belongs to a
+different machine, or while a drill or roll is running.`,
 		Example: "  vipctl power off cp-1",
-	}, "loses its power at once, without a shutdown, and stays off", false)
+	}, "This will cut power to %s without a shutdown and leave it off.", false)
 }
 
 func newPowerCycleCommand(f *factory.Factory) *cobra.Command {
 	return newPowerCutCommand(f, &cobra.Command{
 		Use:   "cycle NODE",
-		Short: "Cut a node's power and restore it",
-		Long: `cycle cuts a node's power at once, without a shutdown, restores it, and waits until the node
-has booted. It asks first, and refuses if the switch turns out to belong to another machine or
-cannot switch the node back on, or while a drill or a roll runs.
+		Short: "Cut power to a node and restore it",
+		Long: `cycle cuts power to a node immediately, without a shutdown. It then restores
+power and waits for the node to boot. It asks for confirmation first.
 
-Ctrl-C restores the power at once. If vipctl dies, a second process restores it.`,
+cycle refuses if the power controller belongs to a different machine or cannot
+power the node back on, or while a drill or roll is running.
+
+Ctrl-C restores power immediately. If vipctl crashes, a background process
+restores power.`,
 		Example: "  vipctl power cycle cp-1",
-	}, "loses its power at once, without a shutdown, and gets it back", true)
+	}, "This will cut power to %s without a shutdown and then power it on again.", true)
 }
 
 // newPowerCutCommand makes a command that cuts a node's power. The command checks whose switch it is, and asks for
-// confirmation. consequence is what happens to the node, and restores says that it gets its power back.
+// confirmation. consequence is the warning's format, which takes the node's name. restores is true for a power cycle.
 func newPowerCutCommand(f *factory.Factory, cmd *cobra.Command, consequence string, restores bool) *cobra.Command {
 	var (
 		yes    bool
@@ -80,7 +84,7 @@ func newPowerCutCommand(f *factory.Factory, cmd *cobra.Command, consequence stri
 	cmd.Args = cli.Args(1, 1, "one node", "cp-1")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if !yes && !f.Streams.Interactive {
-			return cli.WithHint(cli.Usagef("%s must be confirmed, but there is no terminal to ask on", cmd.CommandPath()), "add --yes")
+			return cli.WithHint(cli.Usagef("--yes is required when not running interactively"), "add --yes to cut power without a prompt")
 		}
 		if err := checkAccept(accept, []string{checks.BlockerDrill}); err != nil {
 			return err
@@ -96,7 +100,7 @@ func newPowerCutCommand(f *factory.Factory, cmd *cobra.Command, consequence stri
 		WarnOfUnfinished(f.Streams, sw.node)
 		warnOfBlockers(f.Streams, snapshot, sw.node)
 		if !yes {
-			f.Streams.Errorf("%s %s.", sw.node, consequence)
+			f.Streams.Errorf(consequence, sw.node)
 			if err := confirm(cmd.Context(), f.Streams, sw.node); err != nil {
 				return err
 			}
@@ -118,8 +122,8 @@ func newPowerCutCommand(f *factory.Factory, cmd *cobra.Command, consequence stri
 		}
 		return showPower(cmd.Context(), f, true, sw)
 	}
-	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
-	cmd.Flags().StringSliceVar(&accept, "accept", nil, checks.BlockerDrill+" cuts the power even while a drill or a roll is running: two nodes can be down at once")
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "skip the confirmation prompt")
+	cmd.Flags().StringSliceVar(&accept, "accept", nil, "set to "+checks.BlockerDrill+" to cut power while a drill or roll is running, which can take two nodes down at once")
 	_ = cmd.RegisterFlagCompletionFunc("accept", cli.CompleteList(func(*cobra.Command) []string { return []string{checks.BlockerDrill} }))
 	return cmd
 }
@@ -138,7 +142,7 @@ func warnOfBlockers(streams *cli.Streams, snapshot *cluster.Snapshot, node strin
 // mayCut refuses if the switch belongs to another machine, or if restores is true and it cannot switch the node back on. If
 // it cannot tell whose switch it is, it warns. It returns the cluster as it is, nil if that cannot be seen.
 func mayCut(ctx context.Context, f *factory.Factory, sw *powerSwitch, restores bool) (*cluster.Snapshot, error) {
-	defer f.Streams.Waiting("asking the power switch and the nodes")()
+	defer f.Streams.Waiting("Querying the power controller and the nodes")()
 	state, err := sw.Read(ctx)
 	if err != nil && !state.CanOff { // otherwise the machine is neither on nor off, such as one that hangs
 		return nil, err
@@ -150,13 +154,13 @@ func mayCut(ctx context.Context, f *factory.Factory, sw *powerSwitch, restores b
 	if !restores {
 		state.CanOn = true // this is not needed
 	}
-	node := cluster.Node{Name: sw.node, Machine: cluster.Fact[cluster.Machine]{Detail: "the cluster cannot be seen"}}
+	node := cluster.Node{Name: sw.node, Machine: cluster.Fact[cluster.Machine]{Detail: "the cluster is unreachable"}}
 	if snapshot != nil {
 		for _, n := range snapshot.Nodes {
 			if n.Name == sw.node {
 				node = n
 			} else if same, _ := state.Machine.Is(n.Machine.Value); same {
-				return nil, cli.WithHint(cli.Refusef("the power switch configured for %s belongs to %s", sw.node, n.Name), "vipctl power test %s", text.ShellQuote(sw.node))
+				return nil, cli.WithHint(cli.Refusef("the power controller configured for %s belongs to %s", sw.node, n.Name), "for details, run: vipctl power test %s", text.ShellQuote(sw.node))
 			}
 		}
 	}
@@ -168,9 +172,9 @@ func mayCut(ctx context.Context, f *factory.Factory, sw *powerSwitch, restores b
 		case lookErr != nil:
 			reason = lookErr.Error()
 		case !node.Reachable.Known():
-			reason = "the node does not answer"
+			reason = "the node is unreachable"
 		}
-		f.Streams.Errorf("warning: cannot tell whether this power switch belongs to %s: %s", sw.node, reason)
+		f.Streams.Errorf("warning: cannot verify that the power controller belongs to %s: %s", sw.node, reason)
 	}
 	return snapshot, nil
 }
@@ -188,7 +192,7 @@ func (sw *powerSwitch) set(ctx context.Context, on bool) error {
 func (sw *powerSwitch) await(ctx context.Context, on bool) error {
 	waiting, cancel := context.WithTimeout(ctx, powerSettles)
 	defer cancel()
-	last := fmt.Errorf("the power switch of %s accepted the request, but the power is still %s", sw.node, onOff(!on))
+	last := fmt.Errorf("the power controller for %s accepted the request, but power is still %s", sw.node, onOff(!on))
 	for {
 		state, err := sw.Read(waiting)
 		if err == nil && state.On == on {

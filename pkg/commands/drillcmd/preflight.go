@@ -80,7 +80,7 @@ func (w *drillWorld) checkNamed(now chaos.State, target string) error {
 	if slices.Contains(w.named, n.Name) || slices.Contains(w.named, n.Hostname.Value) || slices.Contains(w.named, n.At()) {
 		return nil
 	}
-	return cli.WithHint(cli.Refusef("the drill would disturb %s, which --nodes does not name", n.Name), "leave out --nodes, which chooses no target")
+	return cli.WithHint(cli.Refusef("the target node %s is not listed in --nodes", n.Name), "omit --nodes, which does not select the node to disrupt")
 }
 
 // checkDrills runs the preflight checks of all drills before the plan is shown, and opens the power switches that the

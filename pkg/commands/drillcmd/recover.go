@@ -28,15 +28,15 @@ func newRecoverCommand(f *factory.Factory) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "recover [RUN]",
 		Short: "Restore the cluster after an interrupted drill",
-		Long: `recover switches a node back on if a drill left it off, and waits until the cluster has
-recovered.
+		Long: `recover powers on a node that a drill left off, and waits for the cluster to
+recover.
 
-It takes the last run that did not end well, or the run that you name by its ID or its
-directory, which can come from another machine. If there is no such run, it asks the power
-switches in the configuration file and names the nodes that are off.
+RUN is a run ID or a run directory, which may come from another machine. The
+default is the most recent unfinished run. If there is none, recover queries the
+configured power controllers and lists the nodes that are powered off.
 
-If the cluster of a run is gone for good, --forget says what the drill left behind and
-stops the warnings about it. The run itself is kept.`,
+If the cluster no longer exists, use --forget to print the run's last action and
+stop the warnings about it. The run is not deleted.`,
 		Example: `  vipctl recover
   vipctl recover 01KTE2TTB1M9WZKXWGD4FDF6VN
   vipctl recover 01KTE2TTB1M9WZKXWGD4FDF6VN --forget`,
@@ -49,7 +49,7 @@ stops the warnings about it. The run itself is kept.`,
 		Args: cli.Args(0, 1, "at most one run", "01KTE2TTB1M9WZKXWGD4FDF6VN"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if forget && len(args) == 0 {
-				return cli.WithHint(cli.Usagef("--forget needs the run to be named"), "vipctl runs list")
+				return cli.WithHint(cli.Usagef("--forget requires a run ID"), "to find the ID, run: vipctl runs list")
 			}
 			if len(args) == 0 {
 				args = runs.Unfinished()
@@ -66,7 +66,7 @@ stops the warnings about it. The run itself is kept.`,
 				return err
 			}
 			if err != nil {
-				return cli.WithHint(&cli.UsageError{Err: err}, "name a run by its ID, or by the path of its directory")
+				return cli.WithHint(&cli.UsageError{Err: err}, "specify a run ID or the path of a run directory")
 			}
 			defer func() { _ = run.Close() }()
 			if forget {
@@ -75,12 +75,13 @@ stops the warnings about it. The run itself is kept.`,
 			err = recoverRun(cmd.Context(), f, run, wait)
 			_, isUnderWay := errors.AsType[*cli.RefusedError](err)
 			if err != nil && !isUnderWay && cmd.Context().Err() == nil {
-				f.Streams.Errorf("if the cluster of this run is gone for good: vipctl recover %s --forget", text.ShellQuote(id))
+				f.Streams.Errorf("If the cluster no longer exists, dismiss this run with:")
+				f.Streams.WriteLines([]string{"$ vipctl recover " + text.ShellQuote(id) + " --forget"})
 			}
 			return err
 		},
 	}
-	cmd.Flags().BoolVar(&forget, "forget", false, "leave the cluster as it is and stop warning about this run")
+	cmd.Flags().BoolVar(&forget, "forget", false, "stop warning about the run without changing the cluster")
 	cmd.Flags().DurationVar(&wait, "wait", 30*time.Minute, "how long to wait for the cluster to recover")
 	return cmd
 }
@@ -92,7 +93,7 @@ func recoverRun(ctx context.Context, f *factory.Factory, run *runs.Run, wait tim
 	if errors.Is(err, fs.ErrNotExist) {
 		fault, open := run.OpenFault()
 		if !open {
-			f.Streams.Errorf("run %s left nothing behind", run.ID)
+			f.Streams.Errorf("Nothing to recover for run %s.", run.ID)
 			return nil
 		}
 		u, err = undoFromJournal(ctx, f, run, fault)
@@ -129,20 +130,20 @@ func recoverPower(ctx context.Context, streams *cli.Streams, run *runs.Run, u un
 	}
 	waiting, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
-	defer streams.Waiting("waiting for " + u.Target)()
+	defer streams.Waiting("Waiting for " + u.Target)()
 	if _, err := outlet.Powered(waiting); err != nil {
-		streams.Errorf("waiting: %v", err)
+		streams.Errorf("Waiting for the power controller: %v", err)
 	} else if until := outlet.MayCutUntil(); !until.IsZero() {
-		streams.Errorf("waiting: %s can still lose its power until %s", u.Target, until.Format(time.TimeOnly))
+		streams.Errorf("%s", awaitingLateCut(u.Target, until))
 	}
-	err = outlet.Settle(waiting, func() { streams.Errorf("switching %s on", u.Target) })
+	err = outlet.Settle(waiting, func() { streams.Errorf("Powering on %s", u.Target) })
 	switch {
 	case ctx.Err() != nil:
 		return ctx.Err()
 	case err != nil:
-		return &cli.CodeError{Code: cli.ExitNotWhole, Err: fmt.Errorf("%s may be without power: %w", u.Target, err)}
+		return &cli.CodeError{Code: cli.ExitNotWhole, Err: fmt.Errorf("%s may still be powered off: %w", u.Target, err)}
 	}
-	streams.Errorf("%s is switched on", u.Target)
+	streams.Errorf("%s is powered on", u.Target)
 	return u.markUndone(run)
 }
 
@@ -155,7 +156,7 @@ func forgetRun(streams *cli.Streams, run *runs.Run) error {
 	case err != nil:
 		open = true
 	case u.Mode == cycleMode:
-		streams.Errorf("the power of %s was cut by hand; whether it has power again is unknown, but vipctl no longer warns about it", u.Target)
+		streams.Errorf("Dismissed the unfinished power cycle of %s. The node may still be powered off.", u.Target)
 		return u.markUndone(run)
 	default:
 		lock, err := lockMachine(u.Before, u.VIP)
@@ -166,15 +167,15 @@ func forgetRun(streams *cli.Streams, run *runs.Run) error {
 		fault, open = runs.Fault{Mode: u.Mode, Target: u.Target}, true
 	}
 	if !open {
-		streams.Errorf("run %s left nothing behind", run.ID)
+		streams.Errorf("Nothing to recover for run %s.", run.ID)
 		return nil
 	}
-	did := "did something to a node"
+	did := "disrupt a node"
 	if mode, isKnown := chaos.ModeNamed(fault.Mode); isKnown {
-		did = "was to " + mode.On(fault.Target)
+		did = mode.On(fault.Target)
 	}
-	left := fmt.Sprintf("run %s of %s %s; whether the node is running again is unknown", run.ID, run.Began().Local().Format("2006-01-02 15:04"), did)
-	streams.Errorf("%s, but vipctl no longer warns about it", left)
+	left := fmt.Sprintf("Dismissed run %s from %s. Its last action was to %s. The node may still be down.", run.ID, run.Began().Local().Format("2006-01-02 15:04"), did)
+	streams.Errorf("%s", left)
 	if err := run.Journal(chaos.Event{RunSeconds: time.Since(run.Began()).Seconds(), Mode: fault.Mode, Target: fault.Target, Phase: chaos.NotRecovered, Kind: chaos.KindForgotten, Detail: left}); err != nil {
 		return err
 	}
@@ -221,7 +222,7 @@ func (w *drillWorld) awaitWhole(ctx context.Context, run *runs.Run, u undo, outl
 	}
 	waiting, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
-	defer w.streams.Waiting("waiting for the cluster to recover")()
+	defer w.streams.Waiting("Waiting for the cluster to recover")()
 	var last error
 	for {
 		var powerFailed error
@@ -229,7 +230,7 @@ func (w *drillWorld) awaitWhole(ctx context.Context, run *runs.Run, u undo, outl
 			on, err := outlet.Powered(waiting)
 			powerFailed = err
 			if err == nil && !on {
-				note(chaos.Recovering, chaos.KindPhase, "switching "+u.Target+" on")
+				note(chaos.Recovering, chaos.KindPhase, "Powering on "+u.Target)
 				powerFailed = chaos.SwitchOn(waiting, "", outlet)
 			}
 		}
@@ -239,12 +240,12 @@ func (w *drillWorld) awaitWhole(ctx context.Context, run *runs.Run, u undo, outl
 				outlet.CutCame()
 			}
 			if until := outlet.MayCutUntil(); !until.IsZero() {
-				missing = fmt.Errorf("%s can still lose its power until %s", u.Target, until.Format(time.TimeOnly))
+				missing = fmt.Errorf("%s has a pending power-off request that may take effect until %s", u.Target, until.Format(time.TimeOnly))
 			}
 		}
 		if missing == nil {
 			w.Kube.DropLease(addressesOf(u.Before), u.Holder)
-			note(chaos.Recovered, chaos.KindPhase, "the cluster has recovered")
+			note(chaos.Recovered, chaos.KindPhase, "Cluster recovered")
 			return run.DropUndo()
 		}
 		missing = errors.Join(powerFailed, missing)
@@ -252,10 +253,10 @@ func (w *drillWorld) awaitWhole(ctx context.Context, run *runs.Run, u undo, outl
 		case ctx.Err() != nil:
 			return ctx.Err()
 		case waiting.Err() != nil:
-			return &cli.CodeError{Code: cli.ExitNotWhole, Err: fmt.Errorf("the cluster has not recovered after %s: %w", text.Seconds(wait), cmp.Or(last, missing))}
+			return &cli.CodeError{Code: cli.ExitNotWhole, Err: fmt.Errorf("the cluster did not recover within %s: %w", text.Setting(wait), cmp.Or(last, missing))}
 		case last == nil || missing.Error() != last.Error():
 			last = missing
-			w.streams.Errorf("waiting: %v", last)
+			w.streams.Errorf("Waiting for recovery: %v", last)
 		}
 		_ = pause.For(waiting, factory.LookAgainAfter)
 	}
@@ -284,19 +285,25 @@ func recoverWithoutRun(ctx context.Context, f *factory.Factory) error {
 	}
 	unreadable := runs.Unreadable()
 	if unreadable == nil {
-		f.Streams.Errorf("no run on this machine left anything to undo")
+		f.Streams.Errorf("No unfinished runs on this machine.")
 	} else if len(off)+len(unknown) > 0 {
 		warnOf(f.Streams, unreadable)
 	}
 	switch {
 	case len(off) > 0:
-		return cli.WithHint(&cli.CodeError{Code: cli.ExitBad, Err: fmt.Errorf("%s has no power", text.List(off))}, "vipctl power on %s", text.ShellQuote(off[0]))
+		return cli.WithHint(&cli.CodeError{Code: cli.ExitBad, Err: fmt.Errorf("%s %s powered off", text.List(off), text.Verb(off, "is", "are"))},
+			"to restore power, run: vipctl power on %s", text.ShellQuote(off[0]))
 	case len(unknown) > 0:
-		return &cli.CodeError{Code: cli.ExitInconclusive, Err: fmt.Errorf("cannot tell whether %s has power", text.List(unknown))}
+		return &cli.CodeError{Code: cli.ExitInconclusive, Err: fmt.Errorf("cannot determine the power state of %s", text.List(unknown))}
 	case unreadable != nil:
 		return &cli.CodeError{Code: cli.ExitInconclusive, Err: unreadable}
 	}
 	return nil
+}
+
+// awaitingLateCut describes the wait for a power cut that may still take effect.
+func awaitingLateCut(node string, until time.Time) string {
+	return fmt.Sprintf("Waiting until %s for a pending power-off request for %s", until.Format(time.TimeOnly), node)
 }
 
 // warnOf prints an error as a warning.
@@ -327,14 +334,17 @@ func WarnOfUnfinished(streams *cli.Streams, switched string) {
 		if _, err := os.Stat(u.Talosconfig); u.Talosconfig != "" && errors.Is(err, fs.ErrNotExist) {
 			continue // such as a lab's, which is gone with all its nodes
 		}
-		what, next := "a drill", ""
+		what, next := "drill", []string{"$ vipctl recover " + text.ShellQuote(run.ID)}
 		var roll rollRecord
-		switch isRoll := run.Roll(&roll) == nil; {
-		case u.Mode == cycleMode:
-			what = "vipctl power cycle " + text.ShellQuote(u.Target)
-		case isRoll && len(roll.Left) > 0:
-			what, next = "a roll", ", or vipctl roll --continue "+text.ShellQuote(run.ID)+" for the remaining nodes"
+		if u.Mode == cycleMode {
+			what = "power cycle of " + u.Target
+		} else if run.Roll(&roll) == nil {
+			what = "roll"
 		}
-		streams.Errorf("warning: %s%s on this machine did not end well, or still runs: vipctl recover %s%s", what, of, text.ShellQuote(run.ID), next)
+		if len(roll.Left) > 0 {
+			next = append(next, "Or, to also process the remaining nodes:", "$ vipctl roll --continue "+text.ShellQuote(run.ID))
+		}
+		streams.Errorf("warning: a %s%s did not finish or is still running. To restore the cluster:", what, of)
+		streams.WriteLines(next)
 	}
 }

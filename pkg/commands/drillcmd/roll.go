@@ -46,24 +46,26 @@ func newRollCommand(f *factory.Factory) *cobra.Command {
 	}}}
 	cmd := &cobra.Command{
 		Use:   "roll NODE...|--all|--continue [-- COMMAND...]",
-		Short: "Reboot, upgrade or change control-plane nodes, one after the other",
-		Long: `roll reboots control-plane nodes, one after the other, the one with the VIP last. It
-goes on only if the node has booted and the cluster has recovered. Otherwise it stops
-and lists the nodes that are left; --continue does them.
+		Short: "Reboot, upgrade or reconfigure control plane nodes one at a time",
+		Long: `roll reboots control plane nodes one at a time, ending with the VIP's owner.
+After each node, it waits for the node to boot and the cluster to recover. If
+either fails, roll stops and lists the remaining nodes. Resume with --continue.
 
-A COMMAND after -- replaces the reboot, such as an upgrade. It runs once for each node,
-with the node's address in place of {}, and with a talosconfig that has only this
-cluster and this node. If it does not reboot the node, add --no-reboot.
+A COMMAND after -- replaces the reboot, for example to upgrade Talos. It runs
+once per node, with {} replaced by the node's address and with a talosconfig
+that targets only that node. Add --no-reboot if it does not reboot the node.
 
-Ctrl-C stops after the current node, a second one at once. docs/roll.md has more to copy.`,
-		Example: `  # reboot all control-plane nodes; first see what would happen
+Ctrl-C stops after the current node. A second Ctrl-C exits immediately.
+See docs/roll.md for more examples.`,
+		Example: `  # Preview, then reboot all control plane nodes
   vipctl roll --all --dry-run
   vipctl roll --all
 
-  # upgrade Talos on all of them
-  vipctl roll --all -- talosctl -n {} upgrade --image factory.talos.dev/metal-installer/SCHEMATIC:v1.14.1
+  # Upgrade Talos on all control plane nodes
+  vipctl roll --all -- talosctl -n {} upgrade \
+    --image factory.talos.dev/metal-installer/SCHEMATIC:v1.14.1
 
-  # do the rest of a roll that stopped
+  # Resume a stopped roll
   vipctl roll --continue`,
 		ValidArgsFunction: cli.CompleteArgs(5, f.NodeNames),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -75,14 +77,14 @@ Ctrl-C stops after the current node, a second one at once. docs/roll.md has more
 		},
 	}
 	fs := cmd.Flags()
-	fs.BoolVar(&opts.All, "all", false, "all control-plane nodes")
-	fs.BoolVar(&opts.Continue, "continue", false, "do the nodes that are left of this cluster's last roll, or of the run named")
-	fs.BoolVar(&opts.NoReboot, "no-reboot", false, "the command does not reboot the node")
-	fs.DurationVar(&opts.NodeTimeout, "node-timeout", 30*time.Minute, "time for each node to come back and the cluster to recover, the command included")
-	fs.StringVar(&opts.Until, "until", "", "start no node that would not be back by then, such as 04:00, or 2026-05-01T04:00:00Z; --continue does the rest")
-	fs.BoolVar(&opts.DryRun, "dry-run", false, "check the cluster and show the order, but disturb no node")
-	fs.BoolVarP(&opts.Yes, "yes", "y", false, "do not ask")
-	fs.StringSliceVar(&opts.Accept, "accept", nil, "IDs of the blockers to override, as listed in a refusal; quorum only with one or two control plane nodes")
+	fs.BoolVar(&opts.All, "all", false, "roll all control plane nodes")
+	fs.BoolVar(&opts.Continue, "continue", false, "resume the cluster's most recent roll, or the specified run")
+	fs.BoolVar(&opts.NoReboot, "no-reboot", false, "do not expect the command to reboot the node")
+	fs.DurationVar(&opts.NodeTimeout, "node-timeout", 30*time.Minute, "time limit per node, including the command, the reboot and cluster recovery")
+	fs.StringVar(&opts.Until, "until", "", "do not start a node that would finish after this time (04:00 or 2026-05-01T04:00:00Z); resume with --continue")
+	fs.BoolVar(&opts.DryRun, "dry-run", false, "run the checks and show the order without disrupting any node")
+	fs.BoolVarP(&opts.Yes, "yes", "y", false, "skip the confirmation prompt")
+	fs.StringSliceVar(&opts.Accept, "accept", nil, "IDs of the blockers to override, as listed in a refusal (quorum requires fewer than three control plane nodes)")
 	_ = cmd.RegisterFlagCompletionFunc("accept", cli.CompleteList(func(*cobra.Command) []string { return rollAcceptable() }))
 	return cmd
 }
@@ -101,13 +103,13 @@ func (o *rollOptions) complete(args []string, dash int) error {
 		is         bool
 		what, hint string
 	}{
-		{o.Continue && (len(o.Left) > 1 || o.All || dash >= 0 || o.NoReboot), "--continue takes the nodes and the command from the earlier roll", "vipctl roll --continue, or with the ID of a run"},
-		{o.All && named, "give either --all or names of nodes", "a command comes after --, such as vipctl roll --all -- talosctl -n {} upgrade --image IMAGE"},
-		{!o.All && !named && !o.Continue, "no node is named", "vipctl roll cp-1 cp-3, or --all for all control-plane nodes"},
-		{dash >= 0 && !hasCommand, "there is no command after --", "leave out -- to reboot the nodes"},
-		{hasCommand && !strings.Contains(strings.Join(o.Command, " "), "{}"), "the command does not name the node", "put {} in place of its address, such as talosctl -n {} upgrade --image IMAGE"},
-		{o.NoReboot && !hasCommand, "--no-reboot needs a command", "vipctl roll --all --no-reboot -- COMMAND {}"},
-		{o.NodeTimeout < time.Second, "--node-timeout is too short", "such as --node-timeout 30m"},
+		{o.Continue && (len(o.Left) > 1 || o.All || dash >= 0 || o.NoReboot), "--continue cannot be combined with nodes, --all, --no-reboot or a command", "the nodes and command come from the earlier roll: vipctl roll --continue [RUN]"},
+		{o.All && named, "--all cannot be combined with node names", "to run a command, put it after --: vipctl roll --all -- talosctl -n {} upgrade --image IMAGE"},
+		{!o.All && !named && !o.Continue, "no nodes specified", "list the nodes, as in \"vipctl roll cp-1 cp-3\", or use --all"},
+		{dash >= 0 && !hasCommand, "no command specified after --", "omit -- to reboot the nodes"},
+		{hasCommand && !strings.Contains(strings.Join(o.Command, " "), "{}"), "the command must contain the {} placeholder", "use {} for the node's address, as in: talosctl -n {} upgrade --image IMAGE"},
+		{o.NoReboot && !hasCommand, "--no-reboot requires a command", "put the command after --: vipctl roll --all --no-reboot -- COMMAND {}"},
+		{o.NodeTimeout < time.Second, "--node-timeout must be at least 1s", "for example, --node-timeout 30m"},
 	} {
 		if wrong.is {
 			return cli.WithHint(cli.Usagef("%s", wrong.what), "%s", wrong.hint)
@@ -119,7 +121,7 @@ func (o *rollOptions) complete(args []string, dash int) error {
 	}
 	if hasCommand {
 		if _, err := exec.LookPath(o.Command[0]); err != nil {
-			return cli.WithHint(cli.Usagef("the command cannot run: %v", err), "for a line of the shell: -- sh -c '...'")
+			return cli.WithHint(cli.Usagef("cannot run the command: %v", err), "to use shell syntax, write: -- sh -c '...'")
 		}
 	}
 	if o.Continue {

@@ -42,7 +42,7 @@ func (t *turn) start(ctx context.Context, node cluster.Node) error {
 			var said child.Tail
 			_, _ = log.Seek(0, io.SeekStart)
 			_, _ = io.Copy(&said, log)
-			err = fmt.Errorf("%w: %s", err, cmp.Or(text.Short(child.Reason(said.String()), 200), "it printed nothing"))
+			err = fmt.Errorf("%w: %s", err, cmp.Or(text.Short(child.Reason(said.String()), 200), "no output"))
 		}
 		_, _ = log.Close(), os.Remove(talosconfig)
 		ended <- err
@@ -60,7 +60,7 @@ func refuseCommand(cluster string) error {
 			continue
 		}
 		if log := commandLog(run.Path, r.Current.Name); hostlock.IsLocked(log) {
-			return cli.WithHint(cli.Refusef("the command of run %s for %s has not ended", run.ID, r.Current.Name), "wait until it has; its output is in %s", log)
+			return cli.WithHint(cli.Refusef("the command that run %s started for %s is still running", run.ID, r.Current.Name), "wait for the command to exit. Its output is in %s", log)
 		}
 	}
 	return nil

@@ -37,7 +37,7 @@ func (o *rollOptions) run(ctx context.Context, f *factory.Factory) error {
 		if err := o.choose(checks.Assess(d.first.Snapshot)); err != nil {
 			return err
 		}
-		d.doc.Roll, d.screen.brief = &o.Roll, true
+		d.doc.Roll, d.screen.isRoll = &o.Roll, true
 		drills := o.drills()
 		if len(drills) == 0 {
 			return nil
@@ -65,7 +65,7 @@ func (o *rollOptions) run(ctx context.Context, f *factory.Factory) error {
 			}
 			if !o.DryRun {
 				_ = d.run.KeepRoll(o.rollRecord)
-				d.streams.Errorf("  %s  %s", time.Now().Format(time.TimeOnly), d.doc.Back())
+				d.screen.print(time.Now(), d.doc.Back())
 			}
 		}
 		return nil
@@ -87,7 +87,7 @@ func (o *rollOptions) resume(ctx context.Context, f *factory.Factory) error {
 		o.rollRecord = r
 		switch {
 		case len(r.Left) == 0:
-			return cli.WithHint(cli.Usagef("the roll of run %s did all its nodes", run.ID), "for an earlier one, name its run: vipctl runs list")
+			return cli.WithHint(cli.Usagef("roll %s has no remaining nodes", run.ID), "to resume an earlier roll, specify its ID from: vipctl runs list")
 		case o.DryRun || !run.Unfinished():
 			return nil
 		}
@@ -100,7 +100,7 @@ func (o *rollOptions) resume(ctx context.Context, f *factory.Factory) error {
 		}
 		return pause.For(ctx, o.Settle) // as between two nodes: the members of etcd can still be reconnecting
 	}
-	return cli.WithHint(cli.Usagef("there is no such roll of this cluster to continue"), "vipctl runs list; vipctl roll --all begins one")
+	return cli.WithHint(cli.Usagef("no matching roll to continue on this cluster"), "list past runs with \"vipctl runs list\", or start a new roll with \"vipctl roll --all\"")
 }
 
 // choose puts the nodes that are left in order, the VIP's owner last. If the current one has booted since, it is done.
@@ -132,7 +132,7 @@ func (o *rollOptions) choose(assessment *checks.Assessment) error {
 func (o *rollOptions) drills() (drills []chaos.Drill) {
 	mode, _ := chaos.ModeNamed("graceful")
 	if len(o.Command) > 0 {
-		mode.Name, mode.Does = "command", "run the command for the owner"
+		mode.Name, mode.Does, mode.Doing = "command", "run the command for the owner", "Running the command for the owner"
 	}
 	for i, node := range o.Left {
 		drills = append(drills, chaos.Drill{Mode: mode, Round: i + 1, Limits: o.Limits, Target: node, DryRun: o.DryRun})
@@ -142,28 +142,27 @@ func (o *rollOptions) drills() (drills []chaos.Drill) {
 
 // plan says what will happen.
 func (o *rollOptions) plan(now chaos.State) (lines []string) {
-	will, does := "This will ", "reboot "
+	will, order := "will", strings.Join(o.Left, ", then ")
 	if o.DryRun {
-		will = "This would "
+		will = "would"
 	}
+	lines = []string{fmt.Sprintf("This %s reboot %s.", will, order)}
 	if len(o.Command) > 0 {
-		does = "run " + text.ShellJoin(o.Command) + " for "
+		lines = []string{fmt.Sprintf("This %s run the following command for %s:", will, order), "$ " + text.ShellJoin(o.Command)}
 	}
-	does += strings.Join(o.Left, ", then ")
 	ownsVIP, several := o.Left[len(o.Left)-1] == now.Owner, len(now.Snapshot.VIPs) > 1 // then each can move with its own node
 	if ownsVIP && !several && !o.NoReboot && len(now.Snapshot.Nodes) > 1 {
-		does += ", which has the VIP: it moves once"
+		lines = append(lines, now.Owner+" owns the VIP and goes last, so the VIP moves only once.")
 	}
-	lines = []string{will + does + "."}
 	isFirst := len(o.Done) == 0 && !o.NoReboot // later, the last node of the roll has always just booted
 	if may, err := checks.Assess(now.Snapshot).CanI(checks.Reboot, o.Left[0]); isFirst && err == nil && may.Answer == checks.CannotSay {
-		lines = append(lines, "Careful: vipctl can-i reboot "+text.ShellQuote(o.Left[0])+" cannot tell: "+may.Reason+".")
+		lines = append(lines, fmt.Sprintf("warning: cannot verify that %s is safe to reboot: %s", o.Left[0], may.Reason))
 	}
 	if !o.until.IsZero() {
-		lines = append(lines, "No node starts that would not be back by "+o.until.Local().Format("15:04 on Monday")+".")
+		lines = append(lines, "The roll stops before any node that would not be back by "+o.until.Local().Format("15:04 on Monday")+".")
 	}
 	if !o.NoReboot && acceptsOutage(o.Accept, now.Snapshot) {
-		lines = append(lines, "The Kubernetes API is gone each time until the node has booted"+lastBoot(now.Snapshot)+".")
+		lines = append(lines, "The Kubernetes API will be down while each node reboots."+lastBoot(now.Snapshot))
 	}
 	return lines
 }
@@ -178,7 +177,7 @@ func lastBoot(snapshot *cluster.Snapshot) string {
 	for _, n := range snapshot.Nodes {
 		for _, s := range n.Services.Value {
 			if took := s.Since.Sub(n.Kernel.Value.BootedAt); s.ID == "etcd" && n.Kernel.Known() && took > time.Second && took < time.Hour { // otherwise etcd was restarted since
-				return fmt.Sprintf(": %s took %s the last time, not counting its firmware", n.Name, took.Round(time.Second))
+				return fmt.Sprintf(" The last boot of %s took %s, excluding firmware.", n.Name, text.Seconds(took.Round(time.Second)))
 			}
 		}
 	}
@@ -254,7 +253,7 @@ func (t *turn) recovered(ctx context.Context, before chaos.State, target string,
 		if t.ended = nil; err == nil {
 			t.Current = before.Snapshot.Node(target)
 		} else {
-			t.failed = cli.WithHint(fmt.Errorf("the command failed: %w", err), "its output is in %s", commandLog(t.dir, target))
+			t.failed = cli.WithHint(fmt.Errorf("the command failed: %w", err), "the command's output is in %s", commandLog(t.dir, target))
 		}
 	default:
 	}
@@ -264,18 +263,18 @@ func (t *turn) recovered(ctx context.Context, before chaos.State, target string,
 	t.missing = nil
 	switch {
 	case t.ended != nil:
-		t.missing = errors.New("the command has not ended")
+		t.missing = errors.New("the command is still running")
 	case t.failed != nil:
 		t.missing = t.failed
 	case !t.NoReboot && !chaos.HasBooted(before.Snapshot, now.Snapshot, target):
-		t.missing = errors.New(target + " has not rebooted; if the command is not meant to reboot it, add --no-reboot")
+		t.missing = errors.New(target + " has not rebooted (add --no-reboot if the command is not meant to reboot it)")
 	}
 	mustStop := t.failed != nil || time.Since(t.since) > t.NodeTimeout
 	if t.missing == nil || !mustStop {
 		return now, t.missing
 	}
 	if name := before.Snapshot.Node(target).InKubernetes(); t.w.Kube.Cordoned(ctx, addressesOf(now.Snapshot), name) {
-		t.missing = fmt.Errorf("%w; %s is cordoned, perhaps because its drain took too long: kubectl uncordon %s", t.missing, target, text.ShellQuote(name))
+		t.missing = fmt.Errorf("%w. %s is still cordoned, possibly because its drain timed out. To uncordon it, run: kubectl uncordon %s", t.missing, target, text.ShellQuote(name))
 	}
 	return now, nil
 }

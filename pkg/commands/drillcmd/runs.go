@@ -24,9 +24,9 @@ import (
 func newRunsCommand(f *factory.Factory) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "runs",
-		Short: "List, show and compare past drills",
-		Long: `runs shows the drills that failover-test has recorded on this machine. A RUN is an ID, the path of a run's
-directory, or last. Without a command it lists the runs.`,
+		Short: "List, show and compare past drills and rolls",
+		Long: `runs shows the drills and rolls recorded on this machine. Without a subcommand,
+it lists them. RUN is a run ID, the path of a run directory, or "last".`,
 		Example: `  vipctl runs list
   vipctl runs show last -o markdown
   vipctl runs compare 01KTE2TTB1M9WZKXWGD4FDF6VN last`,
@@ -78,7 +78,7 @@ func newRunsShowCommand(f *factory.Factory) *cobra.Command {
 	return &cobra.Command{
 		Use:               "show RUN",
 		Short:             "Show the report of a run",
-		Long:              "show prints a run's report again, in any format: markdown for a ticket, junit for CI.",
+		Long:              "show prints the report of a past run. Use -o markdown for a ticket, -o junit\nfor CI, or -o html for a page with timelines.",
 		Example:           "  vipctl runs show last -o wide\n  vipctl runs show last -o markdown",
 		Args:              cli.Args(1, 1, "one run", "last"),
 		ValidArgsFunction: completeRuns(1),
@@ -112,16 +112,16 @@ func runError(name string, run *runs.Run, err error) error {
 	case errors.Is(err, fs.ErrPermission):
 		return err
 	case run == nil || !errors.Is(err, fs.ErrNotExist):
-		return cli.WithHint(&cli.UsageError{Err: err}, "vipctl runs list")
+		return cli.WithHint(&cli.UsageError{Err: err}, "to list the runs, run: vipctl runs list")
 	}
 	err = fmt.Errorf("run %s has no report: it is still running or was interrupted", run.ID)
 	if !run.Unfinished() {
-		return cli.WithHint(err, "its journal and samples are in %s", run.Path)
+		return cli.WithHint(err, "the journal and samples are in %s", run.Path)
 	}
 	if name == runs.Last {
 		name = run.ID
 	}
-	return cli.WithHint(err, "vipctl recover %s", text.ShellQuote(name))
+	return cli.WithHint(err, "to restore the cluster, run: vipctl recover %s", text.ShellQuote(name))
 }
 
 func completeRuns(n int) cobra.CompletionFunc {
@@ -131,9 +131,9 @@ func completeRuns(n int) cobra.CompletionFunc {
 func newRunsAnalyzeCommand(f *factory.Factory) *cobra.Command {
 	return &cobra.Command{
 		Use:   "analyze RUN",
-		Short: "Judge the stored samples of a run again",
-		Long: `analyze calculates a run's outages from its stored samples again, and shows what this version
-judges differently from the version that ran the drills. Nothing is changed.`,
+		Short: "Recalculate a run's downtime from its stored samples",
+		Long: `analyze recalculates a run's downtime from its stored probe samples and lists
+any differences from the original report. The run is not modified.`,
 		Example:           "  vipctl runs analyze last",
 		Args:              cli.Args(1, 1, "one run", "last"),
 		ValidArgsFunction: completeRuns(1),
@@ -146,7 +146,7 @@ judges differently from the version that ran the drills. Nothing is changed.`,
 			var stop func()
 			stored.next, stop = iter.Pull2(run.Samples())
 			defer stop()
-			done := f.Streams.Waiting("judging the samples")
+			done := f.Streams.Waiting("Analyzing samples")
 			a := report.NewAnalysis(doc, stored.of)
 			done()
 			if stored.err != nil && !errors.Is(stored.err, fs.ErrNotExist) { // a refused run has none
@@ -195,10 +195,10 @@ func newRunsCompareCommand(f *factory.Factory) *cobra.Command {
 	most := ""
 	cmd := &cobra.Command{
 		Use:   "compare RUN RUN",
-		Short: "Check whether failovers take longer than before",
-		Long: `compare shows how long each mode took in two runs. The length of a failover varies by chance
-within the expected range, so comparing single rounds says little. From six rounds on, compare
-judges the median.`,
+		Short: "Compare the downtime of two runs",
+		Long: `compare shows the downtime of each mode in two runs. Downtime varies randomly
+within the expected range, so a single round rarely shows a change. With six or
+more rounds, compare evaluates the median.`,
 		Example: `  vipctl runs compare 01KTE2TTB1M9WZKXWGD4FDF6VN last
   vipctl runs compare before/ after/ --max-regression 20%`,
 		Args:              cli.Args(2, 2, "two runs", "RUN last"),
@@ -206,7 +206,7 @@ judges the median.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			percent, err := strconv.ParseFloat(strings.TrimSuffix(most, "%"), 64)
 			if cmd.Flags().Changed("max-regression") && (err != nil || !(percent >= 0)) {
-				return cli.WithHint(cli.Usagef("--max-regression: %q is not a percentage", most), "such as 20%%")
+				return cli.WithHint(cli.Usagef("--max-regression: %q is not a percentage", most), "for example, --max-regression 20%%")
 			}
 			var docs [2]*report.DrillReport
 			for i, name := range args {
@@ -229,7 +229,7 @@ judges the median.`,
 			}
 		},
 	}
-	cmd.Flags().StringVar(&most, "max-regression", "", "exit with 3 if a mode takes longer by more than this, such as 20%, and with 7 if that is unclear")
+	cmd.Flags().StringVar(&most, "max-regression", "", "exit with code 3 if downtime grew by more than this percentage (such as 20%), or 7 if the result is inconclusive")
 	return cmd
 }
 
@@ -242,15 +242,15 @@ func newRunsPruneCommand(f *factory.Factory) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "prune --keep N | --older-than AGE",
 		Short: "Delete old runs",
-		Long: `prune deletes all runs but the newest N, or all that are older than AGE. It keeps runs that
-are still going, and those that vipctl recover may still need.`,
+		Long: `prune deletes all runs except the newest N, or all runs older than AGE. It keeps
+runs that are in progress or that "vipctl recover" may still need.`,
 		Example: "  vipctl runs prune --keep 20\n  vipctl runs prune --older-than 90d --dry-run",
 		Args:    cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			var before time.Time
 			switch {
 			case cmd.Flags().Changed("keep") == cmd.Flags().Changed("older-than"):
-				return cli.WithHint(cli.Usagef("choose the runs to delete with either --keep or --older-than"), "such as --keep 20")
+				return cli.WithHint(cli.Usagef("specify exactly one of --keep and --older-than"), "for example, --keep 20")
 			case !cmd.Flags().Changed("keep"):
 				age, err := factory.ParseAge("older-than", older)
 				if err != nil {
@@ -258,12 +258,12 @@ are still going, and those that vipctl recover may still need.`,
 				}
 				keep, before = -1, time.Now().Add(-age)
 			case keep < 0:
-				return cli.WithHint(cli.Usagef("--keep: %d is negative", keep), "such as --keep 20")
+				return cli.WithHint(cli.Usagef("--keep must not be negative, got %d", keep), "for example, --keep 20")
 			}
 			old := runs.Outdated(keep, before)
-			done := "deleted"
+			done := "Deleted"
 			if dryRun {
-				done = "would delete"
+				done = "Would delete"
 			}
 			for _, run := range old {
 				if !dryRun {
@@ -271,14 +271,14 @@ are still going, and those that vipctl recover may still need.`,
 						return err
 					}
 				}
-				f.Streams.Errorf("%s %s, of %s", done, run.ID, run.Began().Local().Format("2006-01-02 15:04"))
+				f.Streams.Errorf("%s %s (started %s)", done, run.ID, run.Began().Local().Format("2006-01-02 15:04"))
 			}
 			f.Streams.Errorf("%s %s", done, text.Count(len(old), "run", "runs"))
 			return nil
 		},
 	}
-	cmd.Flags().IntVar(&keep, "keep", 0, "how many of the newest runs to keep")
-	cmd.Flags().StringVar(&older, "older-than", "", "delete runs that are older than this, such as 90d or 12h")
-	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "only show which runs would be deleted")
+	cmd.Flags().IntVar(&keep, "keep", 0, "number of recent runs to keep")
+	cmd.Flags().StringVar(&older, "older-than", "", "delete runs older than this age, such as 90d or 12h")
+	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "list the runs without deleting them")
 	return cmd
 }

@@ -10,40 +10,57 @@ import (
 	"github.com/vipctl/vipctl/pkg/report"
 )
 
-// drillScreen prints a line for each event of a drill. On a terminal, a clock runs until the next one.
+// clockIndent aligns the running clock with the messages above it.
+const clockIndent = "          "
+
+// drillScreen prints a line for each event of a drill. On a terminal, a clock runs until the next event.
 type drillScreen struct {
 	streams *cli.Streams
 	start   time.Time // of the run
-	brief   bool      // for a roll: only what happens to the node stays on the screen
+	isRoll  bool
 
 	mu     sync.Mutex // guards what follows
 	stop   func()     // stops the clock
-	isDown bool       // the last event was that the VIP is gone
+	isDown bool       // the last event was that the VIP went down
+}
+
+// print writes one line of progress.
+func (s *drillScreen) print(at time.Time, message string) {
+	s.streams.Errorf("%s  %s", at.Format(time.TimeOnly), message)
+}
+
+// isTransient reports whether an event is shown only next to the running clock. On a terminal, a roll keeps only the
+// actions and failures of each node. In a pipe there is no clock, so every event is printed.
+func (s *drillScreen) isTransient(kind chaos.Kind) bool {
+	permanent := []chaos.Kind{chaos.KindInjecting, chaos.KindFailed, chaos.KindInterrupted}
+	return s.isRoll && s.streams.Interactive && !slices.Contains(permanent, kind)
 }
 
 func (s *drillScreen) show(e chaos.Event) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.brief && e.Kind == chaos.KindInterrupted {
-		e.Detail = "interrupted: the roll stops after this node; Ctrl-C again stops at once"
+	if s.isRoll && e.Kind == chaos.KindInterrupted {
+		e.Detail = "Interrupted. Stopping after this node (Ctrl-C again to exit now)"
 	}
-	at, before, after := s.start.Add(time.Duration(e.RunSeconds*float64(time.Second))), "", ""
-	stays := !s.brief || slices.Contains([]chaos.Kind{chaos.KindInjecting, chaos.KindFailed, chaos.KindInterrupted}, e.Kind)
-	if e.Detail != "" && stays {
-		s.streams.Errorf("  %s  %s", at.Format(time.TimeOnly), e.Detail)
+	at := s.start.Add(time.Duration(e.RunSeconds * float64(time.Second)))
+	label, expected := "", ""
+	if e.Kind == chaos.KindDown {
+		label, expected = e.Detail+" ", " (expected "+report.Span(e.Predicted)+")"
 	}
 	switch {
-	case !stays && e.Detail == "", stays && s.isDown && e.Kind == chaos.KindMoved:
+	case e.Detail == "":
 		return
-	case !stays:
-		before = e.Detail + " "
+	case s.isTransient(e.Kind):
+		label = e.Detail + " "
 	default:
-		if s.isDown = e.Kind == chaos.KindDown; s.isDown {
-			before, after = e.Detail+" ", " (expected "+report.Span(e.Predicted)+")"
+		s.print(at, e.Detail+expected)
+		if s.isDown && e.Kind == chaos.KindMoved { // the clock keeps measuring the downtime
+			return
 		}
+		s.isDown = e.Kind == chaos.KindDown
 	}
 	s.stop()
-	s.stop = s.streams.Clock(at, "            "+before, after)
+	s.stop = s.streams.Clock(at, clockIndent+label, expected)
 }
 
 // end stops the clock.

@@ -29,16 +29,16 @@ func newSelftestCommand(f *factory.Factory) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "selftest",
 		Short: "Check whether this machine can measure a failover",
-		Long: `selftest opens a port on this machine's loopback, closes it for half a second, and measures
-that outage as failover-test would. It shows how many probes were sent too late, and whether
-the true length lies within the measured bounds.`,
+		Long: `selftest closes a loopback port for half a second and measures the outage in the
+same way as failover-test. It reports how many probes were sent late, and
+whether the actual duration is within the measured bounds.`,
 		Example: "  vipctl selftest",
 		Args:    cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if pacer.Interval < time.Millisecond || pacer.Timeout < time.Millisecond {
-				return cli.WithHint(cli.Usagef("--interval and --probe-timeout must be at least 1ms"), "such as --interval 20ms")
+				return cli.WithHint(cli.Usagef("--interval and --probe-timeout must be at least 1ms"), "for example, --interval 20ms")
 			}
-			stop := f.Streams.Waiting("measuring an outage of known length")
+			stop := f.Streams.Waiting("Measuring a test outage")
 			doc, err := selftest(cmd.Context(), pacer)
 			stop()
 			if err != nil {
@@ -51,8 +51,8 @@ the true length lies within the measured bounds.`,
 			return cmp.Or(f.Write(doc), cli.Exit(code))
 		},
 	}
-	cmd.Flags().DurationVar(&pacer.Interval, "interval", 20*time.Millisecond, "time between two probes")
-	cmd.Flags().DurationVar(&pacer.Timeout, "probe-timeout", 200*time.Millisecond, "how long a probe waits before it counts as failed")
+	cmd.Flags().DurationVar(&pacer.Interval, "interval", 20*time.Millisecond, "interval between probes")
+	cmd.Flags().DurationVar(&pacer.Timeout, "probe-timeout", 200*time.Millisecond, "timeout for each probe")
 	return cmd
 }
 

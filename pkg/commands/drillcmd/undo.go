@@ -157,7 +157,7 @@ func (w *drillWorld) awaitLateCuts(ctx context.Context, snapshot *cluster.Snapsh
 		if err != nil {
 			return err
 		}
-		w.streams.Errorf("waiting: %s can still lose its power until %s", u.Target, until.Format(time.TimeOnly))
+		w.streams.Errorf("%s", awaitingLateCut(u.Target, until))
 		waiting, cancel := context.WithCancel(ctx)
 		go func() {
 			for waiting.Err() == nil {
@@ -167,7 +167,7 @@ func (w *drillWorld) awaitLateCuts(ctx context.Context, snapshot *cluster.Snapsh
 				time.Sleep(time.Second)
 			}
 		}()
-		err = outlet.Settle(waiting, func() { w.streams.Errorf("switching %s on", u.Target) })
+		err = outlet.Settle(waiting, func() { w.streams.Errorf("Powering on %s", u.Target) })
 		cancel()
 		if ctx.Err() != nil {
 			return ctx.Err()
@@ -176,13 +176,13 @@ func (w *drillWorld) awaitLateCuts(ctx context.Context, snapshot *cluster.Snapsh
 			_ = u.markUndone(run)
 		}
 		if time.Now().Before(until) {
-			return cli.WithHint(cli.Refusef("the power of %s was cut late, and it is switched on again", u.Target), "try again once vipctl doctor finds all well")
+			return cli.WithHint(cli.Refusef("%s was just powered back on after a delayed power cut from an earlier run", u.Target), "retry when \"vipctl doctor\" reports no problems")
 		}
 	}
 	for _, n := range snapshot.Nodes {
 		for tries := 0; isGuarded(clusterID(snapshot), n.Name); tries++ {
 			if tries == 1 { // one that was about to finish is gone by now
-				w.streams.Errorf("waiting: another process is still restoring the power of %s", n.Name)
+				w.streams.Errorf("Waiting for another process to restore power to %s", n.Name)
 			}
 			if err := pause.For(ctx, time.Second); err != nil {
 				return err

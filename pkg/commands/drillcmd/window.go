@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/vipctl/vipctl/internal/cli"
+	"github.com/vipctl/vipctl/internal/text"
 )
 
 // firstTurn is how long a node's turn is expected to take before one has shown that.
@@ -24,14 +25,14 @@ func parseUntil(said string, now time.Time) (time.Time, error) {
 	}
 	clock, err := time.Parse("15:04", said)
 	if err != nil {
-		return time.Time{}, cli.WithHint(cli.Usagef("--until: %q is not a time", said), "such as --until 04:00, or --until 2026-05-01T04:00:00Z")
+		return time.Time{}, cli.WithHint(cli.Usagef("--until: %q is not a valid time", said), "for example, --until 04:00 or --until 2026-05-01T04:00:00Z")
 	}
 	at := time.Date(now.Year(), now.Month(), now.Day(), clock.Hour(), clock.Minute(), 0, 0, now.Location())
 	if !at.After(now) {
 		at = at.AddDate(0, 0, 1)
 	}
 	if closed := at.AddDate(0, 0, -1); now.Sub(closed) < startsLate {
-		return time.Time{}, cli.WithHint(cli.Refusef("--until: it is past %s, so the change window has closed", said), "for tomorrow: --until %s", at.Format(time.RFC3339))
+		return time.Time{}, cli.WithHint(cli.Refusef("--until: the change window closed at %s", said), "for tomorrow's window, use --until %s", at.Format(time.RFC3339))
 	}
 	return at, nil
 }
@@ -41,13 +42,13 @@ type windowError struct{ error }
 
 // fits returns an error if a node that goes down now would not be back before the window closes.
 func (o *rollOptions) fits(node string, now time.Time) error {
-	takes, why := time.Duration(o.LongestTurn*float64(time.Second)), "the longest turn so far took"
+	takes, why := time.Duration(o.LongestTurn*float64(time.Second)), "the slowest node so far took"
 	if takes == 0 {
-		takes, why = firstTurn, "the first turn is assumed to take"
+		takes, why = firstTurn, "the first node is assumed to take"
 	}
 	if o.until.IsZero() || !now.Add(takes).After(o.until) {
 		return nil
 	}
-	return cli.WithHint(windowError{fmt.Errorf("%s would not be back by %s: %s %s", node, o.until.Local().Format("15:04"), why, takes.Round(time.Second))},
-		"in the next window: vipctl roll --continue --until TIME")
+	return cli.WithHint(windowError{fmt.Errorf("%s would not be back by %s, because %s %s", node, o.until.Local().Format("15:04"), why, text.Roughly(takes))},
+		"to resume in the next window, run: vipctl roll --continue --until TIME")
 }

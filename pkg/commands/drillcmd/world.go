@@ -70,12 +70,12 @@ func connectDrillWorld(ctx context.Context, f *factory.Factory, allVIPs bool) (*
 	}
 	switch {
 	case len(vips) == 0:
-		return nil, cli.WithHint(cli.Refusef("no node has a VIP configured"), "see vipctl doctor")
+		return nil, cli.WithHint(cli.Refusef("no node has a VIP configured"), "to check the configuration, run: vipctl doctor")
 	case len(vips) == 1 || allVIPs:
 		w.vip, w.others = vips[0], vips[1:]
 		return w, nil
 	default:
-		return nil, cli.WithHint(cli.Usagef("there are %d VIPs, but a drill tests only one", len(vips)), "such as --vip %s", vips[0])
+		return nil, cli.WithHint(cli.Usagef("the cluster has %d VIPs, but a drill tests only one", len(vips)), "select one, for example --vip %s", vips[0])
 	}
 }
 
@@ -92,15 +92,15 @@ func (w *drillWorld) state(ctx context.Context) (chaos.State, error) {
 func (w *drillWorld) stateOf(now *checks.Assessment) (chaos.State, error) {
 	i := slices.IndexFunc(now.VIPs, func(v checks.VIP) bool { return v.Addr == w.vip })
 	if i < 0 {
-		return chaos.State{}, cli.Refusef("%s was not seen", w.vip)
+		return chaos.State{}, cli.Refusef("VIP %s was not found on any node", w.vip)
 	}
 	switch v := now.VIPs[i]; v.Verdict {
 	case vip.Owned:
 		return chaos.State{Snapshot: now.Snapshot, Owner: v.Owner, Leader: now.Etcd().Leader, Timing: now.TimingOf(w.vip)}, nil
 	case vip.SplitBrain:
-		return chaos.State{}, cli.WithHint(&cli.CodeError{Code: cli.ExitSplitBrain, Err: fmt.Errorf("%w: %s", chaos.ErrSplitBrain, v.Reason)}, "vipctl owner")
+		return chaos.State{}, cli.WithHint(&cli.CodeError{Code: cli.ExitSplitBrain, Err: fmt.Errorf("%w: %s", chaos.ErrSplitBrain, v.Reason)}, "for details, run: vipctl owner")
 	default:
-		return chaos.State{}, cli.WithHint(cli.Refusef("%s: %s", w.vip, v.Reason), "vipctl owner")
+		return chaos.State{}, cli.WithHint(cli.Refusef("%s: %s", w.vip, v.Reason), "for details, run: vipctl owner")
 	}
 }
 
@@ -126,10 +126,10 @@ func (w *drillWorld) whole(ctx context.Context, before chaos.State, target strin
 func (w *drillWorld) moveLeader(ctx context.Context, now chaos.State, to string) error {
 	leader := now.Snapshot.Node(now.Leader)
 	if leader == nil {
-		return cli.Refusef("cannot tell which node leads etcd")
+		return cli.Refusef("cannot determine the etcd leader")
 	}
 	if err := w.Etcd().MoveLeader(ctx, leader.Addr, now.Snapshot.Node(to).Etcd.Value.MemberID); err != nil {
-		return cli.WithHint(cli.Refusef("%s cannot be made to lead etcd: %w", to, err), "this takes the role os:admin, and port 2379 of the nodes; or leave out --leader")
+		return cli.WithHint(cli.Refusef("cannot transfer etcd leadership to %s: %w", to, err), "--leader requires the os:admin role and access to port 2379 on the nodes")
 	}
 	return nil
 }
