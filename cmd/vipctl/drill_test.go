@@ -68,7 +68,7 @@ func TestDrillsMeasureTheTruth(t *testing.T) {
 			t.Errorf("the phases lack %q of %s: %+v, not watched: %+v", what, hard.NewOwner, hard.Phases, hard.Unwatched)
 		}
 	}
-	if again := start(t, drilling.state, "runs", "analyze", "last").end(); again.code != 0 || !strings.Contains(again.stdout, "give the same figures") {
+	if again := start(t, drilling.state, "runs", "analyze", "last").end(); again.code != 0 || !strings.Contains(again.stdout, "match the report") {
 		t.Errorf("want the stored samples to tell the same\n%s", again)
 	}
 	_, after := lab.owner()

@@ -37,7 +37,7 @@ func TestFailover(t *testing.T) {
 	}
 
 	answers(2, "add --yes", "vipctl failover </dev/null")
-	answers(4, "a failover needs the role os:admin or os:operator", "vipctl failover --yes --talosconfig $TALOSCONFIG-reader")
+	answers(4, "os:operator", "vipctl failover --yes --talosconfig $TALOSCONFIG-reader")
 	for _, role := range []string{"reader", "operator"} {
 		answers(4, "--fast-failover needs the role os:admin", "vipctl monitor --fast-failover --talosconfig $TALOSCONFIG-"+role)
 	}
@@ -45,12 +45,12 @@ func TestFailover(t *testing.T) {
 	for isFirst := true; isFirst || lab.queue("10.5.0.50")[0] == lab.queue("10.5.0.51")[0]; isFirst = false {
 		moves("")
 	}
-	answers(2, "name those to move, such as --vip 10.5.0.5", "vipctl failover --yes")
+	answers(2, "--vip 10.5.0.5", "vipctl failover --yes")
 	moves("--talosconfig $TALOSCONFIG-operator")
 
 	const atATerminal = `mkfifo ~/typed; script -qefc 'vipctl failover --vip 10.5.0.50' /dev/null <~/typed & exec 3>~/typed; echo %s >&3; wait $!`
 	answers(4, "not confirmed", fmt.Sprintf(atATerminal, "no"))
-	answers(0, "New connections failed for", fmt.Sprintf(atATerminal, "yes"))
+	answers(0, "10.5.0.50 moved from", fmt.Sprintf(atATerminal, "yes"))
 
 	next := lab.queue("10.5.0.50")[1]
 	lab.fault("inject", "port-security", next) // so that the VIP does not answer there

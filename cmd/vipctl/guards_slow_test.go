@@ -32,9 +32,9 @@ func TestGuards(t *testing.T) {
 		{"successor", "apiserver-unready NODE,apiserver-unready LEADER", "", ""},
 		{"election", "ghost NODE", "", "ghost key"},
 		{"", "foreign-host", "", "10.5.0.50 is disputed"},
-		{"", "", "--target nobody", `no control-plane node is called "nobody"`},
-		{"", "", "--mode hard --config " + swapped, "another machine"},
-		{"", "", "--talosconfig $TALOSCONFIG-reader", "may not disturb a node"},
+		{"", "", "--target nobody", `"nobody"`},
+		{"", "", "--mode hard --config " + swapped, "different machine"},
+		{"", "", "--talosconfig $TALOSCONFIG-reader", "os:operator"},
 	} {
 		t.Run(tt.guard+" "+tt.says, func(t *testing.T) {
 			lab := lab.in(t)
@@ -87,7 +87,7 @@ func TestOneDrillAtATime(t *testing.T) {
 		if r := second.end(); r.code != 4 || !strings.Contains(r.stderr, "is running on this cluster") {
 			t.Errorf("want one of two refused\n%s", r)
 		}
-		first.until("probing it")
+		first.until("Probing ")
 		first.signal(syscall.SIGINT)
 		if r := first.end(); r.code != 130 {
 			t.Errorf("want the other to have gone on until it was interrupted\n%s", r)

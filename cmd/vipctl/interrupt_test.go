@@ -68,7 +68,7 @@ func (r *run) saved() (doc report.DrillReport) {
 func testInterruptBefore(t *testing.T, lab *testLab) {
 	lab.untouched(func() {
 		r := lab.start("", append(patient, "--mode", "hard", "--baseline", "10m")...)
-		r.until("probing it")
+		r.until("Probing ")
 		r.signal(syscall.SIGINT)
 		doc := lab.judge(130, r.end())
 		if doc.Result != "interrupted" || r.saved().Result != "interrupted" || len(doc.Drills) != 1 || doc.Drills[0].FaultAt != nil {
@@ -82,7 +82,7 @@ func testInterruptBefore(t *testing.T, lab *testLab) {
 
 func testInterruptOnce(t *testing.T, lab *testLab) {
 	r := lab.start("", append(quick, "--mode", "graceful", "--rounds", "2")...)
-	r.until(" has 10.5.0.50")
+	r.until(" acquired 10.5.0.50")
 	r.signal(syscall.SIGINT)
 	doc := lab.judge(130, r.end())
 	if doc.Result != "interrupted" || len(doc.Drills) != 1 || doc.Drills[0].Result != "interrupted" || doc.Drills[0].Outage == nil {
@@ -101,7 +101,7 @@ func testKilled(t *testing.T, lab *testLab) {
 	state, pidFile := t.TempDir(), filepath.Join(t.TempDir(), "pid")
 	line := "echo $$ >" + pidFile + "; exec vipctl " + strings.Join(append(patient, "--mode", "graceful"), " ")
 	r := start(t, state, "lab", "exec", "--name", lab.Name, "--", "sh", "-c", line)
-	r.until("now: reboot")
+	r.until("Rebooting ")
 	if kill := lab.sh("kill -9 $(cat " + pidFile + ")"); kill.code != 0 {
 		t.Fatal(kill)
 	}
@@ -144,10 +144,10 @@ func recovers(t *testing.T, lab *testLab, state string) {
 	if r := lab.start(state, "doctor", "--timeout", "2s").end(); !strings.Contains(r.stderr, "vipctl recover") {
 		t.Errorf("the doctor does not name the run that did not end well\n%s", r)
 	}
-	if r := lab.start(state, "recover", "--timeout", "2s").end(); r.code != 0 || !strings.HasSuffix(r.stderr, "the cluster has recovered\n") {
+	if r := lab.start(state, "recover", "--timeout", "2s").end(); r.code != 0 || !strings.HasSuffix(r.stderr, "Cluster recovered\n") {
 		t.Errorf("want the cluster whole\n%s", r)
 	}
-	if r := lab.start(state, "recover").end(); r.code != 0 || !strings.Contains(r.stderr, "no run on this machine left anything to undo") {
+	if r := lab.start(state, "recover").end(); r.code != 0 || !strings.Contains(r.stderr, "No unfinished runs") {
 		t.Errorf("want nothing left to do\n%s", r)
 	}
 }
@@ -156,7 +156,7 @@ func testInterruptTwice(t *testing.T, lab *testLab) {
 	r := lab.start("", append(patient, "--mode", "hard")...)
 	r.until("10.5.0.50 is down")
 	r.signal(syscall.SIGINT)
-	r.until("Ctrl-C again exits at once")
+	r.until("Ctrl-C again")
 	time.Sleep(1100 * time.Millisecond) // two signals within a second count as one
 	second := time.Now()
 	r.signal(syscall.SIGINT)
@@ -170,7 +170,7 @@ func testInterruptTwice(t *testing.T, lab *testLab) {
 	}
 	target := doc.Drills[0].Target
 	for _, text := range []string{ended.stderr, doc.Drills[0].Hint} {
-		if !strings.Contains(text, "make sure that "+target+" has power") {
+		if !strings.Contains(text, target) || !strings.Contains(text, "vipctl recover") {
 			t.Errorf("%q does not say that %s has no power", text, target)
 		}
 	}

@@ -41,7 +41,7 @@ func TestLabRunLeavesNothing(t *testing.T) {
 			before := surroundings(t)
 			name := fmt.Sprintf("leak-%d-%d", os.Getpid(), labs.Add(1))
 			client := start(t, "", slices.Concat([]string{"lab", "run", "--name", name, "--", "vipctl"}, patient, []string{"--mode", "graceful", "--baseline", "10m"})...)
-			client.until("probing it")
+			client.until("Probing ")
 			lab := familyOf(client.cmd.Process.Pid)
 			if len(lab.started) < 12 || len(lab.spaces) < 20 || len(lab.supervisor) != 1 || len(lab.drill) != 1 || !socketOf(t, name) {
 				t.Fatalf("a running lab is %+v; want a client, a supervisor, a drill and nine processes of three nodes, in 20 namespaces", lab)

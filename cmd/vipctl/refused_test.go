@@ -54,8 +54,8 @@ func TestAcceptedAlarmDoesNotHideMissingSuccessor(t *testing.T) {
 	lab.fault("inject", "etcd-nospace", "cp-1")
 	lab.untouched(func() {
 		doc := lab.tries(4, "--mode", "graceful", "--dry-run")
-		if !strings.Contains(doc.Error, "etcd-alarms (overridable)") || !strings.Contains(doc.Error, "successor (overridable)") {
-			t.Errorf("error = %q; want the blockers etcd-alarms and successor", doc.Error)
+		if strings.Count(doc.Error, "etcd-alarms (overridable)") != 1 || !strings.Contains(doc.Error, "successor (overridable)") {
+			t.Errorf("error = %q; want the blockers etcd-alarms, once, and successor", doc.Error)
 		}
 		doc = lab.tries(4, "--mode", "graceful", "--dry-run", "--accept", "etcd-alarms")
 		if strings.Contains(doc.Error, "etcd-alarms") || !strings.Contains(doc.Error, "successor (overridable)") {
@@ -79,7 +79,7 @@ func testDryRun(t *testing.T, lab *testLab) {
 func testOtherNodes(t *testing.T, lab *testLab) {
 	owner, _, other := lab.parts()
 	lab.untouched(func() {
-		if doc := lab.tries(4, "--mode", "graceful", "--nodes", other); !strings.Contains(doc.Error, "would disturb "+owner) {
+		if doc := lab.tries(4, "--mode", "graceful", "--nodes", other); !strings.Contains(doc.Error, owner) || !strings.Contains(doc.Error, "--nodes") {
 			t.Errorf("%+v; want it refused for its target", doc)
 		}
 		lab.tries(0, "--mode", "graceful", "--dry-run", "--nodes", other+","+owner)
@@ -103,7 +103,7 @@ func testSecondDrill(t *testing.T, lab *testLab) {
 	state := t.TempDir()
 	lab.untouched(func() {
 		first := lab.start(state, append(patient, "--mode", "graceful", "--baseline", "10m")...)
-		first.until("probing it")
+		first.until("Probing ")
 		second := lab.start("", append(patient, "--mode", "graceful")...).end() // from another state directory
 		if second.code != 4 || !strings.Contains(second.stderr, "is running on this cluster") {
 			t.Errorf("a second drill at the same time; want exit code 4\n%s", second)

@@ -34,16 +34,16 @@ func TestEveryResult(t *testing.T) {
 		{"inconclusive", chaos.ResultInconclusive, func() *run { return drill("--mode", "soft", "--max-outage", "10ms") }, nil},
 		{"interrupted", chaos.ResultInterrupted, func() *run {
 			r := drill("--mode", "graceful")
-			r.until(" has 10.5.0.50")
+			r.until(" acquired 10.5.0.50")
 			r.signal(syscall.SIGINT)
 			return r
 		}, nil},
 		{"two-owners", chaos.ResultSplitBrain, func() *run {
 			r := drill("--mode", "hard", "--settle", "20s")
-			r.until("waiting until")
+			r.until("Waiting for the cluster")
 			owner, _, other := lab.parts()
 			lab.fault("inject", "leftover-vip", other)
-			r.until("two nodes hold")
+			r.until(chaos.ErrSplitBrain.Error())
 			lab.fault("undo", "leftover-vip")
 			lab.untilWhole(owner)
 			return r

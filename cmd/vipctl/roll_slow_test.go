@@ -94,19 +94,19 @@ func TestRoll(t *testing.T) {
 		mishap      func(*testLab, *run)
 	}{
 		{"a command that returns early", path + "vipctl roll --all --yes -- talosctl -n {} reboot", 0, "", nil},
-		{"another node fails after the first one", "vipctl roll --all --yes --node-timeout 1m", 3, "does not ", func(lab *testLab, r *run) {
+		{"another node fails after the first one", "vipctl roll --all --yes --node-timeout 1m", 3, "STOPPED", func(lab *testLab, r *run) {
 			owner, _, _ := lab.parts()
 			r.until("is back after") // the next node goes 5 s later at the earliest
 			lab.fault("inject", "power-off", owner)
 		}},
 		{"a node does not come back", "vipctl roll --all --yes --node-timeout 10s", 5, "vipctl roll --continue", func(lab *testLab, r *run) {
 			_, since := lab.rebooted(0)
-			r.until("now: reboot")
+			r.until("Rebooting ")
 			lab.fault("inject", "power-off", lab.untilReboots(since))
 		}},
 		{"it is killed, and its node joins etcd again", "vipctl roll --all --yes & until test -e $XDG_STATE_HOME/x; do sleep 0.1; done; kill -9 $!; exit 9", 9, "", func(lab *testLab, r *run) {
 			_, since := lab.rebooted(0)
-			r.until("now: reboot")
+			r.until("Rebooting ")
 			node := lab.untilReboots(since)
 			if err := os.WriteFile(filepath.Join(r.state, "x"), nil, 0o600); err != nil {
 				r.t.Fatal(err)
@@ -121,13 +121,13 @@ func TestRoll(t *testing.T) {
 		}},
 		{"the change window is too short", `vipctl roll --all --yes --until "$(date -u -d '1 minute' +%FT%TZ)"`, 3, "vipctl roll --continue", nil},
 		{"a second Ctrl-C", path + `exec vipctl roll --all --yes -- sh -c 'test -e $XDG_STATE_HOME/x && exec talosctl -n {} reboot; touch $XDG_STATE_HOME/x; exec sleep 600'`, 5, "vipctl roll --continue", func(lab *testLab, r *run) {
-			r.until("now: run")
+			r.until("Running the command")
 			r.signal(syscall.SIGINT)
-			r.until("Ctrl-C again stops at once")
+			r.until("Ctrl-C again")
 			time.Sleep(1100 * time.Millisecond) // two signals within a second count as one
 			r.signal(syscall.SIGINT)
 			r.end()
-			_, node, _ := strings.Cut(r.said(), "now: run the command for ")
+			_, node, _ := strings.Cut(r.said(), "Running the command for ")
 			if cycled := lab.on("power", "cycle", strings.Fields(node)[0], "--yes"); cycled.code != 0 { // a boot is not what the command does
 				r.t.Fatal(cycled)
 			}

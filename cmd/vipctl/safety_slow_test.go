@@ -240,7 +240,7 @@ func (a *accident) begins(t *testing.T, journals string, before []string, early 
 	for end := time.Now().Add(time.Minute); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
 		for _, path := range glob(journals) {
 			text, _ := os.ReadFile(path)
-			if !slices.Contains(before, path) && (strings.Contains(string(text), `"kind":"injecting"`) || early && strings.Contains(string(text), "probing it")) {
+			if !slices.Contains(before, path) && (strings.Contains(string(text), `"kind":"injecting"`) || (early && strings.Contains(string(text), `"phase":"baseline"`))) {
 				return
 			}
 		}

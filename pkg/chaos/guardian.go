@@ -3,9 +3,9 @@ package chaos
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/vipctl/vipctl/internal/text"
-	"time"
 )
 
 // Lines that a drill sends to its guardian. Any other line is a sign of life.

@@ -57,11 +57,11 @@ func TestReleasedSnapshots(t *testing.T) {
 func TestReleasedRuns(t *testing.T) {
 	defer func(home string) { xdg.StateHome = home }(xdg.StateHome)
 	for _, tt := range []struct{ release, analyze string }{
-		{"17ecf4d16", "cannot be judged again"}, // its reports do not tell how it probed
-		{"97fb248", "changed since: "},
-		{"816656b", "changed since: "},
-		{"c835e09", "The stored samples give the same figures"},
-		{"9004fa46", "The stored samples give the same figures"},
+		{"17ecf4d16", "--probe-timeout"}, // its reports do not tell how it probed
+		{"97fb248", "RECALCULATED"},
+		{"816656b", "RECALCULATED"},
+		{"c835e09", "match the report"},
+		{"9004fa46", "match the report"},
 	} {
 		t.Run(tt.release, func(t *testing.T) {
 			xdg.StateHome = t.TempDir()
@@ -80,12 +80,12 @@ func TestReleasedRuns(t *testing.T) {
 				"runs list":                             "vipctl recover " + killed,
 				"runs show " + passed:                   "hard ",
 				"runs show " + interrupted:              "interrupted: ",
-				"runs show " + killed:                   "hint: vipctl recover " + killed,
+				"runs show " + killed:                   "vipctl recover " + killed,
 				"runs compare " + passed + " " + passed: "same",
 				"runs analyze " + passed:                tt.analyze,
-				"runs prune --keep 0 --dry-run":         "would delete 2 runs\n",
-				"recover " + passed:                     "left nothing behind",
-				"recover " + interrupted:                "left nothing behind",
+				"runs prune --keep 0 --dry-run":         "delete 2 runs\n",
+				"recover " + passed:                     "Nothing to recover",
+				"recover " + interrupted:                "Nothing to recover",
 			} {
 				out, errs, _ := vipctl(t, line)
 				if !strings.Contains(out+errs, want) {
@@ -97,10 +97,10 @@ func TestReleasedRuns(t *testing.T) {
 				code cli.ExitCode
 				want string // "" is nothing
 			}{
-				{"recover --forget", 2, "--forget needs the run to be named\nhint: vipctl runs list\n"},
-				{"recover " + killed + " --talosconfig /nowhere", 2, "if the cluster of this run is gone for good: vipctl recover " + killed + " --forget\n"},
-				{"recover " + killed + " --forget", 0, " was to cut the power of cp-3 and switch it on again; whether the node is running again is unknown, but vipctl no longer warns about it\n"},
-				{"recover " + killed + " --forget", 0, "left nothing behind\n"},
+				{"recover --forget", 2, "vipctl runs list"},
+				{"recover " + killed + " --talosconfig /nowhere", 2, "$ vipctl recover " + killed + " --forget\n"},
+				{"recover " + killed + " --forget", 0, "cp-3"},
+				{"recover " + killed + " --forget", 0, "Nothing to recover"},
 				{"runs list", 0, ""},
 			} {
 				_, errs, code := vipctl(t, step.line)

@@ -24,7 +24,7 @@ func TestRoundsOfWhichSomeFailedNoProbe(t *testing.T) {
 	for _, r := range []*DrillReport{short, long} {
 		r.Drills = append(r.Drills, none(0.199), none(0.136))
 	}
-	if got, want := short.summary()[0]+"; "+long.summary()[0], "hard: 3 rounds, each less than 0.199s; hard: 3 rounds, less than 0.136s to 19.40s, median less than 0.199s"; got != want {
+	if got, want := short.summary()[0]+"; "+long.summary()[0], "hard: 3 rounds, each less than 0.2s; hard: 3 rounds, min <0.14s, max 19.4s, median <0.2s"; got != want {
 		t.Errorf("%q; want %q", got, want)
 	}
 }
@@ -45,9 +45,9 @@ func TestMedian(t *testing.T) {
 		summary string // the beginning
 		median  string
 	}{
-		{rounds(4.64, 7.48), "hard: 2 rounds, 4.64s to 7.48s", "6.06s (5.96 - 6.16)"},
-		{rounds(9, 4.64, 7.48), "hard: 3 rounds, 4.64s to 9.00s, median 7.48s", "7.48s (7.38 - 7.58)"},
-		{rounds(9, 4, 5, 8), "hard: 4 rounds, 4.00s to 9.00s, median 6.50s", "6.50s (6.40 - 6.60)"},
+		{rounds(4.64, 7.48), "hard: 2 rounds, min 4.6s, max 7.5s", "6.1s ±0.2s"},
+		{rounds(9, 4.64, 7.48), "hard: 3 rounds, min 4.6s, max 9s, median 7.5s", "7.5s ±0.2s"},
+		{rounds(9, 4, 5, 8), "hard: 4 rounds, min 4s, max 9s, median 6.5s", "6.5s ±0.1s"},
 	} {
 		if got := strings.Join(tt.rounds.summary(), "\n"); got != tt.summary {
 			t.Errorf("%q; want %q", got, tt.summary)

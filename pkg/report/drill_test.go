@@ -2,11 +2,11 @@ package report
 
 import (
 	"errors"
-	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/vipctl/vipctl/internal/golden"
 	"github.com/vipctl/vipctl/pkg/chaos"
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/outage"
@@ -21,15 +21,15 @@ func TestOutageString(t *testing.T) {
 		m    outage.Measurement
 		want string
 	}{
-		{"seconds", closed(12_630*time.Millisecond, 12_600*time.Millisecond, 12_840*time.Millisecond), "12.63s (12.60 - 12.84)"},
-		{"bounds are rounded outwards", closed(12_634*time.Millisecond, 12_609*time.Millisecond, 12_841*time.Millisecond), "12.63s (12.60 - 12.85)"},
-		{"exact bounds stay, in hundredths", closed(2030*time.Millisecond, 2030*time.Millisecond, 2030*time.Millisecond), "2.03s (2.03 - 2.03)"},
-		{"exact bounds stay, in thousandths", closed(580*time.Millisecond, 290*time.Millisecond, 587*time.Millisecond), "0.580s (0.290 - 0.587)"},
-		{"milliseconds below a second", closed(12*time.Millisecond, 0, 41_200_300), "0.012s (0.000 - 0.042)"},
-		{"no upper bound", closed(2*time.Second, time.Second, outage.Unbounded), "2.00s (1.00 - ...)"},
-		{"none", outage.Measurement{Samples: 9, State: outage.None, Outage: outage.Window{Upper: 219_400_000}}, "less than 0.220s"},
-		{"open", outage.Measurement{Samples: 9, State: outage.Open, Outage: outage.Window{Lower: 150 * time.Second, Upper: outage.Unbounded}}, "not back after 150.00s"},
-		{"inconclusive", outage.Measurement{Samples: 9, State: outage.Inconclusive}, "inconclusive"},
+		{"seconds", closed(12_630*time.Millisecond, 12_600*time.Millisecond, 12_840*time.Millisecond), "12.6s ±0.3s"},
+		{"bounds are rounded outwards", closed(12_634*time.Millisecond, 12_609*time.Millisecond, 12_841*time.Millisecond), "12.6s ±0.3s"},
+		{"the margin covers the rounding of the value", closed(2030*time.Millisecond, 2030*time.Millisecond, 2030*time.Millisecond), "2s ±0.1s"},
+		{"the margin covers the farther bound", closed(580*time.Millisecond, 290*time.Millisecond, 587*time.Millisecond), "0.58s ±0.29s"},
+		{"milliseconds below a second", closed(12*time.Millisecond, 0, 41_200_300), "0.012s ±0.03s"},
+		{"no upper bound", closed(2*time.Second, time.Second, outage.Unbounded), ">1s"},
+		{"none", outage.Measurement{Samples: 9, State: outage.None, Outage: outage.Window{Upper: 219_400_000}}, "<0.22s"},
+		{"open", outage.Measurement{Samples: 9, State: outage.Open, Outage: outage.Window{Lower: 150 * time.Second, Upper: outage.Unbounded}}, ">150s"},
+		{"inconclusive", outage.Measurement{Samples: 9, State: outage.Inconclusive}, "unknown"},
 		{"no samples", outage.Measurement{}, "not measured"},
 	} {
 		o := NewOutage(tt.m, 0)
@@ -53,66 +53,86 @@ func TestOutageCountsFromTheFault(t *testing.T) {
 	}
 }
 
-func TestDrillInASentence(t *testing.T) {
+func TestSingleDrill(t *testing.T) {
+	var out strings.Builder
 	for _, tt := range []struct {
-		name   string
-		change func(*chaos.Outcome)
-		want   string
+		name, verdict string
+		change        func(*chaos.Outcome)
 	}{
-		{"an outage", func(*chaos.Outcome) {}, "The VIP was gone for 0.022s (0.001 - 0.042; expected under 1s) and moved from cp-1 to cp-2.\nGone again 12s after the fault, for 0.3s."},
-		{"a probe lost before it", func(o *chaos.Outcome) {
+		{"a later outage", "PASS", func(*chaos.Outcome) {}},
+		{"a probe lost before the failover", "PASS", func(o *chaos.Outcome) {
 			o.Probes[0].Later[0].Start, o.Probes[0].Later[0].End = 5010*time.Millisecond, 5020*time.Millisecond
-		},
-			"The VIP was gone for 0.022s (0.001 - 0.042; expected under 1s) and moved from cp-1 to cp-2.\nGone already 0.01s after the fault, for 0.01s."},
-		{"none seen", func(o *chaos.Outcome) {
+		}},
+		{"no failed probe", "PASS", func(o *chaos.Outcome) {
 			o.Probes[0].Measurement = outage.Measurement{Samples: 9, State: outage.None, Outage: outage.Window{Upper: 23 * time.Millisecond}}
-		}, "The VIP was gone for less than 0.023s (expected under 1s) and moved from cp-1 to cp-2."},
-		{"a busy machine", func(o *chaos.Outcome) {
+		}},
+		{"a busy machine", "INCONCLUSIVE", func(o *chaos.Outcome) {
 			o.Result, o.Probes[0].Measurement = chaos.ResultInconclusive, outage.Measurement{Samples: 900, Suspect: 310, State: outage.Inconclusive}
-		}, "The VIP moved from cp-1 to cp-2. How long it was gone is unknown.\ninconclusive: this machine was too busy: 310 of 900 probes were too late\n" +
-			"hint: try again, or from a less busy machine: vipctl selftest says whether it can measure a failover"},
-		{"a machine without a network", func(o *chaos.Outcome) {
+		}},
+		{"a machine without a network", "INCONCLUSIVE", func(o *chaos.Outcome) {
 			o.Result, o.Probes[0].Excused = chaos.ResultInconclusive, 300
 			o.Probes[0].Measurement = outage.Measurement{Samples: 900, Suspect: 310, State: outage.Inconclusive}
-		}, "The VIP moved from cp-1 to cp-2. How long it was gone is unknown.\n" +
-			"inconclusive: 300 of 900 probes failed while other nodes did not answer either: the cause may be this machine's network, not the VIP\n" +
-			"hint: try again, or from a less busy machine: vipctl selftest says whether it can measure a failover"},
-		{"too long", func(o *chaos.Outcome) {
+		}},
+		{"too long", "FAIL", func(o *chaos.Outcome) {
 			o.Result, o.Objective, o.Probes[0].Later = chaos.ResultObjectiveMissed, time.Millisecond, nil
-		},
-			"The VIP was gone for 0.022s (0.001 - 0.042; expected under 1s) and moved from cp-1 to cp-2.\nobjective missed: the VIP should be gone for at most 0.001s"},
-		{"refused", func(o *chaos.Outcome) {
-			o.FaultAt, o.Result, o.Err = 0, chaos.ResultRefused, &chaos.RefusedError{Reason: "cp-3 is down", Remedy: "bring it back"}
-		}, "The VIP was not moved.\nrefused: cp-3 is down\nhint: bring it back"},
-		{"not whole", func(o *chaos.Outcome) {
-			o.NewOwner, o.Phase, o.Result, o.Err = "", chaos.NotRecovered, chaos.ResultNotRecovered, errors.New("cp-1 does not answer")
+		}},
+		{"refused", "REFUSED", func(o *chaos.Outcome) {
+			o.FaultAt, o.Result, o.Err = 0, chaos.ResultRefused, &chaos.RefusedError{Reason: "cp-3 is down", Remedy: "power on cp-3"}
+		}},
+		{"not recovered", "FAIL", func(o *chaos.Outcome) {
+			o.NewOwner, o.Phase, o.Result, o.Err = "", chaos.NotRecovered, chaos.ResultNotRecovered, errors.New("cp-1 is unreachable")
 			o.Probes[0].Measurement = outage.Measurement{Samples: 9}
-		}, "How long the VIP was gone is unknown.\nnot recovered: cp-1 does not answer\nhint: wait until the cluster has recovered: vipctl doctor --wait 10m"},
+		}},
 	} {
 		r, o := NewDrillReport("192.0.2.50", "", "", false, Anchor{}), someOutcome()
 		tt.change(&o)
 		r.Add(o)
-		var out strings.Builder
-		if err := Write(&out, Table, r); err != nil || out.String() != tt.want+"\n" {
-			t.Errorf("%s: %v\n%swant\n%s", tt.name, err, out.String(), tt.want)
+		if row := r.results().Rows[0]; row[len(row)-1] != tt.verdict {
+			t.Errorf("%s: row = %q; want the result %s", tt.name, row, tt.verdict)
+		}
+		out.WriteString("# " + tt.name + "\n" + printed(t, Style{Width: 80}, Table, r) + "\n")
+	}
+	golden.Compare(t, "testdata/single-drill.txt", out.String())
+}
+
+func TestAPIOutages(t *testing.T) {
+	window := func(from, to float64) Window { return Window{FromAtSeconds: from, ToAtSeconds: &to} }
+	for _, tt := range []struct {
+		name   string
+		readyz []Window
+		want   []string // the data in the only line, or nil for no line
+	}{
+		{"together with the VIP", []Window{window(0.1, 52.6)}, nil},
+		{"after the failover", []Window{window(0.1, 52.6), window(68, 70)}, []string{" 2s", "+68s"}},
+		{"outlasting the VIP", []Window{window(0.1, 60.1)}, []string{" 60s", "+0.1s"}},
+		{"until the end", []Window{{FromAtSeconds: 68, LowerSeconds: 5}}, []string{"+68s"}},
+		{"many", []Window{window(60, 61), window(63, 64), window(66, 67), window(69, 71)}, []string{"4 times", " 5s"}},
+	} {
+		r := &DrillReport{Drills: []Drill{{
+			Result: chaos.ResultPass, Outage: &Outage{Windows: []Window{window(0, 52.4)}},
+			Probes: []Probe{{Name: chaos.HTTPS, Outage: &Outage{Windows: tt.readyz}}},
+		}}}
+		lines := r.Drills[0].apiOutages()
+		if len(lines) != min(len(tt.want), 1) {
+			t.Fatalf("%s: lines = %q; want %q", tt.name, lines, tt.want)
+		}
+		for _, want := range tt.want {
+			if got := printed(t, Style{}, Table, r); !strings.Contains(got, want) {
+				t.Errorf("%s: the report lacks %q:\n%s", tt.name, want, got)
+			}
 		}
 	}
 }
 
 func TestPlan(t *testing.T) {
 	now := chaos.State{Snapshot: &cluster.Snapshot{Nodes: []cluster.Node{{Name: "cp-1"}, {Name: "cp-2"}}}, Owner: "cp-1", Leader: "cp-2"}
-	got := Plan("192.0.2.50", now, []chaos.Drill{{Mode: mode("hard")}, {Mode: mode("graceful")}})
-	want := []string{
-		"This will cut the power of cp-1 and switch it on again.",
-		"cp-1 owns 192.0.2.50: kubectl and everything else that uses the VIP will fail for 39.5-60.5s.",
-		"Drill 2 will reboot the owner: under 1s.",
+	var out strings.Builder
+	for _, drills := range [][]chaos.Drill{
+		{{Mode: mode("hard")}, {Mode: mode("graceful")}},
+		{{Mode: mode("forfeit")}},
+		{{Mode: mode("graceful"), Target: "cp-2"}},
+	} {
+		out.WriteString(strings.Join(Plan("192.0.2.50", now, drills), "\n") + "\n\n")
 	}
-	if !slices.Equal(got, want) {
-		t.Errorf("Plan = %q; want %q", got, want)
-	}
-	for what, d := range map[string]chaos.Drill{"move etcd leadership away from cp-2 (the VIP must not move)": {Mode: mode("forfeit")}, "reboot cp-2": {Mode: mode("graceful"), Target: "cp-2"}} {
-		if got := Plan("192.0.2.50", now, []chaos.Drill{d}); !slices.Equal(got, []string{"This will " + what + ".", "cp-1 owns 192.0.2.50, which should stay there."}) {
-			t.Errorf("Plan = %q; want to %s", got, what)
-		}
-	}
+	golden.Compare(t, "testdata/plan.txt", out.String())
 }

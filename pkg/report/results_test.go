@@ -54,7 +54,7 @@ func TestEveryResult(t *testing.T) {
 		for _, d := range doc.Drills {
 			want = append(want, d.NewOwner, strings.TrimPrefix(d.Error, words(d.Result)+" "), d.Hint, d.Cause)
 			if d.Outage != nil && d.Outage.Seconds != nil {
-				length, _, _ := strings.Cut(d.Outage.String(), " (")
+				length := d.Outage.String()
 				want = append(want, length, span(d.Predicted))
 			}
 			if d.Result != chaos.ResultPass {

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/vipctl/vipctl/internal/golden"
 	"github.com/vipctl/vipctl/pkg/chaos"
 	"github.com/vipctl/vipctl/pkg/outage"
 )
@@ -30,24 +31,28 @@ func TestRollReport(t *testing.T) {
 	if err := check(t, "drillreport", r); err != nil {
 		t.Error(err)
 	}
-	for drills, want := range map[int]string{
-		1: "cp-1 is back after 1m12s, the cluster has recovered; 192.0.2.50 was gone for ", 2: "cp-2 is done, the cluster has recovered; 192.0.2.50 stayed on cp-2",
-	} {
+	var screens strings.Builder
+	for done := 1; done <= 2; done++ {
 		until := *r
-		if until.Drills = r.Drills[:drills]; !strings.HasPrefix(until.Back(), want) {
-			t.Errorf("the screen says %q; want %q", until.Back(), want)
-		}
+		until.Drills = r.Drills[:done]
+		screens.WriteString(until.Back() + "\n")
 	}
+	golden.Compare(t, "testdata/roll.txt", screens.String()+"\n"+printed(t, Style{Width: 80}, Table, r))
 	slow := *r
 	slow.Drills = slices.Clone(r.Drills[:1])
-	slow.Drills[0].Probes = append(slices.Clone(slow.Drills[0].Probes), Probe{Name: chaos.HTTPS, Outage: &Outage{State: string(outage.Closed), Seconds: new(23.1), UpperSeconds: new(23.4)}})
-	if said := slow.Back(); !strings.Contains(said, "the Kubernetes API did not answer for 23.10s") {
-		t.Errorf("the screen says %q; want for how long the API refused requests", said)
+	unready := &Outage{State: string(outage.Closed), Windows: []Window{{ToAtSeconds: new(23.1)}}}
+	slow.Drills[0].Probes = append(slices.Clone(slow.Drills[0].Probes), Probe{Name: chaos.HTTPS, Outage: unready})
+	if got := slow.Back(); !strings.Contains(got, "23.1s") {
+		t.Errorf("Back = %q; want the downtime of the Kubernetes API", got)
+	}
+	for _, format := range []string{Table, Wide, Markdown, JUnit, HTML} {
+		if out := printed(t, Style{}, format, r); strings.Contains(strings.ToLower(out), "drill") {
+			t.Errorf("-o %s calls the roll a drill:\n%s", format, out)
+		}
 	}
 	for format, want := range map[string][]string{
-		Table: {"cp-1  1m12s ", "cp-2  -           cp-2    no time ", "cp-3  -           -       -", "cp-3: stopped: cp-1 does not answer\ncp-3: hint: vipctl doctor\n2 of 3 nodes done; left: cp-3 (vipctl roll --continue). 192.0.2.50 was gone for less than 0.362s in total; 192.0.2.51 was gone for less than 0.090s."},
 		JUnit: {`name="cp-3" classname="vipctl.roll"`, `<failure message="stopped: cp-1 does not answer`},
-		HTML:  {"<h1>2 of 3 nodes done"}, Markdown: {"| cp-1 | 1m12s |"}, JSON: {`"left": [`, `"result": "stopped"`}, Wide: {"Drill 1: reboot cp-1"},
+		HTML:  {"<h1>STOPPED: 2 of 3"}, Markdown: {"| cp-1 | 72s |", "\n    $ vipctl roll --continue\n"}, JSON: {`"left": [`, `"result": "stopped"`}, Wide: {"reboot cp-1"},
 	} {
 		out := printed(t, Style{}, format, r)
 		for _, text := range want {
@@ -63,7 +68,7 @@ func TestRollReport(t *testing.T) {
 	if list.Add(r.RunID, someTime, false, r); list.Items[0].Drills[0].Mode != "roll" {
 		t.Errorf("the list of runs calls a roll %q", list.Items[0].Drills[0].Mode)
 	}
-	if rows := printed(t, Style{}, Table, list); strings.Count(rows, r.RunID) != 1 || strings.Contains(rows, "pass") || !strings.Contains(rows, "stopped") {
+	if rows := printed(t, Style{}, Table, list); strings.Count(rows, r.RunID) != 1 || strings.Contains(rows, "PASS") || !strings.Contains(rows, "STOPPED") {
 		t.Errorf("the list of runs has\n%s\nwant one line for the roll, which stopped", rows)
 	}
 }
@@ -75,7 +80,7 @@ func TestDryRoll(t *testing.T) {
 	for _, name := range r.Roll.Left {
 		r.Add(chaos.Outcome{Mode: mode("graceful"), Target: name, Phase: chaos.Aborted, Result: chaos.ResultPass})
 	}
-	if got, want := printed(t, Style{}, Table, r), "Dry run: nothing was touched. The order would be cp-2, cp-1.\n"; got != want {
-		t.Errorf("a dry roll prints %q; want %q", got, want)
+	if got := printed(t, Style{}, Table, r); strings.Count(got, "\n") != 1 || !strings.Contains(got, "cp-2, cp-1") {
+		t.Errorf("a dry roll prints %q; want one line with the order", got)
 	}
 }

@@ -156,6 +156,26 @@ func TestDrillWithAgents(t *testing.T) {
 	}
 }
 
+func TestCooldownIsReportedInAPipe(t *testing.T) {
+	var stderr strings.Builder
+	streams := &cli.Streams{Err: &stderr}
+	d := &disturbance{drillWorld: &drillWorld{streams: streams}, screen: &drillScreen{streams: streams}}
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	if err := d.coolDown(ctx, time.Now().Add(time.Hour)); !errors.Is(err, context.Canceled) || !strings.Contains(stderr.String(), "--cooldown") {
+		t.Errorf("coolDown = %v, stderr = %q; want a line about the wait", err, stderr.String())
+	}
+}
+
+func TestFailoverSuggestsFailoverTest(t *testing.T) {
+	for args, want := range map[string]bool{"test": true, "--mode hard": true, "-m hard": true, "cp-1": false, "--other": false} {
+		_, stderr, code := newHarness(t).RunLine("failover " + args)
+		if code != cli.ExitUsage || strings.Contains(stderr, "failover-test") != want {
+			t.Errorf("vipctl failover %s = %d, %q; want a usage error, suggesting failover-test: %t", args, code, stderr, want)
+		}
+	}
+}
+
 func TestNoResultIsNotGood(t *testing.T) {
 	if got := endingWith(""); got.code != cli.ExitFailed {
 		t.Errorf("a drill without a result ends with exit code %d; want %d", got.code, cli.ExitFailed)

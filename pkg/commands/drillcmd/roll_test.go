@@ -33,19 +33,19 @@ import (
 
 func TestRollUsage(t *testing.T) {
 	for args, want := range map[string]struct{ err, hint string }{
-		"":                               {"no node is named", "--all"},
-		"-n cp-1":                        {"no node is named", "vipctl roll cp-1"},
-		"cp-1 --all":                     {"give either --all or names of nodes", "after --"},
-		"--all --":                       {"there is no command after --", "leave out --"},
-		"--all -- true":                  {"the command does not name the node", "put {} in place of its address"},
-		"--all --no-reboot":              {"--no-reboot needs a command", "-- COMMAND {}"},
-		"--all -- no-such-program {}":    {"the command cannot run", "-- sh -c"},
-		"--all --node-timeout 1ms":       {"--node-timeout is too short", "30m"},
-		"--all --until dawn":             {`--until: "dawn" is not a time`, "--until 04:00"},
-		"--all --accept uptime":          {`"uptime" is not an overridable blocker`, "quorum"},
-		"--continue --all":               {"--continue takes the nodes and the command from the earlier roll", "ID of a run"},
-		"--continue -- talosctl -n {} x": {"--continue takes the nodes and the command from the earlier roll", "ID of a run"},
-		"--all":                          {"must be confirmed, but there is no terminal", "--yes"},
+		"":                               {"no nodes", "--all"},
+		"-n cp-1":                        {"no nodes", "vipctl roll cp-1"},
+		"cp-1 --all":                     {"error: --all ", "after --"},
+		"--all --":                       {"no command", "hint: "},
+		"--all -- true":                  {"placeholder", "-n {}"},
+		"--all --no-reboot":              {"error: --no-reboot ", "-- COMMAND {}"},
+		"--all -- no-such-program {}":    {"no-such-program", "-- sh -c"},
+		"--all --node-timeout 1ms":       {"error: --node-timeout ", "30m"},
+		"--all --until dawn":             {`--until: "dawn"`, "--until 04:00"},
+		"--all --accept uptime":          {`--accept: "uptime"`, "quorum"},
+		"--continue --all":               {"error: --continue ", "vipctl roll --continue"},
+		"--continue -- talosctl -n {} x": {"error: --continue ", "vipctl roll --continue"},
+		"--all":                          {"error: --yes ", "--dry-run"},
 		"--all --context= --yes":         {"--context has no value", "leave it out"},
 	} {
 		if _, stderr, code := newHarness(t).RunLine("roll " + args); code != cli.ExitUsage || !strings.Contains(stderr, want.err) || !strings.Contains(stderr, want.hint) {

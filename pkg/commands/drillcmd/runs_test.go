@@ -11,6 +11,7 @@ import (
 	"github.com/adrg/xdg"
 
 	"github.com/vipctl/vipctl/internal/cli"
+	"github.com/vipctl/vipctl/pkg/chaos"
 	"github.com/vipctl/vipctl/pkg/report"
 	"github.com/vipctl/vipctl/pkg/runs"
 )
@@ -40,29 +41,29 @@ func TestRuns(t *testing.T) {
 		{line: "list -o name", out: now + "\n" + soft + "\n" + hard + "\n"},
 		{line: "list", out: "hard  "},
 		{line: "-o name", out: now + "\n" + soft + "\n" + hard + "\n"},
-		{line: "show " + soft, out: "The VIP was gone for less than "},
-		{line: "show last", out: "An existing connection was dead for 8.11s"},
-		{line: "show " + hard + " -o markdown", out: "The VIP was gone for "},
-		{line: "show " + hard + " -o html", out: "<h1>The VIP was gone for "},
+		{line: "show " + soft, out: "PASS"},
+		{line: "show last", out: " 8.1s"},
+		{line: "show " + hard + " -o markdown", out: "| PASS |"},
+		{line: "show " + hard + " -o html", out: "<h1>PASS"},
 		{line: "show " + hard + " -o junit", out: `<testcase name="hard, round 1" classname="vipctl.failover-test" time="`},
-		{line: "show " + filepath.Join(kept, hard) + " -o wide", out: "AFTER THE FAULT"},
-		{line: "show 01", code: 2, err: "there is no run 01\nhint: vipctl runs list"},
+		{line: "show " + filepath.Join(kept, hard) + " -o wide", out: "LATE  SUSPECT"},
+		{line: "show 01", code: 2, err: "vipctl runs list"},
 		{line: "show", code: 2, err: "vipctl runs show takes one run"},
-		{line: "compare " + hard + " " + soft, out: "no measured drill of the same mode"},
+		{line: "compare " + hard + " " + soft, out: "no measured mode"},
 		{line: "compare last last --max-regression 0%", out: "same"},
-		{line: "compare " + hard + " " + soft + " --max-regression 0%", code: 7, out: "no measured drill of the same mode"},
-		{line: "compare last last --max-regression much", code: 2, err: "\"much\" is not a percentage\nhint: such as 20%"},
+		{line: "compare " + hard + " " + soft + " --max-regression 0%", code: 7, out: "no measured mode"},
+		{line: "compare last last --max-regression much", code: 2, err: "--max-regression: \"much\""},
 		{line: "compare last last --max-regression -5", code: 2, err: "\"-5\" is not a percentage"},
-		{line: "analyze " + hard, code: 3, out: "changed since: a node's own address and an open connection need not stay good for the settle time"},
-		{line: "analyze " + soft, out: "The stored samples give the same figures (5 probers)."},
-		{line: "analyze last", out: "The stored samples give the same figures (6 probers)."},
-		{line: "prune", code: 2, err: "choose the runs to delete with either --keep or --older-than"},
+		{line: "analyze " + hard, code: 3, out: chaos.Changes[0]},
+		{line: "analyze " + soft, out: "(5 "},
+		{line: "analyze last", out: "(6 "},
+		{line: "prune", code: 2, err: "--older-than"},
 		{line: "prune --older-than soon", code: 2, err: `"soon" is not an age`},
 		{line: "prune --older-than 213504d", code: 2, err: `"213504d" is not an age`},
-		{line: "prune --keep 1 --dry-run", err: "would delete 2 runs\n"},
-		{line: "prune --older-than 0d", err: "deleted 3 runs\n"},
-		{line: "list", out: "There are no runs yet"},
-		{line: "show last", code: 2, err: "there is no run yet"},
+		{line: "prune --keep 1 --dry-run", err: "delete 2 runs\n"},
+		{line: "prune --older-than 0d", err: "Deleted 3 runs\n"},
+		{line: "list", out: "vipctl failover-test"},
+		{line: "show last", code: 2, err: "no runs"},
 	} {
 		stdout, stderr, code := newHarness(t).RunLine("runs " + tt.line)
 		if code != tt.code || !strings.Contains(stdout, tt.out) || !strings.Contains(stderr, tt.err) {

@@ -62,7 +62,7 @@ func TestRunsOfAnotherUser(t *testing.T) {
 			asNobody(t)
 			hint := strings.NewReplacer("DIR", state, "RUN", run.ID).Replace(tt.recover)
 			says := func(stderr string) bool {
-				return strings.Contains(stderr, "you may not read "+shut+",") && strings.Contains(stderr, hint)
+				return strings.Contains(stderr, (&runs.UnreadableError{Path: shut}).Error()) && strings.Contains(stderr, hint)
 			}
 			h := newHarness(t)
 			if WarnOfUnfinished(h.F.Streams, ""); !says(h.Err.String()) {
@@ -83,7 +83,7 @@ func TestRunsOfAnotherUser(t *testing.T) {
 				{"failover-test --mode hard --yes", cli.ExitRefused},
 			} {
 				stdout, stderr, code := newHarness(t).RunLine(c.line)
-				if code != c.code || !says(stderr) || strings.Contains(stdout+stderr, "no run") {
+				if code != c.code || !says(stderr) || strings.Contains(stdout+stderr, "found") || strings.Contains(stderr, "No unfinished") {
 					t.Errorf("vipctl %s = %d\n%s\n%s\nwant %d, and how to recover: %s", c.line, code, stdout, stderr, c.code, hint)
 				}
 			}

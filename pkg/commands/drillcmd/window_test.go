@@ -2,6 +2,7 @@ package drillcmd
 
 import (
 	"errors"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -55,10 +56,18 @@ func TestPlanAfterACrash(t *testing.T) {
 	plan := func(changes ...snap.Change) string {
 		return strings.Join(o.plan(chaos.State{Snapshot: snap.Healthy(3, changes...), Owner: "cp-1"}), "\n")
 	}
-	if said := plan(snap.Crashed(3, 4, time.Minute)); !strings.Contains(said, "can-i reboot cp-2 cannot tell: cp-3 crashed") {
+	if said := plan(snap.Crashed(3, 4, time.Minute)); !strings.Contains(said, "warning: ") || !strings.Contains(said, "cp-3 crashed") {
 		t.Errorf("after crashes the plan is\n%s\nwant that it says to wait", said)
 	}
-	if said := plan(); strings.Contains(said, "Careful") {
+	if said := plan(); strings.Contains(said, "warning: ") {
 		t.Errorf("the plan for a healthy cluster is\n%s\nwant no warning", said)
+	}
+}
+
+func TestPlanQuotesTheCommand(t *testing.T) {
+	o := rollOptions{rollRecord: rollRecord{Roll: rolled("cp-2"), Command: []string{"sh", "-c", "echo {}; true"}}}
+	lines := o.plan(chaos.State{Snapshot: snap.Healthy(3), Owner: "cp-1"})
+	if want := `$ sh -c 'echo {}; true'`; !slices.Contains(lines, want) {
+		t.Errorf("plan = %q; want the line %q", lines, want)
 	}
 }
