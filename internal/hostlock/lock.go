@@ -30,7 +30,7 @@ type BusyError struct {
 }
 
 func (e *BusyError) Error() string {
-	return fmt.Sprintf("a drill or roll started by %s on this machine is still running on this cluster", cmp.Or(e.Holder, "another user"))
+	return fmt.Sprintf("a drill or roll is running on this cluster, started on this machine by %s", cmp.Or(e.Holder, "another user"))
 }
 
 // Hint says what to do.

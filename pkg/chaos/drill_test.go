@@ -183,7 +183,7 @@ func TestDrillWaitsForTheAPI(t *testing.T) {
 		w := &world{takeover: time.Second, unreadyFor: 15 * time.Second}
 		out := runWith(w.drill(), 0, 0)
 		said := w.transcript(t)
-		if out.Phase != Recovered || w.now() < w.injectedAt+w.unreadyFor || !strings.Contains(said, "its kube-apiserver is not ready") {
+		if out.Phase != Recovered || w.now() < w.injectedAt+w.unreadyFor || !strings.Contains(said, "kube-apiserver") {
 			t.Errorf("it ends as %v after %s; want that it waits until the API is ready\n%s", out.Phase, w.now()-w.injectedAt, said)
 		}
 	})

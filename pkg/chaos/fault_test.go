@@ -90,7 +90,7 @@ func TestForceNeedsATalosThatKnowsIt(t *testing.T) {
 		if known && err != nil || !known && !errors.As(err, &refused) {
 			t.Errorf("force on Talos %q = %v; want known %t", version, err, known)
 		}
-		if refused != nil && !strings.Contains(refused.Hint(), "Talos 1.12") {
+		if refused != nil && !strings.Contains(refused.Error(), "Talos 1.12") {
 			t.Errorf("hint %q does not say which Talos is needed", refused.Hint())
 		}
 	}

@@ -72,7 +72,7 @@ func (w *world) drill() *Drill {
 	w.start = time.Now()
 	return &Drill{
 		Mode: Mode{
-			Name: "hard", Does: "cut the power of the owner", Reboots: true, NeedsPower: true,
+			Name: "hard", Does: "cut power to the owner", Doing: "Cutting power to the owner", Reboots: true, NeedsPower: true,
 			New:     func(Target) (Fault, error) { return Fault{w.inject, w.recover}, w.available },
 			Predict: vip.Timing.Crash,
 		},
