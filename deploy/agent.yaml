@@ -1,4 +1,5 @@
-# If the node with the virtual IP crashes, the next node has the address within a second.
+# Moves the Talos virtual IP to another node when its owner fails, without waiting for the 60s lease to expire.
+# The agent reads etcd's client certificate from the node.
 # https://github.com/vipctl/vipctl/blob/main/docs/failover.md
 apiVersion: apps/v1
 kind: DaemonSet
@@ -17,7 +18,7 @@ spec:
       containers:
         - name: vipctl-agent
           image: ghcr.io/vipctl/vipctl-agent:v0.1.0
-          readinessProbe: {exec: {command: [/vipctl-agent, --ready]}, timeoutSeconds: 5}  # is it able to move the VIP?
+          readinessProbe: {exec: {command: [/vipctl-agent, --ready]}, timeoutSeconds: 5}  # ready when it can move the VIP
           resources: {requests: {cpu: 10m, memory: 32Mi}, limits: {memory: 128Mi}}
           securityContext: {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}
           volumeMounts: [{name: etcd, mountPath: /system/secrets/etcd, readOnly: true}]

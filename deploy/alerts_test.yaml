@@ -35,8 +35,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: info, context: prod, vip: 10.5.0.50}
             exp_annotations:
-              summary: In the last 15 minutes the Kubernetes API of prod was unreachable at its VIP 10.5.0.50 for more than 5 s
-              description: It was reachable again afterwards, so nothing is urgent. "vipctl monitor report" shows when it was gone, for how long, and why.
+              summary: VIP 10.5.0.50 of cluster prod was down for more than 5s in the last 15m
+              description: The VIP recovered, so no immediate action is required. Run "vipctl monitor report" for the time, duration and cause of the outage.
               runbook_url: https://github.com/vipctl/vipctl/blob/main/docs/alerts.md#vipfailedover
 
   - name: the VIP moves again and again
@@ -81,8 +81,8 @@ tests:
         exp_alerts:
           - exp_labels: {context: prod, severity: warning}
             exp_annotations:
-              summary: For more than 5 minutes fast failover has been unable to move a VIP of prod, so a crash would cost a minute
-              description: 'The warning of the monitor says why: "journalctl -u vipctl-monitor", or "kubectl -n vipctl logs deploy/vipctl".'
+              summary: Fast failover has been unavailable in cluster prod for more than 5m, so a crash of the VIP owner would cause about a minute of downtime
+              description: 'Check the monitor logs for the cause with "journalctl -u vipctl-monitor" or "kubectl -n vipctl logs deploy/vipctl".'
               runbook_url: https://github.com/vipctl/vipctl/blob/main/docs/alerts.md#fastfailoverstuck
     promql_expr_test:
       - {expr: 'ALERTS{alertstate="firing"}', eval_time: 9m, exp_samples: [{labels: 'ALERTS{alertname="EtcdLostMajority", alertstate="firing", context="lost", severity="critical"}', value: 1}]}
@@ -108,8 +108,8 @@ tests:
         exp_alerts:
           - exp_labels: {context: prod, severity: warning}
             exp_annotations:
-              summary: For more than 10 minutes Prometheus has had no metrics of vipctl monitor about prod, so an outage of a VIP would go unnoticed
-              description: 'First see whether the monitor is running: "systemctl status vipctl-monitor", or "kubectl -n vipctl get pods".'
+              summary: Prometheus has received no vipctl monitor metrics from cluster prod for more than 10m, so a VIP outage would go unnoticed
+              description: 'Check whether the monitor is running with "systemctl status vipctl-monitor" or "kubectl -n vipctl get pods".'
               runbook_url: https://github.com/vipctl/vipctl/blob/main/docs/alerts.md#vipmonitorgone
     promql_expr_test:
       - {expr: 'ALERTS{alertstate="firing"}', eval_time: 100m}
@@ -126,8 +126,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning}
             exp_annotations:
-              summary: For more than 10 minutes Prometheus has had no metrics of vipctl monitor, so an outage of a VIP would go unnoticed
-              description: 'First see whether the monitor is running: "systemctl status vipctl-monitor", or "kubectl -n vipctl get pods".'
+              summary: Prometheus has received no vipctl monitor metrics for more than 10m, so a VIP outage would go unnoticed
+              description: 'Check whether the monitor is running with "systemctl status vipctl-monitor" or "kubectl -n vipctl get pods".'
               runbook_url: https://github.com/vipctl/vipctl/blob/main/docs/alerts.md#vipmonitorgone
 
   - name: the kube-apiserver is killed six times within a minute
@@ -145,8 +145,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, context: prod, vip: 10.5.0.50}
             exp_annotations:
-              summary: The Kubernetes API of prod was unreachable at its VIP 10.5.0.50 several times within an hour
-              description: 'Run "vipctl monitor report" where the monitor runs. Its last column shows the cause each time. The VIP is on cp-3 now.'
+              summary: VIP 10.5.0.50 of cluster prod went down repeatedly in the last hour
+              description: 'Run "vipctl monitor report" on the monitor host to see the cause of each outage. Current owner: cp-3'
               runbook_url: https://github.com/vipctl/vipctl/blob/main/docs/alerts.md#vipgoneoften
     promql_expr_test:
       - {expr: 'ALERTS{alertstate="firing", alertname!="VIPGoneOften"}', eval_time: 15m}
@@ -184,8 +184,8 @@ tests:
         exp_alerts:
           - exp_labels: {vip: 10.5.0.50, context: prod, severity: critical}
             exp_annotations:
-              summary: The Kubernetes API of prod has been unreachable at its VIP 10.5.0.50 for more than 90 s
-              description: 'Run "vipctl doctor" first: it says how to fix this. Failed checks: apiserver-ready (cp-3)'
+              summary: The Kubernetes API of cluster prod has been unreachable at VIP 10.5.0.50 for more than 90s
+              description: 'Run "vipctl doctor" for the cause and the fix. Failed checks: apiserver-ready (cp-3)'
               runbook_url: https://github.com/vipctl/vipctl/blob/main/docs/alerts.md#vipdown
     promql_expr_test:
       - {expr: 'ALERTS{alertstate="firing", alertname!="VIPDown"}', eval_time: 20m}
@@ -223,8 +223,8 @@ tests:
         exp_alerts:
           - exp_labels: {context: prod, severity: critical}
             exp_annotations:
-              summary: etcd of prod has had no majority for more than 90 s, so nothing can be changed. Do not reboot a running node
-              description: 'Run "vipctl doctor" first: it says how to fix this. Failed checks: etcd-voters-healthy (cp-1), nodes-answer (cp-2)'
+              summary: etcd in cluster prod has had no quorum for more than 90s and rejects all writes. Do not reboot any running control plane node
+              description: 'Run "vipctl doctor" for the cause and the fix. Failed checks: etcd-voters-healthy (cp-1), nodes-answer (cp-2)'
               runbook_url: https://github.com/vipctl/vipctl/blob/main/docs/alerts.md#etcdlostmajority
     promql_expr_test:
       - {expr: 'ALERTS{alertstate="firing", alertname!="EtcdLostMajority"}', eval_time: 20m}
@@ -246,8 +246,8 @@ tests:
         exp_alerts:
           - exp_labels: {check: vip-one-owner, context: prod, severity: critical}
             exp_annotations:
-              summary: For more than 2 minutes two machines have claimed the VIP of prod, so requests can reach the wrong one
-              description: 'Run "vipctl doctor" first: it says how to fix this. Failed checks: vip-one-owner (cp-2)'
+              summary: Multiple hosts have claimed the VIP of cluster prod for more than 2m, so requests may reach the wrong host
+              description: 'Run "vipctl doctor" for the cause and the fix. Failed checks: vip-one-owner (cp-2)'
               runbook_url: https://github.com/vipctl/vipctl/blob/main/docs/alerts.md#vipdisputed
     promql_expr_test:
       - {expr: 'ALERTS{alertstate="firing", alertname!="VIPDisputed"}', eval_time: 20m}
@@ -269,8 +269,8 @@ tests:
         exp_alerts:
           - exp_labels: {check: vip-witnesses-agree, context: prod, severity: critical}
             exp_annotations:
-              summary: For more than 2 minutes two machines have claimed the VIP of prod, so requests can reach the wrong one
-              description: 'Run "vipctl doctor" first: it says how to fix this. Failed checks: vip-witnesses-agree (cp-3)'
+              summary: Multiple hosts have claimed the VIP of cluster prod for more than 2m, so requests may reach the wrong host
+              description: 'Run "vipctl doctor" for the cause and the fix. Failed checks: vip-witnesses-agree (cp-3)'
               runbook_url: https://github.com/vipctl/vipctl/blob/main/docs/alerts.md#vipdisputed
     promql_expr_test:
       - {expr: 'ALERTS{alertstate="firing", alertname!="VIPDisputed"}', eval_time: 20m}
@@ -292,8 +292,8 @@ tests:
         exp_alerts:
           - exp_labels: {context: prod, severity: warning}
             exp_annotations:
-              summary: etcd of prod works, but has had no spare member for more than 15 minutes. Do not reboot a running node
-              description: 'Run "vipctl doctor" first: it says how to fix this. Failed checks: nodes-answer (cp-2)'
+              summary: etcd in cluster prod has had no fault tolerance for more than 15m. Do not reboot any running control plane node
+              description: 'Run "vipctl doctor" for the cause and the fix. Failed checks: nodes-answer (cp-2)'
               runbook_url: https://github.com/vipctl/vipctl/blob/main/docs/alerts.md#etcdbearsnofailure
     promql_expr_test:
       - {expr: 'ALERTS{alertstate="firing", alertname!="EtcdBearsNoFailure"}', eval_time: 30m}
@@ -315,8 +315,8 @@ tests:
         exp_alerts:
           - exp_labels: {check: etcd-alarms, context: prod, severity: warning}
             exp_annotations:
-              summary: The check etcd-alarms of prod has failed for more than 15 minutes
-              description: 'Run "vipctl doctor" first: it says how to fix this. Failed checks: etcd-alarms'
+              summary: Check etcd-alarms has been failing in cluster prod for more than 15m
+              description: 'Run "vipctl doctor" for the cause and the fix. Failed checks: etcd-alarms'
               runbook_url: https://github.com/vipctl/vipctl/blob/main/docs/checks.md#etcd-alarms
     promql_expr_test:
       - {expr: 'ALERTS{alertstate="firing", alertname!="ControlPlaneCheckFails"}', eval_time: 30m}

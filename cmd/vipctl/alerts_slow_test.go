@@ -26,7 +26,7 @@ func TestAlerts(t *testing.T) {
 	}
 	lab := newLab(t, "--lease-ttl", "7s")
 	watching := lab.start("", "monitor", "--look-every", "3s", "--listen", "127.0.0.1:9633")
-	watching.until("shows it")
+	watching.until("http://127.0.0.1:9633")
 	dir := t.TempDir()
 	rules, err := os.ReadFile("../../deploy/vipctl/files/alerts.yaml")
 	if err != nil {

@@ -28,18 +28,18 @@ func TestDashboard(t *testing.T) {
 	owner, _, _ := lab.parts()
 	s := openScreen(t, 80, 24, command(t, "lab", "exec", "--name", lab.Name, "--", "vipctl", "dashboard"))
 	s.until("10.5.0.50  on " + owner)
-	s.until("nothing is wrong")
+	s.until(`(?m)^OK `)
 	lab.fault("inject", "power-off", owner)
-	s.until(`10.5.0.50  GONE for \d+s`)
-	s.until(owner + ` +no answer`)
+	s.until(`10.5.0.50  DOWN for \d+s`)
+	s.until(owner + ` .* unreachable`)
 	s.until(`10.5.0.50  on cp-\d for \d+s`)
-	s.until(`last gone at \S+ for \d`)
-	s.until(`no: ` + owner + ` does not respond`)
+	s.until(`outage at \S+ lasted \d`)
+	s.until(`  no: `)
 	for _, size := range [][2]int{{60, 12}, {200, 50}, {80, 24}} {
 		s.resize(size[0], size[1])
 		s.until(`10.5.0.50  on `)
-		s.until(fmt.Sprintf(`(?m)^%s.{%d,}keys *$`, lab.Name, size[0]-len(lab.Name)-5)) // it is as wide as the window
-		if shown := s.String(); strings.Count(shown, "10.5.0.50  on ") != 1 || strings.Count(shown, "CAN GO DOWN") != 1 {
+		s.until(fmt.Sprintf(`(?m)^%s.{%d,}quit *$`, lab.Name, size[0]-len(lab.Name)-5)) // it is as wide as the window
+		if shown := s.String(); strings.Count(shown, "10.5.0.50  on ") != 1 || strings.Count(shown, "SAFE TO REBOOT") != 1 {
 			t.Errorf("old lines are left at %v:\n%s", size, shown)
 		}
 	}
@@ -65,7 +65,7 @@ func TestDashboardRestoresTheTerminal(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
 			s := openScreen(t, 80, 24, command(t, "dashboard", "--talosconfig", file))
-			s.until("looking at the cluster|cannot be looked at")
+			s.until("q quit")
 			if s.Mode()&vt10x.ModeAltScreen == 0 || s.CursorVisible() {
 				t.Error("the live screen is not on a screen of its own, without a cursor")
 			}

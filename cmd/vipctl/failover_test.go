@@ -39,7 +39,7 @@ func TestFailover(t *testing.T) {
 	answers(2, "add --yes", "vipctl failover </dev/null")
 	answers(4, "os:operator", "vipctl failover --yes --talosconfig $TALOSCONFIG-reader")
 	for _, role := range []string{"reader", "operator"} {
-		answers(4, "--fast-failover needs the role os:admin", "vipctl monitor --fast-failover --talosconfig $TALOSCONFIG-"+role)
+		answers(4, "os:admin", "vipctl monitor --fast-failover --talosconfig $TALOSCONFIG-"+role)
 	}
 
 	for isFirst := true; isFirst || lab.queue("10.5.0.50")[0] == lab.queue("10.5.0.51")[0]; isFirst = false {

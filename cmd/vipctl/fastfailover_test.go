@@ -28,7 +28,7 @@ func TestFastFailoverOfADeadOwner(t *testing.T) {
 
 	began := truth.Now()
 	lab.fault("inject", "partition", owner, "--from", "workstation")
-	guard.until("is alive, and only this machine cannot reach it")
+	guard.until(`"notRevoked":"` + owner + " is still reachable")
 	lab.fault("undo", "partition")
 	lab.untilWhole(owner)
 	if moved := lab.takers(began); len(moved) > 0 {

@@ -131,8 +131,8 @@ func TestMonitorRestarts(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	texts := regexp.MustCompile(`has been unreachable|was gone for at least`).FindAllString(string(data), -1)
-	if got := strings.Join(texts, ", "); got != "has been unreachable, was gone for at least, has been unreachable, was gone for at least" {
+	texts := regexp.MustCompile(`has been unreachable|was down for at least`).FindAllString(string(data), -1)
+	if got := strings.Join(texts, ", "); got != "has been unreachable, was down for at least, has been unreachable, was down for at least" {
 		t.Errorf("the messages say %q; want one of the beginning and one of the end, twice\n%s", got, data)
 	}
 	kept := recorded(t, filepath.Join(state, "vipctl", "monitor")).Outages

@@ -43,17 +43,17 @@ func TestMonitorBlames(t *testing.T) {
 			$inside ip -batch "$state/rules"
 			until_recorded losses 1; sleep 10
 			sed -i s/add/del/ "$state/rules"; $inside ip -batch "$state/rules"`,
-			"", "connections to 10.5.0.50 were lost: part of the way there is broken", [2]float64{0.1, 0.95}},
+			"", "connections to 10.5.0.50 failed", [2]float64{0.1, 0.95}},
 		{"the API takes connections and does not answer", `run
 			fault inject apiserver-hang owner; until_recorded down 1; sleep 10; fault undo apiserver-hang; until_recorded "$known" 1`,
-			"notServing", "10.5.0.50 does not answer: the kube-apiserver of OWNER took connections and did not answer", [2]float64{0.1, 0.7}},
+			"notServing", "kube-apiserver on OWNER accepted connections", [2]float64{0.1, 0.7}},
 		{"a laptop sleeps", `run
 			ip link set eth0 down; sleep 1; stand_still 25; sleep 2; ip link set eth0 up; until_recorded gap 1; sleep 10`,
-			"", "this machine slept", [2]float64{1, 1}},
+			"", "suspended", [2]float64{1, 1}},
 		{"the machine is busy", `run
 			for s in 2 5 7 3; do stand_still $s; sleep 2; done; sleep 5`, "", "", [2]float64{1, 1}},
 		{"the monitor runs on the node that has the VIP", `run $inside
-			fault inject port-security owner; sleep 5; fault undo port-security`, "", "this machine has the VIP itself, so it cannot know", [2]float64{}},
+			fault inject port-security owner; sleep 5; fault undo port-security`, "", "this machine owns the VIP", [2]float64{}},
 		{"another host has the VIP", `run
 			fault inject foreign-host --announce=true; until_recorded down 1; fault undo foreign-host; until_recorded "$known" 1; sleep 5`, "foreignHost*", "", [2]float64{0.1, 0.99}},
 		{"a node is rebooted as planned", `run
@@ -109,8 +109,8 @@ func TestMonitorBeforeBootstrap(t *testing.T) {
 	if r := lab.sh("sleep 12; PATH=" + withTalosctl(t) + ":$PATH talosctl -n 10.5.0.2 bootstrap"); r.code != 0 {
 		t.Fatal(r)
 	}
-	watching.until("watching 10.5.0.50")
-	if said := watching.said(); strings.Contains(said, "does not answer") || strings.Contains(said, "was gone") {
+	watching.until("Watching 10.5.0.50")
+	if said := watching.said(); strings.Contains(said, " down ") {
 		t.Errorf("it reports an outage before there was a VIP\n%s", said)
 	}
 }

@@ -89,10 +89,10 @@ func TestMonitorOnAFullDisk(t *testing.T) {
 	outages := 0
 	for isFull := false; !isFull; outages++ {
 		lab.restartsAPIServer(owner)
-		isFull = watching.has("records cannot be saved now: ")
+		isFull = watching.has("failed to save records")
 	}
 	say("free")
-	watching.until("records are saved again")
+	watching.until("saved again")
 	say("end")
 	if r := watching.end(); r.code != 0 {
 		t.Fatal(r)

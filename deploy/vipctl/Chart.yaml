@@ -1,6 +1,6 @@
 apiVersion: v2
 name: vipctl
-description: Moves the virtual IP of a Talos control plane within a second after a crash, and records when it was gone and why.
+description: Fast failover and outage monitoring for the virtual IP of a Talos control plane.
 type: application
 version: 0.1.0
 appVersion: v0.1.0

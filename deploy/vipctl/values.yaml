@@ -1,49 +1,50 @@
 image:
   repository: ghcr.io/vipctl/vipctl
-  tag: ""  # appVersion of the chart; "v1.2.3@sha256:..." pins the image
+  tag: ""  # Defaults to the chart's appVersion. Use "v1.2.3@sha256:..." to pin a digest.
   pullPolicy: IfNotPresent
 
-# Moves the VIP within a second if its node dies: a pod on each control-plane node, in kube-system. It needs no credentials
-# and nothing else of this chart. docs/failover.md says what it does.
+# The agent moves the VIP when its owner fails. It runs in kube-system on every control plane node, reads etcd's client
+# certificate from the node, and does not depend on the rest of this chart. See docs/failover.md.
 agent:
   enabled: false
-  networkCapabilities: false  # NET_ADMIN, as root: a node that was cut off then gives up the VIP at once when it is back
+  # Run as root with NET_ADMIN, so that a former owner releases the VIP sooner after a network partition.
+  networkCapabilities: false
   # Defaults to ghcr.io/vipctl/vipctl-agent at the chart's appVersion. If image.repository or image.tag is changed, it defaults
   # to that image instead, so that a mirror or a pinned digest also applies to the agent.
   image: ""
-  certificates: /system/secrets/etcd  # if SELinux is enforcing, /system/secrets/kubernetes/kube-apiserver
-  args: []  # such as --listen=:9634 for metrics
+  certificates: /system/secrets/etcd  # If SELinux is enforcing, use /system/secrets/kubernetes/kube-apiserver
+  args: []  # Extra arguments, such as --listen=:9634 to serve metrics.
   resources:
     requests: {cpu: 10m, memory: 32Mi}
     limits: {memory: 128Mi}
 
-# Records outages of the VIP. All values below, except those of the drill, are for the monitor.
+# The monitor records VIP outages. All values below, except drill, configure the monitor.
 monitor:
   enabled: true
 
-# The cluster's name in messages, metrics and records. In a pod, the talosconfig calls every cluster "default".
+# Cluster name to use in notifications, metrics and records. Defaults to the context name, which is "default" in a pod.
 clusterName: ""
 
-# Further arguments of vipctl monitor, such as --vip=10.5.0.50.
+# Extra arguments for vipctl monitor, such as --vip=10.5.0.50.
 args: []
 
-# Have the monitor move the VIP, for clusters that cannot run the agent. For that, its pod gets the role os:admin, which can
-# read etcd's client certificate. That opens all of etcd for ten years. So whoever can read Secrets, start pods or run commands
-# in pods in this namespace controls the cluster. docs/failover.md says what else it needs.
+# Let the monitor move the VIP, for clusters that cannot run the agent. This gives the pod the os:admin role, which can read
+# etcd's client certificate. The certificate grants full access to etcd for ten years, so anyone who can read Secrets, create
+# pods or exec into pods in this namespace controls the cluster. See docs/failover.md for further requirements.
 fastFailover:
   enabled: false
 
-# Services that get a message when the VIP is gone and when it is back. docs/monitor.md lists their URLs.
+# Notifications for when the VIP goes down and recovers. See docs/monitor.md for the URL formats.
 notify:
-  urls: []  # such as ntfy://ntfy.example.org/vip; kept in a Secret
-  after: 5s  # how long the VIP must be gone
-  heartbeat: ""  # URL that is called every 30 s while the cluster can be seen; kept in the Secret, too
-  existingSecret: ""  # a Secret of your own with VIPCTL_NOTIFY and VIPCTL_HEARTBEAT, instead of urls and heartbeat
+  urls: []  # For example ntfy://ntfy.example.org/vip. Stored in a Secret.
+  after: 5s  # Minimum downtime before a notification is sent.
+  heartbeat: ""  # URL to call every 30s while the monitor can query the cluster. Stored in the same Secret.
+  existingSecret: ""  # Existing Secret with VIPCTL_NOTIFY and VIPCTL_HEARTBEAT. Replaces urls and heartbeat.
 
-# Limits the monitor to the TCP ports that it needs, DNS, and requests for its metrics.
+# Restricts the monitor's traffic to DNS, the TCP ports below, and incoming metrics requests.
 networkPolicy:
   enabled: false
-  ports: [50000, 6443, 443]  # the Talos API, the kube-apiserver, and services that get messages; 2379 is added for fastFailover
+  ports: [50000, 6443, 443]  # Talos API, kube-apiserver and notification services. fastFailover adds 2379.
 
 resources:
   requests: {cpu: 10m, memory: 64Mi}
@@ -51,7 +52,7 @@ resources:
 
 nodeSelector: {}
 tolerations: []
-# On the node that has the VIP a pod reaches it without the network, which proves nothing about others.
+# Prefer workers. Probes from the VIP's owner never leave the node, so they do not test the network.
 affinity:
   nodeAffinity:
     preferredDuringSchedulingIgnoredDuringExecution:
@@ -60,13 +61,13 @@ affinity:
           matchExpressions:
             - {key: node-role.kubernetes.io/control-plane, operator: DoesNotExist}
 
-# What is recorded is lost with the pod unless a volume keeps it.
+# Without a persistent volume, records are lost when the pod is deleted.
 persistence:
   enabled: false
   size: 100Mi
   storageClassName: ""
 
-# For the operator of Prometheus; each needs its custom resource definitions.
+# Prometheus Operator resources. Each requires its CRD to be installed.
 serviceMonitor:
   enabled: false
   interval: 30s
@@ -75,19 +76,18 @@ prometheusRule:
   enabled: false
   labels: {}
 
-# A ConfigMap that Grafana's sidecar finds.
+# Grafana dashboard, as a ConfigMap for the Grafana sidecar to discover.
 dashboard:
   enabled: false
   labels: {grafana_dashboard: "1"}
 
-# A drill at regular times: it reboots the node that has the VIP. It runs on workers only, so that it
-# never reboots the node that it is on.
+# Scheduled failover test that reboots the VIP's owner. The Job runs only on workers, so that it never reboots its own node.
 drill:
   enabled: false
   schedule: "0 9 * * 1"
   mode: graceful
-  maxOutage: 5s  # the Job fails when the VIP is gone for longer
-  deadlineSeconds: 3600  # a drill gives up earlier by itself, unless it hangs
+  maxOutage: 5s  # The Job fails if the downtime exceeds this limit.
+  deadlineSeconds: 3600  # Stops a test that hangs. A test normally times out earlier.
   resources:
     requests: {cpu: 50m, memory: 64Mi}
     limits: {memory: 256Mi}

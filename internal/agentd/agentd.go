@@ -25,16 +25,18 @@ func (o *Options) AddTo(flags interface {
 	BoolVar(p *bool, name string, value bool, usage string)
 },
 ) {
-	flags.StringVar(&o.Certificates, "certificates", "/system/secrets/etcd", "directory with a client certificate of etcd, as Talos writes it")
-	flags.StringVar(&o.Listen, "listen", "", "address and port for metrics, such as :9634")
-	flags.BoolVar(&o.Ready, "ready", false, "ask the agent on this node whether it is able to move the VIPs; exit code 1 if not")
+	flags.StringVar(&o.Certificates, "certificates", "/system/secrets/etcd", "directory that contains the etcd client certificate from Talos")
+	flags.StringVar(&o.Listen, "listen", "", "address to serve metrics on, such as :9634")
+	flags.BoolVar(&o.Ready, "ready", false, "check whether the local agent can move the VIPs, and exit with code 1 if not")
 }
 
 // ListenError says that the address of --listen cannot be used.
 type ListenError struct{ error }
 
 // Hint says what to do.
-func (ListenError) Hint() string { return "--listen takes an address and a free port, such as :9634" }
+func (ListenError) Hint() string {
+	return "pass an address with an unused port to --listen, such as :9634"
+}
 
 // Run runs the agent of this node until ctx ends. It passes each line of the log to log.
 func Run(ctx context.Context, o Options, log func(format string, args ...any)) error {

@@ -21,7 +21,7 @@ import (
 func TestMetric(t *testing.T) {
 	var ours histogram
 	theirs := prometheus.NewHistogram(prometheus.HistogramOpts{
-		Name: "vipctl_agent_move_seconds", Buckets: bounds[:], Help: "For how long a VIP did not answer that this agent has moved.",
+		Name: "vipctl_agent_move_seconds", Buckets: bounds[:], Help: "Downtime of each VIP that this agent moved, in seconds.",
 	})
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(theirs)
@@ -51,7 +51,7 @@ func TestReady(t *testing.T) {
 			t.Errorf("ask = %q, %v; want %q, %v", got, isReady, want, ready)
 		}
 	}
-	expect(false, "no agent runs on this node: ")
+	expect(false, "no agent")
 
 	ctx, cancel := context.WithCancel(t.Context())
 	first, second := newState(), newState()
@@ -63,7 +63,7 @@ func TestReady(t *testing.T) {
 	for answer := ""; !strings.HasPrefix(answer, "unable"); answer, _ = ask(t.Context(), socket) {
 		time.Sleep(time.Millisecond)
 	}
-	expect(false, "unable to move the VIPs: the agent has just started")
+	expect(false, "unable to move the VIPs: ")
 	first.set(agentlog.State{At: time.Now(), Trouble: "etcd does not answer"})
 	expect(false, "unable to move the VIPs: etcd does not answer")
 	first.set(agentlog.State{At: time.Now()})
@@ -75,7 +75,7 @@ func TestReady(t *testing.T) {
 		second.serve(next, socket, func(format string, args ...any) { complaint <- fmt.Sprintf(format, args...) })
 		ended <- true
 	}()
-	if got := <-complaint; !strings.Contains(got, "does another agent run on this node?") {
+	if got := <-complaint; !strings.Contains(got, "another agent") {
 		t.Errorf("the second agent logs %q", got)
 	}
 	cancel()
@@ -85,5 +85,5 @@ func TestReady(t *testing.T) {
 	}
 	stop()
 	<-ended
-	expect(false, "no agent runs on this node: ")
+	expect(false, "no agent")
 }

@@ -14,8 +14,7 @@ import (
 	"github.com/vipctl/vipctl/internal/text"
 )
 
-const about = `vipctl-agent moves the VIP of a Talos control plane to the next node if its owner dies.
-It runs on every control-plane node: https://github.com/vipctl/vipctl/blob/main/docs/failover.md
+const about = `vipctl-agent moves a Talos control plane VIP to another node if its owner fails.\nRun it on every control plane node. For details, see\nhttps://github.com/vipctl/vipctl/blob/main/docs/failover.md
 
 `
 
@@ -32,7 +31,7 @@ func Main() int {
 		return 0
 	}
 	if err != nil {
-		fmt.Fprintf(os.Stderr, "error: %s\nhint: see vipctl-agent --help\n", text.Printable(err.Error()))
+		fmt.Fprintf(os.Stderr, "error: %s\nhint: run \"vipctl-agent --help\" for usage\n", text.Printable(err.Error()))
 		return 2
 	}
 

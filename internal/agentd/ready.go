@@ -29,7 +29,7 @@ type state struct {
 
 func newState() *state {
 	s := &state{}
-	s.set(agentlog.State{At: time.Now(), Trouble: "the agent has just started"})
+	s.set(agentlog.State{At: time.Now(), Trouble: "the agent is starting"})
 	return s
 }
 
@@ -42,7 +42,7 @@ func (s *state) serve(ctx context.Context, socket string, log func(format string
 	}
 	l, err := net.Listen("unix", socket)
 	if err != nil {
-		log("does another agent run on this node? The readiness probe cannot ask this one: %v", err)
+		log("failed to open the readiness socket (another agent may be running on this node): %v", err)
 	}
 	for err != nil {
 		if pause.For(ctx, time.Second) != nil {
@@ -71,14 +71,14 @@ func ask(ctx context.Context, socket string) (sentence string, isReady bool) {
 	defer cancel()
 	c, err := new(net.Dialer).DialContext(ctx, "unix", socket)
 	if err != nil {
-		return fmt.Sprintf("no agent runs on this node: %v", err), false
+		return fmt.Sprintf("no agent is running on this node: %v", err), false
 	}
 	defer func() { _ = c.Close() }()
 	deadline, _ := ctx.Deadline()
 	_ = c.SetDeadline(deadline)
 	line, err := io.ReadAll(c)
 	if err != nil {
-		return fmt.Sprintf("the agent does not answer: %v", err), false
+		return fmt.Sprintf("the agent is not responding: %v", err), false
 	}
 	now, ok := agentlog.ParseState(string(line))
 	_, sentence, _ = strings.Cut(string(line), " ") // without the time

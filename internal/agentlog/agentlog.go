@@ -17,7 +17,7 @@ type Move struct {
 	VIP      netip.Addr
 	From, To string        // host names
 	Gone     time.Duration // for how long the VIP did not answer the agent
-	Reason   string        // a clause, such as "cp-1 was dead or cut off"
+	Reason   string        // a clause, such as "cp-1 was unreachable"
 }
 
 const stamp = "2006-01-02T15:04:05.000Z"

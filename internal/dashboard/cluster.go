@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/charmbracelet/lipgloss"
 	"github.com/mitchellh/go-wordwrap"
 
 	"github.com/vipctl/vipctl/internal/monitor"
@@ -17,7 +18,7 @@ import (
 
 // cluster shows one cluster: its VIPs, its nodes, what is wrong, and what happened last.
 func (m *model) cluster(s watch.State, now time.Time) []string {
-	lines := []string{m.between(m.paint.bold(text.Printable(s.Context)), now.Format(time.TimeOnly)+"   ? keys")}
+	lines := []string{m.between(m.paint.bold(text.Printable(s.Context)), now.Format(time.TimeOnly)+keyHint)}
 	events := slices.DeleteFunc(slices.Clone(m.Events()), func(e monitor.Event) bool { return e.Context != s.Context && e.Context != "" })
 	for _, v := range s.VIPs {
 		lines = append(lines, m.vip(v, events, now)...)
@@ -41,8 +42,9 @@ func (m *model) cluster(s watch.State, now time.Time) []string {
 		if now.Sub(e.At) > 12*time.Hour {
 			at = time.DateTime
 		}
-		lines = append(lines, m.paint.dim(e.At.Local().Format(at))+"  "+text.Printable(e.Sentence()))
-		if room--; room == 0 {
+		entry := m.labeled(m.paint.dim(e.At.Local().Format(at))+"  ", e.Sentence())
+		lines = append(lines, entry...)
+		if room -= len(entry); room <= 0 {
 			break
 		}
 	}
@@ -62,17 +64,17 @@ func (m *model) vip(v watch.VIP, events []monitor.Event, now time.Time) []string
 	case "":
 		answers = text.Printable(v.Unknowable)
 	case watch.Yes:
-		answers = m.paint.good("answers")
+		answers = m.paint.good("Reachable")
 	case watch.Doubtful:
-		answers = m.paint.warn("a connection failed a moment ago")
+		answers = m.paint.warn("A recent probe failed")
 	}
 	switch {
 	case !v.GoneSince.IsZero():
-		state, answers = m.paint.bad("GONE for "+length(now.Sub(v.GoneSince))), "nothing answers there"
+		state, answers = m.paint.bad("DOWN for "+length(now.Sub(v.GoneSince))), "Unreachable"
 	case v.Answers == watch.No:
 		state = m.paint.bad("DOWN")
 	case v.Owner == "":
-		state = m.paint.warn("no node reports that it has it")
+		state = m.paint.warn("no known owner")
 	default:
 		state = "on " + m.paint.bold(text.Printable(v.Owner))
 		if !v.Since.IsZero() {
@@ -83,11 +85,11 @@ func (m *model) vip(v watch.VIP, events []monitor.Event, now time.Time) []string
 	if n := len(record.Outages); n > 0 && record.Outages[n-1].Seconds != nil {
 		last := record.Outages[n-1]
 		long, _, _ := strings.Cut(last.LengthBy(now), " (") // the bounds are in the event
-		said := "last gone at " + last.StartedAt.Local().Format(time.TimeOnly) + " for " + long
+		summary := fmt.Sprintf("Last outage at %s lasted %s", last.StartedAt.Local().Format(time.TimeOnly), long)
 		if last.Reason != "" {
-			said += ": " + text.Printable(last.Reason)
+			summary += ": " + last.Reason
 		}
-		lines = append(lines, said)
+		lines = append(lines, m.wrap(summary, "  ")...)
 	}
 	return lines
 }
@@ -98,7 +100,7 @@ const stripTime = 10 * time.Minute
 // strip has a cell for each span of the last ten minutes: full if the VIP answered, half full if some connections were lost,
 // low if it was gone at any time, and empty if nobody watched or asked it.
 func (m *model) strip(v watch.VIP, r monitor.Record, now time.Time) string {
-	cells := max(10, m.width-len("10 min ago  now"))
+	cells := max(10, m.width-len("10m ago  now"))
 	span, drawn := stripTime/time.Duration(cells), strings.Builder{}
 	for i := range cells {
 		from := now.Add(time.Duration(i-cells) * span)
@@ -116,7 +118,7 @@ func (m *model) strip(v watch.VIP, r monitor.Record, now time.Time) string {
 			drawn.WriteString(" ")
 		}
 	}
-	return "10 min ago " + drawn.String() + " now"
+	return "10m ago " + drawn.String() + " now"
 }
 
 // usualWidth is the default width of a terminal.
@@ -124,18 +126,18 @@ const usualWidth = 80
 
 // nodes has a row for each control-plane node.
 func (m *model) nodes(s watch.State, now time.Time) []string {
-	rows := [][]string{{"NODE", "STAGE", "API", "ETCD", "UP FOR", "CAN GO DOWN"}}
+	rows := [][]string{{"NODE", "STAGE", "API", "ETCD", "UPTIME", "SAFE TO REBOOT"}}
 	for _, n := range s.Assessment.Snapshot.Nodes {
 		name := text.Printable(n.Name)
 		if slices.ContainsFunc(s.VIPs, func(v watch.VIP) bool { return v.Owner == n.Name }) {
 			name += " (VIP)"
 		}
 		if since, isSilent := s.Silent[n.Name]; isSilent || !n.Reachable.Known() {
-			long := ""
+			status := "unreachable"
 			if isSilent {
-				long = "it has not answered for " + length(now.Sub(since))
+				status = "unreachable for " + length(now.Sub(since))
 			}
-			rows = append(rows, []string{name, "no answer", "", "", "", long})
+			rows = append(rows, []string{name, "unknown", "", "", "", status})
 			continue
 		}
 		upFor := ""
@@ -155,7 +157,7 @@ func (m *model) nodes(s watch.State, now time.Time) []string {
 func api(n cluster.Node) string {
 	switch server := n.APIServer.Value; {
 	case !server.Answered:
-		return "no answer"
+		return "unreachable"
 	case server.Status >= 500:
 		return "not ready"
 	default:
@@ -166,7 +168,7 @@ func api(n cluster.Node) string {
 func etcd(n cluster.Node) string {
 	switch said, known := n.LatestEtcd().Get(); {
 	case !known:
-		return "no answer"
+		return "unreachable"
 	case said.Learner:
 		return "learner"
 	case said.Leader == "":
@@ -183,7 +185,7 @@ func (m *model) mayGo(s watch.State, node string) string {
 	i := slices.IndexFunc(s.MayReboot, func(p checks.Permission) bool { return p.Node == node })
 	switch {
 	case i < 0 || s.Error != nil || s.IsOutOfDate():
-		return m.paint.warn("wait") + ": looking again"
+		return m.paint.warn("unknown") + ": rechecking"
 	case s.MayReboot[i].Answer == checks.Yes:
 		return m.paint.good("yes")
 	default:
@@ -191,35 +193,58 @@ func (m *model) mayGo(s watch.State, node string) string {
 	}
 }
 
-// findings are the gravest problems, with what to do.
+// findings returns the cluster's problems, most severe first.
 func (m *model) findings(s watch.State) (lines []string) {
 	switch {
 	case s.Error != nil:
-		return append([]string{m.paint.bad("the cluster cannot be looked at")}, m.wrap("  "+s.Error.Error(), "  ")...)
+		return append([]string{m.paint.bad("Failed to query the cluster")}, m.wrap("  "+s.Error.Error(), "  ")...)
 	case s.Assessment == nil:
-		return []string{"looking at the cluster"}
+		return []string{"Checking the cluster..."}
 	case s.IsOutOfDate():
 		return m.wrap(s.LookingAgain(), "")
 	}
 	for _, p := range s.Problems {
-		if p.Severity == string(checks.Note) {
-			continue
-		}
-		lines = append(lines, m.wrap(p.What, "")...)
-		if p.So != "" {
-			lines = append(lines, m.wrap("  so  "+p.So, "      ")...)
-		}
-		for i, do := range p.Do {
-			lead := "      "
-			if i == 0 {
-				lead = "  do  "
-			}
-			lines = append(lines, m.wrap(lead+do, "      ")...)
+		if p.Severity != string(checks.Note) {
+			lines = append(lines, m.problem(p)...)
 		}
 	}
 	if len(lines) == 0 {
-		return []string{m.paint.good("ok") + "  nothing is wrong"}
+		return []string{m.paint.good("OK") + "  No problems found"}
 	}
+	return lines
+}
+
+// problem returns a problem with its check ID, impact and fix. Commands are never wrapped.
+func (m *model) problem(p checks.Problem) []string {
+	const indent = "          "
+	paint := m.paint.warn
+	if p.Severity == string(checks.Fail) {
+		paint = m.paint.bad
+	}
+	lines := m.labeled(paint(strings.ToUpper(p.Severity))+"  ", p.What+"  ["+p.ID+"]")
+	if p.So != "" {
+		lines = append(lines, m.labeled("  Impact  ", p.So)...)
+	}
+	label := "  Fix     "
+	for _, step := range p.Do {
+		if slices.Contains(p.Commands, step) {
+			command := label + "$ " + text.Printable(step)
+			lines = append(lines, command)
+			if lipgloss.Width(command) > m.width {
+				lines = append(lines, indent+`(run "vipctl doctor" for the full command)`)
+			}
+		} else {
+			lines = append(lines, m.labeled(label, step)...)
+		}
+		label = indent
+	}
+	return lines
+}
+
+// labeled wraps a paragraph to the right of a label.
+func (m *model) labeled(label, paragraph string) []string {
+	lines := m.wrap(paragraph, strings.Repeat(" ", lipgloss.Width(label)))
+	lines[0] = label + lines[0]
 	return lines
 }
 
@@ -232,16 +257,5 @@ func (m *model) wrap(words, indent string) []string {
 	return lines
 }
 
-// length formats a running time in one unit: "12 s", "9 min", "41 d".
-func length(d time.Duration) string {
-	switch {
-	case d < 2*time.Minute:
-		return fmt.Sprintf("%ds", int(max(0, d).Seconds()))
-	case d < 2*time.Hour:
-		return fmt.Sprintf("%d min", int(d.Minutes()))
-	case d < 48*time.Hour:
-		return fmt.Sprintf("%d h", int(d.Hours()))
-	default:
-		return fmt.Sprintf("%d d", int(d.Hours()/24))
-	}
-}
+// length formats a running duration. It drops fractions of a second, which would flicker.
+func length(d time.Duration) string { return text.Roughly(max(0, d).Truncate(time.Second)) }

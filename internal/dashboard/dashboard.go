@@ -59,7 +59,7 @@ type model struct {
 	isResized func() bool
 	// open is the context that is shown in full, and chosen the one that the cursor is on in the table; "" is the first.
 	open, chosen string
-	showsKeys    bool
+	showsHelp    bool
 }
 
 type redraw struct{}
@@ -85,8 +85,23 @@ func (m *model) Update(msg tea.Msg) (tea.Model, tea.Cmd) {
 	return m, nil
 }
 
-// keys are what the keys do, for people.
-const keys = "up, down  choose a cluster     enter  open it     esc  back to all     ?  keys     q  quit"
+// help is the screen that the ? key opens.
+const help = `Keys
+
+  Up, Down, k, j   Select a cluster
+  Home, End, g, G  Select the first or last cluster
+  Enter, Right     Open the selected cluster
+  Esc, Left        Close this help, or return to the list
+  ?                Show or hide this help
+  q, Ctrl-C        Quit
+
+Timeline
+
+  █  VIP up    ▄  Some connections failed    ▁  VIP down
+  A blank means that the VIP was not monitored.`
+
+// keyHint follows the clock in the first line of every screen.
+const keyHint = "   ? help  q quit"
 
 func (m *model) press(key string) tea.Cmd {
 	rows := sorted(m.Clusters()).Names()
@@ -95,9 +110,12 @@ func (m *model) press(key string) tea.Cmd {
 	case "q", "ctrl+c":
 		return tea.Quit
 	case "?":
-		m.showsKeys = !m.showsKeys
+		m.showsHelp = !m.showsHelp
 	case "esc", "backspace", "left":
-		m.open = ""
+		if !m.showsHelp {
+			m.open = ""
+		}
+		m.showsHelp = false
 	case "enter", "right":
 		m.open = rows[at]
 	case "up", "k":
@@ -131,8 +149,8 @@ func (m *model) draw(now time.Time) string {
 	} else {
 		lines = m.table(states, now)
 	}
-	if m.showsKeys {
-		lines = append([]string{keys, ""}, lines...)
+	if m.showsHelp {
+		lines = append([]string{lines[0], ""}, strings.Split(help, "\n")...)
 	}
 	for i := range lines {
 		lines[i] = ansi.Truncate(lines[i], m.width, "…")

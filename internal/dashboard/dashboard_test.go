@@ -71,10 +71,10 @@ func TestScreens(t *testing.T) {
 	far := watch.State{Context: "far", Error: &collect.NobodyError{Causes: []string{"10.7.0.2: no route to host"}, Reasons: []cluster.Reason{cluster.Silent}}}
 	gone.Context, gone.Row.Context = "gone", "gone"
 	watching := monitor.Event{Type: monitor.Watching, At: now.Add(-9 * time.Minute), Context: "prod", VIP: "10.5.0.50", NewOwner: healthy.VIPs[0].Owner}
-	notRun := monitor.Event{Type: monitor.Gap, At: now.Add(-3 * time.Minute), StartedAt: new(now.Add(-6 * time.Minute)), Seconds: new(180.0), Reason: "no monitor ran"}
+	notRun := monitor.Event{Type: monitor.Gap, At: now.Add(-3 * time.Minute), StartedAt: new(now.Add(-6 * time.Minute)), Seconds: new(180.0), Reason: "no monitor was running"}
 	lost := monitor.Event{
 		ID: "lost", Type: monitor.Losses, At: now.Add(-4 * time.Minute), Context: "prod", VIP: "10.5.0.50", StartedAt: new(now.Add(-5 * time.Minute)), Seconds: new(60.0),
-		Lost: 3, Connections: 60, Reason: "part of the way there is broken or overloaded",
+		Lost: 3, Connections: 60, Reason: "part of the network path may be faulty or overloaded",
 	}
 	tests := []struct {
 		name          string
@@ -106,6 +106,9 @@ func TestScreens(t *testing.T) {
 			}
 		}
 	}
+	withHelp := screenOf(80, 24, []watch.State{healthy})
+	withHelp.press("?")
+	all.WriteString("# help\n" + withHelp.draw(now) + "\n")
 	golden.Compare(t, "testdata/screens.txt", all.String())
 }
 
@@ -122,7 +125,7 @@ func TestStripOfUnprobedVIP(t *testing.T) {
 // TestNamesAreNotBroken: the name of a node stays on one line, however wide the screen is.
 func TestNamesAreNotBroken(t *testing.T) {
 	for width := 26; width < 60; width++ {
-		lines := align([][]string{{"NODE", "CAN GO DOWN"}, {"cp-2", "unknown: cannot tell whether etcd on cp-1 is reliable"}}, width)
+		lines := align([][]string{{"NODE", "SAFE TO REBOOT"}, {"cp-2", "unknown: cannot tell whether etcd on cp-1 is reliable"}}, width)
 		if !strings.Contains(strings.Join(lines, "\n"), "cp-1") {
 			t.Errorf("at a width of %d the lines are %q", width, lines)
 		}
@@ -144,7 +147,7 @@ func TestKeys(t *testing.T) {
 	b, c := a, a
 	b.Context, b.Row.Context, c.Context, c.Row.Context = "b", "b", "c", "c"
 	m := screenOf(80, 24, []watch.State{c, b, a})
-	for _, step := range []struct{ key, want string }{{"down", "> b"}, {"enter", "b   "}, {"esc", "> b"}, {"end", "> c"}, {"down", "> c"}, {"up", "> b"}, {"home", "> a"}, {"?", "choose a cluster"}} {
+	for _, step := range []struct{ key, want string }{{"down", "> b"}, {"enter", "b   "}, {"esc", "> b"}, {"end", "> c"}, {"down", "> c"}, {"up", "> b"}, {"home", "> a"}} {
 		m.press(step.key)
 		if got := m.draw(now); !strings.Contains("\n"+got, "\n"+step.want) && !strings.Contains(got, step.want) {
 			t.Errorf("after %s no line begins with %q:\n%s", step.key, step.want, got)
@@ -152,6 +155,23 @@ func TestKeys(t *testing.T) {
 	}
 	if m.press("q") == nil || m.press("ctrl+c") == nil {
 		t.Error("q or Ctrl-C does not quit")
+	}
+}
+
+func TestHelpFitsAndClosesOnEsc(t *testing.T) {
+	a, now := looked(t, "healthy", "a", watch.VIP{Answers: watch.Yes})
+	b := a
+	b.Context, b.Row.Context = "b", "b"
+	m := screenOf(80, 24, []watch.State{a, b})
+	m.press("enter")
+	before := m.draw(now)
+	m.press("?")
+	if got := m.draw(now); !strings.Contains(got, help) {
+		t.Errorf("the help is missing or truncated:\n%s", got)
+	}
+	m.press("esc")
+	if got := m.draw(now); got != before {
+		t.Errorf("after Esc the screen is\n%s\nwant the open cluster:\n%s", got, before)
 	}
 }
 

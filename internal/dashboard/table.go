@@ -55,7 +55,7 @@ func (m *model) table(states []watch.State, now time.Time) []string {
 	}
 	room := max(1, m.height-3)
 	from := min(max(0, chosen-room/2), max(0, len(all)-room))
-	head := m.between(fmt.Sprintf("%d of %d clusters answer", overview.Answering(), len(all)), now.Format(time.TimeOnly)+"   ? keys")
+	head := m.between(fmt.Sprintf("%d/%d clusters available", overview.Answering(), len(all)), now.Format(time.TimeOnly)+keyHint)
 	return append([]string{head, "", lines[0]}, lines[1+from:min(len(lines), 1+from+room)]...)
 }
 

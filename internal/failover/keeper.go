@@ -191,12 +191,12 @@ func (k *Keeper) Next(s Seen) Step {
 	isWell := !isGone && !isUnserved
 	switch {
 	case 2*reached <= len(s.Nodes):
-		return unless(isWell, "this machine reaches only %d of %d control-plane nodes", reached, len(s.Nodes))
+		return unless(isWell, "only %d of %d control plane nodes are reachable from this machine", reached, len(s.Nodes))
 	case len(s.Queue) == 0:
-		return unless(isWell, "etcd has no majority, or no leader yet")
+		return unless(isWell, "etcd has no quorum or has not elected a leader yet")
 	}
 	if old := evidence.LeftoverIn(s.Queue, s.Time); old != nil {
-		return Step{Lease: old.Lease, Host: old.Hostname, Found: Leftover, Reason: "it was left over from before " + old.Hostname + " booted"}
+		return Step{Lease: old.Lease, Host: old.Hostname, Found: Leftover, Reason: old.Hostname + " had a stale lease from before its last boot"}
 	}
 	k.follow(s)
 	owner := s.node(s.Queue[0].Hostname)
@@ -207,9 +207,9 @@ func (k *Keeper) Next(s Seen) Step {
 	}
 	switch {
 	case owner == nil:
-		return because("%s, which is first in the election, is not a known control-plane node", s.Queue[0].Hostname)
+		return because("the election winner, %s, is not a known control plane node", s.Queue[0].Hostname)
 	case !s.isAnyReady(others(s.Queue)):
-		return because("no node that waits for it serves the Kubernetes API")
+		return because("no standby node is serving the Kubernetes API")
 	case isGone && isSilent(owner.Host):
 		return replaceSilent(s, owner)
 	case isGone && owner.Says.At > k.ownerAt && !owner.Says.HasVIP:
@@ -242,11 +242,11 @@ func replaceSilent(s Seen, owner *Node) Step {
 	since := owner.Host.Since
 	switch {
 	case owner.Elsewhere.Answered >= since && owner.Elsewhere.FailingFor() < goneAfter: // it can die later
-		return because("%s is alive, and only this machine cannot reach it", owner.Name)
+		return because("%s is still reachable from other nodes", owner.Name)
 	case owner.Elsewhere.Failed < since && !owner.IsJudgedHere:
-		return because("it is not known yet whether others reach %s", owner.Name)
+		return because("no other node has confirmed yet that %s is unreachable", owner.Name)
 	}
-	return s.revoke(Silent, "%s was dead or cut off", owner.Name)
+	return s.revoke(Silent, "%s was unreachable", owner.Name)
 }
 
 // replaceUnfit takes the VIP from a node that is alive and does not serve the Kubernetes API.
@@ -259,34 +259,34 @@ func (k *Keeper) replaceUnfit(s Seen, owner *Node, isGone bool) Step {
 	hasJustRecovered := p.etcdHungAt > 0 && owner.Etcd.Answers() && s.Now-p.etcdHungAt < followsWithin
 	switch {
 	case owner.Ready.FailingFor() < unservedAfter:
-		return because("%s serves the Kubernetes API at its own address, or did a moment ago", owner.Name)
+		return because("%s recently served the Kubernetes API at its node address", owner.Name)
 	case p.unfitAt > 0 && s.Now-p.unfitAt < avoidedFor:
-		return because("it has already been moved away from %s within the last 10 minutes", owner.Name)
+		return because("the VIP was already moved away from %s in the last 10m", owner.Name)
 	case hasJustRecovered && p.restarted != lease:
-		return because("etcd on %s has just recovered, and its kube-apiserver can take some seconds longer", owner.Name)
+		return because("etcd on %s has just recovered, and kube-apiserver may need a few more seconds", owner.Name)
 	case owner.Etcd.Answers(), p.restarted == lease && hasLetGo:
-		return s.revoke(Unfit, "%s did not serve the Kubernetes API", owner.Name)
+		return s.revoke(Unfit, "%s was not serving the Kubernetes API", owner.Name)
 	case p.restarted == lease:
-		return because("%s has not let go of it yet", owner.Name)
+		return because("%s has not released the VIP yet", owner.Name)
 	case owner.Etcd.FailingFor() < unservedAfter:
-		return because("it is not known yet whether etcd runs on %s", owner.Name)
+		return because("the state of etcd on %s is not known yet", owner.Name)
 	case k.CannotRestart:
-		return because("%s would keep the address, because its etcd does not respond", owner.Name)
+		return because("etcd on %s is unresponsive, so the node would not release the VIP", owner.Name)
 	}
 	// A node whose etcd hangs does not see that it has lost, and would keep the address beside the new owner.
 	p.restarted, p.restartedAt = lease, s.Now
-	return Step{Host: owner.Name, Restart: true, Found: Unfit, Reason: owner.Name + " did not serve the Kubernetes API, and its etcd did not respond"}
+	return Step{Host: owner.Name, Restart: true, Found: Unfit, Reason: owner.Name + " was not serving the Kubernetes API, and its etcd member was unresponsive"}
 }
 
 // replaceAbsent takes the VIP from a node that has won the election and does not have the address.
 func (k *Keeper) replaceAbsent(s Seen, owner *Node) Step {
 	switch {
 	case evidence.EtcdRunsFor(s.Queue[0].Lease, owner.Says.Booted) > 0:
-		return s.revoke(Leftover, "it was left over from before %s booted", owner.Name)
+		return s.revoke(Leftover, "%s had a stale lease from before its last boot", owner.Name)
 	case s.Now-k.ownerAt < addsWithin:
-		return because("%s has won the election and has not added the address yet", owner.Name)
+		return because("%s won the election but has not acquired the VIP yet", owner.Name)
 	}
-	return s.revoke(Leftover, "%s won the election and did not take the VIP", owner.Name)
+	return s.revoke(Leftover, "%s won the election but did not acquire the VIP", owner.Name)
 }
 
 // endOldOwner deals with a node that was cut off, lost the VIP, and is back. It still has the address until its etcd notices
@@ -307,11 +307,11 @@ func (k *Keeper) endOldOwner(s Seen) Step {
 		switch {
 		case n.Says.HasVIP && !k.CannotRestart && p.restarted != k.owner.Lease && s.Now-p.backAt >= removesWithin:
 			p.restarted, p.restartedAt = k.owner.Lease, s.Now
-			return Step{Host: n.Name, Restart: true, Found: StaleNeighbours, Reason: n.Name + " was cut off, and still has the address"}
+			return Step{Host: n.Name, Restart: true, Found: StaleNeighbours, Reason: n.Name + " still had the VIP assigned after a network partition"}
 		case n.Says.HasVIP:
 		case hasAnotherLink, len(next) > 0 && s.isAnyReady(next[:1]):
 			p.silentAt = 0
-			return s.revoke(StaleNeighbours, "%s is back and still had the address: every client must learn the new owner", n.Name)
+			return s.revoke(StaleNeighbours, "%s reconnected with the VIP still assigned, so the VIP had to be announced again", n.Name)
 		}
 	}
 	return Step{}

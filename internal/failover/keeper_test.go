@@ -1,11 +1,14 @@
 package failover
 
 import (
+	"cmp"
+	"maps"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/vipctl/vipctl/internal/golden"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
@@ -46,18 +49,31 @@ func healthy() Seen {
 	return s
 }
 
-// say writes a step as the tests expect it: what is done to which lease, and why.
+// say returns the action of a step. Reasons are compared with golden files.
 func (s Step) say() string {
 	lease := strings.ReplaceAll(s.Lease, "0", "")
 	switch {
 	case s.Restart:
-		return "restart " + s.Host + ": " + s.Reason
+		return "restart " + s.Host
 	case s.Lease != "":
-		return "revoke " + s.Host + "/" + lease + ": " + s.Reason
+		return "revoke " + s.Host + "/" + lease
 	case s.Reason != "":
-		return "wait: " + s.Reason
+		return "wait"
 	}
 	return ""
+}
+
+// compareReasons compares the reasons of each case's steps with the test's golden file.
+func compareReasons(t *testing.T, reasons map[string][]string) {
+	t.Helper()
+	var out strings.Builder
+	for _, name := range slices.Sorted(maps.Keys(reasons)) {
+		out.WriteString(name + "\n")
+		for _, reason := range reasons[name] {
+			out.WriteString("  " + cmp.Or(reason, "-") + "\n")
+		}
+	}
+	golden.Compare(t, "testdata/"+t.Name()+".txt", out.String())
 }
 
 func dies(n *Node) { n.Host, n.Ready, n.Etcd, n.Elsewhere = gone, gone, gone, tried }
@@ -68,6 +84,7 @@ func says(s *Seen, node int, uptime time.Duration, hasVIP bool) {
 }
 
 func TestNext(t *testing.T) {
+	reasons := map[string][]string{}
 	for _, tt := range []struct {
 		name   string
 		change func(*Seen)
@@ -75,7 +92,7 @@ func TestNext(t *testing.T) {
 	}{
 		{"all is well", func(*Seen) {}, ""},
 		{"the owner is dead", func(s *Seen) { s.Host = gone; dies(&s.Nodes[0]) },
-			"revoke cp-1/a1: cp-1 was dead or cut off"},
+			"revoke cp-1/a1"},
 		{"one connection was lost", func(s *Seen) { s.Host = Pulse{Answered: now - 1, Since: now, Failed: now} }, ""},
 		{"a node that does not have the VIP is dead", func(s *Seen) { dies(&s.Nodes[1]) }, ""},
 		{"this machine is cut off", func(s *Seen) {
@@ -83,70 +100,74 @@ func TestNext(t *testing.T) {
 			for i := range s.Nodes {
 				dies(&s.Nodes[i])
 			}
-		}, "wait: this machine reaches only 0 of 3 control-plane nodes"},
+		}, "wait"},
 		{"two of three nodes are dead", func(s *Seen) { s.Host = gone; dies(&s.Nodes[0]); dies(&s.Nodes[1]) },
-			"wait: this machine reaches only 1 of 3 control-plane nodes"},
+			"wait"},
 		{"other nodes reach the owner", func(s *Seen) { s.Host = gone; dies(&s.Nodes[0]); s.Nodes[0].Elsewhere = well },
-			"wait: cp-1 is alive, and only this machine cannot reach it"},
+			"wait"},
 		{"they did until it died", func(s *Seen) {
 			s.Host = gone
 			dies(&s.Nodes[0])
 			s.Nodes[0].Elsewhere = Pulse{Answered: now - 280*time.Millisecond, Since: now - 250*time.Millisecond, Failed: now}
 		},
-			"revoke cp-1/a1: cp-1 was dead or cut off"},
+			"revoke cp-1/a1"},
 		{"others have not been asked yet", func(s *Seen) { s.Host = gone; dies(&s.Nodes[0]); s.Nodes[0].Elsewhere = Pulse{} },
-			"wait: it is not known yet whether others reach cp-1"},
+			"wait"},
 		{"etcd has no leader yet", func(s *Seen) { s.Host, s.Queue = gone, nil; dies(&s.Nodes[0]) },
-			"wait: etcd has no majority, or no leader yet"},
+			"wait"},
 		{"no other node serves", func(s *Seen) { s.Host = gone; dies(&s.Nodes[0]); s.Nodes[1].Ready, s.Nodes[2].Ready = unready, Pulse{} },
-			"wait: no node that waits for it serves the Kubernetes API"},
+			"wait"},
 		{"the others are unready while etcd elects a leader", func(s *Seen) { s.Host = gone; dies(&s.Nodes[0]); s.Nodes[1].Ready = gone; s.Nodes[2].Ready = gone },
-			"revoke cp-1/a1: cp-1 was dead or cut off"},
+			"revoke cp-1/a1"},
 		{"nobody waits", func(s *Seen) { s.Host = gone; dies(&s.Nodes[0]); s.Queue = s.Queue[:1] },
-			"wait: no node that waits for it serves the Kubernetes API"},
+			"wait"},
 
 		{"a key from before a crash, behind the owner", func(s *Seen) { s.Queue = append(queue("cp-1/a1 cp-2/b1 cp-3/c1"), restarted("cp-2", "b")) },
-			"revoke cp-2/b1: it was left over from before cp-2 booted"},
+			"revoke cp-2/b1"},
 		{"each node has the VIP on two links", func(s *Seen) { s.Queue = queue("cp-1/a1 cp-1/a2 cp-2/b1 cp-2/b2") }, ""},
 		{"and in front, once all nodes had lost power", func(s *Seen) {
 			s.Host = gone
 			s.Queue = append(queue("cp-1/a1 cp-2/b1"), restarted("cp-2", "b"), restarted("cp-1", "a"))
 		},
-			"revoke cp-1/a1: it was left over from before cp-1 booted"},
+			"revoke cp-1/a1"},
 		{"two nodes of one name", func(s *Seen) { s.Queue = queue("cp-1/a1 cp-1/b1 cp-3/c1") }, ""},
 
 		{"its kube-apiserver is dead", func(s *Seen) { s.Ready, s.Nodes[0].Ready = unready, unready },
-			"revoke cp-1/a1: cp-1 did not serve the Kubernetes API"},
+			"revoke cp-1/a1"},
 		{"its kube-apiserver restarts", func(s *Seen) { s.Ready, s.Nodes[0].Ready = gone, gone }, ""},
 		{"every kube-apiserver is dead", func(s *Seen) {
 			s.Ready = unready
 			for i := range s.Nodes {
 				s.Nodes[i].Ready = unready
 			}
-		}, "wait: no node that waits for it serves the Kubernetes API"},
+		}, "wait"},
 		{"only the way to the VIP is broken", func(s *Seen) { s.Host, s.Ready = unready, unready },
-			"wait: cp-1 serves the Kubernetes API at its own address, or did a moment ago"},
+			"wait"},
 		{"its etcd hangs", func(s *Seen) { s.Ready, s.Nodes[0].Ready, s.Nodes[0].Etcd = unready, unready, unready },
-			"restart cp-1: cp-1 did not serve the Kubernetes API, and its etcd did not respond"},
+			"restart cp-1"},
 		{"and its etcd fails now and then", func(s *Seen) {
 			s.Ready, s.Nodes[0].Ready, s.Nodes[0].Etcd = unready, unready, Pulse{Answered: now, Failed: now - time.Second}
-		}, "revoke cp-1/a1: cp-1 did not serve the Kubernetes API"},
+		}, "revoke cp-1/a1"},
 		{"its etcd has failed only now", func(s *Seen) { s.Ready, s.Nodes[0].Ready, s.Nodes[0].Etcd = unready, unready, gone },
-			"wait: it is not known yet whether etcd runs on cp-1"},
+			"wait"},
 		{"the first in the queue is no known node", func(s *Seen) { s.Host = gone; s.Queue = queue("old/d1 cp-2/b1") },
-			"wait: old, which is first in the election, is not a known control-plane node"},
+			"wait"},
 	} {
 		s, k := healthy(), Keeper{}
 		tt.change(&s)
-		if got := k.Next(s).say(); got != tt.want {
+		step := k.Next(s)
+		if got := step.say(); got != tt.want {
 			t.Errorf("%s: %q; want %q", tt.name, got, tt.want)
 		}
+		reasons[tt.name] = []string{step.Reason}
 	}
+	compareReasons(t, reasons)
 }
 
 // TestStories plays what happens one after the other. Each line is a time after the first, what has changed since the
 // line before, and the step that follows.
 func TestStories(t *testing.T) {
+	reasons := map[string][]string{}
 	type line struct {
 		after  time.Duration
 		change func(*Seen)
@@ -154,20 +175,20 @@ func TestStories(t *testing.T) {
 	}
 	const ms = time.Millisecond
 	none := func(*Seen) {}
-	ownerDies := line{0, func(s *Seen) { s.Host = gone; dies(&s.Nodes[0]) }, "revoke cp-1/a1: cp-1 was dead or cut off"}
+	ownerDies := line{0, func(s *Seen) { s.Host = gone; dies(&s.Nodes[0]) }, "revoke cp-1/a1"}
 	replaced := line{100 * ms, func(s *Seen) { s.Host = well; s.Queue = queue("cp-2/b1 cp-3/c1") }, ""}
 	// isBack has the old owner answer, which still has the VIP, and letsGo remove that.
 	isBack := func(s *Seen) { s.Nodes[0].Host = well; says(s, 0, longAgo, true) }
 	letsGo := func(s *Seen) { says(s, 0, longAgo, false) }
-	const again = "revoke cp-2/b1: cp-1 is back and still had the address: every client must learn the new owner"
-	unfit := line{0, func(s *Seen) { s.Ready, s.Nodes[0].Ready = unready, unready }, "revoke cp-1/a1: cp-1 did not serve the Kubernetes API"}
+	const again = "revoke cp-2/b1"
+	unfit := line{0, func(s *Seen) { s.Ready, s.Nodes[0].Ready = unready, unready }, "revoke cp-1/a1"}
 	for name, story := range map[string][]line{
 		"it is revoked until that succeeds":                        {ownerDies, {20 * ms, none, ownerDies.want}},
 		"the owner was cut off for a while, and lets go by itself": {ownerDies, replaced, {5000 * ms, isBack, ""}, {5200 * ms, letsGo, again}, {5300 * ms, none, ""}},
 		"it does not let go by itself": {ownerDies, replaced, {5000 * ms, isBack, ""}, {5200 * ms, isBack, ""},
-			{5300 * ms, isBack, "restart cp-1: cp-1 was cut off, and still has the address"}, {5400 * ms, isBack, ""}, {5500 * ms, letsGo, again}},
-		"this machine looks for the VIP there": {ownerDies, replaced, {5000 * ms, func(s *Seen) { isBack(s); s.Host = gone }, "wait: cp-2 serves the Kubernetes API at its own address, or did a moment ago"},
-			{5300 * ms, isBack, "restart cp-1: cp-1 was cut off, and still has the address"}, {5500 * ms, letsGo, again}},
+			{5300 * ms, isBack, "restart cp-1"}, {5400 * ms, isBack, ""}, {5500 * ms, letsGo, again}},
+		"this machine looks for the VIP there": {ownerDies, replaced, {5000 * ms, func(s *Seen) { isBack(s); s.Host = gone }, "wait"},
+			{5300 * ms, isBack, "restart cp-1"}, {5500 * ms, letsGo, again}},
 		"it has booted meanwhile":                                       {ownerDies, replaced, {5000 * ms, func(s *Seen) { isBack(s); says(s, 0, 2*time.Second, false) }, ""}, {6000 * ms, none, ""}},
 		"it was cut off for so long that it removed the address":        {ownerDies, replaced, {100 * time.Second, func(s *Seen) { isBack(s); letsGo(s) }, ""}, {101 * time.Second, none, ""}},
 		"it was cut off for 70s, and had removed the address after 60s": {ownerDies, replaced, {70 * time.Second, func(s *Seen) { isBack(s); letsGo(s) }, ""}, {71 * time.Second, none, ""}},
@@ -182,33 +203,33 @@ func TestStories(t *testing.T) {
 			{60100 * ms, func(s *Seen) { isBack(s); letsGo(s) }, ""}, {60500 * ms, none, ""}},
 		"the next node is silent by now": {ownerDies, replaced, {5000 * ms, isBack, ""}, {6000 * ms, func(s *Seen) { letsGo(s); dies(&s.Nodes[2]) }, ""}},
 		"a cloud needs some seconds to move the address": {ownerDies,
-			{100 * ms, func(s *Seen) { s.Queue = queue("cp-2/b1 cp-3/c1"); says(s, 1, longAgo, false) }, "wait: cp-2 serves the Kubernetes API at its own address, or did a moment ago"},
-			{5000 * ms, func(s *Seen) { says(s, 1, longAgo, false) }, "wait: cp-2 has won the election and has not added the address yet"},
+			{100 * ms, func(s *Seen) { s.Queue = queue("cp-2/b1 cp-3/c1"); says(s, 1, longAgo, false) }, "wait"},
+			{5000 * ms, func(s *Seen) { says(s, 1, longAgo, false) }, "wait"},
 			{6000 * ms, func(s *Seen) { s.Host = well; says(s, 1, longAgo, true) }, ""}},
 		"the winner never takes the VIP": {
-			{0, func(s *Seen) { s.Host = gone }, "wait: cp-1 serves the Kubernetes API at its own address, or did a moment ago"},
-			{29 * time.Second, func(s *Seen) { says(s, 0, longAgo, false) }, "wait: cp-1 has won the election and has not added the address yet"},
-			{30 * time.Second, func(s *Seen) { says(s, 0, longAgo, false) }, "revoke cp-1/a1: cp-1 won the election and did not take the VIP"},
+			{0, func(s *Seen) { s.Host = gone }, "wait"},
+			{29 * time.Second, func(s *Seen) { says(s, 0, longAgo, false) }, "wait"},
+			{30 * time.Second, func(s *Seen) { says(s, 0, longAgo, false) }, "revoke cp-1/a1"},
 		},
 		"all nodes had lost power, and the first key is from before": {
-			{0, func(s *Seen) { s.Host = gone }, "wait: cp-1 serves the Kubernetes API at its own address, or did a moment ago"},
-			{100 * ms, func(s *Seen) { says(s, 0, time.Minute, false) }, "revoke cp-1/a1: it was left over from before cp-1 booted"}},
+			{0, func(s *Seen) { s.Host = gone }, "wait"},
+			{100 * ms, func(s *Seen) { says(s, 0, time.Minute, false) }, "revoke cp-1/a1"}},
 		"it has two keys, one for each link": {
 			{0, func(s *Seen) { s.Queue = queue("cp-1/a1 cp-1/a2 cp-2/b1 cp-2/b2 cp-3/c1 cp-3/c2") }, ""},
-			{100 * ms, func(s *Seen) { s.Ready, s.Nodes[0].Ready = unready, unready }, "revoke cp-1/a1: cp-1 did not serve the Kubernetes API"},
-			{200 * ms, func(s *Seen) { s.Queue = s.Queue[1:] }, "revoke cp-1/a2: cp-1 did not serve the Kubernetes API"},
+			{100 * ms, func(s *Seen) { s.Ready, s.Nodes[0].Ready = unready, unready }, "revoke cp-1/a1"},
+			{200 * ms, func(s *Seen) { s.Queue = s.Queue[1:] }, "revoke cp-1/a2"},
 			{300 * ms, func(s *Seen) { s.Queue = s.Queue[1:]; s.Ready = well }, ""}},
-		"two unfit nodes do not pass it to and fro": {unfit, {100 * ms, func(s *Seen) { s.Queue = queue("cp-2/b1 cp-3/c1") }, "wait: cp-2 serves the Kubernetes API at its own address, or did a moment ago"},
-			{60 * time.Second, func(s *Seen) { s.Queue = queue("cp-1/a2 cp-2/b2 cp-3/c1") }, "wait: it has already been moved away from cp-1 within the last 10 minutes"},
-			{11 * time.Minute, none, "revoke cp-1/a2: cp-1 did not serve the Kubernetes API"}},
+		"two unfit nodes do not pass it to and fro": {unfit, {100 * ms, func(s *Seen) { s.Queue = queue("cp-2/b1 cp-3/c1") }, "wait"},
+			{60 * time.Second, func(s *Seen) { s.Queue = queue("cp-1/a2 cp-2/b2 cp-3/c1") }, "wait"},
+			{11 * time.Minute, none, "revoke cp-1/a2"}},
 		"its machine hangs, and cannot let go": {
-			{0, func(s *Seen) { s.Ready, s.Nodes[0].Ready, s.Nodes[0].Etcd = unready, unready, unready }, "restart cp-1: cp-1 did not serve the Kubernetes API, and its etcd did not respond"},
-			{9 * time.Second, none, "wait: cp-1 has not let go of it yet"},
-			{10 * time.Second, none, "revoke cp-1/a1: cp-1 did not serve the Kubernetes API"}},
+			{0, func(s *Seen) { s.Ready, s.Nodes[0].Ready, s.Nodes[0].Etcd = unready, unready, unready }, "restart cp-1"},
+			{9 * time.Second, none, "wait"},
+			{10 * time.Second, none, "revoke cp-1/a1"}},
 		"its etcd hangs": {
-			{0, func(s *Seen) { s.Ready, s.Nodes[0].Ready, s.Nodes[0].Etcd = unready, unready, unready }, "restart cp-1: cp-1 did not serve the Kubernetes API, and its etcd did not respond"},
-			{100 * ms, none, "wait: cp-1 has not let go of it yet"},
-			{900 * ms, func(s *Seen) { s.Host = gone }, "revoke cp-1/a1: cp-1 did not serve the Kubernetes API"}},
+			{0, func(s *Seen) { s.Ready, s.Nodes[0].Ready, s.Nodes[0].Etcd = unready, unready, unready }, "restart cp-1"},
+			{100 * ms, none, "wait"},
+			{900 * ms, func(s *Seen) { s.Host = gone }, "revoke cp-1/a1"}},
 	} {
 		s, k := healthy(), Keeper{}
 		for _, line := range story {
@@ -219,11 +240,14 @@ func TestStories(t *testing.T) {
 					s.Nodes[i].Ready.Answered = s.Now
 				}
 			}
-			if got := k.Next(s).say(); got != line.want {
+			step := k.Next(s)
+			if got := step.say(); got != line.want {
 				t.Errorf("%s, after %v: %q; want %q", name, line.after, got, line.want)
 			}
+			reasons[name] = append(reasons[name], step.Reason)
 		}
 	}
+	compareReasons(t, reasons)
 }
 
 // TestAnnounces has a node come back that was cut off, while the new owner announces the VIP by itself.
@@ -271,6 +295,7 @@ func TestCutOff(t *testing.T) {
 
 // TestEtcdRecovers has the owner's etcd hang. An agent cannot make that node let go, and waits for the kube-apiserver afterwards.
 func TestEtcdRecovers(t *testing.T) {
+	reasons := map[string][]string{}
 	s, k := healthy(), Keeper{CannotRestart: true}
 	s.Ready, s.Nodes[0].Ready = unready, unready
 	for _, tt := range []struct {
@@ -278,16 +303,19 @@ func TestEtcdRecovers(t *testing.T) {
 		etcd  Pulse
 		want  string
 	}{
-		{0, unready, "wait: cp-1 would keep the address, because its etcd does not respond"},
-		{time.Second, Pulse{Answered: now + time.Second}, "wait: etcd on cp-1 has just recovered, and its kube-apiserver can take some seconds longer"},
-		{followsWithin, Pulse{Answered: now + followsWithin}, "revoke cp-1/a1: cp-1 did not serve the Kubernetes API"},
+		{0, unready, "wait"},
+		{time.Second, Pulse{Answered: now + time.Second}, "wait"},
+		{followsWithin, Pulse{Answered: now + followsWithin}, "revoke cp-1/a1"},
 	} {
 		s.Now, s.Nodes[0].Etcd = now+tt.after, tt.etcd
 		s.Nodes[1].Ready, s.Nodes[2].Ready = Pulse{Answered: s.Now}, Pulse{Answered: s.Now}
-		if got := k.Next(s).say(); got != tt.want {
+		step := k.Next(s)
+		if got := step.say(); got != tt.want {
 			t.Errorf("after %v: %q; want %q", tt.after, got, tt.want)
 		}
+		reasons["after "+tt.after.String()] = []string{step.Reason}
 	}
+	compareReasons(t, reasons)
 }
 
 func TestLeases(t *testing.T) {

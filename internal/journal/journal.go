@@ -41,13 +41,13 @@ func (h Header) line() []byte {
 }
 
 // ErrInUse says that another process writes this journal.
-var ErrInUse = errors.New("another process writes there")
+var ErrInUse = errors.New("the journal is locked by another process")
 
 // VersionError says that a newer release has written the journal.
 type VersionError struct{ Path, Has, Want string }
 
 func (e *VersionError) Error() string {
-	return fmt.Sprintf("%s: it is of version %q, and this release reads %q", e.Path, e.Has, e.Want)
+	return fmt.Sprintf("%s: unsupported journal version %q (this release supports %q)", e.Path, e.Has, e.Want)
 }
 
 // Journal is a journal that this process writes. Only one goroutine can use it.

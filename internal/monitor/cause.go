@@ -15,7 +15,7 @@ const (
 	Rebooted     Cause = "rebooted"     // the owner rebooted: it released the VIP first
 	ShutDown     Cause = "shutDown"     // the owner released the VIP, then stopped answering
 	Crashed      Cause = "crashed"      // the owner has booted without releasing the VIP: a crash or a power cut
-	CutOff       Cause = "cutOff"       // the owner did not answer this machine for a while, and has not booted since
+	CutOff       Cause = "cutOff"       // the owner was temporarily unreachable from this machine, and has not booted since
 	Silent       Cause = "silent"       // the owner does not answer yet: a crash, no power, or a cut network
 	SessionLost  Cause = "sessionLost"  // the owner lost its session with etcd
 	Released     Cause = "released"     // the owner released the VIP but is still running: its etcd or kubelet was restarted, or its configuration changed
@@ -85,14 +85,14 @@ func Why(g Gone, moved bool, o Owner) (Cause, string) { //nolint:gocyclo // one 
 	case o.Found != "":
 		return o.Found, o.FoundReason
 	case o.Name == "":
-		return Unknown, "nothing is known about the node that had it"
+		return Unknown, "the previous owner is unknown"
 	case o.StaleNeighbours != "":
 		return Revoked, o.StaleNeighbours
 	case o.Unfit:
-		return NotServing, "the kube-apiserver of " + o.Name + " did not serve"
+		return NotServing, "kube-apiserver on " + o.Name + " was not serving requests"
 	case o.Booted && !o.LetGo:
 		if !o.Watched && !o.Dead {
-			return Unknown, o.Name + " has booted since; it is unknown whether it released the VIP first"
+			return Unknown, o.Name + " rebooted or crashed (the monitor could not tell which)"
 		}
 		return Crashed, o.Name + " crashed or lost power"
 	case o.Stage == "upgrading":
@@ -100,35 +100,35 @@ func Why(g Gone, moved bool, o Owner) (Cause, string) { //nolint:gocyclo // one 
 	case o.Booted || o.Stage == "rebooting":
 		return Rebooted, o.Name + " rebooted"
 	case o.NotServing && (!moved && !o.LetGo || o.Answers && (o.Replaced || o.Restarted == "kubelet")): // as another monitor does then
-		did := "did not serve"
+		symptom := "was not serving requests"
 		if g.Refused {
-			did = "did not listen"
+			symptom = "refused connections"
 		} else if g.Unanswered {
-			did = "took connections and did not answer"
+			symptom = "accepted connections but did not respond"
 		}
-		return NotServing, "the kube-apiserver of " + o.Name + " " + did
+		return NotServing, "kube-apiserver on " + o.Name + " " + symptom
 	case o.LetGo && (o.Stage == "shutting down" || !o.Answers):
 		return ShutDown, o.Name + " was shut down or is rebooting"
 	case !o.Answers:
-		return Silent, o.Name + " does not answer"
+		return Silent, o.Name + " became unreachable"
 	case o.Silenced && !o.Elsewhere && (!o.LetGo || o.Dead || o.SessionLost):
-		return CutOff, o.Name + " did not answer this machine for a while"
+		return CutOff, o.Name + " was temporarily unreachable from this machine"
 	case o.Silenced && o.Elsewhere && !moved:
-		return CutOff, "this machine did not reach " + o.Name + ", but other nodes did"
+		return CutOff, o.Name + " was unreachable from this machine but reachable from other nodes"
 	case o.ByAgent != "":
-		return Revoked, "according to the agent, " + o.ByAgent
+		return Revoked, "the agent reported that " + o.ByAgent
 	case o.SessionLost:
-		return SessionLost, o.Name + " lost its session with etcd"
+		return SessionLost, o.Name + " lost its etcd session"
 	case o.Replaced:
-		return Revoked, o.Name + " lost the election while it was running, as after vipctl failover"
+		return Revoked, o.Name + " lost the VIP election while still running, for example after \"vipctl failover\""
 	case o.Restarted != "" && (moved || o.LetGo):
-		return Released, o.Name + " released it because its " + o.Restarted + " was restarted"
+		return Released, o.Name + " released the VIP because " + o.Restarted + " was restarted"
 	case moved || o.LetGo:
-		return Released, o.Name + " released it and is still running"
+		return Released, o.Name + " released the VIP and is still running"
 	case o.Reached:
-		return NotAnnounced, o.Name + " had it, but nothing answered on the VIP"
+		return NotAnnounced, o.Name + " owned the VIP and was reachable, but not at the VIP address"
 	default:
-		return Unknown, "no cause was found"
+		return Unknown, "the cause is unknown"
 	}
 }
 

@@ -1,9 +1,12 @@
 package monitor
 
 import (
+	"fmt"
+	"strings"
 	"testing"
 	"time"
 
+	"github.com/vipctl/vipctl/internal/golden"
 	"github.com/vipctl/vipctl/pkg/outage"
 )
 
@@ -15,42 +18,43 @@ func TestWhy(t *testing.T) {
 		moved bool
 		owner Owner // cp-1
 		want  Cause
-		says  string
 	}{
-		{"it let go, and is rebooting", Gone{}, true, Owner{LetGo: true, Answers: true, Stage: "rebooting"}, Rebooted, "cp-1 rebooted"},
-		{"it let go, and has booted", Gone{}, true, Owner{LetGo: true, Answers: true, Booted: true, Silenced: true}, Rebooted, "cp-1 rebooted"},
-		{"it let go, and does not answer any more", Gone{}, true, Owner{LetGo: true, Silenced: true}, ShutDown, "cp-1 was shut down or is rebooting"},
-		{"it does not answer", Gone{}, true, Owner{Silenced: true}, Silent, "cp-1 does not answer"},
-		{"it has booted, and never let go", Gone{}, true, Owner{Watched: true, Answers: true, Booted: true, Silenced: true}, Crashed, "cp-1 crashed or lost power"},
-		{"it has booted, and nobody watched it", Gone{}, true, Owner{Answers: true, Booted: true}, Unknown, "cp-1 has booted since; it is unknown whether it released the VIP first"},
-		{"and it was dead when its lease was revoked", Gone{}, true, Owner{Answers: true, Booted: true, Dead: true}, Crashed, "cp-1 crashed or lost power"},
-		{"it was silent, and other nodes did not reach it, either", Gone{}, true, Owner{Answers: true, Silenced: true, Dead: true}, CutOff, "cp-1 did not answer this machine for a while"},
-		{"it was silent, and lost its session", Gone{}, true, Owner{Answers: true, Silenced: true, SessionLost: true}, CutOff, "cp-1 did not answer this machine for a while"},
-		{"it was silent here", Gone{}, true, Owner{Answers: true, Silenced: true}, CutOff, "cp-1 did not answer this machine for a while"},
-		{"it was silent here only", Gone{}, false, Owner{Answers: true, Silenced: true, Elsewhere: true}, CutOff, "this machine did not reach cp-1, but other nodes did"},
-		{"it answered all the time, and lost its session", Gone{}, true, Owner{LetGo: true, Answers: true, SessionLost: true}, SessionLost, "cp-1 lost its session with etcd"},
-		{"another node won while it was running", Gone{}, true, Owner{LetGo: true, Answers: true, Replaced: true}, Revoked, "cp-1 lost the election while it was running, as after vipctl failover"},
-		{"and its kube-apiserver did not serve", Gone{}, true, Owner{LetGo: true, Answers: true, Replaced: true, NotServing: true}, NotServing, "the kube-apiserver of cp-1 did not serve"},
-		{"its kubelet was restarted", Gone{}, true, Owner{LetGo: true, Answers: true, Restarted: "kubelet"}, Released, "cp-1 released it because its kubelet was restarted"},
-		{"and its kube-apiserver had not served before", Gone{}, true, Owner{LetGo: true, Answers: true, Restarted: "kubelet", NotServing: true}, NotServing, "the kube-apiserver of cp-1 did not serve"},
-		{"its etcd was restarted, so its kube-apiserver failed", Gone{}, true, Owner{LetGo: true, Answers: true, Restarted: "etcd", NotServing: true}, Released, "cp-1 released it because its etcd was restarted"},
-		{"this monitor moved it, because it did not serve", Gone{}, true, Owner{LetGo: true, Answers: true, Restarted: "kubelet", Unfit: true}, NotServing, "the kube-apiserver of cp-1 did not serve"},
-		{"it let go, and took it again", Gone{}, false, Owner{LetGo: true, Answers: true}, Released, "cp-1 released it and is still running"},
-		{"it let go for no reason that shows", Gone{}, true, Owner{LetGo: true, Answers: true}, Released, "cp-1 released it and is still running"},
-		{"its kube-apiserver was away", Gone{Refused: true}, false, Owner{Answers: true, Reached: true, NotServing: true}, NotServing, "the kube-apiserver of cp-1 did not listen"},
-		{"and the node went down before it was asked", Gone{Refused: true}, false, Owner{NotServing: true}, NotServing, "the kube-apiserver of cp-1 did not listen"},
-		{"its kube-apiserver served at its own address", Gone{Refused: true}, false, Owner{Answers: true, Reached: true}, NotAnnounced, "cp-1 had it, but nothing answered on the VIP"},
-		{"another host was found", Gone{Refused: true}, false, Owner{Answers: true, Found: ForeignHost, FoundReason: "it has the VIP"}, ForeignHost, "it has the VIP"},
-		{"it had the VIP, and nobody answered there", Gone{}, false, Owner{Answers: true, Reached: true}, NotAnnounced, "cp-1 had it, but nothing answered on the VIP"},
+		{"it let go, and is rebooting", Gone{}, true, Owner{LetGo: true, Answers: true, Stage: "rebooting"}, Rebooted},
+		{"it let go, and has booted", Gone{}, true, Owner{LetGo: true, Answers: true, Booted: true, Silenced: true}, Rebooted},
+		{"it let go, and does not answer any more", Gone{}, true, Owner{LetGo: true, Silenced: true}, ShutDown},
+		{"it does not answer", Gone{}, true, Owner{Silenced: true}, Silent},
+		{"it has booted, and never let go", Gone{}, true, Owner{Watched: true, Answers: true, Booted: true, Silenced: true}, Crashed},
+		{"it has booted, and nobody watched it", Gone{}, true, Owner{Answers: true, Booted: true}, Unknown},
+		{"and it was dead when its lease was revoked", Gone{}, true, Owner{Answers: true, Booted: true, Dead: true}, Crashed},
+		{"it was silent, and other nodes did not reach it, either", Gone{}, true, Owner{Answers: true, Silenced: true, Dead: true}, CutOff},
+		{"it was silent, and lost its session", Gone{}, true, Owner{Answers: true, Silenced: true, SessionLost: true}, CutOff},
+		{"it was silent here", Gone{}, true, Owner{Answers: true, Silenced: true}, CutOff},
+		{"it was silent here only", Gone{}, false, Owner{Answers: true, Silenced: true, Elsewhere: true}, CutOff},
+		{"it answered all the time, and lost its session", Gone{}, true, Owner{LetGo: true, Answers: true, SessionLost: true}, SessionLost},
+		{"another node won while it was running", Gone{}, true, Owner{LetGo: true, Answers: true, Replaced: true}, Revoked},
+		{"and its kube-apiserver did not serve", Gone{}, true, Owner{LetGo: true, Answers: true, Replaced: true, NotServing: true}, NotServing},
+		{"its kubelet was restarted", Gone{}, true, Owner{LetGo: true, Answers: true, Restarted: "kubelet"}, Released},
+		{"and its kube-apiserver had not served before", Gone{}, true, Owner{LetGo: true, Answers: true, Restarted: "kubelet", NotServing: true}, NotServing},
+		{"its etcd was restarted, so its kube-apiserver failed", Gone{}, true, Owner{LetGo: true, Answers: true, Restarted: "etcd", NotServing: true}, Released},
+		{"this monitor moved it, because it did not serve", Gone{}, true, Owner{LetGo: true, Answers: true, Restarted: "kubelet", Unfit: true}, NotServing},
+		{"it let go, and took it again", Gone{}, false, Owner{LetGo: true, Answers: true}, Released},
+		{"it let go for no reason that shows", Gone{}, true, Owner{LetGo: true, Answers: true}, Released},
+		{"its kube-apiserver was away", Gone{Refused: true}, false, Owner{Answers: true, Reached: true, NotServing: true}, NotServing},
+		{"and the node went down before it was asked", Gone{Refused: true}, false, Owner{NotServing: true}, NotServing},
+		{"its kube-apiserver served at its own address", Gone{Refused: true}, false, Owner{Answers: true, Reached: true}, NotAnnounced},
+		{"another host was found", Gone{Refused: true}, false, Owner{Answers: true, Found: ForeignHost, FoundReason: "it has the VIP"}, ForeignHost},
+		{"it had the VIP, and nobody answered there", Gone{}, false, Owner{Answers: true, Reached: true}, NotAnnounced},
 	}
+	var reasons strings.Builder
 	for _, tt := range tests {
-		t.Run(tt.name, func(t *testing.T) {
-			tt.owner.Name = "cp-1"
-			if got, reason := Why(tt.gone, tt.moved, tt.owner); got != tt.want || reason != tt.says {
-				t.Errorf("Why(%+v) = %s, %q; want %s, %q", tt.owner, got, reason, tt.want, tt.says)
-			}
-		})
+		tt.owner.Name = "cp-1"
+		got, reason := Why(tt.gone, tt.moved, tt.owner)
+		if got != tt.want {
+			t.Errorf("%s: Why(%+v) = %s; want %s", tt.name, tt.owner, got, tt.want)
+		}
+		fmt.Fprintf(&reasons, "%s\n  %s\n", tt.name, reason)
 	}
+	golden.Compare(t, "testdata/reasons.txt", reasons.String())
 	if got, _ := Why(Gone{}, true, Owner{}); got != Unknown {
 		t.Errorf("if nobody knows which node had it, the cause is %s", got)
 	}

@@ -65,6 +65,7 @@ const (
 )
 
 // NoNodeAnswers is the reason of a Down event that proves no outage: the monitor may have lost its network.
+// The value is stored in records and matched by every release, so it must not change.
 const NoNodeAnswers = "no node can be reached from here, either"
 
 // Valid reports whether the event has what its type needs. A damaged line can lack it.

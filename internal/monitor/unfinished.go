@@ -21,7 +21,7 @@ func Unfinished(events []Event, mark, now time.Time) (left, closing []Event) {
 	}
 	events, mark = Straighten(events, now), earliest(mark, now) // the clock can have been ahead
 	if missed := now.Sub(mark).Seconds(); missed > 0 {
-		closing = append(closing, Event{Type: Gap, At: now, StartedAt: &mark, Seconds: &missed, Reason: "no monitor ran"})
+		closing = append(closing, Event{Type: Gap, At: now, StartedAt: &mark, Seconds: &missed, Reason: "no monitor was running"})
 	}
 	last := map[string]int{}
 	for i, e := range events {
@@ -34,16 +34,16 @@ func Unfinished(events []Event, mark, now time.Time) (left, closing []Event) {
 		lasted := max(0, mark.Sub(*e.StartedAt)).Seconds()
 		switch {
 		case e.Type == Down && e.Reason == NoNodeAnswers:
-			e.Type, e.Seconds, e.Reason = Gap, &lasted, "no node could be reached when the monitor ended"
+			e.Type, e.Seconds, e.Reason = Gap, &lasted, "all nodes were unreachable when the monitor stopped"
 			left = append(left, e)
 		case e.Type == Down:
-			e.Type, e.Seconds, e.LowerSeconds, e.Cause, e.Reason = Outage, &lasted, &lasted, Unknown, "it was still gone when the monitor ended"
+			e.Type, e.Seconds, e.LowerSeconds, e.Cause, e.Reason = Outage, &lasted, &lasted, Unknown, "the VIP was still down when the monitor stopped"
 			left = append(left, e)
 		case e.Type == Gap && e.Seconds == nil:
 			e.At, e.Seconds = now, &lasted
 			closing = append(closing, e)
 		case e.IsUnexplained() && mark.Sub(e.At) < causeLost:
-			e.At, e.Cause, e.Reason = now, Unknown, "the monitor was killed before it was known why"
+			e.At, e.Cause, e.Reason = now, Unknown, "the monitor was killed before it determined the cause"
 			closing = append(closing, e)
 		}
 	}

@@ -3,98 +3,153 @@ package monitor
 import (
 	"fmt"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/vipctl/vipctl/internal/text"
 )
 
-// Sentence says what the event is about, but not when and where.
-func (e Event) Sentence() string {
+// Sentence describes the event, without its time and context.
+func (e Event) Sentence() string { return e.describe("") }
+
+// LogMessage describes the event for a log in which each line starts with e.At. An outage is
+// recorded after it starts, so the message includes the start time.
+func (e Event) LogMessage() string {
+	if e.StartedAt == nil {
+		return e.Sentence()
+	}
+	started, layout := e.StartedAt.Local(), time.TimeOnly
+	if started.Format(time.DateOnly) != e.At.Local().Format(time.DateOnly) {
+		layout = time.DateTime
+	}
+	return e.describe(started.Format(layout))
+}
+
+// describe returns what happened, followed by the reason. An empty start time is omitted.
+func (e Event) describe(start string) string {
+	message := e.summary(start)
+	if e.Reason != "" {
+		message += ": " + e.displayReason()
+	}
+	return message + e.notMovedNote()
+}
+
+// summary returns what happened, without the reason.
+func (e Event) summary(start string) string {
+	at, since := "", ""
+	if start != "" {
+		at, since = " at "+start, " since "+start
+	}
 	switch e.Type {
 	case Watching:
 		if e.NewOwner == "" {
-			return "watching " + e.VIP + ", whose owner is not yet known"
+			return fmt.Sprintf("Watching %s (owner not known yet)", e.VIP)
 		}
-		return "watching " + e.VIP + ", which is on " + e.NewOwner
+		return fmt.Sprintf("Watching %s, owned by %s", e.VIP, e.NewOwner)
 	case Gap:
-		text := "nothing is known"
-		if e.VIP != "" {
-			text += " about " + e.VIP
-		}
-		if e.Seconds == nil {
-			return text + " from now on: " + e.Reason
-		}
-		return text + " for " + Long(duration(*e.Seconds)) + ": " + e.Reason
+		return e.gapSummary(at)
 	case Losses:
-		return fmt.Sprintf("%d of %d connections to %s were lost%s", e.Lost, e.Connections, e.VIP, e.because())
+		return fmt.Sprintf("%d of %d connections to %s failed%s", e.Lost, e.Connections, e.VIP, since)
 	case Down:
-		return e.VIP + " does not answer" + e.because()
-	case Learned:
-		return "now known why " + e.VIP + " was gone" + e.because()
-	default:
-		if e.Cause == Released && e.NewOwner == "" { // no node has it configured any more
-			return e.VIP + " is gone" + e.because()
+		if start == "" {
+			return e.VIP + " is down"
 		}
-		return e.VIP + " was gone for " + e.Length() + e.because()
+		return e.VIP + " has been down" + since
+	case Learned:
+		return fmt.Sprintf("Updated cause of the %s outage%s", e.VIP, at)
+	default:
+		if e.Cause == Released && e.NewOwner == "" { // no node has the VIP configured
+			return e.VIP + " was released" + at
+		}
+		return fmt.Sprintf("%s was down%s for %s%s", e.VIP, at, e.Length(), e.moveClause())
 	}
 }
 
-// Message is the sentence for a notification. If it can wake somebody, it also says whether the Kubernetes API works, and
-// what to do first.
+func (e Event) gapSummary(at string) string {
+	subject := "Monitoring"
+	if e.VIP != "" {
+		subject += " of " + e.VIP
+	}
+	if e.Seconds == nil {
+		return subject + " was interrupted" + at
+	}
+	return fmt.Sprintf("%s was interrupted%s for %s", subject, at, text.Roughly(duration(*e.Seconds)))
+}
+
+// moveClause names the new owner and what moved the VIP. It is empty if the VIP did not move.
+func (e Event) moveClause() string {
+	switch {
+	case !e.Moved():
+		return ""
+	case e.RevokedAfterSeconds != nil:
+		return " until fast failover moved it to " + e.NewOwner
+	case e.MovedByAgentAfterSeconds != nil:
+		return fmt.Sprintf(" until the agent moved it to %s (agent measured %s)", e.NewOwner, e.agentDowntime())
+	default:
+		return " and moved to " + e.NewOwner
+	}
+}
+
+func (e Event) notMovedNote() string {
+	if e.NotRevoked == "" {
+		return ""
+	}
+	return " (fast failover did not act because " + e.NotRevoked + ")"
+}
+
+// displayReason returns the reason as it is shown to people.
+func (e Event) displayReason() string {
+	if e.Reason == NoNodeAnswers {
+		return "all nodes are also unreachable from this machine"
+	}
+	return e.Reason
+}
+
+func (e Event) agentDowntime() string { return text.Waited(duration(*e.MovedByAgentAfterSeconds)) }
+
+// Explanation returns the reason for an outage and what moved the VIP, for lists of outages.
+func (e Event) Explanation() string {
+	explanation := e.displayReason()
+	switch {
+	case e.RevokedAfterSeconds != nil:
+		explanation += " (moved by fast failover)"
+	case e.MovedByAgentAfterSeconds != nil:
+		explanation += " (moved by the agent after " + e.agentDowntime() + ")"
+	}
+	return strings.TrimSpace(explanation)
+}
+
+// Message returns the text of a notification. Messages that may page someone also state whether
+// the Kubernetes API is available and what to run first.
 func (e Event) Message() string {
 	switch {
 	case e.Type == Down:
-		since := e.StartedAt.Local().Format("15:04:05 MST")
-		return fmt.Sprintf("The Kubernetes API has been unreachable at %s since %s%s. First run \"vipctl doctor\".", e.VIP, since, e.because())
+		message := fmt.Sprintf("The Kubernetes API has been unreachable at %s since %s", e.VIP, e.StartedAt.Local().Format("15:04:05 MST"))
+		if e.Reason != "" {
+			message += ": " + e.displayReason()
+		}
+		return message + e.notMovedNote() + `. Run "vipctl doctor" to diagnose the problem.`
 	case e.OwnerFailed() && e.Moved() && e.Reason != "":
-		return fmt.Sprintf("%s, but the Kubernetes API works: fast failover moved %s to %s after %s. Run \"vipctl doctor\" to see what to do about %s.",
-			e.Reason, e.VIP, e.NewOwner, e.atLeast(), e.OldOwner)
+		return fmt.Sprintf(`Fast failover moved %s to %s after %s: %s. The Kubernetes API is available. Run "vipctl doctor" to check %s.`,
+			e.VIP, e.NewOwner, e.lengthWithoutBounds(), e.Reason, e.OldOwner)
 	default:
 		return e.Sentence()
 	}
 }
 
-// atLeast is the length of an outage without its bounds. If it was going on when the watch began, only the least is known.
-func (e Event) atLeast() string {
+// lengthWithoutBounds formats the downtime of a finished outage. Only the lower bound is known if
+// the outage started before the monitor did.
+func (e Event) lengthWithoutBounds() string {
 	if e.UpperSeconds == nil {
 		return "at least " + text.Seconds(duration(*e.LowerSeconds))
 	}
 	return text.Seconds(duration(*e.Seconds))
 }
 
-// because returns the reason, and which node has the VIP now if it moved.
-func (e Event) because() string {
-	text := ""
-	if e.Reason != "" {
-		text = ": " + e.Reason
-	}
-	switch {
-	case e.NotRevoked != "":
-		text += "; it was not moved, because " + e.NotRevoked
-	case !e.Moved() || e.Type == Learned:
-	case e.RevokedAfterSeconds != nil:
-		text += "; fast failover moved it to " + e.NewOwner
-	default:
-		text += "; " + e.NewOwner + " has it now"
-		if by := e.ByAgent(); by != "" {
-			text += ", " + by
-		}
-	}
-	return text
-}
-
-// ByAgent says that an agent moved the VIP, and how fast; "" if none is known to have done so.
-func (e Event) ByAgent() string {
-	if e.MovedByAgentAfterSeconds == nil {
-		return ""
-	}
-	return "moved by the agent after " + text.Waited(duration(*e.MovedByAgentAfterSeconds))
-}
-
-// Length returns how long an outage was, with its bounds, or how long it had lasted when it was recorded.
+// Length formats the downtime with its bounds. An ongoing outage is measured up to e.At.
 func (e Event) Length() string { return e.LengthBy(e.At) }
 
-// LengthBy is Length, but for an outage that is still going on, it returns how long that has lasted by then.
+// LengthBy is like Length, but measures an ongoing outage up to now.
 func (e Event) LengthBy(now time.Time) string {
 	switch {
 	case e.Seconds == nil:
@@ -102,36 +157,30 @@ func (e Event) LengthBy(now time.Time) string {
 	case e.UpperSeconds == nil && *e.LowerSeconds == 0:
 		return "an unknown time"
 	case e.UpperSeconds == nil:
-		return "at least " + text.Seconds(duration(*e.LowerSeconds))
+		return e.lengthWithoutBounds()
 	case *e.LowerSeconds == 0:
 		return "under " + text.Seconds(duration(*e.UpperSeconds))
-	default:
-		return fmt.Sprintf("%s (%s - %s)", text.Seconds(duration(*e.Seconds)), text.Figure(duration(*e.LowerSeconds)), text.Figure(duration(*e.UpperSeconds)))
 	}
+	lower, upper := duration(*e.LowerSeconds), duration(*e.UpperSeconds)
+	if text.Figure(lower) == text.Figure(upper) {
+		return e.lengthWithoutBounds()
+	}
+	return fmt.Sprintf("%s (%s)", e.lengthWithoutBounds(), text.Range(lower, upper))
 }
 
-// Long formats a length of time that can be days.
-func Long(d time.Duration) string {
-	switch {
-	case d >= 48*time.Hour:
-		return strconv.Itoa(int(d.Hours()/24)) + " days"
-	case d >= 2*time.Hour:
-		return strconv.Itoa(int(d.Hours())) + " hours"
-	case d >= 5*time.Minute:
-		return strconv.Itoa(int(d.Minutes())) + " minutes"
-	default:
-		return text.Seconds(d)
-	}
-}
-
-// Answered formats the part of the watched time in which a VIP answered. Only a VIP that was never gone gets 100 %.
+// Answered formats the availability as a percentage, with more decimals as it approaches 100%.
+// Only a VIP without any downtime gets "100%".
 func (r Record) Answered() string {
 	part, ok := r.Availability()
 	if !ok {
 		return "unknown"
 	}
 	if part == 1 {
-		return "100 %"
+		return "100%"
 	}
-	return strconv.FormatFloat(min(part*100, 99.999), 'f', 3, 64) + " %"
+	decimals := 1
+	if part >= 0.99 {
+		decimals = 3
+	}
+	return strconv.FormatFloat(min(part*100, 99.999), 'f', decimals, 64) + "%"
 }

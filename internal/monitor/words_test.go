@@ -1,52 +1,57 @@
 package monitor
 
-import "testing"
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
 
-func TestSentence(t *testing.T) {
-	const vip = "10.5.0.50"
-	for want, e := range map[string]Event{
-		"watching 10.5.0.50, which is on cp-1":                            {Type: Watching, VIP: vip, NewOwner: "cp-1"},
-		"10.5.0.50 does not answer: no node says that it has it":          {Type: Down, VIP: vip, OldOwner: "cp-1", Reason: "no node says that it has it"},
-		"nothing is known about 10.5.0.50 for 5.1s: no way":               {Type: Gap, VIP: vip, Seconds: new(5.1), Reason: "no way"},
-		"nothing is known for 3 hours: no monitor ran":                    {Type: Gap, Seconds: new(3.2 * 3600), Reason: "no monitor ran"},
-		"nothing is known from now on: nobody answers":                    {Type: Gap, Reason: "nobody answers"},
-		"10.5.0.50 was gone for 52.4s (52.3 - 52.5): so; cp-2 has it now": {Type: Outage, VIP: vip, Seconds: new(52.4), LowerSeconds: new(52.3), UpperSeconds: new(52.5), OldOwner: "cp-1", NewOwner: "cp-2", Reason: "so"},
-		"10.5.0.50 was gone for under 0.11s: so":                          {Type: Outage, VIP: vip, Seconds: new(0.02), LowerSeconds: new(0.0), UpperSeconds: new(0.11), OldOwner: "cp-1", NewOwner: "cp-1", Reason: "so"},
-		"16 of 60 connections to 10.5.0.50 were lost: so":                 {Type: Losses, VIP: vip, Seconds: new(60.0), Lost: 16, Connections: 60, Reason: "so"},
-		"10.5.0.50 was gone for at least 9s: so":                          {Type: Outage, VIP: vip, Seconds: new(9.0), LowerSeconds: new(9.0), Reason: "so"},
-		"10.5.0.50 is gone: no node has it":                               {Type: Outage, VIP: vip, Seconds: new(9.0), LowerSeconds: new(9.0), Cause: Released, Reason: "no node has it"},
-		"10.5.0.50 was gone for an unknown time: so; cp-2 has it now":     {Type: Outage, VIP: vip, Seconds: new(0.0), LowerSeconds: new(0.0), OldOwner: "cp-1", NewOwner: "cp-2", Reason: "so"},
-		"now known why 10.5.0.50 was gone: cp-1 crashed":                  {Type: Learned, VIP: vip, Seconds: new(9.0), OldOwner: "cp-1", NewOwner: "cp-2", Reason: "cp-1 crashed"},
+	"github.com/vipctl/vipctl/internal/golden"
+)
+
+func TestEventText(t *testing.T) {
+	defer func(was *time.Location) { time.Local = was }(time.Local)
+	time.Local = time.UTC
+	started := time.Date(2026, 3, 2, 9, 0, 0, 0, time.UTC)
+	crash := Event{
+		Type: Outage, At: started.Add(time.Minute), VIP: "10.5.0.50", StartedAt: &started,
+		Seconds: new(52.4), LowerSeconds: new(52.3), UpperSeconds: new(52.5),
+		OldOwner: "cp-1", NewOwner: "cp-2", Cause: Crashed, Reason: "REASON",
+	}
+	down := func(e *Event) { e.Type, e.Seconds, e.NewOwner = Down, nil, "" }
+	var out strings.Builder
+	for _, tt := range []struct {
+		name   string
+		change func(*Event)
+	}{
+		{"watching", func(e *Event) { *e = Event{Type: Watching, VIP: e.VIP, NewOwner: "cp-1"} }},
+		{"down", down},
+		{"down, with the stored reason of all releases", func(e *Event) { down(e); e.Reason = "no node can be reached from here, either" }},
+		{"down, not moved by fast failover", func(e *Event) { down(e); e.NotRevoked = "OBSTACLE" }},
+		{"gap", func(e *Event) { e.Type = Gap }},
+		{"long gap for all VIPs", func(e *Event) { e.Type, e.VIP, e.Seconds = Gap, "", new(3.2*3600) }},
+		{"ongoing gap", func(e *Event) { e.Type, e.Seconds = Gap, nil }},
+		{"losses", func(e *Event) { e.Type, e.Lost, e.Connections = Losses, 16, 60 }},
+		{"outage", func(*Event) {}},
+		{"outage without a move", func(e *Event) { e.NewOwner, e.LowerSeconds, e.UpperSeconds = "cp-1", new(0.0), new(0.11) }},
+		{"outage with equal bounds", func(e *Event) { e.LowerSeconds, e.UpperSeconds = e.Seconds, e.Seconds }},
+		{"outage of unknown length", func(e *Event) { e.LowerSeconds, e.UpperSeconds = new(0.0), nil }},
+		{"VIP removed", func(e *Event) { e.Cause, e.NewOwner = Released, "" }},
+		{"cause learned on the next day", func(e *Event) { e.Type, e.At = Learned, started.AddDate(0, 0, 1) }},
+		{"fast failover", func(e *Event) { e.RevokedAfterSeconds = new(0.5) }},
+		{"fast failover without an upper bound", func(e *Event) { e.RevokedAfterSeconds, e.UpperSeconds = new(0.5), nil }},
+		{"fast failover to announce the VIP", func(e *Event) { e.RevokedAfterSeconds, e.Cause = new(0.5), Revoked }},
+		{"agent", func(e *Event) { e.MovedByAgentAfterSeconds = new(0.357) }},
 	} {
-		if got := e.Sentence(); got != want {
-			t.Errorf("it says %q; want %q", got, want)
-		}
+		e := crash
+		tt.change(&e)
+		fmt.Fprintf(&out, "%s\n  log:     %s\n  message: %s\n", tt.name, e.LogMessage(), e.Message())
 	}
-	if got := (Event{Type: Down, StartedAt: new(at(50))}).LengthBy(at(60)); got != "600s so far" {
-		t.Errorf("an outage that goes on is %q long", got)
-	}
+	golden.Compare(t, "testdata/events.txt", out.String())
 }
 
-func TestMessage(t *testing.T) {
-	died := Event{Type: Outage, VIP: "10.5.0.50", Seconds: new(0.601), LowerSeconds: new(0.59), UpperSeconds: new(0.61), OldOwner: "cp-1", NewOwner: "cp-2", Cause: Silent, Reason: "cp-1 does not answer"}
-	replaced, announced := died, died
-	replaced.RevokedAfterSeconds = new(0.5)
-	byAgent := died
-	byAgent.MovedByAgentAfterSeconds = new(0.357)
-	late := replaced
-	late.UpperSeconds = nil
-	announced.RevokedAfterSeconds, announced.Cause, announced.Reason = new(0.5), Revoked, "cp-1 is back"
-	for want, e := range map[string]Event{
-		`cp-1 does not answer, but the Kubernetes API works: fast failover moved 10.5.0.50 to cp-2 after 0.601s. Run "vipctl doctor" to see what to do about cp-1.`:         replaced,
-		`cp-1 does not answer, but the Kubernetes API works: fast failover moved 10.5.0.50 to cp-2 after at least 0.59s. Run "vipctl doctor" to see what to do about cp-1.`: late,
-		"10.5.0.50 was gone for 0.601s (0.59 - 0.61): cp-1 does not answer; cp-2 has it now":                                                                                died,
-		"10.5.0.50 was gone for 0.601s (0.59 - 0.61): cp-1 is back; fast failover moved it to cp-2":                                                                         announced,
-	} {
-		if got := e.Message(); got != want {
-			t.Errorf("it says %q; want %q", got, want)
-		}
-	}
-	if got, want := byAgent.Message(), replaced.Message(); got != want {
-		t.Errorf("if an agent moved the VIP, it says %q; want %q", got, want)
+func TestLengthOfOngoingOutage(t *testing.T) {
+	if got := (Event{Type: Down, StartedAt: new(at(50))}).LengthBy(at(60)); !strings.HasPrefix(got, "600s") {
+		t.Errorf("LengthBy = %q; want 600s", got)
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/vipctl/vipctl/internal/monitor"
+	"github.com/vipctl/vipctl/internal/text"
 )
 
 // MonitorEvent is a line of vipctl monitor.
@@ -23,17 +24,14 @@ func NewMonitorEvent(e monitor.Event, severalContexts bool) MonitorEvent {
 	return MonitorEvent{meta(KindMonitorEvent), e, severalContexts}
 }
 
-// Line is the event for people, without the end of the line.
+// Line formats the event as a log line, without a newline. The timestamp is the time at which the
+// event was recorded, so that lines appear in order.
 func (e *MonitorEvent) Line() string {
-	at := e.At
-	if e.StartedAt != nil {
-		at = *e.StartedAt
-	}
-	line := at.Local().Format(time.DateTime) + "  "
+	line := e.At.Local().Format(time.DateTime) + "  "
 	if e.oneOfSeveral && e.Context != "" {
 		line += e.Context + "  "
 	}
-	return line + e.Sentence()
+	return line + e.LogMessage()
 }
 
 // MonitorReport is what a monitor has recorded of each VIP over a length of time.
@@ -75,39 +73,53 @@ func NewMonitorReport(records []monitor.Record, from, to time.Time) *MonitorRepo
 	return doc
 }
 
-// Grids shows a line a VIP, and below them the outages, the newest last.
+// Grids returns a summary with one row per VIP, followed by each VIP's outages, oldest first.
 func (m *MonitorReport) Grids(wide bool) []Grid {
-	vips := Grid{Header: []string{"CONTEXT", "VIP", "ANSWERED", "FAILOVERS", "GONE", "LONGEST"}}
-	outages := Grid{Header: []string{"WHEN", "VIP", "GONE FOR", "FROM", "TO", "WHY"}}
+	if len(m.VIPs) == 0 {
+		return []Grid{{Title: "No records found for this period."}}
+	}
+	summary := Grid{Header: []string{"CONTEXT", "VIP", "AVAILABILITY", "FAILOVERS", "DOWNTIME", "LONGEST"}}
+	var outages []Grid
 	for _, v := range m.VIPs {
-		longest := ""
-		if e, ok := v.record.Longest(); ok {
-			longest = e.LengthBy(m.To)
-		}
-		gone := seconds(v.GoneSeconds)
-		if slices.ContainsFunc(v.Outages, func(e monitor.Event) bool { return e.Seconds != nil && e.UpperSeconds == nil }) {
-			gone = "at least " + gone
-		}
-		vips.Rows = append(vips.Rows, []string{v.Context, v.VIP, v.record.Answered(), strconv.Itoa(v.record.Moves()), gone, longest})
-		for _, e := range v.Outages {
-			why := e.Reason
-			if by := e.ByAgent(); by != "" {
-				why += "; " + by
-			}
-			outages.Rows = append(outages.Rows, []string{e.StartedAt.Local().Format(time.DateTime), e.VIP, e.LengthBy(m.To), e.OldOwner, e.NewOwner, why})
-		}
+		summary.Rows = append(summary.Rows, m.summaryRow(v))
 		for _, e := range v.Losses {
-			vips.Footer = append(vips.Footer, e.StartedAt.Local().Format(time.DateTime)+"  "+e.Sentence())
+			summary.Footer = append(summary.Footer, e.StartedAt.Local().Format(time.DateTime)+"  "+e.Sentence())
 		}
 		if wide {
-			vips.Footer = append(vips.Footer, fmt.Sprintf("%s was watched for %s", v.VIP, monitor.Long(v.record.Watched)))
+			summary.Footer = append(summary.Footer, fmt.Sprintf("%s was monitored for %s.", v.VIP, text.Roughly(v.record.Watched)))
+		}
+		if len(v.Outages) > 0 {
+			outages = append(outages, m.outageGrid(v))
 		}
 	}
-	if len(m.VIPs) == 0 {
-		vips.Title = "nothing was recorded in that time"
+	return append([]Grid{summary}, outages...)
+}
+
+func (m *MonitorReport) summaryRow(v WatchedVIP) []string {
+	longest := ""
+	if e, ok := v.record.Longest(); ok {
+		longest = e.LengthBy(m.To)
 	}
-	if len(m.VIPs) == 1 {
-		outages = outages.without("VIP")
+	downtime := seconds(v.GoneSeconds)
+	hasNoUpperBound := func(e monitor.Event) bool { return e.Seconds != nil && e.UpperSeconds == nil }
+	if slices.ContainsFunc(v.Outages, hasNoUpperBound) {
+		downtime = "at least " + downtime
 	}
-	return []Grid{vips, outages}
+	return []string{v.Context, v.VIP, v.record.Answered(), strconv.Itoa(v.record.Moves()), downtime, longest}
+}
+
+// outageGrid lists the outages of one VIP. The VIP is in the title, because another column would
+// leave no room for the cause.
+func (m *MonitorReport) outageGrid(v WatchedVIP) Grid {
+	g := Grid{Header: []string{"STARTED", "DOWNTIME", "FROM", "TO", "CAUSE"}}
+	if len(m.VIPs) > 1 {
+		g.Title = "Outages of " + v.VIP
+		if v.Context != "" {
+			g.Title += " in " + v.Context
+		}
+	}
+	for _, e := range v.Outages {
+		g.Rows = append(g.Rows, []string{e.StartedAt.Local().Format(time.DateTime), e.LengthBy(m.To), e.OldOwner, e.NewOwner, e.Explanation()})
+	}
+	return g
 }

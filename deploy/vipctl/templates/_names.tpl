@@ -28,7 +28,7 @@ fsGroup: 65532
 seccompProfile: {type: RuntimeDefault}
 {{- end }}
 
-{{- /* Not empty if the monitor is on. "helm upgrade --reuse-values" brings the values of an older chart, without this one. */}}
+{{- /* Non-empty if the monitor is enabled. After "helm upgrade --reuse-values" from an older chart, .Values.monitor is missing. */}}
 {{- define "vipctl.monitor" -}}
 {{ if ne (printf "%v" (.Values.monitor).enabled) "false" }}on{{ end }}
 {{- end }}

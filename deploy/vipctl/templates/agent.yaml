@@ -3,7 +3,7 @@
 {{- $isCustomImage := or .Values.image.tag (ne .Values.image.repository "ghcr.io/vipctl/vipctl") }}
 {{- $useVipctlImage := and $isCustomImage (not .Values.agent.image) }}
 {{- $certificates := .Values.agent.certificates | default "/system/secrets/etcd" }}
-# deploy/agent.yaml, with options. Always in kube-system: Talos's pod security forbids hostPath elsewhere.
+# Configurable version of deploy/agent.yaml. The namespace is fixed because Talos allows hostPath only in kube-system.
 apiVersion: apps/v1
 kind: DaemonSet
 metadata:
@@ -21,7 +21,7 @@ spec:
       hostNetwork: true
       automountServiceAccountToken: false
       {{- if .Values.agent.networkCapabilities }}
-      # Only root gets capabilities without a privilege escalation.
+      # Without privilege escalation, only root can use added capabilities.
       securityContext: {runAsUser: 0, runAsGroup: 0, seccompProfile: {type: RuntimeDefault}}
       {{- else }}
       {{- $owner := eq $certificates "/system/secrets/etcd" | ternary 60 65534 }}
@@ -55,7 +55,7 @@ spec:
             capabilities:
               drop: [ALL]
               {{- if .Values.agent.networkCapabilities }}
-              add: [NET_ADMIN, DAC_OVERRIDE]  # the second to read the files of another user
+              add: [NET_ADMIN, DAC_OVERRIDE]  # DAC_OVERRIDE lets root read the etcd user's files
               {{- end }}
           volumeMounts: [{name: etcd, mountPath: /system/secrets/etcd, readOnly: true}]
       volumes: [{name: etcd, hostPath: {path: {{ $certificates }}}}]

@@ -1,6 +1,6 @@
 {{- if include "vipctl.monitor" . }}
-# Talos makes a Secret of the same name, with a talosconfig that it renews. The machine configuration must
-# allow it: machine.features.kubernetesTalosAPIAccess, with this namespace and role.
+# Talos creates a Secret with the same name and keeps its talosconfig renewed. The machine configuration must
+# allow this namespace and role in machine.features.kubernetesTalosAPIAccess.
 apiVersion: talos.dev/v1alpha1
 kind: ServiceAccount
 metadata:

@@ -1,6 +1,6 @@
 {{- if .Values.drill.enabled }}
-# While it lasts a drill has a Lease of the cluster, so that nobody begins another: these are the rights to
-# that one, and to nothing else.
+# A failover test holds a Lease to prevent concurrent tests. This Role allows creating Leases, and reading, updating
+# and deleting only that Lease.
 {{- $name := printf "%s-drill" .Release.Name }}
 apiVersion: v1
 kind: ServiceAccount

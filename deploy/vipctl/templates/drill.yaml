@@ -10,7 +10,7 @@ spec:
   concurrencyPolicy: Forbid
   jobTemplate:
     spec:
-      backoffLimit: 0  # a drill that went wrong is looked at by a person first
+      backoffLimit: 0  # never retry a failed test automatically
       activeDeadlineSeconds: {{ .Values.drill.deadlineSeconds }}
       template:
         spec:
@@ -39,7 +39,7 @@ spec:
               volumeMounts:
                 - {name: kubeconfig, mountPath: /etc/vipctl, readOnly: true}
                 - {name: talos, mountPath: /var/run/secrets/talos.dev, readOnly: true}
-                - {name: tmp, mountPath: /tmp}  # the home in the image; a drill writes its journal and a lock
+                - {name: tmp, mountPath: /tmp}  # home directory, for the journal and the lock file
           volumes:
             - name: talos
               secret: {secretName: {{ .Release.Name }}-talos-drill}

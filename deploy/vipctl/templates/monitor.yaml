@@ -20,14 +20,14 @@ metadata:
   labels: {{- include "vipctl.labels" . | nindent 4 }}
 spec:
   replicas: 1
-  strategy: {type: Recreate}  # two monitors cannot write to one volume
+  strategy: {type: Recreate}  # two monitors cannot share a volume
   selector:
     matchLabels: {{- include "vipctl.selector" . | nindent 6 }}
   template:
     metadata:
       labels: {{- include "vipctl.selector" . | nindent 8 }}
       {{- if $notify }}
-      annotations: {checksum/notify: {{ toJson .Values.notify | sha256sum }}}  # new URLs need a new pod
+      annotations: {checksum/notify: {{ toJson .Values.notify | sha256sum }}}  # restarts the pod when the URLs change
       {{- end }}
     spec:
       automountServiceAccountToken: false
@@ -113,5 +113,5 @@ spec:
     requests: {storage: {{ .Values.persistence.size }}}
 {{- end }}
 {{- else if .Values.fastFailover.enabled }}
-{{- fail "fastFailover.enabled needs the monitor. Set agent.enabled instead, or monitor.enabled as well" }}
+{{- fail "fastFailover.enabled requires the monitor: set monitor.enabled=true, or use agent.enabled=true instead" }}
 {{- end }}

@@ -16,7 +16,7 @@ spec:
         - {port: 53, protocol: UDP}
         - {port: 53, protocol: TCP}
         {{- if .Values.fastFailover.enabled }}
-        - {port: 2379, protocol: TCP}  # etcd, whose leases it revokes
+        - {port: 2379, protocol: TCP}  # etcd, for revoking leases
         {{- end }}
         {{- range .Values.networkPolicy.ports }}
         - {port: {{ . }}, protocol: TCP}

@@ -22,7 +22,7 @@ metadata:
   name: {{ .Release.Name }}
   namespace: {{ .Release.Namespace }}
   labels: {{- merge (dict) .Values.prometheusRule.labels (include "vipctl.labels" . | fromYaml) | toYaml | nindent 4 }}
-spec: {{- .Files.Get "files/alerts.yaml" | fromYaml | toYaml | nindent 2 }} {{- /* without anchors, which not every tool reads */}}
+spec: {{- .Files.Get "files/alerts.yaml" | fromYaml | toYaml | nindent 2 }} {{- /* expands YAML anchors, which some tools do not support */}}
 {{- end }}
 {{- if .Values.dashboard.enabled }}
 ---

@@ -47,9 +47,9 @@ func (a *Agent) obstacle() error {
 	}
 	switch {
 	case len(a.vips) == 0:
-		return errors.New("no node campaigns for a VIP: does Talos manage it?")
+		return errors.New("no VIP election found in etcd (check that a Talos VIP is configured)")
 	case 2*reached <= len(a.nodes):
-		return fmt.Errorf("it reaches port 2379 on only %d of %d control-plane nodes: does a firewall block that?", reached, len(a.nodes))
+		return fmt.Errorf("port 2379 is reachable on only %d of %d control plane nodes (check the firewall)", reached, len(a.nodes))
 	}
 	return nil
 }

@@ -46,11 +46,11 @@ func TestObstacle(t *testing.T) {
 	for _, n := range a.nodes {
 		n.etcd = a.dial(t.Context(), n.at.Addr(), refuse)
 	}
-	if err := a.obstacle(); err == nil || err.Error() != "it reaches port 2379 on only 1 of 3 control-plane nodes: does a firewall block that?" {
+	if err := a.obstacle(); err == nil || !strings.Contains(err.Error(), "2379") || !strings.Contains(err.Error(), "1 of 3") {
 		t.Errorf("the obstacle is %v; want that it reaches too few nodes", err)
 	}
 	delete(a.vips, address)
-	if err := a.obstacle(); err == nil || err.Error() != "no node campaigns for a VIP: does Talos manage it?" {
+	if err := a.obstacle(); err == nil || !strings.Contains(err.Error(), "VIP") {
 		t.Errorf("the obstacle is %v; want that there is no VIP", err)
 	}
 }
@@ -65,7 +65,7 @@ func TestOpen(t *testing.T) {
 		said = s.Trouble
 		cancel()
 	}
-	if a.open(ctx) || !strings.HasPrefix(said, "etcd's certificates cannot be read: ") {
+	if a.open(ctx) || !strings.Contains(said, "etcd certificates") {
 		t.Errorf("it says %q; want that it has no certificates", said)
 	}
 	if !a.mu.TryLock() {

@@ -119,7 +119,7 @@ func (a *Agent) open(ctx context.Context) bool {
 			err = fmt.Errorf("%w (if SELinux is enforcing, see %s#selinux)", err, manual)
 		}
 		a.mu.Lock()
-		a.judge(fmt.Errorf("etcd's certificates cannot be read: %w", err), 0)
+		a.judge(fmt.Errorf("failed to read the etcd certificates: %w", err), 0)
 		a.mu.Unlock()
 		if pause.For(ctx, time.Second) != nil {
 			return false
@@ -189,9 +189,9 @@ func (a *Agent) follow(l etcd.Leadership) {
 	a.leadership = l
 	switch {
 	case a.leads() && !led:
-		a.Log("this node leads etcd: this agent moves the VIPs")
+		a.Log("this node is the etcd leader, so this agent is active")
 	case led && !a.leads(), len(a.nodes) == 0 && l.Leader != 0:
-		a.Log("another node leads etcd: its agent moves the VIPs")
+		a.Log("another node is the etcd leader, so this agent is on standby")
 	}
 }
 
@@ -230,7 +230,7 @@ func (a *Agent) decide(addr netip.Addr, queue []cluster.Candidate) failover.Step
 		v.reason = ""
 	case step.Lease == "" && step.Reason != v.reason && a.leads():
 		v.reason = step.Reason
-		a.Log("%s is not moved: %s", addr, step.Reason)
+		a.Log("not moving %s: %s", addr, step.Reason)
 	}
 	// Only the agent on a node knows that it has won the election and lacks the address.
 	isOwn := step.Found == failover.Leftover && step.Host == own
@@ -268,7 +268,7 @@ func (a *Agent) revoke(ctx context.Context, addr netip.Addr, queue []cluster.Can
 		existed, err := a.local.Revoke(ctx, lease)
 		switch {
 		case err != nil:
-			a.Log("the lease of %s could not be revoked: %v", step.Host, err)
+			a.Log("failed to revoke the lease of %s: %v", step.Host, err)
 			return
 		case existed:
 			a.Log("revoked the lease of %s for %s: %s", step.Host, addr, step.Reason)

@@ -18,7 +18,11 @@ func (a *Agent) reconnect(now time.Duration, isAlone bool) {
 	}
 	go func() {
 		closed, err := closeConnections(peers)
-		a.Log("this node was cut off: closed %d connections of etcd (error: %v)", closed, err)
+		if err != nil {
+			a.Log("failed to reset etcd peer connections after a network partition (%d closed): %v", closed, err)
+			return
+		}
+		a.Log("reset %d etcd peer connections after a network partition", closed)
 	}()
 }
 

@@ -253,7 +253,7 @@ func (w *Watchdog) restartKubelet(ctx context.Context, host string) error {
 	client, n := w.cluster.Talos, w.named(host)
 	w.mu.Unlock()
 	if n == nil {
-		return fmt.Errorf("%s is not a control-plane node any more", host)
+		return fmt.Errorf("%s is no longer a control plane node", host)
 	}
 	return client.Node(n.Node).RestartService(ctx, "kubelet")
 }
@@ -281,9 +281,9 @@ func (w *Watchdog) Trouble() error {
 	}
 	switch {
 	case !isAnyReached, w.lastErr == nil:
-		return errors.New("no control-plane node answers this machine")
+		return errors.New("all control plane nodes are unreachable from this machine")
 	case isSilence(w.lastErr):
-		return fmt.Errorf("%w: this machine must reach port %d of the control-plane nodes, which their firewall can forbid", w.lastErr, etcd.Port)
+		return fmt.Errorf("%w (check that the firewall allows this machine to reach port %d on the control plane nodes)", w.lastErr, etcd.Port)
 	}
 	return w.lastErr
 }

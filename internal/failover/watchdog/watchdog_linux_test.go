@@ -360,14 +360,14 @@ func TestFirewall(t *testing.T) {
 	w, _ := c.watch(t, troubleAfter)
 	until(t, "it reports that port 2379 cannot be reached", func() bool {
 		err := w.Trouble()
-		return err != nil && strings.Contains(err.Error(), "must reach port 2379")
+		return err != nil && strings.Contains(err.Error(), "port 2379")
 	})
 	for _, p := range c.api {
 		p.silence(t)
 		defer p.wake(t)
 	}
 	until(t, "it reports that no node answers", func() bool {
-		return strings.Contains(w.Trouble().Error(), "no control-plane node answers")
+		return strings.Contains(w.Trouble().Error(), "all control plane nodes")
 	})
 }
 

@@ -29,7 +29,7 @@ const (
 func ParseHeartbeat(raw string) (*Heartbeat, error) {
 	u, err := url.Parse(raw)
 	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "" {
-		return nil, cli.WithHint(errors.New("not the URL of a web service"), "such as https://hc-ping.com/UUID")
+		return nil, cli.WithHint(errors.New("invalid HTTP or HTTPS URL"), "use a URL such as https://hc-ping.com/UUID")
 	}
 	return &Heartbeat{u, callEvery, secretsOf(u, true)}, nil
 }
@@ -59,9 +59,9 @@ func (h *Heartbeat) Run(ctx context.Context, well func() bool, warn func(format 
 		case ctx.Err() != nil:
 			return
 		case failure != nil && !failed:
-			warn("warning: heartbeat to %s: %s", h.url.Host, h.secrets.Replace(failure.reason))
+			warn("warning: heartbeat to %s failed: %s", h.url.Host, h.secrets.Replace(failure.reason))
 		case failure == nil && failed:
-			warn("the heartbeat to %s is accepted again", h.url.Host)
+			warn("Heartbeats to %s are succeeding again", h.url.Host)
 		}
 		failed = failure != nil
 	}

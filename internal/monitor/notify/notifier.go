@@ -100,7 +100,7 @@ func New(o Options) *Notifier {
 		err = json.Unmarshal(file, &n.kept)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		o.Warn("warning: messages that were still to be sent are lost: %v", err)
+		o.Warn("warning: failed to load pending notifications, so they will not be sent: %v", err)
 	}
 	had := n.kept.Waiting
 	n.kept.Waiting = map[string][]message{}
@@ -180,7 +180,8 @@ func (n *Notifier) addFirst(e monitor.Event) {
 	n.kept.Rows[vipOf(e)] = r
 	said := e.Message()
 	if r.Sent == often && n.After < steady {
-		said = strings.TrimSuffix(said, ".") + fmt.Sprintf(`. This is outage %d in a row. Until the VIP has answered for %.0f minutes, only outages of more than a minute send messages. "vipctl monitor report" lists all.`, often, calm.Minutes())
+		said = strings.TrimSuffix(said, ".") + fmt.Sprintf(`. The VIP is flapping (%d outages in a row). Notifications for outages shorter than %s are paused until the VIP has been stable for %s. Run "vipctl monitor report" to list all outages.`,
+			often, text.Setting(steady), text.Setting(calm))
 	}
 	n.add(e, said)
 }
@@ -239,7 +240,7 @@ func (n *Notifier) deliver(s *Service) {
 		why, fails := errors.AsType[*failure](s.Send(context.Background(), said))
 		if !fails {
 			if failed {
-				n.Warn("%s accepts messages again", s.Name)
+				n.Warn("Notifications to %s are being delivered again", s.Name)
 			}
 			n.replaceFirst(s.Name)
 			pause, failed = firstPause, false
@@ -254,12 +255,12 @@ func (n *Notifier) deliver(s *Service) {
 		}
 		switch {
 		case isLost:
-			n.Warn("warning: %s: %s; no more tries to send: %s", s.Name, why, m.Text)
+			n.Warn("warning: gave up sending %q to %s: %s", m.Text, s.Name, why)
 			n.replaceFirst(s.Name)
 			pause, failed = firstPause, true
 			continue
 		case !failed:
-			n.Warn("warning: %s: %s; trying again", s.Name, why)
+			n.Warn("warning: notification to %s failed and will be retried: %s", s.Name, why)
 		}
 		failed = true
 		select {

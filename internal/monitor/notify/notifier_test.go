@@ -159,7 +159,7 @@ func TestServiceThatIsDown(t *testing.T) {
 		flaky, steady := &phone{down: true}, &phone{}
 		n := notifier(file, 5*time.Second, flaky, steady)
 		began := time.Now().Add(-5 * time.Second).Local()
-		at, unreachable := began.Format(time.DateTime), "The Kubernetes API has been unreachable at 10.5.0.50 since "+began.Format("15:04:05 MST")+`. First run "vipctl doctor".`
+		at, unreachable := began.Format(time.DateTime), monitor.Event{Type: monitor.Down, VIP: "10.5.0.50", StartedAt: &began}.Message()
 		n.Notify(down("1", 5))
 		if got := steady.received(); got != unreachable {
 			t.Errorf("the other service received %q", got)
@@ -169,12 +169,12 @@ func TestServiceThatIsDown(t *testing.T) {
 		n = notifier(file, 5*time.Second, flaky, steady)
 		time.Sleep(5 * time.Minute)
 		n.Notify(over("1", 605))
-		if got := steady.received(); got != "was gone for 605s (605 - 605)" {
+		if got := steady.received(); got != "was down for 605s" {
 			t.Errorf("the other service received %q", got)
 		}
 		flaky.isDown(false)
 		time.Sleep(longestPause)
-		if got, want := flaky.received(), at+"  "+unreachable+"; was gone for 605s (605 - 605)"; got != want {
+		if got, want := flaky.received(), at+"  "+unreachable+"; was down for 605s"; got != want {
 			t.Errorf("it received %q; want %q", got, want)
 		}
 		time.Sleep(time.Hour)
@@ -226,7 +226,7 @@ func TestServerThatIsDown(t *testing.T) {
 			var got []string
 			for r := range received {
 				for _, length := range []string{"60", "70"} {
-					if strings.Contains(strings.ReplaceAll(r.body, "+", " "), "gone for "+length) {
+					if strings.Contains(strings.ReplaceAll(r.body, "+", " "), "down for "+length) {
 						got = append(got, length)
 					}
 				}
@@ -257,7 +257,7 @@ func TestServiceThatNeverAccepts(t *testing.T) {
 		n.Notify(over("2", 70))
 		p.isDown(false)
 		time.Sleep(longestPause)
-		if got := p.received(); got != "was gone for 70s (70 - 70)" {
+		if got := p.received(); got != "was down for 70s" {
 			t.Errorf("it received %q; want the second message", got)
 		}
 		n.Close()
@@ -323,7 +323,7 @@ func TestOutagesInARow(t *testing.T) {
 			for i := range 10 {
 				outage(n, contextOf(i), fmt.Sprint(i))
 				got := p.received()
-				if !strings.Contains(got, "has been unreachable at 10.5.0.50") || !strings.Contains(got, "was gone for 13s") {
+				if !strings.Contains(got, "has been unreachable at 10.5.0.50") || !strings.Contains(got, "was down for 13s") {
 					t.Errorf("%s: outage %d sends %q; want its start and its end", name, i+1, got)
 				}
 			}
@@ -345,10 +345,10 @@ func TestVIPThatFlaps(t *testing.T) {
 			n.Close()
 		}
 		got := p.received()
-		if starts, ends := strings.Count(got, "has been unreachable"), strings.Count(got, "was gone for"); starts != 10 || ends != 10 {
+		if starts, ends := strings.Count(got, "has been unreachable"), strings.Count(got, "was down for"); starts != 10 || ends != 10 {
 			t.Errorf("%d starts and %d ends; want 10 of each", starts, ends)
 		}
-		if strings.Count(got, "only outages of more than a minute send messages") != 1 {
+		if strings.Count(got, "vipctl monitor report") != 1 {
 			t.Errorf("it received %q; want one message that says what is left out from now on", got)
 		}
 
@@ -357,12 +357,12 @@ func TestVIPThatFlaps(t *testing.T) {
 		n.Notify(down("long", 5))
 		time.Sleep(time.Minute)
 		n.Notify(over("long", 65))
-		if got := p.received(); !strings.Contains(got, "has been unreachable") || !strings.Contains(got, "was gone for 65s") {
+		if got := p.received(); !strings.Contains(got, "has been unreachable") || !strings.Contains(got, "was down for 65s") {
 			t.Errorf("an outage of more than a minute sends %q; want its start and its end", got)
 		}
 		time.Sleep(11 * time.Minute)
 		outage(n, "prod", "new")
-		if got := p.received(); !strings.Contains(got, "has been unreachable") || !strings.Contains(got, "was gone for 13s") {
+		if got := p.received(); !strings.Contains(got, "has been unreachable") || !strings.Contains(got, "was down for 13s") {
 			t.Errorf("a new outage sends %q; want its start and its end", got)
 		}
 	})
@@ -392,10 +392,10 @@ func TestNameOfTheCluster(t *testing.T) {
 		several bool
 		want    string
 	}{
-		{"prod", false, "prod  10.5.0.50 was gone"},
-		{"default", false, "was gone"},
-		{"default", true, "default  10.5.0.50 was gone"},
-		{"", false, "was gone"},
+		{"prod", false, "prod  10.5.0.50 was down"},
+		{"default", false, "was down"},
+		{"default", true, "default  10.5.0.50 was down"},
+		{"", false, "was down"},
 	} {
 		file := filepath.Join(t.TempDir(), "messages.json")
 		synctest.Test(t, func(t *testing.T) {

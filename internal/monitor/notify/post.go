@@ -65,7 +65,7 @@ func keepMessage(next *http.Request, before []*http.Request) error {
 		return http.ErrUseLastResponse
 	}
 	if len(before) == 10 {
-		return errors.New("it redirects again and again")
+		return errors.New("too many redirects")
 	}
 	return nil
 }
@@ -79,7 +79,7 @@ func post(ctx context.Context, l request) *failure {
 	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{WroteRequest: func(w httptrace.WroteRequestInfo) { sent.Store(w.Err == nil) }})
 	request, err := http.NewRequestWithContext(ctx, cmp.Or(l.method, http.MethodPost), l.url, strings.NewReader(l.body))
 	if err != nil {
-		return &failure{reason: "the URL cannot be used"}
+		return &failure{reason: "invalid URL"}
 	}
 	request.Close = true // the next one comes hours later, when a firewall may have forgotten the connection
 	request.Header.Set("User-Agent", "vipctl")
@@ -88,10 +88,10 @@ func post(ctx context.Context, l request) *failure {
 	}
 	response, err := clients[[2]bool{l.direct, l.insecure}].Do(request)
 	if ctx.Err() != nil {
-		return &failure{reason: "no answer", unanswered: sent.Load()}
+		return &failure{reason: "request timed out", unanswered: sent.Load()}
 	}
 	if _, isPlain := errors.AsType[tls.RecordHeaderError](err); isPlain || errors.Is(err, http.ErrSchemeMismatch) {
-		return &failure{reason: "the server speaks HTTP, not HTTPS" + l.plain}
+		return &failure{reason: "the server uses HTTP, not HTTPS" + l.plain}
 	}
 	if wrapped, ok := errors.AsType[*url.Error](err); ok {
 		return &failure{reason: wrapped.Err.Error(), unanswered: sent.Load()} // the rest is the URL
@@ -109,7 +109,7 @@ func post(ctx context.Context, l request) *failure {
 // said is what an answer says of why the message is not accepted.
 func said(response *http.Response, body []byte) string {
 	if to, err := response.Location(); err == nil {
-		return fmt.Sprintf("%s: it redirects to %s://%s and would lose the message; change the URL", response.Status, to.Scheme, to.Host)
+		return fmt.Sprintf("%s: following the redirect to %s://%s would drop the message (use the final URL instead)", response.Status, to.Scheme, to.Host)
 	}
 	var fields map[string]any
 	if json.Unmarshal(body, &fields) != nil {

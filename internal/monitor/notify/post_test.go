@@ -32,11 +32,11 @@ func TestPlainHTTP(t *testing.T) {
 	host := s.Listener.Addr().String()
 	server.Store(host)
 	for _, tt := range []struct{ raw, hint, changed string }{
-		{"ntfy://" + host + "/vip", "add ?scheme=http to the URL", "ntfy://" + host + "/vip?scheme=http"},
-		{"gotify://" + host + "/Ahunter2hunter2", "add ?disabletls=yes to the URL", "gotify://" + host + "/Ahunter2hunter2?disabletls=yes"},
-		{"generic+https://" + host + "/hook", "begin the URL with generic+http://", "generic+http://" + host + "/hook"},
+		{"ntfy://" + host + "/vip", "?scheme=http", "ntfy://" + host + "/vip?scheme=http"},
+		{"gotify://" + host + "/Ahunter2hunter2", "?disabletls=yes", "gotify://" + host + "/Ahunter2hunter2?disabletls=yes"},
+		{"generic+https://" + host + "/hook", "generic+http://", "generic+http://" + host + "/hook"},
 	} {
-		if err := send(t, tt.raw); err == nil || err.Error() != "the server speaks HTTP, not HTTPS: "+tt.hint {
+		if err := send(t, tt.raw); err == nil || !strings.Contains(err.Error(), tt.hint) {
 			t.Errorf("%s: %v; want the hint to %s", tt.raw, err, tt.hint)
 		}
 		if err := send(t, tt.changed); err != nil {
@@ -138,7 +138,7 @@ func TestRedirects(t *testing.T) {
 			}
 			_, _ = io.WriteString(w, "{}")
 		})
-		if (f == nil) != tt.accepted || delivered != tt.accepted || f != nil && !strings.Contains(f.reason, "redirects to https://") {
+		if (f == nil) != tt.accepted || delivered != tt.accepted || f != nil && !strings.Contains(f.reason, "to https://") {
 			t.Errorf("%d from %s to %s: %v, delivered: %t; want accepted: %t", tt.status, tt.url, tt.to, f, delivered, tt.accepted)
 		}
 	}

@@ -55,7 +55,7 @@ func toNtfy(s types.Service, message string) (request, error) {
 	if c.Username != "" || c.Password != "" {
 		header["Authorization"] = "Basic " + base64.StdEncoding.EncodeToString([]byte(c.Username+":"+c.Password))
 	}
-	return request{url: c.GetAPIURL(), header: header, body: message, direct: true, insecure: c.DisableTLSVerification, plain: ": add ?scheme=http to the URL", accepts: json.Valid}, nil
+	return request{url: c.GetAPIURL(), header: header, body: message, direct: true, insecure: c.DisableTLSVerification, plain: " (add ?scheme=http to the URL)", accepts: json.Valid}, nil
 }
 
 func toPushover(s types.Service, message string) (request, error) {
@@ -89,7 +89,7 @@ func toGotify(s types.Service, message string) (request, error) {
 	body, err := json.Marshal(gotify.MessageRequest{Message: message, Title: c.Title, Priority: c.Priority, Extras: c.Extras})
 	return request{
 		url: at.JoinPath(c.Path, "message").String(), header: map[string]string{"Content-Type": asJSON, "X-Gotify-Key": c.Token}, body: string(body),
-		direct: true, insecure: c.InsecureSkipVerify, plain: ": add ?disabletls=yes to the URL", accepts: json.Valid,
+		direct: true, insecure: c.InsecureSkipVerify, plain: " (add ?disabletls=yes to the URL)", accepts: json.Valid,
 	}, err
 }
 
@@ -156,7 +156,7 @@ func toWebhook(s types.Service, message string) (request, error) {
 			header[name] = values[0]
 		}
 	}
-	return request{method: c.RequestMethod, url: c.WebhookURL().String(), header: header, body: string(body), plain: ": begin the URL with generic+http://"}, err
+	return request{method: c.RequestMethod, url: c.WebhookURL().String(), header: header, body: string(body), plain: " (use a URL that starts with generic+http://)"}, err
 }
 
 // saysOK reads the answers of Slack and Telegram.

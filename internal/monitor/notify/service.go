@@ -71,12 +71,12 @@ type Service struct {
 func Parse(raw string) (services []*Service, err error) {
 	u, err := url.Parse(raw)
 	if err != nil {
-		return nil, cli.WithHint(errors.New("not a URL"), "such as %s; in a password write %%23 for # and %%25 for %%", kinds["ntfy"].form)
+		return nil, cli.WithHint(errors.New("invalid URL"), "use a URL such as %s, and in passwords encode # as %%23 and %% as %%25", kinds["ntfy"].form)
 	}
 	scheme, _, custom := strings.Cut(u.Scheme, "+")
 	k, known := kinds[scheme]
 	if !known || custom && scheme != "generic" {
-		return nil, cli.WithHint(errors.New("not the URL of a service that vipctl knows"), "such as %s; for a plain webhook write generic+ before its URL", kinds["ntfy"].form)
+		return nil, cli.WithHint(errors.New("unsupported notification service"), "use a URL such as %s, or prefix a webhook URL with generic+", kinds["ntfy"].form)
 	}
 	for _, address := range recipients(withDefaults(*u, k.defaults)) {
 		s := &Service{Name: scheme, kind: k, sender: k.open(), secrets: secretsOf(address, k.named)}
@@ -90,7 +90,7 @@ func Parse(raw string) (services []*Service, err error) {
 			address, err = (&generic.Service{}).GetServiceURLFromCustom(address)
 		}
 		if err != nil || u.Hostname() == "" || s.sender.Initialize(address, nil) != nil {
-			return nil, cli.WithHint(errors.New("the URL for "+scheme+" lacks a part, or a part is wrong"), "its form is %s", k.form)
+			return nil, cli.WithHint(errors.New("incomplete or invalid "+scheme+" URL"), "the expected format is %s", k.form)
 		}
 		services = append(services, s)
 	}

@@ -248,22 +248,22 @@ func TestMail(t *testing.T) {
 
 func TestParseRefuses(t *testing.T) {
 	for raw, want := range map[string]string{
-		"":                                   "not the URL of a service",
-		"hunter2":                            "not the URL of a service",
-		"https://hunter2.example.org/hook":   "not the URL of a service",
-		"ntfy+https://hunter2/vip":           "not the URL of a service",
-		"ntfy://user:hunter2%@host/vip":      "not a URL",
-		"ntfy://hunter2":                     "the URL for ntfy",
-		"pushover://hunter2":                 "the URL for pushover",
-		"discord://hunter2":                  "the URL for discord",
-		"slack://hunter2":                    "the URL for slack",
-		"telegram://hunter2@telegram":        "the URL for telegram",
-		"telegram://1:hunter2@telegram":      "the URL for telegram",
-		"gotify:///hunter2":                  "the URL for gotify",
-		"smtp://a:hunter2@host/?from=a@b.de": "the URL for smtp",
-		"generic:///hunter2":                 "the URL for generic",
-		"generic+https:hunter2":              "the URL for generic",
-		"ntfy://host/hunter2?priority=hunt":  "the URL for ntfy",
+		"":                                   "unsupported",
+		"hunter2":                            "unsupported",
+		"https://hunter2.example.org/hook":   "unsupported",
+		"ntfy+https://hunter2/vip":           "unsupported",
+		"ntfy://user:hunter2%@host/vip":      "invalid URL",
+		"ntfy://hunter2":                     "ntfy URL",
+		"pushover://hunter2":                 "pushover URL",
+		"discord://hunter2":                  "discord URL",
+		"slack://hunter2":                    "slack URL",
+		"telegram://hunter2@telegram":        "telegram URL",
+		"telegram://1:hunter2@telegram":      "telegram URL",
+		"gotify:///hunter2":                  "gotify URL",
+		"smtp://a:hunter2@host/?from=a@b.de": "smtp URL",
+		"generic:///hunter2":                 "generic URL",
+		"generic+https:hunter2":              "generic URL",
+		"ntfy://host/hunter2?priority=hunt":  "ntfy URL",
 	} {
 		_, err := Parse(raw)
 		if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error()+cli.HintOf(err), "hunter2") || cli.HintOf(err) == "" {

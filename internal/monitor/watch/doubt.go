@@ -221,14 +221,14 @@ func (t *tracker) reportDown(v *watchedVIP) {
 	}
 	switch {
 	case hasNoOwner:
-		e.Reason = "no node says that it has it"
+		e.Reason = "no node reports owning the VIP"
 	case noNodeAnswers:
 		e.Reason = monitor.NoNodeAnswers
 		if why := t.unknowable(v.addr); why != "" { // it is this machine that lost its network
 			e.Type, e.Reason = monitor.Gap, why
 		}
 	case owner != nil && owner.last.Gap != nil:
-		since, e.Cause, e.Reason = gone.Start, monitor.Silent, owner.name+", which had it, does not answer either"
+		since, e.Cause, e.Reason = gone.Start, monitor.Silent, "the owner, "+owner.name+", is unreachable"
 	default:
 		since = gone.Start
 		if o := t.ownerDuring(v.doubt, gone); o.Found != "" || o.NotServing { // all other causes show later
@@ -274,6 +274,6 @@ func (t *tracker) recordBlindness(v *watchedVIP, d *doubt, e monitor.Evidence) {
 	x := t.newExplanation(v, d, monitor.Gone{Window: outage.Window{Start: since, End: until, Value: lasted, Upper: lasted + monitor.Interval}})
 	x.ifBooted = true
 	t.unexplained = append(t.unexplained, x)
-	t.record(monitor.Event{ID: d.id, Type: monitor.Gap, VIP: x.VIP, StartedAt: x.StartedAt, Seconds: x.Seconds, Reason: "no node could be reached from here; it answers again"})
+	t.record(monitor.Event{ID: d.id, Type: monitor.Gap, VIP: x.VIP, StartedAt: x.StartedAt, Seconds: x.Seconds, Reason: "all nodes were unreachable from this machine (the VIP is reachable again)"})
 	t.lookSoon()
 }

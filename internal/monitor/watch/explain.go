@@ -166,7 +166,7 @@ func (t *tracker) countUnseen(x *explanation, wasGone bool) {
 	if wasGone {
 		x.StartedAt, x.Seconds = &since, new(*x.Seconds+seconds)
 	} else {
-		t.record(monitor.Event{ID: ulid.Make().String(), Type: monitor.Gap, VIP: x.VIP, StartedAt: &since, Seconds: &seconds, Reason: "no node could be reached from here"})
+		t.record(monitor.Event{ID: ulid.Make().String(), Type: monitor.Gap, VIP: x.VIP, StartedAt: &since, Seconds: &seconds, Reason: "all nodes were unreachable from this machine"})
 	}
 	x.unseen = 0
 }

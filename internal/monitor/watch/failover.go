@@ -27,7 +27,7 @@ func (w *Watch) startFailover(ctx context.Context) {
 func (w *Watch) noteAct(ctx context.Context, a watchdog.Act) {
 	switch {
 	case a.Err != nil:
-		w.Warn("warning: fast failover could not restart the kubelet of %s, which has %s: %v", a.Host, a.VIP, a.Err)
+		w.Warn("warning: fast failover could not restart kubelet on %s to release %s: %v", a.Host, a.VIP, a.Err)
 	case a.Restart && a.Found == failover.StaleNeighbours: // the VIP stays with its owner
 	default:
 		w.hand(ctx, a)

@@ -37,7 +37,7 @@ func (t *tracker) addLosses(v *watchedVIP, d *doubt, e monitor.Evidence) {
 	}
 	v.lost += lost
 	if v.losses == nil {
-		v.losses = &losses{id: ulid.Make().String(), since: d.since, owner: d.owner, reason: "part of the way there is broken or overloaded, such as one link of a bond, or a firewall"}
+		v.losses = &losses{id: ulid.Make().String(), since: d.since, owner: d.owner, reason: "part of the network path, such as a bond member or a firewall, may be faulty or overloaded"}
 	}
 	l := v.losses
 	l.last, l.lost, l.of = t.now, l.lost+lost, l.of+of

@@ -43,7 +43,7 @@ func silentNode(n cluster.Node) bool { return !n.Reachable.Known() }
 func (t *tracker) followNodes() {
 	for _, n := range t.last.Snapshot.Nodes {
 		if t.nodes[n.Name] == nil {
-			t.nodes[n.Name] = &watchedNode{name: n.Name, last: talos.AddressChange{Gap: errors.New("it has not been asked yet")}}
+			t.nodes[n.Name] = &watchedNode{name: n.Name, last: talos.AddressChange{Gap: errors.New("the node has not been queried yet")}}
 		}
 		t.nodes[n.Name].addr = n.Addr
 	}

@@ -104,9 +104,9 @@ func (w *Watch) updateState() {
 	}
 	switch {
 	case was == nil && is != nil:
-		w.Warn("warning: fast failover cannot move a VIP of %s: %v", w.Context, is)
+		w.Warn("warning: fast failover is unavailable for cluster %s: %v", w.Context, is)
 	case was != nil && is == nil:
-		w.Warn("fast failover can move the VIPs of %s again", w.Context)
+		w.Warn("Fast failover is available again for cluster %s", w.Context)
 	}
 	w.state.FastFailover, w.state.Stuck = true, is
 }
@@ -163,15 +163,15 @@ func (s State) IsOutOfDate() bool { return s.ChangedAt.After(s.LookedAt) }
 // LookingAgain says what has changed since the last look, as far as it is known.
 func (s State) LookingAgain() string {
 	if len(s.Silent) == 0 {
-		return "something has changed: looking again"
+		return "cluster state changed, rechecking"
 	}
 	names := slices.Sorted(maps.Keys(s.Silent))
-	return text.List(names) + text.Verb(names, " does", " do") + " not respond: looking again"
+	return text.List(names) + text.Verb(names, " is", " are") + " unreachable, rechecking"
 }
 
 // Status is the cluster in one row.
 func (s State) Status() report.ClusterStatus {
-	row := report.UnseenCluster(s.Context, cmp.Or(s.Error, errors.New("not looked at yet")))
+	row := report.UnseenCluster(s.Context, cmp.Or(s.Error, errors.New("not checked yet")))
 	if s.Assessment != nil && s.Error == nil {
 		row = s.Row
 		if s.IsOutOfDate() {
@@ -197,7 +197,7 @@ func (w *Watch) noteLook(l looked) {
 		return
 	}
 	if w.Warn != nil && w.state.Assessment == nil && len(l.VIPs) == 0 {
-		w.Warn("warning: no VIP found yet in %s: name one with --vip ADDRESS", w.Context)
+		w.Warn("warning: no VIP found yet in cluster %s (use --vip ADDRESS to specify one)", w.Context)
 	}
 	if etcd := l.Etcd(); etcd.Voters > 0 {
 		w.state.EtcdVoters, w.state.EtcdQuorum = etcd.Voters, etcd.Quorum

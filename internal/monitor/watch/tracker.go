@@ -116,7 +116,7 @@ func (t *tracker) next(now time.Duration, wall time.Time, what any) []monitor.Ev
 			v.revoked = append(v.revoked[max(0, len(v.revoked)-9):], what)
 		}
 	case ended:
-		t.reportUnexplained(wall, "the monitor ended before it was known why")
+		t.reportUnexplained(wall, "the monitor stopped before it determined the cause")
 	default:
 		for _, v := range t.vips {
 			t.decide(v)
@@ -131,7 +131,7 @@ func (t *tracker) next(now time.Duration, wall time.Time, what any) []monitor.Ev
 func (t *tracker) takeLook(l looked) {
 	t.noteSight(l)
 	if l.err != nil {
-		t.reportUnexplained(t.wall.Add(-causeWithin), "the nodes could not be asked yet")
+		t.reportUnexplained(t.wall.Add(-causeWithin), "the cause is not known yet because the nodes could not be queried")
 		t.lookWithin(soon)
 		return
 	}
@@ -153,7 +153,7 @@ func (t *tracker) takeLook(l looked) {
 
 // noteSight records a gap if the cluster cannot be looked at when the watch begins: no VIP is known yet, so none is probed.
 func (t *tracker) noteSight(l looked) {
-	e := monitor.Event{ID: t.unseen, Type: monitor.Gap, StartedAt: new(t.timeOf(0)), Reason: "the cluster could not be looked at"}
+	e := monitor.Event{ID: t.unseen, Type: monitor.Gap, StartedAt: new(t.timeOf(0)), Reason: "failed to query the cluster"}
 	switch {
 	case l.err != nil && t.last.Assessment == nil && t.unseen == "":
 		t.unseen = ulid.Make().String()

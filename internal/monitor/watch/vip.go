@@ -120,14 +120,14 @@ func neverBootstrapped(nodes []cluster.Node) bool {
 func unknowable(addr netip.Addr) string {
 	conn, err := net.Dial("udp", netip.AddrPortFrom(addr, kube.TalosPort).String())
 	if neterror.Is(err, syscall.ENETUNREACH) {
-		return "this machine has no route to it, so it cannot know whether others reach it"
+		return "this machine has no route to the VIP"
 	}
 	if err != nil {
 		return ""
 	}
 	defer func() { _ = conn.Close() }()
 	if local, ok := conn.LocalAddr().(*net.UDPAddr); ok && local.AddrPort().Addr().Unmap() == addr {
-		return "this machine has the VIP itself, so it cannot know whether others reach it"
+		return "this machine owns the VIP, so probes do not test the network"
 	}
 	return ""
 }
@@ -162,7 +162,7 @@ func (t *tracker) forget(v *watchedVIP) {
 			lasted := (t.now - d.since).Seconds()
 			t.record(monitor.Event{
 				ID: d.id, Type: monitor.Outage, VIP: v.addr.String(), StartedAt: new(t.timeOf(d.since)), Seconds: &lasted, LowerSeconds: &lasted,
-				OldOwner: d.owner, Cause: monitor.Released, Reason: "no node has it configured any more",
+				OldOwner: d.owner, Cause: monitor.Released, Reason: "the VIP is no longer configured on any node",
 			})
 		}
 	}

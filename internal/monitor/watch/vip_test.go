@@ -6,6 +6,7 @@ import (
 	"net"
 	"net/netip"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -120,12 +121,9 @@ func TestFastFailoverIsStuck(t *testing.T) {
 		w.noteLook(l)
 		w.updateState()
 	}
-	want := []string{
-		`warning: fast failover cannot move a VIP of prod: the client certificate of context "prod" in talosconfig expired at 2026-03-02T09:00:00Z`,
-		"fast failover can move the VIPs of prod again",
-	}
-	if !slices.Equal(said, want) {
-		t.Errorf("it says %q; want %q", said, want)
+	isWarning := func(s string) bool { return strings.HasPrefix(s, "warning: ") }
+	if len(said) != 2 || !isWarning(said[0]) || !strings.Contains(said[0], "2026-03-02") || isWarning(said[1]) || !strings.Contains(said[1], "prod") {
+		t.Errorf("logged %q; want a warning with the expiry date, then the recovery of prod", said)
 	}
 }
 

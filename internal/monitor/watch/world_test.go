@@ -14,6 +14,7 @@ import (
 	"github.com/vipctl/vipctl/internal/agentlog"
 	"github.com/vipctl/vipctl/internal/failover"
 	"github.com/vipctl/vipctl/internal/failover/watchdog"
+	"github.com/vipctl/vipctl/internal/golden"
 	"github.com/vipctl/vipctl/internal/monitor"
 	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/cluster"
@@ -29,24 +30,25 @@ var (
 
 // world is a cluster of three and what a monitor sees of it, in steps of 20 ms. cp-1 has the VIP at first.
 type world struct {
-	tracker *tracker
-	now     time.Duration
-	owner   string                   // who has the VIP, "" if nobody has
-	since   time.Duration            // when the owner got it
-	off     map[string]time.Duration // nodes without power, and since when
-	unready map[string]bool          // nodes whose kube-apiserver does not listen
-	booted  map[string]time.Duration
-	blind   bool                     // the machine of the monitor is cut off
-	busy    bool                     // it is too busy to send most probes of nodes in time
-	unheard string                   // a node that only the other nodes reach
-	logs    map[string]vip.Log       // of the nodes
-	moves   []agentlog.Move          // in the agents' logs
-	parted  [2]time.Duration         // from when to when no node reached another, by the logs of their etcds
-	kubelet map[string]time.Duration // when that of a node was restarted
-	holds   map[string]string        // what each node has reported
-	probes  map[target]time.Duration // since when something is probed
-	said    []string
-	events  []monitor.Event
+	tracker   *tracker
+	now       time.Duration
+	owner     string                   // who has the VIP, "" if nobody has
+	since     time.Duration            // when the owner got it
+	off       map[string]time.Duration // nodes without power, and since when
+	unready   map[string]bool          // nodes whose kube-apiserver does not listen
+	booted    map[string]time.Duration
+	blind     bool                     // the machine of the monitor is cut off
+	busy      bool                     // it is too busy to send most probes of nodes in time
+	unheard   string                   // a node that only the other nodes reach
+	logs      map[string]vip.Log       // of the nodes
+	moves     []agentlog.Move          // in the agents' logs
+	parted    [2]time.Duration         // from when to when no node reached another, by the logs of their etcds
+	kubelet   map[string]time.Duration // when that of a node was restarted
+	holds     map[string]string        // what each node has reported
+	probes    map[target]time.Duration // since when something is probed
+	said      []string                 // published events, as messages
+	published []string                 // published events, as fields
+	events    []monitor.Event
 }
 
 func newWorld() *world {
@@ -63,12 +65,32 @@ func (w *world) addr(node string) netip.Addr {
 	return netip.AddrFrom4([4]byte{10, 5, 0, byte(2 + slices.Index(w.nodes(), node))})
 }
 
+// fieldsOf returns the type and cause of an event, and where an outage moved the VIP.
+func fieldsOf(e monitor.Event) string {
+	fields := strings.TrimSpace(string(e.Type) + " " + string(e.Cause))
+	if e.Type != monitor.Outage || !e.Moved() {
+		return fields
+	}
+	fields += " to " + e.NewOwner
+	if e.MovedByAgentAfterSeconds != nil {
+		fields += " by agent"
+	}
+	return fields
+}
+
+// compareMessages compares the published messages, which include the measured downtime, with the test's golden file.
+func (w *world) compareMessages(t *testing.T) {
+	t.Helper()
+	golden.Compare(t, "testdata/"+strings.ReplaceAll(t.Name(), ",", "")+".txt", strings.Join(w.said, "\n")+"\n")
+}
+
 // happens tells the tracker what has happened, and notes the messages for people.
 func (w *world) happens(what any) {
 	for _, r := range w.tracker.next(w.now, start.Add(w.now), what) {
 		w.events = append(w.events, r)
 		if !r.IsUnexplained() {
 			w.said = append(w.said, fmt.Sprintf("%.0fs: %s", w.now.Seconds(), r.Sentence()))
+			w.published = append(w.published, fmt.Sprintf("%.0fs: %s", w.now.Seconds(), fieldsOf(r)))
 		}
 	}
 }
@@ -232,79 +254,79 @@ func TestWhatPeopleAreTold(t *testing.T) {
 		"nothing happens":          {},
 		"another node is rebooted": {map[time.Duration]change{30 * s: dies("cp-2"), 60 * s: boots("cp-2")}, nil},
 		"the owner crashes": {map[time.Duration]change{30 * s: dies("cp-1"), 80 * s: moves("cp-2"), 120 * s: boots("cp-1")}, []string{
-			"35s: 10.5.0.50 does not answer: cp-1, which had it, does not answer either",
-			"84s: 10.5.0.50 was gone for 49.98s (49.46 - 50.98): cp-1 does not answer; cp-2 has it now",
-			"120s: now known why 10.5.0.50 was gone: cp-1 crashed or lost power",
+			"35s: down silent",
+			"84s: outage silent to cp-2",
+			"120s: cause crashed",
 		}},
 		"the owner crashes, and another monitor has the next node take the VIP": {map[time.Duration]change{30 * s: dies("cp-1"), 31 * s: moves("cp-2"), 60 * s: boots("cp-1")}, []string{
-			"35s: 10.5.0.50 was gone for 0.981s (0.46 - 1.981): cp-1 does not answer; cp-2 has it now",
-			"60s: now known why 10.5.0.50 was gone: cp-1 crashed or lost power",
+			"35s: outage silent to cp-2",
+			"60s: cause crashed",
 		}},
-		"the owner crashes, and an agent moves the VIP": {map[time.Duration]change{30 * s: dies("cp-1"), 31 * s: movedByAgent("cp-1 was dead or cut off"), 60 * s: boots("cp-1")}, []string{
-			"35s: 10.5.0.50 was gone for 0.981s (0.46 - 1.981): cp-1 does not answer; cp-2 has it now, moved by the agent after 0.4s",
-			"60s: now known why 10.5.0.50 was gone: cp-1 crashed or lost power",
+		"the owner crashes, and an agent moves the VIP": {map[time.Duration]change{30 * s: dies("cp-1"), 31 * s: movedByAgent("cp-1 was unreachable"), 60 * s: boots("cp-1")}, []string{
+			"35s: outage silent to cp-2 by agent",
+			"60s: cause crashed",
 		}},
-		"only the other nodes cannot reach the owner, and an agent moves the VIP": {map[time.Duration]change{30 * s: movedByAgent("cp-1 was dead or cut off")}, []string{
-			"34s: 10.5.0.50 was gone for under 0.271s: according to the agent, cp-1 was dead or cut off; cp-2 has it now, moved by the agent after 0.4s",
+		"only the other nodes cannot reach the owner, and an agent moves the VIP": {map[time.Duration]change{30 * s: movedByAgent("cp-1 was unreachable")}, []string{
+			"34s: outage revoked to cp-2 by agent",
 		}},
 		"an agent moves the VIP between two probes, and the next owner crashes as well": {map[time.Duration]change{
 			30 * s: func(w *world) { dies("cp-1")(w); w.owner = "cp-2" }, 36 * s: dies("cp-2"), 38 * s: moves("cp-3"), 60 * s: boots("cp-1"), 61 * s: boots("cp-2")}, []string{
-			"35s: 10.5.0.50 was gone for an unknown time: cp-1 does not answer; cp-2 has it now",
-			"42s: 10.5.0.50 was gone for 1.981s (1.46 - 2.981): cp-2 does not answer; cp-3 has it now",
-			"60s: now known why 10.5.0.50 was gone: cp-1 crashed or lost power",
-			"61s: now known why 10.5.0.50 was gone: cp-2 crashed or lost power",
+			"35s: outage silent to cp-2",
+			"42s: outage silent to cp-3",
+			"60s: cause crashed",
+			"61s: cause crashed",
 		}},
 		"the owner reboots": {map[time.Duration]change{30 * s: moves("cp-2"), 35 * s: dies("cp-1"), 60 * s: boots("cp-1")}, []string{
-			"34s: 10.5.0.50 was gone for under 0.271s: cp-1 released it and is still running; cp-2 has it now",
-			"40s: now known why 10.5.0.50 was gone: cp-1 was shut down or is rebooting",
-			"60s: now known why 10.5.0.50 was gone: cp-1 rebooted",
+			"34s: outage released to cp-2",
+			"40s: cause shutDown",
+			"60s: cause rebooted",
 		}},
 		"another monitor, or vipctl failover, revokes its lease": {map[time.Duration]change{30 * s: func(w *world) {
 			w.owner, w.logs = "cp-2", map[string]vip.Log{"cp-1": {Turns: []vip.Turn{{VIP: theVIP, At: start.Add(w.now), Replaced: true}}}}
 		}}, []string{
-			"34s: 10.5.0.50 was gone for under 0.271s: cp-1 lost the election while it was running, as after vipctl failover; cp-2 has it now",
+			"34s: outage revoked to cp-2",
 		}},
 		"its kubelet is restarted": {map[time.Duration]change{30 * s: func(w *world) {
 			w.owner, w.kubelet = "cp-2", map[string]time.Duration{"cp-1": w.now}
 		}}, []string{
-			"34s: 10.5.0.50 was gone for under 0.271s: cp-1 released it because its kubelet was restarted; cp-2 has it now",
+			"34s: outage released to cp-2",
 		}},
 		"its kube-apiserver dies": {map[time.Duration]change{30 * s: serves("cp-1", false), 60 * s: serves("cp-1", true)}, []string{
-			"35s: 10.5.0.50 does not answer: the kube-apiserver of cp-1 did not listen",
-			"64s: 10.5.0.50 was gone for 29.98s (29.96 - 30.98): the kube-apiserver of cp-1 did not listen",
+			"35s: down notServing",
+			"64s: outage notServing",
 		}},
 		"the monitor is cut off": {map[time.Duration]change{30 * s: sees(false), 60 * s: sees(true)}, []string{
-			"35s: 10.5.0.50 does not answer: no node can be reached from here, either",
-			"64s: nothing is known about 10.5.0.50 for 30.02s: no node could be reached from here; it answers again",
+			"35s: down",
+			"64s: gap",
 		}},
 		"the monitor is cut off soon after a move": {map[time.Duration]change{30 * s: moves("cp-2"), 40 * s: sees(false), 60 * s: sees(true)}, []string{
-			"34s: 10.5.0.50 was gone for under 0.271s: cp-1 released it and is still running; cp-2 has it now",
-			"45s: 10.5.0.50 does not answer: no node can be reached from here, either",
-			"64s: nothing is known about 10.5.0.50 for 20.02s: no node could be reached from here; it answers again",
+			"34s: outage released to cp-2",
+			"45s: down",
+			"64s: gap",
 		}},
 		"the VIP moves while the monitor is cut off": {map[time.Duration]change{30 * s: sees(false), 45 * s: moves("cp-2"), 60 * s: sees(true)}, []string{
-			"35s: 10.5.0.50 does not answer: no node can be reached from here, either",
-			"64s: nothing is known about 10.5.0.50 for 30.98s: no node could be reached from here",
-			"64s: 10.5.0.50 was gone for an unknown time: cp-1 released it and is still running; cp-2 has it now",
+			"35s: down",
+			"64s: gap",
+			"64s: outage released to cp-2",
 		}},
 		"nobody has it for a while": {map[time.Duration]change{30 * s: moves(""), 60 * s: moves("cp-3")}, []string{
-			"35s: 10.5.0.50 does not answer",
-			"64s: 10.5.0.50 was gone for 29.98s (29.46 - 30.25): cp-1 released it and is still running; cp-3 has it now",
+			"35s: down",
+			"64s: outage released to cp-3",
 		}},
 		"all nodes lose power at once": {map[time.Duration]change{30 * s: func(w *world) { dies("cp-1")(w); dies("cp-2")(w); dies("cp-3")(w) },
 			90 * s: func(w *world) { boots("cp-1")(w); boots("cp-2")(w); boots("cp-3")(w) }, 100 * s: moves("cp-2")}, []string{
-			"35s: 10.5.0.50 does not answer: no node can be reached from here, either",
-			"104s: 10.5.0.50 was gone for 70.98s (7.42 - 70.98): cp-1 crashed or lost power; cp-2 has it now",
+			"35s: down",
+			"104s: outage crashed to cp-2",
 		}},
 		"the VIP is gone when the monitor is no longer cut off": {map[time.Duration]change{30 * s: sees(false), 55 * s: serves("cp-1", false), 60 * s: sees(true), 70 * s: serves("cp-1", true)}, []string{
-			"35s: 10.5.0.50 does not answer: no node can be reached from here, either",
-			"74s: nothing is known about 10.5.0.50 for 33.04s: no node could be reached from here",
-			"74s: 10.5.0.50 was gone for 7.941s (7.919 - 40.98): the kube-apiserver of cp-1 did not listen",
+			"35s: down",
+			"74s: gap",
+			"74s: outage notServing",
 		}},
 		"all nodes lose power": {map[time.Duration]change{30 * s: dies("cp-1"), 31 * s: dies("cp-2"), 32 * s: dies("cp-3"),
 			90 * s: boots("cp-1"), 91 * s: boots("cp-2"), 92 * s: boots("cp-3"), 150 * s: moves("cp-1")}, []string{
-			"35s: 10.5.0.50 does not answer: no node can be reached from here, either",
-			"154s: 10.5.0.50 was gone for 120s (119.5 - 121): cp-1 crashed or lost power",
+			"35s: down",
+			"154s: outage crashed",
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -315,9 +337,10 @@ func TestWhatPeopleAreTold(t *testing.T) {
 				}
 				w.run(at + time.Second)
 			}
-			if got, want := strings.Join(w.said, "\n"), strings.Join(append([]string{"0s: watching 10.5.0.50, which is on cp-1"}, tt.want...), "\n"); got != want {
-				t.Errorf("told:\n%s\nwant:\n%s", got, want)
+			if want := append([]string{"0s: watching"}, tt.want...); !slices.Equal(w.published, want) {
+				t.Errorf("published %q; want %q", w.published, want)
 			}
+			w.compareMessages(t)
 		})
 	}
 }
@@ -332,12 +355,10 @@ func TestMonitorThatStartsDuringAnOutage(t *testing.T) {
 	w.run(30 * time.Second)
 	w.boot("cp-1")
 	w.run(time.Minute)
-	want := `0s: watching 10.5.0.50, whose owner is not yet known
-5s: 10.5.0.50 was gone for at least 0.46s: cp-1 does not answer; fast failover moved it to cp-2
-30s: now known why 10.5.0.50 was gone: cp-1 crashed or lost power`
-	if got := strings.Join(w.said, "\n"); got != want {
-		t.Errorf("told:\n%s\nwant:\n%s", got, want)
+	if want := []string{"0s: watching", "5s: outage silent to cp-2", "30s: cause crashed"}; !slices.Equal(w.published, want) {
+		t.Errorf("published %q; want %q", w.published, want)
 	}
+	w.compareMessages(t)
 }
 
 // TestShortOutage: an agent can move the VIP between two probes. Its log shows how long the VIP was gone.
@@ -346,16 +367,14 @@ func TestShortOutage(t *testing.T) {
 	w.run(10100 * time.Millisecond)
 	w.owner, w.off["cp-1"] = "", w.now
 	w.run(10500 * time.Millisecond)
-	w.owner, w.moves = "cp-2", []agentlog.Move{{At: start.Add(w.now), VIP: theVIP, From: "cp-1", To: "cp-2", Gone: 357 * time.Millisecond, Reason: "cp-1 was dead or cut off"}}
+	w.owner, w.moves = "cp-2", []agentlog.Move{{At: start.Add(w.now), VIP: theVIP, From: "cp-1", To: "cp-2", Gone: 357 * time.Millisecond, Reason: "cp-1 was unreachable"}}
 	w.run(17 * time.Second)
 	w.boot("cp-1")
 	w.run(30 * time.Second)
-	const want = `0s: watching 10.5.0.50, which is on cp-1
-15s: 10.5.0.50 was gone for 0.357s (0.107 - 0.607): cp-1 does not answer; cp-2 has it now, moved by the agent after 0.4s
-17s: now known why 10.5.0.50 was gone: cp-1 crashed or lost power`
-	if got := strings.Join(w.said, "\n"); got != want {
-		t.Errorf("told:\n%s\nwant:\n%s", got, want)
+	if want := []string{"0s: watching", "15s: outage silent to cp-2 by agent", "17s: cause crashed"}; !slices.Equal(w.published, want) {
+		t.Errorf("published %q; want %q", w.published, want)
 	}
+	w.compareMessages(t)
 }
 
 // TestOwnerThatOnlyThisMachineCannotReach: it was not cut off, and did not hang.
@@ -366,9 +385,10 @@ func TestOwnerThatOnlyThisMachineCannotReach(t *testing.T) {
 	w.run(30 * time.Second)
 	w.unheard = ""
 	w.run(time.Minute)
-	if got := w.said[len(w.said)-1]; !strings.HasSuffix(got, "this machine did not reach cp-1, but other nodes did") {
-		t.Errorf("told:\n%s", strings.Join(w.said, "\n"))
+	if got := w.events[len(w.events)-1]; got.Cause != monitor.CutOff {
+		t.Errorf("the last event is %+v; want the cause %s", got, monitor.CutOff)
 	}
+	w.compareMessages(t)
 }
 
 // TestReasonInTheLogsOfAllNodes: no node reaches another for a while, which the owner alone does not show. Etcd logs it late.
@@ -382,7 +402,7 @@ func TestReasonInTheLogsOfAllNodes(t *testing.T) {
 	w.parted = [2]time.Duration{45 * time.Second, 60 * time.Second}
 	w.run(3 * time.Minute)
 	n := len(w.said)
-	if !strings.HasSuffix(w.said[n-2], "cp-1 released it and is still running; cp-3 has it now") || !strings.Contains(w.said[n-1], "now known why 10.5.0.50 was gone: several etcd members lost contact") {
+	if !strings.HasSuffix(w.published[n-2], "outage released to cp-3") || !strings.Contains(w.published[n-1], ": cause ") || !strings.Contains(w.said[n-1], "etcd members") {
 		t.Errorf("told:\n%s", strings.Join(w.said, "\n"))
 	}
 }
@@ -400,7 +420,8 @@ func TestMovesOnABusyMachine(t *testing.T) {
 		w.run(w.now + 2500*time.Millisecond)
 	}
 	w.run(w.now + 10*time.Second)
-	if got := w.outages(); !slices.Equal(got, want) || strings.Contains(strings.Join(w.said, "\n"), "no node") {
+	blamesNetwork := func(e monitor.Event) bool { return e.Type == monitor.Gap || e.Type == monitor.Down }
+	if got := w.outages(); !slices.Equal(got, want) || slices.ContainsFunc(w.events, blamesNetwork) {
 		t.Errorf("recorded %q; want %q\ntold:\n%s", got, want, strings.Join(w.said, "\n"))
 	}
 }

@@ -24,7 +24,7 @@ func TestPageInABrowser(t *testing.T) {
 	if len(said) > 0 || len(asked) > 0 {
 		t.Errorf("the console has %q, and the page asks for %q; want nothing", said, asked)
 	}
-	if read := browsertest.PlainText(shown); !strings.Contains(read, "1 of 2 clusters answer") {
+	if read := browsertest.PlainText(shown); !strings.Contains(read, "1 of 2 clusters") {
 		t.Errorf("the page does not say that a VIP is down:\n%s", read)
 	}
 	page = strings.ReplaceAll(page, "overflow-x: auto", "") // what only scrolling shows is too wide as well

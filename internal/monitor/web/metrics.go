@@ -20,27 +20,27 @@ func metric(name, help string, labels ...string) *prometheus.Desc {
 
 // The metrics about the present state. docs/monitor.md has each.
 var (
-	vipAnswers   = metric("vip_answers", "Whether new connections to the VIP are answered, as seen from here.", "vip")
-	vipOwner     = metric("vip_owner", "1 for the node that has the VIP, by the nodes' own word.", "vip", "node")
-	etcdVoters   = metric("etcd_voters", "Voting members of etcd.")
-	etcdHealthy  = metric("etcd_healthy_voters", "Voting members of etcd that are known to be healthy.")
-	etcdQuorum   = metric("etcd_quorum", "How many healthy voting members etcd needs.")
-	etcdMayFail  = metric("etcd_failures_tolerated", "How many of the healthy voting members may fail now.")
-	etcdSize     = metric("etcd_db_size_bytes", "Size of the file of etcd's database.", "node")
-	etcdInUse    = metric("etcd_db_in_use_bytes", "How much of that file is in use.", "node")
-	etcdQuota    = metric("etcd_db_quota_bytes", "Size at which etcd refuses writes.", "node")
-	nodeInfo     = metric("node_info", "1 for the version of Talos that the node runs.", "node", "version")
-	nodeStage    = metric("node_stage", "1 for the stage of the machine, such as running or rebooting.", "node", "stage")
-	serviceUp    = metric("node_service_healthy", "Whether a service of Talos runs on the node, and is healthy if that is checked.", "node", "service")
-	certExpiry   = metric("certificate_expiry_timestamp_seconds", "When the serving certificate of the node's kube-apiserver expires.", "node")
-	configExpiry = metric("talosconfig_expiry_timestamp_seconds", "When the client certificate of the talosconfig expires.")
-	lostProbes   = metric("vip_lost_connections_total", "Connections to the VIP that were lost beside outages since the monitor began.", "vip")
-	problem      = metric("problem", "1 for each cause of trouble that vipctl doctor finds, and each node to look at.", "check", "severity", "node")
-	checkStatus  = metric("check_status", "What vipctl doctor says of a check: 0 pass, 1 unknown, 2 warn, 3 fail.", "check")
-	nodeReboot   = metric("node_reboot_allowed", "Whether vipctl can-i reboot says yes to the node.", "node")
-	failoverOn   = metric("fast_failover_ready", "Whether fast failover could move a VIP now. It is absent if that is off.")
-	lastLook     = metric("last_look_timestamp_seconds", "When the last look at the cluster began that succeeded.")
-	lookFailures = metric("look_failed", "Whether the last look at the cluster failed.")
+	vipAnswers   = metric("vip_answers", "Whether the VIP is reachable from the monitor (1) or not (0).", "vip")
+	vipOwner     = metric("vip_owner", "Set to 1 for the node that reports owning the VIP.", "vip", "node")
+	etcdVoters   = metric("etcd_voters", "Number of voting etcd members.")
+	etcdHealthy  = metric("etcd_healthy_voters", "Number of voting etcd members that are known to be healthy.")
+	etcdQuorum   = metric("etcd_quorum", "Number of healthy voting etcd members required for quorum.")
+	etcdMayFail  = metric("etcd_failures_tolerated", "Number of additional etcd members that can fail without losing quorum.")
+	etcdSize     = metric("etcd_db_size_bytes", "Size of the etcd database file, in bytes.", "node")
+	etcdInUse    = metric("etcd_db_in_use_bytes", "Space in use in the etcd database file, in bytes.", "node")
+	etcdQuota    = metric("etcd_db_quota_bytes", "Database size at which etcd rejects writes, in bytes.", "node")
+	nodeInfo     = metric("node_info", "Talos version of the node, as a label. The value is always 1.", "node", "version")
+	nodeStage    = metric("node_stage", "Machine stage of the node, such as running or rebooting, as a label. The value is always 1.", "node", "stage")
+	serviceUp    = metric("node_service_healthy", "Whether the Talos service is running and passes its health check, if it has one.", "node", "service")
+	certExpiry   = metric("certificate_expiry_timestamp_seconds", "Expiry of the node's kube-apiserver serving certificate, as a Unix timestamp.", "node")
+	configExpiry = metric("talosconfig_expiry_timestamp_seconds", "Expiry of the talosconfig client certificate, as a Unix timestamp.")
+	lostProbes   = metric("vip_lost_connections_total", "Total number of connections to the VIP that failed outside of outages.", "vip")
+	problem      = metric("problem", "Set to 1 for each problem that vipctl doctor reports, per affected node.", "check", "severity", "node")
+	checkStatus  = metric("check_status", "Result of a vipctl doctor check: 0 pass, 1 unknown, 2 warn, 3 fail.", "check")
+	nodeReboot   = metric("node_reboot_allowed", "Whether the node is safe to reboot, according to vipctl can-i reboot.", "node")
+	failoverOn   = metric("fast_failover_ready", "Whether fast failover is ready to move a VIP. Absent if fast failover is disabled.")
+	lastLook     = metric("last_look_timestamp_seconds", "Start of the last successful cluster check, as a Unix timestamp.")
+	lookFailures = metric("look_failed", "Whether the last attempt to query the cluster failed.")
 )
 
 // metrics are what Prometheus gets.
@@ -56,17 +56,17 @@ func newMetrics(clusters func() []watch.State) *metrics {
 	return &metrics{
 		clusters: clusters,
 		moves: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "vipctl_vip_moves_total", Help: "How often the VIP went to another node since the monitor began.",
+			Name: "vipctl_vip_moves_total", Help: "Total number of times the VIP moved to another node.",
 		}, []string{"context", "vip"}),
 		revoked: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "vipctl_fast_failovers_total", Help: "How often this monitor moved the VIP away from a node that did not serve it.",
+			Name: "vipctl_fast_failovers_total", Help: "Total number of fast failovers performed by this monitor.",
 		}, []string{"context", "vip"}),
 		outages: prometheus.NewHistogramVec(prometheus.HistogramOpts{
-			Name: "vipctl_vip_outage_duration_seconds", Help: "How long the VIP was gone, each time since the monitor began.",
+			Name: "vipctl_vip_outage_duration_seconds", Help: "Duration of VIP outages, in seconds.",
 			Buckets: []float64{0.1, 0.5, 1, 5, 15, 30, 45, 60, 75, 120, 300, 900, 3600},
 		}, []string{"context", "vip"}),
 		agents: prometheus.NewHistogramVec(prometheus.HistogramOpts{
-			Name: "vipctl_agent_failover_duration_seconds", Help: "For how long the VIP had not answered when an agent moved it, by the agent's log, each time since the monitor began.",
+			Name: "vipctl_agent_failover_duration_seconds", Help: "VIP downtime of failovers performed by an agent, in seconds, as logged by the agent.",
 			Buckets: []float64{0.3, 0.5, 0.7, 1, 1.5, 2, 5, 15},
 		}, []string{"context", "vip"}),
 	}

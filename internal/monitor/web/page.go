@@ -20,7 +20,10 @@ import (
 //go:embed page.html
 var pageText string
 
-var pageTemplate = template.Must(template.New("page").Parse(pageText))
+var pageTemplate = template.Must(template.New("page").Funcs(template.FuncMap{
+	"upper":    strings.ToUpper,
+	"contains": slices.Contains[[]string],
+}).Parse(pageText))
 
 // shownDays are the days that have a bar, and shownOutages how many of a VIP's last outages are listed.
 const (
@@ -105,11 +108,11 @@ func countClusters(all *report.StatusReport) (status, text string) {
 	needsLook := func(c report.ClusterStatus) bool { return c.Verdict != checks.Pass }
 	switch {
 	case answering < n:
-		return bad, fmt.Sprintf("%d of %d clusters answer", answering, n)
+		return bad, fmt.Sprintf("%d of %d clusters are available", answering, n)
 	case slices.ContainsFunc(all.Clusters, needsLook):
-		return doubt, fmt.Sprintf("All %d clusters answer, but something needs attention", n)
+		return doubt, fmt.Sprintf("All %d clusters are available, but problems were found", n)
 	default:
-		return good, fmt.Sprintf("All %d clusters answer, and all is well", n)
+		return good, fmt.Sprintf("All %d clusters are healthy", n)
 	}
 }
 
@@ -121,12 +124,12 @@ func newClusterView(c watch.State, records []monitor.Record, now time.Time) clus
 	}
 	switch {
 	case c.Stuck != nil:
-		view.Failover = "Fast failover could not move a VIP now: " + c.Stuck.Error()
+		view.Failover = "Fast failover is unavailable: " + c.Stuck.Error()
 	case c.FastFailover:
-		view.Failover = "Fast failover is on"
+		view.Failover = "Fast failover is enabled."
 	}
 	if !c.LookedAt.IsZero() {
-		view.LookedAt = c.LookedAt.Format("2 January, 15:04:05")
+		view.LookedAt = c.LookedAt.Format(time.DateTime)
 	}
 	for _, seen := range c.VIPs {
 		record := monitor.Record{}
@@ -175,41 +178,44 @@ func headline(c clusterView) (status, text string) {
 	case down > 0:
 		return bad, fmt.Sprintf("%d of %d VIPs are down", down, vips)
 	case vips == 0 && c.Error != "":
-		return bad, "The cluster cannot be looked at"
+		return bad, "Failed to query the cluster"
 	case vips == 0 && hasTrouble:
-		return doubt, "No VIP has been found"
+		return doubt, "No VIP found"
 	case vips == 0:
-		return none, "No VIP has been seen yet"
+		return none, "No VIP detected yet"
 	case unasked == vips && hasTrouble:
-		return doubt, "Something needs attention; the VIP is not probed from here"
+		return doubt, "Problems found (the VIP is not probed from this machine)"
 	case unasked == vips:
-		return none, "The VIP is not probed from here; its nodes report the owner"
+		return none, "Tracking ownership only (the VIP is not probed from this machine)"
 	case hasTrouble:
-		return doubt, "The VIP answers, but something needs attention"
+		return doubt, "The VIP is up, but the cluster needs attention"
 	case vips == 1:
-		return good, "The VIP answers, and all is well"
+		return good, "The VIP is up and no problems were found"
 	default:
-		return good, fmt.Sprintf("All %d VIPs answer, and all is well", vips)
+		return good, fmt.Sprintf("All %d VIPs are up and no problems were found", vips)
 	}
 }
 
 func newVIPView(seen watch.VIP, r monitor.Record, now time.Time) vipView {
-	v := vipView{Address: seen.Address, Status: good, State: "answers"}
+	v := vipView{Address: seen.Address, Status: good, State: "is up"}
 	switch {
 	case seen.IsDown():
-		v.Status, v.State = bad, "does not answer"
+		v.Status, v.State = bad, "is down"
 	case seen.Answers == watch.Doubtful:
-		v.Status, v.State = doubt, "has not answered every time for a moment"
+		v.Status, v.State = doubt, "failed a recent probe"
 	case seen.Answers == "":
-		v.Status, v.State = none, cmp.Or(seen.Unknowable, "is not probed from here")
+		v.Status, v.State = none, "is not probed"
+		if seen.Unknowable != "" {
+			v.State += " (" + seen.Unknowable + ")"
+		}
 	}
 	if seen.Owner != "" {
-		v.State += ", on " + seen.Owner
+		v.State += ", owned by " + seen.Owner
 		if !seen.Since.IsZero() {
-			v.State += " since " + seen.Since.Local().Format("2 January, 15:04")
+			v.State += " since " + seen.Since.Local().Format(time.DateTime)
 		}
 	} else {
-		v.State += ", and no node says that it has it"
+		v.State += ", with no known owner"
 		if v.Status == good {
 			v.Status = doubt
 		}
@@ -221,17 +227,13 @@ func newVIPView(seen watch.VIP, r monitor.Record, now time.Time) vipView {
 		if len(v.Outages) == shownOutages {
 			break
 		}
-		way := cmp.Or(o.OldOwner, "?")
+		way := cmp.Or(o.OldOwner, "unknown owner")
 		if o.Moved() {
 			way += " → " + o.NewOwner
 		}
-		reason := o.Reason
-		if o.RevokedAfterSeconds != nil {
-			reason += "; moved by fast failover"
-		} else if by := o.ByAgent(); by != "" {
-			reason += "; " + by
-		}
-		v.Outages = append(v.Outages, outageView{o.StartedAt.Local().Format("2 January, 15:04:05"), o.LengthBy(r.To), way, reason})
+		v.Outages = append(v.Outages, outageView{
+			When: o.StartedAt.Local().Format(time.DateTime), Length: o.LengthBy(r.To), Way: way, Reason: o.Explanation(),
+		})
 	}
 	for n := shownDays - 1; n >= 0; n-- {
 		v.Days = append(v.Days, dayOf(r, now.AddDate(0, 0, -n)))
@@ -244,24 +246,24 @@ func dayOf(r monitor.Record, at time.Time) day {
 	at = at.Local()
 	from := time.Date(at.Year(), at.Month(), at.Day(), 0, 0, 0, 0, time.Local)
 	part := r.Between(from, from.AddDate(0, 0, 1))
-	title := from.Format("Monday, 2 January: ")
+	title := from.Format(time.DateOnly) + ": "
 	longest, gone := part.Longest()
 	_, isProbed := part.Availability()
 	switch {
 	case part.Watched <= 0:
-		return day{none, title + "not watched"}
+		return day{none, title + "not monitored"}
 	case slices.ContainsFunc(part.Outages, func(o monitor.Event) bool { return o.Seconds == nil }):
 		return day{bad, title + "down"}
 	case gone && *longest.Seconds >= shortOutage:
-		return day{bad, title + "gone for " + longest.LengthBy(part.To)}
+		return day{bad, title + "down for " + longest.LengthBy(part.To)}
 	case !isProbed:
-		return day{none, title + "not probed from here"}
+		return day{none, title + "not probed"}
 	case len(part.Losses) > 0:
-		return day{doubt, title + "some connections were lost"}
+		return day{doubt, title + "some connections failed"}
 	case gone:
-		return day{good, title + "gone for " + longest.LengthBy(part.To)}
+		return day{good, title + "down for " + longest.LengthBy(part.To)}
 	default:
-		return day{good, title + "answered all the time"}
+		return day{good, title + "no downtime"}
 	}
 }
 

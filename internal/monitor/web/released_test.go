@@ -11,8 +11,6 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-var update = flag.Bool("update", false, "add the metrics to testdata/metrics.txt")
-
 // TestMetricsStay holds the monitor to the metrics of released versions: alerts and dashboards use them. At a
 // release, -update adds what is new.
 func TestMetricsStay(t *testing.T) {
@@ -28,7 +26,7 @@ func TestMetricsStay(t *testing.T) {
 		now = append(now, strings.Join(parts.FindStringSubmatch(d.String())[1:], ""))
 	}
 	released := strings.Fields(string(data))
-	if *update {
+	if flag.Lookup("update").Value.String() == "true" { // defined by package golden
 		released = slices.Compact(slices.Sorted(slices.Values(append(released, now...))))
 		if err := os.WriteFile(file, []byte(strings.Join(released, "\n")+"\n"), 0o644); err != nil {
 			t.Fatal(err)

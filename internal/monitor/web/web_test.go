@@ -3,6 +3,7 @@ package web
 import (
 	"encoding/json"
 	"errors"
+	"fmt"
 	"net/http/httptest"
 	"os"
 	"strings"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
+	"github.com/vipctl/vipctl/internal/golden"
 	"github.com/vipctl/vipctl/internal/monitor"
 	"github.com/vipctl/vipctl/internal/monitor/watch"
 	"github.com/vipctl/vipctl/pkg/checks"
@@ -146,26 +148,28 @@ func TestPage(t *testing.T) {
 		events []monitor.Event
 		want   []string
 	}{
-		{"nothing is known yet", []watch.State{{Context: "prod"}}, nil, []string{"No VIP has been seen yet"}},
-		{"all is well", []watch.State{healthy}, []monitor.Event{watched}, []string{"The VIP answers, and all is well", "none has been recorded", "100 %"}},
-		{"its owner says since when it has it", []watch.State{moving}, nil, []string{"on cp-1 since 3 March, 12:00"}},
+		{"nothing is known yet", []watch.State{{Context: "prod"}}, nil, []string{`<h1 class="none">`}},
+		{"all is well", []watch.State{healthy}, []monitor.Event{watched}, []string{`<h1 class="good">`, "100%"}},
+		{"its owner says since when it has it", []watch.State{moving}, nil, []string{"cp-1 since 2026-03-03 12:00:00"}},
 		{"it was gone", []watch.State{healthy}, []monitor.Event{watched, crashed("prod", 26*time.Hour, 52.4)},
-			[]string{"52.4s (52.15 - 52.65)", "cp-1 → cp-2", "cp-1 crashed or lost power", "99.993 %"}},
-		{"fast failover ended it", []watch.State{isOn}, []monitor.Event{watched, quick}, []string{"Fast failover is on", "lost power; moved by fast failover"}},
-		{"fast failover cannot act", []watch.State{isStuck}, nil, []string{"something needs attention", "could not move a VIP now: etcd does not answer"}},
-		{"it is down", []watch.State{down}, nil, []string{"The VIP is down", "does not answer"}},
-		{"it went down a moment ago", []watch.State{gone}, nil, []string{"The VIP is down", "does not answer"}},
-		{"one of several is down", []watch.State{healthy, down}, nil, []string{"1 of 2 clusters answer", `<a href="#lab">lab</a></td><td>10.5.0.50</td><td>DOWN</td><td>2 of 3</td>`}},
-		{"one of several cannot be looked at", []watch.State{healthy, {Context: "far", Error: errors.New("no route to host")}}, nil, []string{"1 of 2 clusters answer", "<td>no route to host</td>"}},
-		{"several are well", []watch.State{healthy, other}, nil, []string{"All 2 clusters answer, and all is well"}},
-		{"it cannot be looked at", []watch.State{{Context: "far", Error: errors.New("no route to host")}}, nil, []string{"The cluster cannot be looked at"}},
-		{"it has no VIP", []watch.State{noVIP}, nil, []string{"No VIP has been found"}},
-		{"it is not probed, and a node is off", []watch.State{unprobed}, nil, []string{"Something needs attention; the VIP is not probed from here"}},
-		{"it has just moved", []watch.State{moved}, nil, []string{"something needs attention", "cp-1 does not respond: looking again"}},
+			[]string{"52.4s (52.2-52.7s)", "cp-1 → cp-2", "cp-1 crashed or lost power", "99.993%"}},
+		{"fast failover ended it", []watch.State{isOn}, []monitor.Event{watched, quick}, []string{"Fast failover", quick.Explanation()}},
+		{"fast failover cannot act", []watch.State{isStuck}, nil, []string{`<h1 class="doubt">`, "etcd does not answer"}},
+		{"it is down", []watch.State{down}, nil, []string{`<h1 class="bad">`, `10.5.0.50</strong> <span class="bad">`}},
+		{"it went down a moment ago", []watch.State{gone}, nil, []string{`<h1 class="bad">`, `10.5.0.50</strong> <span class="bad">`}},
+		{"one of several is down", []watch.State{healthy, down}, nil, []string{`<h1 class="bad">`, "1 of 2", `<a href="#lab">lab</a></td><td>10.5.0.50</td>`, "[nodes-answer]"}},
+		{"one of several cannot be looked at", []watch.State{healthy, {Context: "far", Error: errors.New("no route to host")}}, nil, []string{`<h1 class="bad">`, "1 of 2", "no route to host</td>"}},
+		{"several are well", []watch.State{healthy, other}, nil, []string{`<h1 class="good">`}},
+		{"it cannot be looked at", []watch.State{{Context: "far", Error: errors.New("no route to host")}}, nil, []string{`<h1 class="bad">`, "no route to host"}},
+		{"it has no VIP", []watch.State{noVIP}, nil, []string{`<h1 class="doubt">`}},
+		{"it is not probed, and a node is off", []watch.State{unprobed}, nil, []string{`<h1 class="doubt">`, `10.5.0.50</strong> <span class="none">`}},
+		{"it has just moved", []watch.State{moved}, nil, []string{`<h1 class="doubt">`, moved.LookingAgain()}},
 		{"nobody can look", []watch.State{{Context: "prod", VIPs: healthy.VIPs, Error: errors.New("certificate <expired>")}}, nil,
-			[]string{"something needs attention", "certificate &lt;expired&gt;"}},
+			[]string{`<h1 class="doubt">`, "certificate &lt;expired&gt;"}},
 	}
+	var headlines strings.Builder
 	for _, tt := range tests {
+		fmt.Fprintf(&headlines, "%s\n  %s\n", tt.name, newView(tt.states, tt.events, time.Now()).Headline)
 		t.Run(tt.name, func(t *testing.T) {
 			page := get(t, site(tt.states, tt.events...), "/")
 			for _, want := range tt.want {
@@ -175,7 +179,8 @@ func TestPage(t *testing.T) {
 			}
 		})
 	}
-	if page, old := get(t, site([]watch.State{moved}), "/"), moved.Problems[0].What; strings.Contains(page, old) || strings.Contains(page, "May a node be rebooted") {
+	golden.Compare(t, "testdata/headlines.txt", headlines.String())
+	if page, old := get(t, site([]watch.State{moved}), "/"), moved.Problems[0].What; strings.Contains(page, old) || strings.Contains(page, "<li><strong>cp-") {
 		t.Errorf("after a move the page still shows what was found before it, such as %q:\n%s", old, page)
 	}
 }
@@ -193,17 +198,17 @@ func TestDays(t *testing.T) {
 		events        []monitor.Event
 		status, title string
 	}{
-		{[]monitor.Event{watching}, good, "answered all the time"},
-		{[]monitor.Event{watching, event(monitor.Outage, 0.5)}, good, "gone for at least 0.5s"},
-		{[]monitor.Event{watching, event(monitor.Outage, 52)}, bad, "gone for at least 52s"},
-		{[]monitor.Event{watching, event(monitor.Losses, 60)}, doubt, "some connections were lost"},
-		{[]monitor.Event{unprobed}, none, "not probed from here"},
-		{[]monitor.Event{unprobed, event(monitor.Outage, 0.5)}, none, "not probed from here"},
-		{[]monitor.Event{unprobed, event(monitor.Outage, 52)}, bad, "gone for at least 52s"},
+		{[]monitor.Event{watching}, good, "no downtime"},
+		{[]monitor.Event{watching, event(monitor.Outage, 0.5)}, good, "at least 0.5s"},
+		{[]monitor.Event{watching, event(monitor.Outage, 52)}, bad, "at least 52s"},
+		{[]monitor.Event{watching, event(monitor.Losses, 60)}, doubt, "connections failed"},
+		{[]monitor.Event{unprobed}, none, "not probed"},
+		{[]monitor.Event{unprobed, event(monitor.Outage, 0.5)}, none, "not probed"},
+		{[]monitor.Event{unprobed, event(monitor.Outage, 52)}, bad, "at least 52s"},
 	} {
 		record := monitor.Records(tt.events, noon, noon.Add(2*time.Hour))[0]
-		if got, want := dayOf(record, noon), (day{tt.status, "Tuesday, 3 March: " + tt.title}); got != want {
-			t.Errorf("dayOf = %v; want %v", got, want)
+		if got := dayOf(record, noon); got.Status != tt.status || !strings.HasPrefix(got.Title, "2026-03-03") || !strings.HasSuffix(got.Title, tt.title) {
+			t.Errorf("dayOf = %v; want %s, %q", got, tt.status, tt.title)
 		}
 		if v := newVIPView(watch.VIP{}, record, noon); v.Answered == "unknown" {
 			t.Error("the page says that the VIP answered unknown of the watched time")

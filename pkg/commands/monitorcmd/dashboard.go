@@ -23,13 +23,16 @@ import (
 func newDashboardCommand(f *factory.Factory, status func(context.Context, *factory.Factory) error) *cobra.Command {
 	return &cobra.Command{
 		Use:   "dashboard",
-		Short: "Follow the VIP and the nodes on one live screen",
-		Long: `dashboard shows, as it changes, which node has the VIP or how long it has been gone, whether
-each node responds and can go down, and what is wrong. Keep it open while you reboot a node
-or in an outage. It changes nothing on the cluster.
+		Short: "Watch the VIP and nodes live during maintenance or an outage",
+		Long: `Show a live view of the VIP's owner or downtime, the health of each control
+plane node, whether each node is safe to reboot, and any problems. Keep it open
+while you reboot a node or handle an outage. The dashboard is read-only.
 
-With several contexts it begins with a row for each cluster; enter opens one. In a pipe, or
-with -o json, it prints what vipctl status prints, and ends.`,
+Press ? for help and q to quit. With multiple contexts, the dashboard starts
+with a list of clusters. Press Enter to open one.
+
+When not run in a terminal, or with --output, the dashboard prints the same
+output as "vipctl status" and exits.`,
 		Example: `  vipctl dashboard
   vipctl dashboard --all-contexts`,
 		Args: cli.NoArgs,

@@ -47,7 +47,7 @@ func (l *listener) send(e report.MonitorEvent) {
 	select {
 	case l.waiting <- e:
 	default:
-		l.streams.Errorf("warning: %s: %d events are already waiting, so one is dropped", l.name, mostWaiting)
+		l.streams.Errorf("warning: dropped an event for %s because %d events are already queued", l.name, mostWaiting)
 	}
 }
 
@@ -57,7 +57,7 @@ func (l *listener) close() {
 	select {
 	case <-l.done:
 	case <-time.After(lastWords):
-		l.streams.Errorf("warning: %s: some events were not delivered", l.name)
+		l.streams.Errorf("warning: some events were not delivered to %s before shutdown", l.name)
 		if l.giveUp != nil {
 			l.giveUp()
 			<-l.done
@@ -79,9 +79,9 @@ func newHook(command string, streams *cli.Streams) *listener {
 			case err == nil || ctx.Err() != nil:
 				return
 			case wait == 0:
-				streams.Errorf("warning: --exec: %v; this event is not delivered", err)
+				streams.Errorf("warning: --exec command failed, dropping the event: %v", err)
 			default:
-				streams.Errorf("warning: --exec: %v; trying again in %s", err, wait)
+				streams.Errorf("warning: --exec command failed, retrying in %s: %v", text.Setting(wait), err)
 			}
 			_ = pause.For(ctx, wait)
 		}
@@ -111,7 +111,7 @@ func runHook(ctx context.Context, command string, limit time.Duration, e report.
 	}
 	_ = child.End(cmd) // otherwise they would run beside the next try
 	if ctx.Err() != nil {
-		err = fmt.Errorf("it has not ended after %s", limit)
+		err = fmt.Errorf("timed out after %s", text.Setting(limit))
 	}
 	return errors.New(strings.TrimSuffix(err.Error()+": "+text.Short(child.Reason(said.String()), 200), ": "))
 }

@@ -59,36 +59,37 @@ func newMonitorCommand(f *factory.Factory) *cobra.Command {
 	opts := &monitorOptions{}
 	cmd := &cobra.Command{
 		Use:   "monitor",
-		Short: "Record when the VIP is gone, for how long and why",
-		Long: `monitor watches each VIP until you stop it and records every outage and move: how long
-it took, from which node to which, and why. It probes the VIP every second, and every
-20 ms after a probe has failed. The nodes report which of them has the address. Once a
-minute it also checks everything that doctor checks.
+		Short: "Record VIP outages and failovers, with their duration and cause",
+		Long: `Watch each VIP until interrupted, and record every outage and failover with its
+downtime, the old and new owner, and the cause. The monitor probes the VIP every
+second, and every 20ms after a failed probe. The nodes report ownership changes.
+The checks of "vipctl doctor" run once a minute.
 
-With --fast-failover it also moves the VIP within a second if its node dies. Talos alone
-needs about a minute.
+With --fast-failover, the monitor also moves the VIP when its owner fails. This
+takes about a second, or longer if the owner is the etcd leader. Talos alone
+takes about a minute.
 
-With --listen it serves a web page at / and metrics for Prometheus at /metrics. Without
-it, no port is opened.
+With --listen, the monitor serves a status page at / and Prometheus metrics at
+/metrics. No port is opened by default.
 
-With --notify it sends a message when a VIP is gone and another when it is back. The URLs
-are those of Shoutrrr. They contain secrets, so they can also come from a file or from
-VIPCTL_NOTIFY:
+With --notify, the monitor sends a notification when a VIP goes down and when it
+recovers. Notification URLs use the Shoutrrr format. They contain secrets, so
+you can also pass them with --notify-file or VIPCTL_NOTIFY:
 
   ` + strings.Join(notify.Forms(), "\n  ") + `
 
-Records are kept for 400 days; "vipctl monitor report" shows them. Periods when no monitor
-ran, or when no node could be reached, are recorded as gaps: they count neither as time in
-which the VIP answered nor as an outage.
+Records are kept for 400 days. Use "vipctl monitor report" to view them. Periods
+in which no monitor was running or no node was reachable are recorded as gaps,
+which count as neither uptime nor downtime.
 
-The role os:reader is enough, except for --fast-failover. Credentials are read again when
-their file changes.`,
+The monitor requires the os:reader role, or os:admin with --fast-failover.
+Credentials are reloaded when their file changes.`,
 		Example: `  vipctl monitor
   vipctl monitor --fast-failover
   vipctl monitor --listen 127.0.0.1:9633
   vipctl monitor --notify ntfy://ntfy.example.org/vip
   vipctl monitor --notify-file urls.txt --notify-test
-  vipctl monitor --exec ./tell-me.sh
+  vipctl monitor --exec ./on-event.sh
   vipctl monitor --all-contexts
   vipctl monitor -o json
   vipctl monitor report --since 30d`,
@@ -103,14 +104,14 @@ their file changes.`,
 			return runMonitor(cmd.Context(), f, opts)
 		},
 	}
-	cmd.PersistentFlags().StringVar(&opts.State, "state", "", "directory of the records (default $STATE_DIRECTORY, then $XDG_STATE_HOME/vipctl/monitor)")
+	cmd.PersistentFlags().StringVar(&opts.State, "state", "", "directory for the monitor's records (default $STATE_DIRECTORY, or else $XDG_STATE_HOME/vipctl/monitor)")
 	cmd.Flags().StringVar(&opts.Keep, "keep", "400d", "how long to keep records")
-	cmd.Flags().StringVar(&opts.Exec, "exec", "", "shell command to run for each event, which it gets as JSON on stdin")
-	cmd.Flags().DurationVar(&opts.LookEvery, "look-every", 0, "how often to run doctor's checks (default 1m, or 0.5s times the number of clusters if that is longer)")
-	cmd.Flags().StringVar(&opts.Listen, "listen", "", "address and port for the web page and metrics, such as 127.0.0.1:9633")
-	cmd.Flags().StringVar(&opts.WebConfig, "web.config.file", "", "file with TLS and passwords for --listen, in the format of Prometheus exporters")
-	cmd.Flags().BoolVar(&opts.FastFailover, "fast-failover", false, "move the VIP within a second if its node is dead, cut off or does not serve; needs the role os:admin")
-	cmd.Flags().StringVar(&opts.ClusterName, "cluster-name", "", "name of the cluster in messages, metrics and records (default: the context's, which is \"default\" in a pod)")
+	cmd.Flags().StringVar(&opts.Exec, "exec", "", "shell command to run for each event, with the event as JSON on stdin")
+	cmd.Flags().DurationVar(&opts.LookEvery, "look-every", 0, "interval between doctor checks (default 1m, or 0.5s per cluster if that is longer)")
+	cmd.Flags().StringVar(&opts.Listen, "listen", "", "address to serve the status page and metrics on, such as 127.0.0.1:9633")
+	cmd.Flags().StringVar(&opts.WebConfig, "web.config.file", "", "Prometheus web configuration file that enables TLS and basic authentication for --listen")
+	cmd.Flags().BoolVar(&opts.FastFailover, "fast-failover", false, "move the VIP when its owner is unreachable or stops serving the Kubernetes API (requires the os:admin role)")
+	cmd.Flags().StringVar(&opts.ClusterName, "cluster-name", "", "cluster name to use in notifications, metrics and records (defaults to the context name, which is \"default\" in a pod)")
 	opts.Notify.register(cmd.Flags())
 	cmd.AddCommand(f.Printing(&report.MonitorReport{}, f.Reading(newMonitorReportCommand(f, opts))))
 	return cmd
@@ -124,7 +125,7 @@ var journalHeader = journal.Header{APIVersion: report.APIVersion, Kind: "Monitor
 func readRecord(f *factory.Factory, dir string) (journal.Contents[monitor.Event], error) {
 	had, err := journal.Read[monitor.Event](dir, journalHeader)
 	if had.Broken > 0 {
-		f.Streams.Errorf("warning: %s: %s cannot be read", dir, text.Count(had.Broken, "line", "lines"))
+		f.Streams.Errorf("warning: skipped %s in %s", text.Count(had.Broken, "unreadable record", "unreadable records"), dir)
 	}
 	now := monitor.Now(had.Entries, time.Now())
 	for _, e := range had.Entries {
@@ -162,11 +163,11 @@ func runMonitor(ctx context.Context, f *factory.Factory, opts *monitorOptions) e
 		return err
 	}
 	if opts.LookEvery < 0 {
-		return cli.WithHint(cli.Usagef("--look-every: %s is negative", opts.LookEvery), "such as --look-every 1m")
+		return cli.WithHint(cli.Usagef("--look-every must not be negative, got %s", text.Setting(opts.LookEvery)), "use an interval such as --look-every 1m")
 	}
 	if opts.Exec != "" {
 		if _, err := exec.LookPath("sh"); err != nil { // as in the container image
-			return cli.WithHint(cli.Usagef("--exec needs a shell, and there is none here"), "use --notify URL, which needs none")
+			return cli.WithHint(cli.Usagef("--exec requires a shell, but sh was not found in PATH"), "use --notify URL, which does not require a shell")
 		}
 	}
 	f.Flags.Heartbeat = heartbeat
@@ -176,7 +177,7 @@ func runMonitor(ctx context.Context, f *factory.Factory, opts *monitorOptions) e
 	}
 	switch {
 	case opts.ClusterName != "" && len(clusters) > 1:
-		return cli.WithHint(cli.Usagef("--cluster-name is for one cluster, and %d are selected", len(clusters)), "without it, each has the name of its context")
+		return cli.WithHint(cli.Usagef("--cluster-name requires a single cluster, but %d are selected", len(clusters)), "omit --cluster-name to name each cluster after its context")
 	case opts.ClusterName != "":
 		clusters[0].Context = opts.ClusterName
 	}
@@ -195,7 +196,7 @@ func runMonitor(ctx context.Context, f *factory.Factory, opts *monitorOptions) e
 		return err
 	}
 	if opts.FastFailover {
-		f.Streams.Errorf("fast failover is on: the VIP moves within a second or two if its node is dead or cut off")
+		f.Streams.Errorf("Fast failover is enabled. The VIP will be moved if its owner fails.")
 	}
 	err = watchAll(ctx, clusters, rec, listener, opts)
 	return cmp.Or(rec.close(), err)
@@ -204,11 +205,11 @@ func runMonitor(ctx context.Context, f *factory.Factory, opts *monitorOptions) e
 // listen opens the port before the watch begins, so that mistakes show at once.
 func listen(opts *monitorOptions) (net.Listener, error) {
 	if err := web.Check(opts.WebConfig); err != nil {
-		return nil, cli.WithHint(&cli.UsageError{Err: fmt.Errorf("--web.config.file: %w", err)}, "name a file in the format of Prometheus exporters")
+		return nil, cli.WithHint(&cli.UsageError{Err: fmt.Errorf("--web.config.file: %w", err)}, "specify a file in the Prometheus web configuration format")
 	}
 	l, err := net.Listen("tcp", opts.Listen)
 	if err != nil {
-		return nil, cli.WithHint(&cli.UsageError{Err: fmt.Errorf("--listen: %w", err)}, "give an address and a free port, such as 127.0.0.1:9633")
+		return nil, cli.WithHint(&cli.UsageError{Err: fmt.Errorf("--listen: %w", err)}, "specify an address with an unused port, such as 127.0.0.1:9633")
 	}
 	return l, nil
 }
@@ -265,11 +266,11 @@ func mayRevoke(f *factory.Factory) error {
 		return err
 	}
 	if cfg.Forwarded {
-		return cli.Refusef("--fast-failover: the context %s goes through a proxy such as Omni, which lets nobody reach etcd", cfg.Context)
+		return cli.Refusef("--fast-failover requires direct access to etcd, but context %s uses a proxy such as Omni", cfg.Context)
 	}
 	if !factory.HasRole(cfg, "os:admin") {
-		return cli.WithHint(cli.Refusef("--fast-failover needs the role os:admin to revoke a lease in etcd, and the context %s has %s", cfg.Context, strings.Join(cfg.Roles(), ", ")),
-			"talosctl -n NODE config new FILE --roles os:admin, and --talosconfig FILE")
+		return cli.WithHint(cli.Refusef("--fast-failover requires the os:admin role to revoke etcd leases, but context %s has %s", cfg.Context, strings.Join(cfg.Roles(), ", ")),
+			`create an admin talosconfig with "talosctl -n NODE config new FILE --roles os:admin" and pass it with --talosconfig`)
 	}
 	return nil
 }

@@ -2,7 +2,6 @@ package monitorcmd
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"strings"
@@ -30,11 +29,11 @@ type notifyOptions struct {
 }
 
 func (o *notifyOptions) register(fs *pflag.FlagSet) {
-	fs.StringArrayVar(&o.URLs, "notify", nil, "service that gets a message when the VIP is gone and when it is back, such as ntfy://HOST/TOPIC; can be repeated (default $VIPCTL_NOTIFY)")
-	fs.StringVar(&o.File, "notify-file", "", "file with a URL for --notify on each line")
-	fs.DurationVar(&o.After, "notify-after", 5*time.Second, "how long the VIP must be gone for a message")
-	fs.BoolVar(&o.Test, "notify-test", false, "send a test message now and show which services accept it")
-	fs.StringVar(&o.Heartbeat, "heartbeat", "", "URL to call every 30s while the cluster can be seen (default $VIPCTL_HEARTBEAT)")
+	fs.StringArrayVar(&o.URLs, "notify", nil, "URL to notify when the VIP goes down and recovers, such as ntfy://HOST/TOPIC (repeatable, default $VIPCTL_NOTIFY)")
+	fs.StringVar(&o.File, "notify-file", "", "file with one notification URL per line")
+	fs.DurationVar(&o.After, "notify-after", 5*time.Second, "minimum downtime before a notification is sent")
+	fs.BoolVar(&o.Test, "notify-test", false, "send a test notification to each service and exit")
+	fs.StringVar(&o.Heartbeat, "heartbeat", "", "URL to call every 30s while the monitor can query all clusters (default $VIPCTL_HEARTBEAT)")
 }
 
 // complete parses all URLs, so that mistakes show before the monitor starts.
@@ -43,7 +42,7 @@ func (o *notifyOptions) complete(fs *pflag.FlagSet) error {
 		return err
 	}
 	if o.After < 0 {
-		return cli.WithHint(cli.Usagef("--notify-after: %s is negative", o.After), "such as --notify-after 30s")
+		return cli.WithHint(cli.Usagef("--notify-after must not be negative, got %s", text.Setting(o.After)), "use a duration such as --notify-after 30s")
 	}
 	for _, raw := range o.URLs {
 		if err := o.add("--notify", raw); err != nil {
@@ -53,7 +52,7 @@ func (o *notifyOptions) complete(fs *pflag.FlagSet) error {
 	if o.File != "" {
 		lines, err := userfile.Read(o.File, 1<<20)
 		if err != nil {
-			return cli.WithHint(&cli.UsageError{Err: fmt.Errorf("--notify-file: %w", err)}, "name a file with a URL on each line")
+			return cli.WithHint(&cli.UsageError{Err: fmt.Errorf("--notify-file: %w", err)}, "specify a file with one URL per line")
 		}
 		if err := o.addAll(o.File, string(text.UTF8(lines))); err != nil {
 			return err
@@ -111,10 +110,10 @@ func usage(from string, err error) error {
 func testServices(ctx context.Context, f *factory.Factory, opts *monitorOptions) error {
 	services, cluster := opts.Notify.services, opts.ClusterName
 	if len(services) == 0 {
-		return cli.WithHint(cli.Usagef("--notify-test: there is no service to test"), "name one with --notify URL, --notify-file FILE or VIPCTL_NOTIFY")
+		return cli.WithHint(cli.Usagef("--notify-test requires a notification URL"), "specify one with --notify URL, --notify-file FILE or VIPCTL_NOTIFY")
 	}
 	if f.Flags.Output != "table" {
-		return cli.WithHint(cli.Usagef("--notify-test prints text only"), "leave out --output; the exit code is 0 if every service has accepted the message")
+		return cli.WithHint(cli.Usagef("--notify-test does not support --output"), "omit --output and check the exit code, which is 0 if all notifications were delivered")
 	}
 	if cluster == "" && !f.Flags.SeveralContexts() {
 		if cfg, err := f.Talosconfig(); err == nil { // the services can be tested without one
@@ -124,20 +123,20 @@ func testServices(ctx context.Context, f *factory.Factory, opts *monitorOptions)
 	refused := 0
 	for _, s := range services {
 		within, cancel := context.WithTimeout(ctx, 70*time.Second) // longer than Send takes, except with a mail server
-		err := s.Send(within, notify.Named(cluster, "This is a test of vipctl monitor."))
+		err := s.Send(within, notify.Named(cluster, "This is a test notification from vipctl monitor."))
 		cancel()
 		if ctx.Err() != nil {
 			return cli.Exit(cli.ExitInterrupted)
 		}
-		answer := "accepted"
+		answer := "delivered"
 		if err != nil {
 			refused++
-			answer = "not accepted: " + err.Error()
+			answer = "failed: " + err.Error()
 		}
 		_, _ = fmt.Fprintln(f.Streams.Out, text.Printable(s.Name+": "+answer))
 	}
 	if refused > 0 {
-		return errors.New(text.Count(refused, "service has", "services have") + " not accepted the message")
+		return fmt.Errorf("failed to deliver the test notification to %s", text.Count(refused, "service", "services"))
 	}
 	return nil
 }

@@ -60,7 +60,7 @@ func watchAll(ctx context.Context, clusters []watch.Cluster, rec *recorder, list
 		if opts.WebConfig != "" {
 			scheme = "https"
 		}
-		rec.streams.Errorf("%s://%s shows it", scheme, listener.Addr())
+		rec.streams.Errorf("Serving on %s://%s", scheme, listener.Addr())
 		running.Go(func() {
 			if err := site.Serve(watching, listener, opts.WebConfig); err != nil {
 				end(err)
@@ -114,7 +114,7 @@ func openRecorder(f *factory.Factory, opts *monitorOptions, format string, keep 
 	r := &recorder{streams: f.Streams, contexts: f.Flags.SeveralContexts() || opts.ClusterName != "", keepFor: keep, left: map[string][]monitor.Event{}, kept: had.Entries, ranAt: time.Now()}
 	if r.journal, err = journal.Open[monitor.Event](dir, journalHeader); err != nil {
 		if errors.Is(err, journal.ErrInUse) {
-			return nil, cli.WithHint(&cli.UsageError{Err: err}, "another monitor is running: give this one its own --state DIRECTORY")
+			return nil, cli.WithHint(&cli.UsageError{Err: err}, "another monitor is using this directory, so choose a different one with --state")
 		}
 		return nil, err
 	}
@@ -196,9 +196,9 @@ func (r *recorder) events() []monitor.Event {
 func (r *recorder) complain(err error) {
 	switch {
 	case err != nil && !r.failed:
-		r.streams.Errorf("warning: records cannot be saved now: %v", err)
+		r.streams.Errorf("warning: failed to save records (will retry): %v", err)
 	case err == nil && r.failed:
-		r.streams.Errorf("records are saved again")
+		r.streams.Errorf("Records are being saved again")
 	}
 	r.failed = err != nil
 }
@@ -264,7 +264,7 @@ func (r *recorder) noteTime() {
 // the machine slept. If the time of day is far ahead of that, or the second call came late, the monitor missed that time: a
 // gap. If it is far behind, the clock was set back, and a gap of no length marks where the new time begins. mu is held.
 func (r *recorder) noteJump(last, now time.Time, elapsed time.Duration) {
-	e := monitor.Event{Type: monitor.Gap, At: now, StartedAt: &last, Seconds: new(now.Sub(last).Seconds()), Reason: "this machine slept or hung, or its clock was set"}
+	e := monitor.Event{Type: monitor.Gap, At: now, StartedAt: &last, Seconds: new(now.Sub(last).Seconds()), Reason: "this machine was suspended or stalled, or its clock changed"}
 	switch {
 	case now.Sub(last) > 2*markEvery:
 		r.add(e)

@@ -17,9 +17,12 @@ func newMonitorReportCommand(f *factory.Factory, opts *monitorOptions) *cobra.Co
 	var since string
 	cmd := &cobra.Command{
 		Use:   "report",
-		Short: "Show how often the VIP was gone, for how long and why",
-		Long: `report shows what a monitor on this machine has recorded, even while it is running.
-Availability is the part of the watched time in which the VIP answered; gaps do not count.`,
+		Short: "Show VIP availability and recorded outages",
+		Long: `Show the outages that "vipctl monitor" recorded on this machine, with their
+downtime and cause. The monitor does not need to be stopped.
+
+Availability is the percentage of monitored time in which the VIP was reachable.
+Gaps in monitoring are excluded.`,
 		Example: `  vipctl monitor report
   vipctl monitor report --since 7d
   vipctl monitor report -o json | jq '.vips[].outages[]'`,
@@ -31,7 +34,7 @@ Availability is the part of the watched time in which the VIP answered; gaps do 
 			}
 			had, err := readRecord(f, opts.directory())
 			if errors.Is(err, fs.ErrNotExist) {
-				return cli.WithHint(cli.Usagef("nothing is recorded in %s", opts.directory()), "run vipctl monitor, or name its directory with --state")
+				return cli.WithHint(cli.Usagef("no monitor records found in %s", opts.directory()), `run "vipctl monitor" first, or specify its directory with --state`)
 			}
 			if err != nil {
 				return err
@@ -39,13 +42,13 @@ Availability is the part of the watched time in which the VIP answered; gaps do 
 			events, mark, now := had.Entries, had.Mark, monitor.Now(had.Entries, time.Now())
 			to := now
 			if !mark.IsZero() && to.Sub(mark) > 2*markEvery {
-				f.Streams.Errorf("warning: no monitor is running; the last one ended on %s", mark.Local().Format(time.DateTime))
+				f.Streams.Errorf("warning: no monitor has been running since %s", mark.Local().Format(time.DateTime))
 				to = mark
 			}
 			from := now.Add(-age)
 			return f.Write(report.NewMonitorReport(monitor.Records(events, from, to), from, to))
 		},
 	}
-	cmd.Flags().StringVar(&since, "since", "30d", "how far to look back, such as 30d or 12h")
+	cmd.Flags().StringVar(&since, "since", "30d", "period to report on, such as 30d or 12h")
 	return cmd
 }
