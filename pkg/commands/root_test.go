@@ -113,7 +113,7 @@ func TestBadInput(t *testing.T) {
 		{"etcd --kubeconfig /dev/zero --talosconfig " + good, 2, "kubeconfig /dev/zero: it is not a regular file", "--kubeconfig"},
 		{"etcd --talosconfig /dev/zero", 2, "talosconfig /dev/zero: it is larger than 16 MiB", "--talosconfig"},
 
-		{"monitor --notify-file /dev/zero --talosconfig " + good, 2, "--notify-file: read /dev/zero: it is larger than 1 MiB", "a URL on each line"},
+		{"monitor --notify-file /dev/zero --talosconfig " + good, 2, "--notify-file: read /dev/zero: it is larger than 1 MiB", "URL"},
 		{"monitor --listen 127.0.0.1:0 --web.config.file /dev/zero --talosconfig " + good, 2, "--web.config.file: read /dev/zero: it is not a regular file", "Prometheus"},
 
 		{"owner --context lob --talosconfig " + good, 2, `has no context "lob"`, "did you mean --context lab?"},

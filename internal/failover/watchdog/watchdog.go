@@ -1,4 +1,4 @@
-// Package watchdog moves the VIPs of a cluster away from nodes that do not serve them, within a second. Package failover
+// Package watchdog moves the VIPs of a cluster away from nodes that do not serve them. Package failover
 // decides what to do. This one asks the nodes, and does it.
 package watchdog
 

@@ -97,9 +97,9 @@ func TestNotifyTest(t *testing.T) {
 		messages  int
 		want      string
 	}{
-		{"--notify " + url, "", 0, 1, ": accepted"},
-		{"--notify-file " + file, url, 0, 2, ": accepted"},
-		{"", url + "/a " + url + "/b\n", 0, 2, ": accepted"},
+		{"--notify " + url, "", 0, 1, ": delivered"},
+		{"--notify-file " + file, url, 0, 2, ": delivered"},
+		{"", url + "/a " + url + "/b\n", 0, 2, ": delivered"},
 		{"--notify " + url + " --notify " + url + "/refused-hunter2", "", 1, 1, ": failed: "},
 		{"--notify " + url + "/moved", "", 1, 0, "301 Moved Permanently"},
 		{"", "", 2, 0, "--notify URL"},
