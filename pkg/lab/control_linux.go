@@ -29,19 +29,19 @@ type control struct {
 func newControl() (*control, *os.File, error) {
 	fds, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
-		return nil, nil, fmt.Errorf("making the socket to a machine: %w", err)
+		return nil, nil, fmt.Errorf("failed to create the node's control socket: %w", err)
 	}
 	theirs, ours := os.NewFile(uintptr(fds[0]), "control"), os.NewFile(uintptr(fds[1]), "control")
 	defer func() { _ = ours.Close() }()
 	socket, err := net.FileConn(ours)
 	if err != nil {
 		_ = theirs.Close()
-		return nil, nil, fmt.Errorf("making the socket to a machine: %w", err)
+		return nil, nil, fmt.Errorf("failed to create the node's control socket: %w", err)
 	}
 	return &control{socket: socket, in: bufio.NewReader(socket)}, theirs, nil
 }
 
-var errMachineGone = errors.New("the machine is gone")
+var errMachineGone = errors.New("the node process has exited")
 
 // orderTime limits how long a machine can take to answer an order.
 const orderTime = 10 * time.Second
@@ -69,7 +69,7 @@ func (c *control) order(o node.Order) error {
 		}
 	}
 	if errors.Is(err, os.ErrDeadlineExceeded) {
-		return fmt.Errorf("the machine does not answer: %w", err)
+		return fmt.Errorf("no response from the node process: %w", err)
 	}
 	return errMachineGone
 }
@@ -87,7 +87,7 @@ func (m *machine) order(ctx context.Context, o node.Order) error {
 		m.mu.Unlock()
 		switch {
 		case frozen:
-			return withHint(fmt.Errorf("%s is frozen", m.place.Name), "`vipctl lab fault undo freeze %s` thaws it", m.place.Name)
+			return withHint(fmt.Errorf("%s is frozen", m.place.Name), "run \"vipctl lab fault undo freeze %s\" to unfreeze the node", m.place.Name)
 		case now != nil && now != ended:
 			if err := now.control.order(o); !errors.Is(err, errMachineGone) {
 				return err
@@ -103,5 +103,5 @@ func (m *machine) order(ctx context.Context, o node.Order) error {
 
 // errOff is the error for operations that require the machine to be on.
 func (m *machine) errOff() error {
-	return withHint(fmt.Errorf("%s is off", m.place.Name), "`vipctl lab fault undo power-off %s` switches it on", m.place.Name)
+	return withHint(fmt.Errorf("%s is powered off", m.place.Name), "run \"vipctl lab fault undo power-off %s\" to power on the node", m.place.Name)
 }

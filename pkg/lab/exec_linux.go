@@ -32,7 +32,7 @@ type workstation struct {
 // session of its own.
 func (w *workstation) start(c Command, stdio []*os.File) (*exec.Cmd, error) {
 	if len(c.Args) == 0 || len(stdio) != 3 {
-		return nil, errors.New("a command needs a name and three standard streams")
+		return nil, errors.New("a command name, stdin, stdout and stderr are required")
 	}
 	env := w.environment(c.Env)
 	path, err := lookPath(c.Args[0], c.Dir, valueOf(env, "PATH"))

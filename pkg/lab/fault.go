@@ -73,7 +73,7 @@ const (
 )
 
 // afterHelp describes the argument "after" of the faults api-hang, api-garbage and api-drip.
-const afterHelp = "accept (default) or handshake: only once TLS is established"
+const afterHelp = "connection stage after which the fault starts: accept (default) or handshake (TLS)"
 
 // Defaults of the faults delay and loss.
 const (
@@ -96,80 +96,80 @@ const (
 
 // Faults lists every fault, in the order in which they are shown.
 func Faults() []Fault { //nolint:funlen // a table
-	const direction = "which frames of the node: in, out or both (default: both)"
-	vip := map[string]string{flagVIP: "the VIP (default: the lab's first)"}
+	const direction = "direction of the affected traffic: in, out or both (default: both)"
+	vip := map[string]string{flagVIP: "VIP to use (default: the first VIP)"}
 	return []Fault{
-		{Name: faultPowerOff, Scope: ScopePower, What: "cut the node's power; undo switches it on again",
-			Flags: map[string]string{flagClock: "by how much its clock is ahead when it boots, such as 90s; -1h for behind"}},
-		{Name: faultFreeze, Scope: ScopePower, What: "stop every process of the node, and drop its frames"},
-		{Name: faultPartition, Scope: ScopeSwitch, What: "drop every frame between the node and others",
-			Flags: map[string]string{FlagFrom: "the other hosts, separated by commas (default: all)", flagDirection: direction}},
-		{Name: faultLinkDown, Scope: ScopeSwitch, What: "unplug the node's cable: its link has no carrier"},
-		{Name: faultDelay, Scope: ScopeSwitch, What: "delay the node's frames",
-			Flags: map[string]string{flagDelay: "how long (default: " + defaultDelay + ")",
-				flagJitter: "up to how much longer (default: 0s)", flagDirection: direction}},
-		{Name: faultLoss, Scope: ScopeSwitch, What: "lose some of the node's frames",
-			Flags: map[string]string{flagPercent: "how many, in percent (default: " + defaultPercent + ")", flagDirection: direction}},
-		{Name: faultLoseGARP, Scope: ScopeSwitch, Target: TargetNodeAll, What: "drop the gratuitous ARPs for a VIP, of one node or of all",
-			Flags: map[string]string{flagVIP: "for which VIP (default: all)"}},
-		{Name: faultSecurity, Scope: ScopeSwitch, What: "drop what the node sends from a VIP, as port security on a switch does",
-			Flags: map[string]string{flagVIP: "from which VIP (default: all)"}},
-		{Name: faultForeignHost, Scope: ScopeNetwork, Target: TargetNone, What: "add a host that has the VIP's address but is not a node",
-			Flags: map[string]string{flagVIP: "which VIP (default: the first)", flagAnnounce: "whether it sends a gratuitous ARP: true or false (default: false)"}},
-		{Name: "apiserver-kill", Scope: ScopeNode, What: "kill the kube-apiserver and keep it from coming back",
-			Flags: map[string]string{"once": "let it come back after 1s", flagMemory: "as the kernel does for lack of memory"}},
-		{Name: "agent-kill", Scope: ScopeNode, What: "kill vipctl's agent and keep it from coming back",
-			Flags: map[string]string{"once": "let it come back after 1s"}},
-		{Name: "leftover-vip", Scope: ScopeNode, What: "put the VIP on the node although it is not the owner", Flags: vip},
-		{Name: "etcd-kill", Scope: ScopeNode, What: "kill etcd; the node starts it again after 5s",
-			Flags: map[string]string{"hold": "keep it down until undo", flagDiskFull: "let it first log that its disk is full",
-				flagExpired: "only restart it, with a certificate for its peers that has expired; undo renews that"}},
-		{Name: "etcd-nospace", Scope: ScopeNode, Lasting: true, What: "raise the alarm that the node's etcd is out of disk space: no write to the cluster succeeds"},
-		{Name: "slow-disk", Scope: ScopeNode, What: "imitate a slow disk by stopping etcd repeatedly for a moment",
-			Flags: map[string]string{"pause": "how long it is stopped (default: 200ms)", "every": "how often (default: 1s)"}},
-		{Name: "learner", Scope: ScopeNode, Lasting: true, What: "add a learner to etcd's members that never starts"},
+		{Name: faultPowerOff, Scope: ScopePower, What: "cut power to the node (undo powers it on again)",
+			Flags: map[string]string{flagClock: "clock offset at the next boot, such as 90s (ahead) or -1h (behind)"}},
+		{Name: faultFreeze, Scope: ScopePower, What: "pause all processes on the node and drop its network traffic"},
+		{Name: faultPartition, Scope: ScopeSwitch, What: "drop all traffic between the node and other hosts",
+			Flags: map[string]string{FlagFrom: "comma-separated list of hosts to isolate the node from (default: all)", flagDirection: direction}},
+		{Name: faultLinkDown, Scope: ScopeSwitch, What: "unplug the node's network cable, so that its interface loses carrier"},
+		{Name: faultDelay, Scope: ScopeSwitch, What: "add latency to the node's network traffic",
+			Flags: map[string]string{flagDelay: "latency to add (default: " + defaultDelay + ")",
+				flagJitter: "maximum random latency added on top of --delay (default: 0s)", flagDirection: direction}},
+		{Name: faultLoss, Scope: ScopeSwitch, What: "drop a percentage of the node's packets",
+			Flags: map[string]string{flagPercent: "percentage of packets to drop (default: " + defaultPercent + ")", flagDirection: direction}},
+		{Name: faultLoseGARP, Scope: ScopeSwitch, Target: TargetNodeAll, What: "drop gratuitous ARP packets for a VIP, from one node or from all nodes",
+			Flags: map[string]string{flagVIP: "VIP whose gratuitous ARP packets are dropped (default: all)"}},
+		{Name: faultSecurity, Scope: ScopeSwitch, What: "simulate switch port security by dropping the node's packets that have a VIP as source address",
+			Flags: map[string]string{flagVIP: "VIP to block as a source address (default: all)"}},
+		{Name: faultForeignHost, Scope: ScopeNetwork, Target: TargetNone, What: "add a host outside the cluster that uses the VIP address",
+			Flags: map[string]string{flagVIP: vip[flagVIP], flagAnnounce: "send a gratuitous ARP from the added host (default: false)"}},
+		{Name: "apiserver-kill", Scope: ScopeNode, What: "kill the kube-apiserver and prevent it from restarting",
+			Flags: map[string]string{"once": "allow the process to restart after 1s", flagMemory: "simulate an out-of-memory (OOM) kill"}},
+		{Name: "agent-kill", Scope: ScopeNode, What: "kill the vipctl agent and prevent it from restarting",
+			Flags: map[string]string{"once": "allow the process to restart after 1s"}},
+		{Name: "leftover-vip", Scope: ScopeNode, What: "leave a stale VIP address on a node that is not the owner", Flags: vip},
+		{Name: "etcd-kill", Scope: ScopeNode, What: "kill etcd (the node restarts it after 5s)",
+			Flags: map[string]string{"hold": "keep etcd stopped until the fault is undone", flagDiskFull: "make etcd log a disk full error before it exits",
+				flagExpired: "restart etcd with an expired peer certificate (undo renews the certificate)"}},
+		{Name: "etcd-nospace", Scope: ScopeNode, Lasting: true, What: "raise a NOSPACE alarm on the node's etcd member, which blocks all writes to etcd"},
+		{Name: "slow-disk", Scope: ScopeNode, What: "simulate a slow disk by pausing etcd at regular intervals",
+			Flags: map[string]string{"pause": "duration of each pause (default: 200ms)", "every": "interval between pauses (default: 1s)"}},
+		{Name: "learner", Scope: ScopeNode, Lasting: true, What: "add an etcd learner that never starts"},
 		{Name: "learner-stuck", Scope: ScopeNode, Lasting: true, Reset: true,
-			What: "make the node's member a learner that gets nothing from the leader: its log stands still, and no other node can join"},
+			What: "turn the node's etcd member into a learner that never catches up, which prevents other nodes from joining"},
 		{Name: "member-removed", Scope: ScopeNode, Lasting: true, Reset: true,
-			What: "remove the node's etcd member from the cluster; undo lets it join with an empty disk"},
+			What: "remove the node's etcd member from the cluster (undo rejoins it with an empty data directory)"},
 		{Name: "own-etcd", Scope: ScopeNode, Lasting: true, Reset: true,
-			What: "give the node an etcd cluster of its own, in which it elects itself, as a second bootstrap does"},
-		{Name: "etcd-peer-address", Scope: ScopeNode, What: "let etcd look for the node's member at an address that no node has, until undone or the next boot",
-			Flags: map[string]string{"address": "which address (default: an unused one)"}},
-		{Name: "apiserver-hang", Scope: ScopeNode, What: "let the kube-apiserver accept connections and never answer"},
-		{Name: "apiserver-unready", Scope: ScopeNode, Lasting: true, What: "let the kube-apiserver answer /readyz with 500, and everything else as usual"},
-		{Name: "apiserver-absent", Scope: ScopeNode, What: "remove the static pod of the kube-apiserver"},
-		{Name: "kubelet-stop", Scope: ScopeNode, What: "let the kubelet crash and stay down"},
-		{Name: "split-brain", Scope: ScopeNode, What: "let the node have and announce the VIP as if it owned it", Flags: vip},
-		{Name: "static-vip", Scope: ScopeNode, What: "make the VIP a static address in the node's machine configuration", Flags: vip},
-		{Name: "node-ip-vip", Scope: ScopeNode, What: "let the kubelet use the VIP as the node's address", Flags: vip},
-		{Name: "etcd-peer-vip", Scope: ScopeNode, Lasting: true, What: "let the node's etcd advertise the VIP to its peers as well", Flags: vip},
-		{Name: "ghost", Scope: ScopeNode, What: "leave a ghost key of the node in the election: a failover waits for its lease",
-			Flags: map[string]string{flagVIP: vip[flagVIP], "hostname": "the host name in the key (default: the node's)"}},
-		{Name: "duplicate-hostname", Scope: ScopeNode, What: "give the node the host name of another",
-			Flags: map[string]string{"as": "the other node (default: the first other one)"}},
-		{Name: "rename", Scope: ScopeNode, What: "change the node's host name; its etcd keeps the old one until it is restarted",
-			Flags: map[string]string{"to": "the new host name (default: the node's with -renamed)"}},
-		{Name: "new-address", Scope: ScopeNode, What: "give the node another address, 150 above its own, as DHCP can, until undone or the next boot"},
-		{Name: "api-hang", Scope: ScopeNode, What: "let the Talos API accept connections and never answer",
+			What: "simulate a second bootstrap: the node forms a separate etcd cluster and elects itself VIP owner"},
+		{Name: "etcd-peer-address", Scope: ScopeNode, What: "point the peer URL of the node's etcd member at an unused address until undo or the next boot",
+			Flags: map[string]string{"address": "IP address for the peer URL (default: an unused address)"}},
+		{Name: "apiserver-hang", Scope: ScopeNode, What: "make the kube-apiserver accept connections but never respond"},
+		{Name: "apiserver-unready", Scope: ScopeNode, Lasting: true, What: "make the kube-apiserver return HTTP 500 for /readyz while serving other requests normally"},
+		{Name: "apiserver-absent", Scope: ScopeNode, What: "remove the kube-apiserver static pod"},
+		{Name: "kubelet-stop", Scope: ScopeNode, What: "crash the kubelet and prevent it from restarting"},
+		{Name: "split-brain", Scope: ScopeNode, What: "make the node add and announce the VIP without winning the election", Flags: vip},
+		{Name: "static-vip", Scope: ScopeNode, What: "add the VIP as a static address in the node's machine configuration", Flags: vip},
+		{Name: "node-ip-vip", Scope: ScopeNode, What: "make the kubelet use the VIP as its node IP", Flags: vip},
+		{Name: "etcd-peer-vip", Scope: ScopeNode, Lasting: true, What: "add the VIP to the advertised peer URLs of the node's etcd member", Flags: vip},
+		{Name: "ghost", Scope: ScopeNode, What: "leave a stale key for the node in the VIP election, which delays failover until its lease expires",
+			Flags: map[string]string{flagVIP: vip[flagVIP], "hostname": "hostname to store in the key (default: the node's hostname)"}},
+		{Name: "duplicate-hostname", Scope: ScopeNode, What: "give the node the same hostname as another node",
+			Flags: map[string]string{"as": "node whose hostname is copied (default: the first other node)"}},
+		{Name: "rename", Scope: ScopeNode, What: "change the node's hostname (its etcd member keeps the old name until etcd restarts)",
+			Flags: map[string]string{"to": "new hostname (default: the current hostname with the suffix -renamed)"}},
+		{Name: "new-address", Scope: ScopeNode, What: "simulate a DHCP address change by adding 150 to the node's IP address until undo or the next boot"},
+		{Name: "api-hang", Scope: ScopeNode, What: "make the Talos API accept connections but never respond",
 			Flags: map[string]string{"after": afterHelp}},
-		{Name: "api-refuse", Scope: ScopeNode, What: "close the Talos API's port and reset its connections"},
-		{Name: "api-garbage", Scope: ScopeNode, What: "let the Talos API answer with random bytes",
+		{Name: "api-refuse", Scope: ScopeNode, What: "close the Talos API port and reset open connections"},
+		{Name: "api-garbage", Scope: ScopeNode, What: "make the Talos API respond with random bytes",
 			Flags: map[string]string{"after": afterHelp}},
-		{Name: "api-drip", Scope: ScopeNode, What: "let the Talos API send four bytes a second",
+		{Name: "api-drip", Scope: ScopeNode, What: "throttle the Talos API to four bytes per second",
 			Flags: map[string]string{"after": afterHelp}},
-		{Name: "api-oversize", Scope: ScopeNode, What: "make each answer of the Talos API 40 MiB long"},
-		{Name: "api-expired-cert", Scope: ScopeNode, What: "let the Talos API show a certificate that expired a day ago"},
-		{Name: "api-foreign-cert", Scope: ScopeNode, What: "let the Talos API show a certificate of another cluster"},
-		{Name: "api-wrong-name", Scope: ScopeNode, What: "let the Talos API show a certificate that does not name the node"},
-		{Name: "clock-skew", Scope: ScopeNode, What: "set the node's clock wrong, until undone or the next boot",
-			Flags: map[string]string{"offset": "by how much it is ahead, such as 90s; -90s for behind"}, Needs: []string{"offset"}},
+		{Name: "api-oversize", Scope: ScopeNode, What: "pad every Talos API response to 40 MiB"},
+		{Name: "api-expired-cert", Scope: ScopeNode, What: "make the Talos API present a certificate that expired a day ago"},
+		{Name: "api-foreign-cert", Scope: ScopeNode, What: "make the Talos API present a certificate from another cluster"},
+		{Name: "api-wrong-name", Scope: ScopeNode, What: "make the Talos API present a certificate that is not valid for the node's name or address"},
+		{Name: "clock-skew", Scope: ScopeNode, What: "skew the node's clock until undo or the next boot",
+			Flags: map[string]string{"offset": "the clock offset, such as 90s (ahead) or -90s (behind)"}, Needs: []string{"offset"}},
 		{Name: "no-time-server", Scope: ScopeNode, Lasting: true,
-			What: "let the node lose its time servers: its next boot waits for them, without etcd and kubelet"},
+			What: "make the node's time servers unreachable, so that etcd and the kubelet do not start after the next boot"},
 		{Name: "wrong-link", Scope: ScopeNode, Lasting: true,
-			What: "reboot the node with its VIPs configured on a link that does not exist; undo reboots it again"},
+			What: "reboot the node with its VIPs configured on a nonexistent interface (undo reboots it again)"},
 		{Name: "maintenance", Scope: ScopeNode, Lasting: true,
-			What: "reboot the node into maintenance mode; undo restores its configuration and reboots"},
+			What: "reboot the node into maintenance mode (undo restores its configuration and reboots it)"},
 	}
 }
 
@@ -209,21 +209,21 @@ func checkOffset(v string) error { _, err := time.ParseDuration(v); return err }
 
 func checkStage(v string) error {
 	if v != "accept" && v != "handshake" {
-		return errors.New("stages are accept and handshake")
+		return errors.New("must be accept or handshake")
 	}
 	return nil
 }
 
 func checkHosts(v string) error {
 	if slices.Contains(strings.Split(v, ","), "") {
-		return errors.New("hosts are separated by single commas")
+		return errors.New("the host list must not contain empty entries")
 	}
 	return nil
 }
 
 func checkDirection(v string) error {
 	if v != "in" && v != "out" && v != "both" {
-		return errors.New("directions are in, out and both")
+		return errors.New("must be in, out or both")
 	}
 	return nil
 }
@@ -234,7 +234,7 @@ const maxDelay = time.Minute
 func checkDelay(v string) error {
 	d, err := time.ParseDuration(v)
 	if err == nil && (d < 0 || d > maxDelay) {
-		err = fmt.Errorf("delays are from 0s to %v", maxDelay)
+		err = fmt.Errorf("must be between 0s and %gs", maxDelay.Seconds())
 	}
 	return err
 }
@@ -242,7 +242,7 @@ func checkDelay(v string) error {
 func checkPercent(v string) error {
 	n, err := strconv.ParseFloat(v, 64)
 	if err == nil && !(n > 0 && n <= 100) { // refuses NaN, too
-		err = errors.New("losses are more than 0 and at most 100")
+		err = errors.New("must be greater than 0 and at most 100")
 	}
 	return err
 }
@@ -310,7 +310,7 @@ func withHint(err error, format string, args ...any) error {
 }
 
 // listHint is the advice for an unknown fault or a wrong argument.
-const listHint = "`vipctl lab fault list` shows the faults and their arguments"
+const listHint = `run "vipctl lab fault list" to list the faults and their flags`
 
 // CheckFault returns a UsageError with a hint if the request is invalid for every lab. It does not check
 // whether the node and the VIP exist, which depends on the lab.
@@ -321,7 +321,7 @@ func CheckFault(req FaultRequest) error {
 	}
 	for _, name := range slices.Sorted(maps.Keys(req.Args)) {
 		if _, ok := f.Flags[name]; !ok {
-			return withHint(usagef("the fault %s takes no --%s", f.Name, name), listHint)
+			return withHint(usagef("fault %s does not accept --%s", f.Name, name), listHint)
 		}
 		if check := checks()[name]; check != nil {
 			if err := check(req.Args[name]); err != nil {
@@ -331,14 +331,14 @@ func CheckFault(req FaultRequest) error {
 	}
 	for _, name := range f.Needs {
 		if req.Args[name] == "" {
-			return withHint(usagef("the fault %s needs --%s", f.Name, name), "--%s is %s", name, f.Flags[name])
+			return withHint(usagef("fault %s requires --%s", f.Name, name), "set --%s to %s", name, f.Flags[name])
 		}
 	}
 	switch {
 	case f.Target == TargetNode && req.Node == "":
-		return withHint(usagef("the fault %s needs a node", f.Name), "name a node, or %s: `vipctl lab fault inject %s %s`", Owner, f.Name, Owner)
+		return withHint(usagef("fault %s requires a node", f.Name), `specify a node name or %q, as in "vipctl lab fault inject %s %s"`, Owner, f.Name, Owner)
 	case f.Target == TargetNone && req.Node != "":
-		return withHint(usagef("the fault %s affects the network and takes no node", f.Name), "`vipctl lab fault inject %s`", f.Name)
+		return withHint(usagef("fault %s applies to the whole network and does not accept a node", f.Name), `run "vipctl lab fault inject %s"`, f.Name)
 	}
 	return nil
 }
@@ -347,7 +347,7 @@ func CheckFault(req FaultRequest) error {
 func CheckUndo(req FaultRequest) error {
 	f, err := findFault(req.Fault)
 	if err == nil && f.Target == TargetNone && req.Node != "" {
-		err = withHint(usagef("the fault %s affects the network, not a node", f.Name), "`vipctl lab fault undo %s`", f.Name)
+		err = withHint(usagef("fault %s applies to the whole network and does not accept a node", f.Name), `run "vipctl lab fault undo %s"`, f.Name)
 	}
 	return err
 }
@@ -364,9 +364,9 @@ func findFault(name string) (Fault, error) {
 			near = append(near, f.Name)
 		}
 	}
-	err := usagef("there is no fault %q", name)
+	err := usagef("unknown fault %q", name)
 	if len(near) == 0 || plain(name) == "" {
 		return Fault{}, withHint(err, listHint)
 	}
-	return Fault{}, withHint(err, "did you mean %s? %s", strings.Join(near, " or "), listHint)
+	return Fault{}, withHint(err, "did you mean %s? Otherwise, %s", strings.Join(near, " or "), listHint)
 }

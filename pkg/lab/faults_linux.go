@@ -102,10 +102,10 @@ func (f *faults) inject(ctx context.Context, req FaultRequest) error {
 	}
 	if slices.ContainsFunc(f.list(), a.same) {
 		return withHint(fmt.Errorf("%s is already injected on %s", a.Fault, a.on()),
-			"`%s` undoes it", strings.TrimSpace("vipctl lab fault undo "+a.Fault+" "+a.Node))
+			`run "%s" to undo the fault`, strings.TrimSpace("vipctl lab fault undo "+a.Fault+" "+a.Node))
 	}
 	if err := f.set(ctx, a, true); err != nil {
-		return fmt.Errorf("injecting %s on %s: %w", a.Fault, a.on(), err)
+		return fmt.Errorf("failed to inject %s on %s: %w", a.Fault, a.on(), err)
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -158,7 +158,7 @@ func (f *faults) undo(ctx context.Context, req FaultRequest) error {
 
 func (f *faults) undoOne(ctx context.Context, a ActiveFault) error {
 	if err := f.set(ctx, a, false); err != nil {
-		return fmt.Errorf("undoing %s on %s: %w", a.Fault, a.on(), err)
+		return fmt.Errorf("failed to undo %s on %s: %w", a.Fault, a.on(), err)
 	}
 	f.remove(a.same)
 	return nil
@@ -182,14 +182,14 @@ func (f *faults) node(name string) (*machine, error) {
 	if name == Owner {
 		held := holders(f.log.Events(), f.spec.VIPs[0])
 		if len(held) != 1 {
-			return nil, withHint(fmt.Errorf("%s has %d owners", f.spec.VIPs[0], len(held)), "name one of %s", strings.Join(names, ", "))
+			return nil, withHint(fmt.Errorf("%s has %d owners", f.spec.VIPs[0], len(held)), "specify one of these nodes instead: %s", strings.Join(names, ", "))
 		}
 		name = held[0]
 	}
 	if m := f.machines[name]; m != nil {
 		return m, nil
 	}
-	return nil, withHint(usagef("there is no node %q", name), "nodes are %s", strings.Join(names, ", "))
+	return nil, withHint(usagef("unknown node %q", name), "available nodes: %s", strings.Join(names, ", "))
 }
 
 // find returns the active fault on that node. Without a node it returns the one on the network, or the only one
@@ -218,9 +218,9 @@ func (f *faults) find(fault, name string) (ActiveFault, error) {
 	}
 	switch {
 	case name != "" || len(on) == 0:
-		return a, withHint(fmt.Errorf("%s is not injected on %s", fault, a.on()), "`vipctl lab fault list` shows what is")
+		return a, withHint(fmt.Errorf("%s is not injected on %s", fault, a.on()), `run "vipctl lab fault list" to see the active faults`)
 	case len(on) > 1:
-		return a, withHint(fmt.Errorf("%s is injected on %d nodes", fault, len(on)), "name the node: `vipctl lab fault undo %s %s`", fault, on[0].Node)
+		return a, withHint(fmt.Errorf("%s is injected on %d nodes", fault, len(on)), `specify the node, as in "vipctl lab fault undo %s %s"`, fault, on[0].Node)
 	}
 	return on[0], nil
 }

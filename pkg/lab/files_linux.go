@@ -42,7 +42,7 @@ func (f files) node(name string) string {
 func (f files) write(s Spec, now time.Time) (password string, err error) {
 	cluster, err := pki.New(s.TalosVersion, now)
 	if err != nil {
-		return "", fmt.Errorf("making the cluster's secrets: %w", err)
+		return "", fmt.Errorf("failed to generate the cluster secrets: %w", err)
 	}
 	if err := cluster.WriteFile(f.secrets()); err != nil {
 		return "", err
@@ -52,11 +52,11 @@ func (f files) write(s Spec, now time.Time) (password string, err error) {
 	}
 	kubeconfig, err := cluster.Kubeconfig(s.Name, "https://"+net.JoinHostPort(cmp.Or(s.Endpoint, s.VIPs[0].String()), strconv.Itoa(int(s.APIServerPort))))
 	if err != nil {
-		return "", fmt.Errorf("making the kubeconfig: %w", err)
+		return "", fmt.Errorf("failed to generate the kubeconfig: %w", err)
 	}
 	config, err := yaml.Marshal(vipctlConfig(s, f.password()))
 	if err != nil {
-		return "", fmt.Errorf("making the vipctl configuration: %w", err)
+		return "", fmt.Errorf("failed to generate the vipctl configuration: %w", err)
 	}
 	password = rand.Text()
 	for path, data := range map[string][]byte{
@@ -82,7 +82,7 @@ func (f files) writeTalosconfigs(s Spec, cluster *pki.Cluster) error {
 		}
 		data, err := cluster.Talosconfig(s.Name, endpoints, nodes, role, certificateLife)
 		if err != nil {
-			return fmt.Errorf("making the talosconfig for %s: %w", role, err)
+			return fmt.Errorf("failed to generate the talosconfig for %s: %w", role, err)
 		}
 		if err := os.WriteFile(f.talosconfig()+suffix, data, 0o600); err != nil {
 			return err

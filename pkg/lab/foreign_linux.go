@@ -92,14 +92,14 @@ func takeVIP(ctx context.Context, vip netip.Addr, announce string) error {
 	announces, _ := strconv.ParseBool(announce)
 	switch {
 	case vip.Is6() && announces:
-		return usagef("--announce is for IPv4: a gratuitous ARP cannot be about %s", vip)
+		return usagef("--announce requires an IPv4 VIP, got %s", vip)
 	case vip.Is6():
 		// Configure turns off duplicate address detection, which would find the owner's address.
 		return netns.Configure(nodeLink, netip.PrefixFrom(vip, NetworkIPv6.Bits()))
 	}
 	kernel := operator.NewKernel(nodeLink, false)
 	if err := kernel.AddAddress(netip.PrefixFrom(vip, Network.Bits())); err != nil {
-		return fmt.Errorf("giving the foreign host %s: %w", vip, err)
+		return fmt.Errorf("failed to assign %s to the foreign host: %w", vip, err)
 	}
 	if announces {
 		return kernel.Announce(vip)
@@ -120,7 +120,7 @@ func awaitCarrier(ctx context.Context) error {
 			return nil
 		}
 		if !sleep(ctx, time.Millisecond) {
-			return errors.New("the link of the foreign host has no carrier")
+			return errors.New("the foreign host's interface has no carrier")
 		}
 	}
 }

@@ -19,19 +19,19 @@ var mountPoints = []string{"/media", "/mnt", "/srv", "/run", "/dev/shm"}
 // processes, and returns the directory for the lab's files.
 func prepareHost(avoid ...string) (dir string, err error) {
 	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, ""); err != nil {
-		return "", explain(fmt.Errorf("making the lab's mounts private: %w", err), sysctl)
+		return "", explain(fmt.Errorf("failed to make the lab's mounts private: %w", err), sysctl)
 	}
 	if err := unix.Mount("proc", "/proc", "proc", unix.MS_NOSUID|unix.MS_NODEV|unix.MS_NOEXEC, ""); err != nil {
-		return "", refusedProc(fmt.Errorf("mounting /proc: %w", err))
+		return "", refusedProc(fmt.Errorf("failed to mount /proc: %w", err))
 	}
 	if dir, err = pickMountPoint(avoid); err != nil {
 		return "", err
 	}
 	if err := unix.Mount("vipctl-lab", dir, "tmpfs", unix.MS_NOSUID|unix.MS_NODEV, "mode=0700"); err != nil {
-		return "", explain(fmt.Errorf("mounting a tmpfs over %s: %w", dir, err), sysctl)
+		return "", explain(fmt.Errorf("failed to mount a tmpfs over %s: %w", dir, err), sysctl)
 	}
 	if err := unix.Sethostname([]byte("workstation")); err != nil {
-		return "", fmt.Errorf("naming the workstation: %w", err)
+		return "", fmt.Errorf("failed to set the workstation's hostname: %w", err)
 	}
 	return dir, nil
 }
@@ -40,7 +40,7 @@ func prepareHost(avoid ...string) (dir string, err error) {
 // present one.
 func refusedProc(err error) error {
 	if errors.Is(err, unix.EPERM) {
-		return withHint(err, "containers cover parts of /proc, and then the kernel refuses to mount another: start the container with `--security-opt systempaths=unconfined` or `--privileged`")
+		return withHint(err, "if the lab runs in a container that masks parts of /proc, start the container with --security-opt systempaths=unconfined or --privileged")
 	}
 	return explain(err, sysctl)
 }
@@ -57,7 +57,7 @@ func pickMountPoint(avoid []string) (string, error) {
 			return dir, nil
 		}
 	}
-	return "", fmt.Errorf("the lab needs one of the directories %s to mount its files over", strings.Join(mountPoints, ", "))
+	return "", fmt.Errorf("no usable mount point for the lab's files (tried %s)", strings.Join(mountPoints, ", "))
 }
 
 func hides(dir string, paths []string) bool {
@@ -82,14 +82,14 @@ func installSelf(dir string) error {
 	}
 	exe, err := os.Executable()
 	if err != nil {
-		return fmt.Errorf("looking for this binary: %w", err)
+		return fmt.Errorf("failed to locate the vipctl binary: %w", err)
 	}
 	if unix.Mount(exe, path, "", unix.MS_BIND, "") == nil {
 		return nil
 	}
 	// The file has been removed already, but the kernel still has it.
 	if err := copyFile(path, "/proc/self/exe"); err != nil {
-		return fmt.Errorf("putting vipctl on the workstation's PATH: %w", err)
+		return fmt.Errorf("failed to add vipctl to the workstation's PATH: %w", err)
 	}
 	return nil
 }

@@ -89,7 +89,7 @@ func (l *Lab) Undo(ctx context.Context, r FaultRequest) error {
 // crash, "off", and "cycle" for off and on. It does not wait for the node to boot.
 func (l *Lab) Power(ctx context.Context, node, action string) error {
 	if _, ok := powerActions[action]; !ok {
-		return withHint(usagef("there is no power action %q", action), "actions are on, off, cycle")
+		return withHint(usagef("unknown power action %q", action), "specify on, off or cycle")
 	}
 	return l.request(ctx, request{Op: opPower, Node: node, Power: action}, ignore)
 }
@@ -170,7 +170,7 @@ func (l *Lab) Down(ctx context.Context) error {
 			return err
 		}
 		if killErr := killSupervisor(l.Name); killErr != nil {
-			return fmt.Errorf("taking down the lab %s: %w", l.Name, errors.Join(err, killErr))
+			return fmt.Errorf("failed to stop lab %s: %w", l.Name, errors.Join(err, killErr))
 		}
 	}
 	ctx, cancel = context.WithTimeout(context.WithoutCancel(ctx), downTime)
@@ -180,7 +180,7 @@ func (l *Lab) Down(ctx context.Context) error {
 			return nil
 		}
 		if !sleep(ctx, 5*time.Millisecond) {
-			return fmt.Errorf("the lab %s is still there after %v", l.Name, downTime)
+			return fmt.Errorf("lab %s did not stop within %v", l.Name, downTime)
 		}
 	}
 }
@@ -188,7 +188,7 @@ func (l *Lab) Down(ctx context.Context) error {
 func killSupervisor(name string) error {
 	pid, err := supervisorPID(name)
 	if err == nil && pid <= 0 {
-		err = errors.New("its supervisor is in another PID namespace")
+		err = errors.New("the lab supervisor runs in another PID namespace")
 	}
 	if err != nil {
 		return err

@@ -34,7 +34,7 @@ func TestExec(t *testing.T) {
 		"a signal's exit code":  {[]string{"sh", "-c", "kill -9 $$"}, "", 128 + 9},
 		"the lab's variables":   {[]string{"sh", "-c", "echo $VIPCTL_LAB_VIP $VIPCTL_LAB_NODES"}, "10.5.0.50 10.5.0.2,10.5.0.3,10.5.0.4\n", 0},
 		"readable files":        {[]string{"sh", "-c", "cat $TALOSCONFIG $TALOSCONFIG-reader $TALOSCONFIG-operator $KUBECONFIG $VIPCTL_CONFIG >/dev/null"}, "", 0},
-		"this binary as vipctl": {[]string{"vipctl", process.Command, "nonsense", "x"}, "error: \"nonsense\" with 1 arguments is not a process of the lab\n", 2},
+		"this binary as vipctl": {[]string{"vipctl", process.Command, "nonsense", "x"}, "error: invalid lab process \"nonsense\" with 1 arguments\n", 2},
 		"a missing program":     {[]string{"no-such-program"}, "error: no-such-program: executable file not found in $PATH\n", 127},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -376,7 +376,7 @@ func TestClientKilledWhileTheLabComesUp(t *testing.T) {
 func TestUpRefuses(t *testing.T) {
 	l := shared(t)
 	_, err := Up(t.Context(), testSpec(l.Name), Options{})
-	if err == nil || !strings.Contains(err.Error(), "is running already") || hintOf(err) == "" {
+	if err == nil || !strings.Contains(err.Error(), "already running") || hintOf(err) == "" {
 		t.Errorf("Up(the same name) = %v, hint %q; want that it is running, and a hint", err, hintOf(err))
 	}
 	bad := testSpec("bad")

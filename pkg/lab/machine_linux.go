@@ -69,7 +69,7 @@ type boot struct {
 // newMachine writes the node's configuration below dir and returns its machine, off.
 func newMachine(p place, cfg node.Config, dir string, bootTime time.Duration, c labParts) (*machine, error) {
 	if err := os.MkdirAll(cfg.Dir, 0o700); err != nil {
-		return nil, fmt.Errorf("making the disk of %s: %w", p.Name, err)
+		return nil, fmt.Errorf("failed to create the disk for %s: %w", p.Name, err)
 	}
 	path := filepath.Join(dir, "config.json")
 	if err := process.WriteConfig(process.Machine, path, cfg); err != nil {
@@ -218,7 +218,7 @@ func (m *machine) start() (*boot, error) {
 	cmd.SysProcAttr = namespaces(false)
 	if err := m.lab.reaper.start(cmd); err != nil {
 		_ = c.socket.Close()
-		return nil, fmt.Errorf("starting %s: %w", m.place.Name, err)
+		return nil, fmt.Errorf("failed to start %s: %w", m.place.Name, err)
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -241,11 +241,11 @@ func (s Spec) vipNote(vip netip.Addr) string {
 	}
 	switch {
 	case len(able) == 0:
-		return "no node can hold it: no control plane has it configured on an existing link"
+		return "no control plane node has this VIP configured on an existing interface"
 	case at < 0:
-		return "it is outside the lab's networks: only its owner can reach it"
+		return "this VIP is outside the lab's subnets, so only its owner can reach it"
 	case len(elsewhere) > 0:
-		return "it is unreachable on " + strings.Join(elsewhere, ", ") + ", on another segment"
+		return "this VIP is unreachable while a node on another network segment owns it: " + strings.Join(elsewhere, ", ")
 	}
 	return ""
 }

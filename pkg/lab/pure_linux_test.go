@@ -57,7 +57,7 @@ func TestReadiness(t *testing.T) {
 		{truth.Event{At: 2e9, Node: "cp-1", Kind: truth.Booted}, "cp-1 booted (2.0s)", false},
 		{truth.Event{At: 2e9, Node: "cp-1", Kind: truth.Booted}, "", false}, // a second boot is not reported
 		{truth.Event{At: 2e9, Node: "cp-1", Kind: truth.AddressAdded, Detail: "10.5.0.2/24"}, "", false},
-		{truth.Event{At: 3e9, Node: "cp-1", Kind: truth.AddressAdded, Detail: "10.5.0.50/32"}, "10.5.0.50 is held by cp-1 (3.0s)", true},
+		{truth.Event{At: 3e9, Node: "cp-1", Kind: truth.AddressAdded, Detail: "10.5.0.50/32"}, "10.5.0.50 is owned by cp-1 (3.0s)", true},
 	}
 	for _, s := range steps {
 		line, err := r.see(s.event, 0)

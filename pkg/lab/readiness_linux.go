@@ -54,14 +54,14 @@ func (r *readiness) see(e truth.Event, since time.Duration) (string, error) {
 			return fmt.Sprintf("%s booted (%.1fs)", e.Node, after), nil
 		case strings.HasSuffix(e.Detail, fmt.Sprintf(":%d", talosapi.Port)):
 			r.booting = slices.Delete(r.booting, i, i+1)
-			return fmt.Sprintf("%s answers (%.1fs)", e.Node, after), nil
+			return fmt.Sprintf("%s is up (%.1fs)", e.Node, after), nil
 		}
 	case truth.AddressAdded:
 		i := slices.IndexFunc(r.free, func(vip netip.Addr) bool { return e.Detail == prefixOf(vip) })
 		if i >= 0 {
 			vip := r.free[i]
 			r.free = slices.Delete(r.free, i, i+1)
-			return fmt.Sprintf("%s is held by %s (%.1fs)", vip, e.Node, after), nil
+			return fmt.Sprintf("%s is owned by %s (%.1fs)", vip, e.Node, after), nil
 		}
 	case truth.ProcessStarted:
 		if e.Detail == "agent" {
@@ -78,7 +78,7 @@ func (r *readiness) see(e truth.Event, since time.Duration) (string, error) {
 // crashError is a node that crashed before it had booted.
 type crashError struct{ node, detail string }
 
-func (e *crashError) Error() string { return e.node + " went off while it booted: " + e.detail }
+func (e *crashError) Error() string { return e.node + " powered off during boot: " + e.detail }
 
 // missing returns what the lab is still waiting for.
 func (r *readiness) missing() string {
@@ -87,7 +87,7 @@ func (r *readiness) missing() string {
 		parts = append(parts, n+" has not booted")
 	}
 	for _, n := range r.agents {
-		parts = append(parts, n+" has no agent")
+		parts = append(parts, n+" has not started its agent")
 	}
 	for _, vip := range r.free {
 		parts = append(parts, vip.String()+" has no owner")

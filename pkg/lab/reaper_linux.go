@@ -153,7 +153,7 @@ func signalMachine(pid int, sig unix.Signal, done func(state byte) bool) error {
 			return nil
 		}
 	}
-	return fmt.Errorf("processes of the machine do not react to %v", sig)
+	return fmt.Errorf("the node's processes did not respond to signal %q", sig)
 }
 
 func stopped(state byte) bool { return state == 'T' || state == 't' }

@@ -94,7 +94,7 @@ func (s *supervisor) do(ctx context.Context, c *conn, r request) error {
 		s.killAll()
 		return nil
 	default:
-		return fmt.Errorf("the lab does not support the request %q: was it started by another version of vipctl?", r.Op)
+		return fmt.Errorf("unsupported request %q: the lab may have been started by a different vipctl version", r.Op)
 	}
 }
 
@@ -102,7 +102,7 @@ func (s *supervisor) do(ctx context.Context, c *conn, r request) error {
 // the client is gone.
 func (s *supervisor) exec(c *conn, r request, stdio []*os.File) answer {
 	if r.Exec == nil {
-		return lastAnswer(errors.New("no command was given"))
+		return lastAnswer(errors.New("no command specified"))
 	}
 	cmd, err := s.workstation.start(*r.Exec, stdio)
 	if err != nil {

@@ -91,11 +91,11 @@ func listenSocket(name string) (*net.UnixListener, error) {
 	addr := &net.UnixAddr{Name: socketPrefix() + name, Net: "unix"}
 	l, err := net.ListenUnix("unix", addr)
 	if errors.Is(err, unix.EADDRINUSE) {
-		return nil, withHint(fmt.Errorf("a lab called %s is running already", name),
-			"take it down with `vipctl lab down --name %s`, or give this one another --name", name)
+		return nil, withHint(fmt.Errorf("lab %s is already running", name),
+			`stop it with "vipctl lab down --name %s", or choose a different --name`, name)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("opening the lab's socket: %w", err)
+		return nil, fmt.Errorf("failed to open the lab's control socket: %w", err)
 	}
 	return l, nil
 }
@@ -108,7 +108,7 @@ type conn struct {
 	pid int // of the supervisor, for a client
 }
 
-var errNoLab = errors.New("there is no such lab")
+var errNoLab = errors.New("lab not found")
 
 func dial(name string) (*conn, error) {
 	if err := checkName(name); err != nil {
@@ -116,11 +116,11 @@ func dial(name string) (*conn, error) {
 	}
 	c, err := net.DialUnix("unix", nil, &net.UnixAddr{Name: socketPrefix() + name, Net: "unix"})
 	if errors.Is(err, unix.ECONNREFUSED) {
-		return nil, withHint(fmt.Errorf("no lab called %s is running: %w", name, errNoLab),
-			"start one with `vipctl lab up --name %s`; `vipctl lab list` shows those that run", name)
+		return nil, withHint(fmt.Errorf("%w: %s", errNoLab, name),
+			`start it with "vipctl lab up --name %s", or run "vipctl lab list" to see the running labs`, name)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("connecting to the lab %s: %w", name, err)
+		return nil, fmt.Errorf("failed to connect to lab %s: %w", name, err)
 	}
 	pid, err := checkPeer(c)
 	if err != nil {
@@ -147,10 +147,10 @@ func checkPeer(c *net.UnixConn) (pid int, err error) {
 	if control := raw.Control(func(fd uintptr) {
 		cred, err = unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED)
 	}); control != nil || err != nil {
-		return 0, fmt.Errorf("identifying the other end of the lab's socket: %w", errors.Join(control, err))
+		return 0, fmt.Errorf("failed to read the peer credentials of the lab's control socket: %w", errors.Join(control, err))
 	}
 	if int(cred.Uid) != os.Geteuid() {
-		return 0, fmt.Errorf("the other end of the lab's socket belongs to user %d, not %d", cred.Uid, os.Geteuid())
+		return 0, fmt.Errorf("the peer on the lab's control socket has UID %d, expected %d", cred.Uid, os.Geteuid())
 	}
 	return int(cred.Pid), nil
 }
@@ -165,10 +165,10 @@ func (c *conn) send(r request, files ...*os.File) error {
 		rights = unix.UnixRights(fds...)
 	}
 	if _, _, err := c.WriteMsgUnix([]byte{0}, rights, nil); err != nil {
-		return fmt.Errorf("asking the lab: %w", err)
+		return fmt.Errorf("failed to send the request to the lab: %w", err)
 	}
 	if err := c.out.Encode(r); err != nil {
-		return fmt.Errorf("asking the lab: %w", err)
+		return fmt.Errorf("failed to send the request to the lab: %w", err)
 	}
 	return nil
 }
@@ -236,13 +236,13 @@ func (c *conn) each(f func(answer) error) error {
 }
 
 // errGone means that the lab ended before its last answer.
-var errGone = errors.New("the lab is gone")
+var errGone = errors.New("the lab has stopped")
 
 // List returns the names of this user's running labs, in no particular order.
 func List() ([]string, error) {
 	table, err := os.ReadFile("/proc/net/unix")
 	if err != nil {
-		return nil, fmt.Errorf("looking for labs: %w", err)
+		return nil, fmt.Errorf("failed to list labs: %w", err)
 	}
 	var names []string
 	for line := range strings.Lines(string(table)) {

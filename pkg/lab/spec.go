@@ -163,14 +163,14 @@ var (
 	linkPattern = pattern(`^[^\s/]{1,15}$`) // IFNAMSIZ is 16 with its zero
 )
 
-func pattern(text string) func() *regexp.Regexp {
-	return sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(text) })
+func pattern(expression string) func() *regexp.Regexp {
+	return sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(expression) })
 }
 
 // CheckName returns a UsageError if name is not a valid name of a lab.
 func CheckName(name string) error {
 	if err := checkName(name); err != nil {
-		return withHint(&UsageError{err.Error()}, "`vipctl lab list` shows the labs that run")
+		return withHint(&UsageError{err.Error()}, `run "vipctl lab list" to see the running labs`)
 	}
 	return nil
 }
@@ -180,7 +180,7 @@ func checkName(name string) error {
 	if namePattern().MatchString(name) {
 		return nil
 	}
-	return &SpecError{Field: "name", Msg: fmt.Sprintf("%q is not a lab name: up to 32 lower-case letters, digits and dashes", name)}
+	return &SpecError{Field: "name", Msg: fmt.Sprintf("%q is not a valid lab name: use up to 32 lowercase letters, digits and dashes", name)}
 }
 
 // Validate returns everything that is wrong with the Spec, as SpecErrors.
@@ -199,18 +199,18 @@ func (s Spec) Validate() error {
 	}
 	switch {
 	case !slices.Contains([]string{"", node.StyleLegacy, node.StyleDocuments}, s.ConfigStyle):
-		wrong("config-style", "%q is neither %s nor %s", s.ConfigStyle, node.StyleLegacy, node.StyleDocuments)
+		wrong("config-style", "%q is not supported: use %s or %s", s.ConfigStyle, node.StyleLegacy, node.StyleDocuments)
 	case s.ConfigStyle == node.StyleDocuments && !release.Has(node.Documents):
-		wrong("config-style", "Talos %s has no documents for VIPs; v1.12 and later do", s.TalosVersion)
+		wrong("config-style", "Talos %s does not support VIP configuration documents, which require v1.12 or later", s.TalosVersion)
 	}
 	if _, err := netip.ParseAddr(s.Endpoint); s.Endpoint != "" && err != nil && !hostPattern().MatchString(s.Endpoint) {
-		wrong("endpoint", "%q is neither an address nor a host name", s.Endpoint)
+		wrong("endpoint", "%q is not a valid IP address or hostname", s.Endpoint)
 	}
 	if _, _, err := etcd.Times(s.EtcdArgs); err != nil {
 		wrong("etcd-arg", "%v", err)
 	}
 	if slices.Contains([]uint16{0, 2379, 2380, constants.ApidPort}, s.APIServerPort) {
-		wrong("apiserver-port", "%d is not free on the nodes", s.APIServerPort)
+		wrong("apiserver-port", "port %d is reserved on the nodes", s.APIServerPort)
 	}
 	if s.KubeAPIServer != "" && !filepath.IsAbs(s.KubeAPIServer) {
 		wrong("kube-apiserver", "%q is not an absolute path", s.KubeAPIServer)
@@ -219,7 +219,7 @@ func (s Spec) Validate() error {
 		wrong("agent", "%q is not an absolute path", s.Agent)
 	}
 	if s.AgentCapabilities && s.Agent == "" {
-		wrong("agent-capabilities", "the lab has no agents without --agent")
+		wrong("agent-capabilities", "requires --agent")
 	}
 	if s.checkSize(wrong); len(errs) == 0 { // places needs a valid size
 		s.checkVIPs(wrong)
@@ -230,13 +230,13 @@ func (s Spec) Validate() error {
 // checkTimes checks how long things take.
 func (s Spec) checkTimes(wrong func(field, format string, args ...any)) {
 	if s.LeaseTTL < minLeaseTTL || s.LeaseTTL > maxLeaseTTL || s.LeaseTTL%time.Second != 0 {
-		wrong("lease-ttl", "%v is not a number of whole seconds from %v to %v", s.LeaseTTL, minLeaseTTL, maxLeaseTTL)
+		wrong("lease-ttl", "must be a whole number of seconds between %gs and %gs, got %gs", minLeaseTTL.Seconds(), maxLeaseTTL.Seconds(), s.LeaseTTL.Seconds())
 	}
 	if s.BootTime < 0 || s.BootTime > maxBootTime {
-		wrong("boot-time", "%v is not between 0s and %v", s.BootTime, maxBootTime)
+		wrong("boot-time", "%gs is not between 0s and %gs", s.BootTime.Seconds(), maxBootTime.Seconds())
 	}
 	if s.HCloudCall < 0 || s.HCloudCall > maxDelay {
-		wrong("hcloud-call", "%v is not between 0s and %v", s.HCloudCall, maxDelay)
+		wrong("hcloud-call", "%gs is not between 0s and %gs", s.HCloudCall.Seconds(), maxDelay.Seconds())
 	}
 }
 
@@ -252,13 +252,13 @@ func (s Spec) checkSize(wrong func(field, format string, args ...any)) {
 		wrong("vlan", "%d is not between 1 and %d", s.VLAN, maxVLAN)
 	}
 	if s.NetworkCards != 1 && s.NetworkCards != 2 {
-		wrong("network-cards", "%d is neither 1 nor 2", s.NetworkCards)
+		wrong("network-cards", "must be 1 or 2, got %d", s.NetworkCards)
 	}
 	switch {
 	case s.Subnets != 1 && s.Subnets != 2:
-		wrong("subnets", "%d is neither 1 nor 2", s.Subnets)
+		wrong("subnets", "must be 1 or 2, got %d", s.Subnets)
 	case s.Subnets == 2 && s.ControlPlanes < 2:
-		wrong("subnets", "one control plane cannot be on two subnets")
+		wrong("subnets", "two subnets require at least two control plane nodes")
 	}
 }
 
@@ -272,15 +272,15 @@ func (s Spec) checkVIPs(wrong func(field, format string, args ...any)) {
 	names := s.nodeNames()
 	for _, n := range s.VIPNodes {
 		if !slices.Contains(names, n) {
-			wrong("vip-nodes", "there is no node %q; nodes are %s", n, strings.Join(names, ", "))
+			wrong("vip-nodes", "unknown node %q (available nodes: %s)", n, strings.Join(names, ", "))
 		}
 	}
 	for _, n := range slices.Sorted(maps.Keys(s.VIPLinks)) {
 		if n != "" && !slices.Contains(names, n) {
-			wrong("vip-link", "there is no node %q; nodes are %s", n, strings.Join(names, ", "))
+			wrong("vip-link", "unknown node %q (available nodes: %s)", n, strings.Join(names, ", "))
 		}
 		if !linkPattern().MatchString(s.VIPLinks[n]) {
-			wrong("vip-link", "%q is not the name of a link", s.VIPLinks[n])
+			wrong("vip-link", "%q is not a valid interface name", s.VIPLinks[n])
 		}
 	}
 	if s.configStyle() == node.StyleLegacy {
@@ -298,8 +298,8 @@ func (s Spec) checkLegacy(wrong func(field, format string, args ...any)) {
 				break
 			}
 			if first, taken := seen[vip.Link]; taken {
-				wrong("vip", "a legacy configuration (the only style before Talos v1.12) can have one VIP per link, and %s of %s already has %s; %s needs another link or the style documents",
-					cmp.Or(vip.Link, "every network card"), p.Name, first, vip.Addr)
+				wrong("vip", "%s on %s already has VIP %s, and a legacy configuration allows only one VIP per interface. Put %s on another interface, or use --config-style documents (Talos v1.12 or later)",
+					cmp.Or(vip.Link, "every NIC"), p.Name, first, vip.Addr)
 				return // it is the same on the other nodes
 			}
 			seen[vip.Link] = vip.Addr
@@ -324,26 +324,26 @@ func (s Spec) configStyle() string {
 // refuseVIP returns why the address cannot be a VIP, or "".
 func (s Spec) refuseVIP(vip netip.Addr, before []netip.Addr) string {
 	if !vip.IsGlobalUnicast() || vip.Is4In6() || vip.Zone() != "" {
-		return "is not an address that nodes can share"
+		return "is not a unicast address that can be used as a VIP"
 	}
 	if slices.Contains(before, vip) {
-		return "is named twice"
+		return "is specified more than once"
 	}
 	for _, seg := range s.segments() {
 		switch vip {
 		case seg.IPv4.Addr(), seg.IPv6.Addr(), host(seg.IPv4, broadcastHost):
-			return "is the network's own or its broadcast address"
+			return "is the subnet's network or broadcast address"
 		case host(seg.IPv4, workstationHost), host(seg.IPv6, workstationHost):
-			return "is the workstation's address"
+			return "is already used by the workstation"
 		}
 	}
 	for _, p := range s.places() {
 		if vip == p.BMC {
-			return "is a BMC's address"
+			return "is already used by a BMC"
 		}
 		for _, l := range p.Links {
 			if slices.ContainsFunc(l.Addrs, func(a netip.Prefix) bool { return a.Addr() == vip }) {
-				return "is a node's address"
+				return "is already used by a node"
 			}
 		}
 	}

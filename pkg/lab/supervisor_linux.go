@@ -54,7 +54,7 @@ func RunProcess(role string, args []string) int {
 		process.APIServer:  apiserver.Main,
 	}[role]
 	if !ok || len(args) != 1 {
-		fmt.Fprintf(os.Stderr, "error: %q with %d arguments is not a process of the lab\n", role, len(args))
+		fmt.Fprintf(os.Stderr, "error: invalid lab process %q with %d arguments\n", role, len(args))
 		return 2
 	}
 	return run(args[0])
@@ -77,7 +77,7 @@ func runSupervisor(arg string) int {
 func supervise(arg string) error {
 	var args supervisorArgs
 	if err := json.Unmarshal([]byte(arg), &args); err != nil {
-		return fmt.Errorf("reading the lab's arguments: %w", err)
+		return fmt.Errorf("failed to read the lab's arguments: %w", err)
 	}
 	ctx, end := signal.NotifyContext(context.Background(), unix.SIGTERM, unix.SIGINT)
 	defer end()
@@ -114,11 +114,11 @@ func inheritListener() (*net.UnixListener, error) {
 	defer func() { _ = f.Close() }()
 	l, err := net.FileListener(f)
 	if err != nil {
-		return nil, fmt.Errorf("taking over the lab's socket: %w", err)
+		return nil, fmt.Errorf("failed to inherit the lab's control socket: %w", err)
 	}
 	// With SO_PEERCRED clients get the PID of the process that called listen(2) last, which must be this one.
 	if err := unix.Listen(listenerFD, unix.SOMAXCONN); err != nil {
-		return nil, fmt.Errorf("taking over the lab's socket: %w", err)
+		return nil, fmt.Errorf("failed to inherit the lab's control socket: %w", err)
 	}
 	return l.(*net.UnixListener), nil
 }
@@ -134,7 +134,7 @@ func (s *supervisor) build() error {
 	}
 	r, events, err := os.Pipe()
 	if err != nil {
-		return fmt.Errorf("making the pipe of the event log: %w", err)
+		return fmt.Errorf("failed to create the event log pipe: %w", err)
 	}
 	var watch []netip.AddrPort
 	for _, vip := range s.spec.VIPs {
@@ -268,7 +268,7 @@ func (s *supervisor) buildBMC(p place, service http.Handler) error {
 	return ns.Do(func() error {
 		l, err := net.Listen("tcp", netip.AddrPortFrom(p.BMC, 80).String())
 		if err != nil {
-			return fmt.Errorf("opening the BMC of %s: %w", p.Name, err)
+			return fmt.Errorf("failed to start the BMC for %s: %w", p.Name, err)
 		}
 		server := &http.Server{Handler: service, ReadHeaderTimeout: 10 * time.Second}
 		go func() { _ = server.Serve(l) }()

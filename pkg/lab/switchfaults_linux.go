@@ -61,7 +61,7 @@ func partitioned(a ActiveFault, hosts []string) (ways []oneWay, err error) {
 	}
 	for _, h := range chosen {
 		if h != foreignName && !slices.Contains(others, h) {
-			return nil, withHint(usagef("there is no other host %q", h), "hosts are %s", strings.Join(others, ", "))
+			return nil, withHint(usagef("%q is not another host in this lab", h), "hosts are %s", strings.Join(others, ", "))
 		}
 		for _, way := range a.ways() {
 			if way == l2.In {

@@ -120,10 +120,10 @@ func (l *Lab) awaitReady(ctx context.Context, spec Spec, opts Options, since tim
 	case errors.Is(err, errReady):
 		return nil
 	case ctx.Err() != nil:
-		return fmt.Errorf("starting the lab: %w", ctx.Err())
+		return fmt.Errorf("failed to start the lab: %w", ctx.Err())
 	case waiting.Err() != nil:
-		return withHint(fmt.Errorf("the lab is not ready after %v: %s", timeout, ready.missing()),
-			"a busy machine may need a longer --timeout")
+		return withHint(fmt.Errorf("the lab did not become ready within %gs: %s", timeout.Seconds(), ready.missing()),
+			"increase --timeout if this machine is under heavy load")
 	default:
 		return err
 	}

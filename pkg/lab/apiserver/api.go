@@ -95,7 +95,7 @@ func (a *api) handler(k *kind, f func(http.ResponseWriter, *request) error) http
 		q.labels, err = labels.Parse(query.Get("labelSelector"))
 		q.fields, problem = fields.ParseSelector(query.Get("fieldSelector"))
 		if err = errors.Join(err, problem); err == nil && query.Has("dryRun") {
-			err = errors.New("the lab's kube-apiserver has no dry run")
+			err = errors.New("the lab's kube-apiserver does not support dry runs")
 		}
 		if err != nil {
 			writeError(w, apierrors.NewBadRequest(err.Error()))
@@ -221,7 +221,7 @@ func (a *api) decode(q *request, media string, body []byte) (*object, error) {
 		err = utiljson.Unmarshal(body, &o.Object)
 	}
 	if err != nil {
-		return nil, apierrors.NewBadRequest(fmt.Sprintf("this is not a %s: %v", q.kind.Kind, err))
+		return nil, apierrors.NewBadRequest(fmt.Sprintf("failed to decode the object as a %s: %v", q.kind.Kind, err))
 	}
 	if named := o.GetKind(); named != "" && named != q.kind.Kind {
 		return nil, apierrors.NewBadRequest(fmt.Sprintf("the object is a %s, not a %s", named, q.kind.Kind))
@@ -244,10 +244,10 @@ func patched(q *request, old *object, patch []byte) ([]byte, error) {
 	case types.MergePatchType:
 		data, err = jsonpatch.MergePatch(data, patch)
 	default:
-		err = fmt.Errorf("it is neither a merge patch nor a strategic merge patch: %q", media)
+		err = fmt.Errorf("unsupported patch type %q: use a merge patch or a strategic merge patch", media)
 	}
 	if err != nil {
-		return nil, apierrors.NewBadRequest(fmt.Sprintf("the patch does not apply: %v", err))
+		return nil, apierrors.NewBadRequest(fmt.Sprintf("failed to apply the patch: %v", err))
 	}
 	return data, nil
 }
@@ -279,7 +279,7 @@ func statusOf(err error) *metav1.Status {
 	switch {
 	case ok:
 	case errors.Is(err, context.DeadlineExceeded):
-		known = apierrors.NewTimeoutError("etcd does not answer", 0)
+		known = apierrors.NewTimeoutError("etcd is unavailable", 0)
 	default:
 		known = apierrors.NewInternalError(err)
 	}

@@ -134,7 +134,7 @@ func mergeList(old, patch []any, f field) ([]any, error) {
 			old = append(old, e)
 		case !isObject, change[patchDirective] == "replace":
 		case change[f.key] == nil:
-			return nil, fmt.Errorf("an element has no %q", f.key)
+			return nil, fmt.Errorf("a list element is missing the key %q", f.key)
 		case change[patchDirective] == "delete":
 			old = slices.Delete(old, i, min(i+1, len(old)))
 		default:

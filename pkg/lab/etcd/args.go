@@ -21,16 +21,16 @@ func Times(args map[string]string) (heartbeat, election uint, err error) {
 	for name, value := range args {
 		place, ok := places[name]
 		if !ok {
-			return 0, 0, fmt.Errorf("etcd's %s cannot be set in the lab, only heartbeat-interval and election-timeout", name)
+			return 0, 0, fmt.Errorf("unsupported etcd argument %s: the lab supports only heartbeat-interval and election-timeout", name)
 		}
 		ms, err := strconv.ParseUint(value, 10, 16)
 		if err != nil || ms == 0 || ms > maxElection {
-			return 0, 0, fmt.Errorf("%s: %q is not a number of milliseconds from 1 to %d", name, value, maxElection)
+			return 0, 0, fmt.Errorf("invalid %s %q: must be between 1 and %d milliseconds", name, value, maxElection)
 		}
 		*place = uint(ms)
 	}
 	if election < 5*heartbeat {
-		return 0, 0, fmt.Errorf("an election-timeout of %d ms is less than five times the heartbeat-interval of %d ms", election, heartbeat)
+		return 0, 0, fmt.Errorf("election-timeout (%dms) must be at least five times heartbeat-interval (%dms)", election, heartbeat)
 	}
 	return heartbeat, election, nil
 }

@@ -69,7 +69,7 @@ func recordElections(ctx context.Context, server *etcdserver.EtcdServer, rec tru
 	}
 	if err != nil {
 		stream.Close()
-		return nil, fmt.Errorf("read the elections: %w", err)
+		return nil, fmt.Errorf("failed to read the VIP elections: %w", err)
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup

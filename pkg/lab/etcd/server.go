@@ -82,7 +82,7 @@ func Serve(ctx context.Context, cfg Config, rec truth.Recorder, ready func()) er
 	}
 	server, err := embed.StartEtcd(embedded)
 	if err != nil {
-		return fmt.Errorf("start member %s: %w", cfg.Name, err)
+		return fmt.Errorf("failed to start etcd member %s: %w", cfg.Name, err)
 	}
 	started <- uint64(server.Server.MemberID())
 	ctx, cancel := context.WithCancel(ctx)
@@ -110,7 +110,7 @@ func Serve(ctx context.Context, cfg Config, rec truth.Recorder, ready func()) er
 	case <-server.Server.StopNotify():
 		stop()
 		go server.Close() // in the background, because it waits up to 7 s for connections
-		return errors.New("member " + cfg.Name + " stopped by itself")
+		return errors.New("etcd member " + cfg.Name + " stopped unexpectedly")
 	}
 }
 

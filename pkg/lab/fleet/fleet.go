@@ -45,7 +45,7 @@ type Node struct {
 // Plan divides nodes into clusters of three. If one or two nodes are left over, the first clusters get them.
 func Plan(nodes int) ([]Cluster, error) {
 	if nodes < 3 || nodes/3 > maxClusters {
-		return nil, fmt.Errorf("a fleet has %d to %d nodes, not %d", 3, 3*maxClusters+2, nodes)
+		return nil, fmt.Errorf("a fleet must have between %d and %d nodes, got %d", 3, 3*maxClusters+2, nodes)
 	}
 	clusters := make([]Cluster, nodes/3)
 	for i := range clusters {

@@ -68,7 +68,7 @@ func prepare(conn *packet.Conn) error {
 		return err
 	}
 	if opt != nil {
-		return fmt.Errorf("PACKET_IGNORE_OUTGOING (Linux 4.20 and later): %w", opt)
+		return fmt.Errorf("failed to set PACKET_IGNORE_OUTGOING (requires Linux 4.20 or later): %w", opt)
 	}
 	return conn.SetPromiscuous(true)
 }

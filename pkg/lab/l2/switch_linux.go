@@ -55,19 +55,19 @@ func New(recorder truth.Recorder, watch ...netip.AddrPort) *Switch {
 func (s *Switch) Attach(name, link string) (*Port, error) {
 	conn, err := listen(link)
 	if err != nil {
-		return nil, fmt.Errorf("attaching %s: %w", name, err)
+		return nil, fmt.Errorf("failed to attach %s: %w", name, err)
 	}
 	raw, err := conn.SyscallConn()
 	if err != nil {
 		_ = conn.Close()
-		return nil, fmt.Errorf("attaching %s: %w", name, err)
+		return nil, fmt.Errorf("failed to attach %s: %w", name, err)
 	}
 	p := &Port{name: name, link: link, sw: s, conn: conn, raw: raw, done: make(chan struct{})}
 	s.mu.Lock()
 	if s.ports[link] != nil {
 		s.mu.Unlock()
 		_ = conn.Close()
-		return nil, fmt.Errorf("attaching %s: the link %s already has a port", name, link)
+		return nil, fmt.Errorf("failed to attach %s: interface %s is already connected to a switch port", name, link)
 	}
 	s.ports[link], p.cable = p, s.cable(name)
 	unplugged := p.cable.unplugged
@@ -75,7 +75,7 @@ func (s *Switch) Attach(name, link string) (*Port, error) {
 	go p.receive()
 	if unplugged {
 		if err := netns.SetDown(link); err != nil {
-			return nil, fmt.Errorf("attaching %s: %w", name, errors.Join(err, p.Close()))
+			return nil, fmt.Errorf("failed to attach %s: %w", name, errors.Join(err, p.Close()))
 		}
 	}
 	return p, nil

@@ -47,7 +47,7 @@ func InNamespace(t *testing.T, f func(*testing.T)) {
 	}
 	out, err := isolated("/proc/self/exe", "-test.run=^"+regexp.QuoteMeta(t.Name())+"$", "-test.v").CombinedOutput()
 	if _, ran := errors.AsType[*exec.ExitError](err); err != nil && !ran {
-		Unavailable(t, fmt.Errorf("network namespaces cannot be made: %w", err))
+		Unavailable(t, fmt.Errorf("failed to create a network namespace: %w", err))
 	}
 	if err != nil || !strings.Contains(string(out), "--- PASS") {
 		t.Fatalf("in a namespace: %v\n%s", err, out)
@@ -58,10 +58,10 @@ func InNamespace(t *testing.T, f func(*testing.T)) {
 func NeedLab(t testing.TB) {
 	t.Helper()
 	if testing.Short() {
-		t.Skip("a lab takes seconds")
+		t.Skip("skipping lab test in short mode")
 	}
 	if err := isolated("/bin/true").Run(); err != nil {
-		Unavailable(t, fmt.Errorf("network namespaces cannot be made: %w", err))
+		Unavailable(t, fmt.Errorf("failed to create a network namespace: %w", err))
 	}
 }
 

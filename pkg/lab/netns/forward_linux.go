@@ -11,11 +11,11 @@ import (
 // kernel has it, IPv6.
 func Forward() error {
 	if err := os.WriteFile("/proc/sys/net/ipv4/ip_forward", []byte("1"), 0); err != nil {
-		return fmt.Errorf("forwarding IPv4: %w", err)
+		return fmt.Errorf("failed to enable IPv4 forwarding: %w", err)
 	}
 	err := os.WriteFile("/proc/sys/net/ipv6/conf/all/forwarding", []byte("1"), 0)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) { // a kernel without IPv6
-		return fmt.Errorf("forwarding IPv6: %w", err)
+		return fmt.Errorf("failed to enable IPv6 forwarding: %w", err)
 	}
 	return nil
 }

@@ -39,7 +39,7 @@ func Plug(c Cable) error {
 	veth.PeerName, veth.PeerHardwareAddr = c.Peer, c.PeerMAC
 	veth.PeerNamespace = netlink.NsFd(peer.file.Fd())
 	if err := netlink.LinkAdd(veth); err != nil {
-		return fmt.Errorf("making the cable %s: %w", c.Name, err)
+		return fmt.Errorf("failed to create veth pair %s: %w", c.Name, err)
 	}
 	if err := offloadsOff(c.Name); err != nil {
 		return err
@@ -58,10 +58,10 @@ func Unplug(name string) error {
 		return nil
 	}
 	if err != nil {
-		return fmt.Errorf("looking for the link %s: %w", name, err)
+		return fmt.Errorf("failed to find interface %s: %w", name, err)
 	}
 	if err := netlink.LinkDel(link); err != nil {
-		return fmt.Errorf("removing the link %s: %w", name, err)
+		return fmt.Errorf("failed to delete interface %s: %w", name, err)
 	}
 	return nil
 }
@@ -70,10 +70,10 @@ func Unplug(name string) error {
 func SetUp(name string) error {
 	link, err := netlink.LinkByName(name)
 	if err != nil {
-		return fmt.Errorf("looking for the link %s: %w", name, err)
+		return fmt.Errorf("failed to find interface %s: %w", name, err)
 	}
 	if err := netlink.LinkSetUp(link); err != nil {
-		return fmt.Errorf("setting the link %s up: %w", name, err)
+		return fmt.Errorf("failed to bring up interface %s: %w", name, err)
 	}
 	return nil
 }
@@ -82,10 +82,10 @@ func SetUp(name string) error {
 func SetDown(name string) error {
 	link, err := netlink.LinkByName(name)
 	if err != nil {
-		return fmt.Errorf("looking for the link %s: %w", name, err)
+		return fmt.Errorf("failed to find interface %s: %w", name, err)
 	}
 	if err := netlink.LinkSetDown(link); err != nil {
-		return fmt.Errorf("setting the link %s down: %w", name, err)
+		return fmt.Errorf("failed to bring down interface %s: %w", name, err)
 	}
 	return nil
 }
@@ -104,11 +104,11 @@ func Address(p netip.Prefix) *netlink.Addr {
 func Configure(name string, addrs ...netip.Prefix) error {
 	link, err := netlink.LinkByName(name)
 	if err != nil {
-		return fmt.Errorf("looking for the link %s: %w", name, err)
+		return fmt.Errorf("failed to find interface %s: %w", name, err)
 	}
 	for _, addr := range addrs {
 		if err := netlink.AddrAdd(link, Address(addr)); err != nil {
-			return fmt.Errorf("adding %s to the link %s: %w", addr, name, err)
+			return fmt.Errorf("failed to add %s to interface %s: %w", addr, name, err)
 		}
 	}
 	return SetUp(name)
@@ -124,13 +124,13 @@ var offloads = []uint32{
 func offloadsOff(name string) error {
 	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
-		return fmt.Errorf("opening a socket for ethtool: %w", err)
+		return fmt.Errorf("failed to open an ethtool socket: %w", err)
 	}
 	defer func() { _ = unix.Close(fd) }()
 	for _, cmd := range offloads {
 		err := ethtool(fd, name, cmd, 0)
 		if err != nil && !errors.Is(err, unix.EOPNOTSUPP) {
-			return fmt.Errorf("ethtool command %#x on %s: %w", cmd, name, err)
+			return fmt.Errorf("ethtool command %#x failed on %s: %w", cmd, name, err)
 		}
 	}
 	return nil

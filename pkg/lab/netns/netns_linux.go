@@ -22,7 +22,7 @@ func New() (*Namespace, error) {
 	var ns *Namespace
 	err := onThread(func() error {
 		if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
-			return fmt.Errorf("making a network namespace: %w", err)
+			return fmt.Errorf("failed to create a network namespace: %w", err)
 		}
 		var err error
 		if ns, err = current(); err != nil {
@@ -49,7 +49,7 @@ func ofProcess(pid int) (*Namespace, error) {
 func open(path string) (*Namespace, error) {
 	f, err := os.Open(path)
 	if err != nil {
-		return nil, fmt.Errorf("opening a network namespace: %w", err)
+		return nil, fmt.Errorf("failed to open a network namespace: %w", err)
 	}
 	return &Namespace{file: f}, nil
 }
@@ -59,7 +59,7 @@ func open(path string) (*Namespace, error) {
 func (n *Namespace) Do(f func() error) error {
 	return onThread(func() error {
 		if err := unix.Setns(int(n.file.Fd()), unix.CLONE_NEWNET); err != nil {
-			return fmt.Errorf("entering a network namespace: %w", err)
+			return fmt.Errorf("failed to enter a network namespace: %w", err)
 		}
 		return f()
 	})

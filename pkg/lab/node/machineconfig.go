@@ -34,7 +34,7 @@ const HCloudToken = "token-of-the-lab"
 func MachineConfig(cfg Config, bundle *secrets.Bundle) (config.Provider, error) {
 	docs, err := generated(cfg, bundle)
 	if err != nil {
-		return nil, fmt.Errorf("generate the machine configuration: %w", err)
+		return nil, fmt.Errorf("failed to generate the machine configuration: %w", err)
 	}
 	main := docs[0].(*v1alpha1.Config)
 	// kube-proxy and CoreDNS do not run on the lab's nodes.
@@ -64,11 +64,11 @@ func MachineConfig(cfg Config, bundle *secrets.Bundle) (config.Provider, error) 
 	}
 	whole, err := container.New(docs...)
 	if err != nil {
-		return nil, fmt.Errorf("put the machine configuration together: %w", err)
+		return nil, fmt.Errorf("failed to assemble the machine configuration: %w", err)
 	}
 	text, err := whole.EncodeBytes(encoder.WithComments(encoder.CommentsDisabled))
 	if err != nil {
-		return nil, fmt.Errorf("encode the machine configuration: %w", err)
+		return nil, fmt.Errorf("failed to encode the machine configuration: %w", err)
 	}
 	return container.NewReadonly(text, docs...)
 }

@@ -47,9 +47,9 @@ func ParseRelease(s string) (Release, error) {
 	version, err := semver.Parse(text)
 	switch {
 	case !ok || err != nil:
-		return Release{}, fmt.Errorf("%q is not a version such as v1.13.9", s)
+		return Release{}, fmt.Errorf("%q is not a valid Talos version (example: v1.13.9)", s)
 	case version.LT(semver.MustParse("1.8.0-0")):
-		return Release{}, fmt.Errorf("%s is older than v1.8, the oldest that the lab supports", s)
+		return Release{}, fmt.Errorf("%s is not supported: the lab requires Talos v1.8 or later", s)
 	}
 	return Release{version: version, known: true}, nil
 }

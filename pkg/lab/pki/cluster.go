@@ -35,7 +35,7 @@ func New(talosVersion string, now time.Time) (*Cluster, error) {
 	}
 	bundle, err := secrets.NewBundle(secrets.NewFixedClock(now), contract)
 	if err != nil {
-		return nil, fmt.Errorf("make cluster secrets: %w", err)
+		return nil, fmt.Errorf("failed to generate cluster secrets: %w", err)
 	}
 	return &Cluster{bundle: bundle}, nil
 }
@@ -45,7 +45,7 @@ func New(talosVersion string, now time.Time) (*Cluster, error) {
 func (c *Cluster) WriteFile(path string) error {
 	data, err := yaml.Marshal(c.bundle)
 	if err != nil {
-		return fmt.Errorf("encode cluster secrets: %w", err)
+		return fmt.Errorf("failed to encode cluster secrets: %w", err)
 	}
 	return os.WriteFile(path, data, 0o600)
 }
@@ -54,10 +54,10 @@ func (c *Cluster) WriteFile(path string) error {
 func ReadFile(path string) (*Cluster, error) {
 	bundle, err := secrets.LoadBundle(path)
 	if err != nil {
-		return nil, fmt.Errorf("read cluster secrets: %w", err)
+		return nil, fmt.Errorf("failed to read cluster secrets: %w", err)
 	}
 	if err := bundle.Validate(); err != nil {
-		return nil, fmt.Errorf("cluster secrets in %s: %w", path, err)
+		return nil, fmt.Errorf("invalid cluster secrets in %s: %w", path, err)
 	}
 	return &Cluster{bundle: bundle}, nil
 }

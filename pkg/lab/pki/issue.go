@@ -54,7 +54,7 @@ func issue(authority *talosx509.PEMEncodedCertificateAndKey, l leaf) (*talosx509
 		talosx509.NotAfter(until),
 	)
 	if err != nil {
-		return nil, fmt.Errorf("issue certificate for %q: %w", l.commonName, err)
+		return nil, fmt.Errorf("failed to issue a certificate for %q: %w", l.commonName, err)
 	}
 	return pair, nil
 }
@@ -77,7 +77,7 @@ func local(hostname string, ips []netip.Addr) ([]string, []netip.Addr) {
 func pool(pem []byte) (*x509.CertPool, error) {
 	roots := x509.NewCertPool()
 	if !roots.AppendCertsFromPEM(pem) {
-		return nil, errors.New("no certificate in the authority's PEM")
+		return nil, errors.New("the CA PEM data contains no certificate")
 	}
 	return roots, nil
 }

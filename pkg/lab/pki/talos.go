@@ -20,7 +20,7 @@ import (
 func (c *Cluster) Talosconfig(context string, endpoints, nodes []string, roleName string, ttl time.Duration) ([]byte, error) {
 	roles, unknown := role.Parse([]string{roleName})
 	if len(unknown) > 0 || roleName == "" {
-		return nil, fmt.Errorf("unknown talos role %q", roleName)
+		return nil, fmt.Errorf("unknown Talos role %q", roleName)
 	}
 	pair, err := issue(c.bundle.Certs.OS, leaf{organizations: roles.Strings(), usage: clientAuth, ttl: ttl})
 	if err != nil {

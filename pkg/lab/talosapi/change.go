@@ -19,7 +19,7 @@ func (s *machineService) Upgrade(_ context.Context, req *machine.UpgradeRequest)
 	if req.GetImage() == "" {
 		return nil, status.Error(codes.InvalidArgument, "the installer image is missing")
 	}
-	said := fmt.Sprintf("the lab installs nothing, and only reboots: a real node would come back with %s", req.GetImage())
+	said := fmt.Sprintf("the lab simulates the upgrade with a reboot and does not install %s", req.GetImage())
 	s.cfg.Logs.Kernel("[talos] " + said)
 	actor := s.cfg.Sequencer.Reboot(machine.RebootRequest_DEFAULT)
 	return &machine.UpgradeResponse{Messages: []*machine.Upgrade{{Ack: said, ActorId: actor}}}, nil
@@ -27,7 +27,7 @@ func (s *machineService) Upgrade(_ context.Context, req *machine.UpgradeRequest)
 
 // Rollback reboots the node, as one does that goes back to the release before.
 func (s *machineService) Rollback(context.Context, *machine.RollbackRequest) (*machine.RollbackResponse, error) {
-	s.cfg.Logs.Kernel("[talos] the lab has no other release to go back to, and only reboots")
+	s.cfg.Logs.Kernel("[talos] the lab simulates the rollback with a reboot")
 	s.cfg.Sequencer.Reboot(machine.RebootRequest_DEFAULT)
 	return &machine.RollbackResponse{Messages: []*machine.Rollback{{}}}, nil
 }
@@ -37,9 +37,9 @@ func (s *machineService) ApplyConfiguration(_ context.Context, req *machine.Appl
 	if _, err := configloader.NewFromBytes(req.GetData()); err != nil {
 		return nil, status.Error(codes.InvalidArgument, err.Error())
 	}
-	said := "The configuration is valid. The lab keeps its own: a real node would have applied this one."
+	said := "The configuration is valid. The lab does not apply configuration changes."
 	if req.GetMode() == machine.ApplyConfigurationRequest_REBOOT && !req.GetDryRun() {
-		said += " It reboots, as that would."
+		said += " The node is rebooting as requested."
 		s.cfg.Sequencer.Reboot(machine.RebootRequest_DEFAULT)
 	}
 	return &machine.ApplyConfigurationResponse{Messages: []*machine.ApplyConfiguration{{Mode: req.GetMode(), ModeDetails: said}}}, nil
@@ -48,7 +48,7 @@ func (s *machineService) ApplyConfiguration(_ context.Context, req *machine.Appl
 // GenerateClientConfiguration returns a new talosconfig with one of the requested roles.
 func (s *machineService) GenerateClientConfiguration(_ context.Context, req *machine.GenerateClientConfigurationRequest) (*machine.GenerateClientConfigurationResponse, error) {
 	if len(req.GetRoles()) != 1 {
-		return nil, status.Error(codes.InvalidArgument, "the lab makes a talosconfig with a single role")
+		return nil, status.Error(codes.InvalidArgument, "the lab supports only one role per talosconfig")
 	}
 	data, err := s.cfg.Talosconfig(req.GetRoles()[0], req.GetCrtTtl().AsDuration())
 	if err != nil {

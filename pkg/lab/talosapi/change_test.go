@@ -36,8 +36,8 @@ func TestChangesOfANode(t *testing.T) {
 		}
 		return done.GetMessages()[0].GetModeDetails(), nil
 	}
-	if said, err := apply("version: v1alpha1\nmachine: {type: controlplane}\n"); err != nil || !strings.Contains(said, "keeps its own") {
-		t.Errorf("a configuration: %q, %v; want that the lab keeps its own", said, err)
+	if said, err := apply("version: v1alpha1\nmachine: {type: controlplane}\n"); err != nil || !strings.Contains(said, "does not apply") {
+		t.Errorf("a configuration: %q, %v; want that the lab does not apply", said, err)
 	}
 	if _, err := apply("machine: [no, map]\n"); client.StatusCode(err) != codes.InvalidArgument {
 		t.Errorf("no configuration: %v; want InvalidArgument", err)

@@ -120,7 +120,7 @@ func (s *machineService) Containers(_ context.Context, req *machine.ContainersRe
 	case req.GetDriver() == common.ContainerDriver_CRI && !isPods:
 		return nil, errors.New("CRI inspector is supported only for K8s namespace")
 	case req.GetDriver() != common.ContainerDriver_CRI:
-		return nil, status.Error(codes.Unimplemented, "the lab lists only the containers of pods")
+		return nil, status.Error(codes.Unimplemented, "the lab supports listing only Kubernetes containers")
 	}
 	var list []*machine.ContainerInfo
 	if s.cfg.Containers != nil {

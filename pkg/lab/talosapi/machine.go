@@ -203,7 +203,7 @@ func (s *machineService) Reset(_ context.Context, req *machine.ResetRequest) (*m
 	wipe := req.GetSystemPartitionsToWipe()
 	if len(wipe) != 1 || wipe[0].GetLabel() != constants.EphemeralPartitionLabel || !wipe[0].GetWipe() || !req.GetReboot() ||
 		req.GetMode() == machine.ResetRequest_USER_DISKS || len(req.GetUserDisksToWipe()) > 0 {
-		return nil, status.Error(codes.Unimplemented, "a node of the lab can only be reset by --system-labels-to-wipe EPHEMERAL --reboot")
+		return nil, status.Error(codes.Unimplemented, "lab nodes support reset only with --system-labels-to-wipe EPHEMERAL --reboot")
 	}
 	return &machine.ResetResponse{Messages: []*machine.Reset{{ActorId: s.cfg.Sequencer.Reset(req.GetGraceful())}}}, nil
 }
@@ -214,7 +214,7 @@ func (s *machineService) Bootstrap(_ context.Context, req *machine.BootstrapRequ
 	case s.cfg.Worker:
 		return nil, status.Error(codes.FailedPrecondition, "bootstrap can only be performed on a control plane node")
 	case req.GetRecoverEtcd():
-		return nil, status.Error(codes.Unimplemented, "a node of the lab cannot recover etcd from a snapshot")
+		return nil, status.Error(codes.Unimplemented, "the lab does not support recovering etcd from a snapshot")
 	}
 	if err := s.cfg.Sequencer.Bootstrap(); err != nil {
 		return nil, err

@@ -129,7 +129,7 @@ func New(cfg Config) (*Server, error) {
 		grpc.WithDefaultCallOptions(proxyCallOptions()...),
 	)
 	if err != nil {
-		return nil, fmt.Errorf("connect apid to machined: %w", err)
+		return nil, fmt.Errorf("failed to connect apid to machined: %w", err)
 	}
 	s.router = &router{cfg: cfg, local: local, conns: map[string]*grpc.ClientConn{}}
 	s.machined = newMachined(cfg, s.router)

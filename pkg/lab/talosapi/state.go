@@ -53,22 +53,22 @@ func NewState(ctx context.Context) (state.State, error) {
 	spaces := registry.NewNamespaceRegistry(st)
 	definitions := registry.NewResourceRegistry(st)
 	if err := spaces.RegisterDefault(ctx); err != nil {
-		return nil, fmt.Errorf("register the meta namespace: %w", err)
+		return nil, fmt.Errorf("failed to register the meta namespace: %w", err)
 	}
 	if err := definitions.RegisterDefault(ctx); err != nil {
-		return nil, fmt.Errorf("register the meta resources: %w", err)
+		return nil, fmt.Errorf("failed to register the meta resources: %w", err)
 	}
 	for _, name := range []string{
 		cluster.NamespaceName, cluster.RawNamespaceName, config.NamespaceName, etcd.NamespaceName, hardware.NamespaceName, k8s.NamespaceName,
 		network.NamespaceName, network.ConfigNamespaceName, secrets.NamespaceName, v1alpha1.NamespaceName,
 	} {
 		if err := spaces.Register(ctx, name, ""); err != nil {
-			return nil, fmt.Errorf("register namespace %s: %w", name, err)
+			return nil, fmt.Errorf("failed to register namespace %s: %w", name, err)
 		}
 	}
 	for _, r := range defined() {
 		if err := definitions.Register(ctx, r); err != nil {
-			return nil, fmt.Errorf("register %s: %w", r.ResourceDefinition().Type, err)
+			return nil, fmt.Errorf("failed to register %s: %w", r.ResourceDefinition().Type, err)
 		}
 	}
 	return st, nil

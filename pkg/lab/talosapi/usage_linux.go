@@ -113,7 +113,7 @@ func (s *machineService) files(root string) (list []file, err error) {
 		return f.path != root && !strings.HasPrefix(f.path, strings.TrimSuffix(root, "/")+"/")
 	})
 	if err == nil && len(list) == 0 {
-		err = status.Errorf(codes.NotFound, "stat %s: no such file or directory; a node of the lab has %s only", root, etcdData)
+		err = status.Errorf(codes.NotFound, "stat %s: no such file or directory (lab nodes provide only %s)", root, etcdData)
 	}
 	return list, err
 }

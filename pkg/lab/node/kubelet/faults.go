@@ -43,7 +43,7 @@ func (k *Kubelet) killAPIServer(on bool, args node.FaultArgs) error {
 
 func (k *Kubelet) killAgent(on bool, args node.FaultArgs) error {
 	if on && k.Config.Agent == "" {
-		return errors.New("the lab has no agents: start it with --agent")
+		return errors.New("this fault requires a lab started with --agent")
 	}
 	return kill(k.agent, on, args)
 }
@@ -67,7 +67,7 @@ func (k *Kubelet) unreadyFile() string { return k.Config.Path("apiserver-unready
 
 func (k *Kubelet) makeUnready(on bool, _ node.FaultArgs) error {
 	if k.Config.KubeAPIServer != "" {
-		return errors.New("a real kube-apiserver cannot be made unready from outside")
+		return errors.New("this fault is not supported with a real kube-apiserver (--kube-apiserver)")
 	}
 	return node.SetFile(k.unreadyFile(), on)
 }

@@ -120,7 +120,7 @@ func (k *Kubelet) Start() {
 	}
 	err := k.State.Create(context.Background(), k8s.NewKubeletLifecycle(k8s.NamespaceName, k8s.KubeletLifecycleID))
 	if err != nil && !state.IsConflictError(err) {
-		k.Log.Printf("create the kubelet's lifecycle: %v", err)
+		k.Log.Printf("failed to create the kubelet lifecycle resource: %v", err)
 	}
 	k.Services.Set("kubelet", machineapi.ServiceStateEvent_RUNNING, "Started task kubelet", services.Good)
 	k.running = true
@@ -233,7 +233,7 @@ func (k *Kubelet) podStatus(container string, ready bool) map[string]any {
 	if container == k8s.APIServerID {
 		c, err := k.readContainer()
 		if err != nil {
-			k.Log.Printf("read the state of the kube-apiserver's container: %v", err)
+			k.Log.Printf("failed to read the kube-apiserver container state: %v", err)
 		}
 		status["restartCount"], status["state"] = c.Restarts, map[string]any{"running": map[string]any{"startedAt": c.StartedAt.UTC().Format(time.RFC3339)}}
 		if status["lastState"] = map[string]any{}; c.Before != nil {
@@ -267,7 +267,7 @@ func (k *Kubelet) ShutDown(ctx context.Context) {
 	k.agent.Stop()
 	k.APIServer.Stop()
 	if err := k.containerStopped(time.Now()); err != nil {
-		k.Log.Printf("record that the kube-apiserver was stopped: %v", err)
+		k.Log.Printf("failed to record that the kube-apiserver was stopped: %v", err)
 	}
 }
 

@@ -37,7 +37,7 @@ func (a *api) start() {
 	defer a.mu.Unlock()
 	a.running = true
 	if err := a.listen(); err != nil {
-		a.m.Log.Printf("start the Talos API: %v", err)
+		a.m.Log.Printf("failed to start the Talos API: %v", err)
 		a.m.Services.Set("apid", machineapi.ServiceStateEvent_FAILED, err.Error(), services.Bad)
 		return
 	}
@@ -114,7 +114,7 @@ func apiListener(server, proxy *tls.Config, member *clientv3.Client, local func(
 		m.Truth.Record(truth.Event{Kind: truth.Listening, Detail: netip.AddrPortFrom(m.Config.Addr.Addr(), talosapi.Port).String()})
 		go func() {
 			if err := s.Serve(m.api.faults.Listener(ln)); err != nil {
-				m.Log.Printf("serve the Talos API: %v", err)
+				m.Log.Printf("failed to serve the Talos API: %v", err)
 			}
 		}()
 		return s.Stop, nil
@@ -133,7 +133,7 @@ func (s apiServices) RestartKubelet() error { return s.change(s.m.kubelet.Restar
 // StartKubelet starts the kubelet if it is not running.
 func (s apiServices) StartKubelet() error { return s.change(s.m.kubelet.Start) }
 
-var errGoingDown = errors.New("the machine is going down")
+var errGoingDown = errors.New("the node is shutting down")
 
 func (s apiServices) change(do func()) error {
 	if s.m.GoingDown() {

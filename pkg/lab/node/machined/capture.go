@@ -46,7 +46,7 @@ func capture(ctx context.Context, req *machineapi.PacketCaptureRequest, write fu
 			continue // no packet yet, or the link is down, which can change
 		}
 		if err != nil {
-			return fmt.Errorf("read packets of %s: %w", req.GetInterface(), err)
+			return fmt.Errorf("failed to read packets on %s: %w", req.GetInterface(), err)
 		}
 		kept := min(n, snap, len(frame))
 		if err := write(pcapPacket(arrival(oob[:oobn]), frame[:kept], n)); err != nil {

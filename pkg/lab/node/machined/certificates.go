@@ -72,7 +72,7 @@ func (m *machine) renewCertificates(addrs []netip.Addr) {
 		return
 	}
 	if _, err := m.writeAPIServerFiles(m.secrets.Cluster, addrs); err != nil {
-		m.Log.Printf("renew the kube-apiserver's certificate: %v", err)
+		m.Log.Printf("failed to renew the kube-apiserver certificate: %v", err)
 	}
 }
 

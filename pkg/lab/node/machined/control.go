@@ -36,11 +36,11 @@ func newControl(f *os.File) (*control, error) {
 func (c *control) awaitLink(setup func() error) (clock time.Duration, err error) {
 	var o node.Order
 	if err := c.in.Decode(&o); err != nil {
-		return 0, fmt.Errorf("wait for the link: %w", err)
+		return 0, fmt.Errorf("failed to wait for the network interface: %w", err)
 	}
 	err = setup()
 	if !o.LinkReady {
-		err = errors.New("the first order must report that the link is ready")
+		err = errors.New("the first supervisor request must report that the interface is ready")
 	}
 	return o.Clock, errors.Join(err, c.reply(o, err))
 }
@@ -51,9 +51,9 @@ func (c *control) serve(obey func(node.Order) error) error {
 		var o node.Order
 		if err := c.in.Decode(&o); err != nil {
 			if errors.Is(err, io.EOF) {
-				return errors.New("the supervisor is gone")
+				return errors.New("the lab supervisor has exited")
 			}
-			return fmt.Errorf("read an order: %w", err)
+			return fmt.Errorf("failed to read a supervisor request: %w", err)
 		}
 		if err := c.reply(o, obey(o)); err != nil {
 			return err
@@ -67,7 +67,7 @@ func (c *control) reply(o node.Order, err error) error {
 		r.Error = err.Error()
 	}
 	if err := c.out.Encode(r); err != nil {
-		return fmt.Errorf("answer an order: %w", err)
+		return fmt.Errorf("failed to respond to a supervisor request: %w", err)
 	}
 	return nil
 }

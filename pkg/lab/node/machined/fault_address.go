@@ -106,7 +106,7 @@ func (f *faults) removeStatic(vip netip.Addr) error {
 // operator has added it.
 func (f *faults) add(prefix netip.Prefix) error {
 	if f.m.owned.has(prefix) {
-		return fmt.Errorf("the node owns %v", prefix.Addr())
+		return fmt.Errorf("the node already owns %v", prefix.Addr())
 	}
 	return f.change(prefix, truth.AddressAdded, netlink.AddrAdd, unix.EEXIST)
 }
@@ -209,11 +209,11 @@ func (f *faults) takeHostname(_ context.Context, args node.FaultArgs) error {
 	name, named := args["as"]
 	switch {
 	case len(others) == 0:
-		return errors.New("there is no other node")
+		return errors.New("the lab has no other nodes")
 	case !named:
 		name = others[0]
 	case !slices.Contains(others, name):
-		return fmt.Errorf("there is no other node %q", name)
+		return fmt.Errorf("%q is not another node in this lab", name)
 	}
 	return f.setHostname(name)
 }
@@ -229,7 +229,7 @@ func (f *faults) restoreHostname(context.Context, node.FaultArgs) error {
 // setHostname sets the host name and restarts the VIP operators, which use it.
 func (f *faults) setHostname(name string) error {
 	if err := unix.Sethostname([]byte(name)); err != nil {
-		return fmt.Errorf("set host name: %w", err)
+		return fmt.Errorf("failed to set the hostname: %w", err)
 	}
 	f.m.State.PublishHostname(name)
 	f.m.State.ChangeEtcdSpec(func(s *etcd.SpecSpec) { s.Name = name })

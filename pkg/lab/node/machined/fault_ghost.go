@@ -99,7 +99,7 @@ func (f *faults) leaveGhost(ctx context.Context, args node.FaultArgs) (err error
 		f.ghost, key = ghost{client: client, lease: lease.ID}, fmt.Sprintf("%s/%x", operator.ElectionPrefix(vip), int64(lease.ID))
 	}
 	if _, err := client.KeepAliveOnce(ctx, f.ghost.lease); err != nil {
-		return fmt.Errorf("keep the lease alive: %w", err)
+		return fmt.Errorf("failed to renew the lease: %w", err)
 	}
 	kept := f.ghost
 	stop = background.Start(func(ctx context.Context) { kept.keepAlive(ctx, f.m.Log) })
@@ -114,7 +114,7 @@ func (f *faults) leaveGhost(ctx context.Context, args node.FaultArgs) (err error
 func (g ghost) keepAlive(ctx context.Context, log *log.Logger) {
 	answers, err := g.client.KeepAlive(ctx, g.lease)
 	if err != nil {
-		log.Printf("keep the ghost's lease alive: %v", err)
+		log.Printf("failed to renew the stale key's lease: %v", err)
 		return
 	}
 	for range answers {
@@ -127,7 +127,7 @@ func waitingKey(ctx context.Context, client *clientv3.Client, vip netip.Addr, ho
 	queue, err := client.Get(ctx, operator.ElectionPrefix(vip)+"/", clientv3.WithPrefix(),
 		clientv3.WithSort(clientv3.SortByCreateRevision, clientv3.SortAscend))
 	if err != nil {
-		return nil, fmt.Errorf("read the election: %w", err)
+		return nil, fmt.Errorf("failed to read the VIP election: %w", err)
 	}
 	i := slices.IndexFunc(queue.Kvs, func(kv *mvccpb.KeyValue) bool { return string(kv.Value) == host })
 	if i < 1 {

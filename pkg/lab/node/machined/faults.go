@@ -67,11 +67,11 @@ func (f *faults) obey(o node.Order) error {
 	fault, ok := f.table()[o.Fault]
 	switch {
 	case !ok:
-		return fmt.Errorf("there is no fault %q", o.Fault)
+		return fmt.Errorf("unknown fault %q", o.Fault)
 	case f.m.maintenance && !fault.Always:
 		return errInMaintenance
 	case f.m.Config.Worker && !fault.Always && !fault.OnWorkers:
-		return errors.New("the node is not a control plane")
+		return errors.New("this fault requires a control plane node")
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), faultTimeout)
 	defer cancel()
@@ -105,7 +105,7 @@ func (f *faults) certificate(ttl time.Duration, foreign bool, hostname string) n
 		case f.m.maintenance:
 			return errInMaintenance
 		case api.ShowsCertificate():
-			return errors.New("the Talos API already shows another certificate than its own")
+			return errors.New("another Talos API certificate fault is already active on the node")
 		}
 		cert, err := f.m.wrongCertificate(ttl, foreign, hostname)
 		if err == nil {
@@ -123,7 +123,7 @@ func (f *faults) setClock(on bool, args node.FaultArgs) error {
 	case !on:
 		offset = 0
 	case err != nil || offset == 0:
-		return fmt.Errorf("the offset %q is not a duration such as 90s or -2m", args["offset"])
+		return fmt.Errorf("invalid offset %q: must be a duration such as 90s or -2m", args["offset"])
 	}
 	f.m.clock.Set(offset)
 	return nil

@@ -36,11 +36,11 @@ func lifecycle() resource.Pointer {
 func (g *gate) Enter(ctx context.Context) error {
 	for {
 		if _, err := g.state.WatchFor(ctx, v1alpha1.NewService("etcd").Metadata(), state.WithCondition(etcdHealthy)); err != nil {
-			return fmt.Errorf("wait for etcd: %w", err)
+			return fmt.Errorf("failed to wait for etcd: %w", err)
 		}
 		_, err := g.state.WatchFor(ctx, lifecycle(), state.WithPhases(resource.PhaseRunning), state.WithEventTypes(state.Created, state.Updated))
 		if err != nil {
-			return fmt.Errorf("wait for the kubelet's lifecycle: %w", err)
+			return fmt.Errorf("failed to wait for the kubelet lifecycle resource: %w", err)
 		}
 		switch err := g.state.AddFinalizer(ctx, lifecycle(), g.finalizer); {
 		case err == nil:
@@ -48,7 +48,7 @@ func (g *gate) Enter(ctx context.Context) error {
 			return nil
 		case state.IsNotFoundError(err), state.IsPhaseConflictError(err): // the lifecycle was torn down in between
 		default:
-			return fmt.Errorf("add the finalizer: %w", err)
+			return fmt.Errorf("failed to add the finalizer: %w", err)
 		}
 	}
 }
@@ -140,7 +140,7 @@ func (g *gate) Leave(ctx context.Context) error {
 	g.unwatch()
 	err := g.state.RemoveFinalizer(ctx, lifecycle(), g.finalizer)
 	if err != nil && !state.IsNotFoundError(err) {
-		return fmt.Errorf("remove the finalizer: %w", err)
+		return fmt.Errorf("failed to remove the finalizer: %w", err)
 	}
 	return nil
 }

@@ -22,13 +22,13 @@ import (
 // isolate makes mounts private, mounts the /proc of the machine's PID namespace and sets the host name.
 func isolate(hostname string) error {
 	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, ""); err != nil {
-		return fmt.Errorf("make mounts private: %w", err)
+		return fmt.Errorf("failed to make mounts private: %w", err)
 	}
 	if err := unix.Mount("proc", "/proc", "proc", unix.MS_NOSUID|unix.MS_NODEV|unix.MS_NOEXEC, ""); err != nil {
 		return fmt.Errorf("mount /proc: %w", err)
 	}
 	if err := unix.Sethostname([]byte(hostname)); err != nil {
-		return fmt.Errorf("set host name: %w", err)
+		return fmt.Errorf("failed to set the hostname: %w", err)
 	}
 	return nil
 }
@@ -48,7 +48,7 @@ func setUpLinks(cfg node.Config) error {
 				err = netlink.LinkAddAltName(link, name)
 			}
 			if err != nil && !errors.Is(err, unix.EOPNOTSUPP) { // a kernel before v5.5
-				return fmt.Errorf("add the alternative name %s to link %s: %w", name, l.Name, err)
+				return fmt.Errorf("failed to add alternative name %s to interface %s: %w", name, l.Name, err)
 			}
 		}
 	}
@@ -58,7 +58,7 @@ func setUpLinks(cfg node.Config) error {
 func addDefaultRoutes(cfg node.Config) error {
 	for _, gw := range cfg.Gateways {
 		if err := netlink.RouteReplace(&netlink.Route{Gw: gw.AsSlice(), Priority: network.DefaultRouteMetric, Protocol: unix.RTPROT_STATIC}); err != nil {
-			return fmt.Errorf("add the default route by %v: %w", gw, err)
+			return fmt.Errorf("failed to add the default route via %v: %w", gw, err)
 		}
 	}
 	return nil

@@ -61,7 +61,7 @@ func powerOn(configPath string, logger *log.Logger) (int, error) {
 	}
 	mark, err := markBoot(cfg.Dir, cfg.Link, time.Now())
 	if err != nil {
-		return 1, fmt.Errorf("note the boot: %w", err)
+		return 1, fmt.Errorf("failed to record the boot: %w", err)
 	}
 	m, err := newMachine(cfg, rec, logger, mark)
 	if err != nil {
@@ -146,7 +146,7 @@ func makeReadOnly(dir string) error {
 		err = unix.Mount("", dir, "", unix.MS_BIND|unix.MS_REMOUNT|unix.MS_RDONLY|unix.MS_NOSUID|unix.MS_NODEV, "")
 	}
 	if err != nil {
-		return fmt.Errorf("make %s read-only: %w", dir, err)
+		return fmt.Errorf("failed to make %s read-only: %w", dir, err)
 	}
 	return nil
 }

@@ -64,7 +64,7 @@ func (o *operators) stop() {
 	select {
 	case <-o.done:
 	case <-time.After(services.KillAfter):
-		o.m.Log.Printf("the VIP operators did not end in %v", services.KillAfter)
+		o.m.Log.Printf("the VIP operators did not stop within %v", services.KillAfter)
 	}
 }
 
@@ -88,7 +88,7 @@ func (o *operators) keep(ctx context.Context, vip int) {
 			defer close(done)
 			defer cancel()
 			if err := o.m.parts.operator(run, vip); err != nil && ctx.Err() == nil {
-				o.m.Log.Printf("VIP operator of %v: %v", o.m.Config.VIPs[vip].Addr, err)
+				o.m.Log.Printf("VIP operator for %v failed: %v", o.m.Config.VIPs[vip].Addr, err)
 			}
 		}()
 		o.waitLink(run, link, false)

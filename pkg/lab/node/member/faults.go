@@ -192,7 +192,7 @@ func (e *Member) awaitBegun(ctx context.Context) error {
 			break
 		}
 	}
-	return errors.New("the node is not going to run etcd")
+	return errors.New("etcd did not start on the node")
 }
 
 // misplacePeer makes etcd look for the node's member at an address that no node has, as after a DHCP address
@@ -222,7 +222,7 @@ func (e *Member) misplacePeer(ctx context.Context, args node.FaultArgs) error {
 func (e *Member) slowDisk(_ context.Context, args node.FaultArgs) error {
 	length, interval := args.Duration("pause", slowDiskPause), args.Duration("every", slowDiskInterval)
 	if length >= interval {
-		return fmt.Errorf("a pause of %v every %v leaves etcd no time to run", length, interval)
+		return fmt.Errorf("--pause (%v) must be shorter than --every (%v)", length, interval)
 	}
 	e.Process.Stutter(length, interval)
 	return nil

@@ -129,11 +129,11 @@ func (e *Member) addMember(ctx context.Context) ([]labetcd.Peer, error) {
 	}
 	defer func() { _ = client.Close() }()
 	if err := removeMember(ctx, client, e.isOwn); err != nil {
-		return nil, fmt.Errorf("remove the old member: %w", err)
+		return nil, fmt.Errorf("failed to remove the old etcd member: %w", err)
 	}
 	added, err := client.MemberAddAsLearner(ctx, []string{e.peerURL()})
 	if err != nil {
-		return nil, fmt.Errorf("add the member: %w", err)
+		return nil, fmt.Errorf("failed to add the etcd member: %w", err)
 	}
 	return e.initialCluster(added.Members)
 }
@@ -186,7 +186,7 @@ func (e *Member) Client(own bool) (*clientv3.Client, error) {
 		}
 	}
 	if len(urls) == 0 {
-		return nil, errors.New("etcd has no other member")
+		return nil, errors.New("the etcd cluster has no other members")
 	}
 	return labetcd.Client(e.files, urls...)
 }
@@ -214,7 +214,7 @@ func (e *Member) isOwn(member *etcdserverpb.Member) bool {
 func (e *Member) own(ctx context.Context, client *clientv3.Client) (*etcdserverpb.Member, error) {
 	member, err := findMember(ctx, client, e.isOwn)
 	if err == nil && member == nil {
-		err = errors.New("the node's etcd is not a member of the cluster")
+		err = errors.New("the node is not a member of the etcd cluster")
 	}
 	return member, err
 }
@@ -223,7 +223,7 @@ func (e *Member) own(ctx context.Context, client *clientv3.Client) (*etcdserverp
 func findMember(ctx context.Context, client *clientv3.Client, fits func(*etcdserverpb.Member) bool) (*etcdserverpb.Member, error) {
 	list, err := client.MemberList(ctx)
 	if err != nil {
-		return nil, fmt.Errorf("list the members: %w", err)
+		return nil, fmt.Errorf("failed to list etcd members: %w", err)
 	}
 	i := slices.IndexFunc(list.Members, fits)
 	if i < 0 {

@@ -193,7 +193,7 @@ func (e *Member) advertise(ctx context.Context, client *clientv3.Client) error {
 		return err
 	})
 	if err != nil {
-		return fmt.Errorf("update the member: %w", err)
+		return fmt.Errorf("failed to update the etcd member: %w", err)
 	}
 	return nil
 }

@@ -37,13 +37,13 @@ func (a *Addresses) FollowKernel(ctx context.Context) error {
 	lost := func(error) { notify() } // the socket's buffer was full
 	links, addrs, routes := make(chan netlink.LinkUpdate, 64), make(chan netlink.AddrUpdate, 64), make(chan netlink.RouteUpdate, 64)
 	if err := netlink.LinkSubscribeWithOptions(links, ctx.Done(), netlink.LinkSubscribeOptions{ErrorCallback: lost}); err != nil {
-		return fmt.Errorf("subscribe to links: %w", err)
+		return fmt.Errorf("failed to subscribe to link updates: %w", err)
 	}
 	if err := netlink.AddrSubscribeWithOptions(addrs, ctx.Done(), netlink.AddrSubscribeOptions{ErrorCallback: lost}); err != nil {
-		return fmt.Errorf("subscribe to addresses: %w", err)
+		return fmt.Errorf("failed to subscribe to address updates: %w", err)
 	}
 	if err := netlink.RouteSubscribeWithOptions(routes, ctx.Done(), netlink.RouteSubscribeOptions{ErrorCallback: lost}); err != nil {
-		return fmt.Errorf("subscribe to routes: %w", err)
+		return fmt.Errorf("failed to subscribe to route updates: %w", err)
 	}
 	go a.sendEvents(ctx)
 	go notifyEach(links, notify)
@@ -51,7 +51,7 @@ func (a *Addresses) FollowKernel(ctx context.Context) error {
 	go notifyEach(routes, notify)
 	for {
 		if err := a.readKernel(); err != nil {
-			a.State.Log.Printf("read links, addresses and routes: %v", err)
+			a.State.Log.Printf("failed to read links, addresses and routes: %v", err)
 		}
 		select {
 		case <-ctx.Done():

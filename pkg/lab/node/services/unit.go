@@ -122,7 +122,7 @@ func (u *Unit) Last() (starts int, running bool, pid int) {
 // AwaitRunning waits until the process runs.
 func (u *Unit) AwaitRunning(ctx context.Context) error {
 	if !u.await(ctx, func() bool { return u.running != nil }) {
-		return fmt.Errorf("wait until %s runs: %w", u.name, ctx.Err())
+		return fmt.Errorf("failed to wait for %s to start: %w", u.name, ctx.Err())
 	}
 	return nil
 }
@@ -212,7 +212,7 @@ func (u *Unit) Signal(sig syscall.Signal) error {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if !u.wanted || u.running == nil {
-		return fmt.Errorf("%s does not run", u.name)
+		return fmt.Errorf("%s is not running", u.name)
 	}
 	return u.running.Signal(sig)
 }
