@@ -23,6 +23,13 @@ __vipctl_init_completion()
     cur=${words[cword]}
 }
 
+# Quote each argument for the command line, but leave commas unescaped.
+__vipctl_quote() {
+    local quoted
+    quoted=$(printf "%q\n" "$@")
+    printf "%s\n" "${quoted//\\,/,}"
+}
+
 # This function calls the vipctl program to obtain the completion
 # results and the directive.  It fills the 'out' and 'directive' vars.
 __vipctl_get_completion_results() {
@@ -255,14 +262,14 @@ __vipctl_handle_completion_types() {
         local tab=$'\t'
 
         # Strip any description and escape the completion to handled special characters
-        IFS=$'\n' read -ra completions -d '' < <(printf "%q\n" "${completions[@]%%$tab*}")
+        IFS=$'\n' read -ra completions -d '' < <(__vipctl_quote "${completions[@]%%$tab*}")
 
         # Only consider the completions that match
         IFS=$'\n' read -ra COMPREPLY -d '' < <(IFS=$'\n'; compgen -W "${completions[*]}" -- "${cur}")
 
         # compgen looses the escaping so we need to escape all completions again since they will
         # all be inserted on the command-line.
-        IFS=$'\n' read -ra COMPREPLY -d '' < <(printf "%q\n" "${COMPREPLY[@]}")
+        IFS=$'\n' read -ra COMPREPLY -d '' < <(__vipctl_quote "${COMPREPLY[@]}")
         ;;
 
     *)
@@ -281,7 +288,7 @@ __vipctl_handle_standard_completion_case() {
     # Short circuit to optimize if we don't have descriptions
     if [[ "${completions[*]}" != *$tab* ]]; then
         # First, escape the completions to handle special characters
-        IFS=$'\n' read -ra completions -d '' < <(printf "%q\n" "${completions[@]}")
+        IFS=$'\n' read -ra completions -d '' < <(__vipctl_quote "${completions[@]}")
         # Only consider the completions that match what the user typed
         IFS=$'\n' read -ra COMPREPLY -d '' < <(IFS=$'\n'; compgen -W "${completions[*]}" -- "${cur}")
 
@@ -290,7 +297,7 @@ __vipctl_handle_standard_completion_case() {
         # completions, we don't want to escape them because they will be printed in a list
         # and we don't want to show escape characters in that list.
         if (( ${#COMPREPLY[@]} == 1 )); then
-            COMPREPLY[0]=$(printf "%q" "${COMPREPLY[0]}")
+            COMPREPLY[0]=$(__vipctl_quote "${COMPREPLY[0]}")
         fi
         return 0
     fi
@@ -306,10 +313,10 @@ __vipctl_handle_standard_completion_case() {
         # characters because those escape characters are part of what the user typed.
         # Don't call "printf" in a sub-shell because it will be much slower
         # since we are in a loop.
-        printf -v comp "%q" "${compline%%$tab*}" &>/dev/null || comp=$(printf "%q" "${compline%%$tab*}")
+        printf -v comp "%q" "${compline%%$tab*}" &>/dev/null || comp=$(__vipctl_quote "${compline%%$tab*}")
 
         # Only consider the completions that match
-        [[ $comp == "$cur"* ]] || continue
+        [[ ${comp//\\,/,} == "$cur"* ]] || continue
 
         # The completions matches.  Add it to the list of full completions including
         # its description.  We don't escape the completion because it may get printed
@@ -329,7 +336,7 @@ __vipctl_handle_standard_completion_case() {
     # If there is a single completion left, remove the description text and escape any special characters
     if ((${#COMPREPLY[*]} == 1)); then
         __vipctl_debug "COMPREPLY[0]: ${COMPREPLY[0]}"
-        COMPREPLY[0]=$(printf "%q" "${COMPREPLY[0]%%$tab*}")
+        COMPREPLY[0]=$(__vipctl_quote "${COMPREPLY[0]%%$tab*}")
         __vipctl_debug "Removed description from single completion, which is now: ${COMPREPLY[0]}"
     else
         # Format the descriptions

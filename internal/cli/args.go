@@ -8,12 +8,12 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// NoArgs refuses arguments, as cobra.NoArgs does, but as a usage error.
+// NoArgs is like cobra.NoArgs, but returns a UsageError.
 func NoArgs(cmd *cobra.Command, args []string) error {
 	if len(args) > 0 {
 		got, _, _ := strings.Cut(args[0], "://") // the rest of a URL can be a secret
-		return WithHint(Usagef("%s takes no argument, got %q", cmd.CommandPath(), got),
-			"see %s --help", cmd.CommandPath())
+		return WithHint(Usagef("%s takes no arguments, got %q", cmd.CommandPath(), got),
+			`run "%s --help" for usage`, cmd.CommandPath())
 	}
 	return nil
 }
@@ -23,7 +23,7 @@ func NoArgs(cmd *cobra.Command, args []string) error {
 func Args(least, most int, what, example string) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		if len(args) < least || most >= 0 && len(args) > most {
-			return WithHint(Usagef("%s takes %s", cmd.CommandPath(), what), "such as %s %s", cmd.CommandPath(), example)
+			return WithHint(Usagef("%s takes %s", cmd.CommandPath(), what), "for example: %s %s", cmd.CommandPath(), example)
 		}
 		return nil
 	}
@@ -60,7 +60,7 @@ func isDisruptive(cmd *cobra.Command) bool {
 	return cmd.Annotations[disruptiveAnnotation] != "" || cmd.Flag("yes") != nil
 }
 
-// CompletionLimit is how long a completion can ask a cluster. After that, it offers nothing.
+// CompletionLimit is the timeout for cluster queries during shell completion.
 const CompletionLimit = time.Second
 
 // CompleteWord offers the words for a flag that takes one of them.

@@ -58,6 +58,19 @@ func WithHint(err error, format string, args ...any) error {
 	return &hintedError{error: err, hint: fmt.Sprintf(format, args...)}
 }
 
+type commandHintError struct {
+	error
+	advice, command string
+}
+
+func (e *commandHintError) Hint() string  { return e.advice + ": " + e.command }
+func (e *commandHintError) Unwrap() error { return e.error }
+
+// WithCommand adds a hint that ends in a shell-quoted command. Report prints the command unwrapped on a separate line.
+func WithCommand(err error, advice, command string) error {
+	return &commandHintError{error: err, advice: advice, command: command}
+}
+
 // HintOf returns the outermost hint that err carries, or "".
 func HintOf(err error) string {
 	if h, ok := errors.AsType[Hinted](err); ok {

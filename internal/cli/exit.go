@@ -10,15 +10,15 @@ type ExitCode int
 
 // The exit codes, in the order of their numbers.
 const (
-	ExitOK           ExitCode = 0   // done; the verdict is good
-	ExitFailed       ExitCode = 1   // could not be done
-	ExitUsage        ExitCode = 2   // wrong usage or configuration
-	ExitBad          ExitCode = 3   // done, and the verdict is bad
-	ExitRefused      ExitCode = 4   // refused by a guard; nothing was touched
+	ExitOK           ExitCode = 0   // success
+	ExitFailed       ExitCode = 1   // the command failed
+	ExitUsage        ExitCode = 2   // invalid usage or configuration
+	ExitBad          ExitCode = 3   // the command found a problem
+	ExitRefused      ExitCode = 4   // refused by a safety check, with no changes made
 	ExitNotWhole     ExitCode = 5   // a fault was injected and the cluster has not recovered
-	ExitSplitBrain   ExitCode = 6   // two owners seen
-	ExitInconclusive ExitCode = 7   // inconclusive
-	ExitInterrupted  ExitCode = 130 // interrupted; everything was undone
+	ExitSplitBrain   ExitCode = 6   // the VIP has more than one owner
+	ExitInconclusive ExitCode = 7   // inconclusive result
+	ExitInterrupted  ExitCode = 130 // interrupted, with all faults reverted
 )
 
 // ExitCodes lists every code with its meaning, for the help page and for the
@@ -27,15 +27,15 @@ var ExitCodes = []struct {
 	Code    ExitCode
 	Meaning string
 }{
-	{ExitOK, "done; the verdict is good"},
-	{ExitFailed, "failed (no connection, refused credentials, internal error)"},
-	{ExitUsage, "wrong usage or configuration"},
-	{ExitBad, "done; the verdict is bad: a check failed, the VIP has no owner, an objective was missed"},
-	{ExitRefused, "refused by a guard; nothing was touched"},
-	{ExitNotWhole, "a fault was injected and the cluster has not recovered: check it by hand"},
-	{ExitSplitBrain, "split brain: two nodes have the VIP"},
-	{ExitInconclusive, "inconclusive"},
-	{ExitInterrupted, "interrupted; everything was undone"},
+	{ExitOK, "Success"},
+	{ExitFailed, "Error, such as a failed connection or rejected credentials"},
+	{ExitUsage, "Invalid usage or configuration"},
+	{ExitBad, "Problem found, such as a failed check, a VIP without an owner or a missed objective"},
+	{ExitRefused, "Refused by a safety check, with no changes made"},
+	{ExitNotWhole, "The cluster did not recover from an injected fault and needs manual attention"},
+	{ExitSplitBrain, "Split brain: more than one node owns the VIP"},
+	{ExitInconclusive, "Inconclusive result"},
+	{ExitInterrupted, "Interrupted, with all injected faults reverted"},
 }
 
 // severity orders the codes for a run of several drills: the worst counts.

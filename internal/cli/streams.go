@@ -4,6 +4,7 @@
 package cli
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -23,7 +24,7 @@ type Streams struct {
 
 	// Interactive says that In and Err are a terminal, so that a person can be asked.
 	Interactive bool
-	// Color says that Out may carry colour.
+	// Color says that Out may carry color.
 	Color bool
 
 	write func(text string) // to Err; nil writes at once
@@ -33,7 +34,7 @@ type Streams struct {
 }
 
 // System returns the process's own streams. NO_COLOR (https://no-color.org)
-// and a dumb terminal turn colour off.
+// and a dumb terminal turn color off.
 func System() *Streams {
 	tty := func(f *os.File) bool { return term.IsTerminal(int(f.Fd())) }
 	return &Streams{
@@ -131,7 +132,13 @@ func (s *Streams) Report(err error) {
 	for _, line := range lines[1:] {
 		s.Errorf("%s", line)
 	}
-	if hint := HintOf(err); hint != "" {
+	hint := HintOf(err)
+	if withCommand, ok := errors.AsType[*commandHintError](err); ok && withCommand.Hint() == hint {
+		s.Errorf("hint: %s:", withCommand.advice)
+		s.WriteLines([]string{"  $ " + withCommand.command})
+		return
+	}
+	if hint != "" {
 		s.Errorf("hint: %s", hint)
 	}
 }

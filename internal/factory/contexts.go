@@ -88,20 +88,20 @@ func HintForOne(hint string) string {
 	if len(named) == 0 {
 		return hint
 	}
-	return hint + " (" + strings.Join(named, ", ") + " only with one --context)"
+	return hint + " (select a single --context to use " + strings.Join(named, ", ") + ")"
 }
 
 // CheckContexts rejects flags that contradict each other about the clusters to look at.
 func (g *Flags) CheckContexts(cmd *cobra.Command) error {
 	if g.AllContexts && len(g.Contexts) > 0 {
-		return cli.WithHint(cli.Usagef("--all-contexts and --context exclude each other"), "--context may be repeated")
+		return cli.WithHint(cli.Usagef("--all-contexts cannot be combined with --context"), "repeat --context to select several contexts")
 	}
 	if !g.SeveralContexts() {
 		return nil
 	}
 	for _, name := range ofOneCluster {
 		if flag := cmd.Flags().Lookup(name); flag != nil && flag.Changed {
-			return cli.WithHint(cli.Usagef("--%s works with one cluster, but several contexts are selected", name), "name one with --context")
+			return cli.WithHint(cli.Usagef("--%s cannot be used with multiple contexts", name), "select a single context with --context")
 		}
 	}
 	return nil

@@ -1,4 +1,4 @@
-// Package factory has what every command needs: the shared flags, the clients, and a look at a cluster.
+// Package factory provides commands with shared flags, API clients and cluster snapshots.
 package factory
 
 import (
@@ -63,7 +63,7 @@ func New(streams *cli.Streams, interrupts *Interrupts) *Factory {
 		case err != nil && f.Flags.Kubeconfig != "":
 			return nil, &cli.UsageError{Err: err}
 		case err != nil: // $KUBECONFIG may not be meant for vipctl
-			f.Streams.Errorf("warning: %v: without it, the kubelets must report whether the kube-apiservers are ready", err)
+			f.Streams.Errorf("warning: ignoring the kubeconfig and relying on the kubelets for kube-apiserver readiness: %v", err)
 			cfg = kube.Without(err)
 		}
 		return kube.New(cfg, f.Flags.Timeout)
@@ -128,7 +128,7 @@ func loadConfig(flag string) (*config.Config, error) {
 	case !named && errors.Is(err, fs.ErrNotExist):
 		return &config.Config{}, nil
 	case cli.HintOf(err) == "":
-		return nil, cli.WithHint(&cli.UsageError{Err: err}, "name another file with --config or VIPCTL_CONFIG")
+		return nil, cli.WithHint(&cli.UsageError{Err: err}, "specify a different file with --config or VIPCTL_CONFIG")
 	default:
 		return nil, &cli.UsageError{Err: err}
 	}

@@ -38,7 +38,7 @@ type Flags struct {
 // bindOutput adds the output flags to a command and its subcommands.
 func (g *Flags) bindOutput(cmd *cobra.Command) {
 	g.bindFormat(cmd, cmd.PersistentFlags(), nil)
-	cmd.PersistentFlags().BoolVar(&g.NoColor, "no-color", false, "disable colour (as NO_COLOR does)")
+	cmd.PersistentFlags().BoolVar(&g.NoColor, "no-color", false, "disable colored output (same as setting NO_COLOR)")
 }
 
 // Printing makes a command that prints the document reject an unsupported -o before it does anything. If the document has
@@ -66,26 +66,26 @@ func (g *Flags) bindFormat(cmd *cobra.Command, fs *pflag.FlagSet, doc any) {
 // bindCluster adds the flags of every command that looks at a cluster.
 func (g *Flags) bindCluster(fs *pflag.FlagSet) {
 	fs.StringVar(&g.Talosconfig, "talosconfig", "", "path to the talosconfig (default $TALOSCONFIG, then ~/.talos/config)")
-	fs.StringSliceVar(&g.Contexts, "context", nil, "talosconfig context to use (default the current one)")
-	fs.StringSliceVarP(&g.Nodes, "nodes", "n", nil, "all control-plane nodes; needed only through a proxy such as Omni")
-	fs.StringSliceVarP(&g.Endpoints, "endpoints", "e", nil, "Talos API endpoints to use instead of the talosconfig's")
+	fs.StringSliceVar(&g.Contexts, "context", nil, "talosconfig context to use (default: current context)")
+	fs.StringSliceVarP(&g.Nodes, "nodes", "n", nil, "addresses of all control plane nodes (required only with a proxy such as Omni)")
+	fs.StringSliceVarP(&g.Endpoints, "endpoints", "e", nil, "override the Talos API endpoints in the talosconfig")
 	fs.StringVarP(&g.Cluster, "cluster", "c", "", "cluster to connect to through a proxy such as Omni")
-	fs.StringVar(&g.KeysDir, "siderov1-keys-dir", "", "directory of SideroV1 keys (default $SIDEROV1_KEYS_DIR, then ~/.talos/keys)")
+	fs.StringVar(&g.KeysDir, "siderov1-keys-dir", "", "path to the SideroV1 keys directory (default $SIDEROV1_KEYS_DIR, then ~/.talos/keys)")
 	fs.StringVar(&g.Kubeconfig, "kubeconfig", "", "path to a kubeconfig, used only if Kubernetes credentials are needed (default $KUBECONFIG)")
 	g.BindConfig(fs)
-	fs.DurationVar(&g.Timeout, "timeout", talos.DefaultTimeout, "how long to wait for each node")
-	fs.StringSliceVar(&g.VIPs, "vip", nil, "virtual IP to look at (default all that the nodes have configured)")
+	fs.DurationVar(&g.Timeout, "timeout", talos.DefaultTimeout, "timeout for requests to each node")
+	fs.StringSliceVar(&g.VIPs, "vip", nil, "virtual IPs to use (default: all VIPs configured on the nodes)")
 }
 
 // BindConfig adds the flag of every command that reads the configuration file.
 func (g *Flags) BindConfig(fs *pflag.FlagSet) {
-	fs.StringVar(&g.Config, "config", "", "vipctl's configuration file (default $VIPCTL_CONFIG, then $XDG_CONFIG_HOME/vipctl/config.yaml)")
+	fs.StringVar(&g.Config, "config", "", "path to the vipctl configuration file (default $VIPCTL_CONFIG, then $XDG_CONFIG_HOME/vipctl/config.yaml)")
 }
 
 // bindContexts adds the flags of every command that can look at several clusters.
 func (g *Flags) bindContexts(fs *pflag.FlagSet) {
-	fs.BoolVar(&g.AllContexts, "all-contexts", false, "look at the clusters of all talosconfig contexts")
-	fs.Lookup("context").Usage = "talosconfig contexts to use (default the current one); several produce a list"
+	fs.BoolVar(&g.AllContexts, "all-contexts", false, "query the clusters of all talosconfig contexts")
+	fs.Lookup("context").Usage = "talosconfig contexts to query, separated by commas (default: current context)"
 }
 
 // ParseVIPs parses --vip.
@@ -94,7 +94,7 @@ func (g *Flags) ParseVIPs() ([]netip.Addr, error) {
 	for _, s := range g.VIPs {
 		addr, err := netip.ParseAddr(strings.TrimSpace(s))
 		if err != nil {
-			return nil, cli.WithHint(cli.Usagef("--vip: %q is not an IP address", s), "give the address alone, such as 10.5.0.50")
+			return nil, cli.WithHint(cli.Usagef("--vip: %q is not an IP address", s), "specify an address without a prefix length or port, such as 10.5.0.50")
 		}
 		list = append(list, addr.Unmap().WithZone("")) // as nodes report theirs
 	}
@@ -130,7 +130,7 @@ func (g *Flags) FindNodes(ctx context.Context, snap *cluster.Snapshot, saved boo
 		case at >= 0:
 			nodes[i] = snap.Nodes[at].Name
 		case !slices.ContainsFunc(snap.Nodes, isNameless):
-			return &cli.UsageError{Err: fmt.Errorf("--nodes: %w", &checks.UnknownNameError{What: "control-plane node", Name: asked, Known: known})}
+			return &cli.UsageError{Err: fmt.Errorf("--nodes: %w", &checks.UnknownNameError{What: "control plane node", Name: asked, Known: known})}
 		}
 	}
 	g.Nodes = nodes
@@ -143,7 +143,7 @@ func (f *Factory) Format(doc any) (string, error) {
 		return "", &cli.UsageError{Err: fmt.Errorf("--output: %w", err)}
 	}
 	if f.Flags.Timeout <= 0 {
-		return "", cli.WithHint(cli.Usagef("--timeout: %s is not a positive duration", f.Flags.Timeout), "such as --timeout 5s")
+		return "", cli.WithHint(cli.Usagef("--timeout: %s is not a positive duration", f.Flags.Timeout), "for example: --timeout 5s")
 	}
 	return f.Flags.Output, nil
 }
@@ -161,7 +161,7 @@ func RefuseEmpty(fs *pflag.FlagSet, names ...string) error {
 			values = list.GetSlice()
 		}
 		if !slices.ContainsFunc(values, func(v string) bool { return strings.TrimSpace(v) != "" }) {
-			return cli.WithHint(cli.Usagef("--%s has no value", name), "give --%s a value or leave it out; perhaps a shell variable is not set", name)
+			return cli.WithHint(cli.Usagef("--%s has no value", name), "check for an unset shell variable, or omit --%s", name)
 		}
 	}
 	return nil
@@ -185,7 +185,7 @@ func (g *Flags) contexts() []string {
 func (g *Flags) singleContext() (talos.Options, error) {
 	opts, names := g.Options, g.contexts()
 	if len(names) > 1 {
-		return opts, cli.WithHint(cli.Usagef("--context names %d contexts, but this command works with only one cluster", len(names)), "name one")
+		return opts, cli.WithHint(cli.Usagef("this command supports only one context, got %d", len(names)), "select a single context with --context")
 	}
 	if len(names) == 1 {
 		opts.Context = names[0]
@@ -238,15 +238,15 @@ func withVIP(check func(*cobra.Command) error) func(*cobra.Command, []string) er
 }
 
 // ParseAge parses the duration in a flag, which can be in days.
-func ParseAge(flag, text string) (time.Duration, error) {
-	age, err := time.ParseDuration(text)
-	if days, found := strings.CutSuffix(text, "d"); found {
+func ParseAge(flag, value string) (time.Duration, error) {
+	age, err := time.ParseDuration(value)
+	if days, found := strings.CutSuffix(value, "d"); found {
 		var n uint64
 		n, err = strconv.ParseUint(days, 10, 16) // more would overflow a Duration
 		age = time.Duration(n) * 24 * time.Hour
 	}
 	if err != nil || age < 0 {
-		return 0, cli.WithHint(cli.Usagef("--%s: %q is not an age", flag, text), "such as 90d or 12h")
+		return 0, cli.WithHint(cli.Usagef("--%s: %q is not a valid duration", flag, value), "use a value such as 90d or 12h")
 	}
 	return age, nil
 }

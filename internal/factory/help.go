@@ -5,16 +5,17 @@ import (
 	"io"
 	"regexp"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/mitchellh/go-wordwrap"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 )
 
-// helpWidth is how many columns help has, whatever the terminal.
+// helpWidth is the width of help pages, regardless of the terminal.
 const helpWidth = 80
 
-// wrapHelp wraps the lines of help. Examples stay as they are, so that they can be pasted.
+// wrapHelp wraps the help pages of root and all its subcommands at helpWidth.
 func wrapHelp(root *cobra.Command) {
 	show := root.HelpFunc()
 	root.SetHelpFunc(func(cmd *cobra.Command, args []string) {
@@ -48,7 +49,7 @@ func UsedMost(cmd *cobra.Command, names ...string) {
 		if err := cmd.Root().UsageFunc()(cmd); err != nil {
 			return err
 		}
-		_, err := io.WriteString(out, strings.Replace(page.String(), "\nFlags:\n", "\nFlags:\n"+most+"\nMore flags:\n", 1))
+		_, err := io.WriteString(out, strings.Replace(page.String(), "\nFlags:\n", "\nFlags:\n"+most+"\nAdditional Flags:\n", 1))
 		return err
 	})
 }
@@ -83,23 +84,77 @@ func wrapPage(page string) string {
 		if line != "" && line[0] != ' ' {
 			isExample = line == "Examples:"
 		}
-		if !isExample {
-			line = wrapRow(line)
+		if isExample {
+			out.WriteString(wrapCommand(line) + "\n")
+		} else {
+			out.WriteString(wrapRow(line) + "\n")
 		}
-		out.WriteString(line + "\n")
 	}
 	return out.String()
 }
 
-// columns are a name, such as that of a flag, and where its description begins.
-var columns = regexp.MustCompile(`^ *\S+( \S+)*  +`)
+// rowPrefix matches the text before the description in a row: a flag or command name with its padding, or the indentation.
+var rowPrefix = regexp.MustCompile(`^ *\S+( \S+)*  +|^ *`)
 
-// wrapRow wraps a description below its first word.
+func fits(lines string) bool {
+	for line := range strings.SplitSeq(lines, "\n") {
+		if utf8.RuneCountInString(line) > helpWidth {
+			return false
+		}
+	}
+	return true
+}
+
+// wrapAfter wraps text so that its first line starts with first, and all other lines with rest, which has the same width.
+func wrapAfter(first, rest, text string) string {
+	wrapped := wordwrap.WrapString(text, uint(max(helpWidth-len(rest), 1)))
+	return first + strings.ReplaceAll(wrapped, "\n", "\n"+rest)
+}
+
+// wrapRow wraps the description in a row within its column. If the column is too narrow, the description moves below the name.
 func wrapRow(line string) string {
-	if len(line) <= helpWidth {
+	if fits(line) {
 		return line
 	}
-	name := columns.FindString(line)
-	text := wordwrap.WrapString(line[len(name):], uint(max(helpWidth-len(name), 20)))
-	return name + strings.ReplaceAll(text, "\n", "\n"+strings.Repeat(" ", len(name)))
+	if strings.HasPrefix(strings.TrimSpace(line), "$ ") {
+		return wrapCommand(line)
+	}
+	prefix := rowPrefix.FindString(line)
+	description := line[len(prefix):]
+	if wrapped := wrapAfter(prefix, strings.Repeat(" ", len(prefix)), description); fits(wrapped) {
+		return wrapped
+	}
+	const indent = "          "
+	return strings.TrimRight(prefix, " ") + "\n" + wrapAfter(indent, indent, description)
+}
+
+// shellWord matches a word of a shell command, including any quoted or escaped spaces.
+var shellWord = regexp.MustCompile(`(?:'[^']*'|"(?:\\.|[^"\\])*"|\\.|\S)+`)
+
+// wrapCommand wraps a line of an example so that it can still be pasted into a shell. A command continues after a
+// backslash, and a comment moves above its command.
+func wrapCommand(line string) string {
+	if fits(line) {
+		return line
+	}
+	indent := line[:len(line)-len(strings.TrimLeft(line, " "))]
+	var comment, current string
+	var lines []string
+	for _, span := range shellWord.FindAllStringIndex(line, -1) {
+		word := line[span[0]:span[1]]
+		if word[0] == '#' {
+			comment = wrapAfter(indent+"# ", indent+"# ", strings.TrimSpace(line[span[0]+1:])) + "\n"
+			break
+		}
+		switch {
+		case current == "":
+			current = indent + word
+		case word == `\` || fits(current+" "+word+` \`):
+			current += " " + word
+		default:
+			lines = append(lines, current+` \`)
+			current = indent + "  " + word
+		}
+	}
+	return strings.TrimSuffix(comment+strings.Join(append(lines, current), "\n"), "\n")
 }

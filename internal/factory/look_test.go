@@ -50,7 +50,7 @@ func TestHintForOne(t *testing.T) {
 		"":               "",
 		"sign in anew":   "sign in anew",
 		"see --timeout":  "see --timeout",
-		"try --vip ADDR": "try --vip ADDR (--vip only with one --context)",
+		"try --vip ADDR": "try --vip ADDR (select a single --context to use --vip)",
 	} {
 		if got := HintForOne(hint); got != want {
 			t.Errorf("hintForOne(%q) = %q; want %q", hint, got, want)

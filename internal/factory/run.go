@@ -45,9 +45,9 @@ func (f *Factory) Root(root *cobra.Command, commands ...*cobra.Command) *cobra.C
 	return root
 }
 
-// flagHint says what to do about a flag that cannot be parsed: which one was probably meant, or how to write a duration.
+// flagHint returns the hint for a flag parsing error.
 func flagHint(cmd *cobra.Command, err error) string {
-	more := "see " + cmd.CommandPath() + " --help"
+	usage := `run "` + cmd.CommandPath() + ` --help" for usage`
 	if unknown, ok := errors.AsType[*pflag.NotExistError](err); ok && len(unknown.GetSpecifiedName()) > 2 {
 		var names []string
 		cmd.Flags().VisitAll(func(flag *pflag.Flag) {
@@ -56,13 +56,13 @@ func flagHint(cmd *cobra.Command, err error) string {
 			}
 		})
 		if near := typo.Meant(unknown.GetSpecifiedName(), names); near != "" {
-			return "did you mean --" + near + "? " + more
+			return "did you mean --" + near + "?"
 		}
 	}
 	if bad, ok := errors.AsType[*pflag.InvalidValueError](err); ok && bad.GetFlag().Value.Type() == "duration" {
-		return "durations are written 200ms, 5s, 2m; " + more
+		return "durations require a unit, for example 200ms, 5s or 2m"
 	}
-	return more
+	return usage
 }
 
 // refuseUnknownTopics makes "vipctl help ownr" wrong usage, as "vipctl ownr" is.
@@ -108,7 +108,7 @@ func (f *Factory) Execute(ctx context.Context, root *cobra.Command, args []strin
 		err = &cli.CodeError{Code: cli.ExitInterrupted, Err: errors.New("interrupted")}
 	}
 	if _, none := errors.AsType[*talos.MissingError](err); none && f.LabExec() != "" {
-		err = cli.WithHint(err, "a lab runs on this machine: %s vipctl %s", f.LabExec(), text.ShellJoin(args))
+		err = cli.WithCommand(err, "to use the lab that is running on this machine, run", f.LabExec()+" vipctl "+text.ShellJoin(args))
 	}
 	code := cli.CodeOf(err)
 	var silent *cli.CodeError

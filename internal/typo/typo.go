@@ -3,16 +3,16 @@ package typo
 
 import "strings"
 
-// Hint asks for the word that was probably meant, or lists all known words.
+// Hint suggests the closest known word, or lists all known words.
 func Hint(word string, known []string) string {
 	if near := Meant(word, known); near != "" {
 		return "did you mean " + near + "?"
 	}
-	return "one of " + strings.Join(known, ", ")
+	return "expected one of " + strings.Join(known, ", ")
 }
 
 // Meant returns the known word that differs by one letter, or by two in a word of more than four; "" if there is
-// none. Words with different numbers mean different things: cp-9 is not a misspelt cp-1.
+// none. Words with different numbers mean different things: cp-9 is not a misspelled cp-1.
 func Meant(word string, known []string) (near string) {
 	least := 2
 	if len(word) > 4 {

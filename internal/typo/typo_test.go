@@ -17,7 +17,7 @@ func TestMeant(t *testing.T) {
 	if got := Hint("nodes-anser", known); got != "did you mean nodes-answer?" {
 		t.Error(got)
 	}
-	if got := Hint("xml", known[3:5]); got != "one of yaml, json" {
+	if got := Hint("xml", known[3:5]); got != "expected one of yaml, json" {
 		t.Error(got)
 	}
 }

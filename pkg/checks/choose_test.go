@@ -46,7 +46,7 @@ func TestChoose(t *testing.T) {
 		}
 	}
 	_, err := Choose(Choice{Categories: []string{"x"}})
-	if unknown, ok := errors.AsType[*UnknownNameError](err); !ok || unknown.Hint() != "one of nodes, VIP, Kubernetes, etcd" {
+	if unknown, ok := errors.AsType[*UnknownNameError](err); !ok || unknown.Hint() != "expected one of nodes, VIP, Kubernetes, etcd" {
 		t.Errorf("Choose(x) = %v; want an error that lists the categories", err)
 	}
 }

@@ -14,27 +14,56 @@ import (
 var shells = map[string]func(*cobra.Command, io.Writer) error{
 	"bash":       writeBashCompletion,
 	"zsh":        func(root *cobra.Command, w io.Writer) error { return root.GenZshCompletion(w) },
-	"fish":       func(root *cobra.Command, w io.Writer) error { return root.GenFishCompletion(w, true) },
+	"fish":       writeFishCompletion,
 	"powershell": func(root *cobra.Command, w io.Writer) error { return root.GenPowerShellCompletionWithDesc(w) },
 }
 
-// writeBashCompletion writes cobra's script, and lets it work without the package bash-completion.
+// writeBashCompletion writes cobra's bash script with the changes in bashPatches.
 func writeBashCompletion(root *cobra.Command, w io.Writer) error {
-	const needsPackage = `    _get_comp_words_by_ref "$@" cur prev words cword
-`
 	var script strings.Builder
 	if err := root.GenBashCompletionV2(&script, true); err != nil {
 		return err
 	}
-	_, err := io.WriteString(w, strings.Replace(script.String(), needsPackage, `    if declare -F _get_comp_words_by_ref >/dev/null; then
-    `+needsPackage+`        return
+	_, err := strings.NewReplacer(bashPatches...).WriteString(w, script.String())
+	return err
+}
+
+// bashPatches holds pairs of original and replacement text for cobra's bash script.
+var bashPatches = []string{
+	// Split the command line without the bash-completion package if that is not installed.
+	`    _get_comp_words_by_ref "$@" cur prev words cword
+`, `    if declare -F _get_comp_words_by_ref >/dev/null; then
+        _get_comp_words_by_ref "$@" cur prev words cword
+        return
     fi
     local typed=${COMP_LINE:0:COMP_POINT}
     read -ra words <<<"$typed"
     [[ $typed == *[[:space:]] ]] && words+=("")
     cword=$((${#words[@]} - 1))
     cur=${words[cword]}
-`, 1))
+`,
+
+	// printf %q escapes commas, so the candidate "a\,b" would not match the typed "a,".
+	"# This function calls the ", `# Quote each argument for the command line, but leave commas unescaped.
+__vipctl_quote() {
+    local quoted
+    quoted=$(printf "%q\n" "$@")
+    printf "%s\n" "${quoted//\\,/,}"
+}
+
+# This function calls the `,
+	`<(printf "%q\n" `, `<(__vipctl_quote `,
+	`$(printf "%q" `, `$(__vipctl_quote `,
+	`[[ $comp == "$cur"* ]]`, `[[ ${comp//\\,/,} == "$cur"* ]]`,
+}
+
+// writeFishCompletion writes cobra's fish script, changed so that fish does not parse the candidate "--mode=hard" as an option.
+func writeFishCompletion(root *cobra.Command, w io.Writer) error {
+	var script strings.Builder
+	if err := root.GenFishCompletion(&script, true); err != nil {
+		return err
+	}
+	_, err := io.WriteString(w, strings.ReplaceAll(script.String(), `string split --max 1 \t `, `string split --max 1 -- \t `))
 	return err
 }
 
@@ -43,17 +72,24 @@ var shellNames = []string{"bash", "zsh", "fish", "powershell"}
 func newCompletionCommand(f *factory.Factory) *cobra.Command {
 	return &cobra.Command{
 		Use:   "completion {bash|zsh|fish|powershell}",
-		Short: "Print the completion script for a shell",
-		Example: `  source <(vipctl completion bash)
+		Short: "Generate a shell completion script",
+		Long: `Generate a completion script for bash, zsh, fish or PowerShell. The script
+completes commands, flags and their values, including contexts, nodes and VIPs.`,
+		Example: `  # Enable completion in the current bash session (add to ~/.bashrc to keep it)
+  source <(vipctl completion bash)
+
+  # Install completion for zsh
   vipctl completion zsh > "${fpath[1]}/_vipctl"
+
+  # Install completion for fish
   vipctl completion fish > ~/.config/fish/completions/vipctl.fish`,
 		ValidArgs: shellNames,
-		Args: func(cmd *cobra.Command, args []string) error {
+		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) == 1 && shells[args[0]] != nil {
 				return nil
 			}
-			return cli.WithHint(cli.Usagef("completion needs the name of one shell"),
-				"one of bash, zsh, fish, powershell")
+			return cli.WithHint(cli.Usagef("completion requires exactly one supported shell"),
+				"specify bash, zsh, fish or powershell")
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return shells[args[0]](cmd.Root(), f.Streams.Out)

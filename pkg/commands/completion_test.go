@@ -60,6 +60,43 @@ func TestBashCompletionNeedsNoPackage(t *testing.T) {
 	}
 }
 
+// TestBashCompletesAfterComma runs the bash script on candidates with and without descriptions.
+func TestBashCompletesAfterComma(t *testing.T) {
+	if _, err := exec.LookPath("bash"); err != nil {
+		t.Skip(err)
+	}
+	const tab, menuComplete = "9", "37" // values of COMP_TYPE
+	for _, candidates := range []string{"graceful,soft\ngraceful,hard", "graceful,soft\trestart\ngraceful,hard\tcut power"} {
+		for _, completionType := range []string{tab, menuComplete} {
+			out, err := exec.Command("bash", "--norc", "-c", `
+				vipctl() { printf '%s\n:4\n' "$0"; }
+				source ../../completions/vipctl.bash
+				COMP_LINE='vipctl failover-test --mode graceful,h'
+				COMP_POINT=${#COMP_LINE} COMP_TYPE=$1
+				__start_vipctl
+				printf %s "${COMPREPLY[*]}"`, candidates, completionType).Output()
+			if err != nil || string(out) != "graceful,hard" {
+				t.Errorf("COMP_TYPE %s with candidates %q completes to %q, %v; want graceful,hard", completionType, candidates, out, err)
+			}
+		}
+	}
+}
+
+func TestFishCompletesAfterEqualsSign(t *testing.T) {
+	if _, err := exec.LookPath("fish"); err != nil {
+		t.Skip(err)
+	}
+	cmd := exec.Command("fish", "--no-config", "-c", `
+		function vipctl; printf 'graceful,hard\n:6\n'; end
+		source ../../completions/vipctl.fish
+		complete --do-complete 'vipctl failover-test --mode=graceful,h'`)
+	cmd.Env = append(os.Environ(), "HOME="+t.TempDir())
+	out, err := cmd.CombinedOutput()
+	if err != nil || !strings.HasPrefix(string(out), "--mode=graceful,hard\n") {
+		t.Errorf("fish completes to %q, %v; want --mode=graceful,hard", out, err)
+	}
+}
+
 // TestCompletion asks as the shells do. In a list the word after the last comma is completed,
 // and what is there already is not offered again.
 func TestCompletion(t *testing.T) {

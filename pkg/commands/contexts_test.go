@@ -107,11 +107,11 @@ func TestContextsThatCannotBeAskedTogether(t *testing.T) {
 	path := contextsFile(t, "a", "b", "c")
 	for _, tt := range []struct{ args, err, hint string }{
 		{"owner --context a,bb", `has no context "bb"`, "did you mean --context b?"},
-		{"etcd --all-contexts --context a", "exclude each other", "repeated"},
-		{"owner --all-contexts -n cp-1", "--nodes works with one cluster", "--context"},
-		{"owner --context a,b --vip 10.5.0.50", "--vip works with one cluster", "--context"},
-		{"doctor --all-contexts --save x", "--save works with one cluster", "--context"},
-		{"owner --context a,b --watch", "--watch works with one cluster", "--context"},
+		{"etcd --all-contexts --context a", "--all-contexts", "--context"},
+		{"owner --all-contexts -n cp-1", "--nodes", "--context"},
+		{"owner --context a,b --vip 10.5.0.50", "--vip", "--context"},
+		{"doctor --all-contexts --save x", "--save", "--context"},
+		{"owner --context a,b --watch", "--watch", "--context"},
 	} {
 		stdout, stderr, code := vipctl(t, tt.args+" --talosconfig "+path)
 		if code != 2 || !strings.Contains(stderr, tt.err) || !strings.Contains(stderr, "\nhint: ") || !strings.Contains(stderr, tt.hint) || stdout != "" {
@@ -133,7 +133,7 @@ func TestListsOfDeadContexts(t *testing.T) {
 			t.Fatalf("%s = exit code %d, %v, %s; want 1, %s of two", command, code, err, stdout, kind)
 		}
 		for i, context := range []string{"a", "b"} {
-			if e := doc.Items[i]; e.Context != context || e.ExitCode != 1 || !strings.HasSuffix(e.Hint, " only with one --context)") || !strings.Contains(e.Error, "127.0.0.1") {
+			if e := doc.Items[i]; e.Context != context || e.ExitCode != 1 || !strings.Contains(e.Hint, "single --context") || !strings.Contains(e.Error, "127.0.0.1") {
 				t.Errorf("%s: item %d = %+v; want why %s was not asked", command, i, e, context)
 			}
 		}

@@ -68,7 +68,7 @@ func TestLint(t *testing.T) {
 		{"no/such.yaml", 2, "", "error: no/such.yaml: no such file"},
 		{good + " --config-patch @no/such", 2, "", "--config-patch: open no/such"},
 		{good + " --config-patch=", 2, "", "--config-patch has no value"},
-		{good + " --skip frob", 2, "", `--skip: unknown rule "frob"` + "\nhint: one of syntax, "},
+		{good + " --skip frob", 2, "", `--skip: unknown rule "frob"` + "\nhint: expected one of syntax, "},
 		{good + " -o xml", 2, "", "one of table, wide, json, yaml, junit, sarif"},
 		{"", 2, "", "no file named\nhint: "},
 		{good + " --vip 10.5.0.50", 2, "", "take no file"},

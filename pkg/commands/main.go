@@ -1,5 +1,5 @@
-// Package commands is vipctl's command line: its root, and a file for each command that only looks.
-// Its subpackages have the others.
+// Package commands implements the root command and the read-only commands, one per file.
+// The other commands are in its subpackages.
 package commands
 
 import (
@@ -40,9 +40,9 @@ func newVipctl(interrupts *factory.Interrupts) *factory.Factory {
 	return f
 }
 
-// Factory was what gave commands what they need.
+// Factory used to provide commands with their dependencies.
 //
-// Deprecated: nothing takes or returns one.
+// Deprecated: no function accepts or returns a Factory.
 type Factory struct {
 	Streams     *cli.Streams
 	Talosconfig func() (*talos.Config, error)

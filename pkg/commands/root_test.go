@@ -5,10 +5,12 @@ import (
 	"fmt"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 	"unicode"
+	"unicode/utf8"
 
 	"github.com/spf13/cobra"
 
@@ -45,13 +47,13 @@ func TestEveryCommandExplainsItself(t *testing.T) {
 	})
 }
 
-// TestHelpFitsATerminal: lines end between words, save for examples. What a command always refuses is not shown.
+// TestHelpFitsATerminal checks that every help page fits 80 columns and omits flags that the command rejects.
 func TestHelpFitsATerminal(t *testing.T) {
 	walk(newRootCommand(newHarness(t).F), func(cmd *cobra.Command) {
 		line := strings.TrimPrefix(cmd.CommandPath()+" --help", "vipctl ")
 		page, _, _ := vipctl(t, line)
 		for _, row := range strings.Split(page, "\n") {
-			if len(row) > 80 && !strings.Contains(cmd.Example, row) {
+			if utf8.RuneCountInString(row) > 80 {
 				t.Errorf("vipctl %s has a line of %d columns: %s", line, len(row), row)
 			}
 		}
@@ -61,6 +63,54 @@ func TestHelpFitsATerminal(t *testing.T) {
 			t.Errorf("help of vipctl %s has --output, which it refuses", line)
 		}
 	}
+}
+
+func TestHelpListsCoreCommandsFirst(t *testing.T) {
+	page, _, _ := vipctl(t, "--help")
+	_, sections, _ := strings.Cut(page, "Commands:\n")
+	var listed []string
+	for _, match := range regexp.MustCompile(`(?m)^  ([a-z-]+) `).FindAllStringSubmatch(sections, 5) {
+		listed = append(listed, match[1])
+	}
+	if want := []string{"owner", "etcd", "doctor", "failover-test", "completion"}; !slices.Equal(listed, want) {
+		t.Errorf("vipctl --help starts with the commands %v, want %v", listed, want)
+	}
+	for _, cmd := range newRootCommand(newHarness(t).F).Commands() {
+		if cmd.IsAvailableCommand() && cmd.GroupID == "" {
+			t.Errorf("%s is missing from helpGroups", cmd.CommandPath())
+		}
+	}
+}
+
+// typosOf returns the prefixes of a command's name, the name with each letter dropped or replaced, and its SuggestFor words.
+func typosOf(cmd *cobra.Command) []string {
+	name := cmd.Name()
+	typos := append([]string{"drill", "reboot", "upgrade", strings.ToUpper(name)}, cmd.SuggestFor...)
+	for i := range name {
+		typos = append(typos, name[:i], name[:i]+name[i+1:], name[:i]+"x"+name[i+1:])
+	}
+	return typos
+}
+
+func TestTyposNeverSuggestDisruptiveCommands(t *testing.T) {
+	disruptive := []string{
+		"failover", "failover-test", "roll", "agent", "power off", "power cycle", "runs prune",
+		"lab down", "lab power", "lab fault inject",
+	}
+	walk(newRootCommand(newHarness(t).F), func(cmd *cobra.Command) {
+		if !slices.Contains(disruptive, strings.TrimPrefix(cmd.CommandPath(), "vipctl ")) {
+			return
+		}
+		cmd.SuggestFor = append(cmd.SuggestFor, "synonym")
+		for _, typo := range typosOf(cmd) {
+			err := cmd.Parent().ValidateArgs([]string{typo})
+			suggested := strings.Fields(strings.TrimSuffix(cli.HintOf(err), "?"))
+			if cli.CodeOf(err) != cli.ExitUsage || slices.Contains(suggested, cmd.Name()) {
+				t.Errorf("%s %s: error %v, hint %q; want a usage error that does not suggest %s",
+					cmd.Parent().CommandPath(), typo, err, cli.HintOf(err), cmd.Name())
+			}
+		}
+	})
 }
 
 // TestBadInput: an error that names the thing, a hint, and nothing on stdout but one JSON
@@ -84,16 +134,16 @@ func TestBadInput(t *testing.T) {
 		{"health", 2, `unknown command "health"`, "did you mean doctor?"},
 		{"help ownr", 2, `unknown command "ownr"`, "did you mean owner or power?"},
 		{"help lab falt", 2, `unknown command "falt"`, "did you mean fault?"},
-		{"owner cp-1", 2, `vipctl owner takes no argument, got "cp-1"`, "vipctl owner --help"},
-		{"recover a b", 2, "vipctl recover takes at most one run", "such as vipctl recover 01K"},
+		{"owner cp-1", 2, `"cp-1"`, "vipctl owner --help"},
+		{"recover a b", 2, "vipctl recover takes at most one run", "vipctl recover 01K"},
 		{"doctor explain", 2, "vipctl doctor explain takes the ID of one check", "vipctl doctor explain vip-segment"},
-		{"owner --no-such", 2, "unknown flag: --no-such", "see vipctl owner --help"},
-		{"owner --contxt x", 2, "unknown flag: --contxt", "did you mean --context? see vipctl owner --help"},
-		{"owner --timeout 5", 2, "missing unit", "200ms, 5s, 2m"},
+		{"owner --no-such", 2, "unknown flag: --no-such", "vipctl owner --help"},
+		{"owner --contxt x", 2, "unknown flag: --contxt", "--context"},
+		{"owner --timeout 5", 2, "missing unit", "200ms"},
 		{"owner --timeout -1s", 2, "--timeout: -1s is not a positive duration", "--timeout 5s"},
 		{"etcd --timeout 0", 2, "--timeout: 0s is not a positive duration", "--timeout 5s"},
 		{"owner --watch --timeout 0", 2, "--timeout: 0s is not a positive duration", "--timeout 5s"},
-		{"completion tcsh", 2, "needs the name of one shell", "fish"},
+		{"completion tcsh", 2, "shell", "fish"},
 
 		{"owner", 2, "no talosconfig found", "--talosconfig or TALOSCONFIG"},
 		{"owner --talosconfig no/such", 2, "talosconfig no/such: no such file", "--talosconfig"},
@@ -105,8 +155,8 @@ func TestBadInput(t *testing.T) {
 		{"owner -e not/an/endpoint --talosconfig " + good, 2, `endpoint "not/an/endpoint"`, "--endpoints"},
 		{"owner --timeout 2s --talosconfig " + good, 1, "no Talos node answers", "--endpoints"},
 		{"owner --vip ten --talosconfig " + good, 2, `--vip: "ten" is not an IP address`, "10.5.0.50"},
-		{"owner --vip=", 2, "--vip has no value", "give --vip a value or leave it out"},
-		{"doctor --vip ,", 2, "--vip has no value", "give --vip a value or leave it out"},
+		{"owner --vip=", 2, "--vip", "unset"},
+		{"doctor --vip ,", 2, "--vip", "unset"},
 		{"owner --config no/such.yaml --talosconfig " + good, 2, "no/such.yaml", "--config or VIPCTL_CONFIG"},
 		{"owner --config " + unknownKey + " --talosconfig " + good, 2, unknownKey + `:2: unknown key "nodez"`, "schemas/config.json"},
 		{"etcd --kubeconfig no/such --talosconfig " + good, 2, "kubeconfig no/such: ", "--kubeconfig"},
@@ -126,9 +176,9 @@ func TestBadInput(t *testing.T) {
 		{"doctor --only vip-frob", 2, `"vip-frob"`, "vip-one-owner"},
 		{"doctor --category frob", 2, `"frob"`, "etcd"},
 		{"doctor --fail-on pass", 2, `--fail-on: unknown status "pass"`, "warn or fail"},
-		{"etcd --without=", 2, "--without has no value", "give --without a value"},
+		{"etcd --without=", 2, "--without", "unset"},
 		{"etcd --without cp-9 --from " + healthy, 2, `--without: unknown node or member of etcd "cp-9"`, "cp-1, cp-2, cp-3"},
-		{"owner -n cp-9 --from " + healthy, 2, `--nodes: unknown control-plane node "cp-9"`, "one of cp-1, cp-2, cp-3"},
+		{"owner -n cp-9 --from " + healthy, 2, `"cp-9"`, "one of cp-1, cp-2, cp-3"},
 		{"etcd -n cp-1,cp-9 --from " + healthy, 2, `"cp-9"`, "one of cp-1, cp-2, cp-3"},
 		{"doctor -n 10.5.0.99 --from " + healthy, 2, `"10.5.0.99"`, "one of cp-1, cp-2, cp-3"},
 		{"can-i reboot -n cp-9 --from " + healthy, 2, `"cp-9"`, "one of cp-1, cp-2, cp-3"},
@@ -165,7 +215,7 @@ func TestBadInput(t *testing.T) {
 			t.Errorf("vipctl %s -o json wrote %q (%v); want one Error document that says the same", tt.args, stdout, err)
 		}
 	}
-	if _, stderr, code := vipctl(t, "owner -o xml"); code != 2 || stderr != "error: --output: unknown output format \"xml\"\nhint: one of table, wide, json, yaml\n" {
+	if _, stderr, code := vipctl(t, "owner -o xml"); code != 2 || !strings.Contains(stderr, `"xml"`) || !strings.HasSuffix(stderr, " table, wide, json, yaml\n") {
 		t.Errorf("vipctl owner -o xml = exit code %d, %q; want 2, and the formats", code, stderr)
 	}
 	if _, stderr, code := vipctl(t, "owner -o jsn"); code != 2 || !strings.Contains(stderr, "hint: did you mean json?") {
@@ -180,7 +230,7 @@ func TestBadInput(t *testing.T) {
 func TestHintAtLab(t *testing.T) {
 	h := newHarness(t)
 	h.F.LabExec = func() string { return "vipctl lab exec --" }
-	if code := h.Run("doctor", "--all"); code != 2 || !strings.HasSuffix(h.Err.String(), "\nhint: a lab runs on this machine: vipctl lab exec -- vipctl doctor --all\n") {
+	if code := h.Run("doctor", "--all"); code != 2 || !strings.HasSuffix(h.Err.String(), "\n  $ vipctl lab exec -- vipctl doctor --all\n") {
 		t.Errorf("vipctl doctor --all = %d, %s; want 2, and how to ask the lab", code, h.Err)
 	}
 }

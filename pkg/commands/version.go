@@ -23,7 +23,7 @@ var (
 func newVersionCommand(f *factory.Factory) *cobra.Command {
 	return &cobra.Command{
 		Use:     "version",
-		Short:   "Print vipctl's version",
+		Short:   "Print the vipctl version",
 		Example: "  vipctl version\n  vipctl version -o json",
 		Args:    cli.NoArgs,
 		RunE:    func(*cobra.Command, []string) error { return printVersion(f) },
@@ -43,8 +43,7 @@ func printVersion(f *factory.Factory) error {
 	return report.Write(f.Streams.Out, format, v)
 }
 
-// buildVersion prefers what the release build set, then what the Go toolchain
-// recorded of the module and the commit.
+// buildVersion returns the version set by the release build, or else the module version recorded by the Go toolchain.
 func buildVersion() *report.VersionReport {
 	v := report.NewVersion(version, commit, date, runtime.Version(), runtime.GOOS+"/"+runtime.GOARCH)
 	info, ok := debug.ReadBuildInfo()
@@ -60,10 +59,11 @@ func buildVersion() *report.VersionReport {
 // newExitCodesTopic is "vipctl help exit-codes". It is a topic and not a command, because there is nothing to run.
 func newExitCodesTopic() *cobra.Command {
 	var b strings.Builder
-	b.WriteString("The exit code of vipctl is its verdict:\n\n")
+	b.WriteString("vipctl uses the following exit codes:\n\n")
 	for _, e := range cli.ExitCodes {
 		fmt.Fprintf(&b, "  %3d  %s\n", e.Code, e.Meaning)
 	}
-	b.WriteString("\nThe exit code is the worst of all drills or contexts; from worst to best: 5, 6, 130, 4, 7, 3, 1.")
-	return &cobra.Command{Use: "exit-codes", Short: "The exit codes and what they mean", Long: b.String()}
+	b.WriteString("\nWith several drills or contexts, vipctl returns the most severe exit code. " +
+		"The order from most to least severe is 5, 6, 130, 4, 7, 3, 1.")
+	return &cobra.Command{Use: "exit-codes", Short: "Exit code reference", Long: b.String()}
 }

@@ -142,9 +142,9 @@ func TestFormatsThatADocumentLacks(t *testing.T) {
 		doc          any
 		format, hint string
 	}{
-		{&VersionReport{}, JUnit, "one of table, wide, json, yaml"},
-		{&DoctorReport{}, SARIF, "one of table, wide, json, yaml, junit"},
-		{&LintReport{}, "xml", "one of table, wide, json, yaml, junit, sarif"},
+		{&VersionReport{}, JUnit, "expected one of table, wide, json, yaml"},
+		{&DoctorReport{}, SARIF, "expected one of table, wide, json, yaml, junit"},
+		{&LintReport{}, "xml", "expected one of table, wide, json, yaml, junit, sarif"},
 	} {
 		var lacks *FormatError
 		if err := CheckFormat(tt.format, tt.doc); !errors.As(err, &lacks) || lacks.Hint() != tt.hint || !strings.Contains(lacks.Error(), tt.format) {

@@ -101,7 +101,7 @@ func TestFormats(t *testing.T) {
 	}
 	var out bytes.Buffer
 	var format *FormatError
-	if err := Write(&out, "xml", doc); !errors.As(err, &format) || format.Hint() != "one of table, wide, json, yaml" {
+	if err := Write(&out, "xml", doc); !errors.As(err, &format) || format.Hint() != "expected one of table, wide, json, yaml" {
 		t.Errorf("Write(xml) = %v; want a FormatError that lists the formats", err)
 	}
 	if err := (Style{}).WriteLine(&out, "xml", OwnershipEvent{}); !errors.As(err, &format) {
