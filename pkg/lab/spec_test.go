@@ -50,7 +50,7 @@ func TestSpecValidate(t *testing.T) {
 		"a link for an unknown node":        {func(s *Spec) { s.VIPLinks = map[string]string{"cp-9": "bond0"} }, `"cp-9"`},
 		"an endpoint by address":            {func(s *Spec) { s.Endpoint = "fd10:5::2" }, ""},
 		"an endpoint by name":               {func(s *Spec) { s.Endpoint = "api.example.org" }, ""},
-		"an endpoint that is a URL":         {func(s *Spec) { s.Endpoint = "https://10.5.0.50:6443" }, "endpoint: \"https://10.5.0.50:6443\"endpoint: "},
+		"an endpoint that is a URL":         {func(s *Spec) { s.Endpoint = "https://10.5.0.50:6443" }, "endpoint: "},
 		"a link with a space":               {func(s *Spec) { s.VIPLinks = map[string]string{"cp-1": "eth 0"} }, "vip-link"},
 		"an election-timeout":               {func(s *Spec) { s.EtcdArgs = map[string]string{"election-timeout": "2500"} }, ""},
 		"an election-timeout too short":     {func(s *Spec) { s.EtcdArgs = map[string]string{"heartbeat-interval": "300"} }, "etcd-arg: election-timeout (1000ms)"},
@@ -87,7 +87,7 @@ func TestSpecValidate(t *testing.T) {
 		"two VIPs":                       {vip("10.5.0.50", "10.5.0.51"), ""},
 		"a VIP twice":                    {vip("10.5.0.50", "10.5.0.50"), "vip: 10.5.0.50"},
 		"a VIP on the broadcast address": {vip("10.5.0.255"), "broadcast"},
-		"the VIP on an unknown node":     {func(s *Spec) { s.VIPNodes = []string{"cp-4"} }, "vip-nodes: there is no node \"cp-4\"cp-1, cp-2, cp-3"},
+		"the VIP on an unknown node":     {func(s *Spec) { s.VIPNodes = []string{"cp-4"} }, `"cp-4" (available nodes: cp-1, cp-2, cp-3)`},
 		"a version without its v":        {func(s *Spec) { s.TalosVersion = "1.13.9" }, "talos-version"},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -46,7 +46,7 @@ func TestRollUsage(t *testing.T) {
 		"--continue --all":               {"error: --continue ", "vipctl roll --continue"},
 		"--continue -- talosctl -n {} x": {"error: --continue ", "vipctl roll --continue"},
 		"--all":                          {"error: --yes ", "--dry-run"},
-		"--all --context= --yes":         {"--context has no value", "leave it out"},
+		"--all --context= --yes":         {"--context has no value", "unset"},
 	} {
 		if _, stderr, code := newHarness(t).RunLine("roll " + args); code != cli.ExitUsage || !strings.Contains(stderr, want.err) || !strings.Contains(stderr, want.hint) {
 			t.Errorf("vipctl roll %s = %d, %q; want 2, %q and %q", args, code, stderr, want.err, want.hint)

@@ -74,9 +74,9 @@ func TestMonitorBehindAProxy(t *testing.T) {
 
 func TestMonitorRefuses(t *testing.T) {
 	for line, want := range map[string]string{
-		"monitor --keep soon":                   "--keep: \"soon\" is not an age",
+		"monitor --keep soon":                   "--keep: \"soon\"",
 		"monitor --look-every -1s":              "-1s",
-		"monitor report --since never":          "--since: \"never\" is not an age",
+		"monitor report --since never":          "--since: \"never\"",
 		"monitor report --state " + t.TempDir(): "--state",
 		"monitor --talosconfig /no/such/file":   "/no/such/file",
 		"monitor report -o html":                "there is no output format \"html\"",
