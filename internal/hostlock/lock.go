@@ -136,6 +136,23 @@ func (l *Lock) Release() {
 	_ = l.file.Close()
 }
 
+// RemoveAll deletes the lock files of a cluster that no longer exists: the lock named after the cluster, and the locks
+// named "CLUSTER.NODE".
+func RemoveAll(cluster string) error {
+	path := pathOf(cluster)
+	nodeLocks, err := filepath.Glob(strings.TrimSuffix(path, ".lock") + ".*.lock")
+	if err != nil {
+		return err
+	}
+	var errs []error
+	for _, file := range append(nodeLocks, path) {
+		if err := os.Remove(file); !errors.Is(err, fs.ErrNotExist) {
+			errs = append(errs, err)
+		}
+	}
+	return errors.Join(errs...)
+}
+
 // directory is the same for every user and shell, unlike $TMPDIR.
 func directory() string {
 	if runtime.GOOS == "windows" {

@@ -39,11 +39,7 @@ func (f files) node(name string) string {
 
 // write writes all files that clients of the lab read, and the secrets that the nodes share. It returns the
 // BMCs' password.
-func (f files) write(s Spec, now time.Time) (password string, err error) {
-	cluster, err := pki.New(s.TalosVersion, now)
-	if err != nil {
-		return "", fmt.Errorf("failed to generate the cluster secrets: %w", err)
-	}
+func (f files) write(s Spec, cluster *pki.Cluster) (password string, err error) {
 	if err := cluster.WriteFile(f.secrets()); err != nil {
 		return "", err
 	}

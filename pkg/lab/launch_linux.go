@@ -34,7 +34,7 @@ func launch(spec Spec) (*launched, error) {
 	defer func() { _ = listener.Close() }()
 	socket, err := listener.File()
 	if err != nil {
-		return nil, fmt.Errorf("handing on the lab's socket: %w", err)
+		return nil, fmt.Errorf("cannot pass the lab's socket to the supervisor: %w", err)
 	}
 	defer func() { _ = socket.Close() }()
 	stderr, err := memfile("vipctl-lab-supervisor")
@@ -43,7 +43,7 @@ func launch(spec Spec) (*launched, error) {
 	}
 	theirs, ours, err := os.Pipe()
 	if err != nil {
-		return nil, fmt.Errorf("making a pipe: %w", err)
+		return nil, fmt.Errorf("cannot create a pipe: %w", err)
 	}
 	defer func() { _ = theirs.Close() }()
 	arg, err := newSupervisorArgs(spec)
@@ -58,7 +58,7 @@ func launch(spec Spec) (*launched, error) {
 	cmd.SysProcAttr = namespaces(needUser())
 	if err := cmd.Start(); err != nil {
 		_ = ours.Close()
-		return nil, explain(fmt.Errorf("making the lab's namespaces: %w", err), sysctl)
+		return nil, explain(fmt.Errorf("cannot create the lab's namespaces: %w", err), sysctl)
 	}
 	// Reap the supervisor, so that a killed one does not remain a zombie for as long as the caller runs.
 	sup := &launched{cmd: cmd, stderr: stderr, lifeline: ours, gone: make(chan struct{})}
@@ -90,7 +90,7 @@ func namespaces(user bool) *syscall.SysProcAttr {
 func memfile(name string) (*os.File, error) {
 	fd, err := unix.MemfdCreate(name, unix.MFD_CLOEXEC)
 	if err != nil {
-		return nil, fmt.Errorf("making a file in memory: %w", err)
+		return nil, fmt.Errorf("cannot create an in-memory file: %w", err)
 	}
 	return os.NewFile(uintptr(fd), name), nil
 }
@@ -117,24 +117,24 @@ func (s *launched) end() {
 func (s *launched) reason() error {
 	text, err := os.ReadFile(fmt.Sprintf("/proc/self/fd/%d", s.stderr.Fd()))
 	if err != nil {
-		return fmt.Errorf("the lab's supervisor ended: %w", err)
+		return fmt.Errorf("the lab supervisor exited and its log is unreadable: %w", err)
 	}
-	var said, hint string
+	var message, hint string
 	for line := range strings.Lines(string(text)) {
 		if t, ok := strings.CutPrefix(line, "error: "); ok {
-			said, hint = strings.TrimSpace(t), ""
+			message, hint = strings.TrimSpace(t), ""
 		}
 		if t, ok := strings.CutPrefix(line, "hint: "); ok {
 			hint = strings.TrimSpace(t)
 		}
 	}
 	switch {
-	case said == "":
-		return fmt.Errorf("the lab's supervisor ended: %s", tail(string(text), 5))
+	case message == "":
+		return fmt.Errorf("the lab supervisor exited: %s", tail(string(text), 5))
 	case hint == "":
-		return errors.New(said)
+		return errors.New(message)
 	default:
-		return withHint(errors.New(said), "%s", hint)
+		return withHint(errors.New(message), "%s", hint)
 	}
 }
 
@@ -142,7 +142,7 @@ func (s *launched) reason() error {
 func tail(text string, n int) string {
 	lines := strings.Split(strings.TrimSpace(text), "\n")
 	if lines[0] == "" {
-		return "it was killed"
+		return "killed without any output"
 	}
 	return strings.Join(lines[max(0, len(lines)-n):], "; ")
 }

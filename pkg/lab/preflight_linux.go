@@ -2,7 +2,6 @@ package lab
 
 import (
 	"errors"
-	"fmt"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -41,28 +40,54 @@ func sysctl(name string) string {
 	return strings.TrimSpace(string(b))
 }
 
-// explain adds to an error from making or using namespaces what this machine lacks and how to fix it.
+// namespaceError replaces the text of a system error that would mislead. For example, the kernel reports an exceeded
+// namespace limit as ENOSPC, "no space left on device".
+type namespaceError struct {
+	reason string
+	cause  error
+}
+
+func (e *namespaceError) Error() string { return "cannot start the lab because " + e.reason }
+func (e *namespaceError) Unwrap() error { return e.cause }
+
+// explain turns an error from creating or using namespaces into one that names what this machine lacks, with a hint
+// on how to provide it. Other errors are returned unchanged.
 func explain(err error, sysctl func(string) string) error {
-	if os.Geteuid() != 0 || needUser() {
+	because := func(reason string) error { return &namespaceError{reason: reason, cause: err} }
+	denied := errors.Is(err, unix.EPERM) || errors.Is(err, unix.EACCES)
+	limited := errors.Is(err, unix.ENOSPC)
+
+	if needUser() {
+		alternative := "run vipctl as root"
+		if os.Geteuid() == 0 {
+			alternative = "start the container with --privileged"
+		}
 		switch {
-		case sysctl("user/max_user_namespaces") == "0":
-			return withHint(fmt.Errorf("user namespaces are switched off (user.max_user_namespaces is 0): %w", err),
-				"run as root, or `sudo sysctl -w user.max_user_namespaces=15000`")
-		case sysctl("kernel/unprivileged_userns_clone") == "0":
-			return withHint(fmt.Errorf("unprivileged user namespaces are switched off (kernel.unprivileged_userns_clone is 0): %w", err),
-				"run as root, or `sudo sysctl -w kernel.unprivileged_userns_clone=1`")
-		case sysctl("kernel/apparmor_restrict_unprivileged_userns") == "1":
-			return withHint(fmt.Errorf("AppArmor restricts unprivileged user namespaces (kernel.apparmor_restrict_unprivileged_userns is 1): %w", err),
-				"run as root, or `sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0`")
+		case (denied || limited) && sysctl("user/max_user_namespaces") == "0":
+			return withHint(because("user namespaces are disabled"),
+				"run `sudo sysctl -w user.max_user_namespaces=15000`, or %s", alternative)
+		case denied && sysctl("kernel/unprivileged_userns_clone") == "0":
+			return withHint(because("unprivileged user namespaces are disabled"),
+				"run `sudo sysctl -w kernel.unprivileged_userns_clone=1`, or %s", alternative)
+		case denied && sysctl("kernel/apparmor_restrict_unprivileged_userns") == "1":
+			return withHint(because("AppArmor restricts unprivileged user namespaces"),
+				"run `sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0`, or %s", alternative)
 		}
 	}
+
 	switch {
-	case errors.Is(err, unix.ENOSPC):
-		return withHint(err, "the limit of namespaces is reached: raise the values in /proc/sys/user/max_*_namespaces, or end the processes that use them")
-	case errors.Is(err, unix.EPERM), errors.Is(err, unix.EACCES):
-		return withHint(err, "the lab needs root with CAP_SYS_ADMIN, or unprivileged user namespaces; in a container start it with `--privileged`")
+	case limited:
+		for _, kind := range []string{"pid", "mnt", "net", "uts", "ipc"} {
+			if limit := "max_" + kind + "_namespaces"; sysctl("user/"+limit) == "0" {
+				return withHint(because(kind+" namespaces are disabled"), "run `sudo sysctl -w user.%s=15000`", limit)
+			}
+		}
+		return withHint(because("the kernel's namespace limit has been reached"),
+			"raise the limits in /proc/sys/user/max_*_namespaces, or stop other labs and containers")
+	case denied:
+		return withHint(err, "run vipctl as root or enable unprivileged user namespaces. In a container, use --privileged")
 	case errors.Is(err, unix.EINVAL), errors.Is(err, unix.ENOSYS):
-		return withHint(err, "the kernel lacks a kind of namespace: the lab needs CONFIG_USER_NS, PID_NS, NET_NS, UTS_NS, IPC_NS, VETH and PACKET")
+		return withHint(err, "the lab requires a kernel with CONFIG_USER_NS, PID_NS, NET_NS, UTS_NS, IPC_NS, VETH and PACKET")
 	default:
 		return err
 	}

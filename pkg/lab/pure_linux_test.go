@@ -83,7 +83,7 @@ func TestExplain(t *testing.T) {
 		want   string // in the hint
 	}{
 		"a container":                     {nil, refused, "--privileged"},
-		"too many namespaces":             {nil, fmt.Errorf("x: %w", unix.ENOSPC), "limit of namespaces"},
+		"too many namespaces":             {nil, fmt.Errorf("x: %w", unix.ENOSPC), "max_*_namespaces"},
 		"a kernel without namespaces":     {nil, fmt.Errorf("x: %w", unix.EINVAL), "CONFIG_USER_NS"},
 		"something else":                  {nil, errors.New("x"), ""},
 		"user namespaces off":             {map[string]string{"user/max_user_namespaces": "0"}, refused, "user.max_user_namespaces=15000"},
@@ -101,6 +101,9 @@ func TestExplain(t *testing.T) {
 			}
 			if !errors.Is(err, row.err) || !strings.Contains(hint, row.want) || (row.want == "") != (hint == "") {
 				t.Errorf("explain(%v) has hint %q; want %q in it", row.err, hint, row.want)
+			}
+			if strings.Contains(err.Error(), unix.ENOSPC.Error()) {
+				t.Errorf("explain(%v) = %q; want no mention of disk space", row.err, err)
 			}
 		})
 	}

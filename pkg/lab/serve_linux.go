@@ -141,6 +141,7 @@ func (s *supervisor) status() Status {
 	events, active := s.log.Events(), s.faults.list()
 	st := Status{
 		Name: s.spec.Name, Dir: s.files.dir, TalosVersion: s.spec.TalosVersion, TalosTiming: s.spec.TalosTiming,
+		ClusterID:       s.clusterID,
 		LeaseTTLSeconds: s.spec.LeaseTTL.Seconds(), BootTimeSeconds: s.spec.BootTime.Seconds(),
 		Ready: wasReady(s.spec, events), ConfigStyle: s.spec.configStyle(), Segments: s.spec.segmentStatus(), Faults: []string{},
 	}

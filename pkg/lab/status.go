@@ -22,6 +22,8 @@ type Status struct {
 	TalosTiming     bool        `json:"talosTiming"`
 	TalosVersion    string      `json:"talosVersion"`
 	ConfigStyle     string      `json:"configStyle"` // legacy or documents
+	// ClusterID is the Talos cluster ID, which is unique to this lab.
+	ClusterID string `json:"clusterID"`
 	// Segments are the lab's networks, the main one first.
 	Segments []SegmentStatus `json:"segments"`
 	Nodes    []NodeStatus    `json:"nodes"`

@@ -23,6 +23,7 @@ import (
 	"github.com/vipctl/vipctl/pkg/lab/node"
 	"github.com/vipctl/vipctl/pkg/lab/node/machined"
 	"github.com/vipctl/vipctl/pkg/lab/node/member"
+	"github.com/vipctl/vipctl/pkg/lab/pki"
 	"github.com/vipctl/vipctl/pkg/lab/process"
 	"github.com/vipctl/vipctl/pkg/lab/truth"
 )
@@ -37,6 +38,7 @@ type supervisor struct {
 	ctx   context.Context // ends with the lab
 	end   context.CancelFunc
 
+	clusterID   string
 	log         *truth.Log
 	segments    []*l2.Switch // in the order of Spec.segments
 	reaper      *reaper
@@ -125,7 +127,12 @@ func inheritListener() (*net.UnixListener, error) {
 
 // build makes all parts of the lab, with the nodes switched off.
 func (s *supervisor) build() error {
-	password, err := s.files.write(s.spec, time.Now())
+	cluster, err := pki.New(s.spec.TalosVersion, time.Now())
+	if err != nil {
+		return fmt.Errorf("failed to generate the cluster secrets: %w", err)
+	}
+	s.clusterID = cluster.Bundle().Cluster.ID
+	password, err := s.files.write(s.spec, cluster)
 	if err != nil {
 		return err
 	}

@@ -54,7 +54,7 @@ func New(streams *cli.Streams) *cobra.Command {
 		cmd.Root().HelpFunc()(cmd, args)
 	})
 	cmd.AddCommand(
-		newRun(s), newUp(s), newExec(s), newDown(s),
+		newDemo(s), newRun(s), newUp(s), newExec(s), newDown(s),
 		newStatus(s), newList(s), newLogs(s), newEvents(s), newFault(s), newPower(s),
 	)
 	return cmd

@@ -14,6 +14,8 @@ import (
 	"github.com/vipctl/vipctl/pkg/lab"
 )
 
+const leaseTTLUsage = "TTL of the VIP lease in whole seconds, at least 2s; Talos uses 60s"
+
 // specFlags are the flags of a command that starts a lab.
 type specFlags struct {
 	spec    lab.Spec
@@ -29,7 +31,7 @@ func addSpecFlags(cmd *cobra.Command) *specFlags {
 	fl.IntVar(&f.spec.ControlPlanes, "control-planes", f.spec.ControlPlanes, "how many control-plane nodes: 1 to 5")
 	fl.IntVar(&f.spec.Workers, "workers", 0, "how many workers: 0 to 5")
 	fl.StringSliceVar(&f.vips, "vip", []string{lab.DefaultVIP.String()}, "the VIP, in 10.5.0.0/24 or fd10:5::/64; can be repeated")
-	fl.DurationVar(&f.spec.LeaseTTL, "lease-ttl", f.spec.LeaseTTL, "lease of the election, in whole seconds from 2s; Talos has 60s")
+	fl.DurationVar(&f.spec.LeaseTTL, "lease-ttl", f.spec.LeaseTTL, leaseTTLUsage)
 	fl.DurationVar(&f.spec.BootTime, "boot-time", f.spec.BootTime, "how long a node's firmware takes at power-on or reboot")
 	fl.StringSliceVar(&f.spec.VIPNodes, "vip-nodes", nil, "the nodes that have the VIP configured (default: all control planes)")
 	fl.StringSliceVar(&f.links, "vip-link", nil, "link of the VIP, as LINK or NODE=LINK; it need not exist; eth0 is also known as enx plus its hardware address (default: eth0, or the VLAN for its addresses)")
