@@ -45,7 +45,7 @@ func (s *session) completeInject(cmd *cobra.Command, args []string, _ string) (o
 		takesNode := func(f lab.Fault) bool { return f.Name == args[0] && f.Target != lab.TargetNone }
 		if names := s.nodes(cmd); len(names) > 0 && slices.ContainsFunc(lab.Faults(), takesNode) {
 			offers = append(offers, names...)
-			offers = append(offers, lab.Owner+"\tthe node that holds the VIP")
+			offers = append(offers, lab.Owner+"\tthe node that owns the VIP")
 		}
 	}
 	return offers, cobra.ShellCompDirectiveNoFileComp
@@ -130,7 +130,7 @@ func completeSpecFlags(cmd *cobra.Command, f *specFlags) {
 		"apiserver-port": cli.CompleteWord("6443", "443", "7443"),
 		"etcd-arg":       cli.CompleteWord("heartbeat-interval=100", "election-timeout=1000"),
 		"vip-nodes":      cli.CompleteList(nodes),
-		// Releases with different behaviour: see "Versions" in the lab's README.
+		// Releases with different behavior: see "Versions" in the lab's README.
 		"talos-version": cli.CompleteWord(lab.DefaultTalosVersion, "v1.13.7", "v1.12.0", "v1.11.6", "v1.11.2", "v1.8.0"),
 		"kube-apiserver": func(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {
 			return nil, cobra.ShellCompDirectiveDefault // a file

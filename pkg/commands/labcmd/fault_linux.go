@@ -19,7 +19,7 @@ import (
 func newFault(s *session) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "fault",
-		Short: "Inject faults into a lab's nodes and network, and undo them",
+		Short: "Inject, undo and list node and network faults",
 		Example: `  vipctl lab fault list
   vipctl lab fault inject power-off cp-2
   vipctl lab fault undo power-off cp-2`,
@@ -36,14 +36,16 @@ func newInject(s *session) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "inject NAME [NODE]",
 		Short: "Inject a fault on a node or on the network",
-		Long: `inject breaks a node or the network. NODE can be "owner": the node that holds the VIP.
-Faults of the network take no NODE. "vipctl lab fault list" shows the faults and their flags.`,
+		Long: `Inject a fault on a node or on the network. NODE is a node name, or "owner" for
+the node that owns the VIP. Omit NODE for network faults.
+
+Run "vipctl lab fault list" to list the faults and their flags.`,
 		Example: `  vipctl lab fault inject freeze owner
   vipctl lab fault inject partition cp-1 --from cp-2,cp-3 --direction in
   vipctl lab fault inject delay cp-2 --delay 20ms --jitter 5ms
   vipctl lab fault inject clock-skew cp-2 --offset -90s
   vipctl lab fault inject foreign-host`,
-		Args:              cli.Args(1, 2, "a fault and its node", "freeze cp-1"),
+		Args:              cli.Args(1, 2, "a fault name and, for a node fault, a node", "freeze cp-1"),
 		ValidArgsFunction: s.completeInject,
 	}
 	names := addFaultFlags(cmd.Flags())
@@ -64,7 +66,7 @@ Faults of the network take no NODE. "vipctl lab fault list" shows the faults and
 		active, err := s.lab().Faults(cmd.Context())
 		for _, a := range slices.Backward(active) {
 			if a.Fault == req.Fault { // the latest is this one
-				s.streams.Errorf("%s is injected on %s", a.Fault, a.Node)
+				s.streams.Errorf("Injected %s on %s.", a.Fault, a.Node)
 				break
 			}
 		}
@@ -131,24 +133,26 @@ func usage(err error) error {
 func newUndo(s *session) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "undo {NAME [NODE] | --all}",
-		Short: "Undo a fault, or all of them",
-		Long: `undo ends a fault. You can leave out NODE if the fault is on one node only; "owner"
-is the node that holds the VIP, or held it when the fault was injected. Undoing
-power-off switches a node on, even after a shutdown or a crash.`,
+		Short: "Undo one fault or all faults",
+		Long: `Undo an injected fault. NODE is optional if the fault is active on only one
+node. "owner" selects the node that owns the VIP, or that owned it when the
+fault was injected.
+
+Undoing power-off also powers on a node that was shut down or has crashed.`,
 		Example: `  vipctl lab fault undo freeze
   vipctl lab fault undo power-off cp-2
   vipctl lab fault undo --all`,
 		ValidArgsFunction: s.completeUndo,
 	}
-	all := cmd.Flags().Bool("all", false, "undo every fault, latest first")
+	all := cmd.Flags().Bool("all", false, "undo all faults, newest first")
 	cmd.Args = func(cmd *cobra.Command, args []string) error {
 		if *all {
 			if len(args) == 0 {
 				return nil
 			}
-			return cli.WithHint(cli.Usagef("--all undoes every fault, but you named %s", args[0]), "usage: %s", cmd.UseLine())
+			return cli.WithHint(cli.Usagef("--all cannot be combined with a fault name (got %q)", args[0]), "usage: %s", cmd.UseLine())
 		}
-		return cli.Args(1, 2, "a fault and its node", "freeze cp-1")(cmd, args)
+		return cli.Args(1, 2, "a fault name and, for a node fault, a node", "freeze cp-1")(cmd, args)
 	}
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		req := lab.FaultRequest{All: true}
@@ -174,7 +178,7 @@ func faultRequest(args []string) lab.FaultRequest {
 func newFaultList(s *session) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "list",
-		Short: "List all faults, and where they are active",
+		Short: "List available and active faults",
 		Example: `  vipctl lab fault list
   vipctl lab fault list -o json`,
 		Args:              noArgs,
@@ -200,15 +204,15 @@ type faults struct {
 
 // Grids returns the tables for the format "table".
 func (f faults) Grids(bool) []report.Grid {
-	all, active := report.Grid{Header: []string{"FAULT", "WHAT IT DOES"}}, report.Grid{Header: []string{"ACTIVE", "ON"}}
+	all, active := report.Grid{Header: []string{"FAULT", "DESCRIPTION"}}, report.Grid{Header: []string{"ACTIVE FAULT", "TARGET"}}
 	for _, f := range f.Faults {
 		all.Rows = append(all.Rows, []string{f.Name, f.What + flagsOf(f)})
 	}
 	for _, a := range f.Active {
-		active.Rows = append(active.Rows, []string{a.String(), cmp.Or(a.Node, "the network")})
+		active.Rows = append(active.Rows, []string{a.String(), cmp.Or(a.Node, "network")})
 	}
 	if len(active.Rows) == 0 {
-		active = report.Grid{Title: "No fault is active."}
+		active = report.Grid{Title: "No active faults."}
 	}
 	return []report.Grid{all, active}
 }

@@ -16,14 +16,19 @@ import (
 	"github.com/vipctl/vipctl/pkg/report"
 )
 
-const long = `lab runs a Talos control plane on this machine: emulated nodes with a real etcd,
-the VIP operator, the Talos API and a stand-in for kube-apiserver, each in its own
-network namespace, and a workstation from which commands reach them.
+const long = `Run an emulated Talos control plane on this machine. Each node has its own
+network namespace with a real etcd, the VIP operator, the Talos API and a
+simulated kube-apiserver. Commands run on a workstation in the same network.
 
-The host's network is not touched, and nothing is left when the lab ends. The lab
-needs root, or a kernel that allows unprivileged user namespaces.
+The lab does not change the host's network and leaves nothing behind when it
+stops. It requires root or unprivileged user namespaces.
 
-Addresses: network 10.5.0.0/24, workstation .1, nodes from .2, VIP .50, BMCs from .102.`
+Addresses:
+  Network      10.5.0.0/24
+  Workstation  10.5.0.1
+  Nodes        10.5.0.2 and up
+  VIP          10.5.0.50
+  BMCs         10.5.0.102 and up`
 
 // New returns `vipctl lab`.
 func New(streams *cli.Streams) *cobra.Command {
@@ -31,10 +36,13 @@ func New(streams *cli.Streams) *cobra.Command {
 		Use:   "lab",
 		Short: "Run an emulated control plane on this machine",
 		Long:  long,
-		Example: `  # a lab for one command
+		Example: `  # Run the main commands and compare failover times
+  vipctl lab demo
+
+  # Run one command in a temporary lab
   vipctl lab run -- vipctl owner
 
-  # a lab that stays
+  # Keep a lab running for several commands
   vipctl lab up
   vipctl lab exec -- vipctl doctor
   vipctl lab down`,
@@ -43,7 +51,7 @@ func New(streams *cli.Streams) *cobra.Command {
 
 		SuggestionsMinimumDistance: 2,
 	}
-	name := cmd.PersistentFlags().String("name", defaultName(), "the lab's name")
+	name := cmd.PersistentFlags().String("name", defaultName(), "name of the lab")
 	_ = cmd.RegisterFlagCompletionFunc("name", cli.CompleteList(running)) // fails only for an unknown flag
 	s := &session{streams: streams, name: name}
 	cmd.PersistentPreRunE = s.check
@@ -74,7 +82,7 @@ func defaultName() string { return cmp.Or(os.Getenv(lab.EnvName), lab.DefaultNam
 // noArgs refuses arguments, which users mostly mean as a lab's name.
 func noArgs(cmd *cobra.Command, args []string) error {
 	if err := cli.NoArgs(cmd, args); err != nil {
-		return cli.WithHint(err, "give the lab's name with a flag: `%s --name %s`", cmd.CommandPath(), text.ShellQuote(args[0]))
+		return cli.WithHint(err, "to select a lab, run `%s --name %s`", cmd.CommandPath(), text.ShellQuote(args[0]))
 	}
 	return nil
 }
@@ -90,7 +98,7 @@ func (s *session) check(cmd *cobra.Command, _ []string) error {
 	}
 	switch flag := cmd.LocalNonPersistentFlags().Lookup("output"); {
 	case flag == nil:
-		return cli.WithHint(cli.Usagef("%s has no -o", cmd.CommandPath()), "usage: %s", cmd.UseLine())
+		return cli.WithHint(cli.Usagef("%s does not support --output", cmd.CommandPath()), "usage: %s", cmd.UseLine())
 	case !slices.Contains(flag.Annotations[formatsKey], flag.Value.String()):
 		return &cli.UsageError{Err: fmt.Errorf("--output: %w", &report.FormatError{Format: flag.Value.String(), Known: flag.Annotations[formatsKey]})}
 	}
@@ -114,7 +122,7 @@ func outputFlag(cmd *cobra.Command, more ...string) *string {
 func NewProcess() *cobra.Command {
 	return &cobra.Command{
 		Use:                process.Command + " ROLE ARG",
-		Short:              "Run one process of the lab",
+		Short:              "Run an internal lab process",
 		Hidden:             true,
 		DisableFlagParsing: true,
 		Args:               cli.Args(2, 2, "a role and its argument", "etcd ARG"),

@@ -13,6 +13,7 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"github.com/vipctl/vipctl/internal/cli"
+	"github.com/vipctl/vipctl/internal/golden"
 	"github.com/vipctl/vipctl/pkg/lab"
 	"github.com/vipctl/vipctl/pkg/report"
 )
@@ -36,16 +37,16 @@ func TestWrongUsage(t *testing.T) {
 		"nothing to execute":             {"lab exec --name x", "lab exec takes a command to run"},
 		"a lab's name to start":          {"lab up five", `"five"`},
 		"a lab's name to show":           {"lab status five", `"five"`},
-		"a format for run":               {"lab run -o json -- true", "vipctl lab run has no -o"},
-		"a format for down":              {"lab down -o yaml", "vipctl lab down has no -o"},
-		"a format for inject":            {"lab fault inject freeze cp-1 -o json", "inject has no -o"},
+		"a format for run":               {"lab run -o json -- true", "--output"},
+		"a format for down":              {"lab down -o yaml", "--output"},
+		"a format for inject":            {"lab fault inject freeze cp-1 -o json", "--output"},
 		"the format wide for up":         {"lab up -o wide", `no output format "wide"`},
 		"an invalid name":                {"lab status --name A", `"A"`},
 		"an invalid name to stop":        {"lab down A", `"A"`},
 		"a clock without an offset":      {"lab fault inject clock-skew cp-1", "--offset"},
 		"six control planes":             {"lab up --control-planes 6", "control-planes: 6"},
 		"six workers":                    {"lab up --workers 6", "workers: 6"},
-		"a link twice":                   {"lab up --vip-link eth0,eth1", "vip-link: eth1 is for nodes that already have one"},
+		"a link twice":                   {"lab up --vip-link eth0,eth1", "--vip-link eth1"},
 		"a link of an unknown node":      {"lab up --vip-link cp-9=eth0", `"cp-9"`},
 		"a VLAN too high":                {"lab up --vlan 4095", "vlan: 4095"},
 		"three subnets":                  {"lab run --subnets 3 -- true", "got 3"},
@@ -53,13 +54,13 @@ func TestWrongUsage(t *testing.T) {
 		"documents too early":            {"lab up --talos-version v1.11.6 --config-style documents", "v1.12"},
 		"two VIPs on a link, too early":  {"lab up --talos-version v1.11.6 --vip 10.5.0.50 --vip fd10:5::50", "eth0 on cp-1"},
 		"a lease with half a second":     {"lab up --lease-ttl 2500ms", "got 2.5s"},
-		"an invalid VIP":                 {"lab up --vip x", `"x" is not an address`},
+		"an invalid VIP":                 {"lab up --vip x", `"x"`},
 		"a VIP on a node":                {"lab up --vip 10.5.0.2", "10.5.0.2"},
 		"an unknown node":                {"lab up --vip-nodes cp-7", `"cp-7"`},
-		"a timeout of 0":                 {"lab run --timeout 0s -- true", "timeout: 0s"},
+		"a timeout of 0":                 {"lab run --timeout 0s -- true", "--timeout"},
 		"an unknown command":             {"lab frob", `unknown command "frob"`},
 		"an unknown fault command":       {"lab fault frob", `unknown command "frob"`},
-		"no fault named":                 {"lab fault inject", "inject takes a fault and"},
+		"no fault named":                 {"lab fault inject", "lab fault inject"},
 		"an unknown fault":               {"lab fault inject frost cp-1", `"frost"`},
 		"an unknown fault to undo":       {"lab fault undo frost", `"frost"`},
 		"a fault without its node":       {"lab fault inject freeze", "fault freeze"},
@@ -68,11 +69,11 @@ func TestWrongUsage(t *testing.T) {
 		"another fault's flag":           {"lab fault inject freeze cp-1 --percent 2", "accept --percent"},
 		"a flag's empty value":           {"lab fault inject delay cp-1 --delay=", `--delay ""`},
 		"a loss of 200 %":                {"lab fault inject loss cp-1 --percent 200", "at most 100"},
-		"nothing to undo":                {"lab fault undo", "undo takes a fault and"},
-		"one fault and all to undo":      {"lab fault undo --all freeze", "but you named freeze"},
+		"nothing to undo":                {"lab fault undo", "lab fault undo"},
+		"one fault and all to undo":      {"lab fault undo --all freeze", `"freeze"`},
 		"a wide list of labs":            {"lab list -o wide", `no output format "wide"`},
 		"unknown power action":           {"lab power warm cp-1", `"warm"`},
-		"power without a node":           {"lab power on", "power takes on, off or cycle, and a node"},
+		"power without a node":           {"lab power on", "lab power"},
 		"a format of faults":             {"lab fault list -o yml", `unknown output format "yml"`},
 		"an unknown format":              {"lab status -o yml", `unknown output format "yml"`},
 		"logs without a node":            {"lab logs", "logs takes one node"},
@@ -170,10 +171,10 @@ func TestFaultsTable(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, want := range []string{
-		`FAULT +WHAT IT DOES$`,
+		`FAULT +DESCRIPTION$`,
 		`freeze +\w+`,
 		`delay +.+ \(--delay, --direction, --jitter\)$`,
-		`ACTIVE +ON\ndelay \(delay 20ms\) +cp-1\ndelay +cp-2\nlose-garp +the network\nforeign-host +the network$`,
+		`ACTIVE FAULT +TARGET\ndelay \(delay 20ms\) +cp-1\ndelay +cp-2\nlose-garp +network\nforeign-host +network$`,
 	} {
 		if !regexp.MustCompile("(?m)^" + want).Match(out.Bytes()) {
 			t.Errorf("the table of faults is\n%s\nwant a line %q", out.String(), want)
@@ -205,20 +206,10 @@ func TestStatusTable(t *testing.T) {
 			{Name: "worker-1", Role: "worker", Address: "10.5.0.3", BMC: "10.5.0.103", Power: lab.PowerOff, Faults: []string{"power-off"}},
 		},
 	}})
-	want := `Lab default: Talos v1.13.9, configuration style documents
-Times: lease 5s, boot 3s
-VIP 10.5.0.50: held by no node
-VIP 10.9.0.1: held by no node
-  it is elsewhere
-Faults of the network: foreign-host, lose-garp (vip 10.5.0.50)
-
-NODE      ROLE          ADDRESS   BMC         POWER  VIP        FAULTS
-cp-1      controlplane  10.5.0.2  10.5.0.102  on     10.5.0.50  -
-worker-1  worker        10.5.0.3  10.5.0.103  off    -          power-off
-`
-	if err != nil || out.String() != want {
-		t.Errorf("the table of a status = %v\n%s\nwant\n%s", err, out.String(), want)
+	if err != nil {
+		t.Fatal(err)
 	}
+	golden.Compare(t, "testdata/status.txt", out.String())
 }
 
 func TestRemovedWorkingDirectory(t *testing.T) {

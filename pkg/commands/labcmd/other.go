@@ -3,7 +3,7 @@
 package labcmd
 
 import (
-	"errors"
+	"fmt"
 	"runtime"
 
 	"github.com/spf13/cobra"
@@ -16,7 +16,7 @@ func New(*cli.Streams) *cobra.Command {
 	return &cobra.Command{
 		Use:                "lab",
 		Short:              "Run an emulated control plane on this machine (Linux only)",
-		Example:            "  vipctl lab",
+		Example:            "  vipctl lab demo",
 		DisableFlagParsing: true,
 		RunE:               needsLinux,
 	}
@@ -27,10 +27,10 @@ func Exec() string { return "" }
 
 // NewProcess returns the hidden command that runs one process of the lab.
 func NewProcess() *cobra.Command {
-	return &cobra.Command{Use: "lab-process ROLE ARG", Short: "Run one process of the lab", Hidden: true, DisableFlagParsing: true, RunE: needsLinux}
+	return &cobra.Command{Use: "lab-process ROLE ARG", Short: "Run an internal lab process", Hidden: true, DisableFlagParsing: true, RunE: needsLinux}
 }
 
 func needsLinux(*cobra.Command, []string) error {
-	return cli.WithHint(errors.New("the lab needs Linux, but this is "+runtime.GOOS),
-		"run it in a Linux virtual machine or in a privileged Linux container")
+	return cli.WithHint(fmt.Errorf("the lab requires Linux and cannot run on %s", runtime.GOOS),
+		"run vipctl in a Linux virtual machine or a privileged Linux container")
 }

@@ -10,10 +10,10 @@ import (
 func newPower(s *session) *cobra.Command {
 	return &cobra.Command{
 		Use:               "power {on|off|cycle} NODE",
-		Short:             "Switch a node's power, as its BMC does",
+		Short:             "Power a node on or off, or power cycle it",
 		Example:           "  vipctl lab power on cp-2",
 		Hidden:            true,
-		Args:              cli.Args(2, 2, "on, off or cycle, and a node", "on cp-2"),
+		Args:              cli.Args(2, 2, "an action (on, off or cycle) and a node", "on cp-2"),
 		ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return usage(s.lab().Power(cmd.Context(), args[1], args[0]))

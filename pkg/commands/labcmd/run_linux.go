@@ -23,11 +23,11 @@ func newRun(s *session) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "run [flags] -- COMMAND [ARG...]",
 		Short: "Start a lab, run a command in it, and stop the lab",
-		Long: `run starts a lab, runs the command on its workstation with TALOSCONFIG, KUBECONFIG and
-VIPCTL_CONFIG set, stops the lab, and exits with the command's exit code. If the command
-is vipctl, the lab runs this same binary.`,
+		Long: `Start a lab, run COMMAND on its workstation, and stop the lab. TALOSCONFIG,
+KUBECONFIG and VIPCTL_CONFIG point to the lab, and "vipctl" runs this binary.
+The exit code is the exit code of COMMAND.`,
 		Example: `  vipctl lab run -- vipctl owner
-  vipctl lab run --lease-ttl 5s -- vipctl failover-test --mode graceful,hard --yes`,
+  vipctl lab run --lease-ttl 5s -- vipctl failover-test --mode hard --yes`,
 		Args: cli.Args(1, -1, "a command to run", "-- vipctl owner"),
 	}
 	cmd.Flags().SetInterspersed(false) // arguments after the command's name belong to the command
@@ -56,7 +56,7 @@ func (s *session) run(ctx context.Context, spec lab.Spec, timeout time.Duration,
 	defer stop()
 	var l *lab.Lab
 	err = untilSignal(ctx, signals, func(ctx context.Context) (err error) {
-		shown := s.streams.Waiting("starting the lab")
+		shown := s.streams.Waiting("Starting the lab")
 		l, err = lab.Up(ctx, spec, lab.Options{Progress: s.progress, Timeout: timeout, Bound: true})
 		shown()
 		return err
@@ -67,7 +67,7 @@ func (s *session) run(ctx context.Context, spec lab.Spec, timeout time.Duration,
 	// From here on the command handles the signals, and the lab waits for the command.
 	ctx = context.WithoutCancel(ctx)
 	defer func() {
-		defer s.streams.Waiting("taking the lab down")()
+		defer s.streams.Waiting("Stopping the lab")()
 		if down := l.Down(ctx); err == nil {
 			err = down
 		}
@@ -109,7 +109,7 @@ func untilSignal(ctx context.Context, signals <-chan os.Signal, f func(context.C
 // Nothing of the lab is left then.
 func interrupted(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
-		return &cli.CodeError{Code: cli.ExitInterrupted, Err: errors.New("interrupted while the lab was starting; nothing of it is left")}
+		return &cli.CodeError{Code: cli.ExitInterrupted, Err: errors.New("startup was interrupted and the lab has been removed")}
 	}
 	return err
 }
@@ -164,11 +164,11 @@ func newExec(s *session) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "exec [flags] -- COMMAND [ARG...]",
 		Short: "Run a command on the workstation of a running lab",
-		Long: `exec runs the command on the lab's workstation with TALOSCONFIG, KUBECONFIG and
-VIPCTL_CONFIG set, and exits with its exit code. If the command is vipctl, the lab runs
-the binary that started it.`,
+		Long: `Run COMMAND on the workstation of a running lab. TALOSCONFIG, KUBECONFIG and
+VIPCTL_CONFIG point to the lab, and "vipctl" runs the binary that started the
+lab. The exit code is the exit code of COMMAND.`,
 		Example: `  vipctl lab exec -- vipctl owner
-  vipctl lab exec -- sh -c 'echo "$VIPCTL_LAB_VIP of $VIPCTL_LAB_NODES"'`,
+  vipctl lab exec -- sh -c 'echo "$VIPCTL_LAB_VIP $VIPCTL_LAB_NODES"'`,
 		Args: cli.Args(1, -1, "a command to run", "-- vipctl owner"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			signals, stop := catch()

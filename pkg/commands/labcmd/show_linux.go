@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/vipctl/vipctl/internal/cli"
+	"github.com/vipctl/vipctl/internal/text"
 	"github.com/vipctl/vipctl/pkg/lab"
 	"github.com/vipctl/vipctl/pkg/lab/truth"
 	"github.com/vipctl/vipctl/pkg/report"
@@ -33,7 +34,7 @@ func (s *session) print(format string, doc any) error {
 func newStatus(s *session) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "status",
-		Short: "Show a lab's nodes, their power, the VIP's owner and the faults",
+		Short: "Show a lab's nodes, power states, VIP owners and active faults",
 		Example: `  vipctl lab status
   vipctl lab status -o json`,
 		Args:              noArgs,
@@ -61,19 +62,26 @@ type status struct {
 
 // Grids returns the tables for the format "table".
 func (st status) Grids(bool) []report.Grid {
-	about := report.Grid{Footer: []string{
-		fmt.Sprintf("Lab %s: Talos %s, configuration style %s", st.Name, st.TalosVersion, st.ConfigStyle),
-		fmt.Sprintf("Times: lease %gs, boot %gs", st.LeaseTTLSeconds, st.BootTimeSeconds),
+	setting := func(seconds float64) string { return text.Setting(time.Duration(seconds * float64(time.Second))) }
+	about := report.Grid{Rows: [][]string{
+		{"Lab:", st.Name},
+		{"Talos version:", st.TalosVersion},
+		{"Config style:", st.ConfigStyle},
+		{"Lease TTL:", setting(st.LeaseTTLSeconds)},
+		{"Boot time:", setting(st.BootTimeSeconds)},
 	}}
-	say := func(format string, args ...any) { about.Footer = append(about.Footer, fmt.Sprintf(format, args...)) }
 	for _, v := range st.VIPs {
-		say("VIP %s: held by %s", v.Address, cmp.Or(strings.Join(v.Holders, ", "), "no node"))
+		ownership := v.Address + " has no owner"
+		if len(v.Holders) > 0 {
+			ownership = v.Address + " on " + strings.Join(v.Holders, ", ")
+		}
+		about.Rows = append(about.Rows, []string{"VIP:", ownership})
 		if v.Note != "" {
-			say("  %s", v.Note)
+			about.Rows = append(about.Rows, []string{"Note:", v.Note})
 		}
 	}
 	if len(st.Faults) > 0 {
-		say("Faults of the network: %s", strings.Join(st.Faults, ", "))
+		about.Rows = append(about.Rows, []string{"Network faults:", strings.Join(st.Faults, ", ")})
 	}
 	nodes := report.Grid{Header: []string{"NODE", "ROLE", "ADDRESS", "BMC", "POWER", "VIP", "FAULTS"}}
 	for _, n := range st.Nodes {
@@ -85,7 +93,7 @@ func (st status) Grids(bool) []report.Grid {
 func newList(s *session) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:               "list",
-		Short:             "List your running labs, one name per line",
+		Short:             "List your running labs",
 		Example:           "  vipctl lab list",
 		Args:              noArgs,
 		ValidArgsFunction: cobra.NoFileCompletions,
@@ -153,18 +161,21 @@ func newLogs(s *session) *cobra.Command {
 func newEvents(s *session) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "events",
-		Short: "Print what happened in the lab and exactly when",
-		Long: `events prints what happened in the lab: links cut, addresses added, processes killed,
-leases kept alive and expired. Times are readings of CLOCK_MONOTONIC. Events are
-printed in order, 100 ms after they happened; one that is reported later is marked as
-late. With -o json, each event is a JSON value on its own line; with -o yaml, a document.`,
+		Short: "Print the lab's event log",
+		Long: `Print the lab's event log, which records interface and address changes, process
+exits, and lease renewals and expirations. Timestamps are in seconds of
+CLOCK_MONOTONIC.
+
+Events are buffered for 0.1s so that they can be printed in order. An event
+that arrives after that delay is marked as late. With -o json, each event is
+one line. With -o yaml, each event is one document.`,
 		Example: `  vipctl lab events
   vipctl lab events -o json`,
 		Args:              noArgs,
 		ValidArgsFunction: cobra.NoFileCompletions,
 	}
 	format := outputFlag(cmd)
-	follow := cmd.Flags().BoolP("follow", "f", false, "also print new events as they happen")
+	follow := cmd.Flags().BoolP("follow", "f", false, "keep printing new events")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		ctx, stop := signal.NotifyContext(cmd.Context(), os.Interrupt)
 		defer stop()

@@ -14,9 +14,10 @@ func newUp(s *session) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "up [flags]",
 		Short: "Start a lab and leave it running",
-		Long: `up starts a lab, waits until every node has booted and every VIP that a node can hold has
-an owner, and leaves the lab running until "vipctl lab down" or until this machine
-reboots. With -o json or yaml it prints the same as "vipctl lab status".`,
+		Long: `Start a lab and wait until every node has booted and every usable VIP has an
+owner. The lab runs until you run "vipctl lab down" or reboot this machine.
+
+With -o json or -o yaml, the output is the same as for "vipctl lab status".`,
 		Example: `  vipctl lab up
   vipctl lab up --name five --control-planes 5 --lease-ttl 10s
   vipctl lab up --workers 2 --vip 10.5.0.50 --vip fd10:5::50
@@ -34,13 +35,13 @@ reboots. With -o json or yaml it prints the same as "vipctl lab status".`,
 		}
 		ctx, stop := signal.NotifyContext(cmd.Context(), caught...)
 		defer stop()
-		shown := s.streams.Waiting("starting the lab")
+		shown := s.streams.Waiting("Starting the lab")
 		l, err := lab.Up(ctx, spec, lab.Options{Progress: s.progress, Timeout: flags.timeout})
 		shown()
 		if err != nil {
 			return interrupted(ctx, err)
 		}
-		s.streams.Errorf("the lab is up; try `%s vipctl owner`", execIn(spec.Name))
+		s.streams.WriteLines([]string{"The lab is running. Try:", "$ " + execIn(spec.Name) + " vipctl owner"})
 		if *format == report.Table {
 			return nil
 		}
@@ -53,11 +54,11 @@ func newDown(s *session) *cobra.Command {
 	return &cobra.Command{
 		Use:   "down [NAME]",
 		Short: "Stop a lab",
-		Long: `down stops a lab. When it returns, none of the lab's processes, namespaces, mounts or files
-are left. If the lab's supervisor does not answer, it is killed.`,
+		Long: `Stop a lab and remove its processes, namespaces, mounts and files. If the lab's
+supervisor process does not respond, it is killed.`,
 		Example: `  vipctl lab down
   vipctl lab down five`,
-		Args:              cli.Args(0, 1, "at most one lab", "five"),
+		Args:              cli.Args(0, 1, "at most one lab name", "five"),
 		ValidArgsFunction: cli.CompleteArgs(1, running),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			l := s.lab()
@@ -67,7 +68,7 @@ are left. If the lab's supervisor does not answer, it is killed.`,
 			if err := lab.CheckName(l.Name); err != nil {
 				return usage(err)
 			}
-			defer s.streams.Waiting("taking the lab down")()
+			defer s.streams.Waiting("Stopping the lab")()
 			return l.Down(cmd.Context())
 		},
 	}
