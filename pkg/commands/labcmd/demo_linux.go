@@ -128,7 +128,7 @@ func (s *session) runSteps(ctx context.Context, spec lab.Spec, steps []demoStep)
 	}()
 
 	stopWaiting := s.streams.Waiting("Waiting for the cluster to become healthy")
-	l, err = startDemoLab(ctx, spec)
+	l, err = startDemoLab(ctx, spec, s.streams.Color)
 	if err == nil {
 		err = l.waitUntilHealthy(ctx)
 	}

@@ -30,10 +30,11 @@ const (
 type demoLab struct {
 	lab    *lab.Lab
 	status lab.Status
+	env    []string // environment of the commands
 }
 
 // startDemoLab starts a lab that does not outlive this process.
-func startDemoLab(ctx context.Context, spec lab.Spec) (*demoLab, error) {
+func startDemoLab(ctx context.Context, spec lab.Spec, color bool) (*demoLab, error) {
 	l, err := lab.Up(ctx, spec, lab.Options{Bound: true})
 	if err != nil {
 		return nil, err
@@ -42,7 +43,12 @@ func startDemoLab(ctx context.Context, spec lab.Spec) (*demoLab, error) {
 	if err != nil {
 		return nil, errors.Join(err, l.Down(context.WithoutCancel(ctx)))
 	}
-	return &demoLab{lab: l, status: status}, nil
+	// Run records go to the lab's own directory, which disappears with the lab.
+	env := append(os.Environ(), "XDG_STATE_HOME="+filepath.Join(status.Dir, "state"))
+	if !color {
+		env = append(env, "NO_COLOR=1")
+	}
+	return &demoLab{lab: l, status: status, env: env}, nil
 }
 
 // remove stops the lab, and deletes the lock files that a drill leaves on the host if it is killed with the lab.
@@ -113,8 +119,7 @@ func (l *demoLab) output(ctx context.Context, args ...string) ([]byte, cli.ExitC
 	return output, code, err
 }
 
-// exec runs vipctl in the lab without input. A nil stderr is discarded. Run records go to the lab's own directory,
-// which disappears with the lab.
+// exec runs vipctl in the lab without input. A nil stderr is discarded.
 func (l *demoLab) exec(ctx context.Context, args []string, stdout, stderr *os.File) (cli.ExitCode, error) {
 	null, err := os.OpenFile(os.DevNull, os.O_RDWR, 0)
 	if err != nil {
@@ -123,7 +128,7 @@ func (l *demoLab) exec(ctx context.Context, args []string, stdout, stderr *os.Fi
 	defer func() { _ = null.Close() }()
 	code, err := l.lab.Exec(ctx, lab.Command{
 		Args:   append([]string{"vipctl"}, args...),
-		Env:    append(os.Environ(), "XDG_STATE_HOME="+filepath.Join(l.status.Dir, "state")),
+		Env:    l.env,
 		Dir:    "/",
 		Stdin:  null,
 		Stdout: stdout,

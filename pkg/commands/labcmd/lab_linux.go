@@ -88,8 +88,11 @@ func noArgs(cmd *cobra.Command, args []string) error {
 }
 
 // check refuses arguments that are wrong for every command: an invalid name, and -o for a command without that
-// flag.
+// flag. It also applies --no-color.
 func (s *session) check(cmd *cobra.Command, _ []string) error {
+	if noColor, _ := cmd.Flags().GetBool("no-color"); noColor {
+		s.streams.Color = false
+	}
 	if err := lab.CheckName(*s.name); err != nil {
 		return usage(err)
 	}
