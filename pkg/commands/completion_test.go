@@ -90,7 +90,7 @@ func TestFishCompletesAfterEqualsSign(t *testing.T) {
 		function vipctl; printf 'graceful,hard\n:6\n'; end
 		source ../../completions/vipctl.fish
 		complete --do-complete 'vipctl failover-test --mode=graceful,h'`)
-	cmd.Env = append(os.Environ(), "HOME="+t.TempDir())
+	cmd.Env = []string{"HOME=" + t.TempDir(), "PATH=" + os.Getenv("PATH")} // fish creates its XDG directories
 	out, err := cmd.CombinedOutput()
 	if err != nil || !strings.HasPrefix(string(out), "--mode=graceful,hard\n") {
 		t.Errorf("fish completes to %q, %v; want --mode=graceful,hard", out, err)
