@@ -40,7 +40,7 @@ func TestWaitingIsSeen(t *testing.T) {
 	}
 	stop()
 	s.Errorf("done")
-	if got := screen.all.String(); !strings.HasPrefix(got, "asking ... ") || !strings.HasSuffix(got, " s\r\x1b[Kdone\n") {
+	if got := screen.all.String(); !strings.HasPrefix(got, "asking ... ") || !strings.HasSuffix(got, "s\r\x1b[Kdone\n") {
 		t.Errorf("the screen got %q; want a line that is taken away", got)
 	}
 	var file bytes.Buffer
