@@ -25,7 +25,7 @@ func Times(args map[string]string) (heartbeat, election uint, err error) {
 		}
 		ms, err := strconv.ParseUint(value, 10, 16)
 		if err != nil || ms == 0 || ms > maxElection {
-			return 0, 0, fmt.Errorf("invalid %s %q: must be between 1 and %d milliseconds", name, value, maxElection)
+			return 0, 0, fmt.Errorf("%s: %q must be a number of milliseconds between 1 and %d, without a unit", name, value, maxElection)
 		}
 		*place = uint(ms)
 	}
