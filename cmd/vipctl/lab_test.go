@@ -30,7 +30,7 @@ func TestLab(t *testing.T) {
 		lab.fault("inject", "leftover-vip", bystander)
 		both := []string{owner, bystander}
 		slices.Sort(both)
-		lab.on("owner").shows(t, 6, "10.5.0.50  "+strings.Join(both, ",")+"  -     FAIL: two nodes have it")
+		lab.on("owner").shows(t, 6, "10.5.0.50  "+strings.Join(both, ",")+"  -          Split brain")
 		lab.fault("undo", "leftover-vip", bystander)
 		lab.untilWhole(owner)
 	})
@@ -39,9 +39,9 @@ func TestLab(t *testing.T) {
 		lab := lab.in(t)
 		_, _, down := lab.parts()
 		lab.fault("inject", "power-off", down)
-		lab.on("owner", "--timeout", "2s").shows(t, 0, "\n\n"+down+" (10.5.0.")
-		lab.on("etcd", "--timeout", "2s").shows(t, 3, "2 of 3 healthy")
-		lab.on("doctor", "--timeout", "2s").shows(t, 3, "\n\n"+down+" (10.5.0.")
+		lab.on("owner", "--timeout", "2s").shows(t, 0, "\n\nFAIL  "+down+" (10.5.0.")
+		lab.on("etcd", "--timeout", "2s").shows(t, 3, "2/3 healthy")
+		lab.on("doctor", "--timeout", "2s").shows(t, 3, "\n\nFAIL  "+down+" (10.5.0.")
 	})
 }
 
@@ -51,7 +51,7 @@ func TestLabStaysUp(t *testing.T) {
 	lab := newLab(t, "--control-planes", "1")
 	name := lab.Name + "-stays"
 	lab.on("lab", "up", "--name", name, "--control-planes", "1", "-o", "json").shows(t, 0, `"ready": true`)
-	lab.on("lab", "exec", "--name", name, "--", "vipctl", "owner").shows(t, 0, "10.5.0.50  cp-1   eth0  ok")
+	lab.on("lab", "exec", "--name", name, "--", "vipctl", "owner").shows(t, 0, "10.5.0.50  cp-1   eth0       Healthy")
 	lab.on("lab", "down", name).shows(t, 0, "")
 	lab.on("lab", "exec", "--name", name, "--", "true").shows(t, 1, "")
 }
@@ -73,7 +73,7 @@ func testHealthy(t *testing.T, lab *testLab, owner string) {
 		t.Errorf("the election is %+v; want three candidates, %s the first, and a prediction\n%s", v.Election, owner, r)
 	}
 	lab.until(0, "doctor", "--fail-on", "warn")
-	lab.on("etcd").shows(t, 0, "3 of 3 healthy, 2 make a quorum")
+	lab.on("etcd").shows(t, 0, "3/3 healthy (quorum 2)")
 	for _, command := range []string{"owner", "etcd", "doctor"} { // a role that only reads suffices
 		if r := lab.sh("vipctl " + command + " --talosconfig $TALOSCONFIG-reader"); r.code != 0 {
 			t.Errorf("with the role os:reader: want exit code 0\n%s", r)

@@ -180,8 +180,8 @@ func TestOmni(t *testing.T) {
 		"somebody there says no word": {o.strangers(), omniMute + "=yes"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			o.run(t, env, "owner").shows(t, 0, theLabsVIP+"  "+o.owner+"   eth0  ok")
-			o.run(t, env, "etcd").shows(t, 0, "3 of 3 healthy")
+			o.run(t, env, "owner").shows(t, 0, theLabsVIP+"  "+o.owner+"   eth0 ")
+			o.run(t, env, "etcd").shows(t, 0, "3/3 healthy")
 			o.run(t, env, "doctor", "--fail-on", "warn").shows(t, 0, theLabsVIP+" on "+o.owner)
 		})
 	}
@@ -196,6 +196,6 @@ func TestOmni(t *testing.T) {
 	})
 	t.Run("two nodes have the VIP", func(t *testing.T) {
 		o.lab.in(t).fault("inject", "leftover-vip", o.others[1])
-		o.run(t, []string{o.strangers()}, "owner").shows(t, 6, "FAIL: two nodes have it")
+		o.run(t, []string{o.strangers()}, "owner").shows(t, 6, "Split brain")
 	})
 }

@@ -55,8 +55,8 @@ func TestPast(t *testing.T) {
 			time.Sleep(time.Minute)
 
 			r := l.on("doctor", "--save", filepath.Join(t.ArtifactDir(), "snapshot.json"))
-			isNoted := regexp.MustCompile(`^[^\n]*\n\nnote: (\w{3} \d\d:\d\d( to \d\d:\d\d)?: )?` + x.note + `[^\n]*\n$`).MatchString
-			if _, notes, isWell := strings.Cut(out.Replace(r.stdout), "\nall is well now"); !isWell || !isNoted(notes) {
+			isNoted := regexp.MustCompile(`^NOTE  (\w{3} \d\d:\d\d( to \d\d:\d\d)?: )?` + x.note + `[^\n]*\n\nNo problems found[^\n]*\n$`).MatchString
+			if _, afterSummary, _ := strings.Cut(out.Replace(r.stdout), "\n\n"); !isNoted(afterSummary) {
 				t.Errorf("want only the note %q\n%s", x.note, r)
 			}
 			if r := l.on("can-i", "upgrade", in.Replace("LEADER")); x.waits != strings.HasPrefix(r.stdout, "cannot tell\n") || !x.waits && r.code != 0 {

@@ -206,7 +206,7 @@ func TestPod(t *testing.T) {
 	watching.until(`"type":"outage"`)
 	for range 3 {
 		watcher.says(0, "10.5.0.50  "+next, "owner")
-		watcher.says(3, "\n\n"+owner+" (10.5.0.", "doctor")
+		watcher.says(3, "\n\nFAIL  "+owner+" (10.5.0.", "doctor")
 	}
 	lab.fault("undo", "power-off", owner)
 	watching.until(`"cause":"crashed"`)

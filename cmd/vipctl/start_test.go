@@ -22,7 +22,7 @@ func TestStartCollectsNoGarbage(t *testing.T) {
 // TestTableIsAllOnStdout: a library that prints for itself would break the scripts that read it.
 func TestTableIsAllOnStdout(t *testing.T) {
 	r := vipctl(t, "owner", "--from", "../../pkg/checks/testdata/snapshots/healthy.json")
-	if r.code != 0 || !strings.HasPrefix(r.stdout, "VIP  ") || strings.Count(r.stdout, "\n") != 2 {
-		t.Errorf("want a header and one row: %s", r)
+	if r.code != 0 || !strings.HasPrefix(r.stdout, "VIP  ") || strings.Count(r.stdout, "\n") != 7 {
+		t.Errorf("want a table with one VIP and a table with three nodes: %s", r)
 	}
 }

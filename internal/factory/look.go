@@ -38,8 +38,10 @@ type Question struct {
 	Enough bool
 	// EvenIfSilent returns an assessment of everything else beside the error if no Talos node answers.
 	EvenIfSilent bool
-	// Again is the time after which each node's etcd is asked a second time; 0 means never.
+	// Again is the delay before the second sample of each etcd member's status; 0 disables that sample.
 	Again time.Duration
+	// AgainIfNeeded skips the second sample if the first shows a healthy etcd cluster whose members are in sync.
+	AgainIfNeeded bool
 }
 
 // Observer looks at one cluster, as often as needed.
@@ -123,6 +125,10 @@ func (o *Observer) Look(ctx context.Context) (*checks.Assessment, error) {
 		opts.Enough = func(s *cluster.Snapshot) bool { return checks.Agreed(s) && checks.Assess(s).VIPsWell() }
 		opts.Sparing = true
 	}
+	if o.AgainIfNeeded {
+		opts.Again = 0
+	}
+	started := time.Now()
 	snap, err := collect.Collect(ctx, o.Talos, o.Talosconfig, opts)
 	if nobody, ok := errors.AsType[*collect.NobodyError](err); ok {
 		err = o.hintAtNode(ctx, nobody, snap)
@@ -131,6 +137,11 @@ func (o *Observer) Look(ctx context.Context) (*checks.Assessment, error) {
 		}
 	} else if err != nil {
 		return nil, err
+	}
+	if o.AgainIfNeeded && needsSecondSample(checks.Assess(snap).Etcd()) {
+		if err := o.resampleEtcd(ctx, snap, started); err != nil {
+			return nil, err
+		}
 	}
 	if o.Facts >= talos.Everything {
 		snap.Kubeconfig = o.Kube.Server(ctx)
@@ -205,7 +216,7 @@ func (o *Observer) hintAtNode(ctx context.Context, nobody *collect.NobodyError, 
 		}
 		for _, own := range cert.Addresses {
 			if own.IsGlobalUnicast() && !slices.Contains(asked, own) {
-				return cli.WithHint(nobody, "%s answers, and its certificate names %s: talosctl config endpoint %[2]s, or --endpoints %[2]s", addr, own)
+				return cli.WithHint(nobody, "the certificate served on %s lists the node address %s; retry with --endpoints %[2]s, or run \"talosctl config endpoint %[2]s\"", addr, own)
 			}
 		}
 	}
@@ -265,11 +276,11 @@ func checkVIP(snap *cluster.Snapshot, asked netip.Addr) error {
 			}
 		}
 		if slices.Contains(n.NodeIPs.Value, asked) && !isConfigured {
-			return cli.WithHint(cli.Usagef("%s is %s's own address, not a VIP", asked, n.Name), "leave out --vip to see the VIPs")
+			return cli.WithHint(cli.Usagef("%s is the node address of %s, not a VIP", asked, n.Name), "omit --vip to list the VIPs")
 		}
 	}
 	if !isKnown {
-		return cli.WithHint(cli.Usagef("no node has the VIP %s configured", asked), "configured: %s", cmp.Or(strings.Join(configured, ", "), "none"))
+		return cli.WithHint(cli.Usagef("no node has the VIP %s configured", asked), "configured VIPs: %s", cmp.Or(strings.Join(configured, ", "), "none"))
 	}
 	return nil
 }

@@ -292,7 +292,7 @@ func TestAllAgreeWhoMayReboot(t *testing.T) {
 				t.Fatalf("etcd needs %v, and may need %v; of %s can-i says %s: %s, and etcd --without %s", e.Indispensable, e.Doubtful, name, may.Answer, may.Reason, loss.Quorum)
 			}
 		}
-		anyMayFail := strings.Contains(fmt.Sprint(a.Summary(a.Run(All()))), "any one node may fail")
+		anyMayFail := strings.Contains(fmt.Sprint(a.Summary(a.Run(All()))), "any one node can fail")
 		list, _ := a.InOrder(Reboot)
 		for _, p := range list {
 			if anyMayFail && p.Answer != Yes {

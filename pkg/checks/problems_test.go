@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/vipctl/vipctl/internal/golden"
 	"github.com/vipctl/vipctl/internal/snap"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
@@ -19,33 +20,38 @@ func summed(problems []Problem) string {
 	return strings.Join(words, "; ")
 }
 
+// TestSummary checks the status of each row. A row that an unreachable node degrades must not pass.
 func TestSummary(t *testing.T) {
+	var texts strings.Builder
 	for _, tt := range []struct {
 		s    *cluster.Snapshot
 		want string
 	}{
-		{snap.Healthy(3), "pass 3 respond, Talos v1.13.9 | pass 192.0.2.50 on cp-1; any one node can fail | pass 3 kube-apiservers ready | pass 3 members, 2 make a quorum"},
-		{snap.Healthy(5), "pass 5 respond, Talos v1.13.9 | pass 192.0.2.50 on cp-1; any 2 nodes can fail | pass 5 kube-apiservers ready | pass 5 members, 3 make a quorum"},
-		{snap.Healthy(3, snap.Off(3)), "fail 2 of 3 respond, Talos v1.13.9 | pass 192.0.2.50 on cp-1 | pass 2 of 3 kube-apiservers ready | pass 2 of 3 members healthy, 2 make a quorum"},
-		{snap.Healthy(3, snap.Off(1), snap.Nobody), "fail 2 of 3 respond, Talos v1.13.9 | fail 192.0.2.50 is down | pass 2 of 3 kube-apiservers ready | pass 2 of 3 members healthy, 2 make a quorum"},
-		{snap.Healthy(3, snap.Off(1)), "fail 2 of 3 respond, Talos v1.13.9 | pass 192.0.2.50 on no node that answers | pass 2 of 3 kube-apiservers ready | pass 2 of 3 members healthy, 2 make a quorum"},
-		{snap.Healthy(3, snap.Alarm("a1", "NOSPACE")), "pass 3 respond, Talos v1.13.9 | pass 192.0.2.50 on cp-1 | pass 3 kube-apiservers ready | fail 3 members, 2 make a quorum"},
-		{snap.Healthy(1, snap.Nobody), "pass 1 responds, Talos v1.13.9 | fail 192.0.2.50 on cp-1, and does not answer | pass 1 kube-apiserver ready | pass 1 member"},
-		{snap.Healthy(1, snap.NoVIPs, snap.Off(1)), "fail 0 of 1 respond | unknown none is known | unknown 0 of 1 kube-apiservers ready | unknown the members are not known"},
-		{snap.Healthy(3, snap.Agents(true, true, true)), "pass 3 respond, Talos v1.13.9 | pass 192.0.2.50 on cp-1; any one node can fail | pass 3 kube-apiservers ready | pass 3 members, 2 make a quorum | pass an agent works on every node"},
-		{snap.Healthy(3, snap.Agents(true, true, false)), "pass 3 respond, Talos v1.13.9 | warn 192.0.2.50 on cp-1 | pass 3 kube-apiservers ready | pass 3 members, 2 make a quorum | warn an agent works on cp-1 and cp-2"},
-		{snap.Healthy(3, snap.Agents(false, false, false)), "pass 3 respond, Talos v1.13.9 | pass 192.0.2.50 on cp-1; any one node can fail | pass 3 kube-apiservers ready | pass 3 members, 2 make a quorum | skip no agent runs; a monitor can do it, too: vipctl doctor explain vip-agents"},
-		{snap.Healthy(3, snap.Agents(false, false), snap.Off(3)), "fail 2 of 3 respond, Talos v1.13.9 | pass 192.0.2.50 on cp-1 | pass 2 of 3 kube-apiservers ready | pass 2 of 3 members healthy, 2 make a quorum"},
+		{snap.Healthy(3), "pass pass pass pass"},
+		{snap.Healthy(5), "pass pass pass pass"},
+		{snap.Healthy(3, snap.Off(3)), "fail pass warn warn"},
+		{snap.Healthy(3, snap.Off(1), snap.Nobody), "fail fail warn warn"},
+		{snap.Healthy(3, snap.Off(1)), "fail unknown warn warn"},
+		{snap.Healthy(3, snap.Alarm("a1", "NOSPACE")), "pass pass pass fail"},
+		{snap.Healthy(1, snap.Nobody), "pass fail pass pass"},
+		{snap.Healthy(1, snap.NoVIPs, snap.Off(1)), "fail unknown unknown unknown"},
+		{snap.Healthy(3, snap.Agents(true, true, true)), "pass pass pass pass pass"},
+		{snap.Healthy(3, snap.Agents(true, true, false)), "pass warn pass pass warn"},
+		{snap.Healthy(3, snap.Agents(false, false, false)), "pass pass pass pass skip"},
+		{snap.Healthy(3, snap.Agents(false, false), snap.Off(3)), "fail pass warn warn skip"},
 	} {
 		a := Assess(tt.s)
 		var words []string
 		for _, l := range a.Summary(a.Run(All())) {
-			words = append(words, string(l.Status)+" "+l.Text)
+			words = append(words, string(l.Status))
+			fmt.Fprintln(&texts, l.Status, l.Text)
 		}
-		if got := strings.Join(words, " | "); got != tt.want {
+		texts.WriteString("\n")
+		if got := strings.Join(words, " "); got != tt.want {
 			t.Errorf("Summary() = %s; want %s", got, tt.want)
 		}
 	}
+	golden.Compare(t, "testdata/summary.txt", texts.String())
 }
 
 // TestCanFail: etcd and each VIP must survive it.

@@ -9,16 +9,17 @@ import (
 	"github.com/vipctl/vipctl/internal/evidence"
 	"github.com/vipctl/vipctl/internal/text"
 	"github.com/vipctl/vipctl/pkg/cluster"
+	"github.com/vipctl/vipctl/pkg/vip"
 )
 
-// Line sums a category up in a few words, for people who only want to know that all is well.
+// Line summarizes one category of checks. A degraded category never has the status Pass.
 type Line struct {
 	Category Category
-	Status   Status // Pass, Warn or Fail; Unknown if the state of the category could not be determined
+	Status   Status // Pass, Warn or Fail; Unknown if the state could not be determined; Skip if not checked or not enabled
 	Text     string
 }
 
-// Summary is a line for each category of the results.
+// Summary returns a line for each category of the results.
 func (a *Assessment) Summary(results []Result) []Line {
 	var lines []Line
 	problems := a.Problems(results)
@@ -30,7 +31,7 @@ func (a *Assessment) Summary(results []Result) []Line {
 			lines = append(lines, Line{r.Category, Pass, texts[r.Category]()})
 		}
 		warned := slices.ContainsFunc(problems, func(p Problem) bool { return p.ID == r.ID && p.Severity == string(Warn) })
-		switch { // what is not known for another category's reason says nothing of this one
+		switch {
 		case r.Suppressed != "":
 		case r.Status == Fail:
 			lines[i].Status = Fail
@@ -40,33 +41,54 @@ func (a *Assessment) Summary(results []Result) []Line {
 	}
 	for i := range lines {
 		if lines[i].Status == Pass {
-			lines[i].Status = a.passes(lines[i].Category, results)
+			lines[i].Status = a.observedStatus(lines[i].Category, results)
 		}
+		lines[i].Text += a.hiddenCause(lines[i], results)
 	}
 	i := slices.IndexFunc(lines, func(l Line) bool { return l.Category == VIPs && l.Status == Pass })
 	if i >= 0 && !slices.ContainsFunc(lines, func(l Line) bool { return l.Status == Fail }) {
 		switch many := a.canFail(); {
 		case many > 1:
-			lines[i].Text += fmt.Sprintf("; any %d nodes can fail", many)
+			lines[i].Text += fmt.Sprintf(" (any %d nodes can fail)", many)
 		case many == 1:
-			lines[i].Text += "; any one node can fail"
+			lines[i].Text += " (any one node can fail)"
 		}
 	}
 	return a.addFailover(lines, results)
 }
 
-// addFailover adds on which nodes an agent works. How to switch fast failover on is of no interest while something is wrong.
+// hiddenCause returns a suffix for a degraded line whose text would otherwise read like that of a healthy cluster.
+func (a *Assessment) hiddenCause(line Line, results []Result) string {
+	if line.Status != Fail && line.Status != Warn {
+		return ""
+	}
+	readsHealthy := a.observedStatus(line.Category, results) == Pass
+	if line.Category == Etcd {
+		e := a.Etcd()
+		readsHealthy = e.Voters > 0 && e.Healthy == e.Voters
+	}
+	if !readsHealthy {
+		return ""
+	}
+	i := slices.IndexFunc(results, func(r Result) bool {
+		return r.Category == line.Category && r.Status == line.Status && r.Suppressed == ""
+	})
+	if i < 0 {
+		return ", but not all checks passed"
+	}
+	return ", but " + results[i].ID + " did not pass"
+}
+
+// addFailover appends the line for fast failover, unless the state of the agents is unknown.
 func (a *Assessment) addFailover(lines []Line, results []Result) []Line {
 	i := slices.IndexFunc(results, func(r Result) bool { return r.ID == diagnosis.VIPAgents && r.Suppressed == "" })
-	isWell := !slices.ContainsFunc(lines, func(l Line) bool { return l.Status != Pass })
-	with := a.Agents()
-	if i < 0 || with == nil || len(with) == 0 && !isWell {
+	if i < 0 || a.Agents() == nil {
 		return lines
 	}
 	return append(lines, Line{fastFailover, results[i].Status, a.agentsLine()})
 }
 
-// Agents are the nodes on which an agent works; nil if that is unknown of every node.
+// Agents returns the nodes with a working agent, or nil if the agent state is unknown for every node.
 func (a *Assessment) Agents() []string {
 	if a.diagnosis.Nodes.Count(itsAgent.isKnown) == 0 {
 		return nil
@@ -77,27 +99,90 @@ func (a *Assessment) Agents() []string {
 func (a *Assessment) agentsLine() string {
 	switch with := a.Agents(); len(with) {
 	case 0:
-		return "no agent runs; a monitor can do it, too: vipctl doctor explain " + diagnosis.VIPAgents
+		return "no agents running"
 	case len(a.Snapshot.Nodes):
-		return "an agent works on every node"
+		return "agents running on all nodes"
 	default:
-		return "an agent works on " + text.List(with)
+		return text.Verb(with, "agent", "agents") + " running on " + text.List(with)
 	}
 }
 
-// passes says whether a category in which nothing is wrong is known to be well.
-func (a *Assessment) passes(category Category, results []Result) Status {
+// observedStatus returns the status of a category whose own checks report no problem. The category can still be degraded by
+// a problem in another category, such as an unreachable node.
+func (a *Assessment) observedStatus(category Category, results []Result) Status {
 	isKnown := func(r Result) bool { return r.Category == category && r.Status != Unknown && r.Status != Skip }
-	isSilent := func(v VIP) bool { return v.Reachable != nil && !*v.Reachable }
+	nodes, total := a.diagnosis.Nodes, len(a.Snapshot.Nodes)
 	switch {
-	case a.diagnosis.Nodes.Count(evidence.Silent) == len(a.Snapshot.Nodes) && !slices.ContainsFunc(results, isKnown):
+	case nodes.Count(evidence.Silent) == total && !slices.ContainsFunc(results, isKnown):
 		return Unknown
-	case category == VIPs && slices.ContainsFunc(a.VIPs, isSilent):
+	case category == VIPs && slices.ContainsFunc(a.VIPs, VIP.IsDown):
 		return Warn
 	case a.isInconclusive(category):
 		return Unknown
+	case category == VIPs:
+		return a.vipsStatus()
+	case category == Kubernetes:
+		return a.serversStatus()
+	case category == Etcd:
+		return a.etcdStatus()
 	default:
+		return a.nodesStatus()
+	}
+}
+
+func (a *Assessment) nodesStatus() Status {
+	status := Pass
+	for _, n := range a.Snapshot.Each() {
+		switch {
+		case evidence.IsReady(n):
+		case evidence.Responds(n) && !n.Stage.Known():
+			status = Unknown
+		default:
+			return Warn
+		}
+	}
+	return status
+}
+
+func (a *Assessment) vipsStatus() Status {
+	status := Pass
+	for _, v := range a.VIPs {
+		switch v.Verdict {
+		case vip.Owned:
+		case vip.Unknown:
+			status = Unknown
+		default:
+			return Warn
+		}
+	}
+	return status
+}
+
+func (a *Assessment) serversStatus() Status {
+	if !a.checkedServers() {
+		return Skip
+	}
+	status := Pass
+	for _, n := range a.Snapshot.Each() {
+		switch serves := a.diagnosis.ServerOf(n).Serves; {
+		case serves == diagnosis.Pass:
+		case serves == diagnosis.Unknown && evidence.Responds(n):
+			status = Unknown
+		default:
+			return Warn
+		}
+	}
+	return status
+}
+
+func (a *Assessment) etcdStatus() Status {
+	switch e := a.Etcd(); {
+	case e.Voters == 0:
+		return Unknown
+	case e.Verdict == EtcdHealthy:
 		return Pass
+	default:
+		return Warn
 	}
 }
 
@@ -122,21 +207,11 @@ func (a *Assessment) isInconclusive(category Category) bool {
 	}
 }
 
-// some writes "3 nodes answer", or "2 of 3 nodes answer".
-func some(n, all int, one, many string) string {
-	if n == all {
-		return text.Count(all, one, many)
-	}
-	return fmt.Sprintf("%d of %d %s", n, all, many)
-}
-
 func (a *Assessment) nodesLine() string {
-	all := len(a.Snapshot.Nodes)
-	answer := a.diagnosis.Nodes.Count(evidence.Responds)
-	ready := a.diagnosis.Nodes.Count(evidence.IsReady)
-	line := some(answer, all, "responds", "respond")
-	if ready < answer {
-		line += ", " + text.Count(ready, "is ready", "are ready")
+	reachable := a.diagnosis.Nodes.Count(evidence.Responds)
+	line := fmt.Sprintf("%d/%d reachable", reachable, len(a.Snapshot.Nodes))
+	if ready := a.diagnosis.Nodes.Count(evidence.IsReady); ready < reachable {
+		line += fmt.Sprintf(", %d ready", ready)
 	}
 	tags := []string{}
 	for _, n := range a.Snapshot.Each() {
@@ -157,18 +232,18 @@ func (a *Assessment) vipsLine() string {
 		silent := v.Reachable != nil && !*v.Reachable
 		switch owned := len(v.Owners) > 0; {
 		case owned && silent:
-			line += ", and does not answer"
+			line += ", but unreachable"
 		case owned:
 		case silent && (a.diagnosis.Etcd.IsCutOff() || len(a.diagnosis.Etcd.MayBeOn(&a.diagnosis.VIPs[i])) > 0):
-			line = v.Addr.String() + " does not respond from here"
+			line = v.Addr.String() + " is unreachable from this host"
 		case silent:
 			line = v.Addr.String() + " is down"
 		case v.Last == "":
-			line = v.Addr.String() + " on no node that answers"
+			line = v.Addr.String() + " is not on any reachable node"
 		case v.Reachable != nil:
-			line = v.Addr.String() + " answers, perhaps on " + v.Last
+			line = v.Addr.String() + " is reachable, possibly on " + v.Last
 		default:
-			line = v.Addr.String() + " perhaps on " + v.Last
+			line = v.Addr.String() + " possibly on " + v.Last
 		}
 		words = append(words, line)
 	}
@@ -176,61 +251,68 @@ func (a *Assessment) vipsLine() string {
 	switch server, asked := a.Snapshot.EndpointServer.Get(); {
 	case len(words) > 0:
 	case a.diagnosis.Nodes.Endpoint() != "":
-		return "none; the cluster's endpoint is " + a.diagnosis.Nodes.Endpoint()
+		return "not configured; the cluster endpoint is " + a.diagnosis.Nodes.Endpoint()
 	case !asked || at == nil:
-		return "none is known"
+		return "none found"
 	case server.Answered:
-		return at.Name + " responds, but which node has its address is unknown"
+		return at.Name + " is reachable, but its owner is unknown"
 	default:
-		return at.Name + " does not respond"
+		return at.Name + " is unreachable"
 	}
 	return strings.Join(words, "; ")
 }
 
+// checkedServers reports whether the snapshot contains the state of any kube-apiserver.
+func (a *Assessment) checkedServers() bool {
+	return slices.ContainsFunc(a.Snapshot.Each(), func(n *cluster.Node) bool {
+		return n.StaticPod.Reason != cluster.NotAsked || (evidence.Silent(n) && n.APIServer.Known())
+	})
+}
+
 func (a *Assessment) serversLine() string {
+	if !a.checkedServers() {
+		return "not checked"
+	}
 	passes := func(n *cluster.Node) bool { return a.diagnosis.ServerOf(n).Serves == diagnosis.Pass }
 	ready := a.diagnosis.Nodes.Count(func(n *cluster.Node) bool { return passes(n) && evidence.IsServerReady(n.APIServer) })
-	isAsked := func(n *cluster.Node) bool {
-		return n.StaticPod.Reason != cluster.NotAsked || evidence.Silent(n) && n.APIServer.Known()
-	}
-	if a.diagnosis.Nodes.Count(isAsked) == 0 {
-		return "not looked at"
-	}
 	if passing := a.diagnosis.Nodes.Count(passes); passing > ready {
 		return a.runningServersLine(passing)
 	}
+	line := fmt.Sprintf("%d/%d API servers ready", ready, len(a.Snapshot.Nodes))
 	isUnknown := func(n *cluster.Node) bool { return a.diagnosis.ServerOf(n).Serves == diagnosis.Unknown }
-	many := "kube-apiservers ready"
-	if a.diagnosis.Nodes.Count(isUnknown) > 0 {
-		many = "kube-apiservers known to be ready"
+	if unknown := a.diagnosis.Nodes.Count(isUnknown); unknown > 0 {
+		line += fmt.Sprintf(", %d unknown", unknown)
 	}
-	return some(ready, len(a.Snapshot.Nodes), "kube-apiserver ready", many)
+	return line
 }
 
 // runningServersLine summarizes kube-apiservers that are running but did not confirm their readiness.
 func (a *Assessment) runningServersLine(passing int) string {
 	lackEtcd := a.diagnosis.Nodes.NamesOf(a.diagnosis.MayLackEtcd)
-	line := some(passing+len(lackEtcd), len(a.Snapshot.Nodes), "kube-apiserver running", "kube-apiservers running")
+	line := fmt.Sprintf("%d/%d API servers running", passing+len(lackEtcd), len(a.Snapshot.Nodes))
 	if len(lackEtcd) > 0 {
-		return line + "; may be failing on " + text.List(lackEtcd)
+		return line + ", possibly failing on " + text.List(lackEtcd)
 	}
-	return line + "; readiness not verified"
+	return line + ", readiness not verified"
 }
 
 func (a *Assessment) etcdLine() string {
 	e := a.Etcd()
 	if e.Voters == 0 {
-		return "the members are not known"
+		return "member list unavailable"
 	}
-	text := some(e.Healthy, e.Voters, "member", "members")
-	if e.Healthy < e.Voters {
-		text += " healthy"
+	line := fmt.Sprintf("%d/%d members healthy, quorum %d", e.Healthy, e.Voters, e.Quorum)
+	if len(e.Alarms) > 0 {
+		line += ", " + text.Count(len(e.Alarms), "alarm", "alarms")
 	}
-	if e.Voters > 1 {
-		text += fmt.Sprintf(", %d make a quorum", e.Quorum)
+	if learners := len(e.Members) - e.Voters; learners > 0 {
+		line += ", " + text.Count(learners, "learner", "learners")
+	}
+	if len(e.Outsiders) > 0 {
+		line += ", " + text.Count(len(e.Outsiders), "node is not a member", "nodes are not members")
 	}
 	if a.diagnosis.Nodes.HidesAlarms() {
-		text += "; alarms not known"
+		line += ", alarms unknown"
 	}
-	return text
+	return line
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/vipctl/vipctl/internal/cli"
 	"github.com/vipctl/vipctl/internal/factory"
+	"github.com/vipctl/vipctl/internal/text"
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/collect"
 	"github.com/vipctl/vipctl/pkg/report"
@@ -21,7 +22,7 @@ func answer[D any](ctx context.Context, f *factory.Factory, kind string, ask fun
 	if _, err := f.Format(new(D)); err != nil {
 		return err
 	}
-	stop := f.Streams.Waiting("looking at the cluster")
+	stop := f.Streams.Waiting("Querying the cluster")
 	defer stop()
 	if f.Flags.SeveralContexts() {
 		items, code, err := askEach(ctx, f, ask)
@@ -77,21 +78,22 @@ func askEach[D any](ctx context.Context, f *factory.Factory, ask func(context.Co
 	return items, cli.Worst(codes...), err
 }
 
-// warnOfEndpoints warns about endpoints that are not control-plane nodes, or that are the VIP itself.
+// warnOfEndpoints warns about endpoints that are not control plane nodes, or that are the VIP itself.
 func warnOfEndpoints(streams *cli.Streams, snap *cluster.Snapshot) {
 	warned := false
 	for _, e := range snap.Endpoints {
 		switch onVIP := slices.ContainsFunc(snap.VIPs, func(v cluster.VIP) bool { return slices.Contains(e.Addresses, v.Addr) }); {
 		case onVIP:
-			streams.Errorf("warning: endpoint %s is the VIP, which is gone just when you need it", e.Name)
+			streams.Errorf("warning: endpoint %s is the VIP, which is unreachable during a failover or when etcd is down", e.Name)
 		case e.Error != "":
-			streams.Errorf("warning: endpoint %s is not a control-plane node: %s", e.Name, e.Error)
+			streams.Errorf("warning: endpoint %s is not a control plane node: %s", e.Name, e.Error)
 		default:
 			continue
 		}
 		warned = true
 	}
 	if warned {
-		streams.Errorf("hint: talosctl --context %q config endpoint ADDRESS... with the nodes' own addresses", snap.Context)
+		streams.Errorf("hint: use the addresses of the control plane nodes as endpoints:")
+		streams.Errorf("  $ talosctl --context %s config endpoint ADDRESS...", text.ShellQuote(snap.Context))
 	}
 }

@@ -22,15 +22,16 @@ func newCanICommand(f *factory.Factory) *cobra.Command {
 	var wait time.Duration
 	cmd := &cobra.Command{
 		Use:   "can-i ACTION [NODE]",
-		Short: "Check whether a node can be rebooted, shut down, upgraded, reset or removed now",
-		Long: `can-i says whether etcd and the VIP survive if a control-plane node goes down now:
-yes (exit code 0), no (3) or cannot tell (7). It lists every blocker, or says where the
-VIP moves. The actions are reboot, shutdown, upgrade, reset and remove. Nothing is done to
-the node.
+		Short: "Check whether it is safe to take a control plane node down",
+		Long: `Check whether etcd keeps quorum and the VIP stays available if a control plane
+node goes down now. ACTION is reboot, shutdown, upgrade, reset or remove. This
+command changes nothing.
 
-Without NODE it answers for every control-plane node, in the order in which to take them
-down, with the VIP's owner last. With --wait it returns as soon as the answer is yes. To
-reboot or upgrade all nodes in this order, use vipctl roll.`,
+The answer is yes (exit code 0), no (3) or cannot tell (7). The output lists
+every blocker, or shows where the VIP will move.
+
+Without NODE, all control plane nodes are listed in the recommended order, with
+the VIP owner last. To reboot or upgrade them in that order, use "vipctl roll".`,
 		Example: `  vipctl can-i reboot cp-2
   vipctl can-i reboot cp-2 --wait 10m
   vipctl can-i upgrade`,
@@ -54,7 +55,7 @@ reboot or upgrade all nodes in this order, use vipctl roll.`,
 		},
 	}
 	snapshot.bind(cmd)
-	cmd.Flags().DurationVar(&wait, "wait", 0, "keep checking until the answer is yes, for at most this long")
+	cmd.Flags().DurationVar(&wait, "wait", 0, "wait up to this long for the answer to become yes")
 	return cmd
 }
 
@@ -65,7 +66,7 @@ func canI(ctx context.Context, f *factory.Factory, snapshot *snapshotFlags, args
 	if err != nil {
 		return err
 	}
-	stop := f.Streams.Waiting("looking at the cluster")
+	stop := f.Streams.Waiting("Querying the cluster")
 	defer stop()
 	said := ""
 	for {
@@ -98,7 +99,7 @@ func canI(ctx context.Context, f *factory.Factory, snapshot *snapshotFlags, args
 		}
 		stop()
 		if unknown != nil {
-			f.Streams.Errorf("note: cannot tell which pod disruption budgets would block a drain: %v", unknown)
+			f.Streams.Errorf("warning: cannot check whether PodDisruptionBudgets would block a drain: %v", unknown)
 		}
 		writeErr := f.Write(doc)
 		if running != nil {

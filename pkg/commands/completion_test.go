@@ -1,8 +1,6 @@
 package commands
 
 import (
-	"bytes"
-	"flag"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -11,10 +9,9 @@ import (
 	"testing/synctest"
 
 	"github.com/vipctl/vipctl/internal/factory/factorytest"
+	"github.com/vipctl/vipctl/internal/golden"
 	"github.com/vipctl/vipctl/pkg/talos/talostest"
 )
-
-var update = flag.Bool("update", false, "rewrite the generated files instead of comparing them")
 
 // completionFiles are the files that packages install, by shell.
 var completionFiles = map[string]string{
@@ -28,18 +25,10 @@ func TestCompletionsAreFresh(t *testing.T) {
 	for _, shell := range shellNames {
 		out, _, code := vipctl(t, "completion "+shell)
 		path := filepath.Join("..", "..", "completions", completionFiles[shell])
-		if *update {
-			if err := os.WriteFile(path, []byte(out), 0o644); err != nil {
-				t.Fatal(err)
-			}
+		if code != 0 {
+			t.Fatalf("vipctl completion %s = exit code %d; want 0", shell, code)
 		}
-		have, err := os.ReadFile(path)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if code != 0 || !bytes.Equal(have, []byte(out)) {
-			t.Errorf("%s is not what vipctl completion %s prints; rewrite it with go test ./pkg/commands -run Completions -update", path, shell)
-		}
+		golden.Compare(t, path, out)
 	}
 }
 

@@ -34,13 +34,17 @@ func newDoctorCommand(f *factory.Factory) *cobra.Command {
 	opts := &doctorOptions{}
 	cmd := &cobra.Command{
 		Use:   "doctor",
-		Short: "Find what is wrong with the control plane and its VIP",
-		Long: `doctor checks the control plane and says what is wrong, what that means and what to do
-about it, causes first. --all shows every check, and "doctor explain ID" explains one.
-A fact that could not be read never counts as good. --save keeps a snapshot of the
-cluster; --from judges one later, without contacting the cluster.
+		Short: "Diagnose problems, or check the cluster before maintenance",
+		Long: `Check the control plane nodes, the VIP, the Kubernetes API servers and etcd. Each
+problem is reported with its check ID, its impact and a fix, root causes first.
+A check never passes if its data could not be read.
 
-To ignore a check, give a reason and an end date in the configuration file.`,
+Use --all to list every check, and "vipctl doctor explain ID" to read about one.
+Use --save to write a snapshot of the cluster, and --from to analyze the
+snapshot later without contacting the cluster.
+
+To suppress a check, add it to the configuration file with a reason and an
+expiry date.`,
 		Example: `  vipctl doctor
   vipctl doctor --all
   vipctl doctor explain etcd-learners
@@ -53,7 +57,7 @@ To ignore a check, give a reason and an end date in the configuration file.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			opts.FailOn = strings.ToLower(opts.FailOn) // the output says FAIL, so people type that
 			if opts.FailOn != "warn" && opts.FailOn != "fail" {
-				return cli.WithHint(cli.Usagef("--fail-on: unknown status %q", opts.FailOn), "warn or fail")
+				return cli.WithHint(cli.Usagef("--fail-on: unknown status %q", opts.FailOn), "use warn or fail")
 			}
 			if err := opts.check(cmd); err != nil {
 				return err
@@ -69,12 +73,12 @@ To ignore a check, give a reason and an end date in the configuration file.`,
 		},
 	}
 	fs := cmd.Flags()
-	fs.StringSliceVar(&opts.Only, "only", nil, "IDs of the checks to run (default all)")
-	fs.StringSliceVar(&opts.Skip, "skip", nil, "IDs of checks to skip")
-	fs.StringSliceVar(&opts.Categories, "category", nil, "categories of checks to run (default all)")
-	fs.StringVar(&opts.FailOn, "fail-on", "fail", "lowest verdict that sets exit code 3: warn or fail")
-	fs.BoolVar(&opts.All, "all", false, "show every check")
-	fs.DurationVar(&opts.Wait, "wait", 0, "keep checking until all is well, for at most this long")
+	fs.StringSliceVar(&opts.Only, "only", nil, "run only the checks with these IDs")
+	fs.StringSliceVar(&opts.Skip, "skip", nil, "skip the checks with these IDs")
+	fs.StringSliceVar(&opts.Categories, "category", nil, "run only the checks in these categories")
+	fs.StringVar(&opts.FailOn, "fail-on", "fail", "lowest severity that causes exit code 3: warn or fail")
+	fs.BoolVar(&opts.All, "all", false, "list the result of every check")
+	fs.DurationVar(&opts.Wait, "wait", 0, "wait up to this long for the checks to pass")
 	opts.bind(cmd)
 	for flag, complete := range map[string]cobra.CompletionFunc{
 		"only": cli.CompleteList(checkIDs), "skip": cli.CompleteList(checkIDs), "category": cli.CompleteList(checkCategories), "wait": cobra.NoFileCompletions,
@@ -90,10 +94,10 @@ To ignore a check, give a reason and an end date in the configuration file.`,
 func newExplainCommand(f *factory.Factory) *cobra.Command {
 	return &cobra.Command{
 		Use:   "explain ID",
-		Short: "Explain what a check looks at and what to do if it fails",
+		Short: "Describe a check and how to fix its failures",
 		Example: `  vipctl doctor explain etcd-learners
   vipctl doctor explain vip-segment`,
-		Args:              cli.Args(1, 1, "the ID of one check", "vip-segment"),
+		Args:              cli.Args(1, 1, "one check ID", "vip-segment"),
 		ValidArgsFunction: cli.CompleteArgs(1, checkIDs),
 		RunE: func(_ *cobra.Command, args []string) error {
 			if _, err := checks.Choose(checks.Choice{Only: args}); err != nil {
@@ -112,7 +116,7 @@ func newExplainCommand(f *factory.Factory) *cobra.Command {
 	}
 }
 
-// doctor checks one cluster. With --wait, it does so until all is well.
+// doctor checks one cluster. With --wait, it repeats the checks until they pass.
 func (opts *doctorOptions) doctor(ctx context.Context, f *factory.Factory) (*report.DoctorReport, cli.ExitCode, error) {
 	settings, err := f.Config()
 	if err != nil {
@@ -133,7 +137,7 @@ func (opts *doctorOptions) doctor(ctx context.Context, f *factory.Factory) (*rep
 		if doc.Verdict == checks.Fail && slices.ContainsFunc(assessment.VIPs, func(v checks.VIP) bool { return v.Verdict == vip.SplitBrain }) {
 			code = cli.ExitSplitBrain
 		}
-		why := "no check could be judged"
+		why := "no check could be evaluated"
 		if len(doc.Problems) > 0 {
 			why = doc.Problems[0].What
 		}
@@ -150,7 +154,7 @@ func again(ctx context.Context, streams *cli.Streams, until time.Time, why strin
 		return false
 	}
 	if why != *said {
-		streams.Errorf("waiting: %s", why)
+		streams.Errorf("Waiting: %s", why)
 		*said = why
 	}
 	_ = pause.For(ctx, factory.LookAgainAfter)

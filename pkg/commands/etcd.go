@@ -23,15 +23,18 @@ func newEtcdCommand(f *factory.Factory) *cobra.Command {
 	var without []string
 	cmd := &cobra.Command{
 		Use:   "etcd",
-		Short: "Show etcd's members and how many more it can afford to lose",
-		Long: `etcd asks every control-plane node for etcd's members, compares the answers, and says
-whether there is a quorum and how many voters can fail before it is lost. The VIP's
-election runs in etcd: without a quorum, no node can win it.
+		Short: "Show etcd members, quorum and fault tolerance",
+		Long: `Query every control plane node for the etcd member list and member status, and
+report whether etcd has quorum and how many members can fail. Talos elects the
+VIP owner in etcd, so the VIP cannot fail over without quorum.
 
-Every node reports its etcd's status twice, a second apart: if the term grew in between,
-there was an election. --without shows what happens if some nodes or members are gone.
-Name them by node name or address, or by the member's host name or ID. The exit code is
-3 if the quorum would be lost, and 7 if that is unknown.`,
+If a member is unhealthy or lagging, the status is sampled again after 1s to
+detect leader elections and stalled members. JSON, YAML and --save always
+include both samples.
+
+Use --without to check whether etcd would keep quorum without certain nodes.
+Specify them by node name, address, member hostname or member ID. The exit code
+is 3 if etcd would lose quorum, and 7 if the result is unknown.`,
 		Example: `  vipctl etcd
   vipctl etcd -o json
   vipctl etcd --without cp-2,cp-3
@@ -46,7 +49,10 @@ Name them by node name or address, or by the member's host name or ID. The exit 
 				return err
 			}
 			return answer(cmd.Context(), f, report.KindEtcd, func(ctx context.Context, f *factory.Factory) (*report.EtcdReport, cli.ExitCode, error) {
-				assessment, _, err := snapshot.lookOrLoad(ctx, f, factory.Question{Facts: talos.Agents, NodesOnly: true, Again: secondSample})
+				// Scripts read the raft field of the document, which compares two samples.
+				needsRaft := !f.ForPeople() || snapshot.Save != ""
+				query := factory.Question{Facts: talos.Agents, NodesOnly: true, Again: secondSample, AgainIfNeeded: !needsRaft}
+				assessment, _, err := snapshot.lookOrLoad(ctx, f, query)
 				if assessment == nil {
 					return nil, 0, err
 				}
@@ -64,7 +70,7 @@ Name them by node name or address, or by the member's host name or ID. The exit 
 		},
 	}
 	snapshot.bind(cmd)
-	cmd.Flags().StringSliceVar(&without, "without", nil, "show whether etcd keeps its quorum without these nodes or members")
+	cmd.Flags().StringSliceVar(&without, "without", nil, "check whether etcd would keep quorum without these nodes or members")
 	_ = cmd.RegisterFlagCompletionFunc("without", cli.CompleteList(f.NodeNames))
 	return cmd
 }

@@ -33,10 +33,16 @@ func writePlain(out io.Writer, width int, markdown string) error {
 		switch {
 		case strings.HasPrefix(block, "```"):
 			for _, line := range lines[1 : len(lines)-1] {
+				if typed.MatchString(line) {
+					line = "$ " + line
+				}
 				all = append(all, "  "+strings.ReplaceAll(line, " ", noBreak))
 			}
 		case len(lines) > 1 && strings.HasPrefix(strings.TrimLeft(lines[1], "| "), "---"):
-			for _, row := range lines[2:] {
+			for j, row := range lines[2:] {
+				if j > 0 {
+					all = append(all, "")
+				}
 				all = append(all, plainRow(row)...)
 			}
 		default:
@@ -60,7 +66,7 @@ func writePlain(out io.Writer, width int, markdown string) error {
 func wrapPlain(line string, width int) string {
 	lead := leads.FindString(line)
 	hang := strings.Repeat(" ", len(lead))
-	if labels.MatchString(line) {
+	if lead == "" && labels.MatchString(line) {
 		hang = "  "
 	}
 	text := wordwrap.WrapString(line[len(lead):], uint(max(width-len(hang), 20)))
@@ -68,15 +74,22 @@ func wrapPlain(line string, width int) string {
 }
 
 var (
-	leads  = regexp.MustCompile(`^(- |[0-9]+\. |  do  |  so  )`)
+	leads  = regexp.MustCompile(`^(- |[0-9]+\. |  Impact    |  Fix       | {12})`)
 	labels = regexp.MustCompile(`^[A-Z][a-z ]+: `)
 )
 
-// plainRow shows a row of a table as doctor shows a problem: what it is, what it means, and each step on a line of its own.
+// plainRow renders a table row in the layout of a doctor problem: the summary, the impact, and one line for each step of the
+// fix.
 func plainRow(row string) (lines []string) {
 	for i, cell := range strings.SplitN(row, " | ", 3) {
+		label := []string{"", "  Impact    ", "  Fix       "}[i]
 		for line := range strings.SplitSeq(cell, "<br>") {
-			lines = append(lines, []string{"", "  so  ", "  do  "}[i]+plain(strings.TrimPrefix(line, "- ")))
+			line = strings.TrimPrefix(line, "- ")
+			if code := markedCode.FindStringSubmatch(line); code != nil && code[0] == line && typed.MatchString(code[1]) {
+				line = "$" + noBreak + line
+			}
+			lines = append(lines, label+plain(line))
+			label = strings.Repeat(" ", len(label))
 		}
 	}
 	return lines

@@ -12,6 +12,7 @@ import (
 
 	"github.com/vipctl/vipctl/internal/cli"
 	"github.com/vipctl/vipctl/internal/factory/factorytest"
+	"github.com/vipctl/vipctl/internal/golden"
 	"github.com/vipctl/vipctl/pkg/talos/talostest"
 )
 
@@ -31,51 +32,26 @@ func TestHistory(t *testing.T) {
 		}
 		return nil
 	}
-	const moves = `10.5.0.50 is on cp-1 since 2023-11-15 09:00:00; 2 moves since 2023-11-14 22:13
-WHEN                 FROM  TO    WITHOUT OWNER
-2023-11-15 08:00:00  -     cp-2  unknown
-2023-11-15 09:00:00  cp-2  cp-1  under 1s
-`
+	var screens strings.Builder
 	for _, tt := range []struct {
 		name    string
 		args    string
 		arrange func([]*talostest.Node)
 		code    cli.ExitCode
-		want    string
 	}{
-		{"all nodes answer", "", func([]*talostest.Node) {}, 0, moves},
-		{"--nodes selects rows only", "--nodes cp-1 -o wide", func([]*talostest.Node) {}, 0, moves + `
-NODE  ADDRESS   LOG SINCE            ERROR
-cp-1  10.5.0.2  2023-11-14 22:13:20  -
-`},
-		{"an agent moved it", "", func(n []*talostest.Node) {
+		{"all nodes are reachable", "", func([]*talostest.Node) {}, 0},
+		{"--nodes selects rows only", "--nodes cp-1 -o wide", func([]*talostest.Node) {}, 0},
+		{"an agent moved the VIP", "", func(n []*talostest.Node) {
 			const agent = "kube-system/vipctl-agent-x8k2p:vipctl-agent:0123abcd4567"
 			n[2].RunPods(agent)
 			n[2].Log(agent, "2023-11-15T09:00:00.011Z moved 10.5.0.50 from cp-2 to cp-1, after 12.300 s without an answer: cp-2 did not serve the Kubernetes API\n")
-		}, 0, `10.5.0.50 is on cp-1 since 2023-11-15 09:00:00; 2 moves since 2023-11-14 22:13
-WHEN                 FROM  TO    WITHOUT OWNER  WHY
-2023-11-15 08:00:00  -     cp-2  unknown        -
-2023-11-15 09:00:00  cp-2  cp-1  under 1s      moved by an agent: cp-2 did not serve the Kubernetes API
-`},
-		{"one is silent", "", func(n []*talostest.Node) { n[2].Gate(talostest.Hang) }, 0, `10.5.0.50 is on cp-1 since 2023-11-15 09:00:00; 2 moves since 2023-11-14 22:13
-WHEN                 FROM   TO    WITHOUT OWNER  WHY
-2023-11-15 08:00:00  cp-3?  cp-2  unknown        cp-3 has no log of that time
-2023-11-15 09:00:00  cp-2   cp-1  under 1s      -
-
-NODE  ADDRESS   LOG SINCE  ERROR
-cp-3  10.5.0.4  -          it takes connections, and does not answer
-`},
-		{"no log may be read", "", func(nodes []*talostest.Node) {
+		}, 0},
+		{"one node is unreachable", "", func(n []*talostest.Node) { n[2].Gate(talostest.Hang) }, 0},
+		{"no log is readable", "", func(nodes []*talostest.Node) {
 			for _, n := range nodes {
 				n.Gate(refuse)
 			}
-		}, 7, `10.5.0.50 is on cp-1; no node's log could be read
-
-NODE  ADDRESS   LOG SINCE  ERROR
-cp-1  10.5.0.2  -          its log: not authorized
-cp-2  10.5.0.3  -          its log: not authorized
-cp-3  10.5.0.4  -          its log: not authorized
-`},
+		}, 7},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -87,10 +63,12 @@ cp-3  10.5.0.4  -          its log: not authorized
 				nodes[2].Log("controller-runtime", begin)
 				tt.arrange(nodes)
 				code := h.Run(append([]string{"owner", "--history"}, strings.Fields(tt.args)...)...)
-				if code != tt.code || h.Out.String() != tt.want || h.Err.String() != "" {
-					t.Errorf("exit code %d, stderr %q, and\n%s\nwant %d, nothing, and\n%s", code, h.Err, h.Out, tt.code, tt.want)
+				if code != tt.code || h.Err.String() != "" {
+					t.Errorf("exit code %d, stderr %q; want %d and no stderr", code, h.Err, tt.code)
 				}
+				screens.WriteString("# " + tt.name + "\n" + h.Out.String() + "\n")
 			})
 		})
 	}
+	golden.Compare(t, "testdata/history.txt", screens.String())
 }

@@ -29,27 +29,27 @@ func newOwnerCommand(f *factory.Factory) *cobra.Command {
 	opts := &ownerOptions{}
 	cmd := &cobra.Command{
 		Use:   "owner",
-		Short: "Show which node has the VIP",
-		Long: `owner asks every control-plane node whether it has the virtual IP, and checks that the
-address answers. The result always takes all nodes into account; --nodes only limits
-which rows -o wide shows.
+		Short: "Find out which node owns the VIP, now or in the past",
+		Long: `Query every control plane node to find the owner of the virtual IP (VIP), and
+check that the VIP is reachable. The verdict always covers all nodes. --nodes
+only selects the rows of the node table.
 
-It compares this with other sources: the certificate served on the VIP; the hardware
-addresses that answer for it, if this machine is on the same segment and has CAP_NET_RAW;
-and this machine's neighbour table. If it finds two owners, no owner or conflicting
-answers, it looks again after 2s, because a handover can look like any of these.
+The result is compared with the certificate served on the VIP, this host's
+neighbor table, and ARP replies (which require CAP_NET_RAW and the same network
+segment). A failover can briefly cause two owners, no owner or conflicting
+results, so these are checked again after 2s.
 
---election reads the VIP's queue from etcd: which node is next, how long each lease still
-runs, and how long the VIP would be gone if its owner crashed now. It needs the role
-os:admin and changes nothing.
+--election reads the election queue from etcd. It shows the next owner, the time
+left on each lease, and the expected downtime if the owner crashed now. It
+requires the os:admin role and changes nothing.
 
---watch keeps running and prints a line whenever the owner changes, and whenever the VIP
-or a node stops answering or answers again. Ctrl-C ends it with exit code 130.
+--watch prints a row whenever the owner changes, or the VIP or a node becomes
+unreachable or recovers. Add -o wide for full timestamps. Press Ctrl-C to stop
+(exit code 130).
 
---history uses the nodes' logs to show when the VIP moved, between which nodes, and how
-long it had no owner; the newest move comes last. Seeing what a node logged before its
-last boot requires os:admin and Talos 1.12. Without them, some owners can only be
-inferred; a question mark follows their names.`,
+--history lists past owner changes and their downtime from the node logs, oldest
+first. Logs from earlier boots require the os:admin role and Talos 1.12 or
+later. An owner that no log confirms is marked with a question mark.`,
 		Example: `  vipctl owner
   vipctl owner -o wide
   vipctl owner -o json --vip 10.5.0.50
@@ -76,9 +76,9 @@ inferred; a question mark follows their names.`,
 		},
 	}
 	opts.bind(cmd)
-	cmd.Flags().BoolVar(&opts.Election, "election", false, "also show the VIP's election queue from etcd (needs os:admin)")
-	cmd.Flags().BoolVarP(&opts.Watch, "watch", "w", false, "keep running and print every change")
-	cmd.Flags().BoolVar(&opts.History, "history", false, "show past moves of the VIP from the nodes' logs")
+	cmd.Flags().BoolVar(&opts.Election, "election", false, "also show the VIP election queue (requires the os:admin role)")
+	cmd.Flags().BoolVarP(&opts.Watch, "watch", "w", false, "watch for changes and print each one")
+	cmd.Flags().BoolVar(&opts.History, "history", false, "list past owner changes from the node logs")
 	return cmd
 }
 
@@ -89,12 +89,12 @@ func (opts *ownerOptions) check(cmd *cobra.Command) error {
 	}
 	for _, name := range []string{"watch", "election", "save"} {
 		if opts.History && cmd.Flags().Changed(name) {
-			return cli.WithHint(cli.Usagef("--history cannot be combined with --%s", name), "leave out one of them")
+			return cli.WithHint(cli.Usagef("--history cannot be combined with --%s", name), "remove one of the two flags")
 		}
 	}
 	for _, name := range []string{"from", "save", "all-contexts", "election"} {
 		if opts.Watch && cmd.Flags().Changed(name) {
-			return cli.WithHint(cli.Usagef("--watch cannot be combined with --%s", name), "a watch follows one cluster, from now on")
+			return cli.WithHint(cli.Usagef("--watch cannot be combined with --%s", name), "--watch follows live changes in a single cluster")
 		}
 	}
 	return nil
@@ -192,7 +192,7 @@ func chooseVIPs(g *factory.Flags, a *checks.Assessment) (*checks.Assessment, err
 	}
 	for _, addr := range asked {
 		if !slices.Contains(have, addr.String()) { // it is a saved snapshot: a look would have rejected it
-			return nil, cli.WithHint(cli.Usagef("--vip: the snapshot has no VIP %s", addr), "it has: %s", strings.Join(have, ", "))
+			return nil, cli.WithHint(cli.Usagef("--vip: the snapshot has no VIP %s", addr), "VIPs in the snapshot: %s", strings.Join(have, ", "))
 		}
 	}
 	chosen := *a.Snapshot
@@ -212,7 +212,7 @@ func chooseNodes(g *factory.Flags, rows []report.Node) []report.Node {
 		if i >= 0 {
 			shown = append(shown, rows[i])
 		} else {
-			shown = append(shown, report.Node{Node: name, Holds: []string{}, Configured: []string{}, Error: "no control-plane node is called that"})
+			shown = append(shown, report.Node{Node: name, Holds: []string{}, Configured: []string{}, Error: "not a control plane node"})
 		}
 	}
 	return shown

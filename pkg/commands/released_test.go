@@ -30,18 +30,18 @@ func TestReleasedSnapshots(t *testing.T) {
 			code              cli.ExitCode
 			want              string
 		}{
-			{"doctor", "owner", 0, "ok: answers, "},
-			{"doctor", "etcd", 0, "3 of 3 healthy"},
+			{"doctor", "owner", 0, "  Healthy"},
+			{"doctor", "etcd", 0, "3/3 healthy"},
 			{"doctor", "doctor", 0, "any one node can fail"},
-			{"doctor-one-node-off", "etcd", 3, "2 of 3 healthy"},
-			{"doctor-one-node-off", "doctor", 3, "cp-3 (10.5.0.4) does not respond"},
-			{"owner", "owner", 0, "ok: answers, "},
-			{"owner", "etcd", map[string]cli.ExitCode{"17ecf4d16": 7, "9004fa46": 3}[release], "of 3 healthy, 2 make a quorum"}, // the first did not ask for it, and the last did not wait for cp-2
+			{"doctor-one-node-off", "etcd", 3, "2/3 healthy"},
+			{"doctor-one-node-off", "doctor", 3, "[nodes-answer]"},
+			{"owner", "owner", 0, "  Healthy"},
+			{"owner", "etcd", map[string]cli.ExitCode{"17ecf4d16": 7, "9004fa46": 3}[release], "/3 healthy (quorum 2)"}, // the first did not ask for it, and the last did not wait for cp-2
 			{"owner", "doctor", 0, "10.5.0.50 on cp-"},
-			{"owner-election", "owner", 0, "ELECTION of 10.5.0.50: cp-"},
-			{"etcd", "owner", 0, "ok: "},
-			{"etcd", "etcd", 0, "3 of 3 healthy"},
-			{"etcd", "doctor", 0, "3 members, 2 make a quorum"},
+			{"owner-election", "owner", 0, "Election for 10.5.0.50: cp-"},
+			{"etcd", "owner", 0, "10.5.0.50  cp-"},
+			{"etcd", "etcd", 0, "3/3 healthy"},
+			{"etcd", "doctor", 0, "3/3 members healthy"},
 		} {
 			t.Run(release+"/"+tt.snapshot+"/"+tt.command, func(t *testing.T) {
 				out, errs, code := vipctl(t, tt.command+" --from "+releases+release+"/snapshots/"+tt.snapshot+".json")

@@ -26,8 +26,8 @@ type snapshotFlags struct {
 }
 
 func (s *snapshotFlags) bind(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&s.Save, "save", "", "save a snapshot of the cluster to this file; it contains no secrets")
-	cmd.Flags().StringVar(&s.From, "from", "", "analyse this saved snapshot (- for stdin) without contacting the cluster")
+	cmd.Flags().StringVar(&s.Save, "save", "", "save a cluster snapshot to this file (contains no secrets)")
+	cmd.Flags().StringVar(&s.From, "from", "", "analyze this snapshot file instead of a live cluster (- for stdin)")
 }
 
 // asking are the flags that say which nodes to ask, or how. They make no sense with --from.
@@ -41,25 +41,25 @@ func (s *snapshotFlags) check(cmd *cobra.Command) error {
 	for _, name := range []string{"save", "from"} {
 		if flag := cmd.Flags().Lookup(name); flag != nil && flag.Changed && flag.Value.String() == "" {
 			// Perhaps a shell variable is not set.
-			return cli.WithHint(cli.Usagef("--%s names no file", name), "name one, such as --%s snapshot.json", name)
+			return cli.WithHint(cli.Usagef("--%s requires a file name", name), "for example, --%s snapshot.json", name)
 		}
 	}
 	if s.Save == "-" {
-		return cli.WithHint(cli.Usagef("--save: stdout is used for the result"), "name a file, such as --save snapshot.json")
+		return cli.WithHint(cli.Usagef("--save cannot write to stdout"), "specify a file, such as --save snapshot.json")
 	}
 	if s.From == "" {
 		return nil
 	}
 	if s.Save != "" {
-		return cli.WithHint(cli.Usagef("--save and --from exclude each other"), "copy the file instead")
+		return cli.WithHint(cli.Usagef("--save cannot be combined with --from"), "to duplicate a snapshot, copy the file")
 	}
 	for _, name := range asking {
 		if name == "vip" && cmd.Name() == "owner" {
 			continue // here it also chooses what is shown
 		}
 		if cmd.Flags().Changed(name) {
-			return cli.WithHint(cli.Usagef("--%s and --from exclude each other: --from does not contact the cluster", name),
-				"leave out --%s, or leave out --from to look at the cluster itself", name)
+			return cli.WithHint(cli.Usagef("--%s cannot be combined with --from, which does not contact the cluster", name),
+				"remove --%s, or remove --from to query the live cluster", name)
 		}
 	}
 	return nil
@@ -87,7 +87,7 @@ func (s *snapshotFlags) lookOrLoad(ctx context.Context, f *factory.Factory, q fa
 	}
 	if s.Save != "" {
 		if err := saveSnapshot(s.Save, assessment.Snapshot); err != nil {
-			return assessment, o, &cli.PrintedError{Err: cli.WithHint(fmt.Errorf("--save: %w", err), "name a file in a directory that you can write to")}
+			return assessment, o, &cli.PrintedError{Err: cli.WithHint(fmt.Errorf("--save: %w", err), "specify a file in a writable directory")}
 		}
 	}
 	return assessment, o, err
@@ -139,7 +139,7 @@ func readSnapshot(ctx context.Context, stdin io.Reader, path string) (*cluster.S
 		path = "stdin"
 	}
 	if err == nil && len(data) > maxSnapshot {
-		err = fmt.Errorf("%s is larger than any snapshot", path)
+		err = fmt.Errorf("%s is too large to be a snapshot (limit %d MiB)", path, maxSnapshot>>20)
 	}
 	if err != nil {
 		return nil, notSnapshot(fmt.Errorf("--from: %w", err))
@@ -155,7 +155,7 @@ func notSnapshot(err error) error {
 	if cli.HintOf(err) != "" {
 		return &cli.UsageError{Err: err}
 	}
-	return cli.WithHint(&cli.UsageError{Err: err}, "a snapshot is written by vipctl owner, etcd or doctor with --save FILE")
+	return cli.WithHint(&cli.UsageError{Err: err}, `create a snapshot with "vipctl doctor --save FILE"`)
 }
 
 // readUpTo reads at most one byte more than limit. Up to the limit, it converts the text to UTF-8.

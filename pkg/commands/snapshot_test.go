@@ -9,6 +9,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"regexp"
 	"runtime"
 	"slices"
 	"strings"
@@ -36,44 +37,44 @@ func TestExitCodes(t *testing.T) {
 		code           cli.ExitCode
 		says           string
 	}{
-		{"healthy", "owner", 0, "10.5.0.50  cp-3   eth0  ok"},
-		{"port-security-owner", "owner", 3, "DOWN: nothing answers on it"},
-		{"foreign-host", "owner", 3, "disputed"},
-		{"leftover-vip-other", "owner", 6, "FAIL: two nodes have it"},
-		{"api-hang-owner", "owner", 7, "unknown"},
-		{"talos-cp-3-just-off", "owner", 7, "DOWN: cp-3, which had it, does not answer"},
-		{"apiserver-kill-owner", "owner", 3, "DOWN: the kube-apiserver of cp-1 does not serve"},
-		{"apiserver-hang-owner", "owner", 3, "DOWN: the kube-apiserver of cp-2 does not serve"},
-		{"apiserver-unready-owner", "owner", 3, "the kube-apiserver of cp-2 is not ready: HTTP 500"},
-		{"apiserver-kill-other", "owner", 0, "ok: answers"},
-		{"service-has-the-vip", "owner", 3, "DOWN: its port for Kubernetes refuses connections"},
-		{"kubelets-without-certificates-closed", "owner", 3, "DOWN: nothing answers on it from here"},
+		{"healthy", "owner", 0, "10.5.0.50  cp-3   eth0       Healthy"},
+		{"port-security-owner", "owner", 3, "  Down"},
+		{"foreign-host", "owner", 3, "  Disputed"},
+		{"leftover-vip-other", "owner", 6, "[vip-one-owner]"},
+		{"api-hang-owner", "owner", 7, "  Unknown"},
+		{"talos-cp-3-just-off", "owner", 7, "  Down"},
+		{"apiserver-kill-owner", "owner", 3, "[apiserver-ready]"},
+		{"apiserver-hang-owner", "owner", 3, "[apiserver-ready]"},
+		{"apiserver-unready-owner", "owner", 3, "HTTP 500"},
+		{"apiserver-kill-other", "owner", 0, "  Healthy"},
+		{"service-has-the-vip", "owner", 3, "  Down"},
+		{"kubelets-without-certificates-closed", "owner", 3, "  Down"},
 		{"no-kube-apiserver-runs", "owner", 3, "no kube-apiserver responds"},
 		{"stale-arp-after-a-crash", "owner", 3, "this machine still sends to cp-1"},
 		{"healthy", "owner --vip 10.5.0.50 -n cp-2,cp-1 -o wide", 0, "\ncp-1  10.5.0.2"},
 		{"healthy", "owner -n 10.5.0.3 -o wide", 0, "\ncp-2  10.5.0.3"},
-		{"healthy", "etcd", 0, "etcd            healthy"},
-		{"power-off-owner", "etcd", 3, "degraded"},
-		{"talos-two-of-three-off", "etcd", 3, "no majority"},
-		{"healthy", "etcd --without cp-1", 0, "quorum is kept"},
-		{"healthy", "etcd --without cp-1,10.5.0.3", 3, "quorum is lost"},
-		{"power-off-owner", "etcd --without cp-1", 7, "unknown: 1 of the 2 voters needed"},
+		{"healthy", "etcd", 0, "3/3 healthy"},
+		{"power-off-owner", "etcd", 3, "Degraded"},
+		{"talos-two-of-three-off", "etcd", 3, "No quorum"},
+		{"healthy", "etcd --without cp-1", 0, "(2 healthy, needs 2)"},
+		{"healthy", "etcd --without cp-1,10.5.0.3", 3, "(1 healthy, needs 2)"},
+		{"power-off-owner", "etcd --without cp-1", 7, "(1 healthy, needs 2)"},
 		{"member-removed-other", "can-i reboot", 3, "cp-1 is not a member of etcd"},
 		{"member-removed-other", "can-i reboot cp-2", 3, "cp-1 is not a member of etcd"},
-		{"power-off-owner", "can-i reboot -n 10.5.0.4", 0, "WHY\ncp-3  10.5.0.4  yes"},
-		{"talos-1.14-not-bootstrapped-owner", "can-i reboot", 3, "talosctl -n 10.7.0.11 bootstrap"},
-		{"healthy", "doctor", 0, "ok  nodes "},
-		{"power-off-owner", "doctor", 3, "FAIL  nodes "},
+		{"power-off-owner", "can-i reboot -n 10.5.0.4", 0, "REASON\ncp-3  10.5.0.4  yes"},
+		{"talos-1.14-not-bootstrapped-owner", "can-i reboot", 3, "$ talosctl -n 10.7.0.11 bootstrap"},
+		{"healthy", "doctor", 0, "OK  Nodes "},
+		{"power-off-owner", "doctor", 3, "FAIL  Nodes "},
 		{"leftover-vip-other", "doctor", 6, "FAIL  VIP "},
-		{"leftover-vip-other", "doctor --only etcd-quorum", 0, "ok  etcd "},
+		{"leftover-vip-other", "doctor --only etcd-quorum", 0, "OK  etcd "},
 		{"power-off-owner", "doctor --only vip-one-owner", 0, ""},
-		{"api-hang-owner", "doctor --only vip-one-owner", 0, "warn  VIP "},
-		{"api-hang-owner", "doctor --only vip-one-owner --fail-on warn", 3, "warn  VIP "},
+		{"api-hang-owner", "doctor --only vip-one-owner", 0, "WARN  VIP "},
+		{"api-hang-owner", "doctor --only vip-one-owner --fail-on warn", 3, "WARN  VIP "},
 		{"routed-endpoint", "doctor --only vip-one-owner --fail-on warn", 3, ""}, // without a VIP, nothing is found
-		{"healthy", "doctor --skip vip-one-owner --category vip --all", 0, "\npass    vip-configured-alike"},
-		{"healthy", "doctor --category nodes", 0, "ok  nodes "},
-		{"healthy", "doctor --category VIP,ETCD", 0, "ok  etcd "},
-		{"api-hang-owner", "doctor --only vip-one-owner --fail-on WARN", 3, "warn  VIP "},
+		{"healthy", "doctor --skip vip-one-owner --category vip --all", 0, "\nPASS    vip-configured-alike"},
+		{"healthy", "doctor --category nodes", 0, "OK  Nodes "},
+		{"healthy", "doctor --category VIP,ETCD", 0, "OK  etcd "},
+		{"api-hang-owner", "doctor --only vip-one-owner --fail-on WARN", 3, "WARN  VIP "},
 	} {
 		path := snapshots + tt.snapshot + ".json"
 		stdout, stderr, code := vipctl(t, tt.args+" --from "+path)
@@ -138,11 +139,9 @@ func TestEndpointsThatAreNoNode(t *testing.T) {
 	path := edited(t, func(s *cluster.Snapshot) {
 		s.Endpoints = []cluster.Endpoint{{Name: "10.5.0.2"}, {Name: "vip.example", Addresses: []netip.Addr{s.VIPs[0].Addr}}, {Name: "10.5.0.99", Error: "connection refused"}}
 	})
-	want := "warning: endpoint vip.example is the VIP, which is gone just when you need it\n" +
-		"warning: endpoint 10.5.0.99 is not a control-plane node: connection refused\n" +
-		"hint: talosctl --context \"healthy\" config endpoint ADDRESS... with the nodes' own addresses\n"
+	want := regexp.MustCompile(`^warning: .* vip\.example .*\nwarning: .* 10\.5\.0\.99 .*connection refused\nhint: .*\n  \$ talosctl --context healthy config endpoint .*\n$`)
 	for _, command := range []string{"owner", "etcd"} {
-		if _, stderr, code := vipctl(t, command+" --from "+path); code != 0 || stderr != want {
+		if _, stderr, code := vipctl(t, command+" --from "+path); code != 0 || !want.MatchString(stderr) {
 			t.Errorf("vipctl %s = exit code %d, stderr\n%s\nwant 0,\n%s", command, code, stderr, want)
 		}
 	}
@@ -189,16 +188,16 @@ func TestALookAtACluster(t *testing.T) {
 		says  string
 		looks time.Duration // a second one comes after two seconds
 	}{
-		{"the first node has it", func([]*talostest.Node) {}, "owner", 0, "10.5.0.50  cp-1   eth0  ok", 0},
-		{"a VIP that no node has configured", func([]*talostest.Node) {}, "owner --vip 10.5.0.77", 2, "error: no node has the VIP 10.5.0.77 configured\nhint: configured: 10.5.0.50\n", 0},
+		{"the first node has it", func([]*talostest.Node) {}, "owner", 0, "10.5.0.50  cp-1   eth0 ", 0},
+		{"a VIP that no node has configured", func([]*talostest.Node) {}, "owner --vip 10.5.0.77", 2, "error: no node has the VIP 10.5.0.77 configured\nhint: configured VIPs: 10.5.0.50\n", 0},
 		{"the same of the doctor, in JSON", func([]*talostest.Node) {}, "doctor --vip 10.5.0.77 -o json", 2, "{\n  \"apiVersion\": \"vipctl.dev/v1alpha1\",\n  \"kind\": \"Error\"", 0},
-		{"a silent node may have such a VIP", func(nodes []*talostest.Node) { nodes[2].Gate(talostest.Hang) }, "owner --vip 10.5.0.77", 7, "10.5.0.77  -      -     unknown", 5 * time.Second},
-		{"nobody has it, seen twice", func(nodes []*talostest.Node) { nodes[0].Lose(factorytest.TheVIP) }, "owner", 3, "DOWN: no node has it", 2 * time.Second},
-		{"two have it, seen twice", func(nodes []*talostest.Node) { nodes[1].Win(factorytest.TheVIP) }, "owner", 6, "two nodes have 10.5.0.50: cp-1 and cp-2", 2 * time.Second},
+		{"a silent node may have such a VIP", func(nodes []*talostest.Node) { nodes[2].Gate(talostest.Hang) }, "owner --vip 10.5.0.77", 7, "10.5.0.77  -      -          Unknown", 5 * time.Second},
+		{"nobody has it, seen twice", func(nodes []*talostest.Node) { nodes[0].Lose(factorytest.TheVIP) }, "owner", 3, "10.5.0.50  -      -          Down", 2 * time.Second},
+		{"two have it, seen twice", func(nodes []*talostest.Node) { nodes[1].Win(factorytest.TheVIP) }, "owner", 6, "10.5.0.50  cp-1,cp-2 ", 2 * time.Second},
 		{"a handover", func(nodes []*talostest.Node) {
 			nodes[1].Win(factorytest.TheVIP)
 			time.AfterFunc(time.Second, func() { nodes[0].Lose(factorytest.TheVIP) })
-		}, "owner", 0, "10.5.0.50  cp-2   eth0  ok", 2 * time.Second},
+		}, "owner", 0, "10.5.0.50  cp-2   eth0 ", 2 * time.Second},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -225,7 +224,7 @@ func (endless) Read(p []byte) (int, error) { return len(p), nil }
 func TestASnapshotHasAnEnd(t *testing.T) {
 	h := newHarness(t)
 	h.F.Streams.In = endless{}
-	if code := h.Run("owner", "--from", "-"); code != 2 || !strings.Contains(h.Err.String(), "error: --from: stdin is larger than any snapshot\nhint: ") {
+	if code := h.Run("owner", "--from", "-"); code != 2 || !strings.Contains(h.Err.String(), "error: --from: stdin is too large") {
 		t.Errorf("owner --from - = exit code %d, stderr %q; want 2, an error and a hint", code, h.Err)
 	}
 }
@@ -296,7 +295,7 @@ func TestFilesOfWindows(t *testing.T) {
 	}
 	kubeconfig := "apiVersion: v1\nkind: Config\ncurrent-context: a\ncontexts: [{name: a, context: {cluster: a}}]\nclusters: [{name: a, cluster: {server: 'https://10.5.0.50:6443'}}]\n"
 	for _, tt := range []struct{ name, text, args, says string }{
-		{"snapshot", read(snapshots + "healthy.json"), "owner --from FILE", "4 of 4 sources agree"},
+		{"snapshot", read(snapshots + "healthy.json"), "owner --from FILE", "10.5.0.50  cp-3"},
 		{"machine configuration", "machine:\n  type: controlplane\n  network: {interfaces: [{interface: eth0, dhcp: true, vip: {ip: 10.5.0.50}}]}\n", "lint FILE", "1 file, 10.5.0.50"},
 		{"talosconfig", read(talostest.New(t).Talosconfig(-time.Hour, "127.0.0.1:1")), "owner --talosconfig FILE", "expired"},
 		{"configuration file", "apiVersion: vipctl.dev/v1alpha1\nvips: [256.0.0.1]\n", "power status --config FILE", "kubeconfig:2: this is not an IP address"},
@@ -356,7 +355,7 @@ func TestWaitingSaysAThingOnce(t *testing.T) {
 		cancel()
 		again(ctx, h.F.Streams, time.Now().Add(time.Minute), why, &said)
 	}
-	if want := "waiting: a\nwaiting: b\n"; h.Err.String() != want {
+	if want := "Waiting: a\nWaiting: b\n"; h.Err.String() != want {
 		t.Errorf("it says %q; want %q", h.Err, want)
 	}
 }

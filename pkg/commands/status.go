@@ -18,13 +18,13 @@ import (
 func newStatusCommand(f *factory.Factory) *cobra.Command {
 	return &cobra.Command{
 		Use:   "status",
-		Short: "Show in one row which node has the VIP and whether anything is wrong",
-		Long: `status shows each cluster in one row, the worst first: its VIP, the node that has it, how
-many nodes respond, how many members of etcd are healthy, and the gravest problem. The
-exit code is 3 if something is wrong, and 1 if a cluster cannot be looked at.
+		Short: "Get a one-line health summary of one or many clusters",
+		Long: `Show one row per cluster, least healthy first: the VIP, its owner, the number of
+reachable nodes and healthy etcd members, and the most severe problem. The exit
+code is 3 if a check fails, and 1 if a cluster cannot be queried.
 
-vipctl doctor says what a problem means and what to do about it; vipctl dashboard shows
-the same as it changes.`,
+Use "vipctl doctor" for the impact and fix of each problem, and
+"vipctl dashboard" for a live view.`,
 		Example: `  vipctl status
   vipctl status --all-contexts`,
 		Args: cli.NoArgs,
@@ -34,7 +34,7 @@ the same as it changes.`,
 
 // showStatus looks at each cluster once.
 func showStatus(ctx context.Context, f *factory.Factory) error {
-	stop := f.Streams.Waiting("looking at the cluster")
+	stop := f.Streams.Waiting("Querying the cluster")
 	defer stop()
 	names, open := []string{""}, func(string) *factory.Factory { return f }
 	if f.Flags.SeveralContexts() {
@@ -71,7 +71,7 @@ func showStatus(ctx context.Context, f *factory.Factory) error {
 	stop()
 	err := f.Write(doc)
 	if file, fileErr := talos.Open(f.Flags.Talosconfig); fileErr == nil && !f.Flags.SeveralContexts() && len(file.Contexts()) > 1 {
-		f.Streams.Errorf("The talosconfig has %s: vipctl status --all-contexts", text.Count(len(file.Contexts()), "context", "contexts"))
+		f.Streams.Errorf("hint: the talosconfig has %s; use --all-contexts to show all of them", text.Count(len(file.Contexts()), "context", "contexts"))
 	}
 	if len(names) == 1 {
 		err = cmp.Or(err, failed[0])

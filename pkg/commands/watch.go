@@ -50,9 +50,9 @@ func watchOwner(ctx context.Context, f *factory.Factory) error {
 	}
 	if err == nil {
 		if len(first.VIPs) == 0 {
-			f.Streams.Errorf("no VIP found yet: name one with --vip ADDRESS")
+			f.Streams.Errorf("warning: no VIP found yet; use --vip ADDRESS to specify one")
 		}
-		err = newOwnerWatch(o).run(reading, first, func(e report.OwnershipEvent) error { return f.Style().WriteLine(f.Streams.Out, format, e) })
+		err = newOwnerWatch(o).run(reading, first, eventWriter(f, format, first))
 	}
 	switch {
 	case ctx.Err() != nil:
@@ -62,6 +62,15 @@ func watchOwner(ctx context.Context, f *factory.Factory) error {
 	default:
 		return err
 	}
+}
+
+// eventWriter returns a function that prints an event as a table row, or as a document in a machine-readable format.
+func eventWriter(f *factory.Factory, format string, first *checks.Assessment) func(report.OwnershipEvent) error {
+	if !f.ForPeople() {
+		return func(e report.OwnershipEvent) error { return f.Style().WriteLine(f.Streams.Out, format, e) }
+	}
+	table := report.NewEventTable(f.Style(), report.NewOwnership(first), format == report.Wide)
+	return func(e report.OwnershipEvent) error { return table.Write(f.Streams.Out, e) }
 }
 
 // ownerWatch is what a watch knows of a cluster: the addresses that each node reports, and the verdict on each VIP that
@@ -84,7 +93,7 @@ func newOwnerWatch(o *factory.Observer) *ownerWatch {
 		w.ask = func(ctx context.Context, addr netip.Addr) string {
 			server := o.Kube.Look(ctx, o.Kube.At(addr))
 			if server.Status >= http.StatusInternalServerError {
-				return fmt.Sprintf("its kube-apiserver is not ready: HTTP %d", server.Status)
+				return fmt.Sprintf("kube-apiserver is not ready (HTTP %d)", server.Status)
 			}
 			return server.Error
 		}

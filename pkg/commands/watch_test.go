@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/netip"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -43,39 +44,40 @@ func TestWatch(t *testing.T) {
 			name string
 			do   func()
 			wait time.Duration
-			want string // the lines without their times
+			want string // a pattern for the row, without its time and padding
 		}{
-			{"the first look", func() {}, 0, "10.5.0.50  owned  cp-1  cp-1 holds the address"},
-			{"the owner lets go", func() { nodes[0].Lose(factorytest.TheVIP) }, 0, "10.5.0.50  unowned  cp-1 -> -  every node answered and none holds the address"},
-			{"another takes it", func() { nodes[1].Win(factorytest.TheVIP) }, 0, "10.5.0.50  owned  - -> cp-2  cp-2 holds the address (unowned for 0.1s)"},
+			{"the first look", func() {}, 0, `^10.5.0.50 cp-1 `},
+			{"the owner lets go", func() { nodes[0].Lose(factorytest.TheVIP) }, 0, `^10.5.0.50 - Down`},
+			{"another takes it", func() { nodes[1].Win(factorytest.TheVIP) }, 0, `^10.5.0.50 cp-2 .*cp-1.* 0\.1s`},
 			{"another address means nothing", func() { nodes[1].Carry("10.5.0.77/32") }, 0, ""},
-			{"a second one takes it", func() { nodes[2].Win(factorytest.TheVIP) }, 0, "10.5.0.50  disputed  cp-2 -> cp-2,cp-3  cp-2 and cp-3 hold the address; seen once only, so it may be a handover (owned for 0.2s)"},
-			{"and keeps it for two seconds", func() {}, 2 * time.Second, "10.5.0.50  splitBrain  cp-2,cp-3 -> cp-2,cp-3  cp-2 and cp-3 hold the address; seen twice (disputed for 2s)"},
-			{"and lets go", func() { nodes[2].Lose(factorytest.TheVIP) }, 0, "10.5.0.50  owned  cp-2,cp-3 -> cp-2  cp-2 holds the address (splitBrain for 0.2s)"},
-			{"a node falls silent", func() { nodes[2].Gate(talostest.Hang) }, 5 * time.Second, "gap: cp-3 does not answer, last heard at "},
-			{"and speaks again", func() { nodes[2].Gate(nil) }, 10 * time.Second, "seen again: cp-3, after "},
+			{"a second one takes it", func() { nodes[2].Win(factorytest.TheVIP) }, 0, `^10.5.0.50 cp-2,cp-3 Disputed`},
+			{"and keeps it for two seconds", func() {}, 2 * time.Second, `^10.5.0.50 cp-2,cp-3 Split`},
+			{"and lets go", func() { nodes[2].Lose(factorytest.TheVIP) }, 0, `^10.5.0.50 cp-2 `},
+			{"a node falls silent", func() { nodes[2].Gate(talostest.Hang) }, 5 * time.Second, `^- - cp-3 .*unreachable`},
+			{"and speaks again", func() { nodes[2].Gate(nil) }, 10 * time.Second, `^- - cp-3 .*again`},
 			{"a node joins", func() {
 				cp4 := h.Network.Node("cp-4", "10.5.0.5")
 				for _, n := range nodes {
 					n.SetMembers(append(nodes, cp4)...)
 				}
-			}, searchEvery, "joined: cp-4 10.5.0.5"},
-			{"a node is switched off", func() { nodes[2].Gate(talostest.Hang) }, 4 * time.Second, "gap: cp-3 does not answer, last heard at "},
+			}, searchEvery, `^- - cp-4 \(10.5.0.5\) joined`},
+			{"a node is switched off", func() { nodes[2].Gate(talostest.Hang) }, 4 * time.Second, `^- - cp-3 .*unreachable`},
 			{"and is no member any more", func() {
 				nodes[0].SetMembers(nodes[:2]...)
 				nodes[1].SetMembers(nodes[:2]...)
-			}, 15 * time.Second, "left: cp-3 10.5.0.4"},
+			}, 15 * time.Second, `^- - cp-3 \(10.5.0.4\) left`},
 		} {
 			turn.do()
 			time.Sleep(turn.wait + 100*time.Millisecond)
 			all := h.Out.String()
 			var got []string
 			for line := range strings.Lines(all[read:]) {
-				_, text, _ := strings.Cut(strings.TrimSuffix(line, "\n"), "  ")
-				got = append(got, text)
+				if cells := strings.Fields(line); cells[0] != "TIME" {
+					got = append(got, strings.Join(cells[1:], " "))
+				}
 			}
 			read = len(all)
-			if text := strings.Join(got, "\n"); !strings.HasPrefix(text, turn.want) || turn.want == "" && text != "" || len(got) > 1 {
+			if text := strings.Join(got, "\n"); !regexp.MustCompile(turn.want).MatchString(text) || (turn.want == "" && text != "") || len(got) > 1 {
 				t.Errorf("%s: it prints\n%s\nwant one line\n%s", turn.name, text, turn.want)
 			}
 		}
@@ -192,15 +194,17 @@ func TestWatchAsksTheVIP(t *testing.T) {
 		ctx := endingAfter(t, time.Minute)
 		var got []string
 		_ = w.run(ctx, first, func(e report.OwnershipEvent) error {
-			_, text, _ := strings.Cut(e.Line(), "  ")
-			got = append(got, fmt.Sprint(e.At.Sub(begun), " ", text))
+			event := fmt.Sprint(e.At.Sub(begun), " ", e.Type, " ", e.VIP)
+			if e.HeardAt != nil {
+				event += fmt.Sprint(" heardAt=", e.HeardAt.Sub(begun), " error=", e.Error)
+			}
+			if e.SinceSeconds != nil {
+				event += fmt.Sprint(" since=", *e.SinceSeconds)
+			}
+			got = append(got, event)
 			return nil
 		})
-		want := []string{
-			"0s 10.5.0.50  owned  cp-1  cp-1 holds the address",
-			"22s 10.5.0.50  does not answer from here, last heard at " + begun.Add(18*time.Second).Format("15:04:05.000") + ": connection refused",
-			"32s 10.5.0.50  answers again, after 14s",
-		}
+		want := []string{"0s look 10.5.0.50", "22s silent 10.5.0.50 heardAt=18s error=connection refused", "32s answers 10.5.0.50 since=14"}
 		if !slices.Equal(got, want) {
 			t.Errorf("the watch says\n%s\nwant\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
 		}

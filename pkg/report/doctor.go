@@ -1,64 +1,66 @@
 package report
 
 import (
+	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/vipctl/vipctl/internal/text"
 	"github.com/vipctl/vipctl/pkg/checks"
 )
 
-// Grids shows a line a category with the fact in it, then each problem: what, what it means,
-// what to do. With all, or when wide, every check follows.
+// Grids renders a summary row for each category, the problems, and a conclusion. With --all or wide, it also lists every
+// check.
 func (d *DoctorReport) Grids(wide bool) []Grid {
-	head := Grid{}
-	for _, l := range d.summary {
-		word := map[checks.Status]string{checks.Pass: "ok", checks.Warn: "warn", checks.Fail: "FAIL", checks.Unknown: "?", checks.Skip: "-"}[l.Status]
-		head.Rows = append(head.Rows, []string{word, l.Category.Shown(), l.Text})
+	var summary Grid
+	for _, line := range d.summary {
+		category := line.Category.Shown()
+		if line.Category != checks.Etcd {
+			category = upperFirst(category)
+		}
+		summary.Rows = append(summary.Rows, []string{statusLabel(line.Status), category, line.Text})
 	}
-	grids := append([]Grid{head}, problems(d.Problems)...)
-	if d.all || wide {
+	grids := append([]Grid{summary}, problems(d.Problems)...)
+	listsChecks := d.all || wide
+	if listsChecks {
 		g := Grid{Header: []string{"STATUS", "CHECK", "FINDING"}}
 		for _, r := range d.results {
-			g.Rows = append(g.Rows, []string{string(r.Status), r.ID, r.Message})
+			g.Rows = append(g.Rows, []string{strings.ToUpper(string(r.Status)), r.ID, r.Message})
 		}
 		grids = append(grids, g)
 	}
-	isNote := func(p checks.Problem) bool { return p.Severity == string(checks.Note) }
-	isWrong := func(l checks.Line) bool { return l.Status != checks.Pass && l.Status != checks.Skip }
-	isVIP := func(l checks.Line) bool { return l.Category == checks.VIPs && l.Status == checks.Pass }
-	switch count := len(slices.DeleteFunc(slices.Clone(d.Problems), isNote)); {
-	case count > 0:
-		grids = append(grids, Grid{Title: text.Count(count, "problem", "problems") + " (--all lists every check)"})
-	case !slices.ContainsFunc(d.summary, isWrong) && slices.ContainsFunc(d.summary, isVIP):
-		grids = slices.Insert(grids, 1, Grid{Title: "all is well now; if the VIP was gone earlier: vipctl owner --history"})
-	}
-	return grids
+	return append(grids, Grid{Title: d.conclusion(listsChecks)})
 }
 
-// problems are a block each: what it is, what it means, and what to do. Notes are a line each.
-func problems(list []checks.Problem) []Grid {
-	var grids []Grid
-	var notes Grid
-	for _, p := range list {
-		if p.Severity == string(checks.Note) {
-			notes.Footer = append(notes.Footer, "note: "+p.What)
-			continue
-		}
-		g := Grid{Title: p.What}
-		if p.Log != "" {
-			g.Footer = append(g.Footer, "  log "+p.Log)
-		}
-		if p.So != "" {
-			g.Footer = append(g.Footer, "  so  "+p.So)
-		}
-		for i, do := range p.Do {
-			lead := "      "
-			if i == 0 {
-				lead = "  do  "
-			}
-			g.Footer = append(g.Footer, lead+do)
-		}
-		grids = append(grids, g)
+// statusLabel returns the status column of a summary row.
+func statusLabel(status checks.Status) string {
+	switch status {
+	case checks.Pass:
+		return "OK"
+	case checks.Skip:
+		return "-"
+	default:
+		return strings.ToUpper(string(status))
 	}
-	return append(grids, notes)
+}
+
+// conclusion counts the problems and names the command to run next.
+func (d *DoctorReport) conclusion(listsChecks bool) string {
+	isNote := func(p checks.Problem) bool { return p.Severity == string(checks.Note) }
+	isNotOK := func(l checks.Line) bool { return l.Status != checks.Pass && l.Status != checks.Skip }
+	isHealthyVIP := func(l checks.Line) bool { return l.Category == checks.VIPs && l.Status == checks.Pass }
+	listHint := ` Run "vipctl doctor --all" to list every check.`
+	if listsChecks {
+		listHint = ""
+	}
+	switch count := len(slices.DeleteFunc(slices.Clone(d.Problems), isNote)); {
+	case count > 0:
+		return fmt.Sprintf("%s found.%s", text.Count(count, "problem", "problems"), listHint)
+	case slices.ContainsFunc(d.summary, isNotOK):
+		return "The checks that ran found no cause for the rows that are not OK."
+	case slices.ContainsFunc(d.summary, isHealthyVIP):
+		return `No problems found. Run "vipctl owner --history" to list past failovers.`
+	default:
+		return "No problems found."
+	}
 }

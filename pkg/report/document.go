@@ -81,6 +81,8 @@ type Node struct {
 	// LogSince is since when its log is complete, in an OwnershipHistory only.
 	LogSince *time.Time `json:"logSince,omitempty"`
 	Error    string     `json:"error,omitempty"`
+
+	unreachable bool
 }
 
 // NewOwnership returns the document on every VIP and node.
@@ -96,9 +98,10 @@ func newNode(s *cluster.Snapshot, n *cluster.Node) Node {
 	row := Node{
 		Node: n.Name, Address: n.At(), Via: n.Via, ViaReason: n.ViaReason, Hostname: n.Hostname.Value,
 		Version: n.Version.Value.Tag, Stage: n.Stage.Value.Stage, Holds: []string{}, Configured: []string{}, Error: n.Reachable.Why(),
+		unreachable: isUnreachable(n),
 	}
 	if n.Reachable.Known() && !n.Addresses.Known() {
-		row.Error = "addresses: " + n.Addresses.Why()
+		row.Error = "cannot list addresses: " + n.Addresses.Why()
 	}
 	for _, v := range s.VIPs {
 		if _, holds := n.Holds(v.Addr); holds {
@@ -111,17 +114,31 @@ func newNode(s *cluster.Snapshot, n *cluster.Node) Node {
 	return row
 }
 
+// isUnreachable distinguishes a network failure from other errors, such as a rejected certificate.
+func isUnreachable(n *cluster.Node) bool {
+	reason := n.Reachable.Reason
+	return reason == cluster.NoConnection || reason == cluster.Silent || reason == cluster.Refused
+}
+
 // EtcdReport is the health of etcd and of each member.
 type EtcdReport struct {
 	Look
 	*checks.EtcdState
 	// Problems are those that affect etcd.
 	Problems []checks.Problem `json:"problems"`
+
+	unreachable []string // node names
 }
 
 // NewEtcd returns the document on etcd.
 func NewEtcd(a *checks.Assessment) *EtcdReport {
-	return &EtcdReport{look(KindEtcd, a), a.Etcd(), a.Concerning(checks.Etcd)}
+	doc := &EtcdReport{Look: look(KindEtcd, a), EtcdState: a.Etcd(), Problems: a.Concerning(checks.Etcd)}
+	for _, n := range a.Snapshot.Each() {
+		if isUnreachable(n) {
+			doc.unreachable = append(doc.unreachable, n.Name)
+		}
+	}
+	return doc
 }
 
 // DoctorReport is what is wrong with the set-up, and every check.

@@ -9,29 +9,9 @@ import (
 	"github.com/vipctl/vipctl/pkg/checks"
 )
 
-// Grids shows the verdict with its reasons, then a row a member and notes; when wide, also
-// the members as each node lists them.
+// Grids renders the status of the cluster, its members, and any problems and notes. If wide is set, it also shows the member
+// list that each node reports.
 func (e *EtcdReport) Grids(wide bool) []Grid {
-	head := Grid{Rows: [][]string{{"etcd", e.Verdict}}}
-	if e.Verdict == checks.EtcdNoQuorum {
-		head.Rows[0][1] = "no majority"
-	}
-	add := func(name, format string, args ...any) {
-		head.Rows = append(head.Rows, []string{name, fmt.Sprintf(format, args...)})
-	}
-	if e.Without != nil {
-		add("without "+strings.Join(e.Without.Nodes, ", "), "%s", without(e.Without))
-	}
-	if e.Voters > 0 {
-		add("voters", "%d of %d healthy, %s a quorum", e.Healthy, e.Voters, text.Count(e.Quorum, "makes", "make"))
-		add("can still fail", "%s", text.Count(e.Tolerance, "member", "members"))
-	}
-	if len(e.Indispensable) > 0 {
-		add("must not fail", "%s", strings.Join(e.Indispensable, ", "))
-	}
-	if len(e.Doubtful) > 0 {
-		add("unknown", "whether %s can fail", text.Any(e.Doubtful))
-	}
 	views := Grid{Header: []string{"LISTED BY", "MEMBERS", "ERROR"}}
 	for _, v := range e.Views {
 		if wide || e.Voters == 0 {
@@ -40,58 +20,104 @@ func (e *EtcdReport) Grids(wide bool) []Grid {
 	}
 	var notes Grid
 	for _, n := range e.Notes {
-		if n.Quiet {
-			continue
-		}
-		notes.Footer = append(notes.Footer, "note: "+n.Message)
-		if n.Hint != "" {
-			notes.Footer = append(notes.Footer, "  do  "+n.Hint)
+		if !n.Quiet {
+			notes.Footer = append(notes.Footer, "NOTE  "+n.Message)
+			notes.Footer = append(notes.Footer, section("Fix", withPrompt(n.Hint))...)
 		}
 	}
-	return slices.Concat([]Grid{head, e.members(wide), views}, problems(e.Problems), []Grid{notes})
+	return slices.Concat([]Grid{e.overview(), lossGrid(e.Without), e.members(wide), views}, problems(e.Problems), []Grid{notes})
+}
+
+// withPrompt marks a hint that is a command.
+func withPrompt(hint string) string {
+	if isCommand(hint) {
+		return prompt + hint
+	}
+	return hint
+}
+
+func (e *EtcdReport) overview() Grid {
+	verdict := upperFirst(e.Verdict)
+	if e.Verdict == checks.EtcdNoQuorum {
+		verdict = "No quorum"
+	}
+	g := Grid{Rows: [][]string{{"Status:", verdict}}}
+	if e.Voters > 0 {
+		g.Rows = append(g.Rows,
+			[]string{"Members:", fmt.Sprintf("%d/%d healthy (quorum %d)", e.Healthy, e.Voters, e.Quorum)},
+			[]string{"Fault tolerance:", fmt.Sprint(e.Tolerance)})
+	}
+	if len(e.Indispensable) > 0 {
+		g.Rows = append(g.Rows, []string{"Quorum requires:", strings.Join(e.Indispensable, ", ")})
+	}
+	if len(e.Doubtful) > 0 {
+		g.Rows = append(g.Rows, []string{"Quorum may require:", strings.Join(e.Doubtful, ", ")})
+	}
+	return g
 }
 
 func (e *EtcdReport) members(wide bool) Grid {
-	g := Grid{Header: []string{"MEMBER", "ROLE", "HEALTH", "VERSION", "DB", "ID", "NODE", "TALOS", "TERM", "INDEX", "LAG", "BEHIND", "READ VIA", "ERROR"}}
+	g := Grid{Header: []string{"MEMBER", "ROLE", "HEALTH", "VERSION", "DB SIZE", "ID", "NODE", "TALOS", "TERM", "INDEX", "LAG", "BEHIND", "READ VIA", "ERROR"}}
+	hasErrors := len(e.Outsiders) > 0
 	for _, m := range e.Members {
-		role, size := "voter", ""
-		if m.Learner {
-			role = "learner"
-		} else if m.Leader {
-			role = "leader"
+		health, size := upperFirst(m.Health), ""
+		if m.Health == checks.MemberUnknown && slices.Contains(e.unreachable, m.Node) {
+			health = "Unreachable"
 		}
 		if m.DBSize > 0 {
 			size = fmt.Sprintf("%.1f MiB", float64(m.DBSize)/(1<<20))
 		}
-		g.Rows = append(g.Rows, []string{m.Label(), role, m.Health, m.Version, size, m.ID, m.Node, m.TalosVersion,
+		hasErrors = hasErrors || m.Error != ""
+		g.Rows = append(g.Rows, []string{m.Label(), memberRole(m), health, m.Version, size, m.ID, m.Node, m.TalosVersion,
 			fmt.Sprint(m.Term), fmt.Sprint(m.Index), fmt.Sprint(m.Lag), fmt.Sprint(m.Behind), m.Via, m.Error})
 	}
 	for _, o := range e.Outsiders {
-		g.Rows = append(g.Rows, []string{o.Node, "none", "", "", "", o.ID, "", "", "", "", "", "", "", o.Error})
+		g.Rows = append(g.Rows, []string{o.Node, "non-member", "", "", "", o.ID, "", "", "", "", "", "", "", o.Error})
 	}
 	if wide {
 		return g
 	}
+	if !hasErrors {
+		g = g.without("ERROR")
+	}
 	return g.without("ID", "NODE", "TALOS", "TERM", "INDEX", "LAG", "BEHIND", "READ VIA")
 }
 
-// without is the answer to "and if these were gone?".
-func without(w *checks.EtcdLoss) string {
+// memberRole returns the raft role, or "" for a voting member that reported no status or no leader.
+func memberRole(m checks.EtcdMember) string {
 	switch {
-	case w.Already:
-		return "there is no quorum now, with or without them"
-	case w.Needed == 0:
-		return "unknown: no node lists the members"
+	case m.Learner:
+		return "learner"
+	case m.Leader:
+		return "leader"
+	case m.Term == 0 || m.State == checks.StateNoLeader:
+		return ""
+	default:
+		return "follower"
 	}
-	count := fmt.Sprintf("%d of the %s needed would be healthy", w.Healthy, text.Count(w.Needed, "voter", "voters"))
-	text := map[checks.Status]string{checks.Pass: "quorum is kept: ", checks.Fail: "quorum is lost: ", checks.Unknown: "unknown: "}[w.Quorum] + count
-	for _, v := range w.VIPs {
+}
+
+// lossGrid renders the result of --without. It is empty if loss is nil.
+func lossGrid(loss *checks.EtcdLoss) Grid {
+	if loss == nil {
+		return Grid{}
+	}
+	subject := "Without " + text.List(loss.Nodes)
+	if loss.Already {
+		return Grid{Title: subject + ": etcd has already lost quorum."}
+	}
+	if loss.Needed == 0 {
+		return Grid{Title: subject + ": quorum is unknown, because no node returned the member list."}
+	}
+	outcome := map[checks.Status]string{checks.Pass: "etcd keeps quorum", checks.Fail: "etcd loses quorum", checks.Unknown: "quorum is unknown"}[loss.Quorum]
+	g := Grid{Title: fmt.Sprintf("%s: %s (%d healthy, needs %d).", subject, outcome, loss.Healthy, loss.Needed)}
+	for _, v := range loss.VIPs {
 		switch {
 		case v.Predicted != nil:
-			text += fmt.Sprintf("; %s is gone for %s if %s crashes", v.VIP, span(*v.Predicted), v.Owner)
-		case w.Quorum == checks.Fail:
-			text += fmt.Sprintf("; %s owns %s, and no node can take it over without a quorum", v.Owner, v.VIP)
+			g.Footer = append(g.Footer, fmt.Sprintf("Expected downtime of %s if %s crashes: %s", v.VIP, v.Owner, span(*v.Predicted)))
+		case loss.Quorum == checks.Fail:
+			g.Footer = append(g.Footer, fmt.Sprintf("%s cannot fail over from %s without quorum.", v.VIP, v.Owner))
 		}
 	}
-	return text
+	return g
 }

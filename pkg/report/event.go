@@ -1,8 +1,6 @@
 package report
 
 import (
-	"cmp"
-	"strings"
 	"time"
 
 	"github.com/vipctl/vipctl/pkg/vip"
@@ -127,44 +125,3 @@ func since(d time.Duration) *float64 {
 	}
 	return new(d.Seconds())
 }
-
-// The times of a line for people.
-const (
-	eventTime = "2006-01-02T15:04:05.000Z07:00"
-	clockTime = "15:04:05.000"
-)
-
-// Line is the event for people, without the end of the line.
-func (e *OwnershipEvent) Line() string {
-	at, after := e.At.Format(eventTime)+"  ", ""
-	if e.SinceSeconds != nil {
-		after = ", after " + seconds(*e.SinceSeconds)
-	}
-	switch e.Type {
-	case EventLook:
-		return at + e.VIP + "  " + e.Verdict + "  " + holders(e.Owners) + "  " + e.Reason
-	case EventChange:
-		text := at + e.VIP + "  " + e.Verdict + "  " + holders(e.PreviousOwners) + " -> " + holders(e.Owners) + "  " + e.Reason
-		if e.SinceSeconds != nil {
-			text += " (" + e.PreviousVerdict + " for " + seconds(*e.SinceSeconds) + ")"
-		}
-		return text
-	case EventGap, EventSilent:
-		text := at + "gap: " + e.Node + " does not answer"
-		if e.Type == EventSilent {
-			text = at + e.VIP + "  does not answer from here"
-		}
-		if e.HeardAt != nil {
-			text += ", last heard at " + e.HeardAt.In(e.At.Location()).Format(clockTime)
-		}
-		return text + ": " + e.Error
-	case EventAnswers:
-		return at + e.VIP + "  answers again" + after
-	case EventSeen:
-		return at + "seen again: " + e.Node + after
-	default:
-		return at + e.Type + ": " + e.Node + " " + e.Address
-	}
-}
-
-func holders(names []string) string { return cmp.Or(strings.Join(names, ","), "-") }

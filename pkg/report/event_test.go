@@ -49,9 +49,13 @@ func someEvents(t *testing.T) []OwnershipEvent {
 // TestEvents prints a watch for people, and then for programs.
 func TestEvents(t *testing.T) {
 	var screen, lines, documents bytes.Buffer
+	zone := time.Local
+	time.Local = time.UTC
+	t.Cleanup(func() { time.Local = zone })
 	events := someEvents(t)
+	table := NewEventTable(Style{Width: 80}, events[0].Ownership, false)
 	for _, e := range events {
-		if err := (Style{Width: 80}).WriteLine(&screen, Table, e); err != nil {
+		if err := table.Write(&screen, e); err != nil {
 			t.Fatal(err)
 		}
 		if err := (Style{}).WriteLine(&lines, JSON, e); err != nil {

@@ -52,5 +52,11 @@ func TestNamesCannotForgeEvents(t *testing.T) {
 		if strings.Count(out.String(), "\n") != 1 {
 			t.Errorf("an event is not one line:\n%s", &out)
 		}
+		if e, ok := event.(OwnershipEvent); ok {
+			out.Reset()
+			if err := NewEventTable(Style{}, &Ownership{}, false).Write(&out, e); err != nil || strings.Count(out.String(), "\n") != 2 {
+				t.Errorf("want a header and one row, got %v:\n%s", err, &out)
+			}
+		}
 	}
 }

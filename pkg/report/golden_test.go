@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -167,6 +168,37 @@ func TestScreens(t *testing.T) {
 	}
 }
 
+func TestPermissionAndStatusScreens(t *testing.T) {
+	terminal := Style{Width: 80}
+	var out strings.Builder
+	var clusters []ClusterStatus
+	for _, name := range []string{"healthy", "power-off-owner", "etcd-kill-other"} {
+		a := checks.Assess(saved(t, name))
+		clusters = append(clusters, NewClusterStatus(name, a, a.Problems(a.Run(checks.All()))))
+		for _, node := range [][]string{nil, {"cp-1"}} {
+			doc, err := NewPermissions(a, checks.Reboot, node...)
+			if err != nil {
+				t.Fatal(err)
+			}
+			command := strings.Join(append([]string{"$ vipctl can-i --from", name, "reboot"}, node...), " ")
+			out.WriteString(command + "\n" + printed(t, terminal, Table, doc) + "\n")
+		}
+	}
+	golden.Compare(t, "testdata/can-i.txt", out.String())
+	golden.Compare(t, "testdata/status.txt", printed(t, terminal, Table, NewStatus(clusters)))
+}
+
+func TestDegradedRowsAreNotOK(t *testing.T) {
+	fraction := regexp.MustCompile(`^(\d+)/(\d+) `)
+	for _, name := range everySnapshot(t) {
+		for _, line := range doctorOf(saved(t, name)).summary {
+			if counts := fraction.FindStringSubmatch(line.Text); counts != nil && counts[1] != counts[2] && line.Status == checks.Pass {
+				t.Errorf("%s: %+v; want another status", name, line)
+			}
+		}
+	}
+}
+
 // TestTheDoctorIsBrief: whoever is called at night needs one screen, and not a list.
 func TestTheDoctorIsBrief(t *testing.T) {
 	for name, limit := range map[string]int{
@@ -189,7 +221,7 @@ func TestNothingIsWiderThanTheTerminal(t *testing.T) {
 			narrow := printed(t, Style{Width: 80}, Table, doc)
 			for line := range strings.Lines(narrow) {
 				line = strings.TrimSuffix(line, "\n")
-				command := isCommand(strings.TrimPrefix(strings.TrimSpace(line), "do  "))
+				command := strings.Contains(line, "  "+prompt)
 				if len(line) > 80 && !command || strings.HasSuffix(line, " ") {
 					t.Errorf("%s, %T: the line %q has %d columns; want 80 at most, and no space at its end", name, doc, line, len(line))
 				}

@@ -56,7 +56,7 @@ func (g Grid) without(names ...string) Grid {
 	return g
 }
 
-// stroke is a part of a drawn line. A Hue of "" is no colour.
+// stroke is a part of a drawn line. A Hue of "" is no color.
 type stroke struct {
 	Text string
 	Hue  lipgloss.Color
@@ -70,7 +70,7 @@ func (s Style) WriteGrids(w io.Writer, grids []Grid) error {
 			out.WriteByte('\n')
 		}
 		if g.Title != "" {
-			fmt.Fprintln(&out, wrap(text.Printable(g.Title), s.Width))
+			fmt.Fprintln(&out, s.line(g.Title))
 		}
 		if err := s.table(&out, g); err != nil {
 			return err
@@ -83,7 +83,7 @@ func (s Style) WriteGrids(w io.Writer, grids []Grid) error {
 			fmt.Fprintln(&out, strings.TrimRight(drawn.String(), " "))
 		}
 		for _, line := range g.Footer {
-			fmt.Fprintln(&out, wrap(text.Printable(line), s.Width))
+			fmt.Fprintln(&out, s.line(line))
 		}
 	}
 	_, err := w.Write(out.Bytes())
@@ -136,20 +136,23 @@ func (s Style) table(out io.Writer, g Grid) error {
 		return err
 	}
 	for line := range strings.Lines(printed.String()) {
-		line = strings.ReplaceAll(line, " \x1b[0m", " ") // the table ends the colour again after the padding
+		line = strings.ReplaceAll(line, " \x1b[0m", " ") // the table ends the color again after the padding
 		fmt.Fprintln(out, strings.TrimRight(line, " \n"))
 	}
 	return nil
 }
 
-// hues are the words that are coloured at the beginning of a cell.
+// hues are the words that are colored at the beginning of a cell.
 var hues = map[string]lipgloss.Color{
 	"ok": "2", "pass": "2", "healthy": "2",
 	"warn": "3", "unknown": "3", "skip": "3", "degraded": "3", "disputed": "3", "inconclusive": "3", "interrupted": "3", "refused": "3",
-	"FAIL": "1", "DOWN": "1", "fail": "1", "noQuorum": "1", "no majority": "1", "unhealthy": "1", "notWhole": "1", "splitBrain": "1", "objectiveMissed": "1",
+	"FAIL": "1", "DOWN": "1", "fail": "1", "noQuorum": "1", "unhealthy": "1", "notWhole": "1", "splitBrain": "1", "objectiveMissed": "1",
+	"OK": "2", "PASS": "2", "Healthy": "2",
+	"WARN": "3", "UNKNOWN": "3", "SKIP": "3", "Degraded": "3", "Disputed": "3", "Unknown": "3",
+	"Down": "1", "Split": "1", "Unhealthy": "1", "Unreachable": "1", "No quorum": "1",
 }
 
-// paint colours the first word of a cell if it is a verdict.
+// paint colors the first word of a cell if it is a verdict.
 func (s Style) paint(cell string) string {
 	word, _, _ := strings.Cut(cell, " ")
 	if _, isVerdict := hues[cell]; isVerdict {
@@ -158,7 +161,7 @@ func (s Style) paint(cell string) string {
 	return s.brush(hues[strings.TrimSuffix(word, ":")], word) + cell[len(word):]
 }
 
-// brush colours a text, in the terminal's own colours.
+// brush colors a text, in the terminal's own colors.
 func (s Style) brush(hue lipgloss.Color, text string) string {
 	if !s.Color || hue == "" {
 		return text
@@ -168,18 +171,48 @@ func (s Style) brush(hue lipgloss.Color, text string) string {
 	return brush.NewStyle().Foreground(hue).Render(text)
 }
 
-// wrap breaks a sentence between words, and indents what follows. A command stays on one line so that it can be pasted,
-// even after a colon at the end of a sentence.
+// line renders a title or footer line, and colors a leading severity.
+func (s Style) line(line string) string {
+	line = wrap(text.Printable(line), s.Width)
+	if severityLabel().MatchString(line) {
+		return s.paint(line)
+	}
+	return line
+}
+
+// hanging renders a message after a prefix, and aligns the wrapped lines with the start of the message.
+func (s Style) hanging(prefix, message string) string {
+	if s.Width <= 0 {
+		return prefix + message
+	}
+	indent := lipgloss.Width(prefix)
+	lines := wordwrap.WrapString(message, uint(max(s.Width-indent, 20)))
+	return prefix + strings.ReplaceAll(lines, "\n", "\n"+strings.Repeat(" ", indent))
+}
+
+// prompt precedes a command to paste.
+const prompt = "$ "
+
+// A label is a severity at the start of a line, or an indented word such as "Impact", followed by two or more spaces.
+var (
+	severityLabel = text.Pattern(`^(FAIL|WARN|NOTE)  `)
+	indentedLabel = text.Pattern(`^ +\S+  +`)
+)
+
+// wrap breaks a sentence between words, and indents the continuation lines. A command stays on one line so that it can be
+// pasted, even after a colon at the end of a sentence.
 func wrap(line string, width int) string {
-	text := strings.TrimLeft(line, " ")
-	lead := line[:len(line)-len(text)]
-	if width <= 0 || lipgloss.Width(line) <= width || isCommand(strings.TrimPrefix(text, "do  ")) {
+	if width <= 0 || lipgloss.Width(line) <= width {
 		return line
 	}
-	hang := "" // what follows stands below the first word
-	if word, _, _ := strings.Cut(text, "  "); word == "so" || word == "do" {
-		hang = "    "
-	} else if lead == "" {
+	label := cmp.Or(severityLabel().FindString(line), indentedLabel().FindString(line))
+	text := strings.TrimLeft(line[len(label):], " ")
+	lead := line[:len(line)-len(text)]
+	if strings.HasPrefix(text, prompt) || (len(lead) <= maxCommandIndent && isCommand(text)) {
+		return line
+	}
+	hang := ""
+	if lead == "" {
 		hang = "  "
 	}
 	sentence, command, found := strings.Cut(text, ": ")
@@ -196,8 +229,12 @@ func wrap(line string, width int) string {
 		text = sentence + ": " + strings.ReplaceAll(command[:end], " ", noBreak) + command[end:]
 	}
 	lines := wordwrap.WrapString(text, uint(max(width-len(lead)-len(hang), 20)))
-	return lead + strings.ReplaceAll(strings.ReplaceAll(lines, "\n", "\n"+lead+hang), noBreak, " ")
+	return lead + strings.ReplaceAll(strings.ReplaceAll(lines, "\n", "\n"+strings.Repeat(" ", len(lead))+hang), noBreak, " ")
 }
+
+// maxCommandIndent is the deepest indentation at which a command without a prompt is recognized. The sections of a
+// problem are indented further. They mark their commands, and their prose can start with the name of a program.
+const maxCommandIndent = 8
 
 const noBreak = "\u00a0"
 

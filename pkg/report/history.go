@@ -45,7 +45,7 @@ func NewHistory(a *checks.Assessment, logs []vip.Log) *OwnershipHistory {
 		}
 		doc.Nodes[i].LogSince = since
 		if doc.Nodes[i].Error == "" && l.Error != "" {
-			doc.Nodes[i].Error = "its log: " + l.Error
+			doc.Nodes[i].Error = "cannot read the log: " + l.Error
 		}
 	}
 	lease := time.Duration(a.Snapshot.LeaseTTL * float64(time.Second))
@@ -75,42 +75,46 @@ func (h *OwnershipHistory) Grids(wide bool) []Grid {
 		}
 	}
 	for _, v := range h.VIPs {
-		grids = append(grids, v.grid(h.Since))
+		grids = append(grids, v.overview(h.Since), v.grid())
 	}
 	if len(h.VIPs) == 0 {
-		grids = append(grids, Grid{Title: "no VIP found: name one with --vip ADDRESS"})
+		grids = append(grids, Grid{Title: noVIPFound})
 	}
 	return append(grids, nodes)
 }
 
-func (v *VIPHistory) grid(begins *time.Time) Grid {
-	g := Grid{Title: v.VIP.String() + " " + map[vip.Ownership]string{
-		vip.Owned: "is on " + v.Owner, vip.Unowned: "is on no node", vip.SplitBrain: "is on two nodes",
-	}[v.Verdict]}
-	if v.Verdict == vip.Disputed || v.Verdict == vip.Unknown {
-		g.Title = "the owner of " + v.VIP.String() + " is unknown"
+// overview renders the current owner and the number of owner changes since logsBegin, which is nil if no log was readable.
+func (v *VIPHistory) overview(logsBegin *time.Time) Grid {
+	owner := "unknown"
+	switch v.Verdict {
+	case vip.Owned:
+		owner = v.Owner
+	case vip.Unowned:
+		owner = "none"
+	case vip.SplitBrain:
+		owner = "multiple nodes (split brain)"
+	case vip.Disputed, vip.Unknown:
 	}
 	if v.Since != nil {
-		g.Title += " since " + localTime(v.Since)
+		owner += " since " + localTime(v.Since)
 	}
-	if begins == nil {
-		g.Title += "; no node's log could be read"
-		return g
+	moves := "unknown, because no node's log could be read"
+	if logsBegin != nil {
+		moves = fmt.Sprintf("%d since %s", len(v.Moves), localTime(logsBegin))
 	}
-	moves := "no move"
-	if len(v.Moves) > 0 {
-		moves = text.Count(len(v.Moves), "move", "moves")
-	}
-	g.Title += "; " + moves + " since " + begins.Local().Format("2006-01-02 15:04") // more makes it longer than a line
-	g.Header = []string{"WHEN", "FROM", "TO", "WITHOUT OWNER", "WHY"}
+	return Grid{Rows: [][]string{{"VIP:", v.VIP.String()}, {"Owner:", owner}, {"Owner changes:", moves}}}
+}
+
+func (v *VIPHistory) grid() Grid {
+	g := Grid{Header: []string{"TIME", "FROM", "TO", "DOWNTIME", "REASON"}}
 	for _, m := range v.Moves {
 		g.Rows = append(g.Rows, []string{localTime(&m.At), side(m.From, m.PerhapsFrom), side(m.To, m.PerhapsTo), ownerless(m), m.Reason})
 	}
 	if n, from := v.usualTime(); n > 0 {
-		g.Footer = []string{fmt.Sprintf("%d of %d moves came soon after %s: see what runs then, such as a backup", n, len(v.Moves), from)}
+		g.Footer = []string{fmt.Sprintf("%d of %d changes happened shortly after %s. Check for a scheduled job, such as a backup.", n, len(v.Moves), from)}
 	}
 	if !slices.ContainsFunc(v.Moves, func(m vip.Move) bool { return m.Reason != "" }) {
-		return g.without("WHY")
+		return g.without("REASON")
 	}
 	return g
 }
@@ -155,7 +159,7 @@ func ownerless(m vip.Move) string {
 	case m.GoneSeconds != nil || m.OverlapSeconds != nil && *m.OverlapSeconds < vip.Handover.Seconds():
 		return "under " + text.Seconds(vip.Handover)
 	case m.OverlapSeconds != nil:
-		return "never"
+		return "none"
 	default:
 		return "unknown"
 	}

@@ -6,118 +6,160 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/vipctl/vipctl/internal/text"
 	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/vip"
 )
 
-// Grids shows a row a VIP, and below it what is wrong and what to do, unless all is well.
-// When wide it shows every source and every node.
+// Texts that several screens share.
+const (
+	noVIPFound       = "No VIP found. Use --vip ADDRESS to specify one."
+	statusUnowned    = "Down: no node owns the VIP"
+	statusSplitBrain = "Split brain: multiple nodes own the VIP"
+)
+
+// Grids renders the VIPs, the nodes, any problems, and the election queues if they were read. If wide is set, it also lists
+// the response of every source.
 func (o *Ownership) Grids(wide bool) []Grid {
-	vips := Grid{Header: []string{"VIP", "OWNER", "LINK", "STATUS"}}
+	vips := Grid{Header: []string{"VIP", "OWNER", "INTERFACE", "STATUS"}}
 	for _, v := range o.VIPs {
 		vips.Rows = append(vips.Rows, []string{v.Addr.String(), strings.Join(v.Owners, ","), v.Link, status(v)})
 	}
 	if len(o.VIPs) == 0 {
-		vips.Title = "no VIP found: name one with --vip ADDRESS"
+		vips.Title = noVIPFound
 	}
-	grids := append([]Grid{vips}, problems(o.Problems)...)
+	grids := append([]Grid{vips, o.nodes(wide)}, problems(o.Problems)...)
 	for _, v := range o.VIPs {
 		if v.Election != nil {
 			grids = append(grids, election(v, wide))
 		}
 	}
-	if !wide {
-		return grids
+	if wide {
+		grids = append(grids, o.sources())
 	}
-	nodes := Grid{Header: []string{"NODE", "ADDRESS", "VERSION", "STAGE", "HOLDS", "READ VIA", "ERROR"}}
-	for _, n := range o.Nodes {
-		nodes.Rows = append(nodes.Rows, []string{n.Node, n.Address, n.Version, n.Stage, strings.Join(n.Holds, ","), n.Via, n.Error})
-	}
-	return append(grids, o.sources(), nodes)
+	return grids
 }
 
-// status is the answer in a few words.
+func (o *Ownership) nodes(wide bool) Grid {
+	g := Grid{Header: []string{"NODE", "ADDRESS", "OWNS VIP", "VERSION", "STAGE", "READ VIA", "STATUS"}}
+	for _, n := range o.Nodes {
+		owns := "no"
+		switch {
+		case len(n.Holds) > 0 && len(o.VIPs) > 1:
+			owns = strings.Join(n.Holds, ",")
+		case len(n.Holds) > 0:
+			owns = "yes"
+		case n.Error != "":
+			owns = "unknown"
+		}
+		g.Rows = append(g.Rows, []string{n.Node, n.Address, owns, n.Version, n.Stage, n.Via, n.status()})
+	}
+	if wide {
+		return g
+	}
+	return g.without("VERSION", "STAGE", "READ VIA")
+}
+
+// status describes the node's Talos API, which is all that the owner command queries on every node.
+func (n Node) status() string {
+	switch {
+	case n.unreachable:
+		return "Unreachable: " + n.Error
+	case n.Error != "":
+		return "Unknown: " + n.Error
+	case n.Stage != "" && n.Stage != "running":
+		return "Reachable (" + n.Stage + ")"
+	default:
+		return "Reachable"
+	}
+}
+
+// status summarizes the state of a VIP.
 func status(v checks.VIP) string {
-	unanswered := v.Reachable != nil && !*v.Reachable
+	unreachable := v.Reachable != nil && !*v.Reachable
 	found := func(kind vip.Trouble) bool {
 		return slices.ContainsFunc(v.Findings, func(f checks.VIPFinding) bool { return f.Kind == kind })
 	}
 	switch {
 	case v.Verdict == vip.SplitBrain:
-		return "FAIL: two nodes have it"
+		return statusSplitBrain
 	case v.Verdict == vip.Unowned:
-		return "DOWN: no node has it"
-	case unanswered && v.Last != "":
-		return "DOWN: " + v.Last + ", which had it, does not answer"
-	case unanswered:
-		return "DOWN: nothing answers on it from here"
+		return statusUnowned
+	case unreachable && v.Last != "":
+		return fmt.Sprintf("Down: last owner %s is unreachable", v.Last)
+	case unreachable:
+		return "Down: unreachable from this host"
 	case found(vip.Unreachable):
-		return "DOWN: its port for Kubernetes refuses connections"
+		return "Down: Kubernetes API connections are refused"
 	case found(vip.OwnerNotServing):
-		return "DOWN: the kube-apiserver of " + v.Owners[0] + " does not serve"
+		return fmt.Sprintf("Down: kube-apiserver on %s is not serving", v.Owners[0])
 	case v.Verdict == vip.Disputed:
-		return "disputed: the sources disagree"
+		return "Disputed: sources disagree about the owner"
 	case v.Verdict == vip.Unknown:
-		switch {
-		case v.Last != "" && !slices.Contains(v.Silent, v.Last):
-			return "unknown: " + v.Last + " answers on it, and may just have taken it over"
-		case v.Last != "":
-			return "unknown: the VIP answers, perhaps on " + v.Last + ", which is silent"
-		}
-		return "unknown: no node reports having it"
+		return unknownStatus(v)
 	case found(vip.NoMajority):
-		return "warn: " + v.Owner + " will give it up soon: etcd has no majority"
+		return fmt.Sprintf("Degraded: etcd has no quorum, so %s will release the VIP soon", v.Owner)
+	case len(v.Findings) > 0:
+		return "Degraded: " + v.Findings[0].Message
+	case v.Reachable == nil:
+		return "Owned (reachability not checked)"
+	default:
+		return "Healthy"
 	}
-	agree, spoke := v.Agreement()
-	agreement := fmt.Sprintf("%d of %s", agree, text.Count(spoke, "source agrees", "sources agree"))
-	if v.Reachable != nil {
-		agreement = "answers, " + agreement
-	}
-	if len(v.Findings) > 0 {
-		return "warn: " + agreement
-	}
-	return "ok: " + agreement
 }
 
-// sources is a row for each thing that a source said.
+func unknownStatus(v checks.VIP) string {
+	switch {
+	case v.Last == "":
+		return "Unknown: no reachable node owns the VIP"
+	case slices.Contains(v.Silent, v.Last):
+		return fmt.Sprintf("Unknown: possibly on %s, whose Talos API is unreachable", v.Last)
+	default:
+		return fmt.Sprintf("Unknown: %s responds on the VIP and may have just acquired it", v.Last)
+	}
+}
+
+// sources renders a row for each response of each source.
 func (o *Ownership) sources() Grid {
 	g := Grid{Header: []string{"VIP", "SOURCE", "FROM", "OWNER", "BY", "ERROR"}}
 	for _, v := range o.VIPs {
 		for _, w := range v.Witnesses {
 			owner := w.Owner
 			if w.Stranger != "" {
-				owner = "none of the nodes: " + w.Stranger
+				owner = "unknown host " + w.Stranger
 			}
 			g.Rows = append(g.Rows, []string{v.Addr.String(), string(w.Source), w.From, owner, string(w.By), w.Error})
+		}
+		if agree, total := v.Agreement(); v.Owner != "" {
+			g.Footer = append(g.Footer, fmt.Sprintf("%d/%d sources confirm that %s owns %s.", agree, total, v.Owner, v.Addr))
 		}
 	}
 	return g
 }
 
-// election says which node is next, and how long the VIP would be gone after a crash. Below it is the queue.
+// election renders the next owner, the election queue, and the expected downtime after a crash.
 func election(v checks.VIP, wide bool) Grid {
 	e := v.Election
-	g := Grid{Title: "ELECTION of " + v.Addr.String() + ": no node is next", Header: []string{"#", "HOST", "ROLE", "REMAINING", "NOTE"}}
+	g := Grid{Header: []string{"#", "HOST", "ROLE", "LEASE LEFT", "NOTE"}}
+	successor := "no node is next in line"
 	for _, c := range e.Candidates {
 		remaining, role := "", c.Role
 		if c.RemainingSeconds != nil {
 			remaining = seconds(*c.RemainingSeconds) + " of " + seconds(*c.TTLSeconds)
 		}
 		if c.Ghost {
-			role = "ghost"
+			role = "stale"
 		}
 		g.Rows = append(g.Rows, []string{strconv.Itoa(c.Position), c.Hostname, role, remaining, c.GhostReason + c.Error})
 		if c.Role == "next" {
-			g.Title = "ELECTION of " + v.Addr.String() + ": " + c.Hostname + " is next"
+			successor = c.Hostname + " is next in line"
 		}
 	}
 	if e.Revision == 0 {
-		g.Title = "ELECTION of " + v.Addr.String() + ": no etcd member reported it"
+		successor = "no etcd member returned the queue"
 	}
+	g.Title = fmt.Sprintf("Election for %s: %s", v.Addr, successor)
 	if p := e.Predicted; p != nil {
-		g.Title += fmt.Sprintf("; if %s crashes now, the VIP is gone for %s", e.Candidates[0].Hostname, span(p.Now))
-		g.Footer = append(g.Footer, span(p.Now)+": "+p.Now.Basis)
+		g.Footer = append(g.Footer, fmt.Sprintf("Expected downtime if %s crashes now: %s", e.Candidates[0].Hostname, span(p.Now)), "  "+p.Now.Basis)
 	}
 	g.Footer = append(g.Footer, e.Notes...)
 	for _, a := range e.Asked {

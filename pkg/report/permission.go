@@ -78,15 +78,15 @@ func (p *Permissions) Names() (names []string) {
 
 // Grids renders the answer and its blockers for one node, or a table for all nodes.
 func (p *Permissions) Grids(bool) []Grid {
-	var g Grid
+	var g, advice Grid
 	if p.one {
 		g = answerGrid(p.Items[0])
 		g.Footer = append(g.Footer, p.notes()...)
 	} else {
 		g = answersGrid(p.Items)
-		g.Footer = append(p.notes(), p.together()...)
+		advice.Footer = append(p.notes(), p.together()...)
 	}
-	return append([]Grid{g}, problems(p.causes)...)
+	return append([]Grid{g, advice}, problems(p.causes)...)
 }
 
 // answerGrid renders the answer for one node, with a line for each blocker.
@@ -96,7 +96,7 @@ func answerGrid(p checks.Permission) Grid {
 		g.Title = "cannot tell"
 	}
 	if len(p.Blockers) == 0 {
-		g.Title += ": " + p.Reason
+		g.Footer = append(g.Footer, "  "+p.Reason)
 	}
 	width := 0
 	for _, b := range p.Blockers {
@@ -113,7 +113,7 @@ func answerGrid(p checks.Permission) Grid {
 
 // answersGrid renders a row for each blocker of each node, and one row for a node without blockers.
 func answersGrid(permissions []checks.Permission) Grid {
-	g := Grid{Header: []string{"NODE", "ADDRESS", "ANSWER", "BLOCKER", "WHY"}}
+	g := Grid{Header: []string{"NODE", "ADDRESS", "ANSWER", "BLOCKER", "REASON"}}
 	hasBlockers := false
 	for _, p := range permissions {
 		if len(p.Blockers) == 0 {
@@ -145,7 +145,8 @@ func blockerReason(b checks.Blocker) string {
 func (p *Permissions) notes() (lines []string) {
 	for _, permission := range p.Items {
 		if budgets := p.Blocking[permission.Node]; len(budgets) > 0 {
-			lines = append(lines, "note: draining "+permission.Node+" would wait for the pod disruption budget "+strings.Join(budgets, ", "))
+			lines = append(lines, fmt.Sprintf("NOTE  Draining %s would be blocked by %s %s.",
+				permission.Node, text.Verb(budgets, "PodDisruptionBudget", "PodDisruptionBudgets"), text.List(budgets)))
 		}
 	}
 	return lines
@@ -160,13 +161,14 @@ func (p *Permissions) together() (lines []string) {
 		return nil
 	}
 	if allowed > 1 {
-		lines = append(lines, "one node at a time: ask again before the next")
+		lines = append(lines, "Take down one node at a time, and run can-i again before each node.")
 	}
 	if p.Items[0].Action == "shutdown" {
 		names := p.Names()
-		lines = append(lines, "to shut down the whole cluster, save etcd, then shut all nodes down together; power them on together, and etcd goes on with its data:",
-			"  talosctl -n "+text.ShellQuote(names[len(names)-1])+" etcd snapshot etcd.db",
-			"  talosctl -n "+text.ShellQuote(strings.Join(names, ","))+" shutdown --force")
+		lines = append(lines, "To shut down the whole cluster, back up etcd and shut down all nodes together:",
+			"  $ talosctl -n "+text.ShellQuote(names[len(names)-1])+" etcd snapshot etcd.db",
+			"  $ talosctl -n "+text.ShellQuote(strings.Join(names, ","))+" shutdown --force",
+			"Later, power on all nodes together. etcd will resume with its existing data.")
 	}
 	return lines
 }
@@ -176,7 +178,7 @@ func moves(p checks.Permission) string {
 	var words []string
 	for _, v := range p.VIPs {
 		if v.Seconds != nil {
-			words = append(words, v.VIP+" moves from "+p.Node+" to "+strings.Join(v.To, " or ")+" within "+seconds(*v.Seconds))
+			words = append(words, fmt.Sprintf("%s will move from %s to %s within %s", v.VIP, p.Node, text.Any(v.To), seconds(*v.Seconds)))
 		}
 	}
 	return strings.Join(words, "; ")

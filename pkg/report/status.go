@@ -112,10 +112,13 @@ func (r *StatusReport) Grids(bool) []Grid {
 	g := Grid{Header: []string{"CLUSTER", "VIP", "OWNER", "NODES", "ETCD", "PROBLEM"}}
 	knowsAgents := slices.ContainsFunc(r.Clusters, func(c ClusterStatus) bool { return c.Agents != nil })
 	if knowsAgents {
-		g.Header = slices.Insert(g.Header, agents, "AGENT ON")
+		g.Header = slices.Insert(g.Header, agents, "AGENTS")
 	}
 	for _, c := range r.Clusters {
 		cells := c.Cells()
+		if len(c.ProblemIDs) > 0 {
+			cells[len(cells)-1] = c.problemCell(" [" + c.ProblemIDs[0] + "]")
+		}
 		if knowsAgents {
 			cells = slices.Insert(cells, agents, c.agents())
 		}
@@ -130,9 +133,9 @@ func (c ClusterStatus) agents() string {
 	case c.Agents == nil:
 		return ""
 	case len(c.Agents) == 0:
-		return "no node"
+		return "none"
 	case len(c.Agents) == c.Nodes:
-		return "all nodes"
+		return "all"
 	default:
 		return strings.Join(c.Agents, ",")
 	}
@@ -149,20 +152,25 @@ func (c ClusterStatus) Cells() []string {
 		}
 		owners = text.Add(owners, cmp.Or(owner, "?"))
 	}
-	problem := ""
-	if len(c.Problems) > 0 {
-		problem = cmp.Or(c.brief, c.Problems[0])
-	}
-	if more := len(c.Problems) - 1; more > 0 {
-		problem += fmt.Sprintf(" (and %d more)", more)
-	}
 	of := func(n, all int) string {
 		if all == 0 {
 			return ""
 		}
-		return fmt.Sprintf("%d of %d", n, all)
+		return fmt.Sprintf("%d/%d", n, all)
 	}
-	return []string{c.Context, strings.Join(vips, ","), strings.Join(owners, ","), of(c.Responding, c.Nodes), of(c.Healthy, c.Voters), problem}
+	return []string{c.Context, strings.Join(vips, ","), strings.Join(owners, ","), of(c.Responding, c.Nodes), of(c.Healthy, c.Voters), c.problemCell("")}
+}
+
+// problemCell returns the most severe problem followed by suffix, and the number of other problems.
+func (c ClusterStatus) problemCell(suffix string) string {
+	if len(c.Problems) == 0 {
+		return ""
+	}
+	cell := cmp.Or(c.brief, c.Problems[0]) + suffix
+	if more := len(c.Problems) - 1; more > 0 {
+		cell += fmt.Sprintf(" (and %d more)", more)
+	}
+	return cell
 }
 
 // Names are the contexts.

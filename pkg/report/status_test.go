@@ -17,9 +17,9 @@ func TestStatusOfAgents(t *testing.T) {
 		want   string // the columns after ETCD
 	}{
 		{"unknown", nil, "PROBLEM|"},
-		{"none", []bool{false, false, false}, "AGENT ON,PROBLEM|no node,"},
-		{"one is missing", []bool{true, false, true}, "AGENT ON,PROBLEM|cp-1,cp-3,no agent runs on cp-2, unlike the others"},
-		{"all", []bool{true, true, true}, "AGENT ON,PROBLEM|all nodes,"},
+		{"none", []bool{false, false, false}, "AGENTS,PROBLEM|none,"},
+		{"one is missing", []bool{true, false, true}, "AGENTS,PROBLEM|cp-1,cp-3,[vip-agents]"},
+		{"all", []bool{true, true, true}, "AGENTS,PROBLEM|all,"},
 	} {
 		snap := saved(t, "healthy")
 		for i, runs := range tt.agents {
@@ -27,7 +27,10 @@ func TestStatusOfAgents(t *testing.T) {
 		}
 		a := checks.Assess(snap)
 		grid := NewStatus([]ClusterStatus{NewClusterStatus("prod", a, a.Problems(a.Run(checks.All())))}).Grids(false)[0]
-		if got := strings.Join(grid.Header[5:], ",") + "|" + strings.Join(grid.Rows[0][5:], ","); got != tt.want {
+		row := grid.Rows[0]
+		problem := row[len(row)-1]
+		row[len(row)-1] = problem[strings.LastIndex(problem, " ")+1:] // the check ID
+		if got := strings.Join(grid.Header[5:], ",") + "|" + strings.Join(row[5:], ","); got != tt.want {
 			t.Errorf("%s: %s; want %s", tt.name, got, tt.want)
 		}
 	}

@@ -71,7 +71,7 @@ type FormatError struct {
 
 func (e *FormatError) Error() string {
 	if slices.ContainsFunc(formats, func(f format) bool { return f.name == e.Format }) {
-		return fmt.Sprintf("there is no output format %q of this", e.Format)
+		return fmt.Sprintf("output format %q is not supported by this command", e.Format)
 	}
 	return fmt.Sprintf("unknown output format %q", e.Format)
 }
@@ -125,7 +125,7 @@ func formatOf(name string, doc any) (format, error) {
 func (s Style) tables(w io.Writer, doc any, wide bool) error {
 	t, ok := doc.(Tabular)
 	if !ok {
-		return fmt.Errorf("%T has no table form", doc)
+		return fmt.Errorf("%T cannot be printed as a table", doc)
 	}
 	return s.WriteGrids(w, t.Grids(wide))
 }

@@ -59,7 +59,7 @@ func (c *Client) ReadInTurn(ctx context.Context, way Way, want Facts, rest <-cha
 	if again > 0 {
 		r.ask(question{step: Complete, ask: func(ctx context.Context, conn *connection) (func(*cluster.Node), error) {
 			_ = pause.For(ctx, again)
-			return ofEtcd(Elections, func(n *cluster.Node) *cluster.Fact[cluster.EtcdStatus] { return &n.EtcdLater }, readEtcd).ask(ctx, conn)
+			return laterEtcdStatus().ask(ctx, conn)
 		}})
 	}
 	for len(r.held) > 0 || r.isWaiting() {

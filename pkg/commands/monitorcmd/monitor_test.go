@@ -79,7 +79,7 @@ func TestMonitorRefuses(t *testing.T) {
 		"monitor report --since never":          "--since: \"never\"",
 		"monitor report --state " + t.TempDir(): "--state",
 		"monitor --talosconfig /no/such/file":   "/no/such/file",
-		"monitor report -o html":                "there is no output format \"html\"",
+		"monitor report -o html":                "output format \"html\"",
 	} {
 		if _, stderr, code := newHarness(t).RunLine(line); code != 2 || !strings.Contains(stderr, want) || !strings.Contains(stderr, "hint: ") {
 			t.Errorf("vipctl %s = exit code %d, %s; want 2, %q, and a hint", line, code, stderr, want)

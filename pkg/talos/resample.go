@@ -1,0 +1,26 @@
+package talos
+
+import (
+	"context"
+
+	"github.com/vipctl/vipctl/pkg/cluster"
+)
+
+// ResampleEtcd reads the status of a node's etcd member again and stores the result, or the error, in n.EtcdLater.
+func (c *Client) ResampleEtcd(ctx context.Context, n *cluster.Node) {
+	ctx, cancel := context.WithTimeout(ctx, c.cfg.Timeout)
+	defer cancel()
+	conn, ctx, err := c.reach(ctx, *n)
+	if err != nil {
+		n.EtcdLater = cluster.See(cluster.EtcdStatus{}, err)
+		return
+	}
+	defer func() { _ = conn.Close() }()
+	store, _ := laterEtcdStatus().ask(ctx, conn) // store records the error too
+	store(n)
+}
+
+// laterEtcdStatus is the query for the second sample of an etcd member's status.
+func laterEtcdStatus() question {
+	return ofEtcd(Elections, func(n *cluster.Node) *cluster.Fact[cluster.EtcdStatus] { return &n.EtcdLater }, readEtcd)
+}
