@@ -141,7 +141,7 @@ func TestOutages(t *testing.T) {
 				if g.Upper == outage.Unbounded {
 					upper = "unknown"
 				}
-				text := fmt.Sprintf("%v s (%v - %v) %s -> %s", g.Value.Seconds(), g.Lower.Seconds(), upper, cmp.Or(g.From, "?"), cmp.Or(g.To, "?"))
+				text := fmt.Sprintf("%vs (%v - %v) %s -> %s", g.Value.Seconds(), g.Lower.Seconds(), upper, cmp.Or(g.From, "?"), cmp.Or(g.To, "?"))
 				if g.Refused {
 					text += " refused"
 				}

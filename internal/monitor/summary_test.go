@@ -83,7 +83,7 @@ func TestUnfinished(t *testing.T) {
 		say := func(events []Event) string {
 			var all []string
 			for _, e := range events {
-				all = append(all, fmt.Sprint(e.Type, " ", e.ID, " ", *e.Seconds, " s"))
+				all = append(all, fmt.Sprint(e.Type, " ", e.ID, " ", *e.Seconds, "s"))
 			}
 			return strings.Join(all, ", ")
 		}
