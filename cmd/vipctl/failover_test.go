@@ -65,7 +65,7 @@ func TestFailover(t *testing.T) {
 
 	queue := lab.queue("10.5.0.50")
 	lab.fault("inject", "apiserver-kill", queue[1])
-	answers(4, queue[1]+", which is next, does not serve the Kubernetes API", "vipctl failover --yes --vip 10.5.0.50")
+	answers(4, "next candidate, "+queue[1], "vipctl failover --yes --vip 10.5.0.50")
 	lab.fault("undo", "apiserver-kill", queue[1])
 	lab.until(0, "owner")
 
@@ -77,7 +77,7 @@ func TestFailover(t *testing.T) {
 		if r.code != 4 || !strings.Contains(r.stderr, "majority") {
 			t.Errorf("want a refusal because of the majority\n%s", r)
 		}
-		return r, strings.Contains(r.stderr, "etcd has no majority")
+		return r, strings.Contains(r.stderr, "etcd has no quorum")
 	})
 }
 

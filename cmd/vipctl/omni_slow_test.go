@@ -187,7 +187,7 @@ func TestOmni(t *testing.T) {
 	}
 	t.Run("whose signature is not known", func(t *testing.T) {
 		r := o.run(t, []string{serviceaccount.OmniServiceAccountKeyEnvVar + "=" + newAccount(t)}, "owner")
-		if r.code != 1 || !strings.Contains(r.stderr, "error: no Talos node answers: ") {
+		if r.code != 1 || !strings.Contains(r.stderr, "error: cannot query any control plane node: ") {
 			t.Errorf("want exit code 1, and an error\n%s", r)
 		}
 	})

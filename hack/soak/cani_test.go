@@ -37,13 +37,13 @@ func TestKept(t *testing.T) {
 		gaps         map[string][2]int
 		want         string
 	}{
-		{"only the node's member goes", "etcd keeps 2 of 3 members, and needs 2", 3, map[string][2]int{etcd1: {5, 15}}, ""},
-		{"another member goes too", "etcd keeps 2 of 3 members, and needs 2", 3, map[string][2]int{etcd1: {5, 15}, etcd2: {5, 15}}, "only [etcd on cp-3] stayed"},
-		{"all members go", "etcd keeps 2 of 3 members, and needs 2", 3, map[string][2]int{etcd1: {5, 15}, etcd2: {5, 15}, etcd3: {5, 15}}, "etcd had no majority for 10.2 s; only [] stayed"},
+		{"only the node's member goes", "etcd keeps 2 of 3 members (quorum 2)", 3, map[string][2]int{etcd1: {5, 15}}, ""},
+		{"another member goes too", "etcd keeps 2 of 3 members (quorum 2)", 3, map[string][2]int{etcd1: {5, 15}, etcd2: {5, 15}}, "only [etcd on cp-3] stayed"},
+		{"all members go", "etcd keeps 2 of 3 members (quorum 2)", 3, map[string][2]int{etcd1: {5, 15}, etcd2: {5, 15}, etcd3: {5, 15}}, "etcd had no majority for 10.2 s; only [] stayed"},
 		{"the VIP is gone for as long as named", "", 3, map[string][2]int{theVIP: {5, 9}}, ""},
 		{"the VIP is gone for longer", "", 3, map[string][2]int{theVIP: {5, 15}}, "the VIP was gone for 10.2 s"},
-		{"the member leaves", "etcd goes on with 2 members, and then needs 2", 2, nil, ""},
-		{"the member does not leave", "etcd goes on with 2 members, and then needs 2", 3, nil, "etcd had [3] voting members"},
+		{"the member leaves", "etcd will have 2 members left (quorum 2)", 2, nil, ""},
+		{"the member does not leave", "etcd will have 2 members left (quorum 2)", 3, nil, "etcd had [3] voting members"},
 	} {
 		w, since := watched(tt.gaps, tt.voters)
 		p := permission{host: "cp-1", Reason: tt.reason, VIPs: []struct{ Seconds float64 }{{2}}}

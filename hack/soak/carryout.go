@@ -122,7 +122,7 @@ func (t *trial) awaitBoot(ctx context.Context, p permission, since time.Duration
 }
 
 // promised are the numbers of members in the reason for a yes.
-var promised = regexp.MustCompile(`etcd (keeps|goes on with) (\d+)`)
+var promised = regexp.MustCompile(`etcd (keeps|will have) (\d+)`)
 
 // kept compares what happened since then with the answer. before is what worked and should have come back.
 func (w *watch) kept(p permission, before []string, since time.Duration) error {

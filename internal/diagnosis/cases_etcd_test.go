@@ -53,7 +53,7 @@ func TestLateMember(t *testing.T) {
 			t.Errorf("%s: any one node can fail: %t; want that if etcd can do without the late one", tt.name, canFail)
 		}
 	}
-	if may, _ := checks.Assess(snap.Healthy(3, stalls...)).CanI(checks.Reboot, "cp-2"); may.Reason != "cannot tell whether etcd on cp-1 is reliable, and etcd needs 2 of its 3 members" {
+	if may, _ := checks.Assess(snap.Healthy(3, stalls...)).CanI(checks.Reboot, "cp-2"); may.Answer != checks.CannotSay || may.Blockers[0].ID != checks.BlockerQuorum || !strings.Contains(may.Reason, "cp-1") {
 		t.Errorf("cp-2 may not reboot: %s; want that nobody can count on cp-1", may.Reason)
 	}
 }

@@ -228,7 +228,7 @@ func TestTroublesOfNodes(t *testing.T) {
 		{"it refuses, and the kubelet calls the pod ready", snap.Healthy(3, snap.All(refuses), refusesVIP), "fail apiserver-ready [cp-1 cp-2 cp-3]"},
 		{"none says anything, and the kubelets call the pods ready", snap.Healthy(3, snap.All(hangs), snap.Server(hanging)), "warn apiserver-ready [cp-1 cp-2 cp-3]"},
 		{"only that of the VIP is closed", snap.Healthy(3, hiddenVIP), "note vip-answers []"},
-		{"it takes connections on the VIP, and then says nothing", snap.Healthy(3, snap.Server(cluster.APIServer{Reason: cluster.Silent, Error: "no answer from 192.0.2.50:6443 within 2.5s", Tried: 8, Lost: 8})), "fail vip-answers [cp-1]"},
+		{"it takes connections on the VIP, and then says nothing", snap.Healthy(3, snap.Server(cluster.APIServer{Reason: cluster.Silent, Error: "no response from 192.0.2.50:6443 within 2.5s", Tried: 8, Lost: 8})), "fail vip-answers [cp-1]"},
 		{"it refuses on the VIP alone", snap.Healthy(3, refusesVIP), "fail vip-answers [cp-1]"},
 
 		// Ways to the Kubernetes API.

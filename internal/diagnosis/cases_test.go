@@ -39,7 +39,7 @@ func expectProblems(t *testing.T, file string, list []situation) {
 			}
 			for _, n := range tt.s.Nodes {
 				may, _ := a.CanI(checks.Reboot, n.Name)
-				if strings.HasPrefix(p.So, "etcd has no majority") && (may.Answer != checks.No || !strings.HasPrefix(may.Reason, "etcd has no majority")) {
+				if strings.HasPrefix(p.So, "etcd has no majority") && (may.Answer != checks.No || may.Blockers[0].ID != checks.BlockerQuorum) {
 					t.Errorf("%s: can I reboot %s? %+v; want no, because etcd has no majority", tt.name, n.Name, may)
 				}
 			}

@@ -14,7 +14,7 @@ import (
 // If the list of nodes is unknown, there may be others or none.
 func TestOthersAreNotMadeUp(t *testing.T) {
 	v := checks.Assess(snap.Healthy(1, snap.EtcdStopped(1), snap.Lets(), snap.Nobody, snap.Discovers(1))).VIPs[0]
-	if want := "no node says that it holds the address, and whether there are other control-plane nodes is not known"; v.Verdict != vip.Unknown || v.Reason != want {
+	if want := "no node reports owning the VIP, but the list of control plane nodes may be incomplete"; v.Verdict != vip.Unknown || v.Reason != want {
 		t.Errorf("the VIP of a single node is %s: %s; want unknown: %s", v.Verdict, v.Reason, want)
 	}
 }

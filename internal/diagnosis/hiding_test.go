@@ -179,7 +179,7 @@ func madeUp(was, is judgement) (wrong []string) {
 	}
 	for name, now := range is.reboot {
 		before, asked := was.reboot[name]
-		isSilent := now.Answer == checks.Yes && strings.HasPrefix(now.Reason, "it does not respond") // what would keep it from starting again is not known
+		isSilent := now.Answer == checks.Yes && strings.HasPrefix(now.Reason, name+" is unreachable") // what would keep it from starting again is not known
 		if asked && !isSilent && before.Answer != checks.CannotSay && now.Answer != checks.CannotSay && before.Answer != now.Answer {
 			found("can-i says %s: %s: %s; with all facts %s: %s", now.Answer, name, now.Reason, before.Answer, before.Reason)
 		}

@@ -58,7 +58,7 @@ func TestProxies(t *testing.T) {
 			v.Neighbour = cluster.Got(cluster.Neighbour{HardwareAddr: snap.Hardware(i), State: "reachable", Link: "eth0"})
 		})
 	}
-	is := vip.Finding{Kind: vip.ProxyARP, Node: "cp-2", Text: "proxy ARP: cp-1 and cp-2 answer for the address, but cp-2 does not have it"}
+	is := vip.Finding{Kind: vip.ProxyARP, Node: "cp-2", Text: "proxy ARP: cp-1 and cp-2 reply to ARP requests for the VIP, but cp-2 does not own the VIP"}
 	for _, tt := range []struct {
 		name string
 		s    *cluster.Snapshot

@@ -41,7 +41,7 @@ func examples() []example {
 	return []example{
 		{diagnosis.NodesAnswer, snap.Healthy(3, snap.Off(3), silent(3, cluster.NoConnection, "no connection within 5s"))},
 		{diagnosis.NodesAnswer, snap.Healthy(3, snap.Off(3), silent(3, cluster.Refused, "connection refused"))},
-		{diagnosis.NodesAnswer, snap.Healthy(3, snap.Off(3), silent(3, cluster.Maintenance, "it is in maintenance mode"))},
+		{diagnosis.NodesAnswer, snap.Healthy(3, snap.Off(3), silent(3, cluster.Maintenance, "the node is in maintenance mode"))},
 		{diagnosis.NodesAnswer, snap.Healthy(3, snap.Mute(3))},
 		{diagnosis.NodesAnswer, snap.Healthy(3, snap.StallsHere(3))},
 		{diagnosis.NodesAnswer, snap.Healthy(3, snap.All(func(i int) snap.Change { return silent(i, cluster.NoConnection, "no connection within 5s") }), snap.Nobody)},

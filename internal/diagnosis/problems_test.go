@@ -33,7 +33,7 @@ func TestProblems(t *testing.T) {
 			n.Discovery = cluster.Got([]cluster.PeerAddress{{NodeID: "b", Hostname: "cp-2", ControlPlane: true, Addresses: []netip.Addr{netip.MustParseAddr("192.0.2.2")}}})
 		})), "fail nodes-answer [cp-1]; note etcd-quorum []"},
 		{"the link of one comes and goes", snap.Healthy(3, func(s *cluster.Snapshot) { s.Earlier = snap.Healthy(3) }, snap.Node(3, func(n *cluster.Node) {
-			n.Via, n.ViaReason, n.ViaCause = "192.0.2.1", "nothing accepts connections there", cluster.NoConnection
+			n.Via, n.ViaReason, n.ViaCause = "192.0.2.1", "connection timed out", cluster.NoConnection
 		})), "fail nodes-answer [cp-3]"},
 		{"etcd may use no address of its node", snap.Healthy(3, snap.EtcdStopped(3), snap.Node(3, func(n *cluster.Node) {
 			n.Services.Value[0].Why = "Waiting for etcd spec"

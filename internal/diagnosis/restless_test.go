@@ -56,13 +56,16 @@ func TestWhatComesAndGoes(t *testing.T) {
 		{"the VIP moved six times in six minutes", snap.Healthy(3, moved(6, 5, 4, 3, 2, 1)), "warn vip-one-owner [cp-1]"},
 		{"the VIP moved for an upgrade of each node", snap.Healthy(3, moved(50, 30, 9, 5, 1)), ""},
 		{"etcd is in its 309th term", snap.Healthy(3, term(309)), "note etcd-one-leader []"},
-		{"etcd waits for its disk", snap.Healthy(3, logged(2, "etcd", "14 times, for up to 3.2s", 0)), "warn etcd-voters-healthy [cp-2]"},
+		{"etcd waits for its disk", snap.Healthy(3, logged(2, "etcd", "14 times, taking up to 3.2s", 0)), "warn etcd-voters-healthy [cp-2]"},
 		{"a node is silent behind Omni", snap.Healthy(3, snap.Forwarded, snap.Off(2)), "fail nodes-answer [cp-2]"},
 		{"the upgraded nodes refuse the talosconfig", snap.Healthy(3, snap.Node(2, func(n *cluster.Node) {
 			n.Via, n.ViaReason, n.ViaCause = "192.0.2.1", "it refuses our certificate", cluster.WrongCertificate
 		})), "warn talosconfig-lasts [cp-2]"},
+		{"the same with the current error text", snap.Healthy(3, snap.Node(2, func(n *cluster.Node) {
+			n.Via, n.ViaReason, n.ViaCause = "192.0.2.1", cluster.DetailCertificateRejected, cluster.WrongCertificate
+		})), "warn talosconfig-lasts [cp-2]"},
 		{"one shows a certificate of another cluster, and was read through another node", snap.Healthy(3, snap.Node(2, func(n *cluster.Node) {
-			n.Via, n.ViaReason, n.ViaCause = "192.0.2.1", "its certificate is of another authority", cluster.WrongCertificate
+			n.Via, n.ViaReason, n.ViaCause = "192.0.2.1", "server certificate is signed by an unknown authority", cluster.WrongCertificate
 		})), "note nodes-answer [cp-2]"},
 		{"a node rebooted soon after another", snap.Healthy(3, snap.ShutDown(1), snap.ShutDown(2), snap.Node(2, func(n *cluster.Node) {
 			n.StaticPod.Value.Ended.At = n.StaticPod.Value.Ended.At.Add(25 * time.Second)
@@ -72,6 +75,11 @@ func TestWhatComesAndGoes(t *testing.T) {
 		{"this machine lets no connection out", snap.Healthy(3, snap.All(snap.Off), snap.All(func(i int) snap.Change {
 			return snap.Node(i, func(n *cluster.Node) {
 				n.Reachable.Detail, n.ARP = "no route to it", cluster.Got([]cluster.ARPReply{{HardwareAddr: snap.Hardware(i)}})
+			})
+		})), "fail nodes-answer [cp-1 cp-2 cp-3]"},
+		{"the same with the current text for no route", snap.Healthy(3, snap.All(snap.Off), snap.All(func(i int) snap.Change {
+			return snap.Node(i, func(n *cluster.Node) {
+				n.Reachable.Detail, n.ARP = cluster.DetailNoRoute, cluster.Got([]cluster.ARPReply{{HardwareAddr: snap.Hardware(i)}})
 			})
 		})), "fail nodes-answer [cp-1 cp-2 cp-3]"},
 		{"a node is cordoned", snap.Healthy(3, snap.Node(2, func(n *cluster.Node) { n.Cordoned = cluster.Got(true) })), "note nodes-ready [cp-2]"},

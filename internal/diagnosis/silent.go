@@ -173,7 +173,9 @@ func addCutOff(d *Diagnosis, found *Symptoms) {
 	why := d.Snapshot.Each()[0].Reachable.Why()
 	connectsOnly := func(n *cluster.Node) bool { return evidence.TalosAPI(n) == evidence.Port }
 	hasNoRoute := func(n *cluster.Node) bool {
-		return n.Reachable.Reason == cluster.NoConnection && n.Reachable.Detail == "no route to it"
+		const inOlderSnapshots = "no route to it"
+		isNoRoute := n.Reachable.Detail == cluster.DetailNoRoute || n.Reachable.Detail == inOlderSnapshots
+		return n.Reachable.Reason == cluster.NoConnection && isNoRoute
 	}
 	switch link, answers := d.Nodes.AnswerARP(); {
 	case d.Nodes.Count(connectsOnly) == len(d.Snapshot.Nodes):

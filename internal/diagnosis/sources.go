@@ -115,7 +115,7 @@ func addProxies(v *evidence.VIP, nodes []*cluster.Node) {
 		v.Findings = slices.DeleteFunc(v.Findings, func(f vip.Finding) bool {
 			return f.Node == n.Name && (f.Kind == vip.ProxyARP || f.Kind == vip.StaleARP)
 		})
-		v.Add(vip.ProxyARP, n.Name, "proxy ARP: %s answer for the address, but %s does not have it", text.List(append(slices.Clone(v.Owners), n.Name)), n.Name)
+		v.Add(vip.ProxyARP, n.Name, "proxy ARP: %s reply to ARP requests for the VIP, but %s does not own the VIP", text.List(append(slices.Clone(v.Owners), n.Name)), n.Name)
 	}
 }
 

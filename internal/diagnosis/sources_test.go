@@ -64,7 +64,7 @@ func TestAssessVIP(t *testing.T) {
 
 func TestTheServiceIsNamed(t *testing.T) {
 	got := checks.Assess(snap.Healthy(3, snap.Answering(snap.Hardware(1), snap.Hardware(9)), snap.AtService("web/ingress"))).VIPs[0].Findings[0].Message
-	if want := "which is not a control-plane node's; the Service web/ingress has the address too"; !strings.HasSuffix(got, want) {
+	if want := "which does not belong to a control plane node; the Service web/ingress has the address too"; !strings.HasSuffix(got, want) {
 		t.Errorf("the finding is %q; want it to end with %q", got, want)
 	}
 }

@@ -68,7 +68,7 @@ func Stopping(n *cluster.Node) (since time.Time, holding string) {
 			since = s.Since
 		}
 		if stops {
-			holding = ": its " + s.ID + " does not stop"
+			holding = ": the " + s.ID + " service is not stopping"
 		}
 	}
 	return since, holding

@@ -47,14 +47,14 @@ func NewKey(s *cluster.Snapshot, v *cluster.VIP, queue []cluster.Candidate) Key 
 	isAbandoned := key.TTL.Known() && key.Remaining.Known() && key.Remaining.Value < key.TTL.Value*2/3-2
 	switch {
 	case key.Lease == "0":
-		key.Ghost = "it has no lease, so no node renews it"
+		key.Ghost = "the key has no lease"
 	case witness.Stranger != "" && len(witness.Perhaps) == 0:
-		key.Ghost = key.Hostname + " is not a control-plane node"
+		key.Ghost = key.Hostname + " is not a control plane node"
 	case n == nil:
 	case !holds && isReplaced(n, queue, s.TakenAt):
-		key.Ghost = n.Name + " campaigns with a newer key"
+		key.Ghost = n.Name + " has rejoined the election with a newer key"
 	case CampaignsNowhere(n) && isAbandoned:
-		key.Ghost = n.Name + " does not campaign, and does not renew the lease"
+		key.Ghost = n.Name + " has left the election and is not renewing the lease"
 	}
 	return key
 }

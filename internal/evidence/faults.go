@@ -21,7 +21,7 @@ var releaseFaults = []struct {
 	// whole node had no memory left.
 	{
 		since: semver.MustParse("1.12.0-0"),
-		what:  "Talos may end the kube-apiserver for lack of memory though there is enough",
+		what:  "Talos may OOM-kill kube-apiserver even when enough memory is available",
 		fixed: []string{"1.14.0-beta.1"},
 		rare:  []string{"1.12.2", "1.13.0-alpha.1"},
 		shows: func(n *cluster.Node) bool { // Talos sends SIGKILL; if the kernel did it, memory really was short
@@ -31,12 +31,12 @@ var releaseFaults = []struct {
 	},
 	// siderolabs/talos#13883. The key is that of a candidate that waits.
 	{
-		what:  "a candidate whose link goes down can leave a ghost key, behind which a failover waits for up to 60s",
+		what:  "a candidate whose interface goes down can leave a stale election key, which delays failover by up to 60s",
 		fixed: []string{"1.12.11", "1.13.8", "1.14.0-beta.1"},
 	},
 	// siderolabs/talos#11900, #11902
 	{
-		what:  "an IPv4 VIP is its own broadcast address, which can keep its owner from reaching the gateway",
+		what:  "an IPv4 VIP is assigned as its own broadcast address, which can prevent the owner from reaching the gateway",
 		fixed: []string{"1.11.3", "1.12.0-alpha.1"},
 	},
 }

@@ -108,7 +108,7 @@ func (s *Etcd) stateOf(n *cluster.Node) (MemberState, string) {
 	service := Service(n, "etcd")
 	switch {
 	case IsWorker(n):
-		return Stopped, "its node is a worker"
+		return Stopped, "the node is a worker"
 	case StoppedEtcd(n):
 		return Stopped, service.State
 	case slices.Contains(goingDown, n.Stage.Value.Stage): // it may still answer

@@ -233,5 +233,7 @@ func (s *Nodes) AnswerARP() (link string, answers bool) {
 // RefusesUs reports whether a node that was read through another one refuses the talosconfig's certificate. The same reason stands for
 // a node whose own certificate is of another authority, which says nothing about ours.
 func RefusesUs(n *cluster.Node) bool {
-	return n.ViaCause == cluster.WrongCertificate && strings.Contains(n.ViaReason, "refuses our certificate")
+	const inOlderSnapshots = "refuses our certificate"
+	isRejected := strings.Contains(n.ViaReason, cluster.DetailCertificateRejected) || strings.Contains(n.ViaReason, inOlderSnapshots)
+	return n.ViaCause == cluster.WrongCertificate && isRejected
 }

@@ -56,7 +56,7 @@ func (s *Nodes) RefusedArguments(n *cluster.Node) (refused []string) {
 		case !etcdflags.Accepts(name, args[name]):
 			refused = append(refused, name+": "+args[name]+" ("+etcdflags.NeedsNumber+")")
 		case !etcdflags.IsKnown(name) && !HasRelease(n, 15): // that may have a newer etcd
-			refused = append(refused, name+" (etcd has no such flag)")
+			refused = append(refused, name+" (unknown etcd flag)")
 		case refuses(Arguments, "-"+name):
 			refused = append(refused, name+": "+args[name])
 		}

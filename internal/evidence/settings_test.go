@@ -33,7 +33,7 @@ func TestArguments(t *testing.T) {
 		{"etcd 3.6 has dropped it", []snap.Change{has(1, "enable-v2=true")}, "from Talos 1.11 on: enable-v2"},
 		{"etcd 3.7 has renamed it", []snap.Change{has(1, "experimental-memory-mlock=true")}, "from Talos 1.14 on: experimental-memory-mlock"},
 
-		{"a misspelt one", []snap.Change{has(1, "hartbeat-interval=200")}, "hartbeat-interval (etcd has no such flag)"},
+		{"a misspelt one", []snap.Change{has(1, "hartbeat-interval=200")}, "hartbeat-interval (unknown etcd flag)"},
 		{"a newer etcd may have it", []snap.Change{has(1, "hartbeat-interval=200"), snap.Release(1, "v1.15.0")}, ""},
 		{"a value that only etcd knows to be wrong", []snap.Change{has(1, "auto-compaction-mode=never")}, ""},
 		{"one with which etcd has exited", []snap.Change{has(1, "auto-compaction-mode=never", "max-wals=5"), snap.EtcdSays(1, badValue)}, "auto-compaction-mode: never"},

@@ -46,7 +46,7 @@ func NewVIP(s *cluster.Snapshot, facts *cluster.VIP) VIP {
 		v.LookAgain = by != nil && by.Addresses.Known()
 	}
 	if slices.Equal(v.Silent, []string{Others}) { // there may be none
-		v.Reason = "no node says that it holds the address, and whether there are other control-plane nodes is not known"
+		v.Reason = "no node reports owning the VIP, but the list of control plane nodes may be incomplete"
 	}
 	if len(v.Owners) == 0 {
 		v.Last = lastOwner(s, v.Addr, v.Witnesses)

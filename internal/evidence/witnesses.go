@@ -31,7 +31,7 @@ func Witnesses(s *cluster.Snapshot, v *cluster.VIP) []vip.Witness {
 	mayBeOthers := len(s.Nodes) > 0 && !AllNodes(s)
 	if mayBeOthers && !held {
 		witnesses = append(witnesses, vip.Witness{Source: vip.Address, From: Others, Silence: vip.NoAnswer,
-			Error: "which other control-plane nodes there are is not known: neither etcd nor discovery lists them"})
+			Error: "cannot list the other control plane nodes from etcd or cluster discovery"})
 	}
 	witnesses = slices.Concat(witnesses, certificateWitnesses(s, v), hardwareWitnesses(s, v))
 	if names, link := OnServiceLink(s, v.Addr); len(names) > 0 {
@@ -52,7 +52,7 @@ func ignoreServiceLinks(s *cluster.Snapshot, addr netip.Addr, link string, witne
 			_, isOwners = n.Holds(addr)
 		}
 		if !isOwners && (w.Owner != "" || w.Stranger != "") {
-			*w = vip.Witness{Source: w.Source, From: w.From, Silence: vip.Unclear, Error: "every node answers: the address is on " + link}
+			*w = vip.Witness{Source: w.Source, From: w.From, Silence: vip.Unclear, Error: "every node responds because the VIP is assigned to " + link}
 			for _, n := range s.Nodes {
 				w.Perhaps = append(w.Perhaps, n.Name)
 			}
@@ -140,7 +140,7 @@ func certificateWitnesses(s *cluster.Snapshot, v *cluster.VIP) []vip.Witness {
 		})
 	default:
 		w.Silence = vip.NoAnswer
-		w.Error = cmp.Or(v.APIServer.Detail, v.APIServer.Value.Error, v.Apid.Detail, "no certificate was shown")
+		w.Error = cmp.Or(v.APIServer.Detail, v.APIServer.Value.Error, v.Apid.Detail, "no certificate presented")
 	}
 	return []vip.Witness{w}
 }
@@ -166,7 +166,7 @@ func hardwareWitnesses(s *cluster.Snapshot, v *cluster.VIP) []vip.Witness {
 	case v.ARP.Reason == cluster.Unauthorized || v.ARP.Reason == cluster.Unsupported:
 		witnesses = append(witnesses, vip.Witness{Source: vip.ARP, From: here, Silence: vip.NotAsked, Error: v.ARP.Why()})
 	case len(v.ARP.Value) == 0:
-		witnesses = append(witnesses, vip.Witness{Source: vip.ARP, From: here, Silence: vip.NoAnswer, Error: cmp.Or(v.ARP.Why(), "nothing answers on the segment")})
+		witnesses = append(witnesses, vip.Witness{Source: vip.ARP, From: here, Silence: vip.NoAnswer, Error: cmp.Or(v.ARP.Why(), "no ARP or NDP reply")})
 	}
 	for _, r := range v.ARP.Value {
 		witnesses = append(witnesses, identifyHardware(vip.ARP, r.HardwareAddr))
@@ -191,7 +191,7 @@ func electionWitnesses(s *cluster.Snapshot, v *cluster.VIP) []vip.Witness {
 		case !view.Election.Known():
 			w.Silence, w.Error = vip.NoAnswer, view.Election.Why()
 		case e.Revision < newest.Revision && elected(e) != elected(newest):
-			w.Silence, w.Error = vip.Unclear, fmt.Sprintf("another member gave a newer answer, of revision %d", newest.Revision)
+			w.Silence, w.Error = vip.Unclear, fmt.Sprintf("another etcd member returned a newer revision (%d)", newest.Revision)
 		case elected(e) != "":
 			w = identify(s, v, w, elected(e), hostname)
 		}
@@ -247,11 +247,11 @@ func identify(s *cluster.Snapshot, v *cluster.VIP, w vip.Witness, seen string, o
 	case len(having) == 1:
 		w.Owner = having[0]
 	case len(having) > 1:
-		w.Silence, w.Error = vip.Unclear, seen+" is that of "+strings.Join(having, " and ")
+		w.Silence, w.Error = vip.Unclear, seen+" belongs to "+strings.Join(having, " and ")
 	case !elsewhere && len(unsure) == 0 && !AllNodes(s):
-		w.Silence, w.Error = vip.Unclear, seen+" may be that of a control-plane node that is not known"
+		w.Silence, w.Error = vip.Unclear, seen+" may belong to an undiscovered control plane node"
 	case len(unsure) > 0 && !elsewhere, len(s.Nodes) == 0:
-		w.Silence, w.Error, w.Perhaps = vip.Unclear, seen+" may be that of "+strings.Join(unsure, " or "), unsure
+		w.Silence, w.Error, w.Perhaps = vip.Unclear, seen+" may belong to "+strings.Join(unsure, " or "), unsure
 	default:
 		w.Stranger, w.Perhaps = seen, unsure
 	}

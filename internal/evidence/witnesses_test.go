@@ -45,7 +45,7 @@ func TestAddressWitnesses(t *testing.T) {
 	unasked := snap.All(func(i int) snap.Change {
 		return snap.Node(i, func(n *cluster.Node) { n.Members = cluster.Fact[[]cluster.Member]{} })
 	})
-	const others = "others noAnswer: which other control-plane nodes there are is not known: neither etcd nor discovery lists them"
+	const others = "others noAnswer: cannot list the other control plane nodes from etcd or cluster discovery"
 	for _, tt := range []struct {
 		name string
 		s    *cluster.Snapshot
@@ -112,18 +112,18 @@ func TestOtherWitnesses(t *testing.T) {
 		{"the owner's kube-apiserver", []snap.Change{snap.Server(snap.APIServer(1, 401))}, "certificate cp-1"},
 		{"a strange one", []snap.Change{snap.Server(snap.APIServer(9, 401))}, "certificate !f9"},
 		{"one that may be a silent node's, and the owner's is another", []snap.Change{snap.Server(snap.APIServer(9, 401)), snap.Off(3)}, "certificate !f9"},
-		{"one that may be a silent node's, which may be the owner", []snap.Change{snap.Server(snap.APIServer(9, 401)), snap.Lets(), snap.Off(3)}, "certificate unclear: f9 may be that of cp-3"},
-		{"one that two nodes have", []snap.Change{snap.Server(snap.APIServer(1, 401)), snap.ServerOf(2, snap.APIServer(1, 401))}, "certificate unclear: f1 is that of cp-1 and cp-2"},
+		{"one that may be a silent node's, which may be the owner", []snap.Change{snap.Server(snap.APIServer(9, 401)), snap.Lets(), snap.Off(3)}, "certificate unclear: f9 may belong to cp-3"},
+		{"one that two nodes have", []snap.Change{snap.Server(snap.APIServer(1, 401)), snap.ServerOf(2, snap.APIServer(1, 401))}, "certificate unclear: f1 belongs to cp-1 and cp-2"},
 		{"apid's, where the kube-apiserver shows none", []snap.Change{apid("b2"), presents(1, "b1"), presents(2, "b2"), presents(3, "b3")}, "certificate cp-2"},
 		{"nothing answers", []snap.Change{snap.Server(cluster.APIServer{Error: "refused"})}, "certificate noAnswer: refused"},
-		{"the answer is empty", []snap.Change{snap.Server(cluster.APIServer{})}, "certificate noAnswer: no certificate was shown"},
+		{"the answer is empty", []snap.Change{snap.Server(cluster.APIServer{})}, "certificate noAnswer: no certificate presented"},
 
 		{"the owner on the segment", []snap.Change{snap.Answering(snap.Hardware(1))}, "arp cp-1"},
 		{"in capitals", []snap.Change{snap.Answering("02:00:00:00:00:0A"), snap.Node(2, func(n *cluster.Node) { n.Links.Value[0].HardwareAddr = "02:00:00:00:00:0a" })}, "arp cp-2"},
 		{"two", []snap.Change{snap.Answering(snap.Hardware(1), snap.Hardware(9))}, "arp cp-1, arp !02:00:00:00:00:09"},
 		{"a node that does not report its links, to which our frames go", []snap.Change{snap.Answering(snap.Hardware(9)), snap.Off(3), ofFrames}, "arp cp-3"},
-		{"every node, because a Service has the address", []snap.Change{snap.All(func(i int) snap.Change { return snap.Carries(i, "192.0.2.50/32", "kube-ipvs0") }), snap.Answering(snap.Hardware(2))}, "arp unclear: every node answers: the address is on kube-ipvs0"},
-		{"nothing on the segment", []snap.Change{snap.Answering()}, "arp noAnswer: nothing answers on the segment"},
+		{"every node, because a Service has the address", []snap.Change{snap.All(func(i int) snap.Change { return snap.Carries(i, "192.0.2.50/32", "kube-ipvs0") }), snap.Answering(snap.Hardware(2))}, "arp unclear: every node responds because the VIP is assigned to kube-ipvs0"},
+		{"nothing on the segment", []snap.Change{snap.Answering()}, "arp noAnswer: no ARP or NDP reply"},
 		{"no right to ask the segment", []snap.Change{noARP(cluster.Unauthorized)}, "arp notAsked: because of unauthorized"},
 		{"another segment", []snap.Change{noARP(cluster.Unsupported)}, "arp notAsked: because of unsupported"},
 		{"the segment could not be asked", []snap.Change{noARP(cluster.Failed)}, "arp noAnswer: because of failed"},
@@ -135,12 +135,12 @@ func TestOtherWitnesses(t *testing.T) {
 		{"no candidates", []snap.Change{snap.Elects(7)}, "election nobody"},
 		{"a host that is not a node", []snap.Change{snap.Elects(7, "old")}, "election !old"},
 		{"a node that is off, by its name", []snap.Change{snap.Elects(7, "cp-3"), snap.Off(3)}, "election cp-3"},
-		{"a member is behind, and names another", []snap.Change{snap.Elects(7, "cp-1"), snap.Elects(8, "cp-2")}, "election unclear: another member gave a newer answer, of revision 8, election cp-2"},
+		{"a member is behind, and names another", []snap.Change{snap.Elects(7, "cp-1"), snap.Elects(8, "cp-2")}, "election unclear: another etcd member returned a newer revision (8), election cp-2"},
 		{"a member is behind, and names the same", []snap.Change{snap.Elects(8, "cp-1"), snap.Elects(7, "cp-1")}, "election cp-1, election cp-1"},
 		{"two queues at one revision", []snap.Change{snap.Elects(8, "cp-1"), snap.Elects(8, "cp-2")}, "election cp-1, election cp-2"},
 		{"etcd does not answer", []snap.Change{noElection(cluster.Silent)}, "election noAnswer: because of silent"},
 		{"no right to ask etcd", []snap.Change{noElection(cluster.Unauthorized)}, "election notAsked: because of unauthorized"},
-		{"etcd was not asked", []snap.Change{noElection(cluster.NotAsked)}, "election notAsked: not asked"},
+		{"etcd was not asked", []snap.Change{noElection(cluster.NotAsked)}, "election notAsked: not collected"},
 	} {
 		unasked := snap.OnVIP(func(v *cluster.VIP) { *v = cluster.VIP{Addr: v.Addr} })
 		s := snap.Healthy(3, append([]snap.Change{unasked}, tt.changes...)...)

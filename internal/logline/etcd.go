@@ -24,7 +24,7 @@ func SlowDisk(log string) string {
 	if times == 0 {
 		return ""
 	}
-	return fmt.Sprintf("%s, for up to %s", text.Count(times, "time", "times"), text.Seconds(longest.Round(100*time.Millisecond)))
+	return fmt.Sprintf("%s, taking up to %s", text.Count(times, "time", "times"), text.Seconds(longest.Round(100*time.Millisecond)))
 }
 
 // LostPeer returns since when an etcd has not reached the member with that ID, as far as its log goes back; zero if it does reach it.

@@ -70,8 +70,8 @@ func TestOfKernel(t *testing.T) {
 func TestSlowDisk(t *testing.T) {
 	const slow = `{"level":"warn","ts":"2026-12-23T12:00:00.000000Z","caller":"wal/wal.go:846","msg":"slow fdatasync","took":"%s","expected-duration":"1s"}` + "\n"
 	for log, want := range map[string]string{
-		"": "", strings.Replace(slow, "%s", "2.881s", 1): "1 time, for up to 2.9s",
-		strings.Replace(slow, "%s", "1.2s", 1) + `{"msg":"other"}` + "\n" + strings.Replace(slow, "%s", "4.01s", 1): "2 times, for up to 4s",
+		"": "", strings.Replace(slow, "%s", "2.881s", 1): "1 time, taking up to 2.9s",
+		strings.Replace(slow, "%s", "1.2s", 1) + `{"msg":"other"}` + "\n" + strings.Replace(slow, "%s", "4.01s", 1): "2 times, taking up to 4s",
 	} {
 		if got := SlowDisk(log); got != want {
 			t.Errorf("SlowDisk(%s) = %q; want %q", log, got, want)

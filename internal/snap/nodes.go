@@ -123,7 +123,7 @@ func EndpointIs(addrs ...string) Change {
 			s.ClusterEndpoint.Addresses = append(s.ClusterEndpoint.Addresses, netip.MustParseAddr(addr))
 		}
 		if len(addrs) == 0 {
-			s.ClusterEndpoint.Error = "k8s.example has no address here"
+			s.ClusterEndpoint.Error = "cannot resolve k8s.example"
 		}
 		for _, n := range s.Each() {
 			n.Endpoint = cluster.Got(name)
@@ -177,7 +177,7 @@ func EndsOften(i int) Change {
 // StallsHere is a node whose Talos API responds only through cp-1, although its kube-apiserver responds from here.
 func StallsHere(i int) Change {
 	return Node(i, func(n *cluster.Node) {
-		n.Via, n.ViaReason, n.ViaCause = "192.0.2.1", "no answer in time", cluster.Silent
+		n.Via, n.ViaReason, n.ViaCause = "192.0.2.1", "request timed out", cluster.Silent
 	})
 }
 

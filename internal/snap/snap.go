@@ -246,7 +246,7 @@ func All(one func(i int) Change) Change {
 // Down is a node that is gone for that reason.
 func Down(i int, reason cluster.Reason) Change {
 	return Node(i, func(n *cluster.Node) {
-		*n = cluster.Node{Name: n.Name, Addr: n.Addr, Reachable: Missing[bool](reason), APIServer: cluster.Got(cluster.APIServer{Reason: reason, Error: "no answer"})}
+		*n = cluster.Node{Name: n.Name, Addr: n.Addr, Reachable: Missing[bool](reason), APIServer: cluster.Got(cluster.APIServer{Reason: reason, Error: "no response"})}
 	})
 }
 

@@ -31,7 +31,7 @@ func BootedAll(ago time.Duration) Change {
 
 // Via has node i be read through another one.
 func Via(i int) Change {
-	return Node(i, func(n *cluster.Node) { n.Via, n.ViaReason = "192.0.2.1", "no answer" })
+	return Node(i, func(n *cluster.Node) { n.Via, n.ViaReason = "192.0.2.1", "no response" })
 }
 
 // Stage sets the stage of node i.

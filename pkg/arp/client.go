@@ -109,7 +109,7 @@ func (c *Client) whoHas(ctx context.Context, addr netip.Addr, sendsTo cluster.Ne
 	}
 	w, err := open(link, addr)
 	if errors.Is(err, fs.ErrPermission) {
-		return nil, &cluster.MissingError{Reason: cluster.Unauthorized, Detail: "asking the segment needs CAP_NET_RAW"}
+		return nil, &cluster.MissingError{Reason: cluster.Unauthorized, Detail: "ARP and NDP probes require CAP_NET_RAW"}
 	} else if err != nil {
 		return nil, err
 	}
@@ -173,14 +173,14 @@ func linkTo(addr netip.Addr) (*net.Interface, error) {
 			switch {
 			case err != nil:
 			case p.Addr() == addr:
-				return nil, &cluster.MissingError{Reason: cluster.Unsupported, Detail: fmt.Sprintf("this machine itself has %s, on %s", addr, link.Name)}
+				return nil, &cluster.MissingError{Reason: cluster.Unsupported, Detail: fmt.Sprintf("%s is assigned to this machine's interface %s", addr, link.Name)}
 			case isUsable && p.Bits() > most && p.Masked().Contains(addr):
 				found, most = &link, p.Bits()
 			}
 		}
 	}
 	if found == nil {
-		return nil, &cluster.MissingError{Reason: cluster.Unsupported, Detail: fmt.Sprintf("%s is not on a segment of this machine", addr)}
+		return nil, &cluster.MissingError{Reason: cluster.Unsupported, Detail: fmt.Sprintf("%s is not on a network directly attached to this machine", addr)}
 	}
 	return found, nil
 }

@@ -32,7 +32,7 @@ func (c *Client) Neighbour(addr netip.Addr) (cluster.Neighbour, error) {
 	}
 	table, err := netlink.NeighList(link.Index, family)
 	if err != nil {
-		return cluster.Neighbour{}, fmt.Errorf("reading this machine's neighbour table: %w", err)
+		return cluster.Neighbour{}, fmt.Errorf("reading the local neighbor table: %w", err)
 	}
 	for _, entry := range table {
 		if got, ok := netip.AddrFromSlice(entry.IP); ok && got.Unmap() == addr {
@@ -53,7 +53,7 @@ func (c *Client) Moves(ctx context.Context, addr netip.Addr, report func(net.Har
 	}
 	updates := make(chan netlink.NeighUpdate)
 	if err := netlink.NeighSubscribeWithOptions(updates, ctx.Done(), netlink.NeighSubscribeOptions{ListExisting: true}); err != nil {
-		return fmt.Errorf("following this machine's neighbour table: %w", err)
+		return fmt.Errorf("watching the local neighbor table: %w", err)
 	}
 	for last := ""; ; {
 		update, ok := <-updates

@@ -20,5 +20,5 @@ func (c *Client) Neighbour(netip.Addr) (cluster.Neighbour, error) {
 func (c *Client) Moves(context.Context, netip.Addr, func(net.HardwareAddr)) error { return noTable() }
 
 func noTable() error {
-	return &cluster.MissingError{Reason: cluster.Unsupported, Detail: "the neighbour table can only be read on Linux, but this is " + runtime.GOOS}
+	return &cluster.MissingError{Reason: cluster.Unsupported, Detail: "reading the neighbor table requires Linux and is not supported on " + runtime.GOOS}
 }

@@ -12,86 +12,86 @@ import (
 // What it finds is in the file of its subject.
 func All() []Check { //nolint:funlen // a table
 	return []Check{
-		{diagnosis.NodesAnswer, Talos, "every control-plane node responds",
-			"it may have the VIP, and cannot take it over", nil, nodesReport(itsAnswer)},
-		{diagnosis.NodesUp, Talos, "no control-plane node is rebooting, upgrading, or waiting for time or network",
-			"a node that is not up does not campaign for the VIP", nil, nodesReport(itsStage)},
-		{diagnosis.NodesReady, Talos, "every control-plane node is running and ready",
-			"a node whose services do not run does not campaign for the VIP", nil, nodesReport(itsStage)},
-		{diagnosis.VersionsAlike, Talos, "every control-plane node runs the same Talos version",
-			"an upgrade is not finished", nil, nodesReport(itsVersion)},
-		{diagnosis.Hostnames, Talos, "no two control-plane nodes share a host name",
-			"nodes of one name evict each other from the VIP's election", nil, nodesReport(itsHostname)},
-		{diagnosis.ClocksAgree, Talos, "the clocks of all control-plane nodes agree",
-			"etcd warns beyond a second; beyond a minute certificates and tokens are refused", nil, knowsClocks},
-		{diagnosis.TimeServers, Talos, "a time server answers every control-plane node",
-			"a node that boots waits for one, and until then runs neither etcd nor the kubelet", nil, nodesReport(itsTimeServer)},
-		{diagnosis.Endpoints, Talos, "every talosconfig endpoint is a control-plane node, and none is the VIP",
-			"talosctl has no node to ask just when the VIP is gone", nil, knowsEndpoints},
+		{diagnosis.NodesAnswer, Talos, "every control plane node is reachable",
+			"an unreachable node may still own the VIP, and cannot take over the VIP", nil, nodesReport(itsAnswer)},
+		{diagnosis.NodesUp, Talos, "no control plane node is rebooting, upgrading, or waiting for time sync or the network",
+			"the node cannot join the VIP election until it is up", nil, nodesReport(itsStage)},
+		{diagnosis.NodesReady, Talos, "every control plane node is running and ready",
+			"the node cannot join the VIP election until its services are running", nil, nodesReport(itsStage)},
+		{diagnosis.VersionsAlike, Talos, "every control plane node runs the same Talos version",
+			"a Talos upgrade is incomplete", nil, nodesReport(itsVersion)},
+		{diagnosis.Hostnames, Talos, "every control plane node has a unique hostname",
+			"nodes with the same hostname evict each other from the VIP election", nil, nodesReport(itsHostname)},
+		{diagnosis.ClocksAgree, Talos, "the clocks of all control plane nodes are in sync",
+			"etcd logs warnings above 1s of clock skew, and certificates and tokens are rejected above 1m", nil, knowsClocks},
+		{diagnosis.TimeServers, Talos, "every control plane node can reach a time server",
+			"after a reboot, the node will not start etcd or the kubelet until its clock is synchronized", nil, nodesReport(itsTimeServer)},
+		{diagnosis.Endpoints, Talos, "every talosconfig endpoint is a control plane node, not the VIP",
+			"talosctl cannot reach the cluster while the VIP is down", nil, knowsEndpoints},
 
 		{diagnosis.TalosconfigLasts, Talos, "the talosconfig does not expire within 30 days",
-			"after that talosctl and vipctl are refused", nil, knowsCredentials},
+			"the nodes will reject talosctl and vipctl once the client certificate expires", nil, knowsCredentials},
 
-		{diagnosis.VIPConfigured, VIPs, "every control-plane node has the same VIPs configured",
-			"a node without it never takes the VIP over", nil, nodesReport(itsVIPs)},
-		{diagnosis.VIPSegment, VIPs, "the VIP and every control-plane node share one segment, and it is on that link",
-			"gratuitous ARP does not cross a router: clients lose the VIP when it moves there", nil, ofVIP(nodesReport(itsSubnets))},
-		{diagnosis.VIPLink, VIPs, "the link of the VIP is up on every control-plane node",
-			"a node whose link is down does not campaign for the VIP", nil, ofVIP(knowsSegment)},
-		{diagnosis.VIPCampaigns, VIPs, "every node that has the VIP configured campaigns for it",
-			"a node that does not campaign does not take the VIP over", nil, ofVIP(nodesReport(itsVIPs, itsCampaigns, itsAddresses))},
-		{diagnosis.VIPRelease, VIPs, "no control-plane node runs a Talos release with a known fault of its VIP",
+		{diagnosis.VIPConfigured, VIPs, "every control plane node has the same VIPs configured",
+			"a node without the VIP in its configuration can never take over the VIP", nil, nodesReport(itsVIPs)},
+		{diagnosis.VIPSegment, VIPs, "the VIP is configured on a layer 2 network that all control plane nodes share",
+			"gratuitous ARP does not cross routers, so the VIP becomes unreachable if it moves to another network", nil, ofVIP(nodesReport(itsSubnets))},
+		{diagnosis.VIPLink, VIPs, "the VIP interface is up on every control plane node",
+			"the node cannot join the VIP election while the interface is down", nil, ofVIP(knowsSegment)},
+		{diagnosis.VIPCampaigns, VIPs, "every node with the VIP configured is in the election",
+			"a node that is not in the election cannot take over the VIP", nil, ofVIP(nodesReport(itsVIPs, itsCampaigns, itsAddresses))},
+		{diagnosis.VIPRelease, VIPs, "no control plane node runs a Talos release with a known VIP bug",
 			"a failover may take longer, or the owner may lose its gateway", nil, ofVIP(nodesReport(itsRelease))},
-		{diagnosis.VIPOneOwner, VIPs, "exactly one node has the VIP",
-			"clients reach no node, or any of several", nil, ofVIP(needsNothing)},
-		{diagnosis.VIPSourcesAgree, VIPs, "every other source that could be asked names the same owner",
-			"some clients may be sent elsewhere", nil, ofVIP(knowsSources)},
+		{diagnosis.VIPOneOwner, VIPs, "exactly one node owns the VIP",
+			"clients cannot reach the VIP, or reach an unpredictable node", nil, ofVIP(needsNothing)},
+		{diagnosis.VIPSourcesAgree, VIPs, "all available sources report the same VIP owner",
+			"some clients may connect to the wrong host", nil, ofVIP(knowsSources)},
 		{diagnosis.VIPAnswers, VIPs, "a kube-apiserver responds on the VIP with no sign of failure",
-			"kubectl and everything else that uses the VIP fails", nil, ofVIP(directly(knowsAnswer))},
-		{diagnosis.VIPAnsweredByOwner, VIPs, "the server that answers on the VIP is its owner's",
-			"connections from here end at another machine", nil, ofVIP(directly(knowsCertificate))},
-		{diagnosis.VIPUsed, VIPs, "the cluster's endpoint is the VIP",
-			"while that node is down, its clients cannot reach Kubernetes, wherever the VIP is", nil, ofVIP(knowsUse)},
-		{diagnosis.VIPAgents, VIPs, "an agent works on every control-plane node",
-			"fast failover needs the agent on the node that leads etcd", nil, ofVIP(knowsAgents)},
+			"kubectl and all other clients that use the VIP fail", nil, ofVIP(directly(knowsAnswer))},
+		{diagnosis.VIPAnsweredByOwner, VIPs, "connections to the VIP reach the owner's kube-apiserver",
+			"connections from this machine reach a host other than the VIP owner", nil, ofVIP(directly(knowsCertificate))},
+		{diagnosis.VIPUsed, VIPs, "the cluster endpoint is the VIP",
+			"clients lose the Kubernetes API while the endpoint's node is down, even if the VIP fails over", nil, ofVIP(knowsUse)},
+		{diagnosis.VIPAgents, VIPs, "a working agent runs on every control plane node",
+			"fast failover requires an agent on the etcd leader's node", nil, ofVIP(knowsAgents)},
 
-		{diagnosis.KubeletRuns, Kubernetes, "the kubelet runs on every control-plane node",
-			"a node without a kubelet cannot have the VIP, and Kubernetes calls it not ready", nil, nodesReport(itsKubelet)},
+		{diagnosis.KubeletRuns, Kubernetes, "the kubelet is running on every control plane node",
+			"a node without a kubelet cannot own the VIP, and Kubernetes marks the node NotReady", nil, nodesReport(itsKubelet)},
 		{diagnosis.APIServerReady, Kubernetes, "every control plane node runs a kube-apiserver with no sign of failure",
-			"if the VIP is there or moves there, nothing answers on it, and Talos leaves it there", nil, nodesReport(itsAPIServer)},
-		{diagnosis.CertificateHasVIP, Kubernetes, "the certificate that answers on the VIP covers it",
-			"clients refuse the connection", nil, ofVIP(directly(knowsCertificate))},
+			"the Kubernetes API is down while the node owns the VIP, and Talos does not move the VIP away", nil, nodesReport(itsAPIServer)},
+		{diagnosis.CertificateHasVIP, Kubernetes, "the kube-apiserver certificate is valid for the VIP",
+			"clients reject the certificate and cannot connect", nil, ofVIP(directly(knowsCertificate))},
 		{diagnosis.CertificateLasts, Kubernetes, "no serving certificate expires within a week",
-			"clients will refuse the connection", nil, directly(nodesReport(itsCertificate))},
-		{diagnosis.KubeletNotOnVIP, Kubernetes, "no kubelet uses the VIP as its node's address",
-			"the node loses its address when the VIP moves", nil, ofVIP(nodesReport(itsNodeIPs))},
+			"clients will reject the expired certificate", nil, directly(nodesReport(itsCertificate))},
+		{diagnosis.KubeletNotOnVIP, Kubernetes, "no kubelet uses the VIP as its node IP",
+			"the node loses its node IP when the VIP moves", nil, ofVIP(nodesReport(itsNodeIPs))},
 
-		{diagnosis.EtcdBootstrapped, Etcd, "etcd was bootstrapped",
-			"there is no etcd, no Kubernetes and no VIP yet", nil, nodesReport(itsServices)},
-		{diagnosis.EtcdTakesArguments, Etcd, "etcd takes all of its arguments, and its next release does too",
-			"etcd does not start there", nil, nodesReport(itsEtcdConfig)},
-		{diagnosis.EtcdOldMembers, Etcd, "no node has an old member in etcd",
-			"it still counts as a voter, but cannot vote", nil, ofMembers(needsNothing)},
-		{diagnosis.EtcdLearners, Etcd, "every member of etcd votes",
-			"a learner does not vote", nil, ofMembers(needsNothing)},
-		{diagnosis.EtcdAlarms, Etcd, "etcd has no alarm",
-			"no lease is granted, so the VIP can hardly move", nil, knowsAlarms},
-		{diagnosis.EtcdMembersAgree, Etcd, "every node is a member of etcd, and all list the same members",
-			"a node without a member cannot win the VIP", nil, ofMembers(nodesReport(itsMembers))},
-		{diagnosis.EtcdPlaces, Etcd, "etcd knows every member by an address of its node",
-			"other members may not reach it", nil, ofMembers(nodesReport(itsAddresses))},
-		{diagnosis.EtcdPeers, Etcd, "all members of etcd reach each other",
-			"while one side leads, the other does not follow and does not count", nil, nodesReport(itsPeers)},
-		{diagnosis.EtcdVoters, Etcd, "every voter of etcd is healthy",
-			"etcd can tolerate fewer failures than it should", nil, ofMembers(nodesReport(itsEtcd))},
-		{diagnosis.EtcdOdd, Etcd, "the number of voters is odd",
-			"the last of an even number adds a node that can fail, but no tolerance", nil, ofMembers(needsNothing)},
-		{diagnosis.EtcdQuorum, Etcd, "etcd keeps its majority if any one node fails",
-			"without a majority no node can take the VIP over", nil, ofMembers(knowsMajority)},
-		{diagnosis.EtcdOneLeader, Etcd, "every member follows one leader in one term",
-			"the VIP can move only while a quorum follows one leader", nil, nodesReport(itsEtcd)},
+		{diagnosis.EtcdBootstrapped, Etcd, "etcd is bootstrapped",
+			"Kubernetes and the VIP are unavailable until etcd is bootstrapped", nil, nodesReport(itsServices)},
+		{diagnosis.EtcdTakesArguments, Etcd, "all etcd arguments are valid in the current and the next etcd release",
+			"etcd cannot start on the node", nil, nodesReport(itsEtcdConfig)},
+		{diagnosis.EtcdOldMembers, Etcd, "etcd has no stale members",
+			"a stale member counts toward the quorum size but cannot vote", nil, ofMembers(needsNothing)},
+		{diagnosis.EtcdLearners, Etcd, "every etcd member is a voting member",
+			"a learner does not count toward quorum", nil, ofMembers(needsNothing)},
+		{diagnosis.EtcdAlarms, Etcd, "etcd has no active alarms",
+			"etcd grants no new leases, so the VIP can move only to a node that is already in the election", nil, knowsAlarms},
+		{diagnosis.EtcdMembersAgree, Etcd, "every node is an etcd member and reports the same member list",
+			"a node that is not an etcd member cannot acquire the VIP", nil, ofMembers(nodesReport(itsMembers))},
+		{diagnosis.EtcdPlaces, Etcd, "every etcd peer URL uses an address of the member's node",
+			"the other etcd members may be unable to reach the member", nil, ofMembers(nodesReport(itsAddresses))},
+		{diagnosis.EtcdPeers, Etcd, "all etcd members can reach each other",
+			"a member that cannot reach the leader does not count toward quorum", nil, nodesReport(itsPeers)},
+		{diagnosis.EtcdVoters, Etcd, "every voting etcd member is healthy",
+			"etcd's fault tolerance is reduced", nil, ofMembers(nodesReport(itsEtcd))},
+		{diagnosis.EtcdOdd, Etcd, "etcd has an odd number of voting members",
+			"the extra member is one more node that can fail, and adds no fault tolerance", nil, ofMembers(needsNothing)},
+		{diagnosis.EtcdQuorum, Etcd, "etcd keeps quorum if any one node fails",
+			"the VIP cannot fail over without etcd quorum", nil, ofMembers(knowsMajority)},
+		{diagnosis.EtcdOneLeader, Etcd, "all etcd members report the same leader and Raft term",
+			"the VIP can move only while a quorum of members agrees on the leader", nil, nodesReport(itsEtcd)},
 		{diagnosis.EtcdNotOnVIP, Etcd, "etcd does not advertise the VIP",
-			"members lose each other when the VIP moves", nil, ofVIP(nodesReport(itsAdvertised))},
+			"etcd members lose contact with each other when the VIP moves", nil, ofVIP(nodesReport(itsAdvertised))},
 	}
 }
 
@@ -117,58 +117,58 @@ func (f fact) ofVotersOnly() fact { f.ofVoters = true; return f }
 
 // The facts of a node.
 var (
-	itsAnswer   = factOf("answer", func(n *cluster.Node) cluster.Fact[bool] { return n.Reachable })
-	itsStage    = factOf("stage", func(n *cluster.Node) cluster.Fact[cluster.Stage] { return n.Stage })
-	itsVersion  = factOf("version", func(n *cluster.Node) cluster.Fact[cluster.Version] { return n.Version })
-	itsHostname = factOf("host name", func(n *cluster.Node) cluster.Fact[string] { return n.Hostname })
+	itsAnswer   = factOf("reachability", func(n *cluster.Node) cluster.Fact[bool] { return n.Reachable })
+	itsStage    = factOf("machine stage", func(n *cluster.Node) cluster.Fact[cluster.Stage] { return n.Stage })
+	itsVersion  = factOf("Talos version", func(n *cluster.Node) cluster.Fact[cluster.Version] { return n.Version })
+	itsHostname = factOf("hostname", func(n *cluster.Node) cluster.Fact[string] { return n.Hostname })
 	itsServices = factOf("services", func(n *cluster.Node) cluster.Fact[[]cluster.Service] { return n.Services })
-	itsKubelet  = fact{name: "kubelet", reported: func(n *cluster.Node) (cluster.Reason, string) {
+	itsKubelet  = fact{name: "kubelet status", reported: func(n *cluster.Node) (cluster.Reason, string) {
 		if n.Services.Known() && evidence.Service(n, "kubelet").State == "" {
-			return cluster.Absent, "Talos lists none"
+			return cluster.Absent, "Talos reports no kubelet service"
 		}
 		return n.Services.Reason, n.Services.Why()
 	}}
 	itsSubnets = fact{name: "subnets", reported: func(n *cluster.Node) (cluster.Reason, string) {
 		if evidence.IsInCloud(n) {
-			return cluster.Unsupported, "on " + n.Version.Value.Platform + " the cloud moves the VIP"
+			return cluster.Unsupported, "the " + n.Version.Value.Platform + " cloud API moves the VIP"
 		}
 		return n.Addresses.Reason, n.Addresses.Why()
 	}}
-	itsRelease = fact{name: "release", reported: func(n *cluster.Node) (cluster.Reason, string) {
+	itsRelease = fact{name: "Talos release", reported: func(n *cluster.Node) (cluster.Reason, string) {
 		if _, ok := evidence.ParseRelease(n.Version.Value.Tag); n.Version.Known() && !ok {
-			return cluster.Failed, n.Version.Value.Tag + " is not a release of Talos"
+			return cluster.Failed, n.Version.Value.Tag + " is not a recognized Talos release"
 		}
 		return n.Version.Reason, n.Version.Why()
 	}}
-	itsTimeServer = fact{name: "time", reported: func(n *cluster.Node) (cluster.Reason, string) {
+	itsTimeServer = fact{name: "time sync status", reported: func(n *cluster.Node) (cluster.Reason, string) {
 		if !evidence.Silent(n) && n.Clock.Reason != cluster.NotAsked { // that none answers is a trouble of its own
 			return cluster.Known, ""
 		}
 		return n.Clock.Reason, n.Clock.Why()
 	}}
 	itsAddresses  = factOf("addresses", func(n *cluster.Node) cluster.Fact[[]cluster.Address] { return n.Addresses })
-	itsLinks      = factOf("links", func(n *cluster.Node) cluster.Fact[[]cluster.Link] { return n.Links })
-	itsCampaigns  = factOf("campaigns", func(n *cluster.Node) cluster.Fact[[]string] { return n.Campaigns })
-	itsMembers    = factOf("members of etcd", func(n *cluster.Node) cluster.Fact[[]cluster.Member] { return n.Members }).ofVotersOnly()
-	itsEtcd       = factOf("status of etcd", (*cluster.Node).LatestEtcd).ofVotersOnly()
-	itsPeers      = factOf("connections of etcd", func(n *cluster.Node) cluster.Fact[[]cluster.Connection] { return n.Peers })
-	itsEtcdConfig = factOf("configuration of etcd", func(n *cluster.Node) cluster.Fact[cluster.EtcdConfig] { return n.EtcdConfig })
+	itsLinks      = factOf("interfaces", func(n *cluster.Node) cluster.Fact[[]cluster.Link] { return n.Links })
+	itsCampaigns  = factOf("VIP election status", func(n *cluster.Node) cluster.Fact[[]string] { return n.Campaigns })
+	itsMembers    = factOf("etcd member list", func(n *cluster.Node) cluster.Fact[[]cluster.Member] { return n.Members }).ofVotersOnly()
+	itsEtcd       = factOf("etcd status", (*cluster.Node).LatestEtcd).ofVotersOnly()
+	itsPeers      = factOf("etcd peer connections", func(n *cluster.Node) cluster.Fact[[]cluster.Connection] { return n.Peers })
+	itsEtcdConfig = factOf("etcd configuration", func(n *cluster.Node) cluster.Fact[cluster.EtcdConfig] { return n.EtcdConfig })
 	itsVIPs       = factOf("configured VIPs", func(n *cluster.Node) cluster.Fact[[]netip.Addr] { return n.VIPs })
-	itsNodeIPs    = factOf("kubelet's addresses", func(n *cluster.Node) cluster.Fact[[]netip.Addr] { return n.NodeIPs })
-	itsAdvertised = factOf("advertised addresses", func(n *cluster.Node) cluster.Fact[[]netip.Addr] { return n.Advertise })
-	itsAPIServer  = fact{name: "kube-apiserver's pod", reported: func(n *cluster.Node) (cluster.Reason, string) {
+	itsNodeIPs    = factOf("kubelet node IPs", func(n *cluster.Node) cluster.Fact[[]netip.Addr] { return n.NodeIPs })
+	itsAdvertised = factOf("advertised etcd addresses", func(n *cluster.Node) cluster.Fact[[]netip.Addr] { return n.Advertise })
+	itsAPIServer  = fact{name: "kube-apiserver pod status", reported: func(n *cluster.Node) (cluster.Reason, string) {
 		if server := n.APIServer.Value; server.Status == 200 || !evidence.Serves(server.Status) && server.Answered || n.StaticPod.Reason == cluster.Absent {
 			return cluster.Known, ""
 		}
 		return n.StaticPod.Reason, n.StaticPod.Why()
 	}}
-	itsAgent       = factOf("agent", func(n *cluster.Node) cluster.Fact[bool] { return n.Agent })
+	itsAgent       = factOf("agent status", func(n *cluster.Node) cluster.Fact[bool] { return n.Agent })
 	itsCertificate = fact{name: "serving certificate", reported: func(n *cluster.Node) (cluster.Reason, string) {
 		switch {
 		case evidence.IsClosed(n.APIServer, n.Reachable.Known()):
-			return cluster.Unsupported, "its port accepts no connections from here"
+			return cluster.Unsupported, "the kube-apiserver port is unreachable from this machine"
 		case n.APIServer.Known() && n.APIServer.Value.Certificate.Fingerprint == "":
-			return cluster.Absent, "none was presented"
+			return cluster.Absent, "the kube-apiserver presented no certificate"
 		}
 		return n.APIServer.Reason, n.APIServer.Why()
 	}}

@@ -281,7 +281,7 @@ func Choose(c Choice) ([]Check, error) {
 		return !wanted || slices.Contains(skip, check.ID)
 	})
 	if len(chosen) == 0 {
-		return nil, fmt.Errorf("no check is left of %d", len(All()))
+		return nil, fmt.Errorf("the selection excludes all %d checks", len(All()))
 	}
 	return chosen, nil
 }

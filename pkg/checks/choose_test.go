@@ -34,7 +34,7 @@ func TestChoose(t *testing.T) {
 		{"an unknown check", Choice{Only: []string{"vip-oner"}}, `unknown check "vip-oner"`},
 		{"an unknown check to skip", Choice{Skip: []string{"x"}}, `unknown check "x"`},
 		{"an unknown category", Choice{Categories: []string{"dns"}}, `unknown category "dns"`},
-		{"nothing left", Choice{Only: []string{"vip-answers"}, Skip: []string{"vip-answers"}}, fmt.Sprintf("no check is left of %d", len(All()))},
+		{"nothing left", Choice{Only: []string{"vip-answers"}, Skip: []string{"vip-answers"}}, fmt.Sprintf("the selection excludes all %d checks", len(All()))},
 	} {
 		list, err := Choose(tt.choice)
 		got := ids(list)

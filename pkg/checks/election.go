@@ -146,18 +146,18 @@ func (e *Election) predict(a *Assessment, next int, timing vip.Timing) {
 	note := func(format string, args ...any) { e.Notes = append(e.Notes, fmt.Sprintf(format, args...)) }
 	switch {
 	case next < 0:
-		note("no candidate waits behind %s: if it crashes, the VIP is gone until there is one", owner.Hostname)
+		note("%s is the only candidate, so a crash would leave the VIP down until another node joins the election", owner.Hostname)
 		return
 	case owner.Ghost:
-		note("the first key is a ghost: %s takes the VIP when the leases ahead of it have run out", e.Candidates[next].Hostname)
+		note("the first election key is stale, so %s will acquire the VIP only after the earlier leases expire", e.Candidates[next].Hostname)
 		return
 	case a.diagnosis.Etcd.Without(owner.Node) == quorum.Lost:
-		note("etcd has no majority without %s: if it crashes, the VIP is gone until there is one again", owner.Hostname)
+		note("if %s crashes, etcd loses quorum and the VIP stays down until quorum is restored", owner.Hostname)
 		return
 	}
 	for _, c := range []Candidate{owner, e.Candidates[next]} {
 		if n := a.Snapshot.Node(c.Node); n != nil && !n.Reachable.Known() {
-			note("%s does not answer: if it is gone already, its lease is running out", c.Hostname)
+			note("%s is unreachable, so its lease may already be expiring", c.Hostname)
 		}
 	}
 	ahead := e.Candidates[1:next]
@@ -170,7 +170,7 @@ func (e *Election) predict(a *Assessment, next int, timing vip.Timing) {
 		e.Predicted.OwnerIsEtcdLeader = new(leads == vip.OwnerLeads)
 	}
 	if leads != vip.OwnerFollows && len(e.Candidates) > next+1 {
-		note("if %s leads etcd, a node other than %s may take the VIP: candidates can lose their places while a new leader is elected", owner.Hostname, e.Candidates[next].Hostname)
+		note("if %s is the etcd leader, a node other than %s may acquire the VIP, because a leader election can reorder the candidates", owner.Hostname, e.Candidates[next].Hostname)
 	}
 }
 

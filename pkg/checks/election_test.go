@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/vipctl/vipctl/internal/golden"
 	"github.com/vipctl/vipctl/internal/snap"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
@@ -21,7 +22,7 @@ func TestCandidates(t *testing.T) {
 		want string
 	}{
 		{"three nodes", snap.Healthy(3, queue), "cp-1 owner, cp-2 next, cp-3 waiting"},
-		{"a host that is no node", snap.Healthy(3, snap.Elects(9, "cp-1", "old", "cp-2")), "cp-1 owner, ? waiting (old is not a control-plane node), cp-2 next"},
+		{"a host that is no node", snap.Healthy(3, snap.Elects(9, "cp-1", "old", "cp-2")), "cp-1 owner, ? waiting (old is not a control plane node), cp-2 next"},
 		{"the newest answer counts", snap.Healthy(3, snap.Elects(8, "cp-2"), snap.Elects(9, "cp-1")), "cp-1 owner"},
 		{"no candidates", snap.Healthy(3, snap.Elects(9)), ""},
 	} {
@@ -81,36 +82,33 @@ func TestPredictedCrash(t *testing.T) {
 	leads := func(i int) snap.Change {
 		return snap.All(func(n int) snap.Change { return snap.Follows(n, snap.MemberID(i)) })
 	}
-	const (
-		ofLeader   = "if cp-1 leads etcd, a node other than cp-2 may take the VIP: candidates can lose their places while a new leader is elected"
-		noMajority = "etcd has no majority without cp-1: if it crashes, the VIP is gone until there is one again"
-	)
+	var messages strings.Builder
 	for _, tt := range []struct {
 		name, want string
 		s          *cluster.Snapshot
-		notes      string
+		notes      int
 	}{
-		{"the owner follows", "41-42.5s, leads false", snap.Healthy(3, queue, leads(2)), ""},
-		{"the owner leads etcd", "61.8-65.5s, leads true", snap.Healthy(3, queue), ofLeader},
-		{"the owner leads etcd, and one other waits", "61.8-65.5s, leads true", snap.Healthy(3, snap.Elects(9, "cp-1", "cp-2")), ""},
-		{"the leader is unknown", "41-65.5s", snap.Healthy(3, queue, snap.Follows(3, "a3")), ofLeader},
-		{"a ghost key ahead of the next", "55-56.5s, leads false", snap.Healthy(3, snap.Elects(9, "cp-1", "old", "cp-2"), snap.Candidate(2, left(55)), leads(2)), ""},
+		{"the owner follows", "41-42.5s, leads false", snap.Healthy(3, queue, leads(2)), 0},
+		{"the owner leads etcd", "61.8-65.5s, leads true", snap.Healthy(3, queue), 1},
+		{"the owner leads etcd, and one other waits", "61.8-65.5s, leads true", snap.Healthy(3, snap.Elects(9, "cp-1", "cp-2")), 0},
+		{"the leader is unknown", "41-65.5s", snap.Healthy(3, queue, snap.Follows(3, "a3")), 1},
+		{"a ghost key ahead of the next", "55-56.5s, leads false", snap.Healthy(3, snap.Elects(9, "cp-1", "old", "cp-2"), snap.Candidate(2, left(55)), leads(2)), 0},
 		{"a ghost key of which nothing is known", "60-61.5s, leads false", snap.Healthy(3, snap.Elects(9, "cp-1", "old", "cp-2"), leads(2),
-			snap.Candidate(2, func(c *cluster.Candidate) { c.Remaining = snap.Missing[float64](cluster.Silent) })), ""},
+			snap.Candidate(2, func(c *cluster.Candidate) { c.Remaining = snap.Missing[float64](cluster.Silent) })), 0},
 		{"what is left of the lease is not known", "39.5-60.5s, leads false", snap.Healthy(3, queue, leads(2),
-			snap.Candidate(1, func(c *cluster.Candidate) { c.Remaining = snap.Missing[float64](cluster.Silent) })), ""},
+			snap.Candidate(1, func(c *cluster.Candidate) { c.Remaining = snap.Missing[float64](cluster.Silent) })), 0},
 		{"the same with a lease that was given by hand", "2.833-5.5s, leads false", snap.Healthy(3, queue, leads(2), func(s *cluster.Snapshot) { s.LeaseTTL = 5 },
-			snap.Candidate(1, func(c *cluster.Candidate) { c.TTL = snap.Missing[float64](cluster.Silent) })), ""},
-		{"no candidate waits", "", snap.Healthy(3, snap.Elects(9, "cp-1")), "no candidate waits behind cp-1: if it crashes, the VIP is gone until there is one"},
-		{"the first key is a ghost", "", snap.Healthy(3, snap.Elects(9, "old", "cp-2")), "the first key is a ghost: cp-2 takes the VIP when the leases ahead of it have run out"},
-		{"two voters", "", snap.Healthy(2, snap.Elects(9, "cp-1", "cp-2")), noMajority},
-		{"the next one is silent, and may run", "41-42.5s, leads false", snap.Healthy(3, snap.Elects(9, "cp-1", "cp-3"), leads(2), snap.Down(3, cluster.NoConnection)), "cp-3 does not answer: if it is gone already, its lease is running out"},
-		{"the next one is off", "", snap.Healthy(3, snap.Elects(9, "cp-1", "cp-3"), leads(2), snap.Off(3)), noMajority},
+			snap.Candidate(1, func(c *cluster.Candidate) { c.TTL = snap.Missing[float64](cluster.Silent) })), 0},
+		{"no candidate waits", "", snap.Healthy(3, snap.Elects(9, "cp-1")), 1},
+		{"the first key is a ghost", "", snap.Healthy(3, snap.Elects(9, "old", "cp-2")), 1},
+		{"two voters", "", snap.Healthy(2, snap.Elects(9, "cp-1", "cp-2")), 1},
+		{"the next one is silent, and may run", "41-42.5s, leads false", snap.Healthy(3, snap.Elects(9, "cp-1", "cp-3"), leads(2), snap.Down(3, cluster.NoConnection)), 1},
+		{"the next one is off", "", snap.Healthy(3, snap.Elects(9, "cp-1", "cp-3"), leads(2), snap.Off(3)), 1},
 	} {
 		e := Assess(tt.s).VIPs[0].Election
 		got := ""
 		if p := e.Predicted; p != nil {
-			got = fmt.Sprintf("%.4g - %.4g s", p.Now.LowerSeconds, p.Now.UpperSeconds)
+			got = fmt.Sprintf("%.4g-%.4gs", p.Now.LowerSeconds, p.Now.UpperSeconds)
 			if p.OwnerIsEtcdLeader != nil {
 				got += fmt.Sprint(", leads ", *p.OwnerIsEtcdLeader)
 			}
@@ -118,8 +116,12 @@ func TestPredictedCrash(t *testing.T) {
 				t.Errorf("%s: as a follower %+v, as a leader %+v; want the leader's longer", tt.name, p.Follower, p.Leader)
 			}
 		}
-		if got != tt.want || strings.Join(e.Notes, "; ") != tt.notes {
-			t.Errorf("%s: predicted %q with notes %q; want %q with %q", tt.name, got, e.Notes, tt.want, tt.notes)
+		for _, note := range e.Notes {
+			fmt.Fprintf(&messages, "%s\n  %s\n", tt.name, note)
+		}
+		if got != tt.want || len(e.Notes) != tt.notes {
+			t.Errorf("%s: predicted %q with notes %q; want %q with %d notes", tt.name, got, e.Notes, tt.want, tt.notes)
 		}
 	}
+	golden.Compare(t, "testdata/election-notes.txt", messages.String())
 }

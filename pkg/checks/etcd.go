@@ -47,7 +47,7 @@ func newEtcd(a *Assessment) *EtcdState {
 	for _, n := range a.Snapshot.Each() {
 		view := EtcdView{Node: n.Name, Members: []string{}, Error: n.Members.Why()}
 		if evidence.Silent(n) {
-			view.Error = "does not respond"
+			view.Error = "unreachable"
 		}
 		for _, m := range n.Members.Value {
 			view.Members = append(view.Members, m.ID)
@@ -110,9 +110,9 @@ func (a *Assessment) newMember(m *evidence.Member) EtcdMember {
 	switch member.Error = a.diagnosis.WhyIll(m); {
 	case member.Error != "":
 	case m.State == evidence.Unknown && evidence.Silent(m.Node):
-		member.Error = "its node does not respond"
+		member.Error = "node is unreachable"
 	case m.State == evidence.Unknown:
-		member.Error = "its status is unknown: " + m.Detail
+		member.Error = "status unknown: " + m.Detail
 	}
 	return member
 }
@@ -161,10 +161,10 @@ func (a *Assessment) etcdNotes(e *EtcdState) []EtcdNote { //nolint:gocyclo // a 
 		return "talosctl -n "
 	}
 
-	note(!a.diagnosis.Nodes.WasEtcdAsked(), "notAsked", "vipctl etcd --save FILE keeps what it needs",
-		"no node was asked for its etcd: this snapshot answers another question, such as that of vipctl owner")
-	quietly(e.Voters > 0 && e.Voters%2 == 0, "evenVoters", "use three or five control-plane nodes",
-		"%d voters tolerate no more failures than %d", e.Voters, e.Voters-1)
+	note(!a.diagnosis.Nodes.WasEtcdAsked(), "notAsked", "save a snapshot that includes etcd with vipctl etcd --save FILE",
+		"the snapshot has no etcd data because it was saved by another command, such as vipctl owner")
+	quietly(e.Voters > 0 && e.Voters%2 == 0, "evenVoters", "use three or five control plane nodes",
+		"%d voting members have the same fault tolerance as %d", e.Voters, e.Voters-1)
 	versions, talos := []string{}, []string{}
 	for _, m := range e.Members {
 		if m.Version != "" {
@@ -175,16 +175,16 @@ func (a *Assessment) etcdNotes(e *EtcdState) []EtcdNote { //nolint:gocyclo // a 
 		}
 		n := a.Snapshot.Node(m.Node)
 		note(m.Fragmentation > fragmented && m.DBInUse > leastInUse, "fragmentation", on(m.Node)+" etcd defrag",
-			"%.0f %% of the database of %s (%d MiB) is free", 100*m.Fragmentation, m.Label(), m.DBSize>>20)
+			"%.0f%% of the etcd database on %s (%d MiB) is unused space", 100*m.Fragmentation, m.Label(), m.DBSize>>20)
 		quietly(n != nil && a.diagnosis.Nodes.IsNearlyFull(n), "databaseSize", on(m.Node)+" etcd defrag",
-			"the database of %s has %d MiB, and is near its quota", m.Label(), m.DBSize>>20)
+			"the etcd database on %s (%d MiB) is close to its quota", m.Label(), m.DBSize>>20)
 	}
-	note(len(versions) > 1, "etcdVersions", "finish the upgrade of Talos", "the members run %d versions of etcd", len(versions))
-	quietly(len(talos) > 1, "talosVersions", "", "versions of Talos differ: %s", strings.Join(talos, ", "))
+	note(len(versions) > 1, "etcdVersions", "finish the Talos upgrade", "the members run %d different etcd versions", len(versions))
+	quietly(len(talos) > 1, "talosVersions", "", "the nodes run different Talos versions: %s", strings.Join(talos, ", "))
 	for _, v := range a.VIPs {
 		leads := a.diagnosis.Etcd.Leadership(v.Owner) == vip.OwnerLeads && a.diagnosis.Etcd.Without(v.Owner) == quorum.Won
 		note(leads && !a.Timing().Agents, "leaderOwnsVIP", on(v.Owner)+" etcd forfeit-leadership",
-			"%s leads etcd and owns %s: a crash takes %s instead of %s",
+			"%s is the etcd leader and owns %s, so failover after a crash takes %s instead of %s",
 			v.Owner, v.Addr, span(a.Timing().Crash(vip.OwnerLeads)), span(a.Timing().Crash(vip.OwnerFollows)))
 	}
 	for _, o := range e.Outsiders {
@@ -193,21 +193,21 @@ func (a *Assessment) etcdNotes(e *EtcdState) []EtcdNote { //nolint:gocyclo // a 
 	silent, said, listed := a.diagnosis.Nodes.NamesOf(evidence.Silent), false, false
 	for _, n := range a.Snapshot.Each() {
 		said, listed = said || n.LatestEtcd().Known(), listed || n.Alarms.Known()
-		quietly(n.ViaReason != "" && !a.Snapshot.Forwarded, "readVia", "", "%s was read through %s: %s", n.Name, n.Via, n.ViaReason)
+		quietly(n.ViaReason != "" && !a.Snapshot.Forwarded, "readVia", "", "%s was queried through %s because the direct connection failed: %s", n.Name, n.Via, n.ViaReason)
 	}
 	quietly(e.Voters == 0 && len(silent) > 0, "silentNodes", "",
-		"without %s no majority is seen, and whether there is one on their side is unknown", strings.Join(silent, ", "))
-	note(a.diagnosis.Nodes.HidesAlarms(), "alarmsNotListed", "use a talosconfig with that role", "%s", alarmsHidden)
-	quietly(said && !listed, "alarmsNotListed", "", "no node listed etcd's alarms: what is known of them rests on each member's own status")
+		"the reachable nodes have no quorum, but the unreachable nodes (%s) may have quorum", strings.Join(silent, ", "))
+	note(a.diagnosis.Nodes.HidesAlarms(), "alarmsNotListed", "use a talosconfig with the os:operator role", "%s", alarmsHidden)
+	quietly(said && !listed, "alarmsNotListed", "", "no node returned the etcd alarm list, so only alarms in each member's own status are shown")
 	if a.diagnosis.Etcd.Raft != nil {
 		for _, name := range a.diagnosis.Etcd.Raft.Late {
-			quietly(true, "behind", "", "the log of %s is advancing, but behind the others'", name)
+			quietly(true, "behind", "", "the Raft log on %s is advancing but lags behind the other members", name)
 		}
 	}
 	return notes
 }
 
-// span writes a prediction as "61 - 64 s".
+// span writes a prediction as "61-64s".
 func span(p vip.Prediction) string { return text.Range(p.Lower, p.Upper) }
 
 // Survives says whether etcd keeps its quorum without the members of those nodes,
@@ -281,7 +281,7 @@ func (a *Assessment) nodeOrMember(asked string) (string, error) {
 		}
 	}
 	if found == "" || asked == "" {
-		return "", &UnknownNameError{"node or member of etcd", asked, known}
+		return "", &UnknownNameError{"node or etcd member", asked, known}
 	}
 	return found, nil
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/vipctl/vipctl/internal/golden"
 	"github.com/vipctl/vipctl/internal/snap"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
@@ -17,98 +18,100 @@ func TestEtcd(t *testing.T) {
 		})
 	}
 	twoSamples := snap.All(func(i int) snap.Change { return snap.Later(i, snap.Grows(40)) })
+	var messages strings.Builder
 	for _, tt := range []struct {
-		name    string
-		s       *cluster.Snapshot
-		want    string // verdict, healthy of voters, quorum, tolerance, leader
-		reasons string
+		name string
+		s    *cluster.Snapshot
+		want string // verdict, healthy of voters, quorum, tolerance, leader
 	}{
-		{"three healthy", snap.Healthy(3), "healthy 3/3 2 1 cp-1", ""},
-		{"five healthy", snap.Healthy(5), "healthy 5/5 3 2 cp-1", ""},
-		{"one of one", snap.Healthy(1), "healthy 1/1 1 0 cp-1", ""},
-		{"one without a leader", snap.Healthy(3, snap.Follows(3, "")), "degraded 2/3 2 0 cp-1", "etcd on cp-3 has no leader"},
-		{"one is off", snap.Healthy(3, snap.Off(3)), "degraded 2/3 2 0 cp-1", "cp-3: its node does not respond"},
-		{"the first is off", snap.Healthy(3, snap.Off(1)), "degraded 2/3 2 0 cp-1", "cp-1: its node does not respond"},
-		{"two are off, and may have a quorum with the third", snap.Healthy(3, snap.Off(2), snap.Off(3)), "unknown 1/3 2 0 cp-1", "cp-2: its node does not respond; cp-3: its node does not respond"},
-		{"two without a leader", snap.Healthy(3, snap.Follows(2, ""), snap.Follows(3, "")), "noQuorum 1/3 2 0 cp-1", "etcd on cp-2 and cp-3 have no leader"},
-		{"two do not run", snap.Healthy(3, snap.EtcdStopped(2), snap.EtcdStopped(3)), "noQuorum 1/3 2 0 cp-1", "etcd is not running on cp-2 and cp-3: Waiting"},
-		{"two leaders", snap.Healthy(3, snap.Follows(3, "a3")), "degraded 3/3 2 0 ", "the members of etcd do not agree on a leader: cp-1 and cp-2 follow cp-1 in term 3; cp-3 follows cp-3 in term 3"},
-		{"Talos finds one not healthy, which says that it is", snap.Healthy(3, health(3, false, true)), "healthy 3/3 2 1 cp-1", ""},
-		{"Talos finds one not healthy, and it says nothing", snap.Healthy(3, health(3, false, true), snap.Node(3, func(n *cluster.Node) { n.Etcd = snap.Missing[cluster.EtcdStatus](cluster.Refused) })), "degraded 2/3 2 0 cp-1", "etcd on cp-3 is running, but not healthy"},
-		{"Talos has not found one healthy yet, which follows the leader", snap.Healthy(3, health(3, false, true)), "healthy 3/3 2 1 cp-1", ""},
-		{"nor two", snap.Healthy(3, health(2, false, true), health(3, false, true)), "healthy 3/3 2 1 cp-1", ""},
-		{"Talos finds one not healthy, which does not tell", snap.Healthy(3, health(3, false, true), snap.Node(3, func(n *cluster.Node) { n.Etcd = snap.Missing[cluster.EtcdStatus](cluster.Silent) })), "degraded 2/3 2 0 cp-1", "etcd on cp-3 is running, but not healthy"},
+		{"three healthy", snap.Healthy(3), "healthy 3/3 2 1 cp-1"},
+		{"five healthy", snap.Healthy(5), "healthy 5/5 3 2 cp-1"},
+		{"one of one", snap.Healthy(1), "healthy 1/1 1 0 cp-1"},
+		{"one without a leader", snap.Healthy(3, snap.Follows(3, "")), "degraded 2/3 2 0 cp-1"},
+		{"one is off", snap.Healthy(3, snap.Off(3)), "degraded 2/3 2 0 cp-1"},
+		{"the first is off", snap.Healthy(3, snap.Off(1)), "degraded 2/3 2 0 cp-1"},
+		{"two are off, and may have a quorum with the third", snap.Healthy(3, snap.Off(2), snap.Off(3)), "unknown 1/3 2 0 cp-1"},
+		{"two without a leader", snap.Healthy(3, snap.Follows(2, ""), snap.Follows(3, "")), "noQuorum 1/3 2 0 cp-1"},
+		{"two do not run", snap.Healthy(3, snap.EtcdStopped(2), snap.EtcdStopped(3)), "noQuorum 1/3 2 0 cp-1"},
+		{"two leaders", snap.Healthy(3, snap.Follows(3, "a3")), "degraded 3/3 2 0 "},
+		{"Talos finds one not healthy, which says that it is", snap.Healthy(3, health(3, false, true)), "healthy 3/3 2 1 cp-1"},
+		{"Talos finds one not healthy, and it says nothing", snap.Healthy(3, health(3, false, true), snap.Node(3, func(n *cluster.Node) { n.Etcd = snap.Missing[cluster.EtcdStatus](cluster.Refused) })), "degraded 2/3 2 0 cp-1"},
+		{"Talos has not found one healthy yet, which follows the leader", snap.Healthy(3, health(3, false, true)), "healthy 3/3 2 1 cp-1"},
+		{"nor two", snap.Healthy(3, health(2, false, true), health(3, false, true)), "healthy 3/3 2 1 cp-1"},
+		{"Talos finds one not healthy, which does not tell", snap.Healthy(3, health(3, false, true), snap.Node(3, func(n *cluster.Node) { n.Etcd = snap.Missing[cluster.EtcdStatus](cluster.Silent) })), "degraded 2/3 2 0 cp-1"},
 		{"Talos's stage is older than the member's answer", snap.Healthy(3, snap.Node(3, func(n *cluster.Node) {
 			n.Services, n.Stage.Value.Unmet = cluster.Fact[[]cluster.Service]{}, []string{"services: etcd not running"}
-		})), "healthy 3/3 2 1 cp-1", ""},
-		{"Talos has not looked yet", snap.Healthy(3, health(3, false, false)), "healthy 3/3 2 1 cp-1", ""},
-		{"one does not tell", snap.Healthy(3, snap.Node(3, func(n *cluster.Node) { n.Etcd = snap.Missing[cluster.EtcdStatus](cluster.Silent) })), "degraded 2/3 2 0 cp-1", "cp-3: its status is unknown: because of silent"},
-		{"one reports errors", snap.Healthy(3, snap.Etcd(3, func(e *cluster.EtcdStatus) { e.Errors = []string{"a", "b"} })), "degraded 2/3 2 0 cp-1", "etcd on cp-3 reports an error: a, b"},
-		{"one is late in applying", snap.Healthy(3, snap.Etcd(3, func(e *cluster.EtcdStatus) { e.Index = 5901 })), "degraded 2/3 2 0 cp-1", "etcd on cp-3 applies its log too late, and refuses requests"},
-		{"one is a little late", snap.Healthy(3, snap.Etcd(3, func(e *cluster.EtcdStatus) { e.Index = 5900 })), "healthy 3/3 2 1 cp-1", ""},
-		{"a learner", snap.Healthy(4, snap.AllList(snap.LastLearns)), "degraded 3/3 2 1 cp-1", "cp-4 is a learner, which does not vote yet"},
-		{"a member that never started", snap.Healthy(3, snap.AllList(func(l []cluster.Member) []cluster.Member { return append(l, cluster.Member{ID: "f9", Learner: true}) })), "degraded 3/3 2 1 cp-1", "member f9 was added to etcd but never started"},
-		{"a member without a node", snap.Healthy(3, func(s *cluster.Snapshot) { s.Nodes = s.Nodes[:2] }), "degraded 2/3 2 0 cp-1", "no control-plane node is known to run cp-3, a member of etcd"},
-		{"an alarm", snap.Healthy(3, snap.Alarm("a2", "CORRUPT"), snap.Etcd(2, func(e *cluster.EtcdStatus) { e.Alarms = []cluster.Alarm{{MemberID: "a2", Alarm: "CORRUPT"}} })), "degraded 3/3 2 1 cp-1", "etcd has the alarm CORRUPT of cp-2"},
+		})), "healthy 3/3 2 1 cp-1"},
+		{"Talos has not looked yet", snap.Healthy(3, health(3, false, false)), "healthy 3/3 2 1 cp-1"},
+		{"one does not tell", snap.Healthy(3, snap.Node(3, func(n *cluster.Node) { n.Etcd = snap.Missing[cluster.EtcdStatus](cluster.Silent) })), "degraded 2/3 2 0 cp-1"},
+		{"one reports errors", snap.Healthy(3, snap.Etcd(3, func(e *cluster.EtcdStatus) { e.Errors = []string{"a", "b"} })), "degraded 2/3 2 0 cp-1"},
+		{"one is late in applying", snap.Healthy(3, snap.Etcd(3, func(e *cluster.EtcdStatus) { e.Index = 5901 })), "degraded 2/3 2 0 cp-1"},
+		{"one is a little late", snap.Healthy(3, snap.Etcd(3, func(e *cluster.EtcdStatus) { e.Index = 5900 })), "healthy 3/3 2 1 cp-1"},
+		{"a learner", snap.Healthy(4, snap.AllList(snap.LastLearns)), "degraded 3/3 2 1 cp-1"},
+		{"a member that never started", snap.Healthy(3, snap.AllList(func(l []cluster.Member) []cluster.Member { return append(l, cluster.Member{ID: "f9", Learner: true}) })), "degraded 3/3 2 1 cp-1"},
+		{"a member without a node", snap.Healthy(3, func(s *cluster.Snapshot) { s.Nodes = s.Nodes[:2] }), "degraded 2/3 2 0 cp-1"},
+		{"an alarm", snap.Healthy(3, snap.Alarm("a2", "CORRUPT"), snap.Etcd(2, func(e *cluster.EtcdStatus) { e.Alarms = []cluster.Alarm{{MemberID: "a2", Alarm: "CORRUPT"}} })), "degraded 3/3 2 1 cp-1"},
 		{"a URL has the VIP", snap.Healthy(3, snap.AllList(func(l []cluster.Member) []cluster.Member {
 			l[1].PeerURLs = []string{"https://192.0.2.50:2380"}
 			return l
-		})), "degraded 3/3 2 1 cp-1", "etcd on cp-2 advertises the VIP, 192.0.2.50"},
+		})), "degraded 3/3 2 1 cp-1"},
 
 		// Our role may not read the members' status.
-		{"each lists the members", snap.Healthy(3, snap.All(snap.Hidden)), "healthy 3/3 2 1 ", ""},
-		{"one lists none", snap.Healthy(3, snap.All(snap.Hidden), snap.Node(3, func(n *cluster.Node) { n.Members = snap.Missing[[]cluster.Member](cluster.Silent) })), "degraded 2/3 2 0 ", "cp-3: its status is unknown: because of unauthorized"},
-		{"and Talos finds it not healthy", snap.Healthy(3, snap.All(snap.Hidden), health(3, false, true), snap.Node(3, func(n *cluster.Node) { n.Members = snap.Missing[[]cluster.Member](cluster.Silent) })), "degraded 2/3 2 0 ", "etcd on cp-3 is running, but not healthy"},
-		{"one does not run", snap.Healthy(3, snap.EtcdStopped(3), snap.All(snap.Hidden)), "degraded 2/3 2 0 ", "etcd is not running on cp-3: Waiting"},
-		{"one has a cluster of its own", snap.Healthy(3, snap.OfItsOwn(3), snap.All(snap.Hidden)), "degraded 2/3 2 0 ", "cp-3: its status is unknown: because of unauthorized; the nodes do not list the same members of etcd: " +
-			"cp-1: listed by cp-1 and cp-2, not by cp-3; the nodes do not list the same members of etcd: cp-2: listed by cp-1 and cp-2, not by cp-3; the nodes do not list the same members of etcd: cp-3: listed by cp-1 and cp-2, not by cp-3; the nodes do not list the same members of etcd: cp-3: listed by cp-3, not by cp-1 and cp-2"},
-		{"one was replaced, and its old member is listed", snap.Healthy(3, snap.OldMember("192.0.2.33"), snap.All(snap.Hidden)), "unknown 2/4 3 0 ", "cp-3: its status is unknown: because of unauthorized"},
+		{"each lists the members", snap.Healthy(3, snap.All(snap.Hidden)), "healthy 3/3 2 1 "},
+		{"one lists none", snap.Healthy(3, snap.All(snap.Hidden), snap.Node(3, func(n *cluster.Node) { n.Members = snap.Missing[[]cluster.Member](cluster.Silent) })), "degraded 2/3 2 0 "},
+		{"and Talos finds it not healthy", snap.Healthy(3, snap.All(snap.Hidden), health(3, false, true), snap.Node(3, func(n *cluster.Node) { n.Members = snap.Missing[[]cluster.Member](cluster.Silent) })), "degraded 2/3 2 0 "},
+		{"one does not run", snap.Healthy(3, snap.EtcdStopped(3), snap.All(snap.Hidden)), "degraded 2/3 2 0 "},
+		{"one has a cluster of its own", snap.Healthy(3, snap.OfItsOwn(3), snap.All(snap.Hidden)), "degraded 2/3 2 0 "},
+		{"one was replaced, and its old member is listed", snap.Healthy(3, snap.OldMember("192.0.2.33"), snap.All(snap.Hidden)), "unknown 2/4 3 0 "},
 
 		// No node lists the members.
-		{"no member has a leader", snap.Healthy(3, snap.All(snap.Leaderless), snap.Discovers(3)), "noQuorum 0/0 0 0 ", "etcd on cp-1, cp-2 and cp-3 have no leader"},
-		{"one is off, and the others follow no leader", snap.Healthy(3, snap.All(snap.Leaderless), snap.Off(3), snap.Discovers(3)), "noQuorum 0/0 0 0 ", "etcd on cp-1 and cp-2 have no leader"},
-		{"none runs", snap.Healthy(2, snap.All(snap.EtcdStopped), snap.Discovers(2)), "noQuorum 0/0 0 0 ", "etcd is not running on cp-1 and cp-2: Waiting"},
-		{"none runs, and there may be other nodes", snap.Healthy(1, snap.EtcdStopped(1), snap.Discovers(1)), "unknown 0/0 0 0 ", "etcd is not running on cp-1: Waiting"},
-		{"there are no nodes", &cluster.Snapshot{}, "unknown 0/0 0 0 ", ""},
+		{"no member has a leader", snap.Healthy(3, snap.All(snap.Leaderless), snap.Discovers(3)), "noQuorum 0/0 0 0 "},
+		{"one is off, and the others follow no leader", snap.Healthy(3, snap.All(snap.Leaderless), snap.Off(3), snap.Discovers(3)), "noQuorum 0/0 0 0 "},
+		{"none runs", snap.Healthy(2, snap.All(snap.EtcdStopped), snap.Discovers(2)), "noQuorum 0/0 0 0 "},
+		{"none runs, and there may be other nodes", snap.Healthy(1, snap.EtcdStopped(1), snap.Discovers(1)), "unknown 0/0 0 0 "},
+		{"there are no nodes", &cluster.Snapshot{}, "unknown 0/0 0 0 "},
 
 		// Nodes that do not agree.
-		{"one lists fewer", snap.Healthy(3, snap.Lists(3, snap.WithoutLast)), "degraded 3/3 2 1 cp-1", "the nodes do not list the same members of etcd: cp-3: listed by cp-1 and cp-2, not by cp-3"},
-		{"one lists a learner that votes elsewhere", snap.Healthy(3, snap.Lists(3, snap.LastLearns)), "degraded 3/3 2 1 cp-1", "the nodes do not list the same members of etcd: cp-3: voter by cp-1 and cp-2, not by cp-3; the nodes do not list the same members of etcd: cp-3: learner by cp-3, not by cp-1 and cp-2"},
+		{"one lists fewer", snap.Healthy(3, snap.Lists(3, snap.WithoutLast)), "degraded 3/3 2 1 cp-1"},
+		{"one lists a learner that votes elsewhere", snap.Healthy(3, snap.Lists(3, snap.LastLearns)), "degraded 3/3 2 1 cp-1"},
 		{"one lists another URL", snap.Healthy(2, snap.Lists(2, func(l []cluster.Member) []cluster.Member {
 			l[0].PeerURLs = []string{"https://192.0.2.9:2380"}
 			return l
-		})), "degraded 2/2 2 0 cp-1", "the nodes do not list the same members of etcd: cp-1: peer URL https://192.0.2.1:2380 by cp-1, not by cp-2; the nodes do not list the same members of etcd: cp-1: peer URL https://192.0.2.9:2380 by cp-2, not by cp-1"},
-		{"one whose own etcd is down lists another's", snap.Healthy(3, snap.Lists(3, snap.WithoutLast), snap.Node(3, func(n *cluster.Node) { n.Etcd = snap.Missing[cluster.EtcdStatus](cluster.Silent) })), "degraded 2/3 2 0 cp-1", "cp-3: its status is unknown: because of silent"},
-		{"a node without a member", snap.Healthy(3, snap.AllList(snap.WithoutLast), snap.EtcdStopped(3)), "degraded 2/2 2 0 cp-1", "cp-3 is not a member of etcd"},
-		{"its log says that it was removed", snap.Healthy(3, snap.AllList(snap.WithoutLast), snap.EtcdStopped(3), snap.EtcdSays(3, snap.WasRemoved)), "degraded 2/2 2 0 cp-1", "cp-3 was removed from etcd, but its disk still has the old data"},
-		{"an address where nothing answers and that no member has", snap.Healthy(4, snap.Off(4), snap.AllList(snap.WithoutLast)), "healthy 3/3 2 1 cp-1", ""},
-		{"two nodes of one member", snap.Healthy(3, snap.Etcd(3, func(e *cluster.EtcdStatus) { e.MemberID = "a2" })), "degraded 2/3 2 0 cp-1", "no control-plane node is known to run cp-3, a member of etcd; etcd on cp-3 says that it is member a2, which runs on another node: a copied disk"},
-		{"a cluster of its own: that of the most nodes counts", snap.Healthy(3, snap.OfItsOwn(3)), "degraded 2/3 2 0 cp-1",
-			"no control-plane node is known to run cp-3, a member of etcd; etcd on cp-3 is a cluster of its own"},
-		{"the leader's list counts, whatever others list", snap.Healthy(3, snap.Lists(2, snap.WithoutLast), snap.Node(3, func(n *cluster.Node) { n.Members = snap.Missing[[]cluster.Member](cluster.Silent) })), "degraded 3/3 2 1 cp-1", "the nodes do not list the same members of etcd: cp-3: listed by cp-1, not by cp-2"},
+		})), "degraded 2/2 2 0 cp-1"},
+		{"one whose own etcd is down lists another's", snap.Healthy(3, snap.Lists(3, snap.WithoutLast), snap.Node(3, func(n *cluster.Node) { n.Etcd = snap.Missing[cluster.EtcdStatus](cluster.Silent) })), "degraded 2/3 2 0 cp-1"},
+		{"a node without a member", snap.Healthy(3, snap.AllList(snap.WithoutLast), snap.EtcdStopped(3)), "degraded 2/2 2 0 cp-1"},
+		{"its log says that it was removed", snap.Healthy(3, snap.AllList(snap.WithoutLast), snap.EtcdStopped(3), snap.EtcdSays(3, snap.WasRemoved)), "degraded 2/2 2 0 cp-1"},
+		{"an address where nothing answers and that no member has", snap.Healthy(4, snap.Off(4), snap.AllList(snap.WithoutLast)), "healthy 3/3 2 1 cp-1"},
+		{"two nodes of one member", snap.Healthy(3, snap.Etcd(3, func(e *cluster.EtcdStatus) { e.MemberID = "a2" })), "degraded 2/3 2 0 cp-1"},
+		{"a cluster of its own: that of the most nodes counts", snap.Healthy(3, snap.OfItsOwn(3)), "degraded 2/3 2 0 cp-1"},
+		{"the leader's list counts, whatever others list", snap.Healthy(3, snap.Lists(2, snap.WithoutLast), snap.Node(3, func(n *cluster.Node) { n.Members = snap.Missing[[]cluster.Member](cluster.Silent) })), "degraded 3/3 2 1 cp-1"},
 
-		{"two without a leader, each with a list of its own", snap.Healthy(3, snap.Follows(2, ""), snap.Follows(3, ""), snap.Lists(2, snap.WithoutLast), snap.Lists(3, func(l []cluster.Member) []cluster.Member { return l[1:] })), "noQuorum 1/3 2 0 cp-1",
-			"etcd on cp-2 and cp-3 have no leader; the nodes do not list the same members of etcd: cp-1: listed by cp-1 and cp-2, not by cp-3; the nodes do not list the same members of etcd: cp-3: listed by cp-1 and cp-3, not by cp-2"},
+		{"two without a leader, each with a list of its own", snap.Healthy(3, snap.Follows(2, ""), snap.Follows(3, ""), snap.Lists(2, snap.WithoutLast), snap.Lists(3, func(l []cluster.Member) []cluster.Member { return l[1:] })), "noQuorum 1/3 2 0 cp-1"},
 
 		// Two samples.
-		{"all logs grow", snap.Healthy(3, twoSamples), "healthy 3/3 2 1 cp-1", ""},
+		{"all logs grow", snap.Healthy(3, twoSamples), "healthy 3/3 2 1 cp-1"},
 		{"an election", snap.Healthy(3, snap.All(func(i int) snap.Change {
 			return snap.Later(i, func(e *cluster.EtcdStatus) { e.Term, e.Leader = 4, "a2" })
-		})), "degraded 3/3 2 0 cp-2", "etcd held 1 election during this look: cp-1 was the leader, and is slow or was cut off"},
-		{"a log that stands still", snap.Healthy(3, twoSamples, snap.Etcd(3, snap.Grows(^uint64(199))), snap.Later(3, snap.Grows(0))), "degraded 3/3 2 1 cp-1", "the log of etcd on cp-3 is not advancing, and others are ahead"},
-		{"a log that catches up", snap.Healthy(3, twoSamples, snap.Etcd(3, snap.Grows(^uint64(199))), snap.Later(3, snap.Grows(1))), "healthy 3/3 2 1 cp-1", ""},
-		{"nothing is written", snap.Healthy(3, snap.All(func(i int) snap.Change { return snap.Later(i, snap.Grows(0)) })), "healthy 3/3 2 1 cp-1", ""},
-		{"one falls silent", snap.Healthy(3, twoSamples, snap.SilentLater(3)), "degraded 2/3 2 0 cp-1", "cp-3: its status is unknown: because of silent"},
+		})), "degraded 3/3 2 0 cp-2"},
+		{"a log that stands still", snap.Healthy(3, twoSamples, snap.Etcd(3, snap.Grows(^uint64(199))), snap.Later(3, snap.Grows(0))), "degraded 3/3 2 1 cp-1"},
+		{"a log that catches up", snap.Healthy(3, twoSamples, snap.Etcd(3, snap.Grows(^uint64(199))), snap.Later(3, snap.Grows(1))), "healthy 3/3 2 1 cp-1"},
+		{"nothing is written", snap.Healthy(3, snap.All(func(i int) snap.Change { return snap.Later(i, snap.Grows(0)) })), "healthy 3/3 2 1 cp-1"},
+		{"one falls silent", snap.Healthy(3, twoSamples, snap.SilentLater(3)), "degraded 2/3 2 0 cp-1"},
 	} {
 		e := Assess(tt.s).Etcd()
 		got := fmt.Sprintf("%s %d/%d %d %d %s", e.Verdict, e.Healthy, e.Voters, e.Quorum, e.Tolerance, e.Leader)
-		if reasons := strings.Join(e.Reasons, "; "); got != tt.want || reasons != tt.reasons {
-			t.Errorf("%s: etcd is %s for %q; want %s for %q", tt.name, got, reasons, tt.want, tt.reasons)
+		if got != tt.want {
+			t.Errorf("%s: etcd is %s for %q; want %s", tt.name, got, e.Reasons, tt.want)
+		}
+		fmt.Fprintln(&messages, tt.name)
+		for _, reason := range e.Reasons {
+			fmt.Fprintln(&messages, " ", reason)
 		}
 		if e.Verdict == EtcdNoQuorum && len(e.Indispensable)+len(e.Doubtful) > 0 {
 			t.Errorf("%s: %v and %v must not be lost; want none, because the majority is lost already", tt.name, e.Indispensable, e.Doubtful)
 		}
 	}
+	golden.Compare(t, "testdata/etcd-reasons.txt", messages.String())
 }
 
 // Another cluster's terms and log are no measure of this one's.
@@ -133,7 +136,7 @@ func TestEtcdMember(t *testing.T) {
 	}), snap.AllList(func(l []cluster.Member) []cluster.Member { return append([]cluster.Member{{ID: "f0"}}, l[1], l[0]) }))
 	e := Assess(s).Etcd()
 	got := e.Members[0]
-	want := EtcdMember{ID: "a1", Hostname: "cp-1", Node: "cp-1", Via: "192.0.2.1", ViaReason: "no answer", Leader: true, Health: MemberHealthy, State: StateHealthy,
+	want := EtcdMember{ID: "a1", Hostname: "cp-1", Node: "cp-1", Via: "192.0.2.1", ViaReason: s.Nodes[0].ViaReason, Leader: true, Health: MemberHealthy, State: StateHealthy,
 		Version: "3.6.12", TalosVersion: "v1.13.9", PeerURLs: []string{"https://192.0.2.1:2380"}, ClientURLs: []string{}, Term: 3, Index: 100,
 		Lag: 10, Behind: 800, DBSize: 400, DBInUse: 100, Fragmentation: 0.75}
 	if fmt.Sprint(got) != fmt.Sprint(want) {
@@ -157,24 +160,24 @@ func TestEtcdNotes(t *testing.T) {
 			n.Etcd, n.Members = cluster.Fact[cluster.EtcdStatus]{}, cluster.Fact[[]cluster.Member]{}
 		})
 	}
-	const notAsked = "notAsked: no node was asked for its etcd: this snapshot answers another question, such as that of vipctl owner (vipctl etcd --save FILE keeps what it needs)"
+	var messages strings.Builder
 	for _, tt := range []struct {
 		name string
 		s    *cluster.Snapshot
-		want string // about: message (hint)
+		want string // the About of each note
 	}{
 		{"nothing", snap.Healthy(3, leads), ""},
-		{"the owner leads", snap.Healthy(3), "leaderOwnsVIP: cp-1 leads etcd and owns 192.0.2.50: a crash takes 61.8-65.5s instead of 39.5-60.5s (talosctl -n 192.0.2.1 etcd forfeit-leadership)"},
+		{"the owner leads", snap.Healthy(3), "leaderOwnsVIP"},
 		{"the owner leads, and agents make that a matter of a second", snap.Healthy(3, snap.Agents(true, true, true)), ""},
 		{"the owner leads, and without it there is no quorum", snap.Healthy(1), ""},
 		{"four voters", snap.Healthy(4, leads), ""},
-		{"most of a database is free", snap.Healthy(3, leads, database(500, 200)), "fragmentation: 60 % of the database of cp-2 (500 MiB) is free (talosctl -n 192.0.2.2 etcd defrag)"},
+		{"most of a database is free", snap.Healthy(3, leads, database(500, 200)), "fragmentation"},
 		{"half of it is free", snap.Healthy(3, leads, database(500, 250)), ""},
 		{"most of a small one is free", snap.Healthy(3, leads, database(500, 100)), ""},
 		{"two versions", snap.Healthy(3, leads, snap.Etcd(1, func(e *cluster.EtcdStatus) { e.Version = "3.5.9" }), snap.Etcd(2, func(e *cluster.EtcdStatus) { e.Version = "3.6.12" })),
-			"etcdVersions: the members run 2 versions of etcd (finish the upgrade of Talos)"},
-		{"none was asked", snap.Healthy(3, snap.All(unasked)), notAsked},
-		{"none was asked, and one is off", snap.Healthy(3, snap.All(unasked), snap.Off(3)), notAsked},
+			"etcdVersions"},
+		{"none was asked", snap.Healthy(3, snap.All(unasked)), "notAsked"},
+		{"none was asked, and one is off", snap.Healthy(3, snap.All(unasked), snap.Off(3)), "notAsked"},
 		{"all nodes are off", snap.Healthy(3, snap.All(snap.Off)), ""},
 	} {
 		var words []string
@@ -182,45 +185,50 @@ func TestEtcdNotes(t *testing.T) {
 			if n.Quiet {
 				continue
 			}
-			words = append(words, fmt.Sprintf("%s: %s (%s)", n.About, n.Message, n.Hint))
+			words = append(words, n.About)
+			fmt.Fprintf(&messages, "%s\n  %s\n  %s\n", tt.name, n.Message, n.Hint)
 		}
 		if got := strings.Join(words, "; "); got != tt.want {
 			t.Errorf("%s: notes %q; want %q", tt.name, got, tt.want)
 		}
 	}
+	golden.Compare(t, "testdata/etcd-notes.txt", messages.String())
 }
 
 func TestQuietNotes(t *testing.T) {
 	leads := snap.All(func(i int) snap.Change { return snap.Follows(i, "a2") })
+	var messages strings.Builder
 	for _, tt := range []struct {
 		name string
 		s    *cluster.Snapshot
 		want string
 	}{
 		{"nothing", snap.Healthy(3, leads), ""},
-		{"a database near its quota", snap.Healthy(3, leads, snap.Database(2, 1700)), "databaseSize: the database of cp-2 has 1700 MiB, and is near its quota"},
-		{"two versions of Talos", snap.Healthy(3, leads, snap.Runs(3, "v1.12.0")), "talosVersions: versions of Talos differ: v1.13.9, v1.12.0"},
+		{"a database near its quota", snap.Healthy(3, leads, snap.Database(2, 1700)), "databaseSize"},
+		{"two versions of Talos", snap.Healthy(3, leads, snap.Runs(3, "v1.12.0")), "talosVersions"},
 		{"a node that is reached through another", snap.Healthy(3, leads, snap.Node(3, func(n *cluster.Node) { n.Via, n.ViaReason = "cp-1", "no route to host" })),
-			"readVia: cp-3 was read through cp-1: no route to host"},
+			"readVia"},
 		{"a node that is off, and no member", snap.Healthy(3, leads, snap.Off(3), snap.AllList(snap.WithoutLast)),
-			"evenVoters: 2 voters tolerate no more failures than 1; elsewhere: cp-3 is not a member of etcd"},
-		{"all nodes are off", snap.Healthy(3, snap.All(snap.Off)), "silentNodes: without cp-1, cp-2, cp-3 no majority is seen, and whether there is one on their side is unknown"},
+			"evenVoters; elsewhere"},
+		{"all nodes are off", snap.Healthy(3, snap.All(snap.Off)), "silentNodes"},
 		{"our role may not list the alarms", snap.Healthy(3, leads, snap.All(func(i int) snap.Change {
 			return snap.Node(i, func(n *cluster.Node) { n.Alarms = snap.Missing[[]cluster.Alarm](cluster.Unauthorized) })
-		})), "alarmsNotListed: no node listed etcd's alarms: what is known of them rests on each member's own status"},
+		})), "alarmsNotListed"},
 		{"a log that catches up", snap.Healthy(3, leads, snap.Etcd(3, func(e *cluster.EtcdStatus) { e.Index, e.AppliedIndex = 700, 700 }), snap.Later(1, snap.Grows(10)), snap.Later(2, snap.Grows(10)), snap.Later(3, snap.Grows(100))),
-			"behind: the log of cp-3 is advancing, but behind the others'"},
+			"behind"},
 	} {
 		var words []string
 		for _, n := range Assess(tt.s).Etcd().Notes {
 			if n.Quiet {
-				words = append(words, n.About+": "+n.Message)
+				words = append(words, n.About)
+				fmt.Fprintf(&messages, "%s\n  %s\n", tt.name, n.Message)
 			}
 		}
 		if got := strings.Join(words, "; "); got != tt.want {
 			t.Errorf("%s: notes %q; want %q", tt.name, got, tt.want)
 		}
 	}
+	golden.Compare(t, "testdata/etcd-quiet-notes.txt", messages.String())
 }
 
 func TestWithout(t *testing.T) {
@@ -242,12 +250,12 @@ func TestWithout(t *testing.T) {
 		{"another than the one that is silent", snap.Healthy(3, snap.Mute(3)), "cp-2", "[cp-2] unknown 1/2 1 0 false"},
 		{"a member that no node is known of", snap.Healthy(3, func(s *cluster.Snapshot) { s.Nodes = s.Nodes[:2] }), "cp-3", "[a3] pass 2/2 0 0 false"},
 		{"no node lists the members", snap.Healthy(3, snap.All(snap.Off)), "cp-1", "[cp-1] unknown 0/0 0 0 false"},
-		{"a stranger", snap.Healthy(3, func(s *cluster.Snapshot) { s.Nodes = s.Nodes[:2] }), "cp-9", `unknown node or member of etcd "cp-9"; one of cp-1, cp-2, cp-3`},
+		{"a stranger", snap.Healthy(3, func(s *cluster.Snapshot) { s.Nodes = s.Nodes[:2] }), "cp-9", "unknown cp-9 [cp-1 cp-2 cp-3]"},
 	} {
 		loss, err := Assess(tt.s).Without(strings.Fields(tt.without)...)
 		var got string
 		if unknown, ok := errors.AsType[*UnknownNameError](err); ok {
-			got = unknown.Error() + "; " + unknown.Hint()
+			got = fmt.Sprintf("unknown %s %v", unknown.Name, unknown.Known)
 		} else {
 			got = fmt.Sprint(loss.Nodes, " ", loss.Quorum, " ", loss.Healthy, "/", loss.Needed, " ", loss.Silent, " ", loss.Tolerance, " ", loss.Leader)
 			for _, v := range loss.VIPs {

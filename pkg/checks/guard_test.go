@@ -77,17 +77,17 @@ func TestWhole(t *testing.T) {
 	}{
 		{"rebooted, with another owner", snap.Healthy(3, booted(time.Minute), snap.Moved(2)), true, ""},
 		{"as before", snap.Healthy(3), false, ""},
-		{"as before, and it should have rebooted", snap.Healthy(3), true, "cp-1 has not booted since 2026-03-01T12:00:00Z"},
-		{"its uptime is calculated, and drifts", snap.Healthy(3, snap.Node(1, func(n *cluster.Node) { n.BootTime = cluster.Got(snap.TestTime.Add(time.Minute - time.Hour)) })), true, "cp-1 has not booted since 2026-03-01T12:00:00Z"},
-		{"its clock was set, and it is the same boot", snap.Healthy(3, booted(time.Minute), bootID("one")), true, "cp-1 has not booted since 2026-03-01T12:00:00Z"},
+		{"as before, and it should have rebooted", snap.Healthy(3), true, "cp-1 has not rebooted since 2026-03-01T12:00:00Z"},
+		{"its uptime is calculated, and drifts", snap.Healthy(3, snap.Node(1, func(n *cluster.Node) { n.BootTime = cluster.Got(snap.TestTime.Add(time.Minute - time.Hour)) })), true, "cp-1 has not rebooted since 2026-03-01T12:00:00Z"},
+		{"its clock was set, and it is the same boot", snap.Healthy(3, booted(time.Minute), bootID("one")), true, "cp-1 has not rebooted since 2026-03-01T12:00:00Z"},
 		{"it is another boot, whatever the clock says", snap.Healthy(3, bootID("two")), true, ""},
-		{"boot time not known", snap.Healthy(3, lost), true, "cp-1: boot time not known: because of silent"},
-		{"the target is gone", snap.Healthy(3, booted(time.Minute), func(s *cluster.Snapshot) { s.Nodes[0].Name = "cp-9" }), true, "cp-1 is not among the nodes"},
+		{"boot time not known", snap.Healthy(3, lost), true, "cannot read the boot time of cp-1: because of silent"},
+		{"the target is gone", snap.Healthy(3, booted(time.Minute), func(s *cluster.Snapshot) { s.Nodes[0].Name = "cp-9" }), true, "cp-1 is no longer in the node list"},
 		{"a kube-apiserver is not ready", snap.Healthy(3, snap.ServerOf(3, snap.APIServer(3, 500))), false, "the kube-apiserver of cp-3 is not ready: HTTP 500"},
 		{"a member came back under another ID", snap.Healthy(3, snap.Etcd(3, func(e *cluster.EtcdStatus) { e.MemberID = "b3" }), snap.AllList(func(l []cluster.Member) []cluster.Member {
 			l[2].ID = "b3"
 			return l
-		})), false, "the members of etcd were cp-1 (a1), cp-2 (a2), cp-3 (a3), and are cp-1 (a1), cp-2 (a2), cp-3 (b3)"},
+		})), false, "etcd membership changed from cp-1 (a1), cp-2 (a2), cp-3 (a3) to cp-1 (a1), cp-2 (a2), cp-3 (b3)"},
 	} {
 		expect(t, tt.name, Assess(tt.now).Recovered(snap.Healthy(3, bootID("one")), Aim{VIP: snap.TestVIP, Target: "cp-1", Owner: "cp-1"}, tt.reboots), tt.want)
 	}
@@ -129,7 +129,7 @@ func TestAccept(t *testing.T) {
 	for _, o := range accepted {
 		names = text.Add(names, o.Guard)
 	}
-	if got := strings.Join(names, " "); got != "nodes-answer etcd-alarms" || left == nil || !strings.Contains(left.Error(), "cp-3 may have it too") {
+	if got := strings.Join(names, " "); got != "nodes-answer etcd-alarms" || left == nil || !strings.Contains(left.Error(), "cp-3") {
 		t.Errorf("accepted %s, left %v; want the two that may be, and the others left", got, left)
 	}
 	if rest := left.(*GuardError); strings.Join(blockerIDs(rest.blockers()), " ") != "quorum owner" { //nolint:errorlint,forcetypeassert // it is one

@@ -29,9 +29,9 @@ func nodesReport(facts ...fact) canJudge {
 				switch unknown := ": " + f.name + " unknown: " + detail; {
 				case reason == cluster.Known, f.ofVoters && len(a.diagnosis.Etcd.Members) > 0 && !hasVoter:
 				case evidence.Silent(n):
-					missing[Unknown].add(n.Name, " does not respond", " do not respond")
+					missing[Unknown].add(n.Name, " is unreachable", " are unreachable")
 				case reason == cluster.NotAsked && n.Reachable.Known():
-					missing[Skip].add(n.Name, " was not asked for its "+f.name, " were not asked for their "+f.name)
+					missing[Skip].add(n.Name, ": "+f.name+" not collected", ": "+f.name+" not collected")
 				case reason == cluster.Unauthorized || reason == cluster.Unsupported:
 					missing[Skip].add(n.Name, unknown, unknown)
 				default:
@@ -46,7 +46,7 @@ func nodesReport(facts ...fact) canJudge {
 			return Skip, strings.Join(whys, "; "), nil
 		}
 		if len(a.Snapshot.Nodes) == 0 {
-			return Unknown, "no control-plane node was seen", nil
+			return Unknown, "no control plane nodes found", nil
 		}
 		return Pass, "", nil
 	}
@@ -80,7 +80,7 @@ func (all *absences) words() (whys, nodes []string) {
 func directly(rest canJudge) canJudge {
 	return func(a *Assessment) (Status, string, []string) {
 		if a.Snapshot.Forwarded {
-			return Skip, "the nodes are reached through a proxy", nil
+			return Skip, "the nodes are accessed through a proxy", nil
 		}
 		return rest(a)
 	}
@@ -90,7 +90,7 @@ func directly(rest canJudge) canJudge {
 func ofVIP(rest canJudge) canJudge {
 	return func(a *Assessment) (Status, string, []string) {
 		if len(a.VIPs) == 0 {
-			return Skip, "no VIP is known", nil
+			return Skip, "no VIP found", nil
 		}
 		return rest(a)
 	}
@@ -103,9 +103,9 @@ func ofMembers(rest canJudge) canJudge {
 		case len(a.diagnosis.Etcd.Members) > 0:
 			return rest(a)
 		case !a.diagnosis.Nodes.WasEtcdAsked():
-			return Skip, "no node was asked for its etcd", nil
+			return Skip, "etcd data was not collected", nil
 		default:
-			return Unknown, "the members of etcd are unknown", nil
+			return Unknown, "the etcd member list is unavailable", nil
 		}
 	}
 }
@@ -117,7 +117,7 @@ func knowsSegment(a *Assessment) (Status, string, []string) {
 		for _, n := range a.Snapshot.Each() {
 			_, link := evidence.SegmentOf(n, v.Addr)
 			if _, holds := n.Holds(v.Addr); status == Pass && link == "" && !holds {
-				return Unknown, n.Name + ": the link of " + v.Addr.String() + " is unknown", []string{n.Name}
+				return Unknown, "cannot determine the interface for " + v.Addr.String() + " on " + n.Name, []string{n.Name}
 			}
 		}
 	}
@@ -127,10 +127,10 @@ func knowsSegment(a *Assessment) (Status, string, []string) {
 // knowsMajority skips the check for a single node, which is fine as it is.
 func knowsMajority(a *Assessment) (Status, string, []string) {
 	if len(a.diagnosis.Etcd.Voters.Votes) == 1 && len(a.Snapshot.Nodes) == 1 {
-		return Skip, "there is a single control-plane node", nil
+		return Skip, "the cluster has only one control plane node", nil
 	}
 	if !a.diagnosis.Nodes.WasEtcdAsked() {
-		return Skip, "no node was asked for its etcd", nil
+		return Skip, "etcd data was not collected", nil
 	}
 	return Pass, "", nil
 }
@@ -140,16 +140,16 @@ func knowsAlarms(a *Assessment) (Status, string, []string) {
 	case a.diagnosis.Nodes.Count(evidence.TellsAlarms) > 0:
 		return Pass, "", nil
 	case !a.diagnosis.Nodes.WasEtcdAsked():
-		return Skip, "no node was asked for its etcd", nil
+		return Skip, "etcd data was not collected", nil
 	case a.diagnosis.Nodes.HidesAlarms():
 		return Skip, alarmsHidden, nil
 	default:
-		return Unknown, "no member told etcd's alarms", nil
+		return Unknown, "no etcd member returned the alarm list", nil
 	}
 }
 
 // alarmsHidden is said if our role may not read etcd's alarms on any node.
-const alarmsHidden = "whether etcd has an alarm is unknown: reading that requires the role os:operator before Talos 1.9.6, and in 1.10.0"
+const alarmsHidden = "cannot read etcd alarms without the os:operator role on Talos 1.10.0 and releases before 1.9.6"
 
 // knowsClocks: Talos reports the time of a node only if a time server answers it, but its kube-apiserver always does if
 // it runs.
@@ -170,7 +170,7 @@ func knowsClocks(a *Assessment) (Status, string, []string) {
 
 func knowsCredentials(a *Assessment) (Status, string, []string) {
 	if a.Snapshot.CredentialsExpire.IsZero() {
-		return Skip, "the talosconfig has no certificate that is meant to last", nil
+		return Skip, "the talosconfig has no long-lived client certificate", nil
 	}
 	return Pass, "", nil
 }
@@ -178,9 +178,9 @@ func knowsCredentials(a *Assessment) (Status, string, []string) {
 func knowsEndpoints(a *Assessment) (Status, string, []string) {
 	switch {
 	case a.Snapshot.Forwarded:
-		return Skip, "the endpoint is a proxy, and no node", nil
+		return Skip, "the talosconfig endpoint is a proxy", nil
 	case len(a.Snapshot.Endpoints) == 0:
-		return Unknown, "no endpoint is known", nil
+		return Unknown, "no talosconfig endpoints found", nil
 	default:
 		return Pass, "", nil
 	}
@@ -188,7 +188,7 @@ func knowsEndpoints(a *Assessment) (Status, string, []string) {
 
 // knowsSources skips the check if only the nodes themselves were asked: then there is nothing to compare.
 func knowsSources(a *Assessment) (Status, string, []string) {
-	status, why := Skip, "only the nodes themselves say which of them has it"
+	status, why := Skip, "the nodes' address lists are the only available source"
 	for i := range a.diagnosis.VIPs {
 		v := &a.diagnosis.VIPs[i]
 		for _, w := range v.Witnesses {
@@ -209,11 +209,11 @@ func knowsAnswer(a *Assessment) (Status, string, []string) {
 	for _, v := range a.Snapshot.VIPs {
 		switch server, asked := v.APIServer.Get(); {
 		case !asked:
-			return Skip, v.Addr.String() + " was not asked", nil
+			return Skip, v.Addr.String() + " was not probed", nil
 		case server.HandshakeOnly():
-			return Skip, v.Addr.String() + " shows a certificate, and was not asked whether it is ready", nil
+			return Skip, v.Addr.String() + " presented a certificate, but its readiness was not checked", nil
 		case evidence.IsClosed(v.APIServer, v.Apid.Known()):
-			return Skip, a.diagnosis.APIServerAt(v.Addr) + " accepts no connections from here", nil
+			return Skip, a.diagnosis.APIServerAt(v.Addr) + " is unreachable from this machine", nil
 		}
 	}
 	return Pass, "", nil
@@ -225,11 +225,11 @@ func knowsCertificate(a *Assessment) (Status, string, []string) {
 		server := v.APIServer.Value
 		switch {
 		case v.APIServer.Reason == cluster.NotAsked, evidence.IsClosed(v.APIServer, v.Apid.Known()):
-			return Skip, "the certificate of " + v.Addr.String() + " was not looked at", nil
+			return Skip, "the certificate on " + v.Addr.String() + " was not checked", nil
 		case server.Certificate.Fingerprint == "":
 			return Unknown, v.Addr.String() + " presented no certificate", nil
 		case len(a.VIPs[i].Owners) == 0:
-			return Unknown, "which node has " + v.Addr.String() + " is unknown", nil
+			return Unknown, "the owner of " + v.Addr.String() + " is unknown", nil
 		}
 	}
 	return Pass, "", nil
@@ -240,7 +240,7 @@ func knowsUse(a *Assessment) (Status, string, []string) {
 	if evidence.HostOf(a.diagnosis.Nodes.Endpoint()).IsValid() {
 		return Pass, "", nil
 	}
-	return Skip, "where the cluster's endpoint leads is unknown", nil
+	return Skip, "the IP address of the cluster endpoint is unknown", nil
 }
 
 // knowsAgents skips the check unless an agent is known to run.
@@ -250,11 +250,11 @@ func knowsAgents(a *Assessment) (Status, string, []string) {
 	}
 	switch {
 	case a.diagnosis.Nodes.Count(evidence.HasAgent) == 0 && a.diagnosis.Nodes.Count(itsAgent.isKnown) > 0:
-		return Skip, "no agent runs on " + text.List(a.diagnosis.Nodes.NamesOf(itsAgent.isKnown)), nil
+		return Skip, "no agent is running on " + text.List(a.diagnosis.Nodes.NamesOf(itsAgent.isKnown)), nil
 	case a.diagnosis.Nodes.Count(evidence.HasAgent) == 0:
-		return Skip, "it is unknown whether an agent runs", nil
+		return Skip, "the agent status is unknown", nil
 	case a.diagnosis.Nodes.Count(isStarting) > 0:
-		return Skip, text.List(a.diagnosis.Nodes.NamesOf(isStarting)) + " booted a moment ago, and the agent there may still be starting", nil
+		return Skip, text.List(a.diagnosis.Nodes.NamesOf(isStarting)) + " booted recently, so the agent may still be starting", nil
 	default:
 		return nodesReport(itsAgent)(a)
 	}

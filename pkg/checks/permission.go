@@ -21,9 +21,9 @@ var Reboot = Action{"reboot", "talosctl reboot", false}
 var Actions = []Action{
 	Reboot,
 	{"shutdown", "talosctl shutdown", false},
-	{"upgrade", "talosctl upgrade, which reboots", false},
-	{"reset", "talosctl reset: the node leaves etcd, and is wiped", true},
-	{"remove", "talosctl etcd remove-member, for a node that is gone for good", true},
+	{"upgrade", "talosctl upgrade, which reboots the node", false},
+	{"reset", "talosctl reset, which removes the node from etcd and wipes it", true},
+	{"remove", "talosctl etcd remove-member, for a permanently lost node", true},
 }
 
 // Permission says whether an action on a node would do harm now.

@@ -16,21 +16,21 @@ func (a *Assessment) whyYes(name string, action Action) (why string) {
 	certain, _ := a.diagnosis.Etcd.Left(name)
 	switch {
 	case n != nil && evidence.Silent(n):
-		why = "it does not respond, but etcd has a majority without it"
+		why = name + " is unreachable, but etcd has quorum without it"
 	case action.Leaves:
-		why = fmt.Sprintf("etcd goes on with %s, and then needs %d", text.Count(len(rest.Votes), "member", "members"), rest.Majority())
+		why = fmt.Sprintf("etcd will have %s left (quorum %d)", text.Count(len(rest.Votes), "member", "members"), rest.Majority())
 	default:
-		why = fmt.Sprintf("etcd keeps %d of %s, and needs %d", certain, text.Count(len(voters.Votes), "member", "members"), voters.Majority())
+		why = fmt.Sprintf("etcd keeps %d of %s (quorum %d)", certain, text.Count(len(voters.Votes), "member", "members"), voters.Majority())
 	}
 	if n != nil && !evidence.Silent(n) {
 		why += a.whatElse(n, action, certain == voters.Majority())
 	}
 	if names := a.diagnosis.Nodes.JustBooted(name); len(names) > 0 {
-		why += "; " + text.List(names) + text.Verb(names, " has", " have") + " only just booted"
+		why += "; " + text.List(names) + " booted recently"
 	}
 	for i := range a.diagnosis.VIPs {
 		if v := &a.diagnosis.VIPs[i]; v.Holder() == name && evidence.IsInCloud(n) {
-			why += "; the cloud's API moves " + v.Addr.String() + ", and whether its token is still valid cannot be checked from here"
+			why += "; moving " + v.Addr.String() + " requires a valid cloud API token, which vipctl cannot verify"
 		}
 	}
 	if action.Name == "upgrade" && n != nil {
@@ -43,10 +43,10 @@ func (a *Assessment) whyYes(name string, action Action) (why string) {
 func (a *Assessment) whatElse(n *cluster.Node, action Action, isLast bool) (words string) {
 	silent := a.diagnosis.Nodes.NamesOf(evidence.Silent)
 	if len(silent) > 0 && !action.Leaves && isLast {
-		words = "; " + text.List(silent) + text.Verb(silent, " does", " do") + " not respond, so no further node can go"
+		words = "; " + text.List(silent) + text.Verb(silent, " is", " are") + " unreachable, so no other node can be taken down"
 	}
 	if action.Name == "reset" && evidence.StoppedEtcd(n) {
-		words += "; its etcd does not run, so talosctl reset needs --graceful=false"
+		words += "; etcd is not running on " + n.Name + ", so talosctl reset requires --graceful=false"
 	}
 	return words
 }
@@ -56,7 +56,7 @@ func beforeUpgrade(n *cluster.Node) (do string) {
 	gone := evidence.GoneArguments(n)
 	for _, release := range slices.Sorted(maps.Keys(gone)) {
 		if !evidence.HasRelease(n, release) {
-			do += fmt.Sprintf("; for Talos 1.%d remove %s from its cluster.etcd.extraArgs first, or its etcd will not start", release, text.List(gone[release]))
+			do += fmt.Sprintf("; before upgrading to Talos 1.%d, remove %s from cluster.etcd.extraArgs, or etcd will not start", release, text.List(gone[release]))
 		}
 	}
 	return do

@@ -11,6 +11,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/vipctl/vipctl/internal/golden"
 	"github.com/vipctl/vipctl/internal/snap"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
@@ -49,127 +50,128 @@ func TestCanI(t *testing.T) {
 		}
 		snap.Carries(2, "198.51.100.50/32", "eth1")(s)
 	}
+	var messages strings.Builder
 	for _, tt := range []struct {
 		name   string
 		s      *cluster.Snapshot
 		action string
 		node   string
-		want   string // the answer, why, and what becomes of the VIP
+		want   string // the answer, the ID of the first blocker, and where each VIP moves
 	}{
-		{"a node of three", snap.Healthy(3), "reboot", "cp-2", "yes: etcd keeps 2 of 3 members, and needs 2"},
-		{"by its address", snap.Healthy(3), "shutdown", "192.0.2.2", "yes: etcd keeps 2 of 3 members, and needs 2"},
-		{"the owner", snap.Healthy(3), "upgrade", "cp-1", "yes: etcd keeps 2 of 3 members, and needs 2; 192.0.2.50 to [cp-2 cp-3]"},
+		{"a node of three", snap.Healthy(3), "reboot", "cp-2", "yes"},
+		{"by its address", snap.Healthy(3), "shutdown", "192.0.2.2", "yes"},
+		{"the owner", snap.Healthy(3), "upgrade", "cp-1", "yes; 192.0.2.50 to [cp-2 cp-3]"},
 		{"the owner of one that a cloud moves", snap.Healthy(3, snap.Node(1, func(n *cluster.Node) { n.Version.Value.Platform = "hcloud" })), "reboot", "cp-1",
-			"yes: etcd keeps 2 of 3 members, and needs 2; the cloud's API moves 192.0.2.50, and whether its token is still valid cannot be checked from here; 192.0.2.50 to [cp-2 cp-3]"},
-		{"a learner takes the only place of those that join", snap.Healthy(4, snap.AllList(snap.LastLearns)), "reset", "cp-2", "no: it could not join etcd again before cp-4 votes or is removed, because etcd takes one learner at a time"},
-		{"that learner itself", snap.Healthy(4, snap.AllList(snap.LastLearns)), "reset", "cp-4", "yes: etcd goes on with 3 members, and then needs 2"},
-		{"another has the same host name", snap.Healthy(3, snap.Named(2, "cp-1")), "reboot", "cp-1", "yes: etcd keeps 2 of 3 members, and needs 2; 192.0.2.50 to [cp-2 cp-3]"},
-		{"one is off already", snap.Healthy(3, snap.Off(3)), "reboot", "cp-2", "no: cp-3 does not respond, and etcd needs 2 of its 3 members"},
-		{"that one itself", snap.Healthy(3, snap.Off(3)), "reboot", "cp-3", "yes: it does not respond, but etcd has a majority without it"},
-		{"one of five is off", snap.Healthy(5, snap.Off(5)), "reboot", "cp-2", "yes: etcd keeps 3 of 5 members, and needs 3; cp-5 does not respond, so no further node can go"},
-		{"one does not run etcd", snap.Healthy(3, snap.EtcdStopped(3)), "reboot", "cp-2", "no: etcd on cp-3 is not healthy, and etcd needs 2 of its 3 members"},
-		{"one lists members that were removed", snap.Healthy(3, snap.Returns(3)), "upgrade", "cp-2", "no: etcd on cp-3 also lists 2 members that no node runs, and can need more votes than there are"},
-		{"one is about to go down, and still answers", snap.Healthy(3, snap.Stage(3, cluster.Stage{Stage: "rebooting"})), "reboot", "cp-2", "no: cp-3 is rebooting, and etcd needs 2 of its 3 members"},
-		{"two do not reach each other: the third must stay", snap.Healthy(3, snap.Parted(2, 3)), "reboot", "cp-1", "no: cp-2 and cp-3 cannot reach each other, and etcd needs 2 of its 3 members; 192.0.2.50 to [cp-2 cp-3]"},
-		{"one of these two may go", snap.Healthy(3, snap.Parted(2, 3)), "reboot", "cp-2", "yes: etcd keeps 2 of 3 members, and needs 2"},
-		{"a single node", snap.Healthy(1), "reboot", "cp-1", "no, never: it is the only control-plane node: meanwhile the VIP and the Kubernetes API are down; 192.0.2.50 to []"},
-		{"the first of three, which the others are about to join", snap.Healthy(3, snap.Outsider(2, "Preparing"), snap.Outsider(3, "Preparing")), "reboot", "cp-1", "no: no other member of etcd votes: meanwhile the VIP and the Kubernetes API are down; 192.0.2.50 to []"},
-		{"the first of two, which the other is joining", snap.Healthy(2, snap.AllList(snap.LastLearns)), "reboot", "cp-1", "no: no other member of etcd votes: meanwhile the VIP and the Kubernetes API are down; 192.0.2.50 to [cp-2]"},
-		{"one of two", snap.Healthy(2), "reboot", "cp-2", "no, never: etcd needs both of its two members: meanwhile the VIP and the Kubernetes API are down; with a third control-plane node, one can go"},
-		{"an alarm", snap.Healthy(3, snap.Alarm("a1", "NOSPACE")), "reboot", "cp-2", "no: etcd has the alarm NOSPACE: no node gets a new lease, so the VIP cannot return to it"},
-		{"the same, by data that is not confirmed", snap.Healthy(3, snap.Unconfirmed(3, 2, 11)), "reboot", "cp-1", "no: cp-2 and cp-3 cannot reach each other, and etcd needs 2 of its 3 members; 192.0.2.50 to [cp-2 cp-3]"},
-		{"the others do not report their connections", snap.Healthy(3, unheard(2), unheard(3)), "reboot", "cp-1", "unknown: cannot tell whether cp-2 and cp-3 reach each other, and etcd needs 2 of its 3 members; 192.0.2.50 to [cp-2 cp-3]"},
-		{"one of them is their leader", snap.Healthy(3, unheard(1), unheard(2)), "reboot", "cp-3", "yes: etcd keeps 2 of 3 members, and needs 2"},
-		{"one of them does", snap.Healthy(3, unheard(3)), "reboot", "cp-1", "unknown: cannot tell whether cp-2 and cp-3 reach each other, and etcd needs 2 of its 3 members; 192.0.2.50 to [cp-2 cp-3]"},
+			"yes; 192.0.2.50 to [cp-2 cp-3]"},
+		{"a learner takes the only place of those that join", snap.Healthy(4, snap.AllList(snap.LastLearns)), "reset", "cp-2", "no reset"},
+		{"that learner itself", snap.Healthy(4, snap.AllList(snap.LastLearns)), "reset", "cp-4", "yes"},
+		{"another has the same host name", snap.Healthy(3, snap.Named(2, "cp-1")), "reboot", "cp-1", "yes; 192.0.2.50 to [cp-2 cp-3]"},
+		{"one is off already", snap.Healthy(3, snap.Off(3)), "reboot", "cp-2", "no quorum"},
+		{"that one itself", snap.Healthy(3, snap.Off(3)), "reboot", "cp-3", "yes"},
+		{"one of five is off", snap.Healthy(5, snap.Off(5)), "reboot", "cp-2", "yes"},
+		{"one does not run etcd", snap.Healthy(3, snap.EtcdStopped(3)), "reboot", "cp-2", "no quorum"},
+		{"one lists members that were removed", snap.Healthy(3, snap.Returns(3)), "upgrade", "cp-2", "no quorum"},
+		{"one is about to go down, and still answers", snap.Healthy(3, snap.Stage(3, cluster.Stage{Stage: "rebooting"})), "reboot", "cp-2", "no quorum"},
+		{"two do not reach each other: the third must stay", snap.Healthy(3, snap.Parted(2, 3)), "reboot", "cp-1", "no quorum; 192.0.2.50 to [cp-2 cp-3]"},
+		{"one of these two may go", snap.Healthy(3, snap.Parted(2, 3)), "reboot", "cp-2", "yes"},
+		{"a single node", snap.Healthy(1), "reboot", "cp-1", "no, never quorum; 192.0.2.50 to []"},
+		{"the first of three, which the others are about to join", snap.Healthy(3, snap.Outsider(2, "Preparing"), snap.Outsider(3, "Preparing")), "reboot", "cp-1", "no quorum; 192.0.2.50 to []"},
+		{"the first of two, which the other is joining", snap.Healthy(2, snap.AllList(snap.LastLearns)), "reboot", "cp-1", "no quorum; 192.0.2.50 to [cp-2]"},
+		{"one of two", snap.Healthy(2), "reboot", "cp-2", "no, never quorum"},
+		{"an alarm", snap.Healthy(3, snap.Alarm("a1", "NOSPACE")), "reboot", "cp-2", "no etcd-alarms"},
+		{"the same, by data that is not confirmed", snap.Healthy(3, snap.Unconfirmed(3, 2, 11)), "reboot", "cp-1", "no quorum; 192.0.2.50 to [cp-2 cp-3]"},
+		{"the others do not report their connections", snap.Healthy(3, unheard(2), unheard(3)), "reboot", "cp-1", "unknown quorum; 192.0.2.50 to [cp-2 cp-3]"},
+		{"one of them is their leader", snap.Healthy(3, unheard(1), unheard(2)), "reboot", "cp-3", "yes"},
+		{"one of them does", snap.Healthy(3, unheard(3)), "reboot", "cp-1", "unknown quorum; 192.0.2.50 to [cp-2 cp-3]"},
 		{"this release of Talos reports none", snap.Healthy(3, snap.All(func(i int) snap.Change {
 			return snap.Node(i, func(n *cluster.Node) { n.Peers = snap.Missing[[]cluster.Connection](cluster.Unsupported) })
-		})), "reboot", "cp-1", "yes: etcd keeps 2 of 3 members, and needs 2; 192.0.2.50 to [cp-2 cp-3]"},
-		{"no time server answers it", snap.Healthy(3, snap.NoTimeServer("192.0.2.9")(2)), "reboot", "cp-2", "no: no time server answers it: after a boot it would wait for one, without etcd"},
-		{"its kubelet does not run", snap.Healthy(3, snap.KubeletIs(2, "Failed")), "reboot", "cp-2", "no: its kubelet is not running, so its kube-apiserver would not start again"},
+		})), "reboot", "cp-1", "yes; 192.0.2.50 to [cp-2 cp-3]"},
+		{"no time server answers it", snap.Healthy(3, snap.NoTimeServer("192.0.2.9")(2)), "reboot", "cp-2", "no time-server-answers"},
+		{"its kubelet does not run", snap.Healthy(3, snap.KubeletIs(2, "Failed")), "reboot", "cp-2", "no return"},
 		{"only its stage says that its kubelet does not run", snap.Healthy(3, snap.Node(2, func(n *cluster.Node) {
 			n.Services, n.Stage.Value = snap.Missing[[]cluster.Service](cluster.Silent), cluster.Stage{Stage: "running", Unmet: []string{"services: kubelet not running"}}
-		})), "reboot", "cp-2", "unknown: its kubelet is not running, so its kube-apiserver may not start again"},
-		{"another one did not say whether it is going down", snap.Healthy(3, snap.Node(3, func(n *cluster.Node) { n.Stage = snap.Missing[cluster.Stage](cluster.Silent) })), "reboot", "cp-2", "unknown: cannot tell whether etcd on cp-3 is reliable, and etcd needs 2 of its 3 members"},
-		{"another one is booting, and did not say since when", snap.Healthy(3, snap.HeldBoot(3), snap.Node(3, func(n *cluster.Node) { n.BootTime = snap.Missing[time.Time](cluster.Silent) })), "reboot", "cp-2", "unknown: cannot tell whether etcd on cp-3 is reliable, and etcd needs 2 of its 3 members"},
-		{"it did not say which arguments its etcd has", snap.Healthy(3, snap.Node(2, func(n *cluster.Node) { n.EtcdConfig = snap.Missing[cluster.EtcdConfig](cluster.Silent) })), "reboot", "cp-2", "unknown: cannot tell whether its etcd and its kube-apiserver would start again"},
-		{"its etcd did not answer", snap.Healthy(3, snap.Node(3, func(n *cluster.Node) { n.Etcd = snap.Missing[cluster.EtcdStatus](cluster.Silent) })), "remove", "cp-3", "unknown: whether its etcd runs is unknown: if it does, it would keep restarting"},
-		{"another one's kubelet does not run", snap.Healthy(3, snap.KubeletIs(2, "Failed")), "reboot", "cp-3", "yes: etcd keeps 2 of 3 members, and needs 2"},
-		{"its kubelet has stopped because it goes down", snap.Healthy(3, snap.KubeletIs(2, "Finished"), snap.Stage(2, cluster.Stage{Stage: "rebooting"})), "reboot", "cp-2", "yes: etcd keeps 2 of 3 members, and needs 2"},
-		{"it is about to be wiped", snap.Healthy(3, snap.KubeletIs(2, "Failed")), "reset", "cp-2", "yes: etcd goes on with 2 members, and then needs 2"},
-		{"another one crashes again and again", snap.Healthy(3, snap.Crashed(2, 2, time.Minute)), "reboot", "cp-3", "unknown: cp-2 crashed within minutes of the previous boot, and booted 20s ago: wait until it has run for ten minutes"},
-		{"that one itself", snap.Healthy(3, snap.Crashed(2, 2, time.Minute)), "reboot", "cp-2", "yes: etcd keeps 2 of 3 members, and needs 2"},
-		{"etcd can do without it, too", snap.Healthy(5, snap.Crashed(2, 2, time.Minute)), "reboot", "cp-3", "yes: etcd keeps 4 of 5 members, and needs 3; cp-2 has only just booted"},
-		{"another one crashed after it had run for months", snap.Healthy(3, snap.Crashed(2, 1, 1000*time.Hour)), "reboot", "cp-3", "yes: etcd keeps 2 of 3 members, and needs 2; cp-2 has only just booted"},
-		{"another one crashes every two hours", snap.Healthy(3, snap.Crashed(2, 9, 2*time.Hour)), "reboot", "cp-3", "unknown: cp-2 crashed 120 minutes after the previous boot, and booted 20s ago: wait until it has run for 4 hours"},
-		{"another one crashed hours after a reboot, and all have often been rebooted", snap.Healthy(3, snap.Crashed(2, 9, 2*time.Hour), snap.Node(1, func(n *cluster.Node) { n.StaticPod.Value.Restarts = 9 }), snap.Node(3, func(n *cluster.Node) { n.StaticPod.Value.Restarts = 8 })), "reboot", "cp-3", "yes: etcd keeps 2 of 3 members, and needs 2; cp-2 has only just booted"},
-		{"Talos will reboot another one, because its boot does not end", snap.Healthy(3, snap.HeldBoot(2)), "reboot", "cp-3", "no: Talos reboots cp-2 in 18 minutes, because its boot does not end: repair that first"},
-		{"that one itself, whose boot does not end", snap.Healthy(3, snap.HeldBoot(2)), "reboot", "cp-2", "yes: etcd keeps 2 of 3 members, and needs 2"},
-		{"etcd can do without one whose boot does not end", snap.Healthy(5, snap.HeldBoot(2)), "reboot", "cp-3", "yes: etcd keeps 4 of 5 members, and needs 3"},
-		{"a reboot is what its kubelet needs", snap.Healthy(3, snap.NoMounts(2)), "reboot", "cp-2", "yes: etcd keeps 2 of 3 members, and needs 2"},
-		{"there is no kube-apiserver to lose", snap.Healthy(3, snap.All(snap.NotGiven)), "upgrade", "cp-1", "yes: etcd keeps 2 of 3 members, and needs 2; 192.0.2.50 to [cp-2 cp-3]"},
-		{"a drill made another one crash", snap.Healthy(3, snap.Crashed(2, 2, time.Minute), snap.Node(2, func(n *cluster.Node) { n.Drilled = true })), "reboot", "cp-3", "yes: etcd keeps 2 of 3 members, and needs 2; cp-2 has only just booted"},
-		{"another one was rebooted on purpose", snap.Healthy(3, snap.Crashed(2, 2, time.Minute), snap.Node(2, func(n *cluster.Node) { n.StaticPod.Value.Ended.Reason = "Completed" })), "reboot", "cp-3", "yes: etcd keeps 2 of 3 members, and needs 2; cp-2 has only just booted"},
-		{"the etcd of another one ends again and again", snap.Healthy(3, snap.EtcdEnds(2, 5*time.Minute, 20*time.Second)), "reboot", "cp-3", "unknown: etcd on cp-2 keeps exiting, most recently 20s ago: wait until it has run for ten minutes"},
-		{"it ended once", snap.Healthy(3, snap.EtcdEnds(2, time.Hour, 20*time.Second)), "reboot", "cp-3", "yes: etcd keeps 2 of 3 members, and needs 2"},
+		})), "reboot", "cp-2", "unknown return"},
+		{"another one did not say whether it is going down", snap.Healthy(3, snap.Node(3, func(n *cluster.Node) { n.Stage = snap.Missing[cluster.Stage](cluster.Silent) })), "reboot", "cp-2", "unknown quorum"},
+		{"another one is booting, and did not say since when", snap.Healthy(3, snap.HeldBoot(3), snap.Node(3, func(n *cluster.Node) { n.BootTime = snap.Missing[time.Time](cluster.Silent) })), "reboot", "cp-2", "unknown quorum"},
+		{"it did not say which arguments its etcd has", snap.Healthy(3, snap.Node(2, func(n *cluster.Node) { n.EtcdConfig = snap.Missing[cluster.EtcdConfig](cluster.Silent) })), "reboot", "cp-2", "unknown return"},
+		{"its etcd did not answer", snap.Healthy(3, snap.Node(3, func(n *cluster.Node) { n.Etcd = snap.Missing[cluster.EtcdStatus](cluster.Silent) })), "remove", "cp-3", "unknown remove"},
+		{"another one's kubelet does not run", snap.Healthy(3, snap.KubeletIs(2, "Failed")), "reboot", "cp-3", "yes"},
+		{"its kubelet has stopped because it goes down", snap.Healthy(3, snap.KubeletIs(2, "Finished"), snap.Stage(2, cluster.Stage{Stage: "rebooting"})), "reboot", "cp-2", "yes"},
+		{"it is about to be wiped", snap.Healthy(3, snap.KubeletIs(2, "Failed")), "reset", "cp-2", "yes"},
+		{"another one crashes again and again", snap.Healthy(3, snap.Crashed(2, 2, time.Minute)), "reboot", "cp-3", "unknown stability"},
+		{"that one itself", snap.Healthy(3, snap.Crashed(2, 2, time.Minute)), "reboot", "cp-2", "yes"},
+		{"etcd can do without it, too", snap.Healthy(5, snap.Crashed(2, 2, time.Minute)), "reboot", "cp-3", "yes"},
+		{"another one crashed after it had run for months", snap.Healthy(3, snap.Crashed(2, 1, 1000*time.Hour)), "reboot", "cp-3", "yes"},
+		{"another one crashes every two hours", snap.Healthy(3, snap.Crashed(2, 9, 2*time.Hour)), "reboot", "cp-3", "unknown stability"},
+		{"another one crashed hours after a reboot, and all have often been rebooted", snap.Healthy(3, snap.Crashed(2, 9, 2*time.Hour), snap.Node(1, func(n *cluster.Node) { n.StaticPod.Value.Restarts = 9 }), snap.Node(3, func(n *cluster.Node) { n.StaticPod.Value.Restarts = 8 })), "reboot", "cp-3", "yes"},
+		{"Talos will reboot another one, because its boot does not end", snap.Healthy(3, snap.HeldBoot(2)), "reboot", "cp-3", "no quorum"},
+		{"that one itself, whose boot does not end", snap.Healthy(3, snap.HeldBoot(2)), "reboot", "cp-2", "yes"},
+		{"etcd can do without one whose boot does not end", snap.Healthy(5, snap.HeldBoot(2)), "reboot", "cp-3", "yes"},
+		{"a reboot is what its kubelet needs", snap.Healthy(3, snap.NoMounts(2)), "reboot", "cp-2", "yes"},
+		{"there is no kube-apiserver to lose", snap.Healthy(3, snap.All(snap.NotGiven)), "upgrade", "cp-1", "yes; 192.0.2.50 to [cp-2 cp-3]"},
+		{"a drill made another one crash", snap.Healthy(3, snap.Crashed(2, 2, time.Minute), snap.Node(2, func(n *cluster.Node) { n.Drilled = true })), "reboot", "cp-3", "yes"},
+		{"another one was rebooted on purpose", snap.Healthy(3, snap.Crashed(2, 2, time.Minute), snap.Node(2, func(n *cluster.Node) { n.StaticPod.Value.Ended.Reason = "Completed" })), "reboot", "cp-3", "yes"},
+		{"the etcd of another one ends again and again", snap.Healthy(3, snap.EtcdEnds(2, 5*time.Minute, 20*time.Second)), "reboot", "cp-3", "unknown stability"},
+		{"it ended once", snap.Healthy(3, snap.EtcdEnds(2, time.Hour, 20*time.Second)), "reboot", "cp-3", "yes"},
 		{"the kube-apiserver of one that may be next does not stay up", snap.Healthy(3, snap.Node(2, func(n *cluster.Node) {
 			n.StaticPod.Value.Restarts, n.StaticPod.Value.StartedAt = 5, snap.TestTime.Add(-20*time.Second)
-		})), "reboot", "cp-1", "unknown: 192.0.2.50 may go to cp-2, whose kube-apiserver keeps restarting; 192.0.2.50 to [cp-2 cp-3]"},
-		{"the other kube-apiservers end again and again", snap.Healthy(3, snap.EndsOften(1), snap.EndsOften(3)), "reboot", "cp-2", "unknown: no other kube-apiserver is reliable: that of cp-1 and cp-3 keeps exiting"},
-		{"they have ended three times", snap.Healthy(3, snap.EndsOften(1), snap.EndsOften(3), snap.Node(1, restarts(3)), snap.Node(3, restarts(3))), "reboot", "cp-2", "unknown: no other kube-apiserver is reliable: that of cp-1 and cp-3 keeps exiting"},
-		{"they have ended twice, as in an upgrade", snap.Healthy(3, snap.EndsOften(1), snap.EndsOften(3), snap.Node(1, restarts(2)), snap.Node(3, restarts(2))), "reboot", "cp-2", "yes: etcd keeps 2 of 3 members, and needs 2"},
-		{"one of them is reliable", snap.Healthy(3, snap.EndsOften(1)), "reboot", "cp-2", "yes: etcd keeps 2 of 3 members, and needs 2"},
-		{"no other node serves, not even the owner", snap.Healthy(3, snap.Moved(2), snap.ServerOf(2, snap.APIServer(2, 500)), snap.ServerOf(3, snap.APIServer(3, 500))), "reboot", "cp-1", "no: no other kube-apiserver serves: meanwhile the Kubernetes API is down; repair one first"},
-		{"it does not serve either", snap.Healthy(3, snap.All(func(i int) snap.Change { return snap.ServerOf(i, snap.APIServer(i, 500)) })), "reboot", "cp-2", "yes: etcd keeps 2 of 3 members, and needs 2"},
-		{"its etcd still runs with an argument that is gone", snap.Healthy(3, snap.Argument(2, "enable-v2")), "reboot", "cp-2", "no: its etcd would not start again with enable-v2: remove that from its cluster.etcd.extraArgs first"},
-		{"the next release knows an argument no more", snap.Healthy(3, snap.Argument(2, "enable-v2"), snap.Release(2, "v1.10.7")), "upgrade", "cp-2", "unknown: its etcd does not start with enable-v2 from Talos 1.11 on: remove that from its cluster.etcd.extraArgs first"},
-		{"a later release does not", snap.Healthy(3, snap.Argument(2, "enable-v2"), snap.Release(2, "v1.9.5")), "upgrade", "cp-2", "yes: etcd keeps 2 of 3 members, and needs 2; for Talos 1.11 remove enable-v2 from its cluster.etcd.extraArgs first, or its etcd will not start"},
-		{"it is about to leave", snap.Healthy(3, snap.NoTimeServer("192.0.2.9")(2)), "reset", "cp-2", "yes: etcd goes on with 2 members, and then needs 2"},
-		{"our role may not read the alarms", snap.Healthy(3, snap.All(snap.Hidden)), "reboot", "cp-2", "unknown: " + alarmsHidden},
-		{"one node tells them", snap.Healthy(3, snap.Hidden(1), snap.Hidden(2)), "reboot", "cp-2", "yes: etcd keeps 2 of 3 members, and needs 2"},
-		{"one is off, and our role may not read the others", snap.Healthy(3, snap.All(snap.Hidden), snap.Off(3)), "reboot", "cp-2", "no: cp-3 does not respond, and etcd needs 2 of its 3 members"},
+		})), "reboot", "cp-1", "unknown successor; 192.0.2.50 to [cp-2 cp-3]"},
+		{"the other kube-apiservers end again and again", snap.Healthy(3, snap.EndsOften(1), snap.EndsOften(3)), "reboot", "cp-2", "unknown stability"},
+		{"they have ended three times", snap.Healthy(3, snap.EndsOften(1), snap.EndsOften(3), snap.Node(1, restarts(3)), snap.Node(3, restarts(3))), "reboot", "cp-2", "unknown stability"},
+		{"they have ended twice, as in an upgrade", snap.Healthy(3, snap.EndsOften(1), snap.EndsOften(3), snap.Node(1, restarts(2)), snap.Node(3, restarts(2))), "reboot", "cp-2", "yes"},
+		{"one of them is reliable", snap.Healthy(3, snap.EndsOften(1)), "reboot", "cp-2", "yes"},
+		{"no other node serves, not even the owner", snap.Healthy(3, snap.Moved(2), snap.ServerOf(2, snap.APIServer(2, 500)), snap.ServerOf(3, snap.APIServer(3, 500))), "reboot", "cp-1", "no successor"},
+		{"it does not serve either", snap.Healthy(3, snap.All(func(i int) snap.Change { return snap.ServerOf(i, snap.APIServer(i, 500)) })), "reboot", "cp-2", "yes"},
+		{"its etcd still runs with an argument that is gone", snap.Healthy(3, snap.Argument(2, "enable-v2")), "reboot", "cp-2", "no return"},
+		{"the next release knows an argument no more", snap.Healthy(3, snap.Argument(2, "enable-v2"), snap.Release(2, "v1.10.7")), "upgrade", "cp-2", "unknown upgrade"},
+		{"a later release does not", snap.Healthy(3, snap.Argument(2, "enable-v2"), snap.Release(2, "v1.9.5")), "upgrade", "cp-2", "yes"},
+		{"it is about to leave", snap.Healthy(3, snap.NoTimeServer("192.0.2.9")(2)), "reset", "cp-2", "yes"},
+		{"our role may not read the alarms", snap.Healthy(3, snap.All(snap.Hidden)), "reboot", "cp-2", "unknown etcd-alarms"},
+		{"one node tells them", snap.Healthy(3, snap.Hidden(1), snap.Hidden(2)), "reboot", "cp-2", "yes"},
+		{"one is off, and our role may not read the others", snap.Healthy(3, snap.All(snap.Hidden), snap.Off(3)), "reboot", "cp-2", "no quorum"},
 		{"it does not respond, no node says whether it is gone, and there is an alarm", snap.Healthy(3, snap.Down(3, cluster.NoConnection), unheard(1), unheard(2), snap.Alarm(snap.MemberID(1), "NOSPACE")), "reboot", "cp-3",
-			"unknown: etcd has the alarm NOSPACE: no node gets a new lease, so the VIP cannot return to it"},
+			"unknown etcd-alarms"},
 		{"no kube-apiserver runs, and whether that of a silent node does is unknown", snap.Healthy(3, snap.All(func(i int) snap.Change {
 			return snap.Node(i, func(n *cluster.Node) {
 				n.APIServer, n.StaticPod.Value.Ready = cluster.Got(cluster.APIServer{Reason: cluster.Refused, Error: "refused"}), false
 			})
-		}), snap.Down(3, cluster.Silent)), "reboot", "cp-1", "unknown: cannot tell whether etcd on cp-3 is reliable, and etcd needs 2 of its 3 members; 192.0.2.50 to [cp-2 cp-3]"},
-		{"no other node campaigns", snap.Healthy(3, emptied), "reboot", "cp-1", "no: no other node could take 192.0.2.50 over; 192.0.2.50 to []"},
-		{"no other node serves", snap.Healthy(3, snap.ServerOf(2, snap.APIServer(2, 500)), snap.ServerOf(3, cluster.APIServer{Error: "refused"})), "reboot", "cp-1", "no: no other kube-apiserver serves: meanwhile the Kubernetes API is down; repair one first; 192.0.2.50 to [cp-2 cp-3]"},
-		{"one that may be next does not serve", snap.Healthy(3, snap.ServerOf(3, snap.APIServer(3, 500))), "reboot", "cp-1", "no: 192.0.2.50 may go to cp-3, but the kube-apiserver of cp-3 is not ready: HTTP 500; 192.0.2.50 to [cp-2 cp-3]"},
-		{"one that may be next is in another subnet", snap.Healthy(3, snap.Elsewhere(2)), "reboot", "cp-1", "no: 192.0.2.50 may go to cp-2, but cp-2 has no address in the subnet of 192.0.2.50; 192.0.2.50 to [cp-2 cp-3]"},
-		{"that does not matter for a node without a VIP", snap.Healthy(3, snap.Elsewhere(2)), "reboot", "cp-3", "yes: etcd keeps 2 of 3 members, and needs 2"},
-		{"the Talos API of one is dead, and it runs", snap.Healthy(3, snap.Mute(3)), "reboot", "cp-1", "unknown: cannot tell whether etcd on cp-3 is reliable, and etcd needs 2 of its 3 members; 192.0.2.50 to [cp-2 cp-3]"},
-		{"one cannot be reached from here, and others reach it", snap.Healthy(3, snap.Down(3, cluster.NoConnection)), "reboot", "cp-2", "unknown: cannot tell whether etcd on cp-3 is reliable, and etcd needs 2 of its 3 members"},
-		{"the same of five", snap.Healthy(5, snap.Mute(5)), "reboot", "cp-1", "unknown: 192.0.2.50 may go to cp-5, which does not respond; 192.0.2.50 to [cp-2 cp-3 cp-4 cp-5]"},
-		{"one of five is off, and cannot be next", snap.Healthy(5, snap.Off(5)), "reboot", "cp-1", "yes: etcd keeps 3 of 5 members, and needs 3; cp-5 does not respond, so no further node can go; 192.0.2.50 to [cp-2 cp-3 cp-4]"},
-		{"another machine has the address", snap.Healthy(3, snap.Answering(snap.Hardware(1), "02:00:00:00:00:99")), "reboot", "cp-1", "unknown: 192.0.2.50 may be unreachable after it has moved: foreign host: cp-1 holds the address, but 02:00:00:00:00:99 answers for it, which is not a control-plane node's; 192.0.2.50 to [cp-2 cp-3]"},
-		{"its own configuration gives it the address", snap.Healthy(3, snap.Wanted(1, "192.0.2.50/32", "eth0", "configuration")), "reboot", "cp-1", "unknown: 192.0.2.50 may be unreachable after it has moved: static address: cp-1 has the address in its configuration and keeps it whichever node is elected; 192.0.2.50 to [cp-2 cp-3]"},
+		}), snap.Down(3, cluster.Silent)), "reboot", "cp-1", "unknown quorum; 192.0.2.50 to [cp-2 cp-3]"},
+		{"no other node campaigns", snap.Healthy(3, emptied), "reboot", "cp-1", "no successor; 192.0.2.50 to []"},
+		{"no other node serves", snap.Healthy(3, snap.ServerOf(2, snap.APIServer(2, 500)), snap.ServerOf(3, cluster.APIServer{Error: "refused"})), "reboot", "cp-1", "no successor; 192.0.2.50 to [cp-2 cp-3]"},
+		{"one that may be next does not serve", snap.Healthy(3, snap.ServerOf(3, snap.APIServer(3, 500))), "reboot", "cp-1", "no successor; 192.0.2.50 to [cp-2 cp-3]"},
+		{"one that may be next is in another subnet", snap.Healthy(3, snap.Elsewhere(2)), "reboot", "cp-1", "no successor; 192.0.2.50 to [cp-2 cp-3]"},
+		{"that does not matter for a node without a VIP", snap.Healthy(3, snap.Elsewhere(2)), "reboot", "cp-3", "yes"},
+		{"the Talos API of one is dead, and it runs", snap.Healthy(3, snap.Mute(3)), "reboot", "cp-1", "unknown quorum; 192.0.2.50 to [cp-2 cp-3]"},
+		{"one cannot be reached from here, and others reach it", snap.Healthy(3, snap.Down(3, cluster.NoConnection)), "reboot", "cp-2", "unknown quorum"},
+		{"the same of five", snap.Healthy(5, snap.Mute(5)), "reboot", "cp-1", "unknown successor; 192.0.2.50 to [cp-2 cp-3 cp-4 cp-5]"},
+		{"one of five is off, and cannot be next", snap.Healthy(5, snap.Off(5)), "reboot", "cp-1", "yes; 192.0.2.50 to [cp-2 cp-3 cp-4]"},
+		{"another machine has the address", snap.Healthy(3, snap.Answering(snap.Hardware(1), "02:00:00:00:00:99")), "reboot", "cp-1", "unknown successor; 192.0.2.50 to [cp-2 cp-3]"},
+		{"its own configuration gives it the address", snap.Healthy(3, snap.Wanted(1, "192.0.2.50/32", "eth0", "configuration")), "reboot", "cp-1", "unknown successor; 192.0.2.50 to [cp-2 cp-3]"},
 		{"another machine has the address, and so its kernel does not use it", snap.Healthy(3, snap.Node(1, func(n *cluster.Node) { n.Addresses.Value[0].Flags = "permanent,dadfailed" })), "reboot", "cp-1",
-			"unknown: 192.0.2.50 may be unreachable after it has moved: duplicate address: cp-1 has the address on eth0, but its kernel does not use it because another machine has it too; 192.0.2.50 to [cp-2 cp-3]"},
-		{"whether the others campaign is not known", snap.Healthy(3, mayCampaign(2), mayCampaign(3)), "reboot", "cp-1", "unknown: 192.0.2.50 may go to cp-2, of which it is unknown whether it campaigns; 192.0.2.50 to [cp-2 cp-3]"},
-		{"nor of one that does not serve", snap.Healthy(3, mayCampaign(3), snap.ServerOf(3, snap.APIServer(3, 500))), "reboot", "cp-1", "no: 192.0.2.50 may go to cp-3, but the kube-apiserver of cp-3 is not ready: HTTP 500; 192.0.2.50 to [cp-2 cp-3]"},
-		{"another VIP is on two nodes only", snap.Healthy(3, another), "reboot", "cp-1", "yes: etcd keeps 2 of 3 members, and needs 2; 192.0.2.50 to [cp-2 cp-3]"},
-		{"another program manages the VIP", snap.Healthy(3, snap.ByKubeVIP), "reboot", "cp-1", "unknown: Talos does not manage 192.0.2.50, so where it moves is unknown; 192.0.2.50 to []"},
-		{"the link of that VIP is down on one node, which campaigns for another VIP", snap.Healthy(3, snap.VIPsOnTwoLinks, snap.SecondLinkDown(3)), "reboot", "cp-2", "yes: etcd keeps 2 of 3 members, and needs 2; 198.51.100.50 to [cp-1]"},
-		{"one follows a leader of its own", snap.Healthy(3, snap.Follows(3, "a3")), "reboot", "cp-2", "unknown: cannot tell whether etcd on cp-3 is reliable, and etcd needs 2 of its 3 members"},
-		{"two of five are off, and one is silent", snap.Healthy(5, snap.Off(4), snap.Off(5), snap.Mute(3)), "reboot", "cp-2", "no: cp-3, cp-4 and cp-5 do not respond, and etcd needs 3 of its 5 members"},
-		{"there is no quorum", snap.Healthy(3, snap.All(snap.Leaderless)), "reboot", "cp-1", "no: etcd has no majority: cp-1, cp-2 and cp-3 have no leader; 192.0.2.50 to [cp-2 cp-3]"},
-		{"no node lists the members", snap.Healthy(1, snap.Off(1)), "reboot", "cp-1", "unknown: the members of etcd are unknown"},
-		{"a node is wiped, and leaves etcd", snap.Healthy(3), "reset", "cp-3", "yes: etcd goes on with 2 members, and then needs 2"},
-		{"one of two may leave", snap.Healthy(2), "reset", "cp-2", "yes: etcd goes on with 1 member, and then needs 1"},
-		{"the only one may not", snap.Healthy(1), "reset", "cp-1", "no, never: no other node has the data of etcd: everything in Kubernetes would be lost; 192.0.2.50 to []"},
-		{"without a majority, its data may be the last", snap.Healthy(3, snap.Off(2), snap.Off(3), snap.Leaderless(1)), "reset", "cp-1", "no: etcd has no majority, and may need the data of this node: cp-1 has no leader; 192.0.2.50 to []"},
-		{"some connections to another one stall", snap.Healthy(3, snap.StallsHere(3)), "reboot", "cp-2", "unknown: cannot tell whether etcd on cp-3 is reliable, and etcd needs 2 of its 3 members"},
-		{"that one itself", snap.Healthy(3, snap.StallsHere(3)), "reboot", "cp-3", "yes: etcd keeps 2 of 3 members, and needs 2"},
-		{"they did in the first look", snap.Healthy(3, func(s *cluster.Snapshot) { s.Earlier = snap.Healthy(3, snap.StallsHere(3)) }), "reboot", "cp-2", "unknown: cannot tell whether etcd on cp-3 is reliable, and etcd needs 2 of its 3 members"},
-		{"a firewall closes the Talos API of all but one", snap.Healthy(3, snap.StallsHere(2), snap.StallsHere(3)), "reboot", "cp-2", "yes: etcd keeps 2 of 3 members, and needs 2"},
-		{"one of five stalls, and another one is off", snap.Healthy(5, snap.StallsHere(3), snap.Off(5)), "reboot", "cp-2", "unknown: cannot tell whether etcd on cp-3 is reliable, and etcd needs 3 of its 5 members"},
-		{"a firewall closes that of one", snap.Healthy(3, snap.StallsHere(3), snap.Node(3, func(n *cluster.Node) { n.ViaCause = cluster.NoConnection })), "reboot", "cp-2", "yes: etcd keeps 2 of 3 members, and needs 2"},
-		{"a member that is well", snap.Healthy(3), "remove", "cp-3", "no: it is a healthy member of etcd, which would keep restarting: talosctl reset has it leave first"},
-		{"a member that runs, though its Talos API does not answer", snap.Healthy(3, snap.Mute(3)), "remove", "cp-3", "no: only its Talos API does not respond: it runs, and its etcd would keep restarting"},
-		{"a member that is gone", snap.Healthy(3, snap.Off(3)), "remove", "cp-3", "yes: it does not respond, but etcd has a majority without it"},
-		{"an old member, by its ID", snap.Healthy(3, snap.OldMember("192.0.2.33")), "remove", "0ld", "yes: etcd goes on with 3 members, and then needs 2"},
+			"unknown successor; 192.0.2.50 to [cp-2 cp-3]"},
+		{"whether the others campaign is not known", snap.Healthy(3, mayCampaign(2), mayCampaign(3)), "reboot", "cp-1", "unknown successor; 192.0.2.50 to [cp-2 cp-3]"},
+		{"nor of one that does not serve", snap.Healthy(3, mayCampaign(3), snap.ServerOf(3, snap.APIServer(3, 500))), "reboot", "cp-1", "no successor; 192.0.2.50 to [cp-2 cp-3]"},
+		{"another VIP is on two nodes only", snap.Healthy(3, another), "reboot", "cp-1", "yes; 192.0.2.50 to [cp-2 cp-3]"},
+		{"another program manages the VIP", snap.Healthy(3, snap.ByKubeVIP), "reboot", "cp-1", "unknown successor; 192.0.2.50 to []"},
+		{"the link of that VIP is down on one node, which campaigns for another VIP", snap.Healthy(3, snap.VIPsOnTwoLinks, snap.SecondLinkDown(3)), "reboot", "cp-2", "yes; 198.51.100.50 to [cp-1]"},
+		{"one follows a leader of its own", snap.Healthy(3, snap.Follows(3, "a3")), "reboot", "cp-2", "unknown quorum"},
+		{"two of five are off, and one is silent", snap.Healthy(5, snap.Off(4), snap.Off(5), snap.Mute(3)), "reboot", "cp-2", "no quorum"},
+		{"there is no quorum", snap.Healthy(3, snap.All(snap.Leaderless)), "reboot", "cp-1", "no quorum; 192.0.2.50 to [cp-2 cp-3]"},
+		{"no node lists the members", snap.Healthy(1, snap.Off(1)), "reboot", "cp-1", "unknown quorum"},
+		{"a node is wiped, and leaves etcd", snap.Healthy(3), "reset", "cp-3", "yes"},
+		{"one of two may leave", snap.Healthy(2), "reset", "cp-2", "yes"},
+		{"the only one may not", snap.Healthy(1), "reset", "cp-1", "no, never quorum; 192.0.2.50 to []"},
+		{"without a majority, its data may be the last", snap.Healthy(3, snap.Off(2), snap.Off(3), snap.Leaderless(1)), "reset", "cp-1", "no quorum; 192.0.2.50 to []"},
+		{"some connections to another one stall", snap.Healthy(3, snap.StallsHere(3)), "reboot", "cp-2", "unknown quorum"},
+		{"that one itself", snap.Healthy(3, snap.StallsHere(3)), "reboot", "cp-3", "yes"},
+		{"they did in the first look", snap.Healthy(3, func(s *cluster.Snapshot) { s.Earlier = snap.Healthy(3, snap.StallsHere(3)) }), "reboot", "cp-2", "unknown quorum"},
+		{"a firewall closes the Talos API of all but one", snap.Healthy(3, snap.StallsHere(2), snap.StallsHere(3)), "reboot", "cp-2", "yes"},
+		{"one of five stalls, and another one is off", snap.Healthy(5, snap.StallsHere(3), snap.Off(5)), "reboot", "cp-2", "unknown quorum"},
+		{"a firewall closes that of one", snap.Healthy(3, snap.StallsHere(3), snap.Node(3, func(n *cluster.Node) { n.ViaCause = cluster.NoConnection })), "reboot", "cp-2", "yes"},
+		{"a member that is well", snap.Healthy(3), "remove", "cp-3", "no remove"},
+		{"a member that runs, though its Talos API does not answer", snap.Healthy(3, snap.Mute(3)), "remove", "cp-3", "no remove"},
+		{"a member that is gone", snap.Healthy(3, snap.Off(3)), "remove", "cp-3", "yes"},
+		{"an old member, by its ID", snap.Healthy(3, snap.OldMember("192.0.2.33")), "remove", "0ld", "yes"},
 	} {
 		i := 0
 		for Actions[i].Name != tt.action {
@@ -183,7 +185,10 @@ func TestCanI(t *testing.T) {
 		if p.Never {
 			got += ", never"
 		}
-		got += ": " + p.Reason
+		if len(p.Blockers) > 0 {
+			got += " " + p.Blockers[0].ID
+		}
+		fmt.Fprintf(&messages, "%s (%s %s)\n  %s: %s\n", tt.name, tt.action, tt.node, got, p.Reason)
 		for _, v := range p.VIPs {
 			got += fmt.Sprintf("; %s to %v", v.VIP, v.To)
 		}
@@ -195,6 +200,7 @@ func TestCanI(t *testing.T) {
 	if _, err := Assess(snap.Healthy(3)).CanI(Reboot, "cp-9"); !errors.As(err, &unknown) || !strings.Contains(unknown.Hint(), "cp-1") {
 		t.Errorf("CanI(cp-9) = %v; want an error that names the nodes", err)
 	}
+	golden.Compare(t, "testdata/can-i.txt", messages.String())
 }
 
 // Talos does not announce an IPv6 address, unless the kernel is told to.

@@ -34,8 +34,8 @@ var requiredChecks = []string{
 func (a *Assessment) checkDrill(r Request) []Blocker {
 	blockers := a.checkInvariants(r.VIPs, r.Owner)
 	if voters := len(a.diagnosis.Etcd.Voters.Votes); voters > 0 && voters < diagnosis.MinVoters {
-		b := certain(BlockerQuorum, "etcd has %s, and a drill needs %d", text.Count(voters, "voter", "voters"), diagnosis.MinVoters)
-		blockers = append(blockers, b.withFix("add control-plane nodes: three can lose one, and two cannot"))
+		b := certain(BlockerQuorum, "etcd has %s, but a drill requires at least %d", text.Count(voters, "voting member", "voting members"), diagnosis.MinVoters)
+		blockers = append(blockers, b.withFix("add control plane nodes: etcd needs three members to tolerate a failure"))
 	}
 	// The invariants list every etcd alarm, so the target's blockers would only repeat them in other words.
 	isAlarm := func(b Blocker) bool { return b.ID == diagnosis.EtcdAlarms && b.Certain }
@@ -96,14 +96,14 @@ func (a *Assessment) problemBlockers(results []Result) []Blocker {
 func (a *Assessment) checkOwner(addr netip.Addr, want string) []Blocker {
 	i := slices.IndexFunc(a.VIPs, func(v VIP) bool { return v.Addr == addr })
 	if i < 0 {
-		return []Blocker{certain(BlockerOwner, "%s was not seen", addr)}
+		return []Blocker{certain(BlockerOwner, "VIP %s was not found", addr)}
 	}
 	switch v := a.VIPs[i]; {
 	case v.Verdict != vip.Owned:
 		b := Blocker{ID: BlockerOwner, Reason: fmt.Sprintf("%s: %s", addr, v.Reason), Certain: v.Verdict == vip.SplitBrain || v.Verdict == vip.Unowned}
 		return []Blocker{b.withFix("vipctl owner -o wide")}
 	case len(v.Silent) > 0:
-		return []Blocker{uncertain(BlockerOwner, "%s is on %s, and %s may have it too", addr, v.Owner, text.List(v.Silent)).withFix("vipctl owner -o wide")}
+		return []Blocker{uncertain(BlockerOwner, "%s is on %s, but may also be on %s, which could not be queried", addr, v.Owner, text.List(v.Silent)).withFix("vipctl owner -o wide")}
 	case want != "" && v.Owner != want:
 		return []Blocker{certain(BlockerOwner, "%s has moved from %s to %s", addr, want, v.Owner).withFix("vipctl owner")}
 	}
@@ -120,7 +120,7 @@ func (a *Assessment) checkDirectPaths() []Blocker {
 	}
 	for _, n := range a.Snapshot.Each() {
 		if n.Via != "" && !a.Snapshot.Forwarded {
-			blockers = append(blockers, certain(BlockerReachable, "%s cannot be reached from here: %s", n.Name, n.ViaReason))
+			blockers = append(blockers, certain(BlockerReachable, "%s is not directly reachable from this machine: %s", n.Name, n.ViaReason))
 		}
 	}
 	return blockers
@@ -147,11 +147,11 @@ func (a *Assessment) checkTarget(r Request) []Blocker {
 	}
 	n := a.Snapshot.Node(r.Node)
 	if n == nil {
-		return []Blocker{certain(BlockerTarget, "no control-plane node is called %q", r.Node)}
+		return []Blocker{certain(BlockerTarget, "control plane node %q not found", r.Node)}
 	}
 	var blockers []Blocker
 	if !n.BootTime.Known() {
-		blockers = append(blockers, uncertain(BlockerUptime, "%s: boot time not known: %s", n.Name, n.BootTime.Why()))
+		blockers = append(blockers, uncertain(BlockerUptime, "cannot read the boot time of %s: %s", n.Name, n.BootTime.Why()))
 	}
 	for _, b := range a.checkDisruption(r) {
 		blockers = append(blockers, b.withFix("vipctl can-i reboot "+text.ShellQuote(r.Node)))
@@ -168,8 +168,8 @@ func (a *Assessment) checkMeasurable(vips []netip.Addr) []Blocker {
 			continue
 		}
 		at := a.diagnosis.APIServerAt(addr)
-		b := certain(diagnosis.VIPAnswers, "%s does not answer from here, so the drill could not be measured: %s", at, v.APIServer.Value.Error)
-		blockers = append(blockers, b.withFix("run it where kubectl reaches "+at))
+		b := certain(diagnosis.VIPAnswers, "cannot measure downtime because %s is unreachable from this machine: %s", at, v.APIServer.Value.Error)
+		blockers = append(blockers, b.withFix("run the command from a machine that can reach "+at))
 	}
 	return blockers
 }

@@ -16,9 +16,9 @@ func (a *Assessment) checkEtcd(action Action, node string) []Blocker {
 	if a.diagnosis.Etcd.HasMajority() != quorum.Lost {
 		return append(removal, a.checkQuorum(action, node)...)
 	}
-	lost := "etcd has no majority"
+	lost := "etcd has no quorum"
 	if action.Name == "reset" {
-		lost += ", and may need the data of this node"
+		lost += ", and recovery may require this node's data"
 	}
 	return append([]Blocker{certain(BlockerQuorum, "%s: %s", lost, a.diagnosis.WhyNoMajority())}, removal...)
 }
@@ -31,11 +31,11 @@ func (a *Assessment) checkRemoval(action Action, node string) []Blocker {
 	n := a.Snapshot.Node(node)
 	switch {
 	case a.isHealthyVoter(node):
-		return []Blocker{certain(action.Name, "it is a healthy member of etcd, which would keep restarting: talosctl reset has it leave first")}
+		return []Blocker{certain(action.Name, "%s is a healthy etcd member and would crash-loop if removed; use talosctl reset, which leaves etcd first", node)}
 	case n != nil && a.diagnosis.Etcd.Runs(n):
-		return []Blocker{certain(action.Name, "only its Talos API does not respond: it runs, and its etcd would keep restarting")}
+		return []Blocker{certain(action.Name, "%s is still running although its Talos API is unreachable, so its etcd would crash-loop if removed", node)}
 	case n != nil && a.diagnosis.Etcd.MayHaveMember(n):
-		return []Blocker{uncertain(action.Name, "whether its etcd runs is unknown: if it does, it would keep restarting")}
+		return []Blocker{uncertain(action.Name, "etcd may still be running on %s, and would crash-loop if removed", node)}
 	}
 	return nil
 }
@@ -47,44 +47,44 @@ func (a *Assessment) checkQuorum(action Action, node string) []Blocker {
 	mayBeMember := func(o evidence.Outsider) bool { return o.State != evidence.Joining && o.State != evidence.Left }
 	switch {
 	case size == 0:
-		return []Blocker{uncertain(BlockerQuorum, "the members of etcd are unknown")}
+		return []Blocker{uncertain(BlockerQuorum, "the etcd member list is unavailable")}
 	case size == 1 && slices.ContainsFunc(a.diagnosis.Etcd.Outsiders, mayBeMember):
-		return []Blocker{uncertain(BlockerQuorum, "of %d nodes, only one is known to be a member of etcd", nodes)}
+		return []Blocker{uncertain(BlockerQuorum, "only 1 of %d nodes is known to be an etcd member", nodes)}
 	case size == 1 && a.isHealthyVoter(node):
 		return []Blocker{onlyVoterBlocker(action, nodes)}
 	}
 
-	needs := fmt.Sprintf("etcd needs %d of its %d members", voters.Majority(), size)
+	needs := fmt.Sprintf("etcd needs %d of %d members for quorum", voters.Majority(), size)
 	isHealthyPair := size == 2 && nodes == 2 && voters.Without() == quorum.Won
 	after := a.survives(node, action)
 	switch doubtful := a.doubtful(node); {
 	case after == quorum.Won:
 		return nil
 	case after == quorum.Lost && isHealthyPair:
-		b := certain(BlockerQuorum, "etcd needs both of its two members: %s; with a third control-plane node, one can go", totalOutage)
+		b := certain(BlockerQuorum, "etcd needs both members for quorum, so %s; add a third control plane node to avoid this", totalOutage)
 		b.permanent = true
 		return []Blocker{b}
 	case after == quorum.Lost:
 		return []Blocker{certain(BlockerQuorum, "%s", strings.Join(append(a.missingMembers(node), needs), ", and "))}
 	case len(doubtful) > 0:
-		return []Blocker{uncertain(BlockerQuorum, "cannot tell whether etcd on %s is reliable, and %s", text.List(doubtful), needs)}
+		return []Blocker{uncertain(BlockerQuorum, "etcd on %s may be unreliable, and %s", text.List(doubtful), needs)}
 	default:
-		return []Blocker{uncertain(BlockerQuorum, "cannot tell whether %s reach each other, and %s", text.List(a.unseen(node)), needs)}
+		return []Blocker{uncertain(BlockerQuorum, "cannot verify that %s can reach each other, and %s", text.List(a.unseen(node)), needs)}
 	}
 }
 
-const totalOutage = "meanwhile the VIP and the Kubernetes API are down"
+const totalOutage = "the VIP and the Kubernetes API would be down until the node is back"
 
 // onlyVoterBlocker returns the blocker for an action on the only voting etcd member.
 func onlyVoterBlocker(action Action, nodes int) Blocker {
 	b := Blocker{ID: BlockerQuorum, Certain: true, permanent: nodes == 1}
 	switch {
 	case action.Leaves:
-		b.Reason = "no other node has the data of etcd: everything in Kubernetes would be lost"
+		b.Reason = "no other node has a copy of the etcd data, so all Kubernetes state would be lost"
 	case nodes > 1:
-		b.Reason = "no other member of etcd votes: " + totalOutage
+		b.Reason = "this is the only voting etcd member, so " + totalOutage
 	default:
-		b.Reason = "it is the only control-plane node: " + totalOutage
+		b.Reason = "this is the only control plane node, so " + totalOutage
 	}
 	return b
 }
@@ -141,10 +141,10 @@ func (a *Assessment) missingMembers(but string) (words []string) {
 		}
 	}
 	if len(silent) > 0 {
-		words = append(words, text.List(silent)+text.Verb(silent, " does", " do")+" not respond")
+		words = append(words, text.List(silent)+text.Verb(silent, " is", " are")+" unreachable")
 	}
 	if len(ill) > 0 {
-		words = append(words, "etcd on "+text.List(ill)+" is not healthy")
+		words = append(words, "etcd on "+text.List(ill)+" is unhealthy")
 	}
 	for _, gap := range a.diagnosis.Etcd.Gaps() {
 		words = append(words, gap.String())

@@ -21,9 +21,9 @@ func (a *Assessment) checkFailover(r Request) []Blocker {
 		}
 		switch a.Etcd().Verdict {
 		case EtcdNoQuorum:
-			blockers = append(blockers, certain(BlockerQuorum, "etcd has no majority, so no node can win %s", v.Addr).withFix("vipctl etcd"))
+			blockers = append(blockers, certain(BlockerQuorum, "etcd has no quorum, so no node can acquire %s", v.Addr).withFix("vipctl etcd"))
 		case EtcdUnknown:
-			blockers = append(blockers, uncertain(BlockerQuorum, "it is unknown whether etcd has a majority, without which no node can win %s", v.Addr).withFix("vipctl etcd"))
+			blockers = append(blockers, uncertain(BlockerQuorum, "cannot verify etcd quorum, which is required to move %s", v.Addr).withFix("vipctl etcd"))
 		default:
 		}
 		if r.Node == "" || !isOwnerKnown {
@@ -37,7 +37,7 @@ func (a *Assessment) checkFailover(r Request) []Blocker {
 // checkFailoverSuccessor blocks a failover if no other node would acquire the VIP and serve the Kubernetes API.
 func (a *Assessment) checkFailoverSuccessor(r Request, addr netip.Addr) []Blocker {
 	if r.ByLease && r.Successor == "" {
-		return []Blocker{certain(BlockerSuccessor, "no other node waits for %s", addr).withFix("vipctl owner --election")}
+		return []Blocker{certain(BlockerSuccessor, "no other node is in the election for %s", addr).withFix("vipctl owner --election")}
 	}
 	isReady := func(server cluster.APIServer) bool {
 		return server.Answered && server.Status != statusNotReady
@@ -54,9 +54,9 @@ func (a *Assessment) checkFailoverSuccessor(r Request, addr netip.Addr) []Blocke
 		}
 	}
 	if r.Successor == "" {
-		return []Blocker{certain(BlockerSuccessor, "no other node serves the Kubernetes API").withFix("vipctl doctor")}
+		return []Blocker{certain(BlockerSuccessor, "no other node is serving the Kubernetes API").withFix("vipctl doctor")}
 	}
-	return []Blocker{certain(BlockerSuccessor, "%s, which is next, does not serve the Kubernetes API", r.Successor).withFix("vipctl doctor")}
+	return []Blocker{certain(BlockerSuccessor, "the next candidate, %s, is not serving the Kubernetes API", r.Successor).withFix("vipctl doctor")}
 }
 
 // hasName reports whether name is the node's name or its hostname, which identifies the node in the election.

@@ -30,15 +30,15 @@ func (a *Assessment) checkBoot(n *cluster.Node) []Blocker {
 	var blockers []Blocker
 	isConfigUnknown := evidence.IsUnanswered(n.EtcdConfig) || (evidence.IsUnanswered(n.Stage) && !n.Services.Known())
 	if isConfigUnknown && a.diagnosis.Etcd.HasHealthyMember(n) { // a reboot cannot make an unhealthy member worse
-		blockers = append(blockers, uncertain(BlockerReturn, "cannot tell whether its etcd and its kube-apiserver would start again"))
+		blockers = append(blockers, uncertain(BlockerReturn, "cannot verify that etcd and kube-apiserver would start again on %s", n.Name))
 	}
 	if !a.needsKubelet(n) {
 		return blockers
 	}
 	if n.Services.Known() && !evidence.MayGoDown(n) {
-		return append(blockers, certain(BlockerReturn, "its kubelet is not running, so its kube-apiserver would not start again"))
+		return append(blockers, certain(BlockerReturn, "the kubelet is not running on %s, so kube-apiserver would not start again", n.Name))
 	}
-	return append(blockers, uncertain(BlockerReturn, "its kubelet is not running, so its kube-apiserver may not start again"))
+	return append(blockers, uncertain(BlockerReturn, "the kubelet is not running on %s, so kube-apiserver may not start again", n.Name))
 }
 
 // needsKubelet reports whether a node's kube-apiserver serves although its kubelet does not run, and a boot is not known to help:
@@ -88,7 +88,7 @@ func (a *Assessment) checkLastAPIServer(servers apiServers, isOnlyConcern bool) 
 	allObserved := a.diagnosis.Nodes.Count(isObserved) == len(a.Snapshot.Nodes)
 	return []Blocker{{
 		ID:      BlockerSuccessor,
-		Reason:  "no other kube-apiserver serves: meanwhile the Kubernetes API is down; repair one first",
+		Reason:  "no other kube-apiserver is serving, so the Kubernetes API would be down; repair another kube-apiserver first",
 		Certain: servers.own == diagnosis.Pass && (allObserved || isOnlyConcern),
 	}}
 }
@@ -98,5 +98,5 @@ func checkCrashLoops(servers apiServers) []Blocker {
 	if servers.hasReliable || len(servers.crashLooping) == 0 {
 		return nil
 	}
-	return []Blocker{uncertain(BlockerStability, "no other kube-apiserver is reliable: that of %s keeps exiting", text.List(servers.crashLooping))}
+	return []Blocker{uncertain(BlockerStability, "kube-apiserver is crash-looping on %s, and no other node has a reliable kube-apiserver", text.List(servers.crashLooping))}
 }

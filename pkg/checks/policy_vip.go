@@ -22,14 +22,14 @@ func (a *Assessment) checkMove(v *evidence.VIP, node string) (*MovedVIP, []Block
 	if !isOwner {
 		mayOwn := len(v.Owners) == 0 && slices.Contains(v.Silent, node)
 		if mayOwn && served != diagnosis.Pass {
-			return nil, []Blocker{uncertain(BlockerSuccessor, "it may have %s, and %s", v.Addr, why)}
+			return nil, []Blocker{uncertain(BlockerSuccessor, "%s may own %s, and %s", node, v.Addr, why)}
 		}
 		return nil, nil
 	}
 
 	moved := &MovedVIP{VIP: v.Addr.String(), To: next.Names()}
 	if a.diagnosis.Nodes.IsByOthers(v) {
-		return moved, []Blocker{uncertain(BlockerSuccessor, "Talos does not manage %s, so where it moves is unknown", v.Addr)}
+		return moved, []Blocker{uncertain(BlockerSuccessor, "%s is not managed by Talos, so its next owner is unknown", v.Addr)}
 	}
 	isAPIDown, mayAPIBeDown := a.isAPIDown()
 	if served == diagnosis.Fail && isAPIDown { // the move cannot make the outage worse
@@ -73,7 +73,7 @@ func (a *Assessment) checkHandover(v *evidence.VIP, node string) []Blocker {
 		return nil
 	}
 	within := text.Seconds(a.diagnosis.OutageOf(v, node).Truncate(time.Second))
-	return []Blocker{certain(BlockerOwner, "%s, so it cannot hand %s over: wait until another node has it, for up to %s", why, v.Addr, within)}
+	return []Blocker{certain(BlockerOwner, "%s, so the node cannot release %s; wait up to %s for another node to acquire the VIP", why, v.Addr, within)}
 }
 
 // checkSharedVIP is checkMove for a node that shares a VIP with other nodes. The node that was not elected must go down
@@ -83,11 +83,11 @@ func (a *Assessment) checkSharedVIP(v *evidence.VIP, node string) (*MovedVIP, []
 	moved := &MovedVIP{VIP: v.Addr.String(), To: others}
 	wrong := a.diagnosis.WrongOwners(v)
 	if len(wrong) == len(v.Owners) {
-		return moved, []Blocker{uncertain(BlockerOwner, "%s %s %s too: vipctl owner --election shows which node etcd elected; reboot the other one",
+		return moved, []Blocker{uncertain(BlockerOwner, "%s also %s %s; find the elected node with vipctl owner --election, then reboot the other node",
 			text.List(others), text.Verb(others, "has", "have"), v.Addr)}
 	}
 	if !slices.Contains(wrong, node) {
-		return moved, []Blocker{uncertain(BlockerOwner, "%s has %s too, but should not: remove it from that node first", text.List(wrong), v.Addr)}
+		return moved, []Blocker{uncertain(BlockerOwner, "%[2]s is also assigned to %[1]s by mistake; remove the address from %[1]s first", text.List(wrong), v.Addr)}
 	}
 	timing := a.TimingOf(v.Addr)
 	timing.Untold = true // the remaining owner announces nothing

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/vipctl/vipctl/internal/diagnosis"
 	"github.com/vipctl/vipctl/internal/golden"
 )
 
@@ -16,20 +17,20 @@ func TestRebootOfAnOwnerInTrouble(t *testing.T) {
 	for _, tt := range []struct {
 		snapshot, node string
 		answer         string
-		reason         string // has this
+		blocker        string // the ID of a blocker
 		seconds        float64
 	}{
-		{"../owners/cut-off-from-etcd", "cp-1", No, "the etcd of cp-1 has no leader, so it cannot hand 10.77.0.50 over", 0},       // gone for 28 s
-		{"../owners/cut-off-and-etcd-silent", "cp-2", No, "the etcd of cp-2 has no leader, so it cannot hand 10.77.0.50 over", 0}, // 49 s
-		{"../owners/just-cut-off", "cp-2", CannotSay, "whether the etcd of cp-2 has a leader is unknown", 0},
-		{"leftover-vip-other", "cp-2", CannotSay, "cp-1 has 10.5.0.50 too, but should not", 0}, // 12 s
-		{"leftover-vip-other", "cp-1", Yes, "etcd keeps 2 of 3", 53},                           // the doctor's advice
-		{"static-vip-other", "cp-3", CannotSay, "cp-1 has 10.5.0.50 too, but should not", 0},
-		{"split-brain-other", "cp-1", CannotSay, "cp-2 has 10.5.0.50 too", 0},
-		{"split-brain-other", "cp-2", CannotSay, "cp-1 has 10.5.0.50 too", 0},
-		{"split-brain-other", "cp-3", Yes, "etcd keeps 2 of 3", 0},
-		{"time-servers-lost", "cp-1", CannotSay, "perhaps no time server answers it", 1}, // it did not come back
-		{"talos-healthy", "cp-1", Yes, "etcd keeps 2 of 3", 1},
+		{"../owners/cut-off-from-etcd", "cp-1", No, BlockerOwner, 0},       // gone for 28 s
+		{"../owners/cut-off-and-etcd-silent", "cp-2", No, BlockerOwner, 0}, // 49 s
+		{"../owners/just-cut-off", "cp-2", CannotSay, BlockerOwner, 0},
+		{"leftover-vip-other", "cp-2", CannotSay, BlockerOwner, 0}, // 12 s
+		{"leftover-vip-other", "cp-1", Yes, "", 53},                // the doctor's advice
+		{"static-vip-other", "cp-3", CannotSay, BlockerOwner, 0},
+		{"split-brain-other", "cp-1", CannotSay, BlockerOwner, 0},
+		{"split-brain-other", "cp-2", CannotSay, BlockerOwner, 0},
+		{"split-brain-other", "cp-3", Yes, "", 0},
+		{"time-servers-lost", "cp-1", CannotSay, diagnosis.TimeServers, 1}, // it did not come back
+		{"talos-healthy", "cp-1", Yes, "", 1},
 	} {
 		a := Assess(snapshot(t, tt.snapshot))
 		p, err := a.CanI(Reboot, tt.node)
@@ -42,8 +43,9 @@ func TestRebootOfAnOwnerInTrouble(t *testing.T) {
 				seconds = *v.Seconds
 			}
 		}
-		if p.Answer != tt.answer || !strings.Contains(p.Reason, tt.reason) || seconds != tt.seconds {
-			t.Errorf("%s: can I reboot %s? %s: %s (the VIP gone for %v s); want %s: ...%s... (%v s)", tt.snapshot, tt.node, p.Answer, p.Reason, seconds, tt.answer, tt.reason, tt.seconds)
+		hasBlocker := tt.blocker == "" || slices.ContainsFunc(p.Blockers, func(b Blocker) bool { return b.ID == tt.blocker })
+		if p.Answer != tt.answer || !hasBlocker || seconds != tt.seconds {
+			t.Errorf("%s: can I reboot %s? %s: %+v (the VIP gone for %v s); want %s: blocker %q (%v s)", tt.snapshot, tt.node, p.Answer, p.Blockers, seconds, tt.answer, tt.blocker, tt.seconds)
 		}
 		if p.Answer == Yes {
 			continue

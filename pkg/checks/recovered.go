@@ -30,7 +30,7 @@ func (a *Assessment) Recovered(before *cluster.Snapshot, aim Aim, reboots bool) 
 	unmet := a.checkInvariants([]netip.Addr{aim.VIP}, "")
 	was, is := evidence.Of(before), a.diagnosis.Etcd
 	if len(is.Members) > 0 && !was.HasSameMembers(is) { // checkInvariants reports an unknown member list
-		unmet = append(unmet, certain(diagnosis.EtcdMembersAgree, "the members of etcd were %s, and are %s", describeMembers(was), describeMembers(is)))
+		unmet = append(unmet, certain(diagnosis.EtcdMembersAgree, "etcd membership changed from %s to %s", describeMembers(was), describeMembers(is)))
 	}
 	if why := notRebooted(before, a.Snapshot, aim.Target); reboots && why != "" {
 		unmet = append(unmet, certain(BlockerUptime, "%s", why))
@@ -65,11 +65,11 @@ func notRebooted(before, now *cluster.Snapshot, target string) string {
 	was, is := before.Node(target), now.Node(target)
 	switch {
 	case is == nil:
-		return target + " is not among the nodes"
+		return target + " is no longer in the node list"
 	case was != nil && is.BootedSince(was):
 		return ""
 	case !is.BootTime.Known():
-		return target + ": boot time not known: " + is.BootTime.Why()
+		return "cannot read the boot time of " + target + ": " + is.BootTime.Why()
 	}
-	return target + " has not booted since " + before.TakenAt.UTC().Format(time.RFC3339)
+	return target + " has not rebooted since " + before.TakenAt.UTC().Format(time.RFC3339)
 }

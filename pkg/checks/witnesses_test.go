@@ -15,8 +15,8 @@ func TestSightings(t *testing.T) {
 		s.Earlier.TakenAt = snap.TestTime.Add(-vip.ResampleAfter)
 	})
 	for i, want := range []Sighting{
-		{snap.TestTime.Add(-vip.ResampleAfter), vip.SplitBrain, []string{"cp-1", "cp-3"}, "cp-1 and cp-3 hold the address"},
-		{snap.TestTime, vip.Owned, []string{"cp-1"}, "cp-1 holds the address"},
+		{snap.TestTime.Add(-vip.ResampleAfter), vip.SplitBrain, []string{"cp-1", "cp-3"}, "cp-1 and cp-3 own the VIP"},
+		{snap.TestTime, vip.Owned, []string{"cp-1"}, "cp-1 owns the VIP"},
 	} {
 		if got := Assess(s).VIPs[0].Sightings[i]; !got.TakenAt.Equal(want.TakenAt) || got.Verdict != want.Verdict || !slices.Equal(got.Owners, want.Owners) || got.Reason != want.Reason {
 			t.Errorf("Sightings[%d] = %+v; want %+v", i, got, want)

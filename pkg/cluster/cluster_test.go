@@ -44,16 +44,16 @@ func TestParseRefuses(t *testing.T) {
 	const head = `{"apiVersion":"vipctl.dev/v1alpha1","kind":"Snapshot",`
 	for _, tt := range []struct{ name, data, err string }{
 		{"nothing", ``, "not a snapshot: unexpected end of JSON input"},
-		{"an array", `[1]`, "not a snapshot: it is JSON of type array, not an object"},
+		{"an array", `[1]`, "not a snapshot: expected a JSON object, got array"},
 		{"a kind that is a number", `{"kind":7}`, "not a snapshot: kind must not be of type number"},
-		{"another kind", `{"apiVersion":"vipctl.dev/v1alpha1","kind":"DoctorReport"}`, `not a snapshot: its kind is "DoctorReport"`},
-		{"another version, whose fields are others", `{"apiVersion":"vipctl.dev/v9","kind":"Snapshot","nodes":7}`, `the snapshot has version "vipctl.dev/v9"; this vipctl reads vipctl.dev/v1alpha1`},
+		{"another kind", `{"apiVersion":"vipctl.dev/v1alpha1","kind":"DoctorReport"}`, `not a snapshot: unexpected kind "DoctorReport"`},
+		{"another version, whose fields are others", `{"apiVersion":"vipctl.dev/v9","kind":"Snapshot","nodes":7}`, `unsupported snapshot version "vipctl.dev/v9" (expected vipctl.dev/v1alpha1)`},
 		{"nodes that are a number", head + `"nodes":7}`, "not a snapshot: nodes must not be of type number"},
-		{"a fact that is known and missing", head + `"nodes":[{"name":"a","hostname":{"value":"a","error":"b"}}]}`, "not a snapshot: a fact has both a value and an error"},
-		{"a node twice", head + `"nodes":[{"name":"a"},{"name":"a"}]}`, "the snapshot names a twice"},
-		{"a node without a name", head + `"nodes":[{}]}`, "the snapshot has a node without a name"},
-		{"an earlier one that names a node twice", head + `"earlier":{"nodes":[{"name":"a"},{"name":"a"}]}}`, "the snapshot names a twice"},
-		{"an earlier one of an earlier one", head + `"earlier":{"earlier":{}}}`, "the snapshot has an earlier one that has an earlier one"},
+		{"a fact that is known and missing", head + `"nodes":[{"name":"a","hostname":{"value":"a","error":"b"}}]}`, "not a snapshot: a snapshot field has both a value and an error"},
+		{"a node twice", head + `"nodes":[{"name":"a"},{"name":"a"}]}`, "invalid snapshot: duplicate node a"},
+		{"a node without a name", head + `"nodes":[{}]}`, "invalid snapshot: a node has no name"},
+		{"an earlier one that names a node twice", head + `"earlier":{"nodes":[{"name":"a"},{"name":"a"}]}}`, "invalid snapshot: duplicate node a"},
+		{"an earlier one of an earlier one", head + `"earlier":{"earlier":{}}}`, "invalid snapshot: earlier snapshots are nested more than one level deep"},
 	} {
 		if _, err := Parse([]byte(tt.data)); err == nil || err.Error() != tt.err {
 			t.Errorf("%s: Parse(%s) = %v; want %q", tt.name, tt.data, err, tt.err)
@@ -65,7 +65,7 @@ func TestParseRefuses(t *testing.T) {
 		t.Errorf("Parse of a fact that is a number = %v; want an error that says so", err)
 	}
 	_, err = Parse([]byte(`{"apiVersion":"vipctl.dev/v9","kind":"Snapshot"}`))
-	if newer, ok := errors.AsType[*VersionError](err); !ok || !strings.Contains(newer.Hint(), "vipctl version") {
+	if newer, ok := errors.AsType[*VersionError](err); !ok || !strings.Contains(newer.Hint(), "release") {
 		t.Errorf("Parse of another version = %v; want a VersionError that says what to read it with", err)
 	}
 }
@@ -113,7 +113,7 @@ func TestSilentEndpoints(t *testing.T) {
 		nodes int
 		err   string
 	}{
-		`{"value":[{"id":"a1","hostname":"cp-1","peerURLs":["https://10.5.0.2:2380"]}]}`:                                                                    {1, "nobody answers there: no route to it"},
+		`{"value":[{"id":"a1","hostname":"cp-1","peerURLs":["https://10.5.0.2:2380"]}]}`:                                                                    {1, "unreachable: no route to it"},
 		`{"value":[{"id":"a1","hostname":"cp-1","peerURLs":["https://10.5.0.2:2380"]},{"id":"a3","hostname":"cp-3","peerURLs":["https://10.5.0.4:2380"]}]}`: {2, ""},
 		`{"reason":"silent","error":"etcd does not answer"}`:                                                                                                {2, ""},
 	} {
@@ -137,7 +137,7 @@ func TestFact(t *testing.T) {
 	}{
 		{"known", See("a", nil), true, "", `{"value":"a"}`},
 		{"known to be empty", Got(""), true, "", `{"value":""}`},
-		{"not asked", Fact[string]{}, false, "not asked", `null`},
+		{"not asked", Fact[string]{}, false, "not collected", `null`},
 		{"missing for a reason", See("a", fmt.Errorf("cp-1: %w", &MissingError{Refused, "connection refused"})), false, "connection refused", `{"reason":"refused","error":"connection refused"}`},
 		{"missing for any other reason", See("a", errors.New("boom")), false, "boom", `{"reason":"failed","error":"boom"}`},
 	} {

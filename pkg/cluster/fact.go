@@ -26,11 +26,18 @@ const (
 	Failed           Reason = "failed"           // anything else
 )
 
+// Details that distinguish failures with the same Reason. Snapshots store them and the diagnosis compares them, so the
+// previous text must still be recognized if one changes.
+const (
+	DetailNoRoute             = "no route to host"                // with NoConnection
+	DetailCertificateRejected = "client certificate was rejected" // with WrongCertificate
+)
+
 // Fact is a value that was asked for, or the reason why it is unknown. The zero value was never asked for.
 type Fact[T any] struct {
 	Value  T // the zero value unless Reason is Known
 	Reason Reason
-	Detail string // why it is unknown, for people; never searched
+	Detail string // why it is unknown, for people
 }
 
 // Got returns a known fact.
@@ -60,7 +67,7 @@ func (f Fact[T]) Why() string {
 	case Known:
 		return ""
 	case NotAsked:
-		return "not asked"
+		return "not collected"
 	default:
 		return f.Detail
 	}
@@ -105,7 +112,7 @@ func (f *Fact[T]) UnmarshalJSON(data []byte) error {
 	*f = Fact[T]{}
 	switch {
 	case j.Value != nil && j.Error != "":
-		return errors.New("a fact has both a value and an error")
+		return errors.New("a snapshot field has both a value and an error")
 	case j.Value != nil:
 		f.Reason = Known
 		return json.Unmarshal(j.Value, &f.Value)

@@ -73,7 +73,7 @@ func (s *Snapshot) dropEndpoints() {
 		if i < 0 || isKnown {
 			return false
 		}
-		s.Endpoints[i].Error = "nobody answers there: " + n.Reachable.Why()
+		s.Endpoints[i].Error = "unreachable: " + n.Reachable.Why()
 		return true
 	})
 }

@@ -12,12 +12,12 @@ import (
 type VersionError struct{ Version string }
 
 func (e *VersionError) Error() string {
-	return fmt.Sprintf("the snapshot has version %q; this vipctl reads %s", e.Version, APIVersion)
+	return fmt.Sprintf("unsupported snapshot version %q (expected %s)", e.Version, APIVersion)
 }
 
 // Hint says how to read it.
 func (e *VersionError) Hint() string {
-	return "another vipctl wrote it: read it with that, or with a newer one (vipctl version)"
+	return "use the vipctl release that saved the snapshot, or a newer release"
 }
 
 // Parse reads a saved snapshot. Another kind or version is an error, and so are two nodes with the same
@@ -29,12 +29,12 @@ func Parse(data []byte) (*Snapshot, error) {
 	}
 	if err := json.Unmarshal(data, &head); err != nil {
 		if wrong, ok := errors.AsType[*json.UnmarshalTypeError](err); ok && wrong.Field == "" {
-			err = fmt.Errorf("it is JSON of type %s, not an object", wrong.Value)
+			err = fmt.Errorf("expected a JSON object, got %s", wrong.Value)
 		}
 		return nil, fmt.Errorf("not a snapshot: %w", plain(err))
 	}
 	if head.Kind != Kind {
-		return nil, fmt.Errorf("not a snapshot: its kind is %q", head.Kind)
+		return nil, fmt.Errorf("not a snapshot: unexpected kind %q", head.Kind)
 	}
 	if head.APIVersion != APIVersion { // another version may have another layout
 		return nil, &VersionError{Version: head.APIVersion}
@@ -44,7 +44,7 @@ func Parse(data []byte) (*Snapshot, error) {
 		return nil, fmt.Errorf("not a snapshot: %w", plain(err))
 	}
 	if snap.Earlier != nil && snap.Earlier.Earlier != nil {
-		return nil, errors.New("the snapshot has an earlier one that has an earlier one")
+		return nil, errors.New("invalid snapshot: earlier snapshots are nested more than one level deep")
 	}
 	for s := snap; s != nil; s = s.Earlier {
 		if err := s.checkNames(); err != nil {
@@ -64,7 +64,7 @@ func Parse(data []byte) (*Snapshot, error) {
 // plain says what is wrong with the JSON without naming Go types.
 func plain(err error) error {
 	if strings.HasPrefix(err.Error(), "invalid character") { // which may be part of a password
-		return errors.New("it is not JSON")
+		return errors.New("invalid JSON")
 	}
 	wrong, ok := errors.AsType[*json.UnmarshalTypeError](err)
 	if !ok {
@@ -77,10 +77,10 @@ func (s *Snapshot) checkNames() error {
 	names := make(map[string]bool, len(s.Nodes))
 	for _, n := range s.Nodes {
 		if n.Name == "" {
-			return errors.New("the snapshot has a node without a name")
+			return errors.New("invalid snapshot: a node has no name")
 		}
 		if names[n.Name] {
-			return fmt.Errorf("the snapshot names %s twice", n.Name)
+			return fmt.Errorf("invalid snapshot: duplicate node %s", n.Name)
 		}
 		names[n.Name] = true
 	}

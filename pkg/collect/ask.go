@@ -33,7 +33,7 @@ func (e *endpoint) why() string {
 	if call == nil || call.node != nil || call.answered() {
 		return ""
 	}
-	return cmp.Or(call.reading.Node.Reachable.Detail, "nobody answers there")
+	return cmp.Or(call.reading.Node.Reachable.Detail, "unreachable")
 }
 
 // askEndpoints asks every endpoint. If these lead to a proxy, it asks the nodes of the talosconfig through

@@ -35,10 +35,10 @@ func (c *call) failed() bool {
 // silence is why the call was not answered.
 func (c *call) silence() cluster.Fact[bool] {
 	if c.lost {
-		return cluster.Fact[bool]{Reason: cluster.NoConnection, Detail: "nothing accepts connections there"}
+		return cluster.Fact[bool]{Reason: cluster.NoConnection, Detail: "connection timed out"}
 	}
 	if c.pending() {
-		return cluster.Fact[bool]{Reason: cluster.Silent, Detail: "no answer in time"}
+		return cluster.Fact[bool]{Reason: cluster.Silent, Detail: "request timed out"}
 	}
 	return c.reading.Node.Reachable
 }

@@ -121,9 +121,9 @@ func lines(snap *cluster.Snapshot) (list []string) {
 
 const (
 	refused = "connection refused"
-	off     = "no route to it"
-	dropped = "nothing accepts connections there"
-	hangs   = "it takes connections, and does not answer"
+	off     = cluster.DetailNoRoute
+	dropped = "connection timed out"
+	hangs   = "connected, but the request timed out"
 )
 
 func TestWhichNodesAreFound(t *testing.T) {
@@ -227,7 +227,7 @@ func TestWhichNodesAreFound(t *testing.T) {
 				_, _ = io.Copy(io.Discard, server)
 				_, _ = io.Copy(io.Discard, c)
 			})
-		}, []string{all[0], all[1], all[2] + ": it is in maintenance mode: it has no configuration, and belongs to no cluster"}, 0},
+		}, []string{all[0], all[1], all[2] + ": the node is in maintenance mode and has no machine configuration"}, 0},
 		{"one is reached through an endpoint only", "10.5.0.2", func(l *look) { l.Put("10.5.0.4:50000", nil) },
 			[]string{all[0], all[1], all[2] + " via 10.5.0.2 (" + refused + ")"}, 0},
 		{"neither a worker forwards nor the VIP", "10.5.0.9 10.5.0.50 10.5.0.3", func(l *look) {
@@ -235,7 +235,7 @@ func TestWhichNodesAreFound(t *testing.T) {
 			l.Put("10.5.0.4:50000", nil)
 		}, []string{all[0], all[1], all[2] + " via 10.5.0.3 (" + refused + ")"}, 0},
 		{"one is behind a firewall that drops everything", "10.5.0.2", func(l *look) { l.Put("10.5.0.4:50000", talostest.Lost) },
-			[]string{all[0], all[1], all[2] + " via 10.5.0.2 (no answer in time)"}, 2 * time.Second},
+			[]string{all[0], all[1], all[2] + " via 10.5.0.2 (request timed out)"}, 2 * time.Second},
 		{"one is slow, and reached through an endpoint only", "10.5.0.2", func(l *look) {
 			l.Put("10.5.0.4:50000", nil)
 			l.nodes[2].Gate(func(context.Context, string) error { time.Sleep(2500 * time.Millisecond); return nil })
@@ -245,7 +245,7 @@ func TestWhichNodesAreFound(t *testing.T) {
 			l.nodes[0].Discover("cp-3", machinetype.TypeControlPlane, "10.5.0.4")
 			l.nodes[2].SetMembers()
 			l.Put("10.5.0.4:50000", talostest.Lost)
-		}, []string{all[0], all[2] + " via 10.5.0.2 (no answer in time)"}, 2 * time.Second},
+		}, []string{all[0], all[2] + " via 10.5.0.2 (request timed out)"}, 2 * time.Second},
 		{"what leads to one has told more than who forwards", "127.0.0.1:1", func(l *look) {
 			l.Lead("127.0.0.1:1", "10.5.0.2:50000")
 			l.Put("10.5.0.2:50000", talostest.Lost)
@@ -258,7 +258,7 @@ func TestWhichNodesAreFound(t *testing.T) {
 				defer cancel()
 				return talostest.Hang(slow, what)
 			})
-		}, []string{all[0] + " via 127.0.0.1:1 (no answer in time)"}, 2500 * time.Millisecond},
+		}, []string{all[0] + " via 127.0.0.1:1 (request timed out)"}, 2500 * time.Millisecond},
 		{"where one is missing, the etcd of each other is waited for", "10.5.0.2", func(l *look) {
 			l.nodes[2].Alone()
 			l.Put("10.5.0.4:50000", nil)
@@ -277,7 +277,7 @@ func TestWhichNodesAreFound(t *testing.T) {
 		{"that one's etcd is not waited for where another lists the members", "10.5.0.2", func(l *look) {
 			l.Put("10.5.0.4:50000", talostest.Lost)
 			l.nodes[2].Gate(etcdHangs)
-		}, []string{all[0], all[1], all[2] + " via 10.5.0.2 (no answer in time)"}, 2 * time.Second},
+		}, []string{all[0], all[1], all[2] + " via 10.5.0.2 (request timed out)"}, 2 * time.Second},
 		{"an endpoint has time to be one that etcd has elsewhere", "10.5.0.2 10.5.0.3", func(l *look) {
 			l.nodes[0].SetMembers(l.nodes[0], &talostest.Node{Name: "cp-2", Addr: "10.5.0.33"}, l.nodes[2])
 			l.nodes[1].SetMembers()
@@ -415,16 +415,16 @@ func TestNobodyAnswers(t *testing.T) {
 		{"nobody is there", func(l *look) {
 			l.Put("10.5.0.2:50000", nil)
 			l.Put("10.5.0.3:50000", func(context.Context) (net.Conn, error) { return nil, talostest.Refusal(syscall.EHOSTUNREACH) })
-		}, "no Talos node answers: 10.5.0.2: " + refused + "; 10.5.0.3: " + off, refused + " (10.5.0.2); " + off + " (10.5.0.3)", "port 50000"},
+		}, "cannot query any control plane node: 10.5.0.2: " + refused + "; 10.5.0.3: " + off, refused + " (10.5.0.2); " + off + " (10.5.0.3)", "port 50000"},
 		{"all hang", func(l *look) {
 			l.nodes[0].Gate(talostest.Hang)
 			l.nodes[1].Gate(talostest.Hang)
-		}, "no Talos node answers: 10.5.0.2: " + hangs + "; 10.5.0.3: " + hangs, hangs + " (10.5.0.2, 10.5.0.3)", "--timeout"},
+		}, "cannot query any control plane node: 10.5.0.2: " + hangs + "; 10.5.0.3: " + hangs, hangs + " (10.5.0.2, 10.5.0.3)", "--timeout"},
 		{"the role may read nothing", func(l *look) {
 			for _, n := range l.nodes {
 				n.Gate(func(context.Context, string) error { return status.Error(codes.PermissionDenied, "not authorized") })
 			}
-		}, `no Talos node answers: 10.5.0.2: the role of context "lab" may read nothing; 10.5.0.3: the role of context "lab" may read nothing`, `the role of context "lab" may read nothing (10.5.0.2, 10.5.0.3)`, "os:reader"},
+		}, `cannot query any control plane node: 10.5.0.2: the role of context "lab" has no read access; 10.5.0.3: the role of context "lab" has no read access`, `the role of context "lab" has no read access (10.5.0.2, 10.5.0.3)`, "os:reader"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			bubble(t, func(t *testing.T, l *look) {
@@ -451,19 +451,19 @@ func TestNobodyAnswersAtAnEndpoint(t *testing.T) {
 		{"the role may read nothing", "localhost", func(l *look) {
 			l.Lead("127.0.0.1:50000", "10.5.0.2:50000")
 			l.nodes[0].Gate(func(context.Context, string) error { return status.Error(codes.PermissionDenied, "not authorized") })
-		}, `localhost: the role of context "lab" may read nothing`, "os:reader"},
+		}, `localhost: the role of context "lab" has no read access`, "os:reader"},
 		{"it is another cluster's", "localhost", func(l *look) {
 			l.Lead("127.0.0.1:50000", "10.5.0.2:50000")
 			l.CA = talostest.NewCA(l.t)
-		}, "localhost: its certificate is of another authority", "this cluster's"},
-		{"it is a worker", "10.5.0.9", func(l *look) { l.worker("10.5.0.9") }, "10.5.0.9: it is a worker, and no control-plane node", "--endpoints"},
+		}, "localhost: server certificate is signed by an unknown authority", "talosctl config info"},
+		{"it is a worker", "10.5.0.9", func(l *look) { l.worker("10.5.0.9") }, "10.5.0.9: the endpoint is a worker, not a control plane node", "--endpoints"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			bubble(t, func(t *testing.T, l *look) {
 				tt.arrange(l)
 				_, err := l.collect(t.Context(), tt.endpoint)
 				nobody, ok := errors.AsType[*NobodyError](err)
-				if !ok || !strings.HasPrefix(err.Error(), "no Talos node answers: "+tt.want) || !strings.Contains(nobody.Hint(), tt.hint) {
+				if !ok || !strings.HasPrefix(err.Error(), "cannot query any control plane node: "+tt.want) || !strings.Contains(nobody.Hint(), tt.hint) {
 					t.Errorf("Collect = %v; want %q (hint %q)", err, tt.want, tt.hint)
 				}
 			})
@@ -479,9 +479,9 @@ func TestHintsWhereNobodyAnswers(t *testing.T) {
 	}{
 		{[]cluster.Reason{cluster.Silent, cluster.Maintenance}, "", "talosctl apply-config --insecure"},
 		{[]cluster.Reason{cluster.WrongCertificate}, "http://p", "check that the credentials are valid"},
-		{[]cluster.Reason{cluster.Expired}, "", "check that the clock of this machine is right"},
+		{[]cluster.Reason{cluster.Expired}, "", "check that this machine's clock is correct"},
 		{[]cluster.Reason{cluster.Silent}, "http://p", "unset HTTPS_PROXY"},
-		{[]cluster.Reason{cluster.Silent}, "", "see that port 50000 of the nodes can be reached from here"},
+		{[]cluster.Reason{cluster.Silent}, "", "port 50000"},
 	} {
 		t.Setenv("HTTPS_PROXY", tt.proxy)
 		t.Setenv("https_proxy", "")
@@ -538,7 +538,7 @@ func TestThroughAProxy(t *testing.T) {
 			t.Errorf("Collect = %q, %v, forwarded %t; want %q, forwarded", got, err, snap.Forwarded, want)
 		}
 		l.cfg.Nodes = nil
-		if _, err := l.collect(t.Context(), "127.0.0.1"); err == nil || err.Error() != "no Talos node answers: none is named: --nodes names those behind a proxy" {
+		if _, err := l.collect(t.Context(), "127.0.0.1"); err == nil || err.Error() != "cannot query any control plane node: no nodes specified (when connecting through a proxy, list the control plane nodes with --nodes)" {
 			t.Errorf("Collect without names = %v; want that none is named", err)
 		}
 	})
@@ -550,7 +550,7 @@ func TestNobodyAnswersBehindAProxy(t *testing.T) {
 		l.cfg = &talos.Config{Forwarded: true, Nodes: []string{"cp-1", "10.5.0.3"}}
 		l.Put("127.0.0.1:50000", talostest.Lost)
 		_, err := l.collect(t.Context(), "127.0.0.1")
-		if want := "no Talos node answers: 10.5.0.3: " + dropped + "; cp-1: " + dropped; err == nil || err.Error() != want || l.took != 3*time.Second {
+		if want := "cannot query any control plane node: 10.5.0.3: " + dropped + "; cp-1: " + dropped; err == nil || err.Error() != want || l.took != 3*time.Second {
 			t.Errorf("Collect = %v after %s; want %q after 3s", err, l.took, want)
 		}
 	})

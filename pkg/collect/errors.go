@@ -15,7 +15,9 @@ type NobodyError struct {
 	Reasons []cluster.Reason
 }
 
-func (e *NobodyError) Error() string { return "no Talos node answers: " + strings.Join(e.Causes, "; ") }
+func (e *NobodyError) Error() string {
+	return "cannot query any control plane node: " + strings.Join(e.Causes, "; ")
+}
 
 // Brief is the same for a narrow column: each reason once, before the addresses.
 func (e *NobodyError) Brief() string {
@@ -43,19 +45,19 @@ func (e *NobodyError) Hint() string {
 		reason cluster.Reason
 		hint   string
 	}{
-		{cluster.Unauthorized, "reading takes the role os:reader: talosctl -n NODE config new FILE --roles os:reader, by somebody who has os:admin"},
-		{cluster.Maintenance, "talosctl apply-config --insecure -n ADDRESS -f FILE gives a node its configuration back"},
-		{cluster.Expired, "check that the clock of this machine is right"},
-		{cluster.WrongCertificate, "check that the credentials are valid and this cluster's: talosctl config info; --context and --talosconfig choose others"},
+		{cluster.Unauthorized, "the os:reader role is required; a user with os:admin can create a talosconfig for it: talosctl -n NODE config new FILE --roles os:reader"},
+		{cluster.Maintenance, "apply the node's machine configuration: talosctl apply-config --insecure -n ADDRESS -f FILE"},
+		{cluster.Expired, "check that this machine's clock is correct"},
+		{cluster.WrongCertificate, "check that the credentials are valid for this cluster, or select others with --context or --talosconfig: talosctl config info"},
 	} {
 		if slices.Contains(e.Reasons, h.reason) {
 			return h.hint
 		}
 	}
 	if os.Getenv("HTTPS_PROXY")+os.Getenv("https_proxy") != "" {
-		return "unset HTTPS_PROXY, or add the nodes' addresses to NO_PROXY, where they are to be dialled directly"
+		return "to connect without the proxy, unset HTTPS_PROXY or add the node addresses to NO_PROXY"
 	}
-	return "see that port 50000 of the nodes can be reached from here (VPN, DNS), and that it is the right cluster: talosctl config info, --endpoints; --timeout gives them longer"
+	return "check that port 50000 on the nodes is reachable (VPN, DNS), or increase --timeout. Verify the endpoints, or override them with --endpoints: talosctl config info"
 }
 
 // IsSilence says that the nodes in the snapshot do not answer. If false, the fault is not theirs: the
@@ -77,7 +79,7 @@ func (c *collector) nobody(snap *cluster.Snapshot) error {
 		case !n.Reachable.Known():
 			add(n.At(), n.Reachable.Detail, n.Reachable.Reason)
 		case mayReadNothing:
-			add(n.At(), fmt.Sprintf("the role of context %q may read nothing", c.cfg.Context), cluster.Unauthorized)
+			add(n.At(), fmt.Sprintf("the role of context %q has no read access", c.cfg.Context), cluster.Unauthorized)
 		default:
 			return nil
 		}
@@ -87,11 +89,11 @@ func (c *collector) nobody(snap *cluster.Snapshot) error {
 		case p.why() != "":
 			add(p.Name, p.why(), p.best().silence().Reason)
 		case p.best().answered() && p.best().node == nil:
-			add(p.Name, "it is a worker, and no control-plane node", cluster.Absent)
+			add(p.Name, "the endpoint is a worker, not a control plane node", cluster.Absent)
 		}
 	}
 	if len(e.Causes) == 0 {
-		e.Causes = []string{"none is named: --nodes names those behind a proxy"}
+		e.Causes = []string{"no nodes specified (when connecting through a proxy, list the control plane nodes with --nodes)"}
 	}
 	return e
 }

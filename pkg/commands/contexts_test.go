@@ -139,7 +139,7 @@ func TestListsOfDeadContexts(t *testing.T) {
 		}
 	}
 	stdout, _, code := vipctl(t, "owner --all-contexts --timeout 2s --talosconfig "+path)
-	if code != 1 || !strings.HasPrefix(stdout, "a: error: no Talos node answers") || !strings.Contains(stdout, "\nb: error: no Talos node answers") {
+	if code != 1 || !strings.HasPrefix(stdout, "a: error: cannot query any control plane node") || !strings.Contains(stdout, "\nb: error: cannot query any control plane node") {
 		t.Errorf("owner --all-contexts = exit code %d,\n%s\nwant 1, and the error of each", code, stdout)
 	}
 	for _, args := range []string{"", " --context a", " --context a,a"} {

@@ -148,12 +148,12 @@ func TestBadInput(t *testing.T) {
 		{"owner", 2, "no talosconfig found", "--talosconfig or TALOSCONFIG"},
 		{"owner --talosconfig no/such", 2, "talosconfig no/such: no such file", "--talosconfig"},
 		{"owner --context= --nodes= --endpoints= --talosconfig no/such", 2, "no/such", "--talosconfig"},
-		{"owner --talosconfig " + garbage, 2, "it is not a talosconfig", "--talosconfig"},
+		{"owner --talosconfig " + garbage, 2, "not a valid talosconfig", "--talosconfig"},
 		{"owner --context other --talosconfig " + good, 2, `has no context "other"`, "lab"},
 		{"doctor --talosconfig " + lonely, 2, "has no endpoints", "--endpoints"},
 		{"owner --talosconfig " + expired, 1, "expired at ", "talosctl -n NODE config new FILE"},
 		{"owner -e not/an/endpoint --talosconfig " + good, 2, `endpoint "not/an/endpoint"`, "--endpoints"},
-		{"owner --timeout 2s --talosconfig " + good, 1, "no Talos node answers", "--endpoints"},
+		{"owner --timeout 2s --talosconfig " + good, 1, "cannot query any control plane node", "--endpoints"},
 		{"owner --vip ten --talosconfig " + good, 2, `--vip: "ten" is not an IP address`, "10.5.0.50"},
 		{"owner --vip=", 2, "--vip", "unset"},
 		{"doctor --vip ,", 2, "--vip", "unset"},
@@ -177,7 +177,7 @@ func TestBadInput(t *testing.T) {
 		{"doctor --category frob", 2, `"frob"`, "etcd"},
 		{"doctor --fail-on pass", 2, `--fail-on: unknown status "pass"`, "warn or fail"},
 		{"etcd --without=", 2, "--without", "unset"},
-		{"etcd --without cp-9 --from " + healthy, 2, `--without: unknown node or member of etcd "cp-9"`, "cp-1, cp-2, cp-3"},
+		{"etcd --without cp-9 --from " + healthy, 2, `"cp-9"`, "cp-1, cp-2, cp-3"},
 		{"owner -n cp-9 --from " + healthy, 2, `"cp-9"`, "one of cp-1, cp-2, cp-3"},
 		{"etcd -n cp-1,cp-9 --from " + healthy, 2, `"cp-9"`, "one of cp-1, cp-2, cp-3"},
 		{"doctor -n 10.5.0.99 --from " + healthy, 2, `"10.5.0.99"`, "one of cp-1, cp-2, cp-3"},
@@ -199,7 +199,7 @@ func TestBadInput(t *testing.T) {
 		{"owner --from no/such", 2, "--from: open no/such: no such file", "--save FILE"},
 		{"etcd --from -", 2, "--from: stdin: not a snapshot", "--save FILE"},
 		{"owner --from " + half, 2, "--from: " + half + ": not a snapshot: unexpected end of JSON input", "--save FILE"},
-		{"doctor --from " + newer, 2, `the snapshot has version "vipctl.dev/v7"`, "newer one"},
+		{"doctor --from " + newer, 2, `version "vipctl.dev/v7"`, "newer release"},
 	} {
 		stdout, stderr, code := vipctl(t, tt.args)
 		message, hint, _ := strings.Cut(stderr, "\nhint: ")

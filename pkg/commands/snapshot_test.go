@@ -50,7 +50,7 @@ func TestExitCodes(t *testing.T) {
 		{"service-has-the-vip", "owner", 3, "  Down"},
 		{"kubelets-without-certificates-closed", "owner", 3, "  Down"},
 		{"no-kube-apiserver-runs", "owner", 3, "no kube-apiserver responds"},
-		{"stale-arp-after-a-crash", "owner", 3, "this machine still sends to cp-1"},
+		{"stale-arp-after-a-crash", "owner", 3, "ARP cache still points to cp-1"},
 		{"healthy", "owner --vip 10.5.0.50 -n cp-2,cp-1 -o wide", 0, "\ncp-1  10.5.0.2"},
 		{"healthy", "owner -n 10.5.0.3 -o wide", 0, "\ncp-2  10.5.0.3"},
 		{"healthy", "etcd", 0, "3/3 healthy"},
@@ -125,7 +125,7 @@ func TestOwnersOfSeveralVIPs(t *testing.T) {
 		{"the other one is asked for", "owner --vip 10.5.0.51", func(s *cluster.Snapshot) { s.VIPs = append(s.VIPs, nobodys) }, 3},
 		{"there is none", "owner", func(s *cluster.Snapshot) { s.VIPs = nil }, 3},
 		{"none is known, and a node does not say", "owner", func(s *cluster.Snapshot) {
-			s.VIPs, s.Nodes[1].VIPs = nil, cluster.Fact[[]netip.Addr]{Reason: cluster.Unsupported, Detail: "this version of Talos does not know it"}
+			s.VIPs, s.Nodes[1].VIPs = nil, cluster.Fact[[]netip.Addr]{Reason: cluster.Unsupported, Detail: "not supported by this Talos version"}
 		}, 7},
 	} {
 		if stdout, stderr, code := vipctl(t, tt.args+" --from "+edited(t, tt.edit)); code != tt.code {

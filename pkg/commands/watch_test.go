@@ -142,7 +142,7 @@ func TestWatchOfNobody(t *testing.T) {
 		for _, n := range h.Cluster() {
 			n.Gate(talostest.Hang)
 		}
-		if code := h.Run("owner", "--watch"); code != 1 || !strings.HasPrefix(h.Err.String(), "error: no Talos node answers") || h.Out.String() != "" {
+		if code := h.Run("owner", "--watch"); code != 1 || !strings.HasPrefix(h.Err.String(), "error: cannot query any control plane node") || h.Out.String() != "" {
 			t.Errorf("owner --watch = exit code %d, %q, and %q on stdout; want 1, and that nobody answered", code, h.Err, h.Out)
 		}
 	})

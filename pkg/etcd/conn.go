@@ -129,7 +129,7 @@ func (c *Client) MoveLeader(ctx context.Context, leader netip.Addr, to string) e
 	defer cancel()
 	id, err := strconv.ParseUint(to, 16, 64)
 	if err != nil {
-		return fmt.Errorf("%q is not the ID of a member: %w", to, err)
+		return fmt.Errorf("invalid etcd member ID %q: %w", to, err)
 	}
 	conn, err := c.Open(ctx, leader)
 	if err != nil {

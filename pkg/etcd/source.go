@@ -150,9 +150,9 @@ func readCandidate(ctx context.Context, leases pb.LeaseClient, kv *mvccpb.KeyVal
 	resp, err := leases.LeaseTimeToLive(ctx, &pb.LeaseTimeToLiveRequest{ID: kv.Lease})
 	switch {
 	case kv.Lease == 0:
-		err = errors.New("the key has no lease: it stays until somebody deletes it")
+		err = errors.New("the key has no lease and will never expire")
 	case err == nil && resp.GrantedTTL <= 0: // this is its answer for an unknown lease
-		err = errors.New("the lease has ended")
+		err = errors.New("the lease has expired or was revoked")
 	}
 	one.TTL, one.Remaining = cluster.See(float64(resp.GetGrantedTTL()), err), cluster.See(float64(max(resp.GetTTL(), 0)), err)
 	return one
@@ -165,18 +165,18 @@ var words = []struct {
 	reason cluster.Reason
 	means  string
 }{
-	{"no leader", cluster.Failed, "it knows of no leader, so it has no quorum"},
-	{"rpc not supported for learner", cluster.Unsupported, "it is a learner, which answers no such question"},
-	{"request timed out", cluster.Silent, "it found no quorum in time"},
-	{"signed by unknown authority", cluster.WrongCertificate, "its certificate is of another authority"},
-	{"certificate has expired or is not yet valid", cluster.Expired, "its certificate has expired or is not yet valid, or a clock is wrong, its or ours"},
-	{"certificate is valid for", cluster.WrongName, "its certificate is not for this address"},
-	{"cannot validate certificate for", cluster.WrongName, "its certificate is not for this address"},
-	{"certificate", cluster.WrongCertificate, "it refuses our certificate"},
+	{"no leader", cluster.Failed, "member has no leader (no quorum)"},
+	{"rpc not supported for learner", cluster.Unsupported, "member is a learner and cannot serve this request"},
+	{"request timed out", cluster.Silent, "request timed out waiting for quorum"},
+	{"signed by unknown authority", cluster.WrongCertificate, "server certificate is signed by an unknown authority"},
+	{"certificate has expired or is not yet valid", cluster.Expired, "server certificate has expired or is not yet valid (check the clocks of the node and this machine)"},
+	{"certificate is valid for", cluster.WrongName, "server certificate is not valid for this address"},
+	{"cannot validate certificate for", cluster.WrongName, "server certificate is not valid for this address"},
+	{"certificate", cluster.WrongCertificate, cluster.DetailCertificateRejected},
 	// A server that refuses our certificate says so and closes, possibly while we are still writing.
-	{"broken pipe", cluster.WrongCertificate, "it hangs up: it refuses our certificate, or is about to stop"},
-	{"connection reset", cluster.WrongCertificate, "it hangs up: it refuses our certificate, or is about to stop"},
-	{"connection refused", cluster.Refused, "connection refused: etcd does not run there"},
+	{"broken pipe", cluster.WrongCertificate, "connection closed (the member rejected the client certificate or is shutting down)"},
+	{"connection reset", cluster.WrongCertificate, "connection closed (the member rejected the client certificate or is shutting down)"},
+	{"connection refused", cluster.Refused, "connection refused (etcd is not running)"},
 }
 
 // explain says in plain words why a member did not answer.
@@ -185,7 +185,7 @@ func explain(ctx context.Context, err error, begun time.Time) error {
 		return err
 	}
 	if ctx.Err() != nil || status.Code(err) == codes.DeadlineExceeded {
-		return &cluster.MissingError{Reason: cluster.Silent, Detail: fmt.Sprintf("etcd does not answer within %s", text.Waited(time.Since(begun)))}
+		return &cluster.MissingError{Reason: cluster.Silent, Detail: fmt.Sprintf("etcd did not respond within %s", text.Waited(time.Since(begun)))}
 	}
 	text := neterror.Plain(status.Convert(err).Message())
 	for _, w := range words {

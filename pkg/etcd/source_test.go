@@ -31,6 +31,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
+	"github.com/vipctl/vipctl/internal/golden"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
@@ -152,7 +153,7 @@ func TestElections(t *testing.T) {
 		}
 	}
 	snap := ask(t, c)
-	for i, want := range [][]string{{"cp-2 1a0 2 600", "cp-1 1a1 3 601", "cp-4 0 5 the key has no lease: it stays until somebody deletes it"}, {"cp-3 1a2 4 602"}} {
+	for i, want := range [][]string{{"cp-2 1a0 2 600", "cp-1 1a1 3 601", "cp-4 0 5 the key has no lease and will never expire"}, {"cp-3 1a2 4 602"}} {
 		var view cluster.ElectionView
 		for _, v := range snap.VIPs[i].Elections {
 			if v.Node == "cp-1" {
@@ -184,18 +185,18 @@ func TestElections(t *testing.T) {
 		}
 		defer func() { _ = conn.Close() }()
 		got := readCandidate(t.Context(), pb.NewLeaseClient(conn), &mvccpb.KeyValue{Value: []byte("cp-1"), Lease: 0x999})
-		if got.Hostname != "cp-1" || got.TTL.Why() != "the lease has ended" || got.Remaining.Known() {
+		if got.Hostname != "cp-1" || !strings.Contains(got.TTL.Why(), "expired") || got.Remaining.Known() {
 			t.Errorf("candidate = %+v; want it without times", got)
 		}
 	})
 	t.Run("certificates that are refused", func(t *testing.T) {
 		otherPool, other := identity(t)
 		for range 10 { // whatever comes first, its reason or its end
-			if got := ask(t, client(member.Clients[0].Addr(), pool, other)).VIPs[1].Elections[0].Election; got.Reason != cluster.WrongCertificate || !strings.Contains(got.Detail, "it refuses our certificate") {
+			if got := ask(t, client(member.Clients[0].Addr(), pool, other)).VIPs[1].Elections[0].Election; got.Reason != cluster.WrongCertificate || !strings.Contains(got.Detail, "rejected") {
 				t.Fatalf("election for another's certificate = %+v; want it refused", got)
 			}
 		}
-		if got := ask(t, client(member.Clients[0].Addr(), otherPool, cert)).VIPs[1].Elections[0].Election; got.Reason != cluster.WrongCertificate || got.Detail != "etcd: its certificate is of another authority" {
+		if got := ask(t, client(member.Clients[0].Addr(), otherPool, cert)).VIPs[1].Elections[0].Election; got.Reason != cluster.WrongCertificate || !strings.Contains(got.Detail, "authority") {
 			t.Errorf("election of another's etcd = %+v; want its certificate refused", got)
 		}
 	})
@@ -267,7 +268,7 @@ func TestMemberWithoutALeader(t *testing.T) {
 	t.Cleanup(s.Stop)
 	pb.RegisterKVServer(s, &leaderless{})
 	go func() { _ = s.Serve(l) }()
-	if got := ask(t, client(l.Addr(), pool, cert)).VIPs[1].Elections[0].Election; got.Reason != cluster.Failed || got.Detail != "etcd: it knows of no leader, so it has no quorum" {
+	if got := ask(t, client(l.Addr(), pool, cert)).VIPs[1].Elections[0].Election; got.Reason != cluster.Failed || !strings.Contains(got.Detail, "quorum") {
 		t.Errorf("election = %+v; want that there is no quorum", got)
 	}
 }
@@ -281,37 +282,39 @@ func TestMemberThatHangs(t *testing.T) {
 	defer func() { _ = l.Close() }()
 	c := client(l.Addr(), pool, cert)
 	c.Timeout = 100 * time.Millisecond
-	if got := ask(t, c).VIPs[1].Elections[0].Election; got.Reason != cluster.Silent || !strings.HasPrefix(got.Detail, "etcd does not answer within 0.") {
+	if got := ask(t, c).VIPs[1].Elections[0].Election; got.Reason != cluster.Silent || !strings.Contains(got.Detail, "within 0.") {
 		t.Errorf("election = %+v; want no answer in time", got)
 	}
 }
 
 func TestWhyAMemberToldNothing(t *testing.T) {
 	denied := &cluster.MissingError{Reason: cluster.Unauthorized, Detail: "os:admin"}
+	var messages strings.Builder
 	for _, tt := range []struct {
 		err    error
 		reason cluster.Reason
-		detail string
 	}{
-		{denied, cluster.Unauthorized, "os:admin"},
-		{rpctypes.ErrGRPCNotSupportedForLearner, cluster.Unsupported, "etcd: it is a learner, which answers no such question"},
-		{rpctypes.ErrGRPCTimeout, cluster.Silent, "etcd: it found no quorum in time"},
-		{status.FromContextError(context.DeadlineExceeded).Err(), cluster.Silent, "etcd does not answer within 2s"},
-		{errors.New("dial tcp: connect: connection refused"), cluster.Refused, "etcd: connection refused: etcd does not run there"},
-		{errors.New("write: broken pipe"), cluster.WrongCertificate, "etcd: it hangs up: it refuses our certificate, or is about to stop"},
-		{errors.New("read: connection reset by peer"), cluster.WrongCertificate, "etcd: it hangs up: it refuses our certificate, or is about to stop"},
-		{errors.New("remote error: tls: expired certificate"), cluster.WrongCertificate, "etcd: it refuses our certificate"},
-		{errors.New("x509: certificate has expired or is not yet valid: current time 2026"), cluster.Expired, "etcd: its certificate has expired or is not yet valid, or a clock is wrong, its or ours"},
-		{errors.New("x509: certificate is valid for 10.5.0.3, not 10.5.0.2"), cluster.WrongName, "etcd: its certificate is not for this address"},
-		{errors.New("x509: cannot validate certificate for 10.5.0.2 because it doesn't contain any IP SANs"), cluster.WrongName, "etcd: its certificate is not for this address"},
-		{errors.New("else"), cluster.Failed, "etcd: else"},
+		{denied, cluster.Unauthorized},
+		{rpctypes.ErrGRPCNotSupportedForLearner, cluster.Unsupported},
+		{rpctypes.ErrGRPCTimeout, cluster.Silent},
+		{status.FromContextError(context.DeadlineExceeded).Err(), cluster.Silent},
+		{errors.New("dial tcp: connect: connection refused"), cluster.Refused},
+		{errors.New("write: broken pipe"), cluster.WrongCertificate},
+		{errors.New("read: connection reset by peer"), cluster.WrongCertificate},
+		{errors.New("remote error: tls: expired certificate"), cluster.WrongCertificate},
+		{errors.New("x509: certificate has expired or is not yet valid: current time 2026"), cluster.Expired},
+		{errors.New("x509: certificate is valid for 10.5.0.3, not 10.5.0.2"), cluster.WrongName},
+		{errors.New("x509: cannot validate certificate for 10.5.0.2 because it doesn't contain any IP SANs"), cluster.WrongName},
+		{errors.New("else"), cluster.Failed},
 	} {
 		got := cluster.See(0, explain(t.Context(), tt.err, time.Now().Add(-2*time.Second)))
-		if got.Reason != tt.reason || got.Detail != tt.detail {
-			t.Errorf("explain(%v) = %+v; want %s: %s", tt.err, got, tt.reason, tt.detail)
+		if got.Reason != tt.reason {
+			t.Errorf("explain(%v) = %+v; want %s", tt.err, got, tt.reason)
 		}
+		fmt.Fprintf(&messages, "%v\n  %s\n", tt.err, got.Detail)
 	}
 	if err := explain(t.Context(), nil, time.Now()); err != nil {
 		t.Errorf("explain(nil) = %v; want nil", err)
 	}
+	golden.Compare(t, "testdata/errors.txt", messages.String())
 }

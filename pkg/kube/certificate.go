@@ -68,9 +68,9 @@ func explain(ctx context.Context, at netip.AddrPort, begun time.Time, err error)
 	late := ctx.Err() != nil || isNet && timeout.Timeout() || neterror.Is(err, syscall.ETIMEDOUT)
 	switch {
 	case late && connected:
-		missing.Reason, missing.Detail = cluster.Silent, fmt.Sprintf("no answer from %s within %s", at, text.Waited(time.Since(begun)))
+		missing.Reason, missing.Detail = cluster.Silent, fmt.Sprintf("no response from %s within %s", at, text.Waited(time.Since(begun)))
 	case late: // a firewall may drop the packets, so this says nothing about the server
-		missing.Reason, missing.Detail = cluster.NoConnection, fmt.Sprintf("no connection to %s within %s", at, text.Waited(time.Since(begun)))
+		missing.Reason, missing.Detail = cluster.NoConnection, fmt.Sprintf("connection to %s timed out after %s", at, text.Waited(time.Since(begun)))
 	case neterror.Is(err, syscall.ECONNREFUSED, syscall.ECONNRESET, syscall.ECONNABORTED):
 		missing.Reason = cluster.Refused
 	case neterror.Is(err, syscall.EHOSTUNREACH, syscall.ENETUNREACH):

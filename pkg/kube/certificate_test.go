@@ -141,10 +141,10 @@ func TestExplain(t *testing.T) {
 		{t.Context(), dialing(syscall.ECONNRESET), cluster.Refused, "connection reset by peer"},
 		{t.Context(), dialing(syscall.EHOSTUNREACH), cluster.NoConnection, "no route to host"},
 		{t.Context(), dialing(syscall.ENETUNREACH), cluster.NoConnection, "network is unreachable"},
-		{t.Context(), dialing(syscall.ETIMEDOUT), cluster.NoConnection, "no connection to 10.5.0.2:6443 within 2s"},
-		{late, &net.OpError{Op: "dial", Net: "tcp", Err: context.DeadlineExceeded}, cluster.NoConnection, "no connection to 10.5.0.2:6443 within 2s"},
-		{late, &net.OpError{Op: "read", Net: "tcp", Err: context.DeadlineExceeded}, cluster.Silent, "no answer from 10.5.0.2:6443 within 2s"},
-		{late, io.EOF, cluster.Silent, "no answer from 10.5.0.2:6443 within 2s"},
+		{t.Context(), dialing(syscall.ETIMEDOUT), cluster.NoConnection, "connection to 10.5.0.2:6443 timed out after 2s"},
+		{late, &net.OpError{Op: "dial", Net: "tcp", Err: context.DeadlineExceeded}, cluster.NoConnection, "connection to 10.5.0.2:6443 timed out after 2s"},
+		{late, &net.OpError{Op: "read", Net: "tcp", Err: context.DeadlineExceeded}, cluster.Silent, "no response from 10.5.0.2:6443 within 2s"},
+		{late, io.EOF, cluster.Silent, "no response from 10.5.0.2:6443 within 2s"},
 		{t.Context(), errors.New("a\n b"), cluster.Failed, "a b"},
 	} {
 		got, _ := errors.AsType[*cluster.MissingError](explain(tt.ctx, at, time.Now().Add(-2*time.Second), tt.err))

@@ -52,7 +52,7 @@ func (c *Client) At(addr netip.Addr) netip.AddrPort {
 // connect yet.
 func New(cfg *Config, timeout time.Duration) (*Client, error) {
 	if timeout <= 0 {
-		return nil, fmt.Errorf("timeout %s is not positive", timeout)
+		return nil, fmt.Errorf("timeout must be positive, got %s", timeout)
 	}
 	return &Client{cfg: cfg, timeout: timeout, port: Port, ports: &sync.Map{}, talosPort: TalosPort}, nil
 }
@@ -86,7 +86,7 @@ func resolve(ctx context.Context, server string) *cluster.Endpoint {
 	at := &cluster.Endpoint{Name: server, ServerName: u.Hostname()}
 	addrs, err := net.DefaultResolver.LookupNetIP(ctx, "ip", u.Hostname()) // an address resolves to itself
 	if err != nil {
-		at.Error = u.Hostname() + " has no address here"
+		at.Error = "cannot resolve " + u.Hostname()
 	}
 	for _, addr := range addrs {
 		at.Addresses = append(at.Addresses, addr.Unmap())

@@ -44,7 +44,7 @@ func (e *ConfigError) Unwrap() error { return e.Err }
 
 // Hint says what to try.
 func (e *ConfigError) Hint() string {
-	return "name another file with --kubeconfig or KUBECONFIG, or none: what needs it is then skipped"
+	return "specify a valid file with --kubeconfig or KUBECONFIG, or unset both to skip the checks that need a kubeconfig"
 }
 
 // Load reads the kubeconfig that the flag names, or those in $KUBECONFIG. If neither names one, the Config
@@ -64,7 +64,7 @@ func Load(flag string) (*Config, error) {
 	rules := &clientcmd.ClientConfigLoadingRules{Precedence: files}
 	kubeconfig, err := clientcmd.NewNonInteractiveDeferredLoadingClientConfig(rules, nil).ClientConfig()
 	if err != nil && strings.Contains(err.Error(), "proxy-url") { // it may hold a password
-		err = errors.New("it has a proxy-url that is none")
+		err = errors.New("invalid proxy-url")
 	}
 	if err != nil {
 		return nil, &ConfigError{Path: path, Err: err}
@@ -78,7 +78,7 @@ func Load(flag string) (*Config, error) {
 }
 
 // notOne begins every error about a file's contents.
-const notOne = "it is no kubeconfig"
+const notOne = "not a valid kubeconfig"
 
 // Without returns the anonymous configuration that replaces a kubeconfig that Load refuses. It keeps
 // nothing of the error that could come from the file.

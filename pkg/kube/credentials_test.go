@@ -13,10 +13,10 @@ func TestWhyThereIsNoLease(t *testing.T) {
 	const head = "apiVersion: v1\nkind: Config\ncurrent-context: a\ncontexts: [{name: a, context: {cluster: a, user: a}}]\n" +
 		"clusters: [{name: a, cluster: {server: 'https://127.0.0.1:6443'}}]\n"
 	for _, tt := range []struct{ name, users, want string }{
-		{"an exec plugin", "users: [{name: a, user: {exec: {apiVersion: client.authentication.k8s.io/v1, command: aws, args: [hunter2], interactiveMode: Never}}}]", "from the program aws, which vipctl does not run"},
-		{"an auth provider", "users: [{name: a, user: {auth-provider: {name: oidc, config: {id-token: hunter2}}}}]", "from the auth provider oidc, which vipctl does not support"},
-		{"a file that cannot be used", "users: hunter2", "it is no kubeconfig"},
-		{"none", "", "no kubeconfig with a certificate or token is named"},
+		{"an exec plugin", "users: [{name: a, user: {exec: {apiVersion: client.authentication.k8s.io/v1, command: aws, args: [hunter2], interactiveMode: Never}}}]", "plugin aws"},
+		{"an auth provider", "users: [{name: a, user: {auth-provider: {name: oidc, config: {id-token: hunter2}}}}]", "provider oidc"},
+		{"a file that cannot be used", "users: hunter2", notOne},
+		{"none", "", errNoCredentials.Error()},
 	} {
 		t.Setenv("KUBECONFIG", "")
 		path := ""

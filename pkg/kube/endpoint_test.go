@@ -55,7 +55,7 @@ func TestAskEndpointByName(t *testing.T) {
 	c, _, _, _ := plane(t, nil)
 	for name, want := range map[string]cluster.Endpoint{
 		"localhost":    {Addresses: []netip.Addr{netip.MustParseAddr("127.0.0.1")}},
-		"k8s..example": {Error: "k8s..example has no address here"}, // nobody is asked for a name that cannot exist
+		"k8s..example": {Error: "cannot resolve k8s..example"}, // nobody is asked for a name that cannot exist
 	} {
 		snap := cluster.Snapshot{Nodes: []cluster.Node{{Endpoint: cluster.Got("https://" + name + ":1")}}}
 		c.AskEndpoint(t.Context(), &snap)

@@ -189,7 +189,7 @@ func TestLoad(t *testing.T) {
 		{"a missing file", filepath.Join(dir, "none"), "", "none: file does not exist"},
 		{"a missing file of the environment", "", filepath.Join(dir, "none"), "none: file does not exist"},
 		{"a directory", "", dir, dir + ": it is a directory"},
-		{"a word", "", write("word", "cp-1"), "word: it is no kubeconfig"},
+		{"a word", "", write("word", "cp-1"), "word: " + notOne},
 		{"the second of two is a directory", "", token + string(os.PathListSeparator) + dir, ": " + dir + ": it is a directory"},
 		{"a context that is not there", write("context", `{"current-context":"b"}`), "", "context"},
 		{"a certificate whose file is missing", write("missing", `{"current-context":"a","contexts":[{"name":"a","context":{"cluster":"a","user":"a"}}],"clusters":[{"name":"a","cluster":{"server":"https://127.0.0.1:6443"}}],"users":[{"name":"a","user":{"client-certificate":"gone.crt","client-key":"gone.key"}}]}`), "", "gone.crt"},
@@ -218,7 +218,7 @@ func TestWithout(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, err := Load(path)
-	if got, want := Without(err).Unused, "kubeconfig "+path+": it is no kubeconfig"; got != want {
+	if got, want := Without(err).Unused, "kubeconfig "+path+": "+notOne; got != want {
 		t.Errorf("Without(%v) = %q; want %q", err, got, want)
 	}
 	_, err = Load(path + "x")

@@ -35,20 +35,20 @@ type HeldError struct {
 }
 
 func (e *HeldError) Error() string {
-	return fmt.Sprintf("a drill or roll of %s has been running on this cluster since %s", e.Holder, e.Since.Local().Format(time.TimeOnly))
+	return fmt.Sprintf("a drill or roll started by %s has been running on this cluster since %s", e.Holder, e.Since.Local().Format(time.TimeOnly))
 }
 
 // Hint says what to do.
 func (e *HeldError) Hint() string {
-	ends := "by itself"
+	ends := "automatically"
 	if !e.Until.IsZero() {
 		ends = "at " + e.Until.Local().Format(time.TimeOnly)
 	}
-	return fmt.Sprintf("one at a time; if it has died, its Lease ends %s; once its command has ended, too, you can delete it: kubectl -n %s delete lease %s", ends, leaseNamespace, leaseName)
+	return fmt.Sprintf("wait for the other run to finish. If that run crashed, its Lease expires %s. To delete the Lease sooner, make sure that the run's command has also exited: kubectl -n %s delete lease %s", ends, leaseNamespace, leaseName)
 }
 
 // errNoCredentials says that there are no credentials with which to read an object of Kubernetes.
-var errNoCredentials = errors.New("no kubeconfig with a certificate or token is named")
+var errNoCredentials = errors.New("no kubeconfig with a client certificate or token specified")
 
 // Lease is the cluster's Lease for a drill, which HoldLease takes.
 type Lease struct {
@@ -200,7 +200,7 @@ func (l *Lease) read(ctx context.Context, server leaseServer) (*coordination.Lea
 	return nil, held
 }
 
-const somebody = "somebody else"
+const somebody = "another user"
 
 // write takes or renews the Lease. If two drills try at once, the kube-apiserver accepts only one, and the
 // other reads whose it is.
@@ -274,7 +274,7 @@ func (c *serverClock) RoundTrip(req *http.Request) (*http.Response, error) {
 	}
 	if c.now, err = http.ParseTime(resp.Header.Get("Date")); err != nil {
 		_ = resp.Body.Close()
-		return nil, fmt.Errorf("the kube-apiserver does not report its time: %w", err)
+		return nil, fmt.Errorf("cannot read the kube-apiserver's clock: %w", err)
 	}
 	return resp, nil
 }
@@ -289,11 +289,11 @@ func (c *Client) servers(nodes []netip.Addr) (configs []*rest.Config, err error)
 	case full == nil:
 		return nil, errNoCredentials
 	case full.ExecProvider != nil: // it could ask for a login in the middle of a drill
-		return nil, fmt.Errorf("%s gets its credentials from the program %s, which vipctl does not run; a kubeconfig with a certificate or token is needed", c.cfg.Path, full.ExecProvider.Command)
+		return nil, fmt.Errorf("%s uses the exec plugin %s, but vipctl requires a kubeconfig with a client certificate or token", c.cfg.Path, full.ExecProvider.Command)
 	case full.AuthProvider != nil:
-		return nil, fmt.Errorf("%s gets its credentials from the auth provider %s, which vipctl does not support; a kubeconfig with a certificate or token is needed", c.cfg.Path, full.AuthProvider.Name)
+		return nil, fmt.Errorf("%s uses the auth provider %s, but vipctl requires a kubeconfig with a client certificate or token", c.cfg.Path, full.AuthProvider.Name)
 	case len(nodes) == 0:
-		return nil, errors.New("no kube-apiserver responds from here")
+		return nil, errors.New("no kube-apiserver is reachable from this machine")
 	}
 	for _, node := range nodes {
 		config := rest.CopyConfig(full)

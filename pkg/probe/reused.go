@@ -75,7 +75,7 @@ func (p *Reused) Watch(ctx context.Context, opened func()) error {
 type StatusError struct{ Status int }
 
 func (e *StatusError) Error() string {
-	return fmt.Sprintf("the kube-apiserver answers %d %s", e.Status, http.StatusText(e.Status))
+	return fmt.Sprintf("kube-apiserver returned %d %s", e.Status, http.StatusText(e.Status))
 }
 
 func (p *Reused) get(ctx context.Context, path string) (*http.Response, error) {

@@ -78,7 +78,7 @@ func TestWatchEndsWithItsConnection(t *testing.T) {
 	}
 	refuse.Store(true)
 	err := p.Watch(t.Context(), func() { t.Error("a watch that is refused has opened") })
-	if refused, ok := errors.AsType[*StatusError](err); !ok || refused.Status != http.StatusForbidden || err.Error() != "the kube-apiserver answers 403 Forbidden" {
+	if refused, ok := errors.AsType[*StatusError](err); !ok || refused.Status != http.StatusForbidden || err.Error() != "kube-apiserver returned 403 Forbidden" {
 		t.Errorf("Watch = %v; want 403", err)
 	}
 }

@@ -43,7 +43,7 @@ func TestWhetherAnAgentRuns(t *testing.T) {
 		{"nothing runs", nil, nil, cluster.Got(false)},
 		{"we may not ask", []string{agentID}, refusing("Containers", status.Error(codes.PermissionDenied, "not authorized")), cluster.Fact[bool]{Reason: cluster.Unauthorized, Detail: "not authorized"}},
 		{"Talos does not know the question", nil, refusing("Containers", status.Error(codes.Unimplemented, "unknown method Containers")),
-			cluster.Fact[bool]{Reason: cluster.Unsupported, Detail: "this version of Talos does not know it"}},
+			cluster.Fact[bool]{Reason: cluster.Unsupported, Detail: "not supported by this Talos version"}},
 		{"the container runtime hangs", []string{agentID}, func(ctx context.Context, asked string) error {
 			if asked == "Containers" {
 				return talostest.Hang(ctx, asked)

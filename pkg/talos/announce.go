@@ -19,7 +19,7 @@ import (
 // os:operator.
 func (c *Client) Announcements(ctx context.Context, n cluster.Node, addr netip.Addr, report func(net.HardwareAddr)) error {
 	if !addr.Is4() {
-		return missing(cluster.Unsupported, "Talos announces no IPv6 address")
+		return missing(cluster.Unsupported, "Talos does not announce IPv6 addresses")
 	}
 	var nearest cluster.Address // in the smallest subnet
 	for _, a := range n.Addresses.Value {
@@ -28,7 +28,7 @@ func (c *Client) Announcements(ctx context.Context, n cluster.Node, addr netip.A
 		}
 	}
 	if nearest.Link == "" {
-		return missing(cluster.Unsupported, n.Name+" has no link in the subnet of "+addr.String())
+		return missing(cluster.Unsupported, n.Name+" has no interface in the subnet of "+addr.String())
 	}
 	conn, ctx, err := c.reach(ctx, n)
 	if err != nil {

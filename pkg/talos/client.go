@@ -68,7 +68,7 @@ func (c *Client) to(n cluster.Node) (Way, error) {
 	case c.cfg.Forwarded:
 		return Way{Node: n.At()}, nil
 	case !n.Addr.IsValid():
-		return Way{}, missing(cluster.NoConnection, "no address is known at which it alone could be asked")
+		return Way{}, missing(cluster.NoConnection, "no known address is unique to this node")
 	case n.Via != "":
 		return Way{Addr: n.Via, Node: n.Addr.String()}, nil
 	default:
@@ -187,11 +187,11 @@ func (c *Config) tls() (*tls.Config, error) {
 	if selected.CA != "" {
 		pem, err := base64.StdEncoding.DecodeString(selected.CA)
 		if err != nil {
-			return nil, fmt.Errorf("the CA is not base64: %w", err)
+			return nil, fmt.Errorf("the CA certificate is not valid base64: %w", err)
 		}
 		cfg.RootCAs = x509.NewCertPool()
 		if !cfg.RootCAs.AppendCertsFromPEM(pem) {
-			return nil, errors.New("the CA holds no certificate")
+			return nil, errors.New("the ca field contains no certificate")
 		}
 	}
 	if c.pair != nil {

@@ -6,6 +6,7 @@ import (
 	stdx509 "crypto/x509"
 	"encoding/base64"
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"strings"
@@ -18,6 +19,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
 
+	"github.com/vipctl/vipctl/internal/golden"
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/talos/talostest"
 )
@@ -43,70 +45,74 @@ func speakingTLS(t *testing.T, ca *x509.PEMEncodedCertificateAndKey, life time.D
 func TestWhyANodeIsNotReachable(t *testing.T) {
 	listen := func(c net.Conn) { _, _ = io.Copy(io.Discard, c) }
 	const at = "10.5.0.2:50000"
+	var messages strings.Builder
 	for _, tt := range []struct {
 		name    string
 		arrange func(*testing.T, *talostest.Network)
-		want    string
+		want    cluster.Reason
 		after   time.Duration
 	}{
-		{"nothing listens", func(*testing.T, *talostest.Network) {}, "refused: connection refused", 0},
-		{"it is off", func(_ *testing.T, w *talostest.Network) { w.Put(at, failing(talostest.Refusal(syscall.EHOSTUNREACH))) }, "noConnection: no route to it", 0},
-		{"no way to its network", func(_ *testing.T, w *talostest.Network) { w.Put(at, failing(talostest.Refusal(syscall.ENETUNREACH))) }, "noConnection: its network cannot be reached from here", 0},
+		{"nothing listens", func(*testing.T, *talostest.Network) {}, cluster.Refused, 0},
+		{"it is off", func(_ *testing.T, w *talostest.Network) { w.Put(at, failing(talostest.Refusal(syscall.EHOSTUNREACH))) }, cluster.NoConnection, 0},
+		{"no way to its network", func(_ *testing.T, w *talostest.Network) { w.Put(at, failing(talostest.Refusal(syscall.ENETUNREACH))) }, cluster.NoConnection, 0},
 		{"its name has no address", func(_ *testing.T, w *talostest.Network) {
 			w.Put(at, failing(&net.DNSError{Err: "no such host", Name: "cp-1"}))
-		}, "noConnection: its name has no address", 0},
+		}, cluster.NoConnection, 0},
 		{"the name server refuses", func(_ *testing.T, w *talostest.Network) {
 			w.Put(at, failing(&net.DNSError{Err: "read udp 127.0.0.1:4711->127.0.0.1:53: read: connection refused", Name: "cp-1", Server: "127.0.0.1:53"}))
-		}, "noConnection: its name cannot be looked up: the name server 127.0.0.1:53 refuses connections", 0},
+		}, cluster.NoConnection, 0},
 		{"the name server is late", func(_ *testing.T, w *talostest.Network) {
 			w.Put(at, failing(&net.DNSError{Err: "read udp 127.0.0.1:4711->127.0.0.1:53: i/o timeout", Name: "cp-1", Server: "127.0.0.1:53"}))
-		}, "noConnection: its name cannot be looked up: the name server 127.0.0.1:53 does not answer", 0},
+		}, cluster.NoConnection, 0},
 		{"the name server has trouble", func(_ *testing.T, w *talostest.Network) {
 			w.Put(at, failing(&net.DNSError{Err: "server misbehaving", Name: "cp-1"}))
-		}, "noConnection: its name cannot be looked up: the name server fails", 0},
+		}, cluster.NoConnection, 0},
 		{"the name server is silent", func(_ *testing.T, w *talostest.Network) {
 			silent := &net.Resolver{PreferGo: true, Dial: func(ctx context.Context, _, _ string) (net.Conn, error) { return talostest.Lost(ctx) }}
 			w.Put(at, func(ctx context.Context) (net.Conn, error) {
 				return (&net.Dialer{Resolver: silent}).DialContext(ctx, "tcp", "cp-1.example:50000")
 			})
-		}, "noConnection: its name cannot be looked up: the name server does not answer", 2500 * time.Millisecond},
-		{"a firewall drops everything", func(_ *testing.T, w *talostest.Network) { w.Put(at, talostest.Lost) }, "noConnection: nothing accepts connections there", 2500 * time.Millisecond},
-		{"it hangs", func(_ *testing.T, w *talostest.Network) { w.Answer(at, listen) }, "silent: it takes connections, and does not answer", 2500 * time.Millisecond},
+		}, cluster.NoConnection, 2500 * time.Millisecond},
+		{"a firewall drops everything", func(_ *testing.T, w *talostest.Network) { w.Put(at, talostest.Lost) }, cluster.NoConnection, 2500 * time.Millisecond},
+		{"it hangs", func(_ *testing.T, w *talostest.Network) { w.Answer(at, listen) }, cluster.Silent, 2500 * time.Millisecond},
 		{"SSH", func(_ *testing.T, w *talostest.Network) {
 			w.Answer(at, func(c net.Conn) { _, _ = io.WriteString(c, "SSH-2.0-OpenSSH_9.9\r\n"); listen(c) })
-		}, "failed: what answers there does not speak TLS, and so is no Talos API", 0},
+		}, cluster.Failed, 0},
 		{"a web server", func(t *testing.T, w *talostest.Network) {
 			w.Answer(at, speakingTLS(t, w.CA, time.Hour, tls.NoClientCert, func(c net.Conn) { _, _ = io.WriteString(c, "HTTP/1.1 400 Bad Request\r\n\r\n"); listen(c) }, "10.5.0.2"))
-		}, "failed: what answers there speaks TLS but not gRPC, and so is no Talos API", 0},
+		}, cluster.Failed, 0},
 		{"another cluster's node", func(t *testing.T, w *talostest.Network) {
 			w.Answer(at, speakingTLS(t, talostest.NewCA(t), time.Hour, tls.RequireAnyClientCert, listen, "10.5.0.2"))
-		}, "wrongCertificate: its certificate is of another authority: it waits in maintenance mode for its configuration, or is another cluster's node", 0},
+		}, cluster.WrongCertificate, 0},
 		{"a certificate that has expired", func(t *testing.T, w *talostest.Network) {
 			w.Answer(at, speakingTLS(t, w.CA, -time.Hour, tls.RequireAnyClientCert, listen, "10.5.0.2"))
-		}, "expired: its certificate has expired or is not yet valid, or a clock is wrong, its or ours", 0},
+		}, cluster.Expired, 0},
 		{"another node's certificate", func(t *testing.T, w *talostest.Network) {
 			w.Answer(at, speakingTLS(t, w.CA, time.Hour, tls.RequireAnyClientCert, listen, "10.5.0.9"))
-		}, "wrongName: its certificate is for 10.5.0.9, and not for this address", 0},
+		}, cluster.WrongName, 0},
 		{"a certificate for nobody", func(t *testing.T, w *talostest.Network) {
 			w.Answer(at, speakingTLS(t, w.CA, time.Hour, tls.RequireAnyClientCert, listen))
-		}, "wrongName: its certificate is not for this address", 0},
+		}, cluster.WrongName, 0},
 		{"it does not know our authority", func(t *testing.T, w *talostest.Network) {
 			w.Answer(at, speakingTLS(t, w.CA, time.Hour, tls.RequireAndVerifyClientCert, listen, "10.5.0.2"))
-		}, "wrongCertificate: it refuses our certificate", 0},
+		}, cluster.WrongCertificate, 0},
 		{"maintenance mode", func(t *testing.T, w *talostest.Network) {
 			w.Answer(at, speakingTLS(t, talostest.NewCA(t), time.Hour, tls.NoClientCert, listen, "10.5.0.2"))
-		}, "maintenance: it is in maintenance mode: it has no configuration, and belongs to no cluster", 0},
+		}, cluster.Maintenance, 0},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			bubble(t, func(t *testing.T, w *talostest.Network) {
 				tt.arrange(t, w)
 				all := read(t, client(t, w, "10.5.0.2"), Direct(cp1), Everything, 0)
-				if got := why(all[0].Node.Reachable); got != tt.want || all[0].after != tt.after || len(all) != 1 {
-					t.Errorf("reachable: %q after %s; want %q after %s", got, all[0].after, tt.want, tt.after)
+				got := all[0].Node.Reachable
+				fmt.Fprintf(&messages, "%s\n  %s\n", tt.name, got.Detail)
+				if got.Reason != tt.want || all[0].after != tt.after || len(all) != 1 {
+					t.Errorf("reachable: %q after %s; want %q after %s", why(got), all[0].after, tt.want, tt.after)
 				}
 			})
 		})
 	}
+	golden.Compare(t, "testdata/connection-errors.txt", messages.String())
 }
 
 // An endpoint need not have a port.
@@ -139,7 +145,7 @@ func TestRefusedCertificateIsHeard(t *testing.T) {
 		return new(net.Dialer).DialContext(ctx, "tcp", l.Addr().String())
 	}
 	for range 30 {
-		if got, want := why(readNode(t, c, Direct(cp1), Ownership).Reachable), "wrongCertificate: it refuses our certificate"; got != want {
+		if got, want := why(readNode(t, c, Direct(cp1), Ownership).Reachable), "wrongCertificate: "+cluster.DetailCertificateRejected; got != want {
 			t.Fatalf("reachable: %q; want %q", got, want)
 		}
 	}
@@ -150,7 +156,7 @@ func TestNodeThatHangsAfterTheHandshake(t *testing.T) {
 	bubble(t, func(t *testing.T, w *talostest.Network) {
 		w.Node("cp-1", "10.5.0.2").Gate(talostest.Hang)
 		got := readNode(t, client(t, w, "10.5.0.2"), Direct(cp1), Everything)
-		if want := "silent: it takes connections, and does not answer"; why(got.Reachable) != want {
+		if want := cluster.Silent; got.Reachable.Reason != want {
 			t.Errorf("reachable: %q; want %q", why(got.Reachable), want)
 		}
 	})
@@ -170,7 +176,7 @@ func TestWaysToANode(t *testing.T) {
 			{Way{Addr: "https://10.5.0.4:50000"}, "cp-3"},
 			{Way{Addr: "10.5.0.2", Node: "10.5.0.3"}, "cp-2"},
 			{Way{Node: "10.5.0.3"}, "cp-2"}, // through the endpoints of the context
-			{Way{Addr: "10.5.0.2", Node: "10.5.0.4"}, "no route to it"},
+			{Way{Addr: "10.5.0.2", Node: "10.5.0.4"}, cluster.DetailNoRoute},
 		} {
 			n := readNode(t, c, tt.way, Ownership)
 			if got := n.Hostname.Value + n.Reachable.Why(); got != tt.want {
@@ -190,16 +196,16 @@ func TestWayToANodeOfASnapshot(t *testing.T) {
 		forwarded bool
 		node      cluster.Node
 		want      Way
-		err       string
+		err       cluster.Reason
 	}{
 		{"directly", false, node, Way{Addr: "10.5.0.2:50000"}, ""},
 		{"as it was read", false, via, Way{Addr: "10.5.0.3", Node: "10.5.0.2"}, ""},
 		{"through a proxy", true, node, Way{Node: "10.5.0.2"}, ""},
 		{"through a proxy, by its name", true, cluster.Node{Name: "cp-1"}, Way{Node: "cp-1"}, ""},
-		{"not at all", false, cluster.Node{Name: "cp-1"}, Way{}, "no address is known at which it alone could be asked"},
+		{"not at all", false, cluster.Node{Name: "cp-1"}, Way{}, cluster.NoConnection},
 	} {
 		got, err := (&Client{cfg: &Config{Forwarded: tt.forwarded}}).to(tt.node)
-		if got != tt.want || (err == nil) != (tt.err == "") || err != nil && err.Error() != tt.err {
+		if got != tt.want || (err == nil) != (tt.err == "") || (err != nil && !hasReason(err, tt.err)) {
 			t.Errorf("%s: to = %+v, %v; want %+v, %q", tt.name, got, err, tt.want, tt.err)
 		}
 	}
@@ -214,8 +220,8 @@ func TestNewRefusesCredentials(t *testing.T) {
 	}{
 		{"as written", func(*clientconfig.Context) {}, ""},
 		{"no CA", func(c *clientconfig.Context) { c.CA = "" }, ""},
-		{"a CA that is not base64", func(c *clientconfig.Context) { c.CA = "%" }, "the CA is not base64"},
-		{"a CA that is none", func(c *clientconfig.Context) { c.CA = base64.StdEncoding.EncodeToString([]byte("x")) }, "the CA holds no certificate"},
+		{"a CA that is not base64", func(c *clientconfig.Context) { c.CA = "%" }, "base64"},
+		{"a CA that is none", func(c *clientconfig.Context) { c.CA = base64.StdEncoding.EncodeToString([]byte("x")) }, "no certificate"},
 		{"no key", func(c *clientconfig.Context) { c.Key = "" }, "could not load client key pair"},
 		{"Omni, whose library sees to it", func(c *clientconfig.Context) { c.CA, c.Auth.SideroV1 = "%", &clientconfig.SideroV1{} }, ""},
 		{"a password", func(c *clientconfig.Context) { c.CA, c.Auth.Basic = "%", &clientconfig.Basic{} }, ""},

@@ -193,11 +193,11 @@ func parse(data []byte) (*clientconfig.Config, error) {
 	file := &clientconfig.Config{}
 	switch err := yaml.NewDecoder(bytes.NewReader(data)).Decode(file); {
 	case errors.Is(err, io.EOF):
-		return nil, errors.New("it is empty")
+		return nil, errors.New("file is empty")
 	case err != nil:
 		return nil, unread(data, err)
 	case len(file.Contexts) == 0:
-		return nil, errors.New("it has no contexts")
+		return nil, errors.New("no contexts defined")
 	}
 	for name, c := range file.Contexts {
 		if c == nil {
@@ -215,10 +215,10 @@ func parse(data []byte) (*clientconfig.Config, error) {
 // different one, with a password.
 func unread(data []byte, err error) error {
 	if types, ok := errors.AsType[*yaml.LoadErrors](err); ok {
-		return fmt.Errorf("it is not a talosconfig: line %d does not fit", types.Errors[0].Line)
+		return fmt.Errorf("not a valid talosconfig: unexpected value on line %d", types.Errors[0].Line)
 	}
 	problem := notyaml.Explain(err, data)
-	return fmt.Errorf("it is not a talosconfig: %s", &problem)
+	return fmt.Errorf("not a valid talosconfig: %s", &problem)
 }
 
 // check finds errors that would otherwise show when connecting.
@@ -331,13 +331,13 @@ func EndpointHost(endpoint string) (string, error) {
 	}
 	if h, port, err := net.SplitHostPort(host); err == nil {
 		if n, err := strconv.ParseUint(port, 10, 16); err != nil || n == 0 {
-			return "", fmt.Errorf("endpoint %q has no valid port", endpoint)
+			return "", fmt.Errorf("endpoint %q has an invalid port", endpoint)
 		}
 		host = h
 	}
 	host = strings.Trim(host, "[]")
 	if _, err := netip.ParseAddr(host); err != nil && !isName.MatchString(host) {
-		return "", fmt.Errorf("endpoint %q is neither an address nor a name", endpoint)
+		return "", fmt.Errorf("endpoint %q is not a valid IP address or hostname", endpoint)
 	}
 	return host, nil
 }

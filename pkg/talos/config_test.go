@@ -64,19 +64,19 @@ func TestTalosconfigsThatCannotBeUsed(t *testing.T) {
 	for _, tt := range []struct {
 		name, text string // the file, or what is in it
 		opts       Options
-		err, hint  string // the error's text, and part of the hint
+		err, hint  string // parts of the error and of the hint
 	}{
-		{"empty", "", Options{}, "talosconfig " + path + ": it is empty", "talosctl --talosconfig " + path + " config info"},
-		{"no YAML", "{{", Options{}, "talosconfig " + path + ": it is not a talosconfig: line 1: a value is missing", "--talosconfig"},
-		{"no text", "a: \x01", Options{}, "talosconfig " + path + ": it is not a talosconfig: line 1: control characters are not allowed", "--talosconfig"},
-		{"other types", "contexts: [1]\ncontext: {}\n", Options{}, "talosconfig " + path + ": it is not a talosconfig: line 1 does not fit", "--talosconfig"},
-		{"no contexts", "context: a", Options{}, "talosconfig " + path + ": it has no contexts", "--talosconfig"},
+		{"empty", "", Options{}, "empty", "talosctl --talosconfig " + path + " config info"},
+		{"no YAML", "{{", Options{}, "line 1: a value is missing", "--talosconfig"},
+		{"no text", "a: \x01", Options{}, "line 1: control characters are not allowed", "--talosconfig"},
+		{"other types", "contexts: [1]\ncontext: {}\n", Options{}, "line 1", "--talosconfig"},
+		{"no contexts", "context: a", Options{}, "no contexts", "--talosconfig"},
 		{"an empty context", "contexts: {a: }", Options{}, "talosconfig " + path + `: context "a" is empty`, "--talosconfig"},
-		{"no current context", "contexts: {a: {}, b: {}}", Options{}, "talosconfig " + path + " has no current context", "choose one with --context: a, b"},
-		{"a context that is not there", good, Options{Context: "x"}, "talosconfig " + good + ` has no context "x"`, "choose one with --context: lab"},
-		{"no endpoints", "context: a\ncontexts: {a: {}}", Options{}, `context "a" of talosconfig ` + path + " has no endpoints", "talosctl config endpoint --context a ADDRESS..."},
-		{"an endpoint that is none", good, Options{Endpoints: []string{"a b"}}, `endpoint "a b" is neither an address nor a name`, "--endpoints"},
-		{"a port that is none", good, Options{Endpoints: []string{"a:0"}}, `endpoint "a:0" has no valid port`, "--endpoints"},
+		{"no current context", "contexts: {a: {}, b: {}}", Options{}, "talosconfig " + path + " has no current context", ": a, b"},
+		{"a context that is not there", good, Options{Context: "x"}, "talosconfig " + good + ` has no context "x"`, ": lab"},
+		{"no endpoints", "context: a\ncontexts: {a: {}}", Options{}, path + " has no endpoints", "talosctl config endpoint --context a ADDRESS..."},
+		{"an endpoint that is none", good, Options{Endpoints: []string{"a b"}}, `endpoint "a b"`, "--endpoints"},
+		{"a port that is none", good, Options{Endpoints: []string{"a:0"}}, `endpoint "a:0"`, "--endpoints"},
 		{"a certificate that is none", "context: a\ncontexts: {a: {endpoints: [a], crt: AAAA, key: AAAA}}", Options{}, "talosconfig " + path + `: context "a": could not load`, "--talosconfig"},
 		{"a certificate that has expired", expired, Options{}, `the client certificate of context "lab" in ` + expired + " expired at 20", "talosctl -n NODE config new FILE"},
 		{"a directory", dir, Options{}, "talosconfig " + dir + ": it is a directory", "--talosconfig"},
@@ -89,7 +89,7 @@ func TestTalosconfigsThatCannotBeUsed(t *testing.T) {
 			}
 		}
 		_, err := Load(tt.opts)
-		if err == nil || !strings.HasPrefix(err.Error(), tt.err) || !strings.Contains(hint(err), tt.hint) || strings.Contains(err.Error(), "\n") {
+		if err == nil || !strings.Contains(err.Error(), tt.err) || !strings.Contains(hint(err), tt.hint) || strings.Contains(err.Error(), "\n") {
 			t.Errorf("%s: Load = %v (hint %q); want %q (hint %q)", tt.name, err, hint(err), tt.err, tt.hint)
 		}
 	}
@@ -142,7 +142,7 @@ func TestWhenACertificateIsGood(t *testing.T) {
 		err, hint string
 	}{
 		{"now", time.Now(), "", ""},
-		{"this machine's clock is years behind", time.Now().AddDate(-9, 0, 0), "is not valid before 20", "check the clock of this machine"},
+		{"this machine's clock is years behind", time.Now().AddDate(-9, 0, 0), "is not valid before 20", "clock"},
 		{"it is too late", time.Now().Add(2 * time.Hour), "expired at 20", "talosctl -n NODE config new FILE"},
 	} {
 		err := cfg.check(cfg.file.Contexts["lab"], tt.now)

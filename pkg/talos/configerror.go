@@ -23,7 +23,7 @@ func (e *MissingError) Error() string {
 
 // Hint names what to try.
 func (e *MissingError) Hint() string {
-	return "name the file with --talosconfig or TALOSCONFIG"
+	return "specify the file with --talosconfig or TALOSCONFIG"
 }
 
 // FileError says that a talosconfig cannot be read or used.
@@ -38,9 +38,9 @@ func (e *FileError) Unwrap() error { return e.Err }
 // Hint names what to try.
 func (e *FileError) Hint() string {
 	if errors.Is(e.Err, fs.ErrNotExist) {
-		return "name another file with --talosconfig or TALOSCONFIG"
+		return "specify an existing file with --talosconfig or TALOSCONFIG"
 	}
-	return "name another file with --talosconfig or TALOSCONFIG; try this one with: talosctl --talosconfig " + text.ShellQuote(e.Path) + " config info"
+	return "specify another file with --talosconfig or TALOSCONFIG, or check this file with talosctl: talosctl --talosconfig " + text.ShellQuote(e.Path) + " config info"
 }
 
 // ContextError says that the talosconfig has no such context.
@@ -62,7 +62,7 @@ func (e *ContextError) Hint() string {
 	if near := typo.Meant(e.Context, e.Known); near != "" {
 		return "did you mean --context " + text.ShellQuote(near) + "?"
 	}
-	return "choose one with --context: " + strings.Join(e.Known, ", ")
+	return "set --context to one of: " + strings.Join(e.Known, ", ")
 }
 
 // EndpointsError says that the context has no endpoints, or an invalid one.
@@ -76,14 +76,14 @@ func (e *EndpointsError) Error() string {
 	if e.Err != nil {
 		return e.Err.Error()
 	}
-	return fmt.Sprintf("context %q of talosconfig %s has no endpoints", e.Context, e.Path)
+	return fmt.Sprintf("context %q in talosconfig %s has no endpoints", e.Context, e.Path)
 }
 
 func (e *EndpointsError) Unwrap() error { return e.Err }
 
 // Hint names what to try.
 func (e *EndpointsError) Hint() string {
-	return "name control-plane nodes with --endpoints, or once and for all: talosctl config endpoint --context " + text.ShellQuote(e.Context) + " ADDRESS..."
+	return "list the control plane nodes with --endpoints, or save them in the talosconfig: talosctl config endpoint --context " + text.ShellQuote(e.Context) + " ADDRESS..."
 }
 
 // CertificateError says that the client certificate of the context is not valid now.
@@ -110,7 +110,7 @@ func (e *CertificateError) Brief() string {
 // Hint names what to try.
 func (e *CertificateError) Hint() string {
 	if e.Now.Before(e.NotBefore) {
-		return "check the clock of this machine"
+		return "check that this machine's clock is correct"
 	}
-	return "choose another with --context or --talosconfig, or make a new one: talosctl -n NODE config new FILE (with one that still works), or talosctl gen config --with-secrets"
+	return "select valid credentials with --context or --talosconfig. To create a new talosconfig, run talosctl gen config --with-secrets, or use a valid talosconfig to run: talosctl -n NODE config new FILE"
 }

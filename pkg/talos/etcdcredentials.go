@@ -28,7 +28,7 @@ func (c *Client) EtcdCredentials(ctx context.Context, node netip.Addr) (*tls.Con
 	if err != nil {
 		return nil, rightToEtcd(conn.explain(err))
 	}
-	unreadable := missing(cluster.Failed, "etcd's certificates cannot be read") // an error could quote them
+	unreadable := missing(cluster.Failed, "cannot read the etcd certificates") // an error could quote them
 	ca, admin, pool := root.EtcdCA, own.EtcdAdmin, x509.NewCertPool()
 	if ca == nil || admin == nil || !pool.AppendCertsFromPEM(ca.Crt) {
 		return nil, unreadable
@@ -53,7 +53,7 @@ func (c *Client) KubernetesCredentials(ctx context.Context, node netip.Addr) (*t
 	if err != nil {
 		return nil, conn.explain(err)
 	}
-	unreadable := missing(cluster.Failed, "the kube-apiserver's certificates cannot be read") // an error could quote them
+	unreadable := missing(cluster.Failed, "cannot read the kube-apiserver certificates") // an error could quote them
 	if certs.APIServerKubeletClient == nil {
 		return nil, unreadable
 	}
@@ -67,7 +67,7 @@ func (c *Client) KubernetesCredentials(ctx context.Context, node netip.Addr) (*t
 // rightToEtcd names the missing role.
 func rightToEtcd(err error) error {
 	if hasReason(err, cluster.Unauthorized) {
-		return missing(cluster.Unauthorized, "reading etcd's certificates takes the role os:admin")
+		return missing(cluster.Unauthorized, "reading the etcd certificates requires the os:admin role")
 	}
 	return err
 }

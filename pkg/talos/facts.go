@@ -39,7 +39,7 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-var errEmpty = errors.New("the answer is empty")
+var errEmpty = errors.New("the node returned an empty response")
 
 // one reads one resource by its ID.
 func one[T resource.Resource, V any](ns resource.Namespace, typ resource.Type, id resource.ID, convert func(T) V) func(context.Context, *connection) (V, error) {
@@ -218,7 +218,7 @@ func readAPIServerArg(ctx context.Context, c *connection, name string) (string, 
 			}
 		}
 	}
-	return "", missing(cluster.Absent, "its kube-apiserver has no argument --"+name)
+	return "", missing(cluster.Absent, "kube-apiserver has no --"+name+" argument")
 }
 
 func readKubePrism(ctx context.Context, c *connection) (bool, error) {
@@ -250,7 +250,7 @@ func ofKubernetesNode(convert func(*k8s.NodeStatus) bool) func(context.Context, 
 			return false, err
 		}
 		if len(own) == 0 {
-			return false, missing(cluster.Absent, "Kubernetes has not told it yet")
+			return false, missing(cluster.Absent, "Kubernetes has not reported the node's status yet")
 		}
 		return own[0], nil
 	}
@@ -333,11 +333,11 @@ func ofItsEtcd(err error) error {
 	message := text.OneLine(said.Message())
 	switch of := strings.Index(message, "etcdserver: "); {
 	case errors.Is(err, context.DeadlineExceeded) || said.Code() == codes.DeadlineExceeded:
-		return missing(cluster.Silent, "its etcd does not answer")
+		return missing(cluster.Silent, "the etcd request timed out")
 	case ok && of >= 0:
 		return missing(cluster.Failed, message[of:])
 	case ok && strings.Contains(message, ":"+strconv.Itoa(constants.EtcdClientPort)):
-		return missing(cluster.Absent, "its etcd does not run: it takes no connection")
+		return missing(cluster.Absent, "etcd is not running (connection failed)")
 	default:
 		return err
 	}

@@ -66,7 +66,7 @@ func endedContainer(ctx context.Context, conn *connection, name string) (id stri
 		return "", err
 	}
 	if len(list) == 0 {
-		return "", missing(cluster.Absent, "there is no container "+name)
+		return "", missing(cluster.Absent, "container "+name+" not found")
 	}
 	hasEnded := func(container *machineapi.ContainerInfo) bool { return container.GetStatus() == "CONTAINER_EXITED" }
 	return list[max(0, slices.IndexFunc(list, hasEnded))].GetId(), nil

@@ -35,7 +35,7 @@ type CallError struct {
 	hint   string
 }
 
-func (e *CallError) Error() string { return fmt.Sprintf("%s of %s: %v", e.Call, e.Node, e.Err) }
+func (e *CallError) Error() string { return fmt.Sprintf("%s on %s: %v", e.Call, e.Node, e.Err) }
 func (e *CallError) Unwrap() error { return e.Err }
 
 // Hint says what to try, or is "".
@@ -52,7 +52,7 @@ var rebootModes = map[string]machineapi.RebootRequest_Mode{
 func (n *NodeClient) Reboot(ctx context.Context, mode string) error {
 	m, ok := rebootModes[mode]
 	if !ok {
-		return fmt.Errorf("no reboot mode is called %q", mode)
+		return fmt.Errorf("unknown reboot mode %q", mode)
 	}
 	return n.call(ctx, "reboot", func(ctx context.Context, c *connection) error {
 		return c.Reboot(ctx, talosclient.WithRebootMode(m))
@@ -68,7 +68,7 @@ func (n *NodeClient) Shutdown(ctx context.Context) error {
 // ForfeitLeadership has the node's etcd pass the leadership to another member. If it does not lead,
 // nothing happens. It requires the role os:admin.
 func (n *NodeClient) ForfeitLeadership(ctx context.Context) error {
-	return n.call(ctx, "handover of etcd's lead", func(ctx context.Context, c *connection) error {
+	return n.call(ctx, "etcd leadership transfer", func(ctx context.Context, c *connection) error {
 		_, err := c.EtcdForfeitLeadership(ctx, &machineapi.EtcdForfeitLeadershipRequest{})
 		return err
 	})
@@ -77,7 +77,7 @@ func (n *NodeClient) ForfeitLeadership(ctx context.Context) error {
 // RestartService restarts a service. Talos allows this only for the kubelet and extension services
 // (ext-...).
 func (n *NodeClient) RestartService(ctx context.Context, id string) error {
-	return n.call(ctx, "restart of service "+id, func(ctx context.Context, c *connection) error {
+	return n.call(ctx, id+" restart", func(ctx context.Context, c *connection) error {
 		_, err := c.ServiceRestart(ctx, id)
 		return err
 	})
@@ -89,7 +89,7 @@ func (n *NodeClient) call(ctx context.Context, what string, do func(context.Cont
 	defer cancel()
 	conn, ctx, err := n.client.reach(ctx, n.node)
 	if err != nil {
-		return &CallError{Node: n.node.Name, Call: what, Err: err, hint: "see the nodes with: vipctl owner -o wide"}
+		return &CallError{Node: n.node.Name, Call: what, Err: err, hint: "check the status of the nodes: vipctl owner -o wide"}
 	}
 	defer func() { _ = conn.Close() }()
 	err = do(ctx, conn)
@@ -100,9 +100,9 @@ func (n *NodeClient) call(ctx context.Context, what string, do func(context.Cont
 	failed.Unsure = silent(failed.Err)
 	switch {
 	case status.Code(err) == codes.PermissionDenied:
-		failed.hint = "this needs the role os:operator or os:admin: talosctl -n NODE config new FILE --roles os:operator, and --talosconfig FILE"
+		failed.hint = "the os:operator or os:admin role is required. Create a talosconfig with the role and pass it with --talosconfig: talosctl -n NODE config new FILE --roles os:operator"
 	case status.Code(err) == codes.FailedPrecondition && strings.Contains(err.Error(), "container mode"):
-		failed.hint = "a cluster in containers cannot be rebooted; drills need machines, or: vipctl lab"
+		failed.hint = "nodes that run in containers cannot be rebooted; run drills on physical or virtual machines, or in vipctl lab"
 	}
 	return failed
 }
@@ -132,4 +132,4 @@ func (c *Client) reach(ctx context.Context, n cluster.Node) (*connection, contex
 	return conn, ctx, nil // any other error is an answer too, such as that it does not report its ID
 }
 
-var errOtherMachine = errors.New("another machine answers at its address by now")
+var errOtherMachine = errors.New("the node's address now belongs to a different machine")

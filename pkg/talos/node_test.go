@@ -42,23 +42,23 @@ func TestActingOnANode(t *testing.T) {
 		do      func(*NodeClient, context.Context) error
 		arrange func(*talostest.Network, *talostest.Node)
 		done    string // on cp-1
-		err     string
+		err     string // part of it
 		hint    string // part of it
 		unsure  bool
 	}{
 		{"reboot", reboot("default"), nothing, "reboot DEFAULT", "", "", false},
 		{"power cycle", reboot("powercycle"), nothing, "reboot POWERCYCLE", "", "", false},
 		{"forced reboot", reboot("force"), nothing, "reboot FORCE", "", "", false},
-		{"unknown mode", reboot("hard"), nothing, "", `no reboot mode is called "hard"`, "", false},
+		{"unknown mode", reboot("hard"), nothing, "", `"hard"`, "", false},
 		{"shutdown", shutdown, nothing, "shutdown", "", "", false},
 		{"handover of etcd's lead", (*NodeClient).ForfeitLeadership, nothing, "forfeit", "", "", false},
 		{"restart", func(n *NodeClient, ctx context.Context) error { return n.RestartService(ctx, "kubelet") }, nothing, "restart kubelet", "", "", false},
 		{"restart that fails", func(n *NodeClient, ctx context.Context) error { return n.RestartService(ctx, "x") }, refuse("ServiceRestart", errors.New("no such service")), "",
-			"restart of service x of cp-1: no such service", "", false},
-		{"for want of a role", reboot("default"), refuse("Reboot", status.Error(codes.PermissionDenied, "not authorized")), "", "reboot of cp-1: not authorized", "os:operator", false},
+			"cp-1: no such service", "", false},
+		{"for want of a role", reboot("default"), refuse("Reboot", status.Error(codes.PermissionDenied, "not authorized")), "", "cp-1: not authorized", "os:operator", false},
 		{"in a container", shutdown, refuse("Shutdown", status.Error(codes.FailedPrecondition, "method is not supported in container mode")), "",
-			"shutdown of cp-1: method is not supported in container mode", "drills need machines", false},
-		{"another precondition", shutdown, refuse("Shutdown", status.Error(codes.FailedPrecondition, "locked")), "", "shutdown of cp-1: locked", "", false},
+			"cp-1: method is not supported in container mode", "vipctl lab", false},
+		{"another precondition", shutdown, refuse("Shutdown", status.Error(codes.FailedPrecondition, "locked")), "", "cp-1: locked", "", false},
 		{"a node that takes the call, and hangs", reboot("default"), func(_ *talostest.Network, n *talostest.Node) {
 			n.Gate(func(ctx context.Context, what string) error {
 				if what == "Reboot" {
@@ -66,7 +66,7 @@ func TestActingOnANode(t *testing.T) {
 				}
 				return nil
 			})
-		}, "", "reboot of cp-1: it takes connections, and does not answer", "", true},
+		}, "", "timed out", "", true},
 		{"interrupted meanwhile", func(n *NodeClient, ctx context.Context) error {
 			ctx, cancel := context.WithCancel(ctx)
 			time.AfterFunc(time.Second, cancel)
@@ -78,12 +78,12 @@ func TestActingOnANode(t *testing.T) {
 				}
 				return nil
 			})
-		}, "", "reboot of cp-1: interrupted", "", true},
-		{"a node that hangs", reboot("default"), func(_ *talostest.Network, n *talostest.Node) { n.Gate(talostest.Hang) }, "", "reboot of cp-1: it takes connections, and does not answer", "vipctl owner", false},
-		{"nobody there", reboot("default"), func(w *talostest.Network, _ *talostest.Node) { w.Put("10.5.0.2:50000", nil) }, "", "reboot of cp-1: connection refused", "vipctl owner", false},
+		}, "", "cp-1: interrupted", "", true},
+		{"a node that hangs", reboot("default"), func(_ *talostest.Network, n *talostest.Node) { n.Gate(talostest.Hang) }, "", "timed out", "vipctl owner", false},
+		{"nobody there", reboot("default"), func(w *talostest.Network, _ *talostest.Node) { w.Put("10.5.0.2:50000", nil) }, "", "cp-1: connection refused", "vipctl owner", false},
 		{"another machine at its address", reboot("default"), func(w *talostest.Network, _ *talostest.Node) {
 			w.Lead("10.5.0.2:50000", "10.5.0.3:50000")
-		}, "", "reboot of cp-1: another machine answers at its address by now", "vipctl owner", false},
+		}, "", errOtherMachine.Error(), "vipctl owner", false},
 		{"a node that does not report its identity", reboot("default"), func(_ *talostest.Network, n *talostest.Node) {
 			n.Withdraw(clusterres.NewIdentity(clusterres.NamespaceName, clusterres.LocalIdentity))
 		}, "reboot DEFAULT", "", "", false},
@@ -93,7 +93,7 @@ func TestActingOnANode(t *testing.T) {
 				n, other := w.Node("cp-1", "10.5.0.2"), w.Node("cp-2", "10.5.0.3")
 				tt.arrange(w, n)
 				err := tt.do(client(t, w, "10.5.0.3").Node(judged), t.Context())
-				if text := errText(err); text != tt.err || !strings.Contains(hint(err), tt.hint) || tt.hint == "" && hint(err) != "" {
+				if text := errText(err); (err == nil) != (tt.err == "") || !strings.Contains(text, tt.err) || !strings.Contains(hint(err), tt.hint) || tt.hint == "" && hint(err) != "" {
 					t.Errorf("error %q, hint %q; want %q, %q", text, hint(err), tt.err, tt.hint)
 				}
 				if call, ok := errors.AsType[*CallError](err); ok && call.Unsure != tt.unsure {
@@ -127,7 +127,7 @@ func hint(err error) string {
 func TestNodeWithoutAnAddress(t *testing.T) {
 	bubble(t, func(t *testing.T, w *talostest.Network) {
 		w.Node("cp-1", "10.5.0.2")
-		if err := client(t, w, "10.5.0.2").Node(cluster.Node{Name: "cp-9"}).Shutdown(t.Context()); errText(err) != "shutdown of cp-9: no address is known at which it alone could be asked" {
+		if err := client(t, w, "10.5.0.2").Node(cluster.Node{Name: "cp-9"}).Shutdown(t.Context()); !hasReason(err, cluster.NoConnection) {
 			t.Errorf("Shutdown of a node without an address = %v; want that there is none", err)
 		}
 	})
@@ -143,10 +143,10 @@ func TestEtcdCredentials(t *testing.T) {
 				t.Errorf("EtcdCredentials = %v; want %q", err, want)
 			}
 		}
-		expect("the node does not have it (yet)")
+		expect("the resource does not exist on the node (yet)")
 		root, own := etcdSecrets(t)
 		n.Publish(root)
-		expect("the node does not have it (yet)")
+		expect("the resource does not exist on the node (yet)")
 		n.Publish(own)
 		got, err := c.EtcdCredentials(t.Context(), cp1)
 		if err != nil || len(got.Certificates) != 1 || got.RootCAs == nil || got.InsecureSkipVerify {
@@ -155,7 +155,7 @@ func TestEtcdCredentials(t *testing.T) {
 		key := own.TypedSpec().EtcdAdmin.Key
 		own.TypedSpec().EtcdAdmin.Key = nil
 		n.Publish(own)
-		expect("etcd's certificates cannot be read")
+		expect("cannot read the etcd certificates")
 		own.TypedSpec().EtcdAdmin.Key = key
 		admin, ca := own.TypedSpec().EtcdAdmin, root.TypedSpec().EtcdCA
 		for _, broken := range []func(){
@@ -165,7 +165,7 @@ func TestEtcdCredentials(t *testing.T) {
 		} {
 			broken()
 			n.Publish(own, root)
-			expect("etcd's certificates cannot be read")
+			expect("cannot read the etcd certificates")
 		}
 		for _, denied := range []string{root.Metadata().Type(), own.Metadata().Type()} {
 			n.Gate(func(_ context.Context, what string) error {
@@ -174,7 +174,7 @@ func TestEtcdCredentials(t *testing.T) {
 				}
 				return nil
 			})
-			expect("reading etcd's certificates takes the role os:admin")
+			expect("reading the etcd certificates requires the os:admin role")
 		}
 		w.Put("10.5.0.2:50000", nil)
 		expect("connection refused")

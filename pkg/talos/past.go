@@ -25,7 +25,7 @@ var ofRaft = regexp.MustCompile(`^raft\.node: \w+ (lost leader|elected leader|ch
 func readPast(ctx context.Context, c *connection) ([]cluster.Event, error) {
 	log, err := readEtcdLog(ctx, c, pastLines)
 	if err == nil && len(log) == 0 { // a node that forwards sends nothing for one that is off
-		err = missing(cluster.Silent, "it sent no log")
+		err = missing(cluster.Silent, "the node returned no log")
 	}
 	return pastOf(log), err
 }

@@ -47,12 +47,12 @@ func dialVia(text string) (func(ctx context.Context, addr string) (net.Conn, err
 		return dialer.DynamicProxyDialer, nil
 	case text == "direct":
 	case err != nil || u.Host == "" || !slices.Contains(proxySchemes, u.Scheme):
-		return nil, errors.New("its proxy-url is none of socks5://HOST:PORT, http://HOST:PORT, https://HOST:PORT, direct")
+		return nil, errors.New("proxy-url must be socks5://HOST:PORT, http://HOST:PORT, https://HOST:PORT or direct")
 	case u.Scheme == "socks5":
 		socks, err := proxy.FromURL(u, straight)
 		through, ok := socks.(proxy.ContextDialer)
 		if err != nil || !ok {
-			return nil, errors.New("its proxy-url cannot be used")
+			return nil, errors.New("invalid proxy-url")
 		}
 		dial = through.DialContext
 	default:
@@ -95,7 +95,7 @@ func connectVia(ctx context.Context, straight *net.Dialer, u *url.URL, addr stri
 	read := bufio.NewReader(conn)
 	answer, err := http.ReadResponse(read, ask) //nolint:bodyclose // the body is the connection
 	if err == nil && answer.StatusCode != http.StatusOK {
-		err = fmt.Errorf("the proxy %s answers %s", u.Host, answer.Status)
+		err = fmt.Errorf("proxy %s returned %s", u.Host, answer.Status)
 	}
 	if err != nil {
 		_ = conn.Close()

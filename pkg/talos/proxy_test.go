@@ -78,8 +78,8 @@ func TestProxyOfTheContext(t *testing.T) {
 		{"direct", ""},
 		{"socks5://" + socksServer(t), ""},
 		{strings.Replace(web.URL, "http://", "http://anna:secret@", 1), ""},
-		{web.URL, "answers 407 Proxy Authentication Required"},
-		{"ftp://proxy", `context "a": its proxy-url is none of socks5://HOST:PORT`},
+		{web.URL, "407 Proxy Authentication Required"},
+		{"ftp://proxy", `context "a": proxy-url must be socks5://HOST:PORT`},
 	} {
 		if err := os.WriteFile(path, []byte("context: a\ncontexts: {a: {endpoints: [10.5.0.2], proxy-url: \""+tt.proxy+"\"}}\n"), 0o600); err != nil {
 			t.Fatal(err)

@@ -147,7 +147,7 @@ func TestReadEverything(t *testing.T) {
 			Stage:    cluster.Got(cluster.Stage{Stage: "running", Ready: true, Unmet: []string{"services: etcd"}}),
 			BootTime: cluster.Got(time.Now().Add(-time.Minute - 2*time.Second).UTC()), // it was asked 2 s ago
 			Kernel:   cluster.Got(cluster.Kernel{BootedAt: time.Unix(1_700_000_000, 0).UTC(), Uptime: 60}),
-			BootID:   cluster.Fact[string]{Reason: cluster.Absent, Detail: "the node does not have it (yet)"}, // Talos 1.13 has none
+			BootID:   cluster.Fact[string]{Reason: cluster.Absent, Detail: "the resource does not exist on the node (yet)"}, // Talos 1.13 has none
 			Cluster:  cluster.Got("id-of-the-cluster"), Machine: cluster.Got(cluster.Machine{UUID: "u", Serial: "s"}),
 			Addresses: cluster.Got([]cluster.Address{{Prefix: netip.MustParsePrefix("10.5.0.2/24"), Link: "eth0", Broadcast: netip.MustParseAddr("10.5.0.255"), Flags: "permanent", Since: time.Now().Add(-2 * time.Second).UTC()}}),
 			Links:     cluster.Got([]cluster.Link{{Name: "eth0", State: "up", Type: "ether", Kind: "bond", HardwareAddr: "02:00:00:00:00:01", MTU: 1500, Master: "eth0"}}),
@@ -231,7 +231,7 @@ func TestReadGivesEtcdUp(t *testing.T) {
 		})
 		all := read(t, client(t, w, "10.5.0.2"), Direct(cp1), Ownership, 0)
 		last := all[len(all)-1]
-		if m := last.Node.Members; m.Reason != cluster.Silent || m.Detail != "its etcd does not answer" || last.after != 3*time.Second || !last.Node.Reachable.Known() {
+		if m := last.Node.Members; m.Reason != cluster.Silent || m.Detail != "the etcd request timed out" || last.after != 3*time.Second || !last.Node.Reachable.Known() {
 			t.Errorf("members = %+v after %s, reachable %+v; want them silent after 3s, and the node reachable", m, last.after, last.Node.Reachable)
 		}
 	})
@@ -263,10 +263,10 @@ func TestWhyEtcdTellsNothing(t *testing.T) {
 		reason cluster.Reason
 		detail string
 	}{
-		{status.Error(codes.Unavailable, `connection error: desc = "transport: Error while dialing: dial tcp 127.0.0.1:2379: connect: connection refused"`), cluster.Absent, "its etcd does not run: it takes no connection"},
+		{status.Error(codes.Unavailable, `connection error: desc = "transport: Error while dialing: dial tcp 127.0.0.1:2379: connect: connection refused"`), cluster.Absent, "etcd is not running (connection failed)"},
 		{status.Error(codes.Unavailable, "rpc error: code = Unavailable desc = etcdserver: no leader"), cluster.Failed, "etcdserver: no leader"},
 		{status.Error(codes.Unknown, "etcdserver: rpc not supported for learner"), cluster.Failed, "etcdserver: rpc not supported for learner"},
-		{status.Error(codes.DeadlineExceeded, "context deadline exceeded"), cluster.Silent, "its etcd does not answer"},
+		{status.Error(codes.DeadlineExceeded, "context deadline exceeded"), cluster.Silent, "the etcd request timed out"},
 		{status.Error(codes.PermissionDenied, "not authorized"), cluster.Unauthorized, "not authorized"},
 		{status.Error(codes.Unavailable, `desc = "read: connection reset by peer"`), cluster.Refused, "connection reset"},
 	} {
@@ -325,7 +325,7 @@ func TestWhyANodeIsSilent(t *testing.T) {
 			var got cluster.Node
 			c.Read(ctx, Direct(cp1), Everything, 0, func(r Reading) { got = r.Node })
 			cancel()
-			if got.Reachable.Detail != "it takes connections, and does not answer" {
+			if got.Reachable.Detail != "connected, but the request timed out" {
 				t.Fatalf("reachable = %+v; want that it does not answer", got.Reachable)
 			}
 		}
@@ -339,13 +339,13 @@ func TestWhyAFactIsNotKnown(t *testing.T) {
 		detail string
 	}{
 		{status.Error(codes.PermissionDenied, "not authorized"), cluster.Unauthorized, "not authorized"},
-		{status.Error(codes.PermissionDenied, `resource type "X" is not supported`), cluster.Unsupported, "this version of Talos does not know it"},
+		{status.Error(codes.PermissionDenied, `resource type "X" is not supported`), cluster.Unsupported, "not supported by this Talos version"},
 		{status.Error(codes.Unimplemented, "member list is only available on control plane nodes"), cluster.Unsupported, "member list is only available on control plane nodes"},
-		{status.Error(codes.Unimplemented, "unknown method"), cluster.Unsupported, "this version of Talos does not know it"},
-		{status.Error(codes.Unauthenticated, "invalid signature"), cluster.Unauthorized, "the proxy does not accept these credentials"},
+		{status.Error(codes.Unimplemented, "unknown method"), cluster.Unsupported, "not supported by this Talos version"},
+		{status.Error(codes.Unauthenticated, "invalid signature"), cluster.Unauthorized, "the proxy rejected the credentials"},
 		{status.Error(codes.Canceled, "context canceled"), cluster.Silent, "interrupted"},
 		{status.Error(codes.Unknown, "etcdserver:\n no leader"), cluster.Failed, "etcdserver: no leader"},
-		{status.Error(codes.DeadlineExceeded, "x"), cluster.Silent, "it takes connections, and does not answer"},
+		{status.Error(codes.DeadlineExceeded, "x"), cluster.Silent, "connected, but the request timed out"},
 		{status.Error(codes.Unavailable, `desc = "read: connection reset by peer"`), cluster.Refused, "connection reset"},
 	} {
 		bubble(t, func(t *testing.T, w *talostest.Network) {
@@ -403,7 +403,7 @@ func TestWhatANodeDoesNotHave(t *testing.T) {
 		n.Withdraw(clusterres.NewIdentity(clusterres.NamespaceName, clusterres.LocalIdentity))
 		n.Blank()
 		got := readNode(t, client(t, w, "10.5.0.2"), Direct(cp1), Everything)
-		absent, empty := "absent: the node does not have it (yet)", "failed: the answer is empty"
+		absent, empty := "absent: the resource does not exist on the node (yet)", "failed: "+errEmpty.Error()
 		for _, f := range []struct{ what, got, want string }{
 			{"identity", got.ID, ""},
 			{"type", why(got.Type), absent},

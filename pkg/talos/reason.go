@@ -25,16 +25,16 @@ var connectionWords = []struct {
 	words  string
 }{
 	{"connection refused", cluster.Refused, "connection refused"},
-	{"i/o timeout", cluster.NoConnection, "nothing accepts connections there"}, // reported by a proxy such as Omni
-	{"no route to host", cluster.NoConnection, "no route to it"},
-	{"network is unreachable", cluster.NoConnection, "its network cannot be reached from here"},
-	{"no such host", cluster.NoConnection, "its name has no address"},
-	{"signed by unknown authority", cluster.WrongCertificate, "its certificate is of another authority: it waits in maintenance mode for its configuration, or is another cluster's node"},
-	{"certificate has expired or is not yet valid", cluster.Expired, "its certificate has expired or is not yet valid, or a clock is wrong, its or ours"},
-	{"cannot validate certificate for", cluster.WrongName, "its certificate is not for this address"},
-	{"remote error: tls", cluster.WrongCertificate, "it refuses our certificate"},
-	{"first record does not look like a TLS handshake", cluster.Failed, "what answers there does not speak TLS, and so is no Talos API"},
-	{"server preface", cluster.Failed, "what answers there speaks TLS but not gRPC, and so is no Talos API"},
+	{"i/o timeout", cluster.NoConnection, "connection timed out"}, // reported by a proxy such as Omni
+	{"no route to host", cluster.NoConnection, cluster.DetailNoRoute},
+	{"network is unreachable", cluster.NoConnection, "network is unreachable"},
+	{"no such host", cluster.NoConnection, "hostname not found in DNS"},
+	{"signed by unknown authority", cluster.WrongCertificate, "server certificate is signed by an unknown authority (the node is in maintenance mode or belongs to another cluster)"},
+	{"certificate has expired or is not yet valid", cluster.Expired, "server certificate has expired or is not yet valid (check the clocks of the node and this machine)"},
+	{"cannot validate certificate for", cluster.WrongName, "server certificate is not valid for this address"},
+	{"remote error: tls", cluster.WrongCertificate, cluster.DetailCertificateRejected},
+	{"first record does not look like a TLS handshake", cluster.Failed, "not a Talos API (the server does not use TLS)"},
+	{"server preface", cluster.Failed, "not a Talos API (the server uses TLS but not gRPC)"},
 	{"connection reset", cluster.Refused, "connection reset"},
 }
 
@@ -47,14 +47,14 @@ func unresolved(text string) string {
 	if m == nil || strings.Contains(text, "no such host") { // the name server has answered
 		return ""
 	}
-	does := "fails"
+	does := "returned an error"
 	switch {
 	case strings.Contains(m[2], "connection refused"):
-		does = "refuses connections"
+		does = "refused the connection"
 	case strings.Contains(m[2], "timeout"):
-		does = "does not answer"
+		does = "timed out"
 	}
-	return "its name cannot be looked up: the name server " + strings.TrimLeft(m[1]+" "+does, " ")
+	return "cannot resolve the hostname: DNS server " + strings.TrimLeft(m[1]+" "+does, " ")
 }
 
 func missing(reason cluster.Reason, words string) error {
@@ -74,17 +74,17 @@ func (c *connection) explain(err error) error {
 	case state.IsNotFoundError(err) && !strings.Contains(said, "doesn't exist"): // from a proxy that does not know the cluster
 		return missing(cluster.Absent, said)
 	case state.IsNotFoundError(err):
-		return missing(cluster.Absent, "the node does not have it (yet)")
+		return missing(cluster.Absent, "the resource does not exist on the node (yet)")
 	case errors.Is(err, context.Canceled) || code == codes.Canceled:
 		return missing(cluster.Silent, "interrupted")
 	case code == codes.Unimplemented && !strings.Contains(said, "unknown "): // a worker says that only control-plane nodes have it
 		return missing(cluster.Unsupported, said)
 	case code == codes.PermissionDenied && strings.Contains(said, "is not supported"), code == codes.Unimplemented:
-		return missing(cluster.Unsupported, "this version of Talos does not know it")
+		return missing(cluster.Unsupported, "not supported by this Talos version")
 	case code == codes.PermissionDenied:
 		return missing(cluster.Unauthorized, "not authorized")
 	case code == codes.Unauthenticated:
-		return missing(cluster.Unauthorized, "the proxy does not accept these credentials")
+		return missing(cluster.Unauthorized, "the proxy rejected the credentials")
 	case code != codes.Unavailable && code != codes.DeadlineExceeded && !errors.Is(err, context.DeadlineExceeded):
 		return missing(cluster.Failed, said)
 	}
@@ -101,7 +101,7 @@ func (c *connection) unconnected(text string) error {
 	text = neterror.Plain(text)
 	if _, names, ok := strings.Cut(text, "certificate is valid for "); ok {
 		names, _, _ = strings.Cut(strings.Trim(names, "\""), ", not ")
-		return missing(cluster.WrongName, "its certificate is for "+names+", and not for this address")
+		return missing(cluster.WrongName, "server certificate is valid for "+names+", not for this address")
 	}
 	if why := unresolved(text); why != "" {
 		return missing(cluster.NoConnection, why)
@@ -112,12 +112,12 @@ func (c *connection) unconnected(text string) error {
 		}
 	}
 	if c.accepted.Load() {
-		return missing(cluster.Silent, "it takes connections, and does not answer")
+		return missing(cluster.Silent, "connected, but the request timed out")
 	}
 	if c.lookingUp.Load() {
-		return missing(cluster.NoConnection, "its name cannot be looked up: the name server does not answer")
+		return missing(cluster.NoConnection, "cannot resolve the hostname: DNS server timed out")
 	}
-	return missing(cluster.NoConnection, "nothing accepts connections there")
+	return missing(cluster.NoConnection, "connection timed out")
 }
 
 // hasReason says whether an error has one of these reasons.
@@ -137,7 +137,7 @@ func unreached(err error) bool {
 	return ok || silent(err)
 }
 
-var errMaintenance = missing(cluster.Maintenance, "it is in maintenance mode: it has no configuration, and belongs to no cluster")
+var errMaintenance = missing(cluster.Maintenance, "the node is in maintenance mode and has no machine configuration")
 
 // inMaintenance says whether the node at the address is in maintenance mode. Such a node has a self-signed
 // certificate and, unlike all others, does not request ours (Talos v1.13.9). This takes another handshake, in

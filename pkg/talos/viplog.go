@@ -39,7 +39,7 @@ const (
 // node's last boot.
 func (c *Client) VIPLog(ctx context.Context, n cluster.Node) vip.Log {
 	ctx, cancel := context.WithTimeoutCause(ctx, logLimit,
-		missing(cluster.Failed, "it has sent its log for "+text.Seconds(logLimit)+", and has not come to the end"))
+		missing(cluster.Failed, "reading the log timed out after "+text.Seconds(logLimit)))
 	defer cancel()
 	log, err := c.readVIPLog(ctx, n)
 	if err != nil {

@@ -133,7 +133,7 @@ func (c *Client) untilSilent(ctx context.Context, conn *connection, alive chan<-
 		isLate := errors.Is(err, context.DeadlineExceeded) || status.Code(err) == codes.DeadlineExceeded // the server's clock can end it first
 		switch err = conn.explain(err); {
 		case silent(err) && isLate:
-			return missing(cluster.Silent, "it hangs, is cut off or has no power")
+			return missing(cluster.Silent, "heartbeat timed out (the node is hung, disconnected or powered off)")
 		case silent(err):
 			return err
 		}

@@ -34,7 +34,7 @@ func watch(t *testing.T, c *Client, n cluster.Node) (*watching, func()) {
 		c.Watch(ctx, n, func(a AddressChange) {
 			text := fmt.Sprintf("%.1f %v", a.At.Sub(w.begun).Seconds(), a.Present)
 			if a.Gap != nil {
-				text = fmt.Sprintf("%.1f lost (%v)", a.At.Sub(w.begun).Seconds(), a.Gap)
+				text = fmt.Sprintf("%.1f lost (%v)", a.At.Sub(w.begun).Seconds(), cluster.See(0, a.Gap).Reason)
 			}
 			if !a.LastAnswer.Equal(a.At) {
 				text += fmt.Sprintf(" answered %.1f", max(a.LastAnswer.Sub(w.begun).Seconds(), -1))
@@ -74,7 +74,7 @@ func TestWatch(t *testing.T) {
 		w.Lead("spare", "10.5.0.2:50000")
 		w.Put("10.5.0.2:50000", nil) // a restart: one loss, however often it is tried
 		w.Break("10.5.0.2:50000")
-		seen.expect(t, 5*time.Second, "2.2 lost (it takes connections, and does not answer) answered 2.0")
+		seen.expect(t, 5*time.Second, "2.2 lost (silent) answered 2.0")
 		w.Lead("10.5.0.2:50000", "spare")
 		seen.expect(t, time.Second, "7.8 [10.5.0.2/24 10.5.0.50/32]")
 		stop()
@@ -89,7 +89,7 @@ func TestWatchOfANodeThatFallsSilent(t *testing.T) {
 		defer stop()
 		seen.expect(t, 750*time.Millisecond, "0.0 [10.5.0.2/24]")
 		n.Gate(talostest.Hang)
-		seen.expect(t, 20*time.Second, "2.5 lost (it hangs, is cut off or has no power) answered 0.5")
+		seen.expect(t, 20*time.Second, "2.5 lost (silent) answered 0.5")
 		n.Gate(nil)
 		n.Carry("10.5.0.50/32")
 		seen.expect(t, 5*time.Second, "21.0 [10.5.0.2/24 10.5.0.50/32]")
@@ -107,7 +107,7 @@ func TestWatchThatDoesNotBegin(t *testing.T) {
 		})
 		seen, stop := watch(t, client(t, w, "10.5.0.3"), judged)
 		defer stop()
-		seen.expect(t, 1750*time.Millisecond, "1.5 lost (it hangs, is cut off or has no power) answered -1.0")
+		seen.expect(t, 1750*time.Millisecond, "1.5 lost (silent) answered -1.0")
 	})
 }
 
@@ -120,7 +120,7 @@ func TestWatchOfAnAddressThatMoved(t *testing.T) {
 		w.Lead("10.5.0.2:50000", "10.5.0.3:50000")
 		seen, stop := watch(t, client(t, w, "10.5.0.3"), judged)
 		defer stop()
-		seen.expect(t, 1250*time.Millisecond, "0.0 lost (another machine answers at its address by now) answered -1.0")
+		seen.expect(t, 1250*time.Millisecond, "0.0 lost (failed) answered -1.0")
 		w.Lead("10.5.0.2:50000", "old")
 		seen.expect(t, time.Second, "1.5 [10.5.0.2/24]")
 	})

@@ -17,13 +17,13 @@ func Confirm(first, second Verdict) Verdict {
 	switch {
 	case second.Ownership == SplitBrain && both < 2:
 		second.Ownership = Disputed
-		second.Reason += "; seen once only, so it may be a handover"
+		second.Reason += "; observed only once, so a handover may be in progress"
 	case first.OldEntry && second.Ownership == Owned && slices.Equal(first.Owners, second.Owners):
 		return first
 	case isSame && NeedsSecondLook(second):
-		second.Reason += "; seen twice"
+		second.Reason += "; confirmed by a second check"
 	case NeedsSecondLook(first):
-		second.Reason += "; a moment before: " + first.Reason
+		second.Reason += "; previous check: " + first.Reason
 	}
 	return second
 }

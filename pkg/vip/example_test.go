@@ -21,8 +21,8 @@ func ExampleJudge() {
 		fmt.Printf("%s: %s\n", verdict.Ownership, verdict.Reason)
 	}
 	// Output:
-	// owned: cp-1 holds the address
-	// disputed: foreign host: cp-1 holds the address, but 02:00:00:00:00:99 answers for it, which is not a control-plane node's
+	// owned: cp-1 owns the VIP
+	// disputed: foreign host: cp-1 owns the VIP, but an ARP reply came from 02:00:00:00:00:99, which does not belong to a control plane node
 }
 
 // How long the VIP is gone if its owner loses power, with the settings of Talos and with a shorter lease.
@@ -32,6 +32,6 @@ func ExampleTiming_Crash() {
 		fmt.Printf("%v to %v: %s\n", p.Lower, p.Upper, p.Basis)
 	}
 	// Output:
-	// 39.5s to 1m0.5s: what is left of the owner's lease of 60 s, which it renews every 20 s
-	// 9.5s to 15.5s: what is left of the owner's lease of 15 s, which it renews every 5 s
+	// 39.5s to 1m0.5s: failover waits for the rest of the owner's 60s lease, which is renewed every 20s
+	// 9.5s to 15.5s: failover waits for the rest of the owner's 15s lease, which is renewed every 5s
 }

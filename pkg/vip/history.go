@@ -113,7 +113,7 @@ func Moves(addr netip.Addr, owner string, logs []Log, lease time.Duration, now t
 	m := last.left(successors)
 	if len(successors) == 0 {
 		m.gone(last, max(0, now.Sub(last.ended)))
-		m.Reason = reason(last.why(), "no node has acquired the VIP since")
+		m.Reason = reason(last.why(), "no node has acquired the VIP since then")
 	}
 	return append(moves, m)
 }

@@ -38,16 +38,16 @@ func Judge(witnesses []Witness) Verdict {
 	case len(owners) == 1:
 		v.Ownership, v.Reason = Owned, hold(owners)
 	case len(free) > 0 && len(silent) == 0:
-		v.Ownership, v.Reason = Unowned, "every node answered and none holds the address"
+		v.Ownership, v.Reason = Unowned, "all nodes are reachable, but none owns the VIP"
 		v.Findings = []Finding{{Kind: NoOwner, Text: v.Reason}}
 	default:
-		v.Ownership, v.Reason = Unknown, "no node says that it holds the address"
+		v.Ownership, v.Reason = Unknown, "no node reports owning the VIP"
 		if named := named(witnesses); named != "" {
 			v.Reason += "; " + named
 		}
 	}
 	if len(silent) > 0 {
-		v.Reason += "; " + text.List(silent) + text.Verb(silent, " does", " do") + " not answer"
+		v.Reason += "; " + text.List(silent) + " did not respond"
 	}
 	return v
 }
@@ -112,31 +112,31 @@ func contradictions(witnesses []Witness, owners, silent []string) []Finding { //
 		switch {
 		case w.Silence != "":
 		case w.Source == Address && w.By == ByNobody:
-			note(LeftoverAddress, w.From, "leftover address: %s holds the address, but Talos did not assign it", w.From)
+			note(LeftoverAddress, w.From, "leftover address: %s has the VIP on an interface, but Talos did not assign it", w.From)
 		case w.Source == Address && w.By == ByConfig:
-			note(StaticAddress, w.From, "static address: %s has the address in its configuration and keeps it whichever node is elected", w.From)
+			note(StaticAddress, w.From, "static address: %s has the VIP configured as a static address and keeps it regardless of the election", w.From)
 		case w.Source == Address:
 		case w.Source == Election:
 			found = append(found, keyContradictions(w, owners, excused)...)
 		case w.Stranger != "" && w.Source == Certificate && anyStrangerAnswersARP: // it is the same machine
 		case w.Stranger != "" && w.Source == Certificate:
-			note(ForeignHost, "", "foreign host: %s, but the server that answers on it shows a certificate that %s, %s", hold(owners), whose(w), text.Short(w.Stranger, 16))
+			note(ForeignHost, "", "foreign host: %s, but the VIP presents certificate %s, which %s", hold(owners), text.Short(w.Stranger, 16), whose(w))
 		case w.Stranger != "" && w.Source == ARP:
-			note(ForeignHost, "", "foreign host: %s, but %s answers for it, which %s", hold(owners), w.Stranger, whose(w))
+			note(ForeignHost, "", "foreign host: %s, but an ARP reply came from %s, which %s", hold(owners), w.Stranger, whose(w))
 		case slices.Contains(owners, w.Owner): // they agree
 		case excused:
 		case strangerAnswersARP(w.Stranger): // ARP has already shown it
 		case w.Stranger != "": // it is in this machine's neighbour table, and did not answer by ARP
-			note(StaleARP, "", "stale ARP: %s, but this machine still sends to %s, which %s", hold(owners), w.Stranger, whose(w))
+			note(StaleARP, "", "stale ARP: %s, but this machine's ARP cache still points to %s, which %s", hold(owners), w.Stranger, whose(w))
 		case w.Source == Certificate:
-			note(AnsweredElsewhere, w.Owner, "answered elsewhere: %s, but from here %s answers on it", hold(owners), w.Owner)
+			note(AnsweredElsewhere, w.Owner, "wrong destination: %s, but connections from this machine reach %s", hold(owners), w.Owner)
 		case w.Source == ARP && ownerAnswersARP:
-			note(ProxyARP, w.Owner, "proxy ARP: %s answer for the address, but %s does not have it", text.List(append(slices.Clone(owners), w.Owner)), w.Owner)
+			note(ProxyARP, w.Owner, "proxy ARP: %s reply to ARP requests for the VIP, but %s does not own the VIP", text.List(append(slices.Clone(owners), w.Owner)), w.Owner)
 		case w.Source == ARP:
-			note(StaleARP, w.Owner, "stale ARP: %s, but the segment answers with the hardware address of %s", hold(owners), w.Owner)
+			note(StaleARP, w.Owner, "stale ARP: %s, but ARP replies carry the MAC address of %s", hold(owners), w.Owner)
 		case w.Source == Neighbour && answersBesideOwner(w.Owner): // ARP has already shown it
 		case w.Source == Neighbour:
-			note(StaleARP, w.Owner, "stale ARP: %s, but this machine still sends to %s", hold(owners), w.Owner)
+			note(StaleARP, w.Owner, "stale ARP: %s, but this machine's ARP cache still points to %s", hold(owners), w.Owner)
 		}
 	}
 	slices.SortFunc(found, func(a, b Finding) int { // the gravest first
@@ -149,9 +149,9 @@ func contradictions(witnesses []Witness, owners, silent []string) []Finding { //
 // whose says whether the thing that a stranger showed may belong to a silent node.
 func whose(w Witness) string {
 	if len(w.Perhaps) > 0 {
-		return "may be that of " + strings.Join(w.Perhaps, " or ")
+		return "may belong to " + strings.Join(w.Perhaps, " or ")
 	}
-	return "is not a control-plane node's"
+	return "does not belong to a control plane node"
 }
 
 // keyContradictions compares the elected node, whose key is first in etcd's queue, with the nodes that hold the address.
@@ -162,17 +162,17 @@ func keyContradictions(w Witness, owners []string, excused bool) (found []Findin
 	case len(w.Perhaps) > 0:
 		elected = w.Stranger + ", which may be " + strings.Join(w.Perhaps, " or ")
 	case w.Stranger != "":
-		elected = w.Stranger + ", which is not a control-plane node"
+		elected = w.Stranger + ", which is not a control plane node"
 	case elected == "":
-		elected = "nobody"
+		elected = "no node"
 	}
 	for _, owner := range owners {
 		if owner != w.Owner {
 			found = append(found, Finding{OwnerWithoutKey, owner,
-				fmt.Sprintf("owner without key: %s holds the address, but etcd elected %s", owner, elected)})
+				fmt.Sprintf("owner without key: %s owns the VIP, but etcd elected %s", owner, elected)})
 		}
 	}
-	if len(owners) == 0 && elected != "nobody" && !excused {
+	if len(owners) == 0 && elected != "no node" && !excused {
 		found = append(found, Finding{KeyWithoutOwner, w.Owner, fmt.Sprintf("key without owner: etcd elected %s, but %s", elected, hold(nil))})
 	}
 	return found
@@ -181,7 +181,7 @@ func keyContradictions(w Witness, owners []string, excused bool) (found []Findin
 // hold says who holds the address.
 func hold(owners []string) string {
 	if len(owners) == 0 {
-		return "no node that answered holds the address"
+		return "no reachable node owns the VIP"
 	}
-	return text.List(owners) + text.Verb(owners, " holds", " hold") + " the address"
+	return text.List(owners) + text.Verb(owners, " owns", " own") + " the VIP"
 }

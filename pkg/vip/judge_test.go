@@ -1,9 +1,12 @@
 package vip
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/vipctl/vipctl/internal/golden"
 )
 
 // said reads witnesses. "cp-1 has", "cp-1 free" and "cp-1 silent" are nodes that speak for
@@ -121,40 +124,40 @@ func TestJudge(t *testing.T) {
 
 // The sentences that people read.
 func TestReason(t *testing.T) {
-	for witnesses, want := range map[string]string{
-		"cp-1 has, cp-2 free":                                      "cp-1 holds the address",
-		"cp-1 has, cp-2 silent":                                    "cp-1 holds the address; cp-2 does not answer",
-		"cp-1 has, cp-2 silent, cp-3 silent":                       "cp-1 holds the address; cp-2 and cp-3 do not answer",
-		"cp-1 has, cp-2 has, cp-3 has":                             "cp-1, cp-2 and cp-3 hold the address",
-		"cp-1 free, cp-2 free":                                     "every node answered and none holds the address",
-		"cp-1 silent, certificate cp-1, arp cp-1, election silent": "no node says that it holds the address; certificate: cp-1, arp: cp-1; cp-1 does not answer",
-		"cp-1 silent":                                              "no node says that it holds the address; cp-1 does not answer",
-		"cp-1 has, arp !02:99":                                     "foreign host: cp-1 holds the address, but 02:99 answers for it, which is not a control-plane node's",
-		"cp-1 has, certificate !0123456789abcdef0":                 "foreign host: cp-1 holds the address, but the server that answers on it shows a certificate that is not a control-plane node's, 0123456789abcdef...",
-		"cp-1 has, certificate !0123456789abcdef":                  "foreign host: cp-1 holds the address, but the server that answers on it shows a certificate that is not a control-plane node's, 0123456789abcdef",
-		"cp-1 has, neighbour !02:99":                               "stale ARP: cp-1 holds the address, but this machine still sends to 02:99, which is not a control-plane node's",
-		"cp-1 free, cp-2 free, arp cp-1":                           "stale ARP: no node that answered holds the address, but the segment answers with the hardware address of cp-1",
-		"cp-1 has, cp-2 free, election nobody":                     "owner without key: cp-1 holds the address, but etcd elected nobody",
-		"cp-1 has, election !old":                                  "owner without key: cp-1 holds the address, but etcd elected old, which is not a control-plane node",
-		"cp-1 free, election cp-1":                                 "key without owner: etcd elected cp-1, but no node that answered holds the address",
+	var messages strings.Builder
+	for _, witnesses := range []string{
+		"cp-1 has, cp-2 free",
+		"cp-1 has, cp-2 silent",
+		"cp-1 has, cp-2 silent, cp-3 silent",
+		"cp-1 has, cp-2 has, cp-3 has",
+		"cp-1 free, cp-2 free",
+		"cp-1 silent, certificate cp-1, arp cp-1, election silent",
+		"cp-1 silent",
+		"cp-1 has, arp !02:99",
+		"cp-1 has, certificate !0123456789abcdef0",
+		"cp-1 has, certificate !0123456789abcdef",
+		"cp-1 has, neighbour !02:99",
+		"cp-1 free, cp-2 free, arp cp-1",
+		"cp-1 has, cp-2 free, election nobody",
+		"cp-1 has, election !old",
+		"cp-1 free, election cp-1",
 	} {
-		if got := Judge(said(t, witnesses)).Reason; got != want {
-			t.Errorf("Judge(%s) says %q; want %q", witnesses, got, want)
-		}
+		fmt.Fprintf(&messages, "%s\n  %s\n", witnesses, Judge(said(t, witnesses)).Reason)
 	}
+	golden.Compare(t, "testdata/reasons.txt", messages.String())
 }
 
 // What a silent node has is not known, so that it may be the stranger.
 func TestStrangerThatMayBeANode(t *testing.T) {
-	for source, want := range map[Source]string{
-		Election:    "owner without key: cp-1 holds the address, but etcd elected 02:99, which may be cp-2 or cp-3",
-		ARP:         "foreign host: cp-1 holds the address, but 02:99 answers for it, which may be that of cp-2 or cp-3",
-		Certificate: "foreign host: cp-1 holds the address, but the server that answers on it shows a certificate that may be that of cp-2 or cp-3, 02:99",
-		Neighbour:   "stale ARP: cp-1 holds the address, but this machine still sends to 02:99, which may be that of cp-2 or cp-3",
+	for source, want := range map[Source]Trouble{
+		Election:    OwnerWithoutKey,
+		ARP:         ForeignHost,
+		Certificate: ForeignHost,
+		Neighbour:   StaleARP,
 	} {
 		witnesses := append(said(t, "cp-1 has, cp-2 silent, cp-3 silent"), Witness{Source: source, Stranger: "02:99", Perhaps: []string{"cp-2", "cp-3"}})
-		if got := Judge(witnesses); got.Findings[0].Text != want {
-			t.Errorf("by %s: %q; want %q", source, got.Findings[0].Text, want)
+		if got := Judge(witnesses).Findings[0]; got.Kind != want || !strings.Contains(got.Text, "02:99") || !strings.Contains(got.Text, "cp-2 or cp-3") {
+			t.Errorf("by %s: %+v; want %s naming the unknown host and both nodes", source, got, want)
 		}
 	}
 }

@@ -56,7 +56,7 @@ type Timing struct {
 func (t Timing) untilNoticed(p Prediction) Prediction {
 	if t.Untold && p.Upper < NeighbourMemory {
 		p.Upper = NeighbourMemory
-		p.Basis += "; Talos does not tell neighbours that an IPv6 address has moved"
+		p.Basis += "; Talos does not notify neighbors when an IPv6 VIP moves"
 	}
 	return p
 }
@@ -75,7 +75,7 @@ func (t Timing) effective() Timing {
 func (t Timing) Handover() Prediction {
 	return t.untilNoticed(Prediction{
 		Upper: time.Second,
-		Basis: fmt.Sprintf("the owner resigns, and its lease of %s does not matter", text.Seconds(t.effective().Lease)),
+		Basis: fmt.Sprintf("the owner resigns, so failover does not wait for the %s lease to expire", text.Seconds(t.effective().Lease)),
 	})
 }
 
@@ -100,10 +100,10 @@ func (t Timing) Crash(owner Leadership) Prediction {
 	follower := Prediction{
 		Lower: max(0, lease-lease/KeepAlivesPerLease-KeepAliveLook),
 		Upper: lease + LeaseScan,
-		Basis: fmt.Sprintf("what is left of the owner's lease of %s, which it renews every %s", text.Seconds(lease), text.Seconds(lease/KeepAlivesPerLease)),
+		Basis: fmt.Sprintf("failover waits for the rest of the owner's %s lease, which is renewed every %s", text.Seconds(lease), text.Seconds(lease/KeepAlivesPerLease)),
 	}
 	return t.untilNoticed(either(owner, follower, t.rearmed(),
-		fmt.Sprintf("the lease of %s; it is not known whether the owner is the etcd leader", text.Seconds(lease))))
+		fmt.Sprintf("failover waits for the %s lease to expire, and the owner may also be the etcd leader", text.Seconds(lease))))
 }
 
 // CrashNow is for an owner that disappears at the moment when etcd was asked how much of its lease is left: remaining,
@@ -129,17 +129,18 @@ func (t Timing) CrashNow(remaining time.Duration, ghosts []time.Duration, owner 
 	}
 	behind := ""
 	if len(ghosts) > 0 {
-		behind = fmt.Sprintf("; ahead of the next candidate are keys with which no node campaigns (%d); if their leases are renewed, it takes until that stops", len(ghosts))
+		behind = fmt.Sprintf("; the next candidate also waits for %s to expire, which takes longer if a stale lease is still being renewed",
+			text.Count(len(ghosts), "stale key", "stale keys"))
 	}
 	follower := Prediction{
 		Lower: last,
 		Upper: last + TTLGrain + LeaseScan,
-		Basis: fmt.Sprintf("%s left of the owner's lease of %s", text.Seconds(max(0, remaining)), text.Seconds(lease)) + behind,
+		Basis: fmt.Sprintf("%s remains on the owner's %s lease", text.Seconds(max(0, remaining)), text.Seconds(lease)) + behind,
 	}
 	leader := t.rearmed()
 	leader.Basis += behind
 	return t.untilNoticed(either(owner, follower, leader,
-		fmt.Sprintf("%s left of the owner's lease of %s, or all of it: it is not known whether the owner is the etcd leader", text.Seconds(max(0, remaining)), text.Seconds(lease))+behind))
+		fmt.Sprintf("%s remains on the owner's %s lease, but the lease is reset if the owner is also the etcd leader", text.Seconds(max(0, remaining)), text.Seconds(lease))+behind))
 }
 
 // revoked is for an owner whose lease an agent revokes. If it led etcd, a new leader must be elected first: see Crash.
@@ -150,9 +151,9 @@ func (t Timing) revoked(owner Leadership) Prediction {
 	leader := Prediction{
 		Lower: t.Election - 2*t.Heartbeat,
 		Upper: 2*(2*t.Election) + AgentMoves,
-		Basis: "the owner is the etcd leader, too: " + basis + " once there is another one",
+		Basis: "the owner is also the etcd leader, so an agent revokes the lease once a new leader is elected",
 	}
-	return either(owner, follower, leader, basis+"; it is not known whether the owner is the etcd leader")
+	return either(owner, follower, leader, basis+", which takes longer if the owner is also the etcd leader")
 }
 
 // rearmed is for an owner that leads etcd.
@@ -162,7 +163,7 @@ func (t Timing) rearmed() Prediction {
 	return Prediction{
 		Lower: renewed + t.Election - 2*t.Heartbeat,
 		Upper: renewed + 2*(2*t.Election) + LeaseScan,
-		Basis: fmt.Sprintf("the owner is the etcd leader, too: the next one gives the lease its whole %s again", text.Seconds(t.Lease)),
+		Basis: fmt.Sprintf("the owner is also the etcd leader, and a new leader resets the %s lease", text.Seconds(t.Lease)),
 	}
 }
 
@@ -187,12 +188,12 @@ func either(owner Leadership, follower, leader Prediction, unknown string) Predi
 // VIP is gone for anything from no time to that of a crash, counted from the end of etcd. Until then, for up to
 // ForceStop, etcd keeps renewing the lease. Measured with a lease of 5 s: 0.01 and 10.9 s.
 func (t Timing) Force() Prediction {
-	then := fmt.Sprintf("the lease of %s runs out", text.Seconds(t.effective().Lease))
+	then := fmt.Sprintf("the %s lease expires", text.Seconds(t.effective().Lease))
 	if t.Agents {
-		then = "an agent revokes its lease"
+		then = "an agent revokes the lease"
 	}
 	return Prediction{
 		Upper: ForceStop + t.Crash(LeadershipUnknown).Upper,
-		Basis: fmt.Sprintf("a forced reboot may or may not resign; if not, %s once etcd has ended, which takes up to %s", then, text.Seconds(ForceStop)),
+		Basis: fmt.Sprintf("if the owner does not resign during the forced reboot, %s after etcd stops, and etcd can take up to %s to stop", then, text.Seconds(ForceStop)),
 	}
 }

@@ -1,9 +1,12 @@
 package vip
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/vipctl/vipctl/internal/golden"
 )
 
 func TestPredict(t *testing.T) {
@@ -93,25 +96,25 @@ func TestCrashNow(t *testing.T) {
 		ghosts           []time.Duration
 		owner            Leadership
 		lower, upper     time.Duration
-		basis            string // a part of it
 	}{
-		{"what is left of a follower's lease runs out", 60 * s, 51 * s, nil, OwnerFollows, 51 * s, 52500 * time.Millisecond, "51s left of the owner's lease of 60s"},
-		{"a lease at its end is gone soon", 60 * s, 0, nil, OwnerFollows, 0, 1500 * time.Millisecond, "0s left"},
-		{"etcd tells of an expired lease with less than nothing", 60 * s, -s, nil, OwnerFollows, 0, 1500 * time.Millisecond, "0s left"},
-		{"a leader's lease begins again, whatever is left", 60 * s, 41 * s, nil, OwnerLeads, 61800 * time.Millisecond, 65500 * time.Millisecond, "etcd leader"},
-		{"no lease given means Talos's", 0, 41 * s, nil, OwnerLeads, 61800 * time.Millisecond, 65500 * time.Millisecond, "60s"},
-		{"an unknown leader spans both", 60 * s, 41 * s, nil, LeadershipUnknown, 41 * s, 65500 * time.Millisecond, "not known"},
-		{"a ghost with less left than the owner adds nothing", 60 * s, 51 * s, []time.Duration{12 * s}, OwnerFollows, 51 * s, 52500 * time.Millisecond, "(1)"},
-		{"a ghost with more left outlasts the owner", 60 * s, 43 * s, []time.Duration{12 * s, 58 * s}, OwnerFollows, 58 * s, 59500 * time.Millisecond, "(2)"},
-		{"a ghost's lease begins again as the leader's does", 60 * s, 43 * s, []time.Duration{58 * s}, OwnerLeads, 61800 * time.Millisecond, 65500 * time.Millisecond, "renewed"},
-		{"a short lease", 5 * s, 4 * s, nil, OwnerFollows, 4 * s, 5500 * time.Millisecond, "4s left of the owner's lease of 5s"},
+		{"what is left of a follower's lease runs out", 60 * s, 51 * s, nil, OwnerFollows, 51 * s, 52500 * time.Millisecond},
+		{"a lease at its end is gone soon", 60 * s, 0, nil, OwnerFollows, 0, 1500 * time.Millisecond},
+		{"etcd tells of an expired lease with less than nothing", 60 * s, -s, nil, OwnerFollows, 0, 1500 * time.Millisecond},
+		{"a leader's lease begins again, whatever is left", 60 * s, 41 * s, nil, OwnerLeads, 61800 * time.Millisecond, 65500 * time.Millisecond},
+		{"no lease given means Talos's", 0, 41 * s, nil, OwnerLeads, 61800 * time.Millisecond, 65500 * time.Millisecond},
+		{"an unknown leader spans both", 60 * s, 41 * s, nil, LeadershipUnknown, 41 * s, 65500 * time.Millisecond},
+		{"a ghost with less left than the owner adds nothing", 60 * s, 51 * s, []time.Duration{12 * s}, OwnerFollows, 51 * s, 52500 * time.Millisecond},
+		{"a ghost with more left outlasts the owner", 60 * s, 43 * s, []time.Duration{12 * s, 58 * s}, OwnerFollows, 58 * s, 59500 * time.Millisecond},
+		{"a ghost's lease begins again as the leader's does", 60 * s, 43 * s, []time.Duration{58 * s}, OwnerLeads, 61800 * time.Millisecond, 65500 * time.Millisecond},
+		{"a short lease", 5 * s, 4 * s, nil, OwnerFollows, 4 * s, 5500 * time.Millisecond},
 	}
+	var messages strings.Builder
 	for _, tt := range tests {
-		t.Run(tt.name, func(t *testing.T) {
-			got := Timing{Lease: tt.lease}.CrashNow(tt.remaining, tt.ghosts, tt.owner)
-			if got.Lower != tt.lower || got.Upper != tt.upper || !strings.Contains(got.Basis, tt.basis) {
-				t.Errorf("Timing{%v}.CrashNow(%v, %v, %v) = %+v; want %v - %v, %q", tt.lease, tt.remaining, tt.ghosts, tt.owner, got, tt.lower, tt.upper, tt.basis)
-			}
-		})
+		got := Timing{Lease: tt.lease}.CrashNow(tt.remaining, tt.ghosts, tt.owner)
+		if got.Lower != tt.lower || got.Upper != tt.upper {
+			t.Errorf("%s: CrashNow = %+v; want %v to %v", tt.name, got, tt.lower, tt.upper)
+		}
+		fmt.Fprintf(&messages, "%s\n  %s\n", tt.name, got.Basis)
 	}
+	golden.Compare(t, "testdata/crash-now.txt", messages.String())
 }
