@@ -80,6 +80,7 @@ func TestReport(t *testing.T) {
 		{"a hint", cli.WithHint(errors.New("no nodes"), "use %s", "--nodes"), "error: no nodes\nhint: use --nodes\n"},
 		{"the outermost of two hints", cli.WithHint(cli.WithHint(errors.New("no nodes"), "inner"), "outer"), "error: no nodes\nhint: outer\n"},
 		{"the hint of a foreign type, wrapped", fmt.Errorf("drill: %w", foreign{}), "error: drill: no switch\nhint: add one\n"},
+		{"a hint that ends in a command", cli.WithCommand(errors.New("no nodes"), "list them", "vipctl owner"), "error: no nodes\nhint: list them:\n  $ vipctl owner\n"},
 		{"no hint without an error", cli.WithHint(nil, "nothing"), ""},
 	}
 	for _, tt := range tests {

@@ -58,13 +58,20 @@ func WithHint(err error, format string, args ...any) error {
 	return &hintedError{error: err, hint: fmt.Sprintf(format, args...)}
 }
 
+// commandHinted is an error whose hint can end in a shell-quoted command. HintCommand returns that command, or "".
+type commandHinted interface {
+	Hinted
+	HintCommand() string
+}
+
 type commandHintError struct {
 	error
 	advice, command string
 }
 
-func (e *commandHintError) Hint() string  { return e.advice + ": " + e.command }
-func (e *commandHintError) Unwrap() error { return e.error }
+func (e *commandHintError) Hint() string        { return e.advice + ": " + e.command }
+func (e *commandHintError) HintCommand() string { return e.command }
+func (e *commandHintError) Unwrap() error       { return e.error }
 
 // WithCommand adds a hint that ends in a shell-quoted command. Report prints the command unwrapped on a separate line.
 func WithCommand(err error, advice, command string) error {

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"strings"
 	"sync"
 
 	"github.com/mitchellh/go-wordwrap"
@@ -133,10 +134,13 @@ func (s *Streams) Report(err error) {
 		s.Errorf("%s", line)
 	}
 	hint := HintOf(err)
-	if withCommand, ok := errors.AsType[*commandHintError](err); ok && withCommand.Hint() == hint {
-		s.Errorf("hint: %s:", withCommand.advice)
-		s.WriteLines([]string{"  $ " + withCommand.command})
-		return
+	if withCommand, ok := errors.AsType[commandHinted](err); ok && withCommand.HintCommand() != "" {
+		command := withCommand.HintCommand()
+		if advice, endsInCommand := strings.CutSuffix(hint, ": "+command); endsInCommand {
+			s.Errorf("hint: %s:", advice)
+			s.WriteLines([]string{"  $ " + command})
+			return
+		}
 	}
 	if hint != "" {
 		s.Errorf("hint: %s", hint)

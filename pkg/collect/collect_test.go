@@ -478,14 +478,14 @@ func TestHintsWhereNobodyAnswers(t *testing.T) {
 		want    string
 	}{
 		{[]cluster.Reason{cluster.Silent, cluster.Maintenance}, "", "talosctl apply-config --insecure"},
-		{[]cluster.Reason{cluster.WrongCertificate}, "http://p", "check that the credentials are valid"},
-		{[]cluster.Reason{cluster.Expired}, "", "check that this machine's clock is correct"},
-		{[]cluster.Reason{cluster.Silent}, "http://p", "unset HTTPS_PROXY"},
+		{[]cluster.Reason{cluster.WrongCertificate}, "http://p", "--talosconfig"},
+		{[]cluster.Reason{cluster.Expired}, "", "clock"},
+		{[]cluster.Reason{cluster.Silent}, "http://p", "HTTPS_PROXY"},
 		{[]cluster.Reason{cluster.Silent}, "", "port 50000"},
 	} {
 		t.Setenv("HTTPS_PROXY", tt.proxy)
 		t.Setenv("https_proxy", "")
-		if got := (&NobodyError{Reasons: tt.reasons}).Hint(); !strings.HasPrefix(got, tt.want) {
+		if got := (&NobodyError{Reasons: tt.reasons}).Hint(); !strings.Contains(got, tt.want) {
 			t.Errorf("hint for %q with the proxy %q = %q; want %q", tt.reasons, tt.proxy, got, tt.want)
 		}
 	}

@@ -60,6 +60,12 @@ func (e *NobodyError) Hint() string {
 	return "check that port 50000 on the nodes is reachable (VPN, DNS), or increase --timeout. Verify the endpoints, or override them with --endpoints: talosctl config info"
 }
 
+// HintCommand returns the command with which Hint ends, if any.
+func (e *NobodyError) HintCommand() string {
+	_, command, _ := strings.Cut(e.Hint(), ": ")
+	return command
+}
+
 // IsSilence says that the nodes in the snapshot do not answer. If false, the fault is not theirs: the
 // talosconfig names no control-plane node, or its credentials may read nothing.
 func (e *NobodyError) IsSilence(snap *cluster.Snapshot) bool {

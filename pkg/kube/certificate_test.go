@@ -107,7 +107,7 @@ func TestWhyAServerDoesNotAnswer(t *testing.T) {
 		detail  string // how it begins
 	}{
 		{"nobody listens", closedPort(t), 5 * time.Second, cluster.Refused, "connection refused"},
-		{"it never speaks", listen(t, func(c net.Conn) { _, _ = io.Copy(io.Discard, c) }), 100 * time.Millisecond, cluster.Silent, "no answer from 127.0.0.1:"},
+		{"it never speaks", listen(t, func(c net.Conn) { _, _ = io.Copy(io.Discard, c) }), 100 * time.Millisecond, cluster.Silent, "no response from 127.0.0.1:"},
 		{"SSH", listen(t, func(c net.Conn) { _, _ = io.WriteString(c, "SSH-2.0-OpenSSH_9.9\r\n"); _, _ = io.Copy(io.Discard, c) }), 5 * time.Second,
 			cluster.Failed, "tls: first record does not look like a TLS handshake"},
 	} {

@@ -44,7 +44,12 @@ func (e *HeldError) Hint() string {
 	if !e.Until.IsZero() {
 		ends = "at " + e.Until.Local().Format(time.TimeOnly)
 	}
-	return fmt.Sprintf("wait for the other run to finish. If that run crashed, its Lease expires %s. To delete the Lease sooner, make sure that the run's command has also exited: kubectl -n %s delete lease %s", ends, leaseNamespace, leaseName)
+	return fmt.Sprintf("wait for the other run to finish. If that run crashed, its Lease expires %s. To delete the Lease sooner, make sure that the run's command has also exited: %s", ends, e.HintCommand())
+}
+
+// HintCommand returns the command with which Hint ends, if any.
+func (e *HeldError) HintCommand() string {
+	return fmt.Sprintf("kubectl -n %s delete lease %s", leaseNamespace, leaseName)
 }
 
 // errNoCredentials says that there are no credentials with which to read an object of Kubernetes.

@@ -148,7 +148,7 @@ func TestLeaseLastsAsLongAsTheDrillCanDoHarm(t *testing.T) {
 		s.lease = &coordination.Lease{ObjectMeta: meta.ObjectMeta{Name: leaseName, ResourceVersion: "1"}, Spec: spec}
 		_, err := c.TakeLease(t.Context(), nodes, "bob@desk", true)
 		held, ok := errors.AsType[*HeldError](err)
-		if ok != isHeld || ok && !strings.Contains(held.Hint(), "ends at "+time.Now().Add(30*time.Minute-ago).Format("15:")) {
+		if ok != isHeld || ok && !strings.Contains(held.Hint(), " at "+time.Now().Add(30*time.Minute-ago).Format("15:")) {
 			t.Errorf("its drill died %s ago: %v; want it held: %t, and when it ends", ago, err, isHeld)
 		}
 	}

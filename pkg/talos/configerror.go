@@ -40,7 +40,15 @@ func (e *FileError) Hint() string {
 	if errors.Is(e.Err, fs.ErrNotExist) {
 		return "specify an existing file with --talosconfig or TALOSCONFIG"
 	}
-	return "specify another file with --talosconfig or TALOSCONFIG, or check this file with talosctl: talosctl --talosconfig " + text.ShellQuote(e.Path) + " config info"
+	return "specify another file with --talosconfig or TALOSCONFIG, or check this file with talosctl: " + e.HintCommand()
+}
+
+// HintCommand returns the command with which Hint ends, if any.
+func (e *FileError) HintCommand() string {
+	if errors.Is(e.Err, fs.ErrNotExist) {
+		return ""
+	}
+	return "talosctl --talosconfig " + text.ShellQuote(e.Path) + " config info"
 }
 
 // ContextError says that the talosconfig has no such context.
@@ -83,7 +91,12 @@ func (e *EndpointsError) Unwrap() error { return e.Err }
 
 // Hint names what to try.
 func (e *EndpointsError) Hint() string {
-	return "list the control plane nodes with --endpoints, or save them in the talosconfig: talosctl config endpoint --context " + text.ShellQuote(e.Context) + " ADDRESS..."
+	return "list the control plane nodes with --endpoints, or save them in the talosconfig: " + e.HintCommand()
+}
+
+// HintCommand returns the command with which Hint ends, if any.
+func (e *EndpointsError) HintCommand() string {
+	return "talosctl config endpoint --context " + text.ShellQuote(e.Context) + " ADDRESS..."
 }
 
 // CertificateError says that the client certificate of the context is not valid now.
@@ -112,5 +125,13 @@ func (e *CertificateError) Hint() string {
 	if e.Now.Before(e.NotBefore) {
 		return "check that this machine's clock is correct"
 	}
-	return "select valid credentials with --context or --talosconfig. To create a new talosconfig, run talosctl gen config --with-secrets, or use a valid talosconfig to run: talosctl -n NODE config new FILE"
+	return "select valid credentials with --context or --talosconfig. To create a new talosconfig, run talosctl gen config --with-secrets, or use a valid talosconfig to run: " + e.HintCommand()
+}
+
+// HintCommand returns the command with which Hint ends, if any.
+func (e *CertificateError) HintCommand() string {
+	if e.Now.Before(e.NotBefore) {
+		return ""
+	}
+	return "talosctl -n NODE config new FILE"
 }

@@ -41,6 +41,12 @@ func (e *CallError) Unwrap() error { return e.Err }
 // Hint says what to try, or is "".
 func (e *CallError) Hint() string { return e.hint }
 
+// HintCommand returns the command with which Hint ends, if any.
+func (e *CallError) HintCommand() string {
+	_, command, _ := strings.Cut(e.hint, ": ")
+	return command
+}
+
 var rebootModes = map[string]machineapi.RebootRequest_Mode{
 	"default":    machineapi.RebootRequest_DEFAULT,
 	"powercycle": machineapi.RebootRequest_POWERCYCLE,

@@ -38,10 +38,14 @@ const (
 // client's timeout. It requires the role os:reader; with os:admin it also covers the time before the
 // node's last boot.
 func (c *Client) VIPLog(ctx context.Context, n cluster.Node) vip.Log {
-	ctx, cancel := context.WithTimeoutCause(ctx, logLimit,
-		missing(cluster.Failed, "reading the log timed out after "+text.Seconds(logLimit)))
+	deadline := time.Now().Add(logLimit)
+	errLimit := missing(cluster.Failed, "reading the log timed out after "+text.Seconds(logLimit))
+	ctx, cancel := context.WithDeadlineCause(ctx, deadline, errLimit)
 	defer cancel()
 	log, err := c.readVIPLog(ctx, n)
+	if err != nil && !time.Now().Before(deadline) { // the server can report the deadline before ctx expires
+		err = errLimit
+	}
 	if err != nil {
 		return vip.Log{Node: n.Name, Error: err.Error()}
 	}

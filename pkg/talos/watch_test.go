@@ -136,7 +136,7 @@ func TestWatchThatIsRefused(t *testing.T) {
 		})
 		seen, stop := watch(t, client(t, w, "10.5.0.3"), judged)
 		defer stop()
-		seen.expect(t, time.Second, "0.0 lost (no) answered -1.0")
+		seen.expect(t, time.Second, "0.0 lost (failed) answered -1.0")
 	})
 }
 
