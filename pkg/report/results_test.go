@@ -49,6 +49,9 @@ func TestEveryResult(t *testing.T) {
 		golden.Compare(t, "testdata/results/"+name+".txt", out.String())
 		page := printed(t, Style{}, HTML, doc)
 		golden.Compare(t, "testdata/results/"+name+".html", page)
+		if strings.Count(page, "<svg ") != strings.Count(page, `<svg viewBox="0 0 `) {
+			t.Errorf("%s: a chart has no valid viewBox, so browsers would crop it", name)
+		}
 
 		want := []string{doc.Error, doc.Hint} // and of each drill where the VIP went, for how long, and why
 		for _, d := range doc.Drills {

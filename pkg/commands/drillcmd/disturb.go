@@ -217,11 +217,11 @@ func (w *drillWorld) checkRole(drills []chaos.Drill) error {
 	isAdmin, movesLeader := factory.HasRole(w.Talosconfig, "os:admin"), func(d chaos.Drill) bool { return d.Mode.OnLeader }
 	switch roles := strings.Join(w.Talosconfig.Roles(), ", "); {
 	case !isAdmin && !factory.HasRole(w.Talosconfig, "os:operator"):
-		return cli.WithHint(cli.Refusef("disrupting a node requires the os:operator or os:admin role (current roles: %s)", roles),
-			"create a talosconfig for --talosconfig with: talosctl -n NODE config new FILE --roles os:operator")
+		return cli.WithCommand(cli.Refusef("disrupting a node requires the os:operator or os:admin role (current roles: %s)", roles),
+			"create a talosconfig for --talosconfig with", "talosctl -n NODE config new FILE --roles os:operator")
 	case !isAdmin && slices.ContainsFunc(drills, movesLeader):
-		return cli.WithHint(cli.Refusef("transferring etcd leadership requires the os:admin role (current roles: %s)", roles),
-			"create a talosconfig for --talosconfig with: talosctl -n NODE config new FILE --roles os:admin")
+		return cli.WithCommand(cli.Refusef("transferring etcd leadership requires the os:admin role (current roles: %s)", roles),
+			"create a talosconfig for --talosconfig with", "talosctl -n NODE config new FILE --roles os:admin")
 	}
 	return nil
 }

@@ -261,7 +261,7 @@ func (m *vipMove) do(ctx context.Context) (done report.Move, err error) {
 		case ctx.Err() != nil:
 			return done, ctx.Err()
 		case err != nil:
-			return done, cli.WithHint(fmt.Errorf("%s was released by %s but did not become reachable on another node within %s", m.vip.Addr(), m.from, text.Seconds(moveLimit)), "to find the cause, run: vipctl doctor")
+			return done, cli.WithCommand(fmt.Errorf("%s was released by %s but did not become reachable on another node within %s", m.vip.Addr(), m.from, text.Seconds(moveLimit)), "to find the cause, run", "vipctl doctor")
 		}
 		if done.To == "" {
 			done.To = m.nextOwner(waiting)

@@ -150,7 +150,7 @@ func runGuardian(streams *cli.Streams) error {
 		err = json.Unmarshal(first, &task)
 	}
 	if err != nil || task.Undo.Power == nil {
-		return cli.WithHint(cli.Usagef("%s is an internal command that failover-test starts", guardianName), "to restore a node after an interrupted drill, run: vipctl recover")
+		return cli.WithCommand(cli.Usagef("%s is an internal command that failover-test starts", guardianName), "to restore a node after an interrupted drill, run", "vipctl recover")
 	}
 	sw, err := power.New(task.Undo.Power.Settings, task.Password)
 	if err == nil {

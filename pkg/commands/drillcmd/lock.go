@@ -99,7 +99,7 @@ func (w *drillWorld) stillLocked(ctx context.Context) error {
 		return cli.Refusef("this run lost its Kubernetes Lease, possibly because this machine was suspended: %w", held)
 	}
 	if err != nil {
-		return cli.WithHint(cli.Refusef("cannot renew the Kubernetes Lease, so another run may have started: %w", err), "to check the cluster, run: vipctl doctor")
+		return cli.WithCommand(cli.Refusef("cannot renew the Kubernetes Lease, so another run may have started: %w", err), "to check the cluster, run", "vipctl doctor")
 	}
 	return nil
 }

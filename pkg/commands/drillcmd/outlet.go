@@ -49,7 +49,7 @@ func (w *drillWorld) openOutlet(ctx context.Context, node cluster.Node) (chaos.P
 const blind = "statusCommand reports \"off\" even when it cannot query the outlet"
 
 func unusable(node, reason string) error {
-	return cli.WithHint(cli.Refusef("cannot use the power controller for %s: %s", node, reason), "for details, run: vipctl power test %s", text.ShellQuote(node))
+	return cli.WithCommand(cli.Refusef("cannot use the power controller for %s: %s", node, reason), "for details, run", "vipctl power test "+text.ShellQuote(node))
 }
 
 // drillSwitch makes a power switch a chaos.PowerSwitch.

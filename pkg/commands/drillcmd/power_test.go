@@ -83,7 +83,8 @@ func TestPower(t *testing.T) {
 		{line: "off cp-1", typed: "yes", code: 4, err: "not confirmed"},
 		{line: "cycle cp-1 -y", out: "cp-1  exec    on", done: "off cp-1, on cp-1"},
 		{line: "cycle cp-3 -y", code: 1, err: "gone"},
-		{line: "cycel cp-1", code: 2, err: "did you mean cycle?"},
+		{line: "cycel cp-1", code: 2, err: "vipctl power --help"}, // a typo never suggests a disruptive command
+		{line: "statsu cp-1", code: 2, err: "status?"},
 	} {
 		config, done := outlets(t, "")
 		h := newHarness(t)
@@ -128,7 +129,7 @@ func TestPowerTest(t *testing.T) {
 		code       cli.ExitCode
 		out        string
 	}{
-		{"test cp-1", "UNKNOWN: ", 7, "unknown: it does not identify its machine"},
+		{"test cp-1", "", 7, "UNKNOWN: "},
 		{"test cp-1", ", verified: true", 0, "PASS: "},
 		{"test cp-1 -o json", ", verified: true", 0, `"uuid": "4c4c4544-0042-3510-8053-b7c04f4e4732"`},
 		{"test cp-2", "", 3, "FAIL: "},
@@ -285,7 +286,7 @@ func TestMayCut(t *testing.T) {
 	}{
 		{"its own", "cp-1", power.State{On: true, CanOn: true, CanOff: true, Machine: cluster.Machine{UUID: own}}, true, "", ""},
 		{"swapped", "cp-1", power.State{On: true, CanOn: true, CanOff: true, Machine: cluster.Machine{UUID: other}}, true, "cp-2", ""},
-		{"a machine that is no node", "cp-1", power.State{On: true, CanOn: true, CanOff: true, Machine: cluster.Machine{UUID: own[:35] + "different machine"}}, false, "it switches another machine", ""},
+		{"a machine that is no node", "cp-1", power.State{On: true, CanOn: true, CanOff: true, Machine: cluster.Machine{UUID: own[:35] + "9"}}, false, "different machine", ""},
 		{"it does not say", "cp-1", power.State{On: true, CanOn: true, CanOff: true}, true, "", "warning: "},
 		{"swapped, and the node is gone", "cp-9", power.State{On: true, CanOn: true, CanOff: true, Machine: cluster.Machine{UUID: other}}, false, "cp-2", ""},
 		{"it cannot switch on", "cp-1", power.State{On: true, CanOff: true, Machine: cluster.Machine{UUID: own}}, true, "power-on", ""},

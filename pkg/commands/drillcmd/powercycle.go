@@ -46,7 +46,7 @@ func cyclePower(ctx context.Context, f *factory.Factory, sw *powerSwitch, before
 	cutErr, restoreErr := chaos.PowerCycle(ctx, back, outlet)
 	end(restoreErr == nil) // before writing anything, because a write can block
 	if restoreErr != nil {
-		return cli.WithHint(&cli.CodeError{Code: cli.ExitNotWhole, Err: fmt.Errorf("%s may still be powered off: %w", sw.node, restoreErr)}, "to restore power, run: vipctl power on %s", text.ShellQuote(sw.node))
+		return cli.WithCommand(&cli.CodeError{Code: cli.ExitNotWhole, Err: fmt.Errorf("%s may still be powered off: %w", sw.node, restoreErr)}, "to restore power, run", "vipctl power on "+text.ShellQuote(sw.node))
 	}
 	if until := outlet.MayCutUntil(); !until.IsZero() {
 		f.Streams.Errorf("%s", lateCut(sw.node, until))

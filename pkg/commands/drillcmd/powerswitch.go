@@ -160,7 +160,7 @@ func mayCut(ctx context.Context, f *factory.Factory, sw *powerSwitch, restores b
 			if n.Name == sw.node {
 				node = n
 			} else if same, _ := state.Machine.Is(n.Machine.Value); same {
-				return nil, cli.WithHint(cli.Refusef("the power controller configured for %s belongs to %s", sw.node, n.Name), "for details, run: vipctl power test %s", text.ShellQuote(sw.node))
+				return nil, cli.WithCommand(cli.Refusef("the power controller configured for %s belongs to %s", sw.node, n.Name), "for details, run", "vipctl power test "+text.ShellQuote(sw.node))
 			}
 		}
 	}

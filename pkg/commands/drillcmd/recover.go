@@ -49,7 +49,7 @@ stop the warnings about it. The run is not deleted.`,
 		Args: cli.Args(0, 1, "at most one run", "01KTE2TTB1M9WZKXWGD4FDF6VN"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if forget && len(args) == 0 {
-				return cli.WithHint(cli.Usagef("--forget requires a run ID"), "to find the ID, run: vipctl runs list")
+				return cli.WithCommand(cli.Usagef("--forget requires a run ID"), "to find the ID, run", "vipctl runs list")
 			}
 			if len(args) == 0 {
 				args = runs.Unfinished()
@@ -291,8 +291,8 @@ func recoverWithoutRun(ctx context.Context, f *factory.Factory) error {
 	}
 	switch {
 	case len(off) > 0:
-		return cli.WithHint(&cli.CodeError{Code: cli.ExitBad, Err: fmt.Errorf("%s %s powered off", text.List(off), text.Verb(off, "is", "are"))},
-			"to restore power, run: vipctl power on %s", text.ShellQuote(off[0]))
+		return cli.WithCommand(&cli.CodeError{Code: cli.ExitBad, Err: fmt.Errorf("%s %s powered off", text.List(off), text.Verb(off, "is", "are"))},
+			"to restore power, run", "vipctl power on "+text.ShellQuote(off[0]))
 	case len(unknown) > 0:
 		return &cli.CodeError{Code: cli.ExitInconclusive, Err: fmt.Errorf("cannot determine the power state of %s", text.List(unknown))}
 	case unreadable != nil:

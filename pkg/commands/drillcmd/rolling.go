@@ -87,7 +87,7 @@ func (o *rollOptions) resume(ctx context.Context, f *factory.Factory) error {
 		o.rollRecord = r
 		switch {
 		case len(r.Left) == 0:
-			return cli.WithHint(cli.Usagef("roll %s has no remaining nodes", run.ID), "to resume an earlier roll, specify its ID from: vipctl runs list")
+			return cli.WithCommand(cli.Usagef("roll %s has no remaining nodes", run.ID), "to resume an earlier roll, specify its ID from", "vipctl runs list")
 		case o.DryRun || !run.Unfinished():
 			return nil
 		}

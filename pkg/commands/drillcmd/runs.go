@@ -112,7 +112,7 @@ func runError(name string, run *runs.Run, err error) error {
 	case errors.Is(err, fs.ErrPermission):
 		return err
 	case run == nil || !errors.Is(err, fs.ErrNotExist):
-		return cli.WithHint(&cli.UsageError{Err: err}, "to list the runs, run: vipctl runs list")
+		return cli.WithCommand(&cli.UsageError{Err: err}, "to list the runs, run", "vipctl runs list")
 	}
 	err = fmt.Errorf("run %s has no report: it is still running or was interrupted", run.ID)
 	if !run.Unfinished() {
@@ -121,7 +121,7 @@ func runError(name string, run *runs.Run, err error) error {
 	if name == runs.Last {
 		name = run.ID
 	}
-	return cli.WithHint(err, "to restore the cluster, run: vipctl recover %s", text.ShellQuote(name))
+	return cli.WithCommand(err, "to restore the cluster, run", "vipctl recover "+text.ShellQuote(name))
 }
 
 func completeRuns(n int) cobra.CompletionFunc {

@@ -2,10 +2,14 @@ package drillcmd
 
 import (
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
+	"github.com/mitchellh/go-wordwrap"
+
 	"github.com/vipctl/vipctl/internal/cli"
+	"github.com/vipctl/vipctl/internal/text"
 	"github.com/vipctl/vipctl/pkg/chaos"
 	"github.com/vipctl/vipctl/pkg/report"
 )
@@ -24,9 +28,17 @@ type drillScreen struct {
 	isDown bool       // the last event was that the VIP went down
 }
 
-// print writes one line of progress.
+// print writes a progress message. On a terminal, wrapped lines are aligned with the start of the message.
 func (s *drillScreen) print(at time.Time, message string) {
-	s.streams.Errorf("%s  %s", at.Format(time.TimeOnly), message)
+	lines := []string{message}
+	if width := s.streams.Width() - len(clockIndent); width > 0 {
+		lines = strings.Split(wordwrap.WrapString(text.Printable(message), uint(width)), "\n")
+	}
+	lines[0] = at.Format(time.TimeOnly) + "  " + lines[0]
+	for i := 1; i < len(lines); i++ {
+		lines[i] = clockIndent + lines[i]
+	}
+	s.streams.WriteLines(lines)
 }
 
 // isTransient reports whether an event is shown only next to the running clock. On a terminal, a roll keeps only the

@@ -49,6 +49,6 @@ func (o *rollOptions) fits(node string, now time.Time) error {
 	if o.until.IsZero() || !now.Add(takes).After(o.until) {
 		return nil
 	}
-	return cli.WithHint(windowError{fmt.Errorf("%s would not be back by %s, because %s %s", node, o.until.Local().Format("15:04"), why, text.Roughly(takes))},
-		"to resume in the next window, run: vipctl roll --continue --until TIME")
+	return cli.WithCommand(windowError{fmt.Errorf("%s would not be back by %s, because %s %s", node, o.until.Local().Format("15:04"), why, text.Roughly(takes))},
+		"to resume in the next window, run", "vipctl roll --continue --until TIME")
 }

@@ -70,7 +70,7 @@ func connectDrillWorld(ctx context.Context, f *factory.Factory, allVIPs bool) (*
 	}
 	switch {
 	case len(vips) == 0:
-		return nil, cli.WithHint(cli.Refusef("no node has a VIP configured"), "to check the configuration, run: vipctl doctor")
+		return nil, cli.WithCommand(cli.Refusef("no node has a VIP configured"), "to check the configuration, run", "vipctl doctor")
 	case len(vips) == 1 || allVIPs:
 		w.vip, w.others = vips[0], vips[1:]
 		return w, nil
@@ -98,9 +98,9 @@ func (w *drillWorld) stateOf(now *checks.Assessment) (chaos.State, error) {
 	case vip.Owned:
 		return chaos.State{Snapshot: now.Snapshot, Owner: v.Owner, Leader: now.Etcd().Leader, Timing: now.TimingOf(w.vip)}, nil
 	case vip.SplitBrain:
-		return chaos.State{}, cli.WithHint(&cli.CodeError{Code: cli.ExitSplitBrain, Err: fmt.Errorf("%w: %s", chaos.ErrSplitBrain, v.Reason)}, "for details, run: vipctl owner")
+		return chaos.State{}, cli.WithCommand(&cli.CodeError{Code: cli.ExitSplitBrain, Err: fmt.Errorf("%w: %s", chaos.ErrSplitBrain, v.Reason)}, "for details, run", "vipctl owner")
 	default:
-		return chaos.State{}, cli.WithHint(cli.Refusef("%s: %s", w.vip, v.Reason), "for details, run: vipctl owner")
+		return chaos.State{}, cli.WithCommand(cli.Refusef("%s: %s", w.vip, v.Reason), "for details, run", "vipctl owner")
 	}
 }
 
