@@ -93,7 +93,7 @@ func testWrongPassword(t *testing.T, lab *testLab) {
 	lab.untouched(func() {
 		r := lab.on(append(patient, "--mode", "hard", "--config", config)...)
 		doc := lab.judge(4, r)
-		if doc.Result != "refused" || len(doc.Drills) != 0 || !strings.Contains(doc.Hint, "password") || !strings.Contains(r.stderr, "hint: check username and password") {
+		if doc.Result != "refused" || len(doc.Drills) != 0 || !strings.Contains(doc.Hint, "password") || !strings.Contains(r.stderr, "username and password") {
 			t.Errorf("want it refused for its password\n%s", r)
 		}
 	})

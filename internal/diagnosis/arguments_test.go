@@ -11,7 +11,7 @@ import (
 // TestEtcdArgumentOfTalos: Talos accepts the configuration, but not its own argument.
 func TestEtcdArgumentOfTalos(t *testing.T) {
 	a := checks.Assess(snap.Healthy(3, snap.Argument(1, "data-dir")))
-	const want = "etcd does not start with data-dir (Talos sets it itself), which cp-1 has in cluster.etcd.extraArgs"
+	const want = "etcd does not start with data-dir (Talos manages this flag), which cp-1 has in cluster.etcd.extraArgs"
 	if got := a.Problems(a.Run(checks.All())); len(got) != 1 || got[0].What != want {
 		t.Errorf("doctor finds %+v; want %q", got, want)
 	}

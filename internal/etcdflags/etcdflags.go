@@ -52,17 +52,17 @@ func Find(name string) (Gone, bool) {
 	plain, experimental := strings.CutPrefix(name, "experimental-")
 	switch {
 	case slices.Contains(until35, name):
-		return Gone{Talos: 11, Why: "etcd 3.6 has no such flag"}, true
+		return Gone{Talos: 11, Why: "etcd 3.6 removed this flag"}, true
 	case slices.Contains(always, name):
-		return Gone{Why: "Talos sets it itself"}, true
+		return Gone{Why: "Talos manages this flag"}, true
 	case slices.Contains(from14, name):
-		return Gone{Talos: 14, Why: "Talos sets it itself"}, true
+		return Gone{Talos: 14, Why: "Talos manages this flag"}, true
 	case gates[name] != "":
-		return Gone{Talos: 14, Why: "it is the feature gate " + gates[name] + " now, and Talos sets those itself"}, true
+		return Gone{Talos: 14, Why: "the feature gate " + gates[name] + " replaced this flag, and Talos manages the feature gates"}, true
 	case experimental && slices.Contains(renamed, plain):
-		return Gone{Talos: 14, Why: "etcd 3.7 has no such flag", Instead: plain}, true
+		return Gone{Talos: 14, Why: "etcd 3.7 does not support this flag", Instead: plain}, true
 	case experimental || slices.Contains(until36, name):
-		return Gone{Talos: 14, Why: "etcd 3.7 has no such flag"}, true
+		return Gone{Talos: 14, Why: "etcd 3.7 does not support this flag"}, true
 	}
 	return Gone{}, false
 }
@@ -72,7 +72,7 @@ var numbers = strings.Fields(`auth-token-ttl backend-batch-limit election-timeou
 	max-snapshots max-txn-ops max-wals quota-backend-bytes snapshot-count`)
 
 // NeedsNumber is what to say if Accepts is false.
-const NeedsNumber = "a whole number is expected: 8 GiB are 8589934592, and 1s is 1000"
+const NeedsNumber = "expected an integer without a unit, such as 8589934592 for 8 GiB or 1000 for 1s"
 
 // Accepts reports whether a flag that must be a whole number is one. Talos does not pass on an empty value.
 func Accepts(name, value string) bool {

@@ -25,19 +25,19 @@ var (
 
 // unclosed has what the library was reading when it went on to another line, and what is wrong then.
 var unclosed = map[string]string{
-	"parsing a flow sequence": "[ is not closed", "parsing a flow mapping": "{ is not closed", "scanning a quoted scalar": "the quotation mark is not closed",
+	"parsing a flow sequence": "missing closing ]", "parsing a flow mapping": "missing closing }", "scanning a quoted scalar": "missing closing quotation mark",
 }
 
 // plainer rewords some of the library's messages.
 var plainer = strings.NewReplacer(
 	"did not find expected node content", "a value is missing",
-	"did not find expected '-' indicator", "this is not an item of the list above: it is indented too far, or not far enough",
-	"mapping values are not allowed in this context", "there is a second colon, or this is indented too far",
-	"found character that cannot start any token", "a string that begins like this needs quotation marks",
-	"did not find expected alphabetic or numeric character", "a string that begins like this needs quotation marks",
-	"did not find expected <document start>", "this does not belong to anything above it",
-	"found unknown escape character", `in double quotation marks, \ must be written as \\`,
-	"did not find expected", "there is no",
+	"did not find expected '-' indicator", "the indentation of this line does not match the list above",
+	"mapping values are not allowed in this context", "unexpected colon (the value needs quotes, or the line is indented too far)",
+	"found character that cannot start any token", "a string that starts with this character must be quoted",
+	"did not find expected alphabetic or numeric character", "a string that starts with this character must be quoted",
+	"did not find expected <document start>", "unexpected content after the end of the document (check the indentation)",
+	"found unknown escape character", `a backslash in a double-quoted string must be written as \\`,
+	"did not find expected", "expected",
 )
 
 // Explain turns an error of the YAML library into a Problem. It prefers a common mistake near the place where reading
@@ -75,7 +75,7 @@ func Explain(err error, data []byte) Problem {
 		line := lines[p.Line-1]
 		isFirstColon := !bytes.Contains(line[:min(p.Column-1, len(line))], []byte(":"))
 		if at := textAbove(lines[:p.Line-1]); at > 0 && isFirstColon {
-			return Problem{at, 1, "this line is text, not YAML: a comment begins with #, and a key ends with a colon", ""}
+			return Problem{at, 1, "this line is neither a key (missing colon) nor a comment (missing #)", ""}
 		}
 		for at := max(p.Line-1, 1); at <= p.Line; at++ { // the line before, or this
 			if found := noSpace().FindIndex(lines[at-1]); found != nil {
@@ -104,7 +104,7 @@ func textAbove(lines [][]byte) (first int) {
 }
 
 func withoutSpace(line, column int) Problem {
-	return Problem{line, column, "there is no space after the colon", "a space"}
+	return Problem{line, column, "missing space after the colon", "Add a space."}
 }
 
 // indentation explains a missing key: the line is between two levels, or below a value that is already closed. If
@@ -113,7 +113,7 @@ func (p Problem) indentation(lines [][]byte) Problem {
 	indent := func(line []byte) int { return len(line) - len(bytes.TrimLeft(line, " ")) }
 	here, isNearest := indent(lines[p.Line-1]), true
 	if p.Column > here+1 {
-		p.Reason = "the value before this has already ended"
+		p.Reason = "unexpected text after the value"
 		return p
 	}
 	for at := p.Line - 1; at > 0; at-- {
@@ -124,13 +124,13 @@ func (p Problem) indentation(lines [][]byte) Problem {
 		if found := noSpace().FindIndex(line); isNearest && found != nil {
 			return withoutSpace(at, found[1])
 		}
-		if key := closed().FindSubmatch(line); isNearest && key != nil && indent(line) < here {
-			return Problem{at, indent(line) + 1, "the brackets end this mapping or list, but the next line is indented as a part of it", string(key[1])}
+		if isNearest && closed().Match(line) && indent(line) < here {
+			return Problem{at, indent(line) + 1, "the key has an empty value in brackets, but is followed by indented content", "Remove the brackets."}
 		}
 		isNearest = false
 		if indent(line) < here {
-			p.Reason = fmt.Sprintf("this line is indented by %d spaces, but no key above it is", here)
-			p.Instead = fmt.Sprintf("%d spaces", indent(line))
+			p.Reason = fmt.Sprintf("the indentation of this line (%d spaces) does not match any key above", here)
+			p.Instead = fmt.Sprintf("Indent the line by %d spaces.", indent(line))
 			return p
 		}
 	}
@@ -139,7 +139,7 @@ func (p Problem) indentation(lines [][]byte) Problem {
 
 // typeNames has words for the types of Go and YAML.
 var typeNames = map[string]string{
-	"seq": "a list", "map": "a mapping", "str": "a string", "string": "a string", "int": "a number", "float": "a number", "bool": "true or false", "null": "nothing",
+	"seq": "a list", "map": "a mapping", "str": "a string", "string": "a string", "int": "a number", "float": "a number", "bool": "true or false", "null": "null",
 }
 
 // Mismatch rewords an error of the YAML library about a value of the wrong type, without the value.
@@ -150,9 +150,9 @@ func Mismatch(err error) string {
 	text, _, _ := strings.Cut(err.Error(), "\n")
 	switch {
 	case strings.HasPrefix(text, "ParseAddr("):
-		return "this is not an IP address"
+		return "invalid IP address"
 	case strings.HasPrefix(text, "time: "):
-		return "this is not a duration"
+		return "invalid duration"
 	}
 	if m := wrongType().FindStringSubmatch(text); m != nil {
 		wanted := m[2]

@@ -1,43 +1,52 @@
 package notyaml
 
 import (
+	"fmt"
+	"strings"
 	"testing"
 
 	"go.yaml.in/yaml/v4"
+
+	"github.com/vipctl/vipctl/internal/golden"
 )
 
 func TestExplain(t *testing.T) {
+	var messages strings.Builder
 	for _, tt := range []struct {
-		text string
-		want Problem
+		text         string
+		line, column int
 	}{
-		{"x:\n  a: [1,\n  b: 2\n", Problem{2, 6, "[ is not closed", ""}},
-		{"x:\n  a: [1,\n\n  b: 2\n", Problem{2, 6, "[ is not closed", ""}},
-		{"x:\n  a: {b: c: d}\n", Problem{2, 11, "there is no ',' or '}'", ""}},
-		{"x:\n  a: \"b\n", Problem{2, 6, "the quotation mark is not closed", ""}},
-		{"x:\n  a: \"\\d\"\n", Problem{2, 7, `in double quotation marks, \ must be written as \\`, ""}},
-		{"x:\n  a: *\n", Problem{2, 7, "a string that begins like this needs quotation marks", ""}},
-		{"x:\n  a: 1\n  b: \"c\" d\n", Problem{3, 10, "the value before this has already ended", ""}},
-		{"x:\n  a: 1\n  b: [c] d\n", Problem{3, 10, "the value before this has already ended", ""}},
-		{"a:\n<<<<<<< HEAD\n  b: 1\n=======\n  b: 2\n>>>>>>> main\n", Problem{2, 1, "a conflict that Git left in the file", "one of both versions"}},
-		{"a: {}\n  b: 1\n", Problem{1, 1, "the brackets end this mapping or list, but the next line is indented as a part of it", "a:"}},
-		{"a:\n    b: 1\n  c: 1\n", Problem{3, 3, "this line is indented by 2 spaces, but no key above it is", "0 spaces"}},
-		{"a:\n  b:1\n  c: 1\n", Problem{2, 5, "there is no space after the colon", "a space"}},
-		{"The VIP of our cluster\n\na: 1\n", Problem{1, 1, "this line is text, not YAML: a comment begins with #, and a key ends with a colon", ""}},
-		{"# x\n---\nThe VIP\n=======\na:\n  b: 1\n", Problem{3, 1, "this line is text, not YAML: a comment begins with #, and a key ends with a colon", ""}},
-		{"a:\n  b\n  c: 1\n", Problem{2, 1, "this line is text, not YAML: a comment begins with #, and a key ends with a colon", ""}},
-		{"a: one\n  two\n  c: 1\n", Problem{3, 4, "there is a second colon, or this is indented too far", ""}},
-		{"a: |\n  b:\n  c\nd: e: f\n", Problem{4, 5, "there is a second colon, or this is indented too far", ""}},
-		{"a:\n\tb: 1\n", Problem{2, 1, "a tab, where YAML only allows spaces", "spaces"}},
+		{"x:\n  a: [1,\n  b: 2\n", 2, 6},
+		{"x:\n  a: [1,\n\n  b: 2\n", 2, 6},
+		{"x:\n  a: {b: c: d}\n", 2, 11},
+		{"x:\n  a: \"b\n", 2, 6},
+		{"x:\n  a: \"\\d\"\n", 2, 7},
+		{"x:\n  a: *\n", 2, 7},
+		{"x:\n  a: 1\n  b: \"c\" d\n", 3, 10},
+		{"x:\n  a: 1\n  b: [c] d\n", 3, 10},
+		{"a:\n<<<<<<< HEAD\n  b: 1\n=======\n  b: 2\n>>>>>>> main\n", 2, 1},
+		{"a: {}\n  b: 1\n", 1, 1},
+		{"a:\n    b: 1\n  c: 1\n", 3, 3},
+		{"a:\n  b:1\n  c: 1\n", 2, 5},
+		{"The VIP of our cluster\n\na: 1\n", 1, 1},
+		{"# x\n---\nThe VIP\n=======\na:\n  b: 1\n", 3, 1},
+		{"a:\n  b\n  c: 1\n", 2, 1},
+		{"a: one\n  two\n  c: 1\n", 3, 4},
+		{"a: |\n  b:\n  c\nd: e: f\n", 4, 5},
+		{"a:\n\tb: 1\n", 2, 1},
 	} {
 		var value any
 		err := yaml.Unmarshal([]byte(tt.text), &value)
 		if err == nil {
-			t.Errorf("%q is YAML", tt.text)
-		} else if got := Explain(err, []byte(tt.text)); got != tt.want {
-			t.Errorf("Explain of %q (%v) = %+v; want %+v", tt.text, err, got, tt.want)
+			t.Fatalf("%q is valid YAML", tt.text)
 		}
+		got := Explain(err, []byte(tt.text))
+		if got.Line != tt.line || got.Column != tt.column {
+			t.Errorf("Explain of %q (%v) = %+v; want position %d:%d", tt.text, err, got, tt.line, tt.column)
+		}
+		fmt.Fprintf(&messages, "%q\n  %s\n", tt.text, &got)
 	}
+	golden.Compare(t, "testdata/explain.txt", messages.String())
 }
 
 func TestMismatch(t *testing.T) {

@@ -31,12 +31,12 @@ func Find(d *tree.Node) []Addresses {
 	case "CustomResourceDefinition":
 		return nil
 	case "CiliumLoadBalancerIPPool":
-		return ofCilium(spec, "Cilium's pool "+name)
+		return ofCilium(spec, "Cilium pool "+name)
 	case "IPAddressPool":
 		if auto := spec.Get("autoAssign"); auto.Exists() && !auto.Is(true) || spec.Get("serviceAllocation").Exists() {
 			return nil
 		}
-		return read("MetalLB's pool "+name, spec.Get("addresses"))
+		return read("MetalLB pool "+name, spec.Get("addresses"))
 	case "ConfigMap":
 		if name == "kubevip" {
 			return ofKubeVIP(d.Get("data"))
@@ -71,7 +71,7 @@ func ofCilium(spec *tree.Node, pool string) (list []Addresses) {
 func ofKubeVIP(data *tree.Node) (list []Addresses) {
 	for i, value := range data.Values() {
 		if key := data.Keys[i].Value; strings.HasPrefix(key, "cidr-") || strings.HasPrefix(key, "range-") {
-			list = append(list, read("kube-vip's pool "+key, value)...)
+			list = append(list, read("kube-vip pool "+key, value)...)
 		}
 	}
 	return list

@@ -14,7 +14,7 @@ import (
 // patience is how long a pipe may have no writer. One that was started together with vipctl needs some milliseconds.
 var patience = 5 * time.Second
 
-var errDirectory = errors.New("it is a directory")
+var errDirectory = errors.New("is a directory")
 
 // Open opens a file for reading. Opening a pipe without a writer would block for ever.
 func Open(path string) (*os.File, error) {
@@ -36,7 +36,7 @@ func Open(path string) (*os.File, error) {
 	case err := <-opened:
 		return file, err
 	case <-time.After(patience):
-		return nil, &fs.PathError{Op: "open", Path: path, Err: errors.New("it is a pipe to which no program writes")}
+		return nil, &fs.PathError{Op: "open", Path: path, Err: errors.New("no process is writing to the pipe")}
 	}
 }
 
@@ -63,7 +63,7 @@ func Check(path string, limit int64) error {
 	case info.IsDir():
 		err = errDirectory
 	case !info.Mode().IsRegular():
-		err = errors.New("it is not a regular file")
+		err = errors.New("not a regular file")
 	case info.Size() > limit:
 		err = tooLarge(limit)
 	}
@@ -73,4 +73,4 @@ func Check(path string, limit int64) error {
 	return err
 }
 
-func tooLarge(limit int64) error { return fmt.Errorf("it is larger than %d MiB", limit>>20) }
+func tooLarge(limit int64) error { return fmt.Errorf("file is larger than %d MiB", limit>>20) }

@@ -42,11 +42,11 @@ func TestRead(t *testing.T) {
 	for _, tt := range []struct{ path, want, err string }{
 		{path("file", "text"), "text", ""},
 		{path("full", strings.Repeat("x", 1<<20)), strings.Repeat("x", 1<<20), ""},
-		{path("large", strings.Repeat("x", 1<<20+1)), "", "it is larger than 1 MiB"},
+		{path("large", strings.Repeat("x", 1<<20+1)), "", "1 MiB"},
 		{fmt.Sprintf("/dev/fd/%d", out.Fd()), "url\n", ""},
 		{os.DevNull, "", ""},
-		{"/dev/zero", "", "it is larger than 1 MiB"},
-		{pipe, "", "it is a pipe to which no program writes"},
+		{"/dev/zero", "", "1 MiB"},
+		{pipe, "", "no process"},
 		{dir, "", "is a directory"},
 		{filepath.Join(dir, "none"), "", "no such file"},
 	} {

@@ -37,18 +37,23 @@ func newLintCommand(f *factory.Factory) *cobra.Command {
 	opts := &lintOptions{}
 	cmd := &cobra.Command{
 		Use:   "lint {FILE|DIR}...",
-		Short: "Check configuration files before you apply them",
-		Long: `lint finds mistakes in machine configurations that pass talosctl validate but break the
-VIP. It does not contact a cluster. It judges all files together, so name those of every
-control-plane node. It reads machine configurations and patches; the files from which
-talhelper, topf, talm, Omni and Cluster API generate them; the talosconfig; and the
-kubeconfig. Use - for stdin.
+		Short: "Check machine configuration files before you apply them",
+		Long: `Find configuration mistakes that pass "talosctl validate" but break the VIP.
+This command does not contact a cluster.
 
-With --vip and --link instead of a file, it prints the configuration of a VIP as a patch
-for talosctl. The style "document" needs Talos 1.12; "legacy" works with every version.
+Files are checked against each other, so pass the files of all control plane
+nodes. Use - to read from stdin. The supported inputs are:
 
-docs/lint.md explains each rule. The exit code is 3 if there is an error, and 2 if a
-file is not YAML.`,
+  - Talos machine configurations and patches
+  - talhelper, topf, talm, Omni and Cluster API source files
+  - talosconfig and kubeconfig files
+
+To generate a talosctl patch that configures a VIP, pass --vip and --link
+instead of files. The "document" style requires Talos 1.12 or later. The
+"legacy" style works with every version.
+
+The exit code is 3 if an error is found, and 2 if a file is not valid YAML.
+See docs/lint.md for a description of each rule.`,
 		Example: `  vipctl lint controlplane.yaml worker.yaml
   vipctl lint clusterconfig/ ~/.talos/config
   vipctl lint controlplane.yaml --config-patch @patch.yaml
@@ -60,7 +65,7 @@ file is not YAML.`,
 			snippet := cmd.Flags().Changed("vip") || cmd.Flags().Changed("link")
 			switch {
 			case snippet && len(args) > 0:
-				return cli.WithHint(cli.Usagef("--vip and --link print a patch and take no file"), "leave them out to check %s", args[0])
+				return cli.WithHint(cli.Usagef("--vip and --link cannot be combined with file arguments"), "omit both flags to check %s", args[0])
 			case snippet:
 				addrs, err := f.Flags.ParseVIPs()
 				if err != nil {
@@ -68,20 +73,20 @@ file is not YAML.`,
 				}
 				return opts.snippet(f.Streams.Out, addrs)
 			case len(args) == 0:
-				return cli.WithHint(cli.Usagef("no file named"), "name machine configurations or their directory; --vip and --link print a patch for a new VIP")
+				return cli.WithHint(cli.Usagef("no files specified"), "pass files or a directory, or use --vip and --link to generate a patch")
 			}
 			return opts.lint(f, args)
 		},
 	}
 	fs := cmd.Flags()
-	fs.StringArrayVar(&opts.Patches, "config-patch", nil, "patch, or @FILE, to apply to each machine configuration first, as with talosctl")
-	fs.StringArrayVar(&opts.ControlPlane, "config-patch-control-plane", nil, "the same, for control planes only")
-	fs.StringArrayVar(&opts.Worker, "config-patch-worker", nil, "the same, for workers only")
-	fs.StringVar(&opts.Talos, "talos", "", "release of Talos to check for, such as v1.14, instead of the one that the files name")
-	fs.StringSliceVar(&opts.Skip, "skip", nil, "IDs of rules to skip")
+	fs.StringArrayVar(&opts.Patches, "config-patch", nil, "patch to apply to all machine configurations before checking (inline or @FILE)")
+	fs.StringArrayVar(&opts.ControlPlane, "config-patch-control-plane", nil, "like --config-patch, but only for control plane nodes")
+	fs.StringArrayVar(&opts.Worker, "config-patch-worker", nil, "like --config-patch, but only for worker nodes")
+	fs.StringVar(&opts.Talos, "talos", "", "Talos version to check against, such as v1.14 (default: the version in the files)")
+	fs.StringSliceVar(&opts.Skip, "skip", nil, "rule IDs to skip")
 	fs.StringSliceVar(&f.Flags.VIPs, "vip", nil, "print a patch that configures this VIP")
-	fs.StringVar(&opts.Link, "link", "", "link that gets the VIP")
-	fs.StringVar(&opts.Style, "style", lint.Documents, "style of the patch: "+lint.Documents+" or "+lint.Legacy)
+	fs.StringVar(&opts.Link, "link", "", "network interface for the generated patch")
+	fs.StringVar(&opts.Style, "style", lint.Documents, "format of the generated patch: "+lint.Documents+" or "+lint.Legacy)
 	_ = cmd.RegisterFlagCompletionFunc("skip", cli.CompleteList(func(*cobra.Command) (ids []string) {
 		for _, r := range lint.Rules {
 			ids = append(ids, r.ID+"\t"+r.Title)
@@ -107,7 +112,7 @@ func (opts *lintOptions) lint(f *factory.Factory, args []string) error {
 		}
 	}
 	if opts.Talos != "" && !lint.IsRelease(opts.Talos) {
-		return cli.WithHint(cli.Usagef("--talos: %q is not a release of Talos 1", opts.Talos), "--talos v1.14")
+		return cli.WithHint(cli.Usagef("invalid Talos version %q", opts.Talos), "specify a 1.x version, such as --talos v1.14")
 	}
 	files, err := readConfigurations(f.Streams, args)
 	if err != nil {
@@ -118,15 +123,17 @@ func (opts *lintOptions) lint(f *factory.Factory, args []string) error {
 		return err
 	}
 	result := lint.LintFor(opts.Talos, files, patches, readFile)
-	sayLeft(f.Streams, result.Left)
+	reportSkipped(f.Streams, result.Left)
 	if len(result.Judged) == 0 {
-		return cli.WithHint(cli.Usagef("%s: there is nothing to check", strings.Join(args, ", ")), "name machine configurations, such as controlplane.yaml")
+		return cli.WithHint(cli.Usagef("no readable Talos configuration found in %s", strings.Join(args, ", ")), "pass a machine configuration, such as controlplane.yaml")
 	}
 	has := func(is func(lint.Finding) bool) bool { return slices.ContainsFunc(result.Findings, is) }
 	unread := has(func(found lint.Finding) bool { return found.ID == lint.Syntax })
 	maybeElsewhere := unread || has(func(found lint.Finding) bool { return found.ID == lint.Invalid && found.Severity == lint.Error }) || slices.ContainsFunc(result.Left, func(l lint.Left) bool { return l.Why != "" })
 	if len(result.VIPs) == 0 && !maybeElsewhere {
-		f.Streams.Errorf("warning: no file configures a VIP; vipctl lint --vip ADDRESS --link LINK prints a patch that does")
+		f.Streams.Errorf("warning: no VIP is configured in these files")
+		f.Streams.Errorf("hint: to generate a patch that adds a VIP, run:")
+		f.Streams.Errorf("  $ vipctl lint --vip ADDRESS --link INTERFACE")
 	}
 	result.Findings = slices.DeleteFunc(result.Findings, func(found lint.Finding) bool { return slices.Contains(opts.Skip, found.ID) })
 	doc := report.NewLint(result)
@@ -143,33 +150,36 @@ func (opts *lintOptions) lint(f *factory.Factory, args []string) error {
 	return nil
 }
 
-// sayLeft says which files are not judged, and why. Of several files with the same reason, it names the first. Of unrelated
-// files in a directory, it only gives the number.
-func sayLeft(streams *cli.Streams, left []lint.Left) {
-	var others, reasons []string
-	alike := make(map[string]int)
-	for _, l := range left {
-		reason := strings.NewReplacer(text.ShellQuote(l.Name), "FILE", l.Name, "FILE", filepath.Base(l.Name), "FILE").Replace(l.Why)
+// reportSkipped warns about the files that were not checked. Files with the same reason share one warning, and
+// unrelated files in a directory are only counted.
+func reportSkipped(streams *cli.Streams, skipped []lint.Left) {
+	var unrelated, keys []string
+	groups := make(map[string][]lint.Left)
+	for _, file := range skipped {
 		switch {
-		case l.Why != "" && alike[reason] > 0:
-			alike[reason]++
-		case l.Why != "":
-			alike[reason] = 1
-			reasons = append(reasons, reason)
-			streams.Errorf("warning: skipped %s: it is %s", l.Name, l.Why)
-		case l.Found:
-			others = append(others, l.Name)
+		case file.Why != "":
+			base := filepath.Base(file.Name)
+			key := strings.NewReplacer(text.ShellQuote(file.Name), "FILE", text.ShellQuote(base), "FILE").Replace(file.Why)
+			keys = text.Add(keys, key)
+			groups[key] = append(groups[key], file)
+		case file.Found:
+			unrelated = append(unrelated, file.Name)
 		default:
-			streams.Errorf("warning: skipped %s: it is neither a Talos nor a client configuration", l.Name)
+			streams.Errorf("warning: skipped %s: not a machine configuration, talosconfig or kubeconfig", file.Name)
 		}
 	}
-	for _, reason := range reasons {
-		if more := alike[reason] - 1; more > 0 {
-			streams.Errorf("warning: skipped %s, also %s", text.Count(more, "more file", "more files"), reason)
+	for _, key := range keys {
+		first := groups[key][0]
+		reason, command, _ := strings.Cut(first.Why, ": ")
+		streams.Errorf("warning: skipped %s: %s", first.Name, reason)
+		if more := len(groups[key]) - 1; more > 0 {
+			streams.Errorf("warning: skipped %s for the same reason", text.Count(more, "more file", "more files"))
 		}
+		streams.Errorf("hint: to make the configuration readable, run:")
+		streams.Errorf("  $ %s", command)
 	}
-	if len(others) > 0 {
-		streams.Errorf("%s no configuration of Talos, such as %s", text.Count(len(others), "file has", "files have"), others[0])
+	if len(unrelated) > 0 {
+		streams.Errorf("Skipped %s unrelated to Talos, such as %s.", text.Count(len(unrelated), "file", "files"), unrelated[0])
 	}
 }
 
@@ -215,7 +225,7 @@ func readConfigurations(streams *cli.Streams, args []string) (files []lint.File,
 				return fs.SkipDir
 			case isFile(entry) && mayBeConfiguration(path):
 				if len(files) == maxFiles {
-					return fmt.Errorf("there are more than %d files: name the directory with the configurations", maxFiles)
+					return fmt.Errorf("too many files in %s (the limit is %d)", dir, maxFiles)
 				}
 				if err := read(path, true); err != nil {
 					skip(path, err)
@@ -248,7 +258,7 @@ func readConfigurations(streams *cli.Streams, args []string) (files []lint.File,
 			err = fmt.Errorf("%s: %w", path.Path, path.Err)
 		}
 		if err != nil {
-			return nil, cli.WithHint(&cli.UsageError{Err: err}, "name a file or a directory that can be read")
+			return nil, cli.WithHint(&cli.UsageError{Err: err}, "pass a readable configuration file, or the directory that contains it")
 		}
 	}
 	return files, nil
@@ -288,7 +298,7 @@ func (opts *lintOptions) readPatches() (patches []lint.File, err error) {
 			}
 			data, err := readFile(path)
 			if err != nil {
-				return nil, cli.WithHint(&cli.UsageError{Err: fmt.Errorf("%s: %w", flag.name, err)}, "such as %s @patch.yaml", flag.name)
+				return nil, cli.WithHint(&cli.UsageError{Err: fmt.Errorf("%s: %w", flag.name, err)}, "pass an inline patch or a readable file, such as %s @patch.yaml", flag.name)
 			}
 			patches = append(patches, lint.File{Name: path, Data: data, Only: flag.only})
 		}
@@ -300,18 +310,18 @@ func (opts *lintOptions) readPatches() (patches []lint.File, err error) {
 func (opts *lintOptions) snippet(out io.Writer, addrs []netip.Addr) error {
 	switch {
 	case len(addrs) == 0 || opts.Link == "":
-		return cli.WithHint(cli.Usagef("--vip and --link must be given together"), "such as --vip 10.5.0.50 --link eth0")
+		return cli.WithHint(cli.Usagef("--vip and --link must be used together"), "for example, --vip 10.5.0.50 --link eth0")
 	case opts.Style != lint.Documents && opts.Style != lint.Legacy:
-		return cli.WithHint(cli.Usagef("--style: unknown style %q", opts.Style), "%s or %s", lint.Documents, lint.Legacy)
+		return cli.WithHint(cli.Usagef("unknown patch style %q", opts.Style), "use --style %s or --style %s", lint.Documents, lint.Legacy)
 	case opts.Style == lint.Legacy && len(addrs) > 1:
-		return cli.WithHint(cli.Usagef("in the legacy style, a link has only one VIP"), "--style %s allows several", lint.Documents)
+		return cli.WithHint(cli.Usagef("the legacy style supports only one VIP per interface"), "use --style %s for multiple VIPs", lint.Documents)
 	case strings.ContainsAny(opts.Link, " \t\n:#'\"[]{},&*"), text.Printable(opts.Link) != opts.Link:
-		return cli.WithHint(cli.Usagef("--link: %q is not the name of a link", opts.Link), "talosctl get links shows them")
+		return cli.WithHint(cli.Usagef("invalid interface name %q for --link", opts.Link), `run "talosctl get links" to list the interfaces`)
 	}
 	var snippets []string
 	for _, addr := range addrs {
 		if !addr.IsGlobalUnicast() {
-			return cli.WithHint(cli.Usagef("--vip: %s cannot be a VIP", addr), "give an unused address of the machines' subnet")
+			return cli.WithHint(cli.Usagef("VIP %s is not a routable unicast address", addr), "set --vip to an unused address in the subnet of the nodes")
 		}
 		snippets = append(snippets, lint.Snippet(opts.Style, addr, opts.Link))
 	}

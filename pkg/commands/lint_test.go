@@ -49,35 +49,35 @@ func TestLint(t *testing.T) {
 		code     cli.ExitCode
 		out, err string
 	}{
-		{good + " --config-patch @" + patch, 0, "1 file, 10.5.0.50: no mistakes found\n", ""},
-		{good + " --config-patch " + patch, 0, "1 file, 10.5.0.50: no mistakes found\n", ""},
-		{good + ` --config-patch {"machine":{"network":{"interfaces":[{"interface":"eth0","vip":{"ip":"10.5.0.50"}}]}}}`, 3, "--config-patch:1:38: error: eth0 has a VIP", ""},
-		{good, 0, "1 file: no mistakes found\n", "warning: no file configures a VIP"},
+		{good + " --config-patch @" + patch, 0, "No problems found in 1 file (VIP 10.5.0.50)", ""},
+		{good + " --config-patch " + patch, 0, "No problems found in 1 file (VIP 10.5.0.50)", ""},
+		{good + ` --config-patch {"machine":{"network":{"interfaces":[{"interface":"eth0","vip":{"ip":"10.5.0.50"}}]}}}`, 3, "--config-patch:1:38: error: eth0 ", ""},
+		{good, 0, "1 file.", "$ vipctl lint --vip "},
 		{lintCases + "vip-on-two-of-three", 3, "vip-on-two-of-three/cp-1.yaml:5:9: error: ", ""},
-		{lintCases + "patch-for-control-planes-only", 0, "2 files: no mistakes found\n", "warning: no file configures a VIP"},
-		{lintCases + "patch-for-control-planes-only --config-patch-control-plane @" + lintCases + "patch-for-control-planes-only/vip", 0, "2 files, 10.40.0.10: 1 note\n", ""},
-		{lintCases + "patch-for-control-planes-only --config-patch-worker @" + lintCases + "patch-for-control-planes-only/vip", 3, "w-1 is a worker", ""},
-		{lintCases + "templates", 2, "", "skipped ../lint/testdata/cases/templates/controlplane.yaml.j2: it is a template, which must be rendered first: minijinja-cli controlplane.yaml.j2 | vipctl lint -\n"},
-		{lintCases + "etcd-election-timeout", 0, "1 file, 10.20.0.50: 1 note\n", ""},
-		{lintCases + "etcd-election-timeout --skip etcd-timeouts", 0, "1 file, 10.20.0.50: no mistakes found\n", ""},
-		{lintCases + "vip-off-the-subnet " + lintCases + "vip-off-the-subnet/cp-1.yaml", 3, "\n2 files, ", ""},
+		{lintCases + "patch-for-control-planes-only", 0, "2 files.", "$ vipctl lint --vip "},
+		{lintCases + "patch-for-control-planes-only --config-patch-control-plane @" + lintCases + "patch-for-control-planes-only/vip", 0, "\n1 note found in 2 files (VIP 10.40.0.10)", ""},
+		{lintCases + "patch-for-control-planes-only --config-patch-worker @" + lintCases + "patch-for-control-planes-only/vip", 3, "[vip-on-worker]", ""},
+		{lintCases + "templates", 2, "", "\n  $ minijinja-cli controlplane.yaml.j2 | vipctl lint -\n"},
+		{lintCases + "etcd-election-timeout", 0, "[etcd-timeouts]", ""},
+		{lintCases + "etcd-election-timeout --skip etcd-timeouts", 0, "No problems", ""},
+		{lintCases + "vip-off-the-subnet " + lintCases + "vip-off-the-subnet/cp-1.yaml", 3, " 2 files ", ""},
 		{good + " " + broken, 2, broken + ":2:1: error: ", ""},
-		{good + " " + kubernetes + " " + empty, 0, "1 file: ", "warning: skipped " + kubernetes + ": "},
-		{filepath.Dir(kubernetes), 2, "", "there is nothing to check\nhint: "},
-		{empty, 2, "", "there is nothing to check\nhint: "},
+		{good + " " + kubernetes + " " + empty, 0, " 1 file.", "warning: skipped " + kubernetes + ": "},
+		{filepath.Dir(kubernetes), 2, "", filepath.Dir(kubernetes) + "\nhint: "},
+		{empty, 2, "", empty + "\nhint: "},
 		{"no/such.yaml", 2, "", "error: no/such.yaml: no such file"},
 		{good + " --config-patch @no/such", 2, "", "--config-patch: open no/such"},
 		{good + " --config-patch=", 2, "", "--config-patch has no value"},
 		{good + " --skip frob", 2, "", `--skip: unknown rule "frob"` + "\nhint: expected one of syntax, "},
 		{good + " -o xml", 2, "", "one of table, wide, json, yaml, junit, sarif"},
-		{"", 2, "", "no file named\nhint: "},
-		{good + " --vip 10.5.0.50", 2, "", "take no file"},
+		{"", 2, "", "\nhint: "},
+		{good + " --vip 10.5.0.50", 2, "", "--vip and --link"},
 		{"--vip 10.5.0.50", 2, "", "--link eth0"},
 		{"--vip ten --link eth0", 2, "", `"ten" is not an IP address`},
-		{"--vip 127.0.0.1 --link eth0", 2, "", "127.0.0.1 cannot be a VIP"},
-		{"--vip 10.5.0.50 --link a:b", 2, "", `"a:b" is not the name of a link`},
-		{"--vip 10.5.0.50 --link eth0 --style new", 2, "", "document or legacy"},
-		{"--vip 10.5.0.50,10.5.0.51 --link eth0 --style legacy", 2, "", "--style document allows several"},
+		{"--vip 127.0.0.1 --link eth0", 2, "", "VIP 127.0.0.1"},
+		{"--vip 10.5.0.50 --link a:b", 2, "", `"a:b"`},
+		{"--vip 10.5.0.50 --link eth0 --style new", 2, "", "--style legacy"},
+		{"--vip 10.5.0.50,10.5.0.51 --link eth0 --style legacy", 2, "", "--style document"},
 	} {
 		out, stderr, code := vipctl(t, "lint "+tt.line)
 		if code != tt.code || !strings.Contains(out, tt.out) || !strings.Contains(stderr, tt.err) || (tt.out == "") != (out == "") || (tt.err == "") != (stderr == "") {
@@ -86,7 +86,7 @@ func TestLint(t *testing.T) {
 	}
 	h := newHarness(t)
 	h.F.Streams.In = strings.NewReader("machine: {type: 1\n")
-	if code := h.Run("lint", "-"); code != 2 || !strings.HasPrefix(h.Out.String(), "stdin:2:1: error: there is no ',' or '}'") {
+	if code := h.Run("lint", "-"); code != 2 || !strings.HasPrefix(h.Out.String(), "stdin:2:1: error: ") {
 		t.Errorf("vipctl lint - = exit code %d, %q; want 2, and the place on stdin", code, h.Out)
 	}
 	out, _, _ := vipctl(t, "lint -o json "+lintCases+"vip-on-the-parent-of-its-vlan")
@@ -111,7 +111,7 @@ func TestLintSkipsWhatCannotBeRead(t *testing.T) {
 		}
 	}
 	out, stderr, code := vipctl(t, "lint "+dir)
-	skipped := strings.Contains(stderr, ".#vip.yaml: no such file or directory\n") && strings.Contains(stderr, "folder.yaml: it is a directory\n")
+	skipped := strings.Contains(stderr, ".#vip.yaml: no such file or directory\n") && strings.Contains(stderr, "folder.yaml: is a directory\n")
 	if code != 0 || out != alone || !skipped {
 		t.Errorf("vipctl lint of a folder with links that cannot be read = exit code %d, %q, and %q on stderr; want 0, %q, and the links as skipped", code, out, stderr, alone)
 	}
@@ -170,7 +170,7 @@ func TestSnippets(t *testing.T) {
 		if !slices.Equal(got, tt.vips) {
 			t.Errorf("vipctl lint %s prints %s, which configures %q; want %q", tt.flags, out, got, tt.vips)
 		}
-		if out, _, code := vipctl(t, "lint "+factorytest.Write(t, "a.yaml", base)+" --config-patch @"+factorytest.Write(t, "vip.yaml", out)); code != 0 || !strings.HasSuffix(out, ": no mistakes found\n") {
+		if out, _, code := vipctl(t, "lint "+factorytest.Write(t, "a.yaml", base)+" --config-patch @"+factorytest.Write(t, "vip.yaml", out)); code != 0 || strings.Count(out, "\n") != 1 {
 			t.Errorf("what vipctl lint %s prints is not right by itself: %s", tt.flags, out)
 		}
 	}
@@ -252,7 +252,7 @@ func TestLintOfALargeFile(t *testing.T) {
 		t.Fatal(err)
 	}
 	large := string(data) + "---\napiVersion: v1alpha1\nkind: StaticHostConfig\nname: 10.5.0.9\nhostnames:\n" + strings.Repeat("  - a-rather-long-name.example\n", 1<<15)
-	if out, _, code := vipctl(t, "lint "+factorytest.Write(t, "a.yaml", large)); code != 0 || !strings.HasSuffix(out, "1 note\n") {
+	if out, _, code := vipctl(t, "lint "+factorytest.Write(t, "a.yaml", large)); code != 0 || !strings.Contains(out, "\n1 note ") {
 		t.Errorf("lint of 1 MB = exit code %d, %.300q; want the one note", code, out)
 	}
 }

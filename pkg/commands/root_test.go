@@ -160,11 +160,11 @@ func TestBadInput(t *testing.T) {
 		{"owner --config no/such.yaml --talosconfig " + good, 2, "no/such.yaml", "--config or VIPCTL_CONFIG"},
 		{"owner --config " + unknownKey + " --talosconfig " + good, 2, unknownKey + `:2: unknown key "nodez"`, "schemas/config.json"},
 		{"etcd --kubeconfig no/such --talosconfig " + good, 2, "kubeconfig no/such: ", "--kubeconfig"},
-		{"etcd --kubeconfig /dev/zero --talosconfig " + good, 2, "kubeconfig /dev/zero: it is not a regular file", "--kubeconfig"},
-		{"etcd --talosconfig /dev/zero", 2, "talosconfig /dev/zero: it is larger than 16 MiB", "--talosconfig"},
+		{"etcd --kubeconfig /dev/zero --talosconfig " + good, 2, "kubeconfig /dev/zero: not a regular file", "--kubeconfig"},
+		{"etcd --talosconfig /dev/zero", 2, "talosconfig /dev/zero: file is larger than 16 MiB", "--talosconfig"},
 
-		{"monitor --notify-file /dev/zero --talosconfig " + good, 2, "--notify-file: read /dev/zero: it is larger than 1 MiB", "URL"},
-		{"monitor --listen 127.0.0.1:0 --web.config.file /dev/zero --talosconfig " + good, 2, "--web.config.file: read /dev/zero: it is not a regular file", "Prometheus"},
+		{"monitor --notify-file /dev/zero --talosconfig " + good, 2, "--notify-file: read /dev/zero: file is larger than 1 MiB", "URL"},
+		{"monitor --listen 127.0.0.1:0 --web.config.file /dev/zero --talosconfig " + good, 2, "--web.config.file: read /dev/zero: not a regular file", "Prometheus"},
 
 		{"owner --context lob --talosconfig " + good, 2, `has no context "lob"`, "did you mean --context lab?"},
 		{"doctor explain nodes-anser", 2, `unknown check "nodes-anser"`, "did you mean nodes-answer?"},

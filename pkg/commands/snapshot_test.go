@@ -296,7 +296,7 @@ func TestFilesOfWindows(t *testing.T) {
 	kubeconfig := "apiVersion: v1\nkind: Config\ncurrent-context: a\ncontexts: [{name: a, context: {cluster: a}}]\nclusters: [{name: a, cluster: {server: 'https://10.5.0.50:6443'}}]\n"
 	for _, tt := range []struct{ name, text, args, says string }{
 		{"snapshot", read(snapshots + "healthy.json"), "owner --from FILE", "10.5.0.50  cp-3"},
-		{"machine configuration", "machine:\n  type: controlplane\n  network: {interfaces: [{interface: eth0, dhcp: true, vip: {ip: 10.5.0.50}}]}\n", "lint FILE", "1 file, 10.5.0.50"},
+		{"machine configuration", "machine:\n  type: controlplane\n  network: {interfaces: [{interface: eth0, dhcp: true, vip: {ip: 10.5.0.50}}]}\n", "lint FILE", "VIP 10.5.0.50"},
 		{"talosconfig", read(talostest.New(t).Talosconfig(-time.Hour, "127.0.0.1:1")), "owner --talosconfig FILE", "expired"},
 		{"configuration file", "apiVersion: vipctl.dev/v1alpha1\nvips: [256.0.0.1]\n", "power status --config FILE", "kubeconfig:2: this is not an IP address"},
 		{"kubeconfig", kubeconfig, "lint FILE", "1 file"},

@@ -170,12 +170,12 @@ func parse(file string, data []byte, known Names) (*Config, error) {
 	case err == nil && len(bytes.TrimSpace(data)) == 0:
 		return nil, &Error{file, 1, "the file is empty", begin}
 	case err == nil && head.APIVersion != APIVersion:
-		return nil, &Error{file, 1, "this is not a configuration file of this version of vipctl", begin}
+		return nil, &Error{file, 1, "apiVersion is missing or is not supported by this version of vipctl", begin}
 	case err == nil:
 		err = decoder.Decode(c)
 	}
 	if err == nil && !errors.Is(decoder.Decode(&yaml.Node{}), io.EOF) {
-		err = errors.New("there is a second document")
+		err = errors.New("the file must contain only one YAML document")
 	}
 	if err != nil {
 		wrong := explain(file, data, err)
@@ -196,7 +196,7 @@ type header struct {
 	APIVersion string `yaml:"apiVersion"`
 }
 
-const begin = "begin it with: apiVersion: " + APIVersion
+const begin = `start the file with "apiVersion: ` + APIVersion + `"`
 
 // mistake is an Error at the key that path leads to.
 type mistake struct {
@@ -211,39 +211,42 @@ func (c *Config) check(known Names) *mistake {
 	}
 	for i, addr := range c.VIPs {
 		c.VIPs[i] = addr.Unmap()
-		if !addr.IsGlobalUnicast() || slices.Contains(c.VIPs[:i], c.VIPs[i]) {
-			return wrong([]string{"vips"}, "", "%s cannot be a VIP, or is listed twice", addr)
+		if !addr.IsGlobalUnicast() {
+			return wrong([]string{"vips"}, "", "VIP %s is not a routable unicast address", addr)
+		}
+		if slices.Contains(c.VIPs[:i], c.VIPs[i]) {
+			return wrong([]string{"vips"}, "", "VIP %s is listed more than once", addr)
 		}
 	}
 	if c.LeaseTTL < 0 {
-		return wrong([]string{"leaseTTL"}, "", "leaseTTL must be above zero")
+		return wrong([]string{"leaseTTL"}, "", "leaseTTL must be greater than zero")
 	}
 	for mode, longest := range c.Objectives {
 		switch {
 		case !slices.Contains(known.Modes(), mode):
 			return wrong([]string{"objectives", mode}, typo.Hint(mode, known.Modes()), "unknown mode %q in objectives", mode)
 		case longest <= 0:
-			return wrong([]string{"objectives", mode}, "", "the objective of %s must be above zero", mode)
+			return wrong([]string{"objectives", mode}, "", "objectives.%s must be greater than zero", mode)
 		}
 	}
 	for _, s := range c.Suppress {
 		_, err := time.Parse(time.DateOnly, s.Until)
 		switch {
 		case !slices.Contains(known.Checks(), s.Check):
-			remedy := "vipctl doctor --all lists them"
+			remedy := `run "vipctl doctor --all" to list the check IDs`
 			if near := typo.Meant(s.Check, known.Checks()); near != "" {
 				remedy = "did you mean " + near + "?"
 			}
 			return wrong([]string{"suppress"}, remedy, "unknown check %q in suppress", s.Check)
 		case s.Reason == "":
-			return wrong([]string{"suppress"}, "add reason", "%s is suppressed without a reason", s.Check)
+			return wrong([]string{"suppress"}, "add a reason key that explains why the check is suppressed", "the suppression of %s has no reason", s.Check)
 		case err != nil:
-			return wrong([]string{"suppress"}, "write until as 2027-01-31", "%s is suppressed until %q, which is not a date", s.Check, s.Until)
+			return wrong([]string{"suppress"}, "set until to a date in YYYY-MM-DD format, such as 2027-01-31", "the suppression of %s has an invalid expiry date %q", s.Check, s.Until)
 		}
 	}
 	for name, node := range c.Nodes {
 		if reason, remedy := node.Power.wrong(); reason != "" {
-			return wrong([]string{"nodes", name, "power"}, remedy, "power of %s %s", name, reason)
+			return wrong([]string{"nodes", name, "power"}, remedy, "the power controller of %s %s", name, reason)
 		}
 	}
 	return nil
@@ -260,11 +263,11 @@ func (p *Power) wrong() (reason, remedy string) {
 	}
 	switch {
 	case p.PasswordEnv != "" && p.PasswordFile != "":
-		return "has both passwordEnv and passwordFile", ""
+		return "has both passwordEnv and passwordFile set", "remove one of the two keys"
 	case strings.Contains(p.PasswordEnv, "$"):
-		return "has a $ in passwordEnv", "write only the name of the variable"
+		return "has a $ in passwordEnv", "set passwordEnv to the name of the variable, without the $"
 	case slices.ContainsFunc(paths, func(path string) bool { return strings.HasPrefix(path, "~/") }):
-		return "has a path with ~, which only a shell replaces", "write the whole path, or one relative to the configuration file"
+		return "has a path that starts with ~, which vipctl does not expand", "use an absolute path, or a path relative to the configuration file"
 	}
 	if e, ok := errors.AsType[*power.SettingsError](p.Check(p.PasswordEnv != "" || p.PasswordFile != "")); ok {
 		return e.Reason, e.Remedy
@@ -272,31 +275,33 @@ func (p *Power) wrong() (reason, remedy string) {
 	return "", ""
 }
 
+const schemaURL = "https://github.com/vipctl/vipctl/blob/main/schemas/config.json"
+
 var unknownField = regexp.MustCompile(`field (\S+) not found in type (\S+)`)
 
 // explain turns an error of the YAML library into one for people, without the values that it quotes.
 func explain(file string, data []byte, err error) *Error {
-	remedy := "https://github.com/vipctl/vipctl/blob/main/schemas/config.json has all keys"
+	remedy := "for valid keys, see " + schemaURL
 	if wrong, ok := errors.AsType[*yaml.LoadErrors](err); ok {
 		first := wrong.Errors[0]
 		reason := first.Err.Error()
 		if m := unknownField.FindStringSubmatch(reason); m != nil {
 			reason = fmt.Sprintf("unknown key %q", m[1])
 			if near := typo.Meant(m[1], keysOf(m[2])); near != "" {
-				remedy = "did you mean " + near + "? " + remedy
+				remedy = "did you mean " + near + "? For valid keys, see " + schemaURL
 			}
 		} else if !strings.HasPrefix(reason, "mapping key") { // which comes twice
 			reason = notyaml.Mismatch(err)
 		}
 		if strings.Contains(reason, "duration") {
-			remedy = "write it like 60s or 1m30s"
+			remedy = "use a duration with a unit, such as 60s or 1m30s"
 		}
 		return &Error{file, first.Line, reason, remedy}
 	}
 	p := notyaml.Explain(err, bytes.TrimRight(data, "\r\n"))
 	e := &Error{file, p.Line, p.Reason, remedy}
 	if p.Instead != "" {
-		e.Remedy = "write " + p.Instead
+		e.Remedy = p.Hint()
 	}
 	return e
 }
@@ -338,17 +343,17 @@ func (p *Power) Password() (string, error) {
 	case p.PasswordEnv != "":
 		password := os.Getenv(p.PasswordEnv)
 		if password == "" {
-			return "", &passwordError{"the environment variable that passwordEnv names is not set", "set it to the password of the power switch"}
+			return "", &passwordError{"the environment variable specified by passwordEnv is empty or not set", "set the variable to the power controller's password"}
 		}
 		return password, nil
 	case p.PasswordFile != "":
 		data, err := read(p.PasswordFile)
 		if err != nil {
-			return "", &passwordError{fmt.Sprintf("the file that passwordFile names cannot be read: %v", err), "passwordFile is a path, not a password"}
+			return "", &passwordError{fmt.Sprintf("cannot read passwordFile: %v", err), "set passwordFile to the path of a file that contains the password"}
 		}
 		password := strings.TrimRight(string(data), "\r\n")
 		if password == "" {
-			return "", &passwordError{"the file that passwordFile names is empty", "put the password of the power switch into it"}
+			return "", &passwordError{"the file specified by passwordFile is empty", "write the power controller's password to the file"}
 		}
 		return password, nil
 	default:

@@ -3,6 +3,7 @@ package config
 import (
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io/fs"
 	"net/netip"
 	"os"
@@ -15,6 +16,7 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
+	"github.com/vipctl/vipctl/internal/golden"
 	"github.com/vipctl/vipctl/pkg/power"
 )
 
@@ -154,70 +156,74 @@ func TestLoadWithoutAFile(t *testing.T) {
 func TestLoadRefuses(t *testing.T) {
 	const head = "apiVersion: vipctl.dev/v1alpha1\n"
 	power := func(keys string) string { return head + "nodes:\n  cp-1:\n    power: {" + keys + "}\n" }
-	tests := []struct{ name, text, want, hint string }{
-		{"an empty file", "", ":1: the file is empty", "apiVersion: vipctl.dev/v1alpha1"},
-		{"no apiVersion", "vips: []\n", ":1: this is not a configuration file of this version of vipctl", "apiVersion: vipctl.dev/v1alpha1"},
-		{"another apiVersion", "apiVersion: v2\n", ":1: this is not a configuration file of this version of vipctl", "vipctl.dev/v1alpha1"},
-		{"an unknown key", head + "vip: 10.0.0.1\n", `:2: unknown key "vip"`, "schemas/config.json"},
-		{"a misspelt key", head + "vip: 10.0.0.1\n", `:2: unknown key "vip"`, "did you mean vips?"},
-		{"a misspelt key of a power switch", power("drivr: redfish"), `:4: unknown key "drivr"`, "did you mean driver?"},
-		{"a key of a power switch in the wrong place", head + "url: https://b\n", `:2: unknown key "url"`, "https://github.com/vipctl/vipctl/blob/main/schemas/config.json has all keys"},
-		{"a key that does nothing yet", head + "hooks: {}\n", `:2: unknown key "hooks"`, ""},
-		{"a key that comes twice", head + "leaseTTL: 5s\nleaseTTL: 6s\n", `:3: mapping key "leaseTTL" already defined at line 2`, ""},
-		{"a key that comes twice in another file", "hunter2: a\nhunter2: b\n", ":2: mapping key", ""},
-		{"two documents", head + "---\nvips: []\n", ": there is a second document", ""},
-		{"no YAML", head + "vips: [\n", ":2: a value is missing", ""},
-		{"a list", "- hunter2\n", ":1: must be a mapping, not a list", ""},
-		{"no address", head + "vips:\n- 10.0.0.1\n- hunter2\n", ":4: this is not an IP address", ""},
-		{"the same VIP twice", head + "vips: [10.0.0.1, '::ffff:10.0.0.1']\n", ":2: ::ffff:10.0.0.1 cannot be a VIP, or is listed twice", ""},
-		{"no address of one machine", head + "vips: [0.0.0.0]\n", ":2: 0.0.0.0 cannot be a VIP", ""},
-		{"a password", "hunter2\n", ":1: must be a mapping, not a string", ""},
-		{"another program's file", "kind: Secret\ndata: {password: hunter2}\n", ":1: this is not a configuration file of this version of vipctl", ""},
-		{"an alias", head + "leaseTTL: *hunter2\n", "unknown anchor", ""},
-		{"a tag that is not true", head + "nodes:\n  cp-1:\n    power: {vmID: !!int hunter2}\n", "cannot construct", ""},
-		{"a password for a number", power("driver: proxmox, vmID: hunter2"), ":4: must be a number, not a string", ""},
-		{"a password for a list", power("driver: exec, onCommand: hunter2"), ":4: must be a list, not a string", ""},
-		{"another driver's key", power("driver: redfish, url: https://b, domain: hunter2"), ":4: power of cp-1 has a domain, which", "docs/power.md"},
-		{"a number for a duration", head + "leaseTTL: 60\n", ":2: this is not a duration", "60s"},
-		{"a negative duration", head + "objectives:\n  hard: -1s\n", ":3: the objective of hard must be above zero", ""},
-		{"an unknown mode", head + "objectives:\n  hrad: 1s\n", `:3: unknown mode "hrad"`, "hard"},
-		{"an unknown check", head + "suppress:\n- {check: x, reason: y, until: 2027-01-31}\n", `:2: unknown check "x" in suppress`, "doctor --all"},
-		{"a check suppressed without a reason", head + "suppress:\n- {check: etcd-quorum, until: 2027-01-31}\n", ":2: etcd-quorum is suppressed without a reason", ""},
-		{"a check suppressed for ever", head + "suppress:\n- {check: etcd-quorum, reason: y}\n", `:2: etcd-quorum is suppressed until "", which is not a date`, "2027-01-31"},
-		{"an unknown node key", head + "nodes:\n  cp-1:\n    powers: {}\n", `:4: unknown key "powers"`, ""},
-		{"another driver", power("driver: hunter2, url: https://b"), ":4: power of cp-1 has no known driver", "redfish, ipmi"},
-		{"no driver", power("url: https://b"), ":4: power of cp-1 has no known driver", "redfish"},
-		{"no url", power("driver: redfish"), ":4: power of cp-1 has no url", "https://"},
-		{"a url without a host", power("driver: redfish, url: 'https://'"), ":4: power of cp-1 has no url", "https://"},
-		{"a password in the url", power("driver: redfish, url: 'https://u:hunter2@b'"), ":4: power of cp-1 has a user or password in its url", "passwordEnv"},
-		{"two passwords", power("driver: redfish, url: https://b, username: u, passwordEnv: A, passwordFile: b"), "both passwordEnv and passwordFile", ""},
-		{"a variable with its $", power("driver: redfish, url: https://b, username: u, passwordEnv: $hunter2"), ":4: power of cp-1 has a $ in passwordEnv", "only the name"},
-		{"a password file at home", power("driver: redfish, url: https://b, username: u, passwordFile: ~/hunter2"), ":4: power of cp-1 has a path with ~", "whole path"},
-		{"a program at home", power("driver: exec, onCommand: [~/pdu, on], offCommand: [~/pdu, off], statusCommand: [~/pdu]"), ":4: power of cp-1 has a path with ~", "whole path"},
-		{"a username alone", power("driver: redfish, url: https://b, username: u"), "a username and no password", "passwordEnv"},
-		{"a password alone", power("driver: redfish, url: https://b, passwordEnv: A"), "a password and no username", "username"},
-		{"a word for a truth", power("driver: redfish, url: https://b, insecureSkipVerify: hunter2"), ":4: must be true or false, not a string", ""},
-		{"CA and no check", power("driver: redfish, url: https://b, caFile: c, insecureSkipVerify: true"), "both caFile and insecureSkipVerify", ""},
+	tests := []struct {
+		name, text string
+		line       int
+	}{
+		{"an empty file", "", 1},
+		{"no apiVersion", "vips: []\n", 1},
+		{"another apiVersion", "apiVersion: v2\n", 1},
+		{"an unknown key", head + "vip: 10.0.0.1\n", 2},
+		{"a misspelt key", head + "vip: 10.0.0.1\n", 2},
+		{"a misspelt key of a power switch", power("drivr: redfish"), 4},
+		{"a key of a power switch in the wrong place", head + "url: https://b\n", 2},
+		{"a key that does nothing yet", head + "hooks: {}\n", 2},
+		{"a key that comes twice", head + "leaseTTL: 5s\nleaseTTL: 6s\n", 3},
+		{"a key that comes twice in another file", "hunter2: a\nhunter2: b\n", 2},
+		{"two documents", head + "---\nvips: []\n", 1},
+		{"no YAML", head + "vips: [\n", 2},
+		{"a list", "- hunter2\n", 1},
+		{"no address", head + "vips:\n- 10.0.0.1\n- hunter2\n", 4},
+		{"the same VIP twice", head + "vips: [10.0.0.1, '::ffff:10.0.0.1']\n", 2},
+		{"no address of one machine", head + "vips: [0.0.0.0]\n", 2},
+		{"a password", "hunter2\n", 1},
+		{"another program's file", "kind: Secret\ndata: {password: hunter2}\n", 1},
+		{"an alias", head + "leaseTTL: *hunter2\n", 2},
+		{"a tag that is not true", head + "nodes:\n  cp-1:\n    power: {vmID: !!int hunter2}\n", 1},
+		{"a password for a number", power("driver: proxmox, vmID: hunter2"), 4},
+		{"a password for a list", power("driver: exec, onCommand: hunter2"), 4},
+		{"another driver's key", power("driver: redfish, url: https://b, domain: hunter2"), 4},
+		{"a number for a duration", head + "leaseTTL: 60\n", 2},
+		{"a negative duration", head + "objectives:\n  hard: -1s\n", 3},
+		{"an unknown mode", head + "objectives:\n  hrad: 1s\n", 3},
+		{"an unknown check", head + "suppress:\n- {check: x, reason: y, until: 2027-01-31}\n", 2},
+		{"a check suppressed without a reason", head + "suppress:\n- {check: etcd-quorum, until: 2027-01-31}\n", 2},
+		{"a check suppressed for ever", head + "suppress:\n- {check: etcd-quorum, reason: y}\n", 2},
+		{"an unknown node key", head + "nodes:\n  cp-1:\n    powers: {}\n", 4},
+		{"another driver", power("driver: hunter2, url: https://b"), 4},
+		{"no driver", power("url: https://b"), 4},
+		{"no url", power("driver: redfish"), 4},
+		{"a url without a host", power("driver: redfish, url: 'https://'"), 4},
+		{"a password in the url", power("driver: redfish, url: 'https://u:hunter2@b'"), 4},
+		{"two passwords", power("driver: redfish, url: https://b, username: u, passwordEnv: A, passwordFile: b"), 4},
+		{"a variable with its $", power("driver: redfish, url: https://b, username: u, passwordEnv: $hunter2"), 4},
+		{"a password file at home", power("driver: redfish, url: https://b, username: u, passwordFile: ~/hunter2"), 4},
+		{"a program at home", power("driver: exec, onCommand: [~/pdu, on], offCommand: [~/pdu, off], statusCommand: [~/pdu]"), 4},
+		{"a username alone", power("driver: redfish, url: https://b, username: u"), 4},
+		{"a password alone", power("driver: redfish, url: https://b, passwordEnv: A"), 4},
+		{"a word for a truth", power("driver: redfish, url: https://b, insecureSkipVerify: hunter2"), 4},
+		{"CA and no check", power("driver: redfish, url: https://b, caFile: c, insecureSkipVerify: true"), 4},
 	}
+	var messages strings.Builder
 	for _, tt := range tests {
-		t.Run(tt.name, func(t *testing.T) {
-			path := write(t, tt.text)
-			_, err := Load(path, known)
-			var e *Error
-			if !errors.As(err, &e) {
-				t.Fatalf("Load(%q) = %v; want an *Error", tt.text, err)
-			}
-			if got := e.Error(); !strings.HasPrefix(got, path+":") || !strings.Contains(got, tt.want) {
-				t.Errorf("Load(%q) = %q; want %q", tt.text, got, path+" ... "+tt.want)
-			}
-			if !strings.Contains(e.Hint(), tt.hint) {
-				t.Errorf("hint of %q is %q; want %q in it", e, e.Hint(), tt.hint)
-			}
-			if strings.Contains(e.Error()+e.Hint(), "hunter2") {
-				t.Errorf("the error tells a password: %q", e)
-			}
-		})
+		path := write(t, tt.text)
+		_, err := Load(path, known)
+		var e *Error
+		if !errors.As(err, &e) {
+			t.Fatalf("Load(%q) = %v; want an *Error", tt.text, err)
+		}
+		if want := fmt.Sprintf("%s:%d: ", path, tt.line); !strings.HasPrefix(e.Error(), want) {
+			t.Errorf("%s: Load() = %q; want the prefix %q", tt.name, e, want)
+		}
+		fmt.Fprintf(&messages, "%s\n  error: %s\n", tt.name, e.Reason)
+		if e.Hint() != "" {
+			fmt.Fprintf(&messages, "  hint: %s\n", e.Hint())
+		}
+		if strings.Contains(e.Error()+e.Hint(), "hunter2") {
+			t.Errorf("the error tells a password: %q", e)
+		}
 	}
+	golden.Compare(t, "testdata/errors.txt", messages.String())
 }
 
 func TestPassword(t *testing.T) {
@@ -231,10 +237,10 @@ func TestPassword(t *testing.T) {
 	}{
 		{"none", Power{}, "", ""},
 		{"a variable", Power{PasswordEnv: "BMC_SECRET"}, "from the environment", ""},
-		{"an empty variable", Power{PasswordEnv: "BMC_EMPTY"}, "", "passwordEnv names is not set"},
-		{"a password for a variable", Power{PasswordEnv: "hunter2"}, "", "passwordEnv names is not set"},
+		{"an empty variable", Power{PasswordEnv: "BMC_EMPTY"}, "", "passwordEnv"},
+		{"a password for a variable", Power{PasswordEnv: "hunter2"}, "", "passwordEnv"},
 		{"a password for a file", Power{PasswordFile: "/hunter2"}, "", "no such file"},
-		{"a directory", Power{PasswordFile: "/"}, "", "it is a directory"},
+		{"a directory", Power{PasswordFile: "/"}, "", "directory"},
 		{"a file with a line end", Power{PasswordFile: write(t, " of the file \n")}, " of the file ", ""},
 		{"a file of Notepad", Power{PasswordFile: write(t, "\ufeffhunter\r\n")}, "hunter", ""},
 		{"an empty file", Power{PasswordFile: write(t, "\n")}, "", "is empty"},

@@ -25,13 +25,13 @@ func (g *group) accepted(documents []*tree.Node, lenient bool) (list []*tree.Nod
 			g.refuse(d, "apiVersion: v1alpha1", "the document has no apiVersion")
 			d = d.With(key, d, tree.Scalar(d, "v1alpha1"), true)
 		case slices.Contains(kinds, kind.Text()) && version.Text() != "v1alpha1" && !version.Unknown():
-			g.refuse(version, "v1alpha1", "Talos has no %s with this apiVersion", kind.Text())
+			g.refuse(version, "v1alpha1", "unsupported apiVersion for %s", kind.Text())
 			d = d.With(key, d, tree.Scalar(version, "v1alpha1"), true)
 		}
 		schema := schemaOf(d)
 		switch {
 		case d.Kind != yaml.MappingNode:
-			g.refuse(d, "", "a machine configuration is a mapping")
+			g.refuse(d, "", "a machine configuration must be a YAML mapping")
 			lost = true
 		case kind.Text() == "" && version.Exists():
 			g.refuse(d, "", "the document has no kind")
@@ -55,10 +55,10 @@ func (g *group) accepted(documents []*tree.Node, lenient bool) (list []*tree.Nod
 
 func (g *group) unknownKind(kind *tree.Node) {
 	if known := typo.Meant(kind.Text(), kinds); known != "" {
-		g.refuse(kind, "kind: "+known, "Talos has no document of the kind %s", kind.Text())
+		g.refuse(kind, "kind: "+known, "unknown Talos document kind %s", kind.Text())
 		return
 	}
-	g.found(Invalid, kind, Note, "", "vipctl does not know documents of the kind %s: it is newer than vipctl or misspelt", kind.Text())
+	g.found(Invalid, kind, Note, "", "document kind %s is either misspelled or newer than this version of vipctl", kind.Text())
 }
 
 // filter removes from a document what Talos rejects, so that one mistake does not hide others.
@@ -82,7 +82,7 @@ func (f *filter) refuses(path string) bool {
 	f.refused++
 	f.lost = f.lost || purposes[f.document.Get("kind").Text()] != "" || ofLinks().MatchString(path)
 	if f.g != nil && f.refused == mostRefused {
-		f.g.refuse(f.document, "", "Talos rejects more of this than is listed here")
+		f.g.refuse(f.document, "", "too many errors in this document, so only the first %d are listed", mostRefused-1)
 	}
 	return f.g != nil && f.refused < mostRefused
 }
@@ -104,7 +104,7 @@ func (f *filter) keep(n *tree.Node, t reflect.Type, path string) *tree.Node {
 	case n.Kind == yaml.ScalarNode:
 		return f.scalar(n, t, path)
 	case n.Deletes() && strings.Contains(path, "[]") && !strings.HasSuffix(path, "[]"):
-		f.refuse(n, path, "", "Talos cannot delete a key of a list item, only the whole item")
+		f.refuse(n, path, "", "a patch can delete a whole list item, but not a key inside the item")
 		return nil
 	case n.Deletes() || pointedTo(t).Kind() == reflect.Interface:
 		return n
@@ -184,16 +184,16 @@ func (f *filter) repair(n *tree.Node, t reflect.Type, path string, err error) *t
 		f.mismatch(n, path, n.Value, err)
 		return &unquoted
 	case isPair && !secretKey().MatchString(key):
-		f.refuse(n, path, key+": "+value, "there is no space after the colon")
+		f.refuse(n, path, key+": "+value, "missing space after the colon")
 		return tree.Mapping(n, key, tree.Scalar(n, value))
 	case strings.HasSuffix(path, ".vip"):
-		f.refuse(n, path, "vip:\n  ip: "+n.Text(), "vip takes a mapping, not the address itself")
+		f.refuse(n, path, "vip:\n  ip: "+n.Text(), "vip must be a mapping with an ip key, not a plain address")
 		return tree.Mapping(n, "ip", n)
 	case noAddress == nil && strings.Contains(err.Error(), "ParsePrefix"):
 		f.refuse(n, path, prefixed(n.Text()), "%s has no prefix length", n.Text())
 	case strings.HasSuffix(path, "endpoint") && n.Text() != "":
 		right := rightEndpoint(n.Text())
-		f.refuse(n, path, right, "the endpoint is not a URL with https, a host and a port")
+		f.refuse(n, path, right, "the endpoint must be a URL of the form https://HOST:PORT")
 		return tree.Scalar(n, right)
 	default:
 		f.mismatch(n, path, "", err)
@@ -225,11 +225,11 @@ func (f *filter) unknownKey(t reflect.Type, in, key, value *tree.Node, path stri
 		return
 	}
 	if f.lenient && instead == "" {
-		f.g.found(Invalid, key, Note, "", "talhelper ignores the key %s, which Talos does not know here", key.Value)
+		f.g.found(Invalid, key, Note, "", "key %s is not valid here, and talhelper silently ignores it", key.Value)
 		return
 	}
 	if in.Index(instead) >= 0 && !in.Get(instead).Exists() {
-		what += "; indent it below " + instead
+		what += " (indent it under " + instead + ")"
 	}
 	f.g.found(Invalid, key, Error, written(instead, value, keyIn(t, instead)), "%s", what)
 }
@@ -242,7 +242,7 @@ func (f *filter) inRightPlace(value *tree.Node, path string) (instead, hint stri
 		return "", ""
 	}
 	if instead = inPlace(right, f.document.Get("machine", "network", "interfaces"), path); instead == "" {
-		hint = "; Talos has " + right
+		hint = " (did you mean " + right + "?)"
 	}
 	return instead, hint
 }

@@ -17,20 +17,20 @@ func judgeAddress(_ *machine, v *virtualIP, found found) {
 	switch {
 	case tree.HasUnknown(v.text):
 	case v.text == "" && v.inInterface:
-		found(v.at, Error, "ip: the address", "the VIP has no address")
+		found(v.at, Error, "Set ip to the address of the VIP.", "the VIP has no address")
 	case v.text == "":
-		found(v.at, Error, "name: the address", "the VIP has no address")
+		found(v.at, Error, "Set name to the address of the VIP.", "the VIP has no address")
 	case prefix.IsValid():
-		found(v.at, Error, prefix.Addr().String(), "the VIP is %q, which is not an IP address", v.text)
+		found(v.at, Error, prefix.Addr().String(), "VIP %q must not have a prefix length", v.text)
 	case !v.addr.IsValid():
-		found(v.at, Error, "", "the VIP is %q, which is not an IP address", v.text)
+		found(v.at, Error, "", "VIP %q is not a valid IP address", v.text)
 	case !v.addr.IsGlobalUnicast():
-		found(v.at, Error, "", "%s cannot be a VIP: other machines cannot reach that address", v.addr)
+		found(v.at, Error, "", "VIP %s is not a routable unicast address", v.addr)
 	case !subnet.IsValid() || v.addr.Is6() || subnet.Bits() >= pointToPoint:
 	case v.addr == subnet.Addr():
-		found(v.at, Error, "", "%s cannot be a VIP: it is the network address of %s", v.addr, subnet)
+		found(v.at, Error, "", "VIP %s is the network address of %s", v.addr, subnet)
 	case !subnet.Contains(v.addr.Next()):
-		found(v.at, Error, "", "%s cannot be a VIP: it is the broadcast address of %s", v.addr, subnet)
+		found(v.at, Error, "", "VIP %s is the broadcast address of %s", v.addr, subnet)
 	}
 }
 
@@ -47,14 +47,19 @@ func (m *machine) otherLinkFor(v *virtualIP) *link {
 
 func judgeLink(m *machine, v *virtualIP, found found) {
 	if other := m.otherLinkFor(v); other != nil && !v.isOnRightLink() {
-		found(v.linkAt, Error, v.on(other), "%s is in the subnet of %s (%s), but the VIP is on %s", v.addr, other, other.subnetWith(v.addr), v.link)
+		v.reportWrongLink(other, found)
 	}
+}
+
+// reportWrongLink reports that the VIP belongs on another link, which has its subnet.
+func (v *virtualIP) reportWrongLink(right *link, found found) {
+	found(v.linkAt, Error, v.on(right), "VIP %s is configured on %s, but its subnet %s is on %s", v.addr, v.link, right.subnetWith(v.addr), right)
 }
 
 // on returns what to write to put the VIP on another link.
 func (v *virtualIP) on(other *link) string {
 	if v.inInterface {
-		return fmt.Sprintf("below %s:\nvip:\n  ip: %s", other, v.text)
+		return fmt.Sprintf("Move the VIP to %s:\nvip:\n  ip: %s", other, v.text)
 	}
 	return "link: " + other.name
 }
@@ -71,12 +76,12 @@ func judgeSubnet(m *machine, v *virtualIP, found found) {
 	case v.link.hasDHCP():
 		judgeFar(m, v, found)
 	case subnets != "" && m.otherLinkFor(v) == nil:
-		found(v.at, severity, free(subnets), "%s is not in a subnet of its link (%s)", v.addr, subnets)
+		found(v.at, severity, free(subnets), "VIP %s is outside the subnet of %s (%s)", v.addr, v.link, subnets)
 	}
 }
 
-// free says what to write for another address in these subnets.
-func free(subnets string) string { return "an unused address of " + subnets }
+// free returns the instruction to choose another address in these subnets.
+func free(subnets string) string { return "Choose an unused address in " + subnets + "." }
 
 // judgeFar compares the VIP with the address by which a tool reaches the machine. With DHCP its subnet is unknown,
 // but few are larger than /16.
@@ -89,9 +94,9 @@ func judgeFar(m *machine, v *virtualIP, found found) {
 	near := netip.PrefixFrom(own, usual)
 	switch {
 	case m.kubeletUses(own) && !m.kubeletUses(v.addr):
-		found(v.at, Warning, "", "%s has the address %s, and its kubelet uses only that subnet: the VIP %s is in another one", m.name, own, v.addr)
+		found(v.at, Warning, "", "VIP %s is outside the kubelet's validSubnets, which contain the address of %s (%s)", v.addr, m.name, own)
 	case len(m.links) == 1 && own.Is4() && !near.Contains(v.addr):
-		found(v.at, Warning, "", "%s has the address %s: a subnet that also contains the VIP %s would be larger than /%d", m.name, own, v.addr, usual)
+		found(v.at, Warning, "", "VIP %s is probably outside the subnet of %s (%s), because the addresses are not in the same /%d", v.addr, m.name, own, usual)
 	}
 }
 
@@ -111,18 +116,18 @@ func judgeUnaddressed(m *machine, v *virtualIP, found found) {
 		return
 	}
 	instead := "dhcp: true"
-	why := "naming an interface turns off its default DHCP"
+	why := "listing an interface disables its default DHCP"
 	if v.isDocument {
-		why = "a document that configures any link turns off default DHCP on all"
+		why = "any link configuration document disables default DHCP on all interfaces"
 	}
 	if !v.inInterface {
 		instead = "apiVersion: v1alpha1\nkind: DHCPv4Config\nname: " + v.link.name
 	}
 	if other := find(m.links, func(l *link) bool { return l.hasUnreadAddress }); other != nil {
-		why += "; " + other.String() + " has the address"
+		why += " (the node's address is on " + other.String() + ")"
 		instead = v.on(other)
 	}
-	m.misses(found, v.linkAt, instead, fmt.Sprintf("%s has a VIP but neither an IPv4 address nor DHCP: %s", v.link, why))
+	m.misses(found, v.linkAt, instead, fmt.Sprintf("%s has a VIP but no IPv4 address, because %s", v.link, why))
 }
 
 // judgeGateways ignores IPv6, because routers announce themselves.
@@ -134,7 +139,7 @@ func judgeGateways(_ *cluster, m *machine, found found) {
 		}
 		for _, r := range l.routes {
 			if subnets := strings.Join(l.subnets(r.gateway), ", "); r.gateway.Is4() && !l.reaches(r.gateway) && subnets != "" {
-				found(r.at, Error, "a gateway in "+subnets, "the gateway %s cannot be reached from %s (%s)", r.gateway, l, subnets)
+				found(r.at, Error, "Choose a gateway in "+subnets+".", "gateway %s is unreachable from %s (%s)", r.gateway, l, subnets)
 			}
 		}
 	}
@@ -150,17 +155,17 @@ func judgeTaken(c *cluster, found found) {
 		for _, m := range c.machines {
 			for _, a := range m.own() {
 				if a.Addr() == addr {
-					instead := "nothing: Talos gives the VIP to one machine at a time"
+					instead := "Remove this address. Talos assigns the VIP to one node at a time."
 					if !a.IsSingleIP() {
 						instead = free(a.Masked().String())
 					}
-					found(a.at, Error, instead, "%s is the VIP, but here %s always has it as its own address", addr, m.name)
+					found(a.at, Error, instead, "VIP %s is also the node address of %s", addr, m.name)
 				}
 			}
 			for _, l := range m.links {
 				for _, r := range l.routes {
 					if r.gateway == addr {
-						found(r.at, Error, "", "%s is the VIP, but here it is a gateway: one address cannot be both", addr)
+						found(r.at, Error, "", "VIP %s is also configured as a gateway", addr)
 					}
 				}
 			}
@@ -183,7 +188,7 @@ func judgeShared(g *group, found found) {
 			}
 			for _, addr := range c.vips {
 				if with, _ := c.with(addr); len(shared) == 0 && !slices.ContainsFunc(c.machines, isUnmarked) && len(with) > 0 && o.hasVIP(addr.String()) {
-					found(with[0].vip(addr).at, Warning, "", "%s is the VIP of the cluster %s, too: two clusters in one network cannot share it", addr, other)
+					found(with[0].vip(addr).at, Warning, "", "VIP %s is also used by cluster %s, which is a conflict if the clusters share a network", addr, other)
 				}
 			}
 		}
@@ -194,7 +199,7 @@ func judgeShared(g *group, found found) {
 func judgeAddressOf(m *machine, o *cluster, found found) {
 	for _, a := range m.outside() {
 		if holder := o.holder(a.Addr().String()); holder != nil && holder.name != m.name {
-			found(a.at, Warning, "", "%s has the address %s, and so has %s of the cluster %s: only one machine in a network can have it", m.name, a.Addr(), holder.name, o.name())
+			found(a.at, Warning, "", "address %s of %s is also used by %s in cluster %s, which is a conflict if the nodes share a network", a.Addr(), m.name, holder.name, o.name())
 		}
 	}
 }
@@ -213,24 +218,27 @@ func judgePrefix(_ *cluster, m *machine, found found) {
 			needsSubnet = needsSubnet || r.gateway.Is4() && l.bare != nil && !l.reaches(r.gateway)
 		}
 		if needsSubnet {
-			found(at, Error, prefixed(at.Text()), "%s lacks the prefix length of its subnet: Talos treats it as a subnet of one address, without the VIP and the gateway", at.Text())
+			found(at, Error, prefixed(at.Text()), "Talos treats %s as a single-address subnet, which contains neither the VIP nor the gateway", at.Text())
 		}
 	}
 }
 
-// prefixed returns an address with the usual prefix length.
+// prefixed returns the instruction to add a prefix length, with the most common length as an example.
 func prefixed(text string) string {
 	text, _, _ = strings.Cut(text, "/")
 	if strings.Contains(text, ":") {
-		return text + "/64, or what the subnet has"
+		return "Use the prefix length of the subnet, for example " + text + "/64."
 	}
-	return text + "/24, or what the subnet has"
+	return "Use the prefix length of the subnet, for example " + text + "/24."
 }
 
 // usualSubnets has Talos's default subnets.
 var usualSubnets = map[string]netip.Prefix{"pods": netip.MustParsePrefix("10.244.0.0/16"), "services": netip.MustParsePrefix("10.96.0.0/12")}
 
-// inCluster returns the pod or service subnet that contains an address.
+// subnetNames has the display name for each key of usualSubnets.
+var subnetNames = map[string]string{"pods": "pod subnet", "services": "service subnet"}
+
+// inCluster returns the pod or service subnet that contains an address, and its display name.
 func (c *cluster) inCluster(m *machine, addr netip.Addr) (subnet netip.Prefix, whose string) {
 	for _, whose := range []string{"pods", "services"} {
 		said := m.subnets[whose]
@@ -239,11 +247,11 @@ func (c *cluster) inCluster(m *machine, addr netip.Addr) (subnet netip.Prefix, w
 		}
 		for _, at := range said {
 			if subnet, err := netip.ParsePrefix(at.Text()); err == nil && subnet.Contains(addr) {
-				return subnet, whose
+				return subnet, subnetNames[whose]
 			}
 		}
 		if usual := usualSubnets[whose]; len(said) == 0 && !m.isPatch && usual.Contains(addr) {
-			return usual, whose + " by default"
+			return usual, "default " + subnetNames[whose]
 		}
 	}
 	return netip.Prefix{}, ""
@@ -264,29 +272,29 @@ func (c *cluster) takesPods(m *machine) (at *tree.Node, pods netip.Prefix) {
 
 func judgeClusterNetwork(c *cluster, m *machine, found found) {
 	if at, pods := c.takesPods(m); at != nil {
-		found(at, Error, "another subnet for services", "the services have addresses of the pods (%s): traffic for one reaches the other", pods)
+		found(at, Error, "Choose a service subnet that does not overlap the pod subnet.", "the service subnet contains the pod subnet %s, so traffic can be misrouted", pods)
 	}
-	judge := func(addr netip.Addr, at *tree.Node, why string) {
+	judge := func(addr netip.Addr, at *tree.Node, format string) {
 		subnet, whose := c.inCluster(m, addr)
 		severity := Error
-		if strings.HasSuffix(whose, "by default") && !m.complete { // another layer can set the subnet
+		if strings.HasPrefix(whose, "default ") && !m.complete { // another layer can set the subnet
 			severity = Warning
 		}
 		if whose != "" {
-			found(at, severity, "another subnet for pods and services", "%s is in %s, which is for %s: %s", addr, subnet, whose, why)
+			found(at, severity, "Choose pod and service subnets that do not overlap the node network.", format, addr, whose, subnet)
 		}
 	}
 	for _, v := range m.vips {
-		judge(v.addr, v.at, "it does not lead to a machine")
+		judge(v.addr, v.at, "VIP %s is inside the %s %s, so traffic to the VIP will not reach a node")
 	}
 	main := m.main()
 	for _, l := range m.links {
 		for _, a := range l.addresses {
 			subnet, whose := c.inCluster(m, a.Addr())
 			if slices.Contains(main, l) {
-				judge(a.Addr(), a.at, "etcd and the kubelet do not use it")
-			} else if whose == "pods" {
-				found(a.at, Warning, "another subnet for pods", "%s is in %s, which is for pods: packets for one can reach the other", a.Addr(), subnet)
+				judge(a.Addr(), a.at, "node address %s is inside the %s %s, so etcd and the kubelet will not use it")
+			} else if whose == subnetNames["pods"] {
+				found(a.at, Warning, "Choose a pod subnet that does not overlap the node's networks.", "node address %s is inside the pod subnet %s, so traffic can be misrouted", a.Addr(), subnet)
 			}
 		}
 	}

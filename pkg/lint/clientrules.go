@@ -40,16 +40,16 @@ func judgeTalosconfigs(g *group, found found) {
 			c, isVIP, holder := g.clusterWith(hostOf(at.Text()))
 			switch {
 			case isVIP && hasOther:
-				found(at, Note, "", "the VIP is an endpoint, beside others: talosctl does not need it")
+				found(at, Note, "", "talosctl does not need the VIP as an endpoint, because other endpoints are listed")
 			case isVIP:
-				found(at, Error, c.addresses(), "the VIP is an endpoint: talosctl cannot connect just when the VIP is gone")
+				found(at, Error, c.addresses(), "the talosconfig uses the VIP as its endpoint, so talosctl cannot connect while the VIP is down")
 			case holder != nil && holder.kind == worker:
-				found(at, Warning, c.addresses(), "the endpoint %s is a worker, which does not forward to other machines", holder.name)
+				found(at, Warning, c.addresses(), "endpoint %s is a worker, and workers do not proxy requests to other nodes", holder.name)
 			}
 		}
 		for _, at := range context.Get("nodes").Items() {
 			if c, isVIP, _ := g.clusterWith(hostOf(at.Text())); isVIP {
-				found(at, Warning, c.addresses(), "the VIP is among the nodes: which machine that is changes with its owner")
+				found(at, Warning, c.addresses(), "the VIP is listed under nodes, so talosctl targets a different node after each failover")
 			}
 		}
 	}
@@ -71,7 +71,7 @@ func judgeKubeconfigs(g *group, found found) {
 		at := entry.Get("cluster", "server")
 		c, isVIP, holder := g.clusterWith(hostOf(at.Text()))
 		if !isVIP && holder != nil && len(c.vips) > 0 {
-			found(at, Warning, c.byVIP(at.Text()), "the server is %s alone, not the VIP: kubectl fails with that machine", holder.name)
+			found(at, Warning, c.byVIP(at.Text()), "the kubeconfig points to %s instead of the VIP, so kubectl fails when that node is down", holder.name)
 		}
 	}
 }

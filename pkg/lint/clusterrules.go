@@ -53,19 +53,19 @@ func judgeAlike(c *cluster, found found) {
 				alike, _ := c.with(own.addr)
 				isMinority := len(alike) < len(with) || len(alike) == len(with) && m != c.controlPlanes[0] // in a tie, the first machine is right
 				if isMinority {
-					found(own.at, Error, addr.String(), "%s has the VIP %s, but %s %s %s", m.name, own.addr, text.List(others), text.Verb(others, "has", "have"), addr)
+					found(own.at, Error, addr.String(), "%s uses VIP %s, but %s %s %s", m.name, own.addr, text.List(others), text.Verb(others, "uses", "use"), addr)
 				}
 				continue
 			}
-			more, severity := "", Error
+			role, caveat, severity := "the VIP", "", Error
 			if m.endpointHost() == addr.String() {
-				more = "; the VIP is the endpoint of the cluster"
+				role = "the cluster endpoint"
 			}
 			if m.isPatch {
-				more, severity = "; fine if another part of the configuration adds it", Warning
+				caveat, severity = unlessSetElsewhere, Warning
 			}
 			at, instead := m.roomFor(addr, with[0])
-			found(at, severity, instead, "%s does not have the VIP %s, but %s %s: it never takes it over%s", m.name, addr, text.List(others), text.Verb(others, "does", "do"), more)
+			found(at, severity, instead, "VIP %s is configured on %s but not on %s, so %[3]s can never take over %s%s", addr, text.List(others), m.name, role, caveat)
 		}
 	}
 }
@@ -122,7 +122,7 @@ func judgeLinksAlike(c *cluster, found found) {
 			if other == nil {
 				first[v.addr] = m
 			} else if there := other.vip(v.addr).link; there.name != v.link.name {
-				found(v.linkAt, Note, "", "%s is on %s here but on %s on %s: check that both are on the same network", v.addr, v.link, there, other.name)
+				found(v.linkAt, Note, "", "VIP %s uses interface %s here, but %s on %s", v.addr, v.link, there, other.name)
 			}
 		}
 	}
@@ -147,9 +147,11 @@ func judgeVLAN(c *cluster, m *machine, v *virtualIP, found found) {
 		if v.inInterface {
 			key = "vlanId"
 		}
-		found(v.link.at, Warning, key+": "+other, "%s is on VLAN %s here but on VLAN %s on the others: it cannot be reached when %s has it", v.addr, here, other, m.name)
+		found(v.link.at, Warning, key+": "+other, "VIP %s is on VLAN %s here but on VLAN %s on the other nodes, so it is unreachable while %s owns it", v.addr, here, other, m.name)
 	}
 }
+
+const removeVIP = "Remove the VIP from this worker."
 
 // judgeWorker accepts a document in a patch for all machines, because a worker ignores it.
 func judgeWorker(c *cluster, m *machine, found found) {
@@ -160,11 +162,11 @@ func judgeWorker(c *cluster, m *machine, found found) {
 		switch {
 		case m.kind != worker || v.isDocument && isForAll:
 		case isForAll:
-			found(v.at, Error, "a patch that only control-plane nodes get", "%s is a worker: Talos rejects the VIP %s there", m.name, v.text)
+			found(v.at, Error, "Move the VIP to a patch that applies only to control plane nodes.", "%s is a worker, and Talos allows VIP %s only on control plane nodes", m.name, v.text)
 		case v.isDocument:
-			found(v.at, Warning, "nothing", "%s is a worker: it never has the VIP %s, because it has no etcd", m.name, v.text)
+			found(v.at, Warning, removeVIP, "%s is a worker and does not run etcd, so it can never own VIP %s", m.name, v.text)
 		default:
-			found(v.at, Error, "nothing", "%s is a worker: Talos rejects the VIP %s there", m.name, v.text)
+			found(v.at, Error, removeVIP, "%s is a worker, and Talos allows VIP %s only on control plane nodes", m.name, v.text)
 		}
 	}
 }
@@ -182,9 +184,9 @@ func judgeCount(c *cluster, found found) {
 	switch count {
 	case 1:
 		m := c.controlPlanes[0]
-		found(m.at, Note, "", "if %s is the only control-plane node, no other node can take over the VIP", m.name)
+		found(m.at, Note, "", "%s is the only control plane node in these files, so the VIP cannot fail over", m.name)
 	case 2:
-		found(c.controlPlanes[len(c.controlPlanes)-1].at, Warning, "", "two control-plane nodes cannot afford to lose one: etcd then has no majority, and no node gets the VIP")
+		found(c.controlPlanes[len(c.controlPlanes)-1].at, Warning, "", "with only two control plane nodes, etcd loses quorum and the VIP goes down if either node fails")
 	}
 }
 
@@ -197,21 +199,21 @@ type claim struct {
 // claims returns those of a machine, without the VIP, which judgeTaken checks.
 func (c *cluster) claims(m *machine) (list []claim) {
 	if name := m.host.KnownText(); name != "" && len(m.reached) < 2 {
-		list = append(list, claim{"the host name " + name, m.host})
+		list = append(list, claim{"hostname " + name, m.host})
 	}
 	for _, a := range append(m.outside(), slices.DeleteFunc(m.own(), func(a address) bool { return !c.differing[a.Masked()] })...) {
 		if !slices.Contains(c.vips, a.Addr()) {
-			list = append(list, claim{"the address " + a.Addr().String(), a.at})
+			list = append(list, claim{"address " + a.Addr().String(), a.at})
 		}
 	}
 	for _, d := range m.documents {
 		if at := hardwareIn(d.Get("selector", "match")); d.Get("kind").Text() == "LinkAliasConfig" && at != nil {
-			list = append(list, claim{"the hardware address " + strings.ToLower(at.Text()), at})
+			list = append(list, claim{"MAC address " + strings.ToLower(at.Text()), at})
 		}
 	}
 	for _, l := range m.links {
 		if text := l.hardware.KnownText(); text != "" && !strings.Contains(text, "*") {
-			list = append(list, claim{"the hardware address " + strings.ToLower(text), l.hardware})
+			list = append(list, claim{"MAC address " + strings.ToLower(text), l.hardware})
 		}
 	}
 	return list
@@ -263,10 +265,10 @@ func judgeApart(c *cluster, found found) {
 				who = text.Add(who, path.Base(m.at.File))
 			}
 			if len(who) == 1 {
-				who = []string{"several machines"}
+				who = []string{"several nodes"}
 			}
 		}
-		found(claim.at, Error, "", "%s have %s, which only one machine can have", text.List(who), claim.what)
+		found(claim.at, Error, "", "duplicate %s on %s", claim.what, text.List(who))
 	}
 }
 
@@ -293,9 +295,9 @@ func judgeOddVLAN(c *cluster, found found) {
 	vlan, subnet := func(a inVLAN) string { return a.vlan }, func(a inVLAN) string { return a.subnet }
 	for _, a := range all {
 		if other := a.onOthers(all, vlan, subnet); other != "" {
-			found(a.at, Warning, "an address in "+other, "VLAN %s has the subnet %s here, but %s on the others", a.vlan, a.subnet, other)
+			found(a.at, Warning, "Choose an address in "+other+".", "VLAN %s uses subnet %s here, but %s on the other nodes", a.vlan, a.subnet, other)
 		} else if other := a.onOthers(all, subnet, vlan); other != "" {
-			found(a.at, Warning, "", "%s is on VLAN %s here, but on VLAN %s on the others", a.subnet, a.vlan, other)
+			found(a.at, Warning, "", "subnet %s is on VLAN %s here, but on VLAN %s on the other nodes", a.subnet, a.vlan, other)
 		}
 	}
 }
@@ -333,7 +335,7 @@ func judgeTokens(c *cluster, found found) {
 		right := token(first)
 		for _, m := range c.machines {
 			if m.kind == worker && isKnown(m) && token(m).Text() != right.Text() {
-				found(token(m), Warning, "", "%s has another %s.token than %s: it cannot join that cluster", m.name, key, right.File)
+				found(token(m), Warning, "", "%s cannot join the cluster, because its %s.token differs from the token in %s", m.name, key, right.File)
 			}
 		}
 	}

@@ -15,6 +15,7 @@ func onePatch(host, address string, more ...string) string {
 
 // TestOnePatchForEachMachine has patches without a type, of which each is for another machine.
 func TestOnePatchForEachMachine(t *testing.T) {
+	messages := newTranscript(t)
 	const vip = "        vip: {ip: 10.5.0.50}\n"
 	const documents = "apiVersion: v1alpha1\nkind: HostnameConfig\nhostname: %s\nauto: off\n---\napiVersion: v1alpha1\nkind: LinkConfig\nname: %s\naddresses: [{address: %s}]\n---\napiVersion: v1alpha1\nkind: Layer2VIPConfig\nname: 10.5.0.50\nlink: eno1\n"
 	patches := func(third string) files {
@@ -32,22 +33,22 @@ func TestOnePatchForEachMachine(t *testing.T) {
 	}{
 		{"three alike", patches(good), nil},
 		{"the VIP is on the link of another machine", files{"cp-1.yaml": fmt.Sprintf(documents, "cp-1", "eno1", "10.5.0.11/24"), "cp-2.yaml": fmt.Sprintf(documents, "cp-2", "eno2", "10.5.0.12/24")},
-			[]string{"cp-2.yaml:14: error: 10.5.0.50 is in the subnet of eno2 (10.5.0.0/24), but the VIP is on eno1"}},
+			[]string{"cp-2.yaml:14: error: vip-link"}},
 		{"no prefix length", patches(onePatch("cp-3", "10.5.0.13", vip)),
-			[]string{"cp-3.yaml:6: error: 10.5.0.13 lacks the prefix length of its subnet: Talos treats it as a subnet of one address, without the VIP and the gateway"}},
-		{"one address twice", patches(onePatch("cp-3", "10.5.0.12/24", vip)), []string{"cp-3.yaml:6: error: cp-2 and cp-3 have the address 10.5.0.12, which only one machine can have"}},
-		{"one host name twice", patches(onePatch("cp-2", "10.5.0.13/24", vip)), []string{"cp-3.yaml:3: error: cp-2.yaml and cp-3.yaml have the host name cp-2, which only one machine can have"}},
+			[]string{"cp-3.yaml:6: error: address-prefix"}},
+		{"one address twice", patches(onePatch("cp-3", "10.5.0.12/24", vip)), []string{"cp-3.yaml:6: error: machines-apart"}},
+		{"one host name twice", patches(onePatch("cp-2", "10.5.0.13/24", vip)), []string{"cp-3.yaml:3: error: machines-apart"}},
 		{"one without the VIP", patches(onePatch("cp-3", "10.5.0.13/24")),
-			[]string{"cp-3.yaml:5: warning: cp-3 does not have the VIP 10.5.0.50, but cp-1 and cp-2 do: it never takes it over; fine if another part of the configuration adds it"}},
-		{"one with the VIP of another cluster", patches(strings.Replace(good, ".50", ".60", 1)), []string{"cp-3.yaml:8: error: cp-3 has the VIP 10.5.0.60, but cp-1 and cp-2 have 10.5.0.50"}},
+			[]string{"cp-3.yaml:5: warning: vip-alike"}},
+		{"one with the VIP of another cluster", patches(strings.Replace(good, ".50", ".60", 1)), []string{"cp-3.yaml:8: error: vip-alike"}},
 		{"the VIP is in a patch for all", with(patches(onePatch("cp-3", "10.5.0.13/24")), "vip.yaml", "machine: {network: {interfaces: [{interface: eth0, vip: {ip: 10.5.0.50}}]}}\n"), nil},
 		{"the VIP is in another patch for the same machine", with(patches(onePatch("cp-3", "10.5.0.13/24")), "cp-3-vip.yaml", "machine: {network: {hostname: cp-3, interfaces: [{interface: eth0, vip: {ip: 10.5.0.50}}]}}\n"), nil},
 		{"the host names are in files of their own", with(patches(good), "names/cp-3.yaml", "machine: {network: {hostname: cp-3}}\n"), nil},
 		{"names that do not tell the type", files{"node-1.yaml": onePatch("node-1", "10.5.0.11/24", vip), "node-2.yaml": onePatch("node-2", "10.5.0.12/24"), "node-3.yaml": onePatch("node-3", "10.5.0.13/24", vip), "node-4.yaml": onePatch("node-4", "10.5.0.14/24")},
-			[]string{"node-2.yaml:5: warning: node-2 does not have the VIP 10.5.0.50, but node-1 and node-3 do: it never takes it over; fine if another part of the configuration adds it"}},
+			[]string{"node-2.yaml:5: warning: vip-alike"}},
 		{"old patches", with(with(patches(good), "old/cp-1.yaml", onePatch("cp-1", "10.5.0.101/24")), "old/cp-2.yaml", onePatch("cp-2", "10.5.0.102/24")), nil},
 	} {
-		if got, _ := folder(tt.all); !slices.Equal(got, tt.want) {
+		if got, _ := messages.folder(tt.all); !slices.Equal(got, tt.want) {
 			t.Errorf("%s: lint says\n  %s\nwant\n  %s", tt.name, strings.Join(got, "\n  "), strings.Join(tt.want, "\n  "))
 		}
 	}
@@ -55,6 +56,7 @@ func TestOnePatchForEachMachine(t *testing.T) {
 
 // TestClusters has repositories with more than one cluster.
 func TestClusters(t *testing.T) {
+	messages := newTranscript(t)
 	machine := func(cluster, host, address, vip string) string {
 		return fmt.Sprintf("machine: {type: controlplane, network: {hostname: %s, interfaces: [{interface: eth0, addresses: [%s/24], vip: {ip: %s}}]}}\ncluster: {clusterName: %s, controlPlane: {endpoint: 'https://%[3]s:6443'}}\n", host, address, vip, cluster)
 	}
@@ -79,17 +81,17 @@ func TestClusters(t *testing.T) {
 		want []string
 	}{
 		{"each has its VIP", both("10.5.0.60"), nil},
-		{"both have one VIP", both("10.5.0.50"), []string{"b/1.yaml:1: warning: 10.5.0.50 is the VIP of the cluster a, too: two clusters in one network cannot share it"}},
+		{"both have one VIP", both("10.5.0.50"), []string{"b/1.yaml:1: warning: vip-taken"}},
 		{"a template beside a list of all machines", files{"talos/talconfig.yaml": talhelperWith("v1.12.1", nic, ""), "templates/cp.yaml.j2": template}, nil},
 		{"a template elsewhere", files{"talos/1.yaml": two["talos/1.yaml"], "talos/2.yaml": two["talos/2.yaml"], "templates/cp.yaml.j2": template},
-			[]string{"talos/2.yaml:1: warning: two control-plane nodes cannot afford to lose one: etcd then has no majority, and no node gets the VIP"}},
+			[]string{"talos/2.yaml:1: warning: control-planes"}},
 		{"a template beside two machines", files{"talos/1.yaml": two["talos/1.yaml"], "talos/2.yaml": two["talos/2.yaml"], "talos/cp.yaml.j2": template}, nil},
 		{"a first attempt", files{"1.yaml": controlPlane("cp-1", 2), "2.yaml": controlPlane("cp-2", 3), "3.yaml": controlPlane("cp-3", 4),
 			"cp-1-install.yaml": strings.NewReplacer("    hostname: cp-1\n", "", "        vip: {ip: 10.5.0.50}\n", "").Replace(controlPlane("cp-1", 2))}, nil},
 		{"a generated worker.yaml that nobody applies", files{"cp-1.yaml": controlPlane("cp-1", 2, "  id: bGFi\n"), "worker.yaml": "machine: {type: worker}\ncluster: {id: bGFi, controlPlane: {endpoint: 'https://10.9.0.2:6443'}}\n",
 			"w-1.yaml": "machine: {type: worker, network: {hostname: w-1}}\ncluster: {id: bGFi, controlPlane: {endpoint: 'https://10.5.0.50:6443'}}\n"}, nil},
 	} {
-		if got, _ := folder(tt.all); !slices.Equal(got, tt.want) {
+		if got, _ := messages.folder(tt.all); !slices.Equal(got, tt.want) {
 			t.Errorf("%s: lint says\n  %s\nwant\n  %s", tt.name, strings.Join(got, "\n  "), strings.Join(tt.want, "\n  "))
 		}
 	}
@@ -97,6 +99,7 @@ func TestClusters(t *testing.T) {
 
 // TestSecretsThatAreNotThere has what people and tools write in the place of secrets.
 func TestSecretsThatAreNotThere(t *testing.T) {
+	messages := newTranscript(t)
 	for _, secret := range []string{"'******'", "***REMOVED***", "LS0t...LS0tCg==", "KeyGoesHere", "'=='", "''"} {
 		text := strings.ReplaceAll(`machine:
   type: controlplane
@@ -115,8 +118,8 @@ cluster:
   etcd: {ca: {crt: SECRET, key: SECRET}}
   controlPlane: {endpoint: "https://10.6.0.50:6443"}
 `, "SECRET", secret)
-		got, _ := folder(files{"cp.yaml": text, "talosconfig": strings.ReplaceAll("contexts:\n  home:\n    endpoints: [10.6.0.50]\n    ca: SECRET\n    key: SECRET\n", "SECRET", secret)})
-		want := []string{"cp.yaml:7: error: 10.6.0.50 is not in a subnet of its link (10.5.0.0/24)", "talosconfig:3: error: the VIP is an endpoint: talosctl cannot connect just when the VIP is gone"}
+		got, _ := messages.folder(files{"cp.yaml": text, "talosconfig": strings.ReplaceAll("contexts:\n  home:\n    endpoints: [10.6.0.50]\n    ca: SECRET\n    key: SECRET\n", "SECRET", secret)})
+		want := []string{"cp.yaml:7: error: vip-subnet", "talosconfig:3: error: talosconfig-endpoint"}
 		if !slices.Equal(got, want) {
 			t.Errorf("with %s for the secrets lint says\n  %s\nwant\n  %s", secret, strings.Join(got, "\n  "), strings.Join(want, "\n  "))
 		}
@@ -143,7 +146,7 @@ func TestVIPInAPatchForAll(t *testing.T) {
 		text := talhelperWith(version, "[]", "  - {hostname: w-1, ipAddress: 10.5.0.21}\n"+patch)
 		_, result := folder(files{"talconfig.yaml": text})
 		for _, f := range result.Findings {
-			if f.Instead == "nothing" || f.Severity != Note && version == "v1.13.8" {
+			if f.Instead == removeVIP || f.Severity != Note && version == "v1.13.8" {
 				t.Errorf("Talos %s: lint says %+v", version, f)
 			}
 		}
@@ -171,7 +174,7 @@ func TestNextRelease(t *testing.T) {
 		}
 	}
 	vip := File{Name: "cp.yaml", Data: []byte("apiVersion: v1alpha1\nkind: Layer2VIPConfig\nname: 10.5.0.50\nlink: eth0\n")}
-	if found := LintFor("v1.11", []File{vip}, nil, nil).Findings; len(found) != 1 || found[0].What != "Talos 1.11 has no Layer2VIPConfig, which is new in 1.12" {
+	if found := LintFor("v1.11", []File{vip}, nil, nil).Findings; len(found) != 1 || found[0].ID != "release" || !strings.Contains(found[0].What, "1.11") {
 		t.Errorf("for Talos 1.11 lint says %+v of a document", found)
 	}
 }
@@ -192,6 +195,7 @@ func TestNewerKeys(t *testing.T) {
 
 // TestOneThingWrong has clusters in which a single value is not like the others.
 func TestOneThingWrong(t *testing.T) {
+	messages := newTranscript(t)
 	const vip = "        vip: {ip: 10.5.0.50}\n"
 	const alias = "apiVersion: v1alpha1\nkind: HostnameConfig\nhostname: cp-1\nauto: off\n---\napiVersion: v1alpha1\nkind: LinkAliasConfig\nname: wan\nselector: {match: 'mac(link.permanent_addr) == \"02:00:00:00:00:02\"'}\n" +
 		"---\napiVersion: v1alpha1\nkind: LinkConfig\nname: wan\naddresses: [{address: 10.5.0.11/24}]\n---\napiVersion: v1alpha1\nkind: Layer2VIPConfig\nname: 10.5.0.50\nlink: %s\n"
@@ -233,62 +237,62 @@ func TestOneThingWrong(t *testing.T) {
 		{"a VIP, though all control planes get another one", files{
 			"all.yaml": "machine: {network: {interfaces: [{interface: eth0, vip: {ip: 10.5.0.50}}]}}\n", "cp-1.yaml": onePatch("cp-1", "10.5.0.11/24", vip),
 			"cp-2.yaml": onePatch("cp-2", "10.5.0.12/24", "        vip: {ip: 10.5.0.5}\n"), "cp-3.yaml": onePatch("cp-3", "10.5.0.13/24", vip),
-		}, []string{"cp-2.yaml:8: error: cp-2 has the VIP 10.5.0.5, but cp-1 and cp-3 have 10.5.0.50"}},
-		{"a link that has no such alias", files{"cp-1.yaml": fmt.Sprintf(alias, "lan")}, []string{"cp-1.yaml:19: error: 10.5.0.50 is in the subnet of wan (10.5.0.0/24), but the VIP is on lan"}},
+		}, []string{"cp-2.yaml:8: error: vip-alike"}},
+		{"a link that has no such alias", files{"cp-1.yaml": fmt.Sprintf(alias, "lan")}, []string{"cp-1.yaml:19: error: vip-link"}},
 		{"a link by the name that the kernel gives it", files{"cp-1.yaml": fmt.Sprintf(alias, "enp1s0")}, nil},
-		{"a machine of Omni in two sets", files{"cluster.yaml": fmt.Sprintf(omni, "d, a")}, []string{"cluster.yaml:10: error: the machine is in two sets, first in line 7: Omni accepts only one"}},
+		{"a machine of Omni in two sets", files{"cluster.yaml": fmt.Sprintf(omni, "d, a")}, []string{"cluster.yaml:10: error: invalid"}},
 		{"services with the subnet of the pods", files{"1.yaml": whole + "  network: {podSubnets: [10.244.0.0/16], serviceSubnets: [10.244.0.0/16]}\n"},
-			[]string{"1.yaml:11: error: the services have addresses of the pods (10.244.0.0/16): traffic for one reaches the other"}},
+			[]string{"1.yaml:11: error: vip-cluster-network"}},
 		{"some addresses of the pods for services", files{"1.yaml": whole + "  network: {podSubnets: [10.244.0.0/16], serviceSubnets: [10.244.255.0/24]}\n"}, nil},
 		{"the kubelet may only use another subnet", files{"1.yaml": strings.Replace(complete("10.5.0.2/24", "10.5.0.1", "10.5.0.50", "https://10.5.0.50:6443"), "  features:", "  kubelet: {nodeIP: {validSubnets: [10.50.0.0/24]}}\n  features:", 1)},
-			[]string{"1.yaml:6: error: 1 has no address in these subnets: the kubelet does not start"}},
-		{"an address twice on a link that is only for storage", storage("10.9.0.12"), []string{"cp-3.yaml:11: error: cp-2 and cp-3 have the address 10.9.0.12, which only one machine can have"}},
+			[]string{"1.yaml:6: error: subnets-only-vip"}},
+		{"an address twice on a link that is only for storage", storage("10.9.0.12"), []string{"cp-3.yaml:11: error: machines-apart"}},
 		{"one address for all on a link of their own", files{"cp-1.yaml": withLink("cp-1", 11, "10.9.0.1"), "cp-2.yaml": withLink("cp-2", 12, "10.9.0.1"), "cp-3.yaml": withLink("cp-3", 13, "10.9.0.1")}, nil},
 		{"a subnet for all kubelets in which no machine is", with(storage("10.9.0.13"), "all.yaml", "machine: {kubelet: {nodeIP: {validSubnets: [10.50.0.0/24]}}}\n"),
-			[]string{"all.yaml:1: error: all has no address in these subnets: the kubelet does not start"}},
+			[]string{"all.yaml:1: error: subnets-only-vip"}},
 		{"an address of the pods on a link for storage", with(storage("10.9.0.13"), "all.yaml", "cluster: {network: {podSubnets: [10.9.0.0/28]}}\n"), []string{
-			"cp-1.yaml:11: warning: 10.9.0.11 is in 10.9.0.0/28, which is for pods: packets for one can reach the other",
-			"cp-2.yaml:11: warning: 10.9.0.12 is in 10.9.0.0/28, which is for pods: packets for one can reach the other",
-			"cp-3.yaml:11: warning: 10.9.0.13 is in 10.9.0.0/28, which is for pods: packets for one can reach the other",
+			"cp-1.yaml:11: warning: vip-cluster-network",
+			"cp-2.yaml:11: warning: vip-cluster-network",
+			"cp-3.yaml:11: warning: vip-cluster-network",
 		}},
 		{"the last of the control planes without the VIP", files{"mc1.yaml": onePatch("mc1", "10.5.0.11/24", vip), "mc2.yaml": onePatch("mc2", "10.5.0.12/24", vip), "mc3.yaml": onePatch("mc3", "10.5.0.13/24"), "nv1.yaml": onePatch("nv1", "10.5.0.21/24")},
-			[]string{"mc3.yaml:5: warning: mc3 does not have the VIP 10.5.0.50, but mc1 and mc2 do: it never takes it over; fine if another part of the configuration adds it"}},
+			[]string{"mc3.yaml:5: warning: vip-alike"}},
 		{"a worker with the type and port of another file", files{"controlplane.yaml": "machine: {type: controlplane}\ncluster: {clusterName: a, controlPlane: {endpoint: 'https://a.example:6443'}}\n", "worker.yaml": "machine: {type: controlplane}\n",
 			"w-1.yaml": "machine: {type: worker}\ncluster: {clusterName: a, controlPlane: {endpoint: 'https://a.example:6433'}}\n"}, []string{
-			"w-1.yaml:2: warning: w-1 has a different cluster endpoint than the control plane",
-			"worker.yaml:1: warning: worker.yaml is named like a worker, but has the type of a control-plane node",
+			"w-1.yaml:2: warning: endpoint-reached",
+			"worker.yaml:1: warning: machine-type",
 		}},
-		{"a role that topf does not have", files{"topf.yaml": "clusterName: a\nclusterEndpoint: https://10.5.0.50:6443\nnodes: [{host: a, ip: 10.5.0.2, role: controlplane}]\n"}, []string{"topf.yaml:3: error: topf has no role controlplane, only control-plane and worker"}},
+		{"a role that topf does not have", files{"topf.yaml": "clusterName: a\nclusterEndpoint: https://10.5.0.50:6443\nnodes: [{host: a, ip: 10.5.0.2, role: controlplane}]\n"}, []string{"topf.yaml:3: error: invalid"}},
 		{"a value that Talos refuses in a file of talhelper", files{"talconfig.yaml": talhelperWith("v1.11.0", "[{interface: bond0, dhcp: true, vip: {ip: 10.5.0.50}, bond: {mode: active_backup, interfaces: [eth0, eth1]}}]", "")},
-			[]string{"talconfig.yaml:8: error: invalid bond type active_backup"}},
+			[]string{"talconfig.yaml:8: error: invalid"}},
 		{"DHCP on a bond that does not exist", files{"cp-1.yaml": "apiVersion: v1alpha1\nkind: BondConfig\nname: bond0\nlinks: [eth0]\nbondMode: active-backup\n---\napiVersion: v1alpha1\nkind: DHCPv4Config\nname: bond1\n"},
-			[]string{"cp-1.yaml:9: error: no document makes the link bond1"}},
+			[]string{"cp-1.yaml:9: error: link-missing"}},
 		{"a VLAN whose DHCP is configured before it, in another patch", files{
 			"net.yaml": "apiVersion: v1alpha1\nkind: DHCPv4Config\nname: bond0.10\n---\napiVersion: v1alpha1\nkind: VLANConfig\nname: bond0.11\nvlanID: 11\nparent: bond0\n---\napiVersion: v1alpha1\nkind: VLANConfig\nname: bond0.10\nvlanID: 10\nparent: bond0\n",
 			"vip.yaml": "apiVersion: v1alpha1\nkind: Layer2VIPConfig\nname: 10.5.0.50\nlink: bond0.10\n",
 		}, nil},
-		{"a VLAN with another number on one machine", files{"1.yaml": vlan(1, 90, "10.9.0"), "2.yaml": vlan(2, 90, "10.9.0"), "3.yaml": vlan(3, 9, "10.9.0")}, []string{"3.yaml:8: warning: 10.9.0.0/24 is on VLAN 9 here, but on VLAN 90 on the others"}},
-		{"a VLAN with another subnet on one machine", files{"1.yaml": vlan(1, 90, "10.9.0"), "2.yaml": vlan(2, 90, "10.9.0"), "3.yaml": vlan(3, 90, "10.90.0")}, []string{"3.yaml:8: warning: VLAN 90 has the subnet 10.90.0.0/24 here, but 10.9.0.0/24 on the others"}},
+		{"a VLAN with another number on one machine", files{"1.yaml": vlan(1, 90, "10.9.0"), "2.yaml": vlan(2, 90, "10.9.0"), "3.yaml": vlan(3, 9, "10.9.0")}, []string{"3.yaml:8: warning: vlans-alike"}},
+		{"a VLAN with another subnet on one machine", files{"1.yaml": vlan(1, 90, "10.9.0"), "2.yaml": vlan(2, 90, "10.9.0"), "3.yaml": vlan(3, 90, "10.90.0")}, []string{"3.yaml:8: warning: vlans-alike"}},
 		{"a VLAN with a second subnet on one machine", files{"1.yaml": vlan(1, 90, "10.9.0"), "2.yaml": vlan(2, 90, "10.9.0"), "3.yaml": strings.Replace(vlan(3, 90, "10.9.0"), "[10.9.0.3/24]", "[10.9.0.3/24, 10.90.0.3/24]", 1)}, nil},
 		{"one machine with two addresses is not several", files{"1.yaml": strings.Replace(vlan(1, 90, "10.9.0"), "[10.9.0.1/24]", "[10.9.0.1/24, 10.9.0.5/24]", 1), "2.yaml": vlan(2, 90, "10.90.0")}, nil},
 		{"two workers with different tokens, and no control plane", files{"w-1.yaml": "machine: {type: worker, token: abc}\ncluster: {clusterName: a}\n", "w-2.yaml": "machine: {type: worker, token: def}\ncluster: {clusterName: a}\n"}, nil},
 		{"the kubelet of a machine with DHCP may not use the subnet of the VIP", files{"talconfig.yaml": kubeletUses("10.5.0.0/28, '!10.5.0.9/32'")},
-			[]string{"talconfig.yaml:8: warning: cp-1 has the address 10.5.0.2, and its kubelet uses only that subnet: the VIP 10.5.0.50 is in another one"}},
+			[]string{"talconfig.yaml:8: warning: vip-subnet"}},
 		{"the kubelet of a machine with DHCP may use the subnet of the VIP and another one", files{"talconfig.yaml": kubeletUses("10.5.0.32/27, 10.5.0.0/28")}, nil},
 		{"a worker from another run of talosctl gen config", files{"controlplane.yaml": "machine: {type: controlplane, token: abc}\ncluster: {clusterName: a}\n", "worker.yaml": "machine: {type: worker, token: def}\ncluster: {clusterName: a}\n"},
-			[]string{"worker.yaml:1: warning: worker has another machine.token than controlplane.yaml: it cannot join that cluster"}},
+			[]string{"worker.yaml:1: warning: tokens-alike"}},
 		{"the VIP for all is on a link on which no machine is", files{"all.yaml": "machine: {network: {interfaces: [{interface: bond0.87, vip: {ip: 10.5.0.50}}]}}\n", "cp-1.yaml": onePatch("cp-1", "10.5.0.11/24"), "cp-2.yaml": onePatch("cp-2", "10.5.0.12/24")},
-			[]string{"all.yaml:1: error: 10.5.0.50 is in the subnet of eth0 (10.5.0.0/24), but the VIP is on bond0.87", "all.yaml:1: warning: bond0.87 has a VIP but neither an IPv4 address nor DHCP: naming an interface turns off its default DHCP; fine if another part of the configuration adds it"}},
-		{"two links with one address", files{"cp-1.yaml": withLink("cp-1", 11, "10.5.0.11")}, []string{"cp-1.yaml:11: error: eth0 and eth1 of cp-1 have the address 10.5.0.11"}},
+			[]string{"all.yaml:1: error: vip-link", "all.yaml:1: warning: vip-link-unaddressed"}},
+		{"two links with one address", files{"cp-1.yaml": withLink("cp-1", 11, "10.5.0.11")}, []string{"cp-1.yaml:11: error: machines-apart"}},
 		{"a ring of links to one neighbour each", files{"cp-1.yaml": strings.ReplaceAll(withLink("cp-1", 11, "10.9.0.1")+"      - interface: eth2\n        addresses: [10.9.0.1/32]\n", "10.9.0.1/24", "10.9.0.1/32")}, nil},
 		{"two sets of workers with one name, and a misspelt key", files{"cluster.yaml": fmt.Sprintf(omni, "d") + "---\nkind: Workers\nmachineclass: {name: small}\n"}, []string{
-			"cluster.yaml:12: error: there are two sets of workers with this name: Omni accepts only one", "cluster.yaml:13: error: Omni does not know the key machineclass here",
+			"cluster.yaml:12: error: invalid", "cluster.yaml:13: error: invalid",
 		}},
-		{"a host of topf twice", files{"topf.yaml": "clusterName: a\nclusterEndpoint: https://10.5.0.50:6443\nnodes:\n  - {host: a, ip: 10.5.0.2, role: worker}\n  - {host: a, ip: 10.5.0.3, role: worker}\n"}, []string{"topf.yaml:5: error: there are two nodes with the host a"}},
-		{"an address for a link that no alias names", files{"cp-1.yaml": fmt.Sprintf(alias, "wan") + "---\napiVersion: v1alpha1\nkind: LinkConfig\nname: wan1\nmtu: 9000\n"}, []string{"cp-1.yaml:23: error: no document makes the link wan1"}},
-		{"an address of another cluster", two, []string{"b/b-22.yaml:6: warning: b-22 has the address 10.5.0.12, and so has a-12 of the cluster a: only one machine in a network can have it"}},
+		{"a host of topf twice", files{"topf.yaml": "clusterName: a\nclusterEndpoint: https://10.5.0.50:6443\nnodes:\n  - {host: a, ip: 10.5.0.2, role: worker}\n  - {host: a, ip: 10.5.0.3, role: worker}\n"}, []string{"topf.yaml:5: error: invalid"}},
+		{"an address for a link that no alias names", files{"cp-1.yaml": fmt.Sprintf(alias, "wan") + "---\napiVersion: v1alpha1\nkind: LinkConfig\nname: wan1\nmtu: 9000\n"}, []string{"cp-1.yaml:23: error: link-missing"}},
+		{"an address of another cluster", two, []string{"b/b-22.yaml:6: warning: vip-taken"}},
 	} {
-		if got, _ := folder(tt.all); !slices.Equal(got, tt.want) {
+		if got, _ := messages.folder(tt.all); !slices.Equal(got, tt.want) {
 			t.Errorf("%s: lint says\n  %s\nwant\n  %s", tt.name, strings.Join(got, "\n  "), strings.Join(tt.want, "\n  "))
 		}
 	}

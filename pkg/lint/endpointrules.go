@@ -77,9 +77,9 @@ func judgeEndpointsAlike(c *cluster, found found) {
 		if text == "" || text == usual {
 			continue
 		}
-		what := m.name + " has a different cluster endpoint than the others"
+		what := m.name + " has a different cluster endpoint than the other control plane nodes"
 		if m.release < withKubeDocuments { // later ones do not derive the issuer of tokens from the endpoint
-			found(m.endpoint, Error, usual, "%s: their kube-apiservers do not accept each other's tokens", what)
+			found(m.endpoint, Error, usual, "%s, so the API servers reject each other's service account tokens", what)
 		} else {
 			found(m.endpoint, Warning, usual, "%s", what)
 		}
@@ -89,7 +89,7 @@ func judgeEndpointsAlike(c *cluster, found found) {
 		host, _ := splitEndpoint(text)
 		differs := m.kind == worker && text != "" && text != usual && usual != "" && len(c.vips) == 0 // else judgeEndpointLeads says more
 		if differs && (host == hostOf(usual) || c.machineAt(host) == "") {
-			found(m.endpoint, Warning, usual, "%s has a different cluster endpoint than the control plane", m.name)
+			found(m.endpoint, Warning, usual, "%s has a different cluster endpoint than the control plane nodes", m.name)
 		}
 	}
 }
@@ -101,19 +101,19 @@ func judgeEndpointLeads(c *cluster, found found) {
 		text := m.endpoint.Text()
 		host, port := splitEndpoint(text)
 		if strings.HasPrefix(text, "http://") && !m.endpoint.Unknown() {
-			found(m.endpoint, Error, rightEndpoint(text), "the endpoint begins with http://, but the kube-apiserver only accepts https://")
+			found(m.endpoint, Error, rightEndpoint(text), "the cluster endpoint uses http://, but the API server only accepts https://")
 			continue
 		}
 		if _, err := netip.ParseAddr(host); err != nil || text != usual && m.kind != worker || len(c.vips) == 0 || c.isBase(m) {
 			continue
 		}
 		if c.hasVIP(host) && port != right {
-			found(m.endpoint, Error, httpsURL(host, right), "the endpoint leads to port %s of the VIP, but the kube-apiserver has port %s", port, right)
+			found(m.endpoint, Error, httpsURL(host, right), "the cluster endpoint uses port %s, but the API server listens on port %s", port, right)
 		}
 		other, known := c.vipLike(host), c.hasVIP(host) || c.machineAt(host) != ""
 		partly := slices.ContainsFunc(c.machines, func(m *machine) bool { return m.hasUnread }) // with addresses that are not known here
 		if other != "" && !known && !partly {
-			found(m.endpoint, Warning, httpsURL(other, right), "the endpoint %s is neither the VIP %s nor a known machine: this is only right if a load balancer has it", host, other)
+			found(m.endpoint, Warning, httpsURL(other, right), "cluster endpoint %s is neither the VIP (%s) nor a known node, so it works only if it is a load balancer", host, other)
 		}
 	}
 }
@@ -161,7 +161,7 @@ func judgeEndpoint(c *cluster, found found) {
 	}
 	for _, m := range c.machines {
 		if m.endpoint.Text() == usual {
-			found(m.endpoint, Note, c.byVIP(usual), "the endpoint of the cluster is %s alone, not the VIP: its clients fail with that machine", name)
+			found(m.endpoint, Note, c.byVIP(usual), "the cluster endpoint points to %s instead of the VIP, so clients fail when that node is down", name)
 		}
 	}
 }
@@ -177,7 +177,7 @@ func judgeForeignEndpoint(g *group, found found) {
 		for _, o := range g.clusters {
 			isTheirs := o.hasVIP(host) || o.holder(host) != nil
 			if o != c && isTheirs && o.machines[0].commonFile != m.commonFile && !slices.ContainsFunc(c.machines, func(m *machine) bool { return slices.ContainsFunc(o.machines, m.sharesMark) }) {
-				found(m.endpoint, Warning, "", "the endpoint %s belongs to the machines of %s", host, o.machines[0].at.File)
+				found(m.endpoint, Warning, "", "cluster endpoint %s belongs to another cluster, defined in %s", host, o.machines[0].at.File)
 			}
 		}
 	}

@@ -24,7 +24,7 @@ func (anywhere) InContainer() bool     { return false }
 func (g *group) validate(m *machine) {
 	defer func() {
 		if p := recover(); p != nil { // its validation relies on values that its loader does not require
-			g.refuse(m.at, "", "Talos cannot validate this: something in it must not be empty")
+			g.refuse(m.at, "", "Talos cannot validate this configuration, probably because a required value is empty")
 		}
 	}()
 	if g.twice(m) {
@@ -80,9 +80,9 @@ func (g *group) twice(m *machine) (found bool) {
 		}
 		if other := first[name]; other != nil {
 			found = true
-			what := fmt.Sprintf("duplicate document %s, first in line %d", name, other.Line)
+			what := fmt.Sprintf("duplicate document %s (first defined on line %d)", name, other.Line)
 			if m.isPatch {
-				g.found(Invalid, d, Warning, "", "%s: Talos only accepts that in a patch, from 1.14 on", what)
+				g.found(Invalid, d, Warning, "", "%s, which is allowed only in patches for Talos 1.14 or later", what)
 			} else {
 				g.refuse(d, "", "%s", what)
 			}

@@ -79,7 +79,7 @@ func (l *link) isAlias(alias string) bool {
 func (l *link) String() string {
 	switch {
 	case l.name == "":
-		return fmt.Sprintf("the link of line %d", l.at.Line)
+		return fmt.Sprintf("the interface on line %d", l.at.Line)
 	case strings.HasPrefix(l.name, "."):
 		return "VLAN " + l.name[1:]
 	default:

@@ -55,7 +55,7 @@ func judgeLinkExists(c *cluster, m *machine, found found) {
 			right = made[i]
 		}
 		if right != "" {
-			found(at, Error, right, "no document makes the link %s", name)
+			found(at, Error, right, "interface %s is not defined by any document", name)
 		}
 	}
 }
@@ -69,7 +69,7 @@ func judgeLayerLink(c *cluster, found found) {
 			}
 			right := c.linksFor(v.addr)
 			if len(right) > 0 && !slices.ContainsFunc(right, v.link.canBeSame) {
-				found(v.linkAt, Error, v.on(right[0]), "%s is in the subnet of %s (%s), but the VIP is on %s", v.addr, right[0], right[0].subnetWith(v.addr), v.link)
+				v.reportWrongLink(right[0], found)
 			}
 		}
 	}
@@ -95,7 +95,7 @@ func judgeTwice(_ *cluster, m *machine, found found) {
 				isTwice := slices.ContainsFunc(other.addresses, func(b address) bool { return a.Addr() == b.Addr() })
 				isRing := a.IsSingleIP() || a.Bits() == a.Addr().BitLen()-1 // links to one neighbour each can share it
 				if isTwice && !isRing && m.isSingle && !slices.Contains(l.sameLink, other) {
-					found(a.at, Error, "", "%s and %s of %s have the address %s", other, l, m.name, a.Addr())
+					found(a.at, Error, "", "%s has address %s on both %s and %s", m.name, a.Addr(), other, l)
 				}
 			}
 		}

@@ -33,7 +33,7 @@ type Finding struct {
 	ID string `json:"id"`
 	// What is wrong, in lower case and without a full stop.
 	What string `json:"what"`
-	// Instead is what to write, in the style of the file; "" if unknown.
+	// Instead is the correction: YAML in the style of the file, a command, or an instruction. It is "" if unknown.
 	Instead string `json:"instead,omitempty"`
 }
 
@@ -50,7 +50,8 @@ type File struct {
 // Left is a file that was skipped.
 type Left struct {
 	Name string
-	// Why says what it is and what to do; "" for a file that has nothing to do with Talos.
+	// Why has the form "REASON: COMMAND", where the command makes the file readable. It is "" for a file that is
+	// unrelated to Talos.
 	Why string
 	// Found is copied from the File.
 	Found bool

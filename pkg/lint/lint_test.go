@@ -50,89 +50,90 @@ func expect(t *testing.T, name string, all files, patches []string, want ...stri
 
 // TestCases has configurations that people really had, and that talosctl validate accepts.
 func TestCases(t *testing.T) {
+	messages := newTranscript(t)
 	for dir, want := range map[string][]string{
 		"vip-in-the-pool-of-a-load-balancer": {
-			"lan.yaml:7:13: warning: Cilium's pool lan contains the VIP 10.46.0.20: a Service without an address of its own can get it",
-			"lan.yaml:14:27: warning: 10.46.0.20 is the VIP, but here a Service has it: one address cannot be both",
+			"lan.yaml:7:13: warning: vip-taken",
+			"lan.yaml:14:27: warning: vip-taken",
 		},
 		"vip-off-the-subnet": {
-			"cp-1.yaml:10:43: error: the gateway 10.33.13.1 cannot be reached from the link of line 6 (10.33.1.0/24)",
-			"cp-1.yaml:11:19: error: 10.33.13.50 is not in a subnet of its link (10.33.1.0/24)",
-			"cp-2.yaml:2:1: warning: two control-plane nodes cannot afford to lose one: etcd then has no majority, and no node gets the VIP",
-			"cp-2.yaml:10:43: error: the gateway 10.33.13.1 cannot be reached from the link of line 6 (10.33.1.0/24)",
-			"cp-2.yaml:11:19: error: 10.33.13.50 is not in a subnet of its link (10.33.1.0/24)",
+			"cp-1.yaml:10:43: error: gateway-unreachable",
+			"cp-1.yaml:11:19: error: vip-subnet",
+			"cp-2.yaml:2:1: warning: control-planes",
+			"cp-2.yaml:10:43: error: gateway-unreachable",
+			"cp-2.yaml:11:19: error: vip-subnet",
 		},
 		"vip-on-two-of-three": {
-			"cp-1.yaml:5:9: error: cp-1 does not have the VIP 10.34.179.2, but cp-2 and cp-3 do: it never takes it over; the VIP is the endpoint of the cluster",
+			"cp-1.yaml:5:9: error: vip-alike",
 		},
 		"etcd-election-timeout": {
-			"cp-1.yaml:9:35: note: if the owner of the VIP leads etcd and crashes, the VIP is gone for 69.8-85.5s with these timeouts, instead of 61.8-65.5s",
+			"cp-1.yaml:9:35: note: etcd-timeouts",
 		},
 		"vip-and-nothing-else-on-the-link": {
-			"documents.yaml:10:7: error: eth0 has a VIP but neither an IPv4 address nor DHCP: a document that configures any link turns off default DHCP on all",
-			"legacy.yaml:6:9: error: eth0 has a VIP but neither an IPv4 address nor DHCP: naming an interface turns off its default DHCP",
+			"documents.yaml:10:7: error: vip-link-unaddressed",
+			"legacy.yaml:6:9: error: vip-link-unaddressed",
 		},
 		"vip-on-the-parent-of-its-vlan": {
-			"documents.yaml:17:7: error: 10.35.100.10 is in the subnet of enp0s31f6.4000 (10.35.100.0/24), but the VIP is on enp0s31f6",
+			"documents.yaml:17:7: error: vip-link",
 		},
 		"characters-that-look-like-spaces": {
-			"fence.yaml:1:1: error: a Markdown fence, which is not part of the file",
-			"no-break-space.yaml:2:8: error: a character that looks like a space but is not one",
-			"tab.yaml:5:1: error: a tab, where YAML only allows spaces",
+			"fence.yaml:1:1: error: syntax",
+			"no-break-space.yaml:2:8: error: syntax",
+			"tab.yaml:5:1: error: syntax",
 		},
 		"defaults-that-patches-delete": nil,
-		"dollar-written-twice":         {"talconfig.yaml:2:15: note: Talos 1.14 refuses 2 keys of this file and its patches: vipctl lint --talos v1.14 names them"},
+		"dollar-written-twice":         {"talconfig.yaml:2:15: note: release"},
 		"fetched-from-the-machines": {
-			"cp-1.yaml:20:25: error: 10.41.0.10 is not in a subnet of its link (10.40.0.0/24)",
-			"cp-2.yaml:20:25: error: 10.41.0.10 is not in a subnet of its link (10.40.0.0/24)",
-			"cp-3.yaml:20:25: error: 10.41.0.10 is not in a subnet of its link (10.40.0.0/24)",
+			"cp-1.yaml:20:25: error: vip-subnet",
+			"cp-2.yaml:20:25: error: vip-subnet",
+			"cp-3.yaml:20:25: error: vip-subnet",
 		},
 		"keys-that-documents-have-replaced": {
-			"1.13/node/cp-a/name.yaml:1:31: error: Talos rejects machine.network.hostname next to HostnameConfig, which replaces it",
-			"1.14/talconfig.yaml:13:11: error: Talos rejects cluster.apiServer next to KubeAPIServerConfig, which replaces it",
-			"1.14/talconfig.yaml:15:11: error: Talos rejects cluster.proxy next to KubeProxyConfig, which replaces it",
+			"1.13/node/cp-a/name.yaml:1:31: error: release",
+			"1.14/talconfig.yaml:13:11: error: release",
+			"1.14/talconfig.yaml:15:11: error: release",
 		},
-		"json-patch-beside-the-vip":     {"talconfig.yaml:2:15: note: Talos 1.14 refuses 2 keys of this file and its patches: vipctl lint --talos v1.14 names them"},
-		"json-patch-file":               {"vip.yaml:7:9: error: unknown key machine.network.vip"},
+		"json-patch-beside-the-vip":     {"talconfig.yaml:2:15: note: release"},
+		"json-patch-file":               {"vip.yaml:7:9: error: invalid"},
 		"newer-document-beside-the-vip": nil,
 		"one-entry-for-three-machines": {
-			"vip-is-the-second/talconfig.yaml:6:16: error: 10.40.0.22 is the VIP, but here cp always has it as its own address",
+			"vip-is-the-second/talconfig.yaml:6:16: error: vip-taken",
 		},
 		"nodes-in-the-service-subnet": {
-			"cp-1.yaml:6:21: error: 10.100.100.23 is in 10.96.0.0/12, which is for services by default: etcd and the kubelet do not use it",
-			"cp-1.yaml:9:19: error: 10.100.100.10 is in 10.96.0.0/12, which is for services by default: it does not lead to a machine",
-			"cp-1.yaml:1:1: note: if cp-1 is the only control-plane node, no other node can take over the VIP",
+			"cp-1.yaml:6:21: error: vip-cluster-network",
+			"cp-1.yaml:9:19: error: vip-cluster-network",
+			"cp-1.yaml:1:1: note: control-planes",
 		},
 		"one-mac-on-three-machines": {
-			"cp-2.yaml:6:40: error: cp-1, cp-2 and cp-3 have the hardware address 52:54:00:40:00:11, which only one machine can have",
-			"cp-3.yaml:6:40: error: cp-1, cp-2 and cp-3 have the hardware address 52:54:00:40:00:11, which only one machine can have",
+			"cp-2.yaml:6:40: error: machines-apart",
+			"cp-3.yaml:6:40: error: machines-apart",
 		},
 		"only-secrets-encrypted": {
-			"controlplane.sops.yaml:8:19: error: 10.41.0.10 is not in a subnet of its link (10.40.0.0/24)",
-			"controlplane.sops.yaml:1:1: note: if controlplane.sops is the only control-plane node, no other node can take over the VIP",
+			"controlplane.sops.yaml:8:19: error: vip-subnet",
+			"controlplane.sops.yaml:1:1: note: control-planes",
 		},
-		"patch-that-is-not-there": {"talconfig.yaml:10:7: error: the patch ./patches/vip.yml cannot be read: file does not exist"},
+		"patch-that-is-not-there": {"talconfig.yaml:10:7: error: invalid"},
 		"patches-inside-other-manifests": {
-			"capi.yaml:16:29: error: 10.41.0.10 is not in a subnet of its link (10.40.0.0/24)",
-			"omni-cluster.yaml:15:27: error: m-1, m-2 and m-3 have the address 10.40.0.11, which only one machine can have",
-			"omni-cluster.yaml:16:25: error: 10.41.0.10 is not in a subnet of its link (10.40.0.0/24)",
+			"capi.yaml:16:29: error: vip-subnet",
+			"omni-cluster.yaml:15:27: error: machines-apart",
+			"omni-cluster.yaml:16:25: error: vip-subnet",
 		},
 		"patches-that-belong-together":       nil,
-		"references-for-secrets":             {"controlplane.yaml:1:1: warning: KubePrism is off: workers without it lose the Kubernetes API whenever the VIP is gone"},
-		"talconfig-patch-that-talos-refuses": {"talconfig.yaml:12:11: error: unknown key machine.network.vip; Talos has machine.network.interfaces[].vip"},
-		"talosconfig-in-the-folder":          {"talosconfig:4:17: error: the VIP is an endpoint: talosctl cannot connect just when the VIP is gone"},
+		"references-for-secrets":             {"controlplane.yaml:1:1: warning: kubeprism-off"},
+		"talconfig-patch-that-talos-refuses": {"talconfig.yaml:12:11: error: invalid"},
+		"talosconfig-in-the-folder":          {"talosconfig:4:17: error: talosconfig-endpoint"},
 		"templates": {
-			"controlplane.yaml.j2:3:1: error: this is a template, which must be rendered first",
-			"talconfig.yaml.j2:2:1: error: this is a template, which must be rendered first",
+			"controlplane.yaml.j2:3:1: error: syntax",
+			"talconfig.yaml.j2:2:1: error: syntax",
 		},
-		"title-above-the-yaml": {"vip.yaml:1:1: error: this line is text, not YAML: a comment begins with #, and a key ends with a colon"},
-		"true-with-a-capital":  {"talconfig.yaml:4:5: note: if cp-1 is the only control-plane node, no other node can take over the VIP"},
+		"title-above-the-yaml": {"vip.yaml:1:1: error: syntax"},
+		"true-with-a-capital":  {"talconfig.yaml:4:5: note: control-planes"},
 		"type-written-otherwise": {
-			"cp-1.yaml:2:9: error: Talos has no machine type control-plane",
-			"cp-2.yaml:2:9: error: Talos has no machine type control-plane",
-			"cp-3.yaml:2:9: error: Talos has no machine type control-plane",
+			"cp-1.yaml:2:9: error: machine-type",
+			"cp-2.yaml:2:9: error: machine-type",
+			"cp-3.yaml:2:9: error: machine-type",
 		},
-		"variable-beside-the-vip": {"talconfig.yaml:2:15: note: Talos 1.14 refuses 1 key of this file and its patches: vipctl lint --talos v1.14 names them"},
+		"variable-beside-the-vip": {"talconfig.yaml:2:15: note: release"},
 	} {
 		all := files{}
 		for name, text := range cases(t) {
@@ -141,9 +142,10 @@ func TestCases(t *testing.T) {
 			}
 		}
 		_, result := lines(t, all)
+		messages.add(result)
 		var got []string
 		for _, f := range result.Findings {
-			got = append(got, fmt.Sprintf("%s:%d:%d: %s: %s", f.File, f.Line, f.Column, f.Severity, f.What))
+			got = append(got, fmt.Sprintf("%s:%d:%d: %s: %s", f.File, f.Line, f.Column, f.Severity, f.ID))
 		}
 		if !slices.Equal(got, want) {
 			t.Errorf("%s: lint says\n  %s\nwant\n  %s", dir, strings.Join(got, "\n  "), strings.Join(want, "\n  "))
@@ -547,50 +549,60 @@ func TestFiles(t *testing.T) {
 	}
 }
 
+// literal returns the correction of a finding if it is YAML to write, and "" if it is an instruction.
+func literal(f Finding) string {
+	if instruction().MatchString(f.Instead) {
+		return ""
+	}
+	return f.Instead
+}
+
 // TestWords has the messages and suggestions for common mistakes.
 func TestWords(t *testing.T) {
+	messages := newTranscript(t)
 	nic := "machine:\n  network:\n    interfaces:\n      - interface: eth0\n"
 	etcd := "machine: {type: controlplane}\ncluster:\n  etcd:\n    extraArgs:\n      "
-	for _, tt := range []struct{ text, place, what, instead string }{
-		{"machine:\n  type:worker\n  network:\n    hostname: x\n", "2:8", "there is no space after the colon", "a space"},
-		{nic + "       dhcp: true\n", "5:8", "this is not an item of the list above: it is indented too far, or not far enough", ""},
-		{nic + "        mtu: \"1500\n", "5:14", "the quotation mark is not closed", ""},
-		{nic + "        mtu: \"1500\"\n", "5:14", "machine.network.interfaces[].mtu: must be a number, not a string", "1500"},
-		{nic + "        adresses: [10.5.0.2/24]\n", "5:9", "unknown key machine.network.interfaces[].adresses", "addresses"},
-		{nic + "        gateway: 10.5.0.1\n", "5:9", "unknown key machine.network.interfaces[].gateway", "machine:\n  network:\n    interfaces:\n      - routes:\n          - gateway:"},
-		{nic + "        vip: 10.5.0.50\n", "5:14", "vip takes a mapping, not the address itself", "vip:\n  ip: 10.5.0.50"},
-		{"machine:\n  network:\n    interfaces: {interface: eth0}\n", "3:17", "machine.network.interfaces: must be a list, not a mapping", ""},
-		{"machine:\ntype: worker\n", "2:1", "unknown key type", "machine:\n  type:"},
-		{"machine:\n  type: worker\n  hostname: x\n", "3:3", "unknown key machine.hostname", "machine:\n  network:\n    hostname:"},
-		{"kind: LinkConfig\nname: eth0\n", "1:1", "the document has no apiVersion", "apiVersion: v1alpha1"},
-		{"apiVersion: v1alpha1\nkind: LinkConfig\nname: eth0\naddresses: [{address: 10.5.0.2}]\n", "4:23", "10.5.0.2 has no prefix length", "10.5.0.2/24, or what the subnet has"},
-		{"apiVersion: v1alpha1\nkind: Layer2VIPConfig\nlink: eth0\n", "1:1", "the VIP has no address", "name: the address"},
-		{"machine:\n  kernel:\n    extraArgs: {x: y}\n", "3:5", "unknown key machine.kernel.extraArgs", ""},
-		{"cluster:\n  extraArgs: {x: y}\n  etcd: {}\n", "2:3", "unknown key cluster.extraArgs", ""},
-		{"machine:\n  image: x\n  type: worker\n", "2:3", "unknown key machine.image", ""},
-		{etcd + "experimental-initial-corrupt-check: \"true\"\n", "5:7", "etcd does not start with experimental-initial-corrupt-check: Talos sets it itself", ""},
-		{etcd + "experimental-enable-lease-checkpoint: \"true\"\n", "5:7", "etcd does not start with experimental-enable-lease-checkpoint from Talos 1.14 on: it is the feature gate LeaseCheckpoint now, and Talos sets those itself", ""},
-		{etcd + "experimental-memory-mlock: \"true\"\n", "5:7", "etcd does not start with experimental-memory-mlock from Talos 1.14 on: etcd 3.7 has no such flag; memory-mlock is for Talos 1.11 and newer", "memory-mlock"},
-		{"machine: {type: controlplane}\ncluster: {controlPlane: {endpoint: 'http://10.5.0.50:6443'}}\n", "2:36", "the endpoint begins with http://, but the kube-apiserver only accepts https://", "https://10.5.0.50:6443"},
-		{"machine: {type: controlplane}\ncluster: {controlPlane: {endpoint: '10.5.0.50:6443'}}\n", "2:36", "the endpoint is not a URL with https, a host and a port", "https://10.5.0.50:6443"},
-		{"machine: {type: controlplane}\ncluster: {controlPlane: {endpoint: 'https://fd00::50:6443'}}\n", "2:36", "the endpoint is not a URL with https, a host and a port", "https://[fd00::50]:6443"},
-		{nic + "        addresses: [fd00::2]\n        vip: {ip: fd00::50}\n", "5:21", "fd00::2 lacks the prefix length of its subnet: Talos treats it as a subnet of one address, without the VIP and the gateway", "fd00::2/64, or what the subnet has"},
-		{nic + "        addresses: [10.5.0.2/32]\n        vip: {ip: 10.5.0.50}\n", "5:21", "10.5.0.2/32 lacks the prefix length of its subnet: Talos treats it as a subnet of one address, without the VIP and the gateway", "10.5.0.2/24, or what the subnet has"},
-		{nic + "        dhcp: true\n        vip: {dhcp: true}\n", "6:14", "the VIP has no address", "ip: the address"},
-		{"apiVersion: v1alpha1\nkind: VLANConfig\nname: eth0.20\nvlanID: 20\nlink: eth0\n", "5:1", "unknown key link", "parent"},
-		{"cluster:\n  cni: {name: none}\n", "2:3", "unknown key cluster.cni", "cluster:\n  network:\n    cni:"},
-		{"cluster:\n  endpoint: https://10.5.0.50:6443\n", "2:3", "unknown key cluster.endpoint", "cluster:\n  controlPlane:\n    endpoint:"},
-		{"  machine:\n    type: worker\ncluster: {}\n", "3:1", "this does not belong to anything above it", ""},
-		{"- op: ad\n  path: /machine/type\n  value: worker\n", "1:7", "JSON patches have no op ad, only add, replace, remove, move, copy, test", "add"},
-		{"[\n  // the type\n  {\"op\": \"add\", \"path\": \"/machine/type\", \"value\": \"worker\"}\n]\n", "2:3", "a JavaScript comment, which neither JSON nor YAML allows", "#"},
-		{"machine:\n  type:\u00a0controlplane\n", "2:8", "a character that looks like a space but is not one", "a space"},
-		{nic + "        vip: {ip: 10.5.0.50}\n  hostname: cp\u00a0\n", "6:15", "a character that looks like a space but is not one", "a space"},
-		{etcd + "enable-v2: \"true\"\n", "5:7", "etcd does not start with enable-v2 from Talos 1.11 on: etcd 3.6 has no such flag", ""},
+	for _, tt := range []struct{ text, place, id, yaml string }{
+		{"machine:\n  type:worker\n  network:\n    hostname: x\n", "2:8", "syntax", ""},
+		{nic + "       dhcp: true\n", "5:8", "syntax", ""},
+		{nic + "        mtu: \"1500\n", "5:14", "syntax", ""},
+		{nic + "        mtu: \"1500\"\n", "5:14", "invalid", "1500"},
+		{nic + "        adresses: [10.5.0.2/24]\n", "5:9", "invalid", "addresses"},
+		{nic + "        gateway: 10.5.0.1\n", "5:9", "invalid", "machine:\n  network:\n    interfaces:\n      - routes:\n          - gateway:"},
+		{nic + "        vip: 10.5.0.50\n", "5:14", "invalid", "vip:\n  ip: 10.5.0.50"},
+		{"machine:\n  network:\n    interfaces: {interface: eth0}\n", "3:17", "invalid", ""},
+		{"machine:\ntype: worker\n", "2:1", "invalid", "machine:\n  type:"},
+		{"machine:\n  type: worker\n  hostname: x\n", "3:3", "invalid", "machine:\n  network:\n    hostname:"},
+		{"kind: LinkConfig\nname: eth0\n", "1:1", "invalid", "apiVersion: v1alpha1"},
+		{"apiVersion: v1alpha1\nkind: LinkConfig\nname: eth0\naddresses: [{address: 10.5.0.2}]\n", "4:23", "invalid", ""},
+		{"apiVersion: v1alpha1\nkind: Layer2VIPConfig\nlink: eth0\n", "1:1", "vip-address", ""},
+		{"machine:\n  kernel:\n    extraArgs: {x: y}\n", "3:5", "invalid", ""},
+		{"cluster:\n  extraArgs: {x: y}\n  etcd: {}\n", "2:3", "invalid", ""},
+		{"machine:\n  image: x\n  type: worker\n", "2:3", "invalid", ""},
+		{etcd + "experimental-initial-corrupt-check: \"true\"\n", "5:7", "etcd-flags", ""},
+		{etcd + "experimental-enable-lease-checkpoint: \"true\"\n", "5:7", "etcd-flags", ""},
+		{etcd + "experimental-memory-mlock: \"true\"\n", "5:7", "etcd-flags", "memory-mlock"},
+		{"machine: {type: controlplane}\ncluster: {controlPlane: {endpoint: 'http://10.5.0.50:6443'}}\n", "2:36", "endpoint-reached", "https://10.5.0.50:6443"},
+		{"machine: {type: controlplane}\ncluster: {controlPlane: {endpoint: '10.5.0.50:6443'}}\n", "2:36", "invalid", "https://10.5.0.50:6443"},
+		{"machine: {type: controlplane}\ncluster: {controlPlane: {endpoint: 'https://fd00::50:6443'}}\n", "2:36", "invalid", "https://[fd00::50]:6443"},
+		{nic + "        addresses: [fd00::2]\n        vip: {ip: fd00::50}\n", "5:21", "address-prefix", ""},
+		{nic + "        addresses: [10.5.0.2/32]\n        vip: {ip: 10.5.0.50}\n", "5:21", "address-prefix", ""},
+		{nic + "        dhcp: true\n        vip: {dhcp: true}\n", "6:14", "vip-address", ""},
+		{"apiVersion: v1alpha1\nkind: VLANConfig\nname: eth0.20\nvlanID: 20\nlink: eth0\n", "5:1", "invalid", "parent"},
+		{"cluster:\n  cni: {name: none}\n", "2:3", "invalid", "cluster:\n  network:\n    cni:"},
+		{"cluster:\n  endpoint: https://10.5.0.50:6443\n", "2:3", "invalid", "cluster:\n  controlPlane:\n    endpoint:"},
+		{"  machine:\n    type: worker\ncluster: {}\n", "3:1", "syntax", ""},
+		{"- op: ad\n  path: /machine/type\n  value: worker\n", "1:7", "invalid", "add"},
+		{"[\n  // the type\n  {\"op\": \"add\", \"path\": \"/machine/type\", \"value\": \"worker\"}\n]\n", "2:3", "syntax", ""},
+		{"machine:\n  type:\u00a0controlplane\n", "2:8", "syntax", ""},
+		{nic + "        vip: {ip: 10.5.0.50}\n  hostname: cp\u00a0\n", "6:15", "syntax", ""},
+		{etcd + "enable-v2: \"true\"\n", "5:7", "etcd-flags", ""},
 	} {
 		_, result := lines(t, files{"a.yaml": tt.text})
+		messages.add(result)
 		f := append(result.Findings, Finding{})[0]
-		if got := fmt.Sprintf("%d:%d", f.Line, f.Column); got != tt.place || f.What != tt.what || f.Instead != tt.instead {
-			t.Errorf("of %q lint says %s %q, instead %q; want %s %q, %q", tt.text, got, f.What, f.Instead, tt.place, tt.what, tt.instead)
+		if got := fmt.Sprintf("%d:%d", f.Line, f.Column); got != tt.place || f.ID != tt.id || literal(f) != tt.yaml {
+			t.Errorf("of %q lint says %s %q, instead %q; want %s %q, %q", tt.text, got, f.ID, f.Instead, tt.place, tt.id, tt.yaml)
 		}
 	}
 }
@@ -618,20 +630,26 @@ func TestOneMistake(t *testing.T) {
 
 // TestLeft has files that are skipped in a directory, with the reason. There is none for files of other programs.
 func TestLeft(t *testing.T) {
-	for text, why := range map[string]string{
-		"machine:\n  type: {{ .Role }}\n{{ if .VIP }}\n":                       "a template, which must be rendered first: gomplate -f cp.yaml | vipctl lint -",
-		"machine:\n  {{- include \"talos.config\" . }}\n":                      "a template, which must be rendered first: talm template -f NODE | vipctl lint -",
+	messages := newTranscript(t)
+	for text, command := range map[string]string{
+		"machine:\n  type: {{ .Role }}\n{{ if .VIP }}\n":                       "gomplate -f cp.yaml | vipctl lint -",
+		"machine:\n  {{- include \"talos.config\" . }}\n":                      "talm template -f NODE | vipctl lint -",
 		"apiVersion: v1\nkind: Service\nspec:\n  {{- toYaml .Values.x }}\n":    "",
-		"# talm: nodes=[\"10.5.0.2\"], templates=[\"x\"]\n":                    "only the addresses of a node; talm generates the rest: talm template -f cp.yaml | vipctl lint -",
+		"# talm: nodes=[\"10.5.0.2\"], templates=[\"x\"]\n":                    "talm template -f cp.yaml | vipctl lint -",
 		"apiVersion: v1\nkind: Service\n":                                      "",
-		"machine:\n  type: ENC[x]\nsops: {age: []}\n":                          "encrypted: sops --decrypt cp.yaml | vipctl lint -",
-		"\x00GITCRYPT\x00\x01\x02":                                             "encrypted by git-crypt: git-crypt unlock",
-		"$ANSIBLE_VAULT;1.1;AES256\n6162\n":                                    "encrypted by Ansible: ansible-vault view cp.yaml | vipctl lint -",
-		"machine:\n  type: {{ op://lab/cp/type }}\n  {{ op://lab/cp/more }}\n": "a template, which must be rendered first: op inject -i cp.yaml | vipctl lint -",
+		"machine:\n  type: ENC[x]\nsops: {age: []}\n":                          "sops --decrypt cp.yaml | vipctl lint -",
+		"\x00GITCRYPT\x00\x01\x02":                                             "git-crypt unlock",
+		"$ANSIBLE_VAULT;1.1;AES256\n6162\n":                                    "ansible-vault view cp.yaml | vipctl lint -",
+		"machine:\n  type: {{ op://lab/cp/type }}\n  {{ op://lab/cp/more }}\n": "op inject -i cp.yaml | vipctl lint -",
 	} {
 		result := Lint([]File{{Name: "cp.yaml", Data: []byte(text), Found: true}}, nil, nil)
-		if want := []Left{{"cp.yaml", why, true}}; !slices.Equal(result.Left, want) {
-			t.Errorf("of %q lint leaves %+v; want %+v", text, result.Left, want)
+		messages.add(result)
+		if len(result.Left) != 1 {
+			t.Fatalf("for %q, skipped files = %+v; want one", text, result.Left)
+		}
+		left := result.Left[0]
+		if _, got, _ := strings.Cut(left.Why, ": "); left.Name != "cp.yaml" || !left.Found || got != command {
+			t.Errorf("for %q, skipped file = %+v; want the command %q", text, left, command)
 		}
 	}
 }
@@ -648,7 +666,7 @@ func TestTemplates(t *testing.T) {
 	} {
 		text := "machine:\n  type: controlplane\n  network: {hostname: " + tt.variable + "}\n"
 		result := Lint([]File{{Name: tt.name, Data: []byte(text), Found: true}}, nil, nil)
-		if why := append(result.Left, Left{})[0].Why; !strings.HasPrefix(why, "a template, which must be rendered first: "+tt.tool) {
+		if why := append(result.Left, Left{})[0].Why; !strings.Contains(why, ": "+tt.tool) {
 			t.Errorf("of %s with %s lint says %q; want %s", tt.name, tt.variable, why, tt.tool)
 		}
 	}
@@ -687,29 +705,31 @@ func TestTalhelperKeys(t *testing.T) {
 
 // TestRelease has documents that are too new for a release of Talos, and keys that are too old.
 func TestRelease(t *testing.T) {
+	messages := newTranscript(t)
 	const nics = "[{interface: eth0, dhcp: true, vip: {ip: 10.5.0.50}}]"
 	document := func(kind string) string {
 		return "patches:\n  - |-\n    apiVersion: v1alpha1\n    kind: " + kind + "\n    name: x\n"
 	}
 	for _, tt := range []struct{ version, patch, want string }{
-		{"v1.11.3", document("DHCPv4Config"), "error: Talos 1.11 has no DHCPv4Config, which is new in 1.12"},
+		{"v1.11.3", document("DHCPv4Config"), "error: release"},
 		{"v1.12.1", document("DHCPv4Config"), ""},
-		{"v1.10.0", document("SwapVolumeConfig"), "error: Talos 1.10 has no SwapVolumeConfig, which is new in 1.11"},
-		{"v1.13.1", document("SysctlConfig"), "error: Talos 1.13 has no SysctlConfig, which is new in 1.14"},
+		{"v1.10.0", document("SwapVolumeConfig"), "error: release"},
+		{"v1.13.1", document("SysctlConfig"), "error: release"},
 		{"${VERSION}", document("SysctlConfig"), ""},
-		{"v1.14.0", "patches: ['{cluster: {network: {podSubnets: [10.42.0.0/16]}}}']\n", "error: Talos rejects cluster.network next to KubeFlannelCNIConfig and KubeNetworkConfig, which replace it"},
+		{"v1.14.0", "patches: ['{cluster: {network: {podSubnets: [10.42.0.0/16]}}}']\n", "error: release"},
 		{"v1.13.0", "patches: ['{cluster: {network: {podSubnets: [10.42.0.0/16]}}}']\n", ""},
-		{"v1.14.0", "patches: ['{machine: {features: {hostDNS: {enabled: true}}}}']\n", "error: Talos rejects machine.features.hostDNS next to ResolverConfig.hostDNS, which replaces it"},
+		{"v1.14.0", "patches: ['{machine: {features: {hostDNS: {enabled: true}}}}']\n", "error: release"},
 		{"v1.13.0", "patches: ['{machine: {features: {hostDNS: {enabled: true}}}}', '{apiVersion: v1alpha1, kind: ResolverConfig}']\n", ""},
-		{"v1.14.0", "patches: ['{machine: {network: {disableSearchDomain: true}}}']\n", "error: Talos rejects machine.network.disableSearchDomain next to ResolverConfig, which replaces it"},
+		{"v1.14.0", "patches: ['{machine: {network: {disableSearchDomain: true}}}']\n", "error: release"},
 		{"v1.14.0", "patches: ['{machine: {network: {disableSearchDomain: false}}}']\n", ""},
-		{"v1.14.0", "patches: ['{cluster: {allowSchedulingOnControlPlanes: false}}']\n", "error: Talos rejects cluster.allowSchedulingOnControlPlanes next to KubeNodeConfig, which replaces it"},
+		{"v1.14.0", "patches: ['{cluster: {allowSchedulingOnControlPlanes: false}}']\n", "error: release"},
 	} {
 		_, result := lines(t, files{"talconfig.yaml": talhelperWith(tt.version, nics, tt.patch)})
+		messages.add(result)
 		got := ""
 		for _, f := range result.Findings {
 			if f.Severity != Note {
-				got += string(f.Severity) + ": " + f.What
+				got += string(f.Severity) + ": " + f.ID
 			}
 		}
 		if got != tt.want {
@@ -725,7 +745,7 @@ func TestManyMistakes(t *testing.T) {
 		text += fmt.Sprintf("  key%d: x\n", i)
 	}
 	_, result := lines(t, files{"a.yaml": text})
-	if n := len(result.Findings); n < 100 || n > 1000 || result.Findings[0].What != "Talos rejects more of this than is listed here" {
+	if n := len(result.Findings); n < 100 || n > 1000 || !strings.Contains(result.Findings[0].What, fmt.Sprint(mostRefused-1)) {
 		t.Errorf("lint has %d findings, the first %+v; want some hundred, and that there are more", n, result.Findings[0])
 	}
 }

@@ -39,9 +39,9 @@ func judgeServices(g *group, found found) {
 				switch {
 				case !a.Contain(vip) || slices.ContainsFunc(g.clusters, maybeTheirs):
 				case a.Pool == "":
-					found(a.At, Warning, "", "%s is the VIP, but here a Service has it: one address cannot be both", vip)
+					found(a.At, Warning, "", "VIP %s is also assigned to a Kubernetes Service", vip)
 				case !hasNearerPool(a):
-					found(a.At, Warning, "addresses without "+vip.String(), "%s contains the VIP %s: a Service without an address of its own can get it", a.Pool, vip)
+					found(a.At, Warning, "Exclude "+vip.String()+" from the pool.", "%s contains VIP %s, so the VIP could be assigned to a Service", a.Pool, vip)
 				}
 			}
 		}

@@ -286,11 +286,14 @@ func (m *machine) reach(at *tree.Node) {
 	}
 }
 
+// unlessSetElsewhere qualifies a finding about a setting that is missing from a partial configuration.
+const unlessSetElsewhere = " (ignore this if another file or patch adds the setting)"
+
 // misses records what a machine lacks. That is an error only if nothing else can supply it.
 func (m *machine) misses(found found, at *tree.Node, instead, what string) {
 	severity := Error
 	if !m.complete {
-		severity, what = Warning, what+"; fine if another part of the configuration adds it"
+		severity, what = Warning, what+unlessSetElsewhere
 	}
 	found(at, severity, instead, "%s", what)
 }

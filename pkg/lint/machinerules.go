@@ -27,7 +27,7 @@ func judgeKubePrism(c *cluster, m *machine, found found) {
 	if m.release >= withKubeDocuments {
 		instead = "apiVersion: v1alpha1\nkind: KubePrismConfig\nport: 7445"
 	}
-	found(m.kubePrism, Warning, instead, "KubePrism is off: workers without it lose the Kubernetes API whenever the VIP is gone")
+	found(m.kubePrism, Warning, instead, "KubePrism is disabled, so workers cannot reach the Kubernetes API while the VIP is down")
 }
 
 // judgeEtcd finds a configuration without Kubernetes, as talosctl gen config --skip-k8s-etcd writes it.
@@ -38,7 +38,7 @@ func judgeEtcd(c *cluster, m *machine, found found) {
 	}
 	for _, v := range m.vips {
 		if !v.cloud {
-			m.misses(found, v.at, "", m.name+" does not run etcd, in which the machines elect the owner of the VIP: the VIP never comes up")
+			m.misses(found, v.at, "", m.name+" does not run etcd, which is required to elect the VIP owner, so the VIP will never come up")
 		}
 	}
 }
@@ -77,19 +77,19 @@ func judgeSubnets(c *cluster, m *machine, found found) {
 			subnets, hasOther = subnets+1, hasOther || !c.hasVIP(strings.TrimSuffix(strings.TrimSuffix(at.Text(), "/32"), "/128"))
 			hasOwn = hasOwn || err != nil || slices.ContainsFunc(own, func(a address) bool { return subnet.Contains(a.Addr()) })
 		}
-		instead := "the subnet of the machines"
+		instead := "List the subnet of the nodes."
 		if len(own) > 0 {
 			instead = "- " + own[0].Masked().String()
 		}
 		switch {
 		case subnets > 0 && !hasOther:
-			found(list.at, Error, instead, "%s can only use the VIP here, which is not always on this machine: it gets no address", list.who)
+			found(list.at, Error, instead, "these subnets match only the VIP, which Talos does not allow %s to use as its address", list.who)
 		case subnets > 0 && !hasOwn && len(own) > 0:
 			severity := Error
 			if m.hasUnread {
 				severity = Warning
 			}
-			found(list.at, severity, instead, "%s has no address in these subnets: %s does not start", m.name, list.who)
+			found(list.at, severity, instead, "%s has no address in these subnets, so %s will not start", m.name, list.who)
 		}
 	}
 }
@@ -109,13 +109,13 @@ func judgeTimeouts(_ *cluster, m *machine, found found) {
 		return
 	}
 	if election < heartbeatsPerElection*heartbeat || election > longestElection {
-		found(at, Error, "", "etcd does not start with an election-timeout of %s and a heartbeat-interval of %s: the timeout must be at least five heartbeats and at most 50s",
-			text.Seconds(election), text.Seconds(heartbeat))
+		found(at, Error, "", "etcd will not start, because election-timeout (%s) must be at least five times heartbeat-interval (%s) and at most 50s",
+			text.Setting(election), text.Setting(heartbeat))
 		return
 	}
 	now, usual := crash(election, heartbeat), crash(vip.ElectionTimeout, vip.Heartbeat)
 	if now != usual {
-		found(at, Note, "", "if the owner of the VIP leads etcd and crashes, the VIP is gone for %s with these timeouts, instead of %s", now, usual)
+		found(at, Note, "", "with these etcd timeouts, failover takes %s instead of %s if the VIP owner crashes while it is the etcd leader", now, usual)
 	}
 }
 
@@ -150,7 +150,7 @@ func judgeFlags(_ *cluster, m *machine, found found) {
 	for key, value := range m.etcdArgs.Pairs() {
 		for _, at := range value.All() {
 			if !at.Unknown() && !etcdflags.Accepts(key.Value, at.RawText()) {
-				found(at, Error, "", "etcd does not start with this %s: %s", key.Value, etcdflags.NeedsNumber)
+				found(at, Error, "", "etcd will not start with this value of %s: %s", key.Value, etcdflags.NeedsNumber)
 			}
 		}
 		gone, ok := etcdflags.Find(strings.TrimLeft(key.Value, "-"))
@@ -161,12 +161,12 @@ func judgeFlags(_ *cluster, m *machine, found found) {
 		if m.release >= gone.Talos {
 			severity = Error
 		}
-		what := fmt.Sprintf("etcd does not start with %s from Talos 1.%d on: %s", key.Value, gone.Talos, gone.Why)
+		what := fmt.Sprintf("etcd will not start with %s on Talos 1.%d or later, because %s", key.Value, gone.Talos, gone.Why)
 		if gone.Talos == 0 {
-			what = fmt.Sprintf("etcd does not start with %s: %s", key.Value, gone.Why)
+			what = fmt.Sprintf("etcd will not start with %s, because %s", key.Value, gone.Why)
 		}
 		if instead != "" && m.release < etcdflags.NewNames {
-			what += fmt.Sprintf("; %s is for Talos 1.%d and newer", instead, etcdflags.NewNames)
+			what += fmt.Sprintf(" (its replacement, %s, requires Talos 1.%d or later)", instead, etcdflags.NewNames)
 			if m.release > 0 {
 				instead = ""
 			}
@@ -191,7 +191,7 @@ func judgeNotice(m *machine, v *virtualIP, found found) {
 	if m.release >= withKubeDocuments {
 		instead = "apiVersion: v1alpha1\nkind: SysctlConfig\nparams:\n  " + notice + ": \"1\""
 	}
-	found(v.at, Note, instead, "%s moves without an announcement: other machines can keep asking its last owner for up to 50s", v.addr)
+	found(v.at, Note, instead, "IPv6 VIP %s is not announced after a failover, so neighbors may send traffic to the previous owner for up to 50s", v.addr)
 }
 
 // isType reports whether Talos accepts this as the type of a machine.
@@ -202,14 +202,14 @@ func isType(text string) bool {
 func judgeType(_ *cluster, m *machine, found found) {
 	text, file := m.typeAt.KnownText(), nameOf(m.at.File)
 	if m.kind == controlplane && m.commonFile == "" && strings.HasPrefix(strings.ToLower(file), worker) {
-		found(m.typeAt, Warning, "type: worker", "%s is named like a worker, but has the type of a control-plane node", path.Base(m.at.File))
+		found(m.typeAt, Warning, "type: worker", "the file name %s suggests a worker, but the machine type is controlplane", path.Base(m.at.File))
 	}
 	if text == "" || isType(text) {
 		return
 	}
-	what, instead := "Talos has no machine type "+text, "type: "+m.kind
+	what, instead := "unknown machine type "+text, "type: "+m.kind
 	if m.kind == "" {
-		what, instead = what+", only controlplane and worker", ""
+		what, instead = what+" (must be controlplane or worker)", ""
 	}
 	found(m.typeAt, Error, instead, "%s", what)
 }

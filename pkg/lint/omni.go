@@ -30,7 +30,7 @@ func (g *group) readOmni(s *source) {
 	for _, d := range s.documents {
 		if kind := d.Get("kind"); kind.Exists() && !slices.Contains(omniKinds, kind.Text()) {
 			right := typo.Meant(kind.Text(), omniKinds)
-			g.refuse(kind, right, "Omni has no document of the kind %s", kind.Text())
+			g.refuse(kind, right, "unknown Omni document kind %s", kind.Text())
 			kind.Value = cmp.Or(right, kind.Value)
 		}
 		switch d.Get("kind").Text() {
@@ -75,16 +75,16 @@ func (g *group) judgeSets(documents []*tree.Node) {
 		}
 		for _, key := range d.Keys {
 			if right := typo.Meant(key.Value, keysOfSet); right != "" && !slices.Contains(keysOfSet, key.Value) {
-				g.refuse(key, right, "Omni does not know the key %s here", key.Value)
+				g.refuse(key, right, "unknown key %s in an Omni machine set", key.Value)
 			}
 		}
 		if kind == "Workers" && names[name] {
-			g.refuse(d, "", "there are two sets of workers with this name: Omni accepts only one")
+			g.refuse(d, "", "another Workers document has the same name, but Omni requires unique names")
 		}
 		names[name] = kind == "Workers"
 		for _, at := range d.Get("machines").Items() {
 			if first := sets[at.KnownText()]; first != nil && at.KnownText() != "" {
-				g.refuse(at, "", "the machine is in two sets, first in line %d: Omni accepts only one", first.Line)
+				g.refuse(at, "", "the machine is already listed on line %d, but Omni allows a machine in only one machine set", first.Line)
 			}
 			sets[at.Text()] = at
 		}

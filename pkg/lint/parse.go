@@ -44,12 +44,12 @@ func parse(name string, data []byte) (documents []*tree.Node, err *syntaxError) 
 		if p := recover(); p != nil {
 			var known bool
 			if err, known = p.(*syntaxError); !known { // the library is a release candidate
-				err = problem(1, 1, "", "cannot be read as YAML")
+				err = problem(1, 1, "", "the file is not valid YAML")
 			}
 		}
 	}()
 	if len(data) > MaxSize {
-		return nil, problem(1, 1, "", "the file has more than %d MB", MaxSize>>20)
+		return nil, problem(1, 1, "", "the file is larger than %d MiB", MaxSize>>20)
 	}
 	decoder, lines := yaml.NewDecoder(bytes.NewReader(data)), bytes.Split(data, []byte("\n"))
 	for {
@@ -98,18 +98,18 @@ func (p *parser) misread(at *yaml.Node, symptom string) {
 func (p *parser) read(y *yaml.Node, depth int) *tree.Node {
 	if y.Kind == yaml.AliasNode {
 		if p.anchors[y.Alias] == nil {
-			p.fail(y, "an anchor contains itself")
+			p.fail(y, "a YAML anchor refers to itself")
 		}
 		alias := *p.anchors[y.Alias]
 		alias.Anchored = false
 		return &alias
 	}
 	if depth > maxDepth {
-		p.fail(y, "more than %d nested levels", maxDepth)
+		p.fail(y, "the document is nested more than %d levels deep", maxDepth)
 	}
 	isPlain := y.Kind == yaml.ScalarNode && y.Style == 0
 	if isPlain && strings.ContainsFunc(y.Value, func(r rune) bool { return r > unicode.MaxASCII }) && oddSpaces().MatchString(y.Value) {
-		p.misread(y, "a character that looks like a space but is not one")
+		p.misread(y, notyaml.UnicodeSpace)
 	}
 	place := tree.Place{File: p.file, Line: max(y.Line, 1), Column: max(y.Column, 1)}
 	if y.Style&(yaml.LiteralStyle|yaml.FoldedStyle) != 0 { // the text begins on the next line
@@ -133,7 +133,7 @@ func (p *parser) read(y *yaml.Node, depth int) *tree.Node {
 		n.Anchored = n.Anchored || b.Anchored
 	}
 	if n.Size > maxNodes {
-		p.fail(y, "more than %d values", maxNodes)
+		p.fail(y, "the document has more than %d values", maxNodes)
 	}
 	if y.Anchor != "" {
 		n.Anchored = true
@@ -144,7 +144,7 @@ func (p *parser) read(y *yaml.Node, depth int) *tree.Node {
 
 func (p *parser) readMapping(n *tree.Node, y *yaml.Node, depth int) {
 	if len(y.Content) > 2*maxKeys {
-		p.fail(y, "more than %d keys in one mapping", maxKeys)
+		p.fail(y, "the mapping has more than %d keys", maxKeys)
 	}
 	seen := make(map[string]*tree.Node)
 	var merged []*tree.Node
@@ -152,14 +152,14 @@ func (p *parser) readMapping(n *tree.Node, y *yaml.Node, depth int) {
 		key, value := p.read(y.Content[i], depth+1), p.read(y.Content[i+1], depth+1)
 		switch {
 		case key.Kind != yaml.ScalarNode: // such as {{ vip }}
-			p.misread(y.Content[i], "a key is a mapping")
+			p.misread(y.Content[i], "a key must be a string, not a mapping or list")
 		case key.Tag == "!!merge":
 			merged = append(merged, value.All()...)
 			continue
 		case depth == 0 && key.Value == "apiVersion" && value.Value == "v1alpha1" && (seen["apiVersion"] != nil || seen["machine"] != nil || seen["cluster"] != nil):
-			panic(problem(key.Line, key.Column, "---\napiVersion: v1alpha1", "another document begins here, without a line --- above it"))
+			panic(problem(key.Line, key.Column, "---\napiVersion: v1alpha1", "missing --- separator before this document"))
 		case seen[key.Value] != nil:
-			p.fail(y.Content[i], "duplicate key %s, first in line %d", key.Value, seen[key.Value].Line)
+			p.fail(y.Content[i], "duplicate key %s (first defined on line %d)", key.Value, seen[key.Value].Line)
 		}
 		seen[key.Value] = key
 		n.Put(key, value)

@@ -72,7 +72,7 @@ func (g *group) filePatch(at *tree.Node, name string) *patch {
 	for rest := name; err != nil && path.IsAbs(name) && strings.Contains(rest, "/"); {
 		_, rest, _ = strings.Cut(rest, "/")
 		if other, otherErr := g.openNamed(path.Join(dir, rest)); otherErr == nil {
-			g.found(Invalid, at, Note, rest, "the path of the patch is from another machine; lint reads the file of that name next to this one")
+			g.found(Invalid, at, Note, rest, "the absolute patch path cannot be read on this machine, so %s was checked instead", other.Name)
 			return g.patchIn(other, at)
 		}
 	}
@@ -80,11 +80,11 @@ func (g *group) filePatch(at *tree.Node, name string) *patch {
 	case err == nil:
 		return g.patchIn(source, at)
 	case g.readFile != nil && gitignore.Ignored(beside, g.readFile):
-		g.found(Invalid, at, Note, "", "the patch %s is missing, so it was not checked: a .gitignore lists it", name)
+		g.found(Invalid, at, Note, "", "patch %s was not checked, because it is listed in .gitignore and is missing", name)
 	default:
 		text := err.Error()
 		reason := strings.TrimSpace(text[strings.LastIndex(text, ": ")+1:]) // without the path
-		g.refuse(at, "", "the patch %s cannot be read: %s", name, reason)
+		g.refuse(at, "", "cannot read patch %s: %s", name, reason)
 	}
 	return &patch{at: at, missing: true}
 }
@@ -124,7 +124,7 @@ func (g *group) overlay(t tool, documents []*tree.Node, change *tree.Node) []*tr
 	deleted := change.Deletes()
 	missing := func(at *tree.Node) {
 		if !t.upgrades { // else the first release can have generated it
-			g.refuse(at, "", "the patch cannot be applied: the configuration does not have what this deletes")
+			g.refuse(at, "", "the patch deletes an entry that does not exist in the configuration")
 		}
 	}
 	switch {
@@ -150,7 +150,8 @@ var operationNames = []string{"add", "replace", "remove", "move", "copy", "test"
 // adds what is missing on the way to a value.
 func (g *group) applyJSON(documents []*tree.Node, p *patch, isComplete bool) (_ []*tree.Node, lost bool) {
 	if isComplete && len(documents) > 1 {
-		g.refuse(p.at, "a strategic merge patch: the keys themselves, without op and path", "Talos only applies a JSON patch to a configuration with a single document, but from Talos 1.12 on there are several")
+		g.refuse(p.at, "Rewrite the patch as a strategic merge patch, without op and path.",
+			"JSON patches cannot be applied to multi-document configurations, which are the default since Talos 1.12")
 		isComplete = false
 	}
 	root, others := tree.Mapping(p.at), []*tree.Node(nil)
@@ -186,7 +187,7 @@ func (g *group) applyOperation(root, op *tree.Node, isComplete bool) *tree.Node 
 	}
 	switch {
 	case !isPointer || isComplete && !isAllowed:
-		g.refuse(op, "", "this cannot be applied: the configuration has no %s", path.Text())
+		g.refuse(op, "", "cannot apply the JSON patch, because path %s does not exist", path.Text())
 		return root
 	case name == "remove":
 		return root.With(keys, path, nil, true)
@@ -206,6 +207,6 @@ func (g *group) operationName(op *tree.Node) string {
 		return name
 	}
 	right := typo.Meant(name, operationNames)
-	g.refuse(at, right, "JSON patches have no op %s, only %s", name, strings.Join(operationNames, ", "))
+	g.refuse(at, right, "unknown JSON patch operation %s (must be one of %s)", name, strings.Join(operationNames, ", "))
 	return cmp.Or(right, name)
 }

@@ -25,8 +25,8 @@ func folder(all files) (list []string, result *Result) {
 		return nil, fs.ErrNotExist
 	})
 	for _, f := range result.Findings {
-		if f.Severity != Note || f.ID != "control-planes" && f.ID != "release" || strings.HasPrefix(f.What, "Talos rejects") {
-			list = append(list, fmt.Sprintf("%s:%d: %s: %s", f.File, f.Line, f.Severity, f.What))
+		if f.Severity != Note || f.ID != "control-planes" && f.ID != "release" || f.ID == "release" && !strings.Contains(f.What, "--talos") {
+			list = append(list, fmt.Sprintf("%s:%d: %s: %s", f.File, f.Line, f.Severity, f.ID))
 		}
 	}
 	return list, result
@@ -44,6 +44,7 @@ func talhelperFile(version, interfaces string, more ...string) string {
 // TestRepositories has what else is in a repository, such as old states and examples, and what the tools accept. None
 // of it is a mistake.
 func TestRepositories(t *testing.T) {
+	messages := newTranscript(t)
 	const nic = "{interface: eth0, dhcp: true, vip: {ip: 10.5.0.50}}"
 	good := talhelperFile("v1.11.3", nic)
 	replace := func(path, value string) string {
@@ -87,24 +88,24 @@ func TestRepositories(t *testing.T) {
 	}{
 		{"a JSON patch replaces a key that is not there", files{"talconfig.yaml": good + replace("/machine/time", "{servers: [10.5.0.1]}")}, nil},
 		{"a JSON patch replaces a key of nothing", files{"talconfig.yaml": good + replace("/machine/time/servers", "[10.5.0.1]")},
-			[]string{"talconfig.yaml:10: error: this cannot be applied: the configuration has no /machine/time/servers"}},
+			[]string{"talconfig.yaml:10: error: invalid"}},
 		{"a JSON patch replaces an item that is not there", files{"talconfig.yaml": good + replace("/machine/network/interfaces/3", "{}")},
-			[]string{"talconfig.yaml:10: error: this cannot be applied: the configuration has no /machine/network/interfaces/3"}},
+			[]string{"talconfig.yaml:10: error: invalid"}},
 
 		{"Omni keeps what the first release of the cluster generated", files{"cluster.yaml": "kind: Cluster\nname: home\ntalos: {version: v1.14.1}\npatches:\n" +
 			"  - inline: {cluster: {apiServer: {admissionControl: [{name: PodSecurity, $patch: delete}]}}}\n---\nkind: ControlPlane\nmachines: [m-1, m-2, m-3]\n---\nkind: Workers\n"},
-			[]string{"cluster.yaml:5: note: Talos rejects cluster.apiServer next to KubeAPIServerConfig, which replaces it, unless the cluster was created with an older release"}},
+			[]string{"cluster.yaml:5: note: release"}},
 		{"cloud-init gives the address", files{"talconfig.yaml": strings.ReplaceAll(talhelperFile("v1.11.3", "{interface: eth0, vip: {ip: 10.5.0.50}}"), "installDisk:", "machineSpec: {mode: nocloud}, installDisk:")}, nil},
 		{"the installer is for another platform", files{"cp.yaml": strings.Replace(controlPlane("cp-1", 2), "  network:\n", "  install: {image: factory.talos.dev/nocloud-installer/0a1b:v1.11.1}\n  network:\n", 1)}, nil},
 		{"the installer is for bare metal", files{"cp.yaml": strings.NewReplacer("cluster:\n", "  ca: {crt: '', key: ''}\n  features: {kubePrism: {enabled: true}}\ncluster:\n", "  network:\n", "  install: {image: factory.talos.dev/metal-installer/0a1b:v1.11.1}\n  network:\n", "addresses: [10.5.0.2/24]", "mtu: 1500").Replace(controlPlane("cp-1", 2))},
-			[]string{"cp.yaml:7: error: eth0 has a VIP but neither an IPv4 address nor DHCP: naming an interface turns off its default DHCP"}},
+			[]string{"cp.yaml:7: error: vip-link-unaddressed"}},
 
 		{"topf names the platform", files{"topf.yaml": fmt.Sprintf(topf, "nocloud"), "all/vip.yaml": vip}, nil},
 		{"topf names bare metal", files{"topf.yaml": fmt.Sprintf(topf, "metal"), "all/vip.yaml": vip},
-			[]string{"all/vip.yaml:1: error: eth0 has a VIP but neither an IPv4 address nor DHCP: naming an interface turns off its default DHCP"}},
+			[]string{"all/vip.yaml:1: error: vip-link-unaddressed"}},
 		{"the infrastructure of Cluster API gives the address", files{"cluster.yaml": fmt.Sprintf(capi, "ProxmoxMachineTemplate")}, nil},
 		{"Sidero Metal gives no address", files{"cluster.yaml": fmt.Sprintf(capi, "MetalMachineTemplate")},
-			[]string{"cluster.yaml:7: error: eth0 has a VIP but neither an IPv4 address nor DHCP: naming an interface turns off its default DHCP"}},
+			[]string{"cluster.yaml:7: error: vip-link-unaddressed"}},
 		{"the talconfig.yaml of a patch is a template", files{"talos/talconfig.yaml.j2": "nodes: #{ nodes }#\n", "talos/patches/a.yaml": "cluster: {apiServer: {admissionControl: {$$patch: delete}}}\n"}, nil},
 		{"the tool that reads a patch is unknown", files{"talos/patches/a.yaml": "cluster: {apiServer: {admissionControl: {$$patch: delete}}}\n"}, nil},
 
@@ -112,11 +113,11 @@ func TestRepositories(t *testing.T) {
 		{"secrets are null", files{"cp.yaml": fmt.Sprintf(whole, "~", "v1.13.2", "kubePrism: {enabled: true, port: 7445}")}, nil},
 		{"Talos 1.4 has no KubePrism", files{"cp.yaml": fmt.Sprintf(whole, `""`, "v1.4.8", "rbac: true")}, nil},
 		{"Talos 1.5 has KubePrism", files{"cp.yaml": fmt.Sprintf(whole, `""`, "v1.5.0", "rbac: true")},
-			[]string{"cp.yaml:6: warning: KubePrism is off: workers without it lose the Kubernetes API whenever the VIP is gone"}},
+			[]string{"cp.yaml:6: warning: kubeprism-off"}},
 		{"a file has the variables", files{"talos/talconfig.yaml": talhelperFile("${RELEASE}", "{interface: eth0, dhcp: true, vip: {ip: \"${VIP}\"}}"), "talos/talenv.yaml": "RELEASE: v1.11.3\nVIP: 10.5.0.12\n"},
 			[]string{
-				"talos/talconfig.yaml:3: warning: the endpoint 10.5.0.50 is neither the VIP 10.5.0.12 nor a known machine: this is only right if a load balancer has it",
-				"talos/talconfig.yaml:6: error: 10.5.0.12 is the VIP, but here cp-2 always has it as its own address",
+				"talos/talconfig.yaml:3: warning: endpoint-reached",
+				"talos/talconfig.yaml:6: error: vip-taken",
 			}},
 
 		{"an old state beside the present one", both(cluster("", same), cluster("old", otherVIP)), nil},
@@ -124,42 +125,42 @@ func TestRepositories(t *testing.T) {
 		{"two sites with the same addresses", both(cluster("home", same), cluster("work", func(text string) string { return strings.ReplaceAll(text, "hostname: cp-", "hostname: work-") })), nil},
 		{"a folder for each release", both(cluster("v1.10", same), cluster("v1.11", otherVIP)), nil},
 		{"a folder for each machine", files{"1/cp-1.yaml": controlPlane("cp-1", 2), "2/cp-2.yaml": controlPlane("cp-2", 3), "3/cp-3.yaml": strings.Replace(controlPlane("cp-3", 4), "        vip: {ip: 10.5.0.50}\n", "", 1)},
-			[]string{"3/cp-3.yaml:6: error: cp-3 does not have the VIP 10.5.0.50, but cp-1 and cp-2 do: it never takes it over; the VIP is the endpoint of the cluster"}},
+			[]string{"3/cp-3.yaml:6: error: vip-alike"}},
 		{"the state before the VIP beside each file", both(cluster("", same), files{"cp-1-install.yaml": strings.Replace(controlPlane("cp-1", 2, "  id: bGFi\n"), "        vip: {ip: 10.5.0.50}\n", "", 1)}), nil},
 		{"two layouts of a repository", files{"talos/talconfig.yaml": good + "  - {hostname: w-1, ipAddress: 10.5.0.21, installDisk: /dev/sda}\n", "bootstrap/talconfig.yaml": good + "  - {hostname: w01, ipAddress: 10.5.0.21, installDisk: /dev/sda}\n"}, nil},
 		{"a base for all machines", files{"talconfig.yaml": good, "machineconfig.yaml": "machine: {type: controlplane, network: {interfaces: [{interface: bond0, dhcp: true}]}}\ncluster: {controlPlane: {endpoint: \"https://10.5.0.50:6443\"}}\n"}, nil},
 
 		{"a .gitignore names the patch", files{"lab/talos/talconfig.yaml": good + "patches: ['@./patches/all.yaml']\n", "lab/.gitignore": "*.log\nall.yaml\n"},
-			[]string{"lab/talos/talconfig.yaml:8: note: the patch ./patches/all.yaml is missing, so it was not checked: a .gitignore lists it"}},
+			[]string{"lab/talos/talconfig.yaml:8: note: invalid"}},
 		{"a .gitignore names another patch", files{"lab/talos/talconfig.yaml": good + "patches: ['@./patches/all.yaml']\n", "lab/.gitignore": "/all.yaml\npatches/*\n!patches/all.yaml\n"},
-			[]string{"lab/talos/talconfig.yaml:8: error: the patch ./patches/all.yaml cannot be read: file does not exist"}},
+			[]string{"lab/talos/talconfig.yaml:8: error: invalid"}},
 		{"a patch has the path of its author", files{"omni/cluster.yaml": fmt.Sprintf(omni, "ControlPlane", "/home/op/omni/patches/vip.yaml"), "omni/patches/vip.yaml": "machine: {network: {interfaces: [" + off + "]}}\n"}, []string{
-			"omni/patches/vip.yaml:1: error: m-1, m-2 and m-3 have the address 10.5.0.2, which only one machine can have",
-			"omni/patches/vip.yaml:1: error: 10.6.0.50 is not in a subnet of its link (10.5.0.0/24)",
-			"omni/cluster.yaml:7: note: the path of the patch is from another machine; lint reads the file of that name next to this one",
+			"omni/patches/vip.yaml:1: error: machines-apart",
+			"omni/patches/vip.yaml:1: error: vip-subnet",
+			"omni/cluster.yaml:7: note: invalid",
 		}},
 		{"only the talosconfig names the machine", both(dhcp, files{"talosconfig": "contexts: {lab: {endpoints: [10.5.0.11, 10.5.0.12]}}\n"}), []string{
-			"1.yaml:10: note: the endpoint of the cluster is 10.5.0.11 alone, not the VIP: its clients fail with that machine",
-			"2.yaml:10: note: the endpoint of the cluster is 10.5.0.11 alone, not the VIP: its clients fail with that machine",
-			"3.yaml:10: note: the endpoint of the cluster is 10.5.0.11 alone, not the VIP: its clients fail with that machine",
+			"1.yaml:10: note: endpoint-one-machine",
+			"2.yaml:10: note: endpoint-one-machine",
+			"3.yaml:10: note: endpoint-one-machine",
 		}},
 
-		{"a misspelt key in a patch", files{"vip.yaml": "machine:\n  network: {interfaces: [" + nic + "]}\n  sysclts: {a: b}\n"}, []string{"vip.yaml:3: error: unknown key machine.sysclts"}},
+		{"a misspelt key in a patch", files{"vip.yaml": "machine:\n  network: {interfaces: [" + nic + "]}\n  sysclts: {a: b}\n"}, []string{"vip.yaml:3: error: invalid"}},
 		{"a misspelt kind in an Omni template", files{"cluster.yaml": fmt.Sprintf(omni, "Controlplane", "vip.yaml"), "vip.yaml": "machine: {network: {interfaces: [" + nic + "]}}\n"},
-			[]string{"cluster.yaml:5: error: Omni has no document of the kind Controlplane"}},
+			[]string{"cluster.yaml:5: error: invalid"}},
 		{"no etcd", files{"cp.yaml": "machine: {type: controlplane, token: ''}\ncluster: {discovery: {enabled: false}}\n---\napiVersion: v1alpha1\nkind: Layer2VIPConfig\nname: 10.5.0.50\nlink: eth0\n"},
-			[]string{"cp.yaml:6: warning: cp does not run etcd, in which the machines elect the owner of the VIP: the VIP never comes up; fine if another part of the configuration adds it"}},
+			[]string{"cp.yaml:6: warning: etcd-missing"}},
 		{"a template for envsubst", files{"vip.yaml.tpl": "machine: {type: controlplane, network: {hostname: \"${HOST}\", interfaces: [" + off + "]}}\n"},
-			[]string{"vip.yaml.tpl:1: error: 10.6.0.50 is not in a subnet of its link (10.5.0.0/24)"}},
+			[]string{"vip.yaml.tpl:1: error: vip-subnet"}},
 		{"encrypted files of others", files{"apps/secret.yaml": "password: ENC[x]\nsops: {age: []}\n", "ansible/all.yaml": "$ANSIBLE_VAULT;1.1;AES256\n6162\n", "talconfig.yaml": good}, nil},
 		{"a key that talhelper drops", files{"talconfig.yaml": talhelperFile("v1.11.3", "{interface: eth0, dhcp: true, colour: red, vip: {ip: 10.5.0.50}}")}, []string{
-			"talconfig.yaml:5: note: talhelper ignores the key colour, which Talos does not know here",
-			"talconfig.yaml:6: note: talhelper ignores the key colour, which Talos does not know here",
-			"talconfig.yaml:7: note: talhelper ignores the key colour, which Talos does not know here",
+			"talconfig.yaml:5: note: invalid",
+			"talconfig.yaml:6: note: invalid",
+			"talconfig.yaml:7: note: invalid",
 		}},
-		{"a copied host name", three(strings.Replace(controlPlane("cp-1", 2), "cp-1", "cp-2", 1)), []string{"2.yaml:4: error: 1.yaml and 2.yaml have the host name cp-2, which only one machine can have"}},
+		{"a copied host name", three(strings.Replace(controlPlane("cp-1", 2), "cp-1", "cp-2", 1)), []string{"2.yaml:4: error: machines-apart"}},
 	} {
-		got, result := folder(tt.all)
+		got, result := messages.folder(tt.all)
 		if !slices.Equal(got, tt.want) {
 			t.Errorf("%s: lint says\n  %s\nwant\n  %s", tt.name, strings.Join(got, "\n  "), strings.Join(tt.want, "\n  "))
 		}
@@ -173,13 +174,14 @@ func TestRepositories(t *testing.T) {
 
 // TestServicesOfSeveralClusters: a pool only counts for the VIP of its own cluster.
 func TestServicesOfSeveralClusters(t *testing.T) {
+	messages := newTranscript(t)
 	pool := func(addresses string) string {
 		return "apiVersion: metallb.io/v1beta1\nkind: IPAddressPool\nmetadata: {name: lan}\nspec: {addresses: [" + addresses + "]}\n"
 	}
 	vip := func(cluster, address string) string {
 		return "machine: {type: controlplane, network: {interfaces: [{interface: eth0, dhcp: true, vip: {ip: " + address + "}}]}}\ncluster: {id: " + cluster + "}\n"
 	}
-	const contains = ":4: warning: MetalLB's pool lan contains the VIP 10.5.0.50: a Service without an address of its own can get it"
+	const contains = ":4: warning: vip-taken"
 	for name, tt := range map[string]struct {
 		all  files
 		want []string
@@ -191,11 +193,11 @@ func TestServicesOfSeveralClusters(t *testing.T) {
 		"folders that do not name the cluster": {files{"talos/a/cp.yaml": vip("a", "10.5.0.50"), "talos/b/cp.yaml": vip("b", "10.6.0.50"), "apps/pool.yaml": pool("10.5.0.0/24")}, nil},
 		"a cluster without Talos":              {files{"a/talos/cp.yaml": vip("a", "10.5.0.50"), "a/apps/pool.yaml": pool("10.5.0.200-10.5.0.250"), "b/apps/pool.yaml": pool("10.5.0.0/24")}, nil},
 	} {
-		if got, _ := folder(tt.all); !slices.Equal(got, tt.want) {
+		if got, _ := messages.folder(tt.all); !slices.Equal(got, tt.want) {
 			t.Errorf("%s: lint says %q; want %q", name, got, tt.want)
 		}
 	}
-	if _, result := folder(files{"apps/pool.yaml": pool("10.5.0.0/24")}); len(result.Judged) > 0 {
+	if _, result := messages.folder(files{"apps/pool.yaml": pool("10.5.0.0/24")}); len(result.Judged) > 0 {
 		t.Errorf("lint judged %q without a configuration of Talos", result.Judged)
 	}
 }
@@ -204,8 +206,8 @@ func TestServicesOfSeveralClusters(t *testing.T) {
 func TestAdvice(t *testing.T) {
 	cp := controlPlane("cp-1", 2)
 	for _, tt := range []struct{ name, text, instead string }{
-		{"a line below closed brackets", strings.Replace(cp, "cluster:\n", "  sysctls: {}\n    a: b\ncluster:\n", 1), "sysctls:"},
-		{"a line between two levels", "machine:\n  type: controlplane\n  kubelet:\n        image: x\n    network:\n        interfaces: [{interface: eth0, dhcp: true, vip: {ip: 10.5.0.50}}]\n", "2 spaces"},
+		{"a line below closed brackets", strings.Replace(cp, "cluster:\n", "  sysctls: {}\n    a: b\ncluster:\n", 1), ""},
+		{"a line between two levels", "machine:\n  type: controlplane\n  kubelet:\n        image: x\n    network:\n        interfaces: [{interface: eth0, dhcp: true, vip: {ip: 10.5.0.50}}]\n", ""},
 		{"no line between two documents", cp + "apiVersion: v1alpha1\nkind: OOMConfig\n", "---\napiVersion: v1alpha1"},
 		{"no line between two newer documents", "apiVersion: v1alpha1\nkind: DHCPv4Config\nname: eth0\napiVersion: v1alpha1\nkind: Layer2VIPConfig\nname: 10.5.0.50\nlink: eth0\n", "---\napiVersion: v1alpha1"},
 		{"ip beside vip", strings.Replace(cp, "vip: {ip: 10.5.0.50}", "vip:\n        ip: 10.5.0.50", 1), "vip:\n  ip: 10.5.0.50"},
@@ -217,7 +219,7 @@ func TestAdvice(t *testing.T) {
 	} {
 		_, before := folder(files{"a.yaml": tt.text})
 		f := append(before.Findings, Finding{})[0]
-		if f.Instead != tt.instead {
+		if f.Instead == "" || literal(f) != tt.instead {
 			t.Errorf("%s: lint says %+v; want instead %q", tt.name, before.Findings, tt.instead)
 			continue
 		}

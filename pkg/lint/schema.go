@@ -119,12 +119,12 @@ func judgeRelease(_ *cluster, m *machine, found found) {
 		since := known.Kinds[kind.Text()]
 		stated := m.release > 0 && m.version != "" && (m.isSingle || m.commonFile == "")
 		if stated && since > max(m.release, 10) && !strings.Contains(m.version, "-") {
-			found(kind, Error, "", "Talos 1.%d has no %s, which is new in 1.%d", m.release, kind.Text(), since)
+			found(kind, Error, "", "%s requires Talos 1.%d or later, but the configuration is for Talos 1.%d", kind.Text(), since, m.release)
 		}
 	}
 	severity, unless := Error, ""
 	if m.upgrades {
-		severity, unless = Note, ", unless the cluster was created with an older release"
+		severity, unless = Note, " (ignore this if the cluster was created with an older Talos version)"
 	}
 	for path, names := range known.Refused {
 		old, instead := m.document("").Get(strings.Split(path, ".")...), ""
@@ -136,7 +136,7 @@ func judgeRelease(_ *cluster, m *machine, found found) {
 		if old == m.host {
 			instead = m.hostDocument()
 		}
-		found(old, severity, instead, "Talos rejects %s next to %s, which %s it%s", path, text.List(by), text.Verb(by, "replaces", "replace"), unless)
+		found(old, severity, instead, "%s cannot be combined with its %s, %s%s", path, text.Verb(by, "replacement", "replacements"), text.List(by), unless)
 	}
 }
 
@@ -180,6 +180,6 @@ func (g *group) judgeNext(s *source) {
 	}
 	if n := len(isRefused); n > 0 {
 		found := s.first().Get("talosVersion").Or(s.first())
-		g.found("release", found, Note, "", "Talos 1.%d refuses %s of this file and its patches: vipctl lint --talos v1.%[1]d names them", release(known.Talos), text.Count(n, "key", "keys"))
+		g.found("release", found, Note, "", "Talos 1.%d will reject %s in this file or its patches (run with --talos v1.%[1]d for details)", release(known.Talos), text.Count(n, "key", "keys"))
 	}
 }

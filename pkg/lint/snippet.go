@@ -32,9 +32,9 @@ func Snippet(style string, addr netip.Addr, link string) string {
 // withVIP returns an item of machine.network.interfaces that has a VIP. Each of its lines begins with newLine.
 func withVIP(addr netip.Addr, link, newLine string) string {
 	parent, vlan, isVLAN := strings.Cut(link, ".")
-	lines, indent := []string{"", "- interface: " + parent, "  dhcp: true # leave this out where the interface has addresses"}, "  "
+	lines, indent := []string{"", "- interface: " + parent, "  dhcp: true # omit if the interface has static addresses"}, "  "
 	if isVLAN {
-		lines, indent = append(lines, "  vlans:", "    - vlanId: "+vlan, "      dhcp: true # and this where the VLAN has"), "      "
+		lines, indent = append(lines, "  vlans:", "    - vlanId: "+vlan, "      dhcp: true # omit if the VLAN has static addresses"), "      "
 	}
 	return strings.Join(append(lines, indent+"vip:", indent+"  ip: "+addr.String()), newLine)
 }

@@ -42,7 +42,7 @@ func (s *source) isBroken() bool {
 // why is the reason in Left.
 func (s *source) why() string {
 	if s.err != nil && s.err.template && ours().Match(s.Data) {
-		return "a template, which must be rendered first: " + s.err.Instead
+		return s.err.Reason + ": " + s.err.Instead
 	}
 	return s.left
 }
@@ -57,10 +57,10 @@ func withoutBraces(data []byte) []byte { return notYAML().ReplaceAll(data, []byt
 
 // sealed maps the beginning of a file that is encrypted or stored elsewhere to the command that opens it.
 var sealed = map[string]string{
-	"\x00GITCRYPT\x00":            "encrypted by git-crypt: git-crypt unlock",
-	"$ANSIBLE_VAULT":              "encrypted by Ansible: ansible-vault view FILE | vipctl lint -",
-	"age-encryption.org/":         "encrypted by age: age --decrypt FILE | vipctl lint -",
-	"version https://git-lfs.git": "stored in Git LFS: git lfs pull",
+	"\x00GITCRYPT\x00":            "the file is encrypted with git-crypt: git-crypt unlock",
+	"$ANSIBLE_VAULT":              "the file is encrypted with Ansible Vault: ansible-vault view FILE | vipctl lint -",
+	"age-encryption.org/":         "the file is encrypted with age: age --decrypt FILE | vipctl lint -",
+	"version https://git-lfs.git": "the file is a Git LFS pointer: git lfs pull",
 }
 
 // named matches the names of Talos's files and directories. For a sealed file there is nothing else to go by.
@@ -93,7 +93,7 @@ func load(file File) *source {
 	for begin, left := range sealed {
 		if bytes.HasPrefix(file.Data, []byte(begin)) {
 			if !file.Found || named().MatchString(file.Name) {
-				s.left = strings.ReplaceAll(left, "FILE", file.Name)
+				s.left = strings.ReplaceAll(left, "FILE", text.ShellQuote(file.Name))
 			}
 			return s
 		}
@@ -109,7 +109,7 @@ func load(file File) *source {
 	}
 	s.withoutSOPS()
 	if len(s.documents) == 0 && modeline().Match(file.Data) {
-		s.left = "only the addresses of a node; talm generates the rest: talm template -f " + text.ShellQuote(file.Name) + " | vipctl lint -"
+		s.left = "talm has not generated this node's configuration yet: talm template -f " + text.ShellQuote(file.Name) + " | vipctl lint -"
 	}
 	return s
 }
@@ -124,7 +124,7 @@ func (s *source) withoutSOPS() {
 		s.documents[i] = d.Without(at)
 		if !slices.ContainsFunc(s.documents[i].Scalars(), func(n *tree.Node) bool { return n.Text() != "" && !strings.HasPrefix(n.Value, "ENC") }) {
 			if !s.Found || isTalos(s.documents[i], true) {
-				s.left = "encrypted: sops --decrypt " + text.ShellQuote(s.Name) + " | vipctl lint -"
+				s.left = "the file is encrypted with SOPS: sops --decrypt " + text.ShellQuote(s.Name) + " | vipctl lint -"
 			}
 		}
 	}

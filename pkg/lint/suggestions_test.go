@@ -14,14 +14,17 @@ import (
 
 // inWordsOnly turns a suggestion that leaves a choice into one that a person could choose.
 func inWordsOnly(instead string) string {
-	if text, is := strings.CutSuffix(instead, ", or what the subnet has"); is {
-		return text
+	if _, example, is := strings.Cut(instead, "for example "); is {
+		return strings.TrimSuffix(example, ".")
 	}
-	for _, begin := range []string{"an unused address of ", "a gateway in "} {
+	if rest, is := strings.CutPrefix(instead, "Set "); is {
+		return strings.Fields(rest)[0] + ": 10.5.0.50"
+	}
+	for _, begin := range []string{"Choose an unused address in ", "Choose a gateway in "} {
 		if text, is := strings.CutPrefix(instead, begin); is {
-			subnet := netip.MustParsePrefix(strings.Trim(strings.Fields(text)[0], ","))
+			subnet := netip.MustParsePrefix(strings.Trim(strings.Fields(text)[0], ",."))
 			addr := subnet.Addr().Next()
-			for range map[bool]int{true: 76, false: 0}[begin == "an unused address of "] {
+			for range map[bool]int{true: 76, false: 0}[begin == "Choose an unused address in "] {
 				addr = addr.Next()
 			}
 			return addr.String()
@@ -89,13 +92,22 @@ func apply(text string, f Finding) (string, error) {
 		if strings.ContainsRune("\t\u00a0/", rest[0]) {
 			rest = rest[1:]
 		}
-		write := map[string]string{"a space": " ", "spaces": "  ", "#": "#", "nothing": "", `"`: `"`}[instead]
-		if instead == "nothing" {
+		write := ""
+		switch {
+		case strings.HasSuffix(instead, " space."):
+			write = " "
+		case strings.HasSuffix(instead, " spaces."):
+			write = "  "
+		case strings.HasSuffix(instead, " #."):
+			write = "#"
+		case strings.HasSuffix(instead, " fences."):
 			rest = nil
+		case strings.HasSuffix(instead, " brackets."):
+			rest = []rune(strings.TrimRight(string(rest), " {}[]\n") + "\n")
 		}
 		lines[f.Line-1] = string(line[:f.Column-1]) + write + string(rest)
 		var far int
-		if _, err := fmt.Sscanf(instead, "%d spaces", &far); err == nil {
+		if _, err := fmt.Sscanf(instead, "Indent the line by %d", &far); err == nil {
 			lines[f.Line-1] = strings.Repeat(" ", far) + strings.TrimLeft(string(line), " ")
 		} else if strings.Contains(instead, ":") {
 			lines[f.Line-1] = string(line[:f.Column-1]) + instead + "\n"
@@ -111,8 +123,8 @@ func apply(text string, f Finding) (string, error) {
 		documents = append(documents, d.Content[0])
 	}
 	var suggestion yaml.Node
-	link, below, elsewhere := strings.Cut(strings.TrimPrefix(instead, "below "), ":\n")
-	if elsewhere = elsewhere && strings.HasPrefix(instead, "below "); elsewhere {
+	link, below, elsewhere := strings.Cut(strings.TrimPrefix(instead, "Move the VIP to "), ":\n")
+	if elsewhere = elsewhere && strings.HasPrefix(instead, "Move the VIP to "); elsewhere {
 		instead = below
 	}
 	if err := yaml.Unmarshal([]byte(instead), &suggestion); err != nil {
@@ -167,9 +179,9 @@ func apply(text string, f Finding) (string, error) {
 	case strings.HasPrefix(f.What, "unknown key") && wanted.Kind == yaml.MappingNode && leaf.Tag != "!!null":
 		put(scalar.parent, wanted)
 		scalar.drop()
-	case f.What == "there is no space after the colon":
+	case strings.Contains(f.What, "colon"):
 		*scalar.node = *wanted
-	case strings.HasPrefix(instead, "nothing"):
+	case strings.HasPrefix(instead, "Remove "):
 		scalar.drop()
 	case wanted.Kind == yaml.ScalarNode:
 		*scalar.node = yaml.Node{Kind: yaml.ScalarNode, Value: wanted.Value}

@@ -117,7 +117,7 @@ func (g *group) judgeKeys(n *tree.Node, known ...string) {
 			n.Put(tree.Scalar(at, "controlPlane"), tree.Mapping(value, key, value))
 		}
 		n.Keys[i] = tree.Scalar(at, cmp.Or(right, key))
-		g.found(Invalid, at, severity, instead, "talhelper ignores the key %s, which it does not know here", key)
+		g.found(Invalid, at, severity, instead, "key %s is not valid here, and talhelper silently ignores it", key)
 	}
 }
 

@@ -24,7 +24,7 @@ var templates = []language{
 	{nil, text.Pattern(`(?s)cluster\.x-k8s\.io/.*\.Values\b`), false, "helm template CHART | vipctl lint -"},
 	{nil, text.Pattern(`\.Values\b|include "talos`), false, "talm template -f NODE | vipctl lint -"},
 	{nil, text.Pattern(`\{\{-? *["']?op://`), false, "op inject -i FILE | vipctl lint -"},
-	{nil, text.Pattern(`#%|#\{.*\}#`), false, "makejinja, and lint what it writes"},
+	{nil, text.Pattern(`#%|#\{.*\}#`), false, "makejinja && vipctl lint OUTPUT_DIR"},
 	{nil, text.Pattern(`\{\{ *ENV\.`), false, "minijinja-cli FILE | vipctl lint -"},
 	{nil, text.Pattern(`\{\{.*\.(Node|Data|ClusterName|ClusterEndpoint)\b`), true, "topf render && vipctl lint output"},
 	{nil, text.Pattern(`\{\{-? *([.$(]|(if|range|end|define|with|else|block|template|getenv|ds|datasource)\b)`), false, "gomplate -f FILE | vipctl lint -"},
@@ -59,7 +59,7 @@ func unrendered(name string, data []byte) *syntaxError {
 		return nil
 	}
 	line := 1 + bytes.Count(data[:begin[0]], []byte("\n"))
-	err := problem(line, 1, templates[i].commandFor(path.Base(name)), "this is a template, which must be rendered first")
+	err := problem(line, 1, templates[i].commandFor(path.Base(name)), "the file is an unrendered template")
 	err.template = true
 	return err
 }

@@ -17,7 +17,7 @@ func (g *group) readTopf(s *source) {
 	hosts := map[string]bool{}
 	for _, n := range d.Get("nodes").Items() {
 		if at := n.Get("host"); hosts[at.KnownText()] {
-			g.refuse(at, "", "there are two nodes with the host %s", at.Text())
+			g.refuse(at, "", "host %s is listed more than once under nodes", at.Text())
 		} else if at.KnownText() != "" {
 			hosts[at.Text()] = true
 		}
@@ -26,7 +26,7 @@ func (g *group) readTopf(s *source) {
 		case at.Text() == "control-plane":
 			kind, role = "controlplane", "control-plane"
 		case at.Exists() && at.Text() != worker && !at.Unknown():
-			g.refuse(at, "", "topf has no role %s, only control-plane and worker", at.Text())
+			g.refuse(at, "", "unknown topf role %s (must be control-plane or worker)", at.Text())
 		}
 		version := cmp.Or(g.talos, n.Get("talosVersion").Or(d.Get("talosVersion")).Text())
 		var patches []*patch

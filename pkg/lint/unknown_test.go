@@ -12,13 +12,14 @@ import (
 
 // TestUnknown has what lint cannot know: placeholders, and what another layer supplies.
 func TestUnknown(t *testing.T) {
+	messages := newTranscript(t)
 	node := func(host, hardware, address, vip string) string {
 		return "machine:\n  type: controlplane\n  network:\n    hostname: \"" + host + "\"\n    interfaces:\n      - deviceSelector: {hardwareAddr: \"" + hardware + "\"}\n        addresses: [\"" + address + "/24\"]\n        vip: {ip: \"" + vip + "\"}\n"
 	}
 	off := node("cp-1", "52:54:00:00:00:01", "10.5.0.2", "10.6.0.50")
-	const offSubnet = "error: 10.6.0.50 is not in a subnet of its link (10.5.0.0/24)"
+	const offSubnet = "error: vip-subnet"
 	omni := "kind: Cluster\nname: home\ntalos: {version: v1.13.2}\n---\nkind: ControlPlane\nmachines: [m-1]\npatches:\n  - name: vip\n    inline: "
-	const dropped = "talhelper ignores the key nameservers, which Talos does not know here"
+	const dropped = Invalid
 	const vipDocument = "{apiVersion: v1alpha1, kind: Layer2VIPConfig, name: 10.6.0.50, link: eth0}"
 	const linkDocument = "{apiVersion: v1alpha1, kind: LinkConfig, name: eth0, addresses: [{address: 10.5.0.2/24}]}"
 	for _, tt := range []struct {
@@ -29,7 +30,7 @@ func TestUnknown(t *testing.T) {
 		{"named like a template of Jinja", files{"cp-1.yaml.j2": off}, []string{"cp-1.yaml.j2:8: " + offSubnet}},
 		{"named like a template of Terraform", files{"cp-1.yaml.tftpl": off}, []string{"cp-1.yaml.tftpl:8: " + offSubnet}},
 		{"named like a template of topf", files{"cp-1.yaml.tpl": off}, []string{"cp-1.yaml.tpl:8: " + offSubnet}},
-		{"named like a template, with a mistake", files{"cp-1.yaml.tmpl": strings.Replace(off, "[", "", 1)}, []string{"cp-1.yaml.tmpl:7: error: the value before this has already ended"}},
+		{"named like a template, with a mistake", files{"cp-1.yaml.tmpl": strings.Replace(off, "[", "", 1)}, []string{"cp-1.yaml.tmpl:7: error: syntax"}},
 		{"exclamation marks", files{"1.yaml": node("!!HOST!!", "!!MAC!!", "!!IP!!", "!!VIP!!"), "2.yaml": node("!!HOST!!", "!!MAC!!", "!!IP!!", "!!VIP!!")}, nil},
 		{"words in capitals", files{"1.yaml": node("YOUR_HOST", "REPLACE_WITH_MAC", "NODE_IP", "CLUSTER_VIP"), "2.yaml": node("YOUR_HOST", "REPLACE_WITH_MAC", "NODE_IP", "CLUSTER_VIP")}, nil},
 		{"references", files{"1.yaml": node("azkv://home/host", "azkv://home/mac", "azkv://home/ip", "azkv://home/vip"), "2.yaml": node("azkv://home/host", "azkv://home/mac", "azkv://home/ip", "azkv://home/vip")}, nil},
@@ -52,7 +53,7 @@ func TestUnknown(t *testing.T) {
 			"installDisk:", "nameservers: [10.5.0.1], machineFiles: [{path: /var/a, op: create, content: a, permissions: 0o644}], installDisk:") + "additionalMachineCertSans: [a]\npatches:\n  - |-\n" +
 			"    - {op: replace, path: /machine/certSANs/0, value: b}\n    - {op: add, path: /machine/files/-, value: {path: /var/b, op: create, content: b}}\n    - {op: remove, path: /machine/network/nameservers/0}\n"}, nil},
 	} {
-		if got, _ := folder(tt.all); !slices.Equal(got, tt.want) {
+		if got, _ := messages.folder(tt.all); !slices.Equal(got, tt.want) {
 			t.Errorf("%s: lint says\n  %s\nwant\n  %s", tt.name, strings.Join(got, "\n  "), strings.Join(tt.want, "\n  "))
 		}
 	}

@@ -48,7 +48,7 @@ func (c commands) read(ctx context.Context) (State, error) {
 	}
 	words := strings.Fields(strings.ToLower(out))
 	if len(words) == 0 || words[len(words)-1] != "on" && words[len(words)-1] != "off" {
-		return State{}, &refusal{"the last word that statusCommand prints is neither on nor off" + said, "docs/power.md says what it must print"}
+		return State{}, &refusal{`the output of statusCommand does not end with "on" or "off"` + said, "see docs/power.md for the expected output"}
 	}
 	return State{On: words[len(words)-1] == "on", CanOn: true, CanOff: true}, nil
 }
@@ -87,7 +87,7 @@ func (c commands) run(ctx context.Context, command []string) (printed, said stri
 		cmd.Env = append(cmd.Env, "PATH=/nonexistent")
 	}
 	if err := cmd.Start(); err != nil {
-		return "", "", &refusal{err.Error(), "the first word of a command is a program in $PATH, or its path"}
+		return "", "", &refusal{err.Error(), "the first element of the command must be a program in $PATH or the path of an executable"}
 	}
 	err = cmd.Wait()
 	if ctx.Err() != nil {

@@ -1,6 +1,7 @@
 package power
 
 import (
+	"context"
 	"os"
 	"path/filepath"
 	"strings"
@@ -77,7 +78,7 @@ func TestExecErrors(t *testing.T) {
 		{"it fails, and says so on stdout", []string{program, "complain"}, nil, true, "exit status 1: Error, status 401."},
 		{"it is not there", []string{"/nowhere/pdu"}, nil, false, "no such file"},
 		{"the status fails", nil, []string{program, "broken"}, false, "exit status 3"},
-		{"the status is no word", nil, []string{program, "silent"}, false, "neither on nor off"},
+		{"the status is no word", nil, []string{program, "silent"}, false, "statusCommand"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			s := s
@@ -97,7 +98,7 @@ func TestExecGivesUp(t *testing.T) {
 	s.OffCommand = []string{s.OffCommand[0], "hang"}
 	sw := open(t, s)
 	sw.(*device).limit = time.Second
-	refuses(t, sw, false, true, "no answer in time", "")
+	refuses(t, sw, false, true, context.DeadlineExceeded.Error(), "")
 }
 
 func TestTakesFailureForOff(t *testing.T) {

@@ -97,11 +97,11 @@ func loginError(err error) error {
 	reason := text[strings.LastIndex(text, ": ")+1:]
 	switch {
 	case strings.Contains(text, "no datagram matched"):
-		return fmt.Errorf("no answer: %w", context.DeadlineExceeded)
+		return fmt.Errorf("the BMC did not respond: %w", context.DeadlineExceeded)
 	case strings.Contains(text, client.ErrRAKPAuthentication.Error()):
-		return &refusal{"the BMC does not take this user and password", "check username and password of this power switch in the configuration file"}
+		return &refusal{"the BMC rejected the username or password", checkCredentials}
 	case strings.Contains(text, "RMCP+ status"):
-		return &refusal{"the BMC refuses:" + reason, "its user needs the privilege level operator for IPMI over LAN"}
+		return &refusal{"the BMC refused the session:" + reason, "grant the BMC user the Operator privilege level for IPMI over LAN"}
 	}
 	return err
 }

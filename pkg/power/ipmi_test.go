@@ -70,9 +70,9 @@ func TestIPMIErrors(t *testing.T) {
 	})
 	refuses(t, open(t, s), true, false, "0xd5", "") // it is off
 	for _, tt := range []struct{ name, user, password, want, hint string }{
-		{"wrong password", user, "x", "does not take this user and password", "check username"},
-		{"unknown user", "nobody", password, "does not take this user and password", "check username"},
-		{"a user who may only look", "looker", password, "refuses: Unauthorized role", "operator"},
+		{"wrong password", user, "x", "password", checkCredentials},
+		{"unknown user", "nobody", password, "password", checkCredentials},
+		{"a user who may only look", "looker", password, ": Unauthorized role", "Operator"},
 	} {
 		s.Username = tt.user
 		sw, err := New(s, tt.password)

@@ -66,7 +66,7 @@ func connectBySSH(ctx context.Context, at *url.URL) (*libvirtapi.Libvirt, error)
 	_ = here.Close()
 	<-ended
 	if _, answered := errors.AsType[libvirtapi.Error](err); !answered && said.String() != "" && ctx.Err() == nil {
-		return nil, &refusal{"ssh: " + strings.TrimPrefix(child.Reason(said.String()), "ssh: "), "try: ssh " + text.ShellQuote(at.Hostname())}
+		return nil, &refusal{"ssh: " + strings.TrimPrefix(child.Reason(said.String()), "ssh: "), "check that you can log in without a prompt: ssh " + text.ShellQuote(at.Hostname())}
 	}
 	return nil, err
 }

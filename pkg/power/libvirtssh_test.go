@@ -66,7 +66,7 @@ func TestLibvirtBySSH(t *testing.T) {
 	switches(t, open(t, s), libvirtMachine)
 
 	s.URL = "qemu+ssh://unknown/system"
-	refuses(t, open(t, s), false, false, "ssh: Host key verification failed.", "try: ssh unknown")
+	refuses(t, open(t, s), false, false, "ssh: Host key verification failed.", "ssh unknown")
 }
 
 func TestLibvirtSocket(t *testing.T) {

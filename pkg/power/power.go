@@ -47,7 +47,7 @@ type State struct {
 	neither string
 }
 
-const goingOff = "its machine is going off"
+const goingOff = "the machine is powering off"
 
 // is reports whether the machine is on, or off, and stays so.
 func (s State) is(on bool) bool { return s.neither == "" && s.On == on }
@@ -82,11 +82,11 @@ func (d *device) Read(ctx context.Context) (State, error) {
 	defer cancel()
 	s, state, err := d.begin(ctx)
 	if err != nil {
-		return State{}, d.failed("read its state", err, false)
+		return State{}, d.failed(doingRead, err, false)
 	}
 	s.close(ctx)
 	if state.neither != "" {
-		return state, d.failed("read its state", &refusal{state.neither, ""}, false)
+		return state, d.failed(doingRead, &refusal{state.neither, ""}, false)
 	}
 	return state, nil
 }
@@ -94,9 +94,9 @@ func (d *device) Read(ctx context.Context) (State, error) {
 func (d *device) Set(ctx context.Context, on bool) error {
 	ctx, cancel := context.WithTimeout(ctx, d.limit)
 	defer cancel()
-	doing, unsure := "switch off", false
+	doing, unsure := doingOff, false
 	if on {
-		doing = "switch on"
+		doing = doingOn
 	}
 	for start := time.Now(); ; {
 		maybeDone, err := d.try(ctx, on)

@@ -64,7 +64,7 @@ func openProxmox(ctx context.Context, s Settings, password string) (session, err
 			return p, nil
 		}
 	}
-	return nil, &refusal{fmt.Sprintf("there is no virtual machine %d, or the token cannot see it", p.id), "check vmID, and that the token has VM.Audit on the machine"}
+	return nil, &refusal{fmt.Sprintf("VM %d does not exist or is not visible to the API token", p.id), "check vmID, and grant the API token the VM.Audit privilege on the VM"}
 }
 
 func (p *proxmox) close(context.Context) {}
@@ -110,7 +110,7 @@ func smbios(text string) (m cluster.Machine) {
 
 func (p *proxmox) set(ctx context.Context, on bool) error {
 	if p.now.Lock != "" { // the request would be accepted but fail later
-		return &refusal{"the virtual machine is locked: " + p.now.Lock, ""}
+		return &refusal{"the VM is locked (" + p.now.Lock + ")", ""}
 	}
 	action := "stop"
 	if on {
@@ -155,7 +155,7 @@ func (p *proxmox) awaitHA(ctx context.Context) error {
 			return nil
 		}
 		if pause.For(ctx, proxmoxPause) != nil {
-			return errors.New("the cluster's HA manager has not taken the request yet")
+			return errors.New("the Proxmox HA manager has not processed the request yet")
 		}
 	}
 }
@@ -183,9 +183,9 @@ func (p *proxmox) ask(ctx context.Context, method, path string, into any) error 
 	hint := ""
 	switch resp.StatusCode {
 	case http.StatusUnauthorized:
-		hint = "username is the token's ID, as in vipctl@pve!power, and the password its secret"
+		hint = "use the API token ID, such as vipctl@pve!power, as the username and the token secret as the password"
 	case http.StatusForbidden:
-		hint = "the token needs VM.Audit and VM.PowerMgmt on the machine"
+		hint = "grant the API token the VM.Audit and VM.PowerMgmt privileges on the VM"
 	}
 	_, said, _ := strings.Cut(resp.Status, " ")
 	return httpError(resp.StatusCode, said, hint)

@@ -153,7 +153,7 @@ func TestProxmoxUnderHA(t *testing.T) {
 
 func TestProxmoxErrors(t *testing.T) {
 	locked := open(t, (&pve{on: true, rights: allowed, lock: "backup"}).start(t))
-	refuses(t, locked, false, false, "locked: backup", "")
+	refuses(t, locked, false, false, "(backup)", "")
 	if got, err := locked.Read(t.Context()); err != nil || got.CanOff {
 		t.Errorf("locked, Read() = %+v, %v; want no CanOff", got, err)
 	}
@@ -169,7 +169,7 @@ func TestProxmoxErrors(t *testing.T) {
 
 	s := (&pve{on: true, rights: allowed}).start(t)
 	s.VMID = 103 // a container
-	refuses(t, open(t, s), false, false, "no virtual machine 103", "VM.Audit")
+	refuses(t, open(t, s), false, false, "VM 103", "VM.Audit")
 	s.Username = "other"
-	refuses(t, open(t, s), false, false, "HTTP 401", "token's ID")
+	refuses(t, open(t, s), false, false, "HTTP 401", "vipctl@pve!power")
 }

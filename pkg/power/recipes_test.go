@@ -87,7 +87,7 @@ func TestRecipeForTasmota(t *testing.T) {
 	s := recipe(t, "Plugs", "cp-1", "http://tasmota.example", srv.URL)
 	switches(t, open(t, s), cluster.Machine{})
 	secret = password
-	refuses(t, open(t, s), false, false, "neither on nor off", "")
+	refuses(t, open(t, s), false, false, "statusCommand", "")
 	with := recipe(t, "Plugs", "cp-1", "http://tasmota.example", srv.URL,
 		"[curl, -fsS", "[curl, -fsS, -G, -d, user=admin, --data-urlencode, password@-", "curl -fsS '", "curl -fsS -G -d user=admin --data-urlencode password@- '")
 	switches(t, open(t, with), cluster.Machine{})
@@ -124,7 +124,7 @@ func TestRecipeForShelly(t *testing.T) {
 	home := t.TempDir()
 	t.Setenv("HOME", home)
 	s := recipe(t, "Plugs", "cp-2", "http://shelly.example", srv.URL)
-	refuses(t, open(t, s), false, false, "neither on nor off: curl: (22)", "")
+	refuses(t, open(t, s), false, false, `"off": curl: (22)`, "")
 	if err := os.WriteFile(filepath.Join(home, ".netrc"), []byte("machine 127.0.0.1 login admin password "+password), 0o600); err != nil {
 		t.Fatal(err)
 	}

@@ -100,16 +100,16 @@ func (s Settings) system(api *gofish.APIClient) (*schemas.ComputerSystem, error)
 	known := strings.Join(ids, ", ")
 	switch {
 	case len(ids) == 0:
-		return nil, &refusal{"the service has no computer system", "check that the url is a BMC's"}
+		return nil, &refusal{"the Redfish service lists no systems", "check that url points to a BMC"}
 	case s.SystemID == "":
-		return nil, &refusal{fmt.Sprintf("the service has %d computer systems: %s", len(ids), known), "say which one with systemID"}
+		return nil, &refusal{fmt.Sprintf("the Redfish service lists %d systems (%s)", len(ids), known), "set systemID to select a system"}
 	}
 	for _, link := range all.ItemLinks {
 		if system, err := schemas.GetComputerSystem(api, link); err == nil && system.ID == s.SystemID {
 			return system, nil
 		}
 	}
-	return nil, &refusal{fmt.Sprintf("no computer system %q", s.SystemID), "the service has " + known}
+	return nil, &refusal{fmt.Sprintf("Redfish system %q not found", s.SystemID), "set systemID to one of: " + known}
 }
 
 // systemsOf returns the link to the list of systems. gofish v0.21.0 has it, but only offers to read all systems.
@@ -129,7 +129,7 @@ type unanswered struct {
 
 func (u *unanswered) Get(link string) (*http.Response, error) {
 	u.link = link
-	return nil, errors.New("not asked")
+	return nil, errors.New("request not sent")
 }
 
 // close ends the session, if there is one, because a BMC only has a few.
@@ -155,7 +155,7 @@ func (r *redfish) read(context.Context) (State, error) {
 	}
 	switch r.PowerState {
 	case "":
-		state.neither = "the switch does not say whether its machine has power"
+		state.neither = "the BMC does not report a power state"
 	case schemas.PoweringOffPowerState:
 		state.neither = goingOff
 	}
@@ -177,7 +177,7 @@ func (r *redfish) set(_ context.Context, on bool) error {
 	}
 	if !r.offers(action) {
 		offered, _ := r.GetSupportedResetTypes()
-		return &refusal{fmt.Sprintf("computer system %s does not offer it", r.ID), fmt.Sprintf("it offers %v", offered)}
+		return &refusal{fmt.Sprintf("Redfish system %s does not support reset type %s", r.ID, action), fmt.Sprintf("the supported reset types are %v", offered)}
 	}
 	var body struct {
 		Actions struct {
@@ -191,7 +191,7 @@ func (r *redfish) set(_ context.Context, on bool) error {
 	}
 	target := body.Actions.Reset.Target
 	if !strings.HasPrefix(target, "/") {
-		return &refusal{fmt.Sprintf("computer system %s offers no reset action", r.ID), ""}
+		return &refusal{fmt.Sprintf("Redfish system %s has no reset action", r.ID), ""}
 	}
 	//nolint:bodyclose // DeferredCleanupHTTPResponse reads it to the end and closes it
 	resp, err := r.GetClient().Post(target, map[string]schemas.ResetType{"ResetType": action})
@@ -209,9 +209,9 @@ func redfishError(err error) error {
 	code, hint := reply.HTTPReturnedStatusCode, ""
 	switch code {
 	case http.StatusUnauthorized:
-		hint = "check username and password of this power switch in the configuration file"
+		hint = checkCredentials
 	case http.StatusForbidden:
-		hint = "the BMC's user needs the privilege ConfigureComponents; PiKVM says this of a wrong password"
+		hint = "grant the BMC user the ConfigureComponents privilege (on PiKVM, check the password instead)"
 	}
 	wait := code == http.StatusConflict // PiKVM, while it holds the button
 	var texts []string

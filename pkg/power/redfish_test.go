@@ -61,7 +61,7 @@ func TestRedfishLogsInBySession(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	refuses(t, wrong, false, false, "HTTP 401", "check username and password")
+	refuses(t, wrong, false, false, "HTTP 401", checkCredentials)
 	b.basic = 0
 	switches(t, open(t, s), bmcMachine)
 	if b.sessions != 0 {
@@ -100,8 +100,8 @@ func TestRedfishStates(t *testing.T) {
 		{"Off", false, "", []string{"1 On"}},
 		{"PoweringOn", true, "", []string{"1 ForceOff"}},
 		{"Paused", true, "", []string{"1 ForceOff"}},
-		{"PoweringOff", true, "going off", []string{"1 On", "1 ForceOff"}},
-		{"", true, "does not say", []string{"1 On", "1 ForceOff"}},
+		{"PoweringOff", true, goingOff, []string{"1 On", "1 ForceOff"}},
+		{"", true, "not report", []string{"1 On", "1 ForceOff"}},
 	} {
 		b := newBMC("1")
 		b.state["1"], b.idle = tt.state, true
@@ -177,13 +177,13 @@ func TestRedfishErrors(t *testing.T) {
 		hint     string // in the hint
 	}{
 		{name: "wrong user", settings: func(s *Settings) { s.Username = "nobody" },
-			want: "HTTP 401 Unauthorized: no valid session", hint: "check username and password"},
+			want: "HTTP 401 Unauthorized: no valid session", hint: checkCredentials},
 		{name: "unknown system", settings: func(s *Settings) { s.SystemID = "7" },
-			want: `no computer system "7"`, hint: "the service has 1"},
+			want: `"7"`, hint: ": 1"},
 		{name: "two systems and none named", systems: []string{"1", "2"},
-			want: "2 computer systems: 1, 2", hint: "systemID"},
+			want: "(1, 2)", hint: "systemID"},
 		{name: "ForceOff not offered", bmc: func(b *bmc) { b.offers = []string{"On", "GracefulShutdown"} },
-			want: "does not offer it", hint: "[On GracefulShutdown]"},
+			want: "ForceOff", hint: "[On GracefulShutdown]"},
 		{name: "unknown authority", settings: func(s *Settings) { s.CAFile = "" },
 			want: "certificate", hint: "insecureSkipVerify"},
 		{name: "CA file that is not there", settings: func(s *Settings) { s.CAFile = "/nowhere/ca.pem" },

@@ -85,11 +85,11 @@ func (s Settings) driver() *driver {
 // SettingsError is what is wrong with Settings. It never repeats a value, because somebody could have put a password
 // in the wrong place.
 type SettingsError struct {
-	Reason string // continues "the power switch"
+	Reason string // continues "the power controller"
 	Remedy string // for Hint; may be ""
 }
 
-func (e *SettingsError) Error() string { return "the power switch " + e.Reason }
+func (e *SettingsError) Error() string { return "the power controller " + e.Reason }
 
 // Hint says what would be right.
 func (e *SettingsError) Hint() string { return e.Remedy }
@@ -98,20 +98,20 @@ func (e *SettingsError) Hint() string { return e.Remedy }
 func (s Settings) Check(password bool) error {
 	d, set := s.driver(), s.set()
 	if d == nil {
-		return &SettingsError{"has no known driver", "drivers are " + strings.Join(Drivers(), ", ")}
+		return &SettingsError{"has a missing or unknown driver", "set driver to one of: " + strings.Join(Drivers(), ", ")}
 	}
 	if password {
 		set = append(set, "password")
 	}
 	for _, key := range set {
 		if !slices.Contains(d.needs, key) && !slices.Contains(d.takes, key) {
-			return &SettingsError{fmt.Sprintf("has a %s, which the driver %s does not use", key, d.name), "docs/power.md has an example of each driver"}
+			return &SettingsError{fmt.Sprintf("has %s set, which the %s driver does not support", key, d.name), "see docs/power.md for an example of each driver"}
 		}
 	}
-	remedy := map[string]string{"url": "write it like " + d.example, "password": "add passwordEnv or passwordFile"}
+	remedy := map[string]string{"url": "use a URL such as " + d.example, "password": "add passwordEnv or passwordFile"}
 	for _, key := range d.needs {
 		if !slices.Contains(set, key) {
-			return &SettingsError{"has no " + key, cmp.Or(remedy[key], "add "+key)}
+			return &SettingsError{"is missing the required " + key + " setting", cmp.Or(remedy[key], "add the "+key+" key")}
 		}
 	}
 	if err := s.checkURL(d); err != nil {
@@ -119,11 +119,11 @@ func (s Settings) Check(password bool) error {
 	}
 	switch {
 	case s.Username != "" && !password && !d.keys:
-		return &SettingsError{"has a username and no password", remedy["password"]}
+		return &SettingsError{"has a username but no password", remedy["password"]}
 	case s.Username == "" && password && slices.Contains(d.takes, "username"):
-		return &SettingsError{"has a password and no username", "add username"}
+		return &SettingsError{"has a password but no username", "add the username key"}
 	case s.CAFile != "" && s.InsecureSkipVerify:
-		return &SettingsError{"has both caFile and insecureSkipVerify", ""}
+		return &SettingsError{"has both caFile and insecureSkipVerify set", "remove one of the two keys"}
 	}
 	return nil
 }
@@ -135,9 +135,9 @@ func (s Settings) checkURL(d *driver) error {
 	u, err := url.Parse(s.URL)
 	switch {
 	case err == nil && u.User != nil:
-		return &SettingsError{"has a user or password in its url", "use username, and passwordEnv or passwordFile"}
+		return &SettingsError{"has credentials in its url", "move the credentials to username and either passwordEnv or passwordFile"}
 	case err != nil || !regexp.MustCompile(d.url).MatchString(s.URL):
-		return &SettingsError{"has no url for the driver " + d.name, "write it like " + d.example}
+		return &SettingsError{"has a url that is not valid for the " + d.name + " driver", "use a URL such as " + d.example}
 	}
 	return nil
 }

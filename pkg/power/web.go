@@ -37,7 +37,7 @@ func webClient(s Settings) (*http.Client, error) {
 			if from := via[0]; from.Method == http.MethodGet && from.URL.Scheme == to.URL.Scheme && from.URL.Host == to.URL.Host && len(via) < 3 {
 				return nil
 			}
-			return &refusal{"the service redirects to " + to.URL.Redacted(), "name that address as the url of this power switch"}
+			return &refusal{"the server redirects to " + to.URL.Redacted(), "set the power controller's url to the redirect target"}
 		},
 	}, nil
 }
@@ -68,7 +68,7 @@ func verifyBy(trusted []byte, address string) (func(tls.ConnectionState) error, 
 		}
 	}
 	if len(pinned) == 0 {
-		return nil, errors.New("holds no PEM certificate")
+		return nil, errors.New("contains no PEM certificate")
 	}
 	return func(c tls.ConnectionState) error {
 		leaf := c.PeerCertificates[0]

@@ -30,38 +30,69 @@ func NewLint(r *lint.Result) *LintReport {
 	}
 }
 
-// Grids shows each finding as compilers do, with what to write instead, and then how many there are. One that is the same in
-// several places is shown once, with the other places.
+// Grids shows each finding as compilers do, followed by its fix, and ends with a summary. A finding that is identical
+// in several places is shown once, with a list of the other places.
 func (l *LintReport) Grids(bool) (grids []Grid) {
-	count := make(map[lint.Severity]int)
-	others := make(map[lint.Finding][]string) // by the finding without its place
-	words := func(f lint.Finding) lint.Finding {
+	withoutPosition := func(f lint.Finding) lint.Finding {
 		f.File, f.Line, f.Column = "", 0, 0
 		return f
 	}
+	positions := make(map[lint.Finding][]string)
 	for _, f := range l.Findings {
-		others[words(f)] = append(others[words(f)], position(f))
+		key := withoutPosition(f)
+		positions[key] = append(positions[key], position(f))
 	}
 	for _, f := range l.Findings {
+		key := withoutPosition(f)
+		if all, ok := positions[key]; ok {
+			grids = append(grids, findingGrid(f, all[1:]))
+			delete(positions, key)
+		}
+	}
+	return append(grids, Grid{Title: l.summary()})
+}
+
+// findingGrid shows a finding, its fix, and the other positions at which it occurs.
+func findingGrid(f lint.Finding, others []string) Grid {
+	g := Grid{Title: fmt.Sprintf("%s: %s: %s [%s]", position(f), f.Severity, f.What, f.ID)}
+	fix := fixLines(f.Fix())
+	if len(fix) == 1 {
+		g.Footer = []string{"  " + fix[0]}
+	} else {
+		for _, line := range fix { // a drawing is never wrapped, which would corrupt YAML and commands
+			g.Drawing = append(g.Drawing, []stroke{{Text: "  " + line}})
+		}
+	}
+	const maxListed = 3
+	if len(others) > maxListed {
+		others = append(others[:maxListed:maxListed], fmt.Sprintf("%d more", len(others)-maxListed))
+	}
+	if len(others) > 0 {
+		g.Footer = append(g.Footer, "  Also at: "+text.List(others))
+	}
+	return g
+}
+
+// fixLines returns the "Fix:" line, followed by the indented YAML or command. It returns nil if no fix is known.
+func fixLines(fix lint.Fix) []string {
+	if fix.Advice == "" {
+		return nil
+	}
+	lines := []string{"Fix: " + fix.Advice}
+	for line := range strings.Lines(fix.YAML) {
+		lines = append(lines, "  "+strings.TrimSuffix(line, "\n"))
+	}
+	if fix.Command != "" {
+		lines = append(lines, "  $ "+fix.Command)
+	}
+	return lines
+}
+
+// summary counts the findings by severity, and names the VIPs that were checked.
+func (l *LintReport) summary() string {
+	count := make(map[lint.Severity]int)
+	for _, f := range l.Findings {
 		count[f.Severity]++
-		places := others[words(f)]
-		if len(places) == 0 {
-			continue
-		}
-		delete(others, words(f))
-		g := Grid{Title: fmt.Sprintf("%s: %s: %s", places[0], f.Severity, f.What)}
-		lead := "  instead  "
-		for line := range strings.Lines(f.Instead) {
-			g.Footer = append(g.Footer, lead+strings.TrimSuffix(line, "\n"))
-			lead = strings.Repeat(" ", len(lead))
-		}
-		const most = 3
-		if also := places[1:]; len(also) > most {
-			g.Footer = append(g.Footer, fmt.Sprintf("  also     %s and %d more", strings.Join(also[:most], ", "), len(also)-most))
-		} else if len(also) > 0 {
-			g.Footer = append(g.Footer, "  also     "+text.List(also))
-		}
-		grids = append(grids, g)
 	}
 	var found []string
 	for _, s := range []lint.Severity{lint.Error, lint.Warning, lint.Note} {
@@ -70,13 +101,13 @@ func (l *LintReport) Grids(bool) (grids []Grid) {
 		}
 	}
 	if len(found) == 0 {
-		found = []string{"no mistakes found"}
+		found = []string{"No problems"}
 	}
-	about := []string{text.Count(len(l.Files), "file", "files")}
+	scope := text.Count(len(l.Files), "file", "files")
 	if len(l.VIPs) > 0 {
-		about = append(about, text.List(l.VIPs))
+		scope += fmt.Sprintf(" (%s %s)", text.Verb(l.VIPs, "VIP", "VIPs"), text.List(l.VIPs))
 	}
-	return append(grids, Grid{Title: strings.Join(about, ", ") + ": " + text.List(found)})
+	return fmt.Sprintf("%s found in %s.", text.List(found), scope)
 }
 
 // position formats the place of a finding as FILE:LINE:COLUMN. A file name that starts with "::" is prefixed with "./",

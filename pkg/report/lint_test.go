@@ -11,6 +11,7 @@ import (
 
 	"github.com/jstemmer/go-junit-report/v2/junit"
 
+	"github.com/vipctl/vipctl/internal/golden"
 	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/lint"
 )
@@ -24,31 +25,37 @@ var someFindings = NewLint(&lint.Result{
 })
 
 func TestLint(t *testing.T) {
-	want := `talos/a b.yaml:17:7: error: the VIP is on eth0
-  instead  vip:
-             ip: 10.5.0.50
-
-talos/a b.yaml:20:1: note: it takes longer
-
-2 files, 10.5.0.50: 1 error and 1 note
-`
-	if got := printed(t, Style{}, Table, someFindings); got != want {
-		t.Errorf("the table is\n%s\nwant\n%s", got, want)
-	}
-	var alike lint.Result
+	var repeated lint.Result
 	for _, file := range []string{"a", "b", "c", "d", "e", "f"} {
-		alike.Findings = append(alike.Findings, lint.Finding{File: file, Line: 1, Column: 2, Severity: lint.Note, What: "it is old", Instead: "new"})
-		want := map[string]string{"a": "\n", "b": "  also     b:1:2\n", "f": "  also     b:1:2, c:1:2, d:1:2 and 2 more\n"}[file]
-		if got := printed(t, Style{}, Table, NewLint(&alike)); !strings.HasPrefix(got, "a:1:2: note: it is old\n  instead  new\n"+want) || strings.Count(got, "it is old") != 1 {
-			t.Errorf("a finding in several files is\n%s", got)
-		}
+		repeated.Judged = append(repeated.Judged, file)
+		repeated.Findings = append(repeated.Findings, lint.Finding{
+			File: file, Line: 1, Column: 2, Severity: lint.Error, ID: lint.Invalid, What: "unknown key adresses", Instead: "addresses",
+		})
 	}
-	if got, want := printed(t, Style{}, Table, NewLint(&lint.Result{Judged: []string{"a"}})), "1 file: no mistakes found\n"; got != want {
-		t.Errorf("without findings the table is %q; want %q", got, want)
+	twice := lint.Result{Findings: repeated.Findings[:2], Judged: repeated.Judged[:2]}
+	var screens []string
+	for _, doc := range []*LintReport{someFindings, NewLint(&twice), NewLint(&repeated), NewLint(&lint.Result{Judged: []string{"a"}})} {
+		screens = append(screens, printed(t, Style{}, Table, doc))
 	}
+	golden.Compare(t, "testdata/lint.txt", strings.Join(screens, "-----\n"))
 	for name, doc := range map[string]*LintReport{"findings": someFindings, "nothing": NewLint(&lint.Result{})} {
 		if err := check(t, "lintreport", doc); err != nil {
 			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
+
+func TestLintDoesNotWrapYAMLOrCommands(t *testing.T) {
+	const command = "minijinja-cli a-template-with-a-long-name.yaml.j2 VARIABLES | vipctl lint -"
+	const yaml = "dhcp: true # omit if the interface has static addresses"
+	doc := NewLint(&lint.Result{Findings: []lint.Finding{
+		{File: "a", ID: lint.Syntax, Instead: command},
+		{File: "b", ID: "vip-alike", Instead: "interface: eth0\n" + yaml},
+	}})
+	got := printed(t, Style{Width: 40}, Table, doc)
+	for _, line := range []string{"$ " + command, yaml} {
+		if !strings.Contains(got, "\n    "+line+"\n") {
+			t.Errorf("output lacks the line %q:\n%s", line, got)
 		}
 	}
 }
@@ -79,7 +86,7 @@ func TestSARIF(t *testing.T) {
 	first := run.Results[0]
 	at := first.Locations[0].PhysicalLocation
 	if log.Version != "2.1.0" || len(run.Tool.Driver.Rules) != len(lint.Rules) || len(run.Results) != 2 || first.RuleID != "vip-link" || first.Level != "error" ||
-		!strings.HasSuffix(first.Message.Text, "Instead:\nvip:\n  ip: 10.5.0.50") || at.ArtifactLocation.URI != "talos/a%20b.yaml" || at.Region.StartLine != 17 || at.Region.StartColumn != 7 {
+		!strings.HasSuffix(first.Message.Text, "\n  vip:\n    ip: 10.5.0.50") || at.ArtifactLocation.URI != "talos/a%20b.yaml" || at.Region.StartLine != 17 || at.Region.StartColumn != 7 {
 		t.Errorf("the log is %+v; want both findings, with their places", log)
 	}
 	if got := fileURI("/a b/c.yaml"); got != "file:///a%20b/c.yaml" {

@@ -76,8 +76,8 @@ func writeSARIF(s Style, w io.Writer, doc any) error {
 	}
 	for _, f := range report.Findings {
 		what := f.What
-		if f.Instead != "" {
-			what += "\n\nInstead:\n" + f.Instead
+		if fix := fixLines(f.Fix()); len(fix) > 0 {
+			what += "\n\n" + strings.Join(fix, "\n")
 		}
 		var at sarifLocation
 		at.Physical.Artifact.URI = fileURI(f.File)

@@ -79,7 +79,7 @@ func TestTalosconfigsThatCannotBeUsed(t *testing.T) {
 		{"a port that is none", good, Options{Endpoints: []string{"a:0"}}, `endpoint "a:0"`, "--endpoints"},
 		{"a certificate that is none", "context: a\ncontexts: {a: {endpoints: [a], crt: AAAA, key: AAAA}}", Options{}, "talosconfig " + path + `: context "a": could not load`, "--talosconfig"},
 		{"a certificate that has expired", expired, Options{}, `the client certificate of context "lab" in ` + expired + " expired at 20", "talosctl -n NODE config new FILE"},
-		{"a directory", dir, Options{}, "talosconfig " + dir + ": it is a directory", "--talosconfig"},
+		{"a directory", dir, Options{}, "talosconfig " + dir + ": is a directory", "--talosconfig"},
 	} {
 		tt.opts.Talosconfig = tt.text
 		if !filepath.IsAbs(tt.text) {
