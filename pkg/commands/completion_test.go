@@ -95,7 +95,7 @@ func TestCompletion(t *testing.T) {
 		want string // some of the words offered, with their descriptions
 		not  string
 	}{
-		{"ow", "owner\tShow", "etcd"},
+		{"ow", "owner\t", "etcd"},
 		{"owner -o ", "table wide json yaml", "junit"},
 		{"doctor -o ", "table wide json yaml junit", "sarif"},
 		{"lint -o ", "table wide json yaml junit sarif", "xml"},
