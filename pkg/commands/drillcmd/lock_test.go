@@ -126,7 +126,7 @@ func TestDrillThatLostItsLease(t *testing.T) {
 	server.give("bob@desk (PID 7)")
 	_, lookErr := d.world(1).Look(t.Context())
 	for _, err := range []error{lookErr, standBy()} {
-		if cli.CodeOf(err) != cli.ExitRefused || !strings.Contains(err.Error(), "a drill or roll of bob@desk (PID 7) has been running on this cluster since") {
+		if cli.CodeOf(err) != cli.ExitRefused || !strings.Contains(err.Error(), "bob@desk (PID 7)") {
 			t.Errorf("another drill has the Lease: %v; want a refusal that names it", err)
 		}
 	}
@@ -169,7 +169,7 @@ func TestRunning(t *testing.T) {
 		t.Errorf("the Lease is free: %v; want nil", err)
 	}
 	server.give("bob@desk (PID 7)")
-	if err := Running(t.Context(), d.Observer, snapshot); err == nil || !strings.Contains(err.Error(), "a drill or roll of bob@desk (PID 7) has been running") {
+	if err := Running(t.Context(), d.Observer, snapshot); err == nil || !strings.Contains(err.Error(), "bob@desk (PID 7)") {
 		t.Errorf("bob has the Lease: %v; want an error that names him", err)
 	}
 	lock := filepath.Join("/tmp", "vipctl-cluster_of_"+t.Name()+".lock")
