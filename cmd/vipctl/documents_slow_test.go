@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/vipctl/vipctl/pkg/lab/labtest"
 )
@@ -42,9 +43,6 @@ func TestLabsAsPrinted(t *testing.T) {
 			if r.code != 0 || len(shown) > 0 && !slices.Contains(said, shown[len(shown)-1]) {
 				t.Errorf("%s has %q, and below it %s\n%s", p.where, p.line, p.output, r)
 			}
-			if p.where == "README.md" && strings.Contains(line, "--agent") {
-				testPicture(t, r.stdout+r.stderr)
-			}
 		}
 	}
 	if len(done) == 0 {
@@ -52,19 +50,43 @@ func TestLabsAsPrinted(t *testing.T) {
 	}
 }
 
-// testPicture holds the picture in the README to what the command there has printed. The terminal in the picture wraps lines.
-func testPicture(t *testing.T, printed string) {
-	t.Helper()
-	all := strings.Join(shape(printed), " ")
-	rows := regexp.MustCompile(`(?m)^<text x.*?>(.*)</text>$`).FindAllStringSubmatch(page(t, "docs/images/drill.svg"), -1)
-	if len(rows) < 10 {
-		t.Fatalf("the picture has %d rows", len(rows))
+// TestDemoAsDocumented runs the demo with Talos's real lease. It checks the documented time limit, and that the README
+// shows what the demo prints.
+func TestDemoAsDocumented(t *testing.T) {
+	const limit = 150 * time.Second
+	d := newDemo(t)
+	start := time.Now()
+	r := finish(t, d.Cmd)
+	if elapsed := time.Since(start); elapsed > limit {
+		t.Errorf("the demo took %s; want at most %s", elapsed, limit)
 	}
-	for _, row := range rows {
-		text := html.UnescapeString(regexp.MustCompile(`<.*?>`).ReplaceAllString(row[1], ""))
-		want := strings.TrimSuffix(shape(text)[0], " on N") // if the VIP answers before its owner is known, "is up on cp-2" is only "is up"
-		if !strings.HasPrefix(text, "$ ") && !strings.Contains(all, want) {
-			t.Errorf("the picture has the row %q, and the drills printed\n%s", text, printed)
+	checkDemoOutput(t, r, time.Minute)
+	d.checkNothingIsLeft(t)
+
+	// Only the commands and table headers are the same in every run. The other lines depend on which node leads etcd and
+	// on which probes failed.
+	stable := regexp.MustCompile(`^\$ vipctl (owner|etcd|doctor|failover-test .*--yes)$|^# |^[A-Z]+  [A-Z ]+$`)
+	firstBlock := fence.FindStringSubmatch(page(t, "README.md"))[2]
+	output := shape(r.stdout)
+	for source, lines := range map[string][]string{"README": strings.Split(firstBlock, "\n"), "picture": pictureRows(t)} {
+		lines = slices.DeleteFunc(lines, func(line string) bool { return !stable.MatchString(line) })
+		if len(lines) < 3 {
+			t.Errorf("the %s has only these commands and headers: %q", source, lines)
+		}
+		for _, line := range lines {
+			if !slices.Contains(output, shape(line)[0]) {
+				t.Errorf("the %s has %q, but the demo printed\n%s", source, line, r.stdout)
+			}
 		}
 	}
+}
+
+// pictureRows returns the text of the README's picture.
+func pictureRows(t *testing.T) (rows []string) {
+	t.Helper()
+	tag := regexp.MustCompile(`<.*?>`)
+	for _, row := range regexp.MustCompile(`(?m)^<text x.*$`).FindAllString(page(t, "docs/images/drill.svg"), -1) {
+		rows = append(rows, html.UnescapeString(tag.ReplaceAllString(row, "")))
+	}
+	return rows
 }

@@ -24,6 +24,10 @@ import (
 // begin, which test does the same, or why none does.
 var elsewhere = []struct{ line, why string }{
 	{"go install github.com/vipctl/vipctl/cmd/vipctl@", ".ci/run --slow installs the commit that it tests"},
+	{"go install ./cmd/vipctl", ".ci/run --slow installs the same package by its import path"},
+	{"go run ./cmd/vipctl lab demo", "TestDemoAsDocumented, without the compiler"},
+	{"source <(vipctl completion ", "needs bash or zsh; TestBashCompletionNeedsNoPackage loads the script for bash"},
+	{"vipctl completion fish ", "needs fish"},
 	{"git clone ", "needs GitHub"},
 	{"go run ./cmd/vipctl lab run ", "TestLabsAsPrinted, without the compiler"},
 	{"docker run ", "needs Docker"},
@@ -42,7 +46,6 @@ var elsewhere = []struct{ line, why string }{
 	{"vipctl owner --history", "TestHistory; nobody has moved the VIP so"},
 	{"vipctl etcd --context ", "TestSeveralContexts"},
 	{"vipctl roll ", "TestRoll"},
-	{"vipctl lab exec -- vipctl roll ", "TestRoll"},
 	{"cat tell-me.sh", "shows a file"},
 	{"talosctl ", "the lab makes no credentials"},
 	{"minijinja-cli ", "needs minijinja"},

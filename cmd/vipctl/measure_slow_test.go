@@ -125,7 +125,7 @@ func median(all []length) string {
 		return "-"
 	}
 	sorted := slices.SortedFunc(slices.Values(all), func(a, b length) int { return cmp.Compare(a.seconds, b.seconds) })
-	return sorted[len(sorted)/2].String() + " s"
+	return sorted[len(sorted)/2].String() + "s"
 }
 
 // rowOf sums up drills of one mode.
@@ -142,7 +142,7 @@ func rowOf(leader string, drills []report.Drill) string {
 		}
 	}
 	role := cmp.Or(map[string]string{chaos.LeaderOwner: "leads", chaos.LeaderOther: "follows"}[leader], "either")
-	expected := fmt.Sprintf("%.0f - %.0fs", lower, upper)
+	expected := fmt.Sprintf("%.0f-%.0fs", lower, upper)
 	if lower == 0 {
 		expected = fmt.Sprintf("under %.0fs", upper)
 	}

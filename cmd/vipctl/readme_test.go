@@ -4,6 +4,7 @@ package main
 
 import (
 	"fmt"
+	"math"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -23,31 +24,61 @@ func page(t *testing.T, name string) string {
 	return string(text)
 }
 
-// The figures of the README are those of docs/measurements.md, rounded.
-func TestREADMEHasWhatWasMeasured(t *testing.T) {
-	times := map[string][]float64{} // by mode
-	row := regexp.MustCompile(`(?m)^\| (\w+) \| (?:leads|follows|either) \| .*? \| .*? \| (.*?) \|`)
-	for _, m := range row.FindAllStringSubmatch(page(t, "docs/measurements.md"), -1) {
-		for _, figure := range strings.Split(m[2], ", ") {
-			seconds, err := strconv.ParseFloat(strings.TrimPrefix(figure, "< "), 64)
-			if err != nil {
-				t.Fatalf("%s: %v", m[0], err)
+// measuredTimes returns the shortest and longest times in the rows of docs/measurements.md that begin with the prefix.
+// The columns, counted from 0, must contain times in seconds.
+func measuredTimes(t *testing.T, prefix string, columns ...int) (shortest, longest float64) {
+	t.Helper()
+	var times []float64
+	for line := range strings.Lines(page(t, "docs/measurements.md")) {
+		if !strings.HasPrefix(line, prefix) {
+			continue
+		}
+		cells := strings.Split(line, "|")[1:]
+		for _, column := range columns {
+			for _, number := range regexp.MustCompile(`[\d.]+`).FindAllString(cells[column], -1) {
+				seconds, err := strconv.ParseFloat(number, 64)
+				if err != nil {
+					t.Fatalf("%s: %v", line, err)
+				}
+				times = append(times, seconds)
 			}
-			times[m[1]] = append(times[m[1]], seconds)
 		}
 	}
-	planned := slices.Concat(times["graceful"], times["powercycle"], times["shutdown"])
-	if len(planned) == 0 || len(times["hard"]) == 0 {
-		t.Fatalf("measurements.md has %v", times)
+	if len(times) == 0 {
+		t.Fatalf("docs/measurements.md has no times in rows that begin with %q", prefix)
+	}
+	return slices.Min(times), slices.Max(times)
+}
+
+// Both columns of the README's failover times are those of docs/measurements.md, rounded.
+func TestREADMEMatchesMeasuredFailoverTimes(t *testing.T) {
+	const (
+		rangeColumn                   = 4    // in the table without fast failover
+		shortestColumn, longestColumn = 3, 5 // in the table with fast failover
+	)
+	var planned float64
+	for _, mode := range []string{"graceful", "powercycle", "shutdown"} {
+		_, longest := measuredTimes(t, "| "+mode+" |", rangeColumn)
+		planned = max(planned, longest)
+	}
+	rows := []string{fmt.Sprintf("| Reboot or shutdown | less than %.1fs |", math.Ceil(planned*10)/10)}
+	for _, role := range []struct{ readme, measurements string }{{"follower", "follows"}, {"leader", "leads"}} {
+		shortest, longest := measuredTimes(t, "| hard | "+role.measurements+" |", rangeColumn)
+		fastShortest, fastLongest := measuredTimes(t, "| "+role.measurements+" |", shortestColumn, longestColumn)
+		rows = append(rows, fmt.Sprintf("as etcd %s | %.0f-%.0fs | %.1f-%.1fs |", role.readme, shortest, longest, fastShortest, fastLongest))
 	}
 	readme := page(t, "README.md")
-	for _, want := range []string{
-		fmt.Sprintf("| reboots or shuts down | less than %.1fs |", slices.Max(planned)+0.05),
-		fmt.Sprintf("| crashes or loses power | %.0f - %.0fs |", slices.Min(times["hard"]), slices.Max(times["hard"])),
-	} {
+	for _, want := range rows {
 		if !strings.Contains(readme, want) {
 			t.Errorf("the README lacks %q", want)
 		}
+	}
+}
+
+// Aliases are not expanded in scripts, so commands that rely on one fail when pasted into "bash -c".
+func TestREADMEDefinesNoAlias(t *testing.T) {
+	if alias := regexp.MustCompile(`(?m)^(\$ )?alias .*`).FindString(page(t, "README.md")); alias != "" {
+		t.Errorf("the README has %q", alias)
 	}
 }
 

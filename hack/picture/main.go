@@ -1,8 +1,7 @@
 //go:build linux
 
-// Command picture draws the terminal during two drills in the lab, which cut the power of the VIP's owner: once
-// with Talos alone, and once with fast failover. The picture has the output from each power cut until the VIP
-// is back, and the result. Run it in the root of the repository:
+// Command picture draws the end of "vipctl lab demo" as a terminal: the hard failover with the agent, and the table
+// that compares the failover times. Run it in the root of the repository:
 //
 //	go run ./hack/picture > docs/images/drill.svg
 package main
@@ -14,26 +13,15 @@ import (
 	"io"
 	"os"
 	"os/exec"
-	"regexp"
 	"strings"
 
 	"golang.org/x/sys/unix"
 )
 
-// columns is so small that the picture is legible at the width of a README on GitHub.
-const columns = 88
+// columns is the terminal width that all of vipctl's output fits.
+const columns = 80
 
-const title = "Two power cuts: with Talos alone, and with fast failover"
-
-// commands are those of the README.
-var commands = []string{
-	"vipctl lab run -- vipctl failover-test --mode hard --yes",
-	"vipctl lab run --agent -- vipctl failover-test --mode hard --yes",
-}
-
-// scene finds the parts of a drill's output that are drawn: from the power cut until the VIP is back, and the
-// result.
-var scene = regexp.MustCompile(`(?s)([^\n]* now: .*?\n)[^\n]* is switched on\r?\n.*?(The VIP was gone .*?)Share it`)
+const title = "vipctl lab demo"
 
 func main() {
 	if err := run(os.Stdout); err != nil {
@@ -43,24 +31,29 @@ func main() {
 }
 
 func run(out io.Writer) error {
-	var shown []string
-	for _, line := range commands {
-		said, err := record(exec.Command("go", append([]string{"run", "./cmd/vipctl"}, strings.Fields(line)[1:]...)...))
-		if err != nil {
-			return fmt.Errorf("%s: %w\n%s", line, err, said)
-		}
-		drill := scene.FindStringSubmatch(said)
-		if drill == nil {
-			return fmt.Errorf("%s: there is no drill:\n%s", line, said)
-		}
-		shown = append(shown, "$ "+line+"\n"+drill[1]+drill[2])
+	output, err := record(exec.Command("go", "run", "./cmd/vipctl", "lab", "demo"))
+	if err != nil {
+		return fmt.Errorf("the demo failed: %w\n%s", err, output)
 	}
-	rows, err := screen(strings.Join(shown, "\n"))
+	step, err := lastStep(output)
+	if err != nil {
+		return err
+	}
+	rows, err := screen(step)
 	if err != nil {
 		return err
 	}
 	_, err = io.WriteString(out, draw(title, rows))
 	return err
+}
+
+// lastStep returns the demo's output from the comment above its last command to the end.
+func lastStep(output string) (string, error) {
+	i := strings.LastIndex(output, "\n# ")
+	if i < 0 {
+		return "", fmt.Errorf("the demo's output contains no step:\n%s", output)
+	}
+	return output[i+1:], nil
 }
 
 // record runs the command on a new terminal, and returns its output.
@@ -77,12 +70,12 @@ func record(cmd *exec.Cmd) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	var said bytes.Buffer
-	_, readErr := io.Copy(&said, terminal)
+	var output bytes.Buffer
+	_, readErr := io.Copy(&output, terminal)
 	if errors.Is(readErr, unix.EIO) { // Linux returns this once the other end is closed
 		readErr = nil
 	}
-	return said.String(), errors.Join(cmd.Wait(), readErr)
+	return output.String(), errors.Join(cmd.Wait(), readErr)
 }
 
 // openTerminal returns both ends of a new terminal. The second end is for a command.

@@ -33,21 +33,19 @@ func TestScreen(t *testing.T) {
 	}
 }
 
-func TestScene(t *testing.T) {
-	const said = "12:00:00  probing\r\n  ... 1 s\r\x1b[K  12:00:05  now: cut it\r\n  12:00:06  up\r\n  ... 1 s\r\x1b[K  12:00:07  cp-1 is switched on\r\n  12:00:08  well\r\nThe VIP was gone for 1 s.\r\nShare it: so\r\n"
-	drills := scene.FindAllStringSubmatch(said+said, -1)
-	if len(drills) != 2 {
-		t.Fatalf("%d drills; want 2", len(drills))
+func TestLastStep(t *testing.T) {
+	const last = "# Second.\r\n$ vipctl etcd\r\nhealthy\r\n\r\nsummary\r\n"
+	if got, err := lastStep("starting\r\n\r\n# First.\r\n$ vipctl owner\r\ncp-1\r\n\r\n" + last); err != nil || got != last {
+		t.Errorf("lastStep() = %q, %v; want %q", got, err, last)
 	}
-	rows, err := screen(drills[1][1] + drills[1][2])
-	if err != nil || len(rows) != 3 || spans(rows[0]) != "  12:00:05  now: cut it" || spans(rows[1]) != "  12:00:06  up" || spans(rows[2]) != "The VIP was gone for 1 s." {
-		t.Errorf("it draws %d rows, %v", len(rows), err)
+	if _, err := lastStep("starting\r\n"); err == nil {
+		t.Error("output without a step is not an error")
 	}
 }
 
 func TestRecord(t *testing.T) {
 	said, err := record(exec.Command("sh", "-c", "stty size; test -t 2 && echo a terminal"))
-	if err != nil || said != "50 88\r\na terminal\r\n" {
+	if err != nil || said != "50 80\r\na terminal\r\n" {
 		t.Errorf("record() = %q, %v", said, err)
 	}
 	if _, err := record(exec.Command("false")); err == nil {
