@@ -43,35 +43,44 @@ func sysctl(name string) string {
 // namespaceError replaces the text of a system error that would mislead. For example, the kernel reports an exceeded
 // namespace limit as ENOSPC, "no space left on device".
 type namespaceError struct {
-	reason string
-	cause  error
+	reason  string
+	advice  string
+	command string // follows the advice; can be empty
+	cause   error
 }
 
-func (e *namespaceError) Error() string { return "cannot start the lab because " + e.reason }
-func (e *namespaceError) Unwrap() error { return e.cause }
+func (e *namespaceError) Error() string       { return "cannot start the lab because " + e.reason }
+func (e *namespaceError) Unwrap() error       { return e.cause }
+func (e *namespaceError) HintCommand() string { return e.command }
+
+func (e *namespaceError) Hint() string {
+	if e.command == "" {
+		return e.advice
+	}
+	return e.advice + ": " + e.command
+}
 
 // explain turns an error from creating or using namespaces into one that names what this machine lacks, with a hint
 // on how to provide it. Other errors are returned unchanged.
 func explain(err error, sysctl func(string) string) error {
-	because := func(reason string) error { return &namespaceError{reason: reason, cause: err} }
+	needsSetting := func(reason, advice, setting string) error {
+		return &namespaceError{reason: reason, advice: advice, command: "sudo sysctl -w " + setting, cause: err}
+	}
 	denied := errors.Is(err, unix.EPERM) || errors.Is(err, unix.EACCES)
 	limited := errors.Is(err, unix.ENOSPC)
 
 	if needUser() {
-		alternative := "run vipctl as root"
+		advice := "run vipctl as root, or allow user namespaces"
 		if os.Geteuid() == 0 {
-			alternative = "start the container with --privileged"
+			advice = "start the container with --privileged, or allow user namespaces on the host"
 		}
 		switch {
 		case (denied || limited) && sysctl("user/max_user_namespaces") == "0":
-			return withHint(because("user namespaces are disabled"),
-				"run `sudo sysctl -w user.max_user_namespaces=15000`, or %s", alternative)
+			return needsSetting("user namespaces are disabled", advice, "user.max_user_namespaces=15000")
 		case denied && sysctl("kernel/unprivileged_userns_clone") == "0":
-			return withHint(because("unprivileged user namespaces are disabled"),
-				"run `sudo sysctl -w kernel.unprivileged_userns_clone=1`, or %s", alternative)
+			return needsSetting("unprivileged user namespaces are disabled", advice, "kernel.unprivileged_userns_clone=1")
 		case denied && sysctl("kernel/apparmor_restrict_unprivileged_userns") == "1":
-			return withHint(because("AppArmor restricts unprivileged user namespaces"),
-				"run `sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0`, or %s", alternative)
+			return needsSetting("AppArmor restricts unprivileged user namespaces", advice, "kernel.apparmor_restrict_unprivileged_userns=0")
 		}
 	}
 
@@ -79,11 +88,14 @@ func explain(err error, sysctl func(string) string) error {
 	case limited:
 		for _, kind := range []string{"pid", "mnt", "net", "uts", "ipc"} {
 			if limit := "max_" + kind + "_namespaces"; sysctl("user/"+limit) == "0" {
-				return withHint(because(kind+" namespaces are disabled"), "run `sudo sysctl -w user.%s=15000`", limit)
+				return needsSetting(kind+" namespaces are disabled", "raise the limit", "user."+limit+"=15000")
 			}
 		}
-		return withHint(because("the kernel's namespace limit has been reached"),
-			"raise the limits in /proc/sys/user/max_*_namespaces, or stop other labs and containers")
+		return &namespaceError{
+			reason: "the kernel's namespace limit has been reached",
+			advice: "raise the limits in /proc/sys/user/max_*_namespaces, or stop other labs and containers",
+			cause:  err,
+		}
 	case denied:
 		return withHint(err, "run vipctl as root or enable unprivileged user namespaces. In a container, use --privileged")
 	case errors.Is(err, unix.EINVAL), errors.Is(err, unix.ENOSYS):
