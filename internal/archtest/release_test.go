@@ -117,7 +117,7 @@ func TestSuggestedCommandsHaveRequiredFlags(t *testing.T) {
 		if err != nil || (!isSource && !isDoc) {
 			return err
 		}
-		content := readFile(t, name)
+		content := strings.ReplaceAll(readFile(t, name), "\\\n", "") // join continued lines
 		for _, rule := range rules {
 			for _, command := range rule.command.FindAllString(content, -1) {
 				if !strings.Contains(command, rule.flag) {

@@ -107,6 +107,14 @@ func (e Event) displayReason() string {
 
 func (e Event) agentDowntime() string { return text.Waited(duration(*e.MovedByAgentAfterSeconds)) }
 
+// ByAgent describes how fast an agent moved the VIP. It returns "" if no agent is known to have moved it.
+func (e Event) ByAgent() string {
+	if e.MovedByAgentAfterSeconds == nil {
+		return ""
+	}
+	return "moved by the agent after " + e.agentDowntime()
+}
+
 // Explanation returns the reason for an outage and what moved the VIP, for lists of outages.
 func (e Event) Explanation() string {
 	explanation := e.displayReason()
@@ -114,7 +122,7 @@ func (e Event) Explanation() string {
 	case e.RevokedAfterSeconds != nil:
 		explanation += " (moved by fast failover)"
 	case e.MovedByAgentAfterSeconds != nil:
-		explanation += " (moved by the agent after " + e.agentDowntime() + ")"
+		explanation += " (" + e.ByAgent() + ")"
 	}
 	return strings.TrimSpace(explanation)
 }

@@ -405,7 +405,7 @@ func TestNewEtcd(t *testing.T) {
 	w, _ := c.watch(t, troubleAfter)
 	until(t, "etcd's certificate is refused", func() bool {
 		err := w.Trouble()
-		return err != nil && strings.Contains(err.Error(), "of another authority")
+		return err != nil && strings.Contains(err.Error(), "unknown authority")
 	})
 	for n, all := range current {
 		n.Publish(all...)
