@@ -11,7 +11,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/vipctl/vipctl/internal/evidence"
+	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
@@ -195,7 +195,7 @@ func (k *Keeper) Next(s Seen) Step {
 	case len(s.Queue) == 0:
 		return unless(isWell, "etcd has no quorum or has not elected a leader yet")
 	}
-	if old := evidence.LeftoverIn(s.Queue, s.Time); old != nil {
+	if old := analysis.LeftoverIn(s.Queue, s.Time); old != nil {
 		return Step{Lease: old.Lease, Host: old.Hostname, Found: Leftover, Reason: old.Hostname + " had a stale lease from before its last boot"}
 	}
 	k.follow(s)
@@ -281,7 +281,7 @@ func (k *Keeper) replaceUnfit(s Seen, owner *Node, isGone bool) Step {
 // replaceAbsent takes the VIP from a node that has won the election and does not have the address.
 func (k *Keeper) replaceAbsent(s Seen, owner *Node) Step {
 	switch {
-	case evidence.EtcdRunsFor(s.Queue[0].Lease, owner.Says.Booted) > 0:
+	case analysis.EtcdRunsFor(s.Queue[0].Lease, owner.Says.Booted) > 0:
 		return s.revoke(Leftover, "%s had a stale lease from before its last boot", owner.Name)
 	case s.Now-k.ownerAt < addsWithin:
 		return because("%s won the election but has not acquired the VIP yet", owner.Name)
@@ -382,7 +382,7 @@ func unless(isWell bool, format string, args ...any) Step {
 	return because(format, args...)
 }
 
-// LeftoverIn finds a key from before its node's etcd was restarted, nil if there is none: see evidence.LeftoverIn.
+// LeftoverIn finds a key from before its node's etcd was restarted, nil if there is none: see analysis.LeftoverIn.
 func LeftoverIn(queue []cluster.Candidate, at time.Time) *cluster.Candidate {
-	return evidence.LeftoverIn(queue, at)
+	return analysis.LeftoverIn(queue, at)
 }

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/vipctl/vipctl/internal/diagnosis"
-	"github.com/vipctl/vipctl/internal/evidence"
+	"github.com/vipctl/vipctl/internal/health/analysis"
+	"github.com/vipctl/vipctl/internal/health/rules"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
@@ -18,9 +18,9 @@ type nodeLog struct {
 
 // logsOf are those that could say more about what is wrong: of what has ended, and of the kernel. If several nodes have the same
 // trouble, one of them is enough. In a healthy cluster there are none.
-func logsOf(d *diagnosis.Diagnosis) (worth []nodeLog) {
+func logsOf(d *rules.Diagnosis) (worth []nodeLog) {
 	for _, n := range d.Snapshot.Each() {
-		if !evidence.Responds(n) || d.IsInTransition(n) {
+		if !analysis.Responds(n) || d.IsInTransition(n) {
 			continue
 		}
 		for _, of := range slices.Concat(endedServices(n), endedContainers(d, n), stillRunning(d, n)) {
@@ -37,9 +37,9 @@ func logsOf(d *diagnosis.Diagnosis) (worth []nodeLog) {
 
 // endedServices are the services of a node that have ended without saying why. Etcd's log has been read by then.
 func endedServices(n *cluster.Node) (logs []string) {
-	for _, s := range evidence.Held(n) {
-		isExplained := strings.Contains(s.Why, "last log") && evidence.TroubleOf(s) != evidence.Usage
-		if s.ID != "etcd" && evidence.HasStarted(n, s.ID) && !isExplained && evidence.WaitsFor(s) == "" {
+	for _, s := range analysis.Held(n) {
+		isExplained := strings.Contains(s.Why, "last log") && analysis.TroubleOf(s) != analysis.Usage
+		if s.ID != "etcd" && analysis.HasStarted(n, s.ID) && !isExplained && analysis.WaitsFor(s) == "" {
 			logs = append(logs, s.ID)
 		}
 	}
@@ -47,12 +47,12 @@ func endedServices(n *cluster.Node) (logs []string) {
 }
 
 // endedContainers are the parts of Kubernetes's control plane that do not stay up on a node.
-func endedContainers(d *diagnosis.Diagnosis, n *cluster.Node) (logs []string) {
+func endedContainers(d *rules.Diagnosis, n *cluster.Node) (logs []string) {
 	for _, container := range []string{"kube-apiserver", "kube-controller-manager", "kube-scheduler"} {
 		isUnmet := func(unmet string) bool {
 			return strings.HasPrefix(unmet, "staticPods") && strings.Contains(unmet, container)
 		}
-		isServerEnding := container == "kube-apiserver" && n.StaticPod.Value.Ended.Reason == "Error" && d.ServerOf(n).Serves == diagnosis.Fail
+		isServerEnding := container == "kube-apiserver" && n.StaticPod.Value.Ended.Reason == "Error" && d.ServerOf(n).Serves == rules.Fail
 		if isServerEnding || slices.ContainsFunc(n.Stage.Value.Unmet, isUnmet) {
 			logs = append(logs, container)
 		}
@@ -62,18 +62,18 @@ func endedContainers(d *diagnosis.Diagnosis, n *cluster.Node) (logs []string) {
 
 // stillRunning are etcd, if it can say how long it waits for its disk or since when it misses others, and the kernel, if the machine
 // itself may be the trouble.
-func stillRunning(d *diagnosis.Diagnosis, n *cluster.Node) (logs []string) {
-	isLostMember := func(n *cluster.Node) bool { return evidence.Silent(n) && d.Etcd.MemberOn(n) != nil }
-	if isSlow := n.EtcdTook.Value > slowEtcd; !evidence.StoppedEtcd(n) && (isSlow || d.Nodes.Count(isLostMember) > 0) {
+func stillRunning(d *rules.Diagnosis, n *cluster.Node) (logs []string) {
+	isLostMember := func(n *cluster.Node) bool { return analysis.Silent(n) && d.Etcd.MemberOn(n) != nil }
+	if isSlow := n.EtcdTook.Value > slowEtcd; !analysis.StoppedEtcd(n) && (isSlow || d.Nodes.Count(isLostMember) > 0) {
 		logs = append(logs, "etcd")
 	}
-	lost, _ := evidence.LostTo(n)
+	lost, _ := analysis.LostTo(n)
 	_, left := d.Nodes.HoldsBoot(n)
-	held := evidence.Held(n)
+	held := analysis.Held(n)
 	mayBeDisk := func(s cluster.Service) bool {
-		return evidence.TroubleOf(s) == evidence.DiskFails || (s.ID == "etcd" && evidence.EndsByItself(s))
+		return analysis.TroubleOf(s) == analysis.DiskFails || (s.ID == "etcd" && analysis.EndsByItself(s))
 	}
-	if left > 0 || lost >= evidence.ManyLost || len(held) > 1 || slices.ContainsFunc(held, mayBeDisk) {
+	if left > 0 || lost >= analysis.ManyLost || len(held) > 1 || slices.ContainsFunc(held, mayBeDisk) {
 		logs = append(logs, cluster.KernelLog)
 	}
 	return logs
@@ -84,14 +84,14 @@ const slowEtcd = 0.3
 
 // doubtsPaths reports whether the connections to the nodes should be repeated: one was slow or came to nothing though the node runs,
 // and a single connection can fail by chance.
-func doubtsPaths(d *diagnosis.Diagnosis) bool {
+func doubtsPaths(d *rules.Diagnosis) bool {
 	isDoubtful := func(n *cluster.Node) bool {
 		isVague := slices.Contains([]cluster.Reason{cluster.NoConnection, cluster.Silent}, n.Reachable.Reason)
-		server := evidence.KubeAPI(n.APIServer)
-		isHalfDead := evidence.Responds(n) && (server == evidence.Nothing || server == evidence.Port)
+		server := analysis.KubeAPI(n.APIServer)
+		isHalfDead := analysis.Responds(n) && (server == analysis.Nothing || server == analysis.Port)
 		return n.Via != "" || isVague && d.Etcd.Runs(n) || isHalfDead || d.Nodes.IsSlowFromHere(n) || d.Nodes.IsLastToAnswer(n) || d.Etcd.Took(n) > 0
 	}
-	loses := func(v evidence.VIP) bool { // a VIP that no node has loses every connection
+	loses := func(v analysis.VIP) bool { // a VIP that no node has loses every connection
 		server := d.Snapshot.VIP(v.Addr).APIServer.Value
 		return server.Lost > 0 && (server.Lost < server.Tried || v.Holder() != "")
 	}
@@ -104,8 +104,8 @@ const lately = 10 * time.Minute
 
 // movedLately reports whether a VIP has come to its owner a short while ago although that had been up before: there may have been
 // more moves.
-func movedLately(d *diagnosis.Diagnosis) bool {
-	return slices.ContainsFunc(d.VIPs, func(v evidence.VIP) bool {
+func movedLately(d *rules.Diagnosis) bool {
+	return slices.ContainsFunc(d.VIPs, func(v analysis.VIP) bool {
 		owner := d.Snapshot.Node(v.Holder())
 		if owner == nil || d.Snapshot.VIP(v.Addr).Moved != nil {
 			return false

@@ -9,9 +9,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/vipctl/vipctl/internal/diagnosis"
-	"github.com/vipctl/vipctl/internal/evidence"
-	"github.com/vipctl/vipctl/internal/logline"
+	"github.com/vipctl/vipctl/internal/health/analysis"
+	"github.com/vipctl/vipctl/internal/health/logline"
+	"github.com/vipctl/vipctl/internal/health/rules"
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/kube"
 	"github.com/vipctl/vipctl/pkg/talos"
@@ -49,7 +49,7 @@ func Into(ctx context.Context, snap *cluster.Snapshot, nodes *talos.Client, serv
 
 // asks are the questions that what is known by now leads to. They can be asked side by side.
 func (q *inquiry) asks(ctx context.Context) (asks []func()) {
-	d := diagnosis.Of(q.snap)
+	d := rules.Of(q.snap)
 	if doubtsPaths(d) {
 		asks = append(asks, func() { q.servers.TryAll(ctx, q.snap) })
 	}
@@ -73,7 +73,7 @@ func (q *inquiry) readLog(ctx context.Context, log nodeLog, at cluster.Node) {
 	line := cluster.LogLine{Of: log.of}
 	switch log.of {
 	case cluster.KernelLog:
-		nodeTime := q.snap.TakenAt.Add(evidence.Seconds(evidence.ClockOf(&at).Ahead))
+		nodeTime := q.snap.TakenAt.Add(analysis.Seconds(analysis.ClockOf(&at).Ahead))
 		line.Line, line.Times = logline.OfKernel(words, nodeTime.Add(-maxKernelMessageAge))
 	case "etcd": // it runs, or its log would have been read before
 		line.Line = logline.SlowDisk(words)
@@ -90,9 +90,9 @@ func (q *inquiry) readLog(ctx context.Context, log nodeLog, at cluster.Node) {
 
 // noteSilence notes since when etcd on a node has missed the members on silent nodes.
 func (q *inquiry) noteSilence(at cluster.Node, etcdLog string) {
-	etcd := evidence.Of(q.snap)
+	etcd := analysis.Of(q.snap)
 	for _, m := range at.Members.Value {
-		if n := etcd.Member(m.ID); n != nil && n.Node != nil && evidence.Silent(n.Node) {
+		if n := etcd.Member(m.ID); n != nil && n.Node != nil && analysis.Silent(n.Node) {
 			q.snap.Node(n.Node.Name).SilentSince = logline.LostPeer(etcdLog, m.ID)
 		}
 	}

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/vipctl/vipctl/internal/diagnosis"
+	"github.com/vipctl/vipctl/internal/health/rules"
 	"github.com/vipctl/vipctl/internal/snap"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
@@ -50,7 +50,7 @@ func TestWhatIsAsked(t *testing.T) {
 			}
 		}), movedOnce: true},
 	} {
-		d, logs := diagnosis.Of(tt.s), []string(nil)
+		d, logs := rules.Of(tt.s), []string(nil)
 		for _, log := range logsOf(d) {
 			logs = append(logs, log.node.Name+" "+log.of)
 		}

@@ -6,8 +6,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/vipctl/vipctl/internal/diagnosis"
-	"github.com/vipctl/vipctl/internal/evidence"
+	"github.com/vipctl/vipctl/internal/health/analysis"
+	"github.com/vipctl/vipctl/internal/health/rules"
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/vip"
 )
@@ -20,12 +20,12 @@ type Assessment struct {
 	// Etcd is judged on the first call.
 	Etcd func() *EtcdState
 
-	diagnosis *diagnosis.Diagnosis
+	diagnosis *rules.Diagnosis
 }
 
 // Assess judges a snapshot; it is a pure function of it.
 func Assess(s *cluster.Snapshot) *Assessment {
-	a := &Assessment{Snapshot: s, VIPs: []VIP{}, diagnosis: diagnosis.Of(s)}
+	a := &Assessment{Snapshot: s, VIPs: []VIP{}, diagnosis: rules.Of(s)}
 	a.Etcd = sync.OnceValue(func() *EtcdState { return newEtcd(a) })
 	for i := range a.diagnosis.VIPs {
 		a.VIPs = append(a.VIPs, a.newVIP(&a.diagnosis.VIPs[i]))
@@ -39,11 +39,11 @@ func Assess(s *cluster.Snapshot) *Assessment {
 // respond may just have gone down.
 func (a *Assessment) LookAgain() bool {
 	mayBeHandover := func(v VIP) bool { return v.LookAgain }
-	mayChange := func(m *evidence.Member) bool {
-		return m.Unsure && m.State == evidence.Healthy || m.State == evidence.Learning
+	mayChange := func(m *analysis.Member) bool {
+		return m.Unsure && m.State == analysis.Healthy || m.State == analysis.Learning
 	}
 	isIdle := func(n *cluster.Node) bool {
-		return len(n.VIPs.Value) > 0 && n.Services.Known() && evidence.CampaignsNowhere(n) && a.diagnosis.WhyNoCampaign(n) == ""
+		return len(n.VIPs.Value) > 0 && n.Services.Known() && analysis.CampaignsNowhere(n) && a.diagnosis.WhyNoCampaign(n) == ""
 	}
 	return slices.ContainsFunc(a.VIPs, mayBeHandover) || slices.ContainsFunc(a.diagnosis.Etcd.Members, mayChange) || a.diagnosis.Etcd.MayBeCut() ||
 		slices.ContainsFunc(a.Snapshot.Each(), isIdle) || slices.ContainsFunc(a.Snapshot.Each(), a.diagnosis.Etcd.MayJustHaveGone)
@@ -53,11 +53,11 @@ func (a *Assessment) LookAgain() bool {
 // node. Then there is no need to wait for further sources.
 func Agreed(s *cluster.Snapshot) bool {
 	for i := range s.VIPs {
-		witnesses := evidence.Witnesses(s, &s.VIPs[i])
+		witnesses := analysis.Witnesses(s, &s.VIPs[i])
 		verdict := vip.Judge(witnesses)
 		answers := slices.ContainsFunc(witnesses, func(w vip.Witness) bool { return w.Source == vip.Certificate && w.Silence == "" })
 		server := s.VIPs[i].APIServer.Value
-		served := evidence.Serves(server.Status) || server.HandshakeOnly()
+		served := analysis.Serves(server.Status) || server.HandshakeOnly()
 		certain := verdict.Ownership == vip.Owned && len(verdict.Silent) == 0
 		if !certain || !answers || !served {
 			return false
@@ -79,12 +79,12 @@ func (a *Assessment) Timing() vip.Timing { return a.diagnosis.Nodes.Timing() }
 func (a *Assessment) TimingOf(addr netip.Addr) vip.Timing { return a.diagnosis.Nodes.TimingOf(addr) }
 
 // Others is what a witness has instead of a node for control-plane nodes that may exist beside those of the snapshot.
-const Others = evidence.Others
+const Others = analysis.Others
 
 // Witnesses returns what every source says of the VIP: each node of its own addresses, then the certificate, the
 // segment, this machine's neighbour table, and the election. A source that was not asked is not a witness, but a node
 // always is, because it may be the owner.
-func Witnesses(s *cluster.Snapshot, v *cluster.VIP) []vip.Witness { return evidence.Witnesses(s, v) }
+func Witnesses(s *cluster.Snapshot, v *cluster.VIP) []vip.Witness { return analysis.Witnesses(s, v) }
 
 // Claims returns the Witnesses.
 //

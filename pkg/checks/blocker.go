@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/vipctl/vipctl/internal/diagnosis"
+	"github.com/vipctl/vipctl/internal/health/rules"
 	"github.com/vipctl/vipctl/internal/text"
 )
 
@@ -40,7 +40,7 @@ const (
 // Acceptable returns the IDs of the blockers that a drill can override. A roll of one or two control plane nodes can
 // also override BlockerQuorum.
 func Acceptable() []string {
-	return slices.Concat(requiredChecks, []string{diagnosis.Endpoints, BlockerSuccessor, BlockerReturn, BlockerElection, BlockerReachable})
+	return slices.Concat(requiredChecks, []string{rules.Endpoints, BlockerSuccessor, BlockerReturn, BlockerElection, BlockerReachable})
 }
 
 // Override splits blockers into the overridable blockers whose ID is in accept, and the remaining blockers.

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/vipctl/vipctl/internal/diagnosis"
+	"github.com/vipctl/vipctl/internal/health/rules"
 	"github.com/vipctl/vipctl/internal/text"
 	"github.com/vipctl/vipctl/internal/typo"
 )
@@ -124,7 +124,7 @@ func (a *Assessment) addSymptoms(r *Result, unknown string) {
 		if !f.Concerns(r.ID) {
 			continue
 		}
-		if f.Grade == diagnosis.Note {
+		if f.Grade == rules.Note {
 			if f.IsExemption && r.Status == Pass {
 				r.Status, r.Message = Skip, a.diagnosis.What(f)
 			}
@@ -200,7 +200,7 @@ func IDs() (ids []string) {
 
 // renamed has the IDs of checks in earlier releases, with the checks that replace them.
 var renamed = map[string][]string{
-	"etcd-no-learner-or-alarm": {diagnosis.EtcdLearners, diagnosis.EtcdAlarms},
+	"etcd-no-learner-or-alarm": {rules.EtcdLearners, rules.EtcdAlarms},
 }
 
 // AllNames are the IDs of all checks, followed by those of earlier releases.

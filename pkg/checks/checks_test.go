@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/vipctl/vipctl/internal/diagnosis"
 	"github.com/vipctl/vipctl/internal/golden"
+	"github.com/vipctl/vipctl/internal/health/rules"
 	"github.com/vipctl/vipctl/internal/snap"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
@@ -127,9 +127,9 @@ var kubernetesRows = map[string][]row{
 
 // whileOff is what the checks find while a node is off. The others cannot be judged.
 var whileOff = map[string]Status{
-	diagnosis.NodesAnswer: Fail, diagnosis.VIPOneOwner: Warn,
-	diagnosis.Endpoints: Pass, diagnosis.TalosconfigLasts: Pass, diagnosis.VIPSourcesAgree: Pass, diagnosis.VIPAnswers: Pass, diagnosis.VIPAnsweredByOwner: Pass, diagnosis.VIPUsed: Pass,
-	diagnosis.CertificateHasVIP: Pass, diagnosis.EtcdOldMembers: Pass, diagnosis.EtcdLearners: Pass, diagnosis.EtcdAlarms: Pass, diagnosis.EtcdOdd: Pass,
+	rules.NodesAnswer: Fail, rules.VIPOneOwner: Warn,
+	rules.Endpoints: Pass, rules.TalosconfigLasts: Pass, rules.VIPSourcesAgree: Pass, rules.VIPAnswers: Pass, rules.VIPAnsweredByOwner: Pass, rules.VIPUsed: Pass,
+	rules.CertificateHasVIP: Pass, rules.EtcdOldMembers: Pass, rules.EtcdLearners: Pass, rules.EtcdAlarms: Pass, rules.EtcdOdd: Pass,
 }
 
 // Each check finds what it should, and names the nodes. testdata/messages.txt has what it says.

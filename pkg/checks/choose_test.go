@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/vipctl/vipctl/internal/diagnosis"
+	"github.com/vipctl/vipctl/internal/health/rules"
 )
 
 func ids(list []Check) string {
@@ -93,12 +93,12 @@ func TestWithRenamed(t *testing.T) {
 	for _, tt := range []struct{ learners, alarms, want Status }{
 		{Pass, Pass, Pass}, {Pass, Fail, Fail}, {Warn, Unknown, Warn}, {Unknown, Pass, Unknown}, {Skip, Skip, Skip},
 	} {
-		got := WithRenamed([]Result{{ID: diagnosis.EtcdLearners, Status: tt.learners}, {ID: diagnosis.EtcdAlarms, Status: tt.alarms}})
+		got := WithRenamed([]Result{{ID: rules.EtcdLearners, Status: tt.learners}, {ID: rules.EtcdAlarms, Status: tt.alarms}})
 		if len(got) != 3 || got[2].ID != "etcd-no-learner-or-alarm" || got[2].Status != tt.want {
 			t.Errorf("%s and %s: %+v; want etcd-no-learner-or-alarm after them, %s", tt.learners, tt.alarms, got, tt.want)
 		}
 	}
-	if got := WithRenamed([]Result{{ID: diagnosis.EtcdAlarms}}); len(got) != 1 {
+	if got := WithRenamed([]Result{{ID: rules.EtcdAlarms}}); len(got) != 1 {
 		t.Errorf("one of two: %+v; want no other", got)
 	}
 }

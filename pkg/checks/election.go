@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/vipctl/vipctl/internal/diagnosis"
-	"github.com/vipctl/vipctl/internal/evidence"
-	"github.com/vipctl/vipctl/internal/quorum"
+	"github.com/vipctl/vipctl/internal/health/analysis"
+	"github.com/vipctl/vipctl/internal/health/quorum"
+	"github.com/vipctl/vipctl/internal/health/rules"
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/vip"
 )
@@ -98,7 +98,7 @@ func NewPrediction(p vip.Prediction) Prediction {
 }
 
 // newElection writes a VIP's queue in etcd as its document has it.
-func (a *Assessment) newElection(v *evidence.VIP, asked []cluster.ElectionView) *Election {
+func (a *Assessment) newElection(v *analysis.VIP, asked []cluster.ElectionView) *Election {
 	e := &Election{Asked: []ElectionAsked{}, Candidates: []Candidate{}}
 	for _, view := range asked {
 		e.Asked = append(e.Asked, ElectionAsked{view.Node, view.Election.Value.Revision, view.Election.Why()})
@@ -121,14 +121,14 @@ func (a *Assessment) newElection(v *evidence.VIP, asked []cluster.ElectionView) 
 	}
 	e.predict(a, next, a.TimingOf(v.Addr))
 	for _, successor := range a.diagnosis.MoveOf(v, v.Queue[0].Node).To {
-		if next >= 0 && v.Queue[next].Node == successor.Node && successor.Serves == diagnosis.Fail {
+		if next >= 0 && v.Queue[next].Node == successor.Node && successor.Serves == rules.Fail {
 			e.Notes = append(e.Notes, successor.Node+" is next, "+successor.Why)
 		}
 	}
 	return e
 }
 
-func newCandidate(key evidence.Key) Candidate {
+func newCandidate(key analysis.Key) Candidate {
 	candidate := Candidate{Hostname: key.Hostname, Node: key.Node, Lease: key.Lease, Ghost: key.Ghost != "", GhostReason: key.Ghost, Stale: key.Ghost != "", StaleReason: key.Ghost}
 	ttl, left := key.TTL.Value, key.Remaining.Value
 	if key.TTL.Known() && key.Remaining.Known() {
@@ -180,14 +180,14 @@ func (c Candidate) crash(ahead []Candidate, timing vip.Timing, leads vip.Leaders
 	if c.RemainingSeconds == nil || c.TTLSeconds == nil {
 		return NewPrediction(timing.Crash(leads))
 	}
-	timing.Lease = evidence.Seconds(*c.TTLSeconds)
+	timing.Lease = analysis.Seconds(*c.TTLSeconds)
 	var ghosts []time.Duration
 	for _, s := range ahead {
 		left := timing.Lease
 		if s.RemainingSeconds != nil {
-			left = evidence.Seconds(*s.RemainingSeconds)
+			left = analysis.Seconds(*s.RemainingSeconds)
 		}
 		ghosts = append(ghosts, left)
 	}
-	return NewPrediction(timing.CrashNow(evidence.Seconds(*c.RemainingSeconds), ghosts, leads))
+	return NewPrediction(timing.CrashNow(analysis.Seconds(*c.RemainingSeconds), ghosts, leads))
 }

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/vipctl/vipctl/internal/diagnosis"
-	"github.com/vipctl/vipctl/internal/evidence"
-	"github.com/vipctl/vipctl/internal/quorum"
+	"github.com/vipctl/vipctl/internal/health/analysis"
+	"github.com/vipctl/vipctl/internal/health/quorum"
+	"github.com/vipctl/vipctl/internal/health/rules"
 	"github.com/vipctl/vipctl/internal/text"
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/vip"
@@ -29,7 +29,7 @@ func newEtcd(a *Assessment) *EtcdState {
 			e.Healthy++
 		}
 		for _, u := range slices.Concat(m.PeerURLs, m.ClientURLs) {
-			if s.VIP(evidence.HostOf(u)) != nil {
+			if s.VIP(analysis.HostOf(u)) != nil {
 				e.URLsOnVIP = append(e.URLsOnVIP, EtcdURL{m.Label(), m.ID, u})
 			}
 		}
@@ -46,7 +46,7 @@ func newEtcd(a *Assessment) *EtcdState {
 	}
 	for _, n := range a.Snapshot.Each() {
 		view := EtcdView{Node: n.Name, Members: []string{}, Error: n.Members.Why()}
-		if evidence.Silent(n) {
+		if analysis.Silent(n) {
 			view.Error = "unreachable"
 		}
 		for _, m := range n.Members.Value {
@@ -79,13 +79,13 @@ func newEtcd(a *Assessment) *EtcdState {
 
 func differences(s *cluster.Snapshot) []EtcdDifference {
 	list := []EtcdDifference{}
-	for _, differs := range evidence.Differences(s) {
+	for _, differs := range analysis.Differences(s) {
 		list = append(list, EtcdDifference(differs))
 	}
 	return list
 }
 
-func (a *Assessment) newMember(m *evidence.Member) EtcdMember {
+func (a *Assessment) newMember(m *analysis.Member) EtcdMember {
 	said := m.Said()
 	member := EtcdMember{ID: m.ID, Hostname: m.Hostname, Learner: m.Learner, Leader: m == a.diagnosis.Etcd.Leader, State: MemberState(m.State), Health: MemberUnhealthy,
 		PeerURLs: append([]string{}, m.PeerURLs...), ClientURLs: append([]string{}, m.ClientURLs...),
@@ -102,16 +102,16 @@ func (a *Assessment) newMember(m *evidence.Member) EtcdMember {
 		member.Fragmentation = 1 - float64(min(max(said.DBInUse, 0), said.DBSize))/float64(said.DBSize)
 	}
 	switch {
-	case m.IsWell(), m.State == evidence.Learning, m.State == evidence.Stuck:
+	case m.IsWell(), m.State == analysis.Learning, m.State == analysis.Stuck:
 		member.Health = MemberHealthy
 	case !m.IsKnown():
 		member.Health = MemberUnknown
 	}
 	switch member.Error = a.diagnosis.WhyIll(m); {
 	case member.Error != "":
-	case m.State == evidence.Unknown && evidence.Silent(m.Node):
+	case m.State == analysis.Unknown && analysis.Silent(m.Node):
 		member.Error = "node is unreachable"
-	case m.State == evidence.Unknown:
+	case m.State == analysis.Unknown:
 		member.Error = "status unknown: " + m.Detail
 	}
 	return member
@@ -121,12 +121,12 @@ func (a *Assessment) newMember(m *evidence.Member) EtcdMember {
 func (a *Assessment) etcdReasons(e *EtcdState) (reasons []string) {
 	for i, m := range a.diagnosis.Etcd.Members {
 		isSymptom := m.Hangs() && !m.Learner
-		if m.State == evidence.Unknown && !isSymptom {
+		if m.State == analysis.Unknown && !isSymptom {
 			reasons = text.Add(reasons, m.Label()+": "+e.Members[i].Error)
 		}
 	}
 	for _, f := range a.diagnosis.Symptoms() {
-		if strings.HasPrefix(f.Check, "etcd-") && f.Check != diagnosis.EtcdQuorum && f.IsIllness() {
+		if strings.HasPrefix(f.Check, "etcd-") && f.Check != rules.EtcdQuorum && f.IsIllness() {
 			reasons = text.Add(reasons, a.diagnosis.What(f))
 		}
 	}
@@ -190,7 +190,7 @@ func (a *Assessment) etcdNotes(e *EtcdState) []EtcdNote { //nolint:gocyclo // a 
 	for _, o := range e.Outsiders {
 		quietly(!o.Answers, "elsewhere", "", "%s", o.Error)
 	}
-	silent, said, listed := a.diagnosis.Nodes.NamesOf(evidence.Silent), false, false
+	silent, said, listed := a.diagnosis.Nodes.NamesOf(analysis.Silent), false, false
 	for _, n := range a.Snapshot.Each() {
 		said, listed = said || n.LatestEtcd().Known(), listed || n.Alarms.Known()
 		quietly(n.ViaReason != "" && !a.Snapshot.Forwarded, "readVia", "", "%s was queried through %s because the direct connection failed: %s", n.Name, n.Via, n.ViaReason)

@@ -3,9 +3,9 @@ package checks
 import (
 	"cmp"
 
-	"github.com/vipctl/vipctl/internal/diagnosis"
-	"github.com/vipctl/vipctl/internal/evidence"
-	"github.com/vipctl/vipctl/internal/quorum"
+	"github.com/vipctl/vipctl/internal/health/analysis"
+	"github.com/vipctl/vipctl/internal/health/quorum"
+	"github.com/vipctl/vipctl/internal/health/rules"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
@@ -121,29 +121,29 @@ type MemberState string
 
 // The states of a member.
 const (
-	StateHealthy      = MemberState(evidence.Healthy)
-	StateSilent       = MemberState(evidence.Unknown)      // its status is not known
-	StateNoNode       = MemberState(evidence.NoNode)       // no control-plane node is known to run it
-	StateStopped      = MemberState(evidence.Stopped)      // Talos does not have it running, or finds it unhealthy
-	StateLeaving      = MemberState(evidence.Leaving)      // its node is about to go down
-	StateNoLeader     = MemberState(evidence.NoLeader)     // it follows no leader
-	StateSlow         = MemberState(evidence.Slow)         // it answers much later than the others and cannot be relied on
-	StateBehind       = MemberState(evidence.Behind)       // it applies its log too late and refuses requests
-	StateFaulty       = MemberState(evidence.Faulty)       // it reports an error of its own
-	StateLearning     = MemberState(evidence.Learning)     // a learner that is catching up
-	StateStuck        = MemberState(evidence.Stuck)        // a learner whose log is not advancing
-	StateNeverStarted = MemberState(evidence.NeverStarted) // it was added, but no node runs it
-	StateReplaced     = MemberState(evidence.Replaced)     // an old member of a node that has another one now
+	StateHealthy      = MemberState(analysis.Healthy)
+	StateSilent       = MemberState(analysis.Unknown)      // its status is not known
+	StateNoNode       = MemberState(analysis.NoNode)       // no control-plane node is known to run it
+	StateStopped      = MemberState(analysis.Stopped)      // Talos does not have it running, or finds it unhealthy
+	StateLeaving      = MemberState(analysis.Leaving)      // its node is about to go down
+	StateNoLeader     = MemberState(analysis.NoLeader)     // it follows no leader
+	StateSlow         = MemberState(analysis.Slow)         // it answers much later than the others and cannot be relied on
+	StateBehind       = MemberState(analysis.Behind)       // it applies its log too late and refuses requests
+	StateFaulty       = MemberState(analysis.Faulty)       // it reports an error of its own
+	StateLearning     = MemberState(analysis.Learning)     // a learner that is catching up
+	StateStuck        = MemberState(analysis.Stuck)        // a learner whose log is not advancing
+	StateNeverStarted = MemberState(analysis.NeverStarted) // it was added, but no node runs it
+	StateReplaced     = MemberState(analysis.Replaced)     // an old member of a node that has another one now
 )
 
 // The states of a node without a listed member.
 const (
-	StateRemoved    = MemberState(evidence.Removed)    // its member was removed, but its data is still on the disk
-	StateOwnCluster = MemberState(evidence.OwnCluster) // its etcd is a cluster of its own
-	StateCopied     = MemberState(evidence.Copied)     // its etcd says that it is another node's member
-	StateJoining    = MemberState(evidence.Joining)    // it waits to join
-	StateLeft       = MemberState(evidence.Left)       // it left on purpose
-	StateOutside    = MemberState(evidence.Outside)    // no member is known there
+	StateRemoved    = MemberState(analysis.Removed)    // its member was removed, but its data is still on the disk
+	StateOwnCluster = MemberState(analysis.OwnCluster) // its etcd is a cluster of its own
+	StateCopied     = MemberState(analysis.Copied)     // its etcd says that it is another node's member
+	StateJoining    = MemberState(analysis.Joining)    // it waits to join
+	StateLeft       = MemberState(analysis.Left)       // it left on purpose
+	StateOutside    = MemberState(analysis.Outside)    // no member is known there
 )
 
 // EtcdOutsider is a control-plane node without a listed member.
@@ -173,7 +173,7 @@ type EtcdDifference struct {
 }
 
 // String says it in a sentence.
-func (d EtcdDifference) String() string { return diagnosis.Differs(evidence.Difference(d)) }
+func (d EtcdDifference) String() string { return rules.Differs(analysis.Difference(d)) }
 
 // EtcdURL is a URL of a member.
 type EtcdURL struct {

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/vipctl/vipctl/internal/diagnosis"
+	"github.com/vipctl/vipctl/internal/health/rules"
 	"github.com/vipctl/vipctl/internal/snap"
 	"github.com/vipctl/vipctl/internal/text"
 	"github.com/vipctl/vipctl/pkg/cluster"
@@ -124,7 +124,7 @@ func TestGuardHintIsTheFirst(t *testing.T) {
 // A person may lower most guards, and never that of the quorum.
 func TestAccept(t *testing.T) {
 	guard, _ := errors.AsType[*GuardError](Assess(snap.Healthy(3, snap.Off(3), snap.Alarm("a1", "NOSPACE"))).Guard(Aim{VIP: snap.TestVIP, Target: "cp-1"}))
-	accepted, left := guard.Accept([]string{diagnosis.NodesAnswer, diagnosis.EtcdAlarms, BlockerQuorum, BlockerOwner})
+	accepted, left := guard.Accept([]string{rules.NodesAnswer, rules.EtcdAlarms, BlockerQuorum, BlockerOwner})
 	var names []string
 	for _, o := range accepted {
 		names = text.Add(names, o.Guard)

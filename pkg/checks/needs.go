@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/vipctl/vipctl/internal/evidence"
+	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/internal/text"
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/vip"
@@ -28,7 +28,7 @@ func nodesReport(facts ...fact) canJudge {
 				reason, detail := f.reported(n)
 				switch unknown := ": " + f.name + " unknown: " + detail; {
 				case reason == cluster.Known, f.ofVoters && len(a.diagnosis.Etcd.Members) > 0 && !hasVoter:
-				case evidence.Silent(n):
+				case analysis.Silent(n):
 					missing[Unknown].add(n.Name, " is unreachable", " are unreachable")
 				case reason == cluster.NotAsked && n.Reachable.Known():
 					missing[Skip].add(n.Name, ": "+f.name+" not collected", ": "+f.name+" not collected")
@@ -115,7 +115,7 @@ func knowsSegment(a *Assessment) (Status, string, []string) {
 	status, why, nodes := nodesReport(itsAddresses, itsLinks)(a)
 	for _, v := range a.VIPs {
 		for _, n := range a.Snapshot.Each() {
-			_, link := evidence.SegmentOf(n, v.Addr)
+			_, link := analysis.SegmentOf(n, v.Addr)
 			if _, holds := n.Holds(v.Addr); status == Pass && link == "" && !holds {
 				return Unknown, "cannot determine the interface for " + v.Addr.String() + " on " + n.Name, []string{n.Name}
 			}
@@ -137,7 +137,7 @@ func knowsMajority(a *Assessment) (Status, string, []string) {
 
 func knowsAlarms(a *Assessment) (Status, string, []string) {
 	switch {
-	case a.diagnosis.Nodes.Count(evidence.TellsAlarms) > 0:
+	case a.diagnosis.Nodes.Count(analysis.TellsAlarms) > 0:
 		return Pass, "", nil
 	case !a.diagnosis.Nodes.WasEtcdAsked():
 		return Skip, "etcd data was not collected", nil
@@ -155,13 +155,13 @@ const alarmsHidden = "cannot read etcd alarms without the os:operator role on Ta
 // it runs.
 func knowsClocks(a *Assessment) (Status, string, []string) {
 	status, why, nodes := nodesReport(fact{name: "clock", reported: func(n *cluster.Node) (cluster.Reason, string) {
-		if evidence.ClockOf(n) != (cluster.Clock{}) {
+		if analysis.ClockOf(n) != (cluster.Clock{}) {
 			return cluster.Known, ""
 		}
 		return n.Clock.Reason, n.Clock.Why()
 	}})(a)
 	for _, name := range nodes {
-		if n := a.Snapshot.Node(name); !evidence.Silent(n) && n.Reachable.Known() {
+		if n := a.Snapshot.Node(name); !analysis.Silent(n) && n.Reachable.Known() {
 			return Skip, why, nil
 		}
 	}
@@ -212,7 +212,7 @@ func knowsAnswer(a *Assessment) (Status, string, []string) {
 			return Skip, v.Addr.String() + " was not probed", nil
 		case server.HandshakeOnly():
 			return Skip, v.Addr.String() + " presented a certificate, but its readiness was not checked", nil
-		case evidence.IsClosed(v.APIServer, v.Apid.Known()):
+		case analysis.IsClosed(v.APIServer, v.Apid.Known()):
 			return Skip, a.diagnosis.APIServerAt(v.Addr) + " is unreachable from this machine", nil
 		}
 	}
@@ -224,7 +224,7 @@ func knowsCertificate(a *Assessment) (Status, string, []string) {
 	for i, v := range a.Snapshot.VIPs {
 		server := v.APIServer.Value
 		switch {
-		case v.APIServer.Reason == cluster.NotAsked, evidence.IsClosed(v.APIServer, v.Apid.Known()):
+		case v.APIServer.Reason == cluster.NotAsked, analysis.IsClosed(v.APIServer, v.Apid.Known()):
 			return Skip, "the certificate on " + v.Addr.String() + " was not checked", nil
 		case server.Certificate.Fingerprint == "":
 			return Unknown, v.Addr.String() + " presented no certificate", nil
@@ -237,7 +237,7 @@ func knowsCertificate(a *Assessment) (Status, string, []string) {
 
 // knowsUse skips the check if the endpoint is a name, which can lead anywhere.
 func knowsUse(a *Assessment) (Status, string, []string) {
-	if evidence.HostOf(a.diagnosis.Nodes.Endpoint()).IsValid() {
+	if analysis.HostOf(a.diagnosis.Nodes.Endpoint()).IsValid() {
 		return Pass, "", nil
 	}
 	return Skip, "the IP address of the cluster endpoint is unknown", nil
@@ -249,9 +249,9 @@ func knowsAgents(a *Assessment) (Status, string, []string) {
 		return n.Agent.Known() && !n.Agent.Value && !a.diagnosis.Nodes.LacksAgent(n)
 	}
 	switch {
-	case a.diagnosis.Nodes.Count(evidence.HasAgent) == 0 && a.diagnosis.Nodes.Count(itsAgent.isKnown) > 0:
+	case a.diagnosis.Nodes.Count(analysis.HasAgent) == 0 && a.diagnosis.Nodes.Count(itsAgent.isKnown) > 0:
 		return Skip, "no agent is running on " + text.List(a.diagnosis.Nodes.NamesOf(itsAgent.isKnown)), nil
-	case a.diagnosis.Nodes.Count(evidence.HasAgent) == 0:
+	case a.diagnosis.Nodes.Count(analysis.HasAgent) == 0:
 		return Skip, "the agent status is unknown", nil
 	case a.diagnosis.Nodes.Count(isStarting) > 0:
 		return Skip, text.List(a.diagnosis.Nodes.NamesOf(isStarting)) + " booted recently, so the agent may still be starting", nil

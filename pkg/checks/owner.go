@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/vipctl/vipctl/internal/evidence"
+	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/pkg/vip"
 )
 
@@ -67,7 +67,7 @@ type Sighting struct {
 	Reason  string        `json:"reason"`
 }
 
-func (a *Assessment) newVIP(v *evidence.VIP) VIP {
+func (a *Assessment) newVIP(v *analysis.VIP) VIP {
 	out := VIP{Addr: v.Addr, Verdict: v.Ownership, Reachable: v.Reachable, Owners: append([]string{}, v.Owners...), Last: v.Last, Reason: v.Reason,
 		Witnesses: v.Witnesses, Claims: v.Witnesses, Findings: []VIPFinding{}, Silent: v.Silent, LookAgain: v.LookAgain}
 	if n := a.Snapshot.Node(v.Holder()); n != nil {

@@ -4,7 +4,7 @@ import (
 	"net/netip"
 	"slices"
 
-	"github.com/vipctl/vipctl/internal/diagnosis"
+	"github.com/vipctl/vipctl/internal/health/rules"
 )
 
 // Procedure is the way in which an action is carried out.
@@ -77,7 +77,7 @@ func (a *Assessment) isOverridable(r Request, id string) bool {
 		return false
 	}
 	if id == BlockerQuorum {
-		return r.Procedure != Drill && len(a.Snapshot.Nodes) < diagnosis.MinVoters
+		return r.Procedure != Drill && len(a.Snapshot.Nodes) < rules.MinVoters
 	}
 	return slices.Contains(Acceptable(), id)
 }
@@ -121,10 +121,10 @@ func (a *Assessment) checkSymptoms(action Action, node string, etcd []Blocker) (
 			Certain: a.diagnosis.BlocksCertainly(symptom, node),
 		}
 		covers := func(other Blocker) bool { return other.ID == b.ID && (other.Certain || !b.Certain) }
-		if symptom.Check == diagnosis.EtcdQuorum && slices.ContainsFunc(etcd, covers) {
+		if symptom.Check == rules.EtcdQuorum && slices.ContainsFunc(etcd, covers) {
 			continue
 		}
-		if symptom.Grade == diagnosis.Note {
+		if symptom.Grade == rules.Note {
 			recent = append(recent, b)
 		} else {
 			current = append(current, b)
@@ -133,13 +133,13 @@ func (a *Assessment) checkSymptoms(action Action, node string, etcd []Blocker) (
 	return current, recent
 }
 
-func symptomBlockerID(symptom *diagnosis.Symptom, action Action, node string) string {
+func symptomBlockerID(symptom *rules.Symptom, action Action, node string) string {
 	switch {
 	case !symptom.Blocks(Reboot.Name):
 		return action.Name
-	case symptom.Grade == diagnosis.Note:
+	case symptom.Grade == rules.Note:
 		return BlockerStability
-	case symptom.Check == diagnosis.EtcdAlarms, symptom.Check == diagnosis.TimeServers:
+	case symptom.Check == rules.EtcdAlarms, symptom.Check == rules.TimeServers:
 		return symptom.Check
 	case symptom.Affects(node):
 		return BlockerReturn

@@ -5,8 +5,8 @@ import (
 	"net/netip"
 	"slices"
 
-	"github.com/vipctl/vipctl/internal/diagnosis"
-	"github.com/vipctl/vipctl/internal/evidence"
+	"github.com/vipctl/vipctl/internal/health/analysis"
+	"github.com/vipctl/vipctl/internal/health/rules"
 	"github.com/vipctl/vipctl/internal/text"
 	"github.com/vipctl/vipctl/pkg/vip"
 )
@@ -14,31 +14,31 @@ import (
 // requiredChecks are the doctor checks that must pass before and after a drill. A warning or an unknown result is a
 // blocker too.
 var requiredChecks = []string{
-	diagnosis.NodesAnswer,
-	diagnosis.NodesUp,
-	diagnosis.NodesReady,
-	diagnosis.Hostnames,
-	diagnosis.EtcdOldMembers,
-	diagnosis.EtcdLearners,
-	diagnosis.EtcdAlarms,
-	diagnosis.EtcdMembersAgree,
-	diagnosis.EtcdPlaces,
-	diagnosis.EtcdPeers,
-	diagnosis.EtcdVoters,
-	diagnosis.EtcdOneLeader,
-	diagnosis.APIServerReady,
+	rules.NodesAnswer,
+	rules.NodesUp,
+	rules.NodesReady,
+	rules.Hostnames,
+	rules.EtcdOldMembers,
+	rules.EtcdLearners,
+	rules.EtcdAlarms,
+	rules.EtcdMembersAgree,
+	rules.EtcdPlaces,
+	rules.EtcdPeers,
+	rules.EtcdVoters,
+	rules.EtcdOneLeader,
+	rules.APIServerReady,
 }
 
 // checkDrill returns the blockers of a drill or roll: those of the disruption itself, and the reasons why the
 // disruption could not be measured or its recovery could not be verified.
 func (a *Assessment) checkDrill(r Request) []Blocker {
 	blockers := a.checkInvariants(r.VIPs, r.Owner)
-	if voters := len(a.diagnosis.Etcd.Voters.Votes); voters > 0 && voters < diagnosis.MinVoters {
-		b := certain(BlockerQuorum, "etcd has %s, but a drill requires at least %d", text.Count(voters, "voting member", "voting members"), diagnosis.MinVoters)
+	if voters := len(a.diagnosis.Etcd.Voters.Votes); voters > 0 && voters < rules.MinVoters {
+		b := certain(BlockerQuorum, "etcd has %s, but a drill requires at least %d", text.Count(voters, "voting member", "voting members"), rules.MinVoters)
 		blockers = append(blockers, b.withFix("add control plane nodes: etcd needs three members to tolerate a failure"))
 	}
 	// The invariants list every etcd alarm, so the target's blockers would only repeat them in other words.
-	isAlarm := func(b Blocker) bool { return b.ID == diagnosis.EtcdAlarms && b.Certain }
+	isAlarm := func(b Blocker) bool { return b.ID == rules.EtcdAlarms && b.Certain }
 	target := a.checkTarget(r)
 	if slices.ContainsFunc(blockers, isAlarm) {
 		target = slices.DeleteFunc(target, isAlarm)
@@ -66,11 +66,11 @@ func (a *Assessment) checkRequired() []Blocker {
 		return slices.ContainsFunc(blockers, func(b Blocker) bool { return b.ID == id })
 	}
 	for _, r := range results {
-		repeatsUnreachable := r.isUnread && has(diagnosis.NodesAnswer) // no check can evaluate an unreachable node
+		repeatsUnreachable := r.isUnread && has(rules.NodesAnswer) // no check can evaluate an unreachable node
 		if !has(r.ID) && !repeatsUnreachable {
 			blockers = append(blockers, a.problemBlockers([]Result{r})...)
 		}
-		isOptional := r.ID == diagnosis.EtcdPeers // older Talos releases do not report connections
+		isOptional := r.ID == rules.EtcdPeers // older Talos releases do not report connections
 		if r.Status == Skip && !isOptional && r.Message != "" {
 			blockers = append(blockers, uncertain(r.ID, "%s", r.Message))
 		}
@@ -82,7 +82,7 @@ func (a *Assessment) checkRequired() []Blocker {
 func (a *Assessment) problemBlockers(results []Result) []Blocker {
 	var blockers []Blocker
 	for _, p := range a.Problems(results) {
-		isNearlyFull := p.ID == diagnosis.EtcdAlarms && len(a.Snapshot.Alarms()) == 0
+		isNearlyFull := p.ID == rules.EtcdAlarms && len(a.Snapshot.Alarms()) == 0
 		if p.Severity == string(Note) || p.isLatent || isNearlyFull {
 			continue
 		}
@@ -114,8 +114,8 @@ func (a *Assessment) checkOwner(addr netip.Addr, want string) []Blocker {
 func (a *Assessment) checkDirectPaths() []Blocker {
 	var blockers []Blocker
 	for _, symptom := range a.diagnosis.Symptoms() {
-		if symptom.Check == diagnosis.Endpoints && symptom.Grade == diagnosis.Fail { // an endpoint is the VIP
-			blockers = append(blockers, certain(diagnosis.Endpoints, "%s", a.diagnosis.What(symptom)).withFix(a.diagnosis.Do(symptom)...))
+		if symptom.Check == rules.Endpoints && symptom.Grade == rules.Fail { // an endpoint is the VIP
+			blockers = append(blockers, certain(rules.Endpoints, "%s", a.diagnosis.What(symptom)).withFix(a.diagnosis.Do(symptom)...))
 		}
 	}
 	for _, n := range a.Snapshot.Each() {
@@ -164,11 +164,11 @@ func (a *Assessment) checkMeasurable(vips []netip.Addr) []Blocker {
 	var blockers []Blocker
 	for _, addr := range vips {
 		v := a.Snapshot.VIP(addr)
-		if v == nil || !v.APIServer.Known() || evidence.KubeAPI(v.APIServer) >= evidence.Packet {
+		if v == nil || !v.APIServer.Known() || analysis.KubeAPI(v.APIServer) >= analysis.Packet {
 			continue
 		}
 		at := a.diagnosis.APIServerAt(addr)
-		b := certain(diagnosis.VIPAnswers, "cannot measure downtime because %s is unreachable from this machine: %s", at, v.APIServer.Value.Error)
+		b := certain(rules.VIPAnswers, "cannot measure downtime because %s is unreachable from this machine: %s", at, v.APIServer.Value.Error)
 		blockers = append(blockers, b.withFix("run the command from a machine that can reach "+at))
 	}
 	return blockers

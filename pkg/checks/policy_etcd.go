@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/vipctl/vipctl/internal/evidence"
-	"github.com/vipctl/vipctl/internal/quorum"
+	"github.com/vipctl/vipctl/internal/health/analysis"
+	"github.com/vipctl/vipctl/internal/health/quorum"
 	"github.com/vipctl/vipctl/internal/text"
 )
 
@@ -44,7 +44,7 @@ func (a *Assessment) checkRemoval(action Action, node string) []Blocker {
 func (a *Assessment) checkQuorum(action Action, node string) []Blocker {
 	voters, nodes := a.diagnosis.Etcd.Voters, len(a.Snapshot.Nodes)
 	size := len(voters.Votes)
-	mayBeMember := func(o evidence.Outsider) bool { return o.State != evidence.Joining && o.State != evidence.Left }
+	mayBeMember := func(o analysis.Outsider) bool { return o.State != analysis.Joining && o.State != analysis.Left }
 	switch {
 	case size == 0:
 		return []Blocker{uncertain(BlockerQuorum, "the etcd member list is unavailable")}
@@ -90,7 +90,7 @@ func onlyVoterBlocker(action Action, nodes int) Blocker {
 }
 
 func (a *Assessment) isHealthyVoter(node string) bool {
-	return slices.ContainsFunc(a.diagnosis.Etcd.Members, func(m *evidence.Member) bool {
+	return slices.ContainsFunc(a.diagnosis.Etcd.Members, func(m *analysis.Member) bool {
 		return m.Name() == node && !m.Learner && m.IsWell()
 	})
 }
@@ -132,7 +132,7 @@ func (a *Assessment) missingMembers(but string) (words []string) {
 	for _, m := range a.diagnosis.Etcd.Members {
 		switch {
 		case m.Learner, m.Name() == but, m.ID == but, m.IsWell():
-		case m.State == evidence.Leaving:
+		case m.State == analysis.Leaving:
 			words = append(words, m.Label()+" is "+m.Detail)
 		case m.IsKnown():
 			ill = append(ill, m.Label())

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/vipctl/vipctl/internal/diagnosis"
 	"github.com/vipctl/vipctl/internal/golden"
+	"github.com/vipctl/vipctl/internal/health/rules"
 	"github.com/vipctl/vipctl/internal/snap"
 	"github.com/vipctl/vipctl/internal/text"
 	"github.com/vipctl/vipctl/pkg/cluster"
@@ -44,14 +44,14 @@ func TestOverrideLeavesOtherBlockers(t *testing.T) {
 		accept    string
 		want      []string
 	}{
-		{"an alarm does not hide a missing successor", snap.Healthy(3, onlyOwnerHasVIP, noSpace), Drill, diagnosis.EtcdAlarms, []string{BlockerSuccessor}},
+		{"an alarm does not hide a missing successor", snap.Healthy(3, onlyOwnerHasVIP, noSpace), Drill, rules.EtcdAlarms, []string{BlockerSuccessor}},
 		{"a missing successor does not hide a failing boot", snap.Healthy(3, onlyOwnerHasVIP, badArgument), Drill, BlockerSuccessor, []string{BlockerReturn}},
 		{"a missing successor does not hide a failing handover", snap.Healthy(5, snap.Elsewhere(2), snap.Follows(1, "")), Manual, BlockerSuccessor, []string{BlockerOwner}},
 		{"quorum does not hide a failing boot", snap.Healthy(2, badArgument), Roll, BlockerQuorum, []string{BlockerReturn}},
 		{"a roll of one node needs only quorum", snap.Healthy(1), Roll, BlockerQuorum, nil},
 		{"a roll of two nodes needs only quorum", snap.Healthy(2), Roll, BlockerQuorum, nil},
 		{"a drill cannot override quorum", snap.Healthy(2), Drill, BlockerQuorum, []string{BlockerQuorum}},
-		{"a roll of three nodes cannot override quorum", snap.Healthy(3, snap.Parted(2, 3)), Roll, BlockerQuorum, []string{diagnosis.EtcdPeers, BlockerQuorum}},
+		{"a roll of three nodes cannot override quorum", snap.Healthy(3, snap.Parted(2, 3)), Roll, BlockerQuorum, []string{rules.EtcdPeers, BlockerQuorum}},
 	} {
 		_, remaining := Override(Assess(tt.snapshot).Blockers(rebootOfOwner(tt.procedure)), []string{tt.accept})
 		if got := blockerIDs(remaining); !slices.Equal(got, tt.want) {
@@ -62,7 +62,7 @@ func TestOverrideLeavesOtherBlockers(t *testing.T) {
 
 func TestCanIListsEveryBlocker(t *testing.T) {
 	p, err := Assess(snap.Healthy(3, onlyOwnerHasVIP, snap.Alarm("a1", "NOSPACE"))).CanI(Reboot, "cp-1")
-	if want := []string{diagnosis.EtcdAlarms, BlockerSuccessor}; err != nil || !slices.Equal(blockerIDs(p.Blockers), want) {
+	if want := []string{rules.EtcdAlarms, BlockerSuccessor}; err != nil || !slices.Equal(blockerIDs(p.Blockers), want) {
 		t.Fatalf("CanI = %+v, %v; want the blockers %v", p, err, want)
 	}
 	if p.Answer != No || p.Reason != p.Blockers[0].Reason {

@@ -4,15 +4,15 @@ import (
 	"slices"
 	"time"
 
-	"github.com/vipctl/vipctl/internal/diagnosis"
-	"github.com/vipctl/vipctl/internal/evidence"
+	"github.com/vipctl/vipctl/internal/health/analysis"
+	"github.com/vipctl/vipctl/internal/health/rules"
 	"github.com/vipctl/vipctl/internal/text"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
 // checkMove returns the reasons why a VIP could not move away from the node. If the node owns the VIP, checkMove also
 // returns the expected move.
-func (a *Assessment) checkMove(v *evidence.VIP, node string) (*MovedVIP, []Blocker) {
+func (a *Assessment) checkMove(v *analysis.VIP, node string) (*MovedVIP, []Blocker) {
 	if len(v.Owners) > 1 && slices.Contains(v.Owners, node) {
 		return a.checkSharedVIP(v, node)
 	}
@@ -21,7 +21,7 @@ func (a *Assessment) checkMove(v *evidence.VIP, node string) (*MovedVIP, []Block
 	isOwner := v.Holder() == node || (len(v.Owners) == 0 && v.Last == node)
 	if !isOwner {
 		mayOwn := len(v.Owners) == 0 && slices.Contains(v.Silent, node)
-		if mayOwn && served != diagnosis.Pass {
+		if mayOwn && served != rules.Pass {
 			return nil, []Blocker{uncertain(BlockerSuccessor, "%s may own %s, and %s", node, v.Addr, why)}
 		}
 		return nil, nil
@@ -32,21 +32,21 @@ func (a *Assessment) checkMove(v *evidence.VIP, node string) (*MovedVIP, []Block
 		return moved, []Blocker{uncertain(BlockerSuccessor, "%s is not managed by Talos, so its next owner is unknown", v.Addr)}
 	}
 	isAPIDown, mayAPIBeDown := a.isAPIDown()
-	if served == diagnosis.Fail && isAPIDown { // the move cannot make the outage worse
+	if served == rules.Fail && isAPIDown { // the move cannot make the outage worse
 		return moved, nil
 	}
 
 	var blockers []Blocker
-	if served != diagnosis.Pass {
-		blockers = append(blockers, Blocker{ID: BlockerSuccessor, Reason: why, Certain: served == diagnosis.Fail})
+	if served != rules.Pass {
+		blockers = append(blockers, Blocker{ID: BlockerSuccessor, Reason: why, Certain: served == rules.Fail})
 	}
 	blockers = append(blockers, a.checkHandover(v, node)...)
-	if served == diagnosis.Fail && mayAPIBeDown {
+	if served == rules.Fail && mayAPIBeDown {
 		for i := range blockers {
 			blockers[i].Certain = false
 		}
 	}
-	if len(blockers) == 0 && !evidence.IsInCloud(a.Snapshot.Node(node)) {
+	if len(blockers) == 0 && !analysis.IsInCloud(a.Snapshot.Node(node)) {
 		moved.Seconds = new(a.diagnosis.OutageOf(v, node).Seconds())
 	}
 	return moved, blockers
@@ -54,22 +54,22 @@ func (a *Assessment) checkMove(v *evidence.VIP, node string) (*MovedVIP, []Block
 
 // isAPIDown reports whether every kube-apiserver refuses connections, and whether none is known to respond.
 func (a *Assessment) isAPIDown() (certainly, possibly bool) {
-	refuses := func(n *cluster.Node) bool { return evidence.KubeAPI(n.APIServer) == evidence.Host }
+	refuses := func(n *cluster.Node) bool { return analysis.KubeAPI(n.APIServer) == analysis.Host }
 	responds := func(n *cluster.Node) bool {
-		return evidence.KubeAPI(n.APIServer) >= evidence.Packet || a.diagnosis.ServerOf(n).Serves == diagnosis.Pass
+		return analysis.KubeAPI(n.APIServer) >= analysis.Packet || a.diagnosis.ServerOf(n).Serves == rules.Pass
 	}
 	return a.diagnosis.Nodes.Count(refuses) == len(a.Snapshot.Nodes), a.diagnosis.Nodes.Count(responds) == 0
 }
 
 // checkHandover blocks an action on an owner that cannot resign from the election.
-func (a *Assessment) checkHandover(v *evidence.VIP, node string) []Blocker {
+func (a *Assessment) checkHandover(v *analysis.VIP, node string) []Blocker {
 	resigns, why := a.diagnosis.CanResign(node)
-	if resigns == diagnosis.Unknown {
+	if resigns == rules.Unknown {
 		return []Blocker{uncertain(BlockerOwner, "%s", why)}
 	}
 	n := a.Snapshot.Node(node)
-	isUnreachable := n != nil && evidence.Silent(n) // waiting for a handover would not help
-	if resigns == diagnosis.Pass || isUnreachable {
+	isUnreachable := n != nil && analysis.Silent(n) // waiting for a handover would not help
+	if resigns == rules.Pass || isUnreachable {
 		return nil
 	}
 	within := text.Seconds(a.diagnosis.OutageOf(v, node).Truncate(time.Second))
@@ -78,7 +78,7 @@ func (a *Assessment) checkHandover(v *evidence.VIP, node string) []Blocker {
 
 // checkSharedVIP is checkMove for a node that shares a VIP with other nodes. The node that was not elected must go down
 // first: if Talos elects that node next, it does not announce an address that it already has.
-func (a *Assessment) checkSharedVIP(v *evidence.VIP, node string) (*MovedVIP, []Blocker) {
+func (a *Assessment) checkSharedVIP(v *analysis.VIP, node string) (*MovedVIP, []Blocker) {
 	others := slices.DeleteFunc(slices.Clone(v.Owners), func(other string) bool { return other == node })
 	moved := &MovedVIP{VIP: v.Addr.String(), To: others}
 	wrong := a.diagnosis.WrongOwners(v)

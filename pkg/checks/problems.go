@@ -3,7 +3,7 @@ package checks
 import (
 	"slices"
 
-	"github.com/vipctl/vipctl/internal/diagnosis"
+	"github.com/vipctl/vipctl/internal/health/rules"
 	"github.com/vipctl/vipctl/internal/text"
 	"github.com/vipctl/vipctl/pkg/vip"
 )
@@ -34,11 +34,11 @@ type Problem struct {
 // Problems are the causes behind the results, the gravest first. The consequences of a cause are reported with it, not
 // as problems of their own.
 func (a *Assessment) Problems(results []Result) []Problem {
-	suppressed, chosen := map[string]string{}, diagnosis.Symptoms{}
+	suppressed, chosen := map[string]string{}, rules.Symptoms{}
 	for _, r := range results {
 		suppressed[r.ID] = r.Suppressed
 		if r.isUnread {
-			chosen = append(chosen, diagnosis.MissingFact(r.ID, r.Nodes, r.Message, r.Title))
+			chosen = append(chosen, rules.MissingFact(r.ID, r.Nodes, r.Message, r.Title))
 		}
 	}
 	for _, f := range a.diagnosis.Symptoms() {
@@ -62,11 +62,11 @@ func (a *Assessment) Problems(results []Result) []Problem {
 }
 
 // problem puts a cause into words, with its consequences.
-func (a *Assessment) problem(cause *diagnosis.Symptom) Problem {
+func (a *Assessment) problem(cause *rules.Symptom) Problem {
 	check := All()[slices.IndexFunc(All(), func(c Check) bool { return c.ID == cause.Check })]
 	p := Problem{ID: check.ID, Severity: string(cause.Grade), Nodes: append([]string{}, cause.Nodes()...), What: a.diagnosis.What(cause), Log: a.diagnosis.Line(cause), So: a.diagnosis.Means(cause, check.So),
 		Do: []string{}, Commands: []string{}, Explains: cause.Explains(), isLatent: cause.IsLatent}
-	if cause.Grade == diagnosis.Unknown {
+	if cause.Grade == rules.Unknown {
 		p.Severity = string(Warn)
 	}
 	for _, step := range a.diagnosis.Steps(cause) {
@@ -91,7 +91,7 @@ func (a *Assessment) Concerning(category Category) []Problem {
 	if category == VIPs && a.VIPsWell() {
 		return []Problem{}
 	}
-	ids := []string{diagnosis.VIPSegment, diagnosis.VIPCampaigns, diagnosis.VIPOneOwner, diagnosis.VIPSourcesAgree, diagnosis.VIPAnswers, diagnosis.VIPAnsweredByOwner, diagnosis.EtcdAlarms}
+	ids := []string{rules.VIPSegment, rules.VIPCampaigns, rules.VIPOneOwner, rules.VIPSourcesAgree, rules.VIPAnswers, rules.VIPAnsweredByOwner, rules.EtcdAlarms}
 	if category == Etcd {
 		ids = nil
 		for _, c := range All() {

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/vipctl/vipctl/internal/diagnosis"
 	"github.com/vipctl/vipctl/internal/golden"
+	"github.com/vipctl/vipctl/internal/health/rules"
 )
 
 // What happened when these owners were rebooted is known, so a yes must name a time that was long enough.
@@ -29,7 +29,7 @@ func TestRebootOfAnOwnerInTrouble(t *testing.T) {
 		{"split-brain-other", "cp-1", CannotSay, BlockerOwner, 0},
 		{"split-brain-other", "cp-2", CannotSay, BlockerOwner, 0},
 		{"split-brain-other", "cp-3", Yes, "", 0},
-		{"time-servers-lost", "cp-1", CannotSay, diagnosis.TimeServers, 1}, // it did not come back
+		{"time-servers-lost", "cp-1", CannotSay, rules.TimeServers, 1}, // it did not come back
 		{"talos-healthy", "cp-1", Yes, "", 1},
 	} {
 		a := Assess(snapshot(t, tt.snapshot))

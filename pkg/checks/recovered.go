@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/vipctl/vipctl/internal/diagnosis"
-	"github.com/vipctl/vipctl/internal/evidence"
+	"github.com/vipctl/vipctl/internal/health/analysis"
+	"github.com/vipctl/vipctl/internal/health/rules"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
@@ -28,9 +28,9 @@ type Aim struct {
 // Recovered returns the first unmet condition as a *GuardError.
 func (a *Assessment) Recovered(before *cluster.Snapshot, aim Aim, reboots bool) error {
 	unmet := a.checkInvariants([]netip.Addr{aim.VIP}, "")
-	was, is := evidence.Of(before), a.diagnosis.Etcd
+	was, is := analysis.Of(before), a.diagnosis.Etcd
 	if len(is.Members) > 0 && !was.HasSameMembers(is) { // checkInvariants reports an unknown member list
-		unmet = append(unmet, certain(diagnosis.EtcdMembersAgree, "etcd membership changed from %s to %s", describeMembers(was), describeMembers(is)))
+		unmet = append(unmet, certain(rules.EtcdMembersAgree, "etcd membership changed from %s to %s", describeMembers(was), describeMembers(is)))
 	}
 	if why := notRebooted(before, a.Snapshot, aim.Target); reboots && why != "" {
 		unmet = append(unmet, certain(BlockerUptime, "%s", why))
@@ -52,7 +52,7 @@ func (a *Assessment) Whole(before *cluster.Snapshot, aim Aim, reboots bool) erro
 	return a.Recovered(before, aim, reboots)
 }
 
-func describeMembers(s *evidence.Etcd) string {
+func describeMembers(s *analysis.Etcd) string {
 	var words []string
 	for i := range s.Members {
 		words = append(words, fmt.Sprintf("%s (%s)", s.Members[i].Hostname, s.Members[i].ID))

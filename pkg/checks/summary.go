@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/vipctl/vipctl/internal/diagnosis"
-	"github.com/vipctl/vipctl/internal/evidence"
+	"github.com/vipctl/vipctl/internal/health/analysis"
+	"github.com/vipctl/vipctl/internal/health/rules"
 	"github.com/vipctl/vipctl/internal/text"
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/vip"
@@ -81,7 +81,7 @@ func (a *Assessment) hiddenCause(line Line, results []Result) string {
 
 // addFailover appends the line for fast failover, unless the state of the agents is unknown.
 func (a *Assessment) addFailover(lines []Line, results []Result) []Line {
-	i := slices.IndexFunc(results, func(r Result) bool { return r.ID == diagnosis.VIPAgents && r.Suppressed == "" })
+	i := slices.IndexFunc(results, func(r Result) bool { return r.ID == rules.VIPAgents && r.Suppressed == "" })
 	if i < 0 || a.Agents() == nil {
 		return lines
 	}
@@ -93,7 +93,7 @@ func (a *Assessment) Agents() []string {
 	if a.diagnosis.Nodes.Count(itsAgent.isKnown) == 0 {
 		return nil
 	}
-	return append([]string{}, a.diagnosis.Nodes.NamesOf(evidence.HasAbleAgent)...)
+	return append([]string{}, a.diagnosis.Nodes.NamesOf(analysis.HasAbleAgent)...)
 }
 
 func (a *Assessment) agentsLine() string {
@@ -113,7 +113,7 @@ func (a *Assessment) observedStatus(category Category, results []Result) Status 
 	isKnown := func(r Result) bool { return r.Category == category && r.Status != Unknown && r.Status != Skip }
 	nodes, total := a.diagnosis.Nodes, len(a.Snapshot.Nodes)
 	switch {
-	case nodes.Count(evidence.Silent) == total && !slices.ContainsFunc(results, isKnown):
+	case nodes.Count(analysis.Silent) == total && !slices.ContainsFunc(results, isKnown):
 		return Unknown
 	case category == VIPs && slices.ContainsFunc(a.VIPs, VIP.IsDown):
 		return Warn
@@ -134,8 +134,8 @@ func (a *Assessment) nodesStatus() Status {
 	status := Pass
 	for _, n := range a.Snapshot.Each() {
 		switch {
-		case evidence.IsReady(n):
-		case evidence.Responds(n) && !n.Stage.Known():
+		case analysis.IsReady(n):
+		case analysis.Responds(n) && !n.Stage.Known():
 			status = Unknown
 		default:
 			return Warn
@@ -165,8 +165,8 @@ func (a *Assessment) serversStatus() Status {
 	status := Pass
 	for _, n := range a.Snapshot.Each() {
 		switch serves := a.diagnosis.ServerOf(n).Serves; {
-		case serves == diagnosis.Pass:
-		case serves == diagnosis.Unknown && evidence.Responds(n):
+		case serves == rules.Pass:
+		case serves == rules.Unknown && analysis.Responds(n):
 			status = Unknown
 		default:
 			return Warn
@@ -192,15 +192,15 @@ func (a *Assessment) isInconclusive(category Category) bool {
 	d := a.diagnosis
 	switch category {
 	case VIPs:
-		return slices.ContainsFunc(d.VIPs, func(v evidence.VIP) bool { return d.IsOwnerEtcdFailing(&v) })
+		return slices.ContainsFunc(d.VIPs, func(v analysis.VIP) bool { return d.IsOwnerEtcdFailing(&v) })
 	case Kubernetes:
 		return d.Nodes.Count(d.MayLackEtcd) > 0
 	case Etcd:
 		if len(d.Etcd.Members) == 0 {
 			return d.Nodes.WasEtcdAsked()
 		}
-		return slices.ContainsFunc(d.Etcd.Members, func(m *evidence.Member) bool {
-			return m.State == evidence.Unknown && evidence.Responds(m.Node) && evidence.IsUnanswered(m.Node.LatestEtcd())
+		return slices.ContainsFunc(d.Etcd.Members, func(m *analysis.Member) bool {
+			return m.State == analysis.Unknown && analysis.Responds(m.Node) && analysis.IsUnanswered(m.Node.LatestEtcd())
 		})
 	default:
 		return false
@@ -208,9 +208,9 @@ func (a *Assessment) isInconclusive(category Category) bool {
 }
 
 func (a *Assessment) nodesLine() string {
-	reachable := a.diagnosis.Nodes.Count(evidence.Responds)
+	reachable := a.diagnosis.Nodes.Count(analysis.Responds)
 	line := fmt.Sprintf("%d/%d reachable", reachable, len(a.Snapshot.Nodes))
-	if ready := a.diagnosis.Nodes.Count(evidence.IsReady); ready < reachable {
+	if ready := a.diagnosis.Nodes.Count(analysis.IsReady); ready < reachable {
 		line += fmt.Sprintf(", %d ready", ready)
 	}
 	tags := []string{}
@@ -265,7 +265,7 @@ func (a *Assessment) vipsLine() string {
 // checkedServers reports whether the snapshot contains the state of any kube-apiserver.
 func (a *Assessment) checkedServers() bool {
 	return slices.ContainsFunc(a.Snapshot.Each(), func(n *cluster.Node) bool {
-		return n.StaticPod.Reason != cluster.NotAsked || (evidence.Silent(n) && n.APIServer.Known())
+		return n.StaticPod.Reason != cluster.NotAsked || (analysis.Silent(n) && n.APIServer.Known())
 	})
 }
 
@@ -273,13 +273,13 @@ func (a *Assessment) serversLine() string {
 	if !a.checkedServers() {
 		return "not checked"
 	}
-	passes := func(n *cluster.Node) bool { return a.diagnosis.ServerOf(n).Serves == diagnosis.Pass }
-	ready := a.diagnosis.Nodes.Count(func(n *cluster.Node) bool { return passes(n) && evidence.IsServerReady(n.APIServer) })
+	passes := func(n *cluster.Node) bool { return a.diagnosis.ServerOf(n).Serves == rules.Pass }
+	ready := a.diagnosis.Nodes.Count(func(n *cluster.Node) bool { return passes(n) && analysis.IsServerReady(n.APIServer) })
 	if passing := a.diagnosis.Nodes.Count(passes); passing > ready {
 		return a.runningServersLine(passing)
 	}
 	line := fmt.Sprintf("%d/%d API servers ready", ready, len(a.Snapshot.Nodes))
-	isUnknown := func(n *cluster.Node) bool { return a.diagnosis.ServerOf(n).Serves == diagnosis.Unknown }
+	isUnknown := func(n *cluster.Node) bool { return a.diagnosis.ServerOf(n).Serves == rules.Unknown }
 	if unknown := a.diagnosis.Nodes.Count(isUnknown); unknown > 0 {
 		line += fmt.Sprintf(", %d unknown", unknown)
 	}

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/vipctl/vipctl/internal/etcdflags"
+	"github.com/vipctl/vipctl/internal/health/etcdflags"
 	"github.com/vipctl/vipctl/internal/text"
 	"github.com/vipctl/vipctl/internal/tree"
 	"github.com/vipctl/vipctl/pkg/vip"

@@ -10,7 +10,9 @@ import (
 // BusyError says that another drill on the same cluster is running on this machine.
 type BusyError struct{ Lock string }
 
-func (e *BusyError) Error() string { return "another drill started from this machine is running on this cluster" }
+func (e *BusyError) Error() string {
+	return "another drill started from this machine is running on this cluster"
+}
 
 // Hint says what to do.
 func (e *BusyError) Hint() string {

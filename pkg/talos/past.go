@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/vipctl/vipctl/internal/logline"
+	"github.com/vipctl/vipctl/internal/health/logline"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 

@@ -8,8 +8,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/vipctl/vipctl/internal/evidence"
 	"github.com/vipctl/vipctl/internal/failover"
+	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/etcd"
 	"github.com/vipctl/vipctl/pkg/outage"
@@ -91,7 +91,7 @@ func (a *Agent) nameAsIn(queue []cluster.Candidate) {
 			}
 			for id, n := range a.nodes {
 				switch {
-				case !evidence.IsGrantedBy(id, c.Lease):
+				case !analysis.IsGrantedBy(id, c.Lease):
 				case isLastChance:
 					queue[i].Hostname = n.seen.Name
 				default:

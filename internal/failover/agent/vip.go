@@ -4,8 +4,8 @@ import (
 	"time"
 
 	"github.com/vipctl/vipctl/internal/agentlog"
-	"github.com/vipctl/vipctl/internal/evidence"
 	"github.com/vipctl/vipctl/internal/failover"
+	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
@@ -86,7 +86,7 @@ func (v *vip) joined(name string) *cluster.Candidate {
 func (v *vip) saysOf(name string, now time.Duration) (r failover.Report) {
 	if key := v.joined(name); key != nil {
 		r.At = now
-		if hasBooted := evidence.IsFromEarlierEtcd(v.last.Lease, key.Lease, time.Now()); !hasBooted {
+		if hasBooted := analysis.IsFromEarlierEtcd(v.last.Lease, key.Lease, time.Now()); !hasBooted {
 			r.Uptime = now
 		}
 	}

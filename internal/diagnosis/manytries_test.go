@@ -1,9 +1,0 @@
-//go:build slow
-
-package diagnosis_test
-
-// How often tests that try things at random do so.
-const (
-	hidingTimes = 10_000
-	pairTimes   = 30 // of each pair
-)

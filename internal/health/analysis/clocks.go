@@ -1,0 +1,131 @@
+package analysis
+
+import (
+	"cmp"
+	"math"
+	"net/netip"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/vipctl/vipctl/pkg/cluster"
+	"github.com/vipctl/vipctl/pkg/vip"
+)
+
+// TokensTolerate is how far, in seconds, the clocks of two kube-apiservers can lie apart: beyond that, one takes a token that the
+// other issued as not yet valid (DefaultLeeway, go-jose v2.6.3 jwt/validation.go).
+const TokensTolerate = 60.0
+
+// NodeClock is the clock of a node beside ours.
+type NodeClock struct {
+	Node string
+	cluster.Clock
+}
+
+// Clocks are those of the nodes, as far as they are known.
+func (s *Nodes) Clocks() (known []NodeClock) {
+	for _, n := range s.nodes {
+		if n.Clock.Known() || ClockOf(n) != (cluster.Clock{}) {
+			known = append(known, NodeClock{n.Name, ClockOf(n)})
+		}
+	}
+	return known
+}
+
+// ClockOf is the clock of a node, the zero value if unknown. Talos reports the time only while a time server responds to
+// the node. Its kube-apiserver always does, in whole seconds.
+func ClockOf(n *cluster.Node) cluster.Clock {
+	if n.Clock.Known() {
+		return n.Clock.Value
+	}
+	return n.APIServer.Value.Clock
+}
+
+// MiddleOf is the clock between the others. Two clocks are not a majority, so this machine's clock decides between them.
+func MiddleOf(clocks []NodeClock) NodeClock {
+	inOrder := slices.SortedStableFunc(slices.Values(clocks), func(x, y NodeClock) int { return cmp.Compare(x.Ahead, y.Ahead) })
+	low, high := inOrder[(len(clocks)-1)/2], inOrder[len(clocks)/2]
+	if math.Abs(high.Ahead) < math.Abs(low.Ahead) {
+		return high
+	}
+	return low
+}
+
+// ClockAhead is by how much the clocks of the nodes are ahead of this machine's, 0 if none is known.
+func (s *Nodes) ClockAhead() time.Duration {
+	if clocks := s.Clocks(); len(clocks) > 0 {
+		return Seconds(MiddleOf(clocks).Ahead)
+	}
+	return 0
+}
+
+// Now is when the snapshot was taken, by the clocks of the nodes if that of this machine is wrong.
+func (s *Nodes) Now() time.Time {
+	if ahead := s.ClockAhead(); math.Abs(ahead.Seconds()) > TokensTolerate {
+		return s.TakenAt.Add(ahead)
+	}
+	return s.TakenAt
+}
+
+// HasExpired reports whether clients refuse a certificate because of its age.
+func (s *Nodes) HasExpired(certificate cluster.Certificate) bool {
+	return !certificate.NotAfter.IsZero() && !certificate.NotAfter.After(s.Now())
+}
+
+// Seconds is that time as a duration.
+func Seconds(s float64) time.Duration { return time.Duration(s * float64(time.Second)) }
+
+// Timing is what the length of an outage depends on: the lease, how etcd is set, and whether agents move the VIPs.
+func (s *Nodes) Timing() vip.Timing {
+	t := vip.Timing{Lease: Seconds(s.LeaseTTL), Agents: len(s.Nodes) > 0 && s.Count(HasAbleAgent) == len(s.Nodes)}
+	for _, n := range s.nodes {
+		args := n.EtcdConfig.Value.ExtraArgs
+		t.Heartbeat = max(t.Heartbeat, milliseconds(args["heartbeat-interval"]))
+		t.Election = max(t.Election, milliseconds(args["election-timeout"]))
+	}
+	return t
+}
+
+// TimingOf is Timing for one VIP, whose neighbours may not be told when it moves.
+func (s *Nodes) TimingOf(addr netip.Addr) vip.Timing {
+	t := s.Timing()
+	t.Untold = s.IsUnannounced(addr)
+	return t
+}
+
+// milliseconds reads a time as in the flags of etcd, 0 if it is not one.
+func milliseconds(text string) time.Duration {
+	n, _ := strconv.Atoi(text)
+	return time.Duration(max(0, n)) * time.Millisecond
+}
+
+// Leadership says whether the node leads etcd.
+func (s *Etcd) Leadership(node string) vip.Leadership {
+	leader := s.Leader
+	switch {
+	case leader == nil, leader.Node == nil, node == "":
+		return vip.LeadershipUnknown
+	case leader.Node.Name == node:
+		return vip.OwnerLeads
+	default:
+		return vip.OwnerFollows
+	}
+}
+
+// ShareTimeServer reports whether all nodes have their time from a single server in their own network: then that can be wrong, which a
+// public one hardly ever is.
+func (s *Nodes) ShareTimeServer() bool {
+	first := s.nodes[0].TimeSync.Value.Servers
+	isAlike := func(n *cluster.Node) bool { return slices.Equal(n.TimeSync.Value.Servers, first) }
+	return len(first) == 1 && isLocal(first[0]) && s.Count(isAlike) == len(s.nodes)
+}
+
+// isLocal reports whether a host is in a private network, by its address or the end of its name.
+func isLocal(host string) bool {
+	if addr, err := netip.ParseAddr(host); err == nil {
+		return addr.IsPrivate() || addr.IsLinkLocalUnicast()
+	}
+	_, end, _ := strings.Cut(host, ".")
+	return end == "" || slices.Contains([]string{"local", "lan", "home", "internal", "arpa"}, end[strings.LastIndex(end, ".")+1:])
+}

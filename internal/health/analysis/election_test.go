@@ -1,0 +1,115 @@
+package analysis
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/vipctl/vipctl/internal/golden"
+	"github.com/vipctl/vipctl/internal/snap"
+	"github.com/vipctl/vipctl/pkg/cluster"
+)
+
+// lease is an ID as a member's etcd makes it: started that long ago, and with so many requests since.
+func lease(member uint64, started time.Duration, requests int64) string {
+	return fmt.Sprintf("%x", member<<48|uint64(snap.TestTime.Add(-started).UnixMilli()<<8+requests)&(1<<48-1))
+}
+
+func TestLeftoverIn(t *testing.T) {
+	const day = 24 * time.Hour
+	for _, tt := range []struct {
+		name  string
+		queue string // host names
+		lease []string
+		want  string // is the lease of the leftover
+	}{
+		{"one key for each node", "cp-1 cp-2", []string{lease(1, day, 5), lease(2, time.Hour, 5)}, ""},
+		{"two links of one node, a day of many requests apart", "cp-1 cp-2 cp-1", []string{lease(1, day, 5), lease(2, day, 5), lease(1, day, 86400*5000)}, ""},
+		{"the node has crashed and booted", "cp-1 cp-2 cp-1", []string{lease(1, day, 5), lease(2, day, 5), lease(1, time.Minute, 5)}, lease(1, day, 5)},
+		{"its etcd crashed soon after its start", "cp-1 cp-1", []string{lease(1, 40*time.Second, 5), lease(1, 20*time.Second, 5)}, lease(1, 40*time.Second, 5)},
+		{"the clock of the node is ahead of ours", "cp-1 cp-1", []string{lease(1, day, 5), lease(1, -2*time.Second, 5)}, lease(1, day, 5)},
+		{"it has booted with its clock an hour behind", "cp-1 cp-1", []string{lease(1, time.Minute, 5), lease(1, time.Hour, 5)}, lease(1, time.Minute, 5)},
+		{"our clock is days behind", "cp-1 cp-1", []string{lease(1, -day, 5), lease(1, -day, 86400*5000)}, ""},
+		{"two nodes with the same host name", "cp-1 cp-1", []string{lease(1, day, 5), lease(2, time.Minute, 5)}, ""},
+	} {
+		var queue []cluster.Candidate
+		for i, host := range strings.Fields(tt.queue) {
+			queue = append(queue, cluster.Candidate{Hostname: host, Lease: tt.lease[i]})
+		}
+		got := ""
+		if old := LeftoverIn(queue, snap.TestTime); old != nil {
+			got = old.Lease
+		}
+		if got != tt.want {
+			t.Errorf("%s: the leftover is %q; want %q", tt.name, got, tt.want)
+		}
+	}
+}
+
+func left(seconds float64) func(*cluster.Candidate) {
+	return func(c *cluster.Candidate) { c.Remaining = cluster.Got(seconds) }
+}
+
+// grantedBy is a key whose lease is from an etcd that was started so long ago.
+func grantedBy(ago time.Duration) func(*cluster.Candidate) {
+	return func(c *cluster.Candidate) { c.Lease = lease(0xa1, ago, 0) }
+}
+
+// onTwoLinks has each node campaign on two links.
+var onTwoLinks = snap.All(func(i int) snap.Change {
+	return snap.Node(i, func(n *cluster.Node) { n.Campaigns = cluster.Got([]string{"eth0", "eth1"}) })
+})
+
+// The queue of an election: the owner, who is next, and the keys with which no node campaigns.
+func TestQueue(t *testing.T) {
+	queue := snap.Elects(9, "cp-1", "cp-2", "cp-3")
+	var messages strings.Builder
+	for _, tt := range []struct {
+		name string
+		s    *cluster.Snapshot
+		want string
+	}{
+		{"three nodes", snap.Healthy(3, queue), "cp-1 owner, cp-2 next, cp-3 waiting"},
+		{"a host that is not a node", snap.Healthy(3, snap.Elects(9, "cp-1", "old", "cp-2")), "cp-1 owner, ? waiting (stale), cp-2 next"},
+		{"a host that may be a silent node, of which only the address is known", snap.Healthy(3, snap.Elects(9, "cp-1", "cp-3"), snap.Down(3, cluster.Silent), snap.Node(3, func(n *cluster.Node) { n.Name = "192.0.2.3" })), "cp-1 owner, ? next"},
+		{"a key without a lease", snap.Healthy(3, queue, snap.Candidate(2, func(c *cluster.Candidate) { c.Lease = "0" })), "cp-1 owner, cp-2 waiting (stale), cp-3 next"},
+		{"a node that queued up again", snap.Healthy(3, snap.Elects(9, "cp-1", "cp-2", "cp-3", "cp-2")), "cp-1 owner, cp-2 waiting (stale), cp-3 next, cp-2 waiting"},
+		{"two links with the VIP on each node", snap.Healthy(3, snap.Elects(9, "cp-1", "cp-1", "cp-2", "cp-2"), onTwoLinks), "cp-1 owner, cp-1 waiting, cp-2 next, cp-2 waiting"},
+		{"one more key than links", snap.Healthy(3, snap.Elects(9, "cp-1", "cp-2", "cp-2", "cp-2"), onTwoLinks), "cp-1 owner, cp-2 waiting (stale), cp-2 next, cp-2 waiting"},
+		{"two links, and a key from before a crash", snap.Healthy(3, snap.Elects(9, "cp-1", "cp-2", "cp-2"), onTwoLinks, snap.Candidate(2, grantedBy(24*time.Hour)), snap.Candidate(3, grantedBy(time.Minute))),
+			"cp-1 owner, cp-2 waiting (stale), cp-2 next"},
+		{"the owner queued up again", snap.Healthy(3, snap.Elects(9, "cp-1", "cp-2", "cp-1")), "cp-1 owner, cp-2 next, cp-1 waiting"},
+		{"a node that does not campaign, nor renew its lease", snap.Healthy(3, queue, snap.Campaigns(2), snap.Candidate(2, left(37))), "cp-1 owner, cp-2 waiting (stale), cp-3 next"},
+		{"its lease may just be late", snap.Healthy(3, queue, snap.Campaigns(2), snap.Candidate(2, left(38))), "cp-1 owner, cp-2 next, cp-3 waiting"},
+		{"a node that campaigns renews late", snap.Healthy(3, queue, snap.Candidate(2, left(1))), "cp-1 owner, cp-2 next, cp-3 waiting"},
+		{"two nodes of that name", snap.Healthy(3, snap.Elects(9, "cp-1", "cp-2"), snap.Named(3, "cp-2")), "cp-1 owner, ? next"},
+	} {
+		seen := &tt.s.VIPs[0]
+		v := VIP{}
+		for i := range seen.Elections[0].Election.Value.Candidates {
+			v.Queue = append(v.Queue, NewKey(tt.s, seen, seen.Elections[0].Election.Value.Candidates[i:]))
+		}
+		var words []string
+		for i, key := range v.Queue {
+			role := "waiting"
+			switch i {
+			case 0:
+				role = "owner"
+			case v.Next():
+				role = "next"
+			}
+			word := cmp.Or(key.Node, "?") + " " + role
+			if key.Ghost != "" {
+				word += " (stale)"
+				fmt.Fprintf(&messages, "%s\n  %s\n", tt.name, key.Ghost)
+			}
+			words = append(words, word)
+		}
+		if got := strings.Join(words, ", "); got != tt.want {
+			t.Errorf("%s: %s; want %s", tt.name, got, tt.want)
+		}
+	}
+	golden.Compare(t, "testdata/stale-keys.txt", messages.String())
+}

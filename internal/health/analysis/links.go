@@ -1,0 +1,166 @@
+package analysis
+
+import (
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/vipctl/vipctl/pkg/cluster"
+)
+
+// UsualFor is the subnet from which most nodes use an address, if that node uses another one although it has an address
+// there too; else the zero value.
+func (s *Nodes) UsualFor(n *cluster.Node, used map[*cluster.Node]netip.Addr) (usual netip.Prefix) {
+	nodes, has := map[netip.Prefix]int{}, map[netip.Prefix]bool{}
+	for _, node := range s.nodes {
+		for _, own := range node.Addresses.Value {
+			subnet := own.Prefix.Masked()
+			has[subnet] = has[subnet] || node == n
+			if own.Prefix.Addr() == used[node] && !own.Prefix.IsSingleIP() {
+				nodes[subnet]++
+			}
+			if nodes[subnet] > nodes[usual] {
+				usual = subnet
+			}
+		}
+	}
+	addr := used[n]
+	if !has[usual] || !addr.IsValid() || !Has(n, addr) || usual.Contains(addr) || s.IsOnAll(addr) || s.VIP(addr) != nil {
+		return netip.Prefix{}
+	}
+	return usual
+}
+
+// IsLeftOut reports whether Talos does not use a node's address for anything: the certificate of its API lacks such an
+// address (v1.14.1 internal/app/machined/pkg/controllers/secrets/api_cert_sans.go).
+func IsLeftOut(n *cluster.Node) bool {
+	_, isOwn := n.Holds(n.Addr)
+	return isOwn && n.Apid.Known() && !slices.Contains(n.Apid.Value.Addresses, n.Addr)
+}
+
+// IsSecondByDHCP reports whether a node has an address from DHCP, and beside it a fixed one in the same network.
+func IsSecondByDHCP(n *cluster.Node, addr netip.Addr) bool {
+	i := slices.IndexFunc(n.Layers.Value, func(l cluster.Layered) bool { return l.Prefix.Addr() == addr && l.Layer == "operator" })
+	isFixed := func(l cluster.Layered) bool {
+		return l.Layer != "operator" && l.Prefix.Masked() == n.Layers.Value[i].Prefix.Masked()
+	}
+	return i >= 0 && slices.ContainsFunc(n.Layers.Value, isFixed)
+}
+
+// carriers has the addresses behind a carrier's NAT (RFC 6598), which VPNs such as Tailscale use too.
+var carriers = netip.MustParsePrefix("100.64.0.0/10")
+
+// UsesPublic reports whether etcd uses a public IPv4 address of a node although it has a private one too and its
+// configuration does not ask for that.
+func UsesPublic(n *cluster.Node, addr netip.Addr) bool {
+	isPhysical := func(l cluster.Link) bool {
+		return l.Type == "ether" && slices.Contains([]string{"", "bond", "vlan"}, l.Kind)
+	}
+	isPrivate := func(own cluster.Address) bool {
+		hasLink := slices.ContainsFunc(n.Links.Value, func(l cluster.Link) bool { return l.Name == own.Link && isPhysical(l) })
+		return own.Prefix.Addr().Is4() && own.Prefix.Addr().IsPrivate() && !own.Prefix.IsSingleIP() && hasLink
+	}
+	isPublic := addr.Is4() && !addr.IsPrivate() && !carriers.Contains(addr)
+	return isPublic && len(n.EtcdConfig.Value.AdvertisedSubnets) == 0 && slices.ContainsFunc(n.Addresses.Value, isPrivate)
+}
+
+// PeerAddr is the first address at which etcd looks for a member, the zero value if it has none.
+func PeerAddr(m *Member) netip.Addr {
+	if len(m.PeerURLs) == 0 {
+		return netip.Addr{}
+	}
+	return HostOf(m.PeerURLs[0])
+}
+
+// IsUnannounced reports whether a node does not notify its neighbours when an IPv6 VIP moves there. Talos sends a
+// gratuitous ARP for IPv4 only (v1.14.0 internal/app/machined/pkg/controllers/network/address_spec.go), and the kernel
+// an unsolicited advertisement only if it is told to.
+func (s *Nodes) IsUnannounced(addr netip.Addr) bool {
+	return addr.Is6() && slices.ContainsFunc(s.nodes, func(n *cluster.Node) bool {
+		announced := n.NDISCNotify.Value || IsInCloud(n)
+		return !announced && !Silent(n)
+	})
+}
+
+// CloudWithoutARP is the platform of a node if its network ignores gratuitous ARP, so that no VIP of Talos can work there; else "".
+func CloudWithoutARP(n *cluster.Node) string {
+	if n != nil && slices.Contains([]string{"aws", "azure", "gcp", "oracle"}, n.Version.Value.Platform) {
+		return n.Version.Value.Platform
+	}
+	return ""
+}
+
+// IsInCloud reports whether a node's platform has the cloud's API move the VIP instead of gratuitous ARP, so that the nodes
+// need not share a segment.
+func IsInCloud(n *cluster.Node) bool {
+	return slices.Contains([]string{"hcloud", "equinixMetal"}, n.Version.Value.Platform)
+}
+
+// AnsweringLinks are the links on which a VIP's owner answers for it: Linux answers for each of its addresses on every
+// link.
+func AnsweringLinks(n *cluster.Node, v *cluster.VIP) (links []string) {
+	for _, r := range v.ARP.Value {
+		hasIt := func(l cluster.Link) bool { return l.Master == "" && strings.EqualFold(r.HardwareAddr, l.HardwareAddr) }
+		i := slices.IndexFunc(n.Links.Value, hasIt) // a VLAN has the address of its parent
+		if _, holds := n.Holds(v.Addr); i >= 0 && holds {
+			links = append(links, n.Links.Value[i].Name)
+		}
+	}
+	slices.Sort(links)
+	return links
+}
+
+// IsIn reports whether a link of the node has an address in the subnet, other than the VIP.
+func IsIn(n *cluster.Node, link string, subnet netip.Prefix, vip netip.Addr) bool {
+	return slices.ContainsFunc(n.Addresses.Value, func(own cluster.Address) bool {
+		return own.Link == link && own.Prefix.Masked() == subnet && own.Prefix.Addr() != vip
+	})
+}
+
+// SegmentOf is the connected prefix of the node that contains the address, the longest if there are several, and its
+// link. The prefix of the address itself does not count.
+func SegmentOf(n *cluster.Node, addr netip.Addr) (segment netip.Prefix, link string) {
+	for _, own := range n.Addresses.Value {
+		isSubnet := !own.Prefix.IsSingleIP() && own.Prefix.Addr() != addr && own.Prefix.Contains(addr)
+		if isSubnet && (!segment.IsValid() || own.Prefix.Bits() > segment.Bits()) {
+			segment, link = own.Prefix.Masked(), own.Link
+		}
+	}
+	return segment, link
+}
+
+// UsualSegment is the one in which most nodes are.
+func (s *Nodes) UsualSegment(addr netip.Addr) (usual netip.Prefix) {
+	nodes := map[netip.Prefix]int{}
+	for _, n := range s.nodes {
+		if segment, _ := SegmentOf(n, addr); segment.IsValid() {
+			nodes[segment]++
+			if nodes[segment] > nodes[usual] {
+				usual = segment
+			}
+		}
+	}
+	return usual
+}
+
+// HasLeft reports whether a node that is not in a subnet was there before it got another address: etcd still looks for it there.
+// The zero value is a subnet that no node is in any more.
+func (s *Etcd) HasLeft(n *cluster.Node, subnet netip.Prefix) bool {
+	m := s.MemberOn(n)
+	return !subnet.IsValid() || m != nil && subnet.Contains(WrongAddress(s.Snapshot, m, n))
+}
+
+// IsUp counts "unknown" as up, as Talos's VIP operator does (RequireUp, v1.13).
+func IsUp(l cluster.Link) bool { return l.State == "up" || l.State == "unknown" }
+
+// CampaignsNowhere reports whether the node told on which links it campaigns, and that there is none.
+func CampaignsNowhere(n *cluster.Node) bool {
+	return n.Campaigns.Known() && len(n.Campaigns.Value) == 0
+}
+
+// CampaignsForOthers reports whether a node campaigns for other VIPs only, because the link of this one is down.
+func CampaignsForOthers(n *cluster.Node, addr netip.Addr) bool {
+	_, link := SegmentOf(n, addr)
+	isDown := slices.ContainsFunc(n.Links.Value, func(l cluster.Link) bool { return l.Name == link && !IsUp(l) })
+	return len(n.VIPs.Value) > 1 && isDown && !slices.Contains(n.Campaigns.Value, link)
+}

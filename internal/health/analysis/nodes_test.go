@@ -1,0 +1,88 @@
+package analysis
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/vipctl/vipctl/internal/snap"
+	"github.com/vipctl/vipctl/pkg/cluster"
+)
+
+// What on cp-3 has failed by itself and could fail again. Each failure was 20 s ago.
+func TestWhatFails(t *testing.T) {
+	crashed := snap.Crashed(3, 1, time.Hour)
+	ended := func(change func(end *cluster.ContainerEnd)) snap.Change {
+		return snap.Node(3, func(n *cluster.Node) { change(&n.StaticPod.Value.Ended) })
+	}
+	restarts := func(times int, ran time.Duration) snap.Change {
+		return snap.Node(3, func(n *cluster.Node) {
+			at := snap.TestTime.Add(-20 * time.Second)
+			n.StaticPod.Value.Restarts, n.StaticPod.Value.StartedAt = times, at
+			n.StaticPod.Value.Ended = cluster.ContainerEnd{Reason: "Error", StartedAt: at.Add(-ran), At: at}
+		})
+	}
+	kubeletSince := snap.Node(3, func(n *cluster.Node) { n.Services.Value[1].Since = snap.TestTime.Add(-30 * time.Second) })
+	for _, tt := range []struct {
+		name    string
+		changes []snap.Change
+		want    string
+	}{
+		{"nothing", nil, ""},
+		{"its containers were running until it booted", []snap.Change{crashed}, "node"},
+		{"its reboot was ordered, and ended them first", []snap.Change{crashed, ended(func(end *cluster.ContainerEnd) { end.Reason = "Completed" })}, ""},
+		{"they were running until the boot before", []snap.Change{crashed, ended(func(end *cluster.ContainerEnd) { end.At = snap.TestTime.Add(-time.Hour) })}, ""},
+		{"a drill cut its power", []snap.Change{crashed, snap.Node(3, func(n *cluster.Node) { n.Drilled = true })}, ""},
+
+		{"etcd exited", []snap.Change{snap.EtcdEnds(3, 20*time.Second)}, ""},
+		{"etcd exited twice within ten minutes", []snap.Change{snap.EtcdEnds(3, 9*time.Minute, 20*time.Second)}, "etcd"},
+		{"etcd exited twice within an hour", []snap.Change{snap.EtcdEnds(3, time.Hour, 20*time.Second)}, ""},
+
+		{"the kube-apiserver started for the third time", []snap.Change{restarts(3, 10*time.Second)}, "kube-apiserver"},
+		{"the kube-apiserver started twice, as in an upgrade", []snap.Change{restarts(2, 10*time.Second)}, ""},
+		{"the kube-apiserver had run for an hour", []snap.Change{restarts(3, time.Hour)}, ""},
+		{"a new kubelet has started the kube-apiserver", []snap.Change{restarts(3, 10*time.Second), kubeletSince}, ""},
+	} {
+		s := Of(snap.Healthy(3, tt.changes...))
+		n, got := s.Node("cp-3"), ""
+		note := func(what string) func(time.Duration, bool) {
+			return func(ago time.Duration, fails bool) {
+				if fails {
+					got += what
+				}
+				if fails && ago.Round(time.Second) != 20*time.Second {
+					t.Errorf("%s: %s failed %v ago; want 20s", tt.name, what, ago)
+				}
+			}
+		}
+		note("node")(s.HasCrashed(n))
+		note("etcd")(s.LastEtcdExit(n))
+		note("kube-apiserver")(s.LastRestart(n))
+		if got != tt.want {
+			t.Errorf("%s: %q fails; want %q", tt.name, got, tt.want)
+		}
+	}
+}
+
+// Which nodes have only just booted, and could fail again while cp-1 is taken down.
+func TestJustBooted(t *testing.T) {
+	for _, tt := range []struct {
+		name string
+		ago  []time.Duration // of each node
+		want string
+	}{
+		{"none", []time.Duration{time.Hour, time.Hour, time.Hour}, ""},
+		{"one, half a minute ago", []time.Duration{time.Hour, time.Hour, 30 * time.Second}, "cp-3"},
+		{"one, a minute ago", []time.Duration{time.Hour, time.Hour, time.Minute}, ""},
+		{"cp-1 itself", []time.Duration{time.Second, time.Hour, time.Hour}, ""},
+		{"all others, as after a power cut", []time.Duration{time.Hour, time.Second, time.Second}, ""},
+	} {
+		s := snap.Healthy(3)
+		for i, ago := range tt.ago {
+			s.Nodes[i].BootTime = cluster.Got(snap.TestTime.Add(-ago))
+		}
+		if got := strings.Join(Of(s).JustBooted("cp-1"), " "); got != tt.want {
+			t.Errorf("%s: %q; want %q", tt.name, got, tt.want)
+		}
+	}
+}

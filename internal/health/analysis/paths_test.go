@@ -1,0 +1,147 @@
+package analysis
+
+import (
+	"net/netip"
+	"strings"
+	"testing"
+
+	"github.com/vipctl/vipctl/internal/snap"
+	"github.com/vipctl/vipctl/pkg/cluster"
+)
+
+// For which hosts clients accept a certificate.
+func TestCovers(t *testing.T) {
+	certificate := cluster.Certificate{DNSNames: []string{"k8s.example.com", "*.lab.example.com"}, Addresses: []netip.Addr{snap.TestVIP}}
+	for host, want := range map[string]bool{
+		"k8s.example.com": true, "K8S.Example.com": true, "192.0.2.50": true, "a.lab.example.com": true, "A.Lab.Example.com": true,
+		"example.com": false, "192.0.2.5": false, "lab.example.com": false, "a.b.lab.example.com": false,
+	} {
+		if got := Covers(certificate, host); got != want {
+			t.Errorf("Covers(%s) = %t; want %t", host, got, want)
+		}
+	}
+}
+
+// To which node alone an address leads.
+func TestOnlyNodeAt(t *testing.T) {
+	const shared = "203.0.113.7"
+	everywhere := snap.All(func(i int) snap.Change { return snap.Carries(i, shared+"/32", "lo") })
+	for _, tt := range []struct {
+		name  string
+		s     *cluster.Snapshot
+		addrs string
+		want  string
+	}{
+		{"the node's own", snap.Healthy(3), "192.0.2.2", "cp-2"},
+		{"a name with the addresses of two nodes", snap.Healthy(3), "192.0.2.1 192.0.2.2", ""},
+		{"the VIP, which can move", snap.Healthy(3), "192.0.2.50", ""},
+		{"one that all nodes have, as with BGP", snap.Healthy(3, everywhere), shared, ""},
+		{"that of a load balancer", snap.Healthy(3), "198.51.100.9", ""},
+		{"a name without an address", snap.Healthy(3), "", ""},
+	} {
+		var addrs []netip.Addr
+		for _, addr := range strings.Fields(tt.addrs) {
+			addrs = append(addrs, netip.MustParseAddr(addr))
+		}
+		if got := Of(tt.s).OnlyNodeAt(addrs); got != tt.want {
+			t.Errorf("%s: %q; want %q", tt.name, got, tt.want)
+		}
+	}
+}
+
+// Which kube-apiservers clients refuse, because the certificate is not for the host of their kubeconfig.
+func TestLackName(t *testing.T) {
+	const name = "k8s.example.com"
+	toVIP, toCP2 := []netip.Addr{snap.TestVIP}, []netip.Addr{snap.NodeAddr(2)}
+	has := func(names ...string) func(i int) snap.Change {
+		return func(i int) snap.Change {
+			return snap.Node(i, func(n *cluster.Node) { n.APIServer.Value.Certificate.DNSNames = names })
+		}
+	}
+	without, with := has("kubernetes"), has("kubernetes", name)
+	for _, tt := range []struct {
+		name string
+		s    *cluster.Snapshot
+		at   []netip.Addr
+		want string
+	}{
+		{"none has the name, and the VIP can be on any node", snap.Healthy(3, snap.All(without)), toVIP, "cp-1 cp-2 cp-3"},
+		{"none has the name, and it leads to one node", snap.Healthy(3, snap.All(without)), toCP2, "cp-2"},
+		{"one was made before the name was added", snap.Healthy(3, snap.All(with), without(3)), toVIP, "cp-3"},
+		{"all have the name", snap.Healthy(3, snap.All(with)), toVIP, ""},
+		{"another program answers on one node", snap.Healthy(3, snap.All(with), has("proxy.example.com")(3)), toVIP, ""},
+	} {
+		if got := strings.Join(Of(tt.s).LackName(name, cluster.Endpoint{Addresses: tt.at}), " "); got != tt.want {
+			t.Errorf("%s: %q; want %q", tt.name, got, tt.want)
+		}
+	}
+}
+
+// How far this machine gets with the kube-apiserver of a node, by what comes back.
+func TestKubeAPI(t *testing.T) {
+	certificate := cluster.Certificate{Fingerprint: "f1"}
+	for _, tt := range []struct {
+		name string
+		said cluster.APIServer
+		want Layer
+	}{
+		{"no packet", cluster.APIServer{Reason: cluster.NoConnection}, Nothing},
+		{"a refusal: the machine is up", cluster.APIServer{Reason: cluster.Refused}, Host},
+		{"a connection, and no more: large packets may get lost", cluster.APIServer{Reason: cluster.Silent}, Port},
+		{"a certificate", cluster.APIServer{Reason: cluster.Silent, Certificate: certificate}, Packet},
+		{"an error of the server", cluster.APIServer{Answered: true, Status: 500, Certificate: certificate}, Answer},
+	} {
+		if got := KubeAPI(cluster.Got(tt.said)); got != tt.want {
+			t.Errorf("%s: layer %d; want %d", tt.name, got, tt.want)
+		}
+	}
+}
+
+// Whether the connection of this machine is cut, and not all nodes are down.
+func TestIsCutOff(t *testing.T) {
+	unreachable := snap.All(func(i int) snap.Change { return snap.Down(i, cluster.NoConnection) })
+	for _, tt := range []struct {
+		name string
+		s    *cluster.Snapshot
+		want bool
+	}{
+		{"one of three nodes responds", snap.Healthy(3, snap.Off(1), snap.Off(2)), false},
+		{"nothing comes back from any node", snap.Healthy(3, unreachable), true},
+		{"connections open, but large packets get lost", snap.Healthy(3, snap.All(func(i int) snap.Change { return snap.Down(i, cluster.Silent) })), true},
+		{"one node refuses connections", snap.Healthy(3, unreachable, snap.Down(2, cluster.Refused)), false},
+		{"the kube-apiserver of one node answers", snap.Healthy(3, unreachable, snap.ServerOf(2, snap.APIServer(2, 200))), false},
+		{"nothing comes back from the only node, which may be off", snap.Healthy(1, unreachable), false},
+	} {
+		if got := Of(tt.s).IsCutOff(); got != tt.want {
+			t.Errorf("%s: %t; want %t", tt.name, got, tt.want)
+		}
+	}
+}
+
+func TestLostConnections(t *testing.T) {
+	tries := func(port uint16, lost, stalled int) cluster.Tries {
+		return cluster.Tries{Port: port, Tried: 8, Lost: lost, Stalled: stalled}
+	}
+	for _, tt := range []struct {
+		name        string
+		tries       []cluster.Tries
+		lost, tried int
+		loses       bool
+		dropsNew    bool
+	}{
+		{"none", []cluster.Tries{tries(50000, 0, 0), tries(6443, 0, 0)}, 0, 16, false, false},
+		{"one, by chance", []cluster.Tries{tries(50000, 0, 0), tries(6443, 1, 0)}, 1, 16, false, false},
+		{"one port is closed", []cluster.Tries{tries(50000, 8, 0), tries(6443, 0, 0)}, 0, 8, false, false},
+		{"a program takes connections, and then hangs", []cluster.Tries{tries(50000, 0, 0), tries(6443, 0, 8)}, 0, 8, false, false},
+		{"nothing gets through to one port, and little to the other", []cluster.Tries{tries(50000, 8, 0), tries(6443, 5, 0)}, 13, 16, true, true},
+		{"large packets are lost", []cluster.Tries{tries(50000, 0, 4), tries(6443, 1, 3)}, 8, 16, true, false},
+		{"none gets far, and some further than others", []cluster.Tries{tries(50000, 3, 5), tries(6443, 4, 4)}, 16, 16, true, false},
+		{"all, as if the node were off", []cluster.Tries{tries(50000, 8, 0), tries(6443, 8, 0)}, 16, 16, false, false},
+	} {
+		n := &cluster.Node{Tries: tt.tries}
+		lost, tried := LostTo(n)
+		if lost != tt.lost || tried != tt.tried || Loses(n) != tt.loses || DropsNew(n) != tt.dropsNew {
+			t.Errorf("%s: %d of %d, loses %t, drops new %t; want %d of %d, %t, %t", tt.name, lost, tried, Loses(n), DropsNew(n), tt.lost, tt.tried, tt.loses, tt.dropsNew)
+		}
+	}
+}

@@ -1,0 +1,66 @@
+package analysis
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/vipctl/vipctl/internal/snap"
+	"github.com/vipctl/vipctl/pkg/cluster"
+)
+
+// Which members of etcd cannot reach each other, by their connections now and, if there were two looks, a moment before.
+func TestCut(t *testing.T) {
+	type seen []snap.Change
+	parted, closes := snap.Parted(1, 3), snap.Closes(1, 3)
+	none := snap.All(func(i int) snap.Change {
+		return snap.Node(i, func(n *cluster.Node) {
+			n.Peers.Value = slices.DeleteFunc(n.Peers.Value, func(c cluster.Connection) bool {
+				return i == 1 && c.Remote.Addr() == snap.NodeAddr(3) || i == 3 && c.Remote.Addr() == snap.NodeAddr(1)
+			})
+		})
+	})
+	isUnknownTo3 := snap.Node(3, func(n *cluster.Node) { n.Peers.Value = n.Peers.Value[:len(n.Peers.Value)-1] })
+	for _, tt := range []struct {
+		name        string
+		before, now seen
+		want        string
+	}{
+		{"all are connected", nil, seen{}, ""},
+		{"many new connections wait on both sides", nil, seen{parted}, "cp-1 cp-3"},
+		{"many wait on one side", nil, seen{snap.Hangs(1, 3, 6)}, "cp-1 cp-3"},
+		{"many wait, but none did a moment before", seen{}, seen{parted}, ""},
+		{"two are just being opened", nil, seen{snap.Hangs(1, 3, 2)}, ""},
+		{"two are being opened each time, but other ones", seen{snap.Hangs(3, 1, 2)}, seen{snap.Hangs(1, 3, 2)}, ""},
+		{"the same one waits both times", seen{snap.Hangs(1, 3, 1)}, seen{snap.Hangs(1, 3, 2)}, "cp-1 cp-3"},
+		{"there is no connection at all", nil, seen{none}, "cp-1 cp-3"},
+
+		{"one is being closed both times, as for a while after a split", seen{closes}, seen{closes}, ""},
+		{"one is being closed both times, and a new one waits", seen{closes}, seen{closes, snap.Hangs(1, 3, 1)}, "cp-1 cp-3"},
+		{"the same, but another one was opened in between", seen{closes}, seen{closes, snap.Hangs(1, 3, 1), snap.Connects(1, 3)}, ""},
+		{"the same, but the other node has booted, and knows nothing of the old one", seen{closes, snap.Forgets(3)}, seen{closes, snap.Hangs(1, 3, 1), snap.Forgets(3)}, ""},
+
+		{"data was sent again once: a packet was lost", nil, seen{snap.Unconfirmed(1, 3, 1)}, ""},
+		{"data was sent again three times, and is not confirmed", nil, seen{snap.Unconfirmed(1, 3, 3)}, "cp-1 cp-3"},
+		{"data is not confirmed both times", seen{snap.Unconfirmed(1, 3, 10)}, seen{snap.Unconfirmed(1, 3, 11)}, "cp-1 cp-3"},
+		{"data was not confirmed, but is now", seen{snap.Unconfirmed(1, 3, 11)}, seen{}, ""},
+		{"data is not confirmed both times, but another connection was opened in between", seen{snap.Unconfirmed(1, 3, 11)}, seen{snap.Unconfirmed(1, 3, 11), snap.Connects(1, 3)}, ""},
+		{"data is not confirmed, because the other node has booted since", nil, seen{snap.Unconfirmed(1, 3, 11), snap.Connects(1, 3), isUnknownTo3}, ""},
+
+		{"each looks for the other at an address that it no longer has", nil, seen{snap.MovedTo("198.51.100.", 1, 3)}, "cp-1 cp-3"},
+		{"only one of them has another address now, and still reaches the others", nil, seen{snap.MovedTo("198.51.100.", 3)}, ""},
+		{"one is off, which is not a matter of connections", nil, seen{snap.Off(3)}, ""},
+	} {
+		s := snap.Healthy(3, tt.now...)
+		if tt.before != nil {
+			s.Earlier = snap.Healthy(3, tt.before...)
+		}
+		var got []string
+		for _, pair := range Of(s).Cut {
+			got = append(got, pair[0].Name()+" "+pair[1].Name())
+		}
+		if strings.Join(got, ", ") != tt.want {
+			t.Errorf("%s: %q; want %q", tt.name, got, tt.want)
+		}
+	}
+}

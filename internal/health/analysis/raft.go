@@ -1,0 +1,100 @@
+package analysis
+
+import (
+	"slices"
+
+	"github.com/vipctl/vipctl/internal/text"
+	"github.com/vipctl/vipctl/pkg/cluster"
+)
+
+// Raft compares two samples of the status of etcd's members.
+type Raft struct {
+	Samples
+	Standing []string // nodes whose log does not advance though others are ahead
+	Late     []string // nodes whose log is behind but advances
+}
+
+// Samples are the figures of both.
+type Samples struct {
+	Seconds                   float64 // between them
+	TermBefore, TermAfter     uint64  // the highest of each
+	LeaderBefore, LeaderAfter string  // member IDs, "" if none is known or the members do not agree
+	EntriesPerSecond          float64 // by which the longest log grew
+}
+
+// Elections is the highest number of elections between the samples: each has a term of its own.
+func (s Samples) Elections() int {
+	return int(s.TermAfter - min(s.TermBefore, s.TermAfter)) //nolint:gosec // few
+}
+
+// etcdBefore is the status of a node's etcd before the latest one, if it was asked twice.
+func (s *Nodes) etcdBefore(n *cluster.Node) cluster.Fact[cluster.EtcdStatus] {
+	if n.EtcdLater.Reason != cluster.NotAsked {
+		return n.Etcd
+	}
+	if s.Earlier != nil {
+		if was := s.Earlier.Node(n.Name); was != nil {
+			return was.LatestEtcd()
+		}
+	}
+	return cluster.Fact[cluster.EtcdStatus]{}
+}
+
+// compareSamples compares the samples of the nodes that gave both; Raft stays nil if none did. A node whose etcd belongs
+// to another cluster is left out, because that has its own terms and log.
+func (s *Etcd) compareSamples() {
+	r := Raft{Samples: Samples{Seconds: s.EtcdLaterAfter}}
+	if s.EtcdLaterAfter == 0 && s.Earlier != nil {
+		r.Seconds = s.TakenAt.Sub(s.Earlier.TakenAt).Seconds()
+	}
+	var longest, then uint64
+	var leadersBefore, leadersAfter []string
+	var both []*cluster.Node
+	for _, n := range s.nodes {
+		before, knownBefore := s.etcdBefore(n).Get()
+		after, knownAfter := n.LatestEtcd().Get()
+		isForeign := len(s.listed) > 0 && !lists(s.listed, after.MemberID)
+		if !knownBefore || !knownAfter || isForeign {
+			continue
+		}
+		both = append(both, n)
+		r.TermBefore, r.TermAfter = max(r.TermBefore, before.Term), max(r.TermAfter, after.Term)
+		longest, then = max(longest, after.Index), max(then, before.Index)
+		leadersBefore, leadersAfter = text.Add(leadersBefore, before.Leader), text.Add(leadersAfter, after.Leader)
+	}
+	if len(both) == 0 {
+		return
+	}
+	if len(leadersBefore) == 1 {
+		r.LeaderBefore = leadersBefore[0]
+	}
+	if len(leadersAfter) == 1 {
+		r.LeaderAfter = leadersAfter[0]
+	}
+	if r.Seconds > 0 {
+		r.EntriesPerSecond = float64(longest-min(longest, then)) / r.Seconds
+	}
+	for _, n := range both {
+		switch after := n.LatestEtcd().Value.Index; {
+		case after >= then:
+		case after == s.etcdBefore(n).Value.Index:
+			r.Standing = append(r.Standing, n.Name)
+		default:
+			r.Late = append(r.Late, n.Name)
+		}
+	}
+	s.Raft = &r
+}
+
+// Member is the member of that ID, nil if none is listed.
+func (s *Etcd) Member(id string) *Member {
+	return First(s.Members, func(m *Member) bool { return m.ID == id })
+}
+
+// First is the first element for which is returns true, nil if there is none.
+func First[T any](list []*T, is func(*T) bool) *T {
+	if i := slices.IndexFunc(list, is); i >= 0 {
+		return list[i]
+	}
+	return nil
+}

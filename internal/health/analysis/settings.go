@@ -1,0 +1,131 @@
+package analysis
+
+import (
+	"cmp"
+	"maps"
+	"net/netip"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/blang/semver/v4"
+
+	"github.com/vipctl/vipctl/internal/health/etcdflags"
+	"github.com/vipctl/vipctl/pkg/cluster"
+)
+
+// ParseRelease reads a node's version. A custom build, such as v1.13.7-3-gabcdef0-dirty, counts as the release that it
+// was made from.
+func ParseRelease(tag string) (semver.Version, bool) {
+	v, err := semver.ParseTolerant(tag)
+	if err != nil {
+		return v, false
+	}
+	if len(v.Pre) > 0 && !slices.Contains([]string{"alpha", "beta", "rc"}, v.Pre[0].VersionStr) {
+		v.Pre = nil
+	}
+	return v, true
+}
+
+// HasRelease reports whether a node has that release of Talos 1, or a newer one.
+func HasRelease(n *cluster.Node, release int) bool {
+	version, ok := ParseRelease(n.Version.Value.Tag)
+	return ok && (version.Major > 1 || version.Minor >= uint64(release))
+}
+
+// RefusedArguments are the entries of a node's cluster.etcd.extraArgs with which its etcd does not start, although it
+// may still run without them. If an etcd with the same entries has exited without saying which it refuses, it can be any
+// of them.
+func (s *Nodes) RefusedArguments(n *cluster.Node) (refused []string) {
+	args, all := n.EtcdConfig.Value.ExtraArgs, []string{}
+	refuses := func(how Trouble, said string) bool {
+		return s.Count(func(other *cluster.Node) bool {
+			isSame := other.Version.Value.Tag == n.Version.Value.Tag && maps.Equal(other.EtcdConfig.Value.ExtraArgs, args)
+			return isSame && EtcdTrouble(other) == how && strings.Contains(other.EtcdError.Value, said)
+		}) > 0
+	}
+	for _, name := range slices.Sorted(maps.Keys(args)) {
+		flag, isKnown := etcdflags.Find(name)
+		if flag.Talos > 0 { // GoneArguments has it
+			continue
+		}
+		all = append(all, name+": "+args[name])
+		switch {
+		case isKnown:
+			refused = append(refused, name+" ("+flag.Why+")")
+		case !etcdflags.Accepts(name, args[name]):
+			refused = append(refused, name+": "+args[name]+" ("+etcdflags.NeedsNumber+")")
+		case !etcdflags.IsKnown(name) && !HasRelease(n, 15): // that may have a newer etcd
+			refused = append(refused, name+" (unknown etcd flag)")
+		case refuses(Arguments, "-"+name):
+			refused = append(refused, name+": "+args[name])
+		}
+	}
+	if len(refused) == 0 && refuses(Usage, "") {
+		return all
+	}
+	return refused
+}
+
+// GoneArguments are the arguments of a node's etcd that a release of Talos no longer accepts, by that release: 14 is
+// 1.14.
+func GoneArguments(n *cluster.Node) map[int][]string {
+	gone := map[int][]string{}
+	for _, name := range slices.Sorted(maps.Keys(n.EtcdConfig.Value.ExtraArgs)) {
+		if flag, _ := etcdflags.Find(name); flag.Talos > 0 {
+			gone[flag.Talos] = append(gone[flag.Talos], name)
+		}
+	}
+	return gone
+}
+
+// IsCorrupt reports whether an alarm means that the data of a member differs from that of the others.
+func IsCorrupt(alarm cluster.Alarm) bool { return alarm.Alarm == "CORRUPT" }
+
+// defaultQuota is etcd's own, in bytes (DefaultQuotaBytes, v3.6.12). Talos sets none.
+const defaultQuota = 2 << 30
+
+// QuotaOf is how large the database of a node's etcd may grow, in bytes. A negative quota is none.
+func QuotaOf(n *cluster.Node) int64 {
+	quota, _ := strconv.ParseInt(n.EtcdConfig.Value.ExtraArgs["quota-backend-bytes"], 0, 64)
+	return cmp.Or(quota, defaultQuota)
+}
+
+// isNearQuota reports whether a size is more than 80 % of a node's quota.
+func isNearQuota(n *cluster.Node, size int64) bool { return QuotaOf(n) > 0 && size > QuotaOf(n)/5*4 }
+
+// IsNearlyFull reports whether the database of a node's etcd will soon reach its quota. If one has, the alarm says so.
+func (s *Nodes) IsNearlyFull(n *cluster.Node) bool {
+	hasAlarm := slices.ContainsFunc(s.Alarms(), func(alarm cluster.Alarm) bool { return alarm.Alarm == "NOSPACE" })
+	return !hasAlarm && n.EtcdConfig.Known() && isNearQuota(n, n.LatestEtcd().Value.DBSize)
+}
+
+// IsFullOfData reports whether defragmenting a node's database frees too little.
+func IsFullOfData(n *cluster.Node) bool { return isNearQuota(n, n.LatestEtcd().Value.DBInUse) }
+
+// WasEtcdAsked is false for a snapshot that answers another question, such as who has the VIP.
+func (s *Nodes) WasEtcdAsked() bool {
+	return s.Count(Responds) == 0 ||
+		s.Count(func(n *cluster.Node) bool { return n.Etcd.Reason != cluster.NotAsked }) > 0
+}
+
+// HidesAlarms reports whether our role may not read the alarms of etcd on any node.
+func (s *Nodes) HidesAlarms() bool {
+	return s.Count(isHidden) > 0 && s.Count(TellsAlarms) == 0
+}
+
+// TellsAlarms reports whether a node has told the alarms of all members.
+func TellsAlarms(n *cluster.Node) bool { return n.Alarms.Known() || n.LatestEtcd().Known() }
+
+// SubnetsItIsNotIn are the subnets from which a node must choose an address for its etcd, if it has none in any of them.
+func SubnetsItIsNotIn(n *cluster.Node) []string {
+	subnets := n.EtcdConfig.Value.AdvertisedSubnets
+	for _, subnet := range subnets {
+		prefix, err := netip.ParsePrefix(subnet)
+		isIn := func(a cluster.Address) bool { return prefix.Contains(a.Prefix.Addr()) }
+		if err != nil || slices.ContainsFunc(n.Addresses.Value, isIn) { // !SUBNET leaves one out
+			return nil
+		}
+	}
+	return subnets
+}

@@ -1,0 +1,61 @@
+package analysis
+
+import (
+	"testing"
+
+	"github.com/vipctl/vipctl/internal/snap"
+	"github.com/vipctl/vipctl/pkg/cluster"
+)
+
+// What is known of cp-3 if its Talos API does not respond. Etcd is led by cp-1, which constantly sends something to cp-3.
+func TestWhetherANodeRuns(t *testing.T) {
+	const runs, gone, perhapsGone, unknown = "runs", "gone", "runs, or has just gone", "unknown"
+	unreachable, refuses, saysNothing := snap.Down(3, cluster.NoConnection), snap.Down(3, cluster.Refused), snap.Down(3, cluster.Silent)
+	confirms := snap.ConfirmedTo(1)
+	secondLook := func(s *cluster.Snapshot) { s.Earlier = snap.Healthy(3) }
+	portIs := func(reason cluster.Reason) snap.Change { return snap.ServerOf(3, cluster.APIServer{Reason: reason}) }
+	noneAsked := snap.All(func(i int) snap.Change {
+		return snap.Node(i, func(n *cluster.Node) { n.Peers = cluster.Fact[[]cluster.Connection]{} })
+	})
+	closedBy3 := snap.Node(1, func(n *cluster.Node) { n.Peers.Value = append(n.Peers.Value, snap.Connection(1, 3, "CLOSEWAIT")) })
+	for _, tt := range []struct {
+		name string
+		s    *cluster.Snapshot
+		want string
+	}{
+		{"it is off, and the other members try to connect in vain", snap.Healthy(3, snap.Off(3)), gone},
+		{"its kube-apiserver answers", snap.Healthy(3, snap.Mute(3)), runs},
+		{"its Talos API refuses, and the other members are connected", snap.Healthy(3, refuses), runs},
+		{"its Talos API refuses, and the other members try in vain", snap.Healthy(3, snap.Off(3), snap.Node(3, func(n *cluster.Node) { n.Reachable.Reason = cluster.Refused })), gone},
+
+		{"it is unreachable from here, and old connections are open", snap.Healthy(3, unreachable), unknown},
+		{"it is unreachable from here, and confirms what the leader sends", snap.Healthy(3, unreachable, confirms), perhapsGone},
+		{"and it still does in a second look", snap.Healthy(3, unreachable, confirms, secondLook), runs},
+		{"it no longer confirms what the leader sends", snap.Healthy(3, snap.Unconfirmed(1, 3, 3), unreachable), gone},
+
+		{"its ports accept connections, but say nothing: its kernel may be all that runs", snap.Healthy(3, saysNothing, portIs(cluster.Silent)), unknown},
+		{"the same, and its etcd has closed a connection", snap.Healthy(3, saysNothing, portIs(cluster.Silent), closedBy3), runs},
+
+		{"no other node was asked for its connections", snap.Healthy(3, snap.Off(3), noneAsked), unknown},
+		{"one member tries in vain, and the leader was not asked", snap.Healthy(3, snap.Off(3), snap.Node(1, func(n *cluster.Node) { n.Peers = cluster.Fact[[]cluster.Connection]{} })), unknown},
+		{"no member has a leader, and it confirms what one sends", snap.Healthy(3, unreachable, confirms, snap.Leaderless(1), snap.Leaderless(2)), runs},
+		{"no other node runs etcd", snap.Healthy(3, snap.Off(3), snap.EtcdStopped(1), snap.EtcdStopped(2)), unknown},
+		{"the leader reaches it, and another member tries in vain", snap.Healthy(3, refuses, confirms, snap.Hangs(2, 3, 1)), runs},
+		{"another member reaches it, and the leader tries in vain", snap.Healthy(3, refuses, snap.ConfirmedTo(2), snap.Hangs(1, 3, 1)), unknown},
+	} {
+		s := Of(tt.s)
+		n := s.Node("cp-3")
+		got := unknown
+		switch {
+		case s.Runs(n) && s.MayJustHaveGone(n):
+			got = perhapsGone
+		case s.Runs(n):
+			got = runs
+		case s.IsGone(n):
+			got = gone
+		}
+		if got != tt.want {
+			t.Errorf("%s: %s; want %s", tt.name, got, tt.want)
+		}
+	}
+}

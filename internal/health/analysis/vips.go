@@ -1,0 +1,159 @@
+package analysis
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"github.com/vipctl/vipctl/internal/health/quorum"
+	"github.com/vipctl/vipctl/pkg/cluster"
+	"github.com/vipctl/vipctl/pkg/vip"
+)
+
+// VIP is what the sources show of a virtual IP.
+type VIP struct {
+	Addr netip.Addr
+	// Verdict is on what was seen both times, if there were two looks.
+	vip.Verdict
+	// Looks are the verdicts on both looks, each by itself; none if there was only one.
+	Looks     []vip.Verdict
+	Witnesses []vip.Witness
+	// Last is the node that had it when it was last seen, "" if a node has it now or if that is unknown.
+	Last string
+	// Reachable says whether anything answers on it from here, nil if that was not tried.
+	Reachable *bool
+	// LookAgain means that what was seen may be a handover.
+	LookAgain bool
+	// Queue is the election in etcd, the owner's key first; none if it was not asked.
+	Queue []Key
+}
+
+// NewVIP judges what was seen of the VIP, or what was seen both times if there were two looks.
+func NewVIP(s *cluster.Snapshot, facts *cluster.VIP) VIP {
+	v := VIP{Addr: facts.Addr, Witnesses: Witnesses(s, facts)}
+	v.Verdict = vip.Judge(v.Witnesses)
+	if s.Earlier != nil {
+		before := s.Earlier.VIP(facts.Addr)
+		if before == nil { // it was not known then, but the nodes reported their addresses anyway
+			before = &cluster.VIP{Addr: facts.Addr}
+		}
+		v.Looks = []vip.Verdict{vip.Judge(Witnesses(s.Earlier, before)), v.Verdict}
+		v.Verdict = vip.Confirm(v.Looks[0], v.Looks[1])
+	}
+	v.LookAgain = vip.NeedsSecondLook(v.Verdict)
+	if !v.LookAgain && v.Ownership == vip.Unknown { // a node that answers there may just have taken it over
+		by := s.Node(v.AnsweredBy())
+		v.LookAgain = by != nil && by.Addresses.Known()
+	}
+	if slices.Equal(v.Silent, []string{Others}) { // there may be none
+		v.Reason = "no node reports owning the VIP, but the list of control plane nodes may be incomplete"
+	}
+	if len(v.Owners) == 0 {
+		v.Last = lastOwner(s, v.Addr, v.Witnesses)
+	}
+	if facts.APIServer.Known() || facts.Apid.Known() {
+		v.Reachable = new(Answers(facts.APIServer, facts.Apid))
+	}
+	return v
+}
+
+// Holder is the one node that has the address, whatever other sources say; "" if there is none or more than one.
+func (v *VIP) Holder() string {
+	if len(v.Owners) == 1 {
+		return v.Owners[0]
+	}
+	return ""
+}
+
+// MayBeOwner reports whether what a source saw may well belong to the owner, which does not report it: nothing
+// contradicts that.
+func (v *VIP) MayBeOwner(w vip.Witness) bool {
+	return w.Silence == vip.Unclear && slices.Contains(w.Perhaps, v.Holder())
+}
+
+// AnsweredBy is the node whose certificate answers on the VIP, "" if unknown.
+func (v *VIP) AnsweredBy() string {
+	for _, w := range v.Witnesses {
+		if w.Source == vip.Certificate {
+			return w.Owner
+		}
+	}
+	return ""
+}
+
+// Add adds something that is wrong with the VIP.
+func (v *VIP) Add(trouble vip.Trouble, node, format string, args ...any) {
+	v.Findings = append(v.Findings, vip.Finding{Kind: trouble, Node: node, Text: fmt.Sprintf(format, args...)})
+}
+
+// lastOwner is the node that answers on the VIP, or a silent node that another source names, or one whose addresses
+// included the VIP when it last updated discovery.
+func lastOwner(s *cluster.Snapshot, addr netip.Addr, witnesses []vip.Witness) string {
+	quiet := func(name string) bool { return s.Node(name) != nil && Silent(s.Node(name)) }
+	for _, w := range witnesses {
+		if w.Source == vip.Certificate && w.Owner != "" { // it answers there now
+			return w.Owner
+		}
+	}
+	for _, w := range witnesses {
+		if quiet(w.Owner) {
+			return w.Owner
+		}
+	}
+	for _, n := range s.Nodes {
+		for _, p := range n.Discovery.Value {
+			for _, other := range s.Nodes {
+				if slices.Contains(p.Addresses, addr) && isCalled(&other, p) && quiet(other.Name) {
+					return other.Name
+				}
+			}
+		}
+	}
+	return ""
+}
+
+// Answers reports whether a kube-apiserver or apid showed a certificate.
+func Answers(server cluster.Fact[cluster.APIServer], apid cluster.Fact[cluster.Certificate]) bool {
+	return server.Value.Certificate.Fingerprint != "" || apid.Value.Fingerprint != ""
+}
+
+// IsByOthers reports whether something else than Talos manages a VIP: one node has it, and none has it configured.
+func (s *Nodes) IsByOthers(v *VIP) bool {
+	isLeftover := func(f vip.Finding) bool { return f.Kind == vip.LeftoverAddress }
+	mayHaveIt := func(n *cluster.Node) bool { return !n.VIPs.Known() || slices.Contains(n.VIPs.Value, v.Addr) }
+	return v.Holder() != "" && slices.ContainsFunc(v.Findings, isLeftover) && s.Count(mayHaveIt) == 0
+}
+
+// IsGivenUp reports whether the owner will give the VIP up because it cannot renew its lease in etcd.
+func (s *Etcd) IsGivenUp(v *VIP) bool {
+	isDown := func(n *cluster.Node) bool { return n.Stage.Value.Stage != "running" }
+	listsMembers := func(n *cluster.Node) bool { return len(n.Members.Value) > 0 }
+	majorityWasSeen := !slices.ContainsFunc(s.Each(), isDown) && slices.ContainsFunc(s.Each(), listsMembers)
+	return v.Holder() != "" && !majorityWasSeen && s.HasMajority() == quorum.Lost
+}
+
+// MayElectTwo reports whether an election can have two winners: an owner's etcd is a cluster of its own, or two nodes
+// have the same host name.
+func (s *Etcd) MayElectTwo(v *VIP) bool {
+	isApart := func(o Outsider) bool {
+		return o.State == OwnCluster && slices.Contains(v.Owners, o.Node.Name)
+	}
+	names, known := map[string]bool{}, 0
+	for _, n := range s.Each() {
+		if name := n.Hostname.Value; name != "" {
+			names[name] = true
+			known++
+		}
+	}
+	return slices.ContainsFunc(s.Outsiders, isApart) || len(names) < known
+}
+
+// MayBeOn are the nodes that may still have a VIP that does not answer from here: they run, but do not respond from here either.
+func (s *Etcd) MayBeOn(v *VIP) (names []string) {
+	for _, name := range v.Silent {
+		if n := s.Node(name); n != nil && (s.Runs(n) || TalosAPI(n) == Port) {
+			names = append(names, name)
+		}
+	}
+	return names
+}

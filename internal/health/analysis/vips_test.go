@@ -1,0 +1,41 @@
+package analysis
+
+import (
+	"net/netip"
+	"testing"
+
+	"github.com/vipctl/vipctl/internal/snap"
+	"github.com/vipctl/vipctl/pkg/cluster"
+)
+
+// Which node has the VIP or, if none says so, which had it last.
+func TestWhoHasTheVIP(t *testing.T) {
+	discovered := snap.Node(2, func(n *cluster.Node) {
+		n.Discovery = cluster.Got([]cluster.PeerAddress{{Hostname: "cp-1.example.com", Addresses: []netip.Addr{snap.NodeAddr(1), snap.TestVIP}}})
+	})
+	for _, tt := range []struct {
+		name string
+		s    *cluster.Snapshot
+		want string
+	}{
+		{"one node has it", snap.Healthy(3), "cp-1"},
+		{"one node has it, but another one answers on it", snap.Healthy(3, snap.Server(snap.APIServer(2, 200))), "cp-1"},
+		{"two nodes have it", snap.Healthy(3, snap.Carries(3, "192.0.2.50/32", "eth0")), ""},
+		{"no node has it", snap.Healthy(3, snap.Lets(), snap.Nobody), ""},
+		{"no node has it any more, but one still answers on it", snap.Healthy(3, snap.Lets()), "last cp-1"},
+		{"only the Talos API of the node that answers on it is dead", snap.Healthy(3, snap.Mute(1)), "last cp-1"},
+		{"etcd elected a node that is off", snap.Healthy(3, snap.Off(1), snap.Nobody, snap.Elects(9, "cp-1", "cp-2")), "last cp-1"},
+		{"etcd elected a node that responds, and does not have it yet", snap.Healthy(3, snap.Off(1), snap.Nobody, snap.Elects(9, "cp-2")), ""},
+		{"discovery has it among the addresses of a node that is off", snap.Healthy(3, snap.Off(1), snap.Nobody, discovered), "last cp-1"},
+		{"discovery has it among those of a node that responds, and is outdated", snap.Healthy(3, snap.Lets(), snap.Nobody, discovered), ""},
+	} {
+		v := NewVIP(tt.s, &tt.s.VIPs[0])
+		got := v.Holder()
+		if v.Last != "" {
+			got += "last " + v.Last
+		}
+		if got != tt.want {
+			t.Errorf("%s: %q; want %q", tt.name, got, tt.want)
+		}
+	}
+}

@@ -1,0 +1,56 @@
+package rules
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/vipctl/vipctl/internal/health/analysis"
+	"github.com/vipctl/vipctl/internal/health/remedy"
+	"github.com/vipctl/vipctl/internal/text"
+	"github.com/vipctl/vipctl/pkg/vip"
+)
+
+// VIPAgents is a check.
+const VIPAgents = "vip-agents"
+
+// Agents, of which only the one beside etcd's leader acts.
+var (
+	agentMissing = &kind{Check: VIPAgents, Grade: Warn, needs: machine | localKubelet, IsLatent: true,
+		what:  "no agent runs on {nodes}, unlike the others",
+		means: "if another node has the VIP and crashes while {it leads|one of them leads} etcd, the VIP is gone for up to {1}",
+		do:    lookAtAgents}
+	agentMissingNow = &kind{Check: VIPAgents, Grade: Warn, needs: machine | localKubelet, IsLatent: true,
+		what:  "{2} leads etcd without an agent: if {3} crashes, the VIP is gone for up to {1}",
+		means: "only the agent on the node that leads etcd acts, and none runs on {nodes}",
+		do:    lookAtAgents}
+	agentUnable = &kind{Check: VIPAgents, Grade: Warn, needs: memberNeeds | localEtcd | majority, IsLatent: true,
+		what:  "the {agent|agents} on {nodes} {is|are} unable to move the VIPs: {2}",
+		means: "if the node that has the VIP crashes, the VIP can be gone for up to {1}",
+		do:    []remedy.Step{remedy.Run("vipctl doctor explain %s", VIPAgents), remedy.Run("kubectl -n kube-system logs --prefix --tail=-1 -l app=vipctl-agent")}}
+	lookAtAgents = []remedy.Step{remedy.Run("kubectl -n kube-system get pods -o wide -l app=vipctl-agent"), remedy.Run("kubectl -n kube-system describe daemonset vipctl-agent")}
+)
+
+// findAgents finds the nodes without an agent, or with one that does not work. If no node has one, that is a choice.
+func findAgents(d *Diagnosis, found *Symptoms) {
+	if len(d.VIPs) == 0 || d.Nodes.Count(analysis.HasAgent) == 0 {
+		return
+	}
+	lease, leader := text.Seconds(cmp.Or(d.Nodes.Timing().Lease, vip.DefaultLease)), d.Etcd.Leader
+	for _, n := range d.Snapshot.Each() {
+		if n.AgentTrouble != "" {
+			found.add(agentUnable, []string{n.Name}, lease, n.AgentTrouble)
+		}
+	}
+	without := d.Nodes.NamesOf(d.Nodes.LacksAgent)
+	if len(without) == 0 {
+		return
+	}
+	for _, v := range d.VIPs {
+		isAtRisk := leader != nil && leader.Node != nil && slices.Contains(without, leader.Node.Name) && v.Ownership == vip.Owned && v.Holder() != leader.Node.Name
+		if isAtRisk {
+			found.add(agentMissingNow, without, lease, leader.Node.Name, v.Holder())
+			return
+		}
+	}
+	found.add(agentMissing, without, lease)
+}

@@ -1,0 +1,152 @@
+package rules_test
+
+import (
+	"fmt"
+	"path/filepath"
+	"slices"
+	"testing"
+
+	"github.com/vipctl/vipctl/internal/health/rules"
+	"github.com/vipctl/vipctl/internal/snap"
+	"github.com/vipctl/vipctl/internal/text"
+	"github.com/vipctl/vipctl/pkg/checks"
+	"github.com/vipctl/vipctl/pkg/cluster"
+)
+
+func rollBlockers(a *checks.Assessment, node string) []checks.Blocker {
+	request := checks.Request{Action: checks.Reboot, Procedure: checks.Roll, Node: node}
+	for _, v := range a.VIPs {
+		request.VIPs = append(request.VIPs, v.Addr)
+	}
+	return a.Blockers(request)
+}
+
+func idsOf(blockers []checks.Blocker) []string {
+	var ids []string
+	for _, b := range blockers {
+		ids = text.Add(ids, b.ID)
+	}
+	return ids
+}
+
+// outcome is the result of the safety policy on one snapshot.
+type outcome struct {
+	owners   []string                    // of the VIPs
+	blockers map[string][]checks.Blocker // by target
+}
+
+// checkOverrides verifies for each node that a roll has all the blockers of can-i, and that accepting one blocker
+// removes no blocker with another ID.
+func checkOverrides(t *testing.T, name string, s *cluster.Snapshot) outcome {
+	t.Helper()
+	a, result := checks.Assess(s), outcome{blockers: map[string][]checks.Blocker{}}
+	for _, v := range a.VIPs {
+		result.owners = append(result.owners, v.Owners...)
+	}
+	for _, n := range s.Nodes {
+		blockers := rollBlockers(a, n.Name)
+		result.blockers[n.Name] = blockers
+		for _, b := range a.Blockers(checks.Request{Action: checks.Reboot, Node: n.Name}) {
+			if b.ID != checks.BlockerStability && !slices.Contains(idsOf(blockers), b.ID) {
+				t.Errorf("%s: can-i reboot %s reports %+v, but a roll has only %v", name, n.Name, b, idsOf(blockers))
+			}
+		}
+		for _, id := range idsOf(blockers) {
+			want := slices.DeleteFunc(slices.Clone(blockers), func(b checks.Blocker) bool { return b.ID == id && b.Overridable })
+			if _, got := checks.Override(blockers, []string{id}); !slices.Equal(got, want) {
+				t.Errorf("%s: --accept %s for %s leaves %+v; want %+v", name, id, n.Name, got, want)
+			}
+		}
+	}
+	return result
+}
+
+// TestOverridesOnSavedSnapshots also raises an etcd alarm in each snapshot. Accepting the alarm must leave all the
+// blockers that the snapshot had without the alarm.
+func TestOverridesOnSavedSnapshots(t *testing.T) {
+	files, err := filepath.Glob(saved + "*/*.json")
+	if err != nil || len(files) == 0 {
+		t.Fatalf("snapshots: %d, %v; want some", len(files), err)
+	}
+	for _, file := range files {
+		before := checkOverrides(t, file, snap.Load(t, file))
+		s := snap.Load(t, file)
+		for _, n := range s.Each() {
+			if n.Alarms.Known() {
+				n.Alarms.Value = append(n.Alarms.Value, cluster.Alarm{MemberID: n.LatestEtcd().Value.MemberID, Alarm: "NOSPACE"})
+			}
+		}
+		for node, blockers := range checkOverrides(t, file+" with an alarm", s).blockers {
+			_, remaining := checks.Override(blockers, []string{rules.EtcdAlarms})
+			for _, id := range idsOf(before.blockers[node]) {
+				if id != rules.EtcdAlarms && !slices.Contains(idsOf(remaining), id) {
+					t.Errorf("%s: an accepted alarm removes the blocker %s of %s; %v remain", file, id, node, idsOf(remaining))
+				}
+			}
+		}
+	}
+}
+
+// TestOverridesOnPairsOfFaults injects each pair of faults on two different nodes. Accepting the blockers of one fault
+// must not allow a reboot that the other fault blocks for a different reason.
+func TestOverridesOnPairsOfFaults(t *testing.T) {
+	for i := range 3 {
+		j := (i + 1) % 3
+		first, second := outcomesOfSingleFaults(t, i), outcomesOfSingleFaults(t, j)
+		for _, one := range breakages {
+			for _, other := range breakages {
+				name := fmt.Sprintf("%s on node %d and %s on node %d", one.name, i+1, other.name, j+1)
+				both := checkOverrides(t, name, withFaults(t, placedFault{one, i}, placedFault{other, j}))
+				checkStillBlocked(t, name, both, first[one.name], second[other.name])
+				checkStillBlocked(t, name, both, second[other.name], first[one.name])
+			}
+		}
+	}
+}
+
+func checkStillBlocked(t *testing.T, name string, both, accepted, other outcome) {
+	t.Helper()
+	if !slices.Equal(both.owners, other.owners) { // the accepted fault moved the VIP, so the other blockers no longer apply
+		return
+	}
+	for node, blockers := range both.blockers {
+		accept := idsOf(accepted.blockers[node])
+		_, want := checks.Override(other.blockers[node], accept)
+		if _, got := checks.Override(blockers, accept); len(want) > 0 && len(got) == 0 {
+			t.Errorf("%s: --accept %v for %s also removes %+v", name, accept, node, want)
+		}
+	}
+}
+
+// outcomesOfSingleFaults returns the outcome of each fault on the node at that index, by the name of the fault.
+func outcomesOfSingleFaults(t *testing.T, index int) map[string]outcome {
+	t.Helper()
+	byFault := map[string]outcome{}
+	for _, fault := range breakages {
+		byFault[fault.name] = checkOverrides(t, fault.name, withFaults(t, placedFault{fault, index}))
+	}
+	return byFault
+}
+
+type placedFault struct {
+	breakage
+	index int // of the node
+}
+
+// withFaults returns the healthy lab snapshot with the faults. Faults of the VIP apply after the VIP has moved.
+func withFaults(t *testing.T, faults ...placedFault) *cluster.Snapshot {
+	t.Helper()
+	s := snapshot(t, "healthy")
+	for _, f := range faults {
+		if f.part != "vip" {
+			f.do(s, &s.Nodes[f.index])
+		}
+	}
+	snap.Settle(s)
+	for _, f := range faults {
+		if f.part == "vip" {
+			f.do(s, &s.Nodes[f.index])
+		}
+	}
+	return s
+}

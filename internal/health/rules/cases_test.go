@@ -1,0 +1,105 @@
+package rules_test
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/vipctl/vipctl/internal/golden"
+	"github.com/vipctl/vipctl/internal/snap"
+	"github.com/vipctl/vipctl/pkg/checks"
+	"github.com/vipctl/vipctl/pkg/cluster"
+)
+
+// situation is a cluster with the problems that doctor finds there: severity, ID and nodes, as summed writes them.
+type situation struct {
+	name     string
+	s        *cluster.Snapshot
+	problems string
+}
+
+// expectProblems judges each situation. The file in testdata has what doctor says of it.
+func expectProblems(t *testing.T, file string, list []situation) {
+	t.Helper()
+	said := ""
+	for _, tt := range list {
+		a := checks.Assess(tt.s)
+		answer, problems := answer(tt.s)
+		said += tt.name + "\n" + answer
+		if got := summed(problems); got != tt.problems {
+			t.Errorf("%s: problems are %s; want %s", tt.name, got, tt.problems)
+		}
+		var explained []string
+		for _, p := range problems {
+			explained = append(explained, append(p.Explains, p.ID)...)
+			if p.What == "" || p.Severity != string(checks.Note) && p.So == "" {
+				t.Errorf("%s: %+v; want what it is and what it means", tt.name, p)
+			}
+			for _, n := range tt.s.Nodes {
+				may, _ := a.CanI(checks.Reboot, n.Name)
+				if strings.HasPrefix(p.So, "etcd has no majority") && (may.Answer != checks.No || may.Blockers[0].ID != checks.BlockerQuorum) {
+					t.Errorf("%s: can I reboot %s? %+v; want no, because etcd has no majority", tt.name, n.Name, may)
+				}
+			}
+		}
+		for _, r := range a.Run(checks.All()) {
+			if r.Status != checks.Pass && r.Status != checks.Skip && !slices.Contains(explained, r.ID) {
+				t.Errorf("%s: no problem explains %s: %s", tt.name, r.ID, r.Message)
+			}
+		}
+	}
+	if strings.Contains(said, stray) {
+		t.Errorf("%s: a step reaches a node that its problem does not name:\n%s", file, said)
+	}
+	golden.Compare(t, "testdata/"+file, said)
+}
+
+// answer is what doctor says of a cluster.
+func answer(s *cluster.Snapshot) (said string, problems []checks.Problem) {
+	a := checks.Assess(s)
+	problems = a.Problems(a.Run(checks.All()))
+	for _, p := range problems {
+		said += fmt.Sprintf("  %s %s %v: %s\n    so %s\n", p.Severity, p.ID, p.Nodes, p.What, p.So)
+		for i, do := range p.Do {
+			said += "    do " + do + "\n"
+			if i > 0 && reboots.MatchString(do) && reboots.MatchString(p.Do[i-1]) {
+				said += "    " + together + "\n"
+			}
+			if reachesOther(s, p, do) {
+				said += "    " + stray + "\n"
+			}
+		}
+	}
+	return said, problems
+}
+
+// together marks a step that takes a node down while the one before may still be.
+const together = "TAKES DOWN TWO NODES AT ONCE"
+
+var reboots = regexp.MustCompile(`^talosctl -n \S+ reboot`)
+
+// stray marks a step that stops or wipes a node that its problem does not name.
+const stray = "HARMS ANOTHER NODE"
+
+func reachesOther(s *cluster.Snapshot, p checks.Problem, do string) bool {
+	if !strings.HasPrefix(do, "talosctl -n ") || !harm.MatchString(do) || strings.Contains(do, "remove-member") || strings.Contains(do, "bootstrap") || strings.Contains(do, "db .") {
+		return false
+	}
+	for _, addr := range strings.Split(strings.Fields(do)[2], ",") {
+		isNamed := func(name string) bool { return s.Node(name).At() == addr }
+		if !slices.ContainsFunc(p.Nodes, isNamed) {
+			return true
+		}
+	}
+	return false
+}
+
+// saved has the snapshots that several packages test with.
+const saved = "../../../pkg/checks/testdata/"
+
+func snapshot(t *testing.T, name string) *cluster.Snapshot {
+	t.Helper()
+	return snap.Load(t, saved+"snapshots/"+name+".json")
+}

@@ -1,0 +1,65 @@
+package rules_test
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/vipctl/vipctl/internal/snap"
+	"github.com/vipctl/vipctl/pkg/checks"
+	"github.com/vipctl/vipctl/pkg/cluster"
+	"github.com/vipctl/vipctl/pkg/vip"
+)
+
+// What becomes of the VIP is said only as far as it is known.
+// If the list of nodes is unknown, there may be others or none.
+func TestOthersAreNotMadeUp(t *testing.T) {
+	v := checks.Assess(snap.Healthy(1, snap.EtcdStopped(1), snap.Lets(), snap.Nobody, snap.Discovers(1))).VIPs[0]
+	if want := "no node reports owning the VIP, but the list of control plane nodes may be incomplete"; v.Verdict != vip.Unknown || v.Reason != want {
+		t.Errorf("the VIP of a single node is %s: %s; want unknown: %s", v.Verdict, v.Reason, want)
+	}
+}
+
+// Another control-plane node that is not known may have the VIP: who answers for it is no stranger.
+func TestAnUnknownNodeIsNoStranger(t *testing.T) {
+	s := snap.Healthy(1, snap.EtcdStopped(1), snap.Lets(), snap.Nobody, snap.Discovers(1))
+	s.VIPs[0].ARP = cluster.Got([]cluster.ARPReply{{HardwareAddr: "02:00:00:00:00:09"}})
+	if v := checks.Assess(s).VIPs[0]; v.Verdict != vip.Unknown || len(v.Findings) > 0 {
+		t.Errorf("the VIP is %s, with %+v; want unknown, and nothing wrong", v.Verdict, v.Findings)
+	}
+}
+
+// Two owners that are seen only once are usually a handover, which is no reason to reboot anything.
+func TestAHandoverIsNoReasonToReboot(t *testing.T) {
+	s := snap.Healthy(3, snap.Carries(3, "192.0.2.50/32", "eth0"))
+	s.Earlier = snap.Healthy(3)
+	for _, f := range checks.Assess(s).VIPs[0].Findings {
+		if strings.Contains(f.Hint, "reboot") {
+			t.Errorf("%s: %s; want no reboot", f.Kind, f.Hint)
+		}
+	}
+}
+
+// Without a majority of etcd the owner cannot renew its lease.
+func TestOwnerWithoutAMajority(t *testing.T) {
+	for _, tt := range []struct {
+		name string
+		s    *cluster.Snapshot
+		want string
+	}{
+		{"two of three are off", snap.Healthy(3, snap.Off(2), snap.Off(3), snap.Follows(1, "")), "cp-1 gives 192.0.2.50 up within 60s, and no node has it until etcd has a majority again"},
+		{"with a lease of 5s", snap.Healthy(3, snap.Off(2), snap.Off(3), snap.Follows(1, ""), func(s *cluster.Snapshot) { s.LeaseTTL = 5 }), "cp-1 gives 192.0.2.50 up within 5s, and no node has it until etcd has a majority again"},
+		{"one of three is off", snap.Healthy(3, snap.Off(3)), ""},
+		{"no node has it", snap.Healthy(3, snap.Off(2), snap.Off(3), snap.Follows(1, ""), snap.Lets()), ""},
+	} {
+		v := checks.Assess(tt.s).VIPs[0]
+		got := ""
+		for _, f := range v.Findings {
+			if f.Kind == vip.NoMajority {
+				got = strings.TrimPrefix(f.Message, "no majority: ")
+			}
+		}
+		if got != tt.want {
+			t.Errorf("%s: %q; want %q", tt.name, got, tt.want)
+		}
+	}
+}

@@ -1,0 +1,62 @@
+// Package rules says what is wrong with a control plane, which trouble follows from which, and what to do about it. Each file
+// has the words for one subject, and below them the rules that choose the words.
+package rules
+
+import (
+	"sync"
+
+	"github.com/vipctl/vipctl/internal/health/analysis"
+	"github.com/vipctl/vipctl/pkg/cluster"
+)
+
+// Diagnosis is everything that is wrong in a snapshot, and what proves it. It never changes once it is made.
+type Diagnosis struct {
+	Snapshot *cluster.Snapshot
+	Nodes    *analysis.Nodes // what the snapshot shows of each node by itself
+	Etcd     *analysis.Etcd
+	VIPs     []analysis.VIP // in the order of the snapshot
+	// Symptoms are found on the first call.
+	Symptoms func() Symptoms
+}
+
+// Grade says how bad something is, or whether something works.
+type Grade string
+
+// The grades.
+const (
+	Pass    Grade = "pass"
+	Note    Grade = "note" // worth knowing, but not wrong
+	Unknown Grade = "unknown"
+	Warn    Grade = "warn" // works, but needs fixing
+	Fail    Grade = "fail"
+)
+
+// Of makes the diagnosis of a snapshot: first what it proves, then who has each VIP, then what is wrong.
+func Of(s *cluster.Snapshot) *Diagnosis {
+	etcd := analysis.Of(s)
+	d := &Diagnosis{Snapshot: s, Nodes: etcd.Nodes, Etcd: etcd}
+	d.Symptoms = sync.OnceValue(d.find)
+	for i := range s.VIPs {
+		d.VIPs = append(d.VIPs, analysis.NewVIP(s, &s.VIPs[i]))
+	}
+	for i := range s.VIPs {
+		d.addTroubles(&d.VIPs[i], &s.VIPs[i])
+	}
+	return d
+}
+
+// find runs all rules. The order matters if one symptom explains another, and for findReleases, which reads what the others have
+// found.
+func (d *Diagnosis) find() Symptoms {
+	found := &Symptoms{}
+	for _, rule := range []func(*Diagnosis, *Symptoms){
+		findSilent, findTakenAddresses, findOtherDevices, findSlow, findNotUp, findRefused, findCommonEnd, findUnsteady, findFollowingReboots, findPast, findDisks, findClocks, findUnusualNames, findUnusualAddresses, // nodes
+		findMembers, findPeerPaths, findEtcdOnVIP, findLostPeers, findAlarms, findFullDatabases, findNotBootstrapped, findMajority, findEvenVoters, findDisagreement, findRaft, // etcd
+		findStopped, findKubelets, findAPIServers, findCertificates, findNotReady, // Kubernetes
+		findSegments, findLinks, findVIPs, findRestless, findPrisms, findClientPaths, findAgents, // VIPs
+		findReleases, findHostnames, findGoneArguments, findTalosconfig, // settings
+	} {
+		rule(d, found)
+	}
+	return found.settled()
+}

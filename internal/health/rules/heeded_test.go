@@ -1,0 +1,80 @@
+package rules_test
+
+import (
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/vipctl/vipctl/internal/snap"
+	"github.com/vipctl/vipctl/pkg/checks"
+	"github.com/vipctl/vipctl/pkg/cluster"
+)
+
+// warnings are the words with which doctor warns of actions. The first group names the nodes; without one, it means all that the
+// problem does not name.
+var warnings = []struct {
+	words   *regexp.Regexp
+	actions []string
+}{
+	{regexp.MustCompile(`do not reboot (.+?) now`), []string{"reboot", "shutdown", "upgrade", "reset"}},
+	{regexp.MustCompile(`leave (.+?) up until`), []string{"reboot", "shutdown", "upgrade", "reset"}},
+	{regexp.MustCompile(`do not reset (\S+?)[:;,]`), []string{"reset"}},
+	{regexp.MustCompile(`upgrade no (?:other node|further node|node but)|another node gets a new release`), []string{"upgrade"}},
+}
+
+// TestWarningsAreHeeded: can-i never allows what doctor warns of.
+func TestWarningsAreHeeded(t *testing.T) {
+	found := 0
+	for name, s := range allSnapshots(t) {
+		a := checks.Assess(s)
+		for _, p := range a.Problems(a.Run(checks.All())) {
+			said := strings.Join(append([]string{p.What, p.So}, p.Do...), "\n")
+			for _, w := range warnings {
+				for _, m := range w.words.FindAllStringSubmatch(said, -1) {
+					for _, n := range s.Nodes {
+						isNamed := slices.Contains(p.Nodes, n.Name)
+						isMeant := !isNamed
+						if len(m) > 1 {
+							isMeant = regexp.MustCompile(`\b`+regexp.QuoteMeta(n.Name)+`\b`).MatchString(m[1]) || isNamed && (m[1] == "it" || m[1] == "them")
+						}
+						for _, action := range w.actions {
+							i := slices.IndexFunc(checks.Actions, func(a checks.Action) bool { return a.Name == action })
+							if may, err := a.CanI(checks.Actions[i], n.Name); isMeant && (err != nil || may.Answer == checks.Yes) {
+								t.Errorf("%s: doctor says %q of %v, but can I %s %s? %s: %s, %v", name, m[0], p.Nodes, action, n.Name, may.Answer, may.Reason, err)
+							}
+							found++
+						}
+					}
+				}
+			}
+		}
+	}
+	if found == 0 {
+		t.Error("doctor warned of nothing; want some warnings")
+	}
+}
+
+// allSnapshots are the saved ones, and clusters with each trouble on one node and each pair of troubles on two.
+func allSnapshots(t *testing.T) map[string]*cluster.Snapshot {
+	t.Helper()
+	all := map[string]*cluster.Snapshot{}
+	for _, dir := range []string{"snapshots", "reported"} {
+		files, err := filepath.Glob(saved + dir + "/*.json")
+		if err != nil || len(files) == 0 {
+			t.Fatalf("%s: %d files, %v; want some", dir, len(files), err)
+		}
+		for _, file := range files {
+			all[dir+"/"+filepath.Base(file)] = snap.Load(t, file)
+		}
+	}
+	for first, one := range snap.Troubles {
+		all[first] = snap.Healthy(3, one(2))
+		for second, other := range snap.Troubles {
+			all[first+"; "+second] = snap.Healthy(3, one(2), other(3))
+			all[first+"; "+second+"; both on one"] = snap.Healthy(3, one(2), other(2))
+		}
+	}
+	return all
+}

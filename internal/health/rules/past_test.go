@@ -1,0 +1,177 @@
+package rules_test
+
+import (
+	"cmp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/vipctl/vipctl/internal/health/rules"
+	"github.com/vipctl/vipctl/internal/snap"
+	"github.com/vipctl/vipctl/pkg/cluster"
+)
+
+// What is over has its time in the zone of whoever asks.
+func TestMain(m *testing.M) {
+	time.Local = time.UTC
+	m.Run()
+}
+
+// TestPast has what doctor says of trouble that is over. Etcd logs up to half a minute late that it misses a member, and at once that it
+// has lost its leader. testdata/answers-past.txt has the words.
+func TestPast(t *testing.T) {
+	ids := []string{"", "a1", "a2", "a3"} // of the members on cp-1, cp-2 and cp-3; that on cp-1 leads
+	began := snap.TestTime.Add(-9 * time.Hour)
+	event := func(by int, what cluster.EventKind, of int, from, to time.Duration) snap.Change {
+		return func(s *cluster.Snapshot) {
+			for _, i := range []int{by, cmp.Or(of, by)} {
+				s.Nodes[i-1].BootTime = cluster.Got(snap.TestTime.Add(-100 * time.Hour))
+			}
+			n := &s.Nodes[by-1]
+			n.Past = cluster.Got(append(n.Past.Value, cluster.Event{What: what, From: began.Add(from), To: began.Add(to), Of: ids[of]}))
+		}
+	}
+	misses := func(by, of int, from, to time.Duration) snap.Change { return event(by, cluster.PeerLost, of, from, to) }
+	bootedAt := func(i int, after time.Duration) snap.Change {
+		return snap.Node(i, func(n *cluster.Node) {
+			n.BootTime, n.StaticPod.Value.StartedAt = cluster.Got(began.Add(after)), began.Add(after)
+		})
+	}
+	const s = time.Second
+	expectProblems(t, "answers-past.txt", []situation{
+		{"the switch was off for two minutes", snap.Healthy(3, misses(1, 2, 20*s, 120*s), misses(1, 3, 20*s, 120*s), misses(2, 1, 15*s, 120*s), misses(2, 3, 20*s, 120*s), misses(3, 1, 9*s, 120*s), misses(3, 2, 20*s, 120*s)),
+			"note etcd-peers-connected []"},
+		{"the switch was off for ten seconds", snap.Healthy(3, event(1, cluster.LeaderLost, 1, 2*s, 11*s), event(2, cluster.LeaderLost, 1, 1*s, 11*s), event(3, cluster.LeaderLost, 1, 1*s, 12*s)),
+			"note etcd-one-leader []"},
+		{"one was cut off", snap.Healthy(3, event(2, cluster.LeaderLost, 1, 1*s, 60*s), misses(2, 1, 20*s, 60*s), misses(2, 3, 20*s, 60*s), misses(1, 2, 15*s, 60*s), misses(3, 2, 20*s, 60*s)),
+			"note etcd-peers-connected [cp-2]"},
+		{"one hung", snap.Healthy(3, misses(1, 3, 15*s, 60*s), misses(2, 3, 20*s, 60*s), misses(3, 1, 61*s, 61*s)), "note etcd-peers-connected [cp-3]"},
+		{"etcd elected another leader, and nothing says why", snap.Healthy(3, event(2, cluster.LeaderLost, 1, 0, 1*s), event(3, cluster.LeaderLost, 1, 0, 1*s)), "note etcd-one-leader [cp-1]"},
+		{"the leader rebooted, and the VIP stayed", snap.Healthy(3, event(2, cluster.LeaderLost, 1, 0, 1*s), event(3, cluster.LeaderLost, 1, 0, 1*s), snap.Node(1, func(n *cluster.Node) {
+			n.BootTime = cluster.Got(began.Add(30 * s))
+		})), ""},
+		{"the leader was too slow twice", snap.Healthy(3, event(2, cluster.LeaderLost, 1, 0, 1*s), event(3, cluster.LeaderLost, 1, 0, 1*s), event(2, cluster.LeaderLost, 1, 600*s, 601*s), event(3, cluster.LeaderLost, 1, 600*s, 601*s)),
+			"note etcd-one-leader [cp-1]"},
+		{"one was away until it was switched off and on", snap.Healthy(3, misses(1, 3, 15*s, 600*s), misses(2, 3, 20*s, 600*s), snap.Crashed(3, 1, 100*time.Hour), snap.Node(3, func(n *cluster.Node) {
+			n.BootTime, n.StaticPod.Value.StartedAt = cluster.Got(began.Add(600*s)), began.Add(605*s)
+		})), "note nodes-up [cp-3]"},
+		{"all kube-apiservers got another configuration", snap.Healthy(3, snap.All(func(i int) snap.Change {
+			return snap.Node(i, func(n *cluster.Node) {
+				n.BootTime, n.StaticPod.Value.StartedAt = cluster.Got(snap.TestTime.Add(-100*time.Hour)), began.Add(time.Duration(i)*s)
+			})
+		})), "note apiserver-ready [cp-1 cp-2 cp-3]"},
+		{"the kernel killed a kube-apiserver", snap.Healthy(3, snap.All(func(i int) snap.Change { return snap.Runs(i, "v1.14.0") }), snap.Killed(2), snap.Node(2, func(n *cluster.Node) {
+			n.BootTime, n.StaticPod.Value.StartedAt = cluster.Got(snap.TestTime.Add(-100*time.Hour)), began
+		})), "note apiserver-ready [cp-2]"},
+		{"one follower was too slow", snap.Healthy(3, event(2, cluster.LeaderLost, 1, 0, 1*s)), "note etcd-one-leader [cp-2]"},
+		{"two of three were away for half an hour", snap.Healthy(3, event(1, cluster.LeaderLost, 1, 0, 1800*s), snap.Node(2, func(n *cluster.Node) { n.BootTime = cluster.Got(began.Add(1790 * s)) }),
+			snap.Node(3, func(n *cluster.Node) { n.BootTime = cluster.Got(began.Add(1795 * s)) })), "note etcd-quorum [cp-2 cp-3]"},
+		{"a disk was full", snap.Healthy(3, snap.Node(2, func(n *cluster.Node) {
+			n.Past = cluster.Got([]cluster.Event{{What: cluster.EtcdEnded, From: began, To: began, Of: "write 0.wal: no space left on device"}})
+		})), "note etcd-voters-healthy [cp-2]"},
+		{"etcd exited without a word", snap.Healthy(3, misses(1, 2, 0, 15*s), misses(3, 2, 0, 15*s), snap.EtcdEnds(2, 9*time.Hour)), "note etcd-voters-healthy [cp-2]"},
+		{"etcd exited without a word, twice within ten minutes", snap.Healthy(3, snap.EtcdEnds(2, 9*time.Minute, time.Minute)), "note etcd-voters-healthy [cp-2]"},
+		{"the kernel killed the etcd that led", snap.Healthy(3, snap.EtcdEnds(1, 9*time.Hour), event(2, cluster.LeaderLost, 1, 0, 1*s), event(3, cluster.LeaderLost, 1, 0, 1*s)), "note etcd-voters-healthy [cp-1]"},
+		{"the container runtime of one crashed", snap.Healthy(3, snap.EtcdEnds(2, 9*time.Hour), snap.Node(2, func(n *cluster.Node) {
+			n.BootTime, n.StaticPod.Value.StartedAt = cluster.Got(snap.TestTime.Add(-100*time.Hour)), began.Add(12*s)
+		})), "note etcd-voters-healthy [cp-2]"},
+		{"a kube-apiserver had no etcd, and restarted", snap.Healthy(3, event(1, cluster.LeaderLost, 1, 0, 60*s), event(2, cluster.LeaderLost, 1, 0, 60*s), event(3, cluster.LeaderLost, 1, 0, 60*s),
+			snap.Node(2, func(n *cluster.Node) { n.StaticPod.Value.StartedAt = began.Add(70 * s) })), "note etcd-one-leader []"},
+		{"one was cut off twice", snap.Healthy(3, misses(2, 1, 0, 60*s), misses(1, 2, 0, 60*s), misses(3, 2, 0, 60*s), misses(2, 1, 3600*s, 3660*s), misses(1, 2, 3600*s, 3660*s), misses(3, 2, 3600*s, 3660*s)),
+			"note etcd-peers-connected [cp-2]"},
+		{"each lost the lead in turn", snap.Healthy(3, event(3, cluster.LeaderLost, 1, 0, 1*s), event(1, cluster.LeaderLost, 1, 0, 1*s), event(1, cluster.LeaderLost, 2, 600*s, 601*s), event(3, cluster.LeaderLost, 2, 600*s, 601*s)),
+			"note etcd-one-leader [cp-1 cp-2]"},
+		{"the machine of the leader was replaced", snap.Healthy(3, event(1, cluster.LeaderLost, 2, 0, 1*s), event(3, cluster.LeaderLost, 2, 0, 1*s), snap.All(func(i int) snap.Change {
+			return snap.Node(i, func(n *cluster.Node) {
+				for e := range n.Past.Value {
+					n.Past.Value[e].Of = "dead"
+				}
+			})
+		})), ""},
+		{"the kernel killed etcd on all nodes, twice", snap.Healthy(3, misses(1, 2, 30*s, 300*s), misses(2, 3, 30*s, 300*s), misses(3, 1, 30*s, 300*s), snap.All(func(i int) snap.Change {
+			return snap.EtcdEnds(i, 9*time.Hour, 9*time.Hour-200*s)
+		})), "note etcd-voters-healthy [cp-1 cp-2 cp-3]"},
+		{"one was reset after an outage, and is another member now", snap.Healthy(3, misses(1, 2, 0, 1500*s), misses(3, 2, 0, 1500*s), snap.Node(2, func(n *cluster.Node) { n.BootTime = cluster.Got(began.Add(2400 * s)) }),
+			snap.Node(1, func(n *cluster.Node) { n.Past.Value[0].Of = "dead" }), snap.Node(3, func(n *cluster.Node) { n.Past.Value[0].Of = "dead" })), "note etcd-peers-connected [cp-2]"},
+		{"all were switched on in turn, and the first missed the others", snap.Healthy(3, misses(1, 2, 40*s, 100*s), misses(1, 3, 40*s, 200*s), snap.All(func(i int) snap.Change {
+			return snap.Node(i, func(n *cluster.Node) { n.BootTime = cluster.Got(began.Add(time.Duration(i-1) * 100 * s)) })
+		})), ""},
+		{"one rebooted soon after another, hours ago", snap.Healthy(3, snap.ShutDown(1), snap.ShutDown(2), snap.Node(2, func(n *cluster.Node) {
+			n.StaticPod.Value.Ended.At = n.StaticPod.Value.Ended.At.Add(25 * s)
+		}), func(snapshot *cluster.Snapshot) { snapshot.TakenAt = snapshot.TakenAt.Add(3 * time.Hour) }), "note nodes-up [cp-2]"},
+		{"one crashed again, and the others missed it", snap.Healthy(3, snap.Crashed(3, 2, time.Minute), misses(1, 3, 9*time.Hour-40*s, 9*time.Hour-20*s), misses(2, 3, 9*time.Hour-40*s, 9*time.Hour-20*s), snap.Crashed(3, 2, time.Minute)),
+			"note nodes-up [cp-3]"},
+		{"one was away, and 95 minutes later another one, too", snap.Healthy(3, misses(1, 2, 0, 8500*s), event(1, cluster.LeaderLost, 1, 5700*s, 8500*s), snap.Crashed(2, 1, 100*time.Hour), snap.Crashed(3, 1, 100*time.Hour),
+			snap.Node(2, func(n *cluster.Node) {
+				n.BootTime, n.StaticPod.Value.StartedAt = cluster.Got(began.Add(8400*s)), began.Add(8430*s)
+			}),
+			snap.Node(3, func(n *cluster.Node) {
+				n.BootTime, n.StaticPod.Value.StartedAt = cluster.Got(began.Add(8450*s)), began.Add(8480*s)
+			})), "note nodes-up [cp-3]; note nodes-up [cp-2]; note etcd-quorum [cp-2 cp-3]"},
+		{"a certificate of etcd had expired", snap.Healthy(3, misses(1, 2, 0, 60*s), misses(3, 2, 0, 60*s), misses(2, 1, 20*s, 60*s), snap.Node(1, func(n *cluster.Node) {
+			n.Past.Value[0].Why = "tls: failed to verify certificate: x509: certificate has expired or is not yet valid"
+		})), "note etcd-peers-connected [cp-2]"},
+		{"etcd's database had reached its quota", snap.Healthy(3, event(2, cluster.SpaceAlarm, 0, 0, 0)), "note etcd-alarms [cp-2]"},
+		{"the leadership was transferred", snap.Healthy(3, event(2, cluster.LeaderLost, 1, 0, 1*s), event(3, cluster.LeaderLost, 1, 0, 1*s), snap.Node(2, func(n *cluster.Node) {
+			n.Past.Value[0].Transferred = true
+		})), ""},
+		{"the leader was stalled for three seconds", snap.Healthy(3, event(2, cluster.LeaderLost, 1, 0, s/100), event(3, cluster.LeaderLost, 1, 0, s/100), event(1, cluster.LeaderLost, 1, 2*s, 2*s+s/100)),
+			"note etcd-one-leader [cp-1]"},
+		{"two members lost contact", snap.Healthy(3, misses(2, 3, 0, 60*s), misses(3, 2, 0, 60*s)), "note etcd-peers-connected [cp-2 cp-3]"},
+		{"two nodes were rebooted in turn, and again later", snap.Healthy(3, misses(1, 2, 0, 60*s), misses(1, 3, 80*s, 140*s), bootedAt(2, time.Hour), bootedAt(3, 2*time.Hour)), ""},
+		{"a node joined long after its boot", snap.Healthy(3, misses(1, 3, 0, 10*s), misses(2, 3, 0, 10*s), snap.Node(3, func(n *cluster.Node) {
+			n.BootTime, n.Past = cluster.Got(began.Add(-time.Hour)), cluster.Got([]cluster.Event{})
+			n.Services.Value[0].Since, n.StaticPod.Value.StartedAt = began.Add(11*s), began.Add(20*s)
+		})), ""},
+		{"a node was shut down for an hour", snap.Healthy(3, misses(1, 3, 0, time.Hour), misses(2, 3, 0, time.Hour), snap.ShutDown(3), bootedAt(3, time.Hour), snap.Node(3, func(n *cluster.Node) {
+			n.StaticPod.Value.Ended.At = began
+		})), ""},
+		{"two nodes lost power 90s apart and were powered on together", snap.Healthy(3, misses(3, 1, 0, 130*s), misses(3, 2, 90*s, 130*s),
+			snap.Crashed(1, 1, 100*time.Hour), snap.Crashed(2, 1, 100*time.Hour), bootedAt(1, 125*s), bootedAt(2, 125*s)),
+			"note nodes-up [cp-1 cp-2]; note nodes-up [cp-1]; note nodes-up [cp-2]"},
+		{"that was two days ago", snap.Healthy(3, misses(1, 3, -40*time.Hour, -40*time.Hour+30*s)), ""},
+	})
+}
+
+// TestWhyAt has two troubles in a row: the answer is the one that had begun last.
+func TestWhyAt(t *testing.T) {
+	at := snap.TestTime.Add(-time.Hour)
+	event := func(by, of string, what cluster.EventKind, after, until time.Duration) snap.Change {
+		return func(s *cluster.Snapshot) {
+			n := s.Node(by)
+			n.BootTime = cluster.Got(snap.TestTime.Add(-100 * time.Hour))
+			n.Past = cluster.Got(append(n.Past.Value, cluster.Event{What: what, From: at.Add(after), To: at.Add(until), Of: of}))
+		}
+	}
+	const s = time.Second
+	d := rules.Of(snap.Healthy(3, event("cp-1", "", cluster.EtcdEnded, 0, 0), event("cp-2", "a1", cluster.LeaderLost, 80*s, 81*s), event("cp-3", "a1", cluster.LeaderLost, 80*s, 81*s)))
+	for after, want := range map[time.Duration]string{-time.Hour: "", 5 * s: "etcd on cp-1 exited", 85 * s: "etcd members lost contact with their leader on cp-1"} {
+		if got := d.WhyAt(at.Add(after)); !strings.HasPrefix(got, want) || want == "" && got != "" {
+			t.Errorf("%v later: %q; want %q", after, got, want)
+		}
+	}
+}
+
+// These snapshots were taken of Talos's own code.
+func TestPastInSavedSnapshots(t *testing.T) {
+	const settings = "note time-server-answers [cp-1 cp-2 cp-3]; note vip-used [cp-1 cp-2 cp-3]" // no time server and no discovery
+	expectProblems(t, "answers-past-saved.txt", []situation{
+		{"members joined a new cluster", snapshot(t, "talos-main-just-bootstrapped"), settings},
+		{"all nodes were rebooted, and later the leadership was transferred", snapshot(t, "talos-main-leadership-transferred"), "note nodes-up [cp-1 cp-2 cp-3]; " + settings},
+		{"the owner was cut off for 20s", snapshot(t, "talos-main-was-cut-off"), "note etcd-peers-connected [cp-1]; " + settings},
+	})
+}
+
+func TestKernelMessagesDoNotHideFailedServices(t *testing.T) {
+	logged := func(line string) *cluster.Snapshot {
+		return snap.Healthy(3, snap.KubeletSays(3, "Failed to pull image: not found"), snap.Node(3, func(n *cluster.Node) {
+			n.Logs = []cluster.LogLine{{Of: cluster.KernelLog, Line: line}}
+		}))
+	}
+	expectProblems(t, "answers-disks.txt", []situation{
+		{"a storage volume", logged("EXT4-fs error (device sde): ext4_find_entry:1683: inode #2"), "fail kubelet-runs [cp-3]"},
+		{"an optical drive", logged("I/O error, dev sr0, sector 0"), "fail kubelet-runs [cp-3]"},
+		{"an NVMe setting", logged("nvme nvme0: Shutdown timeout set to 8 seconds"), "fail kubelet-runs [cp-3]"},
+		{"a medium error", logged("critical medium error, dev nvme0n1, sector 8"), "fail kubelet-runs [cp-3]; warn nodes-up [cp-3]"},
+	})
+}

@@ -1,0 +1,62 @@
+package rules_test
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/vipctl/vipctl/internal/snap"
+	"github.com/vipctl/vipctl/pkg/checks"
+	"github.com/vipctl/vipctl/pkg/cluster"
+)
+
+// Talos sends a gratuitous ARP, and nothing like it for IPv6.
+func TestIPv6IsNotAnnounced(t *testing.T) {
+	const note = `note: Talos does not tell neighbours when an IPv6 VIP moves, and clients may need up to a minute to find 2001:db8::50: set machine.sysctls: net.ipv6.conf.all.ndisc_notify: "1"`
+	for _, tt := range []struct {
+		name string
+		s    *cluster.Snapshot
+		want string
+	}{
+		{"IPv4", snap.Healthy(3), ""},
+		{"IPv6", snap.Healthy(3, snap.IsIPv6), note},
+		{"every kernel tells", snap.Healthy(3, snap.IsIPv6, snap.All(snap.TellsNeighbours)), ""},
+		{"two of three do", snap.Healthy(3, snap.IsIPv6, snap.TellsNeighbours(1), snap.TellsNeighbours(2)), note},
+		{"every one that answers does", snap.Healthy(3, snap.IsIPv6, snap.All(snap.TellsNeighbours), snap.Off(3)), ""},
+		{"a cloud moves it", snap.Healthy(1, snap.IsIPv6, snap.Node(1, func(n *cluster.Node) { n.Version.Value.Platform = "hcloud" })), ""},
+	} {
+		got := ""
+		for _, p := range problemsOf(tt.s) {
+			if p.ID == "vip-release" {
+				got = p.Severity + ": " + p.What
+			}
+		}
+		if got != tt.want {
+			t.Errorf("%s: %q; want %q", tt.name, got, tt.want)
+		}
+	}
+}
+
+func TestTheReleaseToUpgradeToHasAllFixes(t *testing.T) {
+	got := problemsOf(snap.Healthy(1, snap.Runs(1, "v1.11.2")))[0].Do
+	if want := "upgrade to Talos v1.12.11 or later, one minor release after the other"; len(got) != 1 || got[0] != want {
+		t.Errorf("for Talos v1.11.2 doctor says to do %q; want %q", got, want)
+	}
+}
+
+func problemsOf(s *cluster.Snapshot) []checks.Problem {
+	a := checks.Assess(s)
+	return a.Problems(a.Run(checks.All()))
+}
+
+// The node that must be upgraded again may be, and the others only after that.
+func TestAFailedUpgradeIsRepeatedFirst(t *testing.T) {
+	a := checks.Assess(snap.Load(t, saved+"reported/upgrade-fell-back.json"))
+	for node, want := range map[string]string{
+		"node0": "yes: ",
+		"node1": "no: node0 still runs Talos v1.12.6: upgrade it again first",
+	} {
+		if p, err := a.CanI(checks.Actions[2], node); err != nil || !strings.HasPrefix(p.Answer+": "+p.Reason, want) {
+			t.Errorf("can I upgrade %s? %s: %s, %v; want %s", node, p.Answer, p.Reason, err, want)
+		}
+	}
+}

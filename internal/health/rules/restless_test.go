@@ -1,0 +1,102 @@
+package rules_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/vipctl/vipctl/internal/snap"
+	"github.com/vipctl/vipctl/pkg/checks"
+	"github.com/vipctl/vipctl/pkg/cluster"
+)
+
+// What comes and goes, or is only slow: what a closer look finds after the first. testdata/answers-restless.txt has what doctor says.
+func TestWhatComesAndGoes(t *testing.T) {
+	// tried repeats the connections: each string has one letter for each of a node's: . good, s slow, x lost, - stalled.
+	tried := func(nodes ...string) snap.Change {
+		return func(s *cluster.Snapshot) {
+			for i, results := range nodes {
+				tries := cluster.Tries{Port: 50000, Tried: len(results), Quickest: 0.01, Slowest: 0.01}
+				for _, r := range results {
+					switch r {
+					case 's':
+						tries.Quickest, tries.Slowest = 0.12, 0.15
+					case 'x':
+						tries.Lost++
+					case '-':
+						tries.Stalled++
+					}
+				}
+				server := tries
+				server.Port = 6443
+				s.Nodes[i].Tries = []cluster.Tries{tries, server}
+			}
+		}
+	}
+	moved := func(minutes ...int) snap.Change {
+		return snap.OnVIP(func(v *cluster.VIP) {
+			for _, ago := range minutes {
+				v.Moved = append(v.Moved, snap.TestTime.Add(-time.Duration(ago)*time.Minute))
+			}
+		})
+	}
+	logged := func(i int, of, line string, times int) snap.Change {
+		return snap.Node(i, func(n *cluster.Node) { n.Logs = append(n.Logs, cluster.LogLine{Of: of, Line: line, Times: times}) })
+	}
+	term := func(n uint64) snap.Change {
+		return snap.All(func(i int) snap.Change {
+			return snap.Node(i, func(n1 *cluster.Node) { n1.Etcd.Value.Term = n })
+		})
+	}
+	expectProblems(t, "answers-restless.txt", []situation{
+		{"one node loses half of the connections", snap.Healthy(3, tried("........", "........", ".-x.-.x.")), "warn nodes-answer [cp-3]"},
+		{"one takes few new ones", snap.Healthy(3, tried("........", "xxx.xxxx", "........")), "fail nodes-answer [cp-2]"},
+		{"connections to every node are lost alike", snap.Healthy(3, tried(".x.x....", "..x.x...", "x.x.....")), "fail nodes-answer [cp-1 cp-2 cp-3]"},
+		{"one node is far away", snap.Healthy(3, tried("........", "ssssssss", "........")), "warn nodes-answer [cp-2]"},
+		{"all are far away", snap.Healthy(3, tried("ssssssss", "ssssssss", "ssssssss")), ""},
+		{"the VIP moved six times in six minutes", snap.Healthy(3, moved(6, 5, 4, 3, 2, 1)), "warn vip-one-owner [cp-1]"},
+		{"the VIP moved for an upgrade of each node", snap.Healthy(3, moved(50, 30, 9, 5, 1)), ""},
+		{"etcd is in its 309th term", snap.Healthy(3, term(309)), "note etcd-one-leader []"},
+		{"etcd waits for its disk", snap.Healthy(3, logged(2, "etcd", "14 times, taking up to 3.2s", 0)), "warn etcd-voters-healthy [cp-2]"},
+		{"a node is silent behind Omni", snap.Healthy(3, snap.Forwarded, snap.Off(2)), "fail nodes-answer [cp-2]"},
+		{"the upgraded nodes refuse the talosconfig", snap.Healthy(3, snap.Node(2, func(n *cluster.Node) {
+			n.Via, n.ViaReason, n.ViaCause = "192.0.2.1", "it refuses our certificate", cluster.WrongCertificate
+		})), "warn talosconfig-lasts [cp-2]"},
+		{"the same with the current error text", snap.Healthy(3, snap.Node(2, func(n *cluster.Node) {
+			n.Via, n.ViaReason, n.ViaCause = "192.0.2.1", cluster.DetailCertificateRejected, cluster.WrongCertificate
+		})), "warn talosconfig-lasts [cp-2]"},
+		{"one shows a certificate of another cluster, and was read through another node", snap.Healthy(3, snap.Node(2, func(n *cluster.Node) {
+			n.Via, n.ViaReason, n.ViaCause = "192.0.2.1", "server certificate is signed by an unknown authority", cluster.WrongCertificate
+		})), "note nodes-answer [cp-2]"},
+		{"a node rebooted soon after another", snap.Healthy(3, snap.ShutDown(1), snap.ShutDown(2), snap.Node(2, func(n *cluster.Node) {
+			n.StaticPod.Value.Ended.At = n.StaticPod.Value.Ended.At.Add(25 * time.Second)
+		})), "note nodes-up [cp-2]"},
+		{"a node crashed 20 minutes after a boot", snap.Healthy(3, snap.Crashed(2, 1, 20*time.Minute)), "note nodes-up [cp-2]"},
+		{"a node crashed again 20 minutes after a boot", snap.Healthy(3, snap.Crashed(2, 2, 20*time.Minute)), "note nodes-up [cp-2]"},
+		{"this machine lets no connection out", snap.Healthy(3, snap.All(snap.Off), snap.All(func(i int) snap.Change {
+			return snap.Node(i, func(n *cluster.Node) {
+				n.Reachable.Detail, n.ARP = "no route to it", cluster.Got([]cluster.ARPReply{{HardwareAddr: snap.Hardware(i)}})
+			})
+		})), "fail nodes-answer [cp-1 cp-2 cp-3]"},
+		{"the same with the current text for no route", snap.Healthy(3, snap.All(snap.Off), snap.All(func(i int) snap.Change {
+			return snap.Node(i, func(n *cluster.Node) {
+				n.Reachable.Detail, n.ARP = cluster.DetailNoRoute, cluster.Got([]cluster.ARPReply{{HardwareAddr: snap.Hardware(i)}})
+			})
+		})), "fail nodes-answer [cp-1 cp-2 cp-3]"},
+		{"a node is cordoned", snap.Healthy(3, snap.Node(2, func(n *cluster.Node) { n.Cordoned = cluster.Got(true) })), "note nodes-ready [cp-2]"},
+	})
+}
+
+// A control plane that is spread over two sites can still be drilled.
+func TestFarNodeAllowsDrills(t *testing.T) {
+	s := snap.Healthy(3)
+	for i, took := range []float64{0.01, 0.12, 0.01} {
+		s.Nodes[i].Tries = []cluster.Tries{{Port: 50000, Tried: 8, Quickest: took, Slowest: took}}
+	}
+	a := checks.Assess(s)
+	if problems := a.Problems(a.Run(checks.All())); len(problems) != 1 {
+		t.Fatalf("problems are %+v; want the path to cp-2", problems)
+	}
+	if err := a.Guard(checks.Aim{VIP: snap.TestVIP, Target: "cp-3"}); err != nil {
+		t.Errorf("a drill of cp-3 is refused: %v", err)
+	}
+}

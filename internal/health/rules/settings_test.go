@@ -1,0 +1,20 @@
+package rules
+
+import (
+	"testing"
+
+	"github.com/vipctl/vipctl/internal/snap"
+)
+
+// A setting is named by its place in older configurations, and by its document too if a node runs a newer release.
+func TestWhereASettingIs(t *testing.T) {
+	for _, tt := range []struct{ release, want string }{
+		{"v1.13.9", "set cluster.controlPlane.endpoint"},
+		{"v1.14.1", "set cluster.controlPlane.endpoint (or endpoint of KubeClusterConfig)"},
+	} {
+		d := Of(snap.Healthy(3, snap.Release(2, tt.release)))
+		if got := d.say(&Symptom{kind: &kind{}}, "set {endpointSetting}"); got != tt.want {
+			t.Errorf("with %s: %q; want %q", tt.release, got, tt.want)
+		}
+	}
+}

@@ -1,0 +1,106 @@
+package rules_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/vipctl/vipctl/internal/health/rules"
+	"github.com/vipctl/vipctl/internal/snap"
+	"github.com/vipctl/vipctl/pkg/checks"
+	"github.com/vipctl/vipctl/pkg/cluster"
+	"github.com/vipctl/vipctl/pkg/vip"
+)
+
+func TestAssessVIP(t *testing.T) {
+	dadFailed := snap.Node(1, func(n *cluster.Node) { n.Addresses.Value[0].Flags = "permanent,dadfailed" })
+	earlier := func(changes ...snap.Change) snap.Change {
+		return func(s *cluster.Snapshot) { s.Earlier = snap.Healthy(3, changes...) }
+	}
+	two := snap.Carries(3, "192.0.2.50/32", "eth0")
+	for _, tt := range []struct {
+		name string
+		s    *cluster.Snapshot
+		want string // verdict, owner, owners, link, whether anybody answers; findings
+	}{
+		{"one owner", snap.Healthy(3), "owned cp-1 [cp-1] eth0 true"},
+		{"it was not asked what answers", snap.Healthy(3, snap.OnVIP(func(v *cluster.VIP) { v.APIServer = cluster.Fact[cluster.APIServer]{} })), "owned cp-1 [cp-1] eth0 -"},
+		{"two owners", snap.Healthy(3, two), "splitBrain  [cp-1 cp-3]  true twoOwners"},
+		{"a disputed owner", snap.Healthy(3, snap.Answering(snap.Hardware(9))), "disputed  [cp-1] eth0 true foreignHost"},
+		{"two the second time only", snap.Healthy(3, two, earlier()), "disputed  [cp-1 cp-3]  true twoOwners"},
+		{"two both times", snap.Healthy(3, two, earlier(two)), "splitBrain  [cp-1 cp-3]  true twoOwners"},
+		{"two both times, and the VIP was not known the first time", snap.Healthy(3, two, earlier(two, snap.NoVIPs)), "splitBrain  [cp-1 cp-3]  true twoOwners"},
+		{"the kernel does not use the address", snap.Healthy(3, dadFailed), "owned cp-1 [cp-1] eth0 true duplicateAddress:cp-1"},
+		{"nothing answers on it from here", snap.Healthy(3, snap.Nobody), "owned cp-1 [cp-1] eth0 false unreachable:cp-1"},
+		{"its port refuses connections, but its owner's does not", snap.Healthy(3, snap.OnVIP(func(v *cluster.VIP) {
+			v.APIServer, v.Apid = cluster.Got(cluster.APIServer{Reason: cluster.Refused}), cluster.Got(cluster.Certificate{Fingerprint: "t1"})
+		}), snap.Node(1, func(n *cluster.Node) { n.Apid = cluster.Got(cluster.Certificate{Fingerprint: "t1"}) })), "owned cp-1 [cp-1] eth0 true unreachable:cp-1"},
+		{"nothing answers on it, nor on its owner", snap.Healthy(3, snap.Nobody, snap.ServerOf(1, cluster.APIServer{Error: "refused"})), "owned cp-1 [cp-1] eth0 false ownerNotServing:cp-1"},
+		{"nothing answers on it, and its owner is reached by other nodes", snap.Healthy(3, snap.Nobody, snap.Via(1), snap.ServerOf(1, cluster.APIServer{Error: "no route"})), "owned cp-1 [cp-1] eth0 false unreachable:cp-1"},
+		{"its owner's kube-apiserver is not ready", snap.Healthy(3, snap.ServerOf(1, snap.APIServer(1, 500))), "owned cp-1 [cp-1] eth0 true ownerNotServing:cp-1"},
+		{"its owner's kube-apiserver wants credentials", snap.Healthy(3, snap.ServerOf(1, snap.APIServer(1, 403))), "owned cp-1 [cp-1] eth0 true"},
+		{"its owner's kube-apiserver was asked for its certificate only", snap.Healthy(3, snap.ServerOf(1, cluster.APIServer{Certificate: cluster.Certificate{Fingerprint: "f1"}})), "owned cp-1 [cp-1] eth0 true"},
+		{"another node answers on it, and a third one for it", snap.Healthy(3, snap.Server(snap.APIServer(2, 200)), snap.Node(3, func(n *cluster.Node) { n.ProxyARP = cluster.Got([]string{"all"}) })),
+			"disputed  [cp-1] eth0 true proxyARP:cp-3 answeredElsewhere:cp-2"},
+		{"a ghost key", snap.Healthy(3, snap.Elects(1, "cp-1", "cp-9", "cp-2")), "owned cp-1 [cp-1] eth0 true ghost"},
+	} {
+		v := checks.Assess(tt.s).VIPs[0]
+		reachable := "-"
+		if v.Reachable != nil {
+			reachable = fmt.Sprint(*v.Reachable)
+		}
+		got := fmt.Sprint(v.Verdict, " ", v.Owner, " ", v.Owners, " ", v.Link, " ", reachable)
+		for _, f := range v.Findings {
+			got += " " + strings.TrimSuffix(string(f.Kind)+":"+f.Node, ":")
+		}
+		if got != tt.want {
+			t.Errorf("%s: Assess = %s (%s); want %s", tt.name, got, v.Reason, tt.want)
+		}
+		if again := tt.s.Earlier != nil; again != (len(v.Sightings) == 2) {
+			t.Errorf("%s: Sightings = %+v; want both where there were two", tt.name, v.Sightings)
+		}
+	}
+}
+
+func TestTheServiceIsNamed(t *testing.T) {
+	got := checks.Assess(snap.Healthy(3, snap.Answering(snap.Hardware(1), snap.Hardware(9)), snap.AtService("web/ingress"))).VIPs[0].Findings[0].Message
+	if want := "which does not belong to a control plane node; the Service web/ingress has the address too"; !strings.HasSuffix(got, want) {
+		t.Errorf("the finding is %q; want it to end with %q", got, want)
+	}
+}
+
+// Each kind of finding says what to do, in commands that name the nodes.
+func TestAdvice(t *testing.T) {
+	d := rules.Of(snap.Healthy(3))
+	for _, kind := range vip.Troubles {
+		if kind == vip.OwnerNotServing || kind == vip.NoMajority { // no source shows these
+			continue
+		}
+		got := strings.Join(d.Do(d.Against(&d.VIPs[0], vip.Finding{Kind: kind, Node: "cp-2"})), "; ")
+		if !strings.Contains(got, "vipctl ") && !strings.Contains(got, "talosctl ") && !strings.Contains(got, "ip neigh ") && !strings.Contains(got, "kubectl ") ||
+			strings.Contains(got, "{") {
+			t.Errorf("advice on %s = %q; want a command that can be typed", kind, got)
+		}
+	}
+	for _, tt := range []struct {
+		name string
+		s    *cluster.Snapshot
+		want string
+	}{
+		{"two owners", snap.Healthy(3, snap.Carries(3, "192.0.2.50/32", "eth0")), "vipctl owner --election; it shows which node etcd elected: the other one should not have it"},
+		{"two owners, and etcd elected the first", snap.Healthy(3, snap.Carries(3, "192.0.2.50/32", "eth0"), snap.Elects(9, "cp-1", "cp-2")),
+			"cp-3 should not have it; only if cp-3 still has 192.0.2.50 in a minute, when its lease has ended:; a reboot of cp-3 removes the address:; talosctl -n 192.0.2.3 reboot"},
+		{"two owners, one by its configuration", snap.Healthy(3, snap.Carries(3, "192.0.2.50/32", "eth0"), snap.Wanted(3, "192.0.2.50/32", "eth0", "configuration")),
+			"cp-3 should not have it; talosctl -n 192.0.2.3 edit machineconfig; name 192.0.2.50 as a VIP only, not among the addresses of a link"},
+		{"a foreign host", snap.Healthy(3, snap.Answering(snap.Hardware(9))),
+			"kubectl get services -A; if a Service has 192.0.2.50, remove it from the load balancer's pool; ip neigh show 192.0.2.50; find the machine with that hardware address: if others need 192.0.2.50 there, give this cluster another VIP; if not, remove the address from that machine"},
+		{"a foreign host, and no Service has the address", snap.Healthy(3, snap.Answering(snap.Hardware(9)), snap.AtService("")), "ip neigh show 192.0.2.50; find the machine with that hardware address: if others need 192.0.2.50 there, give this cluster another VIP; if not, remove the address from that machine"},
+		{"a foreign host, and a Service has the address", snap.Healthy(3, snap.Answering(snap.Hardware(9)), snap.AtService("web/ingress")),
+			"kubectl -n web get service ingress; remove 192.0.2.50 from the pool of the load balancer that gave it the address"},
+		{"no owner", snap.Healthy(3, snap.Lets(), snap.Nobody), "vipctl etcd; talosctl -n 192.0.2.1,192.0.2.2,192.0.2.3 logs controller-runtime"},
+	} {
+		if got := checks.Assess(tt.s).VIPs[0].Findings[0]; got.Hint != tt.want || strings.Join(got.Do, "; ") != tt.want {
+			t.Errorf("%s: hint %q; want %q", tt.name, got.Hint, tt.want)
+		}
+	}
+}

@@ -1,0 +1,96 @@
+package rules
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"time"
+
+	"github.com/vipctl/vipctl/internal/text"
+)
+
+// span is when something was.
+type span struct{ from, to time.Time }
+
+// addPast is add for a symptom that is over. It can have been there several times.
+func (f *Symptoms) addPast(from, to time.Time, k *kind, nodes []string, args ...string) {
+	isSame := func(other *Symptom) bool {
+		return other.kind == k && len(other.past) > 0 && slices.Equal(other.nodes, nodes) && slices.Equal(other.args, args)
+	}
+	if i := slices.IndexFunc(*f, isSame); i >= 0 {
+		(*f)[i].past = append((*f)[i].past, span{from, to})
+		return
+	}
+	*f = append(*f, &Symptom{kind: k, nodes: slices.Clone(nodes), args: args, past: []span{{from, to}}})
+}
+
+// joinPast is addPast for a symptom that is reported together with those on other nodes, even if they were there at other times.
+func (f *Symptoms) joinPast(from, to time.Time, k *kind, node string, args ...string) {
+	isSame := func(other *Symptom) bool { return other.kind == k && slices.Equal(other.args, args) }
+	if i := slices.IndexFunc(*f, isSame); i >= 0 {
+		(*f)[i].nodes, (*f)[i].past = text.Add((*f)[i].nodes, node), append((*f)[i].past, span{from, to})
+		return
+	}
+	f.addPast(from, to, k, []string{node}, args...)
+}
+
+// covers reports whether something was there at that time, or so shortly before that it can have caused what was then.
+func (s span) covers(at time.Time) bool {
+	const after = 2 * time.Minute // a lease may have had to expire
+	return at.After(s.from.Add(-apart)) && at.Before(s.to.Add(after))
+}
+
+// when is the time of a symptom that is over as people read it, such as "Wed 03:12 to 03:14: "; "" if it is not over.
+func (f *Symptom) when() string {
+	const listed, format = 3, "Mon 15:04"
+	if len(f.past) == 0 {
+		return ""
+	}
+	past := slices.SortedFunc(slices.Values(f.past), func(a, b span) int { return a.from.Compare(b.from) })
+	var times []string
+	for _, s := range past {
+		from, to := s.from.Local().Format(format), s.to.Local().Format(format)
+		if to != from {
+			from += " to " + to
+		}
+		times = text.Add(times, from)
+	}
+	words := text.List(times)
+	if len(times) > listed {
+		words = fmt.Sprintf("%s to %s, %d times", past[0].from.Local().Format(format), past[len(past)-1].to.Local().Format(format), len(past))
+		if longest := f.longest(); longest > 0 {
+			words += " for at most " + text.Roughly(longest.Round(time.Second)+time.Second)
+		}
+	}
+	day := ""
+	return weekday.ReplaceAllStringFunc(words, func(next string) string {
+		if next == day {
+			return ""
+		}
+		day = next
+		return next
+	}) + ": "
+}
+
+// longest is how long a symptom that is over was there at most, each time.
+func (f *Symptom) longest() (longest time.Duration) {
+	for _, s := range f.past {
+		longest = max(longest, s.to.Sub(s.from))
+	}
+	return longest
+}
+
+var weekday = regexp.MustCompile(`[A-Z][a-z][a-z] `)
+
+// WhyAt says what happened to several nodes about that time, "" if nothing is known to have.
+func (d *Diagnosis) WhyAt(at time.Time) (why string) {
+	var last time.Time // of several, the one that had begun last
+	for _, f := range d.Symptoms() {
+		for _, s := range f.past {
+			if s.covers(at) && s.from.After(last) {
+				why, last = d.say(f, f.what), s.from
+			}
+		}
+	}
+	return why
+}
