@@ -4,7 +4,7 @@ package main
 import (
 	"os"
 
-	"github.com/vipctl/vipctl/internal/agentd"
+	"github.com/vipctl/vipctl/internal/failover/agentd"
 )
 
 func main() {

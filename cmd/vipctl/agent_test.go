@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/vipctl/vipctl/internal/agentlog"
+	"github.com/vipctl/vipctl/internal/failover/agentlog"
 	"github.com/vipctl/vipctl/pkg/lab/truth"
 )
 

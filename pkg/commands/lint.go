@@ -15,7 +15,7 @@ import (
 
 	"github.com/vipctl/vipctl/docs"
 	"github.com/vipctl/vipctl/internal/cli"
-	"github.com/vipctl/vipctl/internal/factory"
+	"github.com/vipctl/vipctl/internal/cli/factory"
 	"github.com/vipctl/vipctl/internal/text"
 	"github.com/vipctl/vipctl/internal/userfile"
 	"github.com/vipctl/vipctl/pkg/checks"

@@ -10,8 +10,8 @@ import (
 
 	"github.com/vipctl/vipctl/internal/notyaml"
 	"github.com/vipctl/vipctl/internal/text"
-	"github.com/vipctl/vipctl/internal/tree"
 	"github.com/vipctl/vipctl/internal/typo"
+	"github.com/vipctl/vipctl/pkg/lint/internal/tree"
 )
 
 // accepted returns what Talos accepts of documents, and records what it rejects. Documents that are newer than its

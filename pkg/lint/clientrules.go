@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/vipctl/vipctl/internal/text"
-	"github.com/vipctl/vipctl/internal/tree"
+	"github.com/vipctl/vipctl/pkg/lint/internal/tree"
 )
 
 // clusterWith returns the cluster that has a host as a VIP, or as the address of a machine.

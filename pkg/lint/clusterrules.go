@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/vipctl/vipctl/internal/text"
-	"github.com/vipctl/vipctl/internal/tree"
+	"github.com/vipctl/vipctl/pkg/lint/internal/tree"
 )
 
 // with returns the control-plane nodes that have a VIP and those that lack it. Nodes that could have it in an unread

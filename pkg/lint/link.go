@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/vipctl/vipctl/internal/text"
-	"github.com/vipctl/vipctl/internal/tree"
+	"github.com/vipctl/vipctl/pkg/lint/internal/tree"
 )
 
 // link is a network interface, as configured.

@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"github.com/vipctl/vipctl/internal/text"
-	"github.com/vipctl/vipctl/internal/tree"
 	"github.com/vipctl/vipctl/internal/typo"
+	"github.com/vipctl/vipctl/pkg/lint/internal/tree"
 )
 
 // references has the keys with which documents name a link that another one makes.

@@ -4,8 +4,8 @@ import (
 	"path"
 	"slices"
 
-	"github.com/vipctl/vipctl/internal/services"
-	"github.com/vipctl/vipctl/internal/tree"
+	"github.com/vipctl/vipctl/pkg/lint/internal/services"
+	"github.com/vipctl/vipctl/pkg/lint/internal/tree"
 )
 
 // near counts the folders that a file has in common with a cluster.

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/vipctl/vipctl/internal/text"
-	"github.com/vipctl/vipctl/internal/tree"
+	"github.com/vipctl/vipctl/pkg/lint/internal/tree"
 )
 
 // machine is what a machine configuration says about addresses and the VIP, in whatever form it is written. A patch

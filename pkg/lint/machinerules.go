@@ -11,7 +11,7 @@ import (
 
 	"github.com/vipctl/vipctl/internal/health/etcdflags"
 	"github.com/vipctl/vipctl/internal/text"
-	"github.com/vipctl/vipctl/internal/tree"
+	"github.com/vipctl/vipctl/pkg/lint/internal/tree"
 	"github.com/vipctl/vipctl/pkg/vip"
 )
 

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/vipctl/vipctl/internal/tree"
 	"github.com/vipctl/vipctl/internal/typo"
+	"github.com/vipctl/vipctl/pkg/lint/internal/tree"
 )
 
 func isOmni(s *source) bool {

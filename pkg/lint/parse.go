@@ -12,7 +12,7 @@ import (
 
 	"github.com/vipctl/vipctl/internal/notyaml"
 	"github.com/vipctl/vipctl/internal/text"
-	"github.com/vipctl/vipctl/internal/tree"
+	"github.com/vipctl/vipctl/pkg/lint/internal/tree"
 )
 
 // Limits of a file, far above any real one, which bound the time and memory to read it. Talos's loader takes time

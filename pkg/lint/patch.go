@@ -6,9 +6,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/vipctl/vipctl/internal/gitignore"
-	"github.com/vipctl/vipctl/internal/tree"
 	"github.com/vipctl/vipctl/internal/typo"
+	"github.com/vipctl/vipctl/pkg/lint/internal/gitignore"
+	"github.com/vipctl/vipctl/pkg/lint/internal/tree"
 )
 
 // patch is a change to a machine configuration.

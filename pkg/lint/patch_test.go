@@ -8,7 +8,7 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/config/encoder"
 	talos "github.com/siderolabs/talos/pkg/machinery/config/machine"
 
-	"github.com/vipctl/vipctl/internal/tree"
+	"github.com/vipctl/vipctl/pkg/lint/internal/tree"
 )
 
 // TestPatchesAsTalos compares the result of patches with that of Talos's own patcher.

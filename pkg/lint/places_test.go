@@ -3,8 +3,8 @@ package lint
 import (
 	"testing"
 
-	"github.com/vipctl/vipctl/internal/tree"
 	"github.com/vipctl/vipctl/internal/typo"
+	"github.com/vipctl/vipctl/pkg/lint/internal/tree"
 )
 
 func TestRightName(t *testing.T) {

@@ -1,6 +1,6 @@
 package lint
 
-import "github.com/vipctl/vipctl/internal/tree"
+import "github.com/vipctl/vipctl/pkg/lint/internal/tree"
 
 // The rules for what the YAML library and Talos's own loader report.
 const (

@@ -7,9 +7,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/vipctl/vipctl/internal/services"
 	"github.com/vipctl/vipctl/internal/text"
-	"github.com/vipctl/vipctl/internal/tree"
+	"github.com/vipctl/vipctl/pkg/lint/internal/services"
+	"github.com/vipctl/vipctl/pkg/lint/internal/tree"
 )
 
 // source is a file with its documents.

@@ -9,8 +9,8 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"github.com/vipctl/vipctl/internal/text"
-	"github.com/vipctl/vipctl/internal/tree"
 	"github.com/vipctl/vipctl/internal/typo"
+	"github.com/vipctl/vipctl/pkg/lint/internal/tree"
 )
 
 func isTalconfig(s *source) bool {

@@ -9,7 +9,7 @@ import (
 	"strconv"
 
 	"github.com/vipctl/vipctl/internal/text"
-	"github.com/vipctl/vipctl/internal/tree"
+	"github.com/vipctl/vipctl/pkg/lint/internal/tree"
 )
 
 // tool is the program that a file is written for. The zero value is Talos itself, which gets the file as it is.

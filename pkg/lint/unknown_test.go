@@ -7,7 +7,7 @@ import (
 
 	talos "github.com/siderolabs/talos/pkg/machinery/config/machine"
 
-	"github.com/vipctl/vipctl/internal/tree"
+	"github.com/vipctl/vipctl/pkg/lint/internal/tree"
 )
 
 // TestUnknown has what lint cannot know: placeholders, and what another layer supplies.

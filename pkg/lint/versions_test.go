@@ -13,7 +13,7 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/config/generate/secrets"
 	talos "github.com/siderolabs/talos/pkg/machinery/config/machine"
 
-	"github.com/vipctl/vipctl/internal/tree"
+	"github.com/vipctl/vipctl/pkg/lint/internal/tree"
 )
 
 // genConfig returns what talosctl gen config of a release writes, without real secrets. For Talos 1.14,

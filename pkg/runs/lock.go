@@ -4,7 +4,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/vipctl/vipctl/internal/hostlock"
+	"github.com/vipctl/vipctl/internal/drill/hostlock"
 )
 
 // BusyError says that another drill on the same cluster is running on this machine.

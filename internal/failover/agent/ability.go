@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/vipctl/vipctl/internal/agentlog"
+	"github.com/vipctl/vipctl/internal/failover/agentlog"
 )
 
 // troubleAfter is how long something must be in the way before the agent says so: etcd can restart, and a node boot.

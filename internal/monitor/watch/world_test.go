@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/vipctl/vipctl/internal/agentlog"
 	"github.com/vipctl/vipctl/internal/failover"
+	"github.com/vipctl/vipctl/internal/failover/agentlog"
 	"github.com/vipctl/vipctl/internal/failover/watchdog"
 	"github.com/vipctl/vipctl/internal/golden"
 	"github.com/vipctl/vipctl/internal/monitor"

@@ -4,7 +4,7 @@ package drillcmd
 import (
 	"github.com/spf13/cobra"
 
-	"github.com/vipctl/vipctl/internal/factory"
+	"github.com/vipctl/vipctl/internal/cli/factory"
 	"github.com/vipctl/vipctl/pkg/report"
 )
 

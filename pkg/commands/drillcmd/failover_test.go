@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/vipctl/vipctl/internal/cli"
-	"github.com/vipctl/vipctl/internal/factory"
+	"github.com/vipctl/vipctl/internal/cli/factory"
 	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/talos"

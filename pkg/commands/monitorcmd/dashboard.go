@@ -14,9 +14,9 @@ import (
 	"golang.org/x/term"
 
 	"github.com/vipctl/vipctl/internal/cli"
-	"github.com/vipctl/vipctl/internal/dashboard"
-	"github.com/vipctl/vipctl/internal/factory"
+	"github.com/vipctl/vipctl/internal/cli/factory"
 	"github.com/vipctl/vipctl/internal/monitor"
+	"github.com/vipctl/vipctl/internal/monitor/dashboard"
 	"github.com/vipctl/vipctl/internal/monitor/watch"
 )
 

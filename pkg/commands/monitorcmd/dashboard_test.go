@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/vipctl/vipctl/internal/factory/factorytest"
+	"github.com/vipctl/vipctl/internal/cli/factory/factorytest"
 	"github.com/vipctl/vipctl/internal/monitor"
 )
 

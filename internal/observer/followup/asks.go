@@ -1,4 +1,4 @@
-package inquiry
+package followup
 
 import (
 	"slices"

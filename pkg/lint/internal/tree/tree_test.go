@@ -3,7 +3,7 @@ package tree_test
 import (
 	"testing"
 
-	"github.com/vipctl/vipctl/internal/tree"
+	"github.com/vipctl/vipctl/pkg/lint/internal/tree"
 )
 
 func set(n *tree.Node, path, value string) *tree.Node {

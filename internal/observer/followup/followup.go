@@ -1,6 +1,6 @@
-// Package inquiry asks what could say more about what is wrong, once a look at a cluster has found something: the logs of what has
+// Package followup asks what could say more about what is wrong, once a look at a cluster has found something: the logs of what has
 // ended, the connections that failed or were slow, and the past moves of a VIP. A healthy cluster is asked nothing.
-package inquiry
+package followup
 
 import (
 	"context"

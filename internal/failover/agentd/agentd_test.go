@@ -14,7 +14,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
-	"github.com/vipctl/vipctl/internal/agentlog"
+	"github.com/vipctl/vipctl/internal/failover/agentlog"
 )
 
 // TestMetric compares the metric with that of Prometheus's own library.

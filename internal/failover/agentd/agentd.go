@@ -9,8 +9,8 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/vipctl/vipctl/internal/agentlog"
 	"github.com/vipctl/vipctl/internal/failover/agent"
+	"github.com/vipctl/vipctl/internal/failover/agentlog"
 )
 
 // Options are the flags of the agent.

@@ -26,7 +26,7 @@ import (
 // looked is what a watch knows after it has looked at a saved cluster, a minute before now.
 func looked(t testing.TB, snapshot, context string, vip watch.VIP) (watch.State, time.Time) {
 	t.Helper()
-	data, err := os.ReadFile("../../pkg/checks/testdata/snapshots/" + snapshot + ".json")
+	data, err := os.ReadFile("../../../pkg/checks/testdata/snapshots/" + snapshot + ".json")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/vipctl/vipctl/internal/cli"
-	"github.com/vipctl/vipctl/internal/inquiry"
+	"github.com/vipctl/vipctl/internal/observer/followup"
 	"github.com/vipctl/vipctl/internal/pause"
 	"github.com/vipctl/vipctl/pkg/arp"
 	"github.com/vipctl/vipctl/pkg/checks"
@@ -254,7 +254,7 @@ func (o *Observer) LookTwice(ctx context.Context) (*checks.Assessment, error) {
 
 // inquire asks what could say more about the trouble that a full look has found.
 func (o *Observer) inquire(ctx context.Context, assessment *checks.Assessment) *checks.Assessment {
-	if o.Facts < talos.Everything || o.NodesOnly || !inquiry.Into(ctx, assessment.Snapshot, o.Talos, o.Kube) {
+	if o.Facts < talos.Everything || o.NodesOnly || !followup.Into(ctx, assessment.Snapshot, o.Talos, o.Kube) {
 		return assessment
 	}
 	return checks.Assess(assessment.Snapshot)

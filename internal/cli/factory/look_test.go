@@ -34,7 +34,7 @@ func TestServersOmitsDeadNodes(t *testing.T) {
 
 func saved(t *testing.T, name string) *cluster.Snapshot {
 	t.Helper()
-	data, err := os.ReadFile("../../pkg/checks/testdata/snapshots/" + name + ".json")
+	data, err := os.ReadFile("../../../pkg/checks/testdata/snapshots/" + name + ".json")
 	if err != nil {
 		t.Fatal(err)
 	}
