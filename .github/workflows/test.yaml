@@ -33,4 +33,4 @@ jobs:
         with:
           go-version-file: go.mod # macOS has no go in its PATH
       - run: go run ./cmd/vipctl version
-      - run: go test ./internal/neterror
+      - run: go test ./internal/util/neterror

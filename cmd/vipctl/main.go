@@ -5,7 +5,7 @@ package main
 import (
 	"os"
 
-	_ "github.com/vipctl/vipctl/internal/gc"
+	_ "github.com/vipctl/vipctl/internal/util/gc"
 	"github.com/vipctl/vipctl/pkg/commands"
 )
 

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// TestStartCollectsNoGarbage: now and then the packages that come before internal/gc allocate enough for a collection, but
+// TestStartCollectsNoGarbage: now and then the packages that come before internal/util/gc allocate enough for a collection, but
 // without it every start has one.
 func TestStartCollectsNoGarbage(t *testing.T) {
 	var last result

@@ -19,7 +19,7 @@ import (
 
 	"github.com/vipctl/vipctl/hack/failover"
 	"github.com/vipctl/vipctl/hack/procfs"
-	"github.com/vipctl/vipctl/internal/pause"
+	"github.com/vipctl/vipctl/internal/util/pause"
 	"github.com/vipctl/vipctl/pkg/lab"
 	"github.com/vipctl/vipctl/pkg/lab/truth"
 	"github.com/vipctl/vipctl/pkg/outage"

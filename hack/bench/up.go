@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/vipctl/vipctl/hack/procfs"
-	"github.com/vipctl/vipctl/internal/pause"
+	"github.com/vipctl/vipctl/internal/util/pause"
 	"github.com/vipctl/vipctl/pkg/lab"
 	"github.com/vipctl/vipctl/pkg/lab/truth"
 )

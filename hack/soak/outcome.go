@@ -22,7 +22,7 @@ import (
 	"time"
 
 	"github.com/vipctl/vipctl/hack/failover"
-	"github.com/vipctl/vipctl/internal/pause"
+	"github.com/vipctl/vipctl/internal/util/pause"
 	"github.com/vipctl/vipctl/pkg/lab"
 	"github.com/vipctl/vipctl/pkg/lab/pki"
 	"github.com/vipctl/vipctl/pkg/lab/truth"

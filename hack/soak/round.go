@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/vipctl/vipctl/internal/pause"
+	"github.com/vipctl/vipctl/internal/util/pause"
 	"github.com/vipctl/vipctl/pkg/lab"
 )
 

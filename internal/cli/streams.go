@@ -14,7 +14,7 @@ import (
 	"github.com/mitchellh/go-wordwrap"
 	"golang.org/x/term"
 
-	"github.com/vipctl/vipctl/internal/text"
+	"github.com/vipctl/vipctl/internal/util/text"
 )
 
 // Streams are the three standard streams. Out gets the result of a command, and Err everything else.

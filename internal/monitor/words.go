@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/vipctl/vipctl/internal/text"
+	"github.com/vipctl/vipctl/internal/util/text"
 )
 
 // Sentence describes the event, without its time and context.

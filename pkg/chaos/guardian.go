@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/vipctl/vipctl/internal/text"
+	"github.com/vipctl/vipctl/internal/util/text"
 )
 
 // Lines that a drill sends to its guardian. Any other line is a sign of life.

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/vipctl/vipctl/internal/pause"
+	"github.com/vipctl/vipctl/internal/util/pause"
 )
 
 // CutLimit is how late a power switch may still carry out a request. BMCs have taken more than a minute,

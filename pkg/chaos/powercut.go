@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/vipctl/vipctl/internal/pause"
+	"github.com/vipctl/vipctl/internal/util/pause"
 )
 
 const (

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/vipctl/vipctl/internal/health/rules"
-	"github.com/vipctl/vipctl/internal/text"
+	"github.com/vipctl/vipctl/internal/util/text"
 )
 
 // Blocker is one reason why an action on a node is unsafe now.

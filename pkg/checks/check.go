@@ -11,8 +11,8 @@ import (
 	"strings"
 
 	"github.com/vipctl/vipctl/internal/health/rules"
-	"github.com/vipctl/vipctl/internal/text"
-	"github.com/vipctl/vipctl/internal/typo"
+	"github.com/vipctl/vipctl/internal/util/text"
+	"github.com/vipctl/vipctl/internal/util/typo"
 )
 
 // Status is what a check found.

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/vipctl/vipctl/internal/text"
+	"github.com/vipctl/vipctl/internal/util/text"
 )
 
 // Objection is the form in which drill reports and GuardError record a Blocker.

@@ -11,8 +11,8 @@ import (
 
 	"pgregory.net/rapid"
 
-	"github.com/vipctl/vipctl/internal/golden"
-	"github.com/vipctl/vipctl/internal/snap"
+	"github.com/vipctl/vipctl/internal/testutil/golden"
+	"github.com/vipctl/vipctl/internal/testutil/snap"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/vipctl/vipctl/internal/health/rules"
-	"github.com/vipctl/vipctl/internal/text"
+	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/vip"
 )
 

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/vipctl/vipctl/internal/golden"
 	"github.com/vipctl/vipctl/internal/health/rules"
+	"github.com/vipctl/vipctl/internal/testutil/golden"
 )
 
 // What happened when these owners were rebooted is known, so a yes must name a time that was long enough.

@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 
 	"github.com/vipctl/vipctl/internal/cli/factory/factorytest"
-	"github.com/vipctl/vipctl/internal/golden"
+	"github.com/vipctl/vipctl/internal/testutil/golden"
 	"github.com/vipctl/vipctl/pkg/talos/talostest"
 )
 

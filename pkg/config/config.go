@@ -19,10 +19,10 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
-	"github.com/vipctl/vipctl/internal/notyaml"
-	"github.com/vipctl/vipctl/internal/text"
-	"github.com/vipctl/vipctl/internal/typo"
-	"github.com/vipctl/vipctl/internal/userfile"
+	"github.com/vipctl/vipctl/internal/util/notyaml"
+	"github.com/vipctl/vipctl/internal/util/text"
+	"github.com/vipctl/vipctl/internal/util/typo"
+	"github.com/vipctl/vipctl/internal/util/userfile"
 	"github.com/vipctl/vipctl/pkg/power"
 )
 

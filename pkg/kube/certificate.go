@@ -14,8 +14,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/vipctl/vipctl/internal/neterror"
-	"github.com/vipctl/vipctl/internal/text"
+	"github.com/vipctl/vipctl/internal/util/neterror"
+	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 

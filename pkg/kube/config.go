@@ -14,8 +14,8 @@ import (
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/clientcmd"
 
-	"github.com/vipctl/vipctl/internal/text"
-	"github.com/vipctl/vipctl/internal/userfile"
+	"github.com/vipctl/vipctl/internal/util/text"
+	"github.com/vipctl/vipctl/internal/util/userfile"
 )
 
 // Config is the part of a kubeconfig that is needed here. The zero value is anonymous.

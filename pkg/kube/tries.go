@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/vipctl/vipctl/internal/neterror"
+	"github.com/vipctl/vipctl/internal/util/neterror"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 

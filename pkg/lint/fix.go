@@ -3,7 +3,7 @@ package lint
 import (
 	"strings"
 
-	"github.com/vipctl/vipctl/internal/text"
+	"github.com/vipctl/vipctl/internal/util/text"
 )
 
 // Fix describes how to resolve a finding. The zero value means that no fix is known.

@@ -8,7 +8,7 @@ import (
 	"path"
 	"slices"
 
-	"github.com/vipctl/vipctl/internal/text"
+	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/lint/internal/tree"
 )
 

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/vipctl/vipctl/internal/health/etcdflags"
-	"github.com/vipctl/vipctl/internal/text"
+	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/lint/internal/tree"
 	"github.com/vipctl/vipctl/pkg/vip"
 )

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/vipctl/vipctl/internal/typo"
+	"github.com/vipctl/vipctl/internal/util/typo"
 	"github.com/vipctl/vipctl/pkg/lint/internal/tree"
 )
 

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/vipctl/vipctl/internal/typo"
+	"github.com/vipctl/vipctl/internal/util/typo"
 	"github.com/vipctl/vipctl/pkg/lint/internal/gitignore"
 	"github.com/vipctl/vipctl/pkg/lint/internal/tree"
 )

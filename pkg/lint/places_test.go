@@ -3,7 +3,7 @@ package lint
 import (
 	"testing"
 
-	"github.com/vipctl/vipctl/internal/typo"
+	"github.com/vipctl/vipctl/internal/util/typo"
 	"github.com/vipctl/vipctl/pkg/lint/internal/tree"
 )
 

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/vipctl/vipctl/internal/golden"
+	"github.com/vipctl/vipctl/internal/testutil/golden"
 )
 
 // transcript is the set of messages that a test produced. Tests assert positions and rule IDs themselves, and leave the

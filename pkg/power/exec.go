@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/vipctl/vipctl/internal/child"
+	"github.com/vipctl/vipctl/internal/util/child"
 )
 
 // commands are a user's own programs, for a switch without a driver.

@@ -13,8 +13,8 @@ import (
 	libvirtapi "github.com/digitalocean/go-libvirt"
 	"github.com/digitalocean/go-libvirt/socket/dialers"
 
-	"github.com/vipctl/vipctl/internal/child"
-	"github.com/vipctl/vipctl/internal/text"
+	"github.com/vipctl/vipctl/internal/util/child"
+	"github.com/vipctl/vipctl/internal/util/text"
 )
 
 // remoteLibvirt is a shell script for the other machine. Its arguments are libvirt's URI there, and a socket or "".

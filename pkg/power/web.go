@@ -10,8 +10,8 @@ import (
 	"net/url"
 	"strings"
 
-	"github.com/vipctl/vipctl/internal/text"
-	"github.com/vipctl/vipctl/internal/userfile"
+	"github.com/vipctl/vipctl/internal/util/text"
+	"github.com/vipctl/vipctl/internal/util/userfile"
 )
 
 // webClient returns a client for switches with an HTTP API.

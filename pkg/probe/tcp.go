@@ -9,7 +9,7 @@ import (
 	"os"
 	"syscall"
 
-	"github.com/vipctl/vipctl/internal/neterror"
+	"github.com/vipctl/vipctl/internal/util/neterror"
 	"github.com/vipctl/vipctl/pkg/outage"
 )
 

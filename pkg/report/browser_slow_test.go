@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/vipctl/vipctl/internal/browsertest"
+	"github.com/vipctl/vipctl/internal/testutil/browsertest"
 )
 
 // TestPageInABrowser opens the page of five rounds from disk in Chromium, which has no network.

@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/vipctl/vipctl/internal/text"
+	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/outage"
 )
 

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/vipctl/vipctl/internal/golden"
+	"github.com/vipctl/vipctl/internal/testutil/golden"
 	"github.com/vipctl/vipctl/pkg/chaos"
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/outage"

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/vipctl/vipctl/internal/text"
+	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/vip"
 )
 

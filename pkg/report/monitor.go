@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/vipctl/vipctl/internal/monitor"
-	"github.com/vipctl/vipctl/internal/text"
+	"github.com/vipctl/vipctl/internal/util/text"
 )
 
 // MonitorEvent is a line of vipctl monitor.

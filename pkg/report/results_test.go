@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/vipctl/vipctl/internal/golden"
+	"github.com/vipctl/vipctl/internal/testutil/golden"
 	"github.com/vipctl/vipctl/pkg/chaos"
 )
 

@@ -14,7 +14,7 @@ import (
 	"github.com/adrg/xdg"
 	"github.com/oklog/ulid/v2"
 
-	"github.com/vipctl/vipctl/internal/text"
+	"github.com/vipctl/vipctl/internal/util/text"
 )
 
 // Last names the newest run for Find.

@@ -28,7 +28,7 @@ import (
 	"google.golang.org/grpc/backoff"
 	"google.golang.org/grpc/connectivity"
 
-	"github.com/vipctl/vipctl/internal/neterror"
+	"github.com/vipctl/vipctl/internal/util/neterror"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 

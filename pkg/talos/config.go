@@ -29,9 +29,9 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/constants"
 	"go.yaml.in/yaml/v4"
 
-	"github.com/vipctl/vipctl/internal/notyaml"
-	"github.com/vipctl/vipctl/internal/text"
-	"github.com/vipctl/vipctl/internal/userfile"
+	"github.com/vipctl/vipctl/internal/util/notyaml"
+	"github.com/vipctl/vipctl/internal/util/text"
+	"github.com/vipctl/vipctl/internal/util/userfile"
 )
 
 // DefaultTimeout is how long a node may take to answer unless Options set it.

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/vipctl/vipctl/internal/text"
-	"github.com/vipctl/vipctl/internal/typo"
+	"github.com/vipctl/vipctl/internal/util/text"
+	"github.com/vipctl/vipctl/internal/util/typo"
 )
 
 // MissingError says that no file was named, and none was found.

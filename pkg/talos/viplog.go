@@ -16,7 +16,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/vipctl/vipctl/internal/health/logline"
-	"github.com/vipctl/vipctl/internal/text"
+	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/vip"
 )

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/vipctl/vipctl/internal/golden"
+	"github.com/vipctl/vipctl/internal/testutil/golden"
 )
 
 func TestNeedsSecondLook(t *testing.T) {

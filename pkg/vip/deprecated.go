@@ -3,7 +3,7 @@ package vip
 import (
 	"time"
 
-	"github.com/vipctl/vipctl/internal/text"
+	"github.com/vipctl/vipctl/internal/util/text"
 )
 
 // Add appends those of the words that are not there yet.

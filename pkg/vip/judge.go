@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/vipctl/vipctl/internal/text"
+	"github.com/vipctl/vipctl/internal/util/text"
 )
 
 // Judge decides who has a VIP from what the sources said at one moment.

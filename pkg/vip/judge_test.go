@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/vipctl/vipctl/internal/golden"
+	"github.com/vipctl/vipctl/internal/testutil/golden"
 )
 
 // said reads witnesses. "cp-1 has", "cp-1 free" and "cp-1 silent" are nodes that speak for

@@ -13,7 +13,7 @@ import (
 	"runtime"
 	"strings"
 
-	"github.com/vipctl/vipctl/internal/text"
+	"github.com/vipctl/vipctl/internal/util/text"
 )
 
 // Lock is a lock held by this process.

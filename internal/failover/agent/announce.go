@@ -5,7 +5,7 @@ import (
 	"net/netip"
 	"time"
 
-	"github.com/vipctl/vipctl/internal/pause"
+	"github.com/vipctl/vipctl/internal/util/pause"
 )
 
 const (

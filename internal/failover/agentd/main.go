@@ -11,7 +11,7 @@ import (
 	"runtime/debug"
 	"syscall"
 
-	"github.com/vipctl/vipctl/internal/text"
+	"github.com/vipctl/vipctl/internal/util/text"
 )
 
 const about = `vipctl-agent moves a Talos control plane VIP to another node if its owner fails.\nRun it on every control plane node. For details, see\nhttps://github.com/vipctl/vipctl/blob/main/docs/failover.md

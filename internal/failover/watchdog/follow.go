@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/vipctl/vipctl/internal/failover"
-	"github.com/vipctl/vipctl/internal/pause"
+	"github.com/vipctl/vipctl/internal/util/pause"
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/etcd"
 	"github.com/vipctl/vipctl/pkg/kube"

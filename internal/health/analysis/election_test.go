@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/vipctl/vipctl/internal/golden"
-	"github.com/vipctl/vipctl/internal/snap"
+	"github.com/vipctl/vipctl/internal/testutil/golden"
+	"github.com/vipctl/vipctl/internal/testutil/snap"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 

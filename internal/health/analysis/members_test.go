@@ -3,7 +3,7 @@ package analysis
 import (
 	"testing"
 
-	"github.com/vipctl/vipctl/internal/snap"
+	"github.com/vipctl/vipctl/internal/testutil/snap"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/vipctl/vipctl/internal/health/logline"
-	"github.com/vipctl/vipctl/internal/text"
+	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 

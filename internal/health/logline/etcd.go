@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/vipctl/vipctl/internal/text"
+	"github.com/vipctl/vipctl/internal/util/text"
 )
 
 // waits are the messages of an etcd that had to wait for its disk, with how long: etcd expects less than a second.

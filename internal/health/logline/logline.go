@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/vipctl/vipctl/internal/text"
+	"github.com/vipctl/vipctl/internal/util/text"
 )
 
 // longest is the length at which a line is cut, in bytes.

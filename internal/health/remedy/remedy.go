@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/vipctl/vipctl/internal/health/quorum"
-	"github.com/vipctl/vipctl/internal/text"
+	"github.com/vipctl/vipctl/internal/util/text"
 )
 
 // Step is a command to paste, or a sentence. Its text is a template with placeholders in braces, which the caller fills

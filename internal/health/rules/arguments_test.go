@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/vipctl/vipctl/internal/snap"
+	"github.com/vipctl/vipctl/internal/testutil/snap"
 	"github.com/vipctl/vipctl/pkg/checks"
 )
 

@@ -5,9 +5,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/vipctl/vipctl/internal/golden"
 	"github.com/vipctl/vipctl/internal/health/rules"
-	"github.com/vipctl/vipctl/internal/snap"
+	"github.com/vipctl/vipctl/internal/testutil/golden"
+	"github.com/vipctl/vipctl/internal/testutil/snap"
 	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )

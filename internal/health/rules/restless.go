@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/vipctl/vipctl/internal/health/remedy"
-	"github.com/vipctl/vipctl/internal/text"
+	"github.com/vipctl/vipctl/internal/util/text"
 )
 
 // What is well just now, and was not a short while ago.

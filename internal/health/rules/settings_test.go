@@ -3,7 +3,7 @@ package rules
 import (
 	"testing"
 
-	"github.com/vipctl/vipctl/internal/snap"
+	"github.com/vipctl/vipctl/internal/testutil/snap"
 )
 
 // A setting is named by its place in older configurations, and by its document too if a node runs a newer release.

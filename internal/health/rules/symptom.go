@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/vipctl/vipctl/internal/health/remedy"
-	"github.com/vipctl/vipctl/internal/text"
+	"github.com/vipctl/vipctl/internal/util/text"
 )
 
 // kind is a kind of symptom with its words. Placeholders in them are filled in by say: see words.go.

@@ -15,7 +15,7 @@ import (
 	"github.com/google/renameio/v2/maybe"
 
 	"github.com/vipctl/vipctl/internal/monitor"
-	"github.com/vipctl/vipctl/internal/text"
+	"github.com/vipctl/vipctl/internal/util/text"
 )
 
 const (

@@ -11,7 +11,7 @@ import (
 
 	"github.com/vipctl/vipctl/internal/failover/watchdog"
 	"github.com/vipctl/vipctl/internal/monitor"
-	"github.com/vipctl/vipctl/internal/neterror"
+	"github.com/vipctl/vipctl/internal/util/neterror"
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/kube"
 	"github.com/vipctl/vipctl/pkg/outage"

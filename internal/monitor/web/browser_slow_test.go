@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/vipctl/vipctl/internal/browsertest"
 	"github.com/vipctl/vipctl/internal/monitor"
 	"github.com/vipctl/vipctl/internal/monitor/watch"
+	"github.com/vipctl/vipctl/internal/testutil/browsertest"
 )
 
 func TestPageInABrowser(t *testing.T) {

@@ -17,8 +17,8 @@ import (
 
 	"github.com/vipctl/vipctl/internal/monitor"
 	"github.com/vipctl/vipctl/internal/monitor/watch"
-	"github.com/vipctl/vipctl/internal/text"
-	"github.com/vipctl/vipctl/internal/userfile"
+	"github.com/vipctl/vipctl/internal/util/text"
+	"github.com/vipctl/vipctl/internal/util/userfile"
 )
 
 // Site serves the page at /, and the metrics at /metrics.

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/vipctl/vipctl/internal/cli"
-	"github.com/vipctl/vipctl/internal/text"
+	"github.com/vipctl/vipctl/internal/util/text"
 )
 
 // firstTurn is how long a node's turn is expected to take before one has shown that.

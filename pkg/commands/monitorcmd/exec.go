@@ -10,10 +10,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/vipctl/vipctl/internal/child"
 	"github.com/vipctl/vipctl/internal/cli"
-	"github.com/vipctl/vipctl/internal/pause"
-	"github.com/vipctl/vipctl/internal/text"
+	"github.com/vipctl/vipctl/internal/util/child"
+	"github.com/vipctl/vipctl/internal/util/pause"
+	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/report"
 )
 

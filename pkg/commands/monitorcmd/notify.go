@@ -12,8 +12,8 @@ import (
 	"github.com/vipctl/vipctl/internal/cli"
 	"github.com/vipctl/vipctl/internal/cli/factory"
 	"github.com/vipctl/vipctl/internal/monitor/notify"
-	"github.com/vipctl/vipctl/internal/text"
-	"github.com/vipctl/vipctl/internal/userfile"
+	"github.com/vipctl/vipctl/internal/util/text"
+	"github.com/vipctl/vipctl/internal/util/userfile"
 )
 
 // notifyOptions are the flags about notifications. The URLs contain secrets, so errors do not quote them.

@@ -19,7 +19,7 @@ import (
 	"github.com/vipctl/vipctl/internal/monitor/notify"
 	"github.com/vipctl/vipctl/internal/monitor/watch"
 	"github.com/vipctl/vipctl/internal/monitor/web"
-	"github.com/vipctl/vipctl/internal/pause"
+	"github.com/vipctl/vipctl/internal/util/pause"
 	"github.com/vipctl/vipctl/pkg/report"
 )
 

@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	root   = "../.."
+	root   = "../../.."
 	module = "github.com/vipctl/vipctl/"
 )
 
@@ -180,7 +180,7 @@ func judge(t *testing.T, rows map[string]row, name, source string) (complaints [
 			complain("imports %s: only pkg/commands/labcmd knows both vipctl and the lab", ours)
 		case test: // may look anywhere else
 		case isOurs && !allowed(home.imports, ours):
-			complain("imports %s, which internal/archtest/testdata/imports.txt does not allow", ours)
+			complain("imports %s, which internal/testutil/archtest/testdata/imports.txt does not allow", ours)
 		case !isOurs && (home.layer == "domain" || home.layer == "engine") && !slices.Contains(pure, imported):
 			complain("imports %s: a package of the layer %s does no I/O", imported, home.layer)
 		}

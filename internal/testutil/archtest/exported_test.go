@@ -46,14 +46,14 @@ func TestExportedAPIIsCompatible(t *testing.T) {
 %s
 
 Restore it, add the replacement next to it, and mark the old name "// Deprecated:".
-If it was never released, delete its lines from internal/archtest/%s.`, strings.Join(broken, "\n"), file)
+If it was never released, delete its lines from internal/testutil/archtest/%s.`, strings.Join(broken, "\n"), file)
 	}
 	if len(unrecorded) > 0 {
 		t.Errorf(`this part of the Go API is not recorded:
 
 %s
 
-Run "go test ./internal/archtest -update" to record it.`, strings.Join(unrecorded, "\n"))
+Run "go test ./internal/testutil/archtest -update" to record it.`, strings.Join(unrecorded, "\n"))
 	}
 }
 
