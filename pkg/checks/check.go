@@ -65,8 +65,8 @@ type Check struct {
 	// After is empty.
 	//
 	// Deprecated: what follows from what depends on where it is; see Problem.Explains.
-	After    []string
-	canJudge canJudge
+	After      []string
+	definition *rules.Check
 }
 
 // Finding is what one check found.
@@ -105,7 +105,8 @@ func (a *Assessment) Run(list []Check) []Result {
 	for _, c := range list {
 		r := Result{ID: c.ID, Category: c.Category, Title: c.Title, Message: c.Title,
 			Doc: "https://github.com/vipctl/vipctl/blob/main/docs/checks.md#" + c.ID}
-		status, why, nodes := c.canJudge(a)
+		applicability, why, nodes := c.definition.Applicability(a.diagnosis)
+		status := Status(applicability)
 		if r.Status = status; status != Pass {
 			r.Message, r.Nodes = why, nodes
 		}

@@ -197,7 +197,7 @@ func (a *Assessment) etcdNotes(e *EtcdState) []EtcdNote { //nolint:gocyclo // a 
 	}
 	quietly(e.Voters == 0 && len(silent) > 0, "silentNodes", "",
 		"the reachable nodes have no quorum, but the unreachable nodes (%s) may have quorum", strings.Join(silent, ", "))
-	note(a.diagnosis.Nodes.HidesAlarms(), "alarmsNotListed", "use a talosconfig with the os:operator role", "%s", alarmsHidden)
+	note(a.diagnosis.Nodes.HidesAlarms(), "alarmsNotListed", "use a talosconfig with the os:operator role", "%s", rules.AlarmsHidden)
 	quietly(said && !listed, "alarmsNotListed", "", "no node returned the etcd alarm list, so only alarms in each member's own status are shown")
 	if a.diagnosis.Etcd.Raft != nil {
 		for _, name := range a.diagnosis.Etcd.Raft.Late {

@@ -20,7 +20,7 @@ func (a *Assessment) checkReturn(action Action, node string) []Blocker {
 		blockers = a.checkBoot(n)
 	}
 	if a.diagnosis.Nodes.HidesAlarms() {
-		blockers = append(blockers, uncertain(rules.EtcdAlarms, "%s", alarmsHidden))
+		blockers = append(blockers, uncertain(rules.EtcdAlarms, "%s", rules.AlarmsHidden))
 	}
 	return blockers
 }

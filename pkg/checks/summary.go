@@ -90,7 +90,7 @@ func (a *Assessment) addFailover(lines []Line, results []Result) []Line {
 
 // Agents returns the nodes with a working agent, or nil if the agent state is unknown for every node.
 func (a *Assessment) Agents() []string {
-	if a.diagnosis.Nodes.Count(itsAgent.isKnown) == 0 {
+	if a.diagnosis.Nodes.Count(func(n *cluster.Node) bool { return n.Agent.Known() }) == 0 {
 		return nil
 	}
 	return append([]string{}, a.diagnosis.Nodes.NamesOf(analysis.HasAbleAgent)...)

@@ -22,6 +22,55 @@ const (
 	CertificateHasVIP  = "apiserver-certificate"
 )
 
+var vipOneOwnerCheck = Check{
+	ID:       VIPOneOwner,
+	Category: CategoryVIP,
+	Title:    "exactly one node owns the VIP",
+	Impact:   "clients cannot reach the VIP, or reach an unpredictable node",
+	Requires: ofVIP(needsNothing),
+	Rules:    []Rule{findVIPs, findRestless},
+	Details: []string{
+		"vipctl looks twice, 2s apart, because a handover takes up to a second.",
+		"One of the two has a leftover or static address, or an etcd cluster of its own. If no node has the " +
+			"VIP, that is usually a result of another problem, which doctor shows first.",
+	},
+}
+
+var vipAnswersCheck = Check{
+	ID:       VIPAnswers,
+	Category: CategoryVIP,
+	Title:    "a kube-apiserver responds on the VIP with no sign of failure",
+	Impact:   "kubectl and all other clients that use the VIP fail",
+	Requires: ofVIP(directly(knowsAnswer)),
+	Rules:    []Rule{findVIPs},
+	Details: []string{
+		"A 401 or 403 does not [prove readiness](#apiserver-ready), so the result is unknown if the owner's " +
+			"etcd member is failing.",
+		"Skipped if port 6443 is closed from here on the owner too.",
+	},
+}
+
+var vipAnsweredByOwnerCheck = Check{
+	ID:       VIPAnsweredByOwner,
+	Category: CategoryVIP,
+	Title:    "connections to the VIP reach the owner's kube-apiserver",
+	Impact:   "connections from this machine reach a host other than the VIP owner",
+	Requires: ofVIP(directly(knowsCertificate)),
+	Rules:    []Rule{findVIPs},
+}
+
+var certificateHasVIPCheck = Check{
+	ID:       CertificateHasVIP,
+	Category: CategoryKubernetes,
+	Title:    "the kube-apiserver certificate is valid for the VIP",
+	Impact:   "clients reject the certificate and cannot connect",
+	Requires: ofVIP(directly(knowsCertificate)),
+	Rules:    []Rule{findCertificates},
+	Details: []string{
+		"Talos adds the VIP by itself once the node has had it.",
+	},
+}
+
 var (
 	twoOwners = &kind{Check: VIPOneOwner, Grade: Fail, breaks: vipOwner,
 		what: "two nodes have {vip}: {1}", means: "clients reach one or the other"}

@@ -13,6 +13,24 @@ import (
 // VIPAgents is a check.
 const VIPAgents = "vip-agents"
 
+var vipAgentsCheck = Check{
+	ID:       VIPAgents,
+	Category: CategoryVIP,
+	Title:    "a working agent runs on every control plane node",
+	Impact:   "fast failover requires an agent on the etcd leader's node",
+	Requires: ofVIP(knowsAgents),
+	Rules:    []Rule{findAgents},
+	Details: []string{
+		"If the node that has the VIP crashes, the agent on the node that leads etcd moves the VIP within " +
+			"about 2s. `vipctl monitor --fast-failover` does the same without pods, which doctor cannot see. To " +
+			"[switch on the agent](failover.md):",
+		"```\n" +
+			"kubectl apply -f https://github.com/vipctl/vipctl/releases/latest/download/agent.yaml\n" +
+			"```",
+		"An agent that is unable to move the VIPs runs, but lacks what doctor names. Its log says since when.",
+	},
+}
+
 // Agents, of which only the one beside etcd's leader acts.
 var (
 	agentMissing = &kind{Check: VIPAgents, Grade: Warn, needs: machine | localKubelet, IsLatent: true,

@@ -13,6 +13,24 @@ import (
 // EtcdAlarms is a check.
 const EtcdAlarms = "etcd-alarms"
 
+var etcdAlarmsCheck = Check{
+	ID:       EtcdAlarms,
+	Category: CategoryEtcd,
+	Title:    "etcd has no active alarms",
+	Impact:   "etcd grants no new leases, so the VIP can move only to a node that is already in the election",
+	Requires: knowsAlarms,
+	Rules:    []Rule{findAlarms, findFullDatabases},
+	Details: []string{
+		"During an alarm, etcd accepts no writes and grants no lease: the VIP can move only to nodes that " +
+			"already wait for it, and not at all with CORRUPT.",
+		"Only `talosctl etcd alarm disarm` ends an alarm. *Source:* " +
+			"[siderolabs/talos#4888](https://github.com/siderolabs/talos/issues/4888).",
+		"Before Talos 1.9.6, and in 1.10.0, `os:reader` can read neither alarms nor members' status. The " +
+			"check is then skipped, and `vipctl can-i` cannot tell: use the role `os:operator`. *Source:* " +
+			"[siderolabs/talos#10824](https://github.com/siderolabs/talos/pull/10824).",
+	},
+}
+
 var (
 	alarmed = &kind{Check: EtcdAlarms, Grade: Fail, breaks: leases, shows: meansAndEffects,
 		what: "etcd has the alarm {1}{2}", means: "etcd grants no new lease{3}",

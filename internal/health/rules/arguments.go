@@ -16,6 +16,19 @@ import (
 // EtcdTakesArguments is a check.
 const EtcdTakesArguments = "etcd-arguments"
 
+var etcdTakesArgumentsCheck = Check{
+	ID:       EtcdTakesArguments,
+	Category: CategoryEtcd,
+	Title:    "all etcd arguments are valid in the current and the next etcd release",
+	Impact:   "etcd cannot start on the node",
+	Requires: nodesReport(itsEtcdConfig),
+	Rules:    []Rule{findRefused, findGoneArguments},
+	Details: []string{
+		"Talos accepts any value, and etcd gets it with its next start.",
+		"Etcd has dropped such a flag, or Talos sets it itself.",
+	},
+}
+
 var (
 	etcdRefuses = &kind{Check: EtcdTakesArguments, Grade: Fail, breaks: etcdArguments, shows: meansAndEffects,
 		what:  "etcd does not start with {1}, which {nodes} {has|have} in cluster.etcd.extraArgs",

@@ -19,6 +19,22 @@ import (
 // VIPUsed is a check.
 const VIPUsed = "vip-used"
 
+var vipUsedCheck = Check{
+	ID:       VIPUsed,
+	Category: CategoryVIP,
+	Title:    "the cluster endpoint is the VIP",
+	Impact:   "clients lose the Kubernetes API while the endpoint's node is down, even if the VIP fails over",
+	Requires: ofVIP(knowsUse),
+	Rules:    []Rule{findPrisms, findClientPaths},
+	Details: []string{
+		"If it is a name, what counts is where that leads from this machine.",
+		"After a change of the endpoint, fetch a new kubeconfig. A load balancer must check whether a " +
+			"kube-apiserver responds, or it still sends connections to nodes that are off. If there is no VIP, " +
+			"vipctl still checks whether the endpoint serves.",
+		"*Evidence:* the `--service-account-issuer` of each kube-apiserver, and the server in the kubeconfig.",
+	},
+}
+
 var (
 	setEndpoint = []remedy.Step{
 		remedy.Run("talosctl -n {eachResponding} edit machineconfig"),

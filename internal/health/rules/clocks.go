@@ -17,6 +17,33 @@ const (
 	TimeServers = "time-server-answers"
 )
 
+var clocksAgreeCheck = Check{
+	ID:       ClocksAgree,
+	Category: CategoryNodes,
+	Title:    "the clocks of all control plane nodes are in sync",
+	Impact:   "etcd logs warnings above 1s of clock skew, and certificates and tokens are rejected above 1m",
+	Requires: knowsClocks,
+	Rules:    []Rule{findClocks},
+	Details: []string{
+		"More than a second is a warning, more than a minute a failure.",
+		"A wrong clock of this machine is a note: certificates look expired, or not yet valid, only from " +
+			"here.",
+	},
+}
+
+var timeServersCheck = Check{
+	ID:       TimeServers,
+	Category: CategoryNodes,
+	Title:    "every control plane node can reach a time server",
+	Impact:   "after a reboot, the node will not start etcd or the kubelet until its clock is synchronized",
+	Requires: nodesReport(itsTimeServer),
+	Rules:    []Rule{findClocks},
+	Details: []string{
+		"Running nodes continue without a time server, but `can-i reboot` says no, and drills are refused.",
+		"If the nodes need no time server, set `machine.time.disabled`.",
+	},
+}
+
 var (
 	clockDiffers = &kind{Check: ClocksAgree, Grade: Fail, breaks: rightTime,
 		what: "the clock of {nodes} is {1} that of {2}", means: "certificates and tokens are refused if clocks differ by more than a minute",

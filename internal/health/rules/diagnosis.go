@@ -25,6 +25,7 @@ type Grade string
 // The grades.
 const (
 	Pass    Grade = "pass"
+	Skip    Grade = "skip" // does not apply
 	Note    Grade = "note" // worth knowing, but not wrong
 	Unknown Grade = "unknown"
 	Warn    Grade = "warn" // works, but needs fixing
@@ -35,7 +36,7 @@ const (
 func Of(s *cluster.Snapshot) *Diagnosis {
 	etcd := analysis.Of(s)
 	d := &Diagnosis{Snapshot: s, Nodes: etcd.Nodes, Etcd: etcd}
-	d.Symptoms = sync.OnceValue(d.find)
+	d.Symptoms = sync.OnceValue(func() Symptoms { return runRules(d) })
 	for i := range s.VIPs {
 		d.VIPs = append(d.VIPs, analysis.NewVIP(s, &s.VIPs[i]))
 	}
@@ -43,20 +44,4 @@ func Of(s *cluster.Snapshot) *Diagnosis {
 		d.addTroubles(&d.VIPs[i], &s.VIPs[i])
 	}
 	return d
-}
-
-// find runs all rules. The order matters if one symptom explains another, and for findReleases, which reads what the others have
-// found.
-func (d *Diagnosis) find() Symptoms {
-	found := &Symptoms{}
-	for _, rule := range []func(*Diagnosis, *Symptoms){
-		findSilent, findTakenAddresses, findOtherDevices, findSlow, findNotUp, findRefused, findCommonEnd, findUnsteady, findFollowingReboots, findPast, findDisks, findClocks, findUnusualNames, findUnusualAddresses, // nodes
-		findMembers, findPeerPaths, findEtcdOnVIP, findLostPeers, findAlarms, findFullDatabases, findNotBootstrapped, findMajority, findEvenVoters, findDisagreement, findRaft, // etcd
-		findStopped, findKubelets, findAPIServers, findCertificates, findNotReady, // Kubernetes
-		findSegments, findLinks, findVIPs, findRestless, findPrisms, findClientPaths, findAgents, // VIPs
-		findReleases, findHostnames, findGoneArguments, findTalosconfig, // settings
-	} {
-		rule(d, found)
-	}
-	return found.settled()
 }

@@ -14,6 +14,31 @@ const (
 	KubeletNotOnVIP = "node-ip-not-vip"
 )
 
+var kubeletRunsCheck = Check{
+	ID:       KubeletRuns,
+	Category: CategoryKubernetes,
+	Title:    "the kubelet is running on every control plane node",
+	Impact:   "a node without a kubelet cannot own the VIP, and Kubernetes marks the node NotReady",
+	Requires: nodesReport(itsKubelet),
+	Rules:    []Rule{findStopped, findKubelets},
+	Details: []string{
+		"Talos takes the VIP away from a node without one. For 20s that is a warning, because the kubelet can " +
+			"just be restarting.",
+	},
+}
+
+var kubeletNotOnVIPCheck = Check{
+	ID:       KubeletNotOnVIP,
+	Category: CategoryKubernetes,
+	Title:    "no kubelet uses the VIP as its node IP",
+	Impact:   "the node loses its node IP when the VIP moves",
+	Requires: ofVIP(nodesReport(itsNodeIPs)),
+	Rules:    []Rule{findKubelets},
+	Details: []string{
+		"`!VIP/32` leaves the VIP out.",
+	},
+}
+
 var (
 	kubeletDown = &kind{Check: KubeletRuns, Grade: Fail, breaks: localKubelet | candidacy, needs: machine,
 		what: "the kubelet on {nodes} is {1}",

@@ -20,6 +20,64 @@ const (
 	EtcdQuorum       = "etcd-quorum"
 )
 
+var etcdBootstrappedCheck = Check{
+	ID:       EtcdBootstrapped,
+	Category: CategoryEtcd,
+	Title:    "etcd is bootstrapped",
+	Impact:   "Kubernetes and the VIP are unavailable until etcd is bootstrapped",
+	Requires: nodesReport(itsServices),
+	Rules:    []Rule{findNotBootstrapped},
+	Details: []string{
+		"vipctl cannot see whether it ever had data.",
+		"An etcd that has data starts by itself. If it may just be starting, bootstrap nothing: a node that " +
+			"lost its data would start a second cluster. Once one node is bootstrapped, the others join by " +
+			"themselves.",
+	},
+}
+
+var etcdOddCheck = Check{
+	ID:       EtcdOdd,
+	Category: CategoryEtcd,
+	Title:    "etcd has an odd number of voting members",
+	Impact:   "the extra member is one more node that can fail, and adds no fault tolerance",
+	Requires: ofMembers(needsNothing),
+	Rules:    []Rule{findEvenVoters},
+	Details: []string{
+		"Four tolerate one failure, as three do; two tolerate none. A single node is not a warning.",
+	},
+}
+
+var etcdQuorumCheck = Check{
+	ID:       EtcdQuorum,
+	Category: CategoryEtcd,
+	Title:    "etcd keeps quorum if any one node fails",
+	Impact:   "the VIP cannot fail over without etcd quorum",
+	Requires: ofMembers(knowsMajority),
+	Rules:    []Rule{findMajority},
+	Details: []string{
+		"Only members that reach each other count.",
+		"`vipctl etcd --without NODE` shows what each loss would mean. \"Etcd may need them\" means that " +
+			"another member may be unreliable: its node is silent, its disk stalls, it follows another leader, or " +
+			"it led until an election a moment ago.",
+		"If etcd has no majority, nothing can be written, and no node can join or leave. *Do,* in this order:",
+		"1. Bring back the missing members: power, network, locked disks, `talosctl -n NODE logs etcd`. If two of three are missing, one\n" +
+			"   is enough, but not one that was wiped or removed from etcd. Go on only if that is impossible and they are not running\n" +
+			"   somewhere out of reach: nodes that are only cut off can have a majority of their own, and restoring would create a second\n" +
+			"   cluster. What only the missing members have is lost.\n" +
+			"2. Save etcd's data before you wipe anything, from the node with the highest RAFT INDEX in `talosctl -n NODE etcd status`:\n" +
+			"   `talosctl -n NODE cp /var/lib/etcd/member/snap/db .`\n" +
+			"3. Replace lost machines, with the same configuration. Never start them again with their old disks: they would be a\n" +
+			"   majority of the old etcd.\n" +
+			"4. On each remaining node: `talosctl -n NODE reset --system-labels-to-wipe EPHEMERAL --reboot --graceful=false`\n" +
+			"   If etcd has its own partition (Talos v1.14), name `ETCD,EPHEMERAL`.\n" +
+			"5. Once `talosctl -n NODE service etcd` says Preparing on all, run this on one of them; the others then join:\n" +
+			"   `talosctl -n NODE bootstrap --recover-from=./db --recover-skip-hash-check`",
+		"Omit `--recover-skip-hash-check` for a file made by `talosctl etcd snapshot`. *Source:* Talos's " +
+			"documentation, [disaster " +
+			"recovery](https://docs.siderolabs.com/talos/v1.13/build-and-extend-talos/cluster-operations-and-maintenance/disaster-recovery).",
+	},
+}
+
 var (
 	notBootstrapped = &kind{Check: EtcdBootstrapped, Grade: Fail, breaks: etcdData, shows: meansOnly,
 		what:  "etcd has no data on any node: it waits to be bootstrapped",

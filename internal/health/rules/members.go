@@ -22,6 +22,70 @@ const (
 	EtcdOneLeader    = "etcd-one-leader"
 )
 
+var etcdOldMembersCheck = Check{
+	ID:       EtcdOldMembers,
+	Category: CategoryEtcd,
+	Title:    "etcd has no stale members",
+	Impact:   "a stale member counts toward the quorum size but cannot vote",
+	Requires: ofMembers(needsNothing),
+	Rules:    []Rule{findMembers},
+	Details: []string{
+		"A node that was reinstalled with another address or name leaves one behind. With three of four " +
+			"members alive, etcd survives no further loss.",
+		"*Source:* [siderolabs/talos#9145](https://github.com/siderolabs/talos/issues/9145).",
+	},
+}
+
+var etcdLearnersCheck = Check{
+	ID:       EtcdLearners,
+	Category: CategoryEtcd,
+	Title:    "every etcd member is a voting member",
+	Impact:   "a learner does not count toward quorum",
+	Requires: ofMembers(needsNothing),
+	Rules:    []Rule{findMembers},
+	Details: []string{
+		"A new member is a learner until it has the leader's data, usually for less than three minutes.",
+		"*Source:* [siderolabs/talos#13710](https://github.com/siderolabs/talos/issues/13710).",
+	},
+}
+
+var etcdMembersAgreeCheck = Check{
+	ID:       EtcdMembersAgree,
+	Category: CategoryEtcd,
+	Title:    "every node is an etcd member and reports the same member list",
+	Impact:   "a node that is not an etcd member cannot acquire the VIP",
+	Requires: ofMembers(nodesReport(itsMembers)),
+	Rules:    []Rule{findMembers, findDisagreement},
+	Details: []string{
+		"Reset a node only while the others have a majority, and only if doctor says so. If etcd has its own " +
+			"partition (Talos v1.14), name `ETCD,EPHEMERAL`. *Source:* " +
+			"[siderolabs/talos#9789](https://github.com/siderolabs/talos/issues/9789).",
+	},
+}
+
+var etcdVotersCheck = Check{
+	ID:       EtcdVoters,
+	Category: CategoryEtcd,
+	Title:    "every voting etcd member is healthy",
+	Impact:   "etcd's fault tolerance is reduced",
+	Requires: ofMembers(nodesReport(itsEtcd)),
+	Rules:    []Rule{findMembers},
+	Details: []string{
+		"If etcd has ended, doctor quotes its error or that of Talos, and has the steps for that error.",
+		"If etcd keeps exiting on a node, leave the other nodes up until it has run for ten minutes. Without " +
+			"a majority, wipe nothing: [etcd-quorum](#etcd-quorum).",
+	},
+}
+
+var etcdOneLeaderCheck = Check{
+	ID:       EtcdOneLeader,
+	Category: CategoryEtcd,
+	Title:    "all etcd members report the same leader and Raft term",
+	Impact:   "the VIP can move only while a quorum of members agrees on the leader",
+	Requires: nodesReport(itsEtcd),
+	Rules:    []Rule{findMembers, findRaft},
+}
+
 const (
 	countsButCannotVote = "{it|they} still {counts|count} as {a voter|voters}, but cannot vote"
 	noVoteNoVIP         = "{it has|they have} no vote in etcd, and cannot take the VIP over"

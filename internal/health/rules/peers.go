@@ -17,6 +17,46 @@ const (
 	EtcdNotOnVIP = "etcd-not-on-vip"
 )
 
+var etcdPlacesCheck = Check{
+	ID:       EtcdPlaces,
+	Category: CategoryEtcd,
+	Title:    "every etcd peer URL uses an address of the member's node",
+	Impact:   "the other etcd members may be unable to reach the member",
+	Requires: ofMembers(nodesReport(itsAddresses)),
+	Rules:    []Rule{findUnusualAddresses, findPeerPaths},
+	Details: []string{
+		"Reboot a node only once `vipctl can-i reboot NODE` says yes. A member at a wrong address still " +
+			"reaches the others, but two of them cannot reach each other.",
+		"If a node gets a further address, such as that of a VPN, Talos takes the lowest: " +
+			"`cluster.etcd.advertisedSubnets` prevents that. *Source:* " +
+			"[siderolabs/talos#9075](https://github.com/siderolabs/talos/issues/9075).",
+	},
+}
+
+var etcdPeersCheck = Check{
+	ID:       EtcdPeers,
+	Category: CategoryEtcd,
+	Title:    "all etcd members can reach each other",
+	Impact:   "a member that cannot reach the leader does not count toward quorum",
+	Requires: nodesReport(itsPeers),
+	Rules:    []Rule{findLostPeers},
+	Details: []string{
+		"Skipped if a node does not report its connections.",
+		"Both call themselves healthy, but if the third member goes, etcd and the VIP go too. *Evidence:* " +
+			"connections to port 2380 (`talosctl -n NODE netstat`) that get no answer or send the same data " +
+			"again.",
+	},
+}
+
+var etcdNotOnVIPCheck = Check{
+	ID:       EtcdNotOnVIP,
+	Category: CategoryEtcd,
+	Title:    "etcd does not advertise the VIP",
+	Impact:   "etcd members lose contact with each other when the VIP moves",
+	Requires: ofVIP(nodesReport(itsAdvertised)),
+	Rules:    []Rule{findEtcdOnVIP},
+}
+
 var (
 	wrongPeerAddress = &kind{Check: EtcdPlaces, Grade: Fail, breaks: peerAddress,
 		what: "etcd looks for {nodes} at {1}, but {it is|they are} at {addresses}", means: "other members cannot reach {it|them}",

@@ -14,6 +14,22 @@ import (
 // NodesReady is a check.
 const NodesReady = "nodes-ready"
 
+var nodesReadyCheck = Check{
+	ID:       NodesReady,
+	Category: CategoryNodes,
+	Title:    "every control plane node is running and ready",
+	Impact:   "the node cannot join the VIP election until its services are running",
+	Requires: nodesReport(itsStage),
+	Rules:    []Rule{findNotReady},
+	RunsLast: true,
+	Details: []string{
+		"If no other check finds the cause, doctor quotes Talos.",
+		"A kubelet registers its node only when it starts, so one that was deleted from Kubernetes stays away " +
+			"until then. If the controller manager or the scheduler does not run, a webhook that does not respond " +
+			"can be the reason.",
+	},
+}
+
 // What Talos says of a node for which no other check finds the cause.
 var (
 	unready       = &kind{Check: NodesReady, Grade: Fail, breaks: readiness, what: "{nodes} {is|are} {1}: {2}"}

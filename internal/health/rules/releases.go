@@ -16,6 +16,38 @@ const (
 	VIPRelease    = "vip-release"
 )
 
+var versionsAlikeCheck = Check{
+	ID:       VersionsAlike,
+	Category: CategoryNodes,
+	Title:    "every control plane node runs the same Talos version",
+	Impact:   "a Talos upgrade is incomplete",
+	Requires: nodesReport(itsVersion),
+	Rules:    []Rule{findReleases},
+	RunsLast: true,
+	Details: []string{
+		"Talos returns to its former system if the new one does not boot, for example because its image lacks " +
+			"an extension.",
+	},
+}
+
+var vipReleaseCheck = Check{
+	ID:       VIPRelease,
+	Category: CategoryVIP,
+	Title:    "no control plane node runs a Talos release with a known VIP bug",
+	Impact:   "a failover may take longer, or the owner may lose its gateway",
+	Requires: ofVIP(nodesReport(itsRelease)),
+	Rules:    []Rule{findReleases},
+	RunsLast: true,
+	Details: []string{
+		"- The end of the kube-apiserver ([#13895](https://github.com/siderolabs/talos/issues/13895)) is rare from v1.12.2 on, so vipctl\n" +
+			"  then names it only if a kube-apiserver was killed.\n" +
+			"- The ghost key ([#13883](https://github.com/siderolabs/talos/issues/13883)) is also fixed in v1.13.8 and v1.14.0-beta.1.\n" +
+			"- Before v1.11.3, an IPv4 VIP is its own broadcast address ([#11900](https://github.com/siderolabs/talos/issues/11900)).\n" +
+			"- No release tells neighbours when an IPv6 VIP moves. With the setting that doctor names in a note, the kernel does, about\n" +
+			"  two seconds after the move.",
+	},
+}
+
 var (
 	faultyRelease = &kind{Check: VIPRelease, Grade: Warn,
 		what: "{nodes} {runs|run} Talos {1}: {2}",

@@ -21,6 +21,58 @@ const (
 	VIPCampaigns  = "vip-campaigns"
 )
 
+var vipConfiguredCheck = Check{
+	ID:       VIPConfigured,
+	Category: CategoryVIP,
+	Title:    "every control plane node has the same VIPs configured",
+	Impact:   "a node without the VIP in its configuration can never take over the VIP",
+	Requires: nodesReport(itsVIPs),
+	Rules:    []Rule{findSegments},
+	Details: []string{
+		"`vipctl lint --vip VIP --link LINK` prints what to add. *Evidence:* the addresses that Talos keeps " +
+			"etcd from advertising (`talosctl -n NODE get etcdconfig -o yaml`).",
+	},
+}
+
+var vipSegmentCheck = Check{
+	ID:       VIPSegment,
+	Category: CategoryVIP,
+	Title:    "the VIP is configured on a layer 2 network that all control plane nodes share",
+	Impact:   "gratuitous ARP does not cross routers, so the VIP becomes unreachable if it moves to another network",
+	Requires: ofVIP(nodesReport(itsSubnets)),
+	Rules:    []Rule{findSegments},
+	Details: []string{
+		"Talos announces a move by gratuitous ARP, which does not cross a router.",
+		"Linux answers ARP for each of its addresses on every link. Skipped if a cloud moves the VIP; for " +
+			"IPv6, a missing subnet is only a warning.",
+	},
+}
+
+var vipLinkCheck = Check{
+	ID:       VIPLink,
+	Category: CategoryVIP,
+	Title:    "the VIP interface is up on every control plane node",
+	Impact:   "the node cannot join the VIP election while the interface is down",
+	Requires: ofVIP(knowsSegment),
+	Rules:    []Rule{findLinks},
+}
+
+var vipCampaignsCheck = Check{
+	ID:       VIPCampaigns,
+	Category: CategoryVIP,
+	Title:    "every node with the VIP configured is in the election",
+	Impact:   "a node that is not in the election cannot take over the VIP",
+	Requires: ofVIP(nodesReport(itsVIPs, itsCampaigns, itsAddresses)),
+	Rules:    []Rule{findLinks},
+	Details: []string{
+		"Name the node's own link, or choose it by `deviceSelector`. On Hetzner Cloud and Equinix Metal, " +
+			"Talos asks the cloud's API first, with the token beside the VIP. \"Does not campaign now\" is a " +
+			"warning: it campaigns again once its etcd and kubelet are healthy.",
+		"*Evidence:* the VIP operator's finalizers (`talosctl -n NODE get kubeletlifecycle -o yaml`). " +
+			"*Source:* [siderolabs/talos#8662](https://github.com/siderolabs/talos/issues/8662).",
+	},
+}
+
 // Where the VIP is configured, and whether it can work there.
 var (
 	editConfig = remedy.Run("talosctl -n {eachNode} edit machineconfig")

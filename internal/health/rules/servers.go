@@ -20,6 +20,42 @@ const (
 	CertificateLasts = "apiserver-certificate-lasts"
 )
 
+var apiServerReadyCheck = Check{
+	ID:       APIServerReady,
+	Category: CategoryKubernetes,
+	Title:    "every control plane node runs a kube-apiserver with no sign of failure",
+	Impact:   "the Kubernetes API is down while the node owns the VIP, and Talos does not move the VIP away",
+	Requires: nodesReport(itsAPIServer),
+	Rules:    []Rule{findAPIServers},
+	Details: []string{
+		"Only a 200 from `/readyz` proves readiness. Where Talos disables anonymous authentication, that " +
+			"requires a kubeconfig with a client certificate (`--kubeconfig` or `KUBECONFIG`). Without one, a " +
+			"kube-apiserver returns 401 whether or not it is ready. Its pod then has no readiness probe either.",
+		"| Observation | Result |\n" +
+			"|---|---|\n" +
+			"| `/readyz` returns 200 | pass, summarized as \"ready\" |\n" +
+			"| `/readyz` returns 401 or 403, or was not queried, and the pod is running | pass, summarized as \"running; readiness not verified\" |\n" +
+			"| The same, but the node's etcd member is stopped, has no leader or times out | unknown, and reported with the etcd problem |\n" +
+			"| `/readyz` returns another status, or, without a 200, the kubelet reports that the pod is not ready | fail |",
+		"Talos leaves the VIP on a node whose kube-apiserver is dead. `talosctl -n NODE service kubelet " +
+			"restart` hands it over, but only if the owner's etcd has a leader; otherwise wait up to a minute for " +
+			"its lease to run out. First fix other nodes that do not serve, because one of them can be the next " +
+			"owner.",
+	},
+}
+
+var certificateLastsCheck = Check{
+	ID:       CertificateLasts,
+	Category: CategoryKubernetes,
+	Title:    "no serving certificate expires within a week",
+	Impact:   "clients will reject the expired certificate",
+	Requires: directly(nodesReport(itsCertificate)),
+	Rules:    []Rule{findCertificates},
+	Details: []string{
+		"A reboot makes a new one.",
+	},
+}
+
 var (
 	apiNotReady = &kind{Check: APIServerReady, Grade: Fail, breaks: localAPIServer, needs: apiServerNeeds,
 		what: "the kube-apiserver of {nodes} is not ready: {1}"}

@@ -11,6 +11,20 @@ import (
 // Hostnames is a check.
 const Hostnames = "hostnames-differ"
 
+var hostnamesCheck = Check{
+	ID:       Hostnames,
+	Category: CategoryNodes,
+	Title:    "every control plane node has a unique hostname",
+	Impact:   "nodes with the same hostname evict each other from the VIP election",
+	Requires: nodesReport(itsHostname),
+	Rules:    []Rule{findHostnames, findUnusualNames},
+	Details: []string{
+		"Two nodes with the same hostname usually have the same configuration.",
+		"A node can also lose a name that it had from the platform or DHCP, often in an upgrade. Talos then " +
+			"makes one up, such as `talos-u4e-prh`, and Kubernetes takes it for another node.",
+	},
+}
+
 var (
 	sameHostname = &kind{Check: Hostnames, Grade: Fail, breaks: hostNames,
 		what: "{1} are both called {2}",

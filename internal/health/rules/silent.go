@@ -16,6 +16,22 @@ import (
 // NodesAnswer is a check.
 const NodesAnswer = "nodes-answer"
 
+var nodesAnswerCheck = Check{
+	ID:       NodesAnswer,
+	Category: CategoryNodes,
+	Title:    "every control plane node is reachable",
+	Impact:   "an unreachable node may still own the VIP, and cannot take over the VIP",
+	Requires: nodesReport(itsAnswer),
+	Rules:    []Rule{findSilent, findTakenAddresses, findOtherDevices, findSlow},
+	Details: []string{
+		"A node that only this machine cannot reach is read through another node, and is not a problem.",
+		"A node that gets its configuration again joins etcd by itself.",
+		"Power-cycle a machine only if its console is frozen. If only its Talos API has ended, its pods run " +
+			"on, and it keeps the VIP. Once `vipctl can-i reboot NODE` says yes, you can also shut it down by its " +
+			"BMC or a short press of the power button, then power it on.",
+	},
+}
+
 var (
 	cutOff = &kind{Check: NodesAnswer, Grade: Fail, breaks: allOfNode,
 		what:  "no control-plane node can be reached from here: {1}",

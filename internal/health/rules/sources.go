@@ -16,6 +16,20 @@ import (
 // VIPSourcesAgree is a check.
 const VIPSourcesAgree = "vip-witnesses-agree"
 
+var vipSourcesAgreeCheck = Check{
+	ID:       VIPSourcesAgree,
+	Category: CategoryVIP,
+	Title:    "all available sources report the same VIP owner",
+	Impact:   "some clients may connect to the wrong host",
+	Requires: ofVIP(knowsSources),
+	Rules:    []Rule{findVIPs},
+	Details: []string{
+		"[Who owns the VIP](owner.md#findings) explains each finding.",
+		"ARP is stale if the former owner crashed, and the new owner's gratuitous ARP was lost. With proxy " +
+			"ARP, the answers of the wrong node come late, but some clients believe them.",
+	},
+}
+
 // What the sources of a VIP show. {1} is the message of the vip.Finding.
 var (
 	sourcesDisagree = &kind{Check: VIPSourcesAgree, Grade: Fail, breaks: vipARP, needs: vipOwner | machine,

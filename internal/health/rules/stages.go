@@ -14,6 +14,21 @@ import (
 // NodesUp is a check.
 const NodesUp = "nodes-up"
 
+var nodesUpCheck = Check{
+	ID:       NodesUp,
+	Category: CategoryNodes,
+	Title:    "no control plane node is rebooting, upgrading, or waiting for time sync or the network",
+	Impact:   "the node cannot join the VIP election until it is up",
+	Requires: nodesReport(itsStage),
+	Rules:    []Rule{findNotUp, findCommonEnd, findUnsteady, findFollowingReboots, findPast, findDisks},
+	Details: []string{
+		"`--mode force` requires Talos 1.12. A reboot cannot interrupt an upgrade or a shutdown.",
+		"A crash or a loss of power is a note for ten minutes after the boot. Planned reboots and drills from " +
+			"this machine do not count. After a second crash, leave the other nodes up until it has run for ten " +
+			"minutes.",
+	},
+}
+
 var (
 	waitsForTime = &kind{Check: NodesUp, Grade: Fail, breaks: allOfNode | timeServer, needs: network,
 		what:  "{nodes} {is|are} {1} and {waits|wait}: {2}",

@@ -16,6 +16,33 @@ const (
 	TalosconfigLasts = "talosconfig-lasts"
 )
 
+var endpointsCheck = Check{
+	ID:       Endpoints,
+	Category: CategoryNodes,
+	Title:    "every talosconfig endpoint is a control plane node, not the VIP",
+	Impact:   "talosctl cannot reach the cluster while the VIP is down",
+	Requires: knowsEndpoints,
+	Rules:    []Rule{findTalosconfig},
+	Details: []string{
+		"*Source:* Talos's documentation, [virtual (shared) " +
+			"IP](https://docs.siderolabs.com/talos/v1.13/networking/advanced/vip).",
+	},
+}
+
+var talosconfigLastsCheck = Check{
+	ID:       TalosconfigLasts,
+	Category: CategoryNodes,
+	Title:    "the talosconfig does not expire within 30 days",
+	Impact:   "the nodes will reject talosctl and vipctl once the client certificate expires",
+	Requires: knowsCredentials,
+	Rules:    []Rule{findTalosconfig},
+	Details: []string{
+		"Talosctl writes one that lasts for a year, and only one that still works can make another. Once it " +
+			"has expired, that takes the cluster's secrets.",
+		"Skipped for one that something renews, such as that of a pod: it was issued for less than 60 days.",
+	},
+}
+
 var (
 	credentialsExpire = &kind{Check: TalosconfigLasts, Grade: Warn,
 		what: "the talosconfig expires on {1}",

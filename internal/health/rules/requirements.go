@@ -1,4 +1,4 @@
-package checks
+package rules
 
 import (
 	"slices"
@@ -10,24 +10,24 @@ import (
 	"github.com/vipctl/vipctl/pkg/vip"
 )
 
-// canJudge reports whether a check can be judged with what was collected: Pass means that it can, Skip that it does not
+// Requirement reports whether a check can be judged with what was collected: Pass means that it can, Skip that it does not
 // apply or was not asked for, Unknown that a fact is missing. For the latter two it says why, and on which nodes.
-type canJudge func(*Assessment) (status Status, why string, nodes []string)
+type Requirement func(*Diagnosis) (status Grade, why string, nodes []string)
 
-func needsNothing(*Assessment) (Status, string, []string) { return Pass, "", nil }
+func needsNothing(*Diagnosis) (Grade, string, []string) { return Pass, "", nil }
 
 // nodesReport requires those facts of each control-plane node. One that does not respond is reported once, not once per
 // fact.
-func nodesReport(facts ...fact) canJudge {
-	return func(a *Assessment) (Status, string, []string) {
-		missing := map[Status]*absences{Unknown: {}, Skip: {}}
-		for _, n := range a.Snapshot.Each() {
-			m := a.diagnosis.Etcd.MemberOn(n)
+func nodesReport(facts ...fact) Requirement {
+	return func(d *Diagnosis) (Grade, string, []string) {
+		missing := map[Grade]*absences{Unknown: {}, Skip: {}}
+		for _, n := range d.Snapshot.Each() {
+			m := d.Etcd.MemberOn(n)
 			hasVoter := m != nil && !m.Learner
 			for _, f := range facts {
 				reason, detail := f.reported(n)
 				switch unknown := ": " + f.name + " unknown: " + detail; {
-				case reason == cluster.Known, f.ofVoters && len(a.diagnosis.Etcd.Members) > 0 && !hasVoter:
+				case reason == cluster.Known, f.ofVoters && len(d.Etcd.Members) > 0 && !hasVoter:
 				case analysis.Silent(n):
 					missing[Unknown].add(n.Name, " is unreachable", " are unreachable")
 				case reason == cluster.NotAsked && n.Reachable.Known():
@@ -45,7 +45,7 @@ func nodesReport(facts ...fact) canJudge {
 		if whys, _ := missing[Skip].words(); len(whys) > 0 {
 			return Skip, strings.Join(whys, "; "), nil
 		}
-		if len(a.Snapshot.Nodes) == 0 {
+		if len(d.Snapshot.Nodes) == 0 {
 			return Unknown, "no control plane nodes found", nil
 		}
 		return Pass, "", nil
@@ -77,32 +77,32 @@ func (all *absences) words() (whys, nodes []string) {
 }
 
 // directly is for a check of what this machine sees by itself. Through a proxy, it sees another network.
-func directly(rest canJudge) canJudge {
-	return func(a *Assessment) (Status, string, []string) {
-		if a.Snapshot.Forwarded {
+func directly(rest Requirement) Requirement {
+	return func(d *Diagnosis) (Grade, string, []string) {
+		if d.Snapshot.Forwarded {
 			return Skip, "the nodes are accessed through a proxy", nil
 		}
-		return rest(a)
+		return rest(d)
 	}
 }
 
 // ofVIP is for a check that does not apply without a VIP.
-func ofVIP(rest canJudge) canJudge {
-	return func(a *Assessment) (Status, string, []string) {
-		if len(a.VIPs) == 0 {
+func ofVIP(rest Requirement) Requirement {
+	return func(d *Diagnosis) (Grade, string, []string) {
+		if len(d.VIPs) == 0 {
 			return Skip, "no VIP found", nil
 		}
-		return rest(a)
+		return rest(d)
 	}
 }
 
 // ofMembers is for a check of etcd's members. A control-plane node without a member has nothing to report.
-func ofMembers(rest canJudge) canJudge {
-	return func(a *Assessment) (Status, string, []string) {
+func ofMembers(rest Requirement) Requirement {
+	return func(d *Diagnosis) (Grade, string, []string) {
 		switch {
-		case len(a.diagnosis.Etcd.Members) > 0:
-			return rest(a)
-		case !a.diagnosis.Nodes.WasEtcdAsked():
+		case len(d.Etcd.Members) > 0:
+			return rest(d)
+		case !d.Nodes.WasEtcdAsked():
 			return Skip, "etcd data was not collected", nil
 		default:
 			return Unknown, "the etcd member list is unavailable", nil
@@ -111,10 +111,10 @@ func ofMembers(rest canJudge) canJudge {
 }
 
 // knowsSegment says whether each VIP has a link on every node.
-func knowsSegment(a *Assessment) (Status, string, []string) {
-	status, why, nodes := nodesReport(itsAddresses, itsLinks)(a)
-	for _, v := range a.VIPs {
-		for _, n := range a.Snapshot.Each() {
+func knowsSegment(d *Diagnosis) (Grade, string, []string) {
+	status, why, nodes := nodesReport(itsAddresses, itsLinks)(d)
+	for _, v := range d.VIPs {
+		for _, n := range d.Snapshot.Each() {
 			_, link := analysis.SegmentOf(n, v.Addr)
 			if _, holds := n.Holds(v.Addr); status == Pass && link == "" && !holds {
 				return Unknown, "cannot determine the interface for " + v.Addr.String() + " on " + n.Name, []string{n.Name}
@@ -125,61 +125,61 @@ func knowsSegment(a *Assessment) (Status, string, []string) {
 }
 
 // knowsMajority skips the check for a single node, which is fine as it is.
-func knowsMajority(a *Assessment) (Status, string, []string) {
-	if len(a.diagnosis.Etcd.Voters.Votes) == 1 && len(a.Snapshot.Nodes) == 1 {
+func knowsMajority(d *Diagnosis) (Grade, string, []string) {
+	if len(d.Etcd.Voters.Votes) == 1 && len(d.Snapshot.Nodes) == 1 {
 		return Skip, "the cluster has only one control plane node", nil
 	}
-	if !a.diagnosis.Nodes.WasEtcdAsked() {
+	if !d.Nodes.WasEtcdAsked() {
 		return Skip, "etcd data was not collected", nil
 	}
 	return Pass, "", nil
 }
 
-func knowsAlarms(a *Assessment) (Status, string, []string) {
+func knowsAlarms(d *Diagnosis) (Grade, string, []string) {
 	switch {
-	case a.diagnosis.Nodes.Count(analysis.TellsAlarms) > 0:
+	case d.Nodes.Count(analysis.TellsAlarms) > 0:
 		return Pass, "", nil
-	case !a.diagnosis.Nodes.WasEtcdAsked():
+	case !d.Nodes.WasEtcdAsked():
 		return Skip, "etcd data was not collected", nil
-	case a.diagnosis.Nodes.HidesAlarms():
-		return Skip, alarmsHidden, nil
+	case d.Nodes.HidesAlarms():
+		return Skip, AlarmsHidden, nil
 	default:
 		return Unknown, "no etcd member returned the alarm list", nil
 	}
 }
 
-// alarmsHidden is said if our role may not read etcd's alarms on any node.
-const alarmsHidden = "cannot read etcd alarms without the os:operator role on Talos 1.10.0 and releases before 1.9.6"
+// AlarmsHidden is said if our role may not read etcd's alarms on any node.
+const AlarmsHidden = "cannot read etcd alarms without the os:operator role on Talos 1.10.0 and releases before 1.9.6"
 
 // knowsClocks: Talos reports the time of a node only if a time server answers it, but its kube-apiserver always does if
 // it runs.
-func knowsClocks(a *Assessment) (Status, string, []string) {
+func knowsClocks(d *Diagnosis) (Grade, string, []string) {
 	status, why, nodes := nodesReport(fact{name: "clock", reported: func(n *cluster.Node) (cluster.Reason, string) {
 		if analysis.ClockOf(n) != (cluster.Clock{}) {
 			return cluster.Known, ""
 		}
 		return n.Clock.Reason, n.Clock.Why()
-	}})(a)
+	}})(d)
 	for _, name := range nodes {
-		if n := a.Snapshot.Node(name); !analysis.Silent(n) && n.Reachable.Known() {
+		if n := d.Snapshot.Node(name); !analysis.Silent(n) && n.Reachable.Known() {
 			return Skip, why, nil
 		}
 	}
 	return status, why, nodes
 }
 
-func knowsCredentials(a *Assessment) (Status, string, []string) {
-	if a.Snapshot.CredentialsExpire.IsZero() {
+func knowsCredentials(d *Diagnosis) (Grade, string, []string) {
+	if d.Snapshot.CredentialsExpire.IsZero() {
 		return Skip, "the talosconfig has no long-lived client certificate", nil
 	}
 	return Pass, "", nil
 }
 
-func knowsEndpoints(a *Assessment) (Status, string, []string) {
+func knowsEndpoints(d *Diagnosis) (Grade, string, []string) {
 	switch {
-	case a.Snapshot.Forwarded:
+	case d.Snapshot.Forwarded:
 		return Skip, "the talosconfig endpoint is a proxy", nil
-	case len(a.Snapshot.Endpoints) == 0:
+	case len(d.Snapshot.Endpoints) == 0:
 		return Unknown, "no talosconfig endpoints found", nil
 	default:
 		return Pass, "", nil
@@ -187,10 +187,10 @@ func knowsEndpoints(a *Assessment) (Status, string, []string) {
 }
 
 // knowsSources skips the check if only the nodes themselves were asked: then there is nothing to compare.
-func knowsSources(a *Assessment) (Status, string, []string) {
+func knowsSources(d *Diagnosis) (Grade, string, []string) {
 	status, why := Skip, "the nodes' address lists are the only available source"
-	for i := range a.diagnosis.VIPs {
-		v := &a.diagnosis.VIPs[i]
+	for i := range d.VIPs {
+		v := &d.VIPs[i]
 		for _, w := range v.Witnesses {
 			switch {
 			case w.Source == vip.Address, v.MayBeOwner(w):
@@ -205,30 +205,30 @@ func knowsSources(a *Assessment) (Status, string, []string) {
 }
 
 // knowsAnswer reports whether each VIP was asked what answers there.
-func knowsAnswer(a *Assessment) (Status, string, []string) {
-	for _, v := range a.Snapshot.VIPs {
+func knowsAnswer(d *Diagnosis) (Grade, string, []string) {
+	for _, v := range d.Snapshot.VIPs {
 		switch server, asked := v.APIServer.Get(); {
 		case !asked:
 			return Skip, v.Addr.String() + " was not probed", nil
 		case server.HandshakeOnly():
 			return Skip, v.Addr.String() + " presented a certificate, but its readiness was not checked", nil
 		case analysis.IsClosed(v.APIServer, v.Apid.Known()):
-			return Skip, a.diagnosis.APIServerAt(v.Addr) + " is unreachable from this machine", nil
+			return Skip, d.APIServerAt(v.Addr) + " is unreachable from this machine", nil
 		}
 	}
 	return Pass, "", nil
 }
 
 // knowsCertificate reports whether each VIP showed a certificate and its owner is known.
-func knowsCertificate(a *Assessment) (Status, string, []string) {
-	for i, v := range a.Snapshot.VIPs {
+func knowsCertificate(d *Diagnosis) (Grade, string, []string) {
+	for i, v := range d.Snapshot.VIPs {
 		server := v.APIServer.Value
 		switch {
 		case v.APIServer.Reason == cluster.NotAsked, analysis.IsClosed(v.APIServer, v.Apid.Known()):
 			return Skip, "the certificate on " + v.Addr.String() + " was not checked", nil
 		case server.Certificate.Fingerprint == "":
 			return Unknown, v.Addr.String() + " presented no certificate", nil
-		case len(a.VIPs[i].Owners) == 0:
+		case len(d.VIPs[i].Owners) == 0:
 			return Unknown, "the owner of " + v.Addr.String() + " is unknown", nil
 		}
 	}
@@ -236,26 +236,26 @@ func knowsCertificate(a *Assessment) (Status, string, []string) {
 }
 
 // knowsUse skips the check if the endpoint is a name, which can lead anywhere.
-func knowsUse(a *Assessment) (Status, string, []string) {
-	if analysis.HostOf(a.diagnosis.Nodes.Endpoint()).IsValid() {
+func knowsUse(d *Diagnosis) (Grade, string, []string) {
+	if analysis.HostOf(d.Nodes.Endpoint()).IsValid() {
 		return Pass, "", nil
 	}
 	return Skip, "the IP address of the cluster endpoint is unknown", nil
 }
 
 // knowsAgents skips the check unless an agent is known to run.
-func knowsAgents(a *Assessment) (Status, string, []string) {
+func knowsAgents(d *Diagnosis) (Grade, string, []string) {
 	isStarting := func(n *cluster.Node) bool {
-		return n.Agent.Known() && !n.Agent.Value && !a.diagnosis.Nodes.LacksAgent(n)
+		return n.Agent.Known() && !n.Agent.Value && !d.Nodes.LacksAgent(n)
 	}
 	switch {
-	case a.diagnosis.Nodes.Count(analysis.HasAgent) == 0 && a.diagnosis.Nodes.Count(itsAgent.isKnown) > 0:
-		return Skip, "no agent is running on " + text.List(a.diagnosis.Nodes.NamesOf(itsAgent.isKnown)), nil
-	case a.diagnosis.Nodes.Count(analysis.HasAgent) == 0:
+	case d.Nodes.Count(analysis.HasAgent) == 0 && d.Nodes.Count(itsAgent.isKnown) > 0:
+		return Skip, "no agent is running on " + text.List(d.Nodes.NamesOf(itsAgent.isKnown)), nil
+	case d.Nodes.Count(analysis.HasAgent) == 0:
 		return Skip, "the agent status is unknown", nil
-	case a.diagnosis.Nodes.Count(isStarting) > 0:
-		return Skip, text.List(a.diagnosis.Nodes.NamesOf(isStarting)) + " booted recently, so the agent may still be starting", nil
+	case d.Nodes.Count(isStarting) > 0:
+		return Skip, text.List(d.Nodes.NamesOf(isStarting)) + " booted recently, so the agent may still be starting", nil
 	default:
-		return nodesReport(itsAgent)(a)
+		return nodesReport(itsAgent)(d)
 	}
 }

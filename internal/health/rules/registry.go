@@ -1,0 +1,46 @@
+package rules
+
+// Checks lists every check in display order. To register a check, add it here.
+var Checks = []*Check{
+	&nodesAnswerCheck,
+	&nodesUpCheck,
+	&nodesReadyCheck,
+	&versionsAlikeCheck,
+	&hostnamesCheck,
+	&clocksAgreeCheck,
+	&timeServersCheck,
+	&endpointsCheck,
+	&talosconfigLastsCheck,
+
+	&vipConfiguredCheck,
+	&vipSegmentCheck,
+	&vipLinkCheck,
+	&vipCampaignsCheck,
+	&vipReleaseCheck,
+	&vipOneOwnerCheck,
+	&vipSourcesAgreeCheck,
+	&vipAnswersCheck,
+	&vipAnsweredByOwnerCheck,
+	&vipUsedCheck,
+	&vipAgentsCheck,
+
+	&kubeletRunsCheck,
+	&apiServerReadyCheck,
+	&certificateHasVIPCheck,
+	&certificateLastsCheck,
+	&kubeletNotOnVIPCheck,
+
+	&etcdBootstrappedCheck,
+	&etcdTakesArgumentsCheck,
+	&etcdOldMembersCheck,
+	&etcdLearnersCheck,
+	&etcdAlarmsCheck,
+	&etcdMembersAgreeCheck,
+	&etcdPlacesCheck,
+	&etcdPeersCheck,
+	&etcdVotersCheck,
+	&etcdOddCheck,
+	&etcdQuorumCheck,
+	&etcdOneLeaderCheck,
+	&etcdNotOnVIPCheck,
+}
