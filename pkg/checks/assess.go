@@ -25,7 +25,7 @@ type Assessment struct {
 
 // Assess judges a snapshot; it is a pure function of it.
 func Assess(s *cluster.Snapshot) *Assessment {
-	a := &Assessment{Snapshot: s, VIPs: []VIP{}, diagnosis: rules.Of(s)}
+	a := &Assessment{Snapshot: s, VIPs: []VIP{}, diagnosis: rules.Diagnose(s)}
 	a.Etcd = sync.OnceValue(func() *EtcdState { return newEtcd(a) })
 	for i := range a.diagnosis.VIPs {
 		a.VIPs = append(a.VIPs, a.newVIP(&a.diagnosis.VIPs[i]))

@@ -126,7 +126,7 @@ func (a *Assessment) etcdReasons(e *EtcdState) (reasons []string) {
 		}
 	}
 	for _, f := range a.diagnosis.Symptoms() {
-		if strings.HasPrefix(f.Check, "etcd-") && f.Check != rules.EtcdQuorum && f.IsIllness() {
+		if strings.HasPrefix(f.Check, "etcd-") && f.Check != rules.EtcdQuorum && f.IsDegradation() {
 			reasons = text.Add(reasons, a.diagnosis.What(f))
 		}
 	}

@@ -64,7 +64,7 @@ func (a *Assessment) Problems(results []Result) []Problem {
 // problem puts a cause into words, with its consequences.
 func (a *Assessment) problem(cause *rules.Symptom) Problem {
 	check := All()[slices.IndexFunc(All(), func(c Check) bool { return c.ID == cause.Check })]
-	p := Problem{ID: check.ID, Severity: string(cause.Grade), Nodes: append([]string{}, cause.Nodes()...), What: a.diagnosis.What(cause), Log: a.diagnosis.Line(cause), So: a.diagnosis.Means(cause, check.So),
+	p := Problem{ID: check.ID, Severity: string(cause.Grade), Nodes: append([]string{}, cause.Nodes()...), What: a.diagnosis.What(cause), Log: a.diagnosis.Line(cause), So: a.diagnosis.Impact(cause, check.So),
 		Do: []string{}, Commands: []string{}, Explains: cause.Explains(), isLatent: cause.IsLatent}
 	if cause.Grade == rules.Unknown {
 		p.Severity = string(Warn)

@@ -72,41 +72,41 @@ var certificateHasVIPCheck = Check{
 }
 
 var (
-	twoOwners = &kind{Check: VIPOneOwner, Grade: Fail, breaks: vipOwner,
+	twoOwners = &symptomType{Check: VIPOneOwner, Grade: Fail, breaks: vipOwner,
 		what: "two nodes have {vip}: {1}", means: "clients reach one or the other"}
-	twoElected = &kind{Check: VIPOneOwner, Grade: Fail, breaks: vipOwner, needs: localEtcd | hostNames,
+	twoElected = &symptomType{Check: VIPOneOwner, Grade: Fail, breaks: vipOwner, needs: localEtcd | hostNames,
 		what:   twoOwners.what,
 		means:  twoOwners.means,
 		effect: "two nodes have {vip}, and clients reach one or the other"}
-	noOwner = &kind{Check: VIPOneOwner, Grade: Fail, breaks: vipOwner, needs: ownerNeeds,
+	noOwner = &symptomType{Check: VIPOneOwner, Grade: Fail, breaks: vipOwner, needs: ownerNeeds,
 		what: "no node has {vip}", means: "{1}", effect: "{1}"}
-	ownerUnknown = &kind{Check: VIPOneOwner, Grade: Unknown, breaks: vipOwner, needs: ownerNeeds | talosAPI,
+	ownerUnknown = &symptomType{Check: VIPOneOwner, Grade: Unknown, breaks: vipOwner, needs: ownerNeeds | talosAPI,
 		what: "which node has {vip} is unknown: {2}", means: "{1}", effect: "{1}"}
-	ownerDisputed = &kind{Check: VIPOneOwner, Grade: Fail, needs: vipOwner | vipARP,
+	ownerDisputed = &symptomType{Check: VIPOneOwner, Grade: Fail, needs: vipOwner | vipARP,
 		what: "which node has {vip} is disputed: {1}", means: "some clients may be sent to another machine"}
-	perhapsAnother = &kind{Check: VIPOneOwner, Grade: Warn, needs: machine | talosAPI,
+	perhapsAnother = &symptomType{Check: VIPOneOwner, Grade: Warn, needs: machine | talosAPI,
 		what: "{1} has {vip}, but {nodes} may have it too", means: "then clients reach one or the other",
 		do: []remedy.Step{remedy.Run("talosctl -n {at} get addresses")}}
-	givenUp = &kind{Check: VIPOneOwner, Grade: Warn, needs: majority,
+	givenUp = &symptomType{Check: VIPOneOwner, Grade: Warn, needs: majority,
 		what: "{nodes} gives {vip} up within {1}", means: "no node has it until etcd has a majority again",
 		effect: "{nodes} gives {vip} up within {1}, and no node has it until etcd has a majority again", do: lookAtEtcd}
-	vipSilent = &kind{Check: VIPAnswers, Grade: Fail, needs: answerNeeds, shows: meansAndEffects,
+	vipSilent = &symptomType{Check: VIPAnswers, Grade: Fail, needs: answerNeeds, impactMode: impactAndEffects,
 		what: "{server} does not respond: {1}", means: "kubectl fails from here, and whatever else uses the VIP may fail too",
 		effect: "{2}",
 		do:     []remedy.Step{remedy.Say("look from another machine, in case only the connection from here is broken:"), remedy.Run("vipctl owner")}}
 	vipPerhapsSilent = graded(Unknown, vipSilent)
-	cloudIgnoresVIP  = &kind{Check: VIPAnswers, Grade: Fail, needs: answerNeeds, shows: meansAndEffects,
+	cloudIgnoresVIP  = &symptomType{Check: VIPAnswers, Grade: Fail, needs: answerNeeds, impactMode: impactAndEffects,
 		what:  "{server} does not respond: the network of {3} ignores gratuitous ARP, and delivers only to addresses that it has assigned itself",
 		means: "only the node that has {vip} can reach it", effect: "{2}",
 		do: []remedy.Step{remedy.Say("make a load balancer of {3} the cluster's endpoint, and remove {vip} from the configuration of the nodes")}}
-	vipHidden = &kind{Check: VIPAnswers, Grade: Fail, needs: machine | vipOwner,
+	vipHidden = &symptomType{Check: VIPAnswers, Grade: Fail, needs: machine | vipOwner,
 		what:  "this machine looks for {vip} on {1}, but for the nodes on {2}",
 		means: "another network of this machine covers {vip}: kubectl fails from here, but not from other machines",
 		do: []remedy.Step{
 			remedy.Run("ip route get {vip}"),
 			remedy.Say("give the network on {1}, such as one of Docker, another subnet, or remove it"),
 		}}
-	someLost = &kind{Check: VIPAnswers, Grade: Fail, needs: answerNeeds, shows: meansAndEffects,
+	someLost = &symptomType{Check: VIPAnswers, Grade: Fail, needs: answerNeeds, impactMode: impactAndEffects,
 		what:  "of {1} connections to {server}, {2} were lost",
 		means: "a path is broken for some connections, and clients get through only now and then", effect: "only some clients of {vip} get through",
 		do: []remedy.Step{
@@ -114,22 +114,22 @@ var (
 			remedy.Say("look from another machine, in case only the connection from here is broken:"),
 			remedy.Run("vipctl doctor"),
 		}}
-	vipNotReady = &kind{Check: VIPAnswers, Grade: Fail, needs: answerNeeds, shows: meansAndEffects,
+	vipNotReady = &symptomType{Check: VIPAnswers, Grade: Fail, needs: answerNeeds, impactMode: impactAndEffects,
 		what: "{server} is not ready: HTTP {1}", effect: "{vip} does not serve",
 		do: readAPIServer}
-	vipExpired = &kind{Check: VIPAnswers, Grade: Fail, needs: answerNeeds,
+	vipExpired = &symptomType{Check: VIPAnswers, Grade: Fail, needs: answerNeeds,
 		what:  "the certificate that answers on {vip} expired on {1}",
 		means: "clients refuse the connection", effect: "clients refuse the certificate on {vip}",
 		do: readCertificates}
-	vipClosed = &kind{Check: VIPAnswers, Grade: Note,
+	vipClosed = &symptomType{Check: VIPAnswers, Grade: Note,
 		what: "{server} accepts no connections from here, but the Talos API there does: a firewall or VPN is in the way"}
-	answeredByStranger = &kind{Check: VIPAnsweredByOwner, Grade: Fail, needs: vipOwner | vipARP,
+	answeredByStranger = &symptomType{Check: VIPAnsweredByOwner, Grade: Fail, needs: vipOwner | vipARP,
 		what: "a server that is not a control-plane node answers on {vip}",
 		do:   []remedy.Step{remedy.Run("ip neigh show {vip}")}}
-	answeredByOther = &kind{Check: VIPAnsweredByOwner, Grade: Fail, needs: vipOwner | vipARP,
+	answeredByOther = &symptomType{Check: VIPAnsweredByOwner, Grade: Fail, needs: vipOwner | vipARP,
 		what: "{1} has {vip}, but {2} answers on it",
 		do:   []remedy.Step{remedy.Run("ip neigh show {vip}")}}
-	certificateLacksVIP = &kind{Check: CertificateHasVIP, Grade: Fail,
+	certificateLacksVIP = &symptomType{Check: CertificateHasVIP, Grade: Fail,
 		what: "the certificate that answers on {vip} does not name it",
 		do:   []remedy.Step{remedy.Run("talosctl -n {eachResponding} edit machineconfig"), remedy.Say("add {vip} to {sansSetting}")}}
 )
@@ -139,7 +139,7 @@ func findVIPs(d *Diagnosis, found *Symptoms) {
 		v, facts := &d.VIPs[i], &d.Snapshot.VIPs[i]
 		findOwner(d, found, v)
 		for _, f := range v.Findings { // other rules find the rest of its troubles
-			if symptom := d.Against(v, f); symptom.Check == VIPSourcesAgree || symptom.kind == givenUp {
+			if symptom := d.Against(v, f); symptom.Check == VIPSourcesAgree || symptom.symptomType == givenUp {
 				*found = append(*found, symptom)
 			}
 		}
@@ -264,7 +264,7 @@ func linkHere(d *Diagnosis, v *analysis.VIP) (link string) {
 
 func findAnswer(d *Diagnosis, found *Symptoms, v *analysis.VIP, facts *cluster.VIP) {
 	symptom := addAnswer(d, found, v, facts)
-	if works := d.servesNow(v.Addr); symptom != nil && works != "" && (symptom.Grade == Fail || symptom.kind == vipEtcdFailing) {
+	if works := d.servesNow(v.Addr); symptom != nil && works != "" && (symptom.Grade == Fail || symptom.symptomType == vipEtcdFailing) {
 		symptom.next = goAround(works)
 	}
 	for _, w := range v.Witnesses {

@@ -29,7 +29,7 @@ func TestWhatBecomesOfTheVIP(t *testing.T) {
 		{"its owner is silent, and the VIP was not asked", snap.Healthy(3, snap.Off(1), unasked), ""},
 		{"no node has it, and the VIP was not asked", snap.Healthy(3, snap.Lets(), unasked), "192.0.2.50 is down: if its owner crashed, another node takes it over within 65s"},
 	} {
-		d := Of(tt.s)
+		d := Diagnose(tt.s)
 		if got := whatIsDown(d, &d.VIPs[0]); got != tt.want {
 			t.Errorf("%s: %q; want %q", tt.name, got, tt.want)
 		}
@@ -38,7 +38,7 @@ func TestWhatBecomesOfTheVIP(t *testing.T) {
 
 func TestRecentBootDoesNotExplainOutageWhileEtcdCrashes(t *testing.T) {
 	booted := []snap.Change{snap.Lets(), snap.Nobody, snap.BootedAll(90 * time.Second)}
-	if !Of(snap.Healthy(3, booted...)).vipsReturnByThemselves() {
+	if !Diagnose(snap.Healthy(3, booted...)).vipsReturnByThemselves() {
 		t.Fatal("the VIP is not expected to return after all nodes booted")
 	}
 	crashing := snap.Node(1, func(n *cluster.Node) {
@@ -49,7 +49,7 @@ func TestRecentBootDoesNotExplainOutageWhileEtcdCrashes(t *testing.T) {
 			}
 		}
 	})
-	if Of(snap.Healthy(3, append(booted, crashing)...)).vipsReturnByThemselves() {
+	if Diagnose(snap.Healthy(3, append(booted, crashing)...)).vipsReturnByThemselves() {
 		t.Error("the outage is attributed to the boot, although etcd keeps exiting")
 	}
 }

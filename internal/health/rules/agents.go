@@ -33,15 +33,15 @@ var vipAgentsCheck = Check{
 
 // Agents, of which only the one beside etcd's leader acts.
 var (
-	agentMissing = &kind{Check: VIPAgents, Grade: Warn, needs: machine | localKubelet, IsLatent: true,
+	agentMissing = &symptomType{Check: VIPAgents, Grade: Warn, needs: machine | localKubelet, IsLatent: true,
 		what:  "no agent runs on {nodes}, unlike the others",
 		means: "if another node has the VIP and crashes while {it leads|one of them leads} etcd, the VIP is gone for up to {1}",
 		do:    lookAtAgents}
-	agentMissingNow = &kind{Check: VIPAgents, Grade: Warn, needs: machine | localKubelet, IsLatent: true,
+	agentMissingNow = &symptomType{Check: VIPAgents, Grade: Warn, needs: machine | localKubelet, IsLatent: true,
 		what:  "{2} leads etcd without an agent: if {3} crashes, the VIP is gone for up to {1}",
 		means: "only the agent on the node that leads etcd acts, and none runs on {nodes}",
 		do:    lookAtAgents}
-	agentUnable = &kind{Check: VIPAgents, Grade: Warn, needs: memberNeeds | localEtcd | majority, IsLatent: true,
+	agentUnable = &symptomType{Check: VIPAgents, Grade: Warn, needs: memberNeeds | localEtcd | majority, IsLatent: true,
 		what:  "the {agent|agents} on {nodes} {is|are} unable to move the VIPs: {2}",
 		means: "if the node that has the VIP crashes, the VIP can be gone for up to {1}",
 		do:    []remedy.Step{remedy.Run("vipctl doctor explain %s", VIPAgents), remedy.Run("kubectl -n kube-system logs --prefix --tail=-1 -l app=vipctl-agent")}}

@@ -32,17 +32,17 @@ var etcdAlarmsCheck = Check{
 }
 
 var (
-	alarmed = &kind{Check: EtcdAlarms, Grade: Fail, breaks: leases, shows: meansAndEffects,
+	alarmed = &symptomType{Check: EtcdAlarms, Grade: Fail, breaks: leases, impactMode: impactAndEffects,
 		what: "etcd has the alarm {1}{2}", means: "etcd grants no new lease{3}",
-		forbids: ban{actions: allActions, answer: Fail, why: "etcd has the alarm {1}: no node gets a new lease, so the VIP cannot return to it"}}
-	nearlyFull = &kind{Check: EtcdAlarms, Grade: Warn,
+		blocks: blockRule{actions: allActions, certainty: Fail, why: "etcd has the alarm {1}: no node gets a new lease, so the VIP cannot return to it"}}
+	nearlyFull = &symptomType{Check: EtcdAlarms, Grade: Warn,
 		what:  "etcd's database on {nodes} is more than 80 % full: its quota is {1} MiB",
 		means: "once it is full, etcd raises the alarm NOSPACE and accepts no writes; the VIP can then hardly move",
 		do: append([]remedy.Step{
 			remedy.Say("defragment one node after the other:"), remedy.Run("talosctl -n {eachNode} etcd defrag"),
 			remedy.Say("if that frees too little, set a larger quota:"),
 		}, largerQuota...)}
-	nearlyFullOfData = &kind{Check: EtcdAlarms, Grade: Warn,
+	nearlyFullOfData = &symptomType{Check: EtcdAlarms, Grade: Warn,
 		what: "etcd's data on {nodes} takes up more than 80 % of its quota of {1} MiB", means: nearlyFull.means,
 		do: append([]remedy.Step{remedy.Say("defragmenting frees too little: set a larger quota:")}, largerQuota...)}
 	largerQuota = []remedy.Step{
@@ -65,7 +65,7 @@ func findAlarms(d *Diagnosis, found *Symptoms) {
 		if analysis.IsCorrupt(alarm) && m != nil && m.Node != nil { // its data must go; space is lacking everywhere
 			at = []string{m.Node.Name}
 		}
-		symptom := found.add(alarmed, at, alarm.Alarm, of, movesLeft(d, alarm)).protect(d.Nodes.NamesOf(func(n *cluster.Node) bool { return !d.Etcd.IsGone(n) }))
+		symptom := found.add(alarmed, at, alarm.Alarm, of, movesLeft(d, alarm)).blockOn(d.Nodes.NamesOf(func(n *cluster.Node) bool { return !d.Etcd.IsGone(n) }))
 		if analysis.IsCorrupt(alarm) {
 			symptom.steps = stepsIfCorrupt(d, alarm, m)
 		} else {

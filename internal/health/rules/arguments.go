@@ -30,22 +30,22 @@ var etcdTakesArgumentsCheck = Check{
 }
 
 var (
-	etcdRefuses = &kind{Check: EtcdTakesArguments, Grade: Fail, breaks: etcdArguments, shows: meansAndEffects,
+	etcdRefuses = &symptomType{Check: EtcdTakesArguments, Grade: Fail, breaks: etcdArguments, impactMode: impactAndEffects,
 		what:  "etcd does not start with {1}, which {nodes} {has|have} in cluster.etcd.extraArgs",
 		means: "where it still runs, it will fail with its next start", do: stepsFor[analysis.Arguments],
-		forbids: ban{actions: withBoot, answer: Fail, why: "its etcd would not start again with {1}: correct that in its cluster.etcd.extraArgs first"}}
+		blocks: blockRule{actions: withBoot, certainty: Fail, why: "its etcd would not start again with {1}: correct that in its cluster.etcd.extraArgs first"}}
 	etcdWillRefuse = graded(Warn, etcdRefuses)
-	argumentsWait  = &kind{Check: EtcdTakesArguments, Grade: Warn, IsLatent: true,
+	argumentsWait  = &symptomType{Check: EtcdTakesArguments, Grade: Warn, IsLatent: true,
 		what:  "etcd on {nodes} does not use its present settings yet: cluster.etcd has changed since it started",
 		means: "it uses them after a reboot of the node",
 		do:    []remedy.Step{remedy.Say("reboot these nodes, one after the other, each once this says yes:"), remedy.Run("vipctl can-i reboot")}}
-	etcdFlagsGone = &kind{Check: EtcdTakesArguments, Grade: Fail, breaks: etcdArguments,
+	etcdFlagsGone = &symptomType{Check: EtcdTakesArguments, Grade: Fail, breaks: etcdArguments,
 		what: "{nodes} {sets|set} {1}, with which etcd does not start from Talos 1.{2} on", do: dropFlags,
-		forbids: ban{actions: withBoot, answer: Fail, why: "its etcd would not start again with {1}: remove that from its cluster.etcd.extraArgs first"}}
-	etcdFlagsGo = &kind{Check: EtcdTakesArguments, Grade: Warn,
+		blocks: blockRule{actions: withBoot, certainty: Fail, why: "its etcd would not start again with {1}: remove that from its cluster.etcd.extraArgs first"}}
+	etcdFlagsGo = &symptomType{Check: EtcdTakesArguments, Grade: Warn,
 		what: etcdFlagsGone.what, means: "after an upgrade to Talos 1.{2} etcd does not start there", do: dropFlags}
-	etcdFlagsGoNext = like(etcdFlagsGo, func(k *kind) {
-		k.forbids = ban{actions: onlyUpgrade, answer: Unknown, why: "its etcd does not start with {1} from Talos 1.{2} on: remove that from its cluster.etcd.extraArgs first"}
+	etcdFlagsGoNext = like(etcdFlagsGo, func(k *symptomType) {
+		k.blocks = blockRule{actions: onlyUpgrade, certainty: Unknown, why: "its etcd does not start with {1} from Talos 1.{2} on: remove that from its cluster.etcd.extraArgs first"}
 	})
 	dropFlags = []remedy.Step{editConfig, remedy.Say("remove {1} from cluster.etcd.extraArgs{3}")}
 )

@@ -76,5 +76,5 @@ func runRules(d *Diagnosis) Symptoms {
 			}
 		}
 	}
-	return found.settled()
+	return found.dropSuperseded()
 }

@@ -40,42 +40,42 @@ var (
 		remedy.Run("talosctl -n {eachResponding} edit machineconfig"),
 		remedy.Say("set {endpointSetting} to https://{server}"),
 	}
-	endpointsDiffer = &kind{Check: VIPUsed, Grade: Warn,
+	endpointsDiffer = &symptomType{Check: VIPUsed, Grade: Warn,
 		what:  "the nodes do not have the same endpoint of the cluster: {1}",
 		means: "what runs on some of them goes elsewhere than the rest", do: setEndpoint}
-	usesSingleNode = &kind{Check: VIPUsed, Grade: Warn,
+	usesSingleNode = &symptomType{Check: VIPUsed, Grade: Warn,
 		what: "the cluster's endpoint is a single node, {1} ({2}), and not {vip}",
 		do:   setEndpoint}
-	usesOther = &kind{Check: VIPUsed, Grade: Note, IsExemption: true,
+	usesOther = &symptomType{Check: VIPUsed, Grade: Note, IsExemption: true,
 		what: "the cluster's endpoint is {1}, and not {vip}"}
-	endpointDown = &kind{Check: VIPUsed, Grade: Fail,
+	endpointDown = &symptomType{Check: VIPUsed, Grade: Fail,
 		what: "{1}, the cluster's endpoint, does not serve: {2}", means: "what uses it fails, such as kubectl, but {3} works",
 		do: []remedy.Step{
 			remedy.Say("check the load balancer or proxy that has this address: it must pass TCP through to the kube-apiservers, and not end TLS itself"),
 			remedy.Say("if another machine has it, correct the address or the DNS record"),
 		}}
-	endpointUnresolved = &kind{Check: VIPUsed, Grade: Fail,
+	endpointUnresolved = &symptomType{Check: VIPUsed, Grade: Fail,
 		what: "{1} does not resolve here", means: endpointDown.means,
 		do: []remedy.Step{remedy.Say("check the DNS record of that name, and the DNS servers of this machine")}}
-	endpointOff = &kind{Check: VIPUsed, Grade: Fail, needs: answerNeeds &^ allOfVIP,
+	endpointOff = &symptomType{Check: VIPUsed, Grade: Fail, needs: answerNeeds &^ allOfVIP,
 		what: "{1} leads only to {nodes}, whose kube-apiserver does not serve", means: endpointDown.means,
 		effect: "{1} leads only there: kubectl fails, but {3} works"}
-	endpointStray = &kind{Check: VIPUsed, Grade: Warn,
+	endpointStray = &symptomType{Check: VIPUsed, Grade: Warn,
 		what:  "{1} also leads to {2}, which no control-plane node has",
 		means: "clients that choose that address wait or fail: kubectl works only now and then",
 		do:    []remedy.Step{remedy.Say("remove {2} from the DNS record")}}
-	kubeconfigOnNode = &kind{Check: VIPUsed, Grade: Warn,
+	kubeconfigOnNode = &symptomType{Check: VIPUsed, Grade: Warn,
 		what:  "the kubeconfig names a single node, {1} ({2})",
 		means: "while that node is down, kubectl cannot reach Kubernetes, wherever the VIP is",
 		do:    newKubeconfig}
 	newKubeconfig       = []remedy.Step{remedy.Run("talosctl -n {anotherNode} kubeconfig")}
-	kubeconfigElsewhere = &kind{Check: VIPUsed, Grade: Note, // a load balancer may have that address
+	kubeconfigElsewhere = &symptomType{Check: VIPUsed, Grade: Note, // a load balancer may have that address
 		what: "the kubeconfig leads to {1}, which neither the cluster's endpoint nor any node has: if kubectl fails, get a new one with talosctl -n {anotherNode} kubeconfig"}
-	endpointHalfDead = &kind{Check: VIPUsed, Grade: Fail, needs: answerNeeds &^ allOfVIP,
+	endpointHalfDead = &symptomType{Check: VIPUsed, Grade: Fail, needs: answerNeeds &^ allOfVIP,
 		what:   "{1} accepts connections but does not answer all: most likely it still sends some to {nodes}",
 		means:  "kubectl works only now and then, but {3} works",
 		effect: "{1} most likely still sends connections there: kubectl works only now and then, but {3} works"}
-	portNotServed = &kind{Check: VIPUsed, Grade: Warn,
+	portNotServed = &symptomType{Check: VIPUsed, Grade: Warn,
 		what:  "clients are sent to port {2} of {1}, but the kube-apiservers listen on port {3}",
 		means: "kubectl cannot connect, unless another program forwards that port",
 		do: []remedy.Step{
@@ -83,20 +83,20 @@ var (
 			remedy.Say("set port {3} in {endpointSetting} there and on the workers, then get a new kubeconfig:"),
 			newKubeconfig[0],
 		}}
-	nameNotServed = &kind{Check: CertificateHasVIP, Grade: Fail,
+	nameNotServed = &symptomType{Check: CertificateHasVIP, Grade: Fail,
 		what:  "the kubeconfig calls the cluster {1}, but the certificate of {nodes} does not have that name",
 		means: "kubectl refuses the connection (x509), though the cluster works",
 		do:    []remedy.Step{remedy.Run("talosctl -n {eachResponding} edit machineconfig"), remedy.Say("add {1} to {sansSetting}; this needs no reboot")}}
-	kubeconfigRefused = &kind{Check: VIPUsed, Grade: Fail,
+	kubeconfigRefused = &symptomType{Check: VIPUsed, Grade: Fail,
 		what:  "the kube-apiservers refuse the certificate of the kubeconfig: {1}",
 		means: "kubectl has to log in and cannot, though the cluster works", do: newKubeconfig}
-	kubeconfigDoubtful = &kind{Check: VIPUsed, Grade: Note,
+	kubeconfigDoubtful = &symptomType{Check: VIPUsed, Grade: Note,
 		what: "the kube-apiservers want credentials: if kubectl is refused too (Unauthorized), its certificate or token has most likely expired: get a new kubeconfig with talosctl -n {anotherNode} kubeconfig"}
-	prismOff = &kind{Check: VIPUsed, Grade: Note,
+	prismOff = &symptomType{Check: VIPUsed, Grade: Note,
 		what: "KubePrism is turned off: kubelets lose the Kubernetes API while the VIP moves"}
-	prismAlone = &kind{Check: VIPUsed, Grade: Note,
+	prismAlone = &symptomType{Check: VIPUsed, Grade: Note,
 		what: "KubePrism on {nodes} knows no other kube-apiserver{1}: kubelets lose the Kubernetes API while the VIP moves"}
-	prismOffOnSome = &kind{Check: VIPUsed, Grade: Warn,
+	prismOffOnSome = &symptomType{Check: VIPUsed, Grade: Warn,
 		what: "{nodes} {runs|run} without KubePrism, unlike the others", means: "what runs there loses the Kubernetes API while the VIP moves",
 		do: []remedy.Step{editConfig, remedy.Say("set {prismSetting} as on the other nodes")}}
 )
@@ -156,7 +156,7 @@ func findClientPaths(d *Diagnosis, found *Symptoms) {
 
 // findPath follows a path to the Kubernetes API to the first step that fails. If none fails, it adds the kind single if
 // the path leads to a single node, and other if it does not lead to a VIP.
-func findPath(d *Diagnosis, found *Symptoms, at cluster.Endpoint, single, other *kind) {
+func findPath(d *Diagnosis, found *Symptoms, at cluster.Endpoint, single, other *symptomType) {
 	later := single.do
 	if len(d.VIPs) == 0 {
 		later = []remedy.Step{remedy.Say("later have clients use a VIP, a load balancer, or a name of all control-plane nodes, so that one can fail")}

@@ -45,26 +45,26 @@ var timeServersCheck = Check{
 }
 
 var (
-	clockDiffers = &kind{Check: ClocksAgree, Grade: Fail, breaks: rightTime,
+	clockDiffers = &symptomType{Check: ClocksAgree, Grade: Fail, breaks: rightTime,
 		what: "the clock of {nodes} is {1} that of {2}", means: "certificates and tokens are refused if clocks differ by more than a minute",
 		do: compareClocks}
-	clockDrifts = &kind{Check: ClocksAgree, Grade: Warn,
+	clockDrifts = &symptomType{Check: ClocksAgree, Grade: Warn,
 		what: clockDiffers.what, means: "etcd warns if clocks differ by more than a second",
 		do: compareClocks}
 	compareClocks    = []remedy.Step{remedy.Run("talosctl -n {responding} time"), remedy.Say("it compares each node's clock with its time server")}
-	timeServerSilent = &kind{Check: TimeServers, Grade: Warn, needs: machine | network | timeServer,
+	timeServerSilent = &symptomType{Check: TimeServers, Grade: Warn, needs: machine | network | timeServer,
 		what: "no time server answers {nodes}", effect: "no time server answers {nodes}", do: findTimeServer,
-		forbids: ban{actions: withBoot, answer: Fail, why: "no time server answers it: after a boot it would wait for one, without etcd"}}
-	timeServerDoubtful = &kind{Check: TimeServers, Grade: Unknown, needs: machine | network | talosAPI | timeServer,
+		blocks: blockRule{actions: withBoot, certainty: Fail, why: "no time server answers it: after a boot it would wait for one, without etcd"}}
+	timeServerDoubtful = &symptomType{Check: TimeServers, Grade: Unknown, needs: machine | network | talosAPI | timeServer,
 		what: "perhaps no time server answers {nodes}", do: findTimeServer,
-		forbids: ban{actions: withBoot, answer: Unknown, why: "perhaps no time server answers it: then it would wait for one after a boot, without etcd"}}
-	timeSyncOff = &kind{Check: TimeServers, Grade: Note, IsExemption: true,
+		blocks: blockRule{actions: withBoot, certainty: Unknown, why: "perhaps no time server answers it: then it would wait for one after a boot, without etcd"}}
+	timeSyncOff = &symptomType{Check: TimeServers, Grade: Note, IsExemption: true,
 		what: "time synchronisation is off on {nodes}: certificates and etcd need clocks that are right"}
 	findTimeServer = []remedy.Step{
 		remedy.Run("talosctl -n {at} get timestatus"), remedy.Run("talosctl -n {at} get timeservers"),
 		remedy.Say("check that the node reaches one of these (UDP port 123), or set others in {timeSetting}"),
 	}
-	ourClockDiffers = &kind{Check: ClocksAgree, Grade: Note,
+	ourClockDiffers = &symptomType{Check: ClocksAgree, Grade: Note,
 		what: "the nodes' certificates can look {1} from here: {2}"}
 )
 
@@ -77,7 +77,7 @@ func findClocks(d *Diagnosis, found *Symptoms) {
 		if n.TimeSync.Value.Disabled {
 			found.add(timeSyncOff, []string{n.Name})
 		}
-		if k := map[Grade]*kind{Fail: timeServerSilent, Unknown: timeServerDoubtful}[d.HasTimeServer(n)]; k != nil {
+		if k := map[Grade]*symptomType{Fail: timeServerSilent, Unknown: timeServerDoubtful}[d.HasTimeServer(n)]; k != nil {
 			found.add(k, []string{n.Name})
 		}
 	}

@@ -13,22 +13,22 @@ import (
 
 // Nodes that differ from the others in what all should have in common.
 var (
-	unusualAddress = &kind{Check: EtcdPlaces, Grade: Warn, IsLatent: true, breaks: peerAddress,
+	unusualAddress = &symptomType{Check: EtcdPlaces, Grade: Warn, IsLatent: true, breaks: peerAddress,
 		what:  "{nodes} {uses|use} {2} for {1}, but the other nodes use addresses in {3}",
 		means: "whether they reach each other there depends on what connects the two networks", do: shareSubnet}
-	unusualAddressLost = &kind{Check: EtcdPlaces, Grade: Fail, breaks: peerAddress,
+	unusualAddressLost = &symptomType{Check: EtcdPlaces, Grade: Fail, breaks: peerAddress,
 		what:  unusualAddress.what,
 		means: "the other nodes try in vain to reach it there; connections from before may still work, until a node restarts", do: shareSubnet}
-	unusualAddressHurts = like(unusualAddress, func(k *kind) {
+	unusualAddressHurts = like(unusualAddress, func(k *symptomType) {
 		k.Grade, k.IsLatent, k.breaks, k.means = Fail, false, peerAddress|network, "Kubernetes calls {it|them} not ready, most likely because the others do not reach {it|them} there"
 	})
-	unusualKubelet = &kind{Check: KubeletRuns, Grade: Warn,
+	unusualKubelet = &symptomType{Check: KubeletRuns, Grade: Warn,
 		what: unusualAddress.what, means: "the other nodes may not reach its pods and logs", do: shareSubnet}
-	upgradeFellBack = &kind{Check: VersionsAlike, Grade: Warn,
-		what:    "{nodes} still {runs|run} Talos {1}, though {it has|they have} booted since {2} got {3}",
-		means:   "{its|their} upgrade fell back to the former system, or {it was|they were} left out; tried in the same way it can fail again",
-		instead: []*kind{versionsDiffer, faultyRelease},
-		forbids: ban{actions: onlyUpgrade, answer: Fail, why: "{nodes} still {runs|run} Talos {1}: upgrade {it|them} again first"},
+	upgradeFellBack = &symptomType{Check: VersionsAlike, Grade: Warn,
+		what:       "{nodes} still {runs|run} Talos {1}, though {it has|they have} booted since {2} got {3}",
+		means:      "{its|their} upgrade fell back to the former system, or {it was|they were} left out; tried in the same way it can fail again",
+		supersedes: []*symptomType{versionsDiffer, faultyRelease},
+		blocks:     blockRule{actions: onlyUpgrade, certainty: Fail, why: "{nodes} still {runs|run} Talos {1}: upgrade {it|them} again first"},
 		do: []remedy.Step{
 			remedy.Run("talosctl -n {responding} get extensions"),
 			remedy.Say("before you go on to a newer release, upgrade {nodes} again, with an image that has the same extensions as that of the other nodes:"),
@@ -36,7 +36,7 @@ var (
 		}}
 	shareSubnet = []remedy.Step{remedy.Say("before any node restarts:"), remedy.Run("talosctl -n {eachResponding} edit machineconfig"),
 		remedy.Say("set cluster.etcd.advertisedSubnets and {nodeIPSetting} to {3}")}
-	unusualName = &kind{Check: Hostnames, Grade: Warn, IsLatent: true,
+	unusualName = &symptomType{Check: Hostnames, Grade: Warn, IsLatent: true,
 		what:  "{labels} {has a name|have names} that Talos makes up if the configuration has none, unlike {1}",
 		means: "if it had another name before, Kubernetes lists it twice; the others can lose theirs in an upgrade, too",
 		do: []remedy.Step{
@@ -122,7 +122,7 @@ func findFallenBack(d *Diagnosis, found *Symptoms) {
 			return isNewer(other) && other.Kernel.Known() && n.Kernel.Value.BootedAt.After(other.Kernel.Value.BootedAt)
 		})
 		if i >= 0 {
-			found.add(upgradeFellBack, []string{n.Name}, n.Version.Value.Tag, d.Snapshot.Each()[i].Name, d.Snapshot.Each()[i].Version.Value.Tag).protect(d.Nodes.NamesOf(isNewer))
+			found.add(upgradeFellBack, []string{n.Name}, n.Version.Value.Tag, d.Snapshot.Each()[i].Name, d.Snapshot.Each()[i].Version.Value.Tag).blockOn(d.Nodes.NamesOf(isNewer))
 		}
 	}
 }

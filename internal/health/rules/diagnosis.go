@@ -33,7 +33,7 @@ const (
 )
 
 // Of makes the diagnosis of a snapshot: first what it proves, then who has each VIP, then what is wrong.
-func Of(s *cluster.Snapshot) *Diagnosis {
+func Diagnose(s *cluster.Snapshot) *Diagnosis {
 	etcd := analysis.Of(s)
 	d := &Diagnosis{Snapshot: s, Nodes: etcd.Nodes, Etcd: etcd}
 	d.Symptoms = sync.OnceValue(func() Symptoms { return runRules(d) })

@@ -6,19 +6,19 @@ import (
 )
 
 var (
-	diskFails = &kind{Check: KubeletRuns, also: EtcdVoters, Grade: Fail, breaks: allOfNode &^ network, shows: meansAndEffects,
-		instead: []*kind{diskErrors},
-		what:    "a service on {nodes} failed with a storage error{1}",
-		means:   "{it|they} may not boot again",
+	diskFails = &symptomType{Check: KubeletRuns, alsoFails: EtcdVoters, Grade: Fail, breaks: allOfNode &^ network, impactMode: impactAndEffects,
+		supersedes: []*symptomType{diskErrors},
+		what:       "a service on {nodes} failed with a storage error{1}",
+		means:      "{it|they} may not boot again",
 		do: []remedy.Step{
 			remedy.Run("talosctl -n {at} dmesg"),
 			remedy.Say("if the kernel logs errors for the system disk, replace the disk, its cable or its controller, and reinstall the node, which then rejoins etcd"),
 		},
-		forbids: ban{actions: withBoot, answer: Unknown, why: "it reports storage errors and may not boot again"}}
+		blocks: blockRule{actions: withBoot, certainty: Unknown, why: "it reports storage errors and may not boot again"}}
 	// The same if only etcd has stopped.
-	etcdDiskFails = like(diskFails, func(k *kind) { k.Check, k.also = EtcdVoters, "" })
+	etcdDiskFails = like(diskFails, func(k *symptomType) { k.Check, k.alsoFails = EtcdVoters, "" })
 	// The disk in a kernel message may belong to a workload, so this symptom never explains or hides another one.
-	diskErrors = &kind{Check: NodesUp, Grade: Warn,
+	diskErrors = &symptomType{Check: NodesUp, Grade: Warn,
 		what:  "the kernel on {nodes} logged a disk error: {1}",
 		means: "if this is the system disk, {nodes} may not boot again",
 		do: []remedy.Step{
@@ -26,7 +26,7 @@ var (
 			remedy.Run("talosctl -n {at} dmesg"),
 			remedy.Say("if the errors name the system disk, check the disk, its cable and its controller before rebooting the node"),
 		},
-		forbids: ban{actions: withBoot, answer: Unknown, why: "its kernel logged a disk error, and it may not boot again"}}
+		blocks: blockRule{actions: withBoot, certainty: Unknown, why: "its kernel logged a disk error, and it may not boot again"}}
 )
 
 func findDisks(d *Diagnosis, found *Symptoms) {

@@ -23,7 +23,7 @@ func (d *Diagnosis) Do(f *Symptom) (do []string) {
 // Steps are what to do about a cause, also in case it cannot be fixed.
 func (d *Diagnosis) Steps(cause *Symptom) []remedy.Step {
 	steps := d.lines(cause, slices.Concat(cause.do, cause.steps, cause.next))
-	for _, symptom := range cause.so {
+	for _, symptom := range cause.consequences {
 		for _, step := range d.lines(symptom, symptom.next) {
 			steps = addStep(steps, step)
 		}
@@ -32,14 +32,14 @@ func (d *Diagnosis) Steps(cause *Symptom) []remedy.Step {
 }
 
 // Means says what a cause means, with the effects of what follows from it. usual is what any failure of its check means.
-func (d *Diagnosis) Means(cause *Symptom, usual string) string {
+func (d *Diagnosis) Impact(cause *Symptom, usual string) string {
 	var effects, warnings []string
-	for _, symptom := range append(Symptoms{cause}, cause.so...) {
+	for _, symptom := range append(Symptoms{cause}, cause.consequences...) {
 		if effect := d.say(symptom, symptom.effect); symptom != cause && effect != "" {
 			effects = text.Add(effects, effect)
 		}
-		if symptom.forbids.warns != "" && len(symptom.protects()) > 0 {
-			warnings = text.Add(warnings, d.say(symptom, symptom.forbids.warns))
+		if symptom.blocks.warns != "" && len(symptom.blockedOn()) > 0 {
+			warnings = text.Add(warnings, d.say(symptom, symptom.blocks.warns))
 		}
 	}
 	means := d.say(cause, cause.means)
@@ -47,9 +47,9 @@ func (d *Diagnosis) Means(cause *Symptom, usual string) string {
 		means = usual
 	}
 	switch {
-	case cause.shows == meansOnly, len(effects)+len(warnings) == 0:
+	case cause.impactMode == impactOnly, len(effects)+len(warnings) == 0:
 		effects = []string{means}
-	case cause.shows == meansAndEffects:
+	case cause.impactMode == impactAndEffects:
 		effects = append([]string{means}, effects...)
 	}
 	return strings.Join(append(effects, warnings...), "; ")
@@ -58,8 +58,8 @@ func (d *Diagnosis) Means(cause *Symptom, usual string) string {
 // Explains are the other checks that fail because of a cause.
 func (f *Symptom) Explains() []string {
 	others := []string{}
-	for _, symptom := range append(Symptoms{f}, f.so...) {
-		for _, id := range []string{symptom.Check, symptom.also} {
+	for _, symptom := range append(Symptoms{f}, f.consequences...) {
+		for _, id := range []string{symptom.Check, symptom.alsoFails} {
 			if id != "" && id != f.Check {
 				others = text.Add(others, id)
 			}
@@ -78,5 +78,5 @@ func (d *Diagnosis) WhyIll(m *analysis.Member) string {
 
 // WhyOutside says why a control-plane node has no member of etcd.
 func (d *Diagnosis) WhyOutside(o analysis.Outsider) string {
-	return d.What(&Symptom{kind: outsiderKinds[o.State], nodes: []string{o.Node.Name}, args: []string{"", o.Detail}})
+	return d.What(&Symptom{symptomType: outsiderKinds[o.State], nodes: []string{o.Node.Name}, args: []string{"", o.Detail}})
 }

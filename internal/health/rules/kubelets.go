@@ -40,7 +40,7 @@ var kubeletNotOnVIPCheck = Check{
 }
 
 var (
-	kubeletDown = &kind{Check: KubeletRuns, Grade: Fail, breaks: localKubelet | candidacy, needs: machine,
+	kubeletDown = &symptomType{Check: KubeletRuns, Grade: Fail, breaks: localKubelet | candidacy, needs: machine,
 		what: "the kubelet on {nodes} is {1}",
 		do: []remedy.Step{
 			remedy.Run("talosctl -n {at} service kubelet"),
@@ -48,35 +48,35 @@ var (
 			remedy.Run("talosctl -n {at} logs kubelet"),
 			remedy.Run("talosctl -n {at} service kubelet {2}"),
 		}}
-	kubeletHeld = &kind{Check: KubeletRuns, Grade: Fail, breaks: localKubelet | candidacy, needs: machine,
+	kubeletHeld = &symptomType{Check: KubeletRuns, Grade: Fail, breaks: localKubelet | candidacy, needs: machine,
 		what:  kubeletDown.what, // by what Talos names
 		means: "Kubernetes calls {it|them} not ready, and no kube-apiserver can start there without the kubelet"}
-	kubeletRestarts = &kind{Check: KubeletRuns, Grade: Warn, breaks: localKubelet, needs: machine,
+	kubeletRestarts = &symptomType{Check: KubeletRuns, Grade: Warn, breaks: localKubelet, needs: machine,
 		what: "the kubelet on {nodes} is {1}", means: "it may just be restarting; meanwhile another node has the VIP",
 		do: []remedy.Step{remedy.Say("look again in half a minute; if it stays like that:"), remedy.Run("talosctl -n {at} logs kubelet")}}
-	kubeletEnds = &kind{Check: KubeletRuns, Grade: Fail, breaks: localKubelet | candidacy, needs: machine,
+	kubeletEnds = &symptomType{Check: KubeletRuns, Grade: Fail, breaks: localKubelet | candidacy, needs: machine,
 		what: "the kubelet on {nodes} exits as soon as it starts: {1}",
 		do: []remedy.Step{
 			remedy.Run("talosctl -n {at} logs kubelet"),
 			remedy.Say("it says why: if it names a flag or a setting, take back what changed last in machine.kubelet:"),
 			editConfig,
 		}}
-	kubeletElsewhere = &kind{Check: KubeletRuns, Grade: Fail, breaks: localKubelet, needs: machine | peerAddress,
+	kubeletElsewhere = &symptomType{Check: KubeletRuns, Grade: Fail, breaks: localKubelet, needs: machine | peerAddress,
 		what:  "the kubelet on {nodes} uses {1}, an address that the node does not have",
 		means: "Kubernetes cannot reach it, and calls the node not ready",
 		do: []remedy.Step{
 			remedy.Run("talosctl -n {eachNode} edit machineconfig"),
 			remedy.Say("set {nodeIPSetting} to the subnet of the node's new address"),
 		}}
-	kubeletOnVIP = &kind{Check: KubeletNotOnVIP, Grade: Fail,
+	kubeletOnVIP = &symptomType{Check: KubeletNotOnVIP, Grade: Fail,
 		what: "the kubelet on {nodes} uses the VIP, {vip}, as its node's address",
 		do: []remedy.Step{
 			remedy.Run("talosctl -n {eachNode} edit machineconfig"),
 			remedy.Say("set {nodeIPSetting} to the nodes' subnet, without {vip}"),
 		}}
-	nothingRuns = &kind{Check: KubeletRuns, also: EtcdVoters, Grade: Fail, breaks: allOfNode &^ network, needs: machine,
-		what:    "neither etcd nor the kubelet runs on {nodes}: {1}",
-		instead: []*kind{kubeletDown, kubeletHeld, kubeletRestarts, kubeletEnds}}
+	nothingRuns = &symptomType{Check: KubeletRuns, alsoFails: EtcdVoters, Grade: Fail, breaks: allOfNode &^ network, needs: machine,
+		what:       "neither etcd nor the kubelet runs on {nodes}: {1}",
+		supersedes: []*symptomType{kubeletDown, kubeletHeld, kubeletRestarts, kubeletEnds}}
 	// useOtherSubnets is for nodes whose own addresses are in subnets of pods or Services.
 	useOtherSubnets = []remedy.Step{
 		remedy.Say("set cluster.network.podSubnets and serviceSubnets to subnets that your network does not use, on all nodes; or give the nodes other addresses:"),

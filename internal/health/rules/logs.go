@@ -17,7 +17,7 @@ var tells = map[string][]string{
 
 // Line is the line of a log that says why, with the name of the log; "" if none does.
 func (d *Diagnosis) Line(f *Symptom) string {
-	if f.kind == diskErrors { // its summary quotes the line
+	if f.symptomType == diskErrors { // its summary quotes the line
 		return ""
 	}
 	for _, of := range tells[f.Check] {

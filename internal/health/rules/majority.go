@@ -79,15 +79,15 @@ var etcdQuorumCheck = Check{
 }
 
 var (
-	notBootstrapped = &kind{Check: EtcdBootstrapped, Grade: Fail, breaks: etcdData, shows: meansOnly,
+	notBootstrapped = &symptomType{Check: EtcdBootstrapped, Grade: Fail, breaks: etcdData, impactMode: impactOnly,
 		what:  "etcd has no data on any node: it waits to be bootstrapped",
 		means: "there is no Kubernetes and no VIP yet; the VIP comes up some seconds after etcd",
 		do:    bootstrap}
-	etcdStarting = &kind{Check: EtcdBootstrapped, Grade: Fail, breaks: etcdData, shows: meansOnly,
+	etcdStarting = &symptomType{Check: EtcdBootstrapped, Grade: Fail, breaks: etcdData, impactMode: impactOnly,
 		what:  "etcd is not running on any node yet: it may just be starting",
 		means: notBootstrapped.means,
 		do:    []remedy.Step{remedy.Say("look again in a minute")}}
-	perhapsNotBootstrapped = &kind{Check: EtcdBootstrapped, Grade: Fail, breaks: etcdData, shows: meansOnly,
+	perhapsNotBootstrapped = &symptomType{Check: EtcdBootstrapped, Grade: Fail, breaks: etcdData, impactMode: impactOnly,
 		what:  "etcd has not run on any node since the nodes booted: it may just be starting, or waits to be bootstrapped",
 		means: notBootstrapped.means,
 		do:    append([]remedy.Step{remedy.Say("look again in a minute: if nodes have just booted, an etcd that has data starts by itself")}, bootstrap...)}
@@ -95,52 +95,52 @@ var (
 		remedy.Say("a new cluster, once, on one node only:"), remedy.Run("talosctl -n {anotherNode} bootstrap"),
 		remedy.Say("a cluster with a backup of etcd instead:"), remedy.Run("talosctl -n {anotherNode} bootstrap --recover-from=FILE"),
 	}
-	noMajority = &kind{Check: EtcdQuorum, Grade: Fail, breaks: majority, needs: majorityNeeds,
+	noMajority = &symptomType{Check: EtcdQuorum, Grade: Fail, breaks: majority, needs: majorityNeeds,
 		what: "etcd has no majority: {1}", means: "nothing can be written, and no node can take the VIP over", effect: "etcd has no majority"}
-	membersNeeded = &kind{Check: EtcdQuorum, Grade: Fail, needs: majorityNeeds,
+	membersNeeded = &symptomType{Check: EtcdQuorum, Grade: Fail, needs: majorityNeeds,
 		what: "{2}: {1} must not go down", do: lookAtEtcd,
-		forbids: ban{allActions, Fail, "etcd needs it: {2}", "do not reboot {3} now: etcd needs {4}"}}
+		blocks: blockRule{allActions, Fail, "etcd needs it: {2}", "do not reboot {3} now: etcd needs {4}"}}
 	neededWhileOff  = graded(Unknown, membersNeeded)
-	membersDoubtful = &kind{Check: EtcdQuorum, Grade: Unknown, needs: majorityNeeds | talosAPI,
+	membersDoubtful = &symptomType{Check: EtcdQuorum, Grade: Unknown, needs: majorityNeeds | talosAPI,
 		what: "{2}: whether {1} can go down is unknown", do: lookAtEtcd,
-		forbids: ban{allActions, Unknown, "etcd may need it: {2}", "do not reboot {3} now: etcd may need {4}"}}
+		blocks: blockRule{allActions, Unknown, "etcd may need it: {2}", "do not reboot {3} now: etcd may need {4}"}}
 	lookAtEtcd = []remedy.Step{remedy.Run("vipctl etcd")}
-	singleNode = &kind{Check: EtcdQuorum, Grade: Note,
+	singleNode = &symptomType{Check: EtcdQuorum, Grade: Note,
 		what: "there is a single control-plane node: while it is down, so are the VIP and the Kubernetes API"}
-	twoVoters = &kind{Check: EtcdOdd, also: EtcdQuorum, Grade: Warn,
+	twoVoters = &symptomType{Check: EtcdOdd, alsoFails: EtcdQuorum, Grade: Warn,
 		what:  "two control-plane nodes tolerate no failure: etcd needs both",
 		means: "while one is down, so are the VIP and the Kubernetes API", do: useThree,
-		instead: []*kind{membersNeeded, neededWhileOff}}
-	evenVoters = &kind{Check: EtcdOdd, Grade: Warn,
+		supersedes: []*symptomType{membersNeeded, neededWhileOff}}
+	evenVoters = &symptomType{Check: EtcdOdd, Grade: Warn,
 		what: "{1} voters tolerate no more failures than {2}",
 		do:   useThree}
 	useThree       = []remedy.Step{remedy.Say("use three or five control-plane nodes")}
-	severalLeaders = &kind{Check: EtcdOneLeader, Grade: Fail, needs: majorityNeeds,
+	severalLeaders = &symptomType{Check: EtcdOneLeader, Grade: Fail, needs: majorityNeeds,
 		what:  "the members of etcd do not agree on a leader: {1}",
 		means: "the VIP can move only while a quorum follows one leader",
 		do: []remedy.Step{
 			remedy.Say("look again in a few seconds: an election takes about one"),
 			remedy.Say("if it stays like that, a node is cut off from the others"),
 		}}
-	oldTerm = &kind{Check: EtcdOneLeader, Grade: Fail, breaks: localEtcd, needs: majorityNeeds | followerNeeds,
-		what:  "etcd on {nodes} is in an older term than the quorum: {1}",
-		means: "etcd has a quorum, but requests through {nodes} may fail until {the member catches|the members catch} up",
-		shows: meansAndEffects,
+	oldTerm = &symptomType{Check: EtcdOneLeader, Grade: Fail, breaks: localEtcd, needs: majorityNeeds | followerNeeds,
+		what:       "etcd on {nodes} is in an older term than the quorum: {1}",
+		means:      "etcd has a quorum, but requests through {nodes} may fail until {the member catches|the members catch} up",
+		impactMode: impactAndEffects,
 		do: []remedy.Step{
 			remedy.Say("retry in a few seconds; if the term does not advance, read the etcd log:"),
 			remedy.Run("talosctl -n {at} logs etcd"),
 		}}
-	elections = &kind{Check: EtcdVoters, Grade: Fail, breaks: votes, needs: memberNeeds | localEtcd,
+	elections = &symptomType{Check: EtcdVoters, Grade: Fail, breaks: votes, needs: memberNeeds | localEtcd,
 		what: "etcd held {1} during this look{2}", means: "each election takes a second or more, and renews every lease",
 		do: []remedy.Step{remedy.Run("talosctl -n {responding} logs etcd"), remedy.Say("a slow disk or network shows there as \"took too long\"")}}
-	logStands = &kind{Check: EtcdVoters, Grade: Fail, needs: memberNeeds | localEtcd,
+	logStands = &symptomType{Check: EtcdVoters, Grade: Fail, needs: memberNeeds | localEtcd,
 		what: "the log of etcd on {nodes} is not advancing, and others are ahead",
 		do:   readLog}
-	returnedMembers = &kind{Check: EtcdMembersAgree, Grade: Fail, breaks: votes,
-		what:    "etcd on {nodes} lists members that the others do not list, and that no node runs: {1}",
-		means:   "an upgrade to etcd 3.6 can bring removed members back; if they count, etcd needs more votes than there are",
-		forbids: ban{actions: allActions, answer: Fail, why: "etcd on {nodes} also lists {2} that no node runs, and can need more votes than there are"}}
-	memberLists = &kind{Check: EtcdMembersAgree, Grade: Fail, needs: majorityNeeds,
+	returnedMembers = &symptomType{Check: EtcdMembersAgree, Grade: Fail, breaks: votes,
+		what:   "etcd on {nodes} lists members that the others do not list, and that no node runs: {1}",
+		means:  "an upgrade to etcd 3.6 can bring removed members back; if they count, etcd needs more votes than there are",
+		blocks: blockRule{actions: allActions, certainty: Fail, why: "etcd on {nodes} also lists {2} that no node runs, and can need more votes than there are"}}
+	memberLists = &symptomType{Check: EtcdMembersAgree, Grade: Fail, needs: majorityNeeds,
 		what: "the nodes do not list the same members of etcd: {1}", means: "some of them have not heard of the last change",
 		do: []remedy.Step{remedy.Run("talosctl -n {responding} etcd members")}}
 )
@@ -193,10 +193,10 @@ func findMajority(d *Diagnosis, found *Symptoms) {
 		if isOtherTrouble(d) {
 			k = neededWhileOff
 		}
-		found.add(k, missing, text.List(needed), count, text.Any(needed), text.Verb(needed, "it", "them")).protect(d.nodesWith(needed))
+		found.add(k, missing, text.List(needed), count, text.Any(needed), text.Verb(needed, "it", "them")).blockOn(d.nodesWith(needed))
 	}
 	if len(doubtful) > 0 && voters > 1 {
-		found.add(membersDoubtful, text.Add(missing, d.Etcd.Unheard()...), text.List(doubtful), count, text.Any(doubtful), text.Verb(doubtful, "it", "them")).protect(d.nodesWith(doubtful))
+		found.add(membersDoubtful, text.Add(missing, d.Etcd.Unheard()...), text.List(doubtful), count, text.Any(doubtful), text.Verb(doubtful, "it", "them")).blockOn(d.nodesWith(doubtful))
 	}
 }
 
@@ -297,7 +297,7 @@ func addReturned(d *Diagnosis, found *Symptoms, n *cluster.Node) (ids []string) 
 	if len(ids) == 0 {
 		return nil
 	}
-	symptom := found.add(returnedMembers, []string{n.Name}, text.List(labels), text.Count(len(ids), "member", "members")).protect(d.Nodes.Names())
+	symptom := found.add(returnedMembers, []string{n.Name}, text.List(labels), text.Count(len(ids), "member", "members")).blockOn(d.Nodes.Names())
 	symptom.steps = slices.Concat(
 		[]remedy.Step{remedy.Say("restart and upgrade no node until all nodes list the same members"), remedy.Run("talosctl -n %s etcd snapshot etcd.db", n.At())},
 		remedy.Disrupt(n.At(), remedy.OnlyIf("no machine has these addresses"), d.Etcd.HasMajority(), remove...),

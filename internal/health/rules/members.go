@@ -92,22 +92,22 @@ const (
 )
 
 // needsPlace is for a learner: etcd takes one at a time, so a node that is reset could not join again.
-var needsPlace = ban{actions: onlyReset, answer: Fail, why: "it could not join etcd again before {1} votes or is removed, because etcd takes one learner at a time"}
+var needsPlace = blockRule{actions: onlyReset, certainty: Fail, why: "it could not join etcd again before {1} votes or is removed, because etcd takes one learner at a time"}
 
 // Members of etcd that do not take part, by their state. {1} is the member's label, {2} the detail of its state.
-var memberKinds = map[analysis.MemberState]*kind{
+var memberKinds = map[analysis.MemberState]*symptomType{
 	analysis.Replaced: {Check: EtcdOldMembers, Grade: Fail, breaks: votes,
 		what: "{1} is an old member of {3}, which is now member {2} at {4}", means: countsButCannotVote},
 	analysis.NeverStarted: {Check: EtcdLearners, Grade: Fail, breaks: votes | learnerPlace,
-		forbids: needsPlace, what: "member {1} was added to etcd but never started",
-		means: "no other node can join meanwhile: etcd takes one learner at a time", shows: meansAndEffects},
+		blocks: needsPlace, what: "member {1} was added to etcd but never started",
+		means: "no other node can join meanwhile: etcd takes one learner at a time", impactMode: impactAndEffects},
 	analysis.Learning: {Check: EtcdLearners, Grade: Warn, breaks: localEtcd | learnerPlace, needs: followerNeeds,
-		forbids: needsPlace, what: "{1} is a learner, which does not vote yet",
-		means: "it becomes a voter by itself, usually within three minutes; until then no other node can join", shows: meansAndEffects,
+		blocks: needsPlace, what: "{1} is a learner, which does not vote yet",
+		means: "it becomes a voter by itself, usually within three minutes; until then no other node can join", impactMode: impactAndEffects,
 		do: []remedy.Step{remedy.Say("wait")}},
 	analysis.Stuck: {Check: EtcdLearners, Grade: Fail, breaks: localEtcd | learnerPlace, needs: followerNeeds,
-		forbids: needsPlace, what: "{1} is a learner whose log is not advancing",
-		means: "the leader's data does not get there, and no other node can join meanwhile{3}", shows: meansAndEffects,
+		blocks: needsPlace, what: "{1} is a learner whose log is not advancing",
+		means: "the leader's data does not get there, and no other node can join meanwhile{3}", impactMode: impactAndEffects,
 		do: []remedy.Step{
 			remedy.Say("check that port 2380 is open between the nodes, and that large packets get through (MTU)"),
 			remedy.Run("talosctl -n {at} logs etcd"),
@@ -140,9 +140,9 @@ var memberKinds = map[analysis.MemberState]*kind{
 
 // Members in a special case of their state.
 var (
-	learnerSilent = &kind{Check: EtcdLearners, Grade: Fail, breaks: localEtcd | learnerPlace, needs: followerNeeds | talosAPI,
+	learnerSilent = &symptomType{Check: EtcdLearners, Grade: Fail, breaks: localEtcd | learnerPlace, needs: followerNeeds | talosAPI,
 		what: "{1} is a learner that does not respond", do: lookAtEtcd}
-	manySlow = &kind{Check: EtcdVoters, Grade: Fail, breaks: localEtcd, needs: memberNeeds,
+	manySlow = &symptomType{Check: EtcdVoters, Grade: Fail, breaks: localEtcd, needs: memberNeeds,
 		what:  "etcd on {nodes} took up to {2}s to answer: less than 0.1s is normal",
 		means: "etcd may lose its leader at any time, and kube-apiservers fail meanwhile",
 		do: []remedy.Step{
@@ -150,19 +150,19 @@ var (
 			remedy.Run("talosctl -n {at} logs etcd"),
 			remedy.Say("\"took too long\" there shows when"),
 		}}
-	memberIll = &kind{Check: EtcdVoters, Grade: Fail, breaks: localEtcd, needs: followerNeeds | majority,
+	memberIll = &symptomType{Check: EtcdVoters, Grade: Fail, breaks: localEtcd, needs: followerNeeds | majority,
 		what: "etcd on {nodes} is running, but not healthy{2}", do: readLog}
-	memberHangs = &kind{Check: EtcdVoters, Grade: Fail, breaks: localEtcd, needs: followerNeeds | majority,
+	memberHangs = &symptomType{Check: EtcdVoters, Grade: Fail, breaks: localEtcd, needs: followerNeeds | majority,
 		what:  "etcd on {nodes} is running, but does not respond",
 		means: "the kube-apiserver on the same node depends on this member", do: readLog}
-	noData = &kind{Check: EtcdVoters, Grade: Fail, breaks: localEtcd, needs: etcdNeeds,
+	noData = &symptomType{Check: EtcdVoters, Grade: Fail, breaks: localEtcd, needs: etcdNeeds,
 		what: "etcd on {nodes} has no data: it waits to join other members, or to be bootstrapped",
 		do: []remedy.Step{
 			remedy.Say("if there are other control-plane nodes, look at those: it joins them by itself"),
 			remedy.Say("if there are none, but a backup of etcd:"), remedy.Run("talosctl -n {firstNode} bootstrap --recover-from=FILE"),
 			remedy.Say("without a backup, this makes a new and empty cluster:"), remedy.Run("talosctl -n {firstNode} bootstrap"),
 		}}
-	memberOnWorker = &kind{Check: EtcdVoters, Grade: Fail, breaks: controlPlane | localEtcd | localAPIServer | candidacy, needs: machine,
+	memberOnWorker = &symptomType{Check: EtcdVoters, Grade: Fail, breaks: controlPlane | localEtcd | localAPIServer | candidacy, needs: machine,
 		what:  "{nodes} {is a worker|are workers} now, but still {a member|members} of etcd",
 		means: "{it runs|they run} neither etcd nor a kube-apiserver, and cannot take the VIP over",
 		do: []remedy.Step{
@@ -173,15 +173,15 @@ var (
 	slowBreaks = graded(Fail, memberKinds[analysis.Slow])
 	// blocksJoining is a member without a node that keeps others from joining: etcd takes no new member unless it reaches
 	// all of its voters (mayAddMember in v3.6.12 server/etcdserver/server.go).
-	blocksJoining = like(memberKinds[analysis.NoNode], func(k *kind) { k.Grade, k.breaks = Fail, votes|learnerPlace })
+	blocksJoining = like(memberKinds[analysis.NoNode], func(k *symptomType) { k.Grade, k.breaks = Fail, votes|learnerPlace })
 	// cannotJoin is an etcd that needs a majority to join or to be replaced: it has no data, or was removed.
-	cannotJoin = &kind{Check: EtcdVoters, Grade: Fail, needs: followerNeeds | majority,
+	cannotJoin = &symptomType{Check: EtcdVoters, Grade: Fail, needs: followerNeeds | majority,
 		what: memberKinds[analysis.Stopped].what, do: lookAtEtcd}
-	memberStarts = &kind{Check: EtcdVoters, Grade: Fail, breaks: allOfNode, needs: etcdNeeds,
+	memberStarts = &symptomType{Check: EtcdVoters, Grade: Fail, breaks: allOfNode, needs: etcdNeeds,
 		what:  "etcd on {nodes} has not started yet: {the node has|the nodes have} just booted",
 		means: "etcd can tolerate fewer failures until it is back",
 		do:    []remedy.Step{remedy.Say("look again in a minute")}}
-	leaderSilent = &kind{Check: EtcdOneLeader, Grade: Fail, breaks: localEtcd, needs: followerNeeds,
+	leaderSilent = &symptomType{Check: EtcdOneLeader, Grade: Fail, breaks: localEtcd, needs: followerNeeds,
 		what: "etcd on {nodes} gets no answer from its leader", means: "it refuses requests, and its kube-apiserver fails with it",
 		do: []remedy.Step{
 			remedy.Say("look again in a few seconds: the leader may just be changing"),
@@ -189,12 +189,12 @@ var (
 			remedy.Run("talosctl -n {responding} get links"),
 		}}
 	// leaderlessToo is a member without a leader because there is no majority.
-	leaderlessToo = &kind{Check: EtcdOneLeader, Grade: Fail, needs: followerNeeds | majority,
+	leaderlessToo = &symptomType{Check: EtcdOneLeader, Grade: Fail, needs: followerNeeds | majority,
 		what: memberKinds[analysis.NoLeader].what, do: lookAtEtcd}
 )
 
 // Control-plane nodes that have no member.
-var outsiderKinds = map[analysis.MemberState]*kind{
+var outsiderKinds = map[analysis.MemberState]*symptomType{
 	analysis.Removed: {Check: EtcdMembersAgree, Grade: Fail, breaks: localEtcd, needs: etcdNeeds,
 		what:  "{nodes} {was|were} removed from etcd, but {its disk|their disks} still {has|have} the old data",
 		means: "etcd exits there at once because of the old data"},
@@ -214,25 +214,25 @@ var outsiderKinds = map[analysis.MemberState]*kind{
 }
 
 var (
-	joinsLate = &kind{Check: EtcdMembersAgree, Grade: Fail, breaks: localEtcd, needs: followerNeeds | majority | learnerPlace,
+	joinsLate = &symptomType{Check: EtcdMembersAgree, Grade: Fail, breaks: localEtcd, needs: followerNeeds | majority | learnerPlace,
 		what: "{nodes} {has|have} not joined etcd for {1}{2}", means: noVoteNoVIP,
 		effect: "{nodes} cannot join etcd: it takes no new member while one of its voters does not respond"}
 	// Until a node is up, nothing else runs there either.
-	joinsAfterBoot = like(outsiderKinds[analysis.Joining], func(k *kind) { k.breaks = allOfNode })
+	joinsAfterBoot = like(outsiderKinds[analysis.Joining], func(k *symptomType) { k.breaks = allOfNode })
 )
 
 // troubleOf is what is wrong with a member, nil if nothing is known to be.
 func (d *Diagnosis) troubleOf(m *analysis.Member) *Symptom { //nolint:funlen,gocyclo // one case for each state
-	f := &Symptom{kind: memberKinds[m.State], args: []string{m.Label(), m.Detail}, alike: m.Detail}
+	f := &Symptom{symptomType: memberKinds[m.State], args: []string{m.Label(), m.Detail}, mergeKey: m.Detail}
 	if m.Node != nil && m.State != analysis.Replaced {
 		f.nodes = []string{m.Node.Name}
 	}
 	slow := d.Etcd.SlowMembers()
 	switch {
 	case m.State == analysis.Unknown && m.Learner:
-		f.kind = learnerSilent
+		f.symptomType = learnerSilent
 	case m.Hangs():
-		f.kind = memberHangs
+		f.symptomType = memberHangs
 		f.steps = d.reboot(m.Node, remedy.OnlyIf("it still does not respond in a minute"), "a reboot starts it again:")
 	case m.State == analysis.Stopped:
 		explainStopped(d, f, m.Node)
@@ -240,25 +240,25 @@ func (d *Diagnosis) troubleOf(m *analysis.Member) *Symptom { //nolint:funlen,goc
 		f.args[1] = fmt.Sprintf("%.1f", slices.Max(slow))
 		switch {
 		case len(slow) > 1:
-			f.kind = manySlow
+			f.symptomType = manySlow
 		case m.Node.APIServer.Value.Status >= 500:
-			f.kind = slowBreaks
+			f.symptomType = slowBreaks
 		case d.Nodes.IsLeaderSilent(m.Node):
-			f.kind = leaderSilent
+			f.symptomType = leaderSilent
 		}
 	case m.State == analysis.Healthy && len(slow) < 2 && d.Nodes.IsLeaderSilent(m.Node):
-		f.kind = leaderSilent
+		f.symptomType = leaderSilent
 	case m.State == analysis.NoLeader && d.Etcd.HasMajority() == quorum.Lost:
-		f.kind = leaderlessToo
+		f.symptomType = leaderlessToo
 	case m.State == analysis.Stuck:
 		waiting := ""
 		for _, o := range d.Etcd.Outsiders {
 			if o.State == analysis.Joining {
-				f.hits = append(f.hits, o.Node.Name)
+				f.affected = append(f.affected, o.Node.Name)
 			}
 		}
-		if len(f.hits) > 0 {
-			waiting = ": " + text.List(f.hits) + " " + text.Verb(f.hits, "waits", "wait")
+		if len(f.affected) > 0 {
+			waiting = ": " + text.List(f.affected) + " " + text.Verb(f.affected, "waits", "wait")
 		}
 		f.args = append(f.args, waiting)
 	case m.State == analysis.Replaced:
@@ -271,15 +271,15 @@ func (d *Diagnosis) troubleOf(m *analysis.Member) *Symptom { //nolint:funlen,goc
 		f.steps = d.removeMember(m, remedy.OnlyIf("no node is joining just now"))
 	case m.State == analysis.NoNode:
 		if d.Etcd.IsJoiningLate() {
-			f.kind = blocksJoining
+			f.symptomType = blocksJoining
 		}
 		f.steps = d.removeMember(m, remedy.OnlyIf("its node is gone for good, because its data is refused after that"))
 	}
-	if f.kind == nil {
+	if f.symptomType == nil {
 		return nil
 	}
 	if !strings.Contains(f.what, "{nodes}") { // the words name one member
-		f.alike = m.ID
+		f.mergeKey = m.ID
 	}
 	if m.Node != nil && analysis.EtcdTrouble(m.Node) == analysis.Authority {
 		f.steps = sameSecrets
@@ -291,28 +291,28 @@ func (d *Diagnosis) troubleOf(m *analysis.Member) *Symptom { //nolint:funlen,goc
 func explainStopped(d *Diagnosis, f *Symptom, n *cluster.Node) {
 	state, trouble := analysis.Service(n, "etcd").State, analysis.EtcdTrouble(n)
 	said := analysis.Short(n.EtcdError.Value) // in its log
-	f.alike = cmp.Or(said, analysis.Reason(analysis.Service(n, "etcd")), f.alike, "Talos has not begun to start it")
-	f.args[1] = f.alike
+	f.mergeKey = cmp.Or(said, analysis.Reason(analysis.Service(n, "etcd")), f.mergeKey, "Talos has not begun to start it")
+	f.args[1] = f.mergeKey
 	if subnets := analysis.SubnetsItIsNotIn(n); trouble == analysis.NoAddress && len(subnets) > 0 {
-		f.alike = "no address in " + text.List(subnets) + ", the cluster.etcd.advertisedSubnets"
-		f.args[1] = d.say(f, "{nodes} {has|have} ") + f.alike
+		f.mergeKey = "no address in " + text.List(subnets) + ", the cluster.etcd.advertisedSubnets"
+		f.args[1] = d.say(f, "{nodes} {has|have} ") + f.mergeKey
 	}
-	f.unmet = map[analysis.Trouble]parts{analysis.Certificate: rightTime, analysis.NoAddress: peerAddress}[trouble]
+	f.unmet = map[analysis.Trouble]components{analysis.Certificate: rightTime, analysis.NoAddress: peerAddress}[trouble]
 	hasNoEtcd := func(other *cluster.Node) bool { return other != n && other.Reachable.Reason == cluster.Maintenance }
 	switch {
 	case analysis.IsWorker(n):
-		f.kind = memberOnWorker
+		f.symptomType = memberOnWorker
 	case d.Nodes.IsStarting(n):
-		f.kind = memberStarts
+		f.symptomType = memberStarts
 	case state == "Preparing" && d.Nodes.Count(hasNoEtcd) == len(d.Snapshot.Nodes)-1:
-		f.kind = noData
+		f.symptomType = noData
 	case d.Etcd.IsOutForGood(n) && d.Etcd.HasMajority() != quorum.Won && d.Etcd.MemberCount() > 1:
 		f.steps = lookAtEtcd
 		if d.Etcd.HasMajority() == quorum.Lost {
-			f.kind = cannotJoin
+			f.symptomType = cannotJoin
 		}
 	case state == "Running":
-		f.kind, f.args[1] = memberIll, withReason("", said)
+		f.symptomType, f.args[1] = memberIll, withReason("", said)
 		switch {
 		case trouble == analysis.Certificate:
 			f.steps = d.reboot(n, remedy.Seen(), "others refuse its certificate: a reboot gives it a new one:")
@@ -329,8 +329,8 @@ func explainStopped(d *Diagnosis, f *Symptom, n *cluster.Node) {
 func findMembers(d *Diagnosis, found *Symptoms) {
 	for _, m := range d.Etcd.OnNodes() { // if nobody lists them, what a node's own etcd lacks can be told all the same
 		if f := d.troubleOf(m); f != nil {
-			if f.forbids.actions != nil {
-				f.protect(slices.DeleteFunc(d.Nodes.Names(), func(name string) bool { return name == m.Name() }))
+			if f.blocks.actions != nil {
+				f.blockOn(slices.DeleteFunc(d.Nodes.Names(), func(name string) bool { return name == m.Name() }))
 			}
 			found.merge(f)
 		}
@@ -348,14 +348,14 @@ var sameSecrets = []remedy.Step{remedy.Say("members refuse each other's certific
 // be old or not worth keeping.
 func whyOutside(d *Diagnosis, o analysis.Outsider) *Symptom {
 	n, said := o.Node, analysis.Short(o.Node.EtcdError.Value)
-	f := &Symptom{kind: outsiderKinds[o.State], nodes: []string{n.Name}, args: []string{"", o.Detail}, alike: o.Detail}
+	f := &Symptom{symptomType: outsiderKinds[o.State], nodes: []string{n.Name}, args: []string{"", o.Detail}, mergeKey: o.Detail}
 	trouble, waits := analysis.EtcdTrouble(n), d.Nodes.WaitsToJoin(o)
 	isExplained := waits > analysis.StartingLimit && stepsFor[trouble] != nil
 	isMinority := len(n.Members.Value) < len(d.Etcd.Members) && trouble != analysis.OtherData // which data are right is not known
 	if waits > analysis.JoiningLimit || isExplained {
-		f.kind, f.alike, f.args = joinsLate, cmp.Or(said, o.Detail), []string{text.Roughly(waits), withReason("", said)}
+		f.symptomType, f.mergeKey, f.args = joinsLate, cmp.Or(said, o.Detail), []string{text.Roughly(waits), withReason("", said)}
 	} else if o.State == analysis.Joining && n.Stage.Value.Stage == "booting" {
-		f.kind = joinsAfterBoot
+		f.symptomType = joinsAfterBoot
 	}
 	switch {
 	case o.State == analysis.Joining && slices.Contains([]analysis.Trouble{analysis.Certificate, analysis.Authority}, trouble):

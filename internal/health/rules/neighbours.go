@@ -9,15 +9,15 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-var addressTaken = &kind{Check: NodesAnswer, Grade: Fail, breaks: network,
-	what: "two devices have the address {at}: {nodes} ({1}) and {3} ({2})", means: "connections to {nodes} can end at the other device", shows: meansAndEffects,
+var addressTaken = &symptomType{Check: NodesAnswer, Grade: Fail, breaks: network,
+	what: "two devices have the address {at}: {nodes} ({1}) and {3} ({2})", means: "connections to {nodes} can end at the other device", impactMode: impactAndEffects,
 	do: []remedy.Step{
 		remedy.Say("find {2} in the MAC address table of the switch, and give the device at that port another IP address"),
 		remedy.Say("if it has its address from DHCP, remove {at} from the range of the DHCP server"),
 	}}
 
 // hasOthersAddress is a node that has taken the address of another, which discovery knows.
-var hasOthersAddress = &kind{Check: NodesAnswer, Grade: Fail, breaks: allOfNode | majority, shows: meansAndEffects,
+var hasOthersAddress = &symptomType{Check: NodesAnswer, Grade: Fail, breaks: allOfNode | majority, impactMode: impactAndEffects,
 	what:  "{nodes} also {has|have} the addresses of {1}: {2}",
 	means: "connections to {1} end at {nodes}; {1} may still run and have {3} data",
 	do: []remedy.Step{

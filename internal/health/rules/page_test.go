@@ -118,7 +118,7 @@ func row(d *rules.Diagnosis, f *rules.Symptom, usual string) string {
 			do = append(do, words)
 		}
 	}
-	return fmt.Sprintf("%s | %s | - %s\n", d.What(f), d.Means(f, usual), strings.Join(do, "<br>- "))
+	return fmt.Sprintf("%s | %s | - %s\n", d.What(f), d.Impact(f, usual), strings.Join(do, "<br>- "))
 }
 
 const onEach = "on each node: "
@@ -139,7 +139,7 @@ func TestPageHasTheWordsOfDoctor(t *testing.T) {
 	rows := map[string]string{}
 	for _, e := range examples() {
 		usual := checks.All()[slices.IndexFunc(checks.All(), func(c checks.Check) bool { return c.ID == e.check })].So
-		d := rules.Of(e.s)
+		d := rules.Diagnose(e.s)
 		isShown := func(f *rules.Symptom) bool { return f.Check == e.check && f.Grade != rules.Note }
 		if i := slices.IndexFunc(d.Symptoms(), isShown); i < 0 {
 			t.Errorf("%s does not fail in its example %d", e.check, strings.Count(rows[e.check], "\n")+1)

@@ -12,33 +12,33 @@ import (
 // Notes about past events. Each note states what the nodes recorded. An inference follows the label "Likely cause", and
 // only if the logs of several nodes support it.
 var (
-	membersLostContact = &kind{Check: EtcdPeers, Grade: Note,
+	membersLostContact = &symptomType{Check: EtcdPeers, Grade: Note,
 		what: "several etcd members lost contact with each other. Likely cause: the network between the nodes"}
-	pairLostContact = &kind{Check: EtcdPeers, Grade: Note,
+	pairLostContact = &symptomType{Check: EtcdPeers, Grade: Note,
 		what: "the etcd members on {nodes} lost contact with each other"}
-	wasCutOff = &kind{Check: EtcdPeers, Grade: Note,
+	wasCutOff = &symptomType{Check: EtcdPeers, Grade: Note,
 		what: "etcd on {nodes} kept running but lost contact with other members. Likely cause: the network connection of {nodes}"}
-	wasStalled = &kind{Check: EtcdPeers, Grade: Note,
+	wasStalled = &symptomType{Check: EtcdPeers, Grade: Note,
 		what: "other etcd members could not reach {nodes}, which did not reboot. Likely cause: the node or its etcd was stalled"}
-	hadExpired = &kind{Check: EtcdPeers, Grade: Note,
+	hadExpired = &symptomType{Check: EtcdPeers, Grade: Note,
 		what: "etcd peer connections of {nodes} failed certificate validation. Likely cause: an expired certificate or a wrong clock"}
-	wasMissed = &kind{Check: EtcdPeers, Grade: Note,
+	wasMissed = &symptomType{Check: EtcdPeers, Grade: Note,
 		what: "other etcd members could not reach {nodes}, which has rebooted since"}
-	hadNoLeader = &kind{Check: EtcdOneLeader, Grade: Note,
+	hadNoLeader = &symptomType{Check: EtcdOneLeader, Grade: Note,
 		what: "etcd had no leader, and no node rebooted"}
-	leaderReplaced = &kind{Check: EtcdOneLeader, Grade: Note,
+	leaderReplaced = &symptomType{Check: EtcdOneLeader, Grade: Note,
 		what: "etcd members lost contact with their leader on {nodes}{| in turn} and held an election"}
-	lostLeader = &kind{Check: EtcdOneLeader, Grade: Note,
+	lostLeader = &symptomType{Check: EtcdOneLeader, Grade: Note,
 		what: "etcd on {nodes} temporarily had no leader"}
-	hadNoQuorum = &kind{Check: EtcdQuorum, Grade: Note,
+	hadNoQuorum = &symptomType{Check: EtcdQuorum, Grade: Note,
 		what: "etcd had no quorum until {nodes} booted, so the Kubernetes API was unavailable"}
-	wasAway = &kind{Check: NodesUp, Grade: Note, instead: []*kind{crashedOnce},
+	wasAway = &symptomType{Check: NodesUp, Grade: Note, supersedes: []*symptomType{crashedOnce},
 		what: "other etcd members could not reach {nodes} until it booted{1}"}
-	serversRestarted = &kind{Check: APIServerReady, Grade: Note,
+	serversRestarted = &symptomType{Check: APIServerReady, Grade: Note,
 		what: "the kube-apiserver on {nodes} restarted without a reboot{1}"}
-	hadNoSpace = &kind{Check: EtcdAlarms, Grade: Note,
+	hadNoSpace = &symptomType{Check: EtcdAlarms, Grade: Note,
 		what: "the etcd database on {nodes} reached its quota, which blocked writes until the alarm was disarmed"}
-	etcdHasEnded = &kind{Check: EtcdVoters, Grade: Note,
+	etcdHasEnded = &symptomType{Check: EtcdVoters, Grade: Note,
 		what: "etcd on {nodes} exited and was restarted: {1}"}
 )
 

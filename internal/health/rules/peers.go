@@ -58,19 +58,19 @@ var etcdNotOnVIPCheck = Check{
 }
 
 var (
-	wrongPeerAddress = &kind{Check: EtcdPlaces, Grade: Fail, breaks: peerAddress,
+	wrongPeerAddress = &symptomType{Check: EtcdPlaces, Grade: Fail, breaks: peerAddress,
 		what: "etcd looks for {nodes} at {1}, but {it is|they are} at {addresses}", means: "other members cannot reach {it|them}",
 		do: []remedy.Step{remedy.Say("if DHCP has changed {the address|the addresses}, give {it the old one|them the old ones} back, and reserve {it|them}; if not:")}}
-	sharedPeerAddress = &kind{Check: EtcdPlaces, Grade: Fail, breaks: peerAddress,
+	sharedPeerAddress = &symptomType{Check: EtcdPlaces, Grade: Fail, breaks: peerAddress,
 		what:  "etcd on {nodes} advertises {1}, an address that every node has",
 		means: "other members reach themselves instead", do: advertiseSubnet}
-	peerByDHCP = &kind{Check: EtcdPlaces, Grade: Note,
+	peerByDHCP = &symptomType{Check: EtcdPlaces, Grade: Note,
 		what: "etcd on {nodes} uses {1} from DHCP, though {the node has a fixed address|the nodes have fixed addresses} in the same network: have DHCP reserve {that address|those}, or turn DHCP off on that link, on one node after the other"}
-	publicPeerAddress = &kind{Check: EtcdPlaces, Grade: Warn, needs: peerAddress,
+	publicPeerAddress = &symptomType{Check: EtcdPlaces, Grade: Warn, needs: peerAddress,
 		what:  "etcd uses public addresses of {nodes}, though {it has|they have} private ones too",
 		means: "the members talk over the Internet, or a firewall keeps them apart",
 		do:    advertiseSubnet}
-	etcdOnVIP = &kind{Check: EtcdNotOnVIP, Grade: Fail,
+	etcdOnVIP = &symptomType{Check: EtcdNotOnVIP, Grade: Fail,
 		what: "etcd on {nodes} advertises the VIP, {vip}",
 		do: []remedy.Step{
 			advertiseSubnet[0],
@@ -81,24 +81,24 @@ var (
 		remedy.Run("talosctl -n {eachResponding} edit machineconfig"),
 		remedy.Say("set cluster.etcd.advertisedSubnets to the nodes' own subnet"),
 	}
-	membersCut = &kind{Check: EtcdPeers, Grade: Fail, breaks: peerLinks, needs: machine | network | largePackets | peerAddress,
+	membersCut = &symptomType{Check: EtcdPeers, Grade: Fail, breaks: peerLinks, needs: machine | network | largePackets | peerAddress,
 		what: "etcd on {1}",
 		do:   []remedy.Step{remedy.Say("check that port 2380 is open between these nodes, both ways, and that large packets get through (MTU)")}}
-	shutsOthersOut = &kind{Check: EtcdPeers, Grade: Warn, needs: membersCut.needs,
+	shutsOthersOut = &symptomType{Check: EtcdPeers, Grade: Warn, needs: membersCut.needs,
 		what:  "etcd on {1} cannot connect to {nodes}, though {nodes} {connects|connect} to the others",
 		means: "something drops what comes in there, and etcd depends on the connections that {it opens|they open}",
 		do: []remedy.Step{
 			remedy.Say("allow port 2380 on {nodes} from the other control-plane nodes: compare its firewall rules with theirs"),
 			remedy.Run("talosctl -n {responding} get nftableschains -o yaml"),
 		}}
-	allCut = &kind{Check: EtcdPeers, Grade: Fail, breaks: peerLinks, needs: membersCut.needs,
-		instead: []*kind{membersCut},
-		what:    "packets get lost between all control-plane nodes", means: "this has one cause, which the nodes share", shows: meansAndEffects,
+	allCut = &symptomType{Check: EtcdPeers, Grade: Fail, breaks: peerLinks, needs: membersCut.needs,
+		supersedes: []*symptomType{membersCut},
+		what:       "packets get lost between all control-plane nodes", means: "this has one cause, which the nodes share", impactMode: impactAndEffects,
 		do: []remedy.Step{checkBetween, remedy.Say("see what changed last on all nodes: the network plugin, the MTU")}}
-	allClosed = &kind{Check: EtcdPeers, Grade: Fail, breaks: peerLinks, needs: membersCut.needs,
-		instead: []*kind{membersCut},
-		what:    "port 2380 is closed between all control-plane nodes, though the nodes respond",
-		means:   "most likely a firewall rule or a host policy of the network plugin drops it", shows: meansAndEffects,
+	allClosed = &symptomType{Check: EtcdPeers, Grade: Fail, breaks: peerLinks, needs: membersCut.needs,
+		supersedes: []*symptomType{membersCut},
+		what:       "port 2380 is closed between all control-plane nodes, though the nodes respond",
+		means:      "most likely a firewall rule or a host policy of the network plugin drops it", impactMode: impactAndEffects,
 		do: []remedy.Step{
 			remedy.Say("undo the last change to such rules, such as NetworkRuleConfig of Talos:"),
 			remedy.Run("talosctl -n {responding} get nftableschains -o yaml"),
@@ -107,11 +107,11 @@ var (
 			checkBetween,
 		}}
 	checkBetween = remedy.Say("check what connects the nodes: the switch, the VLAN, the host of virtual machines, a tunnel such as KubeSpan")
-	allHaveMoved = &kind{Check: EtcdPeers, Grade: Fail, breaks: votes | peerAddress,
-		what: "etcd looks for its members at {1}, where there is no node", shows: meansAndEffects,
+	allHaveMoved = &symptomType{Check: EtcdPeers, Grade: Fail, breaks: votes | peerAddress,
+		what: "etcd looks for its members at {1}, where there is no node", impactMode: impactAndEffects,
 		means: "the nodes have new addresses, but etcd knows the old ones",
 		do:    []remedy.Step{remedy.Say("give the nodes their old addresses back, and reserve these if DHCP gives them")}}
-	peersLost = &kind{Check: EtcdPeers, Grade: Fail, breaks: votes,
+	peersLost = &symptomType{Check: EtcdPeers, Grade: Fail, breaks: votes,
 		what: "etcd looks for members at {1}, where nothing responds", means: "they may be off",
 		do: []remedy.Step{remedy.Say("check that the control-plane nodes there have power and network")}}
 )
@@ -185,7 +185,7 @@ func findEtcdOnVIP(d *Diagnosis, found *Symptoms) {
 func findLostPeers(d *Diagnosis, found *Symptoms) {
 	moved, lost := d.Etcd.SoughtInVain()
 	if len(d.Etcd.Members) == 0 && len(moved) > 0 {
-		found.add(allHaveMoved, nil, text.List(moved)).hits = d.Nodes.Names()
+		found.add(allHaveMoved, nil, text.List(moved)).affected = d.Nodes.Names()
 	}
 	if len(d.Etcd.Members) == 0 && len(lost) > 0 {
 		found.add(peersLost, nil, text.List(lost))

@@ -32,25 +32,25 @@ var nodesReadyCheck = Check{
 
 // What Talos says of a node for which no other check finds the cause.
 var (
-	unready       = &kind{Check: NodesReady, Grade: Fail, breaks: readiness, what: "{nodes} {is|are} {1}: {2}"}
-	notReadyThere = &kind{Check: NodesReady, Grade: Fail, breaks: readiness,
+	unready       = &symptomType{Check: NodesReady, Grade: Fail, breaks: readiness, what: "{nodes} {is|are} {1}: {2}"}
+	notReadyThere = &symptomType{Check: NodesReady, Grade: Fail, breaks: readiness,
 		what: "Kubernetes calls {nodes} not ready, though {its|their} services run", means: "no new pods start there"}
-	bootHeld = &kind{Check: NodesReady, Grade: Fail, breaks: readiness,
-		what:    "{nodes} {has|have} been booting for {1}, because not all services run: {2}",
-		means:   "Talos keeps rebooting a node whose services do not all run within 70 minutes",
-		forbids: ban{actions: allActions, answer: Fail, why: "Talos reboots {nodes} in {3}, because its boot does not end: repair that first"}}
-	notInKubernetes = &kind{Check: NodesReady, Grade: Fail, breaks: readiness,
+	bootHeld = &symptomType{Check: NodesReady, Grade: Fail, breaks: readiness,
+		what:   "{nodes} {has|have} been booting for {1}, because not all services run: {2}",
+		means:  "Talos keeps rebooting a node whose services do not all run within 70 minutes",
+		blocks: blockRule{actions: allActions, certainty: Fail, why: "Talos reboots {nodes} in {3}, because its boot does not end: repair that first"}}
+	notInKubernetes = &symptomType{Check: NodesReady, Grade: Fail, breaks: readiness,
 		what: "Kubernetes does not know {nodes}, though {its kubelet runs|their kubelets run}: {1}", means: "no new pods start there"}
-	notReadyYet = &kind{Check: NodesReady, Grade: Warn, breaks: readiness,
+	notReadyYet = &symptomType{Check: NodesReady, Grade: Warn, breaks: readiness,
 		what: "{nodes} {is|are} not ready yet: {1}", means: "{its|their} services have just started",
 		do: []remedy.Step{remedy.Say("look again in a minute")}}
-	podsNotReady = &kind{Check: NodesReady, Grade: Fail, breaks: readiness,
+	podsNotReady = &symptomType{Check: NodesReady, Grade: Fail, breaks: readiness,
 		what: "parts of the control plane do not run on {nodes}: {1}", means: "if they run nowhere, Kubernetes neither starts nor replaces pods"}
-	cordoned = &kind{Check: NodesReady, Grade: Note,
+	cordoned = &symptomType{Check: NodesReady, Grade: Note,
 		what: "{nodes} {is|are} cordoned: no new pods start there; finish what cordoned {it|them}, such as an upgrade, then kubectl uncordon"}
-	noRoute = &kind{Check: NodesReady, Grade: Note,
+	noRoute = &symptomType{Check: NodesReady, Grade: Note,
 		what: "{nodes} {has|have} no default route: Talos keeps waiting for one, but etcd and the kubelet run without it"}
-	notReadyToTalos = &kind{Check: NodesReady, Grade: Warn, breaks: readiness,
+	notReadyToTalos = &symptomType{Check: NodesReady, Grade: Warn, breaks: readiness,
 		what:  "Talos calls {nodes} not ready, but Kubernetes calls {it|them} ready: {1}",
 		means: "the node works, but talosctl health and upgrades wait for it"}
 )
@@ -67,7 +67,7 @@ func findNotReady(d *Diagnosis, found *Symptoms) {
 		symptom := found.add(k, []string{n.Name}, args...)
 		symptom.unmet = unmetNeeds(n.Stage.Value.Unmet)
 		if k == bootHeld {
-			symptom.protect(d.neededIfGone(n.Name))
+			symptom.blockOn(d.neededIfGone(n.Name))
 		}
 		if len(symptom.nodes) == 1 && k != noRoute {
 			symptom.steps = leadOn(n)
@@ -77,7 +77,7 @@ func findNotReady(d *Diagnosis, found *Symptoms) {
 
 // notReady says what it means that Talos calls a node not ready, with what the words of that kind need; nil if it does not, or
 // has not looked at it again.
-func notReady(d *Diagnosis, n *cluster.Node) (k *kind, args []string) { //nolint:gocyclo // one case for each answer
+func notReady(d *Diagnosis, n *cluster.Node) (k *symptomType, args []string) { //nolint:gocyclo // one case for each answer
 	stage, why, isNew := n.Stage.Value, unmetWords(n), d.Nodes.IsRestarting(n)
 	isRunning := stage.Stage == "running"
 	isReadyThere := isRunning && n.KubernetesReady.Value

@@ -49,30 +49,30 @@ var vipReleaseCheck = Check{
 }
 
 var (
-	faultyRelease = &kind{Check: VIPRelease, Grade: Warn,
+	faultyRelease = &symptomType{Check: VIPRelease, Grade: Warn,
 		what: "{nodes} {runs|run} Talos {1}: {2}",
 		do:   []remedy.Step{remedy.Say("upgrade to Talos v{3} or later, one minor release after the other")}}
 	// An upgrade takes nodes down, one after the other, and may be what broke one.
-	faultyReleaseLater = &kind{Check: VIPRelease, Grade: Note,
-		what:    faultyRelease.what + "; upgrade once all nodes are well",
-		forbids: ban{actions: onlyUpgrade, answer: Fail, why: "upgrade it once all nodes are well: {4}"}}
-	notAnnounced = &kind{Check: VIPRelease, Grade: Note,
+	faultyReleaseLater = &symptomType{Check: VIPRelease, Grade: Note,
+		what:   faultyRelease.what + "; upgrade once all nodes are well",
+		blocks: blockRule{actions: onlyUpgrade, certainty: Fail, why: "upgrade it once all nodes are well: {4}"}}
+	notAnnounced = &symptomType{Check: VIPRelease, Grade: Note,
 		what: "Talos does not tell neighbours when an IPv6 VIP moves, and clients may need up to a minute to find {vip}: set machine.sysctls: net.ipv6.conf.all.ndisc_notify: \"1\""}
-	versionsDiffer = &kind{Check: VersionsAlike, Grade: Warn,
+	versionsDiffer = &symptomType{Check: VersionsAlike, Grade: Warn,
 		what: "the nodes do not run the same Talos version: {1}",
 		do: []remedy.Step{remedy.Say("finish the upgrade, node by node, the VIP's owner last:"), remedy.Run("vipctl can-i upgrade"),
 			remedy.Say("if a node refuses, its dmesg says why; if its boot partition has no room for the new release, install the node again")}}
-	upgradeStopped = &kind{Check: VersionsAlike, Grade: Warn,
-		what:    versionsDiffer.what,
-		do:      []remedy.Step{remedy.Say("upgrade no {3} before all nodes are well")},
-		forbids: ban{actions: onlyUpgrade, answer: Fail, why: "upgrade it once all nodes are well: {2}"}}
+	upgradeStopped = &symptomType{Check: VersionsAlike, Grade: Warn,
+		what:   versionsDiffer.what,
+		do:     []remedy.Step{remedy.Say("upgrade no {3} before all nodes are well")},
+		blocks: blockRule{actions: onlyUpgrade, certainty: Fail, why: "upgrade it once all nodes are well: {2}"}}
 )
 
 // findReleases finds unfinished upgrades, then the known faults of the releases.
 func findReleases(d *Diagnosis, found *Symptoms) {
 	isUpgrading := d.Nodes.Count(func(n *cluster.Node) bool { return n.Stage.Value.Stage == "upgrading" }) > 0
 	mustWait := func(f *Symptom) bool {
-		return f.kind == unusualName || f.Grade == Fail && f.breaks&(allOfNode|allOfCluster) != 0
+		return f.symptomType == unusualName || f.Grade == Fail && f.breaks&(allOfNode|allOfCluster) != 0
 	}
 	faulty, differ, ill, whatIsIll := faultyRelease, versionsDiffer, []string(nil), ""
 	if i := slices.IndexFunc(*found, mustWait); i >= 0 {
@@ -87,7 +87,7 @@ func findReleases(d *Diagnosis, found *Symptoms) {
 		if len(ill) > 0 {
 			may = "node but " + text.List(ill)
 		}
-		found.add(differ, ill, strings.Join(versions, "; "), whatIsIll, may).protect(well)
+		found.add(differ, ill, strings.Join(versions, "; "), whatIsIll, may).blockOn(well)
 	}
 	for _, v := range d.VIPs {
 		if d.Nodes.IsUnannounced(v.Addr) {
@@ -100,7 +100,7 @@ func findReleases(d *Diagnosis, found *Symptoms) {
 			if endsServers && d.ServerOf(n).Serves != Pass { // then the upgrade is what helps
 				k = faultyRelease
 			}
-			found.add(k, []string{n.Name}, n.Version.Value.Tag, strings.Join(faults, "; "), newest, whatIsIll).protect(well)
+			found.add(k, []string{n.Name}, n.Version.Value.Tag, strings.Join(faults, "; "), newest, whatIsIll).blockOn(well)
 		}
 	}
 }

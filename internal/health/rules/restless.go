@@ -11,15 +11,15 @@ import (
 
 // What is well just now, and was not a short while ago.
 var (
-	vipRestless = &kind{Check: VIPOneOwner, Grade: Warn, needs: machine | majority | leases | localEtcd | peerLinks | readiness,
+	vipRestless = &symptomType{Check: VIPOneOwner, Grade: Warn, needs: machine | majority | leases | localEtcd | peerLinks | readiness,
 		what:  "{vip} has moved {1} times in the last {2}",
-		means: "clients lose their connections each time", shows: meansAndEffects,
+		means: "clients lose their connections each time", impactMode: impactAndEffects,
 		do: []remedy.Step{
 			remedy.Run("vipctl owner --history"),
 			remedy.Say("if the history shows that a node lost its etcd session, read the etcd log:"),
 			remedy.Run("talosctl -n {at} logs etcd"),
 		}}
-	manyTerms = &kind{Check: EtcdOneLeader, Grade: Note,
+	manyTerms = &symptomType{Check: EtcdOneLeader, Grade: Note,
 		what: "etcd is in raft term {1}, which is high unless the cluster is years old. Likely cause: repeated elections due to a slow disk or network (search talosctl logs etcd for \"took too long\")"}
 )
 

@@ -76,54 +76,54 @@ var vipCampaignsCheck = Check{
 // Where the VIP is configured, and whether it can work there.
 var (
 	editConfig = remedy.Run("talosctl -n {eachNode} edit machineconfig")
-	noVIP      = &kind{Check: VIPConfigured, Grade: Fail,
+	noVIP      = &symptomType{Check: VIPConfigured, Grade: Fail,
 		what: "no VIP is configured on any node", means: "clients of Kubernetes depend on the address of a single node",
 		do: []remedy.Step{
 			remedy.Run("vipctl lint --vip ADDRESS --link LINK"),
 			remedy.Say("it prints the configuration for each control-plane node"),
 		}}
-	routedEndpoint = &kind{Check: VIPConfigured, Grade: Note,
+	routedEndpoint = &symptomType{Check: VIPConfigured, Grade: Note,
 		what: "the cluster's endpoint, {1}, is on every control-plane node: it is routed there, and is not a VIP of Talos"}
-	mtuDiffers = &kind{Check: VIPSegment, Grade: Warn,
+	mtuDiffers = &symptomType{Check: VIPSegment, Grade: Warn,
 		what: "the nodes' links do not have the same MTU: {1}", means: "large packets between them may be lost, while small ones get through",
 		do: []remedy.Step{remedy.Run("talosctl -n {responding} get links"), remedy.Say("set the same mtu for all of them")}}
-	mtuBreaks = &kind{Check: VIPSegment, Grade: Fail, breaks: largePackets, what: mtuDiffers.what, do: mtuDiffers.do,
-		means: "large packets between them are lost, while small ones get through", shows: meansAndEffects}
-	legDown = &kind{Check: VIPLink, Grade: Warn,
+	mtuBreaks = &symptomType{Check: VIPSegment, Grade: Fail, breaks: largePackets, what: mtuDiffers.what, do: mtuDiffers.do,
+		means: "large packets between them are lost, while small ones get through", impactMode: impactAndEffects}
+	legDown = &symptomType{Check: VIPLink, Grade: Warn,
 		what: "{1}, a part of {2} on {nodes}, is {3}", means: "once the rest of {2} fails too, the node is cut off",
 		do: []remedy.Step{remedy.Run("talosctl -n {at} get links"), remedy.Say("check the cable and the port of the switch")}}
-	vipMissing = &kind{Check: VIPConfigured, Grade: Fail, breaks: candidacy, needs: controlPlane,
+	vipMissing = &symptomType{Check: VIPConfigured, Grade: Fail, breaks: candidacy, needs: controlPlane,
 		what: "{nodes} {does|do} not have {vip} configured",
 		do:   []remedy.Step{editConfig}}
-	notInSubnet = &kind{Check: VIPSegment, Grade: Fail, breaks: vipSubnet,
+	notInSubnet = &symptomType{Check: VIPSegment, Grade: Fail, breaks: vipSubnet,
 		what: "{nodes} {has|have} no address in the subnet of {vip}",
 		do:   fixSubnet}
-	notInSubnet6 = &kind{Check: VIPSegment, Grade: Warn, // the prefix may come from a router advertisement alone
+	notInSubnet6 = &symptomType{Check: VIPSegment, Grade: Warn, // the prefix may come from a router advertisement alone
 		what: "{nodes} {has|have} no address in the subnet of {vip}", means: "clients may lose the VIP when it moves there", do: fixSubnet}
-	inOtherSubnet = &kind{Check: VIPSegment, Grade: Fail, breaks: vipSubnet,
+	inOtherSubnet = &symptomType{Check: VIPSegment, Grade: Fail, breaks: vipSubnet,
 		what: "{nodes} {is|are} in {1}, the other nodes in {2}",
 		do:   fixSubnet}
 	fixSubnet = []remedy.Step{
 		remedy.Run("talosctl -n {at} get addresses"),
 		remedy.Say("the VIP must be in a subnet that every control-plane node has on the VIP's link"),
 	}
-	onOtherLink = &kind{Check: VIPSegment, Grade: Fail, breaks: vipSubnet,
+	onOtherLink = &symptomType{Check: VIPSegment, Grade: Fail, breaks: vipSubnet,
 		what: "{nodes} {has|have} {vip} on {1}, but its subnet {2} on {3}", means: "machines in that subnet cannot reach it",
 		do: []remedy.Step{editConfig, remedy.Say("name {3} as the VIP's link: link of Layer2VIPConfig, or vip below that interface or VLAN")}}
-	answersTwice = &kind{Check: VIPSegment, Grade: Warn,
+	answersTwice = &symptomType{Check: VIPSegment, Grade: Warn,
 		what:  "{1} of {nodes} answer for {vip}: the node has several links in one network",
 		means: "clients send to one or the other, and some lose their connections",
 		do: []remedy.Step{
 			remedy.Say("on every control-plane node leave one link in that network: unplug or disable the others, or make a bond of them"),
 			remedy.Say("or set in machine.sysctls: net.ipv4.conf.all.arp_ignore: \"1\" and net.ipv4.conf.all.arp_announce: \"2\""),
 		}}
-	linkDown = &kind{Check: VIPLink, Grade: Fail, breaks: linkUp,
+	linkDown = &symptomType{Check: VIPLink, Grade: Fail, breaks: linkUp,
 		what: "link {1} of {nodes} is {2}",
 		do:   []remedy.Step{remedy.Run("talosctl -n {at} get links"), remedy.Say("check the cable, the bond and the VLAN")}}
-	doesNotCampaign = &kind{Check: VIPCampaigns, Grade: Fail, breaks: candidacy, needs: machine | linkUp,
+	doesNotCampaign = &symptomType{Check: VIPCampaigns, Grade: Fail, breaks: candidacy, needs: machine | linkUp,
 		what: "{nodes} {does|do} not campaign for {vip}: {1}",
 		do:   []remedy.Step{remedy.Run("talosctl -n {at} get links"), editConfig}}
-	cloudRefuses = &kind{Check: VIPCampaigns, Grade: Fail, breaks: candidacy, needs: machine | linkUp,
+	cloudRefuses = &symptomType{Check: VIPCampaigns, Grade: Fail, breaks: candidacy, needs: machine | linkUp,
 		what: "{nodes} {does|do} not campaign for {vip}: most likely the cloud's API refuses it, for example because its token has expired; or {1}",
 		do: []remedy.Step{
 			remedy.Run("talosctl -n {at} dmesg"),
@@ -131,10 +131,10 @@ var (
 			remedy.Run("talosctl -n {eachNode} edit machineconfig"),
 			remedy.Say("put a valid token with write access where the VIP is configured"),
 		}}
-	campaignsLater = &kind{Check: VIPCampaigns, Grade: Warn, breaks: candidacy, needs: candidateNeeds,
+	campaignsLater = &symptomType{Check: VIPCampaigns, Grade: Warn, breaks: candidacy, needs: candidateNeeds,
 		what: "{nodes} {does|do} not campaign for {vip} now: {1}",
 		do:   []remedy.Step{remedy.Run("talosctl -n {at} get machinestatus -o yaml")}}
-	campaignsOnFewer = &kind{Check: VIPCampaigns, Grade: Warn, breaks: candidacy, needs: candidateNeeds,
+	campaignsOnFewer = &symptomType{Check: VIPCampaigns, Grade: Warn, breaks: candidacy, needs: candidateNeeds,
 		what: "{nodes} {campaigns|campaign} on {1} only, other nodes on more links", means: "{it does|they do} not take every VIP over",
 		do: []remedy.Step{remedy.Run("talosctl -n {at} get links"), editConfig}}
 )
@@ -245,7 +245,7 @@ func findCampaign(d *Diagnosis, found *Symptoms, n *cluster.Node, addr netip.Add
 		if why == linkUnknown && analysis.IsInCloud(n) {
 			k = cloudRefuses
 		}
-		symptom := found.merge(&Symptom{kind: k, vip: addr, nodes: []string{n.Name}, args: []string{why + "; " + links}, alike: why})
+		symptom := found.merge(&Symptom{symptomType: k, vip: addr, nodes: []string{n.Name}, args: []string{why + "; " + links}, mergeKey: why})
 		if len(symptom.nodes) > 1 {
 			symptom.args[0] = why
 		}

@@ -57,26 +57,26 @@ var certificateLastsCheck = Check{
 }
 
 var (
-	apiNotReady = &kind{Check: APIServerReady, Grade: Fail, breaks: localAPIServer, needs: apiServerNeeds,
+	apiNotReady = &symptomType{Check: APIServerReady, Grade: Fail, breaks: localAPIServer, needs: apiServerNeeds,
 		what: "the kube-apiserver of {nodes} is not ready: {1}"}
-	apiSilent = &kind{Check: APIServerReady, Grade: Fail, breaks: localAPIServer, needs: apiServerNeeds,
+	apiSilent = &symptomType{Check: APIServerReady, Grade: Fail, breaks: localAPIServer, needs: apiServerNeeds,
 		what: "the kube-apiserver of {nodes} does not respond: {1}"}
-	apiEtcdFailing = &kind{Check: APIServerReady, Grade: Unknown, needs: apiServerNeeds | talosAPI,
+	apiEtcdFailing = &symptomType{Check: APIServerReady, Grade: Unknown, needs: apiServerNeeds | talosAPI,
 		what:  "the kube-apiserver of {nodes} may not be ready: its local etcd member is down, has no leader or timed out",
 		means: "a kube-apiserver uses only the etcd member on its own node",
 		do:    lookAtEtcd}
-	vipEtcdFailing = &kind{Check: VIPAnswers, Grade: Unknown, needs: answerNeeds | talosAPI,
+	vipEtcdFailing = &symptomType{Check: VIPAnswers, Grade: Unknown, needs: answerNeeds | talosAPI,
 		what:   "the kube-apiserver on {vip} may not be ready: the etcd member on its owner {nodes} is down, has no leader or timed out",
 		effect: "requests to {vip} may fail, because {nodes} owns the VIP",
 		do:     lookAtEtcd}
-	otherProgram = &kind{Check: APIServerReady, Grade: Fail, breaks: localAPIServer, needs: machine,
+	otherProgram = &symptomType{Check: APIServerReady, Grade: Fail, breaks: localAPIServer, needs: machine,
 		what:  "what answers on port {port} of {nodes} is not its kube-apiserver: its certificate names {1}",
 		means: "the kube-apiserver cannot use its port, and if the VIP is there, nothing serves Kubernetes on it",
 		do: []remedy.Step{
 			remedy.Run("talosctl -n {firstNode} netstat --listening --programs --tcp"),
 			remedy.Say("it shows which program has port {port}: often a pod with hostPort or hostNetwork, such as an ingress controller; move it to another port"),
 		}}
-	noneServes = &kind{Check: APIServerReady, Grade: Fail, breaks: localAPIServer, needs: apiServerNeeds | leases,
+	noneServes = &symptomType{Check: APIServerReady, Grade: Fail, breaks: localAPIServer, needs: apiServerNeeds | leases,
 		what: "no kube-apiserver responds: {1}", means: "there is no Kubernetes API, wherever the VIP is",
 		do: []remedy.Step{
 			remedy.Say("look again in half a minute: Talos restarts them all if their configuration has changed"),
@@ -84,7 +84,7 @@ var (
 			remedy.Run("talosctl -n {firstNode} containers -k"), remedy.Run("talosctl -n {firstNode} logs -k ID"),
 			remedy.Say("it says what fails, such as a flag that this release does not have, a webhook, or a client that asks too much"),
 		}}
-	apiNotStarted = &kind{Check: APIServerReady, Grade: Fail, breaks: localAPIServer | candidacy, needs: apiServerNeeds,
+	apiNotStarted = &symptomType{Check: APIServerReady, Grade: Fail, breaks: localAPIServer | candidacy, needs: apiServerNeeds,
 		what: "the kubelet of {nodes} does not start its kube-apiserver: its pod {1}",
 		do: []remedy.Step{
 			remedy.Run("talosctl -n {at} logs kubelet"),
@@ -93,7 +93,7 @@ var (
 			remedy.Say("once that is fixed, this starts the pod:"),
 			remedy.Run("talosctl -n {at} service kubelet restart"),
 		}}
-	apiNotGiven = &kind{Check: APIServerReady, Grade: Fail, breaks: localAPIServer | candidacy, needs: apiServerNeeds,
+	apiNotGiven = &symptomType{Check: APIServerReady, Grade: Fail, breaks: localAPIServer | candidacy, needs: apiServerNeeds,
 		what: "Talos has given the kubelet of {nodes} no kube-apiserver to run, though etcd is healthy there",
 		do: []remedy.Step{
 			remedy.Run("talosctl -n {firstNode} dmesg"),
@@ -102,10 +102,10 @@ var (
 			remedy.Say("if it began with an upgrade, go on to a later release that mends it, or back (talosctl rollback): one node after the other, each once this says yes:"),
 			remedy.Run("vipctl can-i upgrade"),
 		}}
-	apiKilled = &kind{Check: APIServerReady, Grade: Fail, breaks: localAPIServer, needs: machine,
+	apiKilled = &symptomType{Check: APIServerReady, Grade: Fail, breaks: localAPIServer, needs: machine,
 		what:  "the kube-apiserver of {nodes} is killed for lack of memory",
-		means: "the Kubernetes API fails each time, on the VIP too", shows: meansAndEffects,
-		instead: []*kind{apiRestarts, noneServes, apiSilent, apiNotReady, apiClosed, apiRefusesHere, apiSilentHere},
+		means: "the Kubernetes API fails each time, on the VIP too", impactMode: impactAndEffects,
+		supersedes: []*symptomType{apiRestarts, noneServes, apiSilent, apiNotReady, apiClosed, apiRefusesHere, apiSilentHere},
 		do: []remedy.Step{
 			remedy.Say("find the client that sends so many or such large requests, often what was installed last, and stop it:"),
 			remedy.Run("talosctl -n {firstNode} processes --sort rss"),
@@ -113,23 +113,23 @@ var (
 			remedy.Say("if all clients are needed, give the nodes more memory; a reboot only moves the load to other nodes"),
 		}}
 	apiWasKilled     = graded(Warn, apiKilled)
-	apiKilledEarlier = &kind{Check: APIServerReady, Grade: Note,
+	apiKilledEarlier = &symptomType{Check: APIServerReady, Grade: Note,
 		what: "the kube-apiserver of {nodes} was killed for lack of memory, most recently {1} ago: it happens again with the same clients (talosctl -n {firstNode} processes --sort rss)"}
-	apiClosed = &kind{Check: APIServerReady, Grade: Note,
+	apiClosed = &symptomType{Check: APIServerReady, Grade: Note,
 		what: "port {port} of {nodes} accepts no connections from here, but {its kube-apiserver is|their kube-apiservers are} ready: a firewall or VPN is in the way"}
-	apiRefusesHere = &kind{Check: APIServerReady, Grade: Fail, breaks: localAPIServer, needs: apiServerNeeds,
+	apiRefusesHere = &symptomType{Check: APIServerReady, Grade: Fail, breaks: localAPIServer, needs: apiServerNeeds,
 		what: "port {port} of {nodes} does not respond from here: {1}", means: "kubectl fails from here",
 		do: []remedy.Step{
 			remedy.Say("look again in half a minute: that may be 15s old"),
 			remedy.Say("if it stays like that, check that port {port} is open from here"),
 		}}
 	apiSilentHere = graded(Unknown, apiRefusesHere)
-	apiRestarts   = &kind{Check: APIServerReady, Grade: Warn, needs: apiServerNeeds | localAPIServer,
+	apiRestarts   = &symptomType{Check: APIServerReady, Grade: Warn, needs: apiServerNeeds | localAPIServer,
 		what:  "the kube-apiserver of {nodes} started {1} ago, after {2} restarts",
 		means: "while it starts, clients of the VIP get no answer if the VIP is there"}
-	podsUnseen = &kind{Check: APIServerReady, Grade: Note,
+	podsUnseen = &symptomType{Check: APIServerReady, Grade: Note,
 		what: "Talos sees no static pods on any node: approve the kubelets' certificate requests (kubectl get csr)"}
-	apiFiltered = &kind{Check: APIServerReady, Grade: Fail, breaks: localAPIServer, needs: machine,
+	apiFiltered = &symptomType{Check: APIServerReady, Grade: Fail, breaks: localAPIServer, needs: machine,
 		what:  "port {port} of {nodes} accepts no connections from here, but that of other nodes does",
 		means: "if the VIP is there or moves there, clients cannot connect to it",
 		do: []remedy.Step{
@@ -142,8 +142,8 @@ var (
 // Server is the state of a node's kube-apiserver. Pass means that the kube-apiserver is running and that nothing
 // indicates a failure, which is weaker than analysis.IsServerReady.
 type Server struct {
-	Serves Grade // Pass, Fail or Unknown
-	kind   *kind // nil if nothing is wrong, or nothing is known
+	Serves Grade        // Pass, Fail or Unknown
+	kind   *symptomType // nil if nothing is wrong, or nothing is known
 	detail string
 }
 
@@ -266,8 +266,8 @@ func (d *Diagnosis) isServerDown(n *cluster.Node) bool {
 }
 
 // hasOwnCause reports whether a kind of trouble names a cause other than a change of the configuration of all kube-apiservers.
-func hasOwnCause(k *kind) bool {
-	return slices.Contains([]*kind{certificateExpired, otherProgram, apiNotGiven, apiNotStarted}, k)
+func hasOwnCause(k *symptomType) bool {
+	return slices.Contains([]*symptomType{certificateExpired, otherProgram, apiNotGiven, apiNotStarted}, k)
 }
 
 // addKilled adds a kube-apiserver that is killed for lack of memory. If any of them is down, that is a failure for all.
@@ -323,11 +323,11 @@ func findRestarts(d *Diagnosis, found *Symptoms, n *cluster.Node) {
 }
 
 var (
-	certificateExpired = &kind{Check: CertificateLasts, Grade: Fail, breaks: localAPIServer, needs: machine,
+	certificateExpired = &symptomType{Check: CertificateLasts, Grade: Fail, breaks: localAPIServer, needs: machine,
 		what: "the serving certificate of {nodes} expired on {1}", means: "clients refuse the connection", do: readCertificates}
-	certificateExpires = &kind{Check: CertificateLasts, Grade: Warn,
+	certificateExpires = &symptomType{Check: CertificateLasts, Grade: Warn,
 		what: "the serving certificate of {nodes} expires on {1}", do: readCertificates}
-	runsTooLong = &kind{Check: CertificateLasts, Grade: Warn,
+	runsTooLong = &symptomType{Check: CertificateLasts, Grade: Warn,
 		what:  "the kube-apiserver of {nodes} has been running for {1}",
 		means: "up to Kubernetes 1.32, the certificate that it makes for itself lasts a year; after that, new pods fail"}
 	readCertificates = []remedy.Step{

@@ -26,10 +26,10 @@ var hostnamesCheck = Check{
 }
 
 var (
-	sameHostname = &kind{Check: Hostnames, Grade: Fail, breaks: hostNames,
+	sameHostname = &symptomType{Check: Hostnames, Grade: Fail, breaks: hostNames,
 		what: "{1} are both called {2}",
 		do:   []remedy.Step{editConfig, remedy.Say("give it a host name of its own")}}
-	noHostname = &kind{Check: Hostnames, Grade: Fail, breaks: candidacy,
+	noHostname = &symptomType{Check: Hostnames, Grade: Fail, breaks: candidacy,
 		what: "{at} has no host name and will not campaign for a VIP", means: "{it does|they do} not take the VIP over",
 		do: []remedy.Step{editConfig, remedy.Say("give it a host name of its own")}}
 )

@@ -12,8 +12,8 @@ func TestWhereASettingIs(t *testing.T) {
 		{"v1.13.9", "set cluster.controlPlane.endpoint"},
 		{"v1.14.1", "set cluster.controlPlane.endpoint (or endpoint of KubeClusterConfig)"},
 	} {
-		d := Of(snap.Healthy(3, snap.Release(2, tt.release)))
-		if got := d.say(&Symptom{kind: &kind{}}, "set {endpointSetting}"); got != tt.want {
+		d := Diagnose(snap.Healthy(3, snap.Release(2, tt.release)))
+		if got := d.say(&Symptom{symptomType: &symptomType{}}, "set {endpointSetting}"); got != tt.want {
 			t.Errorf("with %s: %q; want %q", tt.release, got, tt.want)
 		}
 	}

@@ -33,120 +33,120 @@ var nodesAnswerCheck = Check{
 }
 
 var (
-	cutOff = &kind{Check: NodesAnswer, Grade: Fail, breaks: allOfNode,
+	cutOff = &symptomType{Check: NodesAnswer, Grade: Fail, breaks: allOfNode,
 		what:  "no control-plane node can be reached from here: {1}",
-		means: "nothing is known about the cluster, which may be healthy", shows: meansAndEffects,
+		means: "nothing is known about the cluster, which may be healthy", impactMode: impactAndEffects,
 		do: []remedy.Step{
 			remedy.Say("check that this machine can reach the nodes' network: VPN or tunnel, route, DNS"),
 			remedy.Run("talosctl config info"), remedy.Say("it shows whether this is the right cluster"),
 			remedy.Say("on a Mac, System Settings, Privacy & Security, Local Network must allow this terminal"),
 			remedy.Say("if no other machine reaches the nodes either, check their power"),
 		}}
-	cutOffInside = &kind{Check: NodesAnswer, Grade: Fail, breaks: allOfNode,
+	cutOffInside = &symptomType{Check: NodesAnswer, Grade: Fail, breaks: allOfNode,
 		what:  "all control-plane nodes accept connections, but none answers",
-		means: "they hang, or the path from here loses large packets", shows: meansAndEffects,
+		means: "they hang, or the path from here loses large packets", impactMode: impactAndEffects,
 		do: append(stepsIfSilent[cluster.Silent], remedy.Say("if they hang, check what they share, such as a host or a storage system"))}
-	cutOffNearby = &kind{Check: NodesAnswer, Grade: Fail, breaks: allOfNode,
+	cutOffNearby = &symptomType{Check: NodesAnswer, Grade: Fail, breaks: allOfNode,
 		what:  "no control-plane node responds, not even to ARP on {1}: {2}",
-		means: "they are all off, or this machine is cut off from their network", shows: meansAndEffects,
+		means: "they are all off, or this machine is cut off from their network", impactMode: impactAndEffects,
 		do: []remedy.Step{
 			remedy.Say("check from another machine, or at a console, whether the nodes have power"),
 			remedy.Say("if they have, check the cable, the VLAN and the switch between {1} of this machine and the nodes"),
 		}}
-	refusedHere = &kind{Check: NodesAnswer, Grade: Fail, breaks: allOfNode,
+	refusedHere = &symptomType{Check: NodesAnswer, Grade: Fail, breaks: allOfNode,
 		what:  "this machine itself refuses connections to the control-plane nodes: {1}",
-		means: "nothing is known about the cluster, which may be healthy", shows: meansAndEffects,
+		means: "nothing is known about the cluster, which may be healthy", impactMode: impactAndEffects,
 		do: []remedy.Step{
 			remedy.Say("on a Mac, allow this terminal in System Settings, Privacy & Security, Local Network"),
 			remedy.Say("elsewhere, look for a route or a firewall on this machine:"), remedy.Run("ip route get {firstNode}"),
 		}}
-	cutOffAbove = &kind{Check: NodesAnswer, Grade: Fail, breaks: allOfNode,
+	cutOffAbove = &symptomType{Check: NodesAnswer, Grade: Fail, breaks: allOfNode,
 		what:  "the control-plane nodes answer ARP, but accept no connections: {1}",
-		means: "they have power and network, but Talos does not respond", shows: meansAndEffects,
+		means: "they have power and network, but Talos does not respond", impactMode: impactAndEffects,
 		do: []remedy.Step{
 			remedy.Say("look again in a minute: the nodes may be booting, or have just gone down"),
 			remedy.Say("if it stays like that, look at the console of one, and check for a firewall between it and this machine"),
 		}}
-	nodeSilent = &kind{Check: NodesAnswer, Grade: Fail, breaks: allOfNode,
+	nodeSilent = &symptomType{Check: NodesAnswer, Grade: Fail, breaks: allOfNode,
 		what: "{labels} {does|do} not respond: {1}", means: "{it|they} cannot take the VIP over"}
-	nodeRefuses = like(nodeSilent, func(k *kind) {
-		k.forbids = ban{actions: onlyReset, answer: Unknown, why: "its data may still be there, if Talos just cannot open the disk: look at its console first"}
+	nodeRefuses = like(nodeSilent, func(k *symptomType) {
+		k.blocks = blockRule{actions: onlyReset, certainty: Unknown, why: "its data may still be there, if Talos just cannot open the disk: look at its console first"}
 	})
-	nodeBlocks   = like(nodeSilent, func(k *kind) { k.breaks |= learnerPlace }) // its member keeps others from joining: see blocksJoining
-	otherSecrets = &kind{Check: NodesAnswer, Grade: Fail, breaks: allOfNode,
+	nodeBlocks   = like(nodeSilent, func(k *symptomType) { k.breaks |= learnerPlace }) // its member keeps others from joining: see blocksJoining
+	otherSecrets = &symptomType{Check: NodesAnswer, Grade: Fail, breaks: allOfNode,
 		what:  "the certificate of {labels} is of another authority: {it waits|they wait} in maintenance mode for {its|their} configuration, or {was|were} installed with other secrets",
-		means: "{it is a member|they are members} of etcd that {does|do} not take part", shows: meansAndEffects,
+		means: "{it is a member|they are members} of etcd that {does|do} not take part", impactMode: impactAndEffects,
 		do: []remedy.Step{
 			remedy.Run("talosctl apply-config --insecure -n {eachNode} -f FILE"),
 			remedy.Say("this gives the node its configuration"),
 			remedy.Say("if that is refused, it has other secrets: make its configuration with this cluster's (talosctl gen config --with-secrets), boot the installation medium there, and apply it again"),
 			remedy.Say("do not bootstrap {nodes}: that makes another cluster with the same VIP"),
 		}}
-	onlyPortClosed = &kind{Check: NodesAnswer, Grade: Fail, breaks: talosAPI,
+	onlyPortClosed = &symptomType{Check: NodesAnswer, Grade: Fail, breaks: talosAPI,
 		what:  "port 50000 of {labels} accepts no connections from here, but {the node runs|the nodes run}: {1}",
-		means: "talosctl cannot reach {it|them}, and the health of {its|their} etcd is unknown", shows: meansAndEffects,
+		means: "talosctl cannot reach {it|them}, and the health of {its|their} etcd is unknown", impactMode: impactAndEffects,
 		do: []remedy.Step{remedy.Say("check the path from here to {addresses}: a route, a VPN, or a firewall that closes port 50000")}}
-	onlyAPIDown = &kind{Check: NodesAnswer, Grade: Fail, breaks: talosAPI,
+	onlyAPIDown = &symptomType{Check: NodesAnswer, Grade: Fail, breaks: talosAPI,
 		what:  "the Talos API of {labels} does not respond, but {the node runs|the nodes run}: {1}",
-		means: "talosctl cannot reach {it|them}, and the health of {its|their} etcd is unknown", shows: meansAndEffects,
+		means: "talosctl cannot reach {it|them}, and the health of {its|their} etcd is unknown", impactMode: impactAndEffects,
 		do: []remedy.Step{
 			remedy.Say("look again in a minute: Talos restarts its API if it has ended"),
 			remedy.Say("if it stays like that, look at the console of {nodes}"),
 		}}
-	answersInPart = &kind{Check: NodesAnswer, Grade: Fail, breaks: talosAPI,
+	answersInPart = &symptomType{Check: NodesAnswer, Grade: Fail, breaks: talosAPI,
 		what:  "Talos on {nodes} answers only some questions, and not how the node is",
-		means: "it hangs in part: talosctl does too, while Kubernetes may run on", shows: meansAndEffects,
+		means: "it hangs in part: talosctl does too, while Kubernetes may run on", impactMode: impactAndEffects,
 		do: []remedy.Step{
 			remedy.Run("talosctl -n {at} dmesg"),
 			remedy.Say("if it stays like that, only a restart helps, perhaps by the BMC or hypervisor; wait until this allows it:"),
 			remedy.Run("vipctl can-i reboot"),
 		}}
-	onlySmallPackets = &kind{Check: NodesAnswer, Grade: Fail, breaks: network | talosAPI,
+	onlySmallPackets = &symptomType{Check: NodesAnswer, Grade: Fail, breaks: network | talosAPI,
 		what:  "ports 50000 and {port} of {labels} accept connections, but nothing longer than a few bytes comes through",
-		means: "small packets reach the node and large ones are lost: its programs are fine", shows: meansAndEffects,
+		means: "small packets reach the node and large ones are lost: its programs are fine", impactMode: impactAndEffects,
 		do: []remedy.Step{
 			remedy.Say("compare the MTU of its link with that of the switch, the tunnel and the other nodes"),
 			remedy.Run("ping -M do -s 1472 {at}"), remedy.Say("without an answer, packets of 1500 bytes are lost on the way"),
 		}}
-	losesPackets = &kind{Check: NodesAnswer, Grade: Fail, breaks: network | talosAPI,
+	losesPackets = &symptomType{Check: NodesAnswer, Grade: Fail, breaks: network | talosAPI,
 		what:  "{labels} {loses|lose} packets: connections from here and from {1} stall",
-		means: "what uses {it|them} is slow, and fails now and then", shows: meansAndEffects,
+		means: "what uses {it|them} is slow, and fails now and then", impactMode: impactAndEffects,
 		do: []remedy.Step{
 			remedy.Say("check the cable, the port of the switch and the network card of {nodes}"),
 			remedy.Run("talosctl -n {at} dmesg"),
 			remedy.Say("it shows whether a link keeps going down"),
 		}}
-	stallsFromHere = &kind{Check: NodesAnswer, Grade: Warn, breaks: network | talosAPI,
+	stallsFromHere = &symptomType{Check: NodesAnswer, Grade: Warn, breaks: network | talosAPI,
 		what:  "some connections from here to {labels} stall, but not those to other nodes",
-		means: "{it|they} may lose packets, and cannot be relied on", shows: meansAndEffects,
+		means: "{it|they} may lose packets, and cannot be relied on", impactMode: impactAndEffects,
 		do: losesPackets.do}
-	dropsConnections = &kind{Check: NodesAnswer, Grade: Fail, breaks: network | talosAPI,
+	dropsConnections = &symptomType{Check: NodesAnswer, Grade: Fail, breaks: network | talosAPI,
 		what:  "{labels} {takes|take} only some new connections: of {1} from here, {2} were lost, on every port",
-		means: "what is connected already goes on, while everything else gets through only now and then", shows: meansAndEffects,
+		means: "what is connected already goes on, while everything else gets through only now and then", impactMode: impactAndEffects,
 		do: []remedy.Step{
 			remedy.Run("talosctl -n {at} dmesg"),
 			remedy.Say("\"table full\" there means that {nodes} {tracks|track} too many connections: find what opens them, and raise net.netfilter.nf_conntrack_max in machine.sysctls"),
 			remedy.Say("if it says nothing, check the switch port and the firewall in front of {nodes}"),
 		}}
-	allLosePackets = &kind{Check: NodesAnswer, Grade: Fail, breaks: network | talosAPI,
+	allLosePackets = &symptomType{Check: NodesAnswer, Grade: Fail, breaks: network | talosAPI,
 		what:  "of {1} connections from here to the control-plane nodes, {2} were lost, to every node alike",
-		means: "the loss is on the way that they share, most likely near this machine", shows: meansAndEffects, instead: []*kind{losesPackets},
+		means: "the loss is on the way that they share, most likely near this machine", impactMode: impactAndEffects, supersedes: []*symptomType{losesPackets},
 		do: []remedy.Step{
 			remedy.Say("look from another machine, in the nodes' own network:"), remedy.Run("vipctl doctor"),
 			remedy.Say("if it finds nothing, check this machine's Wi-Fi, VPN or cable; if it finds the same, the switch or the host that all nodes share"),
 		}}
-	sameHardware = &kind{Check: NodesAnswer, Grade: Fail, breaks: allOfNode,
+	sameHardware = &symptomType{Check: NodesAnswer, Grade: Fail, breaks: allOfNode,
 		what:  "{1} and {nodes} have the same hardware address, {2}",
-		means: "the switch sends the packets of both to one of them: {nodes} does not respond", shows: meansAndEffects,
+		means: "the switch sends the packets of both to one of them: {nodes} does not respond", impactMode: impactAndEffects,
 		do: []remedy.Step{
 			remedy.Say("give one of them another hardware address: a cloned machine has that of its original"),
 			remedy.Say("if theirs differ, {1} answers ARP for {at}: check that it has no proxy_arp, and that {nodes} has power"),
 		}}
-	linkFlaps = &kind{Check: NodesAnswer, Grade: Fail, breaks: network | talosAPI | peerLinks,
+	linkFlaps = &symptomType{Check: NodesAnswer, Grade: Fail, breaks: network | talosAPI | peerLinks,
 		what:  "the connection of {labels} comes and goes: {it|they} responded at first, and a moment later could be reached only through {1}",
-		means: "what uses {it|them} fails now and then", shows: meansAndEffects,
+		means: "what uses {it|them} fails now and then", impactMode: impactAndEffects,
 		do: losesPackets.do}
-	readVia = &kind{Check: NodesAnswer, Grade: Note,
+	readVia = &symptomType{Check: NodesAnswer, Grade: Note,
 		what: "{nodes} {is|are} healthy, but could be read only through {1}; directly from here: {2}"}
 )
 
@@ -211,7 +211,7 @@ func findPathTo(d *Diagnosis, found *Symptoms, n *cluster.Node) {
 	stallsHere := d.Nodes.StallsHere(n)
 	switch others := d.Nodes.StallsWith(n); {
 	case len(others) > 0 && (stallsHere || d.Nodes.IsSlowFromHere(n)):
-		found.add(losesPackets, []string{n.Name}, text.List(others)).hits = slices.Concat(others, d.Etcd.LateMembers())
+		found.add(losesPackets, []string{n.Name}, text.List(others)).affected = slices.Concat(others, d.Etcd.LateMembers())
 	case stallsHere && len(d.Nodes.AllWaitFor(n)) > 0:
 		found.add(losesPackets, []string{n.Name}, text.List(d.Nodes.AllWaitFor(n)))
 	case stallsHere:
@@ -228,7 +228,7 @@ func findPathTo(d *Diagnosis, found *Symptoms, n *cluster.Node) {
 func findDetour(d *Diagnosis, found *Symptoms, n *cluster.Node) {
 	switch {
 	case analysis.RefusesUs(n):
-		found.add(credentialsRefusedBySome, []string{n.Name}, n.Via, whyRefused(d, n.ViaReason)).protect(d.Nodes.NamesOf(func(n *cluster.Node) bool { return !analysis.RefusesUs(n) }))
+		found.add(credentialsRefusedBySome, []string{n.Name}, n.Via, whyRefused(d, n.ViaReason)).blockOn(d.Nodes.NamesOf(func(n *cluster.Node) bool { return !analysis.RefusesUs(n) }))
 	case n.ViaCause == cluster.WrongName:
 		found.add(readVia, []string{n.Name}, n.Via, n.ViaReason+"; add "+n.At()+" to its machine.certSANs")
 	case n.ViaCause == cluster.NoConnection && respondedBefore(d, n):
@@ -372,7 +372,7 @@ func addRunning(d *Diagnosis, found *Symptoms, n *cluster.Node) {
 		isLeaderLost := func(n *cluster.Node) bool {
 			return d.Nodes.IsLeaderSilent(n) && d.Etcd.Member(n.LatestEtcd().Value.Leader) == nil
 		}
-		found.add(onlySmallPackets, []string{n.Name}).hits = d.Nodes.NamesOf(isLeaderLost)
+		found.add(onlySmallPackets, []string{n.Name}).affected = d.Nodes.NamesOf(isLeaderLost)
 	case reason == cluster.Refused, reason == cluster.Silent:
 		addWithSigns(d, found, onlyAPIDown, n)
 	default:
@@ -380,7 +380,7 @@ func addRunning(d *Diagnosis, found *Symptoms, n *cluster.Node) {
 	}
 }
 
-func addWithSigns(d *Diagnosis, found *Symptoms, k *kind, n *cluster.Node) {
+func addWithSigns(d *Diagnosis, found *Symptoms, k *symptomType, n *cluster.Node) {
 	symptom := found.addAlike("", k, []string{n.Name}, signs(d, n))
 	if len(symptom.nodes) > 1 {
 		symptom.args[0] = "kube-apiserver or etcd responds there"

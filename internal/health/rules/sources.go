@@ -32,14 +32,14 @@ var vipSourcesAgreeCheck = Check{
 
 // What the sources of a VIP show. {1} is the message of the vip.Finding.
 var (
-	sourcesDisagree = &kind{Check: VIPSourcesAgree, Grade: Fail, breaks: vipARP, needs: vipOwner | machine,
+	sourcesDisagree = &symptomType{Check: VIPSourcesAgree, Grade: Fail, breaks: vipARP, needs: vipOwner | machine,
 		what: "{vip}: {1}"}
-	foreignTrouble = &kind{Check: VIPSourcesAgree, Grade: Fail, breaks: vipARP, what: sourcesDisagree.what}
-	notByTalos     = &kind{Check: VIPSourcesAgree, Grade: Warn,
+	foreignTrouble = &symptomType{Check: VIPSourcesAgree, Grade: Fail, breaks: vipARP, what: sourcesDisagree.what}
+	notByTalos     = &symptomType{Check: VIPSourcesAgree, Grade: Warn,
 		what:  "{nodes} has {vip}, but Talos does not manage that address: most likely kube-vip or keepalived does",
 		means: "vipctl does not know where it moves next, and cannot move it",
 		do:    []remedy.Step{remedy.Run("kubectl get pods -A -o wide")}}
-	ghostKey = &kind{Check: VIPSourcesAgree, Grade: Warn, what: sourcesDisagree.what, means: "the next failover takes longer"}
+	ghostKey = &symptomType{Check: VIPSourcesAgree, Grade: Warn, what: sourcesDisagree.what, means: "the next failover takes longer"}
 )
 
 // staysWithVIP are the troubles that affect clients whichever node has the VIP: a node that has it in its configuration
@@ -101,7 +101,7 @@ func whoseAddress(d *Diagnosis, v *cluster.VIP) (words string) {
 }
 
 func giveUp(d *Diagnosis, v *analysis.VIP) *Symptom {
-	return &Symptom{kind: givenUp, nodes: v.Owners, vip: v.Addr, args: []string{text.Seconds(cmp.Or(d.Nodes.Timing().Lease, vip.DefaultLease))}}
+	return &Symptom{symptomType: givenUp, nodes: v.Owners, vip: v.Addr, args: []string{text.Seconds(cmp.Or(d.Nodes.Timing().Lease, vip.DefaultLease))}}
 }
 
 // whyUnreachable says how a VIP does not answer from here although its owner does; "" if it answers.
@@ -158,7 +158,7 @@ func (d *Diagnosis) Against(v *analysis.VIP, f vip.Finding) *Symptom {
 	case v.Holder() != "" && (f.Kind == vip.StaleARP || slices.Contains(staysWithVIP, f.Kind)): // not the fault of the node that it names
 		k = foreignTrouble
 	}
-	return &Symptom{kind: k, nodes: at, vip: v.Addr, args: []string{f.Text}, steps: stepsAgainst(d, f, v)}
+	return &Symptom{symptomType: k, nodes: at, vip: v.Addr, args: []string{f.Text}, steps: stepsAgainst(d, f, v)}
 }
 
 // stepsAgainst are what to do about a trouble that the sources of a VIP show.

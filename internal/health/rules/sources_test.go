@@ -71,7 +71,7 @@ func TestTheServiceIsNamed(t *testing.T) {
 
 // Each kind of finding says what to do, in commands that name the nodes.
 func TestAdvice(t *testing.T) {
-	d := rules.Of(snap.Healthy(3))
+	d := rules.Diagnose(snap.Healthy(3))
 	for _, kind := range vip.Troubles {
 		if kind == vip.OwnerNotServing || kind == vip.NoMajority { // no source shows these
 			continue

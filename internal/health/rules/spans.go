@@ -13,20 +13,20 @@ import (
 type span struct{ from, to time.Time }
 
 // addPast is add for a symptom that is over. It can have been there several times.
-func (f *Symptoms) addPast(from, to time.Time, k *kind, nodes []string, args ...string) {
+func (f *Symptoms) addPast(from, to time.Time, k *symptomType, nodes []string, args ...string) {
 	isSame := func(other *Symptom) bool {
-		return other.kind == k && len(other.past) > 0 && slices.Equal(other.nodes, nodes) && slices.Equal(other.args, args)
+		return other.symptomType == k && len(other.past) > 0 && slices.Equal(other.nodes, nodes) && slices.Equal(other.args, args)
 	}
 	if i := slices.IndexFunc(*f, isSame); i >= 0 {
 		(*f)[i].past = append((*f)[i].past, span{from, to})
 		return
 	}
-	*f = append(*f, &Symptom{kind: k, nodes: slices.Clone(nodes), args: args, past: []span{{from, to}}})
+	*f = append(*f, &Symptom{symptomType: k, nodes: slices.Clone(nodes), args: args, past: []span{{from, to}}})
 }
 
 // joinPast is addPast for a symptom that is reported together with those on other nodes, even if they were there at other times.
-func (f *Symptoms) joinPast(from, to time.Time, k *kind, node string, args ...string) {
-	isSame := func(other *Symptom) bool { return other.kind == k && slices.Equal(other.args, args) }
+func (f *Symptoms) joinPast(from, to time.Time, k *symptomType, node string, args ...string) {
+	isSame := func(other *Symptom) bool { return other.symptomType == k && slices.Equal(other.args, args) }
 	if i := slices.IndexFunc(*f, isSame); i >= 0 {
 		(*f)[i].nodes, (*f)[i].past = text.Add((*f)[i].nodes, node), append((*f)[i].past, span{from, to})
 		return

@@ -30,18 +30,18 @@ var nodesUpCheck = Check{
 }
 
 var (
-	waitsForTime = &kind{Check: NodesUp, Grade: Fail, breaks: allOfNode | timeServer, needs: network,
+	waitsForTime = &symptomType{Check: NodesUp, Grade: Fail, breaks: allOfNode | timeServer, needs: network,
 		what:  "{nodes} {is|are} {1} and {waits|wait}: {2}",
-		means: "Talos starts neither etcd nor the kubelet before that", shows: meansAndEffects,
+		means: "Talos starts neither etcd nor the kubelet before that", impactMode: impactAndEffects,
 		do: findTimeServer}
-	waitsForNetwork = &kind{Check: NodesUp, Grade: Fail, breaks: allOfNode,
+	waitsForNetwork = &symptomType{Check: NodesUp, Grade: Fail, breaks: allOfNode,
 		what:  "{nodes} {is|are} {1} and {waits|wait}: {2}",
-		means: "Talos starts neither etcd nor the kubelet before that", shows: meansAndEffects,
+		means: "Talos starts neither etcd nor the kubelet before that", impactMode: impactAndEffects,
 		do: []remedy.Step{remedy.Run("talosctl -n {at} get addresses"), remedy.Run("talosctl -n {at} get routes")}}
-	goesDown = &kind{Check: NodesUp, Grade: Fail, breaks: allOfNode,
+	goesDown = &symptomType{Check: NodesUp, Grade: Fail, breaks: allOfNode,
 		what:  "{nodes} {is|are} {1}",
 		means: "meanwhile {it has|they have} neither the VIP nor a vote in etcd"}
-	stuckGoingDown = &kind{Check: NodesUp, Grade: Fail, breaks: allOfNode,
+	stuckGoingDown = &symptomType{Check: NodesUp, Grade: Fail, breaks: allOfNode,
 		what:  "{nodes} {has|have} been {1} for {2}{3}",
 		means: "meanwhile {it has|they have} neither the VIP nor a vote in etcd",
 		do:    []remedy.Step{remedy.Run("talosctl -n {at} dmesg")}}
@@ -150,10 +150,10 @@ func (d *Diagnosis) IsInTransition(n *cluster.Node) bool {
 }
 
 // waitsFor is the kind of trouble for a condition that keeps a node from starting its services, nil for any other condition.
-func waitsFor(n *cluster.Node, unmet string) *kind {
+func waitsFor(n *cluster.Node, unmet string) *symptomType {
 	if analysis.LacksOnlyRoute(n) {
 		return nil
 	}
 	what, _, _ := strings.Cut(unmet, ": ")
-	return map[string]*kind{"time": waitsForTime, "network": waitsForNetwork}[what]
+	return map[string]*symptomType{"time": waitsForTime, "network": waitsForNetwork}[what]
 }

@@ -14,33 +14,33 @@ import (
 
 // Nodes that may fail at any time.
 var (
-	crashesAgain = &kind{Check: NodesUp, Grade: Note, instead: []*kind{wasAway},
-		what:    "{nodes} crashed {2} the previous boot, and booted {1} ago{4}",
-		forbids: ban{actions: allActions, answer: Unknown, why: "{nodes} crashed {2} the previous boot, and booted {1} ago: wait until {it has|they have} run for {3}"},
+	crashesAgain = &symptomType{Check: NodesUp, Grade: Note, supersedes: []*symptomType{wasAway},
+		what:   "{nodes} crashed {2} the previous boot, and booted {1} ago{4}",
+		blocks: blockRule{actions: allActions, certainty: Unknown, why: "{nodes} crashed {2} the previous boot, and booted {1} ago: wait until {it has|they have} run for {3}"},
 		do: []remedy.Step{
 			remedy.Run("talosctl -n {at} memory"),
 			remedy.Say("if that is not short, check the console, the power supply and the BMC's log: what the kernel said last is only there"),
 		}}
-	crashedOnce = &kind{Check: NodesUp, Grade: Note,
+	crashedOnce = &symptomType{Check: NodesUp, Grade: Note,
 		what: "{nodes} booted {1} ago after a crash or power loss"}
-	crashedSoon = &kind{Check: NodesUp, Grade: Note, instead: []*kind{wasAway},
-		what:    "{nodes} crashed within {2} of the previous boot, and booted {1} ago: find the cause before upgrading another node",
-		forbids: ban{actions: onlyUpgrade, answer: Unknown}}
-	rebootedToo = &kind{Check: NodesUp, Grade: Note,
-		what:    "{nodes} rebooted {1} after {2}: if that was not planned, find the cause before taking another node down",
-		forbids: ban{actions: allActions, answer: Unknown}}
-	hadRebootedToo   = like(rebootedToo, func(k *kind) { k.forbids = ban{} })
-	shutDownTogether = &kind{Check: NodesUp, Grade: Note,
-		what:    "{nodes} shut down at about the same time and booted again. To reboot nodes one at a time, use vipctl roll",
-		instead: []*kind{crashedSoon, crashedOnce, rebootedToo, hadRebootedToo}}
+	crashedSoon = &symptomType{Check: NodesUp, Grade: Note, supersedes: []*symptomType{wasAway},
+		what:   "{nodes} crashed within {2} of the previous boot, and booted {1} ago: find the cause before upgrading another node",
+		blocks: blockRule{actions: onlyUpgrade, certainty: Unknown}}
+	rebootedToo = &symptomType{Check: NodesUp, Grade: Note,
+		what:   "{nodes} rebooted {1} after {2}: if that was not planned, find the cause before taking another node down",
+		blocks: blockRule{actions: allActions, certainty: Unknown}}
+	hadRebootedToo   = like(rebootedToo, func(k *symptomType) { k.blocks = blockRule{} })
+	shutDownTogether = &symptomType{Check: NodesUp, Grade: Note,
+		what:       "{nodes} shut down at about the same time and booted again. To reboot nodes one at a time, use vipctl roll",
+		supersedes: []*symptomType{crashedSoon, crashedOnce, rebootedToo, hadRebootedToo}}
 	// A node does not record when it crashed, so nodes that booted together may have gone down far apart.
-	bootedTogether = &kind{Check: NodesUp, Grade: Note,
-		what:    "{nodes} booted at about the same time, each after a crash or power loss",
-		instead: []*kind{crashedSoon, crashedOnce, rebootedToo, hadRebootedToo}}
-	etcdEndsAgain = &kind{Check: EtcdVoters, Grade: Note, needs: machine, instead: []*kind{etcdHasEnded},
-		what:    "etcd on {nodes} keeps exiting, most recently {1} ago{2}",
-		forbids: ban{actions: allActions, answer: Unknown, why: "etcd on {nodes} keeps exiting, most recently {1} ago: wait until it has run for ten minutes"},
-		do:      readEtcdLog}
+	bootedTogether = &symptomType{Check: NodesUp, Grade: Note,
+		what:       "{nodes} booted at about the same time, each after a crash or power loss",
+		supersedes: []*symptomType{crashedSoon, crashedOnce, rebootedToo, hadRebootedToo}}
+	etcdEndsAgain = &symptomType{Check: EtcdVoters, Grade: Note, needs: machine, supersedes: []*symptomType{etcdHasEnded},
+		what:   "etcd on {nodes} keeps exiting, most recently {1} ago{2}",
+		blocks: blockRule{actions: allActions, certainty: Unknown, why: "etcd on {nodes} keeps exiting, most recently {1} ago: wait until it has run for ten minutes"},
+		do:     readEtcdLog}
 )
 
 // sameMoment is the longest gap between two shutdowns or boots that count as simultaneous.
@@ -53,7 +53,7 @@ func findCommonEnd(d *Diagnosis, found *Symptoms) {
 }
 
 // findSimultaneous reports each group of nodes on which an event occurred less than sameMoment after the previous one.
-func findSimultaneous(d *Diagnosis, found *Symptoms, k *kind, event func(*cluster.Node) (ago time.Duration, occurred bool)) {
+func findSimultaneous(d *Diagnosis, found *Symptoms, k *symptomType, event func(*cluster.Node) (ago time.Duration, occurred bool)) {
 	times := map[string]time.Time{}
 	for _, n := range d.Snapshot.Each() {
 		if ago, occurred := event(n); occurred && ago < pastDay {
@@ -93,7 +93,7 @@ func findFollowingReboots(d *Diagnosis, found *Symptoms) {
 			}
 			how := []string{text.Roughly(after.Round(time.Second)), first.Name}
 			if ago < analysis.QuietAfterFailure {
-				found.add(rebootedToo, []string{n.Name}, how...).protect(d.neededIfGone(n.Name))
+				found.add(rebootedToo, []string{n.Name}, how...).blockOn(d.neededIfGone(n.Name))
 			} else {
 				at := d.Snapshot.TakenAt.Add(-ago)
 				found.addPast(at, at, hadRebootedToo, []string{n.Name}, how...)
@@ -117,14 +117,14 @@ func findUnsteady(d *Diagnosis, found *Symptoms) {
 			return ": leave " + text.List(needed) + " up until " + until
 		}
 		if ago, after, until := d.Nodes.LastCrash(n); until != "" {
-			found.add(crashesAgain, []string{n.Name}, text.Roughly(ago.Round(time.Second)), after, until, leaveUp("it has run for "+until)).protect(needed)
+			found.add(crashesAgain, []string{n.Name}, text.Roughly(ago.Round(time.Second)), after, until, leaveUp("it has run for "+until)).blockOn(needed)
 		} else if ago, ran := d.Nodes.CrashedSoon(n); ran > 0 {
-			found.add(crashedSoon, []string{n.Name}, text.Roughly(ago.Round(time.Second)), text.Roughly(ran.Round(time.Second))).protect(d.Nodes.Names())
+			found.add(crashedSoon, []string{n.Name}, text.Roughly(ago.Round(time.Second)), text.Roughly(ran.Round(time.Second))).blockOn(d.Nodes.Names())
 		} else if ago, crashed := d.Nodes.HasCrashed(n); crashed && ago < pastDay {
 			found.add(crashedOnce, []string{n.Name}, text.Roughly(ago.Round(time.Second)))
 		}
 		if ago, again := d.Nodes.LastEtcdExit(n); again && !analysis.StoppedEtcd(n) { // else that is told
-			found.add(etcdEndsAgain, []string{n.Name}, text.Roughly(ago.Round(time.Second)), leaveUp("it has run for ten minutes")).protect(needed)
+			found.add(etcdEndsAgain, []string{n.Name}, text.Roughly(ago.Round(time.Second)), leaveUp("it has run for ten minutes")).blockOn(needed)
 		}
 	}
 }

@@ -10,62 +10,68 @@ import (
 )
 
 // kind is a kind of symptom with its words. Placeholders in them are filled in by say: see words.go.
-type kind struct {
-	Check string // ID of the check that it fails
-	also  string // that of another one, "" if there is none
-	Grade Grade  // Fail, Warn, Note, or Unknown if it is only possible
+type symptomType struct {
+	Check     string // ID of the check that it fails
+	alsoFails string // that of another one, "" if there is none
+	Grade     Grade  // Fail, Warn, Note, or Unknown if it is only possible
 	// breaks is what does not work because of it, and needs is what its subject depends on: see parts.go. A kind that
 	// needs nothing is always reported by itself.
-	breaks, needs parts
+	breaks, needs components
 	what          string
 	means         string // what it means; if "", that is what any failure of its check means, and nothing for a note
-	shows         meansRule
+	impactMode    impactMode
 	do            []remedy.Step
 	IsLatent      bool // nothing is wrong yet, so drills are allowed
 	IsExemption   bool // a note that its check does not apply
 	// effect is what people notice. It is reported with the cause if the symptom follows from another one.
 	effect string
 	// forbids is what must not be done now because of it. It holds, and is reported, whatever the symptom follows from.
-	forbids ban
+	blocks blockRule
 	// instead are the kinds that this one makes superfluous on its nodes, because it says the same better.
-	instead []*kind
+	supersedes []*symptomType
 }
 
 // like is another kind that differs only in what change does.
-func like(other *kind, change func(*kind)) *kind { k := *other; change(&k); return &k }
+func like(other *symptomType, change func(*symptomType)) *symptomType {
+	k := *other
+	change(&k)
+	return &k
+}
 
 // graded is the same kind with another grade, such as Unknown if it is only possible, or Fail if it has broken something.
-func graded(grade Grade, k *kind) *kind { return like(k, func(k *kind) { k.Grade = grade }) }
+func graded(grade Grade, k *symptomType) *symptomType {
+	return like(k, func(k *symptomType) { k.Grade = grade })
+}
 
 // meansRule says whether a problem shows what its kind means, the effects of what follows from it, or both.
-type meansRule int
+type impactMode int
 
 const (
-	effectsOnly meansRule = iota // but what it means if there are none
-	meansAndEffects
-	meansOnly
+	effectsInsteadOfImpact impactMode = iota // but what it means if there are none
+	impactAndEffects
+	impactOnly
 )
 
 // Symptom is something wrong that a snapshot shows. One that follows from no other is a cause, which people get to read.
 type Symptom struct {
-	*kind
+	*symptomType
 	nodes         []string      // where it is; none if it is not on particular nodes
-	hits          []string      // further nodes that it affects
+	affected      []string      // further nodes that it affects
 	vip           netip.Addr    // the VIP that it concerns, the zero value if none
 	args          []string      // for the placeholders {1}, {2} and so on
-	alike         string        // symptoms of one kind are reported together if this is the same
+	mergeKey      string        // symptoms of one kind are reported together if this is the same
 	steps         []remedy.Step // after those of its kind
 	next          []remedy.Step // in case the cause cannot be fixed; reported with the cause
 	past          []span        // when it was there, if it is over
-	protected     []string      // the nodes to which its kind forbids something; if nil, its own
-	unmet         parts         // what it needs in addition to its kind
+	blockedNodes  []string      // the nodes to which its kind forbids something; if nil, its own
+	unmet         components    // what it needs in addition to its kind
 	isMissingFact bool
 	cause         *Symptom   // that it follows from, nil if none
-	so            []*Symptom // what follows from it, if it is a first cause
+	consequences  []*Symptom // what follows from it, if it is a first cause
 }
 
 // add adds a symptom, or adds its nodes to one that says the same of others.
-func (f *Symptoms) add(k *kind, nodes []string, args ...string) *Symptom {
+func (f *Symptoms) add(k *symptomType, nodes []string, args ...string) *Symptom {
 	return f.addForVIP(netip.Addr{}, k, nodes, args...)
 }
 
@@ -73,13 +79,13 @@ func (f *Symptoms) add(k *kind, nodes []string, args ...string) *Symptom {
 type Symptoms []*Symptom
 
 // addAlike is add for a symptom whose words may differ from those of another that is alike.
-func (f *Symptoms) addAlike(alike string, k *kind, nodes []string, args ...string) *Symptom {
-	return f.merge(&Symptom{kind: k, nodes: slices.Clone(nodes), args: args, alike: alike})
+func (f *Symptoms) addAlike(alike string, k *symptomType, nodes []string, args ...string) *Symptom {
+	return f.merge(&Symptom{symptomType: k, nodes: slices.Clone(nodes), args: args, mergeKey: alike})
 }
 
 // addForVIP is add for a symptom that concerns one VIP.
-func (f *Symptoms) addForVIP(vip netip.Addr, k *kind, nodes []string, args ...string) *Symptom {
-	return f.merge(&Symptom{kind: k, vip: vip, nodes: slices.Clone(nodes), args: args, alike: strings.Join(args, "\x00")})
+func (f *Symptoms) addForVIP(vip netip.Addr, k *symptomType, nodes []string, args ...string) *Symptom {
+	return f.merge(&Symptom{symptomType: k, vip: vip, nodes: slices.Clone(nodes), args: args, mergeKey: strings.Join(args, "\x00")})
 }
 
 // merge adds a symptom, or adds its nodes and steps to one that is alike. Two that concern different VIPs are alike only
@@ -87,7 +93,7 @@ func (f *Symptoms) addForVIP(vip netip.Addr, k *kind, nodes []string, args ...st
 func (f *Symptoms) merge(symptom *Symptom) *Symptom {
 	namesVIP := strings.Contains(symptom.what, "{vip}") || strings.Contains(symptom.what, "{server}")
 	for _, other := range *f {
-		isAlike := other.kind == symptom.kind && other.alike == symptom.alike && (other.vip == symptom.vip || !namesVIP)
+		isAlike := other.symptomType == symptom.symptomType && other.mergeKey == symptom.mergeKey && (other.vip == symptom.vip || !namesVIP)
 		if isAlike && (len(symptom.nodes) > 0) == (len(other.nodes) > 0) {
 			if other.vip != symptom.vip {
 				other.vip = netip.Addr{}
@@ -102,11 +108,11 @@ func (f *Symptoms) merge(symptom *Symptom) *Symptom {
 }
 
 // settled leaves out what another symptom says better. One that is on no particular nodes makes way for any such symptom.
-func (f Symptoms) settled() (left Symptoms) {
+func (f Symptoms) dropSuperseded() (left Symptoms) {
 	for _, symptom := range f {
 		isSaid := func(node string) bool {
 			return slices.ContainsFunc(f, func(other *Symptom) bool {
-				return slices.Contains(other.instead, symptom.kind) && (node == "" || slices.Contains(other.nodes, node))
+				return slices.Contains(other.supersedes, symptom.symptomType) && (node == "" || slices.Contains(other.nodes, node))
 			})
 		}
 		nodes := slices.DeleteFunc(slices.Clone(symptom.nodes), isSaid)
@@ -123,7 +129,7 @@ func (f Symptoms) Causes(everybody []string) (roots Symptoms) {
 	all := make(Symptoms, len(f))
 	for i, symptom := range f {
 		with := *symptom // its consequences depend on the other symptoms
-		with.cause, with.so = nil, nil
+		with.cause, with.consequences = nil, nil
 		all[i] = &with
 	}
 	for _, symptom := range slices.Backward(all) { // so that of two which explain each other, the first is the cause
@@ -131,7 +137,7 @@ func (f Symptoms) Causes(everybody []string) (roots Symptoms) {
 	}
 	for _, symptom := range all {
 		if root := symptom.root(); root != symptom {
-			root.so = append(root.so, symptom)
+			root.consequences = append(root.consequences, symptom)
 		} else {
 			roots = append(roots, symptom)
 		}
@@ -187,22 +193,22 @@ func (f *Symptom) explains(other *Symptom, node string) bool {
 }
 
 func (f *Symptom) isAt(node string) bool {
-	return slices.Contains(f.nodes, node) || slices.Contains(f.hits, node)
+	return slices.Contains(f.nodes, node) || slices.Contains(f.affected, node)
 }
 
 // Nodes are the nodes on which it is, none if it is not on particular ones.
 func (f *Symptom) Nodes() []string { return f.nodes }
 
 // Concerns reports whether it belongs to the check.
-func (f *Symptom) Concerns(check string) bool { return f.Check == check || f.also == check }
+func (f *Symptom) Concerns(check string) bool { return f.Check == check || f.alsoFails == check }
 
 // IsIllness reports whether something does not work because of it, or could stop working.
-func (f *Symptom) IsIllness() bool { return f.breaks|f.needs != 0 || f.Grade == Fail }
+func (f *Symptom) IsDegradation() bool { return f.breaks|f.needs != 0 || f.Grade == Fail }
 
 // MissingFact is for a check that cannot be judged because those nodes have not reported something.
 func MissingFact(check string, nodes []string, why, title string) *Symptom {
-	unconfirmed := &kind{Check: check, Grade: Warn, breaks: talosAPI, what: "{1}", means: "vipctl cannot confirm that {2}", do: lookAtAll}
-	return &Symptom{kind: unconfirmed, nodes: nodes, args: []string{why, title}, isMissingFact: true}
+	unconfirmed := &symptomType{Check: check, Grade: Warn, breaks: talosAPI, what: "{1}", means: "vipctl cannot confirm that {2}", do: lookAtAll}
+	return &Symptom{symptomType: unconfirmed, nodes: nodes, args: []string{why, title}, isMissingFact: true}
 }
 
 var lookAtAll = []remedy.Step{remedy.Run("vipctl doctor --all")}

@@ -44,25 +44,25 @@ var talosconfigLastsCheck = Check{
 }
 
 var (
-	credentialsExpire = &kind{Check: TalosconfigLasts, Grade: Warn,
+	credentialsExpire = &symptomType{Check: TalosconfigLasts, Grade: Warn,
 		what: "the talosconfig expires on {1}",
 		do: []remedy.Step{
 			remedy.Run("talosctl -n {anotherNode} config new NEW --roles ROLE"),
 			remedy.Say("this requires os:admin; ROLE is what the new one may do, such as os:reader"),
 		}}
-	credentialsExpired = &kind{Check: TalosconfigLasts, Grade: Fail, needs: talosAPI,
+	credentialsExpired = &symptomType{Check: TalosconfigLasts, Grade: Fail, needs: talosAPI,
 		what: "the talosconfig expired on {1}", means: "talosctl and vipctl are refused", do: newTalosconfig}
-	credentialsRefused = &kind{Check: NodesAnswer, Grade: Fail, breaks: allOfNode,
+	credentialsRefused = &symptomType{Check: NodesAnswer, Grade: Fail, breaks: allOfNode,
 		what:  "{labels} {runs|run}, but {refuses|refuse} the talosconfig: {1}",
-		means: "talosctl and vipctl are refused, while Kubernetes runs on", shows: meansAndEffects, do: newTalosconfig}
-	credentialsRefusedBySome = &kind{Check: TalosconfigLasts, Grade: Warn,
+		means: "talosctl and vipctl are refused, while Kubernetes runs on", impactMode: impactAndEffects, do: newTalosconfig}
+	credentialsRefusedBySome = &symptomType{Check: TalosconfigLasts, Grade: Warn,
 		what:  "{nodes} {refuses|refuse} the talosconfig and could be read only through {1}: {2}",
 		means: "once the other nodes refuse it too, as after an upgrade, talosctl and vipctl are locked out",
 		do: []remedy.Step{
 			remedy.Say("before anything is upgraded, have a node that still accepts it make a new one:"),
 			remedy.Run("talosctl -n {1} -e {1} config new NEW --roles os:admin"),
 		},
-		forbids: ban{actions: onlyUpgrade, answer: Fail,
+		blocks: blockRule{actions: onlyUpgrade, certainty: Fail,
 			why: "other nodes refuse your talosconfig, and this one may do so after the upgrade: make a new one first (talosctl -n NODE config new FILE)"}}
 	newTalosconfig = []remedy.Step{
 		remedy.Say("make a new one from the cluster's secrets:"),
@@ -70,9 +70,9 @@ var (
 		remedy.Run("talosctl {endpoints} --talosconfig talosconfig"),
 		remedy.Say("if secrets.yaml is lost, talosctl gen secrets --from-controlplane-config FILE makes it from a control-plane node's machine configuration; or ask somebody whose talosconfig still works to run talosctl config new"),
 	}
-	endpointOnVIP = &kind{Check: Endpoints, Grade: Fail,
+	endpointOnVIP = &symptomType{Check: Endpoints, Grade: Fail,
 		what: "endpoint {1} of the talosconfig is the VIP", do: setEndpoints}
-	endpointNoNode = &kind{Check: Endpoints, Grade: Warn,
+	endpointNoNode = &symptomType{Check: Endpoints, Grade: Warn,
 		what: "endpoint {1} of the talosconfig is not a control-plane node: {2}", means: "each command may wait for it in vain", do: setEndpoints}
 	setEndpoints = []remedy.Step{remedy.Run("talosctl {endpoints}")}
 )

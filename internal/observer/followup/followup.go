@@ -49,7 +49,7 @@ func Into(ctx context.Context, snap *cluster.Snapshot, nodes *talos.Client, serv
 
 // asks are the questions that what is known by now leads to. They can be asked side by side.
 func (q *inquiry) asks(ctx context.Context) (asks []func()) {
-	d := rules.Of(q.snap)
+	d := rules.Diagnose(q.snap)
 	if doubtsPaths(d) {
 		asks = append(asks, func() { q.servers.TryAll(ctx, q.snap) })
 	}

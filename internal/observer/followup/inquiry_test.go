@@ -50,7 +50,7 @@ func TestWhatIsAsked(t *testing.T) {
 			}
 		}), movedOnce: true},
 	} {
-		d, logs := rules.Of(tt.s), []string(nil)
+		d, logs := rules.Diagnose(tt.s), []string(nil)
 		for _, log := range logsOf(d) {
 			logs = append(logs, log.node.Name+" "+log.of)
 		}

@@ -5,26 +5,26 @@ import "strings"
 // parts are the parts of a cluster that depend on each other. One trouble explains another if it breaks a part that the
 // other needs: on the same node, for the same VIP, or for the entire cluster. All others are reported separately,
 // however close they seem.
-type parts uint32
+type components uint32
 
 // The parts of a node.
 const (
-	machine        parts = 1 << iota // it has power, has booted, and stays up
-	controlPlane                     // it has the configuration of a control-plane node
-	network                          // its packets get through in both directions
-	rightTime                        // its clock is right
-	talosAPI                         // its Talos API answers vipctl
-	etcdArguments                    // its etcd starts with its arguments
-	peerAddress                      // the other members of etcd know its address
-	peerLinks                        // its etcd reaches the others
-	largePackets                     // and large packets get through between them
-	localEtcd                        // its etcd takes part
-	localKubelet                     // its kubelet runs
-	localAPIServer                   // its kube-apiserver serves
-	linkUp                           // the link of the VIP is up
-	vipSubnet                        // the VIP is in a subnet of that link
-	readiness                        // Talos finds its services healthy
-	candidacy                        // it campaigns for the VIP
+	machine        components = 1 << iota // it has power, has booted, and stays up
+	controlPlane                          // it has the configuration of a control-plane node
+	network                               // its packets get through in both directions
+	rightTime                             // its clock is right
+	talosAPI                              // its Talos API answers vipctl
+	etcdArguments                         // its etcd starts with its arguments
+	peerAddress                           // the other members of etcd know its address
+	peerLinks                             // its etcd reaches the others
+	largePackets                          // and large packets get through between them
+	localEtcd                             // its etcd takes part
+	localKubelet                          // its kubelet runs
+	localAPIServer                        // its kube-apiserver serves
+	linkUp                                // the link of the VIP is up
+	vipSubnet                             // the VIP is in a subnet of that link
+	readiness                             // Talos finds its services healthy
+	candidacy                             // it campaigns for the VIP
 	endOfNode
 )
 
@@ -69,7 +69,7 @@ const (
 
 // unmetNeeds is what must work for a node to meet the conditions that Talos misses, in its words, such as "services:
 // etcd not running, kubelet not running". If one of them depends on nothing that a check looks at, it has a cause of its own.
-func unmetNeeds(unmet []string) parts {
+func unmetNeeds(unmet []string) components {
 	if len(unmet) == 0 { // it does not say why
 		return allOfNode
 	}

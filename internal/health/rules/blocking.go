@@ -8,11 +8,11 @@ import (
 )
 
 // ban is what must not be done to a node because of a symptom. can-i, drills and roll refuse it. Without actions, nothing is.
-type ban struct {
-	actions []string // as can-i calls them
-	answer  Grade    // Fail if that does harm, or Unknown if it may
-	why     string   // the reason that can-i gives; if "", what the symptom says
-	warns   string   // how doctor warns of it, if its other words do not
+type blockRule struct {
+	actions   []string // as can-i calls them
+	certainty Grade    // Fail if that does harm, or Unknown if it may
+	why       string   // the reason that can-i gives; if "", what the symptom says
+	warns     string   // how doctor warns of it, if its other words do not
 }
 
 // Actions that a ban can have.
@@ -27,7 +27,7 @@ var (
 func (d *Diagnosis) Blocking(action, node string) Symptoms {
 	var blocking Symptoms
 	for _, f := range d.Symptoms() {
-		if f.Blocks(action) && slices.Contains(f.protects(), node) {
+		if f.Blocks(action) && slices.Contains(f.blockedOn(), node) {
 			blocking = append(blocking, f)
 		}
 	}
@@ -36,7 +36,7 @@ func (d *Diagnosis) Blocking(action, node string) Symptoms {
 
 // Blocks reports whether the symptom blocks the action on the nodes that it protects.
 func (f *Symptom) Blocks(action string) bool {
-	return slices.Contains(f.forbids.actions, action)
+	return slices.Contains(f.blocks.actions, action)
 }
 
 // Affects reports whether the symptom or one of its direct effects is on the node.
@@ -44,7 +44,7 @@ func (f *Symptom) Affects(node string) bool { return f.isAt(node) }
 
 // BlockReason returns the reason why a blocking symptom makes the action unsafe.
 func (d *Diagnosis) BlockReason(f *Symptom) string {
-	return d.say(f, cmp.Or(f.forbids.why, f.what))
+	return d.say(f, cmp.Or(f.blocks.why, f.what))
 }
 
 // BlocksCertainly reports whether a blocking symptom proves that the action is harmful. That is never the case for a
@@ -52,19 +52,19 @@ func (d *Diagnosis) BlockReason(f *Symptom) string {
 func (d *Diagnosis) BlocksCertainly(f *Symptom, node string) bool {
 	n := d.Snapshot.Node(node)
 	mayBeDown := n != nil && analysis.Silent(n) && !d.Etcd.Runs(n)
-	return f.forbids.answer == Fail && !mayBeDown
+	return f.blocks.certainty == Fail && !mayBeDown
 }
 
 // protects are the nodes to which the symptom forbids something.
-func (f *Symptom) protects() []string {
-	if f.protected != nil {
-		return f.protected
+func (f *Symptom) blockedOn() []string {
+	if f.blockedNodes != nil {
+		return f.blockedNodes
 	}
 	return f.nodes
 }
 
 // protect names the nodes to which a symptom forbids something, if those are not its own.
-func (f *Symptom) protect(nodes []string) *Symptom {
-	f.protected = append(append([]string{}, f.protected...), nodes...)
+func (f *Symptom) blockOn(nodes []string) *Symptom {
+	f.blockedNodes = append(append([]string{}, f.blockedNodes...), nodes...)
 	return f
 }
