@@ -17,6 +17,8 @@ type Problem struct {
 	// Nodes are the nodes to look at; none if it is not about particular ones.
 	Nodes []string `json:"nodes"`
 	What  string   `json:"what"`
+	// Evidence is what was observed, or "" if What has it all.
+	Evidence string `json:"evidence,omitempty"`
 	// Log is the line of a log that says why, with the name of the log; "" if none does, or if none was read.
 	Log string `json:"log,omitempty"`
 	// So is what it means.
@@ -64,7 +66,9 @@ func (a *Assessment) Problems(results []Result) []Problem {
 // problem puts a cause into words, with its consequences.
 func (a *Assessment) problem(cause *rules.Symptom) Problem {
 	check := All()[slices.IndexFunc(All(), func(c Check) bool { return c.ID == cause.Check })]
-	p := Problem{ID: check.ID, Severity: string(cause.Grade), Nodes: append([]string{}, cause.Nodes()...), What: a.diagnosis.What(cause), Log: a.diagnosis.Line(cause), So: a.diagnosis.Impact(cause, check.So),
+	p := Problem{ID: check.ID, Severity: string(cause.Grade), Nodes: append([]string{}, cause.Nodes()...),
+		What: a.diagnosis.Summary(cause), Evidence: a.diagnosis.Evidence(cause),
+		Log: a.diagnosis.Line(cause), So: a.diagnosis.Impact(cause, check.So),
 		Do: []string{}, Commands: []string{}, Explains: cause.Explains(), isLatent: cause.IsLatent}
 	if cause.Grade == rules.Unknown {
 		p.Severity = string(Warn)

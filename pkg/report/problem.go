@@ -7,16 +7,14 @@ import (
 	"github.com/vipctl/vipctl/pkg/checks"
 )
 
-// standardWidth is the terminal width that the layout is designed for.
-const standardWidth = 80
-
-// problems renders a block for each problem, followed by a line for each note.
+// problems renders a block for each problem, followed by the notes.
 func problems(list []checks.Problem) []Grid {
 	var grids []Grid
 	var notes Grid
 	for _, p := range list {
 		if p.Severity == string(checks.Note) {
-			notes.Footer = append(notes.Footer, headline(p, p.What))
+			notes.Footer = append(notes.Footer, headline(p))
+			notes.Footer = append(notes.Footer, section("Evidence", p.Evidence)...)
 			continue
 		}
 		grids = append(grids, problemGrid(p))
@@ -26,7 +24,6 @@ func problems(list []checks.Problem) []Grid {
 
 // problemGrid renders the summary and check ID of a problem, then its evidence, impact and fix.
 func problemGrid(p checks.Problem) Grid {
-	summary, detail := splitSummary(p)
 	var steps []string
 	for _, step := range p.Do {
 		if slices.Contains(p.Commands, step) {
@@ -35,39 +32,13 @@ func problemGrid(p checks.Problem) Grid {
 		steps = append(steps, step)
 	}
 	return Grid{
-		Title:  headline(p, summary),
-		Footer: slices.Concat(section("Evidence", detail, p.Log), section("Impact", p.So), section("Fix", steps...)),
+		Title:  headline(p),
+		Footer: slices.Concat(section("Evidence", p.Evidence, p.Log), section("Impact", p.So), section("Fix", steps...)),
 	}
 }
 
-func headline(p checks.Problem, summary string) string {
-	return strings.ToUpper(p.Severity) + "  " + summary + "  [" + p.ID + "]"
-}
-
-// splitSummary shortens a headline that does not fit on one line. In "SYMPTOM: DETAIL", the detail becomes evidence,
-// unless that would make the problem longer.
-func splitSummary(p checks.Problem) (summary, detail string) {
-	if len(headline(p, p.What)) <= standardWidth {
-		return p.What, ""
-	}
-	parts := strings.Split(p.What, ": ")
-	end := 1
-	if !strings.Contains(parts[0], " ") { // a prefix such as the VIP is not a summary
-		end = min(2, len(parts))
-	}
-	summary, detail = strings.Join(parts[:end], ": "), strings.Join(parts[end:], ": ")
-	if height(headline(p, summary))+height(section("Evidence", detail)...) > height(headline(p, p.What)) {
-		return p.What, ""
-	}
-	return summary, detail
-}
-
-// height returns the number of terminal rows that the lines take at the standard width.
-func height(lines ...string) (rows int) {
-	for _, line := range lines {
-		rows += 1 + strings.Count(wrap(line, standardWidth), "\n")
-	}
-	return rows
+func headline(p checks.Problem) string {
+	return strings.ToUpper(p.Severity) + "  " + p.What + "  [" + p.ID + "]"
 }
 
 // section renders the non-empty entries one per line, with the label before the first.

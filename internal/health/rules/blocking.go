@@ -44,7 +44,8 @@ func (f *Symptom) Affects(node string) bool { return f.isAt(node) }
 
 // BlockReason returns the reason why a blocking symptom makes the action unsafe.
 func (d *Diagnosis) BlockReason(f *Symptom) string {
-	return d.say(f, cmp.Or(f.blocks.why, f.what))
+	m := d.messageOf(f)
+	return cmp.Or(m.BlockReason, m.oneLine())
 }
 
 // BlocksCertainly reports whether a blocking symptom proves that the action is harmful. That is never the case for a

@@ -9,50 +9,99 @@ import (
 	"github.com/vipctl/vipctl/internal/util/text"
 )
 
-// What says in a sentence what a symptom is.
-func (d *Diagnosis) What(f *Symptom) string { return f.when() + d.say(f, f.what) }
+func (d *Diagnosis) scopeOf(f *Symptom) scope { return scope{d: d, nodes: f.nodes, vip: f.vip} }
 
-// Do says what to do about a symptom by itself: commands to paste, and sentences.
+// messageOf builds the message of a symptom, with the fixes of all symptoms merged into it.
+func (d *Diagnosis) messageOf(f *Symptom) message {
+	if f.describe == nil {
+		return message{
+			Summary: d.say(f, f.what), Impact: d.say(f, f.means), Effect: d.say(f, f.effect),
+			Fix: slices.Concat(f.do, f.steps), Fallback: f.next,
+			BlockReason: d.say(f, f.blocks.why), Warning: d.say(f, f.blocks.warns),
+		}
+	}
+	on := d.scopeOf(f)
+	m := f.describe(on)
+	for _, other := range f.merged {
+		m.Fix = fix(m.Fix, other.describe(on).Fix)
+	}
+	m.Fix, m.Fallback = fix(m.Fix, f.steps), fix(m.Fallback, f.next)
+	return m
+}
+
+// oneLine joins the summary and the evidence, for output that has one field for both.
+func (m message) oneLine() string {
+	if m.Evidence == "" {
+		return m.Summary
+	}
+	return m.Summary + ". " + strings.TrimSuffix(m.Evidence, ".")
+}
+
+// Summary returns the summary of a symptom. For a symptom that has ended, it starts with the time.
+func (d *Diagnosis) Summary(f *Symptom) string { return f.when() + d.messageOf(f).Summary }
+
+// Evidence returns the observations behind a symptom, or "" if its summary has them all.
+func (d *Diagnosis) Evidence(f *Symptom) string { return d.messageOf(f).Evidence }
+
+// What returns the summary and the evidence of a symptom as one line.
+func (d *Diagnosis) What(f *Symptom) string { return f.when() + d.messageOf(f).oneLine() }
+
+// Do returns the text of the steps that fix a symptom, regardless of its cause and consequences.
 func (d *Diagnosis) Do(f *Symptom) (do []string) {
-	for _, step := range d.lines(f, slices.Concat(f.do, f.steps, f.next)) {
+	m := d.messageOf(f)
+	for _, step := range d.lines(f, fix(m.Fix, m.Fallback)) {
 		do = append(do, step.Text())
 	}
 	return do
 }
 
-// Steps are what to do about a cause, also in case it cannot be fixed.
+// Steps returns the steps that fix a root cause, followed by the fallbacks of its consequences.
 func (d *Diagnosis) Steps(cause *Symptom) []remedy.Step {
-	steps := d.lines(cause, slices.Concat(cause.do, cause.steps, cause.next))
+	m := d.messageOf(cause)
+	steps := d.lines(cause, fix(m.Fix, m.Fallback))
 	for _, symptom := range cause.consequences {
-		for _, step := range d.lines(symptom, symptom.next) {
+		for _, step := range d.lines(symptom, d.messageOf(symptom).Fallback) {
 			steps = addStep(steps, step)
 		}
 	}
 	return steps
 }
 
-// Means says what a cause means, with the effects of what follows from it. usual is what any failure of its check means.
-func (d *Diagnosis) Impact(cause *Symptom, usual string) string {
+// Impact returns the impact of a root cause, including the effects of its consequences.
+// checkImpact is the default impact of its check.
+func (d *Diagnosis) Impact(cause *Symptom, checkImpact string) string {
 	var effects, warnings []string
 	for _, symptom := range append(Symptoms{cause}, cause.consequences...) {
-		if effect := d.say(symptom, symptom.effect); symptom != cause && effect != "" {
-			effects = text.Add(effects, effect)
+		m := d.messageOf(symptom)
+		if symptom != cause && m.Effect != "" {
+			effects = text.Add(effects, m.Effect)
 		}
-		if symptom.blocks.warns != "" && len(symptom.blockedOn()) > 0 {
-			warnings = text.Add(warnings, d.say(symptom, symptom.blocks.warns))
+		if m.Warning != "" && len(symptom.blockedOn()) > 0 {
+			warnings = text.Add(warnings, m.Warning)
 		}
 	}
-	means := d.say(cause, cause.means)
-	if means == "" && cause.Grade != Note {
-		means = usual
+	impact := d.messageOf(cause).Impact
+	if impact == "" && cause.Grade != Note {
+		impact = checkImpact
 	}
 	switch {
 	case cause.impactMode == impactOnly, len(effects)+len(warnings) == 0:
-		effects = []string{means}
+		effects = []string{impact}
 	case cause.impactMode == impactAndEffects:
-		effects = append([]string{means}, effects...)
+		effects = append([]string{impact}, effects...)
 	}
-	return strings.Join(append(effects, warnings...), "; ")
+	return joinSentences(append(effects, warnings...))
+}
+
+// joinSentences joins the sentences that are not empty, and ends each with a period.
+func joinSentences(sentences []string) string {
+	var joined []string
+	for _, sentence := range sentences {
+		if sentence != "" {
+			joined = append(joined, strings.TrimSuffix(sentence, ".")+".")
+		}
+	}
+	return strings.Join(joined, " ")
 }
 
 // Explains are the other checks that fail because of a cause.

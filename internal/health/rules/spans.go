@@ -34,6 +34,38 @@ func (f *Symptoms) joinPast(from, to time.Time, k *symptomType, node string, arg
 	f.addPast(from, to, k, []string{node}, args...)
 }
 
+// reportPast adds a symptom that has ended. If the same symptom occurred before on the same nodes,
+// it only adds the period.
+func (f *Symptoms) reportPast(d *Diagnosis, during span, symptom Symptom) {
+	for _, other := range *f {
+		if isSamePastSymptom(d, other, &symptom) && slices.Equal(other.nodes, symptom.nodes) {
+			other.past = append(other.past, during)
+			return
+		}
+	}
+	symptom.nodes, symptom.past = slices.Clone(symptom.nodes), []span{during}
+	*f = append(*f, &symptom)
+}
+
+// mergePast is like reportPast, but also merges the symptom with equal ones on other nodes, even if
+// they occurred at other times.
+func (f *Symptoms) mergePast(d *Diagnosis, during span, symptom Symptom) {
+	for _, other := range *f {
+		if isSamePastSymptom(d, other, &symptom) {
+			other.nodes, other.past = text.Add(other.nodes, symptom.nodes...), append(other.past, during)
+			return
+		}
+	}
+	f.reportPast(d, during, symptom)
+}
+
+func isSamePastSymptom(d *Diagnosis, known, symptom *Symptom) bool {
+	if known.symptomType != symptom.symptomType || len(known.past) == 0 {
+		return false
+	}
+	return readTheSame(known, symptom, d.scopeOf(known))
+}
+
 // covers reports whether something was there at that time, or so shortly before that it can have caused what was then.
 func (s span) covers(at time.Time) bool {
 	const after = 2 * time.Minute // a lease may have had to expire
@@ -88,7 +120,7 @@ func (d *Diagnosis) WhyAt(at time.Time) (why string) {
 	for _, f := range d.Symptoms() {
 		for _, s := range f.past {
 			if s.covers(at) && s.from.After(last) {
-				why, last = d.say(f, f.what), s.from
+				why, last = d.messageOf(f).Summary, s.from
 			}
 		}
 	}

@@ -66,8 +66,11 @@ type Symptom struct {
 	blockedNodes  []string      // the nodes to which its kind forbids something; if nil, its own
 	unmet         components    // what it needs in addition to its kind
 	isMissingFact bool
-	cause         *Symptom   // that it follows from, nil if none
-	consequences  []*Symptom // what follows from it, if it is a first cause
+	// describe builds the message. It is called after merging, possibly several times.
+	describe     func(on scope) message
+	merged       []*Symptom // the symptoms that were merged into this one; they contribute their fixes
+	cause        *Symptom   // that it follows from, nil if none
+	consequences []*Symptom // what follows from it, if it is a first cause
 }
 
 // add adds a symptom, or adds its nodes to one that says the same of others.
@@ -86,6 +89,51 @@ func (f *Symptoms) addAlike(alike string, k *symptomType, nodes []string, args .
 // addForVIP is add for a symptom that concerns one VIP.
 func (f *Symptoms) addForVIP(vip netip.Addr, k *symptomType, nodes []string, args ...string) *Symptom {
 	return f.merge(&Symptom{symptomType: k, vip: vip, nodes: slices.Clone(nodes), args: args, mergeKey: strings.Join(args, "\x00")})
+}
+
+// report adds a symptom, or merges it into an equal symptom on other nodes. It returns the symptom
+// that holds the result.
+func (f *Symptoms) report(d *Diagnosis, symptom Symptom) *Symptom {
+	symptom.nodes = slices.Clone(symptom.nodes)
+	for _, other := range *f {
+		if !d.canMerge(other, &symptom) {
+			continue
+		}
+		if other.vip != symptom.vip {
+			other.vip = netip.Addr{}
+		}
+		other.nodes = text.Add(other.nodes, symptom.nodes...)
+		other.merged = append(other.merged, &symptom)
+		return other
+	}
+	*f = append(*f, &symptom)
+	return &symptom
+}
+
+// canMerge reports whether two symptoms describe the same problem. Symptoms with a mergeKey are
+// equal if their keys are. Others are equal if they would read the same on the same nodes. Symptoms
+// of different VIPs are only equal if their summary does not name the VIP.
+func (d *Diagnosis) canMerge(a, b *Symptom) bool {
+	if a.symptomType != b.symptomType || a.mergeKey != b.mergeKey || a.describe == nil {
+		return false
+	}
+	if (len(a.nodes) > 0) != (len(b.nodes) > 0) {
+		return false
+	}
+	on := d.scopeOf(a)
+	if a.vip != b.vip {
+		onOtherVIP := scope{d: d, nodes: a.nodes, vip: b.vip}
+		if a.describe(on).Summary != a.describe(onOtherVIP).Summary {
+			return false
+		}
+	}
+	return a.mergeKey != "" || readTheSame(a, b, on)
+}
+
+// readTheSame reports whether two symptoms have the same text in a scope, apart from their fixes.
+func readTheSame(a, b *Symptom, on scope) bool {
+	x, y := a.describe(on), b.describe(on)
+	return x.Summary == y.Summary && x.Evidence == y.Evidence && x.Impact == y.Impact
 }
 
 // merge adds a symptom, or adds its nodes and steps to one that is alike. Two that concern different VIPs are alike only
