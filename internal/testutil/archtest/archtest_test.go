@@ -1,4 +1,4 @@
-// Package archtest checks the code against the table of packages in docs/architecture.md, and the rules above it.
+// Package archtest enforces the import rules and the Go API promise that docs/architecture.md describes.
 package archtest
 
 import (
@@ -67,31 +67,19 @@ type row struct {
 	imports []string // "pkg/lab/..." stands for all below pkg/lab
 }
 
-var (
-	tableRow = regexp.MustCompile("(?m)^\\| `([^`]+)` \\| (\\w+) \\| .+ \\|$")
-	imports  = regexp.MustCompile(`(?m)^([^#:\s]+): (.+)$`)
-)
+var packageLine = regexp.MustCompile(`(?m)^([^#\s]+) \((\w+)\): (.+)$`)
 
-// table reads the layers from the table of docs/architecture.md, and the imports from testdata/imports.txt.
+// table reads the layer and the allowed imports of each package from testdata/imports.txt.
 func table(t *testing.T) map[string]row {
 	t.Helper()
-	text, err := os.ReadFile(root + "/docs/architecture.md")
+	text, err := os.ReadFile("testdata/imports.txt")
 	if err != nil {
 		t.Fatal(err)
 	}
 	rows := make(map[string]row)
-	for _, m := range tableRow.FindAllStringSubmatch(string(text), -1) {
-		rows[m[1]] = row{layer: m[2]}
-	}
-	if text, err = os.ReadFile("testdata/imports.txt"); err != nil {
-		t.Fatal(err)
-	}
-	for _, m := range imports.FindAllStringSubmatch(string(text), -1) {
-		r, ok := rows[m[1]]
-		if !ok {
-			t.Errorf("testdata/imports.txt has %s, and docs/architecture.md does not", m[1])
-		}
-		for name := range strings.SplitSeq(m[2], ", ") {
+	for _, m := range packageLine.FindAllStringSubmatch(string(text), -1) {
+		r := row{layer: m[2]}
+		for name := range strings.SplitSeq(m[3], ", ") {
 			switch {
 			case name == "-":
 			case strings.Contains(name, "internal/"), strings.Contains(name, "hack/"), name == "docs":
@@ -147,7 +135,7 @@ func TestCodeKeepsToTheTable(t *testing.T) {
 	}
 	for name := range rows {
 		if !seen[name] {
-			t.Errorf("docs/architecture.md has %s, and there is no such package", name)
+			t.Errorf("testdata/imports.txt lists %s, which does not exist", name)
 		}
 	}
 }
@@ -170,7 +158,7 @@ func judge(t *testing.T, rows map[string]row, name, source string) (complaints [
 	dir, test := path.Dir(name), strings.HasSuffix(name, "_test.go")
 	home, ok := rows[dir]
 	if !ok {
-		return []string{"the package has no row in docs/architecture.md"}
+		return []string{"the package has no row in internal/testutil/archtest/testdata/imports.txt"}
 	}
 	for _, spec := range file.Imports {
 		imported, _ := strconv.Unquote(spec.Path.Value)
