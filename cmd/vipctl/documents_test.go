@@ -46,7 +46,7 @@ var elsewhere = []struct{ line, why string }{
 	{"vipctl owner --history", "TestHistory; nobody has moved the VIP so"},
 	{"vipctl etcd --context ", "TestSeveralContexts"},
 	{"vipctl roll ", "TestRoll"},
-	{"cat tell-me.sh", "shows a file"},
+	{"cat on-event.sh", "shows a file"},
 	{"talosctl ", "the lab makes no credentials"},
 	{"minijinja-cli ", "needs minijinja"},
 	{"pveum ", "needs Proxmox VE"},
