@@ -3,7 +3,6 @@ package checks
 import (
 	"errors"
 	"fmt"
-	"os"
 	"regexp"
 	"slices"
 	"strings"
@@ -58,34 +57,9 @@ func TestAll(t *testing.T) {
 		if !regexp.MustCompile(`^[a-z]+(-[a-z]+)+$`).MatchString(c.ID) || slices.Index(known, c.ID) != i {
 			t.Errorf("ID %q is not in kebab-case, or twice in the list", c.ID)
 		}
-		if c.Title == "" || c.So == "" || strings.HasSuffix(c.Title+c.So, ".") {
-			t.Errorf("%s: title %q, so %q; want both, without a full stop", c.ID, c.Title, c.So)
+		if c.Title == "" || strings.HasSuffix(c.Title, ".") || !strings.HasSuffix(c.So, ".") {
+			t.Errorf("%s: title %q, impact %q; want a title without a period and an impact with one", c.ID, c.Title, c.So)
 		}
-	}
-}
-
-// docs/checks.md has a heading for each check, in their order, and under it what the check
-// looks at.
-func TestDocumented(t *testing.T) {
-	data, err := os.ReadFile("../../docs/checks.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	var headings []string
-	for _, section := range strings.Split(string(data), "\n### ")[1:] {
-		id, text, _ := strings.Cut(section, "\n")
-		headings = append(headings, id)
-		i := slices.IndexFunc(All(), func(c Check) bool { return c.ID == id })
-		if i < 0 {
-			t.Errorf("docs/checks.md: %s is no check", id)
-			continue
-		}
-		if title := All()[i].Title; !strings.Contains(strings.ToLower(strings.Join(strings.Fields(text), " ")), strings.ToLower(title)) {
-			t.Errorf("docs/checks.md: %s does not say %q", id, title)
-		}
-	}
-	if got, want := strings.Join(headings, " "), ids(All()); got != want {
-		t.Errorf("docs/checks.md has the headings\n%s\nwant\n%s", got, want)
 	}
 }
 

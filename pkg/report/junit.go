@@ -64,7 +64,7 @@ func (d *DoctorReport) testcase(r checks.Result) junit.Testcase {
 		switch {
 		case p.ID == r.ID:
 			fails = fails || p.Severity == string(checks.Fail)
-			found = append(found, slices.Concat([]string{p.What}, slices.DeleteFunc([]string{p.So}, isEmpty), p.Do)...)
+			found = append(found, slices.Concat([]string{p.What}, slices.DeleteFunc([]string{p.Evidence, p.So}, isEmpty), p.Do)...)
 		case slices.Contains(p.Explains, r.ID):
 			cause = append(cause, p.What)
 		}

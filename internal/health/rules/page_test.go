@@ -3,7 +3,6 @@ package rules_test
 import (
 	"fmt"
 	"net/netip"
-	"os"
 	"regexp"
 	"slices"
 	"strings"
@@ -23,7 +22,7 @@ type example struct {
 	s     *cluster.Snapshot
 }
 
-// examples have the problems that docs/checks.md shows: the few that people meet most.
+// examples returns the most common problems of each check, for docs/checks.md. Examples are optional.
 func examples() []example {
 	silent := func(i int, reason cluster.Reason, why string) snap.Change {
 		return snap.Node(i, func(n *cluster.Node) {
@@ -104,56 +103,105 @@ func examples() []example {
 	}
 }
 
-// row is what doctor says of a problem, as a row of a table. Whoever pastes a command from the page must put in a node.
-func row(d *rules.Diagnosis, f *rules.Symptom, usual string) string {
-	var do []string
-	for _, step := range d.Steps(f) {
-		words := step.Text()
-		if step.IsCommand() {
-			words = "`" + members.ReplaceAllString(nodes.ReplaceAllString(strings.ReplaceAll(words, snap.TestVIP.String(), "VIP"), "NODE"), "${1}ID") + "`"
-		}
-		if last := len(do) - 1; last >= 0 && strings.TrimPrefix(do[last], onEach) == words {
-			do[last] = onEach + words
-		} else {
-			do = append(do, words)
-		}
-	}
-	return fmt.Sprintf("%s | %s | - %s\n", d.What(f), d.Impact(f, usual), strings.Join(do, "<br>- "))
-}
+const pageIntroduction = `# Checks
 
-const onEach = "on each node: "
+<!-- Generated from the checks in internal/health/rules by "go test ./internal/health/rules -update". -->
+
+'vipctl doctor' reports each root cause once. A failure that follows from another, such as a kube-apiserver without
+its etcd member, is listed under that cause. '--all' shows the result of every check, and 'vipctl doctor explain ID'
+prints a section of this page.
+
+Before it reports a problem, vipctl retries failed connections and reads the relevant logs. It omits any step that
+would cost etcd its quorum. In the examples, NODE stands for a node's address and VIP for the virtual IP.
+
+| Status | Meaning |
+|---|---|
+| pass | The first sentence of the section is true. |
+| warn | The cluster works, but needs attention. |
+| fail | The first sentence of the section is false. |
+| unknown | A required fact is unavailable, for example because a node is unreachable. This counts as a warning. |
+| skip | The check does not apply, or your role or Talos version does not allow it. This does not affect the result. |
+
+To ignore a check, give a reason and an end date in the configuration file:
+
+~~~yaml
+suppress:
+  - {check: etcd-voters-odd, reason: the third machine arrives in March, until: 2027-03-31}
+~~~
+
+Through a proxy such as Omni, vipctl skips the checks that connect to the VIP, because the same address may belong to
+another host on your network.
+`
 
 var (
-	nodes   = regexp.MustCompile(`192\.0\.2\.\d+(,192\.0\.2\.\d+)*`)
-	members = regexp.MustCompile(`(remove-member )\w+`)
-	table   = regexp.MustCompile(`(\*You see\* \| \*it means\* \| \*do\*\n---\|---\|---\n)(?:.+\n)*`)
+	exampleAddresses = regexp.MustCompile(`192\.0\.2\.\d+(,192\.0\.2\.\d+)*`)
+	exampleMemberID  = regexp.MustCompile(`(remove-member )\w+`)
+	codeQuotes       = regexp.MustCompile(`'((?:vipctl|--)[^']*)'`)
 )
 
-// The tables of docs/checks.md have the words of doctor. With -update, this test writes them.
-func TestPageHasTheWordsOfDoctor(t *testing.T) {
-	const file = "../../../docs/checks.md"
-	page, err := os.ReadFile(file)
-	if err != nil {
-		t.Fatal(err)
+// TestChecksPageIsCurrent generates docs/checks.md, which "doctor explain" also prints.
+func TestChecksPageIsCurrent(t *testing.T) {
+	rows := exampleRows(t)
+	page := strings.ReplaceAll(codeQuotes.ReplaceAllString(pageIntroduction, "`$1`"), "~~~", "```")
+	var category rules.Category
+	for _, check := range rules.Checks {
+		if check.Category != category {
+			category = check.Category
+			page += "\n## " + capitalize(checks.Category(category).Shown()) + "\n"
+		}
+		paragraphs := []string{"### " + check.ID, capitalize(check.Title) + "."}
+		if rows[check.ID] == "" {
+			paragraphs = append(paragraphs, check.Impact)
+		} else {
+			paragraphs = append(paragraphs, "*Problem* | *Impact* | *Fix*\n---|---|---"+rows[check.ID])
+		}
+		page += "\n" + strings.Join(append(paragraphs, check.Details...), "\n\n") + "\n"
 	}
+	golden.Compare(t, "../../../docs/checks.md", page)
+}
+
+func capitalize(sentence string) string {
+	if strings.HasPrefix(sentence, "etcd") || strings.HasPrefix(sentence, "kube") {
+		return sentence
+	}
+	return strings.ToUpper(sentence[:1]) + sentence[1:]
+}
+
+// exampleRows returns the table rows of the examples by check ID. Each row starts with a newline.
+func exampleRows(t *testing.T) map[string]string {
+	t.Helper()
 	rows := map[string]string{}
 	for _, e := range examples() {
-		usual := checks.All()[slices.IndexFunc(checks.All(), func(c checks.Check) bool { return c.ID == e.check })].So
+		check := rules.Checks[slices.IndexFunc(rules.Checks, func(c *rules.Check) bool { return c.ID == e.check })]
 		d := rules.Diagnose(e.s)
-		isShown := func(f *rules.Symptom) bool { return f.Check == e.check && f.Grade != rules.Note }
-		if i := slices.IndexFunc(d.Symptoms(), isShown); i < 0 {
+		i := slices.IndexFunc(d.Symptoms(), func(f *rules.Symptom) bool { return f.Check == e.check && f.Grade != rules.Note })
+		if i < 0 {
 			t.Errorf("%s does not fail in its example %d", e.check, strings.Count(rows[e.check], "\n")+1)
-		} else {
-			rows[e.check] += row(d, d.Symptoms()[i], usual)
+			continue
 		}
+		symptom := d.Symptoms()[i]
+		rows[e.check] += fmt.Sprintf("\n%s | %s | - %s", d.What(symptom), d.Impact(symptom, check.Impact), fixCell(d, symptom))
 	}
-	sections := strings.SplitAfter(string(page), "\n### ")
-	for i, section := range sections[1:] {
-		id, _, _ := strings.Cut(section, "\n")
-		if len(table.FindAllString(section, -1)) != 1 || rows[id] == "" {
-			t.Errorf("%s: want one table of problems, and an example", id)
+	return rows
+}
+
+// fixCell renders the fix of a symptom. Addresses in commands become placeholders, so that a
+// command that is pasted from the page cannot reach a real node.
+func fixCell(d *rules.Diagnosis, symptom *rules.Symptom) string {
+	const onEachNode = "On each node: "
+	var lines []string
+	for _, step := range d.Steps(symptom) {
+		line := step.Text()
+		if step.IsCommand() {
+			line = strings.ReplaceAll(line, snap.TestVIP.String(), "VIP")
+			line = exampleAddresses.ReplaceAllString(line, "NODE")
+			line = "`" + exampleMemberID.ReplaceAllString(line, "${1}ID") + "`"
 		}
-		sections[i+1] = table.ReplaceAllString(section, "${1}"+strings.ReplaceAll(rows[id], "$", "$$"))
+		if last := len(lines) - 1; last >= 0 && strings.TrimPrefix(lines[last], onEachNode) == line {
+			lines[last] = onEachNode + line
+			continue
+		}
+		lines = append(lines, line)
 	}
-	golden.Compare(t, file, strings.Join(sections, ""))
+	return strings.Join(lines, "<br>- ")
 }

@@ -216,16 +216,19 @@ func (m *model) findings(s watch.State) (lines []string) {
 
 // problem returns a problem with its check ID, impact and fix. Commands are never wrapped.
 func (m *model) problem(p checks.Problem) []string {
-	const indent = "          "
+	const indent = "            "
 	paint := m.paint.warn
 	if p.Severity == string(checks.Fail) {
 		paint = m.paint.bad
 	}
 	lines := m.labeled(paint(strings.ToUpper(p.Severity))+"  ", p.What+"  ["+p.ID+"]")
-	if p.So != "" {
-		lines = append(lines, m.labeled("  Impact  ", p.So)...)
+	if p.Evidence != "" {
+		lines = append(lines, m.labeled("  Evidence  ", p.Evidence)...)
 	}
-	label := "  Fix     "
+	if p.So != "" {
+		lines = append(lines, m.labeled("  Impact    ", p.So)...)
+	}
+	label := "  Fix       "
 	for _, step := range p.Do {
 		if slices.Contains(p.Commands, step) {
 			command := label + "$ " + text.Printable(step)
