@@ -10,6 +10,7 @@ import (
 
 	"github.com/vipctl/vipctl/internal/cli"
 	"github.com/vipctl/vipctl/internal/cli/factory"
+	"github.com/vipctl/vipctl/internal/observer"
 	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/commands/drillcmd"
@@ -70,7 +71,7 @@ func canI(ctx context.Context, f *factory.Factory, snapshot *snapshotFlags, args
 	defer stop()
 	said := ""
 	for {
-		assessment, observer, saveErr := snapshot.lookOrLoad(ctx, f, factory.Question{Facts: talos.Agents, QueueIfAdmin: true})
+		assessment, live, saveErr := snapshot.lookOrLoad(ctx, f, observer.CollectOptions{Facts: talos.Agents, QueueIfAdmin: true})
 		if assessment == nil {
 			return saveErr
 		}
@@ -78,7 +79,7 @@ func canI(ctx context.Context, f *factory.Factory, snapshot *snapshotFlags, args
 		if err != nil {
 			return &cli.UsageError{Err: err}
 		}
-		running := refuseDuringDrill(ctx, observer, assessment.Snapshot, doc.Items)
+		running := refuseDuringDrill(ctx, live, assessment.Snapshot, doc.Items)
 		i := slices.IndexFunc(doc.Items, func(p checks.Permission) bool { return p.Answer != checks.Yes })
 		mayBecomeYes := i >= 0 && !doc.Items[i].Never && saveErr == nil
 		if mayBecomeYes && again(ctx, f.Streams, until, doc.Items[i].Node+": "+doc.Items[i].Reason, &said) {
@@ -91,9 +92,9 @@ func canI(ctx context.Context, f *factory.Factory, snapshot *snapshotFlags, args
 		)
 		for _, p := range doc.Items {
 			codes = append(codes, map[string]cli.ExitCode{checks.Yes: cli.ExitOK, checks.No: cli.ExitBad, checks.CannotSay: cli.ExitInconclusive}[p.Answer])
-			n := assessment.Snapshot.Node(p.Node)                        // nil if only etcd knows it
-			if action.Name == "upgrade" && n != nil && observer != nil { // nil with a saved snapshot
-				names, err := observer.Kube.Blocking(ctx, factory.APIServers(assessment.Snapshot), n.InKubernetes())
+			n := assessment.Snapshot.Node(p.Node)                    // nil if only etcd knows it
+			if action.Name == "upgrade" && n != nil && live != nil { // nil with a saved snapshot
+				names, err := live.Kube.Blocking(ctx, observer.APIServers(assessment.Snapshot), n.InKubernetes())
 				doc.Blocking[p.Node], unknown = names, cmp.Or(unknown, err)
 			}
 		}
@@ -110,13 +111,13 @@ func canI(ctx context.Context, f *factory.Factory, snapshot *snapshotFlags, args
 }
 
 // refuseDuringDrill turns each yes into a no if a drill or a roll is running, which can take another node down at any time.
-// It returns an error that names it. With a saved snapshot, observer is nil.
-func refuseDuringDrill(ctx context.Context, observer *factory.Observer, snapshot *cluster.Snapshot, items []checks.Permission) error {
+// It returns an error that names it. With a saved snapshot, live is nil.
+func refuseDuringDrill(ctx context.Context, live *observer.Observer, snapshot *cluster.Snapshot, items []checks.Permission) error {
 	isYes := func(p checks.Permission) bool { return p.Answer == checks.Yes }
-	if observer == nil || !slices.ContainsFunc(items, isYes) {
+	if live == nil || !slices.ContainsFunc(items, isYes) {
 		return nil
 	}
-	running := drillcmd.Running(ctx, observer, snapshot)
+	running := drillcmd.Running(ctx, live, snapshot)
 	if running == nil {
 		return nil
 	}

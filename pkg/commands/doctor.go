@@ -12,6 +12,7 @@ import (
 	"github.com/vipctl/vipctl/docs"
 	"github.com/vipctl/vipctl/internal/cli"
 	"github.com/vipctl/vipctl/internal/cli/factory"
+	"github.com/vipctl/vipctl/internal/observer"
 	"github.com/vipctl/vipctl/internal/util/pause"
 	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/commands/drillcmd"
@@ -124,7 +125,7 @@ func (opts *doctorOptions) doctor(ctx context.Context, f *factory.Factory) (*rep
 	}
 	said := ""
 	for until := time.Now().Add(opts.Wait); ; {
-		assessment, _, err := opts.lookOrLoad(ctx, f, factory.Question{Facts: talos.Past, EvenIfSilent: true})
+		assessment, _, err := opts.lookOrLoad(ctx, f, observer.CollectOptions{Facts: talos.Past, AllowUnreachable: true})
 		if assessment == nil {
 			return nil, 0, err
 		}
@@ -150,14 +151,14 @@ func (opts *doctorOptions) doctor(ctx context.Context, f *factory.Factory) (*rep
 // again waits for the next look, and prints the reason if that has changed. It returns false if the time is up. After
 // Ctrl-C there is a next look too, which ends at once.
 func again(ctx context.Context, streams *cli.Streams, until time.Time, why string, said *string) bool {
-	if time.Now().Add(factory.LookAgainAfter).After(until) {
+	if time.Now().Add(observer.PollInterval).After(until) {
 		return false
 	}
 	if why != *said {
 		streams.Errorf("Waiting: %s", why)
 		*said = why
 	}
-	_ = pause.For(ctx, factory.LookAgainAfter)
+	_ = pause.For(ctx, observer.PollInterval)
 	return true
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/vipctl/vipctl/internal/cli"
 	"github.com/vipctl/vipctl/internal/cli/factory"
+	"github.com/vipctl/vipctl/internal/observer"
 	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/report"
 	"github.com/vipctl/vipctl/pkg/talos"
@@ -51,7 +52,7 @@ is 3 if etcd would lose quorum, and 7 if the result is unknown.`,
 			return answer(cmd.Context(), f, report.KindEtcd, func(ctx context.Context, f *factory.Factory) (*report.EtcdReport, cli.ExitCode, error) {
 				// Scripts read the raft field of the document, which compares two samples.
 				needsRaft := !f.ForPeople() || snapshot.Save != ""
-				query := factory.Question{Facts: talos.Agents, NodesOnly: true, Again: secondSample, AgainIfNeeded: !needsRaft}
+				query := observer.CollectOptions{Facts: talos.Agents, NodesOnly: true, EtcdResampleDelay: secondSample, ResampleOnlyIfNeeded: !needsRaft}
 				assessment, _, err := snapshot.lookOrLoad(ctx, f, query)
 				if assessment == nil {
 					return nil, 0, err

@@ -7,7 +7,7 @@ import (
 
 	machineapi "github.com/siderolabs/talos/pkg/machinery/api/machine"
 
-	"github.com/vipctl/vipctl/internal/cli/factory"
+	"github.com/vipctl/vipctl/internal/observer"
 	"github.com/vipctl/vipctl/pkg/talos"
 )
 
@@ -22,7 +22,7 @@ func TestSecondSampleDetectsElection(t *testing.T) {
 			}
 		})
 		h.F.Flags.Timeout = 5 * time.Second
-		assessment, err := h.F.Look(t.Context(), factory.Question{Facts: talos.Agents, NodesOnly: true, Again: secondSample, AgainIfNeeded: true})
+		assessment, err := h.F.Collect(t.Context(), observer.CollectOptions{Facts: talos.Agents, NodesOnly: true, EtcdResampleDelay: secondSample, ResampleOnlyIfNeeded: true})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/vipctl/vipctl/internal/cli"
 	"github.com/vipctl/vipctl/internal/cli/factory"
+	"github.com/vipctl/vipctl/internal/observer"
 	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/report"
@@ -102,9 +103,9 @@ func (opts *ownerOptions) check(cmd *cobra.Command) error {
 
 // owner looks at one cluster.
 func (opts *ownerOptions) owner(ctx context.Context, f *factory.Factory) (*report.Ownership, cli.ExitCode, error) {
-	q := factory.Question{Facts: talos.Elections, Enough: opts.Save == ""}
+	q := observer.CollectOptions{Facts: talos.Elections, StopEarly: opts.Save == ""}
 	if opts.Election { // the agents decide how long a crash takes, and the queue is worth waiting for even if all other sources agree
-		q = factory.Question{Facts: talos.Forecast, Queue: true}
+		q = observer.CollectOptions{Facts: talos.Forecast, Queue: true}
 	}
 	assessment, _, err := opts.lookOrLoad(ctx, f, q)
 	if assessment == nil {
@@ -122,11 +123,11 @@ func (opts *ownerOptions) owner(ctx context.Context, f *factory.Factory) (*repor
 
 // ownerHistory reads when each VIP of one cluster moved.
 func ownerHistory(ctx context.Context, f *factory.Factory) (*report.OwnershipHistory, cli.ExitCode, error) {
-	o, err := f.Observer(factory.Question{Facts: talos.Agents, NodesOnly: true})
+	o, err := f.Observer(observer.CollectOptions{Facts: talos.Agents, NodesOnly: true})
 	if err != nil {
 		return nil, 0, err
 	}
-	assessment, err := o.LookTwice(ctx)
+	assessment, err := o.CollectAndConfirm(ctx)
 	if err == nil {
 		err = f.Flags.FindNodes(ctx, assessment.Snapshot, false)
 	}
@@ -150,7 +151,7 @@ func ownerHistory(ctx context.Context, f *factory.Factory) (*report.OwnershipHis
 }
 
 // readLogs reads the logs of all reachable nodes and their agents in parallel.
-func readLogs(ctx context.Context, o *factory.Observer, nodes []cluster.Node) []vip.Log {
+func readLogs(ctx context.Context, o *observer.Observer, nodes []cluster.Node) []vip.Log {
 	logs := make([]vip.Log, len(nodes))
 	var reading sync.WaitGroup
 	for i, n := range nodes {
@@ -171,7 +172,7 @@ func readLogs(ctx context.Context, o *factory.Observer, nodes []cluster.Node) []
 
 // readAgentMoves returns the moves that a node's agent logged. An unreadable log is ignored, because the nodes' own logs
 // still show the moves.
-func readAgentMoves(ctx context.Context, o *factory.Observer, n cluster.Node) []vip.AgentMove {
+func readAgentMoves(ctx context.Context, o *observer.Observer, n cluster.Node) []vip.AgentMove {
 	logged, _ := o.Talos.AgentMoves(ctx, n)
 	var moves []vip.AgentMove
 	for _, m := range logged {

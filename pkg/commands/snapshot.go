@@ -13,6 +13,7 @@ import (
 
 	"github.com/vipctl/vipctl/internal/cli"
 	"github.com/vipctl/vipctl/internal/cli/factory"
+	"github.com/vipctl/vipctl/internal/observer"
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/internal/util/userfile"
 	"github.com/vipctl/vipctl/pkg/checks"
@@ -67,11 +68,11 @@ func (s *snapshotFlags) check(cmd *cobra.Command) error {
 
 // lookOrLoad judges the snapshot in the --from file. Without one, it looks at the cluster with the Observer that it returns,
 // and saves a snapshot if --save names a file. There is an assessment beside the error if only saving failed (*cli.PrintedError),
-// or if no Talos node answers and the question has EvenIfSilent.
-func (s *snapshotFlags) lookOrLoad(ctx context.Context, f *factory.Factory, q factory.Question) (assessment *checks.Assessment, o *factory.Observer, err error) {
+// or if no Talos node answers and AllowUnreachable is set.
+func (s *snapshotFlags) lookOrLoad(ctx context.Context, f *factory.Factory, q observer.CollectOptions) (assessment *checks.Assessment, o *observer.Observer, err error) {
 	if s.From == "" {
 		if o, err = f.Observer(q); err == nil {
-			assessment, err = o.LookTwice(ctx)
+			assessment, err = o.CollectAndConfirm(ctx)
 		}
 	} else {
 		var snap *cluster.Snapshot

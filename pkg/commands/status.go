@@ -9,6 +9,7 @@ import (
 
 	"github.com/vipctl/vipctl/internal/cli"
 	"github.com/vipctl/vipctl/internal/cli/factory"
+	"github.com/vipctl/vipctl/internal/observer"
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/report"
@@ -81,11 +82,11 @@ func showStatus(ctx context.Context, f *factory.Factory) error {
 
 // statusOf looks at one cluster. The error is why it cannot be looked at.
 func statusOf(ctx context.Context, f *factory.Factory, name string) (report.ClusterStatus, error) {
-	o, err := f.Observer(factory.Question{Facts: talos.Agents, EvenIfSilent: true})
+	o, err := f.Observer(observer.CollectOptions{Facts: talos.Agents, AllowUnreachable: true})
 	if err != nil {
 		return report.UnseenCluster(name, err), err
 	}
-	assessment, err := o.LookTwice(ctx)
+	assessment, err := o.CollectAndConfirm(ctx)
 	if assessment == nil {
 		return report.UnseenCluster(name, err), err
 	}

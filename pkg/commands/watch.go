@@ -13,6 +13,7 @@ import (
 
 	"github.com/vipctl/vipctl/internal/cli"
 	"github.com/vipctl/vipctl/internal/cli/factory"
+	"github.com/vipctl/vipctl/internal/observer"
 	"github.com/vipctl/vipctl/internal/util/neterror"
 	"github.com/vipctl/vipctl/internal/util/pause"
 	"github.com/vipctl/vipctl/pkg/checks"
@@ -38,13 +39,13 @@ func watchOwner(ctx context.Context, f *factory.Factory) error {
 	if err != nil {
 		return err
 	}
-	o, err := f.Observer(factory.Question{Facts: talos.Elections, Enough: true})
+	o, err := f.Observer(observer.CollectOptions{Facts: talos.Elections, StopEarly: true})
 	if err != nil {
 		return err
 	}
 	reading, end := factory.WhileRead(ctx, f.Streams)
 	defer end()
-	first, err := o.LookTwice(reading)
+	first, err := o.CollectAndConfirm(reading)
 	if err == nil {
 		err = f.Flags.FindNodes(reading, first.Snapshot, false)
 	}
@@ -76,7 +77,7 @@ func eventWriter(f *factory.Factory, format string, first *checks.Assessment) fu
 // ownerWatch is what a watch knows of a cluster: the addresses that each node reports, and the verdict on each VIP that
 // follows from them. Only the goroutine of run uses it.
 type ownerWatch struct {
-	*factory.Observer
+	*observer.Observer
 	nodes   map[string]*watchedNode // by name
 	vips    map[netip.Addr]*vip.Tracker
 	updates chan watchUpdate
@@ -87,7 +88,7 @@ type ownerWatch struct {
 // watchUpdate updates the watch with what another goroutine has learned, and returns the events to print.
 type watchUpdate func() []report.OwnershipEvent
 
-func newOwnerWatch(o *factory.Observer) *ownerWatch {
+func newOwnerWatch(o *observer.Observer) *ownerWatch {
 	w := &ownerWatch{Observer: o, nodes: map[string]*watchedNode{}, vips: map[netip.Addr]*vip.Tracker{}, updates: make(chan watchUpdate)}
 	if !o.Talosconfig.Forwarded { // behind a proxy, the address can belong to another network
 		w.ask = func(ctx context.Context, addr netip.Addr) string {
@@ -179,9 +180,9 @@ func (w *ownerWatch) send(ctx context.Context, u watchUpdate) {
 // search looks which nodes exist now.
 func (w *ownerWatch) search(ctx context.Context) {
 	again := *w.Observer
-	again.Question = factory.Question{Facts: talos.Ownership, NodesOnly: true}
+	again.CollectOptions = observer.CollectOptions{Facts: talos.Ownership, NodesOnly: true}
 	go func() {
-		if assessment, err := again.Look(ctx); err == nil { // if no node answers, keep watching those that are known
+		if assessment, err := again.Collect(ctx); err == nil { // if no node answers, keep watching those that are known
 			w.send(ctx, func() []report.OwnershipEvent { return w.watchNodes(ctx, assessment.Snapshot, time.Now()) })
 		}
 	}()

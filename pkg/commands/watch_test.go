@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"github.com/vipctl/vipctl/internal/cli"
-	"github.com/vipctl/vipctl/internal/cli/factory"
 	"github.com/vipctl/vipctl/internal/cli/factory/factorytest"
+	"github.com/vipctl/vipctl/internal/observer"
 	"github.com/vipctl/vipctl/pkg/report"
 	"github.com/vipctl/vipctl/pkg/talos"
 	"github.com/vipctl/vipctl/pkg/talos/talostest"
@@ -172,11 +172,11 @@ func TestWatchAsksTheVIP(t *testing.T) {
 		h := newHarness(t)
 		h.Cluster()
 		h.F.Flags.Timeout = 5 * time.Second
-		o, err := h.F.Observer(factory.Question{Facts: talos.Ownership, NodesOnly: true})
+		o, err := h.F.Observer(observer.CollectOptions{Facts: talos.Ownership, NodesOnly: true})
 		if err != nil {
 			t.Fatal(err)
 		}
-		first, err := o.Look(t.Context())
+		first, err := o.Collect(t.Context())
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/vipctl/vipctl/internal/cli"
+	"github.com/vipctl/vipctl/internal/observer"
 	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/report"
@@ -257,7 +258,7 @@ func (f *Factory) completeFromCluster(words func(*checks.Assessment) []string) f
 		ctx, cancel := context.WithTimeout(cmd.Context(), cli.CompletionLimit)
 		defer cancel()
 		f.Flags.Timeout = min(f.Flags.Timeout, cli.CompletionLimit)
-		assessment, err := f.Look(ctx, Question{Facts: talos.Ownership, NodesOnly: true})
+		assessment, err := f.Collect(ctx, observer.CollectOptions{Facts: talos.Ownership, NodesOnly: true})
 		if err != nil {
 			return nil
 		}

@@ -29,8 +29,8 @@ type inquiry struct {
 	writing sync.Mutex // held while an answer is written into the snapshot
 }
 
-// Into completes a snapshot with what a closer look shows, and reports whether there was anything to ask. It takes a few seconds.
-func Into(ctx context.Context, snap *cluster.Snapshot, nodes *talos.Client, servers *kube.Client) (asked bool) {
+// Collect adds follow-up data about the problems in a snapshot, and reports whether it made any query. It can take a few seconds.
+func Collect(ctx context.Context, snap *cluster.Snapshot, nodes *talos.Client, servers *kube.Client) (asked bool) {
 	q := &inquiry{snap: snap, nodes: nodes, servers: servers}
 	for range 2 { // what the first answers show can call for another log
 		asks := q.asks(ctx)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/vipctl/vipctl/internal/cli"
 	"github.com/vipctl/vipctl/internal/cli/factory"
+	"github.com/vipctl/vipctl/internal/observer"
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/chaos"
 	"github.com/vipctl/vipctl/pkg/checks"
@@ -214,9 +215,9 @@ func (d *disturbance) add(out chaos.Outcome) {
 
 // checkRole refuses drills that the talosconfig does not allow.
 func (w *drillWorld) checkRole(drills []chaos.Drill) error {
-	isAdmin, movesLeader := factory.HasRole(w.Talosconfig, "os:admin"), func(d chaos.Drill) bool { return d.Mode.OnLeader }
+	isAdmin, movesLeader := observer.HasRole(w.Talosconfig, "os:admin"), func(d chaos.Drill) bool { return d.Mode.OnLeader }
 	switch roles := strings.Join(w.Talosconfig.Roles(), ", "); {
-	case !isAdmin && !factory.HasRole(w.Talosconfig, "os:operator"):
+	case !isAdmin && !observer.HasRole(w.Talosconfig, "os:operator"):
 		return cli.WithCommand(cli.Refusef("disrupting a node requires the os:operator or os:admin role (current roles: %s)", roles),
 			"create a talosconfig for --talosconfig with", "talosctl -n NODE config new FILE --roles os:operator")
 	case !isAdmin && slices.ContainsFunc(drills, movesLeader):

@@ -16,6 +16,7 @@ import (
 	"github.com/vipctl/vipctl/internal/cli"
 	"github.com/vipctl/vipctl/internal/cli/factory"
 	"github.com/vipctl/vipctl/internal/failover"
+	"github.com/vipctl/vipctl/internal/observer"
 	"github.com/vipctl/vipctl/internal/util/pause"
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/checks"
@@ -87,11 +88,11 @@ func moveVIPs(ctx context.Context, f *factory.Factory, yes bool) error {
 	}
 	stop := f.Streams.Waiting("Checking the cluster")
 	defer stop()
-	o, err := f.Observer(factory.Question{Facts: talos.Everything, QueueIfAdmin: true})
+	o, err := f.Observer(observer.CollectOptions{Facts: talos.Everything, QueueIfAdmin: true})
 	if err != nil {
 		return err
 	}
-	assessment, err := o.Look(ctx)
+	assessment, err := o.Collect(ctx)
 	if err != nil {
 		return err
 	}
@@ -132,7 +133,7 @@ func moveVIPs(ctx context.Context, f *factory.Factory, yes bool) error {
 }
 
 // planMoves plans the moves of the VIPs in --vip, or of all VIPs, which must then be on one node.
-func planMoves(o *factory.Observer, assessment *checks.Assessment) ([]*vipMove, error) {
+func planMoves(o *observer.Observer, assessment *checks.Assessment) ([]*vipMove, error) {
 	var moves []*vipMove
 	for _, v := range assessment.VIPs {
 		if len(o.NamedVIPs) > 0 && !slices.Contains(o.NamedVIPs, v.Addr) {
@@ -156,7 +157,7 @@ func mayMove(f *factory.Factory) error {
 	if err != nil {
 		return err
 	}
-	if !factory.HasRole(cfg, "os:admin") && !factory.HasRole(cfg, "os:operator") {
+	if !observer.HasRole(cfg, "os:admin") && !observer.HasRole(cfg, "os:operator") {
 		return cli.WithHint(cli.Refusef("failover requires the os:admin or os:operator role, but context %s has %s", cfg.Context, strings.Join(cfg.Roles(), ", ")),
 			"select a different talosconfig with --talosconfig FILE")
 	}
@@ -165,7 +166,7 @@ func mayMove(f *factory.Factory) error {
 
 // vipMove is a VIP that is about to move.
 type vipMove struct {
-	*factory.Observer
+	*observer.Observer
 	vip      netip.AddrPort
 	from, to string   // to is "" if it is not known
 	alsoOn   []string // other nodes that have it although etcd did not elect them
@@ -178,7 +179,7 @@ type vipMove struct {
 }
 
 // planMove finds out which node has a VIP and which is next. It refuses a move that would not help.
-func planMove(o *factory.Observer, assessment *checks.Assessment, v checks.VIP) (*vipMove, error) {
+func planMove(o *observer.Observer, assessment *checks.Assessment, v checks.VIP) (*vipMove, error) {
 	m := &vipMove{Observer: o, vip: netip.AddrPortFrom(v.Addr, cluster.APIServerPort(assessment.Snapshot.Nodes, v.Addr)), from: v.Owner}
 	queue := withoutLeftovers(assessment.Snapshot.VIP(v.Addr).Elections, assessment.Snapshot.TakenAt)
 	for _, c := range queue {
@@ -211,7 +212,7 @@ func (m *vipMove) preflight(assessment *checks.Assessment) error {
 		Successor: m.to,
 	})
 	isOwnerUnknown := len(blockers) == 1 && blockers[0].ID == checks.BlockerOwner
-	if isOwnerUnknown && !factory.HasRole(m.Talosconfig, "os:admin") {
+	if isOwnerUnknown && !observer.HasRole(m.Talosconfig, "os:admin") {
 		return cli.WithHint(refusal(blockers), "use a talosconfig with the os:admin role, so that vipctl can read the owner from the etcd election")
 	}
 	return refusal(blockers)
@@ -285,8 +286,8 @@ func (m *vipMove) nextOwner(ctx context.Context) string {
 		return ""
 	}
 	again := *m.Observer
-	again.Facts, again.NodesOnly, again.Enough = talos.Ownership, true, true
-	assessment, err := again.Look(ctx)
+	again.Facts, again.NodesOnly, again.StopEarly = talos.Ownership, true, true
+	assessment, err := again.Collect(ctx)
 	if err != nil {
 		return ""
 	}

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/vipctl/vipctl/internal/cli"
-	"github.com/vipctl/vipctl/internal/cli/factory"
+	"github.com/vipctl/vipctl/internal/observer"
 	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/talos"
@@ -35,7 +35,7 @@ func TestNextOwnerMustServe(t *testing.T) {
 			}
 		}
 		assessment := checks.Assess(now.Snapshot)
-		if _, err := planMove(&factory.Observer{}, assessment, assessment.VIPs[0]); (err == nil) != tt.moves {
+		if _, err := planMove(&observer.Observer{}, assessment, assessment.VIPs[0]); (err == nil) != tt.moves {
 			t.Errorf("%s: planMove = %v; want that the VIP moves: %v", name, err, tt.moves)
 		}
 	}
@@ -48,7 +48,7 @@ func TestHintIfNoNodeHasTheVIP(t *testing.T) {
 		now.Snapshot.Nodes[i].Addresses.Value = nil
 	}
 	assessment := checks.Assess(now.Snapshot)
-	if _, err := planMove(&factory.Observer{Talosconfig: &talos.Config{}}, assessment, assessment.VIPs[0]); err == nil || cli.HintOf(err) != "vipctl doctor" {
+	if _, err := planMove(&observer.Observer{Talosconfig: &talos.Config{}}, assessment, assessment.VIPs[0]); err == nil || cli.HintOf(err) != "vipctl doctor" {
 		t.Errorf("planMove = %v, with the hint %q; want vipctl doctor", err, cli.HintOf(err))
 	}
 }
@@ -66,7 +66,7 @@ func TestSecondOwnerIsNamed(t *testing.T) {
 		{Hostname: now.Snapshot.Node(now.Owner).Hostname.Value, Lease: "1"}, {Hostname: second.Hostname.Value, Lease: "2"},
 	}})}}
 	assessment := checks.Assess(now.Snapshot)
-	m, _ := planMove(&factory.Observer{Talosconfig: &talos.Config{}}, assessment, assessment.VIPs[0])
+	m, _ := planMove(&observer.Observer{Talosconfig: &talos.Config{}}, assessment, assessment.VIPs[0])
 	if m.from != now.Owner || !slices.Equal(m.alsoOn, []string{second.Name}) {
 		t.Errorf("it moves from %s, and is also on %v; want from %s, and also on %s", m.from, m.alsoOn, now.Owner, second.Name)
 	}

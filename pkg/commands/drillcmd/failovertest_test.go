@@ -139,7 +139,7 @@ func TestDrillWithAgents(t *testing.T) {
 		t.Fatal(err)
 	}
 	w.vip, w.Facts = netip.MustParseAddr(factorytest.TheVIP), talos.Agents
-	assessment, err := w.Look(t.Context())
+	assessment, err := w.Collect(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}

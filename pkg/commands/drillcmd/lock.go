@@ -15,6 +15,7 @@ import (
 	"github.com/vipctl/vipctl/internal/cli"
 	"github.com/vipctl/vipctl/internal/cli/factory"
 	"github.com/vipctl/vipctl/internal/drill/hostlock"
+	"github.com/vipctl/vipctl/internal/observer"
 	"github.com/vipctl/vipctl/pkg/chaos"
 	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/cluster"
@@ -57,7 +58,7 @@ func (w *drillWorld) lookAtLocks(ctx context.Context, snapshot *cluster.Snapshot
 	if err != nil {
 		return "", machineLockError(err)
 	}
-	err = w.Kube.CheckLease(ctx, factory.APIServers(snapshot))
+	err = w.Kube.CheckLease(ctx, observer.APIServers(snapshot))
 	switch held, isHeld := errors.AsType[*kube.HeldError](err); {
 	case isHeld && held.Holder != died:
 		return "", &cli.RefusedError{Err: held}
@@ -72,7 +73,7 @@ const ofRoll = "VIPCTL_ROLL"
 
 // Running returns an error that names the drill or roll that is running on the cluster; nil if there is none, or that is
 // unknown. The command of a roll gets nil, because the roll waits for it.
-func Running(ctx context.Context, o *factory.Observer, snapshot *cluster.Snapshot) error {
+func Running(ctx context.Context, o *observer.Observer, snapshot *cluster.Snapshot) error {
 	if os.Getenv(ofRoll) != "" {
 		return nil
 	}
@@ -81,7 +82,7 @@ func Running(ctx context.Context, o *factory.Observer, snapshot *cluster.Snapsho
 		return refused
 	}
 	if err != nil { // the lock of this machine cannot be read, perhaps because another user has it
-		if held, ok := errors.AsType[*kube.HeldError](o.Kube.CheckLease(ctx, factory.APIServers(snapshot))); ok {
+		if held, ok := errors.AsType[*kube.HeldError](o.Kube.CheckLease(ctx, observer.APIServers(snapshot))); ok {
 			return held
 		}
 	}

@@ -20,8 +20,8 @@ import (
 	meta "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/vipctl/vipctl/internal/cli"
-	"github.com/vipctl/vipctl/internal/cli/factory"
 	"github.com/vipctl/vipctl/internal/cli/factory/factorytest"
+	"github.com/vipctl/vipctl/internal/observer"
 	"github.com/vipctl/vipctl/pkg/chaos"
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/config"
@@ -99,7 +99,7 @@ users: [{name: u, user: {token: x}}], clusters: [{name: c, cluster: {server: "`+
 	}
 	snapshot := &cluster.Snapshot{Nodes: []cluster.Node{{Name: "cp-1", Addr: at.Addr(), Cluster: cluster.Got("cluster of " + t.Name())}}}
 	client.Source(false)(t.Context(), cluster.Subject{Addr: at.Addr(), Port: at.Port()})(snapshot) // which also learns the port
-	w := &drillWorld{streams: newHarness(t).F.Streams, Observer: &factory.Observer{Kube: client, Talosconfig: &talos.Config{}, Settings: &config.Config{}}}
+	w := &drillWorld{streams: newHarness(t).F.Streams, Observer: &observer.Observer{Kube: client, Talosconfig: &talos.Config{}, Settings: &config.Config{}}}
 	return &disturbance{drillWorld: w}, s, snapshot
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/vipctl/vipctl/internal/cli"
 	"github.com/vipctl/vipctl/internal/cli/factory"
+	"github.com/vipctl/vipctl/internal/observer"
 	"github.com/vipctl/vipctl/internal/util/pause"
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/chaos"
@@ -102,7 +103,7 @@ func awaitBoot(ctx context.Context, f *factory.Factory, node string, before *clu
 				return nil
 			}
 		}
-		if pause.For(ctx, factory.LookAgainAfter) != nil {
+		if pause.For(ctx, observer.PollInterval) != nil {
 			return &cli.CodeError{Code: cli.ExitInterrupted, Err: fmt.Errorf("interrupted; %s is powered on but may not have booted yet", node)}
 		}
 	}

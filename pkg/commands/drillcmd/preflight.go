@@ -33,7 +33,7 @@ func (w *drillWorld) request(target, owner string) checks.Request {
 // initialState is state for the start of a run. If the VIP has no owner, and the drill therefore no target, the refusal
 // lists the cluster-wide blockers.
 func (w *drillWorld) initialState(ctx context.Context) (chaos.State, error) {
-	assessment, err := w.LookTwice(ctx)
+	assessment, err := w.CollectAndConfirm(ctx)
 	if err != nil {
 		return chaos.State{}, err
 	}

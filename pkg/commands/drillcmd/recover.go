@@ -13,6 +13,7 @@ import (
 
 	"github.com/vipctl/vipctl/internal/cli"
 	"github.com/vipctl/vipctl/internal/cli/factory"
+	"github.com/vipctl/vipctl/internal/observer"
 	"github.com/vipctl/vipctl/internal/util/pause"
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/chaos"
@@ -189,7 +190,7 @@ func undoFromJournal(ctx context.Context, f *factory.Factory, run *runs.Run, fau
 	if err != nil {
 		return undo{}, err
 	}
-	assessment, err := w.Look(ctx)
+	assessment, err := w.Collect(ctx)
 	if err != nil {
 		return undo{}, err
 	}
@@ -258,7 +259,7 @@ func (w *drillWorld) awaitWhole(ctx context.Context, run *runs.Run, u undo, outl
 			last = missing
 			w.streams.Errorf("Waiting for recovery: %v", last)
 		}
-		_ = pause.For(waiting, factory.LookAgainAfter)
+		_ = pause.For(waiting, observer.PollInterval)
 	}
 }
 

@@ -20,8 +20,8 @@ import (
 	clusterres "github.com/siderolabs/talos/pkg/machinery/resources/cluster"
 
 	"github.com/vipctl/vipctl/internal/cli"
-	"github.com/vipctl/vipctl/internal/cli/factory"
 	"github.com/vipctl/vipctl/internal/cli/factory/factorytest"
+	"github.com/vipctl/vipctl/internal/observer"
 	"github.com/vipctl/vipctl/pkg/chaos"
 	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/cluster"
@@ -192,7 +192,7 @@ func TestRollNotesHowTheCommandEndsWhileItWaits(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	assessment, err := w.Look(t.Context())
+	assessment, err := w.Collect(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -235,7 +235,7 @@ func TestRollCommand(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer lock.Release()
-	turn := &turn{rollOptions: o, w: &drillWorld{Observer: &factory.Observer{Talosconfig: cfg}, machineLock: lock}, dir: run.Path}
+	turn := &turn{rollOptions: o, w: &drillWorld{Observer: &observer.Observer{Talosconfig: cfg}, machineLock: lock}, dir: run.Path}
 	if err := turn.start(t.Context(), snapshot.Nodes[0]); err != nil {
 		t.Fatal(err)
 	}
@@ -264,7 +264,7 @@ func rollAndDie(args []string) {
 	if err != nil {
 		panic(err)
 	}
-	w := &drillWorld{Observer: &factory.Observer{Talosconfig: cfg}, machineLock: lock}
+	w := &drillWorld{Observer: &observer.Observer{Talosconfig: cfg}, machineLock: lock}
 	if err := (&turn{rollOptions: o, w: w, dir: dir}).start(context.Background(), *o.Current); err != nil {
 		panic(err)
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/vipctl/vipctl/internal/cli"
 	"github.com/vipctl/vipctl/internal/cli/factory"
 	"github.com/vipctl/vipctl/internal/drill/hostlock"
+	"github.com/vipctl/vipctl/internal/observer"
 	"github.com/vipctl/vipctl/pkg/chaos"
 	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/cluster"
@@ -23,7 +24,7 @@ import (
 type drillWorld struct {
 	streams *cli.Streams
 	abandon <-chan struct{} // closed by the second Ctrl-C: leave everything as it is
-	*factory.Observer
+	*observer.Observer
 	vip netip.Addr
 	// others are further VIPs of the cluster, which a roll measures as well. Each must have an owner before a node's turn
 	// and after it.
@@ -44,7 +45,7 @@ type drillWorld struct {
 
 // newDrillWorld reads the settings, but does not contact the cluster yet.
 func newDrillWorld(f *factory.Factory) (*drillWorld, error) {
-	o, err := f.Observer(factory.Question{Facts: talos.Agents, QueueIfAdmin: true})
+	o, err := f.Observer(observer.CollectOptions{Facts: talos.Agents, QueueIfAdmin: true})
 	if err != nil {
 		return nil, err
 	}
@@ -58,7 +59,7 @@ func connectDrillWorld(ctx context.Context, f *factory.Factory, allVIPs bool) (*
 	if err != nil {
 		return nil, err
 	}
-	assessment, err := w.Look(ctx)
+	assessment, err := w.Collect(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -81,7 +82,7 @@ func connectDrillWorld(ctx context.Context, f *factory.Factory, allVIPs bool) (*
 
 // state looks at the cluster. It returns an error unless exactly one node has the VIP.
 func (w *drillWorld) state(ctx context.Context) (chaos.State, error) {
-	now, err := w.LookTwice(ctx)
+	now, err := w.CollectAndConfirm(ctx)
 	if err != nil {
 		return chaos.State{}, err
 	}
@@ -161,7 +162,7 @@ func markRejected(err error) error {
 
 // lookAtNodes returns what the Talos nodes report.
 func lookAtNodes(ctx context.Context, f *factory.Factory) (*cluster.Snapshot, error) {
-	assessment, err := f.Look(ctx, factory.Question{Facts: talos.Everything, NodesOnly: true})
+	assessment, err := f.Collect(ctx, observer.CollectOptions{Facts: talos.Everything, NodesOnly: true})
 	if err != nil {
 		return nil, err
 	}

@@ -24,6 +24,7 @@ import (
 	"github.com/vipctl/vipctl/internal/monitor/notify"
 	"github.com/vipctl/vipctl/internal/monitor/watch"
 	"github.com/vipctl/vipctl/internal/monitor/web"
+	"github.com/vipctl/vipctl/internal/observer"
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/report"
@@ -268,7 +269,7 @@ func mayRevoke(f *factory.Factory) error {
 	if cfg.Forwarded {
 		return cli.Refusef("--fast-failover requires direct access to etcd, but context %s uses a proxy such as Omni", cfg.Context)
 	}
-	if !factory.HasRole(cfg, "os:admin") {
+	if !observer.HasRole(cfg, "os:admin") {
 		return cli.WithHint(cli.Refusef("--fast-failover requires the os:admin role to revoke etcd leases, but context %s has %s", cfg.Context, strings.Join(cfg.Roles(), ", ")),
 			`create an admin talosconfig with "talosctl -n NODE config new FILE --roles os:admin" and pass it with --talosconfig`)
 	}
@@ -277,11 +278,11 @@ func mayRevoke(f *factory.Factory) error {
 
 // lookForWatch looks at a cluster once, and says of it what doctor and can-i do.
 func lookForWatch(ctx context.Context, f *factory.Factory, facts talos.Facts) (watch.Seen, error) {
-	o, err := f.Observer(factory.Question{Facts: facts, QueueIfAdmin: true})
+	o, err := f.Observer(observer.CollectOptions{Facts: facts, QueueIfAdmin: true})
 	if err != nil {
 		return watch.Seen{}, err
 	}
-	assessment, err := o.LookTwice(ctx)
+	assessment, err := o.CollectAndConfirm(ctx)
 	if err != nil {
 		return watch.Seen{}, err
 	}
@@ -299,7 +300,7 @@ const glanceWithin = 500 * time.Millisecond
 
 // glanceForWatch finds the nodes and the VIPs. The nodes that answer name those that do not.
 func glanceForWatch(ctx context.Context, f *factory.Factory) (watch.Seen, error) {
-	o, err := f.Observer(factory.Question{Facts: talos.Elections, NodesOnly: true})
+	o, err := f.Observer(observer.CollectOptions{Facts: talos.Elections, NodesOnly: true})
 	if err != nil {
 		return watch.Seen{}, err
 	}
@@ -308,7 +309,7 @@ func glanceForWatch(ctx context.Context, f *factory.Factory) (watch.Seen, error)
 	o.Talosconfig = &quick
 	ctx, cancel := context.WithTimeout(ctx, 2*glanceWithin) // if no node answers, it looks for the reason
 	defer cancel()
-	assessment, err := o.Look(ctx)
+	assessment, err := o.Collect(ctx)
 	config, _ := o.Kube.ProbeTLS()
 	return watch.Seen{TLS: config, Assessment: assessment, Nodes: o.Talos, Credentials: quick.Fingerprint(), Expires: quick.Expires()}, err
 }

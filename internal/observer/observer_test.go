@@ -1,4 +1,4 @@
-package factory
+package observer
 
 import (
 	"os"
@@ -10,8 +10,8 @@ import (
 	"github.com/vipctl/vipctl/pkg/kube"
 )
 
-// Kubernetes is asked for its Services only if a foreign host answers for the VIP.
-func TestWhenServicesAreLookedFor(t *testing.T) {
+// Services are queried only if a foreign host claims the VIP.
+func TestFindServices(t *testing.T) {
 	client, err := kube.New(&kube.Config{}, time.Second)
 	if err != nil {
 		t.Fatal(err)
@@ -23,7 +23,7 @@ func TestWhenServicesAreLookedFor(t *testing.T) {
 	}
 }
 
-// A node that is off would make each question to Kubernetes wait.
+// A powered-off node would delay every Kubernetes request.
 func TestServersOmitsDeadNodes(t *testing.T) {
 	for name, want := range map[string]int{"healthy": 3, "power-off-owner": 2} {
 		if got := APIServers(saved(t, name)); len(got) != want {
@@ -34,7 +34,7 @@ func TestServersOmitsDeadNodes(t *testing.T) {
 
 func saved(t *testing.T, name string) *cluster.Snapshot {
 	t.Helper()
-	data, err := os.ReadFile("../../../pkg/checks/testdata/snapshots/" + name + ".json")
+	data, err := os.ReadFile("../../pkg/checks/testdata/snapshots/" + name + ".json")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -43,17 +43,4 @@ func saved(t *testing.T, name string) *cluster.Snapshot {
 		t.Fatal(err)
 	}
 	return snap
-}
-
-func TestHintForOne(t *testing.T) {
-	for hint, want := range map[string]string{
-		"":               "",
-		"sign in anew":   "sign in anew",
-		"see --timeout":  "see --timeout",
-		"try --vip ADDR": "try --vip ADDR (select a single --context to use --vip)",
-	} {
-		if got := HintForOne(hint); got != want {
-			t.Errorf("hintForOne(%q) = %q; want %q", hint, got, want)
-		}
-	}
 }

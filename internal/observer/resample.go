@@ -1,4 +1,4 @@
-package factory
+package observer
 
 import (
 	"context"
@@ -26,10 +26,10 @@ func needsSecondSample(etcd *checks.EtcdState) bool {
 	})
 }
 
-// resampleEtcd adds a second sample of the etcd status to snap, at least o.Again after firstSample. It skips the members
+// resampleEtcd adds a second sample of the etcd status to snap, at least o.EtcdResampleDelay after firstSample. It skips the members
 // that already timed out, which would double the wait.
 func (o *Observer) resampleEtcd(ctx context.Context, snap *cluster.Snapshot, firstSample time.Time) error {
-	if err := pause.For(ctx, max(0, time.Until(firstSample.Add(o.Again)))); err != nil {
+	if err := pause.For(ctx, max(0, time.Until(firstSample.Add(o.EtcdResampleDelay)))); err != nil {
 		return err
 	}
 	snap.EtcdLaterAfter = time.Since(firstSample).Seconds()

@@ -1,0 +1,16 @@
+package factory
+
+import "testing"
+
+func TestHintForOne(t *testing.T) {
+	for hint, want := range map[string]string{
+		"":               "",
+		"sign in anew":   "sign in anew",
+		"see --timeout":  "see --timeout",
+		"try --vip ADDR": "try --vip ADDR (select a single --context to use --vip)",
+	} {
+		if got := HintForOne(hint); got != want {
+			t.Errorf("hintForOne(%q) = %q; want %q", hint, got, want)
+		}
+	}
+}

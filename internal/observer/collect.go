@@ -1,0 +1,121 @@
+package observer
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/vipctl/vipctl/internal/util/pause"
+	"github.com/vipctl/vipctl/pkg/checks"
+	"github.com/vipctl/vipctl/pkg/cluster"
+	"github.com/vipctl/vipctl/pkg/collect"
+	"github.com/vipctl/vipctl/pkg/talos"
+	"github.com/vipctl/vipctl/pkg/vip"
+)
+
+// PollInterval is the delay between two collections of a command that waits for a condition.
+const PollInterval = 2 * time.Second
+
+// CollectOptions selects the data to collect.
+type CollectOptions struct {
+	// Facts selects the facts to read from each node.
+	Facts talos.Facts
+	// NodesOnly skips the kube-apiservers, the network segment and the VIP election.
+	NodesOnly bool
+	// Queue reads the VIP election from etcd, which requires the os:admin role.
+	Queue bool
+	// QueueIfAdmin is like Queue, but applies only if the talosconfig has that role. The election reveals stale keys, which
+	// delay the next owner.
+	QueueIfAdmin bool
+	// StopEarly ends the collection as soon as the sources agree that the VIPs are healthy. Facts beyond talos.Ownership
+	// are read only if they do not.
+	StopEarly bool
+	// AllowUnreachable returns an assessment of the other sources along with the error if no Talos node is reachable.
+	AllowUnreachable bool
+	// EtcdResampleDelay is the delay before the second sample of each etcd member's status. Zero disables that sample.
+	EtcdResampleDelay time.Duration
+	// ResampleOnlyIfNeeded skips the second sample if the first shows a healthy etcd cluster whose members are in sync.
+	ResampleOnlyIfNeeded bool
+}
+
+// Collect takes one snapshot and assesses it. With AllowUnreachable, it can return both an assessment and a
+// *collect.NobodyError.
+func (o *Observer) Collect(ctx context.Context) (*checks.Assessment, error) {
+	started := time.Now()
+	snap, err := collect.Collect(ctx, o.Talos, o.Talosconfig, o.collectorOptions())
+	var unreachable error
+	if nobody, ok := errors.AsType[*collect.NobodyError](err); ok {
+		unreachable = o.suggestEndpoint(ctx, nobody, snap)
+		if !o.AllowUnreachable || !nobody.IsSilence(snap) {
+			return nil, unreachable
+		}
+	} else if err != nil {
+		return nil, err
+	}
+	if o.ResampleOnlyIfNeeded && needsSecondSample(checks.Assess(snap).Etcd()) {
+		if err := o.resampleEtcd(ctx, snap, started); err != nil {
+			return nil, err
+		}
+	}
+	if o.Facts >= talos.Everything {
+		snap.Kubeconfig = o.Kube.Server(ctx)
+		if !o.NodesOnly {
+			o.Kube.AskEndpoint(ctx, snap)
+		}
+		markDrilled(snap)
+	}
+	snap.LeaseTTL = time.Duration(o.Settings.LeaseTTL).Seconds() // a saved snapshot must yield the same predictions
+	for _, named := range o.NamedVIPs {
+		if err := validateVIP(snap, named); err != nil {
+			return nil, err
+		}
+	}
+	assessment := checks.Assess(snap)
+	if o.findServices(ctx, assessment) {
+		assessment = checks.Assess(snap)
+	}
+	return assessment, unreachable
+}
+
+func (o *Observer) collectorOptions() collect.Options {
+	opts := collect.Options{Facts: o.Facts, VIPs: o.knownVIPs, Sources: o.sources()}
+	if o.StopEarly {
+		opts.Enough = func(s *cluster.Snapshot) bool { return checks.Agreed(s) && checks.Assess(s).VIPsWell() }
+		opts.Sparing = true
+	}
+	if !o.ResampleOnlyIfNeeded {
+		opts.Again = o.EtcdResampleDelay
+	}
+	return opts
+}
+
+// CollectAndConfirm is like Collect, but takes a second snapshot after a delay if the first shows a state that may be
+// transient: two owners during a handover, etcd still connecting, or a learner catching up. With StopEarly, healthy VIPs
+// need no confirmation. It then fetches follow-up data about the problems that remain.
+func (o *Observer) CollectAndConfirm(ctx context.Context) (*checks.Assessment, error) {
+	first, err := o.Collect(ctx)
+	if err != nil {
+		return first, err
+	}
+	if (o.StopEarly && first.VIPsWell()) || !first.LookAgain() {
+		return o.followUp(ctx, first), nil
+	}
+	if err := pause.For(ctx, vip.ResampleAfter); err != nil {
+		return nil, err
+	}
+	// Query every VIP of the first snapshot, because the nodes that reported it may have become unreachable.
+	confirming := *o
+	confirming.knownVIPs = slices.Clone(o.knownVIPs)
+	for _, v := range first.VIPs {
+		if !slices.Contains(confirming.knownVIPs, v.Addr) {
+			confirming.knownVIPs = append(confirming.knownVIPs, v.Addr)
+		}
+	}
+	second, err := confirming.Collect(ctx)
+	if err != nil {
+		return nil, err
+	}
+	second.Snapshot.Earlier = first.Snapshot
+	return o.followUp(ctx, checks.Assess(second.Snapshot)), nil
+}

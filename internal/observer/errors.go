@@ -1,0 +1,68 @@
+package observer
+
+import (
+	"cmp"
+	"context"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/vipctl/vipctl/internal/cli"
+	"github.com/vipctl/vipctl/pkg/cluster"
+	"github.com/vipctl/vipctl/pkg/collect"
+	"github.com/vipctl/vipctl/pkg/kube"
+)
+
+// suggestEndpoint adds a hint with a node address that has not been tried. The address comes from the certificate that is
+// served on a VIP or by the server in the kubeconfig.
+func (o *Observer) suggestEndpoint(ctx context.Context, nobody *collect.NobodyError, snap *cluster.Snapshot) error {
+	servers := slices.Clone(o.knownVIPs)
+	if server := o.Kube.Server(ctx); server != nil {
+		servers = append(servers, server.Addresses...)
+	}
+	tried := slices.Clone(servers)
+	for _, n := range snap.Nodes {
+		tried = append(tried, n.Addr)
+	}
+	for _, e := range snap.Endpoints {
+		tried = append(tried, e.Addresses...)
+	}
+	for _, server := range servers {
+		cert, err := o.Kube.Certificate(ctx, netip.AddrPortFrom(server, kube.TalosPort))
+		if err != nil {
+			continue
+		}
+		for _, addr := range cert.Addresses {
+			if addr.IsGlobalUnicast() && !slices.Contains(tried, addr) {
+				return cli.WithHint(nobody, "the certificate served on %s lists the node address %s; retry with --endpoints %[2]s, or run \"talosctl config endpoint %[2]s\"", server, addr)
+			}
+		}
+	}
+	return nobody
+}
+
+// validateVIP rejects an address from --vip that no node owns or has configured. It accepts the address if a node's
+// configuration is unknown.
+func validateVIP(snap *cluster.Snapshot, addr netip.Addr) error {
+	var configured []string
+	isPlausible := false
+	for _, n := range snap.Nodes {
+		_, owns := n.Holds(addr)
+		isConfigured := slices.Contains(n.VIPs.Value, addr)
+		if owns || isConfigured || !n.VIPs.Known() {
+			isPlausible = true
+		}
+		for _, v := range n.VIPs.Value {
+			if !slices.Contains(configured, v.String()) {
+				configured = append(configured, v.String())
+			}
+		}
+		if slices.Contains(n.NodeIPs.Value, addr) && !isConfigured {
+			return cli.WithHint(cli.Usagef("%s is the node address of %s, not a VIP", addr, n.Name), "omit --vip to list the VIPs")
+		}
+	}
+	if !isPlausible {
+		return cli.WithHint(cli.Usagef("no node has the VIP %s configured", addr), "configured VIPs: %s", cmp.Or(strings.Join(configured, ", "), "none"))
+	}
+	return nil
+}

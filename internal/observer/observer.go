@@ -1,0 +1,79 @@
+// Package observer collects a snapshot of a live cluster and assesses it. It selects the sources to query, repeats the
+// collection to confirm a state that may be transient, and fetches follow-up data about the problems it finds.
+package observer
+
+import (
+	"net/netip"
+	"slices"
+
+	"github.com/vipctl/vipctl/pkg/cluster"
+	"github.com/vipctl/vipctl/pkg/config"
+	"github.com/vipctl/vipctl/pkg/etcd"
+	"github.com/vipctl/vipctl/pkg/kube"
+	"github.com/vipctl/vipctl/pkg/talos"
+)
+
+// Observer holds the clients for one cluster. It can be copied to collect with different options.
+type Observer struct {
+	CollectOptions
+	Settings    *config.Config
+	Talosconfig *talos.Config
+	Talos       *talos.Client
+	Kube        *kube.Client
+	NamedVIPs   []netip.Addr // from --vip
+	knownVIPs   []netip.Addr // queried even if no node reports them
+}
+
+// Config describes the cluster to observe.
+type Config struct {
+	Settings    *config.Config
+	Talosconfig *talos.Config
+	Kube        *kube.Client
+	// NamedVIPs replace the VIPs in Settings. Collect fails if one of them is not a VIP of the cluster.
+	NamedVIPs []netip.Addr
+}
+
+// New creates an Observer. It does not contact the cluster.
+func New(cfg Config, opts CollectOptions) (*Observer, error) {
+	client, err := talos.New(cfg.Talosconfig)
+	if err != nil {
+		return nil, err
+	}
+	knownVIPs := cfg.NamedVIPs
+	if len(knownVIPs) == 0 {
+		knownVIPs = cfg.Settings.VIPs
+	}
+	return &Observer{
+		CollectOptions: opts,
+		Settings:       cfg.Settings,
+		Talosconfig:    cfg.Talosconfig,
+		Talos:          client,
+		Kube:           cfg.Kube,
+		NamedVIPs:      cfg.NamedVIPs,
+		knownVIPs:      knownVIPs,
+	}, nil
+}
+
+// Etcd returns a client for the VIP elections in etcd.
+func (o *Observer) Etcd() *etcd.Client {
+	return &etcd.Client{Timeout: o.Talosconfig.Timeout, Credentials: o.Talos.EtcdCredentials}
+}
+
+// HasRole reports whether the talosconfig grants a role. If the talosconfig lists no roles, HasRole returns true and
+// leaves the decision to the nodes.
+func HasRole(cfg *talos.Config, role string) bool {
+	roles := cfg.Roles()
+	return len(roles) == 0 || slices.Contains(roles, role)
+}
+
+// APIServers returns the addresses of the nodes whose kube-apiserver accepted a connection from this machine. Clients try
+// the addresses in order, so each unreachable node would cost a timeout.
+func APIServers(snap *cluster.Snapshot) []netip.Addr {
+	var addrs []netip.Addr
+	for _, n := range snap.Nodes {
+		if n.APIServer.Value.Certificate.Fingerprint != "" {
+			addrs = append(addrs, n.Addr)
+		}
+	}
+	return addrs
+}

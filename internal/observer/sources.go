@@ -1,0 +1,32 @@
+package observer
+
+import (
+	"slices"
+	"time"
+
+	"github.com/vipctl/vipctl/pkg/arp"
+	"github.com/vipctl/vipctl/pkg/collect"
+	"github.com/vipctl/vipctl/pkg/talos"
+)
+
+// shortLinger limits the wait for further ARP replies to less than the nodes take to respond.
+const shortLinger = 20 * time.Millisecond
+
+// sources returns the systems to query in addition to the Talos nodes. Register a new source here.
+func (o *Observer) sources() []collect.Source {
+	if o.NodesOnly {
+		return nil
+	}
+	var vipARP arp.Options
+	if o.StopEarly {
+		vipARP.Linger = shortLinger
+	}
+	sources := []collect.Source{arp.New(vipARP).Source, o.Kube.Source(true)}
+	if o.Facts >= talos.Everything {
+		sources = append(sources, arp.New(arp.Options{Linger: shortLinger}).Nodes)
+	}
+	if o.Queue || (o.QueueIfAdmin && slices.Contains(o.Talosconfig.Roles(), "os:admin")) {
+		sources = append(sources, o.Etcd().Source)
+	}
+	return sources
+}
