@@ -80,13 +80,3 @@ func newer(a, b string) string {
 	}
 	return a
 }
-
-// IsAhead reports whether a node runs a newer Talos than another one whose etcd runs: an error that comes with the
-// upgrade would stop that one too.
-func (s *Nodes) IsAhead(n *cluster.Node) bool {
-	own, _ := ParseRelease(n.Version.Value.Tag)
-	return s.Count(func(other *cluster.Node) bool {
-		version, ok := ParseRelease(other.Version.Value.Tag)
-		return ok && version.LT(own) && !StoppedEtcd(other)
-	}) > 0
-}

@@ -87,7 +87,7 @@ func Disrupt(address string, proof Proof, rest quorum.Answer, steps ...Step) (di
 		return nil
 	}
 	if proof.condition != "" {
-		disrupting = append(disrupting, Step{text: "only if " + proof.condition + ":"})
+		disrupting = append(disrupting, Step{text: "Do the following only if " + proof.condition + ":"})
 	}
 	for _, step := range steps {
 		step.text = strings.ReplaceAll(step.text, "{node}", Escape(text.ShellQuote(address)))

@@ -18,7 +18,7 @@ func TestDisrupt(t *testing.T) {
 		{"the rest does not cope", Seen(), quorum.Lost, ""},
 		{"whether the rest copes is unknown", Seen(), quorum.Pending, ""},
 		{"proven", Seen(), quorum.Won, "talosctl -n 192.0.2.1 reboot"},
-		{"to be proven", OnlyIf("its console is frozen"), quorum.Won, "only if its console is frozen:"},
+		{"to be proven", OnlyIf("its console is frozen"), quorum.Won, "Do the following only if its console is frozen:"},
 	} {
 		got := ""
 		if steps := Disrupt("192.0.2.1", tt.proof, tt.rest, reboot); len(steps) > 0 {
@@ -36,7 +36,7 @@ func TestValuesAreNotPlaceholders(t *testing.T) {
 		Run("talosctl -n {node} logs %s", "{node}").WithArgs([]string{"it's", "{1}"}),
 	)
 	want := []string{
-		"only if {(}node} is off:",
+		"Do the following only if {(}node} is off:",
 		"%s and {(}0}",
 		`talosctl -n 'a b' logs '{(}node}' 'it'\''s' '{(}1}'`,
 	}

@@ -11,146 +11,200 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// Steps that stop, wipe or restore something. Each is shown only if its conditions hold.
+// This file builds the steps that stop, wipe or restore something. Each step is only suggested if
+// it is proven to be necessary and etcd can tolerate it.
 
-// takeDown are steps that take a node down, or what to wait for as long as etcd needs it.
+// talosctlOn returns a talosctl command for exactly one node.
+func talosctlOn(n *cluster.Node, format string, words ...string) []remedy.Step {
+	return talosctl([]string{n.At()}, format, words...)
+}
+
+// takeDown returns steps that take a node down if etcd tolerates the loss of the node. Otherwise it
+// returns what to wait for.
 func (d *Diagnosis) takeDown(n *cluster.Node, proof remedy.Proof, steps ...remedy.Step) []remedy.Step {
 	if d.Etcd.Copes(n) == quorum.Won {
 		return remedy.Disrupt(n.At(), proof, quorum.Won, steps...)
 	}
 	if len(d.Snapshot.Nodes) == 1 && d.Etcd.Voters.Majority() < 2 {
-		return []remedy.Step{remedy.Say("this takes a restart of %s, the only control-plane node: choose a time when Kubernetes can be down", n.Name)}
+		return advise("The fix requires a reboot of %s, the only control plane node. Choose a time when the Kubernetes API can be down.", n.Name)
 	}
-	return []remedy.Step{
-		remedy.Say("this takes a restart of %s, which etcd may need; first wait until this says yes:", n.Name),
-		remedy.Run("vipctl can-i reboot %s", n.Name),
-	}
+	return fix(
+		advise("The fix requires a reboot of %s, but etcd may need that node for quorum. Wait until the reboot is safe:", n.Name),
+		command("vipctl can-i reboot %s", n.Name),
+	)
 }
 
-// reboot is takeDown for a reboot, with the reason for it.
-func (d *Diagnosis) reboot(n *cluster.Node, proof remedy.Proof, why string) []remedy.Step {
-	return d.takeDown(n, proof, remedy.Say("%s", why), remedy.Run("talosctl -n {node} reboot"))
+// reboot is takeDown for a reboot. The explanation introduces the command.
+func (d *Diagnosis) reboot(n *cluster.Node, proof remedy.Proof, explanation string) []remedy.Step {
+	return d.takeDown(n, proof, rebootSteps(n, explanation)...)
 }
 
-// dropAddresses makes a node lose addresses that a program has put there. If etcd has no majority anyway, a reboot costs nothing more.
+func rebootSteps(n *cluster.Node, explanation string) []remedy.Step {
+	return fix(advise("%s", explanation), talosctlOn(n, "reboot"))
+}
+
+// dropAddresses returns the steps that remove addresses which another program added to a node. If
+// etcd has already lost quorum, the reboot does no further harm.
 func (d *Diagnosis) dropAddresses(n *cluster.Node) []remedy.Step {
-	stay, why := remedy.OnlyIf("the addresses stay there after that"), "a reboot takes them away:"
+	const explanation = "Reboot the node to remove the addresses:"
+	proof := remedy.OnlyIf("the addresses remain on the node")
 	if d.Etcd.HasMajority() == quorum.Lost {
-		return remedy.Disrupt(n.At(), stay, quorum.Won, remedy.Say("%s", why), remedy.Run("talosctl -n {node} reboot"))
+		return remedy.Disrupt(n.At(), proof, quorum.Won, rebootSteps(n, explanation)...)
 	}
-	return d.reboot(n, stay, why)
+	return d.reboot(n, proof, explanation)
 }
 
-// inTurn makes a node wait until the others of the same symptom are back, unless etcd can do without all of them at once.
+// inTurn is oneAtATime for a symptom whose last node is n.
 func (d *Diagnosis) inTurn(f *Symptom, n *cluster.Node, steps []remedy.Step) []remedy.Step {
-	if len(f.nodes) < 2 || d.Etcd.Without(f.nodes...) == quorum.Won {
+	return oneAtATime(d.scopeOf(f), n, steps)
+}
+
+// oneAtATime delays the steps that take a node down until the nodes before it in the scope have
+// recovered, unless etcd tolerates the loss of all of them at once.
+func oneAtATime(on scope, n *cluster.Node, steps []remedy.Step) []remedy.Step {
+	down := on.nodes[:slices.Index(on.nodes, n.Name)+1]
+	if len(down) < 2 || on.d.Etcd.Without(down...) == quorum.Won {
 		return steps
 	}
-	return append([]remedy.Step{remedy.Say("then wait until this says yes:"), remedy.Run("vipctl can-i reboot %s", n.Name)}, steps...)
+	return fix(advise("Wait until the next reboot is safe:"), command("vipctl can-i reboot %s", n.Name), steps)
 }
 
-// removeMember removes a member from etcd for good, but never one that may still run.
+// removeMember returns the steps that permanently remove an etcd member. It returns none for a
+// member that may still be running.
 func (d *Diagnosis) removeMember(m *analysis.Member, proof remedy.Proof) []remedy.Step {
-	mayRun := m.State != analysis.Replaced && m.Node != nil && !d.Etcd.IsGone(m.Node) && m.Node.Reachable.Reason != cluster.Maintenance
-	if mayRun {
-		return nil
+	var memberNodes []string
+	if m.State != analysis.Replaced && m.Node != nil {
+		if !d.Etcd.IsGone(m.Node) && m.Node.Reachable.Reason != cluster.Maintenance {
+			return nil
+		}
+		memberNodes = []string{m.Node.Name}
 	}
-	return remedy.Disrupt("", proof, d.Etcd.HasMajority(), remedy.Run("talosctl -n {anotherNode} etcd remove-member %s", m.ID))
+	remove := talosctl(scope{d: d, nodes: memberNodes}.otherAddress(), "etcd remove-member %s", m.ID)
+	return remedy.Disrupt("", proof, d.Etcd.HasMajority(), remove...)
 }
 
-// rejoin makes a node join etcd with an empty disk. The others must have a majority, and thereby the data. Talos refuses
-// to wipe ETCD unless that is a partition of its own (Reset in internal/app/machined/internal/server/v1alpha1/v1alpha1_server.go).
+// rejoin returns the steps that make a node rejoin etcd with an empty data directory. The other
+// members must have quorum, and therefore the data. Talos refuses to wipe ETCD unless it is a separate
+// partition (Reset in internal/app/machined/internal/server/v1alpha1/v1alpha1_server.go).
 func (d *Diagnosis) rejoin(n *cluster.Node, proof remedy.Proof) []remedy.Step {
-	if !n.Services.Known() || analysis.IsUnanswered(n.Stage) { // it may just be starting
+	if !n.Services.Known() || analysis.IsUnanswered(n.Stage) { // the node may still be starting
 		return nil
 	}
-	explain := "this wipes the node's EPHEMERAL partition, after which it joins etcd again; what pods keep there is lost:"
+	explanation := "Wipe the node's EPHEMERAL partition so that the node rejoins etcd. Pod data on that partition will be lost"
 	if analysis.HasRelease(n, documents) {
-		explain = "this wipes the node's EPHEMERAL partition, after which it joins etcd again; what pods keep there is lost; if etcd has a partition of its own, name ETCD,EPHEMERAL:"
+		explanation += ". If etcd has its own partition, wipe ETCD,EPHEMERAL instead"
 	}
-	return remedy.Disrupt(n.At(), proof, d.Etcd.Without(n.Name), remedy.Say("%s", explain),
-		remedy.Run("talosctl -n {node} reset --system-labels-to-wipe EPHEMERAL --reboot --graceful=false"))
+	steps := fix(
+		advise("%s:", explanation),
+		talosctlOn(n, "reset --system-labels-to-wipe EPHEMERAL --reboot --graceful=false"),
+	)
+	return remedy.Disrupt(n.At(), proof, d.Etcd.Without(n.Name), steps...)
 }
 
-// handOver makes another node take over a VIP whose owner does not serve, because Talos leaves it there as long as the
-// owner can renew its lease. Only an owner that reaches etcd can hand it over, and every node that may be next must serve.
-func (d *Diagnosis) handOver(n *cluster.Node) (steps []remedy.Step) {
+// handOverVIPs returns the steps that move each VIP away from an owner that is not serving. Talos
+// leaves a VIP on its owner for as long as the owner can renew its etcd lease. A handover requires
+// that the owner reaches etcd and that every possible successor is serving.
+func handOverVIPs(d *Diagnosis, owner *cluster.Node) (steps []remedy.Step) {
 	for i := range d.VIPs {
 		v := &d.VIPs[i]
-		served, _ := d.MoveOf(v, n.Name).Verdict()
-		if v.Holder() != n.Name || served != Pass || d.Etcd.Without(n.Name) != quorum.Won {
-			continue
-		}
-		switch resigns, stuck := d.CanResign(n.Name); resigns {
-		case Pass:
-			steps = append(steps, remedy.Disrupt(n.At(), remedy.Seen(), quorum.Won,
-				remedy.Say("this hands %s to the next node:", v.Addr.String()), remedy.Run("talosctl -n {node} service kubelet restart"))...)
-		case Fail:
-			within := text.Seconds(d.OutageOf(v, n.Name).Truncate(time.Second))
-			steps = append(steps, remedy.Say("wait: %s, so another node takes %s over when its lease has run out, within %s", stuck, v.Addr.String(), within),
-				remedy.Run("vipctl etcd"))
-		default:
-			steps = append(steps, remedy.Run("vipctl etcd"), remedy.Say("it shows whether %s can hand %s over", n.Name, v.Addr.String()))
+		successorsServe, _ := d.MoveOf(v, owner.Name).Verdict()
+		if v.Holder() == owner.Name && successorsServe == Pass && d.Etcd.Without(owner.Name) == quorum.Won {
+			steps = fix(steps, handOverVIP(d, v, owner))
 		}
 	}
 	return steps
 }
 
-// OutageOf is how long a VIP is gone at most if its owner goes down.
+func handOverVIP(d *Diagnosis, v *analysis.VIP, owner *cluster.Node) []remedy.Step {
+	switch canResign, reason := d.CanResign(owner.Name); canResign {
+	case Pass:
+		restart := fix(advise("Restart the kubelet to move %s to another node:", v.Addr), talosctlOn(owner, "service kubelet restart"))
+		return remedy.Disrupt(owner.At(), remedy.Seen(), quorum.Won, restart...)
+	case Fail:
+		downtime := text.Seconds(d.OutageOf(v, owner.Name).Truncate(time.Second))
+		return fix(
+			advise("%s cannot release %s, because %s.", owner.Name, v.Addr, reason),
+			advise("Wait up to %s for its etcd lease to expire and another node to acquire the VIP. Until then, check etcd:", downtime),
+			command("vipctl etcd"),
+		)
+	default:
+		return fix(advise("Check the etcd member on %s, which needs a leader to release %s:", owner.Name, v.Addr), command("vipctl etcd"))
+	}
+}
+
+// OutageOf returns the longest time for which a VIP is down if its owner goes down.
 func (d *Diagnosis) OutageOf(v *analysis.VIP, owner string) time.Duration {
-	if resigns, _ := d.CanResign(owner); resigns != Pass {
+	if canResign, _ := d.CanResign(owner); canResign != Pass {
 		return d.Nodes.TimingOf(v.Addr).Crash(d.Etcd.Leadership(owner)).Upper
 	}
 	return d.Nodes.TimingOf(v.Addr).Handover().Upper
 }
 
-// CanResign says whether an owner can tell etcd that it gives a VIP up, and if not, why. If it cannot, the VIP is gone
-// until its lease has expired, whatever makes the owner release it.
-func (d *Diagnosis) CanResign(name string) (resigns Grade, why string) {
+// CanResign reports whether a VIP owner can resign from the election in etcd, and the reason if it
+// cannot. Without a resignation, a released VIP is down until the owner's etcd lease expires.
+func (d *Diagnosis) CanResign(name string) (canResign Grade, reason string) {
 	owner := d.Snapshot.Node(name)
 	if owner == nil || analysis.Silent(owner) {
-		return Fail, name + " does not respond"
+		return Fail, name + " is unreachable"
 	}
-	etcd := owner.LatestEtcd()
-	notTold := []cluster.Reason{cluster.NotAsked, cluster.Unauthorized, cluster.Unsupported}
-	switch {
-	case slices.ContainsFunc(d.Snapshot.Alarms(), analysis.IsCorrupt): // etcd v3.6.12 server/etcdserver/apply/corrupt.go
-		return Fail, "etcd ends no lease (CORRUPT)"
-	case etcd.Known() && etcd.Value.Leader == "":
-		return Fail, "the etcd of " + name + " has no leader"
-	case owner.Members.Known(): // etcd asks its leader for them
-		return Pass, ""
-	case !slices.Contains(notTold, owner.Members.Reason): // slow, or it has just lost its leader
-		return Unknown, "the etcd of " + name + " does not respond"
-	case etcd.Known():
-		return Pass, ""
-	default:
-		return Unknown, "whether the etcd of " + name + " has a leader is unknown"
+	if slices.ContainsFunc(d.Snapshot.Alarms(), analysis.IsCorrupt) { // etcd v3.6.12 server/etcdserver/apply/corrupt.go
+		return Fail, "etcd cannot revoke leases during a CORRUPT alarm"
 	}
+	status := owner.LatestEtcd()
+	if status.Known() && status.Value.Leader == "" {
+		return Fail, "the etcd member on " + name + " has no leader"
+	}
+	if owner.Members.Known() { // listing the members requires a leader
+		return Pass, ""
+	}
+	notQueried := []cluster.Reason{cluster.NotAsked, cluster.Unauthorized, cluster.Unsupported}
+	if !slices.Contains(notQueried, owner.Members.Reason) { // the member is slow, or has just lost its leader
+		return Unknown, "the etcd member on " + name + " is not responding"
+	}
+	if !status.Known() {
+		return Unknown, "the etcd member on " + name + " may not have a leader"
+	}
+	return Pass, ""
 }
 
-// restore is for an etcd whose majority never comes back. It saves the remaining data first.
+// restore returns the steps for an etcd cluster that cannot regain quorum. They start with a backup
+// of the remaining data.
 func (d *Diagnosis) restore() []remedy.Step {
-	mayRun := func(n *cluster.Node) bool {
-		return d.Etcd.Runs(n) || analysis.Silent(n) && analysis.TalosAPI(n) > analysis.Nothing
-	}
-	mayHaveMajority := d.Nodes.Count(mayRun) > 0 // on the side that does not respond from here
-	comesBack := slices.ContainsFunc(d.Etcd.MissingNodes(), func(name string) bool { return d.IsInTransition(d.Snapshot.Node(name)) })
-	if mayHaveMajority || comesBack || d.Etcd.Lacking() == 0 || d.Etcd.HasMajority() != quorum.Lost {
+	if mayRegainQuorum(d) {
 		return nil
 	}
 	if locked := d.Nodes.NamesOf(analysis.IsLocked); len(locked) >= d.Etcd.Lacking() {
-		return []remedy.Step{remedy.Say("neither reset nor restore anything: the data of etcd is still on %s, where Talos cannot open the disk yet", text.List(locked))}
+		return advise("Do not reset any node or restore etcd. The etcd data is still on %s, where Talos cannot unlock the disk yet.", text.List(locked))
 	}
-	best := d.Etcd.MostData()
-	if best == nil {
+	source := d.Etcd.MostData()
+	if source == nil {
 		return nil
 	}
-	save := []remedy.Step{remedy.Run("talosctl -n {node} cp /var/lib/etcd/member/snap/db ."), remedy.Run("vipctl doctor explain %s", EtcdQuorum)}
-	if d.Etcd.MemberCount()-d.Nodes.Count(d.Etcd.IsOutForGood) < d.Etcd.MemberCount()/2+1 {
-		why := remedy.Say("only %s still has the data of etcd, and no other member can bring the majority back: do not reset it; save its data, then restore that", best.Name)
-		return remedy.Disrupt(best.At(), remedy.Seen(), quorum.Won, append([]remedy.Step{why}, save...)...)
+	backUp := fix(talosctlOn(source, "cp /var/lib/etcd/member/snap/db ."), command("vipctl doctor explain %s", EtcdQuorum))
+	members := d.Etcd.MemberCount()
+	if recoverable := members - d.Nodes.Count(d.Etcd.IsOutForGood); recoverable < quorum.Size(members) {
+		return remedy.Disrupt(source.At(), remedy.Seen(), quorum.Won, fix(
+			advise("Do not reset %s. Only that node still has the etcd data, and no other member can restore quorum.", source.Name),
+			advise("Copy the etcd database from %s, then follow the restore procedure:", source.Name),
+			backUp,
+		)...)
 	}
-	proof := remedy.OnlyIf("the missing members never come back, or their data is broken and not just locked, save what %s has of etcd and restore it; newer data of the others is lost", best.Name)
-	return remedy.Disrupt(best.At(), proof, quorum.Won, save...)
+	proof := remedy.OnlyIf("the missing etcd members cannot be recovered, or their data is corrupt and not just locked")
+	return remedy.Disrupt(source.At(), proof, quorum.Won, fix(
+		advise("Copy the etcd database from %[1]s, then follow the restore procedure. Writes that never reached %[1]s will be lost:", source.Name),
+		backUp,
+	)...)
+}
+
+// mayRegainQuorum reports whether etcd may have quorum, or may regain it without a restore.
+func mayRegainQuorum(d *Diagnosis) bool {
+	if d.Etcd.HasMajority() != quorum.Lost || d.Etcd.Lacking() == 0 {
+		return true
+	}
+	// Nodes that are unreachable from here may have quorum among themselves.
+	mayRunEtcd := func(n *cluster.Node) bool {
+		return d.Etcd.Runs(n) || (analysis.Silent(n) && analysis.TalosAPI(n) > analysis.Nothing)
+	}
+	isReturning := func(name string) bool { return d.IsInTransition(d.Snapshot.Node(name)) }
+	return d.Nodes.Count(mayRunEtcd) > 0 || slices.ContainsFunc(d.Etcd.MissingNodes(), isReturning)
 }

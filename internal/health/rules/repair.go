@@ -9,150 +9,246 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-var (
-	readLog     = []remedy.Step{remedy.Run("talosctl -n {at} logs {service}")}
-	readEtcdLog = []remedy.Step{
-		remedy.Run("talosctl -n {at} logs etcd"),
-		remedy.Run("talosctl -n {at} dmesg"),
-		remedy.Say("it shows whether the kernel has OOM-killed etcd"),
-	}
-)
+// This file builds the steps that repair a Talos service. Commands that only read address all nodes
+// of the scope. Disruptive commands address one node.
 
-// stepsFor are the steps against what keeps a service from running. repair adds what makes it run after that.
-var stepsFor = map[analysis.Trouble][]remedy.Step{
-	analysis.KernelFull: {
-		remedy.Say("the disk is not full: the kernel has no room for another mount, watch or cgroup"),
-		remedy.Say("then see what uses it up, on all nodes: a mount in machine.kubelet.extraMounts can add some with each restart of the kubelet; others have their limit in machine.sysctls"),
-	},
-	analysis.NoMount: {
-		remedy.Say("see whether that directory exists on {nodes}, and correct it in machine.kubelet.extraMounts:"),
-		editConfig,
-	},
-	analysis.NoDevice: {
-		remedy.Say("the machine lacks that device: add it in the settings of the hypervisor or firmware, then switch the machine off and on, once this says yes; or install an image without that extension:"),
-		remedy.Run("vipctl can-i reboot {firstNode}"),
-	},
-	analysis.NoSettings: {remedy.Say("it waits for its configuration: apply an ExtensionServiceConfig document with its name")},
-	analysis.DiskFull: {
-		remedy.Run("talosctl -n {at} mounts"),
-		remedy.Say("if /var is full there, this shows by what; free some of that space:"),
-		remedy.Run("talosctl -n {at} usage --humanize --depth 2 /var"),
-	},
-	analysis.Killed: {
-		remedy.Run("talosctl -n {at} dmesg"),
-		remedy.Say("it shows whether the kernel kills processes for lack of memory: then give the node more, or its largest pods a limit:"),
-		remedy.Run("talosctl -n {at} processes --sort rss"),
-	},
-	analysis.NoAddress: {
-		remedy.Say("compare the addresses of the node with {nodeIPSetting} and cluster.etcd.advertisedSubnets; Talos also leaves out the subnets of pods and Services (excludeSubnets):"),
-		remedy.Run("talosctl -n {at} get addresses"),
-		remedy.Run("talosctl -n {at} get nodeipconfigs -o yaml"),
-		editConfig,
-	},
-	analysis.PortTaken: {
-		remedy.Run("talosctl -n {firstNode} netstat --listening --programs --tcp"),
-		remedy.Say("it shows which program has the port: often a pod with hostPort or hostNetwork; move that to another port"),
-	},
-	analysis.NoVolume: {
-		remedy.Run("talosctl -n {at} get volumestatus"),
-		remedy.Say("it says why a volume is not ready: if it is encrypted, Talos may not get its key, for example because the key server or DNS does not respond"),
-	},
-	analysis.NoName: {
-		remedy.Run("talosctl -n {at} get resolvers"),
-		remedy.Say("these are the name servers of {nodes}: see whether they respond and know that name, and repair or replace them"),
-	},
-	analysis.NoContainer: {remedy.Run("talosctl -n {at} dmesg")},
-	analysis.WrongImage: {
-		remedy.Run("talosctl -n {at} service {service}"),
-		remedy.Say("check the name and the tag of that image, and the mirrors and the login for its registry:"),
-		editConfig,
-	},
-	analysis.NoImage: {
-		remedy.Run("talosctl -n {at} service {service}"),
-		remedy.Say("check that {nodes} {reaches|reach} the registry of that image: firewall, proxy, mirror"),
-	},
-	analysis.WrongTime: {
-		remedy.Run("talosctl -n {at} time"),
-		remedy.Say("if that is wrong, see why no time server sets the clock of {nodes}; if it is right, the certificate has expired, and a reboot renews those of Talos"),
-	},
-	analysis.DataBroken: readLog, analysis.DataDoubtful: readLog,
-	analysis.NoWay:    {remedy.Say("check the network path between {nodes} and that address: firewall, route, MTU; and whether a program listens there")},
-	analysis.Outdated: {remedy.Say("the other members run a newer etcd: upgrade {nodes} to their release of Talos")},
-	analysis.Usage: {
-		remedy.Run("talosctl -n {at} logs {service}"),
-		remedy.Say("before its usage it names what it does not take: correct that in {arguments}, on all nodes that have it:"),
-		editConfig,
-	},
-	analysis.Learners:  {remedy.Say("etcd 3.6 takes voters for learners that etcd 3.5 has promoted, and etcd 3.5.26 mends that: bring all nodes to the last release of Talos 1.10 first, then upgrade")},
-	analysis.Arguments: {remedy.Say("correct or remove that in {arguments}, on all nodes that have it:"), editConfig},
-}
-
-// repair is what to do about a service that does not run because of that trouble, including what makes it run again.
-func (d *Diagnosis) repair(n *cluster.Node, service string, trouble analysis.Trouble) []remedy.Step {
-	state, steps := analysis.Service(n, service), slices.Clone(stepsFor[trouble])
-	if awaited := analysis.WaitsFor(state); awaited != "" {
-		return lookInto(n, awaited)
+// repairService returns the steps that repair a service on node n and then start the service again.
+func repairService(on scope, n *cluster.Node, service string, cause analysis.Trouble) []remedy.Step {
+	if dependency := analysis.WaitsFor(analysis.Service(n, service)); dependency != "" {
+		return inspectService(on, n, dependency, service)
 	}
+	steps := fixServiceFailure(on, service, cause)
 	if steps == nil && !analysis.HasStarted(n, service) {
-		return lookInto(n, service)
+		return inspectService(on, n, service, service)
 	}
-	if isUnexplained(n, service, trouble) {
-		steps = readEtcdLog
+	if cause == analysis.KernelFull {
+		reboot := on.d.reboot(n, remedy.Seen(), "Reboot the node to free those kernel resources:")
+		return slices.Insert(steps, 1, reboot...)
+	}
+	if isUnexplainedEtcdFailure(n, service, cause) {
+		steps = inspectEtcdExits(on)
 	} else if steps == nil {
-		steps = []remedy.Step{
-			remedy.Run("talosctl -n {at} logs %s", service),
-			remedy.Say("compare what changed last on {nodes} with nodes whose %s runs", service),
-		}
+		steps = fix(
+			readServiceLog(on, service),
+			advise("Compare the latest changes on %s with a node where the %s service is running.", on.names(), service),
+		)
 	}
-	mayComeWithUpgrade := slices.Contains([]analysis.Trouble{"", analysis.Learners, analysis.DataDoubtful}, trouble)
-	switch {
-	case trouble == analysis.KernelFull:
-		return slices.Insert(steps, 1, d.reboot(n, remedy.Seen(), "a reboot frees that room:")...)
-	case service == "etcd" && mayComeWithUpgrade && d.Nodes.IsAhead(n):
-		return append(d.takeDown(n, remedy.OnlyIf("that etcd has not run since the upgrade of %s", n.Name),
-			remedy.Say("upgrade no other node, and take this one back to the Talos from before:"),
-			remedy.Run("talosctl -n {node} rollback")), steps...)
-	default:
-		return append(steps, startAgain(d, n, service, trouble)...)
+	mayBeCausedByUpgrade := cause == "" || cause == analysis.Learners || cause == analysis.DataDoubtful
+	if service == "etcd" && mayBeCausedByUpgrade && runsNewerTalos(on.d, n) {
+		return fix(rollBackTalos(on.d, n), steps)
 	}
+	return fix(steps, restartService(on, n, service, cause))
 }
 
-// startAgain is what makes a service run again once its trouble is gone.
-func startAgain(d *Diagnosis, n *cluster.Node, service string, trouble analysis.Trouble) []remedy.Step {
+// runsNewerTalos reports whether a node runs a newer Talos release than a node whose etcd is still
+// running. A failure that the upgrade caused would also stop that etcd member.
+func runsNewerTalos(d *Diagnosis, n *cluster.Node) bool {
+	own, _ := analysis.ParseRelease(n.Version.Value.Tag)
+	return slices.ContainsFunc(d.Snapshot.Each(), func(other *cluster.Node) bool {
+		release, ok := analysis.ParseRelease(other.Version.Value.Tag)
+		return ok && release.LT(own) && !analysis.StoppedEtcd(other)
+	})
+}
+
+func rollBackTalos(d *Diagnosis, n *cluster.Node) []remedy.Step {
+	return d.takeDown(n, remedy.OnlyIf("etcd has not run on %s since the upgrade", n.Name), fix(
+		advise("Do not upgrade any other node. Roll this node back to its previous Talos release:"),
+		talosctlOn(n, "rollback"),
+	)...)
+}
+
+// restartService returns the steps that start a service after the cause of its failure is fixed.
+func restartService(on scope, n *cluster.Node, service string, cause analysis.Trouble) []remedy.Step {
 	state := analysis.Service(n, service)
 	hasFailed := state.State == "Failed"
 	isWaiting := strings.HasPrefix(state.Why, "Waiting")
-	keepsSettings := trouble == analysis.Arguments || trouble == analysis.Usage || trouble == analysis.NoAddress && !isWaiting
+	keepsOldSettings := cause == analysis.Arguments || cause == analysis.Usage || (cause == analysis.NoAddress && !isWaiting)
 	switch {
-	case trouble == analysis.DataBroken, trouble == analysis.OldData:
-		return d.rejoin(n, remedy.Seen())
-	case trouble == analysis.NoContainer:
-		return d.reboot(n, remedy.OnlyIf("no container starts there any more"), "a reboot sets the container runtime up again:")
-	case service == "etcd" && (hasFailed || keepsSettings):
-		return d.reboot(n, remedy.Seen(), "after the repair, reboot "+n.Name+": only that starts its etcd again")
+	case cause == analysis.DataBroken, cause == analysis.OldData:
+		return on.d.rejoin(n, remedy.Seen())
+	case cause == analysis.NoContainer:
+		return on.d.reboot(n, remedy.OnlyIf("no container can start on the node"), "Reboot the node to reinitialize the container runtime:")
+	case service == "etcd" && (hasFailed || keepsOldSettings):
+		return on.d.reboot(n, remedy.Seen(), "After the fix, reboot "+n.Name+", because only a reboot restarts etcd:")
 	case hasFailed:
-		return []remedy.Step{remedy.Say("after the repair, this starts it again:"), remedy.Run("talosctl -n {at} service %s start", service)}
-	case trouble == analysis.DataDoubtful, isUnexplained(n, service, trouble):
-		return d.rejoin(n, remedy.OnlyIf("the log of etcd has a panic or a checksum that does not match, so that its data is broken"))
+		return fix(advise("After the fix, start the service:"), talosctl(on.addresses(), "service %s start", service))
+	case cause == analysis.DataDoubtful, isUnexplainedEtcdFailure(n, service, cause):
+		return on.d.rejoin(n, remedy.OnlyIf("the etcd log shows a panic or a checksum mismatch, which means that the member's data is corrupt"))
 	default:
-		return []remedy.Step{remedy.Say("Talos starts it again by itself once that is repaired")}
+		return advise("After the fix, Talos restarts the service automatically.")
 	}
 }
 
-// isUnexplained reports whether an etcd does not run and neither Talos nor its log says why.
-func isUnexplained(n *cluster.Node, service string, trouble analysis.Trouble) bool {
-	return service == "etcd" && trouble == "" && n.EtcdError.Value == ""
+// isUnexplainedEtcdFailure reports whether neither Talos nor the etcd log gives a reason why etcd is
+// not running.
+func isUnexplainedEtcdFailure(n *cluster.Node, service string, cause analysis.Trouble) bool {
+	return service == "etcd" && cause == "" && n.EtcdError.Value == ""
 }
 
-// lookInto are the steps to find what keeps a service from running. One that has never run has no log.
-func lookInto(n *cluster.Node, id string) []remedy.Step {
-	service := analysis.Service(n, id)
-	steps, known := []remedy.Step{remedy.Run("talosctl -n {at} service %s", id)}, stepsFor[analysis.TroubleOf(service)]
-	if analysis.HasStarted(n, id) {
-		steps = append(steps, remedy.Run("talosctl -n {at} logs %s", id))
-	} else if known == nil {
-		steps = append(steps, remedy.Run("talosctl -n {at} logs controller-runtime"),
-			remedy.Say("it says what Talos lacks to start %s for the first time since the boot", id))
+// inspectService returns the steps that find out why a service is not running on node n. affected is
+// the service that the symptom is about: the service itself, or a service that waits for it.
+func inspectService(on scope, n *cluster.Node, service, affected string) []remedy.Step {
+	status := fix(advise("Check the status of the %s service:", service), talosctl(on.addresses(), "service %s", service))
+	knownFix := fixServiceFailure(on, affected, analysis.TroubleOf(analysis.Service(n, service)))
+	if analysis.HasStarted(n, service) { // a service that has never run has no log
+		return fix(status, talosctl(on.addresses(), "logs %s", service), knownFix)
 	}
-	return append(steps, known...)
+	if knownFix != nil {
+		return fix(status, knownFix)
+	}
+	return fix(
+		status,
+		advise("The %s service has not run since the node booted. Find out what Talos is waiting for:", service),
+		talosctl(on.addresses(), "logs controller-runtime"),
+	)
+}
+
+func readServiceLog(on scope, service string) []remedy.Step {
+	return fix(advise("Check the %s log:", service), talosctl(on.addresses(), "logs %s", service))
+}
+
+// inspectEtcdExits returns the steps that find out why etcd exited.
+func inspectEtcdExits(on scope) []remedy.Step {
+	return fix(
+		readServiceLog(on, "etcd"),
+		advise("Check whether the kernel OOM-killed etcd:"),
+		talosctl(on.addresses(), "dmesg"),
+	)
+}
+
+// fixServiceFailure returns the steps that remove the cause of a service's failure, or nil if no fix
+// is known for the cause.
+func fixServiceFailure(on scope, service string, cause analysis.Trouble) []remedy.Step {
+	return fix(fixResourceFailure(on, cause), fixNetworkFailure(on, service, cause), fixSoftwareFailure(on, service, cause))
+}
+
+// fixResourceFailure covers the causes in a node's hardware, disks and kernel.
+func fixResourceFailure(on scope, cause analysis.Trouble) []remedy.Step {
+	switch cause {
+	case analysis.KernelFull:
+		return fix(
+			advise("The disk is not full. The kernel has reached its limit on mounts, inotify watches or cgroups."),
+			advise("Check all nodes for what exhausts the limit. An entry in machine.kubelet.extraMounts can add mounts "+
+				"with each kubelet restart. The other limits are set in machine.sysctls."),
+		)
+	case analysis.NoDevice:
+		return fix(
+			advise("The machine lacks the device. Either install an image without the extension, or add the device in the hypervisor or firmware settings."),
+			advise("Adding the device requires a power cycle. First check that it is safe:"),
+			canRebootFirstNode(on),
+		)
+	case analysis.DiskFull:
+		return fix(
+			advise("Check whether /var is full:"),
+			talosctl(on.addresses(), "mounts"),
+			advise("If /var is full, find the largest directories and free some space:"),
+			talosctl(on.addresses(), "usage --humanize --depth 2 /var"),
+		)
+	case analysis.Killed:
+		return fix(
+			advise("Check the kernel log for OOM kills:"),
+			talosctl(on.addresses(), "dmesg"),
+			advise("If there are OOM kills, add memory to the node or set memory limits on its largest pods:"),
+			talosctl(on.addresses(), "processes --sort rss"),
+		)
+	case analysis.NoVolume:
+		return fix(
+			advise("Find out why the volume is not ready:"),
+			talosctl(on.addresses(), "get volumestatus"),
+			advise("If the volume is encrypted, check that the key server and DNS are reachable. Talos may be unable to fetch the key."),
+		)
+	case analysis.NoContainer:
+		return fix(advise("Check the kernel log:"), talosctl(on.addresses(), "dmesg"))
+	default:
+		return nil
+	}
+}
+
+func canRebootFirstNode(on scope) (steps []remedy.Step) {
+	for _, address := range on.firstAddress() {
+		steps = fix(steps, command("vipctl can-i reboot %s", address))
+	}
+	return steps
+}
+
+// fixNetworkFailure covers the causes in a node's addresses and in the servers that it depends on.
+func fixNetworkFailure(on scope, service string, cause analysis.Trouble) []remedy.Step {
+	switch cause {
+	case analysis.NoAddress:
+		return fix(
+			advise("Compare the node's addresses with %s and cluster.etcd.advertisedSubnets. "+
+				"Talos also excludes the pod and service subnets (excludeSubnets):", on.d.setting("nodeIPSetting")),
+			talosctl(on.addresses(), "get addresses"),
+			talosctl(on.addresses(), "get nodeipconfigs -o yaml"),
+			talosctlEach(on.addresses(), "edit machineconfig"),
+		)
+	case analysis.PortTaken:
+		return fix(
+			advise("Find the process that uses the port, and move it to another port. It is often a pod with hostPort or hostNetwork:"),
+			talosctl(on.firstAddress(), "netstat --listening --programs --tcp"),
+		)
+	case analysis.NoName:
+		return fix(
+			advise("List the DNS servers of %s:", on.names()),
+			talosctl(on.addresses(), "get resolvers"),
+			advise("Repair or replace any DNS server that is unreachable or cannot resolve the name."),
+		)
+	case analysis.NoImage:
+		return fix(
+			advise("Find the image in the service's events:"),
+			talosctl(on.addresses(), "service %s", service),
+			advise("Check that %s can reach the image's registry through any firewall, proxy or mirror.", on.names()),
+		)
+	case analysis.WrongTime:
+		return fix(
+			advise("Check the clock on %s:", on.names()),
+			talosctl(on.addresses(), "time"),
+			advise("If the clock is wrong, find out why no time server synchronizes it."),
+			advise("If the clock is correct, the certificate has expired. A reboot renews the certificates that Talos issues."),
+		)
+	case analysis.NoWay:
+		return advise("Check the firewall, routes and MTU between %s and the address in the error, and that a process listens on that address.", on.names())
+	default:
+		return nil
+	}
+}
+
+// fixSoftwareFailure covers the causes in a service's configuration, version and data.
+func fixSoftwareFailure(on scope, service string, cause analysis.Trouble) []remedy.Step {
+	edit := talosctlEach(on.addresses(), "edit machineconfig")
+	arguments := "cluster.etcd.extraArgs"
+	if service == "kubelet" {
+		arguments = "machine.kubelet"
+	}
+	switch cause {
+	case analysis.NoMount:
+		return fix(advise("Check that the directory exists on %s, and correct its path in machine.kubelet.extraMounts:", on.names()), edit)
+	case analysis.NoSettings:
+		return advise("The service is waiting for its configuration. Apply an ExtensionServiceConfig document with the service's name.")
+	case analysis.WrongImage:
+		return fix(
+			advise("Find the image in the service's events:"),
+			talosctl(on.addresses(), "service %s", service),
+			advise("Check the image name and tag, and the registry's mirrors and credentials:"),
+			edit,
+		)
+	case analysis.DataBroken, analysis.DataDoubtful:
+		return readServiceLog(on, service)
+	case analysis.Outdated:
+		return advise("The other members run a newer etcd version. Upgrade %s to the same Talos release as the other nodes.", on.names())
+	case analysis.Usage:
+		return fix(
+			advise("Find the rejected argument, which the log names just before the usage text:"),
+			talosctl(on.addresses(), "logs %s", service),
+			advise("Correct the argument in %s on every node that has it:", arguments),
+			edit,
+		)
+	case analysis.Learners:
+		return advise("etcd 3.6 mistakes members that etcd 3.5 promoted for learners. etcd 3.5.26 corrects their records. " +
+			"Bring all nodes to the latest Talos 1.10 release before you upgrade further.")
+	case analysis.Arguments:
+		return fix(advise("Correct or remove the rejected setting in %s on every node that has it:", arguments), edit)
+	default:
+		return nil
+	}
 }

@@ -278,7 +278,7 @@ func addKilled(d *Diagnosis, found *Symptoms, n *cluster.Node) {
 	}
 	symptom := found.add(k, []string{n.Name})
 	if d.Nodes.Count(d.Nodes.IsKilled) == 1 {
-		symptom.steps = d.handOver(n)
+		symptom.steps = handOverVIPs(d, n)
 	}
 }
 
@@ -287,7 +287,7 @@ func addServer(d *Diagnosis, found *Symptoms, n *cluster.Node, state Server) *Sy
 	if state.Serves != Fail {
 		return symptom
 	}
-	handOver := d.handOver(n)
+	handOver := handOverVIPs(d, n)
 	symptom.steps = append(handOver, symptom.steps...)
 	if state.kind != apiFiltered && !hasOwnCause(state.kind) {
 		if len(handOver) > 0 {
