@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/vipctl/vipctl/internal/health/analysis"
+	"github.com/vipctl/vipctl/internal/health/quorum"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
@@ -190,7 +191,7 @@ func (k *Keeper) Next(s Seen) Step {
 	isGone, isUnserved := isSilent(s.Host), s.Ready.FailingFor() >= unservedAfter
 	isWell := !isGone && !isUnserved
 	switch {
-	case 2*reached <= len(s.Nodes):
+	case !quorum.IsMajority(reached, len(s.Nodes)):
 		return unless(isWell, "only %d of %d control plane nodes are reachable from this machine", reached, len(s.Nodes))
 	case len(s.Queue) == 0:
 		return unless(isWell, "etcd has no quorum or has not elected a leader yet")

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/vipctl/vipctl/internal/failover/agentlog"
+	"github.com/vipctl/vipctl/internal/health/quorum"
 )
 
 // troubleAfter is how long something must be in the way before the agent says so: etcd can restart, and a node boot.
@@ -48,7 +49,7 @@ func (a *Agent) obstacle() error {
 	switch {
 	case len(a.vips) == 0:
 		return errors.New("no VIP election found in etcd (check that a Talos VIP is configured)")
-	case 2*reached <= len(a.nodes):
+	case !quorum.IsMajority(reached, len(a.nodes)):
 		return fmt.Errorf("port 2379 is reachable on only %d of %d control plane nodes (check the firewall)", reached, len(a.nodes))
 	}
 	return nil

@@ -25,7 +25,7 @@ type Voters struct {
 // Pair is the key of two voters in Cut and Unseen, in either order.
 func Pair(a, b string) [2]string { return [2]string{min(a, b), max(a, b)} }
 
-// Majority is how many votes are needed: more than half of all voters (Raft, section 5.2); 0 if there are none.
+// Majority returns the number of votes that quorum requires, or 0 if there are no voters.
 func (v Voters) Majority() int {
 	if len(v.Votes) == 0 {
 		return 0

@@ -11,6 +11,7 @@ import (
 
 	"github.com/vipctl/vipctl/internal/cli"
 	"github.com/vipctl/vipctl/internal/cli/factory"
+	"github.com/vipctl/vipctl/internal/health/quorum"
 	"github.com/vipctl/vipctl/internal/util/pause"
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/chaos"
@@ -169,7 +170,7 @@ func (o *rollOptions) plan(now chaos.State) (lines []string) {
 
 // acceptsOutage reports whether etcd needs every node, and a person accepts that the Kubernetes API is gone.
 func acceptsOutage(accept []string, snapshot *cluster.Snapshot) bool {
-	return len(snapshot.Nodes) < 3 && slices.Contains(accept, checks.BlockerQuorum)
+	return len(snapshot.Nodes) < quorum.MinVoters && slices.Contains(accept, checks.BlockerQuorum)
 }
 
 // lastBoot says how long etcd took to run after a node's last boot, "" if that is unknown.
