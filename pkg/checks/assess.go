@@ -8,6 +8,7 @@ import (
 
 	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/internal/health/rules"
+	"github.com/vipctl/vipctl/internal/health/safety"
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/vip"
 )
@@ -21,14 +22,16 @@ type Assessment struct {
 	Etcd func() *EtcdState
 
 	diagnosis *rules.Diagnosis
+	policy    *safety.Policy
 }
 
 // Assess judges a snapshot; it is a pure function of it.
 func Assess(s *cluster.Snapshot) *Assessment {
 	a := &Assessment{Snapshot: s, VIPs: []VIP{}, diagnosis: rules.Diagnose(s)}
+	a.policy = safety.NewPolicy(a.diagnosis, a.runForPolicy)
 	a.Etcd = sync.OnceValue(func() *EtcdState { return newEtcd(a) })
 	for i := range a.diagnosis.VIPs {
-		a.VIPs = append(a.VIPs, a.newVIP(&a.diagnosis.VIPs[i]))
+		a.VIPs = append(a.VIPs, newVIP(a, &a.diagnosis.VIPs[i]))
 	}
 	return a
 }

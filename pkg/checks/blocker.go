@@ -2,10 +2,9 @@ package checks
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 
-	"github.com/vipctl/vipctl/internal/health/rules"
+	"github.com/vipctl/vipctl/internal/health/safety"
 	"github.com/vipctl/vipctl/internal/util/text"
 )
 
@@ -25,41 +24,27 @@ type Blocker struct {
 
 // Blocker IDs. The doctor checks that a drill requires are blocker IDs too. docs/safety.md lists all of them.
 const (
-	BlockerQuorum    = "quorum"    // etcd could lose quorum
-	BlockerOwner     = "owner"     // the VIP has no undisputed owner, or the owner cannot release the VIP
-	BlockerSuccessor = "successor" // no other node would acquire the VIP and serve the Kubernetes API
-	BlockerReturn    = "return"    // etcd or kube-apiserver would not start again after a boot
-	BlockerStability = "stability" // other nodes failed recently
-	BlockerElection  = "election"  // a stale election key would delay the next owner
-	BlockerReachable = "reachable" // a node is reachable only through another node
-	BlockerUptime    = "uptime"    // the boot time is unknown, so a reboot cannot be detected
-	BlockerTarget    = "target"    // the node does not exist
-	BlockerDrill     = "drill"     // a drill or roll is running; reported by the commands, which hold the locks
+	BlockerQuorum    = safety.BlockerQuorum    // etcd could lose quorum
+	BlockerOwner     = safety.BlockerOwner     // the VIP has no undisputed owner, or the owner cannot release the VIP
+	BlockerSuccessor = safety.BlockerSuccessor // no other node would acquire the VIP and serve the Kubernetes API
+	BlockerReturn    = safety.BlockerReturn    // etcd or kube-apiserver would not start again after a boot
+	BlockerStability = safety.BlockerStability // other nodes failed recently
+	BlockerElection  = safety.BlockerElection  // a stale election key would delay the next owner
+	BlockerReachable = safety.BlockerReachable // a node is reachable only through another node
+	BlockerUptime    = safety.BlockerUptime    // the boot time is unknown, so a reboot cannot be detected
+	BlockerTarget    = safety.BlockerTarget    // the node does not exist
+	BlockerDrill     = safety.BlockerDrill     // a drill or roll is running; reported by the commands, which hold the locks
 )
 
 // Acceptable returns the IDs of the blockers that a drill can override. A roll of one or two control plane nodes can
 // also override BlockerQuorum.
-func Acceptable() []string {
-	return slices.Concat(requiredChecks, []string{rules.Endpoints, BlockerSuccessor, BlockerReturn, BlockerElection, BlockerReachable})
-}
+func Acceptable() []string { return safety.Acceptable() }
 
-// Override splits blockers into the overridable blockers whose ID is in accept, and the remaining blockers.
-//
-// BlockerSuccessor was the ID of BlockerReturn in earlier releases. It keeps that meaning only if no blocker has the ID
-// BlockerSuccessor, so that accepting one blocker never removes another.
+// Override splits blockers into the overridable blockers whose ID is in accept, and the remaining blockers. For
+// compatibility, BlockerSuccessor also accepts BlockerReturn if no blocker has the ID BlockerSuccessor.
 func Override(blockers []Blocker, accept []string) (accepted, remaining []Blocker) {
-	hasSuccessor := slices.ContainsFunc(blockers, func(b Blocker) bool { return b.ID == BlockerSuccessor })
-	if !hasSuccessor && slices.Contains(accept, BlockerSuccessor) {
-		accept = append(slices.Clone(accept), BlockerReturn)
-	}
-	for _, b := range blockers {
-		if b.Overridable && slices.Contains(accept, b.ID) {
-			accepted = append(accepted, b)
-		} else {
-			remaining = append(remaining, b)
-		}
-	}
-	return accepted, remaining
+	overridden, left := safety.Override(toPolicy(blockers), accept)
+	return fromPolicy(overridden), fromPolicy(left)
 }
 
 // BlockedError is the refusal of an action.
@@ -106,23 +91,22 @@ func (e *BlockedError) Hint() string {
 	return ""
 }
 
-// certain returns a blocker that the facts prove.
-func certain(id, format string, args ...any) Blocker {
-	return Blocker{ID: id, Reason: fmt.Sprintf(format, args...), Certain: true}
-}
-
-// uncertain returns a blocker that the facts cannot rule out.
-func uncertain(id, format string, args ...any) Blocker {
-	return Blocker{ID: id, Reason: fmt.Sprintf(format, args...)}
-}
-
-// withFix returns the blocker with the first step of a fix. A line that ends with a colon continues on the next line.
-func (b Blocker) withFix(lines ...string) Blocker {
-	for i, line := range lines {
-		if !strings.HasSuffix(line, ":") {
-			b.fix = strings.Join(lines[:i+1], " ")
-			break
-		}
+func fromPolicy(blockers []safety.Blocker) []Blocker {
+	var converted []Blocker
+	for _, b := range blockers {
+		converted = append(converted, Blocker{
+			ID: b.ID, Reason: b.Reason, Certain: b.Certain, Overridable: b.Overridable, fix: b.Fix, permanent: b.Permanent,
+		})
 	}
-	return b
+	return converted
+}
+
+func toPolicy(blockers []Blocker) []safety.Blocker {
+	var converted []safety.Blocker
+	for _, b := range blockers {
+		converted = append(converted, safety.Blocker{
+			ID: b.ID, Reason: b.Reason, Certain: b.Certain, Overridable: b.Overridable, Fix: b.fix, Permanent: b.permanent,
+		})
+	}
+	return converted
 }

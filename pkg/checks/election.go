@@ -98,7 +98,7 @@ func NewPrediction(p vip.Prediction) Prediction {
 }
 
 // newElection writes a VIP's queue in etcd as its document has it.
-func (a *Assessment) newElection(v *analysis.VIP, asked []cluster.ElectionView) *Election {
+func newElection(a *Assessment, v *analysis.VIP, asked []cluster.ElectionView) *Election {
 	e := &Election{Asked: []ElectionAsked{}, Candidates: []Candidate{}}
 	for _, view := range asked {
 		e.Asked = append(e.Asked, ElectionAsked{view.Node, view.Election.Value.Revision, view.Election.Why()})

@@ -19,15 +19,13 @@ func newEtcd(a *Assessment) *EtcdState {
 	s, voters := a.Snapshot, a.diagnosis.Etcd.Voters
 	certain, _ := a.diagnosis.Etcd.Left()
 	e := &EtcdState{
-		Voters: len(voters.Votes), Quorum: voters.Majority(), Alarms: s.Alarms(), Differences: differences(s), without: a.diagnosis.Etcd.Without,
+		Voters: len(voters.Votes), Healthy: a.diagnosis.Etcd.HealthyVoters(), Quorum: voters.Majority(),
+		Alarms: s.Alarms(), Differences: differences(s), without: a.diagnosis.Etcd.Without,
 		Reasons: []string{}, Notes: []EtcdNote{}, Indispensable: []string{}, Doubtful: []string{},
 		Members: []EtcdMember{}, Outsiders: []EtcdOutsider{}, URLsOnVIP: []EtcdURL{}, Views: []EtcdView{},
 	}
 	for _, m := range a.diagnosis.Etcd.Members {
-		e.Members = append(e.Members, a.newMember(m))
-		if !m.Learner && m.IsWell() {
-			e.Healthy++
-		}
+		e.Members = append(e.Members, newMember(a, m))
 		for _, u := range slices.Concat(m.PeerURLs, m.ClientURLs) {
 			if s.VIP(analysis.HostOf(u)) != nil {
 				e.URLsOnVIP = append(e.URLsOnVIP, EtcdURL{m.Label(), m.ID, u})
@@ -60,14 +58,14 @@ func newEtcd(a *Assessment) *EtcdState {
 		e.Indispensable, e.Doubtful = append(e.Indispensable, needed...), append(e.Doubtful, doubtful...)
 	}
 	if len(e.Indispensable) == 0 {
-		e.Tolerance = max(0, certain-e.Quorum)
+		e.Tolerance = quorum.Tolerance(certain, e.Voters)
 	}
-	e.Reasons = append(e.Reasons, a.etcdReasons(e)...)
-	e.Notes = a.etcdNotes(e)
+	e.Reasons = append(e.Reasons, etcdReasons(a, e)...)
+	e.Notes = etcdNotes(a, e)
 	switch {
 	case hasMajority == quorum.Lost:
 		e.Verdict = EtcdNoQuorum
-	case e.Voters == 0 || e.Healthy < e.Quorum:
+	case !quorum.IsMajority(e.Healthy, e.Voters):
 		e.Verdict = EtcdUnknown
 	case len(e.Reasons) > 0:
 		e.Verdict = EtcdDegraded
@@ -85,7 +83,7 @@ func differences(s *cluster.Snapshot) []EtcdDifference {
 	return list
 }
 
-func (a *Assessment) newMember(m *analysis.Member) EtcdMember {
+func newMember(a *Assessment, m *analysis.Member) EtcdMember {
 	said := m.Said()
 	member := EtcdMember{ID: m.ID, Hostname: m.Hostname, Learner: m.Learner, Leader: m == a.diagnosis.Etcd.Leader, State: MemberState(m.State), Health: MemberUnhealthy,
 		PeerURLs: append([]string{}, m.PeerURLs...), ClientURLs: append([]string{}, m.ClientURLs...),
@@ -118,7 +116,7 @@ func (a *Assessment) newMember(m *analysis.Member) EtcdMember {
 }
 
 // etcdReasons are why etcd is not healthy: what is wrong with it, and the members that could not be asked.
-func (a *Assessment) etcdReasons(e *EtcdState) (reasons []string) {
+func etcdReasons(a *Assessment, e *EtcdState) (reasons []string) {
 	for i, m := range a.diagnosis.Etcd.Members {
 		isSymptom := m.Hangs() && !m.Learner
 		if m.State == analysis.Unknown && !isSymptom {
@@ -141,7 +139,7 @@ const (
 
 // etcdNotes are things to know beyond the verdict. Quiet ones are for scripts: people see the same in the table of the
 // members, or as a problem.
-func (a *Assessment) etcdNotes(e *EtcdState) []EtcdNote { //nolint:gocyclo // a list
+func etcdNotes(a *Assessment, e *EtcdState) []EtcdNote { //nolint:gocyclo // a list
 	notes := []EtcdNote{}
 	add := func(isQuiet, applies bool, about, hint, format string, args ...any) {
 		if applies {
@@ -163,7 +161,7 @@ func (a *Assessment) etcdNotes(e *EtcdState) []EtcdNote { //nolint:gocyclo // a 
 
 	note(!a.diagnosis.Nodes.WasEtcdAsked(), "notAsked", "save a snapshot that includes etcd with vipctl etcd --save FILE",
 		"the snapshot has no etcd data because it was saved by another command, such as vipctl owner")
-	quietly(e.Voters > 0 && e.Voters%2 == 0, "evenVoters", "use three or five control plane nodes",
+	quietly(quorum.HasRedundantVoter(e.Voters), "evenVoters", "use three or five control plane nodes",
 		"%d voting members have the same fault tolerance as %d", e.Voters, e.Voters-1)
 	versions, talos := []string{}, []string{}
 	for _, m := range e.Members {
@@ -231,7 +229,8 @@ func (a *Assessment) Without(asked ...string) (*EtcdLoss, error) {
 		loss.Nodes = text.Add(loss.Nodes, found)
 	}
 	certain, most := a.diagnosis.Etcd.Left(loss.Nodes...)
-	loss.Healthy, loss.Silent, loss.Tolerance = certain, most-certain, max(0, certain-loss.Needed)
+	loss.Healthy, loss.Silent = certain, most-certain
+	loss.Tolerance = quorum.Tolerance(certain, len(a.diagnosis.Etcd.Voters.Votes))
 	loss.Already = a.diagnosis.Etcd.HasMajority() == quorum.Lost
 	loss.Quorum = statusOf(a.diagnosis.Etcd.Without(loss.Nodes...))
 	if loss.Already {

@@ -57,7 +57,7 @@ func (e *GuardError) Accept(guards []string) (accepted []Objection, left error) 
 func (a *Assessment) Guard(aim Aim) error {
 	blockers := a.Blockers(Request{Action: Reboot, Procedure: Drill, Node: aim.Target, VIPs: []netip.Addr{aim.VIP}, Owner: aim.Owner})
 	if aim.Target == "" {
-		blockers = append(blockers, certain(BlockerTarget, "no target node specified"))
+		blockers = append(blockers, Blocker{ID: BlockerTarget, Reason: "no target node specified", Certain: true})
 	}
 	return guardError(blockers)
 }

@@ -147,9 +147,9 @@ func TestAcceptByAnEarlierName(t *testing.T) {
 	}
 }
 
-func TestGuardHintIsWhole(t *testing.T) {
-	e := &BlockedError{Blockers: []Blocker{{}, Blocker{}.withFix("only if no node is joining just now:", "talosctl -n 192.0.2.1 etcd members", "and then more")}}
-	if got, want := e.Hint(), "only if no node is joining just now: talosctl -n 192.0.2.1 etcd members"; got != want {
+func TestHintIsFirstFix(t *testing.T) {
+	e := &BlockedError{Blockers: []Blocker{{}, {fix: "vipctl etcd"}, {fix: "vipctl doctor"}}}
+	if got, want := e.Hint(), "vipctl etcd"; got != want {
 		t.Errorf("Hint = %q; want %q", got, want)
 	}
 }

@@ -67,7 +67,7 @@ type Sighting struct {
 	Reason  string        `json:"reason"`
 }
 
-func (a *Assessment) newVIP(v *analysis.VIP) VIP {
+func newVIP(a *Assessment, v *analysis.VIP) VIP {
 	out := VIP{Addr: v.Addr, Verdict: v.Ownership, Reachable: v.Reachable, Owners: append([]string{}, v.Owners...), Last: v.Last, Reason: v.Reason,
 		Witnesses: v.Witnesses, Claims: v.Witnesses, Findings: []VIPFinding{}, Silent: v.Silent, LookAgain: v.LookAgain}
 	if n := a.Snapshot.Node(v.Holder()); n != nil {
@@ -84,7 +84,7 @@ func (a *Assessment) newVIP(v *analysis.VIP) VIP {
 		out.Findings = append(out.Findings, VIPFinding{Kind: f.Kind, Node: f.Node, Message: f.Text, Hint: strings.Join(do, "; "), Do: do})
 	}
 	if elections := a.Snapshot.VIP(v.Addr).Elections; len(elections) > 0 {
-		out.Election = a.newElection(v, elections)
+		out.Election = newElection(a, v, elections)
 	}
 	return out
 }

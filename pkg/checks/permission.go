@@ -3,6 +3,7 @@ package checks
 import (
 	"slices"
 
+	"github.com/vipctl/vipctl/internal/health/safety"
 	"github.com/vipctl/vipctl/pkg/vip"
 )
 
@@ -15,16 +16,10 @@ type Action struct {
 }
 
 // Reboot is what drills and rolls do.
-var Reboot = Action{"reboot", "talosctl reboot", false}
+var Reboot = Action(safety.Reboot)
 
 // Actions are all that can be asked about.
-var Actions = []Action{
-	Reboot,
-	{"shutdown", "talosctl shutdown", false},
-	{"upgrade", "talosctl upgrade, which reboots the node", false},
-	{"reset", "talosctl reset, which removes the node from etcd and wipes it", true},
-	{"remove", "talosctl etcd remove-member, for a permanently lost node", true},
-}
+var Actions = []Action{Reboot, Action(safety.Shutdown), Action(safety.Upgrade), Action(safety.Reset), Action(safety.Remove)}
 
 // Permission says whether an action on a node would do harm now.
 type Permission struct {
@@ -71,16 +66,14 @@ func (a *Assessment) CanI(action Action, asked string) (Permission, error) {
 	if n := a.Snapshot.Node(name); n != nil {
 		p.Address = n.At()
 	}
-	for i := range a.diagnosis.VIPs {
-		if moved, _ := a.checkMove(&a.diagnosis.VIPs[i], name); moved != nil {
-			p.VIPs = append(p.VIPs, *moved)
-		}
+	for _, move := range a.policy.Moves(name) {
+		p.VIPs = append(p.VIPs, MovedVIP{VIP: move.VIP.String(), To: move.To, Seconds: move.Seconds})
 	}
 	for _, b := range a.Blockers(Request{Action: action, Node: name}) {
 		p.Block(b)
 	}
 	if p.Answer == Yes {
-		p.Reason = a.whyYes(name, action)
+		p.Reason = a.policy.WhySafe(safety.Action(action), name)
 	}
 	return p, nil
 }
@@ -124,7 +117,7 @@ func (a *Assessment) InOrder(action Action) ([]Permission, error) {
 }
 
 // canFail returns how many nodes can fail at the same time, whichever they are. It is 0 if can-i does not say yes for each.
-func (a *Assessment) canFail() int {
+func canFail(a *Assessment) int {
 	list, err := a.InOrder(Reboot)
 	isRefused := func(p Permission) bool { return p.Answer != Yes }
 	if err != nil || len(a.VIPs) == 0 || slices.ContainsFunc(list, isRefused) {

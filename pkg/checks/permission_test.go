@@ -11,6 +11,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/vipctl/vipctl/internal/health/rules"
 	"github.com/vipctl/vipctl/internal/testutil/golden"
 	"github.com/vipctl/vipctl/internal/testutil/snap"
 	"github.com/vipctl/vipctl/pkg/cluster"
@@ -265,7 +266,8 @@ func TestNoDrillWhereCanISaysNo(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, recent := a.checkSymptoms(Reboot, target, nil); len(recent) > 0 {
+		isRecentFailure := func(s *rules.Symptom) bool { return s.Grade == rules.Note }
+		if slices.ContainsFunc(a.diagnosis.Blocking(Reboot.Name, target), isRecentFailure) {
 			t.Skip("drills and rolls make nodes fail shortly after each other")
 		}
 		guarded := a.Guard(Aim{VIP: snap.TestVIP, Target: target})

@@ -72,8 +72,8 @@ func TestCanIListsEveryBlocker(t *testing.T) {
 
 func TestCertainBlockerDecides(t *testing.T) {
 	p := Permission{Answer: Yes, VIPs: []MovedVIP{{Seconds: new(1.0)}}}
-	p.Block(uncertain(BlockerQuorum, "first"))
-	p.Block(certain(BlockerDrill, "second"))
+	p.Block(Blocker{ID: BlockerQuorum, Reason: "first"})
+	p.Block(Blocker{ID: BlockerDrill, Reason: "second", Certain: true})
 	if p.Answer != No || p.Reason != "second" || p.VIPs[0].Seconds != nil {
 		t.Errorf("permission = %+v; want no for the second reason, without a failover time", p)
 	}

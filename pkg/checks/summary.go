@@ -41,28 +41,28 @@ func (a *Assessment) Summary(results []Result) []Line {
 	}
 	for i := range lines {
 		if lines[i].Status == Pass {
-			lines[i].Status = a.observedStatus(lines[i].Category, results)
+			lines[i].Status = observedStatus(a, lines[i].Category, results)
 		}
-		lines[i].Text += a.hiddenCause(lines[i], results)
+		lines[i].Text += hiddenCause(a, lines[i], results)
 	}
 	i := slices.IndexFunc(lines, func(l Line) bool { return l.Category == VIPs && l.Status == Pass })
 	if i >= 0 && !slices.ContainsFunc(lines, func(l Line) bool { return l.Status == Fail }) {
-		switch many := a.canFail(); {
+		switch many := canFail(a); {
 		case many > 1:
 			lines[i].Text += fmt.Sprintf(" (any %d nodes can fail)", many)
 		case many == 1:
 			lines[i].Text += " (any one node can fail)"
 		}
 	}
-	return a.addFailover(lines, results)
+	return addFailover(a, lines, results)
 }
 
 // hiddenCause returns a suffix for a degraded line whose text would otherwise read like that of a healthy cluster.
-func (a *Assessment) hiddenCause(line Line, results []Result) string {
+func hiddenCause(a *Assessment, line Line, results []Result) string {
 	if line.Status != Fail && line.Status != Warn {
 		return ""
 	}
-	readsHealthy := a.observedStatus(line.Category, results) == Pass
+	readsHealthy := observedStatus(a, line.Category, results) == Pass
 	if line.Category == Etcd {
 		e := a.Etcd()
 		readsHealthy = e.Voters > 0 && e.Healthy == e.Voters
@@ -80,12 +80,12 @@ func (a *Assessment) hiddenCause(line Line, results []Result) string {
 }
 
 // addFailover appends the line for fast failover, unless the state of the agents is unknown.
-func (a *Assessment) addFailover(lines []Line, results []Result) []Line {
+func addFailover(a *Assessment, lines []Line, results []Result) []Line {
 	i := slices.IndexFunc(results, func(r Result) bool { return r.ID == rules.VIPAgents && r.Suppressed == "" })
 	if i < 0 || a.Agents() == nil {
 		return lines
 	}
-	return append(lines, Line{fastFailover, results[i].Status, a.agentsLine()})
+	return append(lines, Line{fastFailover, results[i].Status, agentsLine(a)})
 }
 
 // Agents returns the nodes with a working agent, or nil if the agent state is unknown for every node.
@@ -96,7 +96,7 @@ func (a *Assessment) Agents() []string {
 	return append([]string{}, a.diagnosis.Nodes.NamesOf(analysis.HasAbleAgent)...)
 }
 
-func (a *Assessment) agentsLine() string {
+func agentsLine(a *Assessment) string {
 	switch with := a.Agents(); len(with) {
 	case 0:
 		return "no agents running"
@@ -109,7 +109,7 @@ func (a *Assessment) agentsLine() string {
 
 // observedStatus returns the status of a category whose own checks report no problem. The category can still be degraded by
 // a problem in another category, such as an unreachable node.
-func (a *Assessment) observedStatus(category Category, results []Result) Status {
+func observedStatus(a *Assessment, category Category, results []Result) Status {
 	isKnown := func(r Result) bool { return r.Category == category && r.Status != Unknown && r.Status != Skip }
 	nodes, total := a.diagnosis.Nodes, len(a.Snapshot.Nodes)
 	switch {
@@ -117,20 +117,20 @@ func (a *Assessment) observedStatus(category Category, results []Result) Status 
 		return Unknown
 	case category == VIPs && slices.ContainsFunc(a.VIPs, VIP.IsDown):
 		return Warn
-	case a.isInconclusive(category):
+	case isInconclusive(a, category):
 		return Unknown
 	case category == VIPs:
-		return a.vipsStatus()
+		return vipsStatus(a)
 	case category == Kubernetes:
-		return a.serversStatus()
+		return serversStatus(a)
 	case category == Etcd:
-		return a.etcdStatus()
+		return etcdStatus(a)
 	default:
-		return a.nodesStatus()
+		return nodesStatus(a)
 	}
 }
 
-func (a *Assessment) nodesStatus() Status {
+func nodesStatus(a *Assessment) Status {
 	status := Pass
 	for _, n := range a.Snapshot.Each() {
 		switch {
@@ -144,7 +144,7 @@ func (a *Assessment) nodesStatus() Status {
 	return status
 }
 
-func (a *Assessment) vipsStatus() Status {
+func vipsStatus(a *Assessment) Status {
 	status := Pass
 	for _, v := range a.VIPs {
 		switch v.Verdict {
@@ -158,7 +158,7 @@ func (a *Assessment) vipsStatus() Status {
 	return status
 }
 
-func (a *Assessment) serversStatus() Status {
+func serversStatus(a *Assessment) Status {
 	if !a.checkedServers() {
 		return Skip
 	}
@@ -175,7 +175,7 @@ func (a *Assessment) serversStatus() Status {
 	return status
 }
 
-func (a *Assessment) etcdStatus() Status {
+func etcdStatus(a *Assessment) Status {
 	switch e := a.Etcd(); {
 	case e.Voters == 0:
 		return Unknown
@@ -188,7 +188,7 @@ func (a *Assessment) etcdStatus() Status {
 
 // isInconclusive reports whether the state of a category is unknown although its nodes respond. An unreachable node is
 // reported in the line for the nodes instead.
-func (a *Assessment) isInconclusive(category Category) bool {
+func isInconclusive(a *Assessment, category Category) bool {
 	d := a.diagnosis
 	switch category {
 	case VIPs:
@@ -276,7 +276,7 @@ func (a *Assessment) serversLine() string {
 	passes := func(n *cluster.Node) bool { return a.diagnosis.ServerOf(n).Serves == rules.Pass }
 	ready := a.diagnosis.Nodes.Count(func(n *cluster.Node) bool { return passes(n) && analysis.IsServerReady(n.APIServer) })
 	if passing := a.diagnosis.Nodes.Count(passes); passing > ready {
-		return a.runningServersLine(passing)
+		return runningServersLine(a, passing)
 	}
 	line := fmt.Sprintf("%d/%d API servers ready", ready, len(a.Snapshot.Nodes))
 	isUnknown := func(n *cluster.Node) bool { return a.diagnosis.ServerOf(n).Serves == rules.Unknown }
@@ -287,7 +287,7 @@ func (a *Assessment) serversLine() string {
 }
 
 // runningServersLine summarizes kube-apiservers that are running but did not confirm their readiness.
-func (a *Assessment) runningServersLine(passing int) string {
+func runningServersLine(a *Assessment, passing int) string {
 	lackEtcd := a.diagnosis.Nodes.NamesOf(a.diagnosis.MayLackEtcd)
 	line := fmt.Sprintf("%d/%d API servers running", passing+len(lackEtcd), len(a.Snapshot.Nodes))
 	if len(lackEtcd) > 0 {

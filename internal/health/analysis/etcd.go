@@ -128,7 +128,7 @@ func (s *Etcd) HasMajority() quorum.Answer {
 	isServed := func(n *cluster.Node) bool { return Silent(n) && n.APIServer.Value.Status == 200 }
 	noneRuns := len(s.nodes) > 0 && AllNodes(s.Snapshot) && s.Count(StoppedEtcd) == len(s.nodes)
 	if !s.hasLeader() && !slices.ContainsFunc(s.nodes, isServed) && (slices.ContainsFunc(s.nodes, s.hasStartedEtcd) || noneRuns) {
-		if s.Count(s.mayFollow) > s.MemberCount()/2 { // a leader that the others do not know
+		if quorum.IsMajority(s.Count(s.mayFollow), s.MemberCount()) { // a leader that the others do not know
 			return quorum.Pending
 		}
 		return quorum.Lost
@@ -150,9 +150,4 @@ func (s *Nodes) mayFollow(n *cluster.Node) bool {
 	return Silent(n) && slices.ContainsFunc(s.nodes, func(other *cluster.Node) bool {
 		return len(connectionsOf(other, n, isConfirmedNow)) > 0 && len(connectionsOf(other, n, hangs)) == 0
 	})
-}
-
-// HasSameMembers reports whether etcd has the same members in both, whatever their state.
-func (s *Etcd) HasSameMembers(other *Etcd) bool {
-	return len(s.Members) == len(other.Members) && !slices.ContainsFunc(s.Members, func(m *Member) bool { return other.Member(m.ID) == nil })
 }

@@ -51,13 +51,24 @@ func (s *Etcd) Lacking() int {
 			run++
 		}
 	}
-	return max(0, s.MemberCount()/2+1-run)
+	return quorum.Shortfall(run, s.MemberCount())
 }
 
 // MemberCount is how many members of etcd vote. If no node lists them, each control-plane node counts as one.
 func (s *Etcd) MemberCount() int {
 	_, lost := s.SoughtInVain()
 	return cmp.Or(len(s.Voters.Votes), len(s.voters())+len(lost))
+}
+
+// HealthyVoters returns the number of healthy voting members.
+func (s *Etcd) HealthyVoters() int {
+	healthy := 0
+	for _, m := range s.Members {
+		if !m.Learner && m.IsWell() {
+			healthy++
+		}
+	}
+	return healthy
 }
 
 // voters are the members on the nodes without learners, which do not vote.

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/vipctl/vipctl/internal/health/quorum"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
@@ -333,7 +334,7 @@ func (s *Etcd) findUnsure() {
 	}
 	for _, m := range s.Members {
 		leader := m.Said().Leader
-		followsFew := leader != "" && followers[leader] <= all/2
+		followsFew := leader != "" && !quorum.IsMajority(followers[leader], all)
 		wasDeposed := s.Raft != nil && s.Raft.Elections() > 0 && m.ID == s.Raft.LeaderBefore
 		m.Unsure = m.State == Slow || followsFew || wasDeposed || m.Node != nil && (s.IsLeaderSilent(m.Node) || s.StallsHere(m.Node) || MayGoDown(m.Node))
 		if len(followers) == 1 && followers[m.ID] > 0 {

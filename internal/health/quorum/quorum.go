@@ -33,9 +33,6 @@ func (v Voters) Majority() int {
 	return Size(len(v.Votes))
 }
 
-// Size returns the quorum of a cluster with the given number of voting members.
-func Size(voters int) int { return voters/2 + 1 }
-
 // Left counts the voters that can follow one leader without those that are gone: how many certainly can, and how many at
 // most.
 func (v Voters) Left(gone ...string) (certain, most int) {

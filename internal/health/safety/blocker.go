@@ -1,0 +1,94 @@
+package safety
+
+import (
+	"fmt"
+	"strings"
+)
+
+// Blocker is one reason why an action on a node is unsafe now.
+type Blocker struct {
+	// ID is the value that --accept takes. Several blockers can share an ID.
+	ID     string
+	Reason string
+	// Certain is false if the facts are incomplete.
+	Certain bool
+	// Overridable is true if --accept can override the blocker.
+	Overridable bool
+	// Fix is the first step to try, if any.
+	Fix string
+	// Permanent is true if the cluster is too small, so that waiting does not help.
+	Permanent bool
+}
+
+// Blocker IDs, each with the rules that report it. docs/safety.md describes them for users.
+//
+// Any other ID is the ID of a doctor check or the name of an action:
+//
+//	the checks in requiredChecks  checkRequired
+//	endpoint-not-vip              checkDirectPaths
+//	vip-answers                   checkMeasurable
+//	etcd-alarms                   checkRequired, checkSymptoms, checkReturn
+//	time-server-answers           checkSymptoms
+//	upgrade, reset, remove        checkSymptoms, checkRemoval
+const (
+	// BlockerQuorum means that etcd could lose quorum.
+	// Rules: checkEtcd, checkQuorum, checkOnlyVoter, checkDrillSize, checkFailoverQuorum, checkSymptoms.
+	BlockerQuorum = "quorum"
+
+	// BlockerOwner means that the VIP has no undisputed owner, or that the owner cannot release the VIP.
+	// Rules: checkOwner, checkHandover, checkSharedVIP, checkFailoverOwner.
+	BlockerOwner = "owner"
+
+	// BlockerSuccessor means that no other node would acquire the VIP and serve the Kubernetes API.
+	// Rules: checkMove, checkLastAPIServer, checkFailoverSuccessor.
+	BlockerSuccessor = "successor"
+
+	// BlockerReturn means that etcd or kube-apiserver would not start again after a boot.
+	// Rules: checkBoot, checkSymptoms.
+	BlockerReturn = "return"
+
+	// BlockerStability means that other nodes failed recently.
+	// Rules: checkCrashLoops, checkSymptoms.
+	BlockerStability = "stability"
+
+	// BlockerElection means that a stale election key would delay the next owner.
+	// Rules: checkElections.
+	BlockerElection = "election"
+
+	// BlockerReachable means that a node is reachable only through another node.
+	// Rules: checkDirectPaths.
+	BlockerReachable = "reachable"
+
+	// BlockerUptime means that a reboot cannot be detected, or has not happened.
+	// Rules: checkTarget, CheckRecovery.
+	BlockerUptime = "uptime"
+
+	// BlockerTarget means that the node does not exist.
+	// Rules: checkTarget.
+	BlockerTarget = "target"
+
+	// BlockerDrill means that a drill or roll is running. It has no rule here: the commands report it when another
+	// process holds the drill lock.
+	BlockerDrill = "drill"
+)
+
+// certain returns a blocker that the facts prove.
+func certain(id, format string, args ...any) Blocker {
+	return Blocker{ID: id, Reason: fmt.Sprintf(format, args...), Certain: true}
+}
+
+// uncertain returns a blocker that the facts cannot rule out.
+func uncertain(id, format string, args ...any) Blocker {
+	return Blocker{ID: id, Reason: fmt.Sprintf(format, args...)}
+}
+
+// withFix returns the blocker with the first step of a fix. A line that ends with a colon continues on the next line.
+func (b Blocker) withFix(lines ...string) Blocker {
+	for i, line := range lines {
+		if !strings.HasSuffix(line, ":") {
+			b.Fix = strings.Join(lines[:i+1], " ")
+			break
+		}
+	}
+	return b
+}

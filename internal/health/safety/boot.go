@@ -1,0 +1,52 @@
+package safety
+
+import (
+	"slices"
+
+	"github.com/vipctl/vipctl/internal/health/analysis"
+	"github.com/vipctl/vipctl/internal/health/rules"
+	"github.com/vipctl/vipctl/pkg/cluster"
+)
+
+// checkReturn returns the reasons why the node could not own and serve a VIP again after the action.
+func (p *Policy) checkReturn(action Action, node string) []Blocker {
+	n := p.snapshot.Node(node)
+	if n != nil && p.etcd.IsGone(n) { // the node is already down
+		return nil
+	}
+	var blockers []Blocker
+	if n != nil && !action.Leaves {
+		blockers = p.checkBoot(n)
+	}
+	if p.nodes.HidesAlarms() {
+		blockers = append(blockers, uncertain(rules.EtcdAlarms, "%s", rules.AlarmsHidden))
+	}
+	return blockers
+}
+
+// checkBoot returns the reasons why etcd or kube-apiserver might not start after a boot.
+func (p *Policy) checkBoot(n *cluster.Node) []Blocker {
+	var blockers []Blocker
+	isConfigUnknown := analysis.IsUnanswered(n.EtcdConfig) || (analysis.IsUnanswered(n.Stage) && !n.Services.Known())
+	if isConfigUnknown && p.etcd.HasHealthyMember(n) { // a reboot cannot make an unhealthy member worse
+		blockers = append(blockers, uncertain(BlockerReturn, "cannot verify that etcd and kube-apiserver would start again on %s", n.Name))
+	}
+	if !p.needsKubelet(n) {
+		return blockers
+	}
+	if n.Services.Known() && !analysis.MayGoDown(n) {
+		return append(blockers, certain(BlockerReturn, "the kubelet is not running on %s, so kube-apiserver would not start again", n.Name))
+	}
+	return append(blockers, uncertain(BlockerReturn, "the kubelet is not running on %s, so kube-apiserver may not start again", n.Name))
+}
+
+// needsKubelet reports whether a node's kube-apiserver is serving without a running kubelet. Such a kube-apiserver would
+// not start again, unless a boot is known to repair the kubelet.
+func (p *Policy) needsKubelet(n *cluster.Node) bool {
+	if analysis.Silent(n) || !analysis.IsStopped(n, "kubelet") {
+		return false
+	}
+	trouble := analysis.TroubleOf(analysis.Service(n, "kubelet"))
+	isCuredByBoot := slices.Contains([]analysis.Trouble{analysis.KernelFull, analysis.NoContainer}, trouble)
+	return !isCuredByBoot && !p.diagnosis.IsInTransition(n) && p.diagnosis.ServerOf(n).Serves != rules.Fail
+}

@@ -1,0 +1,57 @@
+package safety
+
+import (
+	"net/netip"
+	"slices"
+
+	"github.com/vipctl/vipctl/internal/health/analysis"
+	"github.com/vipctl/vipctl/internal/health/rules"
+	"github.com/vipctl/vipctl/pkg/vip"
+)
+
+// checkDirectPaths blocks a drill that could cut its own path to the nodes: through the VIP, or through another node.
+func (p *Policy) checkDirectPaths() []Blocker {
+	var blockers []Blocker
+	for _, symptom := range p.diagnosis.Symptoms() {
+		if symptom.Check == rules.Endpoints && symptom.Grade == rules.Fail { // an endpoint is the VIP
+			blockers = append(blockers, certain(rules.Endpoints, "%s", p.diagnosis.What(symptom)).withFix(p.diagnosis.Do(symptom)...))
+		}
+	}
+	for _, n := range p.snapshot.Each() {
+		if n.Via != "" && !p.snapshot.Forwarded {
+			blockers = append(blockers, certain(BlockerReachable, "%s is not directly reachable from this machine: %s", n.Name, n.ViaReason))
+		}
+	}
+	return blockers
+}
+
+// checkElections reports stale election keys. An unreadable election is not a blocker, because reading it requires the
+// os:admin role.
+func (p *Policy) checkElections(vips []netip.Addr) []Blocker {
+	var blockers []Blocker
+	for i := range p.diagnosis.VIPs {
+		v := &p.diagnosis.VIPs[i]
+		for _, f := range v.Findings {
+			if f.Kind == vip.GhostKey && slices.Contains(vips, v.Addr) {
+				fix := p.diagnosis.Do(p.diagnosis.Against(v, f))
+				blockers = append(blockers, certain(BlockerElection, "%s", f.Text).withFix(fix...))
+			}
+		}
+	}
+	return blockers
+}
+
+// checkMeasurable requires that each VIP responds to probes from this machine.
+func (p *Policy) checkMeasurable(vips []netip.Addr) []Blocker {
+	var blockers []Blocker
+	for _, addr := range vips {
+		v := p.snapshot.VIP(addr)
+		if v == nil || !v.APIServer.Known() || analysis.KubeAPI(v.APIServer) >= analysis.Packet {
+			continue
+		}
+		at := p.diagnosis.APIServerAt(addr)
+		b := certain(rules.VIPAnswers, "cannot measure downtime because %s is unreachable from this machine: %s", at, v.APIServer.Value.Error)
+		blockers = append(blockers, b.withFix("run the command from a machine that can reach "+at))
+	}
+	return blockers
+}

@@ -1,0 +1,79 @@
+package safety
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/vipctl/vipctl/internal/health/analysis"
+	"github.com/vipctl/vipctl/internal/health/rules"
+	"github.com/vipctl/vipctl/internal/util/text"
+	"github.com/vipctl/vipctl/pkg/cluster"
+	"github.com/vipctl/vipctl/pkg/vip"
+)
+
+// checkOwner requires that the VIP has one undisputed owner, which must be want if that is set.
+func (p *Policy) checkOwner(addr netip.Addr, want string) []Blocker {
+	switch v := p.vip(addr); {
+	case v == nil:
+		return []Blocker{certain(BlockerOwner, "VIP %s was not found", addr)}
+	case v.Ownership != vip.Owned:
+		isCertain := v.Ownership == vip.SplitBrain || v.Ownership == vip.Unowned
+		b := Blocker{ID: BlockerOwner, Reason: fmt.Sprintf("%s: %s", addr, v.Reason), Certain: isCertain}
+		return []Blocker{b.withFix("vipctl owner -o wide")}
+	case len(v.Silent) > 0:
+		return []Blocker{uncertain(BlockerOwner, "%s is on %s, but may also be on %s, which could not be queried", addr, v.Holder(), text.List(v.Silent)).withFix("vipctl owner -o wide")}
+	case want != "" && v.Holder() != want:
+		return []Blocker{certain(BlockerOwner, "%s has moved from %s to %s", addr, want, v.Holder()).withFix("vipctl owner")}
+	}
+	return nil
+}
+
+// checkHandover blocks an action on an owner that cannot resign from the election.
+func (p *Policy) checkHandover(v *analysis.VIP, node string) []Blocker {
+	resigns, why := p.diagnosis.CanResign(node)
+	if resigns == rules.Unknown {
+		return []Blocker{uncertain(BlockerOwner, "%s", why)}
+	}
+	n := p.snapshot.Node(node)
+	isUnreachable := n != nil && analysis.Silent(n) // waiting for a handover would not help
+	if resigns == rules.Pass || isUnreachable {
+		return nil
+	}
+	within := text.Seconds(p.diagnosis.OutageOf(v, node).Truncate(time.Second))
+	return []Blocker{certain(BlockerOwner, "%s, so the node cannot release %s; wait up to %s for another node to acquire the VIP", why, v.Addr, within)}
+}
+
+// checkSharedVIP is checkMove for a node that shares a VIP with other nodes. The node that was not elected must go down
+// first: if Talos elects that node next, it does not announce an address that it already has.
+func (p *Policy) checkSharedVIP(v *analysis.VIP, node string) (*Move, []Blocker) {
+	others := slices.DeleteFunc(slices.Clone(v.Owners), func(other string) bool { return other == node })
+	moved := &Move{VIP: v.Addr, To: others}
+	wrong := p.diagnosis.WrongOwners(v)
+	if len(wrong) == len(v.Owners) {
+		return moved, []Blocker{uncertain(BlockerOwner, "%s also %s %s; find the elected node with vipctl owner --election, then reboot the other node",
+			text.List(others), text.Verb(others, "has", "have"), v.Addr)}
+	}
+	if !slices.Contains(wrong, node) {
+		return moved, []Blocker{uncertain(BlockerOwner, "%[2]s is also assigned to %[1]s by mistake; remove the address from %[1]s first", text.List(wrong), v.Addr)}
+	}
+	timing := p.nodes.TimingOf(v.Addr)
+	timing.Untold = true // the remaining owner announces nothing
+	moved.Seconds = new(timing.Handover().Upper.Seconds())
+	return moved, nil
+}
+
+// checkFailoverOwner blocks a failover if the node that must release the VIP is unknown.
+func (p *Policy) checkFailoverOwner(r Request, v *analysis.VIP) []Blocker {
+	isNode := slices.ContainsFunc(p.snapshot.Each(), func(n *cluster.Node) bool { return hasName(n, r.Node) })
+	if r.Node != "" && (r.ByLease || isNode) {
+		return nil
+	}
+	return []Blocker{uncertain(BlockerOwner, "%s: %s", v.Addr, v.Reason).withFix("vipctl doctor")}
+}
+
+// hasName reports whether name is the node's name or its hostname, which identifies the node in the election.
+func hasName(n *cluster.Node, name string) bool {
+	return name != "" && (n.Name == name || n.Hostname.Value == name)
+}

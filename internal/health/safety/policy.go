@@ -1,0 +1,154 @@
+// Package safety decides whether an action on a control plane node is safe now. It is the one safety policy of can-i,
+// failover-test, roll, failover and power, and it does no I/O.
+//
+// Policy.Blockers is the entry point. To find the rule behind a refusal, look up its blocker ID in blocker.go.
+package safety
+
+import (
+	"net/netip"
+	"slices"
+
+	"github.com/vipctl/vipctl/internal/health/analysis"
+	"github.com/vipctl/vipctl/internal/health/rules"
+	"github.com/vipctl/vipctl/internal/util/text"
+	"github.com/vipctl/vipctl/pkg/cluster"
+)
+
+// Policy evaluates actions against one snapshot.
+type Policy struct {
+	snapshot  *cluster.Snapshot
+	nodes     *analysis.Nodes
+	etcd      *analysis.Etcd
+	diagnosis *rules.Diagnosis
+	doctor    Doctor
+}
+
+// NewPolicy returns the policy for a diagnosed snapshot. The doctor must evaluate the same snapshot.
+func NewPolicy(d *rules.Diagnosis, doctor Doctor) *Policy {
+	return &Policy{snapshot: d.Snapshot, nodes: d.Nodes, etcd: d.Etcd, diagnosis: d, doctor: doctor}
+}
+
+// Blockers returns every reason why the request is unsafe now, certain blockers first. It is the only safety policy:
+// overrides are not an input, but a filter on the result (see Override).
+func (p *Policy) Blockers(r Request) []Blocker {
+	var found []Blocker
+	switch {
+	case r.Action == Failover:
+		found = p.checkFailover(r)
+	case r.Procedure == Manual:
+		found = p.checkDisruption(r)
+	default:
+		found = p.checkDrill(r)
+	}
+
+	var blockers []Blocker
+	for _, b := range found {
+		b.Overridable = p.isOverridable(r, b.ID)
+		isDuplicate := func(other Blocker) bool { return other.ID == b.ID && other.Reason == b.Reason }
+		if !slices.ContainsFunc(blockers, isDuplicate) {
+			blockers = append(blockers, b)
+		}
+	}
+	rank := func(b Blocker) int {
+		if b.Certain {
+			return 0
+		}
+		return 1
+	}
+	slices.SortStableFunc(blockers, func(x, y Blocker) int { return rank(x) - rank(y) })
+	return blockers
+}
+
+// checkDrill returns the blockers of a drill or roll: those of the disruption itself, and the reasons why the
+// disruption could not be measured or its recovery could not be verified.
+func (p *Policy) checkDrill(r Request) []Blocker {
+	blockers := slices.Concat(p.checkInvariants(r.VIPs, r.Owner), p.checkDrillSize())
+	// The invariants list every etcd alarm, so the target's blockers would only repeat them in other words.
+	isAlarm := func(b Blocker) bool { return b.ID == rules.EtcdAlarms && b.Certain }
+	target := p.checkTarget(r)
+	if slices.ContainsFunc(blockers, isAlarm) {
+		target = slices.DeleteFunc(target, isAlarm)
+	}
+	return slices.Concat(blockers, p.checkDirectPaths(), p.checkElections(r.VIPs), target, p.checkMeasurable(r.VIPs))
+}
+
+// checkInvariants returns the violations of the conditions that must hold before and after a drill. If owner is set,
+// that node must own the first VIP.
+func (p *Policy) checkInvariants(vips []netip.Addr, owner string) []Blocker {
+	blockers := p.checkRequired()
+	for _, addr := range vips {
+		blockers = append(blockers, p.checkOwner(addr, owner)...)
+		owner = ""
+	}
+	return blockers
+}
+
+// checkTarget returns the blockers that depend on the drill's target.
+func (p *Policy) checkTarget(r Request) []Blocker {
+	if r.Node == "" {
+		return nil
+	}
+	n := p.snapshot.Node(r.Node)
+	if n == nil {
+		return []Blocker{certain(BlockerTarget, "control plane node %q not found", r.Node)}
+	}
+	var blockers []Blocker
+	if !n.BootTime.Known() {
+		blockers = append(blockers, uncertain(BlockerUptime, "cannot read the boot time of %s: %s", n.Name, n.BootTime.Why()))
+	}
+	for _, b := range p.checkDisruption(r) {
+		blockers = append(blockers, b.withFix("vipctl can-i reboot "+text.ShellQuote(r.Node)))
+	}
+	return blockers
+}
+
+// checkDisruption returns the blockers of any action that stops a node's etcd member.
+func (p *Policy) checkDisruption(r Request) []Blocker {
+	etcd := p.checkEtcd(r.Action, r.Node)
+	current, recent := p.checkSymptoms(r.Action, r.Node, etcd)
+	blockers := slices.Concat(etcd, current, p.checkReturn(r.Action, r.Node))
+	isOnlyNode := len(p.snapshot.Nodes) == 1 && slices.ContainsFunc(blockers, func(b Blocker) bool { return b.Permanent })
+	if isOnlyNode { // the quorum blocker already reports that nothing can take over
+		return blockers
+	}
+
+	var moves []Blocker
+	for i := range p.diagnosis.VIPs {
+		_, found := p.checkMove(&p.diagnosis.VIPs[i], r.Node)
+		moves = append(moves, found...)
+	}
+	servers := p.apiServersWithout(r.Node)
+	isOnlyConcern := len(blockers)+len(moves) == 0
+	lastServer := p.checkLastAPIServer(servers, isOnlyConcern)
+	if len(lastServer) > 0 && lastServer[0].Certain {
+		blockers = slices.Concat(blockers, lastServer, moves)
+	} else {
+		blockers = slices.Concat(blockers, moves, lastServer)
+	}
+	if r.Procedure != Manual {
+		return blockers
+	}
+	return slices.Concat(blockers, recent, checkCrashLoops(servers))
+}
+
+// checkFailover returns the reasons why moving the VIPs would not help. A failover is used during outages, so it
+// requires only quorum, a known owner and a successor.
+func (p *Policy) checkFailover(r Request) []Blocker {
+	var blockers []Blocker
+	for i := range p.diagnosis.VIPs {
+		if v := &p.diagnosis.VIPs[i]; slices.Contains(r.VIPs, v.Addr) {
+			blockers = slices.Concat(blockers, p.checkFailoverQuorum(v.Addr), p.checkFailoverOwner(r, v), p.checkFailoverSuccessor(r, v.Addr))
+		}
+	}
+	return blockers
+}
+
+// vip returns the analysis of the VIP with the given address, or nil if the snapshot has no such VIP.
+func (p *Policy) vip(addr netip.Addr) *analysis.VIP {
+	for i := range p.diagnosis.VIPs {
+		if p.diagnosis.VIPs[i].Addr == addr {
+			return &p.diagnosis.VIPs[i]
+		}
+	}
+	return nil
+}

@@ -1,0 +1,52 @@
+package safety
+
+import "net/netip"
+
+// Action is an operation on a node.
+type Action struct {
+	Name string
+	// Does describes the action to users.
+	Does string
+	// Leaves is true if the node's member leaves etcd permanently.
+	Leaves bool
+}
+
+// The actions that the policy evaluates. All but Failover stop the node's etcd member.
+var (
+	Reboot   = Action{Name: "reboot", Does: "talosctl reboot"}
+	Shutdown = Action{Name: "shutdown", Does: "talosctl shutdown"}
+	Upgrade  = Action{Name: "upgrade", Does: "talosctl upgrade, which reboots the node"}
+	Reset    = Action{Name: "reset", Does: "talosctl reset, which removes the node from etcd and wipes it", Leaves: true}
+	Remove   = Action{Name: "remove", Does: "talosctl etcd remove-member, for a permanently lost node", Leaves: true}
+	Failover = Action{Name: "failover", Does: "vipctl failover"}
+)
+
+// Procedure is the way in which an action is carried out.
+type Procedure int
+
+// The procedures.
+const (
+	// Manual is an action that the user carries out, as with can-i and power.
+	Manual Procedure = iota
+	// Drill is a measured action of failover-test. It also requires a healthy cluster, and ignores recent failures of
+	// other nodes, because consecutive drills cause such failures.
+	Drill
+	// Roll is like Drill, but can override BlockerQuorum in a cluster that is too small to tolerate a failure.
+	Roll
+)
+
+// Request is an action on a node for Blockers to evaluate.
+type Request struct {
+	Action    Action
+	Procedure Procedure
+	// Node is the name of the node. A drill or roll that has no target yet leaves Node empty.
+	Node string
+	// VIPs are the addresses that a drill or roll measures, or that a failover moves.
+	VIPs []netip.Addr
+	// Owner, if set, is the node that must own the first of VIPs during a drill or roll.
+	Owner string
+	// ByLease is true if a failover revokes the owner's lease, which requires reading the election.
+	ByLease bool
+	// Successor is the hostname of the next candidate in that election, if any.
+	Successor string
+}

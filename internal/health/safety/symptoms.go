@@ -1,0 +1,45 @@
+package safety
+
+import (
+	"slices"
+
+	"github.com/vipctl/vipctl/internal/health/rules"
+)
+
+// checkSymptoms returns the blockers that doctor's findings declare. The recent blockers come from failures that are
+// over but may recur. A finding of the quorum check is left out if it only repeats one of the etcd blockers.
+func (p *Policy) checkSymptoms(action Action, node string, etcd []Blocker) (current, recent []Blocker) {
+	for _, symptom := range p.diagnosis.Blocking(action.Name, node) {
+		b := Blocker{
+			ID:      symptomBlockerID(symptom, action, node),
+			Reason:  p.diagnosis.BlockReason(symptom),
+			Certain: p.diagnosis.BlocksCertainly(symptom, node),
+		}
+		covers := func(other Blocker) bool { return other.ID == b.ID && (other.Certain || !b.Certain) }
+		if symptom.Check == rules.EtcdQuorum && slices.ContainsFunc(etcd, covers) {
+			continue
+		}
+		if symptom.Grade == rules.Note {
+			recent = append(recent, b)
+		} else {
+			current = append(current, b)
+		}
+	}
+	return current, recent
+}
+
+// symptomBlockerID returns the ID under which a symptom blocks the action on the node.
+func symptomBlockerID(symptom *rules.Symptom, action Action, node string) string {
+	switch {
+	case !symptom.Blocks(Reboot.Name):
+		return action.Name
+	case symptom.Grade == rules.Note:
+		return BlockerStability
+	case symptom.Check == rules.EtcdAlarms, symptom.Check == rules.TimeServers:
+		return symptom.Check
+	case symptom.Affects(node):
+		return BlockerReturn
+	default:
+		return BlockerQuorum
+	}
+}
