@@ -37,5 +37,5 @@ func ExampleAssess() {
 	// 10.7.0.50 is on cp-1
 	// cp-2 (10.7.0.12) does not respond: nobody takes a connection there
 	// so do not reboot cp-1 or cp-3 now: etcd needs them
-	// Can I reboot cp-1? no: cp-2 is unreachable, and etcd needs 2 of 3 members for quorum
+	// Can I reboot cp-1? no: etcd would lose quorum without cp-1. cp-2 is unreachable. Quorum requires 2 of 3 members
 }

@@ -3,6 +3,7 @@ package checks
 import (
 	"net/netip"
 	"slices"
+	"strings"
 
 	"github.com/vipctl/vipctl/internal/health/safety"
 )
@@ -65,8 +66,12 @@ func (a *Assessment) runForPolicy(ids ...string) (results []safety.CheckResult, 
 		results = append(results, result)
 	}
 	for _, p := range a.Problems(ran) {
+		reason := p.What
+		if p.Evidence != "" {
+			reason += ". " + strings.TrimSuffix(p.Evidence, ".")
+		}
 		isActive := p.Severity != string(Note) && !p.isLatent
-		problems = append(problems, safety.Problem{ID: p.ID, Reason: p.What, Fix: p.Do, IsActive: isActive})
+		problems = append(problems, safety.Problem{ID: p.ID, Reason: reason, Fix: p.Do, IsActive: isActive})
 	}
 	return results, problems
 }

@@ -45,7 +45,7 @@ func (p *Policy) checkLastAPIServer(servers apiServers, isOnlyConcern bool) []Bl
 	allObserved := p.nodes.Count(isObserved) == len(p.snapshot.Nodes)
 	return []Blocker{{
 		ID:      BlockerSuccessor,
-		Reason:  "no other kube-apiserver is serving, so the Kubernetes API would be down; repair another kube-apiserver first",
+		Reason:  "no other kube-apiserver is serving. The Kubernetes API would be down. Repair kube-apiserver on another node first",
 		Certain: servers.own == rules.Pass && (allObserved || isOnlyConcern),
 	}}
 }
@@ -55,5 +55,5 @@ func checkCrashLoops(servers apiServers) []Blocker {
 	if servers.hasReliable || len(servers.crashLooping) == 0 {
 		return nil
 	}
-	return []Blocker{uncertain(BlockerStability, "kube-apiserver is crash-looping on %s, and no other node has a reliable kube-apiserver", text.List(servers.crashLooping))}
+	return []Blocker{uncertain(BlockerStability, "kube-apiserver is crash-looping on %s. No other node has a reliable kube-apiserver", text.List(servers.crashLooping))}
 }

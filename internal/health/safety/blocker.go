@@ -8,7 +8,8 @@ import (
 // Blocker is one reason why an action on a node is unsafe now.
 type Blocker struct {
 	// ID is the value that --accept takes. Several blockers can share an ID.
-	ID     string
+	ID string
+	// Reason is a lower-case summary. Evidence, impact and fix may follow as sentences, without a final period.
 	Reason string
 	// Certain is false if the facts are incomplete.
 	Certain bool

@@ -29,15 +29,15 @@ func (p *Policy) checkBoot(n *cluster.Node) []Blocker {
 	var blockers []Blocker
 	isConfigUnknown := analysis.IsUnanswered(n.EtcdConfig) || (analysis.IsUnanswered(n.Stage) && !n.Services.Known())
 	if isConfigUnknown && p.etcd.HasHealthyMember(n) { // a reboot cannot make an unhealthy member worse
-		blockers = append(blockers, uncertain(BlockerReturn, "cannot verify that etcd and kube-apiserver would start again on %s", n.Name))
+		blockers = append(blockers, uncertain(BlockerReturn, "cannot verify that etcd and kube-apiserver would start again on %s after a boot", n.Name))
 	}
 	if !p.needsKubelet(n) {
 		return blockers
 	}
 	if n.Services.Known() && !analysis.MayGoDown(n) {
-		return append(blockers, certain(BlockerReturn, "the kubelet is not running on %s, so kube-apiserver would not start again", n.Name))
+		return append(blockers, certain(BlockerReturn, "kube-apiserver would not start again on %s because the kubelet is not running", n.Name))
 	}
-	return append(blockers, uncertain(BlockerReturn, "the kubelet is not running on %s, so kube-apiserver may not start again", n.Name))
+	return append(blockers, uncertain(BlockerReturn, "kube-apiserver may not start again on %s because the kubelet is not running", n.Name))
 }
 
 // needsKubelet reports whether a node's kube-apiserver is serving without a running kubelet. Such a kube-apiserver would

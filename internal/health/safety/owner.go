@@ -23,7 +23,8 @@ func (p *Policy) checkOwner(addr netip.Addr, want string) []Blocker {
 		b := Blocker{ID: BlockerOwner, Reason: fmt.Sprintf("%s: %s", addr, v.Reason), Certain: isCertain}
 		return []Blocker{b.withFix("vipctl owner -o wide")}
 	case len(v.Silent) > 0:
-		return []Blocker{uncertain(BlockerOwner, "%s is on %s, but may also be on %s, which could not be queried", addr, v.Holder(), text.List(v.Silent)).withFix("vipctl owner -o wide")}
+		b := uncertain(BlockerOwner, "%s owns %s, but %s could not be queried and may also have the address", v.Holder(), addr, text.List(v.Silent))
+		return []Blocker{b.withFix("vipctl owner -o wide")}
 	case want != "" && v.Holder() != want:
 		return []Blocker{certain(BlockerOwner, "%s has moved from %s to %s", addr, want, v.Holder()).withFix("vipctl owner")}
 	}
@@ -34,7 +35,7 @@ func (p *Policy) checkOwner(addr netip.Addr, want string) []Blocker {
 func (p *Policy) checkHandover(v *analysis.VIP, node string) []Blocker {
 	resigns, why := p.diagnosis.CanResign(node)
 	if resigns == rules.Unknown {
-		return []Blocker{uncertain(BlockerOwner, "%s", why)}
+		return []Blocker{uncertain(BlockerOwner, "%s may be unable to release %s: %s", node, v.Addr, why)}
 	}
 	n := p.snapshot.Node(node)
 	isUnreachable := n != nil && analysis.Silent(n) // waiting for a handover would not help
@@ -42,7 +43,7 @@ func (p *Policy) checkHandover(v *analysis.VIP, node string) []Blocker {
 		return nil
 	}
 	within := text.Seconds(p.diagnosis.OutageOf(v, node).Truncate(time.Second))
-	return []Blocker{certain(BlockerOwner, "%s, so the node cannot release %s; wait up to %s for another node to acquire the VIP", why, v.Addr, within)}
+	return []Blocker{certain(BlockerOwner, "%s cannot release %s: %s. Wait up to %s for another node to acquire the VIP", node, v.Addr, why, within)}
 }
 
 // checkSharedVIP is checkMove for a node that shares a VIP with other nodes. The node that was not elected must go down
@@ -52,11 +53,11 @@ func (p *Policy) checkSharedVIP(v *analysis.VIP, node string) (*Move, []Blocker)
 	moved := &Move{VIP: v.Addr, To: others}
 	wrong := p.diagnosis.WrongOwners(v)
 	if len(wrong) == len(v.Owners) {
-		return moved, []Blocker{uncertain(BlockerOwner, "%s also %s %s; find the elected node with vipctl owner --election, then reboot the other node",
+		return moved, []Blocker{uncertain(BlockerOwner, "%s also %s %s. Find the elected node with vipctl owner --election, and reboot the node that was not elected",
 			text.List(others), text.Verb(others, "has", "have"), v.Addr)}
 	}
 	if !slices.Contains(wrong, node) {
-		return moved, []Blocker{uncertain(BlockerOwner, "%[2]s is also assigned to %[1]s by mistake; remove the address from %[1]s first", text.List(wrong), v.Addr)}
+		return moved, []Blocker{uncertain(BlockerOwner, "%[2]s is also assigned to %[1]s by mistake. Remove the address from %[1]s first", text.List(wrong), v.Addr)}
 	}
 	timing := p.nodes.TimingOf(v.Addr)
 	timing.Untold = true // the remaining owner announces nothing

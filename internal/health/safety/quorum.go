@@ -12,7 +12,7 @@ import (
 )
 
 // totalOutage is the impact of an action that takes down a member without which etcd has no quorum.
-const totalOutage = "the VIP and the Kubernetes API would be down until the node is back"
+const totalOutage = "The VIP and the Kubernetes API would be down until the node is back"
 
 // checkEtcd returns the reasons why etcd cannot lose the node's member.
 func (p *Policy) checkEtcd(action Action, node string) []Blocker {
@@ -20,11 +20,11 @@ func (p *Policy) checkEtcd(action Action, node string) []Blocker {
 	if p.etcd.HasMajority() != quorum.Lost {
 		return append(removal, p.checkQuorum(action, node)...)
 	}
-	lost := "etcd has no quorum"
+	reason := "etcd has no quorum: " + p.diagnosis.WhyNoMajority()
 	if action.Name == Reset.Name {
-		lost += ", and recovery may require this node's data"
+		reason += ". Recovery may require the etcd data on " + node
 	}
-	return append([]Blocker{certain(BlockerQuorum, "%s: %s", lost, p.diagnosis.WhyNoMajority())}, removal...)
+	return append([]Blocker{certain(BlockerQuorum, "%s", reason)}, removal...)
 }
 
 // checkQuorum blocks an action after which etcd would have no quorum, or might have none.
@@ -38,38 +38,40 @@ func (p *Policy) checkQuorum(action Action, node string) []Blocker {
 	case size == 1 && slices.ContainsFunc(p.etcd.Outsiders, mayBeMember):
 		return []Blocker{uncertain(BlockerQuorum, "only 1 of %d nodes is known to be an etcd member", nodes)}
 	case size == 1 && p.isHealthyVoter(node):
-		return checkOnlyVoter(action, nodes)
+		return checkOnlyVoter(action, node, nodes)
 	}
 
-	needs := fmt.Sprintf("etcd needs %d of %d members for quorum", voters.Majority(), size)
+	needs := fmt.Sprintf("Quorum requires %d of %d members", voters.Majority(), size)
 	isHealthyPair := size == 2 && nodes == 2 && voters.Without() == quorum.Won
 	after := p.quorumAfter(node, action)
 	switch unreliable := p.unreliableMembers(node); {
 	case after == quorum.Won:
 		return nil
 	case after == quorum.Lost && isHealthyPair:
-		b := certain(BlockerQuorum, "etcd needs both members for quorum, so %s; add a third control plane node to avoid this", totalOutage)
+		b := certain(BlockerQuorum, "etcd needs both members for quorum. %s. Add a third control plane node to avoid this outage", totalOutage)
 		b.Permanent = true
 		return []Blocker{b}
 	case after == quorum.Lost:
-		return []Blocker{certain(BlockerQuorum, "%s", strings.Join(append(p.describeMissingMembers(node), needs), ", and "))}
+		sentences := slices.Concat([]string{"etcd would lose quorum without " + node}, p.describeMissingMembers(node), []string{needs})
+		return []Blocker{certain(BlockerQuorum, "%s", strings.Join(sentences, ". "))}
 	case len(unreliable) > 0:
-		return []Blocker{uncertain(BlockerQuorum, "etcd on %s may be unreliable, and %s", text.List(unreliable), needs)}
+		return []Blocker{uncertain(BlockerQuorum, "etcd may lose quorum without %s. etcd on %s may be unreliable. %s", node, text.List(unreliable), needs)}
 	default:
-		return []Blocker{uncertain(BlockerQuorum, "cannot verify that %s can reach each other, and %s", text.List(p.unverifiedPeers(node)), needs)}
+		return []Blocker{uncertain(BlockerQuorum, "etcd may lose quorum without %s. vipctl cannot verify that %s can reach each other. %s",
+			node, text.List(p.unverifiedPeers(node)), needs)}
 	}
 }
 
 // checkOnlyVoter blocks an action on the only voting etcd member.
-func checkOnlyVoter(action Action, nodes int) []Blocker {
+func checkOnlyVoter(action Action, node string, nodes int) []Blocker {
 	b := Blocker{ID: BlockerQuorum, Certain: true, Permanent: nodes == 1}
 	switch {
 	case action.Leaves:
-		b.Reason = "no other node has a copy of the etcd data, so all Kubernetes state would be lost"
+		b.Reason = node + " has the only copy of the etcd data. All Kubernetes state would be lost"
 	case nodes > 1:
-		b.Reason = "this is the only voting etcd member, so " + totalOutage
+		b.Reason = node + " is the only voting etcd member. " + totalOutage
 	default:
-		b.Reason = "this is the only control plane node, so " + totalOutage
+		b.Reason = node + " is the only control plane node. " + totalOutage
 	}
 	return []Blocker{b}
 }
@@ -81,13 +83,13 @@ func (p *Policy) checkDrillSize() []Blocker {
 		return nil
 	}
 	b := certain(BlockerQuorum, "etcd has %s, but a drill requires at least %d", text.Count(voters, "voting member", "voting members"), quorum.MinVoters)
-	return []Blocker{b.withFix("add control plane nodes: etcd needs three members to tolerate a failure")}
+	return []Blocker{b.withFix("add control plane nodes until etcd has three members, the minimum to tolerate a failure")}
 }
 
 // checkFailoverQuorum blocks a failover unless etcd has quorum, which the election of the next owner requires.
 func (p *Policy) checkFailoverQuorum(addr netip.Addr) []Blocker {
 	if p.etcd.HasMajority() == quorum.Lost {
-		return []Blocker{certain(BlockerQuorum, "etcd has no quorum, so no node can acquire %s", addr).withFix("vipctl etcd")}
+		return []Blocker{certain(BlockerQuorum, "no node can acquire %s because etcd has no quorum", addr).withFix("vipctl etcd")}
 	}
 	if !quorum.IsMajority(p.etcd.HealthyVoters(), len(p.etcd.Voters.Votes)) {
 		return []Blocker{uncertain(BlockerQuorum, "cannot verify etcd quorum, which is required to move %s", addr).withFix("vipctl etcd")}

@@ -5,14 +5,15 @@ func (p *Policy) checkRemoval(action Action, node string) []Blocker {
 	if action.Name != Remove.Name {
 		return nil
 	}
+	const crashLoop = "Removing a running member makes etcd crash-loop on that node"
 	n := p.snapshot.Node(node)
 	switch {
 	case p.isHealthyVoter(node):
-		return []Blocker{certain(action.Name, "%s is a healthy etcd member and would crash-loop if removed; use talosctl reset, which leaves etcd first", node)}
+		return []Blocker{certain(action.Name, "%s is a healthy etcd member. "+crashLoop+". Use talosctl reset, which removes the member and wipes the node", node)}
 	case n != nil && p.etcd.Runs(n):
-		return []Blocker{certain(action.Name, "%s is still running although its Talos API is unreachable, so its etcd would crash-loop if removed", node)}
+		return []Blocker{certain(action.Name, "%s is still running, and only its Talos API is unreachable. "+crashLoop, node)}
 	case n != nil && p.etcd.MayHaveMember(n):
-		return []Blocker{uncertain(action.Name, "etcd may still be running on %s, and would crash-loop if removed", node)}
+		return []Blocker{uncertain(action.Name, "etcd may still be running on %s. "+crashLoop, node)}
 	}
 	return nil
 }

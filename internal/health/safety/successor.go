@@ -44,14 +44,14 @@ func (p *Policy) checkMove(v *analysis.VIP, node string) (*Move, []Blocker) {
 	if !isOwner {
 		mayOwn := len(v.Owners) == 0 && slices.Contains(v.Silent, node)
 		if mayOwn && served != rules.Pass {
-			return nil, []Blocker{uncertain(BlockerSuccessor, "%s may own %s, and %s", node, v.Addr, why)}
+			return nil, []Blocker{uncertain(BlockerSuccessor, "%s may own %s, and a failover may not succeed: %s", node, v.Addr, why)}
 		}
 		return nil, nil
 	}
 
 	moved := &Move{VIP: v.Addr, To: next.Names()}
 	if p.nodes.IsByOthers(v) {
-		return moved, []Blocker{uncertain(BlockerSuccessor, "%s is not managed by Talos, so its next owner is unknown", v.Addr)}
+		return moved, []Blocker{uncertain(BlockerSuccessor, "the next owner of %s is unknown because Talos does not manage this VIP", v.Addr)}
 	}
 	isAPIDown, mayAPIBeDown := p.isAPIDown()
 	if served == rules.Fail && isAPIDown { // the move cannot make the outage worse
