@@ -72,10 +72,10 @@ func TestFailover(t *testing.T) {
 	lab.fault("inject", "power-off", queue[2])
 	owner, _ := moves("")
 	lab.fault("inject", "power-off", owner)
-	eventually(t, "etcd to have no majority", func() (result, bool) { // until it notices, that is unknown
+	eventually(t, "etcd to lose quorum", func() (result, bool) { // until it notices, that is unknown
 		r := lab.on("failover", "--yes", "--vip", "10.5.0.50")
-		if r.code != 4 || !strings.Contains(r.stderr, "majority") {
-			t.Errorf("want a refusal because of the majority\n%s", r)
+		if r.code != 4 || !strings.Contains(r.stderr, "quorum (not overridable)") {
+			t.Errorf("want the blocker quorum\n%s", r)
 		}
 		return r, strings.Contains(r.stderr, "etcd has no quorum")
 	})
