@@ -61,6 +61,9 @@ func macs(hosts ...*host) []string {
 }
 
 func TestSegment(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes several seconds")
+	}
 	hosts := newSegment(t, 3)
 	us, b, c := hosts[0], hosts[1], hosts[2]
 	b.carry("eth0", "10.9.0.50/32", "fd00:9::50/128")

@@ -96,6 +96,9 @@ func runOnSnapshot(t *testing.T, snapshot, line string) (stdout string) {
 }
 
 func TestSnapshotTextStaysText(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes several seconds")
+	}
 	// Editing every string also changes states such as "Running", so the narrower edits reach more rules.
 	edits := map[string]func(string) string{
 		"every string": func(s string) string { return s + planted },
@@ -138,6 +141,9 @@ func TestSnapshotTextStaysText(t *testing.T) {
 
 // TestLintTextStaysText plants text in one key or value at a time, in every test case of pkg/lint.
 func TestLintTextStaysText(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes several seconds")
+	}
 	paths, err := filepath.Glob("../lint/testdata/cases/*/*.yaml")
 	if err != nil || len(paths) == 0 {
 		t.Fatalf("found no files: %v", err)

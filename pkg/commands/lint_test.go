@@ -214,6 +214,9 @@ func TestSARIFExplainsRules(t *testing.T) {
 
 // TestLintTellsNoSecret: no format shows a secret, whatever is wrong with a configuration.
 func TestLintTellsNoSecret(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes several seconds")
+	}
 	text := whole(t, machine.TypeControlPlane)
 	cfg, err := configloader.NewFromBytes([]byte(text))
 	if err != nil {

@@ -49,6 +49,9 @@ var large = map[string]func(n int) (all files, patches []string){
 
 // TestLintOfManyMachines: what takes more memory for each machine if there are more of them takes more time, too.
 func TestLintOfManyMachines(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes several seconds")
+	}
 	perMachine := func(n int) uint64 {
 		configurations, _ := large["machines"](n)
 		all := files{}

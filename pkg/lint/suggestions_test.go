@@ -299,6 +299,9 @@ var slips = []struct{ name, old, new string }{
 
 // TestSuggestions checks that following a suggestion removes its finding, and that the VIP is then found.
 func TestSuggestions(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes several seconds")
+	}
 	tried, suggested := map[string]bool{}, map[string]bool{}
 	for i, p := range people {
 		for j, w := range networks {

@@ -62,6 +62,9 @@ func TestUnknown(t *testing.T) {
 // TestLayers takes each part out of complete configurations, into another file or one that lint does not see. Whatever is
 // missing then is no mistake.
 func TestLayers(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes several seconds")
+	}
 	const legacy = "machine: {network: {interfaces: [{interface: eth0, dhcp: true, vip: {ip: 10.5.0.50}}]}}\n"
 	const document = "apiVersion: v1alpha1\nkind: DHCPv4Config\nname: eth0\n---\napiVersion: v1alpha1\nkind: Layer2VIPConfig\nname: 10.5.0.50\nlink: eth0\n"
 	for release, vip := range map[int]string{9: legacy, 11: legacy, 13: document, 14: document} {

@@ -127,6 +127,9 @@ func TestProxmoxSwitches(t *testing.T) {
 
 // The HA manager only takes a stop after some time, and a start before that is lost.
 func TestProxmoxUnderHA(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes several seconds")
+	}
 	t.Parallel()
 	for _, interrupted := range []bool{false, true} {
 		ctx, interrupt := context.WithCancel(t.Context())

@@ -151,6 +151,9 @@ func TestRecipeForTuringPi(t *testing.T) {
 // PiKVM answers as kvmd does (kvmd/apps/kvmd/api/redfish, kvmd/htserver.py): it rejects paths with a slash at the
 // end, and is busy while it holds the button.
 func TestRecipeForPiKVM(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes several seconds")
+	}
 	t.Parallel()
 	for port, ids := range map[string][]string{"": {"0"}, "SwitchPort0": {"SwitchPort0", "SwitchPort1"}} {
 		b := newBMC(ids...)

@@ -73,6 +73,9 @@ func TestRedfishLogsInBySession(t *testing.T) {
 }
 
 func TestRedfishAsksAgain(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes several seconds")
+	}
 	t.Parallel()
 	b := newBMC("1")
 	b.down, b.busy = 1, 1

@@ -96,6 +96,9 @@ func (*emptyEtcd) Range(context.Context, *pb.RangeRequest) (*pb.RangeResponse, e
 
 // TestAskNodeWhoseAPIServerHangs: its etcd answers, so the node can let go of the VIP.
 func TestAskNodeWhoseAPIServerHangs(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes several seconds")
+	}
 	t.Parallel()
 	web := httptest.NewTLSServer(nil) // only its certificate is used
 	defer web.Close()

@@ -264,6 +264,9 @@ func (w *Watchdog) allServe() bool {
 
 // TestWatchdog has the owner of a VIP fall silent while two watchdogs watch.
 func TestWatchdog(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes several seconds")
+	}
 	c := newControl(t)
 	c.won = func() { c.vip.wake(t) }
 	w, acts := c.watch(t, 0)
@@ -294,6 +297,9 @@ func TestWatchdog(t *testing.T) {
 
 // TestNothingIsForwarded has the owner of a VIP fall silent in a cluster whose firewalls keep the nodes from asking each other.
 func TestNothingIsForwarded(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes several seconds")
+	}
 	c := newControl(t)
 	c.won = func() { c.vip.wake(t) }
 	w, acts := c.watch(t, 0)
@@ -308,6 +314,9 @@ func TestNothingIsForwarded(t *testing.T) {
 // TestCutOffWatchdog has only this machine lose the owner of a VIP. The other nodes still reach it, but do not say so if
 // they refuse the talosconfig, such as an expired one.
 func TestCutOffWatchdog(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes several seconds")
+	}
 	for name, isRefused := range map[string]bool{"with a valid talosconfig": false, "with one that is refused": true} {
 		t.Run(name, func(t *testing.T) {
 			c := newControl(t)
@@ -333,6 +342,9 @@ func TestCutOffWatchdog(t *testing.T) {
 
 // TestLostAnswer has etcd revoke the lease of the owner, but no answer arrives.
 func TestLostAnswer(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes several seconds")
+	}
 	c := newControl(t)
 	c.forgets = true
 	c.won = func() { c.vip.wake(t) }
@@ -390,6 +402,9 @@ func TestCredentialsOfADyingNode(t *testing.T) {
 
 // TestNewEtcd has the cluster be rebuilt with other certificates.
 func TestNewEtcd(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes several seconds")
+	}
 	c := newControl(t)
 	current, old := map[*talostest.Node][]resource.Resource{}, talostest.NewCA(t)
 	for _, n := range c.nodes {
@@ -428,6 +443,9 @@ func TestTroubleOfLongAgo(t *testing.T) {
 
 // TestOldOwner cuts off the owner of a VIP for a while. When it is back, it still has the address.
 func TestOldOwner(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes several seconds")
+	}
 	c := newControl(t)
 	c.won = sync.OnceFunc(func() { c.vip.wake(t) })
 	w, acts := c.watch(t, 0)
@@ -456,6 +474,9 @@ func TestOldOwner(t *testing.T) {
 // TestReadiness asks a kube-apiserver that is not ready and, like that of Talos up to 1.13, says so only to a client with a
 // certificate.
 func TestReadiness(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes several seconds")
+	}
 	c := newControl(t)
 	c.isUnready.Store(true)
 	w, _ := c.watch(t, 0)

@@ -64,6 +64,9 @@ func checkOverrides(t *testing.T, name string, s *cluster.Snapshot) outcome {
 // TestOverridesOnSavedSnapshots also raises an etcd alarm in each snapshot. Accepting the alarm must leave all the
 // blockers that the snapshot had without the alarm.
 func TestOverridesOnSavedSnapshots(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes several seconds")
+	}
 	files, err := filepath.Glob(saved + "*/*.json")
 	if err != nil || len(files) == 0 {
 		t.Fatalf("snapshots: %d, %v; want some", len(files), err)
@@ -90,6 +93,9 @@ func TestOverridesOnSavedSnapshots(t *testing.T) {
 // TestOverridesOnPairsOfFaults injects each pair of faults on two different nodes. Accepting the blockers of one fault
 // must not allow a reboot that the other fault blocks for a different reason.
 func TestOverridesOnPairsOfFaults(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes several seconds")
+	}
 	for i := range 3 {
 		j := (i + 1) % 3
 		first, second := outcomesOfSingleFaults(t, i), outcomesOfSingleFaults(t, j)

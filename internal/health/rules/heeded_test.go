@@ -26,6 +26,9 @@ var warnings = []struct {
 
 // TestWarningsAreHeeded: can-i never allows what doctor warns of.
 func TestWarningsAreHeeded(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes several seconds")
+	}
 	found := 0
 	for name, s := range allSnapshots(t) {
 		a := checks.Assess(s)

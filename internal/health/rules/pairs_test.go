@@ -196,6 +196,9 @@ func TestOneFault(t *testing.T) {
 // TestTwoFaults gives healthy clusters each pair of faults that have nothing to do with each other, on random nodes: doctor
 // names both.
 func TestTwoFaults(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes several seconds")
+	}
 	chance := rand.New(rand.NewPCG(3, 4)) //nolint:gosec // the same each time
 	for range pairTimes {
 		for _, one := range breakages {

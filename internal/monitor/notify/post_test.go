@@ -182,6 +182,9 @@ func TestAnswers(t *testing.T) {
 
 // TestSlowAnswer: a service that needs 12 s has accepted the message, and must not get it again.
 func TestSlowAnswer(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes several seconds")
+	}
 	t.Parallel()
 	s := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { time.Sleep(12 * time.Second) }))
 	defer s.Close()

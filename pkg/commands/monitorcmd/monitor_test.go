@@ -21,6 +21,9 @@ import (
 
 // TestMonitorBehindAProxy: the VIP is not probed there, but its nodes report when it moves.
 func TestMonitorBehindAProxy(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes several seconds")
+	}
 	state := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
 		h := newHarness(t)
@@ -128,6 +131,9 @@ func TestMonitorRecordWithDamagedLines(t *testing.T) {
 
 // TestMonitorRestartsDuringAnOutage: it is one outage, however many monitors see it.
 func TestMonitorRestartsDuringAnOutage(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes several seconds")
+	}
 	for _, tt := range []struct {
 		name       string
 		during     func(nodes []*talostest.Node) // of the last monitor

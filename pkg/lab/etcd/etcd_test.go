@@ -207,6 +207,9 @@ func wantKey(ctx context.Context, t *testing.T, m *member, want string) {
 }
 
 func TestMemberRefusesStrangersAndUsesLittleDisk(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes several seconds")
+	}
 	m := newMembers(t, 1)[0]
 	m.start(t)
 	m.awaitReady(t)

@@ -154,6 +154,9 @@ func TestImpairKeepsOrderAndLosesFrames(t *testing.T) {
 }
 
 func TestSilenceDropsDelayedFrames(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes several seconds")
+	}
 	const delay, slack = 200 * time.Millisecond, 100 * time.Millisecond
 	for name, row := range map[string]struct {
 		port    string // the port whose cable has the delay

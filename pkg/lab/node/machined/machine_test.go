@@ -288,6 +288,9 @@ func eventually(t *testing.T, what string, cond func() bool) {
 }
 
 func TestMachineFromBootToReboot(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes several seconds")
+	}
 	t.Parallel()
 	config, secrets := newDisk(t, node.VIP{Addr: testVIP, Link: "eth0"})
 	p := switchOn(t, config, secrets)
@@ -331,6 +334,9 @@ func TestMachineFromBootToReboot(t *testing.T) {
 }
 
 func TestForcedReboot(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes several seconds")
+	}
 	t.Parallel()
 	config, secrets := newDisk(t, node.VIP{Addr: testVIP, Link: "eth0"})
 	for _, resigns := range []bool{true, false} {
