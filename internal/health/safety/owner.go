@@ -35,7 +35,7 @@ func (p *Policy) checkOwner(addr netip.Addr, want string) []Blocker {
 func (p *Policy) checkHandover(v *analysis.VIP, node string) []Blocker {
 	resigns, why := p.diagnosis.CanResign(node)
 	if resigns == rules.Unknown {
-		return []Blocker{uncertain(BlockerOwner, "%s may be unable to release %s: %s", node, v.Addr, why)}
+		return []Blocker{uncertain(BlockerOwner, "%s may be unable to release the VIP: %s", node, why)}
 	}
 	n := p.snapshot.Node(node)
 	isUnreachable := n != nil && analysis.Silent(n) // waiting for a handover would not help

@@ -62,7 +62,7 @@ func (p *Policy) Blockers(r Request) []Blocker {
 // checkDrill returns the blockers of a drill or roll: those of the disruption itself, and the reasons why the
 // disruption could not be measured or its recovery could not be verified.
 func (p *Policy) checkDrill(r Request) []Blocker {
-	blockers := slices.Concat(p.checkInvariants(r.VIPs, r.Owner), p.checkDrillSize())
+	blockers := slices.Concat(p.checkInvariants(r.VIPs, r.Owner), checkDrillSize(p.etcd))
 	// The invariants list every etcd alarm, so the target's blockers would only repeat them in other words.
 	isAlarm := func(b Blocker) bool { return b.ID == rules.EtcdAlarms && b.Certain }
 	target := p.checkTarget(r)
@@ -137,7 +137,7 @@ func (p *Policy) checkFailover(r Request) []Blocker {
 	var blockers []Blocker
 	for i := range p.diagnosis.VIPs {
 		if v := &p.diagnosis.VIPs[i]; slices.Contains(r.VIPs, v.Addr) {
-			blockers = slices.Concat(blockers, p.checkFailoverQuorum(v.Addr), p.checkFailoverOwner(r, v), p.checkFailoverSuccessor(r, v.Addr))
+			blockers = slices.Concat(blockers, checkFailoverQuorum(p.etcd, v.Addr), p.checkFailoverOwner(r, v), p.checkFailoverSuccessor(r, v.Addr))
 		}
 	}
 	return blockers

@@ -37,14 +37,14 @@ func (p *Policy) checkQuorum(action Action, node string) []Blocker {
 		return []Blocker{uncertain(BlockerQuorum, "the etcd member list is unavailable")}
 	case size == 1 && slices.ContainsFunc(p.etcd.Outsiders, mayBeMember):
 		return []Blocker{uncertain(BlockerQuorum, "only 1 of %d nodes is known to be an etcd member", nodes)}
-	case size == 1 && p.isHealthyVoter(node):
+	case size == 1 && isHealthyVoter(p.etcd, node):
 		return checkOnlyVoter(action, node, nodes)
 	}
 
 	needs := fmt.Sprintf("Quorum requires %d of %d members", voters.Majority(), size)
 	isHealthyPair := size == 2 && nodes == 2 && voters.Without() == quorum.Won
-	after := p.quorumAfter(node, action)
-	switch unreliable := p.unreliableMembers(node); {
+	after := quorumAfter(p.etcd, node, action)
+	switch unreliable := unreliableMembers(p.etcd, node); {
 	case after == quorum.Won:
 		return nil
 	case after == quorum.Lost && isHealthyPair:
@@ -52,13 +52,13 @@ func (p *Policy) checkQuorum(action Action, node string) []Blocker {
 		b.Permanent = true
 		return []Blocker{b}
 	case after == quorum.Lost:
-		sentences := slices.Concat([]string{"etcd would lose quorum without " + node}, p.describeMissingMembers(node), []string{needs})
+		sentences := slices.Concat([]string{"etcd would lose quorum without " + node}, describeMissingMembers(p.etcd, node), []string{needs})
 		return []Blocker{certain(BlockerQuorum, "%s", strings.Join(sentences, ". "))}
 	case len(unreliable) > 0:
 		return []Blocker{uncertain(BlockerQuorum, "etcd may lose quorum without %s. etcd on %s may be unreliable. %s", node, text.List(unreliable), needs)}
 	default:
 		return []Blocker{uncertain(BlockerQuorum, "etcd may lose quorum without %s. vipctl cannot verify that %s can reach each other. %s",
-			node, text.List(p.unverifiedPeers(node)), needs)}
+			node, text.List(unverifiedPeers(p.etcd, node)), needs)}
 	}
 }
 
@@ -77,8 +77,8 @@ func checkOnlyVoter(action Action, node string, nodes int) []Blocker {
 }
 
 // checkDrillSize blocks a drill or roll if etcd has too few voting members to tolerate a failure.
-func (p *Policy) checkDrillSize() []Blocker {
-	voters := len(p.etcd.Voters.Votes)
+func checkDrillSize(etcd *analysis.Etcd) []Blocker {
+	voters := len(etcd.Voters.Votes)
 	if voters == 0 || voters >= quorum.MinVoters {
 		return nil
 	}
@@ -87,37 +87,37 @@ func (p *Policy) checkDrillSize() []Blocker {
 }
 
 // checkFailoverQuorum blocks a failover unless etcd has quorum, which the election of the next owner requires.
-func (p *Policy) checkFailoverQuorum(addr netip.Addr) []Blocker {
-	if p.etcd.HasMajority() == quorum.Lost {
+func checkFailoverQuorum(etcd *analysis.Etcd, addr netip.Addr) []Blocker {
+	if etcd.HasMajority() == quorum.Lost {
 		return []Blocker{certain(BlockerQuorum, "no node can acquire %s because etcd has no quorum", addr).withFix("vipctl etcd")}
 	}
-	if !quorum.IsMajority(p.etcd.HealthyVoters(), len(p.etcd.Voters.Votes)) {
+	if !quorum.IsMajority(etcd.HealthyVoters(), len(etcd.Voters.Votes)) {
 		return []Blocker{uncertain(BlockerQuorum, "cannot verify etcd quorum, which is required to move %s", addr).withFix("vipctl etcd")}
 	}
 	return nil
 }
 
-func (p *Policy) isHealthyVoter(node string) bool {
-	return slices.ContainsFunc(p.etcd.Members, func(m *analysis.Member) bool {
+func isHealthyVoter(etcd *analysis.Etcd, node string) bool {
+	return slices.ContainsFunc(etcd.Members, func(m *analysis.Member) bool {
 		return m.Name() == node && !m.Learner && m.IsWell()
 	})
 }
 
 // quorumAfter reports whether etcd has quorum after the action. Removing a member also requires quorum beforehand.
-func (p *Policy) quorumAfter(name string, action Action) quorum.Answer {
+func quorumAfter(etcd *analysis.Etcd, name string, action Action) quorum.Answer {
 	if !action.Leaves {
-		return p.etcd.Without(name)
+		return etcd.Without(name)
 	}
-	if rest := p.etcd.Removed(name).Without(); rest != quorum.Won {
+	if rest := etcd.Removed(name).Without(); rest != quorum.Won {
 		return rest
 	}
-	return p.etcd.Voters.Without()
+	return etcd.Voters.Without()
 }
 
 // unreliableMembers returns the voting members whose health is unknown, except the member on the given node.
-func (p *Policy) unreliableMembers(except string) (labels []string) {
-	for _, m := range p.etcd.Members {
-		if votes, isVoter := p.etcd.Voters.Votes[m.ID]; isVoter && votes == quorum.Pending && m.Name() != except && m.ID != except {
+func unreliableMembers(etcd *analysis.Etcd, except string) (labels []string) {
+	for _, m := range etcd.Members {
+		if votes, isVoter := etcd.Voters.Votes[m.ID]; isVoter && votes == quorum.Pending && m.Name() != except && m.ID != except {
 			labels = append(labels, m.Label())
 		}
 	}
@@ -125,8 +125,8 @@ func (p *Policy) unreliableMembers(except string) (labels []string) {
 }
 
 // unverifiedPeers returns the members whose connectivity is unknown, except the member on the given node.
-func (p *Policy) unverifiedPeers(except string) (labels []string) {
-	for _, pair := range p.etcd.Unseen {
+func unverifiedPeers(etcd *analysis.Etcd, except string) (labels []string) {
+	for _, pair := range etcd.Unseen {
 		if pair[0].Name() != except && pair[1].Name() != except {
 			labels = text.Add(labels, pair[0].Label(), pair[1].Label())
 		}
@@ -135,9 +135,9 @@ func (p *Policy) unverifiedPeers(except string) (labels []string) {
 }
 
 // describeMissingMembers lists the failures that etcd already has, except a failure of the given node.
-func (p *Policy) describeMissingMembers(except string) (failures []string) {
+func describeMissingMembers(etcd *analysis.Etcd, except string) (failures []string) {
 	var unhealthy, unreachable []string
-	for _, m := range p.etcd.Members {
+	for _, m := range etcd.Members {
 		switch {
 		case m.Learner, m.Name() == except, m.ID == except, m.IsWell():
 		case m.State == analysis.Leaving:
@@ -154,7 +154,7 @@ func (p *Policy) describeMissingMembers(except string) (failures []string) {
 	if len(unhealthy) > 0 {
 		failures = append(failures, "etcd on "+text.List(unhealthy)+" is unhealthy")
 	}
-	for _, gap := range p.etcd.Gaps() {
+	for _, gap := range etcd.Gaps() {
 		failures = append(failures, gap.String())
 	}
 	return failures

@@ -8,7 +8,7 @@ func (p *Policy) checkRemoval(action Action, node string) []Blocker {
 	const crashLoop = "Removing a running member makes etcd crash-loop on that node"
 	n := p.snapshot.Node(node)
 	switch {
-	case p.isHealthyVoter(node):
+	case isHealthyVoter(p.etcd, node):
 		return []Blocker{certain(action.Name, "%s is a healthy etcd member. "+crashLoop+". Use talosctl reset, which removes the member and wipes the node", node)}
 	case n != nil && p.etcd.Runs(n):
 		return []Blocker{certain(action.Name, "%s is still running, and only its Talos API is unreachable. "+crashLoop, node)}
