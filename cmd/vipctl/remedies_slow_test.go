@@ -48,7 +48,7 @@ var allTroubles = []trouble{
 	{"etcd-kill NODE --hold", "", "etcd-voters-healthy", "the lab keeps etcd down", ""},
 	{"etcd-nospace NODE", "", "etcd-alarms", "", ""},
 	{"learner NODE", "", "etcd-learners", "", ""},
-	{"learner-stuck NODE", "", "etcd-learners", "open the way for etcd's data", "is a learner whose log is not advancing"},
+	{"learner-stuck NODE", "", "etcd-learners", "open the way for etcd's data", "is not catching up"},
 	{"member-removed NODE", "", "etcd-members-agree", "", ""},
 	{"own-etcd NODE", "", "etcd-members-agree", "", ""},
 	{"etcd-peer-address NODE", "", "etcd-peer-addresses", "", ""},

@@ -297,7 +297,7 @@ func (t *trial) broken(ctx context.Context, p permission, snapshot, why string, 
 
 // warnings are the words with which doctor warns of actions, followed by the nodes.
 var warnings = map[string]*regexp.Regexp{
-	"reboot shutdown upgrade reset": regexp.MustCompile(`do not reboot (.+?) now|leave (.+?) up until`),
+	"reboot shutdown upgrade reset": regexp.MustCompile(`(?i)do not reboot (.+?) now|leave (.+?) up until`),
 	"reset":                         regexp.MustCompile(`do not reset (\S+?)[:;,]`),
 }
 

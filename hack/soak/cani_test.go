@@ -54,7 +54,7 @@ func TestKept(t *testing.T) {
 }
 
 func TestWarning(t *testing.T) {
-	const said = "do not reboot cp-1 or cp-2 now: etcd needs them. do not reset cp-3: it has the data"
+	const said = "Do not reboot cp-1 or cp-2 now, because etcd would lose quorum. do not reset cp-3: it has the data"
 	for _, tt := range []struct {
 		action, node string
 		want         bool

@@ -37,7 +37,7 @@ func newEtcd(a *Assessment) *EtcdState {
 	}
 	for _, o := range a.diagnosis.Etcd.Outsiders {
 		n := o.Node
-		e.Outsiders = append(e.Outsiders, EtcdOutsider{n.Name, o.Detail, n.Via, n.ViaReason, n.Reachable.Known(), MemberState(o.State), a.diagnosis.WhyOutside(o)})
+		e.Outsiders = append(e.Outsiders, EtcdOutsider{n.Name, o.Detail, n.Via, n.ViaReason, n.Reachable.Known(), MemberState(o.State), rules.DescribeNonMember(a.diagnosis, o)})
 	}
 	if a.diagnosis.Etcd.Raft != nil {
 		e.Raft = new(EtcdRaft(a.diagnosis.Etcd.Raft.Samples))
@@ -105,7 +105,7 @@ func newMember(a *Assessment, m *analysis.Member) EtcdMember {
 	case !m.IsKnown():
 		member.Health = MemberUnknown
 	}
-	switch member.Error = a.diagnosis.WhyIll(m); {
+	switch member.Error = rules.DescribeMember(a.diagnosis, m); {
 	case member.Error != "":
 	case m.State == analysis.Unknown && analysis.Silent(m.Node):
 		member.Error = "node is unreachable"

@@ -173,7 +173,7 @@ type EtcdDifference struct {
 }
 
 // String says it in a sentence.
-func (d EtcdDifference) String() string { return rules.Differs(analysis.Difference(d)) }
+func (d EtcdDifference) String() string { return rules.DescribeDifference(analysis.Difference(d)) }
 
 // EtcdURL is a URL of a member.
 type EtcdURL struct {

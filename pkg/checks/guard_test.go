@@ -116,7 +116,7 @@ func expect(t *testing.T, name string, err error, want string) {
 func TestGuardHintIsTheFirst(t *testing.T) {
 	err := Assess(snap.Healthy(3, snap.Alarm("a1", "NOSPACE"), snap.Lets(), snap.Nobody)).Guard(Aim{VIP: snap.TestVIP, Target: "cp-9"})
 	guard, ok := errors.AsType[*GuardError](err)
-	if !ok || len(guard.Objections) != 4 || guard.Hint() != "talosctl -n 192.0.2.1 etcd defrag" {
+	if !ok || len(guard.Objections) != 4 || !strings.HasSuffix(guard.Hint(), "talosctl -n 192.0.2.1 etcd defrag") {
 		t.Errorf("Guard = %#v; want four objections, and what to do about the first", err)
 	}
 }

@@ -101,16 +101,6 @@ const PreparingLimit = 30 * time.Second
 // JoiningLimit is how long a node may take to join etcd.
 const JoiningLimit = 10 * time.Minute
 
-// SlowMembers is how long each slow member took to answer, in seconds.
-func (s *Etcd) SlowMembers() (took []float64) {
-	for _, m := range s.OnNodes() {
-		if m.State == Slow {
-			took = append(took, s.Took(m.Node))
-		}
-	}
-	return took
-}
-
 // IsJoiningLate reports whether a node should have joined etcd long ago.
 func (s *Etcd) IsJoiningLate() bool {
 	return slices.ContainsFunc(s.Outsiders, func(o Outsider) bool { return s.WaitsToJoin(o) > JoiningLimit })

@@ -67,14 +67,6 @@ func (s *Etcd) findCut() {
 	}
 }
 
-// Unheard are the nodes whose connections are unknown although they would show whether two members reach each other.
-func (s *Etcd) Unheard() []string {
-	return s.NamesOf(func(n *cluster.Node) bool {
-		isOf := func(pair [2]*Member) bool { return pair[0].Node == n || pair[1].Node == n }
-		return !n.Peers.Known() && slices.ContainsFunc(s.Unseen, isOf)
-	})
-}
-
 // MayBeCut reports whether a second look can show if all members reach each other.
 func (s *Etcd) MayBeCut() bool {
 	return slices.ContainsFunc(s.answeringPairs(), func(p [2]*Member) bool {

@@ -10,143 +10,201 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// EtcdAlarms is a check.
+// EtcdAlarms is the ID of the check for etcd alarms and nearly full databases.
 const EtcdAlarms = "etcd-alarms"
 
 var etcdAlarmsCheck = Check{
 	ID:       EtcdAlarms,
 	Category: CategoryEtcd,
 	Title:    "etcd has no active alarms",
-	Impact:   "etcd grants no new leases, so the VIP can move only to a node that is already in the election",
+	Impact:   "etcd grants no new leases, so the VIP can fail over only to a node that is already in the election.",
 	Requires: knowsAlarms,
-	Rules:    []Rule{findAlarms, findFullDatabases},
+	Rules:    []Rule{checkEtcdAlarms, checkDatabaseSize},
 	Details: []string{
-		"During an alarm, etcd accepts no writes and grants no lease: the VIP can move only to nodes that " +
-			"already wait for it, and not at all with CORRUPT.",
-		"Only `talosctl etcd alarm disarm` ends an alarm. *Source:* " +
+		"During an alarm, etcd accepts no writes and grants no leases. The VIP can fail over only to nodes that " +
+			"are already in the election. During a CORRUPT alarm, it cannot fail over at all.",
+		"Only `talosctl etcd alarm disarm` clears an alarm. *Source:* " +
 			"[siderolabs/talos#4888](https://github.com/siderolabs/talos/issues/4888).",
-		"Before Talos 1.9.6, and in 1.10.0, `os:reader` can read neither alarms nor members' status. The " +
-			"check is then skipped, and `vipctl can-i` cannot tell: use the role `os:operator`. *Source:* " +
+		"Before Talos 1.9.6, and in 1.10.0, the `os:reader` role cannot read alarms or member status. The check is " +
+			"then skipped, and the result of `vipctl can-i` is unknown. Use the `os:operator` role instead. *Source:* " +
 			"[siderolabs/talos#10824](https://github.com/siderolabs/talos/pull/10824).",
 	},
 }
 
 var (
-	alarmed = &symptomType{Check: EtcdAlarms, Grade: Fail, breaks: leases, impactMode: impactAndEffects,
-		what: "etcd has the alarm {1}{2}", means: "etcd grants no new lease{3}",
-		blocks: blockRule{actions: allActions, certainty: Fail, why: "etcd has the alarm {1}: no node gets a new lease, so the VIP cannot return to it"}}
-	nearlyFull = &symptomType{Check: EtcdAlarms, Grade: Warn,
-		what:  "etcd's database on {nodes} is more than 80 % full: its quota is {1} MiB",
-		means: "once it is full, etcd raises the alarm NOSPACE and accepts no writes; the VIP can then hardly move",
-		do: append([]remedy.Step{
-			remedy.Say("defragment one node after the other:"), remedy.Run("talosctl -n {eachNode} etcd defrag"),
-			remedy.Say("if that frees too little, set a larger quota:"),
-		}, largerQuota...)}
-	nearlyFullOfData = &symptomType{Check: EtcdAlarms, Grade: Warn,
-		what: "etcd's data on {nodes} takes up more than 80 % of its quota of {1} MiB", means: nearlyFull.means,
-		do: append([]remedy.Step{remedy.Say("defragmenting frees too little: set a larger quota:")}, largerQuota...)}
-	largerQuota = []remedy.Step{
-		remedy.Run("talosctl -n {eachResponding} edit machineconfig"), remedy.Say("set a larger quota-backend-bytes in cluster.etcd.extraArgs"),
-		remedy.Say("then reboot these nodes, one after the other: vipctl can-i reboot shows the order"),
+	alarmActive = &symptomType{
+		Check: EtcdAlarms, Grade: Fail, breaks: leases, impactMode: impactAndEffects,
+		blocks: blockRule{actions: allActions, certainty: Fail},
 	}
+	databaseNearlyFull = &symptomType{Check: EtcdAlarms, Grade: Warn}
 )
 
-// findAlarms finds the alarms of etcd. With the alarm CORRUPT, etcd also refuses to end a lease, so the VIP cannot move
-// from its owner (v3.6.12 server/etcdserver/apply/corrupt.go).
-func findAlarms(d *Diagnosis, found *Symptoms) {
+// checkEtcdAlarms reports each active alarm.
+func checkEtcdAlarms(d *Diagnosis, found *Symptoms) {
 	for _, alarm := range alarms(d) {
-		m, at, of := d.Etcd.Member(alarm.MemberID), []string(nil), ""
-		switch {
-		case m != nil:
-			of = " of " + m.Label()
-		case alarm.MemberID != "":
-			of = " of " + alarm.MemberID
+		// Corruption is specific to one member. A full database affects all of them.
+		var nodes []string
+		if m := d.Etcd.Member(alarm.MemberID); analysis.IsCorrupt(alarm) && m != nil && m.Node != nil {
+			nodes = []string{m.Node.Name}
 		}
-		if analysis.IsCorrupt(alarm) && m != nil && m.Node != nil { // its data must go; space is lacking everywhere
-			at = []string{m.Node.Name}
-		}
-		symptom := found.add(alarmed, at, alarm.Alarm, of, movesLeft(d, alarm)).blockOn(d.Nodes.NamesOf(func(n *cluster.Node) bool { return !d.Etcd.IsGone(n) }))
-		if analysis.IsCorrupt(alarm) {
-			symptom.steps = stepsIfCorrupt(d, alarm, m)
-		} else {
-			symptom.steps = stepsIfFull(d)
-		}
+		mayBeUp := d.Nodes.NamesOf(func(n *cluster.Node) bool { return !d.Etcd.IsGone(n) })
+		found.report(d, Symptom{symptomType: alarmActive, nodes: nodes, describe: describeAlarm(d, alarm)}).blockOn(mayBeUp)
 	}
 }
 
-// alarms are those of etcd. If a majority is reported as corrupt, any member may be: then that is one alarm without a member.
+// alarms returns etcd's alarms. If a quorum of members is reported as corrupt, any member
+// could be the corrupt one, so those alarms become a single alarm without a member.
 func alarms(d *Diagnosis) []cluster.Alarm {
 	alarms := d.Snapshot.Alarms()
 	others := slices.DeleteFunc(slices.Clone(alarms), analysis.IsCorrupt)
-	if len(alarms)-len(others) < max(2, d.Etcd.Voters.Majority()) {
+	if corrupt := len(alarms) - len(others); corrupt < max(2, d.Etcd.Voters.Majority()) {
 		return alarms
 	}
 	return append(others, cluster.Alarm{Alarm: "CORRUPT"})
 }
 
-// movesLeft says how often each VIP can still move during an alarm: only to nodes that already have a lease.
-func movesLeft(d *Diagnosis, alarm cluster.Alarm) (words string) {
-	for _, v := range d.VIPs {
-		isWaiting := func(n *cluster.Node) bool {
-			_, holds := n.Holds(v.Addr)
-			return len(n.Campaigns.Value) > 0 && !holds
-		}
-		switch waiting := d.Nodes.Count(isWaiting); {
-		case len(v.Owners) == 0:
-		case waiting == 0, analysis.IsCorrupt(alarm):
-			words += fmt.Sprintf("; %s cannot move any more", v.Addr)
-		default:
-			words += fmt.Sprintf("; %s can move %s", v.Addr, text.Count(waiting, "more time", "more times"))
+// checkDatabaseSize reports databases that are close to their quota.
+func checkDatabaseSize(d *Diagnosis, found *Symptoms) {
+	for _, n := range d.Snapshot.Each() {
+		if d.Nodes.IsNearlyFull(n) {
+			found.report(d, Symptom{symptomType: databaseNearlyFull, nodes: []string{n.Name}, describe: describeNearlyFullDatabase(n)})
 		}
 	}
-	return words
 }
 
-// stepsIfCorrupt replace the data that differs from that of the other members, then end the alarm, which nothing else
-// ends. An alarm without an ID means that no majority has the same data, so any member may be wrong (checkPeerHashes in
-// etcd v3.7.4 server/etcdserver/corrupt.go).
-func stepsIfCorrupt(d *Diagnosis, alarm cluster.Alarm, m *analysis.Member) []remedy.Step {
-	save := remedy.Run("talosctl -n {anotherNode} etcd snapshot etcd.db") // the other data may be damaged
-	if alarm.MemberID == "" {
-		save = remedy.Run("talosctl -n {eachResponding} etcd snapshot {eachResponding}.db")
+func describeAlarm(d *Diagnosis, alarm cluster.Alarm) func(scope) message {
+	source := "etcd"
+	if m := d.Etcd.Member(alarm.MemberID); m != nil {
+		source = "etcd member " + m.Label()
+	} else if alarm.MemberID != "" {
+		source = "etcd member " + alarm.MemberID
 	}
-	disarm := remedy.Run("talosctl -n {anotherNode} etcd alarm disarm")
-	switch {
-	case alarm.MemberID == "":
-		return []remedy.Step{save, remedy.Say("etcd cannot tell whose data is wrong: the log of its leader lists the members by the hash of their data"),
-			remedy.Run("talosctl -n {responding} logs etcd"), remedy.Say("replace the wrong data first, then end the alarm:"), disarm,
-			remedy.Say("if no majority has the same data, restore one copy on all nodes:"), remedy.Run("vipctl doctor explain %s", EtcdQuorum)}
-	case m == nil || m.Node == nil:
-		return []remedy.Step{save, remedy.Say("once that member is gone or has the others' data, end the alarm:"), disarm}
+	return func(on scope) message {
+		m := message{
+			Summary:     fmt.Sprintf("%s raised a %s alarm", source, alarm.Alarm),
+			Impact:      joinSentences(append([]string{"etcd grants no new leases."}, remainingFailovers(d, alarm)...)),
+			BlockReason: fmt.Sprintf("etcd grants no new leases during a %s alarm, so the node could not rejoin the VIP election", alarm.Alarm),
+		}
+		if analysis.IsCorrupt(alarm) {
+			m.Fix = clearCorruptAlarm(d, on, alarm)
+		} else {
+			m.Fix = clearSpaceAlarm(d, on)
+		}
+		return m
+	}
+}
+
+// remainingFailovers returns a sentence for each owned VIP that states how often it can still fail
+// over: once for each node that already has a lease. During a CORRUPT alarm, etcd also refuses to
+// revoke leases, so the VIP stays with its owner (v3.6.12 server/etcdserver/apply/corrupt.go).
+func remainingFailovers(d *Diagnosis, alarm cluster.Alarm) (sentences []string) {
+	for _, v := range d.VIPs {
+		if len(v.Owners) == 0 {
+			continue
+		}
+		candidates := d.Nodes.Count(func(n *cluster.Node) bool {
+			_, isOwner := n.Holds(v.Addr)
+			return len(n.Campaigns.Value) > 0 && !isOwner
+		})
+		if candidates == 0 || analysis.IsCorrupt(alarm) {
+			sentences = append(sentences, fmt.Sprintf("VIP %s can no longer fail over.", v.Addr))
+		} else {
+			sentences = append(sentences, fmt.Sprintf("VIP %s can fail over only %s.", v.Addr, text.Count(candidates, "more time", "more times")))
+		}
+	}
+	return sentences
+}
+
+// clearCorruptAlarm returns steps that replace the divergent data and then disarm the alarm, which
+// never clears automatically. They start with an etcd snapshot, because the other members' data may
+// be damaged too.
+func clearCorruptAlarm(d *Diagnosis, on scope, alarm cluster.Alarm) []remedy.Step {
+	if alarm.MemberID == "" {
+		return clearUnattributedCorruptAlarm(on)
+	}
+	backUp := fix(advise("Take an etcd snapshot first:"), talosctl(on.otherAddress(), "etcd snapshot etcd.db"))
+	disarm := talosctl(on.otherAddress(), "etcd alarm disarm")
+
+	m := d.Etcd.Member(alarm.MemberID)
+	if m == nil || m.Node == nil {
+		return fix(backUp, advise("After the corrupt member has been removed or resynchronized, disarm the alarm:"), disarm)
 	}
 	rejoin := d.rejoin(m.Node, remedy.Seen())
 	if len(rejoin) == 0 {
-		return []remedy.Step{save,
-			remedy.Say("the data of %s must go, but etcd needs this member: bring the others back first", m.Label()),
-			remedy.Run("vipctl etcd"),
+		return fix(
+			backUp,
+			advise("The data on %s must be replaced, but etcd needs this member for quorum. Recover the other members first:", m.Label()),
+			command("vipctl etcd"),
+		)
+	}
+	return fix(
+		backUp,
+		advise("The data on %s differs from the other members' data and must be replaced.", m.Label()),
+		rejoin,
+		advise("After %s has rejoined etcd, disarm the alarm:", m.Label()),
+		disarm,
+	)
+}
+
+// clearUnattributedCorruptAlarm handles an alarm without a member ID, which means that no quorum of
+// members has the same data (checkPeerHashes in etcd v3.7.4 server/etcdserver/corrupt.go).
+func clearUnattributedCorruptAlarm(on scope) []remedy.Step {
+	backUp := advise("Take an etcd snapshot of each member first:")
+	for _, address := range on.reachableAddresses() {
+		backUp = fix(backUp, talosctl([]string{address}, "etcd snapshot %s", address+".db"))
+	}
+	return fix(
+		backUp,
+		advise("etcd cannot determine which member is corrupt. The leader's log groups the members by the hash of their data:"),
+		talosctl(on.reachableAddresses(), "logs etcd"),
+		advise("Replace the corrupt data, and then disarm the alarm:"),
+		talosctl(on.otherAddress(), "etcd alarm disarm"),
+		advise("If no quorum of members has the same data, restore all nodes from one etcd snapshot:"),
+		command("vipctl doctor explain %s", EtcdQuorum),
+	)
+}
+
+// clearSpaceAlarm returns steps that free space in the databases and disarm the alarm.
+func clearSpaceAlarm(d *Diagnosis, on scope) []remedy.Step {
+	steps := fix(
+		advise("Defragment the members one at a time:"),
+		talosctlEach(on.reachableAddresses(), "etcd defrag"),
+		advise("Then disarm the alarm:"),
+		talosctl(on.otherAddress(), "etcd alarm disarm"),
+	)
+	if d.Nodes.Count(analysis.IsFullOfData) == 0 {
+		return steps
+	}
+	return fix(steps, raiseQuota(on, "Live data fills the quota, so the alarm will soon return. Increase"))
+}
+
+func describeNearlyFullDatabase(n *cluster.Node) func(scope) message {
+	quotaMiB := analysis.QuotaOf(n) >> 20
+	return func(on scope) message {
+		m := message{
+			Summary: fmt.Sprintf("the etcd database on %s is over 80%% full", on.names()),
+			Impact:  "When the database is full, etcd raises a NOSPACE alarm and accepts no writes. VIP failover is then limited.",
 		}
-	}
-	steps := append([]remedy.Step{save, remedy.Say("the members' data differ: that of %s must go", m.Label())}, rejoin...)
-	return append(steps, remedy.Say("once %s is a member again, end the alarm:", m.Label()), disarm)
-}
-
-// stepsIfFull make room in the databases and end the alarm. If data fills them, it soon returns.
-func stepsIfFull(d *Diagnosis) []remedy.Step {
-	steps := []remedy.Step{remedy.Run("talosctl -n {eachResponding} etcd defrag"), remedy.Run("talosctl -n {anotherNode} etcd alarm disarm")}
-	if d.Nodes.Count(analysis.IsFullOfData) > 0 {
-		steps = append(append(steps, remedy.Say("the data itself fills the quota, so the alarm soon comes back; set a larger quota now:")), largerQuota...)
-	}
-	return steps
-}
-
-func findFullDatabases(d *Diagnosis, found *Symptoms) {
-	for _, n := range d.Snapshot.Each() {
-		k := nearlyFull
 		if analysis.IsFullOfData(n) {
-			k = nearlyFullOfData
+			m.Evidence = fmt.Sprintf("Live data takes up more than 80%% of the %d MiB quota.", quotaMiB)
+			m.Fix = raiseQuota(on, "Defragmentation would not free enough space. Increase")
+			return m
 		}
-		if d.Nodes.IsNearlyFull(n) {
-			found.add(k, []string{n.Name}, fmt.Sprint(analysis.QuotaOf(n)>>20))
-		}
+		m.Evidence = fmt.Sprintf("The quota is %d MiB.", quotaMiB)
+		m.Fix = fix(
+			advise("Defragment the members one at a time:"),
+			talosctlEach(on.addresses(), "etcd defrag"),
+			raiseQuota(on, "If defragmentation does not free enough space, increase"),
+		)
+		return m
 	}
+}
+
+// raiseQuota returns the steps that raise the database quota. lead is the instruction up to the name of the setting.
+func raiseQuota(on scope, lead string) []remedy.Step {
+	return fix(
+		advise("%s quota-backend-bytes in cluster.etcd.extraArgs:", lead),
+		talosctlEach(on.reachableAddresses(), "edit machineconfig"),
+		advise(rebootToApplyEtcdSettings),
+	)
 }

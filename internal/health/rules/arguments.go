@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
 
 	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/internal/health/etcdflags"
@@ -13,89 +12,151 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// EtcdTakesArguments is a check.
+// EtcdTakesArguments is the ID of the check for cluster.etcd.extraArgs.
 const EtcdTakesArguments = "etcd-arguments"
 
 var etcdTakesArgumentsCheck = Check{
 	ID:       EtcdTakesArguments,
 	Category: CategoryEtcd,
 	Title:    "all etcd arguments are valid in the current and the next etcd release",
-	Impact:   "etcd cannot start on the node",
+	Impact:   "etcd cannot start on the node.",
 	Requires: nodesReport(itsEtcdConfig),
-	Rules:    []Rule{findRefused, findGoneArguments},
+	Rules:    []Rule{checkInvalidArguments, checkPendingEtcdSettings, checkRemovedFlags},
 	Details: []string{
-		"Talos accepts any value, and etcd gets it with its next start.",
-		"Etcd has dropped such a flag, or Talos sets it itself.",
+		"Talos does not validate `cluster.etcd.extraArgs`, and etcd reads the arguments only at its next start.",
+		"An argument is invalid if etcd rejects its value, if etcd has removed the flag, or if Talos manages the flag.",
 	},
 }
 
 var (
-	etcdRefuses = &symptomType{Check: EtcdTakesArguments, Grade: Fail, breaks: etcdArguments, impactMode: impactAndEffects,
-		what:  "etcd does not start with {1}, which {nodes} {has|have} in cluster.etcd.extraArgs",
-		means: "where it still runs, it will fail with its next start", do: stepsFor[analysis.Arguments],
-		blocks: blockRule{actions: withBoot, certainty: Fail, why: "its etcd would not start again with {1}: correct that in its cluster.etcd.extraArgs first"}}
-	etcdWillRefuse = graded(Warn, etcdRefuses)
-	argumentsWait  = &symptomType{Check: EtcdTakesArguments, Grade: Warn, IsLatent: true,
-		what:  "etcd on {nodes} does not use its present settings yet: cluster.etcd has changed since it started",
-		means: "it uses them after a reboot of the node",
-		do:    []remedy.Step{remedy.Say("reboot these nodes, one after the other, each once this says yes:"), remedy.Run("vipctl can-i reboot")}}
-	etcdFlagsGone = &symptomType{Check: EtcdTakesArguments, Grade: Fail, breaks: etcdArguments,
-		what: "{nodes} {sets|set} {1}, with which etcd does not start from Talos 1.{2} on", do: dropFlags,
-		blocks: blockRule{actions: withBoot, certainty: Fail, why: "its etcd would not start again with {1}: remove that from its cluster.etcd.extraArgs first"}}
-	etcdFlagsGo = &symptomType{Check: EtcdTakesArguments, Grade: Warn,
-		what: etcdFlagsGone.what, means: "after an upgrade to Talos 1.{2} etcd does not start there", do: dropFlags}
-	etcdFlagsGoNext = like(etcdFlagsGo, func(k *symptomType) {
-		k.blocks = blockRule{actions: onlyUpgrade, certainty: Unknown, why: "its etcd does not start with {1} from Talos 1.{2} on: remove that from its cluster.etcd.extraArgs first"}
-	})
-	dropFlags = []remedy.Step{editConfig, remedy.Say("remove {1} from cluster.etcd.extraArgs{3}")}
+	// invalidArgumentsFatal applies once invalid arguments have stopped etcd on any node.
+	invalidArgumentsFatal = &symptomType{
+		Check: EtcdTakesArguments, Grade: Fail, breaks: etcdArguments, impactMode: impactAndEffects,
+		blocks: blockRule{actions: withBoot, certainty: Fail},
+	}
+	invalidArguments    = graded(Warn, invalidArgumentsFatal)
+	etcdSettingsPending = &symptomType{Check: EtcdTakesArguments, Grade: Warn, IsLatent: true}
+
+	flagsRemoved            = &symptomType{Check: EtcdTakesArguments, Grade: Fail, breaks: etcdArguments, blocks: blockRule{actions: withBoot, certainty: Fail}}
+	flagsRemovedNextRelease = &symptomType{Check: EtcdTakesArguments, Grade: Warn, blocks: blockRule{actions: onlyUpgrade, certainty: Unknown}}
+	flagsRemovedLater       = &symptomType{Check: EtcdTakesArguments, Grade: Warn}
 )
 
-func findRefused(d *Diagnosis, found *Symptoms) {
-	hasEnded := func(n *cluster.Node) bool { return analysis.StoppedEtcd(n) && len(d.Nodes.RefusedArguments(n)) > 0 }
-	k := etcdWillRefuse
-	if d.Nodes.Count(hasEnded) > 0 {
-		k = etcdRefuses
+// checkInvalidArguments reports arguments that prevent etcd from starting.
+func checkInvalidArguments(d *Diagnosis, found *Symptoms) {
+	hasExited := func(n *cluster.Node) bool { return analysis.StoppedEtcd(n) && len(d.Nodes.RefusedArguments(n)) > 0 }
+	t := invalidArguments
+	if d.Nodes.Count(hasExited) > 0 {
+		t = invalidArgumentsFatal
 	}
 	for _, n := range d.Snapshot.Each() {
-		if refused := d.Nodes.RefusedArguments(n); len(refused) > 0 {
-			symptom := found.add(k, []string{n.Name}, text.Any(refused))
-			if hasEnded(n) {
-				symptom.steps = append(symptom.steps, d.repair(n, "etcd", analysis.Arguments)...)
-			}
+		invalid := d.Nodes.RefusedArguments(n)
+		if len(invalid) == 0 {
+			continue
 		}
+		describe := describeInvalidArguments(invalid)
+		if hasExited(n) {
+			describe = withRepair(describe, repairEtcd(n, analysis.Arguments))
+		}
+		found.report(d, Symptom{symptomType: t, nodes: []string{n.Name}, describe: describe})
 	}
 }
 
-func findGoneArguments(d *Diagnosis, found *Symptoms) {
+// checkPendingEtcdSettings reports members that were started before cluster.etcd last changed.
+func checkPendingEtcdSettings(d *Diagnosis, found *Symptoms) {
 	for _, n := range d.Snapshot.Each() {
 		etcd := analysis.Service(n, "etcd")
 		if etcd.State == "Running" && !etcd.Since.IsZero() && n.EtcdConfig.Value.ChangedAt.After(etcd.Since) {
-			found.add(argumentsWait, []string{n.Name})
-		}
-		gone := analysis.GoneArguments(n)
-		for _, release := range slices.Sorted(maps.Keys(gone)) {
-			k := etcdFlagsGo
-			switch {
-			case analysis.HasRelease(n, release):
-				k = etcdFlagsGone
-			case analysis.HasRelease(n, release-1):
-				k = etcdFlagsGoNext
-			}
-			found.add(k, []string{n.Name}, text.List(gone[release]), strconv.Itoa(release), newNames(gone[release]))
+			found.report(d, Symptom{symptomType: etcdSettingsPending, nodes: []string{n.Name}, describe: describePendingEtcdSettings})
 		}
 	}
 }
 
-// newNames says which names can be used instead of those flags, "" if there are none.
-func newNames(flags []string) string {
-	var names []string
-	for _, name := range flags {
-		if flag, _ := etcdflags.Find(name); flag.Instead != "" {
-			names = append(names, flag.Instead)
+// checkRemovedFlags reports flags that etcd has removed in the current or a later Talos release.
+func checkRemovedFlags(d *Diagnosis, found *Symptoms) {
+	for _, n := range d.Snapshot.Each() {
+		flagsByRelease := analysis.GoneArguments(n)
+		for _, release := range slices.Sorted(maps.Keys(flagsByRelease)) {
+			flags := flagsByRelease[release]
+			symptom := Symptom{symptomType: flagsRemovedLater, nodes: []string{n.Name}, describe: describeDeprecatedFlags(flags, release)}
+			switch {
+			case analysis.HasRelease(n, release):
+				symptom.symptomType, symptom.describe = flagsRemoved, describeRemovedFlags(flags, release)
+			case analysis.HasRelease(n, release-1):
+				symptom.symptomType = flagsRemovedNextRelease
+			}
+			found.report(d, symptom)
 		}
 	}
-	if len(names) == 0 {
-		return ""
+}
+
+const rebootToApplyEtcdSettings = `Then reboot the nodes one at a time, in the order that "vipctl can-i reboot" shows.`
+
+func describeInvalidArguments(arguments []string) func(scope) message {
+	return func(on scope) message {
+		return message{
+			Summary:     fmt.Sprintf("etcd on %s has %s", on.names(), text.Verb(arguments, "an invalid argument", "invalid arguments")),
+			Evidence:    fmt.Sprintf("cluster.etcd.extraArgs contains %s.", text.List(arguments)),
+			Impact:      "etcd cannot start with this configuration. A member that is still running will fail at its next restart.",
+			Fix:         fixServiceFailure(on, "etcd", analysis.Arguments),
+			BlockReason: fmt.Sprintf("etcd would not restart until you correct %s in cluster.etcd.extraArgs", text.List(arguments)),
+		}
 	}
-	return fmt.Sprintf("; from Talos 1.%d on you can set %s instead", etcdflags.NewNames, text.List(names))
+}
+
+func describePendingEtcdSettings(on scope) message {
+	return message{
+		Summary:  fmt.Sprintf("etcd on %s is running with outdated settings", on.names()),
+		Evidence: "cluster.etcd has changed since etcd started.",
+		Impact:   "The new settings take effect only after a reboot.",
+		Fix: fix(
+			advise("Reboot the affected nodes one at a time. Before each reboot, check that it is safe:"),
+			command("vipctl can-i reboot"),
+		),
+	}
+}
+
+func describeRemovedFlags(flags []string, release int) func(scope) message {
+	return func(on scope) message {
+		return message{
+			Summary:     fmt.Sprintf("etcd on %s is configured with %s", on.names(), text.Verb(flags, "a removed flag", "removed flags")),
+			Evidence:    removedFlagsEvidence(flags, release),
+			Fix:         removeEtcdFlags(on, flags),
+			BlockReason: fmt.Sprintf("etcd would not restart until you remove %s from cluster.etcd.extraArgs", text.List(flags)),
+		}
+	}
+}
+
+func describeDeprecatedFlags(flags []string, release int) func(scope) message {
+	return func(on scope) message {
+		return message{
+			Summary:     fmt.Sprintf("etcd on %s is configured with %s", on.names(), text.Verb(flags, "a deprecated flag", "deprecated flags")),
+			Evidence:    removedFlagsEvidence(flags, release),
+			Impact:      fmt.Sprintf("etcd will not start after an upgrade to Talos 1.%d.", release),
+			Fix:         removeEtcdFlags(on, flags),
+			BlockReason: fmt.Sprintf("etcd would not start on Talos 1.%d or later until you remove %s from cluster.etcd.extraArgs", release, text.List(flags)),
+		}
+	}
+}
+
+func removedFlagsEvidence(flags []string, release int) string {
+	return fmt.Sprintf("cluster.etcd.extraArgs contains %s, which etcd rejects in Talos 1.%d and later.", text.List(flags), release)
+}
+
+// removeEtcdFlags returns the steps that remove flags, and names their replacements if there are any.
+func removeEtcdFlags(on scope, flags []string) []remedy.Step {
+	steps := fix(
+		advise("Remove %s from cluster.etcd.extraArgs:", text.List(flags)),
+		talosctlEach(on.addresses(), "edit machineconfig"),
+	)
+	var replacements []string
+	for _, name := range flags {
+		if flag, _ := etcdflags.Find(name); flag.Instead != "" {
+			replacements = append(replacements, flag.Instead)
+		}
+	}
+	if len(replacements) == 0 {
+		return steps
+	}
+	return fix(steps, advise("In Talos 1.%d and later, you can set %s instead.", etcdflags.NewNames, text.List(replacements)))
 }

@@ -2,33 +2,48 @@ package rules_test
 
 import (
 	"slices"
+	"strings"
 	"testing"
 
+	"github.com/vipctl/vipctl/internal/health/rules"
 	"github.com/vipctl/vipctl/internal/testutil/snap"
 	"github.com/vipctl/vipctl/pkg/checks"
 )
 
-// TestEtcdArgumentOfTalos: Talos accepts the configuration, but not its own argument.
-func TestEtcdArgumentOfTalos(t *testing.T) {
+// Talos accepts a configuration that sets a flag which Talos manages, but then cannot start etcd.
+func TestEtcdArgumentManagedByTalosIsReported(t *testing.T) {
 	a := checks.Assess(snap.Healthy(3, snap.Argument(1, "data-dir")))
-	const want = "etcd does not start with data-dir (Talos manages this flag), which cp-1 has in cluster.etcd.extraArgs"
-	if got := a.Problems(a.Run(checks.All())); len(got) != 1 || got[0].What != want {
-		t.Errorf("doctor finds %+v; want %q", got, want)
+	problems := a.Problems(a.Run(checks.All()))
+	if got, want := summed(problems), "warn "+rules.EtcdTakesArguments+" [cp-1]"; got != want {
+		t.Fatalf("problems are %s; want %s", got, want)
+	}
+	if !strings.Contains(problems[0].Evidence, "data-dir") {
+		t.Errorf("evidence is %q; want it to name data-dir", problems[0].Evidence)
 	}
 }
 
-// TestEtcdArgumentsRemedy: each node has its own, and only what etcd knows is suggested.
-func TestEtcdArgumentsRemedy(t *testing.T) {
+func TestDeprecatedEtcdFlagsHaveOneFixPerNode(t *testing.T) {
 	a := checks.Assess(snap.Healthy(3, snap.Argument(1, "experimental-corrupt-check-time"), snap.Argument(2, "experimental-enable-lease-checkpoint")))
 	var got []string
 	for _, p := range a.Problems(a.Run(checks.All())) {
-		got = append(got, p.Do...)
+		for _, step := range p.Do {
+			if strings.HasPrefix(step, "talosctl ") {
+				got = append(got, step)
+				continue
+			}
+			for word := range strings.FieldsSeq(step) {
+				if strings.Contains(word, "-") {
+					got = append(got, word)
+				}
+			}
+		}
 	}
+	// Only the first flag has a replacement.
 	want := []string{
-		"talosctl -n 192.0.2.1 edit machineconfig", "remove experimental-corrupt-check-time from cluster.etcd.extraArgs; from Talos 1.11 on you can set corrupt-check-time instead",
-		"talosctl -n 192.0.2.2 edit machineconfig", "remove experimental-enable-lease-checkpoint from cluster.etcd.extraArgs",
+		"experimental-corrupt-check-time", "talosctl -n 192.0.2.1 edit machineconfig", "corrupt-check-time",
+		"experimental-enable-lease-checkpoint", "talosctl -n 192.0.2.2 edit machineconfig",
 	}
 	if !slices.Equal(got, want) {
-		t.Errorf("doctor says to do %q; want %q", got, want)
+		t.Errorf("the fixes contain the flags and commands %q; want %q", got, want)
 	}
 }

@@ -39,8 +39,8 @@ func expectProblems(t *testing.T, file string, list []situation) {
 			}
 			for _, n := range tt.s.Nodes {
 				may, _ := a.CanI(checks.Reboot, n.Name)
-				if strings.HasPrefix(p.So, "etcd has no majority") && (may.Answer != checks.No || may.Blockers[0].ID != checks.BlockerQuorum) {
-					t.Errorf("%s: can I reboot %s? %+v; want no, because etcd has no majority", tt.name, n.Name, may)
+				if strings.HasPrefix(p.So, "etcd has lost quorum") && (may.Answer != checks.No || may.Blockers[0].ID != checks.BlockerQuorum) {
+					t.Errorf("%s: can I reboot %s? %+v; want no, because etcd has lost quorum", tt.name, n.Name, may)
 				}
 			}
 		}

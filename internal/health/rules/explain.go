@@ -117,15 +117,16 @@ func (f *Symptom) Explains() []string {
 	return others
 }
 
-// WhyIll says what is wrong with a member of etcd, "" if nothing is known to be.
-func (d *Diagnosis) WhyIll(m *analysis.Member) string {
-	if f := d.troubleOf(m); f != nil {
-		return d.What(f)
+// DescribeMember returns the problem of an etcd member as one line, or "" if it has no known problem.
+func DescribeMember(d *Diagnosis, m *analysis.Member) string {
+	symptom := diagnoseMember(d, m)
+	if symptom == nil {
+		return ""
 	}
-	return ""
+	return d.What(symptom)
 }
 
-// WhyOutside says why a control-plane node has no member of etcd.
-func (d *Diagnosis) WhyOutside(o analysis.Outsider) string {
-	return d.What(&Symptom{symptomType: outsiderKinds[o.State], nodes: []string{o.Node.Name}, args: []string{"", o.Detail}})
+// DescribeNonMember returns the reason why a control plane node has no etcd member, as one line.
+func DescribeNonMember(d *Diagnosis, o analysis.Outsider) string {
+	return d.What(new(nonMemberSymptom(o)))
 }

@@ -18,7 +18,7 @@ var warnings = []struct {
 	words   *regexp.Regexp
 	actions []string
 }{
-	{regexp.MustCompile(`do not reboot (.+?) now`), []string{"reboot", "shutdown", "upgrade", "reset"}},
+	{regexp.MustCompile(`(?i)do not reboot (.+?) now`), []string{"reboot", "shutdown", "upgrade", "reset"}},
 	{regexp.MustCompile(`leave (.+?) up until`), []string{"reboot", "shutdown", "upgrade", "reset"}},
 	{regexp.MustCompile(`do not reset (\S+?)[:;,]`), []string{"reset"}},
 	{regexp.MustCompile(`upgrade no (?:other node|further node|node but)|another node gets a new release`), []string{"upgrade"}},

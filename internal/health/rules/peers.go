@@ -1,16 +1,17 @@
 package rules
 
 import (
+	"fmt"
 	"net/netip"
 	"slices"
-	"strings"
 
 	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/internal/health/remedy"
 	"github.com/vipctl/vipctl/internal/util/text"
+	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// The checks of this subject.
+// IDs of the checks for the network between etcd members.
 const (
 	EtcdPlaces   = "etcd-peer-addresses"
 	EtcdPeers    = "etcd-peers-connected"
@@ -21,14 +22,14 @@ var etcdPlacesCheck = Check{
 	ID:       EtcdPlaces,
 	Category: CategoryEtcd,
 	Title:    "every etcd peer URL uses an address of the member's node",
-	Impact:   "the other etcd members may be unable to reach the member",
+	Impact:   "The other etcd members may be unable to reach the member.",
 	Requires: ofMembers(nodesReport(itsAddresses)),
-	Rules:    []Rule{findUnusualAddresses, findPeerPaths},
+	Rules:    []Rule{findUnusualAddresses, checkPeerAddresses},
 	Details: []string{
-		"Reboot a node only once `vipctl can-i reboot NODE` says yes. A member at a wrong address still " +
-			"reaches the others, but two of them cannot reach each other.",
-		"If a node gets a further address, such as that of a VPN, Talos takes the lowest: " +
-			"`cluster.etcd.advertisedSubnets` prevents that. *Source:* " +
+		"Reboot a node only when `vipctl can-i reboot NODE` allows it. A member with a wrong peer address can still " +
+			"connect to the other members, but two such members cannot reach each other.",
+		"If a node gets an additional address, for example from a VPN, Talos advertises the lowest address. " +
+			"Set `cluster.etcd.advertisedSubnets` to prevent that. *Source:* " +
 			"[siderolabs/talos#9075](https://github.com/siderolabs/talos/issues/9075).",
 	},
 }
@@ -37,14 +38,14 @@ var etcdPeersCheck = Check{
 	ID:       EtcdPeers,
 	Category: CategoryEtcd,
 	Title:    "all etcd members can reach each other",
-	Impact:   "a member that cannot reach the leader does not count toward quorum",
+	Impact:   "A member that cannot reach the leader does not count toward quorum.",
 	Requires: nodesReport(itsPeers),
-	Rules:    []Rule{findLostPeers},
+	Rules:    []Rule{checkPeerConnections, checkUnreachablePeers},
 	Details: []string{
-		"Skipped if a node does not report its connections.",
-		"Both call themselves healthy, but if the third member goes, etcd and the VIP go too. *Evidence:* " +
-			"connections to port 2380 (`talosctl -n NODE netstat`) that get no answer or send the same data " +
-			"again.",
+		"The check is skipped if a node does not report its connections.",
+		"Two members that cannot reach each other both report that they are healthy. If the third member then fails, " +
+			"etcd loses quorum and the VIP goes down. *Evidence:* connections to port 2380 (`talosctl -n NODE netstat`) " +
+			"that get no response or keep retransmitting.",
 	},
 }
 
@@ -52,142 +53,300 @@ var etcdNotOnVIPCheck = Check{
 	ID:       EtcdNotOnVIP,
 	Category: CategoryEtcd,
 	Title:    "etcd does not advertise the VIP",
-	Impact:   "etcd members lose contact with each other when the VIP moves",
+	Impact:   "etcd members lose contact with each other when the VIP moves.",
 	Requires: ofVIP(nodesReport(itsAdvertised)),
-	Rules:    []Rule{findEtcdOnVIP},
+	Rules:    []Rule{checkEtcdOnVIP},
 }
+
+// peerConnectionNeeds are the components that a connection between two members depends on.
+const peerConnectionNeeds = machine | network | largePackets | peerAddress
 
 var (
-	wrongPeerAddress = &symptomType{Check: EtcdPlaces, Grade: Fail, breaks: peerAddress,
-		what: "etcd looks for {nodes} at {1}, but {it is|they are} at {addresses}", means: "other members cannot reach {it|them}",
-		do: []remedy.Step{remedy.Say("if DHCP has changed {the address|the addresses}, give {it the old one|them the old ones} back, and reserve {it|them}; if not:")}}
-	sharedPeerAddress = &symptomType{Check: EtcdPlaces, Grade: Fail, breaks: peerAddress,
-		what:  "etcd on {nodes} advertises {1}, an address that every node has",
-		means: "other members reach themselves instead", do: advertiseSubnet}
-	peerByDHCP = &symptomType{Check: EtcdPlaces, Grade: Note,
-		what: "etcd on {nodes} uses {1} from DHCP, though {the node has a fixed address|the nodes have fixed addresses} in the same network: have DHCP reserve {that address|those}, or turn DHCP off on that link, on one node after the other"}
-	publicPeerAddress = &symptomType{Check: EtcdPlaces, Grade: Warn, needs: peerAddress,
-		what:  "etcd uses public addresses of {nodes}, though {it has|they have} private ones too",
-		means: "the members talk over the Internet, or a firewall keeps them apart",
-		do:    advertiseSubnet}
-	etcdOnVIP = &symptomType{Check: EtcdNotOnVIP, Grade: Fail,
-		what: "etcd on {nodes} advertises the VIP, {vip}",
-		do: []remedy.Step{
-			advertiseSubnet[0],
-			remedy.Say("set cluster.etcd.advertisedSubnets to the nodes' own subnet and, so that the VIP is left out, !{1}"),
-			remedy.Say("then reboot these nodes, one after the other: vipctl can-i reboot shows the order"),
-		}}
-	advertiseSubnet = []remedy.Step{
-		remedy.Run("talosctl -n {eachResponding} edit machineconfig"),
-		remedy.Say("set cluster.etcd.advertisedSubnets to the nodes' own subnet"),
+	wrongPeerAddress  = &symptomType{Check: EtcdPlaces, Grade: Fail, breaks: peerAddress}
+	sharedPeerAddress = &symptomType{Check: EtcdPlaces, Grade: Fail, breaks: peerAddress}
+	dhcpPeerAddress   = &symptomType{Check: EtcdPlaces, Grade: Note}
+	publicPeerAddress = &symptomType{Check: EtcdPlaces, Grade: Warn, needs: peerAddress}
+
+	peersPartitioned    = &symptomType{Check: EtcdPeers, Grade: Fail, breaks: peerLinks, needs: peerConnectionNeeds}
+	inboundPeersBlocked = &symptomType{Check: EtcdPeers, Grade: Warn, needs: peerConnectionNeeds}
+	allPeersPartitioned = &symptomType{
+		Check: EtcdPeers, Grade: Fail, breaks: peerLinks, needs: peerConnectionNeeds,
+		supersedes: []*symptomType{peersPartitioned}, impactMode: impactAndEffects,
 	}
-	membersCut = &symptomType{Check: EtcdPeers, Grade: Fail, breaks: peerLinks, needs: machine | network | largePackets | peerAddress,
-		what: "etcd on {1}",
-		do:   []remedy.Step{remedy.Say("check that port 2380 is open between these nodes, both ways, and that large packets get through (MTU)")}}
-	shutsOthersOut = &symptomType{Check: EtcdPeers, Grade: Warn, needs: membersCut.needs,
-		what:  "etcd on {1} cannot connect to {nodes}, though {nodes} {connects|connect} to the others",
-		means: "something drops what comes in there, and etcd depends on the connections that {it opens|they open}",
-		do: []remedy.Step{
-			remedy.Say("allow port 2380 on {nodes} from the other control-plane nodes: compare its firewall rules with theirs"),
-			remedy.Run("talosctl -n {responding} get nftableschains -o yaml"),
-		}}
-	allCut = &symptomType{Check: EtcdPeers, Grade: Fail, breaks: peerLinks, needs: membersCut.needs,
-		supersedes: []*symptomType{membersCut},
-		what:       "packets get lost between all control-plane nodes", means: "this has one cause, which the nodes share", impactMode: impactAndEffects,
-		do: []remedy.Step{checkBetween, remedy.Say("see what changed last on all nodes: the network plugin, the MTU")}}
-	allClosed = &symptomType{Check: EtcdPeers, Grade: Fail, breaks: peerLinks, needs: membersCut.needs,
-		supersedes: []*symptomType{membersCut},
-		what:       "port 2380 is closed between all control-plane nodes, though the nodes respond",
-		means:      "most likely a firewall rule or a host policy of the network plugin drops it", impactMode: impactAndEffects,
-		do: []remedy.Step{
-			remedy.Say("undo the last change to such rules, such as NetworkRuleConfig of Talos:"),
-			remedy.Run("talosctl -n {responding} get nftableschains -o yaml"),
-			remedy.Say("a policy that Kubernetes has can be deleted right after a reboot of the nodes, before the network plugin loads it"),
-			remedy.Say("if there is no such rule:"),
-			checkBetween,
-		}}
-	checkBetween = remedy.Say("check what connects the nodes: the switch, the VLAN, the host of virtual machines, a tunnel such as KubeSpan")
-	allHaveMoved = &symptomType{Check: EtcdPeers, Grade: Fail, breaks: votes | peerAddress,
-		what: "etcd looks for its members at {1}, where there is no node", impactMode: impactAndEffects,
-		means: "the nodes have new addresses, but etcd knows the old ones",
-		do:    []remedy.Step{remedy.Say("give the nodes their old addresses back, and reserve these if DHCP gives them")}}
-	peersLost = &symptomType{Check: EtcdPeers, Grade: Fail, breaks: votes,
-		what: "etcd looks for members at {1}, where nothing responds", means: "they may be off",
-		do: []remedy.Step{remedy.Say("check that the control-plane nodes there have power and network")}}
+	allPeersRenumbered = &symptomType{Check: EtcdPeers, Grade: Fail, breaks: votes | peerAddress, impactMode: impactAndEffects}
+	peersUnreachable   = &symptomType{Check: EtcdPeers, Grade: Fail, breaks: votes}
+
+	etcdOnVIP = &symptomType{Check: EtcdNotOnVIP, Grade: Fail}
 )
 
-func findPeerPaths(d *Diagnosis, found *Symptoms) {
-	var looked []string // addresses of members that are elsewhere
-	for _, m := range d.Etcd.Members {
-		isRival := func(o *analysis.Member) bool { return o.Node == m.Node && o.ID != m.ID && o.State != analysis.Replaced }
-		if m.State == analysis.Replaced || m.Node == nil || slices.ContainsFunc(d.Etcd.Members, isRival) { // one of them is old
-			continue
-		}
-		at, addr := []string{m.Node.Name}, analysis.PeerAddr(m)
+// checkPeerAddresses reports members whose peer address is wrong or unreliable.
+func checkPeerAddresses(d *Diagnosis, found *Symptoms) {
+	members := membersWithOwnNode(d)
+	reportWrongPeerAddresses(d, found, members)
+
+	var dhcpNodes, dhcpAddresses []string
+	for _, m := range members {
+		nodes, addr := []string{m.Node.Name}, analysis.PeerAddr(m)
 		if d.Nodes.IsOnAll(addr) {
-			found.add(sharedPeerAddress, at, addr.String())
-		}
-		if wrong := analysis.WrongAddress(d.Snapshot, m, m.Node); wrong.IsValid() {
-			looked = append(looked, wrong.String())
-			symptom := found.addAlike("", wrongPeerAddress, at, "")
-			symptom.args = []string{text.List(looked)}
-			reboot := d.reboot(m.Node, remedy.Seen(), "a reboot has Talos tell etcd the right address, one node after the other:")
-			symptom.steps = append(symptom.steps, d.inTurn(symptom, m.Node, reboot)...)
-		}
-		if analysis.IsSecondByDHCP(m.Node, addr) {
-			symptom := found.addAlike("", peerByDHCP, at, "")
-			symptom.args[0] = strings.TrimPrefix(symptom.args[0]+" and "+addr.String(), " and ")
+			found.report(d, Symptom{symptomType: sharedPeerAddress, nodes: nodes, describe: describeSharedPeerAddress(addr)})
 		}
 		if analysis.UsesPublic(m.Node, addr) {
-			found.add(publicPeerAddress, at)
+			found.report(d, Symptom{symptomType: publicPeerAddress, nodes: nodes, describe: describePublicPeerAddress})
+		}
+		if analysis.IsSecondByDHCP(m.Node, addr) {
+			dhcpNodes = append(dhcpNodes, m.Node.Name)
+			dhcpAddresses = append(dhcpAddresses, addr.String())
 		}
 	}
-	for _, g := range d.Etcd.ShutOut {
-		found.addAlike("", shutsOthersOut, g.There, text.List(g.Here))
+	if len(dhcpNodes) > 0 {
+		found.report(d, Symptom{symptomType: dhcpPeerAddress, nodes: dhcpNodes, describe: describeDHCPPeerAddress(dhcpAddresses)})
 	}
-	if all := len(d.Snapshot.Nodes); all > 2 && len(d.Etcd.Cut) == all*(all-1)/2 {
-		k := allClosed
+}
+
+// membersWithOwnNode returns the members that are the only current member on their node. If two
+// members match one node, it is unknown which of them is stale.
+func membersWithOwnNode(d *Diagnosis) (members []*analysis.Member) {
+	for _, m := range d.Etcd.Members {
+		if m.State == analysis.Replaced || m.Node == nil {
+			continue
+		}
+		sharesNode := func(other *analysis.Member) bool {
+			return other.Node == m.Node && other.ID != m.ID && other.State != analysis.Replaced
+		}
+		if !slices.ContainsFunc(d.Etcd.Members, sharesNode) {
+			members = append(members, m)
+		}
+	}
+	return members
+}
+
+// reportWrongPeerAddresses reports one symptom for all members whose node does not have their peer address.
+func reportWrongPeerAddresses(d *Diagnosis, found *Symptoms, members []*analysis.Member) {
+	symptom := Symptom{symptomType: wrongPeerAddress}
+	var addresses []string
+	var reboots []remedy.Step
+	for _, m := range members {
+		wrong := analysis.WrongAddress(d.Snapshot, m, m.Node)
+		if !wrong.IsValid() {
+			continue
+		}
+		addresses = append(addresses, wrong.String())
+		symptom.nodes = append(symptom.nodes, m.Node.Name)
+		reboot := d.reboot(m.Node, remedy.Seen(), "Reboot one node at a time, so that Talos updates the peer address in etcd:")
+		reboots = fix(reboots, oneAtATime(d.scopeOf(&symptom), m.Node, reboot))
+	}
+	if len(addresses) > 0 {
+		symptom.describe = withRepair(describeWrongPeerAddress(addresses), fixedRepair(reboots))
+		found.report(d, symptom)
+	}
+}
+
+// checkPeerConnections reports members that cannot reach each other in one or both directions.
+func checkPeerConnections(d *Diagnosis, found *Symptoms) {
+	for _, gap := range d.Etcd.ShutOut {
+		found.report(d, Symptom{symptomType: inboundPeersBlocked, nodes: gap.There, mergeKey: "inbound", describe: describeBlockedInboundPeers(gap.Here)})
+	}
+
+	nodes := len(d.Snapshot.Nodes)
+	if pairs := nodes * (nodes - 1) / 2; nodes > 2 && len(d.Etcd.Cut) == pairs {
+		describe := describeBlockedPeerPort
 		if d.Etcd.LosesLarge() {
-			k = allCut
+			describe = describePeerPacketLoss
 		}
-		found.add(k, d.Nodes.Names())
+		found.report(d, Symptom{symptomType: allPeersPartitioned, nodes: d.Nodes.Names(), describe: describe})
 	}
-	for _, g := range d.Etcd.Gaps() {
-		symptom := found.add(membersCut, slices.Concat(g.Here, g.There), analysis.Gap{Here: d.labels(g.Here), There: d.labels(g.There)}.String())
-		symptom.steps = append(symptom.steps, chooseAddress(d, symptom.nodes)...)
+
+	for _, gap := range d.Etcd.Gaps() {
+		found.report(d, Symptom{symptomType: peersPartitioned, nodes: slices.Concat(gap.Here, gap.There), describe: describePartitionedPeers(d, gap)})
 	}
 }
 
-// chooseAddress is for nodes whose etcd uses another address than the one at which they respond.
-func chooseAddress(d *Diagnosis, nodes []string) (steps []remedy.Step) {
-	for _, name := range nodes {
-		n := d.Snapshot.Node(name)
-		if m := d.Etcd.MemberOn(n); m != nil && analysis.PeerAddr(m).IsValid() && analysis.PeerAddr(m) != n.Addr {
-			steps = append(steps, remedy.Say("etcd on %s uses %s: if the others cannot reach that, choose another one in cluster.etcd.advertisedSubnets and {nodeIPSetting}", name, analysis.PeerAddr(m).String()))
-		}
+// checkUnreachablePeers reports the addresses that etcd dials without success. It applies only if
+// no node returned a member list, so that the addresses cannot be matched to members.
+func checkUnreachablePeers(d *Diagnosis, found *Symptoms) {
+	if len(d.Etcd.Members) > 0 {
+		return
 	}
-	return steps
+	outdated, unreachable := d.Etcd.SoughtInVain()
+	if len(outdated) > 0 {
+		found.report(d, Symptom{symptomType: allPeersRenumbered, affected: d.Nodes.Names(), describe: describeRenumberedPeers(outdated)})
+	}
+	if len(unreachable) > 0 {
+		found.report(d, Symptom{symptomType: peersUnreachable, describe: describeUnreachablePeers(unreachable)})
+	}
 }
 
-func findEtcdOnVIP(d *Diagnosis, found *Symptoms) {
+// checkEtcdOnVIP reports members that advertise a VIP as their peer or client address.
+func checkEtcdOnVIP(d *Diagnosis, found *Symptoms) {
 	for _, v := range d.VIPs {
-		isThere := func(u string) bool { return analysis.HostOf(u) == v.Addr }
 		for _, n := range d.Snapshot.Each() {
-			m := d.Etcd.MemberOn(n)
-			if slices.Contains(n.Advertise.Value, v.Addr) || m != nil && slices.ContainsFunc(slices.Concat(m.PeerURLs, m.ClientURLs), isThere) {
-				found.addForVIP(v.Addr, etcdOnVIP, []string{n.Name}, netip.PrefixFrom(v.Addr, v.Addr.BitLen()).String())
+			if etcdAdvertises(d, n, v.Addr) {
+				found.report(d, Symptom{symptomType: etcdOnVIP, nodes: []string{n.Name}, vip: v.Addr, describe: describeEtcdOnVIP(v.Addr)})
 			}
 		}
 	}
 }
 
-// findLostPeers finds the members that etcd looks for in vain, if none of them lists the others.
-func findLostPeers(d *Diagnosis, found *Symptoms) {
-	moved, lost := d.Etcd.SoughtInVain()
-	if len(d.Etcd.Members) == 0 && len(moved) > 0 {
-		found.add(allHaveMoved, nil, text.List(moved)).affected = d.Nodes.Names()
+func etcdAdvertises(d *Diagnosis, n *cluster.Node, addr netip.Addr) bool {
+	if slices.Contains(n.Advertise.Value, addr) {
+		return true
 	}
-	if len(d.Etcd.Members) == 0 && len(lost) > 0 {
-		found.add(peersLost, nil, text.List(lost))
+	m := d.Etcd.MemberOn(n)
+	hasAddr := func(url string) bool { return analysis.HostOf(url) == addr }
+	return m != nil && slices.ContainsFunc(slices.Concat(m.PeerURLs, m.ClientURLs), hasAddr)
+}
+
+func describeWrongPeerAddress(wrong []string) func(scope) message {
+	return func(on scope) message {
+		return message{
+			Summary: fmt.Sprintf("etcd has the wrong peer address for %s", on.names()),
+			Evidence: fmt.Sprintf("The member list has %s, but the %s at %s.",
+				text.List(wrong), on.plural("node is", "nodes are"), text.List(on.addresses())),
+			Impact: fmt.Sprintf("The other etcd members cannot connect to %s.", on.names()),
+			Fix: advise("If DHCP changed the %[1]s, restore and reserve the old %[1]s. Otherwise, continue with the next step.",
+				on.plural("address", "addresses")),
+		}
+	}
+}
+
+func describeSharedPeerAddress(addr netip.Addr) func(scope) message {
+	return func(on scope) message {
+		return message{
+			Summary:  fmt.Sprintf("etcd on %s advertises a shared address", on.names()),
+			Evidence: fmt.Sprintf("Every node has the address %s.", addr),
+			Impact:   "A member that dials this address connects to itself.",
+			Fix:      advertiseNodeSubnet(on),
+		}
+	}
+}
+
+func describeDHCPPeerAddress(addresses []string) func(scope) message {
+	return func(on scope) message {
+		return message{
+			Summary: fmt.Sprintf("etcd on %s advertises a DHCP address", on.names()),
+			Evidence: fmt.Sprintf("etcd uses %s, although the %s in the same subnet.",
+				text.List(addresses), on.plural("node has a static address", "nodes have static addresses")),
+			Fix: advise("Reserve %s on the DHCP server, or disable DHCP on the interface, one node at a time.", text.List(addresses)),
+		}
+	}
+}
+
+func describePublicPeerAddress(on scope) message {
+	return message{
+		Summary:  fmt.Sprintf("etcd on %s advertises a public address", on.names()),
+		Evidence: fmt.Sprintf("The %s.", on.plural("node also has a private address", "nodes also have private addresses")),
+		Impact:   "Traffic between the etcd members crosses the internet, or may be blocked by a firewall.",
+		Fix:      advertiseNodeSubnet(on),
+	}
+}
+
+func advertiseNodeSubnet(on scope) []remedy.Step {
+	return fix(
+		advise("Set cluster.etcd.advertisedSubnets to the nodes' subnet:"),
+		talosctlEach(on.reachableAddresses(), "edit machineconfig"),
+	)
+}
+
+func describePartitionedPeers(d *Diagnosis, gap analysis.Gap) func(scope) message {
+	steps := checkPeerPortAndMTU()
+	for _, name := range slices.Concat(gap.Here, gap.There) {
+		n := d.Snapshot.Node(name)
+		m := d.Etcd.MemberOn(n)
+		if m == nil {
+			continue
+		}
+		if addr := analysis.PeerAddr(m); addr.IsValid() && addr != n.Addr {
+			steps = fix(steps, advise(
+				"etcd on %s advertises %s. If the other nodes cannot reach that address, select a different one in cluster.etcd.advertisedSubnets and %s.",
+				name, addr, d.setting("nodeIPSetting")))
+		}
+	}
+	labeled := analysis.Gap{Here: d.labels(gap.Here), There: d.labels(gap.There)}
+	return func(scope) message {
+		return message{
+			Summary:  "etcd members " + gap.String(),
+			Evidence: fmt.Sprintf("Peer connections between %s on one side and %s on the other get no response.", text.List(labeled.Here), text.List(labeled.There)),
+			Fix:      steps,
+		}
+	}
+}
+
+func describeBlockedInboundPeers(clients []string) func(scope) message {
+	return func(on scope) message {
+		return message{
+			Summary: fmt.Sprintf("etcd on %s cannot connect to %s", text.List(clients), on.names()),
+			Evidence: fmt.Sprintf("Connections in the opposite direction succeed. Likely cause: a firewall drops inbound connections to %s.",
+				on.names()),
+			Impact: fmt.Sprintf("etcd depends entirely on the outbound connections from %s.", on.names()),
+			Fix: fix(
+				advise("Allow port %d on %s from the other control plane nodes. Compare the nodes' firewall rules:", analysis.PeerPort, on.names()),
+				talosctl(on.reachableAddresses(), "get nftableschains -o yaml"),
+			),
+		}
+	}
+}
+
+const (
+	networkBetweenNodes = "the network between the nodes: the switch, the VLAN, the hypervisor, and any tunnel such as KubeSpan"
+	noPeerConnectivity  = "The etcd members cannot communicate reliably with each other."
+)
+
+func describePeerPacketLoss(scope) message {
+	return message{
+		Summary:  "packets are lost between all control plane nodes",
+		Evidence: "Every pair of nodes is affected, which points to a common cause.",
+		Impact:   noPeerConnectivity,
+		Fix: fix(
+			advise("Check %s.", networkBetweenNodes),
+			advise("Review recent changes that apply to all nodes, such as the CNI plugin or the MTU."),
+		),
+	}
+}
+
+func describeBlockedPeerPort(on scope) message {
+	return message{
+		Summary:  fmt.Sprintf("port %d is blocked between all control plane nodes", analysis.PeerPort),
+		Evidence: "The nodes are otherwise reachable. Likely cause: a firewall rule or a host policy of the CNI plugin.",
+		Impact:   noPeerConnectivity,
+		Fix: fix(
+			advise("Revert the latest firewall change, such as a Talos NetworkRuleConfig. List the active rules:"),
+			talosctl(on.reachableAddresses(), "get nftableschains -o yaml"),
+			advise("If the policy is stored in Kubernetes, you can delete it right after the nodes reboot, before the CNI plugin loads it."),
+			advise("If no rule blocks the port, check %s.", networkBetweenNodes),
+		),
+	}
+}
+
+func describeRenumberedPeers(addresses []string) func(scope) message {
+	return func(scope) message {
+		return message{
+			Summary:  "etcd is dialing outdated peer addresses",
+			Evidence: fmt.Sprintf("etcd dials %s, which no node has.", text.List(addresses)),
+			Impact:   "The etcd members cannot find each other at the nodes' new addresses.",
+			Fix:      advise("Restore the nodes' old addresses. If DHCP assigns them, reserve them."),
+		}
+	}
+}
+
+func describeUnreachablePeers(addresses []string) func(scope) message {
+	return func(scope) message {
+		return message{
+			Summary:  fmt.Sprintf("etcd cannot reach its %s at %s", text.Verb(addresses, "peer", "peers"), text.List(addresses)),
+			Evidence: fmt.Sprintf("Connections get no response. The %s may be powered off.", text.Verb(addresses, "node", "nodes")),
+			Fix:      advise("Check the power and network of the control plane %s at %s.", text.Verb(addresses, "node", "nodes"), text.List(addresses)),
+		}
+	}
+}
+
+func describeEtcdOnVIP(vip netip.Addr) func(scope) message {
+	return func(on scope) message {
+		return message{
+			Summary: fmt.Sprintf("etcd on %s advertises the VIP %s", on.names(), vip),
+			Fix: fix(
+				advise("Set cluster.etcd.advertisedSubnets to the nodes' subnet, and add !%s to exclude the VIP:", netip.PrefixFrom(vip, vip.BitLen())),
+				talosctlEach(on.reachableAddresses(), "edit machineconfig"),
+				advise(rebootToApplyEtcdSettings),
+			),
+		}
 	}
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/internal/health/quorum"
@@ -13,37 +12,21 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// The checks of this subject.
+// IDs of the checks for etcd's fault tolerance.
 const (
-	EtcdBootstrapped = "etcd-bootstrapped"
-	EtcdOdd          = "etcd-voters-odd"
-	EtcdQuorum       = "etcd-quorum"
+	EtcdOdd    = "etcd-voters-odd"
+	EtcdQuorum = "etcd-quorum"
 )
-
-var etcdBootstrappedCheck = Check{
-	ID:       EtcdBootstrapped,
-	Category: CategoryEtcd,
-	Title:    "etcd is bootstrapped",
-	Impact:   "Kubernetes and the VIP are unavailable until etcd is bootstrapped",
-	Requires: nodesReport(itsServices),
-	Rules:    []Rule{findNotBootstrapped},
-	Details: []string{
-		"vipctl cannot see whether it ever had data.",
-		"An etcd that has data starts by itself. If it may just be starting, bootstrap nothing: a node that " +
-			"lost its data would start a second cluster. Once one node is bootstrapped, the others join by " +
-			"themselves.",
-	},
-}
 
 var etcdOddCheck = Check{
 	ID:       EtcdOdd,
 	Category: CategoryEtcd,
 	Title:    "etcd has an odd number of voting members",
-	Impact:   "the extra member is one more node that can fail, and adds no fault tolerance",
+	Impact:   "The extra member is one more node that can fail, and it adds no fault tolerance.",
 	Requires: ofMembers(needsNothing),
-	Rules:    []Rule{findEvenVoters},
+	Rules:    []Rule{checkVoterCount},
 	Details: []string{
-		"Four tolerate one failure, as three do; two tolerate none. A single node is not a warning.",
+		"Four members tolerate one failure, the same as three. Two members tolerate none. A single-node cluster passes this check.",
 	},
 }
 
@@ -51,344 +34,239 @@ var etcdQuorumCheck = Check{
 	ID:       EtcdQuorum,
 	Category: CategoryEtcd,
 	Title:    "etcd keeps quorum if any one node fails",
-	Impact:   "the VIP cannot fail over without etcd quorum",
+	Impact:   "The VIP cannot fail over without etcd quorum.",
 	Requires: ofMembers(knowsMajority),
-	Rules:    []Rule{findMajority},
+	Rules:    []Rule{checkEtcdQuorum},
 	Details: []string{
-		"Only members that reach each other count.",
-		"`vipctl etcd --without NODE` shows what each loss would mean. \"Etcd may need them\" means that " +
-			"another member may be unreliable: its node is silent, its disk stalls, it follows another leader, or " +
-			"it led until an election a moment ago.",
-		"If etcd has no majority, nothing can be written, and no node can join or leave. *Do,* in this order:",
-		"1. Bring back the missing members: power, network, locked disks, `talosctl -n NODE logs etcd`. If two of three are missing, one\n" +
-			"   is enough, but not one that was wiped or removed from etcd. Go on only if that is impossible and they are not running\n" +
-			"   somewhere out of reach: nodes that are only cut off can have a majority of their own, and restoring would create a second\n" +
-			"   cluster. What only the missing members have is lost.\n" +
-			"2. Save etcd's data before you wipe anything, from the node with the highest RAFT INDEX in `talosctl -n NODE etcd status`:\n" +
+		"Only members that can reach each other count toward quorum.",
+		"`vipctl etcd --without NODE` shows the effect of losing a node. \"etcd may lose quorum\" means that " +
+			"another member may be unreliable: its node is unreachable, its disk is stalling, it follows a different " +
+			"leader, or it has just lost a leader election.",
+		"Without quorum, etcd accepts no writes, and no node can join or leave. To recover, follow these steps in order:",
+		"1. Bring back the missing members. Check power, network, locked disks and `talosctl -n NODE logs etcd`. If two of three members\n" +
+			"   are missing, recovering one is enough, unless it was wiped or removed from etcd. Continue only if the members cannot be\n" +
+			"   recovered and are not running behind a network partition. Partitioned nodes can have quorum on their side, and a restore\n" +
+			"   would then create a second cluster. Writes that reached only the missing members will be lost.\n" +
+			"2. Before you wipe anything, save the etcd data of the node with the highest RAFT INDEX in `talosctl -n NODE etcd status`:\n" +
 			"   `talosctl -n NODE cp /var/lib/etcd/member/snap/db .`\n" +
-			"3. Replace lost machines, with the same configuration. Never start them again with their old disks: they would be a\n" +
-			"   majority of the old etcd.\n" +
-			"4. On each remaining node: `talosctl -n NODE reset --system-labels-to-wipe EPHEMERAL --reboot --graceful=false`\n" +
-			"   If etcd has its own partition (Talos v1.14), name `ETCD,EPHEMERAL`.\n" +
-			"5. Once `talosctl -n NODE service etcd` says Preparing on all, run this on one of them; the others then join:\n" +
+			"3. Replace the lost machines, using the same machine configuration. Never boot them from their old disks, because they\n" +
+			"   would form a quorum of the old etcd cluster.\n" +
+			"4. On each remaining node, run `talosctl -n NODE reset --system-labels-to-wipe EPHEMERAL --reboot --graceful=false`.\n" +
+			"   If etcd has its own partition (Talos v1.14), wipe `ETCD,EPHEMERAL`.\n" +
+			"5. When `talosctl -n NODE service etcd` reports Preparing on all nodes, restore the data on one node. The others then join:\n" +
 			"   `talosctl -n NODE bootstrap --recover-from=./db --recover-skip-hash-check`",
-		"Omit `--recover-skip-hash-check` for a file made by `talosctl etcd snapshot`. *Source:* Talos's " +
-			"documentation, [disaster " +
+		"Omit `--recover-skip-hash-check` for a file created by `talosctl etcd snapshot`. *Source:* the Talos " +
+			"documentation on [disaster " +
 			"recovery](https://docs.siderolabs.com/talos/v1.13/build-and-extend-talos/cluster-operations-and-maintenance/disaster-recovery).",
 	},
 }
 
 var (
-	notBootstrapped = &symptomType{Check: EtcdBootstrapped, Grade: Fail, breaks: etcdData, impactMode: impactOnly,
-		what:  "etcd has no data on any node: it waits to be bootstrapped",
-		means: "there is no Kubernetes and no VIP yet; the VIP comes up some seconds after etcd",
-		do:    bootstrap}
-	etcdStarting = &symptomType{Check: EtcdBootstrapped, Grade: Fail, breaks: etcdData, impactMode: impactOnly,
-		what:  "etcd is not running on any node yet: it may just be starting",
-		means: notBootstrapped.means,
-		do:    []remedy.Step{remedy.Say("look again in a minute")}}
-	perhapsNotBootstrapped = &symptomType{Check: EtcdBootstrapped, Grade: Fail, breaks: etcdData, impactMode: impactOnly,
-		what:  "etcd has not run on any node since the nodes booted: it may just be starting, or waits to be bootstrapped",
-		means: notBootstrapped.means,
-		do:    append([]remedy.Step{remedy.Say("look again in a minute: if nodes have just booted, an etcd that has data starts by itself")}, bootstrap...)}
-	bootstrap = []remedy.Step{
-		remedy.Say("a new cluster, once, on one node only:"), remedy.Run("talosctl -n {anotherNode} bootstrap"),
-		remedy.Say("a cluster with a backup of etcd instead:"), remedy.Run("talosctl -n {anotherNode} bootstrap --recover-from=FILE"),
+	quorumLost   = &symptomType{Check: EtcdQuorum, Grade: Fail, breaks: majority, needs: majorityNeeds}
+	quorumAtRisk = &symptomType{Check: EtcdQuorum, Grade: Fail, needs: majorityNeeds, blocks: blockRule{actions: allActions, certainty: Fail}}
+	// quorumAtRiskIndirectly is quorumAtRisk for a reason that another check reports.
+	quorumAtRiskIndirectly = graded(Unknown, quorumAtRisk)
+	quorumUncertain        = &symptomType{
+		Check: EtcdQuorum, Grade: Unknown, needs: majorityNeeds | talosAPI,
+		blocks: blockRule{actions: allActions, certainty: Unknown},
 	}
-	noMajority = &symptomType{Check: EtcdQuorum, Grade: Fail, breaks: majority, needs: majorityNeeds,
-		what: "etcd has no majority: {1}", means: "nothing can be written, and no node can take the VIP over", effect: "etcd has no majority"}
-	membersNeeded = &symptomType{Check: EtcdQuorum, Grade: Fail, needs: majorityNeeds,
-		what: "{2}: {1} must not go down", do: lookAtEtcd,
-		blocks: blockRule{allActions, Fail, "etcd needs it: {2}", "do not reboot {3} now: etcd needs {4}"}}
-	neededWhileOff  = graded(Unknown, membersNeeded)
-	membersDoubtful = &symptomType{Check: EtcdQuorum, Grade: Unknown, needs: majorityNeeds | talosAPI,
-		what: "{2}: whether {1} can go down is unknown", do: lookAtEtcd,
-		blocks: blockRule{allActions, Unknown, "etcd may need it: {2}", "do not reboot {3} now: etcd may need {4}"}}
-	lookAtEtcd = []remedy.Step{remedy.Run("vipctl etcd")}
-	singleNode = &symptomType{Check: EtcdQuorum, Grade: Note,
-		what: "there is a single control-plane node: while it is down, so are the VIP and the Kubernetes API"}
-	twoVoters = &symptomType{Check: EtcdOdd, alsoFails: EtcdQuorum, Grade: Warn,
-		what:  "two control-plane nodes tolerate no failure: etcd needs both",
-		means: "while one is down, so are the VIP and the Kubernetes API", do: useThree,
-		supersedes: []*symptomType{membersNeeded, neededWhileOff}}
-	evenVoters = &symptomType{Check: EtcdOdd, Grade: Warn,
-		what: "{1} voters tolerate no more failures than {2}",
-		do:   useThree}
-	useThree       = []remedy.Step{remedy.Say("use three or five control-plane nodes")}
-	severalLeaders = &symptomType{Check: EtcdOneLeader, Grade: Fail, needs: majorityNeeds,
-		what:  "the members of etcd do not agree on a leader: {1}",
-		means: "the VIP can move only while a quorum follows one leader",
-		do: []remedy.Step{
-			remedy.Say("look again in a few seconds: an election takes about one"),
-			remedy.Say("if it stays like that, a node is cut off from the others"),
-		}}
-	oldTerm = &symptomType{Check: EtcdOneLeader, Grade: Fail, breaks: localEtcd, needs: majorityNeeds | followerNeeds,
-		what:       "etcd on {nodes} is in an older term than the quorum: {1}",
-		means:      "etcd has a quorum, but requests through {nodes} may fail until {the member catches|the members catch} up",
-		impactMode: impactAndEffects,
-		do: []remedy.Step{
-			remedy.Say("retry in a few seconds; if the term does not advance, read the etcd log:"),
-			remedy.Run("talosctl -n {at} logs etcd"),
-		}}
-	elections = &symptomType{Check: EtcdVoters, Grade: Fail, breaks: votes, needs: memberNeeds | localEtcd,
-		what: "etcd held {1} during this look{2}", means: "each election takes a second or more, and renews every lease",
-		do: []remedy.Step{remedy.Run("talosctl -n {responding} logs etcd"), remedy.Say("a slow disk or network shows there as \"took too long\"")}}
-	logStands = &symptomType{Check: EtcdVoters, Grade: Fail, needs: memberNeeds | localEtcd,
-		what: "the log of etcd on {nodes} is not advancing, and others are ahead",
-		do:   readLog}
-	returnedMembers = &symptomType{Check: EtcdMembersAgree, Grade: Fail, breaks: votes,
-		what:   "etcd on {nodes} lists members that the others do not list, and that no node runs: {1}",
-		means:  "an upgrade to etcd 3.6 can bring removed members back; if they count, etcd needs more votes than there are",
-		blocks: blockRule{actions: allActions, certainty: Fail, why: "etcd on {nodes} also lists {2} that no node runs, and can need more votes than there are"}}
-	memberLists = &symptomType{Check: EtcdMembersAgree, Grade: Fail, needs: majorityNeeds,
-		what: "the nodes do not list the same members of etcd: {1}", means: "some of them have not heard of the last change",
-		do: []remedy.Step{remedy.Run("talosctl -n {responding} etcd members")}}
+	singleNode = &symptomType{Check: EtcdQuorum, Grade: Note}
+	twoVoters  = &symptomType{Check: EtcdOdd, alsoFails: EtcdQuorum, Grade: Warn, supersedes: []*symptomType{quorumAtRisk, quorumAtRiskIndirectly}}
+	evenVoters = &symptomType{Check: EtcdOdd, Grade: Warn}
 )
 
-func addNoMajority(d *Diagnosis, found *Symptoms) {
-	missing := d.Etcd.MissingNodes()
-	symptom := found.add(noMajority, missing, d.WhyNoMajority())
-	refusesOthers := func(n *cluster.Node) bool { return analysis.EtcdTrouble(n) == analysis.Authority }
-	isOut := func(name string) bool { return d.Etcd.IsOutForGood(d.Snapshot.Node(name)) }
-	returning := slices.DeleteFunc(slices.Clone(missing), isOut)
-	switch {
-	case d.Nodes.Count(refusesOthers) > 0:
-		symptom.steps = sameSecrets
-	case len(returning) > 0:
-		symptom.steps = []remedy.Step{remedy.Say("bring etcd on %s back", text.List(returning))}
-	case len(missing) > 0: // restore says why they cannot help
-	default:
-		symptom.steps = []remedy.Step{
-			remedy.Say("look again in a minute: members that have just started look for each other"),
-			remedy.Say("check that port %s is open between the nodes, both ways", fmt.Sprint(analysis.PeerPort)),
-			remedy.Run("talosctl -n {responding} logs etcd"),
-			remedy.Say("it names the addresses at which etcd looks for the others: if the nodes have new ones, give them those back"),
-		}
-	}
-	if d.Etcd.Lacking() == 1 && len(returning) > 1 {
-		symptom.next = append(symptom.next, remedy.Say("one of them is enough for etcd and the VIP"))
-	}
-	symptom.next = append(symptom.next, d.restore()...)
-}
+var lookAtEtcd = command("vipctl etcd")
 
-// findMajority finds that etcd has no majority, or the members without which it would lose it.
-func findMajority(d *Diagnosis, found *Symptoms) {
-	switch {
-	case d.Etcd.HasMajority() == quorum.Lost:
-		addNoMajority(d, found)
-		return
-	case !d.Nodes.WasEtcdAsked():
+// checkVoterCount reports an even number of voters, unless a membership change is pending.
+func checkVoterCount(d *Diagnosis, found *Symptoms) {
+	isTransient := func(m *analysis.Member) bool { return m.Learner || m.State == analysis.Replaced }
+	if len(d.Etcd.Outsiders) > 0 || slices.ContainsFunc(d.Etcd.Members, isTransient) {
 		return
 	}
-	voters, missing := len(d.Etcd.Voters.Votes), d.Etcd.MissingNodes()
-	certain, _ := d.Etcd.Left()
-	count := fmt.Sprintf("%d of %s of etcd healthy, %d needed", certain, text.Count(voters, "member", "members"), d.Etcd.Voters.Majority())
-	needed, doubtful := d.Etcd.Needed()
-	switch {
-	case voters == 0:
-	case voters == 1 && len(d.Snapshot.Nodes) == 1:
-		found.add(singleNode, nil)
-	case len(needed) > 0:
-		k := membersNeeded
-		if isOtherTrouble(d) {
-			k = neededWhileOff
-		}
-		found.add(k, missing, text.List(needed), count, text.Any(needed), text.Verb(needed, "it", "them")).blockOn(d.nodesWith(needed))
-	}
-	if len(doubtful) > 0 && voters > 1 {
-		found.add(membersDoubtful, text.Add(missing, d.Etcd.Unheard()...), text.List(doubtful), count, text.Any(doubtful), text.Verb(doubtful, "it", "them")).blockOn(d.nodesWith(doubtful))
-	}
-}
-
-// nodesWith are the names of the nodes with those members of etcd.
-func (d *Diagnosis) nodesWith(members []string) (names []string) {
-	for _, m := range d.Etcd.Members {
-		if m.State != analysis.Replaced && slices.Contains(members, m.Label()) {
-			names = append(names, m.Name())
-		}
-	}
-	return names
-}
-
-// MinVoters is the smallest number of voters of etcd that can lose one.
-const MinVoters = 3
-
-// isOtherTrouble reports whether members are needed because another one does not respond or because etcd is small: both
-// are reported as troubles of their own.
-func isOtherTrouble(d *Diagnosis) bool {
-	isSilent := func(m *analysis.Member) bool { return m.State == analysis.Unknown }
-	isIll := func(m *analysis.Member) bool { return m.IsKnown() && !m.IsWell() && !m.Learner }
-	isSmall := len(d.Etcd.Voters.Votes) < MinVoters
-	return slices.ContainsFunc(d.Etcd.Members, isSilent) || isSmall && !slices.ContainsFunc(d.Etcd.Members, isIll)
-}
-
-// findEvenVoters finds a number of voters that tolerates no more failures than one voter less.
-func findEvenVoters(d *Diagnosis, found *Symptoms) {
-	voters := len(d.Etcd.Voters.Votes)
-	isPassing := func(m *analysis.Member) bool { return m.Learner || m.State == analysis.Replaced }
-	willChange := len(d.Etcd.Outsiders) > 0 || slices.ContainsFunc(d.Etcd.Members, isPassing)
-	switch {
-	case willChange: // their number
+	switch voters := len(d.Etcd.Voters.Votes); {
 	case voters == 2:
-		found.add(twoVoters, nil)
-	case voters > 0 && voters%2 == 0:
-		found.add(evenVoters, nil, fmt.Sprint(voters), fmt.Sprint(voters-1))
+		found.report(d, Symptom{symptomType: twoVoters, describe: describeTwoVoters})
+	case quorum.HasRedundantVoter(voters):
+		found.report(d, Symptom{symptomType: evenVoters, describe: describeEvenVoters(voters)})
 	}
 }
 
-// findDisagreement finds members that follow different leaders, or do not list the same members.
-func findDisagreement(d *Diagnosis, found *Symptoms) {
-	if follow := followers(d); len(follow) > 1 {
-		k, behind := severalLeaders, nodesInOldTerm(d)
-		if len(behind) > 0 {
-			k = oldTerm
-		}
-		found.add(k, behind, strings.Join(follow, "; "))
+// checkEtcdQuorum reports that etcd has lost quorum, or the members that it needs to keep quorum.
+func checkEtcdQuorum(d *Diagnosis, found *Symptoms) {
+	if d.Etcd.HasMajority() == quorum.Lost {
+		found.report(d, Symptom{symptomType: quorumLost, nodes: d.Etcd.MissingNodes(), describe: describeQuorumLost(d)})
+		return
 	}
-	var returned []string
-	for _, n := range d.Snapshot.Each() {
-		returned = append(returned, addReturned(d, found, n)...)
+	voters := len(d.Etcd.Voters.Votes)
+	if !d.Nodes.WasEtcdAsked() || voters == 0 {
+		return
 	}
-	for _, differs := range analysis.Differences(d.Snapshot) {
-		isOfOutsider := func(o analysis.Outsider) bool {
-			return slices.Contains(slices.Concat(differs.ListedBy, differs.MissingFrom), o.Node.Name)
+	if voters == 1 && len(d.Snapshot.Nodes) == 1 {
+		found.report(d, Symptom{symptomType: singleNode, describe: describeSingleNode})
+		return
+	}
+
+	required, possiblyRequired := d.Etcd.Needed()
+	if len(required) > 0 {
+		t := quorumAtRisk
+		if isRiskReportedElsewhere(d) {
+			t = quorumAtRiskIndirectly
 		}
-		if !slices.ContainsFunc(d.Etcd.Outsiders, isOfOutsider) && !slices.Contains(returned, differs.ID) {
-			found.add(memberLists, differs.MissingFrom, Differs(differs))
-		}
+		found.report(d, Symptom{
+			symptomType: t,
+			nodes:       d.Etcd.MissingNodes(),
+			describe:    describeQuorumAtRisk(d, required, "would"),
+		}).blockOn(nodesOfMembers(d, required))
+	}
+	if len(possiblyRequired) > 0 && voters > 1 {
+		found.report(d, Symptom{
+			symptomType: quorumUncertain,
+			nodes:       text.Add(d.Etcd.MissingNodes(), nodesWithUnknownPeers(d.Etcd)...),
+			describe:    describeQuorumAtRisk(d, possiblyRequired, "may"),
+		}).blockOn(nodesOfMembers(d, possiblyRequired))
 	}
 }
 
-// nodesInOldTerm returns the nodes whose etcd member follows the leader of an older term. The result is empty unless a
-// quorum follows the leader of the latest term.
-func nodesInOldTerm(d *Diagnosis) (names []string) {
-	var latest uint64
-	for _, m := range d.Etcd.Members {
-		latest = max(latest, m.Said().Term)
+// isRiskReportedElsewhere reports whether etcd has no fault tolerance because a member is
+// unreachable or the cluster is too small. Other checks report both.
+func isRiskReportedElsewhere(d *Diagnosis) bool {
+	isUnreachable := func(m *analysis.Member) bool { return m.State == analysis.Unknown }
+	if slices.ContainsFunc(d.Etcd.Members, isUnreachable) {
+		return true
 	}
-	votes := 0
+	isUnhealthyVoter := func(m *analysis.Member) bool { return m.IsKnown() && !m.IsWell() && !m.Learner }
+	return len(d.Etcd.Voters.Votes) < quorum.MinVoters && !slices.ContainsFunc(d.Etcd.Members, isUnhealthyVoter)
+}
+
+// nodesOfMembers returns the names of the nodes that run the members with the given labels.
+func nodesOfMembers(d *Diagnosis, labels []string) (names []string) {
 	for _, m := range d.Etcd.Members {
-		switch status := m.Said(); {
-		case status.Leader == "":
-		case status.Term < latest:
+		if m.State != analysis.Replaced && slices.Contains(labels, m.Label()) {
 			names = append(names, m.Name())
-		case !m.Learner:
-			votes++
 		}
-	}
-	if votes < d.Etcd.Voters.Majority() {
-		return nil
 	}
 	return names
 }
 
-// addReturned adds members that have come back to one node's list, and returns their IDs.
-func addReturned(d *Diagnosis, found *Symptoms, n *cluster.Node) (ids []string) {
-	var labels []string
-	var remove []remedy.Step
-	for _, m := range d.Etcd.Returned(n) {
-		label := m.ID
-		if len(m.PeerURLs) > 0 {
-			label += " at " + analysis.HostOf(m.PeerURLs[0]).String()
-		}
-		ids, labels = append(ids, m.ID), append(labels, label)
-		remove = append(remove, remedy.Run("talosctl -n {node} etcd remove-member %s", m.ID))
-	}
-	if len(ids) == 0 {
-		return nil
-	}
-	symptom := found.add(returnedMembers, []string{n.Name}, text.List(labels), text.Count(len(ids), "member", "members")).blockOn(d.Nodes.Names())
-	symptom.steps = slices.Concat(
-		[]remedy.Step{remedy.Say("restart and upgrade no node until all nodes list the same members"), remedy.Run("talosctl -n %s etcd snapshot etcd.db", n.At())},
-		remedy.Disrupt(n.At(), remedy.OnlyIf("no machine has these addresses"), d.Etcd.HasMajority(), remove...),
-		[]remedy.Step{remedy.Say("before the next upgrade, bring the nodes with Talos 1.10 or older to the last release of 1.10: from there, no member returns")})
-	return ids
+// nodesWithUnknownPeers returns the nodes that did not report the connections that would show
+// whether two members can reach each other.
+func nodesWithUnknownPeers(etcd *analysis.Etcd) []string {
+	return etcd.NamesOf(func(n *cluster.Node) bool {
+		includesNode := func(pair [2]*analysis.Member) bool { return pair[0].Node == n || pair[1].Node == n }
+		return !n.Peers.Known() && slices.ContainsFunc(etcd.Unseen, includesNode)
+	})
 }
 
-// Differs says in a sentence what the nodes list differently.
-func Differs(in analysis.Difference) string {
-	return fmt.Sprintf("%s: %s by %s, not by %s", in.Member, in.What, text.List(in.ListedBy), text.List(in.MissingFrom))
-}
-
-func findRaft(d *Diagnosis, found *Symptoms) {
-	raft := d.Etcd.Raft
-	if raft == nil {
-		return
+// QuorumLossEvidence returns a clause that states how the snapshot shows that etcd has lost quorum.
+func QuorumLossEvidence(d *Diagnosis) string {
+	if d.Etcd.Without() == quorum.Lost {
+		return healthyVoterCount(d)
 	}
-	if count := raft.Elections(); count > 0 {
-		who, at := "", []string(nil)
-		if was := d.Etcd.Member(raft.LeaderBefore); was != nil && raft.LeaderBefore != raft.LeaderAfter {
-			who, at = ": "+was.Label()+" was the leader, and is slow or was cut off", []string{was.Name()}
-		}
-		found.add(elections, at, text.Count(count, "election", "elections"), who)
-	}
-	for _, name := range raft.Standing {
-		found.add(logStands, []string{name})
-	}
-}
-
-// WhyNoMajority says how the lack of a majority shows.
-func (d *Diagnosis) WhyNoMajority() string {
-	certain, _ := d.Etcd.Left()
 	var leaderless []string
-	said := "" // by the log of one, as the others' may only follow
+	var logged string // the first error only, because the others may be its consequences
 	for _, n := range d.Snapshot.Each() {
-		if n.LatestEtcd().Known() && n.LatestEtcd().Value.Leader == "" || d.Etcd.LooksForMembers(n) {
-			leaderless, said = append(leaderless, n.Name), cmp.Or(said, analysis.Short(n.EtcdError.Value))
+		status, known := n.LatestEtcd().Get()
+		if (known && status.Leader == "") || d.Etcd.LooksForMembers(n) {
+			leaderless = append(leaderless, n.Name)
+			logged = cmp.Or(logged, analysis.Short(n.EtcdError.Value))
 		}
 	}
-	switch {
-	case d.Etcd.Without() == quorum.Lost:
-		return fmt.Sprintf("%d of %d members are healthy, and it needs %d", certain, len(d.Etcd.Voters.Votes), d.Etcd.Voters.Majority())
-	case len(leaderless) > 0:
-		return withReason(text.List(leaderless)+" "+text.Verb(leaderless, "has", "have")+" no leader", said)
-	default:
-		return "etcd does not run on any node"
+	if len(leaderless) == 0 {
+		return "etcd is not running on any node"
+	}
+	evidence := fmt.Sprintf("%s %s no leader", text.List(leaderless), text.Verb(leaderless, "has", "have"))
+	if logged != "" {
+		evidence += fmt.Sprintf(` (etcd logged "%s")`, logged)
+	}
+	return evidence
+}
+
+func healthyVoterCount(d *Diagnosis) string {
+	healthy, _ := d.Etcd.Left()
+	verb := "are"
+	if healthy == 1 {
+		verb = "is"
+	}
+	voters := text.Count(len(d.Etcd.Voters.Votes), "member", "members")
+	return fmt.Sprintf("%d of %s %s healthy, and quorum requires %d", healthy, voters, verb, d.Etcd.Voters.Majority())
+}
+
+func describeQuorumLost(d *Diagnosis) func(scope) message {
+	isUnrecoverable := func(name string) bool { return d.Etcd.IsOutForGood(d.Snapshot.Node(name)) }
+	recoverable := slices.DeleteFunc(slices.Clone(d.Etcd.MissingNodes()), isUnrecoverable)
+
+	var fallback []remedy.Step
+	if d.Etcd.Lacking() == 1 && len(recoverable) > 1 {
+		fallback = advise("Recovering either %s is enough to restore etcd quorum and the VIP.", text.Any(recoverable))
+	}
+	fallback = fix(fallback, d.restore())
+	return func(on scope) message {
+		return message{
+			Summary:  "etcd has lost quorum",
+			Evidence: QuorumLossEvidence(d) + ".",
+			Impact:   "etcd accepts no writes, and no node can acquire the VIP.",
+			Effect:   "etcd has lost quorum.",
+			Fix:      regainQuorum(d, on, recoverable),
+			Fallback: fallback,
+		}
 	}
 }
 
-// followers say which members follow which leader in which term: one sentence if they agree.
-func followers(d *Diagnosis) (words []string) {
-	following := map[string][]string{}
-	for _, n := range d.Snapshot.Each() {
-		isOutside := slices.ContainsFunc(d.Etcd.Outsiders, func(o analysis.Outsider) bool { return o.Node.Name == n.Name })
-		if said := n.LatestEtcd().Value; said.Leader != "" && !isOutside {
-			leader := said.Leader
-			if m := d.Etcd.Member(leader); m != nil {
-				leader = m.Label()
-			}
-			leader = fmt.Sprintf("%s in term %d", leader, said.Term)
-			following[leader] = append(following[leader], n.Name)
-		}
+func regainQuorum(d *Diagnosis, on scope, recoverable []string) []remedy.Step {
+	rejectsPeers := func(n *cluster.Node) bool { return analysis.EtcdTrouble(n) == analysis.Authority }
+	switch {
+	case d.Nodes.Count(rejectsPeers) > 0:
+		return useSameSecrets()
+	case len(recoverable) > 0:
+		return advise("Bring etcd back up on %s.", text.List(recoverable))
+	case len(d.Etcd.MissingNodes()) > 0:
+		return nil // the fallback explains why the missing members cannot help
+	default:
+		return fix(
+			advise("Check again in a minute. Members that have just started need time to find each other."),
+			advise("Check that port %d is open in both directions between the nodes.", analysis.PeerPort),
+			advise("Find the peer addresses that etcd dials in its log. If the nodes' addresses have changed, restore the old ones:"),
+			talosctl(on.reachableAddresses(), "logs etcd"),
+		)
 	}
-	for leader, names := range following {
-		words = append(words, text.List(names)+text.Verb(names, " follows ", " follow ")+leader)
-	}
-	slices.Sort(words)
-	return words
 }
 
-// findNotBootstrapped finds a control plane without data: etcd on every node waits to be started, or for a member that
-// it can join. Whether it ever had data cannot be known.
-func findNotBootstrapped(d *Diagnosis, found *Symptoms) {
-	isBooting := func(n *cluster.Node) bool { // no service was asked for
-		return n.Services.Reason == cluster.NotAsked && n.Stage.Value.Stage == "booting" && analysis.StoppedEtcd(n)
+// describeQuorumAtRisk describes the members that etcd needs. modal is "would" or "may".
+func describeQuorumAtRisk(d *Diagnosis, members []string, modal string) func(scope) message {
+	return func(scope) message {
+		return message{
+			Summary:     fmt.Sprintf("etcd %s lose quorum without %s", modal, text.Any(members)),
+			Evidence:    healthyVoterCount(d) + ".",
+			Fix:         showEtcdMembers(),
+			BlockReason: fmt.Sprintf("etcd %s lose quorum (%s)", modal, healthyVoterCount(d)),
+			Warning:     fmt.Sprintf("Do not reboot %s now, because etcd %s lose quorum.", text.Any(members), modal),
+		}
 	}
-	isPreparing := func(n *cluster.Node) bool {
-		return analysis.Service(n, "etcd").State == "Preparing" && len(n.Members.Value) == 0 && !d.Nodes.FetchesImages(n)
+}
+
+func describeSingleNode(scope) message {
+	return message{
+		Summary: "the cluster has a single control plane node",
+		Impact:  "The VIP and the Kubernetes API are unavailable whenever this node is down.",
 	}
-	hasJustBegun := func(n *cluster.Node) bool {
-		since := analysis.Service(n, "etcd").Since
-		return isPreparing(n) && (since.IsZero() && d.Nodes.HasBootedWithin(analysis.PreparingLimit, n) || !since.IsZero() && d.Nodes.Ago(n, since) < analysis.PreparingLimit)
+}
+
+const useOddNodeCount = "Use three or five control plane nodes."
+
+func describeTwoVoters(scope) message {
+	return message{
+		Summary: "a two-member etcd cluster cannot tolerate a failure",
+		Impact:  "Quorum requires both members. The VIP and the Kubernetes API are unavailable whenever either node is down.",
+		Fix:     advise(useOddNodeCount),
 	}
-	booting, preparing := d.Nodes.Count(isBooting), d.Nodes.Count(isPreparing)
-	switch {
-	case len(d.Snapshot.Nodes) == 0, booting+preparing < len(d.Snapshot.Nodes), !analysis.AllNodes(d.Snapshot):
-	case d.Nodes.Count(hasJustBegun) > 0:
-		found.add(etcdStarting, nil)
-	case booting == 0:
-		found.add(notBootstrapped, nil)
-	default:
-		found.add(perhapsNotBootstrapped, nil)
+}
+
+func describeEvenVoters(voters int) func(scope) message {
+	return func(scope) message {
+		return message{
+			Summary:  "etcd has an even number of voting members",
+			Evidence: fmt.Sprintf("%d members tolerate no more failures than %d.", voters, voters-1),
+			Fix:      advise(useOddNodeCount),
+		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/internal/health/quorum"
+	"github.com/vipctl/vipctl/internal/health/rules"
 	"github.com/vipctl/vipctl/internal/util/text"
 )
 
@@ -20,7 +21,7 @@ func (p *Policy) checkEtcd(action Action, node string) []Blocker {
 	if p.etcd.HasMajority() != quorum.Lost {
 		return append(removal, p.checkQuorum(action, node)...)
 	}
-	reason := "etcd has no quorum: " + p.diagnosis.WhyNoMajority()
+	reason := "etcd has no quorum: " + rules.QuorumLossEvidence(p.diagnosis)
 	if action.Name == Reset.Name {
 		reason += ". Recovery may require the etcd data on " + node
 	}

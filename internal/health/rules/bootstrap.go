@@ -1,0 +1,109 @@
+package rules
+
+import (
+	"github.com/vipctl/vipctl/internal/health/analysis"
+	"github.com/vipctl/vipctl/internal/health/remedy"
+	"github.com/vipctl/vipctl/pkg/cluster"
+)
+
+// EtcdBootstrapped is the ID of the check that etcd has been bootstrapped.
+const EtcdBootstrapped = "etcd-bootstrapped"
+
+var etcdBootstrappedCheck = Check{
+	ID:       EtcdBootstrapped,
+	Category: CategoryEtcd,
+	Title:    "etcd is bootstrapped",
+	Impact:   "Kubernetes and the VIP are unavailable until etcd is bootstrapped.",
+	Requires: nodesReport(itsServices),
+	Rules:    []Rule{checkBootstrapped},
+	Details: []string{
+		"vipctl cannot tell a new cluster from a cluster that has lost its etcd data.",
+		"etcd starts automatically on a node that has data. Do not bootstrap while etcd may still be starting, because " +
+			"a node that has lost its data would create a second cluster. After one node is bootstrapped, the other " +
+			"nodes join automatically.",
+	},
+}
+
+var notBootstrapped = &symptomType{Check: EtcdBootstrapped, Grade: Fail, breaks: etcdData, impactMode: impactOnly}
+
+// checkBootstrapped reports a control plane on which every etcd service is waiting to be
+// bootstrapped or to join a cluster.
+func checkBootstrapped(d *Diagnosis, found *Symptoms) {
+	if len(d.Snapshot.Nodes) == 0 || !analysis.AllNodes(d.Snapshot) {
+		return
+	}
+	booting := d.Nodes.Count(isBootingWithoutEtcd)
+	preparing := d.Nodes.Count(func(n *cluster.Node) bool { return isEtcdPreparing(d, n) })
+	if booting+preparing < len(d.Snapshot.Nodes) {
+		return
+	}
+
+	describe := describeNotBootstrapped
+	if d.Nodes.Count(func(n *cluster.Node) bool { return hasEtcdJustBegunPreparing(d, n) }) > 0 {
+		describe = describeEtcdStarting
+	} else if booting > 0 {
+		describe = describePossiblyNotBootstrapped
+	}
+	found.report(d, Symptom{symptomType: notBootstrapped, describe: describe})
+}
+
+// isBootingWithoutEtcd covers snapshots that have the machine stage but no services.
+func isBootingWithoutEtcd(n *cluster.Node) bool {
+	return n.Services.Reason == cluster.NotAsked && n.Stage.Value.Stage == "booting" && analysis.StoppedEtcd(n)
+}
+
+func isEtcdPreparing(d *Diagnosis, n *cluster.Node) bool {
+	return analysis.Service(n, "etcd").State == "Preparing" && len(n.Members.Value) == 0 && !d.Nodes.FetchesImages(n)
+}
+
+func hasEtcdJustBegunPreparing(d *Diagnosis, n *cluster.Node) bool {
+	if !isEtcdPreparing(d, n) {
+		return false
+	}
+	since := analysis.Service(n, "etcd").Since
+	if since.IsZero() {
+		return d.Nodes.HasBootedWithin(analysis.PreparingLimit, n)
+	}
+	return d.Nodes.Ago(n, since) < analysis.PreparingLimit
+}
+
+const unavailableUntilEtcdStarts = "Kubernetes and the VIP are not available yet. The VIP comes up a few seconds after etcd."
+
+func describeNotBootstrapped(on scope) message {
+	return message{
+		Summary:  "etcd is waiting to be bootstrapped",
+		Evidence: "No node has etcd data.",
+		Impact:   unavailableUntilEtcdStarts,
+		Fix:      bootstrapEtcd(on),
+	}
+}
+
+func describeEtcdStarting(scope) message {
+	return message{
+		Summary:  "etcd is not running on any node yet",
+		Evidence: "etcd may still be starting.",
+		Impact:   unavailableUntilEtcdStarts,
+		Fix:      advise("Check again in a minute."),
+	}
+}
+
+func describePossiblyNotBootstrapped(on scope) message {
+	return message{
+		Summary:  "etcd has not run on any node since boot",
+		Evidence: "etcd is either still starting or waiting to be bootstrapped.",
+		Impact:   unavailableUntilEtcdStarts,
+		Fix: fix(
+			advise("If the nodes have just booted, check again in a minute. etcd starts automatically if it has data."),
+			bootstrapEtcd(on),
+		),
+	}
+}
+
+func bootstrapEtcd(on scope) []remedy.Step {
+	return fix(
+		advise("For a new cluster, bootstrap etcd once, on one node only:"),
+		talosctl(on.otherAddress(), "bootstrap"),
+		advise("To recover a cluster from an etcd snapshot instead:"),
+		talosctl(on.otherAddress(), "bootstrap --recover-from=FILE"),
+	)
+}
