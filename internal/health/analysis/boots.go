@@ -55,9 +55,9 @@ func (s *Nodes) LastCrash(n *cluster.Node) (ago time.Duration, after, until stri
 	return ago, "", ""
 }
 
-// Stopping is since when a node has been stopping its services, and which of them does not stop; the zero value if none
-// is. The kubelet is the first.
-func Stopping(n *cluster.Node) (since time.Time, holding string) {
+// Stopping returns when a node began to stop its services, and the ID of a service that is still stopping. The time is
+// zero if no service has been told to stop. Talos stops the kubelet first.
+func Stopping(n *cluster.Node) (since time.Time, stuckService string) {
 	for _, s := range n.Services.Value {
 		stops := s.State == "Stopping"
 		isOnItsWay := stops || s.ID == "kubelet" && s.State == "Finished"
@@ -68,8 +68,8 @@ func Stopping(n *cluster.Node) (since time.Time, holding string) {
 			since = s.Since
 		}
 		if stops {
-			holding = ": the " + s.ID + " service is not stopping"
+			stuckService = s.ID
 		}
 	}
-	return since, holding
+	return since, stuckService
 }

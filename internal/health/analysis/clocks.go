@@ -6,7 +6,6 @@ import (
 	"net/netip"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/vipctl/vipctl/pkg/cluster"
@@ -111,21 +110,4 @@ func (s *Etcd) Leadership(node string) vip.Leadership {
 	default:
 		return vip.OwnerFollows
 	}
-}
-
-// ShareTimeServer reports whether all nodes have their time from a single server in their own network: then that can be wrong, which a
-// public one hardly ever is.
-func (s *Nodes) ShareTimeServer() bool {
-	first := s.nodes[0].TimeSync.Value.Servers
-	isAlike := func(n *cluster.Node) bool { return slices.Equal(n.TimeSync.Value.Servers, first) }
-	return len(first) == 1 && isLocal(first[0]) && s.Count(isAlike) == len(s.nodes)
-}
-
-// isLocal reports whether a host is in a private network, by its address or the end of its name.
-func isLocal(host string) bool {
-	if addr, err := netip.ParseAddr(host); err == nil {
-		return addr.IsPrivate() || addr.IsLinkLocalUnicast()
-	}
-	_, end, _ := strings.Cut(host, ".")
-	return end == "" || slices.Contains([]string{"local", "lan", "home", "internal", "arpa"}, end[strings.LastIndex(end, ".")+1:])
 }

@@ -83,22 +83,6 @@ func IsUnanswered[T any](f cluster.Fact[T]) bool {
 	return slices.Contains([]cluster.Reason{cluster.NoConnection, cluster.Refused, cluster.Silent, cluster.Failed}, f.Reason)
 }
 
-// SameHardware is another node with the hardware address that the segment gives for a node that does not respond; nil if
-// there is none. A node that also has the other's IP address answers for it rightly.
-func (s *Nodes) SameHardware(n *cluster.Node) *cluster.Node {
-	neighbour := n.Neighbour.Value
-	if !Silent(n) || neighbour.State != "reachable" { // an older entry may be from before
-		return nil
-	}
-	return First(s.nodes, func(other *cluster.Node) bool {
-		link, _ := other.Holds(other.Addr)
-		isSame := func(l cluster.Link) bool {
-			return l.Name == link && strings.EqualFold(l.HardwareAddr, neighbour.HardwareAddr)
-		}
-		return other != n && slices.ContainsFunc(other.Links.Value, isSame) && !Has(other, n.Addr)
-	})
-}
-
 // Service is a Talos service on a node, the zero value if unknown. The stage of the node also shows that one is not healthy.
 func Service(n *cluster.Node, id string) cluster.Service {
 	i := slices.IndexFunc(n.Services.Value, func(s cluster.Service) bool { return s.ID == id })

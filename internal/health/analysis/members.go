@@ -342,9 +342,3 @@ func (s *Etcd) findUnsure() {
 		}
 	}
 }
-
-// LateMembers are the nodes whose etcd took long to answer. It waits for the leader, and that for the others, so the reason can be
-// the path to another node.
-func (s *Etcd) LateMembers() []string {
-	return s.NamesOf(func(n *cluster.Node) bool { return s.Took(n) > 0 })
-}

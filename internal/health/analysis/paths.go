@@ -180,13 +180,6 @@ func Slowest(n *cluster.Node) (took float64) {
 	return took
 }
 
-// IsOldAddress reports whether a node is known only by an old member of etcd that has been replaced.
-func (s *Etcd) IsOldAddress(n *cluster.Node) bool {
-	return Silent(n) && slices.ContainsFunc(s.Members, func(m *Member) bool {
-		return m.State == Replaced && slices.ContainsFunc(m.PeerURLs, func(u string) bool { return HostOf(u) == n.Addr })
-	})
-}
-
 // OtherAddresses are further addresses at which discovery knows a node that does not respond.
 func (s *Nodes) OtherAddresses(n *cluster.Node) (addrs []string) {
 	for _, observer := range s.nodes {
@@ -208,26 +201,6 @@ func (s *Etcd) IsCutOff() bool {
 		return TalosAPI(n) != Nothing && TalosAPI(n) != Port || s.Runs(n)
 	}
 	return len(s.nodes) > 1 && !slices.ContainsFunc(s.nodes, isReached)
-}
-
-// AnswerARP reports whether every node answers ARP, each with its own hardware address, and on which link of this
-// machine. The link is "" if not every node was asked, or only some answer.
-func (s *Nodes) AnswerARP() (link string, answers bool) {
-	var seen []string
-	for _, n := range s.nodes {
-		replies, asked := n.ARP.Get()
-		if !asked {
-			return "", false
-		}
-		link = n.Neighbour.Value.Link
-		for _, r := range replies {
-			seen = text.Add(seen, r.HardwareAddr)
-		}
-	}
-	if len(seen) > 0 && len(seen) < len(s.nodes) {
-		return "", false
-	}
-	return link, len(seen) > 0
 }
 
 // RefusesUs reports whether a node that was read through another one refuses the talosconfig's certificate. The same reason stands for

@@ -177,13 +177,6 @@ func (s *Etcd) IsHealthOld(n *cluster.Node) bool {
 	return s.HasHealthyMember(n) && !since.IsZero() && s.Ago(n, since) < healthDelay && MissesOnly(n, "services: etcd")
 }
 
-// IsPodStateStale reports whether Talos has not looked again at the pods of a node since its kubelet or its
-// kube-apiserver has started.
-func (s *Nodes) IsPodStateStale(n *cluster.Node) bool {
-	isServerNew := n.APIServer.Value.Status == 200 && MissesOnly(n, "kube-apiserver")
-	return (isServerNew || s.IsRestarting(n)) && MissesOnly(n, "staticPods", "nodeReady")
-}
-
 // MissesOnly reports whether each condition which Talos misses has one of the words.
 func MissesOnly(n *cluster.Node, words ...string) bool {
 	isOther := func(unmet string) bool {

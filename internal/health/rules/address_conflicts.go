@@ -1,75 +1,148 @@
 package rules
 
 import (
+	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/vipctl/vipctl/internal/health/analysis"
-	"github.com/vipctl/vipctl/internal/health/remedy"
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-var addressTaken = &symptomType{Check: NodesAnswer, Grade: Fail, breaks: network,
-	what: "two devices have the address {at}: {nodes} ({1}) and {3} ({2})", means: "connections to {nodes} can end at the other device", impactMode: impactAndEffects,
-	do: []remedy.Step{
-		remedy.Say("find {2} in the MAC address table of the switch, and give the device at that port another IP address"),
-		remedy.Say("if it has its address from DHCP, remove {at} from the range of the DHCP server"),
-	}}
+// Conflicts over the IP or MAC address of a node.
+var (
+	nodeAddressConflict = &symptomType{Check: NodesAnswer, Grade: Fail, breaks: network, impactMode: impactAndEffects}
+	nodeAddressTaken    = &symptomType{Check: NodesAnswer, Grade: Fail, breaks: allOfNode | majority, impactMode: impactAndEffects}
+	duplicateMAC        = &symptomType{Check: NodesAnswer, Grade: Fail, breaks: allOfNode, impactMode: impactAndEffects}
+)
 
-// hasOthersAddress is a node that has taken the address of another, which discovery knows.
-var hasOthersAddress = &symptomType{Check: NodesAnswer, Grade: Fail, breaks: allOfNode | majority, impactMode: impactAndEffects,
-	what:  "{nodes} also {has|have} the addresses of {1}: {2}",
-	means: "connections to {1} end at {nodes}; {1} may still run and have {3} data",
-	do: []remedy.Step{
-		remedy.Say("find what adds them, such as kube-vip or another load balancer for Services, and stop that:"),
-		remedy.Run("kubectl get pods -A -o wide"),
-		remedy.Say("do not bootstrap, recover or reset anything"),
-	}}
-
-func findTakenAddresses(d *Diagnosis, found *Symptoms) {
+// checkTakenNodeAddresses reports a node that has the address which discovery lists for another
+// control plane node.
+func checkTakenNodeAddresses(d *Diagnosis, found *Symptoms) {
 	for _, n := range d.Snapshot.Each() {
-		var names, addrs []string
+		var peers, addresses []string
 		for _, peer := range n.Discovery.Value {
-			if peer.ControlPlane && peer.Hostname != n.Hostname.Value && len(peer.Addresses) > 0 && peer.Addresses[0] != n.Addr && d.Snapshot.VIP(peer.Addresses[0]) == nil && analysis.Has(n, peer.Addresses[0]) {
-				names, addrs = append(names, peer.Hostname), append(addrs, peer.Addresses[0].String())
+			if hasAddressOfPeer(d, n, peer) {
+				peers = append(peers, peer.Hostname)
+				addresses = append(addresses, peer.Addresses[0].String())
 			}
 		}
-		if len(names) > 0 {
-			symptom := found.add(hasOthersAddress, []string{n.Name}, text.List(names), text.List(addrs), text.Verb(names, "its", "their"))
-			symptom.steps = d.dropAddresses(n)
+		if len(peers) > 0 {
+			found.report(d, nodeAddressTakenSymptom(n, peers, addresses))
 		}
 	}
 }
 
-// findOtherDevices finds other devices with the address of a node: both answer for it. A device that answers instead of
-// the node, or for several addresses, only forwards packets, as routers and clouds do. So does a node that does not have
-// the address.
-func findOtherDevices(d *Diagnosis, found *Symptoms) {
-	answersFor := map[string]int{}
-	for _, n := range d.Snapshot.Each() {
-		for _, r := range n.ARP.Value {
-			answersFor[r.HardwareAddr]++
-		}
+func hasAddressOfPeer(d *Diagnosis, n *cluster.Node, peer cluster.PeerAddress) bool {
+	if !peer.ControlPlane || peer.Hostname == n.Hostname.Value || len(peer.Addresses) == 0 {
+		return false
 	}
-	for _, v := range d.Snapshot.VIPs {
-		for _, r := range v.ARP.Value {
-			answersFor[r.HardwareAddr]++
-		}
-	}
+	address := peer.Addresses[0]
+	return address != n.Addr && d.Snapshot.VIP(address) == nil && analysis.Has(n, address)
+}
+
+// checkNodeAddressConflicts reports a device that replies to ARP for a node's address in addition
+// to the node. A device that replies instead of the node, or for several addresses, is an ARP proxy
+// such as a router or a cloud network. So is a node that replies without having the address.
+func checkNodeAddressConflicts(d *Diagnosis, found *Symptoms) {
+	repliesByMAC := countARPRepliesByMAC(d.Snapshot)
 	for _, n := range d.Snapshot.Each() {
-		own := slices.IndexFunc(n.ARP.Value, func(r cluster.ARPReply) bool { return analysis.HasHardware(n, r.HardwareAddr) })
-		if _, holds := n.Holds(n.Addr); !holds || own < 0 {
+		own := slices.IndexFunc(n.ARP.Value, func(reply cluster.ARPReply) bool { return analysis.HasHardware(n, reply.HardwareAddr) })
+		if _, hasAddress := n.Holds(n.Addr); !hasAddress || own < 0 {
 			continue
 		}
-		for _, r := range n.ARP.Value {
-			other, hasIt := "one that is not a control-plane node", answersFor[r.HardwareAddr] == 1
-			if i := slices.IndexFunc(d.Snapshot.Each(), func(n *cluster.Node) bool { return analysis.HasHardware(n, r.HardwareAddr) }); i >= 0 {
-				other = d.Snapshot.Each()[i].Name
-				_, hasIt = d.Snapshot.Each()[i].Holds(n.Addr)
+		for _, reply := range n.ARP.Value {
+			mac := reply.HardwareAddr
+			device, conflicts := "a device outside the control plane", repliesByMAC[mac] == 1
+			if other := analysis.First(d.Snapshot.Each(), func(n *cluster.Node) bool { return analysis.HasHardware(n, mac) }); other != nil {
+				device = other.Name
+				_, conflicts = other.Holds(n.Addr)
 			}
-			if hasIt && other != n.Name {
-				found.add(addressTaken, []string{n.Name}, n.ARP.Value[own].HardwareAddr, r.HardwareAddr, other)
+			if conflicts && device != n.Name {
+				found.report(d, nodeAddressConflictSymptom(n, n.ARP.Value[own].HardwareAddr, device, mac))
 			}
 		}
 	}
+}
+
+// countARPRepliesByMAC counts the node addresses and VIPs for which each MAC address replied.
+func countARPRepliesByMAC(s *cluster.Snapshot) map[string]int {
+	replies := map[string]int{}
+	for _, n := range s.Each() {
+		for _, reply := range n.ARP.Value {
+			replies[reply.HardwareAddr]++
+		}
+	}
+	for _, v := range s.VIPs {
+		for _, reply := range v.ARP.Value {
+			replies[reply.HardwareAddr]++
+		}
+	}
+	return replies
+}
+
+// nodeWithSameMAC returns the other node whose MAC address this machine's neighbor table lists for
+// an unreachable node, or nil.
+func nodeWithSameMAC(d *Diagnosis, n *cluster.Node) *cluster.Node {
+	neighbor := n.Neighbour.Value
+	if neighbor.State != "reachable" { // an entry in another state may be outdated
+		return nil
+	}
+	return analysis.First(d.Snapshot.Each(), func(other *cluster.Node) bool {
+		primaryInterface, _ := other.Holds(other.Addr)
+		hasSameMAC := func(link cluster.Link) bool {
+			return link.Name == primaryInterface && strings.EqualFold(link.HardwareAddr, neighbor.HardwareAddr)
+		}
+		return other != n && slices.ContainsFunc(other.Links.Value, hasSameMAC) && !analysis.Has(other, n.Addr)
+	})
+}
+
+func nodeAddressTakenSymptom(n *cluster.Node, peers, addresses []string) Symptom {
+	return Symptom{symptomType: nodeAddressTaken, nodes: []string{n.Name}, describe: func(on scope) message {
+		peerNames, noun := text.List(peers), text.Verb(peers, "address", "addresses")
+		return message{
+			Summary:  fmt.Sprintf("%s %s taken the %s of %s", on.names(), on.plural("has", "have"), noun, peerNames),
+			Evidence: fmt.Sprintf("%s %s assigned to %s.", text.List(addresses), text.Verb(addresses, "is", "are"), on.names()),
+			Impact: fmt.Sprintf("Connections to %s reach %s instead. %s may still be running with %s data intact.",
+				peerNames, on.names(), peerNames, text.Verb(peers, "its", "their")),
+			Fix: fix(
+				advise("Find and stop the workload that adds the %s, such as kube-vip or another Service load balancer:", noun),
+				command("kubectl get pods -A -o wide"),
+				advise("Do not bootstrap, recover or reset any node."),
+				on.d.dropAddresses(n),
+			),
+		}
+	}}
+}
+
+func nodeAddressConflictSymptom(n *cluster.Node, nodeMAC, device, deviceMAC string) Symptom {
+	return Symptom{symptomType: nodeAddressConflict, nodes: []string{n.Name}, describe: func(on scope) message {
+		address := text.List(on.addresses())
+		return message{
+			Summary:  fmt.Sprintf("another device is using the IP address of %s", on.names()),
+			Evidence: fmt.Sprintf("Both %s (%s) and %s (%s) reply to ARP for %s.", on.names(), nodeMAC, device, deviceMAC, address),
+			Impact:   fmt.Sprintf("Connections to %s can reach the other device instead.", on.names()),
+			Fix: fix(
+				advise("Find %s in the switch's MAC address table, and assign a different IP address to the device on that port.", deviceMAC),
+				advise("If the device uses DHCP, exclude %s from the DHCP pool.", address),
+			),
+		}
+	}}
+}
+
+func duplicateMACSymptom(n, twin *cluster.Node) Symptom {
+	return Symptom{symptomType: duplicateMAC, nodes: []string{n.Name}, describe: func(on scope) message {
+		addresses := text.List(on.addresses())
+		return message{
+			Summary:  fmt.Sprintf("%s %s the same MAC address as %s", on.names(), on.plural("has", "have"), twin.Name),
+			Evidence: fmt.Sprintf("ARP resolves %s to %s, which is the MAC address of %s.", addresses, n.Neighbour.Value.HardwareAddr, twin.Name),
+			Impact:   fmt.Sprintf("The switch delivers the nodes' packets to %s, so %s %s unreachable.", twin.Name, on.names(), on.plural("is", "are")),
+			Fix: fix(
+				advise("Assign a unique MAC address to each node. A cloned VM can keep the MAC address of its source."),
+				advise("If the MAC addresses already differ, %s is replying to ARP for %s. Check that proxy_arp is disabled on %s, and check the power of %s.",
+					twin.Name, addresses, twin.Name, on.names()),
+			),
+		}
+	}}
 }

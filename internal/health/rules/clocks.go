@@ -1,7 +1,9 @@
 package rules
 
 import (
+	"fmt"
 	"math"
+	"net/netip"
 	"slices"
 	"strings"
 
@@ -11,7 +13,7 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// The checks of this subject.
+// The IDs of the time synchronization checks.
 const (
 	ClocksAgree = "clocks-agree"
 	TimeServers = "time-server-answers"
@@ -21,13 +23,13 @@ var clocksAgreeCheck = Check{
 	ID:       ClocksAgree,
 	Category: CategoryNodes,
 	Title:    "the clocks of all control plane nodes are in sync",
-	Impact:   "etcd logs warnings above 1s of clock skew, and certificates and tokens are rejected above 1m",
+	Impact:   "etcd logs warnings above 1s of clock skew, and certificates and tokens are rejected above 1m.",
 	Requires: knowsClocks,
-	Rules:    []Rule{findClocks},
+	Rules:    []Rule{checkTimeServers, checkClockSkew},
 	Details: []string{
-		"More than a second is a warning, more than a minute a failure.",
-		"A wrong clock of this machine is a note: certificates look expired, or not yet valid, only from " +
-			"here.",
+		"Clock skew of more than a second is a warning. Clock skew of more than a minute is a failure.",
+		"A wrong clock on the machine that runs vipctl is a note, because certificates appear expired or not " +
+			"yet valid only on that machine.",
 	},
 }
 
@@ -35,121 +37,209 @@ var timeServersCheck = Check{
 	ID:       TimeServers,
 	Category: CategoryNodes,
 	Title:    "every control plane node can reach a time server",
-	Impact:   "after a reboot, the node will not start etcd or the kubelet until its clock is synchronized",
+	Impact:   "After a reboot, the node will not start etcd or the kubelet until its clock is synchronized.",
 	Requires: nodesReport(itsTimeServer),
-	Rules:    []Rule{findClocks},
+	Rules:    []Rule{checkTimeServers},
 	Details: []string{
-		"Running nodes continue without a time server, but `can-i reboot` says no, and drills are refused.",
-		"If the nodes need no time server, set `machine.time.disabled`.",
+		"A running node keeps working without a time server, but `can-i reboot` returns no and drills are refused.",
+		"If the nodes do not need a time server, set `machine.time.disabled`.",
 	},
 }
 
 var (
-	clockDiffers = &symptomType{Check: ClocksAgree, Grade: Fail, breaks: rightTime,
-		what: "the clock of {nodes} is {1} that of {2}", means: "certificates and tokens are refused if clocks differ by more than a minute",
-		do: compareClocks}
-	clockDrifts = &symptomType{Check: ClocksAgree, Grade: Warn,
-		what: clockDiffers.what, means: "etcd warns if clocks differ by more than a second",
-		do: compareClocks}
-	compareClocks    = []remedy.Step{remedy.Run("talosctl -n {responding} time"), remedy.Say("it compares each node's clock with its time server")}
-	timeServerSilent = &symptomType{Check: TimeServers, Grade: Warn, needs: machine | network | timeServer,
-		what: "no time server answers {nodes}", effect: "no time server answers {nodes}", do: findTimeServer,
-		blocks: blockRule{actions: withBoot, certainty: Fail, why: "no time server answers it: after a boot it would wait for one, without etcd"}}
-	timeServerDoubtful = &symptomType{Check: TimeServers, Grade: Unknown, needs: machine | network | talosAPI | timeServer,
-		what: "perhaps no time server answers {nodes}", do: findTimeServer,
-		blocks: blockRule{actions: withBoot, certainty: Unknown, why: "perhaps no time server answers it: then it would wait for one after a boot, without etcd"}}
-	timeSyncOff = &symptomType{Check: TimeServers, Grade: Note, IsExemption: true,
-		what: "time synchronisation is off on {nodes}: certificates and etcd need clocks that are right"}
-	findTimeServer = []remedy.Step{
-		remedy.Run("talosctl -n {at} get timestatus"), remedy.Run("talosctl -n {at} get timeservers"),
-		remedy.Say("check that the node reaches one of these (UDP port 123), or set others in {timeSetting}"),
+	majorClockSkew = &symptomType{Check: ClocksAgree, Grade: Fail, breaks: rightTime}
+	minorClockSkew = &symptomType{Check: ClocksAgree, Grade: Warn}
+	localClockSkew = &symptomType{Check: ClocksAgree, Grade: Note}
+
+	timeServerUnreachable = &symptomType{
+		Check: TimeServers, Grade: Warn, needs: machine | network | timeServer,
+		blocks: blockRule{actions: withBoot, certainty: Fail},
 	}
-	ourClockDiffers = &symptomType{Check: ClocksAgree, Grade: Note,
-		what: "the nodes' certificates can look {1} from here: {2}"}
+	timeServerUnconfirmed = &symptomType{
+		Check: TimeServers, Grade: Unknown, needs: machine | network | talosAPI | timeServer,
+		blocks: blockRule{actions: withBoot, certainty: Unknown},
+	}
+	timeSyncDisabled = &symptomType{Check: TimeServers, Grade: Note, IsExemption: true}
 )
 
-// etcdTolerates is how far, in seconds, two clocks can lie apart before etcd warns
+// maxEtcdClockSkew is the clock skew, in seconds, above which etcd logs warnings
 // (server/etcdserver/api/rafthttp/probing_status.go, v3.6.12).
-const etcdTolerates = 1.0
+const maxEtcdClockSkew = 1.0
 
-func findClocks(d *Diagnosis, found *Symptoms) {
+// checkTimeServers reports nodes that could not synchronize their clock after a reboot.
+func checkTimeServers(d *Diagnosis, found *Symptoms) {
 	for _, n := range d.Snapshot.Each() {
+		nodes := []string{n.Name}
 		if n.TimeSync.Value.Disabled {
-			found.add(timeSyncOff, []string{n.Name})
+			found.report(d, Symptom{symptomType: timeSyncDisabled, nodes: nodes, describe: describeTimeSyncDisabled})
 		}
-		if k := map[Grade]*symptomType{Fail: timeServerSilent, Unknown: timeServerDoubtful}[d.HasTimeServer(n)]; k != nil {
-			found.add(k, []string{n.Name})
+		switch timeServerStatus(n) {
+		case Fail:
+			found.report(d, Symptom{symptomType: timeServerUnreachable, nodes: nodes, describe: describeTimeServerUnreachable})
+		case Unknown:
+			found.report(d, Symptom{symptomType: timeServerUnconfirmed, nodes: nodes, describe: describeTimeServerUnconfirmed})
 		}
 	}
+}
+
+// timeServerStatus reports whether the node could synchronize its clock if it booted now. It also
+// returns Pass if the node needs no time server or was not queried.
+func timeServerStatus(n *cluster.Node) Grade {
+	if n.Clock.Known() || analysis.Silent(n) {
+		return Pass
+	}
+	if slices.Contains([]cluster.Reason{cluster.NotAsked, cluster.Unauthorized, cluster.Unsupported}, n.Clock.Reason) {
+		return Pass
+	}
+	timeSync, known := n.TimeSync.Get()
+	if !known { // older vipctl versions did not query every time server of the node
+		return Unknown
+	}
+	isDevice := func(server string) bool { return strings.HasPrefix(server, "/dev/") }
+	if timeSync.Disabled || slices.ContainsFunc(timeSync.Servers, isDevice) {
+		return Pass
+	}
+	return Fail
+}
+
+// checkClockSkew compares each node's clock, and this machine's clock, with the median node clock.
+// Only the skew that exceeds the measurement error counts.
+func checkClockSkew(d *Diagnosis, found *Symptoms) {
 	clocks := d.Nodes.Clocks()
 	if len(clocks) == 0 {
 		return
 	}
-	middle := analysis.MiddleOf(clocks)
-	var agreeing []string
-	for _, c := range clocks {
-		if math.Abs(c.Ahead-middle.Ahead) <= etcdTolerates {
-			agreeing = append(agreeing, c.Node)
+	median := analysis.MiddleOf(clocks)
+	var inSync []string
+	for _, clock := range clocks {
+		if math.Abs(clock.Ahead-median.Ahead) <= maxEtcdClockSkew {
+			inSync = append(inSync, clock.Node)
 		}
 	}
-	for _, c := range clocks {
-		off := c.Ahead - middle.Ahead
-		switch certain := math.Abs(off) - c.Error - middle.Error; {
-		case c == middle || certain <= etcdTolerates:
-		case certain > analysis.TokensTolerate:
-			found.add(clockDiffers, []string{c.Node}, offset(off), text.List(agreeing))
-		default:
-			found.add(clockDrifts, []string{c.Node}, offset(off), text.List(agreeing))
+	for _, clock := range clocks {
+		ahead := clock.Ahead - median.Ahead
+		provenSkew := math.Abs(ahead) - clock.Error - median.Error
+		if clock == median || provenSkew <= maxEtcdClockSkew {
+			continue
 		}
+		severity := minorClockSkew
+		if provenSkew > analysis.TokensTolerate {
+			severity = majorClockSkew
+		}
+		found.report(d, clockSkewSymptom(severity, clock.Node, ahead, inSync))
 	}
-	switch {
-	case math.Abs(middle.Ahead)-middle.Error <= analysis.TokensTolerate:
-	case middle.Ahead > 0:
-		found.add(ourClockDiffers, nil, "not yet valid", d.whoseClock())
-	default:
-		found.add(ourClockDiffers, nil, "expired", d.whoseClock())
+	if math.Abs(median.Ahead)-median.Error > analysis.TokensTolerate {
+		found.report(d, localClockSkewSymptom(-median.Ahead))
 	}
 }
 
-// HasTimeServer says whether the node would learn the time if it booted now: Pass also if it needs no server or was not asked.
-func (d *Diagnosis) HasTimeServer(n *cluster.Node) Grade {
-	if n == nil || n.Clock.Known() || analysis.Silent(n) {
-		return Pass
+// sharedLocalTimeServer returns the time server of all nodes if they use a single one in a private
+// network, and "" otherwise. Unlike a public time server, such a server may well be wrong.
+func sharedLocalTimeServer(d *Diagnosis) string {
+	servers := d.Snapshot.Each()[0].TimeSync.Value.Servers
+	usesSameServers := func(n *cluster.Node) bool { return slices.Equal(n.TimeSync.Value.Servers, servers) }
+	if len(servers) != 1 || !isPrivateHost(servers[0]) || d.Nodes.Count(usesSameServers) < len(d.Snapshot.Nodes) {
+		return ""
 	}
-	sync, told := n.TimeSync.Get()
-	isDevice := func(server string) bool { return strings.HasPrefix(server, "/dev/") }
-	switch {
-	case slices.Contains([]cluster.Reason{cluster.NotAsked, cluster.Unauthorized, cluster.Unsupported}, n.Clock.Reason):
-		return Pass
-	case !told: // earlier versions asked for the clock only, and not every time server of the node
-		return Unknown
-	case sync.Disabled, slices.ContainsFunc(sync.Servers, isDevice):
-		return Pass
-	default:
-		return Fail
+	return servers[0]
+}
+
+// isPrivateHost reports whether the address or top-level domain of a host belongs to a private network.
+func isPrivateHost(host string) bool {
+	if addr, err := netip.ParseAddr(host); err == nil {
+		return addr.IsPrivate() || addr.IsLinkLocalUnicast()
+	}
+	_, domain, _ := strings.Cut(host, ".")
+	topLevel := domain[strings.LastIndex(domain, ".")+1:]
+	return domain == "" || slices.Contains([]string{"local", "lan", "home", "internal", "arpa"}, topLevel)
+}
+
+func describeTimeSyncDisabled(on scope) message {
+	return message{
+		Summary: fmt.Sprintf("time synchronization is disabled on %s", on.names()),
+		Impact:  "Certificates and etcd still require accurate clocks.",
 	}
 }
 
-// whoseClock says which clock to set if a certificate looks expired: the nodes that respond show which one is wrong.
-func (d *Diagnosis) whoseClock() string {
+func describeTimeServerUnreachable(on scope) message {
+	return message{
+		Summary:     fmt.Sprintf("%s cannot reach a time server", on.names()),
+		Effect:      fmt.Sprintf("%s cannot reach a time server.", on.names()),
+		Fix:         timeServerFix(on),
+		BlockReason: "the node cannot reach a time server, so it would not start etcd after a boot",
+	}
+}
+
+func describeTimeServerUnconfirmed(on scope) message {
+	return message{
+		Summary:     fmt.Sprintf("%s may be unable to reach a time server", on.names()),
+		Fix:         timeServerFix(on),
+		BlockReason: "the node may be unable to reach a time server, in which case it would not start etcd after a boot",
+	}
+}
+
+func timeServerFix(on scope) []remedy.Step {
+	return fix(
+		advise("Check the time sync status and the configured time servers:"),
+		talosctl(on.addresses(), "get timestatus"),
+		talosctl(on.addresses(), "get timeservers"),
+		advise("Make one of these servers reachable on UDP port 123, or configure different servers in %s.", timeSetting.location(on.d)),
+	)
+}
+
+func clockSkewSymptom(severity *symptomType, node string, ahead float64, inSync []string) Symptom {
+	impact := "etcd logs warnings when clocks differ by more than a second."
+	if severity == majorClockSkew {
+		impact = "Certificates and tokens are rejected when clocks differ by more than a minute."
+	}
+	return Symptom{symptomType: severity, nodes: []string{node}, describe: func(on scope) message {
+		return message{
+			Summary:  fmt.Sprintf("the %s on %s %s out of sync", on.plural("clock", "clocks"), on.names(), on.plural("is", "are")),
+			Evidence: fmt.Sprintf("%s %s %s %s.", on.names(), on.plural("is", "are"), clockOffset(ahead), text.List(inSync)),
+			Impact:   impact,
+			Fix:      fix(advise("Compare each node's clock with its time server:"), talosctl(on.reachableAddresses(), "time")),
+		}
+	}}
+}
+
+// localClockSkewSymptom takes the number of seconds by which this machine is ahead of the nodes.
+func localClockSkewSymptom(ahead float64) Symptom {
+	validity := "expired"
+	if ahead < 0 {
+		validity = "not yet valid"
+	}
+	return Symptom{symptomType: localClockSkew, describe: func(on scope) message {
+		return message{
+			Summary: fmt.Sprintf("this machine's clock is %s the cluster", clockOffset(ahead)),
+			Impact:  fmt.Sprintf("The nodes' certificates can appear %s on this machine.", validity),
+			Fix:     wrongClockFix(on.d),
+		}
+	}}
+}
+
+// wrongClockFix advises which clock to correct when a certificate appears expired or not yet valid.
+// The reachable nodes show which clock is wrong.
+func wrongClockFix(d *Diagnosis) []remedy.Step {
 	clocks := d.Nodes.Clocks()
 	if len(clocks) == 0 {
-		return "compare the clocks, this machine's first"
+		return advise("Check this machine's clock, and then the clocks of the nodes.")
 	}
-	switch middle := analysis.MiddleOf(clocks); {
-	case math.Abs(middle.Ahead) <= analysis.TokensTolerate:
-		return "check the node's clock at its console; that of this machine is right"
-	case len(clocks) == 1:
-		return "compare the clock of this machine with a third one: it is " + offset(-middle.Ahead) + " that of " + middle.Node + ", and either can be wrong"
-	case d.Nodes.ShareTimeServer():
-		return "compare the clock of this machine with a third one: it is " + offset(-middle.Ahead) + " those of the nodes, which all have their time from " + d.Snapshot.Each()[0].TimeSync.Value.Servers[0]
-	default:
-		return "set the clock of this machine, which is " + offset(-middle.Ahead) + " those of the nodes, and see that it is synchronised (in WSL: sudo hwclock -s)"
+	median := analysis.MiddleOf(clocks)
+	if math.Abs(median.Ahead) <= analysis.TokensTolerate {
+		return advise("Check the node's clock on its console. This machine's clock is correct.")
 	}
+	offset := clockOffset(-median.Ahead)
+	if len(clocks) == 1 {
+		return advise("Compare this machine's clock with an independent source. This machine is %s %s, and either clock may be wrong.", offset, median.Node)
+	}
+	if server := sharedLocalTimeServer(d); server != "" {
+		return advise("Compare this machine's clock with an independent source. This machine is %s the nodes, which all synchronize with %s.", offset, server)
+	}
+	return advise("Correct this machine's clock, which is %s the nodes, and keep it synchronized. In WSL, run sudo hwclock -s.", offset)
 }
 
-// offset is in tenths of a second, which is precise enough.
-func offset(ahead float64) string {
+// clockOffset formats an offset in seconds as "2.5s ahead of" or "2.5s behind".
+func clockOffset(ahead float64) string {
 	if ahead < 0 {
 		return text.Roughly(analysis.Seconds(-ahead)) + " behind"
 	}

@@ -1,43 +1,52 @@
 package rules
 
 import (
+	"fmt"
 	"slices"
 	"time"
 
 	"github.com/vipctl/vipctl/internal/health/analysis"
-	"github.com/vipctl/vipctl/internal/health/remedy"
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
 // Nodes that work, but more slowly than the others.
 var (
-	slowDisk = &symptomType{Check: EtcdVoters, Grade: Warn, needs: memberNeeds | localEtcd,
-		what:  "the disk of {nodes} is slow: etcd had to wait for it {1}",
-		means: "every change in Kubernetes waits for it, and etcd can lose its leader", impactMode: impactAndEffects,
-		do: []remedy.Step{
-			remedy.Run("talosctl -n {at} logs etcd"),
-			remedy.Say("compare the times of \"slow fdatasync\" with what else uses the disk, such as a backup, other virtual machines, or the pods of that node"),
-		}}
-	slowPathHits = &symptomType{Check: NodesAnswer, Grade: Fail, breaks: network, needs: machine,
-		what:  "connections from here to {nodes} take up to {1}, and those to the other nodes less than a quarter of that",
-		means: "what goes through {it|them} is slow, and etcd waits for {it|them}: its members should be within some milliseconds of each other", impactMode: impactAndEffects,
-		supersedes: []*symptomType{losesPackets}, // what waits for its answers is only late
-		do: []remedy.Step{
-			remedy.Say("if {nodes} {is|are} at another site, another node should lead etcd (talosctl etcd forfeit-leadership); if not, compare {its|their} load with that of the others, then the link and the switch port:"),
-			remedy.Run("talosctl -n {at} dashboard"),
-		}}
-	slowPath = like(slowPathHits, func(k *symptomType) { k.Grade, k.IsLatent = Warn, true }) // etcd copes with it
+	slowEtcdDisk = &symptomType{Check: EtcdVoters, Grade: Warn, needs: memberNeeds | localEtcd, impactMode: impactAndEffects}
 
-	requestsTimeOut = &symptomType{Check: NodesAnswer, Grade: Warn, breaks: talosAPI, needs: machine | network,
-		what:       "the Talos API on {nodes} responds, but requests for {1} timed out",
-		means:      "the checks that need this data are inconclusive",
-		impactMode: impactAndEffects,
-		do: []remedy.Step{
-			remedy.Say("run vipctl doctor again; if requests still time out, check the CPU, memory and disk load:"),
-			remedy.Run("talosctl -n {at} dashboard"),
-		}}
+	// High latency supersedes packet loss, because it also leaves data unacknowledged.
+	highLatency = &symptomType{
+		Check: NodesAnswer, Grade: Warn, IsLatent: true, breaks: network, needs: machine, impactMode: impactAndEffects,
+		supersedes: []*symptomType{nodePacketLoss},
+	}
+	highLatencyDelaysEtcd = &symptomType{
+		Check: NodesAnswer, Grade: Fail, breaks: network, needs: machine, impactMode: impactAndEffects,
+		supersedes: []*symptomType{nodePacketLoss},
+	}
+
+	requestsTimeOut = &symptomType{Check: NodesAnswer, Grade: Warn, breaks: talosAPI, needs: machine | network, impactMode: impactAndEffects}
 )
+
+// checkNodeLatency reports slow disks, slow network paths and Talos API requests that time out.
+func checkNodeLatency(d *Diagnosis, found *Symptoms) {
+	for _, n := range d.Snapshot.Each() {
+		i := slices.IndexFunc(n.Logs, func(l cluster.LogLine) bool { return l.Of == "etcd" && l.Line != "" })
+		if i >= 0 && !analysis.StoppedEtcd(n) {
+			found.report(d, slowEtcdDiskSymptom(n, n.Logs[i].Line))
+		}
+		isStageKnown := n.Stage.Known() // otherwise checkReachability reports the node
+		if requests := timedOutRequests(n); isStageKnown && len(requests) > 1 {
+			found.report(d, requestsTimeOutSymptom(n, requests))
+		}
+		if d.Nodes.IsFarFromHere(n) {
+			severity, delayed := highLatency, nodesWithSlowEtcd(d)
+			if len(delayed) > 0 {
+				severity = highLatencyDelaysEtcd
+			}
+			found.report(d, highLatencySymptom(severity, n)).affected = delayed
+		}
+	}
+}
 
 // timedOutRequests names the Talos API requests that timed out on a node. Each request depends on a different component,
 // so a single timeout points to that component, and several point to the node or the path to the node.
@@ -54,22 +63,55 @@ func timedOutRequests(n *cluster.Node) (requests []string) {
 	return requests
 }
 
-func findSlow(d *Diagnosis, found *Symptoms) {
-	for _, n := range d.Snapshot.Each() {
-		i := slices.IndexFunc(n.Logs, func(l cluster.LogLine) bool { return l.Of == "etcd" && l.Line != "" })
-		if i >= 0 && !analysis.StoppedEtcd(n) {
-			found.addAlike("", slowDisk, []string{n.Name}, n.Logs[i].Line)
+// nodesWithSlowEtcd returns the nodes whose etcd member responded slowly. A member waits for the
+// leader and the leader waits for its followers, so the cause can be on any node.
+func nodesWithSlowEtcd(d *Diagnosis) []string {
+	return d.Nodes.NamesOf(func(n *cluster.Node) bool { return d.Etcd.Took(n) > 0 })
+}
+
+// slowEtcdDiskSymptom takes the summary of the waits that logline.SlowDisk returns.
+func slowEtcdDiskSymptom(n *cluster.Node, waits string) Symptom {
+	return Symptom{symptomType: slowEtcdDisk, nodes: []string{n.Name}, mergeKey: "slow disk", describe: func(on scope) message {
+		return message{
+			Summary:  fmt.Sprintf("the %s on %s %s slow", on.plural("disk", "disks"), on.names(), on.plural("is", "are")),
+			Evidence: fmt.Sprintf("etcd on %s had to wait for the disk %s.", n.Name, waits),
+			Impact:   "Every Kubernetes write is delayed, and etcd can lose its leader.",
+			Fix: fix(
+				advise(`Find the "slow fdatasync" entries in the etcd log:`),
+				talosctl(on.addresses(), "logs etcd"),
+				advise("Compare their timestamps with other disk activity, such as backups, other VMs or the node's pods."),
+			),
 		}
-		isStageKnown := n.Stage.Known() // otherwise findSilent reports the node
-		if requests := timedOutRequests(n); isStageKnown && len(requests) > 1 {
-			found.add(requestsTimeOut, []string{n.Name}, text.List(requests))
+	}}
+}
+
+func requestsTimeOutSymptom(n *cluster.Node, requests []string) Symptom {
+	return Symptom{symptomType: requestsTimeOut, nodes: []string{n.Name}, describe: func(on scope) message {
+		return message{
+			Summary:  fmt.Sprintf("some Talos API requests to %s timed out", on.names()),
+			Evidence: fmt.Sprintf("The Talos API responds, but the requests for %s timed out.", text.List(requests)),
+			Impact:   "The checks that need this data are inconclusive.",
+			Fix: fix(
+				advise("Run vipctl doctor again. If requests still time out, check the CPU, memory and disk load:"),
+				talosctl(on.addresses(), "dashboard"),
+			),
 		}
-		if d.Nodes.IsFarFromHere(n) {
-			late, k := d.Etcd.LateMembers(), slowPath
-			if len(late) > 0 {
-				k = slowPathHits
-			}
-			found.add(k, []string{n.Name}, text.Seconds(analysis.Seconds(analysis.Slowest(n)).Round(100*time.Millisecond))).affected = late
+	}}
+}
+
+func highLatencySymptom(severity *symptomType, n *cluster.Node) Symptom {
+	slowest := text.Seconds(analysis.Seconds(analysis.Slowest(n)).Round(100 * time.Millisecond))
+	return Symptom{symptomType: severity, nodes: []string{n.Name}, describe: func(on scope) message {
+		return message{
+			Summary:  fmt.Sprintf("latency to %s is high", on.names()),
+			Evidence: fmt.Sprintf("Connections from this machine take up to %s, more than four times as long as to the other nodes.", slowest),
+			Impact: fmt.Sprintf("Requests through %s are slow and can delay etcd. etcd members should be within a few milliseconds of each other.",
+				on.names()),
+			Fix: fix(
+				advise("If %s %s at a remote site, keep the etcd leader on another node (talosctl etcd forfeit-leadership).", on.names(), on.plural("is", "are")),
+				advise("Otherwise, compare the load with the other nodes, and then check the interface and switch port:"),
+				talosctl(on.addresses(), "dashboard"),
+			),
 		}
-	}
+	}}
 }

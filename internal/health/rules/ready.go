@@ -1,7 +1,8 @@
 package rules
 
 import (
-	"slices"
+	"fmt"
+	"net/http"
 	"strings"
 	"time"
 
@@ -11,163 +12,275 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// NodesReady is a check.
+// NodesReady is the ID of the check that Talos reports every node as running and ready.
 const NodesReady = "nodes-ready"
 
 var nodesReadyCheck = Check{
 	ID:       NodesReady,
 	Category: CategoryNodes,
 	Title:    "every control plane node is running and ready",
-	Impact:   "the node cannot join the VIP election until its services are running",
+	Impact:   "The node cannot join the VIP election until its services are running.",
 	Requires: nodesReport(itsStage),
-	Rules:    []Rule{findNotReady},
+	Rules:    []Rule{checkNodeReadiness},
 	RunsLast: true,
 	Details: []string{
-		"If no other check finds the cause, doctor quotes Talos.",
-		"A kubelet registers its node only when it starts, so one that was deleted from Kubernetes stays away " +
-			"until then. If the controller manager or the scheduler does not run, a webhook that does not respond " +
-			"can be the reason.",
+		"If no other check finds the cause, doctor quotes the unmet conditions that Talos reports.",
+		"A kubelet registers its node only at startup, so a node that was deleted from Kubernetes stays missing " +
+			"until the kubelet restarts. An unresponsive admission webhook can prevent the controller manager or " +
+			"the scheduler from running.",
 	},
 }
 
-// What Talos says of a node for which no other check finds the cause.
+// These symptoms are reported as causes only if no other check explains them.
 var (
-	unready       = &symptomType{Check: NodesReady, Grade: Fail, breaks: readiness, what: "{nodes} {is|are} {1}: {2}"}
-	notReadyThere = &symptomType{Check: NodesReady, Grade: Fail, breaks: readiness,
-		what: "Kubernetes calls {nodes} not ready, though {its|their} services run", means: "no new pods start there"}
-	bootHeld = &symptomType{Check: NodesReady, Grade: Fail, breaks: readiness,
-		what:   "{nodes} {has|have} been booting for {1}, because not all services run: {2}",
-		means:  "Talos keeps rebooting a node whose services do not all run within 70 minutes",
-		blocks: blockRule{actions: allActions, certainty: Fail, why: "Talos reboots {nodes} in {3}, because its boot does not end: repair that first"}}
-	notInKubernetes = &symptomType{Check: NodesReady, Grade: Fail, breaks: readiness,
-		what: "Kubernetes does not know {nodes}, though {its kubelet runs|their kubelets run}: {1}", means: "no new pods start there"}
-	notReadyYet = &symptomType{Check: NodesReady, Grade: Warn, breaks: readiness,
-		what: "{nodes} {is|are} not ready yet: {1}", means: "{its|their} services have just started",
-		do: []remedy.Step{remedy.Say("look again in a minute")}}
-	podsNotReady = &symptomType{Check: NodesReady, Grade: Fail, breaks: readiness,
-		what: "parts of the control plane do not run on {nodes}: {1}", means: "if they run nowhere, Kubernetes neither starts nor replaces pods"}
-	cordoned = &symptomType{Check: NodesReady, Grade: Note,
-		what: "{nodes} {is|are} cordoned: no new pods start there; finish what cordoned {it|them}, such as an upgrade, then kubectl uncordon"}
-	noRoute = &symptomType{Check: NodesReady, Grade: Note,
-		what: "{nodes} {has|have} no default route: Talos keeps waiting for one, but etcd and the kubelet run without it"}
-	notReadyToTalos = &symptomType{Check: NodesReady, Grade: Warn, breaks: readiness,
-		what:  "Talos calls {nodes} not ready, but Kubernetes calls {it|them} ready: {1}",
-		means: "the node works, but talosctl health and upgrades wait for it"}
+	nodeNotReady         = &symptomType{Check: NodesReady, Grade: Fail, breaks: readiness}
+	notReadyInKubernetes = &symptomType{Check: NodesReady, Grade: Fail, breaks: readiness}
+	nodeNotRegistered    = &symptomType{Check: NodesReady, Grade: Fail, breaks: readiness}
+	staticPodsNotReady   = &symptomType{Check: NodesReady, Grade: Fail, breaks: readiness}
+	nodeNotReadyYet      = &symptomType{Check: NodesReady, Grade: Warn, breaks: readiness}
+	notReadyOnlyInTalos  = &symptomType{Check: NodesReady, Grade: Warn, breaks: readiness}
+	bootIncomplete       = &symptomType{
+		Check: NodesReady, Grade: Fail, breaks: readiness,
+		blocks: blockRule{actions: allActions, certainty: Fail},
+	}
+	nodeCordoned   = &symptomType{Check: NodesReady, Grade: Note}
+	noDefaultRoute = &symptomType{Check: NodesReady, Grade: Note}
 )
 
-func findNotReady(d *Diagnosis, found *Symptoms) {
+// checkNodeReadiness reports nodes that are cordoned, or that Talos reports as not ready.
+func checkNodeReadiness(d *Diagnosis, found *Symptoms) {
 	for _, n := range d.Snapshot.Each() {
 		if n.Cordoned.Value {
-			found.add(cordoned, []string{n.Name})
+			found.report(d, Symptom{symptomType: nodeCordoned, nodes: []string{n.Name}, describe: describeCordoned})
 		}
-		k, args := notReady(d, n)
-		if k == nil {
+		notReady, describe := classifyReadiness(d, n)
+		if notReady == nil {
 			continue
 		}
-		symptom := found.add(k, []string{n.Name}, args...)
+		symptom := found.report(d, Symptom{symptomType: notReady, nodes: []string{n.Name}, describe: describe})
 		symptom.unmet = unmetNeeds(n.Stage.Value.Unmet)
-		if k == bootHeld {
+		if notReady == bootIncomplete {
 			symptom.blockOn(d.neededIfGone(n.Name))
 		}
-		if len(symptom.nodes) == 1 && k != noRoute {
-			symptom.steps = leadOn(n)
-		}
 	}
 }
 
-// notReady says what it means that Talos calls a node not ready, with what the words of that kind need; nil if it does not, or
-// has not looked at it again.
-func notReady(d *Diagnosis, n *cluster.Node) (k *symptomType, args []string) { //nolint:gocyclo // one case for each answer
-	stage, why, isNew := n.Stage.Value, unmetWords(n), d.Nodes.IsRestarting(n)
-	isRunning := stage.Stage == "running"
-	isReadyThere := isRunning && n.KubernetesReady.Value
-	isRegistered := func(n *cluster.Node) bool { return n.KubernetesReady.Known() }
-	held, left := d.Nodes.HoldsBoot(n)
-	switch {
-	case held != "":
-		return bootHeld, []string{text.Roughly(d.Snapshot.TakenAt.Sub(n.BootTime.Value)), held, text.Roughly(max(0, left).Round(time.Second))}
-	case !n.Stage.Known(), isRunning && stage.Ready, d.Nodes.IsPodStateStale(n):
+// classifyReadiness returns the type and message of a node that is not ready. It returns nil if the
+// node is ready, or if its status is unknown or stale.
+func classifyReadiness(d *Diagnosis, n *cluster.Node) (*symptomType, func(scope) message) {
+	if services, untilReboot := d.Nodes.HoldsBoot(n); services != "" {
+		return bootIncomplete, func(on scope) message { return describeIncompleteBoot(on, n, services, untilReboot) }
+	}
+	isRunning := n.Stage.Value.Stage == "running"
+	if !n.Stage.Known() || (isRunning && n.Stage.Value.Ready) || hasStalePodStatus(d, n) {
 		return nil, nil
-	case isRunning && analysis.MissesOnly(n, "nodeReady") && n.KubernetesReady.Known() && !n.KubernetesReady.Value:
-		return notReadyThere, nil
-	case analysis.LacksOnlyRoute(n):
-		return noRoute, nil
-	case isRunning && isNew && analysis.MissesOnly(n, "staticPods", "nodeReady", "services: kubelet"), isRunning && d.Etcd.IsHealthOld(n):
-		return notReadyYet, []string{why}
-	case analysis.MissesOnly(n, "nodeReady") && n.KubernetesReady.Reason == cluster.Absent && d.Nodes.Count(isRegistered) > 0: // else Talos just cannot read it
-		if d.Nodes.Ago(n, analysis.Service(n, "kubelet").Since) < 24*time.Hour {
-			return notInKubernetes, []string{"it could not register there, or was deleted"}
-		}
-		return notInKubernetes, []string{"most likely somebody deleted the node there"}
-	case isReadyThere && analysis.MissesOnly(n, "staticPods") && !analysis.MissesOnly(n, "kube-apiserver"):
-		return podsNotReady, []string{why}
-	case isReadyThere:
-		return notReadyToTalos, []string{why}
-	case isRunning:
-		return unready, []string{"not ready", why}
-	default:
-		return unready, []string{stage.Stage, why}
+	}
+	if isRunning && isOnlyNotReadyInKubernetes(n) {
+		return notReadyInKubernetes, describeNotReadyInKubernetes
+	}
+	if analysis.LacksOnlyRoute(n) {
+		return noDefaultRoute, describeNoDefaultRoute
+	}
+	if isRunning && hasJustStartedServices(d, n) {
+		return nodeNotReadyYet, func(on scope) message { return describeNotReadyYet(on, n) }
+	}
+	if isUnregisteredNode(d, n) {
+		return nodeNotRegistered, func(on scope) message { return describeNotRegistered(on, n) }
+	}
+	if !isRunning || !n.KubernetesReady.Value {
+		return nodeNotReady, func(on scope) message { return describeNodeNotReady(on, n) }
+	}
+	if analysis.MissesOnly(n, "staticPods") && !analysis.MissesOnly(n, "kube-apiserver") {
+		return staticPodsNotReady, func(on scope) message { return describeStaticPodsNotReady(on, n) }
+	}
+	return notReadyOnlyInTalos, func(on scope) message { return describeNotReadyOnlyInTalos(on, n) }
+}
+
+// hasStalePodStatus reports whether Talos has not refreshed the status of a node's pods since the
+// kubelet or kube-apiserver started.
+func hasStalePodStatus(d *Diagnosis, n *cluster.Node) bool {
+	serverJustStarted := n.APIServer.Value.Status == http.StatusOK && analysis.MissesOnly(n, "kube-apiserver")
+	return (serverJustStarted || d.Nodes.IsRestarting(n)) && analysis.MissesOnly(n, "staticPods", "nodeReady")
+}
+
+func isOnlyNotReadyInKubernetes(n *cluster.Node) bool {
+	return analysis.MissesOnly(n, "nodeReady") && n.KubernetesReady.Known() && !n.KubernetesReady.Value
+}
+
+func hasJustStartedServices(d *Diagnosis, n *cluster.Node) bool {
+	kubeletJustStarted := d.Nodes.IsRestarting(n) && analysis.MissesOnly(n, "staticPods", "nodeReady", "services: kubelet")
+	return kubeletJustStarted || d.Etcd.IsHealthOld(n)
+}
+
+// isUnregisteredNode reports whether Kubernetes has no Node object for the node. If no node has
+// one, it is more likely that Talos cannot read them.
+func isUnregisteredNode(d *Diagnosis, n *cluster.Node) bool {
+	isRegistered := func(n *cluster.Node) bool { return n.KubernetesReady.Known() }
+	return analysis.MissesOnly(n, "nodeReady") && n.KubernetesReady.Reason == cluster.Absent && d.Nodes.Count(isRegistered) > 0
+}
+
+func describeCordoned(on scope) message {
+	return message{
+		Summary: fmt.Sprintf("%s %s cordoned", on.names(), on.plural("is", "are")),
+		Impact:  noNewPodsImpact(on),
+		Fix:     advise("Finish the operation that cordoned %s, such as an upgrade, and then run kubectl uncordon.", on.names()),
 	}
 }
 
-// unmetWords are the conditions that Talos misses on a node. They leave the node out, so that nodes with the same trouble are
-// told together, and say why a service does not run.
-func unmetWords(n *cluster.Node) string {
+func describeNoDefaultRoute(on scope) message {
+	return message{
+		Summary: fmt.Sprintf("%s %s no default route", on.names(), on.plural("has", "have")),
+		Impact:  "Talos keeps waiting for a default route, but etcd and the kubelet run without one.",
+	}
+}
+
+func describeIncompleteBoot(on scope, n *cluster.Node, services string, untilReboot time.Duration) message {
+	uptime := text.Roughly(on.d.Snapshot.TakenAt.Sub(n.BootTime.Value))
+	remaining := text.Roughly(max(0, untilReboot).Round(time.Second))
+	return message{
+		Summary:     fmt.Sprintf("%s %s been booting for %s", on.names(), on.plural("has", "have"), uptime),
+		Evidence:    fmt.Sprintf("Not all services are running (%s).", services),
+		Impact:      fmt.Sprintf("Talos reboots a node whenever its services are not all running within 70 minutes. The next reboot is in %s.", remaining),
+		Fix:         unmetConditionsFix(on),
+		BlockReason: fmt.Sprintf("Talos will reboot %s in %s unless the incomplete boot is fixed first", on.names(), remaining),
+	}
+}
+
+func describeNotReadyInKubernetes(on scope) message {
+	return message{
+		Summary:  fmt.Sprintf("%s %s NotReady in Kubernetes", on.names(), on.plural("is", "are")),
+		Evidence: "All Talos services are running.",
+		Impact:   noNewPodsImpact(on),
+		Fix:      unmetConditionsFix(on),
+	}
+}
+
+func describeNotReadyYet(on scope, n *cluster.Node) message {
+	return message{
+		Summary:  fmt.Sprintf("%s %s not ready yet", on.names(), on.plural("is", "are")),
+		Evidence: unmetConditionsEvidence(n),
+		Impact:   "The services have only just started, so this is probably temporary.",
+		Fix:      fix(advise("Retry in a minute."), unmetConditionsFix(on)),
+	}
+}
+
+func describeNotRegistered(on scope, n *cluster.Node) message {
+	cause := "Likely cause: the Node object was deleted."
+	if on.d.Nodes.Ago(n, analysis.Service(n, "kubelet").Since) < 24*time.Hour {
+		cause = "Either the kubelet failed to register, or the Node object was deleted."
+	}
+	return message{
+		Summary:  fmt.Sprintf("%s %s not registered in Kubernetes", on.names(), on.plural("is", "are")),
+		Evidence: "The kubelet is running. " + cause,
+		Impact:   noNewPodsImpact(on),
+		Fix:      unmetConditionsFix(on),
+	}
+}
+
+func describeNodeNotReady(on scope, n *cluster.Node) message {
+	state := n.Stage.Value.Stage
+	if state == "running" {
+		state = "not ready"
+	}
+	return message{
+		Summary:  fmt.Sprintf("%s %s %s", on.names(), on.plural("is", "are"), state),
+		Evidence: unmetConditionsEvidence(n),
+		Fix:      unmetConditionsFix(on),
+	}
+}
+
+func describeStaticPodsNotReady(on scope, n *cluster.Node) message {
+	return message{
+		Summary:  fmt.Sprintf("some control plane pods are not ready on %s", on.names()),
+		Evidence: unmetConditionsEvidence(n),
+		Impact:   "If these components are down on every node, Kubernetes cannot schedule or replace pods.",
+		Fix:      unmetConditionsFix(on),
+	}
+}
+
+func describeNotReadyOnlyInTalos(on scope, n *cluster.Node) message {
+	return message{
+		Summary:  fmt.Sprintf("%s %s Ready in Kubernetes, but not in Talos", on.names(), on.plural("is", "are")),
+		Evidence: unmetConditionsEvidence(n),
+		Impact:   "Workloads are unaffected, but talosctl health and upgrades wait until Talos reports the node as ready.",
+		Fix:      unmetConditionsFix(on),
+	}
+}
+
+func noNewPodsImpact(on scope) string {
+	return fmt.Sprintf("Kubernetes does not schedule new pods on %s.", on.names())
+}
+
+// unmetConditionsEvidence quotes the unmet conditions of a node, with the reason why each service
+// is not running. It omits the node's name, so that nodes with the same conditions are merged.
+func unmetConditionsEvidence(n *cluster.Node) string {
 	unmet := n.Stage.Value.Unmet
 	if len(unmet) == 0 {
-		return "it does not say why"
+		return "Talos does not report a reason."
 	}
-	words := strings.NewReplacer(" \""+n.Name+"\"", "", "-"+n.Name, "").Replace(strings.Join(unmet, "; "))
-	for _, s := range n.Services.Value {
-		if s.Why != "" {
-			words = strings.Replace(words, " "+s.ID+" not running", " "+s.ID+" not running ("+analysis.Reason(s)+")", 1)
+	conditions := strings.NewReplacer(` "`+n.Name+`"`, "", "-"+n.Name, "").Replace(strings.Join(unmet, "; "))
+	for _, service := range n.Services.Value {
+		if service.Why != "" {
+			notRunning := " " + service.ID + " not running"
+			conditions = strings.Replace(conditions, notRunning, notRunning+" ("+analysis.Reason(service)+")", 1)
 		}
 	}
-	return words
+	return fmt.Sprintf(`Talos reports "%s".`, conditions)
 }
 
-// leadOn are the steps to the cause of what Talos misses on a node.
-func leadOn(n *cluster.Node) (steps []remedy.Step) {
-	for _, s := range analysis.Held(n) {
-		steps = append(steps, lookInto(n, s.ID)...)
+// unmetConditionsFix returns the steps that lead to the cause of the unmet conditions. All nodes of
+// the scope have the same conditions, so the first node stands for all.
+func unmetConditionsFix(on scope) (steps []remedy.Step) {
+	n := on.firstNode()
+	for _, service := range analysis.Held(n) {
+		steps = fix(steps, lookInto(n, service.ID))
 	}
 	for _, unmet := range n.Stage.Value.Unmet {
-		what, _, _ := strings.Cut(unmet, ": ")
-		steps = append(steps, stepsIfUnmet(n, what)...)
+		switch condition, _, _ := strings.Cut(unmet, ": "); condition {
+		case "staticPods":
+			steps = fix(steps, staticPodsFix(on))
+		case "nodeReady":
+			steps = fix(steps, nodeReadyConditionFix(on, n))
+		}
 	}
-	if steps == nil {
-		return []remedy.Step{remedy.Run("talosctl -n {at} get machinestatus -o yaml")}
+	if len(steps) == 0 {
+		return fix(advise("Inspect the machine status:"), talosctl(on.addresses(), "get machinestatus -o yaml"))
 	}
 	return steps
 }
 
-// stepsIfUnmet are those to the cause of one condition. It names the static pods itself.
-func stepsIfUnmet(n *cluster.Node, condition string) []remedy.Step {
-	switch {
-	case condition == "staticPods":
-		return append(slices.Clone(readAPIServer), remedy.Run("talosctl -n {at} logs kubelet"))
-	case condition != "nodeReady":
-		return nil
-	case n.KubernetesReady.Value:
-		return []remedy.Step{
-			remedy.Run("talosctl -n {at} get nodestatus"),
-			remedy.Run("talosctl -n {at} logs controller-runtime"),
-			remedy.Say("it says why Talos cannot read from Kubernetes how the node is"),
-		}
-	case n.KubernetesReady.Reason == cluster.Absent:
-		return []remedy.Step{
-			remedy.Run("kubectl get nodes"),
-			remedy.Say("if %s is missing there, this registers it again; labels and taints that were set by hand are gone:", n.InKubernetes()),
-			remedy.Run("talosctl -n {eachNode} service kubelet restart"),
-			remedy.Say("if that does not help, these say why:"),
-			remedy.Run("talosctl -n {at} logs kubelet"),
-			remedy.Run("talosctl -n {at} logs controller-runtime"),
-		}
-	default:
-		return []remedy.Step{
-			remedy.Run("kubectl describe node %s", n.InKubernetes()),
-			remedy.Say("it says why: often the network plugin does not run, or the kubelet cannot log in"),
-			remedy.Run("talosctl -n {at} logs kubelet"),
-		}
+func staticPodsFix(on scope) []remedy.Step {
+	return fix(
+		advise("Find the ID of the failing container, and then read its log and the kubelet log:"),
+		talosctl(on.firstAddress(), "containers -k"),
+		talosctl(on.firstAddress(), "logs -k ID"),
+		talosctl(on.addresses(), "logs kubelet"),
+	)
+}
+
+func nodeReadyConditionFix(on scope, n *cluster.Node) []remedy.Step {
+	addresses := on.addresses()
+	if n.KubernetesReady.Value {
+		return fix(
+			advise("Find out why Talos cannot read the node status from Kubernetes:"),
+			talosctl(addresses, "get nodestatus"),
+			talosctl(addresses, "logs controller-runtime"),
+		)
 	}
+	if n.KubernetesReady.Reason == cluster.Absent {
+		return fix(
+			advise("List the registered nodes:"),
+			command("kubectl get nodes"),
+			advise("If %s is missing, restart the kubelet to register the node again. Manually set labels and taints are not restored:", n.InKubernetes()),
+			talosctlEach(addresses, "service kubelet restart"),
+			advise("If the node is still missing, check the logs:"),
+			talosctl(addresses, "logs kubelet"),
+			talosctl(addresses, "logs controller-runtime"),
+		)
+	}
+	return fix(
+		advise("Check the node conditions and the kubelet log. Often the CNI plugin is not running, or the kubelet cannot authenticate:"),
+		command("kubectl describe node %s", n.InKubernetes()),
+		talosctl(addresses, "logs kubelet"),
+	)
 }

@@ -1,16 +1,16 @@
 package rules
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/vipctl/vipctl/internal/health/analysis"
-	"github.com/vipctl/vipctl/internal/health/remedy"
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// The checks of this subject.
+// The IDs of the Talos release checks.
 const (
 	VersionsAlike = "versions-alike"
 	VIPRelease    = "vip-release"
@@ -20,13 +20,13 @@ var versionsAlikeCheck = Check{
 	ID:       VersionsAlike,
 	Category: CategoryNodes,
 	Title:    "every control plane node runs the same Talos version",
-	Impact:   "a Talos upgrade is incomplete",
+	Impact:   "A Talos upgrade is incomplete.",
 	Requires: nodesReport(itsVersion),
-	Rules:    []Rule{findReleases},
+	Rules:    []Rule{checkReleases},
 	RunsLast: true,
 	Details: []string{
-		"Talos returns to its former system if the new one does not boot, for example because its image lacks " +
-			"an extension.",
+		"Talos rolls back to the previous release if the new release fails to boot, for example because its " +
+			"image lacks a system extension.",
 	},
 }
 
@@ -34,73 +34,184 @@ var vipReleaseCheck = Check{
 	ID:       VIPRelease,
 	Category: CategoryVIP,
 	Title:    "no control plane node runs a Talos release with a known VIP bug",
-	Impact:   "a failover may take longer, or the owner may lose its gateway",
+	Impact:   "A failover may take longer, or the VIP owner may be unable to reach its gateway.",
 	Requires: ofVIP(nodesReport(itsRelease)),
-	Rules:    []Rule{findReleases},
+	Rules:    []Rule{checkReleases},
 	RunsLast: true,
 	Details: []string{
-		"- The end of the kube-apiserver ([#13895](https://github.com/siderolabs/talos/issues/13895)) is rare from v1.12.2 on, so vipctl\n" +
-			"  then names it only if a kube-apiserver was killed.\n" +
-			"- The ghost key ([#13883](https://github.com/siderolabs/talos/issues/13883)) is also fixed in v1.13.8 and v1.14.0-beta.1.\n" +
+		"- Talos can OOM-kill kube-apiserver ([#13895](https://github.com/siderolabs/talos/issues/13895)). This is rare in v1.12.2 and\n" +
+			"  later, so vipctl reports the bug for those releases only if a kube-apiserver was killed.\n" +
+			"- The stale election key bug ([#13883](https://github.com/siderolabs/talos/issues/13883)) is also fixed in v1.13.8 and v1.14.0-beta.1.\n" +
 			"- Before v1.11.3, an IPv4 VIP is its own broadcast address ([#11900](https://github.com/siderolabs/talos/issues/11900)).\n" +
-			"- No release tells neighbours when an IPv6 VIP moves. With the setting that doctor names in a note, the kernel does, about\n" +
-			"  two seconds after the move.",
+			"- No Talos release notifies neighbors when an IPv6 VIP moves. With the sysctl that doctor suggests, the kernel notifies\n" +
+			"  them about two seconds after the move.",
 	},
 }
 
 var (
-	faultyRelease = &symptomType{Check: VIPRelease, Grade: Warn,
-		what: "{nodes} {runs|run} Talos {1}: {2}",
-		do:   []remedy.Step{remedy.Say("upgrade to Talos v{3} or later, one minor release after the other")}}
-	// An upgrade takes nodes down, one after the other, and may be what broke one.
-	faultyReleaseLater = &symptomType{Check: VIPRelease, Grade: Note,
-		what:   faultyRelease.what + "; upgrade once all nodes are well",
-		blocks: blockRule{actions: onlyUpgrade, certainty: Fail, why: "upgrade it once all nodes are well: {4}"}}
-	notAnnounced = &symptomType{Check: VIPRelease, Grade: Note,
-		what: "Talos does not tell neighbours when an IPv6 VIP moves, and clients may need up to a minute to find {vip}: set machine.sysctls: net.ipv6.conf.all.ndisc_notify: \"1\""}
-	versionsDiffer = &symptomType{Check: VersionsAlike, Grade: Warn,
-		what: "the nodes do not run the same Talos version: {1}",
-		do: []remedy.Step{remedy.Say("finish the upgrade, node by node, the VIP's owner last:"), remedy.Run("vipctl can-i upgrade"),
-			remedy.Say("if a node refuses, its dmesg says why; if its boot partition has no room for the new release, install the node again")}}
-	upgradeStopped = &symptomType{Check: VersionsAlike, Grade: Warn,
-		what:   versionsDiffer.what,
-		do:     []remedy.Step{remedy.Say("upgrade no {3} before all nodes are well")},
-		blocks: blockRule{actions: onlyUpgrade, certainty: Fail, why: "upgrade it once all nodes are well: {2}"}}
+	releaseHasBugs = &symptomType{Check: VIPRelease, Grade: Warn}
+	mixedVersions  = &symptomType{Check: VersionsAlike, Grade: Warn}
+
+	// These two replace the types above while a node is unhealthy. An upgrade takes nodes down one at a
+	// time, and may be what broke the node.
+	releaseUpgradeDeferred = &symptomType{Check: VIPRelease, Grade: Note, blocks: blockRule{actions: onlyUpgrade, certainty: Fail}}
+	mixedVersionsDeferred  = &symptomType{Check: VersionsAlike, Grade: Warn, blocks: blockRule{actions: onlyUpgrade, certainty: Fail}}
+
+	upgradeRolledBack = &symptomType{
+		Check: VersionsAlike, Grade: Warn,
+		supersedes: []*symptomType{mixedVersions, releaseHasBugs},
+		blocks:     blockRule{actions: onlyUpgrade, certainty: Fail},
+	}
+	ipv6MoveUnannounced = &symptomType{Check: VIPRelease, Grade: Note}
 )
 
-// findReleases finds unfinished upgrades, then the known faults of the releases.
-func findReleases(d *Diagnosis, found *Symptoms) {
-	isUpgrading := d.Nodes.Count(func(n *cluster.Node) bool { return n.Stage.Value.Stage == "upgrading" }) > 0
-	mustWait := func(f *Symptom) bool {
-		return f.symptomType == unusualName || f.Grade == Fail && f.breaks&(allOfNode|allOfCluster) != 0
-	}
-	faulty, differ, ill, whatIsIll := faultyRelease, versionsDiffer, []string(nil), ""
-	if i := slices.IndexFunc(*found, mustWait); i >= 0 {
-		faulty, differ, ill, whatIsIll = faultyReleaseLater, upgradeStopped, (*found)[i].nodes, d.What((*found)[i])
-	} else if !isUpgrading {
-		findFallenBack(d, found)
-	}
-	well := slices.DeleteFunc(d.Nodes.Names(), func(name string) bool { return slices.Contains(ill, name) })
-	versions := d.having(func(n *cluster.Node) string { return n.Version.Value.Tag })
-	if len(versions) > 1 && !isUpgrading {
-		may := "further node"
-		if len(ill) > 0 {
-			may = "node but " + text.List(ill)
+// upgradeObstacle is a problem that must be fixed before the healthy nodes are upgraded.
+type upgradeObstacle struct {
+	summary string
+	nodes   []string // empty for a cluster-wide problem
+}
+
+// checkReleases reports incomplete upgrades, and then the known bugs of the nodes' Talos releases.
+func checkReleases(d *Diagnosis, found *Symptoms) {
+	obstacle := firstUpgradeObstacle(d, *found)
+	healthy := d.Nodes.NamesOf(func(n *cluster.Node) bool { return obstacle == nil || !slices.Contains(obstacle.nodes, n.Name) })
+
+	isUpgrading := d.Nodes.Count(func(n *cluster.Node) bool { return n.Stage.Value.Stage == stageUpgrading }) > 0
+	if !isUpgrading {
+		if obstacle == nil {
+			checkRolledBackUpgrades(d, found)
 		}
-		found.add(differ, ill, strings.Join(versions, "; "), whatIsIll, may).blockOn(well)
+		if versions := d.having(func(n *cluster.Node) string { return n.Version.Value.Tag }); len(versions) > 1 {
+			found.report(d, mixedVersionsSymptom(versions, obstacle)).blockOn(healthy)
+		}
+	}
+
+	if len(d.VIPs) == 0 {
+		return
 	}
 	for _, v := range d.VIPs {
 		if d.Nodes.IsUnannounced(v.Addr) {
-			found.addForVIP(v.Addr, notAnnounced, nil)
+			found.report(d, Symptom{symptomType: ipv6MoveUnannounced, vip: v.Addr, describe: describeUnannouncedIPv6Move})
 		}
 	}
 	for _, n := range d.Snapshot.Each() {
-		if faults, newest, endsServers := analysis.FaultsOf(n); len(faults) > 0 && len(d.VIPs) > 0 {
-			k := faulty
-			if endsServers && d.ServerOf(n).Serves != Pass { // then the upgrade is what helps
-				k = faultyRelease
-			}
-			found.add(k, []string{n.Name}, n.Version.Value.Tag, strings.Join(faults, "; "), newest, whatIsIll).blockOn(well)
+		bugs, fixedIn, killsAPIServer := analysis.FaultsOf(n)
+		if len(bugs) == 0 {
+			continue
 		}
+		waitFor := obstacle
+		if killsAPIServer && d.ServerOf(n).Serves != Pass { // the upgrade is the fix
+			waitFor = nil
+		}
+		found.report(d, releaseBugsSymptom(n, bugs, fixedIn, waitFor)).blockOn(healthy)
+	}
+}
+
+// firstUpgradeObstacle returns the first symptom that makes an upgrade unsafe, or nil.
+func firstUpgradeObstacle(d *Diagnosis, symptoms Symptoms) *upgradeObstacle {
+	for _, symptom := range symptoms {
+		isOutage := symptom.Grade == Fail && symptom.breaks&(allOfNode|allOfCluster) != 0
+		if isOutage || symptom.symptomType == generatedHostname {
+			return &upgradeObstacle{summary: d.Summary(symptom), nodes: symptom.nodes}
+		}
+	}
+	return nil
+}
+
+// checkRolledBackUpgrades reports nodes that have booted since another node got a newer release.
+func checkRolledBackUpgrades(d *Diagnosis, found *Symptoms) {
+	for _, n := range d.Snapshot.Each() {
+		release, known := analysis.ParseRelease(n.Version.Value.Tag)
+		if !known {
+			continue
+		}
+		isNewer := func(other *cluster.Node) bool {
+			otherRelease, _ := analysis.ParseRelease(other.Version.Value.Tag)
+			return release.LT(otherRelease)
+		}
+		upgraded := analysis.First(d.Snapshot.Each(), func(other *cluster.Node) bool {
+			return isNewer(other) && other.Kernel.Known() && n.Kernel.Value.BootedAt.After(other.Kernel.Value.BootedAt)
+		})
+		if upgraded != nil {
+			found.report(d, rolledBackUpgradeSymptom(n, upgraded)).blockOn(d.Nodes.NamesOf(isNewer))
+		}
+	}
+}
+
+func (o *upgradeObstacle) blockReason() string {
+	return "upgrades must wait until all nodes are healthy: " + o.summary
+}
+
+func mixedVersionsSymptom(versions []string, obstacle *upgradeObstacle) Symptom {
+	m := message{
+		Summary:  "the nodes run different Talos versions",
+		Evidence: fmt.Sprintf("The versions are %s.", strings.Join(versions, "; ")),
+		Fix: fix(
+			advise("Finish the upgrade one node at a time, with the VIP owner last. Before each node, check that the upgrade is safe:"),
+			command("vipctl can-i upgrade"),
+			advise("If an upgrade fails, check the node's kernel log. If the boot partition is too small for the new release, reinstall the node."),
+		),
+	}
+	symptom := Symptom{symptomType: mixedVersions}
+	if obstacle != nil {
+		symptom.symptomType, symptom.nodes = mixedVersionsDeferred, obstacle.nodes
+		m.BlockReason = obstacle.blockReason()
+		m.Fix = advise("Do not upgrade any more nodes until all nodes are healthy.")
+		if len(obstacle.nodes) > 0 {
+			m.Fix = advise("Do not upgrade any node except %s until all nodes are healthy.", text.List(obstacle.nodes))
+		}
+	}
+	symptom.describe = func(scope) message { return m }
+	return symptom
+}
+
+func releaseBugsSymptom(n *cluster.Node, bugs []string, fixedIn string, obstacle *upgradeObstacle) Symptom {
+	severity := releaseHasBugs
+	if obstacle != nil {
+		severity = releaseUpgradeDeferred
+	}
+	return Symptom{symptomType: severity, nodes: []string{n.Name}, describe: func(on scope) message {
+		m := message{
+			Summary: fmt.Sprintf("Talos %s on %s has %s", n.Version.Value.Tag, on.names(), text.Verb(bugs, "a known bug", "known bugs")),
+			Fix:     advise("Upgrade to Talos v%s or later, one minor release at a time.", fixedIn),
+		}
+		var sentences []string
+		for _, bug := range bugs {
+			sentences = append(sentences, strings.ToUpper(bug[:1])+bug[1:])
+		}
+		m.Evidence = joinSentences(sentences)
+		if obstacle != nil {
+			m.Fix = advise("Upgrade Talos once all nodes are healthy.")
+			m.BlockReason = obstacle.blockReason()
+		}
+		return m
+	}}
+}
+
+func rolledBackUpgradeSymptom(n, upgraded *cluster.Node) Symptom {
+	return Symptom{symptomType: upgradeRolledBack, nodes: []string{n.Name}, describe: func(on scope) message {
+		summary := fmt.Sprintf("%s still %s Talos %s", on.names(), on.plural("runs", "run"), n.Version.Value.Tag)
+		return message{
+			Summary: summary,
+			Evidence: fmt.Sprintf("%s %s rebooted since %s was upgraded to %s. Likely cause: the upgrade was rolled back or skipped.",
+				on.names(), on.plural("has", "have"), upgraded.Name, upgraded.Version.Value.Tag),
+			Impact: "The upgrade is incomplete, and can fail again if it is repeated unchanged.",
+			Fix: fix(
+				advise("Compare the system extensions of the nodes:"),
+				talosctl(on.reachableAddresses(), "get extensions"),
+				advise("Before moving to a newer release, upgrade %s again with an image that has the same extensions as the other nodes. "+
+					"First check that the upgrade is safe:", on.names()),
+				command("vipctl can-i upgrade"),
+			),
+			BlockReason: summary + " and must be upgraded first",
+		}
+	}}
+}
+
+func describeUnannouncedIPv6Move(on scope) message {
+	return message{
+		Summary: fmt.Sprintf("Talos does not announce moves of the IPv6 VIP %s", on.vips()),
+		Impact:  "After a failover, clients may need up to a minute to find the new VIP owner.",
+		Fix:     advise(`Set net.ipv6.conf.all.ndisc_notify to "1" in machine.sysctls.`),
 	}
 }

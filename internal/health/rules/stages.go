@@ -1,6 +1,7 @@
 package rules
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -11,114 +12,93 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// NodesUp is a check.
+// NodesUp is the ID of the check that no node is going down or waiting to start its services.
 const NodesUp = "nodes-up"
 
 var nodesUpCheck = Check{
 	ID:       NodesUp,
 	Category: CategoryNodes,
 	Title:    "no control plane node is rebooting, upgrading, or waiting for time sync or the network",
-	Impact:   "the node cannot join the VIP election until it is up",
+	Impact:   "The node cannot join the VIP election until it is up.",
 	Requires: nodesReport(itsStage),
-	Rules:    []Rule{findNotUp, findCommonEnd, findUnsteady, findFollowingReboots, findPast, findDisks},
+	Rules:    []Rule{checkMachineStages, findCommonEnd, findUnsteady, findFollowingReboots, findPast, findDisks},
 	Details: []string{
-		"`--mode force` requires Talos 1.12. A reboot cannot interrupt an upgrade or a shutdown.",
-		"A crash or a loss of power is a note for ten minutes after the boot. Planned reboots and drills from " +
-			"this machine do not count. After a second crash, leave the other nodes up until it has run for ten " +
-			"minutes.",
+		"`talosctl reboot --mode force` requires Talos 1.12. A reboot cannot interrupt an upgrade or a shutdown.",
+		"A crash or power loss is reported as a note for ten minutes after the node boots. Planned reboots and " +
+			"drills started from this machine are excluded. After a second crash, keep the other nodes up until " +
+			"the crashed node has run for ten minutes.",
 	},
 }
 
 var (
-	waitsForTime = &symptomType{Check: NodesUp, Grade: Fail, breaks: allOfNode | timeServer, needs: network,
-		what:  "{nodes} {is|are} {1} and {waits|wait}: {2}",
-		means: "Talos starts neither etcd nor the kubelet before that", impactMode: impactAndEffects,
-		do: findTimeServer}
-	waitsForNetwork = &symptomType{Check: NodesUp, Grade: Fail, breaks: allOfNode,
-		what:  "{nodes} {is|are} {1} and {waits|wait}: {2}",
-		means: "Talos starts neither etcd nor the kubelet before that", impactMode: impactAndEffects,
-		do: []remedy.Step{remedy.Run("talosctl -n {at} get addresses"), remedy.Run("talosctl -n {at} get routes")}}
-	goesDown = &symptomType{Check: NodesUp, Grade: Fail, breaks: allOfNode,
-		what:  "{nodes} {is|are} {1}",
-		means: "meanwhile {it has|they have} neither the VIP nor a vote in etcd"}
-	stuckGoingDown = &symptomType{Check: NodesUp, Grade: Fail, breaks: allOfNode,
-		what:  "{nodes} {has|have} been {1} for {2}{3}",
-		means: "meanwhile {it has|they have} neither the VIP nor a vote in etcd",
-		do:    []remedy.Step{remedy.Run("talosctl -n {at} dmesg")}}
+	waitingForTimeSync = &symptomType{Check: NodesUp, Grade: Fail, breaks: allOfNode | timeServer, needs: network, impactMode: impactAndEffects}
+	waitingForNetwork  = &symptomType{Check: NodesUp, Grade: Fail, breaks: allOfNode, impactMode: impactAndEffects}
+	nodeGoingDown      = &symptomType{Check: NodesUp, Grade: Fail, breaks: allOfNode}
+	nodeStuckGoingDown = &symptomType{Check: NodesUp, Grade: Fail, breaks: allOfNode}
 )
 
-// leaving says what to do about a node that goes down, by its stage: while waiting makes sense, and if it hangs. A
-// reboot can replace another reboot, but not an upgrade or a shutdown (Talos v1.13.9).
-var leaving = map[string]struct {
-	wait  []remedy.Step
-	hangs remedy.Step
-}{
-	"rebooting": {
-		wait: []remedy.Step{
-			remedy.Run("talosctl -n {at} get machinestatus -w"),
-			remedy.Say("wait until it is running, for ten minutes at most"),
-		},
-		hangs: forceReboot,
-	},
-	"upgrading": {
-		wait: []remedy.Step{
-			remedy.Run("talosctl -n {at} get machinestatus -w"),
-			remedy.Say("wait until it is running; do not power it off meanwhile"),
-		},
-		hangs: remedy.Say("power-cycle {node}, then upgrade again"),
-	},
-	"shutting down": {
-		wait:  []remedy.Step{remedy.Say("power it on again when it should come back")},
-		hangs: remedy.Say("power {node} off"),
-	},
-	"resetting": {
-		wait:  []remedy.Step{remedy.Say("it is being wiped, and needs its configuration again after that")},
-		hangs: remedy.Say("power-cycle {node}"),
-	},
-}
+// The Talos machine stages in which a node is going down.
+const (
+	stageRebooting    = "rebooting"
+	stageUpgrading    = "upgrading"
+	stageShuttingDown = "shutting down"
+	stageResetting    = "resetting"
+)
 
-// forceReboot is what Talos has from 1.12 on. An older one takes it for a normal reboot.
+const (
+	// maxShutdownTime is how long a node can take to go down. Its pods have minutes to terminate.
+	maxShutdownTime = 10 * time.Minute
+	// maxVIPStartup is how long after a boot a VIP can take to come up. etcd and the kubelet must
+	// start, and the previous owner's etcd lease must expire.
+	maxVIPStartup = analysis.StartingLimit + time.Minute
+	// forcedRebootRelease is the first minor release of Talos 1 that supports a forced reboot. Older
+	// releases perform a normal reboot instead.
+	forcedRebootRelease = 12
+)
+
 var forceReboot = remedy.Run("talosctl -n {node} reboot --mode force")
 
-// leavingLimit is how long a node can take to go down: its pods have minutes to end.
-const leavingLimit = 10 * time.Minute
-
-// findNotUp finds what keeps a node from starting its services, whatever those need of each other. Talos names it in its
-// MachineStatus (v1.13.9 internal/app/machined/pkg/controllers/runtime/machine_status.go).
-func findNotUp(d *Diagnosis, found *Symptoms) {
+// checkMachineStages reports nodes that are going down, and nodes that cannot start any service.
+// Talos lists the unmet conditions in its MachineStatus (v1.13.9
+// internal/app/machined/pkg/controllers/runtime/machine_status.go).
+func checkMachineStages(d *Diagnosis, found *Symptoms) {
 	for _, n := range d.Snapshot.Each() {
-		stage := n.Stage.Value.Stage
 		for _, unmet := range n.Stage.Value.Unmet {
-			if k := waitsFor(n, unmet); k != nil {
-				_, why, _ := strings.Cut(unmet, ": ")
-				found.add(k, []string{n.Name}, stage, why)
+			if blocksServiceStart(n, unmet) {
+				found.report(d, waitingToStartSymptom(n, unmet))
 			}
 		}
-		if slices.Contains([]string{"", "running", "booting"}, stage) {
+		if slices.Contains([]string{"", "running", "booting"}, n.Stage.Value.Stage) {
 			continue
 		}
-		way, ok := leaving[stage]
-		if !ok {
-			way = leaving["rebooting"]
-		}
-		if way.hangs == forceReboot && !analysis.HasRelease(n, 12) {
-			way.hangs = remedy.Say("power-cycle {node}")
-		}
-		since, holding := analysis.Stopping(n)
-		if since.IsZero() || d.Nodes.Ago(n, since) <= leavingLimit {
-			found.add(goesDown, []string{n.Name}, stage).steps = way.wait
+		since, stuckService := analysis.Stopping(n)
+		if since.IsZero() || d.Nodes.Ago(n, since) <= maxShutdownTime {
+			found.report(d, goingDownSymptom(n))
 			continue
 		}
-		symptom := found.add(stuckGoingDown, []string{n.Name}, stage, text.Roughly(d.Nodes.Ago(n, since)), holding)
-		symptom.steps = append(symptom.steps, d.takeDown(n, remedy.OnlyIf("nothing changes there any more"), way.hangs)...)
+		found.report(d, stuckGoingDownSymptom(n, d.Nodes.Ago(n, since), stuckService))
 	}
 }
 
-// vipsReturnByThemselves reports whether all nodes booted within the last minutes, as after a power cut, and nothing
-// keeps etcd from granting a lease. The VIP is free once the lease of its former owner has expired, which etcd renews
-// when it starts.
+// blocksServiceStart reports whether an unmet condition prevents Talos from starting services.
+func blocksServiceStart(n *cluster.Node, unmet string) bool {
+	condition, _, _ := strings.Cut(unmet, ": ")
+	return (condition == "time" || condition == "network") && !analysis.LacksOnlyRoute(n)
+}
+
+// IsInTransition reports whether a node has just booted, is waiting for time sync or the network,
+// or is rebooting, upgrading, shutting down or resetting.
+func (d *Diagnosis) IsInTransition(n *cluster.Node) bool {
+	isWaiting := slices.ContainsFunc(n.Stage.Value.Unmet, func(unmet string) bool { return blocksServiceStart(n, unmet) })
+	isGoingDown := slices.Contains([]string{stageRebooting, stageUpgrading, stageShuttingDown, stageResetting}, n.Stage.Value.Stage)
+	return isWaiting || isGoingDown || d.Nodes.IsStarting(n)
+}
+
+// vipsReturnByThemselves reports whether all nodes booted within the last minutes, as after a power
+// outage, and nothing prevents etcd from granting a lease. The VIP is free once the etcd lease of
+// its previous owner has expired. etcd renews that lease when it starts.
 func (d *Diagnosis) vipsReturnByThemselves() bool {
-	hasBooted := func(n *cluster.Node) bool { return d.Nodes.HasBootedWithin(bootsWithVIP, n) }
+	hasBooted := func(n *cluster.Node) bool { return d.Nodes.HasBootedWithin(maxVIPStartup, n) }
 	etcdKeepsExiting := func(n *cluster.Node) bool { return analysis.EndsByItself(analysis.Service(n, "etcd")) }
 	nodes := len(d.Snapshot.Nodes)
 	if nodes < 2 || d.Nodes.Count(hasBooted) < nodes {
@@ -128,32 +108,105 @@ func (d *Diagnosis) vipsReturnByThemselves() bool {
 	if len(d.Snapshot.Alarms()) > 0 || d.Nodes.Count(etcdKeepsExiting) > 0 {
 		return false
 	}
-	return d.Nodes.Count(d.isHeldBack) < nodes
+	return d.Nodes.Count(func(n *cluster.Node) bool { return needsRepairToOwnVIP(d, n) }) < nodes
 }
 
-// isHeldBack reports whether something that does not pass by itself keeps a node from having the VIP.
-func (d *Diagnosis) isHeldBack(n *cluster.Node) bool {
+// needsRepairToOwnVIP reports whether a persistent fault prevents a node from acquiring the VIP.
+func needsRepairToOwnVIP(d *Diagnosis, n *cluster.Node) bool {
 	kubelet := analysis.Service(n, "kubelet")
-	trouble := analysis.TroubleOf(kubelet)
-	lacksLink := analysis.CampaignsNowhere(n) && d.WhyNoCampaign(n) == "" && !kubelet.Since.IsZero() && !d.Nodes.IsRestarting(n)
-	return kubelet.State == "Failed" || trouble != "" && trouble != analysis.OtherService || lacksLink
-}
-
-// bootsWithVIP is how long after a boot a VIP can take to come up: the start of etcd and the kubelet, and a lease.
-const bootsWithVIP = analysis.StartingLimit + time.Minute
-
-// IsInTransition reports whether a node has just booted, waits for time or network, or is rebooting, upgrading,
-// shutting down or being wiped.
-func (d *Diagnosis) IsInTransition(n *cluster.Node) bool {
-	waits := slices.ContainsFunc(n.Stage.Value.Unmet, func(unmet string) bool { return waitsFor(n, unmet) != nil })
-	return waits || leaving[n.Stage.Value.Stage].wait != nil || d.Nodes.IsStarting(n)
-}
-
-// waitsFor is the kind of trouble for a condition that keeps a node from starting its services, nil for any other condition.
-func waitsFor(n *cluster.Node, unmet string) *symptomType {
-	if analysis.LacksOnlyRoute(n) {
-		return nil
+	if kubelet.State == "Failed" {
+		return true
 	}
-	what, _, _ := strings.Cut(unmet, ": ")
-	return map[string]*symptomType{"time": waitsForTime, "network": waitsForNetwork}[what]
+	if fault := analysis.TroubleOf(kubelet); fault != "" && fault != analysis.OtherService {
+		return true
+	}
+	// If nothing else keeps a node with a settled kubelet out of the election, it lacks the interface.
+	isKubeletSettled := !kubelet.Since.IsZero() && !d.Nodes.IsRestarting(n)
+	return isKubeletSettled && analysis.CampaignsNowhere(n) && d.WhyNoCampaign(n) == ""
+}
+
+func waitingToStartSymptom(n *cluster.Node, unmet string) Symptom {
+	condition, detail, _ := strings.Cut(unmet, ": ")
+	waiting, awaited, steps := waitingForNetwork, "the network", networkStartupFix
+	if condition == "time" {
+		waiting, awaited, steps = waitingForTimeSync, "time sync", timeServerFix
+	}
+	return Symptom{symptomType: waiting, nodes: []string{n.Name}, describe: func(on scope) message {
+		return message{
+			Summary:  fmt.Sprintf("%s %s waiting for %s", on.names(), on.plural("is", "are"), awaited),
+			Evidence: fmt.Sprintf("Talos is %s and reports %q.", n.Stage.Value.Stage, detail),
+			Impact:   fmt.Sprintf("Talos does not start etcd or the kubelet while it is waiting for %s.", awaited),
+			Fix:      steps(on),
+		}
+	}}
+}
+
+func networkStartupFix(on scope) []remedy.Step {
+	return fix(
+		advise("Check the addresses and routes:"),
+		talosctl(on.addresses(), "get addresses"),
+		talosctl(on.addresses(), "get routes"),
+	)
+}
+
+func goingDownSymptom(n *cluster.Node) Symptom {
+	stage := n.Stage.Value.Stage
+	return Symptom{symptomType: nodeGoingDown, nodes: []string{n.Name}, describe: func(on scope) message {
+		return message{
+			Summary: fmt.Sprintf("%s %s %s", on.names(), on.plural("is", "are"), stage),
+			Impact:  goingDownImpact(on),
+			Fix:     goingDownFix(on, stage),
+		}
+	}}
+}
+
+func goingDownImpact(on scope) string {
+	return fmt.Sprintf("%s cannot own the VIP or vote in etcd until %s back up.", on.names(), on.plural("it is", "they are"))
+}
+
+func goingDownFix(on scope, stage string) []remedy.Step {
+	watch := talosctl(on.addresses(), "get machinestatus -w")
+	switch stage {
+	case stageUpgrading:
+		return fix(advise("Do not power off %s during the upgrade. Wait for the running stage:", on.names()), watch)
+	case stageShuttingDown:
+		return advise("Power on %s when %s should return to service.", on.names(), on.plural("it", "they"))
+	case stageResetting:
+		return advise("The reset wipes %s. Afterward, apply the machine configuration again.", on.names())
+	default:
+		return fix(advise("Wait up to ten minutes for the running stage:"), watch)
+	}
+}
+
+func stuckGoingDownSymptom(n *cluster.Node, elapsed time.Duration, stuckService string) Symptom {
+	return Symptom{symptomType: nodeStuckGoingDown, nodes: []string{n.Name}, describe: func(on scope) message {
+		m := message{
+			Summary: fmt.Sprintf("%s %s been %s for %s", on.names(), on.plural("has", "have"), n.Stage.Value.Stage, text.Roughly(elapsed)),
+			Impact:  goingDownImpact(on),
+			Fix: fix(
+				advise("Check the kernel log for progress:"),
+				talosctl(on.addresses(), "dmesg"),
+				on.d.takeDown(n, remedy.OnlyIf("the log shows no more progress"), forceDownFix(n)...),
+			),
+		}
+		if stuckService != "" {
+			m.Evidence = fmt.Sprintf("The %s service is not stopping.", stuckService)
+		}
+		return m
+	}}
+}
+
+// forceDownFix returns the step that ends a stuck stage. A reboot can replace another reboot, but
+// not an upgrade or a shutdown (Talos v1.13.9).
+func forceDownFix(n *cluster.Node) []remedy.Step {
+	switch stage := n.Stage.Value.Stage; {
+	case stage == stageUpgrading:
+		return advise("Power-cycle %s, and then repeat the upgrade.", n.At())
+	case stage == stageShuttingDown:
+		return advise("Power off %s.", n.At())
+	case stage == stageResetting, !analysis.HasRelease(n, forcedRebootRelease):
+		return advise("Power-cycle %s.", n.At())
+	default:
+		return talosctl([]string{n.At()}, "reboot --mode force")
+	}
 }

@@ -2,15 +2,16 @@ package rules
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/vipctl/vipctl/internal/health/remedy"
-	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// The checks of this subject.
+// The IDs of the talosconfig checks.
 const (
 	Endpoints        = "endpoint-not-vip"
 	TalosconfigLasts = "talosconfig-lasts"
@@ -20,11 +21,11 @@ var endpointsCheck = Check{
 	ID:       Endpoints,
 	Category: CategoryNodes,
 	Title:    "every talosconfig endpoint is a control plane node, not the VIP",
-	Impact:   "talosctl cannot reach the cluster while the VIP is down",
+	Impact:   "talosctl cannot reach the cluster while the VIP is down.",
 	Requires: knowsEndpoints,
-	Rules:    []Rule{findTalosconfig},
+	Rules:    []Rule{checkTalosconfigExpiry, checkTalosconfigEndpoints},
 	Details: []string{
-		"*Source:* Talos's documentation, [virtual (shared) " +
+		"*Source:* the Talos documentation, [Virtual (shared) " +
 			"IP](https://docs.siderolabs.com/talos/v1.13/networking/advanced/vip).",
 	},
 }
@@ -33,91 +34,175 @@ var talosconfigLastsCheck = Check{
 	ID:       TalosconfigLasts,
 	Category: CategoryNodes,
 	Title:    "the talosconfig does not expire within 30 days",
-	Impact:   "the nodes will reject talosctl and vipctl once the client certificate expires",
+	Impact:   "The nodes will reject talosctl and vipctl once the client certificate expires.",
 	Requires: knowsCredentials,
-	Rules:    []Rule{findTalosconfig},
+	Rules:    []Rule{checkTalosconfigExpiry},
 	Details: []string{
-		"Talosctl writes one that lasts for a year, and only one that still works can make another. Once it " +
-			"has expired, that takes the cluster's secrets.",
-		"Skipped for one that something renews, such as that of a pod: it was issued for less than 60 days.",
+		"talosctl generates a talosconfig that is valid for one year. Requesting a new talosconfig from a node " +
+			"requires a valid one. After expiry, generating a new talosconfig requires the cluster secrets.",
+		"The check is skipped for a talosconfig that was issued for less than 60 days, such as a pod's, because " +
+			"such a talosconfig is renewed automatically.",
 	},
 }
 
 var (
-	credentialsExpire = &symptomType{Check: TalosconfigLasts, Grade: Warn,
-		what: "the talosconfig expires on {1}",
-		do: []remedy.Step{
-			remedy.Run("talosctl -n {anotherNode} config new NEW --roles ROLE"),
-			remedy.Say("this requires os:admin; ROLE is what the new one may do, such as os:reader"),
-		}}
-	credentialsExpired = &symptomType{Check: TalosconfigLasts, Grade: Fail, needs: talosAPI,
-		what: "the talosconfig expired on {1}", means: "talosctl and vipctl are refused", do: newTalosconfig}
-	credentialsRefused = &symptomType{Check: NodesAnswer, Grade: Fail, breaks: allOfNode,
-		what:  "{labels} {runs|run}, but {refuses|refuse} the talosconfig: {1}",
-		means: "talosctl and vipctl are refused, while Kubernetes runs on", impactMode: impactAndEffects, do: newTalosconfig}
-	credentialsRefusedBySome = &symptomType{Check: TalosconfigLasts, Grade: Warn,
-		what:  "{nodes} {refuses|refuse} the talosconfig and could be read only through {1}: {2}",
-		means: "once the other nodes refuse it too, as after an upgrade, talosctl and vipctl are locked out",
-		do: []remedy.Step{
-			remedy.Say("before anything is upgraded, have a node that still accepts it make a new one:"),
-			remedy.Run("talosctl -n {1} -e {1} config new NEW --roles os:admin"),
-		},
-		blocks: blockRule{actions: onlyUpgrade, certainty: Fail,
-			why: "other nodes refuse your talosconfig, and this one may do so after the upgrade: make a new one first (talosctl -n NODE config new FILE)"}}
-	newTalosconfig = []remedy.Step{
-		remedy.Say("make a new one from the cluster's secrets:"),
-		remedy.Run("talosctl gen config {2} https://ENDPOINT:6443 --with-secrets secrets.yaml --output-types talosconfig --output talosconfig"),
-		remedy.Run("talosctl {endpoints} --talosconfig talosconfig"),
-		remedy.Say("if secrets.yaml is lost, talosctl gen secrets --from-controlplane-config FILE makes it from a control-plane node's machine configuration; or ask somebody whose talosconfig still works to run talosctl config new"),
+	talosconfigExpiring       = &symptomType{Check: TalosconfigLasts, Grade: Warn}
+	talosconfigExpired        = &symptomType{Check: TalosconfigLasts, Grade: Fail, needs: talosAPI}
+	talosconfigRejected       = &symptomType{Check: NodesAnswer, Grade: Fail, breaks: allOfNode, impactMode: impactAndEffects}
+	talosconfigPartlyRejected = &symptomType{
+		Check: TalosconfigLasts, Grade: Warn,
+		blocks: blockRule{actions: onlyUpgrade, certainty: Fail},
 	}
-	endpointOnVIP = &symptomType{Check: Endpoints, Grade: Fail,
-		what: "endpoint {1} of the talosconfig is the VIP", do: setEndpoints}
-	endpointNoNode = &symptomType{Check: Endpoints, Grade: Warn,
-		what: "endpoint {1} of the talosconfig is not a control-plane node: {2}", means: "each command may wait for it in vain", do: setEndpoints}
-	setEndpoints = []remedy.Step{remedy.Run("talosctl {endpoints}")}
+
+	talosEndpointIsVIP     = &symptomType{Check: Endpoints, Grade: Fail}
+	talosEndpointIsNotNode = &symptomType{Check: Endpoints, Grade: Warn}
 )
 
-// credentialsMargin is how long before it expires a talosconfig should be replaced: only one that still works can make another.
-const credentialsMargin = 30 * 24 * time.Hour
+// talosconfigRenewalMargin is how long before its expiry a talosconfig should be replaced. Only a
+// valid talosconfig can request a new one.
+const talosconfigRenewalMargin = 30 * 24 * time.Hour
 
-// whyRefused says why nodes refuse our talosconfig, as far as its dates show that. Since September 2023 those that Talos makes are
-// valid for a year, before that for ten. From 1.12 on it refuses the old ones, which lack a key usage (siderolabs/talos#12870).
-func whyRefused(d *Diagnosis, usual string) string {
-	expires, why := d.Snapshot.CredentialsExpire, usual
-	switch date := expires.UTC().Format(time.DateOnly); {
-	case !expires.IsZero() && !expires.After(d.Nodes.Now()):
-		why = "it expired on " + date
-	case expires.After(d.Nodes.Now().AddDate(1, 0, 1)):
-		why = "it is valid until " + date + ", so most likely from before September 2023, and Talos 1.12 and later refuse those"
+// checkTalosconfigExpiry reports a talosconfig that has expired or expires soon.
+func checkTalosconfigExpiry(d *Diagnosis, found *Symptoms) {
+	expiry, now := d.Snapshot.CredentialsExpire, d.Nodes.Now()
+	if expiry.IsZero() || expiry.Sub(now) >= talosconfigRenewalMargin {
+		return
 	}
-	return why
+	if expiry.After(now) {
+		found.report(d, Symptom{symptomType: talosconfigExpiring, describe: describeTalosconfigExpiring})
+		return
+	}
+	found.report(d, Symptom{symptomType: talosconfigExpired, describe: describeTalosconfigExpired})
 }
 
-// findTalosconfig finds a talosconfig that expires soon, or whose endpoints are not the control-plane nodes.
-func findTalosconfig(d *Diagnosis, found *Symptoms) {
-	if expires := d.Snapshot.CredentialsExpire; !expires.IsZero() && expires.Sub(d.Nodes.Now()) < credentialsMargin {
-		k := credentialsExpired
-		if expires.After(d.Nodes.Now()) {
-			k = credentialsExpire
-		}
-		found.add(k, nil, expires.UTC().Format(time.DateOnly), cmp.Or(d.Snapshot.Context, "NAME"))
+// checkTalosconfigEndpoints reports endpoints that are not control plane nodes.
+func checkTalosconfigEndpoints(d *Diagnosis, found *Symptoms) {
+	if d.Snapshot.Forwarded {
+		return
 	}
-	for _, e := range d.Snapshot.Endpoints {
-		isOnVIP := slices.ContainsFunc(d.Snapshot.VIPs, func(v cluster.VIP) bool { return slices.Contains(e.Addresses, v.Addr) })
+	for _, endpoint := range d.Snapshot.Endpoints {
+		isVIP := slices.ContainsFunc(d.Snapshot.VIPs, func(v cluster.VIP) bool { return slices.Contains(endpoint.Addresses, v.Addr) })
 		switch {
-		case d.Snapshot.Forwarded:
-		case isOnVIP:
-			found.add(endpointOnVIP, nil, e.Name)
-		case e.Error != "":
-			found.add(endpointNoNode, nil, e.Name, e.Error)
+		case isVIP:
+			found.report(d, talosEndpointIsVIPSymptom(endpoint))
+		case endpoint.Error != "":
+			found.report(d, talosEndpointIsNotNodeSymptom(endpoint))
 		}
 	}
 }
 
-func (d *Diagnosis) endpointsCommand() string {
-	context := ""
-	if d.Snapshot.Context != "" {
-		context = "--context " + text.ShellQuote(d.Snapshot.Context) + " "
+func talosconfigExpiryDate(d *Diagnosis) string {
+	return d.Snapshot.CredentialsExpire.UTC().Format(time.DateOnly)
+}
+
+func describeTalosconfigExpiring(on scope) message {
+	return message{
+		Summary: fmt.Sprintf("the talosconfig expires on %s", talosconfigExpiryDate(on.d)),
+		Fix: fix(
+			advise("Request a new talosconfig, which requires the os:admin role. Replace ROLE with the role to grant, such as os:reader:"),
+			talosctl(on.otherAddress(), "config new NEW --roles ROLE"),
+		),
 	}
-	return context + "config endpoint " + text.ShellJoin(d.addressesOf(d.Nodes.Names()))
+}
+
+func describeTalosconfigExpired(on scope) message {
+	return message{
+		Summary: fmt.Sprintf("the talosconfig expired on %s", talosconfigExpiryDate(on.d)),
+		Impact:  "The nodes reject talosctl and vipctl.",
+		Fix:     regenerateTalosconfigFix(on.d),
+	}
+}
+
+// talosconfigRejectedSymptom returns the symptom of a running node if no node accepts the talosconfig.
+func talosconfigRejectedSymptom(d *Diagnosis, n *cluster.Node) Symptom {
+	evidence := cmp.Or(rejectionEvidenceFromDates(d), fmt.Sprintf(
+		"The Talos API request failed: %s. The talosconfig may belong to another cluster (see talosctl config info).", n.Reachable.Why()))
+	return Symptom{symptomType: talosconfigRejected, nodes: []string{n.Name}, describe: func(on scope) message {
+		return message{
+			Summary:  fmt.Sprintf("%s %s the talosconfig", on.labels(), on.plural("rejects", "reject")),
+			Evidence: evidence,
+			Impact:   "talosctl and vipctl cannot access the cluster. The nodes and Kubernetes keep running.",
+			Fix:      regenerateTalosconfigFix(d),
+		}
+	}}
+}
+
+// talosconfigPartlyRejectedSymptom returns the symptom of a node that rejects the talosconfig but is
+// reachable through a node that accepts it.
+func talosconfigPartlyRejectedSymptom(d *Diagnosis, n *cluster.Node) Symptom {
+	cause := cmp.Or(rejectionEvidenceFromDates(d), fmt.Sprintf("The direct connection failed: %s.", n.ViaReason))
+	return Symptom{symptomType: talosconfigPartlyRejected, nodes: []string{n.Name}, describe: func(on scope) message {
+		return message{
+			Summary:  fmt.Sprintf("%s %s the talosconfig", on.names(), on.plural("rejects", "reject")),
+			Evidence: fmt.Sprintf("%s %s only reachable through %s. %s", on.names(), on.plural("is", "are"), n.Via, cause),
+			Impact:   "If the other nodes also reject the talosconfig, for example after an upgrade, talosctl and vipctl are locked out.",
+			Fix: fix(
+				advise("Before any upgrade, request a new talosconfig from a node that still accepts the current one:"),
+				talosctl([]string{n.Via}, "-e %s config new NEW --roles os:admin", n.Via),
+			),
+			BlockReason: "other nodes reject the talosconfig, and this node may reject it after the upgrade. " +
+				"Request a new talosconfig first (talosctl -n NODE config new FILE)",
+		}
+	}}
+}
+
+// rejectionEvidenceFromDates explains a rejected talosconfig by its expiry date, or returns "".
+// Talos has issued one-year certificates since September 2023, and ten-year certificates before.
+// Talos 1.12 and later reject the older certificates, which lack a key usage (siderolabs/talos#12870).
+func rejectionEvidenceFromDates(d *Diagnosis) string {
+	expiry, now := d.Snapshot.CredentialsExpire, d.Nodes.Now()
+	if !expiry.IsZero() && !expiry.After(now) {
+		return fmt.Sprintf("The talosconfig expired on %s.", talosconfigExpiryDate(d))
+	}
+	if expiry.After(now.AddDate(1, 0, 1)) {
+		return fmt.Sprintf("The talosconfig is valid until %s. Likely cause: its certificate was issued before September 2023, "+
+			"and Talos 1.12 and later reject such certificates.", talosconfigExpiryDate(d))
+	}
+	return ""
+}
+
+func regenerateTalosconfigFix(d *Diagnosis) []remedy.Step {
+	return fix(
+		advise("Generate a new talosconfig from the cluster secrets:"),
+		command("talosctl gen config %s https://ENDPOINT:6443 --with-secrets secrets.yaml --output-types talosconfig --output talosconfig",
+			cmp.Or(d.Snapshot.Context, "NAME")),
+		setTalosEndpoints(d, "--talosconfig", "talosconfig"),
+		advise("If secrets.yaml is lost, recreate it from the machine configuration of a control plane node with "+
+			"talosctl gen secrets --from-controlplane-config FILE."),
+		advise("Alternatively, ask someone with a valid talosconfig to run talosctl config new."),
+	)
+}
+
+func talosEndpointIsVIPSymptom(endpoint cluster.Endpoint) Symptom {
+	return Symptom{symptomType: talosEndpointIsVIP, describe: func(on scope) message {
+		return message{
+			Summary: fmt.Sprintf("talosconfig endpoint %s is the VIP", endpoint.Name),
+			Fix:     talosEndpointsFix(on.d),
+		}
+	}}
+}
+
+func talosEndpointIsNotNodeSymptom(endpoint cluster.Endpoint) Symptom {
+	return Symptom{symptomType: talosEndpointIsNotNode, describe: func(on scope) message {
+		return message{
+			Summary:  fmt.Sprintf("talosconfig endpoint %s is not a control plane node", endpoint.Name),
+			Evidence: fmt.Sprintf("Querying the endpoint failed: %s.", endpoint.Error),
+			Impact:   "Every command may be delayed while it waits for this endpoint.",
+			Fix:      talosEndpointsFix(on.d),
+		}
+	}}
+}
+
+func talosEndpointsFix(d *Diagnosis) []remedy.Step {
+	return fix(advise("Use the control plane nodes as endpoints:"), setTalosEndpoints(d))
+}
+
+// setTalosEndpoints returns the command that makes all nodes the endpoints of the current context.
+func setTalosEndpoints(d *Diagnosis, flags ...string) []remedy.Step {
+	var context []string
+	if d.Snapshot.Context != "" {
+		context = []string{"--context", d.Snapshot.Context}
+	}
+	words := slices.Concat(context, []string{"config", "endpoint"}, d.addressesOf(d.Nodes.Names()), flags)
+	return command("talosctl"+strings.Repeat(" %s", len(words)), words...)
 }

@@ -1,9 +1,10 @@
 package rules
 
 import (
-	"cmp"
 	"fmt"
+	"net/http"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/vipctl/vipctl/internal/health/analysis"
@@ -13,400 +14,418 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// NodesAnswer is a check.
+// NodesAnswer is the ID of the check that every node is reachable.
 const NodesAnswer = "nodes-answer"
 
 var nodesAnswerCheck = Check{
 	ID:       NodesAnswer,
 	Category: CategoryNodes,
 	Title:    "every control plane node is reachable",
-	Impact:   "an unreachable node may still own the VIP, and cannot take over the VIP",
+	Impact:   "An unreachable node may still own the VIP, and cannot take over the VIP.",
 	Requires: nodesReport(itsAnswer),
-	Rules:    []Rule{findSilent, findTakenAddresses, findOtherDevices, findSlow},
+	Rules:    []Rule{checkReachability, checkTakenNodeAddresses, checkNodeAddressConflicts, checkNodeLatency},
 	Details: []string{
-		"A node that only this machine cannot reach is read through another node, and is not a problem.",
-		"A node that gets its configuration again joins etcd by itself.",
-		"Power-cycle a machine only if its console is frozen. If only its Talos API has ended, its pods run " +
-			"on, and it keeps the VIP. Once `vipctl can-i reboot NODE` says yes, you can also shut it down by its " +
-			"BMC or a short press of the power button, then power it on.",
+		"If a node is unreachable only from this machine, vipctl queries it through another node and reports a note.",
+		"A node in maintenance mode rejoins etcd automatically once its machine configuration is applied.",
+		"Power-cycle a node only if its console is frozen. If only the Talos API has exited, the node's pods keep " +
+			"running and the node keeps the VIP. Once `vipctl can-i reboot NODE` returns yes, you can also shut the " +
+			"node down with its BMC or a short press of the power button, and then power it on.",
 	},
 }
 
 var (
-	cutOff = &symptomType{Check: NodesAnswer, Grade: Fail, breaks: allOfNode,
-		what:  "no control-plane node can be reached from here: {1}",
-		means: "nothing is known about the cluster, which may be healthy", impactMode: impactAndEffects,
-		do: []remedy.Step{
-			remedy.Say("check that this machine can reach the nodes' network: VPN or tunnel, route, DNS"),
-			remedy.Run("talosctl config info"), remedy.Say("it shows whether this is the right cluster"),
-			remedy.Say("on a Mac, System Settings, Privacy & Security, Local Network must allow this terminal"),
-			remedy.Say("if no other machine reaches the nodes either, check their power"),
-		}}
-	cutOffInside = &symptomType{Check: NodesAnswer, Grade: Fail, breaks: allOfNode,
-		what:  "all control-plane nodes accept connections, but none answers",
-		means: "they hang, or the path from here loses large packets", impactMode: impactAndEffects,
-		do: append(stepsIfSilent[cluster.Silent], remedy.Say("if they hang, check what they share, such as a host or a storage system"))}
-	cutOffNearby = &symptomType{Check: NodesAnswer, Grade: Fail, breaks: allOfNode,
-		what:  "no control-plane node responds, not even to ARP on {1}: {2}",
-		means: "they are all off, or this machine is cut off from their network", impactMode: impactAndEffects,
-		do: []remedy.Step{
-			remedy.Say("check from another machine, or at a console, whether the nodes have power"),
-			remedy.Say("if they have, check the cable, the VLAN and the switch between {1} of this machine and the nodes"),
-		}}
-	refusedHere = &symptomType{Check: NodesAnswer, Grade: Fail, breaks: allOfNode,
-		what:  "this machine itself refuses connections to the control-plane nodes: {1}",
-		means: "nothing is known about the cluster, which may be healthy", impactMode: impactAndEffects,
-		do: []remedy.Step{
-			remedy.Say("on a Mac, allow this terminal in System Settings, Privacy & Security, Local Network"),
-			remedy.Say("elsewhere, look for a route or a firewall on this machine:"), remedy.Run("ip route get {firstNode}"),
-		}}
-	cutOffAbove = &symptomType{Check: NodesAnswer, Grade: Fail, breaks: allOfNode,
-		what:  "the control-plane nodes answer ARP, but accept no connections: {1}",
-		means: "they have power and network, but Talos does not respond", impactMode: impactAndEffects,
-		do: []remedy.Step{
-			remedy.Say("look again in a minute: the nodes may be booting, or have just gone down"),
-			remedy.Say("if it stays like that, look at the console of one, and check for a firewall between it and this machine"),
-		}}
-	nodeSilent = &symptomType{Check: NodesAnswer, Grade: Fail, breaks: allOfNode,
-		what: "{labels} {does|do} not respond: {1}", means: "{it|they} cannot take the VIP over"}
-	nodeRefuses = like(nodeSilent, func(k *symptomType) {
-		k.blocks = blockRule{actions: onlyReset, certainty: Unknown, why: "its data may still be there, if Talos just cannot open the disk: look at its console first"}
-	})
-	nodeBlocks   = like(nodeSilent, func(k *symptomType) { k.breaks |= learnerPlace }) // its member keeps others from joining: see blocksJoining
-	otherSecrets = &symptomType{Check: NodesAnswer, Grade: Fail, breaks: allOfNode,
-		what:  "the certificate of {labels} is of another authority: {it waits|they wait} in maintenance mode for {its|their} configuration, or {was|were} installed with other secrets",
-		means: "{it is a member|they are members} of etcd that {does|do} not take part", impactMode: impactAndEffects,
-		do: []remedy.Step{
-			remedy.Run("talosctl apply-config --insecure -n {eachNode} -f FILE"),
-			remedy.Say("this gives the node its configuration"),
-			remedy.Say("if that is refused, it has other secrets: make its configuration with this cluster's (talosctl gen config --with-secrets), boot the installation medium there, and apply it again"),
-			remedy.Say("do not bootstrap {nodes}: that makes another cluster with the same VIP"),
-		}}
-	onlyPortClosed = &symptomType{Check: NodesAnswer, Grade: Fail, breaks: talosAPI,
-		what:  "port 50000 of {labels} accepts no connections from here, but {the node runs|the nodes run}: {1}",
-		means: "talosctl cannot reach {it|them}, and the health of {its|their} etcd is unknown", impactMode: impactAndEffects,
-		do: []remedy.Step{remedy.Say("check the path from here to {addresses}: a route, a VPN, or a firewall that closes port 50000")}}
-	onlyAPIDown = &symptomType{Check: NodesAnswer, Grade: Fail, breaks: talosAPI,
-		what:  "the Talos API of {labels} does not respond, but {the node runs|the nodes run}: {1}",
-		means: "talosctl cannot reach {it|them}, and the health of {its|their} etcd is unknown", impactMode: impactAndEffects,
-		do: []remedy.Step{
-			remedy.Say("look again in a minute: Talos restarts its API if it has ended"),
-			remedy.Say("if it stays like that, look at the console of {nodes}"),
-		}}
-	answersInPart = &symptomType{Check: NodesAnswer, Grade: Fail, breaks: talosAPI,
-		what:  "Talos on {nodes} answers only some questions, and not how the node is",
-		means: "it hangs in part: talosctl does too, while Kubernetes may run on", impactMode: impactAndEffects,
-		do: []remedy.Step{
-			remedy.Run("talosctl -n {at} dmesg"),
-			remedy.Say("if it stays like that, only a restart helps, perhaps by the BMC or hypervisor; wait until this allows it:"),
-			remedy.Run("vipctl can-i reboot"),
-		}}
-	onlySmallPackets = &symptomType{Check: NodesAnswer, Grade: Fail, breaks: network | talosAPI,
-		what:  "ports 50000 and {port} of {labels} accept connections, but nothing longer than a few bytes comes through",
-		means: "small packets reach the node and large ones are lost: its programs are fine", impactMode: impactAndEffects,
-		do: []remedy.Step{
-			remedy.Say("compare the MTU of its link with that of the switch, the tunnel and the other nodes"),
-			remedy.Run("ping -M do -s 1472 {at}"), remedy.Say("without an answer, packets of 1500 bytes are lost on the way"),
-		}}
-	losesPackets = &symptomType{Check: NodesAnswer, Grade: Fail, breaks: network | talosAPI,
-		what:  "{labels} {loses|lose} packets: connections from here and from {1} stall",
-		means: "what uses {it|them} is slow, and fails now and then", impactMode: impactAndEffects,
-		do: []remedy.Step{
-			remedy.Say("check the cable, the port of the switch and the network card of {nodes}"),
-			remedy.Run("talosctl -n {at} dmesg"),
-			remedy.Say("it shows whether a link keeps going down"),
-		}}
-	stallsFromHere = &symptomType{Check: NodesAnswer, Grade: Warn, breaks: network | talosAPI,
-		what:  "some connections from here to {labels} stall, but not those to other nodes",
-		means: "{it|they} may lose packets, and cannot be relied on", impactMode: impactAndEffects,
-		do: losesPackets.do}
-	dropsConnections = &symptomType{Check: NodesAnswer, Grade: Fail, breaks: network | talosAPI,
-		what:  "{labels} {takes|take} only some new connections: of {1} from here, {2} were lost, on every port",
-		means: "what is connected already goes on, while everything else gets through only now and then", impactMode: impactAndEffects,
-		do: []remedy.Step{
-			remedy.Run("talosctl -n {at} dmesg"),
-			remedy.Say("\"table full\" there means that {nodes} {tracks|track} too many connections: find what opens them, and raise net.netfilter.nf_conntrack_max in machine.sysctls"),
-			remedy.Say("if it says nothing, check the switch port and the firewall in front of {nodes}"),
-		}}
-	allLosePackets = &symptomType{Check: NodesAnswer, Grade: Fail, breaks: network | talosAPI,
-		what:  "of {1} connections from here to the control-plane nodes, {2} were lost, to every node alike",
-		means: "the loss is on the way that they share, most likely near this machine", impactMode: impactAndEffects, supersedes: []*symptomType{losesPackets},
-		do: []remedy.Step{
-			remedy.Say("look from another machine, in the nodes' own network:"), remedy.Run("vipctl doctor"),
-			remedy.Say("if it finds nothing, check this machine's Wi-Fi, VPN or cable; if it finds the same, the switch or the host that all nodes share"),
-		}}
-	sameHardware = &symptomType{Check: NodesAnswer, Grade: Fail, breaks: allOfNode,
-		what:  "{1} and {nodes} have the same hardware address, {2}",
-		means: "the switch sends the packets of both to one of them: {nodes} does not respond", impactMode: impactAndEffects,
-		do: []remedy.Step{
-			remedy.Say("give one of them another hardware address: a cloned machine has that of its original"),
-			remedy.Say("if theirs differ, {1} answers ARP for {at}: check that it has no proxy_arp, and that {nodes} has power"),
-		}}
-	linkFlaps = &symptomType{Check: NodesAnswer, Grade: Fail, breaks: network | talosAPI | peerLinks,
-		what:  "the connection of {labels} comes and goes: {it|they} responded at first, and a moment later could be reached only through {1}",
-		means: "what uses {it|them} fails now and then", impactMode: impactAndEffects,
-		do: losesPackets.do}
-	readVia = &symptomType{Check: NodesAnswer, Grade: Note,
-		what: "{nodes} {is|are} healthy, but could be read only through {1}; directly from here: {2}"}
+	nodeUnreachable        = &symptomType{Check: NodesAnswer, Grade: Fail, breaks: allOfNode}
+	nodeRefusesConnections = &symptomType{
+		Check: NodesAnswer, Grade: Fail, breaks: allOfNode,
+		blocks: blockRule{actions: onlyReset, certainty: Unknown},
+	}
+	// The etcd member of such a node prevents other nodes from joining etcd.
+	unreachableNodeBlocksJoin = &symptomType{Check: NodesAnswer, Grade: Fail, breaks: allOfNode | learnerPlace}
+
+	nodeHasForeignCA = &symptomType{Check: NodesAnswer, Grade: Fail, breaks: allOfNode, impactMode: impactAndEffects}
+	talosPortBlocked = &symptomType{Check: NodesAnswer, Grade: Fail, breaks: talosAPI, impactMode: impactAndEffects}
+	talosAPIDown     = &symptomType{Check: NodesAnswer, Grade: Fail, breaks: talosAPI, impactMode: impactAndEffects}
+	talosAPIHangs    = &symptomType{Check: NodesAnswer, Grade: Fail, breaks: talosAPI, impactMode: impactAndEffects}
 )
 
-// findSilent finds the nodes that do not respond. How far a question got shows where the fault is.
-func findSilent(d *Diagnosis, found *Symptoms) {
+// maxTalosAPIStartup exceeds the time from a booting node's first refused connection to the start
+// of its Talos API.
+const maxTalosAPIStartup = 2 * time.Minute
+
+// checkReachability reports nodes that are unreachable or lose packets. How far a request got shows
+// where the fault is.
+func checkReachability(d *Diagnosis, found *Symptoms) {
 	if d.Etcd.IsCutOff() {
-		addCutOff(d, found)
+		found.report(d, clusterUnreachableSymptom(d))
 		return
 	}
-	if len(d.Snapshot.Nodes) > 1 && d.Nodes.Count(analysis.Loses) == len(d.Snapshot.Nodes) {
-		lost, tried := 0, 0
-		for _, n := range d.Snapshot.Each() {
-			l, t := analysis.LostTo(n)
-			lost, tried = lost+l, tried+t
-		}
-		found.add(allLosePackets, d.Nodes.Names(), fmt.Sprint(tried), fmt.Sprint(lost))
-	}
+	checkSharedPacketLoss(d, found)
 	for _, n := range d.Snapshot.Each() {
-		switch twin := d.Nodes.SameHardware(n); {
-		case d.Etcd.IsOldAddress(n):
-		case analysis.DropsNew(n) && d.Nodes.StallsHere(n):
-			lost, tried := analysis.LostTo(n)
-			found.add(dropsConnections, []string{n.Name}, fmt.Sprint(tried), fmt.Sprint(lost))
-		case !analysis.Silent(n), analysis.Loses(n):
-			findPathTo(d, found, n)
-		case twin != nil:
-			found.add(sameHardware, []string{n.Name}, twin.Name, n.Neighbour.Value.HardwareAddr)
-		case d.Etcd.Runs(n):
-			addRunning(d, found, n)
-		case n.Reachable.Reason == cluster.WrongCertificate && d.Etcd.MemberOn(n) != nil:
-			found.add(otherSecrets, []string{n.Name})
-		default:
-			addSilent(d, found, n)
+		if !isReplacedMemberAddress(d, n) {
+			checkNodeReachability(d, found, n)
 		}
 	}
 }
 
-// addCutOff adds that there was no answer from any node. If they are on the network of this machine, ARP shows whether they are up.
-func addCutOff(d *Diagnosis, found *Symptoms) {
-	why := d.Snapshot.Each()[0].Reachable.Why()
-	connectsOnly := func(n *cluster.Node) bool { return analysis.TalosAPI(n) == analysis.Port }
-	hasNoRoute := func(n *cluster.Node) bool {
-		const inOlderSnapshots = "no route to it"
-		isNoRoute := n.Reachable.Detail == cluster.DetailNoRoute || n.Reachable.Detail == inOlderSnapshots
-		return n.Reachable.Reason == cluster.NoConnection && isNoRoute
+func checkNodeReachability(d *Diagnosis, found *Symptoms, n *cluster.Node) {
+	if analysis.DropsNew(n) && d.Nodes.StallsHere(n) {
+		found.report(d, droppedConnectionsSymptom(n))
+		return
 	}
-	switch link, answers := d.Nodes.AnswerARP(); {
-	case d.Nodes.Count(connectsOnly) == len(d.Snapshot.Nodes):
-		found.add(cutOffInside, d.Nodes.Names())
-	case answers && d.Nodes.Count(hasNoRoute) == len(d.Snapshot.Nodes):
-		found.add(refusedHere, d.Nodes.Names(), why)
-	case answers:
-		found.add(cutOffAbove, d.Nodes.Names(), why)
-	case link != "":
-		found.add(cutOffNearby, d.Nodes.Names(), link, why)
-	default:
-		found.add(cutOff, d.Nodes.Names(), why)
+	if !analysis.Silent(n) || analysis.Loses(n) {
+		checkPathToNode(d, found, n)
+		if n.Stage.Reason == cluster.Silent && n.Addresses.Reason == cluster.Silent {
+			found.report(d, Symptom{symptomType: talosAPIHangs, nodes: []string{n.Name}, describe: describeTalosAPIHangs})
+		}
+		return
 	}
+	if twin := nodeWithSameMAC(d, n); twin != nil {
+		found.report(d, duplicateMACSymptom(n, twin))
+		return
+	}
+	if d.Etcd.Runs(n) {
+		reportRunningNode(d, found, n)
+		return
+	}
+	if n.Reachable.Reason == cluster.WrongCertificate && d.Etcd.MemberOn(n) != nil {
+		found.report(d, Symptom{symptomType: nodeHasForeignCA, nodes: []string{n.Name}, describe: describeForeignCA})
+		return
+	}
+	found.report(d, unreachableNodeSymptom(d, n))
 }
 
-func findPathTo(d *Diagnosis, found *Symptoms, n *cluster.Node) {
-	stallsHere := d.Nodes.StallsHere(n)
-	switch others := d.Nodes.StallsWith(n); {
-	case len(others) > 0 && (stallsHere || d.Nodes.IsSlowFromHere(n)):
-		found.add(losesPackets, []string{n.Name}, text.List(others)).affected = slices.Concat(others, d.Etcd.LateMembers())
-	case stallsHere && len(d.Nodes.AllWaitFor(n)) > 0:
-		found.add(losesPackets, []string{n.Name}, text.List(d.Nodes.AllWaitFor(n)))
-	case stallsHere:
-		found.add(stallsFromHere, []string{n.Name})
-	case n.Via != "" && !d.Snapshot.Forwarded:
-		findDetour(d, found, n)
-	}
-	if n.Stage.Reason == cluster.Silent && n.Addresses.Reason == cluster.Silent {
-		found.add(answersInPart, []string{n.Name})
-	}
+// isReplacedMemberAddress reports whether the node is only the address of an etcd member that has
+// been replaced.
+func isReplacedMemberAddress(d *Diagnosis, n *cluster.Node) bool {
+	isAtNode := func(peerURL string) bool { return analysis.HostOf(peerURL) == n.Addr }
+	return analysis.Silent(n) && slices.ContainsFunc(d.Etcd.Members, func(m *analysis.Member) bool {
+		return m.State == analysis.Replaced && slices.ContainsFunc(m.PeerURLs, isAtNode)
+	})
 }
 
-// findDetour says why a node could be read only through another one.
-func findDetour(d *Diagnosis, found *Symptoms, n *cluster.Node) {
+// reportRunningNode reports a node that is running although its Talos API is unreachable.
+func reportRunningNode(d *Diagnosis, found *Symptoms, n *cluster.Node) {
+	const anyEvidence = "running" // merges nodes whatever shows that they are running
+
+	reason, reached, nodes := n.Reachable.Reason, analysis.TalosAPI(n), []string{n.Name}
 	switch {
-	case analysis.RefusesUs(n):
-		found.add(credentialsRefusedBySome, []string{n.Name}, n.Via, whyRefused(d, n.ViaReason)).blockOn(d.Nodes.NamesOf(func(n *cluster.Node) bool { return !analysis.RefusesUs(n) }))
-	case n.ViaCause == cluster.WrongName:
-		found.add(readVia, []string{n.Name}, n.Via, n.ViaReason+"; add "+n.At()+" to its machine.certSANs")
-	case n.ViaCause == cluster.NoConnection && respondedBefore(d, n):
-		found.add(linkFlaps, []string{n.Name}, n.Via)
+	case reason == cluster.WrongCertificate && d.Nodes.Count(analysis.Responds) == 0:
+		found.report(d, talosconfigRejectedSymptom(d, n))
+	case reached == analysis.Nothing:
+		found.report(d, Symptom{symptomType: talosPortBlocked, nodes: nodes, mergeKey: anyEvidence, describe: describeTalosPortBlocked})
+	case reached == analysis.Port && analysis.KubeAPI(n.APIServer) == analysis.Port:
+		reportLargePacketLoss(d, found, n)
+	case reason == cluster.Refused, reason == cluster.Silent:
+		found.report(d, Symptom{symptomType: talosAPIDown, nodes: nodes, mergeKey: anyEvidence, describe: describeTalosAPIDown})
 	default:
-		found.add(readVia, []string{n.Name}, n.Via, n.ViaReason)
+		found.report(d, unreachableNodeSymptom(d, n))
 	}
 }
 
-// respondedBefore reports whether a node was reached directly by the first of two looks.
-func respondedBefore(d *Diagnosis, n *cluster.Node) bool {
-	if d.Snapshot.Earlier == nil {
+// unreachableNodeSymptom returns the symptom of a node that shows no sign of running, or whose
+// error explains why it is unreachable. Nodes that fail for the same reason are merged.
+func unreachableNodeSymptom(d *Diagnosis, n *cluster.Node) Symptom {
+	symptom := Symptom{
+		symptomType: nodeUnreachable,
+		nodes:       []string{n.Name},
+		mergeKey:    string(n.Reachable.Reason),
+		describe:    describeUnreachableNodes,
+	}
+	switch {
+	case n.Reachable.Reason == cluster.Refused:
+		symptom.symptomType = nodeRefusesConnections
+	case preventsEtcdJoin(d, n):
+		symptom.symptomType = unreachableNodeBlocksJoin
+	}
+	return symptom
+}
+
+// preventsEtcdJoin reports whether the node is down while another node is overdue to join etcd.
+func preventsEtcdJoin(d *Diagnosis, n *cluster.Node) bool {
+	return n.Reachable.Reason == cluster.NoConnection && d.Etcd.IsJoiningLate()
+}
+
+// overdueTalosAPI returns how long the node has refused connections, or 0 if a normal boot can
+// explain the refusal.
+func overdueTalosAPI(d *Diagnosis, n *cluster.Node) time.Duration {
+	if d.Snapshot.Forwarded || n.Reachable.Reason != cluster.Refused || n.SilentSince.IsZero() {
+		return 0
+	}
+	if refused := d.Snapshot.TakenAt.Sub(n.SilentSince); refused > maxTalosAPIStartup {
+		return refused
+	}
+	return 0
+}
+
+// firstNode returns the first node of a scope that has nodes.
+func (s scope) firstNode() *cluster.Node { return s.d.Snapshot.Node(s.nodes[0]) }
+
+// coversCluster reports whether the scope includes every control plane node.
+func (s scope) coversCluster() bool { return len(s.nodes) == len(s.d.Snapshot.Nodes) }
+
+func describeUnreachableNodes(on scope) message {
+	d, first := on.d, on.firstNode()
+	m := message{
+		Summary:  fmt.Sprintf("%s %s unreachable", on.labels(), on.plural("is", "are")),
+		Evidence: fmt.Sprintf("The Talos API request failed: %s.", first.Reachable.Why()),
+		Impact:   fmt.Sprintf("%s cannot take over the VIP.", on.names()),
+		Fix:      unreachableNodeFix(on),
+	}
+	if refused := overdueTalosAPI(d, first); refused > 0 {
+		m.Evidence += fmt.Sprintf(" %s has been unreachable for at least %s.", first.Name, text.Roughly(refused.Round(time.Second)))
+	}
+	if first.Reachable.Reason == cluster.Refused {
+		m.BlockReason = "the node's data may be intact on a disk that Talos cannot unlock, so check its console first"
+	}
+	for _, name := range on.nodes {
+		n := d.Snapshot.Node(name)
+		if isProbablyOffline(n) {
+			m.Fix = fix(changedAddressFix(d, n), retiredNodeFix(d, n), m.Fix)
+		}
+		m.Fix = fix(m.Fix, lostMemberFix(d, n))
+	}
+	return m
+}
+
+// isProbablyOffline reports whether nothing in the node's error shows that a host has its address.
+func isProbablyOffline(n *cluster.Node) bool {
+	switch n.Reachable.Reason {
+	case cluster.Refused, cluster.Silent, cluster.Failed, cluster.WrongName,
+		cluster.Maintenance, cluster.Expired, cluster.WrongCertificate:
 		return false
-	}
-	before := d.Snapshot.Earlier.Node(n.Name)
-	return before != nil && before.Via == "" && analysis.Responds(before)
-}
-
-// stepsIfSilent are what to do about a node that does not respond, by the reason.
-var stepsIfSilent = map[cluster.Reason][]remedy.Step{
-	cluster.NoConnection: {remedy.Say("check that {nodes} {has|have} power and network, then look at the console")},
-	cluster.Refused: {remedy.Say("look again in a minute: Talos may just be starting"),
-		remedy.Say("if it stays like that, look at the console of {nodes}: since a firmware update, for example, Talos may fail to unlock the disk; do not reset {it|them}: the data is still there")},
-	cluster.Silent: {remedy.Run("ping -M do -s 1472 {firstNode}"),
-		remedy.Say("with an answer, {nodes} {hangs|hang}: look at the console"),
-		remedy.Say("without one, large packets are lost on the way: compare the MTU of the links, the switch and the tunnel")},
-	cluster.Failed:    {remedy.Say("see what answers on port 50000 of {at}: another machine may have the address, or a proxy is in the way")},
-	cluster.WrongName: {remedy.Say("name the node in --endpoints as its certificate does, or add {at} to machine.certSANs")},
-	cluster.Maintenance: {
-		remedy.Run("talosctl apply-config --insecure -n {eachNode} -f FILE"),
-		remedy.Say("this configures the node; if that is lost again, a disk is missing"),
-	},
-	cluster.Expired: {remedy.Say("{2}")},
-	cluster.WrongCertificate: {
-		remedy.Say("use the talosconfig of the cluster that the node belongs to; if it has lost its configuration, apply it again:"),
-		remedy.Run("talosctl apply-config --insecure -n {eachNode} -f FILE"),
-	},
-}
-
-// addSilent adds a node that does not seem to run, or that reports itself why it does not take part.
-func addSilent(d *Diagnosis, found *Symptoms, n *cluster.Node) {
-	reason, clocks := n.Reachable.Reason, ""
-	if reason == cluster.Expired {
-		clocks = d.whoseClock()
-	}
-	hasNoConnection := func(n *cluster.Node) bool { return n.Reachable.Reason == cluster.NoConnection }
-	k := nodeSilent
-	if reason == cluster.Refused {
-		k = nodeRefuses
-	}
-	isBlocking := reason == cluster.NoConnection && d.Etcd.IsJoiningLate()
-	if isBlocking {
-		k = nodeBlocks
-	}
-	symptom := found.addAlike(string(reason), k, []string{n.Name}, n.Reachable.Why(), clocks)
-	if stepsIfSilent[reason] == nil {
-		reason = cluster.NoConnection
-	}
-	if len(symptom.nodes) == 1 {
-		symptom.steps = slices.Clone(stepsIfSilent[reason])
-	}
-	fitSteps(d, symptom, n, reason)
-	if reason == cluster.NoConnection {
-		symptom.steps = slices.Concat(stepsIfMoved(d, n), stepsIfRetired(d, n), symptom.steps)
-	}
-	switch m := d.Etcd.MemberOn(n); {
-	case m == nil:
-	case reason == cluster.Maintenance:
-		symptom.steps = append(symptom.steps, d.removeMember(m, remedy.OnlyIf("the node comes back under another host name, so that its old member stays"))...)
-	case isBlocking, d.Nodes.Count(hasNoConnection) > 1 && d.Etcd.HasMajority() == quorum.Won:
-		symptom.steps = append(symptom.steps, d.removeMember(m, remedy.OnlyIf("%s is gone for good, because its data is refused after that", n.Name))...)
+	default:
+		return true
 	}
 }
 
-// stepsIfMoved are for a node that discovery also knows at other addresses.
-func stepsIfMoved(d *Diagnosis, n *cluster.Node) []remedy.Step {
-	addrs := d.Nodes.OtherAddresses(n)
-	if len(addrs) == 0 {
+// unreachableNodeFix returns the steps for the reason that all nodes of the scope share.
+func unreachableNodeFix(on scope) []remedy.Step {
+	first := on.firstNode()
+	if on.d.Snapshot.Forwarded && first.Reachable.Reason != cluster.Maintenance {
+		return fix(
+			advise("Check in Omni whether %s %s connected.", on.names(), on.plural("is", "are")),
+			advise("A node can keep running without its Omni connection. Check its status in Kubernetes:"),
+			command("kubectl get nodes"),
+			advise("If a node is not running, check its console."),
+		)
+	}
+	switch first.Reachable.Reason {
+	case cluster.Refused:
+		return refusedConnectionFix(on)
+	case cluster.Silent:
+		return stalledConnectionFix(on)
+	case cluster.Failed:
+		return advise("Check what is listening on port 50000 of %s. Another host may have the address, or a proxy may be intercepting the connection.",
+			text.List(on.addresses()))
+	case cluster.WrongName:
+		return advise("Pass a name from the node's certificate to --endpoints, or add %s to machine.certSANs.", text.List(on.addresses()))
+	case cluster.Maintenance:
+		return maintenanceModeFix(on)
+	case cluster.Expired:
+		return wrongClockFix(on.d)
+	case cluster.WrongCertificate:
+		return fix(
+			advise("Use the talosconfig of the cluster that the node belongs to."),
+			advise("If the node has lost its machine configuration, apply the configuration again:"),
+			applyConfigInsecurely(on),
+		)
+	}
+	if len(first.ARP.Value) > 0 {
+		return advise("Check the console of %s. %s replies to ARP, so it has power and network.", on.names(), first.Name)
+	}
+	return advise("Check the power and network of %s, then %s.", on.names(), on.plural("its console", "their consoles"))
+}
+
+func refusedConnectionFix(on scope) []remedy.Step {
+	steps := fix(
+		advise("Talos may still be starting. Retry in a minute."),
+		advise("If connections are still refused, check the console of %s.", on.names()),
+	)
+	if overdueTalosAPI(on.d, on.firstNode()) > 0 {
+		steps = advise("Check the console of %s. The machine is up, but Talos is not starting.", on.names())
+	}
+	steps = fix(steps,
+		advise("Talos may be unable to unlock the disk, for example after a firmware update."),
+		advise("Do not reset %s. The data is still on the disk.", on.names()),
+	)
+	if len(on.nodes) > 1 && on.coversCluster() {
+		steps = fix(steps,
+			advise("If the problem persists, verify that the talosconfig has the nodes' addresses:"),
+			command("talosctl config info"),
+		)
+	}
+	return steps
+}
+
+// stalledConnectionFix distinguishes a hung node from a path that drops large packets.
+func stalledConnectionFix(on scope) []remedy.Step {
+	return fix(
+		advise("Test whether 1500-byte packets get through:"),
+		pingWithFullPackets(on.firstAddress()),
+		advise("If the ping succeeds, %s %s hung. Check the console.", on.names(), on.plural("is", "are")),
+		advise("If the ping fails, large packets are being dropped. Compare the MTU of the interfaces, the switch and any tunnel."),
+	)
+}
+
+func maintenanceModeFix(on scope) []remedy.Step {
+	steps := fix(
+		advise("Apply the machine configuration:"),
+		applyConfigInsecurely(on),
+		advise("If a node loses its configuration again, check for a missing disk."),
+	)
+	if len(on.nodes) > 1 && on.coversCluster() {
+		steps = fix(steps,
+			advise("If the disks of all nodes were wiped, the etcd data is lost. Restore etcd from a backup:"),
+			talosctl(on.firstAddress(), "bootstrap --recover-from=FILE"),
+		)
+	}
+	return steps
+}
+
+func applyConfigInsecurely(on scope) (steps []remedy.Step) {
+	for _, address := range on.addresses() {
+		steps = fix(steps, command("talosctl apply-config --insecure -n %s -f FILE", address))
+	}
+	return steps
+}
+
+// changedAddressFix returns the steps for a node that discovery also lists at other addresses.
+func changedAddressFix(d *Diagnosis, n *cluster.Node) []remedy.Step {
+	addresses := d.Nodes.OtherAddresses(n)
+	if len(addresses) == 0 {
 		return nil
 	}
-	return []remedy.Step{
-		remedy.Say("discovery knows %s at %s too, as if DHCP had changed its address: see whether it responds there:", n.Name, text.Any(addrs)),
-		remedy.Run("talosctl -n %s version", addrs[0]),
-		remedy.Say("if it does, reserve an address for it; if not:"),
-	}
+	return fix(
+		advise("Discovery also lists %s at %s, so DHCP may have changed its address. Try the other address:", n.Name, text.Any(addresses)),
+		talosctl(addresses[:1], "version"),
+		advise("If %s responds, create a DHCP reservation for it. Otherwise, continue below.", n.Name),
+	)
 }
 
-// stepsIfRetired are for a node without a member of etcd while others have one.
-func stepsIfRetired(d *Diagnosis, n *cluster.Node) []remedy.Step {
+// retiredNodeFix returns the steps for a node that is not in the etcd member list.
+func retiredNodeFix(d *Diagnosis, n *cluster.Node) []remedy.Step {
 	if len(d.Etcd.Members) == 0 || d.Etcd.MemberOn(n) != nil {
 		return nil
 	}
-	others := slices.DeleteFunc(d.Nodes.Names(), func(name string) bool { return name == n.Name })
-	return []remedy.Step{
-		remedy.Say("etcd has no member on %s: if the node is retired, remove it from the talosconfig:", n.Name),
-		remedy.Run("talosctl config endpoint").WithArgs(d.addressesOf(others)),
-		remedy.Say("if not:"),
+	others := d.addressesOf(d.Nodes.NamesOf(func(other *cluster.Node) bool { return other.Name != n.Name }))
+	return fix(
+		advise("%s is not an etcd member. If the node is retired, remove it from the talosconfig:", n.Name),
+		command("talosctl config endpoint"+strings.Repeat(" %s", len(others)), others...),
+		advise("If %s is not retired, continue below.", n.Name),
+	)
+}
+
+// lostMemberFix returns the steps that remove the etcd member of an unreachable node, if the member
+// may be in the way.
+func lostMemberFix(d *Diagnosis, n *cluster.Node) []remedy.Step {
+	member := d.Etcd.MemberOn(n)
+	if member == nil {
+		return nil
+	}
+	if n.Reachable.Reason == cluster.Maintenance {
+		return d.removeMember(member, remedy.OnlyIf("the node returns with a different hostname, which leaves its old etcd member behind"))
+	}
+	offline := d.Nodes.Count(func(n *cluster.Node) bool { return n.Reachable.Reason == cluster.NoConnection })
+	if preventsEtcdJoin(d, n) || (offline > 1 && d.Etcd.HasMajority() == quorum.Won) {
+		return d.removeMember(member, remedy.OnlyIf("%s is permanently lost, because etcd rejects the data of a removed member", n.Name))
+	}
+	return nil
+}
+
+func describeForeignCA(on scope) message {
+	return message{
+		Summary: fmt.Sprintf("%s %s from a different CA", on.labels(), on.plural("has a certificate", "have certificates")),
+		Evidence: fmt.Sprintf("Likely cause: %s in maintenance mode, or %s installed with different cluster secrets.",
+			on.plural("the node is", "the nodes are"), on.plural("was", "were")),
+		Impact: fmt.Sprintf("%s %s not participating in etcd.", on.names(), on.plural("is an etcd member, but is", "are etcd members, but are")),
+		Fix: fix(
+			advise("Apply the machine configuration:"),
+			applyConfigInsecurely(on),
+			advise("If a node rejects the request, it has different secrets. Generate its configuration from this cluster's secrets "+
+				"(talosctl gen config --with-secrets), boot the node from the installation media, and apply the configuration again."),
+			advise("Do not bootstrap %s. Bootstrapping would create a second cluster with the same VIP.", on.names()),
+		),
 	}
 }
 
-// longestStart is more than the time from the first answer of a booting machine to that of its Talos API.
-const longestStart = 2 * time.Minute
-
-// fitSteps adapts the steps for nodes that do not respond if more is known than the reason.
-func fitSteps(d *Diagnosis, symptom *Symptom, n *cluster.Node, reason cluster.Reason) {
-	areAll := len(symptom.nodes) > 1 && len(symptom.nodes) == len(d.Snapshot.Nodes)
-	silence := time.Duration(0)
-	if !n.SilentSince.IsZero() {
-		silence = d.Snapshot.TakenAt.Sub(n.SilentSince)
-	}
-	switch {
-	case d.Snapshot.Forwarded && reason != cluster.Maintenance:
-		symptom.steps = []remedy.Step{
-			remedy.Say("see in Omni whether {nodes} {is|are} connected: without the connection to Omni, a node can still run"),
-			remedy.Run("kubectl get nodes"),
-			remedy.Say("if it does not run, look at its console"),
-		}
-	case reason == cluster.Refused && len(symptom.nodes) == 1 && silence > longestStart:
-		symptom.args[0] += ", for at least " + text.Roughly(silence.Round(time.Second))
-		symptom.steps = []remedy.Step{remedy.Say("look at the console of {nodes}: the machine is up, but Talos does not start; since a firmware update, for example, it may fail to unlock the disk; do not reset {it|them}: the data is still there")}
-	case reason == cluster.Refused && areAll:
-		symptom.steps = append(symptom.steps, remedy.Say("if it stays like that, see whether these are the nodes' addresses:"), remedy.Run("talosctl config info"))
-	case reason == cluster.Maintenance && areAll:
-		symptom.steps = append(symptom.steps, remedy.Say("if their disks were wiped too, etcd has no data any more, and needs a backup:"),
-			remedy.Run("talosctl -n {firstNode} bootstrap --recover-from=FILE"))
-	case reason == cluster.NoConnection && len(symptom.nodes) == 1 && len(n.ARP.Value) > 0:
-		symptom.steps = []remedy.Step{remedy.Say("look at the console of {nodes}: it answers ARP, so it has power and network")}
+func describeTalosAPIHangs(on scope) message {
+	return message{
+		Summary:  fmt.Sprintf("the Talos API on %s is partly unresponsive", on.names()),
+		Evidence: "Some requests succeeded, but the requests for machine status and addresses timed out.",
+		Impact:   "Some talosctl commands hang. Kubernetes may be unaffected.",
+		Fix: fix(
+			advise("Check the kernel log:"),
+			talosctl(on.addresses(), "dmesg"),
+			advise("If the problem persists, the node needs a reboot, possibly from its BMC or hypervisor. First wait until a reboot is safe:"),
+			command("vipctl can-i reboot"),
+		),
 	}
 }
 
-// addRunning adds a node that runs although its Talos API does not respond.
-func addRunning(d *Diagnosis, found *Symptoms, n *cluster.Node) {
-	reason, reached := n.Reachable.Reason, analysis.TalosAPI(n)
-	switch {
-	case reason == cluster.WrongCertificate && d.Nodes.Count(analysis.Responds) == 0:
-		why := whyRefused(d, n.Reachable.Why()+", or this is another cluster's (see talosctl config info)")
-		found.add(credentialsRefused, []string{n.Name}, why, cmp.Or(d.Snapshot.Context, "NAME"))
-	case reached == analysis.Nothing:
-		addWithSigns(d, found, onlyPortClosed, n)
-	case reached == analysis.Port && analysis.KubeAPI(n.APIServer) == analysis.Port:
-		isLeaderLost := func(n *cluster.Node) bool {
-			return d.Nodes.IsLeaderSilent(n) && d.Etcd.Member(n.LatestEtcd().Value.Leader) == nil
-		}
-		found.add(onlySmallPackets, []string{n.Name}).affected = d.Nodes.NamesOf(isLeaderLost)
-	case reason == cluster.Refused, reason == cluster.Silent:
-		addWithSigns(d, found, onlyAPIDown, n)
-	default:
-		addSilent(d, found, n)
+func describeTalosPortBlocked(on scope) message {
+	return message{
+		Summary:  fmt.Sprintf("port 50000 on %s is unreachable from this machine", on.labels()),
+		Evidence: runningNodeEvidence(on),
+		Impact:   talosAPIOutageImpact(on),
+		Fix: fix(
+			advise("Check the route and VPN from this machine to %s, and check for a firewall that blocks port 50000.", text.List(on.addresses())),
+			kubernetesStatusFix(on),
+		),
 	}
 }
 
-func addWithSigns(d *Diagnosis, found *Symptoms, k *symptomType, n *cluster.Node) {
-	symptom := found.addAlike("", k, []string{n.Name}, signs(d, n))
-	if len(symptom.nodes) > 1 {
-		symptom.args[0] = "kube-apiserver or etcd responds there"
-	} else if k == onlyAPIDown {
-		symptom.steps = d.takeDown(n, remedy.OnlyIf("its console is frozen too"), remedy.Run("vipctl power cycle %s", n.Name))
+func describeTalosAPIDown(on scope) message {
+	next := kubernetesStatusFix(on)
+	if next == nil {
+		first := on.firstNode()
+		next = on.d.takeDown(first, remedy.OnlyIf("the console of %s is frozen too", first.Name), command("vipctl power cycle %s", first.Name)...)
 	}
-	hasReadyServer := func(n *cluster.Node) bool { return n.APIServer.Value.Status == 200 }
-	if len(symptom.nodes) == len(d.Snapshot.Nodes) && d.Nodes.Count(hasReadyServer) > 0 {
-		symptom.steps = []remedy.Step{remedy.Say("meanwhile Kubernetes shows how they are:"), remedy.Run("kubectl get nodes")}
+	return message{
+		Summary:  fmt.Sprintf("the Talos API on %s is not responding", on.labels()),
+		Evidence: runningNodeEvidence(on),
+		Impact:   talosAPIOutageImpact(on),
+		Fix: fix(
+			advise("Retry in a minute. Talos restarts its API automatically if the API has exited."),
+			advise("If the problem persists, check the console of %s.", on.names()),
+			next,
+		),
 	}
 }
 
-// signs say by what a node that does not respond shows that it runs.
-func signs(d *Diagnosis, n *cluster.Node) string {
-	var signs []string
+func talosAPIOutageImpact(on scope) string {
+	return fmt.Sprintf("talosctl cannot reach %s, and the health of %s is unknown.", on.names(), on.plural("its etcd member", "their etcd members"))
+}
+
+// kubernetesStatusFix suggests kubectl if no node's Talos API is usable but a kube-apiserver is ready.
+func kubernetesStatusFix(on scope) []remedy.Step {
+	hasReadyServer := func(n *cluster.Node) bool { return n.APIServer.Value.Status == http.StatusOK }
+	if !on.coversCluster() || on.d.Nodes.Count(hasReadyServer) == 0 {
+		return nil
+	}
+	return fix(advise("Until the Talos API is reachable, check the node status in Kubernetes:"), command("kubectl get nodes"))
+}
+
+// runningNodeEvidence states what shows that nodes with an unreachable Talos API are running.
+func runningNodeEvidence(on scope) string {
+	if len(on.nodes) > 1 {
+		return "The nodes are running: kube-apiserver or etcd responds on each node."
+	}
+	d, n := on.d, on.firstNode()
+	var services []string
 	if analysis.KubeAPI(n.APIServer) >= analysis.Packet {
-		signs = append(signs, "kube-apiserver")
+		services = append(services, "kube-apiserver")
 	}
 	if d.Etcd.Connected(n) == quorum.Won {
-		signs = append(signs, "etcd")
+		services = append(services, "etcd")
 	}
-	words := "its " + text.List(signs) + " " + text.Verb(signs, "responds", "respond")
+	evidence := "The node is running."
+	if len(services) > 0 {
+		evidence = fmt.Sprintf("The node is running: its %s %s.", text.List(services), text.Verb(services, "responds", "respond"))
+	}
 	for i := range d.VIPs {
 		if v := &d.VIPs[i]; v.AnsweredBy() == n.Name {
-			words += ", and it has " + v.Addr.String()
+			evidence += fmt.Sprintf(" %s owns the VIP %s.", n.Name, v.Addr)
 		}
 	}
-	return words
+	return evidence
 }

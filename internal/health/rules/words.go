@@ -64,8 +64,6 @@ var placeholders = map[string]func(d *Diagnosis, f *Symptom) string{
 		}
 		return "cluster.etcd.extraArgs"
 	},
-	// The command that sets the endpoints of the talosconfig.
-	"endpoints": func(d *Diagnosis, _ *Symptom) string { return d.endpointsCommand() },
 }
 
 // nodesArgument returns the shell-quoted value of talosctl's -n flag, or "" if there is no address.
