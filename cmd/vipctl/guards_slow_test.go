@@ -20,7 +20,7 @@ func TestGuards(t *testing.T) {
 		flags  string
 		says   string
 	}{
-		{"nodes-answer", "api-refuse NODE", "", "does not respond"},
+		{"nodes-answer", "api-refuse NODE", "", "Talos API"},
 		{"apiserver-ready", "apiserver-absent NODE", "", ""},
 		{"hostnames-differ", "duplicate-hostname NODE", "", ""},
 		{"etcd-learners", "learner NODE", "", ""},

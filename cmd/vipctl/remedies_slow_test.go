@@ -56,7 +56,7 @@ var allTroubles = []trouble{
 	{"node-ip-vip NODE", "", "node-ip-not-vip", "change the configuration", ""},
 	{"duplicate-hostname NODE", "", "hostnames-differ", "change the configuration", ""},
 	{"wrong-link NODE", "", "vip-campaigns", "change the configuration", "does not campaign for 10.5.0.50"},
-	{"no-time-server NODE", "reboot", "nodes-up", "let it reach a time server", "is booting and waits: time is not synced"},
+	{"no-time-server NODE", "reboot", "nodes-up", "let it reach a time server", "is waiting for time sync"},
 	{"clock-skew NODE --offset 90s", "", "clocks-agree", "set the clock", ""},
 	{"api-hang NODE", "", "nodes-answer", "look at its console", ""},
 	{"api-refuse NODE", "", "nodes-answer", "look at its console", ""},
@@ -126,7 +126,7 @@ func TestRemedies(t *testing.T) {
 	// shows a wrong certificate now.
 	alike := func(s string) string {
 		s = regexp.MustCompile(`\b(OWNER|OTHER)\b`).ReplaceAllString(s, "NODE")
-		return strings.ReplaceAll(s, "is healthy, but could be read only through NODE; directly from here:", "does not respond:")
+		return strings.ReplaceAll(s, "is healthy, but only reachable through NODE. The direct connection from this machine failed:", "is unreachable. The Talos API request failed:")
 	}
 	text := faultsHead
 	for i, problem := range said {
@@ -247,6 +247,9 @@ func (l *testLab) mends(x trouble, dir string) string {
 	}
 	p := l.firstProblem(x.says, x.first)
 	what := p.What
+	if !strings.Contains(what, x.says) {
+		what += ". " + p.Evidence
+	}
 	if x.says != "" {
 		before, after, _ := strings.Cut(what, x.says)
 		what = before + x.says
@@ -283,7 +286,7 @@ func (l *testLab) firstProblem(text string, ids ...string) checks.Problem {
 	l.t.Helper()
 	for end := time.Now().Add(40 * time.Second); ; time.Sleep(200 * time.Millisecond) {
 		r, doc := l.looks()
-		if len(doc.Problems) > 0 && slices.Contains(ids, doc.Problems[0].ID) && strings.Contains(doc.Problems[0].What, text) {
+		if len(doc.Problems) > 0 && slices.Contains(ids, doc.Problems[0].ID) && strings.Contains(doc.Problems[0].What+". "+doc.Problems[0].Evidence, text) {
 			return doc.Problems[0]
 		}
 		if time.Now().After(end) {

@@ -298,7 +298,7 @@ func (t *trial) broken(ctx context.Context, p permission, snapshot, why string, 
 // warnings are the words with which doctor warns of actions, followed by the nodes.
 var warnings = map[string]*regexp.Regexp{
 	"reboot shutdown upgrade reset": regexp.MustCompile(`(?i)do not reboot (.+?) now|leave (.+?) up until`),
-	"reset":                         regexp.MustCompile(`do not reset (\S+?)[:;,]`),
+	"reset":                         regexp.MustCompile(`(?i)do not reset (\S+?(?:(?:, | and )\S+?)*)[:;,.](?:\s|$)`),
 }
 
 // warning returns what doctor says against the action on that node, or "".

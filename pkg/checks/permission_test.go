@@ -26,7 +26,7 @@ func TestOneLosesPackets(t *testing.T) {
 		}
 	}
 	problems := a.Problems(a.Run(All()))
-	if len(problems) == 0 || !strings.HasPrefix(problems[0].What, "cp-3 (10.5.0.4) loses packets") {
+	if len(problems) == 0 || problems[0].ID != "nodes-answer" || problems[0].Severity != string(Fail) || strings.Join(problems[0].Nodes, " ") != "cp-3" {
 		t.Errorf("problems are %+v; want that cp-3 loses packets", problems)
 	}
 }

@@ -20,8 +20,8 @@ var warnings = []struct {
 }{
 	{regexp.MustCompile(`(?i)do not reboot (.+?) now`), []string{"reboot", "shutdown", "upgrade", "reset"}},
 	{regexp.MustCompile(`leave (.+?) up until`), []string{"reboot", "shutdown", "upgrade", "reset"}},
-	{regexp.MustCompile(`do not reset (\S+?)[:;,]`), []string{"reset"}},
-	{regexp.MustCompile(`upgrade no (?:other node|further node|node but)|another node gets a new release`), []string{"upgrade"}},
+	{regexp.MustCompile(`(?i)do not reset (\S+?(?:(?:, | and )\S+?)*)[:;,.](?:\s|$)`), []string{"reset"}},
+	{regexp.MustCompile(`Do not upgrade any (?:more nodes|node except)|upgrade no other node|another node gets a new release`), []string{"upgrade"}},
 }
 
 // TestWarningsAreHeeded: can-i never allows what doctor warns of.

@@ -207,8 +207,8 @@ func TestNoRemedyTakesDownWhoIsNeeded(t *testing.T) {
 		{"two do not reach each other", rules.VIPSourcesAgree, snap.Healthy(3, leftover, snap.Parted(2, 3)), "vipctl can-i reboot cp-1", "talosctl -n 192.0.2.1 reboot"},
 		{"its reboot hangs", rules.NodesUp, snap.Healthy(3, hangs(1)), "talosctl -n 192.0.2.1 reboot --mode force", "can-i"},
 		{"its reboot hangs, and another is off", rules.NodesUp, snap.Healthy(3, hangs(1), snap.Off(3)), "vipctl can-i reboot cp-1", "reboot --mode force"},
-		{"its Talos API is dead", rules.NodesAnswer, snap.Healthy(3, snap.Mute(1)), "look at the console", "has power"},
-		{"its Talos API is dead, and another's etcd", rules.NodesAnswer, snap.Healthy(3, snap.Mute(1), snap.EtcdStopped(3)), "look at the console", "has power"},
+		{"its Talos API is dead", rules.NodesAnswer, snap.Healthy(3, snap.Mute(1)), "vipctl power cycle cp-1", "Check the power"},
+		{"its Talos API is dead, and another's etcd", rules.NodesAnswer, snap.Healthy(3, snap.Mute(1), snap.EtcdStopped(3)), "vipctl can-i reboot cp-1", "power cycle"},
 	} {
 		problems := problemsOf(tt.s)
 		i := slices.IndexFunc(problems, func(p checks.Problem) bool { return p.ID == tt.id && slices.Contains(p.Nodes, "cp-1") })

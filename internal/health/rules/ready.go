@@ -233,7 +233,7 @@ func unmetConditionsEvidence(n *cluster.Node) string {
 func unmetConditionsFix(on scope) (steps []remedy.Step) {
 	n := on.firstNode()
 	for _, service := range analysis.Held(n) {
-		steps = fix(steps, lookInto(n, service.ID))
+		steps = fix(steps, inspectService(on, n, service.ID, service.ID))
 	}
 	for _, unmet := range n.Stage.Value.Unmet {
 		switch condition, _, _ := strings.Cut(unmet, ": "); condition {

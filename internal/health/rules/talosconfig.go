@@ -169,7 +169,7 @@ func regenerateTalosconfigFix(d *Diagnosis) []remedy.Step {
 		setTalosEndpoints(d, "--talosconfig", "talosconfig"),
 		advise("If secrets.yaml is lost, recreate it from the machine configuration of a control plane node with "+
 			"talosctl gen secrets --from-controlplane-config FILE."),
-		advise("Alternatively, ask someone with a valid talosconfig to run talosctl config new."),
+		advise("Alternatively, ask someone with a valid talosconfig to run talosctl config new for you."),
 	)
 }
 
