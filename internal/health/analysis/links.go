@@ -129,27 +129,6 @@ func SegmentOf(n *cluster.Node, addr netip.Addr) (segment netip.Prefix, link str
 	return segment, link
 }
 
-// UsualSegment is the one in which most nodes are.
-func (s *Nodes) UsualSegment(addr netip.Addr) (usual netip.Prefix) {
-	nodes := map[netip.Prefix]int{}
-	for _, n := range s.nodes {
-		if segment, _ := SegmentOf(n, addr); segment.IsValid() {
-			nodes[segment]++
-			if nodes[segment] > nodes[usual] {
-				usual = segment
-			}
-		}
-	}
-	return usual
-}
-
-// HasLeft reports whether a node that is not in a subnet was there before it got another address: etcd still looks for it there.
-// The zero value is a subnet that no node is in any more.
-func (s *Etcd) HasLeft(n *cluster.Node, subnet netip.Prefix) bool {
-	m := s.MemberOn(n)
-	return !subnet.IsValid() || m != nil && subnet.Contains(WrongAddress(s.Snapshot, m, n))
-}
-
 // IsUp counts "unknown" as up, as Talos's VIP operator does (RequireUp, v1.13).
 func IsUp(l cluster.Link) bool { return l.State == "up" || l.State == "unknown" }
 

@@ -9,13 +9,6 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// IsUsedHere reports whether the kubeconfig leads to the same place.
-func (s *Nodes) IsUsedHere(at cluster.Endpoint) bool {
-	k := s.Kubeconfig
-	isShared := func(addr netip.Addr) bool { return slices.Contains(at.Addresses, addr) }
-	return k != nil && (k.Name == at.Name || slices.ContainsFunc(k.Addresses, isShared))
-}
-
 // IsOurs reports whether an address is a VIP or that of a node.
 func (s *Nodes) IsOurs(addr netip.Addr) bool {
 	return s.VIP(addr) != nil || s.Count(func(n *cluster.Node) bool { return Has(n, addr) }) > 0
@@ -37,20 +30,6 @@ func (s *Nodes) LackName(host string, at cluster.Endpoint) []string {
 		isKnown := len(server.Certificate.DNSNames) > 0 && !IsStranger(server)
 		return (only == "" || only == n.Name) && isKnown && !Covers(server.Certificate, host)
 	})
-}
-
-// LeadsTo is where an endpoint of the cluster leads from here, without addresses if that is unknown.
-func (s *Nodes) LeadsTo(endpoint string) cluster.Endpoint {
-	for _, at := range []*cluster.Endpoint{s.ClusterEndpoint, s.Kubeconfig} {
-		if at != nil && at.Name == endpoint {
-			return *at
-		}
-	}
-	at := cluster.Endpoint{Name: endpoint}
-	if addr := HostOf(endpoint); addr.IsValid() {
-		at.Addresses = []netip.Addr{addr}
-	}
-	return at
 }
 
 // OnlyNodeAt is the node that has the address if there is only one, and no other node can have it; "" if there is none.

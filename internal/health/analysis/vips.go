@@ -5,7 +5,6 @@ import (
 	"net/netip"
 	"slices"
 
-	"github.com/vipctl/vipctl/internal/health/quorum"
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/vip"
 )
@@ -122,30 +121,6 @@ func (s *Nodes) IsByOthers(v *VIP) bool {
 	isLeftover := func(f vip.Finding) bool { return f.Kind == vip.LeftoverAddress }
 	mayHaveIt := func(n *cluster.Node) bool { return !n.VIPs.Known() || slices.Contains(n.VIPs.Value, v.Addr) }
 	return v.Holder() != "" && slices.ContainsFunc(v.Findings, isLeftover) && s.Count(mayHaveIt) == 0
-}
-
-// IsGivenUp reports whether the owner will give the VIP up because it cannot renew its lease in etcd.
-func (s *Etcd) IsGivenUp(v *VIP) bool {
-	isDown := func(n *cluster.Node) bool { return n.Stage.Value.Stage != "running" }
-	listsMembers := func(n *cluster.Node) bool { return len(n.Members.Value) > 0 }
-	majorityWasSeen := !slices.ContainsFunc(s.Each(), isDown) && slices.ContainsFunc(s.Each(), listsMembers)
-	return v.Holder() != "" && !majorityWasSeen && s.HasMajority() == quorum.Lost
-}
-
-// MayElectTwo reports whether an election can have two winners: an owner's etcd is a cluster of its own, or two nodes
-// have the same host name.
-func (s *Etcd) MayElectTwo(v *VIP) bool {
-	isApart := func(o Outsider) bool {
-		return o.State == OwnCluster && slices.Contains(v.Owners, o.Node.Name)
-	}
-	names, known := map[string]bool{}, 0
-	for _, n := range s.Each() {
-		if name := n.Hostname.Value; name != "" {
-			names[name] = true
-			known++
-		}
-	}
-	return slices.ContainsFunc(s.Outsiders, isApart) || len(names) < known
 }
 
 // MayBeOn are the nodes that may still have a VIP that does not answer from here: they run, but do not respond from here either.

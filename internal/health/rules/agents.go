@@ -1,74 +1,119 @@
 package rules
 
 import (
-	"cmp"
+	"fmt"
 	"slices"
 
 	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/internal/health/remedy"
-	"github.com/vipctl/vipctl/internal/util/text"
+	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/vip"
 )
 
-// VIPAgents is a check.
+// VIPAgents is the ID of the check of the fast failover agents.
 const VIPAgents = "vip-agents"
 
 var vipAgentsCheck = Check{
 	ID:       VIPAgents,
 	Category: CategoryVIP,
 	Title:    "a working agent runs on every control plane node",
-	Impact:   "fast failover requires an agent on the etcd leader's node",
+	Impact:   "Fast failover requires an agent on the etcd leader's node.",
 	Requires: ofVIP(knowsAgents),
-	Rules:    []Rule{findAgents},
+	Rules:    []Rule{checkAgents},
 	Details: []string{
-		"If the node that has the VIP crashes, the agent on the node that leads etcd moves the VIP within " +
-			"about 2s. `vipctl monitor --fast-failover` does the same without pods, which doctor cannot see. To " +
-			"[switch on the agent](failover.md):",
+		"If the VIP owner crashes, the agent on the etcd leader's node moves the VIP. The failover usually takes " +
+			"less than 1s. If the VIP owner was also the etcd leader, it takes 1-2s, because etcd must first elect " +
+			"a new leader. `vipctl monitor --fast-failover` does the same without pods, but doctor cannot detect " +
+			"the monitor. To [install the agent](failover.md):",
 		"```\n" +
 			"kubectl apply -f https://github.com/vipctl/vipctl/releases/latest/download/agent.yaml\n" +
 			"```",
-		"An agent that is unable to move the VIPs runs, but lacks what doctor names. Its log says since when.",
+		"If an agent is running but cannot move the VIPs, doctor reports the reason. The agent's log shows when " +
+			"the problem started.",
 	},
 }
 
-// Agents, of which only the one beside etcd's leader acts.
 var (
-	agentMissing = &symptomType{Check: VIPAgents, Grade: Warn, needs: machine | localKubelet, IsLatent: true,
-		what:  "no agent runs on {nodes}, unlike the others",
-		means: "if another node has the VIP and crashes while {it leads|one of them leads} etcd, the VIP is gone for up to {1}",
-		do:    lookAtAgents}
-	agentMissingNow = &symptomType{Check: VIPAgents, Grade: Warn, needs: machine | localKubelet, IsLatent: true,
-		what:  "{2} leads etcd without an agent: if {3} crashes, the VIP is gone for up to {1}",
-		means: "only the agent on the node that leads etcd acts, and none runs on {nodes}",
-		do:    lookAtAgents}
-	agentUnable = &symptomType{Check: VIPAgents, Grade: Warn, needs: memberNeeds | localEtcd | majority, IsLatent: true,
-		what:  "the {agent|agents} on {nodes} {is|are} unable to move the VIPs: {2}",
-		means: "if the node that has the VIP crashes, the VIP can be gone for up to {1}",
-		do:    []remedy.Step{remedy.Run("vipctl doctor explain %s", VIPAgents), remedy.Run("kubectl -n kube-system logs --prefix --tail=-1 -l app=vipctl-agent")}}
-	lookAtAgents = []remedy.Step{remedy.Run("kubectl -n kube-system get pods -o wide -l app=vipctl-agent"), remedy.Run("kubectl -n kube-system describe daemonset vipctl-agent")}
+	agentMissing         = &symptomType{Check: VIPAgents, Grade: Warn, needs: machine | localKubelet, IsLatent: true}
+	agentMissingOnLeader = &symptomType{Check: VIPAgents, Grade: Warn, needs: machine | localKubelet, IsLatent: true}
+	agentNotWorking      = &symptomType{Check: VIPAgents, Grade: Warn, needs: memberNeeds | localEtcd | majority, IsLatent: true}
 )
 
-// findAgents finds the nodes without an agent, or with one that does not work. If no node has one, that is a choice.
-func findAgents(d *Diagnosis, found *Symptoms) {
+// checkAgents reports nodes whose agent is missing or not working. A cluster without any agent does
+// not use fast failover, which is not a problem.
+func checkAgents(d *Diagnosis, found *Symptoms) {
 	if len(d.VIPs) == 0 || d.Nodes.Count(analysis.HasAgent) == 0 {
 		return
 	}
-	lease, leader := text.Seconds(cmp.Or(d.Nodes.Timing().Lease, vip.DefaultLease)), d.Etcd.Leader
 	for _, n := range d.Snapshot.Each() {
 		if n.AgentTrouble != "" {
-			found.add(agentUnable, []string{n.Name}, lease, n.AgentTrouble)
+			found.report(d, agentNotWorkingSymptom(n))
 		}
 	}
-	without := d.Nodes.NamesOf(d.Nodes.LacksAgent)
-	if len(without) == 0 {
+
+	withoutAgent := d.Nodes.NamesOf(d.Nodes.LacksAgent)
+	if len(withoutAgent) == 0 {
 		return
 	}
-	for _, v := range d.VIPs {
-		isAtRisk := leader != nil && leader.Node != nil && slices.Contains(without, leader.Node.Name) && v.Ownership == vip.Owned && v.Holder() != leader.Node.Name
-		if isAtRisk {
-			found.add(agentMissingNow, without, lease, leader.Node.Name, v.Holder())
-			return
+	if leader := d.Etcd.Leader; leader != nil && leader.Node != nil && slices.Contains(withoutAgent, leader.Node.Name) {
+		for _, v := range d.VIPs {
+			if v.Ownership == vip.Owned && v.Holder() != leader.Node.Name {
+				found.report(d, agentMissingOnLeaderSymptom(withoutAgent, leader.Node.Name, v.Holder()))
+				return
+			}
 		}
 	}
-	found.add(agentMissing, without, lease)
+	found.report(d, Symptom{symptomType: agentMissing, nodes: withoutAgent, describe: describeAgentMissing})
+}
+
+func describeAgentMissing(on scope) message {
+	return message{
+		Summary:  "no fast failover agent runs on " + on.names(),
+		Evidence: "Other control plane nodes run an agent.",
+		Impact: fmt.Sprintf("While %s is the etcd leader, the VIP will be down for up to %s if another node owns the VIP and crashes.",
+			on.plural(on.names(), "one of these nodes"), vipLeaseTTL(on.d)),
+		Fix: inspectAgentPods(),
+	}
+}
+
+func agentMissingOnLeaderSymptom(withoutAgent []string, leader, owner string) Symptom {
+	return Symptom{
+		symptomType: agentMissingOnLeader,
+		nodes:       withoutAgent,
+		describe: func(on scope) message {
+			return message{
+				Summary:  fmt.Sprintf("the etcd leader %s has no fast failover agent", leader),
+				Evidence: fmt.Sprintf("No agent runs on %s. Only the agent on the etcd leader's node moves the VIP.", on.names()),
+				Impact:   fmt.Sprintf("If the VIP owner %s crashes, the VIP will be down for up to %s.", owner, vipLeaseTTL(on.d)),
+				Fix:      inspectAgentPods(),
+			}
+		},
+	}
+}
+
+func inspectAgentPods() []remedy.Step {
+	return fix(
+		advise("Find out why the agent pod is not running:"),
+		command("kubectl -n kube-system get pods -o wide -l app=vipctl-agent"),
+		command("kubectl -n kube-system describe daemonset vipctl-agent"),
+	)
+}
+
+func agentNotWorkingSymptom(n *cluster.Node) Symptom {
+	return Symptom{
+		symptomType: agentNotWorking,
+		nodes:       []string{n.Name},
+		describe: func(on scope) message {
+			return message{
+				Summary:  fmt.Sprintf("the %s on %s cannot move the VIPs", on.plural("agent", "agents"), on.names()),
+				Evidence: fmt.Sprintf("The %s: %s.", on.plural("agent reports", "agents report"), n.AgentTrouble),
+				Impact:   fmt.Sprintf("If the VIP owner crashes, the VIP may be down for up to %s.", vipLeaseTTL(on.d)),
+				Fix: fix(
+					advise("Read about this check, then read the agent logs:"),
+					command("vipctl doctor explain %s", VIPAgents),
+					command("kubectl -n kube-system logs --prefix --tail=-1 -l app=vipctl-agent"),
+				),
+			}
+		},
+	}
 }

@@ -16,301 +16,521 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// VIPUsed is a check.
+// VIPUsed is the ID of the check that clients connect through the VIP.
 const VIPUsed = "vip-used"
 
 var vipUsedCheck = Check{
 	ID:       VIPUsed,
 	Category: CategoryVIP,
 	Title:    "the cluster endpoint is the VIP",
-	Impact:   "clients lose the Kubernetes API while the endpoint's node is down, even if the VIP fails over",
+	Impact:   "Clients lose the Kubernetes API while the endpoint's node is down, even if the VIP fails over.",
 	Requires: ofVIP(knowsUse),
-	Rules:    []Rule{findPrisms, findClientPaths},
+	Rules:    []Rule{checkKubePrism, checkClusterEndpoint, checkKubeconfigServer},
 	Details: []string{
-		"If it is a name, what counts is where that leads from this machine.",
-		"After a change of the endpoint, fetch a new kubeconfig. A load balancer must check whether a " +
-			"kube-apiserver responds, or it still sends connections to nodes that are off. If there is no VIP, " +
-			"vipctl still checks whether the endpoint serves.",
+		"If the cluster endpoint is a DNS name, vipctl checks the addresses that it resolves to on this machine.",
+		"Fetch a new kubeconfig after you change the cluster endpoint. A load balancer needs a health check for " +
+			"the kube-apiservers, or it keeps sending connections to nodes that are down. In a cluster without a " +
+			"VIP, vipctl still checks that the endpoint serves the Kubernetes API.",
 		"*Evidence:* the `--service-account-issuer` of each kube-apiserver, and the server in the kubeconfig.",
 	},
 }
 
 var (
-	setEndpoint = []remedy.Step{
-		remedy.Run("talosctl -n {eachResponding} edit machineconfig"),
-		remedy.Say("set {endpointSetting} to https://{server}"),
-	}
-	endpointsDiffer = &symptomType{Check: VIPUsed, Grade: Warn,
-		what:  "the nodes do not have the same endpoint of the cluster: {1}",
-		means: "what runs on some of them goes elsewhere than the rest", do: setEndpoint}
-	usesSingleNode = &symptomType{Check: VIPUsed, Grade: Warn,
-		what: "the cluster's endpoint is a single node, {1} ({2}), and not {vip}",
-		do:   setEndpoint}
-	usesOther = &symptomType{Check: VIPUsed, Grade: Note, IsExemption: true,
-		what: "the cluster's endpoint is {1}, and not {vip}"}
-	endpointDown = &symptomType{Check: VIPUsed, Grade: Fail,
-		what: "{1}, the cluster's endpoint, does not serve: {2}", means: "what uses it fails, such as kubectl, but {3} works",
-		do: []remedy.Step{
-			remedy.Say("check the load balancer or proxy that has this address: it must pass TCP through to the kube-apiservers, and not end TLS itself"),
-			remedy.Say("if another machine has it, correct the address or the DNS record"),
-		}}
-	endpointUnresolved = &symptomType{Check: VIPUsed, Grade: Fail,
-		what: "{1} does not resolve here", means: endpointDown.means,
-		do: []remedy.Step{remedy.Say("check the DNS record of that name, and the DNS servers of this machine")}}
-	endpointOff = &symptomType{Check: VIPUsed, Grade: Fail, needs: answerNeeds &^ allOfVIP,
-		what: "{1} leads only to {nodes}, whose kube-apiserver does not serve", means: endpointDown.means,
-		effect: "{1} leads only there: kubectl fails, but {3} works"}
-	endpointStray = &symptomType{Check: VIPUsed, Grade: Warn,
-		what:  "{1} also leads to {2}, which no control-plane node has",
-		means: "clients that choose that address wait or fail: kubectl works only now and then",
-		do:    []remedy.Step{remedy.Say("remove {2} from the DNS record")}}
-	kubeconfigOnNode = &symptomType{Check: VIPUsed, Grade: Warn,
-		what:  "the kubeconfig names a single node, {1} ({2})",
-		means: "while that node is down, kubectl cannot reach Kubernetes, wherever the VIP is",
-		do:    newKubeconfig}
-	newKubeconfig       = []remedy.Step{remedy.Run("talosctl -n {anotherNode} kubeconfig")}
-	kubeconfigElsewhere = &symptomType{Check: VIPUsed, Grade: Note, // a load balancer may have that address
-		what: "the kubeconfig leads to {1}, which neither the cluster's endpoint nor any node has: if kubectl fails, get a new one with talosctl -n {anotherNode} kubeconfig"}
-	endpointHalfDead = &symptomType{Check: VIPUsed, Grade: Fail, needs: answerNeeds &^ allOfVIP,
-		what:   "{1} accepts connections but does not answer all: most likely it still sends some to {nodes}",
-		means:  "kubectl works only now and then, but {3} works",
-		effect: "{1} most likely still sends connections there: kubectl works only now and then, but {3} works"}
-	portNotServed = &symptomType{Check: VIPUsed, Grade: Warn,
-		what:  "clients are sent to port {2} of {1}, but the kube-apiservers listen on port {3}",
-		means: "kubectl cannot connect, unless another program forwards that port",
-		do: []remedy.Step{
-			remedy.Run("talosctl -n {eachResponding} edit machineconfig"),
-			remedy.Say("set port {3} in {endpointSetting} there and on the workers, then get a new kubeconfig:"),
-			newKubeconfig[0],
-		}}
-	nameNotServed = &symptomType{Check: CertificateHasVIP, Grade: Fail,
-		what:  "the kubeconfig calls the cluster {1}, but the certificate of {nodes} does not have that name",
-		means: "kubectl refuses the connection (x509), though the cluster works",
-		do:    []remedy.Step{remedy.Run("talosctl -n {eachResponding} edit machineconfig"), remedy.Say("add {1} to {sansSetting}; this needs no reboot")}}
-	kubeconfigRefused = &symptomType{Check: VIPUsed, Grade: Fail,
-		what:  "the kube-apiservers refuse the certificate of the kubeconfig: {1}",
-		means: "kubectl has to log in and cannot, though the cluster works", do: newKubeconfig}
-	kubeconfigDoubtful = &symptomType{Check: VIPUsed, Grade: Note,
-		what: "the kube-apiservers want credentials: if kubectl is refused too (Unauthorized), its certificate or token has most likely expired: get a new kubeconfig with talosctl -n {anotherNode} kubeconfig"}
-	prismOff = &symptomType{Check: VIPUsed, Grade: Note,
-		what: "KubePrism is turned off: kubelets lose the Kubernetes API while the VIP moves"}
-	prismAlone = &symptomType{Check: VIPUsed, Grade: Note,
-		what: "KubePrism on {nodes} knows no other kube-apiserver{1}: kubelets lose the Kubernetes API while the VIP moves"}
-	prismOffOnSome = &symptomType{Check: VIPUsed, Grade: Warn,
-		what: "{nodes} {runs|run} without KubePrism, unlike the others", means: "what runs there loses the Kubernetes API while the VIP moves",
-		do: []remedy.Step{editConfig, remedy.Say("set {prismSetting} as on the other nodes")}}
+	clusterEndpointsDiffer = &symptomType{Check: VIPUsed, Grade: Warn}
+	endpointIsSingleNode   = &symptomType{Check: VIPUsed, Grade: Warn}
+	endpointIsNotVIP       = &symptomType{Check: VIPUsed, Grade: Note, IsExemption: true}
+	endpointNotServing     = &symptomType{Check: VIPUsed, Grade: Fail}
+	endpointUnresolved     = &symptomType{Check: VIPUsed, Grade: Fail}
+	endpointNodeDown       = &symptomType{Check: VIPUsed, Grade: Fail, needs: answerNeeds &^ allOfVIP}
+	endpointBackendDown    = &symptomType{Check: VIPUsed, Grade: Fail, needs: answerNeeds &^ allOfVIP}
+	endpointHasStaleRecord = &symptomType{Check: VIPUsed, Grade: Warn}
+	endpointHasWrongPort   = &symptomType{Check: VIPUsed, Grade: Warn}
+	certificateLacksName   = &symptomType{Check: CertificateHasVIP, Grade: Fail}
+	kubeconfigIsSingleNode = &symptomType{Check: VIPUsed, Grade: Warn}
+	kubeconfigUnknownHost  = &symptomType{Check: VIPUsed, Grade: Note} // the host may be a load balancer
+	kubeconfigRejected     = &symptomType{Check: VIPUsed, Grade: Fail}
+	kubeconfigUnverified   = &symptomType{Check: VIPUsed, Grade: Note}
 )
 
-func findPrisms(d *Diagnosis, found *Symptoms) {
-	if len(d.VIPs) == 0 {
+// checkClusterEndpoint checks the endpoint that kubelets and worker nodes use.
+func checkClusterEndpoint(d *Diagnosis, found *Symptoms) {
+	configured := d.having(func(n *cluster.Node) string { return n.Endpoint.Value })
+	if len(configured) > 1 && len(d.VIPs) > 0 {
+		found.report(d, clusterEndpointsDifferSymptom(configured))
+	}
+
+	endpoint := resolvedClusterEndpoint(d)
+	if len(configured) == 1 && !checkClientPath(d, found, endpoint, pointEndpointAtVIP) && bypassesVIPs(d, endpoint) {
+		if node := d.Nodes.OnlyNodeAt(endpoint.Addresses); node != "" {
+			found.report(d, endpointIsSingleNodeSymptom(endpoint, node))
+		} else if len(endpoint.Addresses) > 0 {
+			found.report(d, endpointIsNotVIPSymptom(endpoint))
+		}
+	}
+
+	mayBeOurs := func(addr netip.Addr) bool { return mayBeClusterAddress(d, addr) }
+	if !slices.ContainsFunc(endpoint.Addresses, mayBeOurs) {
 		return
 	}
-	prisms := d.Nodes.Count(func(n *cluster.Node) bool { return n.KubePrism.Value })
-	for _, n := range d.Snapshot.Each() {
-		isOthers := func(host string) bool {
-			return slices.ContainsFunc(d.Snapshot.Each(), func(other *cluster.Node) bool { return other != n && host == other.Addr.String() })
-		}
-		switch on, ok := n.KubePrism.Get(); {
-		case on && n.PrismServers.Known() && len(d.Snapshot.Nodes) > 1 && !slices.ContainsFunc(n.PrismServers.Value, isOthers):
-			why := ""
-			if len(n.Discovery.Value) == 0 && n.Discovery.Known() {
-				why = ", because discovery knows none"
-			}
-			found.add(prismAlone, []string{n.Name}, why)
-		case !ok || on:
-		case prisms == 0:
-			found.add(prismOff, nil)
-		default:
-			found.add(prismOffOnSome, []string{n.Name})
+	for _, addr := range endpoint.Addresses {
+		if !mayBeOurs(addr) {
+			found.report(d, endpointHasStaleRecordSymptom(endpoint, addr))
 		}
 	}
 }
 
-// findClientPaths follows the paths that clients take: the cluster's endpoint, which kubelets and workers use, and the kubeconfig.
-func findClientPaths(d *Diagnosis, found *Symptoms) {
-	having := d.having(func(n *cluster.Node) string { return n.Endpoint.Value })
-	if len(having) > 1 && len(d.VIPs) > 0 {
-		found.add(endpointsDiffer, nil, strings.Join(having, ", "))
+// checkKubeconfigServer checks the server that kubectl uses on this machine.
+func checkKubeconfigServer(d *Diagnosis, found *Symptoms) {
+	if d.Snapshot.Kubeconfig == nil || d.Snapshot.Forwarded {
+		return
 	}
-	at := d.Nodes.LeadsTo(d.Nodes.Endpoint())
-	if len(having) == 1 {
-		findPath(d, found, at, usesSingleNode, usesOther)
+	server, endpoint := *d.Snapshot.Kubeconfig, resolvedClusterEndpoint(d)
+	if slices.ContainsFunc(server.Addresses, netip.Addr.IsLoopback) { // a tunnel
+		return
 	}
-	mayHaveIt := func(addr netip.Addr) bool {
-		return d.Snapshot.VIP(addr) != nil || d.Nodes.Count(func(n *cluster.Node) bool { return !n.Addresses.Known() || analysis.Has(n, addr) }) > 0
+	isKnown := func(addr netip.Addr) bool {
+		return mayBeClusterAddress(d, addr) || slices.Contains(endpoint.Addresses, addr)
 	}
-	for _, addr := range at.Addresses {
-		if !mayHaveIt(addr) && slices.ContainsFunc(at.Addresses, mayHaveIt) {
-			found.add(endpointStray, nil, at.Name, addr.String())
-		}
+	if len(endpoint.Addresses) > 0 && len(server.Addresses) > 0 && !slices.ContainsFunc(server.Addresses, isKnown) {
+		found.report(d, kubeconfigUnknownHostSymptom(server))
+		return
 	}
-	isKnown := func(addr netip.Addr) bool { return mayHaveIt(addr) || slices.Contains(at.Addresses, addr) }
-	switch k := d.Snapshot.Kubeconfig; {
-	case k == nil || d.Snapshot.Forwarded || slices.ContainsFunc(k.Addresses, netip.Addr.IsLoopback): // a tunnel
-	case len(at.Addresses) > 0 && len(k.Addresses) > 0 && !slices.ContainsFunc(k.Addresses, isKnown):
-		found.add(kubeconfigElsewhere, nil, k.Name)
-	default:
-		findPath(d, found, *k, kubeconfigOnNode, nil)
+	if checkClientPath(d, found, server, fetchKubeconfig) || !bypassesVIPs(d, server) {
+		return
+	}
+	// A new kubeconfig only helps if the cluster endpoint is a VIP.
+	if node := d.Nodes.OnlyNodeAt(server.Addresses); node != "" && !bypassesVIPs(d, endpoint) {
+		found.report(d, kubeconfigIsSingleNodeSymptom(server, node))
 	}
 }
 
-// findPath follows a path to the Kubernetes API to the first step that fails. If none fails, it adds the kind single if
-// the path leads to a single node, and other if it does not lead to a VIP.
-func findPath(d *Diagnosis, found *Symptoms, at cluster.Endpoint, single, other *symptomType) {
-	later := single.do
-	if len(d.VIPs) == 0 {
-		later = []remedy.Step{remedy.Say("later have clients use a VIP, a load balancer, or a name of all control-plane nodes, so that one can fail")}
+// resolvedClusterEndpoint returns the cluster endpoint with the addresses that it resolves to on this
+// machine. It has no addresses if they are unknown.
+func resolvedClusterEndpoint(d *Diagnosis) cluster.Endpoint {
+	name := d.Nodes.Endpoint()
+	for _, resolved := range []*cluster.Endpoint{d.Snapshot.ClusterEndpoint, d.Snapshot.Kubeconfig} {
+		if resolved != nil && resolved.Name == name {
+			return *resolved
+		}
 	}
-	works := d.servesNow(netip.Addr{})
-	if works != "" && (findDeadEnd(d, found, at, works, later) || findRejection(d, found, at, works)) {
-		return
+	endpoint := cluster.Endpoint{Name: name}
+	if addr := analysis.HostOf(name); addr.IsValid() {
+		endpoint.Addresses = []netip.Addr{addr}
 	}
+	return endpoint
+}
+
+// bypassesVIPs reports whether the cluster has VIPs, but the endpoint resolves to none of them.
+func bypassesVIPs(d *Diagnosis, endpoint cluster.Endpoint) bool {
 	isVIP := func(addr netip.Addr) bool { return d.Snapshot.VIP(addr) != nil }
-	only := d.Nodes.OnlyNodeAt(at.Addresses)
-	switch {
-	case len(d.VIPs) == 0 || slices.ContainsFunc(at.Addresses, isVIP): // without a VIP see findSegments
-	case only != "" && (other != nil || slices.ContainsFunc(d.Nodes.LeadsTo(d.Nodes.Endpoint()).Addresses, isVIP)):
-		found.add(single, nil, only, at.Name)
-	case len(at.Addresses) > 0 && other != nil:
-		found.add(other, nil, at.Name)
-	}
+	return len(d.VIPs) > 0 && !slices.ContainsFunc(endpoint.Addresses, isVIP)
 }
 
-// findDeadEnd finds a path at whose end nothing serves although another one works. If the kubeconfig does not use it,
-// the reason may be this machine.
-func findDeadEnd(d *Diagnosis, found *Symptoms, at cluster.Endpoint, works string, later []remedy.Step) (added bool) {
-	only, why := d.Nodes.OnlyNodeAt(at.Addresses), whyPathFails(d, at)
-	dead := d.Nodes.NamesOf(func(n *cluster.Node) bool { return !n.APIServer.Value.Answered })
-	switch {
-	case only != "" && d.ServerOf(d.Snapshot.Node(only)).Serves == Fail:
-		found.add(endpointOff, []string{only}, at.Name, "", works).next = append(goAround(works), later...)
-	case why == "":
+// mayBeClusterAddress reports whether an address is a VIP or may belong to a control plane node.
+func mayBeClusterAddress(d *Diagnosis, addr netip.Addr) bool {
+	mayHaveAddress := func(n *cluster.Node) bool { return !n.Addresses.Known() || analysis.Has(n, addr) }
+	return d.Snapshot.VIP(addr) != nil || d.Nodes.Count(mayHaveAddress) > 0
+}
+
+// isUsedByKubeconfig reports whether the kubeconfig has the same name or address as the endpoint.
+func isUsedByKubeconfig(d *Diagnosis, endpoint cluster.Endpoint) bool {
+	server := d.Snapshot.Kubeconfig
+	isShared := func(addr netip.Addr) bool { return slices.Contains(endpoint.Addresses, addr) }
+	return server != nil && (server.Name == endpoint.Name || slices.ContainsFunc(server.Addresses, isShared))
+}
+
+// checkClientPath reports the first failure on the path from a client to the Kubernetes API, provided
+// that another path works. useVIP returns the steps that switch the client to the VIP.
+func checkClientPath(d *Diagnosis, found *Symptoms, endpoint cluster.Endpoint, useVIP func(scope) []remedy.Step) (failed bool) {
+	working := workingServer(d, netip.Addr{})
+	if working == "" {
 		return false
-	case len(dead) > 0 && analysis.KubeAPI(d.Snapshot.EndpointServer) == analysis.Port:
-		check := remedy.Say("have the load balancer check port {port} of the nodes, or remove {nodes} from it until then")
-		found.add(endpointHalfDead, dead, at.Name, "", works).next = append([]remedy.Step{check}, goAround(works)...)
-	default:
-		k := endpointDown
-		if at.Error != "" {
-			k = endpointUnresolved
-		}
-		if !d.Nodes.IsUsedHere(at) {
-			k = graded(Unknown, k)
-		}
-		found.add(k, nil, at.Name, why, works).next = goAround(works)
 	}
+	return checkEndpointServes(d, found, endpoint, working, useVIP) || checkEndpointAccepts(d, found, endpoint, working)
+}
+
+// checkEndpointServes reports an endpoint that does not reach a working kube-apiserver.
+func checkEndpointServes(d *Diagnosis, found *Symptoms, endpoint cluster.Endpoint, working string, useVIP func(scope) []remedy.Step) (failed bool) {
+	if node := d.Nodes.OnlyNodeAt(endpoint.Addresses); node != "" && d.ServerOf(d.Snapshot.Node(node)).Serves == Fail {
+		symptom := endpointNodeDownSymptom(endpoint, node, working, useVIP)
+		// If the cluster endpoint and the kubeconfig have this symptom, the kubeconfig's fallback applies.
+		found.report(d, symptom).describe = symptom.describe
+		return true
+	}
+	failure := endpointFailure(d, endpoint)
+	if failure == "" {
+		return false
+	}
+	down := d.Nodes.NamesOf(func(n *cluster.Node) bool { return !n.APIServer.Value.Answered })
+	if len(down) > 0 && analysis.KubeAPI(d.Snapshot.EndpointServer) == analysis.Port {
+		found.report(d, endpointBackendDownSymptom(endpoint, down, working))
+		return true
+	}
+	symptom := endpointNotServingSymptom(endpoint, failure, working)
+	if endpoint.Error != "" {
+		symptom = endpointUnresolvedSymptom(endpoint, working)
+	}
+	if !isUsedByKubeconfig(d, endpoint) { // the endpoint may not be meant for this machine
+		symptom.symptomType = graded(Unknown, symptom.symptomType)
+	}
+	found.report(d, symptom)
 	return true
 }
 
-// findRejection finds what rejects clients although their path leads to kube-apiservers: the port or, for kubectl, the
-// name in their certificates or its own certificate.
-func findRejection(d *Diagnosis, found *Symptoms, at cluster.Endpoint, works string) (added bool) {
-	isDirect := slices.ContainsFunc(at.Addresses, d.Nodes.IsOurs)
-	isPassedOn := slices.Contains(d.Snapshot.EndpointServer.Value.Certificate.DNSNames, "kubernetes")
-	u, err := url.Parse(at.Name)
-	if err != nil || !isDirect && !isPassedOn {
+// checkEndpointAccepts reports an endpoint that reaches the kube-apiservers but fails because of its
+// port or, for kubectl, because of the server certificate or the client certificate.
+func checkEndpointAccepts(d *Diagnosis, found *Symptoms, endpoint cluster.Endpoint, working string) (failed bool) {
+	isDirect := slices.ContainsFunc(endpoint.Addresses, d.Nodes.IsOurs)
+	isPassedThrough := slices.Contains(d.Snapshot.EndpointServer.Value.Certificate.DNSNames, "kubernetes")
+	u, err := url.Parse(endpoint.Name)
+	if err != nil || (!isDirect && !isPassedThrough) {
 		return false
 	}
 	port := cmp.Or(u.Port(), "443")
 	for _, n := range d.Snapshot.Each() {
-		if listens := fmt.Sprint(n.APIServerPort.Value); isDirect && n.APIServerPort.Known() && listens != port {
-			found.add(portNotServed, nil, u.Hostname(), port, listens).next = goAround(works)
+		if listening := fmt.Sprint(n.APIServerPort.Value); isDirect && n.APIServerPort.Known() && listening != port {
+			found.report(d, endpointHasWrongPortSymptom(u.Hostname(), port, listening, working))
 			return true
 		}
 	}
-	k := d.Snapshot.Kubeconfig
-	if k == nil || k.Name != at.Name {
+
+	kubeconfig := d.Snapshot.Kubeconfig
+	if kubeconfig == nil || kubeconfig.Name != endpoint.Name {
 		return false
 	}
-	host := cmp.Or(at.ServerName, u.Hostname())
-	isAdded := host == "*" || at.Name == d.Nodes.Endpoint() || analysis.HostOf(at.Name).IsValid() // by Talos itself
-	hasOwn := analysis.Covers(at.Certificate, host)                                               // --tls-sni-cert-key gives each name a certificate of its own
-	if unnamed := d.Nodes.LackName(host, at); len(unnamed) > 0 && !isAdded && !hasOwn {
-		found.add(nameNotServed, unnamed, host).next = goAround(works)
+	host := cmp.Or(endpoint.ServerName, u.Hostname())
+	isAddedByTalos := host == "*" || endpoint.Name == d.Nodes.Endpoint() || analysis.HostOf(endpoint.Name).IsValid()
+	hasSNICertificate := analysis.Covers(endpoint.Certificate, host) // from --tls-sni-cert-key
+	if nodes := d.Nodes.LackName(host, endpoint); len(nodes) > 0 && !isAddedByTalos && !hasSNICertificate {
+		found.report(d, certificateLacksNameSymptom(nodes, host, working))
 		return true
 	}
-	return findRefusal(d, found, k)
+	return checkKubeconfigCredentials(d, found, kubeconfig)
 }
 
-// findRefusal finds that the kube-apiservers refuse the certificate of the kubeconfig.
-func findRefusal(d *Diagnosis, found *Symptoms, k *cluster.Endpoint) (added bool) {
-	refuse := d.Nodes.Count(func(n *cluster.Node) bool { return n.APIServer.Value.Status == 401 })
-	answer := d.Nodes.Count(func(n *cluster.Node) bool { return n.APIServer.Value.Answered })
-	mayHaveToken := k.ServerName != "" && k.ClientExpires.IsZero()
-	switch {
-	case refuse == 0, refuse < answer, mayHaveToken:
+// checkKubeconfigCredentials reports a client certificate that all responding kube-apiservers reject.
+func checkKubeconfigCredentials(d *Diagnosis, found *Symptoms, kubeconfig *cluster.Endpoint) (failed bool) {
+	rejecting := d.Nodes.Count(func(n *cluster.Node) bool { return n.APIServer.Value.Status == 401 })
+	responding := d.Nodes.Count(func(n *cluster.Node) bool { return n.APIServer.Value.Answered })
+	mayUseToken := kubeconfig.ServerName != "" && kubeconfig.ClientExpires.IsZero()
+	if rejecting == 0 || rejecting < responding || mayUseToken {
 		return false
-	case k.ServerName == "": // it is unknown whether a certificate was shown
-		found.add(kubeconfigDoubtful, nil)
-	case k.ClientExpires.After(d.Nodes.Now()):
-		found.add(kubeconfigRefused, nil, "it is that of another cluster, or of a former authority")
-	default:
-		found.add(kubeconfigRefused, nil, "it expired on "+k.ClientExpires.UTC().Format(time.DateOnly))
 	}
+	if kubeconfig.ServerName == "" { // it is unknown whether a client certificate was presented
+		found.report(d, Symptom{symptomType: kubeconfigUnverified, describe: describeKubeconfigUnverified})
+		return true
+	}
+	evidence := fmt.Sprintf("The certificate expired on %s.", kubeconfig.ClientExpires.UTC().Format(time.DateOnly))
+	if kubeconfig.ClientExpires.After(d.Nodes.Now()) {
+		evidence = "The certificate has not expired. Likely cause: it was issued by another cluster or by a previous CA."
+	}
+	found.report(d, kubeconfigRejectedSymptom(evidence))
 	return true
 }
 
-// whyPathFails says why nothing serves at the end of a path to the Kubernetes API, "" if something does or if that was not asked.
-func whyPathFails(d *Diagnosis, at cluster.Endpoint) string {
-	server, asked := d.Snapshot.EndpointServer.Get()
-	switch other := d.whoElse(server, at.Name); {
-	case at.Error != "" || !asked || at.Name != d.Nodes.Endpoint():
-		return at.Error
-	case other != "":
-		return "what answers there is not a kube-apiserver of this cluster: " + other
-	case server.Answered && !analysis.Serves(server.Status):
+// endpointFailure returns the error of a request to the endpoint, or "" if it succeeded or was not made.
+func endpointFailure(d *Diagnosis, endpoint cluster.Endpoint) string {
+	server, wasProbed := d.Snapshot.EndpointServer.Get()
+	if endpoint.Error != "" || !wasProbed || endpoint.Name != d.Nodes.Endpoint() {
+		return endpoint.Error
+	}
+	if foreign := identifyForeignServer(d, server, endpoint.Name); foreign != "" {
+		return "the server is not a kube-apiserver of this cluster; " + foreign
+	}
+	if !server.Answered {
+		return cmp.Or(server.Error, "no response")
+	}
+	if !analysis.Serves(server.Status) {
 		return fmt.Sprintf("HTTP %d", server.Status)
-	case !server.Answered:
-		return cmp.Or(server.Error, "it says nothing")
 	}
 	return ""
 }
 
-// servesNow is the address, with the port, of another VIP or else a node whose kube-apiserver serves from here; "" if none does.
-func (d *Diagnosis) servesNow(but netip.Addr) string {
+// workingServer returns the address and port of a kube-apiserver that works from this machine, or ""
+// if there is none. It prefers a VIP other than the excluded one to a node.
+func workingServer(d *Diagnosis, excluded netip.Addr) string {
 	for i, v := range d.Snapshot.VIPs {
-		if v.Addr == but || d.IsOwnerEtcdFailing(&d.VIPs[i]) {
+		if v.Addr == excluded || d.IsOwnerEtcdFailing(&d.VIPs[i]) {
 			continue
 		}
 		if analysis.Serves(v.APIServer.Value.Status) && !analysis.IsStranger(v.APIServer.Value) {
 			return d.APIServerAt(v.Addr)
 		}
 	}
+	if d.Etcd.HasMajority() != quorum.Won {
+		return ""
+	}
 	for _, n := range d.Snapshot.Each() {
-		if analysis.Serves(n.APIServer.Value.Status) && d.ServerOf(n).Serves == Pass && d.Etcd.HasMajority() == quorum.Won && !analysis.Loses(n) {
+		if analysis.Serves(n.APIServer.Value.Status) && d.ServerOf(n).Serves == Pass && !analysis.Loses(n) {
 			return d.APIServerAt(n.Addr)
 		}
 	}
 	return ""
 }
 
-// goAround makes kubectl use a server that works, if there is one.
-func goAround(server string) []remedy.Step {
+// identifyForeignServer describes a server that is not a kube-apiserver of this cluster, and returns ""
+// for any other. A proxy that terminates TLS is not foreign if its certificate covers the endpoint.
+func identifyForeignServer(d *Diagnosis, server cluster.APIServer, endpoint string) string {
+	certificate := server.Certificate
+	if certificate.Fingerprint == "" {
+		return ""
+	}
+	if !slices.Contains(certificate.DNSNames, "kubernetes") {
+		names := analysis.CertificateNames(certificate)
+		coversEndpoint := func(name string) bool { return strings.Contains(endpoint, strings.TrimPrefix(name, "*")) }
+		if slices.ContainsFunc(names, coversEndpoint) {
+			return ""
+		}
+		if len(names) == 0 {
+			return "its certificate has no names"
+		}
+		return "its certificate is for " + text.List(names)
+	}
+
+	mayBeServer := func(n *cluster.Node) bool {
+		fingerprint := n.APIServer.Value.Certificate.Fingerprint
+		return fingerprint == "" || fingerprint == certificate.Fingerprint
+	}
+	if slices.ContainsFunc(d.Snapshot.Each(), mayBeServer) {
+		return ""
+	}
+	identity := "its kube-apiserver certificate belongs to another cluster or a former node"
+	isGeneric := func(name string) bool { return name == "localhost" || strings.HasPrefix(name, "kubernetes") }
+	if names := slices.DeleteFunc(slices.Clone(certificate.DNSNames), isGeneric); len(names) > 0 {
+		identity += " (" + text.List(names) + ")"
+	}
+	return identity
+}
+
+// useOtherServer returns the steps that point kubectl at a working server, or nothing if server is "".
+func useOtherServer(server string) []remedy.Step {
 	if server == "" {
 		return nil
 	}
-	return []remedy.Step{
-		remedy.Say("meanwhile kubectl works with another address:"),
-		remedy.Run("kubectl --server %s get nodes", "https://"+server),
+	return fix(advise("Until this is fixed, point kubectl at a working address:"), command("kubectl --server %s get nodes", "https://"+server))
+}
+
+func pointEndpointAtVIP(on scope) []remedy.Step {
+	return editNodes(on.reachableAddresses(), "Set %s to https://%s:", on.d.setting("endpointSetting"), on.server())
+}
+
+func fetchKubeconfig(on scope) []remedy.Step {
+	return withIntro(talosctl(on.otherAddress(), "kubeconfig"), "Fetch a new kubeconfig:")
+}
+
+// kubeconfigCommand returns the command that fetches a kubeconfig, for notes, which have no fix.
+func kubeconfigCommand(on scope) string {
+	return fmt.Sprintf("talosctl -n %s kubeconfig", text.ShellJoin(on.otherAddress()))
+}
+
+func endpointOutageImpact(working string) string {
+	return fmt.Sprintf("kubectl and other clients of this endpoint fail. The Kubernetes API is still available at %s.", working)
+}
+
+func clusterEndpointsDifferSymptom(configured []string) Symptom {
+	return Symptom{
+		symptomType: clusterEndpointsDiffer,
+		describe: func(on scope) message {
+			return message{
+				Summary:  "the nodes have different cluster endpoints",
+				Evidence: fmt.Sprintf("The cluster endpoint is %s.", strings.Join(configured, ", ")),
+				Impact:   "Components on different nodes connect to different addresses.",
+				Fix:      pointEndpointAtVIP(on),
+			}
+		},
 	}
 }
 
-// whoElse says what answers at the cluster's endpoint if it is not a kube-apiserver of this cluster, else "". A proxy
-// that terminates TLS can serve too, if its certificate names the endpoint.
-func (d *Diagnosis) whoElse(server cluster.APIServer, endpoint string) string {
-	certificate := server.Certificate
-	isNamed := func(name string) bool { return strings.Contains(endpoint, strings.TrimPrefix(name, "*")) }
-	mayBe := func(n *cluster.Node) bool {
-		return slices.Contains([]string{"", certificate.Fingerprint}, n.APIServer.Value.Certificate.Fingerprint)
+func endpointIsSingleNodeSymptom(endpoint cluster.Endpoint, node string) Symptom {
+	return Symptom{
+		symptomType: endpointIsSingleNode,
+		describe: func(on scope) message {
+			return message{
+				Summary:  fmt.Sprintf("the cluster endpoint points at %s, not at the VIP", node),
+				Evidence: fmt.Sprintf("The cluster endpoint is %s, which bypasses %s.", endpoint.Name, on.vips()),
+				Fix:      pointEndpointAtVIP(on),
+			}
+		},
 	}
-	switch isKubernetes := slices.Contains(certificate.DNSNames, "kubernetes"); {
-	case certificate.Fingerprint == "", isKubernetes && slices.ContainsFunc(d.Snapshot.Each(), mayBe), !isKubernetes && slices.ContainsFunc(analysis.CertificateNames(certificate), isNamed):
-		return ""
-	case isKubernetes:
-		isCommon := func(name string) bool { return name == "localhost" || strings.HasPrefix(name, "kubernetes") }
-		own := slices.DeleteFunc(slices.Clone(certificate.DNSNames), isCommon)
-		return withReason("it is a kube-apiserver of another cluster, or of a former node", text.List(own))
-	default:
-		return "its certificate names " + cmp.Or(text.List(analysis.CertificateNames(certificate)), "nothing")
+}
+
+func endpointIsNotVIPSymptom(endpoint cluster.Endpoint) Symptom {
+	return Symptom{
+		symptomType: endpointIsNotVIP,
+		describe: func(on scope) message {
+			return message{Summary: fmt.Sprintf("the cluster endpoint is %s, not %s", endpoint.Name, on.vips())}
+		},
+	}
+}
+
+func endpointNotServingSymptom(endpoint cluster.Endpoint, failure, working string) Symptom {
+	return Symptom{
+		symptomType: endpointNotServing,
+		describe: func(scope) message {
+			return message{
+				Summary:  "the cluster endpoint does not serve the Kubernetes API",
+				Evidence: fmt.Sprintf("A request to %s failed: %s.", endpoint.Name, failure),
+				Impact:   endpointOutageImpact(working),
+				Fix: fix(
+					advise("Check the load balancer or proxy at that address. It must pass TCP through to the kube-apiservers without terminating TLS."),
+					advise("If the address belongs to an unrelated host, correct the cluster endpoint or its DNS record."),
+				),
+				Fallback: useOtherServer(working),
+			}
+		},
+	}
+}
+
+func endpointUnresolvedSymptom(endpoint cluster.Endpoint, working string) Symptom {
+	return Symptom{
+		symptomType: endpointUnresolved,
+		describe: func(scope) message {
+			return message{
+				Summary:  endpoint.Name + " does not resolve on this machine",
+				Impact:   endpointOutageImpact(working),
+				Fix:      advise("Check the DNS record and this machine's DNS servers."),
+				Fallback: useOtherServer(working),
+			}
+		},
+	}
+}
+
+func endpointNodeDownSymptom(endpoint cluster.Endpoint, node, working string, useVIP func(scope) []remedy.Step) Symptom {
+	return Symptom{
+		symptomType: endpointNodeDown,
+		nodes:       []string{node},
+		describe: func(on scope) message {
+			prevention := advise("To survive a node failure, point clients at a VIP, a load balancer, " +
+				"or a DNS name that resolves to all control plane nodes.")
+			if len(on.d.VIPs) > 0 {
+				prevention = useVIP(on)
+			}
+			return message{
+				Summary:  endpoint.Name + " points at a failed kube-apiserver",
+				Evidence: fmt.Sprintf("The endpoint only reaches %s, whose kube-apiserver is not serving.", on.names()),
+				Impact:   endpointOutageImpact(working),
+				Effect: fmt.Sprintf("kubectl fails because %s only reaches %s. The Kubernetes API is still available at %s.",
+					endpoint.Name, on.names(), working),
+				Fallback: fix(useOtherServer(working), prevention),
+			}
+		},
+	}
+}
+
+func endpointBackendDownSymptom(endpoint cluster.Endpoint, down []string, working string) Symptom {
+	return Symptom{
+		symptomType: endpointBackendDown,
+		nodes:       down,
+		describe: func(on scope) message {
+			impact := fmt.Sprintf("kubectl fails intermittently. The Kubernetes API is still available at %s.", working)
+			return message{
+				Summary: fmt.Sprintf("some requests to %s get no response", endpoint.Name),
+				Evidence: fmt.Sprintf("The endpoint accepts connections. Likely cause: the load balancer still forwards some of them to %s.",
+					on.names()),
+				Impact: impact,
+				Effect: fmt.Sprintf("%s probably still forwards connections to %s, so %s", endpoint.Name, on.names(), impact),
+				Fallback: fix(
+					advise("Add a health check for port %d to the load balancer. Until then, remove %s from its backends.", on.port(), on.names()),
+					useOtherServer(working),
+				),
+			}
+		},
+	}
+}
+
+func endpointHasStaleRecordSymptom(endpoint cluster.Endpoint, addr netip.Addr) Symptom {
+	return Symptom{
+		symptomType: endpointHasStaleRecord,
+		describe: func(scope) message {
+			return message{
+				Summary:  "the cluster endpoint resolves to an unknown address",
+				Evidence: fmt.Sprintf("One of the addresses of %s is %s, which no control plane node has.", endpoint.Name, addr),
+				Impact:   "Clients that pick that address hang or fail, so kubectl works only intermittently.",
+				Fix:      advise("Remove %s from the DNS record.", addr),
+			}
+		},
+	}
+}
+
+func endpointHasWrongPortSymptom(host, port, listening, working string) Symptom {
+	return Symptom{
+		symptomType: endpointHasWrongPort,
+		describe: func(on scope) message {
+			return message{
+				Summary:  "clients use the wrong kube-apiserver port",
+				Evidence: fmt.Sprintf("Clients connect to port %s of %s, but the kube-apiservers listen on port %s.", port, host, listening),
+				Impact:   fmt.Sprintf("kubectl cannot connect unless another program forwards port %s.", port),
+				Fix: fix(
+					editNodes(on.reachableAddresses(), "Use port %s in %s on all nodes, including the workers:", listening, on.d.setting("endpointSetting")),
+					fetchKubeconfig(on),
+				),
+				Fallback: useOtherServer(working),
+			}
+		},
+	}
+}
+
+func certificateLacksNameSymptom(nodes []string, host, working string) Symptom {
+	return Symptom{
+		symptomType: certificateLacksName,
+		nodes:       nodes,
+		describe: func(on scope) message {
+			return message{
+				Summary:  "the kube-apiserver certificate is not valid for " + host,
+				Evidence: fmt.Sprintf("The kubeconfig uses this name, but it is missing from the certificate on %s.", on.names()),
+				Impact:   "kubectl fails with an x509 error, although the cluster is working.",
+				Fix:      editNodes(on.reachableAddresses(), "Add %s to %s. No reboot is required:", host, on.d.setting("sansSetting")),
+				Fallback: useOtherServer(working),
+			}
+		},
+	}
+}
+
+func kubeconfigIsSingleNodeSymptom(server cluster.Endpoint, node string) Symptom {
+	return Symptom{
+		symptomType: kubeconfigIsSingleNode,
+		describe: func(on scope) message {
+			return message{
+				Summary:  fmt.Sprintf("the kubeconfig points at %s, not at the VIP", node),
+				Evidence: fmt.Sprintf("The kubeconfig server is %s.", server.Name),
+				Impact:   fmt.Sprintf("kubectl fails while %s is down, even if the VIP fails over.", node),
+				Fix:      fetchKubeconfig(on),
+			}
+		},
+	}
+}
+
+func kubeconfigUnknownHostSymptom(server cluster.Endpoint) Symptom {
+	return Symptom{
+		symptomType: kubeconfigUnknownHost,
+		describe: func(on scope) message {
+			return message{
+				Summary: "the kubeconfig points at an unknown host",
+				Evidence: fmt.Sprintf("%s is neither the cluster endpoint nor a control plane node. If kubectl fails, fetch a new kubeconfig with %q.",
+					server.Name, kubeconfigCommand(on)),
+			}
+		},
+	}
+}
+
+func kubeconfigRejectedSymptom(evidence string) Symptom {
+	return Symptom{
+		symptomType: kubeconfigRejected,
+		describe: func(on scope) message {
+			return message{
+				Summary:  "the kubeconfig's client certificate is rejected",
+				Evidence: "The kube-apiservers return HTTP 401. " + evidence,
+				Impact:   "kubectl cannot authenticate, although the cluster is working.",
+				Fix:      fetchKubeconfig(on),
+			}
+		},
+	}
+}
+
+func describeKubeconfigUnverified(on scope) message {
+	return message{
+		Summary: "the kube-apiservers require credentials",
+		Evidence: fmt.Sprintf("If kubectl also fails with Unauthorized, its certificate or token has probably expired. "+
+			"In that case, fetch a new kubeconfig with %q.", kubeconfigCommand(on)),
 	}
 }

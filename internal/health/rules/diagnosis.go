@@ -41,7 +41,7 @@ func Diagnose(s *cluster.Snapshot) *Diagnosis {
 		d.VIPs = append(d.VIPs, analysis.NewVIP(s, &s.VIPs[i]))
 	}
 	for i := range s.VIPs {
-		d.addTroubles(&d.VIPs[i], &s.VIPs[i])
+		addFindings(d, &d.VIPs[i], &s.VIPs[i])
 	}
 	return d
 }

@@ -132,3 +132,17 @@ func talosctlEach(addresses []string, format string, words ...string) (steps []r
 	}
 	return steps
 }
+
+// withIntro puts an instruction before commands. Without commands it returns nothing, so that the
+// instruction is never left dangling.
+func withIntro(commands []remedy.Step, format string, args ...any) []remedy.Step {
+	if len(commands) == 0 {
+		return nil
+	}
+	return fix(advise(format, args...), commands)
+}
+
+// editNodes returns an instruction followed by the command that edits each node's machine configuration.
+func editNodes(addresses []string, format string, args ...any) []remedy.Step {
+	return withIntro(talosctlEach(addresses, "edit machineconfig"), format, args...)
+}

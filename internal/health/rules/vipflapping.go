@@ -5,45 +5,77 @@ import (
 	"slices"
 	"time"
 
-	"github.com/vipctl/vipctl/internal/health/remedy"
+	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/internal/util/text"
 )
 
-// What is well just now, and was not a short while ago.
 var (
-	vipRestless = &symptomType{Check: VIPOneOwner, Grade: Warn, needs: machine | majority | leases | localEtcd | peerLinks | readiness,
-		what:  "{vip} has moved {1} times in the last {2}",
-		means: "clients lose their connections each time", impactMode: impactAndEffects,
-		do: []remedy.Step{
-			remedy.Run("vipctl owner --history"),
-			remedy.Say("if the history shows that a node lost its etcd session, read the etcd log:"),
-			remedy.Run("talosctl -n {at} logs etcd"),
-		}}
-	manyTerms = &symptomType{Check: EtcdOneLeader, Grade: Note,
-		what: "etcd is in raft term {1}, which is high unless the cluster is years old. Likely cause: repeated elections due to a slow disk or network (search talosctl logs etcd for \"took too long\")"}
+	vipFlapping = &symptomType{
+		Check: VIPOneOwner, Grade: Warn, impactMode: impactAndEffects,
+		needs: machine | majority | leases | localEtcd | peerLinks | readiness,
+	}
+	highRaftTerm = &symptomType{Check: EtcdOneLeader, Grade: Note}
 )
 
 const (
-	// restless is how many moves within that time no upgrade or drill causes.
-	restless = 4
-	lately   = 10 * time.Minute
-	// usualTerms is more than the elections that the reboots of some years cause: of 416 saved clusters, only ill ones had over 41.
-	usualTerms = 100
+	// minFlappingMoves is more moves than an upgrade or a drill causes within vipFlappingWindow.
+	minFlappingMoves  = 4
+	vipFlappingWindow = 10 * time.Minute
+	// maxUsualRaftTerm is more elections than several years of reboots cause. Of 416 saved clusters,
+	// only unhealthy ones had a term above 41.
+	maxUsualRaftTerm = 100
 )
 
-func findRestless(d *Diagnosis, found *Symptoms) {
-	for _, v := range d.VIPs {
-		moved := d.Snapshot.VIP(v.Addr).Moved
-		recent := slices.DeleteFunc(slices.Clone(moved), func(at time.Time) bool { return d.Snapshot.TakenAt.Sub(at) > lately })
-		if len(recent) >= restless {
-			found.addForVIP(v.Addr, vipRestless, ownerOf(&v), fmt.Sprint(len(recent)), text.Roughly(max(time.Minute, d.Snapshot.TakenAt.Sub(recent[0])).Round(time.Minute)))
+func checkVIPFlapping(d *Diagnosis, found *Symptoms) {
+	isOld := func(at time.Time) bool { return d.Snapshot.TakenAt.Sub(at) > vipFlappingWindow }
+	for i := range d.VIPs {
+		v := &d.VIPs[i]
+		recent := slices.DeleteFunc(slices.Clone(d.Snapshot.VIP(v.Addr).Moved), isOld)
+		if len(recent) < minFlappingMoves {
+			continue
 		}
+		period := max(time.Minute, d.Snapshot.TakenAt.Sub(recent[0])).Round(time.Minute)
+		found.report(d, vipFlappingSymptom(v, len(recent), period))
 	}
-	term := uint64(0)
+}
+
+// checkRaftTerm detects frequent etcd leader elections in the past.
+func checkRaftTerm(d *Diagnosis, found *Symptoms) {
+	var term uint64
 	for _, n := range d.Snapshot.Each() {
 		term = max(term, n.LatestEtcd().Value.Term)
 	}
-	if term > usualTerms {
-		found.add(manyTerms, nil, fmt.Sprint(term))
+	if term <= maxUsualRaftTerm {
+		return
+	}
+	found.report(d, Symptom{
+		symptomType: highRaftTerm,
+		describe: func(scope) message {
+			return message{
+				Summary: fmt.Sprintf("the etcd raft term is unusually high (%d)", term),
+				Evidence: "Such a term is only normal in a cluster that is years old. " +
+					"Likely cause: a slow disk or network triggers repeated leader elections. " +
+					`To confirm, search the output of "talosctl logs etcd" for "took too long".`,
+			}
+		},
+	})
+}
+
+func vipFlappingSymptom(v *analysis.VIP, moves int, period time.Duration) Symptom {
+	return Symptom{
+		symptomType: vipFlapping,
+		nodes:       ownerOf(v),
+		vip:         v.Addr,
+		describe: func(on scope) message {
+			return message{
+				Summary: fmt.Sprintf("%s moved %d times in the last %s", on.vips(), moves, text.Roughly(period)),
+				Impact:  "Clients lose their connections each time the VIP moves.",
+				Fix: fix(
+					advise("Check why the VIP moved:"),
+					command("vipctl owner --history"),
+					withIntro(talosctl(on.addresses(), "logs etcd"), "If a node lost its etcd session, read the etcd log:"),
+				),
+			}
+		},
 	}
 }

@@ -9,44 +9,58 @@ import (
 	"github.com/vipctl/vipctl/pkg/vip"
 )
 
-// Move is what happens to a VIP if some nodes go down.
+// Move predicts where a VIP goes if some nodes go down.
 type Move struct {
 	vip *analysis.VIP
 	To  []Successor
 }
 
-// Successor is a node that may have the VIP next. Talos gives it to any node that campaigns, whether or not that would
-// serve clients, and the choice cannot be influenced.
+// Successor is a node that may acquire the VIP next. Talos can elect any node in the election, even
+// one that cannot serve clients, and the choice cannot be influenced.
 type Successor struct {
 	Node   string
 	Serves Grade
-	Why    string // it does not, or is not known to; "" if it does
+	// Why is a clause that follows the node's name and a comma, and states why the node may not
+	// serve. It is empty if Serves is Pass.
+	Why string
 }
 
-// MoveOf is what happens to a VIP if those nodes go down.
-func (d *Diagnosis) MoveOf(v *analysis.VIP, gone ...string) Move {
-	m := Move{vip: v}
+// MoveOf predicts where a VIP goes if the given nodes go down.
+func (d *Diagnosis) MoveOf(v *analysis.VIP, down ...string) Move {
+	move := Move{vip: v}
 	for _, n := range d.Snapshot.Each() {
-		tells := n.Campaigns.Known() && n.VIPs.Known()
-		campaigns := len(n.Campaigns.Value) > 0 && slices.Contains(n.VIPs.Value, v.Addr) && !analysis.CampaignsForOthers(n, v.Addr)
-		if slices.Contains(gone, n.Name) || d.Etcd.IsGone(n) || n.Reachable.Reason == cluster.Maintenance || tells && !campaigns {
+		if slices.Contains(down, n.Name) || !mayBeCandidate(d, n, v) {
 			continue
 		}
 		serves, why := wouldServe(d, n, v)
 		switch {
 		case analysis.Silent(n):
-			serves, why = Unknown, "which does not respond"
-		case d.Nodes.StallsHere(n) && serves != Fail:
-			serves, why = Unknown, "to which some connections stall"
-		case !tells && serves != Fail:
-			serves, why = Unknown, "of which it is unknown whether it campaigns"
+			serves, why = Unknown, "which is unreachable"
+		case serves == Fail:
+		case d.Nodes.StallsHere(n):
+			serves, why = Unknown, "where some connections stall"
+		case !reportsElections(n):
+			serves, why = Unknown, "whose VIP election status is unknown"
 		}
-		m.To = append(m.To, Successor{n.Name, serves, why})
+		move.To = append(move.To, Successor{Node: n.Name, Serves: serves, Why: why})
 	}
-	return m
+	return move
 }
 
-// wouldServe says whether clients would be served if the node had the VIP, and if not, why.
+func reportsElections(n *cluster.Node) bool { return n.Campaigns.Known() && n.VIPs.Known() }
+
+// mayBeCandidate reports whether a node is in the election for the VIP, or may be.
+func mayBeCandidate(d *Diagnosis, n *cluster.Node, v *analysis.VIP) bool {
+	if d.Etcd.IsGone(n) || n.Reachable.Reason == cluster.Maintenance {
+		return false
+	}
+	if !reportsElections(n) {
+		return true
+	}
+	return len(n.Campaigns.Value) > 0 && slices.Contains(n.VIPs.Value, v.Addr) && !analysis.CampaignsForOthers(n, v.Addr)
+}
+
+// wouldServe reports whether the node would serve clients if it owned the VIP, and if not, why.
 func wouldServe(d *Diagnosis, n *cluster.Node, v *analysis.VIP) (Grade, string) {
 	switch api := d.ServerOf(n); {
 	case api.kind == apiEtcdFailing: // the node cannot win the election until its etcd member works again
@@ -58,11 +72,11 @@ func wouldServe(d *Diagnosis, n *cluster.Node, v *analysis.VIP) (Grade, string) 
 	if _, again := d.Nodes.LastRestart(n); again {
 		return Unknown, "whose kube-apiserver keeps restarting"
 	}
-	found := &Symptoms{}
-	findSegment(d, found, n, v.Addr, d.Nodes.UsualSegment(v.Addr))
-	for _, f := range *found {
-		if f.Grade == Fail {
-			return Fail, "but " + d.say(f, f.what)
+	var network Symptoms
+	checkVIPNetwork(d, &network, n, v.Addr)
+	for _, symptom := range network {
+		if symptom.Grade == Fail {
+			return Fail, "but " + d.Summary(symptom)
 		}
 	}
 	if !n.Addresses.Known() {
@@ -71,32 +85,32 @@ func wouldServe(d *Diagnosis, n *cluster.Node, v *analysis.VIP) (Grade, string) 
 	return Pass, ""
 }
 
-// Verdict says whether clients will be served after the move, whichever node has the VIP next, and if not, why.
+// Verdict reports whether every possible successor would serve clients, and if not, why.
 func (m Move) Verdict() (Grade, string) {
 	if len(m.To) == 0 {
-		return Fail, fmt.Sprintf("no other node could take %s over", m.vip.Addr)
+		return Fail, fmt.Sprintf("no other node can take over %s", m.vip.Addr)
 	}
-	for _, status := range []Grade{Fail, Unknown} {
-		for _, s := range m.To {
-			if s.Serves == status {
-				return status, fmt.Sprintf("%s may go to %s, %s", m.vip.Addr, s.Node, s.Why)
+	for _, grade := range []Grade{Fail, Unknown} {
+		for _, successor := range m.To {
+			if successor.Serves == grade {
+				return grade, fmt.Sprintf("%s may move to %s, %s", m.vip.Addr, successor.Node, successor.Why)
 			}
 		}
 	}
-	for _, f := range m.vip.Findings {
-		isGhostAhead := f.Kind == vip.GhostKey && m.vip.IsHeldUp()
-		if isGhostAhead || slices.Contains(staysWithVIP, f.Kind) {
-			return Unknown, fmt.Sprintf("%s may be unreachable after it has moved: %s", m.vip.Addr, f.Text)
+	for _, finding := range m.vip.Findings {
+		isStaleKeyAhead := finding.Kind == vip.GhostKey && m.vip.IsHeldUp()
+		if isStaleKeyAhead || slices.Contains(persistentFindings, finding.Kind) {
+			return Unknown, fmt.Sprintf("%s may be unreachable after it has moved: %s", m.vip.Addr, finding.Text)
 		}
 	}
 	return Pass, ""
 }
 
-// Names are those of the nodes that may have it next.
+// Names returns the names of the possible successors.
 func (m Move) Names() []string {
 	names := []string{}
-	for _, s := range m.To {
-		names = append(names, s.Node)
+	for _, successor := range m.To {
+		names = append(names, successor.Node)
 	}
 	return names
 }

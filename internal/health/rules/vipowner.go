@@ -14,145 +14,63 @@ import (
 	"github.com/vipctl/vipctl/pkg/vip"
 )
 
-// The checks of this subject.
-const (
-	VIPOneOwner        = "vip-one-owner"
-	VIPAnswers         = "vip-answers"
-	VIPAnsweredByOwner = "vip-answered-by-owner"
-	CertificateHasVIP  = "apiserver-certificate"
-)
+// VIPOneOwner is the ID of the check that each VIP has exactly one owner.
+const VIPOneOwner = "vip-one-owner"
 
 var vipOneOwnerCheck = Check{
 	ID:       VIPOneOwner,
 	Category: CategoryVIP,
 	Title:    "exactly one node owns the VIP",
-	Impact:   "clients cannot reach the VIP, or reach an unpredictable node",
+	Impact:   "Clients cannot reach the VIP, or reach an unpredictable node.",
 	Requires: ofVIP(needsNothing),
-	Rules:    []Rule{findVIPs, findRestless},
+	Rules:    []Rule{checkVIPs, checkVIPFlapping, checkRaftTerm},
 	Details: []string{
-		"vipctl looks twice, 2s apart, because a handover takes up to a second.",
-		"One of the two has a leftover or static address, or an etcd cluster of its own. If no node has the " +
-			"VIP, that is usually a result of another problem, which doctor shows first.",
-	},
-}
-
-var vipAnswersCheck = Check{
-	ID:       VIPAnswers,
-	Category: CategoryVIP,
-	Title:    "a kube-apiserver responds on the VIP with no sign of failure",
-	Impact:   "kubectl and all other clients that use the VIP fail",
-	Requires: ofVIP(directly(knowsAnswer)),
-	Rules:    []Rule{findVIPs},
-	Details: []string{
-		"A 401 or 403 does not [prove readiness](#apiserver-ready), so the result is unknown if the owner's " +
-			"etcd member is failing.",
-		"Skipped if port 6443 is closed from here on the owner too.",
-	},
-}
-
-var vipAnsweredByOwnerCheck = Check{
-	ID:       VIPAnsweredByOwner,
-	Category: CategoryVIP,
-	Title:    "connections to the VIP reach the owner's kube-apiserver",
-	Impact:   "connections from this machine reach a host other than the VIP owner",
-	Requires: ofVIP(directly(knowsCertificate)),
-	Rules:    []Rule{findVIPs},
-}
-
-var certificateHasVIPCheck = Check{
-	ID:       CertificateHasVIP,
-	Category: CategoryKubernetes,
-	Title:    "the kube-apiserver certificate is valid for the VIP",
-	Impact:   "clients reject the certificate and cannot connect",
-	Requires: ofVIP(directly(knowsCertificate)),
-	Rules:    []Rule{findCertificates},
-	Details: []string{
-		"Talos adds the VIP by itself once the node has had it.",
+		"vipctl confirms a failure with a second query 2s later, because a graceful handover takes up to a second.",
+		"If two nodes own the VIP, one of them has a leftover address, a static address or a separate etcd " +
+			"cluster. A VIP without an owner is usually the consequence of another problem, which doctor reports first.",
 	},
 }
 
 var (
-	twoOwners = &symptomType{Check: VIPOneOwner, Grade: Fail, breaks: vipOwner,
-		what: "two nodes have {vip}: {1}", means: "clients reach one or the other"}
-	twoElected = &symptomType{Check: VIPOneOwner, Grade: Fail, breaks: vipOwner, needs: localEtcd | hostNames,
-		what:   twoOwners.what,
-		means:  twoOwners.means,
-		effect: "two nodes have {vip}, and clients reach one or the other"}
-	noOwner = &symptomType{Check: VIPOneOwner, Grade: Fail, breaks: vipOwner, needs: ownerNeeds,
-		what: "no node has {vip}", means: "{1}", effect: "{1}"}
-	ownerUnknown = &symptomType{Check: VIPOneOwner, Grade: Unknown, breaks: vipOwner, needs: ownerNeeds | talosAPI,
-		what: "which node has {vip} is unknown: {2}", means: "{1}", effect: "{1}"}
-	ownerDisputed = &symptomType{Check: VIPOneOwner, Grade: Fail, needs: vipOwner | vipARP,
-		what: "which node has {vip} is disputed: {1}", means: "some clients may be sent to another machine"}
-	perhapsAnother = &symptomType{Check: VIPOneOwner, Grade: Warn, needs: machine | talosAPI,
-		what: "{1} has {vip}, but {nodes} may have it too", means: "then clients reach one or the other",
-		do: []remedy.Step{remedy.Run("talosctl -n {at} get addresses")}}
-	givenUp = &symptomType{Check: VIPOneOwner, Grade: Warn, needs: majority,
-		what: "{nodes} gives {vip} up within {1}", means: "no node has it until etcd has a majority again",
-		effect: "{nodes} gives {vip} up within {1}, and no node has it until etcd has a majority again", do: lookAtEtcd}
-	vipSilent = &symptomType{Check: VIPAnswers, Grade: Fail, needs: answerNeeds, impactMode: impactAndEffects,
-		what: "{server} does not respond: {1}", means: "kubectl fails from here, and whatever else uses the VIP may fail too",
-		effect: "{2}",
-		do:     []remedy.Step{remedy.Say("look from another machine, in case only the connection from here is broken:"), remedy.Run("vipctl owner")}}
-	vipPerhapsSilent = graded(Unknown, vipSilent)
-	cloudIgnoresVIP  = &symptomType{Check: VIPAnswers, Grade: Fail, needs: answerNeeds, impactMode: impactAndEffects,
-		what:  "{server} does not respond: the network of {3} ignores gratuitous ARP, and delivers only to addresses that it has assigned itself",
-		means: "only the node that has {vip} can reach it", effect: "{2}",
-		do: []remedy.Step{remedy.Say("make a load balancer of {3} the cluster's endpoint, and remove {vip} from the configuration of the nodes")}}
-	vipHidden = &symptomType{Check: VIPAnswers, Grade: Fail, needs: machine | vipOwner,
-		what:  "this machine looks for {vip} on {1}, but for the nodes on {2}",
-		means: "another network of this machine covers {vip}: kubectl fails from here, but not from other machines",
-		do: []remedy.Step{
-			remedy.Run("ip route get {vip}"),
-			remedy.Say("give the network on {1}, such as one of Docker, another subnet, or remove it"),
-		}}
-	someLost = &symptomType{Check: VIPAnswers, Grade: Fail, needs: answerNeeds, impactMode: impactAndEffects,
-		what:  "of {1} connections to {server}, {2} were lost",
-		means: "a path is broken for some connections, and clients get through only now and then", effect: "only some clients of {vip} get through",
-		do: []remedy.Step{
-			remedy.Say("check each leg of the bonds and trunks on the way to {at}, and the firewall of the hypervisor: they pick by port"),
-			remedy.Say("look from another machine, in case only the connection from here is broken:"),
-			remedy.Run("vipctl doctor"),
-		}}
-	vipNotReady = &symptomType{Check: VIPAnswers, Grade: Fail, needs: answerNeeds, impactMode: impactAndEffects,
-		what: "{server} is not ready: HTTP {1}", effect: "{vip} does not serve",
-		do: readAPIServer}
-	vipExpired = &symptomType{Check: VIPAnswers, Grade: Fail, needs: answerNeeds,
-		what:  "the certificate that answers on {vip} expired on {1}",
-		means: "clients refuse the connection", effect: "clients refuse the certificate on {vip}",
-		do: readCertificates}
-	vipClosed = &symptomType{Check: VIPAnswers, Grade: Note,
-		what: "{server} accepts no connections from here, but the Talos API there does: a firewall or VPN is in the way"}
-	answeredByStranger = &symptomType{Check: VIPAnsweredByOwner, Grade: Fail, needs: vipOwner | vipARP,
-		what: "a server that is not a control-plane node answers on {vip}",
-		do:   []remedy.Step{remedy.Run("ip neigh show {vip}")}}
-	answeredByOther = &symptomType{Check: VIPAnsweredByOwner, Grade: Fail, needs: vipOwner | vipARP,
-		what: "{1} has {vip}, but {2} answers on it",
-		do:   []remedy.Step{remedy.Run("ip neigh show {vip}")}}
-	certificateLacksVIP = &symptomType{Check: CertificateHasVIP, Grade: Fail,
-		what: "the certificate that answers on {vip} does not name it",
-		do:   []remedy.Step{remedy.Run("talosctl -n {eachResponding} edit machineconfig"), remedy.Say("add {vip} to {sansSetting}")}}
+	multipleOwners        = &symptomType{Check: VIPOneOwner, Grade: Fail, breaks: vipOwner}
+	multipleElected       = &symptomType{Check: VIPOneOwner, Grade: Fail, breaks: vipOwner, needs: localEtcd | hostNames}
+	noOwner               = &symptomType{Check: VIPOneOwner, Grade: Fail, breaks: vipOwner, needs: ownerNeeds}
+	ownerUnknown          = &symptomType{Check: VIPOneOwner, Grade: Unknown, breaks: vipOwner, needs: ownerNeeds | talosAPI}
+	ownerDisputed         = &symptomType{Check: VIPOneOwner, Grade: Fail, needs: vipOwner | vipARP}
+	possibleSecondOwner   = &symptomType{Check: VIPOneOwner, Grade: Warn, needs: machine | talosAPI}
+	ownerCannotRenewLease = &symptomType{Check: VIPOneOwner, Grade: Warn, needs: majority}
 )
 
-func findVIPs(d *Diagnosis, found *Symptoms) {
+// checkVIPs checks the owner, the sources, the response and the certificate of each VIP, in that order.
+func checkVIPs(d *Diagnosis, found *Symptoms) {
 	for i := range d.VIPs {
 		v, facts := &d.VIPs[i], &d.Snapshot.VIPs[i]
-		findOwner(d, found, v)
-		for _, f := range v.Findings { // other rules find the rest of its troubles
-			if symptom := d.Against(v, f); symptom.Check == VIPSourcesAgree || symptom.symptomType == givenUp {
-				*found = append(*found, symptom)
-			}
-		}
-		findAnswer(d, found, v, facts)
-		certificate := facts.APIServer.Value.Certificate
-		isServer := certificate.Fingerprint != "" && !analysis.IsStranger(facts.APIServer.Value)
-		if isServer && !slices.Contains(certificate.Addresses, v.Addr) {
-			found.addForVIP(v.Addr, certificateLacksVIP, ownerOf(v))
-		}
+		checkVIPOwner(d, found, v)
+		checkVIPFindings(d, found, v)
+		checkVIPResponse(d, found, v, facts)
+		checkVIPResponder(d, found, v)
+		checkVIPCertificate(d, found, v, facts)
 	}
 }
 
-// ownerOf is the VIP's owner as the nodes of a symptom.
+func checkVIPOwner(d *Diagnosis, found *Symptoms, v *analysis.VIP) {
+	switch {
+	case len(v.Owners) == 1:
+		if len(v.Silent) > 0 {
+			found.report(d, possibleSecondOwnerSymptom(v))
+		}
+	case v.Ownership == vip.SplitBrain:
+		found.report(d, multipleOwnersSymptom(d, v))
+	case v.Ownership == vip.Disputed:
+		found.report(d, ownerDisputedSymptom(d, v))
+	case v.Ownership == vip.Unowned:
+		found.report(d, noOwnerSymptom(d, v))
+	default:
+		found.report(d, ownerUnknownSymptom(d, v))
+	}
+}
+
+// ownerOf returns the VIP owner as the node list of a symptom, or nil if there is no single owner.
 func ownerOf(v *analysis.VIP) []string {
 	if v.Holder() == "" {
 		return nil
@@ -160,196 +78,220 @@ func ownerOf(v *analysis.VIP) []string {
 	return []string{v.Holder()}
 }
 
-// suspects are the VIP's owner, or the nodes that may have it.
-func suspects(v *analysis.VIP) []string {
+// possibleOwners returns the VIP owner or, if no node reports owning the VIP, the nodes that did not report.
+func possibleOwners(v *analysis.VIP) []string {
 	if len(v.Owners) > 0 {
 		return ownerOf(v)
 	}
 	return slices.DeleteFunc(slices.Clone(v.Silent), func(name string) bool { return name == analysis.Others })
 }
 
-func findOwner(d *Diagnosis, found *Symptoms, v *analysis.VIP) {
-	var symptom *Symptom
-	switch {
-	case len(v.Owners) == 1:
-		if len(v.Silent) > 0 {
-			found.addForVIP(v.Addr, perhapsAnother, v.Silent, v.Owners[0])
-		}
-		return
-	case v.Ownership == vip.SplitBrain:
-		k := twoOwners
-		if d.Etcd.MayElectTwo(v) {
-			k = twoElected
-		}
-		symptom = found.addForVIP(v.Addr, k, d.WrongOwners(v), text.List(v.Owners))
-	case v.Ownership == vip.Disputed:
-		symptom = found.addForVIP(v.Addr, ownerDisputed, nil, v.Reason)
-	case v.Ownership == vip.Unowned:
-		idle := d.Nodes.NamesOf(func(n *cluster.Node) bool {
-			return slices.Contains(n.VIPs.Value, v.Addr) && analysis.CampaignsNowhere(n)
-		})
-		symptom = found.addForVIP(v.Addr, noOwner, idle, whatIsDown(d, v))
-	default:
-		symptom = found.addForVIP(v.Addr, ownerUnknown, suspects(v), whatIsDown(d, v), v.Reason)
-	}
-	for _, f := range v.Findings {
-		of := d.Against(v, f)
-		symptom.steps = append(symptom.steps, d.lines(of, slices.Concat(of.do, of.steps))...)
-	}
-}
-
-// WrongOwners are the owners that should not have the VIP, or all owners if it is unknown which those are.
+// WrongOwners returns the owners that should not have the VIP, or all owners if that cannot be determined.
 func (d *Diagnosis) WrongOwners(v *analysis.VIP) []string {
-	for _, o := range d.Etcd.Outsiders {
-		if o.State == analysis.OwnCluster && slices.Contains(v.Owners, o.Node.Name) {
-			return []string{o.Node.Name}
-		}
+	if owner := ownerInSeparateCluster(d, v); owner != "" {
+		return []string{owner}
 	}
-	if wrong := wrongOwner(v); wrong != nil {
+	if wrong := wrongOwnerFinding(v); wrong != nil {
 		return []string{wrong.Node}
 	}
 	return v.Owners
 }
 
-// whatIsDown says what happens to a VIP that no node is known to have, "" if it answers or if that was not asked.
-func whatIsDown(d *Diagnosis, v *analysis.VIP) string {
-	isAsked := v.Reachable != nil
-	line := v.Addr.String()
-	if v.Last != "" {
-		line += ", last on " + v.Last + ","
-	}
-	running := d.Etcd.MayBeOn(v)
-	next := d.MoveOf(v, v.Last)
-	served, why := next.Verdict()
-	within := text.Seconds(d.Nodes.TimingOf(v.Addr).Crash(vip.LeadershipUnknown).Upper.Truncate(time.Second))
-	switch {
-	case isAsked && *v.Reachable, !isAsked && v.Ownership != vip.Unowned, d.Etcd.IsCutOff():
-		return ""
-	case d.Etcd.HasMajority() == quorum.Lost:
-		return line + " is down until etcd has a majority again"
-	case len(running) > 0:
-		if running = slices.DeleteFunc(running, func(name string) bool { return name == v.Last }); len(running) == 0 {
-			return line + " does not respond from here, and may still be there"
+// ownerInSeparateCluster returns a VIP owner that runs its own etcd cluster, or "" if there is none.
+func ownerInSeparateCluster(d *Diagnosis, v *analysis.VIP) string {
+	for _, o := range d.Etcd.Outsiders {
+		if o.State == analysis.OwnCluster && slices.Contains(v.Owners, o.Node.Name) {
+			return o.Node.Name
 		}
-		return line + " does not respond from here, and may be on " + text.Any(running)
-	case d.vipsReturnByThemselves():
-		return line + " is down: all nodes have just booted, and it returns by itself, at most a minute after etcd"
-	case len(next.To) == 0:
-		return line + " is down, and no node campaigns for it"
-	case served != Pass:
-		return line + " is down; " + why
-	case len(v.Silent) == 0:
-		return line + " is down: if its owner crashed, another node takes it over within " + within
-	default:
-		return line + " is down: another node takes it over within " + within
 	}
+	return ""
 }
 
-// linkHere is the link of this machine on which it finds the nodes whose own address is in the VIP's subnet; "" if it
-// finds them on several links, or did not look for the VIP on any.
-func linkHere(d *Diagnosis, v *analysis.VIP) (link string) {
+// mayElectTwoOwners reports whether the VIP election can have two winners. That happens if an owner
+// runs its own etcd cluster, or if two nodes have the same hostname.
+func mayElectTwoOwners(d *Diagnosis, v *analysis.VIP) bool {
+	if ownerInSeparateCluster(d, v) != "" {
+		return true
+	}
+	seen := map[string]bool{}
 	for _, n := range d.Snapshot.Each() {
-		subnet, _ := analysis.SegmentOf(n, v.Addr)
-		neighbour := n.Neighbour.Value
-		switch {
-		case !neighbour.InUse() || !subnet.Contains(n.Addr):
-		case link != "" && link != neighbour.Link, d.Snapshot.VIP(v.Addr).Neighbour.Value.Link == "":
-			return ""
-		default:
-			link = neighbour.Link
+		hostname := n.Hostname.Value
+		if hostname != "" && seen[hostname] {
+			return true
 		}
+		seen[hostname] = true
 	}
-	return link
+	return false
 }
 
-func findAnswer(d *Diagnosis, found *Symptoms, v *analysis.VIP, facts *cluster.VIP) {
-	symptom := addAnswer(d, found, v, facts)
-	if works := d.servesNow(v.Addr); symptom != nil && works != "" && (symptom.Grade == Fail || symptom.symptomType == vipEtcdFailing) {
-		symptom.next = goAround(works)
+// willReleaseVIP reports whether the owner will release the VIP because it cannot renew its etcd lease.
+func willReleaseVIP(d *Diagnosis, v *analysis.VIP) bool {
+	isDown := func(n *cluster.Node) bool { return n.Stage.Value.Stage != "running" }
+	listsMembers := func(n *cluster.Node) bool { return len(n.Members.Value) > 0 }
+	nodes := d.Snapshot.Each()
+	quorumWasSeen := !slices.ContainsFunc(nodes, isDown) && slices.ContainsFunc(nodes, listsMembers)
+	return v.Holder() != "" && !quorumWasSeen && d.Etcd.HasMajority() == quorum.Lost
+}
+
+// vipLeaseTTL returns the TTL of the VIP lease for use in a message.
+func vipLeaseTTL(d *Diagnosis) string {
+	return text.Seconds(cmp.Or(d.Nodes.Timing().Lease, vip.DefaultLease))
+}
+
+func possibleSecondOwnerSymptom(v *analysis.VIP) Symptom {
+	return Symptom{
+		symptomType: possibleSecondOwner,
+		nodes:       v.Silent,
+		vip:         v.Addr,
+		describe: func(on scope) message {
+			return message{
+				Summary:  fmt.Sprintf("%s may also own %s", on.names(), on.vips()),
+				Evidence: fmt.Sprintf("%s owns the VIP, but the addresses of %s could not be read.", v.Owners[0], on.names()),
+				Impact:   "If two nodes own the VIP, clients may reach either node.",
+				Fix:      withIntro(talosctl(on.addresses(), "get addresses"), "Check the addresses of %s:", on.names()),
+			}
+		},
 	}
-	for _, w := range v.Witnesses {
-		switch {
-		case w.Source != vip.Certificate || w.Silence != "":
-		case w.Stranger != "":
-			found.addForVIP(v.Addr, answeredByStranger, nil)
-		case len(v.Owners) > 0 && !slices.Contains(v.Owners, w.Owner):
-			found.addForVIP(v.Addr, answeredByOther, v.Owners, text.List(v.Owners), w.Owner)
+}
+
+func multipleOwnersSymptom(d *Diagnosis, v *analysis.VIP) Symptom {
+	symptomType := multipleOwners
+	if mayElectTwoOwners(d, v) {
+		symptomType = multipleElected
+	}
+	steps := fixAllFindings(d, v)
+	return Symptom{
+		symptomType: symptomType,
+		nodes:       d.WrongOwners(v),
+		vip:         v.Addr,
+		describe: func(on scope) message {
+			m := message{
+				Summary: fmt.Sprintf("%s has multiple owners (%s)", on.vips(), text.List(v.Owners)),
+				Impact:  "Clients may reach any of these nodes.",
+				Fix:     steps,
+			}
+			if symptomType == multipleElected {
+				m.Effect = fmt.Sprintf("%s has multiple owners, and clients may reach any of them.", on.vips())
+			}
+			return m
+		},
+	}
+}
+
+func ownerDisputedSymptom(d *Diagnosis, v *analysis.VIP) Symptom {
+	steps := fixAllFindings(d, v)
+	return Symptom{
+		symptomType: ownerDisputed,
+		vip:         v.Addr,
+		describe: func(on scope) message {
+			return message{
+				Summary:  fmt.Sprintf("sources disagree about the owner of %s", on.vips()),
+				Evidence: clauseAsSentence(d, v.Reason),
+				Impact:   "Some clients may connect to the wrong host.",
+				Fix:      steps,
+			}
+		},
+	}
+}
+
+func noOwnerSymptom(d *Diagnosis, v *analysis.VIP) Symptom {
+	nonCandidates := d.Nodes.NamesOf(func(n *cluster.Node) bool {
+		return slices.Contains(n.VIPs.Value, v.Addr) && analysis.CampaignsNowhere(n)
+	})
+	impact, steps := unownedVIPImpact(d, v), fixAllFindings(d, v)
+	return Symptom{
+		symptomType: noOwner,
+		nodes:       nonCandidates,
+		vip:         v.Addr,
+		describe: func(on scope) message {
+			return message{Summary: "no node owns " + on.vips(), Impact: impact, Effect: impact, Fix: steps}
+		},
+	}
+}
+
+func ownerUnknownSymptom(d *Diagnosis, v *analysis.VIP) Symptom {
+	impact, steps := unownedVIPImpact(d, v), fixAllFindings(d, v)
+	return Symptom{
+		symptomType: ownerUnknown,
+		nodes:       possibleOwners(v),
+		vip:         v.Addr,
+		describe: func(on scope) message {
+			return message{
+				Summary:  fmt.Sprintf("the owner of %s is unknown", on.vips()),
+				Evidence: clauseAsSentence(d, v.Reason),
+				Impact:   impact,
+				Effect:   impact,
+				Fix:      steps,
+			}
+		},
+	}
+}
+
+func ownerCannotRenewLeaseSymptom(d *Diagnosis, v *analysis.VIP) *Symptom {
+	return &Symptom{
+		symptomType: ownerCannotRenewLease,
+		nodes:       v.Owners,
+		vip:         v.Addr,
+		describe: func(on scope) message {
+			release := fmt.Sprintf("%s will release %s within %s", on.names(), on.vips(), vipLeaseTTL(d))
+			return message{
+				Summary:  release,
+				Evidence: "The VIP owner cannot renew its etcd lease, because etcd has no quorum.",
+				Impact:   "The VIP will be down until etcd regains quorum.",
+				Effect:   release + ", and the VIP will then be down until etcd regains quorum.",
+				Fix:      inspectEtcdMembers(),
+			}
+		},
+	}
+}
+
+func inspectEtcdMembers() []remedy.Step {
+	return fix(advise("Check the etcd members:"), command("vipctl etcd"))
+}
+
+// unownedVIPImpact describes the outage of a VIP without a known owner. It returns "" if the VIP is
+// reachable, or if there is no evidence of an outage.
+func unownedVIPImpact(d *Diagnosis, v *analysis.VIP) string {
+	wasProbed := v.Reachable != nil
+	if wasProbed && *v.Reachable {
+		return ""
+	}
+	if (!wasProbed && v.Ownership != vip.Unowned) || d.Etcd.IsCutOff() {
+		return ""
+	}
+
+	subject := v.Addr.String()
+	if v.Last != "" {
+		subject += " (last owner " + v.Last + ")"
+	}
+	if d.Etcd.HasMajority() == quorum.Lost {
+		return subject + " is down until etcd regains quorum."
+	}
+	if running := d.Etcd.MayBeOn(v); len(running) > 0 {
+		others := slices.DeleteFunc(running, func(name string) bool { return name == v.Last })
+		if len(others) == 0 {
+			return fmt.Sprintf("%s is unreachable from this machine, but %s may still own the VIP.", v.Addr, v.Last)
 		}
+		return fmt.Sprintf("%s is unreachable from this machine, but %s may own the VIP.", subject, text.Any(others))
 	}
+	return subject + " is down. " + vipRecoveryOutlook(d, v)
 }
 
-// addAnswer adds what is wrong with the answer on a VIP, or that there is none; nil if it serves or that is unknown.
-// What is wrong with its owner's own port is another symptom.
-func addAnswer(d *Diagnosis, found *Symptoms, v *analysis.VIP, facts *cluster.VIP) *Symptom {
-	server, asked := facts.APIServer.Get()
-	owner := d.Snapshot.Node(v.Holder())
-	link, linkHere := facts.Neighbour.Value.Link, linkHere(d, v)
-	isHidden := !facts.Neighbour.Value.InUse() && linkHere != "" && linkHere != link
-	switch {
-	case d.Snapshot.Forwarded || !asked || server.HandshakeOnly():
-		return nil
-	case isPartiallyReachable(v, server):
-		return found.addForVIP(v.Addr, someLost, suspects(v), fmt.Sprint(server.Tried), fmt.Sprint(server.Lost))
-	case analysis.IsClosed(facts.APIServer, facts.Apid.Known()) && (owner == nil || !d.Nodes.IsFiltered(owner)):
-		if owner == nil || analysis.IsClosed(owner.APIServer, analysis.Responds(owner)) { // without an owner the VIP may be about to move
-			return nil
-		}
-		return found.addForVIP(v.Addr, vipClosed, nil)
-	case !server.Answered && isHidden:
-		return found.addForVIP(v.Addr, vipHidden, nil, link, linkHere)
-	case !server.Answered:
-		return addSilentVIP(d, found, v, cmp.Or(server.Error, "it says nothing"))
-	case d.Nodes.HasExpired(server.Certificate):
-		return found.addForVIP(v.Addr, vipExpired, ownerOf(v), server.Certificate.NotAfter.UTC().Format(time.DateOnly))
-	case !analysis.Serves(server.Status):
-		return found.addForVIP(v.Addr, vipNotReady, ownerOf(v), fmt.Sprint(server.Status))
-	case d.IsOwnerEtcdFailing(v):
-		return found.addForVIP(v.Addr, vipEtcdFailing, ownerOf(v))
-	default:
-		return nil
+// vipRecoveryOutlook states whether and when another node will acquire a VIP that is down.
+func vipRecoveryOutlook(d *Diagnosis, v *analysis.VIP) string {
+	if d.vipsReturnByThemselves() {
+		return "All nodes have just booted, and the VIP should come up automatically within a minute after etcd starts."
 	}
-}
-
-// isPartiallyReachable reports whether only some connections reach a VIP. The count of lost connections does not prove
-// that the others arrived: they may have failed locally, and older snapshots do not count "no route to host".
-func isPartiallyReachable(v *analysis.VIP, server cluster.APIServer) bool {
-	if len(v.Owners) == 0 && server.Reason == cluster.NoConnection {
-		return false
+	next := d.MoveOf(v, v.Last)
+	if len(next.To) == 0 {
+		return "No node is in the VIP election."
 	}
-	return server.Lost >= analysis.ManyLost && server.Lost < server.Tried
-}
-
-// addSilentVIP adds a VIP on which nothing answers. If it has no owner, another symptom says what happens to it.
-func addSilentVIP(d *Diagnosis, found *Symptoms, v *analysis.VIP, why string) *Symptom {
-	k, effect := vipSilent, ""
-	if v.Holder() != "" {
-		effect = v.Addr.String() + " does not respond from here"
+	if served, why := next.Verdict(); served != Pass {
+		return why + "."
 	}
-	mayBeClosed := func(n *cluster.Node) bool { // only from here
-		return d.ServerOf(n).kind == apiSilentHere || analysis.IsClosed(n.APIServer, analysis.Responds(n)) && !d.Nodes.IsFiltered(n)
+	within := text.Seconds(d.Nodes.TimingOf(v.Addr).Crash(vip.LeadershipUnknown).Upper.Truncate(time.Second))
+	if len(v.Silent) == 0 {
+		return fmt.Sprintf("If the VIP owner crashed, another node will take over within %s.", within)
 	}
-	if d.Nodes.Count(mayBeClosed) > 0 {
-		k = vipPerhapsSilent
-	}
-	if cloud := analysis.CloudWithoutARP(d.Snapshot.Node(v.Holder())); cloud != "" {
-		return found.addForVIP(v.Addr, cloudIgnoresVIP, suspects(v), why, effect, cloud)
-	}
-	symptom := found.addForVIP(v.Addr, k, suspects(v), why, effect)
-	symptom.steps = wayTo(d.Snapshot.VIP(v.Addr))
-	if n := d.Snapshot.Node(v.Holder()); n != nil && n.Version.Value.Platform == "openstack" {
-		symptom.steps = []remedy.Step{remedy.Say("allow {vip} on the ports of all control-plane nodes, or OpenStack drops its packets:"),
-			remedy.Run("openstack port set --allowed-address ip-address={vip} PORT")}
-	}
-	return symptom
-}
-
-// wayTo is what can be wrong with the path to a VIP. If the VIP accepts connections, packets do arrive there, but replies get lost.
-func wayTo(v *cluster.VIP) []remedy.Step {
-	if server := v.APIServer.Value; server.Reason == cluster.Silent && server.Tried > 0 { // older snapshots call it silent, too, if there was no connection
-		return []remedy.Step{remedy.Say("it accepts connections, but then nothing comes back: a firewall can drop replies that take another route, or large packets get lost (MTU)")}
-	}
-	return []remedy.Step{
-		remedy.Say("a router in between may still send to the former owner: ip neigh flush to {vip} there"),
-		remedy.Say("a switch or hypervisor that guards addresses must let {at} send from {vip}"),
-	}
+	return fmt.Sprintf("Another node will take over within %s.", within)
 }

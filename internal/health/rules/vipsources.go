@@ -1,7 +1,6 @@
 package rules
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -13,272 +12,410 @@ import (
 	"github.com/vipctl/vipctl/pkg/vip"
 )
 
-// VIPSourcesAgree is a check.
+// VIPSourcesAgree is the ID of the check that all sources report the same VIP owner.
 const VIPSourcesAgree = "vip-witnesses-agree"
 
 var vipSourcesAgreeCheck = Check{
 	ID:       VIPSourcesAgree,
 	Category: CategoryVIP,
 	Title:    "all available sources report the same VIP owner",
-	Impact:   "some clients may connect to the wrong host",
+	Impact:   "Some clients may connect to the wrong host.",
 	Requires: ofVIP(knowsSources),
-	Rules:    []Rule{findVIPs},
+	Rules:    []Rule{checkVIPs},
 	Details: []string{
 		"[Who owns the VIP](owner.md#findings) explains each finding.",
-		"ARP is stale if the former owner crashed, and the new owner's gratuitous ARP was lost. With proxy " +
-			"ARP, the answers of the wrong node come late, but some clients believe them.",
+		"An ARP entry goes stale if the previous VIP owner crashed and the new owner's gratuitous ARP was lost. " +
+			"With proxy ARP, the replies of the wrong node arrive late, but some clients still accept them.",
 	},
 }
 
-// What the sources of a VIP show. {1} is the message of the vip.Finding.
 var (
-	sourcesDisagree = &symptomType{Check: VIPSourcesAgree, Grade: Fail, breaks: vipARP, needs: vipOwner | machine,
-		what: "{vip}: {1}"}
-	foreignTrouble = &symptomType{Check: VIPSourcesAgree, Grade: Fail, breaks: vipARP, what: sourcesDisagree.what}
-	notByTalos     = &symptomType{Check: VIPSourcesAgree, Grade: Warn,
-		what:  "{nodes} has {vip}, but Talos does not manage that address: most likely kube-vip or keepalived does",
-		means: "vipctl does not know where it moves next, and cannot move it",
-		do:    []remedy.Step{remedy.Run("kubectl get pods -A -o wide")}}
-	ghostKey = &symptomType{Check: VIPSourcesAgree, Grade: Warn, what: sourcesDisagree.what, means: "the next failover takes longer"}
+	sourcesDisagree = &symptomType{Check: VIPSourcesAgree, Grade: Fail, breaks: vipARP, needs: vipOwner | machine}
+	// vipNetworkConflict is a disagreement that a failure of the named node does not explain.
+	vipNetworkConflict = &symptomType{Check: VIPSourcesAgree, Grade: Fail, breaks: vipARP}
+	unmanagedVIP       = &symptomType{Check: VIPSourcesAgree, Grade: Warn}
+	staleElectionKey   = &symptomType{Check: VIPSourcesAgree, Grade: Warn}
 )
 
-// staysWithVIP are the troubles that affect clients whichever node has the VIP: a node that has it in its configuration
-// takes it again when it is back.
-var staysWithVIP = []vip.Trouble{vip.ForeignHost, vip.StaticAddress, vip.ProxyARP, vip.DuplicateAddress, vip.ServiceAddress}
+// persistentFindings affect clients whichever node owns the VIP. That includes a static address,
+// which the node adds again after a reboot.
+var persistentFindings = []vip.Trouble{vip.ForeignHost, vip.StaticAddress, vip.ProxyARP, vip.DuplicateAddress, vip.ServiceAddress}
 
-// addTroubles adds what is wrong with a VIP beyond what its verdict is based on.
-func (d *Diagnosis) addTroubles(v *analysis.VIP, facts *cluster.VIP) {
-	addProxies(v, d.Snapshot.Each())
+// checkVIPFindings reports the findings of a VIP that no other rule covers.
+func checkVIPFindings(d *Diagnosis, found *Symptoms, v *analysis.VIP) {
+	for _, finding := range v.Findings {
+		symptom := d.Against(v, finding)
+		if symptom.Check == VIPSourcesAgree || symptom.symptomType == ownerCannotRenewLease {
+			*found = append(*found, symptom) // findings are never merged
+		}
+	}
+}
+
+// addFindings adds the findings that do not affect the ownership verdict, and sorts all findings by severity.
+func addFindings(d *Diagnosis, v *analysis.VIP, facts *cluster.VIP) {
+	addProxyARPFindings(v, d.Snapshot.Each())
 	if names, link := analysis.OnServiceLink(d.Snapshot, v.Addr); len(names) > 0 {
-		v.Add(vip.ServiceAddress, "", "address of a Service: Kubernetes has also put it on %s of %s", link, text.List(names))
+		v.Add(vip.ServiceAddress, "", "Service address: Kubernetes also added the VIP to %s on %s", link, text.List(names))
 	}
 	for _, owner := range v.Owners {
-		n := d.Snapshot.Node(owner)
-		for _, own := range n.Addresses.Value {
-			if own.Prefix.Addr() == v.Addr && strings.Contains(own.Flags, "dadfailed") {
-				v.Add(vip.DuplicateAddress, owner, "duplicate address: %s has the address on %s, but its kernel does not use it because another machine has it too", owner, own.Link)
-			}
-		}
-		if why := whyUnreachable(d, facts, n); why != "" && v.Ownership == vip.Owned {
-			v.Add(vip.Unreachable, owner, "unreachable: %s", why)
-		}
-		if api := d.ServerOf(n); n.Reachable.Known() && api.Serves == Fail {
-			symptom := addServer(d, &Symptoms{}, n, api)
-			v.Add(vip.OwnerNotServing, owner, "owner not serving: %s", d.say(symptom, symptom.what))
-		}
+		addOwnerFindings(d, v, facts, d.Snapshot.Node(owner))
 	}
-	if d.Etcd.IsGivenUp(v) {
-		symptom := giveUp(d, v)
-		v.Add(vip.NoMajority, v.Holder(), "no majority: %s", d.say(symptom, symptom.effect))
+	if willReleaseVIP(d, v) {
+		v.Add(vip.NoMajority, v.Holder(), "no etcd quorum: %s, and the VIP will then be down until etcd regains quorum",
+			d.Summary(ownerCannotRenewLeaseSymptom(d, v)))
 	}
 	queue := analysis.NewestElection(facts).Candidates
 	for i := range queue {
 		key := analysis.NewKey(d.Snapshot, facts, queue[i:])
 		v.Queue = append(v.Queue, key)
 		if key.Ghost != "" {
-			v.Add(vip.GhostKey, key.Node, "ghost key in the election: %s, and its key %s is there", key.Ghost, key.Lease)
+			v.Add(vip.GhostKey, key.Node, "stale election key: %s, but its key %s is still in the election", key.Ghost, key.Lease)
 		}
 	}
-	slices.SortStableFunc(v.Findings, func(f, other vip.Finding) int { // the gravest first
-		return slices.Index(vip.Troubles, f.Kind) - slices.Index(vip.Troubles, other.Kind)
+
+	slices.SortStableFunc(v.Findings, func(a, b vip.Finding) int {
+		return slices.Index(vip.Troubles, a.Kind) - slices.Index(vip.Troubles, b.Kind)
 	})
 	for i := range v.Findings {
-		if f := &v.Findings[i]; f.Kind == vip.ForeignHost {
-			f.Text += whoseAddress(d, facts)
+		if finding := &v.Findings[i]; finding.Kind == vip.ForeignHost {
+			finding.Text += foreignHostDetails(d, facts)
 		}
 	}
 }
 
-// whoseAddress says what else is known of a machine that has a VIP, "" if nothing.
-func whoseAddress(d *Diagnosis, v *cluster.VIP) (words string) {
-	if v.Service.Value != "" {
-		words = "; the Service " + v.Service.Value + " has the address too"
+func addOwnerFindings(d *Diagnosis, v *analysis.VIP, facts *cluster.VIP, owner *cluster.Node) {
+	for _, address := range owner.Addresses.Value {
+		if address.Prefix.Addr() == v.Addr && strings.Contains(address.Flags, "dadfailed") {
+			v.Add(vip.DuplicateAddress, owner.Name,
+				"duplicate address: %s has the VIP on %s, but the kernel disabled it because another host uses the same address", owner.Name, address.Link)
+		}
 	}
-	if who := d.whoElse(v.APIServer.Value, v.Addr.String()); who != "" {
-		words += "; " + who
+	if why := whyVIPIsUnreachable(d, facts, owner); why != "" && v.Ownership == vip.Owned {
+		v.Add(vip.Unreachable, owner.Name, "unreachable: %s", why)
 	}
-	return words
+	if api := d.ServerOf(owner); owner.Reachable.Known() && api.Serves == Fail {
+		v.Add(vip.OwnerNotServing, owner.Name, "owner not serving: %s", d.What(addServer(d, &Symptoms{}, owner, api)))
+	}
 }
 
-func giveUp(d *Diagnosis, v *analysis.VIP) *Symptom {
-	return &Symptom{symptomType: givenUp, nodes: v.Owners, vip: v.Addr, args: []string{text.Seconds(cmp.Or(d.Nodes.Timing().Lease, vip.DefaultLease))}}
-}
-
-// whyUnreachable says how a VIP does not answer from here although its owner does; "" if it answers.
-func whyUnreachable(d *Diagnosis, v *cluster.VIP, owner *cluster.Node) string {
-	switch isUnanswered := v.APIServer.Known() && !analysis.Answers(v.APIServer, v.Apid); {
-	case isUnanswered && analysis.Answers(owner.APIServer, owner.Apid):
-		return fmt.Sprintf("%s has the address and responds on its own, but nothing answers on %s from here", owner.Name, v.Addr)
-	case isUnanswered && owner.Via != "":
-		return fmt.Sprintf("%s has the address and other nodes reach it, but nothing answers on %s from here", owner.Name, v.Addr)
-	case !isUnanswered && analysis.KubeAPI(v.APIServer) == analysis.Host && analysis.Serves(owner.APIServer.Value.Status):
-		return fmt.Sprintf("%s serves on its own address, but %s refuses connections", owner.Name, d.APIServerAt(v.Addr))
+// addProxyARPFindings adds a finding for each node whose sysctls make it reply to ARP requests for a VIP that it does
+// not own. Such replies are so late that a probe often misses them, so this finding replaces those based on probes.
+func addProxyARPFindings(v *analysis.VIP, nodes []*cluster.Node) {
+	if !v.Addr.Is4() || len(v.Owners) == 0 {
+		return
 	}
-	return ""
-}
-
-// addProxies adds the nodes whose settings make them answer for a VIP that they do not have. They answer so late that
-// the segment shows it only sometimes; what it shows of them is replaced.
-func addProxies(v *analysis.VIP, nodes []*cluster.Node) {
 	for _, n := range nodes {
 		_, link := analysis.SegmentOf(n, v.Addr)
-		isOn := slices.Contains(n.ProxyARP.Value, "all") || slices.Contains(n.ProxyARP.Value, link)
-		if !isOn || link == "" || !v.Addr.Is4() || len(v.Owners) == 0 || slices.Contains(v.Owners, n.Name) {
+		isEnabled := slices.Contains(n.ProxyARP.Value, "all") || slices.Contains(n.ProxyARP.Value, link)
+		if !isEnabled || link == "" || slices.Contains(v.Owners, n.Name) {
 			continue
 		}
 		v.Findings = slices.DeleteFunc(v.Findings, func(f vip.Finding) bool {
 			return f.Node == n.Name && (f.Kind == vip.ProxyARP || f.Kind == vip.StaleARP)
 		})
-		v.Add(vip.ProxyARP, n.Name, "proxy ARP: %s reply to ARP requests for the VIP, but %s does not own the VIP", text.List(append(slices.Clone(v.Owners), n.Name)), n.Name)
+		replying := append(slices.Clone(v.Owners), n.Name)
+		v.Add(vip.ProxyARP, n.Name, "proxy ARP: %s reply to ARP requests for the VIP, but %s does not own the VIP", text.List(replying), n.Name)
 	}
 }
 
-// Against is what doctor says of something that is wrong with a VIP.
-func (d *Diagnosis) Against(v *analysis.VIP, f vip.Finding) *Symptom {
-	k, at := sourcesDisagree, ownerOf(v)
-	if f.Node != "" {
-		at = []string{f.Node}
+// foreignHostDetails returns clauses that help to identify a foreign host on the VIP, or "" if there are none.
+func foreignHostDetails(d *Diagnosis, facts *cluster.VIP) string {
+	details := ""
+	if facts.Service.Value != "" {
+		details = "; the Service " + facts.Service.Value + " has the address too"
 	}
-	switch {
-	case f.Kind == vip.OwnerNotServing:
-		n := d.Snapshot.Node(f.Node)
+	if server := identifyForeignServer(d, facts.APIServer.Value, facts.Addr.String()); server != "" {
+		details += "; " + server
+	}
+	return details
+}
+
+// whyVIPIsUnreachable describes a VIP that is unreachable from this machine although its owner is
+// reachable. It returns "" for any other VIP.
+func whyVIPIsUnreachable(d *Diagnosis, facts *cluster.VIP, owner *cluster.Node) string {
+	if facts.APIServer.Known() && !analysis.Answers(facts.APIServer, facts.Apid) {
+		if analysis.Answers(owner.APIServer, owner.Apid) {
+			return fmt.Sprintf("%s owns the VIP and responds on its own address, but %s is unreachable from this machine", owner.Name, facts.Addr)
+		}
+		if owner.Via != "" {
+			return fmt.Sprintf("%s owns the VIP and is reachable from other nodes, but %s is unreachable from this machine", owner.Name, facts.Addr)
+		}
+		return ""
+	}
+	if analysis.KubeAPI(facts.APIServer) == analysis.Host && analysis.Serves(owner.APIServer.Value.Status) {
+		return fmt.Sprintf("%s serves on its own address, but %s refuses connections", owner.Name, d.APIServerAt(facts.Addr))
+	}
+	return ""
+}
+
+// Against returns the symptom that corresponds to a finding of a VIP.
+func (d *Diagnosis) Against(v *analysis.VIP, finding vip.Finding) *Symptom {
+	switch finding.Kind {
+	case vip.OwnerNotServing:
+		n := d.Snapshot.Node(finding.Node)
 		return addServer(d, &Symptoms{}, n, d.ServerOf(n))
-	case f.Kind == vip.NoMajority:
-		return giveUp(d, v)
-	case f.Kind == vip.TwoOwners:
-		k, at = twoOwners, d.WrongOwners(v)
-	case f.Kind == vip.NoOwner:
-		k = noOwner
-	case f.Kind == vip.Unreachable:
-		k = vipSilent
-	case f.Kind == vip.GhostKey:
-		k = ghostKey
-	case d.Nodes.IsByOthers(v):
-		k = notByTalos
-	case v.Holder() != "" && (f.Kind == vip.StaleARP || slices.Contains(staysWithVIP, f.Kind)): // not the fault of the node that it names
-		k = foreignTrouble
+	case vip.NoMajority:
+		return ownerCannotRenewLeaseSymptom(d, v)
 	}
-	return &Symptom{symptomType: k, nodes: at, vip: v.Addr, args: []string{f.Text}, steps: stepsAgainst(d, f, v)}
+
+	symptom := &Symptom{symptomType: findingType(d, v, finding.Kind), nodes: ownerOf(v), vip: v.Addr}
+	if finding.Kind == vip.TwoOwners {
+		symptom.nodes = d.WrongOwners(v)
+	} else if finding.Node != "" {
+		symptom.nodes = []string{finding.Node}
+	}
+	symptom.describe = func(on scope) message {
+		if symptom.symptomType == unmanagedVIP {
+			return describeUnmanagedVIP(on, v, finding)
+		}
+		m := message{
+			Summary:  summarizeFinding(on, finding.Kind),
+			Evidence: clauseAsSentence(d, finding.Text),
+			Fix:      fixFinding(on, v, finding),
+		}
+		if finding.Kind == vip.GhostKey {
+			m.Impact = "The next failover will take longer."
+		}
+		return m
+	}
+	return symptom
 }
 
-// stepsAgainst are what to do about a trouble that the sources of a VIP show.
-func stepsAgainst(d *Diagnosis, f vip.Finding, v *analysis.VIP) []remedy.Step { //nolint:gocyclo // one case for each trouble
-	n, facts := d.Snapshot.Node(f.Node), d.Snapshot.VIP(v.Addr)
-	switch f.Kind {
+func findingType(d *Diagnosis, v *analysis.VIP, kind vip.Trouble) *symptomType {
+	switch kind {
 	case vip.TwoOwners:
-		return stepsIfTwo(d, v, facts)
+		return multipleOwners
 	case vip.NoOwner:
-		if d.vipsReturnByThemselves() {
-			return []remedy.Step{remedy.Say("wait: {vip} returns by itself, at most a minute after etcd"), remedy.Run("vipctl owner")}
-		}
-		return []remedy.Step{remedy.Run("vipctl etcd"), remedy.Run("talosctl -n {responding} logs controller-runtime")}
-	case vip.ForeignHost:
-		return stepsIfForeign(d, v, facts)
-	case vip.LeftoverAddress:
-		if d.Nodes.IsByOthers(v) {
-			return nil // its kind has them
-		}
-		if i := slices.IndexFunc(v.Findings, isLeftover); slices.ContainsFunc(v.Findings[i+1:], isLeftover) {
-			return []remedy.Step{
-				remedy.Say("something puts {vip} on several nodes, such as kube-vip or keepalived: a reboot would not help"),
-				remedy.Run("kubectl get pods -A -o wide"),
-				remedy.Say("remove {vip} from its configuration"),
-			}
-		}
-		return d.reboot(n, remedy.Seen(), "a reboot removes the address; until then clients may reach either node:")
-	case vip.StaticAddress:
-		return []remedy.Step{editConfig, remedy.Say("name {vip} as a VIP only, not among the addresses of a link")}
-	case vip.StaleARP:
-		return []remedy.Step{remedy.Run("ip neigh flush to {vip}"), remedy.Say("on the router first, then on each machine that still sends elsewhere")}
-	case vip.ProxyARP:
-		return []remedy.Step{
-			remedy.Run("talosctl -n {eachNode} get kernelparamstatus"),
-			remedy.Say("remove proxy_arp and proxy_arp_pvlan from machine.sysctls there; if neither is listed, a pod has set it"),
-		}
-	case vip.AnsweredElsewhere:
-		return []remedy.Step{remedy.Run("ip neigh flush to {vip}"), remedy.Say("if a load balancer or a route leads to {vip}, look from the nodes' own segment")}
-	case vip.OwnerWithoutKey: // the election was asked, so that asking again says the same
-		noHandover := remedy.OnlyIf("%s still has {vip} in a minute, when its lease has ended", n.Name)
-		return d.reboot(n, noHandover, "a reboot of "+n.Name+" removes the address:")
-	case vip.KeyWithoutOwner:
-		return []remedy.Step{remedy.Run("talosctl -n {at} logs controller-runtime")}
-	case vip.DuplicateAddress:
-		return findMachine
-	case vip.ServiceAddress:
-		if namespace, name, isKnown := strings.Cut(facts.Service.Value, "/"); isKnown {
-			return []remedy.Step{remedy.Run("kubectl -n %s edit service %s", namespace, name), remedy.Say("remove {vip} from its external addresses")}
-		}
-		return []remedy.Step{remedy.Run("kubectl get services -A"), remedy.Say("remove {vip} from the external addresses of the Service that has it")}
+		return noOwner
 	case vip.Unreachable:
-		return wayTo(facts)
+		return vipUnreachable
 	case vip.GhostKey:
-		return []remedy.Step{
-			remedy.Run("vipctl owner --election"),
-			remedy.Say("wait: the key disappears when its lease expires, and holds up every candidate behind it until then"),
-		}
-	default: // its kind has them
-		return nil
+		return staleElectionKey
 	}
+	if d.Nodes.IsByOthers(v) {
+		return unmanagedVIP
+	}
+	if v.Holder() != "" && (kind == vip.StaleARP || slices.Contains(persistentFindings, kind)) {
+		return vipNetworkConflict
+	}
+	return sourcesDisagree
 }
 
-func isLeftover(f vip.Finding) bool { return f.Kind == vip.LeftoverAddress }
-
-// wrongOwner is the trouble that names a node which should not have the VIP, nil if there is none.
-func wrongOwner(v *analysis.VIP) *vip.Finding {
-	i := slices.IndexFunc(v.Findings, func(f vip.Finding) bool {
-		return slices.Contains([]vip.Trouble{vip.LeftoverAddress, vip.StaticAddress, vip.OwnerWithoutKey}, f.Kind)
-	})
-	if i < 0 {
-		return nil
-	}
-	return &v.Findings[i]
-}
-
-// stepsIfTwo are for two owners. If it is known which of them should not have the VIP, they are for that one.
-func stepsIfTwo(d *Diagnosis, v *analysis.VIP, facts *cluster.VIP) []remedy.Step {
-	switch wrong := wrongOwner(v); {
-	case wrong != nil:
-		return append([]remedy.Step{remedy.Say("%s should not have it", wrong.Node)}, stepsAgainst(d, *wrong, v)...)
-	case len(facts.Elections) > 0: // it was asked, and did not tell
-		return []remedy.Step{
-			remedy.Run("talosctl -n {responding} logs controller-runtime"),
-			remedy.Say("the node that logged \"enabled shared IP\" last should keep {vip}; reboot the other one"),
-		}
-	case v.Ownership == vip.Disputed: // seen once
-		return []remedy.Step{remedy.Run("vipctl owner"), remedy.Say("a handover is over by then, and needs nothing")}
+func summarizeFinding(on scope, kind vip.Trouble) string {
+	switch kind {
+	case vip.ForeignHost, vip.DuplicateAddress:
+		return "another host uses " + on.vips()
+	case vip.LeftoverAddress:
+		return fmt.Sprintf("%s has %s as a leftover address", on.names(), on.vips())
+	case vip.StaticAddress:
+		return fmt.Sprintf("%s has %s as a static address", on.names(), on.vips())
+	case vip.StaleARP:
+		return fmt.Sprintf("the ARP entry for %s is stale", on.vips())
+	case vip.ProxyARP:
+		return fmt.Sprintf("%s sends proxy ARP replies for %s", on.names(), on.vips())
+	case vip.AnsweredElsewhere:
+		return fmt.Sprintf("connections to %s do not reach the VIP owner", on.vips())
+	case vip.OwnerWithoutKey:
+		return fmt.Sprintf("%s owns %s without being elected", on.names(), on.vips())
+	case vip.KeyWithoutOwner:
+		return fmt.Sprintf("the elected node has not acquired %s", on.vips())
+	case vip.ServiceAddress:
+		return "a Kubernetes Service uses " + on.vips()
+	case vip.GhostKey:
+		return fmt.Sprintf("the election for %s has a stale key", on.vips())
 	default:
-		return []remedy.Step{remedy.Run("vipctl owner --election"), remedy.Say("it shows which node etcd elected: the other one should not have it")}
+		return "sources disagree about the owner of " + on.vips()
 	}
 }
 
-var findMachine = []remedy.Step{
-	remedy.Run("ip neigh show {vip}"),
-	remedy.Say("find the machine with that hardware address: if others need {vip} there, give this cluster another VIP; if not, remove the address from that machine"),
+// clauseAsSentence turns a clause from pkg/vip into a sentence. A leading node name keeps its case.
+func clauseAsSentence(d *Diagnosis, clause string) string {
+	if clause == "" {
+		return ""
+	}
+	startsClause := func(name string) bool { return strings.HasPrefix(clause, name) }
+	if !slices.ContainsFunc(d.Nodes.Names(), startsClause) {
+		clause = strings.ToUpper(clause[:1]) + clause[1:]
+	}
+	return clause + "."
 }
 
-// stepsIfForeign are for a machine that has the VIP but is not a control-plane node, most often a load balancer of the cluster.
-func stepsIfForeign(d *Diagnosis, v *analysis.VIP, facts *cluster.VIP) []remedy.Step {
+func describeUnmanagedVIP(on scope, v *analysis.VIP, finding vip.Finding) message {
+	return message{
+		Summary:  on.vips() + " is not managed by Talos",
+		Evidence: fmt.Sprintf("%s has the address, but no node has it configured as a VIP. Likely cause: kube-vip or keepalived manages the address.", on.names()),
+		Impact:   "vipctl cannot move the VIP or predict its next owner.",
+		Fix:      fix(findVIPManagerPod(), fixFinding(on, v, finding)),
+	}
+}
+
+func findVIPManagerPod() []remedy.Step {
+	return fix(advise("Find the pod that manages the address:"), command("kubectl get pods -A -o wide"))
+}
+
+// fixAllFindings returns the steps for all findings of a VIP.
+func fixAllFindings(d *Diagnosis, v *analysis.VIP) []remedy.Step {
+	var steps []remedy.Step
+	for _, finding := range v.Findings {
+		steps = append(steps, d.Steps(d.Against(v, finding))...)
+	}
+	return steps
+}
+
+// fixFinding returns the steps for one finding of a VIP.
+func fixFinding(on scope, v *analysis.VIP, finding vip.Finding) []remedy.Step {
+	d := on.d
+	n, facts := d.Snapshot.Node(finding.Node), d.Snapshot.VIP(v.Addr)
+	switch finding.Kind {
+	case vip.TwoOwners:
+		return fixMultipleOwners(on, v, facts)
+	case vip.NoOwner:
+		return fixNoOwner(on)
+	case vip.ForeignHost:
+		return fixForeignHost(on, facts)
+	case vip.LeftoverAddress:
+		return fixLeftoverAddress(on, v, n)
+	case vip.StaticAddress:
+		return editNodes(on.addresses(), "Remove %s from the static addresses of %s, and keep it only as a VIP:", on.vips(), on.names())
+	case vip.StaleARP:
+		return fix(flushVIPNeighbor(on), advise("Start with the router, then repeat on each host that still reaches the wrong node."))
+	case vip.ProxyARP:
+		return fix(
+			withIntro(talosctlEach(on.addresses(), "get kernelparamstatus"), "List the sysctls that Talos sets on %s:", on.names()),
+			advise("Remove proxy_arp and proxy_arp_pvlan from machine.sysctls. If neither is listed, a pod enabled proxy ARP."),
+		)
+	case vip.AnsweredElsewhere:
+		return fix(flushVIPNeighbor(on),
+			advise("If a load balancer or a router forwards traffic to %s, run vipctl again from the nodes' own network.", on.vips()))
+	case vip.OwnerWithoutKey: // the election was already read, so reading it again would not help
+		stillOwns := remedy.OnlyIf("%s still owns %s in a minute, after its etcd lease has expired", n.Name, on.vips())
+		return d.reboot(n, stillOwns, fmt.Sprintf("Reboot %s to remove the address:", n.Name))
+	case vip.KeyWithoutOwner:
+		return withIntro(talosctl(on.addresses(), "logs controller-runtime"), "Find out why %s has not acquired the VIP:", on.names())
+	case vip.DuplicateAddress:
+		return locateForeignHost(on)
+	case vip.ServiceAddress:
+		return fixServiceAddress(on, facts)
+	case vip.Unreachable:
+		return fix(retryFromOtherMachine("vipctl owner"), fixPathToVIP(on, facts))
+	case vip.GhostKey:
+		return fix(
+			advise("Wait for the etcd lease of the stale key to expire. Until then, the key blocks all candidates behind it. To see the queue:"),
+			command("vipctl owner --election"),
+		)
+	default:
+		return nil
+	}
+}
+
+func flushVIPNeighbor(on scope) []remedy.Step {
+	return fix(advise("Flush the ARP entry for the VIP:"), command("ip neigh flush to %s", on.vips()))
+}
+
+// wrongOwnerFinding returns the finding that names a node which should not own the VIP, or nil if there is none.
+func wrongOwnerFinding(v *analysis.VIP) *vip.Finding {
+	for i, finding := range v.Findings {
+		if slices.Contains([]vip.Trouble{vip.LeftoverAddress, vip.StaticAddress, vip.OwnerWithoutKey}, finding.Kind) {
+			return &v.Findings[i]
+		}
+	}
+	return nil
+}
+
+func fixMultipleOwners(on scope, v *analysis.VIP, facts *cluster.VIP) []remedy.Step {
+	if wrong := wrongOwnerFinding(v); wrong != nil {
+		return fix(advise("%s should not own the VIP.", wrong.Node), fixFinding(on, v, *wrong))
+	}
+	if len(facts.Elections) > 0 { // the election was read, but is inconclusive
+		return fix(
+			advise(`Find the node that most recently logged "enabled shared IP":`),
+			talosctl(on.reachableAddresses(), "logs controller-runtime"),
+			advise("That node should keep %s. Reboot the other VIP owner.", on.vips()),
+		)
+	}
+	if v.Ownership == vip.Disputed { // both owners were only observed once
+		return fix(advise("This may be a handover in progress, which needs no action. Check again:"), command("vipctl owner"))
+	}
+	return fix(advise("Only the elected node should own the VIP. Check which node etcd elected:"), command("vipctl owner --election"))
+}
+
+func fixNoOwner(on scope) []remedy.Step {
+	if on.d.vipsReturnByThemselves() {
+		return fix(advise("Wait up to a minute after etcd has started, then check %s again:", on.vips()), command("vipctl owner"))
+	}
+	return fix(
+		inspectEtcdMembers(),
+		withIntro(talosctl(on.reachableAddresses(), "logs controller-runtime"), "Look for VIP errors in the Talos controller log:"),
+	)
+}
+
+func fixLeftoverAddress(on scope, v *analysis.VIP, n *cluster.Node) []remedy.Step {
+	if on.d.Nodes.IsByOthers(v) { // describeUnmanagedVIP has the steps
+		return nil
+	}
+	leftovers := 0
+	for _, finding := range v.Findings {
+		if finding.Kind == vip.LeftoverAddress {
+			leftovers++
+		}
+	}
+	if leftovers < 2 {
+		return on.d.reboot(n, remedy.Seen(), fmt.Sprintf("Clients may reach either node until the address is removed. Reboot %s to remove it:", n.Name))
+	}
+	return fix(
+		advise("A program such as kube-vip or keepalived adds %s to several nodes, so a reboot will not help.", on.vips()),
+		findVIPManagerPod(),
+		advise("Remove %s from that pod's configuration.", on.vips()),
+	)
+}
+
+func fixServiceAddress(on scope, facts *cluster.VIP) []remedy.Step {
+	if namespace, name, isKnown := strings.Cut(facts.Service.Value, "/"); isKnown {
+		return fix(
+			advise("Remove %s from the external addresses of the Service:", on.vips()),
+			command("kubectl -n %s edit service %s", namespace, name),
+		)
+	}
+	return fix(findServiceWithVIP(on), advise("Remove %s from the external addresses of that Service.", on.vips()))
+}
+
+func findServiceWithVIP(on scope) []remedy.Step {
+	return fix(advise("Look for a Service that uses %s:", on.vips()), command("kubectl get services -A"))
+}
+
+func locateForeignHost(on scope) []remedy.Step {
+	return fix(
+		showVIPNeighbor(on),
+		advise("Find the host with that MAC address. If that host needs %s, give this cluster another VIP. "+
+			"Otherwise, remove the address from that host.", on.vips()),
+	)
+}
+
+// fixForeignHost returns the steps for a host that uses the VIP but is not a control plane node.
+// Most often, that host is one of the cluster's own load balancers.
+func fixForeignHost(on scope, facts *cluster.VIP) []remedy.Step {
+	if namespace, name, isKnown := strings.Cut(facts.Service.Value, "/"); isKnown {
+		return fix(
+			advise("Inspect the Service that uses the VIP:"),
+			command("kubectl -n %s get service %s", namespace, name),
+			advise("Remove %s from the address pool of the Service's load balancer.", on.vips()),
+		)
+	}
 	server := facts.APIServer.Value
-	namespace, service, isKnown := strings.Cut(facts.Service.Value, "/")
-	switch {
-	case isKnown:
-		return []remedy.Step{
-			remedy.Run("kubectl -n %s get service %s", namespace, service),
-			remedy.Say("remove {vip} from the pool of the load balancer that gave it the address"),
-		}
-	case slices.Contains(server.Certificate.DNSNames, "kubernetes") && d.whoElse(server, "") != "":
-		return append([]remedy.Step{
-			remedy.Say("unless it is a former node of this cluster, leave that machine alone: its cluster needs {vip}"),
-			remedy.Run("talosctl -n {eachResponding} edit machineconfig"),
-			remedy.Say("give this cluster another VIP, also as {endpointSetting}, there and on the workers, and get a new kubeconfig:"),
-			newKubeconfig[0],
-		}, goAround(d.servesNow(v.Addr))...)
-	case !facts.Service.Known():
-		return append([]remedy.Step{
-			remedy.Run("kubectl get services -A"),
-			remedy.Say("if a Service has {vip}, remove it from the load balancer's pool"),
-		}, findMachine...)
-	default:
-		return findMachine
+	if slices.Contains(server.Certificate.DNSNames, "kubernetes") && identifyForeignServer(on.d, server, "") != "" {
+		return fix(
+			advise("Do not change the other host unless it is a former node of this cluster. Its own cluster needs %s.", on.vips()),
+			editNodes(on.reachableAddresses(), "Give this cluster another VIP, and update %s on all nodes, including the workers:", on.d.setting("endpointSetting")),
+			fetchKubeconfig(on),
+			useOtherServer(workingServer(on.d, facts.Addr)),
+		)
 	}
+	if facts.Service.Known() {
+		return locateForeignHost(on)
+	}
+	return fix(
+		findServiceWithVIP(on),
+		advise("If there is such a Service, remove %s from the address pool of its load balancer.", on.vips()),
+		locateForeignHost(on),
+	)
 }
