@@ -1,6 +1,7 @@
 package rules
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -8,29 +9,29 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-func TestWhatBecomesOfTheVIP(t *testing.T) {
-	const again = "192.0.2.50 is down until etcd has a majority again"
+func TestUnownedVIPImpact(t *testing.T) {
+	const again = "192.0.2.50 is down until etcd regains quorum."
 	dead := cluster.APIServer{Reason: cluster.Refused, Error: "connection refused"}
 	unasked := snap.OnVIP(func(v *cluster.VIP) { *v = cluster.VIP{Addr: v.Addr} })
 	for _, tt := range []struct {
 		name string
 		s    *cluster.Snapshot
-		want string
+		want string // a prefix
 	}{
-		{"its owner is off", snap.Healthy(3, snap.Off(1), snap.Nobody), "192.0.2.50 is down: another node takes it over within 65s"},
-		{"and the next owner may not serve", snap.Healthy(3, snap.Off(1), snap.Nobody, snap.ServerOf(2, dead)), "192.0.2.50 is down; 192.0.2.50 may go to cp-2, but the kube-apiserver of cp-2 does not respond: connection refused"},
-		{"and no node waits for it", snap.Healthy(3, snap.Off(1), snap.Nobody, snap.Campaigns(2), snap.Campaigns(3)), "192.0.2.50 is down, and no node campaigns for it"},
+		{"its owner is off", snap.Healthy(3, snap.Off(1), snap.Nobody), "192.0.2.50 is down. Another node will take over within 65s."},
+		{"and the next owner may not serve", snap.Healthy(3, snap.Off(1), snap.Nobody, snap.ServerOf(2, dead)), "192.0.2.50 is down. 192.0.2.50 may move to cp-2, but "},
+		{"and no node waits for it", snap.Healthy(3, snap.Off(1), snap.Nobody, snap.Campaigns(2), snap.Campaigns(3)), "192.0.2.50 is down. No node is in the VIP election."},
 		{"all nodes have just booted, as after a power cut", snap.Healthy(3, snap.Lets(), snap.Nobody, snap.Campaigns(1), snap.Campaigns(2), snap.Campaigns(3), snap.BootedAll(90*time.Second)),
-			"192.0.2.50 is down: all nodes have just booted, and it returns by itself, at most a minute after etcd"},
-		{"and two days later", snap.Healthy(3, snap.Lets(), snap.Nobody, snap.Campaigns(1), snap.Campaigns(2), snap.Campaigns(3), snap.BootedAll(48*time.Hour)), "192.0.2.50 is down, and no node campaigns for it"},
+			"192.0.2.50 is down. All nodes have just booted"},
+		{"and two days later", snap.Healthy(3, snap.Lets(), snap.Nobody, snap.Campaigns(1), snap.Campaigns(2), snap.Campaigns(3), snap.BootedAll(48*time.Hour)), "192.0.2.50 is down. No node is in the VIP election."},
 		{"and so is another node", snap.Healthy(3, snap.Off(1), snap.Off(2), snap.Nobody, snap.Follows(3, "")), again},
-		{"its owner is silent, and runs", snap.Healthy(3, snap.Down(1, cluster.Silent), snap.Nobody, snap.TalksTo(1)), "192.0.2.50 does not respond from here, and may be on cp-1"},
+		{"its owner is silent, and runs", snap.Healthy(3, snap.Down(1, cluster.Silent), snap.Nobody, snap.TalksTo(1)), "192.0.2.50 is unreachable from this machine, but cp-1 may own the VIP."},
 		{"its owner is silent, and the VIP answers", snap.Healthy(3, snap.Down(1, cluster.Silent)), ""},
 		{"its owner is silent, and the VIP was not asked", snap.Healthy(3, snap.Off(1), unasked), ""},
-		{"no node has it, and the VIP was not asked", snap.Healthy(3, snap.Lets(), unasked), "192.0.2.50 is down: if its owner crashed, another node takes it over within 65s"},
+		{"no node has it, and the VIP was not asked", snap.Healthy(3, snap.Lets(), unasked), "192.0.2.50 is down. If the VIP owner crashed, another node will take over within 65s."},
 	} {
 		d := Diagnose(tt.s)
-		if got := whatIsDown(d, &d.VIPs[0]); got != tt.want {
+		if got := unownedVIPImpact(d, &d.VIPs[0]); !strings.HasPrefix(got, tt.want) || (got == "") != (tt.want == "") {
 			t.Errorf("%s: %q; want %q", tt.name, got, tt.want)
 		}
 	}

@@ -82,25 +82,38 @@ func TestAdvice(t *testing.T) {
 			t.Errorf("advice on %s = %q; want a command that can be typed", kind, got)
 		}
 	}
+	secondOwner, foreignHost := snap.Carries(3, "192.0.2.50/32", "eth0"), snap.Answering(snap.Hardware(9))
 	for _, tt := range []struct {
 		name string
 		s    *cluster.Snapshot
-		want string
+		want string // the commands
 	}{
-		{"two owners", snap.Healthy(3, snap.Carries(3, "192.0.2.50/32", "eth0")), "vipctl owner --election; it shows which node etcd elected: the other one should not have it"},
-		{"two owners, and etcd elected the first", snap.Healthy(3, snap.Carries(3, "192.0.2.50/32", "eth0"), snap.Elects(9, "cp-1", "cp-2")),
-			"cp-3 should not have it; only if cp-3 still has 192.0.2.50 in a minute, when its lease has ended:; a reboot of cp-3 removes the address:; talosctl -n 192.0.2.3 reboot"},
-		{"two owners, one by its configuration", snap.Healthy(3, snap.Carries(3, "192.0.2.50/32", "eth0"), snap.Wanted(3, "192.0.2.50/32", "eth0", "configuration")),
-			"cp-3 should not have it; talosctl -n 192.0.2.3 edit machineconfig; name 192.0.2.50 as a VIP only, not among the addresses of a link"},
-		{"a foreign host", snap.Healthy(3, snap.Answering(snap.Hardware(9))),
-			"kubectl get services -A; if a Service has 192.0.2.50, remove it from the load balancer's pool; ip neigh show 192.0.2.50; find the machine with that hardware address: if others need 192.0.2.50 there, give this cluster another VIP; if not, remove the address from that machine"},
-		{"a foreign host, and no Service has the address", snap.Healthy(3, snap.Answering(snap.Hardware(9)), snap.AtService("")), "ip neigh show 192.0.2.50; find the machine with that hardware address: if others need 192.0.2.50 there, give this cluster another VIP; if not, remove the address from that machine"},
-		{"a foreign host, and a Service has the address", snap.Healthy(3, snap.Answering(snap.Hardware(9)), snap.AtService("web/ingress")),
-			"kubectl -n web get service ingress; remove 192.0.2.50 from the pool of the load balancer that gave it the address"},
+		{"two owners", snap.Healthy(3, secondOwner), "vipctl owner --election"},
+		{"two owners, and etcd elected the first", snap.Healthy(3, secondOwner, snap.Elects(9, "cp-1", "cp-2")), "talosctl -n 192.0.2.3 reboot"},
+		{"two owners, one by its configuration", snap.Healthy(3, secondOwner, snap.Wanted(3, "192.0.2.50/32", "eth0", "configuration")),
+			"talosctl -n 192.0.2.3 edit machineconfig"},
+		{"a foreign host", snap.Healthy(3, foreignHost), "kubectl get services -A; ip neigh show 192.0.2.50"},
+		{"a foreign host, and no Service has the address", snap.Healthy(3, foreignHost, snap.AtService("")), "ip neigh show 192.0.2.50"},
+		{"a foreign host, and a Service has the address", snap.Healthy(3, foreignHost, snap.AtService("web/ingress")), "kubectl -n web get service ingress"},
 		{"no owner", snap.Healthy(3, snap.Lets(), snap.Nobody), "vipctl etcd; talosctl -n 192.0.2.1,192.0.2.2,192.0.2.3 logs controller-runtime"},
 	} {
-		if got := checks.Assess(tt.s).VIPs[0].Findings[0]; got.Hint != tt.want || strings.Join(got.Do, "; ") != tt.want {
-			t.Errorf("%s: hint %q; want %q", tt.name, got.Hint, tt.want)
+		d := rules.Diagnose(tt.s)
+		var all, commands []string
+		for _, step := range d.Steps(d.Against(&d.VIPs[0], d.VIPs[0].Findings[0])) {
+			all = append(all, step.Text())
+			if step.IsCommand() {
+				commands = append(commands, step.Text())
+			}
+		}
+		if got := strings.Join(commands, "; "); got != tt.want {
+			t.Errorf("%s: commands are %q; want %q", tt.name, got, tt.want)
+		}
+		hint := strings.Join(all, "; ")
+		if strings.HasSuffix(tt.want, "reboot") && !strings.Contains(hint, "only if cp-3 still owns") {
+			t.Errorf("%s: the reboot has no condition: %q", tt.name, hint)
+		}
+		if got := checks.Assess(tt.s).VIPs[0].Findings[0]; got.Hint != hint || strings.Join(got.Do, "; ") != hint {
+			t.Errorf("%s: hint %q; want %q", tt.name, got.Hint, hint)
 		}
 	}
 }
