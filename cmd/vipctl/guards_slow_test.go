@@ -30,7 +30,7 @@ func TestGuards(t *testing.T) {
 		{"etcd-voters-healthy", "etcd-kill NODE --hold", "", ""},
 		{"quorum", "power-off NODE", "", ""},
 		{"successor", "apiserver-unready NODE,apiserver-unready LEADER", "", ""},
-		{"election", "ghost NODE", "", "ghost key"},
+		{"election", "ghost NODE", "", "stale election key"},
 		{"", "foreign-host", "", "10.5.0.50 is disputed"},
 		{"", "", "--target nobody", `"nobody"`},
 		{"", "", "--mode hard --config " + swapped, "different machine"},

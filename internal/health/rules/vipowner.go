@@ -185,7 +185,7 @@ func ownerDisputedSymptom(d *Diagnosis, v *analysis.VIP) Symptom {
 		vip:         v.Addr,
 		describe: func(on scope) message {
 			return message{
-				Summary:  fmt.Sprintf("sources disagree about the owner of %s", on.vips()),
+				Summary:  fmt.Sprintf("the owner of %s is disputed", on.vips()),
 				Evidence: clauseAsSentence(d, v.Reason),
 				Impact:   "Some clients may connect to the wrong host.",
 				Fix:      steps,
