@@ -17,7 +17,7 @@ type Moment struct {
 	At   time.Duration
 }
 
-// Events of a failover, each observed independently: by pkg/commands/drillcmd/watch.go or, if the probes show it, in moments.
+// Events of a failover, each observed independently: by internal/drill/drillenv/watch.go or, if the probes show it, in moments.
 const (
 	FaultAccepted  = "fault accepted"
 	AddressGone    = "address gone"

@@ -2,41 +2,29 @@ package drillcmd
 
 import (
 	"bufio"
-	"cmp"
 	"context"
-	"fmt"
 	"slices"
 	"strings"
 	"sync"
-	"time"
 
 	"github.com/vipctl/vipctl/internal/cli"
 	"github.com/vipctl/vipctl/internal/cli/factory"
-	"github.com/vipctl/vipctl/internal/observer"
+	"github.com/vipctl/vipctl/internal/drill/drillenv"
+	"github.com/vipctl/vipctl/internal/drill/recovery"
+	"github.com/vipctl/vipctl/internal/drill/runstate"
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/chaos"
 	"github.com/vipctl/vipctl/pkg/checks"
-	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/outage"
 	"github.com/vipctl/vipctl/pkg/report"
 	"github.com/vipctl/vipctl/pkg/runs"
 )
 
-// disturbOptions are the options of every command that disturbs nodes.
-type disturbOptions struct {
-	chaos.Limits
-	DryRun bool
-	Yes    bool
-	Accept []string // IDs of the blockers to override
-	isRoll bool
-	// outlives is how long this command can still take a node down after its process has died. Other machines must wait
-	// that long.
-	outlives time.Duration
-}
-
 // disturbance is a run of failover-test or roll. Meanwhile, the cluster is locked.
 type disturbance struct {
-	*drillWorld
+	*drillenv.Env
+	streams *cli.Streams
+	abandon <-chan struct{} // closed by the second Ctrl-C, which exits without waiting for recovery
 	run     *runs.Run
 	doc     *report.DrillReport
 	screen  *drillScreen
@@ -45,8 +33,8 @@ type disturbance struct {
 	noLease string           // why other machines are not locked out, "" if they are
 }
 
-// canConfirm refuses a drill if there is no terminal on which to confirm it.
-func (o *disturbOptions) canConfirm(streams *cli.Streams) error {
+// checkCanConfirm refuses a drill if there is no terminal on which to confirm it.
+func checkCanConfirm(o drillenv.Options, streams *cli.Streams) error {
 	if !o.Yes && !o.DryRun && !streams.Interactive {
 		return cli.WithHint(cli.Usagef("--yes is required when not running interactively"),
 			"add --yes to proceed, or --dry-run to preview the steps")
@@ -56,7 +44,7 @@ func (o *disturbOptions) canConfirm(streams *cli.Streams) error {
 
 // disturb locks the cluster, calls do, which disturbs its nodes, and writes the report, even if do ends early. Unless allVIPs
 // is true, there must be a single VIP, or --vip must choose one.
-func disturb(ctx context.Context, f *factory.Factory, opts disturbOptions, allVIPs bool, do func(context.Context, *disturbance) error) error {
+func disturb(ctx context.Context, f *factory.Factory, opts drillenv.Options, allVIPs bool, do func(context.Context, *disturbance) error) error {
 	flush := sync.OnceFunc(f.Streams.Detach()) // a reader that goes away must not stop a drill
 	defer flush()
 	if err := runs.Unreadable(); err != nil { // an earlier drill can still cut a node's power
@@ -64,22 +52,25 @@ func disturb(ctx context.Context, f *factory.Factory, opts disturbOptions, allVI
 	}
 	WarnOfUnfinished(f.Streams, "")
 	stop := f.Streams.Waiting("Checking the cluster")
-	w, err := connectDrillWorld(ctx, f, allVIPs)
+	w, err := connectEnv(ctx, f, allVIPs)
 	stop()
 	if err != nil {
 		return err
 	}
-	w.disturbOptions = opts
+	w.Options = opts
 	run, err := runs.Begin()
 	if err != nil {
-		return stateError(err)
+		return runstate.SaveError(err)
 	}
 	defer func() { _ = run.Close() }()
-	doc := report.NewDrillReport(w.vip.String(), run.ID, run.Path, opts.DryRun,
-		report.Anchor{Wall: w.clock.Start, MonotonicNanoseconds: w.clock.Monotonic.Nanoseconds()})
+	doc := report.NewDrillReport(w.VIP.String(), run.ID, run.Path, opts.DryRun,
+		report.Anchor{Wall: w.Clock.Start, MonotonicNanoseconds: w.Clock.Monotonic.Nanoseconds()})
 	doc.Context, doc.Version = w.Talosconfig.Context, f.Version
 	doc.Probing = &report.Probing{IntervalSeconds: opts.Interval.Seconds(), TimeoutSeconds: opts.Timeout.Seconds(), SettleSeconds: opts.Settle.Seconds()}
-	d := &disturbance{drillWorld: w, run: run, doc: doc, screen: &drillScreen{streams: w.streams, start: w.clock.Start, stop: func() {}}}
+	d := &disturbance{
+		Env: w, streams: f.Streams, abandon: f.Interrupts.Abandon, run: run, doc: doc,
+		screen: &drillScreen{streams: f.Streams, start: w.Clock.Start, stop: func() {}},
+	}
 	err = d.locked(ctx, do)
 	f.Interrupts.Stop() // nothing is left to undo: from here on a signal ends the program
 	flush()
@@ -90,17 +81,11 @@ func disturb(ctx context.Context, f *factory.Factory, opts disturbOptions, allVI
 func (d *disturbance) locked(ctx context.Context, do func(context.Context, *disturbance) error) (err error) {
 	stop := d.streams.Waiting("Checking the cluster")
 	defer stop()
-	if d.first, err = d.initialState(ctx); err != nil {
+	if d.first, err = d.InitialState(ctx); err != nil {
 		return err
 	}
-	d.Kube.LeaseDuration = d.outlives
-	unlock := func() {}
-	if d.DryRun {
-		d.noLease, err = d.lookAtLocks(ctx, d.first.Snapshot)
-	} else {
-		unlock, d.noLease, err = d.lock(ctx, d.first.Snapshot)
-	}
-	if err != nil {
+	var unlock func()
+	if unlock, d.noLease, err = d.LockCluster(ctx, d.first.Snapshot); err != nil {
 		return err
 	}
 	defer unlock()
@@ -112,7 +97,7 @@ func (d *disturbance) locked(ctx context.Context, do func(context.Context, *dist
 	err = do(ctx, d)
 	if d.samples != nil {
 		if err := d.samples.Close(); err != nil {
-			d.streams.Report(stateError(err)) // the drills are done, and their results count
+			d.streams.Report(runstate.SaveError(err)) // the drills are done, and their results count
 		}
 	}
 	return err
@@ -120,11 +105,11 @@ func (d *disturbance) locked(ctx context.Context, do func(context.Context, *dist
 
 // announce checks whether the drills are possible, prints the plan, and asks for confirmation.
 func (d *disturbance) announce(ctx context.Context, drills []chaos.Drill, plan []string) error {
-	if err := d.checkRole(drills); err != nil {
+	if err := d.CheckRole(drills); err != nil {
 		return err
 	}
 	stop := d.streams.Waiting("Running preflight checks")
-	accepted, err := d.checkDrills(ctx, d.first, drills)
+	accepted, err := d.CheckDrills(ctx, d.first, drills)
 	stop()
 	if err != nil {
 		return err
@@ -143,7 +128,7 @@ func (d *disturbance) announce(ctx context.Context, drills []chaos.Drill, plan [
 	if slices.ContainsFunc(accepted, func(b checks.Blocker) bool { return b.ID == checks.BlockerSuccessor }) {
 		d.streams.Errorf("warning: no other node can take over the VIP, so the Kubernetes API may stay down until the node is back, regardless of the expected downtime")
 	}
-	for _, node := range d.unproved {
+	for _, node := range d.UnverifiedNodes {
 		d.streams.Errorf("warning: the power controller for %s reports no machine identity. Check that the config file points to the correct machine.", node)
 	}
 	if d.noLease != "" {
@@ -156,7 +141,7 @@ func (d *disturbance) announce(ctx context.Context, drills []chaos.Drill, plan [
 	if err != nil {
 		return err
 	}
-	for _, node := range text.Add([]string{target.Name}, d.unproved...) {
+	for _, node := range text.Add([]string{target.Name}, d.UnverifiedNodes...) {
 		if err := confirm(ctx, d.streams, node); err != nil {
 			return err
 		}
@@ -168,63 +153,30 @@ func (d *disturbance) announce(ctx context.Context, drills []chaos.Drill, plan [
 // prepare gives a drill what it needs to run. First it waits for power cuts that an earlier drill can still cause.
 func (d *disturbance) prepare(ctx context.Context, drill *chaos.Drill) (err error) {
 	if !drill.DryRun {
-		if err := d.awaitLateCuts(ctx, d.first.Snapshot); err != nil {
+		if err := recovery.AwaitPendingCuts(ctx, d.streams, d.first.Snapshot); err != nil {
 			return err
 		}
 	}
 	if d.samples == nil {
 		if d.samples, err = d.run.KeepSamples(); err != nil {
-			return stateError(err)
+			return runstate.SaveError(err)
 		}
 	}
-	drill.Abandon, drill.World = d.abandon, d.world(len(d.doc.Drills)+1)
+	number := len(d.doc.Drills) + 1
+	drill.Abandon = d.abandon
+	drill.World = d.World(drillenv.Recorder{
+		Run:       d.run,
+		ClusterID: runstate.ClusterID(d.first.Snapshot),
+		OnSample:  func(probe string, s outage.Sample) { d.samples.Add(number, probe, s) },
+		OnEvent:   d.screen.show,
+	})
 	return nil
-}
-
-// world returns what a drill needs of the outside. Its samples are stored under that number.
-func (d *disturbance) world(number int) chaos.World {
-	return chaos.World{
-		VIP: d.vip, Start: d.clock.Start, Whole: d.whole, MoveLeader: d.moveLeader, Power: d.openOutlet, StandBy: d.standBy,
-		Look: func(ctx context.Context) (chaos.State, error) {
-			now, err := d.state(ctx)
-			return now, cmp.Or(d.stillLocked(ctx), err) // if another drill has started, that explains more than what it did to the cluster
-		},
-		Guard: func(now chaos.State, target string) error {
-			_, err := d.preflight(now, target)
-			return err
-		},
-		Talos: func(n cluster.Node) chaos.TalosAPI { return drillNode{d.Talos.Node(n)} },
-		Observe: func(ctx context.Context, before chaos.State, target string) chaos.Observation {
-			keep := func(probe string, s outage.Sample) { d.samples.Add(number, probe, s) }
-			return (&drillWatch{drillWorld: d.drillWorld, nodes: before.Snapshot.Nodes, target: target, keep: keep}).start(ctx)
-		},
-		Journal: func(e chaos.Event) error {
-			e.Cluster = clusterID(d.first.Snapshot)
-			err := d.run.Journal(e) // on the disk before it is on the screen
-			d.screen.show(e)
-			return err
-		},
-	}
 }
 
 // add adds a finished drill to the report.
 func (d *disturbance) add(out chaos.Outcome) {
 	d.screen.end()
 	d.doc.Add(out)
-}
-
-// checkRole refuses drills that the talosconfig does not allow.
-func (w *drillWorld) checkRole(drills []chaos.Drill) error {
-	isAdmin, movesLeader := observer.HasRole(w.Talosconfig, "os:admin"), func(d chaos.Drill) bool { return d.Mode.OnLeader }
-	switch roles := strings.Join(w.Talosconfig.Roles(), ", "); {
-	case !isAdmin && !observer.HasRole(w.Talosconfig, "os:operator"):
-		return cli.WithCommand(cli.Refusef("disrupting a node requires the os:operator or os:admin role (current roles: %s)", roles),
-			"create a talosconfig for --talosconfig with", "talosctl -n NODE config new FILE --roles os:operator")
-	case !isAdmin && slices.ContainsFunc(drills, movesLeader):
-		return cli.WithCommand(cli.Refusef("transferring etcd leadership requires the os:admin role (current roles: %s)", roles),
-			"create a talosconfig for --talosconfig with", "talosctl -n NODE config new FILE --roles os:admin")
-	}
-	return nil
 }
 
 // confirm asks a person to type the name of the node that is about to be disturbed.
@@ -243,8 +195,4 @@ func answerTo(ctx context.Context, streams *cli.Streams, question string) (strin
 		line, _ := bufio.NewReader(streams.In).ReadString('\n') // no line is no confirmation
 		return strings.TrimSpace(line), nil
 	})
-}
-
-func stateError(err error) error {
-	return cli.WithHint(fmt.Errorf("cannot save the state of the run: %w", err), "set XDG_STATE_HOME to a writable directory")
 }

@@ -1,4 +1,5 @@
-// Package drillcmd has the commands that disturb a cluster, and those for what that leaves behind.
+// Package drillcmd implements the commands that disrupt a cluster, recover it, and show past runs. Locking, undo and
+// recovery are in the packages below internal/drill.
 package drillcmd
 
 import (
@@ -18,7 +19,7 @@ func New(f *factory.Factory) []*cobra.Command {
 		f.Printing(&report.DrillReport{}, f.OnCluster(newRollCommand(f))),
 		f.OnCluster(newRecoverCommand(f)),
 		newAgentCommand(f),
-		newGuardianCommand(f),
+		newRestorerCommand(f),
 		newPowerCommand(f),
 		newRunsCommand(f),
 		f.Printing(&report.Selftest{}, newSelftestCommand(f)),

@@ -7,6 +7,7 @@ import (
 
 	"github.com/vipctl/vipctl/internal/cli"
 	"github.com/vipctl/vipctl/internal/cli/factory"
+	"github.com/vipctl/vipctl/internal/drill/runstate"
 	"github.com/vipctl/vipctl/pkg/chaos"
 	"github.com/vipctl/vipctl/pkg/report"
 	"github.com/vipctl/vipctl/pkg/runs"
@@ -94,7 +95,7 @@ func finishDrills(f *factory.Factory, run *runs.Run, doc *report.DrillReport, er
 	doc.FinishedAt, doc.Result = time.Now(), worst.result
 	failed := run.Report(doc)
 	if failed != nil {
-		failed = stateError(failed)
+		failed = runstate.SaveError(failed)
 		worst.code = cli.Worst(worst.code, cli.ExitFailed)
 	}
 	forPeople := f.ForPeople()

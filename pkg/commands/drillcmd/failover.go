@@ -15,6 +15,7 @@ import (
 
 	"github.com/vipctl/vipctl/internal/cli"
 	"github.com/vipctl/vipctl/internal/cli/factory"
+	"github.com/vipctl/vipctl/internal/drill/drillenv"
 	"github.com/vipctl/vipctl/internal/failover"
 	"github.com/vipctl/vipctl/internal/observer"
 	"github.com/vipctl/vipctl/internal/util/pause"
@@ -213,9 +214,9 @@ func (m *vipMove) preflight(assessment *checks.Assessment) error {
 	})
 	isOwnerUnknown := len(blockers) == 1 && blockers[0].ID == checks.BlockerOwner
 	if isOwnerUnknown && !observer.HasRole(m.Talosconfig, "os:admin") {
-		return cli.WithHint(refusal(blockers), "use a talosconfig with the os:admin role, so that vipctl can read the owner from the etcd election")
+		return cli.WithHint(drillenv.Refusal(blockers), "use a talosconfig with the os:admin role, so that vipctl can read the owner from the etcd election")
 	}
-	return refusal(blockers)
+	return drillenv.Refusal(blockers)
 }
 
 // withoutLeftovers returns the newest view of the election, without keys from before a crash. It is empty if no node

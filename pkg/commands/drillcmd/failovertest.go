@@ -13,7 +13,7 @@ import (
 
 	"github.com/vipctl/vipctl/internal/cli"
 	"github.com/vipctl/vipctl/internal/cli/factory"
-	"github.com/vipctl/vipctl/internal/failover/agentlog"
+	"github.com/vipctl/vipctl/internal/drill/drillenv"
 	"github.com/vipctl/vipctl/internal/util/pause"
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/internal/util/typo"
@@ -26,7 +26,7 @@ import (
 
 // failoverOptions are the flags of failover-test.
 type failoverOptions struct {
-	disturbOptions
+	drillenv.Options
 	ModeNames  []string
 	Modes      []chaos.Mode // by ModeNames
 	Rounds     int
@@ -180,13 +180,13 @@ func unknownMode(flag, name string) error {
 // runFailoverTest runs one drill after the other until one ends the run. Between two faults it waits for the cooldown: by
 // then, the lease of a crashed node has expired and no longer delays the election.
 func runFailoverTest(ctx context.Context, f *factory.Factory, opts *failoverOptions) error {
-	if err := opts.canConfirm(f.Streams); err != nil {
+	if err := checkCanConfirm(opts.Options, f.Streams); err != nil {
 		return err
 	}
 	if slices.ContainsFunc(opts.Modes, func(m chaos.Mode) bool { return m.CutsPower }) {
-		opts.outlives = chaos.CutLimit
+		opts.LeaseDuration = chaos.CutLimit
 	}
-	return disturb(ctx, f, opts.disturbOptions, false, func(ctx context.Context, d *disturbance) error {
+	return disturb(ctx, f, opts.Options, false, func(ctx context.Context, d *disturbance) error {
 		drills := opts.drills(d.Settings)
 		if err := d.announce(ctx, drills, report.Plan(d.doc.VIP, d.first, drills)); err != nil {
 			return err
@@ -201,7 +201,7 @@ func runFailoverTest(ctx context.Context, f *factory.Factory, opts *failoverOpti
 				return err
 			}
 			out := drill.Run(ctx)
-			out.Agent = d.agentMove(ctx, out)
+			out.Agent = d.AgentMove(ctx, d.first.Snapshot, out)
 			d.add(out)
 			if isLast := i == len(drills)-1; isLast || out.Result.Stops() {
 				return nil
@@ -209,7 +209,7 @@ func runFailoverTest(ctx context.Context, f *factory.Factory, opts *failoverOpti
 			if drill.DryRun {
 				continue
 			}
-			if err := d.coolDown(ctx, d.clock.Start.Add(out.FaultAt+cooldown)); err != nil {
+			if err := d.coolDown(ctx, d.Clock.Start.Add(out.FaultAt+cooldown)); err != nil {
 				return err
 			}
 		}
@@ -238,26 +238,6 @@ func (o *failoverOptions) drills(cfg *config.Config) (drills []chaos.Drill) {
 		}
 	}
 	return drills
-}
-
-// agentMove finds the move of the VIP in the logs of the agents, nil if none moved it or if the logs cannot be read.
-func (d *disturbance) agentMove(ctx context.Context, out chaos.Outcome) *chaos.AgentMove {
-	if out.FaultAt == 0 || out.NewOwner == out.Owner {
-		return nil
-	}
-	// A move that was logged before the fault belongs to an earlier drill. The margin covers clock skew.
-	const margin = 2 * time.Second
-	faultAt := d.clock.Start.Add(out.FaultAt + checks.Assess(d.first.Snapshot).ClockAhead())
-	for _, n := range d.first.Snapshot.Nodes {
-		if !n.Agent.Value {
-			continue
-		}
-		moves, _ := d.Talos.AgentMoves(ctx, n)
-		if m, ok := agentlog.Find(agentlog.Since(moves, faultAt.Add(-margin)), d.vip, out.Owner, faultAt); ok {
-			return &chaos.AgentMove{Node: n.Name, Gone: m.Gone, Reason: m.Reason}
-		}
-	}
-	return nil
 }
 
 func drillModes(*cobra.Command) (words []string) {

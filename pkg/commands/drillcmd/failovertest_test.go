@@ -134,24 +134,24 @@ func TestDrillWithAgents(t *testing.T) {
 		}
 	}
 	h.F.Flags.Timeout = 5 * time.Second
-	w, err := newDrillWorld(h.F)
+	w, err := newEnv(h.F)
 	if err != nil {
 		t.Fatal(err)
 	}
-	w.vip, w.Facts = netip.MustParseAddr(factorytest.TheVIP), talos.Agents
+	w.VIP, w.Facts = netip.MustParseAddr(factorytest.TheVIP), talos.Agents
 	assessment, err := w.Collect(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
-	d := &disturbance{drillWorld: w, first: chaos.State{Snapshot: assessment.Snapshot, Owner: "cp-1", Leader: "cp-2", Timing: assessment.TimingOf(w.vip)}}
+	first := chaos.State{Snapshot: assessment.Snapshot, Owner: "cp-1", Leader: "cp-2", Timing: assessment.TimingOf(w.VIP)}
 	hard, _ := chaos.ModeNamed("hard")
-	if gone := checks.NewPrediction(chaos.Predict(chaos.Drill{Mode: hard}, d.first)); gone.UpperSeconds != 1 {
+	if gone := checks.NewPrediction(chaos.Predict(chaos.Drill{Mode: hard}, first)); gone.UpperSeconds != 1 {
 		t.Errorf("a power cut is expected to take %+v; want a second at most", gone)
 	}
-	if got := d.agentMove(t.Context(), chaos.Outcome{FaultAt: 1, Owner: "cp-1", NewOwner: "cp-2"}); got == nil || *got != (chaos.AgentMove{Node: "cp-3", Gone: 357 * time.Millisecond, Reason: "cp-1 was dead or cut off"}) {
+	if got := w.AgentMove(t.Context(), first.Snapshot, chaos.Outcome{FaultAt: 1, Owner: "cp-1", NewOwner: "cp-2"}); got == nil || *got != (chaos.AgentMove{Node: "cp-3", Gone: 357 * time.Millisecond, Reason: "cp-1 was dead or cut off"}) {
 		t.Errorf("the VIP was moved by %+v; want the agent on cp-3", got)
 	}
-	if got := d.agentMove(t.Context(), chaos.Outcome{FaultAt: 1, Owner: "cp-2", NewOwner: "cp-1"}); got != nil {
+	if got := w.AgentMove(t.Context(), first.Snapshot, chaos.Outcome{FaultAt: 1, Owner: "cp-2", NewOwner: "cp-1"}); got != nil {
 		t.Errorf("another failover was ended by %+v; want no agent", got)
 	}
 }
@@ -159,7 +159,7 @@ func TestDrillWithAgents(t *testing.T) {
 func TestCooldownIsReportedInAPipe(t *testing.T) {
 	var stderr strings.Builder
 	streams := &cli.Streams{Err: &stderr}
-	d := &disturbance{drillWorld: &drillWorld{streams: streams}, screen: &drillScreen{streams: streams}}
+	d := &disturbance{streams: streams, screen: &drillScreen{streams: streams}}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if err := d.coolDown(ctx, time.Now().Add(time.Hour)); !errors.Is(err, context.Canceled) || !strings.Contains(stderr.String(), "--cooldown") {

@@ -10,10 +10,11 @@ import (
 	"github.com/vipctl/vipctl/internal/cli"
 	"github.com/vipctl/vipctl/internal/cli/factory"
 	"github.com/vipctl/vipctl/internal/cli/factory/factorytest"
+	"github.com/vipctl/vipctl/internal/drill/restorer"
 )
 
 func TestMain(m *testing.M) {
-	if len(os.Args) == 2 && os.Args[1] == guardianName { // a command under test has started it
+	if len(os.Args) == 2 && os.Args[1] == restorer.CommandName { // a command under test has started it
 		f := factory.New(cli.System(), &factory.Interrupts{})
 		os.Exit(int(f.Execute(context.Background(), root(f), os.Args[1:])))
 	}

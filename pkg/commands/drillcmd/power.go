@@ -15,6 +15,7 @@ import (
 
 	"github.com/vipctl/vipctl/internal/cli"
 	"github.com/vipctl/vipctl/internal/cli/factory"
+	"github.com/vipctl/vipctl/internal/drill/powerctl"
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/config"
 	"github.com/vipctl/vipctl/pkg/power"
@@ -145,16 +146,8 @@ func openSwitch(f *factory.Factory, node string) (*powerSwitch, error) {
 		return nil, cli.WithHint(cli.Usagef("no power controller is configured for %s", node),
 			"add nodes.%s.power to the config file (--config). Configured nodes: %s", node, cmp.Or(strings.Join(nodesWithPower(cfg), ", "), "none"))
 	}
-	sw, err := openPower(node, p)
+	sw, err := powerctl.Open(node, p)
 	return &powerSwitch{sw, node, p, cfg}, err
-}
-
-func openPower(node string, p *config.Power) (power.Switch, error) {
-	sw, err := p.Switch()
-	if err != nil {
-		return nil, cli.Usagef("invalid power controller settings for %s: %w", node, err)
-	}
-	return sw, nil
 }
 
 // document returns what the switch reports as a document.
@@ -197,7 +190,7 @@ and add "verified: true" to the controller in the config file.`,
 			if readErr != nil && !state.CanOff {
 				return readErr
 			}
-			snapshot, err := lookAtNodes(cmd.Context(), f)
+			snapshot, err := queryNodes(cmd.Context(), f)
 			if err != nil {
 				return err
 			}
@@ -207,38 +200,16 @@ and add "verified: true" to the controller in the config file.`,
 			}
 			doc := report.NewPowerTest(sw.document(state))
 			doc.NodeMachine, doc.Verified = node.Machine.Value, sw.config.Verified
-			doc.Verdict, doc.Reason = judgePower(state, sw.config.Verified, node)
+			doc.Verdict, doc.Reason = powerctl.Verify(state, sw.config.Verified, node)
 			switch {
-			case doc.Verdict == "fail" || !state.On:
+			case doc.Verdict == powerctl.Fail || !state.On:
 			case readErr != nil: // it is switching off, or does not say whether it is on
-				doc.Verdict, doc.Reason = "fail", errors.Unwrap(readErr).Error()
+				doc.Verdict, doc.Reason = powerctl.Fail, errors.Unwrap(readErr).Error()
 			case power.TakesFailureForOff(cmd.Context(), sw.Switch):
-				doc.Verdict, doc.Reason = "fail", blind
+				doc.Verdict, doc.Reason = powerctl.Fail, powerctl.UnreliableStatus
 			}
 			stop()
-			return cmp.Or(f.Write(doc), cli.Exit(map[string]cli.ExitCode{"pass": cli.ExitOK, "fail": cli.ExitBad, "unknown": cli.ExitInconclusive}[doc.Verdict]))
+			return cmp.Or(f.Write(doc), cli.Exit(map[string]cli.ExitCode{powerctl.Pass: cli.ExitOK, powerctl.Fail: cli.ExitBad, powerctl.Unknown: cli.ExitInconclusive}[doc.Verdict]))
 		},
 	})
-}
-
-// judgePower says whether a drill can rely on the switch: pass, fail, or unknown if it cannot tell whose switch it is.
-// verified says that a person has checked that.
-func judgePower(s power.State, verified bool, node cluster.Node) (verdict, reason string) {
-	same, known := s.Machine.Is(node.Machine.Value)
-	switch {
-	case !s.On && node.Reachable.Known():
-		return "fail", "the controller reports that power is off, but " + node.Name + " is reachable"
-	case !s.CanOff || !s.CanOn:
-		return "fail", "the controller does not support both power-on and power-off"
-	case same:
-		return "pass", "the controller belongs to " + node.Name
-	case known:
-		return "fail", "the controller belongs to a different machine"
-	case verified:
-		return "pass", "the controller is marked as verified in the config file"
-	case !node.Machine.Known():
-		return "unknown", "Talos reports no UUID or serial number for " + node.Name + ": " + node.Machine.Why()
-	default:
-		return "unknown", "the controller reports no UUID or serial number to match with the node"
-	}
 }

@@ -16,7 +16,10 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/resources/hardware"
 
 	"github.com/vipctl/vipctl/internal/cli"
+	"github.com/vipctl/vipctl/internal/drill/clusterlock"
 	"github.com/vipctl/vipctl/internal/drill/hostlock"
+	"github.com/vipctl/vipctl/internal/drill/powerctl"
+	"github.com/vipctl/vipctl/internal/drill/restorer"
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/config"
 	"github.com/vipctl/vipctl/pkg/power"
@@ -63,7 +66,7 @@ func TestPower(t *testing.T) {
 	t.Cleanup(xdg.Reload) // after the variable has its old value again
 	t.Setenv("XDG_STATE_HOME", t.TempDir())
 	xdg.Reload()
-	t.Cleanup(guardians.Wait)
+	t.Cleanup(restorer.Wait)
 	for _, tt := range []struct {
 		line, typed string // typed at a terminal; "" has none
 		code        cli.ExitCode
@@ -106,7 +109,7 @@ func TestPowerCycleInADirectory(t *testing.T) {
 	t.Cleanup(xdg.Reload) // after the variable has its old value again
 	t.Setenv("XDG_STATE_HOME", t.TempDir())
 	xdg.Reload()
-	t.Cleanup(guardians.Wait)
+	t.Cleanup(restorer.Wait)
 	config, done := outlets(t, "")
 	text, err := os.ReadFile(config)
 	if err != nil {
@@ -163,7 +166,7 @@ func TestPowerTestOfAStatusThatGuesses(t *testing.T) {
 	h := newHarness(t)
 	h.Cluster()
 	t.Setenv("VIPCTL_CONFIG", config)
-	if code, want := h.Run("power", "test", "cp-1"), "FAIL: "+blind; code != cli.ExitBad || !strings.Contains(h.Out.String(), want) {
+	if code, want := h.Run("power", "test", "cp-1"), "FAIL: "+powerctl.UnreliableStatus; code != cli.ExitBad || !strings.Contains(h.Out.String(), want) {
 		t.Errorf("vipctl power test = %d\n%s\n%s\nwant %d and %q", code, h.Out, h.Err, cli.ExitBad, want)
 	}
 }
@@ -188,33 +191,6 @@ func TestPowerTestOfASwitchThatDoesNotTell(t *testing.T) {
 	t.Setenv("VIPCTL_CONFIG", config)
 	if code, want := h.Run("power", "test", "cp-1"), "FAIL: "; code != cli.ExitBad || !strings.Contains(h.Out.String(), want) {
 		t.Errorf("vipctl power test = %d\n%s\n%s\nwant %d and %q", code, h.Out, h.Err, cli.ExitBad, want)
-	}
-}
-
-func TestJudgePower(t *testing.T) {
-	this, other := cluster.Machine{UUID: "4c4c4544-0042-3510-8053-b7c04f4e4732"}, cluster.Machine{UUID: "4c4c4544-0042-3510-8053-b7c04f4e4733"}
-	up, good := cluster.Node{Reachable: cluster.Got(true), Machine: cluster.Got(this)}, power.State{On: true, CanOn: true, CanOff: true, Machine: this}
-	for _, tt := range []struct {
-		name     string
-		change   func(*power.State, *cluster.Node)
-		verified bool
-		verdict  string
-	}{
-		{"all is well", func(*power.State, *cluster.Node) {}, false, "pass"},
-		{"another machine", func(s *power.State, _ *cluster.Node) { s.Machine = other }, false, "fail"},
-		{"another machine than was checked", func(s *power.State, _ *cluster.Node) { s.Machine = other }, true, "fail"},
-		{"it does not tell", func(s *power.State, _ *cluster.Node) { s.Machine = cluster.Machine{} }, false, "unknown"},
-		{"it does not tell, and was checked", func(s *power.State, _ *cluster.Node) { s.Machine = cluster.Machine{} }, true, "pass"},
-		{"it cannot switch off", func(s *power.State, _ *cluster.Node) { s.CanOff = false }, true, "fail"},
-		{"it cannot switch on", func(s *power.State, _ *cluster.Node) { s.CanOn = false }, true, "fail"},
-		{"off, and the node is silent", func(s *power.State, n *cluster.Node) { s.On, *n = false, cluster.Node{} }, false, "unknown"},
-		{"off, and the node answers", func(s *power.State, _ *cluster.Node) { s.On = false }, true, "fail"},
-	} {
-		state, node := good, up
-		tt.change(&state, &node)
-		if verdict, reason := judgePower(state, tt.verified, node); verdict != tt.verdict {
-			t.Errorf("%s: %s, %s; want %s", tt.name, verdict, reason, tt.verdict)
-		}
 	}
 }
 
@@ -243,7 +219,7 @@ func TestPowerCutDuringADrill(t *testing.T) {
 	} {
 		name := id.TypedSpec().ClusterID
 		if tt.lock != "" {
-			name = guardianLock(name, tt.lock)
+			name = clusterlock.RestorerLockName(name, tt.lock)
 		}
 		lock, err := hostlock.Take("ann@desk (PID 7)", name)
 		if err != nil {

@@ -8,18 +8,17 @@ import (
 
 	"github.com/vipctl/vipctl/internal/cli"
 	"github.com/vipctl/vipctl/internal/cli/factory"
+	"github.com/vipctl/vipctl/internal/drill/powerctl"
+	"github.com/vipctl/vipctl/internal/drill/restorer"
 	"github.com/vipctl/vipctl/internal/observer"
 	"github.com/vipctl/vipctl/internal/util/pause"
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/chaos"
 	"github.com/vipctl/vipctl/pkg/cluster"
-	"github.com/vipctl/vipctl/pkg/runs"
 )
 
 const (
-	// cycleMode takes the place of a drill's mode in the journal and in undo.
-	cycleMode = "power cycle"
-	// powerReturns is how long to try to switch a node back on. After that, the guardian goes on trying.
+	// powerReturns is how long to try to switch a node back on. After that, the power restorer keeps trying.
 	powerReturns = 5 * time.Minute
 	// bootsWithin is how long a node can take to boot, most of it in its firmware.
 	bootsWithin = 10 * time.Minute
@@ -28,8 +27,8 @@ const (
 // cyclePower cuts a node's power, restores it, and waits until the node has booted. before is the cluster, nil if it cannot
 // be seen.
 func cyclePower(ctx context.Context, f *factory.Factory, sw *powerSwitch, before *cluster.Snapshot) error {
-	outlet := chaos.NewOutlet(drillSwitch{sw.Switch}, time.Time{})
-	end, err := sw.protectCycle(ctx, before, outlet)
+	outlet := chaos.NewOutlet(powerctl.Adapt(sw.Switch), time.Time{})
+	end, err := restorer.ProtectPowerCycle(ctx, sw.file, sw.node, before, outlet)
 	if err != nil {
 		return err
 	}
@@ -64,25 +63,6 @@ func cyclePower(ctx context.Context, f *factory.Factory, sw *powerSwitch, before
 	return awaitBoot(ctx, f, sw.node, before)
 }
 
-// protectCycle has a guardian restore the power if this process dies or hangs. The run's directory exists until nothing is
-// left to undo.
-func (sw *powerSwitch) protectCycle(ctx context.Context, before *cluster.Snapshot, outlet *chaos.Outlet) (end func(whole bool), err error) {
-	if !canStandBy { // then this process watches to the end
-		return func(whole bool) {
-			if whole {
-				_ = outlet.Settle(context.Background(), func() {})
-			}
-		}, nil
-	}
-	run, err := runs.Begin()
-	if err != nil {
-		return nil, stateError(err)
-	}
-	defer func() { _ = run.Close() }()
-	u := undo{Start: time.Now(), Holder: holder(), Mode: cycleMode, Cluster: clusterID(before), Target: sw.node, Config: sw.file.Path, Power: sw.config, CutAsked: time.Now(), Before: before}
-	return u.protect(ctx, run, outlet, secrets(sw.file))
-}
-
 // lateCut says that a node can still lose its power.
 func lateCut(node string, until time.Time) string {
 	return fmt.Sprintf("%s has a pending power-off request that may take effect until %s. If it does, vipctl will power the node back on.", node, until.Format(time.TimeOnly))
@@ -96,7 +76,7 @@ func awaitBoot(ctx context.Context, f *factory.Factory, node string, before *clu
 	f.Streams.Errorf("Power restored. Waiting for %s to boot", node)
 	answers := func(s *cluster.Snapshot) bool { n := s.Node(node); return n != nil && n.Reachable.Known() }
 	for end := time.Now().Add(bootsWithin); time.Now().Before(end); {
-		if now, err := lookAtNodes(ctx, f); err == nil {
+		if now, err := queryNodes(ctx, f); err == nil {
 			answersAgain := answers(now) && !answers(before)
 			if answersAgain || chaos.HasBooted(before, now, node) {
 				f.Streams.Errorf("%s has booted", node)

@@ -10,6 +10,9 @@ import (
 
 	"github.com/vipctl/vipctl/internal/cli"
 	"github.com/vipctl/vipctl/internal/cli/factory"
+	"github.com/vipctl/vipctl/internal/drill/clusterlock"
+	"github.com/vipctl/vipctl/internal/drill/powerctl"
+	"github.com/vipctl/vipctl/internal/drill/runstate"
 	"github.com/vipctl/vipctl/internal/util/pause"
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/checks"
@@ -128,6 +131,22 @@ func newPowerCutCommand(f *factory.Factory, cmd *cobra.Command, consequence stri
 	return cmd
 }
 
+// lockForCut locks the cluster for a power cut. If the cluster is unreachable, nothing is locked.
+func lockForCut(ctx context.Context, f *factory.Factory, snapshot *cluster.Snapshot, node string) (unlock func(), err error) {
+	if runstate.ClusterID(snapshot) == "" {
+		return func() {}, nil
+	}
+	env, err := newEnv(f)
+	if err != nil {
+		return nil, err
+	}
+	lock, err := clusterlock.AcquireForPowerCut(ctx, env.Kube, snapshot, node)
+	if err != nil {
+		return nil, err
+	}
+	return lock.Release, nil
+}
+
 // warnOfBlockers prints the blockers of a reboot of the node. They do not refuse a power cut, which is the last resort
 // for a broken cluster. The snapshot is nil if the cluster is unreachable.
 func warnOfBlockers(streams *cli.Streams, snapshot *cluster.Snapshot, node string) {
@@ -148,9 +167,9 @@ func mayCut(ctx context.Context, f *factory.Factory, sw *powerSwitch, restores b
 		return nil, err
 	}
 	if restores && power.TakesFailureForOff(ctx, sw.Switch) {
-		return nil, unusable(sw.node, blind)
+		return nil, powerctl.Refusal(sw.node, powerctl.UnreliableStatus)
 	}
-	snapshot, lookErr := lookAtNodes(ctx, f)
+	snapshot, lookErr := queryNodes(ctx, f)
 	if !restores {
 		state.CanOn = true // this is not needed
 	}
@@ -164,10 +183,10 @@ func mayCut(ctx context.Context, f *factory.Factory, sw *powerSwitch, restores b
 			}
 		}
 	}
-	switch verdict, reason := judgePower(state, sw.config.Verified, node); verdict {
-	case "fail":
-		return nil, unusable(sw.node, reason)
-	case "unknown":
+	switch verdict, reason := powerctl.Verify(state, sw.config.Verified, node); verdict {
+	case powerctl.Fail:
+		return nil, powerctl.Refusal(sw.node, reason)
+	case powerctl.Unknown:
 		switch {
 		case lookErr != nil:
 			reason = lookErr.Error()
@@ -181,7 +200,7 @@ func mayCut(ctx context.Context, f *factory.Factory, sw *powerSwitch, restores b
 
 // set switches a node as a person wants it, and waits until the switch reports that.
 func (sw *powerSwitch) set(ctx context.Context, on bool) error {
-	setLeaveOff(sw, !on)
+	runstate.SetLeaveOff(sw.node, sw.config, !on)
 	if err := sw.Set(ctx, on); err != nil {
 		return err
 	}

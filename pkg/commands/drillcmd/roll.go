@@ -10,16 +10,17 @@ import (
 
 	"github.com/vipctl/vipctl/internal/cli"
 	"github.com/vipctl/vipctl/internal/cli/factory"
+	"github.com/vipctl/vipctl/internal/drill/drillenv"
+	"github.com/vipctl/vipctl/internal/drill/runstate"
 	"github.com/vipctl/vipctl/pkg/chaos"
 	"github.com/vipctl/vipctl/pkg/checks"
-	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/report"
 )
 
 // rollOptions are the flags of roll.
 type rollOptions struct {
-	disturbOptions
-	rollRecord
+	drillenv.Options
+	runstate.Progress
 	All, Continue bool
 	runIDs        []string // of the rolls to continue; if empty, the last one
 	NodeTimeout   time.Duration
@@ -27,21 +28,8 @@ type rollOptions struct {
 	until         time.Time // the same, zero for no limit
 }
 
-// rollRecord is the progress of a roll. It is in the run's directory, for --continue.
-type rollRecord struct {
-	report.Roll          // the next node first
-	Cluster     string   `json:"cluster"`           // its ID
-	Command     []string `json:"command,omitempty"` // in place of the reboot
-	NoReboot    bool     `json:"noReboot,omitempty"`
-	// Current is the node whose turn it is, as it was before: if it has booted since, it is done. It is nil between two
-	// turns, and until the command has succeeded.
-	Current *cluster.Node `json:"current,omitempty"`
-	// LongestTurn is how many seconds the longest turn so far took, 0 before the first has ended.
-	LongestTurn float64 `json:"longestTurnSeconds,omitempty"`
-}
-
 func newRollCommand(f *factory.Factory) *cobra.Command {
-	opts := &rollOptions{disturbOptions: disturbOptions{Limits: chaos.Limits{
+	opts := &rollOptions{Options: drillenv.Options{Limits: chaos.Limits{
 		Interval: 20 * time.Millisecond, Timeout: 200 * time.Millisecond, Baseline: 5 * time.Second, Settle: 15 * time.Second, Outage: 150 * time.Second,
 	}}}
 	cmd := &cobra.Command{

@@ -21,6 +21,9 @@ import (
 
 	"github.com/vipctl/vipctl/internal/cli"
 	"github.com/vipctl/vipctl/internal/cli/factory/factorytest"
+	"github.com/vipctl/vipctl/internal/drill/clusterlock"
+	"github.com/vipctl/vipctl/internal/drill/drillenv"
+	"github.com/vipctl/vipctl/internal/drill/runstate"
 	"github.com/vipctl/vipctl/internal/observer"
 	"github.com/vipctl/vipctl/pkg/chaos"
 	"github.com/vipctl/vipctl/pkg/checks"
@@ -85,11 +88,11 @@ func TestRollChooses(t *testing.T) {
 		done, left int
 	}{
 		"all":                             {rollOptions{All: true}, 0, 3},
-		"by address, and twice":           {rollOptions{rollRecord: rollRecord{Roll: rolled(now.Owner, other, now.Snapshot.Node(other).At())}}, 0, 2},
-		"one has booted since":            {rollOptions{rollRecord: rollRecord{Roll: rolled(names...), Current: &booted}}, 1, 2},
-		"a command that reboots no node":  {rollOptions{rollRecord: rollRecord{Roll: rolled(names...), Current: &booted, NoReboot: true}}, 0, 3},
-		"one is under way, but still up":  {rollOptions{rollRecord: rollRecord{Roll: rolled(names...), Current: now.Snapshot.Node(other)}}, 0, 3},
-		"the last one has booted already": {rollOptions{rollRecord: rollRecord{Roll: rolled(other), Current: &booted}}, 1, 0},
+		"by address, and twice":           {rollOptions{Progress: runstate.Progress{Roll: rolled(now.Owner, other, now.Snapshot.Node(other).At())}}, 0, 2},
+		"one has booted since":            {rollOptions{Progress: runstate.Progress{Roll: rolled(names...), Current: &booted}}, 1, 2},
+		"a command that reboots no node":  {rollOptions{Progress: runstate.Progress{Roll: rolled(names...), Current: &booted, NoReboot: true}}, 0, 3},
+		"one is under way, but still up":  {rollOptions{Progress: runstate.Progress{Roll: rolled(names...), Current: now.Snapshot.Node(other)}}, 0, 3},
+		"the last one has booted already": {rollOptions{Progress: runstate.Progress{Roll: rolled(other), Current: &booted}}, 1, 0},
 	} {
 		o := tt.opts
 		if err := o.choose(checks.Assess(now.Snapshot)); err != nil || len(o.Done) != tt.done || len(o.Left) != tt.left || tt.left > 0 && o.Left[tt.left-1] != now.Owner {
@@ -102,11 +105,11 @@ func TestRollChooses(t *testing.T) {
 			t.Errorf("%s: %s counts as under way, and would be done twice", name, o.Current.Name)
 		}
 	}
-	gone := rollOptions{Continue: true, rollRecord: rollRecord{Roll: rolled("cp-9", other)}}
+	gone := rollOptions{Continue: true, Progress: runstate.Progress{Roll: rolled("cp-9", other)}}
 	if err := gone.choose(checks.Assess(now.Snapshot)); err != nil || !slices.Equal(gone.Left, []string{other}) {
 		t.Errorf("a node was removed since the roll began: left %v, %v; want %s", gone.Left, err, other)
 	}
-	o := rollOptions{rollRecord: rollRecord{Roll: rolled("cp-9")}}
+	o := rollOptions{Progress: runstate.Progress{Roll: rolled("cp-9")}}
 	if _, unknown := errors.AsType[*checks.UnknownNameError](o.choose(checks.Assess(now.Snapshot))); !unknown {
 		t.Error("a node that does not exist is no error")
 	}
@@ -122,12 +125,12 @@ func TestRollCanBeContinuedFromTheStart(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer func() { _ = run.Close() }()
-		o, refused := &rollOptions{rollRecord: rollRecord{Roll: rolled("cp-1", "cp-2")}}, errors.New("the VIP has no owner")
-		out := o.do(t.Context(), &drillWorld{}, run, chaos.Drill{DryRun: isDry, Round: 1, Target: "cp-1", World: chaos.World{
+		o, refused := &rollOptions{Progress: runstate.Progress{Roll: rolled("cp-1", "cp-2")}}, errors.New("the VIP has no owner")
+		out := o.do(t.Context(), &drillenv.Env{}, run, chaos.Drill{DryRun: isDry, Round: 1, Target: "cp-1", World: chaos.World{
 			Look:    func(context.Context) (chaos.State, error) { return chaos.State{}, refused },
 			Journal: func(chaos.Event) error { return nil },
 		}})
-		var kept rollRecord
+		var kept runstate.Progress
 		if err := run.Roll(&kept); out.Target != "cp-1" || out.Result != chaos.ResultRefused || isDry != errors.Is(err, fs.ErrNotExist) || !isDry && len(kept.Left) != 2 {
 			t.Errorf("dry run %t: %q is %s, and kept is %+v, %v; want cp-1 refused, and both nodes left, or nothing after a dry run", isDry, out.Target, out.Result, kept, err)
 		}
@@ -143,7 +146,7 @@ func TestRollReportsTwoOwners(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { _ = run.Close() }()
-	out := (&rollOptions{}).do(t.Context(), &drillWorld{}, run, chaos.Drill{Round: 2, World: chaos.World{
+	out := (&rollOptions{}).do(t.Context(), &drillenv.Env{}, run, chaos.Drill{Round: 2, World: chaos.World{
 		Look:    func(context.Context) (chaos.State, error) { return chaos.State{}, chaos.ErrSplitBrain },
 		Journal: func(chaos.Event) error { return nil },
 	}})
@@ -172,7 +175,7 @@ func TestRollJudgesATurn(t *testing.T) {
 		"another node went down":   {chaos.Outcome{Phase: chaos.Refused, Result: chaos.ResultRefused}, nil, nil, chaos.ResultStopped, 2},
 		"Ctrl-C right before it":   {chaos.Outcome{Phase: chaos.Aborted, Result: chaos.ResultInterrupted}, nil, nil, chaos.ResultInterrupted, 2},
 	} {
-		o := &rollOptions{rollRecord: rollRecord{Roll: rolled("cp-1", "cp-2"), Current: &cluster.Node{Name: "cp-1"}}}
+		o := &rollOptions{Progress: runstate.Progress{Roll: rolled("cp-1", "cp-2"), Current: &cluster.Node{Name: "cp-1"}}}
 		out := (&turn{rollOptions: o, missing: tt.missing, failed: tt.failed}).judge(chaos.Drill{Round: 2, Target: "cp-1"}, tt.out)
 		if tt.failed != nil && !errors.Is(out.Err, tt.failed) {
 			t.Errorf("%s: the reason is %v; want it to say that the command failed", name, out.Err)
@@ -188,7 +191,7 @@ func TestRollNotesHowTheCommandEndsWhileItWaits(t *testing.T) {
 	h := newHarness(t)
 	h.F.Flags.Timeout = 5 * time.Second
 	h.Cluster()
-	w, err := connectDrillWorld(t.Context(), h.F, true)
+	w, err := connectEnv(t.Context(), h.F, true)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -217,7 +220,7 @@ func commandOf(t *testing.T, script string) (o *rollOptions, run *runs.Run, snap
 	t.Cleanup(func() { _ = run.Close() })
 	cp1 := cluster.Node{Name: "cp-1", Cluster: cluster.Got("cluster of " + t.Name())}
 	snapshot = &cluster.Snapshot{Nodes: []cluster.Node{cp1}}
-	o = &rollOptions{rollRecord: rollRecord{Cluster: clusterID(snapshot), Current: &cp1, Command: []string{"sh", "-c", script}}}
+	o = &rollOptions{Progress: runstate.Progress{Cluster: runstate.ClusterID(snapshot), Current: &cp1, Command: []string{"sh", "-c", script}}}
 	return o, run, snapshot
 }
 
@@ -230,19 +233,19 @@ func TestRollCommand(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	lock, err := lockMachine(snapshot, netip.Addr{})
+	lock, err := clusterlock.AcquireHost(snapshot, netip.Addr{})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer lock.Release()
-	turn := &turn{rollOptions: o, w: &drillWorld{Observer: &observer.Observer{Talosconfig: cfg}, machineLock: lock}, dir: run.Path}
+	turn := &turn{rollOptions: o, w: &drillenv.Env{Observer: &observer.Observer{Talosconfig: cfg}, Lock: &clusterlock.Lock{Host: lock}}, dir: run.Path}
 	if err := turn.start(t.Context(), snapshot.Nodes[0]); err != nil {
 		t.Fatal(err)
 	}
 	if err := <-turn.ended; err == nil || err.Error() != "exit status 4: bye cp-1 1" {
 		t.Errorf("the command ends with %v; want its exit code and what it said", err)
 	}
-	if said, _ := os.ReadFile(commandLog(run.Path, "cp-1")); string(said) != "1\nbye cp-1 1\n" {
+	if said, _ := os.ReadFile(runstate.CommandLog(run.Path, "cp-1")); string(said) != "1\nbye cp-1 1\n" {
 		t.Errorf("the command said %q; want it to have a talosconfig with the node, and no input", said)
 	}
 	if _, err := os.Stat(filepath.Join(run.Path, "talosconfig")); err == nil {
@@ -257,14 +260,14 @@ func rollAndDie(args []string) {
 	talosconfig, record, dir := args[0], args[1], args[2]
 	o := &rollOptions{}
 	cfg, err := talos.Load(talos.Options{Talosconfig: talosconfig})
-	if err := errors.Join(err, json.Unmarshal([]byte(record), &o.rollRecord)); err != nil {
+	if err := errors.Join(err, json.Unmarshal([]byte(record), &o.Progress)); err != nil {
 		panic(err)
 	}
-	lock, err := lockMachine(&cluster.Snapshot{Nodes: []cluster.Node{*o.Current}}, netip.Addr{})
+	lock, err := clusterlock.AcquireHost(&cluster.Snapshot{Nodes: []cluster.Node{*o.Current}}, netip.Addr{})
 	if err != nil {
 		panic(err)
 	}
-	w := &drillWorld{Observer: &observer.Observer{Talosconfig: cfg}, machineLock: lock}
+	w := &drillenv.Env{Observer: &observer.Observer{Talosconfig: cfg}, Lock: &clusterlock.Lock{Host: lock}}
 	if err := (&turn{rollOptions: o, w: w, dir: dir}).start(context.Background(), *o.Current); err != nil {
 		panic(err)
 	}
@@ -286,8 +289,8 @@ func TestRollCommandOfAKilledVipctl(t *testing.T) {
 		xdg.StateHome = own
 		goOn := filepath.Join(own, "go on")
 		o, run, snapshot := commandOf(t, closing+"\nwhile ! test -e '"+goOn+"'; do sleep 0.05; done # {}")
-		record, err := json.Marshal(o.rollRecord)
-		if err := errors.Join(err, run.KeepRoll(o.rollRecord)); err != nil {
+		record, err := json.Marshal(o.Progress)
+		if err := errors.Join(err, run.KeepRoll(o.Progress)); err != nil {
 			t.Fatal(err)
 		}
 		killed := exec.CommandContext(t.Context(), os.Args[0], killedRoll, config, string(record), run.Path)
@@ -295,11 +298,11 @@ func TestRollCommandOfAKilledVipctl(t *testing.T) {
 			t.Fatalf("%v, %s", err, out)
 		}
 		for _, xdg.StateHome = range []string{own, t.TempDir()} {
-			if lock, err := lockMachine(snapshot, netip.Addr{}); err == nil {
+			if lock, err := clusterlock.AcquireHost(snapshot, netip.Addr{}); err == nil {
 				lock.Release()
 				t.Errorf("the command has closed %s and goes on, and another drill may begin", name)
 			} else if cli.CodeOf(err) != cli.ExitRefused {
-				t.Errorf("lockMachine = %v; want a refusal", err)
+				t.Errorf("AcquireHost = %v; want a refusal", err)
 			}
 		}
 		xdg.StateHome = own
@@ -307,7 +310,7 @@ func TestRollCommandOfAKilledVipctl(t *testing.T) {
 			t.Fatal(err)
 		}
 		await(t, func() error {
-			lock, err := lockMachine(snapshot, netip.Addr{})
+			lock, err := clusterlock.AcquireHost(snapshot, netip.Addr{})
 			if err != nil {
 				return err
 			}
@@ -330,11 +333,11 @@ func TestRollOfTwoVIPs(t *testing.T) {
 	for _, node := range h.Cluster() {
 		node.Configure(factorytest.TheVIP, other)
 	}
-	if _, err := connectDrillWorld(t.Context(), h.F, false); cli.CodeOf(err) != cli.ExitUsage || !strings.Contains(cli.HintOf(err), "--vip") {
+	if _, err := connectEnv(t.Context(), h.F, false); cli.CodeOf(err) != cli.ExitUsage || !strings.Contains(cli.HintOf(err), "--vip") {
 		t.Errorf("a drill on two VIPs: %v; want it to ask for --vip", err)
 	}
-	w, err := connectDrillWorld(t.Context(), h.F, true)
-	if err != nil || w.vip.String() != factorytest.TheVIP || len(w.others) != 1 || w.others[0].String() != other {
+	w, err := connectEnv(t.Context(), h.F, true)
+	if err != nil || w.VIP.String() != factorytest.TheVIP || len(w.OtherVIPs) != 1 || w.OtherVIPs[0].String() != other {
 		t.Fatalf("a roll of two VIPs: %v, %+v; want both measured", err, w)
 	}
 }
@@ -344,20 +347,20 @@ func TestAcceptedObjections(t *testing.T) {
 	h := newHarness(t)
 	h.F.Flags.Timeout = 5 * time.Second
 	h.Cluster()
-	w, err := connectDrillWorld(t.Context(), h.F, true)
+	w, err := connectEnv(t.Context(), h.F, true)
 	if err != nil {
 		t.Fatal(err)
 	}
 	now := healthyCluster(t)
-	w.vip, w.Accept = now.Snapshot.VIPs[0].Addr, checks.Acceptable()
+	w.VIP, w.Accept = now.Snapshot.VIPs[0].Addr, checks.Acceptable()
 	var names []string
 	for i, quota := range []string{"4Gi", "8Gi"} { // with which etcd would not start again
 		n := &now.Snapshot.Nodes[i]
 		n.EtcdConfig = cluster.Got(cluster.EtcdConfig{ExtraArgs: map[string]string{"quota-backend-bytes": quota}})
 		names = append(names, n.Name)
 	}
-	o := rollOptions{rollRecord: rollRecord{Roll: rolled(names...)}}
-	accepted, err := w.checkDrills(t.Context(), now, o.drills())
+	o := rollOptions{Progress: runstate.Progress{Roll: rolled(names...)}}
+	accepted, err := w.CheckDrills(t.Context(), now, o.drills())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -382,10 +385,10 @@ func TestReleasedRoll(t *testing.T) {
 			n.Publish(of)
 		}
 		h.F.Flags.Timeout = time.Second
-		o := &rollOptions{Continue: true, disturbOptions: disturbOptions{DryRun: true}}
+		o := &rollOptions{Continue: true, Options: drillenv.Options{DryRun: true}}
 		err := o.resume(t.Context(), h.F)
 		if err != nil || !slices.Equal(o.Done, []string{"cp-1"}) || !slices.Equal(o.Left, []string{"cp-2", "cp-3"}) || o.Current == nil || o.Current.Name != "cp-2" {
-			t.Errorf("%s: %v; cp-1 is done, cp-2 is under way, cp-3 is left, and vipctl reads %+v", release, err, o.rollRecord)
+			t.Errorf("%s: %v; cp-1 is done, cp-2 is under way, cp-3 is left, and vipctl reads %+v", release, err, o.Progress)
 		}
 	}
 }

@@ -11,6 +11,8 @@ import (
 
 	"github.com/vipctl/vipctl/internal/cli"
 	"github.com/vipctl/vipctl/internal/cli/factory"
+	"github.com/vipctl/vipctl/internal/drill/drillenv"
+	"github.com/vipctl/vipctl/internal/drill/runstate"
 	"github.com/vipctl/vipctl/internal/health/quorum"
 	"github.com/vipctl/vipctl/internal/util/pause"
 	"github.com/vipctl/vipctl/internal/util/text"
@@ -22,7 +24,7 @@ import (
 
 // run gives each node its turn, the VIP's owner last, until all are done or one fails.
 func (o *rollOptions) run(ctx context.Context, f *factory.Factory) error {
-	if err := o.canConfirm(f.Streams); err != nil {
+	if err := checkCanConfirm(o.Options, f.Streams); err != nil {
 		return err
 	}
 	if o.Continue {
@@ -31,10 +33,10 @@ func (o *rollOptions) run(ctx context.Context, f *factory.Factory) error {
 		}
 	}
 	if len(o.Command) > 0 {
-		o.outlives = o.NodeTimeout
+		o.LeaseDuration = o.NodeTimeout
 	}
-	o.isRoll = true
-	return disturb(ctx, f, o.disturbOptions, true, func(ctx context.Context, d *disturbance) error {
+	o.IsRoll = true
+	return disturb(ctx, f, o.Options, true, func(ctx context.Context, d *disturbance) error {
 		if err := o.choose(checks.Assess(d.first.Snapshot)); err != nil {
 			return err
 		}
@@ -47,14 +49,14 @@ func (o *rollOptions) run(ctx context.Context, f *factory.Factory) error {
 			return hintAtQuorum(err)
 		}
 		if !o.DryRun {
-			_ = d.run.KeepRoll(o.rollRecord) // for --continue; if it fails, so does the first turn, before anything is done to its node
+			_ = d.run.KeepRoll(o.Progress) // for --continue; if it fails, so does the first turn, before anything is done to its node
 		}
 		for _, drill := range drills {
 			if err := cmp.Or(ctx.Err(), o.fits(drill.Target, time.Now()), d.prepare(ctx, &drill)); err != nil {
 				return err
 			}
 			begun := time.Now()
-			out := o.do(ctx, d.drillWorld, d.run, drill)
+			out := o.do(ctx, d.Env, d.run, drill)
 			if isBetween := out.Result == chaos.ResultInterrupted && out.FaultAt == 0; isBetween {
 				d.screen.end()
 				return ctx.Err()
@@ -65,7 +67,7 @@ func (o *rollOptions) run(ctx context.Context, f *factory.Factory) error {
 				return nil
 			}
 			if !o.DryRun {
-				_ = d.run.KeepRoll(o.rollRecord)
+				_ = d.run.KeepRoll(o.Progress)
 				d.screen.print(time.Now(), d.doc.Back())
 			}
 		}
@@ -76,7 +78,7 @@ func (o *rollOptions) run(ctx context.Context, f *factory.Factory) error {
 // resume takes over the nodes that are left of the named run, or of the last roll on this cluster, once the cluster has
 // recovered from it.
 func (o *rollOptions) resume(ctx context.Context, f *factory.Factory) error {
-	snapshot, err := lookAtNodes(ctx, f)
+	snapshot, err := queryNodes(ctx, f)
 	if err != nil {
 		return err
 	}
@@ -84,8 +86,8 @@ func (o *rollOptions) resume(ctx context.Context, f *factory.Factory) error {
 	if len(o.runIDs) > 0 {
 		ids = o.runIDs
 	}
-	for run, r := range rolls(ids, clusterID(snapshot)) {
-		o.rollRecord = r
+	for run, r := range runstate.Rolls(ids, runstate.ClusterID(snapshot)) {
+		o.Progress = r
 		switch {
 		case len(r.Left) == 0:
 			return cli.WithCommand(cli.Usagef("roll %s has no remaining nodes", run.ID), "to resume an earlier roll, specify its ID from", "vipctl runs list")
@@ -96,7 +98,7 @@ func (o *rollOptions) resume(ctx context.Context, f *factory.Factory) error {
 			return err
 		}
 		defer func() { _ = run.Close() }()
-		if err := recoverRun(ctx, f, run, o.NodeTimeout); err != nil {
+		if err := newRecoverer(f, o.NodeTimeout).Recover(ctx, run); err != nil {
 			return err
 		}
 		return pause.For(ctx, o.Settle) // as between two nodes: the members of etcd can still be reconnecting
@@ -116,7 +118,7 @@ func (o *rollOptions) choose(assessment *checks.Assessment) error {
 		}
 	}
 	all, err := assessment.InOrder(checks.Reboot)
-	o.Cluster, o.Done, o.Left = clusterID(assessment.Snapshot), append([]string{}, o.Done...), []string{}
+	o.Cluster, o.Done, o.Left = runstate.ClusterID(assessment.Snapshot), append([]string{}, o.Done...), []string{}
 	for _, p := range all {
 		isCurrent := o.Current != nil && o.Current.Name == p.Node
 		switch {
@@ -197,7 +199,7 @@ func hintAtQuorum(err error) error {
 // turn is that of one node in a roll.
 type turn struct {
 	*rollOptions
-	w       *drillWorld
+	w       *drillenv.Env
 	dir     string     // of the run
 	ended   chan error // receives how the command ended; nil unless it runs
 	failed  error      // what to say of it if it failed
@@ -206,7 +208,7 @@ type turn struct {
 }
 
 // do gives a node its turn. If the result is a pass, the node is done.
-func (o *rollOptions) do(ctx context.Context, w *drillWorld, run *runs.Run, d chaos.Drill) (out chaos.Outcome) {
+func (o *rollOptions) do(ctx context.Context, w *drillenv.Env, run *runs.Run, d chaos.Drill) (out chaos.Outcome) {
 	t := &turn{rollOptions: o, w: w, dir: run.Path}
 	running, end := context.WithCancel(context.WithoutCancel(ctx)) // Ctrl-C does not end the command
 	if len(o.Command) > 0 {
@@ -220,8 +222,8 @@ func (o *rollOptions) do(ctx context.Context, w *drillWorld, run *runs.Run, d ch
 		if len(o.Command) > 0 { // then a boot proves nothing until that has succeeded
 			o.Current = nil
 		}
-		if err := run.KeepRoll(o.rollRecord); err != nil {
-			return nil, stateError(err)
+		if err := run.KeepRoll(o.Progress); err != nil {
+			return nil, runstate.SaveError(err)
 		}
 		return standBy(ctx, d, before, target)
 	}
@@ -238,7 +240,7 @@ func (o *rollOptions) do(ctx context.Context, w *drillWorld, run *runs.Run, d ch
 	}
 	out = t.judge(d, out)
 	if !d.DryRun {
-		_ = run.KeepRoll(o.rollRecord) // if that fails, so does the next node, before anything is done to it
+		_ = run.KeepRoll(o.Progress) // if that fails, so does the next node, before anything is done to it
 	}
 	return out
 }
@@ -254,11 +256,11 @@ func (t *turn) recovered(ctx context.Context, before chaos.State, target string,
 		if t.ended = nil; err == nil {
 			t.Current = before.Snapshot.Node(target)
 		} else {
-			t.failed = cli.WithHint(fmt.Errorf("the command failed: %w", err), "the command's output is in %s", commandLog(t.dir, target))
+			t.failed = cli.WithHint(fmt.Errorf("the command failed: %w", err), "the command's output is in %s", runstate.CommandLog(t.dir, target))
 		}
 	default:
 	}
-	if now, err = t.w.whole(ctx, before, target, false); err != nil {
+	if now, err = t.w.CheckRecovered(ctx, before, target, false); err != nil {
 		return now, err
 	}
 	t.missing = nil
@@ -274,7 +276,7 @@ func (t *turn) recovered(ctx context.Context, before chaos.State, target string,
 	if t.missing == nil || !mustStop {
 		return now, t.missing
 	}
-	if name := before.Snapshot.Node(target).InKubernetes(); t.w.Kube.Cordoned(ctx, addressesOf(now.Snapshot), name) {
+	if name := before.Snapshot.Node(target).InKubernetes(); t.w.Kube.Cordoned(ctx, runstate.NodeAddresses(now.Snapshot), name) {
 		t.missing = fmt.Errorf("%w. %s is still cordoned, possibly because its drain timed out. To uncordon it, run: kubectl uncordon %s", t.missing, target, text.ShellQuote(name))
 	}
 	return now, nil

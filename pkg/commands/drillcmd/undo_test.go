@@ -1,12 +1,10 @@
 package drillcmd
 
 import (
-	"bufio"
 	"context"
 	"errors"
 	"fmt"
 	"io"
-	"net/netip"
 	"os"
 	"path/filepath"
 	"strings"
@@ -16,8 +14,12 @@ import (
 	"github.com/adrg/xdg"
 
 	"github.com/vipctl/vipctl/internal/cli"
-	"github.com/vipctl/vipctl/internal/cli/factory/factorytest"
+	"github.com/vipctl/vipctl/internal/drill/clusterlock"
 	"github.com/vipctl/vipctl/internal/drill/hostlock"
+	"github.com/vipctl/vipctl/internal/drill/powerctl"
+	"github.com/vipctl/vipctl/internal/drill/recovery"
+	"github.com/vipctl/vipctl/internal/drill/restorer"
+	"github.com/vipctl/vipctl/internal/drill/runstate"
 	"github.com/vipctl/vipctl/pkg/chaos"
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/runs"
@@ -25,7 +27,7 @@ import (
 
 // cut is a run of vipctl power cycle NODE that has just asked to cut the power, without a guardian. done is what the strip
 // is asked to do.
-func cut(t *testing.T, node string) (run *runs.Run, u undo, done func() string) {
+func cut(t *testing.T, node string) (run *runs.Run, u runstate.Undo, done func() string) {
 	t.Helper()
 	t.Cleanup(xdg.Reload) // after the variable has its old value again
 	t.Setenv("XDG_STATE_HOME", t.TempDir())
@@ -39,11 +41,11 @@ func cut(t *testing.T, node string) (run *runs.Run, u undo, done func() string) 
 	if run, err = runs.Begin(); err != nil {
 		t.Fatal(err)
 	}
-	u = undo{Start: time.Now(), Mode: cycleMode, Target: node, Power: cfg.Nodes[node].Power, CutAsked: time.Now()}
+	u = runstate.Undo{Start: time.Now(), Mode: runstate.PowerCycleMode, Target: node, Power: cfg.Nodes[node].Power, CutRequested: time.Now()}
 	if err := run.KeepUndo(u); err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(guardians.Wait) // they need the files of the test
+	t.Cleanup(restorer.Wait) // they need the files of the test
 	return run, u, done
 }
 
@@ -55,7 +57,7 @@ func TestWarningOfARoll(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, left := range [][]string{{"cp-1", "cp-2"}, {}} {
-		if err := run.KeepRoll(rollRecord{Roll: rolled(left...)}); err != nil {
+		if err := run.KeepRoll(runstate.Progress{Roll: rolled(left...)}); err != nil {
 			t.Fatal(err)
 		}
 		h := newHarness(t)
@@ -139,15 +141,14 @@ func TestDrillWaitsForALatePowerCycle(t *testing.T) {
 		"cp-2": {time.Minute, cli.ExitRefused, "on cp-2"},
 	} {
 		run, u, done := cut(t, node)
-		u.CutAsked = u.CutAsked.Add(want.left - chaos.CutLimit)
+		u.CutRequested = u.CutRequested.Add(want.left - chaos.CutLimit)
 		if err := run.KeepUndo(u); err != nil {
 			t.Fatal(err)
 		}
 		var said strings.Builder
-		w := &drillWorld{streams: &cli.Streams{Err: &said}, vip: netip.MustParseAddr(factorytest.TheVIP)}
-		err := w.awaitLateCuts(t.Context(), &cluster.Snapshot{})
+		err := recovery.AwaitPendingCuts(t.Context(), &cli.Streams{Err: &said}, &cluster.Snapshot{})
 		if cli.CodeOf(err) != want.code || done() != want.done || !strings.Contains(said.String(), node) {
-			t.Errorf("awaitLateCuts = %v, it said %q and did %q; want exit code %d and %q", err, said.String(), done(), want.code, want.done)
+			t.Errorf("AwaitPendingCuts = %v, it said %q and did %q; want exit code %d and %q", err, said.String(), done(), want.code, want.done)
 		}
 		if left := runs.All(); len(left) > 0 {
 			t.Errorf("runs %v are left", left)
@@ -162,8 +163,8 @@ func TestDrillWaitsForTheGuardiansOfOthers(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	u.Cluster, u.CutAsked = "cluster of "+t.Name(), time.Now().Add(4*time.Second-chaos.CutLimit)
-	end, err := u.protect(t.Context(), run, chaos.NewOutlet(drillSwitch{sw}, u.CutAsked), nil)
+	u.Cluster, u.CutRequested = "cluster of "+t.Name(), time.Now().Add(4*time.Second-chaos.CutLimit)
+	end, err := restorer.Protect(t.Context(), u, run, chaos.NewOutlet(powerctl.Adapt(sw), u.CutRequested), nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -171,10 +172,9 @@ func TestDrillWaitsForTheGuardiansOfOthers(t *testing.T) {
 	xdg.Reload()
 	end(true)
 	var said strings.Builder
-	w := &drillWorld{streams: &cli.Streams{Err: &said}}
 	snapshot := &cluster.Snapshot{Nodes: []cluster.Node{{Name: "cp-1", Cluster: cluster.Got(u.Cluster)}, {Name: "cp-2"}}}
-	if err := w.awaitLateCuts(t.Context(), snapshot); err != nil || isGuarded(u.Cluster, "cp-1") {
-		t.Errorf("awaitLateCuts = %v; want it to wait until no cut may come any more", err)
+	if err := recovery.AwaitPendingCuts(t.Context(), &cli.Streams{Err: &said}, snapshot); err != nil || clusterlock.HasRestorer(u.Cluster, "cp-1") {
+		t.Errorf("AwaitPendingCuts = %v; want it to wait until no cut may come any more", err)
 	}
 	if strings.Count(said.String(), "cp-1") != 1 {
 		t.Errorf("stderr = %q; want one line about the wait for cp-1", said.String())
@@ -188,7 +188,7 @@ func TestPowerOffStaysOff(t *testing.T) {
 		t.Fatal(err)
 	}
 	said, vipctl := io.Pipe()
-	go func() { _ = guardianTask{Undo: u, Run: run.Path}.watchOver(sw, bufio.NewReader(said)) }()
+	go func() { _ = restorer.PowerRestorer{Undo: u, RunDir: run.Path}.Run(sw, said) }()
 	if _, err := fmt.Fprintln(vipctl, chaos.SaysLate); err != nil {
 		t.Fatal(err)
 	}
@@ -262,7 +262,7 @@ func TestPowerCycleThatCannotBeginLeavesNothing(t *testing.T) {
 	if err := errors.Join(os.Remove(file), os.MkdirAll(filepath.Join(file, "in the way"), 0o700)); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := u.protect(t.Context(), run, nil, nil); err == nil || len(runs.All()) > 0 {
+	if _, err := restorer.Protect(t.Context(), u, run, nil, nil); err == nil || len(runs.All()) > 0 {
 		t.Errorf("standBy = %v, and runs %v are left", err, runs.All())
 	}
 }
@@ -275,7 +275,7 @@ func TestWhoStandsByGoesOnOnceADrillHasEnded(t *testing.T) {
 		t.Fatal(err)
 	}
 	u.Mode = "hard"
-	end, err := u.protect(t.Context(), run, chaos.NewOutlet(drillSwitch{sw}, u.CutAsked), nil)
+	end, err := restorer.Protect(t.Context(), u, run, chaos.NewOutlet(powerctl.Adapt(sw), u.CutRequested), nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -290,9 +290,9 @@ func TestWhoStandsByGoesOnOnceADrillHasEnded(t *testing.T) {
 		t.Error("nobody saw the cluster whole, and vipctl recover is not to look")
 	}
 	await(t, func() error {
-		var now undo
-		if err := run.Undo(&now); err != nil || !now.mayCutUntil().IsZero() {
-			return fmt.Errorf("%v; the next drill waits until %s for a cut that has come", err, now.mayCutUntil())
+		var now runstate.Undo
+		if err := run.Undo(&now); err != nil || !now.MayCutUntil().IsZero() {
+			return fmt.Errorf("%v; the next drill waits until %s for a cut that has come", err, now.MayCutUntil())
 		}
 		return nil
 	})

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/vipctl/vipctl/internal/cli"
+	"github.com/vipctl/vipctl/internal/drill/runstate"
 	"github.com/vipctl/vipctl/internal/testutil/snap"
 	"github.com/vipctl/vipctl/pkg/chaos"
 )
@@ -34,7 +35,7 @@ func TestChangeWindow(t *testing.T) {
 			t.Errorf("%q: %v", tt.until, err)
 			continue
 		}
-		o := &rollOptions{until: until, rollRecord: rollRecord{LongestTurn: tt.longest.Seconds()}}
+		o := &rollOptions{until: until, Progress: runstate.Progress{LongestTurn: tt.longest.Seconds()}}
 		if err := o.fits("cp-2", now); (err == nil) != tt.fits {
 			t.Errorf("until %q, if a turn takes %s: %v; want that it fits: %t", tt.until, tt.longest, err, tt.fits)
 		}
@@ -52,7 +53,7 @@ func TestClosedWindow(t *testing.T) {
 
 // doctor says to leave the other nodes up for a while after a node has crashed twice: the plan of a roll must not hide that.
 func TestPlanAfterACrash(t *testing.T) {
-	o := rollOptions{rollRecord: rollRecord{Roll: rolled("cp-2", "cp-3")}}
+	o := rollOptions{Progress: runstate.Progress{Roll: rolled("cp-2", "cp-3")}}
 	plan := func(changes ...snap.Change) string {
 		return strings.Join(o.plan(chaos.State{Snapshot: snap.Healthy(3, changes...), Owner: "cp-1"}), "\n")
 	}
@@ -65,7 +66,7 @@ func TestPlanAfterACrash(t *testing.T) {
 }
 
 func TestPlanQuotesTheCommand(t *testing.T) {
-	o := rollOptions{rollRecord: rollRecord{Roll: rolled("cp-2"), Command: []string{"sh", "-c", "echo {}; true"}}}
+	o := rollOptions{Progress: runstate.Progress{Roll: rolled("cp-2"), Command: []string{"sh", "-c", "echo {}; true"}}}
 	lines := o.plan(chaos.State{Snapshot: snap.Healthy(3), Owner: "cp-1"})
 	if want := `$ sh -c 'echo {}; true'`; !slices.Contains(lines, want) {
 		t.Errorf("plan = %q; want the line %q", lines, want)

@@ -1,4 +1,4 @@
-package drillcmd
+package drillenv
 
 import (
 	"encoding/json"
@@ -21,6 +21,8 @@ import (
 
 	"github.com/vipctl/vipctl/internal/cli"
 	"github.com/vipctl/vipctl/internal/cli/factory/factorytest"
+	"github.com/vipctl/vipctl/internal/drill/clusterlock"
+	"github.com/vipctl/vipctl/internal/drill/runstate"
 	"github.com/vipctl/vipctl/internal/observer"
 	"github.com/vipctl/vipctl/pkg/chaos"
 	"github.com/vipctl/vipctl/pkg/cluster"
@@ -76,7 +78,7 @@ func (s *leaseServer) holder() string {
 }
 
 // lockable is a drill on a cluster with only cp-1, which has a Lease.
-func lockable(t *testing.T) (*disturbance, *leaseServer, *cluster.Snapshot) {
+func lockable(t *testing.T) (*Env, *leaseServer, *cluster.Snapshot) {
 	t.Helper()
 	if runtime.GOOS == "windows" {
 		t.Skip("locks end with their process, and their files are not in /tmp")
@@ -99,24 +101,24 @@ users: [{name: u, user: {token: x}}], clusters: [{name: c, cluster: {server: "`+
 	}
 	snapshot := &cluster.Snapshot{Nodes: []cluster.Node{{Name: "cp-1", Addr: at.Addr(), Cluster: cluster.Got("cluster of " + t.Name())}}}
 	client.Source(false)(t.Context(), cluster.Subject{Addr: at.Addr(), Port: at.Port()})(snapshot) // which also learns the port
-	w := &drillWorld{streams: newHarness(t).F.Streams, Observer: &observer.Observer{Kube: client, Talosconfig: &talos.Config{}, Settings: &config.Config{}}}
-	return &disturbance{drillWorld: w}, s, snapshot
+	return New(&observer.Observer{Kube: client, Talosconfig: &talos.Config{}, Settings: &config.Config{}}, nil), s, snapshot
 }
 
 // While this machine slept, another drill began: the next node must not be disturbed.
 func TestDrillThatLostItsLease(t *testing.T) {
 	d, server, snapshot := lockable(t)
-	unlock, noLease, err := d.lock(t.Context(), snapshot)
+	unlock, noLease, err := d.LockCluster(t.Context(), snapshot)
 	if err != nil || noLease != "" {
 		t.Fatal(err, noLease)
 	}
 	defer unlock()
-	if d.run, err = runs.Begin(); err != nil {
+	run, err := runs.Begin()
+	if err != nil {
 		t.Fatal(err)
 	}
-	defer func() { _ = d.run.Close() }()
+	defer func() { _ = run.Close() }()
 	standBy := func() error {
-		release, err := d.world(1).StandBy(t.Context(), chaos.Drill{}, chaos.State{Snapshot: snapshot}, snapshot.Nodes[0])
+		release, err := d.World(Recorder{Run: run}).StandBy(t.Context(), chaos.Drill{}, chaos.State{Snapshot: snapshot}, snapshot.Nodes[0])
 		release()
 		return err
 	}
@@ -124,14 +126,14 @@ func TestDrillThatLostItsLease(t *testing.T) {
 		t.Errorf("the drill has its Lease: %v; want that it goes on", err)
 	}
 	server.give("bob@desk (PID 7)")
-	_, lookErr := d.world(1).Look(t.Context())
+	_, lookErr := d.World(Recorder{Run: run}).Look(t.Context())
 	for _, err := range []error{lookErr, standBy()} {
 		if cli.CodeOf(err) != cli.ExitRefused || !strings.Contains(err.Error(), "bob@desk (PID 7)") {
 			t.Errorf("another drill has the Lease: %v; want a refusal that names it", err)
 		}
 	}
 	server.give("")
-	if err := standBy(); err != nil || server.holder() != holder() {
+	if err := standBy(); err != nil || server.holder() != clusterlock.Holder() {
 		t.Errorf("the Lease is free: %v, and %q has it; want it taken again", err, server.holder())
 	}
 }
@@ -147,14 +149,14 @@ func TestDryRunChangesNoLock(t *testing.T) {
 	defer func() { _ = os.Remove(file) }()
 	for has, code := range map[string]cli.ExitCode{died: 0, namesake: cli.ExitRefused, "": 0} {
 		server.give(has)
-		_, err := d.lookAtLocks(t.Context(), snapshot)
+		_, err := clusterlock.Check(t.Context(), d.Kube, snapshot, d.VIP)
 		if last, _ := os.ReadFile(file); cli.CodeOf(err) != code || server.holder() != has || string(last) != died {
 			t.Errorf("%q has the Lease: %v, then %q, and the lock file has %q; want code %d and no change", has, err, server.holder(), last, code)
 		}
 	}
 	server.give(died)
-	unlock, _, err := d.lock(t.Context(), snapshot)
-	if err != nil || server.holder() != holder() {
+	unlock, _, err := d.LockCluster(t.Context(), snapshot)
+	if err != nil || server.holder() != clusterlock.Holder() {
 		t.Fatalf("lock = %v, and %q has the Lease; want that of the killed drill taken over", err, server.holder())
 	}
 	if unlock(); server.holder() != "" {
@@ -165,11 +167,11 @@ func TestDryRunChangesNoLock(t *testing.T) {
 // Others learn of a drill by its Lease, but the command of a roll need not wait for its own roll.
 func TestRunning(t *testing.T) {
 	d, server, snapshot := lockable(t)
-	if err := Running(t.Context(), d.Observer, snapshot); err != nil {
+	if err := clusterlock.Running(t.Context(), d.Kube, snapshot); err != nil {
 		t.Errorf("the Lease is free: %v; want nil", err)
 	}
 	server.give("bob@desk (PID 7)")
-	if err := Running(t.Context(), d.Observer, snapshot); err == nil || !strings.Contains(err.Error(), "bob@desk (PID 7)") {
+	if err := clusterlock.Running(t.Context(), d.Kube, snapshot); err == nil || !strings.Contains(err.Error(), "bob@desk (PID 7)") {
 		t.Errorf("bob has the Lease: %v; want an error that names him", err)
 	}
 	lock := filepath.Join("/tmp", "vipctl-cluster_of_"+t.Name()+".lock")
@@ -177,26 +179,15 @@ func TestRunning(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { _ = os.Remove(lock) }()
-	if err := Running(t.Context(), d.Observer, snapshot); err == nil {
+	if err := clusterlock.Running(t.Context(), d.Kube, snapshot); err == nil {
 		t.Error("bob has the Lease, and the lock of this machine cannot be read; want an error")
 	}
-	if err := Running(t.Context(), d.Observer, &cluster.Snapshot{}); err != nil {
+	if err := clusterlock.Running(t.Context(), d.Kube, &cluster.Snapshot{}); err != nil {
 		t.Errorf("the Lease cannot be read: %v; want nil", err)
 	}
-	t.Setenv(ofRoll, "1")
-	if err := Running(t.Context(), d.Observer, snapshot); err != nil {
+	t.Setenv(clusterlock.RollVariable, "1")
+	if err := clusterlock.Running(t.Context(), d.Kube, snapshot); err != nil {
 		t.Errorf("the command of the roll asks: %v; want nil", err)
-	}
-}
-
-// Two containers can have the same user, host name and PID.
-func TestHolderIsUnique(t *testing.T) {
-	names, own := map[string]bool{}, holder()
-	for range 10 {
-		names[newHolder()] = true
-	}
-	if len(names) < 10 || holder() != own {
-		t.Errorf("%d names for 10 processes; want one each, which stays", len(names))
 	}
 }
 
@@ -208,16 +199,16 @@ func TestRollCommandOfAnOlderRelease(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { _ = run.Close() }()
-	log := commandLog(run.Path, "cp-1")
-	if err := errors.Join(run.KeepRoll(rollRecord{Cluster: clusterID(snapshot), Current: &snapshot.Nodes[0]}), os.WriteFile(log, nil, 0o600)); err != nil {
+	log := runstate.CommandLog(run.Path, "cp-1")
+	if err := errors.Join(run.KeepRoll(runstate.Progress{Cluster: runstate.ClusterID(snapshot), Current: &snapshot.Nodes[0]}), os.WriteFile(log, nil, 0o600)); err != nil {
 		t.Fatal(err)
 	}
 	lock := flock.New(log)
 	if isLocked, err := lock.TryLock(); err != nil || !isLocked {
 		t.Fatal("not locked", err)
 	}
-	_, dryErr := d.lookAtLocks(t.Context(), snapshot)
-	_, _, err = d.lock(t.Context(), snapshot)
+	_, dryErr := clusterlock.Check(t.Context(), d.Kube, snapshot, d.VIP)
+	_, _, err = d.LockCluster(t.Context(), snapshot)
 	for _, err := range []error{dryErr, err} {
 		if cli.CodeOf(err) != cli.ExitRefused || !strings.Contains(err.Error(), "cp-1") {
 			t.Errorf("the command still runs: %v; want a refusal", err)
@@ -226,7 +217,7 @@ func TestRollCommandOfAnOlderRelease(t *testing.T) {
 	if err := lock.Unlock(); err != nil {
 		t.Fatal(err)
 	}
-	unlock, _, err := d.lock(t.Context(), snapshot)
+	unlock, _, err := d.LockCluster(t.Context(), snapshot)
 	if err != nil {
 		t.Fatalf("the command has ended: %v; want the lock", err)
 	}

@@ -1,4 +1,4 @@
-package drillcmd
+package drillenv
 
 import (
 	"context"
@@ -19,60 +19,60 @@ import (
 	"github.com/vipctl/vipctl/pkg/talos"
 )
 
-// drillWatch sees what happens during a drill: it probes the VIPs and each node, and follows the VIP and its election.
-type drillWatch struct {
-	*drillWorld
-	nodes  []cluster.Node
-	target string                              // the node that the drill disturbs
-	keep   func(probe string, s outage.Sample) // gets each sample, from many goroutines
+// watcher observes a drill. It probes the VIPs and each node, and watches VIP ownership and the VIP election.
+type watcher struct {
+	*Env
+	nodes    []cluster.Node
+	target   string                              // the node that the drill disrupts
+	onSample func(probe string, s outage.Sample) // called from many goroutines
 
 	running sync.WaitGroup
 
-	mu      sync.Mutex // guards what follows
+	mu      sync.Mutex // guards the fields below
 	moments []chaos.Moment
-	watched map[string]bool  // the names of the moments that could be seen
-	failed  map[string]error // why one could not, by its name
+	watched map[string]bool  // the events that could be observed, by name
+	failed  map[string]error // the last error of each watch, by event name
 }
 
 // start probes and watches until ctx ends.
-func (w *drillWatch) start(ctx context.Context) chaos.Observation {
+func (w *watcher) start(ctx context.Context) chaos.Observation {
 	w.watched, w.failed = map[string]bool{}, map[string]error{}
 	var (
 		probers []chaos.Prober
 		hosts   probe.Hosts
 	)
-	ask := func(name, node string, at netip.AddrPort, prober probe.Prober) {
+	startProber := func(name, node string, at netip.AddrPort, prober probe.Prober) {
 		pacer := probe.Pacer{Interval: chaos.Pace(name, node, w.target, w.Interval), Timeout: w.Timeout}
 		var samples probe.Recorder
 		probers = append(probers, chaos.Prober{Name: name, Target: at.String(), Node: node, Samples: samples.Samples, Thin: samples.Thin})
 		w.running.Go(func() {
-			probe.Run(ctx, w.clock, pacer, prober, func(s outage.Sample) { samples.Add(s); w.keep(name, s) })
+			probe.Run(ctx, w.Clock, pacer, prober, func(s outage.Sample) { samples.Add(s); w.onSample(name, s) })
 		})
 	}
-	at := w.Kube.At(w.vip)
+	at := w.Kube.At(w.VIP)
 	config, authenticated := w.Kube.ProbeTLS()
 	reused := probe.NewReused(at, config)
-	ask("tcp", "", at, probe.TCP{Addr: at}) // chaos.Observation requires this order
-	ask(chaos.HTTPS, "", at, probe.HTTPS{Addr: at, Hosts: &hosts, TLS: config, Authenticated: authenticated})
-	ask(chaos.Reused, "", at, reused)
-	for _, other := range w.others {
+	startProber("tcp", "", at, probe.TCP{Addr: at}) // chaos.Observation requires this order
+	startProber(chaos.HTTPS, "", at, probe.HTTPS{Addr: at, Hosts: &hosts, TLS: config, Authenticated: authenticated})
+	startProber(chaos.Reused, "", at, reused)
+	for _, other := range w.OtherVIPs {
 		at := w.Kube.At(other)
-		ask("tcp "+other.String(), "", at, probe.TCP{Addr: at})
+		startProber("tcp "+other.String(), "", at, probe.TCP{Addr: at})
 	}
 	w.keepWatching(ctx, chaos.WatchOpen, func() error {
 		opened := false
-		err := reused.Watch(ctx, func() { opened = true; w.add(chaos.WatchOpen, "", w.clock.Now()) })
+		err := reused.Watch(ctx, func() { opened = true; w.add(chaos.WatchOpen, "", w.Clock.Now()) })
 		if opened && ctx.Err() == nil {
-			w.add(chaos.WatchEnded, "", w.clock.Now())
+			w.add(chaos.WatchEnded, "", w.Clock.Now())
 		}
 		return err
 	})
 	for _, n := range w.nodes {
 		at := w.Kube.At(n.Addr)
-		ask("tcp "+n.Name, n.Name, at, probe.TCP{Addr: at})
+		startProber("tcp "+n.Name, n.Name, at, probe.TCP{Addr: at})
 		w.running.Go(func() { // to learn which certificate is this node's
 			pacer := probe.Pacer{Interval: time.Second, Timeout: w.Timeout}
-			probe.Run(ctx, w.clock, pacer, probe.HTTPS{Addr: at, Hosts: &hosts, Node: n.Name}, func(outage.Sample) {})
+			probe.Run(ctx, w.Clock, pacer, probe.HTTPS{Addr: at, Hosts: &hosts, Node: n.Name}, func(outage.Sample) {})
 		})
 		w.running.Go(func() { w.watchAddress(ctx, n) })
 	}
@@ -87,31 +87,31 @@ func (w *drillWatch) start(ctx context.Context) chaos.Observation {
 	}
 }
 
-// watchAddress notes when the node gains or loses the VIP, as its Talos API reports it.
-func (w *drillWatch) watchAddress(ctx context.Context, n cluster.Node) {
-	_, holds := n.Holds(w.vip)
+// watchAddress records when the Talos API reports that the node acquired or released the VIP.
+func (w *watcher) watchAddress(ctx context.Context, n cluster.Node) {
+	_, holds := n.Holds(w.VIP)
 	wasGap := false
 	w.Talos.Watch(ctx, n, func(c talos.AddressChange) {
 		gap := c.Gap != nil
-		if !gap && c.Holds(w.vip) != holds {
+		if !gap && c.Holds(w.VIP) != holds {
 			holds = !holds
 			if holds {
-				w.add(chaos.AddressAdded, n.Name, c.At.Sub(w.clock.Start))
+				w.add(chaos.AddressAdded, n.Name, c.At.Sub(w.Clock.Start))
 			} else if !wasGap { // after a gap, the time is unknown
-				w.add(chaos.AddressGone, n.Name, c.At.Sub(w.clock.Start))
+				w.add(chaos.AddressGone, n.Name, c.At.Sub(w.Clock.Start))
 			}
 		}
 		wasGap = gap
 	})
 }
 
-// watchElection notes which node leads etcd, which wins the VIP's election, and whose gratuitous ARP arrives, both at the
-// undisturbed nodes and at this machine.
-func (w *drillWatch) watchElection(ctx context.Context) {
+// watchElection records changes of the etcd leader and the election winner, and the gratuitous ARPs that reach the
+// other nodes and this host.
+func (w *watcher) watchElection(ctx context.Context) {
 	others := slices.DeleteFunc(slices.Clone(w.nodes), func(n cluster.Node) bool { return n.Name == w.target })
-	asked := w.nodes[0] // the target if it is the only node
+	source := w.nodes[0] // the target if it is the only node
 	if len(others) > 0 {
-		asked = others[len(others)-1]
+		source = others[len(others)-1]
 	}
 	nameOf := func(is func(cluster.Node) bool) string {
 		if i := slices.IndexFunc(w.nodes, is); i >= 0 {
@@ -120,18 +120,18 @@ func (w *drillWatch) watchElection(ctx context.Context) {
 		return ""
 	}
 	w.keepWatching(ctx, chaos.LeadsEtcd, func() error {
-		return w.Talos.Leaders(ctx, asked, func(member string) {
+		return w.Talos.Leaders(ctx, source, func(member string) {
 			w.addChange(chaos.LeadsEtcd, nameOf(func(n cluster.Node) bool { return n.Etcd.Value.MemberID == member }))
 		})
 	})
 	w.keepWatching(ctx, chaos.ElectionWon, func() error {
-		return w.Etcd().Winners(ctx, asked.Addr, w.vip, func(hostname string) {
+		return w.Etcd().Winners(ctx, source.Addr, w.VIP, func(hostname string) {
 			w.addChange(chaos.ElectionWon, nameOf(func(n cluster.Node) bool { return n.Hostname.Value == hostname }))
 		})
 	})
 	for _, n := range others {
 		w.keepWatching(ctx, chaos.Announced, func() error {
-			return w.Talos.Announcements(ctx, n, w.vip, func(hw net.HardwareAddr) {
+			return w.Talos.Announcements(ctx, n, w.VIP, func(hw net.HardwareAddr) {
 				sender := nodeWith(hw, w.nodes)
 				if sender == n.Name { // its own does not prove that others receive it
 					sender = ""
@@ -141,13 +141,13 @@ func (w *drillWatch) watchElection(ctx context.Context) {
 		})
 	}
 	w.keepWatching(ctx, chaos.NeighbourMoved, func() error {
-		return arp.New(arp.Options{}).Moves(ctx, w.vip, func(hw net.HardwareAddr) { w.addChange(chaos.NeighbourMoved, nodeWith(hw, w.nodes)) })
+		return arp.New(arp.Options{}).Moves(ctx, w.VIP, func(hw net.HardwareAddr) { w.addChange(chaos.NeighbourMoved, nodeWith(hw, w.nodes)) })
 	})
 }
 
-// keepWatching runs watch, which notes the moments of that name, and runs it again when it ends, at most once a second,
-// until ctx ends. It gives up if the first answer is a refusal.
-func (w *drillWatch) keepWatching(ctx context.Context, what string, watch func() error) {
+// keepWatching runs the watch for the named event, and restarts it at most once a second until ctx is done. It gives
+// up if the watch is rejected before it has observed anything.
+func (w *watcher) keepWatching(ctx context.Context, what string, watch func() error) {
 	w.running.Go(func() {
 		for ctx.Err() == nil {
 			begun := time.Now()
@@ -174,17 +174,17 @@ func isRefusal(err error) bool {
 	return ok && (refused.Status == http.StatusUnauthorized || refused.Status == http.StatusForbidden)
 }
 
-// add notes a moment.
-func (w *drillWatch) add(what, node string, at time.Duration) {
+// add records an event.
+func (w *watcher) add(what, node string, at time.Duration) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.watched[what] = true
 	w.moments = append(w.moments, chaos.Moment{What: what, Node: node, At: at})
 }
 
-// addChange notes that something happens now, unless the last moment of that name was about the same node. If node is "",
-// it only notes that such moments can be seen.
-func (w *drillWatch) addChange(what, node string) {
+// addChange records an event now, unless the previous event of that name was for the same node. If node is "", it
+// records only that the event is observable.
+func (w *watcher) addChange(what, node string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.watched[what] = true
@@ -195,12 +195,12 @@ func (w *drillWatch) addChange(what, node string) {
 		}
 	}
 	if node != "" && node != last {
-		w.moments = append(w.moments, chaos.Moment{What: what, Node: node, At: w.clock.Now()})
+		w.moments = append(w.moments, chaos.Moment{What: what, Node: node, At: w.Clock.Now()})
 	}
 }
 
-// unwatched returns the names of the moments that could not be seen, and why.
-func (w *drillWatch) unwatched() map[string]string {
+// unwatched returns the events that could not be observed, with the reason for each.
+func (w *watcher) unwatched() map[string]string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	why := map[string]string{}
@@ -212,7 +212,7 @@ func (w *drillWatch) unwatched() map[string]string {
 	return why
 }
 
-// nodeWith returns the name of the node with that hardware address, "" if there is none.
+// nodeWith returns the name of the node with that MAC address, or "" if there is none.
 func nodeWith(hw net.HardwareAddr, nodes []cluster.Node) string {
 	for _, n := range nodes {
 		for _, l := range n.Links.Value {

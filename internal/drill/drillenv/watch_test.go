@@ -1,4 +1,4 @@
-package drillcmd
+package drillenv
 
 import (
 	"context"
@@ -34,7 +34,7 @@ func TestNodeWith(t *testing.T) {
 // A watch that fails is run again, unless it was refused, and what could not be seen is named.
 func TestKeepWatching(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := &drillWatch{drillWorld: &drillWorld{clock: probe.NewClock()}, watched: map[string]bool{}, failed: map[string]error{}}
+		w := &watcher{Env: &Env{Clock: probe.NewClock()}, watched: map[string]bool{}, failed: map[string]error{}}
 		ctx, cancel := context.WithTimeout(t.Context(), 9500*time.Millisecond)
 		defer cancel()
 		var refused, silent int

@@ -1,0 +1,55 @@
+package clusterlock
+
+import (
+	"context"
+	"errors"
+	"net/netip"
+	"os"
+
+	"github.com/vipctl/vipctl/internal/cli"
+	"github.com/vipctl/vipctl/internal/drill/hostlock"
+	"github.com/vipctl/vipctl/internal/drill/runstate"
+	"github.com/vipctl/vipctl/internal/observer"
+	"github.com/vipctl/vipctl/pkg/cluster"
+	"github.com/vipctl/vipctl/pkg/kube"
+)
+
+// RollVariable is set in the environment of a roll's command.
+const RollVariable = "VIPCTL_ROLL"
+
+// Check reports whether Acquire would succeed, without changing any lock. leaseFailure corresponds to Lock.LeaseFailure.
+func Check(ctx context.Context, client *kube.Client, snapshot *cluster.Snapshot, vip netip.Addr) (leaseFailure string, err error) {
+	if err := checkLegacyRollCommand(runstate.ClusterID(snapshot)); err != nil {
+		return "", err
+	}
+	deadHolder, err := hostlock.Look(hostLockName(snapshot, vip))
+	if err != nil {
+		return "", hostLockError(err)
+	}
+	err = client.CheckLease(ctx, observer.APIServers(snapshot))
+	switch held, isHeld := errors.AsType[*kube.HeldError](err); {
+	case isHeld && held.Holder != deadHolder:
+		return "", &cli.RefusedError{Err: held}
+	case err != nil && !isHeld:
+		return err.Error(), nil
+	}
+	return "", nil
+}
+
+// Running returns an error that names the drill or roll that is running on the cluster. It returns nil if none is known
+// to be running, and also inside a roll's command, because the roll is waiting for that command.
+func Running(ctx context.Context, client *kube.Client, snapshot *cluster.Snapshot) error {
+	if os.Getenv(RollVariable) != "" {
+		return nil
+	}
+	_, err := Check(ctx, client, snapshot, netip.Addr{})
+	if refused, ok := errors.AsType[*cli.RefusedError](err); ok {
+		return refused
+	}
+	if err != nil { // the host lock is unreadable, possibly because another user holds it
+		if held, ok := errors.AsType[*kube.HeldError](client.CheckLease(ctx, observer.APIServers(snapshot))); ok {
+			return held
+		}
+	}
+	return nil
+}

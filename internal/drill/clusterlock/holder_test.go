@@ -1,0 +1,16 @@
+package clusterlock
+
+import (
+	"testing"
+)
+
+// Two containers can have the same user, host name and PID.
+func TestHolderIsUnique(t *testing.T) {
+	names, own := map[string]bool{}, Holder()
+	for range 10 {
+		names[newHolder()] = true
+	}
+	if len(names) < 10 || Holder() != own {
+		t.Errorf("%d names for 10 processes; want one each, which stays", len(names))
+	}
+}

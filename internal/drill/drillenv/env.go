@@ -1,0 +1,94 @@
+// Package drillenv connects the drill engine in pkg/chaos to a real cluster. Env.World returns the chaos.World through
+// which a drill queries the cluster, runs its preflight checks, injects the fault and observes the VIP.
+package drillenv
+
+import (
+	"context"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/vipctl/vipctl/internal/cli"
+	"github.com/vipctl/vipctl/internal/drill/clusterlock"
+	"github.com/vipctl/vipctl/internal/observer"
+	"github.com/vipctl/vipctl/pkg/chaos"
+	"github.com/vipctl/vipctl/pkg/cluster"
+	"github.com/vipctl/vipctl/pkg/probe"
+)
+
+// Options are shared by every command that disrupts nodes.
+type Options struct {
+	chaos.Limits
+	DryRun bool
+	Yes    bool
+	Accept []string // IDs of the blockers to override
+	IsRoll bool
+	// LeaseDuration is how long the command can still take a node down after its process has died. Other hosts must
+	// wait that long for the Kubernetes Lease.
+	LeaseDuration time.Duration
+}
+
+// Env is the cluster on which drills run.
+type Env struct {
+	*observer.Observer
+	Options
+
+	VIP netip.Addr
+	// OtherVIPs are the cluster's remaining VIPs, which a roll also measures. Each must have an owner before and after
+	// a node is disrupted.
+	OtherVIPs []netip.Addr
+	Clock     probe.Clock
+	// Lock is nil until the cluster is locked, and in a dry run.
+	Lock *clusterlock.Lock
+	// UnverifiedNodes are the nodes whose power controller reports no machine identity.
+	UnverifiedNodes []string
+
+	// namedNodes is the value of --nodes. That flag does not select the target, but a user may expect it to, so a
+	// target that it omits is refused.
+	namedNodes []string
+	outlets    map[string]*chaos.Outlet // the open power controllers, by node
+}
+
+// New returns an Env without contacting the cluster. namedNodes is the value of --nodes.
+func New(o *observer.Observer, namedNodes []string) *Env {
+	return &Env{Observer: o, Clock: probe.NewClock(), namedNodes: namedNodes, outlets: map[string]*chaos.Outlet{}}
+}
+
+// SelectVIPs queries the cluster and sets VIP and OtherVIPs. Unless allVIPs is true, the cluster must have a single VIP,
+// or --vip must select one.
+func (e *Env) SelectVIPs(ctx context.Context, allVIPs bool) error {
+	assessment, err := e.Collect(ctx)
+	if err != nil {
+		return err
+	}
+	var vips []netip.Addr
+	for _, v := range assessment.VIPs {
+		if len(e.NamedVIPs) == 0 || slices.Contains(e.NamedVIPs, v.Addr) {
+			vips = append(vips, v.Addr)
+		}
+	}
+	if len(vips) == 0 {
+		return cli.WithCommand(cli.Refusef("no node has a VIP configured"), "to check the configuration, run", "vipctl doctor")
+	}
+	if len(vips) > 1 && !allVIPs {
+		return cli.WithHint(cli.Usagef("the cluster has %d VIPs, but a drill tests only one", len(vips)), "select a VIP, for example --vip %s", vips[0])
+	}
+	e.VIP, e.OtherVIPs = vips[0], vips[1:]
+	return nil
+}
+
+func (e *Env) allVIPs() []netip.Addr { return append([]netip.Addr{e.VIP}, e.OtherVIPs...) }
+
+// LockCluster acquires the cluster lock, or in a dry run only checks that it is available. leaseFailure is the reason
+// why runs on other hosts are not excluded, or "".
+func (e *Env) LockCluster(ctx context.Context, snapshot *cluster.Snapshot) (unlock func(), leaseFailure string, err error) {
+	e.Kube.LeaseDuration = e.LeaseDuration
+	if e.DryRun {
+		leaseFailure, err = clusterlock.Check(ctx, e.Kube, snapshot, e.VIP)
+		return func() {}, leaseFailure, err
+	}
+	if e.Lock, err = clusterlock.Acquire(ctx, e.Kube, snapshot, e.VIP); err != nil {
+		return nil, "", err
+	}
+	return e.Lock.Release, e.Lock.LeaseFailure, nil
+}

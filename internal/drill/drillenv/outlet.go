@@ -1,0 +1,45 @@
+package drillenv
+
+import (
+	"context"
+	"time"
+
+	"github.com/vipctl/vipctl/internal/cli"
+	"github.com/vipctl/vipctl/internal/drill/powerctl"
+	"github.com/vipctl/vipctl/internal/util/text"
+	"github.com/vipctl/vipctl/pkg/chaos"
+	"github.com/vipctl/vipctl/pkg/cluster"
+	"github.com/vipctl/vipctl/pkg/power"
+)
+
+// openOutlet opens the node's power controller, and verifies that the controller can power that node off and on again.
+// The heartbeat to the power restorer reports the state of the same outlet.
+func (e *Env) openOutlet(ctx context.Context, node cluster.Node) (chaos.PowerSwitch, error) {
+	p := e.Settings.Nodes[node.Name].Power
+	if p == nil {
+		return nil, cli.WithHint(cli.Refusef("no power controller is configured for %s", node.Name),
+			"add nodes.%s.power to the config file (--config), or choose a --mode that does not need one", node.Name)
+	}
+	sw, err := powerctl.Open(node.Name, p)
+	if err != nil {
+		return nil, err
+	}
+	state, err := sw.Read(ctx)
+	if err != nil {
+		return nil, cli.Refusef("cannot query the power controller for %s: %w", node.Name, err)
+	}
+	if power.TakesFailureForOff(ctx, sw) {
+		return nil, powerctl.Refusal(node.Name, powerctl.UnreliableStatus)
+	}
+	switch verdict, reason := powerctl.Verify(state, p.Verified, node); {
+	case verdict == powerctl.Fail:
+		return nil, powerctl.Refusal(node.Name, reason)
+	case verdict == powerctl.Unknown && e.Yes: // no user is present to verify it
+		return nil, cli.WithHint(cli.Refusef("cannot verify that the power controller belongs to %s: %s", node.Name, reason),
+			"omit --yes to confirm interactively, or check the controller manually and set nodes.%s.power.verified to true in the config file", node.Name)
+	case verdict == powerctl.Unknown:
+		e.UnverifiedNodes = text.Add(e.UnverifiedNodes, node.Name)
+	}
+	e.outlets[node.Name] = chaos.NewOutlet(powerctl.Adapt(sw), time.Time{})
+	return e.outlets[node.Name], nil
+}

@@ -1,0 +1,127 @@
+package drillenv
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/vipctl/vipctl/internal/cli"
+	"github.com/vipctl/vipctl/internal/observer"
+	"github.com/vipctl/vipctl/internal/util/text"
+	"github.com/vipctl/vipctl/pkg/chaos"
+	"github.com/vipctl/vipctl/pkg/checks"
+)
+
+// Refusal returns the error that lists the blockers, or nil if there are none.
+func Refusal(blockers []checks.Blocker) error {
+	if len(blockers) == 0 {
+		return nil
+	}
+	return &cli.RefusedError{Err: &checks.BlockedError{Blockers: blockers}}
+}
+
+// request returns the safety policy request for a drill on the target.
+func (e *Env) request(target, owner string) checks.Request {
+	procedure := checks.Drill
+	if e.IsRoll {
+		procedure = checks.Roll
+	}
+	return checks.Request{Action: checks.Reboot, Procedure: procedure, Node: target, VIPs: e.allVIPs(), Owner: owner}
+}
+
+// InitialState queries the cluster at the start of a run. If the VIP has no owner, and the drill therefore no target, the refusal
+// lists the cluster-wide blockers.
+func (e *Env) InitialState(ctx context.Context) (chaos.State, error) {
+	assessment, err := e.CollectAndConfirm(ctx)
+	if err != nil {
+		return chaos.State{}, err
+	}
+	now, err := e.stateOf(assessment)
+	if _, isRefused := errors.AsType[*cli.RefusedError](err); isRefused {
+		_, remaining := checks.Override(assessment.Blockers(e.request("", "")), e.Accept)
+		return now, Refusal(remaining) // never nil: the owner blocker is not overridable
+	}
+	return now, err
+}
+
+// preflight refuses if any target has a blocker that --accept does not override. It returns the overridden blockers.
+func (e *Env) preflight(now chaos.State, targets ...string) ([]checks.Blocker, error) {
+	assessment := checks.Assess(now.Snapshot)
+	var blockers []checks.Blocker
+	affected := map[checks.Blocker][]string{}
+	for _, target := range targets {
+		if err := e.checkNamed(now, target); err != nil {
+			return nil, err
+		}
+		for _, b := range assessment.Blockers(e.request(target, now.Owner)) {
+			i := slices.IndexFunc(blockers, func(other checks.Blocker) bool { return other.ID == b.ID && other.Reason == b.Reason })
+			if i < 0 {
+				i, blockers = len(blockers), append(blockers, b)
+			}
+			affected[blockers[i]] = append(affected[blockers[i]], target)
+		}
+	}
+	for i, b := range blockers {
+		if nodes := affected[b]; len(nodes) < len(targets) {
+			blockers[i].Reason = text.List(nodes) + ": " + b.Reason
+		}
+	}
+	accepted, remaining := checks.Override(blockers, e.Accept)
+	return accepted, Refusal(remaining)
+}
+
+// checkNamed refuses a target that --nodes leaves out.
+func (e *Env) checkNamed(now chaos.State, target string) error {
+	n := now.Snapshot.Node(target)
+	if n == nil || len(e.namedNodes) == 0 {
+		return nil
+	}
+	if slices.Contains(e.namedNodes, n.Name) || slices.Contains(e.namedNodes, n.Hostname.Value) || slices.Contains(e.namedNodes, n.At()) {
+		return nil
+	}
+	return cli.WithHint(cli.Refusef("the target node %s is not listed in --nodes", n.Name), "omit --nodes, which does not select the node to disrupt")
+}
+
+// CheckDrills runs the preflight checks of all drills before the plan is shown, and opens the power controllers that the
+// drills need. It returns the overridden blockers.
+func (e *Env) CheckDrills(ctx context.Context, now chaos.State, drills []chaos.Drill) ([]checks.Blocker, error) {
+	var targets, needPower []string
+	for i, d := range drills {
+		target, err := chaos.Aim(d, now)
+		if err != nil {
+			return nil, cli.Refusef("%w", err)
+		}
+		targets = text.Add(targets, target.Name)
+		anyNode := i > 0 && d.Target == "" // an earlier drill can move the VIP to any node
+		for _, n := range now.Snapshot.Nodes {
+			if d.Mode.NeedsPower && (anyNode || n.Name == target.Name) {
+				needPower = text.Add(needPower, n.Name)
+			}
+		}
+	}
+	accepted, err := e.preflight(now, targets...)
+	if err != nil {
+		return nil, err
+	}
+	for _, name := range needPower {
+		if _, err := e.openOutlet(ctx, *now.Snapshot.Node(name)); err != nil {
+			return nil, err
+		}
+	}
+	return accepted, nil
+}
+
+// CheckRole refuses drills that the talosconfig does not allow.
+func (e *Env) CheckRole(drills []chaos.Drill) error {
+	isAdmin, movesLeader := observer.HasRole(e.Talosconfig, "os:admin"), func(d chaos.Drill) bool { return d.Mode.OnLeader }
+	switch roles := strings.Join(e.Talosconfig.Roles(), ", "); {
+	case !isAdmin && !observer.HasRole(e.Talosconfig, "os:operator"):
+		return cli.WithCommand(cli.Refusef("disrupting a node requires the os:operator or os:admin role (current roles: %s)", roles),
+			"create a talosconfig for --talosconfig with", "talosctl -n NODE config new FILE --roles os:operator")
+	case !isAdmin && slices.ContainsFunc(drills, movesLeader):
+		return cli.WithCommand(cli.Refusef("transferring etcd leadership requires the os:admin role (current roles: %s)", roles),
+			"create a talosconfig for --talosconfig with", "talosctl -n NODE config new FILE --roles os:admin")
+	}
+	return nil
+}

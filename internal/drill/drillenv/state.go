@@ -1,0 +1,57 @@
+package drillenv
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/vipctl/vipctl/internal/cli"
+	"github.com/vipctl/vipctl/pkg/chaos"
+	"github.com/vipctl/vipctl/pkg/checks"
+	"github.com/vipctl/vipctl/pkg/vip"
+)
+
+// state queries the cluster. It returns an error unless exactly one node owns the VIP.
+func (e *Env) state(ctx context.Context) (chaos.State, error) {
+	now, err := e.CollectAndConfirm(ctx)
+	if err != nil {
+		return chaos.State{}, err
+	}
+	return e.stateOf(now)
+}
+
+// stateOf is state for an existing assessment.
+func (e *Env) stateOf(now *checks.Assessment) (chaos.State, error) {
+	i := slices.IndexFunc(now.VIPs, func(v checks.VIP) bool { return v.Addr == e.VIP })
+	if i < 0 {
+		return chaos.State{}, cli.Refusef("VIP %s was not found on any node", e.VIP)
+	}
+	switch v := now.VIPs[i]; v.Verdict {
+	case vip.Owned:
+		return chaos.State{Snapshot: now.Snapshot, Owner: v.Owner, Leader: now.Etcd().Leader, Timing: now.TimingOf(e.VIP)}, nil
+	case vip.SplitBrain:
+		err := &cli.CodeError{Code: cli.ExitSplitBrain, Err: fmt.Errorf("%w: %s", chaos.ErrSplitBrain, v.Reason)}
+		return chaos.State{}, cli.WithCommand(err, "for details, run", "vipctl owner")
+	default:
+		return chaos.State{}, cli.WithCommand(cli.Refusef("%s: %s", e.VIP, v.Reason), "for details, run", "vipctl owner")
+	}
+}
+
+// CheckRecovered queries the cluster, and returns an error that describes what has not yet recovered from the fault. If
+// before is the zero value, the etcd membership is allowed to have changed.
+func (e *Env) CheckRecovered(ctx context.Context, before chaos.State, target string, rebooted bool) (chaos.State, error) {
+	now, err := e.state(ctx)
+	if err != nil {
+		return now, err
+	}
+	if before.Snapshot == nil {
+		before = now
+	}
+	for _, addr := range e.allVIPs() {
+		aim := checks.Aim{VIP: addr, Target: target, Accept: e.Accept}
+		if err := checks.Assess(now.Snapshot).Recovered(before.Snapshot, aim, rebooted); err != nil {
+			return now, err
+		}
+	}
+	return now, nil
+}

@@ -1,0 +1,100 @@
+package drillenv
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"github.com/vipctl/vipctl/internal/cli"
+	"github.com/vipctl/vipctl/internal/drill/clusterlock"
+	"github.com/vipctl/vipctl/internal/drill/powerctl"
+	"github.com/vipctl/vipctl/internal/drill/restorer"
+	"github.com/vipctl/vipctl/internal/drill/runstate"
+	"github.com/vipctl/vipctl/pkg/chaos"
+	"github.com/vipctl/vipctl/pkg/cluster"
+	"github.com/vipctl/vipctl/pkg/outage"
+	"github.com/vipctl/vipctl/pkg/runs"
+)
+
+// Recorder is where a drill's events and samples go.
+type Recorder struct {
+	Run       *runs.Run
+	ClusterID string
+	// OnSample receives every probe sample. It is called from many goroutines.
+	OnSample func(probe string, s outage.Sample)
+	// OnEvent receives every event after the event was written to the journal.
+	OnEvent func(chaos.Event)
+}
+
+// World returns the chaos.World for one drill.
+func (e *Env) World(r Recorder) chaos.World {
+	return chaos.World{
+		VIP:        e.VIP,
+		Start:      e.Clock.Start,
+		Whole:      e.CheckRecovered,
+		MoveLeader: e.moveLeader,
+		Power:      e.openOutlet,
+		Look: func(ctx context.Context) (chaos.State, error) {
+			now, err := e.state(ctx)
+			return now, cmp.Or(e.Lock.Renew(ctx), err) // a lost lock takes precedence: another drill may have caused err
+		},
+		Guard: func(now chaos.State, target string) error {
+			_, err := e.preflight(now, target)
+			return err
+		},
+		Talos: func(n cluster.Node) chaos.TalosAPI { return talosNode{api: e.Talos.Node(n)} },
+		StandBy: func(ctx context.Context, drill chaos.Drill, before chaos.State, target cluster.Node) (func(), error) {
+			return e.protect(ctx, r.Run, drill.Mode, before.Snapshot, target.Name)
+		},
+		Observe: func(ctx context.Context, before chaos.State, target string) chaos.Observation {
+			return (&watcher{Env: e, nodes: before.Snapshot.Nodes, target: target, onSample: r.OnSample}).start(ctx)
+		},
+		Journal: func(event chaos.Event) error {
+			event.Cluster = r.ClusterID
+			err := r.Run.Journal(event)
+			r.OnEvent(event)
+			return err
+		},
+	}
+}
+
+// moveLeader transfers etcd leadership to the named node.
+func (e *Env) moveLeader(ctx context.Context, now chaos.State, to string) error {
+	leader := now.Snapshot.Node(now.Leader)
+	if leader == nil {
+		return cli.Refusef("cannot determine the etcd leader")
+	}
+	if err := e.Etcd().MoveLeader(ctx, leader.Addr, now.Snapshot.Node(to).Etcd.Value.MemberID); err != nil {
+		return cli.WithHint(cli.Refusef("cannot transfer etcd leadership to %s: %w", to, err), "--leader requires the os:admin role and access to port 2379 on the nodes")
+	}
+	return nil
+}
+
+// protect arranges for the fault to be undone if this process dies or hangs. As the last step before the fault, it
+// verifies that the cluster is still locked. Call release once the cluster has recovered.
+func (e *Env) protect(ctx context.Context, run *runs.Run, mode chaos.Mode, before *cluster.Snapshot, target string) (release func(), err error) {
+	u := runstate.Undo{
+		Start:       e.Clock.Start,
+		Holder:      clusterlock.Holder(),
+		Mode:        mode.Name,
+		VIP:         e.VIP,
+		Cluster:     runstate.ClusterID(before),
+		Target:      target,
+		Talosconfig: e.Talosconfig.Path,
+		Config:      e.Settings.Path,
+		Accept:      e.Accept,
+		Before:      before,
+	}
+	if mode.NeedsPower {
+		u.Power = e.Settings.Nodes[target].Power
+	}
+	if mode.CutsPower {
+		u.CutRequested = time.Now()
+	}
+	finish, err := restorer.Protect(ctx, u, run, e.outlets[target], powerctl.PasswordVariables(e.Settings))
+	if err != nil {
+		return nil, err
+	}
+	context.AfterFunc(ctx, func() { finish(false) }) // no effect after release
+	return func() { finish(true) }, e.Lock.Renew(ctx)
+}

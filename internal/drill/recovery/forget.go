@@ -1,0 +1,55 @@
+package recovery
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"time"
+
+	"github.com/vipctl/vipctl/internal/cli"
+	"github.com/vipctl/vipctl/internal/drill/clusterlock"
+	"github.com/vipctl/vipctl/internal/drill/runstate"
+	"github.com/vipctl/vipctl/pkg/chaos"
+	"github.com/vipctl/vipctl/pkg/runs"
+)
+
+// Forget reports what a run left behind and stops the warnings about it, without changing the cluster. It refuses if
+// the drill is still running.
+func Forget(streams *cli.Streams, run *runs.Run) error {
+	fault, open := run.OpenFault()
+	var u runstate.Undo
+	switch err := run.Undo(&u); {
+	case errors.Is(err, fs.ErrNotExist):
+	case err != nil:
+		open = true
+	case u.Mode == runstate.PowerCycleMode:
+		streams.Errorf("Dismissed the unfinished power cycle of %s. The node may still be powered off.", u.Target)
+		return u.MarkUndone(run)
+	default:
+		lock, err := clusterlock.AcquireHost(u.Before, u.VIP)
+		if err != nil {
+			return err // the drill is still running
+		}
+		defer lock.Release()
+		fault, open = runs.Fault{Mode: u.Mode, Target: u.Target}, true
+	}
+	if !open {
+		streams.Errorf("Nothing to recover for run %s.", run.ID)
+		return nil
+	}
+	action := "disrupt a node"
+	if mode, isKnown := chaos.ModeNamed(fault.Mode); isKnown {
+		action = mode.On(fault.Target)
+	}
+	message := fmt.Sprintf("Dismissed run %s from %s. The run's last action was to %s. The node may still be down.",
+		run.ID, run.Began().Local().Format("2006-01-02 15:04"), action)
+	streams.Errorf("%s", message)
+	event := chaos.Event{
+		RunSeconds: time.Since(run.Began()).Seconds(), Mode: fault.Mode, Target: fault.Target,
+		Phase: chaos.NotRecovered, Kind: chaos.KindForgotten, Detail: message,
+	}
+	if err := run.Journal(event); err != nil {
+		return err
+	}
+	return run.DropUndo()
+}

@@ -1,0 +1,79 @@
+package recovery
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"github.com/vipctl/vipctl/internal/cli"
+	"github.com/vipctl/vipctl/internal/drill/clusterlock"
+	"github.com/vipctl/vipctl/internal/drill/runstate"
+	"github.com/vipctl/vipctl/internal/util/pause"
+	"github.com/vipctl/vipctl/pkg/cluster"
+	"github.com/vipctl/vipctl/pkg/runs"
+)
+
+// AwaitPendingCuts waits until no earlier drill or power cycle can still cut power to a node of the cluster, because
+// etcd would lose quorum with two nodes off. It then waits for the power restorers of other users.
+func AwaitPendingCuts(ctx context.Context, streams *cli.Streams, snapshot *cluster.Snapshot) error {
+	clusterID := runstate.ClusterID(snapshot)
+	for run, u := range runstate.Unfinished() {
+		runCluster := cmp.Or(u.Cluster, runstate.ClusterID(u.Before))
+		isOtherCluster := runCluster != "" && clusterID != "" && runCluster != clusterID
+		until := u.MayCutUntil()
+		if isOtherCluster || u.LeaveOff || until.IsZero() {
+			continue
+		}
+		if err := awaitPendingCut(ctx, streams, run, u, until); err != nil {
+			return err
+		}
+	}
+	for _, n := range snapshot.Nodes {
+		for attempt := 0; clusterlock.HasRestorer(clusterID, n.Name); attempt++ {
+			if attempt == 1 { // a restorer that was about to finish has exited by now
+				streams.Errorf("Waiting for another process to restore power to %s", n.Name)
+			}
+			if err := pause.For(ctx, time.Second); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// awaitPendingCut waits until the run's power-off request can no longer take effect. If power is cut, it powers the node
+// on, in case the power restorer has exited, and refuses the new drill: the node is booting, and the VIP may have moved
+// to a node that the user has not confirmed.
+func awaitPendingCut(ctx context.Context, streams *cli.Streams, run *runs.Run, u runstate.Undo, until time.Time) error {
+	outlet, err := u.OpenOutlet()
+	if err != nil {
+		return err
+	}
+	reportPendingCut(streams, u.Target, until)
+	waiting, cancel := context.WithCancel(ctx)
+	go func() {
+		for waiting.Err() == nil {
+			if runstate.IsUndone(run) { // by its power restorer
+				cancel()
+			}
+			time.Sleep(time.Second)
+		}
+	}()
+	err = outlet.Settle(waiting, func() { streams.Errorf("Powering on %s", u.Target) })
+	cancel()
+	if ctx.Err() != nil {
+		return ctx.Err()
+	}
+	if err == nil {
+		_ = u.MarkUndone(run)
+	}
+	if time.Now().Before(until) {
+		return cli.WithHint(cli.Refusef("%s was just powered back on after a delayed power cut from an earlier run", u.Target),
+			"retry when \"vipctl doctor\" reports no problems")
+	}
+	return nil
+}
+
+func reportPendingCut(streams *cli.Streams, node string, until time.Time) {
+	streams.Errorf("Waiting until %s in case an earlier power-off request for %s still takes effect", until.Format(time.TimeOnly), node)
+}

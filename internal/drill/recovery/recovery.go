@@ -1,0 +1,164 @@
+// Package recovery cleans up after a drill, roll or power cycle that did not finish. It restores power, waits for the
+// cluster to recover, and keeps a new drill from starting while an earlier power cut can still take effect.
+package recovery
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"time"
+
+	"github.com/vipctl/vipctl/internal/cli"
+	"github.com/vipctl/vipctl/internal/drill/clusterlock"
+	"github.com/vipctl/vipctl/internal/drill/drillenv"
+	"github.com/vipctl/vipctl/internal/drill/runstate"
+	"github.com/vipctl/vipctl/internal/observer"
+	"github.com/vipctl/vipctl/internal/util/pause"
+	"github.com/vipctl/vipctl/internal/util/text"
+	"github.com/vipctl/vipctl/pkg/chaos"
+	"github.com/vipctl/vipctl/pkg/runs"
+)
+
+// Recoverer undoes the fault of an unfinished run.
+type Recoverer struct {
+	// Streams receives progress messages.
+	Streams *cli.Streams
+	// Timeout limits the wait for recovery.
+	Timeout time.Duration
+	// NewEnv opens the clients for the cluster of an undo record, or for the current context if the record is empty.
+	NewEnv func(runstate.Undo) (*drillenv.Env, error)
+}
+
+// Recover undoes the fault of a run and waits until the cluster has recovered. It refuses if the drill is still running.
+func (r Recoverer) Recover(ctx context.Context, run *runs.Run) error {
+	var u runstate.Undo
+	err := run.Undo(&u)
+	if errors.Is(err, fs.ErrNotExist) {
+		fault, open := run.OpenFault()
+		if !open {
+			r.Streams.Errorf("Nothing to recover for run %s.", run.ID)
+			return nil
+		}
+		u, err = r.undoFromJournal(ctx, run, fault)
+	}
+	if err != nil {
+		return err
+	}
+	if u.Mode == runstate.PowerCycleMode {
+		return r.recoverPowerCycle(ctx, run, u)
+	}
+	env, err := r.NewEnv(u)
+	if err != nil {
+		return err
+	}
+	env.VIP, env.Accept = u.VIP, u.Accept
+	lock, err := clusterlock.AcquireHost(u.Before, u.VIP)
+	if err != nil {
+		return err // the drill is still running
+	}
+	defer lock.Release()
+	outlet, err := u.OpenOutlet()
+	if err != nil {
+		return err
+	}
+	return r.recoverDrill(ctx, env, run, u, outlet)
+}
+
+// undoFromJournal reconstructs the undo record of a fault that only the journal has. The current state of the cluster
+// substitutes for the state before the fault.
+func (r Recoverer) undoFromJournal(ctx context.Context, run *runs.Run, fault runs.Fault) (runstate.Undo, error) {
+	env, err := r.NewEnv(runstate.Undo{})
+	if err != nil {
+		return runstate.Undo{}, err
+	}
+	if err := env.SelectVIPs(ctx, false); err != nil {
+		return runstate.Undo{}, err
+	}
+	assessment, err := env.Collect(ctx)
+	if err != nil {
+		return runstate.Undo{}, err
+	}
+	return runstate.Undo{
+		Start: run.Began(), Mode: fault.Mode, VIP: env.VIP, Target: fault.Target,
+		Power: env.Settings.Nodes[fault.Target].Power, Before: assessment.Snapshot,
+	}, nil
+}
+
+// recoverPowerCycle powers the node back on after an unfinished "vipctl power cycle".
+func (r Recoverer) recoverPowerCycle(ctx context.Context, run *runs.Run, u runstate.Undo) error {
+	outlet, err := u.OpenOutlet()
+	if err != nil {
+		return err
+	}
+	waiting, cancel := context.WithTimeout(ctx, r.Timeout)
+	defer cancel()
+	defer r.Streams.Waiting("Waiting for " + u.Target)()
+	if _, err := outlet.Powered(waiting); err != nil {
+		r.Streams.Errorf("Waiting for the power controller: %v", err)
+	} else if until := outlet.MayCutUntil(); !until.IsZero() {
+		reportPendingCut(r.Streams, u.Target, until)
+	}
+	err = outlet.Settle(waiting, func() { r.Streams.Errorf("Powering on %s", u.Target) })
+	switch {
+	case ctx.Err() != nil:
+		return ctx.Err()
+	case err != nil:
+		return &cli.CodeError{Code: cli.ExitNotWhole, Err: fmt.Errorf("%s may still be powered off: %w", u.Target, err)}
+	}
+	r.Streams.Errorf("%s is powered on", u.Target)
+	return u.MarkUndone(run)
+}
+
+// recoverDrill powers the node on if it is off, and waits until the cluster has recovered. outlet is nil if the fault
+// did not involve a power controller.
+func (r Recoverer) recoverDrill(ctx context.Context, env *drillenv.Env, run *runs.Run, u runstate.Undo, outlet *chaos.Outlet) error {
+	note := func(phase chaos.Phase, detail string) {
+		r.Streams.Errorf("%s", detail)
+		_ = run.Journal(chaos.Event{
+			RunSeconds: time.Since(u.Start).Seconds(), Mode: u.Mode, Target: u.Target, Phase: phase, Kind: chaos.KindPhase, Detail: detail,
+		})
+	}
+	waiting, cancel := context.WithTimeout(ctx, r.Timeout)
+	defer cancel()
+	defer r.Streams.Waiting("Waiting for the cluster to recover")()
+	var reported error
+	for {
+		var powerErr error
+		if outlet != nil {
+			on, err := outlet.Powered(waiting)
+			powerErr = err
+			if err == nil && !on {
+				note(chaos.Recovering, "Powering on "+u.Target)
+				powerErr = chaos.SwitchOn(waiting, "", outlet)
+			}
+		}
+		now, pending := env.CheckRecovered(waiting, chaos.State{}, u.Target, false) // a node may have been replaced since
+		if pending == nil && outlet != nil {
+			if chaos.HasBooted(u.Before, now.Snapshot, u.Target) {
+				outlet.CutCame()
+			}
+			if until := outlet.MayCutUntil(); !until.IsZero() {
+				pending = fmt.Errorf("%s has a pending power-off request that may take effect until %s", u.Target, until.Format(time.TimeOnly))
+			}
+		}
+		if pending == nil {
+			env.Kube.DropLease(runstate.NodeAddresses(u.Before), u.Holder)
+			note(chaos.Recovered, "Cluster recovered")
+			return run.DropUndo()
+		}
+		pending = errors.Join(powerErr, pending)
+		switch {
+		case ctx.Err() != nil:
+			return ctx.Err()
+		case waiting.Err() != nil:
+			err := fmt.Errorf("the cluster did not recover within %s: %w", text.Setting(r.Timeout), cmp.Or(reported, pending))
+			return &cli.CodeError{Code: cli.ExitNotWhole, Err: err}
+		case reported == nil || pending.Error() != reported.Error():
+			reported = pending
+			r.Streams.Errorf("Waiting for recovery: %v", reported)
+		}
+		_ = pause.For(waiting, observer.PollInterval)
+	}
+}

@@ -1,0 +1,36 @@
+package restorer
+
+import (
+	"context"
+
+	"github.com/vipctl/vipctl/internal/drill/runstate"
+	"github.com/vipctl/vipctl/pkg/chaos"
+	"github.com/vipctl/vipctl/pkg/runs"
+)
+
+// leaveOffSwitch keeps a node off once a user has run "vipctl power off", by reporting that the node is powered on.
+type leaveOffSwitch struct {
+	chaos.PowerSwitch
+	run *runs.Run // nil if the run directory was deleted
+}
+
+func (s leaveOffSwitch) isLeftOff() bool {
+	var u runstate.Undo
+	return s.run != nil && s.run.Undo(&u) == nil && u.LeaveOff
+}
+
+// Powered reports whether the node is powered on or must stay off.
+func (s leaveOffSwitch) Powered(ctx context.Context) (bool, error) {
+	if s.isLeftOff() {
+		return true, nil
+	}
+	return s.PowerSwitch.Powered(ctx)
+}
+
+// Switch changes the node's power state, unless the node must stay off.
+func (s leaveOffSwitch) Switch(ctx context.Context, on bool) error {
+	if s.isLeftOff() {
+		return nil
+	}
+	return s.PowerSwitch.Switch(ctx, on)
+}

@@ -1,0 +1,75 @@
+package restorer
+
+import (
+	"context"
+	"time"
+
+	"github.com/vipctl/vipctl/internal/drill/clusterlock"
+	"github.com/vipctl/vipctl/internal/drill/powerctl"
+	"github.com/vipctl/vipctl/internal/drill/runstate"
+	"github.com/vipctl/vipctl/pkg/chaos"
+	"github.com/vipctl/vipctl/pkg/cluster"
+	"github.com/vipctl/vipctl/pkg/config"
+	"github.com/vipctl/vipctl/pkg/runs"
+)
+
+// Protect saves the undo record and, if u has a power controller, starts a PowerRestorer in a child process. outlet is
+// that controller as this process uses it. secrets names the environment variables to withhold from the child.
+//
+// Call finish when this process is done with the fault. If the cluster has recovered, the child only waits for a delayed
+// power cut. Otherwise, the child takes over restoring power.
+func Protect(ctx context.Context, u runstate.Undo, run *runs.Run, outlet *chaos.Outlet, secrets []string) (finish func(recovered bool), err error) {
+	settled := u // the record once the cluster has recovered, or if the fault is never injected
+	settled.Recovered = true
+	var child *heartbeat
+	if err = run.KeepUndo(u); err != nil {
+		err = runstate.SaveError(err)
+	} else if u.Power != nil {
+		child, err = startHeartbeat(ctx, u, run, outlet, secrets)
+	}
+	if err != nil {
+		_ = settled.MarkUndone(run)
+		return nil, err
+	}
+	return func(recovered bool) {
+		switch {
+		case !recovered:
+			child.stop("")
+		case u.Power == nil || outlet.MayCutUntil().IsZero():
+			child.stop(chaos.SaysDone)
+			_ = settled.MarkUndone(run) // if this fails, "vipctl recover" finds nothing to undo
+		default:
+			_ = run.KeepUndo(settled)
+			child.stop(chaos.SaysLate)
+		}
+	}, nil
+}
+
+// ProtectPowerCycle is Protect for "vipctl power cycle". It creates a run directory, which exists until nothing is left
+// to undo. before is nil if the cluster is unreachable.
+func ProtectPowerCycle(ctx context.Context, settings *config.Config, node string, before *cluster.Snapshot, outlet *chaos.Outlet) (finish func(recovered bool), err error) {
+	if !canOutliveParent { // this process must wait for a delayed power cut itself
+		return func(recovered bool) {
+			if recovered {
+				_ = outlet.Settle(context.Background(), func() {})
+			}
+		}, nil
+	}
+	run, err := runs.Begin()
+	if err != nil {
+		return nil, runstate.SaveError(err)
+	}
+	defer func() { _ = run.Close() }()
+	u := runstate.Undo{
+		Start:        time.Now(),
+		Holder:       clusterlock.Holder(),
+		Mode:         runstate.PowerCycleMode,
+		Cluster:      runstate.ClusterID(before),
+		Target:       node,
+		Config:       settings.Path,
+		Power:        settings.Nodes[node].Power,
+		CutRequested: time.Now(),
+		Before:       before,
+	}
+	return Protect(ctx, u, run, outlet, powerctl.PasswordVariables(settings))
+}

@@ -1,0 +1,43 @@
+package runstate
+
+import (
+	"iter"
+	"path/filepath"
+	"slices"
+
+	"github.com/vipctl/vipctl/pkg/cluster"
+	"github.com/vipctl/vipctl/pkg/report"
+	"github.com/vipctl/vipctl/pkg/runs"
+)
+
+// Progress is the state of a roll, from which "vipctl roll --continue" resumes.
+type Progress struct {
+	report.Roll          // Left starts with the next node
+	Cluster     string   `json:"cluster"`           // the cluster ID
+	Command     []string `json:"command,omitempty"` // replaces the reboot
+	NoReboot    bool     `json:"noReboot,omitempty"`
+	// Current is the node in progress, as it was before the fault. If it has booted since, it is done. Current is nil
+	// between nodes, and until Command has succeeded.
+	Current *cluster.Node `json:"current,omitempty"`
+	// LongestTurn is the number of seconds that the slowest node took, or 0 until the first node has finished.
+	LongestTurn float64 `json:"longestTurnSeconds,omitempty"`
+}
+
+// Rolls yields the runs in runIDs that are rolls of the cluster, in reverse order.
+func Rolls(runIDs []string, clusterID string) iter.Seq2[*runs.Run, Progress] {
+	return func(yield func(*runs.Run, Progress) bool) {
+		for _, id := range slices.Backward(runIDs) {
+			var roll Progress
+			run, err := runs.Find(id)
+			if err == nil && run.Roll(&roll) == nil && roll.Cluster == clusterID && !yield(run, roll) {
+				return
+			}
+		}
+	}
+}
+
+// CommandLog returns the path of the file in a run directory that receives the output of a roll's command for a node.
+func CommandLog(dir, node string) string { return filepath.Join(dir, node+".log") }
+
+// CommandTalosconfig returns the path of the talosconfig that exists in a run directory while a roll's command runs.
+func CommandTalosconfig(dir string) string { return filepath.Join(dir, "talosconfig") }
