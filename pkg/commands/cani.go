@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/vipctl/vipctl/internal/cli"
+	"github.com/vipctl/vipctl/internal/cli/cobrautil"
 	"github.com/vipctl/vipctl/internal/cli/factory"
 	"github.com/vipctl/vipctl/internal/observer"
 	"github.com/vipctl/vipctl/pkg/checks"
@@ -47,7 +48,7 @@ the VIP owner last. To reboot or upgrade them in that order, use "vipctl roll".`
 			}
 			return offers, cobra.ShellCompDirectiveNoFileComp
 		},
-		Args: cli.Args(1, 2, "an action and at most one node", "reboot cp-2"),
+		Args: cobrautil.Args(1, 2, "an action and at most one node", "reboot cp-2"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := snapshot.check(cmd); err != nil {
 				return err

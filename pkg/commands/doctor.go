@@ -11,6 +11,7 @@ import (
 
 	"github.com/vipctl/vipctl/docs"
 	"github.com/vipctl/vipctl/internal/cli"
+	"github.com/vipctl/vipctl/internal/cli/cobrautil"
 	"github.com/vipctl/vipctl/internal/cli/factory"
 	"github.com/vipctl/vipctl/internal/observer"
 	"github.com/vipctl/vipctl/internal/util/pause"
@@ -54,7 +55,7 @@ expiry date.`,
   vipctl doctor -o json --save snapshot.json
   vipctl doctor --from snapshot.json`,
 		SuggestFor: []string{"health"},
-		Args:       cli.NoArgs,
+		Args:       cobrautil.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			opts.FailOn = strings.ToLower(opts.FailOn) // the output says FAIL, so people type that
 			if opts.FailOn != "warn" && opts.FailOn != "fail" {
@@ -82,8 +83,8 @@ expiry date.`,
 	fs.DurationVar(&opts.Wait, "wait", 0, "wait up to this long for the checks to pass")
 	opts.bind(cmd)
 	for flag, complete := range map[string]cobra.CompletionFunc{
-		"only": cli.CompleteList(checkIDs), "skip": cli.CompleteList(checkIDs), "category": cli.CompleteList(checkCategories), "wait": cobra.NoFileCompletions,
-		"fail-on": cli.CompleteWord("warn", "fail"),
+		"only": cobrautil.CompleteList(checkIDs), "skip": cobrautil.CompleteList(checkIDs), "category": cobrautil.CompleteList(checkCategories), "wait": cobra.NoFileCompletions,
+		"fail-on": cobrautil.CompleteWord("warn", "fail"),
 	} {
 		_ = cmd.RegisterFlagCompletionFunc(flag, complete)
 	}
@@ -98,8 +99,8 @@ func newExplainCommand(f *factory.Factory) *cobra.Command {
 		Short: "Describe a check and how to fix its failures",
 		Example: `  vipctl doctor explain etcd-learners
   vipctl doctor explain vip-segment`,
-		Args:              cli.Args(1, 1, "one check ID", "vip-segment"),
-		ValidArgsFunction: cli.CompleteArgs(1, checkIDs),
+		Args:              cobrautil.Args(1, 1, "one check ID", "vip-segment"),
+		ValidArgsFunction: cobrautil.CompleteArgs(1, checkIDs),
 		RunE: func(_ *cobra.Command, args []string) error {
 			if _, err := checks.Choose(checks.Choice{Only: args}); err != nil {
 				return &cli.UsageError{Err: err}

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/vipctl/vipctl/internal/cli"
+	"github.com/vipctl/vipctl/internal/cli/cobrautil"
 	"github.com/vipctl/vipctl/internal/cli/factory"
 	"github.com/vipctl/vipctl/internal/observer"
 	"github.com/vipctl/vipctl/pkg/checks"
@@ -41,7 +42,7 @@ is 3 if etcd would lose quorum, and 7 if the result is unknown.`,
   vipctl etcd --without cp-2,cp-3
   vipctl etcd --save snapshot.json
   vipctl etcd --from snapshot.json`,
-		Args: cli.NoArgs,
+		Args: cobrautil.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := snapshot.check(cmd); err != nil {
 				return err
@@ -72,7 +73,7 @@ is 3 if etcd would lose quorum, and 7 if the result is unknown.`,
 	}
 	snapshot.bind(cmd)
 	cmd.Flags().StringSliceVar(&without, "without", nil, "check whether etcd would keep quorum without these nodes or members")
-	_ = cmd.RegisterFlagCompletionFunc("without", cli.CompleteList(f.NodeNames))
+	_ = cmd.RegisterFlagCompletionFunc("without", cobrautil.CompleteList(f.NodeNames))
 	return cmd
 }
 

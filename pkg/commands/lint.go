@@ -15,6 +15,7 @@ import (
 
 	"github.com/vipctl/vipctl/docs"
 	"github.com/vipctl/vipctl/internal/cli"
+	"github.com/vipctl/vipctl/internal/cli/cobrautil"
 	"github.com/vipctl/vipctl/internal/cli/factory"
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/internal/util/userfile"
@@ -87,13 +88,13 @@ See docs/lint.md for a description of each rule.`,
 	fs.StringSliceVar(&f.Flags.VIPs, "vip", nil, "print a patch that configures this VIP")
 	fs.StringVar(&opts.Link, "link", "", "network interface for the generated patch")
 	fs.StringVar(&opts.Style, "style", lint.Documents, "format of the generated patch: "+lint.Documents+" or "+lint.Legacy)
-	_ = cmd.RegisterFlagCompletionFunc("skip", cli.CompleteList(func(*cobra.Command) (ids []string) {
+	_ = cmd.RegisterFlagCompletionFunc("skip", cobrautil.CompleteList(func(*cobra.Command) (ids []string) {
 		for _, r := range lint.Rules {
 			ids = append(ids, r.ID+"\t"+r.Title)
 		}
 		return ids
 	}))
-	_ = cmd.RegisterFlagCompletionFunc("style", cli.CompleteWord(lint.Documents, lint.Legacy))
+	_ = cmd.RegisterFlagCompletionFunc("style", cobrautil.CompleteWord(lint.Documents, lint.Legacy))
 	for _, flag := range []string{"vip", "link"} {
 		_ = cmd.RegisterFlagCompletionFunc(flag, cobra.NoFileCompletions)
 	}

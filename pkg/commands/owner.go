@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/vipctl/vipctl/internal/cli"
+	"github.com/vipctl/vipctl/internal/cli/cobrautil"
 	"github.com/vipctl/vipctl/internal/cli/factory"
 	"github.com/vipctl/vipctl/internal/observer"
 	"github.com/vipctl/vipctl/pkg/checks"
@@ -61,7 +62,7 @@ later. An owner that no log confirms is marked with a question mark.`,
   vipctl owner --history
   vipctl owner --watch
   vipctl owner --watch -o json | jq -c 'select(.type == "change")'`,
-		Args: cli.NoArgs,
+		Args: cobrautil.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := opts.check(cmd); err != nil {
 				return err

@@ -6,7 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/vipctl/vipctl/internal/cli"
+	"github.com/vipctl/vipctl/internal/cli/cobrautil"
 	"github.com/vipctl/vipctl/internal/cli/factory"
 	"github.com/vipctl/vipctl/pkg/commands/drillcmd"
 	"github.com/vipctl/vipctl/pkg/commands/labcmd"
@@ -67,7 +67,7 @@ without a cluster, use "vipctl lab" on any Linux machine.`,
 	groupCommands(root)
 	for _, path := range disruptiveCommands {
 		if cmd, rest, err := root.Find(strings.Fields(path)); err == nil && len(rest) == 0 { // lab has subcommands only on Linux
-			cli.MarkDisruptive(cmd)
+			cobrautil.MarkDisruptive(cmd)
 		}
 	}
 	return root

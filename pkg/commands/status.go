@@ -8,6 +8,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/vipctl/vipctl/internal/cli"
+	"github.com/vipctl/vipctl/internal/cli/cobrautil"
 	"github.com/vipctl/vipctl/internal/cli/factory"
 	"github.com/vipctl/vipctl/internal/observer"
 	"github.com/vipctl/vipctl/internal/util/text"
@@ -28,7 +29,7 @@ Use "vipctl doctor" for the impact and fix of each problem, and
 "vipctl dashboard" for a live view.`,
 		Example: `  vipctl status
   vipctl status --all-contexts`,
-		Args: cli.NoArgs,
+		Args: cobrautil.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return showStatus(cmd.Context(), f) },
 	}
 }

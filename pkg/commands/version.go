@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/vipctl/vipctl/internal/cli"
+	"github.com/vipctl/vipctl/internal/cli/cobrautil"
 	"github.com/vipctl/vipctl/internal/cli/factory"
 	"github.com/vipctl/vipctl/pkg/report"
 )
@@ -25,7 +26,7 @@ func newVersionCommand(f *factory.Factory) *cobra.Command {
 		Use:     "version",
 		Short:   "Print the vipctl version",
 		Example: "  vipctl version\n  vipctl version -o json",
-		Args:    cli.NoArgs,
+		Args:    cobrautil.NoArgs,
 		RunE:    func(*cobra.Command, []string) error { return printVersion(f) },
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/vipctl/vipctl/internal/cli"
+	"github.com/vipctl/vipctl/internal/cli/cobrautil"
 	"github.com/vipctl/vipctl/internal/observer"
 	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/cluster"
@@ -61,7 +62,7 @@ func (f *Factory) Printing(doc any, cmd *cobra.Command) *cobra.Command {
 func (g *Flags) bindFormat(cmd *cobra.Command, fs *pflag.FlagSet, doc any) {
 	formats := report.Formats(doc)
 	fs.StringVarP(&g.Output, "output", "o", report.Table, "output format: "+strings.Join(formats, ", "))
-	_ = cmd.RegisterFlagCompletionFunc("output", cli.CompleteWord(formats...))
+	_ = cmd.RegisterFlagCompletionFunc("output", cobrautil.CompleteWord(formats...))
 }
 
 // bindCluster adds the flags of every command that looks at a cluster.
@@ -204,13 +205,13 @@ func (f *Factory) OnCluster(cmd *cobra.Command) *cobra.Command {
 		cmd.ValidArgsFunction = cobra.NoFileCompletions
 	}
 	for flag, complete := range map[string]cobra.CompletionFunc{
-		"context": cli.CompleteList(func(*cobra.Command) []string {
+		"context": cobrautil.CompleteList(func(*cobra.Command) []string {
 			names, _ := talos.Contexts(f.Flags.Talosconfig)
 			return names
 		}),
-		"nodes":     cli.CompleteList(f.completeFromCluster(nodeAddresses)),
-		"endpoints": cli.CompleteList(f.completeFromCluster(nodeAddresses)),
-		"vip":       cli.CompleteList(f.completeFromCluster(vipAddresses)),
+		"nodes":     cobrautil.CompleteList(f.completeFromCluster(nodeAddresses)),
+		"endpoints": cobrautil.CompleteList(f.completeFromCluster(nodeAddresses)),
+		"vip":       cobrautil.CompleteList(f.completeFromCluster(vipAddresses)),
 		"cluster":   cobra.NoFileCompletions,
 		"timeout":   cobra.NoFileCompletions,
 	} {
@@ -255,9 +256,9 @@ func ParseAge(flag, value string) (time.Duration, error) {
 // completeFromCluster returns a completion that looks at the cluster and offers words for what it sees, or none if that takes too long.
 func (f *Factory) completeFromCluster(words func(*checks.Assessment) []string) func(*cobra.Command) []string {
 	return func(cmd *cobra.Command) []string {
-		ctx, cancel := context.WithTimeout(cmd.Context(), cli.CompletionLimit)
+		ctx, cancel := context.WithTimeout(cmd.Context(), cobrautil.CompletionLimit)
 		defer cancel()
-		f.Flags.Timeout = min(f.Flags.Timeout, cli.CompletionLimit)
+		f.Flags.Timeout = min(f.Flags.Timeout, cobrautil.CompletionLimit)
 		assessment, err := f.Collect(ctx, observer.CollectOptions{Facts: talos.Ownership, NodesOnly: true})
 		if err != nil {
 			return nil

@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/vipctl/vipctl/internal/cli"
+	"github.com/vipctl/vipctl/internal/cli/cobrautil"
 	"github.com/vipctl/vipctl/internal/util/pause"
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/internal/util/typo"
@@ -26,7 +27,7 @@ import (
 func (f *Factory) Root(root *cobra.Command, commands ...*cobra.Command) *cobra.Command {
 	root.SilenceErrors, root.SilenceUsage = true, true
 	root.SuggestionsMinimumDistance = 2
-	root.Args = cli.KnownCommand
+	root.Args = cobrautil.KnownCommand
 	root.SetIn(f.Streams.In)
 	root.SetOut(f.Streams.Out)
 	root.SetErr(f.Streams.Err)
@@ -71,9 +72,9 @@ func refuseUnknownTopics(root, help *cobra.Command) {
 		found, rest, err := root.Find(args)
 		switch {
 		case err != nil || found == root:
-			return cli.KnownCommand(root, args)
+			return cobrautil.KnownCommand(root, args)
 		case found.HasSubCommands():
-			return cli.KnownCommand(found, rest)
+			return cobrautil.KnownCommand(found, rest)
 		}
 		return nil
 	}

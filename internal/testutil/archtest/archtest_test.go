@@ -58,7 +58,7 @@ var worlds = map[string]string{
 	"github.com/bougou/go-ipmi":        "pkg/power",
 	"github.com/luthermonson/":         "pkg/power",
 	"github.com/digitalocean/":         "pkg/power",
-	"github.com/spf13/cobra":           "pkg/commands internal/cli internal/cli/factory",
+	"github.com/spf13/cobra":           "pkg/commands internal/cli/cobrautil internal/cli/factory",
 }
 
 // row is the row of a package in the table.

@@ -6,6 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/vipctl/vipctl/internal/cli"
+	"github.com/vipctl/vipctl/internal/cli/cobrautil"
 	"github.com/vipctl/vipctl/internal/cli/factory"
 	"github.com/vipctl/vipctl/internal/failover/agentd"
 	"github.com/vipctl/vipctl/internal/util/text"
@@ -30,7 +31,7 @@ To install the agent, run:
   $ kubectl apply -f https://github.com/vipctl/vipctl/releases/latest/download/agent.yaml`,
 		Example: `  vipctl agent
   vipctl agent --listen :9634`,
-		Args: cli.NoArgs,
+		Args: cobrautil.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if options.Ready {
 				return printReady(cmd, f)

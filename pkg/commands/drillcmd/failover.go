@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/vipctl/vipctl/internal/cli"
+	"github.com/vipctl/vipctl/internal/cli/cobrautil"
 	"github.com/vipctl/vipctl/internal/cli/factory"
 	"github.com/vipctl/vipctl/internal/drill/drillenv"
 	"github.com/vipctl/vipctl/internal/failover"
@@ -67,7 +68,7 @@ func failoverArgs(cmd *cobra.Command, args []string) error {
 	if len(args) > 0 && args[0] == "test" {
 		return cli.WithHint(cli.Usagef("unknown command %q for %q", args[0], cmd.CommandPath()), suggestFailoverTest)
 	}
-	return cli.NoArgs(cmd, args)
+	return cobrautil.NoArgs(cmd, args)
 }
 
 // failoverFlagError suggests failover-test for an unknown flag that belongs to that command.

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/vipctl/vipctl/internal/cli"
+	"github.com/vipctl/vipctl/internal/cli/cobrautil"
 	"github.com/vipctl/vipctl/internal/cli/factory"
 	"github.com/vipctl/vipctl/internal/drill/drillenv"
 	"github.com/vipctl/vipctl/internal/util/pause"
@@ -70,7 +71,7 @@ See docs/safety.md for the other safeguards.`,
 
   # Cut power three times, and fail if any downtime exceeds 65s
   vipctl failover-test --mode hard --rounds 3 --max-outage 65s`,
-		Args: cli.NoArgs,
+		Args: cobrautil.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := cmp.Or(opts.complete(), factory.RefuseEmpty(cmd.Flags(), choosing...)); err != nil {
 				return err
@@ -97,10 +98,10 @@ See docs/safety.md for the other safeguards.`,
 	fs.StringVar(&opts.Leader, "leader", anyLeader, "node to make etcd leader before the fault: owner, other or any (owner and other require the os:admin role)")
 	fs.DurationVar(&opts.Cooldown, "cooldown", 0, "minimum time between faults (default: the TTL of the owner's lease)")
 	fs.StringSliceVar(&opts.Accept, "accept", nil, "IDs of the blockers to override, as listed in a refusal")
-	_ = cmd.RegisterFlagCompletionFunc("mode", cli.CompleteList(drillModes))
-	_ = cmd.RegisterFlagCompletionFunc("target", cli.CompleteList(f.NodeNames))
-	_ = cmd.RegisterFlagCompletionFunc("leader", cli.CompleteWord(chaos.LeaderOwner, chaos.LeaderOther, anyLeader))
-	_ = cmd.RegisterFlagCompletionFunc("accept", cli.CompleteList(func(*cobra.Command) []string { return checks.Acceptable() }))
+	_ = cmd.RegisterFlagCompletionFunc("mode", cobrautil.CompleteList(drillModes))
+	_ = cmd.RegisterFlagCompletionFunc("target", cobrautil.CompleteList(f.NodeNames))
+	_ = cmd.RegisterFlagCompletionFunc("leader", cobrautil.CompleteWord(chaos.LeaderOwner, chaos.LeaderOther, anyLeader))
+	_ = cmd.RegisterFlagCompletionFunc("accept", cobrautil.CompleteList(func(*cobra.Command) []string { return checks.Acceptable() }))
 	return cmd
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/vipctl/vipctl/internal/cli"
+	"github.com/vipctl/vipctl/internal/cli/cobrautil"
 	"github.com/vipctl/vipctl/internal/cli/factory"
 	"github.com/vipctl/vipctl/internal/drill/powerctl"
 	"github.com/vipctl/vipctl/pkg/cluster"
@@ -33,7 +34,7 @@ a controller before a drill.`,
   vipctl power test cp-1
   vipctl power cycle cp-1`,
 		SuggestionsMinimumDistance: 2,
-		Args:                       cli.KnownCommand,
+		Args:                       cobrautil.KnownCommand,
 		RunE:                       func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	cmd.AddCommand(f.Printing(&report.PowerTest{}, newPowerTestCommand(f)))
@@ -41,7 +42,7 @@ a controller before a drill.`,
 		cmd.AddCommand(f.Printing(&report.PowerStates{}, command(f)))
 	}
 	for _, command := range cmd.Commands() {
-		command.ValidArgsFunction = cli.CompleteArgs(1, func(*cobra.Command) []string {
+		command.ValidArgsFunction = cobrautil.CompleteArgs(1, func(*cobra.Command) []string {
 			cfg, err := f.Config()
 			if err != nil {
 				return nil
@@ -58,7 +59,7 @@ func newPowerStatusCommand(f *factory.Factory) *cobra.Command {
 		Short:   "Show the power state of nodes",
 		Long:    "status queries the power controller of one node, or of all configured nodes.\nIt does not change the power state.",
 		Example: "  vipctl power status\n  vipctl power status cp-1 -o json",
-		Args:    cli.Args(0, 1, "one node", "cp-1"),
+		Args:    cobrautil.Args(0, 1, "one node", "cp-1"),
 		RunE: func(cmd *cobra.Command, nodes []string) error {
 			cfg, err := f.Config()
 			if err != nil {
@@ -178,7 +179,7 @@ The exit code is 0 if all checks pass, 3 if one fails, and 7 if vipctl cannot
 verify that the controller belongs to the node. In that case, verify it manually
 and add "verified: true" to the controller in the config file.`,
 		Example: "  vipctl power test cp-1",
-		Args:    cli.Args(1, 1, "one node", "cp-1"),
+		Args:    cobrautil.Args(1, 1, "one node", "cp-1"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			sw, err := openSwitch(f, args[0])
 			if err != nil {

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/vipctl/vipctl/internal/cli"
+	"github.com/vipctl/vipctl/internal/cli/cobrautil"
 	"github.com/vipctl/vipctl/internal/cli/factory"
 	"github.com/vipctl/vipctl/internal/drill/clusterlock"
 	"github.com/vipctl/vipctl/internal/drill/powerctl"
@@ -33,7 +34,7 @@ func newPowerOnCommand(f *factory.Factory) *cobra.Command {
 		Short:   "Power on a node",
 		Long:    "on powers on a node and waits until its power controller confirms the change.",
 		Example: "  vipctl power on cp-1",
-		Args:    cli.Args(1, 1, "one node", "cp-1"),
+		Args:    cobrautil.Args(1, 1, "one node", "cp-1"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			sw, err := openSwitch(f, args[0])
 			if err != nil {
@@ -84,7 +85,7 @@ func newPowerCutCommand(f *factory.Factory, cmd *cobra.Command, consequence stri
 		accept []string
 	)
 	f.OnCluster(cmd)
-	cmd.Args = cli.Args(1, 1, "one node", "cp-1")
+	cmd.Args = cobrautil.Args(1, 1, "one node", "cp-1")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if !yes && !f.Streams.Interactive {
 			return cli.WithHint(cli.Usagef("--yes is required when not running interactively"), "add --yes to cut power without a prompt")
@@ -127,7 +128,7 @@ func newPowerCutCommand(f *factory.Factory, cmd *cobra.Command, consequence stri
 	}
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "skip the confirmation prompt")
 	cmd.Flags().StringSliceVar(&accept, "accept", nil, "set to "+checks.BlockerDrill+" to cut power while a drill or roll is running, which can take two nodes down at once")
-	_ = cmd.RegisterFlagCompletionFunc("accept", cli.CompleteList(func(*cobra.Command) []string { return []string{checks.BlockerDrill} }))
+	_ = cmd.RegisterFlagCompletionFunc("accept", cobrautil.CompleteList(func(*cobra.Command) []string { return []string{checks.BlockerDrill} }))
 	return cmd
 }
 

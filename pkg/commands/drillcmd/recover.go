@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/vipctl/vipctl/internal/cli"
+	"github.com/vipctl/vipctl/internal/cli/cobrautil"
 	"github.com/vipctl/vipctl/internal/cli/factory"
 	"github.com/vipctl/vipctl/internal/drill/drillenv"
 	"github.com/vipctl/vipctl/internal/drill/powerctl"
@@ -47,7 +48,7 @@ stop the warnings about it. The run is not deleted.`,
 			}
 			return runs.Unfinished(), cobra.ShellCompDirectiveDefault
 		},
-		Args: cli.Args(0, 1, "at most one run", "01KTE2TTB1M9WZKXWGD4FDF6VN"),
+		Args: cobrautil.Args(0, 1, "at most one run", "01KTE2TTB1M9WZKXWGD4FDF6VN"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if forget && len(args) == 0 {
 				return cli.WithCommand(cli.Usagef("--forget requires a run ID"), "to find the ID, run", "vipctl runs list")

@@ -3,7 +3,7 @@ package drillcmd
 import (
 	"github.com/spf13/cobra"
 
-	"github.com/vipctl/vipctl/internal/cli"
+	"github.com/vipctl/vipctl/internal/cli/cobrautil"
 	"github.com/vipctl/vipctl/internal/cli/factory"
 	"github.com/vipctl/vipctl/internal/drill/restorer"
 )
@@ -14,7 +14,7 @@ func newRestorerCommand(f *factory.Factory) *cobra.Command {
 		Use:    restorer.CommandName,
 		Short:  "Restore a node's power if vipctl exits early (started by failover-test)",
 		Hidden: true,
-		Args:   cli.NoArgs,
+		Args:   cobrautil.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
 			return restorer.Main(f.Streams.In, f.Streams.Out)
 		},

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/vipctl/vipctl/internal/cli"
+	"github.com/vipctl/vipctl/internal/cli/cobrautil"
 	"github.com/vipctl/vipctl/internal/cli/factory"
 	"github.com/vipctl/vipctl/internal/drill/drillenv"
 	"github.com/vipctl/vipctl/internal/drill/runstate"
@@ -55,7 +56,7 @@ See docs/roll.md for more examples.`,
 
   # Resume a stopped roll
   vipctl roll --continue`,
-		ValidArgsFunction: cli.CompleteArgs(5, f.NodeNames),
+		ValidArgsFunction: cobrautil.CompleteArgs(5, f.NodeNames),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			_, err := f.Format(&report.DrillReport{})
 			if err := cmp.Or(opts.complete(args, cmd.ArgsLenAtDash()), factory.RefuseEmpty(cmd.Flags(), choosing...), err); err != nil {
@@ -73,7 +74,7 @@ See docs/roll.md for more examples.`,
 	fs.BoolVar(&opts.DryRun, "dry-run", false, "run the checks and show the order without disrupting any node")
 	fs.BoolVarP(&opts.Yes, "yes", "y", false, "skip the confirmation prompt")
 	fs.StringSliceVar(&opts.Accept, "accept", nil, "IDs of the blockers to override, as listed in a refusal (quorum requires fewer than three control plane nodes)")
-	_ = cmd.RegisterFlagCompletionFunc("accept", cli.CompleteList(func(*cobra.Command) []string { return rollAcceptable() }))
+	_ = cmd.RegisterFlagCompletionFunc("accept", cobrautil.CompleteList(func(*cobra.Command) []string { return rollAcceptable() }))
 	return cmd
 }
 

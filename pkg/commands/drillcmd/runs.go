@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/vipctl/vipctl/internal/cli"
+	"github.com/vipctl/vipctl/internal/cli/cobrautil"
 	"github.com/vipctl/vipctl/internal/cli/factory"
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/outage"
@@ -31,7 +32,7 @@ it lists them. RUN is a run ID, the path of a run directory, or "last".`,
   vipctl runs show last -o markdown
   vipctl runs compare 01KTE2TTB1M9WZKXWGD4FDF6VN last`,
 		SuggestionsMinimumDistance: 2,
-		Args:                       cli.KnownCommand,
+		Args:                       cobrautil.KnownCommand,
 		RunE:                       func(*cobra.Command, []string) error { return listRuns(f) },
 	}
 	f.Printing(&report.RunList{}, f.Reading(cmd))
@@ -50,7 +51,7 @@ func newRunsListCommand(f *factory.Factory) *cobra.Command {
 		Use:     "list",
 		Short:   "List the runs on this machine, newest first",
 		Example: "  vipctl runs list\n  vipctl runs list -o json",
-		Args:    cli.NoArgs,
+		Args:    cobrautil.NoArgs,
 		RunE:    func(*cobra.Command, []string) error { return listRuns(f) },
 	}
 }
@@ -80,7 +81,7 @@ func newRunsShowCommand(f *factory.Factory) *cobra.Command {
 		Short:             "Show the report of a run",
 		Long:              "show prints the report of a past run. Use -o markdown for a ticket, -o junit\nfor CI, or -o html for a page with timelines.",
 		Example:           "  vipctl runs show last -o wide\n  vipctl runs show last -o markdown",
-		Args:              cli.Args(1, 1, "one run", "last"),
+		Args:              cobrautil.Args(1, 1, "one run", "last"),
 		ValidArgsFunction: completeRuns(1),
 		RunE: func(_ *cobra.Command, args []string) error {
 			run, doc, err := readRun(args[0])
@@ -125,7 +126,7 @@ func runError(name string, run *runs.Run, err error) error {
 }
 
 func completeRuns(n int) cobra.CompletionFunc {
-	return cli.CompleteArgs(n, func(*cobra.Command) []string { return append(runs.All(), runs.Last) })
+	return cobrautil.CompleteArgs(n, func(*cobra.Command) []string { return append(runs.All(), runs.Last) })
 }
 
 func newRunsAnalyzeCommand(f *factory.Factory) *cobra.Command {
@@ -135,7 +136,7 @@ func newRunsAnalyzeCommand(f *factory.Factory) *cobra.Command {
 		Long: `analyze recalculates a run's downtime from its stored probe samples and lists
 any differences from the original report. The run is not modified.`,
 		Example:           "  vipctl runs analyze last",
-		Args:              cli.Args(1, 1, "one run", "last"),
+		Args:              cobrautil.Args(1, 1, "one run", "last"),
 		ValidArgsFunction: completeRuns(1),
 		RunE: func(_ *cobra.Command, args []string) error {
 			run, doc, err := readRun(args[0])
@@ -201,7 +202,7 @@ within the expected range, so a single round rarely shows a change. With six or
 more rounds, compare evaluates the median.`,
 		Example: `  vipctl runs compare 01KTE2TTB1M9WZKXWGD4FDF6VN last
   vipctl runs compare before/ after/ --max-regression 20%`,
-		Args:              cli.Args(2, 2, "two runs", "RUN last"),
+		Args:              cobrautil.Args(2, 2, "two runs", "RUN last"),
 		ValidArgsFunction: completeRuns(2),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			percent, err := strconv.ParseFloat(strings.TrimSuffix(most, "%"), 64)
@@ -245,7 +246,7 @@ func newRunsPruneCommand(f *factory.Factory) *cobra.Command {
 		Long: `prune deletes all runs except the newest N, or all runs older than AGE. It keeps
 runs that are in progress or that "vipctl recover" may still need.`,
 		Example: "  vipctl runs prune --keep 20\n  vipctl runs prune --older-than 90d --dry-run",
-		Args:    cli.NoArgs,
+		Args:    cobrautil.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			var before time.Time
 			switch {

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/vipctl/vipctl/internal/cli"
+	"github.com/vipctl/vipctl/internal/cli/cobrautil"
 	"github.com/vipctl/vipctl/internal/cli/factory"
 	"github.com/vipctl/vipctl/internal/util/pause"
 	"github.com/vipctl/vipctl/pkg/outage"
@@ -33,7 +34,7 @@ func newSelftestCommand(f *factory.Factory) *cobra.Command {
 same way as failover-test. It reports how many probes were sent late, and
 whether the actual duration is within the measured bounds.`,
 		Example: "  vipctl selftest",
-		Args:    cli.NoArgs,
+		Args:    cobrautil.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if pacer.Interval < time.Millisecond || pacer.Timeout < time.Millisecond {
 				return cli.WithHint(cli.Usagef("--interval and --probe-timeout must be at least 1ms"), "for example, --interval 20ms")

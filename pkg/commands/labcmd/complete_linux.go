@@ -8,14 +8,14 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/vipctl/vipctl/internal/cli"
+	"github.com/vipctl/vipctl/internal/cli/cobrautil"
 	"github.com/vipctl/vipctl/pkg/lab"
 	"github.com/vipctl/vipctl/pkg/lab/node"
 )
 
 // status gets the lab's state for a completion. It is empty if the lab does not answer.
 func (s *session) status(cmd *cobra.Command) lab.Status {
-	ctx, cancel := context.WithTimeout(cmd.Context(), cli.CompletionLimit)
+	ctx, cancel := context.WithTimeout(cmd.Context(), cobrautil.CompletionLimit)
 	defer cancel()
 	st, _ := s.lab().Status(ctx)
 	return st
@@ -53,7 +53,7 @@ func (s *session) completeInject(cmd *cobra.Command, args []string, _ string) (o
 
 // completeUndo completes an active fault, then a node that has it.
 func (s *session) completeUndo(cmd *cobra.Command, args []string, _ string) (offers []string, _ cobra.ShellCompDirective) {
-	ctx, cancel := context.WithTimeout(cmd.Context(), cli.CompletionLimit)
+	ctx, cancel := context.WithTimeout(cmd.Context(), cobrautil.CompletionLimit)
 	defer cancel()
 	active, _ := s.lab().Faults(ctx) // none if the lab does not answer
 	for _, a := range active {
@@ -75,7 +75,7 @@ func completeFlags(cmd *cobra.Command, values map[string]cobra.CompletionFunc) {
 		switch {
 		case complete != nil:
 		case f.Value.Type() == "bool" || lab.IsSwitch(f.Name):
-			complete = cli.CompleteWord("true", "false")
+			complete = cobrautil.CompleteWord("true", "false")
 		default:
 			complete = cobra.NoFileCompletions
 		}
@@ -88,16 +88,16 @@ func completeFlags(cmd *cobra.Command, values map[string]cobra.CompletionFunc) {
 // completeFaultFlags completes the flags of `lab fault inject`.
 func (s *session) completeFaultFlags(cmd *cobra.Command) {
 	completeFlags(cmd, map[string]cobra.CompletionFunc{
-		"direction": cli.CompleteWord("both", "in", "out"),
-		"after":     cli.CompleteWord("accept", "handshake"),
-		"as":        cli.CompleteList(s.nodes),
-		"vip": cli.CompleteList(func(cmd *cobra.Command) (vips []string) {
+		"direction": cobrautil.CompleteWord("both", "in", "out"),
+		"after":     cobrautil.CompleteWord("accept", "handshake"),
+		"as":        cobrautil.CompleteList(s.nodes),
+		"vip": cobrautil.CompleteList(func(cmd *cobra.Command) (vips []string) {
 			for _, v := range s.status(cmd).VIPs {
 				vips = append(vips, v.Address)
 			}
 			return vips
 		}),
-		lab.FlagFrom: cli.CompleteList(func(cmd *cobra.Command) []string { return append(s.nodes(cmd), "workstation") }),
+		lab.FlagFrom: cobrautil.CompleteList(func(cmd *cobra.Command) []string { return append(s.nodes(cmd), "workstation") }),
 	})
 }
 
@@ -120,18 +120,18 @@ func completeSpecFlags(cmd *cobra.Command, f *specFlags) {
 	}
 	vips := func(*cobra.Command) []string { return []string{lab.DefaultVIP.String(), "fd10:5::50", "10.6.0.50"} }
 	completeFlags(cmd, map[string]cobra.CompletionFunc{
-		"vip":            cli.CompleteList(vips),
-		"vip-link":       cli.CompleteList(links),
-		"config-style":   cli.CompleteWord(node.StyleLegacy, node.StyleDocuments),
-		"control-planes": cli.CompleteWord("1", "2", "3", "4", "5"),
-		"workers":        cli.CompleteWord("0", "1", "2", "3", "4", "5"),
-		"network-cards":  cli.CompleteWord("1", "2"),
-		"subnets":        cli.CompleteWord("1", "2"),
-		"apiserver-port": cli.CompleteWord("6443", "443", "7443"),
-		"etcd-arg":       cli.CompleteWord("heartbeat-interval=100", "election-timeout=1000"),
-		"vip-nodes":      cli.CompleteList(nodes),
+		"vip":            cobrautil.CompleteList(vips),
+		"vip-link":       cobrautil.CompleteList(links),
+		"config-style":   cobrautil.CompleteWord(node.StyleLegacy, node.StyleDocuments),
+		"control-planes": cobrautil.CompleteWord("1", "2", "3", "4", "5"),
+		"workers":        cobrautil.CompleteWord("0", "1", "2", "3", "4", "5"),
+		"network-cards":  cobrautil.CompleteWord("1", "2"),
+		"subnets":        cobrautil.CompleteWord("1", "2"),
+		"apiserver-port": cobrautil.CompleteWord("6443", "443", "7443"),
+		"etcd-arg":       cobrautil.CompleteWord("heartbeat-interval=100", "election-timeout=1000"),
+		"vip-nodes":      cobrautil.CompleteList(nodes),
 		// Releases with different behavior: see "Versions" in the lab's README.
-		"talos-version": cli.CompleteWord(lab.DefaultTalosVersion, "v1.13.7", "v1.12.0", "v1.11.6", "v1.11.2", "v1.8.0"),
+		"talos-version": cobrautil.CompleteWord(lab.DefaultTalosVersion, "v1.13.7", "v1.12.0", "v1.11.6", "v1.11.2", "v1.8.0"),
 		"kube-apiserver": func(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {
 			return nil, cobra.ShellCompDirectiveDefault // a file
 		},

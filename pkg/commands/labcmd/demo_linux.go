@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/vipctl/vipctl/internal/cli"
+	"github.com/vipctl/vipctl/internal/cli/cobrautil"
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/chaos"
 	"github.com/vipctl/vipctl/pkg/lab"
@@ -70,7 +71,7 @@ The labs and their run records are removed on exit, including after Ctrl-C.`,
 
   # Shorten the wait for the hard failover
   vipctl lab demo --lease-ttl 5s`,
-		Args:              cli.NoArgs,
+		Args:              cobrautil.NoArgs,
 		ValidArgsFunction: cobra.NoFileCompletions,
 	}
 	spec := lab.Spec{}.Default()

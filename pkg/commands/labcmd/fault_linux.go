@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/vipctl/vipctl/internal/cli"
+	"github.com/vipctl/vipctl/internal/cli/cobrautil"
 	"github.com/vipctl/vipctl/internal/util/typo"
 	"github.com/vipctl/vipctl/pkg/lab"
 	"github.com/vipctl/vipctl/pkg/report"
@@ -23,7 +24,7 @@ func newFault(s *session) *cobra.Command {
 		Example: `  vipctl lab fault list
   vipctl lab fault inject power-off cp-2
   vipctl lab fault undo power-off cp-2`,
-		Args: cli.KnownCommand,
+		Args: cobrautil.KnownCommand,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 
 		SuggestionsMinimumDistance: 2,
@@ -45,7 +46,7 @@ Run "vipctl lab fault list" to list the faults and their flags.`,
   vipctl lab fault inject delay cp-2 --delay 20ms --jitter 5ms
   vipctl lab fault inject clock-skew cp-2 --offset -90s
   vipctl lab fault inject foreign-host`,
-		Args:              cli.Args(1, 2, "a fault name and, for a node fault, a node", "freeze cp-1"),
+		Args:              cobrautil.Args(1, 2, "a fault name and, for a node fault, a node", "freeze cp-1"),
 		ValidArgsFunction: s.completeInject,
 	}
 	names := addFaultFlags(cmd.Flags())
@@ -152,7 +153,7 @@ Undoing power-off also powers on a node that was shut down or has crashed.`,
 			}
 			return cli.WithHint(cli.Usagef("--all cannot be combined with a fault name (got %q)", args[0]), "usage: %s", cmd.UseLine())
 		}
-		return cli.Args(1, 2, "a fault name and, for a node fault, a node", "freeze cp-1")(cmd, args)
+		return cobrautil.Args(1, 2, "a fault name and, for a node fault, a node", "freeze cp-1")(cmd, args)
 	}
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		req := lab.FaultRequest{All: true}

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/vipctl/vipctl/internal/cli"
+	"github.com/vipctl/vipctl/internal/cli/cobrautil"
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/lab"
 	"github.com/vipctl/vipctl/pkg/lab/process"
@@ -46,13 +47,13 @@ func New(streams *cli.Streams) *cobra.Command {
   vipctl lab up
   vipctl lab exec -- vipctl doctor
   vipctl lab down`,
-		Args: cli.KnownCommand,
+		Args: cobrautil.KnownCommand,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 
 		SuggestionsMinimumDistance: 2,
 	}
 	name := cmd.PersistentFlags().String("name", defaultName(), "name of the lab")
-	_ = cmd.RegisterFlagCompletionFunc("name", cli.CompleteList(running)) // fails only for an unknown flag
+	_ = cmd.RegisterFlagCompletionFunc("name", cobrautil.CompleteList(running)) // fails only for an unknown flag
 	s := &session{streams: streams, name: name}
 	cmd.PersistentPreRunE = s.check
 	cmd.SetHelpFunc(func(cmd *cobra.Command, args []string) {
@@ -81,7 +82,7 @@ func defaultName() string { return cmp.Or(os.Getenv(lab.EnvName), lab.DefaultNam
 
 // noArgs refuses arguments, which users mostly mean as a lab's name.
 func noArgs(cmd *cobra.Command, args []string) error {
-	if err := cli.NoArgs(cmd, args); err != nil {
+	if err := cobrautil.NoArgs(cmd, args); err != nil {
 		return cli.WithHint(err, "to select a lab, run `%s --name %s`", cmd.CommandPath(), text.ShellQuote(args[0]))
 	}
 	return nil
@@ -117,7 +118,7 @@ func outputFlag(cmd *cobra.Command, more ...string) *string {
 	format := cmd.Flags().StringP("output", "o", report.Table, "output format: "+strings.Join(formats, ", "))
 	// Both fail only for an unknown flag.
 	_ = cmd.Flags().SetAnnotation("output", formatsKey, formats)
-	_ = cmd.RegisterFlagCompletionFunc("output", cli.CompleteWord(formats...))
+	_ = cmd.RegisterFlagCompletionFunc("output", cobrautil.CompleteWord(formats...))
 	return format
 }
 
@@ -128,7 +129,7 @@ func NewProcess() *cobra.Command {
 		Short:              "Run an internal lab process",
 		Hidden:             true,
 		DisableFlagParsing: true,
-		Args:               cli.Args(2, 2, "a role and its argument", "etcd ARG"),
+		Args:               cobrautil.Args(2, 2, "a role and its argument", "etcd ARG"),
 		RunE: func(_ *cobra.Command, args []string) error {
 			return cli.Exit(cli.ExitCode(lab.RunProcess(args[0], args[1:])))
 		},

@@ -3,7 +3,7 @@ package labcmd
 import (
 	"github.com/spf13/cobra"
 
-	"github.com/vipctl/vipctl/internal/cli"
+	"github.com/vipctl/vipctl/internal/cli/cobrautil"
 )
 
 // newPower is hidden, because for people "vipctl power" and the fault power-off are better. Scripts rely on it.
@@ -13,7 +13,7 @@ func newPower(s *session) *cobra.Command {
 		Short:             "Power a node on or off, or power cycle it",
 		Example:           "  vipctl lab power on cp-2",
 		Hidden:            true,
-		Args:              cli.Args(2, 2, "an action (on, off or cycle) and a node", "on cp-2"),
+		Args:              cobrautil.Args(2, 2, "an action (on, off or cycle) and a node", "on cp-2"),
 		ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return usage(s.lab().Power(cmd.Context(), args[1], args[0]))

@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/vipctl/vipctl/internal/cli"
+	"github.com/vipctl/vipctl/internal/cli/cobrautil"
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/lab"
 )
@@ -28,7 +29,7 @@ KUBECONFIG and VIPCTL_CONFIG point to the lab, and "vipctl" runs this binary.
 The exit code is the exit code of COMMAND.`,
 		Example: `  vipctl lab run -- vipctl owner
   vipctl lab run --lease-ttl 5s -- vipctl failover-test --mode hard --yes`,
-		Args: cli.Args(1, -1, "a command to run", "-- vipctl owner"),
+		Args: cobrautil.Args(1, -1, "a command to run", "-- vipctl owner"),
 	}
 	cmd.Flags().SetInterspersed(false) // arguments after the command's name belong to the command
 	flags := addSpecFlags(cmd)
@@ -169,7 +170,7 @@ VIPCTL_CONFIG point to the lab, and "vipctl" runs the binary that started the
 lab. The exit code is the exit code of COMMAND.`,
 		Example: `  vipctl lab exec -- vipctl owner
   vipctl lab exec -- sh -c 'echo "$VIPCTL_LAB_VIP $VIPCTL_LAB_NODES"'`,
-		Args: cli.Args(1, -1, "a command to run", "-- vipctl owner"),
+		Args: cobrautil.Args(1, -1, "a command to run", "-- vipctl owner"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			signals, stop := catch()
 			defer stop()

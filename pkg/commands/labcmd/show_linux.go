@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/vipctl/vipctl/internal/cli"
+	"github.com/vipctl/vipctl/internal/cli/cobrautil"
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/lab"
 	"github.com/vipctl/vipctl/pkg/lab/truth"
@@ -150,8 +151,8 @@ func newLogs(s *session) *cobra.Command {
 		Use:               "logs NODE",
 		Short:             "Print the logs of a node's processes",
 		Example:           "  vipctl lab logs cp-1",
-		Args:              cli.Args(1, 1, "one node", "cp-1"),
-		ValidArgsFunction: cli.CompleteArgs(1, s.nodes),
+		Args:              cobrautil.Args(1, 1, "one node", "cp-1"),
+		ValidArgsFunction: cobrautil.CompleteArgs(1, s.nodes),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return usage(s.lab().Logs(cmd.Context(), args[0], s.streams.Out))
 		},

@@ -5,7 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/vipctl/vipctl/internal/cli"
+	"github.com/vipctl/vipctl/internal/cli/cobrautil"
 	"github.com/vipctl/vipctl/pkg/lab"
 	"github.com/vipctl/vipctl/pkg/report"
 )
@@ -58,8 +58,8 @@ func newDown(s *session) *cobra.Command {
 supervisor process does not respond, it is killed.`,
 		Example: `  vipctl lab down
   vipctl lab down five`,
-		Args:              cli.Args(0, 1, "at most one lab name", "five"),
-		ValidArgsFunction: cli.CompleteArgs(1, running),
+		Args:              cobrautil.Args(0, 1, "at most one lab name", "five"),
+		ValidArgsFunction: cobrautil.CompleteArgs(1, running),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			l := s.lab()
 			if len(args) == 1 {

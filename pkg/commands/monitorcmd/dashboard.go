@@ -14,6 +14,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/vipctl/vipctl/internal/cli"
+	"github.com/vipctl/vipctl/internal/cli/cobrautil"
 	"github.com/vipctl/vipctl/internal/cli/factory"
 	"github.com/vipctl/vipctl/internal/monitor"
 	"github.com/vipctl/vipctl/internal/monitor/dashboard"
@@ -35,7 +36,7 @@ When not run in a terminal, or with --output, the dashboard prints the same
 output as "vipctl status" and exits.`,
 		Example: `  vipctl dashboard
   vipctl dashboard --all-contexts`,
-		Args: cli.NoArgs,
+		Args: cobrautil.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			switch {
 			case os.Getenv(insideDashboard) != "":

@@ -18,6 +18,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/vipctl/vipctl/internal/cli"
+	"github.com/vipctl/vipctl/internal/cli/cobrautil"
 	"github.com/vipctl/vipctl/internal/cli/factory"
 	"github.com/vipctl/vipctl/internal/monitor"
 	"github.com/vipctl/vipctl/internal/monitor/journal"
@@ -94,7 +95,7 @@ Credentials are reloaded when their file changes.`,
   vipctl monitor --all-contexts
   vipctl monitor -o json
   vipctl monitor report --since 30d`,
-		Args: cli.NoArgs,
+		Args: cobrautil.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := opts.Notify.complete(cmd.Flags()); err != nil {
 				return err

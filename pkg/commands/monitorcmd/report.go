@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/vipctl/vipctl/internal/cli"
+	"github.com/vipctl/vipctl/internal/cli/cobrautil"
 	"github.com/vipctl/vipctl/internal/cli/factory"
 	"github.com/vipctl/vipctl/internal/monitor"
 	"github.com/vipctl/vipctl/pkg/report"
@@ -26,7 +27,7 @@ Gaps in monitoring are excluded.`,
 		Example: `  vipctl monitor report
   vipctl monitor report --since 7d
   vipctl monitor report -o json | jq '.vips[].outages[]'`,
-		Args: cli.NoArgs,
+		Args: cobrautil.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
 			age, err := factory.ParseAge("since", since)
 			if err != nil {

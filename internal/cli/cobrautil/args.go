@@ -1,4 +1,6 @@
-package cli
+// Package cobrautil validates and completes the arguments of cobra commands. It is separate from package cli so that
+// code below the commands can use exit codes and streams without depending on cobra.
+package cobrautil
 
 import (
 	"slices"
@@ -6,13 +8,15 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+
+	"github.com/vipctl/vipctl/internal/cli"
 )
 
-// NoArgs is like cobra.NoArgs, but returns a UsageError.
+// NoArgs is like cobra.NoArgs, but returns a cli.UsageError.
 func NoArgs(cmd *cobra.Command, args []string) error {
 	if len(args) > 0 {
 		got, _, _ := strings.Cut(args[0], "://") // the rest of a URL can be a secret
-		return WithHint(Usagef("%s takes no arguments, got %q", cmd.CommandPath(), got),
+		return cli.WithHint(cli.Usagef("%s takes no arguments, got %q", cmd.CommandPath(), got),
 			`run "%s --help" for usage`, cmd.CommandPath())
 	}
 	return nil
@@ -23,7 +27,7 @@ func NoArgs(cmd *cobra.Command, args []string) error {
 func Args(least, most int, what, example string) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		if len(args) < least || most >= 0 && len(args) > most {
-			return WithHint(Usagef("%s takes %s", cmd.CommandPath(), what), "for example: %s %s", cmd.CommandPath(), example)
+			return cli.WithHint(cli.Usagef("%s takes %s", cmd.CommandPath(), what), "for example: %s %s", cmd.CommandPath(), example)
 		}
 		return nil
 	}
@@ -35,15 +39,15 @@ func KnownCommand(cmd *cobra.Command, args []string) error {
 	if len(args) == 0 {
 		return nil
 	}
-	err := Usagef("unknown command %q", args[0])
+	err := cli.Usagef("unknown command %q", args[0])
 	similar := slices.Compact(cmd.SuggestionsFor(args[0]))
 	anyDisruptive := slices.ContainsFunc(cmd.Commands(), func(sub *cobra.Command) bool {
 		return slices.Contains(similar, sub.Name()) && isDisruptive(sub)
 	})
 	if len(similar) == 0 || anyDisruptive {
-		return WithHint(err, `run "%s --help" to list the commands`, cmd.CommandPath())
+		return cli.WithHint(err, `run "%s --help" to list the commands`, cmd.CommandPath())
 	}
-	return WithHint(err, "did you mean %s?", strings.Join(similar, " or "))
+	return cli.WithHint(err, "did you mean %s?", strings.Join(similar, " or "))
 }
 
 const disruptiveAnnotation = "vipctl.dev/disruptive"
