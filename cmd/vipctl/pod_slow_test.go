@@ -212,7 +212,7 @@ func TestPod(t *testing.T) {
 	watching.until(`"cause":"crashed"`)
 	lab.until(0, "doctor") // etcd has connected again
 	drill := driller.start(driller.container.Args...).end()
-	if drill.code != 0 || !strings.Contains(drill.stderr, next+" -> ") || strings.Contains(drill.stderr, "Lease could not be acquired") {
+	if drill.code != 0 || !strings.Contains(drill.stderr, next+" -> ") || strings.Contains(drill.stderr, "cannot acquire the Kubernetes Lease") {
 		t.Errorf("want a drill that moves the VIP from %s, and has the Lease\n%s", next, drill)
 	}
 	watching.until(`"cause":"rebooted"`)

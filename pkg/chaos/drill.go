@@ -21,7 +21,7 @@ type Drill struct {
 	Round int // counts the drills of this mode, from 1
 	World World
 	Limits
-	// Target is the name of the node to disturb; "" is the VIP's owner, or etcd's leader for a mode that
+	// Target is the name of the node to disturb; "" is the VIP owner, or etcd's leader for a mode that
 	// concerns that.
 	Target string
 	// Confirmed is the node that the user has confirmed; "" if no confirmation is needed. If the drill
@@ -68,7 +68,7 @@ const (
 
 var (
 	errDryRun    = errors.New("dry run")
-	errAbandoned = errors.New("exited before the cluster recovered")
+	errAbandoned = errors.New("vipctl exited before the cluster recovered")
 )
 
 // run is a Drill in progress.
@@ -207,7 +207,7 @@ func (r *run) noteInterrupt() {
 	select {
 	case <-r.stop:
 		r.stop, r.out.Interrupted = nil, true
-		_ = r.note(KindInterrupted, "Interrupted. Waiting for recovery (Ctrl-C again to exit now)")
+		_ = r.note(KindInterrupted, "Interrupted. Waiting for the cluster to recover (press Ctrl-C again to exit now)")
 	default:
 	}
 }

@@ -97,7 +97,7 @@ func (g Guardian) awaitLateCut(ctx context.Context) error {
 // noteFailure records err, if not nil, and returns it.
 func (g Guardian) noteFailure(err error) error {
 	if err != nil {
-		g.Note(KindFailed, fmt.Sprintf("Cannot power on %s: %v. Power it on manually.", g.Target, err))
+		g.Note(KindFailed, fmt.Sprintf("Cannot power on %s: %v. Power on the node manually.", g.Target, err))
 	}
 	return err
 }

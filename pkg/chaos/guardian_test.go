@@ -59,7 +59,7 @@ func TestCutOfTheFutureIsOneOfNow(t *testing.T) {
 	})
 }
 
-// The clock of this machine was set forward while the drill went on, which then died.
+// The clock of this host was set forward while the drill went on, which then died.
 func TestGuardianExpectsALateCutWhateverTheClockSays(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		power, said := &outlet{on: true}, make(chan string)

@@ -35,9 +35,9 @@ func TestALaterEventKeepsTheResult(t *testing.T) {
 	}{
 		{"the new owner's kube-apiserver dies", []spell{gap, later}, outage.Refused, []spell{later}, nil, outage.Closed, 200 * time.Millisecond, true},
 		{"it dies, and the move cost no probe", []spell{later}, outage.Refused, []spell{later}, nil, outage.None, 100 * time.Millisecond, true},
-		{"this machine loses its network", []spell{gap, later}, outage.Refused, []spell{later}, []spell{later}, outage.Closed, 200 * time.Millisecond, false},
+		{"this host loses its network", []spell{gap, later}, outage.Refused, []spell{later}, []spell{later}, outage.Closed, 200 * time.Millisecond, false},
 		{"it loses its network, and the move cost no probe", []spell{later}, outage.Refused, []spell{later}, []spell{later}, outage.None, 100 * time.Millisecond, false},
-		{"this machine stands still, and the move cost no probe", []spell{later}, outage.OK, nil, nil, outage.None, 100 * time.Millisecond, false},
+		{"this host stands still, and the move cost no probe", []spell{later}, outage.OK, nil, nil, outage.None, 100 * time.Millisecond, false},
 	} {
 		probes := []Probe{
 			{Name: "tcp", Samples: ask(0, tt.as, tt.vip...)},

@@ -14,11 +14,12 @@ import (
 // the plan all read Modes.
 type Mode struct {
 	Name string
-	// Does completes "This will ...", and calls the node "the owner" or "the leader".
+	// Does completes "This will ...", and calls the node "the VIP owner" or "the etcd leader". The short forms "the owner"
+	// and "the leader" are also recognized.
 	Does string
 	// Doing is the progress message for the fault, and refers to the node as Does does. It is optional.
 	Doing string
-	// OnLeader says that the fault concerns etcd's leader instead of the VIP's owner.
+	// OnLeader says that the fault concerns etcd's leader instead of the VIP owner.
 	OnLeader bool
 	// Reboots says that the cluster has not recovered before the target has booted.
 	Reboots bool
@@ -37,32 +38,32 @@ type Mode struct {
 // Modes are all modes, gentlest first.
 var Modes = []Mode{
 	{
-		Name: "forfeit", Does: "transfer etcd leadership away from the leader (the VIP must not move)",
-		Doing:    "Transferring etcd leadership away from the leader",
+		Name: "forfeit", Does: "transfer etcd leadership away from the etcd leader (the VIP must not move)",
+		Doing:    "Transferring etcd leadership away from the etcd leader",
 		OnLeader: true, New: forfeit, Predict: stays,
 	},
 	{
-		Name: "soft", Does: "restart the kubelet on the owner", Doing: "Restarting the kubelet on the owner",
+		Name: "soft", Does: "restart the kubelet on the VIP owner", Doing: "Restarting the kubelet on the VIP owner",
 		New: restartKubelet, Predict: handover,
 	},
 	{
-		Name: "graceful", Does: "reboot the owner", Doing: "Rebooting the owner",
+		Name: "graceful", Does: "reboot the VIP owner", Doing: "Rebooting the VIP owner",
 		Reboots: true, New: reboot("default"), Predict: handover,
 	},
 	{
-		Name: "powercycle", Does: "reboot the owner through its firmware, without kexec", Doing: "Rebooting the owner without kexec",
+		Name: "powercycle", Does: "reboot the VIP owner through its firmware, without kexec", Doing: "Rebooting the VIP owner without kexec",
 		Reboots: true, New: reboot("powercycle"), Predict: handover,
 	},
 	{
-		Name: "shutdown", Does: "shut down the owner and then power it on again", Doing: "Shutting down the owner",
+		Name: "shutdown", Does: "shut down the VIP owner and then power it on again", Doing: "Shutting down the VIP owner",
 		Reboots: true, NeedsPower: true, New: shutDown, Predict: handover,
 	},
 	{
-		Name: "force", Does: "reboot the owner without stopping its workloads (Talos 1.12+)", Doing: "Force-rebooting the owner",
+		Name: "force", Does: "reboot the VIP owner without stopping its workloads (Talos 1.12+)", Doing: "Force-rebooting the VIP owner",
 		Reboots: true, New: forceReboot, Predict: func(t vip.Timing, _ vip.Leadership) vip.Prediction { return t.Force() },
 	},
 	{
-		Name: "hard", Does: "cut power to the owner and then power it on again", Doing: "Cutting power to the owner",
+		Name: "hard", Does: "cut power to the VIP owner and then power it on again", Doing: "Cutting power to the VIP owner",
 		Reboots: true, NeedsPower: true, CutsPower: true, New: cutPower, Predict: vip.Timing.Crash,
 	},
 }
@@ -72,18 +73,18 @@ func (m Mode) On(node string) string { return withNode(m.Does, node) }
 
 // progress returns Doing with the name of the node.
 func (m Mode) progress(node string) string {
-	return withNode(cmp.Or(m.Doing, "Disrupting the owner"), node)
+	return withNode(cmp.Or(m.Doing, "Disrupting the VIP owner"), node)
 }
 
 func withNode(phrase, node string) string {
-	return strings.NewReplacer("the owner", node, "the leader", node).Replace(phrase)
+	return strings.NewReplacer("the VIP owner", node, "the etcd leader", node, "the owner", node, "the leader", node).Replace(phrase)
 }
 
 func handover(t vip.Timing, _ vip.Leadership) vip.Prediction { return t.Handover() }
 
-// stays is the prediction for a fault that does not concern the VIP's owner.
+// stays is the prediction for a fault that does not concern the VIP owner.
 func stays(vip.Timing, vip.Leadership) vip.Prediction {
-	return vip.Prediction{Basis: "the VIP's owner is not disrupted"}
+	return vip.Prediction{Basis: "the VIP owner is not disrupted"}
 }
 
 // ModeNames returns the names of all modes, in the order of Modes.

@@ -25,7 +25,7 @@ const (
 	ElectionWon    = "VIP election won"
 	AddressAdded   = "address added"
 	Announced      = "gratuitous ARP"     // as received by another node
-	NeighbourMoved = "ARP entry changed"  // this machine's own
+	NeighbourMoved = "ARP entry changed"  // this host's own
 	TCPConnects    = "TCP connects"       // to the VIP, as are the next two
 	TLSAnswers     = "TLS handshake done" // by a node of the cluster
 	ReadyzGood     = "/readyz good"
@@ -99,7 +99,7 @@ func handshakes(samples []outage.Sample) []outage.Sample {
 	return judged
 }
 
-// foundLate is how long a new owner may have the VIP before this machine sends there. An announcement
+// foundLate is how long a new owner may have the VIP before this host sends there. An announcement
 // takes milliseconds.
 const foundLate = 500 * time.Millisecond
 
@@ -107,13 +107,13 @@ const foundLate = 500 * time.Millisecond
 // agent logged or the drill observed. A short outage alone does not show that a lease was revoked.
 func (o Outcome) Cause() string {
 	if o.Agent != nil && o.Length() != Longer {
-		return fmt.Sprintf("The lease of %s did not have to expire, because the agent on %s moved the VIP. The agent logged %s of downtime (%s).",
-			o.Owner, o.Agent.Node, text.Seconds(o.Agent.Gone), o.Agent.Reason)
+		return fmt.Sprintf("The agent on %s moved the VIP without waiting for the etcd lease of %s to expire. The agent logged %s of downtime (%s).",
+			o.Agent.Node, o.Owner, text.Seconds(o.Agent.Gone), o.Agent.Reason)
 	}
 	return o.lateDiscovery()
 }
 
-// lateDiscovery describes a delay between the new owner acquiring the VIP and this machine reaching it, or returns "".
+// lateDiscovery describes a delay between the new owner acquiring the VIP and this host reaching it, or returns "".
 // The new owner sends one gratuitous ARP, and a machine that misses it keeps sending to the old owner.
 func (o Outcome) lateDiscovery() string {
 	added, connects := firstAt(o.Moments, AddressAdded, o.NewOwner), firstAt(o.Moments, TCPConnects, "")
@@ -124,13 +124,13 @@ func (o Outcome) lateDiscovery() string {
 	if found-added < foundLate {
 		return ""
 	}
-	delay := fmt.Sprintf("%s acquired the VIP after %s, but this machine reached it only %s later.",
+	delay := fmt.Sprintf("%s acquired the VIP after %s, but this host reached the VIP only %s later.",
 		o.NewOwner, text.Waited(added-o.FaultAt), text.Waited(found-added))
 	if _, isUnwatched := o.Unwatched[Announced]; isUnwatched {
 		return delay
 	}
 	if firstAt(o.Moments, Announced, o.NewOwner) > 0 {
-		return delay + " Another node received the gratuitous ARP, so this machine probably missed it."
+		return delay + " Another node received the gratuitous ARP. Likely cause: this host missed the ARP packet."
 	}
-	return delay + " No gratuitous ARP was observed, so it was probably lost."
+	return delay + " No gratuitous ARP was observed. Likely cause: the ARP packet was lost."
 }

@@ -24,11 +24,11 @@ func TestCause(t *testing.T) {
 		want      string
 	}{
 		{"found at once", []Moment{added, at(TCPConnects, "", 4.1)}, nil, ""},
-		{"nobody heard of it", []Moment{added, connects}, nil, "cp-2 acquired the VIP after 4s, but this machine reached it only 2s later. No gratuitous ARP was observed, so it was probably lost."},
-		{"others did", []Moment{added, at(Announced, "cp-2", 4), connects}, nil, "cp-2 acquired the VIP after 4s, but this machine reached it only 2s later. Another node received the gratuitous ARP, so this machine probably missed it."},
-		{"nobody listened", []Moment{added, connects}, map[string]string{Announced: "not authorized"}, "cp-2 acquired the VIP after 4s, but this machine reached it only 2s later."},
-		{"the old owner forwards meanwhile", []Moment{added, connects, at(NeighbourMoved, "cp-2", 12)}, nil, "cp-2 acquired the VIP after 4s, but this machine reached it only 8s later. No gratuitous ARP was observed, so it was probably lost."},
-		{"this machine knew at once, and the kube-apiserver was slow", []Moment{added, at(NeighbourMoved, "cp-2", 4), connects}, nil, ""},
+		{"nobody heard of it", []Moment{added, connects}, nil, "cp-2 acquired the VIP after 4s, but this host reached the VIP only 2s later. No gratuitous ARP was observed. Likely cause: the ARP packet was lost."},
+		{"others did", []Moment{added, at(Announced, "cp-2", 4), connects}, nil, "cp-2 acquired the VIP after 4s, but this host reached the VIP only 2s later. Another node received the gratuitous ARP. Likely cause: this host missed the ARP packet."},
+		{"nobody listened", []Moment{added, connects}, map[string]string{Announced: "not authorized"}, "cp-2 acquired the VIP after 4s, but this host reached the VIP only 2s later."},
+		{"the old owner forwards meanwhile", []Moment{added, connects, at(NeighbourMoved, "cp-2", 12)}, nil, "cp-2 acquired the VIP after 4s, but this host reached the VIP only 8s later. No gratuitous ARP was observed. Likely cause: the ARP packet was lost."},
+		{"this host knew at once, and the kube-apiserver was slow", []Moment{added, at(NeighbourMoved, "cp-2", 4), connects}, nil, ""},
 		{"another had it before", []Moment{at(AddressAdded, "cp-3", 1), added, at(TCPConnects, "", 4.1)}, nil, ""},
 		{"no outage was seen", []Moment{added, at(NeighbourMoved, "cp-2", 12)}, nil, ""},
 	} {

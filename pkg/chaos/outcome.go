@@ -135,7 +135,7 @@ func (r *run) config() outage.Config {
 
 // The probers that do not probe at every interval, besides the one of the disturbed node.
 const (
-	HTTPS  = "https"  // a full handshake each time, which is most of this machine's work
+	HTTPS  = "https"  // a full handshake each time, which is most of this host's work
 	Reused = "reused" // keeps its connection open, as most clients do
 )
 
@@ -174,7 +174,7 @@ var Changes = []string{
 	"the target node's own address is probed less often",
 	"an open connection counts as stalled from the start of the VIP outage, not from its next request",
 	"if there are several outages, the failover is the one in which the VIP moved, not the first",
-	"the downtime is inconclusive if the other nodes were also unreachable for most of it",
+	"the downtime is inconclusive if the other nodes were also unreachable for most of the outage",
 	"a failed VIP probe is ignored only if all other nodes were also unreachable, and outages after the VIP is up on its new owner are reported separately",
 }
 
@@ -250,7 +250,7 @@ func (p *Probe) hidden(cfg outage.Config) bool {
 }
 
 // excuse marks a failed sample as suspect if every undisturbed node was silent at that time too: then the cause may be
-// Kubernetes, the network or this machine, and not the VIP. It returns how many it has marked.
+// Kubernetes, the network or this host, and not the VIP. It returns how many it has marked.
 //
 // silent has a list for each of those nodes: its unanswered samples, and its suspect ones, which show neither an answer
 // nor a failure. Each counts from a pace before it to a pace after it. Otherwise two probes that are refused at once
@@ -315,9 +315,9 @@ func (o Outcome) Doubt() string {
 	late := p.Suspect - p.Excused
 	switch {
 	case p.Excused > late:
-		return fmt.Sprintf("%d of %d probes failed while the other nodes were also unreachable, so the cause may be this machine's network", p.Excused, p.Measurement.Samples)
+		return fmt.Sprintf("%d of %d probes failed while the other nodes were also unreachable. This host may have lost its network connection", p.Excused, p.Measurement.Samples)
 	case late > 0:
-		return fmt.Sprintf("this machine was overloaded and sent %d of %d probes late", late, p.Measurement.Samples)
+		return fmt.Sprintf("this host was overloaded and sent %d of %d probes late", late, p.Measurement.Samples)
 	default:
 		return "probing ended before the VIP was stable"
 	}
@@ -328,13 +328,13 @@ func (o Outcome) Hint() string {
 	var hinted interface{ Hint() string }
 	switch {
 	case o.Phase == NotRecovered && o.Mode.NeedsPower:
-		return o.Target + " may still be powered off. To restore it, run: vipctl recover"
+		return o.Target + " may still be powered off. To restore power, run: vipctl recover"
 	case o.Phase == NotRecovered:
 		return "to wait for the cluster to recover, run: vipctl doctor --wait 10m"
 	case errors.As(o.Err, &hinted):
 		return hinted.Hint()
 	case o.Doubt() != "":
-		return "retry, or use a less busy machine. To check this machine, run: vipctl selftest"
+		return "reduce the CPU load on this host and retry. To check whether this host can measure a failover, run: vipctl selftest"
 	default:
 		return ""
 	}

@@ -18,7 +18,7 @@ const (
 )
 
 // MainsOnly is the advice for a node that does not boot although its switch says that it is on.
-const MainsOnly = "a smart plug only restores AC power. Press the machine's power button, and set its BIOS to power on after AC power loss"
+const MainsOnly = "a smart plug only restores AC power. Press the node's power button. Then set the node's BIOS to power on after AC power loss"
 
 // CutPower returns the fault that cuts a node's power and restores it.
 func CutPower(power PowerSwitch) Fault {

@@ -34,7 +34,7 @@ func (r *run) plan(ctx context.Context) (err error) {
 		return err
 	}
 	if r.Confirmed != "" && target.Name != r.Confirmed {
-		return &RefusedError{Guard: "owner", Reason: fmt.Sprintf("the VIP moved from %s to %s after confirmation", r.Confirmed, target.Name), Remedy: "run the command again"}
+		return &RefusedError{Guard: "owner", Reason: fmt.Sprintf("the VIP moved from %s to %s after the drill was confirmed", r.Confirmed, target.Name), Remedy: "run the command again"}
 	}
 	r.target, r.out.Target, r.out.Owner, r.out.OwnerLeads = target, target.Name, r.before.Owner, r.before.Leads()
 	r.out.Leader, r.out.KubePrism = r.before.Leader, kubePrism(r.before.Snapshot)
@@ -200,13 +200,13 @@ func (r *run) awaitBaseline(ctx context.Context) error {
 		return &RefusedError{
 			Guard:  GuardBaseline,
 			Reason: fmt.Sprintf("the VIP is not reliably reachable: %d of %d baseline probes failed", failed, good+failed),
-			Remedy: "check the network path to the VIP, or use a less busy machine",
+			Remedy: "check the network path to the VIP and the CPU load on this host",
 		}
 	case good == 0 || good < due/2:
 		return &RefusedError{
 			Guard:  GuardBaseline,
-			Reason: fmt.Sprintf("this machine is too slow to probe every %s: only %d of %d probes were sent on time", text.Setting(r.Interval), good, due),
-			Remedy: "increase --interval, or use a less busy machine",
+			Reason: fmt.Sprintf("this host is too slow to probe every %s: only %d of %d probes were sent on time", text.Setting(r.Interval), good, due),
+			Remedy: "increase --interval, or reduce the CPU load on this host",
 		}
 	}
 	return nil
@@ -214,7 +214,7 @@ func (r *run) awaitBaseline(ctx context.Context) error {
 
 // silentNeighbours returns, for each of the other nodes, the samples since then that it did not answer at
 // its own address or answered much later than usual, and the suspect ones. If all of them were silent, the
-// cause may be this machine or its network instead of the VIP.
+// cause may be this host or its network instead of the VIP.
 func (r *run) silentNeighbours(since time.Duration) (silent [][]outage.Sample) {
 	takes := func(s outage.Sample) time.Duration { return s.Done - s.Sent }
 	for _, p := range r.seen.Probers {

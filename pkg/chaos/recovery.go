@@ -53,7 +53,7 @@ func (r *run) recoverAndVerify(undoing context.Context) {
 		r.thinSamples()
 		r.pause(limited, wholePause)
 	}
-	why := fmt.Errorf("not recovered within %s", text.Setting(r.Recovery))
+	why := fmt.Errorf("the cluster did not recover within %s", text.Setting(r.Recovery))
 	if undoing.Err() != nil {
 		why = errAbandoned
 	}
@@ -104,7 +104,7 @@ func (r *run) noteBoot(now State) {
 		_ = r.note(KindBooted, r.target.Name+" has booted")
 	case r.now()-r.switchedOnAt > bootLimit && (node == nil || !node.Reachable.Known()):
 		r.switchedOnAt = 0
-		_ = r.note(KindWaiting, fmt.Sprintf("%s has not booted after %s, although its power controller reports that power is on. Hint: %s", r.target.Name, text.Setting(bootLimit), MainsOnly))
+		_ = r.note(KindWaiting, fmt.Sprintf("%s has not booted after %s, although the power controller reports that power is on. Hint: %s", r.target.Name, text.Setting(bootLimit), MainsOnly))
 	}
 }
 
@@ -113,7 +113,7 @@ func (r *run) lateCut() string {
 	if r.power == nil || r.power.MayCutUntil().IsZero() {
 		return ""
 	}
-	return fmt.Sprintf(". %s has a pending power-off request that may take effect until %s. If it does, vipctl will power the node back on.",
+	return fmt.Sprintf(". %s has a pending power-off request that may take effect until %s. If power is cut, vipctl will power the node back on.",
 		r.target.Name, r.power.MayCutUntil().Format(time.TimeOnly))
 }
 

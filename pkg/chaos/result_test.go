@@ -96,7 +96,7 @@ func TestNeighboursThatAreSilentAsWell(t *testing.T) {
 		}
 		return samples
 	}
-	gone := spell{5500 * time.Millisecond, 25500 * time.Millisecond} // this machine's network
+	gone := spell{5500 * time.Millisecond, 25500 * time.Millisecond} // this host's network
 	for _, tt := range []struct {
 		name string
 		vip  []spell

@@ -24,7 +24,7 @@ func Plan(address string, now chaos.State, drills []chaos.Drill) []string {
 			will = "would"
 		}
 		if i > 0 {
-			lines = append(lines, fmt.Sprintf("Drill %d %s %s (downtime %s).", i+1, will, d.Mode.On(cmp.Or(d.Target, "the owner")), downtime))
+			lines = append(lines, fmt.Sprintf("Drill %d %s %s (downtime %s).", i+1, will, d.Mode.On(cmp.Or(d.Target, "the VIP owner")), downtime))
 			continue
 		}
 		if n, err := chaos.Aim(d, now); err == nil {
@@ -214,7 +214,7 @@ func (d Drill) touched() bool { return d.FaultAt != nil && d.Result != chaos.Res
 // did describes the action, as in "reboot cp-3".
 func (d Drill) did() string {
 	if mode, isKnown := chaos.ModeNamed(d.Mode); isKnown {
-		return mode.On(cmp.Or(d.Target, "the owner"))
+		return mode.On(cmp.Or(d.Target, "the VIP owner"))
 	}
 	return d.Mode + " for " + d.Target
 }

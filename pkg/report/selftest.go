@@ -38,9 +38,9 @@ func NewSelftest(m outage.Measurement, fault, length, resolution time.Duration) 
 
 // Grids says it in two lines.
 func (s *Selftest) Grids(bool) []Grid {
-	verdict := "PASS: This machine can measure failovers. It detects outages of " + seconds(s.ResolutionSeconds) + " or longer."
+	verdict := "PASS: This host can measure failovers and detect outages of " + seconds(s.ResolutionSeconds) + " or longer."
 	if !s.Good {
-		verdict = "FAIL: Measurements on this machine are unreliable. Use a less busy machine."
+		verdict = "FAIL: Measurements on this host are unreliable. Reduce the CPU load on this host, or run vipctl on another host."
 	}
 	return []Grid{{Title: verdict, Footer: []string{
 		fmt.Sprintf("A %s outage was measured as %s. %d of %d probes were sent late.", seconds(s.TrueSeconds), s.Outage, s.Suspect, s.Samples),

@@ -20,7 +20,7 @@ import (
 // Last names the newest run for Find.
 const Last = "last"
 
-// All lists the IDs of the runs on this machine, newest last.
+// All lists the IDs of the runs on this host, newest last.
 func All() []string {
 	entries, _ := os.ReadDir(home()) // there may be no directory yet
 	var ids []string
@@ -32,10 +32,10 @@ func All() []string {
 	return ids // ReadDir sorts by name, and so by time
 }
 
-// kept returns the run of that ID on this machine.
+// kept returns the run of that ID on this host.
 func kept(id string) *Run { return &Run{ID: id, Path: filepath.Join(home(), id)} }
 
-// UnreadableError says that runs on this machine belong to another user, such as root if a drill was done
+// UnreadableError says that runs on this host belong to another user, such as root if a drill was done
 // with sudo, so that it is unknown whether they left a fault.
 type UnreadableError struct{ Path string }
 
@@ -55,7 +55,7 @@ func (e *UnreadableError) Hint() string {
 	case strings.HasPrefix(home(), e.Path): // it is the directory of all runs
 		undo = fmt.Sprintf("sudo env XDG_STATE_HOME=%s vipctl recover", text.ShellQuote(xdg.StateHome))
 	}
-	return fmt.Sprintf(`first run: %s. Then, to make the runs readable, run: sudo chown -R "$USER" %s`, undo, text.ShellQuote(own))
+	return fmt.Sprintf(`to undo any remaining fault, run: %s. Then, to make the run directories readable, run: sudo chown -R "$USER" %s`, undo, text.ShellQuote(own))
 }
 
 // Unreadable returns an *UnreadableError if there are runs that this user may not read, else nil.

@@ -7,11 +7,11 @@ import (
 	"github.com/vipctl/vipctl/internal/drill/hostlock"
 )
 
-// BusyError says that another drill on the same cluster is running on this machine.
+// BusyError says that another drill on the same cluster is running on this host.
 type BusyError struct{ Lock string }
 
 func (e *BusyError) Error() string {
-	return "another drill started from this machine is running on this cluster"
+	return "another drill is running on this cluster (started on this host)"
 }
 
 // Hint says what to do.
@@ -27,7 +27,7 @@ func Lock(cluster string) (unlock func(), err error) {
 	return unlock, err
 }
 
-// LockAs takes this machine's lock for drills on a cluster, which all users share. The cluster is given by
+// LockAs takes this host's lock for drills on a cluster, which all users share. The cluster is given by
 // its ID. If the lock is taken, the error is a *BusyError. The lock ends with the process at the latest.
 // died is the previous holder if that did not unlock it, else "".
 func LockAs(holder, cluster string) (unlock func(), died string, err error) {

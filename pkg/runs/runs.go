@@ -1,4 +1,4 @@
-// Package runs keeps the records of failover-test and roll on this machine:
+// Package runs keeps the records of failover-test and roll on this host:
 //
 //	$XDG_STATE_HOME/vipctl/runs/ID/           one directory for each run, sorted by time
 //	    journal.ndjson                        each step, on the disk before it is taken

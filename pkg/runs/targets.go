@@ -11,7 +11,7 @@ import (
 // disturbs is how long after a drill or a roll a boot of its node is attributed to it.
 const disturbs = 30 * time.Minute
 
-// Disturbed reports whether a drill or a roll on this machine took that node down for the boot at that time. Nodes of several
+// Disturbed reports whether a drill or a roll on this host took that node down for the boot at that time. Nodes of several
 // clusters can have the same name; an older vipctl did not record the cluster's ID.
 func Disturbed(cluster, node string, booted time.Time) bool {
 	const clocks = time.Minute // can differ by that much
@@ -42,7 +42,7 @@ func injected(after time.Time) iter.Seq[event] {
 	}
 }
 
-// Targets returns the names of the nodes that drills on this machine have disturbed, in runs that were
+// Targets returns the names of the nodes that drills on this host have disturbed, in runs that were
 // still going on after that time.
 //
 // Deprecated: use Disturbed, which tells clusters apart.

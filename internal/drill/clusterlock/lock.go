@@ -70,7 +70,8 @@ func (l *Lock) Renew(ctx context.Context) error {
 		return cli.Refusef("this run lost its Kubernetes Lease, possibly because this host was suspended: %w", held)
 	}
 	if err != nil {
-		return cli.WithCommand(cli.Refusef("cannot renew the Kubernetes Lease, so another run may have started: %w", err), "to check the cluster, run", "vipctl doctor")
+		return cli.WithCommand(cli.Refusef("cannot renew the Kubernetes Lease: %w", err),
+			"another drill or roll may have started. To check the cluster, run", "vipctl doctor")
 	}
 	return nil
 }

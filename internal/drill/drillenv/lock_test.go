@@ -104,7 +104,7 @@ users: [{name: u, user: {token: x}}], clusters: [{name: c, cluster: {server: "`+
 	return New(&observer.Observer{Kube: client, Talosconfig: &talos.Config{}, Settings: &config.Config{}}, nil), s, snapshot
 }
 
-// While this machine slept, another drill began: the next node must not be disturbed.
+// While this host slept, another drill began: the next node must not be disturbed.
 func TestDrillThatLostItsLease(t *testing.T) {
 	d, server, snapshot := lockable(t)
 	unlock, noLease, err := d.LockCluster(t.Context(), snapshot)
@@ -180,7 +180,7 @@ func TestRunning(t *testing.T) {
 	}
 	defer func() { _ = os.Remove(lock) }()
 	if err := clusterlock.Running(t.Context(), d.Kube, snapshot); err == nil {
-		t.Error("bob has the Lease, and the lock of this machine cannot be read; want an error")
+		t.Error("bob has the Lease, and the lock of this host cannot be read; want an error")
 	}
 	if err := clusterlock.Running(t.Context(), d.Kube, &cluster.Snapshot{}); err != nil {
 		t.Errorf("the Lease cannot be read: %v; want nil", err)

@@ -18,7 +18,7 @@ func (e *Env) openOutlet(ctx context.Context, node cluster.Node) (chaos.PowerSwi
 	p := e.Settings.Nodes[node.Name].Power
 	if p == nil {
 		return nil, cli.WithHint(cli.Refusef("no power controller is configured for %s", node.Name),
-			"add nodes.%s.power to the config file (--config), or choose a --mode that does not need one", node.Name)
+			"add nodes.%s.power to the config file (--config), or choose a --mode that does not need a power controller", node.Name)
 	}
 	sw, err := powerctl.Open(node.Name, p)
 	if err != nil {

@@ -1,4 +1,4 @@
-// Package hostlock has a lock for each cluster, which all users of this machine share. It lasts as long as
+// Package hostlock has a lock for each cluster, which all users of this host share. It lasts as long as
 // the process that took it and the commands that it was lent to. So if vipctl is killed while its command
 // still works on a node, the lock remains.
 package hostlock
@@ -30,12 +30,12 @@ type BusyError struct {
 }
 
 func (e *BusyError) Error() string {
-	return fmt.Sprintf("a drill or roll is running on this cluster, started on this machine by %s", cmp.Or(e.Holder, "another user"))
+	return fmt.Sprintf("a drill or roll is running on this cluster (started on this host by %s)", cmp.Or(e.Holder, "another user"))
 }
 
 // Hint says what to do.
 func (e *BusyError) Hint() string {
-	return fmt.Sprintf("wait for it to finish. If a roll was killed, its command may still hold the lock %s", e.Lock)
+	return fmt.Sprintf("wait for the drill or roll to finish. A command that was started by a killed roll holds the lock file %s until the command exits", e.Lock)
 }
 
 // othersError says that the lock file belongs to another user and cannot be read.
@@ -46,7 +46,7 @@ type othersError struct {
 
 // Hint says what to do.
 func (e *othersError) Hint() string {
-	return "another user's drill or roll created the lock file. Wait for that run to finish. If none is running, run: sudo rm " + text.ShellQuote(e.lock)
+	return "another user's drill or roll created the lock file. Wait for that drill or roll to finish. If no drill or roll is running, delete the lock file: sudo rm " + text.ShellQuote(e.lock)
 }
 
 // Take takes the lock of that name, such as the ID of a cluster, and records the holder. If another

@@ -17,14 +17,15 @@ func newAgentCommand(f *factory.Factory) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "agent",
 		Short: "Run the fast failover agent on a control plane node",
-		Long: `agent moves the VIP to the next node when its owner crashes, without waiting for
-the owner's etcd lease to expire. A failover then takes seconds instead of up to
-a minute. It takes longer if the owner is also the etcd leader, because etcd
-must elect a new leader first. See docs/measurements.md for measured times.
+		Long: `agent moves the VIP to the next node when the VIP owner crashes, without waiting
+for that node's etcd lease to expire. A failover then takes seconds instead of
+up to a minute. A failover is slower if the VIP owner is also the etcd leader,
+because etcd must elect a new leader first. See docs/measurements.md for
+measured times.
 
 Run the agent on every control plane node. Only the agent on the etcd leader
-moves the VIP. It authenticates with the node's etcd client certificate, which
-gives it full access to etcd. It opens no port unless --listen is set.
+moves the VIP. The agent authenticates with the node's etcd client certificate,
+which grants full access to etcd. No port is opened unless --listen is set.
 
 To install the agent, run:
 

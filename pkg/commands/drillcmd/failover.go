@@ -35,13 +35,14 @@ func newFailoverCommand(f *factory.Factory) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "failover",
 		Short: "Move the VIP to the next node now",
-		Long: `failover moves the VIP from its owner to the next node in the election and
-reports the downtime. Use it before maintenance on the owner, or during an
-outage. It refuses to move the VIP if no other node can serve it.
+		Long: `failover moves the VIP to the next node in the election and reports the
+downtime. Use it before maintenance on the VIP owner, or during an outage.
+failover refuses if no other node can serve the VIP.
 
-With the os:admin role, failover revokes the owner's etcd lease, which takes
-milliseconds. With os:operator, or through a proxy such as Omni, it restarts the
-owner's kubelet instead. That method does not work if the owner is down.
+With the os:admin role, failover revokes the VIP owner's etcd lease, which takes
+milliseconds. With os:operator, or through a proxy such as Omni, failover
+restarts the kubelet on the VIP owner instead, which requires that node to be
+up.
 
 To fail over automatically after a crash, use "vipctl monitor --fast-failover".
 To measure the downtime of a reboot or crash, use "vipctl failover-test".`,
@@ -109,7 +110,7 @@ func moveVIPs(ctx context.Context, f *factory.Factory, yes bool) error {
 	for _, m := range moves {
 		f.Streams.Errorf("This will move %s from %s to %s. Open connections to the VIP will be dropped.", m.vip.Addr(), m.from, cmp.Or(m.to, "another node"))
 		if len(m.alsoOn) > 0 {
-			f.Streams.Errorf("warning: the VIP is also assigned to %s and will not be removed there. Run \"vipctl doctor\" for details.", text.List(m.alsoOn))
+			f.Streams.Errorf("warning: the VIP is also assigned to %s and will not be removed from there. Run \"vipctl doctor\" for details.", text.List(m.alsoOn))
 		}
 	}
 	if !yes {
@@ -118,7 +119,7 @@ func moveVIPs(ctx context.Context, f *factory.Factory, yes bool) error {
 			return err
 		}
 		if !slices.Contains([]string{"y", "yes"}, strings.ToLower(answer)) {
-			return cli.WithHint(cli.Refusef("not confirmed"), "no changes were made; type yes to confirm")
+			return cli.WithHint(cli.Refusef("not confirmed"), "no changes were made. To move the VIP, run the command again and type yes")
 		}
 	}
 	doc := report.NewFailover()
@@ -215,7 +216,7 @@ func (m *vipMove) preflight(assessment *checks.Assessment) error {
 	})
 	isOwnerUnknown := len(blockers) == 1 && blockers[0].ID == checks.BlockerOwner
 	if isOwnerUnknown && !observer.HasRole(m.Talosconfig, "os:admin") {
-		return cli.WithHint(drillenv.Refusal(blockers), "use a talosconfig with the os:admin role, so that vipctl can read the owner from the etcd election")
+		return cli.WithHint(drillenv.Refusal(blockers), "use a talosconfig with the os:admin role, so that vipctl can read the VIP owner from the etcd election")
 	}
 	return drillenv.Refusal(blockers)
 }

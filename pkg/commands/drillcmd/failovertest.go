@@ -49,7 +49,7 @@ func newFailoverTestCommand(f *factory.Factory, runF func(context.Context, *fail
 	cmd := &cobra.Command{
 		Use:   "failover-test --mode MODE[,MODE...]",
 		Short: "Trigger a failover and measure the downtime",
-		Long: `failover-test runs a drill: it disrupts the VIP's owner, measures how long the
+		Long: `failover-test runs a drill: it disrupts the VIP owner, measures how long the
 VIP is down, and waits for the cluster to recover.
 
 Modes:
@@ -58,7 +58,8 @@ The cluster must pass preflight checks at the start and again just before the
 fault. vipctl shows the target node and asks for confirmation.
 
 Before the fault, Ctrl-C exits without disrupting a node. After the fault, the
-first Ctrl-C reverts it and waits for recovery, and a second exits immediately.
+first Ctrl-C reverts the fault and waits for the cluster to recover. A second
+Ctrl-C exits immediately.
 
 The shutdown and hard modes require a power controller for the node in the
 config file. If vipctl crashes, a background process powers the node back on.
@@ -91,12 +92,12 @@ See docs/safety.md for the other safeguards.`,
 	fs.DurationVar(&opts.Settle, "settle", 15*time.Second, "how long the VIP must stay reachable after the last outage")
 	fs.DurationVar(&opts.Outage, "drill-timeout", 150*time.Second, "how long to wait for the VIP to become reachable again")
 	fs.DurationVar(&opts.Recovery, "recovery-timeout", 30*time.Minute, "how long to wait for the cluster to recover")
-	fs.StringSliceVar(&opts.MaxOutages, "max-outage", nil, "maximum allowed downtime, for all modes (2s) or for one mode (hard=65s)")
+	fs.StringSliceVar(&opts.MaxOutages, "max-outage", nil, "maximum allowed downtime, as DURATION for all modes or MODE=DURATION for one mode (default: the objectives in the config file, if any)")
 	fs.BoolVar(&opts.DryRun, "dry-run", false, "run the checks without injecting a fault")
 	fs.BoolVarP(&opts.Yes, "yes", "y", false, "skip the confirmation prompt")
-	fs.StringVar(&opts.Target, "target", "", "node to disrupt (default: the VIP's owner)")
-	fs.StringVar(&opts.Leader, "leader", anyLeader, "node to make etcd leader before the fault: owner, other or any (owner and other require the os:admin role)")
-	fs.DurationVar(&opts.Cooldown, "cooldown", 0, "minimum time between faults (default: the TTL of the owner's lease)")
+	fs.StringVar(&opts.Target, "target", "", "node to disrupt (default: the VIP owner)")
+	fs.StringVar(&opts.Leader, "leader", anyLeader, "move etcd leadership before the fault to the VIP owner (owner), to another node (other), or not at all (any). Moving requires the os:admin role")
+	fs.DurationVar(&opts.Cooldown, "cooldown", 0, "minimum time between faults (default: the TTL of the VIP owner's etcd lease)")
 	fs.StringSliceVar(&opts.Accept, "accept", nil, "IDs of the blockers to override, as listed in a refusal")
 	_ = cmd.RegisterFlagCompletionFunc("mode", cobrautil.CompleteList(drillModes))
 	_ = cmd.RegisterFlagCompletionFunc("target", cobrautil.CompleteList(f.NodeNames))
@@ -105,14 +106,14 @@ See docs/safety.md for the other safeguards.`,
 	return cmd
 }
 
-// choosing are the flags that choose what is disturbed, and which outage is too long. To other commands an empty one is as
+// choosing are the flags that choose what is disrupted, and which outage is too long. To other commands an empty one is as
 // good as none, as with talosctl, but a drill must not fall back on another cluster.
 var choosing = []string{"talosconfig", "context", "nodes", "endpoints", "cluster", "siderov1-keys-dir", "kubeconfig", "config", "max-outage", "target"}
 
 // complete validates the flags and fills in the fields that follow from them.
 func (o *failoverOptions) complete() error {
 	if len(o.ModeNames) == 0 {
-		return cli.WithHint(cli.Usagef("--mode is required"), "for example, --mode graceful reboots the VIP's owner; see --help for all modes")
+		return cli.WithHint(cli.Usagef("--mode is required"), "for example, --mode graceful reboots the VIP owner. See --help for all modes")
 	}
 	for _, name := range o.ModeNames {
 		mode, isKnown := chaos.ModeNamed(name)
@@ -187,7 +188,7 @@ func runFailoverTest(ctx context.Context, f *factory.Factory, opts *failoverOpti
 	if slices.ContainsFunc(opts.Modes, func(m chaos.Mode) bool { return m.CutsPower }) {
 		opts.LeaseDuration = chaos.CutLimit
 	}
-	return disturb(ctx, f, opts.Options, false, func(ctx context.Context, d *disturbance) error {
+	return runSession(ctx, f, opts.Options, false, func(ctx context.Context, d *session) error {
 		drills := opts.drills(d.Settings)
 		if err := d.announce(ctx, drills, report.Plan(d.doc.VIP, d.first, drills)); err != nil {
 			return err
@@ -219,7 +220,7 @@ func runFailoverTest(ctx context.Context, f *factory.Factory, opts *failoverOpti
 }
 
 // coolDown waits until the next drill may start, and reports the wait.
-func (d *disturbance) coolDown(ctx context.Context, until time.Time) error {
+func (d *session) coolDown(ctx context.Context, until time.Time) error {
 	if remaining := time.Until(until).Round(time.Second); remaining > 0 {
 		d.screen.print(time.Now(), fmt.Sprintf("Waiting %s before the next drill (--cooldown)", text.Seconds(remaining)))
 		defer d.streams.Clock(time.Now(), clockIndent+"Cooling down ", " of "+text.Seconds(remaining))()

@@ -159,7 +159,7 @@ func TestDrillWithAgents(t *testing.T) {
 func TestCooldownIsReportedInAPipe(t *testing.T) {
 	var stderr strings.Builder
 	streams := &cli.Streams{Err: &stderr}
-	d := &disturbance{streams: streams, screen: &drillScreen{streams: streams}}
+	d := &session{streams: streams, screen: &drillScreen{streams: streams}}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if err := d.coolDown(ctx, time.Now().Add(time.Hour)); !errors.Is(err, context.Canceled) || !strings.Contains(stderr.String(), "--cooldown") {

@@ -104,7 +104,7 @@ func TestPower(t *testing.T) {
 	}
 }
 
-// A command can be "sh ./strip", which only works in one directory. The guardian must run it there, too.
+// A command can be "sh ./strip", which only works in one directory. The power restorer must run it there, too.
 func TestPowerCycleInADirectory(t *testing.T) {
 	t.Cleanup(xdg.Reload) // after the variable has its old value again
 	t.Setenv("XDG_STATE_HOME", t.TempDir())
@@ -194,7 +194,7 @@ func TestPowerTestOfASwitchThatDoesNotTell(t *testing.T) {
 	}
 }
 
-// A drill, a roll and a guardian each have a node down, or are about to: cutting the power of another one would be the
+// A drill, a roll and a power restorer each have a node down, or are about to: cutting the power of another one would be the
 // second.
 func TestPowerCutDuringADrill(t *testing.T) {
 	t.Cleanup(xdg.Reload) // after the variable has its old value again

@@ -49,10 +49,10 @@ func cyclePower(ctx context.Context, f *factory.Factory, sw *powerSwitch, before
 		return cli.WithCommand(&cli.CodeError{Code: cli.ExitNotWhole, Err: fmt.Errorf("%s may still be powered off: %w", sw.node, restoreErr)}, "to restore power, run", "vipctl power on "+text.ShellQuote(sw.node))
 	}
 	if until := outlet.MayCutUntil(); !until.IsZero() {
-		f.Streams.Errorf("%s", lateCut(sw.node, until))
+		f.Streams.Errorf("%s", pendingCutMessage(sw.node, until))
 	}
 	if cutErr != nil && ctx.Err() != nil {
-		return &cli.CodeError{Code: cli.ExitInterrupted, Err: fmt.Errorf("interrupted; %s is powered on", sw.node)}
+		return &cli.CodeError{Code: cli.ExitInterrupted, Err: fmt.Errorf("the power cycle was interrupted, and %s is powered on", sw.node)}
 	}
 	if no, ok := errors.AsType[*chaos.RejectedError](cutErr); ok {
 		return no.Err
@@ -63,9 +63,9 @@ func cyclePower(ctx context.Context, f *factory.Factory, sw *powerSwitch, before
 	return awaitBoot(ctx, f, sw.node, before)
 }
 
-// lateCut says that a node can still lose its power.
-func lateCut(node string, until time.Time) string {
-	return fmt.Sprintf("%s has a pending power-off request that may take effect until %s. If it does, vipctl will power the node back on.", node, until.Format(time.TimeOnly))
+// pendingCutMessage says that a node can still lose its power.
+func pendingCutMessage(node string, until time.Time) string {
+	return fmt.Sprintf("%s has a pending power-off request that may take effect until %s. If power is cut, vipctl will power the node back on.", node, until.Format(time.TimeOnly))
 }
 
 // awaitBoot waits until the node shows that it has booted.
@@ -84,8 +84,8 @@ func awaitBoot(ctx context.Context, f *factory.Factory, node string, before *clu
 			}
 		}
 		if pause.For(ctx, observer.PollInterval) != nil {
-			return &cli.CodeError{Code: cli.ExitInterrupted, Err: fmt.Errorf("interrupted; %s is powered on but may not have booted yet", node)}
+			return &cli.CodeError{Code: cli.ExitInterrupted, Err: fmt.Errorf("the power cycle was interrupted. %s is powered on but may not have booted yet", node)}
 		}
 	}
-	return cli.WithHint(&cli.CodeError{Code: cli.ExitNotWhole, Err: fmt.Errorf("%s did not boot within %s, although its power controller reports that power is on", node, text.Setting(bootsWithin))}, "%s", chaos.MainsOnly)
+	return cli.WithHint(&cli.CodeError{Code: cli.ExitNotWhole, Err: fmt.Errorf("%s did not boot within %s, although the power controller reports that power is on", node, text.Setting(bootsWithin))}, "%s", chaos.MainsOnly)
 }

@@ -54,19 +54,21 @@ func newPowerOffCommand(f *factory.Factory) *cobra.Command {
 	return newPowerCutCommand(f, &cobra.Command{
 		Use:   "off NODE",
 		Short: "Cut power to a node",
-		Long: `off cuts power to a node immediately, without a shutdown, and leaves it off.
-It asks for confirmation first. It refuses if the power controller belongs to a
-different machine, or while a drill or roll is running.`,
+		Long: `off cuts power to a node immediately, without a shutdown, and leaves the node
+off. vipctl asks for confirmation first.
+
+off refuses if the power controller belongs to a different machine, or while a
+drill or roll is running.`,
 		Example: "  vipctl power off cp-1",
-	}, "This will cut power to %s without a shutdown and leave it off.", false)
+	}, "This will cut power to %s without a shutdown and leave the node off.", false)
 }
 
 func newPowerCycleCommand(f *factory.Factory) *cobra.Command {
 	return newPowerCutCommand(f, &cobra.Command{
 		Use:   "cycle NODE",
-		Short: "Cut power to a node and restore it",
+		Short: "Power a node off and on again",
 		Long: `cycle cuts power to a node immediately, without a shutdown. It then restores
-power and waits for the node to boot. It asks for confirmation first.
+power and waits for the node to boot. vipctl asks for confirmation first.
 
 cycle refuses if the power controller belongs to a different machine or cannot
 power the node back on, or while a drill or roll is running.
@@ -74,7 +76,7 @@ power the node back on, or while a drill or roll is running.
 Ctrl-C restores power immediately. If vipctl crashes, a background process
 restores power.`,
 		Example: "  vipctl power cycle cp-1",
-	}, "This will cut power to %s without a shutdown and then power it on again.", true)
+	}, "This will cut power to %s without a shutdown and then restore power.", true)
 }
 
 // newPowerCutCommand makes a command that cuts a node's power. The command checks whose switch it is, and asks for

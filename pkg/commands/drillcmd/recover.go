@@ -33,7 +33,7 @@ func newRecoverCommand(f *factory.Factory) *cobra.Command {
 		Long: `recover powers on a node that a drill left off, and waits for the cluster to
 recover.
 
-RUN is a run ID or a run directory, which may come from another machine. The
+RUN is a run ID or a run directory, which may come from another host. The
 default is the most recent unfinished run. If there is none, recover queries the
 configured power controllers and lists the nodes that are powered off.
 
@@ -56,7 +56,7 @@ stop the warnings about it. The run is not deleted.`,
 			if len(args) == 0 {
 				args = runs.Unfinished()
 				if err := runs.Unreadable(); err != nil && len(args) > 0 {
-					warnOf(f.Streams, err)
+					warn(f.Streams, err)
 				}
 			}
 			if len(args) == 0 {
@@ -94,15 +94,15 @@ func newRecoverer(f *factory.Factory, timeout time.Duration) recovery.Recoverer 
 		Streams: f.Streams,
 		Timeout: timeout,
 		NewEnv: func(u runstate.Undo) (*drillenv.Env, error) {
-			useFilesOf(&f.Flags, u)
+			useRunFiles(&f.Flags, u)
 			return newEnv(f)
 		},
 	}
 }
 
-// useFilesOf uses the files and the context of the drill, unless flags name others. The files may not exist, because the
-// run can come from another machine.
-func useFilesOf(g *factory.Flags, u runstate.Undo) {
+// useRunFiles uses the files and the context of the drill, unless flags name others. The files may not exist, because the
+// run can come from another host.
+func useRunFiles(g *factory.Flags, u runstate.Undo) {
 	exists := func(path string) bool { _, err := os.Stat(path); return path != "" && err == nil }
 	if g.Talosconfig == "" && exists(u.Talosconfig) {
 		g.Talosconfig = u.Talosconfig
@@ -138,9 +138,9 @@ func recoverWithoutRun(ctx context.Context, f *factory.Factory) error {
 	}
 	unreadable := runs.Unreadable()
 	if unreadable == nil {
-		f.Streams.Errorf("No unfinished runs on this machine.")
+		f.Streams.Errorf("No unfinished runs on this host.")
 	} else if len(off)+len(unknown) > 0 {
-		warnOf(f.Streams, unreadable)
+		warn(f.Streams, unreadable)
 	}
 	switch {
 	case len(off) > 0:

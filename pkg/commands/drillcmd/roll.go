@@ -36,13 +36,14 @@ func newRollCommand(f *factory.Factory) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "roll NODE...|--all|--continue [-- COMMAND...]",
 		Short: "Reboot, upgrade or reconfigure control plane nodes one at a time",
-		Long: `roll reboots control plane nodes one at a time, ending with the VIP's owner.
-After each node, it waits for the node to boot and the cluster to recover. If
+		Long: `roll reboots control plane nodes one at a time, ending with the VIP owner.
+After each node, roll waits for the node to boot and the cluster to recover. If
 either fails, roll stops and lists the remaining nodes. Resume with --continue.
 
-A COMMAND after -- replaces the reboot, for example to upgrade Talos. It runs
-once per node, with {} replaced by the node's address and with a talosconfig
-that targets only that node. Add --no-reboot if it does not reboot the node.
+A COMMAND after -- replaces the reboot, for example to upgrade Talos. COMMAND
+runs once per node, with {} replaced by the node's address and with a
+talosconfig that targets only that node. Add --no-reboot if COMMAND does not
+reboot the node.
 
 Ctrl-C stops after the current node. A second Ctrl-C exits immediately.
 See docs/roll.md for more examples.`,
@@ -70,7 +71,7 @@ See docs/roll.md for more examples.`,
 	fs.BoolVar(&opts.Continue, "continue", false, "resume the cluster's most recent roll, or the specified run")
 	fs.BoolVar(&opts.NoReboot, "no-reboot", false, "do not expect the command to reboot the node")
 	fs.DurationVar(&opts.NodeTimeout, "node-timeout", 30*time.Minute, "time limit per node, including the command, the reboot and cluster recovery")
-	fs.StringVar(&opts.Until, "until", "", "do not start a node that would finish after this time (04:00 or 2026-05-01T04:00:00Z); resume with --continue")
+	fs.StringVar(&opts.Until, "until", "", "stop before any node that would finish after this time, given as HH:MM or an RFC 3339 timestamp. Resume with --continue")
 	fs.BoolVar(&opts.DryRun, "dry-run", false, "run the checks and show the order without disrupting any node")
 	fs.BoolVarP(&opts.Yes, "yes", "y", false, "skip the confirmation prompt")
 	fs.StringSliceVar(&opts.Accept, "accept", nil, "IDs of the blockers to override, as listed in a refusal (quorum requires fewer than three control plane nodes)")

@@ -276,7 +276,7 @@ func rollAndDie(args []string) {
 	select {}
 }
 
-// A command goes on if its vipctl is killed. Until it has ended, nobody on this machine can disturb another node, from
+// A command goes on if its vipctl is killed. Until it has ended, nobody on this host can disrupt another node, from
 // whatever state directory, and whatever files the command has closed.
 func TestRollCommandOfAKilledVipctl(t *testing.T) {
 	if runtime.GOOS == "windows" {
@@ -325,7 +325,7 @@ func TestRollCommandOfAKilledVipctl(t *testing.T) {
 	}
 }
 
-// A drill is about one VIP. A roll disturbs every node anyway, and measures them all.
+// A drill is about one VIP. A roll disrupts every node anyway, and measures them all.
 func TestRollOfTwoVIPs(t *testing.T) {
 	const other = "10.5.0.51"
 	h := newHarness(t)

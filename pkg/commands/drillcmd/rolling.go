@@ -22,7 +22,7 @@ import (
 	"github.com/vipctl/vipctl/pkg/runs"
 )
 
-// run gives each node its turn, the VIP's owner last, until all are done or one fails.
+// run gives each node its turn, the VIP owner last, until all are done or one fails.
 func (o *rollOptions) run(ctx context.Context, f *factory.Factory) error {
 	if err := checkCanConfirm(o.Options, f.Streams); err != nil {
 		return err
@@ -36,7 +36,7 @@ func (o *rollOptions) run(ctx context.Context, f *factory.Factory) error {
 		o.LeaseDuration = o.NodeTimeout
 	}
 	o.IsRoll = true
-	return disturb(ctx, f, o.Options, true, func(ctx context.Context, d *disturbance) error {
+	return runSession(ctx, f, o.Options, true, func(ctx context.Context, d *session) error {
 		if err := o.choose(checks.Assess(d.first.Snapshot)); err != nil {
 			return err
 		}
@@ -106,7 +106,7 @@ func (o *rollOptions) resume(ctx context.Context, f *factory.Factory) error {
 	return cli.WithHint(cli.Usagef("no matching roll to continue on this cluster"), "list past runs with \"vipctl runs list\", or start a new roll with \"vipctl roll --all\"")
 }
 
-// choose puts the nodes that are left in order, the VIP's owner last. If the current one has booted since, it is done.
+// choose puts the nodes that are left in order, the VIP owner last. If the current one has booted since, it is done.
 func (o *rollOptions) choose(assessment *checks.Assessment) error {
 	var asked []string
 	for _, name := range o.Left {
@@ -135,7 +135,7 @@ func (o *rollOptions) choose(assessment *checks.Assessment) error {
 func (o *rollOptions) drills() (drills []chaos.Drill) {
 	mode, _ := chaos.ModeNamed("graceful")
 	if len(o.Command) > 0 {
-		mode.Name, mode.Does, mode.Doing = "command", "run the command for the owner", "Running the command for the owner"
+		mode.Name, mode.Does, mode.Doing = "command", "run the command for the VIP owner", "Running the command for the VIP owner"
 	}
 	for i, node := range o.Left {
 		drills = append(drills, chaos.Drill{Mode: mode, Round: i + 1, Limits: o.Limits, Target: node, DryRun: o.DryRun})
@@ -270,14 +270,14 @@ func (t *turn) recovered(ctx context.Context, before chaos.State, target string,
 	case t.failed != nil:
 		t.missing = t.failed
 	case !t.NoReboot && !chaos.HasBooted(before.Snapshot, now.Snapshot, target):
-		t.missing = errors.New(target + " has not rebooted (add --no-reboot if the command is not meant to reboot it)")
+		t.missing = errors.New(target + " has not rebooted (add --no-reboot if the command is not meant to reboot the node)")
 	}
 	mustStop := t.failed != nil || time.Since(t.since) > t.NodeTimeout
 	if t.missing == nil || !mustStop {
 		return now, t.missing
 	}
 	if name := before.Snapshot.Node(target).InKubernetes(); t.w.Kube.Cordoned(ctx, runstate.NodeAddresses(now.Snapshot), name) {
-		t.missing = fmt.Errorf("%w. %s is still cordoned, possibly because its drain timed out. To uncordon it, run: kubectl uncordon %s", t.missing, target, text.ShellQuote(name))
+		t.missing = fmt.Errorf("%w. %s is still cordoned, possibly because draining the node timed out. To uncordon the node, run: kubectl uncordon %s", t.missing, target, text.ShellQuote(name))
 	}
 	return now, nil
 }

@@ -26,7 +26,7 @@ func newRunsCommand(f *factory.Factory) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "runs",
 		Short: "List, show and compare past drills and rolls",
-		Long: `runs shows the drills and rolls recorded on this machine. Without a subcommand,
+		Long: `runs shows the drills and rolls recorded on this host. Without a subcommand,
 it lists them. RUN is a run ID, the path of a run directory, or "last".`,
 		Example: `  vipctl runs list
   vipctl runs show last -o markdown
@@ -49,7 +49,7 @@ it lists them. RUN is a run ID, the path of a run directory, or "last".`,
 func newRunsListCommand(f *factory.Factory) *cobra.Command {
 	return &cobra.Command{
 		Use:     "list",
-		Short:   "List the runs on this machine, newest first",
+		Short:   "List the runs on this host, newest first",
 		Example: "  vipctl runs list\n  vipctl runs list -o json",
 		Args:    cobrautil.NoArgs,
 		RunE:    func(*cobra.Command, []string) error { return listRuns(f) },
@@ -115,7 +115,7 @@ func runError(name string, run *runs.Run, err error) error {
 	case run == nil || !errors.Is(err, fs.ErrNotExist):
 		return cli.WithCommand(&cli.UsageError{Err: err}, "to list the runs, run", "vipctl runs list")
 	}
-	err = fmt.Errorf("run %s has no report: it is still running or was interrupted", run.ID)
+	err = fmt.Errorf("run %s has no report because the run is still in progress or was interrupted", run.ID)
 	if !run.Unfinished() {
 		return cli.WithHint(err, "the journal and samples are in %s", run.Path)
 	}
@@ -230,7 +230,7 @@ more rounds, compare evaluates the median.`,
 			}
 		},
 	}
-	cmd.Flags().StringVar(&most, "max-regression", "", "exit with code 3 if downtime grew by more than this percentage (such as 20%), or 7 if the result is inconclusive")
+	cmd.Flags().StringVar(&most, "max-regression", "", "exit with code 3 if downtime grew by more than this percentage, or with code 7 if the result is inconclusive")
 	return cmd
 }
 

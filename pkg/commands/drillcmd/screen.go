@@ -52,7 +52,7 @@ func (s *drillScreen) show(e chaos.Event) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.isRoll && e.Kind == chaos.KindInterrupted {
-		e.Detail = "Interrupted. Stopping after this node (Ctrl-C again to exit now)"
+		e.Detail = "Interrupted. Stopping after this node (press Ctrl-C again to exit now)"
 	}
 	at := s.start.Add(time.Duration(e.RunSeconds * float64(time.Second)))
 	label, expected := "", ""

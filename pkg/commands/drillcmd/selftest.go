@@ -29,7 +29,7 @@ func newSelftestCommand(f *factory.Factory) *cobra.Command {
 	pacer := probe.Pacer{}
 	cmd := &cobra.Command{
 		Use:   "selftest",
-		Short: "Check whether this machine can measure a failover",
+		Short: "Check whether this host can measure a failover",
 		Long: `selftest closes a loopback port for half a second and measures the outage in the
 same way as failover-test. It reports how many probes were sent late, and
 whether the actual duration is within the measured bounds.`,

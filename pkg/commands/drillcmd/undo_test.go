@@ -25,7 +25,7 @@ import (
 	"github.com/vipctl/vipctl/pkg/runs"
 )
 
-// cut is a run of vipctl power cycle NODE that has just asked to cut the power, without a guardian. done is what the strip
+// cut is a run of vipctl power cycle NODE that has just asked to cut the power, without a power restorer. done is what the strip
 // is asked to do.
 func cut(t *testing.T, node string) (run *runs.Run, u runstate.Undo, done func() string) {
 	t.Helper()
@@ -243,7 +243,7 @@ func TestInterruptedPowerCycle(t *testing.T) {
 		}
 		time.Sleep(time.Second)
 	}()
-	code, want := h.RunUntil(ctx, "power", "cycle", "cp-1", "-y"), "error: interrupted"
+	code, want := h.RunUntil(ctx, "power", "cycle", "cp-1", "-y"), "error: the power cycle was interrupted"
 	if code != cli.ExitInterrupted || !strings.Contains(h.Err.String(), want) || !strings.Contains(h.Err.String(), "pending") {
 		t.Errorf("vipctl power cycle = %d\n%s\nwant %d and %q", code, h.Err, cli.ExitInterrupted, want)
 	}

@@ -15,7 +15,7 @@ import (
 // a person is about to switch, "" for none: a late power cut of that node needs no warning.
 func WarnOfUnfinished(streams *cli.Streams, switched string) {
 	if err := runs.Unreadable(); err != nil {
-		warnOf(streams, err)
+		warn(streams, err)
 	}
 	for run, u := range runstate.Unfinished() {
 		of := "" // the user may be working on another cluster
@@ -24,7 +24,7 @@ func WarnOfUnfinished(streams *cli.Streams, switched string) {
 		}
 		if u.Recovered && !u.MayCutUntil().IsZero() {
 			if !u.LeaveOff && u.Target != switched {
-				streams.Errorf("warning: %s", lateCut(u.Target+of, u.MayCutUntil()))
+				streams.Errorf("warning: %s", pendingCutMessage(u.Target+of, u.MayCutUntil()))
 			}
 			continue
 		}
@@ -46,8 +46,8 @@ func WarnOfUnfinished(streams *cli.Streams, switched string) {
 	}
 }
 
-// warnOf prints an error as a warning.
-func warnOf(streams *cli.Streams, err error) {
+// warn prints an error as a warning.
+func warn(streams *cli.Streams, err error) {
 	streams.Errorf("warning: %v", err)
 	if hint := cli.HintOf(err); hint != "" {
 		streams.Errorf("hint: %s", hint)

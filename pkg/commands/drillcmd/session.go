@@ -20,17 +20,17 @@ import (
 	"github.com/vipctl/vipctl/pkg/runs"
 )
 
-// disturbance is a run of failover-test or roll. Meanwhile, the cluster is locked.
-type disturbance struct {
+// session is one run of failover-test or roll, during which the cluster is locked.
+type session struct {
 	*drillenv.Env
-	streams *cli.Streams
-	abandon <-chan struct{} // closed by the second Ctrl-C, which exits without waiting for recovery
-	run     *runs.Run
-	doc     *report.DrillReport
-	screen  *drillScreen
-	samples *runs.SampleFile // nil before the first drill
-	first   chaos.State      // the cluster when it was locked
-	noLease string           // why other machines are not locked out, "" if they are
+	streams      *cli.Streams
+	abandon      <-chan struct{} // closed by the second Ctrl-C, which exits without waiting for recovery
+	run          *runs.Run
+	doc          *report.DrillReport
+	screen       *drillScreen
+	samples      *runs.SampleFile // nil before the first drill
+	first        chaos.State      // the cluster when it was locked
+	leaseFailure string           // why other hosts are not locked out, "" if they are
 }
 
 // checkCanConfirm refuses a drill if there is no terminal on which to confirm it.
@@ -42,9 +42,9 @@ func checkCanConfirm(o drillenv.Options, streams *cli.Streams) error {
 	return nil
 }
 
-// disturb locks the cluster, calls do, which disturbs its nodes, and writes the report, even if do ends early. Unless allVIPs
+// runSession locks the cluster, calls do, which disrupts its nodes, and writes the report, even if do ends early. Unless allVIPs
 // is true, there must be a single VIP, or --vip must choose one.
-func disturb(ctx context.Context, f *factory.Factory, opts drillenv.Options, allVIPs bool, do func(context.Context, *disturbance) error) error {
+func runSession(ctx context.Context, f *factory.Factory, opts drillenv.Options, allVIPs bool, do func(context.Context, *session) error) error {
 	flush := sync.OnceFunc(f.Streams.Detach()) // a reader that goes away must not stop a drill
 	defer flush()
 	if err := runs.Unreadable(); err != nil { // an earlier drill can still cut a node's power
@@ -67,7 +67,7 @@ func disturb(ctx context.Context, f *factory.Factory, opts drillenv.Options, all
 		report.Anchor{Wall: w.Clock.Start, MonotonicNanoseconds: w.Clock.Monotonic.Nanoseconds()})
 	doc.Context, doc.Version = w.Talosconfig.Context, f.Version
 	doc.Probing = &report.Probing{IntervalSeconds: opts.Interval.Seconds(), TimeoutSeconds: opts.Timeout.Seconds(), SettleSeconds: opts.Settle.Seconds()}
-	d := &disturbance{
+	d := &session{
 		Env: w, streams: f.Streams, abandon: f.Interrupts.Abandon, run: run, doc: doc,
 		screen: &drillScreen{streams: f.Streams, start: w.Clock.Start, stop: func() {}},
 	}
@@ -78,19 +78,19 @@ func disturb(ctx context.Context, f *factory.Factory, opts drillenv.Options, all
 }
 
 // locked calls do while the cluster is locked.
-func (d *disturbance) locked(ctx context.Context, do func(context.Context, *disturbance) error) (err error) {
+func (d *session) locked(ctx context.Context, do func(context.Context, *session) error) (err error) {
 	stop := d.streams.Waiting("Checking the cluster")
 	defer stop()
 	if d.first, err = d.InitialState(ctx); err != nil {
 		return err
 	}
 	var unlock func()
-	if unlock, d.noLease, err = d.LockCluster(ctx, d.first.Snapshot); err != nil {
+	if unlock, d.leaseFailure, err = d.LockCluster(ctx, d.first.Snapshot); err != nil {
 		return err
 	}
 	defer unlock()
 	d.doc.Locked = report.LockedCluster
-	if d.noLease != "" {
+	if d.leaseFailure != "" {
 		d.doc.Locked = report.LockedMachine
 	}
 	stop()
@@ -104,7 +104,7 @@ func (d *disturbance) locked(ctx context.Context, do func(context.Context, *dist
 }
 
 // announce checks whether the drills are possible, prints the plan, and asks for confirmation.
-func (d *disturbance) announce(ctx context.Context, drills []chaos.Drill, plan []string) error {
+func (d *session) announce(ctx context.Context, drills []chaos.Drill, plan []string) error {
 	if err := d.CheckRole(drills); err != nil {
 		return err
 	}
@@ -126,13 +126,13 @@ func (d *disturbance) announce(ctx context.Context, drills []chaos.Drill, plan [
 		d.streams.Errorf("warning: overriding %s: %s", b.ID, b.Reason)
 	}
 	if slices.ContainsFunc(accepted, func(b checks.Blocker) bool { return b.ID == checks.BlockerSuccessor }) {
-		d.streams.Errorf("warning: no other node can take over the VIP, so the Kubernetes API may stay down until the node is back, regardless of the expected downtime")
+		d.streams.Errorf("warning: no other node can take over the VIP. The Kubernetes API may stay down until the disrupted node is back, regardless of the expected downtime.")
 	}
 	for _, node := range d.UnverifiedNodes {
 		d.streams.Errorf("warning: the power controller for %s reports no machine identity. Check that the config file points to the correct machine.", node)
 	}
-	if d.noLease != "" {
-		d.streams.Errorf("warning: runs started from other machines are not blocked, because the Kubernetes Lease could not be acquired: %s", d.noLease)
+	if d.leaseFailure != "" {
+		d.streams.Errorf("warning: cannot acquire the Kubernetes Lease: %s. Drills and rolls started on other hosts are not blocked.", d.leaseFailure)
 	}
 	if d.Yes || d.DryRun {
 		return nil
@@ -151,7 +151,7 @@ func (d *disturbance) announce(ctx context.Context, drills []chaos.Drill, plan [
 }
 
 // prepare gives a drill what it needs to run. First it waits for power cuts that an earlier drill can still cause.
-func (d *disturbance) prepare(ctx context.Context, drill *chaos.Drill) (err error) {
+func (d *session) prepare(ctx context.Context, drill *chaos.Drill) (err error) {
 	if !drill.DryRun {
 		if err := recovery.AwaitPendingCuts(ctx, d.streams, d.first.Snapshot); err != nil {
 			return err
@@ -174,12 +174,12 @@ func (d *disturbance) prepare(ctx context.Context, drill *chaos.Drill) (err erro
 }
 
 // add adds a finished drill to the report.
-func (d *disturbance) add(out chaos.Outcome) {
+func (d *session) add(out chaos.Outcome) {
 	d.screen.end()
 	d.doc.Add(out)
 }
 
-// confirm asks a person to type the name of the node that is about to be disturbed.
+// confirm asks a person to type the name of the node that is about to be disrupted.
 func confirm(ctx context.Context, streams *cli.Streams, node string) error {
 	typed, err := answerTo(ctx, streams, "Type "+node+" to continue: ")
 	if err == nil && typed != node {
