@@ -11,10 +11,10 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/mitchellh/go-wordwrap"
 	"golang.org/x/term"
 
 	"github.com/vipctl/vipctl/internal/util/text"
+	"github.com/vipctl/vipctl/internal/util/wrap"
 )
 
 // Streams are the three standard streams. Out gets the result of a command, and Err everything else.
@@ -66,10 +66,7 @@ func width(w io.Writer) int {
 // Errorf writes one line to Err, wrapped if Err is a terminal. Newlines and other control characters are made visible.
 func (s *Streams) Errorf(format string, args ...any) {
 	line := text.Printable(fmt.Sprintf(format, args...))
-	if columns := width(s.Err); columns > 0 {
-		line = wordwrap.WrapString(line, uint(columns))
-	}
-	s.toErr(line + "\n")
+	s.toErr(wrap.Text(line, width(s.Err), 0) + "\n")
 }
 
 // WriteLines writes lines to Err in one piece, without wrapping them.

@@ -6,7 +6,7 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/mitchellh/go-wordwrap"
+	"github.com/vipctl/vipctl/internal/util/wrap"
 )
 
 // The Markdown that the documentation of checks has, besides paragraphs, lists, tables and code blocks.
@@ -54,9 +54,7 @@ func writePlain(out io.Writer, width int, markdown string) error {
 		}
 	}
 	for i, line := range all {
-		if width > 0 {
-			all[i] = wrapPlain(line, width)
-		}
+		all[i] = wrapPlain(line, width)
 	}
 	_, err := fmt.Fprintln(out, strings.ReplaceAll(strings.Join(all, "\n"), noBreak, " "))
 	return err
@@ -65,12 +63,11 @@ func writePlain(out io.Writer, width int, markdown string) error {
 // wrapPlain wraps a line. What follows a label is indented.
 func wrapPlain(line string, width int) string {
 	lead := leads.FindString(line)
-	hang := strings.Repeat(" ", len(lead))
+	indent := len(lead)
 	if lead == "" && labels.MatchString(line) {
-		hang = "  "
+		indent = 2
 	}
-	text := wordwrap.WrapString(line[len(lead):], uint(max(width-len(hang), 20)))
-	return lead + strings.ReplaceAll(text, "\n", "\n"+hang)
+	return lead + wrap.Text(line[len(lead):], width, indent)
 }
 
 var (

@@ -9,12 +9,12 @@ import (
 	"strings"
 
 	"github.com/charmbracelet/lipgloss"
-	"github.com/mitchellh/go-wordwrap"
 	"github.com/muesli/termenv"
 	"github.com/olekukonko/tablewriter"
 	"github.com/olekukonko/tablewriter/tw"
 
 	"github.com/vipctl/vipctl/internal/util/text"
+	"github.com/vipctl/vipctl/internal/util/wrap"
 )
 
 // Style is how tables look. The zero value is plain text.
@@ -122,7 +122,7 @@ func (s Style) table(out io.Writer, g Grid) error {
 		for c, cell := range row {
 			cells[c] = cmp.Or(text.OneLine(text.PrintableDocument(cell)), "-")
 			if c == len(row)-1 && s.Width > 0 {
-				cells[c] = wordwrap.WrapString(cells[c], uint(max(left, 20)))
+				cells[c] = wrap.Text(cells[c], max(left, 1), 0)
 			}
 			if s.Color {
 				cells[c] = s.paint(cells[c])
@@ -173,7 +173,7 @@ func (s Style) brush(hue lipgloss.Color, text string) string {
 
 // line renders a title or footer line, and colors a leading severity.
 func (s Style) line(line string) string {
-	line = wrap(text.Printable(line), s.Width)
+	line = wrapSentence(text.Printable(line), s.Width)
 	if severityLabel().MatchString(line) {
 		return s.paint(line)
 	}
@@ -182,12 +182,7 @@ func (s Style) line(line string) string {
 
 // hanging renders a message after a prefix, and aligns the wrapped lines with the start of the message.
 func (s Style) hanging(prefix, message string) string {
-	if s.Width <= 0 {
-		return prefix + message
-	}
-	indent := lipgloss.Width(prefix)
-	lines := wordwrap.WrapString(message, uint(max(s.Width-indent, 20)))
-	return prefix + strings.ReplaceAll(lines, "\n", "\n"+strings.Repeat(" ", indent))
+	return prefix + wrap.Text(message, s.Width, lipgloss.Width(prefix))
 }
 
 // prompt precedes a command to paste.
@@ -199,9 +194,9 @@ var (
 	indentedLabel = text.Pattern(`^ +\S+  +`)
 )
 
-// wrap breaks a sentence between words, and indents the continuation lines. A command stays on one line so that it can be
+// wrapSentence breaks a sentence between words, and indents the continuation lines. A command stays on one line so that it can be
 // pasted, even after a colon at the end of a sentence.
-func wrap(line string, width int) string {
+func wrapSentence(line string, width int) string {
 	if width <= 0 || lipgloss.Width(line) <= width {
 		return line
 	}
@@ -211,9 +206,9 @@ func wrap(line string, width int) string {
 	if strings.HasPrefix(text, prompt) || (len(lead) <= maxCommandIndent && isCommand(text)) {
 		return line
 	}
-	hang := ""
+	indent := len(lead)
 	if lead == "" {
-		hang = "  "
+		indent = 2
 	}
 	sentence, command, found := strings.Cut(text, ": ")
 	for found && !isCommand(command) {
@@ -221,22 +216,19 @@ func wrap(line string, width int) string {
 		more, command, found = strings.Cut(command, ": ")
 		sentence += ": " + more
 	}
-	if found { // wordwrap leaves these spaces alone
+	if found { // keep the command on one line
 		end := len(command)
 		if i := strings.IndexAny(command, ",;("); i >= 0 {
 			end = i
 		}
-		text = sentence + ": " + strings.ReplaceAll(command[:end], " ", noBreak) + command[end:]
+		text = sentence + ": " + strings.ReplaceAll(command[:end], " ", wrap.NoBreakSpace) + command[end:]
 	}
-	lines := wordwrap.WrapString(text, uint(max(width-len(lead)-len(hang), 20)))
-	return lead + strings.ReplaceAll(strings.ReplaceAll(lines, "\n", "\n"+strings.Repeat(" ", len(lead))+hang), noBreak, " ")
+	return lead + strings.ReplaceAll(wrap.Text(text, width, indent), wrap.NoBreakSpace, " ")
 }
 
 // maxCommandIndent is the deepest indentation at which a command without a prompt is recognized. The sections of a
 // problem are indented further. They mark their commands, and their prose can start with the name of a program.
 const maxCommandIndent = 8
-
-const noBreak = "\u00a0"
 
 // isCommand reports whether the line is a command to type.
 func isCommand(line string) bool {

@@ -141,7 +141,7 @@ func (s Style) sentence(w io.Writer, doc any) error {
 	default:
 		return s.tables(w, doc, false)
 	}
-	_, err := fmt.Fprintln(w, wrap(text.Printable(line), s.Width))
+	_, err := fmt.Fprintln(w, wrapSentence(text.Printable(line), s.Width))
 	return err
 }
 

@@ -31,8 +31,8 @@ func TestWrap(t *testing.T) {
 		{"ip neigh flush to 10.5.0.50", 20, "ip neigh flush to 10.5.0.50"},
 		{"very narrow terminals have twenty columns", 6, "very narrow\n  terminals have\n  twenty columns"},
 	} {
-		if got := wrap(tt.line, tt.width); got != tt.want {
-			t.Errorf("wrap(%q, %d) = %q; want %q", tt.line, tt.width, got, tt.want)
+		if got := wrapSentence(tt.line, tt.width); got != tt.want {
+			t.Errorf("wrapSentence(%q, %d) = %q; want %q", tt.line, tt.width, got, tt.want)
 		}
 	}
 }

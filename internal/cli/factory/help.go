@@ -7,9 +7,10 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/mitchellh/go-wordwrap"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"github.com/vipctl/vipctl/internal/util/wrap"
 )
 
 // helpWidth is the width of help pages, regardless of the terminal.
@@ -60,7 +61,7 @@ func wrapPage(page string) string {
 	sentence := ""
 	end := func() {
 		if sentence != "" {
-			out.WriteString(wordwrap.WrapString(sentence, helpWidth) + "\n")
+			out.WriteString(wrap.Text(sentence, helpWidth, 0) + "\n")
 		}
 		sentence = ""
 	}
@@ -105,12 +106,6 @@ func fits(lines string) bool {
 	return true
 }
 
-// wrapAfter wraps text so that its first line starts with first, and all other lines with rest, which has the same width.
-func wrapAfter(first, rest, text string) string {
-	wrapped := wordwrap.WrapString(text, uint(max(helpWidth-len(rest), 1)))
-	return first + strings.ReplaceAll(wrapped, "\n", "\n"+rest)
-}
-
 // wrapRow wraps the description in a row within its column. If the column is too narrow, the description moves below the name.
 func wrapRow(line string) string {
 	if fits(line) {
@@ -121,11 +116,11 @@ func wrapRow(line string) string {
 	}
 	prefix := rowPrefix.FindString(line)
 	description := line[len(prefix):]
-	if wrapped := wrapAfter(prefix, strings.Repeat(" ", len(prefix)), description); fits(wrapped) {
+	if wrapped := prefix + wrap.Text(description, helpWidth, len(prefix)); fits(wrapped) {
 		return wrapped
 	}
 	const indent = "          "
-	return strings.TrimRight(prefix, " ") + "\n" + wrapAfter(indent, indent, description)
+	return strings.TrimRight(prefix, " ") + "\n" + indent + wrap.Text(description, helpWidth, len(indent))
 }
 
 // shellWord matches a word of a shell command, including any quoted or escaped spaces.
@@ -143,7 +138,9 @@ func wrapCommand(line string) string {
 	for _, span := range shellWord.FindAllStringIndex(line, -1) {
 		word := line[span[0]:span[1]]
 		if word[0] == '#' {
-			comment = wrapAfter(indent+"# ", indent+"# ", strings.TrimSpace(line[span[0]+1:])) + "\n"
+			marker := indent + "# "
+			commentLines := wrap.Lines(strings.TrimSpace(line[span[0]+1:]), helpWidth-len(marker), 0)
+			comment = marker + strings.Join(commentLines, "\n"+marker) + "\n"
 			break
 		}
 		switch {

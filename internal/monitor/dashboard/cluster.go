@@ -7,11 +7,11 @@ import (
 	"time"
 
 	"github.com/charmbracelet/lipgloss"
-	"github.com/mitchellh/go-wordwrap"
 
 	"github.com/vipctl/vipctl/internal/monitor"
 	"github.com/vipctl/vipctl/internal/monitor/watch"
 	"github.com/vipctl/vipctl/internal/util/text"
+	"github.com/vipctl/vipctl/internal/util/wrap"
 	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
@@ -251,13 +251,9 @@ func (m *model) labeled(label, paragraph string) []string {
 	return lines
 }
 
-// wrap breaks a text into lines. All lines but the first begin with indent.
+// wrap escapes a text and fits it to the screen. All lines but the first are indented by the length of indent.
 func (m *model) wrap(words, indent string) []string {
-	lines := strings.Split(wordwrap.WrapString(text.Printable(words), uint(max(20, m.width-len(indent)))), "\n")
-	for i := range lines[1:] {
-		lines[i+1] = indent + lines[i+1]
-	}
-	return lines
+	return wrap.Lines(text.Printable(words), max(m.width, 1), len(indent))
 }
 
 // length formats a running duration. It drops fractions of a second, which would flicker.

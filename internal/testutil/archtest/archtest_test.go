@@ -38,6 +38,7 @@ var below = map[string][]string{
 // pure are the external packages that the domain and the engines can import.
 var pure = strings.Fields(`bytes cmp context embed encoding/base64 encoding/binary encoding/hex encoding/json errors fmt io iter maps math math/bits
 	net/netip net/url path reflect regexp slices sort strconv strings sync sync/atomic time unicode unicode/utf16 unicode/utf8
+	github.com/mitchellh/go-wordwrap
 	github.com/blang/semver/v4 go.yaml.in/yaml/v4 golang.org/x/sync/errgroup
 	github.com/siderolabs/talos/pkg/machinery/config/configloader
 	github.com/siderolabs/talos/pkg/machinery/config/validation`)
@@ -59,6 +60,7 @@ var worlds = map[string]string{
 	"github.com/luthermonson/":         "pkg/power",
 	"github.com/digitalocean/":         "pkg/power",
 	"github.com/spf13/cobra":           "pkg/commands internal/cli/cobrautil internal/cli/factory",
+	"github.com/mitchellh/go-wordwrap": "internal/util/wrap",
 }
 
 // row is the row of a package in the table.

@@ -8,7 +8,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/mitchellh/go-wordwrap"
 	"github.com/spf13/cobra"
 
 	"github.com/vipctl/vipctl/internal/cli"
@@ -18,6 +17,7 @@ import (
 	"github.com/vipctl/vipctl/internal/util/pause"
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/internal/util/typo"
+	"github.com/vipctl/vipctl/internal/util/wrap"
 	"github.com/vipctl/vipctl/pkg/chaos"
 	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/config"
@@ -44,7 +44,7 @@ func newFailoverTestCommand(f *factory.Factory, runF func(context.Context, *fail
 	opts := &failoverOptions{}
 	var modes strings.Builder
 	for _, m := range chaos.Modes {
-		fmt.Fprintf(&modes, "  %-10s  %s\n", m.Name, strings.ReplaceAll(wordwrap.WrapString(m.Does, 66), "\n", "\n"+strings.Repeat(" ", 14)))
+		fmt.Fprintf(&modes, "  %-10s  %s\n", m.Name, wrap.Text(m.Does, 80, 14))
 	}
 	cmd := &cobra.Command{
 		Use:   "failover-test --mode MODE[,MODE...]",

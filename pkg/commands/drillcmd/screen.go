@@ -2,14 +2,12 @@ package drillcmd
 
 import (
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
-	"github.com/mitchellh/go-wordwrap"
-
 	"github.com/vipctl/vipctl/internal/cli"
 	"github.com/vipctl/vipctl/internal/util/text"
+	"github.com/vipctl/vipctl/internal/util/wrap"
 	"github.com/vipctl/vipctl/pkg/chaos"
 	"github.com/vipctl/vipctl/pkg/report"
 )
@@ -30,14 +28,8 @@ type drillScreen struct {
 
 // print writes a progress message. On a terminal, wrapped lines are aligned with the start of the message.
 func (s *drillScreen) print(at time.Time, message string) {
-	lines := []string{message}
-	if width := s.streams.Width() - len(clockIndent); width > 0 {
-		lines = strings.Split(wordwrap.WrapString(text.Printable(message), uint(width)), "\n")
-	}
+	lines := wrap.Lines(text.Printable(message), s.streams.Width(), len(clockIndent))
 	lines[0] = at.Format(time.TimeOnly) + "  " + lines[0]
-	for i := 1; i < len(lines); i++ {
-		lines[i] = clockIndent + lines[i]
-	}
 	s.streams.WriteLines(lines)
 }
 
