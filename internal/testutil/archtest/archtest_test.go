@@ -38,7 +38,7 @@ var below = map[string][]string{
 // pure are the external packages that the domain and the engines can import.
 var pure = strings.Fields(`bytes cmp context embed encoding/base64 encoding/binary encoding/hex encoding/json errors fmt io iter maps math math/bits
 	net/netip net/url path reflect regexp slices sort strconv strings sync sync/atomic time unicode unicode/utf16 unicode/utf8
-	github.com/mitchellh/go-wordwrap
+	github.com/agnivade/levenshtein github.com/bmatcuk/doublestar/v4 github.com/mitchellh/go-wordwrap
 	github.com/blang/semver/v4 go.yaml.in/yaml/v4 golang.org/x/sync/errgroup
 	github.com/siderolabs/talos/pkg/machinery/config/configloader
 	github.com/siderolabs/talos/pkg/machinery/config/validation`)

@@ -5,6 +5,8 @@ import (
 	"path"
 	"slices"
 	"strings"
+
+	"github.com/bmatcuk/doublestar/v4"
 )
 
 // Ignored reports whether a .gitignore in the directory of a file, or above it, lists the file. read reads a file by
@@ -38,20 +40,12 @@ func matches(pattern, name string) bool {
 	if !strings.Contains(pattern, "/") {
 		pattern = "**/" + pattern
 	}
-	return matchParts(strings.Split(strings.TrimPrefix(pattern, "/"), "/"), strings.Split(name, "/"))
+	if strings.HasSuffix(pattern, "/**") { // matches the contents of a directory, but not a file of that name
+		pattern += "/*"
+	}
+	pattern = escapeBraces.Replace(strings.TrimPrefix(pattern, "/"))
+	return doublestar.MatchUnvalidated(pattern, name) || doublestar.MatchUnvalidated(pattern+"/**/*", name)
 }
 
-func matchParts(patterns, names []string) bool {
-	switch {
-	case len(patterns) == 0:
-		return true
-	case len(names) == 0:
-		return false
-	case patterns[0] == "**" && matchParts(patterns[1:], names):
-		return true
-	case patterns[0] == "**":
-		return matchParts(patterns, names[1:])
-	}
-	isMatch, _ := path.Match(patterns[0], names[0])
-	return isMatch && matchParts(patterns[1:], names[1:])
-}
+// escapeBraces disables the {a,b} alternatives of doublestar, which Git does not have. Existing escapes are kept.
+var escapeBraces = strings.NewReplacer(`\\`, `\\`, `\{`, `\{`, `\}`, `\}`, `{`, `\{`, `}`, `\}`)

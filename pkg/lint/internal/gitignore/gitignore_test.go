@@ -24,6 +24,11 @@ func TestIgnored(t *testing.T) {
 		{".", "a/**/b/c.yaml\n", true},
 		{".", "a/**\n", true},
 		{".", "a/**/a/c.yaml\n", false},
+		{".", "a/b/c.yaml/**\n", false},
+		{".", "*.{yaml,yml}\n", false},
+		{".", "[!d].yaml\n", true},
+		{".", "[!c].yaml\n", false},
+		{".", "[c.yaml\n", false},
 	} {
 		got := Ignored("a/b/c.yaml", func(path string) ([]byte, error) {
 			if path == tt.folder+"/.gitignore" || "./"+path == tt.folder+"/.gitignore" {
