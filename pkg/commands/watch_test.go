@@ -16,6 +16,7 @@ import (
 	"github.com/vipctl/vipctl/internal/cli"
 	"github.com/vipctl/vipctl/internal/cli/factory/factorytest"
 	"github.com/vipctl/vipctl/internal/observer"
+	"github.com/vipctl/vipctl/internal/observer/ownerwatch"
 	"github.com/vipctl/vipctl/pkg/report"
 	"github.com/vipctl/vipctl/pkg/talos"
 	"github.com/vipctl/vipctl/pkg/talos/talostest"
@@ -60,7 +61,7 @@ func TestWatch(t *testing.T) {
 				for _, n := range nodes {
 					n.SetMembers(append(nodes, cp4)...)
 				}
-			}, searchEvery, `^- - cp-4 \(10.5.0.5\) joined`},
+			}, ownerwatch.DiscoveryInterval, `^- - cp-4 \(10.5.0.5\) joined`},
 			{"a node is switched off", func() { nodes[2].Gate(talostest.Hang) }, 4 * time.Second, `^- - cp-3 .*unreachable`},
 			{"and is no member any more", func() {
 				nodes[0].SetMembers(nodes[:2]...)
@@ -181,19 +182,8 @@ func TestWatchAsksTheVIP(t *testing.T) {
 			t.Fatal(err)
 		}
 		begun := time.Now()
-		w := newOwnerWatch(o)
-		if w.ask != nil {
-			t.Error("the VIP is asked through a proxy; want nobody asked")
-		}
-		w.ask = func(context.Context, netip.Addr) string { // silent once at 10 s, and from 20 s to 32 s
-			if at := time.Since(begun); at == 10*time.Second || at >= 20*time.Second && at < 32*time.Second {
-				return "connection refused"
-			}
-			return ""
-		}
-		ctx := endingAfter(t, time.Minute)
 		var got []string
-		_ = w.run(ctx, first, func(e report.OwnershipEvent) error {
+		w := ownerwatch.New(o, func(e report.OwnershipEvent) error {
 			event := fmt.Sprint(e.At.Sub(begun), " ", e.Type, " ", e.VIP)
 			if e.HeardAt != nil {
 				event += fmt.Sprint(" heardAt=", e.HeardAt.Sub(begun), " error=", e.Error)
@@ -204,6 +194,17 @@ func TestWatchAsksTheVIP(t *testing.T) {
 			got = append(got, event)
 			return nil
 		})
+		if w.Probe != nil {
+			t.Error("the VIP is asked through a proxy; want nobody asked")
+		}
+		w.Probe = func(context.Context, netip.Addr) string { // silent once at 10 s, and from 20 s to 32 s
+			if at := time.Since(begun); at == 10*time.Second || at >= 20*time.Second && at < 32*time.Second {
+				return "connection refused"
+			}
+			return ""
+		}
+		ctx := endingAfter(t, time.Minute)
+		_ = w.Run(ctx, first)
 		want := []string{"0s look 10.5.0.50", "22s silent 10.5.0.50 heardAt=18s error=connection refused", "32s answers 10.5.0.50 since=14"}
 		if !slices.Equal(got, want) {
 			t.Errorf("the watch says\n%s\nwant\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))

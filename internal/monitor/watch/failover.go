@@ -13,7 +13,7 @@ import (
 func (w *Watch) startFailover(ctx context.Context) {
 	w.dog = watchdog.New(w.clock,
 		func(a watchdog.Act) { w.noteAct(ctx, a) },
-		func(vip netip.Addr, s outage.Sample) { w.hand(ctx, probed{vip: vip, sample: s}) })
+		func(vip netip.Addr, s outage.Sample) { w.loop.Send(ctx, probed{vip: vip, sample: s}) })
 	for _, e := range w.Revoked {
 		if vip, err := netip.ParseAddr(e.VIP); err == nil {
 			w.dog.Remember(watchdog.Act{VIP: vip, At: *e.StartedAt, Step: failover.Step{Host: e.OldOwner}})
@@ -30,7 +30,7 @@ func (w *Watch) noteAct(ctx context.Context, a watchdog.Act) {
 		w.Warn("warning: fast failover could not restart kubelet on %s to release %s: %v", a.Host, a.VIP, a.Err)
 	case a.Restart && a.Found == failover.StaleNeighbours: // the VIP stays with its owner
 	default:
-		w.hand(ctx, a)
+		w.loop.Send(ctx, a)
 	}
 }
 

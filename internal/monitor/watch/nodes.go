@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/vipctl/vipctl/internal/monitor"
+	"github.com/vipctl/vipctl/internal/observer/eventloop"
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/talos"
 )
@@ -70,8 +71,8 @@ func (t *tracker) isNews(n *watchedNode, c talos.AddressChange) bool {
 }
 
 // takeAddresses takes in the addresses that a node has now.
-func (t *tracker) takeAddresses(c addresses) {
-	n := t.nodes[c.node]
+func (t *tracker) takeAddresses(c eventloop.AddressChange) {
+	n := t.nodes[c.Node]
 	if n == nil {
 		return
 	}

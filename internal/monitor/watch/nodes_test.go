@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/vipctl/vipctl/internal/observer/eventloop"
 	"github.com/vipctl/vipctl/pkg/talos"
 )
 
@@ -53,7 +54,7 @@ func TestMoves(t *testing.T) {
 				case '?':
 					c.Gap = errors.New("no answer")
 				}
-				happens(addresses{node: r[1:], AddressChange: c}, 50*time.Millisecond)
+				happens(eventloop.AddressChange{Node: r[1:], AddressChange: c}, 50*time.Millisecond)
 			}
 			if got := strings.Join(slices.Compact(moves), ", "); got != tt.moves || v.owner != tt.owner {
 				t.Errorf("moves %q, and the owner is %s; want %q and %s", got, v.owner, tt.moves, tt.owner)

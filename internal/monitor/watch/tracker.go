@@ -11,9 +11,9 @@ import (
 	"github.com/vipctl/vipctl/internal/failover/agentlog"
 	"github.com/vipctl/vipctl/internal/failover/watchdog"
 	"github.com/vipctl/vipctl/internal/monitor"
+	"github.com/vipctl/vipctl/internal/observer/eventloop"
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/outage"
-	"github.com/vipctl/vipctl/pkg/talos"
 	"github.com/vipctl/vipctl/pkg/vip"
 )
 
@@ -66,12 +66,6 @@ type (
 		server string     // the node whose kube-apiserver was asked there, "" for its Talos API
 		sample outage.Sample
 	}
-	// addresses are what a node reports to have, or that it is silent.
-	addresses struct {
-		node string
-		by   *addressWatch
-		talos.AddressChange
-	}
 	// looked is the result of a look.
 	looked struct {
 		Seen
@@ -107,7 +101,7 @@ func (t *tracker) next(now time.Duration, wall time.Time, what any) []monitor.Ev
 	switch what := what.(type) {
 	case probed:
 		t.takeSample(what)
-	case addresses:
+	case eventloop.AddressChange:
 		t.takeAddresses(what)
 	case looked:
 		t.takeLook(what)

@@ -27,14 +27,6 @@ func TestTheVIPIsProbedOnThePortOfTheCluster(t *testing.T) {
 	defer cancel()
 	ignore := func(monitor.Event) {}
 	w := New(Cluster{Keep: ignore, Publish: ignore, Doubts: new(atomic.Int32)})
-	go func() {
-		for ctx.Err() == nil {
-			select {
-			case <-w.happened:
-			case <-ctx.Done():
-			}
-		}
-	}()
 	vip := netip.MustParseAddr("127.0.0.2") // this machine has 127.0.0.1 itself
 	for range 2 {
 		server, err := net.Listen("tcp", "127.0.0.2:0")
@@ -102,10 +94,19 @@ func TestVIPIsWatchedBeforeTheFirstLook(t *testing.T) {
 // TestRestartedKubeletIsKnown: the owner then releases the VIP by itself, but because of this monitor.
 func TestRestartedKubeletIsKnown(t *testing.T) {
 	w := New(Cluster{Doubts: new(atomic.Int32)})
-	step := failover.Step{Host: "cp-1", Restart: true, Found: failover.Unfit}
-	go w.noteAct(t.Context(), watchdog.Act{VIP: theVIP, Step: step, At: start})
-	if got, want := <-w.happened, (watchdog.Act{Step: step, VIP: theVIP, At: start}); got != want {
-		t.Errorf("the tracker learns %+v; want %+v", got, want)
+	v := &watchedVIP{addr: theVIP}
+	w.tracker.vips[theVIP] = v
+	w.tracker.lookAt = time.Now().Add(time.Hour)
+	act := watchdog.Act{VIP: theVIP, Step: failover.Step{Host: "cp-1", Restart: true, Found: failover.Unfit}, At: start}
+	ctx, cancel := context.WithCancel(t.Context())
+	go func() {
+		defer cancel()
+		w.noteAct(ctx, act)
+		w.loop.Send(ctx, nil) // accepted once the action has been handled
+	}()
+	w.Run(ctx)
+	if !slices.Equal(v.revoked, []watchdog.Act{act}) {
+		t.Errorf("the tracker has the actions %+v; want %+v", v.revoked, act)
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 
 	"github.com/vipctl/vipctl/internal/failover/watchdog"
 	"github.com/vipctl/vipctl/internal/monitor"
+	"github.com/vipctl/vipctl/internal/observer/eventloop"
 	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/outage"
@@ -74,11 +75,12 @@ type Watch struct {
 	clock   probe.Clock
 	tracker *tracker
 
-	happened chan any // probed, addresses, looked or watchdog.Act
-	looking  bool
-	// probes and watches are what runs beside Run: each probe, and the watch of each node's addresses.
-	probes  map[target]context.CancelFunc
-	watches map[string]*addressWatch
+	loop     *eventloop.Loop
+	nextTick time.Time
+	// needsDiscovery is true until Cluster.Glance has been called, if fast failover is enabled.
+	needsDiscovery bool
+	// probes holds the function that stops each running probe.
+	probes map[target]context.CancelFunc
 	// dog is fast failover, nil if it is off.
 	dog *watchdog.Watchdog
 	// request is how to ask a kube-apiserver, but for its address.
@@ -98,8 +100,12 @@ const (
 // New returns a watch that has not begun.
 func New(c Cluster) *Watch {
 	w := &Watch{
-		Cluster: c, clock: probe.NewClock(),
-		happened: make(chan any), probes: map[target]context.CancelFunc{}, watches: map[string]*addressWatch{}, state: State{Context: c.Context},
+		Cluster:        c,
+		clock:          probe.NewClock(),
+		loop:           eventloop.New(),
+		needsDiscovery: c.FastFailover,
+		probes:         map[target]context.CancelFunc{},
+		state:          State{Context: c.Context},
 	}
 	w.request.Store(&probe.API{})
 	w.tracker = newTracker(c.Context, c.Doubts, senses{unknowable: unknowable})
@@ -111,46 +117,56 @@ func New(c Cluster) *Watch {
 func (w *Watch) Run(ctx context.Context) {
 	if w.FastFailover {
 		w.startFailover(ctx)
-		w.glance(ctx)
 	}
-	ticker := time.NewTicker(tick)
-	defer ticker.Stop()
-	for {
-		var what any
-		select {
-		case <-ctx.Done():
-			w.take(ended{})
-			return
-		case <-ticker.C:
-		case what = <-w.happened:
-		}
-		switch what := what.(type) {
-		case looked:
-			w.looking = false
-			if ctx.Err() != nil || what.isGlance && what.err != nil { // a look is next, and has more time
-				continue
-			}
-			if !what.isGlance {
-				w.noteLook(what)
-			}
-			if what.err == nil {
-				isValid := func(n cluster.Node) bool { return n.APIServer.Value.Status == http.StatusOK } // the credentials can have expired
-				w.request.Store(&probe.API{TLS: what.TLS, Authenticated: what.Authenticated && slices.ContainsFunc(what.Snapshot.Nodes, isValid)})
-				w.watchAddresses(ctx, what)
-				w.guide(ctx, what)
-			}
-		case addresses:
-			if w.watches[what.node] != what.by { // another watch has taken its place
-				continue
-			}
-		}
-		w.take(what)
-		w.probe(ctx)
-		if !w.looking && !time.Now().Before(w.tracker.lookAt) {
-			w.look(ctx)
-		}
-		w.updateState()
+	w.nextTick = time.Now().Add(tick)
+	_ = w.loop.Run(ctx, handler{w}) // Handle never fails, so the error is that of ctx
+	w.take(ended{})
+}
+
+// handler implements eventloop.Handler, and keeps its methods out of the API of Watch.
+type handler struct{ *Watch }
+
+func (h handler) NextTick() time.Time       { return h.nextTick }
+func (h handler) NextCollection() time.Time { return h.tracker.lookAt }
+
+func (h handler) BeginCollection() eventloop.Collection {
+	if h.needsDiscovery {
+		h.needsDiscovery = false
+		return h.discover
 	}
+	return h.beginPoll()
+}
+
+func (h handler) Handle(ctx context.Context, input any) error {
+	switch input := input.(type) {
+	case eventloop.Tick:
+		h.nextTick = time.Now().Add(tick)
+	case looked:
+		if input.isGlance && input.err != nil { // a full poll follows, with a longer timeout
+			return nil
+		}
+		if !input.isGlance {
+			h.noteLook(input)
+		}
+		if input.err == nil {
+			h.reconfigure(ctx, input)
+		}
+	}
+	h.take(input)
+	h.probe(ctx)
+	h.updateState()
+	return nil
+}
+
+// reconfigure applies the nodes and credentials of a successful poll to the probes, the node watches and fast failover.
+func (w *Watch) reconfigure(ctx context.Context, l looked) {
+	acceptsCredentials := func(n cluster.Node) bool { return n.APIServer.Value.Status == http.StatusOK } // they can expire
+	w.request.Store(&probe.API{TLS: l.TLS, Authenticated: l.Authenticated && slices.ContainsFunc(l.Snapshot.Nodes, acceptsCredentials)})
+	w.loop.RetainNodes(func(name string) bool { return l.Snapshot.Node(name) != nil })
+	for _, n := range l.Snapshot.Nodes {
+		w.loop.WatchNode(ctx, l.Nodes, n, l.Credentials)
+	}
+	w.guide(ctx, l)
 }
 
 // take tells the tracker what has happened, nil if only time has passed, and records what follows.
@@ -185,7 +201,7 @@ func (w *Watch) ask(ctx context.Context, t target) (end context.CancelFunc) {
 	ctx, end = context.WithCancel(ctx)
 	run := func(every, timeout time.Duration, prober probe.Prober) {
 		go probe.Run(ctx, w.clock, probe.Pacer{Interval: every, Timeout: timeout}, prober, func(s outage.Sample) {
-			w.hand(ctx, probed{t.vip, t.server, s})
+			w.loop.Send(ctx, probed{t.vip, t.server, s})
 		})
 	}
 	if t.server == "" {
@@ -224,75 +240,38 @@ func (r request) Probe(ctx context.Context) (outage.Result, string) {
 	return api.Probe(ctx)
 }
 
-// addressWatch receives the addresses that a node reports.
-type addressWatch struct {
-	addr        netip.Addr
-	credentials string
-	end         context.CancelFunc
-}
-
-// watchAddresses watches the addresses of the nodes that a look found, and of no others.
-func (w *Watch) watchAddresses(ctx context.Context, l looked) {
-	for name, watch := range w.watches {
-		if n := l.Snapshot.Node(name); n == nil || n.Addr != watch.addr || l.Credentials != watch.credentials {
-			watch.end()
-			delete(w.watches, name)
-		}
-	}
-	for _, n := range l.Snapshot.Nodes {
-		if w.watches[n.Name] == nil {
-			watching, end := context.WithCancel(ctx)
-			watch := &addressWatch{n.Addr, l.Credentials, end}
-			w.watches[n.Name] = watch
-			go l.Nodes.Watch(watching, n, func(c talos.AddressChange) { w.hand(watching, addresses{n.Name, watch, c}) })
-		}
-	}
-}
-
-// glance finds the nodes and the VIPs, in the background: the VIP can be gone already.
-func (w *Watch) glance(ctx context.Context) {
-	w.looking = true
-	go func() {
-		began := time.Now()
-		seen, err := w.Glance(ctx)
-		w.hand(ctx, looked{Seen: seen, err: err, began: began, isGlance: true})
-	}()
-}
-
-// look looks at everything, in the background.
-func (w *Watch) look(ctx context.Context) {
+// discover quickly finds the nodes and the VIPs, because a VIP can already be down when the monitor starts.
+func (w *Watch) discover(ctx context.Context) any {
 	began := time.Now()
-	w.looking, w.tracker.lookAt = true, began.Add(w.LookEvery)
+	seen, err := w.Glance(ctx)
+	return looked{Seen: seen, err: err, began: began, isGlance: true}
+}
+
+// beginPoll schedules the next poll, and returns a full poll that also reads the logs needed to explain recent outages.
+func (w *Watch) beginPoll() eventloop.Collection {
+	began := time.Now()
+	w.tracker.lookAt = began.Add(w.LookEvery)
 	owners, asksAgents, facts := w.tracker.unexplainedOwners(), w.tracker.asksAgents(), talos.Agents
 	if w.tracker.canLearn() {
 		facts = talos.Past
 	}
-	go func() {
-		within, cancel := context.WithTimeout(ctx, lookLimit)
+	return func(ctx context.Context) any {
+		ctx, cancel := context.WithTimeout(ctx, lookLimit)
 		defer cancel()
-		seen, err := w.Look(within, facts)
+		seen, err := w.Look(ctx, facts)
 		l := looked{Seen: seen, logs: map[string]vip.Log{}, err: err, began: began}
 		if err != nil {
-			w.hand(ctx, l)
-			return
+			return l
 		}
 		for _, n := range seen.Snapshot.Nodes {
 			if slices.Contains(owners, n.Name) && n.Reachable.Known() {
-				l.logs[n.Name] = seen.Nodes.VIPLog(within, n)
+				l.logs[n.Name] = seen.Nodes.VIPLog(ctx, n)
 			}
 			if asksAgents && n.Agent.Value {
-				moves, _ := seen.Nodes.AgentMoves(within, n) // a log that cannot be read explains nothing
+				moves, _ := seen.Nodes.AgentMoves(ctx, n) // an unreadable log explains nothing
 				l.moves = append(l.moves, moves...)
 			}
 		}
-		w.hand(ctx, l)
-	}()
-}
-
-// hand passes something to the goroutine of Run, unless that has ended.
-func (w *Watch) hand(ctx context.Context, what any) {
-	select {
-	case w.happened <- what:
-	case <-ctx.Done():
+		return l
 	}
 }

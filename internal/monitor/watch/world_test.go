@@ -15,6 +15,7 @@ import (
 	"github.com/vipctl/vipctl/internal/failover/agentlog"
 	"github.com/vipctl/vipctl/internal/failover/watchdog"
 	"github.com/vipctl/vipctl/internal/monitor"
+	"github.com/vipctl/vipctl/internal/observer/eventloop"
 	"github.com/vipctl/vipctl/internal/testutil/golden"
 	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/cluster"
@@ -185,7 +186,7 @@ func (w *world) reportAs(name, is string) {
 	case "with":
 		c.Present = []netip.Prefix{netip.PrefixFrom(theVIP, 32)}
 	}
-	w.happens(addresses{node: name, AddressChange: c})
+	w.happens(eventloop.AddressChange{Node: name, AddressChange: c})
 }
 
 func (w *world) look() looked {
