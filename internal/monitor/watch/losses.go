@@ -8,29 +8,35 @@ import (
 	"github.com/vipctl/vipctl/internal/monitor"
 )
 
-// losses are connections to a VIP that were lost one by one, while others were answered.
+// lossCounter reports failed probes that do not add up to an outage.
+type lossCounter struct {
+	clock *trackerClock
+	log   *eventLog
+}
+
+// losses counts sporadic probe failures of a VIP that is otherwise responding.
 type losses struct {
 	id          string
-	since, last time.Duration // when the first doubt with a lost connection began, and the last one ended
+	since, last time.Duration // start of the first and end of the last suspected outage with losses
 	lost, of    int
-	told        int // how many have been recorded
+	reported    int // how many have been recorded
 	reason      string
 	owner       string
 }
 
 const (
-	// enoughLosses is how many are worth an event: every network loses a packet now and then.
-	enoughLosses = 3
-	// apart is how long no connection must be lost before the next loss gets an event of its own, and lossesFor is the
+	// minLosses is the threshold for an event, because every network drops an occasional packet.
+	minLosses = 3
+	// lossQuietPeriod is the time without losses after which the next loss starts a new event. maxLossDuration is the
 	// longest that one event lasts.
-	apart     = time.Minute
-	lossesFor = time.Hour
-	// onlyLosses is how long a doubt lasts that does not prove an outage.
-	onlyLosses = 10 * time.Second
+	lossQuietPeriod = time.Minute
+	maxLossDuration = time.Hour
+	// inconclusiveAfter is how long a suspected outage can stay unconfirmed.
+	inconclusiveAfter = 10 * time.Second
 )
 
-// addLosses counts the connections that were lost in a doubt that did not prove an outage.
-func (t *tracker) addLosses(v *watchedVIP, d *doubt, e monitor.Evidence) {
+// addLosses counts the failed probes of a suspected outage that was dismissed.
+func (lc *lossCounter) addLosses(v *watchedVIP, d *suspectedOutage, e monitor.Evidence) {
 	lost, of := e.Losses(d.since)
 	if lost == 0 {
 		return
@@ -40,31 +46,31 @@ func (t *tracker) addLosses(v *watchedVIP, d *doubt, e monitor.Evidence) {
 		v.losses = &losses{id: ulid.Make().String(), since: d.since, owner: d.owner, reason: "part of the network path, such as a bond member or a firewall, may be faulty or overloaded"}
 	}
 	l := v.losses
-	l.last, l.lost, l.of = t.now, l.lost+lost, l.of+of
+	l.last, l.lost, l.of = lc.clock.now, l.lost+lost, l.of+of
 	if len(d.found) > 0 {
 		l.reason = d.found[0].reason
 	}
-	if l.told == 0 && l.lost >= enoughLosses {
-		t.recordLosses(v)
+	if l.reported == 0 && l.lost >= minLosses {
+		lc.recordLosses(v)
 	}
 }
 
-// endLosses records the final numbers once no connection is lost any more, or after an hour.
-func (t *tracker) endLosses(v *watchedVIP) {
-	now := t.now
-	if l := v.losses; l == nil || v.doubt != nil || now-l.last < apart && now-l.since < lossesFor {
+// endLosses records the final counts once the losses have stopped, or after maxLossDuration.
+func (lc *lossCounter) endLosses(v *watchedVIP) {
+	now := lc.clock.now
+	if l := v.losses; l == nil || v.suspect != nil || now-l.last < lossQuietPeriod && now-l.since < maxLossDuration {
 		return
-	} else if l.told > 0 && l.told < l.lost {
-		t.recordLosses(v)
+	} else if l.reported > 0 && l.reported < l.lost {
+		lc.recordLosses(v)
 	}
 	v.losses = nil
 }
 
-func (t *tracker) recordLosses(v *watchedVIP) {
+func (lc *lossCounter) recordLosses(v *watchedVIP) {
 	l := v.losses
-	l.told = l.lost
-	t.record(monitor.Event{
-		ID: l.id, Type: monitor.Losses, VIP: v.addr.String(), StartedAt: new(t.timeOf(l.since)), Seconds: new((l.last - l.since).Seconds()), Lost: l.lost, Connections: l.of,
+	l.reported = l.lost
+	lc.log.record(monitor.Event{
+		ID: l.id, Type: monitor.Losses, VIP: v.addr.String(), StartedAt: new(lc.clock.timeOf(l.since)), Seconds: new((l.last - l.since).Seconds()), Lost: l.lost, Connections: l.of,
 		OldOwner: l.owner, NewOwner: l.owner, Reason: l.reason,
 	})
 }

@@ -6,33 +6,33 @@ import (
 	"github.com/vipctl/vipctl/internal/monitor"
 )
 
-// resume continues the outage that was going on when the last monitor ended. The VIP can be back by now: the probes show
-// it.
-func (t *tracker) resume(v *watchedVIP) {
-	i := slices.IndexFunc(t.left, func(e monitor.Event) bool { return e.VIP == v.addr.String() })
+// resume continues the outage that was in progress when the previous monitor stopped. The probes show whether the VIP has
+// recovered since.
+func (vr *vipRegistry) resume(v *watchedVIP) {
+	i := slices.IndexFunc(vr.unfinished, func(e monitor.Event) bool { return e.VIP == v.addr.String() })
 	if i < 0 {
 		return
 	}
-	left := t.left[i]
-	t.left = slices.Delete(t.left, i, i+1)
-	if v.unknowable != "" {
-		t.record(left)
+	unfinished := vr.unfinished[i]
+	vr.unfinished = slices.Delete(vr.unfinished, i, i+1)
+	if v.untestable != "" {
+		vr.log.record(unfinished)
 		return
 	}
-	since := t.momentOf(*left.StartedAt)
-	t.beginDoubt(v, since)
-	v.doubt.id, v.doubt.owner, v.doubt.before, v.doubt.noticed = left.ID, left.OldOwner, nil, t.now
-	if v.isProbed && left.Type == monitor.Outage {
-		v.samples = monitor.Unanswered(since, since+left.EndedAt().Sub(*left.StartedAt))
+	since := vr.clock.momentOf(*unfinished.StartedAt)
+	vr.detector.openSuspect(v, since)
+	v.suspect.id, v.suspect.owner, v.suspect.before, v.suspect.noticed = unfinished.ID, unfinished.OldOwner, nil, vr.clock.now
+	if v.isProbed && unfinished.Type == monitor.Outage {
+		v.samples = monitor.Unanswered(since, since+unfinished.EndedAt().Sub(*unfinished.StartedAt))
 		return
 	}
-	v.doubt.turns = []monitor.Turn{{Node: left.OldOwner, At: since}} // if another node takes it, it was gone since then at most
+	v.suspect.turns = []monitor.Turn{{Node: unfinished.OldOwner, At: since}} // bounds the downtime if another node acquires the VIP
 	if v.isProbed {
-		t.path.Sight = monitor.NewSight(since)
+		vr.planner.path.Sight = monitor.NewSight(since)
 	} else if v.owner != "" {
-		v.doubt.turns = append(v.doubt.turns, monitor.Turn{Node: v.owner, Took: true, At: t.now})
+		v.suspect.turns = append(v.suspect.turns, monitor.Turn{Node: v.owner, Took: true, At: vr.clock.now})
 	}
 }
 
-// resumed reports whether the doubt began before this monitor did.
-func (d *doubt) resumed() bool { return d.noticed > d.since }
+// resumed reports whether the suspected outage began before this monitor started.
+func (d *suspectedOutage) resumed() bool { return d.noticed > d.since }

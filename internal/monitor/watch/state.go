@@ -10,36 +10,35 @@ import (
 
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/checks"
-	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/report"
 	"github.com/vipctl/vipctl/pkg/talos"
 )
 
-// State is what a watch knows now.
+// State is the current state of a watched cluster.
 type State struct {
 	Context string
 	VIPs    []VIP // in the order of their addresses
-	// Assessment is that of the last successful look, which began at LookedAt; nil if there was none.
+	// Assessment is that of the last successful poll, which began at LookedAt; nil if there was none.
 	Assessment *checks.Assessment
 	LookedAt   time.Time
-	// ChangedAt is when something last changed that is worth a look. If that is after LookedAt, the findings can be out of
+	// ChangedAt is when something last changed that requires a poll. If that is after LookedAt, the findings can be out of
 	// date.
 	ChangedAt time.Time
 	// Silent has the nodes that do not report their addresses now, by name, and since when.
 	Silent map[string]time.Time
-	// Results are the checks of doctor, Problems what it prints of them, and MayReboot what can-i says of each node.
+	// Results are the checks of doctor, Problems what it prints of them, and MayReboot the result of can-i for each node.
 	Results   []checks.Result
 	Problems  []checks.Problem
 	MayReboot []checks.Permission
-	// Row is what vipctl status prints of that look. Status adds what has changed since.
+	// Row is what vipctl status prints of that poll. Status adds what has changed since.
 	Row report.ClusterStatus
 	// EtcdVoters and EtcdQuorum are from when the members were last listed: without a majority, no node can list them.
 	EtcdVoters, EtcdQuorum int
 	// Expires is when the credentials of the talosconfig do, zero if never.
 	Expires time.Time
-	// Error is why the last look failed, nil if it did not.
+	// Error is why the last poll failed, nil if it did not.
 	Error error
-	// FastFailover says that VIPs are moved away from nodes that do not serve them. Stuck is why that is impossible now,
+	// FastFailover is true if VIPs are moved away from nodes that do not serve them. Stuck is why that is impossible now,
 	// nil if it is possible.
 	FastFailover bool
 	Stuck        error
@@ -49,12 +48,12 @@ type State struct {
 type VIP struct {
 	Address string
 	Owner   string // the node that has it, "" if none reports that
-	// Since is when the owner got it, as it said in the last look; zero if that is unknown.
+	// Since is when the owner got it, according to the last poll; zero if that is unknown.
 	Since   time.Time
 	Answers Answer
-	// GoneSince is since when nothing has answered on it; zero if it answers, or if that is not proven yet.
+	// GoneSince is the start of a confirmed outage, or zero.
 	GoneSince time.Time
-	// AnswersAgain says that it is down, but that the last probes were answered.
+	// AnswersAgain is true if the VIP is still recorded as down, but the latest probes succeeded.
 	AnswersAgain bool
 	// Unknowable is why this machine cannot know whether others reach it, "" if it can.
 	Unknowable string
@@ -62,27 +61,27 @@ type VIP struct {
 	Lost int
 }
 
-// IsDown reports whether nothing answers on it.
+// IsDown reports whether the VIP is down.
 func (v VIP) IsDown() bool { return !v.GoneSince.IsZero() || v.Answers == No }
 
-// Answer says whether a VIP answers. The zero value means that this is unknown.
+// Answer is whether a VIP responds to probes. The zero value means unknown.
 type Answer string
 
-// The answers.
+// The values of Answer.
 const (
 	Yes      Answer = "yes"
 	No       Answer = "no"
 	Doubtful Answer = "doubtful" // a probe has failed a moment ago
 )
 
-// State returns what the watch knows now. Any goroutine may call it.
+// State returns the current state. It is safe for concurrent use.
 func (w *Watch) State() State {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.state
 }
 
-// States returns what each watch knows now.
+// States returns the current state of each watch.
 func States(watches []*Watch) (states []State) {
 	for _, w := range watches {
 		states = append(states, w.State())
@@ -94,12 +93,12 @@ func (w *Watch) updateState() {
 	vips, silent := w.tracker.states()
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.state.VIPs, w.state.Silent, w.state.ChangedAt = vips, silent, w.tracker.changedAt
-	if w.dog == nil {
+	w.state.VIPs, w.state.Silent, w.state.ChangedAt = vips, silent, w.tracker.schedule.changedAt
+	if w.fastFailover == nil {
 		return
 	}
-	was, is := w.state.Stuck, w.dog.Trouble()
-	if expired, ok := errors.AsType[*talos.CertificateError](w.state.Error); ok && is == nil { // no node says whether it reaches a silent owner
+	was, is := w.state.Stuck, w.fastFailover.Trouble()
+	if expired, ok := errors.AsType[*talos.CertificateError](w.state.Error); ok && is == nil { // no node can be queried about an unreachable owner
 		is = expired
 	}
 	switch {
@@ -111,32 +110,32 @@ func (w *Watch) updateState() {
 	w.state.FastFailover, w.state.Stuck = true, is
 }
 
-// states is what is known of each VIP now, in the order of their addresses, and since when nodes have been silent.
+// states returns the state of each VIP, sorted by address, and the time at which each unreachable node disconnected.
 func (t *tracker) states() (vips []VIP, silent map[string]time.Time) {
-	vips, silent = make([]VIP, 0, len(t.vips)), map[string]time.Time{}
-	for name, n := range t.nodes {
+	vips, silent = make([]VIP, 0, len(t.view.vips)), map[string]time.Time{}
+	for name, n := range t.view.nodes {
 		if n.last.Gap != nil && !n.lostAt.IsZero() {
 			silent[name] = n.lostAt
 		}
 	}
-	for addr, v := range t.vips {
-		one := VIP{Address: addr.String(), Owner: v.owner, Unknowable: v.unknowable, Lost: v.lost}
-		if n := t.nodes[v.owner]; n != nil && n.last.Gap != nil { // it does not say so any more
+	for addr, v := range t.view.vips {
+		one := VIP{Address: addr.String(), Owner: v.owner, Unknowable: v.untestable, Lost: v.lost}
+		if n := t.view.nodes[v.owner]; n != nil && n.last.Gap != nil { // the owner is unreachable
 			one.Owner = ""
 		}
-		one.Since = t.ownerSince(v)
-		switch isDown := v.doubt != nil && v.doubt.down; {
+		one.Since = t.view.ownerSince(v)
+		switch isDown := v.suspect != nil && v.suspect.down; {
 		case isDown:
 			one.Answers = No
 		case !v.isProbed, len(v.samples) == 0: // it is not known
-		case v.doubt != nil:
+		case v.suspect != nil:
 			one.Answers = Doubtful
 		default:
 			one.Answers = Yes
 		}
-		one.AnswersAgain = v.doubt != nil && v.doubt.answers
-		if v.doubt != nil && v.doubt.isGone {
-			one.GoneSince = t.timeOf(v.doubt.goneAt)
+		one.AnswersAgain = v.suspect != nil && v.suspect.isResponding
+		if v.suspect != nil && v.suspect.isConfirmed {
+			one.GoneSince = t.clock.timeOf(v.suspect.downSince)
 		}
 		vips = append(vips, one)
 	}
@@ -144,23 +143,10 @@ func (t *tracker) states() (vips []VIP, silent map[string]time.Time) {
 	return vips, silent
 }
 
-// ownerSince returns since when a VIP has been on its owner, zero if the last look does not show that.
-func (t *tracker) ownerSince(v *watchedVIP) time.Time {
-	owner := t.last.Snapshot.Node(v.owner)
-	if owner == nil {
-		return time.Time{}
-	}
-	i := slices.IndexFunc(owner.Addresses.Value, func(a cluster.Address) bool { return a.Prefix.Addr() == v.addr })
-	if i < 0 {
-		return time.Time{}
-	}
-	return owner.Addresses.Value[i].Since
-}
-
-// IsOutOfDate reports whether something has changed since the last look, so that its findings can be wrong.
+// IsOutOfDate reports whether something has changed since the last poll, so that its findings can be wrong.
 func (s State) IsOutOfDate() bool { return s.ChangedAt.After(s.LookedAt) }
 
-// LookingAgain says what has changed since the last look, as far as it is known.
+// LookingAgain describes what has changed since the last poll, as far as it is known.
 func (s State) LookingAgain() string {
 	if len(s.Silent) == 0 {
 		return "cluster state changed, rechecking"
@@ -189,7 +175,7 @@ func (s State) Status() report.ClusterStatus {
 	return row
 }
 
-func (w *Watch) noteLook(l looked) {
+func (w *Watch) storePoll(l pollResult) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.state.Error = l.err

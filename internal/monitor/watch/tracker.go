@@ -17,170 +17,153 @@ import (
 	"github.com/vipctl/vipctl/pkg/vip"
 )
 
-// tracker is what is known of the VIPs of one cluster. It decides what to record, what to probe, and when to look again. It
-// does no I/O and reads no clock: next is told what happened, and when.
+// tracker follows the VIPs of one cluster. It passes each input to the components that decide what to record, what to
+// probe and when to poll. It performs no I/O and reads no clock: the caller of next supplies the time.
 type tracker struct {
-	context string
-	doubts  *atomic.Int32 // VIPs in doubt, of all clusters
-	senses
+	clock       *trackerClock
+	log         *eventLog
+	schedule    *pollSchedule
+	view        *clusterView
+	planner     *probePlanner
+	explainer   *explainer
+	lossCounter *lossCounter
+	detector    *outageDetector
+	owners      *ownerTracker
+	registry    *vipRegistry
 
-	now  time.Duration // on the clock of the probes
-	wall time.Time     // the same moment as a time of day
-
-	vips  map[netip.Addr]*watchedVIP
-	nodes map[string]*watchedNode
-	// last is the last successful look, and answered has each node as it was in the last look that it answered.
-	last     looked
-	answered map[string]*cluster.Node
-	lookAt   time.Time // when to look again
-	// changedAt is when something last changed that is worth a look.
-	changedAt time.Time
-	// path is what is known of the network between here and the nodes, nil while no VIP is in doubt.
-	path *path
-	// strangers are the certificates of foreign hosts that have answered on a VIP.
-	strangers map[string]bool
-	// unseen is the ID of the gap that lasts until the first successful look, "" if there is none.
-	unseen string
-	// unexplained are outages whose cause can still show.
-	unexplained []*explanation
-	// left are the outages that were going on when the last monitor ended, until this one watches their VIPs.
-	left    []monitor.Event
-	records []monitor.Event // what has been recorded since next was called
+	// startupGapID is the ID of the gap event that lasts until the first successful poll, or "".
+	startupGapID string
 }
 
-// senses are what a tracker can ask when it needs to know more.
-type senses struct {
-	// unknowable returns why this machine cannot tell whether others reach an address, "" if it can.
-	unknowable func(netip.Addr) string
-	// notRevoked returns why fast failover has not moved a VIP, and reached when any node last answered it. Both are nil if
-	// it is off.
-	notRevoked func(netip.Addr) string
-	reached    func() time.Duration
-}
-
-// What can happen, besides that time passes and that fast failover acts on a VIP (watchdog.Act).
+// The tracker's inputs, in addition to eventloop.Tick, eventloop.AddressChange and watchdog.Act.
 type (
-	// probed is the result of a probe.
-	probed struct {
-		vip    netip.Addr // the zero value if a node was asked at its own address
-		server string     // the node whose kube-apiserver was asked there, "" for its Talos API
+	// probeResult is the result of a probe.
+	probeResult struct {
+		vip    netip.Addr // zero if a node's own address was probed
+		server string     // the node whose kube-apiserver was probed, or "" for its Talos API
 		sample outage.Sample
 	}
-	// looked is the result of a look.
-	looked struct {
-		Seen
-		logs  map[string]vip.Log // of the nodes that unexplainedOwners named
-		moves []agentlog.Move    // by agents, if an outage had no cause yet
+	// pollResult is the result of a poll.
+	pollResult struct {
+		Observation
+		logs  map[string]vip.Log // of the nodes that unexplainedOwners returned
+		moves []agentlog.Move    // read if an outage had no cause yet
 		err   error
 		began time.Time
-		// isGlance says that it is the result of Cluster.Glance.
-		isGlance bool
+		// isDiscovery marks the result of Cluster.Discover.
+		isDiscovery bool
 	}
-	// ended says that the monitor ends.
+	// ended signals that the monitor is stopping.
 	ended struct{}
 )
 
 const (
-	// soon is the time until the next look while the cause of an outage can still show, or if the last look failed.
-	soon = 10 * time.Second
-	// causeWithin is how long an outage is held back while its cause is being looked for.
-	causeWithin = 30 * time.Second
+	// repollInterval applies after a failed poll, and while the cause of an outage may still become known.
+	repollInterval = 10 * time.Second
+	// causeTimeout is how long an outage is withheld while its cause is being determined.
+	causeTimeout = 30 * time.Second
 )
 
-// newTracker returns a tracker that knows nothing yet and wants a look.
-func newTracker(context string, doubts *atomic.Int32, senses senses) *tracker {
-	return &tracker{
-		context: context, doubts: doubts, senses: senses,
-		vips: map[netip.Addr]*watchedVIP{}, nodes: map[string]*watchedNode{}, answered: map[string]*cluster.Node{}, strangers: map[string]bool{},
+// newTracker returns an empty tracker whose first poll is due. Each component depends only on those created before it.
+func newTracker(context string, suspectCount *atomic.Int32, untestable func(netip.Addr) string) *tracker {
+	t := &tracker{}
+	t.clock = &trackerClock{}
+	t.log = &eventLog{context: context, clock: t.clock}
+	t.schedule = &pollSchedule{clock: t.clock}
+	t.view = &clusterView{
+		vips:          map[netip.Addr]*watchedVIP{},
+		nodes:         map[string]*watchedNode{},
+		lastReachable: map[string]*cluster.Node{},
+		foreignCerts:  map[string]bool{},
 	}
+	t.planner = &probePlanner{suspectCount: suspectCount, clock: t.clock, view: t.view}
+	t.explainer = &explainer{clock: t.clock, log: t.log, view: t.view, planner: t.planner}
+	t.lossCounter = &lossCounter{clock: t.clock, log: t.log}
+	t.detector = &outageDetector{
+		suspectCount: suspectCount,
+		untestable:   untestable,
+		clock:        t.clock,
+		log:          t.log,
+		schedule:     t.schedule,
+		view:         t.view,
+		planner:      t.planner,
+		explainer:    t.explainer,
+		lossCounter:  t.lossCounter,
+	}
+	t.owners = &ownerTracker{clock: t.clock, schedule: t.schedule, view: t.view, detector: t.detector}
+	t.registry = &vipRegistry{
+		untestable: untestable,
+		clock:      t.clock,
+		log:        t.log,
+		schedule:   t.schedule,
+		view:       t.view,
+		planner:    t.planner,
+		detector:   t.detector,
+	}
+	return t
 }
 
-// next takes in what has happened, nil if only time has passed, and returns the events to record.
+// next processes one input, and returns the events to record.
 func (t *tracker) next(now time.Duration, wall time.Time, what any) []monitor.Event {
-	t.now, t.wall, t.records = now, wall, nil
+	t.clock.now, t.clock.wall, t.log.records = now, wall, nil
 	switch what := what.(type) {
-	case probed:
-		t.takeSample(what)
+	case probeResult:
+		t.detector.handleSample(what)
 	case eventloop.AddressChange:
-		t.takeAddresses(what)
-	case looked:
-		t.takeLook(what)
+		t.owners.handleAddresses(what)
+	case pollResult:
+		t.handlePoll(what)
 	case watchdog.Act:
-		if v := t.vips[what.VIP]; v != nil && what.Found != failover.Leftover { // which no client notices
+		if v := t.view.vips[what.VIP]; v != nil && what.Found != failover.Leftover { // which no client notices
 			v.revoked = append(v.revoked[max(0, len(v.revoked)-9):], what)
 		}
 	case ended:
-		t.reportUnexplained(wall, "the monitor stopped before it determined the cause")
+		t.explainer.reportUnexplained(wall, "the monitor stopped before it determined the cause")
 	default:
-		for _, v := range t.vips {
-			t.decide(v)
-			t.endLosses(v)
+		for _, v := range t.view.vips {
+			t.detector.evaluate(v)
+			t.lossCounter.endLosses(v)
 		}
-		t.watchPath()
+		t.planner.updatePath()
 	}
-	return t.records
+	return t.log.records
 }
 
-// takeLook takes in the result of a look.
-func (t *tracker) takeLook(l looked) {
-	t.noteSight(l)
+// handlePoll processes the result of a poll.
+func (t *tracker) handlePoll(l pollResult) {
+	t.recordStartupGap(l)
 	if l.err != nil {
-		t.reportUnexplained(t.wall.Add(-causeWithin), "the cause is not known yet because the nodes could not be queried")
-		t.lookWithin(soon)
+		t.explainer.reportUnexplained(t.clock.wall.Add(-causeTimeout), "the cause is not known yet because the nodes could not be queried")
+		t.schedule.pollWithin(repollInterval)
 		return
 	}
-	t.last = l
+	t.view.last = l
 	for i, n := range l.Snapshot.Nodes {
 		if n.BootTime.Known() {
-			t.answered[n.Name] = &l.Snapshot.Nodes[i]
+			t.view.lastReachable[n.Name] = &l.Snapshot.Nodes[i]
 		}
 	}
-	t.followNodes()
-	t.followVIPs()
-	t.noteReached()
-	t.noteFindings()
-	t.explain(l.began)
-	if t.canLearn() {
-		t.lookWithin(soon)
+	t.view.syncNodes()
+	t.registry.syncVIPs()
+	t.explainer.applyPeerReachability()
+	t.explainer.applyFindings()
+	t.explainer.explain(l.began)
+	if t.explainer.shouldRepoll() {
+		t.schedule.pollWithin(repollInterval)
 	}
 }
 
-// noteSight records a gap if the cluster cannot be looked at when the watch begins: no VIP is known yet, so none is probed.
-func (t *tracker) noteSight(l looked) {
-	e := monitor.Event{ID: t.unseen, Type: monitor.Gap, StartedAt: new(t.timeOf(0)), Reason: "failed to query the cluster"}
+// recordStartupGap records a gap if the first polls fail. No VIP is known until one succeeds, so nothing is probed.
+func (t *tracker) recordStartupGap(l pollResult) {
+	e := monitor.Event{ID: t.startupGapID, Type: monitor.Gap, StartedAt: new(t.clock.timeOf(0)), Reason: "failed to query the cluster"}
 	switch {
-	case l.err != nil && t.last.Assessment == nil && t.unseen == "":
-		t.unseen = ulid.Make().String()
-		e.ID, e.Reason = t.unseen, e.Reason+": "+l.err.Error()
-		t.record(e)
-	case l.err == nil && t.unseen != "":
-		e.Seconds = new(t.now.Seconds())
-		t.record(e)
-		t.unseen = ""
+	case l.err != nil && t.view.last.Assessment == nil && t.startupGapID == "":
+		t.startupGapID = ulid.Make().String()
+		e.ID, e.Reason = t.startupGapID, e.Reason+": "+l.err.Error()
+		t.log.record(e)
+	case l.err == nil && t.startupGapID != "":
+		e.Seconds = new(t.clock.now.Seconds())
+		t.log.record(e)
+		t.startupGapID = ""
 	}
 }
-
-func (t *tracker) record(e monitor.Event) {
-	e.At, e.Context = t.wall.Round(time.Millisecond), t.context
-	t.records = append(t.records, e)
-}
-
-// lookSoon asks for a new look, because something has changed.
-func (t *tracker) lookSoon() {
-	t.changedAt = t.wall
-	t.lookWithin(0)
-}
-
-func (t *tracker) lookWithin(d time.Duration) {
-	if at := t.wall.Add(d); at.Before(t.lookAt) {
-		t.lookAt = at
-	}
-}
-
-// timeOf converts a moment on the clock of the probes to a time of day. The machine's clock can have been set since.
-func (t *tracker) timeOf(moment time.Duration) time.Time {
-	return t.wall.Add(moment - t.now).Round(time.Millisecond)
-}
-
-// momentOf converts a time of day by this machine's clock to the clock of the probes.
-func (t *tracker) momentOf(at time.Time) time.Duration { return t.now + at.Sub(t.wall) }

@@ -17,95 +17,110 @@ import (
 	"github.com/vipctl/vipctl/pkg/outage"
 )
 
+// vipRegistry starts and stops tracking VIPs as polls find them.
+type vipRegistry struct {
+	// unfinished are the outages that were in progress when the previous monitor stopped. Each is resumed when its VIP is found.
+	unfinished []monitor.Event
+	// untestable returns why this machine cannot test an address, or "" if it can.
+	untestable func(netip.Addr) string
+
+	clock    *trackerClock
+	log      *eventLog
+	schedule *pollSchedule
+	view     *clusterView
+	planner  *probePlanner
+	detector *outageDetector
+}
+
 // watchedVIP is what is known of a VIP.
 type watchedVIP struct {
 	addr netip.Addr
 	at   netip.AddrPort // where it is probed, if isProbed
-	// isProbed is false if the VIP is unknowable, and behind a proxy, where the address can belong to another network.
+	// isProbed is false if the VIP is untestable, and behind a proxy, where the address can belong to another network.
 	isProbed bool
-	// unknowable is why this machine cannot tell whether others reach the VIP, "" if it can. gap is the event about that.
-	unknowable string
+	// untestable is why this machine cannot tell whether others reach the VIP, "" if it can. gap is the event about that.
+	untestable string
 	gap        monitor.Event
 	// owner is the node that reports having the VIP, "" if none does. holders are the addresses of all nodes that do, and since
 	// when.
 	owner   string
 	holders map[netip.Addr]time.Duration
-	// samples are the last few, and all since the doubt began.
+	// samples are the last few, and all since the suspected outage began.
 	samples []outage.Sample
-	// doubt is nil while the VIP answers.
-	doubt *doubt
+	// suspect is nil while the VIP is healthy.
+	suspect *suspectedOutage
 	// losses are recent connections that were lost without an outage, nil if there are none.
 	losses *losses
 	lost   int // since the watch began
 	// revoked are the last ten things that fast failover has done.
 	revoked []watchdog.Act
-	// answeredBy is the certificate of the host that answered last.
-	answeredBy string
-	// found is why the VIP may not answer, according to the last look. foreign is the last finding of a foreign host that
-	// answers for it.
+	// lastCert is the certificate of the host that responded last.
+	lastCert string
+	// found is the last poll's finding about the VIP. foreign is the last finding of a foreign host that
+	// claims the VIP.
 	found, foreign finding
 }
 
 const (
-	// calmFor is how long samples are kept while a VIP answers. Two whole requests are among them even if one is sent only
-	// every 10 s: the last good one shows since when an API can have hung. calmSamples is how many are kept after an
+	// idleRetention is how long samples are kept while a VIP is healthy. Two readiness requests are among them even if one is sent only
+	// every 10 s: the last good one shows since when an API can have hung. samplesAfterOutage is how many are kept after an
 	// outage.
-	calmFor     = 30 * time.Second
-	calmSamples = 30
-	// thinFrom is the least number of samples that are kept while a VIP is in doubt, and mostSamples the most: a VIP that
-	// answers every other time can be in doubt forever.
-	thinFrom    = 1000
-	mostSamples = 10_000
+	idleRetention      = 30 * time.Second
+	samplesAfterOutage = 30
+	// minCompactSamples is the least number of samples that are kept during a suspected outage, and maxSamples the most: a VIP that
+	// responds to every other probe can stay suspected forever.
+	minCompactSamples = 1000
+	maxSamples        = 10_000
 )
 
-// isHeldBy reports whether a node has the VIP, as far as it has reported.
+// isHeldBy reports whether a node's last report includes the VIP.
 func (v *watchedVIP) isHeldBy(n *watchedNode) bool {
 	_, holds := v.holders[n.addr]
 	return holds
 }
 
-// followVIPs takes over the VIPs that the last look found, and forgets all others.
-func (t *tracker) followVIPs() {
+// syncVIPs replaces the tracked VIPs with those of the last poll.
+func (vr *vipRegistry) syncVIPs() {
 	there := map[netip.Addr]bool{}
-	for _, seen := range t.last.VIPs {
-		v := t.vips[seen.Addr]
-		if v == nil && seen.Owner == "" && neverBootstrapped(t.last.Snapshot.Nodes) { // there is no VIP yet
-			t.lookWithin(soon)
+	for _, seen := range vr.view.last.VIPs {
+		v := vr.view.vips[seen.Addr]
+		if v == nil && seen.Owner == "" && neverBootstrapped(vr.view.last.Snapshot.Nodes) { // there is no VIP yet
+			vr.schedule.pollWithin(repollInterval)
 			continue
 		}
 		there[seen.Addr] = true
-		isForwarded, isNew := t.last.Snapshot.Forwarded, v == nil
+		isForwarded, isNew := vr.view.last.Snapshot.Forwarded, v == nil
 		if isNew {
 			v = &watchedVIP{addr: seen.Addr, owner: seen.Owner, holders: map[netip.Addr]time.Duration{}}
-			for _, n := range t.last.Snapshot.Nodes {
+			for _, n := range vr.view.last.Snapshot.Nodes {
 				if _, holds := n.Holds(v.addr); holds {
-					v.holders[n.Addr] = t.now
+					v.holders[n.Addr] = vr.clock.now
 				}
 			}
-			t.vips[v.addr] = v
+			vr.view.vips[v.addr] = v
 		}
 		if !isForwarded {
-			t.noteUnknowable(v, t.unknowable(v.addr))
+			vr.setUntestable(v, vr.untestable(v.addr))
 		}
-		v.at = netip.AddrPortFrom(seen.Addr, cluster.APIServerPort(t.last.Snapshot.Nodes, seen.Addr))
-		v.isProbed = !isForwarded && v.unknowable == ""
+		v.at = netip.AddrPortFrom(seen.Addr, cluster.APIServerPort(vr.view.last.Snapshot.Nodes, seen.Addr))
+		v.isProbed = !isForwarded && v.untestable == ""
 		if isNew {
-			t.record(monitor.Event{Type: monitor.Watching, VIP: v.addr.String(), NewOwner: v.owner, Unprobed: isForwarded})
-			t.resume(v)
+			vr.log.record(monitor.Event{Type: monitor.Watching, VIP: v.addr.String(), NewOwner: v.owner, Unprobed: isForwarded})
+			vr.resume(v)
 		}
 	}
-	if slices.ContainsFunc(t.last.Snapshot.Nodes, silentNode) { // it can have the others configured
+	if slices.ContainsFunc(vr.view.last.Snapshot.Nodes, isUnreachable) { // it can have the others configured
 		return
 	}
-	for addr, v := range t.vips {
+	for addr, v := range vr.view.vips {
 		if !there[addr] {
-			t.forget(v)
+			vr.forget(v)
 		}
 	}
-	for _, left := range t.left {
-		t.record(left)
+	for _, unfinished := range vr.unfinished {
+		vr.log.record(unfinished)
 	}
-	t.left = nil
+	vr.unfinished = nil
 }
 
 // neverBootstrapped reports whether etcd still waits to be bootstrapped on every node, so that there is no VIP yet.
@@ -116,8 +131,9 @@ func neverBootstrapped(nodes []cluster.Node) bool {
 	})
 }
 
-// unknowable returns why this machine cannot tell whether others reach an address, "" if it can. It sends nothing.
-func unknowable(addr netip.Addr) string {
+// untestable returns why this machine cannot test whether other hosts reach an address, or "" if it can. It sends no
+// packets.
+func untestable(addr netip.Addr) string {
 	conn, err := net.Dial("udp", netip.AddrPortFrom(addr, kube.TalosPort).String())
 	if neterror.Is(err, syscall.ENETUNREACH) {
 		return "this machine has no route to the VIP"
@@ -132,39 +148,39 @@ func unknowable(addr netip.Addr) string {
 	return ""
 }
 
-// noteUnknowable records since when, or for how long, nothing is known of a VIP because of where the monitor runs.
-func (t *tracker) noteUnknowable(v *watchedVIP, why string) {
-	if why == v.unknowable {
+// setUntestable records the start or the end of a period in which this machine cannot test a VIP.
+func (vr *vipRegistry) setUntestable(v *watchedVIP, why string) {
+	if why == v.untestable {
 		return
 	}
-	if v.unknowable != "" {
-		v.gap.Seconds = new(t.wall.Sub(*v.gap.StartedAt).Seconds())
-		t.record(v.gap)
+	if v.untestable != "" {
+		v.gap.Seconds = new(vr.clock.wall.Sub(*v.gap.StartedAt).Seconds())
+		vr.log.record(v.gap)
 	}
-	v.unknowable = why
+	v.untestable = why
 	if why == "" {
 		return
 	}
-	id, since := ulid.Make().String(), t.now
-	if v.doubt != nil {
-		id, since = v.doubt.id, v.doubt.since
-		t.endDoubt(v)
+	id, since := ulid.Make().String(), vr.clock.now
+	if v.suspect != nil {
+		id, since = v.suspect.id, v.suspect.since
+		vr.detector.closeSuspect(v)
 	}
-	v.gap = monitor.Event{ID: id, Type: monitor.Gap, VIP: v.addr.String(), StartedAt: new(t.timeOf(since)), Reason: why}
-	t.record(v.gap)
+	v.gap = monitor.Event{ID: id, Type: monitor.Gap, VIP: v.addr.String(), StartedAt: new(vr.clock.timeOf(since)), Reason: why}
+	vr.log.record(v.gap)
 }
 
-// forget stops watching a VIP that no node has configured any more.
-func (t *tracker) forget(v *watchedVIP) {
-	if d := v.doubt; d != nil {
-		t.endDoubt(v)
+// forget stops tracking a VIP that is no longer configured on any node.
+func (vr *vipRegistry) forget(v *watchedVIP) {
+	if d := v.suspect; d != nil {
+		vr.detector.closeSuspect(v)
 		if d.down {
-			lasted := (t.now - d.since).Seconds()
-			t.record(monitor.Event{
-				ID: d.id, Type: monitor.Outage, VIP: v.addr.String(), StartedAt: new(t.timeOf(d.since)), Seconds: &lasted, LowerSeconds: &lasted,
+			lasted := (vr.clock.now - d.since).Seconds()
+			vr.log.record(monitor.Event{
+				ID: d.id, Type: monitor.Outage, VIP: v.addr.String(), StartedAt: new(vr.clock.timeOf(d.since)), Seconds: &lasted, LowerSeconds: &lasted,
 				OldOwner: d.owner, Cause: monitor.Released, Reason: "the VIP is no longer configured on any node",
 			})
 		}
 	}
-	delete(t.vips, v.addr)
+	delete(vr.view.vips, v.addr)
 }

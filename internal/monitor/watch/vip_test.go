@@ -26,7 +26,7 @@ func TestTheVIPIsProbedOnThePortOfTheCluster(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	ignore := func(monitor.Event) {}
-	w := New(Cluster{Keep: ignore, Publish: ignore, Doubts: new(atomic.Int32)})
+	w := New(Cluster{Store: ignore, Publish: ignore, SuspectedOutages: new(atomic.Int32)})
 	vip := netip.MustParseAddr("127.0.0.2") // this machine has 127.0.0.1 itself
 	for range 2 {
 		server, err := net.Listen("tcp", "127.0.0.2:0")
@@ -34,7 +34,7 @@ func TestTheVIPIsProbedOnThePortOfTheCluster(t *testing.T) {
 			t.Fatal(err)
 		}
 		port := netip.MustParseAddrPort(server.Addr().String()).Port()
-		w.take(looked{Seen: Seen{Assessment: checks.Assess(&cluster.Snapshot{
+		w.process(pollResult{Observation: Observation{Assessment: checks.Assess(&cluster.Snapshot{
 			VIPs: []cluster.VIP{{Addr: vip}}, Nodes: []cluster.Node{{Name: "cp-1", APIServerPort: cluster.Got(port)}},
 		})}})
 		w.probe(ctx)
@@ -67,15 +67,15 @@ func TestVIPIsWatchedBeforeTheFirstLook(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	ended, ignore := make(chan struct{}), func(monitor.Event) {}
 	w := New(Cluster{
-		Keep: ignore, Publish: ignore, Doubts: new(atomic.Int32), LookEvery: time.Minute, FastFailover: true, Warn: t.Logf,
-		Glance: func(context.Context) (Seen, error) {
-			return Seen{Nodes: client, Assessment: checks.Assess(&cluster.Snapshot{
+		Store: ignore, Publish: ignore, SuspectedOutages: new(atomic.Int32), PollInterval: time.Minute, FastFailover: true, Warn: t.Logf,
+		Discover: func(context.Context) (Observation, error) {
+			return Observation{Nodes: client, Assessment: checks.Assess(&cluster.Snapshot{
 				VIPs: []cluster.VIP{{Addr: at.Addr()}}, Nodes: []cluster.Node{{Name: "cp-1", Addr: netip.MustParseAddr("127.0.0.4"), APIServerPort: cluster.Got(at.Port())}},
 			})}, nil
 		},
-		Look: func(ctx context.Context, _ talos.Facts) (Seen, error) {
+		Poll: func(ctx context.Context, _ talos.Facts) (Observation, error) {
 			<-ctx.Done()
-			return Seen{}, ctx.Err()
+			return Observation{}, ctx.Err()
 		},
 	})
 	go func() {
@@ -93,15 +93,16 @@ func TestVIPIsWatchedBeforeTheFirstLook(t *testing.T) {
 
 // TestRestartedKubeletIsKnown: the owner then releases the VIP by itself, but because of this monitor.
 func TestRestartedKubeletIsKnown(t *testing.T) {
-	w := New(Cluster{Doubts: new(atomic.Int32)})
+	w := New(Cluster{SuspectedOutages: new(atomic.Int32)})
 	v := &watchedVIP{addr: theVIP}
-	w.tracker.vips[theVIP] = v
-	w.tracker.lookAt = time.Now().Add(time.Hour)
+	w.tracker.view.vips[theVIP] = v
+	w.tracker.view.last.Assessment = checks.Assess(&cluster.Snapshot{})
+	w.tracker.schedule.nextPoll = time.Now().Add(time.Hour)
 	act := watchdog.Act{VIP: theVIP, Step: failover.Step{Host: "cp-1", Restart: true, Found: failover.Unfit}, At: start}
 	ctx, cancel := context.WithCancel(t.Context())
 	go func() {
 		defer cancel()
-		w.noteAct(ctx, act)
+		w.handleAction(ctx, act)
 		w.loop.Send(ctx, nil) // accepted once the action has been handled
 	}()
 	w.Run(ctx)
@@ -113,13 +114,13 @@ func TestRestartedKubeletIsKnown(t *testing.T) {
 // TestFastFailoverIsStuck has the talosconfig expire, and renews it.
 func TestFastFailoverIsStuck(t *testing.T) {
 	var said []string
-	w := New(Cluster{Context: "prod", Doubts: new(atomic.Int32), Warn: func(format string, args ...any) { said = append(said, fmt.Sprintf(format, args...)) }})
-	w.dog = watchdog.New(w.clock, nil, nil)
-	for _, l := range []looked{
+	w := New(Cluster{Context: "prod", SuspectedOutages: new(atomic.Int32), Warn: func(format string, args ...any) { said = append(said, fmt.Sprintf(format, args...)) }})
+	w.fastFailover = watchdog.New(w.clock, nil, nil)
+	for _, l := range []pollResult{
 		{err: &talos.CertificateError{Path: "talosconfig", Context: "prod", NotAfter: start, Now: start.Add(time.Hour)}},
-		{Seen: Seen{Assessment: checks.Assess(&cluster.Snapshot{VIPs: []cluster.VIP{{Addr: theVIP}}})}},
+		{Observation: Observation{Assessment: checks.Assess(&cluster.Snapshot{VIPs: []cluster.VIP{{Addr: theVIP}}})}},
 	} {
-		w.noteLook(l)
+		w.storePoll(l)
 		w.updateState()
 	}
 	isWarning := func(s string) bool { return strings.HasPrefix(s, "warning: ") }
@@ -130,15 +131,15 @@ func TestFastFailoverIsStuck(t *testing.T) {
 
 // TestTheLastGoodRequestIsKept: without it, nothing shows since when an API has hung that still accepts connections.
 func TestTheLastGoodRequestIsKept(t *testing.T) {
-	tracker := newTracker("prod", new(atomic.Int32), senses{unknowable: unknowable})
-	v := &watchedVIP{addr: theVIP, answeredBy: "a certificate"}
-	tracker.vips[v.addr] = v
+	tracker := newTracker("prod", new(atomic.Int32), untestable)
+	v := &watchedVIP{addr: theVIP, lastCert: "a certificate"}
+	tracker.view.vips[v.addr] = v
 	for second := range 30 {
 		at := time.Duration(second) * time.Second
 		s := outage.Sample{Sent: at, Done: at, Result: outage.OK}
-		tracker.next(at, start.Add(at), probed{vip: v.addr, sample: s})
+		tracker.next(at, start.Add(at), probeResult{vip: v.addr, sample: s})
 		if s.By = "a certificate"; second%10 == 0 {
-			tracker.next(at, start.Add(at), probed{vip: v.addr, sample: s})
+			tracker.next(at, start.Add(at), probeResult{vip: v.addr, sample: s})
 		}
 	}
 	requests := slices.DeleteFunc(slices.Clone(v.samples), func(s outage.Sample) bool { return s.By == "" })
@@ -150,17 +151,17 @@ func TestTheLastGoodRequestIsKept(t *testing.T) {
 // TestForeignHostThatIsGone: this machine still sends to it for a while, but no look can find it any more.
 func TestForeignHostThatIsGone(t *testing.T) {
 	for began, want := range map[time.Duration]monitor.Cause{20 * time.Second: monitor.ForeignHost, 10 * time.Minute: monitor.NotAnnounced} {
-		tracker := newTracker("prod", new(atomic.Int32), senses{unknowable: unknowable})
-		tracker.last.Assessment = checks.Assess(&cluster.Snapshot{})
-		tracker.vips[theVIP] = &watchedVIP{addr: theVIP, foreign: finding{10 * time.Second, monitor.ForeignHost, "another host has it"}}
+		tracker := newTracker("prod", new(atomic.Int32), untestable)
+		tracker.view.last.Assessment = checks.Assess(&cluster.Snapshot{})
+		tracker.view.vips[theVIP] = &watchedVIP{addr: theVIP, foreign: finding{10 * time.Second, monitor.ForeignHost, "another host has it"}}
 		x := &explanation{Event: monitor.Event{VIP: theVIP.String(), StartedAt: new(start.Add(began))}, gone: monitor.Gone{Window: outage.Window{Start: began}}}
-		tracker.reportCause(x, monitor.Owner{Name: "cp-1", Answers: true, Reached: true})
-		if told := tracker.records[0]; told.Cause != want {
-			t.Errorf("%v after the start the cause is %s, %s; want %s", began, told.Cause, told.Reason, want)
+		tracker.explainer.reportCause(x, monitor.Owner{Name: "cp-1", Answers: true, Reached: true})
+		if reported := tracker.log.records[0]; reported.Cause != want {
+			t.Errorf("%v after the start the cause is %s, %s; want %s", began, reported.Cause, reported.Reason, want)
 		}
-		x.told, tracker.unexplained = false, []*explanation{x}
-		if told := tracker.next(began, start.Add(time.Hour), ended{})[0]; (told.Cause == monitor.ForeignHost) != (want == monitor.ForeignHost) {
-			t.Errorf("%v after the start the cause at the end of the monitor is %s", began, told.Cause)
+		x.reported, tracker.explainer.unexplained = false, []*explanation{x}
+		if reported := tracker.next(began, start.Add(time.Hour), ended{})[0]; (reported.Cause == monitor.ForeignHost) != (want == monitor.ForeignHost) {
+			t.Errorf("%v after the start the cause at the end of the monitor is %s", began, reported.Cause)
 		}
 	}
 }

@@ -1,5 +1,5 @@
-// Package watch follows the VIPs of one cluster: it probes them, asks the nodes which of them has each VIP, and records
-// every outage.
+// Package watch follows the VIPs of one cluster for the monitor. It probes each VIP, tracks its owner, and records every
+// outage with its cause. Watch performs the I/O, and tracker makes the decisions.
 package watch
 
 import (
@@ -23,53 +23,49 @@ import (
 	"github.com/vipctl/vipctl/pkg/vip"
 )
 
-// Cluster is what a watch needs. Every field is required except Left and Revoked; Glance and Warn are required only with FastFailover.
+// Cluster configures a Watch. Unfinished and Revoked are optional. Discover and Warn are required only with FastFailover.
 type Cluster struct {
-	// Context is that of the talosconfig.
+	// Context is the talosconfig context.
 	Context string
-	// Look looks at everything that doctor looks at, but reads the nodes' logs only if it is asked for talos.Past. It reads the
-	// credentials again each time.
-	Look func(context.Context, talos.Facts) (Seen, error)
-	// Glance finds the nodes and the VIPs before the first look, which waits for dead nodes. Only fast failover needs it.
-	Glance func(context.Context) (Seen, error)
-	// Keep keeps an event on disk, and Publish sends it to people and programs. An outage is kept at once, but published
-	// once its cause has been looked for.
-	Keep, Publish func(monitor.Event)
-	// Left are the outages that were still going on when the last monitor ended: see monitor.Unfinished.
-	Left []monitor.Event
-	// LookEvery is the time between two looks while nothing happens.
-	LookEvery time.Duration
-	// RequestEvery is the time between two whole requests to a VIP while nothing happens, but at least
-	// monitor.RequestInterval.
+	// Poll collects the same data as doctor, but reads node logs only for talos.Past. It reloads the credentials each time.
+	Poll func(context.Context, talos.Facts) (Observation, error)
+	// Discover finds the nodes and the VIPs before the first poll, which waits for unreachable nodes.
+	Discover func(context.Context) (Observation, error)
+	// Store writes an event to disk, and Publish sends it to subscribers. An outage is stored immediately, but published
+	// only after its cause has been investigated.
+	Store, Publish func(monitor.Event)
+	// Unfinished are the outages that were in progress when the previous monitor stopped. See monitor.Unfinished.
+	Unfinished []monitor.Event
+	// PollInterval is the time between two polls while nothing changes.
+	PollInterval time.Duration
+	// RequestEvery is the time between two readiness requests to a healthy VIP. The minimum is monitor.RequestInterval.
 	RequestEvery time.Duration
-	// Doubts counts the VIPs in doubt of all clusters that this process watches.
-	Doubts *atomic.Int32
-	// FastFailover says to move a VIP away from a node that does not serve it. It needs the role os:admin.
+	// SuspectedOutages counts the suspected outages of all clusters that this process watches.
+	SuspectedOutages *atomic.Int32
+	// FastFailover moves a VIP away from a node that does not serve it. It requires the os:admin role.
 	FastFailover bool
-	// Warn tells people if there is no VIP to watch, or if fast failover is not possible.
+	// Warn reports that there is no VIP to watch, or that fast failover is unavailable.
 	Warn func(format string, args ...any)
-	// Revoked are the last outages that fast failover ended, perhaps under an earlier monitor: their owners can come back.
+	// Revoked are the latest outages that fast failover ended, possibly in a previous monitor. Their owners can return.
 	Revoked []monitor.Event
 }
 
-// Seen is the result of a look.
-type Seen struct {
+// Observation is the data that one poll collected.
+type Observation struct {
 	*checks.Assessment
-	Results   []checks.Result     // what doctor says
-	MayReboot []checks.Permission // what can-i says of each node
-	// Nodes is the client that asks nodes for their addresses and logs. Credentials changes when the client uses others
-	// than before.
+	Results   []checks.Result     // as in doctor
+	MayReboot []checks.Permission // as in can-i, for each node
+	// Nodes is the client for address watches and logs. Credentials is a fingerprint of its credentials.
 	Nodes       *talos.Client
 	Credentials string
-	Expires     time.Time // when those do, zero if never
-	// TLS is for requests to kube-apiservers. Authenticated says that it has credentials, so that they answer whether they
-	// are ready.
+	Expires     time.Time // when the credentials expire, or zero
+	// TLS configures requests to kube-apiservers. Authenticated is true if it has the credentials to query readiness.
 	TLS           *tls.Config
 	Authenticated bool
 }
 
-// Watch is a running watch. Only the goroutine of Run uses its tracker: it says what has happened, records what follows,
-// and probes and looks as the tracker wants.
+// Watch runs the probes and polls that its tracker requires, and stores the resulting events. Only the goroutine of Run
+// uses the tracker.
 type Watch struct {
 	Cluster
 	clock   probe.Clock
@@ -77,13 +73,13 @@ type Watch struct {
 
 	loop     *eventloop.Loop
 	nextTick time.Time
-	// needsDiscovery is true until Cluster.Glance has been called, if fast failover is enabled.
+	// needsDiscovery is true until Cluster.Discover has been called, if fast failover is enabled.
 	needsDiscovery bool
 	// probes holds the function that stops each running probe.
 	probes map[target]context.CancelFunc
-	// dog is fast failover, nil if it is off.
-	dog *watchdog.Watchdog
-	// request is how to ask a kube-apiserver, but for its address.
+	// fastFailover is nil if fast failover is disabled.
+	fastFailover *watchdog.Watchdog
+	// request is the template for readiness requests, without the address.
 	request atomic.Pointer[probe.API]
 
 	mu    sync.Mutex
@@ -91,10 +87,10 @@ type Watch struct {
 }
 
 const (
-	// tick is how often the tracker decides what follows from the samples.
+	// tick is how often the tracker evaluates the samples.
 	tick = 200 * time.Millisecond
-	// lookLimit is the longest that a look can take.
-	lookLimit = 2 * time.Minute
+	// pollTimeout limits the duration of a poll.
+	pollTimeout = 2 * time.Minute
 )
 
 // New returns a watch that has not begun.
@@ -108,8 +104,8 @@ func New(c Cluster) *Watch {
 		state:          State{Context: c.Context},
 	}
 	w.request.Store(&probe.API{})
-	w.tracker = newTracker(c.Context, c.Doubts, senses{unknowable: unknowable})
-	w.tracker.left = c.Left
+	w.tracker = newTracker(c.Context, c.SuspectedOutages, untestable)
+	w.tracker.registry.unfinished = c.Unfinished
 	return w
 }
 
@@ -120,14 +116,14 @@ func (w *Watch) Run(ctx context.Context) {
 	}
 	w.nextTick = time.Now().Add(tick)
 	_ = w.loop.Run(ctx, handler{w}) // Handle never fails, so the error is that of ctx
-	w.take(ended{})
+	w.process(ended{})
 }
 
 // handler implements eventloop.Handler, and keeps its methods out of the API of Watch.
 type handler struct{ *Watch }
 
 func (h handler) NextTick() time.Time       { return h.nextTick }
-func (h handler) NextCollection() time.Time { return h.tracker.lookAt }
+func (h handler) NextCollection() time.Time { return h.tracker.schedule.nextPoll }
 
 func (h handler) BeginCollection() eventloop.Collection {
 	if h.needsDiscovery {
@@ -141,47 +137,47 @@ func (h handler) Handle(ctx context.Context, input any) error {
 	switch input := input.(type) {
 	case eventloop.Tick:
 		h.nextTick = time.Now().Add(tick)
-	case looked:
-		if input.isGlance && input.err != nil { // a full poll follows, with a longer timeout
+	case pollResult:
+		if input.isDiscovery && input.err != nil { // a full poll follows, with a longer timeout
 			return nil
 		}
-		if !input.isGlance {
-			h.noteLook(input)
+		if !input.isDiscovery {
+			h.storePoll(input)
 		}
 		if input.err == nil {
 			h.reconfigure(ctx, input)
 		}
 	}
-	h.take(input)
+	h.process(input)
 	h.probe(ctx)
 	h.updateState()
 	return nil
 }
 
 // reconfigure applies the nodes and credentials of a successful poll to the probes, the node watches and fast failover.
-func (w *Watch) reconfigure(ctx context.Context, l looked) {
+func (w *Watch) reconfigure(ctx context.Context, l pollResult) {
 	acceptsCredentials := func(n cluster.Node) bool { return n.APIServer.Value.Status == http.StatusOK } // they can expire
 	w.request.Store(&probe.API{TLS: l.TLS, Authenticated: l.Authenticated && slices.ContainsFunc(l.Snapshot.Nodes, acceptsCredentials)})
 	w.loop.RetainNodes(func(name string) bool { return l.Snapshot.Node(name) != nil })
 	for _, n := range l.Snapshot.Nodes {
 		w.loop.WatchNode(ctx, l.Nodes, n, l.Credentials)
 	}
-	w.guide(ctx, l)
+	w.updateWatchdog(ctx, l)
 }
 
-// take tells the tracker what has happened, nil if only time has passed, and records what follows.
-func (w *Watch) take(what any) {
+// process passes an input to the tracker, and stores and publishes the resulting events.
+func (w *Watch) process(what any) {
 	for _, e := range w.tracker.next(w.clock.Now(), time.Now(), what) {
-		w.Keep(e)
+		w.Store(e)
 		if !e.IsUnexplained() {
 			w.Publish(e)
 		}
 	}
 }
 
-// probe starts the probes that the tracker wants, and ends all others.
+// probe starts the probes that the tracker requires, and stops all others.
 func (w *Watch) probe(ctx context.Context) {
-	wanted := w.tracker.toProbe()
+	wanted := w.tracker.planner.targets()
 	for t, end := range w.probes {
 		if !wanted[t] {
 			end()
@@ -190,18 +186,18 @@ func (w *Watch) probe(ctx context.Context) {
 	}
 	for t := range wanted {
 		if w.probes[t] == nil {
-			w.probes[t] = w.ask(ctx, t)
+			w.probes[t] = w.startProbe(ctx, t)
 		}
 	}
 }
 
-// ask connects to an address again and again, and less often asks whether the kube-apiserver there is ready, until ctx ends
-// or end is called.
-func (w *Watch) ask(ctx context.Context, t target) (end context.CancelFunc) {
+// startProbe probes a target with TCP connections and, less often, readiness requests, until ctx is canceled or end is
+// called.
+func (w *Watch) startProbe(ctx context.Context, t target) (end context.CancelFunc) {
 	ctx, end = context.WithCancel(ctx)
 	run := func(every, timeout time.Duration, prober probe.Prober) {
 		go probe.Run(ctx, w.clock, probe.Pacer{Interval: every, Timeout: timeout}, prober, func(s outage.Sample) {
-			w.loop.Send(ctx, probed{t.vip, t.server, s})
+			w.loop.Send(ctx, probeResult{t.vip, t.server, s})
 		})
 	}
 	if t.server == "" {
@@ -215,7 +211,7 @@ func (w *Watch) ask(ctx context.Context, t target) (end context.CancelFunc) {
 	return end
 }
 
-// requestInterval returns the time between two whole requests to a VIP, given the time between two connections.
+// requestInterval returns the interval of readiness requests to a VIP for a given interval of TCP probes.
 func (w *Watch) requestInterval(connections time.Duration) time.Duration {
 	switch connections {
 	case monitor.FastInterval:
@@ -227,7 +223,7 @@ func (w *Watch) requestInterval(connections time.Duration) time.Duration {
 	}
 }
 
-// request asks the kube-apiserver at an address with the credentials of the last look.
+// request probes the readiness of a kube-apiserver with the credentials of the last poll.
 type request struct {
 	*Watch
 	at netip.AddrPort
@@ -243,23 +239,23 @@ func (r request) Probe(ctx context.Context) (outage.Result, string) {
 // discover quickly finds the nodes and the VIPs, because a VIP can already be down when the monitor starts.
 func (w *Watch) discover(ctx context.Context) any {
 	began := time.Now()
-	seen, err := w.Glance(ctx)
-	return looked{Seen: seen, err: err, began: began, isGlance: true}
+	seen, err := w.Discover(ctx)
+	return pollResult{Observation: seen, err: err, began: began, isDiscovery: true}
 }
 
 // beginPoll schedules the next poll, and returns a full poll that also reads the logs needed to explain recent outages.
 func (w *Watch) beginPoll() eventloop.Collection {
 	began := time.Now()
-	w.tracker.lookAt = began.Add(w.LookEvery)
-	owners, asksAgents, facts := w.tracker.unexplainedOwners(), w.tracker.asksAgents(), talos.Agents
-	if w.tracker.canLearn() {
+	w.tracker.schedule.nextPoll = began.Add(w.PollInterval)
+	owners, needsAgentLogs, facts := w.tracker.explainer.unexplainedOwners(), w.tracker.explainer.needsAgentLogs(), talos.Agents
+	if w.tracker.explainer.shouldRepoll() {
 		facts = talos.Past
 	}
 	return func(ctx context.Context) any {
-		ctx, cancel := context.WithTimeout(ctx, lookLimit)
+		ctx, cancel := context.WithTimeout(ctx, pollTimeout)
 		defer cancel()
-		seen, err := w.Look(ctx, facts)
-		l := looked{Seen: seen, logs: map[string]vip.Log{}, err: err, began: began}
+		seen, err := w.Poll(ctx, facts)
+		l := pollResult{Observation: seen, logs: map[string]vip.Log{}, err: err, began: began}
 		if err != nil {
 			return l
 		}
@@ -267,7 +263,7 @@ func (w *Watch) beginPoll() eventloop.Collection {
 			if slices.Contains(owners, n.Name) && n.Reachable.Known() {
 				l.logs[n.Name] = seen.Nodes.VIPLog(ctx, n)
 			}
-			if asksAgents && n.Agent.Value {
+			if needsAgentLogs && n.Agent.Value {
 				moves, _ := seen.Nodes.AgentMoves(ctx, n) // an unreadable log explains nothing
 				l.moves = append(l.moves, moves...)
 			}

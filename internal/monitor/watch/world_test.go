@@ -53,9 +53,9 @@ type world struct {
 }
 
 func newWorld() *world {
-	var doubts atomic.Int32
+	var suspectCount atomic.Int32
 	return &world{
-		tracker: newTracker("prod", &doubts, senses{unknowable: unknown}),
+		tracker: newTracker("prod", &suspectCount, unknown),
 		owner:   "cp-1", off: map[string]time.Duration{}, unready: map[string]bool{}, booted: map[string]time.Duration{}, holds: map[string]string{}, probes: map[target]time.Duration{},
 	}
 }
@@ -100,7 +100,7 @@ func (w *world) happens(what any) {
 func (w *world) run(until time.Duration) {
 	const step = 20 * time.Millisecond
 	for ; w.now < until; w.now += step {
-		wanted := w.tracker.toProbe()
+		wanted := w.tracker.planner.targets()
 		maps.DeleteFunc(w.probes, func(t target, _ time.Duration) bool { return !wanted[t] })
 		for t := range wanted {
 			if _, goesOn := w.probes[t]; !goesOn {
@@ -113,8 +113,8 @@ func (w *world) run(until time.Duration) {
 		for _, name := range w.nodes() {
 			w.report(name)
 		}
-		if !start.Add(w.now).Before(w.tracker.lookAt) {
-			w.tracker.lookAt = start.Add(w.now + time.Minute)
+		if !start.Add(w.now).Before(w.tracker.schedule.nextPoll) {
+			w.tracker.schedule.nextPoll = start.Add(w.now + time.Minute)
 			w.happens(w.look())
 		}
 		if w.now%tick == 0 {
@@ -144,7 +144,7 @@ func (w *world) probe(t target) {
 	case isServer && w.unready[host]:
 		s.Result = outage.Refused
 	}
-	w.happens(probed{t.vip, t.server, s})
+	w.happens(probeResult{t.vip, t.server, s})
 }
 
 // hasPower reports whether a node has power.
@@ -175,7 +175,7 @@ func (w *world) report(name string) {
 }
 
 func (w *world) reportAs(name, is string) {
-	if was := w.holds[name]; was == is || w.tracker.nodes[name] == nil {
+	if was := w.holds[name]; was == is || w.tracker.view.nodes[name] == nil {
 		return
 	}
 	w.holds[name] = is
@@ -189,9 +189,9 @@ func (w *world) reportAs(name, is string) {
 	w.happens(eventloop.AddressChange{Node: name, AddressChange: c})
 }
 
-func (w *world) look() looked {
+func (w *world) look() pollResult {
 	if w.blind {
-		return looked{err: errors.New("no node responds"), began: start.Add(w.now)}
+		return pollResult{err: errors.New("no node responds"), began: start.Add(w.now)}
 	}
 	snap := &cluster.Snapshot{TakenAt: start.Add(w.now), VIPs: []cluster.VIP{{Addr: theVIP}}}
 	var members []cluster.Member
@@ -217,13 +217,13 @@ func (w *world) look() looked {
 		}
 		n.Addresses, n.Members = cluster.Got(own), cluster.Got(members)
 		for _, m := range members {
-			if m.Hostname != name && w.parted[1] > 0 && w.tracker.canLearn() {
+			if m.Hostname != name && w.parted[1] > 0 && w.tracker.explainer.shouldRepoll() {
 				n.Past = cluster.Got(append(n.Past.Value, cluster.Event{What: cluster.PeerLost, From: start.Add(w.parted[0]), To: start.Add(w.parted[1]), Of: m.ID}))
 			}
 		}
 		snap.Nodes = append(snap.Nodes, n)
 	}
-	return looked{Seen: Seen{Assessment: checks.Assess(snap)}, logs: w.logs, moves: w.moves, began: start.Add(w.now)}
+	return pollResult{Observation: Observation{Assessment: checks.Assess(snap)}, logs: w.logs, moves: w.moves, began: start.Add(w.now)}
 }
 
 type change func(*world)
@@ -432,7 +432,7 @@ func TestGoneSinceAnEarlierMonitor(t *testing.T) {
 	w := newWorld()
 	w.unready["cp-1"] = true
 	since := start.Add(-time.Minute)
-	w.tracker.left = []monitor.Event{{ID: "left", Type: monitor.Outage, VIP: theVIP.String(), StartedAt: &since, Seconds: new(50.0), LowerSeconds: new(50.0), OldOwner: "cp-1"}}
+	w.tracker.registry.unfinished = []monitor.Event{{ID: "left", Type: monitor.Outage, VIP: theVIP.String(), StartedAt: &since, Seconds: new(50.0), LowerSeconds: new(50.0), OldOwner: "cp-1"}}
 	w.run(2 * time.Second)
 	if vips, _ := w.tracker.states(); len(vips) != 1 || !vips[0].GoneSince.Equal(since) {
 		t.Errorf("the VIPs are %+v; want one that has been gone since %v", vips, since)

@@ -107,10 +107,10 @@ func runDashboard(ctx context.Context, f *factory.Factory) error {
 	defer running.Wait()
 	defer end()
 	for _, c := range clusters {
-		c.LookEvery = min(c.LookEvery, max(10*time.Second, time.Duration(len(clusters))*time.Second))
-		c.Left = slices.DeleteFunc(slices.Clone(left), func(e monitor.Event) bool { return e.Context != c.Context })
+		c.PollInterval = min(c.PollInterval, max(10*time.Second, time.Duration(len(clusters))*time.Second))
+		c.Unfinished = slices.DeleteFunc(slices.Clone(left), func(e monitor.Event) bool { return e.Context != c.Context })
 		c.Publish = func(monitor.Event) {}
-		c.Keep = func(e monitor.Event) {
+		c.Store = func(e monitor.Event) {
 			mu.Lock()
 			defer mu.Unlock()
 			events = append(events, e)

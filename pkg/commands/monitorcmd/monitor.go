@@ -248,14 +248,14 @@ func watched(f *factory.Factory, lookEvery time.Duration, fastFailover bool) ([]
 			}
 		}
 		clusters = append(clusters, watch.Cluster{
-			Context: name, LookEvery: lookEvery, Doubts: &doubts, FastFailover: fastFailover,
+			Context: name, PollInterval: lookEvery, SuspectedOutages: &doubts, FastFailover: fastFailover,
 			RequestEvery: min(10*time.Second, time.Duration(len(names))*30*time.Millisecond), // a request takes about 0.7 ms of processor time
-			Look: func(ctx context.Context, facts talos.Facts) (watch.Seen, error) {
+			Poll: func(ctx context.Context, facts talos.Facts) (watch.Observation, error) {
 				atOnce <- struct{}{}
 				defer func() { <-atOnce }()
 				return lookForWatch(ctx, open(name), facts)
 			},
-			Glance: func(ctx context.Context) (watch.Seen, error) { return glanceForWatch(ctx, open(name)) },
+			Discover: func(ctx context.Context) (watch.Observation, error) { return glanceForWatch(ctx, open(name)) },
 		})
 	}
 	return clusters, nil
@@ -278,18 +278,18 @@ func mayRevoke(f *factory.Factory) error {
 }
 
 // lookForWatch looks at a cluster once, and says of it what doctor and can-i do.
-func lookForWatch(ctx context.Context, f *factory.Factory, facts talos.Facts) (watch.Seen, error) {
+func lookForWatch(ctx context.Context, f *factory.Factory, facts talos.Facts) (watch.Observation, error) {
 	o, err := f.Observer(observer.CollectOptions{Facts: facts, QueueIfAdmin: true})
 	if err != nil {
-		return watch.Seen{}, err
+		return watch.Observation{}, err
 	}
 	assessment, err := o.CollectAndConfirm(ctx)
 	if err != nil {
-		return watch.Seen{}, err
+		return watch.Observation{}, err
 	}
 	mayReboot, err := assessment.InOrder(checks.Reboot)
 	config, authenticated := o.Kube.ProbeTLS()
-	return watch.Seen{
+	return watch.Observation{
 		TLS: config, Authenticated: authenticated,
 		Assessment: assessment, Nodes: o.Talos, Credentials: o.Talosconfig.Fingerprint(), Expires: o.Talosconfig.Expires(),
 		Results: factory.Suppressed(o.Settings, assessment.Run(checks.All())), MayReboot: mayReboot,
@@ -300,10 +300,10 @@ func lookForWatch(ctx context.Context, f *factory.Factory, facts talos.Facts) (w
 const glanceWithin = 500 * time.Millisecond
 
 // glanceForWatch finds the nodes and the VIPs. The nodes that answer name those that do not.
-func glanceForWatch(ctx context.Context, f *factory.Factory) (watch.Seen, error) {
+func glanceForWatch(ctx context.Context, f *factory.Factory) (watch.Observation, error) {
 	o, err := f.Observer(observer.CollectOptions{Facts: talos.Elections, NodesOnly: true})
 	if err != nil {
-		return watch.Seen{}, err
+		return watch.Observation{}, err
 	}
 	quick := *o.Talosconfig
 	quick.Timeout = min(quick.Timeout, glanceWithin)
@@ -312,7 +312,7 @@ func glanceForWatch(ctx context.Context, f *factory.Factory) (watch.Seen, error)
 	defer cancel()
 	assessment, err := o.Collect(ctx)
 	config, _ := o.Kube.ProbeTLS()
-	return watch.Seen{TLS: config, Assessment: assessment, Nodes: o.Talos, Credentials: quick.Fingerprint(), Expires: quick.Expires()}, err
+	return watch.Observation{TLS: config, Assessment: assessment, Nodes: o.Talos, Credentials: quick.Fingerprint(), Expires: quick.Expires()}, err
 }
 
 // renewedContexts is contexts for a process that runs for years: it reads the talosconfig again when that has changed. If

@@ -39,8 +39,8 @@ func watchAll(ctx context.Context, clusters []watch.Cluster, rec *recorder, list
 	)
 	site := web.New(func() []watch.State { return watch.States(watches) }, rec.events)
 	for _, c := range clusters {
-		c.Left, c.Revoked, c.Warn = rec.left[c.Context], rec.revoked(c.Context), rec.streams.Errorf
-		c.Keep, c.Publish = rec.keep, func(e monitor.Event) {
+		c.Unfinished, c.Revoked, c.Warn = rec.left[c.Context], rec.revoked(c.Context), rec.streams.Errorf
+		c.Store, c.Publish = rec.keep, func(e monitor.Event) {
 			site.Count(e)
 			rec.publish(e)
 		}

@@ -32,9 +32,9 @@ func TestMoves(t *testing.T) {
 			)
 			first := netip.MustParseAddr("10.5.0.2")
 			v := &watchedVIP{addr: theVIP, owner: "cp-1", holders: map[netip.Addr]time.Duration{first: 0}}
-			tracker := newTracker("prod", new(atomic.Int32), senses{unknowable: unknown})
-			tracker.vips[v.addr] = v
-			tracker.nodes["cp-1"], tracker.nodes["cp-2"] = &watchedNode{name: "cp-1", addr: first}, &watchedNode{name: "cp-2", addr: first.Next()}
+			tracker := newTracker("prod", new(atomic.Int32), unknown)
+			tracker.view.vips[v.addr] = v
+			tracker.view.nodes["cp-1"], tracker.view.nodes["cp-2"] = &watchedNode{name: "cp-1", addr: first}, &watchedNode{name: "cp-2", addr: first.Next()}
 			happens := func(what any, after time.Duration) {
 				for _, r := range tracker.next(now, start.Add(now), what) {
 					moves = append(moves, r.OldOwner+" "+r.NewOwner)
@@ -67,12 +67,12 @@ func TestMoves(t *testing.T) {
 func TestFirstReports(t *testing.T) {
 	w := newWorld()
 	w.run(10 * time.Second)
-	if changed := w.tracker.changedAt; !changed.IsZero() {
+	if changed := w.tracker.schedule.changedAt; !changed.IsZero() {
 		t.Errorf("something has changed %v after the start; want no change", changed.Sub(start))
 	}
 	w.off["cp-2"] = w.now
 	w.run(20 * time.Second)
-	if w.tracker.changedAt.IsZero() {
+	if w.tracker.schedule.changedAt.IsZero() {
 		t.Error("nothing has changed after cp-2 fell silent")
 	}
 }

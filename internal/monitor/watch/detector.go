@@ -1,0 +1,299 @@
+package watch
+
+import (
+	"cmp"
+	"maps"
+	"net/netip"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/oklog/ulid/v2"
+
+	"github.com/vipctl/vipctl/internal/monitor"
+	"github.com/vipctl/vipctl/pkg/cluster"
+	"github.com/vipctl/vipctl/pkg/outage"
+)
+
+// outageDetector opens a suspected outage when a probe fails, and confirms or dismisses it.
+type outageDetector struct {
+	// suspectCount counts the suspected outages of all clusters.
+	suspectCount *atomic.Int32
+	// untestable returns why this machine cannot test an address, or "" if it can.
+	untestable func(netip.Addr) string
+	// notRevoked returns why fast failover has not moved a VIP. It is nil if fast failover is disabled.
+	notRevoked func(netip.Addr) string
+
+	clock       *trackerClock
+	log         *eventLog
+	schedule    *pollSchedule
+	view        *clusterView
+	planner     *probePlanner
+	explainer   *explainer
+	lossCounter *lossCounter
+}
+
+// suspectedOutage tracks a possible outage from the first failed probe or ownership change until it is confirmed or
+// dismissed.
+type suspectedOutage struct {
+	id    string // of its events
+	since time.Duration
+	// noticed is when this monitor detected it. It is later than since if a previous monitor detected it first.
+	noticed time.Duration
+	owner   string // the VIP owner when it began
+	// before holds the last known state of each node when it began.
+	before map[string]*cluster.Node
+	turns  []monitor.Turn
+	found  []finding
+	// reachedByPeers is true if other nodes reached the owner while this machine did not.
+	reachedByPeers bool
+	polled         bool // its confirmation has triggered a poll
+	down           bool // the VIP is recorded as down
+	// isConfirmed is true if the probes prove that the VIP is down. downSince can precede the start of this monitor.
+	isConfirmed bool
+	downSince   time.Duration
+	// isResponding is true if the latest probes succeeded, but not yet for long enough.
+	isResponding bool
+	// notRevoked is why fast failover has not moved the VIP.
+	notRevoked string
+	// compactAt is the number of samples at which most failed samples are dropped.
+	compactAt int
+	// counted is true while it is included in suspectCount.
+	counted bool
+
+	every time.Duration // interval of the additional probes, or 0 for none
+}
+
+const (
+	// downAfter is how long a VIP must be down before that is recorded.
+	downAfter = 5 * time.Second
+	// unownedAfter is how long an unprobed VIP must have no owner to count as down. A lease may have to expire first.
+	unownedAfter = 90 * time.Second
+	// maxSuspects limits the suspected outages within suspectWindow that get node probes. More than that point to this
+	// machine or its network, which further probes would only overload.
+	maxSuspects   = 40
+	suspectWindow = time.Minute
+	// fastProbeDuration exceeds the duration of a failover that must wait for two leases to expire.
+	fastProbeDuration = 3 * time.Minute
+	// minGap is the shortest loss of connectivity to all nodes that is recorded.
+	minGap = 2 * time.Second
+)
+
+// handleSample processes a probe result. A failure opens a suspected outage.
+func (od *outageDetector) handleSample(p probeResult) {
+	if !p.vip.IsValid() {
+		od.planner.path.add(p)
+		return
+	}
+	v := od.view.vips[p.vip]
+	if v == nil {
+		return
+	}
+	v.samples = append(v.samples, p.sample)
+	if by := p.sample.By; by != "" && by != v.lastCert && !od.view.isNodeCert(by) { // a node that has just booted, or a foreign host
+		v.lastCert = by
+		od.schedule.pollNow()
+	}
+	hasFailed := !p.sample.Suspect && p.sample.Result != outage.OK
+	switch {
+	case v.suspect != nil:
+		if len(v.samples) > v.suspect.compactAt {
+			v.samples = od.evidence(v).Thin()
+			v.suspect.compactAt = 2*len(v.samples) + minCompactSamples
+		}
+	case hasFailed:
+		od.openSuspect(v, p.sample.Sent)
+	default:
+		isRecent := func(s outage.Sample) bool { return p.sample.Sent-s.Sent < idleRetention }
+		v.samples = slices.Delete(v.samples, 0, max(0, slices.IndexFunc(v.samples, isRecent)))
+		if v.losses != nil {
+			v.losses.of++
+		}
+	}
+}
+
+// openSuspect opens a suspected outage, which speeds up the probes of the VIP and starts probes of the nodes.
+func (od *outageDetector) openSuspect(v *watchedVIP, since time.Duration) {
+	od.suspectCount.Add(1)
+	v.suspect = &suspectedOutage{id: ulid.Make().String(), since: since, noticed: since, owner: v.owner, before: maps.Clone(od.view.lastReachable), compactAt: minCompactSamples, counted: true}
+	od.planner.updatePath()
+	od.adjustProbeRate(v)
+}
+
+func (od *outageDetector) closeSuspect(v *watchedVIP) {
+	od.uncount(v.suspect)
+	v.suspect = nil
+}
+
+func (od *outageDetector) uncount(d *suspectedOutage) {
+	if d.counted {
+		od.suspectCount.Add(-1)
+		d.counted = false
+	}
+}
+
+// adjustProbeRate sets the interval of the additional probes. They are fast while that improves the downtime measurement,
+// and stop while no node is reachable.
+func (od *outageDetector) adjustProbeRate(v *watchedVIP) {
+	switch lasted := od.clock.now - v.suspect.since; {
+	case od.planner.path == nil || od.planner.path.Lost(od.clock.now):
+		v.suspect.every = 0
+	case lasted > fastProbeDuration, lasted > inconclusiveAfter && !v.suspect.down:
+		v.suspect.every = monitor.SlowInterval
+	default:
+		v.suspect.every = monitor.FastInterval
+	}
+}
+
+// evaluate closes a suspected outage once the VIP has recovered, and records the result.
+func (od *outageDetector) evaluate(v *watchedVIP) {
+	if v.suspect == nil {
+		return
+	}
+	if od.clock.now-v.suspect.since > suspectWindow {
+		od.uncount(v.suspect)
+	}
+	if !od.hasRecovered(v) && !od.isInconclusive(v) && len(v.samples) < maxSamples {
+		if od.notRevoked != nil {
+			v.suspect.notRevoked = cmp.Or(od.notRevoked(v.addr), v.suspect.notRevoked)
+		}
+		od.reportDown(v)
+		v.suspect.isResponding = v.suspect.down && v.isProbed && od.evidence(v).Back(v.suspect.since, 0, od.clock.now)
+		od.adjustProbeRate(v)
+		return
+	}
+	d, e := v.suspect, od.evidence(v)
+	od.closeSuspect(v)
+	v.samples = e.Last(samplesAfterOutage)
+	outages := slices.DeleteFunc(e.Outages(), func(g monitor.Gone) bool { return g.Open }) // the next suspected outage covers them
+	for _, gone := range outages {
+		x := od.explainer.newExplanation(v, d, gone)
+		x.disconnected = min(e.BlindBefore(gone), gone.Start-d.since+monitor.Interval) // the VIP responded before that
+		od.explainer.unexplained = append(od.explainer.unexplained, x)
+		od.log.record(x.Event)
+		d.id, d.owner = ulid.Make().String(), x.NewOwner // of the next
+	}
+	if len(outages) > 0 {
+		od.schedule.pollNow()
+		return
+	}
+	od.recordConnectivityGap(v, d, e)
+	od.lossCounter.addLosses(v, d, e)
+}
+
+// isInconclusive reports whether a suspected outage has lasted a while with failed probes but no confirmed outage.
+func (od *outageDetector) isInconclusive(v *watchedVIP) bool {
+	if od.clock.now-v.suspect.since < inconclusiveAfter || len(v.suspect.turns) > 0 || !v.isProbed {
+		return false
+	}
+	e := od.evidence(v)
+	return len(e.Blind) == 0 && len(e.Outages()) == 0
+}
+
+// hasRecovered reports whether the VIP has been responding for long enough.
+func (od *outageDetector) hasRecovered(v *watchedVIP) bool {
+	now, after := od.clock.now, v.suspect.since
+	if n := len(v.suspect.turns); n > 0 {
+		after = max(after, v.suspect.turns[n-1].At)
+	}
+	if od.planner.path != nil { // only responses after connectivity returned count
+		if od.planner.path.Lost(now) {
+			return false
+		}
+		for _, b := range od.planner.path.Blind(now) {
+			if b.To-b.From >= minGap { // a busy machine sends no probe for a moment, again and again
+				after = max(after, b.To)
+			}
+		}
+	}
+	steady := monitor.Settle + monitor.Timeout // what is still in flight can have failed
+	if now-after < steady {
+		return false
+	}
+	if !v.isProbed {
+		return v.owner != ""
+	}
+	return od.evidence(v).Back(after, steady, now)
+}
+
+func (od *outageDetector) evidence(v *watchedVIP) monitor.Evidence {
+	e := monitor.Evidence{Samples: v.samples, Turns: v.suspect.turns, Strangers: od.view.foreignCerts}
+	if od.planner.path != nil {
+		e.Blind = od.planner.path.Blind(od.clock.now)
+	}
+	return e
+}
+
+// reportDown records that a VIP is down, once it has been down for long enough.
+func (od *outageDetector) reportDown(v *watchedVIP) {
+	if v.suspect.down {
+		return
+	}
+	now, since := od.clock.now, v.suspect.since
+	e := monitor.Event{ID: v.suspect.id, Type: monitor.Down, VIP: v.addr.String(), OldOwner: v.suspect.owner}
+	gone, proved := od.isDown(v)
+	owner := od.view.nodes[v.suspect.owner]
+	hasNoOwner := !v.isProbed && v.owner == "" && now-since > unownedAfter
+	allNodesUnreachable := od.planner.path != nil && od.planner.path.Lost(now) && now-v.suspect.noticed > downAfter && !v.respondedSince(now-downAfter)
+	isConfirmed := proved && now-max(gone.Start, v.suspect.noticed) >= downAfter
+	if !hasNoOwner && !allNodesUnreachable && !isConfirmed {
+		return
+	}
+	switch {
+	case hasNoOwner:
+		e.Reason = "no node reports owning the VIP"
+	case allNodesUnreachable:
+		e.Reason = monitor.NoNodeAnswers
+		if why := od.untestable(v.addr); why != "" { // it is this machine that lost its network
+			e.Type, e.Reason = monitor.Gap, why
+		}
+	case owner != nil && owner.last.Gap != nil:
+		since, e.Cause, e.Reason = gone.Start, monitor.Silent, "the owner, "+owner.name+", is unreachable"
+	default:
+		since = gone.Start
+		if o := od.explainer.ownerDuring(v.suspect, gone); o.Found != "" || o.NotServing { // all other causes show later
+			e.Cause, e.Reason = monitor.Why(gone, false, o)
+		}
+	}
+	v.suspect.down, e.StartedAt, e.NotRevoked = true, new(od.clock.timeOf(since)), v.suspect.notRevoked
+	od.log.record(e)
+	od.schedule.pollNow()
+}
+
+// respondedSince reports whether a probe of the VIP has succeeded after the given time.
+func (v *watchedVIP) respondedSince(then time.Duration) bool {
+	return slices.ContainsFunc(v.samples, func(s outage.Sample) bool { return s.Result == outage.OK && s.Done > then })
+}
+
+// isDown returns the current outage and whether it is confirmed. The first confirmation triggers a poll.
+func (od *outageDetector) isDown(v *watchedVIP) (gone monitor.Gone, proved bool) {
+	gone, proved = od.evidence(v).Down()
+	v.suspect.isConfirmed, v.suspect.downSince = proved, gone.Start
+	if proved && !v.suspect.polled { // the cause may be visible only during the outage
+		v.suspect.polled = true
+		od.schedule.pollNow()
+	}
+	return gone, proved
+}
+
+// recordConnectivityGap records a period in which no node was reachable either. It counts as an outage only if the owner
+// turns out to have rebooted.
+func (od *outageDetector) recordConnectivityGap(v *watchedVIP, d *suspectedOutage, e monitor.Evidence) {
+	var blind time.Duration
+	for _, b := range e.Blind {
+		blind += b.To - max(b.From, d.since)
+	}
+	if blind < minGap && !d.down {
+		return
+	}
+	since, until := d.since, od.clock.now-monitor.Settle-monitor.Timeout // until the VIP responded again
+	if n := len(e.Blind); n > 0 {
+		since, until = max(since, e.Blind[0].From), e.Blind[n-1].To
+	}
+	lasted := until - since
+	x := od.explainer.newExplanation(v, d, monitor.Gone{Window: outage.Window{Start: since, End: until, Value: lasted, Upper: lasted + monitor.Interval}})
+	x.ifBooted = true
+	od.explainer.unexplained = append(od.explainer.unexplained, x)
+	od.log.record(monitor.Event{ID: d.id, Type: monitor.Gap, VIP: x.VIP, StartedAt: x.StartedAt, Seconds: x.Seconds, Reason: "all nodes were unreachable from this machine (the VIP is reachable again)"})
+	od.schedule.pollNow()
+}

@@ -1,0 +1,135 @@
+package watch
+
+import (
+	"cmp"
+	"maps"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/vipctl/vipctl/internal/monitor"
+	"github.com/vipctl/vipctl/internal/observer/eventloop"
+	"github.com/vipctl/vipctl/pkg/cluster"
+	"github.com/vipctl/vipctl/pkg/talos"
+)
+
+// ownerTracker derives the owner of each VIP from the addresses that the nodes report.
+type ownerTracker struct {
+	clock    *trackerClock
+	schedule *pollSchedule
+	view     *clusterView
+	detector *outageDetector
+}
+
+// unreachableDelay is how long a node can be dead before it is detected as unreachable, and so how long two nodes can seem to have the VIP
+// although it has moved.
+const unreachableDelay = 5 * time.Second
+
+// watchedNode is a node that reports its addresses whenever they change.
+type watchedNode struct {
+	name string
+	addr netip.Addr
+	// last is what it last reported.
+	last talos.AddressChange
+	// lostAt and reconnectedAt are when its address watch last disconnected and reconnected, or zero.
+	lostAt, reconnectedAt time.Time
+}
+
+// watchedAt reports whether the node's address watch was connected at the given time, based on its last disconnection.
+func (n *watchedNode) watchedAt(at time.Time) bool {
+	return at.Before(n.lostAt) || n.last.Gap == nil && !at.Before(n.reconnectedAt)
+}
+
+// unreachableBetween reports whether the node was unreachable at any point between two times.
+func (n *watchedNode) unreachableBetween(from, to time.Time) bool {
+	return !n.lostAt.IsZero() && n.lostAt.Before(to) && (n.last.Gap != nil || n.reconnectedAt.After(from))
+}
+
+func isUnreachable(n cluster.Node) bool { return !n.Reachable.Known() }
+
+// handleAddresses processes the current addresses of a node.
+func (ot *ownerTracker) handleAddresses(c eventloop.AddressChange) {
+	n := ot.view.nodes[c.Node]
+	if n == nil {
+		return
+	}
+	if ot.view.requiresPoll(n, c.AddressChange) {
+		ot.schedule.pollNow()
+	}
+	wasReachable, isReachable := n.last.Gap == nil, c.Gap == nil
+	n.last = c.AddressChange
+	switch {
+	case wasReachable && !isReachable:
+		n.lostAt = c.At
+	case !wasReachable && isReachable:
+		n.reconnectedAt = c.At
+	}
+	for addr, v := range ot.view.vips {
+		if isReachable {
+			ot.updateHolder(v, n, wasReachable, c.Holds(addr))
+		}
+		ot.updateOwner(v)
+	}
+}
+
+// updateHolder records whether a node has the VIP. If the node was unreachable, the time of the change is unknown.
+func (ot *ownerTracker) updateHolder(v *watchedVIP, n *watchedNode, wasReachable, has bool) {
+	at := ot.clock.momentOf(n.last.At)
+	_, had := v.holders[n.addr]
+	switch old := ot.view.nodes[v.owner]; {
+	case has && !had:
+		for ; wasReachable && v.suspect != nil && old != nil && v.isHeldBy(old); old = ot.view.nodes[v.owner] {
+			delete(v.holders, old.addr) // a dead owner cannot report that it has lost, and the next one can be dead as well
+			ot.updateOwner(v)
+		}
+		v.holders[n.addr] = at
+	case had && !has:
+		delete(v.holders, n.addr)
+		switch {
+		case wasReachable:
+			ot.turn(v, monitor.Turn{Node: n.name, At: at})
+		case n == old && v.suspect == nil: // it crashed, or released the VIP while it was unreachable
+			ot.detector.openSuspect(v, at)
+			ot.schedule.pollNow()
+		}
+	}
+}
+
+// updateOwner selects a new owner once the current owner no longer reports the VIP. The new owner is the node that has had
+// the address longest.
+func (ot *ownerTracker) updateOwner(v *watchedVIP) {
+	owner := ot.view.nodes[v.owner]
+	if owner != nil && (owner.last.At.IsZero() || owner.last.Gap == nil && v.isHeldBy(owner)) {
+		return
+	}
+	var next *watchedNode
+	for _, name := range slices.Sorted(maps.Keys(ot.view.nodes)) {
+		n := ot.view.nodes[name]
+		if n.last.Gap == nil && v.isHeldBy(n) && (next == nil || v.holders[n.addr] < v.holders[next.addr]) {
+			next = n
+		}
+	}
+	switch {
+	case next != nil:
+		if owner != nil || v.suspect != nil { // otherwise the owner was unknown, or has a new name
+			at := v.holders[next.addr]
+			if ot.clock.now-at > unreachableDelay { // both had it until now
+				at = ot.clock.now
+			}
+			ot.turn(v, monitor.Turn{Node: next.name, Took: true, At: at})
+		}
+		v.owner = next.name
+	case owner != nil && owner.last.Gap == nil:
+		v.owner = ""
+	}
+}
+
+// turn records that a node acquired or released the VIP.
+func (ot *ownerTracker) turn(v *watchedVIP, turn monitor.Turn) {
+	if v.suspect == nil {
+		ot.detector.openSuspect(v, turn.At)
+	}
+	i, _ := slices.BinarySearchFunc(v.suspect.turns, turn.At+1, func(t monitor.Turn, at time.Duration) int { return cmp.Compare(t.At, at) })
+	v.suspect.turns = slices.Insert(v.suspect.turns, i, turn) // it can be older than the last one
+	ot.schedule.pollNow()
+}

@@ -1,0 +1,107 @@
+package watch
+
+import (
+	"net/netip"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/vipctl/vipctl/internal/monitor"
+	"github.com/vipctl/vipctl/pkg/cluster"
+	"github.com/vipctl/vipctl/pkg/kube"
+	"github.com/vipctl/vipctl/pkg/outage"
+)
+
+// probePlanner decides what to probe. During a suspected outage it adds the nodes, to tell a VIP outage from a loss of
+// connectivity on this machine.
+type probePlanner struct {
+	// path is nil unless a probed VIP has a suspected outage.
+	path *path
+	// suspectCount counts the suspected outages of all clusters.
+	suspectCount *atomic.Int32
+	// lastReached returns when fast failover last reached any node. It is nil if fast failover is disabled.
+	lastReached func() time.Duration
+
+	clock *trackerClock
+	view  *clusterView
+}
+
+// path is the connectivity to the nodes during a suspected outage: whether any node is reachable
+// at its own address, and the responses of each kube-apiserver, by node name.
+type path struct {
+	*monitor.Sight
+	served map[string][]outage.Sample
+}
+
+func (p *path) add(s probeResult) {
+	switch {
+	case p == nil: // the probe was still in flight when the suspected outage was closed
+	case s.server == "":
+		p.Add(s.sample)
+	default:
+		p.served[s.server] = append(p.served[s.server], s.sample)
+		if len(p.served[s.server]) > 2*minCompactSamples {
+			p.served[s.server] = slices.Delete(p.served[s.server], 0, minCompactSamples)
+		}
+	}
+}
+
+// updatePath starts or stops tracking the connectivity to the nodes, depending on whether a probed VIP has a suspected
+// outage.
+func (pp *probePlanner) updatePath() {
+	isInDoubt := false
+	for _, v := range pp.view.vips {
+		isInDoubt = isInDoubt || v.suspect != nil && v.isProbed
+	}
+	switch {
+	case !isInDoubt:
+		pp.path = nil
+	case pp.path != nil:
+	case pp.lastReached != nil:
+		pp.path = &path{monitor.SightSince(pp.lastReached()), map[string][]outage.Sample{}}
+	default:
+		pp.path = &path{monitor.NewSight(pp.clock.now), map[string][]outage.Sample{}}
+	}
+}
+
+// target is something that is probed at regular intervals.
+type target struct {
+	vip    netip.Addr // the zero value if it is a node's own address
+	server string     // the node whose kube-apiserver is probed, "" for its Talos API
+	at     netip.AddrPort
+	every  time.Duration
+}
+
+// targets returns the targets to probe now.
+func (pp *probePlanner) targets() map[target]bool {
+	all := map[target]bool{}
+	for addr, v := range pp.view.vips {
+		if v.isProbed {
+			all[target{vip: addr, at: v.at, every: monitor.Interval}] = true
+			if v.suspect != nil && v.suspect.every > 0 {
+				all[target{vip: addr, at: v.at, every: v.suspect.every}] = true
+			}
+		}
+	}
+	if pp.path == nil || pp.suspectCount.Load() > maxSuspects {
+		return all
+	}
+	var nodes []netip.Addr
+	for _, n := range pp.view.last.Snapshot.Nodes {
+		if n.Addr.IsValid() && n.Via == "" {
+			nodes = append(nodes, n.Addr)
+			at := netip.AddrPortFrom(n.Addr, cluster.APIServerPort(pp.view.last.Snapshot.Nodes, n.Addr))
+			all[target{server: n.Name, at: at, every: monitor.FastRequestInterval}] = true
+		}
+	}
+	if len(nodes) == 0 {
+		for _, e := range pp.view.last.Snapshot.Endpoints {
+			nodes = append(nodes, e.Addresses...)
+		}
+		nodes = slices.DeleteFunc(nodes, func(addr netip.Addr) bool { return pp.view.vips[addr] != nil })
+	}
+	for _, addr := range nodes { // the Talos API does not depend on the VIP, and polls require it anyway
+		all[target{at: netip.AddrPortFrom(addr, kube.TalosPort), every: monitor.NodesInterval}] = true
+	}
+	return all
+}
