@@ -89,6 +89,9 @@ func checkDemoOutput(t *testing.T, r result, lease time.Duration) {
 	if inconclusive != (r.code != 0) {
 		t.Errorf("the exit code does not match the table\n%s", r)
 	}
+	if !strings.Contains(r.stderr, `"vipctl runs show"`) {
+		t.Errorf("no note that the suggested runs were deleted\n%s", r)
+	}
 }
 
 func TestDemoComparesThreeFailovers(t *testing.T) {

@@ -89,7 +89,7 @@ func TestMonitorOnAFullDisk(t *testing.T) {
 	outages := 0
 	for isFull := false; !isFull; outages++ {
 		lab.restartsAPIServer(owner)
-		isFull = watching.has("failed to save records")
+		isFull = watching.has("failed to save monitor records")
 	}
 	say("free")
 	watching.until("saved again")

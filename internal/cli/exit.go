@@ -35,7 +35,7 @@ var ExitCodes = []struct {
 	{ExitNotWhole, "The cluster did not recover from an injected fault and needs manual attention"},
 	{ExitSplitBrain, "Split brain: more than one node owns the VIP"},
 	{ExitInconclusive, "Inconclusive result"},
-	{ExitInterrupted, "Interrupted, with all injected faults reverted"},
+	{ExitInterrupted, "Interrupted (any injected faults were reverted)"},
 }
 
 // severity orders the codes for a run of several drills: the worst counts.

@@ -192,12 +192,12 @@ func (k *Keeper) Next(s Seen) Step {
 	isWell := !isGone && !isUnserved
 	switch {
 	case !quorum.IsMajority(reached, len(s.Nodes)):
-		return unless(isWell, "only %d of %d control plane nodes are reachable from this machine", reached, len(s.Nodes))
+		return unless(isWell, "only %d of %d control plane nodes are reachable from this host", reached, len(s.Nodes))
 	case len(s.Queue) == 0:
 		return unless(isWell, "etcd has no quorum or has not elected a leader yet")
 	}
 	if old := analysis.LeftoverIn(s.Queue, s.Time); old != nil {
-		return Step{Lease: old.Lease, Host: old.Hostname, Found: Leftover, Reason: old.Hostname + " had a stale lease from before its last boot"}
+		return Step{Lease: old.Lease, Host: old.Hostname, Found: Leftover, Reason: old.Hostname + " held a stale etcd lease from before its last boot"}
 	}
 	k.follow(s)
 	owner := s.node(s.Queue[0].Hostname)
@@ -208,7 +208,7 @@ func (k *Keeper) Next(s Seen) Step {
 	}
 	switch {
 	case owner == nil:
-		return because("the election winner, %s, is not a known control plane node", s.Queue[0].Hostname)
+		return because("%s won the VIP election but is not a known control plane node", s.Queue[0].Hostname)
 	case !s.isAnyReady(others(s.Queue)):
 		return because("no standby node is serving the Kubernetes API")
 	case isGone && isSilent(owner.Host):
@@ -260,7 +260,7 @@ func (k *Keeper) replaceUnfit(s Seen, owner *Node, isGone bool) Step {
 	hasJustRecovered := p.etcdHungAt > 0 && owner.Etcd.Answers() && s.Now-p.etcdHungAt < followsWithin
 	switch {
 	case owner.Ready.FailingFor() < unservedAfter:
-		return because("%s recently served the Kubernetes API at its node address", owner.Name)
+		return because("kube-apiserver on %s recently responded on the node's own IP address", owner.Name)
 	case p.unfitAt > 0 && s.Now-p.unfitAt < avoidedFor:
 		return because("the VIP was already moved away from %s in the last 10m", owner.Name)
 	case hasJustRecovered && p.restarted != lease:
@@ -272,7 +272,7 @@ func (k *Keeper) replaceUnfit(s Seen, owner *Node, isGone bool) Step {
 	case owner.Etcd.FailingFor() < unservedAfter:
 		return because("the state of etcd on %s is not known yet", owner.Name)
 	case k.CannotRestart:
-		return because("etcd on %s is unresponsive, so the node would not release the VIP", owner.Name)
+		return because("%s cannot release the VIP while its etcd member is unresponsive", owner.Name)
 	}
 	// A node whose etcd hangs does not see that it has lost, and would keep the address beside the new owner.
 	p.restarted, p.restartedAt = lease, s.Now
@@ -283,11 +283,11 @@ func (k *Keeper) replaceUnfit(s Seen, owner *Node, isGone bool) Step {
 func (k *Keeper) replaceAbsent(s Seen, owner *Node) Step {
 	switch {
 	case analysis.EtcdRunsFor(s.Queue[0].Lease, owner.Says.Booted) > 0:
-		return s.revoke(Leftover, "%s had a stale lease from before its last boot", owner.Name)
+		return s.revoke(Leftover, "%s held a stale etcd lease from before its last boot", owner.Name)
 	case s.Now-k.ownerAt < addsWithin:
-		return because("%s won the election but has not acquired the VIP yet", owner.Name)
+		return because("%s won the VIP election but has not acquired the VIP yet", owner.Name)
 	}
-	return s.revoke(Leftover, "%s won the election but did not acquire the VIP", owner.Name)
+	return s.revoke(Leftover, "%s won the VIP election but did not acquire the VIP", owner.Name)
 }
 
 // endOldOwner deals with a node that was cut off, lost the VIP, and is back. It still has the address until its etcd notices
@@ -312,7 +312,7 @@ func (k *Keeper) endOldOwner(s Seen) Step {
 		case n.Says.HasVIP:
 		case hasAnotherLink, len(next) > 0 && s.isAnyReady(next[:1]):
 			p.silentAt = 0
-			return s.revoke(StaleNeighbours, "%s reconnected with the VIP still assigned, so the VIP had to be announced again", n.Name)
+			return s.revoke(StaleNeighbours, "the VIP had to be announced again after former owner %s reconnected with the VIP still assigned", n.Name)
 		}
 	}
 	return Step{}

@@ -85,7 +85,7 @@ func Why(g Gone, moved bool, o Owner) (Cause, string) { //nolint:gocyclo // one 
 	case o.Found != "":
 		return o.Found, o.FoundReason
 	case o.Name == "":
-		return Unknown, "the previous owner is unknown"
+		return Unknown, "the previous VIP owner is unknown"
 	case o.StaleNeighbours != "":
 		return Revoked, o.StaleNeighbours
 	case o.Unfit:
@@ -112,9 +112,9 @@ func Why(g Gone, moved bool, o Owner) (Cause, string) { //nolint:gocyclo // one 
 	case !o.Answers:
 		return Silent, o.Name + " became unreachable"
 	case o.Silenced && !o.Elsewhere && (!o.LetGo || o.Dead || o.SessionLost):
-		return CutOff, o.Name + " was temporarily unreachable from this machine"
+		return CutOff, o.Name + " was temporarily unreachable from this host"
 	case o.Silenced && o.Elsewhere && !moved:
-		return CutOff, o.Name + " was unreachable from this machine but reachable from other nodes"
+		return CutOff, o.Name + " was unreachable from this host but reachable from other nodes"
 	case o.ByAgent != "":
 		return Revoked, "the agent reported that " + o.ByAgent
 	case o.SessionLost:
@@ -126,7 +126,7 @@ func Why(g Gone, moved bool, o Owner) (Cause, string) { //nolint:gocyclo // one 
 	case moved || o.LetGo:
 		return Released, o.Name + " released the VIP and is still running"
 	case o.Reached:
-		return NotAnnounced, o.Name + " owned the VIP and was reachable, but not at the VIP address"
+		return NotAnnounced, o.Name + " owned the VIP but was reachable only on its own IP address"
 	default:
 		return Unknown, "the cause is unknown"
 	}

@@ -43,7 +43,7 @@ func Unfinished(events []Event, mark, now time.Time) (left, closing []Event) {
 			e.At, e.Seconds = now, &lasted
 			closing = append(closing, e)
 		case e.IsUnexplained() && mark.Sub(e.At) < causeLost:
-			e.At, e.Cause, e.Reason = now, Unknown, "the monitor was killed before it determined the cause"
+			e.At, e.Cause, e.Reason = now, Unknown, "the monitor was killed before it determined the cause of the outage"
 			closing = append(closing, e)
 		}
 	}

@@ -43,9 +43,9 @@ func (e Event) summary(start string) string {
 	switch e.Type {
 	case Watching:
 		if e.NewOwner == "" {
-			return fmt.Sprintf("Watching %s (owner not known yet)", e.VIP)
+			return fmt.Sprintf("Watching VIP %s (owner not known yet)", e.VIP)
 		}
-		return fmt.Sprintf("Watching %s, owned by %s", e.VIP, e.NewOwner)
+		return fmt.Sprintf("Watching VIP %s, owned by %s", e.VIP, e.NewOwner)
 	case Gap:
 		return e.gapSummary(at)
 	case Losses:
@@ -84,7 +84,7 @@ func (e Event) moveClause() string {
 	case e.RevokedAfterSeconds != nil:
 		return " until fast failover moved it to " + e.NewOwner
 	case e.MovedByAgentAfterSeconds != nil:
-		return fmt.Sprintf(" until the agent moved it to %s (agent measured %s)", e.NewOwner, e.agentDowntime())
+		return fmt.Sprintf(" until the agent moved it to %s (the agent measured %s of downtime)", e.NewOwner, e.agentDowntime())
 	default:
 		return " and moved to " + e.NewOwner
 	}
@@ -100,7 +100,7 @@ func (e Event) notMovedNote() string {
 // displayReason returns the reason as it is shown to people.
 func (e Event) displayReason() string {
 	if e.Reason == NoNodeAnswers {
-		return "all nodes are also unreachable from this machine"
+		return "all nodes are also unreachable from this host"
 	}
 	return e.Reason
 }

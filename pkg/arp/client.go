@@ -173,14 +173,14 @@ func linkTo(addr netip.Addr) (*net.Interface, error) {
 			switch {
 			case err != nil:
 			case p.Addr() == addr:
-				return nil, &cluster.MissingError{Reason: cluster.Unsupported, Detail: fmt.Sprintf("%s is assigned to this machine's interface %s", addr, link.Name)}
+				return nil, &cluster.MissingError{Reason: cluster.Unsupported, Detail: fmt.Sprintf("%s is assigned to this host's interface %s", addr, link.Name)}
 			case isUsable && p.Bits() > most && p.Masked().Contains(addr):
 				found, most = &link, p.Bits()
 			}
 		}
 	}
 	if found == nil {
-		return nil, &cluster.MissingError{Reason: cluster.Unsupported, Detail: fmt.Sprintf("%s is not on a network directly attached to this machine", addr)}
+		return nil, &cluster.MissingError{Reason: cluster.Unsupported, Detail: fmt.Sprintf("%s is not on a network directly attached to this host", addr)}
 	}
 	return found, nil
 }

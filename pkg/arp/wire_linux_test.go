@@ -92,8 +92,8 @@ func TestSegment(t *testing.T) {
 	})
 	t.Run("whom it does not ask", func(t *testing.T) {
 		for addr, want := range map[string]string{
-			"10.9.0.53": "10.9.0.53 is assigned to this machine's interface eth0", "fd00:9::53": "fd00:9::53 is assigned to this machine's interface eth0",
-			"10.5.0.50": "10.5.0.50 is not on a network directly attached to this machine", "fd05::50": "fd05::50 is not on a network directly attached to this machine",
+			"10.9.0.53": "10.9.0.53 is assigned to this host's interface eth0", "fd00:9::53": "fd00:9::53 is assigned to this host's interface eth0",
+			"10.5.0.50": "10.5.0.50 is not on a network directly attached to this host", "fd05::50": "fd05::50 is not on a network directly attached to this host",
 		} {
 			_, asking := us.whoHas(Options{}, addr)
 			_, reading := us.neighbour(addr)

@@ -43,17 +43,17 @@ func TestASavedSnapshotReadsBackTheSame(t *testing.T) {
 func TestParseRefuses(t *testing.T) {
 	const head = `{"apiVersion":"vipctl.dev/v1alpha1","kind":"Snapshot",`
 	for _, tt := range []struct{ name, data, err string }{
-		{"nothing", ``, "not a snapshot: unexpected end of JSON input"},
-		{"an array", `[1]`, "not a snapshot: expected a JSON object, got array"},
-		{"a kind that is a number", `{"kind":7}`, "not a snapshot: kind must not be of type number"},
-		{"another kind", `{"apiVersion":"vipctl.dev/v1alpha1","kind":"DoctorReport"}`, `not a snapshot: unexpected kind "DoctorReport"`},
-		{"another version, whose fields are others", `{"apiVersion":"vipctl.dev/v9","kind":"Snapshot","nodes":7}`, `unsupported snapshot version "vipctl.dev/v9" (expected vipctl.dev/v1alpha1)`},
-		{"nodes that are a number", head + `"nodes":7}`, "not a snapshot: nodes must not be of type number"},
-		{"a fact that is known and missing", head + `"nodes":[{"name":"a","hostname":{"value":"a","error":"b"}}]}`, "not a snapshot: a snapshot field has both a value and an error"},
-		{"a node twice", head + `"nodes":[{"name":"a"},{"name":"a"}]}`, "invalid snapshot: duplicate node a"},
-		{"a node without a name", head + `"nodes":[{}]}`, "invalid snapshot: a node has no name"},
-		{"an earlier one that names a node twice", head + `"earlier":{"nodes":[{"name":"a"},{"name":"a"}]}}`, "invalid snapshot: duplicate node a"},
-		{"an earlier one of an earlier one", head + `"earlier":{"earlier":{}}}`, "invalid snapshot: earlier snapshots are nested more than one level deep"},
+		{"nothing", ``, "not a vipctl snapshot: unexpected end of JSON input"},
+		{"an array", `[1]`, "not a vipctl snapshot: expected a JSON object, got array"},
+		{"a kind that is a number", `{"kind":7}`, "not a vipctl snapshot: unexpected JSON number in kind"},
+		{"another kind", `{"apiVersion":"vipctl.dev/v1alpha1","kind":"DoctorReport"}`, `not a vipctl snapshot: expected kind "Snapshot", got "DoctorReport"`},
+		{"another version, whose fields are others", `{"apiVersion":"vipctl.dev/v9","kind":"Snapshot","nodes":7}`, `unsupported vipctl snapshot version "vipctl.dev/v9" (expected vipctl.dev/v1alpha1)`},
+		{"nodes that are a number", head + `"nodes":7}`, "not a vipctl snapshot: unexpected JSON number in nodes"},
+		{"a fact that is known and missing", head + `"nodes":[{"name":"a","hostname":{"value":"a","error":"b"}}]}`, "not a vipctl snapshot: a field in the vipctl snapshot has both a value and an error"},
+		{"a node twice", head + `"nodes":[{"name":"a"},{"name":"a"}]}`, "invalid vipctl snapshot: duplicate node a"},
+		{"a node without a name", head + `"nodes":[{}]}`, "invalid vipctl snapshot: a node has no name"},
+		{"an earlier one that names a node twice", head + `"earlier":{"nodes":[{"name":"a"},{"name":"a"}]}}`, "invalid vipctl snapshot: duplicate node a"},
+		{"an earlier one of an earlier one", head + `"earlier":{"earlier":{}}}`, "invalid vipctl snapshot: earlier snapshots are nested more than one level deep"},
 	} {
 		if _, err := Parse([]byte(tt.data)); err == nil || err.Error() != tt.err {
 			t.Errorf("%s: Parse(%s) = %v; want %q", tt.name, tt.data, err, tt.err)
@@ -61,7 +61,7 @@ func TestParseRefuses(t *testing.T) {
 	}
 	// Go 1.26 says which fact it is, and Go 1.27 does not.
 	_, err := Parse([]byte(head + `"nodes":[{"name":"a","hostname":7}]}`))
-	if err == nil || !strings.HasSuffix(err.Error(), " must not be of type number") {
+	if err == nil || !strings.Contains(err.Error(), "unexpected JSON number in ") {
 		t.Errorf("Parse of a fact that is a number = %v; want an error that says so", err)
 	}
 	_, err = Parse([]byte(`{"apiVersion":"vipctl.dev/v9","kind":"Snapshot"}`))

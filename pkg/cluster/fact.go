@@ -112,7 +112,7 @@ func (f *Fact[T]) UnmarshalJSON(data []byte) error {
 	*f = Fact[T]{}
 	switch {
 	case j.Value != nil && j.Error != "":
-		return errors.New("a snapshot field has both a value and an error")
+		return errors.New("a field in the vipctl snapshot has both a value and an error")
 	case j.Value != nil:
 		f.Reason = Known
 		return json.Unmarshal(j.Value, &f.Value)

@@ -12,7 +12,7 @@ import (
 type VersionError struct{ Version string }
 
 func (e *VersionError) Error() string {
-	return fmt.Sprintf("unsupported snapshot version %q (expected %s)", e.Version, APIVersion)
+	return fmt.Sprintf("unsupported vipctl snapshot version %q (expected %s)", e.Version, APIVersion)
 }
 
 // Hint says how to read it.
@@ -31,20 +31,20 @@ func Parse(data []byte) (*Snapshot, error) {
 		if wrong, ok := errors.AsType[*json.UnmarshalTypeError](err); ok && wrong.Field == "" {
 			err = fmt.Errorf("expected a JSON object, got %s", wrong.Value)
 		}
-		return nil, fmt.Errorf("not a snapshot: %w", plain(err))
+		return nil, fmt.Errorf("not a vipctl snapshot: %w", plain(err))
 	}
 	if head.Kind != Kind {
-		return nil, fmt.Errorf("not a snapshot: unexpected kind %q", head.Kind)
+		return nil, fmt.Errorf("not a vipctl snapshot: expected kind %q, got %q", Kind, head.Kind)
 	}
 	if head.APIVersion != APIVersion { // another version may have another layout
 		return nil, &VersionError{Version: head.APIVersion}
 	}
 	snap := &Snapshot{}
 	if err := json.Unmarshal(data, snap); err != nil {
-		return nil, fmt.Errorf("not a snapshot: %w", plain(err))
+		return nil, fmt.Errorf("not a vipctl snapshot: %w", plain(err))
 	}
 	if snap.Earlier != nil && snap.Earlier.Earlier != nil {
-		return nil, errors.New("invalid snapshot: earlier snapshots are nested more than one level deep")
+		return nil, errors.New("invalid vipctl snapshot: earlier snapshots are nested more than one level deep")
 	}
 	for s := snap; s != nil; s = s.Earlier {
 		if err := s.checkNames(); err != nil {
@@ -70,17 +70,17 @@ func plain(err error) error {
 	if !ok {
 		return err
 	}
-	return fmt.Errorf("%s must not be of type %s", cmp.Or(wrong.Field, "a field"), wrong.Value)
+	return fmt.Errorf("unexpected JSON %[2]s in %[1]s", cmp.Or(wrong.Field, "a field"), wrong.Value)
 }
 
 func (s *Snapshot) checkNames() error {
 	names := make(map[string]bool, len(s.Nodes))
 	for _, n := range s.Nodes {
 		if n.Name == "" {
-			return errors.New("invalid snapshot: a node has no name")
+			return errors.New("invalid vipctl snapshot: a node has no name")
 		}
 		if names[n.Name] {
-			return fmt.Errorf("invalid snapshot: duplicate node %s", n.Name)
+			return fmt.Errorf("invalid vipctl snapshot: duplicate node %s", n.Name)
 		}
 		names[n.Name] = true
 	}

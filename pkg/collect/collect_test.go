@@ -424,7 +424,7 @@ func TestNobodyAnswers(t *testing.T) {
 			for _, n := range l.nodes {
 				n.Gate(func(context.Context, string) error { return status.Error(codes.PermissionDenied, "not authorized") })
 			}
-		}, `cannot query any control plane node: 10.5.0.2: the role of context "lab" has no read access; 10.5.0.3: the role of context "lab" has no read access`, `the role of context "lab" has no read access (10.5.0.2, 10.5.0.3)`, "os:reader"},
+		}, `cannot query any control plane node: 10.5.0.2: the Talos role of context "lab" does not allow read access; 10.5.0.3: the Talos role of context "lab" does not allow read access`, `the Talos role of context "lab" does not allow read access (10.5.0.2, 10.5.0.3)`, "os:reader"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			bubble(t, func(t *testing.T, l *look) {
@@ -451,12 +451,12 @@ func TestNobodyAnswersAtAnEndpoint(t *testing.T) {
 		{"the role may read nothing", "localhost", func(l *look) {
 			l.Lead("127.0.0.1:50000", "10.5.0.2:50000")
 			l.nodes[0].Gate(func(context.Context, string) error { return status.Error(codes.PermissionDenied, "not authorized") })
-		}, `localhost: the role of context "lab" has no read access`, "os:reader"},
+		}, `localhost: the Talos role of context "lab" does not allow read access`, "os:reader"},
 		{"it is another cluster's", "localhost", func(l *look) {
 			l.Lead("127.0.0.1:50000", "10.5.0.2:50000")
 			l.CA = talostest.NewCA(l.t)
 		}, "localhost: server certificate is signed by an unknown authority", "talosctl config info"},
-		{"it is a worker", "10.5.0.9", func(l *look) { l.worker("10.5.0.9") }, "10.5.0.9: the endpoint is a worker, not a control plane node", "--endpoints"},
+		{"it is a worker", "10.5.0.9", func(l *look) { l.worker("10.5.0.9") }, "10.5.0.9: the Talos endpoint is a worker, not a control plane node", "--endpoints"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			bubble(t, func(t *testing.T, l *look) {

@@ -45,10 +45,10 @@ func (e *NobodyError) Hint() string {
 		reason cluster.Reason
 		hint   string
 	}{
-		{cluster.Unauthorized, "the os:reader role is required; a user with os:admin can create a talosconfig for it: talosctl -n NODE config new FILE --roles os:reader"},
+		{cluster.Unauthorized, "the os:reader role is required. Ask a user with the os:admin role to create a talosconfig: talosctl -n NODE config new FILE --roles os:reader"},
 		{cluster.Maintenance, "apply the node's machine configuration: talosctl apply-config --insecure -n ADDRESS -f FILE"},
-		{cluster.Expired, "check that this machine's clock is correct"},
-		{cluster.WrongCertificate, "check that the credentials are valid for this cluster, or select others with --context or --talosconfig: talosctl config info"},
+		{cluster.Expired, "check that this host's clock is correct"},
+		{cluster.WrongCertificate, "use --context or --talosconfig to select the credentials for this cluster. To see the current context, run: talosctl config info"},
 	} {
 		if slices.Contains(e.Reasons, h.reason) {
 			return h.hint
@@ -57,7 +57,7 @@ func (e *NobodyError) Hint() string {
 	if os.Getenv("HTTPS_PROXY")+os.Getenv("https_proxy") != "" {
 		return "to connect without the proxy, unset HTTPS_PROXY or add the node addresses to NO_PROXY"
 	}
-	return "check that port 50000 on the nodes is reachable (VPN, DNS), or increase --timeout. Verify the endpoints, or override them with --endpoints: talosctl config info"
+	return "check that port 50000 on the nodes is reachable (VPN, DNS), or increase --timeout. Use --endpoints to try other endpoints. To see the current endpoints, run: talosctl config info"
 }
 
 // HintCommand returns the command with which Hint ends, if any.
@@ -85,7 +85,7 @@ func (c *collector) nobody(snap *cluster.Snapshot) error {
 		case !n.Reachable.Known():
 			add(n.At(), n.Reachable.Detail, n.Reachable.Reason)
 		case mayReadNothing:
-			add(n.At(), fmt.Sprintf("the role of context %q has no read access", c.cfg.Context), cluster.Unauthorized)
+			add(n.At(), fmt.Sprintf("the Talos role of context %q does not allow read access", c.cfg.Context), cluster.Unauthorized)
 		default:
 			return nil
 		}
@@ -95,7 +95,7 @@ func (c *collector) nobody(snap *cluster.Snapshot) error {
 		case p.why() != "":
 			add(p.Name, p.why(), p.best().silence().Reason)
 		case p.best().answered() && p.best().node == nil:
-			add(p.Name, "the endpoint is a worker, not a control plane node", cluster.Absent)
+			add(p.Name, "the Talos endpoint is a worker, not a control plane node", cluster.Absent)
 		}
 	}
 	if len(e.Causes) == 0 {

@@ -84,9 +84,9 @@ func warnOfEndpoints(streams *cli.Streams, snap *cluster.Snapshot) {
 	for _, e := range snap.Endpoints {
 		switch onVIP := slices.ContainsFunc(snap.VIPs, func(v cluster.VIP) bool { return slices.Contains(e.Addresses, v.Addr) }); {
 		case onVIP:
-			streams.Errorf("warning: endpoint %s is the VIP, which is unreachable during a failover or when etcd is down", e.Name)
+			streams.Errorf("warning: Talos endpoint %s is the VIP, which is unreachable during a failover or when etcd is down", e.Name)
 		case e.Error != "":
-			streams.Errorf("warning: endpoint %s is not a control plane node: %s", e.Name, e.Error)
+			streams.Errorf("warning: Talos endpoint %s is not a control plane node: %s", e.Name, e.Error)
 		default:
 			continue
 		}

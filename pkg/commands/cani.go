@@ -48,7 +48,7 @@ the VIP owner last. To reboot or upgrade them in that order, use "vipctl roll".`
 			}
 			return offers, cobra.ShellCompDirectiveNoFileComp
 		},
-		Args: cobrautil.Args(1, 2, "an action and at most one node", "reboot cp-2"),
+		Args: cobrautil.Args(1, 2, "ACTION and an optional NODE", "reboot cp-2"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := snapshot.check(cmd); err != nil {
 				return err
@@ -57,7 +57,7 @@ the VIP owner last. To reboot or upgrade them in that order, use "vipctl roll".`
 		},
 	}
 	snapshot.bind(cmd)
-	cmd.Flags().DurationVar(&wait, "wait", 0, "wait up to this long for the answer to become yes")
+	cmd.Flags().DurationVar(&wait, "wait", 0, "how long to wait for the action to become safe")
 	return cmd
 }
 

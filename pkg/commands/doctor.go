@@ -42,8 +42,8 @@ problem is reported with its check ID, its impact and a fix, root causes first.
 A check never passes if its data could not be read.
 
 Use --all to list every check, and "vipctl doctor explain ID" to read about one.
-Use --save to write a snapshot of the cluster, and --from to analyze the
-snapshot later without contacting the cluster.
+Use --save to write the collected data to a file (a vipctl snapshot), and --from
+to analyze that file later without contacting the cluster.
 
 To suppress a check, add it to the configuration file with a reason and an
 expiry date.`,
@@ -80,7 +80,7 @@ expiry date.`,
 	fs.StringSliceVar(&opts.Categories, "category", nil, "run only the checks in these categories")
 	fs.StringVar(&opts.FailOn, "fail-on", "fail", "lowest severity that causes exit code 3: warn or fail")
 	fs.BoolVar(&opts.All, "all", false, "list the result of every check")
-	fs.DurationVar(&opts.Wait, "wait", 0, "wait up to this long for the checks to pass")
+	fs.DurationVar(&opts.Wait, "wait", 0, "how long to wait for the checks to pass")
 	opts.bind(cmd)
 	for flag, complete := range map[string]cobra.CompletionFunc{
 		"only": cobrautil.CompleteList(checkIDs), "skip": cobrautil.CompleteList(checkIDs), "category": cobrautil.CompleteList(checkCategories), "wait": cobra.NoFileCompletions,
@@ -139,7 +139,7 @@ func (opts *doctorOptions) doctor(ctx context.Context, f *factory.Factory) (*rep
 		if doc.Verdict == checks.Fail && slices.ContainsFunc(assessment.VIPs, func(v checks.VIP) bool { return v.Verdict == vip.SplitBrain }) {
 			code = cli.ExitSplitBrain
 		}
-		why := "no check could be evaluated"
+		why := "none of the checks could be evaluated"
 		if len(doc.Problems) > 0 {
 			why = doc.Problems[0].What
 		}

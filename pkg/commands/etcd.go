@@ -72,7 +72,7 @@ is 3 if etcd would lose quorum, and 7 if the result is unknown.`,
 		},
 	}
 	snapshot.bind(cmd)
-	cmd.Flags().StringSliceVar(&without, "without", nil, "check whether etcd would keep quorum without these nodes or members")
+	cmd.Flags().StringSliceVar(&without, "without", nil, "check whether etcd would keep quorum if these nodes or etcd members were down")
 	_ = cmd.RegisterFlagCompletionFunc("without", cobrautil.CompleteList(f.NodeNames))
 	return cmd
 }

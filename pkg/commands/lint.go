@@ -84,8 +84,8 @@ See docs/lint.md for a description of each rule.`,
 	fs.StringArrayVar(&opts.ControlPlane, "config-patch-control-plane", nil, "like --config-patch, but only for control plane nodes")
 	fs.StringArrayVar(&opts.Worker, "config-patch-worker", nil, "like --config-patch, but only for worker nodes")
 	fs.StringVar(&opts.Talos, "talos", "", "Talos version to check against, such as v1.14 (default: the version in the files)")
-	fs.StringSliceVar(&opts.Skip, "skip", nil, "rule IDs to skip")
-	fs.StringSliceVar(&f.Flags.VIPs, "vip", nil, "print a patch that configures this VIP")
+	fs.StringSliceVar(&opts.Skip, "skip", nil, "IDs of the lint rules to skip")
+	fs.StringSliceVar(&f.Flags.VIPs, "vip", nil, "print a machine configuration patch that configures this VIP")
 	fs.StringVar(&opts.Link, "link", "", "network interface for the generated patch")
 	fs.StringVar(&opts.Style, "style", lint.Documents, "format of the generated patch: "+lint.Documents+" or "+lint.Legacy)
 	_ = cmd.RegisterFlagCompletionFunc("skip", cobrautil.CompleteList(func(*cobra.Command) (ids []string) {
@@ -176,7 +176,7 @@ func reportSkipped(streams *cli.Streams, skipped []lint.Left) {
 		if more := len(groups[key]) - 1; more > 0 {
 			streams.Errorf("warning: skipped %s for the same reason", text.Count(more, "more file", "more files"))
 		}
-		streams.Errorf("hint: to make the configuration readable, run:")
+		streams.Errorf("hint: to get the configuration as plain YAML, run:")
 		streams.Errorf("  $ %s", command)
 	}
 	if len(unrelated) > 0 {
@@ -315,7 +315,7 @@ func (opts *lintOptions) snippet(out io.Writer, addrs []netip.Addr) error {
 	case opts.Style != lint.Documents && opts.Style != lint.Legacy:
 		return cli.WithHint(cli.Usagef("unknown patch style %q", opts.Style), "use --style %s or --style %s", lint.Documents, lint.Legacy)
 	case opts.Style == lint.Legacy && len(addrs) > 1:
-		return cli.WithHint(cli.Usagef("the legacy style supports only one VIP per interface"), "use --style %s for multiple VIPs", lint.Documents)
+		return cli.WithHint(cli.Usagef("the legacy patch style supports only one VIP per interface"), "use --style %s for multiple VIPs", lint.Documents)
 	case strings.ContainsAny(opts.Link, " \t\n:#'\"[]{},&*"), text.Printable(opts.Link) != opts.Link:
 		return cli.WithHint(cli.Usagef("invalid interface name %q for --link", opts.Link), `run "talosctl get links" to list the interfaces`)
 	}

@@ -39,10 +39,10 @@ only selects the rows of the node table.
 The result is compared with the certificate served on the VIP, this host's
 neighbor table, and ARP replies (which require CAP_NET_RAW and the same network
 segment). A failover can briefly cause two owners, no owner or conflicting
-results, so these are checked again after 2s.
+results. In these cases, vipctl checks again after 2s.
 
 --election reads the election queue from etcd. It shows the next owner, the time
-left on each lease, and the expected downtime if the owner crashed now. It
+left on each etcd lease, and the expected downtime if the owner crashed now. It
 requires the os:admin role and changes nothing.
 
 --watch prints a row whenever the owner changes, or the VIP or a node becomes
@@ -79,8 +79,8 @@ later. An owner that no log confirms is marked with a question mark.`,
 	}
 	opts.bind(cmd)
 	cmd.Flags().BoolVar(&opts.Election, "election", false, "also show the VIP election queue (requires the os:admin role)")
-	cmd.Flags().BoolVarP(&opts.Watch, "watch", "w", false, "watch for changes and print each one")
-	cmd.Flags().BoolVar(&opts.History, "history", false, "list past owner changes from the node logs")
+	cmd.Flags().BoolVarP(&opts.Watch, "watch", "w", false, "watch for changes in VIP ownership and reachability")
+	cmd.Flags().BoolVar(&opts.History, "history", false, "list past VIP owner changes from the node logs")
 	return cmd
 }
 
@@ -96,7 +96,7 @@ func (opts *ownerOptions) check(cmd *cobra.Command) error {
 	}
 	for _, name := range []string{"from", "save", "all-contexts", "election"} {
 		if opts.Watch && cmd.Flags().Changed(name) {
-			return cli.WithHint(cli.Usagef("--watch cannot be combined with --%s", name), "--watch follows live changes in a single cluster")
+			return cli.WithHint(cli.Usagef("--watch cannot be combined with --%s", name), "remove --watch or --%s", name)
 		}
 	}
 	return nil
@@ -194,7 +194,7 @@ func chooseVIPs(g *factory.Flags, a *checks.Assessment) (*checks.Assessment, err
 	}
 	for _, addr := range asked {
 		if !slices.Contains(have, addr.String()) { // it is a saved snapshot: a look would have rejected it
-			return nil, cli.WithHint(cli.Usagef("--vip: the snapshot has no VIP %s", addr), "VIPs in the snapshot: %s", strings.Join(have, ", "))
+			return nil, cli.WithHint(cli.Usagef("--vip: VIP %s is not in the vipctl snapshot", addr), "VIPs in the snapshot: %s", strings.Join(have, ", "))
 		}
 	}
 	chosen := *a.Snapshot

@@ -27,8 +27,8 @@ type snapshotFlags struct {
 }
 
 func (s *snapshotFlags) bind(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&s.Save, "save", "", "save a cluster snapshot to this file (contains no secrets)")
-	cmd.Flags().StringVar(&s.From, "from", "", "analyze this snapshot file instead of a live cluster (- for stdin)")
+	cmd.Flags().StringVar(&s.Save, "save", "", "save the collected cluster state to this file as a vipctl snapshot (contains no secrets)")
+	cmd.Flags().StringVar(&s.From, "from", "", "analyze a vipctl snapshot written by --save instead of a live cluster (- for stdin)")
 }
 
 // asking are the flags that say which nodes to ask, or how. They make no sense with --from.
@@ -52,7 +52,7 @@ func (s *snapshotFlags) check(cmd *cobra.Command) error {
 		return nil
 	}
 	if s.Save != "" {
-		return cli.WithHint(cli.Usagef("--save cannot be combined with --from"), "to duplicate a snapshot, copy the file")
+		return cli.WithHint(cli.Usagef("--save cannot be combined with --from"), "to duplicate a vipctl snapshot, copy the file")
 	}
 	for _, name := range asking {
 		if name == "vip" && cmd.Name() == "owner" {
@@ -140,7 +140,7 @@ func readSnapshot(ctx context.Context, stdin io.Reader, path string) (*cluster.S
 		path = "stdin"
 	}
 	if err == nil && len(data) > maxSnapshot {
-		err = fmt.Errorf("%s is too large to be a snapshot (limit %d MiB)", path, maxSnapshot>>20)
+		err = fmt.Errorf("%s is too large to be a vipctl snapshot (limit %d MiB)", path, maxSnapshot>>20)
 	}
 	if err != nil {
 		return nil, notSnapshot(fmt.Errorf("--from: %w", err))
@@ -156,7 +156,7 @@ func notSnapshot(err error) error {
 	if cli.HintOf(err) != "" {
 		return &cli.UsageError{Err: err}
 	}
-	return cli.WithHint(&cli.UsageError{Err: err}, `create a snapshot with "vipctl doctor --save FILE"`)
+	return cli.WithHint(&cli.UsageError{Err: err}, `create a vipctl snapshot with "vipctl doctor --save FILE"`)
 }
 
 // readUpTo reads at most one byte more than limit. Up to the limit, it converts the text to UTF-8.

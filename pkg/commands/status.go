@@ -73,7 +73,7 @@ func showStatus(ctx context.Context, f *factory.Factory) error {
 	stop()
 	err := f.Write(doc)
 	if file, fileErr := talos.Open(f.Flags.Talosconfig); fileErr == nil && !f.Flags.SeveralContexts() && len(file.Contexts()) > 1 {
-		f.Streams.Errorf("hint: the talosconfig has %s; use --all-contexts to show all of them", text.Count(len(file.Contexts()), "context", "contexts"))
+		f.Streams.Errorf("hint: the talosconfig has %s. Use --all-contexts to show all of them", text.Count(len(file.Contexts()), "context", "contexts"))
 	}
 	if len(names) == 1 {
 		err = cmp.Or(err, failed[0])

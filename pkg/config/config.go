@@ -224,7 +224,7 @@ func (c *Config) check(known Names) *mistake {
 	for mode, longest := range c.Objectives {
 		switch {
 		case !slices.Contains(known.Modes(), mode):
-			return wrong([]string{"objectives", mode}, typo.Hint(mode, known.Modes()), "unknown mode %q in objectives", mode)
+			return wrong([]string{"objectives", mode}, typo.Hint(mode, known.Modes()), "unknown drill mode %q under objectives", mode)
 		case longest <= 0:
 			return wrong([]string{"objectives", mode}, "", "objectives.%s must be greater than zero", mode)
 		}
@@ -237,11 +237,11 @@ func (c *Config) check(known Names) *mistake {
 			if near := typo.Meant(s.Check, known.Checks()); near != "" {
 				remedy = "did you mean " + near + "?"
 			}
-			return wrong([]string{"suppress"}, remedy, "unknown check %q in suppress", s.Check)
+			return wrong([]string{"suppress"}, remedy, "unknown check ID %q under suppress", s.Check)
 		case s.Reason == "":
-			return wrong([]string{"suppress"}, "add a reason key that explains why the check is suppressed", "the suppression of %s has no reason", s.Check)
+			return wrong([]string{"suppress"}, "add a \"reason\" key that explains why the check is suppressed", "the suppress entry for %s is missing a reason", s.Check)
 		case err != nil:
-			return wrong([]string{"suppress"}, "set until to a date in YYYY-MM-DD format, such as 2027-01-31", "the suppression of %s has an invalid expiry date %q", s.Check, s.Until)
+			return wrong([]string{"suppress"}, "set \"until\" to a date in YYYY-MM-DD format, such as 2027-01-31", "the suppress entry for %s has an invalid expiry date %q", s.Check, s.Until)
 		}
 	}
 	for name, node := range c.Nodes {

@@ -150,9 +150,9 @@ func readCandidate(ctx context.Context, leases pb.LeaseClient, kv *mvccpb.KeyVal
 	resp, err := leases.LeaseTimeToLive(ctx, &pb.LeaseTimeToLiveRequest{ID: kv.Lease})
 	switch {
 	case kv.Lease == 0:
-		err = errors.New("the key has no lease and will never expire")
+		err = errors.New("the VIP election key has no etcd lease and will never expire")
 	case err == nil && resp.GrantedTTL <= 0: // this is its answer for an unknown lease
-		err = errors.New("the lease has expired or was revoked")
+		err = errors.New("the etcd lease has expired or was revoked")
 	}
 	one.TTL, one.Remaining = cluster.See(float64(resp.GetGrantedTTL()), err), cluster.See(float64(max(resp.GetTTL(), 0)), err)
 	return one
@@ -165,17 +165,17 @@ var words = []struct {
 	reason cluster.Reason
 	means  string
 }{
-	{"no leader", cluster.Failed, "member has no leader (no quorum)"},
-	{"rpc not supported for learner", cluster.Unsupported, "member is a learner and cannot serve this request"},
+	{"no leader", cluster.Failed, "etcd member has no leader (no quorum)"},
+	{"rpc not supported for learner", cluster.Unsupported, "etcd member is a learner and cannot serve this request"},
 	{"request timed out", cluster.Silent, "request timed out waiting for quorum"},
 	{"signed by unknown authority", cluster.WrongCertificate, "server certificate is signed by an unknown authority"},
-	{"certificate has expired or is not yet valid", cluster.Expired, "server certificate has expired or is not yet valid (check the clocks of the node and this machine)"},
+	{"certificate has expired or is not yet valid", cluster.Expired, "server certificate has expired or is not yet valid (check the clocks of the node and this host)"},
 	{"certificate is valid for", cluster.WrongName, "server certificate is not valid for this address"},
 	{"cannot validate certificate for", cluster.WrongName, "server certificate is not valid for this address"},
 	{"certificate", cluster.WrongCertificate, cluster.DetailCertificateRejected},
 	// A server that refuses our certificate says so and closes, possibly while we are still writing.
-	{"broken pipe", cluster.WrongCertificate, "connection closed (the member rejected the client certificate or is shutting down)"},
-	{"connection reset", cluster.WrongCertificate, "connection closed (the member rejected the client certificate or is shutting down)"},
+	{"broken pipe", cluster.WrongCertificate, "connection closed (the etcd member rejected the client certificate or is shutting down)"},
+	{"connection reset", cluster.WrongCertificate, "connection closed (the etcd member rejected the client certificate or is shutting down)"},
 	{"connection refused", cluster.Refused, "connection refused (etcd is not running)"},
 }
 

@@ -153,7 +153,7 @@ func TestElections(t *testing.T) {
 		}
 	}
 	snap := ask(t, c)
-	for i, want := range [][]string{{"cp-2 1a0 2 600", "cp-1 1a1 3 601", "cp-4 0 5 the key has no lease and will never expire"}, {"cp-3 1a2 4 602"}} {
+	for i, want := range [][]string{{"cp-2 1a0 2 600", "cp-1 1a1 3 601", "cp-4 0 5 the VIP election key has no etcd lease and will never expire"}, {"cp-3 1a2 4 602"}} {
 		var view cluster.ElectionView
 		for _, v := range snap.VIPs[i].Elections {
 			if v.Node == "cp-1" {

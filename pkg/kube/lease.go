@@ -44,7 +44,7 @@ func (e *HeldError) Hint() string {
 	if !e.Until.IsZero() {
 		ends = "at " + e.Until.Local().Format(time.TimeOnly)
 	}
-	return fmt.Sprintf("wait for the other run to finish. If that run crashed, its Lease expires %s. To delete the Lease sooner, make sure that the run's command has also exited: %s", ends, e.HintCommand())
+	return fmt.Sprintf("wait for the other run to finish. If that run crashed, its lock (a Kubernetes Lease) expires %s. To remove the lock sooner, confirm that any command started by that run has exited, and then run: %s", ends, e.HintCommand())
 }
 
 // HintCommand returns the command with which Hint ends, if any.
@@ -298,7 +298,7 @@ func (c *Client) servers(nodes []netip.Addr) (configs []*rest.Config, err error)
 	case full.AuthProvider != nil:
 		return nil, fmt.Errorf("%s uses the auth provider %s, but vipctl requires a kubeconfig with a client certificate or token", c.cfg.Path, full.AuthProvider.Name)
 	case len(nodes) == 0:
-		return nil, errors.New("no kube-apiserver is reachable from this machine")
+		return nil, errors.New("no kube-apiserver is reachable from this host")
 	}
 	for _, node := range nodes {
 		config := rest.CopyConfig(full)

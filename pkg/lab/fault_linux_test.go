@@ -152,8 +152,8 @@ func TestUndoOnTheOwner(t *testing.T) {
 		"a former owner":                        {[]ActiveFault{on("cp-1", true), on("cp-3", false)}, "cp-2", "cp-1"},
 		"a former owner, without a present one": {[]ActiveFault{on("cp-1", true)}, "", "cp-1"},
 		"the owner before a former one":         {[]ActiveFault{on("cp-1", true), on("cp-2", true)}, "cp-2", "cp-2"},
-		"two former owners":                     {[]ActiveFault{on("cp-1", true), on("cp-2", true)}, "cp-3", "freeze is injected on 2 nodes"},
-		"another node":                          {[]ActiveFault{on("cp-1", false)}, "cp-2", "freeze is not injected on cp-2"},
+		"two former owners":                     {[]ActiveFault{on("cp-1", true), on("cp-2", true)}, "cp-3", "freeze is active on 2 nodes"},
+		"another node":                          {[]ActiveFault{on("cp-1", false)}, "cp-2", "freeze is not active on cp-2"},
 		"neither a fault nor an owner":          {nil, "", "10.5.0.50 has 0 owners"},
 	} {
 		t.Run(name, func(t *testing.T) {

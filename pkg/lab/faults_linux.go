@@ -101,7 +101,7 @@ func (f *faults) inject(ctx context.Context, req FaultRequest) error {
 		a.Node = m.place.Name
 	}
 	if slices.ContainsFunc(f.list(), a.same) {
-		return withHint(fmt.Errorf("%s is already injected on %s", a.Fault, a.on()),
+		return withHint(fmt.Errorf("fault %s is already active on %s", a.Fault, a.on()),
 			`run "%s" to undo the fault`, strings.TrimSpace("vipctl lab fault undo "+a.Fault+" "+a.Node))
 	}
 	if err := f.set(ctx, a, true); err != nil {
@@ -218,9 +218,9 @@ func (f *faults) find(fault, name string) (ActiveFault, error) {
 	}
 	switch {
 	case name != "" || len(on) == 0:
-		return a, withHint(fmt.Errorf("%s is not injected on %s", fault, a.on()), `run "vipctl lab fault list" to see the active faults`)
+		return a, withHint(fmt.Errorf("fault %s is not active on %s", fault, a.on()), `run "vipctl lab fault list" to see the active faults`)
 	case len(on) > 1:
-		return a, withHint(fmt.Errorf("%s is injected on %d nodes", fault, len(on)), `specify the node, as in "vipctl lab fault undo %s %s"`, fault, on[0].Node)
+		return a, withHint(fmt.Errorf("fault %s is active on %d nodes", fault, len(on)), `specify the node, as in "vipctl lab fault undo %s %s"`, fault, on[0].Node)
 	}
 	return on[0], nil
 }

@@ -243,7 +243,7 @@ func (s Spec) vipNote(vip netip.Addr) string {
 	case len(able) == 0:
 		return "no control plane node has this VIP configured on an existing interface"
 	case at < 0:
-		return "this VIP is outside the lab's subnets, so only its owner can reach it"
+		return "this VIP is outside the lab's subnets and is reachable only from the node that owns it"
 	case len(elsewhere) > 0:
 		return "this VIP is unreachable while a node on another network segment owns it: " + strings.Join(elsewhere, ", ")
 	}

@@ -88,7 +88,7 @@ func explain(err error, sysctl func(string) string) error {
 	case limited:
 		for _, kind := range []string{"pid", "mnt", "net", "uts", "ipc"} {
 			if limit := "max_" + kind + "_namespaces"; sysctl("user/"+limit) == "0" {
-				return needsSetting(kind+" namespaces are disabled", "raise the limit", "user."+limit+"=15000")
+				return needsSetting(kind+" namespaces are disabled", "raise the namespace limit", "user."+limit+"=15000")
 			}
 		}
 		return &namespaceError{

@@ -150,7 +150,7 @@ func checkPeer(c *net.UnixConn) (pid int, err error) {
 		return 0, fmt.Errorf("failed to read the peer credentials of the lab's control socket: %w", errors.Join(control, err))
 	}
 	if int(cred.Uid) != os.Geteuid() {
-		return 0, fmt.Errorf("the peer on the lab's control socket has UID %d, expected %d", cred.Uid, os.Geteuid())
+		return 0, fmt.Errorf("the process at the other end of the lab's control socket runs as UID %d, expected UID %d", cred.Uid, os.Geteuid())
 	}
 	return int(cred.Pid), nil
 }

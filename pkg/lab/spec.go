@@ -210,7 +210,7 @@ func (s Spec) Validate() error {
 		wrong("etcd-arg", "%v", err)
 	}
 	if slices.Contains([]uint16{0, 2379, 2380, constants.ApidPort}, s.APIServerPort) {
-		wrong("apiserver-port", "port %d is reserved on the nodes", s.APIServerPort)
+		wrong("apiserver-port", "port %d is reserved and cannot be used for kube-apiserver", s.APIServerPort)
 	}
 	if s.KubeAPIServer != "" && !filepath.IsAbs(s.KubeAPIServer) {
 		wrong("kube-apiserver", "%q is not an absolute path", s.KubeAPIServer)
@@ -233,23 +233,23 @@ func (s Spec) checkTimes(wrong func(field, format string, args ...any)) {
 		wrong("lease-ttl", "must be a whole number of seconds between %gs and %gs, got %gs", minLeaseTTL.Seconds(), maxLeaseTTL.Seconds(), s.LeaseTTL.Seconds())
 	}
 	if s.BootTime < 0 || s.BootTime > maxBootTime {
-		wrong("boot-time", "%gs is not between 0s and %gs", s.BootTime.Seconds(), maxBootTime.Seconds())
+		wrong("boot-time", "must be between 0s and %[2]gs, got %[1]gs", s.BootTime.Seconds(), maxBootTime.Seconds())
 	}
 	if s.HCloudCall < 0 || s.HCloudCall > maxDelay {
-		wrong("hcloud-call", "%gs is not between 0s and %gs", s.HCloudCall.Seconds(), maxDelay.Seconds())
+		wrong("hcloud-call", "must be between 0s and %[2]gs, got %[1]gs", s.HCloudCall.Seconds(), maxDelay.Seconds())
 	}
 }
 
 // checkSize checks the numbers of nodes and networks.
 func (s Spec) checkSize(wrong func(field, format string, args ...any)) {
 	if s.ControlPlanes < 1 || s.ControlPlanes > maxNodes {
-		wrong("control-planes", "%d is not between 1 and %d", s.ControlPlanes, maxNodes)
+		wrong("control-planes", "must be between 1 and %[2]d, got %[1]d", s.ControlPlanes, maxNodes)
 	}
 	if s.Workers < 0 || s.Workers > maxNodes {
-		wrong("workers", "%d is not between 0 and %d", s.Workers, maxNodes)
+		wrong("workers", "must be between 0 and %[2]d, got %[1]d", s.Workers, maxNodes)
 	}
 	if s.VLAN > maxVLAN {
-		wrong("vlan", "%d is not between 1 and %d", s.VLAN, maxVLAN)
+		wrong("vlan", "must be between 1 and %[2]d, got %[1]d", s.VLAN, maxVLAN)
 	}
 	if s.NetworkCards != 1 && s.NetworkCards != 2 {
 		wrong("network-cards", "must be 1 or 2, got %d", s.NetworkCards)
@@ -294,11 +294,11 @@ func (s Spec) checkLegacy(wrong func(field, format string, args ...any)) {
 		seen := make(map[string]netip.Addr)
 		for _, vip := range s.vipsOf(p) {
 			if p.Worker {
-				wrong("vip-nodes", "%s: virtual (shared) IP is not allowed on non-controlplane nodes by a legacy configuration", p.Name)
+				wrong("vip-nodes", "%s: virtual (shared) IP is not allowed on non-controlplane nodes with --config-style legacy", p.Name)
 				break
 			}
 			if first, taken := seen[vip.Link]; taken {
-				wrong("vip", "%s on %s already has VIP %s, and a legacy configuration allows only one VIP per interface. Put %s on another interface, or use --config-style documents (Talos v1.12 or later)",
+				wrong("vip", "%s on %s already has VIP %s. The legacy configuration style allows only one VIP per interface. Put %s on another interface, or use --config-style documents (Talos v1.12 or later)",
 					cmp.Or(vip.Link, "every NIC"), p.Name, first, vip.Addr)
 				return // it is the same on the other nodes
 			}

@@ -123,7 +123,7 @@ func (l *Lab) awaitReady(ctx context.Context, spec Spec, opts Options, since tim
 		return fmt.Errorf("failed to start the lab: %w", ctx.Err())
 	case waiting.Err() != nil:
 		return withHint(fmt.Errorf("the lab did not become ready within %gs: %s", timeout.Seconds(), ready.missing()),
-			"increase --timeout if this machine is under heavy load")
+			"increase --timeout if this host is under heavy load")
 	default:
 		return err
 	}

@@ -82,7 +82,7 @@ func (f *filter) refuses(path string) bool {
 	f.refused++
 	f.lost = f.lost || purposes[f.document.Get("kind").Text()] != "" || ofLinks().MatchString(path)
 	if f.g != nil && f.refused == mostRefused {
-		f.g.refuse(f.document, "", "too many errors in this document, so only the first %d are listed", mostRefused-1)
+		f.g.refuse(f.document, "", "too many errors in this document (showing the first %d)", mostRefused-1)
 	}
 	return f.g != nil && f.refused < mostRefused
 }
@@ -104,7 +104,7 @@ func (f *filter) keep(n *tree.Node, t reflect.Type, path string) *tree.Node {
 	case n.Kind == yaml.ScalarNode:
 		return f.scalar(n, t, path)
 	case n.Deletes() && strings.Contains(path, "[]") && !strings.HasSuffix(path, "[]"):
-		f.refuse(n, path, "", "a patch can delete a whole list item, but not a key inside the item")
+		f.refuse(n, path, "", "a patch cannot delete a key inside a list item, only the whole item")
 		return nil
 	case n.Deletes() || pointedTo(t).Kind() == reflect.Interface:
 		return n
@@ -225,7 +225,7 @@ func (f *filter) unknownKey(t reflect.Type, in, key, value *tree.Node, path stri
 		return
 	}
 	if f.lenient && instead == "" {
-		f.g.found(Invalid, key, Note, "", "key %s is not valid here, and talhelper silently ignores it", key.Value)
+		f.g.found(Invalid, key, Note, "", "talhelper silently ignores key %s, which is not valid here", key.Value)
 		return
 	}
 	if in.Index(instead) >= 0 && !in.Get(instead).Exists() {

@@ -94,9 +94,9 @@ func judgeFar(m *machine, v *virtualIP, found found) {
 	near := netip.PrefixFrom(own, usual)
 	switch {
 	case m.kubeletUses(own) && !m.kubeletUses(v.addr):
-		found(v.at, Warning, "", "VIP %s is outside the kubelet's validSubnets, which contain the address of %s (%s)", v.addr, m.name, own)
+		found(v.at, Warning, "", "VIP %s is outside the kubelet's validSubnets and may not be on the same network as %s (%s)", v.addr, m.name, own)
 	case len(m.links) == 1 && own.Is4() && !near.Contains(v.addr):
-		found(v.at, Warning, "", "VIP %s is probably outside the subnet of %s (%s), because the addresses are not in the same /%d", v.addr, m.name, own, usual)
+		found(v.at, Warning, "", "VIP %s is probably outside the subnet of %s (%s), assuming a /%d subnet", v.addr, m.name, own, usual)
 	}
 }
 
@@ -116,9 +116,9 @@ func judgeUnaddressed(m *machine, v *virtualIP, found found) {
 		return
 	}
 	instead := "dhcp: true"
-	why := "listing an interface disables its default DHCP"
+	why := "configuring an interface explicitly disables DHCP on it by default"
 	if v.isDocument {
-		why = "any link configuration document disables default DHCP on all interfaces"
+		why = "Talos stops running DHCP by default once any link configuration document exists"
 	}
 	if !v.inInterface {
 		instead = "apiVersion: v1alpha1\nkind: DHCPv4Config\nname: " + v.link.name
@@ -188,7 +188,7 @@ func judgeShared(g *group, found found) {
 			}
 			for _, addr := range c.vips {
 				if with, _ := c.with(addr); len(shared) == 0 && !slices.ContainsFunc(c.machines, isUnmarked) && len(with) > 0 && o.hasVIP(addr.String()) {
-					found(with[0].vip(addr).at, Warning, "", "VIP %s is also used by cluster %s, which is a conflict if the clusters share a network", addr, other)
+					found(with[0].vip(addr).at, Warning, "", "VIP %s is also used by cluster %s and will conflict if the clusters share a network", addr, other)
 				}
 			}
 		}
@@ -199,7 +199,7 @@ func judgeShared(g *group, found found) {
 func judgeAddressOf(m *machine, o *cluster, found found) {
 	for _, a := range m.outside() {
 		if holder := o.holder(a.Addr().String()); holder != nil && holder.name != m.name {
-			found(a.at, Warning, "", "address %s of %s is also used by %s in cluster %s, which is a conflict if the nodes share a network", a.Addr(), m.name, holder.name, o.name())
+			found(a.at, Warning, "", "address %s of %s is also used by %s in cluster %s and will conflict if the nodes share a network", a.Addr(), m.name, holder.name, o.name())
 		}
 	}
 }
@@ -218,7 +218,7 @@ func judgePrefix(_ *cluster, m *machine, found found) {
 			needsSubnet = needsSubnet || r.gateway.Is4() && l.bare != nil && !l.reaches(r.gateway)
 		}
 		if needsSubnet {
-			found(at, Error, prefixed(at.Text()), "Talos treats %s as a single-address subnet, which contains neither the VIP nor the gateway", at.Text())
+			found(at, Error, prefixed(at.Text()), "Talos treats %s as a single-address subnet that excludes the VIP and the gateway", at.Text())
 		}
 	}
 }

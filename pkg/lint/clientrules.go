@@ -40,16 +40,16 @@ func judgeTalosconfigs(g *group, found found) {
 			c, isVIP, holder := g.clusterWith(hostOf(at.Text()))
 			switch {
 			case isVIP && hasOther:
-				found(at, Note, "", "talosctl does not need the VIP as an endpoint, because other endpoints are listed")
+				found(at, Note, "", "the VIP is unnecessary as a talosconfig endpoint because other endpoints are listed")
 			case isVIP:
 				found(at, Error, c.addresses(), "the talosconfig uses the VIP as its endpoint, so talosctl cannot connect while the VIP is down")
 			case holder != nil && holder.kind == worker:
-				found(at, Warning, c.addresses(), "endpoint %s is a worker, and workers do not proxy requests to other nodes", holder.name)
+				found(at, Warning, c.addresses(), "talosconfig endpoint %s is a worker and cannot proxy requests to other nodes", holder.name)
 			}
 		}
 		for _, at := range context.Get("nodes").Items() {
 			if c, isVIP, _ := g.clusterWith(hostOf(at.Text())); isVIP {
-				found(at, Warning, c.addresses(), "the VIP is listed under nodes, so talosctl targets a different node after each failover")
+				found(at, Warning, c.addresses(), "the talosconfig lists the VIP under nodes, so talosctl targets a different node after each failover")
 			}
 		}
 	}

@@ -65,7 +65,7 @@ func judgeAlike(c *cluster, found found) {
 				caveat, severity = unlessSetElsewhere, Warning
 			}
 			at, instead := m.roomFor(addr, with[0])
-			found(at, severity, instead, "VIP %s is configured on %s but not on %s, so %[3]s can never take over %s%s", addr, text.List(others), m.name, role, caveat)
+			found(at, severity, instead, "%[3]s cannot take over %[4]s because VIP %[1]s is configured only on %[2]s%[5]s", addr, text.List(others), m.name, role, caveat)
 		}
 	}
 }
@@ -147,7 +147,7 @@ func judgeVLAN(c *cluster, m *machine, v *virtualIP, found found) {
 		if v.inInterface {
 			key = "vlanId"
 		}
-		found(v.link.at, Warning, key+": "+other, "VIP %s is on VLAN %s here but on VLAN %s on the other nodes, so it is unreachable while %s owns it", v.addr, here, other, m.name)
+		found(v.link.at, Warning, key+": "+other, "VIP %[1]s will be unreachable while %[4]s owns it, because %[4]s uses VLAN %[2]s and the other nodes use VLAN %[3]s", v.addr, here, other, m.name)
 	}
 }
 
@@ -164,7 +164,7 @@ func judgeWorker(c *cluster, m *machine, found found) {
 		case isForAll:
 			found(v.at, Error, "Move the VIP to a patch that applies only to control plane nodes.", "%s is a worker, and Talos allows VIP %s only on control plane nodes", m.name, v.text)
 		case v.isDocument:
-			found(v.at, Warning, removeVIP, "%s is a worker and does not run etcd, so it can never own VIP %s", m.name, v.text)
+			found(v.at, Warning, removeVIP, "worker %s cannot own VIP %s because workers do not run etcd", m.name, v.text)
 		default:
 			found(v.at, Error, removeVIP, "%s is a worker, and Talos allows VIP %s only on control plane nodes", m.name, v.text)
 		}
@@ -335,7 +335,7 @@ func judgeTokens(c *cluster, found found) {
 		right := token(first)
 		for _, m := range c.machines {
 			if m.kind == worker && isKnown(m) && token(m).Text() != right.Text() {
-				found(token(m), Warning, "", "%s cannot join the cluster, because its %s.token differs from the token in %s", m.name, key, right.File)
+				found(token(m), Warning, "", "%s cannot join the cluster because its %s.token differs from the token in %s", m.name, key, right.File)
 			}
 		}
 	}

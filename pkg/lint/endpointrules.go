@@ -113,7 +113,7 @@ func judgeEndpointLeads(c *cluster, found found) {
 		other, known := c.vipLike(host), c.hasVIP(host) || c.machineAt(host) != ""
 		partly := slices.ContainsFunc(c.machines, func(m *machine) bool { return m.hasUnread }) // with addresses that are not known here
 		if other != "" && !known && !partly {
-			found(m.endpoint, Warning, httpsURL(other, right), "cluster endpoint %s is neither the VIP (%s) nor a known node, so it works only if it is a load balancer", host, other)
+			found(m.endpoint, Warning, httpsURL(other, right), "cluster endpoint %s is neither the VIP (%s) nor a known node address (ignore this if the endpoint is a load balancer)", host, other)
 		}
 	}
 }

@@ -82,7 +82,7 @@ func (g *group) twice(m *machine) (found bool) {
 			found = true
 			what := fmt.Sprintf("duplicate document %s (first defined on line %d)", name, other.Line)
 			if m.isPatch {
-				g.found(Invalid, d, Warning, "", "%s, which is allowed only in patches for Talos 1.14 or later", what)
+				g.found(Invalid, d, Warning, "", "%s. Duplicate documents in a patch require Talos 1.14 or later", what)
 			} else {
 				g.refuse(d, "", "%s", what)
 			}

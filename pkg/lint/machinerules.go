@@ -38,7 +38,7 @@ func judgeEtcd(c *cluster, m *machine, found found) {
 	}
 	for _, v := range m.vips {
 		if !v.cloud {
-			m.misses(found, v.at, "", m.name+" does not run etcd, which is required to elect the VIP owner, so the VIP will never come up")
+			m.misses(found, v.at, "", m.name+" cannot acquire the VIP because the node does not run etcd")
 		}
 	}
 }
@@ -83,7 +83,7 @@ func judgeSubnets(c *cluster, m *machine, found found) {
 		}
 		switch {
 		case subnets > 0 && !hasOther:
-			found(list.at, Error, instead, "these subnets match only the VIP, which Talos does not allow %s to use as its address", list.who)
+			found(list.at, Error, instead, "these subnets match only the VIP, but %s cannot use the VIP as its address", list.who)
 		case subnets > 0 && !hasOwn && len(own) > 0:
 			severity := Error
 			if m.hasUnread {
@@ -109,13 +109,13 @@ func judgeTimeouts(_ *cluster, m *machine, found found) {
 		return
 	}
 	if election < heartbeatsPerElection*heartbeat || election > longestElection {
-		found(at, Error, "", "etcd will not start, because election-timeout (%s) must be at least five times heartbeat-interval (%s) and at most 50s",
+		found(at, Error, "", "etcd will not start: election-timeout (%s) must be at least five times heartbeat-interval (%s) and at most 50s",
 			text.Setting(election), text.Setting(heartbeat))
 		return
 	}
 	now, usual := crash(election, heartbeat), crash(vip.ElectionTimeout, vip.Heartbeat)
 	if now != usual {
-		found(at, Note, "", "with these etcd timeouts, failover takes %s instead of %s if the VIP owner crashes while it is the etcd leader", now, usual)
+		found(at, Note, "", "these etcd timeouts change the failover time from %[2]s to %[1]s when the crashed VIP owner was also the etcd leader", now, usual)
 	}
 }
 
@@ -150,7 +150,7 @@ func judgeFlags(_ *cluster, m *machine, found found) {
 	for key, value := range m.etcdArgs.Pairs() {
 		for _, at := range value.All() {
 			if !at.Unknown() && !etcdflags.Accepts(key.Value, at.RawText()) {
-				found(at, Error, "", "etcd will not start with this value of %s: %s", key.Value, etcdflags.NeedsNumber)
+				found(at, Error, "", "etcd will not start because the value of %s is invalid: %s", key.Value, etcdflags.Expected(key.Value))
 			}
 		}
 		gone, ok := etcdflags.Find(strings.TrimLeft(key.Value, "-"))
@@ -191,7 +191,7 @@ func judgeNotice(m *machine, v *virtualIP, found found) {
 	if m.release >= withKubeDocuments {
 		instead = "apiVersion: v1alpha1\nkind: SysctlConfig\nparams:\n  " + notice + ": \"1\""
 	}
-	found(v.at, Note, instead, "IPv6 VIP %s is not announced after a failover, so neighbors may send traffic to the previous owner for up to 50s", v.addr)
+	found(v.at, Note, instead, "Talos does not announce IPv6 VIP %s after a failover. Neighbors may send traffic to the previous owner for up to 50s", v.addr)
 }
 
 // isType reports whether Talos accepts this as the type of a machine.

@@ -79,12 +79,12 @@ func (g *group) judgeSets(documents []*tree.Node) {
 			}
 		}
 		if kind == "Workers" && names[name] {
-			g.refuse(d, "", "another Workers document has the same name, but Omni requires unique names")
+			g.refuse(d, "", "duplicate Workers name: Omni requires a unique name for each machine set")
 		}
 		names[name] = kind == "Workers"
 		for _, at := range d.Get("machines").Items() {
 			if first := sets[at.KnownText()]; first != nil && at.KnownText() != "" {
-				g.refuse(at, "", "the machine is already listed on line %d, but Omni allows a machine in only one machine set", first.Line)
+				g.refuse(at, "", "duplicate machine (first listed on line %d): an Omni machine can belong to only one machine set", first.Line)
 			}
 			sets[at.Text()] = at
 		}

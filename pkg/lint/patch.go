@@ -72,7 +72,7 @@ func (g *group) filePatch(at *tree.Node, name string) *patch {
 	for rest := name; err != nil && path.IsAbs(name) && strings.Contains(rest, "/"); {
 		_, rest, _ = strings.Cut(rest, "/")
 		if other, otherErr := g.openNamed(path.Join(dir, rest)); otherErr == nil {
-			g.found(Invalid, at, Note, rest, "the absolute patch path cannot be read on this machine, so %s was checked instead", other.Name)
+			g.found(Invalid, at, Note, rest, "checked %s instead of the patch's absolute path, which is not readable on this host", other.Name)
 			return g.patchIn(other, at)
 		}
 	}
@@ -80,7 +80,7 @@ func (g *group) filePatch(at *tree.Node, name string) *patch {
 	case err == nil:
 		return g.patchIn(source, at)
 	case g.readFile != nil && gitignore.Ignored(beside, g.readFile):
-		g.found(Invalid, at, Note, "", "patch %s was not checked, because it is listed in .gitignore and is missing", name)
+		g.found(Invalid, at, Note, "", "skipped missing patch %s, which is listed in .gitignore", name)
 	default:
 		text := err.Error()
 		reason := strings.TrimSpace(text[strings.LastIndex(text, ": ")+1:]) // without the path
@@ -187,7 +187,7 @@ func (g *group) applyOperation(root, op *tree.Node, isComplete bool) *tree.Node 
 	}
 	switch {
 	case !isPointer || isComplete && !isAllowed:
-		g.refuse(op, "", "cannot apply the JSON patch, because path %s does not exist", path.Text())
+		g.refuse(op, "", "cannot apply the JSON patch because path %s does not exist", path.Text())
 		return root
 	case name == "remove":
 		return root.With(keys, path, nil, true)

@@ -28,7 +28,7 @@ var Rules = []Rule{
 	{"release", "the Talos version supports all documents and keys", eachMachine(judgeRelease)},
 	{"vip-address", "the VIP is a valid host address", eachVIP(judgeAddress)},
 	{"vip-subnet", "the VIP is in a subnet of its interface", eachVIP(judgeSubnet)},
-	{"vip-link", "the VIP is configured on the interface that has its subnet", all(eachVIP(judgeLink), eachCluster(judgeLayerLink))},
+	{"vip-link", "the VIP is configured on the interface that is connected to the VIP's subnet", all(eachVIP(judgeLink), eachCluster(judgeLayerLink))},
 	{"link-missing", "every referenced interface is defined", eachMachine(judgeLinkExists)},
 	{"vip-link-unaddressed", "the VIP's interface has a static address or uses DHCP", eachVIP(judgeUnaddressed)},
 	{"vip-taken", "the VIP does not conflict with another address", all(eachCluster(judgeTaken), judgeServices, judgeShared)},
@@ -42,7 +42,7 @@ var Rules = []Rule{
 	{"vip-on-worker", "the VIP is configured only on control plane nodes", eachMachine(judgeWorker)},
 	{"machine-type", "the machine type is valid", eachMachine(judgeType)},
 	{"machines-apart", "IP addresses, MAC addresses and hostnames are unique", all(eachCluster(judgeApart), eachMachine(judgeTwice))},
-	{"tokens-alike", "workers have the same tokens as the control plane", eachCluster(judgeTokens)},
+	{"tokens-alike", "workers have the same join tokens as the control plane", eachCluster(judgeTokens)},
 	{"control-planes", "the control plane tolerates the failure of one node", eachCluster(judgeCount)},
 
 	{"endpoint-reached", "the cluster endpoint points to the control plane and is the same on all nodes", all(

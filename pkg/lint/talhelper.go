@@ -117,7 +117,7 @@ func (g *group) judgeKeys(n *tree.Node, known ...string) {
 			n.Put(tree.Scalar(at, "controlPlane"), tree.Mapping(value, key, value))
 		}
 		n.Keys[i] = tree.Scalar(at, cmp.Or(right, key))
-		g.found(Invalid, at, severity, instead, "key %s is not valid here, and talhelper silently ignores it", key)
+		g.found(Invalid, at, severity, instead, "talhelper silently ignores key %s, which is not valid here", key)
 	}
 }
 

@@ -87,7 +87,7 @@ func (c commands) run(ctx context.Context, command []string) (printed, said stri
 		cmd.Env = append(cmd.Env, "PATH=/nonexistent")
 	}
 	if err := cmd.Start(); err != nil {
-		return "", "", &refusal{err.Error(), "the first element of the command must be a program in $PATH or the path of an executable"}
+		return "", "", &refusal{err.Error(), "the command must start with the name of a program in $PATH or the path to an executable"}
 	}
 	err = cmd.Wait()
 	if ctx.Err() != nil {

@@ -47,7 +47,7 @@ type State struct {
 	neither string
 }
 
-const goingOff = "the machine is powering off"
+const goingOff = "the node is still powering off"
 
 // is reports whether the machine is on, or off, and stays so.
 func (s State) is(on bool) bool { return s.neither == "" && s.On == on }

@@ -100,7 +100,7 @@ func (s Settings) system(api *gofish.APIClient) (*schemas.ComputerSystem, error)
 	known := strings.Join(ids, ", ")
 	switch {
 	case len(ids) == 0:
-		return nil, &refusal{"the Redfish service lists no systems", "check that url points to a BMC"}
+		return nil, &refusal{"the Redfish service lists no systems", "check that the power controller's url points to a BMC"}
 	case s.SystemID == "":
 		return nil, &refusal{fmt.Sprintf("the Redfish service lists %d systems (%s)", len(ids), known), "set systemID to select a system"}
 	}

@@ -37,7 +37,7 @@ func webClient(s Settings) (*http.Client, error) {
 			if from := via[0]; from.Method == http.MethodGet && from.URL.Scheme == to.URL.Scheme && from.URL.Host == to.URL.Host && len(via) < 3 {
 				return nil
 			}
-			return &refusal{"the server redirects to " + to.URL.Redacted(), "set the power controller's url to the redirect target"}
+			return &refusal{"the power controller redirects to " + to.URL.Redacted(), "set the power controller's url to the redirect target"}
 		},
 	}, nil
 }

@@ -61,7 +61,7 @@ func NewAnalysis(r *DrillReport, samples func(drill int, probe string) []outage.
 		}
 	}
 	if len(a.Differences) > 0 && r.Probing == nil {
-		a.Unknown = "the report does not record --interval, --probe-timeout or --settle, and the defaults give different results"
+		a.Unknown = "the run's --interval, --probe-timeout and --settle values were not recorded, and the default values do not reproduce the report"
 		a.Differences = []Difference{}
 	}
 	if len(a.Differences) > 0 {

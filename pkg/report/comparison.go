@@ -80,11 +80,11 @@ func (c *Comparison) Grids(wide bool) []Grid {
 			strconv.Itoa(m.After.Rounds), string(m.Change), m.Before.String(), m.After.String()})
 	}
 	if len(c.Modes) == 0 {
-		return []Grid{{Title: "The two runs have no measured mode in common."}}
+		return []Grid{{Title: "Nothing to compare: no drill mode was measured in both runs."}}
 	}
 	if !wide {
 		g = g.without("BOUNDS BEFORE", "BOUNDS AFTER")
-		g.Footer = append(g.Footer, "Values are medians. CHANGE compares their bounds, which -o wide shows.")
+		g.Footer = append(g.Footer, "Downtimes are medians. CHANGE is based on their lower and upper bounds (-o wide).")
 	}
 	for _, mode := range c.Missing {
 		g.Footer = append(g.Footer, "Mode "+mode+" was measured in only one of the runs.")

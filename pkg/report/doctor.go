@@ -57,7 +57,7 @@ func (d *DoctorReport) conclusion(listsChecks bool) string {
 	case count > 0:
 		return fmt.Sprintf("%s found.%s", text.Count(count, "problem", "problems"), listHint)
 	case slices.ContainsFunc(d.summary, isNotOK):
-		return "The checks that ran found no cause for the rows that are not OK."
+		return "Some components are not OK, but the checks that ran did not find the cause."
 	case slices.ContainsFunc(d.summary, isHealthyVIP):
 		return `No problems found. Run "vipctl owner --history" to list past failovers.`
 	default:

@@ -124,7 +124,7 @@ func (r *DrillReport) ending(wide bool) (lines []string) {
 	if r.DryRun {
 		lines = []string{"Dry run: no changes were made."}
 		if r.Roll != nil && r.Result == chaos.ResultPass {
-			lines[0] += " The order would be " + strings.Join(r.Roll.Left, ", ") + "."
+			lines[0] += " Node order: " + strings.Join(r.Roll.Left, ", ") + "."
 		}
 	}
 	if r.Error != "" {
@@ -321,7 +321,7 @@ func (d Drill) clients() Grid {
 	case chaos.KubePrismOn:
 		g.Rows = append(g.Rows, []string{"pods and kubelets", "none (KubePrism bypasses the VIP)"})
 	case chaos.KubePrismOff:
-		g.Rows = append(g.Rows, []string{"kubelets", "same as the VIP, if used (KubePrism is off)"})
+		g.Rows = append(g.Rows, []string{"kubelets", "same as kubectl if they use the VIP (KubePrism is off)"})
 	}
 	return g
 }
@@ -365,7 +365,7 @@ func (d Drill) wrong() (lines []string) {
 		lines = append(lines, words(d.Result)+": "+d.Doubt)
 	case d.Objective == "missed" || d.Objective == "unknown": // below
 	case d.Result == chaos.ResultObjectiveMissed && d.Predicted.UpperSeconds == 0:
-		lines = append(lines, "The VIP moved although its owner was not disrupted.")
+		lines = append(lines, "The VIP moved unexpectedly. Its owner had not been disrupted.")
 	case d.Result == chaos.ResultObjectiveMissed:
 		lines = append(lines, "The VIP did not fail over within --drill-timeout.")
 	default:
@@ -377,7 +377,7 @@ func (d Drill) wrong() (lines []string) {
 	case d.Objective == "missed":
 		lines = append(lines, "objective missed: downtime exceeded the limit of "+seconds(d.ObjectiveSeconds))
 	case d.Objective == "unknown" && d.Outage != nil && d.Outage.Seconds != nil:
-		lines = append(lines, "inconclusive: the measurement is too imprecise to compare with the limit of "+seconds(d.ObjectiveSeconds))
+		lines = append(lines, "inconclusive: the downtime measurement is too imprecise to compare with the limit of "+seconds(d.ObjectiveSeconds))
 	}
 	return lines
 }

@@ -111,7 +111,7 @@ func (v *VIPHistory) grid() Grid {
 		g.Rows = append(g.Rows, []string{localTime(&m.At), side(m.From, m.PerhapsFrom), side(m.To, m.PerhapsTo), ownerless(m), m.Reason})
 	}
 	if n, from := v.usualTime(); n > 0 {
-		g.Footer = []string{fmt.Sprintf("%d of %d changes happened shortly after %s. Check for a scheduled job, such as a backup.", n, len(v.Moves), from)}
+		g.Footer = []string{fmt.Sprintf("%d of %d VIP owner changes happened shortly after %s. Check for a scheduled job, such as a backup.", n, len(v.Moves), from)}
 	}
 	if !slices.ContainsFunc(v.Moves, func(m vip.Move) bool { return m.Reason != "" }) {
 		return g.without("REASON")

@@ -93,7 +93,7 @@ func status(v checks.VIP) string {
 	case found(vip.OwnerNotServing):
 		return fmt.Sprintf("Down: kube-apiserver on %s is not serving", v.Owners[0])
 	case v.Verdict == vip.Disputed:
-		return "Disputed: sources disagree about the owner"
+		return "Disputed: conflicting evidence about the VIP owner"
 	case v.Verdict == vip.Unknown:
 		return unknownStatus(v)
 	case found(vip.NoMajority):
@@ -155,7 +155,7 @@ func election(v checks.VIP, wide bool) Grid {
 		}
 	}
 	if e.Revision == 0 {
-		successor = "no etcd member returned the queue"
+		successor = "no etcd member returned the election queue"
 	}
 	g.Title = fmt.Sprintf("Election for %s: %s", v.Addr, successor)
 	if p := e.Predicted; p != nil {

@@ -68,7 +68,7 @@ func (c *Client) to(n cluster.Node) (Way, error) {
 	case c.cfg.Forwarded:
 		return Way{Node: n.At()}, nil
 	case !n.Addr.IsValid():
-		return Way{}, missing(cluster.NoConnection, "no known address is unique to this node")
+		return Way{}, missing(cluster.NoConnection, "the node has no known IP address of its own")
 	case n.Via != "":
 		return Way{Addr: n.Via, Node: n.Addr.String()}, nil
 	default:
@@ -191,7 +191,7 @@ func (c *Config) tls() (*tls.Config, error) {
 		}
 		cfg.RootCAs = x509.NewCertPool()
 		if !cfg.RootCAs.AppendCertsFromPEM(pem) {
-			return nil, errors.New("the ca field contains no certificate")
+			return nil, errors.New("the ca field of the talosconfig contains no certificate")
 		}
 	}
 	if c.pair != nil {

@@ -123,7 +123,7 @@ func (e *CertificateError) Brief() string {
 // Hint names what to try.
 func (e *CertificateError) Hint() string {
 	if e.Now.Before(e.NotBefore) {
-		return "check that this machine's clock is correct"
+		return "check that this host's clock is correct"
 	}
 	return "select valid credentials with --context or --talosconfig. To create a new talosconfig, run talosctl gen config --with-secrets, or use a valid talosconfig to run: " + e.HintCommand()
 }

@@ -108,7 +108,7 @@ func (n *NodeClient) call(ctx context.Context, what string, do func(context.Cont
 	case status.Code(err) == codes.PermissionDenied:
 		failed.hint = "the os:operator or os:admin role is required. Create a talosconfig with the role and pass it with --talosconfig: talosctl -n NODE config new FILE --roles os:operator"
 	case status.Code(err) == codes.FailedPrecondition && strings.Contains(err.Error(), "container mode"):
-		failed.hint = "nodes that run in containers cannot be rebooted; run drills on physical or virtual machines, or in vipctl lab"
+		failed.hint = "Talos nodes in containers cannot be rebooted. Run drills on physical or virtual machines, or use vipctl lab"
 	}
 	return failed
 }
@@ -138,4 +138,4 @@ func (c *Client) reach(ctx context.Context, n cluster.Node) (*connection, contex
 	return conn, ctx, nil // any other error is an answer too, such as that it does not report its ID
 }
 
-var errOtherMachine = errors.New("the node's address now belongs to a different machine")
+var errOtherMachine = errors.New("a different Talos machine now responds at the node's IP address")

@@ -143,10 +143,10 @@ func TestEtcdCredentials(t *testing.T) {
 				t.Errorf("EtcdCredentials = %v; want %q", err, want)
 			}
 		}
-		expect("the resource does not exist on the node (yet)")
+		expect("the Talos resource does not exist on the node yet")
 		root, own := etcdSecrets(t)
 		n.Publish(root)
-		expect("the resource does not exist on the node (yet)")
+		expect("the Talos resource does not exist on the node yet")
 		n.Publish(own)
 		got, err := c.EtcdCredentials(t.Context(), cp1)
 		if err != nil || len(got.Certificates) != 1 || got.RootCAs == nil || got.InsecureSkipVerify {

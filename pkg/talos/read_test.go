@@ -147,7 +147,7 @@ func TestReadEverything(t *testing.T) {
 			Stage:    cluster.Got(cluster.Stage{Stage: "running", Ready: true, Unmet: []string{"services: etcd"}}),
 			BootTime: cluster.Got(time.Now().Add(-time.Minute - 2*time.Second).UTC()), // it was asked 2 s ago
 			Kernel:   cluster.Got(cluster.Kernel{BootedAt: time.Unix(1_700_000_000, 0).UTC(), Uptime: 60}),
-			BootID:   cluster.Fact[string]{Reason: cluster.Absent, Detail: "the resource does not exist on the node (yet)"}, // Talos 1.13 has none
+			BootID:   cluster.Fact[string]{Reason: cluster.Absent, Detail: "the Talos resource does not exist on the node yet"}, // Talos 1.13 has none
 			Cluster:  cluster.Got("id-of-the-cluster"), Machine: cluster.Got(cluster.Machine{UUID: "u", Serial: "s"}),
 			Addresses: cluster.Got([]cluster.Address{{Prefix: netip.MustParsePrefix("10.5.0.2/24"), Link: "eth0", Broadcast: netip.MustParseAddr("10.5.0.255"), Flags: "permanent", Since: time.Now().Add(-2 * time.Second).UTC()}}),
 			Links:     cluster.Got([]cluster.Link{{Name: "eth0", State: "up", Type: "ether", Kind: "bond", HardwareAddr: "02:00:00:00:00:01", MTU: 1500, Master: "eth0"}}),
@@ -403,7 +403,7 @@ func TestWhatANodeDoesNotHave(t *testing.T) {
 		n.Withdraw(clusterres.NewIdentity(clusterres.NamespaceName, clusterres.LocalIdentity))
 		n.Blank()
 		got := readNode(t, client(t, w, "10.5.0.2"), Direct(cp1), Everything)
-		absent, empty := "absent: the resource does not exist on the node (yet)", "failed: "+errEmpty.Error()
+		absent, empty := "absent: the Talos resource does not exist on the node yet", "failed: "+errEmpty.Error()
 		for _, f := range []struct{ what, got, want string }{
 			{"identity", got.ID, ""},
 			{"type", why(got.Type), absent},

@@ -30,7 +30,7 @@ var connectionWords = []struct {
 	{"network is unreachable", cluster.NoConnection, "network is unreachable"},
 	{"no such host", cluster.NoConnection, "hostname not found in DNS"},
 	{"signed by unknown authority", cluster.WrongCertificate, "server certificate is signed by an unknown authority (the node is in maintenance mode or belongs to another cluster)"},
-	{"certificate has expired or is not yet valid", cluster.Expired, "server certificate has expired or is not yet valid (check the clocks of the node and this machine)"},
+	{"certificate has expired or is not yet valid", cluster.Expired, "server certificate has expired or is not yet valid (check the clocks of the node and this host)"},
 	{"cannot validate certificate for", cluster.WrongName, "server certificate is not valid for this address"},
 	{"remote error: tls", cluster.WrongCertificate, cluster.DetailCertificateRejected},
 	{"first record does not look like a TLS handshake", cluster.Failed, "not a Talos API (the server does not use TLS)"},
@@ -74,7 +74,7 @@ func (c *connection) explain(err error) error {
 	case state.IsNotFoundError(err) && !strings.Contains(said, "doesn't exist"): // from a proxy that does not know the cluster
 		return missing(cluster.Absent, said)
 	case state.IsNotFoundError(err):
-		return missing(cluster.Absent, "the resource does not exist on the node (yet)")
+		return missing(cluster.Absent, "the Talos resource does not exist on the node yet")
 	case errors.Is(err, context.Canceled) || code == codes.Canceled:
 		return missing(cluster.Silent, "interrupted")
 	case code == codes.Unimplemented && !strings.Contains(said, "unknown "): // a worker says that only control-plane nodes have it

@@ -17,7 +17,7 @@ func Confirm(first, second Verdict) Verdict {
 	switch {
 	case second.Ownership == SplitBrain && both < 2:
 		second.Ownership = Disputed
-		second.Reason += "; observed only once, so a handover may be in progress"
+		second.Reason += "; observed only once (a failover may be in progress)"
 	case first.OldEntry && second.Ownership == Owned && slices.Equal(first.Owners, second.Owners):
 		return first
 	case isSame && NeedsSecondLook(second):

@@ -32,6 +32,6 @@ func ExampleTiming_Crash() {
 		fmt.Printf("%v to %v: %s\n", p.Lower, p.Upper, p.Basis)
 	}
 	// Output:
-	// 39.5s to 1m0.5s: failover waits for the rest of the owner's 60s lease, which is renewed every 20s
-	// 9.5s to 15.5s: failover waits for the rest of the owner's 15s lease, which is renewed every 5s
+	// 39.5s to 1m0.5s: failover waits for the VIP owner's etcd lease to expire (TTL 60s, renewed every 20s)
+	// 9.5s to 15.5s: failover waits for the VIP owner's etcd lease to expire (TTL 15s, renewed every 5s)
 }

@@ -192,7 +192,7 @@ func between(a, b tenure, logs []Log, lease time.Duration) []Move {
 		m.GoneAtMostSeconds = new(lease.Seconds())
 	}
 	if overlap >= Handover {
-		m.Reason = reason(m.Reason, "both nodes had the address for "+text.Seconds(overlap.Round(100*time.Millisecond)))
+		m.Reason = reason(m.Reason, "both nodes had the VIP assigned for "+text.Seconds(overlap.Round(100*time.Millisecond)))
 	}
 	return []Move{m}
 }
@@ -277,7 +277,7 @@ func (t tenure) taken(from []string) Move {
 func (t tenure) why() string {
 	switch {
 	case t.release.Crashed:
-		return t.node + " rebooted without logging a release (probably a crash)"
+		return t.node + " rebooted without logging a VIP release (probably a crash)"
 	case t.release.SessionLost:
 		return reason(t.node+" lost its etcd session", t.kernelMessage())
 	default:
@@ -305,7 +305,7 @@ func unlogged(nodes []string) string {
 	if len(nodes) == 0 {
 		return ""
 	}
-	return text.List(nodes) + text.Verb(nodes, " has", " have") + " no log of that time"
+	return text.List(nodes) + text.Verb(nodes, " has", " have") + " no logs for that period"
 }
 
 func reason(parts ...string) string {

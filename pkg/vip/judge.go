@@ -112,9 +112,9 @@ func contradictions(witnesses []Witness, owners, silent []string) []Finding { //
 		switch {
 		case w.Silence != "":
 		case w.Source == Address && w.By == ByNobody:
-			note(LeftoverAddress, w.From, "leftover address: %s has the VIP on an interface, but Talos did not assign it", w.From)
+			note(LeftoverAddress, w.From, "leftover address: %s has the VIP on an interface, but Talos did not assign the address", w.From)
 		case w.Source == Address && w.By == ByConfig:
-			note(StaticAddress, w.From, "static address: %s has the VIP configured as a static address and keeps it regardless of the election", w.From)
+			note(StaticAddress, w.From, "static address: %s has the VIP configured as a static address and keeps it regardless of the VIP election", w.From)
 		case w.Source == Address:
 		case w.Source == Election:
 			found = append(found, keyContradictions(w, owners, excused)...)
@@ -127,16 +127,16 @@ func contradictions(witnesses []Witness, owners, silent []string) []Finding { //
 		case excused:
 		case strangerAnswersARP(w.Stranger): // ARP has already shown it
 		case w.Stranger != "": // it is in this machine's neighbour table, and did not answer by ARP
-			note(StaleARP, "", "stale ARP: %s, but this machine's ARP cache still points to %s, which %s", hold(owners), w.Stranger, whose(w))
+			note(StaleARP, "", "stale ARP: %s, but this host's ARP cache still points to %s, which %s", hold(owners), w.Stranger, whose(w))
 		case w.Source == Certificate:
-			note(AnsweredElsewhere, w.Owner, "wrong destination: %s, but connections from this machine reach %s", hold(owners), w.Owner)
+			note(AnsweredElsewhere, w.Owner, "wrong destination: %s, but connections from this host reach %s", hold(owners), w.Owner)
 		case w.Source == ARP && ownerAnswersARP:
 			note(ProxyARP, w.Owner, "proxy ARP: %s reply to ARP requests for the VIP, but %s does not own the VIP", text.List(append(slices.Clone(owners), w.Owner)), w.Owner)
 		case w.Source == ARP:
 			note(StaleARP, w.Owner, "stale ARP: %s, but ARP replies carry the MAC address of %s", hold(owners), w.Owner)
 		case w.Source == Neighbour && answersBesideOwner(w.Owner): // ARP has already shown it
 		case w.Source == Neighbour:
-			note(StaleARP, w.Owner, "stale ARP: %s, but this machine's ARP cache still points to %s", hold(owners), w.Owner)
+			note(StaleARP, w.Owner, "stale ARP: %s, but this host's ARP cache still points to %s", hold(owners), w.Owner)
 		}
 	}
 	slices.SortFunc(found, func(a, b Finding) int { // the gravest first
@@ -169,11 +169,11 @@ func keyContradictions(w Witness, owners []string, excused bool) (found []Findin
 	for _, owner := range owners {
 		if owner != w.Owner {
 			found = append(found, Finding{OwnerWithoutKey, owner,
-				fmt.Sprintf("owner without key: %s owns the VIP, but etcd elected %s", owner, elected)})
+				fmt.Sprintf("election mismatch: %s owns the VIP, but the VIP election in etcd was won by %s", owner, elected)})
 		}
 	}
 	if len(owners) == 0 && elected != "no node" && !excused {
-		found = append(found, Finding{KeyWithoutOwner, w.Owner, fmt.Sprintf("key without owner: etcd elected %s, but %s", elected, hold(nil))})
+		found = append(found, Finding{KeyWithoutOwner, w.Owner, fmt.Sprintf("election mismatch: the VIP election in etcd was won by %s, but %s", elected, hold(nil))})
 	}
 	return found
 }

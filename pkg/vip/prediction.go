@@ -75,7 +75,7 @@ func (t Timing) effective() Timing {
 func (t Timing) Handover() Prediction {
 	return t.untilNoticed(Prediction{
 		Upper: time.Second,
-		Basis: fmt.Sprintf("the owner resigns, so failover does not wait for the %s lease to expire", text.Seconds(t.effective().Lease)),
+		Basis: fmt.Sprintf("the VIP owner releases the VIP without waiting for its %s etcd lease to expire", text.Seconds(t.effective().Lease)),
 	})
 }
 
@@ -100,10 +100,10 @@ func (t Timing) Crash(owner Leadership) Prediction {
 	follower := Prediction{
 		Lower: max(0, lease-lease/KeepAlivesPerLease-KeepAliveLook),
 		Upper: lease + LeaseScan,
-		Basis: fmt.Sprintf("failover waits for the rest of the owner's %s lease, which is renewed every %s", text.Seconds(lease), text.Seconds(lease/KeepAlivesPerLease)),
+		Basis: fmt.Sprintf("failover waits for the VIP owner's etcd lease to expire (TTL %s, renewed every %s)", text.Seconds(lease), text.Seconds(lease/KeepAlivesPerLease)),
 	}
 	return t.untilNoticed(either(owner, follower, t.rearmed(),
-		fmt.Sprintf("failover waits for the %s lease to expire, and the owner may also be the etcd leader", text.Seconds(lease))))
+		fmt.Sprintf("failover waits for the %s etcd lease to expire, and takes longer if the VIP owner is also the etcd leader", text.Seconds(lease))))
 }
 
 // CrashNow is for an owner that disappears at the moment when etcd was asked how much of its lease is left: remaining,
@@ -129,31 +129,31 @@ func (t Timing) CrashNow(remaining time.Duration, ghosts []time.Duration, owner 
 	}
 	behind := ""
 	if len(ghosts) > 0 {
-		behind = fmt.Sprintf("; the next candidate also waits for %s to expire, which takes longer if a stale lease is still being renewed",
+		behind = fmt.Sprintf("; failover also waits for %s in the VIP election to expire (longer if a stale key's etcd lease is still being renewed)",
 			text.Count(len(ghosts), "stale key", "stale keys"))
 	}
 	follower := Prediction{
 		Lower: last,
 		Upper: last + TTLGrain + LeaseScan,
-		Basis: fmt.Sprintf("%s remains on the owner's %s lease", text.Seconds(max(0, remaining)), text.Seconds(lease)) + behind,
+		Basis: fmt.Sprintf("the VIP owner's etcd lease expires in %s (TTL %s)", text.Seconds(max(0, remaining)), text.Seconds(lease)) + behind,
 	}
 	leader := t.rearmed()
 	leader.Basis += behind
 	return t.untilNoticed(either(owner, follower, leader,
-		fmt.Sprintf("%s remains on the owner's %s lease, but the lease is reset if the owner is also the etcd leader", text.Seconds(max(0, remaining)), text.Seconds(lease))+behind))
+		fmt.Sprintf("the VIP owner's etcd lease expires in %s, or restarts at %s if the VIP owner is also the etcd leader", text.Seconds(max(0, remaining)), text.Seconds(lease))+behind))
 }
 
 // revoked is for an owner whose lease an agent revokes. If it led etcd, a new leader must be elected first: see Crash.
 func (t Timing) revoked(owner Leadership) Prediction {
 	t = t.effective()
-	const basis = "an agent revokes the owner's lease"
+	const basis = "an agent revokes the VIP owner's etcd lease"
 	follower := Prediction{Upper: AgentMoves, Basis: basis}
 	leader := Prediction{
 		Lower: t.Election - 2*t.Heartbeat,
 		Upper: 2*(2*t.Election) + AgentMoves,
-		Basis: "the owner is also the etcd leader, so an agent revokes the lease once a new leader is elected",
+		Basis: "the VIP owner is also the etcd leader, and an agent can revoke the etcd lease only after a new leader is elected",
 	}
-	return either(owner, follower, leader, basis+", which takes longer if the owner is also the etcd leader")
+	return either(owner, follower, leader, basis+", which takes longer if the VIP owner is also the etcd leader")
 }
 
 // rearmed is for an owner that leads etcd.
@@ -163,7 +163,7 @@ func (t Timing) rearmed() Prediction {
 	return Prediction{
 		Lower: renewed + t.Election - 2*t.Heartbeat,
 		Upper: renewed + 2*(2*t.Election) + LeaseScan,
-		Basis: fmt.Sprintf("the owner is also the etcd leader, and a new leader resets the %s lease", text.Seconds(t.Lease)),
+		Basis: fmt.Sprintf("the VIP owner is also the etcd leader, and a new leader resets the %s etcd lease", text.Seconds(t.Lease)),
 	}
 }
 
@@ -188,12 +188,12 @@ func either(owner Leadership, follower, leader Prediction, unknown string) Predi
 // VIP is gone for anything from no time to that of a crash, counted from the end of etcd. Until then, for up to
 // ForceStop, etcd keeps renewing the lease. Measured with a lease of 5 s: 0.01 and 10.9 s.
 func (t Timing) Force() Prediction {
-	then := fmt.Sprintf("the %s lease expires", text.Seconds(t.effective().Lease))
+	then := fmt.Sprintf("the %s etcd lease expires", text.Seconds(t.effective().Lease))
 	if t.Agents {
-		then = "an agent revokes the lease"
+		then = "an agent revokes the etcd lease"
 	}
 	return Prediction{
 		Upper: ForceStop + t.Crash(LeadershipUnknown).Upper,
-		Basis: fmt.Sprintf("if the owner does not resign during the forced reboot, %s after etcd stops, and etcd can take up to %s to stop", then, text.Seconds(ForceStop)),
+		Basis: fmt.Sprintf("a forced reboot may not release the VIP. In that case, etcd takes up to %[2]s to stop, and then %[1]s", then, text.Seconds(ForceStop)),
 	}
 }

@@ -27,7 +27,7 @@ func NoArgs(cmd *cobra.Command, args []string) error {
 func Args(least, most int, what, example string) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		if len(args) < least || most >= 0 && len(args) > most {
-			return cli.WithHint(cli.Usagef("%s takes %s", cmd.CommandPath(), what), "for example: %s %s", cmd.CommandPath(), example)
+			return cli.WithHint(cli.Usagef("wrong number of arguments: %s expects %s", cmd.CommandPath(), what), "for example: %s %s", cmd.CommandPath(), example)
 		}
 		return nil
 	}

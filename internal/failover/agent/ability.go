@@ -50,7 +50,7 @@ func (a *Agent) obstacle() error {
 	case len(a.vips) == 0:
 		return errors.New("no VIP election found in etcd (check that a Talos VIP is configured)")
 	case !quorum.IsMajority(reached, len(a.nodes)):
-		return fmt.Errorf("port 2379 is reachable on only %d of %d control plane nodes (check the firewall)", reached, len(a.nodes))
+		return fmt.Errorf("etcd port 2379 is reachable on only %d of %d control plane nodes (check the firewall)", reached, len(a.nodes))
 	}
 	return nil
 }

@@ -268,10 +268,10 @@ func (a *Agent) revoke(ctx context.Context, addr netip.Addr, queue []cluster.Can
 		existed, err := a.local.Revoke(ctx, lease)
 		switch {
 		case err != nil:
-			a.Log("failed to revoke the lease of %s: %v", step.Host, err)
+			a.Log("failed to revoke the etcd lease held by %s: %v", step.Host, err)
 			return
 		case existed:
-			a.Log("revoked the lease of %s for %s: %s", step.Host, addr, step.Reason)
+			a.Log("revoked the etcd lease held by %s to move VIP %s: %s", step.Host, addr, step.Reason)
 		}
 		a.mu.Lock()
 		v := a.vips[addr]

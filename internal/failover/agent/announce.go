@@ -21,7 +21,7 @@ func (a *Agent) announce(ctx context.Context) {
 	for nth := 0; ctx.Err() == nil; _ = pause.For(ctx, announceEvery) {
 		for _, addr := range a.contested() {
 			if err := announceAddress(addr, nth); err != nil {
-				a.Log("failed to announce %s: %v", addr, err)
+				a.Log("failed to announce VIP %s: %v", addr, err)
 			}
 			nth++
 		}
@@ -51,7 +51,7 @@ func (a *Agent) contradict(v *vip) {
 	}
 	go func(addr netip.Addr) {
 		if err := announceElsewhere(addr); err != nil {
-			a.Log("failed to announce %s: %v", addr, err)
+			a.Log("failed to announce VIP %s: %v", addr, err)
 		}
 	}(v.at.Addr())
 }

@@ -25,9 +25,9 @@ func (o *Options) AddTo(flags interface {
 	BoolVar(p *bool, name string, value bool, usage string)
 },
 ) {
-	flags.StringVar(&o.Certificates, "certificates", "/system/secrets/etcd", "directory that contains the etcd client certificate from Talos")
+	flags.StringVar(&o.Certificates, "certificates", "/system/secrets/etcd", "directory in which Talos stores the etcd client certificate")
 	flags.StringVar(&o.Listen, "listen", "", "address to serve metrics on, such as :9634")
-	flags.BoolVar(&o.Ready, "ready", false, "check whether the local agent can move the VIPs, and exit with code 1 if not")
+	flags.BoolVar(&o.Ready, "ready", false, "check whether the agent on this node is ready to move the VIPs (exit code 1 if not ready)")
 }
 
 // ListenError says that the address of --listen cannot be used.

@@ -21,7 +21,7 @@ import (
 func TestMetric(t *testing.T) {
 	var ours histogram
 	theirs := prometheus.NewHistogram(prometheus.HistogramOpts{
-		Name: "vipctl_agent_move_seconds", Buckets: bounds[:], Help: "Downtime of each VIP that this agent moved, in seconds.",
+		Name: "vipctl_agent_move_seconds", Buckets: bounds[:], Help: "VIP downtime in seconds for failovers performed by this agent.",
 	})
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(theirs)

@@ -37,7 +37,7 @@ func (h *histogram) ServeHTTP(w http.ResponseWriter, _ *http.Request) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	w.Header().Set("Content-Type", "text/plain; version=0.0.4; charset=utf-8")
-	_, _ = fmt.Fprintf(w, "# HELP %s Downtime of each VIP that this agent moved, in seconds.\n# TYPE %[1]s histogram\n", name)
+	_, _ = fmt.Fprintf(w, "# HELP %s VIP downtime in seconds for failovers performed by this agent.\n# TYPE %[1]s histogram\n", name)
 	for i, bound := range bounds {
 		_, _ = fmt.Fprintf(w, "%s_bucket{le=\"%g\"} %d\n", name, bound, h.upTo[i])
 	}

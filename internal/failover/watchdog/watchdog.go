@@ -199,7 +199,7 @@ func (w *Watchdog) noteRevocation(v *vip, step failover.Step, existed bool, err 
 		v.revoked[step.Lease] = &revocation{Act: Act{Step: step, VIP: v.addr, At: time.Now()}}
 	}
 	if err != nil {
-		v.reason = "the lease of " + step.Host + " could not be revoked: " + err.Error()
+		v.reason = "the etcd lease held by " + step.Host + " could not be revoked: " + err.Error()
 	}
 }
 
@@ -281,9 +281,9 @@ func (w *Watchdog) Trouble() error {
 	}
 	switch {
 	case !isAnyReached, w.lastErr == nil:
-		return errors.New("all control plane nodes are unreachable from this machine")
+		return errors.New("all control plane nodes are unreachable from this host")
 	case isSilence(w.lastErr):
-		return fmt.Errorf("%w (check that the firewall allows this machine to reach port %d on the control plane nodes)", w.lastErr, etcd.Port)
+		return fmt.Errorf("%w (check that the firewall allows this host to reach port %d on the control plane nodes)", w.lastErr, etcd.Port)
 	}
 	return w.lastErr
 }

@@ -54,7 +54,7 @@ func (s *Nodes) RefusedArguments(n *cluster.Node) (refused []string) {
 		case isKnown:
 			refused = append(refused, name+" ("+flag.Why+")")
 		case !etcdflags.Accepts(name, args[name]):
-			refused = append(refused, name+": "+args[name]+" ("+etcdflags.NeedsNumber+")")
+			refused = append(refused, name+": "+args[name]+" ("+etcdflags.Expected(name)+")")
 		case !etcdflags.IsKnown(name) && !HasRelease(n, 15): // that may have a newer etcd
 			refused = append(refused, name+" (unknown etcd flag)")
 		case refuses(Arguments, "-"+name):

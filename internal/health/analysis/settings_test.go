@@ -29,7 +29,7 @@ func TestArguments(t *testing.T) {
 		{"it has none", nil, ""},
 		{"etcd has it", []snap.Change{has(1, "heartbeat-interval=200")}, ""},
 		{"Talos manages this flag", []snap.Change{has(1, "data-dir=/var")}, "data-dir (Talos manages this flag)"},
-		{"it must be a number", []snap.Change{has(1, "quota-backend-bytes=8G")}, "quota-backend-bytes: 8G (expected an integer without a unit, such as 8589934592 for 8 GiB or 1000 for 1s)"},
+		{"it must be a number", []snap.Change{has(1, "quota-backend-bytes=8G")}, "quota-backend-bytes: 8G (expected a whole number of bytes without a unit suffix)"},
 		{"etcd 3.6 has dropped it", []snap.Change{has(1, "enable-v2=true")}, "from Talos 1.11 on: enable-v2"},
 		{"etcd 3.7 has renamed it", []snap.Change{has(1, "experimental-memory-mlock=true")}, "from Talos 1.14 on: experimental-memory-mlock"},
 

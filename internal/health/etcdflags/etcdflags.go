@@ -71,8 +71,19 @@ func Find(name string) (Gone, bool) {
 var numbers = strings.Fields(`auth-token-ttl backend-batch-limit election-timeout heartbeat-interval max-concurrent-streams max-request-bytes
 	max-snapshots max-txn-ops max-wals quota-backend-bytes snapshot-count`)
 
-// NeedsNumber is what to say if Accepts is false.
-const NeedsNumber = "expected an integer without a unit, such as 8589934592 for 8 GiB or 1000 for 1s"
+// Expected describes the values of a flag for which Accepts is false.
+func Expected(name string) string {
+	switch name {
+	case "quota-backend-bytes", "max-request-bytes":
+		return "expected a whole number of bytes without a unit suffix"
+	case "election-timeout", "heartbeat-interval":
+		return "expected a whole number of milliseconds without a unit suffix"
+	case "auth-token-ttl":
+		return "expected a whole number of seconds without a unit suffix"
+	default:
+		return "expected a whole number"
+	}
+}
 
 // Accepts reports whether a flag that must be a whole number is one. Talos does not pass on an empty value.
 func Accepts(name, value string) bool {

@@ -98,7 +98,7 @@ const help = `Keys
 Timeline
 
   █  VIP up    ▄  Some connections failed    ▁  VIP down
-  A blank means that the VIP was not monitored.`
+  Gaps are periods in which the VIP was not monitored.`
 
 // keyHint follows the clock in the first line of every screen.
 const keyHint = "   ? help  q quit"

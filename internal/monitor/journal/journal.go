@@ -41,7 +41,7 @@ func (h Header) line() []byte {
 }
 
 // ErrInUse says that another process writes this journal.
-var ErrInUse = errors.New("the journal is locked by another process")
+var ErrInUse = errors.New("the monitor's journal is locked by another process")
 
 // VersionError says that a newer release has written the journal.
 type VersionError struct{ Path, Has, Want string }

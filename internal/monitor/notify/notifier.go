@@ -100,7 +100,7 @@ func New(o Options) *Notifier {
 		err = json.Unmarshal(file, &n.kept)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		o.Warn("warning: failed to load pending notifications, so they will not be sent: %v", err)
+		o.Warn("warning: dropping pending notifications that could not be loaded: %v", err)
 	}
 	had := n.kept.Waiting
 	n.kept.Waiting = map[string][]message{}

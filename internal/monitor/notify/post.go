@@ -109,7 +109,7 @@ func post(ctx context.Context, l request) *failure {
 // said is what an answer says of why the message is not accepted.
 func said(response *http.Response, body []byte) string {
 	if to, err := response.Location(); err == nil {
-		return fmt.Sprintf("%s: following the redirect to %s://%s would drop the message (use the final URL instead)", response.Status, to.Scheme, to.Host)
+		return fmt.Sprintf("%s: cannot follow the redirect to %s://%s without losing the request body (use the redirect target as the URL)", response.Status, to.Scheme, to.Host)
 	}
 	var fields map[string]any
 	if json.Unmarshal(body, &fields) != nil {

@@ -71,7 +71,7 @@ type Service struct {
 func Parse(raw string) (services []*Service, err error) {
 	u, err := url.Parse(raw)
 	if err != nil {
-		return nil, cli.WithHint(errors.New("invalid URL"), "use a URL such as %s, and in passwords encode # as %%23 and %% as %%25", kinds["ntfy"].form)
+		return nil, cli.WithHint(errors.New("invalid URL"), "use a URL such as %s. In a password, encode # as %%23 and %% as %%25", kinds["ntfy"].form)
 	}
 	scheme, _, custom := strings.Cut(u.Scheme, "+")
 	k, known := kinds[scheme]

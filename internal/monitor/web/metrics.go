@@ -28,18 +28,18 @@ var (
 	etcdMayFail  = metric("etcd_failures_tolerated", "Number of additional etcd members that can fail without losing quorum.")
 	etcdSize     = metric("etcd_db_size_bytes", "Size of the etcd database file, in bytes.", "node")
 	etcdInUse    = metric("etcd_db_in_use_bytes", "Space in use in the etcd database file, in bytes.", "node")
-	etcdQuota    = metric("etcd_db_quota_bytes", "Database size at which etcd rejects writes, in bytes.", "node")
-	nodeInfo     = metric("node_info", "Talos version of the node, as a label. The value is always 1.", "node", "version")
-	nodeStage    = metric("node_stage", "Machine stage of the node, such as running or rebooting, as a label. The value is always 1.", "node", "stage")
-	serviceUp    = metric("node_service_healthy", "Whether the Talos service is running and passes its health check, if it has one.", "node", "service")
-	certExpiry   = metric("certificate_expiry_timestamp_seconds", "Expiry of the node's kube-apiserver serving certificate, as a Unix timestamp.", "node")
-	configExpiry = metric("talosconfig_expiry_timestamp_seconds", "Expiry of the talosconfig client certificate, as a Unix timestamp.")
-	lostProbes   = metric("vip_lost_connections_total", "Total number of connections to the VIP that failed outside of outages.", "vip")
-	problem      = metric("problem", "Set to 1 for each problem that vipctl doctor reports, per affected node.", "check", "severity", "node")
+	etcdQuota    = metric("etcd_db_quota_bytes", "Storage quota of the etcd database, in bytes. etcd rejects writes above this size.", "node")
+	nodeInfo     = metric("node_info", "Talos version of the node in the version label. The value is always 1.", "node", "version")
+	nodeStage    = metric("node_stage", "Talos machine stage of the node (such as running or rebooting) in the stage label. The value is always 1.", "node", "stage")
+	serviceUp    = metric("node_service_healthy", "Whether the Talos service is running and healthy. A running service without a health check counts as healthy.", "node", "service")
+	certExpiry   = metric("certificate_expiry_timestamp_seconds", "Expiration time of the node's kube-apiserver serving certificate, as a Unix timestamp.", "node")
+	configExpiry = metric("talosconfig_expiry_timestamp_seconds", "Expiration time of the talosconfig client certificate, as a Unix timestamp.")
+	lostProbes   = metric("vip_lost_connections_total", "Total number of failed probe connections to the VIP, excluding failures during outages.", "vip")
+	problem      = metric("problem", "Problems reported by vipctl doctor, with one series per problem and node. The value is always 1.", "check", "severity", "node")
 	checkStatus  = metric("check_status", "Result of a vipctl doctor check: 0 pass, 1 unknown, 2 warn, 3 fail.", "check")
 	nodeReboot   = metric("node_reboot_allowed", "Whether the node is safe to reboot, according to vipctl can-i reboot.", "node")
 	failoverOn   = metric("fast_failover_ready", "Whether fast failover is ready to move a VIP. Absent if fast failover is disabled.")
-	lastLook     = metric("last_look_timestamp_seconds", "Start of the last successful cluster check, as a Unix timestamp.")
+	lastLook     = metric("last_look_timestamp_seconds", "Start time of the last successful cluster check, as a Unix timestamp.")
 	lookFailures = metric("look_failed", "Whether the last attempt to query the cluster failed.")
 )
 
@@ -66,7 +66,7 @@ func newMetrics(clusters func() []watch.State) *metrics {
 			Buckets: []float64{0.1, 0.5, 1, 5, 15, 30, 45, 60, 75, 120, 300, 900, 3600},
 		}, []string{"context", "vip"}),
 		agents: prometheus.NewHistogramVec(prometheus.HistogramOpts{
-			Name: "vipctl_agent_failover_duration_seconds", Help: "VIP downtime of failovers performed by an agent, in seconds, as logged by the agent.",
+			Name: "vipctl_agent_failover_duration_seconds", Help: "VIP downtime in seconds that vipctl-agent reported for each failover.",
 			Buckets: []float64{0.3, 0.5, 0.7, 1, 1.5, 2, 5, 15},
 		}, []string{"context", "vip"}),
 	}

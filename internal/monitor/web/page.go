@@ -184,9 +184,9 @@ func headline(c clusterView) (status, text string) {
 	case vips == 0:
 		return none, "No VIP detected yet"
 	case unasked == vips && hasTrouble:
-		return doubt, "Problems found (the VIP is not probed from this machine)"
+		return doubt, "Problems found (the VIP is not probed from this host)"
 	case unasked == vips:
-		return none, "Tracking ownership only (the VIP is not probed from this machine)"
+		return none, "Only VIP ownership is monitored (the VIP is not probed from this host)"
 	case hasTrouble:
 		return doubt, "The VIP is up, but the cluster needs attention"
 	case vips == 1:

@@ -32,7 +32,7 @@ var unclosed = map[string]string{
 var plainer = strings.NewReplacer(
 	"did not find expected node content", "a value is missing",
 	"did not find expected '-' indicator", "the indentation of this line does not match the list above",
-	"mapping values are not allowed in this context", "unexpected colon (the value needs quotes, or the line is indented too far)",
+	"mapping values are not allowed in this context", "unexpected colon (quote the value or reduce the indentation)",
 	"found character that cannot start any token", "a string that starts with this character must be quoted",
 	"did not find expected alphabetic or numeric character", "a string that starts with this character must be quoted",
 	"did not find expected <document start>", "unexpected content after the end of the document (check the indentation)",
@@ -125,7 +125,7 @@ func (p Problem) indentation(lines [][]byte) Problem {
 			return withoutSpace(at, found[1])
 		}
 		if isNearest && closed().Match(line) && indent(line) < here {
-			return Problem{at, indent(line) + 1, "the key has an empty value in brackets, but is followed by indented content", "Remove the brackets."}
+			return Problem{at, indent(line) + 1, "a key with an empty value ([] or {}) cannot be followed by indented content", "Remove the brackets."}
 		}
 		isNearest = false
 		if indent(line) < here {

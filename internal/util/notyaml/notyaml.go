@@ -31,7 +31,7 @@ var mistakes = []struct {
 	mark            func() *regexp.Regexp
 	reason, instead string
 }{
-	{text.Pattern(`(?m)^(<<-?[A-Z]+)\s*$`), "unexpected heredoc marker, which terraform output adds unless -raw is set", rawOutput},
+	{text.Pattern(`(?m)^(<<-?[A-Z]+)\s*$`), "unexpected heredoc marker from terraform output (use its -raw flag)", rawOutput},
 	{text.Pattern(`(?m)^(<<<<<<<) `), "unresolved Git merge conflict", "Keep one version and remove the conflict markers."},
 	{text.Pattern("(?m)^\\s*(```|~~~)"), "unexpected Markdown code fence", removeFences},
 	{text.Pattern(`(?m)^ *\t`), "YAML does not allow tabs for indentation", "Replace the tab with spaces."},

@@ -37,19 +37,19 @@ var (
 		{comment: "Show etcd membership and quorum.", args: []string{"etcd"}},
 		{comment: "Run the preflight checks.", args: []string{"doctor"}},
 		{
-			comment: "Reboot the owner. It releases the VIP before it goes down.",
+			comment: "Reboot the VIP owner. The node releases the VIP before shutting down.",
 			args:    drillArgs("graceful"),
 			drill:   "graceful (reboot)",
 		},
 		{
-			comment: "Cut the owner's power. The VIP is down until the owner's lease expires.",
+			comment: "Cut power to the VIP owner. The VIP is down until its etcd lease expires.",
 			args:    drillArgs("hard"),
 			drill:   "hard (power cut)",
 		},
 	}
 	stepsWithAgent = []demoStep{
 		{
-			comment: "Cut the owner's power again. This time the agent revokes the lease.",
+			comment: "Cut power to the VIP owner again. The agent now revokes the etcd lease.",
 			args:    drillArgs("hard"),
 			drill:   "hard with the agent",
 		},
@@ -91,7 +91,7 @@ The labs and their run records are removed on exit, including after Ctrl-C.`,
 
 // demo runs the steps in two labs, without and with the agent, and prints the comparison.
 func (s *session) demo(ctx context.Context, spec lab.Spec) error {
-	s.streams.Errorf("Starting a lab with %d control plane nodes and a %s VIP lease...",
+	s.streams.Errorf("Starting a lab with %d control plane nodes and a %s etcd lease TTL...",
 		spec.ControlPlanes, text.Seconds(spec.LeaseTTL))
 	withoutAgent, err := s.runSteps(ctx, spec, stepsWithoutAgent)
 	if err != nil {
@@ -111,12 +111,22 @@ func (s *session) demo(ctx context.Context, spec lab.Spec) error {
 	if err := s.print(report.Table, summary); err != nil {
 		return err
 	}
+	s.noteDeletedRuns()
 	return cli.Exit(summary.exitCode())
+}
+
+// noteDeletedRuns explains that the "vipctl runs show" commands that the drills suggested no longer work.
+func (s *session) noteDeletedRuns() {
+	s.streams.Errorf("")
+	s.streams.Errorf(`The demo deleted its run records, so "vipctl runs show" cannot open these runs.`)
+	s.streams.Errorf("To run a drill and keep its record:")
+	s.streams.Errorf("  $ vipctl lab run -- vipctl failover-test --mode graceful --yes")
 }
 
 // runSteps starts a lab, runs the steps in it, and removes the lab. It returns the results of the drills.
 func (s *session) runSteps(ctx context.Context, spec lab.Spec, steps []demoStep) (drills []demoDrill, err error) {
 	var l *demoLab
+	startedDrill := false
 	defer func() {
 		if ctx.Err() != nil {
 			err = &cli.CodeError{Code: cli.ExitInterrupted, Err: errors.New("the demo was interrupted")}
@@ -125,6 +135,9 @@ func (s *session) runSteps(ctx context.Context, spec lab.Spec, steps []demoStep)
 			s.streams.Status("Stopping the lab")
 			err = errors.Join(err, l.remove(context.WithoutCancel(ctx)))
 			s.streams.Clear()
+		}
+		if err != nil && startedDrill {
+			s.noteDeletedRuns()
 		}
 	}()
 
@@ -139,6 +152,7 @@ func (s *session) runSteps(ctx context.Context, spec lab.Spec, steps []demoStep)
 	}
 
 	for _, step := range steps {
+		startedDrill = startedDrill || step.drill != ""
 		if err := s.runStep(ctx, l, step); err != nil {
 			return nil, err
 		}
@@ -170,7 +184,7 @@ func (s *session) runStep(ctx context.Context, l *demoLab, step demoStep) error 
 	return cli.WithHint(fmt.Errorf("the demo stopped because `%s` exited with code %d", line, code), busyHint)
 }
 
-const busyHint = "if this machine is under heavy load, retry when it is idle"
+const busyHint = "if this host is under heavy load, retry when the load is lower"
 
 // demoDrill is a row of the final table.
 type demoDrill struct {

@@ -17,9 +17,10 @@ import (
 	"github.com/vipctl/vipctl/pkg/report"
 )
 
-const long = `Run an emulated Talos control plane on this machine. Each node has its own
+const long = `Run an emulated Talos control plane on this host. Each node has its own
 network namespace with a real etcd, the VIP operator, the Talos API and a
-simulated kube-apiserver. Commands run on a workstation in the same network.
+simulated kube-apiserver. Commands run on an emulated workstation in the same
+network.
 
 The lab does not change the host's network and leaves nothing behind when it
 stops. It requires root or unprivileged user namespaces.
@@ -35,7 +36,7 @@ Addresses:
 func New(streams *cli.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "lab",
-		Short: "Run an emulated control plane on this machine",
+		Short: "Run an emulated control plane on this host",
 		Long:  long,
 		Example: `  # Run the main commands and compare failover times
   vipctl lab demo
@@ -129,7 +130,7 @@ func NewProcess() *cobra.Command {
 		Short:              "Run an internal lab process",
 		Hidden:             true,
 		DisableFlagParsing: true,
-		Args:               cobrautil.Args(2, 2, "a role and its argument", "etcd ARG"),
+		Args:               cobrautil.Args(2, 2, "a process role and one argument for that role", "etcd ARG"),
 		RunE: func(_ *cobra.Command, args []string) error {
 			return cli.Exit(cli.ExitCode(lab.RunProcess(args[0], args[1:])))
 		},

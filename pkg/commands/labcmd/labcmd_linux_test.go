@@ -33,8 +33,8 @@ func run(args ...string) (string, error) {
 
 func TestWrongUsage(t *testing.T) {
 	for name, row := range map[string]struct{ args, want string }{
-		"no command to run":              {"lab run", "lab run takes a command to run"},
-		"nothing to execute":             {"lab exec --name x", "lab exec takes a command to run"},
+		"no command to run":              {"lab run", "lab run expects a command to run"},
+		"nothing to execute":             {"lab exec --name x", "lab exec expects a command to run"},
 		"a lab's name to start":          {"lab up five", `"five"`},
 		"a lab's name to show":           {"lab status five", `"five"`},
 		"a format for run":               {"lab run -o json -- true", "--output"},
@@ -44,11 +44,11 @@ func TestWrongUsage(t *testing.T) {
 		"an invalid name":                {"lab status --name A", `"A"`},
 		"an invalid name to stop":        {"lab down A", `"A"`},
 		"a clock without an offset":      {"lab fault inject clock-skew cp-1", "--offset"},
-		"six control planes":             {"lab up --control-planes 6", "control-planes: 6"},
-		"six workers":                    {"lab up --workers 6", "workers: 6"},
+		"six control planes":             {"lab up --control-planes 6", "control-planes: must be between"},
+		"six workers":                    {"lab up --workers 6", "workers: must be between"},
 		"a link twice":                   {"lab up --vip-link eth0,eth1", "--vip-link eth1"},
 		"a link of an unknown node":      {"lab up --vip-link cp-9=eth0", `"cp-9"`},
-		"a VLAN too high":                {"lab up --vlan 4095", "vlan: 4095"},
+		"a VLAN too high":                {"lab up --vlan 4095", "vlan: must be between"},
 		"three subnets":                  {"lab run --subnets 3 -- true", "got 3"},
 		"a release too old":              {"lab up --talos-version v1.7.0", "v1.8"},
 		"documents too early":            {"lab up --talos-version v1.11.6 --config-style documents", "v1.12"},
@@ -76,9 +76,9 @@ func TestWrongUsage(t *testing.T) {
 		"power without a node":           {"lab power on", "lab power"},
 		"a format of faults":             {"lab fault list -o yml", `unknown output format "yml"`},
 		"an unknown format":              {"lab status -o yml", `unknown output format "yml"`},
-		"logs without a node":            {"lab logs", "logs takes one node"},
-		"two labs to take down":          {"lab down a b", "down takes at most one lab"},
-		"a process without its arg":      {"lab-process etcd", "takes a role and its argument"},
+		"logs without a node":            {"lab logs", "logs expects one node"},
+		"two labs to take down":          {"lab down a b", "down expects at most one lab"},
+		"a process without its arg":      {"lab-process etcd", "expects a process role"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			_, err := run(strings.Fields(row.args)...)

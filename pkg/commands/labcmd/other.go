@@ -15,7 +15,7 @@ import (
 func New(*cli.Streams) *cobra.Command {
 	return &cobra.Command{
 		Use:                "lab",
-		Short:              "Run an emulated control plane on this machine (Linux only)",
+		Short:              "Run an emulated control plane on this host (Linux only)",
 		Example:            "  vipctl lab demo",
 		DisableFlagParsing: true,
 		RunE:               needsLinux,

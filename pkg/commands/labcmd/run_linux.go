@@ -24,9 +24,9 @@ func newRun(s *session) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "run [flags] -- COMMAND [ARG...]",
 		Short: "Start a lab, run a command in it, and stop the lab",
-		Long: `Start a lab, run COMMAND on its workstation, and stop the lab. TALOSCONFIG,
+		Long: `Start a lab, run COMMAND in the lab's network, and stop the lab. TALOSCONFIG,
 KUBECONFIG and VIPCTL_CONFIG point to the lab, and "vipctl" runs this binary.
-The exit code is the exit code of COMMAND.`,
+vipctl exits with the exit code of COMMAND.`,
 		Example: `  vipctl lab run -- vipctl owner
   vipctl lab run --lease-ttl 5s -- vipctl failover-test --mode hard --yes`,
 		Args: cobrautil.Args(1, -1, "a command to run", "-- vipctl owner"),
@@ -110,7 +110,7 @@ func untilSignal(ctx context.Context, signals <-chan os.Signal, f func(context.C
 // Nothing of the lab is left then.
 func interrupted(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
-		return &cli.CodeError{Code: cli.ExitInterrupted, Err: errors.New("startup was interrupted and the lab has been removed")}
+		return &cli.CodeError{Code: cli.ExitInterrupted, Err: errors.New("lab startup was interrupted, and the lab was removed")}
 	}
 	return err
 }
@@ -164,10 +164,10 @@ func execIn(name string) string {
 func newExec(s *session) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "exec [flags] -- COMMAND [ARG...]",
-		Short: "Run a command on the workstation of a running lab",
-		Long: `Run COMMAND on the workstation of a running lab. TALOSCONFIG, KUBECONFIG and
+		Short: "Run a command in a running lab",
+		Long: `Run COMMAND in the network of a running lab. TALOSCONFIG, KUBECONFIG and
 VIPCTL_CONFIG point to the lab, and "vipctl" runs the binary that started the
-lab. The exit code is the exit code of COMMAND.`,
+lab. vipctl exits with the exit code of COMMAND.`,
 		Example: `  vipctl lab exec -- vipctl owner
   vipctl lab exec -- sh -c 'echo "$VIPCTL_LAB_VIP $VIPCTL_LAB_NODES"'`,
 		Args: cobrautil.Args(1, -1, "a command to run", "-- vipctl owner"),

@@ -164,7 +164,7 @@ func newEvents(s *session) *cobra.Command {
 		Use:   "events",
 		Short: "Print the lab's event log",
 		Long: `Print the lab's event log, which records interface and address changes, process
-exits, and lease renewals and expirations. Timestamps are in seconds of
+exits, and etcd lease renewals and expirations. Timestamps are in seconds of
 CLOCK_MONOTONIC.
 
 Events are buffered for 0.1s so that they can be printed in order. An event

@@ -15,7 +15,7 @@ func newUp(s *session) *cobra.Command {
 		Use:   "up [flags]",
 		Short: "Start a lab and leave it running",
 		Long: `Start a lab and wait until every node has booted and every usable VIP has an
-owner. The lab runs until you run "vipctl lab down" or reboot this machine.
+owner. The lab runs until you run "vipctl lab down" or reboot this host.
 
 With -o json or -o yaml, the output is the same as for "vipctl lab status".`,
 		Example: `  vipctl lab up

@@ -47,7 +47,7 @@ func (l *listener) send(e report.MonitorEvent) {
 	select {
 	case l.waiting <- e:
 	default:
-		l.streams.Errorf("warning: dropped an event for %s because %d events are already queued", l.name, mostWaiting)
+		l.streams.Errorf("warning: dropped an event because the queue for %s is full (%d events)", l.name, mostWaiting)
 	}
 }
 

@@ -107,13 +107,13 @@ Credentials are reloaded when their file changes.`,
 		},
 	}
 	cmd.PersistentFlags().StringVar(&opts.State, "state", "", "directory for the monitor's records (default $STATE_DIRECTORY, or else $XDG_STATE_HOME/vipctl/monitor)")
-	cmd.Flags().StringVar(&opts.Keep, "keep", "400d", "how long to keep records")
+	cmd.Flags().StringVar(&opts.Keep, "keep", "400d", "how long to keep outage and failover records")
 	cmd.Flags().StringVar(&opts.Exec, "exec", "", "shell command to run for each event, with the event as JSON on stdin")
-	cmd.Flags().DurationVar(&opts.LookEvery, "look-every", 0, "interval between doctor checks (default 1m, or 0.5s per cluster if that is longer)")
+	cmd.Flags().DurationVar(&opts.LookEvery, "look-every", 0, "interval between runs of the doctor checks (default 1m, or 0.5s per cluster with more than 120 clusters)")
 	cmd.Flags().StringVar(&opts.Listen, "listen", "", "address to serve the status page and metrics on, such as 127.0.0.1:9633")
 	cmd.Flags().StringVar(&opts.WebConfig, "web.config.file", "", "Prometheus web configuration file that enables TLS and basic authentication for --listen")
 	cmd.Flags().BoolVar(&opts.FastFailover, "fast-failover", false, "move the VIP when its owner is unreachable or stops serving the Kubernetes API (requires the os:admin role)")
-	cmd.Flags().StringVar(&opts.ClusterName, "cluster-name", "", "cluster name to use in notifications, metrics and records (defaults to the context name, which is \"default\" in a pod)")
+	cmd.Flags().StringVar(&opts.ClusterName, "cluster-name", "", "cluster name to use in notifications, metrics and records (default: the talosconfig context name, or \"default\" when running in a pod)")
 	opts.Notify.register(cmd.Flags())
 	cmd.AddCommand(f.Printing(&report.MonitorReport{}, f.Reading(newMonitorReportCommand(f, opts))))
 	return cmd

@@ -32,8 +32,8 @@ func (o *notifyOptions) register(fs *pflag.FlagSet) {
 	fs.StringArrayVar(&o.URLs, "notify", nil, "URL to notify when the VIP goes down and recovers, such as ntfy://HOST/TOPIC (repeatable, default $VIPCTL_NOTIFY)")
 	fs.StringVar(&o.File, "notify-file", "", "file with one notification URL per line")
 	fs.DurationVar(&o.After, "notify-after", 5*time.Second, "minimum downtime before a notification is sent")
-	fs.BoolVar(&o.Test, "notify-test", false, "send a test notification to each service and exit")
-	fs.StringVar(&o.Heartbeat, "heartbeat", "", "URL to call every 30s while the monitor can query all clusters (default $VIPCTL_HEARTBEAT)")
+	fs.BoolVar(&o.Test, "notify-test", false, "send a test notification to each notification URL and exit")
+	fs.StringVar(&o.Heartbeat, "heartbeat", "", "heartbeat URL to request every 30s as long as the monitor can query all clusters (default $VIPCTL_HEARTBEAT)")
 }
 
 // complete parses all URLs, so that mistakes show before the monitor starts.
@@ -113,7 +113,7 @@ func testServices(ctx context.Context, f *factory.Factory, opts *monitorOptions)
 		return cli.WithHint(cli.Usagef("--notify-test requires a notification URL"), "specify one with --notify URL, --notify-file FILE or VIPCTL_NOTIFY")
 	}
 	if f.Flags.Output != "table" {
-		return cli.WithHint(cli.Usagef("--notify-test does not support --output"), "omit --output and check the exit code, which is 0 if all notifications were delivered")
+		return cli.WithHint(cli.Usagef("--notify-test does not support --output"), "omit --output. Exit code 0 means that all notifications were delivered")
 	}
 	if cluster == "" && !f.Flags.SeveralContexts() {
 		if cfg, err := f.Talosconfig(); err == nil { // the services can be tested without one

@@ -114,7 +114,7 @@ func openRecorder(f *factory.Factory, opts *monitorOptions, format string, keep 
 	r := &recorder{streams: f.Streams, contexts: f.Flags.SeveralContexts() || opts.ClusterName != "", keepFor: keep, left: map[string][]monitor.Event{}, kept: had.Entries, ranAt: time.Now()}
 	if r.journal, err = journal.Open[monitor.Event](dir, journalHeader); err != nil {
 		if errors.Is(err, journal.ErrInUse) {
-			return nil, cli.WithHint(&cli.UsageError{Err: err}, "another monitor is using this directory, so choose a different one with --state")
+			return nil, cli.WithHint(&cli.UsageError{Err: err}, "another monitor is using this state directory. Use --state to choose a different directory")
 		}
 		return nil, err
 	}
@@ -196,9 +196,9 @@ func (r *recorder) events() []monitor.Event {
 func (r *recorder) complain(err error) {
 	switch {
 	case err != nil && !r.failed:
-		r.streams.Errorf("warning: failed to save records (will retry): %v", err)
+		r.streams.Errorf("warning: failed to save monitor records (will retry): %v", err)
 	case err == nil && r.failed:
-		r.streams.Errorf("Records are being saved again")
+		r.streams.Errorf("Monitor records are being saved again")
 	}
 	r.failed = err != nil
 }
@@ -264,13 +264,13 @@ func (r *recorder) noteTime() {
 // the machine slept. If the time of day is far ahead of that, or the second call came late, the monitor missed that time: a
 // gap. If it is far behind, the clock was set back, and a gap of no length marks where the new time begins. mu is held.
 func (r *recorder) noteJump(last, now time.Time, elapsed time.Duration) {
-	e := monitor.Event{Type: monitor.Gap, At: now, StartedAt: &last, Seconds: new(now.Sub(last).Seconds()), Reason: "this machine was suspended or stalled, or its clock changed"}
+	e := monitor.Event{Type: monitor.Gap, At: now, StartedAt: &last, Seconds: new(now.Sub(last).Seconds()), Reason: "this host was suspended or stalled, or its clock changed"}
 	switch {
 	case now.Sub(last) > 2*markEvery:
 		r.add(e)
 		r.publish(e)
 	case now.Sub(last) < elapsed-2*markEvery:
-		e.StartedAt, e.Seconds, e.Reason = &now, new(0.0), "this machine's clock was set back"
+		e.StartedAt, e.Seconds, e.Reason = &now, new(0.0), "this host's clock was set back"
 		r.add(e)
 	}
 }

@@ -19,7 +19,7 @@ func newMonitorReportCommand(f *factory.Factory, opts *monitorOptions) *cobra.Co
 	cmd := &cobra.Command{
 		Use:   "report",
 		Short: "Show VIP availability and recorded outages",
-		Long: `Show the outages that "vipctl monitor" recorded on this machine, with their
+		Long: `Show the outages that "vipctl monitor" recorded on this host, with their
 downtime and cause. The monitor does not need to be stopped.
 
 Availability is the percentage of monitored time in which the VIP was reachable.
