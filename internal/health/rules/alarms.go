@@ -20,6 +20,8 @@ var etcdAlarmsCheck = Check{
 	Impact:   "etcd grants no new leases, so the VIP can fail over only to a node that is already in the election.",
 	Requires: knowsAlarms,
 	Rules:    []Rule{checkEtcdAlarms, checkDatabaseSize},
+	// A member that is down must be recovered before another one is defragmented or replaced.
+	After: []Rule{checkVoters, checkNonMembers},
 	Details: []string{
 		"During an alarm, etcd accepts no writes and grants no leases. The VIP can fail over only to nodes that " +
 			"are already in the election. During a CORRUPT alarm, it cannot fail over at all.",

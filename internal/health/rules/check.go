@@ -1,6 +1,9 @@
 package rules
 
-import "reflect"
+import (
+	"reflect"
+	"slices"
+)
 
 // Check is a condition that a healthy cluster meets. Each check is declared in the file of its
 // subject and registered in Checks.
@@ -17,6 +20,9 @@ type Check struct {
 	Requires Requirement
 	// Rules find the symptoms that fail the check. A rule that several checks list runs once.
 	Rules []Rule
+	// After lists rules of other checks that must run before Rules. Their symptoms are then shown
+	// first, and are preferred as the cause of a symptom that either could explain.
+	After []Rule
 	// RunsLast defers the rules until all others have run, so that they can read those symptoms.
 	RunsLast bool
 	// Details are Markdown paragraphs for "doctor explain" and docs/checks.md.
@@ -69,7 +75,7 @@ func runRules(d *Diagnosis) Symptoms {
 	var found Symptoms
 	hasRun := make(map[uintptr]bool)
 	for _, check := range evaluationOrder() {
-		for _, rule := range check.Rules {
+		for _, rule := range slices.Concat(check.After, check.Rules) {
 			if id := reflect.ValueOf(rule).Pointer(); !hasRun[id] {
 				hasRun[id] = true
 				rule(d, &found)

@@ -19,7 +19,7 @@ var etcdOneLeaderCheck = Check{
 	Title:    "all etcd members report the same leader and Raft term",
 	Impact:   "The VIP can fail over only while a quorum of etcd members agrees on the leader.",
 	Requires: nodesReport(itsEtcd),
-	Rules:    []Rule{checkVoters, checkLeaderAgreement, checkLeaderElections},
+	Rules:    []Rule{checkVoters, checkLeaderAgreement},
 }
 
 var (
@@ -94,8 +94,7 @@ func nodesInOldTerm(d *Diagnosis) (names []string) {
 	return names
 }
 
-// checkLeaderElections reports elections between two samples, which fail EtcdVoters. It must run after
-// checkLeaderAgreement, so that a member in an old term is reported as their cause.
+// checkLeaderElections reports elections between two samples.
 func checkLeaderElections(d *Diagnosis, found *Symptoms) {
 	raft := d.Etcd.Raft
 	if raft == nil || raft.Elections() <= 0 {

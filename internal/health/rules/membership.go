@@ -22,6 +22,7 @@ var etcdMembersAgreeCheck = Check{
 	Impact:   "A node that is not an etcd member cannot acquire the VIP.",
 	Requires: ofMembers(nodesReport(itsMembers)),
 	Rules:    []Rule{checkNonMembers, checkMemberLists},
+	After:    []Rule{checkLeaderAgreement},
 	Details: []string{
 		"Reset a node only if doctor recommends it and the other members have quorum. If etcd has its own " +
 			"partition (Talos v1.14), wipe `ETCD,EPHEMERAL`. *Source:* " +

@@ -20,7 +20,9 @@ var etcdVotersCheck = Check{
 	Title:    "every voting etcd member is healthy",
 	Impact:   "etcd's fault tolerance is reduced.",
 	Requires: ofMembers(nodesReport(itsEtcd)),
-	Rules:    []Rule{checkVoters, checkRaftProgress},
+	Rules:    []Rule{checkVoters, checkLeaderElections, checkRaftProgress},
+	// A member in an old term is the cause of elections, rather than their effect.
+	After: []Rule{checkLeaderAgreement},
 	Details: []string{
 		"If etcd has exited, doctor quotes the error from etcd or Talos and suggests a fix for that error.",
 		"If etcd keeps exiting on a node, keep the other nodes up until it has run for ten minutes. Do not " +
