@@ -1,4 +1,4 @@
-// Package archtest enforces the import rules and the Go API promise that docs/architecture.md describes.
+// Package archtest enforces the import rules in docs/architecture.md and the Go API rules in CONTRIBUTING.md.
 package archtest
 
 import (
