@@ -30,13 +30,13 @@ var allPast = []past{
 	{"one hung", []string{settle, "freeze NODE", "wait 2m", "undo --all"}, "other etcd members could not reach NODE, which did not reboot", false},
 	{"the leader of etcd hung", []string{settle, "freeze LEADER", "wait 1m", "undo --all"}, "other etcd members could not reach LEADER, which did not reboot", false},
 	{"one rebooted soon after another", []string{"reboot NODE", "wait 25s", "reboot OWNER"},
-		`OWNER rebooted \d+s after NODE: if that was not planned`, true},
+		`OWNER rebooted \d+s after NODE`, true},
 	{"one crashed twice", []string{"power-off NODE", "undo --all", "sound", "wait 30s", "power-off NODE", "undo --all"},
 		"NODE crashed within minutes of the previous boot", true},
-	{"a disk was full", []string{settle, "etcd-kill NODE --disk-full"}, "etcd on NODE exited and was restarted: its disk was full", false},
-	{"the database of etcd was full", []string{"etcd-nospace NODE", "wait 10s", "undo --all"}, "the etcd database on NODE reached its quota", false},
-	{"etcd was killed", []string{settle, "etcd-kill NODE"}, "etcd on NODE exited and was restarted: the reason is unknown", false},
-	{"a kube-apiserver was killed", []string{"apiserver-kill NODE --once --memory"}, "the kube-apiserver of NODE was killed for lack of memory", false},
+	{"a disk was full", []string{settle, "etcd-kill NODE --disk-full"}, "etcd on NODE restarted because its disk was full", false},
+	{"the database of etcd was full", []string{"etcd-nospace NODE", "wait 10s", "undo --all"}, "etcd on NODE reached its quota", false},
+	{"etcd was killed", []string{settle, "etcd-kill NODE"}, "etcd on NODE exited for an unknown reason and restarted", false},
+	{"a kube-apiserver was killed", []string{"apiserver-kill NODE --once --memory"}, "the kube-apiserver on NODE was OOM-killed", false},
 	{"a certificate had expired", []string{settle, "etcd-kill NODE --expired-cert", "wait 45s", "undo --all"}, "etcd peer connections of NODE failed certificate validation", false},
 }
 
@@ -55,7 +55,7 @@ func TestPast(t *testing.T) {
 			time.Sleep(time.Minute)
 
 			r := l.on("doctor", "--save", filepath.Join(t.ArtifactDir(), "snapshot.json"))
-			isNoted := regexp.MustCompile(`^NOTE  (\w{3} \d\d:\d\d( to \d\d:\d\d)?: )?` + x.note + `[^\n]*\n\nNo problems found[^\n]*\n$`).MatchString
+			isNoted := regexp.MustCompile(`^NOTE  (\w{3} \d\d:\d\d( to \d\d:\d\d)?: )?` + x.note + `[^\n]*\n(  [^\n]*\n)*\nNo problems found[^\n]*\n$`).MatchString
 			if _, afterSummary, _ := strings.Cut(out.Replace(r.stdout), "\n\n"); !isNoted(afterSummary) {
 				t.Errorf("want only the note %q\n%s", x.note, r)
 			}

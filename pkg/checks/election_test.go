@@ -55,7 +55,7 @@ func TestNextDoesNotServe(t *testing.T) {
 		s    *cluster.Snapshot
 		want string // is the last note, "" where none has it
 	}{
-		{"the next one", snap.Healthy(3, queue, snap.ServerOf(2, snap.APIServer(2, 500))), "cp-2 is next, but the kube-apiserver of cp-2 is not ready: HTTP 500"},
+		{"the next one", snap.Healthy(3, queue, snap.ServerOf(2, snap.APIServer(2, 500))), "cp-2 is next, but the kube-apiserver on cp-2 is not ready. /readyz returned HTTP 500"},
 		{"the next one, behind a router", snap.Healthy(3, queue, snap.Elsewhere(2)), "cp-2 is next, but cp-2 has no address in the subnet of 192.0.2.50"},
 		{"the one after it", snap.Healthy(3, queue, snap.ServerOf(3, snap.APIServer(3, 500))), ""},
 	} {

@@ -83,7 +83,7 @@ func TestWhole(t *testing.T) {
 		{"it is another boot, whatever the clock says", snap.Healthy(3, bootID("two")), true, ""},
 		{"boot time not known", snap.Healthy(3, lost), true, "cannot read the boot time of cp-1: because of silent"},
 		{"the target is gone", snap.Healthy(3, booted(time.Minute), func(s *cluster.Snapshot) { s.Nodes[0].Name = "cp-9" }), true, "cp-1 is no longer in the node list"},
-		{"a kube-apiserver is not ready", snap.Healthy(3, snap.ServerOf(3, snap.APIServer(3, 500))), false, "the kube-apiserver of cp-3 is not ready: HTTP 500"},
+		{"a kube-apiserver is not ready", snap.Healthy(3, snap.ServerOf(3, snap.APIServer(3, 500))), false, "the kube-apiserver on cp-3 is not ready. /readyz returned HTTP 500"},
 		{"a member came back under another ID", snap.Healthy(3, snap.Etcd(3, func(e *cluster.EtcdStatus) { e.MemberID = "b3" }), snap.AllList(func(l []cluster.Member) []cluster.Member {
 			l[2].ID = "b3"
 			return l

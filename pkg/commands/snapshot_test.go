@@ -49,7 +49,7 @@ func TestExitCodes(t *testing.T) {
 		{"apiserver-kill-other", "owner", 0, "  Healthy"},
 		{"service-has-the-vip", "owner", 3, "  Down"},
 		{"kubelets-without-certificates-closed", "owner", 3, "  Down"},
-		{"no-kube-apiserver-runs", "owner", 3, "no kube-apiserver responds"},
+		{"no-kube-apiserver-runs", "owner", 3, "no kube-apiserver is serving"},
 		{"stale-arp-after-a-crash", "owner", 3, "ARP cache still points to cp-1"},
 		{"healthy", "owner --vip 10.5.0.50 -n cp-2,cp-1 -o wide", 0, "\ncp-1  10.5.0.2"},
 		{"healthy", "owner -n 10.5.0.3 -o wide", 0, "\ncp-2  10.5.0.3"},

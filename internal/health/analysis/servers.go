@@ -67,13 +67,6 @@ func IsMachineGone(n *cluster.Node) bool {
 	return Silent(n) && reached != Host && reached < Packet
 }
 
-// IsKilled reports whether a node's kube-apiserver is down because it was killed for lack of memory, or keeps being
-// killed.
-func (s *Nodes) IsKilled(n *cluster.Node) bool {
-	pod := n.StaticPod.Value
-	return pod.Ended.Reason == "OOMKilled" && (!pod.Ready || pod.Restarts >= ManyRestarts && s.Ago(n, pod.Ended.At) < time.Hour)
-}
-
 // LastRestart is how long ago a kube-apiserver that does not stay up started; false if it stays up.
 func (s *Nodes) LastRestart(n *cluster.Node) (ago time.Duration, again bool) {
 	pod := n.StaticPod.Value

@@ -14,19 +14,16 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// The checks of this subject.
-const (
-	APIServerReady   = "apiserver-ready"
-	CertificateLasts = "apiserver-certificate-lasts"
-)
+// APIServerReady is the ID of the check of the kube-apiservers.
+const APIServerReady = "apiserver-ready"
 
 var apiServerReadyCheck = Check{
 	ID:       APIServerReady,
 	Category: CategoryKubernetes,
 	Title:    "every control plane node runs a kube-apiserver with no sign of failure",
-	Impact:   "the Kubernetes API is down while the node owns the VIP, and Talos does not move the VIP away",
+	Impact:   "The Kubernetes API is down while the node owns the VIP, and Talos does not move the VIP to another node.",
 	Requires: nodesReport(itsAPIServer),
-	Rules:    []Rule{findAPIServers},
+	Rules:    []Rule{checkAPIServers},
 	Details: []string{
 		"Only a 200 from `/readyz` proves readiness. Where Talos disables anonymous authentication, that " +
 			"requires a kubeconfig with a client certificate (`--kubeconfig` or `KUBECONFIG`). Without one, a " +
@@ -37,320 +34,365 @@ var apiServerReadyCheck = Check{
 			"| `/readyz` returns 401 or 403, or was not queried, and the pod is running | pass, summarized as \"running; readiness not verified\" |\n" +
 			"| The same, but the node's etcd member is stopped, has no leader or times out | unknown, and reported with the etcd problem |\n" +
 			"| `/readyz` returns another status, or, without a 200, the kubelet reports that the pod is not ready | fail |",
-		"Talos leaves the VIP on a node whose kube-apiserver is dead. `talosctl -n NODE service kubelet " +
-			"restart` hands it over, but only if the owner's etcd has a leader; otherwise wait up to a minute for " +
-			"its lease to run out. First fix other nodes that do not serve, because one of them can be the next " +
-			"owner.",
-	},
-}
-
-var certificateLastsCheck = Check{
-	ID:       CertificateLasts,
-	Category: CategoryKubernetes,
-	Title:    "no serving certificate expires within a week",
-	Impact:   "clients will reject the expired certificate",
-	Requires: directly(nodesReport(itsCertificate)),
-	Rules:    []Rule{findCertificates},
-	Details: []string{
-		"A reboot makes a new one.",
+		"Talos leaves the VIP on a node whose kube-apiserver is down. `talosctl -n NODE service kubelet " +
+			"restart` moves the VIP, but only if the owner's etcd member has a leader. Otherwise, wait up to a minute " +
+			"for the owner's etcd lease to expire. First fix any other node that is not serving, because it could " +
+			"become the next owner.",
 	},
 }
 
 var (
-	apiNotReady = &symptomType{Check: APIServerReady, Grade: Fail, breaks: localAPIServer, needs: apiServerNeeds,
-		what: "the kube-apiserver of {nodes} is not ready: {1}"}
-	apiSilent = &symptomType{Check: APIServerReady, Grade: Fail, breaks: localAPIServer, needs: apiServerNeeds,
-		what: "the kube-apiserver of {nodes} does not respond: {1}"}
-	apiEtcdFailing = &symptomType{Check: APIServerReady, Grade: Unknown, needs: apiServerNeeds | talosAPI,
-		what:  "the kube-apiserver of {nodes} may not be ready: its local etcd member is down, has no leader or timed out",
-		means: "a kube-apiserver uses only the etcd member on its own node",
-		do:    lookAtEtcd}
-	vipEtcdFailing = &symptomType{Check: VIPAnswers, Grade: Unknown, needs: answerNeeds | talosAPI,
-		what:   "the kube-apiserver on {vip} may not be ready: the etcd member on its owner {nodes} is down, has no leader or timed out",
-		effect: "requests to {vip} may fail, because {nodes} owns the VIP",
-		do:     lookAtEtcd}
-	otherProgram = &symptomType{Check: APIServerReady, Grade: Fail, breaks: localAPIServer, needs: machine,
-		what:  "what answers on port {port} of {nodes} is not its kube-apiserver: its certificate names {1}",
-		means: "the kube-apiserver cannot use its port, and if the VIP is there, nothing serves Kubernetes on it",
-		do: []remedy.Step{
-			remedy.Run("talosctl -n {firstNode} netstat --listening --programs --tcp"),
-			remedy.Say("it shows which program has port {port}: often a pod with hostPort or hostNetwork, such as an ingress controller; move it to another port"),
-		}}
-	noneServes = &symptomType{Check: APIServerReady, Grade: Fail, breaks: localAPIServer, needs: apiServerNeeds | leases,
-		what: "no kube-apiserver responds: {1}", means: "there is no Kubernetes API, wherever the VIP is",
-		do: []remedy.Step{
-			remedy.Say("look again in half a minute: Talos restarts them all if their configuration has changed"),
-			remedy.Say("if it stays like that, see what changed in cluster.apiServer: it is the same on every node"),
-			remedy.Run("talosctl -n {firstNode} containers -k"), remedy.Run("talosctl -n {firstNode} logs -k ID"),
-			remedy.Say("it says what fails, such as a flag that this release does not have, a webhook, or a client that asks too much"),
-		}}
-	apiNotStarted = &symptomType{Check: APIServerReady, Grade: Fail, breaks: localAPIServer | candidacy, needs: apiServerNeeds,
-		what: "the kubelet of {nodes} does not start its kube-apiserver: its pod {1}",
-		do: []remedy.Step{
-			remedy.Run("talosctl -n {at} logs kubelet"),
-			remedy.Say("it says why, such as an image, a volume in cluster.apiServer that cannot be made, a lack of processor time or memory, or a full disk:"),
-			remedy.Run("talosctl -n {at} mounts"),
-			remedy.Say("once that is fixed, this starts the pod:"),
-			remedy.Run("talosctl -n {at} service kubelet restart"),
-		}}
-	apiNotGiven = &symptomType{Check: APIServerReady, Grade: Fail, breaks: localAPIServer | candidacy, needs: apiServerNeeds,
-		what: "Talos has given the kubelet of {nodes} no kube-apiserver to run, though etcd is healthy there",
-		do: []remedy.Step{
-			remedy.Run("talosctl -n {firstNode} dmesg"),
-			remedy.Run("talosctl -n {firstNode} logs controller-runtime"),
-			remedy.Say("they say which of Talos's controllers fails, and at what, such as a setting below cluster that this release cannot read: take that out"),
-			remedy.Say("if it began with an upgrade, go on to a later release that mends it, or back (talosctl rollback): one node after the other, each once this says yes:"),
-			remedy.Run("vipctl can-i upgrade"),
-		}}
-	apiKilled = &symptomType{Check: APIServerReady, Grade: Fail, breaks: localAPIServer, needs: machine,
-		what:  "the kube-apiserver of {nodes} is killed for lack of memory",
-		means: "the Kubernetes API fails each time, on the VIP too", impactMode: impactAndEffects,
-		supersedes: []*symptomType{apiRestarts, noneServes, apiSilent, apiNotReady, apiClosed, apiRefusesHere, apiSilentHere},
-		do: []remedy.Step{
-			remedy.Say("find the client that sends so many or such large requests, often what was installed last, and stop it:"),
-			remedy.Run("talosctl -n {firstNode} processes --sort rss"),
-			remedy.Run("kubectl get --raw /metrics | grep ^apiserver_request_total"),
-			remedy.Say("if all clients are needed, give the nodes more memory; a reboot only moves the load to other nodes"),
-		}}
-	apiWasKilled     = graded(Warn, apiKilled)
-	apiKilledEarlier = &symptomType{Check: APIServerReady, Grade: Note,
-		what: "the kube-apiserver of {nodes} was killed for lack of memory, most recently {1} ago: it happens again with the same clients (talosctl -n {firstNode} processes --sort rss)"}
-	apiClosed = &symptomType{Check: APIServerReady, Grade: Note,
-		what: "port {port} of {nodes} accepts no connections from here, but {its kube-apiserver is|their kube-apiservers are} ready: a firewall or VPN is in the way"}
-	apiRefusesHere = &symptomType{Check: APIServerReady, Grade: Fail, breaks: localAPIServer, needs: apiServerNeeds,
-		what: "port {port} of {nodes} does not respond from here: {1}", means: "kubectl fails from here",
-		do: []remedy.Step{
-			remedy.Say("look again in half a minute: that may be 15s old"),
-			remedy.Say("if it stays like that, check that port {port} is open from here"),
-		}}
-	apiSilentHere = graded(Unknown, apiRefusesHere)
-	apiRestarts   = &symptomType{Check: APIServerReady, Grade: Warn, needs: apiServerNeeds | localAPIServer,
-		what:  "the kube-apiserver of {nodes} started {1} ago, after {2} restarts",
-		means: "while it starts, clients of the VIP get no answer if the VIP is there"}
-	podsUnseen = &symptomType{Check: APIServerReady, Grade: Note,
-		what: "Talos sees no static pods on any node: approve the kubelets' certificate requests (kubectl get csr)"}
-	apiFiltered = &symptomType{Check: APIServerReady, Grade: Fail, breaks: localAPIServer, needs: machine,
-		what:  "port {port} of {nodes} accepts no connections from here, but that of other nodes does",
-		means: "if the VIP is there or moves there, clients cannot connect to it",
-		do: []remedy.Step{
-			remedy.Say("compare the firewall of the node (NetworkRuleConfig) with that of the others:"),
-			remedy.Run("talosctl -n {responding} get nftableschains -o yaml"),
-		}}
-	readAPIServer = []remedy.Step{remedy.Run("talosctl -n {firstNode} containers -k"), remedy.Run("talosctl -n {firstNode} logs -k ID")}
+	apiNotReady      = &symptomType{Check: APIServerReady, Grade: Fail, breaks: localAPIServer, needs: apiServerNeeds}
+	apiUnresponsive  = &symptomType{Check: APIServerReady, Grade: Fail, breaks: localAPIServer, needs: apiServerNeeds}
+	apiEtcdFailing   = &symptomType{Check: APIServerReady, Grade: Unknown, needs: apiServerNeeds | talosAPI}
+	apiPortInUse     = &symptomType{Check: APIServerReady, Grade: Fail, breaks: localAPIServer, needs: machine}
+	apiPortFiltered  = &symptomType{Check: APIServerReady, Grade: Fail, breaks: localAPIServer, needs: machine}
+	apiPodNotStarted = &symptomType{Check: APIServerReady, Grade: Fail, breaks: localAPIServer | candidacy, needs: apiServerNeeds}
+	apiPodNotDefined = &symptomType{Check: APIServerReady, Grade: Fail, breaks: localAPIServer | candidacy, needs: apiServerNeeds}
+	apiAllDown       = &symptomType{Check: APIServerReady, Grade: Fail, breaks: localAPIServer, needs: apiServerNeeds | leases}
+	apiRestarting    = &symptomType{Check: APIServerReady, Grade: Warn, needs: apiServerNeeds | localAPIServer}
+	apiPodsInvisible = &symptomType{Check: APIServerReady, Grade: Note}
+
+	// In these three, the kube-apiserver may be working although this machine cannot reach it.
+	apiPortBlocked = &symptomType{Check: APIServerReady, Grade: Note}
+	apiRefusesHere = &symptomType{Check: APIServerReady, Grade: Fail, breaks: localAPIServer, needs: apiServerNeeds}
+	apiSilentHere  = graded(Unknown, apiRefusesHere)
+
+	apiOOMKilled = &symptomType{
+		Check: APIServerReady, Grade: Fail, breaks: localAPIServer, needs: machine, impactMode: impactAndEffects,
+		supersedes: []*symptomType{apiRestarting, apiAllDown, apiUnresponsive, apiNotReady, apiPortBlocked, apiRefusesHere, apiSilentHere},
+	}
+	apiOOMKilledButUp   = graded(Warn, apiOOMKilled)
+	apiOOMKilledEarlier = &symptomType{Check: APIServerReady, Grade: Note}
 )
 
-// Server is the state of a node's kube-apiserver. Pass means that the kube-apiserver is running and that nothing
-// indicates a failure, which is weaker than analysis.IsServerReady.
-type Server struct {
-	Serves Grade        // Pass, Fail or Unknown
-	kind   *symptomType // nil if nothing is wrong, or nothing is known
-	detail string
-}
+// talosOOMHandlerSince is the first minor release of Talos 1 that kills processes under memory pressure.
+const talosOOMHandlerSince = 12
 
-// ServerOf judges a node's kube-apiserver by its port and its pod. Talos hears from the pod every 15 s, so a port that
-// refuses connections is newer information, unless every node's does: then it may just as well be a firewall.
-func (d *Diagnosis) ServerOf(n *cluster.Node) Server { //nolint:gocyclo // one case for each answer
-	port, reached := n.APIServer.Value, analysis.KubeAPI(n.APIServer)
-	pod, told := n.StaticPod.Get()
-	wasAsked := reached != analysis.NotAsked && n.Via == "" && !analysis.IsClosed(n.APIServer, n.Reachable.Known())
-	isSilent := wasAsked && !port.Answered && !port.HandshakeOnly()
-	answers := func(n *cluster.Node) bool { return n.APIServer.Value.Answered }
-	ready := readyAnyway(n)
-	allRestart := reached == analysis.Host && d.Nodes.Count(analysis.IsServerUnready) > 0 // what calls the others ready is older than that
-	isOnlyHere := len(d.Snapshot.Nodes) > 1 && d.Nodes.Count(answers) == 0 && ready != "" && !allRestart
-	lacksPod := !port.Answered && d.Nodes.LacksPod(n)
-	isPathBad := analysis.Loses(n) || d.Nodes.IsFarFromHere(n)
-	switch {
-	case d.Nodes.HasExpired(port.Certificate):
-		return Server{Fail, certificateExpired, port.Certificate.NotAfter.UTC().Format(time.DateOnly)}
-	case analysis.IsStranger(port):
-		return Server{Fail, otherProgram, text.List(analysis.CertificateNames(port.Certificate))}
-	case analysis.IsServerReady(n.APIServer):
-		return Server{Serves: Pass}
-	case d.Nodes.IsFiltered(n):
-		return Server{Fail, apiFiltered, ""}
-	case port.Answered && !analysis.Serves(port.Status):
-		return Server{Fail, apiNotReady, fmt.Sprintf("HTTP %d", port.Status)}
-	case lacksPod && n.APIServerPort.Reason == cluster.Absent && d.Etcd.HasHealthyMember(n):
-		return Server{Fail, apiNotGiven, "is missing"}
-	case lacksPod:
-		return Server{Fail, apiNotStarted, cmp.Or(map[string]string{"Failed": "has failed", "Pending": "is pending"}[pod.Phase], "is missing")}
-	case isSilent && isPathBad && !analysis.IsServerUnready(n): // that is told
-		return Server{Serves: Unknown}
-	case isSilent && isOnlyHere && reached == analysis.Host: // kubectl fails from here, whatever refuses
-		return Server{Unknown, apiRefusesHere, port.Error + ready}
-	case isSilent && isOnlyHere:
-		return Server{Unknown, apiSilentHere, port.Error + ready}
-	case isSilent:
-		return Server{Fail, apiSilent, port.Error}
-	case told && !pod.Ready:
-		return Server{Fail, apiNotReady, "its kubelet says so (pod " + cmp.Or(pod.Phase, "without a phase") + ")"}
-	case !told && (n.StaticPod.Reason != cluster.Absent || !port.Answered):
-		return Server{Serves: Unknown}
-	case analysis.IsLocalEtcdFailing(n):
-		return Server{Serves: Unknown, kind: apiEtcdFailing}
-	default:
-		return Server{Serves: Pass}
+func checkAPIServers(d *Diagnosis, found *Symptoms) {
+	if areStaticPodsInvisible(d) {
+		found.report(d, Symptom{symptomType: apiPodsInvisible, describe: describeInvisiblePods})
 	}
-}
-
-// IsOwnerEtcdFailing reports whether the kube-apiserver on a VIP did not confirm its readiness, and depends on an etcd
-// member that is failing.
-func (d *Diagnosis) IsOwnerEtcdFailing(v *analysis.VIP) bool {
-	owner := d.Snapshot.Node(v.Holder())
-	if owner == nil || analysis.IsServerReady(d.Snapshot.VIP(v.Addr).APIServer) {
-		return false
-	}
-	return d.MayLackEtcd(owner)
-}
-
-// MayLackEtcd reports whether a node's kube-apiserver is running but did not confirm its readiness, and the etcd member
-// on the node is failing.
-func (d *Diagnosis) MayLackEtcd(n *cluster.Node) bool { return d.ServerOf(n).kind == apiEtcdFailing }
-
-// readyAnyway says what calls a kube-apiserver ready regardless of its port, "" if nothing does.
-func readyAnyway(n *cluster.Node) string {
-	switch pod, told := n.StaticPod.Get(); {
-	case pod.Ready:
-		return "; the kubelet calls it ready"
-	case !told && n.KubernetesReady.Value:
-		return "; Kubernetes calls the node ready"
-	default:
-		return ""
-	}
-}
-
-func findAPIServers(d *Diagnosis, found *Symptoms) {
-	hasJustBooted := func(n *cluster.Node) bool { return d.Nodes.HasBootedWithin(analysis.StartingLimit, n) }
-	if len(d.Snapshot.Nodes) > 0 && d.Nodes.Count(analysis.IsPodUnseen) == len(d.Snapshot.Nodes) && d.Nodes.Count(hasJustBooted) == 0 && d.Etcd.HasMajority() == quorum.Won {
-		found.add(podsUnseen, nil)
-	}
-	findKilledEarlier(d, found)
-	isReady := func(n *cluster.Node) bool { return d.ServerOf(n).Serves == Pass }
-	down := d.Nodes.Count(d.isServerDown)
-	areAllDown := down > 1 && down == d.Nodes.Count(analysis.Responds) && d.Nodes.Count(isReady) == 0
+	reportEarlierOOMKills(d, found)
+	allDown := areAllAPIServersDown(d)
 	for _, n := range d.Snapshot.Each() {
-		findRestarts(d, found, n)
-		state := d.ServerOf(n)
-		if d.Nodes.IsKilled(n) {
-			addKilled(d, found, n)
+		reportAPIServerRestarts(d, found, n)
+		if isAPIServerOOMKilled(d, n) {
+			reportOOMKill(d, found, n)
 		}
+		state := d.ServerOf(n)
 		switch {
 		case analysis.IsMachineGone(n):
-		case areAllDown && state.Serves == Fail && !hasOwnCause(state.kind):
-			found.addAlike("", noneServes, []string{n.Name}, state.detail)
+		case allDown && state.Serves == Fail && !hasSpecificCause(state.kind):
+			found.report(d, Symptom{
+				symptomType: apiAllDown, nodes: []string{n.Name}, mergeKey: "all nodes",
+				describe: func(on scope) message { return describeAllAPIServersDown(on, state.evidence) },
+			})
 		case state.kind != nil:
-			addServer(d, found, n, state)
+			reportAPIServer(d, found, n, state)
 		case state.Serves == Pass && analysis.IsClosed(n.APIServer, n.Reachable.Known()):
-			found.add(apiClosed, []string{n.Name})
+			found.report(d, Symptom{symptomType: apiPortBlocked, nodes: []string{n.Name}, describe: describeBlockedAPIPort})
 		}
 	}
 }
 
-// findKilledEarlier finds kube-apiservers that have worked since they were killed for lack of memory.
-func findKilledEarlier(d *Diagnosis, found *Symptoms) {
-	var killed []string
-	last := time.Duration(math.MaxInt64)
-	for _, n := range d.Snapshot.Each() {
-		if ended := n.StaticPod.Value.Ended; ended.Reason == "OOMKilled" && !d.Nodes.IsKilled(n) {
-			killed, last = append(killed, n.Name), min(last, d.Nodes.Ago(n, ended.At))
-		}
+// areStaticPodsInvisible reports whether Talos lists no static pod on any node of a running cluster.
+func areStaticPodsInvisible(d *Diagnosis) bool {
+	nodeCount := len(d.Snapshot.Nodes)
+	if nodeCount == 0 || d.Nodes.Count(analysis.IsPodUnseen) < nodeCount {
+		return false
 	}
-	if len(killed) > 0 {
-		found.add(apiKilledEarlier, killed, text.Roughly(last.Round(time.Second)))
-	}
+	hasJustBooted := func(n *cluster.Node) bool { return d.Nodes.HasBootedWithin(analysis.StartingLimit, n) }
+	return d.Nodes.Count(hasJustBooted) == 0 && d.Etcd.HasMajority() == quorum.Won
 }
 
-func (d *Diagnosis) isServerDown(n *cluster.Node) bool {
+// areAllAPIServersDown reports whether several kube-apiservers are down, including those of all
+// reachable nodes, and none is known to be serving.
+func areAllAPIServersDown(d *Diagnosis) bool {
+	down := d.Nodes.Count(func(n *cluster.Node) bool { return isAPIServerDown(d, n) })
+	serving := d.Nodes.Count(func(n *cluster.Node) bool { return d.ServerOf(n).Serves == Pass })
+	return down > 1 && down == d.Nodes.Count(analysis.Responds) && serving == 0
+}
+
+func isAPIServerDown(d *Diagnosis, n *cluster.Node) bool {
 	return analysis.Responds(n) && d.ServerOf(n).Serves == Fail
 }
 
-// hasOwnCause reports whether a kind of trouble names a cause other than a change of the configuration of all kube-apiservers.
-func hasOwnCause(k *symptomType) bool {
-	return slices.Contains([]*symptomType{certificateExpired, otherProgram, apiNotGiven, apiNotStarted}, k)
+// hasSpecificCause reports whether a symptom type has a cause other than a change to the
+// configuration that all kube-apiservers share.
+func hasSpecificCause(kind *symptomType) bool {
+	return slices.Contains([]*symptomType{certificateExpired, apiPortInUse, apiPodNotDefined, apiPodNotStarted}, kind)
 }
 
-// addKilled adds a kube-apiserver that is killed for lack of memory. If any of them is down, that is a failure for all.
-func addKilled(d *Diagnosis, found *Symptoms, n *cluster.Node) {
-	k := apiWasKilled
-	if d.Nodes.Count(func(n *cluster.Node) bool { return d.Nodes.IsKilled(n) && d.isServerDown(n) }) > 0 {
-		k = apiKilled
-	}
-	symptom := found.add(k, []string{n.Name})
-	if d.Nodes.Count(d.Nodes.IsKilled) == 1 {
-		symptom.steps = handOverVIPs(d, n)
-	}
-}
-
-func addServer(d *Diagnosis, found *Symptoms, n *cluster.Node, state Server) *Symptom {
-	symptom := found.addAlike(cmp.Or(string(n.APIServer.Value.Reason), state.detail), state.kind, []string{n.Name}, state.detail)
-	if state.Serves != Fail {
-		return symptom
-	}
-	handOver := handOverVIPs(d, n)
-	symptom.steps = append(handOver, symptom.steps...)
-	if state.kind != apiFiltered && !hasOwnCause(state.kind) {
-		if len(handOver) > 0 {
-			symptom.steps = append(symptom.steps, remedy.Say("then see why:"))
-		}
-		symptom.steps = append(symptom.steps, readAPIServer...)
-	}
-	if hangs := state.kind == apiSilent && analysis.KubeAPI(n.APIServer) == analysis.Port; hangs && len(symptom.nodes) == 1 {
-		symptom.steps = append(symptom.steps, remedy.Say("if the log does not say why, a reboot starts it again, once this says yes:"), remedy.Run("vipctl can-i reboot %s", n.Name))
-	}
+// isAPIServerOOMKilled reports whether a node's kube-apiserver is down after an OOM kill, or is
+// OOM-killed repeatedly.
+func isAPIServerOOMKilled(d *Diagnosis, n *cluster.Node) bool {
 	pod := n.StaticPod.Value
-	if d.Line(symptom) != "" && len(symptom.nodes) == 1 {
-		symptom.steps = append(symptom.steps, remedy.Say("if other kube-apiservers work, compare cluster.* of this node with theirs, and give no other node this configuration before it works here"))
-	}
-	if pod.Restarts >= analysis.ManyRestarts && (len(symptom.nodes) > 1 || d.Nodes.Ago(n, pod.Ended.At) < analysis.QuietAfterFailure) {
-		symptom.steps = append(symptom.steps, remedy.Say("{it exits|they exit} soon after each start: the log says why; "+
-			"compare cluster.apiServer with that of the other nodes, and change no further node before {this one works|these work}"))
-	}
-	return symptom
+	isRepeated := pod.Restarts >= analysis.ManyRestarts && d.Nodes.Ago(n, pod.Ended.At) < time.Hour
+	return pod.Ended.Reason == "OOMKilled" && (!pod.Ready || isRepeated)
 }
 
-func findRestarts(d *Diagnosis, found *Symptoms, n *cluster.Node) {
-	ago, again := d.Nodes.LastRestart(n)
-	if !again {
+// reportOOMKill reports an OOM-killed kube-apiserver. If any of the OOM-killed kube-apiservers is
+// down, the symptom is a failure for all of them.
+func reportOOMKill(d *Diagnosis, found *Symptoms, n *cluster.Node) {
+	isKilled := func(other *cluster.Node) bool { return isAPIServerOOMKilled(d, other) }
+	isKilledAndDown := func(other *cluster.Node) bool { return isKilled(other) && isAPIServerDown(d, other) }
+	kind := apiOOMKilledButUp
+	if d.Nodes.Count(isKilledAndDown) > 0 {
+		kind = apiOOMKilled
+	}
+	var handover []remedy.Step
+	if d.Nodes.Count(isKilled) == 1 {
+		handover = handOverVIPs(d, n)
+	}
+	found.report(d, Symptom{
+		symptomType: kind, nodes: []string{n.Name},
+		describe: func(on scope) message { return describeOOMKill(on, handover) },
+	})
+}
+
+// reportEarlierOOMKills reports the kube-apiservers that have recovered from an OOM kill.
+func reportEarlierOOMKills(d *Diagnosis, found *Symptoms) {
+	var killed []string
+	latest := time.Duration(math.MaxInt64)
+	for _, n := range d.Snapshot.Each() {
+		if ended := n.StaticPod.Value.Ended; ended.Reason == "OOMKilled" && !isAPIServerOOMKilled(d, n) {
+			killed = append(killed, n.Name)
+			latest = min(latest, d.Nodes.Ago(n, ended.At))
+		}
+	}
+	if len(killed) == 0 {
 		return
 	}
-	symptom := found.add(apiRestarts, []string{n.Name}, text.Roughly(ago.Round(time.Second)), fmt.Sprint(n.StaticPod.Value.Restarts))
-	symptom.steps = []remedy.Step{remedy.Run("talosctl -n {at} logs kubelet")}
-	if analysis.HasRelease(n, 12) { // Talos ends nothing for lack of memory before that
-		readActions := []remedy.Step{remedy.Run("talosctl -n {at} get oomactions"), remedy.Say("it shows whether Talos ended it for lack of memory")}
-		symptom.steps = append(readActions, symptom.steps...)
+	found.report(d, Symptom{symptomType: apiOOMKilledEarlier, nodes: killed, describe: func(on scope) message {
+		return message{
+			Summary: fmt.Sprintf("the kube-apiserver on %s was OOM-killed earlier", on.names()),
+			Evidence: fmt.Sprintf("The last OOM kill was %s ago, and the same client load can cause another. "+
+				"To see the memory usage, run talosctl -n %s processes --sort rss.", roughlyInSeconds(latest), text.ShellJoin(on.firstAddress())),
+		}
+	}})
+}
+
+func reportAPIServerRestarts(d *Diagnosis, found *Symptoms, n *cluster.Node) {
+	ago, isRestarting := d.Nodes.LastRestart(n)
+	if !isRestarting {
+		return
+	}
+	found.report(d, Symptom{symptomType: apiRestarting, nodes: []string{n.Name}, describe: func(on scope) message {
+		m := message{
+			Summary:  fmt.Sprintf("the kube-apiserver on %s keeps restarting", on.names()),
+			Evidence: fmt.Sprintf("The container has restarted %d times, most recently %s ago.", n.StaticPod.Value.Restarts, roughlyInSeconds(ago)),
+			Impact:   "While the node owns the VIP, the Kubernetes API is down during each restart.",
+		}
+		if analysis.HasRelease(n, talosOOMHandlerSince) {
+			m.Fix = fix(advise("Check whether Talos killed the kube-apiserver to free memory:"), talosctl(on.addresses(), "get oomactions"))
+		}
+		m.Fix = fix(m.Fix, readServiceLog(on, "kubelet"))
+		return m
+	}})
+}
+
+// reportAPIServer reports the symptom of a kube-apiserver whose state has a symptom type.
+func reportAPIServer(d *Diagnosis, found *Symptoms, n *cluster.Node, state Server) *Symptom {
+	return found.report(d, Symptom{
+		symptomType: state.kind,
+		nodes:       []string{n.Name},
+		mergeKey:    cmp.Or(string(n.APIServer.Value.Reason), state.evidence),
+		describe: func(on scope) message {
+			m := describeAPIServer(on, state.kind)
+			m.Evidence = state.evidence
+			if state.Serves == Fail {
+				m.Fix = fix(m.Fix, recoverAPIServers(on, state.kind))
+			}
+			return m
+		},
+	})
+}
+
+// describeAPIServer returns the message for a symptom type of ServerOf, without the evidence.
+func describeAPIServer(on scope, kind *symptomType) message {
+	switch kind {
+	case certificateExpired:
+		return describeExpiredServingCertificate(on)
+	case apiPortInUse:
+		return describeAPIPortInUse(on)
+	case apiPortFiltered:
+		return describeFilteredAPIPort(on)
+	case apiPodNotDefined:
+		return describeUndefinedAPIPod(on)
+	case apiPodNotStarted:
+		return describeUnstartedAPIPod(on)
+	case apiRefusesHere, apiSilentHere:
+		return describeAPIUnreachableFromHere(on)
+	case apiEtcdFailing:
+		return message{
+			Summary: fmt.Sprintf("the kube-apiserver on %s may not be ready", on.names()),
+			Impact:  "Requests may fail, because a kube-apiserver uses only the etcd member on its own node.",
+			Fix:     fix(advise("Check the etcd members:"), command("vipctl etcd")),
+		}
+	case apiUnresponsive:
+		return message{Summary: fmt.Sprintf("the kube-apiserver on %s is not responding", on.names())}
+	default:
+		return message{Summary: fmt.Sprintf("the kube-apiserver on %s is not ready", on.names())}
 	}
 }
 
-var (
-	certificateExpired = &symptomType{Check: CertificateLasts, Grade: Fail, breaks: localAPIServer, needs: machine,
-		what: "the serving certificate of {nodes} expired on {1}", means: "clients refuse the connection", do: readCertificates}
-	certificateExpires = &symptomType{Check: CertificateLasts, Grade: Warn,
-		what: "the serving certificate of {nodes} expires on {1}", do: readCertificates}
-	runsTooLong = &symptomType{Check: CertificateLasts, Grade: Warn,
-		what:  "the kube-apiserver of {nodes} has been running for {1}",
-		means: "up to Kubernetes 1.32, the certificate that it makes for itself lasts a year; after that, new pods fail"}
-	readCertificates = []remedy.Step{
-		remedy.Run("talosctl -n {at} logs controller-runtime"),
-		remedy.Say("Talos renews it after half a year: see there why it did not"),
+// recoverAPIServers returns the steps that move the VIPs away from failed kube-apiservers and then
+// find the cause.
+func recoverAPIServers(on scope, kind *symptomType) (steps []remedy.Step) {
+	if len(on.nodes) == 0 {
+		return nil
 	}
-)
-
-// certificateMargin is what should be left of a serving certificate. Talos issues it for
-// a year and renews it at half of that (v1.13.9 internal/app/machined/pkg/controllers/
-// secrets/kubernetes.go), so that less means that it does not.
-const certificateMargin = 7 * 24 * time.Hour
-
-// findCertificates finds those that expire soon. One that has expired keeps its kube-apiserver from serving: see ServerOf.
-func findCertificates(d *Diagnosis, found *Symptoms) {
-	for _, n := range d.Snapshot.Each() {
-		certificate := n.APIServer.Value.Certificate
-		if left := certificate.NotAfter.Sub(d.Nodes.Now()); certificate.Fingerprint != "" && left > 0 && left < certificateMargin {
-			found.add(certificateExpires, []string{n.Name}, certificate.NotAfter.UTC().Format(time.DateOnly))
-		}
-		if started := n.StaticPod.Value.StartedAt; !started.IsZero() && d.Nodes.Ago(n, started) > 350*24*time.Hour {
-			symptom := found.addAlike("", runsTooLong, []string{n.Name}, fmt.Sprintf("%.0f days", d.Nodes.Ago(n, started).Hours()/24))
-			symptom.steps = append(symptom.steps, d.inTurn(symptom, n, d.reboot(n, remedy.OnlyIf("it is Kubernetes 1.32 or older"), "a reboot starts it again:"))...)
-		}
+	for _, name := range slices.Backward(on.nodes) {
+		steps = fix(steps, handOverVIPs(on.d, on.d.Snapshot.Node(name)))
 	}
+	if kind != apiPortFiltered && !hasSpecificCause(kind) {
+		steps = fix(steps, readAPIServerLog(on))
+	}
+	first := on.d.Snapshot.Node(on.nodes[0])
+	if isHung := kind == apiUnresponsive && analysis.KubeAPI(first.APIServer) == analysis.Port; isHung {
+		steps = fix(steps,
+			advise("If the log shows no cause, reboot the node. First check that the reboot is safe:"),
+			command("vipctl can-i reboot %s", first.Name))
+	}
+	if explanatoryLogLine(first, logsByCheck[kind.Check]...) != "" {
+		steps = fix(steps,
+			advise("If other kube-apiservers are working, compare the cluster section of this node's machine configuration with theirs."),
+			advise("Do not apply this configuration to other nodes until the problem is fixed."))
+	}
+	isCrashLooping := func(name string) bool {
+		n := on.d.Snapshot.Node(name)
+		pod := n.StaticPod.Value
+		return pod.Restarts >= analysis.ManyRestarts && (n != first || on.d.Nodes.Ago(n, pod.Ended.At) < analysis.QuietAfterFailure)
+	}
+	if slices.ContainsFunc(on.nodes, isCrashLooping) {
+		steps = fix(steps,
+			advise("The kube-apiserver exits soon after each start. Find the error in its log, and compare cluster.apiServer with the other nodes."),
+			advise("Do not apply this configuration to other nodes until the problem is fixed."))
+	}
+	return steps
+}
+
+func readAPIServerLog(on scope) []remedy.Step {
+	return fix(
+		advise("Find the ID of the kube-apiserver container, then check its log:"),
+		talosctl(on.firstAddress(), "containers -k"),
+		talosctl(on.firstAddress(), "logs -k ID"),
+	)
+}
+
+func describeAllAPIServersDown(on scope, evidence string) message {
+	return message{
+		Summary:  "no kube-apiserver is serving",
+		Evidence: evidence,
+		Impact:   "The Kubernetes API is down, whichever node owns the VIP.",
+		Fix: fix(
+			advise("Retry in 30s. Talos restarts all kube-apiservers when their configuration changes."),
+			advise("If the problem persists, review recent changes to cluster.apiServer, which is the same on every node."),
+			readAPIServerLog(on),
+			advise("Common causes are a flag that this Kubernetes version does not support, a failing webhook, and a client that overloads the API."),
+		),
+	}
+}
+
+func describeAPIPortInUse(on scope) message {
+	return message{
+		Summary: fmt.Sprintf("another process is using port %d on %s", on.port(), on.names()),
+		Impact:  "The kube-apiserver cannot listen on its port. The Kubernetes API is down while the node owns the VIP.",
+		Fix: fix(
+			advise("Find the process and move it to another port. It is often a pod with hostPort or hostNetwork, such as an ingress controller:"),
+			talosctl(on.firstAddress(), "netstat --listening --programs --tcp"),
+		),
+	}
+}
+
+func describeFilteredAPIPort(on scope) message {
+	return message{
+		Summary: fmt.Sprintf("port %d on %s is unreachable from this machine", on.port(), on.names()),
+		Impact:  "Clients cannot connect to the VIP while the node owns it.",
+		Fix: fix(
+			advise("Compare the firewall rules (NetworkRuleConfig) of %s with those of the other nodes:", on.names()),
+			talosctl(on.reachableAddresses(), "get nftableschains -o yaml"),
+		),
+	}
+}
+
+func describeBlockedAPIPort(on scope) message {
+	return message{
+		Summary: fmt.Sprintf("port %d on %s is unreachable from this machine", on.port(), on.names()),
+		Evidence: on.plural("The kube-apiserver is running.", "The kube-apiservers are running.") +
+			" Likely cause: a firewall or VPN blocks the port.",
+	}
+}
+
+func describeAPIUnreachableFromHere(on scope) message {
+	return message{
+		Summary: fmt.Sprintf("port %d on %s is unreachable from this machine", on.port(), on.names()),
+		Impact:  "kubectl does not work from this machine.",
+		Fix: fix(
+			advise("Retry in 30s, because the ready status can be up to 15s old."),
+			advise("If the problem persists, check that no firewall blocks port %d from this machine.", on.port()),
+		),
+	}
+}
+
+func describeUnstartedAPIPod(on scope) message {
+	return message{
+		Summary: fmt.Sprintf("the kubelet on %s is not starting the kube-apiserver", on.names()),
+		Fix: fix(
+			advise("Check the kubelet log for a failed image pull, a volume in cluster.apiServer that cannot be created, or a lack of CPU or memory:"),
+			talosctl(on.addresses(), "logs kubelet"),
+			advise("Check whether a disk is full:"),
+			talosctl(on.addresses(), "mounts"),
+			advise("After the fix, restart the kubelet to start the pod:"),
+			talosctl(on.addresses(), "service kubelet restart"),
+		),
+	}
+}
+
+func describeUndefinedAPIPod(on scope) message {
+	return message{
+		Summary: fmt.Sprintf("Talos has not created the kube-apiserver pod on %s", on.names()),
+		Fix: fix(
+			advise("Find the Talos controller that is failing:"),
+			talosctl(on.firstAddress(), "dmesg"),
+			talosctl(on.firstAddress(), "logs controller-runtime"),
+			advise("If the controller rejects a setting in the cluster section of the machine configuration, remove that setting."),
+			advise("If the problem began with an upgrade, upgrade to a release that fixes it or run talosctl rollback. "+
+				"Change one node at a time, and first check that it is safe:"),
+			command("vipctl can-i upgrade"),
+		),
+	}
+}
+
+func describeOOMKill(on scope, handover []remedy.Step) message {
+	return message{
+		Summary: fmt.Sprintf("the kube-apiserver on %s is being OOM-killed", on.names()),
+		Impact:  "Each OOM kill interrupts the Kubernetes API on that node, including requests to the VIP.",
+		Fix: fix(
+			advise("Find and stop the client that sends too many or too large requests. It is often the most recently installed workload:"),
+			talosctl(on.firstAddress(), "processes --sort rss"),
+			command("kubectl get --raw /metrics | grep ^apiserver_request_total"),
+			advise("If all clients are needed, add memory to the nodes. A reboot only shifts the load to other nodes."),
+			handover,
+		),
+	}
+}
+
+func describeInvisiblePods(scope) message {
+	return message{
+		Summary:  "Talos reports no static pods on any node",
+		Evidence: "Likely cause: the kubelets' certificate signing requests are pending. List them with kubectl get csr and approve them.",
+	}
+}
+
+// roughlyInSeconds formats a duration approximately, without fractions of a second.
+func roughlyInSeconds(duration time.Duration) string {
+	return text.Roughly(duration.Round(time.Second))
+}
+
+// isLastNode reports whether n is the last node of the scope. A merged symptom uses it to suggest a
+// fix for only one of its nodes.
+func isLastNode(on scope, n *cluster.Node) bool {
+	return len(on.nodes) > 0 && on.nodes[len(on.nodes)-1] == n.Name
 }

@@ -1,59 +1,57 @@
 package rules
 
 import (
+	"fmt"
 	"maps"
 	"slices"
 	"time"
 
 	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/internal/health/quorum"
-	"github.com/vipctl/vipctl/internal/health/remedy"
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// Nodes that may fail at any time.
+// Notes about nodes and etcd members that crashed or rebooted recently, and may do so again. The text
+// output of a note has only its summary and evidence, so the evidence includes any warning.
 var (
-	crashesAgain = &symptomType{Check: NodesUp, Grade: Note, supersedes: []*symptomType{wasAway},
-		what:   "{nodes} crashed {2} the previous boot, and booted {1} ago{4}",
-		blocks: blockRule{actions: allActions, certainty: Unknown, why: "{nodes} crashed {2} the previous boot, and booted {1} ago: wait until {it has|they have} run for {3}"},
-		do: []remedy.Step{
-			remedy.Run("talosctl -n {at} memory"),
-			remedy.Say("if that is not short, check the console, the power supply and the BMC's log: what the kernel said last is only there"),
-		}}
-	crashedOnce = &symptomType{Check: NodesUp, Grade: Note,
-		what: "{nodes} booted {1} ago after a crash or power loss"}
-	crashedSoon = &symptomType{Check: NodesUp, Grade: Note, supersedes: []*symptomType{wasAway},
-		what:   "{nodes} crashed within {2} of the previous boot, and booted {1} ago: find the cause before upgrading another node",
-		blocks: blockRule{actions: onlyUpgrade, certainty: Unknown}}
-	rebootedToo = &symptomType{Check: NodesUp, Grade: Note,
-		what:   "{nodes} rebooted {1} after {2}: if that was not planned, find the cause before taking another node down",
-		blocks: blockRule{actions: allActions, certainty: Unknown}}
-	hadRebootedToo   = like(rebootedToo, func(k *symptomType) { k.blocks = blockRule{} })
-	shutDownTogether = &symptomType{Check: NodesUp, Grade: Note,
-		what:       "{nodes} shut down at about the same time and booted again. To reboot nodes one at a time, use vipctl roll",
-		supersedes: []*symptomType{crashedSoon, crashedOnce, rebootedToo, hadRebootedToo}}
+	crashedOnce       = &symptomType{Check: NodesUp, Grade: Note}
+	crashedRepeatedly = &symptomType{
+		Check: NodesUp, Grade: Note, supersedes: []*symptomType{wasDownUntilBoot},
+		blocks: blockRule{actions: allActions, certainty: Unknown},
+	}
+	crashedAfterBoot = &symptomType{
+		Check: NodesUp, Grade: Note, supersedes: []*symptomType{wasDownUntilBoot},
+		blocks: blockRule{actions: onlyUpgrade, certainty: Unknown},
+	}
+	followUpReboot     = &symptomType{Check: NodesUp, Grade: Note, blocks: blockRule{actions: allActions, certainty: Unknown}}
+	pastFollowUpReboot = &symptomType{Check: NodesUp, Grade: Note}
+	shutDownTogether   = &symptomType{
+		Check: NodesUp, Grade: Note,
+		supersedes: []*symptomType{crashedAfterBoot, crashedOnce, followUpReboot, pastFollowUpReboot},
+	}
 	// A node does not record when it crashed, so nodes that booted together may have gone down far apart.
-	bootedTogether = &symptomType{Check: NodesUp, Grade: Note,
-		what:       "{nodes} booted at about the same time, each after a crash or power loss",
-		supersedes: []*symptomType{crashedSoon, crashedOnce, rebootedToo, hadRebootedToo}}
-	etcdEndsAgain = &symptomType{Check: EtcdVoters, Grade: Note, needs: machine, supersedes: []*symptomType{etcdHasEnded},
-		what:   "etcd on {nodes} keeps exiting, most recently {1} ago{2}",
-		blocks: blockRule{actions: allActions, certainty: Unknown, why: "etcd on {nodes} keeps exiting, most recently {1} ago: wait until it has run for ten minutes"},
-		do:     readEtcdLog}
+	bootedTogether = &symptomType{
+		Check: NodesUp, Grade: Note,
+		supersedes: []*symptomType{crashedAfterBoot, crashedOnce, followUpReboot, pastFollowUpReboot},
+	}
+	etcdKeepsExiting = &symptomType{
+		Check: EtcdVoters, Grade: Note, needs: machine, supersedes: []*symptomType{etcdExited},
+		blocks: blockRule{actions: allActions, certainty: Unknown},
+	}
 )
 
 // sameMoment is the longest gap between two shutdowns or boots that count as simultaneous.
 const sameMoment = 15 * time.Second
 
-// findCommonEnd reports nodes that shut down together, or booted together after a crash, within the last day.
-func findCommonEnd(d *Diagnosis, found *Symptoms) {
-	findSimultaneous(d, found, bootedTogether, d.Nodes.HasCrashed)
-	findSimultaneous(d, found, shutDownTogether, d.Nodes.WasShutDown)
+// checkSimultaneousReboots reports nodes that shut down together, or booted together after a crash, within the last day.
+func checkSimultaneousReboots(d *Diagnosis, found *Symptoms) {
+	reportSimultaneous(d, found, Symptom{symptomType: bootedTogether, describe: describeBootedTogether}, d.Nodes.HasCrashed)
+	reportSimultaneous(d, found, Symptom{symptomType: shutDownTogether, describe: describeShutDownTogether}, d.Nodes.WasShutDown)
 }
 
-// findSimultaneous reports each group of nodes on which an event occurred less than sameMoment after the previous one.
-func findSimultaneous(d *Diagnosis, found *Symptoms, k *symptomType, event func(*cluster.Node) (ago time.Duration, occurred bool)) {
+// reportSimultaneous reports each group of nodes on which an event occurred less than sameMoment after the previous one.
+func reportSimultaneous(d *Diagnosis, found *Symptoms, symptom Symptom, event func(*cluster.Node) (ago time.Duration, occurred bool)) {
 	times := map[string]time.Time{}
 	for _, n := range d.Snapshot.Each() {
 		if ago, occurred := event(n); occurred && ago < pastDay {
@@ -74,65 +72,191 @@ func findSimultaneous(d *Diagnosis, found *Symptoms, k *symptomType, event func(
 			}
 		}
 		if size > 1 {
-			found.addPast(from, to, k, group)
+			symptom.nodes = group
+			found.reportPast(d, span{from: from, to: to}, symptom)
 		}
 		names = names[size:]
 	}
 }
 
-// findFollowingReboots finds nodes that were rebooted in good order soon after another one.
-func findFollowingReboots(d *Diagnosis, found *Symptoms) {
-	const soon = time.Minute
+// checkFollowUpReboots reports nodes that shut down cleanly within a minute after another node.
+func checkFollowUpReboots(d *Diagnosis, found *Symptoms) {
 	for _, n := range d.Snapshot.Each() {
-		ago, ordered := d.Nodes.WasShutDown(n)
+		ago, wasShutDown := d.Nodes.WasShutDown(n)
+		if !wasShutDown || ago >= pastDay {
+			continue
+		}
 		for _, first := range d.Snapshot.Each() {
-			firstAgo, firstOrdered := d.Nodes.WasShutDown(first)
-			after := firstAgo - ago
-			if !ordered || !firstOrdered || ago >= pastDay || after < sameMoment || after >= soon {
+			firstAgo, firstWasShutDown := d.Nodes.WasShutDown(first)
+			gap := firstAgo - ago
+			if !firstWasShutDown || gap < sameMoment || gap >= time.Minute {
 				continue
 			}
-			how := []string{text.Roughly(after.Round(time.Second)), first.Name}
+			symptom := followUpRebootSymptom(n, first, gap)
 			if ago < analysis.QuietAfterFailure {
-				found.add(rebootedToo, []string{n.Name}, how...).blockOn(d.neededIfGone(n.Name))
-			} else {
-				at := d.Snapshot.TakenAt.Add(-ago)
-				found.addPast(at, at, hadRebootedToo, []string{n.Name}, how...)
+				found.report(d, symptom).blockOn(d.neededIfGone(n.Name))
+				continue
 			}
+			symptom.symptomType = pastFollowUpReboot
+			found.reportPast(d, instant(d.Snapshot.TakenAt.Add(-ago)), symptom)
 		}
 	}
 }
 
-func findUnsteady(d *Diagnosis, found *Symptoms) {
-	unsteady := d.Nodes.NamesOf(func(n *cluster.Node) bool { // it or its etcd has failed more than once
-		_, _, until := d.Nodes.LastCrash(n)
-		_, again := d.Nodes.LastEtcdExit(n)
-		return until != "" || again
+// checkCrashes reports nodes that crashed within the last day, and etcd members that keep exiting.
+func checkCrashes(d *Diagnosis, found *Symptoms) {
+	unstable := d.Nodes.NamesOf(func(n *cluster.Node) bool {
+		_, keepsCrashing := repeatedCrashOf(d, n)
+		_, etcdExitsAgain := d.Nodes.LastEtcdExit(n)
+		return keepsCrashing || etcdExitsAgain
 	})
 	for _, n := range d.Snapshot.Each() {
-		needed := slices.DeleteFunc(d.neededIfGone(unsteady...), func(name string) bool { return name == n.Name })
-		leaveUp := func(until string) string {
-			if len(needed) == 0 {
-				return ""
-			}
-			return ": leave " + text.List(needed) + " up until " + until
-		}
-		if ago, after, until := d.Nodes.LastCrash(n); until != "" {
-			found.add(crashesAgain, []string{n.Name}, text.Roughly(ago.Round(time.Second)), after, until, leaveUp("it has run for "+until)).blockOn(needed)
-		} else if ago, ran := d.Nodes.CrashedSoon(n); ran > 0 {
-			found.add(crashedSoon, []string{n.Name}, text.Roughly(ago.Round(time.Second)), text.Roughly(ran.Round(time.Second))).blockOn(d.Nodes.Names())
-		} else if ago, crashed := d.Nodes.HasCrashed(n); crashed && ago < pastDay {
-			found.add(crashedOnce, []string{n.Name}, text.Roughly(ago.Round(time.Second)))
-		}
-		if ago, again := d.Nodes.LastEtcdExit(n); again && !analysis.StoppedEtcd(n) { // else that is told
-			found.add(etcdEndsAgain, []string{n.Name}, text.Roughly(ago.Round(time.Second)), leaveUp("it has run for ten minutes")).blockOn(needed)
+		needed := slices.DeleteFunc(d.neededIfGone(unstable...), func(name string) bool { return name == n.Name })
+		reportCrash(d, found, n, needed)
+		// A stopped etcd member has its own symptom.
+		if ago, exitsAgain := d.Nodes.LastEtcdExit(n); exitsAgain && !analysis.StoppedEtcd(n) {
+			found.report(d, etcdKeepsExitingSymptom(n, ago, needed)).blockOn(needed)
 		}
 	}
 }
 
-// neededIfGone are the nodes that etcd could not lose as well if those went down.
+// reportCrash reports the last crash of a node. needed are the nodes that etcd needs if it recurs.
+func reportCrash(d *Diagnosis, found *Symptoms, n *cluster.Node, needed []string) {
+	ago, crashed := d.Nodes.HasCrashed(n)
+	if !crashed {
+		return
+	}
+	if crash, isRepeated := repeatedCrashOf(d, n); isRepeated {
+		found.report(d, repeatedCrashSymptom(n, crash, needed)).blockOn(needed)
+		return
+	}
+	if ago >= pastDay {
+		return
+	}
+	// An upgrade creates new containers, so several restarts mean that this is not the first crash on this release.
+	if uptime := previousUptime(n); n.StaticPod.Value.Restarts > 1 && uptime > 0 && uptime < pastDay {
+		found.report(d, crashAfterBootSymptom(n, ago, uptime)).blockOn(d.Nodes.Names())
+		return
+	}
+	found.report(d, Symptom{symptomType: crashedOnce, nodes: []string{n.Name}, describe: func(on scope) message {
+		return message{Summary: fmt.Sprintf("%s booted %s ago after a crash or power loss", on.names(), roughlyInSeconds(ago))}
+	}})
+}
+
+// previousUptime estimates how long a node ran before its last boot, from its previous kube-apiserver container.
+func previousUptime(n *cluster.Node) time.Duration {
+	previous := n.StaticPod.Value.Ended
+	return previous.At.Sub(previous.StartedAt)
+}
+
+// repeatedCrash is a crash that is likely to recur.
+type repeatedCrash struct {
+	bootedAgo time.Duration
+	// timing relates the crash to the previous boot, such as "2h after".
+	timing string
+	// probation is how long the node must stay up before other nodes may go down.
+	probation string
+}
+
+// repeatedCrashOf returns the last crash of a node if the node may crash again soon. A node that
+// crashes often can still run for hours between crashes.
+func repeatedCrashOf(d *Diagnosis, n *cluster.Node) (crash repeatedCrash, isRepeated bool) {
+	ago, crashed := d.Nodes.HasCrashed(n)
+	if blockingService, _ := d.Nodes.HoldsBoot(n); !crashed || blockingService != "" { // a blocked boot explains the reboot
+		return repeatedCrash{}, false
+	}
+	restarts, uptime := n.StaticPod.Value.Restarts, previousUptime(n)
+	if restarts > 1 && max(ago, uptime) < analysis.QuietAfterFailure {
+		return repeatedCrash{bootedAgo: ago, timing: "within minutes of", probation: "ten minutes"}, true
+	}
+	// Planned reboots affect all nodes equally, so the node must have restarted more often than another.
+	restartsLess := func(other *cluster.Node) bool { return other.StaticPod.Value.Restarts+analysis.ManyRestarts < restarts }
+	if uptime < pastDay && ago < 2*uptime && d.Nodes.Count(restartsLess) > 0 {
+		return repeatedCrash{bootedAgo: ago, timing: text.Roughly(uptime) + " after", probation: text.Roughly(2 * uptime)}, true
+	}
+	return repeatedCrash{}, false
+}
+
+// neededIfGone returns the nodes that etcd would need for quorum if the named nodes went down.
 func (d *Diagnosis) neededIfGone(names ...string) []string {
 	return d.Nodes.NamesOf(func(n *cluster.Node) bool {
 		others := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return name == n.Name })
 		return len(others) > 0 && d.Etcd.Without(append(others, n.Name)...) != quorum.Won
 	})
+}
+
+func repeatedCrashSymptom(n *cluster.Node, crash repeatedCrash, needed []string) Symptom {
+	return Symptom{symptomType: crashedRepeatedly, nodes: []string{n.Name}, describe: func(on scope) message {
+		summary := fmt.Sprintf("%s crashed %s the previous boot", on.names(), crash.timing)
+		return message{
+			Summary: summary,
+			Evidence: joinSentences([]string{
+				fmt.Sprintf("The last boot was %s ago.", roughlyInSeconds(crash.bootedAgo)),
+				keepNodesUp(needed, fmt.Sprintf("%s %s been up for %s", on.names(), on.plural("has", "have"), crash.probation)),
+			}),
+			Fix: fix(
+				advise("Check whether the node is low on memory:"),
+				talosctl(on.addresses(), "memory"),
+				advise("If it is not, check the power supply, the console and the BMC log. The kernel's last messages are not recorded anywhere else."),
+			),
+			BlockReason: fmt.Sprintf("%s and booted %s ago; wait until %s been up for %s",
+				summary, roughlyInSeconds(crash.bootedAgo), on.plural("it has", "they have"), crash.probation),
+		}
+	}}
+}
+
+func crashAfterBootSymptom(n *cluster.Node, bootedAgo, uptime time.Duration) Symptom {
+	return Symptom{symptomType: crashedAfterBoot, nodes: []string{n.Name}, describe: func(on scope) message {
+		summary := fmt.Sprintf("%s crashed within %s of the previous boot", on.names(), roughlyInSeconds(uptime))
+		return message{
+			Summary:     summary,
+			Evidence:    fmt.Sprintf("The last boot was %s ago. Find the cause of the crash before upgrading another node.", roughlyInSeconds(bootedAgo)),
+			BlockReason: fmt.Sprintf("%s and booted %s ago; find the cause before upgrading another node", summary, roughlyInSeconds(bootedAgo)),
+		}
+	}}
+}
+
+func etcdKeepsExitingSymptom(n *cluster.Node, lastExitAgo time.Duration, needed []string) Symptom {
+	return Symptom{symptomType: etcdKeepsExiting, nodes: []string{n.Name}, describe: func(on scope) message {
+		summary := fmt.Sprintf("etcd on %s keeps exiting", on.names())
+		return message{
+			Summary: summary,
+			Evidence: joinSentences([]string{
+				fmt.Sprintf("The last exit was %s ago.", roughlyInSeconds(lastExitAgo)),
+				keepNodesUp(needed, fmt.Sprintf("etcd on %s has run for ten minutes", on.names())),
+			}),
+			Fix:         inspectEtcdExits(on),
+			BlockReason: fmt.Sprintf("%s, most recently %s ago; wait until it has run for ten minutes", summary, roughlyInSeconds(lastExitAgo)),
+		}
+	}}
+}
+
+// keepNodesUp warns against taking down the nodes that etcd needs. It returns "" if there are none.
+func keepNodesUp(needed []string, until string) string {
+	if len(needed) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("etcd could lose quorum if another node goes down. Keep %s up until %s.", text.List(needed), until)
+}
+
+func followUpRebootSymptom(n, first *cluster.Node, gap time.Duration) Symptom {
+	return Symptom{symptomType: followUpReboot, nodes: []string{n.Name}, describe: func(on scope) message {
+		summary := fmt.Sprintf("%s rebooted %s after %s", on.names(), roughlyInSeconds(gap), first.Name)
+		return message{
+			Summary:     summary,
+			Evidence:    "If the reboot was not planned, find its cause before taking another node down.",
+			BlockReason: summary + "; if that was not planned, find the cause before taking another node down",
+		}
+	}}
+}
+
+func describeShutDownTogether(on scope) message {
+	return message{
+		Summary:  fmt.Sprintf("%s shut down at about the same time and booted again", on.names()),
+		Evidence: "To reboot nodes one at a time, use vipctl roll.",
+	}
+}
+
+func describeBootedTogether(on scope) message {
+	return message{Summary: fmt.Sprintf("%s booted at about the same time, each after a crash or power loss", on.names())}
 }

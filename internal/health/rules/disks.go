@@ -1,49 +1,71 @@
 package rules
 
 import (
+	"fmt"
+
 	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/internal/health/remedy"
+	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
 var (
-	diskFails = &symptomType{Check: KubeletRuns, alsoFails: EtcdVoters, Grade: Fail, breaks: allOfNode &^ network, impactMode: impactAndEffects,
-		supersedes: []*symptomType{diskErrors},
-		what:       "a service on {nodes} failed with a storage error{1}",
-		means:      "{it|they} may not boot again",
-		do: []remedy.Step{
-			remedy.Run("talosctl -n {at} dmesg"),
-			remedy.Say("if the kernel logs errors for the system disk, replace the disk, its cable or its controller, and reinstall the node, which then rejoins etcd"),
-		},
-		blocks: blockRule{actions: withBoot, certainty: Unknown, why: "it reports storage errors and may not boot again"}}
-	// The same if only etcd has stopped.
-	etcdDiskFails = like(diskFails, func(k *symptomType) { k.Check, k.alsoFails = EtcdVoters, "" })
+	storageFailure = &symptomType{
+		Check: KubeletRuns, alsoFails: EtcdVoters, Grade: Fail, breaks: allOfNode &^ network, impactMode: impactAndEffects,
+		supersedes: []*symptomType{kernelDiskError},
+		blocks:     blockRule{actions: withBoot, certainty: Unknown},
+	}
+	// etcdStorageFailure is a storage failure that has not stopped the kubelet.
+	etcdStorageFailure = like(storageFailure, func(k *symptomType) { k.Check, k.alsoFails = EtcdVoters, "" })
 	// The disk in a kernel message may belong to a workload, so this symptom never explains or hides another one.
-	diskErrors = &symptomType{Check: NodesUp, Grade: Warn,
-		what:  "the kernel on {nodes} logged a disk error: {1}",
-		means: "if this is the system disk, {nodes} may not boot again",
-		do: []remedy.Step{
-			remedy.Run("talosctl -n {at} get systemdisk"),
-			remedy.Run("talosctl -n {at} dmesg"),
-			remedy.Say("if the errors name the system disk, check the disk, its cable and its controller before rebooting the node"),
-		},
-		blocks: blockRule{actions: withBoot, certainty: Unknown, why: "its kernel logged a disk error, and it may not boot again"}}
+	kernelDiskError = &symptomType{Check: NodesUp, Grade: Warn, blocks: blockRule{actions: withBoot, certainty: Unknown}}
 )
 
-func findDisks(d *Diagnosis, found *Symptoms) {
+func checkDisks(d *Diagnosis, found *Symptoms) {
 	for _, n := range d.Snapshot.Each() {
 		if line := analysis.KernelDiskError(n); line != "" {
-			found.add(diskErrors, []string{n.Name}, analysis.Short(line))
+			found.report(d, kernelDiskErrorSymptom(n, analysis.Short(line)))
 		}
-		message, failed := analysis.StorageError(n)
-		if !failed {
-			continue
+		if serviceError, failed := analysis.StorageError(n); failed {
+			found.report(d, storageFailureSymptom(n, serviceError))
 		}
-		k := diskFails
-		if kubelet := analysis.Service(n, "kubelet"); kubelet.State == "Running" && !analysis.IsIll(kubelet) {
-			k = etcdDiskFails
-		}
-		symptom := found.addAlike("", k, []string{n.Name}, withReason("", message))
-		symptom.steps = append(symptom.steps, d.takeDown(n, remedy.OnlyIf("the disk has no errors, and just its file system was shut down"),
-			remedy.Say("a reboot brings %s back:", n.Name), forceReboot)...)
 	}
+}
+
+func kernelDiskErrorSymptom(n *cluster.Node, logLine string) Symptom {
+	return Symptom{symptomType: kernelDiskError, nodes: []string{n.Name}, describe: func(on scope) message {
+		return message{
+			Summary:  fmt.Sprintf("the kernel on %s logged a disk error", on.names()),
+			Evidence: quoteError("The kernel log shows", logLine),
+			Impact:   fmt.Sprintf("If the error is on the system disk, %s may not boot again.", on.names()),
+			Fix: fix(
+				advise("Check whether the errors name the system disk:"),
+				talosctl(on.addresses(), "get systemdisk"),
+				talosctl(on.addresses(), "dmesg"),
+				advise("If they do, check the disk, its cable and its controller before rebooting the node."),
+			),
+			BlockReason: "the node's kernel logged a disk error, so the node may not boot again",
+		}
+	}}
+}
+
+func storageFailureSymptom(n *cluster.Node, serviceError string) Symptom {
+	kind := storageFailure
+	if kubelet := analysis.Service(n, "kubelet"); kubelet.State == "Running" && !analysis.IsIll(kubelet) {
+		kind = etcdStorageFailure
+	}
+	return Symptom{symptomType: kind, nodes: []string{n.Name}, mergeKey: "any error", describe: func(on scope) message {
+		reboot := fix(advise("Force a reboot of %s:", n.Name), talosctlOn(n, "reboot --mode force"))
+		return message{
+			Summary:  fmt.Sprintf("a service on %s failed with a storage error", on.names()),
+			Evidence: quoteError("The service reports", serviceError),
+			Impact:   fmt.Sprintf("%s may not boot again.", on.names()),
+			Fix: fix(
+				advise("Check the kernel log for errors on the system disk:"),
+				talosctl(on.addresses(), "dmesg"),
+				advise("If there are any, replace the disk, its cable or its controller, and reinstall the node. The node then rejoins etcd."),
+				on.d.takeDown(n, remedy.OnlyIf("the disk has no errors and only its file system was shut down"), reboot...),
+			),
+			BlockReason: "the node reports storage errors and may not boot again",
+		}
+	}}
 }

@@ -54,11 +54,6 @@ func (d *Diagnosis) dropAddresses(n *cluster.Node) []remedy.Step {
 	return d.reboot(n, proof, explanation)
 }
 
-// inTurn is oneAtATime for a symptom whose last node is n.
-func (d *Diagnosis) inTurn(f *Symptom, n *cluster.Node, steps []remedy.Step) []remedy.Step {
-	return oneAtATime(d.scopeOf(f), n, steps)
-}
-
 // oneAtATime delays the steps that take a node down until the nodes before it in the scope have
 // recovered, unless etcd tolerates the loss of all of them at once.
 func oneAtATime(on scope, n *cluster.Node, steps []remedy.Step) []remedy.Step {
@@ -107,8 +102,10 @@ func (d *Diagnosis) rejoin(n *cluster.Node, proof remedy.Proof) []remedy.Step {
 func handOverVIPs(d *Diagnosis, owner *cluster.Node) (steps []remedy.Step) {
 	for i := range d.VIPs {
 		v := &d.VIPs[i]
-		successorsServe, _ := d.MoveOf(v, owner.Name).Verdict()
-		if v.Holder() == owner.Name && successorsServe == Pass && d.Etcd.Without(owner.Name) == quorum.Won {
+		if v.Holder() != owner.Name || d.Etcd.Without(owner.Name) != quorum.Won {
+			continue
+		}
+		if successorsServe, _ := d.MoveOf(v, owner.Name).Verdict(); successorsServe == Pass {
 			steps = fix(steps, handOverVIP(d, v, owner))
 		}
 	}

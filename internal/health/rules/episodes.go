@@ -18,27 +18,28 @@ const (
 	momentary = time.Second
 )
 
-// episode is a time in which members of etcd missed each other, as the logs of all nodes have it.
+// episode is a period in which etcd members lost contact with each other, according to the logs of all nodes.
 type episode struct {
 	from, to time.Time
 	events   []pastEvent
 }
 
+// pastEvent is a peer or leader loss that one node logged.
 type pastEvent struct {
-	cluster.Event           // with times by our clock
-	by            string    // the node that noticed it
-	of            string    // the node whose member it is about, "" if that is not a member any more
-	loggedAt      time.Time // From by the clock of the node that noticed it
+	cluster.Event           // with times converted to this machine's clock
+	by            string    // the node that logged the event
+	of            string    // the node of the lost member, or "" if the member has been removed
+	loggedAt      time.Time // From, by the clock of the node that logged the event
 }
 
-// episodes groups the unplanned peer and leader losses of the last day by time.
-func episodes(d *Diagnosis) (all []episode) {
+// groupEpisodes groups the unplanned peer and leader losses of the last day by time.
+func groupEpisodes(d *Diagnosis) (all []episode) {
 	var events []pastEvent
 	for _, n := range d.Snapshot.Each() {
 		for _, e := range n.Past.Value {
 			loggedAt := e.From
 			e.From, e.To = d.Nodes.ByOurClock(n, e.From), d.Nodes.ByOurClock(n, e.To)
-			if of, isOver := d.subjectOf(n, e); isOver && d.Snapshot.TakenAt.Sub(e.To) < pastDay {
+			if of, isRelevant := lostNodeOf(d, n, e); isRelevant && d.Snapshot.TakenAt.Sub(e.To) < pastDay {
 				events = append(events, pastEvent{Event: e, by: n.Name, of: of, loggedAt: loggedAt})
 			}
 		}
@@ -55,6 +56,8 @@ func episodes(d *Diagnosis) (all []episode) {
 	}
 	return all
 }
+
+func (e *episode) span() span { return span{from: e.from, to: e.to} }
 
 // add appends an event, which must not start before the previous one.
 func (e *episode) add(event pastEvent) {
@@ -94,32 +97,33 @@ func (e pastEvent) isTransfer(all []pastEvent) bool {
 	})
 }
 
-// subjectOf is the node that an event is about, "" if its member has been removed, and whether the event is over and tells something.
-func (d *Diagnosis) subjectOf(by *cluster.Node, e cluster.Event) (name string, isOver bool) {
+// lostNodeOf returns the node that an event is about, or "" if its member has been removed. An event is relevant if the
+// outage is over and the observer did not merely discover it while booting.
+func lostNodeOf(d *Diagnosis, observer *cluster.Node, e cluster.Event) (name string, isRelevant bool) {
 	m := d.Etcd.Member(e.Of)
-	if m == nil && len(d.Etcd.Voters.Votes) > 0 { // if any are listed
-		former := d.formerly(e)
-		return former, former != "" || e.What == cluster.LeaderLost
+	if wasRemoved := m == nil && len(d.Etcd.Voters.Votes) > 0; wasRemoved {
+		name = nodeOfRemovedMember(d, e)
+		return name, name != "" || e.What == cluster.LeaderLost
 	}
 	if m == nil || m.Node == nil || analysis.Silent(m.Node) {
 		return "", false
 	}
-	const looks = time.Minute // how long after its own boot a node notices who was gone before
-	hadJustBooted := by.BootTime.Known() && e.From.Sub(by.BootTime.Value).Abs() < looks
+	const discoveryTime = time.Minute // how long a node takes after its boot to detect members that were already down
+	hadJustBooted := observer.BootTime.Known() && e.From.Sub(observer.BootTime.Value).Abs() < discoveryTime
 	return m.Name(), !hadJustBooted || !m.Node.BootTime.Value.After(e.From)
 }
 
-// formerly is the node of a former member, "" if that is unclear: the only one that has booted since, and whose own log does not name that
-// member.
-func (d *Diagnosis) formerly(e cluster.Event) string {
-	names := d.Nodes.NamesOf(func(n *cluster.Node) bool {
-		hasKnown := func(other cluster.Event) bool { return other.Of == e.Of }
-		return n.BootTime.Value.After(e.To) && !slices.ContainsFunc(n.Past.Value, hasKnown)
+// nodeOfRemovedMember infers the node of a lost peer that has since been removed. It is the only node that has booted
+// since the event and whose own log does not mention that peer. The result is "" if there is not exactly one such node.
+func nodeOfRemovedMember(d *Diagnosis, e cluster.Event) string {
+	mentionsPeer := func(other cluster.Event) bool { return other.Of == e.Of }
+	candidates := d.Nodes.NamesOf(func(n *cluster.Node) bool {
+		return n.BootTime.Value.After(e.To) && !slices.ContainsFunc(n.Past.Value, mentionsPeer)
 	})
-	if len(names) != 1 || e.What != cluster.PeerLost {
+	if len(candidates) != 1 || e.What != cluster.PeerLost {
 		return ""
 	}
-	return names[0]
+	return candidates[0]
 }
 
 // commonNodes returns the nodes that are involved in every peer loss, as the observer or as the lost peer.
@@ -157,7 +161,7 @@ func (e *episode) withoutRestarts(d *Diagnosis) *episode {
 	rest := &episode{}
 	for _, event := range e.events {
 		isLongLeaderLoss := event.What == cluster.LeaderLost && event.lasted() > electionTime
-		if isLongLeaderLoss || (event.of != "" && !d.mayHaveRestarted(event.of, e)) {
+		if isLongLeaderLoss || (event.of != "" && !mayHaveRestarted(d, event.of, e)) {
 			rest.add(event)
 		}
 	}
@@ -166,15 +170,16 @@ func (e *episode) withoutRestarts(d *Diagnosis) *episode {
 
 func (e pastEvent) lasted() time.Duration { return e.To.Sub(e.From) }
 
-// bootedSince are the nodes that booted between that time and the end of the episode.
+// bootedSince returns the nodes that booted between the given time and the end of the episode.
 func (e *episode) bootedSince(d *Diagnosis, at time.Time) []string {
 	return d.Nodes.NamesOf(func(n *cluster.Node) bool {
 		return n.BootTime.Known() && n.BootTime.Value.After(at) && n.BootTime.Value.Before(e.to.Add(time.Minute))
 	})
 }
 
-// withoutMajority is when the nodes that did not boot had no leader for more than a minute, nil if one of them had.
-func (e *episode) withoutMajority(d *Diagnosis, booted []string) *pastEvent {
+// quorumLoss returns the first leader loss of more than a minute, if all nodes that did not boot logged one. Otherwise
+// it returns nil.
+func (e *episode) quorumLoss(d *Diagnosis, booted []string) *pastEvent {
 	isLeaderless := func(e pastEvent) bool { return e.What == cluster.LeaderLost && e.lasted() > time.Minute }
 	leaderless := e.leaderlessFor(time.Minute)
 	hadLeader := func(n *cluster.Node) bool {
@@ -186,17 +191,17 @@ func (e *episode) withoutMajority(d *Diagnosis, booted []string) *pastEvent {
 	return &e.events[slices.IndexFunc(e.events, isLeaderless)]
 }
 
-// etcdEnds are the times in the last day at which the etcd of a node exited and was restarted, by our clock. Talos notices all of them.
-// Etcd logs the reason, unless it was killed.
-func (d *Diagnosis) etcdEnds(n *cluster.Node) (ends []cluster.Event) {
+// etcdExitsOf returns the events of the last day in which a node's etcd exited and was restarted, by this machine's
+// clock. Talos records every exit. etcd logs the reason, unless it was killed.
+func etcdExitsOf(d *Diagnosis, n *cluster.Node) (exits []cluster.Event) {
 	if analysis.StoppedEtcd(n) {
 		return nil
 	}
 	add := func(at time.Time, why string) {
 		at = d.Nodes.ByOurClock(n, at)
 		isSame := func(other cluster.Event) bool { return other.To.Sub(at).Abs() < apart }
-		if d.Snapshot.TakenAt.Sub(at) < pastDay && (why != "" || !slices.ContainsFunc(ends, isSame)) {
-			ends = append(ends, cluster.Event{What: cluster.EtcdEnded, From: at, To: at, Of: why})
+		if d.Snapshot.TakenAt.Sub(at) < pastDay && (why != "" || !slices.ContainsFunc(exits, isSame)) {
+			exits = append(exits, cluster.Event{What: cluster.EtcdEnded, From: at, To: at, Of: why})
 		}
 	}
 	for _, e := range n.Past.Value {
@@ -207,12 +212,12 @@ func (d *Diagnosis) etcdEnds(n *cluster.Node) (ends []cluster.Event) {
 	for _, at := range analysis.Service(n, "etcd").EndedAt.List() {
 		add(at, "")
 	}
-	return ends
+	return exits
 }
 
 // mayHaveRestarted reports whether the etcd of a node exited or started during the episode. It is also true if the node
 // has booted since, because only the time of the last boot is known.
-func (d *Diagnosis) mayHaveRestarted(name string, e *episode) bool {
+func mayHaveRestarted(d *Diagnosis, name string, e *episode) bool {
 	n := d.Snapshot.Node(name)
 	isDuring := func(at time.Time) bool { return at.After(e.from.Add(-time.Minute)) && at.Before(e.to.Add(time.Minute)) }
 	if n.BootTime.Value.After(e.to) {
@@ -222,11 +227,12 @@ func (d *Diagnosis) mayHaveRestarted(name string, e *episode) bool {
 	if started.After(e.from) && isDuring(started) {
 		return true
 	}
-	return slices.ContainsFunc(d.etcdEnds(n), func(end cluster.Event) bool { return isDuring(end.To) })
+	return slices.ContainsFunc(etcdExitsOf(d, n), func(end cluster.Event) bool { return isDuring(end.To) })
 }
 
-// noticed reports whether the node was as quick as the others to notice that they missed each other. One that hangs notices it only later.
-func (e *episode) noticed(name string) bool {
+// wasDetectedPromptlyBy reports whether a node logged the loss of contact as early as the other nodes. A stalled node
+// logs it later.
+func (e *episode) wasDetectedPromptlyBy(name string) bool {
 	const together = 5 * time.Second
 	i := slices.IndexFunc(e.events, func(e pastEvent) bool { return e.by == name })
 	return i >= 0 && e.events[i].From.Sub(e.from) < together

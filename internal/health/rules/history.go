@@ -6,114 +6,92 @@ import (
 	"time"
 
 	"github.com/vipctl/vipctl/internal/health/analysis"
+	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// Notes about past events. Each note states what the nodes recorded. An inference follows the label "Likely cause", and
-// only if the logs of several nodes support it.
+// Notes about past events. Each note states what the nodes recorded. An inference is labeled as the likely cause, and
+// requires support from the logs of several nodes. The monitor shows only the summary, which must therefore be complete.
 var (
-	membersLostContact = &symptomType{Check: EtcdPeers, Grade: Note,
-		what: "several etcd members lost contact with each other. Likely cause: the network between the nodes"}
-	pairLostContact = &symptomType{Check: EtcdPeers, Grade: Note,
-		what: "the etcd members on {nodes} lost contact with each other"}
-	wasCutOff = &symptomType{Check: EtcdPeers, Grade: Note,
-		what: "etcd on {nodes} kept running but lost contact with other members. Likely cause: the network connection of {nodes}"}
-	wasStalled = &symptomType{Check: EtcdPeers, Grade: Note,
-		what: "other etcd members could not reach {nodes}, which did not reboot. Likely cause: the node or its etcd was stalled"}
-	hadExpired = &symptomType{Check: EtcdPeers, Grade: Note,
-		what: "etcd peer connections of {nodes} failed certificate validation. Likely cause: an expired certificate or a wrong clock"}
-	wasMissed = &symptomType{Check: EtcdPeers, Grade: Note,
-		what: "other etcd members could not reach {nodes}, which has rebooted since"}
-	hadNoLeader = &symptomType{Check: EtcdOneLeader, Grade: Note,
-		what: "etcd had no leader, and no node rebooted"}
-	leaderReplaced = &symptomType{Check: EtcdOneLeader, Grade: Note,
-		what: "etcd members lost contact with their leader on {nodes}{| in turn} and held an election"}
-	lostLeader = &symptomType{Check: EtcdOneLeader, Grade: Note,
-		what: "etcd on {nodes} temporarily had no leader"}
-	hadNoQuorum = &symptomType{Check: EtcdQuorum, Grade: Note,
-		what: "etcd had no quorum until {nodes} booted, so the Kubernetes API was unavailable"}
-	wasAway = &symptomType{Check: NodesUp, Grade: Note, supersedes: []*symptomType{crashedOnce},
-		what: "other etcd members could not reach {nodes} until it booted{1}"}
-	serversRestarted = &symptomType{Check: APIServerReady, Grade: Note,
-		what: "the kube-apiserver on {nodes} restarted without a reboot{1}"}
-	hadNoSpace = &symptomType{Check: EtcdAlarms, Grade: Note,
-		what: "the etcd database on {nodes} reached its quota, which blocked writes until the alarm was disarmed"}
-	etcdHasEnded = &symptomType{Check: EtcdVoters, Grade: Note,
-		what: "etcd on {nodes} exited and was restarted: {1}"}
+	membersLostContact   = &symptomType{Check: EtcdPeers, Grade: Note}
+	pairLostContact      = &symptomType{Check: EtcdPeers, Grade: Note}
+	wasIsolated          = &symptomType{Check: EtcdPeers, Grade: Note}
+	wasStalled           = &symptomType{Check: EtcdPeers, Grade: Note}
+	hadCertificateErrors = &symptomType{Check: EtcdPeers, Grade: Note}
+	wasUnreachable       = &symptomType{Check: EtcdPeers, Grade: Note}
+	hadNoLeader          = &symptomType{Check: EtcdOneLeader, Grade: Note}
+	leaderReplaced       = &symptomType{Check: EtcdOneLeader, Grade: Note}
+	lostLeader           = &symptomType{Check: EtcdOneLeader, Grade: Note}
+	hadNoQuorum          = &symptomType{Check: EtcdQuorum, Grade: Note}
+	wasDownUntilBoot     = &symptomType{Check: NodesUp, Grade: Note, supersedes: []*symptomType{crashedOnce}}
+	apiServerRestarted   = &symptomType{Check: APIServerReady, Grade: Note}
+	hadNoSpace           = &symptomType{Check: EtcdAlarms, Grade: Note}
+	etcdExited           = &symptomType{Check: EtcdVoters, Grade: Note}
 )
 
 // pastDay is the age of the oldest events that doctor reports.
 const pastDay = 24 * time.Hour
 
-// findPast reports the events of the last day that are over, the oldest first.
-func findPast(d *Diagnosis, found *Symptoms) {
+// checkHistory reports the events of the last day that are over, the oldest first.
+func checkHistory(d *Diagnosis, found *Symptoms) {
 	before := len(*found)
-	for _, e := range episodes(d) {
+	for _, e := range groupEpisodes(d) {
 		reportEpisode(d, found, &e)
 	}
-	findEnded(d, found)
-	findSpaceAlarms(d, found)
-	findRestartedServers(d, found)
+	reportEtcdExits(d, found)
+	reportPastSpaceAlarms(d, found)
+	reportPastAPIServerRestarts(d, found)
 	slices.SortStableFunc((*found)[before:], func(a, b *Symptom) int { return a.past[0].from.Compare(b.past[0].from) })
 }
 
-// findEnded finds etcds that exited without their nodes, and run again.
-func findEnded(d *Diagnosis, found *Symptoms) {
+// reportEtcdExits reports etcd members that exited without a reboot and are running again.
+func reportEtcdExits(d *Diagnosis, found *Symptoms) {
 	for _, n := range d.Snapshot.Each() {
-		for _, e := range d.etcdEnds(n) {
-			found.joinPast(e.To, e.To, etcdHasEnded, n.Name, exitReason(analysis.Short(e.Of)))
+		for _, exit := range etcdExitsOf(d, n) {
+			found.mergePast(d, instant(exit.To), etcdExitSymptom(n, analysis.Short(exit.Of)))
 		}
 	}
 }
 
-// findSpaceAlarms finds alarms of etcd that have been disarmed.
-func findSpaceAlarms(d *Diagnosis, found *Symptoms) {
+// reportPastSpaceAlarms reports NOSPACE alarms that have been disarmed.
+func reportPastSpaceAlarms(d *Diagnosis, found *Symptoms) {
+	if len(alarms(d)) > 0 {
+		return
+	}
 	for _, n := range d.Snapshot.Each() {
-		for _, e := range n.Past.Value {
-			if at := d.Nodes.ByOurClock(n, e.From); e.What == cluster.SpaceAlarm && len(alarms(d)) == 0 && d.Snapshot.TakenAt.Sub(at) < pastDay {
-				found.addPast(at, at, hadNoSpace, []string{n.Name})
+		for _, event := range n.Past.Value {
+			at := d.Nodes.ByOurClock(n, event.From)
+			if event.What == cluster.SpaceAlarm && d.Snapshot.TakenAt.Sub(at) < pastDay {
+				found.reportPast(d, instant(at), pastNote(hadNoSpace, []string{n.Name},
+					"etcd on %s reached its quota and rejected writes until the NOSPACE alarm was disarmed", n.Name))
 			}
 		}
 	}
 }
 
-// exitReason describes why a process exited, given its last error or exit code.
-func exitReason(lastError string) string {
-	if lastError == "" {
-		return "the reason is unknown"
-	}
-	if analysis.TroubleIn(lastError) == analysis.DiskFull {
-		return "its disk was full"
-	}
-	if analysis.TroubleIn(lastError) == analysis.Killed {
-		return "it was killed (" + lastError + ")"
-	}
-	return lastError
-}
-
-// findRestartedServers finds kube-apiservers that restarted without their nodes, and not because etcd was gone.
-func findRestartedServers(d *Diagnosis, found *Symptoms) {
+// reportPastAPIServerRestarts reports kube-apiservers that restarted without a reboot, unless another past event
+// explains the restart. Restarts within a minute of each other are reported together.
+func reportPastAPIServerRestarts(d *Diagnosis, found *Symptoms) {
 	for _, n := range d.Snapshot.Each() {
-		at := d.serverRestarted(n)
-		together := d.Nodes.NamesOf(func(other *cluster.Node) bool {
-			return !at.IsZero() && d.serverRestarted(other).Sub(at).Abs() < time.Minute
-		})
-		why := ". Likely cause: a Kubernetes upgrade, a configuration change or a renewed certificate"
-		if code := n.StaticPod.Value.Ended.ExitCode; code != 0 {
-			why = ": " + exitReason(fmt.Sprintf("exit code %d", code))
+		at := lastAPIServerRestart(d, n)
+		if at.IsZero() {
+			continue
 		}
-		lackedEtcd := slices.ContainsFunc(*found, func(f *Symptom) bool {
+		together := d.Nodes.NamesOf(func(other *cluster.Node) bool {
+			return lastAPIServerRestart(d, other).Sub(at).Abs() < time.Minute
+		})
+		isExplained := slices.ContainsFunc(*found, func(f *Symptom) bool {
 			return slices.ContainsFunc(f.past, func(s span) bool { return s.covers(at) })
 		})
-		if len(together) > 0 && together[0] == n.Name && !lackedEtcd {
-			found.addPast(at, at, serversRestarted, together, why)
+		if together[0] == n.Name && !isExplained {
+			found.reportPast(d, instant(at), apiServerRestartSymptom(together, int(n.StaticPod.Value.Ended.ExitCode)))
 		}
 	}
 }
 
-// serverRestarted returns when the kube-apiserver of a node last restarted, or the zero time if it did not within the
+// lastAPIServerRestart returns when the kube-apiserver of a node last restarted, or the zero time if it did not within the
 // last day. A start soon after the boot or after the start of etcd, which waits for the bootstrap, is not a restart.
-func (d *Diagnosis) serverRestarted(n *cluster.Node) time.Time {
+func lastAPIServerRestart(d *Diagnosis, n *cluster.Node) time.Time {
 	pod := n.StaticPod.Value
 	if !pod.Ready || pod.Ended.Reason == "OOMKilled" || d.Nodes.Ago(n, pod.StartedAt) >= pastDay {
 		return time.Time{}
@@ -133,7 +111,8 @@ func (d *Diagnosis) serverRestarted(n *cluster.Node) time.Time {
 func reportEpisode(d *Diagnosis, found *Symptoms, e *episode) {
 	hasCertificateError := slices.ContainsFunc(e.events, func(event pastEvent) bool { return event.Why != "" })
 	if common := e.commonNodes(d); hasCertificateError && len(common) == 1 {
-		found.addPast(e.from, e.to, hadExpired, common)
+		found.reportPast(d, e.span(), pastNote(hadCertificateErrors, common,
+			"etcd peer connections of %s failed certificate validation (likely cause: an expired certificate or a wrong clock)", common[0]))
 		return
 	}
 	if len(e.bootedSince(d, e.from.Add(-apart))) > 0 {
@@ -143,7 +122,8 @@ func reportEpisode(d *Diagnosis, found *Symptoms, e *episode) {
 	for _, n := range d.Snapshot.Each() {
 		since, wasLost := e.lostSince(n.Name)
 		if wasLost && n.BootTime.Value.After(e.to) && e.to.Sub(since) > analysis.QuietAfterFailure {
-			found.addPast(since, e.to, wasMissed, []string{n.Name})
+			found.reportPast(d, span{from: since, to: e.to}, pastNote(wasUnreachable, []string{n.Name},
+				"other etcd members could not reach %s, which has since rebooted", n.Name))
 		}
 	}
 	e = e.withoutRestarts(d)
@@ -159,7 +139,8 @@ func reportLostPeers(d *Diagnosis, found *Symptoms, e *episode) {
 	common, leaderless := e.commonNodes(d), e.leaderlessFor(electionTime)
 	allLeaderless := len(d.Snapshot.Nodes) > 2 && len(leaderless) == len(d.Snapshot.Nodes)
 	if len(common) == 0 || allLeaderless {
-		found.addPast(e.from, e.to, membersLostContact, nil)
+		found.reportPast(d, e.span(), pastNote(membersLostContact, nil,
+			"several etcd members lost contact with each other (likely cause: a network failure)"))
 		return
 	}
 	// In a short outage, only one pair of members may fail a probe. The isolated member is the one without a leader.
@@ -168,11 +149,14 @@ func reportLostPeers(d *Diagnosis, found *Symptoms, e *episode) {
 	}
 	switch {
 	case len(common) == 2:
-		found.addPast(e.from, e.to, pairLostContact, common)
-	case e.noticed(common[0]):
-		found.addPast(e.from, e.to, wasCutOff, common)
+		found.reportPast(d, e.span(), pastNote(pairLostContact, common,
+			"the etcd members on %s lost contact with each other", text.List(common)))
+	case e.wasDetectedPromptlyBy(common[0]):
+		found.reportPast(d, e.span(), pastNote(wasIsolated, common,
+			"etcd on %s kept running but lost contact with other members (likely cause: the node's network connection)", text.List(common)))
 	case d.Snapshot.Node(common[0]).Past.Known(): // without its log, a stall cannot be told from a network failure
-		found.addPast(e.from, e.to, wasStalled, common)
+		found.reportPast(d, e.span(), pastNote(wasStalled, common,
+			"other etcd members could not reach %s, which did not reboot (likely cause: the node or its etcd stalled)", text.List(common)))
 	}
 }
 
@@ -182,13 +166,13 @@ func reportLostLeader(d *Diagnosis, found *Symptoms, e *episode) {
 	hasOneObserver := !slices.ContainsFunc(e.events, func(event pastEvent) bool { return event.by != first.by })
 	switch {
 	case len(leaderless) == len(d.Snapshot.Nodes):
-		found.addPast(e.from, e.to, hadNoLeader, nil)
+		found.reportPast(d, e.span(), pastNote(hadNoLeader, nil, "etcd had no leader, although no node rebooted"))
 	case len(leaderless) > 0:
-		found.addPast(e.from, e.to, lostLeader, leaderless)
+		found.reportPast(d, e.span(), lostLeaderSymptom(leaderless))
 	case hasOneObserver:
-		found.addPast(e.from, e.to, lostLeader, []string{first.by})
+		found.reportPast(d, e.span(), lostLeaderSymptom([]string{first.by}))
 	default:
-		found.joinPast(e.from, e.to, leaderReplaced, first.of)
+		found.mergePast(d, e.span(), Symptom{symptomType: leaderReplaced, nodes: []string{first.of}, describe: describeReplacedLeader})
 	}
 }
 
@@ -196,9 +180,10 @@ func reportLostLeader(d *Diagnosis, found *Symptoms, e *episode) {
 // for long. A planned reboot or shutdown that kept the quorum is not reported.
 func reportReboots(d *Diagnosis, found *Symptoms, e *episode) {
 	booted := e.bootedSince(d, e.from)
-	noQuorum := e.withoutMajority(d, booted)
+	noQuorum := e.quorumLoss(d, booted)
 	if noQuorum != nil {
-		found.addPast(noQuorum.From, noQuorum.To, hadNoQuorum, booted)
+		found.reportPast(d, span{from: noQuorum.From, to: noQuorum.To}, pastNote(hadNoQuorum, booted,
+			"etcd had no quorum until %s booted, so the Kubernetes API was unavailable", text.List(booted)))
 	}
 	for _, name := range booted {
 		n := d.Snapshot.Node(name)
@@ -209,8 +194,10 @@ func reportReboots(d *Diagnosis, found *Symptoms, e *episode) {
 		if noQuorum != nil && since.After(noQuorum.From.Add(-apart)) { // the note about the quorum covers this node
 			continue
 		}
+		downtime := span{from: since, to: n.BootTime.Value}
 		if _, crashed := d.Nodes.HasCrashed(n); crashed {
-			found.addPast(since, n.BootTime.Value, wasAway, []string{name}, " after a crash or power loss")
+			found.reportPast(d, downtime, pastNote(wasDownUntilBoot, []string{name},
+				"other etcd members could not reach %s until it booted after a crash or power loss", name))
 			continue
 		}
 		unexplainedUntil := n.BootTime.Value
@@ -218,7 +205,61 @@ func reportReboots(d *Diagnosis, found *Symptoms, e *episode) {
 			unexplainedUntil = d.Snapshot.TakenAt.Add(-ago)
 		}
 		if unexplainedUntil.Sub(since) > analysis.QuietAfterFailure {
-			found.addPast(since, n.BootTime.Value, wasAway, []string{name}, "")
+			found.reportPast(d, downtime, pastNote(wasDownUntilBoot, []string{name},
+				"other etcd members could not reach %s until it booted", name))
 		}
 	}
+}
+
+// instant returns the span of an event without a duration.
+func instant(at time.Time) span { return span{from: at, to: at} }
+
+// pastNote returns a symptom that has only a summary, and is not merged with those of other nodes.
+func pastNote(kind *symptomType, nodes []string, format string, args ...any) Symptom {
+	summary := fmt.Sprintf(format, args...)
+	return Symptom{symptomType: kind, nodes: nodes, describe: func(scope) message { return message{Summary: summary} }}
+}
+
+func lostLeaderSymptom(nodes []string) Symptom {
+	return pastNote(lostLeader, nodes, "etcd on %s temporarily had no leader", text.List(nodes))
+}
+
+func describeReplacedLeader(on scope) message {
+	return message{Summary: on.plural(
+		fmt.Sprintf("etcd held an election after losing contact with its leader on %s", on.names()),
+		fmt.Sprintf("etcd held elections after losing contact with successive leaders on %s", on.names()),
+	)}
+}
+
+func etcdExitSymptom(n *cluster.Node, lastError string) Symptom {
+	return Symptom{symptomType: etcdExited, nodes: []string{n.Name}, describe: func(on scope) message {
+		if lastError == "" {
+			return message{Summary: fmt.Sprintf("etcd on %s exited for an unknown reason and restarted", on.names())}
+		}
+		evidence := quoteError("The last error was", lastError)
+		switch analysis.TroubleIn(lastError) {
+		case analysis.DiskFull:
+			return message{Summary: fmt.Sprintf("etcd on %s restarted because its disk was full", on.names())}
+		case analysis.Killed:
+			return message{Summary: fmt.Sprintf("etcd on %s was killed and restarted", on.names()), Evidence: evidence}
+		default:
+			return message{Summary: fmt.Sprintf("etcd on %s exited with an error and restarted", on.names()), Evidence: evidence}
+		}
+	}}
+}
+
+func apiServerRestartSymptom(nodes []string, exitCode int) Symptom {
+	return Symptom{symptomType: apiServerRestarted, nodes: nodes, describe: func(on scope) message {
+		if exitCode == 0 {
+			return message{
+				Summary:  fmt.Sprintf("the kube-apiserver on %s restarted without a reboot", on.names()),
+				Evidence: "Likely cause: a Kubernetes upgrade, a configuration change or a renewed certificate.",
+			}
+		}
+		status := fmt.Sprintf("exit code %d", exitCode)
+		if analysis.TroubleIn(status) == analysis.Killed {
+			return message{Summary: fmt.Sprintf("the kube-apiserver on %s was killed (%s) and restarted", on.names(), status)}
+		}
+		return message{Summary: fmt.Sprintf("the kube-apiserver on %s failed (%s) and restarted", on.names(), status)}
+	}}
 }

@@ -145,7 +145,7 @@ func TestWhyAt(t *testing.T) {
 	}
 	const s = time.Second
 	d := rules.Diagnose(snap.Healthy(3, event("cp-1", "", cluster.EtcdEnded, 0, 0), event("cp-2", "a1", cluster.LeaderLost, 80*s, 81*s), event("cp-3", "a1", cluster.LeaderLost, 80*s, 81*s)))
-	for after, want := range map[time.Duration]string{-time.Hour: "", 5 * s: "etcd on cp-1 exited", 85 * s: "etcd members lost contact with their leader on cp-1"} {
+	for after, want := range map[time.Duration]string{-time.Hour: "", 5 * s: "etcd on cp-1 exited", 85 * s: "etcd held an election after losing contact with its leader on cp-1"} {
 		if got := d.WhyAt(at.Add(after)); !strings.HasPrefix(got, want) || want == "" && got != "" {
 			t.Errorf("%v later: %q; want %q", after, got, want)
 		}

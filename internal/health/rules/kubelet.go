@@ -2,13 +2,14 @@ package rules
 
 import (
 	"fmt"
+	"net/netip"
 
 	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/internal/health/remedy"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// The checks of this subject.
+// The IDs of the kubelet checks.
 const (
 	KubeletRuns     = "kubelet-runs"
 	KubeletNotOnVIP = "node-ip-not-vip"
@@ -18,12 +19,12 @@ var kubeletRunsCheck = Check{
 	ID:       KubeletRuns,
 	Category: CategoryKubernetes,
 	Title:    "the kubelet is running on every control plane node",
-	Impact:   "a node without a kubelet cannot own the VIP, and Kubernetes marks the node NotReady",
+	Impact:   "A node without a kubelet cannot own the VIP, and Kubernetes marks the node NotReady.",
 	Requires: nodesReport(itsKubelet),
-	Rules:    []Rule{findStopped, findKubelets},
+	Rules:    []Rule{checkCoreServices, checkKubelets},
 	Details: []string{
-		"Talos takes the VIP away from a node without one. For 20s that is a warning, because the kubelet can " +
-			"just be restarting.",
+		"Talos releases the VIP on a node whose kubelet is not running. For the first 20s this is only a warning, " +
+			"because the kubelet may be restarting.",
 	},
 }
 
@@ -31,145 +32,228 @@ var kubeletNotOnVIPCheck = Check{
 	ID:       KubeletNotOnVIP,
 	Category: CategoryKubernetes,
 	Title:    "no kubelet uses the VIP as its node IP",
-	Impact:   "the node loses its node IP when the VIP moves",
+	Impact:   "The node loses its node IP when the VIP moves.",
 	Requires: ofVIP(nodesReport(itsNodeIPs)),
-	Rules:    []Rule{findKubelets},
+	Rules:    []Rule{checkKubelets},
 	Details: []string{
-		"`!VIP/32` leaves the VIP out.",
+		"To exclude the VIP, add `!VIP/32` to the kubelet's `nodeIP.validSubnets`.",
 	},
 }
 
 var (
-	kubeletDown = &symptomType{Check: KubeletRuns, Grade: Fail, breaks: localKubelet | candidacy, needs: machine,
-		what: "the kubelet on {nodes} is {1}",
-		do: []remedy.Step{
-			remedy.Run("talosctl -n {at} service kubelet"),
-			remedy.Say("its last event says why, such as an image that does not exist"),
-			remedy.Run("talosctl -n {at} logs kubelet"),
-			remedy.Run("talosctl -n {at} service kubelet {2}"),
-		}}
-	kubeletHeld = &symptomType{Check: KubeletRuns, Grade: Fail, breaks: localKubelet | candidacy, needs: machine,
-		what:  kubeletDown.what, // by what Talos names
-		means: "Kubernetes calls {it|them} not ready, and no kube-apiserver can start there without the kubelet"}
-	kubeletRestarts = &symptomType{Check: KubeletRuns, Grade: Warn, breaks: localKubelet, needs: machine,
-		what: "the kubelet on {nodes} is {1}", means: "it may just be restarting; meanwhile another node has the VIP",
-		do: []remedy.Step{remedy.Say("look again in half a minute; if it stays like that:"), remedy.Run("talosctl -n {at} logs kubelet")}}
-	kubeletEnds = &symptomType{Check: KubeletRuns, Grade: Fail, breaks: localKubelet | candidacy, needs: machine,
-		what: "the kubelet on {nodes} exits as soon as it starts: {1}",
-		do: []remedy.Step{
-			remedy.Run("talosctl -n {at} logs kubelet"),
-			remedy.Say("it says why: if it names a flag or a setting, take back what changed last in machine.kubelet:"),
-			editConfig,
-		}}
-	kubeletElsewhere = &symptomType{Check: KubeletRuns, Grade: Fail, breaks: localKubelet, needs: machine | peerAddress,
-		what:  "the kubelet on {nodes} uses {1}, an address that the node does not have",
-		means: "Kubernetes cannot reach it, and calls the node not ready",
-		do: []remedy.Step{
-			remedy.Run("talosctl -n {eachNode} edit machineconfig"),
-			remedy.Say("set {nodeIPSetting} to the subnet of the node's new address"),
-		}}
-	kubeletOnVIP = &symptomType{Check: KubeletNotOnVIP, Grade: Fail,
-		what: "the kubelet on {nodes} uses the VIP, {vip}, as its node's address",
-		do: []remedy.Step{
-			remedy.Run("talosctl -n {eachNode} edit machineconfig"),
-			remedy.Say("set {nodeIPSetting} to the nodes' subnet, without {vip}"),
-		}}
-	nothingRuns = &symptomType{Check: KubeletRuns, alsoFails: EtcdVoters, Grade: Fail, breaks: allOfNode &^ network, needs: machine,
-		what:       "neither etcd nor the kubelet runs on {nodes}: {1}",
-		supersedes: []*symptomType{kubeletDown, kubeletHeld, kubeletRestarts, kubeletEnds}}
-	// useOtherSubnets is for nodes whose own addresses are in subnets of pods or Services.
-	useOtherSubnets = []remedy.Step{
-		remedy.Say("set cluster.network.podSubnets and serviceSubnets to subnets that your network does not use, on all nodes; or give the nodes other addresses:"),
-		editConfig,
-		remedy.Say("Talos starts both by itself after that"),
+	kubeletDown         = &symptomType{Check: KubeletRuns, Grade: Fail, breaks: localKubelet | candidacy, needs: machine}
+	kubeletBlocked      = &symptomType{Check: KubeletRuns, Grade: Fail, breaks: localKubelet | candidacy, needs: machine}
+	kubeletCrashLooping = &symptomType{Check: KubeletRuns, Grade: Fail, breaks: localKubelet | candidacy, needs: machine}
+	kubeletRestarting   = &symptomType{Check: KubeletRuns, Grade: Warn, breaks: localKubelet, needs: machine}
+	kubeletStaleIP      = &symptomType{Check: KubeletRuns, Grade: Fail, breaks: localKubelet, needs: machine | peerAddress}
+	kubeletOnVIP        = &symptomType{Check: KubeletNotOnVIP, Grade: Fail}
+	coreServicesDown    = &symptomType{
+		Check: KubeletRuns, alsoFails: EtcdVoters, Grade: Fail, breaks: allOfNode &^ network, needs: machine,
+		supersedes: []*symptomType{kubeletDown, kubeletBlocked, kubeletRestarting, kubeletCrashLooping},
 	}
 )
 
-// findStopped finds the nodes on which etcd and the kubelet have a common cause.
-func findStopped(d *Diagnosis, found *Symptoms) {
+// checkCoreServices reports the nodes on which one cause stops both etcd and the kubelet.
+func checkCoreServices(d *Diagnosis, found *Symptoms) {
 	for _, n := range d.Snapshot.Each() {
-		trouble, reason := stopsBoth(d, n)
-		if reason == "" || d.IsInTransition(n) {
-			continue
-		}
-		steps := d.repair(n, "etcd", trouble)
-		if trouble == analysis.NoAddress && analysis.IsLeftOut(n) {
-			reason = fmt.Sprintf("%s is in a subnet of pods or Services (by default 10.244.0.0/16 and 10.96.0.0/12), where Talos uses no address for them", n.Addr)
-			steps = useOtherSubnets
-		}
-		symptom := found.add(nothingRuns, []string{n.Name}, reason)
-		if len(symptom.nodes) == 1 {
-			symptom.steps = steps
+		cause, evidence := commonServiceFailure(d, n)
+		if evidence != "" && !d.IsInTransition(n) {
+			found.report(d, coreServicesSymptom(n, cause, evidence))
 		}
 	}
 }
 
-// stopsBoth is what keeps both etcd and the kubelet of a node from running, and the reason in words; "" if nothing does.
-func stopsBoth(d *Diagnosis, n *cluster.Node) (trouble analysis.Trouble, reason string) {
+// commonServiceFailure returns the cause that stops both etcd and the kubelet on a node. The evidence
+// is empty if there is no common cause.
+func commonServiceFailure(d *Diagnosis, n *cluster.Node) (cause analysis.Trouble, evidence string) {
 	etcd, kubelet := analysis.Service(n, "etcd"), analysis.Service(n, "kubelet")
-	trouble = analysis.TroubleOf(etcd)
-	isBeforeKubelet := trouble == analysis.NoAddress && kubelet.State == "Initialized" // Talos has not begun to start that
-	switch awaited := analysis.WaitsFor(etcd); {
-	case n.Services.Known() && n.Stage.Value.Stage == "booting" && etcd.State == "" && kubelet.State == "":
-		return "", "Talos has not begun to start them"
-	case etcd.State == "Running", kubelet.State == "Running", awaited != analysis.WaitsFor(kubelet):
-		return "", ""
-	case awaited != "":
-		reason = "both wait for " + awaited
-		if cause := analysis.Service(n, awaited); cause.Why != "" {
-			reason += ", which does not run: " + analysis.Reason(cause)
-		}
-		return trouble, reason
-	case d.Nodes.FetchesImages(n):
-		return analysis.NoImage, "Talos still fetches their images"
-	case trouble == analysis.Arguments, trouble == analysis.Usage: // each has its own
-		return "", ""
-	case trouble != "" && trouble == analysis.TroubleOf(kubelet), isBeforeKubelet:
-		return trouble, analysis.Reason(etcd)
-	default:
+	if n.Services.Known() && n.Stage.Value.Stage == "booting" && etcd.State == "" && kubelet.State == "" {
+		return "", "Talos has not tried to start either service yet."
+	}
+	dependency := analysis.WaitsFor(etcd)
+	if etcd.State == "Running" || kubelet.State == "Running" || dependency != analysis.WaitsFor(kubelet) {
 		return "", ""
 	}
+	cause = analysis.TroubleOf(etcd)
+	if dependency != "" {
+		return cause, joinSentences([]string{
+			"Both are waiting for the " + dependency + " service.",
+			quoteError("That service is not running", analysis.Reason(analysis.Service(n, dependency))),
+		})
+	}
+	if d.Nodes.FetchesImages(n) {
+		return analysis.NoImage, "Talos is still pulling their images."
+	}
+	if cause == analysis.Arguments || cause == analysis.Usage { // each service has its own arguments
+		return "", ""
+	}
+	hasSameCause := cause != "" && cause == analysis.TroubleOf(kubelet)
+	failedBeforeKubelet := cause == analysis.NoAddress && kubelet.State == "Initialized"
+	if !hasSameCause && !failedBeforeKubelet {
+		return "", ""
+	}
+	return cause, quoteError("Talos reports", analysis.Reason(etcd))
 }
 
-func findKubelets(d *Diagnosis, found *Symptoms) {
+func checkKubelets(d *Diagnosis, found *Symptoms) {
 	for _, n := range d.Snapshot.Each() {
-		findKubelet(d, found, n)
-		for _, addr := range n.NodeIPs.Value {
-			switch {
-			case d.Snapshot.VIP(addr) != nil:
-				found.addForVIP(addr, kubeletOnVIP, []string{n.Name})
-			case n.Addresses.Known() && !analysis.Has(n, addr):
-				found.add(kubeletElsewhere, []string{n.Name}, addr.String())
+		checkKubeletService(d, found, n)
+		for _, nodeIP := range n.NodeIPs.Value {
+			if d.Snapshot.VIP(nodeIP) != nil {
+				found.report(d, Symptom{symptomType: kubeletOnVIP, nodes: []string{n.Name}, vip: nodeIP, describe: describeKubeletOnVIP})
+			} else if n.Addresses.Known() && !analysis.Has(n, nodeIP) {
+				found.report(d, staleNodeIPSymptom(n, nodeIP))
 			}
 		}
 	}
 }
 
-func findKubelet(d *Diagnosis, found *Symptoms, n *cluster.Node) {
-	kubelet, at, how := analysis.Service(n, "kubelet"), []string{n.Name}, "not running"
-	if kubelet.State == "Running" {
-		how = "unhealthy"
+func checkKubeletService(d *Diagnosis, found *Symptoms, n *cluster.Node) {
+	kubelet := analysis.Service(n, "kubelet")
+	if kubelet.State == "" || (kubelet.State == "Running" && !analysis.IsIll(kubelet)) {
+		return
 	}
-	why := withReason(how, analysis.Reason(kubelet))
-	trouble, isNew := analysis.TroubleOf(kubelet), d.Nodes.IsRestarting(n)
-	isHeld := trouble != "" && (trouble != analysis.OtherService || !isNew)
-	neverRan := !analysis.HasRun(kubelet) && !isNew && !d.Nodes.IsStarting(n)
+	cause, isRestarting := analysis.TroubleOf(kubelet), d.Nodes.IsRestarting(n)
+	isBlocked := cause != "" && (cause != analysis.OtherService || !isRestarting)
+	hasNeverRun := !analysis.HasRun(kubelet) && !isRestarting && !d.Nodes.IsStarting(n)
+
+	failure := kubeletFailure{node: n, service: kubelet}
+	symptom := Symptom{nodes: []string{n.Name}}
 	switch {
-	case kubelet.State == "", kubelet.State == "Running" && !analysis.IsIll(kubelet):
 	case analysis.IsIll(analysis.Service(n, "cri")):
-		symptom := found.add(kubeletHeld, at, how+", as is cri, its container runtime")
-		symptom.steps = append(lookInto(n, "cri"), d.reboot(n, remedy.OnlyIf("cri hangs"), "a reboot starts both again:")...)
-	case isHeld, neverRan:
-		found.add(kubeletHeld, at, why).steps = d.repair(n, "kubelet", trouble)
+		symptom.symptomType, symptom.describe = kubeletBlocked, failure.describeUnhealthyRuntime
+	case isBlocked, hasNeverRun:
+		symptom.symptomType, symptom.describe = kubeletBlocked, failure.describeBlocked
 	case analysis.EndsByItself(kubelet):
-		found.add(kubeletEnds, at, analysis.Reason(kubelet))
-	case isNew:
-		found.add(kubeletRestarts, at, how)
+		symptom.symptomType, symptom.describe = kubeletCrashLooping, failure.describeCrashLoop
+	case isRestarting:
+		symptom.symptomType, symptom.describe = kubeletRestarting, failure.describeRestart
 	default:
-		verb := "start"
-		if kubelet.State == "Running" { // Talos does not start what runs
-			verb = "restart"
+		symptom.symptomType, symptom.describe = kubeletDown, failure.describeDown
+	}
+	found.report(d, symptom)
+}
+
+// kubeletFailure builds the messages for a kubelet that is stopped or unhealthy.
+type kubeletFailure struct {
+	node    *cluster.Node
+	service cluster.Service
+}
+
+const blockedKubeletImpact = "Kubernetes marks the node NotReady, and the kube-apiserver cannot start without the kubelet."
+
+func (k kubeletFailure) summary(on scope) string {
+	if k.service.State == "Running" {
+		return fmt.Sprintf("the kubelet on %s is unhealthy", on.names())
+	}
+	return fmt.Sprintf("the kubelet on %s is not running", on.names())
+}
+
+func (k kubeletFailure) evidence() string {
+	return quoteError("Talos reports", analysis.Reason(k.service))
+}
+
+func (k kubeletFailure) describeUnhealthyRuntime(on scope) message {
+	m := message{Summary: k.summary(on), Evidence: "The container runtime (cri) is unhealthy.", Impact: blockedKubeletImpact}
+	if isLastNode(on, k.node) {
+		m.Fix = fix(
+			inspectService(on, k.node, "cri", "kubelet"),
+			on.d.reboot(k.node, remedy.OnlyIf("the cri service is hung"), "Reboot the node to restart both services:"),
+		)
+	}
+	return m
+}
+
+func (k kubeletFailure) describeBlocked(on scope) message {
+	m := message{Summary: k.summary(on), Evidence: k.evidence(), Impact: blockedKubeletImpact}
+	if isLastNode(on, k.node) {
+		m.Fix = repairService(on, k.node, "kubelet", analysis.TroubleOf(k.service))
+	}
+	return m
+}
+
+func (k kubeletFailure) describeCrashLoop(on scope) message {
+	return message{
+		Summary:  fmt.Sprintf("the kubelet on %s exits right after it starts", on.names()),
+		Evidence: k.evidence(),
+		Fix: fix(
+			readServiceLog(on, "kubelet"),
+			advise("If the log names a flag or setting, revert the last change to machine.kubelet:"),
+			talosctlEach(on.addresses(), "edit machineconfig"),
+		),
+	}
+}
+
+func (k kubeletFailure) describeRestart(on scope) message {
+	return message{
+		Summary: k.summary(on),
+		Impact:  "The kubelet may only be restarting. The node cannot own the VIP until the kubelet is back.",
+		Fix:     fix(advise("Retry in 30s. If the problem persists, check the kubelet log:"), talosctl(on.addresses(), "logs kubelet")),
+	}
+}
+
+func (k kubeletFailure) describeDown(on scope) message {
+	action := "start"
+	if k.service.State == "Running" { // Talos does not start a running service
+		action = "restart"
+	}
+	return message{
+		Summary:  k.summary(on),
+		Evidence: k.evidence(),
+		Fix: fix(
+			advise("Check the service's last event and its log for the cause, such as a missing image:"),
+			talosctl(on.addresses(), "service kubelet"),
+			talosctl(on.addresses(), "logs kubelet"),
+			advise("After the fix, %s the kubelet:", action),
+			talosctl(on.addresses(), "service kubelet %s", action),
+		),
+	}
+}
+
+func coreServicesSymptom(n *cluster.Node, cause analysis.Trouble, evidence string) Symptom {
+	overlapsClusterSubnets := cause == analysis.NoAddress && analysis.IsLeftOut(n)
+	return Symptom{symptomType: coreServicesDown, nodes: []string{n.Name}, describe: func(on scope) message {
+		m := message{Summary: fmt.Sprintf("etcd and the kubelet are not running on %s", on.names()), Evidence: evidence}
+		if overlapsClusterSubnets {
+			m.Evidence = fmt.Sprintf("%s is in a pod or service subnet (by default 10.244.0.0/16 and 10.96.0.0/12). "+
+				"Talos does not use such an address for etcd or the kubelet.", n.Addr)
+			m.Fix = fixSubnetOverlap(on)
+		} else if len(on.nodes) > 0 && on.nodes[0] == n.Name { // suggest disrupting only one node
+			m.Fix = repairServiceFor(on, n, "etcd", "kubelet", cause)
 		}
-		found.add(kubeletDown, at, why, verb)
+		return m
+	}}
+}
+
+func fixSubnetOverlap(on scope) []remedy.Step {
+	return fix(
+		advise("On all nodes, set cluster.network.podSubnets and serviceSubnets to subnets that do not overlap the node network. "+
+			"Alternatively, change the nodes' addresses:"),
+		talosctlEach(on.addresses(), "edit machineconfig"),
+		advise("Talos then starts both services automatically."),
+	)
+}
+
+func staleNodeIPSymptom(n *cluster.Node, nodeIP netip.Addr) Symptom {
+	return Symptom{symptomType: kubeletStaleIP, nodes: []string{n.Name}, describe: func(on scope) message {
+		return message{
+			Summary:  fmt.Sprintf("the kubelet on %s uses the wrong node IP", on.names()),
+			Evidence: fmt.Sprintf("The node IP is %s, but the node does not have that address.", nodeIP),
+			Impact:   "Kubernetes cannot reach the kubelet and marks the node NotReady.",
+			Fix: fix(
+				advise("Set %s to the subnet of the node's current address:", on.d.setting("nodeIPSetting")),
+				talosctlEach(on.addresses(), "edit machineconfig"),
+			),
+		}
+	}}
+}
+
+func describeKubeletOnVIP(on scope) message {
+	return message{
+		Summary: fmt.Sprintf("the kubelet on %s uses the VIP %s as its node IP", on.names(), on.vips()),
+		Fix: fix(
+			advise("Set %s to the node subnet, and exclude %s:", on.d.setting("nodeIPSetting"), on.vips()),
+			talosctlEach(on.addresses(), "edit machineconfig"),
+		),
 	}
 }

@@ -2,35 +2,44 @@ package rules
 
 import (
 	"fmt"
-	"slices"
 
 	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// tells are the logs that can say why a check fails, the most direct first.
-var tells = map[string][]string{
+// logsByCheck lists the logs that can explain the failure of a check, most relevant first.
+var logsByCheck = map[string][]string{
 	KubeletRuns: {cluster.KernelLog}, EtcdVoters: {cluster.KernelLog}, NodesAnswer: {cluster.KernelLog}, NodesUp: {cluster.KernelLog},
 	APIServerReady: {"kube-apiserver", cluster.KernelLog},
 	NodesReady:     {"kube-controller-manager", "kube-scheduler", "kube-apiserver", cluster.KernelLog},
 }
 
-// Line is the line of a log that says why, with the name of the log; "" if none does.
+// Line returns the log line that explains a symptom, with the name of its log, or "" if there is none.
 func (d *Diagnosis) Line(f *Symptom) string {
-	if f.symptomType == diskErrors { // its summary quotes the line
+	if f.symptomType == kernelDiskError { // its evidence already quotes the line
 		return ""
 	}
-	for _, of := range tells[f.Check] {
+	for _, log := range logsByCheck[f.Check] {
 		for _, name := range f.nodes {
-			n := d.Snapshot.Node(name)
-			i := slices.IndexFunc(n.Logs, func(l cluster.LogLine) bool { return l.Of == of && l.Line != "" })
-			switch {
-			case i < 0:
-			case n.Logs[i].Times > 1:
-				return fmt.Sprintf("%s (%s, %d times)", analysis.Short(n.Logs[i].Line), of, n.Logs[i].Times)
-			default:
-				return fmt.Sprintf("%s (%s)", analysis.Short(n.Logs[i].Line), of)
+			if line := explanatoryLogLine(d.Snapshot.Node(name), log); line != "" {
+				return line
 			}
+		}
+	}
+	return ""
+}
+
+// explanatoryLogLine returns the first line that was collected from any of the given logs of a node.
+func explanatoryLogLine(n *cluster.Node, logs ...string) string {
+	for _, log := range logs {
+		for _, entry := range n.Logs {
+			if entry.Of != log || entry.Line == "" {
+				continue
+			}
+			if entry.Times > 1 {
+				return fmt.Sprintf("%s (%s, %d times)", analysis.Short(entry.Line), log, entry.Times)
+			}
+			return fmt.Sprintf("%s (%s)", analysis.Short(entry.Line), log)
 		}
 	}
 	return ""

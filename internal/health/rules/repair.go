@@ -14,12 +14,18 @@ import (
 
 // repairService returns the steps that repair a service on node n and then start the service again.
 func repairService(on scope, n *cluster.Node, service string, cause analysis.Trouble) []remedy.Step {
+	return repairServiceFor(on, n, service, service, cause)
+}
+
+// repairServiceFor is repairService for a cause that also stops the affected service. The steps that
+// are specific to the cause inspect the affected service.
+func repairServiceFor(on scope, n *cluster.Node, service, affected string, cause analysis.Trouble) []remedy.Step {
 	if dependency := analysis.WaitsFor(analysis.Service(n, service)); dependency != "" {
-		return inspectService(on, n, dependency, service)
+		return inspectService(on, n, dependency, affected)
 	}
-	steps := fixServiceFailure(on, service, cause)
+	steps := fixServiceFailure(on, affected, cause)
 	if steps == nil && !analysis.HasStarted(n, service) {
-		return inspectService(on, n, service, service)
+		return inspectService(on, n, service, affected)
 	}
 	if cause == analysis.KernelFull {
 		reboot := on.d.reboot(n, remedy.Seen(), "Reboot the node to free those kernel resources:")

@@ -21,7 +21,7 @@ var nodesUpCheck = Check{
 	Title:    "no control plane node is rebooting, upgrading, or waiting for time sync or the network",
 	Impact:   "The node cannot join the VIP election until it is up.",
 	Requires: nodesReport(itsStage),
-	Rules:    []Rule{checkMachineStages, findCommonEnd, findUnsteady, findFollowingReboots, findPast, findDisks},
+	Rules:    []Rule{checkMachineStages, checkSimultaneousReboots, checkCrashes, checkFollowUpReboots, checkHistory, checkDisks},
 	Details: []string{
 		"`talosctl reboot --mode force` requires Talos 1.12. A reboot cannot interrupt an upgrade or a shutdown.",
 		"A crash or power loss is reported as a note for ten minutes after the node boots. Planned reboots and " +

@@ -65,7 +65,7 @@ func wouldServe(d *Diagnosis, n *cluster.Node, v *analysis.VIP) (Grade, string) 
 	switch api := d.ServerOf(n); {
 	case api.kind == apiEtcdFailing: // the node cannot win the election until its etcd member works again
 	case api.kind != nil:
-		return api.Serves, "but " + d.say(&Symptom{symptomType: api.kind, nodes: []string{n.Name}, args: []string{api.detail}}, api.kind.what)
+		return api.Serves, "but " + api.problem(d, n)
 	case api.Serves != Pass:
 		return api.Serves, "whose kube-apiserver may not be ready"
 	}

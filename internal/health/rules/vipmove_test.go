@@ -10,10 +10,10 @@ import (
 // An owner that does not reach etcd cannot hand the VIP over, whatever is done to it.
 func TestNoAdviceToHandOverWithoutEtcd(t *testing.T) {
 	for file, want := range map[string]string{
-		"../owners/cut-off-from-etcd":       "another node takes 10.77.0.50 over when its lease has run out, within 60s",
-		"../owners/cut-off-and-etcd-silent": "another node takes 10.77.0.50 over when its lease has run out, within 60s",
+		"../owners/cut-off-from-etcd":       "Wait up to 60s for its etcd lease to expire",
+		"../owners/cut-off-and-etcd-silent": "Wait up to 60s for its etcd lease to expire",
 		"../owners/just-cut-off":            "vipctl etcd",
-		"apiserver-kill-owner":              "this hands 10.5.0.50 to the next node:", // its etcd is well
+		"apiserver-kill-owner":              "Restart the kubelet to move 10.5.0.50", // its etcd is well
 	} {
 		a := checks.Assess(snapshot(t, file))
 		advice := ""

@@ -49,7 +49,7 @@ var certificateHasVIPCheck = Check{
 	Title:    "the kube-apiserver certificate is valid for the VIP",
 	Impact:   "Clients reject the certificate and cannot connect.",
 	Requires: ofVIP(directly(knowsCertificate)),
-	Rules:    []Rule{findCertificates},
+	Rules:    []Rule{checkServingCertificates},
 	Details: []string{
 		"Talos adds the VIP to a node's certificate automatically once the node has owned the VIP.",
 	},

@@ -94,7 +94,7 @@ func addOwnerFindings(d *Diagnosis, v *analysis.VIP, facts *cluster.VIP, owner *
 		v.Add(vip.Unreachable, owner.Name, "unreachable: %s", why)
 	}
 	if api := d.ServerOf(owner); owner.Reachable.Known() && api.Serves == Fail {
-		v.Add(vip.OwnerNotServing, owner.Name, "owner not serving: %s", d.What(addServer(d, &Symptoms{}, owner, api)))
+		v.Add(vip.OwnerNotServing, owner.Name, "owner not serving: %s", api.problem(d, owner))
 	}
 }
 
@@ -153,7 +153,7 @@ func (d *Diagnosis) Against(v *analysis.VIP, finding vip.Finding) *Symptom {
 	switch finding.Kind {
 	case vip.OwnerNotServing:
 		n := d.Snapshot.Node(finding.Node)
-		return addServer(d, &Symptoms{}, n, d.ServerOf(n))
+		return reportAPIServer(d, &Symptoms{}, n, d.ServerOf(n))
 	case vip.NoMajority:
 		return ownerCannotRenewLeaseSymptom(d, v)
 	}

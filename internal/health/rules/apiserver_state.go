@@ -1,0 +1,146 @@
+package rules
+
+import (
+	"cmp"
+	"fmt"
+	"time"
+
+	"github.com/vipctl/vipctl/internal/health/analysis"
+	"github.com/vipctl/vipctl/internal/util/text"
+	"github.com/vipctl/vipctl/pkg/cluster"
+)
+
+// Server is the state of a node's kube-apiserver. Pass means that the kube-apiserver is running and that nothing
+// indicates a failure, which is weaker than analysis.IsServerReady.
+type Server struct {
+	Serves   Grade        // Pass, Fail or Unknown
+	kind     *symptomType // nil if nothing is wrong, or nothing is known
+	evidence string       // in full sentences
+}
+
+func failedServer(kind *symptomType, evidence string) Server {
+	return Server{Serves: Fail, kind: kind, evidence: evidence}
+}
+
+// problem describes a state that has a symptom type in one line. It does not build the fix, which
+// depends on the state of the other nodes' kube-apiservers.
+func (s Server) problem(d *Diagnosis, n *cluster.Node) string {
+	m := describeAPIServer(scope{d: d, nodes: []string{n.Name}}, s.kind)
+	m.Evidence = s.evidence
+	return m.oneLine()
+}
+
+// ServerOf evaluates a node's kube-apiserver by its port and its pod. Talos polls the pod status every 15s, so a refused
+// connection is newer information, unless all nodes refuse connections. That can also be caused by a firewall.
+func (d *Diagnosis) ServerOf(n *cluster.Node) Server {
+	probe := n.APIServer.Value
+	switch {
+	case d.Nodes.HasExpired(probe.Certificate):
+		return failedServer(certificateExpired, "The certificate expired on "+probe.Certificate.NotAfter.UTC().Format(time.DateOnly)+".")
+	case analysis.IsStranger(probe):
+		return failedServer(apiPortInUse, "The certificate on that port is for "+text.List(analysis.CertificateNames(probe.Certificate))+", not for a kube-apiserver.")
+	case analysis.IsServerReady(n.APIServer):
+		return Server{Serves: Pass}
+	case d.Nodes.IsFiltered(n):
+		return failedServer(apiPortFiltered, "Other nodes accept connections to the kube-apiserver port.")
+	case probe.Answered && !analysis.Serves(probe.Status):
+		return failedServer(apiNotReady, fmt.Sprintf("/readyz returned HTTP %d.", probe.Status))
+	case !probe.Answered && d.Nodes.LacksPod(n):
+		return serverWithoutPod(d, n)
+	case hasAPIProbeFailed(n):
+		return unresponsiveServer(d, n)
+	default:
+		return serverByPodStatus(n)
+	}
+}
+
+// hasAPIProbeFailed reports whether a kube-apiserver was probed directly and did not respond.
+func hasAPIProbeFailed(n *cluster.Node) bool {
+	wasProbed := analysis.KubeAPI(n.APIServer) != analysis.NotAsked && n.Via == "" && !analysis.IsClosed(n.APIServer, n.Reachable.Known())
+	return wasProbed && !n.APIServer.Value.Answered && !n.APIServer.Value.HandshakeOnly()
+}
+
+func serverWithoutPod(d *Diagnosis, n *cluster.Node) Server {
+	if n.APIServerPort.Reason == cluster.Absent && d.Etcd.HasHealthyMember(n) {
+		return failedServer(apiPodNotDefined, "The node's etcd member is healthy, but the kubelet has no static pod for the kube-apiserver.")
+	}
+	switch n.StaticPod.Value.Phase {
+	case "Failed":
+		return failedServer(apiPodNotStarted, "The static pod has failed.")
+	case "Pending":
+		return failedServer(apiPodNotStarted, "The static pod is pending.")
+	default:
+		return failedServer(apiPodNotStarted, "The static pod is missing.")
+	}
+}
+
+// unresponsiveServer distinguishes a failed kube-apiserver from a network problem between this machine and the node.
+func unresponsiveServer(d *Diagnosis, n *cluster.Node) Server {
+	hasBadPath := analysis.Loses(n) || d.Nodes.IsFarFromHere(n)
+	if hasBadPath && !analysis.IsServerUnready(n) { // the network problem has its own symptom
+		return Server{Serves: Unknown}
+	}
+	failure := quoteError("The request failed", n.APIServer.Value.Error)
+	isRefused := analysis.KubeAPI(n.APIServer) == analysis.Host
+	// If another kube-apiserver is already unready, all of them may be restarting, and the ready status is stale.
+	mayAllRestart := isRefused && d.Nodes.Count(analysis.IsServerUnready) > 0
+	responding := d.Nodes.Count(func(other *cluster.Node) bool { return other.APIServer.Value.Answered })
+	readyStatus := reportedReadiness(n)
+	if len(d.Snapshot.Nodes) < 2 || responding > 0 || readyStatus == "" || mayAllRestart {
+		return failedServer(apiUnresponsive, failure)
+	}
+	kind := apiSilentHere
+	if isRefused { // kubectl fails from this machine, whichever host refuses the connection
+		kind = apiRefusesHere
+	}
+	return Server{Serves: Unknown, kind: kind, evidence: joinSentences([]string{failure, readyStatus})}
+}
+
+// reportedReadiness returns the evidence, apart from its port, that a kube-apiserver is ready, or "" if there is none.
+func reportedReadiness(n *cluster.Node) string {
+	pod, hasPodStatus := n.StaticPod.Get()
+	if pod.Ready {
+		return "However, the kubelet reports that the kube-apiserver pod is ready."
+	}
+	if !hasPodStatus && n.KubernetesReady.Value {
+		return "However, Kubernetes reports that the node is Ready."
+	}
+	return ""
+}
+
+// serverByPodStatus evaluates a kube-apiserver whose port proves neither readiness nor a failure.
+func serverByPodStatus(n *cluster.Node) Server {
+	pod, hasPodStatus := n.StaticPod.Get()
+	if hasPodStatus && !pod.Ready {
+		return failedServer(apiNotReady, fmt.Sprintf("The kubelet reports that the pod is not ready (phase %s).", cmp.Or(pod.Phase, "unknown")))
+	}
+	if !hasPodStatus && (n.StaticPod.Reason != cluster.Absent || !n.APIServer.Value.Answered) {
+		return Server{Serves: Unknown}
+	}
+	if analysis.IsLocalEtcdFailing(n) {
+		return Server{Serves: Unknown, kind: apiEtcdFailing, evidence: "The etcd member on the same node is down, has no leader or timed out."}
+	}
+	return Server{Serves: Pass}
+}
+
+// IsOwnerEtcdFailing reports whether the kube-apiserver on a VIP did not confirm its readiness, and depends on an etcd
+// member that is failing.
+func (d *Diagnosis) IsOwnerEtcdFailing(v *analysis.VIP) bool {
+	owner := d.Snapshot.Node(v.Holder())
+	if owner == nil || analysis.IsServerReady(d.Snapshot.VIP(v.Addr).APIServer) {
+		return false
+	}
+	return d.MayLackEtcd(owner)
+}
+
+// MayLackEtcd reports whether a node's kube-apiserver is running but did not confirm its readiness, and the etcd member
+// on the node is failing.
+func (d *Diagnosis) MayLackEtcd(n *cluster.Node) bool { return d.ServerOf(n).kind == apiEtcdFailing }
+
+// quoteError returns a sentence that introduces an error message, or "" if the message is empty.
+func quoteError(introduction, errorMessage string) string {
+	if errorMessage == "" {
+		return ""
+	}
+	return joinSentences([]string{introduction + ": " + errorMessage})
+}
