@@ -1,5 +1,5 @@
-// Package quorum says whether the voters of a Raft cluster have a majority, now and without some of them. It knows only names
-// and votes; the caller finds out who votes.
+// Package quorum holds the quorum arithmetic of a Raft cluster. It determines whether the voters have quorum, now and
+// without certain voters. It works on names and votes only: the caller determines which members can vote.
 package quorum
 
 import "slices"
@@ -16,7 +16,7 @@ const (
 
 // Voters are the voting members of a cluster by name.
 type Voters struct {
-	// Votes says of each voter whether it takes part.
+	// Votes records whether each voter can vote.
 	Votes map[string]Answer
 	// Cut are the pairs that cannot reach each other, and Unseen those for which that is unknown: see Pair.
 	Cut, Unseen map[[2]string]bool
@@ -33,17 +33,16 @@ func (v Voters) Majority() int {
 	return Size(len(v.Votes))
 }
 
-// Left counts the voters that can follow one leader without those that are gone: how many certainly can, and how many at
-// most.
-func (v Voters) Left(gone ...string) (certain, most int) {
+// Left returns how many voters can follow one leader while the given voters are down: at least, and at most.
+func (v Voters) Left(down ...string) (certain, most int) {
 	for leader, leads := range v.Votes {
-		if leads == Lost || slices.Contains(gone, leader) {
+		if leads == Lost || slices.Contains(down, leader) {
 			continue
 		}
 		sure, perhaps := 0, 0
 		for name, votes := range v.Votes {
 			reached := name == leader || !v.Cut[Pair(leader, name)]
-			if votes == Lost || !reached || slices.Contains(gone, name) {
+			if votes == Lost || !reached || slices.Contains(down, name) {
 				continue
 			}
 			perhaps++
@@ -56,9 +55,9 @@ func (v Voters) Left(gone ...string) (certain, most int) {
 	return certain, most
 }
 
-// Without says whether the other voters have a majority once those are gone.
-func (v Voters) Without(gone ...string) Answer {
-	switch certain, most := v.Left(gone...); {
+// Without reports whether the cluster has quorum while the given voters are down.
+func (v Voters) Without(down ...string) Answer {
+	switch certain, most := v.Left(down...); {
 	case len(v.Votes) == 0:
 		return Pending
 	case certain >= v.Majority():
@@ -70,7 +69,7 @@ func (v Voters) Without(gone ...string) Answer {
 	}
 }
 
-// Removed are the remaining voters once those have left the cluster for good, so that they no longer count.
+// Removed returns the voters that remain after the given voters have left the cluster permanently.
 func (v Voters) Removed(names ...string) Voters {
 	rest := Voters{Votes: map[string]Answer{}, Cut: v.Cut, Unseen: v.Unseen}
 	for name, votes := range v.Votes {
