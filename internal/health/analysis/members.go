@@ -342,3 +342,20 @@ func (s *Etcd) findUnsure() {
 		}
 	}
 }
+
+// HasHealthyMember reports whether a node runs a member of etcd that takes part.
+func (s *Etcd) HasHealthyMember(n *cluster.Node) bool {
+	m := s.MemberOn(n)
+	return m != nil && m.IsWell()
+}
+
+// MayHaveMember reports whether a node may run a member of etcd whose state is unknown.
+func (s *Etcd) MayHaveMember(n *cluster.Node) bool {
+	m := s.MemberOn(n)
+	return m != nil && m.State == Unknown && !s.IsGone(n)
+}
+
+// MemberOn is the member of etcd that a node runs, nil if none is known.
+func (s *Etcd) MemberOn(n *cluster.Node) *Member {
+	return First(s.Members, func(m *Member) bool { return m.Node == n && m.State != Replaced })
+}

@@ -52,19 +52,6 @@ func (s *Nodes) FetchesImages(n *cluster.Node) bool {
 	return isLate && kubelet.State == "Preparing" && Service(n, "etcd").State == "Preparing"
 }
 
-// justBootedLimit is how long a node should have been up before another one goes down, in case it is about to fail
-// again.
-const justBootedLimit = time.Minute
-
-// JustBooted are the other nodes that have only been up for a short time, unless all have.
-func (s *Nodes) JustBooted(but string) []string {
-	names := s.NamesOf(func(n *cluster.Node) bool { return n.Name != but && s.HasBootedWithin(justBootedLimit, n) })
-	if len(names) >= len(s.nodes)-1 {
-		return nil
-	}
-	return names
-}
-
 // podReportDelay is how long after a start of the kubelet the state of its pods may be missing: Talos asks for it every
 // 15 s (v1.13.9 internal/app/machined/pkg/controllers/k8s/kubelet_static_pod.go), and judges the node by it a little
 // later.
@@ -85,46 +72,8 @@ func (s *Nodes) Names() []string { return s.NamesOf(func(*cluster.Node) bool { r
 // StartingLimit is how long after a boot etcd can take to run. After that, something keeps it from starting.
 const StartingLimit = 2 * time.Minute
 
-// IsStarting reports whether a node has just booted. Talos calls it booting until its services have started once (v1.13.9).
-func (s *Nodes) IsStarting(n *cluster.Node) bool {
-	return n.Stage.Value.Stage == "booting" && s.HasBootedWithin(StartingLimit, n)
-}
-
-// HasBootedWithin reports whether a node booted less than that long ago.
-func (s *Nodes) HasBootedWithin(limit time.Duration, n *cluster.Node) bool {
-	booted, known := n.BootTime.Get()
-	return known && s.TakenAt.Sub(booted) < limit
-}
-
-// Ago is how long ago something was that the node dated by its own clock.
-func (s *Nodes) Ago(n *cluster.Node, at time.Time) time.Duration {
-	return s.TakenAt.Add(Seconds(ClockOf(n).Ahead)).Sub(at)
-}
-
-// ByOurClock converts a time by a node's clock to one by this machine's.
-func (s *Nodes) ByOurClock(n *cluster.Node, at time.Time) time.Time {
-	return at.Add(-Seconds(ClockOf(n).Ahead))
-}
-
 // QuietAfterFailure is how long a node or its etcd should have run after it failed twice in a row.
 const QuietAfterFailure = 10 * time.Minute
-
-// HasCrashed reports whether the last boot of a node was not ordered, and how long ago it was. Containers that the
-// container runtime finds gone when it starts were running until the kernel stopped or the power failed: an ordered
-// reboot ends them first, and an upgrade removes them.
-func (s *Nodes) HasCrashed(n *cluster.Node) (ago time.Duration, crashed bool) {
-	last := n.StaticPod.Value.Ended
-	booted, known := n.BootTime.Get()
-	ago = s.TakenAt.Sub(booted)
-	return ago, known && last.Reason == "Unknown" && !last.At.Before(n.Kernel.Value.BootedAt) && !n.Drilled
-}
-
-// WasShutDown reports whether a node ended its containers in good order before its last boot, and how long ago. Neither drills nor
-// rolls did it.
-func (s *Nodes) WasShutDown(n *cluster.Node) (ago time.Duration, ordered bool) {
-	last, booted := n.StaticPod.Value.Ended, n.Kernel.Value.BootedAt
-	return s.Ago(n, last.At), last.Reason == "Completed" && !booted.IsZero() && last.At.Before(booted) && !n.Drilled
-}
 
 // LastEtcdExit is how long ago the etcd of a node exited by itself, if it had also done so shortly before; false if it has
 // not.

@@ -1,50 +1,12 @@
 package analysis
 
 import (
-	"net/netip"
 	"slices"
 	"strings"
 
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
-
-// IsOurs reports whether an address is a VIP or that of a node.
-func (s *Nodes) IsOurs(addr netip.Addr) bool {
-	return s.VIP(addr) != nil || s.Count(func(n *cluster.Node) bool { return Has(n, addr) }) > 0
-}
-
-// Covers reports whether a certificate is for that host. A wildcard stands for one label.
-func Covers(certificate cluster.Certificate, host string) bool {
-	_, domain, _ := strings.Cut(host, ".")
-	return slices.ContainsFunc(CertificateNames(certificate), func(name string) bool {
-		return strings.EqualFold(name, host) || strings.EqualFold(name, "*."+domain)
-	})
-}
-
-// LackName are the nodes at the end of a path whose kube-apiserver has a certificate without that name.
-func (s *Nodes) LackName(host string, at cluster.Endpoint) []string {
-	only := s.OnlyNodeAt(at.Addresses)
-	return s.NamesOf(func(n *cluster.Node) bool {
-		server := n.APIServer.Value
-		isKnown := len(server.Certificate.DNSNames) > 0 && !IsStranger(server)
-		return (only == "" || only == n.Name) && isKnown && !Covers(server.Certificate, host)
-	})
-}
-
-// OnlyNodeAt is the node that has the address if there is only one, and no other node can have it; "" if there is none.
-func (s *Nodes) OnlyNodeAt(addrs []netip.Addr) (name string) {
-	for _, n := range s.nodes {
-		switch {
-		case len(addrs) != 1 || !Has(n, addrs[0]):
-		case name != "" || s.VIP(addrs[0]) != nil: // as if BGP routes it there
-			return ""
-		default:
-			name = n.Name
-		}
-	}
-	return name
-}
 
 // HasHardware reports whether a link of the node has the hardware address.
 func HasHardware(n *cluster.Node, hw string) bool {
@@ -55,31 +17,6 @@ func HasHardware(n *cluster.Node, hw string) bool {
 // may have it without.
 func isCalled(n *cluster.Node, p cluster.PeerAddress) bool {
 	return p.Hostname == n.Name || strings.HasPrefix(p.Hostname, n.Name+".") || strings.HasPrefix(n.Name, p.Hostname+".") && p.Hostname != ""
-}
-
-// Endpoint is that of the cluster, "" if no node tells it.
-func (s *Nodes) Endpoint() string {
-	for _, n := range s.nodes {
-		if n.Endpoint.Value != "" {
-			return n.Endpoint.Value
-		}
-	}
-	return ""
-}
-
-// IsOnAll reports whether every node has the address, as if BGP routes it there.
-func (s *Nodes) IsOnAll(addr netip.Addr) bool {
-	all := len(s.nodes)
-	return all > 1 && addr.IsValid() && s.Count(func(n *cluster.Node) bool { return Has(n, addr) }) == all
-}
-
-// CertificateNames are all that a certificate is for.
-func CertificateNames(certificate cluster.Certificate) []string {
-	list := slices.Clone(certificate.DNSNames)
-	for _, addr := range certificate.Addresses {
-		list = append(list, addr.String())
-	}
-	return list
 }
 
 // lateTime is how long, in seconds, a node takes to report its time if packets get lost on the way: the kernel
@@ -173,19 +110,26 @@ func (s *Nodes) OtherAddresses(n *cluster.Node) (addrs []string) {
 	return addrs
 }
 
-// IsCutOff reports whether there was no answer at all from any node. They hardly ever fail together, so it is more
-// likely the connection from here.
-func (s *Etcd) IsCutOff() bool {
-	isReached := func(n *cluster.Node) bool {
-		return TalosAPI(n) != Nothing && TalosAPI(n) != Port || s.Runs(n)
-	}
-	return len(s.nodes) > 1 && !slices.ContainsFunc(s.nodes, isReached)
-}
-
 // RefusesUs reports whether a node that was read through another one refuses the talosconfig's certificate. The same reason stands for
 // a node whose own certificate is of another authority, which says nothing about ours.
 func RefusesUs(n *cluster.Node) bool {
 	const inOlderSnapshots = "refuses our certificate"
 	isRejected := strings.Contains(n.ViaReason, cluster.DetailCertificateRejected) || strings.Contains(n.ViaReason, inOlderSnapshots)
 	return n.ViaCause == cluster.WrongCertificate && isRejected
+}
+
+// StallsHere reports whether this machine got no answer from the Talos API of a node, although other nodes did, and although its
+// kube-apiserver answered from here: packets from or to that node get lost. Of two looks one is enough. If several nodes are like
+// that, a firewall may allow the Talos API of the others only. If the connections were repeated, those count.
+func (s *Nodes) StallsHere(n *cluster.Node) bool {
+	if n.Tries != nil { // that is certain
+		return Loses(n) && s.Count(Loses) < len(s.nodes)
+	}
+	return slices.ContainsFunc([]*cluster.Snapshot{s.Earlier, s.Snapshot}, func(look *cluster.Snapshot) bool {
+		if look == nil || look.Forwarded || look.Node(n.Name) == nil {
+			return false
+		}
+		others := slices.DeleteFunc(look.Each(), func(other *cluster.Node) bool { return other.Name == n.Name })
+		return stalls(look.Node(n.Name)) && !slices.ContainsFunc(others, stalls)
+	})
 }

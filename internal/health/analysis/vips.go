@@ -122,13 +122,3 @@ func (s *Nodes) IsByOthers(v *VIP) bool {
 	mayHaveIt := func(n *cluster.Node) bool { return !n.VIPs.Known() || slices.Contains(n.VIPs.Value, v.Addr) }
 	return v.Holder() != "" && slices.ContainsFunc(v.Findings, isLeftover) && s.Count(mayHaveIt) == 0
 }
-
-// MayBeOn are the nodes that may still have a VIP that does not answer from here: they run, but do not respond from here either.
-func (s *Etcd) MayBeOn(v *VIP) (names []string) {
-	for _, name := range v.Silent {
-		if n := s.Node(name); n != nil && (s.Runs(n) || TalosAPI(n) == Port) {
-			names = append(names, name)
-		}
-	}
-	return names
-}
