@@ -48,8 +48,8 @@ func (a *Assessment) LookAgain() bool {
 	isIdle := func(n *cluster.Node) bool {
 		return len(n.VIPs.Value) > 0 && n.Services.Known() && analysis.CampaignsNowhere(n) && a.diagnosis.WhyNoCampaign(n) == ""
 	}
-	return slices.ContainsFunc(a.VIPs, mayBeHandover) || slices.ContainsFunc(a.diagnosis.Etcd.Members, mayChange) || a.diagnosis.Etcd.MayBeCut() ||
-		slices.ContainsFunc(a.Snapshot.Each(), isIdle) || slices.ContainsFunc(a.Snapshot.Each(), a.diagnosis.Etcd.MayJustHaveGone)
+	return slices.ContainsFunc(a.VIPs, mayBeHandover) || slices.ContainsFunc(a.diagnosis.Etcd.Members, mayChange) || a.diagnosis.Etcd.Peers.MayBePartitioned() ||
+		slices.ContainsFunc(a.Snapshot.Each(), isIdle) || slices.ContainsFunc(a.Snapshot.Each(), a.diagnosis.Etcd.Liveness.MayHaveJustFailed)
 }
 
 // Agreed reports whether every VIP has an owner and is served, every node has answered, and no source names another
@@ -73,7 +73,7 @@ func Agreed(s *cluster.Snapshot) bool {
 func (a *Assessment) WhyAt(at time.Time) string { return a.diagnosis.WhyAt(at) }
 
 // ClockAhead is by how much the clocks of the nodes are ahead of this machine's, 0 if none is known.
-func (a *Assessment) ClockAhead() time.Duration { return a.diagnosis.Nodes.ClockAhead() }
+func (a *Assessment) ClockAhead() time.Duration { return a.diagnosis.Nodes.Clocks.Offset() }
 
 // Timing is what the length of an outage depends on: the lease, how etcd is set, and whether agents move the VIPs.
 func (a *Assessment) Timing() vip.Timing { return a.diagnosis.Nodes.Timing() }

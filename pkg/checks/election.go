@@ -151,7 +151,7 @@ func (e *Election) predict(a *Assessment, next int, timing vip.Timing) {
 	case owner.Ghost:
 		note("the first election key is stale, so %s will acquire the VIP only after the earlier leases expire", e.Candidates[next].Hostname)
 		return
-	case a.diagnosis.Etcd.Without(owner.Node) == quorum.Lost:
+	case a.diagnosis.Etcd.Quorum.Without(owner.Node) == quorum.Lost:
 		note("if %s crashes, etcd loses quorum and the VIP stays down until quorum is restored", owner.Hostname)
 		return
 	}

@@ -16,11 +16,11 @@ import (
 
 // newEtcd writes what is known of etcd, and what is wrong with it, into its document.
 func newEtcd(a *Assessment) *EtcdState {
-	s, voters := a.Snapshot, a.diagnosis.Etcd.Voters
-	certain, _ := a.diagnosis.Etcd.Left()
+	s, voters := a.Snapshot, a.diagnosis.Etcd.Quorum.Voters
+	certain, _ := a.diagnosis.Etcd.Quorum.Remaining()
 	e := &EtcdState{
-		Voters: len(voters.Votes), Healthy: a.diagnosis.Etcd.HealthyVoters(), Quorum: voters.Majority(),
-		Alarms: s.Alarms(), Differences: differences(s), without: a.diagnosis.Etcd.Without,
+		Voters: len(voters.Votes), Healthy: a.diagnosis.Etcd.Quorum.HealthyVoters(), Quorum: voters.Majority(),
+		Alarms: s.Alarms(), Differences: differences(s), without: a.diagnosis.Etcd.Quorum.Without,
 		Reasons: []string{}, Notes: []EtcdNote{}, Indispensable: []string{}, Doubtful: []string{},
 		Members: []EtcdMember{}, Outsiders: []EtcdOutsider{}, URLsOnVIP: []EtcdURL{}, Views: []EtcdView{},
 	}
@@ -52,9 +52,9 @@ func newEtcd(a *Assessment) *EtcdState {
 		}
 		e.Views = append(e.Views, view)
 	}
-	hasMajority := a.diagnosis.Etcd.HasMajority()
+	hasMajority := a.diagnosis.Etcd.Quorum.Current()
 	if hasMajority != quorum.Lost {
-		needed, doubtful := a.diagnosis.Etcd.Needed()
+		needed, doubtful := a.diagnosis.Etcd.Quorum.CriticalMembers()
 		e.Indispensable, e.Doubtful = append(e.Indispensable, needed...), append(e.Doubtful, doubtful...)
 	}
 	if len(e.Indispensable) == 0 {
@@ -159,7 +159,7 @@ func etcdNotes(a *Assessment, e *EtcdState) []EtcdNote { //nolint:gocyclo // a l
 		return "talosctl -n "
 	}
 
-	note(!a.diagnosis.Nodes.WasEtcdAsked(), "notAsked", "save a snapshot that includes etcd with vipctl etcd --save FILE",
+	note(!a.diagnosis.Nodes.WasEtcdQueried(), "notAsked", "save a snapshot that includes etcd with vipctl etcd --save FILE",
 		"the snapshot has no etcd data because it was saved by another command, such as vipctl owner")
 	quietly(quorum.HasRedundantVoter(e.Voters), "evenVoters", "use three or five control plane nodes",
 		"%d voting members have the same fault tolerance as %d", e.Voters, e.Voters-1)
@@ -180,7 +180,7 @@ func etcdNotes(a *Assessment, e *EtcdState) []EtcdNote { //nolint:gocyclo // a l
 	note(len(versions) > 1, "etcdVersions", "finish the Talos upgrade", "the members run %d different etcd versions", len(versions))
 	quietly(len(talos) > 1, "talosVersions", "", "the nodes run different Talos versions: %s", strings.Join(talos, ", "))
 	for _, v := range a.VIPs {
-		leads := a.diagnosis.Etcd.Leadership(v.Owner) == vip.OwnerLeads && a.diagnosis.Etcd.Without(v.Owner) == quorum.Won
+		leads := a.diagnosis.Etcd.Leadership(v.Owner) == vip.OwnerLeads && a.diagnosis.Etcd.Quorum.Without(v.Owner) == quorum.Won
 		note(leads && !a.Timing().Agents, "leaderOwnsVIP", on(v.Owner)+" etcd forfeit-leadership",
 			"%s is the etcd leader and owns %s, so failover after a crash takes %s instead of %s",
 			v.Owner, v.Addr, span(a.Timing().Crash(vip.OwnerLeads)), span(a.Timing().Crash(vip.OwnerFollows)))
@@ -195,7 +195,7 @@ func etcdNotes(a *Assessment, e *EtcdState) []EtcdNote { //nolint:gocyclo // a l
 	}
 	quietly(e.Voters == 0 && len(silent) > 0, "silentNodes", "",
 		"the reachable nodes have no quorum, but the unreachable nodes (%s) may have quorum", strings.Join(silent, ", "))
-	note(a.diagnosis.Nodes.HidesAlarms(), "alarmsNotListed", "use a talosconfig with the os:operator role", "%s", rules.AlarmsHidden)
+	note(a.diagnosis.Nodes.AreAlarmsForbidden(), "alarmsNotListed", "use a talosconfig with the os:operator role", "%s", rules.AlarmsHidden)
 	quietly(said && !listed, "alarmsNotListed", "", "no node returned the etcd alarm list, so only alarms in each member's own status are shown")
 	if a.diagnosis.Etcd.Raft != nil {
 		for _, name := range a.diagnosis.Etcd.Raft.Late {
@@ -220,7 +220,7 @@ func statusOf(answer quorum.Answer) Status {
 // Without says what the loss of those would mean. Each can be a node's name or address, or a member's host name or ID;
 // anything else is an *UnknownNameError.
 func (a *Assessment) Without(asked ...string) (*EtcdLoss, error) {
-	loss := &EtcdLoss{Nodes: []string{}, Needed: a.diagnosis.Etcd.Voters.Majority(), VIPs: []LostVIP{}}
+	loss := &EtcdLoss{Nodes: []string{}, Needed: a.diagnosis.Etcd.Quorum.Voters.Majority(), VIPs: []LostVIP{}}
 	for _, name := range asked {
 		found, err := a.nodeOrMember(name)
 		if err != nil {
@@ -228,11 +228,11 @@ func (a *Assessment) Without(asked ...string) (*EtcdLoss, error) {
 		}
 		loss.Nodes = text.Add(loss.Nodes, found)
 	}
-	certain, most := a.diagnosis.Etcd.Left(loss.Nodes...)
+	certain, most := a.diagnosis.Etcd.Quorum.Remaining(loss.Nodes...)
 	loss.Healthy, loss.Silent = certain, most-certain
-	loss.Tolerance = quorum.Tolerance(certain, len(a.diagnosis.Etcd.Voters.Votes))
-	loss.Already = a.diagnosis.Etcd.HasMajority() == quorum.Lost
-	loss.Quorum = statusOf(a.diagnosis.Etcd.Without(loss.Nodes...))
+	loss.Tolerance = quorum.Tolerance(certain, len(a.diagnosis.Etcd.Quorum.Voters.Votes))
+	loss.Already = a.diagnosis.Etcd.Quorum.Current() == quorum.Lost
+	loss.Quorum = statusOf(a.diagnosis.Etcd.Quorum.Without(loss.Nodes...))
 	if loss.Already {
 		loss.Quorum = Fail
 	}

@@ -197,7 +197,7 @@ func isInconclusive(a *Assessment, category Category) bool {
 		return d.Nodes.Count(d.MayLackEtcd) > 0
 	case Etcd:
 		if len(d.Etcd.Members) == 0 {
-			return d.Nodes.WasEtcdAsked()
+			return d.Nodes.WasEtcdQueried()
 		}
 		return slices.ContainsFunc(d.Etcd.Members, func(m *analysis.Member) bool {
 			return m.State == analysis.Unknown && analysis.Responds(m.Node) && analysis.IsUnanswered(m.Node.LatestEtcd())
@@ -234,7 +234,7 @@ func (a *Assessment) vipsLine() string {
 		case owned && silent:
 			line += ", but unreachable"
 		case owned:
-		case silent && (a.diagnosis.Etcd.IsCutOff() || len(a.diagnosis.Etcd.MayBeOn(&a.diagnosis.VIPs[i])) > 0):
+		case silent && (a.diagnosis.Etcd.Liveness.IsClusterUnreachable() || len(a.diagnosis.Etcd.Liveness.PossibleOwners(&a.diagnosis.VIPs[i])) > 0):
 			line = v.Addr.String() + " is unreachable from this host"
 		case silent:
 			line = v.Addr.String() + " is down"
@@ -250,8 +250,8 @@ func (a *Assessment) vipsLine() string {
 	at := a.Snapshot.ClusterEndpoint
 	switch server, asked := a.Snapshot.EndpointServer.Get(); {
 	case len(words) > 0:
-	case a.diagnosis.Nodes.Endpoint() != "":
-		return "not configured; the cluster endpoint is " + a.diagnosis.Nodes.Endpoint()
+	case a.diagnosis.Nodes.ClientEndpoints.Configured() != "":
+		return "not configured; the cluster endpoint is " + a.diagnosis.Nodes.ClientEndpoints.Configured()
 	case !asked || at == nil:
 		return "none found"
 	case server.Answered:
@@ -311,7 +311,7 @@ func (a *Assessment) etcdLine() string {
 	if len(e.Outsiders) > 0 {
 		line += ", " + text.Count(len(e.Outsiders), "node is not a member", "nodes are not members")
 	}
-	if a.diagnosis.Nodes.HidesAlarms() {
+	if a.diagnosis.Nodes.AreAlarmsForbidden() {
 		line += ", alarms unknown"
 	}
 	return line

@@ -7,6 +7,11 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
+// APIServers analyzes the kube-apiserver of each node and its static pod.
+type APIServers struct {
+	cluster *Nodes
+}
+
 // Serves reports whether a /readyz status is one that a working kube-apiserver returns: 200, or 401 or 403 to a client
 // without credentials. Only 200 proves readiness: see IsServerReady.
 func Serves(status int) bool { return slices.Contains([]int{200, 401, 403}, status) }
@@ -30,30 +35,30 @@ func IsLocalEtcdFailing(n *cluster.Node) bool {
 	return StoppedEtcd(n) || IsUnanswered(n.Members)
 }
 
-// IsClosed reports whether the port of a kube-apiserver accepts no connections from here although the Talos API there
-// responds: a firewall or VPN is in the way, so nothing is known about the server.
+// IsClosed reports whether connections to a kube-apiserver time out while the node's Talos API responds. A firewall or
+// VPN then blocks the port, and the kube-apiserver's state is unknown.
 func IsClosed(server cluster.Fact[cluster.APIServer], talosResponds bool) bool {
 	return talosResponds && KubeAPI(server) == Nothing
 }
 
-// IsFiltered reports whether the port of one kube-apiserver accepts no connections from here while others do: a firewall
-// keeps clients from that node.
-func (s *Nodes) IsFiltered(n *cluster.Node) bool {
+// IsFiltered reports whether a firewall blocks the node's kube-apiserver: connections from this machine time out, while
+// another node's kube-apiserver is reachable.
+func (a *APIServers) IsFiltered(n *cluster.Node) bool {
 	isReached := func(other *cluster.Node) bool { return KubeAPI(other.APIServer) >= Packet }
-	return IsClosed(n.APIServer, n.Reachable.Known()) && n.Via == "" && s.Count(isReached) > 0
+	return IsClosed(n.APIServer, n.Reachable.Known()) && n.Via == "" && a.cluster.Count(isReached) > 0
 }
 
-// LacksPod reports whether a node's kubelet runs but has not started the pod of the kube-apiserver, or has given up on
-// it (kubernetes/kubernetes#138391).
-func (s *Nodes) LacksPod(n *cluster.Node) bool {
+// LacksPod reports whether the node's kubelet is running but has not started the kube-apiserver pod, or has given up on
+// the pod (kubernetes/kubernetes#138391).
+func (a *APIServers) LacksPod(n *cluster.Node) bool {
 	kubelet, phase := Service(n, "kubelet"), n.StaticPod.Value.Phase
-	isAbsent := n.StaticPod.Reason == cluster.Absent && !s.IsRestarting(n) && s.Count(IsPodUnseen) < len(s.nodes)
-	waits := kubelet.State == "Running" && !IsIll(kubelet) && !s.IsStarting(n) && KubeAPI(n.APIServer) == Host
+	isAbsent := n.StaticPod.Reason == cluster.Absent && !a.cluster.IsKubeletRestarting(n) && a.cluster.Count(IsPodUnseen) < len(a.cluster.nodes)
+	waits := kubelet.State == "Running" && !IsIll(kubelet) && !a.cluster.Boots.IsStarting(n) && KubeAPI(n.APIServer) == Host
 	return phase == "Failed" || waits && (isAbsent || phase == "Pending")
 }
 
-// IsPodUnseen reports whether Talos sees no pod on a node that Kubernetes calls ready. If that is so everywhere, the
-// kubelets do not report their pods to Talos.
+// IsPodUnseen reports whether Talos reports no kube-apiserver pod on a node that is Ready in Kubernetes. If that is
+// true of every node, the kubelets do not report their pods to Talos.
 func IsPodUnseen(n *cluster.Node) bool {
 	return n.StaticPod.Reason == cluster.Absent && n.KubernetesReady.Value
 }
@@ -67,16 +72,16 @@ func IsMachineGone(n *cluster.Node) bool {
 	return Silent(n) && reached != Host && reached < Packet
 }
 
-// LastRestart is how long ago a kube-apiserver that does not stay up started; false if it stays up.
-func (s *Nodes) LastRestart(n *cluster.Node) (ago time.Duration, again bool) {
+// LastRestart returns the time since the node's kube-apiserver started, and whether it is crash-looping.
+func (a *APIServers) LastRestart(n *cluster.Node) (ago time.Duration, again bool) {
 	pod := n.StaticPod.Value
 	isByItself := pod.StartedAt.After(Service(n, "kubelet").Since.Add(podReportDelay)) // a new kubelet starts it, too
 	hadRunLong := pod.Ended.At.Sub(pod.Ended.StartedAt) >= time.Minute                 // each boot counts as a restart
-	ago = s.Ago(n, pod.StartedAt)
+	ago = a.cluster.Clocks.Since(n, pod.StartedAt)
 	return ago, pod.Restarts >= ManyRestarts && isByItself && !hadRunLong && ago < time.Minute
 }
 
-// IsServerUnready reports whether the kubelet calls its kube-apiserver not ready.
+// IsServerUnready reports whether the kubelet reports the kube-apiserver pod as not ready.
 func IsServerUnready(n *cluster.Node) bool {
 	pod, told := n.StaticPod.Get()
 	return told && !pod.Ready

@@ -8,24 +8,29 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
+// Boots analyzes when and why the nodes last booted.
+type Boots struct {
+	cluster *Nodes
+}
+
 // bootLimit is how long after a boot all services must run, or Talos reboots (BootTimeout in v1.14.1 pkg/machinery/constants).
 const bootLimit = 70 * time.Minute
 
-// HoldsBoot says which services keep a node from the end of its boot though etcd and the kubelet run, "" if none does, and
-// how long is left until Talos reboots it.
-func (s *Nodes) HoldsBoot(n *cluster.Node) (which string, left time.Duration) {
+// BlockingServices describes the services other than etcd and the kubelet that keep a node from finishing its boot, and
+// returns the time left until Talos reboots the node. The description is "" if there are no such services.
+func (b *Boots) BlockingServices(n *cluster.Node) (which string, left time.Duration) {
 	for _, service := range Held(n) {
-		if n.Stage.Value.Stage != "booting" || !n.BootTime.Known() || s.IsStarting(n) || service.ID == "etcd" || service.ID == "kubelet" {
+		if n.Stage.Value.Stage != "booting" || !n.BootTime.Known() || b.IsStarting(n) || service.ID == "etcd" || service.ID == "kubelet" {
 			return "", 0
 		}
 		which = strings.TrimPrefix(which+"; "+service.ID+": "+cmp.Or(Reason(service), service.State), "; ")
-		left = bootLimit - s.TakenAt.Sub(n.BootTime.Value)
+		left = bootLimit - b.cluster.TakenAt.Sub(n.BootTime.Value)
 	}
 	return which, left
 }
 
-// Stopping returns when a node began to stop its services, and the ID of a service that is still stopping. The time is
-// zero if no service has been told to stop. Talos stops the kubelet first.
+// Stopping returns the time at which a node began to stop its services, and a message suffix that names the service
+// which is not stopping. Both are zero if the node is not stopping. The kubelet stops first.
 func Stopping(n *cluster.Node) (since time.Time, stuckService string) {
 	for _, s := range n.Services.Value {
 		stops := s.State == "Stopping"
@@ -47,39 +52,41 @@ func Stopping(n *cluster.Node) (since time.Time, stuckService string) {
 // again.
 const justBootedLimit = time.Minute
 
-// JustBooted are the other nodes that have only been up for a short time, unless all have.
-func (s *Nodes) JustBooted(but string) []string {
-	names := s.NamesOf(func(n *cluster.Node) bool { return n.Name != but && s.HasBootedWithin(justBootedLimit, n) })
-	if len(names) >= len(s.nodes)-1 {
+// RecentlyBooted returns the nodes, other than the given node, that booted within the last minute. It returns nil if
+// all of them did.
+func (b *Boots) RecentlyBooted(except string) []string {
+	names := b.cluster.NamesOf(func(n *cluster.Node) bool { return n.Name != except && b.HasBootedWithin(justBootedLimit, n) })
+	if len(names) >= len(b.cluster.nodes)-1 {
 		return nil
 	}
 	return names
 }
 
-// IsStarting reports whether a node has just booted. Talos calls it booting until its services have started once (v1.13.9).
-func (s *Nodes) IsStarting(n *cluster.Node) bool {
-	return n.Stage.Value.Stage == "booting" && s.HasBootedWithin(StartingLimit, n)
+// IsStarting reports whether a node has just booted. Talos reports the stage "booting" until its services have started
+// once (v1.13.9).
+func (b *Boots) IsStarting(n *cluster.Node) bool {
+	return n.Stage.Value.Stage == "booting" && b.HasBootedWithin(StartingLimit, n)
 }
 
-// HasBootedWithin reports whether a node booted less than that long ago.
-func (s *Nodes) HasBootedWithin(limit time.Duration, n *cluster.Node) bool {
+// HasBootedWithin reports whether the node's uptime is known to be below the limit.
+func (b *Boots) HasBootedWithin(limit time.Duration, n *cluster.Node) bool {
 	booted, known := n.BootTime.Get()
-	return known && s.TakenAt.Sub(booted) < limit
+	return known && b.cluster.TakenAt.Sub(booted) < limit
 }
 
-// HasCrashed reports whether the last boot of a node was not ordered, and how long ago it was. Containers that the
-// container runtime finds gone when it starts were running until the kernel stopped or the power failed: an ordered
-// reboot ends them first, and an upgrade removes them.
-func (s *Nodes) HasCrashed(n *cluster.Node) (ago time.Duration, crashed bool) {
+// HasCrashed returns the node's uptime, and whether its last boot followed a crash or power loss. The container runtime
+// then finds that containers have disappeared. A graceful reboot stops the containers first, and an upgrade removes
+// them.
+func (b *Boots) HasCrashed(n *cluster.Node) (ago time.Duration, crashed bool) {
 	last := n.StaticPod.Value.Ended
 	booted, known := n.BootTime.Get()
-	ago = s.TakenAt.Sub(booted)
+	ago = b.cluster.TakenAt.Sub(booted)
 	return ago, known && last.Reason == "Unknown" && !last.At.Before(n.Kernel.Value.BootedAt) && !n.Drilled
 }
 
-// WasShutDown reports whether a node ended its containers in good order before its last boot, and how long ago. Neither drills nor
-// rolls did it.
-func (s *Nodes) WasShutDown(n *cluster.Node) (ago time.Duration, ordered bool) {
+// WasShutDown reports whether the node shut down gracefully before its last boot, and how long ago. Reboots by drills
+// and rolls do not count.
+func (b *Boots) WasShutDown(n *cluster.Node) (ago time.Duration, ordered bool) {
 	last, booted := n.StaticPod.Value.Ended, n.Kernel.Value.BootedAt
-	return s.Ago(n, last.At), last.Reason == "Completed" && !booted.IsZero() && last.At.Before(booted) && !n.Drilled
+	return b.cluster.Clocks.Since(n, last.At), last.Reason == "Completed" && !booted.IsZero() && last.At.Before(booted) && !n.Drilled
 }

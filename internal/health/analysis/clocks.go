@@ -9,6 +9,11 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
+// Clocks compares the clocks of the nodes with the clock of this machine.
+type Clocks struct {
+	cluster *Nodes
+}
+
 // TokensTolerate is how far, in seconds, the clocks of two kube-apiservers can lie apart: beyond that, one takes a token that the
 // other issued as not yet valid (DefaultLeeway, go-jose v2.6.3 jwt/validation.go).
 const TokensTolerate = 60.0
@@ -19,9 +24,9 @@ type NodeClock struct {
 	cluster.Clock
 }
 
-// Clocks are those of the nodes, as far as they are known.
-func (s *Nodes) Clocks() (known []NodeClock) {
-	for _, n := range s.nodes {
+// Known returns the node clocks that could be read.
+func (c *Clocks) Known() (known []NodeClock) {
+	for _, n := range c.cluster.nodes {
 		if n.Clock.Known() || ClockOf(n) != (cluster.Clock{}) {
 			known = append(known, NodeClock{n.Name, ClockOf(n)})
 		}
@@ -29,8 +34,8 @@ func (s *Nodes) Clocks() (known []NodeClock) {
 	return known
 }
 
-// ClockOf is the clock of a node, the zero value if unknown. Talos reports the time only while a time server responds to
-// the node. Its kube-apiserver always does, in whole seconds.
+// ClockOf returns the node's clock, or the zero value if it is unknown. Talos reports the time only while a time server
+// responds to the node. kube-apiserver always reports the time, in whole seconds.
 func ClockOf(n *cluster.Node) cluster.Clock {
 	if n.Clock.Known() {
 		return n.Clock.Value
@@ -38,8 +43,8 @@ func ClockOf(n *cluster.Node) cluster.Clock {
 	return n.APIServer.Value.Clock
 }
 
-// MiddleOf is the clock between the others. Two clocks are not a majority, so this machine's clock decides between them.
-func MiddleOf(clocks []NodeClock) NodeClock {
+// MedianClock returns the median of the clocks. Of two middle clocks, it returns the clock closer to this machine's.
+func MedianClock(clocks []NodeClock) NodeClock {
 	inOrder := slices.SortedStableFunc(slices.Values(clocks), func(x, y NodeClock) int { return cmp.Compare(x.Ahead, y.Ahead) })
 	low, high := inOrder[(len(clocks)-1)/2], inOrder[len(clocks)/2]
 	if math.Abs(high.Ahead) < math.Abs(low.Ahead) {
@@ -48,36 +53,36 @@ func MiddleOf(clocks []NodeClock) NodeClock {
 	return low
 }
 
-// ClockAhead is by how much the clocks of the nodes are ahead of this machine's, 0 if none is known.
-func (s *Nodes) ClockAhead() time.Duration {
-	if clocks := s.Clocks(); len(clocks) > 0 {
-		return Seconds(MiddleOf(clocks).Ahead)
+// Offset returns how far the median node clock is ahead of this machine's clock, or 0 if no node clock is known.
+func (c *Clocks) Offset() time.Duration {
+	if clocks := c.Known(); len(clocks) > 0 {
+		return Seconds(MedianClock(clocks).Ahead)
 	}
 	return 0
 }
 
-// Now is when the snapshot was taken, by the clocks of the nodes if that of this machine is wrong.
-func (s *Nodes) Now() time.Time {
-	if ahead := s.ClockAhead(); math.Abs(ahead.Seconds()) > TokensTolerate {
-		return s.TakenAt.Add(ahead)
+// Now returns the time of the snapshot. It uses the node clocks if this machine's clock is wrong.
+func (c *Clocks) Now() time.Time {
+	if ahead := c.Offset(); math.Abs(ahead.Seconds()) > TokensTolerate {
+		return c.cluster.TakenAt.Add(ahead)
 	}
-	return s.TakenAt
+	return c.cluster.TakenAt
 }
 
-// HasExpired reports whether clients refuse a certificate because of its age.
-func (s *Nodes) HasExpired(certificate cluster.Certificate) bool {
-	return !certificate.NotAfter.IsZero() && !certificate.NotAfter.After(s.Now())
+// HasExpired reports whether clients reject the certificate as expired.
+func (c *Clocks) HasExpired(certificate cluster.Certificate) bool {
+	return !certificate.NotAfter.IsZero() && !certificate.NotAfter.After(c.Now())
 }
 
-// Seconds is that time as a duration.
+// Seconds converts seconds to a duration.
 func Seconds(s float64) time.Duration { return time.Duration(s * float64(time.Second)) }
 
-// Ago is how long ago something was that the node dated by its own clock.
-func (s *Nodes) Ago(n *cluster.Node, at time.Time) time.Duration {
-	return s.TakenAt.Add(Seconds(ClockOf(n).Ahead)).Sub(at)
+// Since returns the time between a timestamp from the node's clock and the snapshot.
+func (c *Clocks) Since(n *cluster.Node, at time.Time) time.Duration {
+	return c.cluster.TakenAt.Add(Seconds(ClockOf(n).Ahead)).Sub(at)
 }
 
-// ByOurClock converts a time by a node's clock to one by this machine's.
-func (s *Nodes) ByOurClock(n *cluster.Node, at time.Time) time.Time {
+// ToLocal converts a timestamp from the node's clock to this machine's clock.
+func (c *Clocks) ToLocal(n *cluster.Node, at time.Time) time.Time {
 	return at.Add(-Seconds(ClockOf(n).Ahead))
 }

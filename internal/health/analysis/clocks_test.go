@@ -10,7 +10,7 @@ import (
 
 // By how much the nodes' clocks are ahead of ours, and so whether a certificate has expired that by our clock lasts for another
 // minute: the majority of the clocks is right, ours included.
-func TestClockAhead(t *testing.T) {
+func TestClockOffset(t *testing.T) {
 	clocks := func(ahead ...float64) *cluster.Snapshot {
 		s := snap.Healthy(len(ahead))
 		for i, seconds := range ahead {
@@ -41,8 +41,8 @@ func TestClockAhead(t *testing.T) {
 		{"no node tells the time", noTimeServer, 0, false},
 	} {
 		s := Of(tt.s)
-		expired := s.HasExpired(cluster.Certificate{NotAfter: snap.TestTime.Add(time.Minute)})
-		if got := s.ClockAhead(); got != tt.ahead || expired != tt.expired {
+		expired := s.Clocks.HasExpired(cluster.Certificate{NotAfter: snap.TestTime.Add(time.Minute)})
+		if got := s.Clocks.Offset(); got != tt.ahead || expired != tt.expired {
 			t.Errorf("%s: %v ahead, certificate expired: %t; want %v, %t", tt.name, got, expired, tt.ahead, tt.expired)
 		}
 	}

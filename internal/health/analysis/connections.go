@@ -6,7 +6,7 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// pair is what one snapshot has of the connections between two members.
+// pair is two members in one snapshot.
 type pair struct {
 	*cluster.Snapshot
 	a, b *Member
@@ -19,7 +19,8 @@ func (p pair) nodes() (from, to *cluster.Node) {
 	return p.Node(p.a.Node.Name), p.Node(p.b.Node.Name)
 }
 
-func (p pair) bothAnswer() bool {
+// bothRespond reports whether the Talos API of both nodes responds.
+func (p pair) bothRespond() bool {
 	from, to := p.nodes()
 	return from != nil && to != nil && !Silent(from) && !Silent(to)
 }
@@ -28,22 +29,21 @@ func (p pair) bothAnswer() bool {
 // for an answer. Between two members that are cut off from each other, Talos shows 10 and more.
 const manyAttempts = 5
 
-// looksCut reports whether one look alone shows that the members cannot reach each other: new connections are not
-// established, or they are but large packets such as a certificate get lost, so that each soon ends and not even that is
-// confirmed.
-func (p pair) looksCut() bool {
-	return len(p.between(isOpening)) >= manyAttempts || len(p.between(endsInVain)) >= manyAttempts || p.hasNone()
+// appearsPartitioned reports whether this snapshot alone shows that the members cannot reach each other. Either new
+// connections are not established, or large packets such as certificates are lost, so that connections close early and
+// the close is not acknowledged.
+func (p pair) appearsPartitioned() bool {
+	return len(p.between(isOpening)) >= manyAttempts || len(p.between(isCloseStalled)) >= manyAttempts || p.isDisconnected()
 }
 
-// hasNone reports whether two healthy members have no connection with each other, or look for each other at wrong
-// addresses.
-func (p pair) hasNone() bool {
+// isDisconnected reports whether two healthy members have no connection, or each has a wrong address for the other.
+func (p pair) isDisconnected() bool {
 	from, to := p.nodes()
 	if WrongAddress(p.Snapshot, p.b, to).IsValid() && WrongAddress(p.Snapshot, p.a, from).IsValid() {
 		return true
 	}
-	wereAsked := from.Peers.Known() && to.Peers.Known()
-	return wereAsked && p.a.IsWell() && p.b.IsWell() && len(p.between(isAlive)) == 0
+	wereQueried := from.Peers.Known() && to.Peers.Known()
+	return wereQueried && p.a.IsWell() && p.b.IsWell() && len(p.between(isAlive)) == 0
 }
 
 // manyRetransmits take the kernel more than a second; between members that reach each other, there is only an occasional one.
@@ -62,26 +62,28 @@ func isStalled(c cluster.Connection) bool {
 	return c.State == "ESTABLISHED" && c.Timer == "ON" && c.Retransmits >= manyRetransmits
 }
 
-// isConfirmed excludes the connections of older snapshots, which do not show retransmissions.
-func isConfirmed(c cluster.Connection) bool { return isAlive(c) && c.Timer != "" }
+// isAcknowledged reports whether a connection is known not to be stalled. Older snapshots do not record
+// retransmissions.
+func isAcknowledged(c cluster.Connection) bool { return isAlive(c) && c.Timer != "" }
 
-// isConfirmedNow reports whether everything that was sent on a connection has been confirmed.
-func isConfirmedNow(c cluster.Connection) bool { return isAlive(c) && c.Timer == "KEEPALIVE" }
+// isIdle reports whether all data sent on a connection has been acknowledged.
+func isIdle(c cluster.Connection) bool { return isAlive(c) && c.Timer == "KEEPALIVE" }
 
-func endsInVain(c cluster.Connection) bool {
+// isCloseStalled reports whether the close of a connection is being retransmitted, and began recently.
+func isCloseStalled(c cluster.Connection) bool {
 	return isEnding(c) && c.Timer == "ON" && c.Retransmits >= manyRetransmits && c.Retransmits <= lateRetransmits
 }
 
-// hasStalled reports whether data on an open connection is not confirmed although the other side has that connection
-// too. A node that has booted since does not know it any more. One that has waited for long does not count if both sides confirm
-// what they get on others: it is left from before a node stood still, or the network recovered.
+// hasStalled reports whether data is unacknowledged on a connection that both nodes have. A node that has rebooted no
+// longer has the connection. A long-stalled connection does not count if another connection works in both directions,
+// because it is left over from a paused node or a past network outage.
 func (p pair) hasStalled() bool {
 	from, to := p.nodes()
 	open := slices.Concat(p.between(isAlive), p.between(isStalled))
 	isNew := func(c cluster.Connection) bool { return isStalled(c) && c.Retransmits <= lateRetransmits }
-	theirs, stalls := connectionsOf(to, from, isConfirmedNow), isStalled
+	theirs, stalls := connectionsOf(to, from, isIdle), isStalled
 	isQuiet := func(c cluster.Connection) bool { return slices.Contains(theirs, otherEnd(c)) } // neither waits for the other
-	if slices.ContainsFunc(connectionsOf(from, to, isConfirmedNow), isQuiet) {
+	if slices.ContainsFunc(connectionsOf(from, to, isIdle), isQuiet) {
 		stalls = isNew
 	}
 	return slices.ContainsFunc(p.between(stalls), func(c cluster.Connection) bool {
@@ -90,10 +92,10 @@ func (p pair) hasStalled() bool {
 	})
 }
 
-// oneWaitsSince reports whether a connection has waited for an answer since the earlier look: to its first packet or to
-// its last. The last one counts only while new connections fail: after a network has recovered, it can wait for up to
-// two minutes. A node that has booted since does not know the connection any more.
-func (p pair) oneWaitsSince(before pair) bool {
+// hasWaitedSince reports whether a connection attempt or a close has been unacknowledged since the earlier snapshot.
+// Callers count a close only while new connections fail, because a close can linger for two minutes after the network
+// has recovered. A node that has rebooted no longer has the connection.
+func (p pair) hasWaitedSince(before pair) bool {
 	attempts, ends, open := before.between(isOpening), before.between(isEnding), p.between(isAlive)
 	return slices.ContainsFunc(p.between(isOpening), func(c cluster.Connection) bool { return slices.Contains(attempts, c) }) ||
 		slices.ContainsFunc(p.between(isEnding), func(c cluster.Connection) bool {
@@ -101,8 +103,8 @@ func (p pair) oneWaitsSince(before pair) bool {
 		})
 }
 
-// haveConnectedSince reports whether the members have opened a connection since the earlier look, so that they do reach
-// each other.
+// haveConnectedSince reports whether the members have opened a connection since the earlier snapshot, which proves that
+// they reach each other.
 func (p pair) haveConnectedSince(before pair) bool {
 	was := before.between(isAlive)
 	return slices.ContainsFunc(p.between(isAlive), func(c cluster.Connection) bool {
@@ -110,19 +112,18 @@ func (p pair) haveConnectedSince(before pair) bool {
 	})
 }
 
-// otherEnd is the connection as the other node has it, if it is open.
+// otherEnd returns an established connection as the remote node reports it.
 func otherEnd(c cluster.Connection) cluster.Connection {
 	return cluster.Connection{Local: c.Remote, Remote: c.Local, State: "ESTABLISHED"}
 }
 
-// between are the connections of a kind that either member has with the other.
+// between returns the connections between the two members that match the predicate, as reported by either node.
 func (p pair) between(is func(cluster.Connection) bool) []cluster.Connection {
 	from, to := p.nodes()
 	return slices.Concat(connectionsOf(from, to, is), connectionsOf(to, from, is))
 }
 
-// connectionsOf are the connections of a kind between the node and the other one that use etcd's port for peers on
-// either side.
+// connectionsOf returns the node's etcd peer connections with the other node that match the predicate.
 func connectionsOf(n, other *cluster.Node, is func(cluster.Connection) bool) (list []cluster.Connection) {
 	for _, c := range n.Peers.Value {
 		forPeers := c.Remote.Port() == PeerPort || c.Local.Port() == PeerPort

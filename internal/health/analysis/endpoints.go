@@ -8,9 +8,14 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// Endpoint is that of the cluster, "" if no node tells it.
-func (s *Nodes) Endpoint() string {
-	for _, n := range s.nodes {
+// ClientEndpoints analyzes the names and addresses at which clients reach the Kubernetes API.
+type ClientEndpoints struct {
+	cluster *Nodes
+}
+
+// Configured returns the cluster endpoint from the machine configuration, or "" if no node reports one.
+func (e *ClientEndpoints) Configured() string {
+	for _, n := range e.cluster.nodes {
 		if n.Endpoint.Value != "" {
 			return n.Endpoint.Value
 		}
@@ -18,23 +23,24 @@ func (s *Nodes) Endpoint() string {
 	return ""
 }
 
-// IsOurs reports whether an address is a VIP or that of a node.
-func (s *Nodes) IsOurs(addr netip.Addr) bool {
-	return s.VIP(addr) != nil || s.Count(func(n *cluster.Node) bool { return Has(n, addr) }) > 0
+// IsClusterAddress reports whether the address is a VIP or belongs to a node.
+func (e *ClientEndpoints) IsClusterAddress(addr netip.Addr) bool {
+	return e.cluster.VIP(addr) != nil || e.cluster.Count(func(n *cluster.Node) bool { return Has(n, addr) }) > 0
 }
 
-// IsOnAll reports whether every node has the address, as if BGP routes it there.
-func (s *Nodes) IsOnAll(addr netip.Addr) bool {
-	all := len(s.nodes)
-	return all > 1 && addr.IsValid() && s.Count(func(n *cluster.Node) bool { return Has(n, addr) }) == all
+// IsAnycast reports whether every node has the address, as is the case for an address that BGP routes.
+func (e *ClientEndpoints) IsAnycast(addr netip.Addr) bool {
+	all := len(e.cluster.nodes)
+	return all > 1 && addr.IsValid() && e.cluster.Count(func(n *cluster.Node) bool { return Has(n, addr) }) == all
 }
 
-// OnlyNodeAt is the node that has the address if there is only one, and no other node can have it; "" if there is none.
-func (s *Nodes) OnlyNodeAt(addrs []netip.Addr) (name string) {
-	for _, n := range s.nodes {
+// OnlyNodeAt returns the node to which the addresses are tied: there is a single address, it is not a VIP, and only
+// that node has it. Otherwise OnlyNodeAt returns "".
+func (e *ClientEndpoints) OnlyNodeAt(addrs []netip.Addr) (name string) {
+	for _, n := range e.cluster.nodes {
 		switch {
 		case len(addrs) != 1 || !Has(n, addrs[0]):
-		case name != "" || s.VIP(addrs[0]) != nil: // as if BGP routes it there
+		case name != "" || e.cluster.VIP(addrs[0]) != nil: // as if BGP routes it there
 			return ""
 		default:
 			name = n.Name
@@ -43,17 +49,17 @@ func (s *Nodes) OnlyNodeAt(addrs []netip.Addr) (name string) {
 	return name
 }
 
-// LackName are the nodes at the end of a path whose kube-apiserver has a certificate without that name.
-func (s *Nodes) LackName(host string, at cluster.Endpoint) []string {
-	only := s.OnlyNodeAt(at.Addresses)
-	return s.NamesOf(func(n *cluster.Node) bool {
+// NodesWithoutSAN returns the nodes behind the endpoint whose kube-apiserver certificate is not valid for the host.
+func (e *ClientEndpoints) NodesWithoutSAN(host string, at cluster.Endpoint) []string {
+	only := e.OnlyNodeAt(at.Addresses)
+	return e.cluster.NamesOf(func(n *cluster.Node) bool {
 		server := n.APIServer.Value
 		isKnown := len(server.Certificate.DNSNames) > 0 && !IsStranger(server)
 		return (only == "" || only == n.Name) && isKnown && !Covers(server.Certificate, host)
 	})
 }
 
-// Covers reports whether a certificate is for that host. A wildcard stands for one label.
+// Covers reports whether a certificate is valid for the host. A wildcard matches one label.
 func Covers(certificate cluster.Certificate, host string) bool {
 	_, domain, _ := strings.Cut(host, ".")
 	return slices.ContainsFunc(CertificateNames(certificate), func(name string) bool {
@@ -61,7 +67,7 @@ func Covers(certificate cluster.Certificate, host string) bool {
 	})
 }
 
-// CertificateNames are all that a certificate is for.
+// CertificateNames returns the DNS names and IP addresses for which a certificate is valid.
 func CertificateNames(certificate cluster.Certificate) []string {
 	list := slices.Clone(certificate.DNSNames)
 	for _, addr := range certificate.Addresses {

@@ -5,28 +5,34 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// Etcd is what a snapshot shows of the nodes and of etcd. It never changes once it is made.
+// Etcd is the analysis of the nodes and their etcd members. It is immutable.
 type Etcd struct {
 	*Nodes
-	Members   []*Member // in the order of their host names
+	Members   []*Member // sorted by hostname
 	Outsiders []Outsider
-	Leader    *Member       // nil if none is known, or the members do not agree
-	Cut       [][2]*Member  // pairs that cannot reach each other
-	Unseen    [][2]*Member  // pairs for which that is unknown
-	ShutOut   []Gap         // the nodes in Here cannot open connections to the etcd of the one in There
-	Raft      *Raft         // nil if the members were asked once
-	Voters    quorum.Voters // by their IDs
-	listed    []cluster.Member
+	Leader    *Member // nil if no leader is known, or the members disagree
+	Raft      *Raft   // nil if the members were queried only once
+
+	Peers    *PeerConnections
+	Liveness *Liveness
+	Quorum   *Quorum
+
+	listed []cluster.Member
 }
 
-// Of finds the state that a snapshot shows.
+// Of analyzes a snapshot.
 func Of(s *cluster.Snapshot) *Etcd {
-	state := &Etcd{Nodes: &Nodes{s, s.Each()}}
+	state := &Etcd{Nodes: newNodes(s)}
+	state.Peers = &PeerConnections{etcd: state}
+	state.Liveness = &Liveness{etcd: state}
+	state.Quorum = &Quorum{etcd: state}
+
+	// Each step depends on the results of the previous steps.
 	state.listed = memberList(state.nodes)
 	state.compareSamples()
 	state.findMembers()
 	state.findOutsiders()
-	state.findCut()
-	state.Voters = state.count(quorum.Lost)
+	state.Peers.findPartitions()
+	state.Quorum.Voters = state.Quorum.countVotes(quorum.Lost)
 	return state
 }

@@ -15,38 +15,40 @@ const PreparingLimit = 30 * time.Second
 // JoiningLimit is how long a node may take to join etcd.
 const JoiningLimit = 10 * time.Minute
 
-// IsOutForGood reports whether the etcd of a node can only join a majority, and not make one: it has no data, or was removed.
-func (s *Etcd) IsOutForGood(n *cluster.Node) bool {
+// MustRejoin reports whether the node's etcd has no data or was removed. Such a node can join a cluster that has
+// quorum, but cannot help to restore quorum.
+func (s *Etcd) MustRejoin(n *cluster.Node) bool {
 	return s.LacksData(n) || EtcdTrouble(n) == OldData
 }
 
-// LacksData reports whether the etcd of a node has no data, and so waits to join others.
+// LacksData reports whether the node's etcd has no data, and is therefore waiting to join the cluster.
 func (s *Etcd) LacksData(n *cluster.Node) bool {
 	service := Service(n, "etcd")
-	hasWaited := service.State == "Preparing" && !service.Since.IsZero() && s.Ago(n, service.Since) > PreparingLimit
+	hasWaited := service.State == "Preparing" && !service.Since.IsZero() && s.Clocks.Since(n, service.Since) > PreparingLimit
 	foundNone := strings.Contains(service.Why, "failed to build initial etcd cluster") // argsForControlPlane in system/services/etcd.go
-	return foundNone || hasWaited && !s.FetchesImages(n)
+	return foundNone || hasWaited && !s.IsPullingImages(n)
 }
 
 // IsJoiningLate reports whether a node should have joined etcd long ago.
 func (s *Etcd) IsJoiningLate() bool {
-	return slices.ContainsFunc(s.Outsiders, func(o Outsider) bool { return s.WaitsToJoin(o) > JoiningLimit })
+	return slices.ContainsFunc(s.Outsiders, func(o Outsider) bool { return s.JoinWaitTime(o) > JoiningLimit })
 }
 
-// WaitsToJoin is for how long a node has waited to join etcd, 0 if it does not or that is not known.
-func (s *Nodes) WaitsToJoin(o Outsider) time.Duration {
+// JoinWaitTime returns how long a node has been waiting to join etcd, or 0 if it is not waiting or the time is unknown.
+func (s *Nodes) JoinWaitTime(o Outsider) time.Duration {
 	if since := Service(o.Node, "etcd").Since; o.State == Joining && !since.IsZero() {
-		return s.Ago(o.Node, since)
+		return s.Clocks.Since(o.Node, since)
 	}
 	return 0
 }
 
-// IsLocked reports whether the etcd of a node waits for its disk: its data is there, but Talos cannot unlock or mount it.
+// IsLocked reports whether the node's etcd is waiting for its volume: the data exists, but Talos cannot unlock or mount
+// it.
 func IsLocked(n *cluster.Node) bool { return EtcdTrouble(n) == NoVolume }
 
-// MostData is the node that has most of etcd's data, nil if none is known to have any: the one with the longest log, or else one
-// whose etcd starts at all, or else one that has data.
-func (s *Etcd) MostData() (best *cluster.Node) {
+// BestRecoverySource returns the node with the most etcd data, or nil if no node is known to have any. It prefers the
+// longest Raft log, then a node whose etcd starts, then any node with data.
+func (s *Etcd) BestRecoverySource() (best *cluster.Node) {
 	var most uint64
 	for _, n := range s.nodes {
 		worth := uint64(0)

@@ -1,5 +1,5 @@
-// Package analysis says what a snapshot proves about a control plane: how far each question got, which nodes run, and the
-// state of each member of etcd. It has no sentences for people, and what is unknown is the zero value.
+// Package analysis determines what a snapshot proves about a control plane: how far each request got, which nodes are
+// running, and the state of each etcd member. Of is the entry point. An unknown result is the zero value.
 package analysis
 
 import (

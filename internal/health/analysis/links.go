@@ -8,9 +8,9 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// UsualFor is the subnet from which most nodes use an address, if that node uses another one although it has an address
-// there too; else the zero value.
-func (s *Nodes) UsualFor(n *cluster.Node, used map[*cluster.Node]netip.Addr) (usual netip.Prefix) {
+// UsualSubnetFor returns the subnet from which most nodes use an address, if the given node has an address there but
+// uses another. Otherwise it returns the zero value.
+func (s *Nodes) UsualSubnetFor(n *cluster.Node, used map[*cluster.Node]netip.Addr) (usual netip.Prefix) {
 	nodes, has := map[netip.Prefix]int{}, map[netip.Prefix]bool{}
 	for _, node := range s.nodes {
 		for _, own := range node.Addresses.Value {
@@ -25,7 +25,7 @@ func (s *Nodes) UsualFor(n *cluster.Node, used map[*cluster.Node]netip.Addr) (us
 		}
 	}
 	addr := used[n]
-	if !has[usual] || !addr.IsValid() || !Has(n, addr) || usual.Contains(addr) || s.IsOnAll(addr) || s.VIP(addr) != nil {
+	if !has[usual] || !addr.IsValid() || !Has(n, addr) || usual.Contains(addr) || s.ClientEndpoints.IsAnycast(addr) || s.VIP(addr) != nil {
 		return netip.Prefix{}
 	}
 	return usual
@@ -72,9 +72,9 @@ func PeerAddr(m *Member) netip.Addr {
 	return HostOf(m.PeerURLs[0])
 }
 
-// IsUnannounced reports whether a node does not notify its neighbours when an IPv6 VIP moves there. Talos sends a
+// IsUnannounced reports whether a node would not notify its neighbors after acquiring an IPv6 VIP. Talos sends a
 // gratuitous ARP for IPv4 only (v1.14.0 internal/app/machined/pkg/controllers/network/address_spec.go), and the kernel
-// an unsolicited advertisement only if it is told to.
+// sends an unsolicited neighbor advertisement only if configured to.
 func (s *Nodes) IsUnannounced(addr netip.Addr) bool {
 	return addr.Is6() && slices.ContainsFunc(s.nodes, func(n *cluster.Node) bool {
 		announced := n.NDISCNotify.Value || IsInCloud(n)

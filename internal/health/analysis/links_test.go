@@ -58,7 +58,7 @@ func TestAnsweringLinks(t *testing.T) {
 }
 
 // Which subnet etcd should use on cp-3, because it uses that one on most nodes.
-func TestUsualFor(t *testing.T) {
+func TestUsualSubnetFor(t *testing.T) {
 	second := snap.Carries(3, "198.51.100.3/24", "eth1")
 	uses := func(addr string) snap.Change {
 		return snap.AllList(func(l []cluster.Member) []cluster.Member {
@@ -83,7 +83,7 @@ func TestUsualFor(t *testing.T) {
 			used[m.Node] = PeerAddr(m)
 		}
 		got := ""
-		if usual := s.UsualFor(s.MemberOn(s.Node("cp-3")).Node, used); usual.IsValid() {
+		if usual := s.UsualSubnetFor(s.MemberOn(s.Node("cp-3")).Node, used); usual.IsValid() {
 			got = usual.String()
 		}
 		if got != tt.want {

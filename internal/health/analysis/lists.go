@@ -69,21 +69,21 @@ func (s *Etcd) nodeOf(m cluster.Member) *cluster.Node {
 	original := First(s.nodes, func(n *cluster.Node) bool {
 		return n.LatestEtcd().Known() && n.LatestEtcd().Value.MemberID == m.ID && isListedAs(n)
 	})
-	if says := cmp.Or(original, s.nodeSaying(m.ID)); says != nil {
+	if says := cmp.Or(original, s.nodeReporting(m.ID)); says != nil {
 		return says
 	}
 	return First(s.nodes, func(n *cluster.Node) bool { return !n.LatestEtcd().Known() && isListedAs(n) })
 }
 
-// nodeSaying is the node whose etcd reports that member ID, nil if there is none.
-func (s *Nodes) nodeSaying(id string) *cluster.Node {
+// nodeReporting returns the node whose etcd reports the member ID, or nil.
+func (s *Nodes) nodeReporting(id string) *cluster.Node {
 	return First(s.nodes, func(n *cluster.Node) bool { return n.LatestEtcd().Known() && n.LatestEtcd().Value.MemberID == id })
 }
 
 // replacedBy is the node that a lost member was on and that has another member now; nil if there is none. The member was
 // on that node if etcd lists both under one host name, or if it has the node's address and no other node has its name.
 func (s *Etcd) replacedBy(m cluster.Member) *cluster.Node {
-	if m.Hostname == "" || s.nodeSaying(m.ID) != nil {
+	if m.Hostname == "" || s.nodeReporting(m.ID) != nil {
 		return nil
 	}
 	named := slices.ContainsFunc(s.nodes, func(n *cluster.Node) bool { return n.Name == m.Hostname || n.Hostname.Value == m.Hostname })
@@ -139,14 +139,14 @@ func HostOf(text string) netip.Addr {
 	return addr.Unmap()
 }
 
-// Returned are the members that a node's etcd lists, that others do not list, and that no node runs: etcd 3.6 finds members in
-// its data that were removed long ago (etcd-io/etcd#20967).
-func (s *Etcd) Returned(n *cluster.Node) (members []cluster.Member) {
+// ResurrectedMembers returns the members that only this node's etcd lists and that no node runs. etcd 3.6 can find
+// members in its data that were removed long ago (etcd-io/etcd#20967).
+func (s *Etcd) ResurrectedMembers(n *cluster.Node) (members []cluster.Member) {
 	isOutsider := slices.ContainsFunc(s.Outsiders, func(o Outsider) bool { return o.Node == n })
 	if isOutsider || !n.LatestEtcd().Known() {
 		return nil
 	}
-	return slices.DeleteFunc(slices.Clone(n.Members.Value), func(m cluster.Member) bool { return s.Member(m.ID) != nil || s.nodeSaying(m.ID) != nil })
+	return slices.DeleteFunc(slices.Clone(n.Members.Value), func(m cluster.Member) bool { return s.Member(m.ID) != nil || s.nodeReporting(m.ID) != nil })
 }
 
 // Difference is something that the nodes list differently.

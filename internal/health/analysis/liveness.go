@@ -7,57 +7,77 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// Runs reports whether a node runs although its Talos API does not answer: its kube-apiserver answers, or other members
-// of etcd are connected with its own. If all its ports accept connections but say nothing, that may be the kernel of a
-// node that hangs.
-func (s *Etcd) Runs(n *cluster.Node) bool {
+// Liveness determines whether a node with an unreachable Talos API is down, or only unreachable from this machine.
+type Liveness struct {
+	etcd *Etcd
+}
+
+// RunsUnreachable reports whether a node is running although its Talos API is unreachable: its kube-apiserver responds,
+// or other etcd members are connected to its member. Ports that accept connections without responding prove nothing,
+// because the kernel of a hung node does the same.
+func (l *Liveness) RunsUnreachable(n *cluster.Node) bool {
 	switch {
 	case !Silent(n):
 		return false
 	case KubeAPI(n.APIServer) >= Packet:
 		return true
-	case TalosAPI(n) == Port && KubeAPI(n.APIServer) == Port && !s.endsConnections(n):
+	case TalosAPI(n) == Port && KubeAPI(n.APIServer) == Port && !l.etcd.Peers.closesConnections(n):
 		return false
-	case !s.hasLeader():
-		return s.mayFollow(n)
-	case TalosAPI(n) == Nothing: // connections that others have open may be left from before
-		return s.confirms(n)
+	case !l.etcd.hasLeader():
+		return l.etcd.Peers.mayFollowLeader(n)
+	case TalosAPI(n) == Nothing: // the open connections of other members may be stale
+		return l.etcd.Peers.acknowledgesLeader(n)
 	default:
-		return s.Connected(n) == quorum.Won
+		return l.etcd.Peers.Connected(n) == quorum.Won
 	}
 }
 
-// MayJustHaveGone reports whether a node seems to run although nothing responds there. A second look shows whether its
-// connections were only left over.
-func (s *Etcd) MayJustHaveGone(n *cluster.Node) bool {
-	return s.Earlier == nil && Silent(n) && TalosAPI(n) == Nothing && KubeAPI(n.APIServer) < Packet && s.confirms(n)
+// MayHaveJustFailed reports whether the only sign that a node is running is its open connections with the etcd leader.
+// A second snapshot shows whether those connections are stale.
+func (l *Liveness) MayHaveJustFailed(n *cluster.Node) bool {
+	isUnresponsive := Silent(n) && TalosAPI(n) == Nothing && KubeAPI(n.APIServer) < Packet
+	return l.etcd.Earlier == nil && isUnresponsive && l.etcd.Peers.acknowledgesLeader(n)
 }
 
-// IsGone reports whether a node does not answer and other members of etcd try in vain to reach its own. The network may have
-// split if one that runs did not report its connections, or any if the machine accepts connections from here; but the leader
-// knows.
-func (s *Etcd) IsGone(n *cluster.Node) bool {
-	mayReach := func(other *cluster.Node) bool {
-		mayRun := TalosAPI(n) > Nothing || Responds(other) || s.Runs(other)
+// IsDown reports whether the node is known to be down, as opposed to unreachable from this machine only. All of the
+// following must hold:
+//
+//   - Its Talos API is unreachable.
+//   - No etcd member that reported its connections is connected to the node's member.
+//   - Nothing else shows that the node is running (see RunsUnreachable).
+//   - A network partition is ruled out.
+//
+// In a partition, the node could still be connected to a member that did not report its connections. That is ruled out
+// if the leader reported its connections, or if every member that may be running did. If the node's address still
+// refuses or accepts connections from this machine, every member that is not known to be stopped may be running.
+func (l *Liveness) IsDown(n *cluster.Node) bool {
+	if !Silent(n) || l.etcd.Peers.Connected(n) != quorum.Lost || l.RunsUnreachable(n) {
+		return false
+	}
+	if leader := l.etcd.Leader; leader != nil && leader.Node != nil && leader.Node.Peers.Known() {
+		return true
+	}
+	mayBeConnected := func(other *cluster.Node) bool {
+		mayRun := TalosAPI(n) > Nothing || Responds(other) || l.RunsUnreachable(other)
 		return other != n && !other.Peers.Known() && !StoppedEtcd(other) && mayRun
 	}
-	isLeaderHeard := s.Leader != nil && s.Leader.Node != nil && s.Leader.Node.Peers.Known()
-	return Silent(n) && s.Connected(n) == quorum.Lost && !s.Runs(n) && (isLeaderHeard || s.Count(mayReach) == 0)
+	return l.etcd.Count(mayBeConnected) == 0
 }
 
-// IsCutOff reports whether there was no answer at all from any node. They hardly ever fail together, so it is more
-// likely the connection from here.
-func (s *Etcd) IsCutOff() bool {
+// IsClusterUnreachable reports whether no node responded at all. Nodes rarely fail together, so the likely cause is
+// this machine's connection.
+func (l *Liveness) IsClusterUnreachable() bool {
 	isReached := func(n *cluster.Node) bool {
-		return TalosAPI(n) != Nothing && TalosAPI(n) != Port || s.Runs(n)
+		return (TalosAPI(n) != Nothing && TalosAPI(n) != Port) || l.RunsUnreachable(n)
 	}
-	return len(s.nodes) > 1 && !slices.ContainsFunc(s.nodes, isReached)
+	return len(l.etcd.nodes) > 1 && !slices.ContainsFunc(l.etcd.nodes, isReached)
 }
 
-// MayBeOn are the nodes that may still have a VIP that does not answer from here: they run, but do not respond from here either.
-func (s *Etcd) MayBeOn(v *VIP) (names []string) {
+// PossibleOwners returns the nodes that may still own an unreachable VIP: they appear to be running, but are
+// unreachable from this machine too.
+func (l *Liveness) PossibleOwners(v *VIP) (names []string) {
 	for _, name := range v.Silent {
-		if n := s.Node(name); n != nil && (s.Runs(n) || TalosAPI(n) == Port) {
+		if n := l.etcd.Node(name); n != nil && (l.RunsUnreachable(n) || TalosAPI(n) == Port) {
 			names = append(names, name)
 		}
 	}

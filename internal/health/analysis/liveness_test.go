@@ -8,7 +8,7 @@ import (
 )
 
 // What is known of cp-3 if its Talos API does not respond. Etcd is led by cp-1, which constantly sends something to cp-3.
-func TestWhetherANodeRuns(t *testing.T) {
+func TestLiveness(t *testing.T) {
 	const runs, gone, perhapsGone, unknown = "runs", "gone", "runs, or has just gone", "unknown"
 	unreachable, refuses, saysNothing := snap.Down(3, cluster.NoConnection), snap.Down(3, cluster.Refused), snap.Down(3, cluster.Silent)
 	confirms := snap.ConfirmedTo(1)
@@ -47,11 +47,11 @@ func TestWhetherANodeRuns(t *testing.T) {
 		n := s.Node("cp-3")
 		got := unknown
 		switch {
-		case s.Runs(n) && s.MayJustHaveGone(n):
+		case s.Liveness.RunsUnreachable(n) && s.Liveness.MayHaveJustFailed(n):
 			got = perhapsGone
-		case s.Runs(n):
+		case s.Liveness.RunsUnreachable(n):
 			got = runs
-		case s.IsGone(n):
+		case s.Liveness.IsDown(n):
 			got = gone
 		}
 		if got != tt.want {

@@ -102,8 +102,8 @@ const (
 // goingDown are the stages of Talos after which a node's etcd is gone for a while, or for good.
 var goingDown = []string{"rebooting", "shutting down", "resetting", "upgrading"}
 
-// stateOf judges a node's member. What the member reports is newer than Talos's health check of the service, which keeps
-// its last result until the next good check, for up to 43 s (measured with Talos's own code).
+// stateOf returns the state of a node's member, and the reason. The member's own status takes precedence over Talos's
+// health check, which can keep a failed result for up to 43s (measured with Talos's own code).
 func (s *Etcd) stateOf(n *cluster.Node) (MemberState, string) {
 	said, answers := n.LatestEtcd().Get()
 	service := Service(n, "etcd")
@@ -114,7 +114,7 @@ func (s *Etcd) stateOf(n *cluster.Node) (MemberState, string) {
 		return Stopped, service.State
 	case slices.Contains(goingDown, n.Stage.Value.Stage): // it may still answer
 		return Leaving, n.Stage.Value.Stage
-	case answers && said.Leader == "", s.LooksForMembers(n):
+	case answers && said.Leader == "", s.IsWaitingForQuorum(n):
 		return NoLeader, ""
 	case s.listsAsFollower(n):
 		return Healthy, ""
@@ -128,7 +128,7 @@ func (s *Etcd) stateOf(n *cluster.Node) (MemberState, string) {
 		return Faulty, strings.Join(said.Errors, ", ")
 	case said.Index > said.AppliedIndex+applyLimit:
 		return Behind, ""
-	case s.Took(n) > 0:
+	case s.SlowResponseTime(n) > 0:
 		return Slow, ""
 	default:
 		return Healthy, ""
@@ -159,20 +159,20 @@ func IsStopped(n *cluster.Node, id string) bool {
 	return misses(n, id+" not running")
 }
 
-// misses reports whether Talos names that among what keeps a node from being ready.
+// misses reports whether one of the node's unmet readiness conditions contains the text.
 func misses(n *cluster.Node, what string) bool {
 	return slices.ContainsFunc(n.Stage.Value.Unmet, func(unmet string) bool { return strings.Contains(unmet, what) })
 }
 
-// MayGoDown reports whether a node did not say if it is about to go down: neither its stage nor, if it is booting, what Talos
-// reboots it for.
+// MayGoDown reports whether a node may be about to reboot unnoticed: its stage is unknown, or it is booting and the
+// facts that predict a boot timeout are unknown.
 func MayGoDown(n *cluster.Node) bool {
 	isBooting := n.Stage.Value.Stage == "booting"
 	return IsUnanswered(n.Stage) || isBooting && (IsUnanswered(n.BootTime) || IsUnanswered(n.Services))
 }
 
-// isHidden reports whether our role may not read the status of a node's etcd and its alarms: os:reader may not before
-// Talos v1.9.6, and in v1.10.0 (siderolabs/talos#10824).
+// isHidden reports whether the talosconfig's role may not read the etcd status and alarms on a node. That applies to
+// os:reader before Talos v1.9.6, and in v1.10.0 (siderolabs/talos#10824).
 func isHidden(n *cluster.Node) bool { return n.LatestEtcd().Reason == cluster.Unauthorized }
 
 // listsAsFollower reports whether a node's etcd follows a leader although its status is hidden: it has listed the
@@ -189,19 +189,19 @@ func (s *Etcd) listsAsFollower(n *cluster.Node) bool {
 }
 
 func (s *Etcd) hasStartedEtcd(n *cluster.Node) bool {
-	return n.LatestEtcd().Known() || s.LooksForMembers(n)
+	return n.LatestEtcd().Known() || s.IsWaitingForQuorum(n)
 }
 
-// LooksForMembers reports whether a node's etcd has started and is looking for others. Until it has found a majority, it
-// accepts connections but answers none (etcd v3.6.12 server/embed/serve.go).
-func (s *Etcd) LooksForMembers(n *cluster.Node) bool {
+// IsWaitingForQuorum reports whether the node's etcd has started and is waiting for other members. Until it has quorum,
+// etcd accepts connections but does not respond (etcd v3.6.12 server/embed/serve.go).
+func (s *Etcd) IsWaitingForQuorum(n *cluster.Node) bool {
 	service := Service(n, "etcd")
 	return service.State == "Running" && IsIll(service) && !s.hasLeader() && n.LatestEtcd().Reason == cluster.Silent
 }
 
-// IsLeaderSilent reports whether a node's etcd names a leader but gets no answer from it: then it cannot list the
-// members, and its kube-apiserver fails too. One of these signs alone can have other reasons.
-func (s *Nodes) IsLeaderSilent(n *cluster.Node) bool {
+// CannotReachLeader reports whether the node's etcd has a leader that does not respond. The member list request then
+// times out, and the node's kube-apiserver fails too. Either sign alone can have other causes.
+func (s *Nodes) CannotReachLeader(n *cluster.Node) bool {
 	said := n.LatestEtcd().Value
 	return said.Leader != "" && said.Leader != said.MemberID && n.Members.Reason == cluster.Silent && isAPIServerIll(n)
 }
@@ -233,12 +233,12 @@ func (s *Nodes) hasLeader() bool {
 	return slices.ContainsFunc(s.nodes, func(n *cluster.Node) bool { return n.LatestEtcd().Value.Leader != "" })
 }
 
-// Took is how many seconds a node's etcd took to answer if that was long, else 0. The network may be the reason, unless
-// the other members answered at once, or the node itself did when asked for its time. Of two looks one is enough: a disk
-// can stall for moments, again and again.
-func (s *Etcd) Took(n *cluster.Node) float64 {
+// SlowResponseTime returns the response time of the node's etcd in seconds if it was slow, or else 0. To rule out the
+// network, the other members or the node's time request must have been fast. One slow response in either snapshot is
+// enough, because a disk can stall intermittently.
+func (s *Etcd) SlowResponseTime(n *cluster.Node) float64 {
 	isUnanswered := n.Members.Reason == cluster.Silent || n.Alarms.Reason == cluster.Silent // either goes through the leader
-	waitsForLeader := isUnanswered && s.nodeSaying(n.LatestEtcd().Value.Leader) == nil
+	waitsForLeader := isUnanswered && s.nodeReporting(n.LatestEtcd().Value.Leader) == nil
 	if waitsForLeader {
 		return 0
 	}
@@ -253,7 +253,7 @@ func (s *Etcd) Took(n *cluster.Node) float64 {
 	return 0
 }
 
-// isLate reports whether a node's etcd took long to answer compared with the others.
+// isLate reports whether the node's etcd responded slowly compared with the other members.
 func isLate(n *cluster.Node, others []float64) bool {
 	if len(others) == 0 {
 		return false
@@ -265,7 +265,7 @@ func isLate(n *cluster.Node, others []float64) bool {
 	return took >= LateAnswer && usual <= QuickAnswer || took >= LateAnswer/2 && isStalling
 }
 
-// othersTook is how long the etcds of the other nodes took to answer, sorted, without those that wait for a leader.
+// othersTook returns the sorted etcd response times of the other nodes, without the members that have no leader.
 func othersTook(look *cluster.Snapshot, but string) (others []float64) {
 	for _, n := range look.Each() {
 		if took, ok := n.EtcdTook.Get(); ok && n.Name != but && n.LatestEtcd().Value.Leader != "" {
@@ -309,8 +309,8 @@ func (s *Etcd) findMembers() {
 	s.findUnsure()
 }
 
-// OnNodes are the members or, if no node lists them, what the nodes would be as members.
-func (s *Etcd) OnNodes() (list []*Member) {
+// MembersOrNodes returns the members. If no node lists them, it returns a presumed member for each node.
+func (s *Etcd) MembersOrNodes() (list []*Member) {
 	if len(s.Members) > 0 {
 		return s.Members
 	}
@@ -323,7 +323,7 @@ func (s *Etcd) OnNodes() (list []*Member) {
 	return list
 }
 
-// findUnsure finds the leader and marks the members that cannot be relied on although they call themselves healthy.
+// findUnsure sets the leader, and marks the members that report themselves healthy but are not reliable.
 func (s *Etcd) findUnsure() {
 	followers, all := map[string]int{}, 0
 	for _, m := range s.Members {
@@ -336,14 +336,14 @@ func (s *Etcd) findUnsure() {
 		leader := m.Said().Leader
 		followsFew := leader != "" && !quorum.IsMajority(followers[leader], all)
 		wasDeposed := s.Raft != nil && s.Raft.Elections() > 0 && m.ID == s.Raft.LeaderBefore
-		m.Unsure = m.State == Slow || followsFew || wasDeposed || m.Node != nil && (s.IsLeaderSilent(m.Node) || s.StallsHere(m.Node) || MayGoDown(m.Node))
+		m.Unsure = m.State == Slow || followsFew || wasDeposed || m.Node != nil && (s.CannotReachLeader(m.Node) || s.Paths.HasPacketLoss(m.Node) || MayGoDown(m.Node))
 		if len(followers) == 1 && followers[m.ID] > 0 {
 			s.Leader = m
 		}
 	}
 }
 
-// HasHealthyMember reports whether a node runs a member of etcd that takes part.
+// HasHealthyMember reports whether the node runs a healthy etcd member.
 func (s *Etcd) HasHealthyMember(n *cluster.Node) bool {
 	m := s.MemberOn(n)
 	return m != nil && m.IsWell()
@@ -352,10 +352,10 @@ func (s *Etcd) HasHealthyMember(n *cluster.Node) bool {
 // MayHaveMember reports whether a node may run a member of etcd whose state is unknown.
 func (s *Etcd) MayHaveMember(n *cluster.Node) bool {
 	m := s.MemberOn(n)
-	return m != nil && m.State == Unknown && !s.IsGone(n)
+	return m != nil && m.State == Unknown && !s.Liveness.IsDown(n)
 }
 
-// MemberOn is the member of etcd that a node runs, nil if none is known.
+// MemberOn returns the etcd member that the node runs, or nil if none is known.
 func (s *Etcd) MemberOn(n *cluster.Node) *Member {
 	return First(s.Members, func(m *Member) bool { return m.Node == n && m.State != Replaced })
 }

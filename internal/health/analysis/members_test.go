@@ -64,7 +64,7 @@ func TestStateOfAMember(t *testing.T) {
 	} {
 		got := ""
 		s := Of(tt.s)
-		for _, m := range s.OnNodes() {
+		for _, m := range s.MembersOrNodes() {
 			if m.ID == "a3" || m.ID == "new" || m.Name() == "cp-3" {
 				got = string(m.State)
 				if m.Unsure {

@@ -6,24 +6,42 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// Nodes is a snapshot with what it shows of each node by itself, without etcd.
+// Nodes is the part of a snapshot's analysis that does not depend on the etcd member list.
 type Nodes struct {
 	*cluster.Snapshot
+
+	Clocks          *Clocks
+	Boots           *Boots
+	APIServers      *APIServers
+	ClientEndpoints *ClientEndpoints
+	Paths           *NetworkPaths
+
 	nodes []*cluster.Node
+}
+
+func newNodes(snapshot *cluster.Snapshot) *Nodes {
+	s := &Nodes{Snapshot: snapshot, nodes: snapshot.Each()}
+	s.Clocks = &Clocks{cluster: s}
+	s.Boots = &Boots{cluster: s}
+	s.APIServers = &APIServers{cluster: s}
+	s.ClientEndpoints = &ClientEndpoints{cluster: s}
+	s.Paths = &NetworkPaths{cluster: s}
+	return s
 }
 
 // HasAgent reports whether an agent is known to run on a node.
 func HasAgent(n *cluster.Node) bool { return n.Agent.Value }
 
-// HasAbleAgent reports whether that agent is also able to move the VIPs.
+// HasAbleAgent reports whether an agent runs on the node and is able to move the VIPs.
 func HasAbleAgent(n *cluster.Node) bool { return HasAgent(n) && n.AgentTrouble == "" }
 
-// LacksAgent is false for a node that has just booted, because its pods can still be starting.
+// LacksAgent reports whether no agent runs on the node. It is false for a node that has just booted, because its pods
+// may still be starting.
 func (s *Nodes) LacksAgent(n *cluster.Node) bool {
-	return n.Agent.Known() && !n.Agent.Value && !s.HasBootedWithin(StartingLimit, n)
+	return n.Agent.Known() && !n.Agent.Value && !s.Boots.HasBootedWithin(StartingLimit, n)
 }
 
-// NamesOf are the names of the nodes for which is returns true.
+// NamesOf returns the names of the nodes that match the predicate.
 func (s *Nodes) NamesOf(is func(*cluster.Node) bool) (names []string) {
 	for _, n := range s.nodes {
 		if is(n) {
@@ -33,7 +51,7 @@ func (s *Nodes) NamesOf(is func(*cluster.Node) bool) (names []string) {
 	return names
 }
 
-// Count is the number of nodes for which is returns true.
+// Count returns the number of nodes that match the predicate.
 func (s *Nodes) Count(is func(*cluster.Node) bool) (n int) {
 	for _, node := range s.nodes {
 		if is(node) {
@@ -43,12 +61,12 @@ func (s *Nodes) Count(is func(*cluster.Node) bool) (n int) {
 	return n
 }
 
-// FetchesImages reports whether both etcd and the kubelet have been Preparing for long: the last thing before a kubelet
-// starts is to pull its image (PreFunc in Talos's internal/app/machined/pkg/system/services/kubelet.go). If only etcd
-// is, it waits for data.
-func (s *Nodes) FetchesImages(n *cluster.Node) bool {
+// IsPullingImages reports whether both etcd and the kubelet have been Preparing for a long time. The last step before
+// the kubelet starts is to pull its image (PreFunc in Talos's internal/app/machined/pkg/system/services/kubelet.go). If
+// only etcd is Preparing, it is waiting for data.
+func (s *Nodes) IsPullingImages(n *cluster.Node) bool {
 	kubelet := Service(n, "kubelet")
-	isLate := !kubelet.Since.IsZero() && s.Ago(n, kubelet.Since) > StartingLimit
+	isLate := !kubelet.Since.IsZero() && s.Clocks.Since(n, kubelet.Since) > StartingLimit
 	return isLate && kubelet.State == "Preparing" && Service(n, "etcd").State == "Preparing"
 }
 
@@ -57,16 +75,16 @@ func (s *Nodes) FetchesImages(n *cluster.Node) bool {
 // later.
 const podReportDelay = 20 * time.Second
 
-// IsRestarting reports whether the state of the node's kubelet is a new one.
-func (s *Nodes) IsRestarting(n *cluster.Node) bool {
+// IsKubeletRestarting reports whether the kubelet changed state so recently that its pod status may be missing.
+func (s *Nodes) IsKubeletRestarting(n *cluster.Node) bool {
 	since := Service(n, "kubelet").Since
-	return !since.IsZero() && s.Ago(n, since) < podReportDelay
+	return !since.IsZero() && s.Clocks.Since(n, since) < podReportDelay
 }
 
-// Responds reports whether the Talos API of a node does.
+// Responds reports whether the node's Talos API responded.
 func Responds(n *cluster.Node) bool { return n.Reachable.Known() }
 
-// Names are those of all nodes.
+// Names returns the names of all nodes.
 func (s *Nodes) Names() []string { return s.NamesOf(func(*cluster.Node) bool { return true }) }
 
 // StartingLimit is how long after a boot etcd can take to run. After that, something keeps it from starting.
@@ -75,12 +93,12 @@ const StartingLimit = 2 * time.Minute
 // QuietAfterFailure is how long a node or its etcd should have run after it failed twice in a row.
 const QuietAfterFailure = 10 * time.Minute
 
-// LastEtcdExit is how long ago the etcd of a node exited by itself, if it had also done so shortly before; false if it has
-// not.
+// LastEtcdExit returns the time since the node's etcd last exited unexpectedly, and whether it also exited shortly
+// before that.
 func (s *Nodes) LastEtcdExit(n *cluster.Node) (ago time.Duration, again bool) {
 	ends := Service(n, "etcd").EndedAt.List()
 	if len(ends) < 2 {
 		return 0, false
 	}
-	return s.Ago(n, ends[len(ends)-1]), s.Ago(n, ends[len(ends)-2]) < QuietAfterFailure
+	return s.Clocks.Since(n, ends[len(ends)-1]), s.Clocks.Since(n, ends[len(ends)-2]) < QuietAfterFailure
 }

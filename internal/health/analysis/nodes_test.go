@@ -55,9 +55,9 @@ func TestWhatFails(t *testing.T) {
 				}
 			}
 		}
-		note("node")(s.HasCrashed(n))
+		note("node")(s.Boots.HasCrashed(n))
 		note("etcd")(s.LastEtcdExit(n))
-		note("kube-apiserver")(s.LastRestart(n))
+		note("kube-apiserver")(s.APIServers.LastRestart(n))
 		if got != tt.want {
 			t.Errorf("%s: %q fails; want %q", tt.name, got, tt.want)
 		}
@@ -65,7 +65,7 @@ func TestWhatFails(t *testing.T) {
 }
 
 // Which nodes have only just booted, and could fail again while cp-1 is taken down.
-func TestJustBooted(t *testing.T) {
+func TestRecentlyBooted(t *testing.T) {
 	for _, tt := range []struct {
 		name string
 		ago  []time.Duration // of each node
@@ -81,7 +81,7 @@ func TestJustBooted(t *testing.T) {
 		for i, ago := range tt.ago {
 			s.Nodes[i].BootTime = cluster.Got(snap.TestTime.Add(-ago))
 		}
-		if got := strings.Join(Of(s).JustBooted("cp-1"), " "); got != tt.want {
+		if got := strings.Join(Of(s).Boots.RecentlyBooted("cp-1"), " "); got != tt.want {
 			t.Errorf("%s: %q; want %q", tt.name, got, tt.want)
 		}
 	}

@@ -43,14 +43,14 @@ func TestOnlyNodeAt(t *testing.T) {
 		for _, addr := range strings.Fields(tt.addrs) {
 			addrs = append(addrs, netip.MustParseAddr(addr))
 		}
-		if got := Of(tt.s).OnlyNodeAt(addrs); got != tt.want {
+		if got := Of(tt.s).ClientEndpoints.OnlyNodeAt(addrs); got != tt.want {
 			t.Errorf("%s: %q; want %q", tt.name, got, tt.want)
 		}
 	}
 }
 
 // Which kube-apiservers clients refuse, because the certificate is not for the host of their kubeconfig.
-func TestLackName(t *testing.T) {
+func TestNodesWithoutSAN(t *testing.T) {
 	const name = "k8s.example.com"
 	toVIP, toCP2 := []netip.Addr{snap.TestVIP}, []netip.Addr{snap.NodeAddr(2)}
 	has := func(names ...string) func(i int) snap.Change {
@@ -71,7 +71,7 @@ func TestLackName(t *testing.T) {
 		{"all have the name", snap.Healthy(3, snap.All(with)), toVIP, ""},
 		{"another program answers on one node", snap.Healthy(3, snap.All(with), has("proxy.example.com")(3)), toVIP, ""},
 	} {
-		if got := strings.Join(Of(tt.s).LackName(name, cluster.Endpoint{Addresses: tt.at}), " "); got != tt.want {
+		if got := strings.Join(Of(tt.s).ClientEndpoints.NodesWithoutSAN(name, cluster.Endpoint{Addresses: tt.at}), " "); got != tt.want {
 			t.Errorf("%s: %q; want %q", tt.name, got, tt.want)
 		}
 	}
@@ -98,7 +98,7 @@ func TestKubeAPI(t *testing.T) {
 }
 
 // Whether the connection of this machine is cut, and not all nodes are down.
-func TestIsCutOff(t *testing.T) {
+func TestIsClusterUnreachable(t *testing.T) {
 	unreachable := snap.All(func(i int) snap.Change { return snap.Down(i, cluster.NoConnection) })
 	for _, tt := range []struct {
 		name string
@@ -112,7 +112,7 @@ func TestIsCutOff(t *testing.T) {
 		{"the kube-apiserver of one node answers", snap.Healthy(3, unreachable, snap.ServerOf(2, snap.APIServer(2, 200))), false},
 		{"nothing comes back from the only node, which may be off", snap.Healthy(1, unreachable), false},
 	} {
-		if got := Of(tt.s).IsCutOff(); got != tt.want {
+		if got := Of(tt.s).Liveness.IsClusterUnreachable(); got != tt.want {
 			t.Errorf("%s: %t; want %t", tt.name, got, tt.want)
 		}
 	}

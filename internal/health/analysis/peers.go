@@ -9,24 +9,37 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// PeerPort is the port on which members of etcd talk to each other.
+// PeerConnections analyzes the TCP connections between etcd members, as reported by the kernel of each node.
+type PeerConnections struct {
+	// Partitioned are the pairs of members that cannot reach each other.
+	Partitioned [][2]*Member
+	// Unverified are the pairs of members whose connectivity is unknown.
+	Unverified [][2]*Member
+	// Filtered are one-way failures: the nodes in Here cannot open connections to etcd on the node in There.
+	Filtered []Partition
+
+	etcd *Etcd
+}
+
+// PeerPort is the port of etcd peer connections.
 const PeerPort = 2380
 
-// Connected says whether other members of etcd are connected with that of the node: Won if they are, Lost if they try in
-// vain, Pending if none reports it. They use their connections only while there is a leader: the kernel keeps those to a
-// dead machine for a quarter of an hour. The leader knows best, because it constantly sends something to each member.
-func (s *Etcd) Connected(n *cluster.Node) quorum.Answer {
-	wereAsked, tryInVain, reach, mayReach := false, false, false, false
-	for _, other := range s.nodes {
-		if other == n || !other.Peers.Known() || StoppedEtcd(other) { // that has no connections, whoever is there
+// Connected reports whether other members are connected to the node's member: Won if they are, Lost if their attempts
+// fail, and Pending if the reports are missing or conflict. An open connection counts only while etcd has a leader,
+// because the kernel keeps an unused connection to a dead machine for 15 minutes. The leader's report takes precedence,
+// because the leader sends to every member constantly.
+func (pc *PeerConnections) Connected(n *cluster.Node) quorum.Answer {
+	wereQueried, attemptsFail, reach, mayReach := false, false, false, false
+	for _, other := range pc.etcd.nodes {
+		if other == n || !other.Peers.Known() || StoppedEtcd(other) { // a stopped etcd has no connections to any node
 			continue
 		}
-		wereAsked = true
+		wereQueried = true
 		said := other.LatestEtcd().Value
-		switch isOpen := s.hasLeader() && len(connectionsOf(other, n, isAlive)) > 0; {
-		case len(connectionsOf(other, n, isOpening))+len(connectionsOf(other, n, isStalled)) > 0: // what is open beside them may be left from before
-			tryInVain = true
-		case isOpen && len(connectionsOf(other, n, isConfirmed)) == 0:
+		switch isOpen := pc.etcd.hasLeader() && len(connectionsOf(other, n, isAlive)) > 0; {
+		case len(connectionsOf(other, n, isOpening))+len(connectionsOf(other, n, isStalled)) > 0: // other open connections may be stale
+			attemptsFail = true
+		case isOpen && len(connectionsOf(other, n, isAcknowledged)) == 0:
 			mayReach = true
 		case isOpen && said.Leader == said.MemberID:
 			return quorum.Won
@@ -35,59 +48,60 @@ func (s *Etcd) Connected(n *cluster.Node) quorum.Answer {
 		}
 	}
 	switch {
-	case !wereAsked, tryInVain && reach: // then the network has split, or the node has just gone
+	case !wereQueried, attemptsFail && reach: // the network is partitioned, or the node has just failed
 		return quorum.Pending
-	case tryInVain, !reach && !mayReach:
+	case attemptsFail, !reach && !mayReach:
 		return quorum.Lost
 	default:
 		return quorum.Won
 	}
 }
 
-// findCut finds the pairs of members that cannot reach each other, and those for which that is unknown: only one end of a
-// connection may show that it is dead. If no node can report its connections, as with older releases of Talos, all members are
-// assumed to reach each other.
-func (s *Etcd) findCut() {
+// findPartitions fills in Partitioned, Unverified and Filtered. A pair is unverified if one side did not report,
+// because a dead connection may be visible at only one end. If no node can report its connections, as with older Talos
+// releases, all members are assumed to reach each other.
+func (pc *PeerConnections) findPartitions() {
 	canReport := func(n *cluster.Node) bool { return n.Peers.Known() || IsUnanswered(n.Peers) }
-	areReported := s.Count(canReport) > 0
-	for _, p := range s.answeringPairs() {
+	areReported := pc.etcd.Count(canReport) > 0
+	for _, p := range pc.reachablePairs() {
 		a, b := p[0], p[1]
-		areKnown := a.Node.Peers.Known() && b.Node.Peers.Known()
+		bothReported := a.Node.Peers.Known() && b.Node.Peers.Known()
 		isFollowed := a.Said().Leader != "" && (a.Said().Leader == b.ID || b.Said().Leader == a.ID)
 		switch {
-		case s.isShutOut(a, b):
-			s.addShutOut(a, b)
-		case s.isShutOut(b, a):
-			s.addShutOut(b, a)
-		case s.cannotReach(a, b):
-			s.Cut = append(s.Cut, p)
-		case areReported && !isFollowed && !areKnown:
-			s.Unseen = append(s.Unseen, p)
+		case pc.isFiltered(a, b):
+			pc.addFiltered(a, b)
+		case pc.isFiltered(b, a):
+			pc.addFiltered(b, a)
+		case pc.isPartitioned(a, b):
+			pc.Partitioned = append(pc.Partitioned, p)
+		case areReported && !isFollowed && !bothReported:
+			pc.Unverified = append(pc.Unverified, p)
 		}
 	}
 }
 
-// MayBeCut reports whether a second look can show if all members reach each other.
-func (s *Etcd) MayBeCut() bool {
-	return slices.ContainsFunc(s.answeringPairs(), func(p [2]*Member) bool {
-		now := pair{s.Snapshot, p[0], p[1]}
-		return len(now.between(isOpening))+len(now.between(isEnding))+len(now.between(isStalled)) > 0 || now.hasNone()
+// MayBePartitioned reports whether a second snapshot is required to tell if all members reach each other.
+func (pc *PeerConnections) MayBePartitioned() bool {
+	return slices.ContainsFunc(pc.reachablePairs(), func(p [2]*Member) bool {
+		now := pair{pc.etcd.Snapshot, p[0], p[1]}
+		return len(now.between(isOpening))+len(now.between(isEnding))+len(now.between(isStalled)) > 0 || now.isDisconnected()
 	})
 }
 
-// LosesLarge reports whether members of etcd reach each other but large packets get lost.
-func (s *Etcd) LosesLarge() bool {
-	isOpened := func(p [2]*Member) bool { return len((pair{s.Snapshot, p[0], p[1]}).between(isOpening)) == 0 }
-	waits := func(m *Member) bool { return m.State == Stuck || m.Node != nil && s.IsLeaderSilent(m.Node) }
-	return slices.ContainsFunc(s.Cut, isOpened) || slices.ContainsFunc(s.Members, waits)
+// DropsLargePackets reports whether members can connect to each other, but large packets are lost.
+func (pc *PeerConnections) DropsLargePackets() bool {
+	isOpened := func(p [2]*Member) bool { return len((pair{pc.etcd.Snapshot, p[0], p[1]}).between(isOpening)) == 0 }
+	waits := func(m *Member) bool { return m.State == Stuck || m.Node != nil && pc.etcd.CannotReachLeader(m.Node) }
+	return slices.ContainsFunc(pc.Partitioned, isOpened) || slices.ContainsFunc(pc.etcd.Members, waits)
 }
 
-func (s *Etcd) answeringPairs() (pairs [][2]*Member) {
-	members := s.OnNodes()
+// reachablePairs returns the pairs of members whose nodes both respond on the Talos API.
+func (pc *PeerConnections) reachablePairs() (pairs [][2]*Member) {
+	members := pc.etcd.MembersOrNodes()
 	for i, a := range members {
 		for _, b := range members[i+1:] {
 			isReplaced := a.State == Replaced || b.State == Replaced
-			if !isReplaced && a.Node != b.Node && (pair{s.Snapshot, a, b}).bothAnswer() {
+			if !isReplaced && a.Node != b.Node && (pair{pc.etcd.Snapshot, a, b}).bothRespond() {
 				pairs = append(pairs, [2]*Member{a, b})
 			}
 		}
@@ -95,35 +109,36 @@ func (s *Etcd) answeringPairs() (pairs [][2]*Member) {
 	return pairs
 }
 
-// cannotReach reports whether two members cannot reach each other. If there was a second look, it must agree; it also
-// shows what one look cannot: that a single connection keeps waiting for an answer.
-func (s *Etcd) cannotReach(a, b *Member) bool {
-	now := pair{s.Snapshot, a, b}
-	if s.Earlier == nil {
-		return now.hasStalled() || now.looksCut()
+// isPartitioned reports whether two members cannot reach each other. If there are two snapshots, both must agree. Two
+// snapshots also reveal a single connection that stays unacknowledged.
+func (pc *PeerConnections) isPartitioned(a, b *Member) bool {
+	now := pair{pc.etcd.Snapshot, a, b}
+	if pc.etcd.Earlier == nil {
+		return now.hasStalled() || now.appearsPartitioned()
 	}
-	before := pair{s.Earlier, a, b}
-	if !before.bothAnswer() {
+	before := pair{pc.etcd.Earlier, a, b}
+	if !before.bothRespond() {
 		return false
 	}
-	newOnesFail := len(now.between(isOpening))+len(before.between(isOpening)) > 0
-	onesWait := now.hasStalled() || newOnesFail && now.oneWaitsSince(before)
-	return now.looksCut() && before.looksCut() || onesWait && !now.haveConnectedSince(before)
+	attemptsFail := len(now.between(isOpening))+len(before.between(isOpening)) > 0
+	isWaiting := now.hasStalled() || attemptsFail && now.hasWaitedSince(before)
+	return now.appearsPartitioned() && before.appearsPartitioned() || isWaiting && !now.haveConnectedSince(before)
 }
 
-func (s *Etcd) addShutOut(from, to *Member) {
-	i := slices.IndexFunc(s.ShutOut, func(g Gap) bool { return g.There[0] == to.Node.Name })
+// addFiltered records that one member cannot open connections to another.
+func (pc *PeerConnections) addFiltered(from, to *Member) {
+	i := slices.IndexFunc(pc.Filtered, func(g Partition) bool { return g.There[0] == to.Node.Name })
 	if i < 0 {
-		i = len(s.ShutOut)
-		s.ShutOut = append(s.ShutOut, Gap{There: []string{to.Node.Name}})
+		i = len(pc.Filtered)
+		pc.Filtered = append(pc.Filtered, Partition{There: []string{to.Node.Name}})
 	}
-	s.ShutOut[i].Here = append(s.ShutOut[i].Here, from.Node.Name)
+	pc.Filtered[i].Here = append(pc.Filtered[i].Here, from.Node.Name)
 }
 
-// isShutOut reports whether a member tried in vain to connect to another one in both looks, though that one is connected with it: a
-// filter drops what comes in there. etcd goes on over the connections that the other one opens.
-func (s *Etcd) isShutOut(from, to *Member) bool {
-	if s.Earlier == nil || s.IsStarting(to.Node) {
+// isFiltered reports whether a firewall drops one member's connections to another: its attempts failed in both
+// snapshots, while connections in the other direction work. etcd keeps working over those connections.
+func (pc *PeerConnections) isFiltered(from, to *Member) bool {
+	if pc.etcd.Earlier == nil || pc.etcd.Boots.IsStarting(to.Node) {
 		return false
 	}
 	isTried := func(p pair) bool {
@@ -131,35 +146,35 @@ func (s *Etcd) isShutOut(from, to *Member) bool {
 		dials := func(is func(cluster.Connection) bool) bool {
 			return slices.ContainsFunc(connectionsOf(here, there, is), func(c cluster.Connection) bool { return c.Remote.Port() == PeerPort })
 		}
-		return p.bothAnswer() && dials(isOpening) && !dials(isAlive) && len(connectionsOf(there, here, isConfirmedNow)) > 0
+		return p.bothRespond() && dials(isOpening) && !dials(isAlive) && len(connectionsOf(there, here, isIdle)) > 0
 	}
-	return isTried(pair{s.Snapshot, from, to}) && isTried(pair{s.Earlier, from, to})
+	return isTried(pair{pc.etcd.Snapshot, from, to}) && isTried(pair{pc.etcd.Earlier, from, to})
 }
 
-// confirms reports whether a node confirms what the leader of etcd constantly sends.
-func (s *Etcd) confirms(n *cluster.Node) bool {
+// acknowledgesLeader reports whether the node acknowledges the heartbeats of the etcd leader.
+func (pc *PeerConnections) acknowledgesLeader(n *cluster.Node) bool {
 	isLate := func(c cluster.Connection) bool { return c.State != "ESTABLISHED" || c.Retransmits > 0 }
-	leader := s.Leader
-	return leader != nil && leader.Node != nil && len(connectionsOf(leader.Node, n, isConfirmed)) > 0 && len(connectionsOf(leader.Node, n, isLate)) == 0
+	leader := pc.etcd.Leader
+	return leader != nil && leader.Node != nil && len(connectionsOf(leader.Node, n, isAcknowledged)) > 0 && len(connectionsOf(leader.Node, n, isLate)) == 0
 }
 
-// endsConnections reports whether the etcd of a node has ended connections with others, which only a running program
-// does.
-func (s *Nodes) endsConnections(n *cluster.Node) bool {
+// closesConnections reports whether the node's etcd has closed peer connections, which only a running process does.
+func (pc *PeerConnections) closesConnections(n *cluster.Node) bool {
 	isEnded := func(c cluster.Connection) bool { return c.State == "LASTACK" || c.State == "CLOSEWAIT" }
-	return slices.ContainsFunc(s.nodes, func(other *cluster.Node) bool { return len(connectionsOf(other, n, isEnded)) > 0 })
+	return slices.ContainsFunc(pc.etcd.nodes, func(other *cluster.Node) bool { return len(connectionsOf(other, n, isEnded)) > 0 })
 }
 
-// StallsWith are the other nodes whose connections with that node have long waited for a confirmation. Nodes that do not
-// respond are left out, because they may be the reason themselves.
-func (s *Nodes) StallsWith(n *cluster.Node) []string {
+// StalledWith returns the nodes whose peer connections with the given node have had several retransmissions.
+// Unreachable nodes are left out, because they may be the cause themselves.
+func (pc *PeerConnections) StalledWith(n *cluster.Node) []string {
 	waitsLong := func(c cluster.Connection) bool { return c.Timer == "ON" && c.Retransmits >= manyRetransmits }
-	return s.NamesOf(func(other *cluster.Node) bool {
+	return pc.etcd.NamesOf(func(other *cluster.Node) bool {
 		return other != n && !Silent(other) && len(connectionsOf(other, n, waitsLong))+len(connectionsOf(n, other, waitsLong)) > 0
 	})
 }
 
-// stalls reports whether some connections from here to a node were answered, and those to its Talos API were not.
+// stalls reports whether the node's Talos API timed out from this machine, while its kube-apiserver responded or was
+// not queried.
 func stalls(n *cluster.Node) bool {
 	const ofOlderSnapshots = "no answer in time"
 	isLate := n.ViaCause == cluster.Silent || n.ViaCause == "" && n.ViaReason == ofOlderSnapshots
@@ -167,14 +182,15 @@ func stalls(n *cluster.Node) bool {
 	return n.Via != "" && isLate && isOpen
 }
 
-// AllWaitFor are the other nodes if all of them wait for that node to confirm data, and not for each other; else nil.
-func (s *Nodes) AllWaitFor(n *cluster.Node) (names []string) {
+// AllWaitingFor returns the other nodes if each has unacknowledged data for the given node and for no other node.
+// Otherwise it returns nil.
+func (pc *PeerConnections) AllWaitingFor(n *cluster.Node) (names []string) {
 	waits := func(c cluster.Connection) bool { return c.State == "ESTABLISHED" && c.Timer == "ON" }
-	for _, other := range s.nodes {
+	for _, other := range pc.etcd.nodes {
 		if other == n {
 			continue
 		}
-		for _, third := range s.nodes {
+		for _, third := range pc.etcd.nodes {
 			if isWaiting := len(connectionsOf(other, third, waits)) > 0; third != other && isWaiting != (third == n) {
 				return nil
 			}
@@ -184,13 +200,13 @@ func (s *Nodes) AllWaitFor(n *cluster.Node) (names []string) {
 	return names
 }
 
-// Has reports whether the address is one of the node's own, or a VIP that it holds.
+// Has reports whether the address is one of the node's own addresses, or a VIP that the node owns.
 func Has(n *cluster.Node, addr netip.Addr) bool {
 	return n.Addr == addr || slices.ContainsFunc(n.Addresses.Value, func(a cluster.Address) bool { return a.Prefix.Addr() == addr })
 }
 
-// WrongAddress is the address at which etcd looks for a member although its node does not have it; the zero value if the
-// node has it, or if that is unknown.
+// WrongAddress returns the member's peer address if the node does not have that address. It returns the zero value if
+// the node has the address, or its addresses are unknown.
 func WrongAddress(s *cluster.Snapshot, m *Member, n *cluster.Node) (wrong netip.Addr) {
 	if n == nil || !n.Addresses.Known() {
 		return netip.Addr{}
@@ -205,7 +221,7 @@ func WrongAddress(s *cluster.Snapshot, m *Member, n *cluster.Node) (wrong netip.
 	return wrong
 }
 
-// peerAddresses are the addresses at which a node's etcd looks for the other members.
+// peerAddresses returns the addresses to which the node's etcd opens peer connections.
 func peerAddresses(n *cluster.Node) (addrs []netip.Addr) {
 	for _, c := range n.Peers.Value {
 		if c.Remote.Port() == PeerPort && !slices.Contains(addrs, c.Remote.Addr()) {
@@ -215,26 +231,26 @@ func peerAddresses(n *cluster.Node) (addrs []netip.Addr) {
 	return addrs
 }
 
-// lostPeers are the addresses at which a node's etcd looks for others in vain and that no node has. haveMoved means that
-// another node answers for which it does not look: the nodes have new addresses. Otherwise the members are at those
-// addresses but silent.
-func (s *Nodes) lostPeers(n *cluster.Node) (addrs []netip.Addr, haveMoved bool) {
+// unreachableFrom returns the peer addresses that the node's etcd fails to connect to and that no node has. haveMoved
+// is true if etcd makes no attempt to connect to some reachable node, which means that the nodes have new addresses.
+// Otherwise the members are still at those addresses, but are down.
+func (pc *PeerConnections) unreachableFrom(n *cluster.Node) (addrs []netip.Addr, haveMoved bool) {
 	for _, addr := range peerAddresses(n) {
-		isKnown := slices.ContainsFunc(s.nodes, func(other *cluster.Node) bool { return Has(other, addr) || !other.Addresses.Known() })
+		isKnown := slices.ContainsFunc(pc.etcd.nodes, func(other *cluster.Node) bool { return Has(other, addr) || !other.Addresses.Known() })
 		hangs := slices.ContainsFunc(n.Peers.Value, func(c cluster.Connection) bool { return c.Remote.Addr() == addr && c.State == "SYN_SENT" })
 		if hangs && !isKnown {
 			addrs = append(addrs, addr)
 		}
 	}
-	return addrs, slices.ContainsFunc(s.nodes, func(other *cluster.Node) bool {
+	return addrs, slices.ContainsFunc(pc.etcd.nodes, func(other *cluster.Node) bool {
 		isLookedFor := slices.ContainsFunc(peerAddresses(n), func(addr netip.Addr) bool { return Has(other, addr) })
 		return other.Name != n.Name && other.Reachable.Known() && !isLookedFor
 	})
 }
 
-// AllNodes reports whether the snapshot has every control-plane node, according to etcd's members, to the peers for
-// which a node's etcd looks, or to discovery if that knows more than the node that was asked. If no node was asked for
-// the members, it is assumed.
+// AllNodes reports whether the snapshot has every control plane node. The evidence is the etcd member list, the peer
+// addresses of a node's etcd, or discovery data with more than one control plane node. If no node was queried for the
+// member list, the snapshot is assumed to be complete.
 func AllNodes(s *cluster.Snapshot) bool {
 	asked := false
 	for _, n := range s.Each() {
@@ -256,21 +272,21 @@ func AllNodes(s *cluster.Snapshot) bool {
 	return !asked
 }
 
-// Gap is a split between members of etcd: none on one side reaches any on the other. It has the names of their nodes.
-type Gap struct{ Here, There []string }
+// Partition is a split between etcd members: no node in Here reaches a node in There.
+type Partition struct{ Here, There []string }
 
-func (g Gap) String() string {
+func (g Partition) String() string {
 	if len(g.Here)+len(g.There) == 2 {
 		return g.Here[0] + " and " + g.There[0] + " cannot reach each other"
 	}
 	return text.List(g.Here) + " cannot reach " + text.List(g.There)
 }
 
-// Gaps groups the pairs that cannot reach each other: members that miss the same others are on one side.
-func (s *Etcd) Gaps() (gaps []Gap) {
+// Partitions groups the partitioned pairs. Members that cannot reach the same set of members are on the same side.
+func (pc *PeerConnections) Partitions() (partitions []Partition) {
 	far, told := map[string][]string{}, map[[2]string]bool{}
 	var names []string
-	for _, cut := range s.Cut {
+	for _, cut := range pc.Partitioned {
 		one, other := cut[0].Node.Name, cut[1].Node.Name
 		far[one], far[other] = append(far[one], other), append(far[other], one)
 		names = text.Add(names, one, other)
@@ -285,19 +301,23 @@ func (s *Etcd) Gaps() (gaps []Gap) {
 				told[quorum.Pair(here, there)] = true
 			}
 		}
-		gaps = append(gaps, Gap{side, far[name]})
+		partitions = append(partitions, Partition{side, far[name]})
 	}
-	return gaps
+	return partitions
 }
 
-func (s *Etcd) isCutFromLeader(m *Member) bool {
-	return slices.ContainsFunc(s.Cut, func(cut [2]*Member) bool { return cut == [2]*Member{m, s.Leader} || cut == [2]*Member{s.Leader, m} })
+// isPartitionedFromLeader reports whether the member and the leader cannot reach each other.
+func (pc *PeerConnections) isPartitionedFromLeader(m *Member) bool {
+	return slices.ContainsFunc(pc.Partitioned, func(cut [2]*Member) bool {
+		return cut == [2]*Member{m, pc.etcd.Leader} || cut == [2]*Member{pc.etcd.Leader, m}
+	})
 }
 
-// SoughtInVain are the addresses at which etcd looks for members in vain: of nodes that have moved, and of others.
-func (s *Etcd) SoughtInVain() (moved, lost []string) {
-	for _, n := range s.nodes {
-		addrs, haveMoved := s.lostPeers(n)
+// UnreachableAddresses returns the peer addresses that etcd fails to connect to and that no node has. The moved
+// addresses are former addresses of running nodes, and the lost addresses are all others.
+func (pc *PeerConnections) UnreachableAddresses() (moved, lost []string) {
+	for _, n := range pc.etcd.nodes {
+		addrs, haveMoved := pc.unreachableFrom(n)
 		for _, addr := range addrs {
 			if haveMoved {
 				moved = text.Add(moved, addr.String())
@@ -309,11 +329,11 @@ func (s *Etcd) SoughtInVain() (moved, lost []string) {
 	return moved, lost
 }
 
-// mayFollow reports whether a node that does not respond may follow a leader although no other node does: it confirms what the
-// others send when they look for one.
-func (s *Nodes) mayFollow(n *cluster.Node) bool {
+// mayFollowLeader reports whether an unreachable node may follow a leader although no reachable node does. The sign is
+// that the node acknowledges the election traffic of other members.
+func (pc *PeerConnections) mayFollowLeader(n *cluster.Node) bool {
 	hangs := func(c cluster.Connection) bool { return isOpening(c) || isStalled(c) }
-	return Silent(n) && slices.ContainsFunc(s.nodes, func(other *cluster.Node) bool {
-		return len(connectionsOf(other, n, isConfirmedNow)) > 0 && len(connectionsOf(other, n, hangs)) == 0
+	return Silent(n) && slices.ContainsFunc(pc.etcd.nodes, func(other *cluster.Node) bool {
+		return len(connectionsOf(other, n, isIdle)) > 0 && len(connectionsOf(other, n, hangs)) == 0
 	})
 }

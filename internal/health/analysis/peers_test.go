@@ -10,7 +10,7 @@ import (
 )
 
 // Which members of etcd cannot reach each other, by their connections now and, if there were two looks, a moment before.
-func TestCut(t *testing.T) {
+func TestPartitions(t *testing.T) {
 	type seen []snap.Change
 	parted, closes := snap.Parted(1, 3), snap.Closes(1, 3)
 	none := snap.All(func(i int) snap.Change {
@@ -56,7 +56,7 @@ func TestCut(t *testing.T) {
 			s.Earlier = snap.Healthy(3, tt.before...)
 		}
 		var got []string
-		for _, pair := range Of(s).Cut {
+		for _, pair := range Of(s).Peers.Partitioned {
 			got = append(got, pair[0].Name()+" "+pair[1].Name())
 		}
 		if strings.Join(got, ", ") != tt.want {

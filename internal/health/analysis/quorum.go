@@ -9,46 +9,55 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// MissingNodes are those whose members do not take part, or not with all others.
-func (s *Etcd) MissingNodes() (names []string) {
-	isLost := s.HasMajority() == quorum.Lost
-	for _, m := range s.OnNodes() {
+// Quorum determines which etcd members can vote, and whether etcd has quorum now and without certain nodes.
+type Quorum struct {
+	// Voters are the voting members, by ID.
+	Voters quorum.Voters
+
+	etcd *Etcd
+}
+
+// MissingNodes returns the nodes that do not contribute to quorum reliably, or cannot reach all other members.
+func (q *Quorum) MissingNodes() (names []string) {
+	isLost := q.Current() == quorum.Lost
+	for _, m := range q.etcd.MembersOrNodes() {
 		isOnlyLeaderless := isLost && m.State == NoLeader // as is every member then
 		takesPart := m.IsWell() && !m.Learner && !m.Unsure
 		if m.Node != nil && m.State != Replaced && !isOnlyLeaderless && !takesPart {
 			names = append(names, m.Node.Name)
 		}
 	}
-	for _, o := range s.Outsiders {
+	for _, o := range q.etcd.Outsiders {
 		names = append(names, o.Node.Name)
 	}
-	for _, cut := range s.Cut {
+	for _, cut := range q.etcd.Peers.Partitioned {
 		names = text.Add(names, cut[0].Node.Name, cut[1].Node.Name)
 	}
 	return names
 }
 
-// Lacking is how many more members must run for a majority, 0 if enough run but do not reach each other.
-func (s *Etcd) Lacking() int {
+// Shortfall returns how many more members must be running for quorum. It is 0 if enough members are running, even if
+// they cannot reach each other.
+func (q *Quorum) Shortfall() int {
 	run := 0
-	for _, m := range s.voters() {
-		if m.Node != nil && m.State != Replaced && s.hasStartedEtcd(m.Node) {
+	for _, m := range q.votingMembers() {
+		if m.Node != nil && m.State != Replaced && q.etcd.hasStartedEtcd(m.Node) {
 			run++
 		}
 	}
-	return quorum.Shortfall(run, s.MemberCount())
+	return quorum.Shortfall(run, q.VoterCount())
 }
 
-// MemberCount is how many members of etcd vote. If no node lists them, each control-plane node counts as one.
-func (s *Etcd) MemberCount() int {
-	_, lost := s.SoughtInVain()
-	return cmp.Or(len(s.Voters.Votes), len(s.voters())+len(lost))
+// VoterCount returns the number of voting members. If no node lists the members, each control plane node counts as one.
+func (q *Quorum) VoterCount() int {
+	_, lost := q.etcd.Peers.UnreachableAddresses()
+	return cmp.Or(len(q.Voters.Votes), len(q.votingMembers())+len(lost))
 }
 
 // HealthyVoters returns the number of healthy voting members.
-func (s *Etcd) HealthyVoters() int {
+func (q *Quorum) HealthyVoters() int {
 	healthy := 0
-	for _, m := range s.Members {
+	for _, m := range q.etcd.Members {
 		if !m.Learner && m.IsWell() {
 			healthy++
 		}
@@ -56,47 +65,48 @@ func (s *Etcd) HealthyVoters() int {
 	return healthy
 }
 
-// voters are the members on the nodes without learners, which do not vote.
-func (s *Etcd) voters() []*Member {
-	return slices.DeleteFunc(slices.Clone(s.OnNodes()), func(m *Member) bool { return m.Learner })
+// votingMembers returns the members that are not learners.
+func (q *Quorum) votingMembers() []*Member {
+	return slices.DeleteFunc(slices.Clone(q.etcd.MembersOrNodes()), func(m *Member) bool { return m.Learner })
 }
 
-// Needed are the members without which there is no majority, and those for which that is unknown. A member that does not
-// take part has no vote to lose.
-func (s *Etcd) Needed() (needed, doubtful []string) {
-	for _, m := range s.Members {
-		votes, isVoter := s.Voters.Votes[m.ID]
+// CriticalMembers returns the members without which etcd loses quorum, and the members without which it may lose
+// quorum. A member that cannot vote is in neither list.
+func (q *Quorum) CriticalMembers() (needed, possiblyNeeded []string) {
+	for _, m := range q.etcd.Members {
+		votes, isVoter := q.Voters.Votes[m.ID]
 		if !isVoter || votes == quorum.Lost || m.State == Replaced {
 			continue
 		}
-		switch s.Without(m.ID) {
+		switch q.Without(m.ID) {
 		case quorum.Lost:
 			needed = append(needed, m.Label())
 		case quorum.Pending:
-			doubtful = append(doubtful, m.Label())
+			possiblyNeeded = append(possiblyNeeded, m.Label())
 		}
 	}
-	return needed, doubtful
+	return needed, possiblyNeeded
 }
 
-// Copes says whether etcd keeps its majority while a node is down. If the node is already down, there is nothing to
-// lose.
-func (s *Etcd) Copes(n *cluster.Node) quorum.Answer {
-	if s.IsGone(n) || StoppedEtcd(n) || Silent(n) && s.HasMajority() == quorum.Lost {
+// Tolerates reports whether etcd keeps quorum while the node is down. Taking down a node that is already down is always
+// tolerated.
+func (q *Quorum) Tolerates(n *cluster.Node) quorum.Answer {
+	if q.etcd.Liveness.IsDown(n) || StoppedEtcd(n) || (Silent(n) && q.Current() == quorum.Lost) {
 		return quorum.Won
 	}
-	return s.Without(n.Name)
+	return q.Without(n.Name)
 }
 
-// count says whether each voter takes part. ofGone is the vote of a node that is gone, whatever its member was.
-func (s *Etcd) count(ofGone quorum.Answer) quorum.Voters {
+// countVotes returns whether each voting member can vote. A member on a node that is down gets the vote ofDown,
+// regardless of its state.
+func (q *Quorum) countVotes(ofDown quorum.Answer) quorum.Voters {
 	v := quorum.Voters{Votes: map[string]quorum.Answer{}, Cut: map[[2]string]bool{}, Unseen: map[[2]string]bool{}}
-	for _, m := range s.Members {
+	for _, m := range q.etcd.Members {
 		switch {
 		case m.Learner:
-		case m.Node != nil && s.IsGone(m.Node):
-			v.Votes[m.ID] = ofGone
-		case m.State == NoLeader && s.isCutFromLeader(m): // it may follow another one
+		case m.Node != nil && q.etcd.Liveness.IsDown(m.Node):
+			v.Votes[m.ID] = ofDown
+		case m.State == NoLeader && q.etcd.Peers.isPartitionedFromLeader(m): // the member may follow another leader
 			v.Votes[m.ID] = quorum.Pending
 		case !m.IsWell() && m.IsKnown():
 			v.Votes[m.ID] = quorum.Lost
@@ -106,49 +116,61 @@ func (s *Etcd) count(ofGone quorum.Answer) quorum.Voters {
 			v.Votes[m.ID] = quorum.Pending
 		}
 	}
-	for _, cut := range s.Cut {
+	for _, cut := range q.etcd.Peers.Partitioned {
 		v.Cut[quorum.Pair(cut[0].ID, cut[1].ID)] = true
 	}
-	for _, unseen := range s.Unseen {
+	for _, unseen := range q.etcd.Peers.Unverified {
 		v.Unseen[quorum.Pair(unseen[0].ID, unseen[1].ID)] = true
 	}
 	return v
 }
 
-// HasMajority says whether etcd has a majority now. What a member reports of its leader counts more than which nodes
-// seem to be gone: if none follows a leader, there is no majority, however healthy the members are. But a kube-apiserver
-// is only ready if its etcd has a majority, so a ready one on a node that does not respond shows that there is one among
-// those nodes.
-func (s *Etcd) HasMajority() quorum.Answer {
-	isServed := func(n *cluster.Node) bool { return Silent(n) && n.APIServer.Value.Status == 200 }
-	noneRuns := len(s.nodes) > 0 && AllNodes(s.Snapshot) && s.Count(StoppedEtcd) == len(s.nodes)
-	if !s.hasLeader() && !slices.ContainsFunc(s.nodes, isServed) && (slices.ContainsFunc(s.nodes, s.hasStartedEtcd) || noneRuns) {
-		if quorum.IsMajority(s.Count(s.mayFollow), s.MemberCount()) { // a leader that the others do not know
-			return quorum.Pending
+// Current reports whether etcd has quorum now. The leaders that members report take precedence over node liveness: if
+// no member follows a leader, there is no quorum, however healthy the members are. The exception is a ready
+// kube-apiserver on an unreachable node. Readiness requires quorum, so the unreachable nodes must have quorum among
+// themselves.
+func (q *Quorum) Current() quorum.Answer {
+	etcd := q.etcd
+	isServed := func(n *cluster.Node) bool { return Silent(n) && IsServerReady(n.APIServer) }
+	hasLeader := etcd.hasLeader() || slices.ContainsFunc(etcd.nodes, isServed)
+	anyStarted := slices.ContainsFunc(etcd.nodes, etcd.hasStartedEtcd)
+	allStopped := len(etcd.nodes) > 0 && AllNodes(etcd.Snapshot) && etcd.Count(StoppedEtcd) == len(etcd.nodes)
+	if !hasLeader && (anyStarted || allStopped) {
+		if quorum.IsMajority(etcd.Count(etcd.Peers.mayFollowLeader), q.VoterCount()) {
+			return quorum.Pending // the unreachable nodes may have elected a leader
 		}
 		return quorum.Lost
 	}
-	hasListed := func(n *cluster.Node) bool { return n.Members.Known() && n.LatestEtcd().Value.Leader != "" } // that takes a majority
-	voters := s.count(quorum.Pending)
+
+	// Listing the members requires quorum.
+	hasListed := func(n *cluster.Node) bool { return n.Members.Known() && n.LatestEtcd().Value.Leader != "" }
+	voters := q.countVotes(quorum.Pending)
 	voters.Unseen = nil // members that follow a leader reach it
-	if answer := voters.Without(); answer != quorum.Lost || !slices.ContainsFunc(s.nodes, hasListed) {
+	if answer := voters.Without(); answer != quorum.Lost || !slices.ContainsFunc(etcd.nodes, hasListed) {
 		return answer
 	}
-	voters.Cut = nil // members that lose many packets do reach each other now and then
+	voters.Cut = nil // members that lose many packets still reach each other intermittently
 	return voters.Without()
 }
 
-// Without says whether etcd keeps a majority without those nodes (by name) or members (by ID).
-func (s *Etcd) Without(names ...string) quorum.Answer { return s.Voters.Without(s.idsOf(names)...) }
+// Without reports whether etcd keeps quorum without the given nodes (by name) or members (by ID).
+func (q *Quorum) Without(names ...string) quorum.Answer {
+	return q.Voters.Without(q.memberIDs(names)...)
+}
 
-// Left counts the members that can follow one leader without those: how many certainly can, and how many at most.
-func (s *Etcd) Left(names ...string) (certain, most int) { return s.Voters.Left(s.idsOf(names)...) }
+// Remaining returns how many members can follow one leader without the given nodes or members: at least, and at most.
+func (q *Quorum) Remaining(names ...string) (certain, most int) {
+	return q.Voters.Left(q.memberIDs(names)...)
+}
 
-// Removed are the voters once those have left etcd for good.
-func (s *Etcd) Removed(names ...string) quorum.Voters { return s.Voters.Removed(s.idsOf(names)...) }
+// AfterRemoval returns the voters that remain after the given nodes or members have left etcd permanently.
+func (q *Quorum) AfterRemoval(names ...string) quorum.Voters {
+	return q.Voters.Removed(q.memberIDs(names)...)
+}
 
-func (s *Etcd) idsOf(names []string) (ids []string) {
-	for _, m := range s.Members {
+// memberIDs converts node names and member IDs to member IDs.
+func (q *Quorum) memberIDs(names []string) (ids []string) {
+	for _, m := range q.etcd.Members {
 		if slices.Contains(names, m.ID) || slices.Contains(names, m.Name()) {
 			ids = append(ids, m.ID)
 		}

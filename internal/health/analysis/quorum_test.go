@@ -11,7 +11,7 @@ import (
 )
 
 // Whether etcd has a majority, and if not, how many more members must run: 0 if enough run but do not reach each other.
-func TestHasMajority(t *testing.T) {
+func TestCurrentQuorum(t *testing.T) {
 	half := func(s *cluster.Snapshot) { // cp-1 and cp-2 do not reach cp-3 and cp-4
 		for _, cut := range [][2]int{{1, 3}, {1, 4}, {2, 3}, {2, 4}} {
 			snap.Parted(cut[0], cut[1])(s)
@@ -40,7 +40,7 @@ func TestHasMajority(t *testing.T) {
 		{"two of three voters are off, beside a learner", snap.Healthy(4, snap.Off(1), snap.Off(2), snap.All(snap.Leaderless), snap.Etcd(4, func(e *cluster.EtcdStatus) { e.Learner = true })), "no, it lacks 1"},
 	} {
 		s := Of(tt.s)
-		got := map[quorum.Answer]string{quorum.Won: "yes", quorum.Pending: "unknown", quorum.Lost: fmt.Sprint("no, it lacks ", s.Lacking())}[s.HasMajority()]
+		got := map[quorum.Answer]string{quorum.Won: "yes", quorum.Pending: "unknown", quorum.Lost: fmt.Sprint("no, it lacks ", s.Quorum.Shortfall())}[s.Quorum.Current()]
 		if got != tt.want {
 			t.Errorf("%s: %s; want %s", tt.name, got, tt.want)
 		}
@@ -48,7 +48,7 @@ func TestHasMajority(t *testing.T) {
 }
 
 // Without which members etcd would lose its majority, and without which it may.
-func TestNeeded(t *testing.T) {
+func TestCriticalMembers(t *testing.T) {
 	for _, tt := range []struct {
 		name string
 		s    *cluster.Snapshot
@@ -62,7 +62,7 @@ func TestNeeded(t *testing.T) {
 		{"an old member has no vote to lose", snap.Healthy(3, snap.Off(2), snap.OldMember("192.0.2.33")), "cp-1,cp-3|"},
 		{"one, and a learner", snap.Healthy(2, snap.AllList(snap.LastLearns)), "cp-1|"},
 	} {
-		needed, doubtful := Of(tt.s).Needed()
+		needed, doubtful := Of(tt.s).Quorum.CriticalMembers()
 		if got := strings.Join(needed, ",") + "|" + strings.Join(doubtful, ","); got != tt.want {
 			t.Errorf("%s: needed|doubtful = %s; want %s", tt.name, got, tt.want)
 		}

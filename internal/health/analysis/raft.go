@@ -27,7 +27,7 @@ func (s Samples) Elections() int {
 	return int(s.TermAfter - min(s.TermBefore, s.TermAfter)) //nolint:gosec // few
 }
 
-// etcdBefore is the status of a node's etcd before the latest one, if it was asked twice.
+// etcdBefore returns the earlier sample of the node's etcd status, if the node was queried twice.
 func (s *Nodes) etcdBefore(n *cluster.Node) cluster.Fact[cluster.EtcdStatus] {
 	if n.EtcdLater.Reason != cluster.NotAsked {
 		return n.Etcd

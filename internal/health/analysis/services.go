@@ -171,10 +171,11 @@ func Short(why string) string {
 // code).
 const healthDelay = 45 * time.Second
 
-// IsHealthOld reports whether Talos misses only the health of an etcd that has just started and takes part.
-func (s *Etcd) IsHealthOld(n *cluster.Node) bool {
+// IsHealthStale reports whether Talos's only unmet condition is the health of an etcd member that has just started and
+// is healthy by now.
+func (s *Etcd) IsHealthStale(n *cluster.Node) bool {
 	since := Service(n, "etcd").Since
-	return s.HasHealthyMember(n) && !since.IsZero() && s.Ago(n, since) < healthDelay && MissesOnly(n, "services: etcd")
+	return s.HasHealthyMember(n) && !since.IsZero() && s.Clocks.Since(n, since) < healthDelay && MissesOnly(n, "services: etcd")
 }
 
 // MissesOnly reports whether each condition which Talos misses has one of the words.

@@ -94,7 +94,8 @@ func QuotaOf(n *cluster.Node) int64 {
 // isNearQuota reports whether a size is more than 80 % of a node's quota.
 func isNearQuota(n *cluster.Node, size int64) bool { return QuotaOf(n) > 0 && size > QuotaOf(n)/5*4 }
 
-// IsNearlyFull reports whether the database of a node's etcd will soon reach its quota. If one has, the alarm says so.
+// IsNearlyFull reports whether the node's etcd database is close to its quota. It is false once a NOSPACE alarm has
+// been raised.
 func (s *Nodes) IsNearlyFull(n *cluster.Node) bool {
 	hasAlarm := slices.ContainsFunc(s.Alarms(), func(alarm cluster.Alarm) bool { return alarm.Alarm == "NOSPACE" })
 	return !hasAlarm && n.EtcdConfig.Known() && isNearQuota(n, n.LatestEtcd().Value.DBSize)
@@ -103,14 +104,14 @@ func (s *Nodes) IsNearlyFull(n *cluster.Node) bool {
 // IsFullOfData reports whether defragmenting a node's database frees too little.
 func IsFullOfData(n *cluster.Node) bool { return isNearQuota(n, n.LatestEtcd().Value.DBInUse) }
 
-// WasEtcdAsked is false for a snapshot that answers another question, such as who has the VIP.
-func (s *Nodes) WasEtcdAsked() bool {
+// WasEtcdQueried reports whether the snapshot includes etcd data. A snapshot of vipctl owner does not.
+func (s *Nodes) WasEtcdQueried() bool {
 	return s.Count(Responds) == 0 ||
 		s.Count(func(n *cluster.Node) bool { return n.Etcd.Reason != cluster.NotAsked }) > 0
 }
 
-// HidesAlarms reports whether our role may not read the alarms of etcd on any node.
-func (s *Nodes) HidesAlarms() bool {
+// AreAlarmsForbidden reports whether the talosconfig's role may not read etcd alarms on any node.
+func (s *Nodes) AreAlarmsForbidden() bool {
 	return s.Count(isHidden) > 0 && s.Count(TellsAlarms) == 0
 }
 

@@ -8,7 +8,8 @@ import (
 	"github.com/vipctl/vipctl/pkg/vip"
 )
 
-// Timing is what the length of an outage depends on: the lease, how etcd is set, and whether agents move the VIPs.
+// Timing returns the settings that determine the failover time: the lease TTL, etcd's timeouts, and whether agents move
+// the VIPs.
 func (s *Nodes) Timing() vip.Timing {
 	t := vip.Timing{Lease: Seconds(s.LeaseTTL), Agents: len(s.Nodes) > 0 && s.Count(HasAbleAgent) == len(s.Nodes)}
 	for _, n := range s.nodes {
@@ -19,20 +20,20 @@ func (s *Nodes) Timing() vip.Timing {
 	return t
 }
 
-// TimingOf is Timing for one VIP, whose neighbours may not be told when it moves.
+// TimingOf returns Timing for one VIP, including whether a move of the VIP is announced to its neighbors.
 func (s *Nodes) TimingOf(addr netip.Addr) vip.Timing {
 	t := s.Timing()
 	t.Untold = s.IsUnannounced(addr)
 	return t
 }
 
-// milliseconds reads a time as in the flags of etcd, 0 if it is not one.
+// milliseconds parses the value of an etcd timing flag. It returns 0 for an invalid value.
 func milliseconds(text string) time.Duration {
 	n, _ := strconv.Atoi(text)
 	return time.Duration(max(0, n)) * time.Millisecond
 }
 
-// Leadership says whether the node leads etcd.
+// Leadership reports whether the node is the etcd leader.
 func (s *Etcd) Leadership(node string) vip.Leadership {
 	leader := s.Leader
 	switch {

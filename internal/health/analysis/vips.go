@@ -116,8 +116,9 @@ func Answers(server cluster.Fact[cluster.APIServer], apid cluster.Fact[cluster.C
 	return server.Value.Certificate.Fingerprint != "" || apid.Value.Fingerprint != ""
 }
 
-// IsByOthers reports whether something else than Talos manages a VIP: one node has it, and none has it configured.
-func (s *Nodes) IsByOthers(v *VIP) bool {
+// IsExternallyManaged reports whether something other than Talos manages a VIP: one node has the address, and no node
+// has it configured as a VIP.
+func (s *Nodes) IsExternallyManaged(v *VIP) bool {
 	isLeftover := func(f vip.Finding) bool { return f.Kind == vip.LeftoverAddress }
 	mayHaveIt := func(n *cluster.Node) bool { return !n.VIPs.Known() || slices.Contains(n.VIPs.Value, v.Addr) }
 	return v.Holder() != "" && slices.ContainsFunc(v.Findings, isLeftover) && s.Count(mayHaveIt) == 0

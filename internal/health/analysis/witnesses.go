@@ -133,7 +133,7 @@ func certificateWitnesses(s *cluster.Snapshot, v *cluster.VIP) []vip.Witness {
 		w = identify(s, v, w, v.APIServer.Value.Certificate.Fingerprint, func(n *cluster.Node) string { return n.APIServer.Value.Certificate.Fingerprint })
 	case v.Apid.Value.Fingerprint != "":
 		w = identify(s, v, w, v.Apid.Value.Fingerprint, func(n *cluster.Node) string {
-			if n.Apid.Value.Fingerprint == "" && isNamed(n) && (&Nodes{s, s.Each()}).Count(isNamed) == 1 {
+			if n.Apid.Value.Fingerprint == "" && isNamed(n) && newNodes(s).Count(isNamed) == 1 {
 				return v.Apid.Value.Fingerprint
 			}
 			return n.Apid.Value.Fingerprint

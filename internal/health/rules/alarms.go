@@ -49,7 +49,7 @@ func checkEtcdAlarms(d *Diagnosis, found *Symptoms) {
 		if m := d.Etcd.Member(alarm.MemberID); analysis.IsCorrupt(alarm) && m != nil && m.Node != nil {
 			nodes = []string{m.Node.Name}
 		}
-		mayBeUp := d.Nodes.NamesOf(func(n *cluster.Node) bool { return !d.Etcd.IsGone(n) })
+		mayBeUp := d.Nodes.NamesOf(func(n *cluster.Node) bool { return !d.Etcd.Liveness.IsDown(n) })
 		found.report(d, Symptom{symptomType: alarmActive, nodes: nodes, describe: describeAlarm(d, alarm)}).blockOn(mayBeUp)
 	}
 }
@@ -59,7 +59,7 @@ func checkEtcdAlarms(d *Diagnosis, found *Symptoms) {
 func alarms(d *Diagnosis) []cluster.Alarm {
 	alarms := d.Snapshot.Alarms()
 	others := slices.DeleteFunc(slices.Clone(alarms), analysis.IsCorrupt)
-	if corrupt := len(alarms) - len(others); corrupt < max(2, d.Etcd.Voters.Majority()) {
+	if corrupt := len(alarms) - len(others); corrupt < max(2, d.Etcd.Quorum.Voters.Majority()) {
 		return alarms
 	}
 	return append(others, cluster.Alarm{Alarm: "CORRUPT"})

@@ -102,8 +102,8 @@ func areStaticPodsInvisible(d *Diagnosis) bool {
 	if nodeCount == 0 || d.Nodes.Count(analysis.IsPodUnseen) < nodeCount {
 		return false
 	}
-	hasJustBooted := func(n *cluster.Node) bool { return d.Nodes.HasBootedWithin(analysis.StartingLimit, n) }
-	return d.Nodes.Count(hasJustBooted) == 0 && d.Etcd.HasMajority() == quorum.Won
+	hasJustBooted := func(n *cluster.Node) bool { return d.Nodes.Boots.HasBootedWithin(analysis.StartingLimit, n) }
+	return d.Nodes.Count(hasJustBooted) == 0 && d.Etcd.Quorum.Current() == quorum.Won
 }
 
 // areAllAPIServersDown reports whether several kube-apiservers are down, including those of all
@@ -128,7 +128,7 @@ func hasSpecificCause(kind *symptomType) bool {
 // OOM-killed repeatedly.
 func isAPIServerOOMKilled(d *Diagnosis, n *cluster.Node) bool {
 	pod := n.StaticPod.Value
-	isRepeated := pod.Restarts >= analysis.ManyRestarts && d.Nodes.Ago(n, pod.Ended.At) < time.Hour
+	isRepeated := pod.Restarts >= analysis.ManyRestarts && d.Nodes.Clocks.Since(n, pod.Ended.At) < time.Hour
 	return pod.Ended.Reason == "OOMKilled" && (!pod.Ready || isRepeated)
 }
 
@@ -158,7 +158,7 @@ func reportEarlierOOMKills(d *Diagnosis, found *Symptoms) {
 	for _, n := range d.Snapshot.Each() {
 		if ended := n.StaticPod.Value.Ended; ended.Reason == "OOMKilled" && !isAPIServerOOMKilled(d, n) {
 			killed = append(killed, n.Name)
-			latest = min(latest, d.Nodes.Ago(n, ended.At))
+			latest = min(latest, d.Nodes.Clocks.Since(n, ended.At))
 		}
 	}
 	if len(killed) == 0 {
@@ -174,7 +174,7 @@ func reportEarlierOOMKills(d *Diagnosis, found *Symptoms) {
 }
 
 func reportAPIServerRestarts(d *Diagnosis, found *Symptoms, n *cluster.Node) {
-	ago, isRestarting := d.Nodes.LastRestart(n)
+	ago, isRestarting := d.Nodes.APIServers.LastRestart(n)
 	if !isRestarting {
 		return
 	}
@@ -263,7 +263,7 @@ func recoverAPIServers(on scope, kind *symptomType) (steps []remedy.Step) {
 	isCrashLooping := func(name string) bool {
 		n := on.d.Snapshot.Node(name)
 		pod := n.StaticPod.Value
-		return pod.Restarts >= analysis.ManyRestarts && (n != first || on.d.Nodes.Ago(n, pod.Ended.At) < analysis.QuietAfterFailure)
+		return pod.Restarts >= analysis.ManyRestarts && (n != first || on.d.Nodes.Clocks.Since(n, pod.Ended.At) < analysis.QuietAfterFailure)
 	}
 	if slices.ContainsFunc(on.nodes, isCrashLooping) {
 		steps = fix(steps,

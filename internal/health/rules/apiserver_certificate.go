@@ -42,12 +42,12 @@ const (
 func checkServingCertificates(d *Diagnosis, found *Symptoms) {
 	for _, n := range d.Snapshot.Each() {
 		certificate := n.APIServer.Value.Certificate
-		remaining := certificate.NotAfter.Sub(d.Nodes.Now())
+		remaining := certificate.NotAfter.Sub(d.Nodes.Clocks.Now())
 		if certificate.Fingerprint != "" && remaining > 0 && remaining < certificateMargin {
 			found.report(d, expiringCertificateSymptom(n, certificate.NotAfter))
 		}
-		if started := n.StaticPod.Value.StartedAt; !started.IsZero() && d.Nodes.Ago(n, started) > maxAPIServerUptime {
-			found.report(d, loopbackCertificateSymptom(n, d.Nodes.Ago(n, started)))
+		if started := n.StaticPod.Value.StartedAt; !started.IsZero() && d.Nodes.Clocks.Since(n, started) > maxAPIServerUptime {
+			found.report(d, loopbackCertificateSymptom(n, d.Nodes.Clocks.Since(n, started)))
 		}
 	}
 }

@@ -35,17 +35,17 @@ func (s Server) problem(d *Diagnosis, n *cluster.Node) string {
 func (d *Diagnosis) ServerOf(n *cluster.Node) Server {
 	probe := n.APIServer.Value
 	switch {
-	case d.Nodes.HasExpired(probe.Certificate):
+	case d.Nodes.Clocks.HasExpired(probe.Certificate):
 		return failedServer(certificateExpired, "The certificate expired on "+probe.Certificate.NotAfter.UTC().Format(time.DateOnly)+".")
 	case analysis.IsStranger(probe):
 		return failedServer(apiPortInUse, "The certificate on that port is for "+text.List(analysis.CertificateNames(probe.Certificate))+", not for a kube-apiserver.")
 	case analysis.IsServerReady(n.APIServer):
 		return Server{Serves: Pass}
-	case d.Nodes.IsFiltered(n):
+	case d.Nodes.APIServers.IsFiltered(n):
 		return failedServer(apiPortFiltered, "Other nodes accept connections to the kube-apiserver port.")
 	case probe.Answered && !analysis.Serves(probe.Status):
 		return failedServer(apiNotReady, fmt.Sprintf("/readyz returned HTTP %d.", probe.Status))
-	case !probe.Answered && d.Nodes.LacksPod(n):
+	case !probe.Answered && d.Nodes.APIServers.LacksPod(n):
 		return serverWithoutPod(d, n)
 	case hasAPIProbeFailed(n):
 		return unresponsiveServer(d, n)
@@ -76,7 +76,7 @@ func serverWithoutPod(d *Diagnosis, n *cluster.Node) Server {
 
 // unresponsiveServer distinguishes a failed kube-apiserver from a network problem between this machine and the node.
 func unresponsiveServer(d *Diagnosis, n *cluster.Node) Server {
-	hasBadPath := analysis.Loses(n) || d.Nodes.IsFarFromHere(n)
+	hasBadPath := analysis.Loses(n) || d.Nodes.Paths.HasHighLatency(n)
 	if hasBadPath && !analysis.IsServerUnready(n) { // the network problem has its own symptom
 		return Server{Serves: Unknown}
 	}

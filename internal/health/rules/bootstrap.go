@@ -53,7 +53,7 @@ func isBootingWithoutEtcd(n *cluster.Node) bool {
 }
 
 func isEtcdPreparing(d *Diagnosis, n *cluster.Node) bool {
-	return analysis.Service(n, "etcd").State == "Preparing" && len(n.Members.Value) == 0 && !d.Nodes.FetchesImages(n)
+	return analysis.Service(n, "etcd").State == "Preparing" && len(n.Members.Value) == 0 && !d.Nodes.IsPullingImages(n)
 }
 
 func hasEtcdJustBegunPreparing(d *Diagnosis, n *cluster.Node) bool {
@@ -62,9 +62,9 @@ func hasEtcdJustBegunPreparing(d *Diagnosis, n *cluster.Node) bool {
 	}
 	since := analysis.Service(n, "etcd").Since
 	if since.IsZero() {
-		return d.Nodes.HasBootedWithin(analysis.PreparingLimit, n)
+		return d.Nodes.Boots.HasBootedWithin(analysis.PreparingLimit, n)
 	}
-	return d.Nodes.Ago(n, since) < analysis.PreparingLimit
+	return d.Nodes.Clocks.Since(n, since) < analysis.PreparingLimit
 }
 
 const unavailableUntilEtcdStarts = "Kubernetes and the VIP are not available yet. The VIP comes up a few seconds after etcd."

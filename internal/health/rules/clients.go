@@ -61,7 +61,7 @@ func checkClusterEndpoint(d *Diagnosis, found *Symptoms) {
 
 	endpoint := resolvedClusterEndpoint(d)
 	if len(configured) == 1 && !checkClientPath(d, found, endpoint, pointEndpointAtVIP) && bypassesVIPs(d, endpoint) {
-		if node := d.Nodes.OnlyNodeAt(endpoint.Addresses); node != "" {
+		if node := d.Nodes.ClientEndpoints.OnlyNodeAt(endpoint.Addresses); node != "" {
 			found.report(d, endpointIsSingleNodeSymptom(endpoint, node))
 		} else if len(endpoint.Addresses) > 0 {
 			found.report(d, endpointIsNotVIPSymptom(endpoint))
@@ -99,7 +99,7 @@ func checkKubeconfigServer(d *Diagnosis, found *Symptoms) {
 		return
 	}
 	// A new kubeconfig only helps if the cluster endpoint is a VIP.
-	if node := d.Nodes.OnlyNodeAt(server.Addresses); node != "" && !bypassesVIPs(d, endpoint) {
+	if node := d.Nodes.ClientEndpoints.OnlyNodeAt(server.Addresses); node != "" && !bypassesVIPs(d, endpoint) {
 		found.report(d, kubeconfigIsSingleNodeSymptom(server, node))
 	}
 }
@@ -107,7 +107,7 @@ func checkKubeconfigServer(d *Diagnosis, found *Symptoms) {
 // resolvedClusterEndpoint returns the cluster endpoint with the addresses that it resolves to on this
 // machine. It has no addresses if they are unknown.
 func resolvedClusterEndpoint(d *Diagnosis) cluster.Endpoint {
-	name := d.Nodes.Endpoint()
+	name := d.Nodes.ClientEndpoints.Configured()
 	for _, resolved := range []*cluster.Endpoint{d.Snapshot.ClusterEndpoint, d.Snapshot.Kubeconfig} {
 		if resolved != nil && resolved.Name == name {
 			return *resolved
@@ -151,7 +151,7 @@ func checkClientPath(d *Diagnosis, found *Symptoms, endpoint cluster.Endpoint, u
 
 // checkEndpointServes reports an endpoint that does not reach a working kube-apiserver.
 func checkEndpointServes(d *Diagnosis, found *Symptoms, endpoint cluster.Endpoint, working string, useVIP func(scope) []remedy.Step) (failed bool) {
-	if node := d.Nodes.OnlyNodeAt(endpoint.Addresses); node != "" && d.ServerOf(d.Snapshot.Node(node)).Serves == Fail {
+	if node := d.Nodes.ClientEndpoints.OnlyNodeAt(endpoint.Addresses); node != "" && d.ServerOf(d.Snapshot.Node(node)).Serves == Fail {
 		symptom := endpointNodeDownSymptom(endpoint, node, working, useVIP)
 		// If the cluster endpoint and the kubeconfig have this symptom, the kubeconfig's fallback applies.
 		found.report(d, symptom).describe = symptom.describe
@@ -180,7 +180,7 @@ func checkEndpointServes(d *Diagnosis, found *Symptoms, endpoint cluster.Endpoin
 // checkEndpointAccepts reports an endpoint that reaches the kube-apiservers but fails because of its
 // port or, for kubectl, because of the server certificate or the client certificate.
 func checkEndpointAccepts(d *Diagnosis, found *Symptoms, endpoint cluster.Endpoint, working string) (failed bool) {
-	isDirect := slices.ContainsFunc(endpoint.Addresses, d.Nodes.IsOurs)
+	isDirect := slices.ContainsFunc(endpoint.Addresses, d.Nodes.ClientEndpoints.IsClusterAddress)
 	isPassedThrough := slices.Contains(d.Snapshot.EndpointServer.Value.Certificate.DNSNames, "kubernetes")
 	u, err := url.Parse(endpoint.Name)
 	if err != nil || (!isDirect && !isPassedThrough) {
@@ -199,9 +199,9 @@ func checkEndpointAccepts(d *Diagnosis, found *Symptoms, endpoint cluster.Endpoi
 		return false
 	}
 	host := cmp.Or(endpoint.ServerName, u.Hostname())
-	isAddedByTalos := host == "*" || endpoint.Name == d.Nodes.Endpoint() || analysis.HostOf(endpoint.Name).IsValid()
+	isAddedByTalos := host == "*" || endpoint.Name == d.Nodes.ClientEndpoints.Configured() || analysis.HostOf(endpoint.Name).IsValid()
 	hasSNICertificate := analysis.Covers(endpoint.Certificate, host) // from --tls-sni-cert-key
-	if nodes := d.Nodes.LackName(host, endpoint); len(nodes) > 0 && !isAddedByTalos && !hasSNICertificate {
+	if nodes := d.Nodes.ClientEndpoints.NodesWithoutSAN(host, endpoint); len(nodes) > 0 && !isAddedByTalos && !hasSNICertificate {
 		found.report(d, certificateLacksNameSymptom(nodes, host, working))
 		return true
 	}
@@ -221,7 +221,7 @@ func checkKubeconfigCredentials(d *Diagnosis, found *Symptoms, kubeconfig *clust
 		return true
 	}
 	evidence := fmt.Sprintf("The certificate expired on %s.", kubeconfig.ClientExpires.UTC().Format(time.DateOnly))
-	if kubeconfig.ClientExpires.After(d.Nodes.Now()) {
+	if kubeconfig.ClientExpires.After(d.Nodes.Clocks.Now()) {
 		evidence = "The certificate has not expired. Likely cause: it was issued by another cluster or by a previous CA."
 	}
 	found.report(d, kubeconfigRejectedSymptom(evidence))
@@ -231,7 +231,7 @@ func checkKubeconfigCredentials(d *Diagnosis, found *Symptoms, kubeconfig *clust
 // endpointFailure returns the error of a request to the endpoint, or "" if it succeeded or was not made.
 func endpointFailure(d *Diagnosis, endpoint cluster.Endpoint) string {
 	server, wasProbed := d.Snapshot.EndpointServer.Get()
-	if endpoint.Error != "" || !wasProbed || endpoint.Name != d.Nodes.Endpoint() {
+	if endpoint.Error != "" || !wasProbed || endpoint.Name != d.Nodes.ClientEndpoints.Configured() {
 		return endpoint.Error
 	}
 	if foreign := identifyForeignServer(d, server, endpoint.Name); foreign != "" {
@@ -257,7 +257,7 @@ func workingServer(d *Diagnosis, excluded netip.Addr) string {
 			return d.APIServerAt(v.Addr)
 		}
 	}
-	if d.Etcd.HasMajority() != quorum.Won {
+	if d.Etcd.Quorum.Current() != quorum.Won {
 		return ""
 	}
 	for _, n := range d.Snapshot.Each() {

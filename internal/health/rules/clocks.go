@@ -105,11 +105,11 @@ func timeServerStatus(n *cluster.Node) Grade {
 // checkClockSkew compares each node's clock, and this machine's clock, with the median node clock.
 // Only the skew that exceeds the measurement error counts.
 func checkClockSkew(d *Diagnosis, found *Symptoms) {
-	clocks := d.Nodes.Clocks()
+	clocks := d.Nodes.Clocks.Known()
 	if len(clocks) == 0 {
 		return
 	}
-	median := analysis.MiddleOf(clocks)
+	median := analysis.MedianClock(clocks)
 	var inSync []string
 	for _, clock := range clocks {
 		if math.Abs(clock.Ahead-median.Ahead) <= maxEtcdClockSkew {
@@ -220,11 +220,11 @@ func localClockSkewSymptom(ahead float64) Symptom {
 // wrongClockFix advises which clock to correct when a certificate appears expired or not yet valid.
 // The reachable nodes show which clock is wrong.
 func wrongClockFix(d *Diagnosis) []remedy.Step {
-	clocks := d.Nodes.Clocks()
+	clocks := d.Nodes.Clocks.Known()
 	if len(clocks) == 0 {
 		return advise("Check this machine's clock, and then the clocks of the nodes.")
 	}
-	median := analysis.MiddleOf(clocks)
+	median := analysis.MedianClock(clocks)
 	if math.Abs(median.Ahead) <= analysis.TokensTolerate {
 		return advise("Check the node's clock on its console. This machine's clock is correct.")
 	}

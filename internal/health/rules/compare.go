@@ -46,12 +46,12 @@ func findUnusualAddresses(d *Diagnosis, found *Symptoms) {
 		}
 	}
 	for _, n := range d.Snapshot.Each() {
-		if usual := d.Nodes.UsualFor(n, etcdAddrs); usual.IsValid() {
+		if usual := d.Nodes.UsualSubnetFor(n, etcdAddrs); usual.IsValid() {
 			outlier := subnetOutlier{node: n, services: "etcd", addr: etcdAddrs[n], usual: usual}
 			found.report(d, outlier.etcdSymptom(d, kubeletAddrs[n] == etcdAddrs[n]))
 			continue
 		}
-		if usual := d.Nodes.UsualFor(n, kubeletAddrs); usual.IsValid() {
+		if usual := d.Nodes.UsualSubnetFor(n, kubeletAddrs); usual.IsValid() {
 			outlier := subnetOutlier{node: n, services: "the kubelet", addr: kubeletAddrs[n], usual: usual}
 			found.report(d, outlier.symptom(kubeletInOtherSubnet, "The other nodes may be unable to reach the node's pods and logs."))
 		}

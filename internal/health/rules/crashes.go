@@ -46,8 +46,8 @@ const sameMoment = 15 * time.Second
 
 // checkSimultaneousReboots reports nodes that shut down together, or booted together after a crash, within the last day.
 func checkSimultaneousReboots(d *Diagnosis, found *Symptoms) {
-	reportSimultaneous(d, found, Symptom{symptomType: bootedTogether, describe: describeBootedTogether}, d.Nodes.HasCrashed)
-	reportSimultaneous(d, found, Symptom{symptomType: shutDownTogether, describe: describeShutDownTogether}, d.Nodes.WasShutDown)
+	reportSimultaneous(d, found, Symptom{symptomType: bootedTogether, describe: describeBootedTogether}, d.Nodes.Boots.HasCrashed)
+	reportSimultaneous(d, found, Symptom{symptomType: shutDownTogether, describe: describeShutDownTogether}, d.Nodes.Boots.WasShutDown)
 }
 
 // reportSimultaneous reports each group of nodes on which an event occurred less than sameMoment after the previous one.
@@ -82,12 +82,12 @@ func reportSimultaneous(d *Diagnosis, found *Symptoms, symptom Symptom, event fu
 // checkFollowUpReboots reports nodes that shut down cleanly within a minute after another node.
 func checkFollowUpReboots(d *Diagnosis, found *Symptoms) {
 	for _, n := range d.Snapshot.Each() {
-		ago, wasShutDown := d.Nodes.WasShutDown(n)
+		ago, wasShutDown := d.Nodes.Boots.WasShutDown(n)
 		if !wasShutDown || ago >= pastDay {
 			continue
 		}
 		for _, first := range d.Snapshot.Each() {
-			firstAgo, firstWasShutDown := d.Nodes.WasShutDown(first)
+			firstAgo, firstWasShutDown := d.Nodes.Boots.WasShutDown(first)
 			gap := firstAgo - ago
 			if !firstWasShutDown || gap < sameMoment || gap >= time.Minute {
 				continue
@@ -122,7 +122,7 @@ func checkCrashes(d *Diagnosis, found *Symptoms) {
 
 // reportCrash reports the last crash of a node. needed are the nodes that etcd needs if it recurs.
 func reportCrash(d *Diagnosis, found *Symptoms, n *cluster.Node, needed []string) {
-	ago, crashed := d.Nodes.HasCrashed(n)
+	ago, crashed := d.Nodes.Boots.HasCrashed(n)
 	if !crashed {
 		return
 	}
@@ -161,8 +161,8 @@ type repeatedCrash struct {
 // repeatedCrashOf returns the last crash of a node if the node may crash again soon. A node that
 // crashes often can still run for hours between crashes.
 func repeatedCrashOf(d *Diagnosis, n *cluster.Node) (crash repeatedCrash, isRepeated bool) {
-	ago, crashed := d.Nodes.HasCrashed(n)
-	if blockingService, _ := d.Nodes.HoldsBoot(n); !crashed || blockingService != "" { // a blocked boot explains the reboot
+	ago, crashed := d.Nodes.Boots.HasCrashed(n)
+	if blockingService, _ := d.Nodes.Boots.BlockingServices(n); !crashed || blockingService != "" { // a blocked boot explains the reboot
 		return repeatedCrash{}, false
 	}
 	restarts, uptime := n.StaticPod.Value.Restarts, previousUptime(n)
@@ -181,7 +181,7 @@ func repeatedCrashOf(d *Diagnosis, n *cluster.Node) (crash repeatedCrash, isRepe
 func (d *Diagnosis) neededIfGone(names ...string) []string {
 	return d.Nodes.NamesOf(func(n *cluster.Node) bool {
 		others := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return name == n.Name })
-		return len(others) > 0 && d.Etcd.Without(append(others, n.Name)...) != quorum.Won
+		return len(others) > 0 && d.Etcd.Quorum.Without(append(others, n.Name)...) != quorum.Won
 	})
 }
 

@@ -22,10 +22,10 @@ func talosctlOn(n *cluster.Node, format string, words ...string) []remedy.Step {
 // takeDown returns steps that take a node down if etcd tolerates the loss of the node. Otherwise it
 // returns what to wait for.
 func (d *Diagnosis) takeDown(n *cluster.Node, proof remedy.Proof, steps ...remedy.Step) []remedy.Step {
-	if d.Etcd.Copes(n) == quorum.Won {
+	if d.Etcd.Quorum.Tolerates(n) == quorum.Won {
 		return remedy.Disrupt(n.At(), proof, quorum.Won, steps...)
 	}
-	if len(d.Snapshot.Nodes) == 1 && d.Etcd.Voters.Majority() < 2 {
+	if len(d.Snapshot.Nodes) == 1 && d.Etcd.Quorum.Voters.Majority() < 2 {
 		return advise("The fix requires a reboot of %s, the only control plane node. Choose a time when the Kubernetes API can be down.", n.Name)
 	}
 	return fix(
@@ -48,7 +48,7 @@ func rebootSteps(n *cluster.Node, explanation string) []remedy.Step {
 func (d *Diagnosis) dropAddresses(n *cluster.Node) []remedy.Step {
 	const explanation = "Reboot the node to remove the addresses:"
 	proof := remedy.OnlyIf("the addresses remain on the node")
-	if d.Etcd.HasMajority() == quorum.Lost {
+	if d.Etcd.Quorum.Current() == quorum.Lost {
 		return remedy.Disrupt(n.At(), proof, quorum.Won, rebootSteps(n, explanation)...)
 	}
 	return d.reboot(n, proof, explanation)
@@ -58,7 +58,7 @@ func (d *Diagnosis) dropAddresses(n *cluster.Node) []remedy.Step {
 // recovered, unless etcd tolerates the loss of all of them at once.
 func oneAtATime(on scope, n *cluster.Node, steps []remedy.Step) []remedy.Step {
 	down := on.nodes[:slices.Index(on.nodes, n.Name)+1]
-	if len(down) < 2 || on.d.Etcd.Without(down...) == quorum.Won {
+	if len(down) < 2 || on.d.Etcd.Quorum.Without(down...) == quorum.Won {
 		return steps
 	}
 	return fix(advise("Wait until the next reboot is safe:"), command("vipctl can-i reboot %s", n.Name), steps)
@@ -69,13 +69,13 @@ func oneAtATime(on scope, n *cluster.Node, steps []remedy.Step) []remedy.Step {
 func (d *Diagnosis) removeMember(m *analysis.Member, proof remedy.Proof) []remedy.Step {
 	var memberNodes []string
 	if m.State != analysis.Replaced && m.Node != nil {
-		if !d.Etcd.IsGone(m.Node) && m.Node.Reachable.Reason != cluster.Maintenance {
+		if !d.Etcd.Liveness.IsDown(m.Node) && m.Node.Reachable.Reason != cluster.Maintenance {
 			return nil
 		}
 		memberNodes = []string{m.Node.Name}
 	}
 	remove := talosctl(scope{d: d, nodes: memberNodes}.otherAddress(), "etcd remove-member %s", m.ID)
-	return remedy.Disrupt("", proof, d.Etcd.HasMajority(), remove...)
+	return remedy.Disrupt("", proof, d.Etcd.Quorum.Current(), remove...)
 }
 
 // rejoin returns the steps that make a node rejoin etcd with an empty data directory. The other
@@ -93,7 +93,7 @@ func (d *Diagnosis) rejoin(n *cluster.Node, proof remedy.Proof) []remedy.Step {
 		advise("%s:", explanation),
 		talosctlOn(n, "reset --system-labels-to-wipe EPHEMERAL --reboot --graceful=false"),
 	)
-	return remedy.Disrupt(n.At(), proof, d.Etcd.Without(n.Name), steps...)
+	return remedy.Disrupt(n.At(), proof, d.Etcd.Quorum.Without(n.Name), steps...)
 }
 
 // handOverVIPs returns the steps that move each VIP away from an owner that is not serving. Talos
@@ -102,7 +102,7 @@ func (d *Diagnosis) rejoin(n *cluster.Node, proof remedy.Proof) []remedy.Step {
 func handOverVIPs(d *Diagnosis, owner *cluster.Node) (steps []remedy.Step) {
 	for i := range d.VIPs {
 		v := &d.VIPs[i]
-		if v.Holder() != owner.Name || d.Etcd.Without(owner.Name) != quorum.Won {
+		if v.Holder() != owner.Name || d.Etcd.Quorum.Without(owner.Name) != quorum.Won {
 			continue
 		}
 		if successorsServe, _ := d.MoveOf(v, owner.Name).Verdict(); successorsServe == Pass {
@@ -170,16 +170,16 @@ func (d *Diagnosis) restore() []remedy.Step {
 	if mayRegainQuorum(d) {
 		return nil
 	}
-	if locked := d.Nodes.NamesOf(analysis.IsLocked); len(locked) >= d.Etcd.Lacking() {
+	if locked := d.Nodes.NamesOf(analysis.IsLocked); len(locked) >= d.Etcd.Quorum.Shortfall() {
 		return advise("Do not reset any node or restore etcd. The etcd data is still on %s, where Talos cannot unlock the disk yet.", text.List(locked))
 	}
-	source := d.Etcd.MostData()
+	source := d.Etcd.BestRecoverySource()
 	if source == nil {
 		return nil
 	}
 	backUp := fix(talosctlOn(source, "cp /var/lib/etcd/member/snap/db ."), command("vipctl doctor explain %s", EtcdQuorum))
-	members := d.Etcd.MemberCount()
-	if recoverable := members - d.Nodes.Count(d.Etcd.IsOutForGood); recoverable < quorum.Size(members) {
+	members := d.Etcd.Quorum.VoterCount()
+	if recoverable := members - d.Nodes.Count(d.Etcd.MustRejoin); recoverable < quorum.Size(members) {
 		return remedy.Disrupt(source.At(), remedy.Seen(), quorum.Won, fix(
 			advise("Do not reset %s. Only that node still has the etcd data, and no other member can restore quorum.", source.Name),
 			advise("Copy the etcd database from %s, then follow the restore procedure:", source.Name),
@@ -195,13 +195,13 @@ func (d *Diagnosis) restore() []remedy.Step {
 
 // mayRegainQuorum reports whether etcd may have quorum, or may regain it without a restore.
 func mayRegainQuorum(d *Diagnosis) bool {
-	if d.Etcd.HasMajority() != quorum.Lost || d.Etcd.Lacking() == 0 {
+	if d.Etcd.Quorum.Current() != quorum.Lost || d.Etcd.Quorum.Shortfall() == 0 {
 		return true
 	}
 	// Nodes that are unreachable from here may have quorum among themselves.
 	mayRunEtcd := func(n *cluster.Node) bool {
-		return d.Etcd.Runs(n) || (analysis.Silent(n) && analysis.TalosAPI(n) > analysis.Nothing)
+		return d.Etcd.Liveness.RunsUnreachable(n) || (analysis.Silent(n) && analysis.TalosAPI(n) > analysis.Nothing)
 	}
 	isReturning := func(name string) bool { return d.IsInTransition(d.Snapshot.Node(name)) }
-	return d.Nodes.Count(mayRunEtcd) > 0 || slices.ContainsFunc(d.Etcd.MissingNodes(), isReturning)
+	return d.Nodes.Count(mayRunEtcd) > 0 || slices.ContainsFunc(d.Etcd.Quorum.MissingNodes(), isReturning)
 }

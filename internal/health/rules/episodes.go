@@ -38,7 +38,7 @@ func groupEpisodes(d *Diagnosis) (all []episode) {
 	for _, n := range d.Snapshot.Each() {
 		for _, e := range n.Past.Value {
 			loggedAt := e.From
-			e.From, e.To = d.Nodes.ByOurClock(n, e.From), d.Nodes.ByOurClock(n, e.To)
+			e.From, e.To = d.Nodes.Clocks.ToLocal(n, e.From), d.Nodes.Clocks.ToLocal(n, e.To)
 			if of, isRelevant := lostNodeOf(d, n, e); isRelevant && d.Snapshot.TakenAt.Sub(e.To) < pastDay {
 				events = append(events, pastEvent{Event: e, by: n.Name, of: of, loggedAt: loggedAt})
 			}
@@ -101,7 +101,7 @@ func (e pastEvent) isTransfer(all []pastEvent) bool {
 // outage is over and the observer did not merely discover it while booting.
 func lostNodeOf(d *Diagnosis, observer *cluster.Node, e cluster.Event) (name string, isRelevant bool) {
 	m := d.Etcd.Member(e.Of)
-	if wasRemoved := m == nil && len(d.Etcd.Voters.Votes) > 0; wasRemoved {
+	if wasRemoved := m == nil && len(d.Etcd.Quorum.Voters.Votes) > 0; wasRemoved {
 		name = nodeOfRemovedMember(d, e)
 		return name, name != "" || e.What == cluster.LeaderLost
 	}
@@ -198,7 +198,7 @@ func etcdExitsOf(d *Diagnosis, n *cluster.Node) (exits []cluster.Event) {
 		return nil
 	}
 	add := func(at time.Time, why string) {
-		at = d.Nodes.ByOurClock(n, at)
+		at = d.Nodes.Clocks.ToLocal(n, at)
 		isSame := func(other cluster.Event) bool { return other.To.Sub(at).Abs() < apart }
 		if d.Snapshot.TakenAt.Sub(at) < pastDay && (why != "" || !slices.ContainsFunc(exits, isSame)) {
 			exits = append(exits, cluster.Event{What: cluster.EtcdEnded, From: at, To: at, Of: why})
@@ -223,7 +223,7 @@ func mayHaveRestarted(d *Diagnosis, name string, e *episode) bool {
 	if n.BootTime.Value.After(e.to) {
 		return true
 	}
-	started := d.Nodes.ByOurClock(n, analysis.Service(n, "etcd").Since)
+	started := d.Nodes.Clocks.ToLocal(n, analysis.Service(n, "etcd").Since)
 	if started.After(e.from) && isDuring(started) {
 		return true
 	}

@@ -60,7 +60,7 @@ func reportPastSpaceAlarms(d *Diagnosis, found *Symptoms) {
 	}
 	for _, n := range d.Snapshot.Each() {
 		for _, event := range n.Past.Value {
-			at := d.Nodes.ByOurClock(n, event.From)
+			at := d.Nodes.Clocks.ToLocal(n, event.From)
 			if event.What == cluster.SpaceAlarm && d.Snapshot.TakenAt.Sub(at) < pastDay {
 				found.reportPast(d, instant(at), pastNote(hadNoSpace, []string{n.Name},
 					"etcd on %s reached its quota and rejected writes until the NOSPACE alarm was disarmed", n.Name))
@@ -93,10 +93,10 @@ func reportPastAPIServerRestarts(d *Diagnosis, found *Symptoms) {
 // last day. A start soon after the boot or after the start of etcd, which waits for the bootstrap, is not a restart.
 func lastAPIServerRestart(d *Diagnosis, n *cluster.Node) time.Time {
 	pod := n.StaticPod.Value
-	if !pod.Ready || pod.Ended.Reason == "OOMKilled" || d.Nodes.Ago(n, pod.StartedAt) >= pastDay {
+	if !pod.Ready || pod.Ended.Reason == "OOMKilled" || d.Nodes.Clocks.Since(n, pod.StartedAt) >= pastDay {
 		return time.Time{}
 	}
-	at := d.Nodes.ByOurClock(n, pod.StartedAt)
+	at := d.Nodes.Clocks.ToLocal(n, pod.StartedAt)
 	if !n.BootTime.Known() || at.Sub(n.BootTime.Value) <= analysis.QuietAfterFailure {
 		return time.Time{}
 	}
@@ -195,13 +195,13 @@ func reportReboots(d *Diagnosis, found *Symptoms, e *episode) {
 			continue
 		}
 		downtime := span{from: since, to: n.BootTime.Value}
-		if _, crashed := d.Nodes.HasCrashed(n); crashed {
+		if _, crashed := d.Nodes.Boots.HasCrashed(n); crashed {
 			found.reportPast(d, downtime, pastNote(wasDownUntilBoot, []string{name},
 				"other etcd members could not reach %s until it booted after a crash or power loss", name))
 			continue
 		}
 		unexplainedUntil := n.BootTime.Value
-		if ago, wasShutDown := d.Nodes.WasShutDown(n); wasShutDown {
+		if ago, wasShutDown := d.Nodes.Boots.WasShutDown(n); wasShutDown {
 			unexplainedUntil = d.Snapshot.TakenAt.Add(-ago)
 		}
 		if unexplainedUntil.Sub(since) > analysis.QuietAfterFailure {

@@ -81,7 +81,7 @@ func commonServiceFailure(d *Diagnosis, n *cluster.Node) (cause analysis.Trouble
 			quoteError("That service is not running", analysis.Reason(analysis.Service(n, dependency))),
 		})
 	}
-	if d.Nodes.FetchesImages(n) {
+	if d.Nodes.IsPullingImages(n) {
 		return analysis.NoImage, "Talos is still pulling their images."
 	}
 	if cause == analysis.Arguments || cause == analysis.Usage { // each service has its own arguments
@@ -113,9 +113,9 @@ func checkKubeletService(d *Diagnosis, found *Symptoms, n *cluster.Node) {
 	if kubelet.State == "" || (kubelet.State == "Running" && !analysis.IsIll(kubelet)) {
 		return
 	}
-	cause, isRestarting := analysis.TroubleOf(kubelet), d.Nodes.IsRestarting(n)
+	cause, isRestarting := analysis.TroubleOf(kubelet), d.Nodes.IsKubeletRestarting(n)
 	isBlocked := cause != "" && (cause != analysis.OtherService || !isRestarting)
-	hasNeverRun := !analysis.HasRun(kubelet) && !isRestarting && !d.Nodes.IsStarting(n)
+	hasNeverRun := !analysis.HasRun(kubelet) && !isRestarting && !d.Nodes.Boots.IsStarting(n)
 
 	failure := kubeletFailure{node: n, service: kubelet}
 	symptom := Symptom{nodes: []string{n.Name}}

@@ -38,7 +38,7 @@ func checkNodeLatency(d *Diagnosis, found *Symptoms) {
 		if requests := timedOutRequests(n); isStageKnown && len(requests) > 1 {
 			found.report(d, requestsTimeOutSymptom(n, requests))
 		}
-		if d.Nodes.IsFarFromHere(n) {
+		if d.Nodes.Paths.HasHighLatency(n) {
 			severity, delayed := highLatency, nodesWithSlowEtcd(d)
 			if len(delayed) > 0 {
 				severity = highLatencyDelaysEtcd
@@ -66,7 +66,7 @@ func timedOutRequests(n *cluster.Node) (requests []string) {
 // nodesWithSlowEtcd returns the nodes whose etcd member responded slowly. A member waits for the
 // leader and the leader waits for its followers, so the cause can be on any node.
 func nodesWithSlowEtcd(d *Diagnosis) []string {
-	return d.Nodes.NamesOf(func(n *cluster.Node) bool { return d.Etcd.Took(n) > 0 })
+	return d.Nodes.NamesOf(func(n *cluster.Node) bool { return d.Etcd.SlowResponseTime(n) > 0 })
 }
 
 // slowEtcdDiskSymptom takes the summary of the waits that logline.SlowDisk returns.

@@ -88,7 +88,7 @@ func nodesInOldTerm(d *Diagnosis) (names []string) {
 			votes++
 		}
 	}
-	if votes < d.Etcd.Voters.Majority() {
+	if votes < d.Etcd.Quorum.Voters.Majority() {
 		return nil
 	}
 	return names
@@ -127,7 +127,7 @@ const retryAfterElection = "Check again in a few seconds. A leader election take
 
 func leaderlessSymptom(d *Diagnosis, m *analysis.Member) *Symptom {
 	summary := func(on scope) string { return fmt.Sprintf("etcd on %s has no leader", on.names()) }
-	if d.Etcd.HasMajority() == quorum.Lost {
+	if d.Etcd.Quorum.Current() == quorum.Lost {
 		describe := func(on scope) message { return message{Summary: summary(on), Fix: showEtcdMembers()} }
 		return memberSymptom(m, leaderlessWithoutQuorum, describe, nil)
 	}

@@ -73,7 +73,7 @@ func checkLearners(d *Diagnosis, found *Symptoms) {
 // reportMembers reports the member symptoms that belong to the given checks. It also covers
 // members that are known only from their own node, because no node returned a member list.
 func reportMembers(d *Diagnosis, found *Symptoms, checks ...string) {
-	for _, m := range d.Etcd.OnNodes() {
+	for _, m := range d.Etcd.MembersOrNodes() {
 		if symptom := diagnoseMember(d, m); symptom != nil && slices.Contains(checks, symptom.Check) {
 			found.report(d, *symptom)
 		}

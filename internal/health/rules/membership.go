@@ -64,7 +64,7 @@ func isNonMember(d *Diagnosis, name string) bool {
 
 func diagnoseNonMember(d *Diagnosis, o analysis.Outsider) Symptom {
 	n := o.Node
-	trouble, waited := analysis.EtcdTrouble(n), d.Nodes.WaitsToJoin(o)
+	trouble, waited := analysis.EtcdTrouble(n), d.Nodes.JoinWaitTime(o)
 	hasKnownCause := waited > analysis.StartingLimit && len(fixServiceFailure(scope{d: d, nodes: []string{n.Name}}, "etcd", trouble)) > 0
 	isOverdue := waited > analysis.JoiningLimit || hasKnownCause
 	hasBadCertificate := trouble == analysis.Certificate || trouble == analysis.Authority
@@ -125,7 +125,7 @@ func rejoinNonMember(d *Diagnosis, o analysis.Outsider) []remedy.Step {
 func checkMemberLists(d *Diagnosis, found *Symptoms) {
 	var zombieIDs []string
 	for _, n := range d.Snapshot.Each() {
-		zombies := d.Etcd.Returned(n)
+		zombies := d.Etcd.ResurrectedMembers(n)
 		if len(zombies) == 0 {
 			continue
 		}
@@ -236,7 +236,7 @@ func zombieMembersSymptom(d *Diagnosis, n *cluster.Node, zombies []cluster.Membe
 	steps := fix(
 		advise("Do not reboot or upgrade any node until all nodes list the same members. Take an etcd snapshot first:"),
 		talosctl(address, "etcd snapshot etcd.db"),
-		remedy.Disrupt(n.At(), remedy.OnlyIf("no machine has the addresses of these members"), d.Etcd.HasMajority(), remove...),
+		remedy.Disrupt(n.At(), remedy.OnlyIf("no machine has the addresses of these members"), d.Etcd.Quorum.Current(), remove...),
 		advise("Before the next upgrade, bring nodes with Talos 1.10 or older to the latest 1.10 patch release, which keeps removed members from reappearing."),
 	)
 	count := text.Count(len(zombies), "unknown member", "unknown members")

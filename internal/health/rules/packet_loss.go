@@ -40,14 +40,14 @@ func checkSharedPacketLoss(d *Diagnosis, found *Symptoms) {
 
 // checkPathToNode reports faults on the path to a node that responds at least some of the time.
 func checkPathToNode(d *Diagnosis, found *Symptoms, n *cluster.Node) {
-	stallsLocally, stalledPeers := d.Nodes.StallsHere(n), d.Nodes.StallsWith(n)
-	if len(stalledPeers) > 0 && (stallsLocally || d.Nodes.IsSlowFromHere(n)) {
+	stallsLocally, stalledPeers := d.Nodes.Paths.HasPacketLoss(n), d.Etcd.Peers.StalledWith(n)
+	if len(stalledPeers) > 0 && (stallsLocally || d.Nodes.Paths.IsSlow(n)) {
 		symptom := found.report(d, nodePacketLossSymptom(n, stalledPeers))
 		symptom.affected = slices.Concat(stalledPeers, nodesWithSlowEtcd(d))
 		return
 	}
 	if stallsLocally {
-		if waitingPeers := d.Nodes.AllWaitFor(n); len(waitingPeers) > 0 {
+		if waitingPeers := d.Etcd.Peers.AllWaitingFor(n); len(waitingPeers) > 0 {
 			found.report(d, nodePacketLossSymptom(n, waitingPeers))
 			return
 		}
@@ -86,7 +86,7 @@ func wasReachedDirectly(d *Diagnosis, n *cluster.Node) bool {
 func reportLargePacketLoss(d *Diagnosis, found *Symptoms, n *cluster.Node) {
 	symptom := found.report(d, Symptom{symptomType: largePacketLoss, nodes: []string{n.Name}, describe: describeLargePacketLoss})
 	symptom.affected = d.Nodes.NamesOf(func(n *cluster.Node) bool {
-		return d.Nodes.IsLeaderSilent(n) && d.Etcd.Member(n.LatestEtcd().Value.Leader) == nil
+		return d.Nodes.CannotReachLeader(n) && d.Etcd.Member(n.LatestEtcd().Value.Leader) == nil
 	})
 }
 

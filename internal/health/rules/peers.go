@@ -87,7 +87,7 @@ func checkPeerAddresses(d *Diagnosis, found *Symptoms) {
 	var dhcpNodes, dhcpAddresses []string
 	for _, m := range members {
 		nodes, addr := []string{m.Node.Name}, analysis.PeerAddr(m)
-		if d.Nodes.IsOnAll(addr) {
+		if d.Nodes.ClientEndpoints.IsAnycast(addr) {
 			found.report(d, Symptom{symptomType: sharedPeerAddress, nodes: nodes, describe: describeSharedPeerAddress(addr)})
 		}
 		if analysis.UsesPublic(m.Node, addr) {
@@ -143,20 +143,20 @@ func reportWrongPeerAddresses(d *Diagnosis, found *Symptoms, members []*analysis
 
 // checkPeerConnections reports members that cannot reach each other in one or both directions.
 func checkPeerConnections(d *Diagnosis, found *Symptoms) {
-	for _, gap := range d.Etcd.ShutOut {
+	for _, gap := range d.Etcd.Peers.Filtered {
 		found.report(d, Symptom{symptomType: inboundPeersBlocked, nodes: gap.There, mergeKey: "inbound", describe: describeBlockedInboundPeers(gap.Here)})
 	}
 
 	nodes := len(d.Snapshot.Nodes)
-	if pairs := nodes * (nodes - 1) / 2; nodes > 2 && len(d.Etcd.Cut) == pairs {
+	if pairs := nodes * (nodes - 1) / 2; nodes > 2 && len(d.Etcd.Peers.Partitioned) == pairs {
 		describe := describeBlockedPeerPort
-		if d.Etcd.LosesLarge() {
+		if d.Etcd.Peers.DropsLargePackets() {
 			describe = describePeerPacketLoss
 		}
 		found.report(d, Symptom{symptomType: allPeersPartitioned, nodes: d.Nodes.Names(), describe: describe})
 	}
 
-	for _, gap := range d.Etcd.Gaps() {
+	for _, gap := range d.Etcd.Peers.Partitions() {
 		found.report(d, Symptom{symptomType: peersPartitioned, nodes: slices.Concat(gap.Here, gap.There), describe: describePartitionedPeers(d, gap)})
 	}
 }
@@ -167,7 +167,7 @@ func checkUnreachablePeers(d *Diagnosis, found *Symptoms) {
 	if len(d.Etcd.Members) > 0 {
 		return
 	}
-	outdated, unreachable := d.Etcd.SoughtInVain()
+	outdated, unreachable := d.Etcd.Peers.UnreachableAddresses()
 	if len(outdated) > 0 {
 		found.report(d, Symptom{symptomType: allPeersRenumbered, affected: d.Nodes.Names(), describe: describeRenumberedPeers(outdated)})
 	}
@@ -247,7 +247,7 @@ func advertiseNodeSubnet(on scope) []remedy.Step {
 	)
 }
 
-func describePartitionedPeers(d *Diagnosis, gap analysis.Gap) func(scope) message {
+func describePartitionedPeers(d *Diagnosis, gap analysis.Partition) func(scope) message {
 	steps := checkPeerPortAndMTU()
 	for _, name := range slices.Concat(gap.Here, gap.There) {
 		n := d.Snapshot.Node(name)
@@ -261,7 +261,7 @@ func describePartitionedPeers(d *Diagnosis, gap analysis.Gap) func(scope) messag
 				name, addr, d.setting("nodeIPSetting")))
 		}
 	}
-	labeled := analysis.Gap{Here: d.labels(gap.Here), There: d.labels(gap.There)}
+	labeled := analysis.Partition{Here: d.labels(gap.Here), There: d.labels(gap.There)}
 	return func(scope) message {
 		return message{
 			Summary:  "etcd members " + gap.String(),

@@ -83,7 +83,7 @@ func checkVoterCount(d *Diagnosis, found *Symptoms) {
 	if len(d.Etcd.Outsiders) > 0 || slices.ContainsFunc(d.Etcd.Members, isTransient) {
 		return
 	}
-	switch voters := len(d.Etcd.Voters.Votes); {
+	switch voters := len(d.Etcd.Quorum.Voters.Votes); {
 	case voters == 2:
 		found.report(d, Symptom{symptomType: twoVoters, describe: describeTwoVoters})
 	case quorum.HasRedundantVoter(voters):
@@ -93,12 +93,12 @@ func checkVoterCount(d *Diagnosis, found *Symptoms) {
 
 // checkEtcdQuorum reports that etcd has lost quorum, or the members that it needs to keep quorum.
 func checkEtcdQuorum(d *Diagnosis, found *Symptoms) {
-	if d.Etcd.HasMajority() == quorum.Lost {
-		found.report(d, Symptom{symptomType: quorumLost, nodes: d.Etcd.MissingNodes(), describe: describeQuorumLost(d)})
+	if d.Etcd.Quorum.Current() == quorum.Lost {
+		found.report(d, Symptom{symptomType: quorumLost, nodes: d.Etcd.Quorum.MissingNodes(), describe: describeQuorumLost(d)})
 		return
 	}
-	voters := len(d.Etcd.Voters.Votes)
-	if !d.Nodes.WasEtcdAsked() || voters == 0 {
+	voters := len(d.Etcd.Quorum.Voters.Votes)
+	if !d.Nodes.WasEtcdQueried() || voters == 0 {
 		return
 	}
 	if voters == 1 && len(d.Snapshot.Nodes) == 1 {
@@ -106,7 +106,7 @@ func checkEtcdQuorum(d *Diagnosis, found *Symptoms) {
 		return
 	}
 
-	required, possiblyRequired := d.Etcd.Needed()
+	required, possiblyRequired := d.Etcd.Quorum.CriticalMembers()
 	if len(required) > 0 {
 		t := quorumAtRisk
 		if isRiskReportedElsewhere(d) {
@@ -114,14 +114,14 @@ func checkEtcdQuorum(d *Diagnosis, found *Symptoms) {
 		}
 		found.report(d, Symptom{
 			symptomType: t,
-			nodes:       d.Etcd.MissingNodes(),
+			nodes:       d.Etcd.Quorum.MissingNodes(),
 			describe:    describeQuorumAtRisk(d, required, "would"),
 		}).blockOn(nodesOfMembers(d, required))
 	}
 	if len(possiblyRequired) > 0 && voters > 1 {
 		found.report(d, Symptom{
 			symptomType: quorumUncertain,
-			nodes:       text.Add(d.Etcd.MissingNodes(), nodesWithUnknownPeers(d.Etcd)...),
+			nodes:       text.Add(d.Etcd.Quorum.MissingNodes(), nodesWithUnknownPeers(d.Etcd)...),
 			describe:    describeQuorumAtRisk(d, possiblyRequired, "may"),
 		}).blockOn(nodesOfMembers(d, possiblyRequired))
 	}
@@ -135,7 +135,7 @@ func isRiskReportedElsewhere(d *Diagnosis) bool {
 		return true
 	}
 	isUnhealthyVoter := func(m *analysis.Member) bool { return m.IsKnown() && !m.IsWell() && !m.Learner }
-	return len(d.Etcd.Voters.Votes) < quorum.MinVoters && !slices.ContainsFunc(d.Etcd.Members, isUnhealthyVoter)
+	return len(d.Etcd.Quorum.Voters.Votes) < quorum.MinVoters && !slices.ContainsFunc(d.Etcd.Members, isUnhealthyVoter)
 }
 
 // nodesOfMembers returns the names of the nodes that run the members with the given labels.
@@ -153,20 +153,20 @@ func nodesOfMembers(d *Diagnosis, labels []string) (names []string) {
 func nodesWithUnknownPeers(etcd *analysis.Etcd) []string {
 	return etcd.NamesOf(func(n *cluster.Node) bool {
 		includesNode := func(pair [2]*analysis.Member) bool { return pair[0].Node == n || pair[1].Node == n }
-		return !n.Peers.Known() && slices.ContainsFunc(etcd.Unseen, includesNode)
+		return !n.Peers.Known() && slices.ContainsFunc(etcd.Peers.Unverified, includesNode)
 	})
 }
 
 // QuorumLossEvidence returns a clause that states how the snapshot shows that etcd has lost quorum.
 func QuorumLossEvidence(d *Diagnosis) string {
-	if d.Etcd.Without() == quorum.Lost {
+	if d.Etcd.Quorum.Without() == quorum.Lost {
 		return healthyVoterCount(d)
 	}
 	var leaderless []string
 	var logged string // the first error only, because the others may be its consequences
 	for _, n := range d.Snapshot.Each() {
 		status, known := n.LatestEtcd().Get()
-		if (known && status.Leader == "") || d.Etcd.LooksForMembers(n) {
+		if (known && status.Leader == "") || d.Etcd.IsWaitingForQuorum(n) {
 			leaderless = append(leaderless, n.Name)
 			logged = cmp.Or(logged, analysis.Short(n.EtcdError.Value))
 		}
@@ -182,21 +182,21 @@ func QuorumLossEvidence(d *Diagnosis) string {
 }
 
 func healthyVoterCount(d *Diagnosis) string {
-	healthy, _ := d.Etcd.Left()
+	healthy, _ := d.Etcd.Quorum.Remaining()
 	verb := "are"
 	if healthy == 1 {
 		verb = "is"
 	}
-	voters := text.Count(len(d.Etcd.Voters.Votes), "member", "members")
-	return fmt.Sprintf("%d of %s %s healthy, and quorum requires %d", healthy, voters, verb, d.Etcd.Voters.Majority())
+	voters := text.Count(len(d.Etcd.Quorum.Voters.Votes), "member", "members")
+	return fmt.Sprintf("%d of %s %s healthy, and quorum requires %d", healthy, voters, verb, d.Etcd.Quorum.Voters.Majority())
 }
 
 func describeQuorumLost(d *Diagnosis) func(scope) message {
-	isUnrecoverable := func(name string) bool { return d.Etcd.IsOutForGood(d.Snapshot.Node(name)) }
-	recoverable := slices.DeleteFunc(slices.Clone(d.Etcd.MissingNodes()), isUnrecoverable)
+	isUnrecoverable := func(name string) bool { return d.Etcd.MustRejoin(d.Snapshot.Node(name)) }
+	recoverable := slices.DeleteFunc(slices.Clone(d.Etcd.Quorum.MissingNodes()), isUnrecoverable)
 
 	var fallback []remedy.Step
-	if d.Etcd.Lacking() == 1 && len(recoverable) > 1 {
+	if d.Etcd.Quorum.Shortfall() == 1 && len(recoverable) > 1 {
 		fallback = advise("Recovering either %s is enough to restore etcd quorum and the VIP.", text.Any(recoverable))
 	}
 	fallback = fix(fallback, d.restore())
@@ -219,7 +219,7 @@ func regainQuorum(d *Diagnosis, on scope, recoverable []string) []remedy.Step {
 		return useSameSecrets()
 	case len(recoverable) > 0:
 		return advise("Bring etcd back up on %s.", text.List(recoverable))
-	case len(d.Etcd.MissingNodes()) > 0:
+	case len(d.Etcd.Quorum.MissingNodes()) > 0:
 		return nil // the fallback explains why the missing members cannot help
 	default:
 		return fix(

@@ -68,7 +68,7 @@ func checkNodeReadiness(d *Diagnosis, found *Symptoms) {
 // classifyReadiness returns the type and message of a node that is not ready. It returns nil if the
 // node is ready, or if its status is unknown or stale.
 func classifyReadiness(d *Diagnosis, n *cluster.Node) (*symptomType, func(scope) message) {
-	if services, untilReboot := d.Nodes.HoldsBoot(n); services != "" {
+	if services, untilReboot := d.Nodes.Boots.BlockingServices(n); services != "" {
 		return bootIncomplete, func(on scope) message { return describeIncompleteBoot(on, n, services, untilReboot) }
 	}
 	isRunning := n.Stage.Value.Stage == "running"
@@ -100,7 +100,7 @@ func classifyReadiness(d *Diagnosis, n *cluster.Node) (*symptomType, func(scope)
 // kubelet or kube-apiserver started.
 func hasStalePodStatus(d *Diagnosis, n *cluster.Node) bool {
 	serverJustStarted := n.APIServer.Value.Status == http.StatusOK && analysis.MissesOnly(n, "kube-apiserver")
-	return (serverJustStarted || d.Nodes.IsRestarting(n)) && analysis.MissesOnly(n, "staticPods", "nodeReady")
+	return (serverJustStarted || d.Nodes.IsKubeletRestarting(n)) && analysis.MissesOnly(n, "staticPods", "nodeReady")
 }
 
 func isOnlyNotReadyInKubernetes(n *cluster.Node) bool {
@@ -108,8 +108,8 @@ func isOnlyNotReadyInKubernetes(n *cluster.Node) bool {
 }
 
 func hasJustStartedServices(d *Diagnosis, n *cluster.Node) bool {
-	kubeletJustStarted := d.Nodes.IsRestarting(n) && analysis.MissesOnly(n, "staticPods", "nodeReady", "services: kubelet")
-	return kubeletJustStarted || d.Etcd.IsHealthOld(n)
+	kubeletJustStarted := d.Nodes.IsKubeletRestarting(n) && analysis.MissesOnly(n, "staticPods", "nodeReady", "services: kubelet")
+	return kubeletJustStarted || d.Etcd.IsHealthStale(n)
 }
 
 // isUnregisteredNode reports whether Kubernetes has no Node object for the node. If no node has
@@ -166,7 +166,7 @@ func describeNotReadyYet(on scope, n *cluster.Node) message {
 
 func describeNotRegistered(on scope, n *cluster.Node) message {
 	cause := "Likely cause: the Node object was deleted."
-	if on.d.Nodes.Ago(n, analysis.Service(n, "kubelet").Since) < 24*time.Hour {
+	if on.d.Nodes.Clocks.Since(n, analysis.Service(n, "kubelet").Since) < 24*time.Hour {
 		cause = "Either the kubelet failed to register, or the Node object was deleted."
 	}
 	return message{

@@ -102,7 +102,7 @@ func ofMembers(rest Requirement) Requirement {
 		switch {
 		case len(d.Etcd.Members) > 0:
 			return rest(d)
-		case !d.Nodes.WasEtcdAsked():
+		case !d.Nodes.WasEtcdQueried():
 			return Skip, "etcd data was not collected", nil
 		default:
 			return Unknown, "the etcd member list is unavailable", nil
@@ -126,10 +126,10 @@ func knowsSegment(d *Diagnosis) (Grade, string, []string) {
 
 // knowsMajority skips the check for a single node, which is fine as it is.
 func knowsMajority(d *Diagnosis) (Grade, string, []string) {
-	if len(d.Etcd.Voters.Votes) == 1 && len(d.Snapshot.Nodes) == 1 {
+	if len(d.Etcd.Quorum.Voters.Votes) == 1 && len(d.Snapshot.Nodes) == 1 {
 		return Skip, "the cluster has only one control plane node", nil
 	}
-	if !d.Nodes.WasEtcdAsked() {
+	if !d.Nodes.WasEtcdQueried() {
 		return Skip, "etcd data was not collected", nil
 	}
 	return Pass, "", nil
@@ -139,9 +139,9 @@ func knowsAlarms(d *Diagnosis) (Grade, string, []string) {
 	switch {
 	case d.Nodes.Count(analysis.TellsAlarms) > 0:
 		return Pass, "", nil
-	case !d.Nodes.WasEtcdAsked():
+	case !d.Nodes.WasEtcdQueried():
 		return Skip, "etcd data was not collected", nil
-	case d.Nodes.HidesAlarms():
+	case d.Nodes.AreAlarmsForbidden():
 		return Skip, AlarmsHidden, nil
 	default:
 		return Unknown, "no etcd member returned the alarm list", nil
@@ -237,7 +237,7 @@ func knowsCertificate(d *Diagnosis) (Grade, string, []string) {
 
 // knowsUse skips the check if the endpoint is a name, which can lead anywhere.
 func knowsUse(d *Diagnosis) (Grade, string, []string) {
-	if analysis.HostOf(d.Nodes.Endpoint()).IsValid() {
+	if analysis.HostOf(d.Nodes.ClientEndpoints.Configured()).IsValid() {
 		return Pass, "", nil
 	}
 	return Skip, "the IP address of the cluster endpoint is unknown", nil

@@ -72,11 +72,11 @@ func checkMachineStages(d *Diagnosis, found *Symptoms) {
 			continue
 		}
 		since, stuckService := analysis.Stopping(n)
-		if since.IsZero() || d.Nodes.Ago(n, since) <= maxShutdownTime {
+		if since.IsZero() || d.Nodes.Clocks.Since(n, since) <= maxShutdownTime {
 			found.report(d, goingDownSymptom(n))
 			continue
 		}
-		found.report(d, stuckGoingDownSymptom(n, d.Nodes.Ago(n, since), stuckService))
+		found.report(d, stuckGoingDownSymptom(n, d.Nodes.Clocks.Since(n, since), stuckService))
 	}
 }
 
@@ -91,14 +91,14 @@ func blocksServiceStart(n *cluster.Node, unmet string) bool {
 func (d *Diagnosis) IsInTransition(n *cluster.Node) bool {
 	isWaiting := slices.ContainsFunc(n.Stage.Value.Unmet, func(unmet string) bool { return blocksServiceStart(n, unmet) })
 	isGoingDown := slices.Contains([]string{stageRebooting, stageUpgrading, stageShuttingDown, stageResetting}, n.Stage.Value.Stage)
-	return isWaiting || isGoingDown || d.Nodes.IsStarting(n)
+	return isWaiting || isGoingDown || d.Nodes.Boots.IsStarting(n)
 }
 
 // vipsReturnByThemselves reports whether all nodes booted within the last minutes, as after a power
 // outage, and nothing prevents etcd from granting a lease. The VIP is free once the etcd lease of
 // its previous owner has expired. etcd renews that lease when it starts.
 func (d *Diagnosis) vipsReturnByThemselves() bool {
-	hasBooted := func(n *cluster.Node) bool { return d.Nodes.HasBootedWithin(maxVIPStartup, n) }
+	hasBooted := func(n *cluster.Node) bool { return d.Nodes.Boots.HasBootedWithin(maxVIPStartup, n) }
 	etcdKeepsExiting := func(n *cluster.Node) bool { return analysis.EndsByItself(analysis.Service(n, "etcd")) }
 	nodes := len(d.Snapshot.Nodes)
 	if nodes < 2 || d.Nodes.Count(hasBooted) < nodes {
@@ -121,7 +121,7 @@ func needsRepairToOwnVIP(d *Diagnosis, n *cluster.Node) bool {
 		return true
 	}
 	// If nothing else keeps a node with a settled kubelet out of the election, it lacks the interface.
-	isKubeletSettled := !kubelet.Since.IsZero() && !d.Nodes.IsRestarting(n)
+	isKubeletSettled := !kubelet.Since.IsZero() && !d.Nodes.IsKubeletRestarting(n)
 	return isKubeletSettled && analysis.CampaignsNowhere(n) && d.WhyNoCampaign(n) == ""
 }
 

@@ -64,7 +64,7 @@ const talosconfigRenewalMargin = 30 * 24 * time.Hour
 
 // checkTalosconfigExpiry reports a talosconfig that has expired or expires soon.
 func checkTalosconfigExpiry(d *Diagnosis, found *Symptoms) {
-	expiry, now := d.Snapshot.CredentialsExpire, d.Nodes.Now()
+	expiry, now := d.Snapshot.CredentialsExpire, d.Nodes.Clocks.Now()
 	if expiry.IsZero() || expiry.Sub(now) >= talosconfigRenewalMargin {
 		return
 	}
@@ -150,7 +150,7 @@ func talosconfigPartlyRejectedSymptom(d *Diagnosis, n *cluster.Node) Symptom {
 // Talos has issued one-year certificates since September 2023, and ten-year certificates before.
 // Talos 1.12 and later reject the older certificates, which lack a key usage (siderolabs/talos#12870).
 func rejectionEvidenceFromDates(d *Diagnosis) string {
-	expiry, now := d.Snapshot.CredentialsExpire, d.Nodes.Now()
+	expiry, now := d.Snapshot.CredentialsExpire, d.Nodes.Clocks.Now()
 	if !expiry.IsZero() && !expiry.After(now) {
 		return fmt.Sprintf("The talosconfig expired on %s.", talosconfigExpiryDate(d))
 	}

@@ -55,7 +55,7 @@ const maxTalosAPIStartup = 2 * time.Minute
 // checkReachability reports nodes that are unreachable or lose packets. How far a request got shows
 // where the fault is.
 func checkReachability(d *Diagnosis, found *Symptoms) {
-	if d.Etcd.IsCutOff() {
+	if d.Etcd.Liveness.IsClusterUnreachable() {
 		found.report(d, clusterUnreachableSymptom(d))
 		return
 	}
@@ -68,7 +68,7 @@ func checkReachability(d *Diagnosis, found *Symptoms) {
 }
 
 func checkNodeReachability(d *Diagnosis, found *Symptoms, n *cluster.Node) {
-	if analysis.DropsNew(n) && d.Nodes.StallsHere(n) {
+	if analysis.DropsNew(n) && d.Nodes.Paths.HasPacketLoss(n) {
 		found.report(d, droppedConnectionsSymptom(n))
 		return
 	}
@@ -83,7 +83,7 @@ func checkNodeReachability(d *Diagnosis, found *Symptoms, n *cluster.Node) {
 		found.report(d, duplicateMACSymptom(n, twin))
 		return
 	}
-	if d.Etcd.Runs(n) {
+	if d.Etcd.Liveness.RunsUnreachable(n) {
 		reportRunningNode(d, found, n)
 		return
 	}
@@ -291,7 +291,7 @@ func applyConfigInsecurely(on scope) (steps []remedy.Step) {
 
 // changedAddressFix returns the steps for a node that discovery also lists at other addresses.
 func changedAddressFix(d *Diagnosis, n *cluster.Node) []remedy.Step {
-	addresses := d.Nodes.OtherAddresses(n)
+	addresses := d.Nodes.Paths.AlternateAddresses(n)
 	if len(addresses) == 0 {
 		return nil
 	}
@@ -326,7 +326,7 @@ func lostMemberFix(d *Diagnosis, n *cluster.Node) []remedy.Step {
 		return d.removeMember(member, remedy.OnlyIf("the node returns with a different hostname, which leaves its old etcd member behind"))
 	}
 	offline := d.Nodes.Count(func(n *cluster.Node) bool { return n.Reachable.Reason == cluster.NoConnection })
-	if preventsEtcdJoin(d, n) || (offline > 1 && d.Etcd.HasMajority() == quorum.Won) {
+	if preventsEtcdJoin(d, n) || (offline > 1 && d.Etcd.Quorum.Current() == quorum.Won) {
 		return d.removeMember(member, remedy.OnlyIf("%s is permanently lost, because etcd rejects the data of a removed member", n.Name))
 	}
 	return nil
@@ -415,7 +415,7 @@ func runningNodeEvidence(on scope) string {
 	if analysis.KubeAPI(n.APIServer) >= analysis.Packet {
 		services = append(services, "kube-apiserver")
 	}
-	if d.Etcd.Connected(n) == quorum.Won {
+	if d.Etcd.Peers.Connected(n) == quorum.Won {
 		services = append(services, "etcd")
 	}
 	evidence := "The node is running."

@@ -80,7 +80,7 @@ func checkVIPConfig(d *Diagnosis, found *Symptoms) {
 	}
 	for i := range d.VIPs {
 		v := &d.VIPs[i]
-		if d.Nodes.IsByOthers(v) {
+		if d.Nodes.IsExternallyManaged(v) {
 			continue
 		}
 		for _, n := range d.Snapshot.Each() {
@@ -105,7 +105,7 @@ func checkMissingVIP(d *Diagnosis, found *Symptoms) {
 	if hasLoadBalancer || hasRoundRobinDNS {
 		return
 	}
-	if endpoint := analysis.HostOf(d.Nodes.Endpoint()); d.Nodes.IsOnAll(endpoint) {
+	if endpoint := analysis.HostOf(d.Nodes.ClientEndpoints.Configured()); d.Nodes.ClientEndpoints.IsAnycast(endpoint) {
 		found.report(d, routedEndpointSymptom(endpoint))
 		return
 	}
@@ -231,7 +231,7 @@ func checkMTUs(d *Diagnosis, found *Symptoms) {
 	}
 	symptom := Symptom{symptomType: mtuMismatch}
 	impact := "Large packets between the nodes may be dropped, while small packets get through."
-	if d.Etcd.LosesLarge() {
+	if d.Etcd.Peers.DropsLargePackets() {
 		symptom = Symptom{symptomType: mtuMismatchWithLoss, nodes: d.Nodes.Names()}
 		impact = "Large packets between the nodes are dropped, while small packets get through."
 	}

@@ -37,7 +37,7 @@ func (d *Diagnosis) MoveOf(v *analysis.VIP, down ...string) Move {
 		case analysis.Silent(n):
 			serves, why = Unknown, "which is unreachable"
 		case serves == Fail:
-		case d.Nodes.StallsHere(n):
+		case d.Nodes.Paths.HasPacketLoss(n):
 			serves, why = Unknown, "where some connections stall"
 		case !reportsElections(n):
 			serves, why = Unknown, "whose VIP election status is unknown"
@@ -51,7 +51,7 @@ func reportsElections(n *cluster.Node) bool { return n.Campaigns.Known() && n.VI
 
 // mayBeCandidate reports whether a node is in the election for the VIP, or may be.
 func mayBeCandidate(d *Diagnosis, n *cluster.Node, v *analysis.VIP) bool {
-	if d.Etcd.IsGone(n) || n.Reachable.Reason == cluster.Maintenance {
+	if d.Etcd.Liveness.IsDown(n) || n.Reachable.Reason == cluster.Maintenance {
 		return false
 	}
 	if !reportsElections(n) {
@@ -69,7 +69,7 @@ func wouldServe(d *Diagnosis, n *cluster.Node, v *analysis.VIP) (Grade, string) 
 	case api.Serves != Pass:
 		return api.Serves, "whose kube-apiserver may not be ready"
 	}
-	if _, again := d.Nodes.LastRestart(n); again {
+	if _, again := d.Nodes.APIServers.LastRestart(n); again {
 		return Unknown, "whose kube-apiserver keeps restarting"
 	}
 	var network Symptoms

@@ -130,7 +130,7 @@ func willReleaseVIP(d *Diagnosis, v *analysis.VIP) bool {
 	listsMembers := func(n *cluster.Node) bool { return len(n.Members.Value) > 0 }
 	nodes := d.Snapshot.Each()
 	quorumWasSeen := !slices.ContainsFunc(nodes, isDown) && slices.ContainsFunc(nodes, listsMembers)
-	return v.Holder() != "" && !quorumWasSeen && d.Etcd.HasMajority() == quorum.Lost
+	return v.Holder() != "" && !quorumWasSeen && d.Etcd.Quorum.Current() == quorum.Lost
 }
 
 // vipLeaseTTL returns the TTL of the VIP lease for use in a message.
@@ -256,7 +256,7 @@ func unownedVIPImpact(d *Diagnosis, v *analysis.VIP) string {
 	if wasProbed && *v.Reachable {
 		return ""
 	}
-	if (!wasProbed && v.Ownership != vip.Unowned) || d.Etcd.IsCutOff() {
+	if (!wasProbed && v.Ownership != vip.Unowned) || d.Etcd.Liveness.IsClusterUnreachable() {
 		return ""
 	}
 
@@ -264,10 +264,10 @@ func unownedVIPImpact(d *Diagnosis, v *analysis.VIP) string {
 	if v.Last != "" {
 		subject += " (last owner " + v.Last + ")"
 	}
-	if d.Etcd.HasMajority() == quorum.Lost {
+	if d.Etcd.Quorum.Current() == quorum.Lost {
 		return subject + " is down until etcd regains quorum."
 	}
-	if running := d.Etcd.MayBeOn(v); len(running) > 0 {
+	if running := d.Etcd.Liveness.PossibleOwners(v); len(running) > 0 {
 		others := slices.DeleteFunc(running, func(name string) bool { return name == v.Last })
 		if len(others) == 0 {
 			return fmt.Sprintf("%s is unreachable from this machine, but %s may still own the VIP.", v.Addr, v.Last)

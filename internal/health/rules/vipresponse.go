@@ -103,7 +103,7 @@ func vipResponseSymptom(d *Diagnosis, v *analysis.VIP, facts *cluster.VIP) *Symp
 		if owner == nil { // the VIP may be about to move
 			return nil
 		}
-		if !d.Nodes.IsFiltered(owner) {
+		if !d.Nodes.APIServers.IsFiltered(owner) {
 			if analysis.IsClosed(owner.APIServer, analysis.Responds(owner)) {
 				return nil
 			}
@@ -114,7 +114,7 @@ func vipResponseSymptom(d *Diagnosis, v *analysis.VIP, facts *cluster.VIP) *Symp
 	switch {
 	case !server.Answered:
 		return unreachableVIPSymptom(d, v, facts)
-	case d.Nodes.HasExpired(server.Certificate):
+	case d.Nodes.Clocks.HasExpired(server.Certificate):
 		return vipCertificateExpiredSymptom(v, server.Certificate.NotAfter)
 	case !analysis.Serves(server.Status):
 		return vipNotReadySymptom(v, server.Status)
@@ -160,7 +160,7 @@ func mayBeFilteredLocally(d *Diagnosis, n *cluster.Node) bool {
 	if d.ServerOf(n).kind == apiSilentHere {
 		return true
 	}
-	return analysis.IsClosed(n.APIServer, analysis.Responds(n)) && !d.Nodes.IsFiltered(n)
+	return analysis.IsClosed(n.APIServer, analysis.Responds(n)) && !d.Nodes.APIServers.IsFiltered(n)
 }
 
 // checkVIPResponder checks that the certificate served on a VIP belongs to the VIP owner.

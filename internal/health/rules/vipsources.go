@@ -192,7 +192,7 @@ func findingType(d *Diagnosis, v *analysis.VIP, kind vip.Trouble) *symptomType {
 	case vip.GhostKey:
 		return staleElectionKey
 	}
-	if d.Nodes.IsByOthers(v) {
+	if d.Nodes.IsExternallyManaged(v) {
 		return unmanagedVIP
 	}
 	if v.Holder() != "" && (kind == vip.StaleARP || slices.Contains(persistentFindings, kind)) {
@@ -350,7 +350,7 @@ func fixNoOwner(on scope) []remedy.Step {
 }
 
 func fixLeftoverAddress(on scope, v *analysis.VIP, n *cluster.Node) []remedy.Step {
-	if on.d.Nodes.IsByOthers(v) { // describeUnmanagedVIP has the steps
+	if on.d.Nodes.IsExternallyManaged(v) { // describeUnmanagedVIP has the steps
 		return nil
 	}
 	leftovers := 0

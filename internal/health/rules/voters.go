@@ -92,7 +92,7 @@ func diagnoseVoter(d *Diagnosis, m *analysis.Member) *Symptom {
 	case analysis.NoLeader:
 		return leaderlessSymptom(d, m)
 	case analysis.Healthy:
-		if len(slowResponseTimes(d.Etcd)) < 2 && d.Nodes.IsLeaderSilent(m.Node) {
+		if len(slowResponseTimes(d.Etcd)) < 2 && d.Nodes.CannotReachLeader(m.Node) {
 			return memberSymptom(m, leaderUnreachable, describeUnreachableLeader, nil)
 		}
 		return nil
@@ -109,7 +109,7 @@ func diagnoseSlowMember(d *Diagnosis, m *analysis.Member) *Symptom {
 		return memberSymptom(m, severalMembersSlow, describeSlowMembers(slowest), nil)
 	case m.Node.APIServer.Value.Status >= 500:
 		return memberSymptom(m, memberTooSlow, describeSlowMember(slowest), nil)
-	case d.Nodes.IsLeaderSilent(m.Node):
+	case d.Nodes.CannotReachLeader(m.Node):
 		return memberSymptom(m, leaderUnreachable, describeUnreachableLeader, nil)
 	default:
 		return memberSymptom(m, memberSlow, describeSlowMember(slowest), nil)
@@ -118,9 +118,9 @@ func diagnoseSlowMember(d *Diagnosis, m *analysis.Member) *Symptom {
 
 // slowResponseTimes returns the response time of each slow member, in seconds.
 func slowResponseTimes(etcd *analysis.Etcd) (seconds []float64) {
-	for _, m := range etcd.OnNodes() {
+	for _, m := range etcd.MembersOrNodes() {
 		if m.State == analysis.Slow {
-			seconds = append(seconds, etcd.Took(m.Node))
+			seconds = append(seconds, etcd.SlowResponseTime(m.Node))
 		}
 	}
 	return seconds
@@ -146,7 +146,7 @@ func classifyStoppedMember(d *Diagnosis, m *analysis.Member, evidence string) *S
 	if analysis.IsWorker(n) {
 		return memberSymptom(m, memberOnWorker, describeMemberOnWorker, nil)
 	}
-	if d.Nodes.IsStarting(n) {
+	if d.Nodes.Boots.IsStarting(n) {
 		return memberSymptom(m, memberStarting, describeStartingMember, nil)
 	}
 
@@ -156,8 +156,8 @@ func classifyStoppedMember(d *Diagnosis, m *analysis.Member, evidence string) *S
 		return memberSymptom(m, memberWithoutData, describeMemberWithoutData, nil)
 	}
 
-	if d.Etcd.IsOutForGood(n) && d.Etcd.MemberCount() > 1 {
-		switch d.Etcd.HasMajority() {
+	if d.Etcd.MustRejoin(n) && d.Etcd.Quorum.VoterCount() > 1 {
+		switch d.Etcd.Quorum.Current() {
 		case quorum.Lost:
 			return memberSymptom(m, memberNeedsQuorum, withRepair(describeStoppedMember(evidence), fixedRepair(showEtcdMembers())), nil)
 		case quorum.Pending:

@@ -21,7 +21,7 @@ func (p *Policy) apiServersWithout(node string) apiServers {
 	for _, n := range p.snapshot.Each() {
 		pod := n.StaticPod.Value
 		hasCrashed := slices.Contains([]string{"OOMKilled", "Error"}, pod.Ended.Reason)
-		isRecent := p.nodes.Ago(n, pod.Ended.At) < analysis.QuietAfterFailure
+		isRecent := p.nodes.Clocks.Since(n, pod.Ended.At) < analysis.QuietAfterFailure
 		switch serves := p.diagnosis.ServerOf(n).Serves; {
 		case n.Name == node:
 			servers.own = serves
@@ -41,7 +41,7 @@ func (p *Policy) checkLastAPIServer(servers apiServers, isOnlyConcern bool) []Bl
 	if servers.hasReliable || len(servers.crashLooping) > 0 || servers.own == rules.Fail {
 		return nil
 	}
-	isObserved := func(n *cluster.Node) bool { return analysis.Responds(n) || p.etcd.IsGone(n) }
+	isObserved := func(n *cluster.Node) bool { return analysis.Responds(n) || p.etcd.Liveness.IsDown(n) }
 	allObserved := p.nodes.Count(isObserved) == len(p.snapshot.Nodes)
 	return []Blocker{{
 		ID:      BlockerSuccessor,

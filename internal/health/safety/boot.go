@@ -11,14 +11,14 @@ import (
 // checkReturn returns the reasons why the node could not own and serve a VIP again after the action.
 func (p *Policy) checkReturn(action Action, node string) []Blocker {
 	n := p.snapshot.Node(node)
-	if n != nil && p.etcd.IsGone(n) { // the node is already down
+	if n != nil && p.etcd.Liveness.IsDown(n) { // the node is already down
 		return nil
 	}
 	var blockers []Blocker
 	if n != nil && !action.Leaves {
 		blockers = p.checkBoot(n)
 	}
-	if p.nodes.HidesAlarms() {
+	if p.nodes.AreAlarmsForbidden() {
 		blockers = append(blockers, uncertain(rules.EtcdAlarms, "%s", rules.AlarmsHidden))
 	}
 	return blockers

@@ -12,8 +12,8 @@ import (
 
 // WhySafe explains why an action without blockers is safe.
 func (p *Policy) WhySafe(action Action, name string) (why string) {
-	n, voters, rest := p.snapshot.Node(name), p.etcd.Voters, p.etcd.Removed(name)
-	certain, _ := p.etcd.Left(name)
+	n, voters, rest := p.snapshot.Node(name), p.etcd.Quorum.Voters, p.etcd.Quorum.AfterRemoval(name)
+	certain, _ := p.etcd.Quorum.Remaining(name)
 	switch {
 	case n != nil && analysis.Silent(n):
 		why = name + " is unreachable, but etcd has quorum without it"
@@ -25,7 +25,7 @@ func (p *Policy) WhySafe(action Action, name string) (why string) {
 	if n != nil && !analysis.Silent(n) {
 		why += p.caveats(n, action, certain == voters.Majority())
 	}
-	if names := p.nodes.JustBooted(name); len(names) > 0 {
+	if names := p.nodes.Boots.RecentlyBooted(name); len(names) > 0 {
 		why += "; " + text.List(names) + " booted recently"
 	}
 	for i := range p.diagnosis.VIPs {

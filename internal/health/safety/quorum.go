@@ -18,7 +18,7 @@ const totalOutage = "The VIP and the Kubernetes API would be down until the node
 // checkEtcd returns the reasons why etcd cannot lose the node's member.
 func (p *Policy) checkEtcd(action Action, node string) []Blocker {
 	removal := p.checkRemoval(action, node)
-	if p.etcd.HasMajority() != quorum.Lost {
+	if p.etcd.Quorum.Current() != quorum.Lost {
 		return append(removal, p.checkQuorum(action, node)...)
 	}
 	reason := "etcd has no quorum: " + rules.QuorumLossEvidence(p.diagnosis)
@@ -30,7 +30,7 @@ func (p *Policy) checkEtcd(action Action, node string) []Blocker {
 
 // checkQuorum blocks an action after which etcd would have no quorum, or might have none.
 func (p *Policy) checkQuorum(action Action, node string) []Blocker {
-	voters, nodes := p.etcd.Voters, len(p.snapshot.Nodes)
+	voters, nodes := p.etcd.Quorum.Voters, len(p.snapshot.Nodes)
 	size := len(voters.Votes)
 	mayBeMember := func(o analysis.Outsider) bool { return o.State != analysis.Joining && o.State != analysis.Left }
 	switch {
@@ -79,7 +79,7 @@ func checkOnlyVoter(action Action, node string, nodes int) []Blocker {
 
 // checkDrillSize blocks a drill or roll if etcd has too few voting members to tolerate a failure.
 func checkDrillSize(etcd *analysis.Etcd) []Blocker {
-	voters := len(etcd.Voters.Votes)
+	voters := len(etcd.Quorum.Voters.Votes)
 	if voters == 0 || voters >= quorum.MinVoters {
 		return nil
 	}
@@ -89,10 +89,10 @@ func checkDrillSize(etcd *analysis.Etcd) []Blocker {
 
 // checkFailoverQuorum blocks a failover unless etcd has quorum, which the election of the next owner requires.
 func checkFailoverQuorum(etcd *analysis.Etcd, addr netip.Addr) []Blocker {
-	if etcd.HasMajority() == quorum.Lost {
+	if etcd.Quorum.Current() == quorum.Lost {
 		return []Blocker{certain(BlockerQuorum, "no node can acquire %s because etcd has no quorum", addr).withFix("vipctl etcd")}
 	}
-	if !quorum.IsMajority(etcd.HealthyVoters(), len(etcd.Voters.Votes)) {
+	if !quorum.IsMajority(etcd.Quorum.HealthyVoters(), len(etcd.Quorum.Voters.Votes)) {
 		return []Blocker{uncertain(BlockerQuorum, "cannot verify etcd quorum, which is required to move %s", addr).withFix("vipctl etcd")}
 	}
 	return nil
@@ -107,18 +107,18 @@ func isHealthyVoter(etcd *analysis.Etcd, node string) bool {
 // quorumAfter reports whether etcd has quorum after the action. Removing a member also requires quorum beforehand.
 func quorumAfter(etcd *analysis.Etcd, name string, action Action) quorum.Answer {
 	if !action.Leaves {
-		return etcd.Without(name)
+		return etcd.Quorum.Without(name)
 	}
-	if rest := etcd.Removed(name).Without(); rest != quorum.Won {
+	if rest := etcd.Quorum.AfterRemoval(name).Without(); rest != quorum.Won {
 		return rest
 	}
-	return etcd.Voters.Without()
+	return etcd.Quorum.Voters.Without()
 }
 
 // unreliableMembers returns the voting members whose health is unknown, except the member on the given node.
 func unreliableMembers(etcd *analysis.Etcd, except string) (labels []string) {
 	for _, m := range etcd.Members {
-		if votes, isVoter := etcd.Voters.Votes[m.ID]; isVoter && votes == quorum.Pending && m.Name() != except && m.ID != except {
+		if votes, isVoter := etcd.Quorum.Voters.Votes[m.ID]; isVoter && votes == quorum.Pending && m.Name() != except && m.ID != except {
 			labels = append(labels, m.Label())
 		}
 	}
@@ -127,7 +127,7 @@ func unreliableMembers(etcd *analysis.Etcd, except string) (labels []string) {
 
 // unverifiedPeers returns the members whose connectivity is unknown, except the member on the given node.
 func unverifiedPeers(etcd *analysis.Etcd, except string) (labels []string) {
-	for _, pair := range etcd.Unseen {
+	for _, pair := range etcd.Peers.Unverified {
 		if pair[0].Name() != except && pair[1].Name() != except {
 			labels = text.Add(labels, pair[0].Label(), pair[1].Label())
 		}
@@ -155,7 +155,7 @@ func describeMissingMembers(etcd *analysis.Etcd, except string) (failures []stri
 	if len(unhealthy) > 0 {
 		failures = append(failures, "etcd on "+text.List(unhealthy)+" is unhealthy")
 	}
-	for _, gap := range etcd.Gaps() {
+	for _, gap := range etcd.Peers.Partitions() {
 		failures = append(failures, gap.String())
 	}
 	return failures

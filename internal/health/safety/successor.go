@@ -50,7 +50,7 @@ func (p *Policy) checkMove(v *analysis.VIP, node string) (*Move, []Blocker) {
 	}
 
 	moved := &Move{VIP: v.Addr, To: next.Names()}
-	if p.nodes.IsByOthers(v) {
+	if p.nodes.IsExternallyManaged(v) {
 		return moved, []Blocker{uncertain(BlockerSuccessor, "the next owner of %s is unknown because Talos does not manage this VIP", v.Addr)}
 	}
 	isAPIDown, mayAPIBeDown := p.isAPIDown()

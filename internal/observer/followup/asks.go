@@ -68,7 +68,7 @@ func stillRunning(d *rules.Diagnosis, n *cluster.Node) (logs []string) {
 		logs = append(logs, "etcd")
 	}
 	lost, _ := analysis.LostTo(n)
-	_, left := d.Nodes.HoldsBoot(n)
+	_, left := d.Nodes.Boots.BlockingServices(n)
 	held := analysis.Held(n)
 	mayBeDisk := func(s cluster.Service) bool {
 		return analysis.TroubleOf(s) == analysis.DiskFails || (s.ID == "etcd" && analysis.EndsByItself(s))
@@ -89,7 +89,7 @@ func doubtsPaths(d *rules.Diagnosis) bool {
 		isVague := slices.Contains([]cluster.Reason{cluster.NoConnection, cluster.Silent}, n.Reachable.Reason)
 		server := analysis.KubeAPI(n.APIServer)
 		isHalfDead := analysis.Responds(n) && (server == analysis.Nothing || server == analysis.Port)
-		return n.Via != "" || isVague && d.Etcd.Runs(n) || isHalfDead || d.Nodes.IsSlowFromHere(n) || d.Nodes.IsLastToAnswer(n) || d.Etcd.Took(n) > 0
+		return n.Via != "" || isVague && d.Etcd.Liveness.RunsUnreachable(n) || isHalfDead || d.Nodes.Paths.IsSlow(n) || d.Nodes.Paths.IsSlowest(n) || d.Etcd.SlowResponseTime(n) > 0
 	}
 	loses := func(v analysis.VIP) bool { // a VIP that no node has loses every connection
 		server := d.Snapshot.VIP(v.Addr).APIServer.Value
@@ -111,7 +111,7 @@ func movedLately(d *rules.Diagnosis) bool {
 			return false
 		}
 		return slices.ContainsFunc(owner.Addresses.Value, func(own cluster.Address) bool {
-			return own.Prefix.Addr() == v.Addr && !own.Since.IsZero() && d.Nodes.Ago(owner, own.Since) < lately && !d.Nodes.HasBootedWithin(lately, owner)
+			return own.Prefix.Addr() == v.Addr && !own.Since.IsZero() && d.Nodes.Clocks.Since(owner, own.Since) < lately && !d.Nodes.Boots.HasBootedWithin(lately, owner)
 		})
 	})
 }
