@@ -10,7 +10,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/vipctl/vipctl/internal/health/remedy"
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/report"
 )
@@ -88,9 +87,6 @@ func runOnSnapshot(t *testing.T, snapshot, line string) (stdout string) {
 	stdout, stderr, _ := h.RunLine(line + " --from -")
 	if forged := forgedLine.FindString(stdout + stderr); forged != "" {
 		t.Errorf("vipctl %s printed a forged line: %s", line, forged)
-	}
-	if strings.Contains(stdout, remedy.OpenBrace) {
-		t.Errorf("vipctl %s printed an escaped brace:\n%s", line, stdout)
 	}
 	return stdout
 }

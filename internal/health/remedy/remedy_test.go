@@ -7,7 +7,7 @@ import (
 )
 
 func TestDisrupt(t *testing.T) {
-	reboot := Run("talosctl -n {node} reboot")
+	reboot := Command("talosctl -n %s reboot", "192.0.2.1")
 	for _, tt := range []struct {
 		name  string
 		proof Proof
@@ -21,7 +21,7 @@ func TestDisrupt(t *testing.T) {
 		{"to be proven", OnlyIf("its console is frozen"), quorum.Won, "Do the following only if its console is frozen:"},
 	} {
 		got := ""
-		if steps := Disrupt("192.0.2.1", tt.proof, tt.rest, reboot); len(steps) > 0 {
+		if steps := Disrupt(tt.proof, tt.rest, reboot); len(steps) > 0 {
 			got = steps[0].Text()
 		}
 		if got != tt.want {
@@ -30,22 +30,9 @@ func TestDisrupt(t *testing.T) {
 	}
 }
 
-func TestValuesAreNotPlaceholders(t *testing.T) {
-	steps := Disrupt("a b", OnlyIf("%s is off", "{node}"), quorum.Won,
-		Say("%s and %s", "%s", "{0}"),
-		Run("talosctl -n {node} logs %s", "{node}").WithArgs([]string{"it's", "{1}"}),
-	)
-	want := []string{
-		"Do the following only if {(}node} is off:",
-		"%s and {(}0}",
-		`talosctl -n 'a b' logs '{(}node}' 'it'\''s' '{(}1}'`,
-	}
-	if len(steps) != len(want) {
-		t.Fatalf("got %d steps, want %d", len(steps), len(want))
-	}
-	for i, step := range steps {
-		if step.Text() != want[i] {
-			t.Errorf("step %d is %q, want %q", i, step.Text(), want[i])
-		}
+func TestCommandQuotesItsWords(t *testing.T) {
+	got := Command("talosctl -n %s logs %s", "a b", "%s").WithArgs([]string{"it's", "{1}"}).Text()
+	if want := `talosctl -n 'a b' logs %s 'it'\''s' '{1}'`; got != want {
+		t.Errorf("got %q; want %q", got, want)
 	}
 }

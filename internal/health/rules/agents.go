@@ -18,7 +18,7 @@ var vipAgentsCheck = Check{
 	Category: CategoryVIP,
 	Title:    "a working agent runs on every control plane node",
 	Impact:   "Fast failover requires an agent on the etcd leader's node.",
-	Requires: ofVIP(knowsAgents),
+	Requires: withVIP(requireAgents),
 	Rules:    []Rule{checkAgents},
 	Details: []string{
 		"If the VIP owner crashes, the agent on the etcd leader's node moves the VIP. The failover usually takes " +

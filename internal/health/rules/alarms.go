@@ -18,7 +18,7 @@ var etcdAlarmsCheck = Check{
 	Category: CategoryEtcd,
 	Title:    "etcd has no active alarms",
 	Impact:   "etcd grants no new leases, so the VIP can fail over only to a node that is already in the election.",
-	Requires: knowsAlarms,
+	Requires: requireAlarms,
 	Rules:    []Rule{checkEtcdAlarms, checkDatabaseSize},
 	// A member that is down must be recovered before another one is defragmented or replaced.
 	After: []Rule{checkVoters, checkNonMembers},

@@ -22,7 +22,7 @@ var apiServerReadyCheck = Check{
 	Category: CategoryKubernetes,
 	Title:    "every control plane node runs a kube-apiserver with no sign of failure",
 	Impact:   "The Kubernetes API is down while the node owns the VIP, and Talos does not move the VIP to another node.",
-	Requires: nodesReport(itsAPIServer),
+	Requires: requireFacts(nodeAPIServerPod),
 	Rules:    []Rule{checkAPIServers},
 	Details: []string{
 		"Only a 200 from `/readyz` proves readiness. Where Talos disables anonymous authentication, that " +

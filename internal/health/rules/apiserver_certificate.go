@@ -16,7 +16,7 @@ var certificateLastsCheck = Check{
 	Category: CategoryKubernetes,
 	Title:    "no serving certificate expires within a week",
 	Impact:   "Clients will reject the certificate once it expires.",
-	Requires: directly(nodesReport(itsCertificate)),
+	Requires: withDirectAccess(requireFacts(nodeCertificate)),
 	Rules:    []Rule{checkServingCertificates},
 	Details: []string{
 		"Talos issues a new serving certificate when the node reboots.",

@@ -20,7 +20,7 @@ var etcdTakesArgumentsCheck = Check{
 	Category: CategoryEtcd,
 	Title:    "all etcd arguments are valid in the current and the next etcd release",
 	Impact:   "etcd cannot start on the node.",
-	Requires: nodesReport(itsEtcdConfig),
+	Requires: requireFacts(nodeEtcdConfig),
 	Rules:    []Rule{checkInvalidArguments, checkPendingEtcdSettings, checkRemovedFlags},
 	Details: []string{
 		"Talos does not validate `cluster.etcd.extraArgs`, and etcd reads the arguments only at its next start.",

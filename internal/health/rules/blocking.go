@@ -7,15 +7,13 @@ import (
 	"github.com/vipctl/vipctl/internal/health/analysis"
 )
 
-// ban is what must not be done to a node because of a symptom. can-i, drills and roll refuse it. Without actions, nothing is.
+// blockRule names the actions that a symptom makes unsafe. The zero value blocks nothing.
 type blockRule struct {
-	actions   []string // as can-i calls them
-	certainty Grade    // Fail if that does harm, or Unknown if it may
-	why       string   // the reason that can-i gives; if "", what the symptom says
-	warns     string   // how doctor warns of it, if its other words do not
+	actions   []string // the names that can-i takes
+	certainty Grade    // Fail if the action would do harm, or Unknown if it might
 }
 
-// Actions that a ban can have.
+// Common sets of blocked actions.
 var (
 	allActions  = []string{"reboot", "shutdown", "upgrade", "reset", "remove"}
 	withBoot    = []string{"reboot", "shutdown", "upgrade"} // after which the node must start again with what it has
@@ -39,9 +37,6 @@ func (f *Symptom) Blocks(action string) bool {
 	return slices.Contains(f.blocks.actions, action)
 }
 
-// Affects reports whether the symptom or one of its direct effects is on the node.
-func (f *Symptom) Affects(node string) bool { return f.isAt(node) }
-
 // BlockReason returns the reason why a blocking symptom makes the action unsafe.
 func (d *Diagnosis) BlockReason(f *Symptom) string {
 	m := d.messageOf(f)
@@ -56,7 +51,7 @@ func (d *Diagnosis) BlocksCertainly(f *Symptom, node string) bool {
 	return f.blocks.certainty == Fail && !mayBeDown
 }
 
-// protects are the nodes to which the symptom forbids something.
+// blockedOn returns the nodes on which the symptom blocks actions.
 func (f *Symptom) blockedOn() []string {
 	if f.blockedNodes != nil {
 		return f.blockedNodes
@@ -64,7 +59,7 @@ func (f *Symptom) blockedOn() []string {
 	return f.nodes
 }
 
-// protect names the nodes to which a symptom forbids something, if those are not its own.
+// blockOn makes the symptom block actions on the given nodes instead of its own.
 func (f *Symptom) blockOn(nodes []string) *Symptom {
 	f.blockedNodes = append(append([]string{}, f.blockedNodes...), nodes...)
 	return f

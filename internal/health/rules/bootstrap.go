@@ -14,7 +14,7 @@ var etcdBootstrappedCheck = Check{
 	Category: CategoryEtcd,
 	Title:    "etcd is bootstrapped",
 	Impact:   "Kubernetes and the VIP are unavailable until etcd is bootstrapped.",
-	Requires: nodesReport(itsServices),
+	Requires: requireFacts(nodeServices),
 	Rules:    []Rule{checkBootstrapped},
 	Details: []string{
 		"vipctl cannot tell a new cluster from a cluster that has lost its etcd data.",

@@ -61,7 +61,11 @@ func answer(s *cluster.Snapshot) (said string, problems []checks.Problem) {
 	a := checks.Assess(s)
 	problems = a.Problems(a.Run(checks.All()))
 	for _, p := range problems {
-		said += fmt.Sprintf("  %s %s %v: %s\n    so %s\n", p.Severity, p.ID, p.Nodes, p.What, p.So)
+		said += fmt.Sprintf("  %s %s %v: %s\n", p.Severity, p.ID, p.Nodes, p.What)
+		if p.Evidence != "" {
+			said += "    evidence " + p.Evidence + "\n"
+		}
+		said += "    so " + p.So + "\n"
 		for i, do := range p.Do {
 			said += "    do " + do + "\n"
 			if i > 0 && reboots.MatchString(do) && reboots.MatchString(p.Do[i-1]) {

@@ -24,7 +24,7 @@ var vipUsedCheck = Check{
 	Category: CategoryVIP,
 	Title:    "the cluster endpoint is the VIP",
 	Impact:   "Clients lose the Kubernetes API while the endpoint's node is down, even if the VIP fails over.",
-	Requires: ofVIP(knowsUse),
+	Requires: withVIP(requireEndpointAddress),
 	Rules:    []Rule{checkKubePrism, checkClusterEndpoint, checkKubeconfigServer},
 	Details: []string{
 		"If the cluster endpoint is a DNS name, vipctl checks the addresses that it resolves to on this machine.",
@@ -311,7 +311,7 @@ func useOtherServer(server string) []remedy.Step {
 }
 
 func pointEndpointAtVIP(on scope) []remedy.Step {
-	return editNodes(on.reachableAddresses(), "Set %s to https://%s:", on.d.setting("endpointSetting"), on.server())
+	return editNodes(on.reachableAddresses(), "Set %s to https://%s:", endpointSetting.location(on.d), on.server())
 }
 
 func fetchKubeconfig(on scope) []remedy.Step {
@@ -461,7 +461,7 @@ func endpointHasWrongPortSymptom(host, port, listening, working string) Symptom 
 				Evidence: fmt.Sprintf("Clients connect to port %s of %s, but the kube-apiservers listen on port %s.", port, host, listening),
 				Impact:   fmt.Sprintf("kubectl cannot connect unless another program forwards port %s.", port),
 				Fix: fix(
-					editNodes(on.reachableAddresses(), "Use port %s in %s on all nodes, including the workers:", listening, on.d.setting("endpointSetting")),
+					editNodes(on.reachableAddresses(), "Use port %s in %s on all nodes, including the workers:", listening, endpointSetting.location(on.d)),
 					fetchKubeconfig(on),
 				),
 				Fallback: useOtherServer(working),
@@ -479,7 +479,7 @@ func certificateLacksNameSymptom(nodes []string, host, working string) Symptom {
 				Summary:  "the kube-apiserver certificate is not valid for " + host,
 				Evidence: fmt.Sprintf("The kubeconfig uses this name, but it is missing from the certificate on %s.", on.names()),
 				Impact:   "kubectl fails with an x509 error, although the cluster is working.",
-				Fix:      editNodes(on.reachableAddresses(), "Add %s to %s. No reboot is required:", host, on.d.setting("sansSetting")),
+				Fix:      editNodes(on.reachableAddresses(), "Add %s to %s. No reboot is required:", host, sansSetting.location(on.d)),
 				Fallback: useOtherServer(working),
 			}
 		},

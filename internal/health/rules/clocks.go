@@ -24,7 +24,7 @@ var clocksAgreeCheck = Check{
 	Category: CategoryNodes,
 	Title:    "the clocks of all control plane nodes are in sync",
 	Impact:   "etcd logs warnings above 1s of clock skew, and certificates and tokens are rejected above 1m.",
-	Requires: knowsClocks,
+	Requires: requireClocks,
 	Rules:    []Rule{checkTimeServers, checkClockSkew},
 	Details: []string{
 		"Clock skew of more than a second is a warning. Clock skew of more than a minute is a failure.",
@@ -38,7 +38,7 @@ var timeServersCheck = Check{
 	Category: CategoryNodes,
 	Title:    "every control plane node can reach a time server",
 	Impact:   "After a reboot, the node will not start etcd or the kubelet until its clock is synchronized.",
-	Requires: nodesReport(itsTimeServer),
+	Requires: requireFacts(nodeTimeSync),
 	Rules:    []Rule{checkTimeServers},
 	Details: []string{
 		"A running node keeps working without a time server, but `can-i reboot` returns no and drills are refused.",

@@ -1,5 +1,8 @@
-// Package rules says what is wrong with a control plane, which trouble follows from which, and what to do about it. Each file
-// has the words for one subject, and below them the rules that choose the words.
+// Package rules defines the checks of "vipctl doctor". Each subject has a file with its checks, the
+// rules that find their symptoms, and the messages. registry.go lists the checks.
+//
+// The engine merges equal symptoms from several nodes (merge.go), and links each consequence to its
+// root cause (causes.go).
 package rules
 
 import (
@@ -32,7 +35,7 @@ const (
 	Fail    Grade = "fail"
 )
 
-// Of makes the diagnosis of a snapshot: first what it proves, then who has each VIP, then what is wrong.
+// Diagnose analyzes a snapshot. The rules run on the first call of Symptoms.
 func Diagnose(s *cluster.Snapshot) *Diagnosis {
 	etcd := analysis.Of(s)
 	d := &Diagnosis{Snapshot: s, Nodes: etcd.Nodes, Etcd: etcd}

@@ -23,7 +23,7 @@ func talosctlOn(n *cluster.Node, format string, words ...string) []remedy.Step {
 // returns what to wait for.
 func (d *Diagnosis) takeDown(n *cluster.Node, proof remedy.Proof, steps ...remedy.Step) []remedy.Step {
 	if d.Etcd.Quorum.Tolerates(n) == quorum.Won {
-		return remedy.Disrupt(n.At(), proof, quorum.Won, steps...)
+		return remedy.Disrupt(proof, quorum.Won, steps...)
 	}
 	if len(d.Snapshot.Nodes) == 1 && d.Etcd.Quorum.Voters.Majority() < 2 {
 		return advise("The fix requires a reboot of %s, the only control plane node. Choose a time when the Kubernetes API can be down.", n.Name)
@@ -49,7 +49,7 @@ func (d *Diagnosis) dropAddresses(n *cluster.Node) []remedy.Step {
 	const explanation = "Reboot the node to remove the addresses:"
 	proof := remedy.OnlyIf("the addresses remain on the node")
 	if d.Etcd.Quorum.Current() == quorum.Lost {
-		return remedy.Disrupt(n.At(), proof, quorum.Won, rebootSteps(n, explanation)...)
+		return remedy.Disrupt(proof, quorum.Won, rebootSteps(n, explanation)...)
 	}
 	return d.reboot(n, proof, explanation)
 }
@@ -75,7 +75,7 @@ func (d *Diagnosis) removeMember(m *analysis.Member, proof remedy.Proof) []remed
 		memberNodes = []string{m.Node.Name}
 	}
 	remove := talosctl(scope{d: d, nodes: memberNodes}.otherAddress(), "etcd remove-member %s", m.ID)
-	return remedy.Disrupt("", proof, d.Etcd.Quorum.Current(), remove...)
+	return remedy.Disrupt(proof, d.Etcd.Quorum.Current(), remove...)
 }
 
 // rejoin returns the steps that make a node rejoin etcd with an empty data directory. The other
@@ -93,7 +93,7 @@ func (d *Diagnosis) rejoin(n *cluster.Node, proof remedy.Proof) []remedy.Step {
 		advise("%s:", explanation),
 		talosctlOn(n, "reset --system-labels-to-wipe EPHEMERAL --reboot --graceful=false"),
 	)
-	return remedy.Disrupt(n.At(), proof, d.Etcd.Quorum.Without(n.Name), steps...)
+	return remedy.Disrupt(proof, d.Etcd.Quorum.Without(n.Name), steps...)
 }
 
 // handOverVIPs returns the steps that move each VIP away from an owner that is not serving. Talos
@@ -116,7 +116,7 @@ func handOverVIP(d *Diagnosis, v *analysis.VIP, owner *cluster.Node) []remedy.St
 	switch canResign, reason := d.CanResign(owner.Name); canResign {
 	case Pass:
 		restart := fix(advise("Restart the kubelet to move %s to another node:", v.Addr), talosctlOn(owner, "service kubelet restart"))
-		return remedy.Disrupt(owner.At(), remedy.Seen(), quorum.Won, restart...)
+		return remedy.Disrupt(remedy.Seen(), quorum.Won, restart...)
 	case Fail:
 		downtime := text.Seconds(d.OutageOf(v, owner.Name).Truncate(time.Second))
 		return fix(
@@ -180,14 +180,14 @@ func (d *Diagnosis) restore() []remedy.Step {
 	backUp := fix(talosctlOn(source, "cp /var/lib/etcd/member/snap/db ."), command("vipctl doctor explain %s", EtcdQuorum))
 	members := d.Etcd.Quorum.VoterCount()
 	if recoverable := members - d.Nodes.Count(d.Etcd.MustRejoin); recoverable < quorum.Size(members) {
-		return remedy.Disrupt(source.At(), remedy.Seen(), quorum.Won, fix(
+		return remedy.Disrupt(remedy.Seen(), quorum.Won, fix(
 			advise("Do not reset %s. Only that node still has the etcd data, and no other member can restore quorum.", source.Name),
 			advise("Copy the etcd database from %s, then follow the restore procedure:", source.Name),
 			backUp,
 		)...)
 	}
 	proof := remedy.OnlyIf("the missing etcd members cannot be recovered, or their data is corrupt and not just locked")
-	return remedy.Disrupt(source.At(), proof, quorum.Won, fix(
+	return remedy.Disrupt(proof, quorum.Won, fix(
 		advise("Copy the etcd database from %[1]s, then follow the restore procedure. Writes that never reached %[1]s will be lost:", source.Name),
 		backUp,
 	)...)

@@ -13,19 +13,11 @@ func (d *Diagnosis) scopeOf(f *Symptom) scope { return scope{d: d, nodes: f.node
 
 // messageOf builds the message of a symptom, with the fixes of all symptoms merged into it.
 func (d *Diagnosis) messageOf(f *Symptom) message {
-	if f.describe == nil {
-		return message{
-			Summary: d.say(f, f.what), Impact: d.say(f, f.means), Effect: d.say(f, f.effect),
-			Fix: slices.Concat(f.do, f.steps), Fallback: f.next,
-			BlockReason: d.say(f, f.blocks.why), Warning: d.say(f, f.blocks.warns),
-		}
-	}
 	on := d.scopeOf(f)
 	m := f.describe(on)
 	for _, other := range f.merged {
 		m.Fix = fix(m.Fix, other.describe(on).Fix)
 	}
-	m.Fix, m.Fallback = fix(m.Fix, f.steps), fix(m.Fallback, f.next)
 	return m
 }
 
@@ -49,7 +41,7 @@ func (d *Diagnosis) What(f *Symptom) string { return f.when() + d.messageOf(f).o
 // Do returns the text of the steps that fix a symptom, regardless of its cause and consequences.
 func (d *Diagnosis) Do(f *Symptom) (do []string) {
 	m := d.messageOf(f)
-	for _, step := range d.lines(f, fix(m.Fix, m.Fallback)) {
+	for _, step := range dropRepeatedSteps(fix(m.Fix, m.Fallback)) {
 		do = append(do, step.Text())
 	}
 	return do
@@ -58,13 +50,23 @@ func (d *Diagnosis) Do(f *Symptom) (do []string) {
 // Steps returns the steps that fix a root cause, followed by the fallbacks of its consequences.
 func (d *Diagnosis) Steps(cause *Symptom) []remedy.Step {
 	m := d.messageOf(cause)
-	steps := d.lines(cause, fix(m.Fix, m.Fallback))
+	steps := fix(m.Fix, m.Fallback)
 	for _, symptom := range cause.consequences {
-		for _, step := range d.lines(symptom, d.messageOf(symptom).Fallback) {
-			steps = addStep(steps, step)
+		steps = append(steps, d.messageOf(symptom).Fallback...)
+	}
+	return dropRepeatedSteps(steps)
+}
+
+// dropRepeatedSteps keeps the first of equal steps. It keeps a repeated command that follows its
+// own introduction, which would otherwise be left without a command.
+func dropRepeatedSteps(steps []remedy.Step) (kept []remedy.Step) {
+	for _, step := range steps {
+		isIntroduced := step.IsCommand() && len(kept) > 0 && strings.HasSuffix(kept[len(kept)-1].Text(), ":")
+		if isIntroduced || !slices.Contains(kept, step) {
+			kept = append(kept, step)
 		}
 	}
-	return steps
+	return kept
 }
 
 // Impact returns the impact of a root cause, including the effects of its consequences.

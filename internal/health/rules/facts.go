@@ -29,53 +29,53 @@ func (f fact) ofVotersOnly() fact { f.ofVoters = true; return f }
 
 // The facts of a node.
 var (
-	itsAnswer   = factOf("reachability", func(n *cluster.Node) cluster.Fact[bool] { return n.Reachable })
-	itsStage    = factOf("machine stage", func(n *cluster.Node) cluster.Fact[cluster.Stage] { return n.Stage })
-	itsVersion  = factOf("Talos version", func(n *cluster.Node) cluster.Fact[cluster.Version] { return n.Version })
-	itsHostname = factOf("hostname", func(n *cluster.Node) cluster.Fact[string] { return n.Hostname })
-	itsServices = factOf("services", func(n *cluster.Node) cluster.Fact[[]cluster.Service] { return n.Services })
-	itsKubelet  = fact{name: "kubelet status", reported: func(n *cluster.Node) (cluster.Reason, string) {
+	nodeReachability = factOf("reachability", func(n *cluster.Node) cluster.Fact[bool] { return n.Reachable })
+	nodeStage        = factOf("machine stage", func(n *cluster.Node) cluster.Fact[cluster.Stage] { return n.Stage })
+	nodeVersion      = factOf("Talos version", func(n *cluster.Node) cluster.Fact[cluster.Version] { return n.Version })
+	nodeHostname     = factOf("hostname", func(n *cluster.Node) cluster.Fact[string] { return n.Hostname })
+	nodeServices     = factOf("services", func(n *cluster.Node) cluster.Fact[[]cluster.Service] { return n.Services })
+	nodeKubelet      = fact{name: "kubelet status", reported: func(n *cluster.Node) (cluster.Reason, string) {
 		if n.Services.Known() && analysis.Service(n, "kubelet").State == "" {
 			return cluster.Absent, "Talos reports no kubelet service"
 		}
 		return n.Services.Reason, n.Services.Why()
 	}}
-	itsSubnets = fact{name: "subnets", reported: func(n *cluster.Node) (cluster.Reason, string) {
+	nodeSubnets = fact{name: "subnets", reported: func(n *cluster.Node) (cluster.Reason, string) {
 		if analysis.IsInCloud(n) {
 			return cluster.Unsupported, "the " + n.Version.Value.Platform + " cloud API moves the VIP"
 		}
 		return n.Addresses.Reason, n.Addresses.Why()
 	}}
-	itsRelease = fact{name: "Talos release", reported: func(n *cluster.Node) (cluster.Reason, string) {
+	nodeRelease = fact{name: "Talos release", reported: func(n *cluster.Node) (cluster.Reason, string) {
 		if _, ok := analysis.ParseRelease(n.Version.Value.Tag); n.Version.Known() && !ok {
 			return cluster.Failed, n.Version.Value.Tag + " is not a recognized Talos release"
 		}
 		return n.Version.Reason, n.Version.Why()
 	}}
-	itsTimeServer = fact{name: "time sync status", reported: func(n *cluster.Node) (cluster.Reason, string) {
+	nodeTimeSync = fact{name: "time sync status", reported: func(n *cluster.Node) (cluster.Reason, string) {
 		if !analysis.Silent(n) && n.Clock.Reason != cluster.NotAsked { // that none answers is a trouble of its own
 			return cluster.Known, ""
 		}
 		return n.Clock.Reason, n.Clock.Why()
 	}}
-	itsAddresses  = factOf("addresses", func(n *cluster.Node) cluster.Fact[[]cluster.Address] { return n.Addresses })
-	itsLinks      = factOf("interfaces", func(n *cluster.Node) cluster.Fact[[]cluster.Link] { return n.Links })
-	itsCampaigns  = factOf("VIP election status", func(n *cluster.Node) cluster.Fact[[]string] { return n.Campaigns })
-	itsMembers    = factOf("etcd member list", func(n *cluster.Node) cluster.Fact[[]cluster.Member] { return n.Members }).ofVotersOnly()
-	itsEtcd       = factOf("etcd status", (*cluster.Node).LatestEtcd).ofVotersOnly()
-	itsPeers      = factOf("etcd peer connections", func(n *cluster.Node) cluster.Fact[[]cluster.Connection] { return n.Peers })
-	itsEtcdConfig = factOf("etcd configuration", func(n *cluster.Node) cluster.Fact[cluster.EtcdConfig] { return n.EtcdConfig })
-	itsVIPs       = factOf("configured VIPs", func(n *cluster.Node) cluster.Fact[[]netip.Addr] { return n.VIPs })
-	itsNodeIPs    = factOf("kubelet node IPs", func(n *cluster.Node) cluster.Fact[[]netip.Addr] { return n.NodeIPs })
-	itsAdvertised = factOf("advertised etcd addresses", func(n *cluster.Node) cluster.Fact[[]netip.Addr] { return n.Advertise })
-	itsAPIServer  = fact{name: "kube-apiserver pod status", reported: func(n *cluster.Node) (cluster.Reason, string) {
+	nodeAddresses     = factOf("addresses", func(n *cluster.Node) cluster.Fact[[]cluster.Address] { return n.Addresses })
+	nodeInterfaces    = factOf("interfaces", func(n *cluster.Node) cluster.Fact[[]cluster.Link] { return n.Links })
+	nodeElections     = factOf("VIP election status", func(n *cluster.Node) cluster.Fact[[]string] { return n.Campaigns })
+	nodeEtcdMembers   = factOf("etcd member list", func(n *cluster.Node) cluster.Fact[[]cluster.Member] { return n.Members }).ofVotersOnly()
+	nodeEtcdStatus    = factOf("etcd status", (*cluster.Node).LatestEtcd).ofVotersOnly()
+	nodeEtcdPeers     = factOf("etcd peer connections", func(n *cluster.Node) cluster.Fact[[]cluster.Connection] { return n.Peers })
+	nodeEtcdConfig    = factOf("etcd configuration", func(n *cluster.Node) cluster.Fact[cluster.EtcdConfig] { return n.EtcdConfig })
+	nodeVIPs          = factOf("configured VIPs", func(n *cluster.Node) cluster.Fact[[]netip.Addr] { return n.VIPs })
+	nodeKubeletIPs    = factOf("kubelet node IPs", func(n *cluster.Node) cluster.Fact[[]netip.Addr] { return n.NodeIPs })
+	nodeEtcdAddresses = factOf("advertised etcd addresses", func(n *cluster.Node) cluster.Fact[[]netip.Addr] { return n.Advertise })
+	nodeAPIServerPod  = fact{name: "kube-apiserver pod status", reported: func(n *cluster.Node) (cluster.Reason, string) {
 		if server := n.APIServer.Value; server.Status == 200 || !analysis.Serves(server.Status) && server.Answered || n.StaticPod.Reason == cluster.Absent {
 			return cluster.Known, ""
 		}
 		return n.StaticPod.Reason, n.StaticPod.Why()
 	}}
-	itsAgent       = factOf("agent status", func(n *cluster.Node) cluster.Fact[bool] { return n.Agent })
-	itsCertificate = fact{name: "serving certificate", reported: func(n *cluster.Node) (cluster.Reason, string) {
+	nodeAgent       = factOf("agent status", func(n *cluster.Node) cluster.Fact[bool] { return n.Agent })
+	nodeCertificate = fact{name: "serving certificate", reported: func(n *cluster.Node) (cluster.Reason, string) {
 		switch {
 		case analysis.IsClosed(n.APIServer, n.Reachable.Known()):
 			return cluster.Unsupported, "the kube-apiserver port is unreachable from this machine"

@@ -17,7 +17,7 @@ var hostnamesCheck = Check{
 	Category: CategoryNodes,
 	Title:    "every control plane node has a unique hostname",
 	Impact:   "Nodes with the same hostname evict each other from the VIP election.",
-	Requires: nodesReport(itsHostname),
+	Requires: requireFacts(nodeHostname),
 	Rules:    []Rule{checkUniqueHostnames, checkGeneratedHostnames},
 	Details: []string{
 		"Two nodes with the same hostname usually have the same machine configuration.",

@@ -20,7 +20,7 @@ var kubeletRunsCheck = Check{
 	Category: CategoryKubernetes,
 	Title:    "the kubelet is running on every control plane node",
 	Impact:   "A node without a kubelet cannot own the VIP, and Kubernetes marks the node NotReady.",
-	Requires: nodesReport(itsKubelet),
+	Requires: requireFacts(nodeKubelet),
 	Rules:    []Rule{checkCoreServices, checkKubelets},
 	Details: []string{
 		"Talos releases the VIP on a node whose kubelet is not running. For the first 20s this is only a warning, " +
@@ -33,7 +33,7 @@ var kubeletNotOnVIPCheck = Check{
 	Category: CategoryKubernetes,
 	Title:    "no kubelet uses the VIP as its node IP",
 	Impact:   "The node loses its node IP when the VIP moves.",
-	Requires: ofVIP(nodesReport(itsNodeIPs)),
+	Requires: withVIP(requireFacts(nodeKubeletIPs)),
 	Rules:    []Rule{checkKubelets},
 	Details: []string{
 		"To exclude the VIP, add `!VIP/32` to the kubelet's `nodeIP.validSubnets`.",
@@ -241,7 +241,7 @@ func staleNodeIPSymptom(n *cluster.Node, nodeIP netip.Addr) Symptom {
 			Evidence: fmt.Sprintf("The node IP is %s, but the node does not have that address.", nodeIP),
 			Impact:   "Kubernetes cannot reach the kubelet and marks the node NotReady.",
 			Fix: fix(
-				advise("Set %s to the subnet of the node's current address:", on.d.setting("nodeIPSetting")),
+				advise("Set %s to the subnet of the node's current address:", nodeIPSetting.location(on.d)),
 				talosctlEach(on.addresses(), "edit machineconfig"),
 			),
 		}
@@ -252,7 +252,7 @@ func describeKubeletOnVIP(on scope) message {
 	return message{
 		Summary: fmt.Sprintf("the kubelet on %s uses the VIP %s as its node IP", on.names(), on.vips()),
 		Fix: fix(
-			advise("Set %s to the node subnet, and exclude %s:", on.d.setting("nodeIPSetting"), on.vips()),
+			advise("Set %s to the node subnet, and exclude %s:", nodeIPSetting.location(on.d), on.vips()),
 			talosctlEach(on.addresses(), "edit machineconfig"),
 		),
 	}

@@ -18,7 +18,7 @@ var etcdOneLeaderCheck = Check{
 	Category: CategoryEtcd,
 	Title:    "all etcd members report the same leader and Raft term",
 	Impact:   "The VIP can fail over only while a quorum of etcd members agrees on the leader.",
-	Requires: nodesReport(itsEtcd),
+	Requires: requireFacts(nodeEtcdStatus),
 	Rules:    []Rule{checkVoters, checkLeaderAgreement},
 }
 

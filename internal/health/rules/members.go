@@ -21,7 +21,7 @@ var etcdOldMembersCheck = Check{
 	Category: CategoryEtcd,
 	Title:    "etcd has no stale members",
 	Impact:   "A stale member counts toward the quorum size but cannot vote.",
-	Requires: ofMembers(needsNothing),
+	Requires: withEtcdMembers(requireNothing),
 	Rules:    []Rule{checkStaleMembers},
 	Details: []string{
 		"A node that is reinstalled with a different address or name leaves a stale member behind. With three of " +
@@ -35,7 +35,7 @@ var etcdLearnersCheck = Check{
 	Category: CategoryEtcd,
 	Title:    "every etcd member is a voting member",
 	Impact:   "A learner does not count toward quorum.",
-	Requires: ofMembers(needsNothing),
+	Requires: withEtcdMembers(requireNothing),
 	Rules:    []Rule{checkLearners},
 	Details: []string{
 		"A new member is a learner until it has caught up with the leader, which usually takes less than three minutes.",

@@ -20,7 +20,7 @@ var etcdMembersAgreeCheck = Check{
 	Category: CategoryEtcd,
 	Title:    "every node is an etcd member and reports the same member list",
 	Impact:   "A node that is not an etcd member cannot acquire the VIP.",
-	Requires: ofMembers(nodesReport(itsMembers)),
+	Requires: withEtcdMembers(requireFacts(nodeEtcdMembers)),
 	Rules:    []Rule{checkNonMembers, checkMemberLists},
 	After:    []Rule{checkLeaderAgreement},
 	Details: []string{
@@ -236,7 +236,7 @@ func zombieMembersSymptom(d *Diagnosis, n *cluster.Node, zombies []cluster.Membe
 	steps := fix(
 		advise("Do not reboot or upgrade any node until all nodes list the same members. Take an etcd snapshot first:"),
 		talosctl(address, "etcd snapshot etcd.db"),
-		remedy.Disrupt(n.At(), remedy.OnlyIf("no machine has the addresses of these members"), d.Etcd.Quorum.Current(), remove...),
+		remedy.Disrupt(remedy.OnlyIf("no machine has the addresses of these members"), d.Etcd.Quorum.Current(), remove...),
 		advise("Before the next upgrade, bring nodes with Talos 1.10 or older to the latest 1.10 patch release, which keeps removed members from reappearing."),
 	)
 	count := text.Count(len(zombies), "unknown member", "unknown members")

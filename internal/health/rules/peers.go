@@ -23,7 +23,7 @@ var etcdPlacesCheck = Check{
 	Category: CategoryEtcd,
 	Title:    "every etcd peer URL uses an address of the member's node",
 	Impact:   "The other etcd members may be unable to reach the member.",
-	Requires: ofMembers(nodesReport(itsAddresses)),
+	Requires: withEtcdMembers(requireFacts(nodeAddresses)),
 	Rules:    []Rule{findUnusualAddresses, checkPeerAddresses},
 	Details: []string{
 		"Reboot a node only when `vipctl can-i reboot NODE` allows it. A member with a wrong peer address can still " +
@@ -39,7 +39,7 @@ var etcdPeersCheck = Check{
 	Category: CategoryEtcd,
 	Title:    "all etcd members can reach each other",
 	Impact:   "A member that cannot reach the leader does not count toward quorum.",
-	Requires: nodesReport(itsPeers),
+	Requires: requireFacts(nodeEtcdPeers),
 	Rules:    []Rule{checkPeerConnections, checkUnreachablePeers},
 	Details: []string{
 		"The check is skipped if a node does not report its connections.",
@@ -54,7 +54,7 @@ var etcdNotOnVIPCheck = Check{
 	Category: CategoryEtcd,
 	Title:    "etcd does not advertise the VIP",
 	Impact:   "etcd members lose contact with each other when the VIP moves.",
-	Requires: ofVIP(nodesReport(itsAdvertised)),
+	Requires: withVIP(requireFacts(nodeEtcdAddresses)),
 	Rules:    []Rule{checkEtcdOnVIP},
 }
 
@@ -258,7 +258,7 @@ func describePartitionedPeers(d *Diagnosis, gap analysis.Partition) func(scope) 
 		if addr := analysis.PeerAddr(m); addr.IsValid() && addr != n.Addr {
 			steps = fix(steps, advise(
 				"etcd on %s advertises %s. If the other nodes cannot reach that address, select a different one in cluster.etcd.advertisedSubnets and %s.",
-				name, addr, d.setting("nodeIPSetting")))
+				name, addr, nodeIPSetting.location(d)))
 		}
 	}
 	labeled := analysis.Partition{Here: d.labels(gap.Here), There: d.labels(gap.There)}

@@ -23,7 +23,7 @@ var etcdOddCheck = Check{
 	Category: CategoryEtcd,
 	Title:    "etcd has an odd number of voting members",
 	Impact:   "The extra member is one more node that can fail, and it adds no fault tolerance.",
-	Requires: ofMembers(needsNothing),
+	Requires: withEtcdMembers(requireNothing),
 	Rules:    []Rule{checkVoterCount},
 	Details: []string{
 		"Four members tolerate one failure, the same as three. Two members tolerate none. A single-node cluster passes this check.",
@@ -35,7 +35,7 @@ var etcdQuorumCheck = Check{
 	Category: CategoryEtcd,
 	Title:    "etcd keeps quorum if any one node fails",
 	Impact:   "The VIP cannot fail over without etcd quorum.",
-	Requires: ofMembers(knowsMajority),
+	Requires: withEtcdMembers(requireSeveralVoters),
 	Rules:    []Rule{checkEtcdQuorum},
 	Details: []string{
 		"Only members that can reach each other count toward quorum.",

@@ -20,7 +20,7 @@ var nodesReadyCheck = Check{
 	Category: CategoryNodes,
 	Title:    "every control plane node is running and ready",
 	Impact:   "The node cannot join the VIP election until its services are running.",
-	Requires: nodesReport(itsStage),
+	Requires: requireFacts(nodeStage),
 	Rules:    []Rule{checkNodeReadiness},
 	RunsLast: true,
 	Details: []string{

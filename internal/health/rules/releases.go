@@ -21,7 +21,7 @@ var versionsAlikeCheck = Check{
 	Category: CategoryNodes,
 	Title:    "every control plane node runs the same Talos version",
 	Impact:   "A Talos upgrade is incomplete.",
-	Requires: nodesReport(itsVersion),
+	Requires: requireFacts(nodeVersion),
 	Rules:    []Rule{checkReleases},
 	RunsLast: true,
 	Details: []string{
@@ -35,7 +35,7 @@ var vipReleaseCheck = Check{
 	Category: CategoryVIP,
 	Title:    "no control plane node runs a Talos release with a known VIP bug",
 	Impact:   "A failover may take longer, or the VIP owner may be unable to reach its gateway.",
-	Requires: ofVIP(nodesReport(itsRelease)),
+	Requires: withVIP(requireFacts(nodeRelease)),
 	Rules:    []Rule{checkReleases},
 	RunsLast: true,
 	Details: []string{

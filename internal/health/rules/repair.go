@@ -183,7 +183,7 @@ func fixNetworkFailure(on scope, service string, cause analysis.Trouble) []remed
 	case analysis.NoAddress:
 		return fix(
 			advise("Compare the node's addresses with %s and cluster.etcd.advertisedSubnets. "+
-				"Talos also excludes the pod and service subnets (excludeSubnets):", on.d.setting("nodeIPSetting")),
+				"Talos also excludes the pod and service subnets (excludeSubnets):", nodeIPSetting.location(on.d)),
 			talosctl(on.addresses(), "get addresses"),
 			talosctl(on.addresses(), "get nodeipconfigs -o yaml"),
 			talosctlEach(on.addresses(), "edit machineconfig"),

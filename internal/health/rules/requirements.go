@@ -14,11 +14,11 @@ import (
 // apply or was not asked for, Unknown that a fact is missing. For the latter two it says why, and on which nodes.
 type Requirement func(*Diagnosis) (status Grade, why string, nodes []string)
 
-func needsNothing(*Diagnosis) (Grade, string, []string) { return Pass, "", nil }
+func requireNothing(*Diagnosis) (Grade, string, []string) { return Pass, "", nil }
 
-// nodesReport requires those facts of each control-plane node. One that does not respond is reported once, not once per
+// requireFacts requires those facts of each control-plane node. One that does not respond is reported once, not once per
 // fact.
-func nodesReport(facts ...fact) Requirement {
+func requireFacts(facts ...fact) Requirement {
 	return func(d *Diagnosis) (Grade, string, []string) {
 		missing := map[Grade]*absences{Unknown: {}, Skip: {}}
 		for _, n := range d.Snapshot.Each() {
@@ -76,8 +76,8 @@ func (all *absences) words() (whys, nodes []string) {
 	return whys, nodes
 }
 
-// directly is for a check of what this machine sees by itself. Through a proxy, it sees another network.
-func directly(rest Requirement) Requirement {
+// withDirectAccess is for a check of what this machine sees by itself. Through a proxy, it sees another network.
+func withDirectAccess(rest Requirement) Requirement {
 	return func(d *Diagnosis) (Grade, string, []string) {
 		if d.Snapshot.Forwarded {
 			return Skip, "the nodes are accessed through a proxy", nil
@@ -86,8 +86,8 @@ func directly(rest Requirement) Requirement {
 	}
 }
 
-// ofVIP is for a check that does not apply without a VIP.
-func ofVIP(rest Requirement) Requirement {
+// withVIP is for a check that does not apply without a VIP.
+func withVIP(rest Requirement) Requirement {
 	return func(d *Diagnosis) (Grade, string, []string) {
 		if len(d.VIPs) == 0 {
 			return Skip, "no VIP found", nil
@@ -96,8 +96,8 @@ func ofVIP(rest Requirement) Requirement {
 	}
 }
 
-// ofMembers is for a check of etcd's members. A control-plane node without a member has nothing to report.
-func ofMembers(rest Requirement) Requirement {
+// withEtcdMembers is for a check of etcd's members. A control-plane node without a member has nothing to report.
+func withEtcdMembers(rest Requirement) Requirement {
 	return func(d *Diagnosis) (Grade, string, []string) {
 		switch {
 		case len(d.Etcd.Members) > 0:
@@ -110,9 +110,9 @@ func ofMembers(rest Requirement) Requirement {
 	}
 }
 
-// knowsSegment says whether each VIP has a link on every node.
-func knowsSegment(d *Diagnosis) (Grade, string, []string) {
-	status, why, nodes := nodesReport(itsAddresses, itsLinks)(d)
+// requireVIPInterfaces says whether each VIP has a link on every node.
+func requireVIPInterfaces(d *Diagnosis) (Grade, string, []string) {
+	status, why, nodes := requireFacts(nodeAddresses, nodeInterfaces)(d)
 	for _, v := range d.VIPs {
 		for _, n := range d.Snapshot.Each() {
 			_, link := analysis.SegmentOf(n, v.Addr)
@@ -124,8 +124,8 @@ func knowsSegment(d *Diagnosis) (Grade, string, []string) {
 	return status, why, nodes
 }
 
-// knowsMajority skips the check for a single node, which is fine as it is.
-func knowsMajority(d *Diagnosis) (Grade, string, []string) {
+// requireSeveralVoters skips the check for a single node, which is fine as it is.
+func requireSeveralVoters(d *Diagnosis) (Grade, string, []string) {
 	if len(d.Etcd.Quorum.Voters.Votes) == 1 && len(d.Snapshot.Nodes) == 1 {
 		return Skip, "the cluster has only one control plane node", nil
 	}
@@ -135,7 +135,7 @@ func knowsMajority(d *Diagnosis) (Grade, string, []string) {
 	return Pass, "", nil
 }
 
-func knowsAlarms(d *Diagnosis) (Grade, string, []string) {
+func requireAlarms(d *Diagnosis) (Grade, string, []string) {
 	switch {
 	case d.Nodes.Count(analysis.TellsAlarms) > 0:
 		return Pass, "", nil
@@ -151,10 +151,10 @@ func knowsAlarms(d *Diagnosis) (Grade, string, []string) {
 // AlarmsHidden is said if our role may not read etcd's alarms on any node.
 const AlarmsHidden = "cannot read etcd alarms without the os:operator role on Talos 1.10.0 and releases before 1.9.6"
 
-// knowsClocks: Talos reports the time of a node only if a time server answers it, but its kube-apiserver always does if
+// requireClocks: Talos reports the time of a node only if a time server answers it, but its kube-apiserver always does if
 // it runs.
-func knowsClocks(d *Diagnosis) (Grade, string, []string) {
-	status, why, nodes := nodesReport(fact{name: "clock", reported: func(n *cluster.Node) (cluster.Reason, string) {
+func requireClocks(d *Diagnosis) (Grade, string, []string) {
+	status, why, nodes := requireFacts(fact{name: "clock", reported: func(n *cluster.Node) (cluster.Reason, string) {
 		if analysis.ClockOf(n) != (cluster.Clock{}) {
 			return cluster.Known, ""
 		}
@@ -168,14 +168,14 @@ func knowsClocks(d *Diagnosis) (Grade, string, []string) {
 	return status, why, nodes
 }
 
-func knowsCredentials(d *Diagnosis) (Grade, string, []string) {
+func requireClientCertificate(d *Diagnosis) (Grade, string, []string) {
 	if d.Snapshot.CredentialsExpire.IsZero() {
 		return Skip, "the talosconfig has no long-lived client certificate", nil
 	}
 	return Pass, "", nil
 }
 
-func knowsEndpoints(d *Diagnosis) (Grade, string, []string) {
+func requireEndpoints(d *Diagnosis) (Grade, string, []string) {
 	switch {
 	case d.Snapshot.Forwarded:
 		return Skip, "the talosconfig endpoint is a proxy", nil
@@ -186,8 +186,8 @@ func knowsEndpoints(d *Diagnosis) (Grade, string, []string) {
 	}
 }
 
-// knowsSources skips the check if only the nodes themselves were asked: then there is nothing to compare.
-func knowsSources(d *Diagnosis) (Grade, string, []string) {
+// requireOtherSources skips the check if only the nodes themselves were asked: then there is nothing to compare.
+func requireOtherSources(d *Diagnosis) (Grade, string, []string) {
 	status, why := Skip, "the nodes' address lists are the only available source"
 	for i := range d.VIPs {
 		v := &d.VIPs[i]
@@ -204,8 +204,8 @@ func knowsSources(d *Diagnosis) (Grade, string, []string) {
 	return status, why, nil
 }
 
-// knowsAnswer reports whether each VIP was asked what answers there.
-func knowsAnswer(d *Diagnosis) (Grade, string, []string) {
+// requireVIPResponse reports whether each VIP was asked what answers there.
+func requireVIPResponse(d *Diagnosis) (Grade, string, []string) {
 	for _, v := range d.Snapshot.VIPs {
 		switch server, asked := v.APIServer.Get(); {
 		case !asked:
@@ -219,8 +219,8 @@ func knowsAnswer(d *Diagnosis) (Grade, string, []string) {
 	return Pass, "", nil
 }
 
-// knowsCertificate reports whether each VIP showed a certificate and its owner is known.
-func knowsCertificate(d *Diagnosis) (Grade, string, []string) {
+// requireVIPCertificate reports whether each VIP showed a certificate and its owner is known.
+func requireVIPCertificate(d *Diagnosis) (Grade, string, []string) {
 	for i, v := range d.Snapshot.VIPs {
 		server := v.APIServer.Value
 		switch {
@@ -235,27 +235,27 @@ func knowsCertificate(d *Diagnosis) (Grade, string, []string) {
 	return Pass, "", nil
 }
 
-// knowsUse skips the check if the endpoint is a name, which can lead anywhere.
-func knowsUse(d *Diagnosis) (Grade, string, []string) {
+// requireEndpointAddress skips the check if the endpoint is a name, which can lead anywhere.
+func requireEndpointAddress(d *Diagnosis) (Grade, string, []string) {
 	if analysis.HostOf(d.Nodes.ClientEndpoints.Configured()).IsValid() {
 		return Pass, "", nil
 	}
 	return Skip, "the IP address of the cluster endpoint is unknown", nil
 }
 
-// knowsAgents skips the check unless an agent is known to run.
-func knowsAgents(d *Diagnosis) (Grade, string, []string) {
+// requireAgents skips the check unless an agent is known to run.
+func requireAgents(d *Diagnosis) (Grade, string, []string) {
 	isStarting := func(n *cluster.Node) bool {
 		return n.Agent.Known() && !n.Agent.Value && !d.Nodes.LacksAgent(n)
 	}
 	switch {
-	case d.Nodes.Count(analysis.HasAgent) == 0 && d.Nodes.Count(itsAgent.isKnown) > 0:
-		return Skip, "no agent is running on " + text.List(d.Nodes.NamesOf(itsAgent.isKnown)), nil
+	case d.Nodes.Count(analysis.HasAgent) == 0 && d.Nodes.Count(nodeAgent.isKnown) > 0:
+		return Skip, "no agent is running on " + text.List(d.Nodes.NamesOf(nodeAgent.isKnown)), nil
 	case d.Nodes.Count(analysis.HasAgent) == 0:
 		return Skip, "the agent status is unknown", nil
 	case d.Nodes.Count(isStarting) > 0:
 		return Skip, text.List(d.Nodes.NamesOf(isStarting)) + " booted recently, so the agent may still be starting", nil
 	default:
-		return nodesReport(itsAgent)(d)
+		return requireFacts(nodeAgent)(d)
 	}
 }

@@ -36,15 +36,3 @@ func (s configSetting) location(d *Diagnosis) string {
 	}
 	return s.path
 }
-
-// setting returns the location of the setting with the given variable name.
-func (d *Diagnosis) setting(name string) string {
-	byName := map[string]configSetting{
-		"endpointSetting": endpointSetting,
-		"sansSetting":     sansSetting,
-		"nodeIPSetting":   nodeIPSetting,
-		"prismSetting":    prismSetting,
-		"timeSetting":     timeSetting,
-	}
-	return byName[name].location(d)
-}

@@ -12,28 +12,6 @@ import (
 // span is when something was.
 type span struct{ from, to time.Time }
 
-// addPast is add for a symptom that is over. It can have been there several times.
-func (f *Symptoms) addPast(from, to time.Time, k *symptomType, nodes []string, args ...string) {
-	isSame := func(other *Symptom) bool {
-		return other.symptomType == k && len(other.past) > 0 && slices.Equal(other.nodes, nodes) && slices.Equal(other.args, args)
-	}
-	if i := slices.IndexFunc(*f, isSame); i >= 0 {
-		(*f)[i].past = append((*f)[i].past, span{from, to})
-		return
-	}
-	*f = append(*f, &Symptom{symptomType: k, nodes: slices.Clone(nodes), args: args, past: []span{{from, to}}})
-}
-
-// joinPast is addPast for a symptom that is reported together with those on other nodes, even if they were there at other times.
-func (f *Symptoms) joinPast(from, to time.Time, k *symptomType, node string, args ...string) {
-	isSame := func(other *Symptom) bool { return other.symptomType == k && slices.Equal(other.args, args) }
-	if i := slices.IndexFunc(*f, isSame); i >= 0 {
-		(*f)[i].nodes, (*f)[i].past = text.Add((*f)[i].nodes, node), append((*f)[i].past, span{from, to})
-		return
-	}
-	f.addPast(from, to, k, []string{node}, args...)
-}
-
 // reportPast adds a symptom that has ended. If the same symptom occurred before on the same nodes,
 // it only adds the period.
 func (f *Symptoms) reportPast(d *Diagnosis, during span, symptom Symptom) {

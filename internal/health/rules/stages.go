@@ -20,7 +20,7 @@ var nodesUpCheck = Check{
 	Category: CategoryNodes,
 	Title:    "no control plane node is rebooting, upgrading, or waiting for time sync or the network",
 	Impact:   "The node cannot join the VIP election until it is up.",
-	Requires: nodesReport(itsStage),
+	Requires: requireFacts(nodeStage),
 	Rules:    []Rule{checkMachineStages, checkSimultaneousReboots, checkCrashes, checkFollowUpReboots, checkHistory, checkDisks},
 	Details: []string{
 		"`talosctl reboot --mode force` requires Talos 1.12. A reboot cannot interrupt an upgrade or a shutdown.",
@@ -55,8 +55,6 @@ const (
 	// releases perform a normal reboot instead.
 	forcedRebootRelease = 12
 )
-
-var forceReboot = remedy.Run("talosctl -n {node} reboot --mode force")
 
 // checkMachineStages reports nodes that are going down, and nodes that cannot start any service.
 // Talos lists the unmet conditions in its MachineStatus (v1.13.9

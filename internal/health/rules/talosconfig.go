@@ -22,7 +22,7 @@ var endpointsCheck = Check{
 	Category: CategoryNodes,
 	Title:    "every talosconfig endpoint is a control plane node, not the VIP",
 	Impact:   "talosctl cannot reach the cluster while the VIP is down.",
-	Requires: knowsEndpoints,
+	Requires: requireEndpoints,
 	Rules:    []Rule{checkTalosconfigExpiry, checkTalosconfigEndpoints},
 	Details: []string{
 		"*Source:* the Talos documentation, [Virtual (shared) " +
@@ -35,7 +35,7 @@ var talosconfigLastsCheck = Check{
 	Category: CategoryNodes,
 	Title:    "the talosconfig does not expire within 30 days",
 	Impact:   "The nodes will reject talosctl and vipctl once the client certificate expires.",
-	Requires: knowsCredentials,
+	Requires: requireClientCertificate,
 	Rules:    []Rule{checkTalosconfigExpiry},
 	Details: []string{
 		"talosctl generates a talosconfig that is valid for one year. Requesting a new talosconfig from a node " +

@@ -22,7 +22,7 @@ var nodesAnswerCheck = Check{
 	Category: CategoryNodes,
 	Title:    "every control plane node is reachable",
 	Impact:   "An unreachable node may still own the VIP, and cannot take over the VIP.",
-	Requires: nodesReport(itsAnswer),
+	Requires: requireFacts(nodeReachability),
 	Rules:    []Rule{checkReachability, checkTakenNodeAddresses, checkNodeAddressConflicts, checkNodeLatency},
 	Details: []string{
 		"If a node is unreachable only from this machine, vipctl queries it through another node and reports a note.",

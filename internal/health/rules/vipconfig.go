@@ -24,7 +24,7 @@ var vipConfiguredCheck = Check{
 	Category: CategoryVIP,
 	Title:    "every control plane node has the same VIPs configured",
 	Impact:   "A node without the VIP in its configuration can never take over the VIP.",
-	Requires: nodesReport(itsVIPs),
+	Requires: requireFacts(nodeVIPs),
 	Rules:    []Rule{checkVIPConfig},
 	Details: []string{
 		"`vipctl lint --vip VIP --link LINK` prints the configuration to add. *Evidence:* the addresses that " +
@@ -37,7 +37,7 @@ var vipSegmentCheck = Check{
 	Category: CategoryVIP,
 	Title:    "the VIP is configured on a layer 2 network that all control plane nodes share",
 	Impact:   "Gratuitous ARP does not cross routers, so the VIP becomes unreachable if it moves to another network.",
-	Requires: ofVIP(nodesReport(itsSubnets)),
+	Requires: withVIP(requireFacts(nodeSubnets)),
 	Rules:    []Rule{checkVIPConfig},
 	Details: []string{
 		"Talos announces a new VIP owner with gratuitous ARP, which does not cross routers.",
@@ -51,7 +51,7 @@ var vipLinkCheck = Check{
 	Category: CategoryVIP,
 	Title:    "the VIP interface is up on every control plane node",
 	Impact:   "The node cannot join the VIP election while the interface is down.",
-	Requires: ofVIP(knowsSegment),
+	Requires: withVIP(requireVIPInterfaces),
 	Rules:    []Rule{checkBondMembers, checkMTUs},
 }
 
@@ -69,8 +69,6 @@ var (
 	vipLinkDown         = &symptomType{Check: VIPLink, Grade: Fail, breaks: linkUp}
 	bondMemberDown      = &symptomType{Check: VIPLink, Grade: Warn}
 )
-
-var editConfig = remedy.Run("talosctl -n {eachNode} edit machineconfig")
 
 // checkVIPConfig checks that every node has each VIP configured, is in its election, and is on its network.
 func checkVIPConfig(d *Diagnosis, found *Symptoms) {

@@ -18,7 +18,7 @@ var vipCampaignsCheck = Check{
 	Category: CategoryVIP,
 	Title:    "every node with the VIP configured is in the election",
 	Impact:   "A node that is not in the election cannot take over the VIP.",
-	Requires: ofVIP(nodesReport(itsVIPs, itsCampaigns, itsAddresses)),
+	Requires: withVIP(requireFacts(nodeVIPs, nodeElections, nodeAddresses)),
 	Rules:    []Rule{checkVIPConfig},
 	Details: []string{
 		"Configure the VIP on an interface that exists on the node, or select the interface with " +

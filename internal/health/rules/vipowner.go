@@ -22,7 +22,7 @@ var vipOneOwnerCheck = Check{
 	Category: CategoryVIP,
 	Title:    "exactly one node owns the VIP",
 	Impact:   "Clients cannot reach the VIP, or reach an unpredictable node.",
-	Requires: ofVIP(needsNothing),
+	Requires: withVIP(requireNothing),
 	Rules:    []Rule{checkVIPs, checkVIPFlapping, checkRaftTerm},
 	Details: []string{
 		"vipctl confirms a failure with a second query 2s later, because a graceful handover takes up to a second.",

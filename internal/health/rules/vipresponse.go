@@ -25,7 +25,7 @@ var vipAnswersCheck = Check{
 	Category: CategoryVIP,
 	Title:    "a kube-apiserver responds on the VIP with no sign of failure",
 	Impact:   "kubectl and all other clients that use the VIP fail.",
-	Requires: ofVIP(directly(knowsAnswer)),
+	Requires: withVIP(withDirectAccess(requireVIPResponse)),
 	Rules:    []Rule{checkVIPs},
 	Details: []string{
 		"A 401 or 403 does not [prove readiness](#apiserver-ready), so the result is unknown if the VIP owner's " +
@@ -39,7 +39,7 @@ var vipAnsweredByOwnerCheck = Check{
 	Category: CategoryVIP,
 	Title:    "connections to the VIP reach the owner's kube-apiserver",
 	Impact:   "Connections from this machine reach a host other than the VIP owner.",
-	Requires: ofVIP(directly(knowsCertificate)),
+	Requires: withVIP(withDirectAccess(requireVIPCertificate)),
 	Rules:    []Rule{checkVIPs},
 }
 
@@ -48,7 +48,7 @@ var certificateHasVIPCheck = Check{
 	Category: CategoryKubernetes,
 	Title:    "the kube-apiserver certificate is valid for the VIP",
 	Impact:   "Clients reject the certificate and cannot connect.",
-	Requires: ofVIP(directly(knowsCertificate)),
+	Requires: withVIP(withDirectAccess(requireVIPCertificate)),
 	Rules:    []Rule{checkServingCertificates},
 	Details: []string{
 		"Talos adds the VIP to a node's certificate automatically once the node has owned the VIP.",
@@ -381,6 +381,6 @@ func describeCertificateLacksVIP(on scope) message {
 	return message{
 		Summary:  "the kube-apiserver certificate is not valid for " + on.vips(),
 		Evidence: "The VIP is missing from the subject alternative names of the certificate served on the VIP.",
-		Fix:      editNodes(on.reachableAddresses(), "Add %s to %s on each control plane node:", on.vips(), on.d.setting("sansSetting")),
+		Fix:      editNodes(on.reachableAddresses(), "Add %s to %s on each control plane node:", on.vips(), sansSetting.location(on.d)),
 	}
 }

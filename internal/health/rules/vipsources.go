@@ -20,7 +20,7 @@ var vipSourcesAgreeCheck = Check{
 	Category: CategoryVIP,
 	Title:    "all available sources report the same VIP owner",
 	Impact:   "Some clients may connect to the wrong host.",
-	Requires: ofVIP(knowsSources),
+	Requires: withVIP(requireOtherSources),
 	Rules:    []Rule{checkVIPs},
 	Details: []string{
 		"[Who owns the VIP](owner.md#findings) explains each finding.",
@@ -405,7 +405,7 @@ func fixForeignHost(on scope, facts *cluster.VIP) []remedy.Step {
 	if slices.Contains(server.Certificate.DNSNames, "kubernetes") && identifyForeignServer(on.d, server, "") != "" {
 		return fix(
 			advise("Do not change the other host unless it is a former node of this cluster. Its own cluster needs %s.", on.vips()),
-			editNodes(on.reachableAddresses(), "Give this cluster another VIP, and update %s on all nodes, including the workers:", on.d.setting("endpointSetting")),
+			editNodes(on.reachableAddresses(), "Give this cluster another VIP, and update %s on all nodes, including the workers:", endpointSetting.location(on.d)),
 			fetchKubeconfig(on),
 			useOtherServer(workingServer(on.d, facts.Addr)),
 		)

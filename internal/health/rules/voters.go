@@ -19,7 +19,7 @@ var etcdVotersCheck = Check{
 	Category: CategoryEtcd,
 	Title:    "every voting etcd member is healthy",
 	Impact:   "etcd's fault tolerance is reduced.",
-	Requires: ofMembers(nodesReport(itsEtcd)),
+	Requires: withEtcdMembers(requireFacts(nodeEtcdStatus)),
 	Rules:    []Rule{checkVoters, checkLeaderElections, checkRaftProgress},
 	// A member in an old term is the cause of elections, rather than their effect.
 	After: []Rule{checkLeaderAgreement},

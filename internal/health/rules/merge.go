@@ -1,0 +1,75 @@
+package rules
+
+import (
+	"net/netip"
+	"slices"
+
+	"github.com/vipctl/vipctl/internal/util/text"
+)
+
+// report adds a symptom, or merges it into an equal symptom on other nodes. It returns the symptom
+// that holds the result.
+func (f *Symptoms) report(d *Diagnosis, symptom Symptom) *Symptom {
+	symptom.nodes = slices.Clone(symptom.nodes)
+	for _, other := range *f {
+		if !d.canMerge(other, &symptom) {
+			continue
+		}
+		if other.vip != symptom.vip {
+			other.vip = netip.Addr{}
+		}
+		other.nodes = text.Add(other.nodes, symptom.nodes...)
+		other.merged = append(other.merged, &symptom)
+		return other
+	}
+	*f = append(*f, &symptom)
+	return &symptom
+}
+
+// canMerge reports whether two symptoms describe the same problem. Symptoms with a mergeKey are
+// equal if their keys are. Others are equal if they would read the same on the same nodes. Symptoms
+// of different VIPs are only equal if their summary does not name the VIP.
+func (d *Diagnosis) canMerge(a, b *Symptom) bool {
+	if a.symptomType != b.symptomType || a.mergeKey != b.mergeKey {
+		return false
+	}
+	if (len(a.nodes) > 0) != (len(b.nodes) > 0) {
+		return false
+	}
+	on := d.scopeOf(a)
+	if a.vip != b.vip {
+		onOtherVIP := scope{d: d, nodes: a.nodes, vip: b.vip}
+		if a.describe(on).Summary != a.describe(onOtherVIP).Summary {
+			return false
+		}
+	}
+	return a.mergeKey != "" || readTheSame(a, b, on)
+}
+
+// readTheSame reports whether two symptoms have the same text in a scope, apart from their fixes.
+func readTheSame(a, b *Symptom, on scope) bool {
+	x, y := a.describe(on), b.describe(on)
+	return x.Summary == y.Summary && x.Evidence == y.Evidence && x.Impact == y.Impact
+}
+
+// dropSuperseded removes each symptom from the nodes on which a more specific symptom supersedes
+// it. A cluster-wide symptom is removed if it is superseded on any node.
+func (f Symptoms) dropSuperseded() (kept Symptoms) {
+	for _, symptom := range f {
+		supersedes := func(other *Symptom) bool { return slices.Contains(other.supersedes, symptom.symptomType) }
+		if len(symptom.nodes) == 0 {
+			if !slices.ContainsFunc(f, supersedes) {
+				kept = append(kept, symptom)
+			}
+			continue
+		}
+		isSupersededOn := func(node string) bool {
+			return slices.ContainsFunc(f, func(other *Symptom) bool { return supersedes(other) && slices.Contains(other.nodes, node) })
+		}
+		if nodes := slices.DeleteFunc(slices.Clone(symptom.nodes), isSupersededOn); len(nodes) > 0 {
+			symptom.nodes = nodes
+			kept = append(kept, symptom)
+		}
+	}
+	return kept
+}

@@ -1,0 +1,132 @@
+package rules
+
+import (
+	"cmp"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/vipctl/vipctl/internal/health/analysis"
+	"github.com/vipctl/vipctl/internal/util/text"
+	"github.com/vipctl/vipctl/pkg/cluster"
+)
+
+// scope is where a symptom was found. Equal symptoms on several nodes are merged, so a message is
+// only built once its scope is complete.
+type scope struct {
+	d     *Diagnosis
+	nodes []string   // empty for a cluster-wide symptom
+	vip   netip.Addr // invalid unless the symptom concerns exactly one VIP
+}
+
+// names lists the nodes: "cp-1 and cp-2".
+func (s scope) names() string { return text.List(s.nodes) }
+
+// labels lists the nodes with their addresses: "cp-1 (10.5.0.2)".
+func (s scope) labels() string { return text.List(s.d.labels(s.nodes)) }
+
+// plural returns many if the scope has several nodes, and one otherwise.
+func (s scope) plural(one, many string) string {
+	if len(s.nodes) > 1 {
+		return many
+	}
+	return one
+}
+
+// addresses returns the addresses of the nodes.
+func (s scope) addresses() []string { return s.d.addressesOf(s.nodes) }
+
+// firstAddress returns the address of the first node, or nothing if there are no nodes.
+func (s scope) firstAddress() []string {
+	addresses := s.addresses()
+	return addresses[:min(1, len(addresses))]
+}
+
+// otherAddress returns the address of a reachable node outside the scope, for a command that any
+// node can run. If there is no such node, it returns the address of the cluster's first node.
+func (s scope) otherAddress() []string {
+	if address := anyNode(s.d, s.nodes); address != "" {
+		return []string{address}
+	}
+	return nil
+}
+
+// reachableAddresses returns the addresses of the cluster's reachable nodes, or of all nodes if
+// none is reachable.
+func (s scope) reachableAddresses() []string { return s.d.addressesOf(responding(s.d)) }
+
+// vips returns the VIP of the scope, or lists all VIPs if it has none.
+func (s scope) vips() string {
+	if s.vip.IsValid() {
+		return s.vip.String()
+	}
+	return addrs(s.d)
+}
+
+// server returns the address and port of the kube-apiserver behind the VIP.
+func (s scope) server() string {
+	if !s.vip.IsValid() && len(s.d.VIPs) > 0 {
+		return s.d.APIServerAt(s.d.VIPs[0].Addr)
+	}
+	return s.d.APIServerAt(s.vip)
+}
+
+// port returns the kube-apiserver port of the first node.
+func (s scope) port() int {
+	if len(s.nodes) == 0 || s.d.Snapshot.Node(s.nodes[0]) == nil {
+		return int(cluster.DefaultAPIServerPort)
+	}
+	return int(cluster.APIServerPort(s.d.Snapshot.Nodes, s.d.Snapshot.Node(s.nodes[0]).Addr))
+}
+
+// APIServerAt returns the address and port of the kube-apiserver behind a VIP.
+func (d *Diagnosis) APIServerAt(vip netip.Addr) string {
+	return netip.AddrPortFrom(vip, cluster.APIServerPort(d.Snapshot.Nodes, vip)).String()
+}
+
+// labels appends each node's address to its name, unless the name already contains the address.
+func (d *Diagnosis) labels(names []string) (labels []string) {
+	for _, name := range names {
+		if n := d.Snapshot.Node(name); n != nil && !strings.Contains(name, n.At()) {
+			name += " (" + n.At() + ")"
+		}
+		labels = append(labels, name)
+	}
+	return labels
+}
+
+// responding returns the names of the reachable nodes, or of all nodes if none is reachable.
+func responding(d *Diagnosis) []string {
+	if names := d.Nodes.NamesOf(analysis.Responds); names != nil {
+		return names
+	}
+	return d.Nodes.Names()
+}
+
+// addressesOf returns the addresses of the named nodes, in the form that talosctl's -n flag takes.
+func (d *Diagnosis) addressesOf(names []string) (list []string) {
+	for _, n := range d.Snapshot.Each() {
+		if slices.Contains(names, n.Name) {
+			list = append(list, n.At())
+		}
+	}
+	return list
+}
+
+// firstOf returns the address of the first named node, or "" if there is none.
+func firstOf(d *Diagnosis, names []string) string { return cmp.Or(d.addressesOf(names)...) }
+
+// anyNode returns the address of a reachable node that is not excluded, or else that of the cluster's first node.
+func anyNode(d *Diagnosis, excluded []string) string {
+	others := d.Nodes.NamesOf(func(n *cluster.Node) bool { return analysis.Responds(n) && !slices.Contains(excluded, n.Name) })
+	return cmp.Or(firstOf(d, others), firstOf(d, d.Nodes.Names()))
+}
+
+// addrs lists the addresses of all VIPs.
+func addrs(d *Diagnosis) string {
+	var list []string
+	for _, v := range d.VIPs {
+		list = append(list, v.Addr.String())
+	}
+	return text.List(list)
+}
