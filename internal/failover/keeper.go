@@ -196,7 +196,7 @@ func (k *Keeper) Next(s Seen) Step {
 	case len(s.Queue) == 0:
 		return unless(isWell, "etcd has no quorum or has not elected a leader yet")
 	}
-	if old := analysis.LeftoverIn(s.Queue, s.Time); old != nil {
+	if old := analysis.FindLeftoverKey(s.Queue, s.Time); old != nil {
 		return Step{Lease: old.Lease, Host: old.Hostname, Found: Leftover, Reason: old.Hostname + " held a stale etcd lease from before its last boot"}
 	}
 	k.follow(s)
@@ -282,7 +282,7 @@ func (k *Keeper) replaceUnfit(s Seen, owner *Node, isGone bool) Step {
 // replaceAbsent takes the VIP from a node that has won the election and does not have the address.
 func (k *Keeper) replaceAbsent(s Seen, owner *Node) Step {
 	switch {
-	case analysis.EtcdRunsFor(s.Queue[0].Lease, owner.Says.Booted) > 0:
+	case analysis.EtcdUptimeFromLease(s.Queue[0].Lease, owner.Says.Booted) > 0:
 		return s.revoke(Leftover, "%s held a stale etcd lease from before its last boot", owner.Name)
 	case s.Now-k.ownerAt < addsWithin:
 		return because("%s won the VIP election but has not acquired the VIP yet", owner.Name)
@@ -383,7 +383,7 @@ func unless(isWell bool, format string, args ...any) Step {
 	return because(format, args...)
 }
 
-// LeftoverIn finds a key from before its node's etcd was restarted, nil if there is none: see analysis.LeftoverIn.
+// LeftoverIn finds a key from before its node's etcd was restarted, nil if there is none: see analysis.FindLeftoverKey.
 func LeftoverIn(queue []cluster.Candidate, at time.Time) *cluster.Candidate {
-	return analysis.LeftoverIn(queue, at)
+	return analysis.FindLeftoverKey(queue, at)
 }

@@ -81,7 +81,7 @@ func (o *Observer) Collect(ctx context.Context) (*checks.Assessment, error) {
 func (o *Observer) collectorOptions() collect.Options {
 	opts := collect.Options{Facts: o.Facts, VIPs: o.knownVIPs, Sources: o.sources()}
 	if o.StopEarly {
-		opts.Enough = func(s *cluster.Snapshot) bool { return checks.Agreed(s) && checks.Assess(s).VIPsWell() }
+		opts.Enough = func(s *cluster.Snapshot) bool { return checks.IsConclusive(s) && checks.Assess(s).AreVIPsHealthy() }
 		opts.Sparing = true
 	}
 	if !o.ResampleOnlyIfNeeded {
@@ -98,7 +98,7 @@ func (o *Observer) CollectAndConfirm(ctx context.Context) (*checks.Assessment, e
 	if err != nil {
 		return first, err
 	}
-	if (o.StopEarly && first.VIPsWell()) || !first.LookAgain() {
+	if (o.StopEarly && first.AreVIPsHealthy()) || !first.NeedsConfirmation() {
 		return o.followUp(ctx, first), nil
 	}
 	if err := pause.For(ctx, vip.ResampleAfter); err != nil {

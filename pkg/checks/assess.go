@@ -36,31 +36,31 @@ func Assess(s *cluster.Snapshot) *Assessment {
 	return a
 }
 
-// LookAgain reports whether a second look, vip.ResampleAfter later, would tell more: a change of a VIP may be a
+// NeedsConfirmation reports whether a second look, vip.ResampleAfter later, would tell more: a change of a VIP may be a
 // handover, a learner of etcd may catch up, members of etcd may be about to reconnect or to agree on a new leader, a
 // node that does not campaign for no visible reason may just have lost its etcd, and one that seems to run but does not
 // respond may just have gone down.
-func (a *Assessment) LookAgain() bool {
+func (a *Assessment) NeedsConfirmation() bool {
 	mayBeHandover := func(v VIP) bool { return v.LookAgain }
 	mayChange := func(m *analysis.Member) bool {
-		return m.Unsure && m.State == analysis.Healthy || m.State == analysis.Learning
+		return m.IsUnreliable && m.State == analysis.Healthy || m.State == analysis.Learning
 	}
 	isIdle := func(n *cluster.Node) bool {
-		return len(n.VIPs.Value) > 0 && n.Services.Known() && analysis.CampaignsNowhere(n) && a.diagnosis.WhyNoCampaign(n) == ""
+		return len(n.VIPs.Value) > 0 && n.Services.Known() && analysis.HasNoCampaigns(n) && a.diagnosis.WhyNoCampaign(n) == ""
 	}
 	return slices.ContainsFunc(a.VIPs, mayBeHandover) || slices.ContainsFunc(a.diagnosis.Etcd.Members, mayChange) || a.diagnosis.Etcd.Peers.MayBePartitioned() ||
 		slices.ContainsFunc(a.Snapshot.Each(), isIdle) || slices.ContainsFunc(a.Snapshot.Each(), a.diagnosis.Etcd.Liveness.MayHaveJustFailed)
 }
 
-// Agreed reports whether every VIP has an owner and is served, every node has answered, and no source names another
+// IsConclusive reports whether every VIP has an owner and is served, every node has answered, and no source names another
 // node. Then there is no need to wait for further sources.
-func Agreed(s *cluster.Snapshot) bool {
+func IsConclusive(s *cluster.Snapshot) bool {
 	for i := range s.VIPs {
-		witnesses := analysis.Witnesses(s, &s.VIPs[i])
-		verdict := vip.Judge(witnesses)
+		witnesses := analysis.Observations(s, &s.VIPs[i])
+		verdict := vip.Evaluate(witnesses)
 		answers := slices.ContainsFunc(witnesses, func(w vip.Witness) bool { return w.Source == vip.Certificate && w.Silence == "" })
 		server := s.VIPs[i].APIServer.Value
-		served := analysis.Serves(server.Status) || server.HandshakeOnly()
+		served := analysis.IsServingStatus(server.Status) || server.HandshakeOnly()
 		certain := verdict.Ownership == vip.Owned && len(verdict.Silent) == 0
 		if !certain || !answers || !served {
 			return false
@@ -87,7 +87,7 @@ const Others = analysis.Others
 // Witnesses returns what every source says of the VIP: each node of its own addresses, then the certificate, the
 // segment, this machine's neighbour table, and the election. A source that was not asked is not a witness, but a node
 // always is, because it may be the owner.
-func Witnesses(s *cluster.Snapshot, v *cluster.VIP) []vip.Witness { return analysis.Witnesses(s, v) }
+func Witnesses(s *cluster.Snapshot, v *cluster.VIP) []vip.Witness { return analysis.Observations(s, v) }
 
 // Claims returns the Witnesses.
 //

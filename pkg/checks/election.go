@@ -129,7 +129,7 @@ func newElection(a *Assessment, v *analysis.VIP, asked []cluster.ElectionView) *
 }
 
 func newCandidate(key analysis.Key) Candidate {
-	candidate := Candidate{Hostname: key.Hostname, Node: key.Node, Lease: key.Lease, Ghost: key.Ghost != "", GhostReason: key.Ghost, Stale: key.Ghost != "", StaleReason: key.Ghost}
+	candidate := Candidate{Hostname: key.Hostname, Node: key.Node, Lease: key.Lease, Ghost: key.StaleReason != "", GhostReason: key.StaleReason, Stale: key.StaleReason != "", StaleReason: key.StaleReason}
 	ttl, left := key.TTL.Value, key.Remaining.Value
 	if key.TTL.Known() && key.Remaining.Known() {
 		candidate.TTLSeconds, candidate.RemainingSeconds, candidate.AgeSeconds = &ttl, &left, new(max(0, ttl-left))

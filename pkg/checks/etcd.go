@@ -35,7 +35,7 @@ func newEtcd(a *Assessment) *EtcdState {
 	if a.diagnosis.Etcd.Leader != nil {
 		e.Leader = a.diagnosis.Etcd.Leader.Hostname
 	}
-	for _, o := range a.diagnosis.Etcd.Outsiders {
+	for _, o := range a.diagnosis.Etcd.NonMembers {
 		n := o.Node
 		e.Outsiders = append(e.Outsiders, EtcdOutsider{n.Name, o.Detail, n.Via, n.ViaReason, n.Reachable.Known(), MemberState(o.State), rules.DescribeNonMember(a.diagnosis, o)})
 	}
@@ -44,7 +44,7 @@ func newEtcd(a *Assessment) *EtcdState {
 	}
 	for _, n := range a.Snapshot.Each() {
 		view := EtcdView{Node: n.Name, Members: []string{}, Error: n.Members.Why()}
-		if analysis.Silent(n) {
+		if analysis.IsUnreachable(n) {
 			view.Error = "unreachable"
 		}
 		for _, m := range n.Members.Value {
@@ -84,7 +84,7 @@ func differences(s *cluster.Snapshot) []EtcdDifference {
 }
 
 func newMember(a *Assessment, m *analysis.Member) EtcdMember {
-	said := m.Said()
+	said := m.Status()
 	member := EtcdMember{ID: m.ID, Hostname: m.Hostname, Learner: m.Learner, Leader: m == a.diagnosis.Etcd.Leader, State: MemberState(m.State), Health: MemberUnhealthy,
 		PeerURLs: append([]string{}, m.PeerURLs...), ClientURLs: append([]string{}, m.ClientURLs...),
 		Version: said.Version, Term: said.Term, Index: said.Index, DBSize: said.DBSize, DBInUse: said.DBInUse, Lag: said.Index - min(said.Index, said.AppliedIndex)}
@@ -93,21 +93,21 @@ func newMember(a *Assessment, m *analysis.Member) EtcdMember {
 	}
 	for _, other := range a.diagnosis.Etcd.Members {
 		if said.Term > 0 {
-			member.Behind = max(member.Behind, other.Said().Index-min(said.Index, other.Said().Index))
+			member.Behind = max(member.Behind, other.Status().Index-min(said.Index, other.Status().Index))
 		}
 	}
 	if said.DBSize > 0 {
 		member.Fragmentation = 1 - float64(min(max(said.DBInUse, 0), said.DBSize))/float64(said.DBSize)
 	}
 	switch {
-	case m.IsWell(), m.State == analysis.Learning, m.State == analysis.Stuck:
+	case m.IsHealthy(), m.State == analysis.Learning, m.State == analysis.Stuck:
 		member.Health = MemberHealthy
 	case !m.IsKnown():
 		member.Health = MemberUnknown
 	}
 	switch member.Error = rules.DescribeMember(a.diagnosis, m); {
 	case member.Error != "":
-	case m.State == analysis.Unknown && analysis.Silent(m.Node):
+	case m.State == analysis.Unknown && analysis.IsUnreachable(m.Node):
 		member.Error = "node is unreachable"
 	case m.State == analysis.Unknown:
 		member.Error = "status unknown: " + m.Detail
@@ -188,7 +188,7 @@ func etcdNotes(a *Assessment, e *EtcdState) []EtcdNote { //nolint:gocyclo // a l
 	for _, o := range e.Outsiders {
 		quietly(!o.Answers, "elsewhere", "", "%s", o.Error)
 	}
-	silent, said, listed := a.diagnosis.Nodes.NamesOf(analysis.Silent), false, false
+	silent, said, listed := a.diagnosis.Nodes.NamesOf(analysis.IsUnreachable), false, false
 	for _, n := range a.Snapshot.Each() {
 		said, listed = said || n.LatestEtcd().Known(), listed || n.Alarms.Known()
 		quietly(n.ViaReason != "" && !a.Snapshot.Forwarded, "readVia", "", "%s was queried through %s because the direct connection failed: %s", n.Name, n.Via, n.ViaReason)
@@ -198,7 +198,7 @@ func etcdNotes(a *Assessment, e *EtcdState) []EtcdNote { //nolint:gocyclo // a l
 	note(a.diagnosis.Nodes.AreAlarmsForbidden(), "alarmsNotListed", "use a talosconfig with the os:operator role", "%s", rules.AlarmsHidden)
 	quietly(said && !listed, "alarmsNotListed", "", "no node returned the etcd alarm list, so only alarms in each member's own status are shown")
 	if a.diagnosis.Etcd.Raft != nil {
-		for _, name := range a.diagnosis.Etcd.Raft.Late {
+		for _, name := range a.diagnosis.Etcd.Raft.Lagging {
 			quietly(true, "behind", "", "the Raft log on %s is advancing but lags behind the other members", name)
 		}
 	}
@@ -213,8 +213,8 @@ func span(p vip.Prediction) string { return text.Range(p.Lower, p.Upper) }
 // asked.
 func (e *EtcdState) Survives(without ...string) Status { return statusOf(e.without(without...)) }
 
-func statusOf(answer quorum.Answer) Status {
-	return map[quorum.Answer]Status{quorum.Won: Pass, quorum.Lost: Fail, quorum.Pending: Unknown}[answer]
+func statusOf(answer quorum.VoteResult) Status {
+	return map[quorum.VoteResult]Status{quorum.Won: Pass, quorum.Lost: Fail, quorum.Pending: Unknown}[answer]
 }
 
 // Without says what the loss of those would mean. Each can be a node's name or address, or a member's host name or ID;
@@ -240,7 +240,7 @@ func (a *Assessment) Without(asked ...string) (*EtcdLoss, error) {
 	loss.Leader = leader != nil && slices.Contains(loss.Nodes, leader.Name())
 	for i := range a.diagnosis.VIPs {
 		v := &a.diagnosis.VIPs[i]
-		owner := cmp.Or(v.Holder(), v.Last)
+		owner := cmp.Or(v.SoleOwner(), v.LastOwner)
 		if !slices.Contains(loss.Nodes, owner) {
 			continue
 		}

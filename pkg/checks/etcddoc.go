@@ -46,7 +46,7 @@ type EtcdState struct {
 	// Without is missing if it was not asked for.
 	Without *EtcdLoss `json:"without,omitempty"`
 
-	without func(...string) quorum.Answer
+	without func(...string) quorum.VoteResult
 }
 
 // The verdicts on etcd as a whole.

@@ -41,7 +41,7 @@ type VIP struct {
 	// Silent are the nodes that did not report whether they hold the address.
 	Silent []string `json:"-"`
 
-	// LookAgain means that what was seen may be a handover, so the cluster should be looked at again after
+	// NeedsConfirmation means that what was seen may be a handover, so the cluster should be looked at again after
 	// vip.ResampleAfter.
 	LookAgain bool `json:"-"`
 }
@@ -68,16 +68,16 @@ type Sighting struct {
 }
 
 func newVIP(a *Assessment, v *analysis.VIP) VIP {
-	out := VIP{Addr: v.Addr, Verdict: v.Ownership, Reachable: v.Reachable, Owners: append([]string{}, v.Owners...), Last: v.Last, Reason: v.Reason,
-		Witnesses: v.Witnesses, Claims: v.Witnesses, Findings: []VIPFinding{}, Silent: v.Silent, LookAgain: v.LookAgain}
-	if n := a.Snapshot.Node(v.Holder()); n != nil {
+	out := VIP{Addr: v.Addr, Verdict: v.Ownership, Reachable: v.Reachable, Owners: append([]string{}, v.Owners...), Last: v.LastOwner, Reason: v.Reason,
+		Witnesses: v.Observations, Claims: v.Observations, Findings: []VIPFinding{}, Silent: v.Silent, LookAgain: v.NeedsConfirmation}
+	if n := a.Snapshot.Node(v.SoleOwner()); n != nil {
 		out.Link, _ = n.Holds(v.Addr)
 	}
 	if v.Ownership == vip.Owned {
-		out.Owner = v.Holder()
+		out.Owner = v.SoleOwner()
 	}
-	if len(v.Looks) > 0 {
-		out.Sightings = []Sighting{sighting(a.Snapshot.Earlier.TakenAt, v.Looks[0]), sighting(a.Snapshot.TakenAt, v.Looks[1])}
+	if len(v.Verdicts) > 0 {
+		out.Sightings = []Sighting{sighting(a.Snapshot.Earlier.TakenAt, v.Verdicts[0]), sighting(a.Snapshot.TakenAt, v.Verdicts[1])}
 	}
 	for _, f := range v.Findings {
 		do := a.diagnosis.Do(a.diagnosis.Against(v, f))

@@ -82,8 +82,8 @@ func (a *Assessment) problem(cause *rules.Symptom) Problem {
 	return p
 }
 
-// VIPsWell reports whether every VIP has an undisputed owner and can move.
-func (a *Assessment) VIPsWell() bool {
+// AreVIPsHealthy reports whether every VIP has an undisputed owner and can move.
+func (a *Assessment) AreVIPsHealthy() bool {
 	ill := func(v VIP) bool { return v.Verdict != vip.Owned || len(v.Findings)+len(v.Silent) > 0 }
 	canMove := len(a.Snapshot.Alarms()) == 0
 	return len(a.VIPs) > 0 && canMove && !slices.ContainsFunc(a.VIPs, ill)
@@ -92,7 +92,7 @@ func (a *Assessment) VIPsWell() bool {
 // Concerning are the problems that matter now to the VIP, or to etcd: those found by its own checks, and those that
 // explain the failure of one of them. If the VIPs are well, there are none.
 func (a *Assessment) Concerning(category Category) []Problem {
-	if category == VIPs && a.VIPsWell() {
+	if category == VIPs && a.AreVIPsHealthy() {
 		return []Problem{}
 	}
 	ids := []string{rules.VIPSegment, rules.VIPCampaigns, rules.VIPOneOwner, rules.VIPSourcesAgree, rules.VIPAnswers, rules.VIPAnsweredByOwner, rules.EtcdAlarms}

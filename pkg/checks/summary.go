@@ -93,7 +93,7 @@ func (a *Assessment) Agents() []string {
 	if a.diagnosis.Nodes.Count(func(n *cluster.Node) bool { return n.Agent.Known() }) == 0 {
 		return nil
 	}
-	return append([]string{}, a.diagnosis.Nodes.NamesOf(analysis.HasAbleAgent)...)
+	return append([]string{}, a.diagnosis.Nodes.NamesOf(analysis.HasWorkingAgent)...)
 }
 
 func agentsLine(a *Assessment) string {
@@ -113,7 +113,7 @@ func observedStatus(a *Assessment, category Category, results []Result) Status {
 	isKnown := func(r Result) bool { return r.Category == category && r.Status != Unknown && r.Status != Skip }
 	nodes, total := a.diagnosis.Nodes, len(a.Snapshot.Nodes)
 	switch {
-	case nodes.Count(analysis.Silent) == total && !slices.ContainsFunc(results, isKnown):
+	case nodes.Count(analysis.IsUnreachable) == total && !slices.ContainsFunc(results, isKnown):
 		return Unknown
 	case category == VIPs && slices.ContainsFunc(a.VIPs, VIP.IsDown):
 		return Warn
@@ -200,7 +200,7 @@ func isInconclusive(a *Assessment, category Category) bool {
 			return d.Nodes.WasEtcdQueried()
 		}
 		return slices.ContainsFunc(d.Etcd.Members, func(m *analysis.Member) bool {
-			return m.State == analysis.Unknown && analysis.Responds(m.Node) && analysis.IsUnanswered(m.Node.LatestEtcd())
+			return m.State == analysis.Unknown && analysis.Responds(m.Node) && analysis.IsRequestFailure(m.Node.LatestEtcd())
 		})
 	default:
 		return false
@@ -265,7 +265,7 @@ func (a *Assessment) vipsLine() string {
 // checkedServers reports whether the snapshot contains the state of any kube-apiserver.
 func (a *Assessment) checkedServers() bool {
 	return slices.ContainsFunc(a.Snapshot.Each(), func(n *cluster.Node) bool {
-		return n.StaticPod.Reason != cluster.NotAsked || (analysis.Silent(n) && n.APIServer.Known())
+		return n.StaticPod.Reason != cluster.NotAsked || (analysis.IsUnreachable(n) && n.APIServer.Known())
 	})
 }
 

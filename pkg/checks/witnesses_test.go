@@ -49,14 +49,14 @@ func TestWhenToLookAgain(t *testing.T) {
 		if got := v.LookAgain; got != tt.secondLook {
 			t.Errorf("%s: LookAgain = %t; want %t", tt.name, got, tt.secondLook)
 		}
-		if got := Agreed(tt.s); got != tt.agreed {
+		if got := IsConclusive(tt.s); got != tt.agreed {
 			t.Errorf("%s: Agreed() = %t; want %t", tt.name, got, tt.agreed)
 		}
 		if agree, spoke := v.Agreement(); agree != tt.agreeing || spoke != tt.whoSpoken {
 			t.Errorf("%s: Agreement() = %d of %d; want %d of %d", tt.name, agree, spoke, tt.agreeing, tt.whoSpoken)
 		}
 	}
-	if Agreed(snap.Healthy(3, snap.NoVIPs)) {
+	if IsConclusive(snap.Healthy(3, snap.NoVIPs)) {
 		t.Error("Agreed() without a VIP = true; want false")
 	}
 }
@@ -79,7 +79,7 @@ func TestWhenToLookAtEtcdAgain(t *testing.T) {
 		{"a node has just gone: its last connections are still open", snap.Healthy(3, snap.Down(3, cluster.NoConnection), snap.ConfirmedTo(1)), true},
 		{"a disk stalls", snap.Healthy(3, snap.Takes(1, 2), snap.Takes(2, 0.01), snap.Takes(3, 0.01)), false},
 	} {
-		if got := Assess(tt.s).LookAgain(); got != tt.want {
+		if got := Assess(tt.s).NeedsConfirmation(); got != tt.want {
 			t.Errorf("%s: LookAgain() = %t; want %t", tt.name, got, tt.want)
 		}
 	}

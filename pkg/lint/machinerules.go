@@ -157,16 +157,16 @@ func judgeFlags(_ *cluster, m *machine, found found) {
 		if !ok {
 			continue
 		}
-		severity, instead := Warning, gone.Instead
+		severity, instead := Warning, gone.Replacement
 		if m.release >= gone.Talos {
 			severity = Error
 		}
-		what := fmt.Sprintf("etcd will not start with %s on Talos 1.%d or later, because %s", key.Value, gone.Talos, gone.Why)
+		what := fmt.Sprintf("etcd will not start with %s on Talos 1.%d or later, because %s", key.Value, gone.Talos, gone.Reason)
 		if gone.Talos == 0 {
-			what = fmt.Sprintf("etcd will not start with %s, because %s", key.Value, gone.Why)
+			what = fmt.Sprintf("etcd will not start with %s, because %s", key.Value, gone.Reason)
 		}
-		if instead != "" && m.release < etcdflags.NewNames {
-			what += fmt.Sprintf(" (its replacement, %s, requires Talos 1.%d or later)", instead, etcdflags.NewNames)
+		if instead != "" && m.release < etcdflags.RenameRelease {
+			what += fmt.Sprintf(" (its replacement, %s, requires Talos 1.%d or later)", instead, etcdflags.RenameRelease)
 			if m.release > 0 {
 				instead = ""
 			}

@@ -83,7 +83,7 @@ func readEtcdLog(ctx context.Context, c *connection, lines int32) ([]byte, error
 // lastErrors returns the message of etcd's log that says why it ended, and the last one with an error; "" if there is none.
 // Messages from before etcd last served clients do not count.
 func lastErrors(log []byte) (ended, failed string) {
-	if line, isFatal := logline.OfProgram(string(log)); isFatal {
+	if line, isFatal := logline.ExitReason(string(log)); isFatal {
 		ended = line
 	}
 	for line := range bytes.Lines(log) {

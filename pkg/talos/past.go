@@ -77,7 +77,7 @@ func pastOf(log []byte) []cluster.Event {
 		at := entry.TS.UTC()
 		switch entry.Msg {
 		case "Running: ", "starting an etcd server":
-			if why, isFatal := logline.OfProgram(string(run)); isFatal {
+			if why, isFatal := logline.ExitReason(string(run)); isFatal {
 				parser.events = append(parser.events, cluster.Event{What: cluster.EtcdEnded, From: at, To: at, Of: why})
 			}
 			run = nil

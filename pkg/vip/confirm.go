@@ -20,9 +20,9 @@ func Confirm(first, second Verdict) Verdict {
 		second.Reason += "; observed only once (a failover may be in progress)"
 	case first.OldEntry && second.Ownership == Owned && slices.Equal(first.Owners, second.Owners):
 		return first
-	case isSame && NeedsSecondLook(second):
+	case isSame && NeedsConfirmation(second):
 		second.Reason += "; confirmed by a second check"
-	case NeedsSecondLook(first):
+	case NeedsConfirmation(first):
 		second.Reason += "; previous check: " + first.Reason
 	}
 	return second

@@ -50,3 +50,13 @@ type FindingKind = Trouble
 //
 // Deprecated: use Troubles.
 var FindingKinds = Troubles
+
+// Judge calls Evaluate.
+//
+// Deprecated: use Evaluate.
+func Judge(witnesses []Witness) Verdict { return Evaluate(witnesses) }
+
+// NeedsSecondLook calls NeedsConfirmation.
+//
+// Deprecated: use NeedsConfirmation.
+func NeedsSecondLook(v Verdict) bool { return NeedsConfirmation(v) }

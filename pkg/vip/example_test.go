@@ -8,7 +8,7 @@ import (
 )
 
 // Two nodes report their addresses, and a machine answers for the VIP on the segment: first the owner, then a stranger.
-func ExampleJudge() {
+func ExampleEvaluate() {
 	nodes := []vip.Witness{
 		{Source: vip.Address, From: "cp-1", Owner: "cp-1"},
 		{Source: vip.Address, From: "cp-2"},
@@ -17,7 +17,7 @@ func ExampleJudge() {
 		{Source: vip.ARP, From: "here", Owner: "cp-1"},
 		{Source: vip.ARP, From: "here", Stranger: "02:00:00:00:00:99"},
 	} {
-		verdict := vip.Judge(append(nodes, answers))
+		verdict := vip.Evaluate(append(nodes, answers))
 		fmt.Printf("%s: %s\n", verdict.Ownership, verdict.Reason)
 	}
 	// Output:

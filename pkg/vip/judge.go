@@ -9,7 +9,7 @@ import (
 	"github.com/vipctl/vipctl/internal/util/text"
 )
 
-// Judge decides who has a VIP from what the sources said at one moment.
+// Evaluate decides who has a VIP from what the sources said at one moment.
 //
 // What a node says of its own addresses counts most. Two holders are a split brain. One holder is the owner unless
 // another source contradicts. If every node says that it does not hold the address, there is no owner. A node whose
@@ -18,8 +18,8 @@ import (
 // Silence proves nothing: if no node says that it holds the address but some are silent, the verdict is Unknown, unless
 // another source names a stranger, or a node that says it does not hold the address.
 //
-// Two holders, none, or a contradiction may be a handover: see NeedsSecondLook.
-func Judge(witnesses []Witness) Verdict {
+// Two holders, none, or a contradiction may be a handover: see NeedsConfirmation.
+func Evaluate(witnesses []Witness) Verdict {
 	holders, free, silent := addressWitnesses(witnesses)
 	owners := slices.Clone(holders)
 	for _, w := range witnesses {
@@ -52,10 +52,10 @@ func Judge(witnesses []Witness) Verdict {
 	return v
 }
 
-// NeedsSecondLook reports whether a verdict may come from a handover, during which two nodes or none can hold the
+// NeedsConfirmation reports whether a verdict may come from a handover, during which two nodes or none can hold the
 // address for up to a second. Then look again after ResampleAfter and pass both verdicts to Confirm. An old neighbour
 // entry of this machine needs no second look: the first one has refreshed it.
-func NeedsSecondLook(v Verdict) bool {
+func NeedsConfirmation(v Verdict) bool {
 	return v.Ownership == SplitBrain || v.Ownership == Unowned || v.Ownership == Disputed && !v.OldEntry
 }
 

@@ -114,7 +114,7 @@ func TestJudge(t *testing.T) {
 		{"no node was elected, and no node holds it", "cp-1 free, cp-2 free, election nobody", Unowned, "", "noOwner"},
 		{"etcd does not answer", "cp-1 has, cp-2 free, election silent", Owned, "cp-1", ""},
 	} {
-		got := Judge(said(t, tt.witnesses))
+		got := Evaluate(said(t, tt.witnesses))
 		if got.Ownership != tt.want || strings.Join(got.Owners, " ") != tt.owners || brief(got.Findings) != tt.findings {
 			t.Errorf("%s: Judge(%s) = %v [%s] with findings %v; want %v [%s] with %q",
 				tt.name, tt.witnesses, got.Ownership, strings.Join(got.Owners, " "), got.Findings, tt.want, tt.owners, tt.findings)
@@ -142,7 +142,7 @@ func TestReason(t *testing.T) {
 		"cp-1 has, election !old",
 		"cp-1 free, election cp-1",
 	} {
-		fmt.Fprintf(&messages, "%s\n  %s\n", witnesses, Judge(said(t, witnesses)).Reason)
+		fmt.Fprintf(&messages, "%s\n  %s\n", witnesses, Evaluate(said(t, witnesses)).Reason)
 	}
 	golden.Compare(t, "testdata/reasons.txt", messages.String())
 }
@@ -156,14 +156,14 @@ func TestStrangerThatMayBeANode(t *testing.T) {
 		Neighbour:   StaleARP,
 	} {
 		witnesses := append(said(t, "cp-1 has, cp-2 silent, cp-3 silent"), Witness{Source: source, Stranger: "02:99", Perhaps: []string{"cp-2", "cp-3"}})
-		if got := Judge(witnesses).Findings[0]; got.Kind != want || !strings.Contains(got.Text, "02:99") || !strings.Contains(got.Text, "cp-2 or cp-3") {
+		if got := Evaluate(witnesses).Findings[0]; got.Kind != want || !strings.Contains(got.Text, "02:99") || !strings.Contains(got.Text, "cp-2 or cp-3") {
 			t.Errorf("by %s: %+v; want %s naming the unknown host and both nodes", source, got, want)
 		}
 	}
 }
 
 func TestSilentNodes(t *testing.T) {
-	if got := Judge(said(t, "cp-1 has, cp-2 silent, arp silent, election silent")).Silent; !slices.Equal(got, []string{"cp-2"}) {
+	if got := Evaluate(said(t, "cp-1 has, cp-2 silent, arp silent, election silent")).Silent; !slices.Equal(got, []string{"cp-2"}) {
 		t.Errorf("Silent = %v; want cp-2 alone, for the others hide no owner", got)
 	}
 }

@@ -33,7 +33,7 @@ func holders(witnesses []Witness) (names []string) {
 func TestTheVerdictFitsWhatNodesSay(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		witnesses := anyWitnesses.Draw(t, "witnesses")
-		got, held := Judge(witnesses), holders(witnesses)
+		got, held := Evaluate(witnesses), holders(witnesses)
 		for _, name := range held {
 			if !slices.Contains(got.Owners, name) {
 				t.Fatalf("%s has the address, and is not among the owners: %+v", name, got)
@@ -54,10 +54,10 @@ func TestTheVerdictFitsWhatNodesSay(t *testing.T) {
 func TestSilenceProvesNothing(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		witnesses := anyWitnesses.Draw(t, "witnesses")
-		before := Judge(witnesses)
+		before := Evaluate(witnesses)
 		i := rapid.IntRange(0, 2).Draw(t, "node")
 		witnesses[i] = witness(witnesses[i].From, "silent")
-		now := Judge(witnesses)
+		now := Evaluate(witnesses)
 		if now.Ownership == Unowned || now.Ownership == Owned && before.Ownership == Unowned {
 			t.Fatalf("%s turned silent, and it is %+v; before %+v", witnesses[i].From, now, before)
 		}
@@ -67,8 +67,8 @@ func TestSilenceProvesNothing(t *testing.T) {
 func TestTheOrderOfWitnessesDoesNotMatter(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		witnesses := anyWitnesses.Draw(t, "witnesses")
-		got := Judge(witnesses)
-		again := Judge(rapid.Permutation(witnesses).Draw(t, "in another order"))
+		got := Evaluate(witnesses)
+		again := Evaluate(rapid.Permutation(witnesses).Draw(t, "in another order"))
 		if again.Ownership != got.Ownership || brief(again.Findings) != brief(got.Findings) {
 			t.Fatalf("in another order: %+v; want %+v", again, got)
 		}

@@ -29,7 +29,7 @@ type Change struct {
 // first, and a split brain once both have held the address for ResampleAfter, whichever others join or leave them. Time
 // must not go backwards.
 func (t *Tracker) Next(at time.Time, witnesses []Witness) *Change {
-	now, held := Judge(witnesses), map[string]time.Time{}
+	now, held := Evaluate(witnesses), map[string]time.Time{}
 	for _, name := range now.Owners {
 		held[name] = cmp.Or(t.held[name], at)
 	}

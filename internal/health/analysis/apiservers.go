@@ -12,9 +12,9 @@ type APIServers struct {
 	cluster *Nodes
 }
 
-// Serves reports whether a /readyz status is one that a working kube-apiserver returns: 200, or 401 or 403 to a client
+// IsServingStatus reports whether a /readyz status is one that a working kube-apiserver returns: 200, or 401 or 403 to a client
 // without credentials. Only 200 proves readiness: see IsServerReady.
-func Serves(status int) bool { return slices.Contains([]int{200, 401, 403}, status) }
+func IsServingStatus(status int) bool { return slices.Contains([]int{200, 401, 403}, status) }
 
 // IsServerReady reports whether a kube-apiserver confirmed its readiness. With anonymous authentication disabled, a
 // kube-apiserver returns 401 whether or not it is ready. Its pod then has no readiness probe either, so the Ready
@@ -32,44 +32,44 @@ func IsLocalEtcdFailing(n *cluster.Node) bool {
 	if status, known := n.LatestEtcd().Get(); known && status.Leader == "" {
 		return true
 	}
-	return StoppedEtcd(n) || IsUnanswered(n.Members)
+	return IsEtcdStopped(n) || IsRequestFailure(n.Members)
 }
 
-// IsClosed reports whether connections to a kube-apiserver time out while the node's Talos API responds. A firewall or
+// IsPortBlocked reports whether connections to a kube-apiserver time out while the node's Talos API responds. A firewall or
 // VPN then blocks the port, and the kube-apiserver's state is unknown.
-func IsClosed(server cluster.Fact[cluster.APIServer], talosResponds bool) bool {
-	return talosResponds && KubeAPI(server) == Nothing
+func IsPortBlocked(server cluster.Fact[cluster.APIServer], talosResponds bool) bool {
+	return talosResponds && KubeAPILayer(server) == NoResponse
 }
 
 // IsFiltered reports whether a firewall blocks the node's kube-apiserver: connections from this machine time out, while
 // another node's kube-apiserver is reachable.
 func (a *APIServers) IsFiltered(n *cluster.Node) bool {
-	isReached := func(other *cluster.Node) bool { return KubeAPI(other.APIServer) >= Packet }
-	return IsClosed(n.APIServer, n.Reachable.Known()) && n.Via == "" && a.cluster.Count(isReached) > 0
+	isReached := func(other *cluster.Node) bool { return KubeAPILayer(other.APIServer) >= CertificateReceived }
+	return IsPortBlocked(n.APIServer, n.Reachable.Known()) && n.Via == "" && a.cluster.Count(isReached) > 0
 }
 
 // LacksPod reports whether the node's kubelet is running but has not started the kube-apiserver pod, or has given up on
 // the pod (kubernetes/kubernetes#138391).
 func (a *APIServers) LacksPod(n *cluster.Node) bool {
 	kubelet, phase := Service(n, "kubelet"), n.StaticPod.Value.Phase
-	isAbsent := n.StaticPod.Reason == cluster.Absent && !a.cluster.IsKubeletRestarting(n) && a.cluster.Count(IsPodUnseen) < len(a.cluster.nodes)
-	waits := kubelet.State == "Running" && !IsIll(kubelet) && !a.cluster.Boots.IsStarting(n) && KubeAPI(n.APIServer) == Host
+	isAbsent := n.StaticPod.Reason == cluster.Absent && !a.cluster.IsKubeletRestarting(n) && a.cluster.Count(IsPodUnreported) < len(a.cluster.nodes)
+	waits := kubelet.State == "Running" && !IsUnhealthy(kubelet) && !a.cluster.Boots.IsStarting(n) && KubeAPILayer(n.APIServer) == HostReached
 	return phase == "Failed" || waits && (isAbsent || phase == "Pending")
 }
 
-// IsPodUnseen reports whether Talos reports no kube-apiserver pod on a node that is Ready in Kubernetes. If that is
+// IsPodUnreported reports whether Talos reports no kube-apiserver pod on a node that is Ready in Kubernetes. If that is
 // true of every node, the kubelets do not report their pods to Talos.
-func IsPodUnseen(n *cluster.Node) bool {
+func IsPodUnreported(n *cluster.Node) bool {
 	return n.StaticPod.Reason == cluster.Absent && n.KubernetesReady.Value
 }
 
-// ManyRestarts is the lowest number that an upgrade or a change of the configuration does not cause.
-const ManyRestarts = 3
+// CrashLoopRestarts is the lowest number that an upgrade or a change of the configuration does not cause.
+const CrashLoopRestarts = 3
 
-// IsMachineGone reports whether neither Talos nor the port of the kube-apiserver shows that the machine is up.
-func IsMachineGone(n *cluster.Node) bool {
-	reached := KubeAPI(n.APIServer)
-	return Silent(n) && reached != Host && reached < Packet
+// AppearsDown reports whether neither Talos nor the port of the kube-apiserver shows that the machine is up.
+func AppearsDown(n *cluster.Node) bool {
+	reached := KubeAPILayer(n.APIServer)
+	return IsUnreachable(n) && reached != HostReached && reached < CertificateReceived
 }
 
 // LastRestart returns the time since the node's kube-apiserver started, and whether it is crash-looping.
@@ -78,7 +78,7 @@ func (a *APIServers) LastRestart(n *cluster.Node) (ago time.Duration, again bool
 	isByItself := pod.StartedAt.After(Service(n, "kubelet").Since.Add(podReportDelay)) // a new kubelet starts it, too
 	hadRunLong := pod.Ended.At.Sub(pod.Ended.StartedAt) >= time.Minute                 // each boot counts as a restart
 	ago = a.cluster.Clocks.Since(n, pod.StartedAt)
-	return ago, pod.Restarts >= ManyRestarts && isByItself && !hadRunLong && ago < time.Minute
+	return ago, pod.Restarts >= CrashLoopRestarts && isByItself && !hadRunLong && ago < time.Minute
 }
 
 // IsServerUnready reports whether the kubelet reports the kube-apiserver pod as not ready.

@@ -19,19 +19,19 @@ const bootLimit = 70 * time.Minute
 // BlockingServices describes the services other than etcd and the kubelet that keep a node from finishing its boot, and
 // returns the time left until Talos reboots the node. The description is "" if there are no such services.
 func (b *Boots) BlockingServices(n *cluster.Node) (which string, left time.Duration) {
-	for _, service := range Held(n) {
+	for _, service := range FailingServices(n) {
 		if n.Stage.Value.Stage != "booting" || !n.BootTime.Known() || b.IsStarting(n) || service.ID == "etcd" || service.ID == "kubelet" {
 			return "", 0
 		}
-		which = strings.TrimPrefix(which+"; "+service.ID+": "+cmp.Or(Reason(service), service.State), "; ")
+		which = strings.TrimPrefix(which+"; "+service.ID+": "+cmp.Or(FailureMessage(service), service.State), "; ")
 		left = bootLimit - b.cluster.TakenAt.Sub(n.BootTime.Value)
 	}
 	return which, left
 }
 
-// Stopping returns the time at which a node began to stop its services, and a message suffix that names the service
+// StoppingSince returns the time at which a node began to stop its services, and a message suffix that names the service
 // which is not stopping. Both are zero if the node is not stopping. The kubelet stops first.
-func Stopping(n *cluster.Node) (since time.Time, stuckService string) {
+func StoppingSince(n *cluster.Node) (since time.Time, stuckService string) {
 	for _, s := range n.Services.Value {
 		stops := s.State == "Stopping"
 		isOnItsWay := stops || s.ID == "kubelet" && s.State == "Finished"

@@ -14,9 +14,9 @@ type Clocks struct {
 	cluster *Nodes
 }
 
-// TokensTolerate is how far, in seconds, the clocks of two kube-apiservers can lie apart: beyond that, one takes a token that the
+// MaxTokenClockSkew is how far, in seconds, the clocks of two kube-apiservers can lie apart: beyond that, one takes a token that the
 // other issued as not yet valid (DefaultLeeway, go-jose v2.6.3 jwt/validation.go).
-const TokensTolerate = 60.0
+const MaxTokenClockSkew = 60.0
 
 // NodeClock is the clock of a node beside ours.
 type NodeClock struct {
@@ -63,7 +63,7 @@ func (c *Clocks) Offset() time.Duration {
 
 // Now returns the time of the snapshot. It uses the node clocks if this machine's clock is wrong.
 func (c *Clocks) Now() time.Time {
-	if ahead := c.Offset(); math.Abs(ahead.Seconds()) > TokensTolerate {
+	if ahead := c.Offset(); math.Abs(ahead.Seconds()) > MaxTokenClockSkew {
 		return c.cluster.TakenAt.Add(ahead)
 	}
 	return c.cluster.TakenAt

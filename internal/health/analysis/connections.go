@@ -22,7 +22,7 @@ func (p pair) nodes() (from, to *cluster.Node) {
 // bothRespond reports whether the Talos API of both nodes responds.
 func (p pair) bothRespond() bool {
 	from, to := p.nodes()
-	return from != nil && to != nil && !Silent(from) && !Silent(to)
+	return from != nil && to != nil && !IsUnreachable(from) && !IsUnreachable(to)
 }
 
 // manyAttempts are more new connections than two members that reach each other open at once: on a busy machine two wait
@@ -43,7 +43,7 @@ func (p pair) isDisconnected() bool {
 		return true
 	}
 	wereQueried := from.Peers.Known() && to.Peers.Known()
-	return wereQueried && p.a.IsWell() && p.b.IsWell() && len(p.between(isAlive)) == 0
+	return wereQueried && p.a.IsHealthy() && p.b.IsHealthy() && len(p.between(isAlive)) == 0
 }
 
 // manyRetransmits take the kernel more than a second; between members that reach each other, there is only an occasional one.
@@ -127,7 +127,7 @@ func (p pair) between(is func(cluster.Connection) bool) []cluster.Connection {
 func connectionsOf(n, other *cluster.Node, is func(cluster.Connection) bool) (list []cluster.Connection) {
 	for _, c := range n.Peers.Value {
 		forPeers := c.Remote.Port() == PeerPort || c.Local.Port() == PeerPort
-		if forPeers && is(c) && Has(other, c.Remote.Addr()) {
+		if forPeers && is(c) && HasAddress(other, c.Remote.Addr()) {
 			list = append(list, cluster.Connection{Local: c.Local, Remote: c.Remote, State: c.State}) // as the other end may have it
 		}
 	}

@@ -39,7 +39,7 @@ func TestLeftoverIn(t *testing.T) {
 			queue = append(queue, cluster.Candidate{Hostname: host, Lease: tt.lease[i]})
 		}
 		got := ""
-		if old := LeftoverIn(queue, snap.TestTime); old != nil {
+		if old := FindLeftoverKey(queue, snap.TestTime); old != nil {
 			got = old.Lease
 		}
 		if got != tt.want {
@@ -101,9 +101,9 @@ func TestQueue(t *testing.T) {
 				role = "next"
 			}
 			word := cmp.Or(key.Node, "?") + " " + role
-			if key.Ghost != "" {
+			if key.StaleReason != "" {
 				word += " (stale)"
-				fmt.Fprintf(&messages, "%s\n  %s\n", tt.name, key.Ghost)
+				fmt.Fprintf(&messages, "%s\n  %s\n", tt.name, key.StaleReason)
 			}
 			words = append(words, word)
 		}

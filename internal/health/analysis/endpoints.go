@@ -25,13 +25,13 @@ func (e *ClientEndpoints) Configured() string {
 
 // IsClusterAddress reports whether the address is a VIP or belongs to a node.
 func (e *ClientEndpoints) IsClusterAddress(addr netip.Addr) bool {
-	return e.cluster.VIP(addr) != nil || e.cluster.Count(func(n *cluster.Node) bool { return Has(n, addr) }) > 0
+	return e.cluster.VIP(addr) != nil || e.cluster.Count(func(n *cluster.Node) bool { return HasAddress(n, addr) }) > 0
 }
 
 // IsAnycast reports whether every node has the address, as is the case for an address that BGP routes.
 func (e *ClientEndpoints) IsAnycast(addr netip.Addr) bool {
 	all := len(e.cluster.nodes)
-	return all > 1 && addr.IsValid() && e.cluster.Count(func(n *cluster.Node) bool { return Has(n, addr) }) == all
+	return all > 1 && addr.IsValid() && e.cluster.Count(func(n *cluster.Node) bool { return HasAddress(n, addr) }) == all
 }
 
 // OnlyNodeAt returns the node to which the addresses are tied: there is a single address, it is not a VIP, and only
@@ -39,7 +39,7 @@ func (e *ClientEndpoints) IsAnycast(addr netip.Addr) bool {
 func (e *ClientEndpoints) OnlyNodeAt(addrs []netip.Addr) (name string) {
 	for _, n := range e.cluster.nodes {
 		switch {
-		case len(addrs) != 1 || !Has(n, addrs[0]):
+		case len(addrs) != 1 || !HasAddress(n, addrs[0]):
 		case name != "" || e.cluster.VIP(addrs[0]) != nil: // as if BGP routes it there
 			return ""
 		default:
@@ -54,13 +54,13 @@ func (e *ClientEndpoints) NodesWithoutSAN(host string, at cluster.Endpoint) []st
 	only := e.OnlyNodeAt(at.Addresses)
 	return e.cluster.NamesOf(func(n *cluster.Node) bool {
 		server := n.APIServer.Value
-		isKnown := len(server.Certificate.DNSNames) > 0 && !IsStranger(server)
-		return (only == "" || only == n.Name) && isKnown && !Covers(server.Certificate, host)
+		isKnown := len(server.Certificate.DNSNames) > 0 && !IsForeignServer(server)
+		return (only == "" || only == n.Name) && isKnown && !IsValidForHost(server.Certificate, host)
 	})
 }
 
-// Covers reports whether a certificate is valid for the host. A wildcard matches one label.
-func Covers(certificate cluster.Certificate, host string) bool {
+// IsValidForHost reports whether a certificate is valid for the host. A wildcard matches one label.
+func IsValidForHost(certificate cluster.Certificate, host string) bool {
 	_, domain, _ := strings.Cut(host, ".")
 	return slices.ContainsFunc(CertificateNames(certificate), func(name string) bool {
 		return strings.EqualFold(name, host) || strings.EqualFold(name, "*."+domain)

@@ -8,10 +8,10 @@ import (
 // Etcd is the analysis of the nodes and their etcd members. It is immutable.
 type Etcd struct {
 	*Nodes
-	Members   []*Member // sorted by hostname
-	Outsiders []Outsider
-	Leader    *Member // nil if no leader is known, or the members disagree
-	Raft      *Raft   // nil if the members were queried only once
+	Members    []*Member // sorted by hostname
+	NonMembers []NonMember
+	Leader     *Member // nil if no leader is known, or the members disagree
+	Raft       *Raft   // nil if the members were queried only once
 
 	Peers    *PeerConnections
 	Liveness *Liveness
@@ -31,7 +31,7 @@ func Of(s *cluster.Snapshot) *Etcd {
 	state.listed = memberList(state.nodes)
 	state.compareSamples()
 	state.findMembers()
-	state.findOutsiders()
+	state.findNonMembers()
 	state.Peers.findPartitions()
 	state.Quorum.Voters = state.Quorum.countVotes(quorum.Lost)
 	return state

@@ -41,9 +41,9 @@ var releaseFaults = []struct {
 	},
 }
 
-// FaultsOf are the known faults of a node's release, the first release without any of them, and whether one ends
+// KnownReleaseBugs are the known faults of a node's release, the first release without any of them, and whether one ends
 // kube-apiservers.
-func FaultsOf(n *cluster.Node) (faults []string, newest string, endsServers bool) {
+func KnownReleaseBugs(n *cluster.Node) (faults []string, newest string, endsServers bool) {
 	release, ok := ParseRelease(n.Version.Value.Tag)
 	for _, fault := range releaseFaults {
 		isRare := fault.shows != nil && nextFix(release, fault.rare) == "" && !fault.shows(n)

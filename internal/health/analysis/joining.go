@@ -18,7 +18,7 @@ const JoiningLimit = 10 * time.Minute
 // MustRejoin reports whether the node's etcd has no data or was removed. Such a node can join a cluster that has
 // quorum, but cannot help to restore quorum.
 func (s *Etcd) MustRejoin(n *cluster.Node) bool {
-	return s.LacksData(n) || EtcdTrouble(n) == OldData
+	return s.LacksData(n) || EtcdFailureCause(n) == RemovedMemberData
 }
 
 // LacksData reports whether the node's etcd has no data, and is therefore waiting to join the cluster.
@@ -31,11 +31,11 @@ func (s *Etcd) LacksData(n *cluster.Node) bool {
 
 // IsJoiningLate reports whether a node should have joined etcd long ago.
 func (s *Etcd) IsJoiningLate() bool {
-	return slices.ContainsFunc(s.Outsiders, func(o Outsider) bool { return s.JoinWaitTime(o) > JoiningLimit })
+	return slices.ContainsFunc(s.NonMembers, func(o NonMember) bool { return s.JoinWaitTime(o) > JoiningLimit })
 }
 
 // JoinWaitTime returns how long a node has been waiting to join etcd, or 0 if it is not waiting or the time is unknown.
-func (s *Nodes) JoinWaitTime(o Outsider) time.Duration {
+func (s *Nodes) JoinWaitTime(o NonMember) time.Duration {
 	if since := Service(o.Node, "etcd").Since; o.State == Joining && !since.IsZero() {
 		return s.Clocks.Since(o.Node, since)
 	}
@@ -44,7 +44,7 @@ func (s *Nodes) JoinWaitTime(o Outsider) time.Duration {
 
 // IsLocked reports whether the node's etcd is waiting for its volume: the data exists, but Talos cannot unlock or mount
 // it.
-func IsLocked(n *cluster.Node) bool { return EtcdTrouble(n) == NoVolume }
+func IsLocked(n *cluster.Node) bool { return EtcdFailureCause(n) == NoVolume }
 
 // BestRecoverySource returns the node with the most etcd data, or nil if no node is known to have any. It prefers the
 // longest Raft log, then a node whose etcd starts, then any node with data.

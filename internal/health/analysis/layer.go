@@ -15,43 +15,43 @@ type Layer int
 
 // The layers.
 const (
-	NotAsked Layer = iota
-	Nothing        // nothing came back, not even a refusal
-	Host           // refused: the machine is up, but nothing listens on the port
-	Port           // connected, but at most a few bytes came back
-	Packet         // a large packet came back: a certificate
-	Answer         // it answers
+	NotQueried          Layer = iota
+	NoResponse                // nothing came back, not even a refusal
+	HostReached               // refused: the machine is up, but nothing listens on the port
+	PortOpen                  // connected, but at most a few bytes came back
+	CertificateReceived       // a large packet came back: a certificate
+	Responded                 // it answers
 )
 
-// TalosAPI is how far this machine gets with the Talos API of a node. For a node that is read through another one, only
+// TalosAPILayer is how far this machine gets with the Talos API of a node. For a node that is read through another one, only
 // the direct path counts.
-func TalosAPI(n *cluster.Node) Layer {
+func TalosAPILayer(n *cluster.Node) Layer {
 	if n.Apid.Value.Fingerprint != "" {
-		return max(Packet, layerOf(n.Reachable.Reason))
+		return max(CertificateReceived, layerOf(n.Reachable.Reason))
 	}
 	return layerOf(n.Reachable.Reason)
 }
 
-// KubeAPI is how far this machine gets with the kube-apiserver at an address.
-func KubeAPI(server cluster.Fact[cluster.APIServer]) Layer {
+// KubeAPILayer is how far this machine gets with the kube-apiserver at an address.
+func KubeAPILayer(server cluster.Fact[cluster.APIServer]) Layer {
 	said, asked := server.Get()
 	switch {
 	case !asked:
-		return NotAsked
+		return NotQueried
 	case said.Answered:
-		return Answer
+		return Responded
 	case said.Certificate.Fingerprint != "":
-		return Packet
+		return CertificateReceived
 	case said.Reason == cluster.NotAsked: // older snapshots have an error without a reason
-		return Port
+		return PortOpen
 	default:
 		return layerOf(said.Reason)
 	}
 }
 
-// IsStranger reports whether something other than a kube-apiserver answers there. Talos gives each kube-apiserver a
+// IsForeignServer reports whether something other than a kube-apiserver answers there. Talos gives each kube-apiserver a
 // certificate with the name kubernetes (v1.14.1 internal/app/machined/pkg/controllers/secrets/kubernetes_cert_sans.go).
-func IsStranger(server cluster.APIServer) bool {
+func IsForeignServer(server cluster.APIServer) bool {
 	names := server.Certificate.DNSNames
 	return len(names) > 0 && !slices.Contains(names, "kubernetes")
 }
@@ -59,27 +59,27 @@ func IsStranger(server cluster.APIServer) bool {
 func layerOf(reason cluster.Reason) Layer {
 	switch reason {
 	case cluster.NotAsked:
-		return NotAsked
+		return NotQueried
 	case cluster.Known, cluster.Unauthorized:
-		return Answer
+		return Responded
 	case cluster.NoConnection:
-		return Nothing
+		return NoResponse
 	case cluster.Refused:
-		return Host
+		return HostReached
 	case cluster.Silent, cluster.Failed:
-		return Port
+		return PortOpen
 	default: // it showed a certificate: a wrong one, or that of a node without a configuration
-		return Packet
+		return CertificateReceived
 	}
 }
 
-// Silent reports whether a node was asked but its Talos API did not answer.
-func Silent(n *cluster.Node) bool {
+// IsUnreachable reports whether a node was asked but its Talos API did not answer.
+func IsUnreachable(n *cluster.Node) bool {
 	return !n.Reachable.Known() && n.Reachable.Reason != cluster.NotAsked
 }
 
-// IsUnanswered reports whether a fact is unknown only because no answer came: the next one can have it.
-func IsUnanswered[T any](f cluster.Fact[T]) bool {
+// IsRequestFailure reports whether a fact is unknown only because no answer came: the next one can have it.
+func IsRequestFailure[T any](f cluster.Fact[T]) bool {
 	return slices.Contains([]cluster.Reason{cluster.NoConnection, cluster.Refused, cluster.Silent, cluster.Failed}, f.Reason)
 }
 
@@ -100,21 +100,21 @@ func Service(n *cluster.Node, id string) cluster.Service {
 // internal/app/machined/pkg/system/service_runner.go).
 var awaited = regexp.MustCompile(`service "([^"]+)" to be`)
 
-// WaitsFor is the service for which another one waits, "" if it waits for none.
-func WaitsFor(s cluster.Service) string {
+// AwaitedService is the service for which another one waits, "" if it waits for none.
+func AwaitedService(s cluster.Service) string {
 	if found := awaited.FindStringSubmatch(s.Why); found != nil {
 		return found[1]
 	}
 	return ""
 }
 
-// Held are the services of a node that are not up, except those that wait for another one of them.
-func Held(n *cluster.Node) (held []cluster.Service) {
+// FailingServices are the services of a node that are not up, except those that wait for another one of them.
+func FailingServices(n *cluster.Node) (held []cluster.Service) {
 	isUp := func(s cluster.Service) bool {
-		return s.State == "Running" && !IsIll(s) || s.State == "Finished" || s.State == "Skipped"
+		return s.State == "Running" && !IsUnhealthy(s) || s.State == "Finished" || s.State == "Skipped"
 	}
 	for _, s := range n.Services.Value {
-		if awaited := Service(n, WaitsFor(s)); !isUp(s) && (awaited.ID == "" || isUp(awaited)) {
+		if awaited := Service(n, AwaitedService(s)); !isUp(s) && (awaited.ID == "" || isUp(awaited)) {
 			held = append(held, s)
 		}
 	}
@@ -126,5 +126,5 @@ func HasRun(s cluster.Service) bool {
 	return s.EndedAt != "" || s.State != "Initialized" && !strings.HasPrefix(s.Why, "Waiting for")
 }
 
-// IsIll reports whether Talos checked a service and found it unhealthy.
-func IsIll(s cluster.Service) bool { return s.HealthKnown && !s.Healthy }
+// IsUnhealthy reports whether Talos checked a service and found it unhealthy.
+func IsUnhealthy(s cluster.Service) bool { return s.HealthKnown && !s.Healthy }

@@ -25,21 +25,21 @@ func (s *Nodes) UsualSubnetFor(n *cluster.Node, used map[*cluster.Node]netip.Add
 		}
 	}
 	addr := used[n]
-	if !has[usual] || !addr.IsValid() || !Has(n, addr) || usual.Contains(addr) || s.ClientEndpoints.IsAnycast(addr) || s.VIP(addr) != nil {
+	if !has[usual] || !addr.IsValid() || !HasAddress(n, addr) || usual.Contains(addr) || s.ClientEndpoints.IsAnycast(addr) || s.VIP(addr) != nil {
 		return netip.Prefix{}
 	}
 	return usual
 }
 
-// IsLeftOut reports whether Talos does not use a node's address for anything: the certificate of its API lacks such an
+// IsAddressExcluded reports whether Talos does not use a node's address for anything: the certificate of its API lacks such an
 // address (v1.14.1 internal/app/machined/pkg/controllers/secrets/api_cert_sans.go).
-func IsLeftOut(n *cluster.Node) bool {
+func IsAddressExcluded(n *cluster.Node) bool {
 	_, isOwn := n.Holds(n.Addr)
 	return isOwn && n.Apid.Known() && !slices.Contains(n.Apid.Value.Addresses, n.Addr)
 }
 
-// IsSecondByDHCP reports whether a node has an address from DHCP, and beside it a fixed one in the same network.
-func IsSecondByDHCP(n *cluster.Node, addr netip.Addr) bool {
+// IsExtraDHCPAddress reports whether a node has an address from DHCP, and beside it a fixed one in the same network.
+func IsExtraDHCPAddress(n *cluster.Node, addr netip.Addr) bool {
 	i := slices.IndexFunc(n.Layers.Value, func(l cluster.Layered) bool { return l.Prefix.Addr() == addr && l.Layer == "operator" })
 	isFixed := func(l cluster.Layered) bool {
 		return l.Layer != "operator" && l.Prefix.Masked() == n.Layers.Value[i].Prefix.Masked()
@@ -50,9 +50,9 @@ func IsSecondByDHCP(n *cluster.Node, addr netip.Addr) bool {
 // carriers has the addresses behind a carrier's NAT (RFC 6598), which VPNs such as Tailscale use too.
 var carriers = netip.MustParsePrefix("100.64.0.0/10")
 
-// UsesPublic reports whether etcd uses a public IPv4 address of a node although it has a private one too and its
+// UsesPublicAddress reports whether etcd uses a public IPv4 address of a node although it has a private one too and its
 // configuration does not ask for that.
-func UsesPublic(n *cluster.Node, addr netip.Addr) bool {
+func UsesPublicAddress(n *cluster.Node, addr netip.Addr) bool {
 	isPhysical := func(l cluster.Link) bool {
 		return l.Type == "ether" && slices.Contains([]string{"", "bond", "vlan"}, l.Kind)
 	}
@@ -78,7 +78,7 @@ func PeerAddr(m *Member) netip.Addr {
 func (s *Nodes) IsUnannounced(addr netip.Addr) bool {
 	return addr.Is6() && slices.ContainsFunc(s.nodes, func(n *cluster.Node) bool {
 		announced := n.NDISCNotify.Value || IsInCloud(n)
-		return !announced && !Silent(n)
+		return !announced && !IsUnreachable(n)
 	})
 }
 
@@ -96,9 +96,9 @@ func IsInCloud(n *cluster.Node) bool {
 	return slices.Contains([]string{"hcloud", "equinixMetal"}, n.Version.Value.Platform)
 }
 
-// AnsweringLinks are the links on which a VIP's owner answers for it: Linux answers for each of its addresses on every
+// ARPInterfaces are the links on which a VIP's owner answers for it: Linux answers for each of its addresses on every
 // link.
-func AnsweringLinks(n *cluster.Node, v *cluster.VIP) (links []string) {
+func ARPInterfaces(n *cluster.Node, v *cluster.VIP) (links []string) {
 	for _, r := range v.ARP.Value {
 		hasIt := func(l cluster.Link) bool { return l.Master == "" && strings.EqualFold(r.HardwareAddr, l.HardwareAddr) }
 		i := slices.IndexFunc(n.Links.Value, hasIt) // a VLAN has the address of its parent
@@ -110,8 +110,8 @@ func AnsweringLinks(n *cluster.Node, v *cluster.VIP) (links []string) {
 	return links
 }
 
-// IsIn reports whether a link of the node has an address in the subnet, other than the VIP.
-func IsIn(n *cluster.Node, link string, subnet netip.Prefix, vip netip.Addr) bool {
+// HasAddressInSubnet reports whether a link of the node has an address in the subnet, other than the VIP.
+func HasAddressInSubnet(n *cluster.Node, link string, subnet netip.Prefix, vip netip.Addr) bool {
 	return slices.ContainsFunc(n.Addresses.Value, func(own cluster.Address) bool {
 		return own.Link == link && own.Prefix.Masked() == subnet && own.Prefix.Addr() != vip
 	})
@@ -132,13 +132,13 @@ func SegmentOf(n *cluster.Node, addr netip.Addr) (segment netip.Prefix, link str
 // IsUp counts "unknown" as up, as Talos's VIP operator does (RequireUp, v1.13).
 func IsUp(l cluster.Link) bool { return l.State == "up" || l.State == "unknown" }
 
-// CampaignsNowhere reports whether the node told on which links it campaigns, and that there is none.
-func CampaignsNowhere(n *cluster.Node) bool {
+// HasNoCampaigns reports whether the node told on which links it campaigns, and that there is none.
+func HasNoCampaigns(n *cluster.Node) bool {
 	return n.Campaigns.Known() && len(n.Campaigns.Value) == 0
 }
 
-// CampaignsForOthers reports whether a node campaigns for other VIPs only, because the link of this one is down.
-func CampaignsForOthers(n *cluster.Node, addr netip.Addr) bool {
+// CampaignsOnlyForOtherVIPs reports whether a node campaigns for other VIPs only, because the link of this one is down.
+func CampaignsOnlyForOtherVIPs(n *cluster.Node, addr netip.Addr) bool {
 	_, link := SegmentOf(n, addr)
 	isDown := slices.ContainsFunc(n.Links.Value, func(l cluster.Link) bool { return l.Name == link && !IsUp(l) })
 	return len(n.VIPs.Value) > 1 && isDown && !slices.Contains(n.Campaigns.Value, link)

@@ -51,7 +51,7 @@ func TestAnsweringLinks(t *testing.T) {
 		{"the node does not have the VIP", []snap.Change{snap.Lets(), snap.Answering(snap.Hardware(1))}, ""},
 	} {
 		s := snap.Healthy(3, tt.changes...)
-		if got := strings.Join(AnsweringLinks(&s.Nodes[0], &s.VIPs[0]), " "); got != tt.want {
+		if got := strings.Join(ARPInterfaces(&s.Nodes[0], &s.VIPs[0]), " "); got != tt.want {
 			t.Errorf("%s: %q; want %q", tt.name, got, tt.want)
 		}
 	}
@@ -109,7 +109,7 @@ func TestUsesPublic(t *testing.T) {
 		{"it is the private one", []snap.Change{snap.Public(1)}, "10.0.0.1", false},
 		{"it is that of a VPN such as Tailscale", []snap.Change{snap.Public(1)}, "100.64.0.1", false},
 	} {
-		if got := UsesPublic(&snap.Healthy(3, tt.changes...).Nodes[0], netip.MustParseAddr(tt.addr)); got != tt.want {
+		if got := UsesPublicAddress(&snap.Healthy(3, tt.changes...).Nodes[0], netip.MustParseAddr(tt.addr)); got != tt.want {
 			t.Errorf("%s: %t; want %t", tt.name, got, tt.want)
 		}
 	}

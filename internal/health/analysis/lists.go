@@ -99,33 +99,33 @@ func (s *Etcd) replacedBy(m cluster.Member) *cluster.Node {
 	return nil
 }
 
-// findOutsiders finds the control-plane nodes without a member, by what their etcd reports and by the state of that
+// findNonMembers finds the control-plane nodes without a member, by what their etcd reports and by the state of that
 // service: Preparing if it never joined, Finished if it left. After each boot it waits for other services, so Waiting
 // does not show why there is no member. Without a list of members there are no outsiders.
-func (s *Etcd) findOutsiders() {
+func (s *Etcd) findNonMembers() {
 	for _, n := range s.nodes {
 		if len(s.Members) == 0 || slices.ContainsFunc(s.Members, func(m *Member) bool { return m.Node == n }) {
 			continue
 		}
-		o := Outsider{Node: n, Detail: n.LatestEtcd().Value.MemberID}
+		o := NonMember{Node: n, Detail: n.LatestEtcd().Value.MemberID}
 		listsOthers := len(n.Members.Value) > 0 && !slices.ContainsFunc(n.Members.Value, func(m cluster.Member) bool { return s.Member(m.ID) != nil })
 		switch state := Service(n, "etcd").State; {
 		case !n.Reachable.Known():
 			o.State = Outside
 		case s.Member(o.Detail) != nil:
 			o.State = Copied
-		case o.Detail != "" && listsOthers, TroubleIn(n.EtcdError.Value) == OtherData:
+		case o.Detail != "" && listsOthers, CauseInError(n.EtcdError.Value) == ForeignClusterData:
 			o.State = OwnCluster
-		case TroubleIn(n.EtcdError.Value) == OldData:
+		case CauseInError(n.EtcdError.Value) == RemovedMemberData:
 			o.State = Removed
-		case state == "Preparing", n.LatestEtcd().Value.Learner, StoppedEtcd(n) && (n.Stage.Value.Stage == "booting" || IsUnanswered(n.Stage)):
+		case state == "Preparing", n.LatestEtcd().Value.Learner, IsEtcdStopped(n) && (n.Stage.Value.Stage == "booting" || IsRequestFailure(n.Stage)):
 			o.State = Joining
 		case state == "Finished":
 			o.State = Left
 		default:
 			o.State = Outside
 		}
-		s.Outsiders = append(s.Outsiders, o)
+		s.NonMembers = append(s.NonMembers, o)
 	}
 }
 
@@ -142,7 +142,7 @@ func HostOf(text string) netip.Addr {
 // ResurrectedMembers returns the members that only this node's etcd lists and that no node runs. etcd 3.6 can find
 // members in its data that were removed long ago (etcd-io/etcd#20967).
 func (s *Etcd) ResurrectedMembers(n *cluster.Node) (members []cluster.Member) {
-	isOutsider := slices.ContainsFunc(s.Outsiders, func(o Outsider) bool { return o.Node == n })
+	isOutsider := slices.ContainsFunc(s.NonMembers, func(o NonMember) bool { return o.Node == n })
 	if isOutsider || !n.LatestEtcd().Known() {
 		return nil
 	}

@@ -12,20 +12,20 @@ type Liveness struct {
 	etcd *Etcd
 }
 
-// RunsUnreachable reports whether a node is running although its Talos API is unreachable: its kube-apiserver responds,
+// IsRunningButUnreachable reports whether a node is running although its Talos API is unreachable: its kube-apiserver responds,
 // or other etcd members are connected to its member. Ports that accept connections without responding prove nothing,
 // because the kernel of a hung node does the same.
-func (l *Liveness) RunsUnreachable(n *cluster.Node) bool {
+func (l *Liveness) IsRunningButUnreachable(n *cluster.Node) bool {
 	switch {
-	case !Silent(n):
+	case !IsUnreachable(n):
 		return false
-	case KubeAPI(n.APIServer) >= Packet:
+	case KubeAPILayer(n.APIServer) >= CertificateReceived:
 		return true
-	case TalosAPI(n) == Port && KubeAPI(n.APIServer) == Port && !l.etcd.Peers.closesConnections(n):
+	case TalosAPILayer(n) == PortOpen && KubeAPILayer(n.APIServer) == PortOpen && !l.etcd.Peers.closesConnections(n):
 		return false
 	case !l.etcd.hasLeader():
 		return l.etcd.Peers.mayFollowLeader(n)
-	case TalosAPI(n) == Nothing: // the open connections of other members may be stale
+	case TalosAPILayer(n) == NoResponse: // the open connections of other members may be stale
 		return l.etcd.Peers.acknowledgesLeader(n)
 	default:
 		return l.etcd.Peers.Connected(n) == quorum.Won
@@ -35,7 +35,7 @@ func (l *Liveness) RunsUnreachable(n *cluster.Node) bool {
 // MayHaveJustFailed reports whether the only sign that a node is running is its open connections with the etcd leader.
 // A second snapshot shows whether those connections are stale.
 func (l *Liveness) MayHaveJustFailed(n *cluster.Node) bool {
-	isUnresponsive := Silent(n) && TalosAPI(n) == Nothing && KubeAPI(n.APIServer) < Packet
+	isUnresponsive := IsUnreachable(n) && TalosAPILayer(n) == NoResponse && KubeAPILayer(n.APIServer) < CertificateReceived
 	return l.etcd.Earlier == nil && isUnresponsive && l.etcd.Peers.acknowledgesLeader(n)
 }
 
@@ -44,22 +44,22 @@ func (l *Liveness) MayHaveJustFailed(n *cluster.Node) bool {
 //
 //   - Its Talos API is unreachable.
 //   - No etcd member that reported its connections is connected to the node's member.
-//   - Nothing else shows that the node is running (see RunsUnreachable).
+//   - Nothing else shows that the node is running (see IsRunningButUnreachable).
 //   - A network partition is ruled out.
 //
 // In a partition, the node could still be connected to a member that did not report its connections. That is ruled out
 // if the leader reported its connections, or if every member that may be running did. If the node's address still
 // refuses or accepts connections from this machine, every member that is not known to be stopped may be running.
 func (l *Liveness) IsDown(n *cluster.Node) bool {
-	if !Silent(n) || l.etcd.Peers.Connected(n) != quorum.Lost || l.RunsUnreachable(n) {
+	if !IsUnreachable(n) || l.etcd.Peers.Connected(n) != quorum.Lost || l.IsRunningButUnreachable(n) {
 		return false
 	}
 	if leader := l.etcd.Leader; leader != nil && leader.Node != nil && leader.Node.Peers.Known() {
 		return true
 	}
 	mayBeConnected := func(other *cluster.Node) bool {
-		mayRun := TalosAPI(n) > Nothing || Responds(other) || l.RunsUnreachable(other)
-		return other != n && !other.Peers.Known() && !StoppedEtcd(other) && mayRun
+		mayRun := TalosAPILayer(n) > NoResponse || Responds(other) || l.IsRunningButUnreachable(other)
+		return other != n && !other.Peers.Known() && !IsEtcdStopped(other) && mayRun
 	}
 	return l.etcd.Count(mayBeConnected) == 0
 }
@@ -68,7 +68,7 @@ func (l *Liveness) IsDown(n *cluster.Node) bool {
 // this machine's connection.
 func (l *Liveness) IsClusterUnreachable() bool {
 	isReached := func(n *cluster.Node) bool {
-		return (TalosAPI(n) != Nothing && TalosAPI(n) != Port) || l.RunsUnreachable(n)
+		return (TalosAPILayer(n) != NoResponse && TalosAPILayer(n) != PortOpen) || l.IsRunningButUnreachable(n)
 	}
 	return len(l.etcd.nodes) > 1 && !slices.ContainsFunc(l.etcd.nodes, isReached)
 }
@@ -77,7 +77,7 @@ func (l *Liveness) IsClusterUnreachable() bool {
 // unreachable from this machine too.
 func (l *Liveness) PossibleOwners(v *VIP) (names []string) {
 	for _, name := range v.Silent {
-		if n := l.etcd.Node(name); n != nil && (l.RunsUnreachable(n) || TalosAPI(n) == Port) {
+		if n := l.etcd.Node(name); n != nil && (l.IsRunningButUnreachable(n) || TalosAPILayer(n) == PortOpen) {
 			names = append(names, name)
 		}
 	}

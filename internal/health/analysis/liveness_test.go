@@ -47,9 +47,9 @@ func TestLiveness(t *testing.T) {
 		n := s.Node("cp-3")
 		got := unknown
 		switch {
-		case s.Liveness.RunsUnreachable(n) && s.Liveness.MayHaveJustFailed(n):
+		case s.Liveness.IsRunningButUnreachable(n) && s.Liveness.MayHaveJustFailed(n):
 			got = perhapsGone
-		case s.Liveness.RunsUnreachable(n):
+		case s.Liveness.IsRunningButUnreachable(n):
 			got = runs
 		case s.Liveness.IsDown(n):
 			got = gone

@@ -47,11 +47,11 @@ type Member struct {
 	// Detail is the reason for the state, in the words of Talos or etcd: the state of the service, the stage of the
 	// node, or etcd's errors; for a replaced member, the ID of the new one.
 	Detail string
-	// By is the node that has replaced it, nil if none has.
-	By *cluster.Node
-	// Unsure means that the member calls itself healthy but cannot be relied on: it is slow, follows another leader than
+	// ReplacedBy is the node that has replaced it, nil if none has.
+	ReplacedBy *cluster.Node
+	// IsUnreliable means that the member calls itself healthy but cannot be relied on: it is slow, follows another leader than
 	// most, was the leader until an election during the look, or its node loses packets or may be about to go down.
-	Unsure bool
+	IsUnreliable bool
 }
 
 // Name is the name of its node, or its ID if it has none.
@@ -65,24 +65,24 @@ func (m *Member) Name() string {
 // Label is what people call it: its host name, or its ID if it never started.
 func (m *Member) Label() string { return cmp.Or(m.Hostname, m.ID) }
 
-// Said is what the member last reported about itself, the zero value if nothing.
-func (m *Member) Said() cluster.EtcdStatus {
+// Status is what the member last reported about itself, the zero value if nothing.
+func (m *Member) Status() cluster.EtcdStatus {
 	if m.Node == nil || m.State == Replaced {
 		return cluster.EtcdStatus{}
 	}
 	return m.Node.LatestEtcd().Value
 }
 
-// IsWell reports whether the member takes part.
-func (m *Member) IsWell() bool { return m.State == Healthy || m.State == Slow }
+// IsHealthy reports whether the member takes part.
+func (m *Member) IsHealthy() bool { return m.State == Healthy || m.State == Slow }
 
 // IsKnown reports whether enough was seen to tell if the member takes part.
 func (m *Member) IsKnown() bool {
 	return m.State != Unknown && m.State != NoNode && m.State != NeverStarted
 }
 
-// Outsider is a control-plane node that has no member in the list.
-type Outsider struct {
+// NonMember is a control-plane node that has no member in the list.
+type NonMember struct {
 	Node   *cluster.Node
 	State  MemberState
 	Detail string // the ID that its etcd claims, "" if it claims none
@@ -95,8 +95,8 @@ const applyLimit = 5000
 // When an answer of etcd is late, in seconds: after the election timeout the others hold an election without it. And how long a
 // healthy member takes at most.
 const (
-	LateAnswer  = 1.0
-	QuickAnswer = 0.1
+	SlowResponseSeconds = 1.0
+	FastResponseSeconds = 0.1
 )
 
 // goingDown are the stages of Talos after which a node's etcd is gone for a while, or for good.
@@ -110,7 +110,7 @@ func (s *Etcd) stateOf(n *cluster.Node) (MemberState, string) {
 	switch {
 	case IsWorker(n):
 		return Stopped, "the node is a worker"
-	case StoppedEtcd(n):
+	case IsEtcdStopped(n):
 		return Stopped, service.State
 	case slices.Contains(goingDown, n.Stage.Value.Stage): // it may still answer
 		return Leaving, n.Stage.Value.Stage
@@ -118,9 +118,9 @@ func (s *Etcd) stateOf(n *cluster.Node) (MemberState, string) {
 		return NoLeader, ""
 	case s.listsAsFollower(n):
 		return Healthy, ""
-	case !answers && IsIll(service):
+	case !answers && IsUnhealthy(service):
 		return Stopped, "unhealthy"
-	case Silent(n):
+	case IsUnreachable(n):
 		return Unknown, ""
 	case !answers:
 		return Unknown, n.LatestEtcd().Why()
@@ -138,9 +138,9 @@ func (s *Etcd) stateOf(n *cluster.Node) (MemberState, string) {
 // IsWorker reports whether a node has the configuration of a worker. It can still be a member of etcd from before.
 func IsWorker(n *cluster.Node) bool { return n.Type.Value == "worker" }
 
-// StoppedEtcd reports whether Talos does not run etcd on the node. Older snapshots of vipctl owner have the machine's
+// IsEtcdStopped reports whether Talos does not run etcd on the node. Older snapshots of vipctl owner have the machine's
 // stage but no services.
-func StoppedEtcd(n *cluster.Node) bool {
+func IsEtcdStopped(n *cluster.Node) bool {
 	switch isListed := Service(n, "etcd").State != ""; {
 	case IsWorker(n), !isListed && n.LatestEtcd().Reason == cluster.Absent:
 		return true
@@ -168,7 +168,7 @@ func misses(n *cluster.Node, what string) bool {
 // facts that predict a boot timeout are unknown.
 func MayGoDown(n *cluster.Node) bool {
 	isBooting := n.Stage.Value.Stage == "booting"
-	return IsUnanswered(n.Stage) || isBooting && (IsUnanswered(n.BootTime) || IsUnanswered(n.Services))
+	return IsRequestFailure(n.Stage) || isBooting && (IsRequestFailure(n.BootTime) || IsRequestFailure(n.Services))
 }
 
 // isHidden reports whether the talosconfig's role may not read the etcd status and alarms on a node. That applies to
@@ -196,7 +196,7 @@ func (s *Etcd) hasStartedEtcd(n *cluster.Node) bool {
 // etcd accepts connections but does not respond (etcd v3.6.12 server/embed/serve.go).
 func (s *Etcd) IsWaitingForQuorum(n *cluster.Node) bool {
 	service := Service(n, "etcd")
-	return service.State == "Running" && IsIll(service) && !s.hasLeader() && n.LatestEtcd().Reason == cluster.Silent
+	return service.State == "Running" && IsUnhealthy(service) && !s.hasLeader() && n.LatestEtcd().Reason == cluster.Silent
 }
 
 // CannotReachLeader reports whether the node's etcd has a leader that does not respond. The member list request then
@@ -225,7 +225,7 @@ func (m *Member) Hangs() bool {
 		return true
 	}
 	// The request for the connections has the same deadline as the etcd requests, but does not involve etcd.
-	onlyEtcdTimedOut := n.Members.Reason == cluster.Silent && n.Peers.Known() && n.EtcdTook.Value >= LateAnswer
+	onlyEtcdTimedOut := n.Members.Reason == cluster.Silent && n.Peers.Known() && n.EtcdTook.Value >= SlowResponseSeconds
 	return onlyEtcdTimedOut && !IsServerReady(n.APIServer)
 }
 
@@ -260,9 +260,9 @@ func isLate(n *cluster.Node, others []float64) bool {
 	}
 	took, usual, slowest := n.EtcdTook.Value, others[(len(others)-1)/2], others[len(others)-1]
 	clock, told := n.Clock.Get()
-	isNetworkQuick := told && clock.Error <= QuickAnswer
-	isStalling := isNetworkQuick && max(took, slowest) >= 2*LateAnswer // a busy machine does not take that long
-	return took >= LateAnswer && usual <= QuickAnswer || took >= LateAnswer/2 && isStalling
+	isNetworkQuick := told && clock.Error <= FastResponseSeconds
+	isStalling := isNetworkQuick && max(took, slowest) >= 2*SlowResponseSeconds // a busy machine does not take that long
+	return took >= SlowResponseSeconds && usual <= FastResponseSeconds || took >= SlowResponseSeconds/2 && isStalling
 }
 
 // othersTook returns the sorted etcd response times of the other nodes, without the members that have no leader.
@@ -280,10 +280,10 @@ func othersTook(look *cluster.Snapshot, but string) (others []float64) {
 func (s *Etcd) findMembers() {
 	for _, listed := range s.listed {
 		m := &Member{Member: listed, Node: s.nodeOf(listed)}
-		m.By = s.replacedBy(listed)
+		m.ReplacedBy = s.replacedBy(listed)
 		switch {
-		case m.By != nil:
-			m.State, m.Detail = Replaced, m.By.LatestEtcd().Value.MemberID
+		case m.ReplacedBy != nil:
+			m.State, m.Detail = Replaced, m.ReplacedBy.LatestEtcd().Value.MemberID
 		case m.Node == nil && m.Hostname == "": // etcd learns a member's name when that starts
 			m.State = NeverStarted
 		case m.Node == nil:
@@ -293,7 +293,7 @@ func (s *Etcd) findMembers() {
 			if m.Learner && m.State != Unknown && m.State != Stopped {
 				m.State = Learning
 				before, asked := s.etcdBefore(m.Node).Get()
-				if asked && before.Index == m.Said().Index {
+				if asked && before.Index == m.Status().Index {
 					m.State = Stuck
 				}
 			}
@@ -306,7 +306,7 @@ func (s *Etcd) findMembers() {
 		}
 		return cmp.Or(strings.Compare(a.Hostname, b.Hostname), strings.Compare(a.ID, b.ID))
 	})
-	s.findUnsure()
+	s.findLeaderAndUnreliable()
 }
 
 // MembersOrNodes returns the members. If no node lists them, it returns a presumed member for each node.
@@ -323,20 +323,20 @@ func (s *Etcd) MembersOrNodes() (list []*Member) {
 	return list
 }
 
-// findUnsure sets the leader, and marks the members that report themselves healthy but are not reliable.
-func (s *Etcd) findUnsure() {
+// findLeaderAndUnreliable sets the leader, and marks the members that report themselves healthy but are not reliable.
+func (s *Etcd) findLeaderAndUnreliable() {
 	followers, all := map[string]int{}, 0
 	for _, m := range s.Members {
-		if leader := m.Said().Leader; leader != "" {
+		if leader := m.Status().Leader; leader != "" {
 			followers[leader]++
 			all++
 		}
 	}
 	for _, m := range s.Members {
-		leader := m.Said().Leader
+		leader := m.Status().Leader
 		followsFew := leader != "" && !quorum.IsMajority(followers[leader], all)
 		wasDeposed := s.Raft != nil && s.Raft.Elections() > 0 && m.ID == s.Raft.LeaderBefore
-		m.Unsure = m.State == Slow || followsFew || wasDeposed || m.Node != nil && (s.CannotReachLeader(m.Node) || s.Paths.HasPacketLoss(m.Node) || MayGoDown(m.Node))
+		m.IsUnreliable = m.State == Slow || followsFew || wasDeposed || m.Node != nil && (s.CannotReachLeader(m.Node) || s.Paths.HasPacketLoss(m.Node) || MayGoDown(m.Node))
 		if len(followers) == 1 && followers[m.ID] > 0 {
 			s.Leader = m
 		}
@@ -346,7 +346,7 @@ func (s *Etcd) findUnsure() {
 // HasHealthyMember reports whether the node runs a healthy etcd member.
 func (s *Etcd) HasHealthyMember(n *cluster.Node) bool {
 	m := s.MemberOn(n)
-	return m != nil && m.IsWell()
+	return m != nil && m.IsHealthy()
 }
 
 // MayHaveMember reports whether a node may run a member of etcd whose state is unknown.

@@ -67,12 +67,12 @@ func TestStateOfAMember(t *testing.T) {
 		for _, m := range s.MembersOrNodes() {
 			if m.ID == "a3" || m.ID == "new" || m.Name() == "cp-3" {
 				got = string(m.State)
-				if m.Unsure {
+				if m.IsUnreliable {
 					got += ", unsure"
 				}
 			}
 		}
-		for _, o := range s.Outsiders {
+		for _, o := range s.NonMembers {
 			got += "none: " + string(o.State)
 		}
 		if got != tt.want {

@@ -32,8 +32,8 @@ func newNodes(snapshot *cluster.Snapshot) *Nodes {
 // HasAgent reports whether an agent is known to run on a node.
 func HasAgent(n *cluster.Node) bool { return n.Agent.Value }
 
-// HasAbleAgent reports whether an agent runs on the node and is able to move the VIPs.
-func HasAbleAgent(n *cluster.Node) bool { return HasAgent(n) && n.AgentTrouble == "" }
+// HasWorkingAgent reports whether an agent runs on the node and is able to move the VIPs.
+func HasWorkingAgent(n *cluster.Node) bool { return HasAgent(n) && n.AgentTrouble == "" }
 
 // LacksAgent reports whether no agent runs on the node. It is false for a node that has just booted, because its pods
 // may still be starting.
@@ -90,8 +90,8 @@ func (s *Nodes) Names() []string { return s.NamesOf(func(*cluster.Node) bool { r
 // StartingLimit is how long after a boot etcd can take to run. After that, something keeps it from starting.
 const StartingLimit = 2 * time.Minute
 
-// QuietAfterFailure is how long a node or its etcd should have run after it failed twice in a row.
-const QuietAfterFailure = 10 * time.Minute
+// CrashLoopWindow is how long a node or its etcd should have run after it failed twice in a row.
+const CrashLoopWindow = 10 * time.Minute
 
 // LastEtcdExit returns the time since the node's etcd last exited unexpectedly, and whether it also exited shortly
 // before that.
@@ -100,5 +100,5 @@ func (s *Nodes) LastEtcdExit(n *cluster.Node) (ago time.Duration, again bool) {
 	if len(ends) < 2 {
 		return 0, false
 	}
-	return s.Clocks.Since(n, ends[len(ends)-1]), s.Clocks.Since(n, ends[len(ends)-2]) < QuietAfterFailure
+	return s.Clocks.Since(n, ends[len(ends)-1]), s.Clocks.Since(n, ends[len(ends)-2]) < CrashLoopWindow
 }

@@ -13,8 +13,8 @@ type NetworkPaths struct {
 	cluster *Nodes
 }
 
-// HasHardware reports whether an interface of the node has the MAC address.
-func HasHardware(n *cluster.Node, hw string) bool {
+// HasMACAddress reports whether an interface of the node has the MAC address.
+func HasMACAddress(n *cluster.Node, hw string) bool {
 	return slices.ContainsFunc(n.Links.Value, func(l cluster.Link) bool { return strings.EqualFold(l.HardwareAddr, hw) })
 }
 
@@ -30,7 +30,7 @@ const lateTime = 0.2
 // IsSlow reports whether a node responds much later than the other nodes, or its kube-apiserver accepts connections
 // without responding.
 func (p *NetworkPaths) IsSlow(n *cluster.Node) bool {
-	isServerSilent := n.Via == "" && KubeAPI(n.APIServer) == Port
+	isServerSilent := n.Via == "" && KubeAPILayer(n.APIServer) == PortOpen
 	return isServerSilent || n.Clock.Value.Error >= lateTime && p.IsSlowest(n)
 }
 
@@ -42,20 +42,20 @@ func (p *NetworkPaths) IsSlowest(n *cluster.Node) bool {
 	return took >= lateTime/8 && p.cluster.Count(isQuick) == len(p.cluster.nodes)-1
 }
 
-// ManyLost is how many lost connections show more than an occasional lost packet: the kernel sends each first packet again.
-const ManyLost = 2
+// PacketLossThreshold is how many lost connections show more than an occasional lost packet: the kernel sends each first packet again.
+const PacketLossThreshold = 2
 
-// LostTo returns how many of the repeated connections from this machine to a node failed, and how many were attempted.
-func LostTo(n *cluster.Node) (lost, tried int) {
+// FailedConnections returns how many of the repeated connections from this machine to a node failed, and how many were attempted.
+func FailedConnections(n *cluster.Node) (lost, tried int) {
 	all := triesTo(n)
 	return all.Lost + all.Stalled, all.Tried
 }
 
-// Loses reports whether the path to a node loses packets: only some connections failed, or they failed at different
+// LosesPackets reports whether the path to a node loses packets: only some connections failed, or they failed at different
 // stages.
-func Loses(n *cluster.Node) bool {
-	lost, tried := LostTo(n)
-	return lost >= ManyLost && (lost < tried || triesTo(n).Lost > 0 && triesTo(n).Stalled > 0)
+func LosesPackets(n *cluster.Node) bool {
+	lost, tried := FailedConnections(n)
+	return lost >= PacketLossThreshold && (lost < tried || triesTo(n).Lost > 0 && triesTo(n).Stalled > 0)
 }
 
 // triesTo sums the connection attempts that reflect the path to a node. If all attempts fail on one port and succeed on
@@ -70,10 +70,10 @@ func triesTo(n *cluster.Node) (all cluster.Tries) {
 	return all
 }
 
-// DropsNew reports whether a node mostly loses the small first packet of a connection, which means that it drops new
+// DropsNewConnections reports whether a node mostly loses the small first packet of a connection, which means that it drops new
 // connections.
-func DropsNew(n *cluster.Node) bool {
-	return Loses(n) && triesTo(n).Lost > triesTo(n).Stalled
+func DropsNewConnections(n *cluster.Node) bool {
+	return LosesPackets(n) && triesTo(n).Lost > triesTo(n).Stalled
 }
 
 // HasHighLatency reports whether connections to a node take much longer than connections to all other nodes. A distant
@@ -83,7 +83,7 @@ func (p *NetworkPaths) HasHighLatency(n *cluster.Node) bool {
 		isQuicker := func(other *cluster.Node) bool { return other != n && took(other) < took(n)/4 }
 		return took(n) >= limit && len(p.cluster.nodes) > 1 && p.cluster.Count(isQuicker) == len(p.cluster.nodes)-1
 	}
-	return !Loses(n) && (isLate(quickest, 0.1) || isLate(Slowest, 0.2))
+	return !LosesPackets(n) && (isLate(quickest, 0.1) || isLate(SlowestConnection, 0.2))
 }
 
 // quickest returns the duration of the fastest repeated connection to a node in seconds, or 0 if there was none.
@@ -96,8 +96,8 @@ func quickest(n *cluster.Node) (took float64) {
 	return took
 }
 
-// Slowest returns the duration of the slowest repeated connection to a node in seconds, or 0 if there was none.
-func Slowest(n *cluster.Node) (took float64) {
+// SlowestConnection returns the duration of the slowest repeated connection to a node in seconds, or 0 if there was none.
+func SlowestConnection(n *cluster.Node) (took float64) {
 	for _, t := range n.Tries {
 		took = max(took, t.Slowest)
 	}
@@ -118,9 +118,9 @@ func (p *NetworkPaths) AlternateAddresses(n *cluster.Node) (addrs []string) {
 	return addrs
 }
 
-// RefusesUs reports whether a node that was queried through another node rejects the talosconfig's client certificate.
+// RejectsClientCertificate reports whether a node that was queried through another node rejects the talosconfig's client certificate.
 // The cause alone is not enough, because it is also set if the node's own certificate is from another CA.
-func RefusesUs(n *cluster.Node) bool {
+func RejectsClientCertificate(n *cluster.Node) bool {
 	const inOlderSnapshots = "refuses our certificate"
 	isRejected := strings.Contains(n.ViaReason, cluster.DetailCertificateRejected) || strings.Contains(n.ViaReason, inOlderSnapshots)
 	return n.ViaCause == cluster.WrongCertificate && isRejected
@@ -132,7 +132,7 @@ func RefusesUs(n *cluster.Node) bool {
 // count if several nodes show it, because a firewall may restrict their Talos API.
 func (p *NetworkPaths) HasPacketLoss(n *cluster.Node) bool {
 	if n.Tries != nil { // that is certain
-		return Loses(n) && p.cluster.Count(Loses) < len(p.cluster.nodes)
+		return LosesPackets(n) && p.cluster.Count(LosesPackets) < len(p.cluster.nodes)
 	}
 	return slices.ContainsFunc([]*cluster.Snapshot{p.cluster.Earlier, p.cluster.Snapshot}, func(look *cluster.Snapshot) bool {
 		if look == nil || look.Forwarded || look.Node(n.Name) == nil {

@@ -16,7 +16,7 @@ func TestCovers(t *testing.T) {
 		"k8s.example.com": true, "K8S.Example.com": true, "192.0.2.50": true, "a.lab.example.com": true, "A.Lab.Example.com": true,
 		"example.com": false, "192.0.2.5": false, "lab.example.com": false, "a.b.lab.example.com": false,
 	} {
-		if got := Covers(certificate, host); got != want {
+		if got := IsValidForHost(certificate, host); got != want {
 			t.Errorf("Covers(%s) = %t; want %t", host, got, want)
 		}
 	}
@@ -85,13 +85,13 @@ func TestKubeAPI(t *testing.T) {
 		said cluster.APIServer
 		want Layer
 	}{
-		{"no packet", cluster.APIServer{Reason: cluster.NoConnection}, Nothing},
-		{"a refusal: the machine is up", cluster.APIServer{Reason: cluster.Refused}, Host},
-		{"a connection, and no more: large packets may get lost", cluster.APIServer{Reason: cluster.Silent}, Port},
-		{"a certificate", cluster.APIServer{Reason: cluster.Silent, Certificate: certificate}, Packet},
-		{"an error of the server", cluster.APIServer{Answered: true, Status: 500, Certificate: certificate}, Answer},
+		{"no packet", cluster.APIServer{Reason: cluster.NoConnection}, NoResponse},
+		{"a refusal: the machine is up", cluster.APIServer{Reason: cluster.Refused}, HostReached},
+		{"a connection, and no more: large packets may get lost", cluster.APIServer{Reason: cluster.Silent}, PortOpen},
+		{"a certificate", cluster.APIServer{Reason: cluster.Silent, Certificate: certificate}, CertificateReceived},
+		{"an error of the server", cluster.APIServer{Answered: true, Status: 500, Certificate: certificate}, Responded},
 	} {
-		if got := KubeAPI(cluster.Got(tt.said)); got != tt.want {
+		if got := KubeAPILayer(cluster.Got(tt.said)); got != tt.want {
 			t.Errorf("%s: layer %d; want %d", tt.name, got, tt.want)
 		}
 	}
@@ -139,9 +139,9 @@ func TestLostConnections(t *testing.T) {
 		{"all, as if the node were off", []cluster.Tries{tries(50000, 8, 0), tries(6443, 8, 0)}, 16, 16, false, false},
 	} {
 		n := &cluster.Node{Tries: tt.tries}
-		lost, tried := LostTo(n)
-		if lost != tt.lost || tried != tt.tried || Loses(n) != tt.loses || DropsNew(n) != tt.dropsNew {
-			t.Errorf("%s: %d of %d, loses %t, drops new %t; want %d of %d, %t, %t", tt.name, lost, tried, Loses(n), DropsNew(n), tt.lost, tt.tried, tt.loses, tt.dropsNew)
+		lost, tried := FailedConnections(n)
+		if lost != tt.lost || tried != tt.tried || LosesPackets(n) != tt.loses || DropsNewConnections(n) != tt.dropsNew {
+			t.Errorf("%s: %d of %d, loses %t, drops new %t; want %d of %d, %t, %t", tt.name, lost, tried, LosesPackets(n), DropsNewConnections(n), tt.lost, tt.tried, tt.loses, tt.dropsNew)
 		}
 	}
 }

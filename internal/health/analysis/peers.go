@@ -28,10 +28,10 @@ const PeerPort = 2380
 // fail, and Pending if the reports are missing or conflict. An open connection counts only while etcd has a leader,
 // because the kernel keeps an unused connection to a dead machine for 15 minutes. The leader's report takes precedence,
 // because the leader sends to every member constantly.
-func (pc *PeerConnections) Connected(n *cluster.Node) quorum.Answer {
+func (pc *PeerConnections) Connected(n *cluster.Node) quorum.VoteResult {
 	wereQueried, attemptsFail, reach, mayReach := false, false, false, false
 	for _, other := range pc.etcd.nodes {
-		if other == n || !other.Peers.Known() || StoppedEtcd(other) { // a stopped etcd has no connections to any node
+		if other == n || !other.Peers.Known() || IsEtcdStopped(other) { // a stopped etcd has no connections to any node
 			continue
 		}
 		wereQueried = true
@@ -61,12 +61,12 @@ func (pc *PeerConnections) Connected(n *cluster.Node) quorum.Answer {
 // because a dead connection may be visible at only one end. If no node can report its connections, as with older Talos
 // releases, all members are assumed to reach each other.
 func (pc *PeerConnections) findPartitions() {
-	canReport := func(n *cluster.Node) bool { return n.Peers.Known() || IsUnanswered(n.Peers) }
+	canReport := func(n *cluster.Node) bool { return n.Peers.Known() || IsRequestFailure(n.Peers) }
 	areReported := pc.etcd.Count(canReport) > 0
 	for _, p := range pc.reachablePairs() {
 		a, b := p[0], p[1]
 		bothReported := a.Node.Peers.Known() && b.Node.Peers.Known()
-		isFollowed := a.Said().Leader != "" && (a.Said().Leader == b.ID || b.Said().Leader == a.ID)
+		isFollowed := a.Status().Leader != "" && (a.Status().Leader == b.ID || b.Status().Leader == a.ID)
 		switch {
 		case pc.isFiltered(a, b):
 			pc.addFiltered(a, b)
@@ -169,7 +169,7 @@ func (pc *PeerConnections) closesConnections(n *cluster.Node) bool {
 func (pc *PeerConnections) StalledWith(n *cluster.Node) []string {
 	waitsLong := func(c cluster.Connection) bool { return c.Timer == "ON" && c.Retransmits >= manyRetransmits }
 	return pc.etcd.NamesOf(func(other *cluster.Node) bool {
-		return other != n && !Silent(other) && len(connectionsOf(other, n, waitsLong))+len(connectionsOf(n, other, waitsLong)) > 0
+		return other != n && !IsUnreachable(other) && len(connectionsOf(other, n, waitsLong))+len(connectionsOf(n, other, waitsLong)) > 0
 	})
 }
 
@@ -178,7 +178,7 @@ func (pc *PeerConnections) StalledWith(n *cluster.Node) []string {
 func stalls(n *cluster.Node) bool {
 	const ofOlderSnapshots = "no answer in time"
 	isLate := n.ViaCause == cluster.Silent || n.ViaCause == "" && n.ViaReason == ofOlderSnapshots
-	isOpen := KubeAPI(n.APIServer) >= Packet || KubeAPI(n.APIServer) == NotAsked
+	isOpen := KubeAPILayer(n.APIServer) >= CertificateReceived || KubeAPILayer(n.APIServer) == NotQueried
 	return n.Via != "" && isLate && isOpen
 }
 
@@ -200,8 +200,8 @@ func (pc *PeerConnections) AllWaitingFor(n *cluster.Node) (names []string) {
 	return names
 }
 
-// Has reports whether the address is one of the node's own addresses, or a VIP that the node owns.
-func Has(n *cluster.Node, addr netip.Addr) bool {
+// HasAddress reports whether the address is one of the node's own addresses, or a VIP that the node owns.
+func HasAddress(n *cluster.Node, addr netip.Addr) bool {
 	return n.Addr == addr || slices.ContainsFunc(n.Addresses.Value, func(a cluster.Address) bool { return a.Prefix.Addr() == addr })
 }
 
@@ -213,7 +213,7 @@ func WrongAddress(s *cluster.Snapshot, m *Member, n *cluster.Node) (wrong netip.
 	}
 	for _, text := range m.PeerURLs {
 		addr := HostOf(text)
-		if !addr.IsValid() || Has(n, addr) || s.VIP(addr) != nil {
+		if !addr.IsValid() || HasAddress(n, addr) || s.VIP(addr) != nil {
 			return netip.Addr{}
 		}
 		wrong = addr
@@ -236,22 +236,22 @@ func peerAddresses(n *cluster.Node) (addrs []netip.Addr) {
 // Otherwise the members are still at those addresses, but are down.
 func (pc *PeerConnections) unreachableFrom(n *cluster.Node) (addrs []netip.Addr, haveMoved bool) {
 	for _, addr := range peerAddresses(n) {
-		isKnown := slices.ContainsFunc(pc.etcd.nodes, func(other *cluster.Node) bool { return Has(other, addr) || !other.Addresses.Known() })
+		isKnown := slices.ContainsFunc(pc.etcd.nodes, func(other *cluster.Node) bool { return HasAddress(other, addr) || !other.Addresses.Known() })
 		hangs := slices.ContainsFunc(n.Peers.Value, func(c cluster.Connection) bool { return c.Remote.Addr() == addr && c.State == "SYN_SENT" })
 		if hangs && !isKnown {
 			addrs = append(addrs, addr)
 		}
 	}
 	return addrs, slices.ContainsFunc(pc.etcd.nodes, func(other *cluster.Node) bool {
-		isLookedFor := slices.ContainsFunc(peerAddresses(n), func(addr netip.Addr) bool { return Has(other, addr) })
+		isLookedFor := slices.ContainsFunc(peerAddresses(n), func(addr netip.Addr) bool { return HasAddress(other, addr) })
 		return other.Name != n.Name && other.Reachable.Known() && !isLookedFor
 	})
 }
 
-// AllNodes reports whether the snapshot has every control plane node. The evidence is the etcd member list, the peer
+// HasAllNodes reports whether the snapshot has every control plane node. The evidence is the etcd member list, the peer
 // addresses of a node's etcd, or discovery data with more than one control plane node. If no node was queried for the
 // member list, the snapshot is assumed to be complete.
-func AllNodes(s *cluster.Snapshot) bool {
+func HasAllNodes(s *cluster.Snapshot) bool {
 	asked := false
 	for _, n := range s.Each() {
 		controlPlanes := 0
@@ -262,7 +262,7 @@ func AllNodes(s *cluster.Snapshot) bool {
 		}
 		addrs := peerAddresses(n)
 		hasAll := len(addrs) > 0 && !slices.ContainsFunc(addrs, func(addr netip.Addr) bool {
-			return !slices.ContainsFunc(s.Each(), func(other *cluster.Node) bool { return Has(other, addr) })
+			return !slices.ContainsFunc(s.Each(), func(other *cluster.Node) bool { return HasAddress(other, addr) })
 		})
 		if len(n.Members.Value) > 0 || controlPlanes > 1 || hasAll {
 			return true
@@ -333,7 +333,7 @@ func (pc *PeerConnections) UnreachableAddresses() (moved, lost []string) {
 // that the node acknowledges the election traffic of other members.
 func (pc *PeerConnections) mayFollowLeader(n *cluster.Node) bool {
 	hangs := func(c cluster.Connection) bool { return isOpening(c) || isStalled(c) }
-	return Silent(n) && slices.ContainsFunc(pc.etcd.nodes, func(other *cluster.Node) bool {
+	return IsUnreachable(n) && slices.ContainsFunc(pc.etcd.nodes, func(other *cluster.Node) bool {
 		return len(connectionsOf(other, n, isIdle)) > 0 && len(connectionsOf(other, n, hangs)) == 0
 	})
 }

@@ -22,12 +22,12 @@ func (q *Quorum) MissingNodes() (names []string) {
 	isLost := q.Current() == quorum.Lost
 	for _, m := range q.etcd.MembersOrNodes() {
 		isOnlyLeaderless := isLost && m.State == NoLeader // as is every member then
-		takesPart := m.IsWell() && !m.Learner && !m.Unsure
+		takesPart := m.IsHealthy() && !m.Learner && !m.IsUnreliable
 		if m.Node != nil && m.State != Replaced && !isOnlyLeaderless && !takesPart {
 			names = append(names, m.Node.Name)
 		}
 	}
-	for _, o := range q.etcd.Outsiders {
+	for _, o := range q.etcd.NonMembers {
 		names = append(names, o.Node.Name)
 	}
 	for _, cut := range q.etcd.Peers.Partitioned {
@@ -58,7 +58,7 @@ func (q *Quorum) VoterCount() int {
 func (q *Quorum) HealthyVoters() int {
 	healthy := 0
 	for _, m := range q.etcd.Members {
-		if !m.Learner && m.IsWell() {
+		if !m.Learner && m.IsHealthy() {
 			healthy++
 		}
 	}
@@ -90,8 +90,8 @@ func (q *Quorum) CriticalMembers() (needed, possiblyNeeded []string) {
 
 // Tolerates reports whether etcd keeps quorum while the node is down. Taking down a node that is already down is always
 // tolerated.
-func (q *Quorum) Tolerates(n *cluster.Node) quorum.Answer {
-	if q.etcd.Liveness.IsDown(n) || StoppedEtcd(n) || (Silent(n) && q.Current() == quorum.Lost) {
+func (q *Quorum) Tolerates(n *cluster.Node) quorum.VoteResult {
+	if q.etcd.Liveness.IsDown(n) || IsEtcdStopped(n) || (IsUnreachable(n) && q.Current() == quorum.Lost) {
 		return quorum.Won
 	}
 	return q.Without(n.Name)
@@ -99,8 +99,8 @@ func (q *Quorum) Tolerates(n *cluster.Node) quorum.Answer {
 
 // countVotes returns whether each voting member can vote. A member on a node that is down gets the vote ofDown,
 // regardless of its state.
-func (q *Quorum) countVotes(ofDown quorum.Answer) quorum.Voters {
-	v := quorum.Voters{Votes: map[string]quorum.Answer{}, Cut: map[[2]string]bool{}, Unseen: map[[2]string]bool{}}
+func (q *Quorum) countVotes(ofDown quorum.VoteResult) quorum.Voters {
+	v := quorum.Voters{Votes: map[string]quorum.VoteResult{}, Partitioned: map[[2]string]bool{}, Unverified: map[[2]string]bool{}}
 	for _, m := range q.etcd.Members {
 		switch {
 		case m.Learner:
@@ -108,19 +108,19 @@ func (q *Quorum) countVotes(ofDown quorum.Answer) quorum.Voters {
 			v.Votes[m.ID] = ofDown
 		case m.State == NoLeader && q.etcd.Peers.isPartitionedFromLeader(m): // the member may follow another leader
 			v.Votes[m.ID] = quorum.Pending
-		case !m.IsWell() && m.IsKnown():
+		case !m.IsHealthy() && m.IsKnown():
 			v.Votes[m.ID] = quorum.Lost
-		case m.IsWell() && !m.Unsure:
+		case m.IsHealthy() && !m.IsUnreliable:
 			v.Votes[m.ID] = quorum.Won
 		default:
 			v.Votes[m.ID] = quorum.Pending
 		}
 	}
 	for _, cut := range q.etcd.Peers.Partitioned {
-		v.Cut[quorum.Pair(cut[0].ID, cut[1].ID)] = true
+		v.Partitioned[quorum.Pair(cut[0].ID, cut[1].ID)] = true
 	}
 	for _, unseen := range q.etcd.Peers.Unverified {
-		v.Unseen[quorum.Pair(unseen[0].ID, unseen[1].ID)] = true
+		v.Unverified[quorum.Pair(unseen[0].ID, unseen[1].ID)] = true
 	}
 	return v
 }
@@ -129,12 +129,12 @@ func (q *Quorum) countVotes(ofDown quorum.Answer) quorum.Voters {
 // no member follows a leader, there is no quorum, however healthy the members are. The exception is a ready
 // kube-apiserver on an unreachable node. Readiness requires quorum, so the unreachable nodes must have quorum among
 // themselves.
-func (q *Quorum) Current() quorum.Answer {
+func (q *Quorum) Current() quorum.VoteResult {
 	etcd := q.etcd
-	isServed := func(n *cluster.Node) bool { return Silent(n) && IsServerReady(n.APIServer) }
+	isServed := func(n *cluster.Node) bool { return IsUnreachable(n) && IsServerReady(n.APIServer) }
 	hasLeader := etcd.hasLeader() || slices.ContainsFunc(etcd.nodes, isServed)
 	anyStarted := slices.ContainsFunc(etcd.nodes, etcd.hasStartedEtcd)
-	allStopped := len(etcd.nodes) > 0 && AllNodes(etcd.Snapshot) && etcd.Count(StoppedEtcd) == len(etcd.nodes)
+	allStopped := len(etcd.nodes) > 0 && HasAllNodes(etcd.Snapshot) && etcd.Count(IsEtcdStopped) == len(etcd.nodes)
 	if !hasLeader && (anyStarted || allStopped) {
 		if quorum.IsMajority(etcd.Count(etcd.Peers.mayFollowLeader), q.VoterCount()) {
 			return quorum.Pending // the unreachable nodes may have elected a leader
@@ -145,22 +145,22 @@ func (q *Quorum) Current() quorum.Answer {
 	// Listing the members requires quorum.
 	hasListed := func(n *cluster.Node) bool { return n.Members.Known() && n.LatestEtcd().Value.Leader != "" }
 	voters := q.countVotes(quorum.Pending)
-	voters.Unseen = nil // members that follow a leader reach it
+	voters.Unverified = nil // members that follow a leader reach it
 	if answer := voters.Without(); answer != quorum.Lost || !slices.ContainsFunc(etcd.nodes, hasListed) {
 		return answer
 	}
-	voters.Cut = nil // members that lose many packets still reach each other intermittently
+	voters.Partitioned = nil // members that lose many packets still reach each other intermittently
 	return voters.Without()
 }
 
 // Without reports whether etcd keeps quorum without the given nodes (by name) or members (by ID).
-func (q *Quorum) Without(names ...string) quorum.Answer {
+func (q *Quorum) Without(names ...string) quorum.VoteResult {
 	return q.Voters.Without(q.memberIDs(names)...)
 }
 
 // Remaining returns how many members can follow one leader without the given nodes or members: at least, and at most.
 func (q *Quorum) Remaining(names ...string) (certain, most int) {
-	return q.Voters.Left(q.memberIDs(names)...)
+	return q.Voters.Remaining(q.memberIDs(names)...)
 }
 
 // AfterRemoval returns the voters that remain after the given nodes or members have left etcd permanently.

@@ -40,7 +40,7 @@ func TestCurrentQuorum(t *testing.T) {
 		{"two of three voters are off, beside a learner", snap.Healthy(4, snap.Off(1), snap.Off(2), snap.All(snap.Leaderless), snap.Etcd(4, func(e *cluster.EtcdStatus) { e.Learner = true })), "no, it lacks 1"},
 	} {
 		s := Of(tt.s)
-		got := map[quorum.Answer]string{quorum.Won: "yes", quorum.Pending: "unknown", quorum.Lost: fmt.Sprint("no, it lacks ", s.Quorum.Shortfall())}[s.Quorum.Current()]
+		got := map[quorum.VoteResult]string{quorum.Won: "yes", quorum.Pending: "unknown", quorum.Lost: fmt.Sprint("no, it lacks ", s.Quorum.Shortfall())}[s.Quorum.Current()]
 		if got != tt.want {
 			t.Errorf("%s: %s; want %s", tt.name, got, tt.want)
 		}

@@ -10,8 +10,8 @@ import (
 // Raft compares two samples of the status of etcd's members.
 type Raft struct {
 	Samples
-	Standing []string // nodes whose log does not advance though others are ahead
-	Late     []string // nodes whose log is behind but advances
+	Stalled []string // nodes whose log does not advance though others are ahead
+	Lagging []string // nodes whose log is behind but advances
 }
 
 // Samples are the figures of both.
@@ -78,9 +78,9 @@ func (s *Etcd) compareSamples() {
 		switch after := n.LatestEtcd().Value.Index; {
 		case after >= then:
 		case after == s.etcdBefore(n).Value.Index:
-			r.Standing = append(r.Standing, n.Name)
+			r.Stalled = append(r.Stalled, n.Name)
 		default:
-			r.Late = append(r.Late, n.Name)
+			r.Lagging = append(r.Lagging, n.Name)
 		}
 	}
 	s.Raft = &r

@@ -38,38 +38,38 @@ func HasRelease(n *cluster.Node, release int) bool {
 // of them.
 func (s *Nodes) RefusedArguments(n *cluster.Node) (refused []string) {
 	args, all := n.EtcdConfig.Value.ExtraArgs, []string{}
-	refuses := func(how Trouble, said string) bool {
+	refuses := func(how FailureCause, said string) bool {
 		return s.Count(func(other *cluster.Node) bool {
 			isSame := other.Version.Value.Tag == n.Version.Value.Tag && maps.Equal(other.EtcdConfig.Value.ExtraArgs, args)
-			return isSame && EtcdTrouble(other) == how && strings.Contains(other.EtcdError.Value, said)
+			return isSame && EtcdFailureCause(other) == how && strings.Contains(other.EtcdError.Value, said)
 		}) > 0
 	}
 	for _, name := range slices.Sorted(maps.Keys(args)) {
 		flag, isKnown := etcdflags.Find(name)
-		if flag.Talos > 0 { // GoneArguments has it
+		if flag.Talos > 0 { // UnsupportedArguments has it
 			continue
 		}
 		all = append(all, name+": "+args[name])
 		switch {
 		case isKnown:
-			refused = append(refused, name+" ("+flag.Why+")")
+			refused = append(refused, name+" ("+flag.Reason+")")
 		case !etcdflags.Accepts(name, args[name]):
 			refused = append(refused, name+": "+args[name]+" ("+etcdflags.Expected(name)+")")
 		case !etcdflags.IsKnown(name) && !HasRelease(n, 15): // that may have a newer etcd
 			refused = append(refused, name+" (unknown etcd flag)")
-		case refuses(Arguments, "-"+name):
+		case refuses(InvalidArgument, "-"+name):
 			refused = append(refused, name+": "+args[name])
 		}
 	}
-	if len(refused) == 0 && refuses(Usage, "") {
+	if len(refused) == 0 && refuses(UsageOnly, "") {
 		return all
 	}
 	return refused
 }
 
-// GoneArguments are the arguments of a node's etcd that a release of Talos no longer accepts, by that release: 14 is
+// UnsupportedArguments are the arguments of a node's etcd that a release of Talos no longer accepts, by that release: 14 is
 // 1.14.
-func GoneArguments(n *cluster.Node) map[int][]string {
+func UnsupportedArguments(n *cluster.Node) map[int][]string {
 	gone := map[int][]string{}
 	for _, name := range slices.Sorted(maps.Keys(n.EtcdConfig.Value.ExtraArgs)) {
 		if flag, _ := etcdflags.Find(name); flag.Talos > 0 {
@@ -112,14 +112,14 @@ func (s *Nodes) WasEtcdQueried() bool {
 
 // AreAlarmsForbidden reports whether the talosconfig's role may not read etcd alarms on any node.
 func (s *Nodes) AreAlarmsForbidden() bool {
-	return s.Count(isHidden) > 0 && s.Count(TellsAlarms) == 0
+	return s.Count(isHidden) > 0 && s.Count(ReportsAlarms) == 0
 }
 
-// TellsAlarms reports whether a node has told the alarms of all members.
-func TellsAlarms(n *cluster.Node) bool { return n.Alarms.Known() || n.LatestEtcd().Known() }
+// ReportsAlarms reports whether a node has told the alarms of all members.
+func ReportsAlarms(n *cluster.Node) bool { return n.Alarms.Known() || n.LatestEtcd().Known() }
 
-// SubnetsItIsNotIn are the subnets from which a node must choose an address for its etcd, if it has none in any of them.
-func SubnetsItIsNotIn(n *cluster.Node) []string {
+// UnmatchedSubnets are the subnets from which a node must choose an address for its etcd, if it has none in any of them.
+func UnmatchedSubnets(n *cluster.Node) []string {
 	subnets := n.EtcdConfig.Value.AdvertisedSubnets
 	for _, subnet := range subnets {
 		prefix, err := netip.ParsePrefix(subnet)

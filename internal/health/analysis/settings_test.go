@@ -43,7 +43,7 @@ func TestArguments(t *testing.T) {
 	} {
 		s := Of(snap.Healthy(3, tt.changes...))
 		got := strings.Join(s.RefusedArguments(s.Node("cp-1")), ", ")
-		for release, names := range GoneArguments(s.Node("cp-1")) {
+		for release, names := range UnsupportedArguments(s.Node("cp-1")) {
 			got += fmt.Sprintf("from Talos 1.%d on: %s", release, strings.Join(names, ", "))
 		}
 		if got != tt.want {

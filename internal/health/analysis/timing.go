@@ -11,7 +11,7 @@ import (
 // Timing returns the settings that determine the failover time: the lease TTL, etcd's timeouts, and whether agents move
 // the VIPs.
 func (s *Nodes) Timing() vip.Timing {
-	t := vip.Timing{Lease: Seconds(s.LeaseTTL), Agents: len(s.Nodes) > 0 && s.Count(HasAbleAgent) == len(s.Nodes)}
+	t := vip.Timing{Lease: Seconds(s.LeaseTTL), Agents: len(s.Nodes) > 0 && s.Count(HasWorkingAgent) == len(s.Nodes)}
 	for _, n := range s.nodes {
 		args := n.EtcdConfig.Value.ExtraArgs
 		t.Heartbeat = max(t.Heartbeat, milliseconds(args["heartbeat-interval"]))

@@ -30,9 +30,9 @@ func TestWhoHasTheVIP(t *testing.T) {
 		{"discovery has it among those of a node that responds, and is outdated", snap.Healthy(3, snap.Lets(), snap.Nobody, discovered), ""},
 	} {
 		v := NewVIP(tt.s, &tt.s.VIPs[0])
-		got := v.Holder()
-		if v.Last != "" {
-			got += "last " + v.Last
+		got := v.SoleOwner()
+		if v.LastOwner != "" {
+			got += "last " + v.LastOwner
 		}
 		if got != tt.want {
 			t.Errorf("%s: %q; want %q", tt.name, got, tt.want)

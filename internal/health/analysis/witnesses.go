@@ -17,10 +17,10 @@ const here = "here"
 // Others is what a witness has instead of a node for control-plane nodes that may exist beside those of the snapshot.
 const Others = "others"
 
-// Witnesses returns what every source says of the VIP: each node of its own addresses, then the certificate, the
+// Observations returns what every source says of the VIP: each node of its own addresses, then the certificate, the
 // segment, this machine's neighbour table, and the election. A source that was not asked is not a witness, but a node
 // always is, because it may be the owner.
-func Witnesses(s *cluster.Snapshot, v *cluster.VIP) []vip.Witness {
+func Observations(s *cluster.Snapshot, v *cluster.VIP) []vip.Witness {
 	var witnesses []vip.Witness
 	held := false
 	for i := range s.Nodes {
@@ -28,7 +28,7 @@ func Witnesses(s *cluster.Snapshot, v *cluster.VIP) []vip.Witness {
 		held = held || w.Owner != ""
 		witnesses = append(witnesses, w)
 	}
-	mayBeOthers := len(s.Nodes) > 0 && !AllNodes(s)
+	mayBeOthers := len(s.Nodes) > 0 && !HasAllNodes(s)
 	if mayBeOthers && !held {
 		witnesses = append(witnesses, vip.Witness{Source: vip.Address, From: Others, Silence: vip.NoAnswer,
 			Error: "cannot list the other control plane nodes from etcd or cluster discovery"})
@@ -151,7 +151,7 @@ func certificateWitnesses(s *cluster.Snapshot, v *cluster.VIP) []vip.Witness {
 func hardwareWitnesses(s *cluster.Snapshot, v *cluster.VIP) []vip.Witness {
 	identifyHardware := func(source vip.Source, hw string) vip.Witness {
 		return identify(s, v, vip.Witness{Source: source, From: here}, hw, func(n *cluster.Node) string {
-			if HasHardware(n, hw) {
+			if HasMACAddress(n, hw) {
 				return hw
 			}
 			if n.Links.Known() {
@@ -248,7 +248,7 @@ func identify(s *cluster.Snapshot, v *cluster.VIP, w vip.Witness, seen string, o
 		w.Owner = having[0]
 	case len(having) > 1:
 		w.Silence, w.Error = vip.Unclear, seen+" belongs to "+strings.Join(having, " and ")
-	case !elsewhere && len(unsure) == 0 && !AllNodes(s):
+	case !elsewhere && len(unsure) == 0 && !HasAllNodes(s):
 		w.Silence, w.Error = vip.Unclear, seen+" may belong to an undiscovered control plane node"
 	case len(unsure) > 0 && !elsewhere, len(s.Nodes) == 0:
 		w.Silence, w.Error, w.Perhaps = vip.Unclear, seen+" may belong to "+strings.Join(unsure, " or "), unsure

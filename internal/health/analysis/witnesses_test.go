@@ -74,7 +74,7 @@ func TestAddressWitnesses(t *testing.T) {
 			n.Links.Value = append(n.Links.Value, cluster.Link{Name: "eth1"})
 		})), "cp-1 has nobody"},
 	} {
-		if got := told(Witnesses(tt.s, &tt.s.VIPs[0])); got != tt.want {
+		if got := told(Observations(tt.s, &tt.s.VIPs[0])); got != tt.want {
 			t.Errorf("%s: Witnesses say %q; want %q", tt.name, got, tt.want)
 		}
 	}
@@ -144,7 +144,7 @@ func TestOtherWitnesses(t *testing.T) {
 	} {
 		unasked := snap.OnVIP(func(v *cluster.VIP) { *v = cluster.VIP{Addr: v.Addr} })
 		s := snap.Healthy(3, append([]snap.Change{unasked}, tt.changes...)...)
-		got := slices.DeleteFunc(Witnesses(s, &s.VIPs[0]), func(c vip.Witness) bool { return c.Source == vip.Address })
+		got := slices.DeleteFunc(Observations(s, &s.VIPs[0]), func(c vip.Witness) bool { return c.Source == vip.Address })
 		if told(got) != tt.want {
 			t.Errorf("%s: Witnesses say %q; want %q", tt.name, told(got), tt.want)
 		}

@@ -8,15 +8,15 @@ import (
 	"strings"
 )
 
-// Gone is such a flag.
-type Gone struct {
-	Talos   int // etcd does not start with it from Talos 1.Talos on; 0 for every release
-	Why     string
-	Instead string // the flag that replaces it from Talos 1.NewNames on; "" if there is none
+// Unsupported is such a flag.
+type Unsupported struct {
+	Talos       int // etcd does not start with it from Talos 1.Talos on; 0 for every release
+	Reason      string
+	Replacement string // the flag that replaces it from Talos 1.NewNames on; "" if there is none
 }
 
-// NewNames is the release of Talos 1 with etcd 3.6, which added the names without "experimental-".
-const NewNames = 11
+// RenameRelease is the release of Talos 1 with etcd 3.6, which added the names without "experimental-".
+const RenameRelease = 11
 
 // In etcd v3.5.21, server/etcdmain/config.go, lines 223 to 233, but not in v3.6.4.
 var until35 = strings.Fields(`enable-v2 experimental-enable-v2v3 proxy proxy-failure-wait proxy-refresh-interval proxy-dial-timeout
@@ -48,23 +48,23 @@ var (
 )
 
 // Find looks up a flag by its name without dashes.
-func Find(name string) (Gone, bool) {
+func Find(name string) (Unsupported, bool) {
 	plain, experimental := strings.CutPrefix(name, "experimental-")
 	switch {
 	case slices.Contains(until35, name):
-		return Gone{Talos: 11, Why: "etcd 3.6 removed this flag"}, true
+		return Unsupported{Talos: 11, Reason: "etcd 3.6 removed this flag"}, true
 	case slices.Contains(always, name):
-		return Gone{Why: "Talos manages this flag"}, true
+		return Unsupported{Reason: "Talos manages this flag"}, true
 	case slices.Contains(from14, name):
-		return Gone{Talos: 14, Why: "Talos manages this flag"}, true
+		return Unsupported{Talos: 14, Reason: "Talos manages this flag"}, true
 	case gates[name] != "":
-		return Gone{Talos: 14, Why: "the feature gate " + gates[name] + " replaced this flag, and Talos manages the feature gates"}, true
+		return Unsupported{Talos: 14, Reason: "the feature gate " + gates[name] + " replaced this flag, and Talos manages the feature gates"}, true
 	case experimental && slices.Contains(renamed, plain):
-		return Gone{Talos: 14, Why: "etcd 3.7 does not support this flag", Instead: plain}, true
+		return Unsupported{Talos: 14, Reason: "etcd 3.7 does not support this flag", Replacement: plain}, true
 	case experimental || slices.Contains(until36, name):
-		return Gone{Talos: 14, Why: "etcd 3.7 does not support this flag"}, true
+		return Unsupported{Talos: 14, Reason: "etcd 3.7 does not support this flag"}, true
 	}
-	return Gone{}, false
+	return Unsupported{}, false
 }
 
 // numbers are the flags that must be whole numbers (v3.7.4 server/embed/config.go).

@@ -32,17 +32,17 @@ func TestFlags(t *testing.T) {
 	for _, name := range names {
 		gone, _ := Find(name)
 		if err := parse(name); (err == nil) != (slices.Contains(slices.Concat(from14, always), name) && !strings.HasPrefix(name, "experimental-")) {
-			t.Errorf("etcd 3.7 says %v of --%s; Find says %q", err, name, gone.Why)
+			t.Errorf("etcd 3.7 says %v of --%s; Find says %q", err, name, gone.Reason)
 		}
-		if gone.Instead != "" {
-			if err := parse(gone.Instead); err != nil {
+		if gone.Replacement != "" {
+			if err := parse(gone.Replacement); err != nil {
 				t.Errorf("instead of --%s: %v", name, err)
 			}
-			if _, again := Find(gone.Instead); again {
-				t.Errorf("%s, instead of %s, is gone as well", gone.Instead, name)
+			if _, again := Find(gone.Replacement); again {
+				t.Errorf("%s, instead of %s, is gone as well", gone.Replacement, name)
 			}
 		}
-		if _, after, ok := strings.Cut(gone.Why, "feature gate "); ok {
+		if _, after, ok := strings.Cut(gone.Reason, "feature gate "); ok {
 			gate, _, _ := strings.Cut(after, " ")
 			if err := parse("feature-gates=" + gate + "=true"); err != nil {
 				t.Errorf("of --%s: %v", name, err)

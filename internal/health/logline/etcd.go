@@ -13,8 +13,8 @@ import (
 // waits are the messages of an etcd that had to wait for its disk, with how long: etcd expects less than a second.
 var waits = regexp.MustCompile(`"msg":"slow fdatasync","took":"([^"]+)"|sync duration of ([\d.]+m?s)`)
 
-// SlowDisk says how long a running etcd had to wait for its disk, and how often within its log; "" if it did not.
-func SlowDisk(log string) string {
+// DescribeSlowDisk says how long a running etcd had to wait for its disk, and how often within its log; "" if it did not.
+func DescribeSlowDisk(log string) string {
 	longest, times := time.Duration(0), 0
 	for _, m := range waits.FindAllStringSubmatch(log, -1) {
 		if took, err := time.ParseDuration(m[1] + m[2]); err == nil {
@@ -27,8 +27,8 @@ func SlowDisk(log string) string {
 	return fmt.Sprintf("%s, taking up to %s", text.Count(times, "time", "times"), text.Seconds(longest.Round(100*time.Millisecond)))
 }
 
-// LostPeer returns since when an etcd has not reached the member with that ID, as far as its log goes back; zero if it does reach it.
-func LostPeer(log, id string) (since time.Time) {
+// PeerLostSince returns since when an etcd has not reached the member with that ID, as far as its log goes back; zero if it does reach it.
+func PeerLostSince(log, id string) (since time.Time) {
 	for line := range strings.Lines(log) {
 		var said struct {
 			TS   string `json:"ts"`

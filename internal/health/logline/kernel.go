@@ -38,10 +38,10 @@ var broken = []*regexp.Regexp{
 	regexp.MustCompile(`controller failed.*"(k8s\.(ControlPlaneStaticPod|RenderSecretsStaticPod|RenderConfigsStaticPod|ManifestApply)|block\.VolumeManager)Controller"|error adding member: `),
 }
 
-// OfKernel returns the most severe fault in the kernel log (dmesg) and the number of similar lines, or "" if there is none.
+// KernelFault returns the most severe fault in the kernel log (dmesg) and the number of similar lines, or "" if there is none.
 // It ignores kernel messages from before since. Messages of Talos count at any age, because Talos logs a failed boot task
 // or volume only once.
-func OfKernel(log string, since time.Time) (line string, times int) {
+func KernelFault(log string, since time.Time) (line string, times int) {
 	worst := len(broken)
 	for one := range strings.Lines(log) {
 		words := strings.TrimSpace(ofDmesg.ReplaceAllString(colours.ReplaceAllString(one, ""), ""))
@@ -73,9 +73,9 @@ func loggedAt(line string) (at time.Time, ok bool) {
 	return at, err == nil
 }
 
-// KernelBefore returns what the kernel's log reports as broken in the two minutes before that time, or else a link that went down then;
+// KernelFaultBefore returns what the kernel's log reports as broken in the two minutes before that time, or else a link that went down then;
 // "" if it has neither.
-func KernelBefore(log string, at time.Time) string {
+func KernelFaultBefore(log string, at time.Time) string {
 	var near strings.Builder
 	down := ""
 	for line := range strings.Lines(log) {
@@ -87,7 +87,7 @@ func KernelBefore(log string, at time.Time) string {
 			down = show(words)
 		}
 	}
-	line, _ := OfKernel(near.String(), time.Time{})
+	line, _ := KernelFault(near.String(), time.Time{})
 	return cmp.Or(line, down)
 }
 

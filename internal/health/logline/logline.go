@@ -33,10 +33,10 @@ type entry struct {
 	isBare   bool // it had no header, as help and the trace of a panic have none
 }
 
-// OfProgram returns the line that says why a program has ended, "" if none does for certain. With isFatal, the line itself says that
+// ExitReason returns the line that says why a program has ended, "" if none does for certain. With isFatal, the line itself says that
 // it ended the program. The log can be that of a container or of a service of Talos. Only call it for a program that has ended: one
 // that runs always logs some error.
-func OfProgram(log string) (line string, isFatal bool) {
+func ExitReason(log string) (line string, isFatal bool) {
 	var best entry
 	isHelp, before := false, ""
 	for line := range strings.Lines(log) {

@@ -29,11 +29,11 @@ func TestOfProgram(t *testing.T) {
 		{"logfmt", `time="2026-12-01T09:40:50Z" level=fatal msg="failed to start" error="bad \"hosts.toml\""` + "\n", `failed to start: bad "hosts.toml"`},
 		{"nothing", "", ""},
 	} {
-		if got, _ := OfProgram(tt.log); got != tt.want {
+		if got, _ := ExitReason(tt.log); got != tt.want {
 			t.Errorf("%s: %q; want %q", tt.name, got, tt.want)
 		}
 	}
-	if got, isFatal := OfProgram("Error: " + strings.Repeat("long ", 200)); !isFatal || len(got) > longest+3 {
+	if got, isFatal := ExitReason("Error: " + strings.Repeat("long ", 200)); !isFatal || len(got) > longest+3 {
 		t.Errorf("a long line has %d bytes (fatal: %t); want at most %d", len(got), isFatal, longest)
 	}
 }
@@ -61,7 +61,7 @@ func TestOfKernel(t *testing.T) {
 		{"it waits for a kube-apiserver", talos + `controller failed {"controller": "k8s.ManifestApplyController", "error": "dial tcp [::1]:6443: connect: connection refused"}` + "\n", "", 0},
 		{"a good boot", talos + "service[etcd](Preparing): Running pre state\n" + "kern:    info: [2026-12-01T11:04:59Z]: eth0: link becomes ready\n", "", 0},
 	} {
-		if got, times := OfKernel(tt.log, time.Date(2026, 12, 1, 11, 0, 0, 0, time.UTC)); got != tt.want || times != tt.times {
+		if got, times := KernelFault(tt.log, time.Date(2026, 12, 1, 11, 0, 0, 0, time.UTC)); got != tt.want || times != tt.times {
 			t.Errorf("%s: %q, %d times; want %q, %d times", tt.name, got, times, tt.want, tt.times)
 		}
 	}
@@ -73,7 +73,7 @@ func TestSlowDisk(t *testing.T) {
 		"": "", strings.Replace(slow, "%s", "2.881s", 1): "1 time, taking up to 2.9s",
 		strings.Replace(slow, "%s", "1.2s", 1) + `{"msg":"other"}` + "\n" + strings.Replace(slow, "%s", "4.01s", 1): "2 times, taking up to 4s",
 	} {
-		if got := SlowDisk(log); got != want {
+		if got := DescribeSlowDisk(log); got != want {
 			t.Errorf("SlowDisk(%s) = %q; want %q", log, got, want)
 		}
 	}
@@ -92,7 +92,7 @@ func TestLostPeer(t *testing.T) {
 		{"it is back", lost + active, "00:00:00"},
 		{"only another one is lost", other, "00:00:00"},
 	} {
-		if got := LostPeer(tt.log, "00000000000000a2").Format(time.TimeOnly); got != tt.want {
+		if got := PeerLostSince(tt.log, "00000000000000a2").Format(time.TimeOnly); got != tt.want {
 			t.Errorf("%s: since %s; want %s", tt.name, got, tt.want)
 		}
 	}

@@ -4,12 +4,12 @@ package quorum
 
 import "slices"
 
-// Answer is the result of a vote, in the words of etcd's raft library. The zero value means that it is unknown.
-type Answer int8
+// VoteResult is the result of a vote, in the words of etcd's raft library. The zero value means that it is unknown.
+type VoteResult int8
 
 // The answers.
 const (
-	Pending Answer = iota // it depends on voters whose state is unknown
+	Pending VoteResult = iota // it depends on voters whose state is unknown
 	Won
 	Lost
 )
@@ -17,9 +17,9 @@ const (
 // Voters are the voting members of a cluster by name.
 type Voters struct {
 	// Votes records whether each voter can vote.
-	Votes map[string]Answer
-	// Cut are the pairs that cannot reach each other, and Unseen those for which that is unknown: see Pair.
-	Cut, Unseen map[[2]string]bool
+	Votes map[string]VoteResult
+	// Partitioned are the pairs that cannot reach each other, and Unseen those for which that is unknown: see Pair.
+	Partitioned, Unverified map[[2]string]bool
 }
 
 // Pair is the key of two voters in Cut and Unseen, in either order.
@@ -33,20 +33,20 @@ func (v Voters) Majority() int {
 	return Size(len(v.Votes))
 }
 
-// Left returns how many voters can follow one leader while the given voters are down: at least, and at most.
-func (v Voters) Left(down ...string) (certain, most int) {
+// Remaining returns how many voters can follow one leader while the given voters are down: at least, and at most.
+func (v Voters) Remaining(down ...string) (certain, most int) {
 	for leader, leads := range v.Votes {
 		if leads == Lost || slices.Contains(down, leader) {
 			continue
 		}
 		sure, perhaps := 0, 0
 		for name, votes := range v.Votes {
-			reached := name == leader || !v.Cut[Pair(leader, name)]
+			reached := name == leader || !v.Partitioned[Pair(leader, name)]
 			if votes == Lost || !reached || slices.Contains(down, name) {
 				continue
 			}
 			perhaps++
-			if votes == Won && leads == Won && !v.Unseen[Pair(leader, name)] {
+			if votes == Won && leads == Won && !v.Unverified[Pair(leader, name)] {
 				sure++
 			}
 		}
@@ -56,8 +56,8 @@ func (v Voters) Left(down ...string) (certain, most int) {
 }
 
 // Without reports whether the cluster has quorum while the given voters are down.
-func (v Voters) Without(down ...string) Answer {
-	switch certain, most := v.Left(down...); {
+func (v Voters) Without(down ...string) VoteResult {
+	switch certain, most := v.Remaining(down...); {
 	case len(v.Votes) == 0:
 		return Pending
 	case certain >= v.Majority():
@@ -71,7 +71,7 @@ func (v Voters) Without(down ...string) Answer {
 
 // Removed returns the voters that remain after the given voters have left the cluster permanently.
 func (v Voters) Removed(names ...string) Voters {
-	rest := Voters{Votes: map[string]Answer{}, Cut: v.Cut, Unseen: v.Unseen}
+	rest := Voters{Votes: map[string]VoteResult{}, Partitioned: v.Partitioned, Unverified: v.Unverified}
 	for name, votes := range v.Votes {
 		if !slices.Contains(names, name) {
 			rest.Votes[name] = votes

@@ -4,21 +4,21 @@ import "testing"
 
 func TestWithout(t *testing.T) {
 	votes := func(answers string) Voters {
-		v := Voters{Votes: map[string]Answer{}, Cut: map[[2]string]bool{}}
+		v := Voters{Votes: map[string]VoteResult{}, Partitioned: map[[2]string]bool{}}
 		for i, c := range answers {
-			v.Votes[string(rune('a'+i))] = map[rune]Answer{'w': Won, 'l': Lost, '?': Pending}[c]
+			v.Votes[string(rune('a'+i))] = map[rune]VoteResult{'w': Won, 'l': Lost, '?': Pending}[c]
 		}
 		return v
 	}
 	cut := votes("www")
-	cut.Cut[Pair("b", "a")] = true
+	cut.Partitioned[Pair("b", "a")] = true
 	unseen := votes("www")
-	unseen.Unseen = map[[2]string]bool{Pair("b", "a"): true}
+	unseen.Unverified = map[[2]string]bool{Pair("b", "a"): true}
 	for _, tt := range []struct {
 		name   string
 		voters Voters
 		gone   []string
-		want   Answer
+		want   VoteResult
 	}{
 		{"nobody votes", votes(""), nil, Pending},
 		{"all of three", votes("www"), nil, Won},

@@ -53,7 +53,7 @@ func OnlyIf(format string, args ...any) Proof { return Proof{condition: fmt.Spri
 
 // Disrupt returns steps that stop, wipe or restore something, preceded by the proof's condition if
 // it has one. It returns nothing without a proof, or unless the rest of the cluster keeps quorum.
-func Disrupt(proof Proof, rest quorum.Answer, steps ...Step) (allowed []Step) {
+func Disrupt(proof Proof, rest quorum.VoteResult, steps ...Step) (allowed []Step) {
 	if proof == (Proof{}) || rest != quorum.Won {
 		return nil
 	}

@@ -11,7 +11,7 @@ func TestDisrupt(t *testing.T) {
 	for _, tt := range []struct {
 		name  string
 		proof Proof
-		rest  quorum.Answer
+		rest  quorum.VoteResult
 		want  string // the first step
 	}{
 		{"no proof", Proof{}, quorum.Won, ""},

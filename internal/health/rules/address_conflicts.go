@@ -39,7 +39,7 @@ func hasAddressOfPeer(d *Diagnosis, n *cluster.Node, peer cluster.PeerAddress) b
 		return false
 	}
 	address := peer.Addresses[0]
-	return address != n.Addr && d.Snapshot.VIP(address) == nil && analysis.Has(n, address)
+	return address != n.Addr && d.Snapshot.VIP(address) == nil && analysis.HasAddress(n, address)
 }
 
 // checkNodeAddressConflicts reports a device that replies to ARP for a node's address in addition
@@ -48,14 +48,14 @@ func hasAddressOfPeer(d *Diagnosis, n *cluster.Node, peer cluster.PeerAddress) b
 func checkNodeAddressConflicts(d *Diagnosis, found *Symptoms) {
 	repliesByMAC := countARPRepliesByMAC(d.Snapshot)
 	for _, n := range d.Snapshot.Each() {
-		own := slices.IndexFunc(n.ARP.Value, func(reply cluster.ARPReply) bool { return analysis.HasHardware(n, reply.HardwareAddr) })
+		own := slices.IndexFunc(n.ARP.Value, func(reply cluster.ARPReply) bool { return analysis.HasMACAddress(n, reply.HardwareAddr) })
 		if _, hasAddress := n.Holds(n.Addr); !hasAddress || own < 0 {
 			continue
 		}
 		for _, reply := range n.ARP.Value {
 			mac := reply.HardwareAddr
 			device, conflicts := "a device outside the control plane", repliesByMAC[mac] == 1
-			if other := analysis.First(d.Snapshot.Each(), func(n *cluster.Node) bool { return analysis.HasHardware(n, mac) }); other != nil {
+			if other := analysis.First(d.Snapshot.Each(), func(n *cluster.Node) bool { return analysis.HasMACAddress(n, mac) }); other != nil {
 				device = other.Name
 				_, conflicts = other.Holds(n.Addr)
 			}
@@ -94,7 +94,7 @@ func nodeWithSameMAC(d *Diagnosis, n *cluster.Node) *cluster.Node {
 		hasSameMAC := func(link cluster.Link) bool {
 			return link.Name == primaryInterface && strings.EqualFold(link.HardwareAddr, neighbor.HardwareAddr)
 		}
-		return other != n && slices.ContainsFunc(other.Links.Value, hasSameMAC) && !analysis.Has(other, n.Addr)
+		return other != n && slices.ContainsFunc(other.Links.Value, hasSameMAC) && !analysis.HasAddress(other, n.Addr)
 	})
 }
 

@@ -57,8 +57,8 @@ func checkAgents(d *Diagnosis, found *Symptoms) {
 	}
 	if leader := d.Etcd.Leader; leader != nil && leader.Node != nil && slices.Contains(withoutAgent, leader.Node.Name) {
 		for _, v := range d.VIPs {
-			if v.Ownership == vip.Owned && v.Holder() != leader.Node.Name {
-				found.report(d, agentMissingOnLeaderSymptom(withoutAgent, leader.Node.Name, v.Holder()))
+			if v.Ownership == vip.Owned && v.SoleOwner() != leader.Node.Name {
+				found.report(d, agentMissingOnLeaderSymptom(withoutAgent, leader.Node.Name, v.SoleOwner()))
 				return
 			}
 		}

@@ -82,7 +82,7 @@ func checkAPIServers(d *Diagnosis, found *Symptoms) {
 		}
 		state := d.ServerOf(n)
 		switch {
-		case analysis.IsMachineGone(n):
+		case analysis.AppearsDown(n):
 		case allDown && state.Serves == Fail && !hasSpecificCause(state.kind):
 			found.report(d, Symptom{
 				symptomType: apiAllDown, nodes: []string{n.Name}, mergeKey: "all nodes",
@@ -90,7 +90,7 @@ func checkAPIServers(d *Diagnosis, found *Symptoms) {
 			})
 		case state.kind != nil:
 			reportAPIServer(d, found, n, state)
-		case state.Serves == Pass && analysis.IsClosed(n.APIServer, n.Reachable.Known()):
+		case state.Serves == Pass && analysis.IsPortBlocked(n.APIServer, n.Reachable.Known()):
 			found.report(d, Symptom{symptomType: apiPortBlocked, nodes: []string{n.Name}, describe: describeBlockedAPIPort})
 		}
 	}
@@ -99,7 +99,7 @@ func checkAPIServers(d *Diagnosis, found *Symptoms) {
 // areStaticPodsInvisible reports whether Talos lists no static pod on any node of a running cluster.
 func areStaticPodsInvisible(d *Diagnosis) bool {
 	nodeCount := len(d.Snapshot.Nodes)
-	if nodeCount == 0 || d.Nodes.Count(analysis.IsPodUnseen) < nodeCount {
+	if nodeCount == 0 || d.Nodes.Count(analysis.IsPodUnreported) < nodeCount {
 		return false
 	}
 	hasJustBooted := func(n *cluster.Node) bool { return d.Nodes.Boots.HasBootedWithin(analysis.StartingLimit, n) }
@@ -128,7 +128,7 @@ func hasSpecificCause(kind *symptomType) bool {
 // OOM-killed repeatedly.
 func isAPIServerOOMKilled(d *Diagnosis, n *cluster.Node) bool {
 	pod := n.StaticPod.Value
-	isRepeated := pod.Restarts >= analysis.ManyRestarts && d.Nodes.Clocks.Since(n, pod.Ended.At) < time.Hour
+	isRepeated := pod.Restarts >= analysis.CrashLoopRestarts && d.Nodes.Clocks.Since(n, pod.Ended.At) < time.Hour
 	return pod.Ended.Reason == "OOMKilled" && (!pod.Ready || isRepeated)
 }
 
@@ -250,7 +250,7 @@ func recoverAPIServers(on scope, kind *symptomType) (steps []remedy.Step) {
 		steps = fix(steps, readAPIServerLog(on))
 	}
 	first := on.d.Snapshot.Node(on.nodes[0])
-	if isHung := kind == apiUnresponsive && analysis.KubeAPI(first.APIServer) == analysis.Port; isHung {
+	if isHung := kind == apiUnresponsive && analysis.KubeAPILayer(first.APIServer) == analysis.PortOpen; isHung {
 		steps = fix(steps,
 			advise("If the log shows no cause, reboot the node. First check that the reboot is safe:"),
 			command("vipctl can-i reboot %s", first.Name))
@@ -263,7 +263,7 @@ func recoverAPIServers(on scope, kind *symptomType) (steps []remedy.Step) {
 	isCrashLooping := func(name string) bool {
 		n := on.d.Snapshot.Node(name)
 		pod := n.StaticPod.Value
-		return pod.Restarts >= analysis.ManyRestarts && (n != first || on.d.Nodes.Clocks.Since(n, pod.Ended.At) < analysis.QuietAfterFailure)
+		return pod.Restarts >= analysis.CrashLoopRestarts && (n != first || on.d.Nodes.Clocks.Since(n, pod.Ended.At) < analysis.CrashLoopWindow)
 	}
 	if slices.ContainsFunc(on.nodes, isCrashLooping) {
 		steps = fix(steps,

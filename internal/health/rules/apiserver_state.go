@@ -37,13 +37,13 @@ func (d *Diagnosis) ServerOf(n *cluster.Node) Server {
 	switch {
 	case d.Nodes.Clocks.HasExpired(probe.Certificate):
 		return failedServer(certificateExpired, "The certificate expired on "+probe.Certificate.NotAfter.UTC().Format(time.DateOnly)+".")
-	case analysis.IsStranger(probe):
+	case analysis.IsForeignServer(probe):
 		return failedServer(apiPortInUse, "The certificate on that port is for "+text.List(analysis.CertificateNames(probe.Certificate))+", not for a kube-apiserver.")
 	case analysis.IsServerReady(n.APIServer):
 		return Server{Serves: Pass}
 	case d.Nodes.APIServers.IsFiltered(n):
 		return failedServer(apiPortFiltered, "Other nodes accept connections to the kube-apiserver port.")
-	case probe.Answered && !analysis.Serves(probe.Status):
+	case probe.Answered && !analysis.IsServingStatus(probe.Status):
 		return failedServer(apiNotReady, fmt.Sprintf("/readyz returned HTTP %d.", probe.Status))
 	case !probe.Answered && d.Nodes.APIServers.LacksPod(n):
 		return serverWithoutPod(d, n)
@@ -56,7 +56,7 @@ func (d *Diagnosis) ServerOf(n *cluster.Node) Server {
 
 // hasAPIProbeFailed reports whether a kube-apiserver was probed directly and did not respond.
 func hasAPIProbeFailed(n *cluster.Node) bool {
-	wasProbed := analysis.KubeAPI(n.APIServer) != analysis.NotAsked && n.Via == "" && !analysis.IsClosed(n.APIServer, n.Reachable.Known())
+	wasProbed := analysis.KubeAPILayer(n.APIServer) != analysis.NotQueried && n.Via == "" && !analysis.IsPortBlocked(n.APIServer, n.Reachable.Known())
 	return wasProbed && !n.APIServer.Value.Answered && !n.APIServer.Value.HandshakeOnly()
 }
 
@@ -76,12 +76,12 @@ func serverWithoutPod(d *Diagnosis, n *cluster.Node) Server {
 
 // unresponsiveServer distinguishes a failed kube-apiserver from a network problem between this machine and the node.
 func unresponsiveServer(d *Diagnosis, n *cluster.Node) Server {
-	hasBadPath := analysis.Loses(n) || d.Nodes.Paths.HasHighLatency(n)
+	hasBadPath := analysis.LosesPackets(n) || d.Nodes.Paths.HasHighLatency(n)
 	if hasBadPath && !analysis.IsServerUnready(n) { // the network problem has its own symptom
 		return Server{Serves: Unknown}
 	}
 	failure := quoteError("The request failed", n.APIServer.Value.Error)
-	isRefused := analysis.KubeAPI(n.APIServer) == analysis.Host
+	isRefused := analysis.KubeAPILayer(n.APIServer) == analysis.HostReached
 	// If another kube-apiserver is already unready, all of them may be restarting, and the ready status is stale.
 	mayAllRestart := isRefused && d.Nodes.Count(analysis.IsServerUnready) > 0
 	responding := d.Nodes.Count(func(other *cluster.Node) bool { return other.APIServer.Value.Answered })
@@ -126,7 +126,7 @@ func serverByPodStatus(n *cluster.Node) Server {
 // IsOwnerEtcdFailing reports whether the kube-apiserver on a VIP did not confirm its readiness, and depends on an etcd
 // member that is failing.
 func (d *Diagnosis) IsOwnerEtcdFailing(v *analysis.VIP) bool {
-	owner := d.Snapshot.Node(v.Holder())
+	owner := d.Snapshot.Node(v.SoleOwner())
 	if owner == nil || analysis.IsServerReady(d.Snapshot.VIP(v.Addr).APIServer) {
 		return false
 	}

@@ -44,7 +44,7 @@ var (
 
 // checkInvalidArguments reports arguments that prevent etcd from starting.
 func checkInvalidArguments(d *Diagnosis, found *Symptoms) {
-	hasExited := func(n *cluster.Node) bool { return analysis.StoppedEtcd(n) && len(d.Nodes.RefusedArguments(n)) > 0 }
+	hasExited := func(n *cluster.Node) bool { return analysis.IsEtcdStopped(n) && len(d.Nodes.RefusedArguments(n)) > 0 }
 	t := invalidArguments
 	if d.Nodes.Count(hasExited) > 0 {
 		t = invalidArgumentsFatal
@@ -56,7 +56,7 @@ func checkInvalidArguments(d *Diagnosis, found *Symptoms) {
 		}
 		describe := describeInvalidArguments(invalid)
 		if hasExited(n) {
-			describe = withRepair(describe, repairEtcd(n, analysis.Arguments))
+			describe = withRepair(describe, repairEtcd(n, analysis.InvalidArgument))
 		}
 		found.report(d, Symptom{symptomType: t, nodes: []string{n.Name}, describe: describe})
 	}
@@ -75,7 +75,7 @@ func checkPendingEtcdSettings(d *Diagnosis, found *Symptoms) {
 // checkRemovedFlags reports flags that etcd has removed in the current or a later Talos release.
 func checkRemovedFlags(d *Diagnosis, found *Symptoms) {
 	for _, n := range d.Snapshot.Each() {
-		flagsByRelease := analysis.GoneArguments(n)
+		flagsByRelease := analysis.UnsupportedArguments(n)
 		for _, release := range slices.Sorted(maps.Keys(flagsByRelease)) {
 			flags := flagsByRelease[release]
 			symptom := Symptom{symptomType: flagsRemovedLater, nodes: []string{n.Name}, describe: describeDeprecatedFlags(flags, release)}
@@ -98,7 +98,7 @@ func describeInvalidArguments(arguments []string) func(scope) message {
 			Summary:     fmt.Sprintf("etcd on %s has %s", on.names(), text.Verb(arguments, "an invalid argument", "invalid arguments")),
 			Evidence:    fmt.Sprintf("cluster.etcd.extraArgs contains %s.", text.List(arguments)),
 			Impact:      "etcd cannot start with this configuration. A member that is still running will fail at its next restart.",
-			Fix:         fixServiceFailure(on, "etcd", analysis.Arguments),
+			Fix:         fixServiceFailure(on, "etcd", analysis.InvalidArgument),
 			BlockReason: fmt.Sprintf("etcd would not restart until you correct %s in cluster.etcd.extraArgs", text.List(arguments)),
 		}
 	}
@@ -151,12 +151,12 @@ func removeEtcdFlags(on scope, flags []string) []remedy.Step {
 	)
 	var replacements []string
 	for _, name := range flags {
-		if flag, _ := etcdflags.Find(name); flag.Instead != "" {
-			replacements = append(replacements, flag.Instead)
+		if flag, _ := etcdflags.Find(name); flag.Replacement != "" {
+			replacements = append(replacements, flag.Replacement)
 		}
 	}
 	if len(replacements) == 0 {
 		return steps
 	}
-	return fix(steps, advise("In Talos 1.%d and later, you can set %s instead.", etcdflags.NewNames, text.List(replacements)))
+	return fix(steps, advise("In Talos 1.%d and later, you can set %s instead.", etcdflags.RenameRelease, text.List(replacements)))
 }

@@ -47,7 +47,7 @@ func (d *Diagnosis) BlockReason(f *Symptom) string {
 // node that may already be down.
 func (d *Diagnosis) BlocksCertainly(f *Symptom, node string) bool {
 	n := d.Snapshot.Node(node)
-	mayBeDown := n != nil && analysis.Silent(n) && !d.Etcd.Liveness.RunsUnreachable(n)
+	mayBeDown := n != nil && analysis.IsUnreachable(n) && !d.Etcd.Liveness.IsRunningButUnreachable(n)
 	return f.blocks.certainty == Fail && !mayBeDown
 }
 

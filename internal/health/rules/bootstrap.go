@@ -29,7 +29,7 @@ var notBootstrapped = &symptomType{Check: EtcdBootstrapped, Grade: Fail, breaks:
 // checkBootstrapped reports a control plane on which every etcd service is waiting to be
 // bootstrapped or to join a cluster.
 func checkBootstrapped(d *Diagnosis, found *Symptoms) {
-	if len(d.Snapshot.Nodes) == 0 || !analysis.AllNodes(d.Snapshot) {
+	if len(d.Snapshot.Nodes) == 0 || !analysis.HasAllNodes(d.Snapshot) {
 		return
 	}
 	booting := d.Nodes.Count(isBootingWithoutEtcd)
@@ -49,7 +49,7 @@ func checkBootstrapped(d *Diagnosis, found *Symptoms) {
 
 // isBootingWithoutEtcd covers snapshots that have the machine stage but no services.
 func isBootingWithoutEtcd(n *cluster.Node) bool {
-	return n.Services.Reason == cluster.NotAsked && n.Stage.Value.Stage == "booting" && analysis.StoppedEtcd(n)
+	return n.Services.Reason == cluster.NotAsked && n.Stage.Value.Stage == "booting" && analysis.IsEtcdStopped(n)
 }
 
 func isEtcdPreparing(d *Diagnosis, n *cluster.Node) bool {

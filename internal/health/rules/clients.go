@@ -128,7 +128,7 @@ func bypassesVIPs(d *Diagnosis, endpoint cluster.Endpoint) bool {
 
 // mayBeClusterAddress reports whether an address is a VIP or may belong to a control plane node.
 func mayBeClusterAddress(d *Diagnosis, addr netip.Addr) bool {
-	mayHaveAddress := func(n *cluster.Node) bool { return !n.Addresses.Known() || analysis.Has(n, addr) }
+	mayHaveAddress := func(n *cluster.Node) bool { return !n.Addresses.Known() || analysis.HasAddress(n, addr) }
 	return d.Snapshot.VIP(addr) != nil || d.Nodes.Count(mayHaveAddress) > 0
 }
 
@@ -162,7 +162,7 @@ func checkEndpointServes(d *Diagnosis, found *Symptoms, endpoint cluster.Endpoin
 		return false
 	}
 	down := d.Nodes.NamesOf(func(n *cluster.Node) bool { return !n.APIServer.Value.Answered })
-	if len(down) > 0 && analysis.KubeAPI(d.Snapshot.EndpointServer) == analysis.Port {
+	if len(down) > 0 && analysis.KubeAPILayer(d.Snapshot.EndpointServer) == analysis.PortOpen {
 		found.report(d, endpointBackendDownSymptom(endpoint, down, working))
 		return true
 	}
@@ -200,7 +200,7 @@ func checkEndpointAccepts(d *Diagnosis, found *Symptoms, endpoint cluster.Endpoi
 	}
 	host := cmp.Or(endpoint.ServerName, u.Hostname())
 	isAddedByTalos := host == "*" || endpoint.Name == d.Nodes.ClientEndpoints.Configured() || analysis.HostOf(endpoint.Name).IsValid()
-	hasSNICertificate := analysis.Covers(endpoint.Certificate, host) // from --tls-sni-cert-key
+	hasSNICertificate := analysis.IsValidForHost(endpoint.Certificate, host) // from --tls-sni-cert-key
 	if nodes := d.Nodes.ClientEndpoints.NodesWithoutSAN(host, endpoint); len(nodes) > 0 && !isAddedByTalos && !hasSNICertificate {
 		found.report(d, certificateLacksNameSymptom(nodes, host, working))
 		return true
@@ -240,7 +240,7 @@ func endpointFailure(d *Diagnosis, endpoint cluster.Endpoint) string {
 	if !server.Answered {
 		return cmp.Or(server.Error, "no response")
 	}
-	if !analysis.Serves(server.Status) {
+	if !analysis.IsServingStatus(server.Status) {
 		return fmt.Sprintf("HTTP %d", server.Status)
 	}
 	return ""
@@ -253,7 +253,7 @@ func workingServer(d *Diagnosis, excluded netip.Addr) string {
 		if v.Addr == excluded || d.IsOwnerEtcdFailing(&d.VIPs[i]) {
 			continue
 		}
-		if analysis.Serves(v.APIServer.Value.Status) && !analysis.IsStranger(v.APIServer.Value) {
+		if analysis.IsServingStatus(v.APIServer.Value.Status) && !analysis.IsForeignServer(v.APIServer.Value) {
 			return d.APIServerAt(v.Addr)
 		}
 	}
@@ -261,7 +261,7 @@ func workingServer(d *Diagnosis, excluded netip.Addr) string {
 		return ""
 	}
 	for _, n := range d.Snapshot.Each() {
-		if analysis.Serves(n.APIServer.Value.Status) && d.ServerOf(n).Serves == Pass && !analysis.Loses(n) {
+		if analysis.IsServingStatus(n.APIServer.Value.Status) && d.ServerOf(n).Serves == Pass && !analysis.LosesPackets(n) {
 			return d.APIServerAt(n.Addr)
 		}
 	}

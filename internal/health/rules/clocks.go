@@ -85,7 +85,7 @@ func checkTimeServers(d *Diagnosis, found *Symptoms) {
 // timeServerStatus reports whether the node could synchronize its clock if it booted now. It also
 // returns Pass if the node needs no time server or was not queried.
 func timeServerStatus(n *cluster.Node) Grade {
-	if n.Clock.Known() || analysis.Silent(n) {
+	if n.Clock.Known() || analysis.IsUnreachable(n) {
 		return Pass
 	}
 	if slices.Contains([]cluster.Reason{cluster.NotAsked, cluster.Unauthorized, cluster.Unsupported}, n.Clock.Reason) {
@@ -123,12 +123,12 @@ func checkClockSkew(d *Diagnosis, found *Symptoms) {
 			continue
 		}
 		severity := minorClockSkew
-		if provenSkew > analysis.TokensTolerate {
+		if provenSkew > analysis.MaxTokenClockSkew {
 			severity = majorClockSkew
 		}
 		found.report(d, clockSkewSymptom(severity, clock.Node, ahead, inSync))
 	}
-	if math.Abs(median.Ahead)-median.Error > analysis.TokensTolerate {
+	if math.Abs(median.Ahead)-median.Error > analysis.MaxTokenClockSkew {
 		found.report(d, localClockSkewSymptom(-median.Ahead))
 	}
 }
@@ -225,7 +225,7 @@ func wrongClockFix(d *Diagnosis) []remedy.Step {
 		return advise("Check this machine's clock, and then the clocks of the nodes.")
 	}
 	median := analysis.MedianClock(clocks)
-	if math.Abs(median.Ahead) <= analysis.TokensTolerate {
+	if math.Abs(median.Ahead) <= analysis.MaxTokenClockSkew {
 		return advise("Check the node's clock on its console. This machine's clock is correct.")
 	}
 	offset := clockOffset(-median.Ahead)

@@ -93,7 +93,7 @@ func checkFollowUpReboots(d *Diagnosis, found *Symptoms) {
 				continue
 			}
 			symptom := followUpRebootSymptom(n, first, gap)
-			if ago < analysis.QuietAfterFailure {
+			if ago < analysis.CrashLoopWindow {
 				found.report(d, symptom).blockOn(d.neededIfGone(n.Name))
 				continue
 			}
@@ -114,7 +114,7 @@ func checkCrashes(d *Diagnosis, found *Symptoms) {
 		needed := slices.DeleteFunc(d.neededIfGone(unstable...), func(name string) bool { return name == n.Name })
 		reportCrash(d, found, n, needed)
 		// A stopped etcd member has its own symptom.
-		if ago, exitsAgain := d.Nodes.LastEtcdExit(n); exitsAgain && !analysis.StoppedEtcd(n) {
+		if ago, exitsAgain := d.Nodes.LastEtcdExit(n); exitsAgain && !analysis.IsEtcdStopped(n) {
 			found.report(d, etcdKeepsExitingSymptom(n, ago, needed)).blockOn(needed)
 		}
 	}
@@ -166,11 +166,13 @@ func repeatedCrashOf(d *Diagnosis, n *cluster.Node) (crash repeatedCrash, isRepe
 		return repeatedCrash{}, false
 	}
 	restarts, uptime := n.StaticPod.Value.Restarts, previousUptime(n)
-	if restarts > 1 && max(ago, uptime) < analysis.QuietAfterFailure {
+	if restarts > 1 && max(ago, uptime) < analysis.CrashLoopWindow {
 		return repeatedCrash{bootedAgo: ago, timing: "within minutes of", probation: "ten minutes"}, true
 	}
 	// Planned reboots affect all nodes equally, so the node must have restarted more often than another.
-	restartsLess := func(other *cluster.Node) bool { return other.StaticPod.Value.Restarts+analysis.ManyRestarts < restarts }
+	restartsLess := func(other *cluster.Node) bool {
+		return other.StaticPod.Value.Restarts+analysis.CrashLoopRestarts < restarts
+	}
 	if uptime < pastDay && ago < 2*uptime && d.Nodes.Count(restartsLess) > 0 {
 		return repeatedCrash{bootedAgo: ago, timing: text.Roughly(uptime) + " after", probation: text.Roughly(2 * uptime)}, true
 	}

@@ -23,7 +23,7 @@ var (
 func checkDisks(d *Diagnosis, found *Symptoms) {
 	for _, n := range d.Snapshot.Each() {
 		if line := analysis.KernelDiskError(n); line != "" {
-			found.report(d, kernelDiskErrorSymptom(n, analysis.Short(line)))
+			found.report(d, kernelDiskErrorSymptom(n, analysis.ShortenError(line)))
 		}
 		if serviceError, failed := analysis.StorageError(n); failed {
 			found.report(d, storageFailureSymptom(n, serviceError))
@@ -50,7 +50,7 @@ func kernelDiskErrorSymptom(n *cluster.Node, logLine string) Symptom {
 
 func storageFailureSymptom(n *cluster.Node, serviceError string) Symptom {
 	kind := storageFailure
-	if kubelet := analysis.Service(n, "kubelet"); kubelet.State == "Running" && !analysis.IsIll(kubelet) {
+	if kubelet := analysis.Service(n, "kubelet"); kubelet.State == "Running" && !analysis.IsUnhealthy(kubelet) {
 		kind = etcdStorageFailure
 	}
 	return Symptom{symptomType: kind, nodes: []string{n.Name}, mergeKey: "any error", describe: func(on scope) message {

@@ -82,7 +82,7 @@ func (d *Diagnosis) removeMember(m *analysis.Member, proof remedy.Proof) []remed
 // members must have quorum, and therefore the data. Talos refuses to wipe ETCD unless it is a separate
 // partition (Reset in internal/app/machined/internal/server/v1alpha1/v1alpha1_server.go).
 func (d *Diagnosis) rejoin(n *cluster.Node, proof remedy.Proof) []remedy.Step {
-	if !n.Services.Known() || analysis.IsUnanswered(n.Stage) { // the node may still be starting
+	if !n.Services.Known() || analysis.IsRequestFailure(n.Stage) { // the node may still be starting
 		return nil
 	}
 	explanation := "Wipe the node's EPHEMERAL partition so that the node rejoins etcd. Pod data on that partition will be lost"
@@ -102,7 +102,7 @@ func (d *Diagnosis) rejoin(n *cluster.Node, proof remedy.Proof) []remedy.Step {
 func handOverVIPs(d *Diagnosis, owner *cluster.Node) (steps []remedy.Step) {
 	for i := range d.VIPs {
 		v := &d.VIPs[i]
-		if v.Holder() != owner.Name || d.Etcd.Quorum.Without(owner.Name) != quorum.Won {
+		if v.SoleOwner() != owner.Name || d.Etcd.Quorum.Without(owner.Name) != quorum.Won {
 			continue
 		}
 		if successorsServe, _ := d.MoveOf(v, owner.Name).Verdict(); successorsServe == Pass {
@@ -141,7 +141,7 @@ func (d *Diagnosis) OutageOf(v *analysis.VIP, owner string) time.Duration {
 // cannot. Without a resignation, a released VIP is down until the owner's etcd lease expires.
 func (d *Diagnosis) CanResign(name string) (canResign Grade, reason string) {
 	owner := d.Snapshot.Node(name)
-	if owner == nil || analysis.Silent(owner) {
+	if owner == nil || analysis.IsUnreachable(owner) {
 		return Fail, name + " is unreachable"
 	}
 	if slices.ContainsFunc(d.Snapshot.Alarms(), analysis.IsCorrupt) { // etcd v3.6.12 server/etcdserver/apply/corrupt.go
@@ -200,7 +200,7 @@ func mayRegainQuorum(d *Diagnosis) bool {
 	}
 	// Nodes that are unreachable from here may have quorum among themselves.
 	mayRunEtcd := func(n *cluster.Node) bool {
-		return d.Etcd.Liveness.RunsUnreachable(n) || (analysis.Silent(n) && analysis.TalosAPI(n) > analysis.Nothing)
+		return d.Etcd.Liveness.IsRunningButUnreachable(n) || (analysis.IsUnreachable(n) && analysis.TalosAPILayer(n) > analysis.NoResponse)
 	}
 	isReturning := func(name string) bool { return d.IsInTransition(d.Snapshot.Node(name)) }
 	return d.Nodes.Count(mayRunEtcd) > 0 || slices.ContainsFunc(d.Etcd.Quorum.MissingNodes(), isReturning)

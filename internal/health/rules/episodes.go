@@ -105,7 +105,7 @@ func lostNodeOf(d *Diagnosis, observer *cluster.Node, e cluster.Event) (name str
 		name = nodeOfRemovedMember(d, e)
 		return name, name != "" || e.What == cluster.LeaderLost
 	}
-	if m == nil || m.Node == nil || analysis.Silent(m.Node) {
+	if m == nil || m.Node == nil || analysis.IsUnreachable(m.Node) {
 		return "", false
 	}
 	const discoveryTime = time.Minute // how long a node takes after its boot to detect members that were already down
@@ -194,7 +194,7 @@ func (e *episode) quorumLoss(d *Diagnosis, booted []string) *pastEvent {
 // etcdExitsOf returns the events of the last day in which a node's etcd exited and was restarted, by this machine's
 // clock. Talos records every exit. etcd logs the reason, unless it was killed.
 func etcdExitsOf(d *Diagnosis, n *cluster.Node) (exits []cluster.Event) {
-	if analysis.StoppedEtcd(n) {
+	if analysis.IsEtcdStopped(n) {
 		return nil
 	}
 	add := func(at time.Time, why string) {

@@ -129,6 +129,6 @@ func DescribeMember(d *Diagnosis, m *analysis.Member) string {
 }
 
 // DescribeNonMember returns the reason why a control plane node has no etcd member, as one line.
-func DescribeNonMember(d *Diagnosis, o analysis.Outsider) string {
+func DescribeNonMember(d *Diagnosis, o analysis.NonMember) string {
 	return d.What(new(nonMemberSymptom(o)))
 }

@@ -53,7 +53,7 @@ var (
 		return n.Version.Reason, n.Version.Why()
 	}}
 	nodeTimeSync = fact{name: "time sync status", reported: func(n *cluster.Node) (cluster.Reason, string) {
-		if !analysis.Silent(n) && n.Clock.Reason != cluster.NotAsked { // that none answers is a trouble of its own
+		if !analysis.IsUnreachable(n) && n.Clock.Reason != cluster.NotAsked { // that none answers is a trouble of its own
 			return cluster.Known, ""
 		}
 		return n.Clock.Reason, n.Clock.Why()
@@ -69,7 +69,7 @@ var (
 	nodeKubeletIPs    = factOf("kubelet node IPs", func(n *cluster.Node) cluster.Fact[[]netip.Addr] { return n.NodeIPs })
 	nodeEtcdAddresses = factOf("advertised etcd addresses", func(n *cluster.Node) cluster.Fact[[]netip.Addr] { return n.Advertise })
 	nodeAPIServerPod  = fact{name: "kube-apiserver pod status", reported: func(n *cluster.Node) (cluster.Reason, string) {
-		if server := n.APIServer.Value; server.Status == 200 || !analysis.Serves(server.Status) && server.Answered || n.StaticPod.Reason == cluster.Absent {
+		if server := n.APIServer.Value; server.Status == 200 || !analysis.IsServingStatus(server.Status) && server.Answered || n.StaticPod.Reason == cluster.Absent {
 			return cluster.Known, ""
 		}
 		return n.StaticPod.Reason, n.StaticPod.Why()
@@ -77,7 +77,7 @@ var (
 	nodeAgent       = factOf("agent status", func(n *cluster.Node) cluster.Fact[bool] { return n.Agent })
 	nodeCertificate = fact{name: "serving certificate", reported: func(n *cluster.Node) (cluster.Reason, string) {
 		switch {
-		case analysis.IsClosed(n.APIServer, n.Reachable.Known()):
+		case analysis.IsPortBlocked(n.APIServer, n.Reachable.Known()):
 			return cluster.Unsupported, "the kube-apiserver port is unreachable from this machine"
 		case n.APIServer.Known() && n.APIServer.Value.Certificate.Fingerprint == "":
 			return cluster.Absent, "the kube-apiserver presented no certificate"

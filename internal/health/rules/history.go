@@ -48,7 +48,7 @@ func checkHistory(d *Diagnosis, found *Symptoms) {
 func reportEtcdExits(d *Diagnosis, found *Symptoms) {
 	for _, n := range d.Snapshot.Each() {
 		for _, exit := range etcdExitsOf(d, n) {
-			found.mergePast(d, instant(exit.To), etcdExitSymptom(n, analysis.Short(exit.Of)))
+			found.mergePast(d, instant(exit.To), etcdExitSymptom(n, analysis.ShortenError(exit.Of)))
 		}
 	}
 }
@@ -97,11 +97,11 @@ func lastAPIServerRestart(d *Diagnosis, n *cluster.Node) time.Time {
 		return time.Time{}
 	}
 	at := d.Nodes.Clocks.ToLocal(n, pod.StartedAt)
-	if !n.BootTime.Known() || at.Sub(n.BootTime.Value) <= analysis.QuietAfterFailure {
+	if !n.BootTime.Known() || at.Sub(n.BootTime.Value) <= analysis.CrashLoopWindow {
 		return time.Time{}
 	}
 	sinceEtcdStart := pod.StartedAt.Sub(analysis.Service(n, "etcd").Since)
-	if pod.Restarts == 0 && sinceEtcdStart.Abs() <= analysis.QuietAfterFailure {
+	if pod.Restarts == 0 && sinceEtcdStart.Abs() <= analysis.CrashLoopWindow {
 		return time.Time{}
 	}
 	return at
@@ -121,7 +121,7 @@ func reportEpisode(d *Diagnosis, found *Symptoms, e *episode) {
 	}
 	for _, n := range d.Snapshot.Each() {
 		since, wasLost := e.lostSince(n.Name)
-		if wasLost && n.BootTime.Value.After(e.to) && e.to.Sub(since) > analysis.QuietAfterFailure {
+		if wasLost && n.BootTime.Value.After(e.to) && e.to.Sub(since) > analysis.CrashLoopWindow {
 			found.reportPast(d, span{from: since, to: e.to}, pastNote(wasUnreachable, []string{n.Name},
 				"other etcd members could not reach %s, which has since rebooted", n.Name))
 		}
@@ -204,7 +204,7 @@ func reportReboots(d *Diagnosis, found *Symptoms, e *episode) {
 		if ago, wasShutDown := d.Nodes.Boots.WasShutDown(n); wasShutDown {
 			unexplainedUntil = d.Snapshot.TakenAt.Add(-ago)
 		}
-		if unexplainedUntil.Sub(since) > analysis.QuietAfterFailure {
+		if unexplainedUntil.Sub(since) > analysis.CrashLoopWindow {
 			found.reportPast(d, downtime, pastNote(wasDownUntilBoot, []string{name},
 				"other etcd members could not reach %s until it booted", name))
 		}
@@ -237,7 +237,7 @@ func etcdExitSymptom(n *cluster.Node, lastError string) Symptom {
 			return message{Summary: fmt.Sprintf("etcd on %s exited for an unknown reason and restarted", on.names())}
 		}
 		evidence := quoteError("The last error was", lastError)
-		switch analysis.TroubleIn(lastError) {
+		switch analysis.CauseInError(lastError) {
 		case analysis.DiskFull:
 			return message{Summary: fmt.Sprintf("etcd on %s restarted because its disk was full", on.names())}
 		case analysis.Killed:
@@ -257,7 +257,7 @@ func apiServerRestartSymptom(nodes []string, exitCode int) Symptom {
 			}
 		}
 		status := fmt.Sprintf("exit code %d", exitCode)
-		if analysis.TroubleIn(status) == analysis.Killed {
+		if analysis.CauseInError(status) == analysis.Killed {
 			return message{Summary: fmt.Sprintf("the kube-apiserver on %s was killed (%s) and restarted", on.names(), status)}
 		}
 		return message{Summary: fmt.Sprintf("the kube-apiserver on %s failed (%s) and restarted", on.names(), status)}

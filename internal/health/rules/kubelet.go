@@ -65,34 +65,34 @@ func checkCoreServices(d *Diagnosis, found *Symptoms) {
 
 // commonServiceFailure returns the cause that stops both etcd and the kubelet on a node. The evidence
 // is empty if there is no common cause.
-func commonServiceFailure(d *Diagnosis, n *cluster.Node) (cause analysis.Trouble, evidence string) {
+func commonServiceFailure(d *Diagnosis, n *cluster.Node) (cause analysis.FailureCause, evidence string) {
 	etcd, kubelet := analysis.Service(n, "etcd"), analysis.Service(n, "kubelet")
 	if n.Services.Known() && n.Stage.Value.Stage == "booting" && etcd.State == "" && kubelet.State == "" {
 		return "", "Talos has not tried to start either service yet."
 	}
-	dependency := analysis.WaitsFor(etcd)
-	if etcd.State == "Running" || kubelet.State == "Running" || dependency != analysis.WaitsFor(kubelet) {
+	dependency := analysis.AwaitedService(etcd)
+	if etcd.State == "Running" || kubelet.State == "Running" || dependency != analysis.AwaitedService(kubelet) {
 		return "", ""
 	}
-	cause = analysis.TroubleOf(etcd)
+	cause = analysis.ServiceFailureCause(etcd)
 	if dependency != "" {
 		return cause, joinSentences([]string{
 			"Both are waiting for the " + dependency + " service.",
-			quoteError("That service is not running", analysis.Reason(analysis.Service(n, dependency))),
+			quoteError("That service is not running", analysis.FailureMessage(analysis.Service(n, dependency))),
 		})
 	}
 	if d.Nodes.IsPullingImages(n) {
 		return analysis.NoImage, "Talos is still pulling their images."
 	}
-	if cause == analysis.Arguments || cause == analysis.Usage { // each service has its own arguments
+	if cause == analysis.InvalidArgument || cause == analysis.UsageOnly { // each service has its own arguments
 		return "", ""
 	}
-	hasSameCause := cause != "" && cause == analysis.TroubleOf(kubelet)
+	hasSameCause := cause != "" && cause == analysis.ServiceFailureCause(kubelet)
 	failedBeforeKubelet := cause == analysis.NoAddress && kubelet.State == "Initialized"
 	if !hasSameCause && !failedBeforeKubelet {
 		return "", ""
 	}
-	return cause, quoteError("Talos reports", analysis.Reason(etcd))
+	return cause, quoteError("Talos reports", analysis.FailureMessage(etcd))
 }
 
 func checkKubelets(d *Diagnosis, found *Symptoms) {
@@ -101,7 +101,7 @@ func checkKubelets(d *Diagnosis, found *Symptoms) {
 		for _, nodeIP := range n.NodeIPs.Value {
 			if d.Snapshot.VIP(nodeIP) != nil {
 				found.report(d, Symptom{symptomType: kubeletOnVIP, nodes: []string{n.Name}, vip: nodeIP, describe: describeKubeletOnVIP})
-			} else if n.Addresses.Known() && !analysis.Has(n, nodeIP) {
+			} else if n.Addresses.Known() && !analysis.HasAddress(n, nodeIP) {
 				found.report(d, staleNodeIPSymptom(n, nodeIP))
 			}
 		}
@@ -110,21 +110,21 @@ func checkKubelets(d *Diagnosis, found *Symptoms) {
 
 func checkKubeletService(d *Diagnosis, found *Symptoms, n *cluster.Node) {
 	kubelet := analysis.Service(n, "kubelet")
-	if kubelet.State == "" || (kubelet.State == "Running" && !analysis.IsIll(kubelet)) {
+	if kubelet.State == "" || (kubelet.State == "Running" && !analysis.IsUnhealthy(kubelet)) {
 		return
 	}
-	cause, isRestarting := analysis.TroubleOf(kubelet), d.Nodes.IsKubeletRestarting(n)
+	cause, isRestarting := analysis.ServiceFailureCause(kubelet), d.Nodes.IsKubeletRestarting(n)
 	isBlocked := cause != "" && (cause != analysis.OtherService || !isRestarting)
 	hasNeverRun := !analysis.HasRun(kubelet) && !isRestarting && !d.Nodes.Boots.IsStarting(n)
 
 	failure := kubeletFailure{node: n, service: kubelet}
 	symptom := Symptom{nodes: []string{n.Name}}
 	switch {
-	case analysis.IsIll(analysis.Service(n, "cri")):
+	case analysis.IsUnhealthy(analysis.Service(n, "cri")):
 		symptom.symptomType, symptom.describe = kubeletBlocked, failure.describeUnhealthyRuntime
 	case isBlocked, hasNeverRun:
 		symptom.symptomType, symptom.describe = kubeletBlocked, failure.describeBlocked
-	case analysis.EndsByItself(kubelet):
+	case analysis.HasExitedUnexpectedly(kubelet):
 		symptom.symptomType, symptom.describe = kubeletCrashLooping, failure.describeCrashLoop
 	case isRestarting:
 		symptom.symptomType, symptom.describe = kubeletRestarting, failure.describeRestart
@@ -150,7 +150,7 @@ func (k kubeletFailure) summary(on scope) string {
 }
 
 func (k kubeletFailure) evidence() string {
-	return quoteError("Talos reports", analysis.Reason(k.service))
+	return quoteError("Talos reports", analysis.FailureMessage(k.service))
 }
 
 func (k kubeletFailure) describeUnhealthyRuntime(on scope) message {
@@ -167,7 +167,7 @@ func (k kubeletFailure) describeUnhealthyRuntime(on scope) message {
 func (k kubeletFailure) describeBlocked(on scope) message {
 	m := message{Summary: k.summary(on), Evidence: k.evidence(), Impact: blockedKubeletImpact}
 	if isLastNode(on, k.node) {
-		m.Fix = repairService(on, k.node, "kubelet", analysis.TroubleOf(k.service))
+		m.Fix = repairService(on, k.node, "kubelet", analysis.ServiceFailureCause(k.service))
 	}
 	return m
 }
@@ -210,8 +210,8 @@ func (k kubeletFailure) describeDown(on scope) message {
 	}
 }
 
-func coreServicesSymptom(n *cluster.Node, cause analysis.Trouble, evidence string) Symptom {
-	overlapsClusterSubnets := cause == analysis.NoAddress && analysis.IsLeftOut(n)
+func coreServicesSymptom(n *cluster.Node, cause analysis.FailureCause, evidence string) Symptom {
+	overlapsClusterSubnets := cause == analysis.NoAddress && analysis.IsAddressExcluded(n)
 	return Symptom{symptomType: coreServicesDown, nodes: []string{n.Name}, describe: func(on scope) message {
 		m := message{Summary: fmt.Sprintf("etcd and the kubelet are not running on %s", on.names()), Evidence: evidence}
 		if overlapsClusterSubnets {

@@ -31,7 +31,7 @@ var (
 func checkNodeLatency(d *Diagnosis, found *Symptoms) {
 	for _, n := range d.Snapshot.Each() {
 		i := slices.IndexFunc(n.Logs, func(l cluster.LogLine) bool { return l.Of == "etcd" && l.Line != "" })
-		if i >= 0 && !analysis.StoppedEtcd(n) {
+		if i >= 0 && !analysis.IsEtcdStopped(n) {
 			found.report(d, slowEtcdDiskSymptom(n, n.Logs[i].Line))
 		}
 		isStageKnown := n.Stage.Known() // otherwise checkReachability reports the node
@@ -69,7 +69,7 @@ func nodesWithSlowEtcd(d *Diagnosis) []string {
 	return d.Nodes.NamesOf(func(n *cluster.Node) bool { return d.Etcd.SlowResponseTime(n) > 0 })
 }
 
-// slowEtcdDiskSymptom takes the summary of the waits that logline.SlowDisk returns.
+// slowEtcdDiskSymptom takes the summary of the waits that logline.DescribeSlowDisk returns.
 func slowEtcdDiskSymptom(n *cluster.Node, waits string) Symptom {
 	return Symptom{symptomType: slowEtcdDisk, nodes: []string{n.Name}, mergeKey: "slow disk", describe: func(on scope) message {
 		return message{
@@ -100,7 +100,7 @@ func requestsTimeOutSymptom(n *cluster.Node, requests []string) Symptom {
 }
 
 func highLatencySymptom(severity *symptomType, n *cluster.Node) Symptom {
-	slowest := text.Seconds(analysis.Seconds(analysis.Slowest(n)).Round(100 * time.Millisecond))
+	slowest := text.Seconds(analysis.Seconds(analysis.SlowestConnection(n)).Round(100 * time.Millisecond))
 	return Symptom{symptomType: severity, nodes: []string{n.Name}, describe: func(on scope) message {
 		return message{
 			Summary:  fmt.Sprintf("latency to %s is high", on.names()),

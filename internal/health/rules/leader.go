@@ -76,11 +76,11 @@ func followerGroups(d *Diagnosis) (sentences []string) {
 func nodesInOldTerm(d *Diagnosis) (names []string) {
 	var latest uint64
 	for _, m := range d.Etcd.Members {
-		latest = max(latest, m.Said().Term)
+		latest = max(latest, m.Status().Term)
 	}
 	votes := 0
 	for _, m := range d.Etcd.Members {
-		switch status := m.Said(); {
+		switch status := m.Status(); {
 		case status.Leader == "":
 		case status.Term < latest:
 			names = append(names, m.Name())

@@ -37,9 +37,9 @@ func explanatoryLogLine(n *cluster.Node, logs ...string) string {
 				continue
 			}
 			if entry.Times > 1 {
-				return fmt.Sprintf("%s (%s, %d times)", analysis.Short(entry.Line), log, entry.Times)
+				return fmt.Sprintf("%s (%s, %d times)", analysis.ShortenError(entry.Line), log, entry.Times)
 			}
-			return fmt.Sprintf("%s (%s)", analysis.Short(entry.Line), log)
+			return fmt.Sprintf("%s (%s)", analysis.ShortenError(entry.Line), log)
 		}
 	}
 	return ""

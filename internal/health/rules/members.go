@@ -103,7 +103,7 @@ func diagnoseMember(d *Diagnosis, m *analysis.Member) *Symptom {
 // state has the same detail. The repair steps follow the fix of the message. They are replaced if
 // the member's certificates have the wrong issuer, because no other repair can succeed then.
 func memberSymptom(m *analysis.Member, t *symptomType, describe func(on scope) message, repair repairFunc) *Symptom {
-	if m.Node != nil && analysis.EtcdTrouble(m.Node) == analysis.Authority {
+	if m.Node != nil && analysis.EtcdFailureCause(m.Node) == analysis.UnknownAuthority {
 		repair = fixedRepair(useSameSecrets())
 	}
 	symptom := &Symptom{symptomType: t, mergeKey: m.Detail, describe: withRepair(describe, repair)}
@@ -129,7 +129,7 @@ func fixedRepair(steps []remedy.Step) repairFunc {
 }
 
 // repairEtcd returns a repairFunc for the known cause of a node's etcd failure.
-func repairEtcd(n *cluster.Node, cause analysis.Trouble) repairFunc {
+func repairEtcd(n *cluster.Node, cause analysis.FailureCause) repairFunc {
 	return func(on scope) []remedy.Step { return repairService(on, n, "etcd", cause) }
 }
 
@@ -168,7 +168,7 @@ func staleMemberSymptom(d *Diagnosis, m *analysis.Member) *Symptom {
 	describe := func(scope) message {
 		return message{
 			Summary:  fmt.Sprintf("etcd member %s is stale", stale),
-			Evidence: fmt.Sprintf("Its node, %s, is now member %s at %s.", m.By.Name, m.Detail, m.By.At()),
+			Evidence: fmt.Sprintf("Its node, %s, is now member %s at %s.", m.ReplacedBy.Name, m.Detail, m.ReplacedBy.At()),
 		}
 	}
 	return namedMemberSymptom(m, staleMember, describe, fixedRepair(d.removeMember(m, remedy.Seen())))
@@ -198,7 +198,7 @@ func catchingUpSymptom(d *Diagnosis, m *analysis.Member) *Symptom {
 
 func stuckLearnerSymptom(d *Diagnosis, m *analysis.Member) *Symptom {
 	var joining []string
-	for _, o := range d.Etcd.Outsiders {
+	for _, o := range d.Etcd.NonMembers {
 		if o.State == analysis.Joining {
 			joining = append(joining, o.Node.Name)
 		}

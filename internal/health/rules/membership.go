@@ -51,7 +51,7 @@ var (
 // checkNonMembers reports control plane nodes that have no etcd member. It skips unreachable nodes,
 // which may have been decommissioned long ago.
 func checkNonMembers(d *Diagnosis, found *Symptoms) {
-	for _, o := range d.Etcd.Outsiders {
+	for _, o := range d.Etcd.NonMembers {
 		if analysis.Responds(o.Node) {
 			found.report(d, diagnoseNonMember(d, o))
 		}
@@ -59,15 +59,15 @@ func checkNonMembers(d *Diagnosis, found *Symptoms) {
 }
 
 func isNonMember(d *Diagnosis, name string) bool {
-	return slices.ContainsFunc(d.Etcd.Outsiders, func(o analysis.Outsider) bool { return o.Node.Name == name })
+	return slices.ContainsFunc(d.Etcd.NonMembers, func(o analysis.NonMember) bool { return o.Node.Name == name })
 }
 
-func diagnoseNonMember(d *Diagnosis, o analysis.Outsider) Symptom {
+func diagnoseNonMember(d *Diagnosis, o analysis.NonMember) Symptom {
 	n := o.Node
-	trouble, waited := analysis.EtcdTrouble(n), d.Nodes.JoinWaitTime(o)
+	trouble, waited := analysis.EtcdFailureCause(n), d.Nodes.JoinWaitTime(o)
 	hasKnownCause := waited > analysis.StartingLimit && len(fixServiceFailure(scope{d: d, nodes: []string{n.Name}}, "etcd", trouble)) > 0
 	isOverdue := waited > analysis.JoiningLimit || hasKnownCause
-	hasBadCertificate := trouble == analysis.Certificate || trouble == analysis.Authority
+	hasBadCertificate := trouble == analysis.BadCertificate || trouble == analysis.UnknownAuthority
 
 	symptom := nonMemberSymptom(o)
 	if isOverdue {
@@ -95,7 +95,7 @@ func diagnoseNonMember(d *Diagnosis, o analysis.Outsider) Symptom {
 
 // rejoinNonMember returns the steps that make a node an etcd member again. They wipe its data only
 // if that is proven to be obsolete, and otherwise state the condition to verify first.
-func rejoinNonMember(d *Diagnosis, o analysis.Outsider) []remedy.Step {
+func rejoinNonMember(d *Diagnosis, o analysis.NonMember) []remedy.Step {
 	n := o.Node
 	switch o.State {
 	case analysis.Removed:
@@ -103,7 +103,7 @@ func rejoinNonMember(d *Diagnosis, o analysis.Outsider) []remedy.Step {
 	case analysis.OwnCluster:
 		// After a cluster ID mismatch, the smaller cluster may be the one with the right data.
 		isSmaller := len(n.Members.Value) < len(d.Etcd.Members)
-		if isSmaller && analysis.EtcdTrouble(n) != analysis.OtherData {
+		if isSmaller && analysis.EtcdFailureCause(n) != analysis.ForeignClusterData {
 			return d.rejoin(n, remedy.Seen())
 		}
 		return d.rejoin(n, remedy.OnlyIf("the other etcd cluster has the data that you want to keep"))
@@ -147,7 +147,7 @@ func checkMemberLists(d *Diagnosis, found *Symptoms) {
 const cannotVoteOrOwnVIP = "A node that is not an etcd member has no vote and cannot acquire the VIP."
 
 // nonMemberSymptom describes the state of a node without an etcd member. It has no repair steps.
-func nonMemberSymptom(o analysis.Outsider) Symptom {
+func nonMemberSymptom(o analysis.NonMember) Symptom {
 	return Symptom{
 		symptomType: nonMemberTypes[o.State],
 		nodes:       []string{o.Node.Name},
@@ -156,7 +156,7 @@ func nonMemberSymptom(o analysis.Outsider) Symptom {
 	}
 }
 
-func describeNonMember(on scope, o analysis.Outsider) message {
+func describeNonMember(on scope, o analysis.NonMember) message {
 	switch o.State {
 	case analysis.Removed:
 		return message{

@@ -26,12 +26,12 @@ var (
 
 // checkSharedPacketLoss reports packet loss that affects every node.
 func checkSharedPacketLoss(d *Diagnosis, found *Symptoms) {
-	if nodes := len(d.Snapshot.Nodes); nodes < 2 || d.Nodes.Count(analysis.Loses) < nodes {
+	if nodes := len(d.Snapshot.Nodes); nodes < 2 || d.Nodes.Count(analysis.LosesPackets) < nodes {
 		return
 	}
 	var lost, tried int
 	for _, n := range d.Snapshot.Each() {
-		nodeLost, nodeTried := analysis.LostTo(n)
+		nodeLost, nodeTried := analysis.FailedConnections(n)
 		lost += nodeLost
 		tried += nodeTried
 	}
@@ -62,8 +62,8 @@ func checkPathToNode(d *Diagnosis, found *Symptoms, n *cluster.Node) {
 // reportIndirectAccess reports why a node was only reachable through another node.
 func reportIndirectAccess(d *Diagnosis, found *Symptoms, n *cluster.Node) {
 	switch {
-	case analysis.RefusesUs(n):
-		accepting := d.Nodes.NamesOf(func(n *cluster.Node) bool { return !analysis.RefusesUs(n) })
+	case analysis.RejectsClientCertificate(n):
+		accepting := d.Nodes.NamesOf(func(n *cluster.Node) bool { return !analysis.RejectsClientCertificate(n) })
 		found.report(d, talosconfigPartlyRejectedSymptom(d, n)).blockOn(accepting)
 	case n.ViaCause == cluster.NoConnection && wasReachedDirectly(d, n):
 		found.report(d, flappingConnectivitySymptom(n))
@@ -168,7 +168,7 @@ func faultyCablingFix(on scope) []remedy.Step {
 }
 
 func droppedConnectionsSymptom(n *cluster.Node) Symptom {
-	lost, tried := analysis.LostTo(n)
+	lost, tried := analysis.FailedConnections(n)
 	return Symptom{symptomType: droppedConnections, nodes: []string{n.Name}, describe: func(on scope) message {
 		return message{
 			Summary:  fmt.Sprintf("%s %s dropping new connections", on.labels(), on.plural("is", "are")),

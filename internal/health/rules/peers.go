@@ -90,10 +90,10 @@ func checkPeerAddresses(d *Diagnosis, found *Symptoms) {
 		if d.Nodes.ClientEndpoints.IsAnycast(addr) {
 			found.report(d, Symptom{symptomType: sharedPeerAddress, nodes: nodes, describe: describeSharedPeerAddress(addr)})
 		}
-		if analysis.UsesPublic(m.Node, addr) {
+		if analysis.UsesPublicAddress(m.Node, addr) {
 			found.report(d, Symptom{symptomType: publicPeerAddress, nodes: nodes, describe: describePublicPeerAddress})
 		}
-		if analysis.IsSecondByDHCP(m.Node, addr) {
+		if analysis.IsExtraDHCPAddress(m.Node, addr) {
 			dhcpNodes = append(dhcpNodes, m.Node.Name)
 			dhcpAddresses = append(dhcpAddresses, addr.String())
 		}

@@ -80,7 +80,7 @@ var lookAtEtcd = command("vipctl etcd")
 // checkVoterCount reports an even number of voters, unless a membership change is pending.
 func checkVoterCount(d *Diagnosis, found *Symptoms) {
 	isTransient := func(m *analysis.Member) bool { return m.Learner || m.State == analysis.Replaced }
-	if len(d.Etcd.Outsiders) > 0 || slices.ContainsFunc(d.Etcd.Members, isTransient) {
+	if len(d.Etcd.NonMembers) > 0 || slices.ContainsFunc(d.Etcd.Members, isTransient) {
 		return
 	}
 	switch voters := len(d.Etcd.Quorum.Voters.Votes); {
@@ -134,7 +134,7 @@ func isRiskReportedElsewhere(d *Diagnosis) bool {
 	if slices.ContainsFunc(d.Etcd.Members, isUnreachable) {
 		return true
 	}
-	isUnhealthyVoter := func(m *analysis.Member) bool { return m.IsKnown() && !m.IsWell() && !m.Learner }
+	isUnhealthyVoter := func(m *analysis.Member) bool { return m.IsKnown() && !m.IsHealthy() && !m.Learner }
 	return len(d.Etcd.Quorum.Voters.Votes) < quorum.MinVoters && !slices.ContainsFunc(d.Etcd.Members, isUnhealthyVoter)
 }
 
@@ -168,7 +168,7 @@ func QuorumLossEvidence(d *Diagnosis) string {
 		status, known := n.LatestEtcd().Get()
 		if (known && status.Leader == "") || d.Etcd.IsWaitingForQuorum(n) {
 			leaderless = append(leaderless, n.Name)
-			logged = cmp.Or(logged, analysis.Short(n.EtcdError.Value))
+			logged = cmp.Or(logged, analysis.ShortenError(n.EtcdError.Value))
 		}
 	}
 	if len(leaderless) == 0 {
@@ -213,7 +213,7 @@ func describeQuorumLost(d *Diagnosis) func(scope) message {
 }
 
 func regainQuorum(d *Diagnosis, on scope, recoverable []string) []remedy.Step {
-	rejectsPeers := func(n *cluster.Node) bool { return analysis.EtcdTrouble(n) == analysis.Authority }
+	rejectsPeers := func(n *cluster.Node) bool { return analysis.EtcdFailureCause(n) == analysis.UnknownAuthority }
 	switch {
 	case d.Nodes.Count(rejectsPeers) > 0:
 		return useSameSecrets()

@@ -90,7 +90,7 @@ func classifyReadiness(d *Diagnosis, n *cluster.Node) (*symptomType, func(scope)
 	if !isRunning || !n.KubernetesReady.Value {
 		return nodeNotReady, func(on scope) message { return describeNodeNotReady(on, n) }
 	}
-	if analysis.MissesOnly(n, "staticPods") && !analysis.MissesOnly(n, "kube-apiserver") {
+	if analysis.OnlyUnmetConditions(n, "staticPods") && !analysis.OnlyUnmetConditions(n, "kube-apiserver") {
 		return staticPodsNotReady, func(on scope) message { return describeStaticPodsNotReady(on, n) }
 	}
 	return notReadyOnlyInTalos, func(on scope) message { return describeNotReadyOnlyInTalos(on, n) }
@@ -99,16 +99,16 @@ func classifyReadiness(d *Diagnosis, n *cluster.Node) (*symptomType, func(scope)
 // hasStalePodStatus reports whether Talos has not refreshed the status of a node's pods since the
 // kubelet or kube-apiserver started.
 func hasStalePodStatus(d *Diagnosis, n *cluster.Node) bool {
-	serverJustStarted := n.APIServer.Value.Status == http.StatusOK && analysis.MissesOnly(n, "kube-apiserver")
-	return (serverJustStarted || d.Nodes.IsKubeletRestarting(n)) && analysis.MissesOnly(n, "staticPods", "nodeReady")
+	serverJustStarted := n.APIServer.Value.Status == http.StatusOK && analysis.OnlyUnmetConditions(n, "kube-apiserver")
+	return (serverJustStarted || d.Nodes.IsKubeletRestarting(n)) && analysis.OnlyUnmetConditions(n, "staticPods", "nodeReady")
 }
 
 func isOnlyNotReadyInKubernetes(n *cluster.Node) bool {
-	return analysis.MissesOnly(n, "nodeReady") && n.KubernetesReady.Known() && !n.KubernetesReady.Value
+	return analysis.OnlyUnmetConditions(n, "nodeReady") && n.KubernetesReady.Known() && !n.KubernetesReady.Value
 }
 
 func hasJustStartedServices(d *Diagnosis, n *cluster.Node) bool {
-	kubeletJustStarted := d.Nodes.IsKubeletRestarting(n) && analysis.MissesOnly(n, "staticPods", "nodeReady", "services: kubelet")
+	kubeletJustStarted := d.Nodes.IsKubeletRestarting(n) && analysis.OnlyUnmetConditions(n, "staticPods", "nodeReady", "services: kubelet")
 	return kubeletJustStarted || d.Etcd.IsHealthStale(n)
 }
 
@@ -116,7 +116,7 @@ func hasJustStartedServices(d *Diagnosis, n *cluster.Node) bool {
 // one, it is more likely that Talos cannot read them.
 func isUnregisteredNode(d *Diagnosis, n *cluster.Node) bool {
 	isRegistered := func(n *cluster.Node) bool { return n.KubernetesReady.Known() }
-	return analysis.MissesOnly(n, "nodeReady") && n.KubernetesReady.Reason == cluster.Absent && d.Nodes.Count(isRegistered) > 0
+	return analysis.OnlyUnmetConditions(n, "nodeReady") && n.KubernetesReady.Reason == cluster.Absent && d.Nodes.Count(isRegistered) > 0
 }
 
 func describeCordoned(on scope) message {
@@ -222,7 +222,7 @@ func unmetConditionsEvidence(n *cluster.Node) string {
 	for _, service := range n.Services.Value {
 		if service.Why != "" {
 			notRunning := " " + service.ID + " not running"
-			conditions = strings.Replace(conditions, notRunning, notRunning+" ("+analysis.Reason(service)+")", 1)
+			conditions = strings.Replace(conditions, notRunning, notRunning+" ("+analysis.FailureMessage(service)+")", 1)
 		}
 	}
 	return fmt.Sprintf(`Talos reports "%s".`, conditions)
@@ -232,7 +232,7 @@ func unmetConditionsEvidence(n *cluster.Node) string {
 // the scope have the same conditions, so the first node stands for all.
 func unmetConditionsFix(on scope) (steps []remedy.Step) {
 	n := on.firstNode()
-	for _, service := range analysis.Held(n) {
+	for _, service := range analysis.FailingServices(n) {
 		steps = fix(steps, inspectService(on, n, service.ID, service.ID))
 	}
 	for _, unmet := range n.Stage.Value.Unmet {

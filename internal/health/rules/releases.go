@@ -95,7 +95,7 @@ func checkReleases(d *Diagnosis, found *Symptoms) {
 		}
 	}
 	for _, n := range d.Snapshot.Each() {
-		bugs, fixedIn, killsAPIServer := analysis.FaultsOf(n)
+		bugs, fixedIn, killsAPIServer := analysis.KnownReleaseBugs(n)
 		if len(bugs) == 0 {
 			continue
 		}

@@ -13,21 +13,21 @@ import (
 // of the scope. Disruptive commands address one node.
 
 // repairService returns the steps that repair a service on node n and then start the service again.
-func repairService(on scope, n *cluster.Node, service string, cause analysis.Trouble) []remedy.Step {
+func repairService(on scope, n *cluster.Node, service string, cause analysis.FailureCause) []remedy.Step {
 	return repairServiceFor(on, n, service, service, cause)
 }
 
 // repairServiceFor is repairService for a cause that also stops the affected service. The steps that
 // are specific to the cause inspect the affected service.
-func repairServiceFor(on scope, n *cluster.Node, service, affected string, cause analysis.Trouble) []remedy.Step {
-	if dependency := analysis.WaitsFor(analysis.Service(n, service)); dependency != "" {
+func repairServiceFor(on scope, n *cluster.Node, service, affected string, cause analysis.FailureCause) []remedy.Step {
+	if dependency := analysis.AwaitedService(analysis.Service(n, service)); dependency != "" {
 		return inspectService(on, n, dependency, affected)
 	}
 	steps := fixServiceFailure(on, affected, cause)
 	if steps == nil && !analysis.HasStarted(n, service) {
 		return inspectService(on, n, service, affected)
 	}
-	if cause == analysis.KernelFull {
+	if cause == analysis.KernelLimit {
 		reboot := on.d.reboot(n, remedy.Seen(), "Reboot the node to free those kernel resources:")
 		return slices.Insert(steps, 1, reboot...)
 	}
@@ -39,7 +39,7 @@ func repairServiceFor(on scope, n *cluster.Node, service, affected string, cause
 			advise("Compare the latest changes on %s with a node where the %s service is running.", on.names(), service),
 		)
 	}
-	mayBeCausedByUpgrade := cause == "" || cause == analysis.Learners || cause == analysis.DataDoubtful
+	mayBeCausedByUpgrade := cause == "" || cause == analysis.TooManyLearners || cause == analysis.DataSuspect
 	if service == "etcd" && mayBeCausedByUpgrade && runsNewerTalos(on.d, n) {
 		return fix(rollBackTalos(on.d, n), steps)
 	}
@@ -52,7 +52,7 @@ func runsNewerTalos(d *Diagnosis, n *cluster.Node) bool {
 	own, _ := analysis.ParseRelease(n.Version.Value.Tag)
 	return slices.ContainsFunc(d.Snapshot.Each(), func(other *cluster.Node) bool {
 		release, ok := analysis.ParseRelease(other.Version.Value.Tag)
-		return ok && release.LT(own) && !analysis.StoppedEtcd(other)
+		return ok && release.LT(own) && !analysis.IsEtcdStopped(other)
 	})
 }
 
@@ -64,13 +64,13 @@ func rollBackTalos(d *Diagnosis, n *cluster.Node) []remedy.Step {
 }
 
 // restartService returns the steps that start a service after the cause of its failure is fixed.
-func restartService(on scope, n *cluster.Node, service string, cause analysis.Trouble) []remedy.Step {
+func restartService(on scope, n *cluster.Node, service string, cause analysis.FailureCause) []remedy.Step {
 	state := analysis.Service(n, service)
 	hasFailed := state.State == "Failed"
 	isWaiting := strings.HasPrefix(state.Why, "Waiting")
-	keepsOldSettings := cause == analysis.Arguments || cause == analysis.Usage || (cause == analysis.NoAddress && !isWaiting)
+	keepsOldSettings := cause == analysis.InvalidArgument || cause == analysis.UsageOnly || (cause == analysis.NoAddress && !isWaiting)
 	switch {
-	case cause == analysis.DataBroken, cause == analysis.OldData:
+	case cause == analysis.DataCorrupt, cause == analysis.RemovedMemberData:
 		return on.d.rejoin(n, remedy.Seen())
 	case cause == analysis.NoContainer:
 		return on.d.reboot(n, remedy.OnlyIf("no container can start on the node"), "Reboot the node to reinitialize the container runtime:")
@@ -78,7 +78,7 @@ func restartService(on scope, n *cluster.Node, service string, cause analysis.Tr
 		return on.d.reboot(n, remedy.Seen(), "After the fix, reboot "+n.Name+", because only a reboot restarts etcd:")
 	case hasFailed:
 		return fix(advise("After the fix, start the service:"), talosctl(on.addresses(), "service %s start", service))
-	case cause == analysis.DataDoubtful, isUnexplainedEtcdFailure(n, service, cause):
+	case cause == analysis.DataSuspect, isUnexplainedEtcdFailure(n, service, cause):
 		return on.d.rejoin(n, remedy.OnlyIf("the etcd log shows a panic or a checksum mismatch, which means that the member's data is corrupt"))
 	default:
 		return advise("After the fix, Talos restarts the service automatically.")
@@ -87,7 +87,7 @@ func restartService(on scope, n *cluster.Node, service string, cause analysis.Tr
 
 // isUnexplainedEtcdFailure reports whether neither Talos nor the etcd log gives a reason why etcd is
 // not running.
-func isUnexplainedEtcdFailure(n *cluster.Node, service string, cause analysis.Trouble) bool {
+func isUnexplainedEtcdFailure(n *cluster.Node, service string, cause analysis.FailureCause) bool {
 	return service == "etcd" && cause == "" && n.EtcdError.Value == ""
 }
 
@@ -95,7 +95,7 @@ func isUnexplainedEtcdFailure(n *cluster.Node, service string, cause analysis.Tr
 // the service that the symptom is about: the service itself, or a service that waits for it.
 func inspectService(on scope, n *cluster.Node, service, affected string) []remedy.Step {
 	status := fix(advise("Check the status of the %s service:", service), talosctl(on.addresses(), "service %s", service))
-	knownFix := fixServiceFailure(on, affected, analysis.TroubleOf(analysis.Service(n, service)))
+	knownFix := fixServiceFailure(on, affected, analysis.ServiceFailureCause(analysis.Service(n, service)))
 	if analysis.HasStarted(n, service) { // a service that has never run has no log
 		return fix(status, talosctl(on.addresses(), "logs %s", service), knownFix)
 	}
@@ -124,14 +124,14 @@ func inspectEtcdExits(on scope) []remedy.Step {
 
 // fixServiceFailure returns the steps that remove the cause of a service's failure, or nil if no fix
 // is known for the cause.
-func fixServiceFailure(on scope, service string, cause analysis.Trouble) []remedy.Step {
+func fixServiceFailure(on scope, service string, cause analysis.FailureCause) []remedy.Step {
 	return fix(fixResourceFailure(on, cause), fixNetworkFailure(on, service, cause), fixSoftwareFailure(on, service, cause))
 }
 
 // fixResourceFailure covers the causes in a node's hardware, disks and kernel.
-func fixResourceFailure(on scope, cause analysis.Trouble) []remedy.Step {
+func fixResourceFailure(on scope, cause analysis.FailureCause) []remedy.Step {
 	switch cause {
-	case analysis.KernelFull:
+	case analysis.KernelLimit:
 		return fix(
 			advise("The disk is not full. The kernel has reached its limit on mounts, inotify watches or cgroups."),
 			advise("Check all nodes for what exhausts the limit. An entry in machine.kubelet.extraMounts can add mounts "+
@@ -178,7 +178,7 @@ func canRebootFirstNode(on scope) (steps []remedy.Step) {
 }
 
 // fixNetworkFailure covers the causes in a node's addresses and in the servers that it depends on.
-func fixNetworkFailure(on scope, service string, cause analysis.Trouble) []remedy.Step {
+func fixNetworkFailure(on scope, service string, cause analysis.FailureCause) []remedy.Step {
 	switch cause {
 	case analysis.NoAddress:
 		return fix(
@@ -188,12 +188,12 @@ func fixNetworkFailure(on scope, service string, cause analysis.Trouble) []remed
 			talosctl(on.addresses(), "get nodeipconfigs -o yaml"),
 			talosctlEach(on.addresses(), "edit machineconfig"),
 		)
-	case analysis.PortTaken:
+	case analysis.PortInUse:
 		return fix(
 			advise("Find the process that uses the port, and move it to another port. It is often a pod with hostPort or hostNetwork:"),
 			talosctl(on.firstAddress(), "netstat --listening --programs --tcp"),
 		)
-	case analysis.NoName:
+	case analysis.DNSFailure:
 		return fix(
 			advise("List the DNS servers of %s:", on.names()),
 			talosctl(on.addresses(), "get resolvers"),
@@ -212,7 +212,7 @@ func fixNetworkFailure(on scope, service string, cause analysis.Trouble) []remed
 			advise("If the clock is wrong, find out why no time server synchronizes it."),
 			advise("If the clock is correct, the certificate has expired. A reboot renews the certificates that Talos issues."),
 		)
-	case analysis.NoWay:
+	case analysis.NetworkUnreachable:
 		return advise("Check the firewall, routes and MTU between %s and the address in the error, and that a process listens on that address.", on.names())
 	default:
 		return nil
@@ -220,7 +220,7 @@ func fixNetworkFailure(on scope, service string, cause analysis.Trouble) []remed
 }
 
 // fixSoftwareFailure covers the causes in a service's configuration, version and data.
-func fixSoftwareFailure(on scope, service string, cause analysis.Trouble) []remedy.Step {
+func fixSoftwareFailure(on scope, service string, cause analysis.FailureCause) []remedy.Step {
 	edit := talosctlEach(on.addresses(), "edit machineconfig")
 	arguments := "cluster.etcd.extraArgs"
 	if service == "kubelet" {
@@ -238,21 +238,21 @@ func fixSoftwareFailure(on scope, service string, cause analysis.Trouble) []reme
 			advise("Check the image name and tag, and the registry's mirrors and credentials:"),
 			edit,
 		)
-	case analysis.DataBroken, analysis.DataDoubtful:
+	case analysis.DataCorrupt, analysis.DataSuspect:
 		return readServiceLog(on, service)
 	case analysis.Outdated:
 		return advise("The other members run a newer etcd version. Upgrade %s to the same Talos release as the other nodes.", on.names())
-	case analysis.Usage:
+	case analysis.UsageOnly:
 		return fix(
 			advise("Find the rejected argument, which the log names just before the usage text:"),
 			talosctl(on.addresses(), "logs %s", service),
 			advise("Correct the argument in %s on every node that has it:", arguments),
 			edit,
 		)
-	case analysis.Learners:
+	case analysis.TooManyLearners:
 		return advise("etcd 3.6 mistakes members that etcd 3.5 promoted for learners. etcd 3.5.26 corrects their records. " +
 			"Bring all nodes to the latest Talos 1.10 release before you upgrade further.")
-	case analysis.Arguments:
+	case analysis.InvalidArgument:
 		return fix(advise("Correct or remove the rejected setting in %s on every node that has it:", arguments), edit)
 	default:
 		return nil

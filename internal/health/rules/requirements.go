@@ -28,7 +28,7 @@ func requireFacts(facts ...fact) Requirement {
 				reason, detail := f.reported(n)
 				switch unknown := ": " + f.name + " unknown: " + detail; {
 				case reason == cluster.Known, f.ofVoters && len(d.Etcd.Members) > 0 && !hasVoter:
-				case analysis.Silent(n):
+				case analysis.IsUnreachable(n):
 					missing[Unknown].add(n.Name, " is unreachable", " are unreachable")
 				case reason == cluster.NotAsked && n.Reachable.Known():
 					missing[Skip].add(n.Name, ": "+f.name+" not collected", ": "+f.name+" not collected")
@@ -137,7 +137,7 @@ func requireSeveralVoters(d *Diagnosis) (Grade, string, []string) {
 
 func requireAlarms(d *Diagnosis) (Grade, string, []string) {
 	switch {
-	case d.Nodes.Count(analysis.TellsAlarms) > 0:
+	case d.Nodes.Count(analysis.ReportsAlarms) > 0:
 		return Pass, "", nil
 	case !d.Nodes.WasEtcdQueried():
 		return Skip, "etcd data was not collected", nil
@@ -161,7 +161,7 @@ func requireClocks(d *Diagnosis) (Grade, string, []string) {
 		return n.Clock.Reason, n.Clock.Why()
 	}})(d)
 	for _, name := range nodes {
-		if n := d.Snapshot.Node(name); !analysis.Silent(n) && n.Reachable.Known() {
+		if n := d.Snapshot.Node(name); !analysis.IsUnreachable(n) && n.Reachable.Known() {
 			return Skip, why, nil
 		}
 	}
@@ -191,7 +191,7 @@ func requireOtherSources(d *Diagnosis) (Grade, string, []string) {
 	status, why := Skip, "the nodes' address lists are the only available source"
 	for i := range d.VIPs {
 		v := &d.VIPs[i]
-		for _, w := range v.Witnesses {
+		for _, w := range v.Observations {
 			switch {
 			case w.Source == vip.Address, v.MayBeOwner(w):
 			case w.Silence == vip.Unclear:
@@ -212,7 +212,7 @@ func requireVIPResponse(d *Diagnosis) (Grade, string, []string) {
 			return Skip, v.Addr.String() + " was not probed", nil
 		case server.HandshakeOnly():
 			return Skip, v.Addr.String() + " presented a certificate, but its readiness was not checked", nil
-		case analysis.IsClosed(v.APIServer, v.Apid.Known()):
+		case analysis.IsPortBlocked(v.APIServer, v.Apid.Known()):
 			return Skip, d.APIServerAt(v.Addr) + " is unreachable from this machine", nil
 		}
 	}
@@ -224,7 +224,7 @@ func requireVIPCertificate(d *Diagnosis) (Grade, string, []string) {
 	for i, v := range d.Snapshot.VIPs {
 		server := v.APIServer.Value
 		switch {
-		case v.APIServer.Reason == cluster.NotAsked, analysis.IsClosed(v.APIServer, v.Apid.Known()):
+		case v.APIServer.Reason == cluster.NotAsked, analysis.IsPortBlocked(v.APIServer, v.Apid.Known()):
 			return Skip, "the certificate on " + v.Addr.String() + " was not checked", nil
 		case server.Certificate.Fingerprint == "":
 			return Unknown, v.Addr.String() + " presented no certificate", nil

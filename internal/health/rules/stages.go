@@ -69,7 +69,7 @@ func checkMachineStages(d *Diagnosis, found *Symptoms) {
 		if slices.Contains([]string{"", "running", "booting"}, n.Stage.Value.Stage) {
 			continue
 		}
-		since, stuckService := analysis.Stopping(n)
+		since, stuckService := analysis.StoppingSince(n)
 		if since.IsZero() || d.Nodes.Clocks.Since(n, since) <= maxShutdownTime {
 			found.report(d, goingDownSymptom(n))
 			continue
@@ -97,7 +97,7 @@ func (d *Diagnosis) IsInTransition(n *cluster.Node) bool {
 // its previous owner has expired. etcd renews that lease when it starts.
 func (d *Diagnosis) vipsReturnByThemselves() bool {
 	hasBooted := func(n *cluster.Node) bool { return d.Nodes.Boots.HasBootedWithin(maxVIPStartup, n) }
-	etcdKeepsExiting := func(n *cluster.Node) bool { return analysis.EndsByItself(analysis.Service(n, "etcd")) }
+	etcdKeepsExiting := func(n *cluster.Node) bool { return analysis.HasExitedUnexpectedly(analysis.Service(n, "etcd")) }
 	nodes := len(d.Snapshot.Nodes)
 	if nodes < 2 || d.Nodes.Count(hasBooted) < nodes {
 		return false
@@ -115,12 +115,12 @@ func needsRepairToOwnVIP(d *Diagnosis, n *cluster.Node) bool {
 	if kubelet.State == "Failed" {
 		return true
 	}
-	if fault := analysis.TroubleOf(kubelet); fault != "" && fault != analysis.OtherService {
+	if fault := analysis.ServiceFailureCause(kubelet); fault != "" && fault != analysis.OtherService {
 		return true
 	}
 	// If nothing else keeps a node with a settled kubelet out of the election, it lacks the interface.
 	isKubeletSettled := !kubelet.Since.IsZero() && !d.Nodes.IsKubeletRestarting(n)
-	return isKubeletSettled && analysis.CampaignsNowhere(n) && d.WhyNoCampaign(n) == ""
+	return isKubeletSettled && analysis.HasNoCampaigns(n) && d.WhyNoCampaign(n) == ""
 }
 
 func waitingToStartSymptom(n *cluster.Node, unmet string) Symptom {

@@ -68,11 +68,11 @@ func checkReachability(d *Diagnosis, found *Symptoms) {
 }
 
 func checkNodeReachability(d *Diagnosis, found *Symptoms, n *cluster.Node) {
-	if analysis.DropsNew(n) && d.Nodes.Paths.HasPacketLoss(n) {
+	if analysis.DropsNewConnections(n) && d.Nodes.Paths.HasPacketLoss(n) {
 		found.report(d, droppedConnectionsSymptom(n))
 		return
 	}
-	if !analysis.Silent(n) || analysis.Loses(n) {
+	if !analysis.IsUnreachable(n) || analysis.LosesPackets(n) {
 		checkPathToNode(d, found, n)
 		if n.Stage.Reason == cluster.Silent && n.Addresses.Reason == cluster.Silent {
 			found.report(d, Symptom{symptomType: talosAPIHangs, nodes: []string{n.Name}, describe: describeTalosAPIHangs})
@@ -83,7 +83,7 @@ func checkNodeReachability(d *Diagnosis, found *Symptoms, n *cluster.Node) {
 		found.report(d, duplicateMACSymptom(n, twin))
 		return
 	}
-	if d.Etcd.Liveness.RunsUnreachable(n) {
+	if d.Etcd.Liveness.IsRunningButUnreachable(n) {
 		reportRunningNode(d, found, n)
 		return
 	}
@@ -98,7 +98,7 @@ func checkNodeReachability(d *Diagnosis, found *Symptoms, n *cluster.Node) {
 // been replaced.
 func isReplacedMemberAddress(d *Diagnosis, n *cluster.Node) bool {
 	isAtNode := func(peerURL string) bool { return analysis.HostOf(peerURL) == n.Addr }
-	return analysis.Silent(n) && slices.ContainsFunc(d.Etcd.Members, func(m *analysis.Member) bool {
+	return analysis.IsUnreachable(n) && slices.ContainsFunc(d.Etcd.Members, func(m *analysis.Member) bool {
 		return m.State == analysis.Replaced && slices.ContainsFunc(m.PeerURLs, isAtNode)
 	})
 }
@@ -107,13 +107,13 @@ func isReplacedMemberAddress(d *Diagnosis, n *cluster.Node) bool {
 func reportRunningNode(d *Diagnosis, found *Symptoms, n *cluster.Node) {
 	const anyEvidence = "running" // merges nodes whatever shows that they are running
 
-	reason, reached, nodes := n.Reachable.Reason, analysis.TalosAPI(n), []string{n.Name}
+	reason, reached, nodes := n.Reachable.Reason, analysis.TalosAPILayer(n), []string{n.Name}
 	switch {
 	case reason == cluster.WrongCertificate && d.Nodes.Count(analysis.Responds) == 0:
 		found.report(d, talosconfigRejectedSymptom(d, n))
-	case reached == analysis.Nothing:
+	case reached == analysis.NoResponse:
 		found.report(d, Symptom{symptomType: talosPortBlocked, nodes: nodes, mergeKey: anyEvidence, describe: describeTalosPortBlocked})
-	case reached == analysis.Port && analysis.KubeAPI(n.APIServer) == analysis.Port:
+	case reached == analysis.PortOpen && analysis.KubeAPILayer(n.APIServer) == analysis.PortOpen:
 		reportLargePacketLoss(d, found, n)
 	case reason == cluster.Refused, reason == cluster.Silent:
 		found.report(d, Symptom{symptomType: talosAPIDown, nodes: nodes, mergeKey: anyEvidence, describe: describeTalosAPIDown})
@@ -412,7 +412,7 @@ func runningNodeEvidence(on scope) string {
 	}
 	d, n := on.d, on.firstNode()
 	var services []string
-	if analysis.KubeAPI(n.APIServer) >= analysis.Packet {
+	if analysis.KubeAPILayer(n.APIServer) >= analysis.CertificateReceived {
 		services = append(services, "kube-apiserver")
 	}
 	if d.Etcd.Peers.Connected(n) == quorum.Won {
@@ -423,7 +423,7 @@ func runningNodeEvidence(on scope) string {
 		evidence = fmt.Sprintf("The node is running: its %s %s.", text.List(services), text.Verb(services, "responds", "respond"))
 	}
 	for i := range d.VIPs {
-		if v := &d.VIPs[i]; v.AnsweredBy() == n.Name {
+		if v := &d.VIPs[i]; v.RespondingNode() == n.Name {
 			evidence += fmt.Sprintf(" %s owns the VIP %s.", n.Name, v.Addr)
 		}
 	}

@@ -127,7 +127,7 @@ func checkVIPNetwork(d *Diagnosis, found *Symptoms, n *cluster.Node, addr netip.
 			report(vipLinkDownSymptom(l))
 		}
 	}
-	if links := analysis.AnsweringLinks(n, d.Snapshot.VIP(addr)); len(links) > 1 {
+	if links := analysis.ARPInterfaces(n, d.Snapshot.VIP(addr)); len(links) > 1 {
 		report(multipleLinksReplySymptom(links))
 	}
 }
@@ -160,8 +160,8 @@ func checkVIPSubnet(d *Diagnosis, found *Symptoms, n *cluster.Node, addr netip.A
 	}
 
 	links := vipLinksOf(n, addr)
-	isInSubnet := func(link string) bool { return analysis.IsIn(n, link, subnet, addr) }
-	if len(links) > 0 && !analysis.CampaignsForOthers(n, addr) && !slices.ContainsFunc(links, isInSubnet) {
+	isInSubnet := func(link string) bool { return analysis.HasAddressInSubnet(n, link, subnet, addr) }
+	if len(links) > 0 && !analysis.CampaignsOnlyForOtherVIPs(n, addr) && !slices.ContainsFunc(links, isInSubnet) {
 		report(vipOnWrongLinkSymptom(links, subnet, subnetLink))
 	}
 }

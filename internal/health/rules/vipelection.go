@@ -54,7 +54,7 @@ func checkVIPCandidate(d *Diagnosis, found *Symptoms, n *cluster.Node, addr neti
 		found.report(d, symptom)
 	}
 
-	if analysis.CampaignsNowhere(n) {
+	if analysis.HasNoCampaigns(n) {
 		if reason := d.WhyNoCampaign(n); reason != "" {
 			report(electionPendingSymptom(reason))
 		} else {
@@ -74,14 +74,14 @@ func (d *Diagnosis) WhyNoCampaign(n *cluster.Node) string {
 	if alarms := d.Snapshot.Alarms(); len(alarms) > 0 {
 		return fmt.Sprintf("etcd rejects new leases because of a %s alarm.", alarms[0].Alarm)
 	}
-	if stage := n.Stage.Value.Stage; stage != "running" && (n.Stage.Known() || analysis.IsUnanswered(n.Stage)) {
+	if stage := n.Stage.Value.Stage; stage != "running" && (n.Stage.Known() || analysis.IsRequestFailure(n.Stage)) {
 		if stage == "" {
 			return "The node may still be booting."
 		}
 		return fmt.Sprintf("The machine stage is %q.", stage)
 	}
 	for _, id := range []string{"etcd", "kubelet"} {
-		if analysis.IsStopped(n, id) || analysis.IsIll(analysis.Service(n, id)) {
+		if analysis.IsStopped(n, id) || analysis.IsUnhealthy(analysis.Service(n, id)) {
 			return fmt.Sprintf("The %s service is stopped or unhealthy.", id)
 		}
 	}

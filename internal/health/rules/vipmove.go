@@ -34,7 +34,7 @@ func (d *Diagnosis) MoveOf(v *analysis.VIP, down ...string) Move {
 		}
 		serves, why := wouldServe(d, n, v)
 		switch {
-		case analysis.Silent(n):
+		case analysis.IsUnreachable(n):
 			serves, why = Unknown, "which is unreachable"
 		case serves == Fail:
 		case d.Nodes.Paths.HasPacketLoss(n):
@@ -57,7 +57,7 @@ func mayBeCandidate(d *Diagnosis, n *cluster.Node, v *analysis.VIP) bool {
 	if !reportsElections(n) {
 		return true
 	}
-	return len(n.Campaigns.Value) > 0 && slices.Contains(n.VIPs.Value, v.Addr) && !analysis.CampaignsForOthers(n, v.Addr)
+	return len(n.Campaigns.Value) > 0 && slices.Contains(n.VIPs.Value, v.Addr) && !analysis.CampaignsOnlyForOtherVIPs(n, v.Addr)
 }
 
 // wouldServe reports whether the node would serve clients if it owned the VIP, and if not, why.
@@ -98,7 +98,7 @@ func (m Move) Verdict() (Grade, string) {
 		}
 	}
 	for _, finding := range m.vip.Findings {
-		isStaleKeyAhead := finding.Kind == vip.GhostKey && m.vip.IsHeldUp()
+		isStaleKeyAhead := finding.Kind == vip.GhostKey && m.vip.IsBlockedByStaleKey()
 		if isStaleKeyAhead || slices.Contains(persistentFindings, finding.Kind) {
 			return Unknown, fmt.Sprintf("%s may be unreachable after it has moved: %s", m.vip.Addr, finding.Text)
 		}

@@ -72,10 +72,10 @@ func checkVIPOwner(d *Diagnosis, found *Symptoms, v *analysis.VIP) {
 
 // ownerOf returns the VIP owner as the node list of a symptom, or nil if there is no single owner.
 func ownerOf(v *analysis.VIP) []string {
-	if v.Holder() == "" {
+	if v.SoleOwner() == "" {
 		return nil
 	}
-	return []string{v.Holder()}
+	return []string{v.SoleOwner()}
 }
 
 // possibleOwners returns the VIP owner or, if no node reports owning the VIP, the nodes that did not report.
@@ -99,7 +99,7 @@ func (d *Diagnosis) WrongOwners(v *analysis.VIP) []string {
 
 // ownerInSeparateCluster returns a VIP owner that runs its own etcd cluster, or "" if there is none.
 func ownerInSeparateCluster(d *Diagnosis, v *analysis.VIP) string {
-	for _, o := range d.Etcd.Outsiders {
+	for _, o := range d.Etcd.NonMembers {
 		if o.State == analysis.OwnCluster && slices.Contains(v.Owners, o.Node.Name) {
 			return o.Node.Name
 		}
@@ -130,7 +130,7 @@ func willReleaseVIP(d *Diagnosis, v *analysis.VIP) bool {
 	listsMembers := func(n *cluster.Node) bool { return len(n.Members.Value) > 0 }
 	nodes := d.Snapshot.Each()
 	quorumWasSeen := !slices.ContainsFunc(nodes, isDown) && slices.ContainsFunc(nodes, listsMembers)
-	return v.Holder() != "" && !quorumWasSeen && d.Etcd.Quorum.Current() == quorum.Lost
+	return v.SoleOwner() != "" && !quorumWasSeen && d.Etcd.Quorum.Current() == quorum.Lost
 }
 
 // vipLeaseTTL returns the TTL of the VIP lease for use in a message.
@@ -196,7 +196,7 @@ func ownerDisputedSymptom(d *Diagnosis, v *analysis.VIP) Symptom {
 
 func noOwnerSymptom(d *Diagnosis, v *analysis.VIP) Symptom {
 	nonCandidates := d.Nodes.NamesOf(func(n *cluster.Node) bool {
-		return slices.Contains(n.VIPs.Value, v.Addr) && analysis.CampaignsNowhere(n)
+		return slices.Contains(n.VIPs.Value, v.Addr) && analysis.HasNoCampaigns(n)
 	})
 	impact, steps := unownedVIPImpact(d, v), fixAllFindings(d, v)
 	return Symptom{
@@ -261,16 +261,16 @@ func unownedVIPImpact(d *Diagnosis, v *analysis.VIP) string {
 	}
 
 	subject := v.Addr.String()
-	if v.Last != "" {
-		subject += " (last owner " + v.Last + ")"
+	if v.LastOwner != "" {
+		subject += " (last owner " + v.LastOwner + ")"
 	}
 	if d.Etcd.Quorum.Current() == quorum.Lost {
 		return subject + " is down until etcd regains quorum."
 	}
 	if running := d.Etcd.Liveness.PossibleOwners(v); len(running) > 0 {
-		others := slices.DeleteFunc(running, func(name string) bool { return name == v.Last })
+		others := slices.DeleteFunc(running, func(name string) bool { return name == v.LastOwner })
 		if len(others) == 0 {
-			return fmt.Sprintf("%s is unreachable from this machine, but %s may still own the VIP.", v.Addr, v.Last)
+			return fmt.Sprintf("%s is unreachable from this machine, but %s may still own the VIP.", v.Addr, v.LastOwner)
 		}
 		return fmt.Sprintf("%s is unreachable from this machine, but %s may own the VIP.", subject, text.Any(others))
 	}
@@ -282,7 +282,7 @@ func vipRecoveryOutlook(d *Diagnosis, v *analysis.VIP) string {
 	if d.vipsReturnByThemselves() {
 		return "All nodes have just booted, and the VIP should come up automatically within a minute after etcd starts."
 	}
-	next := d.MoveOf(v, v.Last)
+	next := d.MoveOf(v, v.LastOwner)
 	if len(next.To) == 0 {
 		return "No node is in the VIP election."
 	}

@@ -98,13 +98,13 @@ func vipResponseSymptom(d *Diagnosis, v *analysis.VIP, facts *cluster.VIP) *Symp
 		return vipLosesConnectionsSymptom(v, server)
 	}
 
-	owner := d.Snapshot.Node(v.Holder())
-	if analysis.IsClosed(facts.APIServer, facts.Apid.Known()) {
+	owner := d.Snapshot.Node(v.SoleOwner())
+	if analysis.IsPortBlocked(facts.APIServer, facts.Apid.Known()) {
 		if owner == nil { // the VIP may be about to move
 			return nil
 		}
 		if !d.Nodes.APIServers.IsFiltered(owner) {
-			if analysis.IsClosed(owner.APIServer, analysis.Responds(owner)) {
+			if analysis.IsPortBlocked(owner.APIServer, analysis.Responds(owner)) {
 				return nil
 			}
 			return &Symptom{symptomType: vipPortClosed, describe: describeVIPPortClosed}
@@ -116,7 +116,7 @@ func vipResponseSymptom(d *Diagnosis, v *analysis.VIP, facts *cluster.VIP) *Symp
 		return unreachableVIPSymptom(d, v, facts)
 	case d.Nodes.Clocks.HasExpired(server.Certificate):
 		return vipCertificateExpiredSymptom(v, server.Certificate.NotAfter)
-	case !analysis.Serves(server.Status):
+	case !analysis.IsServingStatus(server.Status):
 		return vipNotReadySymptom(v, server.Status)
 	case d.IsOwnerEtcdFailing(v):
 		return &Symptom{symptomType: vipOwnerEtcdFailing, nodes: ownerOf(v), describe: describeVIPOwnerEtcdFailing}
@@ -131,7 +131,7 @@ func isPartiallyReachable(v *analysis.VIP, server cluster.APIServer) bool {
 	if len(v.Owners) == 0 && server.Reason == cluster.NoConnection {
 		return false
 	}
-	return server.Lost >= analysis.ManyLost && server.Lost < server.Tried
+	return server.Lost >= analysis.PacketLossThreshold && server.Lost < server.Tried
 }
 
 // localLinkToNodes returns the interface through which this machine reaches the nodes in the VIP's
@@ -160,12 +160,12 @@ func mayBeFilteredLocally(d *Diagnosis, n *cluster.Node) bool {
 	if d.ServerOf(n).kind == apiSilentHere {
 		return true
 	}
-	return analysis.IsClosed(n.APIServer, analysis.Responds(n)) && !d.Nodes.APIServers.IsFiltered(n)
+	return analysis.IsPortBlocked(n.APIServer, analysis.Responds(n)) && !d.Nodes.APIServers.IsFiltered(n)
 }
 
 // checkVIPResponder checks that the certificate served on a VIP belongs to the VIP owner.
 func checkVIPResponder(d *Diagnosis, found *Symptoms, v *analysis.VIP) {
-	for _, source := range v.Witnesses {
+	for _, source := range v.Observations {
 		if source.Source != vip.Certificate || source.Silence != "" {
 			continue
 		}
@@ -179,7 +179,7 @@ func checkVIPResponder(d *Diagnosis, found *Symptoms, v *analysis.VIP) {
 
 func checkVIPCertificate(d *Diagnosis, found *Symptoms, v *analysis.VIP, facts *cluster.VIP) {
 	server := facts.APIServer.Value
-	isKubeAPIServer := server.Certificate.Fingerprint != "" && !analysis.IsStranger(server)
+	isKubeAPIServer := server.Certificate.Fingerprint != "" && !analysis.IsForeignServer(server)
 	if isKubeAPIServer && !slices.Contains(server.Certificate.Addresses, v.Addr) {
 		found.report(d, Symptom{symptomType: certificateLacksVIP, nodes: ownerOf(v), vip: v.Addr, describe: describeCertificateLacksVIP})
 	}
@@ -194,10 +194,10 @@ func unreachableVIPSymptom(d *Diagnosis, v *analysis.VIP, facts *cluster.VIP) *S
 
 	evidence := fmt.Sprintf("The request failed: %s.", cmp.Or(facts.APIServer.Value.Error, "no response"))
 	effect := "" // the symptom of a VIP without an owner describes the outage
-	if v.Holder() != "" {
+	if v.SoleOwner() != "" {
 		effect = v.Addr.String() + " is unreachable from this machine."
 	}
-	owner := d.Snapshot.Node(v.Holder())
+	owner := d.Snapshot.Node(v.SoleOwner())
 	if cloud := analysis.CloudWithoutARP(owner); cloud != "" {
 		return cloudIgnoresVIPSymptom(v, cloud, evidence, effect)
 	}

@@ -55,21 +55,21 @@ func checkVIPFindings(d *Diagnosis, found *Symptoms, v *analysis.VIP) {
 func addFindings(d *Diagnosis, v *analysis.VIP, facts *cluster.VIP) {
 	addProxyARPFindings(v, d.Snapshot.Each())
 	if names, link := analysis.OnServiceLink(d.Snapshot, v.Addr); len(names) > 0 {
-		v.Add(vip.ServiceAddress, "", "Service address: Kubernetes also added the VIP to %s on %s", link, text.List(names))
+		v.AddFinding(vip.ServiceAddress, "", "Service address: Kubernetes also added the VIP to %s on %s", link, text.List(names))
 	}
 	for _, owner := range v.Owners {
 		addOwnerFindings(d, v, facts, d.Snapshot.Node(owner))
 	}
 	if willReleaseVIP(d, v) {
-		v.Add(vip.NoMajority, v.Holder(), "no etcd quorum: %s, and the VIP will then be down until etcd regains quorum",
+		v.AddFinding(vip.NoMajority, v.SoleOwner(), "no etcd quorum: %s, and the VIP will then be down until etcd regains quorum",
 			d.Summary(ownerCannotRenewLeaseSymptom(d, v)))
 	}
 	queue := analysis.NewestElection(facts).Candidates
 	for i := range queue {
 		key := analysis.NewKey(d.Snapshot, facts, queue[i:])
 		v.Queue = append(v.Queue, key)
-		if key.Ghost != "" {
-			v.Add(vip.GhostKey, key.Node, "stale election key: %s, but its key %s is still in the election", key.Ghost, key.Lease)
+		if key.StaleReason != "" {
+			v.AddFinding(vip.GhostKey, key.Node, "stale election key: %s, but its key %s is still in the election", key.StaleReason, key.Lease)
 		}
 	}
 
@@ -86,15 +86,15 @@ func addFindings(d *Diagnosis, v *analysis.VIP, facts *cluster.VIP) {
 func addOwnerFindings(d *Diagnosis, v *analysis.VIP, facts *cluster.VIP, owner *cluster.Node) {
 	for _, address := range owner.Addresses.Value {
 		if address.Prefix.Addr() == v.Addr && strings.Contains(address.Flags, "dadfailed") {
-			v.Add(vip.DuplicateAddress, owner.Name,
+			v.AddFinding(vip.DuplicateAddress, owner.Name,
 				"duplicate address: %s has the VIP on %s, but the kernel disabled it because another host uses the same address", owner.Name, address.Link)
 		}
 	}
 	if why := whyVIPIsUnreachable(d, facts, owner); why != "" && v.Ownership == vip.Owned {
-		v.Add(vip.Unreachable, owner.Name, "unreachable: %s", why)
+		v.AddFinding(vip.Unreachable, owner.Name, "unreachable: %s", why)
 	}
 	if api := d.ServerOf(owner); owner.Reachable.Known() && api.Serves == Fail {
-		v.Add(vip.OwnerNotServing, owner.Name, "owner not serving: %s", api.problem(d, owner))
+		v.AddFinding(vip.OwnerNotServing, owner.Name, "owner not serving: %s", api.problem(d, owner))
 	}
 }
 
@@ -114,7 +114,7 @@ func addProxyARPFindings(v *analysis.VIP, nodes []*cluster.Node) {
 			return f.Node == n.Name && (f.Kind == vip.ProxyARP || f.Kind == vip.StaleARP)
 		})
 		replying := append(slices.Clone(v.Owners), n.Name)
-		v.Add(vip.ProxyARP, n.Name, "proxy ARP: %s reply to ARP requests for the VIP, but %s does not own the VIP", text.List(replying), n.Name)
+		v.AddFinding(vip.ProxyARP, n.Name, "proxy ARP: %s reply to ARP requests for the VIP, but %s does not own the VIP", text.List(replying), n.Name)
 	}
 }
 
@@ -133,8 +133,8 @@ func foreignHostDetails(d *Diagnosis, facts *cluster.VIP) string {
 // whyVIPIsUnreachable describes a VIP that is unreachable from this machine although its owner is
 // reachable. It returns "" for any other VIP.
 func whyVIPIsUnreachable(d *Diagnosis, facts *cluster.VIP, owner *cluster.Node) string {
-	if facts.APIServer.Known() && !analysis.Answers(facts.APIServer, facts.Apid) {
-		if analysis.Answers(owner.APIServer, owner.Apid) {
+	if facts.APIServer.Known() && !analysis.PresentsCertificate(facts.APIServer, facts.Apid) {
+		if analysis.PresentsCertificate(owner.APIServer, owner.Apid) {
 			return fmt.Sprintf("%s owns the VIP and responds on its own address, but %s is unreachable from this machine", owner.Name, facts.Addr)
 		}
 		if owner.Via != "" {
@@ -142,7 +142,7 @@ func whyVIPIsUnreachable(d *Diagnosis, facts *cluster.VIP, owner *cluster.Node) 
 		}
 		return ""
 	}
-	if analysis.KubeAPI(facts.APIServer) == analysis.Host && analysis.Serves(owner.APIServer.Value.Status) {
+	if analysis.KubeAPILayer(facts.APIServer) == analysis.HostReached && analysis.IsServingStatus(owner.APIServer.Value.Status) {
 		return fmt.Sprintf("%s serves on its own address, but %s refuses connections", owner.Name, d.APIServerAt(facts.Addr))
 	}
 	return ""
@@ -195,7 +195,7 @@ func findingType(d *Diagnosis, v *analysis.VIP, kind vip.Trouble) *symptomType {
 	if d.Nodes.IsExternallyManaged(v) {
 		return unmanagedVIP
 	}
-	if v.Holder() != "" && (kind == vip.StaleARP || slices.Contains(persistentFindings, kind)) {
+	if v.SoleOwner() != "" && (kind == vip.StaleARP || slices.Contains(persistentFindings, kind)) {
 		return vipNetworkConflict
 	}
 	return sourcesDisagree

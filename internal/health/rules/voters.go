@@ -65,7 +65,7 @@ func checkRaftProgress(d *Diagnosis, found *Symptoms) {
 	if d.Etcd.Raft == nil {
 		return
 	}
-	for _, name := range d.Etcd.Raft.Standing {
+	for _, name := range d.Etcd.Raft.Stalled {
 		found.report(d, Symptom{symptomType: raftLogStalled, nodes: []string{name}, describe: describeStalledRaftLog})
 	}
 }
@@ -131,8 +131,8 @@ func diagnoseStoppedMember(d *Diagnosis, m *analysis.Member) *Symptom {
 	evidence := stoppedMemberEvidence(m)
 	symptom := classifyStoppedMember(d, m, evidence)
 	symptom.mergeKey = evidence
-	switch analysis.EtcdTrouble(m.Node) {
-	case analysis.Certificate:
+	switch analysis.EtcdFailureCause(m.Node) {
+	case analysis.BadCertificate:
 		symptom.unmet = rightTime
 	case analysis.NoAddress:
 		symptom.unmet = peerAddress
@@ -168,19 +168,19 @@ func classifyStoppedMember(d *Diagnosis, m *analysis.Member, evidence string) *S
 	if state == "Running" {
 		return memberSymptom(m, memberUnhealthy, describeUnhealthyMember(etcdLogEvidence(n)), repairUnhealthyMember(d, n))
 	}
-	return memberSymptom(m, memberStopped, describeStoppedMember(evidence), repairEtcd(n, analysis.EtcdTrouble(n)))
+	return memberSymptom(m, memberStopped, describeStoppedMember(evidence), repairEtcd(n, analysis.EtcdFailureCause(n)))
 }
 
 // stoppedMemberEvidence returns the most specific known reason why a member is not running.
 func stoppedMemberEvidence(m *analysis.Member) string {
 	n := m.Node
-	if subnets := analysis.SubnetsItIsNotIn(n); len(subnets) > 0 && analysis.EtcdTrouble(n) == analysis.NoAddress {
+	if subnets := analysis.UnmatchedSubnets(n); len(subnets) > 0 && analysis.EtcdFailureCause(n) == analysis.NoAddress {
 		return fmt.Sprintf("No node address is in cluster.etcd.advertisedSubnets (%s).", text.List(subnets))
 	}
 	if logged := etcdLogEvidence(n); logged != "" {
 		return logged
 	}
-	if reason := analysis.Reason(analysis.Service(n, "etcd")); reason != "" {
+	if reason := analysis.FailureMessage(analysis.Service(n, "etcd")); reason != "" {
 		return fmt.Sprintf(`Talos reports "%s".`, reason)
 	}
 	if m.Detail != "" {
@@ -191,7 +191,7 @@ func stoppedMemberEvidence(m *analysis.Member) string {
 
 // etcdLogEvidence quotes the error in a node's etcd log, or returns "" if there is none.
 func etcdLogEvidence(n *cluster.Node) string {
-	logged := analysis.Short(n.EtcdError.Value)
+	logged := analysis.ShortenError(n.EtcdError.Value)
 	if logged == "" {
 		return ""
 	}
@@ -199,8 +199,8 @@ func etcdLogEvidence(n *cluster.Node) string {
 }
 
 func repairUnhealthyMember(d *Diagnosis, n *cluster.Node) repairFunc {
-	trouble := analysis.EtcdTrouble(n)
-	if trouble == analysis.Certificate {
+	trouble := analysis.EtcdFailureCause(n)
+	if trouble == analysis.BadCertificate {
 		return fixedRepair(d.reboot(n, remedy.Seen(), "The other members reject this member's certificate. Reboot the node to renew it:"))
 	}
 	if n.EtcdError.Value != "" {
@@ -316,7 +316,7 @@ func describeSlowMember(seconds float64) func(scope) message {
 	return func(on scope) message {
 		return message{
 			Summary:  fmt.Sprintf("etcd on %s is slow", on.names()),
-			Evidence: fmt.Sprintf("A request took %.1fs (normally under %.1fs). Likely cause: the disk or the machine is stalling.", seconds, analysis.QuickAnswer),
+			Evidence: fmt.Sprintf("A request took %.1fs (normally under %.1fs). Likely cause: the disk or the machine is stalling.", seconds, analysis.FastResponseSeconds),
 			Impact:   "etcd cannot rely on this member for quorum.",
 			Fix: fix(
 				advise(`Find "took too long" in the etcd log, and check what else uses the disk at those times, such as a backup:`),
@@ -330,7 +330,7 @@ func describeSlowMembers(slowest float64) func(scope) message {
 	return func(on scope) message {
 		return message{
 			Summary:  fmt.Sprintf("etcd on %s is slow", on.names()),
-			Evidence: fmt.Sprintf("Requests to several members took up to %.1fs (normally under %.1fs).", slowest, analysis.QuickAnswer),
+			Evidence: fmt.Sprintf("Requests to several members took up to %.1fs (normally under %.1fs).", slowest, analysis.FastResponseSeconds),
 			Impact:   "etcd may lose its leader at any time. Kubernetes API requests fail while there is no leader.",
 			Fix: fix(
 				advise("Check whether the nodes' disks share a host or a storage system, and what else uses it."),

@@ -21,12 +21,12 @@ func (p *Policy) apiServersWithout(node string) apiServers {
 	for _, n := range p.snapshot.Each() {
 		pod := n.StaticPod.Value
 		hasCrashed := slices.Contains([]string{"OOMKilled", "Error"}, pod.Ended.Reason)
-		isRecent := p.nodes.Clocks.Since(n, pod.Ended.At) < analysis.QuietAfterFailure
+		isRecent := p.nodes.Clocks.Since(n, pod.Ended.At) < analysis.CrashLoopWindow
 		switch serves := p.diagnosis.ServerOf(n).Serves; {
 		case n.Name == node:
 			servers.own = serves
 		case serves == rules.Fail:
-		case pod.Restarts >= analysis.ManyRestarts && hasCrashed && isRecent:
+		case pod.Restarts >= analysis.CrashLoopRestarts && hasCrashed && isRecent:
 			servers.crashLooping = append(servers.crashLooping, n.Name)
 		default:
 			servers.hasReliable = true

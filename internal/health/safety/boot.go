@@ -27,7 +27,7 @@ func (p *Policy) checkReturn(action Action, node string) []Blocker {
 // checkBoot returns the reasons why etcd or kube-apiserver might not start after a boot.
 func (p *Policy) checkBoot(n *cluster.Node) []Blocker {
 	var blockers []Blocker
-	isConfigUnknown := analysis.IsUnanswered(n.EtcdConfig) || (analysis.IsUnanswered(n.Stage) && !n.Services.Known())
+	isConfigUnknown := analysis.IsRequestFailure(n.EtcdConfig) || (analysis.IsRequestFailure(n.Stage) && !n.Services.Known())
 	if isConfigUnknown && p.etcd.HasHealthyMember(n) { // a reboot cannot make an unhealthy member worse
 		blockers = append(blockers, uncertain(BlockerReturn, "cannot verify that etcd and kube-apiserver would start again on %s after a boot", n.Name))
 	}
@@ -43,10 +43,10 @@ func (p *Policy) checkBoot(n *cluster.Node) []Blocker {
 // needsKubelet reports whether a node's kube-apiserver is serving without a running kubelet. Such a kube-apiserver would
 // not start again, unless a boot is known to repair the kubelet.
 func (p *Policy) needsKubelet(n *cluster.Node) bool {
-	if analysis.Silent(n) || !analysis.IsStopped(n, "kubelet") {
+	if analysis.IsUnreachable(n) || !analysis.IsStopped(n, "kubelet") {
 		return false
 	}
-	trouble := analysis.TroubleOf(analysis.Service(n, "kubelet"))
-	isCuredByBoot := slices.Contains([]analysis.Trouble{analysis.KernelFull, analysis.NoContainer}, trouble)
+	trouble := analysis.ServiceFailureCause(analysis.Service(n, "kubelet"))
+	isCuredByBoot := slices.Contains([]analysis.FailureCause{analysis.KernelLimit, analysis.NoContainer}, trouble)
 	return !isCuredByBoot && !p.diagnosis.IsInTransition(n) && p.diagnosis.ServerOf(n).Serves != rules.Fail
 }

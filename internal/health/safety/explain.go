@@ -15,21 +15,21 @@ func (p *Policy) WhySafe(action Action, name string) (why string) {
 	n, voters, rest := p.snapshot.Node(name), p.etcd.Quorum.Voters, p.etcd.Quorum.AfterRemoval(name)
 	certain, _ := p.etcd.Quorum.Remaining(name)
 	switch {
-	case n != nil && analysis.Silent(n):
+	case n != nil && analysis.IsUnreachable(n):
 		why = name + " is unreachable, but etcd has quorum without it"
 	case action.Leaves:
 		why = fmt.Sprintf("etcd will have %s left (quorum %d)", text.Count(len(rest.Votes), "member", "members"), rest.Majority())
 	default:
 		why = fmt.Sprintf("etcd keeps %d of %s (quorum %d)", certain, text.Count(len(voters.Votes), "member", "members"), voters.Majority())
 	}
-	if n != nil && !analysis.Silent(n) {
+	if n != nil && !analysis.IsUnreachable(n) {
 		why += p.caveats(n, action, certain == voters.Majority())
 	}
 	if names := p.nodes.Boots.RecentlyBooted(name); len(names) > 0 {
 		why += "; " + text.List(names) + " booted recently"
 	}
 	for i := range p.diagnosis.VIPs {
-		if v := &p.diagnosis.VIPs[i]; v.Holder() == name && analysis.IsInCloud(n) {
+		if v := &p.diagnosis.VIPs[i]; v.SoleOwner() == name && analysis.IsInCloud(n) {
 			why += "; moving " + v.Addr.String() + " requires a valid cloud API token, which vipctl cannot verify"
 		}
 	}
@@ -41,11 +41,11 @@ func (p *Policy) WhySafe(action Action, name string) (why string) {
 
 // caveats returns the notes on a safe action. isLast is true if etcd then needs all remaining members for quorum.
 func (p *Policy) caveats(n *cluster.Node, action Action, isLast bool) (notes string) {
-	unreachable := p.nodes.NamesOf(analysis.Silent)
+	unreachable := p.nodes.NamesOf(analysis.IsUnreachable)
 	if len(unreachable) > 0 && !action.Leaves && isLast {
 		notes = "; " + text.List(unreachable) + text.Verb(unreachable, " is", " are") + " unreachable, so no other node can be taken down"
 	}
-	if action.Name == Reset.Name && analysis.StoppedEtcd(n) {
+	if action.Name == Reset.Name && analysis.IsEtcdStopped(n) {
 		notes += "; etcd is not running on " + n.Name + ", so talosctl reset requires --graceful=false"
 	}
 	return notes
@@ -53,7 +53,7 @@ func (p *Policy) caveats(n *cluster.Node, action Action, isLast bool) (notes str
 
 // beforeUpgrade returns the steps that must precede a Talos upgrade of the node, or "" if there are none.
 func beforeUpgrade(n *cluster.Node) (steps string) {
-	removed := analysis.GoneArguments(n)
+	removed := analysis.UnsupportedArguments(n)
 	for _, release := range slices.Sorted(maps.Keys(removed)) {
 		if !analysis.HasRelease(n, release) {
 			steps += fmt.Sprintf("; before upgrading to Talos 1.%d, remove %s from cluster.etcd.extraArgs, or etcd will not start", release, text.List(removed[release]))

@@ -46,7 +46,7 @@ func (p *Policy) checkMeasurable(vips []netip.Addr) []Blocker {
 	var blockers []Blocker
 	for _, addr := range vips {
 		v := p.snapshot.VIP(addr)
-		if v == nil || !v.APIServer.Known() || analysis.KubeAPI(v.APIServer) >= analysis.Packet {
+		if v == nil || !v.APIServer.Known() || analysis.KubeAPILayer(v.APIServer) >= analysis.CertificateReceived {
 			continue
 		}
 		at := p.diagnosis.APIServerAt(addr)

@@ -23,10 +23,10 @@ func (p *Policy) checkOwner(addr netip.Addr, want string) []Blocker {
 		b := Blocker{ID: BlockerOwner, Reason: fmt.Sprintf("%s: %s", addr, v.Reason), Certain: isCertain}
 		return []Blocker{b.withFix("vipctl owner -o wide")}
 	case len(v.Silent) > 0:
-		b := uncertain(BlockerOwner, "%s owns %s, but %s could not be queried and may also have the address", v.Holder(), addr, text.List(v.Silent))
+		b := uncertain(BlockerOwner, "%s owns %s, but %s could not be queried and may also have the address", v.SoleOwner(), addr, text.List(v.Silent))
 		return []Blocker{b.withFix("vipctl owner -o wide")}
-	case want != "" && v.Holder() != want:
-		return []Blocker{certain(BlockerOwner, "%s has moved from %s to %s", addr, want, v.Holder()).withFix("vipctl owner")}
+	case want != "" && v.SoleOwner() != want:
+		return []Blocker{certain(BlockerOwner, "%s has moved from %s to %s", addr, want, v.SoleOwner()).withFix("vipctl owner")}
 	}
 	return nil
 }
@@ -38,7 +38,7 @@ func (p *Policy) checkHandover(v *analysis.VIP, node string) []Blocker {
 		return []Blocker{uncertain(BlockerOwner, "%s may be unable to release the VIP: %s", node, why)}
 	}
 	n := p.snapshot.Node(node)
-	isUnreachable := n != nil && analysis.Silent(n) // waiting for a handover would not help
+	isUnreachable := n != nil && analysis.IsUnreachable(n) // waiting for a handover would not help
 	if resigns == rules.Pass || isUnreachable {
 		return nil
 	}

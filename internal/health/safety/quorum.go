@@ -32,11 +32,11 @@ func (p *Policy) checkEtcd(action Action, node string) []Blocker {
 func (p *Policy) checkQuorum(action Action, node string) []Blocker {
 	voters, nodes := p.etcd.Quorum.Voters, len(p.snapshot.Nodes)
 	size := len(voters.Votes)
-	mayBeMember := func(o analysis.Outsider) bool { return o.State != analysis.Joining && o.State != analysis.Left }
+	mayBeMember := func(o analysis.NonMember) bool { return o.State != analysis.Joining && o.State != analysis.Left }
 	switch {
 	case size == 0:
 		return []Blocker{uncertain(BlockerQuorum, "the etcd member list is unavailable")}
-	case size == 1 && slices.ContainsFunc(p.etcd.Outsiders, mayBeMember):
+	case size == 1 && slices.ContainsFunc(p.etcd.NonMembers, mayBeMember):
 		return []Blocker{uncertain(BlockerQuorum, "only 1 of %d nodes is known to be an etcd member", nodes)}
 	case size == 1 && isHealthyVoter(p.etcd, node):
 		return checkOnlyVoter(action, node, nodes)
@@ -100,12 +100,12 @@ func checkFailoverQuorum(etcd *analysis.Etcd, addr netip.Addr) []Blocker {
 
 func isHealthyVoter(etcd *analysis.Etcd, node string) bool {
 	return slices.ContainsFunc(etcd.Members, func(m *analysis.Member) bool {
-		return m.Name() == node && !m.Learner && m.IsWell()
+		return m.Name() == node && !m.Learner && m.IsHealthy()
 	})
 }
 
 // quorumAfter reports whether etcd has quorum after the action. Removing a member also requires quorum beforehand.
-func quorumAfter(etcd *analysis.Etcd, name string, action Action) quorum.Answer {
+func quorumAfter(etcd *analysis.Etcd, name string, action Action) quorum.VoteResult {
 	if !action.Leaves {
 		return etcd.Quorum.Without(name)
 	}
@@ -140,7 +140,7 @@ func describeMissingMembers(etcd *analysis.Etcd, except string) (failures []stri
 	var unhealthy, unreachable []string
 	for _, m := range etcd.Members {
 		switch {
-		case m.Learner, m.Name() == except, m.ID == except, m.IsWell():
+		case m.Learner, m.Name() == except, m.ID == except, m.IsHealthy():
 		case m.State == analysis.Leaving:
 			failures = append(failures, m.Label()+" is "+m.Detail)
 		case m.IsKnown():

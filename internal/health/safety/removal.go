@@ -10,7 +10,7 @@ func (p *Policy) checkRemoval(action Action, node string) []Blocker {
 	switch {
 	case isHealthyVoter(p.etcd, node):
 		return []Blocker{certain(action.Name, "%s is a healthy etcd member. "+crashLoop+". Use talosctl reset, which removes the member and wipes the node", node)}
-	case n != nil && p.etcd.Liveness.RunsUnreachable(n):
+	case n != nil && p.etcd.Liveness.IsRunningButUnreachable(n):
 		return []Blocker{certain(action.Name, "%s is still running, and only its Talos API is unreachable. "+crashLoop, node)}
 	case n != nil && p.etcd.MayHaveMember(n):
 		return []Blocker{uncertain(action.Name, "etcd may still be running on %s. "+crashLoop, node)}

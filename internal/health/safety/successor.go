@@ -40,7 +40,7 @@ func (p *Policy) checkMove(v *analysis.VIP, node string) (*Move, []Blocker) {
 	}
 	next := p.diagnosis.MoveOf(v, node)
 	served, why := next.Verdict()
-	isOwner := v.Holder() == node || (len(v.Owners) == 0 && v.Last == node)
+	isOwner := v.SoleOwner() == node || (len(v.Owners) == 0 && v.LastOwner == node)
 	if !isOwner {
 		mayOwn := len(v.Owners) == 0 && slices.Contains(v.Silent, node)
 		if mayOwn && served != rules.Pass {
@@ -76,9 +76,9 @@ func (p *Policy) checkMove(v *analysis.VIP, node string) (*Move, []Blocker) {
 
 // isAPIDown reports whether every kube-apiserver refuses connections, and whether none is known to respond.
 func (p *Policy) isAPIDown() (certainly, possibly bool) {
-	refuses := func(n *cluster.Node) bool { return analysis.KubeAPI(n.APIServer) == analysis.Host }
+	refuses := func(n *cluster.Node) bool { return analysis.KubeAPILayer(n.APIServer) == analysis.HostReached }
 	responds := func(n *cluster.Node) bool {
-		return analysis.KubeAPI(n.APIServer) >= analysis.Packet || p.diagnosis.ServerOf(n).Serves == rules.Pass
+		return analysis.KubeAPILayer(n.APIServer) >= analysis.CertificateReceived || p.diagnosis.ServerOf(n).Serves == rules.Pass
 	}
 	return p.nodes.Count(refuses) == len(p.snapshot.Nodes), p.nodes.Count(responds) == 0
 }

@@ -37,9 +37,9 @@ func logsOf(d *rules.Diagnosis) (worth []nodeLog) {
 
 // endedServices are the services of a node that have ended without saying why. Etcd's log has been read by then.
 func endedServices(n *cluster.Node) (logs []string) {
-	for _, s := range analysis.Held(n) {
-		isExplained := strings.Contains(s.Why, "last log") && analysis.TroubleOf(s) != analysis.Usage
-		if s.ID != "etcd" && analysis.HasStarted(n, s.ID) && !isExplained && analysis.WaitsFor(s) == "" {
+	for _, s := range analysis.FailingServices(n) {
+		isExplained := strings.Contains(s.Why, "last log") && analysis.ServiceFailureCause(s) != analysis.UsageOnly
+		if s.ID != "etcd" && analysis.HasStarted(n, s.ID) && !isExplained && analysis.AwaitedService(s) == "" {
 			logs = append(logs, s.ID)
 		}
 	}
@@ -63,17 +63,17 @@ func endedContainers(d *rules.Diagnosis, n *cluster.Node) (logs []string) {
 // stillRunning are etcd, if it can say how long it waits for its disk or since when it misses others, and the kernel, if the machine
 // itself may be the trouble.
 func stillRunning(d *rules.Diagnosis, n *cluster.Node) (logs []string) {
-	isLostMember := func(n *cluster.Node) bool { return analysis.Silent(n) && d.Etcd.MemberOn(n) != nil }
-	if isSlow := n.EtcdTook.Value > slowEtcd; !analysis.StoppedEtcd(n) && (isSlow || d.Nodes.Count(isLostMember) > 0) {
+	isLostMember := func(n *cluster.Node) bool { return analysis.IsUnreachable(n) && d.Etcd.MemberOn(n) != nil }
+	if isSlow := n.EtcdTook.Value > slowEtcd; !analysis.IsEtcdStopped(n) && (isSlow || d.Nodes.Count(isLostMember) > 0) {
 		logs = append(logs, "etcd")
 	}
-	lost, _ := analysis.LostTo(n)
+	lost, _ := analysis.FailedConnections(n)
 	_, left := d.Nodes.Boots.BlockingServices(n)
-	held := analysis.Held(n)
+	held := analysis.FailingServices(n)
 	mayBeDisk := func(s cluster.Service) bool {
-		return analysis.TroubleOf(s) == analysis.DiskFails || (s.ID == "etcd" && analysis.EndsByItself(s))
+		return analysis.ServiceFailureCause(s) == analysis.DiskError || (s.ID == "etcd" && analysis.HasExitedUnexpectedly(s))
 	}
-	if left > 0 || lost >= analysis.ManyLost || len(held) > 1 || slices.ContainsFunc(held, mayBeDisk) {
+	if left > 0 || lost >= analysis.PacketLossThreshold || len(held) > 1 || slices.ContainsFunc(held, mayBeDisk) {
 		logs = append(logs, cluster.KernelLog)
 	}
 	return logs
@@ -87,13 +87,13 @@ const slowEtcd = 0.3
 func doubtsPaths(d *rules.Diagnosis) bool {
 	isDoubtful := func(n *cluster.Node) bool {
 		isVague := slices.Contains([]cluster.Reason{cluster.NoConnection, cluster.Silent}, n.Reachable.Reason)
-		server := analysis.KubeAPI(n.APIServer)
-		isHalfDead := analysis.Responds(n) && (server == analysis.Nothing || server == analysis.Port)
-		return n.Via != "" || isVague && d.Etcd.Liveness.RunsUnreachable(n) || isHalfDead || d.Nodes.Paths.IsSlow(n) || d.Nodes.Paths.IsSlowest(n) || d.Etcd.SlowResponseTime(n) > 0
+		server := analysis.KubeAPILayer(n.APIServer)
+		isHalfDead := analysis.Responds(n) && (server == analysis.NoResponse || server == analysis.PortOpen)
+		return n.Via != "" || isVague && d.Etcd.Liveness.IsRunningButUnreachable(n) || isHalfDead || d.Nodes.Paths.IsSlow(n) || d.Nodes.Paths.IsSlowest(n) || d.Etcd.SlowResponseTime(n) > 0
 	}
 	loses := func(v analysis.VIP) bool { // a VIP that no node has loses every connection
 		server := d.Snapshot.VIP(v.Addr).APIServer.Value
-		return server.Lost > 0 && (server.Lost < server.Tried || v.Holder() != "")
+		return server.Lost > 0 && (server.Lost < server.Tried || v.SoleOwner() != "")
 	}
 	isRepeated := func(n *cluster.Node) bool { return n.Tries != nil }
 	return !d.Snapshot.Forwarded && d.Nodes.Count(isRepeated) == 0 && (d.Nodes.Count(isDoubtful) > 0 || slices.ContainsFunc(d.VIPs, loses))
@@ -106,7 +106,7 @@ const lately = 10 * time.Minute
 // more moves.
 func movedLately(d *rules.Diagnosis) bool {
 	return slices.ContainsFunc(d.VIPs, func(v analysis.VIP) bool {
-		owner := d.Snapshot.Node(v.Holder())
+		owner := d.Snapshot.Node(v.SoleOwner())
 		if owner == nil || d.Snapshot.VIP(v.Addr).Moved != nil {
 			return false
 		}

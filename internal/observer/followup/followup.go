@@ -74,12 +74,12 @@ func (q *inquiry) readLog(ctx context.Context, log nodeLog, at cluster.Node) {
 	switch log.of {
 	case cluster.KernelLog:
 		nodeTime := q.snap.TakenAt.Add(analysis.Seconds(analysis.ClockOf(&at).Ahead))
-		line.Line, line.Times = logline.OfKernel(words, nodeTime.Add(-maxKernelMessageAge))
+		line.Line, line.Times = logline.KernelFault(words, nodeTime.Add(-maxKernelMessageAge))
 	case "etcd": // it runs, or its log would have been read before
-		line.Line = logline.SlowDisk(words)
+		line.Line = logline.DescribeSlowDisk(words)
 		q.noteSilence(at, words)
 	default:
-		line.Line, _ = logline.OfProgram(words)
+		line.Line, _ = logline.ExitReason(words)
 	}
 	log.node.Logs = append(log.node.Logs, line) // also if it says nothing, so that it is not read again
 	i := slices.IndexFunc(log.node.Services.Value, func(s cluster.Service) bool { return s.ID == log.of })
@@ -92,8 +92,8 @@ func (q *inquiry) readLog(ctx context.Context, log nodeLog, at cluster.Node) {
 func (q *inquiry) noteSilence(at cluster.Node, etcdLog string) {
 	etcd := analysis.Of(q.snap)
 	for _, m := range at.Members.Value {
-		if n := etcd.Member(m.ID); n != nil && n.Node != nil && analysis.Silent(n.Node) {
-			q.snap.Node(n.Node.Name).SilentSince = logline.LostPeer(etcdLog, m.ID)
+		if n := etcd.Member(m.ID); n != nil && n.Node != nil && analysis.IsUnreachable(n.Node) {
+			q.snap.Node(n.Node.Name).SilentSince = logline.PeerLostSince(etcdLog, m.ID)
 		}
 	}
 }
