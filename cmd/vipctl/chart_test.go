@@ -104,7 +104,7 @@ func TestChartAppliesImageValuesToAgent(t *testing.T) {
 		},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			changes := append(tt.changes, "agent:\n  enabled: false", "agent:\n  enabled: true", "  args: []", "  args: [--no-color]")
+			changes := slices.Concat(tt.changes, []string{"agent:\n  enabled: false", "agent:\n  enabled: true", "  args: []", "  args: [--no-color]"})
 			rendered, err := yaml.Marshal(agentContainer(t, chartObject(t, "agent.yaml", changes...)))
 			if err != nil {
 				t.Fatal(err)

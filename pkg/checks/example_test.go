@@ -36,6 +36,6 @@ func ExampleAssess() {
 	// Output:
 	// 10.7.0.50 is on cp-1
 	// cp-2 (10.7.0.12) is unreachable
-	// so Do not reboot cp-1 or cp-3 now, because etcd would lose quorum.
+	// so Do not reboot cp-1 or cp-3 now: etcd would lose quorum.
 	// Can I reboot cp-1? no: etcd would lose quorum without cp-1. cp-2 is unreachable. Quorum requires 2 of 3 members
 }

@@ -144,3 +144,6 @@ func quoteError(introduction, errorMessage string) string {
 	}
 	return joinSentences([]string{introduction + ": " + errorMessage})
 }
+
+// statusOK is the HTTP status of a ready kube-apiserver. This package does no I/O, so it does not import net/http.
+const statusOK = 200

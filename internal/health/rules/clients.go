@@ -282,7 +282,7 @@ func identifyForeignServer(d *Diagnosis, server cluster.APIServer, endpoint stri
 			return ""
 		}
 		if len(names) == 0 {
-			return "its certificate has no names"
+			return "its certificate has no SANs"
 		}
 		return "its certificate is for " + text.List(names)
 	}

@@ -23,7 +23,7 @@ var clocksAgreeCheck = Check{
 	ID:       ClocksAgree,
 	Category: CategoryNodes,
 	Title:    "the clocks of all control plane nodes are in sync",
-	Impact:   "etcd logs warnings above 1s of clock skew, and certificates and tokens are rejected above 1m.",
+	Impact:   "etcd logs warnings when clock skew exceeds 1s. Certificates and tokens can be rejected when it exceeds 1m.",
 	Requires: requireClocks,
 	Rules:    []Rule{checkTimeServers, checkClockSkew},
 	Details: []string{

@@ -15,8 +15,8 @@ import (
 // it is proven to be necessary and etcd can tolerate it.
 
 // talosctlOn returns a talosctl command for exactly one node.
-func talosctlOn(n *cluster.Node, format string, words ...string) []remedy.Step {
-	return talosctl([]string{n.At()}, format, words...)
+func talosctlOn(n *cluster.Node, subcommand string) []remedy.Step {
+	return talosctl([]string{n.At()}, subcommand)
 }
 
 // takeDown returns steps that take a node down if etcd tolerates the loss of the node. Otherwise it

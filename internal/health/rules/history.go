@@ -227,7 +227,7 @@ func lostLeaderSymptom(nodes []string) Symptom {
 func describeReplacedLeader(on scope) message {
 	return message{Summary: on.plural(
 		fmt.Sprintf("etcd held an election after losing contact with its leader on %s", on.names()),
-		fmt.Sprintf("etcd held elections after losing contact with successive leaders on %s", on.names()),
+		fmt.Sprintf("etcd held elections after losing contact with its leader (%s, in turn)", on.names()),
 	)}
 }
 

@@ -248,7 +248,7 @@ func zombieMembersSymptom(d *Diagnosis, n *cluster.Node, zombies []cluster.Membe
 				Summary: fmt.Sprintf("etcd on %s lists %s", on.names(), count),
 				Evidence: fmt.Sprintf("No node runs %s, and the other members do not list %s. Likely cause: an upgrade to etcd 3.6 restored removed members.",
 					text.Any(labels), text.Verb(labels, "it", "them")),
-				Impact:      "If the unknown members count toward the quorum size, etcd may need more votes than are available.",
+				Impact:      "The unknown members may count toward quorum, so etcd could lose quorum even with all nodes up.",
 				Fix:         steps,
 				BlockReason: fmt.Sprintf("etcd on %s lists %s that no node runs, so quorum may need more votes than are available", on.names(), count),
 			}

@@ -55,9 +55,9 @@ func talosctl(addresses []string, format string, words ...string) []remedy.Step 
 }
 
 // talosctlEach returns a separate talosctl command for each address.
-func talosctlEach(addresses []string, format string, words ...string) (steps []remedy.Step) {
+func talosctlEach(addresses []string, subcommand string) (steps []remedy.Step) {
 	for _, address := range addresses {
-		steps = append(steps, talosctl([]string{address}, format, words...)...)
+		steps = append(steps, talosctl([]string{address}, subcommand)...)
 	}
 	return steps
 }

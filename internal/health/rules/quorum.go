@@ -197,7 +197,7 @@ func describeQuorumLost(d *Diagnosis) func(scope) message {
 
 	var fallback []remedy.Step
 	if d.Etcd.Quorum.Shortfall() == 1 && len(recoverable) > 1 {
-		fallback = advise("Recovering either %s is enough to restore etcd quorum and the VIP.", text.Any(recoverable))
+		fallback = advise("Recovering either %s restores etcd quorum and the VIP.", text.Any(recoverable))
 	}
 	fallback = fix(fallback, d.restore())
 	return func(on scope) message {
@@ -239,7 +239,7 @@ func describeQuorumAtRisk(d *Diagnosis, members []string, modal string) func(sco
 			Evidence:    healthyVoterCount(d) + ".",
 			Fix:         showEtcdMembers(),
 			BlockReason: fmt.Sprintf("etcd %s lose quorum (%s)", modal, healthyVoterCount(d)),
-			Warning:     fmt.Sprintf("Do not reboot %s now, because etcd %s lose quorum.", text.Any(members), modal),
+			Warning:     fmt.Sprintf("Do not reboot %s now: etcd %s lose quorum.", text.Any(members), modal),
 		}
 	}
 }

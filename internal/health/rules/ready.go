@@ -2,7 +2,6 @@ package rules
 
 import (
 	"fmt"
-	"net/http"
 	"strings"
 	"time"
 
@@ -99,7 +98,7 @@ func classifyReadiness(d *Diagnosis, n *cluster.Node) (*symptomType, func(scope)
 // hasStalePodStatus reports whether Talos has not refreshed the status of a node's pods since the
 // kubelet or kube-apiserver started.
 func hasStalePodStatus(d *Diagnosis, n *cluster.Node) bool {
-	serverJustStarted := n.APIServer.Value.Status == http.StatusOK && analysis.OnlyUnmetConditions(n, "kube-apiserver")
+	serverJustStarted := n.APIServer.Value.Status == statusOK && analysis.OnlyUnmetConditions(n, "kube-apiserver")
 	return (serverJustStarted || d.Nodes.IsKubeletRestarting(n)) && analysis.OnlyUnmetConditions(n, "staticPods", "nodeReady")
 }
 

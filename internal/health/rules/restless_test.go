@@ -96,7 +96,7 @@ func TestFarNodeAllowsDrills(t *testing.T) {
 	if problems := a.Problems(a.Run(checks.All())); len(problems) != 1 {
 		t.Fatalf("problems are %+v; want the path to cp-2", problems)
 	}
-	if err := a.Guard(checks.Aim{VIP: snap.TestVIP, Target: "cp-3"}); err != nil {
+	if err := a.Guard(checks.Aim{VIP: snap.TestVIP, Target: "cp-3"}); err != nil { //nolint:staticcheck // the deprecated wrapper must keep working
 		t.Errorf("a drill of cp-3 is refused: %v", err)
 	}
 }

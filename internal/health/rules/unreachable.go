@@ -2,7 +2,6 @@ package rules
 
 import (
 	"fmt"
-	"net/http"
 	"slices"
 	"strings"
 	"time"
@@ -269,9 +268,8 @@ func stalledConnectionFix(on scope) []remedy.Step {
 
 func maintenanceModeFix(on scope) []remedy.Step {
 	steps := fix(
-		advise("Apply the machine configuration:"),
+		advise("Check that the disk is present, then apply the configuration:"),
 		applyConfigInsecurely(on),
-		advise("If a node loses its configuration again, check for a missing disk."),
 	)
 	if len(on.nodes) > 1 && on.coversCluster() {
 		steps = fix(steps,
@@ -323,7 +321,7 @@ func lostMemberFix(d *Diagnosis, n *cluster.Node) []remedy.Step {
 		return nil
 	}
 	if n.Reachable.Reason == cluster.Maintenance {
-		return d.removeMember(member, remedy.OnlyIf("the node returns with a different hostname, which leaves its old etcd member behind"))
+		return d.removeMember(member, remedy.OnlyIf("the node rejoins under a new hostname"))
 	}
 	offline := d.Nodes.Count(func(n *cluster.Node) bool { return n.Reachable.Reason == cluster.NoConnection })
 	if preventsEtcdJoin(d, n) || (offline > 1 && d.Etcd.Quorum.Current() == quorum.Won) {
@@ -385,7 +383,7 @@ func describeTalosAPIDown(on scope) message {
 		Evidence: runningNodeEvidence(on),
 		Impact:   talosAPIOutageImpact(on),
 		Fix: fix(
-			advise("Retry in a minute. Talos restarts its API automatically if the API has exited."),
+			advise("Retry in a minute. Talos restarts a failed API automatically."),
 			advise("If the problem persists, check the console of %s.", on.names()),
 			next,
 		),
@@ -398,7 +396,7 @@ func talosAPIOutageImpact(on scope) string {
 
 // kubernetesStatusFix suggests kubectl if no node's Talos API is usable but a kube-apiserver is ready.
 func kubernetesStatusFix(on scope) []remedy.Step {
-	hasReadyServer := func(n *cluster.Node) bool { return n.APIServer.Value.Status == http.StatusOK }
+	hasReadyServer := func(n *cluster.Node) bool { return n.APIServer.Value.Status == statusOK }
 	if !on.coversCluster() || on.d.Nodes.Count(hasReadyServer) == 0 {
 		return nil
 	}
@@ -420,11 +418,11 @@ func runningNodeEvidence(on scope) string {
 	}
 	evidence := "The node is running."
 	if len(services) > 0 {
-		evidence = fmt.Sprintf("The node is running: its %s %s.", text.List(services), text.Verb(services, "responds", "respond"))
+		evidence = fmt.Sprintf("The node is up: its %s %s.", text.List(services), text.Verb(services, "responds", "respond"))
 	}
 	for i := range d.VIPs {
 		if v := &d.VIPs[i]; v.RespondingNode() == n.Name {
-			evidence += fmt.Sprintf(" %s owns the VIP %s.", n.Name, v.Addr)
+			evidence += fmt.Sprintf(" It owns %s.", v.Addr)
 		}
 	}
 	return evidence

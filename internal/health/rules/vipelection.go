@@ -162,7 +162,7 @@ func notInElectionSymptom(d *Diagnosis, n *cluster.Node, addr netip.Addr) Sympto
 }
 
 func describeLinkStates(node string, up, down []string) string {
-	states := fmt.Sprintf("No Ethernet interface on %s is known to be up", node)
+	states := fmt.Sprintf("%s reports no Ethernet interface as up", node)
 	if len(up) > 0 {
 		states = fmt.Sprintf("On %s, %s %s up", node, text.List(up), text.Verb(up, "is", "are"))
 	}

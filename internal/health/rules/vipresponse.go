@@ -291,8 +291,8 @@ func vipLosesConnectionsSymptom(v *analysis.VIP, server cluster.APIServer) *Symp
 				Impact:   "Clients of the VIP fail intermittently.",
 				Effect:   fmt.Sprintf("Clients of %s fail intermittently.", on.vips()),
 				Fix: fix(
-					advise("Bonds, trunks and hypervisor firewalls treat connections differently depending on the port. "+
-						"Check the firewall and each bond or trunk member on the path to %s.", cmp.Or(on.labels(), "the VIP owner")),
+					advise("Check the hypervisor firewall and each bond or trunk member on the path to %s. "+
+						"Connections are hashed by TCP source port, so one broken path affects only some of them.", cmp.Or(on.labels(), "the VIP owner")),
 					retryFromOtherMachine("vipctl doctor"),
 				),
 			}

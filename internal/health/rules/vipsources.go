@@ -288,7 +288,7 @@ func fixFinding(on scope, v *analysis.VIP, finding vip.Finding) []remedy.Step {
 		return fix(flushVIPNeighbor(on),
 			advise("If a load balancer or a router forwards traffic to %s, run vipctl again from the nodes' own network.", on.vips()))
 	case vip.OwnerWithoutKey: // the election was already read, so reading it again would not help
-		stillOwns := remedy.OnlyIf("%s still owns %s in a minute, after its etcd lease has expired", n.Name, on.vips())
+		stillOwns := remedy.OnlyIf("%s still owns %s after one minute, when its etcd lease has expired", n.Name, on.vips())
 		return d.reboot(n, stillOwns, fmt.Sprintf("Reboot %s to remove the address:", n.Name))
 	case vip.KeyWithoutOwner:
 		return withIntro(talosctl(on.addresses(), "logs controller-runtime"), "Find out why %s has not acquired the VIP:", on.names())

@@ -48,7 +48,7 @@ const (
 	// Rules: checkBoot, checkSymptoms.
 	BlockerReturn = "return"
 
-	// BlockerStability means that other nodes failed recently.
+	// BlockerStability means that other nodes failed recently. It applies to can-i only, not to drills.
 	// Rules: checkCrashLoops, checkSymptoms.
 	BlockerStability = "stability"
 

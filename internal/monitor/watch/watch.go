@@ -138,8 +138,8 @@ func (h handler) Handle(ctx context.Context, input any) error {
 	case eventloop.Tick:
 		h.nextTick = time.Now().Add(tick)
 	case pollResult:
-		if input.isDiscovery && input.err != nil { // a full poll follows, with a longer timeout
-			return nil
+		if input.isDiscovery && input.err != nil {
+			return nil //nolint:nilerr // a full poll follows, with a longer timeout
 		}
 		if !input.isDiscovery {
 			h.storePoll(input)
