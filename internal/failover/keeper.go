@@ -1,8 +1,8 @@
-// Package failover decides when a VIP must be taken from its owner.
+// Package failover decides when to move a VIP away from its owner.
 //
-// Talos elects the owner in etcd. If the owner dies, the next node takes the VIP once the dead one's lease has expired,
-// which takes up to a minute. Revoking that lease has the same effect at once. An owner that is alive sees that it has
-// lost, and removes the address.
+// Talos elects the owner in etcd. If the owner fails, the next node acquires the VIP once the owner's lease
+// has expired, which takes up to a minute. Revoking the lease has the same effect immediately. An owner that
+// is still running detects that it has lost the election and removes the address.
 package failover
 
 import (
@@ -17,97 +17,110 @@ import (
 )
 
 const (
-	// goneAfter is how long all attempts must go unanswered before a host counts as gone, unless Keeper.GoneAfter says
-	// otherwise. Within one segment, an answer takes less than a millisecond.
+	// failureThreshold is how long all probes must fail before a host is considered down, unless
+	// Controller.FailureThreshold overrides it. Within one network segment, a response takes less than a
+	// millisecond.
 	goneAfter = 200 * time.Millisecond
-	// unservedAfter is how long a kube-apiserver can be away: one that restarts is back sooner.
+	// notServingThreshold is how long a kube-apiserver may be unavailable. A restart takes less time.
 	unservedAfter = 10 * time.Second
-	// followsWithin is how long a kube-apiserver can take to serve again after its etcd. It renews its entry there, by which an agent
-	// judges it, every 10 s.
+	// apiServerRecoveryTimeout is how long a kube-apiserver may take to serve again after its etcd member has
+	// recovered. The agent evaluates a kube-apiserver by its endpoint entry in etcd, which is renewed every
+	// 10s.
 	followsWithin = 15 * time.Second
-	// readyWithin is how old a good answer of a kube-apiserver can be. When the node that led etcd is lost, no
-	// kube-apiserver is ready until etcd has a new leader.
+	// readyMaxAge is how long a successful readiness probe stays valid. After the etcd leader fails, no
+	// kube-apiserver is ready until etcd has elected a new leader.
 	readyWithin = 5 * time.Second
-	// addsWithin is how long a node that has won can take to add the address. It needs some milliseconds, but in a cloud it
-	// first calls the provider's API several times.
+	// acquireTimeout is how long the election winner may take to add the address. That usually takes
+	// milliseconds, but in a cloud the node first calls the provider's API several times.
 	addsWithin = 30 * time.Second
-	// removesWithin is how long a former owner that is back can take to notice that it has lost, and to remove the address.
+	// reconnectGracePeriod is how long a reconnected former owner may take to detect that it has lost the
+	// election and to remove the address.
 	removesWithin = 300 * time.Millisecond
-	// letsGoWithin is how long a node can take to remove the address after its kubelet was restarted. A machine that hangs never
-	// does, but its kernel still accepts connections.
+	// releaseTimeout is how long a node may take to remove the address after a kubelet restart. A hung
+	// machine never removes the address, although its kernel still accepts connections.
 	letsGoWithin = 10 * time.Second
-	// heldAtMost is the longest that a node which is cut off has the VIP: it removes the address once its lease has expired, 60 s
-	// after it was last renewed.
+	// maxPartitionedOwnership is the longest that a partitioned node keeps the VIP. The node removes the
+	// address when its lease expires, 60s after the last renewal.
 	heldAtMost = 62 * time.Second
-	// staysBackFor is how long after its loss a node can still mislead others. It counts from its loss of the VIP.
+	// staleOwnerWindow is how long after losing the VIP a former owner can still attract its traffic.
 	staysBackFor = 90 * time.Second
-	// avoidedFor is how long a VIP stays away from a live node that did not serve it, so that two such nodes do
-	// not pass it back and forth.
+	// moveCooldown is the minimum time between two moves of a VIP away from the same node for not serving the
+	// Kubernetes API. It keeps two such nodes from passing the VIP back and forth.
 	avoidedFor = 10 * time.Minute
-	// followedWithin is the longest between two looks at the election after which it is known how its owner lost it.
+	// maxObservationGap is the longest gap between two reads of the election across which a change of owner
+	// is still attributed to the previous owner being unreachable.
 	followedWithin = 10 * time.Second
 )
 
-// Seen is what is known of a VIP and its cluster at one moment.
+// Observation is the state of a VIP and its cluster at one point in time.
 type Seen struct {
-	Now  time.Duration // on the clock of the probes
-	Time time.Time     // the same moment as a time of day, which also goes on while this machine sleeps
-	// Host are connections to the VIP. A refused one counts as answered, because some host has the address. Ready are
-	// requests to the kube-apiserver there, answered only by one that is ready.
+	Now  time.Duration // on the probe clock
+	Time time.Time     // the same instant on the wall clock, which also advances while this machine sleeps
+	// TCP holds the results of TCP probes to the VIP. A refused connection counts as a success, because it
+	// proves that some host has the address. Ready holds the results of readiness probes to the
+	// kube-apiserver at the VIP.
 	Host, Ready Pulse
-	Nodes       []Node // all control-plane nodes
-	// Queue is the election: the owner, then the others in the order in which they take over. It is empty if etcd does not
-	// answer, because it has no majority or no leader.
+	Nodes       []Node // all control plane nodes
+	// Queue lists the election candidates: the owner, then the standby nodes in takeover order. Queue is
+	// empty if etcd is unavailable because it has no quorum or no leader.
 	Queue []cluster.Candidate
 }
 
-// Node is what is known of a control-plane node.
+// Node is the observed state of a control plane node.
 type Node struct {
-	Name string // its host name, by which the queue has it
-	// Host are connections to its Talos API from this machine, and Ready requests to its kube-apiserver: see Seen.
+	Name string // the hostname, which identifies the node in the election
+	// TCP holds the results of TCP probes from this machine to the node. Ready holds the results of readiness
+	// probes to the node's kube-apiserver. See Observation for what counts as a success.
 	Host, Ready Pulse
-	// Elsewhere are other ways to the node, tried while Host fails: its kube-apiserver, and its Talos API through every
-	// other node. An agent tries none, because its node IsJudgedHere.
+	// Indirect holds the results of probes over other paths, which are tried while TCP fails: the node's
+	// kube-apiserver port, and its Talos API proxied through every other node. An agent sends no indirect
+	// probes and sets TrustLocalProbes instead.
 	Elsewhere Pulse
-	// IsJudgedHere says that what this machine sees of the node is enough, because etcd's leader runs here.
+	// TrustLocalProbes is true if this machine's probes need no confirmation, because the etcd leader runs on
+	// this machine.
 	IsJudgedHere bool
-	// Etcd are reads that its etcd answers only while it follows a leader.
+	// Etcd holds the results of reads that the node's etcd member serves only while it has a leader.
 	Etcd Pulse
-	// Says is what the node last said of itself. It is asked while the VIP depends on its word: see Awaits.
+	// Status is the node's latest self-reported state. It is queried only while a decision depends on it (see
+	// Controller.NeedsStatus).
 	Says Report
 }
 
-// Report is what a node says of itself. The zero value says nothing.
+// NodeStatus is the state that a node reports about itself. The zero value means that the state is unknown.
 type Report struct {
-	At     time.Duration // when it was asked, on the clock of the probes
+	At     time.Duration // when the node was queried, on the probe clock
 	HasVIP bool
 	Uptime time.Duration
-	Booted time.Time // on the node's own clock, as the IDs of its leases
+	Booted time.Time // on the node's own clock, like the timestamps in its lease IDs
 }
 
-// Connected takes in an attempt to connect to the node.
+// RecordTCP records the result of a TCP probe to the node.
 func (n *Node) Connected(began time.Duration, answered bool) {
 	n.Host.Add(began, answered)
-	if n.Host.FailingFor() >= goneAfter { // so its services cannot answer, whatever their state
+	if n.Host.FailingFor() >= goneAfter { // failed service probes are meaningless while the host is down
 		n.Ready.forget()
 		n.Etcd.forget()
 	}
 }
 
-// Step is what to do now. The zero value means that nothing is wrong.
+// Decision is the action to take for a VIP. The zero value means that no action is needed.
 type Step struct {
-	// Lease is the one to revoke, "" if none, and Host the host name of the node that has it.
+	// Lease is the lease to revoke, or "" if there is none. Host is the hostname of the affected node.
 	Lease, Host string
-	// Restart says to restart the kubelet of Host instead: the node then releases the VIP without the help of its etcd.
+	// Restart requests a restart of the kubelet on Host instead of a revocation. The restart makes the node
+	// release the VIP without involving its etcd member.
 	Restart bool
-	// Found is what was wrong with Host, "" if there is nothing to do.
+	// Fault is the problem found on Host, or "" if there is no action to take.
 	Found Trouble
-	// Reason says why, as a clause. Without a lease it is why a VIP that does not answer is not moved.
+	// Reason is a clause that explains the action. If there is no action, Reason explains why an unavailable
+	// VIP is not being moved.
 	Reason string
 }
 
-// Leases are those to revoke, in this order, given the queue from which the step follows. A node has one for each link with
-// the VIP, and would win with its next one: that is wanted only if the VIP must just be announced again.
+// Leases returns the leases to revoke, in order, given the queue on which the decision was based. A node
+// holds one lease per interface with the VIP and would win again with its next lease. All of the owner's
+// leading leases are therefore returned, unless only one lease is stale or the VIP only needs to be announced
+// again.
 func (s Step) Leases(queue []cluster.Candidate) []string {
 	if s.Lease != queue[0].Lease || s.Found == Leftover || s.Found == StaleNeighbours {
 		return []string{s.Lease}
@@ -119,7 +132,7 @@ func (s Step) Leases(queue []cluster.Candidate) []string {
 	return own
 }
 
-// others is the queue from the first node on that is not the owner.
+// standbys returns the rest of the queue, starting at the first candidate that is not the owner.
 func others(queue []cluster.Candidate) []cluster.Candidate {
 	i := slices.IndexFunc(queue, func(c cluster.Candidate) bool { return c.Hostname != queue[0].Hostname })
 	if i < 0 {
@@ -128,50 +141,56 @@ func others(queue []cluster.Candidate) []cluster.Candidate {
 	return queue[i:]
 }
 
-// Trouble is why a node loses a lease.
+// Fault is the reason why a node's lease is revoked.
 type Trouble string
 
-// The kinds of trouble.
+// The faults that lead to a revocation.
 const (
-	Silent          Trouble = "silent"   // it had the VIP, and was dead or cut off
-	Unfit           Trouble = "unfit"    // it had the VIP, and did not serve the Kubernetes API
-	Leftover        Trouble = "leftover" // it did not have the VIP: the lease was from an earlier campaign
-	StaleNeighbours Trouble = "unheard"  // it has the VIP and serves, but some clients may still look for it at the last owner
+	Silent          Trouble = "silent"   // the owner was down or partitioned
+	Unfit           Trouble = "unfit"    // the owner was not serving the Kubernetes API
+	Leftover        Trouble = "leftover" // the node did not have the VIP, and its lease was from an earlier campaign
+	StaleNeighbours Trouble = "unheard"  // the owner is healthy, but clients may still send to the previous owner
 )
 
-// Keeper decides for one VIP, and remembers what it has decided. The zero value is ready to use.
+// Controller makes the failover decisions for one VIP and keeps the history that they depend on. The zero
+// value is ready to use.
 type Keeper struct {
-	// GoneAfter is how long all attempts must go unanswered before a host counts as gone, 0 for 200 ms.
+	// FailureThreshold is how long all probes must fail before a host is considered down. Zero means 200ms.
 	GoneAfter time.Duration
-	// CannotRestart says that the program that acts cannot restart a kubelet.
+	// CannotRestart is true if the caller cannot restart a kubelet.
 	CannotRestart bool
-	// Announces says that the owner of the VIP announces it again and again after a move, so that every client learns the new
-	// owner even while the old one still has the address.
+	// Announces is true if the new owner announces the VIP repeatedly after a move, so that clients learn the
+	// new owner even while the previous owner still has the address.
 	Announces bool
 
-	owner      cluster.Candidate // first in the queue when that was last read, and ownerAt is since when
-	ownerAt    time.Duration
-	followedAt time.Time        // when that was
-	past       map[string]*past // by host name
+	owner      cluster.Candidate // the first candidate at the last read of the election
+	ownerAt    time.Duration     // when owner was first observed
+	followedAt time.Time         // when the election was last read
+	past       map[string]*past  // by hostname
 }
 
-// past is what a node has lost.
+// nodeHistory records a node's recent failures and the actions taken against the node. Times are on the probe
+// clock, and 0 means never.
 type past struct {
-	silentAt    time.Duration // when it fell silent and so lost the VIP, negative if to an earlier monitor; 0 if never, or if that is settled
-	backAt      time.Duration // since when it answers again, 0 if it does not
-	unfitAt     time.Duration // when it lost the VIP while it was alive, but did not serve; 0 if never
-	etcdHungAt  time.Duration // when it last had the VIP and its etcd did not respond for some seconds; 0 if never
-	restarted   string        // the lease of the VIP's owner when its kubelet was last restarted, and restartedAt is when that was
-	restartedAt time.Duration
+	// unreachableAt is when the node became unreachable and lost the VIP as a result. It is negative if an
+	// earlier monitor process moved the VIP, and is reset once the node can no longer have the address.
+	silentAt    time.Duration
+	backAt      time.Duration // when the node became reachable again, or 0 while it is unreachable
+	unfitAt     time.Duration // when the node lost the VIP while it was reachable but not serving
+	etcdHungAt  time.Duration // when the node last owned the VIP with etcd unresponsive for several seconds
+	restarted   string        // the VIP owner's lease at the time of the node's last kubelet restart
+	restartedAt time.Duration // when the kubelet was last restarted
 }
 
-// Replaced notes when a node fell silent, because of which it lost the VIP. A negative time is before the clock began.
+// RecordLostOwner records that host lost the VIP because it became unreachable at the given time. A negative
+// time precedes the start of the probe clock.
 func (k *Keeper) Replaced(host string, at time.Duration) {
 	p := k.of(host)
 	p.silentAt, p.backAt = at, 0
 }
 
-// Awaits reports whether a node must be asked whether it still has the VIP: it was cut off, and has lost the VIP since.
+// NeedsStatus reports whether host must be queried for its addresses, because host lost the VIP while it was
+// unreachable and may still have the VIP assigned.
 func (k *Keeper) Awaits(host string) bool { return k.past[host] != nil && k.past[host].silentAt != 0 }
 
 func (k *Keeper) of(host string) *past {
@@ -184,7 +203,7 @@ func (k *Keeper) of(host string) *past {
 	return k.past[host]
 }
 
-// Next decides what to do.
+// Decide returns the action to take for the given observation.
 func (k *Keeper) Next(s Seen) Step {
 	reached := s.reached()
 	isSilent := func(p Pulse) bool { return p.FailingFor() >= cmp.Or(k.GoneAfter, goneAfter) }
@@ -201,7 +220,7 @@ func (k *Keeper) Next(s Seen) Step {
 	}
 	k.follow(s)
 	owner := s.node(s.Queue[0].Hostname)
-	if isWell || owner != nil && owner.Host.Answers() { // the old owner can also be why the VIP does not answer
+	if isWell || (owner != nil && owner.Host.Answers()) { // a former owner can also make the VIP unreachable
 		if step := k.endOldOwner(s); isWell || step.Found != "" {
 			return step
 		}
@@ -220,29 +239,30 @@ func (k *Keeper) Next(s Seen) Step {
 	}
 }
 
-// follow notes which node has won the election, and in what state the last owner was when it lost: to this monitor or to
-// another one.
+// trackOwner records the current election winner. If the owner has changed, trackOwner also records why the
+// previous owner lost the VIP, even if another monitor moved it.
 func (k *Keeper) follow(s Seen) {
-	wasAway := s.Time.Sub(k.followedAt) > followedWithin // this machine was cut off, or asleep
+	wasAway := s.Time.Sub(k.followedAt) > followedWithin // this machine was disconnected or asleep
 	k.followedAt = s.Time
 	if s.Queue[0].Lease == k.owner.Lease {
 		return
 	}
 	switch last := s.node(k.owner.Hostname); {
-	case last == nil, s.Queue[0].Hostname == last.Name: // it has one key for each link with the VIP
+	case last == nil, s.Queue[0].Hostname == last.Name: // a node has one key per interface with the VIP
 	case last.Host.FailingFor() > 0 && !wasAway:
 		k.Replaced(last.Name, last.Host.Since)
-	case last.Ready.FailingFor() >= unservedAfter/2: // another monitor may have noticed it sooner
+	case last.Ready.FailingFor() >= unservedAfter/2: // another monitor may have detected the failure earlier
 		k.of(last.Name).unfitAt = s.Now
 	}
 	k.owner, k.ownerAt = s.Queue[0], s.Now
 }
 
-// replaceSilent takes the VIP from a node that is dead or cut off.
+// replaceUnreachable moves the VIP away from an owner that is down or partitioned, once the failure is
+// confirmed.
 func replaceSilent(s Seen, owner *Node) Step {
 	since := owner.Host.Since
 	switch {
-	case owner.Elsewhere.Answered >= since && owner.Elsewhere.FailingFor() < goneAfter: // it can die later
+	case owner.Elsewhere.Answered >= since && owner.Elsewhere.FailingFor() < goneAfter: // an owner that responded to an indirect probe can still fail later
 		return because("%s is still reachable from other nodes", owner.Name)
 	case owner.Elsewhere.Failed < since && !owner.IsJudgedHere:
 		return because("no other node has confirmed yet that %s is unreachable", owner.Name)
@@ -250,7 +270,7 @@ func replaceSilent(s Seen, owner *Node) Step {
 	return s.revoke(Silent, "%s was unreachable", owner.Name)
 }
 
-// replaceUnfit takes the VIP from a node that is alive and does not serve the Kubernetes API.
+// replaceNotServing moves the VIP away from an owner that is reachable but does not serve the Kubernetes API.
 func (k *Keeper) replaceUnfit(s Seen, owner *Node, isGone bool) Step {
 	lease, p := s.Queue[0].Lease, k.of(owner.Name)
 	hasLetGo := isGone || s.Now-p.restartedAt >= letsGoWithin
@@ -274,12 +294,13 @@ func (k *Keeper) replaceUnfit(s Seen, owner *Node, isGone bool) Step {
 	case k.CannotRestart:
 		return because("%s cannot release the VIP while its etcd member is unresponsive", owner.Name)
 	}
-	// A node whose etcd hangs does not see that it has lost, and would keep the address beside the new owner.
+	// A node whose etcd member hangs cannot detect that it has lost the election. After a revocation, both
+	// that node and the new owner would have the address.
 	p.restarted, p.restartedAt = lease, s.Now
 	return Step{Host: owner.Name, Restart: true, Found: Unfit, Reason: owner.Name + " was not serving the Kubernetes API, and its etcd member was unresponsive"}
 }
 
-// replaceAbsent takes the VIP from a node that has won the election and does not have the address.
+// replaceUnassigned moves the VIP away from a node that has won the election but has not added the address.
 func (k *Keeper) replaceAbsent(s Seen, owner *Node) Step {
 	switch {
 	case analysis.EtcdUptimeFromLease(s.Queue[0].Lease, owner.Says.Booted) > 0:
@@ -290,10 +311,13 @@ func (k *Keeper) replaceAbsent(s Seen, owner *Node) Step {
 	return s.revoke(Leftover, "%s won the VIP election but did not acquire the VIP", owner.Name)
 }
 
-// endOldOwner deals with a node that was cut off, lost the VIP, and is back. It still has the address until its etcd notices
-// that, and sends packets from it, so other hosts look for the VIP there. If it has several links with the VIP, it even announces
-// it once more. It is made to let go; then the VIP is announced again to every host: the owner's next link wins it, or the next
-// node.
+// handleFormerOwner handles a node that lost the VIP during a network partition and has reconnected.
+//
+// Such a node keeps the address until its etcd member catches up. Until then it sends packets from the VIP,
+// which point other hosts' neighbor caches at the wrong node. A node with the VIP on several interfaces even
+// announces the VIP again. handleFormerOwner first makes the node release the VIP. It then revokes the
+// current owner's lease, so that the owner's next interface or the next node wins and announces the VIP to
+// all hosts.
 func (k *Keeper) endOldOwner(s Seen) Step {
 	if k.Announces {
 		return Step{}
@@ -318,8 +342,8 @@ func (k *Keeper) endOldOwner(s Seen) Step {
 	return Step{}
 }
 
-// isBack reports whether a node that lost the VIP while it was silent came back with the address, and has said whether it still
-// has that.
+// hasReconnected reports whether a node that lost the VIP while unreachable has reconnected early enough to
+// still have the address, and has reported its status since. It also updates the node's history.
 func (k *Keeper) isBack(s Seen, n Node, p *past) bool {
 	hasSaid := n.Says.At > max(0, p.silentAt)
 	switch {
@@ -327,13 +351,13 @@ func (k *Keeper) isBack(s Seen, n Node, p *past) bool {
 		p.silentAt = 0
 	case !n.Host.Answers():
 		p.backAt = 0
-	case hasSaid && n.Says.At-n.Says.Uptime > p.silentAt: // it has booted
+	case hasSaid && n.Says.At-n.Says.Uptime > p.silentAt: // the node has rebooted
 		p.silentAt = 0
-	case p.backAt == 0 && s.Now-p.silentAt > heldAtMost: // it had removed the address before it came back
+	case p.backAt == 0 && s.Now-p.silentAt > heldAtMost: // the node removed the address before it reconnected
 		p.silentAt = 0
 	case p.backAt == 0:
 		p.backAt = s.Now
-	case k.ownerAt > p.backAt: // another monitor or agent has moved it
+	case k.ownerAt > p.backAt: // another monitor or agent has already moved the VIP again
 		p.silentAt = 0
 	default:
 		return hasSaid
@@ -341,7 +365,7 @@ func (k *Keeper) isBack(s Seen, n Node, p *past) bool {
 	return false
 }
 
-// reached is how many nodes answer this machine.
+// countReachable returns the number of nodes that are reachable from this machine.
 func (s *Seen) reached() (count int) {
 	for _, n := range s.Nodes {
 		if n.Host.Answers() {
@@ -351,7 +375,7 @@ func (s *Seen) reached() (count int) {
 	return count
 }
 
-// node finds a node by its host name, nil if there is none.
+// node returns the node with the given hostname, or nil if there is none.
 func (s *Seen) node(host string) *Node {
 	i := slices.IndexFunc(s.Nodes, func(n Node) bool { return n.Name == host })
 	if i < 0 {
@@ -360,7 +384,8 @@ func (s *Seen) node(host string) *Node {
 	return &s.Nodes[i]
 }
 
-// isAnyReady reports whether one of those nodes serves the Kubernetes API, or did a moment ago.
+// isAnyReady reports whether any of the candidates is reachable and has served the Kubernetes API within
+// readyMaxAge.
 func (s *Seen) isAnyReady(waiting []cluster.Candidate) bool {
 	return slices.ContainsFunc(waiting, func(c cluster.Candidate) bool {
 		n := s.node(c.Hostname)
@@ -368,14 +393,15 @@ func (s *Seen) isAnyReady(waiting []cluster.Candidate) bool {
 	})
 }
 
-// revoke returns the step that revokes the owner's lease.
+// revoke returns a decision to revoke the owner's lease.
 func (s *Seen) revoke(found Trouble, format string, args ...any) Step {
 	return Step{Lease: s.Queue[0].Lease, Host: s.Queue[0].Hostname, Found: found, Reason: fmt.Sprintf(format, args...)}
 }
 
-// because returns the step that does nothing, for that reason.
+// noAction returns a decision that takes no action and gives the reason.
 func because(format string, args ...any) Step { return Step{Reason: fmt.Sprintf(format, args...)} }
 
+// noActionWithReason is like noAction, but omits the reason if the VIP is healthy.
 func unless(isWell bool, format string, args ...any) Step {
 	if isWell {
 		return Step{}
@@ -383,7 +409,8 @@ func unless(isWell bool, format string, args ...any) Step {
 	return because(format, args...)
 }
 
-// LeftoverIn finds a key from before its node's etcd was restarted, nil if there is none: see analysis.FindLeftoverKey.
+// FindLeftoverKey returns an election key that predates the last restart of its node's etcd member, or nil if
+// there is none.
 func LeftoverIn(queue []cluster.Candidate, at time.Time) *cluster.Candidate {
 	return analysis.FindLeftoverKey(queue, at)
 }

@@ -2,15 +2,15 @@ package failover
 
 import "time"
 
-// Pulse sums up a series of attempts to reach something. Times are when attempts began, on the clock of the probes; 0 means
-// never.
+// ProbeHistory summarizes a series of probes to one target. All times are probe start times on the probe
+// clock, and 0 means never.
 type Pulse struct {
-	Answered time.Duration // the last attempt that was answered
-	Failed   time.Duration // the last that was not
-	Since    time.Duration // the first of the failures since the last answer, 0 if there are none
+	Answered time.Duration // the last successful probe
+	Failed   time.Duration // the last failed probe
+	Since    time.Duration // the first failure since the last success, or 0 if there is none
 }
 
-// Add takes in an attempt that began then. Attempts can end in another order than they began.
+// Add records the result of a probe that started at began. Probes may complete out of order.
 func (p *Pulse) Add(began time.Duration, answered bool) {
 	began = max(began, 1)
 	if answered {
@@ -21,17 +21,18 @@ func (p *Pulse) Add(began time.Duration, answered bool) {
 	switch {
 	case p.Failed <= p.Answered:
 		p.Since = 0
-	case p.Since <= p.Answered: // this is the first failure, or the answer came between two
+	case p.Since <= p.Answered: // the first failure, or a success that started between two failures
 		p.Since = p.Failed
 	case !answered:
 		p.Since = min(p.Since, max(began, p.Answered+1))
 	}
 }
 
-// forget drops the failures.
+// clearFailures discards all recorded failures.
 func (p *Pulse) forget() { p.Failed, p.Since = 0, 0 }
 
-// FailingFor is for how long every attempt has failed: 0 if the last one was answered, or if only one has failed.
+// FailingFor returns how long probes have been failing without interruption. It returns 0 if the last probe
+// succeeded or only one probe has failed.
 func (p Pulse) FailingFor() time.Duration {
 	if p.Since == 0 {
 		return 0
@@ -39,5 +40,5 @@ func (p Pulse) FailingFor() time.Duration {
 	return p.Failed - p.Since
 }
 
-// Answers reports whether the last attempt was answered.
+// IsUp reports whether the last probe succeeded.
 func (p Pulse) Answers() bool { return p.Answered > 0 && p.Since == 0 }

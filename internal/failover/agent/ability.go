@@ -9,16 +9,18 @@ import (
 	"github.com/vipctl/vipctl/internal/health/quorum"
 )
 
-// troubleAfter is how long something must be in the way before the agent says so: etcd can restart, and a node boot.
+// unreadyThreshold is how long a problem must persist before the agent reports it. The delay covers an etcd
+// restart or a node boot.
 const troubleAfter = 30 * time.Second
 
-// ability is whether this agent is able to move the VIPs.
+// readiness tracks whether the agent is able to move the VIPs.
 type ability struct {
-	wellAt, saidAt time.Duration // when it last was, and when Changed was last called
-	said           *string       // what was said, nil if nothing yet
+	wellAt, saidAt time.Duration // when the agent was last ready, and when Changed was last called
+	said           *string       // the last reported problem: "" for none, nil before the first report
 }
 
-// judge takes in what is in the way, nil if nothing is, and says so once it has been there for that long.
+// updateReadiness records the current problem, or nil if there is none, and calls Changed if the state has
+// changed. A problem is reported only after the agent has been unready for gracePeriod.
 func (a *Agent) judge(obstacle error, patience time.Duration) {
 	now, trouble := a.clock.Now(), ""
 	if obstacle != nil {
@@ -31,14 +33,15 @@ func (a *Agent) judge(obstacle error, patience time.Duration) {
 	switch {
 	case isSame, trouble != "" && now-a.ability.wellAt < patience:
 		return
-	case trouble != "" && wasInTrouble && now-a.ability.saidAt < time.Minute: // the words can change with each attempt
+	case trouble != "" && wasInTrouble && now-a.ability.saidAt < time.Minute: // rate-limited because the error text can differ on every attempt
 		return
 	}
 	a.ability.said, a.ability.saidAt = &trouble, now
 	a.Changed(agentlog.State{At: time.Now(), Trouble: trouble})
 }
 
-// obstacle is what would keep this agent from moving a VIP although etcd works, nil if nothing would.
+// checkPrerequisites returns an error if the agent could not move a VIP even though the local etcd member is
+// healthy.
 func (a *Agent) obstacle() error {
 	reached := 0
 	for id, n := range a.nodes {

@@ -1,9 +1,9 @@
-// Package agent moves the VIPs of a cluster away from nodes that do not serve them. An agent runs on each control-plane node,
-// and needs nothing but the etcd beside it. Package failover decides what to do.
+// Package agent moves the VIPs of a cluster away from nodes that do not serve them. An agent runs on each
+// control plane node and depends only on the local etcd member. Package failover makes the decisions.
 //
-// Only the agent beside etcd's leader acts, except for leases that are left over from its own node. A node that it cannot reach has
-// lost etcd, and so cannot serve the Kubernetes API, whoever else reaches it. If the leader dies, the others elect a new one, and the
-// agent there acts.
+// Only the agent on the etcd leader's node acts, except that every agent revokes its own node's stale leases.
+// A node that the leader cannot reach has lost etcd and cannot serve the Kubernetes API, even if other hosts
+// can reach the node. If the leader fails, the agent on the new leader's node takes over.
 package agent
 
 import (
@@ -28,55 +28,59 @@ import (
 )
 
 const (
-	// tick is how often the agent connects to every host while a VIP is silent.
+	// tick is how often the agent probes every host while a VIP is unresponsive.
 	tick = 25 * time.Millisecond
-	// goneAfter is how long a host must be silent before it counts as gone. A machine that is paused for a moment, such as for
-	// a snapshot, keeps the VIP.
+	// failureThreshold is how long a host must be unresponsive before it is considered down. A machine that
+	// is paused briefly, for example for a snapshot, keeps the VIP.
 	goneAfter = 300 * time.Millisecond
-	// leaderEvery is how often the agent beside etcd's leader connects to the VIPs, and othersEvery how often the others do, at
-	// most.
+	// leaderInterval is how often the agent on the etcd leader's node probes the VIPs. standbyInterval is the
+	// minimum interval for the other agents.
 	leaderEvery, othersEvery = 100 * time.Millisecond, 250 * time.Millisecond
-	// lookEvery is how often the agent reads the elections, and askEvery how often it asks the kube-apiservers whether they are
-	// ready. Both are done more often while something is wrong, for longTrouble at most.
+	// pollInterval is how often the agent reads the elections, and readinessInterval is how often it probes
+	// the kube-apiservers. Both happen more often during a failure. Fast polling of the elections ends after
+	// urgentPeriod.
 	lookEvery, askEvery = time.Second, 4 * time.Second
 	longTrouble         = 10 * time.Second
-	// patientEvery is how often it connects to a host that has been silent for longOutage.
+	// slowInterval is how often the agent probes a host that has been unresponsive for longOutage.
 	patientEvery, longOutage = time.Second, time.Minute
-	// limit is how long etcd can take to answer.
+	// etcdTimeout limits requests to the local etcd member.
 	limit = time.Second
-	// manual explains the agent to users.
+	// manual is the URL of the agent's documentation.
 	manual = "https://github.com/vipctl/vipctl/blob/main/docs/failover.md"
 )
 
 // Agent is the agent of one node. Certificates, Log, Moved and Changed must be set before Run.
 type Agent struct {
-	Certificates string // the directory with those of etcd: see etcd.FromFiles
+	Certificates string // the directory that holds the etcd certificates (see etcd.FromFiles)
 	Log          func(format string, args ...any)
-	Moved        func(agentlog.Move) // is called when a VIP answers again that this agent has moved
-	// Changed is called when the agent becomes able or unable to move the VIPs, for the first time within half a minute.
+	Moved        func(agentlog.Move) // called when a VIP that this agent moved is reachable again
+	// Changed is called when the agent becomes able or unable to move the VIPs. The first call comes within
+	// about 30s of the start.
 	Changed func(agentlog.State)
 
 	clock  probe.Clock
 	tls    *tls.Config
 	local  *etcd.Conn
-	closes bool // it closes etcd's dead connections: see reconnect
+	closes bool // whether the agent may reset etcd peer connections (see resetAfterPartition)
 
-	mu         sync.Mutex       // guards what follows
-	nodes      map[uint64]*node // by their member of etcd
+	mu         sync.Mutex       // guards the fields below
+	nodes      map[uint64]*node // by etcd member ID
 	vips       map[netip.Addr]*vip
 	servers    etcd.APIServers
 	leadership etcd.Leadership
 	ability    ability
-	// hasEtcd says that the etcd beside this agent answered the last look, which began at lookedAt.
+	// hasEtcd is true if the local etcd member responded to the last poll. isPolling is true during a poll,
+	// and polledAt is when the latest poll started.
 	hasEtcd, isLooking bool
 	lookedAt           time.Duration
-	// askedAt is when the kube-apiservers were last asked.
+	// readinessProbedAt is when the kube-apiservers were last probed.
 	askedAt time.Duration
-	// Since when the VIP that fell silent last is silent, and since when no other node answers; 0 if that is not so.
+	// unresponsiveSince is the start of the most recent ongoing VIP outage, and isolatedSince is when all
+	// other nodes became unresponsive. Each is 0 if the condition does not hold.
 	silentSince, aloneSince time.Duration
 }
 
-// Run watches the VIPs and moves them until ctx ends.
+// Run watches and moves the VIPs until ctx is canceled.
 func (a *Agent) Run(ctx context.Context) {
 	a.clock, a.nodes, a.vips = probe.NewClock(), map[uint64]*node{}, map[netip.Addr]*vip{}
 	if !a.open(ctx) {
@@ -106,7 +110,8 @@ func (a *Agent) Run(ctx context.Context) {
 	_ = a.local.Close()
 }
 
-// open connects to the etcd of this node once Talos has written its certificates, which can take longer than starting the agent.
+// connectEtcd connects to the local etcd member. It waits for the certificates, which Talos may write after
+// the agent has started. It returns false if ctx is canceled first.
 func (a *Agent) open(ctx context.Context) bool {
 	for {
 		config, err := etcd.FromFiles(a.Certificates)
@@ -129,11 +134,12 @@ func (a *Agent) open(ctx context.Context) bool {
 
 func (a *Agent) dial(ctx context.Context, addr netip.Addr, dial func(context.Context, string) (net.Conn, error)) *etcd.Conn {
 	client := etcd.Client{Credentials: func(context.Context, netip.Addr) (*tls.Config, error) { return a.tls, nil }, Dial: dial}
-	conn, _ := client.Open(ctx, addr) // it does not wait for the connection, and there are credentials
+	conn, _ := client.Open(ctx, addr) // cannot fail: Open does not wait for the connection, and the credentials are loaded
 	return conn
 }
 
-// isCalm reports whether nothing is happening that the agent must follow closely.
+// isIdle reports whether the agent can run at its slower pace, because no recent outage, move or reconnection
+// needs attention.
 func (a *Agent) isCalm() bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -142,13 +148,14 @@ func (a *Agent) isCalm() bool {
 	return !isSilent && !a.isUrgent(now) && !a.awaitsOwner(now)
 }
 
-// isUrgent reports whether a VIP fell silent a short time ago, or is about to move.
+// isUrgent reports whether a VIP became unresponsive or started to move within urgentPeriod.
 func (a *Agent) isUrgent(now time.Duration) bool {
 	isMoving := slices.ContainsFunc(a.all(), func(v *vip) bool { return v.moving != nil && now-v.moving.began < longTrouble })
-	return isMoving || a.silentSince > 0 && now-a.silentSince < longTrouble
+	return isMoving || (a.silentSince > 0 && now-a.silentSince < longTrouble)
 }
 
-// look asks the etcd beside this agent who leads and who waits for the VIPs, and acts.
+// reconcile reads the etcd leadership and the VIP elections from the local etcd member, and revokes leases as
+// needed.
 func (a *Agent) look(ctx context.Context) {
 	defer func() {
 		a.mu.Lock()
@@ -164,7 +171,7 @@ func (a *Agent) look(ctx context.Context) {
 	}
 	var queues map[netip.Addr][]cluster.Candidate
 	if err == nil {
-		queues, err = a.local.Elections(ctx) // it fails on a node that is cut off, because it needs a majority
+		queues, err = a.local.Elections(ctx) // requires quorum, so it fails on a partitioned node
 	}
 	a.mu.Lock()
 	a.hasEtcd = err == nil
@@ -181,7 +188,7 @@ func (a *Agent) look(ctx context.Context) {
 	}
 }
 
-// follow takes in who leads etcd.
+// updateLeadership records the current etcd leader and logs when the agent becomes active or goes on standby.
 func (a *Agent) follow(l etcd.Leadership) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -199,14 +206,15 @@ func (a *Agent) leads() bool {
 	return a.leadership.Leader != 0 && a.leadership.Leader == a.leadership.Member
 }
 
-// forget drops the VIPs for which no node campaigns any more, because they have left the configuration.
+// pruneVIPs drops the VIPs that have had no candidates for longOutage, because they have been removed from
+// the configuration.
 func (a *Agent) forget(queues map[netip.Addr][]cluster.Candidate) {
 	maps.DeleteFunc(a.vips, func(addr netip.Addr, v *vip) bool {
 		return queues[addr] == nil && a.clock.Now()-v.seenAt > longOutage
 	})
 }
 
-// decide takes in the election of a VIP, and returns what this agent must do.
+// decide records the election of a VIP and returns the action that this agent must take.
 func (a *Agent) decide(addr netip.Addr, queue []cluster.Candidate) failover.Step {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -224,7 +232,7 @@ func (a *Agent) decide(addr netip.Addr, queue []cluster.Candidate) failover.Step
 		a.contradict(v)
 	}
 	step := v.keeper.Next(seen)
-	isLasting := a.silentSince > 0 && seen.Now-a.silentSince > lookEvery // other reasons hold for a moment, while a VIP moves
+	isLasting := a.silentSince > 0 && seen.Now-a.silentSince > lookEvery // skip the transient reasons that occur during a normal move
 	switch {
 	case !isLasting:
 		v.reason = ""
@@ -232,26 +240,26 @@ func (a *Agent) decide(addr netip.Addr, queue []cluster.Candidate) failover.Step
 		v.reason = step.Reason
 		a.Log("not moving %s: %s", addr, step.Reason)
 	}
-	// Only the agent on a node knows that it has won the election and lacks the address.
+	// Only a node's own agent can detect that the node has won the election but lacks the address.
 	isOwn := step.Found == failover.Leftover && step.Host == own
-	if !a.leads() && !isOwn || step.Lease == v.revoked {
+	if (!a.leads() && !isOwn) || step.Lease == v.revoked {
 		return failover.Step{}
 	}
 	return step
 }
 
-// seen is what is known of a VIP and the nodes now, and the name of this node.
+// observe returns the current observation of a VIP and the nodes, and the hostname of this node.
 func (a *Agent) seen(v *vip) (seen failover.Seen, own string) {
 	now := a.clock.Now()
 	seen = failover.Seen{Now: now, Time: time.Now().Round(0), Host: a.pulse(&v.host), Queue: v.queue}
 	for id, n := range a.nodes {
 		node := n.seen
 		node.Host, node.Says = a.pulse(&n.host), v.saysOf(node.Name, now)
-		node.IsJudgedHere = a.leads() // see the comment on this package
+		node.IsJudgedHere = a.leads() // see the package documentation
 		if id == a.leadership.Member {
 			own, node.Says = node.Name, sayOwn(v.at.Addr(), now)
 		}
-		if v.isOn(node.Name) { // the VIP leads to the same kube-apiserver
+		if v.isOn(node.Name) { // the VIP is served by the owner's kube-apiserver
 			seen.Ready = node.Ready
 		}
 		seen.Nodes = append(seen.Nodes, node)
@@ -259,7 +267,7 @@ func (a *Agent) seen(v *vip) (seen failover.Seen, own string) {
 	return seen, own
 }
 
-// revoke ends the owner's leases, and notes that the VIP is moving.
+// revoke revokes the leases of a decision and records the start of the move.
 func (a *Agent) revoke(ctx context.Context, addr netip.Addr, queue []cluster.Candidate, step failover.Step) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), limit)
 	defer cancel()
@@ -279,6 +287,6 @@ func (a *Agent) revoke(ctx context.Context, addr netip.Addr, queue []cluster.Can
 			v.leave(step, began)
 		}
 		a.mu.Unlock()
-		_ = pause.For(ctx, tick) // in which the node notices that it has won with its next lease
+		_ = pause.For(ctx, tick) // lets the node detect that it has won with its next lease
 	}
 }

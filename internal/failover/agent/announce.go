@@ -9,14 +9,14 @@ import (
 )
 
 const (
-	// announceEvery is how often the owner of a VIP announces it while the last owner can still have the address, and heldAtMost how
-	// long that has it at most.
+	// announceInterval is how often the owner announces a VIP while the previous owner may still have the
+	// address. announcePeriod is how long after a move the announcements can continue.
 	announceEvery, heldAtMost = 300 * time.Millisecond, 90 * time.Second
-	// forgetsWithin is how long neighbours can ignore an announcement because they have just heard another one.
+	// neighborLockTime is how long neighbors may ignore an announcement after receiving another one.
 	forgetsWithin = 3 * time.Second
 )
 
-// announce announces the VIPs that this node has won from one that still answers, until ctx ends.
+// announceLoop periodically announces the contested VIPs until ctx is canceled.
 func (a *Agent) announce(ctx context.Context) {
 	for nth := 0; ctx.Err() == nil; _ = pause.For(ctx, announceEvery) {
 		for _, addr := range a.contested() {
@@ -28,7 +28,8 @@ func (a *Agent) announce(ctx context.Context) {
 	}
 }
 
-// contested are the VIPs of this node that their last owner can still have: it was cut off and is back, or it has just let go.
+// contestedVIPs returns the VIPs that this node has recently won and whose previous owner is reachable and
+// either may still have the address or has only just released it.
 func (a *Agent) contested() (list []netip.Addr) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -43,8 +44,9 @@ func (a *Agent) contested() (list []netip.Addr) {
 	return list
 }
 
-// contradict has every neighbour look for a VIP of this node here again, at once. Its last owner has just joined the election
-// again. If that was cut off and has several links, one of them won for a moment when it came back, and announced the VIP.
+// reannounce immediately points all neighbors back at this node after the previous owner of a VIP has
+// rejoined the election. If the previous owner was partitioned and has several interfaces, one of them
+// briefly won the election on reconnecting and announced the VIP.
 func (a *Agent) contradict(v *vip) {
 	if last := a.named(v.last.Hostname); last == nil || last.backAt < v.wonAt {
 		return

@@ -10,18 +10,21 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// announceAddress has the neighbours on each link with an IPv4 address learn that it is here. Gratuitous ARP would take CAP_NET_RAW.
-// A packet from the address to a stranger does the same: the kernel asks every neighbour for the stranger, and each of them updates
-// what it knows of the sender (RFC 826, "Packet Reception"). The strangers are addresses for documentation, which nobody has (RFC
-// 5737): several, because the kernel asks for each only once a second.
+// announceAddress updates the neighbors' ARP caches on each interface that has the IPv4 address addr.
+//
+// Gratuitous ARP would require CAP_NET_RAW. Sending a packet from addr to an unused address has the same
+// effect: the kernel broadcasts an ARP request, and every neighbor updates its entry for the sender (RFC 826,
+// "Packet Reception"). The targets are documentation addresses (RFC 5737). They rotate, because the kernel
+// sends only one request per second for each target.
 func announceAddress(addr netip.Addr, nth int) error {
 	stranger := netip.AddrFrom4([4]byte{192, 0, 2, byte(1 + nth%16)})
 	return onLinks(func(own []netip.Prefix) bool { return has(own, addr) }, addr, stranger)
 }
 
-// announceElsewhere has the neighbours look for an IPv4 address of this node at its other links in the same network, at once. For a
-// second after they have heard the last owner, they can ignore announceAddress, but not gratuitous ARP. The kernel sends that for a
-// packet from the address to itself which must leave by such a link: it asks there who has the address.
+// announceOnSiblingInterfaces sends gratuitous ARP for the IPv4 address addr on this node's other interfaces
+// in the same subnet. For one second after an announcement by the previous owner, neighbors may ignore
+// announceAddress, but they accept gratuitous ARP. The kernel sends gratuitous ARP when a packet from addr to
+// itself is forced out through an interface that does not have addr.
 func announceElsewhere(addr netip.Addr) error {
 	isOther := func(own []netip.Prefix) bool {
 		return !has(own, addr) && slices.ContainsFunc(own, func(p netip.Prefix) bool { return p.Contains(addr) })
@@ -33,7 +36,8 @@ func has(own []netip.Prefix, addr netip.Addr) bool {
 	return slices.ContainsFunc(own, func(p netip.Prefix) bool { return p.Addr() == addr })
 }
 
-// onLinks sends a packet from one address to another by each link whose own addresses fit.
+// sendOnInterfaces sends a UDP packet with the given source and destination on each interface whose addresses
+// satisfy fits.
 func onLinks(fits func(own []netip.Prefix) bool, from, to netip.Addr) error {
 	links, err := net.Interfaces()
 	for _, l := range links {
@@ -63,5 +67,5 @@ func onLinks(fits func(own []netip.Prefix) bool, from, to netip.Addr) error {
 	return err
 }
 
-// discard is the port of a service that drops everything (RFC 863).
+// discardPort is the port of the Discard Protocol (RFC 863).
 const discard = 9

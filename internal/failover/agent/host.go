@@ -17,31 +17,32 @@ import (
 )
 
 const (
-	// connectLimit is less than a second, after which the kernel would send the connection's first packet again.
+	// connectTimeout is shorter than one second, after which the kernel would retransmit the SYN.
 	connectLimit = 900 * time.Millisecond
-	// returnsWithin is how long a node that answers again can take to notice that it has lost a VIP.
+	// rejoinTimeout is how long a reconnected node may take to detect that it has lost a VIP.
 	returnsWithin = 15 * time.Second
 )
 
-// host is a node or a VIP. Times are when connections to it began.
+// host holds the TCP probe state of a node or a VIP. All times are probe start times.
 type host struct {
 	at netip.AddrPort
-	// tried is the last connection, answered the last one that was answered, and since the first after that.
+	// lastProbe is the latest probe, lastSuccess is the latest successful probe, and pendingSince is the
+	// first probe after that success.
 	tried, answered, since time.Duration
-	backAt                 time.Duration // when it last answered again after it had been gone
+	backAt                 time.Duration // when the host last responded again after being down
 }
 
 func newHost(addr netip.Addr, port uint16, now time.Duration) host {
 	return host{at: netip.AddrPortFrom(addr, port), tried: now, answered: now}
 }
 
-// isSilent reports whether connections are unanswered.
+// isUnresponsive reports whether a probe since the last success has failed or is still pending.
 func (h *host) isSilent() bool { return h.since > h.answered }
 
-// isLost reports whether that has been so for long.
+// isInLongOutage reports whether the host has been unresponsive for more than longOutage.
 func (h *host) isLost(now time.Duration) bool { return h.isSilent() && now-h.since > longOutage }
 
-// isDue reports whether it is time to connect again.
+// isDue reports whether the next probe is due.
 func (h *host) isDue(now, every time.Duration) bool {
 	if h.isLost(now) {
 		every = max(every, patientEvery)
@@ -49,8 +50,9 @@ func (h *host) isDue(now, every time.Duration) bool {
 	return now-h.tried >= every
 }
 
-// connect connects to the VIPs and, while one is silent or this node has lost etcd, to all nodes. etcd logs each connection to it,
-// so a node is left alone otherwise, unless it is silent itself.
+// probeHosts sends the TCP probes that are due. It always probes the VIPs. Because etcd logs every
+// connection, it probes a node only while a VIP or that node is unresponsive, or while the local etcd member
+// is unavailable.
 func (a *Agent) connect(ctx context.Context, now time.Duration) {
 	a.silentSince = 0
 	for _, v := range a.vips {
@@ -59,7 +61,7 @@ func (a *Agent) connect(ctx context.Context, now time.Duration) {
 		}
 	}
 	every := othersEvery
-	if a.leads() || a.isUrgent(now) { // as often as Run calls this
+	if a.leads() || a.isUrgent(now) { // probe on every iteration of Run
 		every = 0
 	}
 	for _, v := range a.vips {
@@ -85,8 +87,8 @@ func (a *Agent) connect(ctx context.Context, now time.Duration) {
 	a.reconnect(now, isAlone)
 }
 
-// awaitsOwner reports whether a node has just come back that lost a VIP while it was silent. Until it notices that, it can
-// announce the address.
+// awaitsFormerOwner reports whether a node that lost a VIP while it was down has just reconnected and has not
+// yet rejoined the election. Until the node detects the loss, it may announce the address.
 func (a *Agent) awaitsOwner(now time.Duration) bool {
 	own := a.nodes[a.leadership.Member]
 	return slices.ContainsFunc(a.all(), func(v *vip) bool {
@@ -95,7 +97,7 @@ func (a *Agent) awaitsOwner(now time.Duration) bool {
 	})
 }
 
-// try connects to a host, without waiting for the answer.
+// startProbe sends a TCP probe to a host in the background.
 func (a *Agent) try(ctx context.Context, h *host) {
 	began, at := a.clock.Now(), h.at
 	if h.tried = began; !h.isSilent() {
@@ -105,7 +107,7 @@ func (a *Agent) try(ctx context.Context, h *host) {
 		ctx, cancel := context.WithTimeout(ctx, connectLimit)
 		defer cancel()
 		switch result, _ := (probe.TCP{Addr: at}).Probe(ctx); result {
-		case outage.OK, outage.Refused, outage.Reset, "": // "" is this machine's own trouble, and proves nothing of the host
+		case outage.OK, outage.Refused, outage.Reset, "": // "" is a local error, which proves nothing about the host
 			a.mu.Lock()
 			defer a.mu.Unlock()
 			if h.isSilent() && began-h.since >= goneAfter {
@@ -116,8 +118,8 @@ func (a *Agent) try(ctx context.Context, h *host) {
 	}()
 }
 
-// pulse sums up whether a host answers. Time only counts while another node answers: if this machine is slow or cut off, the
-// others are not silent.
+// probeHistory summarizes the probes to a host. A failure counts only up to the last response from another
+// node, so that a slow or partitioned agent does not consider the other hosts down.
 func (a *Agent) pulse(h *host) failover.Pulse {
 	var witnessed time.Duration
 	for id, n := range a.nodes {
@@ -135,7 +137,7 @@ func (a *Agent) pulse(h *host) failover.Pulse {
 
 func (a *Agent) all() []*vip { return slices.Collect(maps.Values(a.vips)) }
 
-// sayOwn is what this node says of itself.
+// localStatus returns the status of the node on which the agent runs.
 func sayOwn(vip netip.Addr, now time.Duration) failover.Report {
 	r := failover.Report{At: now, HasVIP: hasAddress(vip)}
 	if text, err := os.ReadFile("/proc/uptime"); err == nil {
@@ -147,11 +149,12 @@ func sayOwn(vip netip.Addr, now time.Duration) failover.Report {
 	return r
 }
 
-// hasAddress reports whether this node has an address.
+// hasAddress reports whether addr is assigned to this node. It returns true if the addresses cannot be
+// listed.
 func hasAddress(addr netip.Addr) bool {
 	all, err := net.InterfaceAddrs()
 	return err != nil || slices.ContainsFunc(all, func(a net.Addr) bool {
-		p, _ := netip.ParsePrefix(a.String()) // its zero value has no address
+		p, _ := netip.ParsePrefix(a.String()) // a parse error yields the zero prefix, which matches no address
 		return p.Addr() == addr
 	})
 }

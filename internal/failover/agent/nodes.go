@@ -16,10 +16,10 @@ import (
 	"github.com/vipctl/vipctl/pkg/probe"
 )
 
-// requestLimit is how long a kube-apiserver can take to say whether it is ready, and etcd whether it follows a leader.
+// requestTimeout limits kube-apiserver readiness probes and the related etcd reads.
 const requestLimit = 2 * time.Second
 
-// node is a control-plane node, to which the agent connects at the port of its etcd.
+// node is a control plane node. The agent probes the node's etcd client port.
 type node struct {
 	host
 	member etcd.Member
@@ -27,8 +27,9 @@ type node struct {
 	etcd   *etcd.Conn
 }
 
-// dialLocal connects to the etcd of this node. If etcd has listen subnets and the node an IPv6 address, Talos 1.8 to 1.12.1 have
-// it listen at ::1 instead of 127.0.0.1. Its certificate is for both.
+// dialLocal connects to the local etcd member. If etcd has listen subnets and the node has an IPv6 address,
+// Talos 1.8 to 1.12.1 make etcd listen on ::1 instead of 127.0.0.1. The certificate is valid for both
+// addresses.
 func dialLocal(ctx context.Context, addr string) (net.Conn, error) {
 	var d net.Dialer
 	conn, err := d.DialContext(ctx, "tcp", addr)
@@ -42,7 +43,8 @@ func dialLocal(ctx context.Context, addr string) (net.Conn, error) {
 	return nil, err
 }
 
-// meet learns the nodes from the members of etcd, unless something more urgent is to do.
+// refreshNodes updates the nodes from the etcd member list. It skips the update during a failover, unless no
+// nodes are known yet.
 func (a *Agent) meet(ctx context.Context) error {
 	a.mu.Lock()
 	isUrgent := a.isUrgent(a.clock.Now()) && len(a.nodes) > 0
@@ -57,7 +59,7 @@ func (a *Agent) meet(ctx context.Context) error {
 	return err
 }
 
-// learn takes in the members of etcd.
+// syncNodes adds and removes nodes to match the etcd member list.
 func (a *Agent) learn(ctx context.Context, members []etcd.Member) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -81,8 +83,9 @@ func (a *Agent) learn(ctx context.Context, members []etcd.Member) {
 	}
 }
 
-// nameAsIn gives nodes the host names that they have in an election, and a node one name in all of it. If a host name changes,
-// the node campaigns with the new one, but its member of etcd keeps the old one until etcd is started again.
+// syncHostnames renames nodes to the hostnames that they use in an election, and then rewrites the queue so
+// that each node appears under a single name. After a hostname change, a node campaigns with the new name,
+// but its etcd member keeps the old name until etcd restarts.
 func (a *Agent) nameAsIn(queue []cluster.Candidate) {
 	for _, isLastChance := range []bool{false, true} {
 		for i, c := range queue {
@@ -111,21 +114,22 @@ func (a *Agent) named(host string) *node {
 	return nil
 }
 
-// ask asks every kube-apiserver whether it is ready, and the etcd beside one that is not whether it follows a leader.
+// probeReadiness starts a readiness probe of every kube-apiserver, if one is due.
 func (a *Agent) ask(ctx context.Context, now time.Duration) {
 	isUnready := slices.ContainsFunc(a.all(), func(v *vip) bool {
 		owner := a.named(v.owner())
 		return owner != nil && owner.seen.Ready.Since > 0
 	})
 	ago := now - a.askedAt
-	if len(a.nodes) == 0 || a.askedAt > 0 && (ago < lookEvery || ago < askEvery && !isUnready) {
+	isTooSoon := ago < lookEvery || (ago < askEvery && !isUnready)
+	if len(a.nodes) == 0 || (a.askedAt > 0 && isTooSoon) {
 		return
 	}
 	a.askedAt = now
 	go func() {
 		ctx, cancel := context.WithTimeout(ctx, requestLimit)
 		defer cancel()
-		known, _ := a.local.APIServers(ctx) // without a majority nothing is known
+		known, _ := a.local.APIServers(ctx) // the result is empty without quorum
 		a.mu.Lock()
 		defer a.mu.Unlock()
 		a.servers.Serving = known.Serving
@@ -141,17 +145,18 @@ func (a *Agent) ask(ctx context.Context, now time.Duration) {
 	}()
 }
 
-// port is that of the kube-apiservers.
+// apiServerPort returns the port on which the kube-apiservers listen.
 func (a *Agent) port() uint16 { return cmp.Or(a.servers.Port, cluster.DefaultAPIServerPort) }
 
-// askNode asks one node, whose kube-apiserver is at that address. Whether it serves is what etcd says.
+// probeNode probes the readiness of a node's kube-apiserver. If the kube-apiserver is not ready, probeNode
+// also checks whether the node's etcd member has a leader. The serves argument is the result of isServing.
 func (a *Agent) askNode(ctx context.Context, n *node, at netip.AddrPort, serves bool, now time.Duration) {
 	probing, cancel := context.WithTimeout(ctx, requestLimit)
 	result, _ := probe.API{Addr: at}.Probe(probing)
 	cancel()
 	isReady, follows := result == outage.OK && serves, true
 	if !isReady {
-		asking, cancel := context.WithTimeout(ctx, requestLimit) // a kube-apiserver that hangs has used up its own
+		asking, cancel := context.WithTimeout(ctx, requestLimit) // a hung kube-apiserver has used up the first timeout
 		defer cancel()
 		_, err := n.etcd.Elections(asking)
 		follows = err == nil
@@ -162,9 +167,10 @@ func (a *Agent) askNode(ctx context.Context, n *node, at netip.AddrPort, serves 
 	n.seen.Etcd.Add(now, follows)
 }
 
-// serves reports whether etcd has the kube-apiserver of a node among those that serve. Up to Talos 1.13, a kube-apiserver refuses
-// to say so itself. If one of them has an address that no node has, etcd and Kubernetes use different networks: then it is unknown,
-// and true.
+// isServing reports whether etcd lists the node's kube-apiserver as a serving endpoint. The list is needed
+// because, up to Talos 1.13, a kube-apiserver rejects anonymous readiness probes. isServing also returns true
+// if the result is unknown: the list is empty, or it has an address that belongs to no node because etcd and
+// Kubernetes use different networks.
 func (a *Agent) serves(n *node) bool {
 	var known []netip.Addr
 	for _, other := range a.nodes {

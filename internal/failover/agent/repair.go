@@ -5,12 +5,13 @@ import (
 	"time"
 )
 
-// peerPort is the port at which members of etcd connect to each other.
+// peerPort is the port on which etcd members connect to each other.
 const peerPort = 2380
 
-// reconnect closes the connections of this node's etcd to the others once these answer again. After a cut, the kernel waits
-// longer and longer before it sends again on them, and etcd waits with it. With the connections closed, Talos notices at once that
-// it has lost the VIP. That takes CAP_NET_ADMIN.
+// resetAfterPartition closes the local etcd member's peer connections when a network partition ends. During a
+// partition, TCP retransmissions back off exponentially, which would delay etcd's recovery. With new
+// connections, Talos detects immediately that it has lost the VIP. Closing the connections requires
+// CAP_NET_ADMIN.
 func (a *Agent) reconnect(now time.Duration, isAlone bool) {
 	peers := a.regained(now, isAlone)
 	if len(peers) == 0 || !a.closes {
@@ -26,7 +27,8 @@ func (a *Agent) reconnect(now time.Duration, isAlone bool) {
 	}()
 }
 
-// regained returns the addresses of the other nodes once, when these answer again after this node was cut off from all of them.
+// detectPartitionEnd returns the addresses of the peers when this node reconnects after being isolated from
+// all of them. It returns the addresses once per partition, and nil otherwise.
 func (a *Agent) regained(now time.Duration, isAlone bool) map[netip.Addr]bool {
 	switch {
 	case isAlone && a.aloneSince == 0:

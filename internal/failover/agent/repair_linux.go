@@ -21,7 +21,7 @@ func canCloseConnections() bool {
 	return has&(1<<unix.CAP_NET_ADMIN) != 0
 }
 
-// closeConnections closes the TCP connections between the members of etcd here and on those nodes.
+// closeConnections closes the TCP connections between the local etcd member and the given peers.
 func closeConnections(peers map[netip.Addr]bool) (closed int, err error) {
 	for _, family := range []uint8{unix.AF_INET, unix.AF_INET6} {
 		all, listErr := netlink.SocketDiagTCP(family)
@@ -34,7 +34,7 @@ func closeConnections(peers map[netip.Addr]bool) (closed int, err error) {
 			}
 			if closeErr := netlink.SocketDestroy(from, to); closeErr == nil {
 				closed++
-			} else if !errors.Is(closeErr, unix.ENOENT) { // it has ended by itself
+			} else if !errors.Is(closeErr, unix.ENOENT) { // ENOENT: the connection is already closed
 				err = errors.Join(err, closeErr)
 			}
 		}

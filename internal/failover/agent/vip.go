@@ -9,31 +9,31 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// vip is a VIP, and what is known of it.
+// vip is the observed state of a VIP.
 type vip struct {
 	host
 	keeper failover.Keeper
 	queue  []cluster.Candidate
-	seenAt time.Duration // when a node last campaigned for it
-	// wonAt is when its owner won the election, last the one before, and newest the newest key at that moment. A node with a newer
-	// one has joined since.
+	seenAt time.Duration // when the election last had a candidate
+	// wonAt is when the current owner won the election, and previous is the owner before it. revisionAtWin is
+	// the highest key revision at that time. A node with a newer key has rejoined the election since.
 	wonAt    time.Duration
 	last     cluster.Candidate
 	newest   int64
-	joinedAt time.Duration // when the last owner joined again, 0 if it has not
-	reason   string        // why it is not moved although it does not answer
+	joinedAt time.Duration // when the previous owner rejoined the election, or 0 if it has not
+	reason   string        // why the VIP is not being moved although it is down
 	revoked  string        // the last lease that this agent revoked
 	moving   *move
 }
 
-// move is a move that has begun.
+// move is a VIP move in progress.
 type move struct {
 	failover.Step
-	since, began time.Duration // when the VIP fell silent, and when the lease was revoked
-	answered     time.Duration // when it answered again, 0 if it has not yet
+	since, began time.Duration // when the VIP became unresponsive, and when the lease was revoked
+	answered     time.Duration // when the VIP responded again, or 0 if it has not yet
 }
 
-// owner is the host name of the node that is first in the election, "" if that is unknown.
+// owner returns the hostname of the first candidate in the election, or "" if the election is unknown.
 func (v *vip) owner() string {
 	if len(v.queue) == 0 {
 		return ""
@@ -41,10 +41,11 @@ func (v *vip) owner() string {
 	return v.queue[0].Hostname
 }
 
-// isOn reports whether a node is first in the election.
+// isOwnedBy reports whether the named node is the first candidate in the election.
 func (v *vip) isOn(name string) bool { return name != "" && v.owner() == name }
 
-// links is on how many links a node campaigns: several if a deviceSelector matches them.
+// countInterfaces returns the number of interfaces on which a node campaigns. A deviceSelector can match
+// several interfaces.
 func (v *vip) links(name string) (count int) {
 	for _, c := range v.queue {
 		if c.Hostname == name {
@@ -54,10 +55,10 @@ func (v *vip) links(name string) (count int) {
 	return count
 }
 
-// follow takes in the election.
+// updateQueue records the current election queue and detects a change of owner.
 func (v *vip) follow(queue []cluster.Candidate, now time.Duration) {
 	v.seenAt = now
-	if v.owner() != queue[0].Hostname { // its other links do not count
+	if v.owner() != queue[0].Hostname { // a move between the owner's own interfaces is not a change of owner
 		if v.wonAt, v.joinedAt, v.newest = now, 0, 0; len(v.queue) > 0 {
 			v.last = v.queue[0]
 		}
@@ -71,8 +72,8 @@ func (v *vip) follow(queue []cluster.Candidate, now time.Duration) {
 	}
 }
 
-// joined returns the key of a node that has joined the election since the VIP was won, nil if it has not. It does so only once it
-// has removed the address.
+// rejoinedKey returns the key with which a standby node has joined the election since the current owner won,
+// or nil if there is none. A node rejoins only after it has removed the address.
 func (v *vip) joined(name string) *cluster.Candidate {
 	for i, c := range v.queue {
 		if c.Hostname == name && !v.isOn(name) && c.CreateRevision > v.newest {
@@ -82,7 +83,8 @@ func (v *vip) joined(name string) *cluster.Candidate {
 	return nil
 }
 
-// saysOf is what the election says of a node: that it does not have the VIP, if it has joined again.
+// inferStatus derives a node's status from the election. A node that has rejoined does not have the VIP. The
+// status of any other node is unknown.
 func (v *vip) saysOf(name string, now time.Duration) (r failover.Report) {
 	if key := v.joined(name); key != nil {
 		r.At = now
@@ -93,7 +95,8 @@ func (v *vip) saysOf(name string, now time.Duration) (r failover.Report) {
 	return r
 }
 
-// leave notes that the VIP leaves its owner because of a step, unless that was about another node's lease.
+// beginMove records the start of a move. It does nothing if a move is already in progress or the revoked
+// lease was not the owner's.
 func (v *vip) leave(step failover.Step, now time.Duration) {
 	if v.moving != nil || step.Lease != v.queue[0].Lease {
 		return
@@ -104,7 +107,7 @@ func (v *vip) leave(step failover.Step, now time.Duration) {
 	}
 }
 
-// reportMove reports a move once the VIP answers on its new owner.
+// reportMove reports a move once the VIP responds on its new owner.
 func (a *Agent) reportMove(v *vip) {
 	m := v.moving
 	if m == nil {
@@ -115,7 +118,7 @@ func (a *Agent) reportMove(v *vip) {
 	}
 	switch {
 	case m.answered == 0 || len(v.queue) == 0:
-	case v.isOn(m.Host) && v.answered-m.began > longTrouble: // it won again with its next lease, as after a boot
+	case v.isOn(m.Host) && v.answered-m.began > longTrouble: // the node won again with its next lease, as it does after a reboot
 		v.moving = nil
 	case !v.isOn(m.Host):
 		v.moving = nil

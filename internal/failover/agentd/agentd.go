@@ -1,6 +1,8 @@
-// Package agentd runs the agent: its flags, log and metric, and the answer to whether it is ready. "vipctl agent" and
-// vipctl-agent share it. The second is a program and an image of its own, because whoever controls the image controls the cluster:
-// it has no package that the agent does not need.
+// Package agentd provides the agent's flags, logging, metric and readiness check. It is shared by "vipctl
+// agent" and vipctl-agent.
+//
+// vipctl-agent is a separate program and image that contains only the packages the agent needs, because
+// whoever controls the image controls the cluster.
 package agentd
 
 import (
@@ -16,10 +18,10 @@ import (
 // Options are the flags of the agent.
 type Options struct {
 	Certificates, Listen string
-	Ready                bool // ask the agent that runs on this node, instead of running one
+	Ready                bool // query the readiness of this node's running agent instead of starting an agent
 }
 
-// AddTo adds the flags to a command line.
+// AddTo registers the flags with a flag set.
 func (o *Options) AddTo(flags interface {
 	StringVar(p *string, name, value, usage string)
 	BoolVar(p *bool, name string, value bool, usage string)
@@ -30,15 +32,15 @@ func (o *Options) AddTo(flags interface {
 	flags.BoolVar(&o.Ready, "ready", false, "check whether the agent on this node is ready to move the VIPs (exit code 1 if not ready)")
 }
 
-// ListenError says that the address of --listen cannot be used.
+// ListenError is returned when the --listen address cannot be bound.
 type ListenError struct{ error }
 
-// Hint says what to do.
+// Hint returns a suggested fix.
 func (ListenError) Hint() string {
 	return "pass an address with an unused port to --listen, such as :9634"
 }
 
-// Run runs the agent of this node until ctx ends. It passes each line of the log to log.
+// Run runs this node's agent until ctx is canceled. It calls log for each log line.
 func Run(ctx context.Context, o Options, log func(format string, args ...any)) error {
 	var moves histogram
 	if o.Listen != "" {

@@ -18,7 +18,7 @@ const about = `vipctl-agent moves a Talos control plane VIP to another node if i
 
 `
 
-// Main is the program vipctl-agent. It returns the exit code.
+// Main runs the vipctl-agent program and returns its exit code.
 func Main() int {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()

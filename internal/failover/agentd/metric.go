@@ -10,11 +10,11 @@ import (
 // bounds are the upper bounds of the histogram's buckets, in seconds.
 var bounds = [...]float64{.25, .5, 1, 2, 5, 15, 60}
 
-// histogram serves the metric vipctl_agent_move_seconds in Prometheus's text format. Prometheus's own library would add 17
-// packages to a program that can read all of etcd.
+// histogram serves the metric vipctl_agent_move_seconds in the Prometheus text format. The Prometheus client
+// library would add 17 packages to a program that has full access to etcd.
 type histogram struct {
 	mu    sync.Mutex
-	upTo  [len(bounds)]int // how many moves took no longer than each bound
+	upTo  [len(bounds)]int // the cumulative count for each bound
 	count int
 	sum   float64
 }

@@ -15,14 +15,15 @@ import (
 )
 
 const (
-	// socket is an abstract one (unix(7)). It belongs to the network namespace, which is that of the node, so it needs neither a
-	// port nor a file.
+	// socket is the name of an abstract Unix socket (unix(7)). The socket belongs to the node's network
+	// namespace, so it needs neither a port nor a file.
 	socket = "@vipctl-agent"
-	// answerLimit is less than the limit of the readiness probe, so that the probe reports an agent that hangs.
+	// responseTimeout is shorter than the timeout of the Kubernetes readiness probe, so that the probe can
+	// report a hung agent.
 	answerLimit = 2 * time.Second
 )
 
-// state is whether the agent is able to move the VIPs.
+// state holds the agent's current readiness.
 type state struct {
 	now atomic.Pointer[agentlog.State]
 }
@@ -35,10 +36,10 @@ func newState() *state {
 
 func (s *state) set(now agentlog.State) { s.now.Store(&now) }
 
-// serve sends the state to everyone who connects to the socket, until ctx ends.
+// serve writes the state to every client that connects to the socket, until ctx is canceled.
 func (s *state) serve(ctx context.Context, socket string, log func(format string, args ...any)) {
 	if runtime.GOOS != "linux" {
-		return // it would be a file
+		return // other systems have no abstract sockets and would create a file
 	}
 	l, err := net.Listen("unix", socket)
 	if err != nil {
@@ -63,7 +64,8 @@ func (s *state) serve(ctx context.Context, socket string, log func(format string
 	}
 }
 
-// Ready asks the agent on this node whether it is able to move the VIPs. It returns the answer also as a sentence.
+// Ready queries whether the agent on this node is able to move the VIPs. It also returns a message that
+// describes the result.
 func Ready(ctx context.Context) (sentence string, isReady bool) { return ask(ctx, socket) }
 
 func ask(ctx context.Context, socket string) (sentence string, isReady bool) {
@@ -81,6 +83,6 @@ func ask(ctx context.Context, socket string) (sentence string, isReady bool) {
 		return fmt.Sprintf("the agent is not responding: %v", err), false
 	}
 	now, ok := agentlog.ParseState(string(line))
-	_, sentence, _ = strings.Cut(string(line), " ") // without the time
+	_, sentence, _ = strings.Cut(string(line), " ") // strip the timestamp
 	return sentence, ok && now.Trouble == ""
 }

@@ -1,5 +1,5 @@
-// Package agentlog is the line that "vipctl agent" logs once a VIP that it took from a node answers on another. Other commands find it
-// in the agent's log.
+// Package agentlog formats and parses the log lines in which the agent reports completed VIP moves and
+// changes of its readiness. Other commands read these lines from the agent's log.
 package agentlog
 
 import (
@@ -11,26 +11,26 @@ import (
 	"time"
 )
 
-// Move is the move of a VIP away from a node that did not serve it.
+// Move describes a failover that an agent performed.
 type Move struct {
-	At       time.Time // when the VIP answered again, on the clock of the agent's node, in milliseconds
+	At       time.Time // when the VIP was reachable again, on the agent's clock, with millisecond precision
 	VIP      netip.Addr
-	From, To string        // host names
-	Gone     time.Duration // for how long the VIP did not answer the agent
+	From, To string        // hostnames of the previous and the new owner
+	Gone     time.Duration // the downtime, as measured by the agent
 	Reason   string        // a clause, such as "cp-1 was unreachable"
 }
 
 const stamp = "2006-01-02T15:04:05.000Z"
 
-// String returns the line.
+// String formats the move as a log line.
 func (m Move) String() string {
 	return fmt.Sprintf("%s moved %s from %s to %s, after %.3f s without an answer: %s", m.At.UTC().Format(stamp), m.VIP, m.From, m.To, m.Gone.Seconds(), m.Reason)
 }
 
-// A container's log can have its own time stamp in front.
+// The pattern is not anchored, because the container runtime may prefix its own timestamp.
 var pattern = regexp.MustCompile(`(\S+Z) moved (\S+) from (\S+) to (\S+), after (\d+\.\d+) s without an answer: (.*)`)
 
-// Parse reads a line of the log, and returns false if it is another one.
+// Parse parses a log line. It returns false if the line does not describe a move.
 func Parse(line string) (Move, bool) {
 	found := pattern.FindStringSubmatch(line)
 	if found == nil {
@@ -40,13 +40,16 @@ func Parse(line string) (Move, bool) {
 	vip, vipErr := netip.ParseAddr(found[2])
 	seconds, _ := strconv.ParseFloat(found[5], 64)
 	gone := time.Duration(seconds*1e6) * time.Microsecond
-	return Move{at, vip, found[3], found[4], gone.Round(time.Millisecond), found[6]}, err == nil && vipErr == nil
+	move := Move{At: at, VIP: vip, From: found[3], To: found[4], Gone: gone.Round(time.Millisecond), Reason: found[6]}
+	return move, err == nil && vipErr == nil
 }
 
-// clockError is how far the clocks of two machines can be apart. It is generous, so that no move is missed.
+// maxClockSkew is the tolerated difference between the clocks of two machines. It is generous so that no move
+// is missed.
 const clockError = time.Minute
 
-// Find returns the move of a VIP away from a node that is closest to that time, and false if there is none.
+// Find returns the move of vip away from the node from that is closest in time to at. It returns false if
+// there is no such move within maxClockSkew.
 func Find(moves []Move, vip netip.Addr, from string, at time.Time) (found Move, ok bool) {
 	nearest := clockError
 	for _, m := range moves {

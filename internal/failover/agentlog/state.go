@@ -5,13 +5,13 @@ import (
 	"time"
 )
 
-// State says whether an agent is able to move the VIPs. An agent logs it whenever it changes.
+// State describes whether an agent is able to move the VIPs. The agent logs every change of its state.
 type State struct {
-	At      time.Time // on the clock of the agent's node, in milliseconds
-	Trouble string    // why it is unable, such as "etcd does not answer"; "" if it is able
+	At      time.Time // on the agent's clock, with millisecond precision
+	Trouble string    // why the agent is unable to move the VIPs, or "" if it is able to
 }
 
-// String returns the line.
+// String formats the state as a log line.
 func (s State) String() string {
 	if s.Trouble == "" {
 		return s.At.UTC().Format(stamp) + " able to move the VIPs"
@@ -21,7 +21,7 @@ func (s State) String() string {
 
 var statePattern = regexp.MustCompile(`(\S+Z) (?:able to move the VIPs|unable to move the VIPs: (.+))$`)
 
-// ParseState reads a line of the log, and returns false if it is another one.
+// ParseState parses a log line. It returns false if the line does not describe a state.
 func ParseState(line string) (State, bool) {
 	found := statePattern.FindStringSubmatch(line)
 	if found == nil {

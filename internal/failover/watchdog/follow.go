@@ -18,13 +18,14 @@ import (
 	"github.com/vipctl/vipctl/pkg/talos"
 )
 
-// How often each VIP and node is asked, and how long an answer can take.
+// The intervals and timeouts of the probes to each VIP and node.
 var (
 	connections = probe.Pacer{Interval: 100 * time.Millisecond, Timeout: 250 * time.Millisecond}
 	requests    = probe.Pacer{Interval: time.Second, Timeout: 2 * time.Second}
 )
 
-// Follow watches the nodes and VIPs that a look has found, and no others, until ctx ends.
+// Track sets the nodes and VIPs to watch. It starts probes for new targets, which run until ctx is canceled,
+// and stops the probes of targets that c no longer lists.
 func (w *Watchdog) Follow(ctx context.Context, c Cluster) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -72,7 +73,8 @@ func apiServer(c Cluster, addr netip.Addr) netip.AddrPort {
 	return netip.AddrPortFrom(addr, cluster.APIServerPort(c.Nodes, addr))
 }
 
-// ask connects to a host again and again, and asks a kube-apiserver whether it is ready, until ctx ends or end is called.
+// startProbes starts TCP probes to host and readiness probes to the kube-apiserver at server. The probes run
+// until ctx is canceled or the returned function is called.
 func (w *Watchdog) ask(ctx context.Context, host, server netip.AddrPort, node *failover.Node) (end context.CancelFunc) {
 	ctx, end = context.WithCancel(ctx)
 	go probe.Run(ctx, w.clock, connections, probe.TCP{Addr: host}, func(s outage.Sample) {
@@ -96,8 +98,8 @@ func (w *Watchdog) ask(ctx context.Context, host, server netip.AddrPort, node *f
 	return end
 }
 
-// apiServerAt asks the kube-apiserver at an address whether it is ready. If it refuses the certificate, that is unknown, and
-// the answer counts as good.
+// readinessProber probes the readiness of a kube-apiserver. If the server rejects the client certificate, its
+// readiness is unknown and the probe counts as a success.
 type apiServerAt struct {
 	*Watchdog
 	at netip.AddrPort
@@ -111,22 +113,25 @@ func (a apiServerAt) Probe(ctx context.Context) (outage.Result, string) {
 	return api.Probe(ctx)
 }
 
-// isAnswered reports whether a host has answered, if only to refuse.
+// hostResponded reports whether a probe got any response from the host, including a refused or reset
+// connection.
 func isAnswered(r outage.Result) bool {
 	return r == outage.OK || r == outage.Refused || r == outage.Reset
 }
 
 const (
-	// elsewhereLimit is how long the other ways to a node are tried at most, and elsewhereLeast at least. If no node forwards
-	// questions to another one, it is at least elsewhereAlone.
+	// indirectTimeout is the longest wait for indirect probes, and indirectMinWait is the shortest. If no
+	// node can proxy a request to another node, the shortest wait is indirectMinWaitUnproxied.
 	elsewhereLimit = time.Second
 	elsewhereLeast = 150 * time.Millisecond
 	elsewhereAlone = 500 * time.Millisecond
 )
 
-// askElsewhere tries the other ways to the owner of a VIP while this machine cannot reach it: its kube-apiserver, and its
-// Talos API through each other node. How long to wait for an answer depends on how long the same question takes about a node
-// that answers: on a slow machine, a live owner is slow, too.
+// probeIndirectly probes the owner of a VIP over other paths while this machine cannot reach its Talos API.
+// The paths are the owner's kube-apiserver port, and its Talos API proxied through each other node.
+//
+// The wait for a response scales with the latency of the same request to a reachable node, because on a slow
+// machine a healthy owner also responds slowly.
 func (w *Watchdog) askElsewhere(ctx context.Context, v *vip) {
 	if len(v.queue) == 0 {
 		return
@@ -153,8 +158,8 @@ func (w *Watchdog) askElsewhere(ctx context.Context, v *vip) {
 		}
 		go func() { reached <- c.Talos.AnswersThrough(ctx, via, addr) }()
 		go func() {
-			if c.Talos.AnswersThrough(ctx, via, via) { // otherwise it refuses all our questions
-				patience <- max(elsewhereAlone, 5*(w.clock.Now()-began)) // forwarding takes longer
+			if c.Talos.AnswersThrough(ctx, via, via) { // otherwise the node rejects all our requests
+				patience <- max(elsewhereAlone, 5*(w.clock.Now()-began)) // proxied requests take longer
 			}
 		}()
 		for other, m := range w.nodes {
@@ -164,7 +169,7 @@ func (w *Watchdog) askElsewhere(ctx context.Context, v *vip) {
 						patience <- max(elsewhereLeast, 2*(w.clock.Now()-began))
 					}
 				}()
-				break // one is enough for each way
+				break // one measurement per proxy is enough
 			}
 		}
 	}
@@ -179,8 +184,8 @@ func (w *Watchdog) askElsewhere(ctx context.Context, v *vip) {
 	}()
 }
 
-// awaitElsewhere waits until another way has reached a node, or for as long as the least patience says. If everything is too
-// slow to tell, the result is not known.
+// awaitIndirect waits until an indirect probe succeeds or the shortest timeout received from timeouts
+// expires. If ctx is canceled first, the result is unknown.
 func awaitElsewhere(ctx context.Context, reached <-chan bool, patience <-chan time.Duration) (isReached, isKnown bool) {
 	var enough <-chan time.Time
 	for least := elsewhereLimit; ; {
@@ -201,12 +206,12 @@ func awaitElsewhere(ctx context.Context, reached <-chan bool, patience <-chan ti
 	}
 }
 
-// askOldOwners asks the nodes themselves whether they have a VIP: those that have lost it while they were cut off and are
-// back, and the owner of one that does not answer.
+// queryPresence queries the addresses of the nodes that a decision depends on: former owners that have
+// reconnected after a partition, and the owner of a VIP that is down.
 func (w *Watchdog) askOldOwners(ctx context.Context, v *vip, isFailing bool) {
 	for addr, n := range w.nodes {
 		isOwner := len(v.queue) > 0 && v.queue[0].Hostname == n.seen.Name
-		isWanted := isFailing && isOwner || v.keeper.Awaits(n.seen.Name)
+		isWanted := (isFailing && isOwner) || v.keeper.Awaits(n.seen.Name)
 		if n.isAsked || !isWanted || !n.seen.Host.Answers() {
 			continue
 		}
@@ -226,7 +231,8 @@ func (w *Watchdog) askOldOwners(ctx context.Context, v *vip, isFailing bool) {
 	}
 }
 
-// openKubernetes keeps a client certificate for the kube-apiservers that is valid: Talos renews its own in time.
+// refreshKubernetesCredentials periodically fetches the client certificate for the kube-apiservers. Talos
+// renews the certificate before it expires.
 func (w *Watchdog) openKubernetes(ctx context.Context) {
 	for ctx.Err() == nil {
 		credentials, again := w.given(ctx, (*talos.Client).KubernetesCredentials, nil), time.Hour
@@ -241,8 +247,8 @@ func (w *Watchdog) openKubernetes(ctx context.Context) {
 	}
 }
 
-// openEtcd connects to the etcd of each node. The credentials that one node gives serve for all, until the cluster is
-// rebuilt.
+// maintainEtcdConnections keeps a connection open to the etcd member of each node. The credentials from one
+// node are valid for all members until the cluster is rebuilt.
 func (w *Watchdog) openEtcd(ctx context.Context) {
 	var credentials *tls.Config
 	for ; ctx.Err() == nil; _ = pause.For(ctx, connectEvery) {
@@ -257,11 +263,11 @@ func (w *Watchdog) openEtcd(ctx context.Context) {
 			if isRefused {
 				n.closeEtcd()
 			}
-			if n.etcd != nil || credentials == nil || ctx.Err() != nil { // Run closes what was open when it ended
+			if n.etcd != nil || credentials == nil || ctx.Err() != nil { // Run closes only the connections that were open when ctx was canceled
 				continue
 			}
 			client := etcd.Client{Credentials: func(context.Context, netip.Addr) (*tls.Config, error) { return credentials, nil }}
-			if conn, err := client.Open(ctx, n.Addr); err == nil { // it does not wait for the connection
+			if conn, err := client.Open(ctx, n.Addr); err == nil { // Open does not wait for the connection
 				n.etcd = conn
 			} else {
 				w.lastErr = err
@@ -271,8 +277,8 @@ func (w *Watchdog) openEtcd(ctx context.Context) {
 	}
 }
 
-// given asks all nodes that answer for credentials at the same time, because one can die before it has replied. It returns nil
-// if none gives any.
+// fetchCredentials requests credentials from all reachable nodes concurrently, because any node can fail
+// before it responds. It returns the first credentials received, or nil if all requests fail.
 func (w *Watchdog) given(ctx context.Context, ask func(*talos.Client, context.Context, netip.Addr) (*tls.Config, error), failed func(error)) *tls.Config {
 	ctx, cancel := context.WithTimeout(ctx, credentialsLimit)
 	defer cancel()
@@ -302,7 +308,7 @@ func (w *Watchdog) given(ctx context.Context, ask func(*talos.Client, context.Co
 	return nil
 }
 
-// named finds a node by its host name, nil if there is none.
+// nodeByName returns the node with the given hostname, or nil if there is none.
 func (w *Watchdog) named(host string) *node {
 	for _, n := range w.nodes {
 		if n.seen.Name == host {

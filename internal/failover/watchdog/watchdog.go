@@ -1,5 +1,5 @@
-// Package watchdog moves the VIPs of a cluster away from nodes that do not serve them. Package failover
-// decides what to do. This one asks the nodes, and does it.
+// Package watchdog implements fast failover for the monitor. It probes the nodes and VIPs of a cluster and
+// carries out the decisions of package failover.
 package watchdog
 
 import (
@@ -24,103 +24,105 @@ import (
 )
 
 const (
-	// calmEvery is how often the election is read while a VIP answers, from a random node. While the VIP does not
-	// answer, it is read from all nodes: every urgentEvery, and every patientEvery once the VIP has been gone for longOutage.
-	// The other ways to the owner cost more: they are tried again only every patientEvery.
+	// idleInterval is how often the election is read, from a random node, while a VIP is reachable. While the
+	// VIP is down, the election is read from all nodes every urgentInterval, and every slowInterval once the
+	// outage is longer than longOutage. Indirect probes of the owner are more expensive and are repeated only
+	// every slowInterval.
 	calmEvery    = 200 * time.Millisecond
 	urgentEvery  = 50 * time.Millisecond
 	patientEvery = time.Second
 	longOutage   = time.Minute
-	// limit is how long a question to etcd can take. The next ones do not wait for it.
+	// etcdTimeout limits each etcd request. Requests may overlap.
 	limit = 500 * time.Millisecond
-	// troubleAfter is for how long no election can be read before that is worth a warning.
+	// warningThreshold is how long the elections may be unreadable before Err reports an error.
 	troubleAfter = 10 * time.Second
-	// connectEvery is how often nodes are asked for the credentials of etcd until one gives them.
+	// connectInterval is how often the etcd credentials are requested until a node returns them.
 	connectEvery = time.Second
-	// credentialsLimit is how long they can take to do so.
+	// credentialsTimeout limits a request for credentials.
 	credentialsLimit = 5 * time.Second
-	// winsWithin is how long a node can take to notice that it has won with its next lease.
+	// takeoverDelay is how long a node may take to detect that it has won with its next lease.
 	winsWithin = 20 * time.Millisecond
-	// presenceLimit is how long a node can take to say which addresses it has.
+	// presenceTimeout limits a request for a node's addresses.
 	presenceLimit = time.Second
 )
 
-// Cluster is what a look has found.
+// Cluster describes the nodes and VIPs to watch.
 type Cluster struct {
 	Nodes []cluster.Node // the control plane
 	VIPs  []netip.Addr
 	Talos *talos.Client
 }
 
-// Act is what was done about a VIP.
+// Action is a failover decision that the watchdog has carried out.
 type Act struct {
 	failover.Step
 	VIP netip.Addr
 	At  time.Time
-	Err error // why it failed, nil if it was done
+	Err error // nil if the action succeeded
 }
 
-// Watchdog follows the VIPs of one cluster.
+// Watchdog watches the VIPs of one cluster and moves them away from failed owners.
 type Watchdog struct {
 	clock   probe.Clock
 	report  func(Act)
 	sampled func(vip netip.Addr, s outage.Sample)
 
-	mu      sync.Mutex // guards what follows
+	mu      sync.Mutex // guards the fields below
 	cluster Cluster
 	nodes   map[netip.Addr]*node
 	vips    map[netip.Addr]*vip
-	// replaced are what an earlier monitor did, until the VIPs are known.
+	// restored holds the revocations of an earlier monitor process. Track applies them to each new VIP.
 	replaced []Act
-	// kubernetes is the client certificate for the kube-apiservers. Without one, Talos up to 1.13 does not let them say whether
-	// they are ready.
+	// kubernetes holds the client certificate for the kube-apiservers. Up to Talos 1.13, they reject
+	// anonymous readiness probes.
 	kubernetes *tls.Config
-	// begun is when the first VIP was known, lastRead when an election was last read, and lastErr what has failed since.
+	// startedAt is when the first VIP was added. lastRead is when an election was last read, and lastErr is
+	// the latest error since then.
 	begun, lastRead time.Duration
 	lastErr         error
 }
 
-// vip is a VIP, and what is known of it.
+// vip is the observed state of a VIP.
 type vip struct {
 	addr    netip.Addr
-	seen    failover.Node // only its connections and requests
+	seen    failover.Node // only the TCP and Ready probes are used
 	keeper  failover.Keeper
-	end     context.CancelFunc // of its probes
+	end     context.CancelFunc // stops the probes
 	queue   []cluster.Candidate
-	readAt  time.Duration          // when the read that returned queue began
+	readAt  time.Duration          // start of the read that returned queue
 	revoked map[string]*revocation // by lease
-	reason  string                 // why it is not moved although it does not answer
+	reason  string                 // why the VIP is not being moved although it is down
 }
 
-// revocation is the end of a lease that existed when this monitor revoked it, or may have: no answer came.
+// revocation is a lease revocation that succeeded, or that timed out and may have succeeded.
 type revocation struct {
 	Act
 	isReported bool
 }
 
-// node is a control-plane node, and what is known of it.
+// node is the observed state of a control plane node.
 type node struct {
 	cluster.Node
 	seen   failover.Node
-	says   talos.Presence // what it last said of itself, and saysAt is when it was asked
+	says   talos.Presence // the node's latest self-reported state, queried at presenceAt
 	saysAt time.Duration
 	etcd   *etcd.Conn         // nil until the credentials are known
-	end    context.CancelFunc // of its probes
-	// isAsked says that it is being asked, and isAskedElsewhere that the other ways to it are being tried.
+	end    context.CancelFunc // stops the probes
+	// isQuerying is true during a presence request, and isProbingIndirectly during indirect probes.
 	isAsked, isAskedElsewhere bool
 }
 
-// New returns a watchdog that does nothing before Run and Follow. It reports what it does, and hands over each connection to
-// a VIP, from several goroutines.
+// New returns a watchdog that is idle until Run and Track are called. The watchdog calls report for every
+// action and sampled for every TCP probe to a VIP. Both callbacks may be called concurrently.
 func New(clock probe.Clock, report func(Act), sampled func(netip.Addr, outage.Sample)) *Watchdog {
 	return &Watchdog{clock: clock, report: report, sampled: sampled, nodes: map[netip.Addr]*node{}, vips: map[netip.Addr]*vip{}}
 }
 
-// Remember takes in a revocation of an earlier monitor, because the old owner can come back. It must be called before
-// Follow.
+// Restore records a revocation by an earlier monitor process, because the former owner may still reconnect.
+// Restore must be called before Track.
 func (w *Watchdog) Remember(a Act) { w.replaced = append(w.replaced, a) }
 
-// Run reads the elections and acts until ctx ends.
+// Run polls the elections and moves VIPs until ctx is canceled.
 func (w *Watchdog) Run(ctx context.Context) {
 	go w.openEtcd(ctx)
 	go w.openKubernetes(ctx)
@@ -155,7 +157,8 @@ func (w *Watchdog) Run(ctx context.Context) {
 	}
 }
 
-// readers are the nodes whose etcd is asked now: all that answer, or one of them.
+// selectReaders returns the nodes from which to read the election: all reachable nodes if all is true, and
+// otherwise a random reachable node.
 func (w *Watchdog) readers(all bool) (list []*node) {
 	for _, n := range w.nodes {
 		if n.etcd != nil && n.seen.Host.Answers() {
@@ -168,7 +171,7 @@ func (w *Watchdog) readers(all bool) (list []*node) {
 	return list
 }
 
-// readAndAct reads the election of a VIP from one node, decides what follows, and does it.
+// reconcile reads the election of a VIP from one node, makes a decision, and carries it out.
 func (w *Watchdog) readAndAct(ctx context.Context, v *vip, n *node, conn *etcd.Conn) {
 	began := w.clock.Now()
 	ctx, cancel := context.WithTimeout(ctx, limit)
@@ -191,11 +194,12 @@ func (w *Watchdog) readAndAct(ctx context.Context, v *vip, n *node, conn *etcd.C
 	}
 }
 
-// noteRevocation takes in a node's answer to the revocation of a lease. Several nodes are asked at once.
+// recordRevocation records a node's response to a revocation request. The same lease may be revoked through
+// several nodes concurrently.
 func (w *Watchdog) noteRevocation(v *vip, step failover.Step, existed bool, err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if v.revoked[step.Lease] == nil && (existed || isSilence(err)) { // otherwise another monitor was quicker, or etcd has refused
+	if v.revoked[step.Lease] == nil && (existed || isSilence(err)) { // otherwise another monitor was first, or etcd rejected the request
 		v.revoked[step.Lease] = &revocation{Act: Act{Step: step, VIP: v.addr, At: time.Now()}}
 	}
 	if err != nil {
@@ -203,7 +207,7 @@ func (w *Watchdog) noteRevocation(v *vip, step failover.Step, existed bool, err 
 	}
 }
 
-// reportRevocations reports each revocation once the election no longer has the lease.
+// reportRevocations reports each revocation once its lease has disappeared from the election.
 func (w *Watchdog) reportRevocations(v *vip, queue []cluster.Candidate) {
 	w.mu.Lock()
 	var done []Act
@@ -219,7 +223,7 @@ func (w *Watchdog) reportRevocations(v *vip, queue []cluster.Candidate) {
 	}
 }
 
-// decide takes in what a node has answered, and returns what to do.
+// decide records the result of reading the election from a node and returns the controller's decision.
 func (w *Watchdog) decide(v *vip, from *node, began time.Duration, queue []cluster.Candidate, err error) failover.Step {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -227,7 +231,7 @@ func (w *Watchdog) decide(v *vip, from *node, began time.Duration, queue []clust
 	switch {
 	case err == nil && began >= v.readAt:
 		v.queue, v.readAt, w.lastRead, w.lastErr = queue, began, began, nil
-	case err == nil, w.clock.Now()-v.readAt < 2*limit: // another node has answered since
+	case err == nil, w.clock.Now()-v.readAt < 2*limit: // another node has returned a newer or sufficiently recent result
 		return failover.Step{}
 	default:
 		v.queue, w.lastErr = nil, err
@@ -247,7 +251,8 @@ func (w *Watchdog) decide(v *vip, from *node, began time.Duration, queue []clust
 	return step
 }
 
-// restartKubelet makes a node release its VIPs without the help of its etcd.
+// restartKubelet restarts a node's kubelet, which makes the node release its VIPs without involving its etcd
+// member.
 func (w *Watchdog) restartKubelet(ctx context.Context, host string) error {
 	w.mu.Lock()
 	client, n := w.cluster.Talos, w.named(host)
@@ -258,7 +263,7 @@ func (w *Watchdog) restartKubelet(ctx context.Context, host string) error {
 	return client.Node(n.Node).RestartService(ctx, "kubelet")
 }
 
-// Reason is why a VIP that does not answer has not been moved, "" if there is no reason.
+// Reason returns why an unavailable VIP is not being moved, or "" if there is no such reason.
 func (w *Watchdog) Reason(vip netip.Addr) string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -268,7 +273,8 @@ func (w *Watchdog) Reason(vip netip.Addr) string {
 	return ""
 }
 
-// Trouble returns why no VIP could be moved now: no election can be read. It is nil if one can.
+// Err returns an error if no election has been readable for warningThreshold, in which case no VIP can be
+// moved.
 func (w *Watchdog) Trouble() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -288,10 +294,11 @@ func (w *Watchdog) Trouble() error {
 	return w.lastErr
 }
 
-// isSilence reports whether a node has not answered in time. Otherwise it has refused, or could not be asked.
+// isUnreachable reports whether err means that a node did not respond in time, as opposed to rejecting the
+// request.
 func isSilence(err error) bool { return cluster.See(0, err).Reason == cluster.Silent }
 
-// Reached is when any node last answered this machine, 0 if none has yet.
+// LastContact returns when any node last responded to a TCP probe, or 0 if no node has responded yet.
 func (w *Watchdog) Reached() (last time.Duration) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
