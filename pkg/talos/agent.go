@@ -45,7 +45,7 @@ func ofAgent() question {
 		note, err := runs.ask(ctx, c)
 		return func(n *cluster.Node) {
 			note(n)
-			n.AgentTrouble = last.Trouble
+			n.AgentTrouble = last.Problem
 		}, err
 	}}
 }

@@ -70,9 +70,9 @@ func TestWhetherAnAgentRuns(t *testing.T) {
 
 func TestWhyAnAgentIsUnable(t *testing.T) {
 	at := time.Date(2026, 12, 23, 5, 43, 2, 0, time.UTC)
-	unable, able := agentlog.State{At: at, Trouble: "etcd does not answer"}, agentlog.State{At: at.Add(time.Minute)}
+	unable, able := agentlog.State{At: at, Problem: "etcd does not answer"}, agentlog.State{At: at.Add(time.Minute)}
 	for _, tt := range []struct{ name, log, want string }{
-		{"it is", unable.String() + "\n", unable.Trouble},
+		{"it is", unable.String() + "\n", unable.Problem},
 		{"it was", unable.String() + "\n" + able.String() + "\n", ""},
 		{"an older one does not say", "this node leads etcd\n", ""},
 	} {

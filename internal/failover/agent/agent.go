@@ -32,19 +32,19 @@ const (
 	tick = 25 * time.Millisecond
 	// failureThreshold is how long a host must be unresponsive before it is considered down. A machine that
 	// is paused briefly, for example for a snapshot, keeps the VIP.
-	goneAfter = 300 * time.Millisecond
+	failureThreshold = 300 * time.Millisecond
 	// leaderInterval is how often the agent on the etcd leader's node probes the VIPs. standbyInterval is the
 	// minimum interval for the other agents.
-	leaderEvery, othersEvery = 100 * time.Millisecond, 250 * time.Millisecond
+	leaderInterval, standbyInterval = 100 * time.Millisecond, 250 * time.Millisecond
 	// pollInterval is how often the agent reads the elections, and readinessInterval is how often it probes
 	// the kube-apiservers. Both happen more often during a failure. Fast polling of the elections ends after
 	// urgentPeriod.
-	lookEvery, askEvery = time.Second, 4 * time.Second
-	longTrouble         = 10 * time.Second
+	pollInterval, readinessInterval = time.Second, 4 * time.Second
+	urgentPeriod                    = 10 * time.Second
 	// slowInterval is how often the agent probes a host that has been unresponsive for longOutage.
-	patientEvery, longOutage = time.Second, time.Minute
+	slowInterval, longOutage = time.Second, time.Minute
 	// etcdTimeout limits requests to the local etcd member.
-	limit = time.Second
+	etcdTimeout = time.Second
 	// manual is the URL of the agent's documentation.
 	manual = "https://github.com/vipctl/vipctl/blob/main/docs/failover.md"
 )
@@ -58,48 +58,48 @@ type Agent struct {
 	// about 30s of the start.
 	Changed func(agentlog.State)
 
-	clock  probe.Clock
-	tls    *tls.Config
-	local  *etcd.Conn
-	closes bool // whether the agent may reset etcd peer connections (see resetAfterPartition)
+	clock    probe.Clock
+	tls      *tls.Config
+	local    *etcd.Conn
+	canReset bool // whether the agent may reset etcd peer connections (see resetAfterPartition)
 
 	mu         sync.Mutex       // guards the fields below
 	nodes      map[uint64]*node // by etcd member ID
 	vips       map[netip.Addr]*vip
 	servers    etcd.APIServers
 	leadership etcd.Leadership
-	ability    ability
+	readiness  readiness
 	// hasEtcd is true if the local etcd member responded to the last poll. isPolling is true during a poll,
 	// and polledAt is when the latest poll started.
-	hasEtcd, isLooking bool
-	lookedAt           time.Duration
+	hasEtcd, isPolling bool
+	polledAt           time.Duration
 	// readinessProbedAt is when the kube-apiservers were last probed.
-	askedAt time.Duration
+	readinessProbedAt time.Duration
 	// unresponsiveSince is the start of the most recent ongoing VIP outage, and isolatedSince is when all
 	// other nodes became unresponsive. Each is 0 if the condition does not hold.
-	silentSince, aloneSince time.Duration
+	unresponsiveSince, isolatedSince time.Duration
 }
 
 // Run watches and moves the VIPs until ctx is canceled.
 func (a *Agent) Run(ctx context.Context) {
 	a.clock, a.nodes, a.vips = probe.NewClock(), map[uint64]*node{}, map[netip.Addr]*vip{}
-	if !a.open(ctx) {
+	if !a.connectEtcd(ctx) {
 		return
 	}
-	a.closes = canCloseConnections()
-	go a.announce(ctx)
+	a.canReset = canCloseConnections()
+	go a.announceLoop(ctx)
 	for ctx.Err() == nil {
 		a.mu.Lock()
 		now := a.clock.Now()
-		a.connect(ctx, now)
-		a.ask(ctx, now)
-		if !a.isLooking && (a.isUrgent(now) || a.awaitsOwner(now) || now-a.lookedAt >= lookEvery) {
-			a.isLooking, a.lookedAt = true, now
-			go a.look(ctx)
+		a.probeHosts(ctx, now)
+		a.probeReadiness(ctx, now)
+		if !a.isPolling && (a.isUrgent(now) || a.awaitsFormerOwner(now) || now-a.polledAt >= pollInterval) {
+			a.isPolling, a.polledAt = true, now
+			go a.reconcile(ctx)
 		}
 		a.mu.Unlock()
-		if _ = pause.For(ctx, tick); a.isCalm() {
-			_ = pause.For(ctx, leaderEvery-tick)
+		if _ = pause.For(ctx, tick); a.isIdle() {
+			_ = pause.For(ctx, leaderInterval-tick)
 		}
 	}
 	a.mu.Lock()
@@ -112,7 +112,7 @@ func (a *Agent) Run(ctx context.Context) {
 
 // connectEtcd connects to the local etcd member. It waits for the certificates, which Talos may write after
 // the agent has started. It returns false if ctx is canceled first.
-func (a *Agent) open(ctx context.Context) bool {
+func (a *Agent) connectEtcd(ctx context.Context) bool {
 	for {
 		config, err := etcd.FromFiles(a.Certificates)
 		if err == nil {
@@ -124,7 +124,7 @@ func (a *Agent) open(ctx context.Context) bool {
 			err = fmt.Errorf("%w (if SELinux is enforcing, see %s#selinux)", err, manual)
 		}
 		a.mu.Lock()
-		a.judge(fmt.Errorf("failed to read the etcd certificates: %w", err), 0)
+		a.updateReadiness(fmt.Errorf("failed to read the etcd certificates: %w", err), 0)
 		a.mu.Unlock()
 		if pause.For(ctx, time.Second) != nil {
 			return false
@@ -140,34 +140,34 @@ func (a *Agent) dial(ctx context.Context, addr netip.Addr, dial func(context.Con
 
 // isIdle reports whether the agent can run at its slower pace, because no recent outage, move or reconnection
 // needs attention.
-func (a *Agent) isCalm() bool {
+func (a *Agent) isIdle() bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	now := a.clock.Now()
-	isSilent := slices.ContainsFunc(a.all(), func(v *vip) bool { return v.isSilent() && !v.isLost(now) })
-	return !isSilent && !a.isUrgent(now) && !a.awaitsOwner(now)
+	hasOutage := slices.ContainsFunc(a.listVIPs(), func(v *vip) bool { return v.isUnresponsive() && !v.isInLongOutage(now) })
+	return !hasOutage && !a.isUrgent(now) && !a.awaitsFormerOwner(now)
 }
 
 // isUrgent reports whether a VIP became unresponsive or started to move within urgentPeriod.
 func (a *Agent) isUrgent(now time.Duration) bool {
-	isMoving := slices.ContainsFunc(a.all(), func(v *vip) bool { return v.moving != nil && now-v.moving.began < longTrouble })
-	return isMoving || (a.silentSince > 0 && now-a.silentSince < longTrouble)
+	isMoving := slices.ContainsFunc(a.listVIPs(), func(v *vip) bool { return v.moving != nil && now-v.moving.began < urgentPeriod })
+	return isMoving || (a.unresponsiveSince > 0 && now-a.unresponsiveSince < urgentPeriod)
 }
 
 // reconcile reads the etcd leadership and the VIP elections from the local etcd member, and revokes leases as
 // needed.
-func (a *Agent) look(ctx context.Context) {
+func (a *Agent) reconcile(ctx context.Context) {
 	defer func() {
 		a.mu.Lock()
-		a.isLooking = false
+		a.isPolling = false
 		a.mu.Unlock()
 	}()
-	ctx, cancel := context.WithTimeout(ctx, limit)
+	ctx, cancel := context.WithTimeout(ctx, etcdTimeout)
 	defer cancel()
 	leadership, err := a.local.Leadership(ctx)
 	if err == nil {
-		a.follow(leadership)
-		err = a.meet(ctx)
+		a.updateLeadership(leadership)
+		err = a.refreshNodes(ctx)
 	}
 	var queues map[netip.Addr][]cluster.Candidate
 	if err == nil {
@@ -176,115 +176,115 @@ func (a *Agent) look(ctx context.Context) {
 	a.mu.Lock()
 	a.hasEtcd = err == nil
 	if err == nil {
-		a.forget(queues)
-		err = a.obstacle()
+		a.pruneVIPs(queues)
+		err = a.checkPrerequisites()
 	}
-	a.judge(err, troubleAfter)
+	a.updateReadiness(err, unreadyThreshold)
 	a.mu.Unlock()
 	for addr, queue := range queues {
-		if step := a.decide(addr, queue); step.Lease != "" {
-			a.revoke(ctx, addr, queue, step)
+		if decision := a.decide(addr, queue); decision.Lease != "" {
+			a.revoke(ctx, addr, queue, decision)
 		}
 	}
 }
 
 // updateLeadership records the current etcd leader and logs when the agent becomes active or goes on standby.
-func (a *Agent) follow(l etcd.Leadership) {
+func (a *Agent) updateLeadership(l etcd.Leadership) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	led := a.leads()
+	wasLeader := a.isLeader()
 	a.leadership = l
 	switch {
-	case a.leads() && !led:
+	case a.isLeader() && !wasLeader:
 		a.Log("this node is the etcd leader, so this agent is active")
-	case led && !a.leads(), len(a.nodes) == 0 && l.Leader != 0:
+	case wasLeader && !a.isLeader(), len(a.nodes) == 0 && l.Leader != 0:
 		a.Log("another node is the etcd leader, so this agent is on standby")
 	}
 }
 
-func (a *Agent) leads() bool {
+func (a *Agent) isLeader() bool {
 	return a.leadership.Leader != 0 && a.leadership.Leader == a.leadership.Member
 }
 
 // pruneVIPs drops the VIPs that have had no candidates for longOutage, because they have been removed from
 // the configuration.
-func (a *Agent) forget(queues map[netip.Addr][]cluster.Candidate) {
+func (a *Agent) pruneVIPs(queues map[netip.Addr][]cluster.Candidate) {
 	maps.DeleteFunc(a.vips, func(addr netip.Addr, v *vip) bool {
 		return queues[addr] == nil && a.clock.Now()-v.seenAt > longOutage
 	})
 }
 
 // decide records the election of a VIP and returns the action that this agent must take.
-func (a *Agent) decide(addr netip.Addr, queue []cluster.Candidate) failover.Step {
+func (a *Agent) decide(addr netip.Addr, queue []cluster.Candidate) failover.Decision {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	now := a.clock.Now()
 	v := a.vips[addr]
 	if v == nil {
-		v = &vip{host: newHost(addr, a.port(), now)}
-		v.keeper = failover.Keeper{GoneAfter: goneAfter, CannotRestart: true, Announces: true}
+		v = &vip{host: newHost(addr, a.apiServerPort(), now)}
+		v.controller = failover.Controller{FailureThreshold: failureThreshold, CannotRestart: true, Announces: true}
 		a.vips[addr] = v
 	}
-	a.nameAsIn(queue)
-	v.follow(queue, now)
-	seen, own := a.seen(v)
-	if v.joinedAt == now && v.isOn(own) && v.links(own) > 1 {
-		a.contradict(v)
+	a.syncHostnames(queue)
+	v.updateQueue(queue, now)
+	observation, own := a.observe(v)
+	if v.rejoinedAt == now && v.isOwnedBy(own) && v.countInterfaces(own) > 1 {
+		a.reannounce(v)
 	}
-	step := v.keeper.Next(seen)
-	isLasting := a.silentSince > 0 && seen.Now-a.silentSince > lookEvery // skip the transient reasons that occur during a normal move
+	decision := v.controller.Decide(observation)
+	isLasting := a.unresponsiveSince > 0 && observation.Now-a.unresponsiveSince > pollInterval // skip the transient reasons that occur during a normal move
 	switch {
 	case !isLasting:
 		v.reason = ""
-	case step.Lease == "" && step.Reason != v.reason && a.leads():
-		v.reason = step.Reason
-		a.Log("not moving %s: %s", addr, step.Reason)
+	case decision.Lease == "" && decision.Reason != v.reason && a.isLeader():
+		v.reason = decision.Reason
+		a.Log("not moving %s: %s", addr, decision.Reason)
 	}
 	// Only a node's own agent can detect that the node has won the election but lacks the address.
-	isOwn := step.Found == failover.Leftover && step.Host == own
-	if (!a.leads() && !isOwn) || step.Lease == v.revoked {
-		return failover.Step{}
+	isOwn := decision.Fault == failover.LeftoverLease && decision.Host == own
+	if (!a.isLeader() && !isOwn) || decision.Lease == v.revoked {
+		return failover.Decision{}
 	}
-	return step
+	return decision
 }
 
 // observe returns the current observation of a VIP and the nodes, and the hostname of this node.
-func (a *Agent) seen(v *vip) (seen failover.Seen, own string) {
+func (a *Agent) observe(v *vip) (observation failover.Observation, own string) {
 	now := a.clock.Now()
-	seen = failover.Seen{Now: now, Time: time.Now().Round(0), Host: a.pulse(&v.host), Queue: v.queue}
+	observation = failover.Observation{Now: now, Time: time.Now().Round(0), TCP: a.probeHistory(&v.host), Queue: v.queue}
 	for id, n := range a.nodes {
-		node := n.seen
-		node.Host, node.Says = a.pulse(&n.host), v.saysOf(node.Name, now)
-		node.IsJudgedHere = a.leads() // see the package documentation
+		node := n.observed
+		node.TCP, node.Status = a.probeHistory(&n.host), v.inferStatus(node.Name, now)
+		node.TrustLocalProbes = a.isLeader() // see the package documentation
 		if id == a.leadership.Member {
-			own, node.Says = node.Name, sayOwn(v.at.Addr(), now)
+			own, node.Status = node.Name, localStatus(v.addr.Addr(), now)
 		}
-		if v.isOn(node.Name) { // the VIP is served by the owner's kube-apiserver
-			seen.Ready = node.Ready
+		if v.isOwnedBy(node.Name) { // the VIP is served by the owner's kube-apiserver
+			observation.Ready = node.Ready
 		}
-		seen.Nodes = append(seen.Nodes, node)
+		observation.Nodes = append(observation.Nodes, node)
 	}
-	return seen, own
+	return observation, own
 }
 
 // revoke revokes the leases of a decision and records the start of the move.
-func (a *Agent) revoke(ctx context.Context, addr netip.Addr, queue []cluster.Candidate, step failover.Step) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), limit)
+func (a *Agent) revoke(ctx context.Context, addr netip.Addr, queue []cluster.Candidate, decision failover.Decision) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), etcdTimeout)
 	defer cancel()
 	began := a.clock.Now()
-	for _, lease := range step.Leases(queue) {
+	for _, lease := range decision.Leases(queue) {
 		existed, err := a.local.Revoke(ctx, lease)
 		switch {
 		case err != nil:
-			a.Log("failed to revoke the etcd lease held by %s: %v", step.Host, err)
+			a.Log("failed to revoke the etcd lease held by %s: %v", decision.Host, err)
 			return
 		case existed:
-			a.Log("revoked the etcd lease held by %s to move VIP %s: %s", step.Host, addr, step.Reason)
+			a.Log("revoked the etcd lease held by %s to move VIP %s: %s", decision.Host, addr, decision.Reason)
 		}
 		a.mu.Lock()
 		v := a.vips[addr]
 		if v.revoked = lease; existed {
-			v.leave(step, began)
+			v.beginMove(decision, began)
 		}
 		a.mu.Unlock()
 		_ = pause.For(ctx, tick) // lets the node detect that it has won with its next lease

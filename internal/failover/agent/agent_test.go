@@ -30,9 +30,9 @@ func guarded(t *testing.T) *Agent {
 	for id, name := range map[uint64]string{1: "cp-1", 2: "cp-2", 3: "cp-3"} {
 		addr := netip.AddrFrom4([4]byte{10, 5, 0, byte(1 + id)})
 		n := &node{host: newHost(addr, etcd.Port, now), member: etcd.Member{ID: id, Name: name, Addr: addr, Addrs: []netip.Addr{addr}}}
-		n.seen.Name = name
-		n.seen.Ready.Add(now, true)
-		n.seen.Etcd.Add(now, true)
+		n.observed.Name = name
+		n.observed.Ready.Add(now, true)
+		n.observed.Etcd.Add(now, true)
 		a.nodes[id] = n
 	}
 	a.decide(address, waiting("cp-1 cp-2 cp-3"))
@@ -50,7 +50,7 @@ func waiting(hosts string) (queue []cluster.Candidate) {
 // silent has the last connections to a host unanswered, for that long.
 func (a *Agent) silent(h *host, since time.Duration) {
 	now := a.clock.Now()
-	h.tried, h.since, h.answered = now, now-since, now-since-tick
+	h.lastProbe, h.pendingSince, h.lastSuccess = now, now-since, now-since-tick
 }
 
 func TestDecide(t *testing.T) {
@@ -86,7 +86,7 @@ func TestDecide(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			a := guarded(t)
 			for _, n := range a.nodes {
-				n.answered = a.clock.Now()
+				n.lastSuccess = a.clock.Now()
 			}
 			tt.change(a, a.vips[address])
 			if step := a.decide(address, a.vips[address].queue); (step.Lease != "") != (tt.want != "") || step.Lease != "" && step.Host != tt.want {
@@ -101,21 +101,21 @@ func TestSaysOf(t *testing.T) {
 	a := guarded(t)
 	a.decide(address, waiting("cp-1 cp-2 cp-3")[1:])
 	v := a.vips[address]
-	if r := v.saysOf("cp-1", 1); r != (failover.Report{}) {
+	if r := v.inferStatus("cp-1", 1); r != (failover.NodeStatus{}) {
 		t.Errorf("cp-1 is said to have let go: %+v; want nothing, because it has not joined", r)
 	}
 	back := waiting("cp-1")[0]
 	back.CreateRevision = 9
 	a.decide(address, append(v.queue, back))
-	if r := v.saysOf("cp-1", 1); r != (failover.Report{At: 1, Uptime: 1}) {
+	if r := v.inferStatus("cp-1", 1); r != (failover.NodeStatus{At: 1, Uptime: 1}) {
 		t.Errorf("cp-1 says %+v; want that it has let go, and that it had not been restarted", r)
 	}
-	if r := v.saysOf("cp-3", 1); r.At != 0 {
+	if r := v.inferStatus("cp-3", 1); r.At != 0 {
 		t.Errorf("cp-3 says %+v; want nothing, because it never left", r)
 	}
 	back.Lease = "10000000ffff1" // as if its clock had been set back
 	a.decide(address, append(waiting("cp-1 cp-2 cp-3")[1:], back))
-	if r := v.saysOf("cp-1", 1); r != (failover.Report{At: 1}) {
+	if r := v.inferStatus("cp-1", 1); r != (failover.NodeStatus{At: 1}) {
 		t.Errorf("cp-1 says %+v; want that it has booted", r)
 	}
 }
@@ -130,10 +130,10 @@ func TestOtherLink(t *testing.T) {
 	again := queue[0]
 	again.CreateRevision = 9
 	a.decide(address, []cluster.Candidate{queue[1], queue[2], again})
-	if r := v.saysOf("cp-1", 1); r.At != 0 || v.wonAt != wonAt || v.last.Hostname != "" {
-		t.Errorf("the VIP is said to have moved: %+v, last on %q", r, v.last.Hostname)
+	if r := v.inferStatus("cp-1", 1); r.At != 0 || v.wonAt != wonAt || v.previous.Hostname != "" {
+		t.Errorf("the VIP is said to have moved: %+v, last on %q", r, v.previous.Hostname)
 	}
-	if n := v.links("cp-1"); n != 2 {
+	if n := v.countInterfaces("cp-1"); n != 2 {
 		t.Errorf("cp-1 campaigns on %d links; want 2", n)
 	}
 }
@@ -144,16 +144,16 @@ func TestReportMove(t *testing.T) {
 	var moved []agentlog.Move
 	a.Moved = func(m agentlog.Move) { moved = append(moved, m) }
 	v := a.vips[address]
-	v.answered, v.since = 900*ms, 1000*ms
-	v.leave(failover.Step{Host: "cp-3", Lease: v.queue[2].Lease}, 1100*ms) // an old key, not the owner's
-	v.leave(failover.Step{Host: "cp-1", Lease: v.queue[0].Lease}, 1300*ms)
-	v.leave(failover.Step{Host: "cp-1", Lease: v.queue[0].Lease}, 1400*ms) // on its other link
-	v.answered = 1200 * ms
+	v.lastSuccess, v.pendingSince = 900*ms, 1000*ms
+	v.beginMove(failover.Decision{Host: "cp-3", Lease: v.queue[2].Lease}, 1100*ms) // an old key, not the owner's
+	v.beginMove(failover.Decision{Host: "cp-1", Lease: v.queue[0].Lease}, 1300*ms)
+	v.beginMove(failover.Decision{Host: "cp-1", Lease: v.queue[0].Lease}, 1400*ms) // on its other link
+	v.lastSuccess = 1200 * ms
 	a.connectNowhere()
-	v.answered = 1350 * ms
+	v.lastSuccess = 1350 * ms
 	a.connectNowhere() // the new owner is not known yet
 	v.queue = v.queue[1:]
-	v.answered = 2000 * ms
+	v.lastSuccess = 2000 * ms
 	a.connectNowhere()
 	a.connectNowhere()
 	if len(moved) != 1 || moved[0].Gone != 350*ms || moved[0].From != "cp-1" || moved[0].To != "cp-2" {
@@ -166,9 +166,9 @@ func TestWinsAgain(t *testing.T) {
 	a := guarded(t)
 	a.Moved = func(m agentlog.Move) { t.Errorf("it reported %+v; want no move", m) }
 	v := a.vips[address]
-	v.leave(failover.Step{Host: "cp-1", Lease: v.queue[0].Lease}, time.Second)
-	for _, v.answered = range []time.Duration{2 * time.Second, 12 * time.Second, time.Hour} {
-		if v.answered == time.Hour {
+	v.beginMove(failover.Decision{Host: "cp-1", Lease: v.queue[0].Lease}, time.Second)
+	for _, v.lastSuccess = range []time.Duration{2 * time.Second, 12 * time.Second, time.Hour} {
+		if v.lastSuccess == time.Hour {
 			v.queue = v.queue[1:]
 		}
 		a.connectNowhere()
@@ -184,7 +184,7 @@ func TestReason(t *testing.T) {
 		a.Log = func(string, ...any) { logged++ }
 		v := a.vips[address]
 		a.silent(&v.host, 2*time.Second)
-		a.silentSince = v.since
+		a.unresponsiveSince = v.pendingSince
 		a.decide(address, v.queue)
 		a.decide(address, v.queue)
 		if logged != want {
@@ -201,8 +201,8 @@ func TestContested(t *testing.T) {
 		want   int
 	}{
 		{"it has not let go", func(*Agent, *vip, time.Duration) {}, 1},
-		{"it let go a moment ago", func(_ *Agent, v *vip, now time.Duration) { v.joinedAt = now - time.Second }, 1},
-		{"it let go some seconds ago", func(_ *Agent, v *vip, now time.Duration) { v.joinedAt = now - 4*time.Second }, 0},
+		{"it let go a moment ago", func(_ *Agent, v *vip, now time.Duration) { v.rejoinedAt = now - time.Second }, 1},
+		{"it let go some seconds ago", func(_ *Agent, v *vip, now time.Duration) { v.rejoinedAt = now - 4*time.Second }, 0},
 		{"it is silent", func(a *Agent, _ *vip, _ time.Duration) { a.silent(&a.nodes[1].host, 400*ms) }, 0},
 		{"it had the VIP long ago", func(_ *Agent, v *vip, now time.Duration) { v.wonAt = now - 2*time.Minute }, 0},
 		{"another node has won", func(a *Agent, _ *vip, _ time.Duration) { a.leadership.Member = 3 }, 0},
@@ -210,7 +210,7 @@ func TestContested(t *testing.T) {
 		a := guarded(t)
 		a.decide(address, waiting("cp-1 cp-2 cp-3")[1:])
 		tt.change(a, a.vips[address], a.clock.Now())
-		if got := a.contested(); len(got) != tt.want {
+		if got := a.contestedVIPs(); len(got) != tt.want {
 			t.Errorf("%s: cp-2 announces %v; want %d VIPs", tt.name, got, tt.want)
 		}
 	}

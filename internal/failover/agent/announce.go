@@ -11,15 +11,15 @@ import (
 const (
 	// announceInterval is how often the owner announces a VIP while the previous owner may still have the
 	// address. announcePeriod is how long after a move the announcements can continue.
-	announceEvery, heldAtMost = 300 * time.Millisecond, 90 * time.Second
+	announceInterval, announcePeriod = 300 * time.Millisecond, 90 * time.Second
 	// neighborLockTime is how long neighbors may ignore an announcement after receiving another one.
-	forgetsWithin = 3 * time.Second
+	neighborLockTime = 3 * time.Second
 )
 
 // announceLoop periodically announces the contested VIPs until ctx is canceled.
-func (a *Agent) announce(ctx context.Context) {
-	for nth := 0; ctx.Err() == nil; _ = pause.For(ctx, announceEvery) {
-		for _, addr := range a.contested() {
+func (a *Agent) announceLoop(ctx context.Context) {
+	for nth := 0; ctx.Err() == nil; _ = pause.For(ctx, announceInterval) {
+		for _, addr := range a.contestedVIPs() {
 			if err := announceAddress(addr, nth); err != nil {
 				a.Log("failed to announce VIP %s: %v", addr, err)
 			}
@@ -30,14 +30,14 @@ func (a *Agent) announce(ctx context.Context) {
 
 // contestedVIPs returns the VIPs that this node has recently won and whose previous owner is reachable and
 // either may still have the address or has only just released it.
-func (a *Agent) contested() (list []netip.Addr) {
+func (a *Agent) contestedVIPs() (list []netip.Addr) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	now, own := a.clock.Now(), a.nodes[a.leadership.Member]
 	for addr, v := range a.vips {
-		last := a.named(v.last.Hostname)
-		hasLetGo := v.joinedAt > 0 && now-v.joinedAt > forgetsWithin
-		if own != nil && v.isOn(own.seen.Name) && last != nil && !last.isSilent() && !hasLetGo && now-v.wonAt < heldAtMost {
+		last := a.nodeByName(v.previous.Hostname)
+		hasReleased := v.rejoinedAt > 0 && now-v.rejoinedAt > neighborLockTime
+		if own != nil && v.isOwnedBy(own.observed.Name) && last != nil && !last.isUnresponsive() && !hasReleased && now-v.wonAt < announcePeriod {
 			list = append(list, addr)
 		}
 	}
@@ -47,13 +47,13 @@ func (a *Agent) contested() (list []netip.Addr) {
 // reannounce immediately points all neighbors back at this node after the previous owner of a VIP has
 // rejoined the election. If the previous owner was partitioned and has several interfaces, one of them
 // briefly won the election on reconnecting and announced the VIP.
-func (a *Agent) contradict(v *vip) {
-	if last := a.named(v.last.Hostname); last == nil || last.backAt < v.wonAt {
+func (a *Agent) reannounce(v *vip) {
+	if last := a.nodeByName(v.previous.Hostname); last == nil || last.reconnectedAt < v.wonAt {
 		return
 	}
 	go func(addr netip.Addr) {
-		if err := announceElsewhere(addr); err != nil {
+		if err := announceOnSiblingInterfaces(addr); err != nil {
 			a.Log("failed to announce VIP %s: %v", addr, err)
 		}
-	}(v.at.Addr())
+	}(v.addr.Addr())
 }

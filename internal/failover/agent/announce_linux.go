@@ -17,28 +17,28 @@ import (
 // "Packet Reception"). The targets are documentation addresses (RFC 5737). They rotate, because the kernel
 // sends only one request per second for each target.
 func announceAddress(addr netip.Addr, nth int) error {
-	stranger := netip.AddrFrom4([4]byte{192, 0, 2, byte(1 + nth%16)})
-	return onLinks(func(own []netip.Prefix) bool { return has(own, addr) }, addr, stranger)
+	target := netip.AddrFrom4([4]byte{192, 0, 2, byte(1 + nth%16)})
+	return sendOnInterfaces(func(own []netip.Prefix) bool { return containsAddr(own, addr) }, addr, target)
 }
 
 // announceOnSiblingInterfaces sends gratuitous ARP for the IPv4 address addr on this node's other interfaces
 // in the same subnet. For one second after an announcement by the previous owner, neighbors may ignore
 // announceAddress, but they accept gratuitous ARP. The kernel sends gratuitous ARP when a packet from addr to
 // itself is forced out through an interface that does not have addr.
-func announceElsewhere(addr netip.Addr) error {
+func announceOnSiblingInterfaces(addr netip.Addr) error {
 	isOther := func(own []netip.Prefix) bool {
-		return !has(own, addr) && slices.ContainsFunc(own, func(p netip.Prefix) bool { return p.Contains(addr) })
+		return !containsAddr(own, addr) && slices.ContainsFunc(own, func(p netip.Prefix) bool { return p.Contains(addr) })
 	}
-	return onLinks(isOther, addr, addr)
+	return sendOnInterfaces(isOther, addr, addr)
 }
 
-func has(own []netip.Prefix, addr netip.Addr) bool {
+func containsAddr(own []netip.Prefix, addr netip.Addr) bool {
 	return slices.ContainsFunc(own, func(p netip.Prefix) bool { return p.Addr() == addr })
 }
 
 // sendOnInterfaces sends a UDP packet with the given source and destination on each interface whose addresses
 // satisfy fits.
-func onLinks(fits func(own []netip.Prefix) bool, from, to netip.Addr) error {
+func sendOnInterfaces(fits func(own []netip.Prefix) bool, from, to netip.Addr) error {
 	links, err := net.Interfaces()
 	for _, l := range links {
 		var own []netip.Prefix
@@ -57,7 +57,7 @@ func onLinks(fits func(own []netip.Prefix) bool, from, to netip.Addr) error {
 			})
 			return errors.Join(err, controlErr)
 		}}
-		conn, dialErr := d.Dial("udp4", netip.AddrPortFrom(to, discard).String()) //nolint:noctx // it does not wait
+		conn, dialErr := d.Dial("udp4", netip.AddrPortFrom(to, discardPort).String()) //nolint:noctx // it does not wait
 		if dialErr == nil {
 			_, dialErr = conn.Write([]byte{0})
 			_ = conn.Close()
@@ -68,4 +68,4 @@ func onLinks(fits func(own []netip.Prefix) bool, from, to netip.Addr) error {
 }
 
 // discardPort is the port of the Discard Protocol (RFC 863).
-const discard = 9
+const discardPort = 9

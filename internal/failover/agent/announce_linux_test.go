@@ -23,7 +23,7 @@ func TestAnnounce(t *testing.T) {
 	if from, to := readARP(t, first); from != vip || to != netip.MustParseAddr("192.0.2.1") {
 		t.Errorf("by the link with the VIP, %v asks for %v; want the VIP to ask for a stranger", from, to)
 	}
-	if err := announceElsewhere(vip); err != nil {
+	if err := announceOnSiblingInterfaces(vip); err != nil {
 		t.Fatal(err)
 	}
 	if from, to := readARP(t, second); from != vip || to != vip {

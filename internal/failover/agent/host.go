@@ -18,128 +18,130 @@ import (
 
 const (
 	// connectTimeout is shorter than one second, after which the kernel would retransmit the SYN.
-	connectLimit = 900 * time.Millisecond
+	connectTimeout = 900 * time.Millisecond
 	// rejoinTimeout is how long a reconnected node may take to detect that it has lost a VIP.
-	returnsWithin = 15 * time.Second
+	rejoinTimeout = 15 * time.Second
 )
 
 // host holds the TCP probe state of a node or a VIP. All times are probe start times.
 type host struct {
-	at netip.AddrPort
+	addr netip.AddrPort
 	// lastProbe is the latest probe, lastSuccess is the latest successful probe, and pendingSince is the
 	// first probe after that success.
-	tried, answered, since time.Duration
-	backAt                 time.Duration // when the host last responded again after being down
+	lastProbe, lastSuccess, pendingSince time.Duration
+	reconnectedAt                        time.Duration // when the host last responded again after being down
 }
 
 func newHost(addr netip.Addr, port uint16, now time.Duration) host {
-	return host{at: netip.AddrPortFrom(addr, port), tried: now, answered: now}
+	return host{addr: netip.AddrPortFrom(addr, port), lastProbe: now, lastSuccess: now}
 }
 
 // isUnresponsive reports whether a probe since the last success has failed or is still pending.
-func (h *host) isSilent() bool { return h.since > h.answered }
+func (h *host) isUnresponsive() bool { return h.pendingSince > h.lastSuccess }
 
 // isInLongOutage reports whether the host has been unresponsive for more than longOutage.
-func (h *host) isLost(now time.Duration) bool { return h.isSilent() && now-h.since > longOutage }
+func (h *host) isInLongOutage(now time.Duration) bool {
+	return h.isUnresponsive() && now-h.pendingSince > longOutage
+}
 
 // isDue reports whether the next probe is due.
-func (h *host) isDue(now, every time.Duration) bool {
-	if h.isLost(now) {
-		every = max(every, patientEvery)
+func (h *host) isDue(now, interval time.Duration) bool {
+	if h.isInLongOutage(now) {
+		interval = max(interval, slowInterval)
 	}
-	return now-h.tried >= every
+	return now-h.lastProbe >= interval
 }
 
 // probeHosts sends the TCP probes that are due. It always probes the VIPs. Because etcd logs every
 // connection, it probes a node only while a VIP or that node is unresponsive, or while the local etcd member
 // is unavailable.
-func (a *Agent) connect(ctx context.Context, now time.Duration) {
-	a.silentSince = 0
+func (a *Agent) probeHosts(ctx context.Context, now time.Duration) {
+	a.unresponsiveSince = 0
 	for _, v := range a.vips {
-		if v.isSilent() {
-			a.silentSince = max(a.silentSince, v.since)
+		if v.isUnresponsive() {
+			a.unresponsiveSince = max(a.unresponsiveSince, v.pendingSince)
 		}
 	}
-	every := othersEvery
-	if a.leads() || a.isUrgent(now) { // probe on every iteration of Run
-		every = 0
+	interval := standbyInterval
+	if a.isLeader() || a.isUrgent(now) { // probe on every iteration of Run
+		interval = 0
 	}
 	for _, v := range a.vips {
 		a.reportMove(v)
-		if v.isDue(now, every) {
-			a.try(ctx, &v.host)
+		if v.isDue(now, interval) {
+			a.startProbe(ctx, &v.host)
 		}
 	}
-	if a.silentSince > 0 && now-a.silentSince > longOutage {
-		every = max(every, patientEvery)
+	if a.unresponsiveSince > 0 && now-a.unresponsiveSince > longOutage {
+		interval = max(interval, slowInterval)
 	}
-	isAlone := len(a.nodes) > 1
+	isIsolated := len(a.nodes) > 1
 	for id, n := range a.nodes {
 		switch {
 		case id == a.leadership.Member:
-			n.answered = now
+			n.lastSuccess = now
 			continue
-		case (a.silentSince > 0 || !a.hasEtcd || n.isSilent()) && n.isDue(now, every):
-			a.try(ctx, &n.host)
+		case (a.unresponsiveSince > 0 || !a.hasEtcd || n.isUnresponsive()) && n.isDue(now, interval):
+			a.startProbe(ctx, &n.host)
 		}
-		isAlone = isAlone && n.isSilent()
+		isIsolated = isIsolated && n.isUnresponsive()
 	}
-	a.reconnect(now, isAlone)
+	a.resetAfterPartition(now, isIsolated)
 }
 
 // awaitsFormerOwner reports whether a node that lost a VIP while it was down has just reconnected and has not
 // yet rejoined the election. Until the node detects the loss, it may announce the address.
-func (a *Agent) awaitsOwner(now time.Duration) bool {
+func (a *Agent) awaitsFormerOwner(now time.Duration) bool {
 	own := a.nodes[a.leadership.Member]
-	return slices.ContainsFunc(a.all(), func(v *vip) bool {
-		last, isMine := a.named(v.last.Hostname), own != nil && v.isOn(own.seen.Name)
-		return (a.leads() || isMine) && last != nil && v.joinedAt == 0 && last.backAt > v.wonAt && now-last.backAt < returnsWithin
+	return slices.ContainsFunc(a.listVIPs(), func(v *vip) bool {
+		last, isMine := a.nodeByName(v.previous.Hostname), own != nil && v.isOwnedBy(own.observed.Name)
+		return (a.isLeader() || isMine) && last != nil && v.rejoinedAt == 0 && last.reconnectedAt > v.wonAt && now-last.reconnectedAt < rejoinTimeout
 	})
 }
 
 // startProbe sends a TCP probe to a host in the background.
-func (a *Agent) try(ctx context.Context, h *host) {
-	began, at := a.clock.Now(), h.at
-	if h.tried = began; !h.isSilent() {
-		h.since = began
+func (a *Agent) startProbe(ctx context.Context, h *host) {
+	began, at := a.clock.Now(), h.addr
+	if h.lastProbe = began; !h.isUnresponsive() {
+		h.pendingSince = began
 	}
 	go func() {
-		ctx, cancel := context.WithTimeout(ctx, connectLimit)
+		ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 		defer cancel()
 		switch result, _ := (probe.TCP{Addr: at}).Probe(ctx); result {
 		case outage.OK, outage.Refused, outage.Reset, "": // "" is a local error, which proves nothing about the host
 			a.mu.Lock()
 			defer a.mu.Unlock()
-			if h.isSilent() && began-h.since >= goneAfter {
-				h.backAt = began
+			if h.isUnresponsive() && began-h.pendingSince >= failureThreshold {
+				h.reconnectedAt = began
 			}
-			h.answered = max(h.answered, began)
+			h.lastSuccess = max(h.lastSuccess, began)
 		}
 	}()
 }
 
 // probeHistory summarizes the probes to a host. A failure counts only up to the last response from another
 // node, so that a slow or partitioned agent does not consider the other hosts down.
-func (a *Agent) pulse(h *host) failover.Pulse {
-	var witnessed time.Duration
+func (a *Agent) probeHistory(h *host) failover.ProbeHistory {
+	var lastPeerResponse time.Duration
 	for id, n := range a.nodes {
-		v := a.vips[h.at.Addr()]
-		if &n.host != h && id != a.leadership.Member && (v == nil || !v.isOn(n.seen.Name)) {
-			witnessed = max(witnessed, n.answered)
+		v := a.vips[h.addr.Addr()]
+		if &n.host != h && id != a.leadership.Member && (v == nil || !v.isOwnedBy(n.observed.Name)) {
+			lastPeerResponse = max(lastPeerResponse, n.lastSuccess)
 		}
 	}
-	p := failover.Pulse{Answered: h.answered}
-	if h.isSilent() && h.since < witnessed {
-		p.Since, p.Failed = h.since, witnessed
+	p := failover.ProbeHistory{LastSuccess: h.lastSuccess}
+	if h.isUnresponsive() && h.pendingSince < lastPeerResponse {
+		p.FailingSince, p.LastFailure = h.pendingSince, lastPeerResponse
 	}
 	return p
 }
 
-func (a *Agent) all() []*vip { return slices.Collect(maps.Values(a.vips)) }
+func (a *Agent) listVIPs() []*vip { return slices.Collect(maps.Values(a.vips)) }
 
 // localStatus returns the status of the node on which the agent runs.
-func sayOwn(vip netip.Addr, now time.Duration) failover.Report {
-	r := failover.Report{At: now, HasVIP: hasAddress(vip)}
+func localStatus(vip netip.Addr, now time.Duration) failover.NodeStatus {
+	r := failover.NodeStatus{At: now, HasVIP: hasAddress(vip)}
 	if text, err := os.ReadFile("/proc/uptime"); err == nil {
 		first, _, _ := strings.Cut(string(text), " ")
 		seconds, _ := strconv.ParseFloat(first, 64)

@@ -18,12 +18,12 @@ import (
 // quiet keeps the agent from connecting to anything.
 func quiet(a *Agent) {
 	never := a.clock.Now() + 24*time.Hour
-	a.askedAt = never
+	a.readinessProbedAt = never
 	for _, n := range a.nodes {
-		n.tried = never
+		n.lastProbe = never
 	}
 	for _, v := range a.vips {
-		v.tried = never
+		v.lastProbe = never
 	}
 }
 
@@ -45,10 +45,10 @@ func TestLongOutage(t *testing.T) {
 	a.silent(&a.vips[address].host, time.Hour)
 	quiet(a)
 	delete(a.nodes, 3)
-	a.nodes[1].at, a.nodes[1].tried = l.Addr().(*net.TCPAddr).AddrPort(), 0
+	a.nodes[1].addr, a.nodes[1].lastProbe = l.Addr().(*net.TCPAddr).AddrPort(), 0
 	for end := time.Now().Add(1500 * ms); time.Now().Before(end); {
 		a.mu.Lock()
-		a.connect(t.Context(), a.clock.Now())
+		a.probeHosts(t.Context(), a.clock.Now())
 		a.mu.Unlock()
 		_ = pause.For(t.Context(), tick)
 	}
@@ -61,7 +61,7 @@ func TestLongOutage(t *testing.T) {
 func (a *Agent) connectNowhere() {
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
-	a.connect(ctx, a.clock.Now())
+	a.probeHosts(ctx, a.clock.Now())
 }
 
 // TestConnect checks to which hosts the agent connects: etcd logs each connection.
@@ -80,13 +80,13 @@ func TestConnect(t *testing.T) {
 		tt.change(a)
 		hosts := map[string]*host{"VIP": &a.vips[address].host}
 		for _, n := range a.nodes {
-			hosts[n.seen.Name] = &n.host
+			hosts[n.observed.Name] = &n.host
 		}
 		for _, h := range hosts {
-			h.tried = 0
+			h.lastProbe = 0
 		}
 		a.connectNowhere()
-		maps.DeleteFunc(hosts, func(_ string, h *host) bool { return h.tried == 0 })
+		maps.DeleteFunc(hosts, func(_ string, h *host) bool { return h.lastProbe == 0 })
 		if got := strings.Join(slices.Sorted(maps.Keys(hosts)), " "); got != tt.want {
 			t.Errorf("%s: it connects to %s; want %s", tt.name, got, tt.want)
 		}
@@ -114,7 +114,7 @@ func TestCalm(t *testing.T) {
 		}
 		quiet(a)
 		a.connectNowhere()
-		if urgent, calm := a.isUrgent(a.clock.Now()), a.isCalm(); urgent != tt.urgent || calm != tt.calm {
+		if urgent, calm := a.isUrgent(a.clock.Now()), a.isIdle(); urgent != tt.urgent || calm != tt.calm {
 			t.Errorf("VIPs are silent for %v: urgent %t, calm %t; want %t, %t", tt.silent, urgent, calm, tt.urgent, tt.calm)
 		}
 	}
@@ -124,11 +124,11 @@ func TestCalm(t *testing.T) {
 func TestForget(t *testing.T) {
 	a := guarded(t)
 	a.vips[address].seenAt = a.clock.Now() - time.Hour
-	a.forget(map[netip.Addr][]cluster.Candidate{address: waiting("cp-1")})
+	a.pruneVIPs(map[netip.Addr][]cluster.Candidate{address: waiting("cp-1")})
 	if len(a.vips) != 1 {
 		t.Error("it has forgotten a VIP for which a node campaigns")
 	}
-	if a.forget(nil); len(a.vips) != 0 {
+	if a.pruneVIPs(nil); len(a.vips) != 0 {
 		t.Error("it still watches a VIP for which no node campaigns")
 	}
 }

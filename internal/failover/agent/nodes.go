@@ -17,14 +17,14 @@ import (
 )
 
 // requestTimeout limits kube-apiserver readiness probes and the related etcd reads.
-const requestLimit = 2 * time.Second
+const requestTimeout = 2 * time.Second
 
 // node is a control plane node. The agent probes the node's etcd client port.
 type node struct {
 	host
-	member etcd.Member
-	seen   failover.Node
-	etcd   *etcd.Conn
+	member   etcd.Member
+	observed failover.Node
+	etcd     *etcd.Conn
 }
 
 // dialLocal connects to the local etcd member. If etcd has listen subnets and the node has an IPv6 address,
@@ -45,7 +45,7 @@ func dialLocal(ctx context.Context, addr string) (net.Conn, error) {
 
 // refreshNodes updates the nodes from the etcd member list. It skips the update during a failover, unless no
 // nodes are known yet.
-func (a *Agent) meet(ctx context.Context) error {
+func (a *Agent) refreshNodes(ctx context.Context) error {
 	a.mu.Lock()
 	isUrgent := a.isUrgent(a.clock.Now()) && len(a.nodes) > 0
 	a.mu.Unlock()
@@ -54,13 +54,13 @@ func (a *Agent) meet(ctx context.Context) error {
 	}
 	members, err := a.local.Members(ctx)
 	if err == nil {
-		a.learn(ctx, members)
+		a.syncNodes(ctx, members)
 	}
 	return err
 }
 
 // syncNodes adds and removes nodes to match the etcd member list.
-func (a *Agent) learn(ctx context.Context, members []etcd.Member) {
+func (a *Agent) syncNodes(ctx context.Context, members []etcd.Member) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for id, n := range a.nodes {
@@ -77,7 +77,7 @@ func (a *Agent) learn(ctx context.Context, members []etcd.Member) {
 			a.nodes[m.ID] = n
 		}
 		if n.member.Name != m.Name {
-			n.seen.Name = m.Name
+			n.observed.Name = m.Name
 		}
 		n.member = m
 	}
@@ -86,28 +86,28 @@ func (a *Agent) learn(ctx context.Context, members []etcd.Member) {
 // syncHostnames renames nodes to the hostnames that they use in an election, and then rewrites the queue so
 // that each node appears under a single name. After a hostname change, a node campaigns with the new name,
 // but its etcd member keeps the old name until etcd restarts.
-func (a *Agent) nameAsIn(queue []cluster.Candidate) {
-	for _, isLastChance := range []bool{false, true} {
+func (a *Agent) syncHostnames(queue []cluster.Candidate) {
+	for _, rewriteQueue := range []bool{false, true} {
 		for i, c := range queue {
-			if a.named(c.Hostname) != nil {
+			if a.nodeByName(c.Hostname) != nil {
 				continue
 			}
 			for id, n := range a.nodes {
 				switch {
 				case !analysis.IsGrantedBy(id, c.Lease):
-				case isLastChance:
-					queue[i].Hostname = n.seen.Name
+				case rewriteQueue:
+					queue[i].Hostname = n.observed.Name
 				default:
-					n.seen.Name = c.Hostname
+					n.observed.Name = c.Hostname
 				}
 			}
 		}
 	}
 }
 
-func (a *Agent) named(host string) *node {
+func (a *Agent) nodeByName(host string) *node {
 	for _, n := range a.nodes {
-		if n.seen.Name == host {
+		if n.observed.Name == host {
 			return n
 		}
 	}
@@ -115,19 +115,19 @@ func (a *Agent) named(host string) *node {
 }
 
 // probeReadiness starts a readiness probe of every kube-apiserver, if one is due.
-func (a *Agent) ask(ctx context.Context, now time.Duration) {
-	isUnready := slices.ContainsFunc(a.all(), func(v *vip) bool {
-		owner := a.named(v.owner())
-		return owner != nil && owner.seen.Ready.Since > 0
+func (a *Agent) probeReadiness(ctx context.Context, now time.Duration) {
+	isUnready := slices.ContainsFunc(a.listVIPs(), func(v *vip) bool {
+		owner := a.nodeByName(v.owner())
+		return owner != nil && owner.observed.Ready.FailingSince > 0
 	})
-	ago := now - a.askedAt
-	isTooSoon := ago < lookEvery || (ago < askEvery && !isUnready)
-	if len(a.nodes) == 0 || (a.askedAt > 0 && isTooSoon) {
+	ago := now - a.readinessProbedAt
+	isTooSoon := ago < pollInterval || (ago < readinessInterval && !isUnready)
+	if len(a.nodes) == 0 || (a.readinessProbedAt > 0 && isTooSoon) {
 		return
 	}
-	a.askedAt = now
+	a.readinessProbedAt = now
 	go func() {
-		ctx, cancel := context.WithTimeout(ctx, requestLimit)
+		ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 		defer cancel()
 		known, _ := a.local.APIServers(ctx) // the result is empty without quorum
 		a.mu.Lock()
@@ -137,41 +137,41 @@ func (a *Agent) ask(ctx context.Context, now time.Duration) {
 			a.servers.Port = known.Port
 		}
 		for _, v := range a.vips {
-			v.at = netip.AddrPortFrom(v.at.Addr(), a.port())
+			v.addr = netip.AddrPortFrom(v.addr.Addr(), a.apiServerPort())
 		}
 		for _, n := range a.nodes {
-			go a.askNode(context.WithoutCancel(ctx), n, netip.AddrPortFrom(n.at.Addr(), a.port()), a.serves(n), now)
+			go a.probeNode(context.WithoutCancel(ctx), n, netip.AddrPortFrom(n.addr.Addr(), a.apiServerPort()), a.isServing(n), now)
 		}
 	}()
 }
 
 // apiServerPort returns the port on which the kube-apiservers listen.
-func (a *Agent) port() uint16 { return cmp.Or(a.servers.Port, cluster.DefaultAPIServerPort) }
+func (a *Agent) apiServerPort() uint16 { return cmp.Or(a.servers.Port, cluster.DefaultAPIServerPort) }
 
 // probeNode probes the readiness of a node's kube-apiserver. If the kube-apiserver is not ready, probeNode
 // also checks whether the node's etcd member has a leader. The serves argument is the result of isServing.
-func (a *Agent) askNode(ctx context.Context, n *node, at netip.AddrPort, serves bool, now time.Duration) {
-	probing, cancel := context.WithTimeout(ctx, requestLimit)
-	result, _ := probe.API{Addr: at}.Probe(probing)
+func (a *Agent) probeNode(ctx context.Context, n *node, at netip.AddrPort, serves bool, now time.Duration) {
+	probeCtx, cancel := context.WithTimeout(ctx, requestTimeout)
+	result, _ := probe.API{Addr: at}.Probe(probeCtx)
 	cancel()
-	isReady, follows := result == outage.OK && serves, true
+	isReady, hasLeader := result == outage.OK && serves, true
 	if !isReady {
-		asking, cancel := context.WithTimeout(ctx, requestLimit) // a hung kube-apiserver has used up the first timeout
+		etcdCtx, cancel := context.WithTimeout(ctx, requestTimeout) // a hung kube-apiserver has used up the first timeout
 		defer cancel()
-		_, err := n.etcd.Elections(asking)
-		follows = err == nil
+		_, err := n.etcd.Elections(etcdCtx)
+		hasLeader = err == nil
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	n.seen.Ready.Add(now, isReady)
-	n.seen.Etcd.Add(now, follows)
+	n.observed.Ready.Add(now, isReady)
+	n.observed.Etcd.Add(now, hasLeader)
 }
 
 // isServing reports whether etcd lists the node's kube-apiserver as a serving endpoint. The list is needed
 // because, up to Talos 1.13, a kube-apiserver rejects anonymous readiness probes. isServing also returns true
 // if the result is unknown: the list is empty, or it has an address that belongs to no node because etcd and
 // Kubernetes use different networks.
-func (a *Agent) serves(n *node) bool {
+func (a *Agent) isServing(n *node) bool {
 	var known []netip.Addr
 	for _, other := range a.nodes {
 		known = append(known, other.member.Addrs...)

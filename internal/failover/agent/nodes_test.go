@@ -39,12 +39,12 @@ func TestDialLocal(t *testing.T) {
 func TestLearn(t *testing.T) {
 	a := guarded(t)
 	for _, n := range a.nodes {
-		n.etcd = a.dial(t.Context(), n.at.Addr(), refuse)
+		n.etcd = a.dial(t.Context(), n.addr.Addr(), refuse)
 	}
 	moved := netip.MustParseAddr("224.0.0.20") // multicast: the kernel refuses TCP to it, so nothing is sent
 	members := []etcd.Member{a.nodes[2].member, {ID: 1, Name: "cp-1", Addr: moved, Addrs: []netip.Addr{moved}}}
-	a.learn(t.Context(), members)
-	if len(a.nodes) != 2 || a.nodes[1].at.Addr() != moved || a.nodes[1].seen.Name != "cp-1" {
+	a.syncNodes(t.Context(), members)
+	if len(a.nodes) != 2 || a.nodes[1].addr.Addr() != moved || a.nodes[1].observed.Name != "cp-1" {
 		t.Errorf("the nodes are %v; want cp-1 at %s, and cp-2", a.nodes, moved)
 	}
 }
@@ -59,7 +59,7 @@ func TestNames(t *testing.T) {
 	a.silent(&a.vips[address].host, 400*ms)
 	a.silent(&a.nodes[1].host, 400*ms)
 	for _, id := range []uint64{2, 3} {
-		a.nodes[id].answered = a.clock.Now()
+		a.nodes[id].lastSuccess = a.clock.Now()
 	}
 	if step := a.decide(address, queue); step.Host != "new-1" || len(step.Leases(queue)) != 2 {
 		t.Errorf("it does %+v; want that new-1 loses both leases", step)
@@ -81,7 +81,7 @@ func TestServes(t *testing.T) {
 		for addr := range strings.FieldsSeq(tt.serving) {
 			a.servers.Serving = append(a.servers.Serving, netip.MustParseAddr(addr))
 		}
-		if got := a.serves(a.nodes[1]); got != tt.want {
+		if got := a.isServing(a.nodes[1]); got != tt.want {
 			t.Errorf("with %q in etcd, cp-1 serves: %t; want %t", tt.serving, got, tt.want)
 		}
 	}
@@ -111,12 +111,12 @@ func TestAskNodeWhoseAPIServerHangs(t *testing.T) {
 	a := guarded(t)
 	n := a.nodes[1]
 	a.tls = &tls.Config{InsecureSkipVerify: true} //nolint:gosec // on loopback
-	n.etcd = a.dial(t.Context(), n.at.Addr(), func(ctx context.Context, _ string) (net.Conn, error) {
+	n.etcd = a.dial(t.Context(), n.addr.Addr(), func(ctx context.Context, _ string) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, "tcp", member.Addr().String())
 	})
-	a.askNode(t.Context(), n, netip.MustParseAddrPort(hanging.Addr().String()), true, a.clock.Now())
-	if n.seen.Ready.Answers() || !n.seen.Etcd.Answers() {
-		t.Errorf("the node is %+v; want that only its etcd answers", n.seen)
+	a.probeNode(t.Context(), n, netip.MustParseAddrPort(hanging.Addr().String()), true, a.clock.Now())
+	if n.observed.Ready.IsUp() || !n.observed.Etcd.IsUp() {
+		t.Errorf("the node is %+v; want that only its etcd answers", n.observed)
 	}
 }
 
@@ -136,10 +136,10 @@ func TestAskNode(t *testing.T) {
 	t.Parallel()
 	a := guarded(t)
 	n := a.nodes[1]
-	n.etcd = a.dial(t.Context(), n.at.Addr(), refuse)
+	n.etcd = a.dial(t.Context(), n.addr.Addr(), refuse)
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel() // before anything is sent
-	if a.askNode(ctx, n, n.at, true, a.clock.Now()); n.seen.Ready.Answers() || n.seen.Etcd.Answers() {
-		t.Errorf("the node is %+v; want neither", n.seen)
+	if a.probeNode(ctx, n, n.addr, true, a.clock.Now()); n.observed.Ready.IsUp() || n.observed.Etcd.IsUp() {
+		t.Errorf("the node is %+v; want neither", n.observed)
 	}
 }

@@ -12,25 +12,25 @@ import (
 // vip is the observed state of a VIP.
 type vip struct {
 	host
-	keeper failover.Keeper
-	queue  []cluster.Candidate
-	seenAt time.Duration // when the election last had a candidate
+	controller failover.Controller
+	queue      []cluster.Candidate
+	seenAt     time.Duration // when the election last had a candidate
 	// wonAt is when the current owner won the election, and previous is the owner before it. revisionAtWin is
 	// the highest key revision at that time. A node with a newer key has rejoined the election since.
-	wonAt    time.Duration
-	last     cluster.Candidate
-	newest   int64
-	joinedAt time.Duration // when the previous owner rejoined the election, or 0 if it has not
-	reason   string        // why the VIP is not being moved although it is down
-	revoked  string        // the last lease that this agent revoked
-	moving   *move
+	wonAt         time.Duration
+	previous      cluster.Candidate
+	revisionAtWin int64
+	rejoinedAt    time.Duration // when the previous owner rejoined the election, or 0 if it has not
+	reason        string        // why the VIP is not being moved although it is down
+	revoked       string        // the last lease that this agent revoked
+	moving        *move
 }
 
 // move is a VIP move in progress.
 type move struct {
-	failover.Step
-	since, began time.Duration // when the VIP became unresponsive, and when the lease was revoked
-	answered     time.Duration // when the VIP responded again, or 0 if it has not yet
+	failover.Decision
+	downSince, began time.Duration // when the VIP became unresponsive, and when the lease was revoked
+	recoveredAt      time.Duration // when the VIP responded again, or 0 if it has not yet
 }
 
 // owner returns the hostname of the first candidate in the election, or "" if the election is unknown.
@@ -42,11 +42,11 @@ func (v *vip) owner() string {
 }
 
 // isOwnedBy reports whether the named node is the first candidate in the election.
-func (v *vip) isOn(name string) bool { return name != "" && v.owner() == name }
+func (v *vip) isOwnedBy(name string) bool { return name != "" && v.owner() == name }
 
 // countInterfaces returns the number of interfaces on which a node campaigns. A deviceSelector can match
 // several interfaces.
-func (v *vip) links(name string) (count int) {
+func (v *vip) countInterfaces(name string) (count int) {
 	for _, c := range v.queue {
 		if c.Hostname == name {
 			count++
@@ -56,27 +56,27 @@ func (v *vip) links(name string) (count int) {
 }
 
 // updateQueue records the current election queue and detects a change of owner.
-func (v *vip) follow(queue []cluster.Candidate, now time.Duration) {
+func (v *vip) updateQueue(queue []cluster.Candidate, now time.Duration) {
 	v.seenAt = now
 	if v.owner() != queue[0].Hostname { // a move between the owner's own interfaces is not a change of owner
-		if v.wonAt, v.joinedAt, v.newest = now, 0, 0; len(v.queue) > 0 {
-			v.last = v.queue[0]
+		if v.wonAt, v.rejoinedAt, v.revisionAtWin = now, 0, 0; len(v.queue) > 0 {
+			v.previous = v.queue[0]
 		}
 		for _, c := range queue {
-			v.newest = max(v.newest, c.CreateRevision)
+			v.revisionAtWin = max(v.revisionAtWin, c.CreateRevision)
 		}
 	}
 	v.queue = queue
-	if v.joinedAt == 0 && v.joined(v.last.Hostname) != nil {
-		v.joinedAt = now
+	if v.rejoinedAt == 0 && v.rejoinedKey(v.previous.Hostname) != nil {
+		v.rejoinedAt = now
 	}
 }
 
 // rejoinedKey returns the key with which a standby node has joined the election since the current owner won,
 // or nil if there is none. A node rejoins only after it has removed the address.
-func (v *vip) joined(name string) *cluster.Candidate {
+func (v *vip) rejoinedKey(name string) *cluster.Candidate {
 	for i, c := range v.queue {
-		if c.Hostname == name && !v.isOn(name) && c.CreateRevision > v.newest {
+		if c.Hostname == name && !v.isOwnedBy(name) && c.CreateRevision > v.revisionAtWin {
 			return &v.queue[i]
 		}
 	}
@@ -85,10 +85,10 @@ func (v *vip) joined(name string) *cluster.Candidate {
 
 // inferStatus derives a node's status from the election. A node that has rejoined does not have the VIP. The
 // status of any other node is unknown.
-func (v *vip) saysOf(name string, now time.Duration) (r failover.Report) {
-	if key := v.joined(name); key != nil {
+func (v *vip) inferStatus(name string, now time.Duration) (r failover.NodeStatus) {
+	if key := v.rejoinedKey(name); key != nil {
 		r.At = now
-		if hasBooted := analysis.IsFromEarlierEtcd(v.last.Lease, key.Lease, time.Now()); !hasBooted {
+		if hasBooted := analysis.IsFromEarlierEtcd(v.previous.Lease, key.Lease, time.Now()); !hasBooted {
 			r.Uptime = now
 		}
 	}
@@ -97,13 +97,13 @@ func (v *vip) saysOf(name string, now time.Duration) (r failover.Report) {
 
 // beginMove records the start of a move. It does nothing if a move is already in progress or the revoked
 // lease was not the owner's.
-func (v *vip) leave(step failover.Step, now time.Duration) {
-	if v.moving != nil || step.Lease != v.queue[0].Lease {
+func (v *vip) beginMove(decision failover.Decision, now time.Duration) {
+	if v.moving != nil || decision.Lease != v.queue[0].Lease {
 		return
 	}
-	v.moving = &move{Step: step, since: now, began: now}
-	if v.isSilent() {
-		v.moving.since = v.since
+	v.moving = &move{Decision: decision, downSince: now, began: now}
+	if v.isUnresponsive() {
+		v.moving.downSince = v.pendingSince
 	}
 }
 
@@ -113,17 +113,17 @@ func (a *Agent) reportMove(v *vip) {
 	if m == nil {
 		return
 	}
-	if m.answered == 0 && v.answered > m.began {
-		m.answered = v.answered
+	if m.recoveredAt == 0 && v.lastSuccess > m.began {
+		m.recoveredAt = v.lastSuccess
 	}
 	switch {
-	case m.answered == 0 || len(v.queue) == 0:
-	case v.isOn(m.Host) && v.answered-m.began > longTrouble: // the node won again with its next lease, as it does after a reboot
+	case m.recoveredAt == 0 || len(v.queue) == 0:
+	case v.isOwnedBy(m.Host) && v.lastSuccess-m.began > urgentPeriod: // the node won again with its next lease, as it does after a reboot
 		v.moving = nil
-	case !v.isOn(m.Host):
+	case !v.isOwnedBy(m.Host):
 		v.moving = nil
 		a.Moved(agentlog.Move{
-			At: time.Now(), VIP: v.at.Addr(), From: m.Host, To: v.queue[0].Hostname, Gone: m.answered - m.since, Reason: m.Reason,
+			At: time.Now(), VIP: v.addr.Addr(), From: m.Host, To: v.queue[0].Hostname, Gone: m.recoveredAt - m.downSince, Reason: m.Reason,
 		})
 	}
 }

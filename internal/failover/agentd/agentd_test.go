@@ -47,7 +47,7 @@ func TestReady(t *testing.T) {
 	socket := fmt.Sprintf("@vipctl-agent-test-%d", os.Getpid())
 	expect := func(ready bool, want string) {
 		t.Helper()
-		if got, isReady := ask(t.Context(), socket); isReady != ready || !strings.HasPrefix(got, want) {
+		if got, isReady := queryReadiness(t.Context(), socket); isReady != ready || !strings.HasPrefix(got, want) {
 			t.Errorf("ask = %q, %v; want %q, %v", got, isReady, want, ready)
 		}
 	}
@@ -60,11 +60,11 @@ func TestReady(t *testing.T) {
 		first.serve(ctx, socket, t.Errorf)
 		ended <- true
 	}()
-	for answer := ""; !strings.HasPrefix(answer, "unable"); answer, _ = ask(t.Context(), socket) {
+	for answer := ""; !strings.HasPrefix(answer, "unable"); answer, _ = queryReadiness(t.Context(), socket) {
 		time.Sleep(time.Millisecond)
 	}
 	expect(false, "unable to move the VIPs: ")
-	first.set(agentlog.State{At: time.Now(), Trouble: "etcd does not answer"})
+	first.set(agentlog.State{At: time.Now(), Problem: "etcd does not answer"})
 	expect(false, "unable to move the VIPs: etcd does not answer")
 	first.set(agentlog.State{At: time.Now()})
 	expect(true, "able to move the VIPs")
@@ -80,7 +80,7 @@ func TestReady(t *testing.T) {
 	}
 	cancel()
 	<-ended
-	for answer := ""; !strings.HasPrefix(answer, "unable"); answer, _ = ask(t.Context(), socket) {
+	for answer := ""; !strings.HasPrefix(answer, "unable"); answer, _ = queryReadiness(t.Context(), socket) {
 		time.Sleep(time.Millisecond)
 	}
 	stop()

@@ -13,10 +13,10 @@ var bounds = [...]float64{.25, .5, 1, 2, 5, 15, 60}
 // histogram serves the metric vipctl_agent_move_seconds in the Prometheus text format. The Prometheus client
 // library would add 17 packages to a program that has full access to etcd.
 type histogram struct {
-	mu    sync.Mutex
-	upTo  [len(bounds)]int // the cumulative count for each bound
-	count int
-	sum   float64
+	mu      sync.Mutex
+	buckets [len(bounds)]int // the cumulative count for each bound
+	count   int
+	sum     float64
 }
 
 func (h *histogram) observe(d time.Duration) {
@@ -24,7 +24,7 @@ func (h *histogram) observe(d time.Duration) {
 	defer h.mu.Unlock()
 	for i, bound := range bounds {
 		if d.Seconds() <= bound {
-			h.upTo[i]++
+			h.buckets[i]++
 		}
 	}
 	h.count++
@@ -39,7 +39,7 @@ func (h *histogram) ServeHTTP(w http.ResponseWriter, _ *http.Request) {
 	w.Header().Set("Content-Type", "text/plain; version=0.0.4; charset=utf-8")
 	_, _ = fmt.Fprintf(w, "# HELP %s VIP downtime in seconds for failovers performed by this agent.\n# TYPE %[1]s histogram\n", name)
 	for i, bound := range bounds {
-		_, _ = fmt.Fprintf(w, "%s_bucket{le=\"%g\"} %d\n", name, bound, h.upTo[i])
+		_, _ = fmt.Fprintf(w, "%s_bucket{le=\"%g\"} %d\n", name, bound, h.buckets[i])
 	}
 	_, _ = fmt.Fprintf(w, "%s_bucket{le=\"+Inf\"} %d\n%[1]s_sum %[3]g\n%[1]s_count %[2]d\n", name, h.count, h.sum)
 }

@@ -20,21 +20,21 @@ const (
 	socket = "@vipctl-agent"
 	// responseTimeout is shorter than the timeout of the Kubernetes readiness probe, so that the probe can
 	// report a hung agent.
-	answerLimit = 2 * time.Second
+	responseTimeout = 2 * time.Second
 )
 
 // state holds the agent's current readiness.
 type state struct {
-	now atomic.Pointer[agentlog.State]
+	current atomic.Pointer[agentlog.State]
 }
 
 func newState() *state {
 	s := &state{}
-	s.set(agentlog.State{At: time.Now(), Trouble: "the agent is starting"})
+	s.set(agentlog.State{At: time.Now(), Problem: "the agent is starting"})
 	return s
 }
 
-func (s *state) set(now agentlog.State) { s.now.Store(&now) }
+func (s *state) set(now agentlog.State) { s.current.Store(&now) }
 
 // serve writes the state to every client that connects to the socket, until ctx is canceled.
 func (s *state) serve(ctx context.Context, socket string, log func(format string, args ...any)) {
@@ -58,18 +58,18 @@ func (s *state) serve(ctx context.Context, socket string, log func(format string
 			_ = pause.For(ctx, time.Second) // for example because this process has too many open files
 			continue
 		}
-		_ = c.SetDeadline(time.Now().Add(answerLimit))
-		_, _ = io.WriteString(c, s.now.Load().String())
+		_ = c.SetDeadline(time.Now().Add(responseTimeout))
+		_, _ = io.WriteString(c, s.current.Load().String())
 		_ = c.Close()
 	}
 }
 
 // Ready queries whether the agent on this node is able to move the VIPs. It also returns a message that
 // describes the result.
-func Ready(ctx context.Context) (sentence string, isReady bool) { return ask(ctx, socket) }
+func Ready(ctx context.Context) (message string, isReady bool) { return queryReadiness(ctx, socket) }
 
-func ask(ctx context.Context, socket string) (sentence string, isReady bool) {
-	ctx, cancel := context.WithTimeout(ctx, answerLimit)
+func queryReadiness(ctx context.Context, socket string) (message string, isReady bool) {
+	ctx, cancel := context.WithTimeout(ctx, responseTimeout)
 	defer cancel()
 	c, err := new(net.Dialer).DialContext(ctx, "unix", socket)
 	if err != nil {
@@ -83,6 +83,6 @@ func ask(ctx context.Context, socket string) (sentence string, isReady bool) {
 		return fmt.Sprintf("the agent is not responding: %v", err), false
 	}
 	now, ok := agentlog.ParseState(string(line))
-	_, sentence, _ = strings.Cut(string(line), " ") // strip the timestamp
-	return sentence, ok && now.Trouble == ""
+	_, message, _ = strings.Cut(string(line), " ") // strip the timestamp
+	return message, ok && now.Problem == ""
 }

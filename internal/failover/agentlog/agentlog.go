@@ -20,23 +20,23 @@ type Move struct {
 	Reason   string        // a clause, such as "cp-1 was unreachable"
 }
 
-const stamp = "2006-01-02T15:04:05.000Z"
+const timeLayout = "2006-01-02T15:04:05.000Z"
 
 // String formats the move as a log line.
 func (m Move) String() string {
-	return fmt.Sprintf("%s moved %s from %s to %s, after %.3f s without an answer: %s", m.At.UTC().Format(stamp), m.VIP, m.From, m.To, m.Gone.Seconds(), m.Reason)
+	return fmt.Sprintf("%s moved %s from %s to %s, after %.3f s without an answer: %s", m.At.UTC().Format(timeLayout), m.VIP, m.From, m.To, m.Gone.Seconds(), m.Reason)
 }
 
 // The pattern is not anchored, because the container runtime may prefix its own timestamp.
-var pattern = regexp.MustCompile(`(\S+Z) moved (\S+) from (\S+) to (\S+), after (\d+\.\d+) s without an answer: (.*)`)
+var movePattern = regexp.MustCompile(`(\S+Z) moved (\S+) from (\S+) to (\S+), after (\d+\.\d+) s without an answer: (.*)`)
 
 // Parse parses a log line. It returns false if the line does not describe a move.
 func Parse(line string) (Move, bool) {
-	found := pattern.FindStringSubmatch(line)
+	found := movePattern.FindStringSubmatch(line)
 	if found == nil {
 		return Move{}, false
 	}
-	at, err := time.Parse(stamp, found[1])
+	at, err := time.Parse(timeLayout, found[1])
 	vip, vipErr := netip.ParseAddr(found[2])
 	seconds, _ := strconv.ParseFloat(found[5], 64)
 	gone := time.Duration(seconds*1e6) * time.Microsecond
@@ -46,12 +46,12 @@ func Parse(line string) (Move, bool) {
 
 // maxClockSkew is the tolerated difference between the clocks of two machines. It is generous so that no move
 // is missed.
-const clockError = time.Minute
+const maxClockSkew = time.Minute
 
 // Find returns the move of vip away from the node from that is closest in time to at. It returns false if
 // there is no such move within maxClockSkew.
 func Find(moves []Move, vip netip.Addr, from string, at time.Time) (found Move, ok bool) {
-	nearest := clockError
+	nearest := maxClockSkew
 	for _, m := range moves {
 		if apart := m.At.Sub(at).Abs(); m.VIP == vip && m.From == from && apart <= nearest {
 			found, ok, nearest = m, true, apart

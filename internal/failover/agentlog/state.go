@@ -8,15 +8,15 @@ import (
 // State describes whether an agent is able to move the VIPs. The agent logs every change of its state.
 type State struct {
 	At      time.Time // on the agent's clock, with millisecond precision
-	Trouble string    // why the agent is unable to move the VIPs, or "" if it is able to
+	Problem string    // why the agent is unable to move the VIPs, or "" if it is able to
 }
 
 // String formats the state as a log line.
 func (s State) String() string {
-	if s.Trouble == "" {
-		return s.At.UTC().Format(stamp) + " able to move the VIPs"
+	if s.Problem == "" {
+		return s.At.UTC().Format(timeLayout) + " able to move the VIPs"
 	}
-	return s.At.UTC().Format(stamp) + " unable to move the VIPs: " + s.Trouble
+	return s.At.UTC().Format(timeLayout) + " unable to move the VIPs: " + s.Problem
 }
 
 var statePattern = regexp.MustCompile(`(\S+Z) (?:able to move the VIPs|unable to move the VIPs: (.+))$`)
@@ -27,6 +27,6 @@ func ParseState(line string) (State, bool) {
 	if found == nil {
 		return State{}, false
 	}
-	at, err := time.Parse(stamp, found[1])
+	at, err := time.Parse(timeLayout, found[1])
 	return State{at, found[2]}, err == nil
 }

@@ -28,22 +28,22 @@ const (
 	// VIP is down, the election is read from all nodes every urgentInterval, and every slowInterval once the
 	// outage is longer than longOutage. Indirect probes of the owner are more expensive and are repeated only
 	// every slowInterval.
-	calmEvery    = 200 * time.Millisecond
-	urgentEvery  = 50 * time.Millisecond
-	patientEvery = time.Second
-	longOutage   = time.Minute
+	idleInterval   = 200 * time.Millisecond
+	urgentInterval = 50 * time.Millisecond
+	slowInterval   = time.Second
+	longOutage     = time.Minute
 	// etcdTimeout limits each etcd request. Requests may overlap.
-	limit = 500 * time.Millisecond
+	etcdTimeout = 500 * time.Millisecond
 	// warningThreshold is how long the elections may be unreadable before Err reports an error.
-	troubleAfter = 10 * time.Second
+	warningThreshold = 10 * time.Second
 	// connectInterval is how often the etcd credentials are requested until a node returns them.
-	connectEvery = time.Second
+	connectInterval = time.Second
 	// credentialsTimeout limits a request for credentials.
-	credentialsLimit = 5 * time.Second
+	credentialsTimeout = 5 * time.Second
 	// takeoverDelay is how long a node may take to detect that it has won with its next lease.
-	winsWithin = 20 * time.Millisecond
+	takeoverDelay = 20 * time.Millisecond
 	// presenceTimeout limits a request for a node's addresses.
-	presenceLimit = time.Second
+	presenceTimeout = time.Second
 )
 
 // Cluster describes the nodes and VIPs to watch.
@@ -54,8 +54,8 @@ type Cluster struct {
 }
 
 // Action is a failover decision that the watchdog has carried out.
-type Act struct {
-	failover.Step
+type Action struct {
+	failover.Decision
 	VIP netip.Addr
 	At  time.Time
 	Err error // nil if the action succeeded
@@ -64,7 +64,7 @@ type Act struct {
 // Watchdog watches the VIPs of one cluster and moves them away from failed owners.
 type Watchdog struct {
 	clock   probe.Clock
-	report  func(Act)
+	report  func(Action)
 	sampled func(vip netip.Addr, s outage.Sample)
 
 	mu      sync.Mutex // guards the fields below
@@ -72,83 +72,83 @@ type Watchdog struct {
 	nodes   map[netip.Addr]*node
 	vips    map[netip.Addr]*vip
 	// restored holds the revocations of an earlier monitor process. Track applies them to each new VIP.
-	replaced []Act
+	restored []Action
 	// kubernetes holds the client certificate for the kube-apiservers. Up to Talos 1.13, they reject
 	// anonymous readiness probes.
 	kubernetes *tls.Config
 	// startedAt is when the first VIP was added. lastRead is when an election was last read, and lastErr is
 	// the latest error since then.
-	begun, lastRead time.Duration
-	lastErr         error
+	startedAt, lastRead time.Duration
+	lastErr             error
 }
 
 // vip is the observed state of a VIP.
 type vip struct {
-	addr    netip.Addr
-	seen    failover.Node // only the TCP and Ready probes are used
-	keeper  failover.Keeper
-	end     context.CancelFunc // stops the probes
-	queue   []cluster.Candidate
-	readAt  time.Duration          // start of the read that returned queue
-	revoked map[string]*revocation // by lease
-	reason  string                 // why the VIP is not being moved although it is down
+	addr       netip.Addr
+	probes     failover.Node // only the TCP and Ready probes are used
+	controller failover.Controller
+	stop       context.CancelFunc // stops the probes
+	queue      []cluster.Candidate
+	readAt     time.Duration          // start of the read that returned queue
+	revoked    map[string]*revocation // by lease
+	reason     string                 // why the VIP is not being moved although it is down
 }
 
 // revocation is a lease revocation that succeeded, or that timed out and may have succeeded.
 type revocation struct {
-	Act
+	Action
 	isReported bool
 }
 
 // node is the observed state of a control plane node.
 type node struct {
 	cluster.Node
-	seen   failover.Node
-	says   talos.Presence // the node's latest self-reported state, queried at presenceAt
-	saysAt time.Duration
-	etcd   *etcd.Conn         // nil until the credentials are known
-	end    context.CancelFunc // stops the probes
+	observed   failover.Node
+	presence   talos.Presence // the node's latest self-reported state, queried at presenceAt
+	presenceAt time.Duration
+	etcd       *etcd.Conn         // nil until the credentials are known
+	stop       context.CancelFunc // stops the probes
 	// isQuerying is true during a presence request, and isProbingIndirectly during indirect probes.
-	isAsked, isAskedElsewhere bool
+	isQuerying, isProbingIndirectly bool
 }
 
 // New returns a watchdog that is idle until Run and Track are called. The watchdog calls report for every
 // action and sampled for every TCP probe to a VIP. Both callbacks may be called concurrently.
-func New(clock probe.Clock, report func(Act), sampled func(netip.Addr, outage.Sample)) *Watchdog {
+func New(clock probe.Clock, report func(Action), sampled func(netip.Addr, outage.Sample)) *Watchdog {
 	return &Watchdog{clock: clock, report: report, sampled: sampled, nodes: map[netip.Addr]*node{}, vips: map[netip.Addr]*vip{}}
 }
 
 // Restore records a revocation by an earlier monitor process, because the former owner may still reconnect.
 // Restore must be called before Track.
-func (w *Watchdog) Remember(a Act) { w.replaced = append(w.replaced, a) }
+func (w *Watchdog) Restore(a Action) { w.restored = append(w.restored, a) }
 
 // Run polls the elections and moves VIPs until ctx is canceled.
 func (w *Watchdog) Run(ctx context.Context) {
-	go w.openEtcd(ctx)
-	go w.openKubernetes(ctx)
+	go w.maintainEtcdConnections(ctx)
+	go w.refreshKubernetesCredentials(ctx)
 	for tick := 0; ctx.Err() == nil; tick++ {
 		w.mu.Lock()
 		for _, v := range w.vips {
-			isFailing, every := v.seen.Host.Since > 0, calmEvery
+			isFailing, interval := v.probes.TCP.FailingSince > 0, idleInterval
 			switch {
-			case v.seen.Host.FailingFor() > longOutage:
-				every = patientEvery
+			case v.probes.TCP.FailingFor() > longOutage:
+				interval = slowInterval
 			case isFailing:
-				every = urgentEvery
+				interval = urgentInterval
 			}
-			if tick%int(every/urgentEvery) != 0 {
+			if tick%int(interval/urgentInterval) != 0 {
 				continue
 			}
 			if isFailing {
-				w.askElsewhere(ctx, v)
+				w.probeIndirectly(ctx, v)
 			}
-			w.askOldOwners(ctx, v, isFailing)
-			for _, n := range w.readers(isFailing || v.seen.Ready.Since > 0) {
-				go w.readAndAct(ctx, v, n, n.etcd)
+			w.queryPresence(ctx, v, isFailing)
+			for _, n := range w.selectReaders(isFailing || v.probes.Ready.FailingSince > 0) {
+				go w.reconcile(ctx, v, n, n.etcd)
 			}
 		}
 		w.mu.Unlock()
-		_ = pause.For(ctx, urgentEvery)
+		_ = pause.For(ctx, urgentInterval)
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -159,9 +159,9 @@ func (w *Watchdog) Run(ctx context.Context) {
 
 // selectReaders returns the nodes from which to read the election: all reachable nodes if all is true, and
 // otherwise a random reachable node.
-func (w *Watchdog) readers(all bool) (list []*node) {
+func (w *Watchdog) selectReaders(all bool) (list []*node) {
 	for _, n := range w.nodes {
-		if n.etcd != nil && n.seen.Host.Answers() {
+		if n.etcd != nil && n.observed.TCP.IsUp() {
 			list = append(list, n)
 		}
 	}
@@ -172,49 +172,49 @@ func (w *Watchdog) readers(all bool) (list []*node) {
 }
 
 // reconcile reads the election of a VIP from one node, makes a decision, and carries it out.
-func (w *Watchdog) readAndAct(ctx context.Context, v *vip, n *node, conn *etcd.Conn) {
+func (w *Watchdog) reconcile(ctx context.Context, v *vip, n *node, conn *etcd.Conn) {
 	began := w.clock.Now()
-	ctx, cancel := context.WithTimeout(ctx, limit)
+	ctx, cancel := context.WithTimeout(ctx, etcdTimeout)
 	defer cancel()
 	queue, err := conn.Queue(ctx, v.addr)
 	if err == nil {
 		w.reportRevocations(v, queue)
 	}
-	step := w.decide(v, n, began, queue, err)
+	decision := w.decide(v, n, began, queue, err)
 	switch {
-	case step.Restart:
-		w.report(Act{Step: step, VIP: v.addr, At: time.Now(), Err: w.restartKubelet(context.WithoutCancel(ctx), step.Host)})
-	case step.Lease != "":
-		for _, lease := range step.Leases(queue) {
-			step.Lease = lease
+	case decision.Restart:
+		w.report(Action{Decision: decision, VIP: v.addr, At: time.Now(), Err: w.restartKubelet(context.WithoutCancel(ctx), decision.Host)})
+	case decision.Lease != "":
+		for _, lease := range decision.Leases(queue) {
+			decision.Lease = lease
 			existed, err := conn.Revoke(ctx, lease)
-			w.noteRevocation(v, step, existed, err)
-			_ = pause.For(ctx, winsWithin)
+			w.recordRevocation(v, decision, existed, err)
+			_ = pause.For(ctx, takeoverDelay)
 		}
 	}
 }
 
 // recordRevocation records a node's response to a revocation request. The same lease may be revoked through
 // several nodes concurrently.
-func (w *Watchdog) noteRevocation(v *vip, step failover.Step, existed bool, err error) {
+func (w *Watchdog) recordRevocation(v *vip, decision failover.Decision, existed bool, err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if v.revoked[step.Lease] == nil && (existed || isSilence(err)) { // otherwise another monitor was first, or etcd rejected the request
-		v.revoked[step.Lease] = &revocation{Act: Act{Step: step, VIP: v.addr, At: time.Now()}}
+	if v.revoked[decision.Lease] == nil && (existed || isUnreachable(err)) { // otherwise another monitor was first, or etcd rejected the request
+		v.revoked[decision.Lease] = &revocation{Action: Action{Decision: decision, VIP: v.addr, At: time.Now()}}
 	}
 	if err != nil {
-		v.reason = "the etcd lease held by " + step.Host + " could not be revoked: " + err.Error()
+		v.reason = "the etcd lease held by " + decision.Host + " could not be revoked: " + err.Error()
 	}
 }
 
 // reportRevocations reports each revocation once its lease has disappeared from the election.
 func (w *Watchdog) reportRevocations(v *vip, queue []cluster.Candidate) {
 	w.mu.Lock()
-	var done []Act
+	var done []Action
 	for lease, r := range v.revoked {
 		if !r.isReported && !slices.ContainsFunc(queue, func(c cluster.Candidate) bool { return c.Lease == lease }) {
 			r.isReported = true
-			done = append(done, r.Act)
+			done = append(done, r.Action)
 		}
 	}
 	w.mu.Unlock()
@@ -224,38 +224,38 @@ func (w *Watchdog) reportRevocations(v *vip, queue []cluster.Candidate) {
 }
 
 // decide records the result of reading the election from a node and returns the controller's decision.
-func (w *Watchdog) decide(v *vip, from *node, began time.Duration, queue []cluster.Candidate, err error) failover.Step {
+func (w *Watchdog) decide(v *vip, from *node, began time.Duration, queue []cluster.Candidate, err error) failover.Decision {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	from.seen.Etcd.Add(began, err == nil)
+	from.observed.Etcd.Add(began, err == nil)
 	switch {
 	case err == nil && began >= v.readAt:
 		v.queue, v.readAt, w.lastRead, w.lastErr = queue, began, began, nil
-	case err == nil, w.clock.Now()-v.readAt < 2*limit: // another node has returned a newer or sufficiently recent result
-		return failover.Step{}
+	case err == nil, w.clock.Now()-v.readAt < 2*etcdTimeout: // another node has returned a newer or sufficiently recent result
+		return failover.Decision{}
 	default:
 		v.queue, w.lastErr = nil, err
 	}
-	now := failover.Seen{Now: w.clock.Now(), Time: time.Now().Round(0), Host: v.seen.Host, Ready: v.seen.Ready, Queue: v.queue}
+	now := failover.Observation{Now: w.clock.Now(), Time: time.Now().Round(0), TCP: v.probes.TCP, Ready: v.probes.Ready, Queue: v.queue}
 	for _, n := range w.nodes {
-		node := n.seen
-		node.Says = failover.Report{At: n.saysAt, HasVIP: slices.Contains(n.says.Addresses, v.addr), Uptime: n.says.Uptime, Booted: n.says.Booted}
+		node := n.observed
+		node.Status = failover.NodeStatus{At: n.presenceAt, HasVIP: slices.Contains(n.presence.Addresses, v.addr), Uptime: n.presence.Uptime, Booted: n.presence.Booted}
 		now.Nodes = append(now.Nodes, node)
 	}
 	slices.SortFunc(now.Nodes, func(a, b failover.Node) int { return cmp.Compare(a.Name, b.Name) })
-	step := v.keeper.Next(now)
+	decision := v.controller.Decide(now)
 	v.reason = ""
-	if step.Lease == "" && !step.Restart {
-		v.reason = step.Reason
+	if decision.Lease == "" && !decision.Restart {
+		v.reason = decision.Reason
 	}
-	return step
+	return decision
 }
 
 // restartKubelet restarts a node's kubelet, which makes the node release its VIPs without involving its etcd
 // member.
 func (w *Watchdog) restartKubelet(ctx context.Context, host string) error {
 	w.mu.Lock()
-	client, n := w.cluster.Talos, w.named(host)
+	client, n := w.cluster.Talos, w.nodeByName(host)
 	w.mu.Unlock()
 	if n == nil {
 		return fmt.Errorf("%s is no longer a control plane node", host)
@@ -275,20 +275,20 @@ func (w *Watchdog) Reason(vip netip.Addr) string {
 
 // Err returns an error if no election has been readable for warningThreshold, in which case no VIP can be
 // moved.
-func (w *Watchdog) Trouble() error {
+func (w *Watchdog) Err() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if len(w.vips) == 0 || w.clock.Now()-max(w.lastRead, w.begun) < troubleAfter {
+	if len(w.vips) == 0 || w.clock.Now()-max(w.lastRead, w.startedAt) < warningThreshold {
 		return nil
 	}
 	isAnyReached := false
 	for _, n := range w.nodes {
-		isAnyReached = isAnyReached || n.seen.Host.Answers()
+		isAnyReached = isAnyReached || n.observed.TCP.IsUp()
 	}
 	switch {
 	case !isAnyReached, w.lastErr == nil:
 		return errors.New("all control plane nodes are unreachable from this host")
-	case isSilence(w.lastErr):
+	case isUnreachable(w.lastErr):
 		return fmt.Errorf("%w (check that the firewall allows this host to reach port %d on the control plane nodes)", w.lastErr, etcd.Port)
 	}
 	return w.lastErr
@@ -296,14 +296,14 @@ func (w *Watchdog) Trouble() error {
 
 // isUnreachable reports whether err means that a node did not respond in time, as opposed to rejecting the
 // request.
-func isSilence(err error) bool { return cluster.See(0, err).Reason == cluster.Silent }
+func isUnreachable(err error) bool { return cluster.See(0, err).Reason == cluster.Silent }
 
 // LastContact returns when any node last responded to a TCP probe, or 0 if no node has responded yet.
-func (w *Watchdog) Reached() (last time.Duration) {
+func (w *Watchdog) LastContact() (last time.Duration) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, n := range w.nodes {
-		last = max(last, n.seen.Host.Answered)
+		last = max(last, n.observed.TCP.LastSuccess)
 	}
 	return last
 }

@@ -218,14 +218,14 @@ func client(t *testing.T, to, of *talostest.Network) *talos.Client {
 }
 
 // watch runs a watchdog until the test ends, as if it had been running for a while. It reports what the watchdog has done.
-func (c *control) watch(t *testing.T, since time.Duration) (w *Watchdog, acts chan Act) {
+func (c *control) watch(t *testing.T, since time.Duration) (w *Watchdog, acts chan Action) {
 	t.Helper()
-	acts = make(chan Act, 10)
+	acts = make(chan Action, 10)
 	clock := probe.NewClock()
 	clock.Start = clock.Start.Add(-since)
-	w = New(clock, func(a Act) { acts <- a }, func(netip.Addr, outage.Sample) {})
-	w.Follow(t.Context(), c.Cluster)
-	w.begun = 0
+	w = New(clock, func(a Action) { acts <- a }, func(netip.Addr, outage.Sample) {})
+	w.Track(t.Context(), c.Cluster)
+	w.startedAt = 0
 	var running sync.WaitGroup
 	ctx, cancel := context.WithCancel(t.Context())
 	running.Go(func() { w.Run(ctx) })
@@ -255,7 +255,7 @@ func (w *Watchdog) allServe() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, n := range w.nodes {
-		if !n.seen.Ready.Answers() || !n.seen.Etcd.Answers() {
+		if !n.observed.Ready.IsUp() || !n.observed.Etcd.IsUp() {
 			return false
 		}
 	}
@@ -274,22 +274,22 @@ func TestWatchdog(t *testing.T) {
 	until(t, "all nodes serve", w.allServe)
 	c.nodes["cp-1"].Alone()
 	c.loseOwner(t)
-	var did Act
+	var did Action
 	select {
 	case did = <-acts:
 	case did = <-others:
 	case <-time.After(30 * time.Second):
 		t.Fatalf("the VIP was not moved: %s", w.Reason(c.VIPs[0]))
 	}
-	if did.Host != "cp-1" || did.Found != failover.Silent || did.Err != nil {
+	if did.Host != "cp-1" || did.Fault != failover.Unreachable || did.Err != nil {
 		t.Errorf("it did %+v; want the lease of cp-1 revoked", did)
 	}
 	until(t, "the VIP answers", func() bool {
 		w.mu.Lock()
 		defer w.mu.Unlock()
-		return w.vips[c.VIPs[0]].seen.Host.Answers()
+		return w.vips[c.VIPs[0]].probes.TCP.IsUp()
 	})
-	time.Sleep(10 * urgentEvery) // in which nothing else may happen
+	time.Sleep(10 * urgentInterval) // in which nothing else may happen
 	if len(acts)+len(others) > 0 {
 		t.Error("a second revocation was reported; want one for both watchdogs")
 	}
@@ -325,13 +325,13 @@ func TestCutOffWatchdog(t *testing.T) {
 			until(t, "all nodes serve", w.allServe)
 			if isRefused {
 				c.Talos = client(t, c.network, talostest.New(t))
-				w.Follow(t.Context(), c.Cluster)
+				w.Track(t.Context(), c.Cluster)
 			}
 			c.loseOwner(t)
 			until(t, "the owner has been lost for a while", func() bool {
 				w.mu.Lock()
 				defer w.mu.Unlock()
-				return w.nodes[c.Nodes[0].Addr].seen.Host.FailingFor() > 2*elsewhereLimit
+				return w.nodes[c.Nodes[0].Addr].observed.TCP.FailingFor() > 2*indirectTimeout
 			})
 			if len(acts) > 0 {
 				t.Errorf("it did %+v; want the VIP left where it is", <-acts)
@@ -369,9 +369,9 @@ func TestFirewall(t *testing.T) {
 		p.silence(t)
 		defer p.wake(t)
 	}
-	w, _ := c.watch(t, troubleAfter)
+	w, _ := c.watch(t, warningThreshold)
 	until(t, "it reports that port 2379 cannot be reached", func() bool {
-		err := w.Trouble()
+		err := w.Err()
 		return err != nil && strings.Contains(err.Error(), "port 2379")
 	})
 	for _, p := range c.api {
@@ -379,7 +379,7 @@ func TestFirewall(t *testing.T) {
 		defer p.wake(t)
 	}
 	until(t, "it reports that no node answers", func() bool {
-		return strings.Contains(w.Trouble().Error(), "all control plane nodes")
+		return strings.Contains(w.Err().Error(), "all control plane nodes")
 	})
 }
 
@@ -388,14 +388,14 @@ func TestCredentialsOfADyingNode(t *testing.T) {
 	network := talostest.New(t)
 	network.Node("cp-1", "10.5.0.2").Gate(talostest.Hang)
 	network.Node("cp-2", "10.5.0.3").Publish(etcdCredentials(t, talostest.NewCA(t))...)
-	w := New(probe.NewClock(), func(Act) {}, func(netip.Addr, outage.Sample) {})
+	w := New(probe.NewClock(), func(Action) {}, func(netip.Addr, outage.Sample) {})
 	w.cluster.Talos = client(t, network, network)
 	for _, addr := range []string{"10.5.0.2", "10.5.0.3"} {
 		n := &node{}
-		n.seen.Host.Add(w.clock.Now(), true)
+		n.observed.TCP.Add(w.clock.Now(), true)
 		w.nodes[netip.MustParseAddr(addr)] = n
 	}
-	if w.given(t.Context(), (*talos.Client).EtcdCredentials, func(err error) { w.lastErr = err }) == nil {
+	if w.fetchCredentials(t.Context(), (*talos.Client).EtcdCredentials, func(err error) { w.lastErr = err }) == nil {
 		t.Errorf("there are no credentials: %v; want those of cp-2", w.lastErr)
 	}
 }
@@ -417,26 +417,26 @@ func TestNewEtcd(t *testing.T) {
 			n.Publish(r)
 		}
 	}
-	w, _ := c.watch(t, troubleAfter)
+	w, _ := c.watch(t, warningThreshold)
 	until(t, "etcd's certificate is refused", func() bool {
-		err := w.Trouble()
+		err := w.Err()
 		return err != nil && strings.Contains(err.Error(), "unknown authority")
 	})
 	for n, all := range current {
 		n.Publish(all...)
 	}
-	until(t, "the election can be read", func() bool { return w.Trouble() == nil })
+	until(t, "the election can be read", func() bool { return w.Err() == nil })
 }
 
 // TestTroubleOfLongAgo: what kept etcd from answering before it did is not why it cannot be read now.
 func TestTroubleOfLongAgo(t *testing.T) {
 	clock := probe.NewClock()
 	clock.Start = clock.Start.Add(-time.Hour)
-	w := New(clock, func(Act) {}, func(netip.Addr, outage.Sample) {})
+	w := New(clock, func(Action) {}, func(netip.Addr, outage.Sample) {})
 	v, old := &vip{}, errors.New("the credentials are wrong")
 	w.vips[v.addr], w.lastErr = v, old
 	w.decide(v, &node{}, clock.Now()-time.Minute, []cluster.Candidate{{Hostname: "cp-1", Lease: "1"}}, nil)
-	if err := w.Trouble(); err == nil || errors.Is(err, old) {
+	if err := w.Err(); err == nil || errors.Is(err, old) {
 		t.Errorf("Trouble() = %v; want that no node answers", err)
 	}
 }
@@ -461,10 +461,10 @@ func TestOldOwner(t *testing.T) {
 	until(t, "the old owner must let go", func() bool { return slices.Equal(old.Done(), []string{"restart kubelet"}) })
 	old.Lose(vip)
 	until(t, "the VIP is announced again", func() bool { return len(acts) == 3 })
-	for _, want := range []failover.Step{
-		{Host: "cp-1", Found: failover.Silent}, {Host: "cp-1", Found: failover.StaleNeighbours, Restart: true}, {Host: "cp-2", Found: failover.StaleNeighbours},
+	for _, want := range []failover.Decision{
+		{Host: "cp-1", Fault: failover.Unreachable}, {Host: "cp-1", Fault: failover.StaleNeighbors, Restart: true}, {Host: "cp-2", Fault: failover.StaleNeighbors},
 	} {
-		did := (<-acts).Step
+		did := (<-acts).Decision
 		if did.Reason, did.Lease = "", ""; did != want {
 			t.Errorf("it did %+v; want %+v", did, want)
 		}
@@ -481,7 +481,7 @@ func TestReadiness(t *testing.T) {
 	c.isUnready.Store(true)
 	w, _ := c.watch(t, 0)
 	until(t, "the kube-apiserver says that it is not ready", func() bool {
-		result, _ := apiServerAt{w, netip.AddrPortFrom(c.VIPs[0], 6443)}.Probe(t.Context())
+		result, _ := readinessProber{w, netip.AddrPortFrom(c.VIPs[0], 6443)}.Probe(t.Context())
 		return result == outage.BadStatus
 	})
 }
@@ -504,12 +504,12 @@ func TestRevocation(t *testing.T) {
 		{"etcd refused, and the lease has expired", []any{refused, false}, 0},
 	} {
 		reported := 0
-		w := New(probe.NewClock(), func(Act) { reported++ }, func(netip.Addr, outage.Sample) {})
+		w := New(probe.NewClock(), func(Action) { reported++ }, func(netip.Addr, outage.Sample) {})
 		v, queue := &vip{revoked: map[string]*revocation{}}, []cluster.Candidate{{Lease: "1"}}
 		for _, a := range tt.answers {
 			err, _ := a.(error)
 			existed, _ := a.(bool)
-			w.noteRevocation(v, failover.Step{Lease: "1"}, existed, err)
+			w.recordRevocation(v, failover.Decision{Lease: "1"}, existed, err)
 			if err == nil {
 				queue = nil
 			}

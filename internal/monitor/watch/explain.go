@@ -67,11 +67,11 @@ func (ex *explainer) newExplanation(v *watchedVIP, d *suspectedOutage, gone moni
 			continue
 		}
 		x.RevokedAfterSeconds = new(max(0, at-gone.Start).Seconds())
-		x.known.Unfit, x.known.Dead = r.Found == failover.Unfit, r.Found == failover.Silent
+		x.known.Unfit, x.known.Dead = r.Fault == failover.NotServing, r.Fault == failover.Unreachable
 		if owner == "" { // the owner was unreachable when this monitor started
 			x.OldOwner, x.known.Name = r.Host, r.Host
 		}
-		if r.Found == failover.StaleNeighbours {
+		if r.Fault == failover.StaleNeighbors {
 			x.known.StaleNeighbours = r.Reason
 		}
 	}

@@ -12,23 +12,23 @@ import (
 // startFailover starts fast failover, which acts once a poll has found the nodes and the VIPs.
 func (w *Watch) startFailover(ctx context.Context) {
 	w.fastFailover = watchdog.New(w.clock,
-		func(a watchdog.Act) { w.handleAction(ctx, a) },
+		func(a watchdog.Action) { w.handleAction(ctx, a) },
 		func(vip netip.Addr, s outage.Sample) { w.loop.Send(ctx, probeResult{vip: vip, sample: s}) })
 	for _, e := range w.Revoked {
 		if vip, err := netip.ParseAddr(e.VIP); err == nil {
-			w.fastFailover.Remember(watchdog.Act{VIP: vip, At: *e.StartedAt, Step: failover.Step{Host: e.OldOwner}})
+			w.fastFailover.Restore(watchdog.Action{VIP: vip, At: *e.StartedAt, Decision: failover.Decision{Host: e.OldOwner}})
 		}
 	}
-	w.tracker.detector.notRevoked, w.tracker.planner.lastReached = w.fastFailover.Reason, w.fastFailover.Reached
+	w.tracker.detector.notRevoked, w.tracker.planner.lastReached = w.fastFailover.Reason, w.fastFailover.LastContact
 	go w.fastFailover.Run(ctx)
 }
 
 // handleAction passes a lease revocation or kubelet restart to the tracker, or warns if the restart failed.
-func (w *Watch) handleAction(ctx context.Context, a watchdog.Act) {
+func (w *Watch) handleAction(ctx context.Context, a watchdog.Action) {
 	switch {
 	case a.Err != nil:
 		w.Warn("warning: fast failover could not restart kubelet on %s to release %s: %v", a.Host, a.VIP, a.Err)
-	case a.Restart && a.Found == failover.StaleNeighbours: // the VIP stays with its owner
+	case a.Restart && a.Fault == failover.StaleNeighbors: // the VIP stays with its owner
 	default:
 		w.loop.Send(ctx, a)
 	}
@@ -43,5 +43,5 @@ func (w *Watch) updateWatchdog(ctx context.Context, l pollResult) {
 	for _, v := range l.VIPs {
 		c.VIPs = append(c.VIPs, v.Addr)
 	}
-	w.fastFailover.Follow(ctx, c)
+	w.fastFailover.Track(ctx, c)
 }

@@ -97,7 +97,7 @@ func (w *Watch) updateState() {
 	if w.fastFailover == nil {
 		return
 	}
-	was, is := w.state.Stuck, w.fastFailover.Trouble()
+	was, is := w.state.Stuck, w.fastFailover.Err()
 	if expired, ok := errors.AsType[*talos.CertificateError](w.state.Error); ok && is == nil { // no node can be queried about an unreachable owner
 		is = expired
 	}

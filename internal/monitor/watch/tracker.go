@@ -113,8 +113,8 @@ func (t *tracker) next(now time.Duration, wall time.Time, what any) []monitor.Ev
 		t.owners.handleAddresses(what)
 	case pollResult:
 		t.handlePoll(what)
-	case watchdog.Act:
-		if v := t.view.vips[what.VIP]; v != nil && what.Found != failover.Leftover { // which no client notices
+	case watchdog.Action:
+		if v := t.view.vips[what.VIP]; v != nil && what.Fault != failover.LeftoverLease { // which no client notices
 			v.revoked = append(v.revoked[max(0, len(v.revoked)-9):], what)
 		}
 	case ended:

@@ -53,7 +53,7 @@ type watchedVIP struct {
 	losses *losses
 	lost   int // since the watch began
 	// revoked are the last ten things that fast failover has done.
-	revoked []watchdog.Act
+	revoked []watchdog.Action
 	// lastCert is the certificate of the host that responded last.
 	lastCert string
 	// found is the last poll's finding about the VIP. foreign is the last finding of a foreign host that

@@ -98,7 +98,7 @@ func TestRestartedKubeletIsKnown(t *testing.T) {
 	w.tracker.view.vips[theVIP] = v
 	w.tracker.view.last.Assessment = checks.Assess(&cluster.Snapshot{})
 	w.tracker.schedule.nextPoll = time.Now().Add(time.Hour)
-	act := watchdog.Act{VIP: theVIP, Step: failover.Step{Host: "cp-1", Restart: true, Found: failover.Unfit}, At: start}
+	act := watchdog.Action{VIP: theVIP, Decision: failover.Decision{Host: "cp-1", Restart: true, Fault: failover.NotServing}, At: start}
 	ctx, cancel := context.WithCancel(t.Context())
 	go func() {
 		defer cancel()
@@ -106,7 +106,7 @@ func TestRestartedKubeletIsKnown(t *testing.T) {
 		w.loop.Send(ctx, nil) // accepted once the action has been handled
 	}()
 	w.Run(ctx)
-	if !slices.Equal(v.revoked, []watchdog.Act{act}) {
+	if !slices.Equal(v.revoked, []watchdog.Action{act}) {
 		t.Errorf("the tracker has the actions %+v; want %+v", v.revoked, act)
 	}
 }

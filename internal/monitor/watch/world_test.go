@@ -351,7 +351,7 @@ func TestMonitorThatStartsDuringAnOutage(t *testing.T) {
 	w := newWorld()
 	w.owner, w.off["cp-1"] = "", 0
 	w.run(time.Second)
-	w.happens(watchdog.Act{Step: failover.Step{Lease: "1", Host: "cp-1", Found: failover.Silent}, VIP: theVIP, At: start.Add(w.now)})
+	w.happens(watchdog.Action{Decision: failover.Decision{Lease: "1", Host: "cp-1", Fault: failover.Unreachable}, VIP: theVIP, At: start.Add(w.now)})
 	w.owner = "cp-2"
 	w.run(30 * time.Second)
 	w.boot("cp-1")

@@ -231,7 +231,7 @@ func withoutLeftovers(views []cluster.ElectionView, at time.Time) []cluster.Cand
 		}
 	}
 	queue := slices.Clone(newest.Candidates)
-	for old := failover.LeftoverIn(queue, at); old != nil; old = failover.LeftoverIn(queue, at) {
+	for old := failover.FindLeftoverKey(queue, at); old != nil; old = failover.FindLeftoverKey(queue, at) {
 		queue = slices.DeleteFunc(queue, func(c cluster.Candidate) bool { return c.Lease == old.Lease })
 	}
 	return queue
@@ -347,7 +347,7 @@ func (m *vipMove) revokeBy(ctx context.Context, conn *etcd.Conn) error {
 		if err != nil {
 			return err
 		}
-		old := failover.LeftoverIn(queue, time.Now())
+		old := failover.FindLeftoverKey(queue, time.Now())
 		switch {
 		case old == nil && (len(queue) == 0 || !slices.Contains(m.leases, queue[0].Lease)):
 			return nil

@@ -22,9 +22,9 @@ func TestRegained(t *testing.T) {
 		a.hasEtcd = tt.hasEtcd
 		now := a.clock.Now()
 		if tt.alone > 0 {
-			a.regained(now, true)
+			a.detectPartitionEnd(now, true)
 		}
-		if got := a.regained(now+tt.alone, false); got[a.nodes[1].at.Addr()] != tt.want || got[a.nodes[2].at.Addr()] {
+		if got := a.detectPartitionEnd(now+tt.alone, false); got[a.nodes[1].addr.Addr()] != tt.want || got[a.nodes[2].addr.Addr()] {
 			t.Errorf("%s: it closes connections to %v; want those to cp-1: %t, and none to itself", tt.name, got, tt.want)
 		}
 	}

@@ -20,13 +20,13 @@ import (
 
 // The intervals and timeouts of the probes to each VIP and node.
 var (
-	connections = probe.Pacer{Interval: 100 * time.Millisecond, Timeout: 250 * time.Millisecond}
-	requests    = probe.Pacer{Interval: time.Second, Timeout: 2 * time.Second}
+	tcpPacer       = probe.Pacer{Interval: 100 * time.Millisecond, Timeout: 250 * time.Millisecond}
+	readinessPacer = probe.Pacer{Interval: time.Second, Timeout: 2 * time.Second}
 )
 
 // Track sets the nodes and VIPs to watch. It starts probes for new targets, which run until ctx is canceled,
 // and stops the probes of targets that c no longer lists.
-func (w *Watchdog) Follow(ctx context.Context, c Cluster) {
+func (w *Watchdog) Track(ctx context.Context, c Cluster) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.cluster = c
@@ -35,24 +35,24 @@ func (w *Watchdog) Follow(ctx context.Context, c Cluster) {
 		if n == nil {
 			n = &node{}
 			w.nodes[found.Addr] = n
-			n.end = w.ask(ctx, netip.AddrPortFrom(found.Addr, kube.TalosPort), apiServer(c, found.Addr), &n.seen)
+			n.stop = w.startProbes(ctx, netip.AddrPortFrom(found.Addr, kube.TalosPort), apiServerAddr(c, found.Addr), &n.observed)
 		}
-		n.Node, n.seen.Name = found, cmp.Or(found.Hostname.Value, n.seen.Name, found.Name)
+		n.Node, n.observed.Name = found, cmp.Or(found.Hostname.Value, n.observed.Name, found.Name)
 	}
 	for _, addr := range c.VIPs {
 		if len(w.vips) == 0 {
-			w.begun = w.clock.Now()
+			w.startedAt = w.clock.Now()
 		}
 		if w.vips[addr] == nil {
 			v := &vip{addr: addr, revoked: map[string]*revocation{}}
 			w.vips[addr] = v
-			for _, a := range w.replaced {
-				n := w.named(a.Host)
+			for _, a := range w.restored {
+				n := w.nodeByName(a.Host)
 				if hasBooted := n != nil && n.BootTime.Value.After(a.At); a.VIP == addr && !hasBooted {
-					v.keeper.Replaced(a.Host, a.At.Sub(w.clock.Start))
+					v.controller.RecordLostOwner(a.Host, a.At.Sub(w.clock.Start))
 				}
 			}
-			v.end = w.ask(ctx, apiServer(c, addr), apiServer(c, addr), &v.seen)
+			v.stop = w.startProbes(ctx, apiServerAddr(c, addr), apiServerAddr(c, addr), &v.probes)
 		}
 	}
 	for addr, n := range w.nodes {
@@ -63,24 +63,24 @@ func (w *Watchdog) Follow(ctx context.Context, c Cluster) {
 	}
 	for addr, v := range w.vips {
 		if !slices.Contains(c.VIPs, addr) {
-			v.end()
+			v.stop()
 			delete(w.vips, addr)
 		}
 	}
 }
 
-func apiServer(c Cluster, addr netip.Addr) netip.AddrPort {
+func apiServerAddr(c Cluster, addr netip.Addr) netip.AddrPort {
 	return netip.AddrPortFrom(addr, cluster.APIServerPort(c.Nodes, addr))
 }
 
 // startProbes starts TCP probes to host and readiness probes to the kube-apiserver at server. The probes run
 // until ctx is canceled or the returned function is called.
-func (w *Watchdog) ask(ctx context.Context, host, server netip.AddrPort, node *failover.Node) (end context.CancelFunc) {
+func (w *Watchdog) startProbes(ctx context.Context, host, server netip.AddrPort, node *failover.Node) (end context.CancelFunc) {
 	ctx, end = context.WithCancel(ctx)
-	go probe.Run(ctx, w.clock, connections, probe.TCP{Addr: host}, func(s outage.Sample) {
+	go probe.Run(ctx, w.clock, tcpPacer, probe.TCP{Addr: host}, func(s outage.Sample) {
 		w.mu.Lock()
 		if !s.Suspect {
-			node.Connected(s.Sent, isAnswered(s.Result))
+			node.RecordTCP(s.Sent, hostResponded(s.Result))
 		}
 		isVIP := w.vips[host.Addr()] != nil
 		w.mu.Unlock()
@@ -88,7 +88,7 @@ func (w *Watchdog) ask(ctx context.Context, host, server netip.AddrPort, node *f
 			w.sampled(host.Addr(), s)
 		}
 	})
-	go probe.Run(ctx, w.clock, requests, apiServerAt{w, server}, func(s outage.Sample) {
+	go probe.Run(ctx, w.clock, readinessPacer, readinessProber{w, server}, func(s outage.Sample) {
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		if !s.Suspect {
@@ -100,13 +100,13 @@ func (w *Watchdog) ask(ctx context.Context, host, server netip.AddrPort, node *f
 
 // readinessProber probes the readiness of a kube-apiserver. If the server rejects the client certificate, its
 // readiness is unknown and the probe counts as a success.
-type apiServerAt struct {
+type readinessProber struct {
 	*Watchdog
 	at netip.AddrPort
 }
 
 // Probe implements probe.Prober.
-func (a apiServerAt) Probe(ctx context.Context) (outage.Result, string) {
+func (a readinessProber) Probe(ctx context.Context) (outage.Result, string) {
 	a.mu.Lock()
 	api := probe.API{Addr: a.at, TLS: a.kubernetes}
 	a.mu.Unlock()
@@ -115,16 +115,16 @@ func (a apiServerAt) Probe(ctx context.Context) (outage.Result, string) {
 
 // hostResponded reports whether a probe got any response from the host, including a refused or reset
 // connection.
-func isAnswered(r outage.Result) bool {
+func hostResponded(r outage.Result) bool {
 	return r == outage.OK || r == outage.Refused || r == outage.Reset
 }
 
 const (
 	// indirectTimeout is the longest wait for indirect probes, and indirectMinWait is the shortest. If no
 	// node can proxy a request to another node, the shortest wait is indirectMinWaitUnproxied.
-	elsewhereLimit = time.Second
-	elsewhereLeast = 150 * time.Millisecond
-	elsewhereAlone = 500 * time.Millisecond
+	indirectTimeout          = time.Second
+	indirectMinWait          = 150 * time.Millisecond
+	indirectMinWaitUnproxied = 500 * time.Millisecond
 )
 
 // probeIndirectly probes the owner of a VIP over other paths while this machine cannot reach its Talos API.
@@ -132,41 +132,41 @@ const (
 //
 // The wait for a response scales with the latency of the same request to a reachable node, because on a slow
 // machine a healthy owner also responds slowly.
-func (w *Watchdog) askElsewhere(ctx context.Context, v *vip) {
+func (w *Watchdog) probeIndirectly(ctx context.Context, v *vip) {
 	if len(v.queue) == 0 {
 		return
 	}
-	owner := w.named(v.queue[0].Hostname)
-	if owner == nil || owner.seen.Host.Since == 0 || owner.isAskedElsewhere {
+	owner := w.nodeByName(v.queue[0].Hostname)
+	if owner == nil || owner.observed.TCP.FailingSince == 0 || owner.isProbingIndirectly {
 		return
 	}
-	known := max(owner.seen.Elsewhere.Answered, owner.seen.Elsewhere.Failed)
-	if known >= owner.seen.Host.Since && w.clock.Now()-known < patientEvery {
+	known := max(owner.observed.Indirect.LastSuccess, owner.observed.Indirect.LastFailure)
+	if known >= owner.observed.TCP.FailingSince && w.clock.Now()-known < slowInterval {
 		return
 	}
-	owner.isAskedElsewhere = true
+	owner.isProbingIndirectly = true
 	c, addr, began := w.cluster, owner.Addr, w.clock.Now()
-	ctx, cancel := context.WithTimeout(ctx, elsewhereLimit)
-	reached, patience := make(chan bool, len(w.nodes)), make(chan time.Duration, 2*len(w.nodes))
+	ctx, cancel := context.WithTimeout(ctx, indirectTimeout)
+	reached, timeouts := make(chan bool, len(w.nodes)), make(chan time.Duration, 2*len(w.nodes))
 	go func() {
-		result, _ := probe.TCP{Addr: apiServer(c, addr)}.Probe(ctx)
-		reached <- isAnswered(result)
+		result, _ := probe.TCP{Addr: apiServerAddr(c, addr)}.Probe(ctx)
+		reached <- hostResponded(result)
 	}()
 	for via, n := range w.nodes {
-		if n == owner || !n.seen.Host.Answers() {
+		if n == owner || !n.observed.TCP.IsUp() {
 			continue
 		}
 		go func() { reached <- c.Talos.AnswersThrough(ctx, via, addr) }()
 		go func() {
 			if c.Talos.AnswersThrough(ctx, via, via) { // otherwise the node rejects all our requests
-				patience <- max(elsewhereAlone, 5*(w.clock.Now()-began)) // proxied requests take longer
+				timeouts <- max(indirectMinWaitUnproxied, 5*(w.clock.Now()-began)) // proxied requests take longer
 			}
 		}()
 		for other, m := range w.nodes {
-			if m != owner && m != n && m.seen.Host.Answers() {
+			if m != owner && m != n && m.observed.TCP.IsUp() {
 				go func() {
 					if c.Talos.AnswersThrough(ctx, via, other) {
-						patience <- max(elsewhereLeast, 2*(w.clock.Now()-began))
+						timeouts <- max(indirectMinWait, 2*(w.clock.Now()-began))
 					}
 				}()
 				break // one measurement per proxy is enough
@@ -175,30 +175,30 @@ func (w *Watchdog) askElsewhere(ctx context.Context, v *vip) {
 	}
 	go func() {
 		defer cancel()
-		isReached, isKnown := awaitElsewhere(ctx, reached, patience)
+		isReached, isKnown := awaitIndirect(ctx, reached, timeouts)
 		w.mu.Lock()
 		defer w.mu.Unlock()
-		if owner.isAskedElsewhere = false; isKnown {
-			owner.seen.Elsewhere.Add(began, isReached)
+		if owner.isProbingIndirectly = false; isKnown {
+			owner.observed.Indirect.Add(began, isReached)
 		}
 	}()
 }
 
 // awaitIndirect waits until an indirect probe succeeds or the shortest timeout received from timeouts
 // expires. If ctx is canceled first, the result is unknown.
-func awaitElsewhere(ctx context.Context, reached <-chan bool, patience <-chan time.Duration) (isReached, isKnown bool) {
-	var enough <-chan time.Time
-	for least := elsewhereLimit; ; {
+func awaitIndirect(ctx context.Context, reached <-chan bool, timeouts <-chan time.Duration) (isReached, isKnown bool) {
+	var expired <-chan time.Time
+	for shortest := indirectTimeout; ; {
 		select {
 		case isReached := <-reached:
 			if isReached {
 				return true, true
 			}
-		case p := <-patience:
-			if p < least {
-				least, enough = p, time.After(p)
+		case p := <-timeouts:
+			if p < shortest {
+				shortest, expired = p, time.After(p)
 			}
-		case <-enough:
+		case <-expired:
 			return false, true
 		case <-ctx.Done():
 			return false, false
@@ -208,24 +208,24 @@ func awaitElsewhere(ctx context.Context, reached <-chan bool, patience <-chan ti
 
 // queryPresence queries the addresses of the nodes that a decision depends on: former owners that have
 // reconnected after a partition, and the owner of a VIP that is down.
-func (w *Watchdog) askOldOwners(ctx context.Context, v *vip, isFailing bool) {
+func (w *Watchdog) queryPresence(ctx context.Context, v *vip, isFailing bool) {
 	for addr, n := range w.nodes {
-		isOwner := len(v.queue) > 0 && v.queue[0].Hostname == n.seen.Name
-		isWanted := (isFailing && isOwner) || v.keeper.Awaits(n.seen.Name)
-		if n.isAsked || !isWanted || !n.seen.Host.Answers() {
+		isOwner := len(v.queue) > 0 && v.queue[0].Hostname == n.observed.Name
+		isWanted := (isFailing && isOwner) || v.controller.NeedsStatus(n.observed.Name)
+		if n.isQuerying || !isWanted || !n.observed.TCP.IsUp() {
 			continue
 		}
-		n.isAsked = true
+		n.isQuerying = true
 		client, began := w.cluster.Talos, w.clock.Now()
 		go func() {
-			ctx, cancel := context.WithTimeout(ctx, presenceLimit)
+			ctx, cancel := context.WithTimeout(ctx, presenceTimeout)
 			defer cancel()
-			says, err := client.Presence(ctx, addr)
-			_ = pause.For(ctx, calmEvery)
+			reported, err := client.Presence(ctx, addr)
+			_ = pause.For(ctx, idleInterval)
 			w.mu.Lock()
 			defer w.mu.Unlock()
-			if n.isAsked = false; err == nil {
-				n.says, n.saysAt = says, began
+			if n.isQuerying = false; err == nil {
+				n.presence, n.presenceAt = reported, began
 			}
 		}()
 	}
@@ -233,30 +233,30 @@ func (w *Watchdog) askOldOwners(ctx context.Context, v *vip, isFailing bool) {
 
 // refreshKubernetesCredentials periodically fetches the client certificate for the kube-apiservers. Talos
 // renews the certificate before it expires.
-func (w *Watchdog) openKubernetes(ctx context.Context) {
+func (w *Watchdog) refreshKubernetesCredentials(ctx context.Context) {
 	for ctx.Err() == nil {
-		credentials, again := w.given(ctx, (*talos.Client).KubernetesCredentials, nil), time.Hour
+		credentials, delay := w.fetchCredentials(ctx, (*talos.Client).KubernetesCredentials, nil), time.Hour
 		if credentials == nil {
-			again = 10 * time.Second
+			delay = 10 * time.Second
 		} else {
 			w.mu.Lock()
 			w.kubernetes = credentials
 			w.mu.Unlock()
 		}
-		_ = pause.For(ctx, again)
+		_ = pause.For(ctx, delay)
 	}
 }
 
 // maintainEtcdConnections keeps a connection open to the etcd member of each node. The credentials from one
 // node are valid for all members until the cluster is rebuilt.
-func (w *Watchdog) openEtcd(ctx context.Context) {
+func (w *Watchdog) maintainEtcdConnections(ctx context.Context) {
 	var credentials *tls.Config
-	for ; ctx.Err() == nil; _ = pause.For(ctx, connectEvery) {
+	for ; ctx.Err() == nil; _ = pause.For(ctx, connectInterval) {
 		w.mu.Lock()
 		isRefused := cluster.See(0, w.lastErr).Reason == cluster.WrongCertificate
 		w.mu.Unlock()
 		if credentials == nil || isRefused {
-			credentials = w.given(ctx, (*talos.Client).EtcdCredentials, func(err error) { w.lastErr = err })
+			credentials = w.fetchCredentials(ctx, (*talos.Client).EtcdCredentials, func(err error) { w.lastErr = err })
 		}
 		w.mu.Lock()
 		for _, n := range w.nodes {
@@ -279,29 +279,29 @@ func (w *Watchdog) openEtcd(ctx context.Context) {
 
 // fetchCredentials requests credentials from all reachable nodes concurrently, because any node can fail
 // before it responds. It returns the first credentials received, or nil if all requests fail.
-func (w *Watchdog) given(ctx context.Context, ask func(*talos.Client, context.Context, netip.Addr) (*tls.Config, error), failed func(error)) *tls.Config {
-	ctx, cancel := context.WithTimeout(ctx, credentialsLimit)
+func (w *Watchdog) fetchCredentials(ctx context.Context, fetch func(*talos.Client, context.Context, netip.Addr) (*tls.Config, error), failed func(error)) *tls.Config {
+	ctx, cancel := context.WithTimeout(ctx, credentialsTimeout)
 	defer cancel()
 	w.mu.Lock()
-	client, given, asked := w.cluster.Talos, make(chan *tls.Config, len(w.nodes)), 0
+	client, results, pending := w.cluster.Talos, make(chan *tls.Config, len(w.nodes)), 0
 	for addr, n := range w.nodes {
-		if !n.seen.Host.Answers() {
+		if !n.observed.TCP.IsUp() {
 			continue
 		}
-		asked++
+		pending++
 		go func() {
-			credentials, err := ask(client, ctx, addr)
+			credentials, err := fetch(client, ctx, addr)
 			if err != nil && ctx.Err() == nil && failed != nil {
 				w.mu.Lock()
 				failed(err)
 				w.mu.Unlock()
 			}
-			given <- credentials
+			results <- credentials
 		}()
 	}
 	w.mu.Unlock()
-	for range asked {
-		if credentials := <-given; credentials != nil {
+	for range pending {
+		if credentials := <-results; credentials != nil {
 			return credentials
 		}
 	}
@@ -309,9 +309,9 @@ func (w *Watchdog) given(ctx context.Context, ask func(*talos.Client, context.Co
 }
 
 // nodeByName returns the node with the given hostname, or nil if there is none.
-func (w *Watchdog) named(host string) *node {
+func (w *Watchdog) nodeByName(host string) *node {
 	for _, n := range w.nodes {
-		if n.seen.Name == host {
+		if n.observed.Name == host {
 			return n
 		}
 	}
@@ -319,7 +319,7 @@ func (w *Watchdog) named(host string) *node {
 }
 
 func (n *node) close() {
-	n.end()
+	n.stop()
 	n.closeEtcd()
 }
 

@@ -11,38 +11,38 @@ import (
 
 // unreadyThreshold is how long a problem must persist before the agent reports it. The delay covers an etcd
 // restart or a node boot.
-const troubleAfter = 30 * time.Second
+const unreadyThreshold = 30 * time.Second
 
 // readiness tracks whether the agent is able to move the VIPs.
-type ability struct {
-	wellAt, saidAt time.Duration // when the agent was last ready, and when Changed was last called
-	said           *string       // the last reported problem: "" for none, nil before the first report
+type readiness struct {
+	readyAt, reportedAt time.Duration // when the agent was last ready, and when Changed was last called
+	reported            *string       // the last reported problem: "" for none, nil before the first report
 }
 
 // updateReadiness records the current problem, or nil if there is none, and calls Changed if the state has
 // changed. A problem is reported only after the agent has been unready for gracePeriod.
-func (a *Agent) judge(obstacle error, patience time.Duration) {
-	now, trouble := a.clock.Now(), ""
-	if obstacle != nil {
-		trouble = obstacle.Error()
+func (a *Agent) updateReadiness(err error, gracePeriod time.Duration) {
+	now, problem := a.clock.Now(), ""
+	if err != nil {
+		problem = err.Error()
 	} else {
-		a.ability.wellAt = now
+		a.readiness.readyAt = now
 	}
-	isSame := a.ability.said != nil && *a.ability.said == trouble
-	wasInTrouble := a.ability.said != nil && *a.ability.said != ""
+	isSame := a.readiness.reported != nil && *a.readiness.reported == problem
+	wasUnready := a.readiness.reported != nil && *a.readiness.reported != ""
 	switch {
-	case isSame, trouble != "" && now-a.ability.wellAt < patience:
+	case isSame, problem != "" && now-a.readiness.readyAt < gracePeriod:
 		return
-	case trouble != "" && wasInTrouble && now-a.ability.saidAt < time.Minute: // rate-limited because the error text can differ on every attempt
+	case problem != "" && wasUnready && now-a.readiness.reportedAt < time.Minute: // rate-limited because the error text can differ on every attempt
 		return
 	}
-	a.ability.said, a.ability.saidAt = &trouble, now
-	a.Changed(agentlog.State{At: time.Now(), Trouble: trouble})
+	a.readiness.reported, a.readiness.reportedAt = &problem, now
+	a.Changed(agentlog.State{At: time.Now(), Problem: problem})
 }
 
 // checkPrerequisites returns an error if the agent could not move a VIP even though the local etcd member is
 // healthy.
-func (a *Agent) obstacle() error {
+func (a *Agent) checkPrerequisites() error {
 	reached := 0
 	for id, n := range a.nodes {
 		if id == a.leadership.Member || n.etcd.IsConnected() {

@@ -16,9 +16,9 @@ import (
 func TestJudge(t *testing.T) {
 	a := guarded(t)
 	var said []string
-	a.Changed = func(s agentlog.State) { said = append(said, s.Trouble) }
+	a.Changed = func(s agentlog.State) { said = append(said, s.Problem) }
 	down, busy := errors.New("etcd is down"), errors.New("etcd is busy")
-	since := func(ago time.Duration) { a.ability.wellAt = a.clock.Now() - ago }
+	since := func(ago time.Duration) { a.readiness.readyAt = a.clock.Now() - ago }
 	for _, step := range []struct {
 		obstacle error
 		before   func()
@@ -30,11 +30,11 @@ func TestJudge(t *testing.T) {
 		{down, func() { since(10 * time.Second) }, []string{""}},
 		{down, func() { since(time.Minute) }, []string{"", "etcd is down"}},
 		{busy, func() {}, []string{"", "etcd is down"}},
-		{busy, func() { a.ability.saidAt -= time.Minute }, []string{"", "etcd is down", "etcd is busy"}},
+		{busy, func() { a.readiness.reportedAt -= time.Minute }, []string{"", "etcd is down", "etcd is busy"}},
 		{nil, func() {}, []string{"", "etcd is down", "etcd is busy", ""}},
 	} {
 		step.before()
-		if a.judge(step.obstacle, troubleAfter); !slices.Equal(said, step.want) {
+		if a.updateReadiness(step.obstacle, unreadyThreshold); !slices.Equal(said, step.want) {
 			t.Errorf("after %v it has said %q; want %q", step.obstacle, said, step.want)
 		}
 	}
@@ -44,13 +44,13 @@ func TestJudge(t *testing.T) {
 func TestObstacle(t *testing.T) {
 	a := guarded(t)
 	for _, n := range a.nodes {
-		n.etcd = a.dial(t.Context(), n.at.Addr(), refuse)
+		n.etcd = a.dial(t.Context(), n.addr.Addr(), refuse)
 	}
-	if err := a.obstacle(); err == nil || !strings.Contains(err.Error(), "2379") || !strings.Contains(err.Error(), "1 of 3") {
+	if err := a.checkPrerequisites(); err == nil || !strings.Contains(err.Error(), "2379") || !strings.Contains(err.Error(), "1 of 3") {
 		t.Errorf("the obstacle is %v; want that it reaches too few nodes", err)
 	}
 	delete(a.vips, address)
-	if err := a.obstacle(); err == nil || !strings.Contains(err.Error(), "VIP") {
+	if err := a.checkPrerequisites(); err == nil || !strings.Contains(err.Error(), "VIP") {
 		t.Errorf("the obstacle is %v; want that there is no VIP", err)
 	}
 }
@@ -62,10 +62,10 @@ func TestOpen(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	said := ""
 	a.Changed = func(s agentlog.State) {
-		said = s.Trouble
+		said = s.Problem
 		cancel()
 	}
-	if a.open(ctx) || !strings.Contains(said, "etcd certificates") {
+	if a.connectEtcd(ctx) || !strings.Contains(said, "etcd certificates") {
 		t.Errorf("it says %q; want that it has no certificates", said)
 	}
 	if !a.mu.TryLock() {
@@ -76,13 +76,13 @@ func TestOpen(t *testing.T) {
 // TestLook looks while the etcd beside the agent does not answer.
 func TestLook(t *testing.T) {
 	a := guarded(t)
-	a.local = a.dial(t.Context(), a.nodes[2].at.Addr(), refuse)
+	a.local = a.dial(t.Context(), a.nodes[2].addr.Addr(), refuse)
 	for _, n := range a.nodes {
 		n.etcd = a.local
 	}
 	said := ""
-	a.Changed = func(s agentlog.State) { said = s.Trouble }
-	if a.look(t.Context()); a.hasEtcd || !strings.Contains(said, net.ErrClosed.Error()) {
+	a.Changed = func(s agentlog.State) { said = s.Problem }
+	if a.reconcile(t.Context()); a.hasEtcd || !strings.Contains(said, net.ErrClosed.Error()) {
 		t.Errorf("it has etcd: %t, and says %q; want that the connection is closed", a.hasEtcd, said)
 	}
 }

@@ -12,9 +12,9 @@ const peerPort = 2380
 // partition, TCP retransmissions back off exponentially, which would delay etcd's recovery. With new
 // connections, Talos detects immediately that it has lost the VIP. Closing the connections requires
 // CAP_NET_ADMIN.
-func (a *Agent) reconnect(now time.Duration, isAlone bool) {
-	peers := a.regained(now, isAlone)
-	if len(peers) == 0 || !a.closes {
+func (a *Agent) resetAfterPartition(now time.Duration, isIsolated bool) {
+	peers := a.detectPartitionEnd(now, isIsolated)
+	if len(peers) == 0 || !a.canReset {
 		return
 	}
 	go func() {
@@ -29,18 +29,18 @@ func (a *Agent) reconnect(now time.Duration, isAlone bool) {
 
 // detectPartitionEnd returns the addresses of the peers when this node reconnects after being isolated from
 // all of them. It returns the addresses once per partition, and nil otherwise.
-func (a *Agent) regained(now time.Duration, isAlone bool) map[netip.Addr]bool {
+func (a *Agent) detectPartitionEnd(now time.Duration, isIsolated bool) map[netip.Addr]bool {
 	switch {
-	case isAlone && a.aloneSince == 0:
-		a.aloneSince = now
-	case !isAlone && a.aloneSince > 0:
-		wasCutOff := now-a.aloneSince >= goneAfter && !a.hasEtcd
-		if a.aloneSince = 0; !wasCutOff {
+	case isIsolated && a.isolatedSince == 0:
+		a.isolatedSince = now
+	case !isIsolated && a.isolatedSince > 0:
+		wasPartitioned := now-a.isolatedSince >= failureThreshold && !a.hasEtcd
+		if a.isolatedSince = 0; !wasPartitioned {
 			return nil
 		}
 		peers := map[netip.Addr]bool{}
 		for id, n := range a.nodes {
-			peers[n.at.Addr()] = id != a.leadership.Member
+			peers[n.addr.Addr()] = id != a.leadership.Member
 		}
 		return peers
 	}
