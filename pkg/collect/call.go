@@ -7,34 +7,34 @@ import (
 	"github.com/vipctl/vipctl/pkg/talos"
 )
 
-// call asks one node in one way. It is pending until it is answered or has failed. A nil call is none of
-// these.
+// call is a query to one node over one route. A call is pending until it receives a response or fails. For a
+// nil call, pending, responded and failed all return false.
 type call struct {
 	way     talos.Way
-	addr    netip.Addr // the address that it goes to, the zero value if that is a name
-	node    *node      // that it reaches; nil if unknown, or a worker
+	addr    netip.Addr // the target address, or the zero value if the target is a hostname
+	node    *node      // the node that the call reaches; nil if that is unknown or a worker
 	reading talos.Reading
-	late    bool // it has had a tenth of the timeout
-	overdue bool // it has had a third of it
+	late    bool // a tenth of the timeout has elapsed
+	overdue bool // a third of the timeout has elapsed
 
-	hadTwoPackets bool // it has been pending for secondPacket
-	lost          bool // it is not worth waiting for: see giveUp
+	synRetried bool // synRetryWait has elapsed
+	abandoned  bool // no longer awaited; see abandonLostNodes
 
-	isWatched bool                 // the node's peers are read again and again
-	peers     []cluster.Connection // the newest of them
+	isWatched bool                 // the node's etcd peer connections are being polled
+	peers     []cluster.Connection // the latest result of that polling
 }
 
-func (c *call) answered() bool { return c != nil && c.reading.Node.Reachable.Known() }
+func (c *call) responded() bool { return c != nil && c.reading.Node.Reachable.Known() }
 func (c *call) pending() bool {
-	return c != nil && !c.answered() && !c.lost && c.reading.Step < talos.Complete
+	return c != nil && !c.responded() && !c.abandoned && c.reading.Step < talos.Complete
 }
 func (c *call) failed() bool {
-	return c != nil && !c.answered() && (c.lost || c.reading.Step == talos.Complete)
+	return c != nil && !c.responded() && (c.abandoned || c.reading.Step == talos.Complete)
 }
 
-// silence is why the call was not answered.
-func (c *call) silence() cluster.Fact[bool] {
-	if c.lost {
+// failure returns the reason why the call has no response.
+func (c *call) failure() cluster.Fact[bool] {
+	if c.abandoned {
 		return cluster.Fact[bool]{Reason: cluster.NoConnection, Detail: "connection timed out"}
 	}
 	if c.pending() {
@@ -43,14 +43,14 @@ func (c *call) silence() cluster.Fact[bool] {
 	return c.reading.Node.Reachable
 }
 
-// better returns the call that got further, a if they are equal.
-func better(a, b *call) *call {
+// furthest returns the call that has made more progress. It returns a in a tie.
+func furthest(a, b *call) *call {
 	switch {
 	case a == nil:
 		return b
-	case !b.answered():
+	case !b.responded():
 		return a
-	case !a.answered() || b.reading.Step > a.reading.Step:
+	case !a.responded() || b.reading.Step > a.reading.Step:
 		return b
 	default:
 		return a

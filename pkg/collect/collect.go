@@ -1,13 +1,14 @@
-// Package collect looks at a cluster once, and fills a cluster.Snapshot. It judges nothing.
+// Package collect queries a live cluster and returns a cluster.Snapshot. It does not evaluate the data: see
+// package checks.
 //
-// The endpoints of the talosconfig are asked first, and again if there is no answer (ask.go). After each
-// answer:
-//   - all answers together show which control-plane nodes there are (identity.go);
-//   - new nodes are asked, and silent ones are asked again through another node (ask.go);
-//   - sources, such as the segment, are asked about each new address (ask.go);
-//   - the look ends if no node (node.go) and no source is worth waiting for (nodesDone below).
+// Collect first queries the endpoints of the talosconfig, and retries while none responds (query.go). After
+// each response, it:
+//   - derives the set of control plane nodes from all responses so far (identity.go);
+//   - queries new nodes, and retries unreachable nodes through another node (query.go);
+//   - queries the other sources, such as ARP, for each new address (query.go);
+//   - returns if no node (node.go, abandon.go) and no source is still worth waiting for.
 //
-// The answers so far make the snapshot (snapshot.go).
+// The snapshot is built from the responses received until then (snapshot.go).
 package collect
 
 import (
@@ -20,102 +21,108 @@ import (
 	"github.com/vipctl/vipctl/pkg/talos"
 )
 
-// Source is asked beside the Talos API: about one address, in its own goroutine, until ctx ends. It
-// returns a function that writes the answer into the snapshot, or nil if it has none. It adds no nodes. If
-// the cause of ctx is context.Canceled, the look needs no more answers; if it is context.DeadlineExceeded,
-// the address had enough time to answer.
+// Source queries a system other than the Talos API for one address. Each call runs in its own goroutine and
+// must return when ctx is done. A Source returns a function that writes its result into the snapshot, or nil
+// if it has no result. That function must not add nodes.
+//
+// If the cause of ctx is context.Canceled, the result is no longer needed. If the cause is
+// context.DeadlineExceeded, the address has timed out.
 type Source func(ctx context.Context, about cluster.Subject) func(*cluster.Snapshot)
 
-// Options say what to collect.
+// Options selects the data to collect.
 type Options struct {
 	Facts talos.Facts
-	// VIPs are known in advance (--vip). Those that the nodes have configured are added.
+	// VIPs lists the VIPs that are known in advance (--vip). Collect adds the VIPs that are configured on the
+	// nodes.
 	VIPs    []netip.Addr
 	Sources []Source
-	// Enough, if not nil, is called once the nodes have answered. If it returns true, the sources that have
-	// not are cut short.
+	// Enough is an optional condition for stopping early. It is called after the nodes have responded. If it
+	// returns true, the pending sources are canceled.
 	Enough func(*cluster.Snapshot) bool
-	// Sparing asks only for talos.Ownership at first, and for the other Facts if Enough then returns false.
+	// Sparing defers all Facts beyond talos.Ownership. The deferred facts are queried only if Enough returns
+	// false or a node does not respond.
 	Sparing bool
-	// Again is how much later the etcd of every node is asked a second time; 0 means not at all.
+	// Again is the delay before a second sample of each etcd member's status. Zero disables the second
+	// sample.
 	Again time.Duration
 }
 
-// Collect finds every control-plane node and VIP, and asks for the facts. Nodes that do not answer are in
-// the snapshot, with the reason. It never takes longer than the timeout.
+// Collect discovers the control plane nodes and VIPs, and queries the selected facts. Unreachable nodes are
+// included in the snapshot with the reason. Collect returns within cfg.Timeout.
 //
-// The error is a *NobodyError if no node answered, or that of ctx; the snapshot holds what was found
-// nevertheless.
+// The error is a *NobodyError if no node responded, or the error of ctx. In both cases, the snapshot holds
+// the data collected so far.
 func Collect(ctx context.Context, client *talos.Client, cfg *talos.Config, opts Options) (*cluster.Snapshot, error) {
 	c := &collector{
 		client: client, cfg: cfg, opts: opts,
-		fromNodes: make(chan answer), fromPeers: make(chan peersOf), fromTimers: make(chan *bool), fromDNS: make(chan lookup),
-		fromSources: make(chan func(*cluster.Snapshot)), over: make(chan struct{}),
+		fromNodes: make(chan callResult), fromPeers: make(chan peerUpdate), fromTimers: make(chan *bool), fromDNS: make(chan dnsResult),
+		fromSources: make(chan func(*cluster.Snapshot)), finished: make(chan struct{}),
 	}
 	if opts.Sparing {
-		c.rest = make(chan struct{})
+		c.resume = make(chan struct{})
 	}
-	defer close(c.over)
-	limited, cancel := context.WithTimeout(ctx, cfg.Timeout)
+	defer close(c.finished)
+	timeoutCtx, cancel := context.WithTimeout(ctx, cfg.Timeout)
 	defer cancel()
-	forSources, cutShort := context.WithCancel(limited)
-	defer cutShort()
+	sourceCtx, cancelSources := context.WithCancel(timeoutCtx)
+	defer cancelSources()
 
-	c.askEndpoints(limited)
+	c.queryEndpoints(timeoutCtx)
 	for {
 		c.identify()
-		c.giveUp(limited)
-		c.askAgain(limited)
-		c.askNodes(limited)
-		c.askSources(forSources)
+		c.abandonLostNodes(timeoutCtx)
+		c.retryEndpoints(timeoutCtx)
+		c.queryNodes(timeoutCtx)
+		c.querySources(sourceCtx)
 		if c.nodesDone() {
 			isEnough := opts.Enough != nil && opts.Enough(c.snapshot())
 			switch {
-			case c.sourcesAtWork == 0 && (isEnough || !c.isHeldBack()):
+			case c.pendingSources == 0 && (isEnough || !c.hasDeferredFacts()):
 				return c.result(ctx)
-			case c.sourcesAtWork == 0:
-				c.askRest()
+			case c.pendingSources == 0:
+				c.requestDeferredFacts()
 			case isEnough:
-				cutShort() // the sources answer with what they have
+				cancelSources() // the sources return their partial results
 			default:
-				c.giveUpVIPs()
+				c.abandonUnownedVIPs()
 			}
 		}
 		c.receive()
 	}
 }
 
-// result returns the snapshot, and why it is not complete.
+// result returns the snapshot, and an error if ctx is done or no node responded.
 func (c *collector) result(ctx context.Context) (*cluster.Snapshot, error) {
 	snap := c.snapshot()
 	if ctx.Err() != nil {
 		return snap, ctx.Err()
 	}
-	return snap, c.nobody(snap)
+	return snap, c.unreachableError(snap)
 }
 
-// isHeldBack says whether a node that has answered was not asked for all facts.
-func (c *collector) isHeldBack() bool {
-	return slices.ContainsFunc(c.calls, func(call *call) bool { return call.answered() && call.reading.Held })
+// hasDeferredFacts reports whether a responding node has yet to be queried for some facts.
+func (c *collector) hasDeferredFacts() bool {
+	return slices.ContainsFunc(c.calls, func(call *call) bool { return call.responded() && call.reading.Held })
 }
 
-// nodesDone says whether no node is worth waiting for any more.
+// nodesDone reports whether the collection can stop waiting for the nodes.
 func (c *collector) nodesDone() bool {
-	if c.isRestAsked && c.isHeldBack() {
+	if c.deferredRequested && c.hasDeferredFacts() {
 		return false
 	}
 
-	// As the snapshot will show it: whether a node lists etcd's members, and whether a node is silent.
+	// Both values are derived from the same data as the snapshot.
 	listed := slices.ContainsFunc(c.nodes, func(n *node) bool { return len(n.facts().Members.Value) > 0 })
-	missing := slices.ContainsFunc(c.nodes, func(n *node) bool { return !n.answered() })
+	missing := slices.ContainsFunc(c.nodes, func(n *node) bool { return !n.responded() })
 
-	// All nodes are asked for etcd's members at once, and one list is enough to find the nodes. The others
-	// are awaited only if they will be compared (talos.Everything or more), or if a node is missing.
+	// All nodes are queried for the etcd member list in parallel, and one list is enough to discover the
+	// nodes. Wait for the other lists only if they will be compared (talos.Everything or above) or a node is
+	// missing.
 	awaitAllLists := !listed || missing || c.opts.Facts >= talos.Everything
 	for _, n := range c.nodes {
 		switch n.state() {
 		case done, unreachable:
-		case described: // only its etcd has not answered
+		case described: // only the queries to etcd and the time servers are pending
 			if awaitAllLists {
 				return false
 			}
@@ -124,11 +131,11 @@ func (c *collector) nodesDone() bool {
 		}
 	}
 
-	// An endpoint that has not answered may be an unknown node. If etcd's members are listed, it can only
-	// be one of these at another address: then it is awaited only while a member is missing, for a third
-	// of the timeout.
+	// A pending endpoint may be an undiscovered node. Once the etcd member list is known, the endpoint can
+	// only be another address of a member. In that case, wait for it only while a member is missing, and for
+	// at most a third of the timeout.
 	for _, call := range c.calls {
-		mayFindNode := call.pending() && !call.node.answered()
+		mayFindNode := call.pending() && !call.node.responded()
 		isWorthWaiting := !listed || (missing && !call.overdue)
 		if mayFindNode && isWorthWaiting {
 			return false

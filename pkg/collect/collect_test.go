@@ -30,9 +30,8 @@ import (
 	"github.com/vipctl/vipctl/pkg/talos/talostest"
 )
 
-// look is one look at the network, in a bubble in which time passes only while everybody
-// waits. A node has 6 s.
-type look struct {
+// fixture runs a collection against fake nodes in a synctest bubble. The timeout is 6s.
+type fixture struct {
 	*talostest.Network
 	t     *testing.T
 	nodes []*talostest.Node
@@ -41,17 +40,17 @@ type look struct {
 	took  time.Duration
 }
 
-// bubble runs a test with cp-1, cp-2 and cp-3 at 10.5.0.2 to 10.5.0.4.
-func bubble(t *testing.T, test func(*testing.T, *look)) {
+// runWithCluster runs a test with cp-1, cp-2 and cp-3 at 10.5.0.2 to 10.5.0.4.
+func runWithCluster(t *testing.T, test func(*testing.T, *fixture)) {
 	t.Helper()
-	_, _ = net.LookupHost("localhost") // what a first lookup makes is for all, and belongs into no bubble
+	_, _ = net.LookupHost("localhost") // the first lookup initializes global state, which must be outside the bubble
 	synctest.Test(t, func(t *testing.T) {
 		w := talostest.New(t)
-		test(t, &look{Network: w, t: t, nodes: w.Three()})
+		test(t, &fixture{Network: w, t: t, nodes: w.Three()})
 	})
 }
 
-func (l *look) collect(ctx context.Context, endpoints ...string) (*cluster.Snapshot, error) {
+func (l *fixture) collect(ctx context.Context, endpoints ...string) (*cluster.Snapshot, error) {
 	l.t.Helper()
 	cfg, err := talos.Load(talos.Options{Talosconfig: l.Talosconfig(time.Hour, endpoints...), Timeout: 6 * time.Second})
 	if err != nil {
@@ -71,16 +70,16 @@ func (l *look) collect(ctx context.Context, endpoints ...string) (*cluster.Snaps
 	return snap, err
 }
 
-// inTurn is the way to another node at each connection, and from the last on to that one.
-func (l *look) inTurn(addrs ...string) func(context.Context) (net.Conn, error) {
+// dialInSequence returns a dialer that connects to each address in turn, and then always to the last address.
+func (l *fixture) dialInSequence(addrs ...string) func(context.Context) (net.Conn, error) {
 	var n atomic.Int32
 	return func(ctx context.Context) (net.Conn, error) {
 		return l.Dial(ctx, addrs[min(int(n.Add(1)), len(addrs))-1])
 	}
 }
 
-// worker starts a node that is none of the control plane's.
-func (l *look) worker(addr string) *talostest.Node {
+// worker starts a worker node.
+func (l *fixture) worker(addr string) *talostest.Node {
 	typ := config.NewMachineType()
 	typ.SetMachineType(machinetype.TypeWorker)
 	n := l.Node("worker-1", addr)
@@ -88,15 +87,15 @@ func (l *look) worker(addr string) *talostest.Node {
 	return n
 }
 
-// keepAddresses is a Gate that does not let a node tell its addresses.
-func keepAddresses(_ context.Context, what string) error {
+// denyAddresses is a Gate that fails the queries for a node's addresses.
+func denyAddresses(_ context.Context, what string) error {
 	if what == network.AddressStatusType || what == k8s.NodeIPType {
 		return errors.New("no")
 	}
 	return nil
 }
 
-// etcdHangs is a Gate through which no list of etcd's members comes.
+// etcdHangs is a Gate that blocks the query for the etcd member list.
 func etcdHangs(ctx context.Context, what string) error {
 	if what == "EtcdMemberList" {
 		return talostest.Hang(ctx, what)
@@ -104,8 +103,8 @@ func etcdHangs(ctx context.Context, what string) error {
 	return nil
 }
 
-// lines say of each node how it was read, or why it was not.
-func lines(snap *cluster.Snapshot) (list []string) {
+// describeNodes returns one line per node, with its route or the reason why it is unreachable.
+func describeNodes(snap *cluster.Snapshot) (list []string) {
 	for _, n := range snap.Nodes {
 		text := n.Name + " " + n.Addr.String()
 		if n.Via != "" {
@@ -126,43 +125,43 @@ const (
 	hangs   = "connected, but the request timed out"
 )
 
-func TestWhichNodesAreFound(t *testing.T) {
+func TestCollectDiscoversNodes(t *testing.T) {
 	all := []string{"cp-1 10.5.0.2", "cp-2 10.5.0.3", "cp-3 10.5.0.4"}
 	for _, tt := range []struct {
 		name      string
 		endpoints string
-		arrange   func(*look)
+		arrange   func(*fixture)
 		want      []string
 		took      time.Duration
 	}{
 		{"one endpoint names the others", "10.5.0.3", nil, all, 0},
 		{"every endpoint is a node", "10.5.0.2 10.5.0.3 10.5.0.4", nil, all, 0},
 		{"the endpoint is the VIP", "10.5.0.50", nil, all, 0},
-		{"the endpoint leads elsewhere", "127.0.0.1:1", func(l *look) { l.Lead("127.0.0.1:1", "10.5.0.4:50000") }, all, 0},
-		{"the endpoint is a Service, which leads to one that is off first", "localhost", func(l *look) {
+		{"the endpoint leads elsewhere", "127.0.0.1:1", func(l *fixture) { l.Lead("127.0.0.1:1", "10.5.0.4:50000") }, all, 0},
+		{"the endpoint is a Service, which leads to one that is off first", "localhost", func(l *fixture) {
 			l.nodes[2].Alone()
 			l.Put("10.5.0.4:50000", talostest.Lost)
-			l.Put("127.0.0.1:50000", l.inTurn("10.5.0.4:50000", "10.5.0.4:50000", "10.5.0.3:50000"))
+			l.Put("127.0.0.1:50000", l.dialInSequence("10.5.0.4:50000", "10.5.0.4:50000", "10.5.0.3:50000"))
 		}, []string{all[0], all[1], all[2] + ": " + dropped}, 4200 * time.Millisecond},
-		{"the endpoint is a Service, which leads to one that is rebooting first", "localhost", func(l *look) {
+		{"the endpoint is a Service, which leads to one that is rebooting first", "localhost", func(l *fixture) {
 			l.nodes[2].Alone()
 			l.Put("10.5.0.4:50000", nil)
-			l.Put("127.0.0.1:50000", l.inTurn("10.5.0.4:50000", "10.5.0.4:50000", "10.5.0.3:50000"))
+			l.Put("127.0.0.1:50000", l.dialInSequence("10.5.0.4:50000", "10.5.0.4:50000", "10.5.0.3:50000"))
 		}, []string{all[0], all[1], all[2] + ": " + refused}, 0},
-		{"one is reached through what leads to it only", "10.5.0.2 127.0.0.1:1", func(l *look) {
+		{"one is reached through what leads to it only", "10.5.0.2 127.0.0.1:1", func(l *fixture) {
 			l.Lead("127.0.0.1:1", "10.5.0.4:50000")
 			l.nodes[2].Alone()
 			l.Put("10.5.0.4:50000", nil)
 		}, []string{all[0], all[1], all[2] + " via 127.0.0.1:1 (" + refused + ")"}, 0},
-		{"two have an address in common that is no VIP", "10.5.0.2", func(l *look) {
+		{"two have an address in common that is no VIP", "10.5.0.2", func(l *fixture) {
 			l.nodes[0].Carry("10.5.0.77/32")
 			l.nodes[1].Carry("10.5.0.77/32")
 		}, all, 0},
-		{"a VIP that nobody has is no node", "10.5.0.50 10.5.0.2", func(l *look) {
+		{"a VIP that nobody has is no node", "10.5.0.50 10.5.0.2", func(l *fixture) {
 			l.nodes[0].SetMembers()
 			l.Put("10.5.0.50:50000", nil)
 		}, all[:1], 0},
-		{"one that does not tell its addresses", "localhost", func(l *look) {
+		{"one that does not tell its addresses", "localhost", func(l *fixture) {
 			l.Lead("127.0.0.1:50000", "10.5.0.2:50000")
 			l.nodes[0].SetMembers()
 			l.nodes[0].Discover("cp-1", machinetype.TypeControlPlane, "10.5.0.2")
@@ -173,34 +172,34 @@ func TestWhichNodesAreFound(t *testing.T) {
 				return nil
 			})
 		}, all[:1], 0},
-		{"discovery names them where etcd does not", "10.5.0.2", func(l *look) {
+		{"discovery names them where etcd does not", "10.5.0.2", func(l *fixture) {
 			l.nodes[0].SetMembers()
 			l.nodes[0].Discover("cp-2", machinetype.TypeControlPlane, "169.254.116.108", "192.168.7.3", "10.5.0.50", "10.5.0.3")
 			l.nodes[0].Discover("worker-1", machinetype.TypeWorker, "10.5.0.9")
 			l.nodes[1].SetMembers()
 		}, all[:2], 0},
-		{"a worker is not a control-plane node", "10.5.0.2 10.5.0.9", func(l *look) { l.worker("10.5.0.9") }, all, 0},
-		{"a worker names them", "10.5.0.9", func(l *look) {
+		{"a worker is not a control-plane node", "10.5.0.2 10.5.0.9", func(l *fixture) { l.worker("10.5.0.9") }, all, 0},
+		{"a worker names them", "10.5.0.9", func(l *fixture) {
 			l.worker("10.5.0.9").Discover("cp-2", machinetype.TypeControlPlane, "10.5.0.3")
 		}, all, 0},
-		{"the VIP is no address of a node's own", "10.5.0.50", func(l *look) {
+		{"the VIP is no address of a node's own", "10.5.0.50", func(l *fixture) {
 			l.nodes[0].SetMembers()
-			l.nodes[0].Gate(keepAddresses)
+			l.nodes[0].Gate(denyAddresses)
 		}, []string{"cp-1 invalid IP via 10.5.0.50 ()"}, 0},
-		{"one that does not tell its addresses has that at which it answers", "10.5.0.2", func(l *look) {
+		{"one that does not tell its addresses has that at which it answers", "10.5.0.2", func(l *fixture) {
 			l.nodes[0].SetMembers()
-			l.nodes[0].Gate(keepAddresses)
+			l.nodes[0].Gate(denyAddresses)
 		}, all[:1], 0},
-		{"one of several addresses is asked at that which its kubelet uses", "10.5.0.50", func(l *look) { l.nodes[0].Carry("10.4.0.2/24") }, all, 0},
-		{"a tunnel that leads nowhere is no node", "10.5.0.2 127.0.0.1:1", func(l *look) { l.nodes[0].SetMembers() }, all[:1], 0},
-		{"a member that never started has no name", "10.5.0.2", func(l *look) {
+		{"one of several addresses is asked at that which its kubelet uses", "10.5.0.50", func(l *fixture) { l.nodes[0].Carry("10.4.0.2/24") }, all, 0},
+		{"a tunnel that leads nowhere is no node", "10.5.0.2 127.0.0.1:1", func(l *fixture) { l.nodes[0].SetMembers() }, all[:1], 0},
+		{"a member that never started has no name", "10.5.0.2", func(l *fixture) {
 			l.nodes[0].SetMembers(append(l.nodes, &talostest.Node{Addr: "10.5.0.9"})...)
 		}, all, 0},
-		{"who is named at the VIP only is nowhere", "10.5.0.2", func(l *look) {
+		{"who is named at the VIP only is nowhere", "10.5.0.2", func(l *fixture) {
 			l.nodes[0].SetMembers(append(l.nodes, &talostest.Node{Name: "cp-9", Addr: "10.5.0.50"})...)
 			l.nodes[0].Discover("cp-8", machinetype.TypeControlPlane, "10.5.0.50")
 		}, all, 0},
-		{"their host names may not be read", "10.5.0.2", func(l *look) {
+		{"their host names may not be read", "10.5.0.2", func(l *fixture) {
 			for _, n := range l.nodes {
 				n.Gate(func(_ context.Context, what string) error {
 					if what == "Hostname" {
@@ -210,16 +209,16 @@ func TestWhichNodesAreFound(t *testing.T) {
 				})
 			}
 		}, all, 0},
-		{"etcd lists one at an address that it does not have", "10.5.0.2 10.5.0.3", func(l *look) {
+		{"etcd lists one at an address that it does not have", "10.5.0.2 10.5.0.3", func(l *fixture) {
 			l.nodes[0].SetMembers(l.nodes[0], &talostest.Node{Name: "cp-2", Addr: "10.5.0.33"}, l.nodes[2])
 			l.nodes[1].SetMembers()
 			l.nodes[2].SetMembers()
 		}, all, 0},
-		{"one is down", "10.5.0.2", func(l *look) {
+		{"one is down", "10.5.0.2", func(l *fixture) {
 			l.nodes[2].Alone()
 			l.Put("10.5.0.4:50000", nil)
 		}, []string{all[0], all[1], all[2] + ": " + refused}, 0},
-		{"one is in maintenance mode", "10.5.0.2", func(l *look) {
+		{"one is in maintenance mode", "10.5.0.2", func(l *fixture) {
 			l.nodes[2].Alone()
 			pair := talostest.Issue(l.t, talostest.NewCA(l.t), time.Hour, x509.ExtKeyUsageServerAuth, "10.5.0.4")
 			l.Answer("10.5.0.4:50000", func(c net.Conn) {
@@ -228,25 +227,25 @@ func TestWhichNodesAreFound(t *testing.T) {
 				_, _ = io.Copy(io.Discard, c)
 			})
 		}, []string{all[0], all[1], all[2] + ": the node is in maintenance mode and has no machine configuration"}, 0},
-		{"one is reached through an endpoint only", "10.5.0.2", func(l *look) { l.Put("10.5.0.4:50000", nil) },
+		{"one is reached through an endpoint only", "10.5.0.2", func(l *fixture) { l.Put("10.5.0.4:50000", nil) },
 			[]string{all[0], all[1], all[2] + " via 10.5.0.2 (" + refused + ")"}, 0},
-		{"neither a worker forwards nor the VIP", "10.5.0.9 10.5.0.50 10.5.0.3", func(l *look) {
+		{"neither a worker forwards nor the VIP", "10.5.0.9 10.5.0.50 10.5.0.3", func(l *fixture) {
 			l.worker("10.5.0.9")
 			l.Put("10.5.0.4:50000", nil)
 		}, []string{all[0], all[1], all[2] + " via 10.5.0.3 (" + refused + ")"}, 0},
-		{"one is behind a firewall that drops everything", "10.5.0.2", func(l *look) { l.Put("10.5.0.4:50000", talostest.Lost) },
+		{"one is behind a firewall that drops everything", "10.5.0.2", func(l *fixture) { l.Put("10.5.0.4:50000", talostest.Lost) },
 			[]string{all[0], all[1], all[2] + " via 10.5.0.2 (request timed out)"}, 2 * time.Second},
-		{"one is slow, and reached through an endpoint only", "10.5.0.2", func(l *look) {
+		{"one is slow, and reached through an endpoint only", "10.5.0.2", func(l *fixture) {
 			l.Put("10.5.0.4:50000", nil)
 			l.nodes[2].Gate(func(context.Context, string) error { time.Sleep(2500 * time.Millisecond); return nil })
 		}, []string{all[0], all[1], all[2] + " via 10.5.0.2 (" + refused + ")"}, 2500 * time.Millisecond},
-		{"who was reached through another is not waited for", "10.5.0.2", func(l *look) {
+		{"who was reached through another is not waited for", "10.5.0.2", func(l *fixture) {
 			l.nodes[0].SetMembers()
 			l.nodes[0].Discover("cp-3", machinetype.TypeControlPlane, "10.5.0.4")
 			l.nodes[2].SetMembers()
 			l.Put("10.5.0.4:50000", talostest.Lost)
 		}, []string{all[0], all[2] + " via 10.5.0.2 (request timed out)"}, 2 * time.Second},
-		{"what leads to one has told more than who forwards", "127.0.0.1:1", func(l *look) {
+		{"what leads to one has told more than who forwards", "127.0.0.1:1", func(l *fixture) {
 			l.Lead("127.0.0.1:1", "10.5.0.2:50000")
 			l.Put("10.5.0.2:50000", talostest.Lost)
 			l.nodes[0].SetMembers()
@@ -259,53 +258,53 @@ func TestWhichNodesAreFound(t *testing.T) {
 				return talostest.Hang(slow, what)
 			})
 		}, []string{all[0] + " via 127.0.0.1:1 (request timed out)"}, 2500 * time.Millisecond},
-		{"where one is missing, the etcd of each other is waited for", "10.5.0.2", func(l *look) {
+		{"where one is missing, the etcd of each other is waited for", "10.5.0.2", func(l *fixture) {
 			l.nodes[2].Alone()
 			l.Put("10.5.0.4:50000", nil)
 			l.nodes[1].Gate(etcdHangs)
 		}, []string{all[0], all[1], all[2] + ": " + refused}, 3 * time.Second},
-		{"where one is missing, an endpoint that is nobody's address has less time", "10.5.0.9 10.5.0.2", func(l *look) {
+		{"where one is missing, an endpoint that is nobody's address has less time", "10.5.0.9 10.5.0.2", func(l *fixture) {
 			l.nodes[2].Alone()
 			l.Put("10.5.0.4:50000", nil)
 			l.Put("10.5.0.9:50000", talostest.Lost)
 		}, []string{all[0], all[1], all[2] + ": " + refused}, 2 * time.Second},
-		{"one refuses at an address, and is slow at another", "10.5.0.22 10.5.0.2 10.5.0.3", func(l *look) {
+		{"one refuses at an address, and is slow at another", "10.5.0.22 10.5.0.2 10.5.0.3", func(l *fixture) {
 			l.nodes[1].Discover("cp-1", machinetype.TypeControlPlane, "10.5.0.22", "10.5.0.2")
 			l.nodes[0].Alone()
 			l.nodes[0].Gate(func(context.Context, string) error { time.Sleep(time.Second); return nil })
 		}, all, time.Second},
-		{"that one's etcd is not waited for where another lists the members", "10.5.0.2", func(l *look) {
+		{"that one's etcd is not waited for where another lists the members", "10.5.0.2", func(l *fixture) {
 			l.Put("10.5.0.4:50000", talostest.Lost)
 			l.nodes[2].Gate(etcdHangs)
 		}, []string{all[0], all[1], all[2] + " via 10.5.0.2 (request timed out)"}, 2 * time.Second},
-		{"an endpoint has time to be one that etcd has elsewhere", "10.5.0.2 10.5.0.3", func(l *look) {
+		{"an endpoint has time to be one that etcd has elsewhere", "10.5.0.2 10.5.0.3", func(l *fixture) {
 			l.nodes[0].SetMembers(l.nodes[0], &talostest.Node{Name: "cp-2", Addr: "10.5.0.33"}, l.nodes[2])
 			l.nodes[1].SetMembers()
 			l.nodes[2].SetMembers()
 			l.nodes[1].Gate(func(context.Context, string) error { time.Sleep(time.Second); return nil })
 		}, all, time.Second},
-		{"one that is off is waited for no longer than the timeout", "10.5.0.2 10.5.0.4", func(l *look) {
+		{"one that is off is waited for no longer than the timeout", "10.5.0.2 10.5.0.4", func(l *fixture) {
 			l.nodes[2].Alone()
 			l.Put("10.5.0.4:50000", talostest.Lost)
 		}, []string{all[0], all[1], all[2] + ": " + dropped}, 3 * time.Second},
-		{"one hangs", "10.5.0.2", func(l *look) { l.nodes[2].Gate(talostest.Hang) }, []string{all[0], all[1], all[2] + ": " + hangs}, 6 * time.Second},
-		{"an endpoint that is nobody's address is not waited for", "10.5.0.9 10.5.0.2", func(l *look) { l.Put("10.5.0.9:50000", talostest.Lost) }, all, 0},
-		{"two of one name", "10.5.0.2", func(l *look) {
+		{"one hangs", "10.5.0.2", func(l *fixture) { l.nodes[2].Gate(talostest.Hang) }, []string{all[0], all[1], all[2] + ": " + hangs}, 6 * time.Second},
+		{"an endpoint that is nobody's address is not waited for", "10.5.0.9 10.5.0.2", func(l *fixture) { l.Put("10.5.0.9:50000", talostest.Lost) }, all, 0},
+		{"two of one name", "10.5.0.2", func(l *fixture) {
 			l.nodes[1].SetMembers(l.nodes[1])
 			l.nodes[0].SetMembers(l.nodes[0])
 			l.nodes[1].Name = "cp-1"
 			l.nodes[0].Discover("cp-2", machinetype.TypeControlPlane, "10.5.0.3")
 		}, []string{"cp-1 (10.5.0.2) 10.5.0.2", "cp-1 (10.5.0.3) 10.5.0.3"}, 0},
-		{"one that is down, whose name another has by now", "10.5.0.2", func(l *look) {
+		{"one that is down, whose name another has by now", "10.5.0.2", func(l *fixture) {
 			l.nodes[0].Discover("cp-3", machinetype.TypeControlPlane, "10.5.0.4")
 			l.nodes[2].Alone()
 			l.Put("10.5.0.4:50000", nil)
 			l.nodes[1].Name = "cp-3"
 		}, []string{"cp-1 10.5.0.2", "cp-3 (10.5.0.3) 10.5.0.3", "cp-3 (10.5.0.4) 10.5.0.4: " + refused}, 0},
-		{"discovery still has the one that was replaced", "10.5.0.2", func(l *look) {
+		{"discovery still has the one that was replaced", "10.5.0.2", func(l *fixture) {
 			l.nodes[0].Discover("cp-9", machinetype.TypeControlPlane, "10.5.0.4")
 		}, all, 0},
-		{"another answers for one that refuses, if asked through an endpoint", "10.5.0.2", func(l *look) {
+		{"another answers for one that refuses, if asked through an endpoint", "10.5.0.2", func(l *fixture) {
 			twin := l.Node("cp-2", "10.5.0.4")
 			twin.Shed("10.5.0.4/24")
 			twin.Carry("10.5.0.3/24")
@@ -317,25 +316,25 @@ func TestWhichNodesAreFound(t *testing.T) {
 			})
 			l.Put("10.5.0.4:50000", nil)
 		}, []string{all[0], all[1], all[2] + ": " + refused}, 0},
-		{"discovery has two at the address of one that is down", "10.5.0.2", func(l *look) {
+		{"discovery has two at the address of one that is down", "10.5.0.2", func(l *fixture) {
 			l.nodes[0].Discover("cp-3", machinetype.TypeControlPlane, "10.5.0.4")
 			l.nodes[0].Discover("cp-9", machinetype.TypeControlPlane, "10.5.0.4")
 			l.nodes[2].Alone()
 			l.Put("10.5.0.4:50000", nil)
 		}, []string{all[0], all[1], all[2] + ": " + refused}, 0},
-		{"two of one identity: a copied disk", "10.5.0.2 10.5.0.3", func(l *look) {
+		{"two of one identity: a copied disk", "10.5.0.2 10.5.0.3", func(l *fixture) {
 			identity := clusterres.NewIdentity(clusterres.NamespaceName, clusterres.LocalIdentity)
 			identity.TypedSpec().NodeID = "id-of-cp-1"
 			l.nodes[1].Publish(identity)
 		}, all, 0},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			bubble(t, func(t *testing.T, l *look) {
+			runWithCluster(t, func(t *testing.T, l *fixture) {
 				if tt.arrange != nil {
 					tt.arrange(l)
 				}
 				snap, err := l.collect(t.Context(), strings.Fields(tt.endpoints)...)
-				if got := lines(snap); err != nil || !slices.Equal(got, tt.want) || l.took != tt.took {
+				if got := describeNodes(snap); err != nil || !slices.Equal(got, tt.want) || l.took != tt.took {
 					t.Errorf("Collect = %q, %v after %s; want %q after %s", got, err, l.took, tt.want, tt.took)
 				}
 				for _, e := range snap.Endpoints {
@@ -351,11 +350,11 @@ func TestWhichNodesAreFound(t *testing.T) {
 	}
 }
 
-func TestSnapshotOfALook(t *testing.T) {
-	bubble(t, func(t *testing.T, l *look) {
+func TestCollectFillsSnapshot(t *testing.T) {
+	runWithCluster(t, func(t *testing.T, l *fixture) {
 		given := netip.MustParseAddr("10.5.0.40")
 		l.opts = Options{Facts: talos.Everything, VIPs: []netip.Addr{talostest.VIP, given}, Again: 500 * time.Millisecond}
-		for _, n := range l.nodes[1:] { // or they are known only once etcd was asked again
+		for _, n := range l.nodes[1:] { // otherwise these nodes are discovered only after the second etcd sample
 			l.nodes[0].Discover(n.Name, machinetype.TypeControlPlane, n.Addr)
 		}
 		l.Put("10.5.0.9:50000", nil)
@@ -384,10 +383,10 @@ func TestSnapshotOfALook(t *testing.T) {
 	})
 }
 
-// Who asks for everything waits for every node's etcd, and who asks for the owner does not.
-func TestWhetherEtcdIsWaitedFor(t *testing.T) {
+// talos.Everything waits for etcd on every node, but talos.Ownership does not.
+func TestCollectWaitsForEtcdOnlyIfNeeded(t *testing.T) {
 	for facts, want := range map[talos.Facts]time.Duration{talos.Ownership: 0, talos.Everything: 3 * time.Second} {
-		bubble(t, func(t *testing.T, l *look) {
+		runWithCluster(t, func(t *testing.T, l *fixture) {
 			l.nodes[2].Gate(func(ctx context.Context, what string) error {
 				if what == "EtcdMemberList" {
 					return talostest.Hang(ctx, what)
@@ -402,64 +401,64 @@ func TestWhetherEtcdIsWaitedFor(t *testing.T) {
 	}
 }
 
-func TestNobodyAnswers(t *testing.T) {
+func TestAllNodesUnreachable(t *testing.T) {
 	t.Setenv("HTTPS_PROXY", "")
 	t.Setenv("https_proxy", "")
 	for _, tt := range []struct {
 		name    string
-		arrange func(*look)
+		arrange func(*fixture)
 		want    string
 		brief   string
 		hint    string
 	}{
-		{"nobody is there", func(l *look) {
+		{"nobody is there", func(l *fixture) {
 			l.Put("10.5.0.2:50000", nil)
 			l.Put("10.5.0.3:50000", func(context.Context) (net.Conn, error) { return nil, talostest.Refusal(syscall.EHOSTUNREACH) })
 		}, "cannot query any control plane node: 10.5.0.2: " + refused + "; 10.5.0.3: " + off, refused + " (10.5.0.2); " + off + " (10.5.0.3)", "port 50000"},
-		{"all hang", func(l *look) {
+		{"all hang", func(l *fixture) {
 			l.nodes[0].Gate(talostest.Hang)
 			l.nodes[1].Gate(talostest.Hang)
 		}, "cannot query any control plane node: 10.5.0.2: " + hangs + "; 10.5.0.3: " + hangs, hangs + " (10.5.0.2, 10.5.0.3)", "--timeout"},
-		{"the role may read nothing", func(l *look) {
+		{"the role may read nothing", func(l *fixture) {
 			for _, n := range l.nodes {
 				n.Gate(func(context.Context, string) error { return status.Error(codes.PermissionDenied, "not authorized") })
 			}
 		}, `cannot query any control plane node: 10.5.0.2: the Talos role of context "lab" does not allow read access; 10.5.0.3: the Talos role of context "lab" does not allow read access`, `the Talos role of context "lab" does not allow read access (10.5.0.2, 10.5.0.3)`, "os:reader"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			bubble(t, func(t *testing.T, l *look) {
+			runWithCluster(t, func(t *testing.T, l *fixture) {
 				tt.arrange(l)
 				snap, err := l.collect(t.Context(), "10.5.0.2", "10.5.0.3")
 				nobody, ok := errors.AsType[*NobodyError](err)
 				if !ok || err.Error() != tt.want || nobody.Brief() != tt.brief || !strings.Contains(nobody.Hint(), tt.hint) || l.took > 6*time.Second || len(snap.Nodes) != 2 {
-					t.Errorf("Collect = %v, in brief %q, after %s; want %q, %q (hint %q) within 6s, and two nodes, not %q", err, nobody.Brief(), l.took, tt.want, tt.brief, tt.hint, lines(snap))
+					t.Errorf("Collect = %v, in brief %q, after %s; want %q, %q (hint %q) within 6s, and two nodes, not %q", err, nobody.Brief(), l.took, tt.want, tt.brief, tt.hint, describeNodes(snap))
 				}
 			})
 		})
 	}
 }
 
-// What an endpoint says counts as much as what a node does.
-func TestNobodyAnswersAtAnEndpoint(t *testing.T) {
+// The error reports the failure of an endpoint like the failure of a node.
+func TestEndpointUnreachable(t *testing.T) {
 	for _, tt := range []struct {
 		name     string
 		endpoint string
-		arrange  func(*look)
+		arrange  func(*fixture)
 		want     string
 		hint     string
 	}{
-		{"the role may read nothing", "localhost", func(l *look) {
+		{"the role may read nothing", "localhost", func(l *fixture) {
 			l.Lead("127.0.0.1:50000", "10.5.0.2:50000")
 			l.nodes[0].Gate(func(context.Context, string) error { return status.Error(codes.PermissionDenied, "not authorized") })
 		}, `localhost: the Talos role of context "lab" does not allow read access`, "os:reader"},
-		{"it is another cluster's", "localhost", func(l *look) {
+		{"it is another cluster's", "localhost", func(l *fixture) {
 			l.Lead("127.0.0.1:50000", "10.5.0.2:50000")
 			l.CA = talostest.NewCA(l.t)
 		}, "localhost: server certificate is signed by an unknown authority", "talosctl config info"},
-		{"it is a worker", "10.5.0.9", func(l *look) { l.worker("10.5.0.9") }, "10.5.0.9: the Talos endpoint is a worker, not a control plane node", "--endpoints"},
+		{"it is a worker", "10.5.0.9", func(l *fixture) { l.worker("10.5.0.9") }, "10.5.0.9: the Talos endpoint is a worker, not a control plane node", "--endpoints"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			bubble(t, func(t *testing.T, l *look) {
+			runWithCluster(t, func(t *testing.T, l *fixture) {
 				tt.arrange(l)
 				_, err := l.collect(t.Context(), tt.endpoint)
 				nobody, ok := errors.AsType[*NobodyError](err)
@@ -471,7 +470,7 @@ func TestNobodyAnswersAtAnEndpoint(t *testing.T) {
 	}
 }
 
-func TestHintsWhereNobodyAnswers(t *testing.T) {
+func TestNobodyErrorHints(t *testing.T) {
 	for _, tt := range []struct {
 		reasons []cluster.Reason
 		proxy   string
@@ -492,20 +491,20 @@ func TestHintsWhereNobodyAnswers(t *testing.T) {
 }
 
 func TestInterrupted(t *testing.T) {
-	bubble(t, func(t *testing.T, l *look) {
+	runWithCluster(t, func(t *testing.T, l *fixture) {
 		l.nodes[2].Gate(talostest.Hang)
 		ctx, cancel := context.WithCancel(t.Context())
-		time.AfterFunc(time.Second, cancel) // a deadline would be the nodes' too, and they might be the first to tell
+		time.AfterFunc(time.Second, cancel) // a deadline would propagate to the nodes, which might report it first
 		snap, err := l.collect(ctx, "10.5.0.2")
 		if !errors.Is(err, context.Canceled) || len(snap.Nodes) != 3 || l.took != time.Second {
-			t.Errorf("Collect = %q, %v after %s; want what there is, and that it was interrupted after 1s", lines(snap), err, l.took)
+			t.Errorf("Collect = %q, %v after %s; want what there is, and that it was interrupted after 1s", describeNodes(snap), err, l.took)
 		}
 	})
 }
 
-// Who is silent has the identity by which others know it.
-func TestIdentityOfASilentNode(t *testing.T) {
-	bubble(t, func(t *testing.T, l *look) {
+// An unreachable node has the identity that the other nodes report for it.
+func TestUnreachableNodeKeepsIdentity(t *testing.T) {
+	runWithCluster(t, func(t *testing.T, l *fixture) {
 		l.nodes[0].SetMembers()
 		l.nodes[0].Discover("cp-3", machinetype.TypeControlPlane, "10.5.0.4")
 		l.nodes[2].Alone()
@@ -517,10 +516,9 @@ func TestIdentityOfASilentNode(t *testing.T) {
 	})
 }
 
-// Through a proxy the nodes are asked by the names that the talosconfig gives them, and
-// nobody else is asked at all.
+// Behind a proxy, the nodes are queried by their names in the talosconfig, and no other source is queried.
 func TestThroughAProxy(t *testing.T) {
-	bubble(t, func(t *testing.T, l *look) {
+	runWithCluster(t, func(t *testing.T, l *fixture) {
 		l.cfg = &talos.Config{Forwarded: true, Nodes: []string{"10.5.0.3"}}
 		l.Lead("127.0.0.1:50000", "10.5.0.2:50000")
 		for _, n := range l.nodes {
@@ -534,7 +532,7 @@ func TestThroughAProxy(t *testing.T) {
 			return nil
 		}}
 		snap, err := l.collect(t.Context(), "127.0.0.1")
-		if got, want := lines(snap), []string{"cp-1 10.5.0.2", "cp-2 10.5.0.3", "cp-3 10.5.0.4"}; err != nil || !slices.Equal(got, want) || !snap.Forwarded {
+		if got, want := describeNodes(snap), []string{"cp-1 10.5.0.2", "cp-2 10.5.0.3", "cp-3 10.5.0.4"}; err != nil || !slices.Equal(got, want) || !snap.Forwarded {
 			t.Errorf("Collect = %q, %v, forwarded %t; want %q, forwarded", got, err, snap.Forwarded, want)
 		}
 		l.cfg.Nodes = nil
@@ -544,9 +542,9 @@ func TestThroughAProxy(t *testing.T) {
 	})
 }
 
-// A node behind a proxy may be asked by its name, and is asked once.
-func TestNobodyAnswersBehindAProxy(t *testing.T) {
-	bubble(t, func(t *testing.T, l *look) {
+// A node behind a proxy can be addressed by hostname, and is queried only once.
+func TestAllNodesUnreachableBehindProxy(t *testing.T) {
+	runWithCluster(t, func(t *testing.T, l *fixture) {
 		l.cfg = &talos.Config{Forwarded: true, Nodes: []string{"cp-1", "10.5.0.3"}}
 		l.Put("127.0.0.1:50000", talostest.Lost)
 		_, err := l.collect(t.Context(), "127.0.0.1")
@@ -556,9 +554,9 @@ func TestNobodyAnswersBehindAProxy(t *testing.T) {
 	})
 }
 
-// Each source is asked once about every address, as soon as that is known.
+// Each source is queried once for every address, as soon as the address is known.
 func TestSources(t *testing.T) {
-	bubble(t, func(t *testing.T, l *look) {
+	runWithCluster(t, func(t *testing.T, l *fixture) {
 		begun := time.Now()
 		var asked []string
 		l.opts.Sources = []Source{
@@ -588,13 +586,12 @@ func TestSources(t *testing.T) {
 	})
 }
 
-// Where what there is will do, the sources that are still at work are cut short.
-func TestEnough(t *testing.T) {
+func TestEnoughCancelsSources(t *testing.T) {
 	for _, tt := range []struct {
 		enough bool
 		want   time.Duration
 	}{{true, time.Second}, {false, 4 * time.Second}} {
-		bubble(t, func(t *testing.T, l *look) {
+		runWithCluster(t, func(t *testing.T, l *fixture) {
 			l.opts.Sources = []Source{func(ctx context.Context, about cluster.Subject) func(*cluster.Snapshot) {
 				wait := time.Second
 				if about.VIP {
@@ -615,19 +612,19 @@ func TestEnough(t *testing.T) {
 	}
 }
 
-// TestSparing: if little is enough, no more is asked for.
-func TestSparing(t *testing.T) {
+// If Enough returns true, the deferred facts are never queried.
+func TestSparingDefersFacts(t *testing.T) {
 	for name, tt := range map[string]struct {
 		isEnough, wantsAll bool
-		change             func(*look)
+		change             func(*fixture)
 	}{
-		"enough":                                 {true, false, func(*look) {}},
-		"not enough":                             {false, true, func(*look) {}},
-		"a node is off":                          {false, true, func(l *look) { l.Put("10.5.0.4:50000", talostest.Lost) }},
-		"a node hangs, which takes all the time": {false, true, func(l *look) { l.nodes[2].Gate(talostest.Hang) }},
+		"enough":                                 {true, false, func(*fixture) {}},
+		"not enough":                             {false, true, func(*fixture) {}},
+		"a node is off":                          {false, true, func(l *fixture) { l.Put("10.5.0.4:50000", talostest.Lost) }},
+		"a node hangs, which takes all the time": {false, true, func(l *fixture) { l.nodes[2].Gate(talostest.Hang) }},
 	} {
 		t.Run(name, func(t *testing.T) {
-			bubble(t, func(t *testing.T, l *look) {
+			runWithCluster(t, func(t *testing.T, l *fixture) {
 				tt.change(l)
 				l.opts = Options{Facts: talos.Elections, Sparing: true, Enough: func(*cluster.Snapshot) bool { return tt.isEnough }}
 				snap, err := l.collect(t.Context(), "10.5.0.2")
@@ -641,15 +638,15 @@ func TestSparing(t *testing.T) {
 	}
 }
 
-// Who does not tell its addresses is nobody to ask a source about.
+// The sources are not queried for a node without a known address.
 func TestSourcesWithoutAnAddress(t *testing.T) {
-	bubble(t, func(t *testing.T, l *look) {
+	runWithCluster(t, func(t *testing.T, l *fixture) {
 		var asked []cluster.Subject
 		l.opts.Sources = []Source{func(_ context.Context, about cluster.Subject) func(*cluster.Snapshot) {
 			return func(*cluster.Snapshot) { asked = append(asked, about) }
 		}}
 		l.nodes[0].SetMembers()
-		l.nodes[0].Gate(keepAddresses)
+		l.nodes[0].Gate(denyAddresses)
 		_, err := l.collect(t.Context(), "10.5.0.50")
 		if want := []cluster.Subject{{Addr: talostest.VIP, VIP: true}}; err != nil || !slices.Equal(asked, want) {
 			t.Errorf("a source was asked about %+v, %v; want %+v", asked, err, want)
@@ -657,9 +654,9 @@ func TestSourcesWithoutAnAddress(t *testing.T) {
 	})
 }
 
-func TestEndpointThatIsAName(t *testing.T) {
-	bubble(t, func(t *testing.T, l *look) {
-		l.nodes[0].Gate(func(context.Context, string) error { time.Sleep(time.Second); return nil }) // the name is found meanwhile
+func TestEndpointNameIsResolved(t *testing.T) {
+	runWithCluster(t, func(t *testing.T, l *fixture) {
+		l.nodes[0].Gate(func(context.Context, string) error { time.Sleep(time.Second); return nil }) // leaves time to resolve the name
 		snap, err := l.collect(t.Context(), "localhost", "10.5.0.2")
 		if err != nil || !slices.Contains(snap.Endpoints[0].Addresses, netip.MustParseAddr("127.0.0.1")) {
 			t.Errorf("Collect = %+v, %v; want the address of localhost", snap.Endpoints, err)
@@ -667,10 +664,9 @@ func TestEndpointThatIsAName(t *testing.T) {
 	})
 }
 
-// TestSourcesAreToldThePort: localAPIServerPort of the machine configuration shows among the arguments of the
-// kube-apiserver.
-func TestSourcesAreToldThePort(t *testing.T) {
-	bubble(t, func(t *testing.T, l *look) {
+// The localAPIServerPort of the machine configuration is read from the arguments of the kube-apiserver.
+func TestSourcesReceiveAPIServerPort(t *testing.T) {
+	runWithCluster(t, func(t *testing.T, l *fixture) {
 		asked := map[cluster.Subject]bool{}
 		l.opts.Sources = []Source{func(_ context.Context, about cluster.Subject) func(*cluster.Snapshot) {
 			return func(*cluster.Snapshot) { asked[about] = true }
@@ -689,9 +685,9 @@ func TestSourcesAreToldThePort(t *testing.T) {
 	})
 }
 
-// While all nodes hang there is still time to ask others about them.
-func TestSourcesAreAskedAboutSilentNodes(t *testing.T) {
-	bubble(t, func(t *testing.T, l *look) {
+// The sources are queried before the timeout even if all nodes hang.
+func TestSourcesAreQueriedForUnreachableNodes(t *testing.T) {
+	runWithCluster(t, func(t *testing.T, l *fixture) {
 		for _, n := range l.nodes {
 			n.Gate(talostest.Hang)
 		}

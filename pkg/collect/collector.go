@@ -7,84 +7,84 @@ import (
 	"github.com/vipctl/vipctl/pkg/talos"
 )
 
-// collector is one look in progress. Only Collect's goroutine reads and writes it; goroutines that wait
-// for the network send their results to it.
+// collector holds the state of one collection. Only the goroutine of Collect accesses that state. Goroutines
+// that wait for the network send their results over the channels.
 type collector struct {
 	client *talos.Client
 	cfg    *talos.Config
 	opts   Options
 
-	rest        chan struct{} // closed once the nodes are to be asked for everything; nil if they are from the start
-	isRestAsked bool
+	resume            chan struct{} // closed to request the deferred facts; nil if no facts are deferred
+	deferredRequested bool
 
 	endpoints []*endpoint
-	calls     []*call // all so far
+	calls     []*call // every call started so far
 
-	// The result of all answers; identify works it out again after each one.
+	// identify recomputes these fields after each response.
 	nodes []*node
-	vips  []netip.Addr // those given and those configured on any node, in ascending order
+	vips  []netip.Addr // from the options and from the nodes' configuration, in ascending order
 
-	subjects      []*subject
-	sourcesAtWork int
-	sourceAnswers []func(*cluster.Snapshot) // each writes itself into the snapshot
+	subjects       []*subject
+	pendingSources int
+	sourceResults  []func(*cluster.Snapshot) // each function writes its result into the snapshot
 
-	fromNodes   chan answer
-	fromPeers   chan peersOf
-	fromTimers  chan *bool // a flag of a call, to be set
-	fromDNS     chan lookup
+	fromNodes   chan callResult
+	fromPeers   chan peerUpdate
+	fromTimers  chan *bool // a flag of a call or subject to set when its timer fires
+	fromDNS     chan dnsResult
 	fromSources chan func(*cluster.Snapshot)
-	over        chan struct{} // closed when Collect returns and nothing is received any more
+	finished    chan struct{} // closed when Collect returns and stops receiving
 }
 
-// subject is an address about which the sources were asked.
+// subject is an address for which the sources have been queried.
 type subject struct {
 	cluster.Subject
-	// giveUp ends the questions about it: what has not answered by now did not answer in time.
-	giveUp        func()
-	hadTwoPackets bool // it was asked about secondPacket ago
+	// abandon makes the pending queries for the address time out.
+	abandon    func()
+	synRetried bool // synRetryWait has elapsed since the queries started
 }
 
-// answer is what a call has returned so far.
-type answer struct {
-	to      *call
+// callResult is the partial or final result of a call.
+type callResult struct {
+	call    *call
 	reading talos.Reading
 }
 
-// peersOf are a node's connections with etcd's other members, read again.
-type peersOf struct {
-	of    *call
+// peerUpdate is a new sample of a node's connections to the other etcd members.
+type peerUpdate struct {
+	call  *call
 	peers []cluster.Connection
 }
 
-// lookup is what the name of an endpoint resolves to.
-type lookup struct {
-	of    *endpoint
-	addrs []netip.Addr
+// dnsResult holds the addresses that the name of an endpoint resolves to.
+type dnsResult struct {
+	endpoint *endpoint
+	addrs    []netip.Addr
 }
 
-// receive waits for the next result and stores it.
+// receive waits for one result or timer, and applies it to the collector's state.
 func (c *collector) receive() {
 	select {
 	case a := <-c.fromNodes:
-		a.to.reading = a.reading
+		a.call.reading = a.reading
 	case p := <-c.fromPeers:
-		p.of.peers = p.peers
+		p.call.peers = p.peers
 	case late := <-c.fromTimers:
 		*late = true
 	case l := <-c.fromDNS:
-		l.of.Addresses = l.addrs
+		l.endpoint.Addresses = l.addrs
 	case fill := <-c.fromSources:
-		c.sourcesAtWork--
+		c.pendingSources--
 		if fill != nil {
-			c.sourceAnswers = append(c.sourceAnswers, fill)
+			c.sourceResults = append(c.sourceResults, fill)
 		}
 	}
 }
 
-// send passes a value to Collect's goroutine, unless that has returned.
+// send passes a value to the goroutine of Collect. It drops the value if Collect has returned.
 func send[T any](c *collector, to chan<- T, value T) {
 	select {
 	case to <- value:
-	case <-c.over:
+	case <-c.finished:
 	}
 }

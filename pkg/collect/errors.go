@@ -9,9 +9,9 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// NobodyError says that no control-plane node answered.
+// NobodyError is returned when no control plane node could be queried.
 type NobodyError struct {
-	Causes  []string // why, each naming its node or endpoint
+	Causes  []string // one message for each node or endpoint
 	Reasons []cluster.Reason
 }
 
@@ -19,27 +19,27 @@ func (e *NobodyError) Error() string {
 	return "cannot query any control plane node: " + strings.Join(e.Causes, "; ")
 }
 
-// Brief is the same for a narrow column: each reason once, before the addresses.
+// Brief returns a short form of the error for a table column. It groups the addresses by reason.
 func (e *NobodyError) Brief() string {
-	var whys []string
-	at := map[string][]string{}
+	var details []string
+	targets := map[string][]string{}
 	for _, cause := range e.Causes {
-		who, why, isOne := strings.Cut(cause, ": ")
-		if !isOne || len(e.Reasons) == 0 { // no node is named
+		target, detail, hasTarget := strings.Cut(cause, ": ")
+		if !hasTarget || len(e.Reasons) == 0 { // no node is named
 			return cause
 		}
-		if at[why] == nil {
-			whys = append(whys, why)
+		if targets[detail] == nil {
+			details = append(details, detail)
 		}
-		at[why] = append(at[why], who)
+		targets[detail] = append(targets[detail], target)
 	}
-	for i, why := range whys {
-		whys[i] = why + " (" + strings.Join(at[why], ", ") + ")"
+	for i, detail := range details {
+		details[i] = detail + " (" + strings.Join(targets[detail], ", ") + ")"
 	}
-	return strings.Join(whys, "; ")
+	return strings.Join(details, "; ")
 }
 
-// Hint names what to try.
+// Hint returns a suggestion for fixing the error.
 func (e *NobodyError) Hint() string {
 	for _, h := range []struct {
 		reason cluster.Reason
@@ -60,31 +60,32 @@ func (e *NobodyError) Hint() string {
 	return "check that port 50000 on the nodes is reachable (VPN, DNS), or increase --timeout. Use --endpoints to try other endpoints. To see the current endpoints, run: talosctl config info"
 }
 
-// HintCommand returns the command with which Hint ends, if any.
+// HintCommand returns the command at the end of Hint, or "" if there is none.
 func (e *NobodyError) HintCommand() string {
 	_, command, _ := strings.Cut(e.Hint(), ": ")
 	return command
 }
 
-// IsSilence says that the nodes in the snapshot do not answer. If false, the fault is not theirs: the
-// talosconfig names no control-plane node, or its credentials may read nothing.
+// IsSilence reports whether the error is caused by unreachable nodes. It returns false if the cause may be on
+// the client side: the talosconfig names no control plane node, its credentials have no read access, or the
+// requests go through a proxy.
 func (e *NobodyError) IsSilence(snap *cluster.Snapshot) bool {
-	isOther := func(r cluster.Reason) bool { return r == cluster.Unauthorized || r == cluster.Absent }
-	return len(snap.Nodes) > 0 && !snap.Forwarded && !slices.ContainsFunc(e.Reasons, isOther)
+	isClientSide := func(r cluster.Reason) bool { return r == cluster.Unauthorized || r == cluster.Absent }
+	return len(snap.Nodes) > 0 && !snap.Forwarded && !slices.ContainsFunc(e.Reasons, isClientSide)
 }
 
-// nobody returns nil if a node said who it is.
-func (c *collector) nobody(snap *cluster.Snapshot) error {
+// unreachableError returns a *NobodyError, or nil if at least one control plane node could be queried.
+func (c *collector) unreachableError(snap *cluster.Snapshot) error {
 	e := &NobodyError{}
-	add := func(who, why string, reason cluster.Reason) {
-		e.Causes, e.Reasons = append(e.Causes, who+": "+why), append(e.Reasons, reason)
+	add := func(target, detail string, reason cluster.Reason) {
+		e.Causes, e.Reasons = append(e.Causes, target+": "+detail), append(e.Reasons, reason)
 	}
 	for _, n := range snap.Nodes {
-		mayReadNothing := n.Hostname.Reason == cluster.Unauthorized && n.Addresses.Reason == cluster.Unauthorized
+		isDenied := n.Hostname.Reason == cluster.Unauthorized && n.Addresses.Reason == cluster.Unauthorized
 		switch {
 		case !n.Reachable.Known():
 			add(n.At(), n.Reachable.Detail, n.Reachable.Reason)
-		case mayReadNothing:
+		case isDenied:
 			add(n.At(), fmt.Sprintf("the Talos role of context %q does not allow read access", c.cfg.Context), cluster.Unauthorized)
 		default:
 			return nil
@@ -92,9 +93,9 @@ func (c *collector) nobody(snap *cluster.Snapshot) error {
 	}
 	for _, p := range c.endpoints {
 		switch {
-		case p.why() != "":
-			add(p.Name, p.why(), p.best().silence().Reason)
-		case p.best().answered() && p.best().node == nil:
+		case p.failureDetail() != "":
+			add(p.Name, p.failureDetail(), p.best().failure().Reason)
+		case p.best().responded() && p.best().node == nil:
 			add(p.Name, "the Talos endpoint is a worker, not a control plane node", cluster.Absent)
 		}
 	}

@@ -11,12 +11,12 @@ import (
 
 // identity distinguishes one node from another. Unknown fields are empty.
 type identity struct {
-	id       string // Talos's nodeId
+	id       string // the Talos node ID
 	hostname string
-	addrs    []netip.Addr // its own, no VIPs
+	addrs    []netip.Addr // the node's own addresses, excluding VIPs
 }
 
-// sameAs says whether both are the same node.
+// sameAs reports whether two identities describe the same node.
 func (a identity) sameAs(b identity) bool {
 	haveIDs := a.id != "" && b.id != ""
 	shareAddress := slices.ContainsFunc(a.addrs, func(addr netip.Addr) bool { return slices.Contains(b.addrs, addr) })
@@ -25,15 +25,16 @@ func (a identity) sameAs(b identity) bool {
 		return false // even if they share an address other than a VIP
 	case shareAddress:
 		return true
-	case haveIDs: // one ID at different addresses is a disk and its copy
+	case haveIDs: // the same ID at different addresses indicates a cloned disk
 		return len(a.addrs) == 0 || len(b.addrs) == 0
 	default:
 		return false
 	}
 }
 
-// identify finds the control-plane nodes, and which of them each call is for. It starts over after each
-// answer, because that may show that an address is a VIP, or that two nodes are the same.
+// identify derives the control plane nodes from the responses, and assigns each call to its node. It starts
+// from scratch every time, because a new response can reveal that an address is a VIP or that two nodes are
+// the same.
 func (c *collector) identify() {
 	c.nodes, c.vips = nil, slices.Clone(c.opts.VIPs)
 	for _, call := range c.calls {
@@ -43,94 +44,96 @@ func (c *collector) identify() {
 	c.vips = slices.Compact(c.vips)
 	for _, call := range c.calls {
 		call.node = nil
-		if call.answered() && call.reading.Node.Type.Value != "worker" {
-			call.node = c.ensureNode(c.whoAnswered(call))
+		if call.responded() && call.reading.Node.Type.Value != "worker" {
+			call.node = c.ensureNode(c.responderIdentity(call))
 		}
 	}
 	for _, call := range c.calls {
-		for _, who := range c.whoIsNamed(call) {
-			c.ensureNode(who)
+		for _, ident := range c.listedIdentities(call) {
+			c.ensureNode(ident)
 		}
 	}
 	for _, call := range c.calls {
-		if !call.answered() {
-			call.node = c.whoIsAsked(call)
+		if !call.responded() {
+			call.node = c.targetNode(call)
 		}
 		if call.node != nil {
 			call.node.addCall(call)
 		}
 	}
-	// Discovery keeps a node for half an hour after another one has taken its address.
-	c.nodes = slices.DeleteFunc(c.nodes, func(n *node) bool { return n.state() == found && c.hasAsked(n.addr) })
+	// Drop stale nodes: Talos discovery lists a node for 30 minutes after another node has taken over its
+	// address.
+	c.nodes = slices.DeleteFunc(c.nodes, func(n *node) bool { return n.state() == found && c.hasQueried(n.addr) })
 }
 
-// hasAsked says whether a call has gone straight to that address. What one address answers is asked once.
-func (c *collector) hasAsked(addr netip.Addr) bool {
+// hasQueried reports whether a call has targeted the address directly or through the proxy. Each address is
+// queried only once.
+func (c *collector) hasQueried(addr netip.Addr) bool {
 	return slices.ContainsFunc(c.calls, func(call *call) bool { return call.addr == addr && (call.way.Node == "" || call.way.Addr == "") })
 }
 
-// whoAnswered returns a node's identity as it describes itself.
-func (c *collector) whoAnswered(call *call) identity {
-	told := &call.reading.Node
-	addrs := slices.Clone(told.NodeIPs.Value) // the kubelet's comes first: others use it
-	for _, a := range told.Addresses.Value {
+// responderIdentity returns the identity that the responding node reported for itself.
+func (c *collector) responderIdentity(call *call) identity {
+	reported := &call.reading.Node
+	addrs := slices.Clone(reported.NodeIPs.Value) // the kubelet's address comes first, because other nodes use it
+	for _, a := range reported.Addresses.Value {
 		addrs = append(addrs, a.Prefix.Addr())
 	}
 	addrs = c.ownAddresses(addrs)
-	if len(addrs) == 0 { // it does not report them
+	if len(addrs) == 0 { // the node did not report its addresses
 		addrs = c.ownAddresses([]netip.Addr{call.addr})
 	}
-	return identity{told.ID, told.Hostname.Value, addrs}
+	return identity{reported.ID, reported.Hostname.Value, addrs}
 }
 
-// whoIsNamed returns the control-plane nodes that an answer names: the members of etcd and of discovery.
-func (c *collector) whoIsNamed(call *call) (list []identity) {
+// listedIdentities returns the control plane nodes in a response's etcd member list and discovery data.
+func (c *collector) listedIdentities(call *call) (list []identity) {
 	for _, m := range call.reading.Node.Members.Value {
-		if m.Hostname != "" { // one without a name has never started
+		if m.Hostname != "" { // a member without a name has never started
 			list = append(list, identity{hostname: m.Hostname, addrs: c.ownAddresses(peerAddresses(m))})
 		}
 	}
 	for _, p := range call.reading.Node.Discovery.Value {
 		if p.ControlPlane {
-			list = append(list, identity{p.NodeID, p.Hostname, c.ownAddresses(call.nearestFirst(p.Addresses))})
+			list = append(list, identity{p.NodeID, p.Hostname, c.ownAddresses(call.sortByProximity(p.Addresses))})
 		}
 	}
-	return slices.DeleteFunc(list, func(who identity) bool { return len(who.addrs) == 0 })
+	return slices.DeleteFunc(list, func(ident identity) bool { return len(ident.addrs) == 0 })
 }
 
-// whoIsAsked returns the node that an unanswered call is for, nil if unknown.
-func (c *collector) whoIsAsked(call *call) *node {
-	who := identity{addrs: c.ownAddresses([]netip.Addr{call.addr})}
+// targetNode returns the node that a call without a response is addressed to, or nil if that node is unknown.
+func (c *collector) targetNode(call *call) *node {
+	ident := identity{addrs: c.ownAddresses([]netip.Addr{call.addr})}
 	if !call.addr.IsValid() {
-		who.hostname = call.way.Node // behind a proxy, nodes may be asked by name
+		ident.hostname = call.way.Node // behind a proxy, nodes can be addressed by hostname
 	}
-	if n := c.find(who); n != nil {
+	if n := c.findNode(ident); n != nil {
 		return n
 	}
-	// It may be an unknown node, but not if etcd's members are listed. If there is no answer at all, it
-	// counts as a node early, so that there is time to ask the sources about it.
-	hasIdentity := who.hostname != "" || len(who.addrs) > 0
-	isSilent := call.failed() || call.overdue && c.nobodyAnswered()
-	if isSilent && hasIdentity && !c.membersKnown() {
-		return c.ensureNode(who)
+	// Without an etcd member list, the target may be an undiscovered node. If no node has responded at all,
+	// add the target before its call fails, to leave time for querying the sources.
+	hasIdentity := ident.hostname != "" || len(ident.addrs) > 0
+	isUnresponsive := call.failed() || (call.overdue && c.noneResponded())
+	if isUnresponsive && hasIdentity && !c.membersKnown() {
+		return c.ensureNode(ident)
 	}
 	return nil
 }
 
-// membersKnown says whether a node has listed etcd's members.
+// membersKnown reports whether any node has returned the etcd member list.
 func (c *collector) membersKnown() bool {
 	return slices.ContainsFunc(c.calls, func(call *call) bool { return len(call.reading.Node.Members.Value) > 0 })
 }
 
-// ensureNode returns the node of that identity, known or new, and adds to it what is new.
-func (c *collector) ensureNode(who identity) *node {
-	n := c.find(who)
+// ensureNode finds or creates the node with the given identity, and merges the identity into the node.
+func (c *collector) ensureNode(ident identity) *node {
+	n := c.findNode(ident)
 	if n == nil {
 		n = &node{}
 		c.nodes = append(c.nodes, n)
 	}
-	n.id, n.hostname = cmp.Or(n.id, who.id), cmp.Or(n.hostname, who.hostname)
-	for _, a := range who.addrs {
+	n.id, n.hostname = cmp.Or(n.id, ident.id), cmp.Or(n.hostname, ident.hostname)
+	for _, a := range ident.addrs {
 		if !slices.Contains(n.addrs, a) {
 			n.addrs = append(n.addrs, a)
 		}
@@ -141,12 +144,12 @@ func (c *collector) ensureNode(who identity) *node {
 	return n
 }
 
-// find returns the node of that identity, or nil.
-func (c *collector) find(who identity) *node {
-	i := slices.IndexFunc(c.nodes, func(n *node) bool { return n.sameAs(who) })
-	if i < 0 && who.id == "" && who.hostname != "" { // etcd can list a node at an address that it does not have
+// findNode returns the node with the given identity, or nil.
+func (c *collector) findNode(ident identity) *node {
+	i := slices.IndexFunc(c.nodes, func(n *node) bool { return n.sameAs(ident) })
+	if i < 0 && ident.id == "" && ident.hostname != "" { // etcd can list a node at an address that it does not have
 		i = slices.IndexFunc(c.nodes, func(n *node) bool {
-			return n.hostname == who.hostname && (len(who.addrs) == 0 || !c.isListed(n)) // else two have that name
+			return n.hostname == ident.hostname && (len(ident.addrs) == 0 || !c.isInMemberList(n)) // otherwise two nodes share the hostname
 		})
 	}
 	if i < 0 {
@@ -155,28 +158,29 @@ func (c *collector) find(who identity) *node {
 	return c.nodes[i]
 }
 
-// isListed says whether etcd lists a node at an address of its own.
-func (c *collector) isListed(n *node) bool {
-	isThere := func(m cluster.Member) bool {
+// isInMemberList reports whether an etcd member has a peer URL with one of the node's addresses.
+func (c *collector) isInMemberList(n *node) bool {
+	hasNodeAddress := func(m cluster.Member) bool {
 		return slices.ContainsFunc(peerAddresses(m), func(addr netip.Addr) bool { return slices.Contains(n.addrs, addr) })
 	}
-	return slices.ContainsFunc(c.calls, func(call *call) bool { return slices.ContainsFunc(call.reading.Node.Members.Value, isThere) })
+	return slices.ContainsFunc(c.calls, func(call *call) bool { return slices.ContainsFunc(call.reading.Node.Members.Value, hasNodeAddress) })
 }
 
-// hostDNS are addresses that every node has for itself, at which its pods resolve names (Talos v1.14.0
-// internal/app/machined/pkg/controllers/network/hostdns_config.go).
+// hostDNS is the prefix of the host DNS address, which every node has locally so that its pods can resolve
+// names (Talos v1.14.0 internal/app/machined/pkg/controllers/network/hostdns_config.go).
 var hostDNS = netip.MustParsePrefix("fd54:616c:6f73::/48")
 
-// ownAddresses drops addresses that cannot be a node's own on the network.
+// ownAddresses returns the addresses that can identify a node. It drops VIPs, host DNS addresses and
+// addresses that are not global unicast.
 func (c *collector) ownAddresses(addrs []netip.Addr) []netip.Addr {
 	return slices.DeleteFunc(slices.Clone(addrs), func(a netip.Addr) bool {
 		return !a.IsGlobalUnicast() || hostDNS.Contains(a) || slices.Contains(c.vips, a)
 	})
 }
 
-// nearestFirst sorts the addresses of another node. Those in the subnet in which the answering node was
-// reached come first: they are more likely to be reachable too.
-func (c *call) nearestFirst(addrs []netip.Addr) []netip.Addr {
+// sortByProximity orders the addresses of another node. Addresses in the subnet of the call's target come
+// first, because they are more likely to be reachable.
+func (c *call) sortByProximity(addrs []netip.Addr) []netip.Addr {
 	var near, far []netip.Addr
 	for _, a := range addrs {
 		if slices.ContainsFunc(c.reading.Node.Addresses.Value, func(own cluster.Address) bool {

@@ -8,31 +8,31 @@ import (
 	"github.com/vipctl/vipctl/pkg/talos"
 )
 
-// node is one control-plane node, which answered or which others name.
+// node is a control plane node that has responded or that another node lists.
 type node struct {
 	identity
-	addr netip.Addr // at which it is asked; the zero value if none is known
+	addr netip.Addr // the address to query, or the zero value if none is known
 
-	// The calls to it: of each kind the one that got furthest, nil if there is none.
-	direct    *call // at an address of its own; behind a proxy, through that
-	forwarded *call // through an endpoint that forwards to it
-	elsewhere *call // at an endpoint that leads to it: a VIP or a load balancer
+	// For each kind of route, the call that has made the most progress, or nil.
+	direct    *call // to one of the node's own addresses, or through the proxy
+	forwarded *call // through an endpoint that forwards to the node
+	indirect  *call // to a VIP or load balancer that routes to the node
 }
 
-// state is how far the look has got with a node:
+// state is the progress of the queries to a node:
 //
-//	found -> asked [-> late] -> answering -> described -> done
-//	                        \-> unreachable
+//	found -> queried [-> late] -> responding -> described -> done
+//	                          \-> unreachable
 type state int
 
 const (
-	found       state = iota // others name it; not asked yet
-	asked                    // at its own address, with time left to answer
-	late                     // no answer there yet; one may still come, also through an endpoint
-	unreachable              // every way to it has failed
-	answering                // it has said who it is
-	described                // it has reported all but what it asks etcd or a time server
-	done                     // it has reported everything, or why not
+	found       state = iota // listed by another node, but not queried yet
+	queried                  // the direct call is pending and not overdue
+	late                     // no direct response in time, but a direct or forwarded call is still pending
+	unreachable              // every route has failed
+	responding               // the node has begun to respond
+	described                // only the queries to etcd and the time servers are pending
+	done                     // every query has returned a value or an error
 )
 
 func (n *node) state() state {
@@ -41,13 +41,13 @@ func (n *node) state() state {
 	case n.direct == nil && n.addr.IsValid():
 		return found
 	case n.direct.pending() && !n.direct.overdue:
-		return asked
-	case best.answered() && best.reading.Step == talos.Complete:
+		return queried
+	case best.responded() && best.reading.Step == talos.Complete:
 		return done
-	case best.answered() && best.reading.Step == talos.Described:
+	case best.responded() && best.reading.Step == talos.Described:
 		return described
-	case best.answered():
-		return answering
+	case best.responded():
+		return responding
 	case n.direct.pending() || n.forwarded.pending():
 		return late
 	default:
@@ -55,28 +55,28 @@ func (n *node) state() state {
 	}
 }
 
-// answered says whether the node has answered in any way. A nil node has not.
-func (n *node) answered() bool { return n != nil && n.best().answered() }
+// responded reports whether the node has responded over any route. It returns false for a nil node.
+func (n *node) responded() bool { return n != nil && n.best().responded() }
 
-// best returns the call whose answer counts for the node. A direct answer comes first.
+// best returns the call whose response represents the node. A direct response takes precedence.
 func (n *node) best() *call {
-	if n.direct.answered() {
+	if n.direct.responded() {
 		return n.direct
 	}
-	return better(n.forwarded, n.elsewhere)
+	return furthest(n.forwarded, n.indirect)
 }
 
-// addCall adds a call that reached the node, or tries to.
+// addCall records a call that has reached the node or is addressed to it.
 func (n *node) addCall(call *call) {
 	atOwnAddress := call.way.Node == "" && slices.Contains(n.addrs, call.addr)
 	throughProxy := call.way.Addr == ""
 	switch {
 	case atOwnAddress || throughProxy:
-		n.direct = better(n.direct, call)
+		n.direct = furthest(n.direct, call)
 		n.addr = cmp.Or(n.direct.addr, n.addr)
 	case call.way.Node != "":
-		n.forwarded = better(n.forwarded, call)
+		n.forwarded = furthest(n.forwarded, call)
 	default:
-		n.elsewhere = better(n.elsewhere, call)
+		n.indirect = furthest(n.indirect, call)
 	}
 }

@@ -8,14 +8,14 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// snapshot returns everything known so far.
+// snapshot builds a snapshot from the results received so far.
 func (c *collector) snapshot() *cluster.Snapshot {
 	snap := &cluster.Snapshot{
 		APIVersion: cluster.APIVersion, Kind: cluster.Kind, TakenAt: time.Now(), Context: c.cfg.Context, Forwarded: c.cfg.Forwarded, CredentialsExpire: c.cfg.LastsUntil(),
 		EtcdLaterAfter: c.opts.Again.Seconds(), Endpoints: []cluster.Endpoint{}, Nodes: []cluster.Node{}, VIPs: []cluster.VIP{},
 	}
 	for _, e := range c.endpoints {
-		snap.Endpoints = append(snap.Endpoints, cluster.Endpoint{Name: e.Name, Addresses: e.Addresses, Error: e.why()})
+		snap.Endpoints = append(snap.Endpoints, cluster.Endpoint{Name: e.Name, Addresses: e.Addresses, Error: e.failureDetail()})
 	}
 	for _, v := range c.vips {
 		snap.VIPs = append(snap.VIPs, cluster.VIP{Addr: v})
@@ -33,29 +33,29 @@ func (c *collector) snapshot() *cluster.Snapshot {
 		}
 	}
 	slices.SortFunc(snap.Nodes, func(a, b cluster.Node) int { return cmp.Compare(a.Name, b.Name) })
-	for _, fill := range c.sourceAnswers {
+	for _, fill := range c.sourceResults {
 		fill(snap)
 	}
 	return snap
 }
 
-// facts returns the node's answer, direct if possible, or why there is none.
+// facts returns the node's facts from its best response, or the reason why the node is unreachable.
 func (n *node) facts() cluster.Node {
 	facts := cluster.Node{ID: n.id}
 	best := n.best()
-	if best.answered() {
+	if best.responded() {
 		facts = best.reading.Node
 		if best.peers != nil {
 			facts.Peers = cluster.Got(best.peers)
 		}
 	} else {
-		facts.Reachable = n.direct.silence()
+		facts.Reachable = n.direct.failure()
 	}
-	if best.answered() && best != n.direct {
+	if best.responded() && best != n.direct {
 		facts.Via = best.way.Addr
 		if n.direct != nil {
-			silence := n.direct.silence()
-			facts.ViaReason, facts.ViaCause = silence.Detail, silence.Reason
+			failure := n.direct.failure()
+			facts.ViaReason, facts.ViaCause = failure.Detail, failure.Reason
 		}
 	}
 	facts.Addr = n.addr

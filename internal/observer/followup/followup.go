@@ -1,5 +1,6 @@
-// Package followup asks what could say more about what is wrong, once a look at a cluster has found something: the logs of what has
-// ended, the connections that failed or were slow, and the past moves of a VIP. A healthy cluster is asked nothing.
+// Package followup collects additional data about the problems in a snapshot. It reads the logs of exited
+// services, repeats failed or slow connections, and reads the recent moves of a VIP. It makes no queries to a
+// healthy cluster.
 package followup
 
 import (
@@ -21,95 +22,95 @@ import (
 // maxKernelMessageAge is the age beyond which a kernel message is not evidence for a current failure.
 const maxKernelMessageAge = time.Hour
 
-// inquiry is one closer look at a cluster.
-type inquiry struct {
+// collector holds the state of one follow-up collection.
+type collector struct {
 	snap    *cluster.Snapshot
 	nodes   *talos.Client
 	servers *kube.Client
-	writing sync.Mutex // held while an answer is written into the snapshot
+	mu      sync.Mutex // guards writes to the snapshot
 }
 
 // Collect adds follow-up data about the problems in a snapshot, and reports whether it made any query. It can take a few seconds.
-func Collect(ctx context.Context, snap *cluster.Snapshot, nodes *talos.Client, servers *kube.Client) (asked bool) {
-	q := &inquiry{snap: snap, nodes: nodes, servers: servers}
-	for range 2 { // what the first answers show can call for another log
-		asks := q.asks(ctx)
-		if len(asks) == 0 {
+func Collect(ctx context.Context, snap *cluster.Snapshot, nodes *talos.Client, servers *kube.Client) (queried bool) {
+	c := &collector{snap: snap, nodes: nodes, servers: servers}
+	for range 2 { // the results of the first round can require another log
+		queries := c.pendingQueries(ctx)
+		if len(queries) == 0 {
 			break
 		}
 		var wg sync.WaitGroup
-		for _, ask := range asks {
-			wg.Go(ask)
+		for _, query := range queries {
+			wg.Go(query)
 		}
 		wg.Wait()
-		asked = true
+		queried = true
 	}
-	return asked
+	return queried
 }
 
-// asks are the questions that what is known by now leads to. They can be asked side by side.
-func (q *inquiry) asks(ctx context.Context) (asks []func()) {
-	d := rules.Diagnose(q.snap)
-	if doubtsPaths(d) {
-		asks = append(asks, func() { q.servers.TryAll(ctx, q.snap) })
+// pendingQueries returns the queries that the current snapshot calls for. The queries can run concurrently.
+func (c *collector) pendingQueries(ctx context.Context) (queries []func()) {
+	d := rules.Diagnose(c.snap)
+	if shouldRetryConnections(d) {
+		queries = append(queries, func() { c.servers.TryAll(ctx, c.snap) })
 	}
-	if movedLately(d) {
-		nodes := slices.Clone(q.snap.Nodes) // the other questions write into theirs
-		asks = append(asks, func() { q.readMoves(ctx, nodes) })
+	if hasRecentMove(d) {
+		nodes := slices.Clone(c.snap.Nodes) // the other queries write to the original nodes
+		queries = append(queries, func() { c.readMoves(ctx, nodes) })
 	}
-	for _, log := range logsOf(d) {
-		at := *log.node
-		asks = append(asks, func() { q.readLog(ctx, log, at) })
+	for _, log := range logsToRead(d) {
+		node := *log.node
+		queries = append(queries, func() { c.readLog(ctx, log, node) })
 	}
-	return asks
+	return queries
 }
 
-// readLog notes the line of a log that says why something has ended. Talos 1.12 and later tells that of its services itself, in the
-// same words.
-func (q *inquiry) readLog(ctx context.Context, log nodeLog, at cluster.Node) {
-	words, _ := q.nodes.Log(ctx, at, log.of) // without it, doctor says what is known already
-	q.writing.Lock()
-	defer q.writing.Unlock()
-	line := cluster.LogLine{Of: log.of}
-	switch log.of {
+// readLog reads a log and records the line that explains the problem. For a service, it also appends the line
+// to the service's status, in the format that Talos 1.12 and later uses.
+func (c *collector) readLog(ctx context.Context, log nodeLog, node cluster.Node) {
+	content, _ := c.nodes.Log(ctx, node, log.name) // without the log, doctor reports the facts that it already has
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	line := cluster.LogLine{Of: log.name}
+	switch log.name {
 	case cluster.KernelLog:
-		nodeTime := q.snap.TakenAt.Add(analysis.Seconds(analysis.ClockOf(&at).Ahead))
-		line.Line, line.Times = logline.KernelFault(words, nodeTime.Add(-maxKernelMessageAge))
-	case "etcd": // it runs, or its log would have been read before
-		line.Line = logline.DescribeSlowDisk(words)
-		q.noteSilence(at, words)
+		nodeTime := c.snap.TakenAt.Add(analysis.Seconds(analysis.ClockOf(&node).Ahead))
+		line.Line, line.Times = logline.KernelFault(content, nodeTime.Add(-maxKernelMessageAge))
+	case "etcd": // etcd is running; otherwise the collection would have read its log
+		line.Line = logline.DescribeSlowDisk(content)
+		c.recordLostPeers(node, content)
 	default:
-		line.Line, _ = logline.ExitReason(words)
+		line.Line, _ = logline.ExitReason(content)
 	}
-	log.node.Logs = append(log.node.Logs, line) // also if it says nothing, so that it is not read again
-	i := slices.IndexFunc(log.node.Services.Value, func(s cluster.Service) bool { return s.ID == log.of })
+	log.node.Logs = append(log.node.Logs, line) // an empty line prevents a second read
+	i := slices.IndexFunc(log.node.Services.Value, func(s cluster.Service) bool { return s.ID == log.name })
 	if i >= 0 && line.Line != "" {
 		log.node.Services.Value[i].Why += ` (last log "` + line.Line + `")`
 	}
 }
 
-// noteSilence notes since when etcd on a node has missed the members on silent nodes.
-func (q *inquiry) noteSilence(at cluster.Node, etcdLog string) {
-	etcd := analysis.Of(q.snap)
-	for _, m := range at.Members.Value {
+// recordLostPeers records when a node's etcd member lost contact with the members on unreachable nodes.
+func (c *collector) recordLostPeers(node cluster.Node, etcdLog string) {
+	etcd := analysis.Of(c.snap)
+	for _, m := range node.Members.Value {
 		if n := etcd.Member(m.ID); n != nil && n.Node != nil && analysis.IsUnreachable(n.Node) {
-			q.snap.Node(n.Node.Name).SilentSince = logline.PeerLostSince(etcdLog, m.ID)
+			c.snap.Node(n.Node.Name).SilentSince = logline.PeerLostSince(etcdLog, m.ID)
 		}
 	}
 }
 
 // readMoves records when each VIP moved within the last hour.
-func (q *inquiry) readMoves(ctx context.Context, nodes []cluster.Node) {
+func (c *collector) readMoves(ctx context.Context, nodes []cluster.Node) {
 	logs := make([]vip.Log, len(nodes))
 	var wg sync.WaitGroup
 	for i, n := range nodes {
-		wg.Go(func() { logs[i] = q.nodes.VIPLog(ctx, n) })
+		wg.Go(func() { logs[i] = c.nodes.VIPLog(ctx, n) })
 	}
 	wg.Wait()
-	q.writing.Lock()
-	defer q.writing.Unlock()
-	for i, v := range q.snap.VIPs {
-		q.snap.VIPs[i].Moved = recentMoves(v.Addr, logs, q.snap.TakenAt)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for i, v := range c.snap.VIPs {
+		c.snap.VIPs[i].Moved = recentMoves(v.Addr, logs, c.snap.TakenAt)
 	}
 }
 

@@ -10,7 +10,7 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-func TestWhatIsAsked(t *testing.T) {
+func TestQueriesMatchProblems(t *testing.T) {
 	changed := func(change func(*cluster.Node)) *cluster.Snapshot { return snap.Healthy(3, snap.Node(2, change)) }
 	failed := func(id string) func(*cluster.Node) {
 		return func(n *cluster.Node) {
@@ -51,10 +51,10 @@ func TestWhatIsAsked(t *testing.T) {
 		}), movedOnce: true},
 	} {
 		d, logs := rules.Diagnose(tt.s), []string(nil)
-		for _, log := range logsOf(d) {
-			logs = append(logs, log.node.Name+" "+log.of)
+		for _, log := range logsToRead(d) {
+			logs = append(logs, log.node.Name+" "+log.name)
 		}
-		if paths, moved := doubtsPaths(d), movedLately(d); !slices.Equal(logs, tt.logs) || paths != tt.paths || moved != tt.movedOnce {
+		if paths, moved := shouldRetryConnections(d), hasRecentMove(d); !slices.Equal(logs, tt.logs) || paths != tt.paths || moved != tt.movedOnce {
 			t.Errorf("%s: logs %q, connections %t, moves %t; want %q, %t, %t", tt.name, logs, paths, moved, tt.logs, tt.paths, tt.movedOnce)
 		}
 	}

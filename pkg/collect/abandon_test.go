@@ -13,12 +13,12 @@ import (
 	"github.com/vipctl/vipctl/pkg/talos/talostest"
 )
 
-// TestHowLongANodeIsAwaited: nothing answers at cp-3, but only what the others say of it shows that it is gone.
-func TestHowLongANodeIsAwaited(t *testing.T) {
+// cp-3 never responds. Only the connections of the other nodes show whether it is down or merely slow.
+func TestLostNodeIsAbandonedEarly(t *testing.T) {
 	const yes, no = machineapi.ConnectRecord_ESTABLISHED, machineapi.ConnectRecord_SYN_SENT
 	for _, tt := range []struct {
 		name     string
-		cp1, cp2 machineapi.ConnectRecord_State // of their connections with its etcd
+		cp1, cp2 machineapi.ConnectRecord_State // the state of each node's connections to etcd on cp-3
 		isQuick  bool
 	}{
 		{"the others have lost it too", no, no, true},
@@ -26,9 +26,9 @@ func TestHowLongANodeIsAwaited(t *testing.T) {
 		{"both do: it is only slow from here", yes, yes, false},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			bubble(t, func(t *testing.T, l *look) {
+			runWithCluster(t, func(t *testing.T, l *fixture) {
 				for i, state := range []machineapi.ConnectRecord_State{tt.cp1, tt.cp2} {
-					idle := &machineapi.ConnectRecord{Localip: "10.5.0.2", Localport: 39999, Remoteip: "10.5.0.4", Remoteport: 2380, State: yes} // outlives the node
+					idle := &machineapi.ConnectRecord{Localip: "10.5.0.2", Localport: 39999, Remoteip: "10.5.0.4", Remoteport: 2380, State: yes} // stays open after the node fails
 					l.nodes[i].SetSockets(idle, &machineapi.ConnectRecord{Localip: "10.5.0.2", Localport: 40000, Remoteip: "10.5.0.4", Remoteport: 2380, State: state})
 				}
 				l.Put("10.5.0.4:50000", talostest.Lost)
@@ -42,9 +42,9 @@ func TestHowLongANodeIsAwaited(t *testing.T) {
 	}
 }
 
-// TestNodeThatWasJustLost: when the others are asked first, they have not noticed yet.
-func TestNodeThatWasJustLost(t *testing.T) {
-	bubble(t, func(t *testing.T, l *look) {
+// The other nodes have not yet noticed the loss when they are first queried.
+func TestRecentlyLostNodeIsAbandoned(t *testing.T) {
+	runWithCluster(t, func(t *testing.T, l *fixture) {
 		connection := func(retransmits uint64) *machineapi.ConnectRecord {
 			return &machineapi.ConnectRecord{Localip: "10.5.0.2", Localport: 40000, Remoteip: "10.5.0.4", Remoteport: 2380, State: machineapi.ConnectRecord_ESTABLISHED, Retrnsmt: retransmits}
 		}
@@ -63,18 +63,18 @@ func TestNodeThatWasJustLost(t *testing.T) {
 	})
 }
 
-// TestHowLongAVIPIsAwaited: nothing answers there.
-func TestHowLongAVIPIsAwaited(t *testing.T) {
+// The VIP never responds.
+func TestUnownedVIPIsAbandonedEarly(t *testing.T) {
 	for name, tt := range map[string]struct {
-		change func(*look)
+		change func(*fixture)
 		want   time.Duration
 	}{
-		"no node has it":                  {func(l *look) { l.nodes[0].Lose("10.5.0.50") }, secondPacket},
-		"a node has it":                   {func(*look) {}, 6 * time.Second},
-		"a node does not say what it has": {func(l *look) { l.nodes[0].Lose("10.5.0.50"); l.nodes[1].Gate(keepAddresses) }, 6 * time.Second},
+		"no node has it":                  {func(l *fixture) { l.nodes[0].Lose("10.5.0.50") }, synRetryWait},
+		"a node has it":                   {func(*fixture) {}, 6 * time.Second},
+		"a node does not say what it has": {func(l *fixture) { l.nodes[0].Lose("10.5.0.50"); l.nodes[1].Gate(denyAddresses) }, 6 * time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {
-			bubble(t, func(t *testing.T, l *look) {
+			runWithCluster(t, func(t *testing.T, l *fixture) {
 				tt.change(l)
 				var why error
 				l.opts.Sources = []Source{func(ctx context.Context, about cluster.Subject) func(*cluster.Snapshot) {

@@ -1,0 +1,106 @@
+package collect
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/vipctl/vipctl/pkg/cluster"
+)
+
+// synRetryWait is long enough for the kernel to retransmit a SYN once, and for the reply to arrive even over
+// a slow path.
+const synRetryWait = 1300 * time.Millisecond
+
+// retransmitThreshold is the number of retransmissions at which a connection counts as lost. The kernel takes
+// more than a second to reach it.
+const retransmitThreshold = 3
+
+// abandonLostNodes stops waiting for nodes that are evidently down. A node is abandoned if its direct call
+// has failed or is still pending after synRetryWait, and all other nodes have lost their connections to its
+// etcd member. If only some have, a forwarded call must also be late. A node that is merely slow, busy or
+// distant still acknowledges the packets of its peers.
+func (c *collector) abandonLostNodes(ctx context.Context) {
+	for _, n := range c.nodes {
+		hasNoResponse := n.direct.failed() || (n.direct.pending() && n.direct.synRetried)
+		if !hasNoResponse || n.responded() {
+			continue
+		}
+		c.requestDeferredFacts() // the diagnosis will need all facts
+		some, all := c.peersLostContact(n)
+		isForwardedLate := n.forwarded.pending() && n.forwarded.late
+		isDown := all || (some && isForwardedLate)
+		if !isDown {
+			c.watchPeers(ctx)
+			continue
+		}
+		for _, call := range c.calls {
+			if call.node == n && call.pending() {
+				call.abandoned = true
+			}
+		}
+		for _, s := range c.subjects {
+			if s.Addr == n.addr {
+				s.abandon()
+			}
+		}
+	}
+}
+
+// watchPeers polls the etcd peer connections of all responding nodes until the collection ends. A node that
+// has only just failed does not show in the first sample.
+func (c *collector) watchPeers(ctx context.Context) {
+	for _, n := range c.nodes {
+		call := n.best()
+		if !call.responded() || call.isWatched {
+			continue
+		}
+		call.isWatched = true
+		go func() {
+			_ = c.client.WatchPeers(ctx, call.way, func(peers []cluster.Connection) { send(c, c.fromPeers, peerUpdate{call, peers}) })
+		}()
+	}
+}
+
+// abandonUnownedVIPs stops waiting for each VIP that no node owns, once synRetryWait has elapsed. It must be
+// called only after nodesDone returns true.
+func (c *collector) abandonUnownedVIPs() {
+	for _, s := range c.subjects {
+		mayOwn := func(n *node) bool {
+			facts := n.facts()
+			_, owns := facts.Holds(s.Addr)
+			return owns || (n.responded() && !facts.Addresses.Known())
+		}
+		if s.VIP && s.synRetried && !slices.ContainsFunc(c.nodes, mayOwn) {
+			s.abandon()
+		}
+	}
+}
+
+// peersLostContact reports whether some or all of the nodes that are connected to the etcd member on n
+// receive no acknowledgments from it. Both results are false until all other nodes have responded. An idle
+// connection is no evidence of health, because it stays open after the node fails.
+func (c *collector) peersLostContact(n *node) (some, all bool) {
+	all = true
+	for _, other := range c.nodes {
+		if other == n {
+			continue
+		}
+		if !other.responded() {
+			return false, false
+		}
+		isConnected, isLost := false, false
+		for _, p := range other.facts().Peers.Value {
+			if p.Remote.Addr() != n.addr && !slices.Contains(n.addrs, p.Remote.Addr()) {
+				continue
+			}
+			isConnected = true
+			if p.State == "SYN_SENT" || p.Retransmits >= retransmitThreshold {
+				isLost = true
+			}
+		}
+		some = some || isLost
+		all = all && (isLost || !isConnected)
+	}
+	return some, some && all
+}

@@ -1,0 +1,186 @@
+package collect
+
+import (
+	"cmp"
+	"context"
+	"net"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/vipctl/vipctl/pkg/cluster"
+	"github.com/vipctl/vipctl/pkg/talos"
+)
+
+// endpoint is one of the talosconfig's endpoints.
+type endpoint struct {
+	cluster.Endpoint
+	calls []*call // empty if the endpoint is a proxy rather than a node
+}
+
+// best returns the call that has made the most progress, or nil if the endpoint has no calls.
+func (e *endpoint) best() (best *call) {
+	for _, call := range e.calls {
+		best = furthest(best, call)
+	}
+	return best
+}
+
+// failureDetail describes why the endpoint is unreachable. It returns "" if the endpoint responded or is the
+// address of a known node.
+func (e *endpoint) failureDetail() string {
+	call := e.best()
+	if call == nil || call.node != nil || call.responded() {
+		return ""
+	}
+	return cmp.Or(call.reading.Node.Reachable.Detail, "unreachable")
+}
+
+// queryEndpoints queries every endpoint. If the endpoints belong to a proxy, it queries the talosconfig's
+// nodes through the proxy instead.
+func (c *collector) queryEndpoints(ctx context.Context) {
+	for _, name := range c.cfg.Endpoints {
+		e := &endpoint{Endpoint: cluster.Endpoint{Name: name}}
+		c.endpoints = append(c.endpoints, e)
+		host, _ := talos.EndpointHost(name) // validated when the talosconfig was loaded
+		addr, err := netip.ParseAddr(host)
+		if err == nil {
+			e.Addresses = []netip.Addr{addr.Unmap()}
+		}
+		if c.cfg.Forwarded {
+			continue
+		}
+		e.calls = []*call{c.startCall(ctx, &call{way: talos.Way{Addr: name}, addr: addr.Unmap()})}
+		if err != nil {
+			go c.resolve(ctx, e, host)
+		}
+	}
+	if !c.cfg.Forwarded {
+		return
+	}
+	for _, name := range c.cfg.Nodes {
+		addr, _ := netip.ParseAddr(name) // the zero value for a hostname
+		c.startCall(ctx, &call{way: talos.Way{Node: name}, addr: addr.Unmap()})
+	}
+}
+
+// maxAttempts limits the calls to one endpoint while no node has responded.
+const maxAttempts = 10
+
+// retryEndpoints queries the endpoints that are DNS names again while no node has responded. In a pod, the
+// only endpoint is a Service, which routes each connection to a different node, including nodes that are
+// down.
+func (c *collector) retryEndpoints(ctx context.Context) {
+	if c.cfg.Forwarded || !c.noneResponded() {
+		return
+	}
+	for _, e := range c.endpoints {
+		last := e.calls[len(e.calls)-1]
+		if !last.addr.IsValid() && len(e.calls) < maxAttempts && (last.failed() || last.late) {
+			e.calls = append(e.calls, c.startCall(ctx, &call{way: last.way}))
+		}
+	}
+}
+
+// noneResponded reports whether no call has received a response yet.
+func (c *collector) noneResponded() bool { return !slices.ContainsFunc(c.calls, (*call).responded) }
+
+// resolve resolves the DNS name of an endpoint, which may point to a VIP.
+func (c *collector) resolve(ctx context.Context, e *endpoint, host string) {
+	addrs, _ := net.DefaultResolver.LookupNetIP(ctx, "ip", host) // the call to the endpoint reports any DNS error
+	for i := range addrs {
+		addrs[i] = addrs[i].Unmap()
+	}
+	send(c, c.fromDNS, dnsResult{e, addrs})
+}
+
+// queryNodes queries each newly discovered node. If a node does not respond directly, it is queried once more
+// through an endpoint.
+func (c *collector) queryNodes(ctx context.Context) {
+	for _, n := range c.nodes {
+		isSlow := n.direct.pending() && (n.direct.overdue || n.direct.synRetried)
+		isUnresponsive := (n.direct.failed() && !n.direct.abandoned) || isSlow
+		switch {
+		case n.state() == found:
+			way := talos.Direct(n.addr)
+			if c.cfg.Forwarded {
+				way = talos.Way{Node: n.addr.String()}
+			}
+			n.direct = c.startCall(ctx, &call{way: way, addr: n.addr, node: n})
+		case isUnresponsive && n.forwarded == nil:
+			way := talos.Way{Addr: c.relayEndpoint(), Node: n.addr.String()}
+			wasTried := slices.ContainsFunc(c.calls, func(call *call) bool { return call.way == way }) // a different node responded on this route
+			if way.Addr != "" && !wasTried {
+				n.forwarded = c.startCall(ctx, &call{way: way, addr: n.addr, node: n})
+			}
+		}
+	}
+}
+
+// relayEndpoint returns an endpoint that can forward requests to other nodes, or "" if none has responded
+// yet. It skips workers, which cannot forward, and VIPs, which can move during the request.
+func (c *collector) relayEndpoint() string {
+	for _, e := range c.endpoints {
+		isVIP := slices.ContainsFunc(e.Addresses, func(a netip.Addr) bool { return slices.Contains(c.vips, a) })
+		if call := e.best(); call.responded() && call.node != nil && !isVIP {
+			return e.Name
+		}
+	}
+	return ""
+}
+
+// startCall starts a call and its timers. The call sends its result to the collector after each completed
+// step.
+func (c *collector) startCall(ctx context.Context, call *call) *call {
+	c.calls = append(c.calls, call)
+	time.AfterFunc(c.cfg.Timeout/maxAttempts, func() { send(c, c.fromTimers, &call.late) })
+	time.AfterFunc(synRetryWait, func() { send(c, c.fromTimers, &call.synRetried) })
+	time.AfterFunc(c.cfg.Timeout/3, func() { send(c, c.fromTimers, &call.overdue) })
+	go c.client.ReadInTurn(ctx, call.way, c.opts.Facts, c.resume, c.opts.Again, func(r talos.Reading) {
+		send(c, c.fromNodes, callResult{call, r})
+	})
+	return call
+}
+
+// requestDeferredFacts makes the calls query the facts that Options.Sparing deferred.
+func (c *collector) requestDeferredFacts() {
+	if c.opts.Sparing && !c.deferredRequested {
+		c.deferredRequested = true
+		close(c.resume)
+	}
+}
+
+// querySources queries every source once for each VIP and node address. It does nothing behind a proxy,
+// because the same addresses may belong to a different network on this machine.
+func (c *collector) querySources(ctx context.Context) {
+	if c.cfg.Forwarded {
+		return
+	}
+	var subjects []cluster.Subject
+	for _, v := range c.vips {
+		subjects = append(subjects, cluster.Subject{Addr: v, VIP: true})
+	}
+	var facts []cluster.Node
+	for _, n := range c.nodes {
+		facts = append(facts, n.facts())
+		if n.addr.IsValid() {
+			subjects = append(subjects, cluster.Subject{Addr: n.addr})
+		}
+	}
+	for _, about := range subjects {
+		if port := cluster.APIServerPort(facts, about.Addr); port != cluster.DefaultAPIServerPort {
+			about.Port = port
+		}
+		if slices.ContainsFunc(c.subjects, func(s *subject) bool { return s.Subject == about }) {
+			continue
+		}
+		sourceCtx, stop := context.WithCancelCause(ctx)
+		tracked := &subject{Subject: about, abandon: func() { stop(context.DeadlineExceeded) }}
+		c.subjects = append(c.subjects, tracked)
+		time.AfterFunc(synRetryWait, func() { send(c, c.fromTimers, &tracked.synRetried) })
+		for _, source := range c.opts.Sources {
+			c.pendingSources++
+			go func() { send(c, c.fromSources, source(sourceCtx, about)) }()
+		}
+	}
+}
