@@ -16,25 +16,26 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// agentContainer is the name of the container in which an agent runs, whichever pod that belongs to.
+// agentContainer is the name of the agent's container in any pod.
 const agentContainer = "vipctl-agent"
 
-// agentLines is how many lines of an agent's log are read, the latest ones. It logs little but its moves.
-const agentLines = 1000
+// agentLogLines is the number of lines to read from the end of an agent's log. An agent logs little besides
+// its VIP moves.
+const agentLogLines = 1000
 
-// ofAgent reads whether an agent runs, and from its log why it is unable to move the VIPs. An older agent does not log that, and
-// counts as able.
-func ofAgent() question {
-	return question{Agents, Complete, func(ctx context.Context, c *connection) (func(*cluster.Node), error) {
+// agentQuery returns a query that checks whether an agent is running, and reads from its log whether it is
+// unable to move the VIPs. Older agents do not log their state and are assumed to be working.
+func agentQuery() query {
+	return query{Agents, Complete, func(ctx context.Context, c *connection) (func(*cluster.Node), error) {
 		var last agentlog.State
-		runs := fact(Agents, Complete, func(n *cluster.Node) *cluster.Fact[bool] { return &n.Agent }, func(ctx context.Context, c *connection) (bool, error) {
-			agents, err := containersOf(ctx, c, agentContainer)
+		runs := factQuery(Agents, Complete, func(n *cluster.Node) *cluster.Fact[bool] { return &n.Agent }, func(ctx context.Context, c *connection) (bool, error) {
+			agents, err := listContainers(ctx, c, agentContainer)
 			if errors.Is(err, context.DeadlineExceeded) || status.Code(err) == codes.DeadlineExceeded {
-				return false, missing(cluster.Silent, "the request to list containers timed out")
+				return false, newMissingError(cluster.Silent, "the request to list containers timed out")
 			}
 			agents = slices.DeleteFunc(agents, func(a *machineapi.ContainerInfo) bool { return a.GetStatus() != "CONTAINER_RUNNING" })
 			for _, a := range agents {
-				_ = c.readAgentLog(ctx, a, func(line []byte) { // it runs, even if its log cannot be read
+				_ = c.readAgentLog(ctx, a, func(line []byte) { // the agent counts as running even if its log is unreadable
 					if state, ok := agentlog.ParseState(string(line)); ok && !state.At.Before(last.At) {
 						last = state
 					}
@@ -42,25 +43,26 @@ func ofAgent() question {
 			}
 			return len(agents) > 0, err
 		})
-		note, err := runs.ask(ctx, c)
+		store, err := runs.run(ctx, c)
 		return func(n *cluster.Node) {
-			note(n)
+			store(n)
 			n.AgentTrouble = last.Problem
 		}, err
 	}}
 }
 
-// readAgentLog passes on the last lines of an agent's log.
+// readAgentLog calls add for each of the last lines of an agent's log.
 func (c *connection) readAgentLog(ctx context.Context, agent *machineapi.ContainerInfo, add func(line []byte)) error {
 	return c.readLog(ctx, add, func(ctx context.Context) (logStream, error) {
-		return c.Logs(ctx, constants.K8sContainerdNamespace, common.ContainerDriver_CRI, agent.GetId(), false, agentLines)
+		return c.Logs(ctx, constants.K8sContainerdNamespace, common.ContainerDriver_CRI, agent.GetId(), false, agentLogLines)
 	})
 }
 
-// containersOf returns the containers of Kubernetes with that name, including those that have ended. Talos calls them
-// NAMESPACE/POD:NAME, and newer releases add the beginning of an ID: NAMESPACE/POD:NAME:0123abcd.
-func containersOf(ctx context.Context, c *connection, name string) ([]*machineapi.ContainerInfo, error) {
-	m, err := first(c.Containers(ctx, constants.K8sContainerdNamespace, common.ContainerDriver_CRI))
+// listContainers returns the Kubernetes containers with the given name, including exited containers. Talos
+// identifies a container as NAMESPACE/POD:NAME, and newer releases append an ID prefix:
+// NAMESPACE/POD:NAME:0123abcd.
+func listContainers(ctx context.Context, c *connection, name string) ([]*machineapi.ContainerInfo, error) {
+	m, err := firstMessage(c.Containers(ctx, constants.K8sContainerdNamespace, common.ContainerDriver_CRI))
 	isOther := func(container *machineapi.ContainerInfo) bool {
 		parts := strings.Split(container.GetId(), ":")
 		return len(parts) < 2 || parts[1] != name
@@ -68,21 +70,21 @@ func containersOf(ctx context.Context, c *connection, name string) ([]*machineap
 	return slices.DeleteFunc(slices.Clone(m.GetContainers()), isOther), err
 }
 
-// AgentMoves reads from the log of a node's agent which VIPs it has moved, the latest last. There are none if no agent runs
-// there. It requires the role os:reader.
+// AgentMoves returns the VIP moves in the log of a node's agent, oldest first. The result is empty if the
+// node has no agent. It requires the os:reader role.
 func (c *Client) AgentMoves(ctx context.Context, n cluster.Node) (moves []agentlog.Move, err error) {
-	ctx, cancel := context.WithTimeout(ctx, logLimit)
+	ctx, cancel := context.WithTimeout(ctx, logTimeout)
 	defer cancel()
-	conn, ctx, err := c.reach(ctx, n)
+	conn, ctx, err := c.connectToNode(ctx, n)
 	if err != nil {
 		return nil, err
 	}
 	defer func() { _ = conn.Close() }()
-	asked, cancel := context.WithTimeout(ctx, c.cfg.Timeout)
+	queryCtx, cancel := context.WithTimeout(ctx, c.cfg.Timeout)
 	defer cancel()
-	agents, err := containersOf(asked, conn, agentContainer)
+	agents, err := listContainers(queryCtx, conn, agentContainer)
 	if err != nil {
-		return nil, conn.explain(err)
+		return nil, conn.classifyError(err)
 	}
 	add := func(line []byte) {
 		if m, ok := agentlog.Parse(string(line)); ok {

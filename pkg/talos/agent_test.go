@@ -15,7 +15,7 @@ import (
 	"github.com/vipctl/vipctl/pkg/talos/talostest"
 )
 
-// The IDs of containers, as Talos v1.13 writes them and as older releases did.
+// Container IDs in the format of Talos v1.13 and of older releases.
 const (
 	agentID      = "kube-system/vipctl-agent-x8k2p:vipctl-agent:0123abcd4567"
 	olderAgentID = "kube-system/vipctl-agent-x8k2p:vipctl-agent"
@@ -30,7 +30,7 @@ func refusing(what string, err error) func(context.Context, string) error {
 	}
 }
 
-func TestWhetherAnAgentRuns(t *testing.T) {
+func TestReadDetectsRunningAgent(t *testing.T) {
 	for _, tt := range []struct {
 		name string
 		pods []string
@@ -68,7 +68,7 @@ func TestWhetherAnAgentRuns(t *testing.T) {
 	}
 }
 
-func TestWhyAnAgentIsUnable(t *testing.T) {
+func TestReadReportsAgentProblem(t *testing.T) {
 	at := time.Date(2026, 12, 23, 5, 43, 2, 0, time.UTC)
 	unable, able := agentlog.State{At: at, Problem: "etcd does not answer"}, agentlog.State{At: at.Add(time.Minute)}
 	for _, tt := range []struct{ name, log, want string }{

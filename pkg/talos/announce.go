@@ -13,36 +13,36 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// Announcements reports the hardware address in each gratuitous ARP for an IPv4 address that the node sees
-// or sends on the link with the address's subnet. The first report is nil, and means that the node is
-// listening. It returns when ctx has ended, or with the reason why the capture ended. It requires the role
-// os:operator.
+// Announcements captures the gratuitous ARP packets for an IPv4 address on the node's interface in that
+// subnet, and calls report with each sender's MAC address. The first call passes nil, to signal that the
+// capture has started. Announcements returns when ctx is done or the capture fails. It requires the
+// os:operator role.
 func (c *Client) Announcements(ctx context.Context, n cluster.Node, addr netip.Addr, report func(net.HardwareAddr)) error {
 	if !addr.Is4() {
-		return missing(cluster.Unsupported, "Talos does not announce IPv6 addresses")
+		return newMissingError(cluster.Unsupported, "Talos does not announce IPv6 addresses")
 	}
-	var nearest cluster.Address // in the smallest subnet
+	var nearest cluster.Address // the node's address in the most specific matching subnet
 	for _, a := range n.Addresses.Value {
 		if !a.Prefix.IsSingleIP() && a.Prefix.Contains(addr) && a.Prefix.Bits() > nearest.Prefix.Bits() {
 			nearest = a
 		}
 	}
 	if nearest.Link == "" {
-		return missing(cluster.Unsupported, n.Name+" has no interface in the subnet of "+addr.String())
+		return newMissingError(cluster.Unsupported, n.Name+" has no interface in the subnet of "+addr.String())
 	}
-	conn, ctx, err := c.reach(ctx, n)
+	conn, ctx, err := c.connectToNode(ctx, n)
 	if err != nil {
 		return err
 	}
 	defer func() { _ = conn.Close() }()
 	packets, err := conn.PacketCapture(ctx, &machineapi.PacketCaptureRequest{
-		Interface: nearest.Link, SnapLen: arpFrame, BpfFilter: gratuitous(addr),
+		Interface: nearest.Link, SnapLen: arpFrame, BpfFilter: gratuitousARPFilter(addr),
 	})
 	if err == nil {
 		defer func() { _ = packets.Close() }()
 		err = readSenders(packets, report)
 	}
-	return conn.explain(err)
+	return conn.classifyError(err)
 }
 
 // Offsets and length in an ARP frame, in bytes (RFC 826 over Ethernet).
@@ -54,8 +54,8 @@ const (
 	arpFrame   = 42
 )
 
-// gratuitous returns a filter for ARP packets in which both sender and target are the address.
-func gratuitous(addr netip.Addr) (filter []*machineapi.BPFInstruction) {
+// gratuitousARPFilter returns a BPF filter for ARP packets whose sender and target are both addr.
+func gratuitousARPFilter(addr netip.Addr) (filter []*machineapi.BPFInstruction) {
 	const arp = 0x0806
 	v4 := addr.As4()
 	wanted := binary.BigEndian.Uint32(v4[:])
@@ -71,8 +71,8 @@ func gratuitous(addr netip.Addr) (filter []*machineapi.BPFInstruction) {
 	return filter
 }
 
-// readSenders reads a pcap file of ARP frames while it is written. It reports the file's header as nil.
-// All machines that Talos runs on are little-endian.
+// readSenders reads a pcap stream of ARP frames, and calls report with each sender's MAC address. It passes
+// nil after the file header. It assumes little-endian byte order, which all Talos platforms use.
 func readSenders(file io.Reader, report func(net.HardwareAddr)) error {
 	const fileHead, frameHead, lengthAt = 24, 16, 8
 	if _, err := io.CopyN(io.Discard, file, fileHead); err != nil {

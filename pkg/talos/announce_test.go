@@ -20,16 +20,16 @@ import (
 	"github.com/vipctl/vipctl/pkg/talos/talostest"
 )
 
-// arpRequest is a frame that asks for an address.
+// arpRequest builds an ARP request frame.
 func arpRequest(hw net.HardwareAddr, sender, target string) []byte {
 	frame := slices.Concat([]byte{255, 255, 255, 255, 255, 255}, hw, []byte{8, 6, 0, 1, 8, 0, 6, 4, 0, 1}, hw)
 	frame = append(frame, netip.MustParseAddr(sender).AsSlice()...)
 	return append(append(frame, make([]byte, 6)...), netip.MustParseAddr(target).AsSlice()...)
 }
 
-func TestFilterTakesGratuitousARP(t *testing.T) {
+func TestFilterAcceptsGratuitousARP(t *testing.T) {
 	var program []bpf.Instruction
-	for _, i := range gratuitous(netip.MustParseAddr("10.5.0.50")) {
+	for _, i := range gratuitousARPFilter(netip.MustParseAddr("10.5.0.50")) {
 		raw := bpf.RawInstruction{Op: uint16(i.GetOp()), Jt: uint8(i.GetJt()), Jf: uint8(i.GetJf()), K: i.GetK()}
 		program = append(program, raw.Disassemble())
 	}
@@ -94,7 +94,7 @@ func TestAnnouncements(t *testing.T) {
 	})
 }
 
-func TestCutOffCapture(t *testing.T) {
+func TestTruncatedCapture(t *testing.T) {
 	if err := readSenders(io.LimitReader(zeros{}, 30), func(net.HardwareAddr) {}); !errors.Is(err, io.ErrUnexpectedEOF) {
 		t.Errorf("readSenders of half a frame: %v; want that it ends too early", err)
 	}

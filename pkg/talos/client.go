@@ -1,11 +1,11 @@
-// Package talos reads the facts of a cluster.Node from the Talos API of a control-plane node, watches the
-// addresses of a node, and reboots it.
+// Package talos is a client for the Talos API of control plane nodes. It reads the facts of a cluster.Node,
+// watches a node's addresses, and reboots nodes.
 //
-// Every call has its own connection. A node is asked directly if possible: an answer that another node
-// forwarded shows neither when it was true nor whether the node is reachable.
+// Every call opens its own connection. Nodes are queried directly if possible, because a forwarded response
+// shows neither how fresh the data is nor whether the node is reachable from this machine.
 //
-// Reading requires the role os:reader; a reboot, a shutdown or the restart of a service os:operator; and
-// etcd's certificates os:admin.
+// Reading requires the os:reader role. Rebooting, shutting down and restarting a service require os:operator.
+// Reading the etcd certificates requires os:admin.
 package talos
 
 import (
@@ -32,43 +32,43 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// Client asks the nodes of one cluster. It can be used by several goroutines.
+// Client queries the nodes of one cluster. It is safe for concurrent use.
 type Client struct {
 	cfg *Config
-	tls *tls.Config // nil if the client library makes it
+	tls *tls.Config // nil if the Talos client library builds the TLS configuration
 }
 
-// New returns a client for the context. It does not connect yet.
+// New returns a client for a talosconfig context. It does not connect.
 func New(cfg *Config) (*Client, error) {
 	c := &Client{cfg: cfg}
-	var err error // unusable credentials must show now, not on the row of each node
+	var err error // report invalid credentials once here, rather than for each node
 	if c.tls, err = cfg.tls(); err != nil {
 		return nil, &FileError{Path: cfg.Path, Err: err}
 	}
 	return c, nil
 }
 
-// Way is how a node is reached.
+// Way is the route to a node: direct, forwarded by another node, or through a proxy.
 type Way struct {
-	// Addr is the address to connect to, written like an endpoint of a talosconfig; "" for the context's
-	// own endpoints, which lead to a proxy.
+	// Addr is the address to connect to, in the format of a talosconfig endpoint. If Addr is empty, the
+	// context's endpoints are used, which then belong to a proxy.
 	Addr string
-	// Node is the node to which Addr forwards, "" if it answers for itself.
+	// Node is the node to which Addr forwards requests. If Node is empty, Addr handles the requests itself.
 	Node string
 }
 
-// Direct is the way to a node at its own address.
+// Direct returns the route to a node at its own address.
 func Direct(addr netip.Addr) Way {
 	return Way{Addr: netip.AddrPortFrom(addr, constants.ApidPort).String()}
 }
 
-// to returns the way to a node of a snapshot.
-func (c *Client) to(n cluster.Node) (Way, error) {
+// routeTo returns the route to a node in a snapshot.
+func (c *Client) routeTo(n cluster.Node) (Way, error) {
 	switch {
 	case c.cfg.Forwarded:
 		return Way{Node: n.At()}, nil
 	case !n.Addr.IsValid():
-		return Way{}, missing(cluster.NoConnection, "the node has no known IP address of its own")
+		return Way{}, newMissingError(cluster.NoConnection, "the node has no known IP address of its own")
 	case n.Via != "":
 		return Way{Addr: n.Via, Node: n.Addr.String()}, nil
 	default:
@@ -76,18 +76,19 @@ func (c *Client) to(n cluster.Node) (Way, error) {
 	}
 }
 
-// connection is an open connection.
+// connection is an open connection to the Talos API.
 type connection struct {
 	*talosclient.Client
-	timeout   time.Duration // for each part of a log
-	dialled   atomic.Value  // string: the address that it last connected to, always with a port
-	accepted  atomic.Bool   // whether the last attempt led to a TCP connection
-	lookingUp atomic.Bool   // whether a name server has still to resolve the endpoint's name
-	heard     atomic.Int64  // time of the node's first answer, in Unix nanoseconds; 0 if there is none
+	timeout       time.Duration // limits the wait for each chunk of a log
+	dialed        atomic.Value  // string: the last address dialed, always with a port
+	accepted      atomic.Bool   // whether the last dial established a TCP connection
+	resolving     atomic.Bool   // whether the DNS lookup of the endpoint is pending or has failed
+	firstResponse atomic.Int64  // time of the node's first response, in Unix nanoseconds, or 0
 }
 
-// lenientConn is a connection whose peer may hang up early. A node that refuses our certificate says so and
-// closes while we are still writing. The write fails, but reading still returns the reason.
+// lenientConn ignores the write errors that occur when the peer closes early. A node that rejects the client
+// certificate sends a TLS alert and closes while the client is still writing. The next read then returns the
+// alert, which is the more useful error.
 type lenientConn struct{ net.Conn }
 
 func (c lenientConn) Write(p []byte) (int, error) {
@@ -98,8 +99,8 @@ func (c lenientConn) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// open connects within half of the client's timeout. The returned context names the node to forward to.
-// The error is a *cluster.MissingError.
+// open connects within half of the client's timeout. The returned context carries the node to forward to. The
+// error is a *cluster.MissingError.
 func (c *Client) open(ctx context.Context, way Way) (*connection, context.Context, error) {
 	conn := &connection{timeout: c.cfg.Timeout}
 	if way.Node != "" {
@@ -114,11 +115,11 @@ func (c *Client) open(ctx context.Context, way Way) (*connection, context.Contex
 		talosclient.WithConfig(c.cfg.file), talosclient.WithContextName(c.cfg.Context),
 		talosclient.WithEndpoints(endpoints...), talosclient.WithSideroV1KeysDir(c.cfg.keysDir),
 		talosclient.WithGRPCDialOptions(
-			grpc.WithDisableRetry(),        // a repeated reboot reboots twice
+			grpc.WithDisableRetry(),        // a retried reboot would reboot the node twice
 			grpc.WithReadBufferSize(4<<10), // with 32 KiB, a monitor of 1,000 nodes needs 60 MiB more
 			grpc.WithContextDialer(func(ctx context.Context, addr string) (net.Conn, error) {
-				conn.dialled.Store(addr)
-				tcp, err := dial(conn.noticeLookup(ctx), addr)
+				conn.dialed.Store(addr)
+				tcp, err := dial(conn.traceDNS(ctx), addr)
 				conn.accepted.Store(err == nil)
 				return lenientConn{tcp}, err
 			}),
@@ -133,14 +134,14 @@ func (c *Client) open(ctx context.Context, way Way) (*connection, context.Contex
 	}
 	var err error
 	if conn.Client, err = talosclient.New(ctx, options...); err != nil {
-		return nil, ctx, conn.explain(err)
+		return nil, ctx, conn.classifyError(err)
 	}
 	connecting, cancel := context.WithTimeout(ctx, c.cfg.Timeout/2)
 	defer cancel()
-	if err := conn.ready(connecting); err != nil {
+	if err := conn.waitReady(connecting); err != nil {
 		_ = conn.Close()
-		err = conn.explain(err)
-		addr, _ := conn.dialled.Load().(string)
+		err = conn.classifyError(err)
+		addr, _ := conn.dialed.Load().(string)
 		isProxy := way.Addr == ""
 		if hasReason(err, cluster.WrongCertificate, cluster.WrongName) && !isProxy && c.inMaintenance(connecting, addr) {
 			err = errMaintenance
@@ -150,22 +151,22 @@ func (c *Client) open(ctx context.Context, way Way) (*connection, context.Contex
 	return conn, ctx, nil
 }
 
-// noticeLookup returns a context for a dial that keeps lookingUp up to date.
-func (c *connection) noticeLookup(ctx context.Context) context.Context {
+// traceDNS returns a context that updates c.resolving during a dial.
+func (c *connection) traceDNS(ctx context.Context) context.Context {
 	return httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
-		DNSStart: func(httptrace.DNSStartInfo) { c.lookingUp.Store(true) },
-		DNSDone:  func(done httptrace.DNSDoneInfo) { c.lookingUp.Store(done.Err != nil) }, // such as a timeout
+		DNSStart: func(httptrace.DNSStartInfo) { c.resolving.Store(true) },
+		DNSDone:  func(done httptrace.DNSDoneInfo) { c.resolving.Store(done.Err != nil) }, // a timeout leaves the name unresolved
 	})
 }
 
-// ready waits until the connection is open, or returns why it is not.
-func (c *connection) ready(ctx context.Context) error {
+// waitReady waits until the connection is established, or returns the connection error.
+func (c *connection) waitReady(ctx context.Context) error {
 	for {
 		c.Conn().Connect()
 		switch state := c.Conn().GetState(); state {
 		case connectivity.Ready:
 			return nil
-		case connectivity.TransientFailure, connectivity.Shutdown: // in this state a call fails at once, with the reason
+		case connectivity.TransientFailure, connectivity.Shutdown: // in these states a call fails immediately with the cause
 			_, err := c.Version(ctx)
 			return err
 		default:
@@ -176,8 +177,8 @@ func (c *connection) ready(ctx context.Context) error {
 	}
 }
 
-// tls returns the TLS configuration of every connection. It is nil if the context authenticates in another
-// way (Omni), which the client library handles.
+// tls returns the TLS configuration for all connections. It returns nil if the context uses basic or SideroV1
+// (Omni) authentication, which the Talos client library handles.
 func (c *Config) tls() (*tls.Config, error) {
 	selected := c.file.Contexts[c.Context]
 	if selected.Auth.Basic != nil || selected.Auth.SideroV1 != nil {

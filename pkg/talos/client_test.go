@@ -24,25 +24,26 @@ import (
 	"github.com/vipctl/vipctl/pkg/talos/talostest"
 )
 
-// failing is a way on which a connection fails.
+// failing returns a dialer that always fails.
 func failing(err error) func(context.Context) (net.Conn, error) {
 	return func(context.Context) (net.Conn, error) { return nil, err }
 }
 
-// speakingTLS is somebody who shakes hands with a certificate of the authority, and then talks.
+// speakingTLS returns a server that completes a TLS handshake with a certificate from the CA, and then sends
+// data.
 func speakingTLS(t *testing.T, ca *x509.PEMEncodedCertificateAndKey, life time.Duration, auth tls.ClientAuthType, talk func(net.Conn), addrs ...string) func(net.Conn) {
 	pair := talostest.Issue(t, ca, life, stdx509.ExtKeyUsageServerAuth, addrs...)
 	return func(c net.Conn) {
 		s := tls.Server(c, &tls.Config{Certificates: []tls.Certificate{*pair.Certificate}, ClientAuth: auth, ClientCAs: stdx509.NewCertPool(), NextProtos: []string{"h2"}})
 		if s.Handshake() == nil {
 			talk(s)
-		} else { // our answer must not find the connection closed: see TestRefusedCertificateIsHeard
+		} else { // keep the connection open for the client's write; see TestRejectedCertificateIsReported
 			_, _ = io.Copy(io.Discard, c)
 		}
 	}
 }
 
-func TestWhyANodeIsNotReachable(t *testing.T) {
+func TestConnectionErrorReasons(t *testing.T) {
 	listen := func(c net.Conn) { _, _ = io.Copy(io.Discard, c) }
 	const at = "10.5.0.2:50000"
 	var messages strings.Builder
@@ -128,9 +129,9 @@ func TestMaintenanceAtAnEndpoint(t *testing.T) {
 	})
 }
 
-// A node that refuses our certificate closes the connection while we still write. Whichever
-// comes first, the reason is the certificate.
-func TestRefusedCertificateIsHeard(t *testing.T) {
+// A node that rejects the client certificate closes the connection while the client is still writing. The
+// reported reason must be the certificate regardless of the timing.
+func TestRejectedCertificateIsReported(t *testing.T) {
 	w := talostest.New(t)
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -151,7 +152,7 @@ func TestRefusedCertificateIsHeard(t *testing.T) {
 	}
 }
 
-// It answers the handshake, and nothing else: then nobody told anything.
+// The node completes the TLS handshake and then stops responding.
 func TestNodeThatHangsAfterTheHandshake(t *testing.T) {
 	bubble(t, func(t *testing.T, w *talostest.Network) {
 		w.Node("cp-1", "10.5.0.2").Gate(talostest.Hang)
@@ -162,7 +163,7 @@ func TestNodeThatHangsAfterTheHandshake(t *testing.T) {
 	})
 }
 
-func TestWaysToANode(t *testing.T) {
+func TestRoutesToNode(t *testing.T) {
 	bubble(t, func(t *testing.T, w *talostest.Network) {
 		w.Three()[2].Alone()
 		c := client(t, w, "10.5.0.2")
@@ -186,8 +187,7 @@ func TestWaysToANode(t *testing.T) {
 	})
 }
 
-// How a node of a snapshot is reached when it is to do something.
-func TestWayToANodeOfASnapshot(t *testing.T) {
+func TestRouteToSnapshotNode(t *testing.T) {
 	node := cluster.Node{Name: "cp-1", Addr: cp1}
 	via := node
 	via.Via = "10.5.0.3"
@@ -204,14 +204,14 @@ func TestWayToANodeOfASnapshot(t *testing.T) {
 		{"through a proxy, by its name", true, cluster.Node{Name: "cp-1"}, Way{Node: "cp-1"}, ""},
 		{"not at all", false, cluster.Node{Name: "cp-1"}, Way{}, cluster.NoConnection},
 	} {
-		got, err := (&Client{cfg: &Config{Forwarded: tt.forwarded}}).to(tt.node)
+		got, err := (&Client{cfg: &Config{Forwarded: tt.forwarded}}).routeTo(tt.node)
 		if got != tt.want || (err == nil) != (tt.err == "") || (err != nil && !hasReason(err, tt.err)) {
 			t.Errorf("%s: to = %+v, %v; want %+v, %q", tt.name, got, err, tt.want, tt.err)
 		}
 	}
 }
 
-func TestNewRefusesCredentials(t *testing.T) {
+func TestNewRejectsInvalidCredentials(t *testing.T) {
 	w := talostest.New(t)
 	for _, tt := range []struct {
 		name string
@@ -231,7 +231,7 @@ func TestNewRefusesCredentials(t *testing.T) {
 			t.Fatal(err)
 		}
 		tt.edit(cfg.file.Contexts["lab"])
-		if err = cfg.check(cfg.file.Contexts["lab"], time.Now()); err == nil { // as Load does
+		if err = cfg.validate(cfg.file.Contexts["lab"], time.Now()); err == nil { // as Load does
 			_, err = New(cfg)
 		}
 		if _, ok := errors.AsType[*FileError](err); ok != (tt.want != "") || ok && (!strings.Contains(err.Error(), tt.want) || !strings.Contains(err.Error(), cfg.Path)) {

@@ -34,59 +34,62 @@ import (
 	"github.com/vipctl/vipctl/internal/util/userfile"
 )
 
-// DefaultTimeout is how long a node may take to answer unless Options set it.
+// DefaultTimeout is the default for Options.Timeout.
 const DefaultTimeout = 5 * time.Second
 
-// Options choose a cluster and the credentials for it, in talosctl's terms.
-// The zero value is what talosctl does without flags.
+// Options selects a cluster and its credentials, like the flags of talosctl. The zero value matches talosctl
+// without flags.
 type Options struct {
-	// Talosconfig is the file; "" searches $TALOSCONFIG, $TALOS_HOME/config or ~/.talos/config, and
-	// /var/run/secrets/talos.dev/config, in this order.
+	// Talosconfig is the path of the file. If it is empty, Load searches $TALOSCONFIG, $TALOS_HOME/config or
+	// ~/.talos/config, and /var/run/secrets/talos.dev/config, in that order.
 	Talosconfig string
-	// Context is the talosconfig context; "" means the file's current one.
+	// Context is the talosconfig context. The default is the current context.
 	Context string
-	// Cluster is the cluster to name to a proxy (Omni); "" means the context's own.
+	// Cluster is the cluster name to send to a proxy such as Omni. The default is the context's cluster.
 	Cluster string
-	// KeysDir holds SideroV1 keys; $SIDEROV1_KEYS_DIR overrides it.
+	// KeysDir is the directory of the SideroV1 keys. $SIDEROV1_KEYS_DIR overrides it.
 	KeysDir string
-	// Nodes and Endpoints override those of the context. All control-plane nodes are asked, whatever Nodes
-	// are.
+	// Nodes and Endpoints override the values in the context. All control plane nodes are queried regardless
+	// of Nodes.
 	Nodes     []string
 	Endpoints []string
-	// Timeout is how long each node may take to answer, including the connection; 0 means DefaultTimeout.
+	// Timeout limits the time to connect to a node and receive its response. Zero means DefaultTimeout.
 	Timeout time.Duration
-	// Heartbeat is how often a watch asks a node whether it is still there; 0 is twice a second.
+	// Heartbeat is the interval between the liveness checks of a watch. Zero means 500ms.
 	Heartbeat time.Duration
 }
 
-// Config is a usable talosconfig context: it has endpoints, and its client certificate is valid now.
+// Config is a validated talosconfig context. It has endpoints, and its client certificate was valid when it
+// was loaded.
 type Config struct {
-	// Path is the file it was read from.
+	// Path is the path of the talosconfig.
 	Path string
 	// Context is the name of the context in use.
 	Context string
-	// Endpoints and Nodes are as written, in the file or in the Options.
+	// Endpoints and Nodes are copied verbatim from the file or the Options.
 	Endpoints []string
 	Nodes     []string
-	// Timeout is how long each node may take to answer, never 0.
+	// Timeout limits the time to connect to a node and receive its response. It is never zero.
 	Timeout time.Duration
 
-	// Forwarded says that the nodes can only be reached through the endpoint, a proxy such as Omni.
+	// Forwarded reports whether the nodes are reachable only through the endpoint, which is a proxy such as
+	// Omni.
 	Forwarded bool
-	// Heartbeat is how often a watch asks a node whether it is still there; 0 is twice a second.
+	// Heartbeat is the interval between the liveness checks of a watch. Zero means 500ms.
 	Heartbeat time.Duration
-	// Dial makes the connections; nil means as talosctl does.
+	// Dial opens the connections. If it is nil, the client connects as talosctl does.
 	Dial func(ctx context.Context, addr string) (net.Conn, error)
 
 	dial    func(ctx context.Context, addr string) (net.Conn, error) // used if Dial is nil
-	proxy   string                                                   // of the context, as a URL; "" if it has none
+	proxy   string                                                   // the context's proxy-url, or ""
 	cluster string
 	keysDir string
 	file    *clientconfig.Config
 	pair    *tls.Certificate // the client certificate and its key, nil if the context has none
 }
 
-// Roles are those that the client certificate grants, such as os:reader; none if there is no certificate.
+// Roles returns the roles that the client certificate grants, such as os:reader. It returns nil if there is
+// no certificate.
 func (c *Config) Roles() []string {
 	if cert := c.certificate(); cert != nil {
 		return cert.Subject.Organization
@@ -94,7 +97,7 @@ func (c *Config) Roles() []string {
 	return nil
 }
 
-// Expires is when the client certificate of the context expires, zero if it has none.
+// Expires returns the expiry time of the client certificate, or the zero time if there is no certificate.
 func (c *Config) Expires() time.Time {
 	if cert := c.certificate(); cert != nil {
 		return cert.NotAfter
@@ -102,8 +105,8 @@ func (c *Config) Expires() time.Time {
 	return time.Time{}
 }
 
-// LastsUntil is Expires for a long-lived certificate; the zero value if it was issued for less than 60
-// days, which means that something renews it.
+// LastsUntil is like Expires, but returns the zero time for a certificate that was issued for less than 60
+// days. Such a certificate is assumed to be renewed automatically.
 func (c *Config) LastsUntil() time.Time {
 	if cert := c.certificate(); cert != nil && cert.NotAfter.Sub(cert.NotBefore) >= 60*24*time.Hour {
 		return cert.NotAfter
@@ -119,8 +122,8 @@ func (c *Config) certificate() *x509.Certificate {
 	return c.pair.Leaf
 }
 
-// Fingerprint changes with the context's endpoints and credentials, so that long-running commands know
-// when to reconnect.
+// Fingerprint returns a hash of the context's endpoints and credentials. Long-running commands reconnect when
+// it changes.
 func (c *Config) Fingerprint() string {
 	text, err := yaml.Marshal(c.file.Contexts[c.Context])
 	if err != nil {
@@ -130,8 +133,8 @@ func (c *Config) Fingerprint() string {
 	return hex.EncodeToString(sum[:])
 }
 
-// Only returns a talosconfig with this context only, and in it only this node, so that a mistyped talosctl
-// command cannot reach another one.
+// Only returns a talosconfig that contains only this context and the given node, so that a mistyped talosctl
+// command cannot target another node.
 func (c *Config) Only(node string) ([]byte, error) {
 	one := *c.file.Contexts[c.Context]
 	one.Endpoints, one.Nodes, one.Cluster = c.Endpoints, []string{node}, cmp.Or(c.cluster, one.Cluster)
@@ -142,8 +145,8 @@ func (c *Config) Only(node string) ([]byte, error) {
 	return yaml.Marshal(map[string]any{"context": c.Context, "contexts": map[string]context{c.Context: {one, c.proxy}}})
 }
 
-// Load finds and reads the talosconfig and selects a context. It does not connect, and never creates a
-// file. Its errors have a Hint.
+// Load finds and reads the talosconfig and selects a context. It does not connect, and never creates a file.
+// Its errors have a Hint method.
 func Load(opts Options) (*Config, error) {
 	file, err := Open(opts.Talosconfig)
 	if err != nil {
@@ -152,7 +155,7 @@ func Load(opts Options) (*Config, error) {
 	return file.Select(opts)
 }
 
-// Contexts returns the names of the contexts in the talosconfig at path, sorted; path "" searches as Load
+// Contexts returns the sorted context names of the talosconfig at path. If path is empty, it searches as Load
 // does.
 func Contexts(path string) ([]string, error) {
 	file, err := Open(path)
@@ -162,16 +165,17 @@ func Contexts(path string) ([]string, error) {
 	return file.Contexts(), nil
 }
 
-// find returns the file to read. The machinery's own Open would create a missing file, so it is not used.
-func find(path string) (string, error) {
+// findTalosconfig returns the path of the file to read. It avoids the Open function of the Talos machinery,
+// which would create a missing file.
+func findTalosconfig(path string) (string, error) {
 	if path != "" {
 		if _, err := os.Stat(path); err != nil {
-			return "", &FileError{Path: path, Err: bare(err)}
+			return "", &FileError{Path: path, Err: unwrapPathError(err)}
 		}
 		return path, nil
 	}
 	candidates, err := clientconfig.GetDefaultPaths()
-	if err != nil { // these exist even without a home directory
+	if err != nil { // these locations do not depend on a home directory
 		candidates = []clientconfig.Path{{Path: filepath.Join(constants.ServiceAccountMountPath, constants.TalosconfigFilename)}}
 		if named := os.Getenv(constants.TalosConfigEnvVar); named != "" {
 			candidates = slices.Insert(candidates, 0, clientconfig.Path{Path: named})
@@ -187,15 +191,15 @@ func find(path string) (string, error) {
 	return "", missing
 }
 
-// parse decodes a talosconfig like the machinery, except that an empty context is an error instead of a
-// panic.
-func parse(data []byte) (*clientconfig.Config, error) {
+// parseTalosconfig decodes a talosconfig like the Talos machinery does, but returns an error for an empty
+// context instead of panicking.
+func parseTalosconfig(data []byte) (*clientconfig.Config, error) {
 	file := &clientconfig.Config{}
 	switch err := yaml.NewDecoder(bytes.NewReader(data)).Decode(file); {
 	case errors.Is(err, io.EOF):
 		return nil, errors.New("file is empty")
 	case err != nil:
-		return nil, unread(data, err)
+		return nil, decodeError(data, err)
 	case len(file.Contexts) == 0:
 		return nil, errors.New("no contexts defined")
 	}
@@ -211,9 +215,9 @@ func parse(data []byte) (*clientconfig.Config, error) {
 	return file, nil
 }
 
-// unread says on one line why the YAML is not a talosconfig. It quotes nothing: the file may be a
-// different one, with a password.
-func unread(data []byte, err error) error {
+// decodeError converts a YAML error to a one-line message. The message never quotes the file, which could be
+// an unrelated file that contains a password.
+func decodeError(data []byte, err error) error {
 	if types, ok := errors.AsType[*yaml.LoadErrors](err); ok {
 		return fmt.Errorf("not a valid talosconfig: unexpected value on line %d", types.Errors[0].Line)
 	}
@@ -221,8 +225,9 @@ func unread(data []byte, err error) error {
 	return fmt.Errorf("not a valid talosconfig: %s", &problem)
 }
 
-// check finds errors that would otherwise show when connecting.
-func (c *Config) check(selected *clientconfig.Context, now time.Time) error {
+// validate checks the endpoints and loads the client certificate, so that errors are reported before
+// connecting.
+func (c *Config) validate(selected *clientconfig.Context, now time.Time) error {
 	if len(c.Endpoints) == 0 {
 		return &EndpointsError{Path: c.Path, Context: c.Context}
 	}
@@ -241,44 +246,44 @@ func (c *Config) check(selected *clientconfig.Context, now time.Time) error {
 	return nil
 }
 
-// bare removes the operation and the path, which the message already names.
-func bare(err error) error {
+// unwrapPathError strips the operation and path from an error, because FileError already includes the path.
+func unwrapPathError(err error) error {
 	if path, ok := errors.AsType[*fs.PathError](err); ok {
 		return path.Err
 	}
 	return err
 }
 
-// File is a talosconfig that is read once for any number of its contexts. It can be used by several
-// goroutines.
+// File is a parsed talosconfig, from which any number of contexts can be selected. It is safe for concurrent
+// use.
 type File struct {
-	// Path is where it was read from.
+	// Path is the path of the talosconfig.
 	Path string
 
-	parsed  *clientconfig.Config // never changed
-	proxies *map[string]string   // by the name of the context; a File can be compared, as a map cannot
+	parsed  *clientconfig.Config // immutable
+	proxies *map[string]string   // by context name; the pointer keeps File comparable
 }
 
-// fileLimit is more than the size of any talosconfig, in bytes.
-const fileLimit = 16 << 20
+// maxFileSize is the size limit for a talosconfig, in bytes.
+const maxFileSize = 16 << 20
 
-// Open finds and reads the talosconfig at path; "" searches as Load does. Its
-// errors have a Hint.
+// Open reads the talosconfig at path. If path is empty, it searches as Load does. Its errors have a Hint
+// method.
 func Open(path string) (*File, error) {
-	path, err := find(path)
+	path, err := findTalosconfig(path)
 	if err != nil {
 		return nil, err
 	}
-	data, err := userfile.Read(path, fileLimit)
+	data, err := userfile.Read(path, maxFileSize)
 	if err != nil {
-		return nil, &FileError{Path: path, Err: bare(err)}
+		return nil, &FileError{Path: path, Err: unwrapPathError(err)}
 	}
 	data = text.UTF8(data)
-	parsed, err := parse(data)
+	parsed, err := parseTalosconfig(data)
 	if err != nil {
 		return nil, &FileError{Path: path, Err: err}
 	}
-	proxies := proxiesOf(data)
+	proxies := parseProxyURLs(data)
 	return &File{Path: path, parsed: parsed, proxies: &proxies}, nil
 }
 
@@ -293,8 +298,7 @@ func (f *File) Check(context string) error {
 	return nil
 }
 
-// Select returns the context that the options name, or the current one, as Load does; it ignores the
-// options' Talosconfig.
+// Select returns the context that opts names, or the current context. It ignores opts.Talosconfig.
 func (f *File) Select(opts Options) (*Config, error) {
 	name := cmp.Or(opts.Context, f.parsed.Context)
 	if err := f.Check(name); err != nil {
@@ -317,13 +321,13 @@ func (f *File) Select(opts Options) (*Config, error) {
 		cfg.Nodes = opts.Nodes
 	}
 	var err error
-	if cfg.dial, err = dialVia(cfg.proxy); err != nil {
+	if cfg.dial, err = newDialer(cfg.proxy); err != nil {
 		return nil, &FileError{Path: f.Path, Err: fmt.Errorf("context %q: %w", name, err)}
 	}
-	return cfg, cfg.check(selected, time.Now())
+	return cfg, cfg.validate(selected, time.Now())
 }
 
-// EndpointHost returns the address or name of an endpoint, which can have a port or be a URL.
+// EndpointHost returns the IP address or hostname of an endpoint, which can include a port or be a URL.
 func EndpointHost(endpoint string) (string, error) {
 	host := strings.TrimSpace(endpoint)
 	if u, err := url.Parse(host); err == nil && u.Host != "" {
@@ -336,10 +340,10 @@ func EndpointHost(endpoint string) (string, error) {
 		host = h
 	}
 	host = strings.Trim(host, "[]")
-	if _, err := netip.ParseAddr(host); err != nil && !isName.MatchString(host) {
+	if _, err := netip.ParseAddr(host); err != nil && !hostnamePattern.MatchString(host) {
 		return "", fmt.Errorf("endpoint %q is not a valid IP address or hostname", endpoint)
 	}
 	return host, nil
 }
 
-var isName = regexp.MustCompile(`^[0-9A-Za-z._-]+$`)
+var hostnamePattern = regexp.MustCompile(`^[0-9A-Za-z._-]+$`)

@@ -13,7 +13,7 @@ import (
 	"github.com/vipctl/vipctl/pkg/talos/talostest"
 )
 
-func TestWhichTalosconfigIsRead(t *testing.T) {
+func TestTalosconfigSearchOrder(t *testing.T) {
 	w, home := talostest.New(t), t.TempDir()
 	named, other := w.Talosconfig(time.Hour, "10.5.0.2"), w.Talosconfig(time.Hour, "10.5.0.2")
 	ofHome := filepath.Join(t.TempDir(), "config")
@@ -57,7 +57,7 @@ func TestWhichTalosconfigIsRead(t *testing.T) {
 	}
 }
 
-func TestTalosconfigsThatCannotBeUsed(t *testing.T) {
+func TestLoadRejectsInvalidTalosconfig(t *testing.T) {
 	w, dir := talostest.New(t), t.TempDir()
 	path := filepath.Join(dir, "talosconfig")
 	good, expired := w.Talosconfig(time.Hour, "10.5.0.2"), w.Talosconfig(-time.Hour, "10.5.0.2")
@@ -130,8 +130,8 @@ contexts:
 	}
 }
 
-// When a certificate is good is told by both of its ends.
-func TestWhenACertificateIsGood(t *testing.T) {
+// Both NotBefore and NotAfter are checked.
+func TestCertificateValidityPeriod(t *testing.T) {
 	cfg, err := Load(Options{Talosconfig: talostest.New(t).Talosconfig(time.Hour, "10.5.0.2")})
 	if err != nil {
 		t.Fatal(err)
@@ -145,14 +145,14 @@ func TestWhenACertificateIsGood(t *testing.T) {
 		{"this machine's clock is years behind", time.Now().AddDate(-9, 0, 0), "is not valid before 20", "clock"},
 		{"it is too late", time.Now().Add(2 * time.Hour), "expired at 20", "talosctl -n NODE config new FILE"},
 	} {
-		err := cfg.check(cfg.file.Contexts["lab"], tt.now)
+		err := cfg.validate(cfg.file.Contexts["lab"], tt.now)
 		if (err == nil) != (tt.err == "") || !strings.Contains(errText(err), tt.err) || !strings.Contains(hint(err), tt.hint) {
 			t.Errorf("%s: check = %v (hint %q); want %q (hint %q)", tt.name, err, hint(err), tt.err, tt.hint)
 		}
 	}
 }
 
-// Whatever a talosconfig holds, what is wrong with it comes with a hint.
+// Every error about a talosconfig has a hint, whatever the file contains.
 func FuzzLoad(f *testing.F) {
 	f.Add([]byte("context: a\ncontexts: {a: {endpoints: [10.5.0.2], crt: AAAA, key: AAAA}}"))
 	f.Add([]byte("context: a\ncontexts: {a: {target: 10.5.0.2, ca: AAAA}}"))

@@ -11,7 +11,7 @@ import (
 	"github.com/vipctl/vipctl/internal/util/typo"
 )
 
-// MissingError says that no file was named, and none was found.
+// MissingError is returned when no talosconfig was specified and none exists in the default locations.
 type MissingError struct {
 	// Searched are the paths that were tried, in order.
 	Searched []string
@@ -21,12 +21,12 @@ func (e *MissingError) Error() string {
 	return "no talosconfig found: tried " + strings.Join(e.Searched, ", ")
 }
 
-// Hint names what to try.
+// Hint returns a suggestion for fixing the error.
 func (e *MissingError) Hint() string {
 	return "specify the file with --talosconfig or TALOSCONFIG"
 }
 
-// FileError says that a talosconfig cannot be read or used.
+// FileError is returned when a talosconfig is unreadable or invalid.
 type FileError struct {
 	Path string
 	Err  error
@@ -35,7 +35,7 @@ type FileError struct {
 func (e *FileError) Error() string { return fmt.Sprintf("talosconfig %s: %v", e.Path, e.Err) }
 func (e *FileError) Unwrap() error { return e.Err }
 
-// Hint names what to try.
+// Hint returns a suggestion for fixing the error.
 func (e *FileError) Hint() string {
 	if errors.Is(e.Err, fs.ErrNotExist) {
 		return "specify an existing file with --talosconfig or TALOSCONFIG"
@@ -43,7 +43,7 @@ func (e *FileError) Hint() string {
 	return "specify another file with --talosconfig or TALOSCONFIG, or check this file with talosctl: " + e.HintCommand()
 }
 
-// HintCommand returns the command with which Hint ends, if any.
+// HintCommand returns the command at the end of Hint, or "" if there is none.
 func (e *FileError) HintCommand() string {
 	if errors.Is(e.Err, fs.ErrNotExist) {
 		return ""
@@ -51,11 +51,11 @@ func (e *FileError) HintCommand() string {
 	return "talosctl --talosconfig " + text.ShellQuote(e.Path) + " config info"
 }
 
-// ContextError says that the talosconfig has no such context.
+// ContextError is returned when the talosconfig does not contain the requested context.
 type ContextError struct {
 	Path    string
-	Context string   // "" if none was named and the file has no current one
-	Known   []string // the contexts that it has
+	Context string   // "" if no context was specified and the file has no current context
+	Known   []string // the contexts in the file
 }
 
 func (e *ContextError) Error() string {
@@ -65,7 +65,7 @@ func (e *ContextError) Error() string {
 	return fmt.Sprintf("talosconfig %s has no context %q", e.Path, e.Context)
 }
 
-// Hint suggests the context that was probably meant, or lists all.
+// Hint suggests a context with a similar name, or lists all contexts.
 func (e *ContextError) Hint() string {
 	if near := typo.Meant(e.Context, e.Known); near != "" {
 		return "did you mean --context " + text.ShellQuote(near) + "?"
@@ -73,11 +73,11 @@ func (e *ContextError) Hint() string {
 	return "set --context to one of: " + strings.Join(e.Known, ", ")
 }
 
-// EndpointsError says that the context has no endpoints, or an invalid one.
+// EndpointsError is returned when the context has no endpoints or an invalid endpoint.
 type EndpointsError struct {
 	Path    string
 	Context string
-	Err     error // nil if there are none
+	Err     error // nil if the context has no endpoints
 }
 
 func (e *EndpointsError) Error() string {
@@ -89,17 +89,17 @@ func (e *EndpointsError) Error() string {
 
 func (e *EndpointsError) Unwrap() error { return e.Err }
 
-// Hint names what to try.
+// Hint returns a suggestion for fixing the error.
 func (e *EndpointsError) Hint() string {
 	return "list the control plane nodes with --endpoints, or save them in the talosconfig: " + e.HintCommand()
 }
 
-// HintCommand returns the command with which Hint ends, if any.
+// HintCommand returns the command at the end of Hint.
 func (e *EndpointsError) HintCommand() string {
 	return "talosctl config endpoint --context " + text.ShellQuote(e.Context) + " ADDRESS..."
 }
 
-// CertificateError says that the client certificate of the context is not valid now.
+// CertificateError is returned when the context's client certificate has expired or is not yet valid.
 type CertificateError struct {
 	Path, Context            string
 	NotBefore, NotAfter, Now time.Time
@@ -112,7 +112,7 @@ func (e *CertificateError) Error() string {
 	return fmt.Sprintf("the client certificate of context %q in %s expired at %s", e.Context, e.Path, e.NotAfter.UTC().Format(time.RFC3339))
 }
 
-// Brief is the same for a narrow column.
+// Brief returns a short form of the error for a table column.
 func (e *CertificateError) Brief() string {
 	if e.Now.Before(e.NotBefore) {
 		return "client certificate not valid before " + e.NotBefore.UTC().Format(time.RFC3339)
@@ -120,7 +120,7 @@ func (e *CertificateError) Brief() string {
 	return "client certificate expired at " + e.NotAfter.UTC().Format(time.RFC3339)
 }
 
-// Hint names what to try.
+// Hint returns a suggestion for fixing the error.
 func (e *CertificateError) Hint() string {
 	if e.Now.Before(e.NotBefore) {
 		return "check that this host's clock is correct"
@@ -128,7 +128,7 @@ func (e *CertificateError) Hint() string {
 	return "select valid credentials with --context or --talosconfig. To create a new talosconfig, run talosctl gen config --with-secrets, or use a valid talosconfig to run: " + e.HintCommand()
 }
 
-// HintCommand returns the command with which Hint ends, if any.
+// HintCommand returns the command at the end of Hint, or "" if there is none.
 func (e *CertificateError) HintCommand() string {
 	if e.Now.Before(e.NotBefore) {
 		return ""

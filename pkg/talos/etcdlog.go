@@ -20,20 +20,22 @@ import (
 )
 
 const (
-	// etcdLogLines is how many lines of the log are read. An etcd that fails to start logs some 20 lines
-	// for each attempt; one that refuses connections logs several lines a second.
+	// etcdLogLines is the number of log lines to read. etcd logs about 20 lines for each failed start, and
+	// several lines a second while it refuses connections.
 	etcdLogLines = 200
-	// etcdTraceLines are read if a crash has filled these with the traces of its goroutines, of which etcd has hundreds.
+	// etcdTraceLines is the number of lines to read after a crash has filled the log with hundreds of
+	// goroutine traces.
 	etcdTraceLines = 5000
-	// etcdErrorLength keeps snapshots short, in bytes. The longest useful error of etcd has some 200.
+	// etcdErrorLength limits the error stored in a snapshot, in bytes. The longest useful etcd error has
+	// about 200.
 	etcdErrorLength = 500
 )
 
-// readEtcdError finds out why etcd does not run or is not healthy. The reason is in its log, or else in
-// the last event of its service, if Talos stopped it or cannot start it. The log of a healthy etcd is not
+// readEtcdError returns the reason why etcd is stopped or unhealthy. The reason comes from the etcd log, or
+// from the last service event if Talos stopped etcd or cannot start it. The log of a healthy etcd is not
 // read.
 func readEtcdError(ctx context.Context, c *connection) (string, error) {
-	list, err := first(c.ServiceList(ctx))
+	list, err := firstMessage(c.ServiceList(ctx))
 	if err != nil {
 		return "", err
 	}
@@ -48,10 +50,10 @@ func readEtcdError(ctx context.Context, c *connection) (string, error) {
 		return "", &cluster.MissingError{Reason: cluster.NotAsked}
 	}
 	log, err := readEtcdLog(ctx, c, etcdLogLines) // there is no log before its first start
-	ended, failed := lastErrors(log)
-	if ended == "" && bytes.Contains(log, []byte("\ngoroutine ")) {
+	fatal, failed := lastErrors(log)
+	if fatal == "" && bytes.Contains(log, []byte("\ngoroutine ")) {
 		log, err = readEtcdLog(ctx, c, etcdTraceLines)
-		ended, failed = lastErrors(log)
+		fatal, failed = lastErrors(log)
 	}
 	if events := service.GetEvents().GetEvents(); !isRunning && len(events) > 0 { // oldest first
 		message := events[len(events)-1].GetMsg()
@@ -60,7 +62,7 @@ func readEtcdError(ctx context.Context, c *connection) (string, error) {
 		}
 		failed = cmp.Or(message, failed)
 	}
-	last := text.OneLine(cmp.Or(ended, failed))
+	last := text.OneLine(cmp.Or(fatal, failed))
 	if last == "" {
 		return "", err
 	}
@@ -80,24 +82,24 @@ func readEtcdLog(ctx context.Context, c *connection, lines int32) ([]byte, error
 	return io.ReadAll(reader)
 }
 
-// lastErrors returns the message of etcd's log that says why it ended, and the last one with an error; "" if there is none.
-// Messages from before etcd last served clients do not count.
-func lastErrors(log []byte) (ended, failed string) {
+// lastErrors returns the fatal message and the last error message in an etcd log. Either can be "". Errors
+// from before etcd last became ready are ignored.
+func lastErrors(log []byte) (fatal, failed string) {
 	if line, isFatal := logline.ExitReason(string(log)); isFatal {
-		ended = line
+		fatal = line
 	}
 	for line := range bytes.Lines(log) {
-		var said struct{ Msg, Error string }
-		if json.Unmarshal(line, &said) != nil {
+		var entry struct{ Msg, Error string }
+		if json.Unmarshal(line, &entry) != nil {
 			continue
 		}
-		wasToldToStop := strings.Contains(said.Error, "use of closed network connection")
+		isShutdown := strings.Contains(entry.Error, "use of closed network connection")
 		switch {
-		case said.Msg == "ready to serve client requests":
+		case entry.Msg == "ready to serve client requests":
 			failed = ""
-		case said.Error != "" && !wasToldToStop:
-			failed = said.Msg + ": " + said.Error
+		case entry.Error != "" && !isShutdown:
+			failed = entry.Msg + ": " + entry.Error
 		}
 	}
-	return ended, failed
+	return fatal, failed
 }

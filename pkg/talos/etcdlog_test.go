@@ -8,7 +8,7 @@ import (
 	"github.com/vipctl/vipctl/pkg/talos/talostest"
 )
 
-// The lines are those of etcd 3.6, which Talos has log in JSON.
+// The lines are from etcd 3.6, which Talos configures to log in JSON.
 const (
 	fullDisk   = `{"level":"fatal","ts":"2026-12-22T04:24:51.145Z","caller":"etcdserver/raft.go:257","msg":"failed to save Raft hard state and entries","error":"write 0.wal: no space left on device","stacktrace":"a\nb"}` + "\n"
 	lostLog    = `{"level":"panic","ts":"2026-12-22T04:24:51.145Z","logger":"raft","msg":"tocommit(16) is out of range [lastIndex(0)]"}` + "\npanic: tocommit(16) is out of range\n\ngoroutine 1 [running]:\n"
@@ -20,10 +20,10 @@ const (
 	chatter    = `{"level":"info","ts":"2026-12-22T04:24:53.145Z","msg":"starting an etcd server"}` + "\n"
 )
 
-// restarts is Talos's last event of an etcd that ends by itself.
+// restarts is the last Talos service event after etcd exits unexpectedly.
 const restarts = `Error running Containerd(etcd), going to restart forever: task "etcd" failed: exit code 1`
 
-func TestWhyEtcdIsIll(t *testing.T) {
+func TestReadEtcdError(t *testing.T) {
 	for _, tt := range []struct {
 		name, state, event, log string
 		want                    cluster.Fact[string]

@@ -41,8 +41,8 @@ import (
 
 var errEmpty = errors.New("the node returned an empty response")
 
-// one reads one resource by its ID.
-func one[T resource.Resource, V any](ns resource.Namespace, typ resource.Type, id resource.ID, convert func(T) V) func(context.Context, *connection) (V, error) {
+// getResource returns a function that reads one resource by ID and converts it.
+func getResource[T resource.Resource, V any](ns resource.Namespace, typ resource.Type, id resource.ID, convert func(T) V) func(context.Context, *connection) (V, error) {
 	return func(ctx context.Context, c *connection) (v V, err error) {
 		r, err := safe.StateGet[T](ctx, c.COSI, resource.NewMetadata(ns, typ, id, resource.VersionUndefined))
 		if err != nil {
@@ -52,8 +52,8 @@ func one[T resource.Resource, V any](ns resource.Namespace, typ resource.Type, i
 	}
 }
 
-// all reads all resources of a type.
-func all[T resource.Resource, V any](ns resource.Namespace, typ resource.Type, convert func(T) V) func(context.Context, *connection) ([]V, error) {
+// listResources returns a function that reads and converts all resources of a type.
+func listResources[T resource.Resource, V any](ns resource.Namespace, typ resource.Type, convert func(T) V) func(context.Context, *connection) ([]V, error) {
 	return func(ctx context.Context, c *connection) ([]V, error) {
 		found, err := safe.StateList[T](ctx, c.COSI, resource.NewMetadata(ns, typ, "", resource.VersionUndefined))
 		if err != nil {
@@ -67,12 +67,13 @@ func all[T resource.Resource, V any](ns resource.Namespace, typ resource.Type, c
 	}
 }
 
-// readID asks for the node's identity, the same that discovery has.
-var readID = one(clusterres.NamespaceName, clusterres.IdentityType, clusterres.LocalIdentity,
+// readID reads the node ID, which is also the node's ID in Talos discovery.
+var readID = getResource(clusterres.NamespaceName, clusterres.IdentityType, clusterres.LocalIdentity,
 	func(r *clusterres.Identity) string { return r.TypedSpec().NodeID })
 
-// first returns the message of the one node that was asked. With an error it is nil, and its getters return nothing.
-func first[M any, R interface{ GetMessages() []M }](resp R, err error) (message M, _ error) {
+// firstMessage returns the message of the single node in a response. On error, the message is nil, and its
+// getters return zero values.
+func firstMessage[M any, R interface{ GetMessages() []M }](resp R, err error) (message M, _ error) {
 	switch {
 	case err != nil:
 		return message, err
@@ -82,14 +83,14 @@ func first[M any, R interface{ GetMessages() []M }](resp R, err error) (message 
 	return resp.GetMessages()[0], nil
 }
 
-// readHostname reads the kernel's host name, which the owner of a VIP writes into its election key.
+// readHostname reads the kernel's hostname, which a node stores in its VIP election key.
 func readHostname(ctx context.Context, c *connection) (string, error) {
-	m, err := first(talosclient.FilterMessages(c.MachineClient.Hostname(ctx, &emptypb.Empty{})))
+	m, err := firstMessage(talosclient.FilterMessages(c.MachineClient.Hostname(ctx, &emptypb.Empty{})))
 	return m.GetHostname(), err
 }
 
-// configuredVIPs returns the addresses that Talos excludes from what etcd advertises: exactly the VIPs.
-// os:reader can read them there, but not in the machine configuration.
+// configuredVIPs returns the addresses that Talos excludes from etcd's advertised addresses, which are
+// exactly the VIPs. The os:reader role can read this list, but not the machine configuration.
 func configuredVIPs(r *etcd.Config) []netip.Addr {
 	vips := []netip.Addr{}
 	for _, s := range r.TypedSpec().AdvertiseExcludeSubnets {
@@ -102,8 +103,9 @@ func configuredVIPs(r *etcd.Config) []netip.Addr {
 	return vips
 }
 
-// readSpec reads a resource whose protobuf differs between releases of Talos, or is unknown to the
-// machinery of Talos 1.13. It uses the YAML that talosctl prints. changed is by the node's clock.
+// readSpec decodes a resource from the YAML that talosctl prints. It is for resources whose protobuf differs
+// between Talos releases or is unknown to the Talos 1.13 machinery. The time of the last change is on the
+// node's clock.
 func readSpec[S any](ctx context.Context, c *connection, ns resource.Namespace, typ resource.Type, id resource.ID) (spec S, changed time.Time, err error) {
 	found, err := c.COSI.Get(ctx, resource.NewMetadata(ns, typ, id, resource.VersionUndefined), state.WithGetUnmarshalOptions(state.WithSkipProtobufUnmarshal()))
 	if err != nil {
@@ -117,7 +119,8 @@ func readSpec[S any](ctx context.Context, c *connection, ns resource.Namespace, 
 	return spec, found.Metadata().Updated(), err
 }
 
-// etcdArgument is the value of a flag: one up to Talos 1.12, a list from 1.13 on.
+// etcdArgument is the value of an etcd flag. Talos 1.12 and earlier store a string, and later releases store
+// a list.
 type etcdArgument struct{ values []string }
 
 func (a *etcdArgument) UnmarshalYAML(node *yaml.Node) error {
@@ -131,7 +134,8 @@ func (a *etcdArgument) UnmarshalYAML(node *yaml.Node) error {
 	return err
 }
 
-// readEtcdConfig uses the last value of each argument, as etcd does.
+// readEtcdConfig reads the advertised subnets and extra arguments of etcd. Like etcd, it uses the last value
+// of a repeated argument.
 func readEtcdConfig(ctx context.Context, c *connection) (cluster.EtcdConfig, error) {
 	spec, changed, err := readSpec[struct {
 		AdvertiseValidSubnets []string                `yaml:"advertiseValidSubnets"`
@@ -149,9 +153,9 @@ func readEtcdConfig(ctx context.Context, c *connection) (cluster.EtcdConfig, err
 	return config, err
 }
 
-// readPeers reads the node's connections, and keeps those between etcd's peers.
+// readPeers reads the node's TCP connections to and from the etcd peer port.
 func readPeers(ctx context.Context, c *connection) ([]cluster.Connection, error) {
-	m, err := first(c.Netstat(ctx, &machineapi.NetstatRequest{
+	m, err := firstMessage(c.Netstat(ctx, &machineapi.NetstatRequest{
 		Filter:  machineapi.NetstatRequest_CONNECTED,
 		Feature: &machineapi.NetstatRequest_Feature{},
 		L4Proto: &machineapi.NetstatRequest_L4Proto{Tcp: true, Tcp6: true},
@@ -177,16 +181,16 @@ func addrPort(ip string, port uint32) netip.AddrPort {
 	return netip.AddrPortFrom(addr.Unmap(), uint16(port)) //nolint:gosec // a port
 }
 
-// readEndpoint reads the cluster's endpoint: the first of KubePrism's endpoints (Talos v1.14.0
-// internal/app/machined/pkg/controllers/k8s/kubeprism_endpoints.go). os:reader may not read the machine
-// configuration.
+// readEndpoint reads the cluster endpoint, which is the first KubePrism endpoint (Talos v1.14.0
+// internal/app/machined/pkg/controllers/k8s/kubeprism_endpoints.go). The os:reader role cannot read it from
+// the machine configuration.
 func readEndpoint(ctx context.Context, c *connection) (string, error) {
 	found, err := safe.StateGet[*k8s.KubePrismEndpoints](ctx, c.COSI, k8s.NewKubePrismEndpoints(k8s.NamespaceName, k8s.KubePrismEndpointsID).Metadata())
 	if err == nil && len(found.TypedSpec().Endpoints) > 0 {
 		first := found.TypedSpec().Endpoints[0]
 		return "https://" + net.JoinHostPort(first.Host, strconv.Itoa(int(first.Port))), nil
 	}
-	// Unless configured otherwise, the kube-apiserver issues service account tokens in that name.
+	// By default, the service account issuer is the cluster endpoint.
 	return readAPIServerArg(ctx, c, "service-account-issuer")
 }
 
@@ -208,7 +212,7 @@ func readAPIServerArg(ctx context.Context, c *connection, name string) (string, 
 	var spec struct {
 		Spec struct{ Containers []struct{ Command []string } }
 	}
-	if err := viaJSON(pod.TypedSpec().Pod, &spec); err != nil {
+	if err := convertViaJSON(pod.TypedSpec().Pod, &spec); err != nil {
 		return "", err
 	}
 	for _, container := range spec.Spec.Containers {
@@ -218,7 +222,7 @@ func readAPIServerArg(ctx context.Context, c *connection, name string) (string, 
 			}
 		}
 	}
-	return "", missing(cluster.Absent, "kube-apiserver has no --"+name+" argument")
+	return "", newMissingError(cluster.Absent, "kube-apiserver has no --"+name+" argument")
 }
 
 func readKubePrism(ctx context.Context, c *connection) (bool, error) {
@@ -229,10 +233,10 @@ func readKubePrism(ctx context.Context, c *connection) (bool, error) {
 	return err == nil, err
 }
 
-// linksWith returns the links for which the machine configuration enables that kernel parameter: eth0.100
-// for proc.sys.net.ipv4.conf.eth0/100.proxy_arp_pvlan.
-func linksWith(ctx context.Context, c *connection, parameter string) ([]string, error) {
-	links, err := all(runtime.NamespaceName, runtime.KernelParamStatusType, func(r *runtime.KernelParamStatus) string {
+// linksWithSysctl returns the interfaces for which the machine configuration enables a kernel parameter. For
+// example, proc.sys.net.ipv4.conf.eth0/100.proxy_arp_pvlan yields eth0.100.
+func linksWithSysctl(ctx context.Context, c *connection, parameter string) ([]string, error) {
+	links, err := listResources(runtime.NamespaceName, runtime.KernelParamStatusType, func(r *runtime.KernelParamStatus) string {
 		of, name := path.Split((&kernelparams.Param{Key: r.Metadata().ID()}).Path())
 		if name != parameter || r.TypedSpec().Current != "1" {
 			return ""
@@ -242,26 +246,26 @@ func linksWith(ctx context.Context, c *connection, parameter string) ([]string, 
 	return slices.DeleteFunc(links, func(link string) bool { return link == "" }), err
 }
 
-// ofKubernetesNode reads what Kubernetes says of the node.
-func ofKubernetesNode(convert func(*k8s.NodeStatus) bool) func(context.Context, *connection) (bool, error) {
+// nodeStatusFlag returns a function that reads one flag of the node's Kubernetes status.
+func nodeStatusFlag(convert func(*k8s.NodeStatus) bool) func(context.Context, *connection) (bool, error) {
 	return func(ctx context.Context, c *connection) (bool, error) {
-		own, err := all(k8s.NamespaceName, k8s.NodeStatusType, convert)(ctx, c)
+		own, err := listResources(k8s.NamespaceName, k8s.NodeStatusType, convert)(ctx, c)
 		if err != nil {
 			return false, err
 		}
 		if len(own) == 0 {
-			return false, missing(cluster.Absent, "Kubernetes has not reported the node's status yet")
+			return false, newMissingError(cluster.Absent, "Kubernetes has not reported the node's status yet")
 		}
 		return own[0], nil
 	}
 }
 
 func readVersion(ctx context.Context, c *connection) (cluster.Version, error) {
-	m, err := first(c.Version(ctx))
+	m, err := firstMessage(c.Version(ctx))
 	return cluster.Version{Tag: m.GetVersion().GetTag(), Platform: m.GetPlatform().GetName(), Mode: m.GetPlatform().GetMode()}, err
 }
 
-func stage(r *runtime.MachineStatus) cluster.Stage {
+func describeStage(r *runtime.MachineStatus) cluster.Stage {
 	spec := r.TypedSpec()
 	stage := cluster.Stage{Stage: spec.Stage.String(), Ready: spec.Status.Ready}
 	for _, unmet := range spec.Status.UnmetConditions {
@@ -277,23 +281,23 @@ func readBootID(ctx context.Context, c *connection) (string, error) {
 	return spec.BootID, err
 }
 
-// readKernel calculates the uptime, which no call returns: the total time of all processors, divided by
-// their number (proc_stat(5)).
+// readKernel reads the boot time and the uptime. No Talos API call returns the uptime, so it is computed as
+// the total CPU time divided by the number of CPUs (proc_stat(5)).
 func readKernel(ctx context.Context, c *connection) (cluster.Kernel, error) {
-	stat, err := first(talosclient.FilterMessages(c.MachineClient.SystemStat(ctx, &emptypb.Empty{})))
+	stat, err := firstMessage(talosclient.FilterMessages(c.MachineClient.SystemStat(ctx, &emptypb.Empty{})))
 	if err != nil {
 		return cluster.Kernel{}, err
 	}
-	all, processors := stat.GetCpuTotal(), len(stat.GetCpu())
+	all, cpus := stat.GetCpuTotal(), len(stat.GetCpu())
 	seconds := all.GetUser() + all.GetNice() + all.GetSystem() + all.GetIdle() + all.GetIowait() + all.GetIrq() + all.GetSoftIrq() + all.GetSteal()
-	if seconds == 0 || processors == 0 || stat.GetBootTime() == 0 {
+	if seconds == 0 || cpus == 0 || stat.GetBootTime() == 0 {
 		return cluster.Kernel{}, errEmpty
 	}
-	return cluster.Kernel{BootedAt: time.Unix(int64(stat.GetBootTime()), 0).UTC(), Uptime: seconds / float64(processors)}, nil //nolint:gosec // a time
+	return cluster.Kernel{BootedAt: time.Unix(int64(stat.GetBootTime()), 0).UTC(), Uptime: seconds / float64(cpus)}, nil //nolint:gosec // a time
 }
 
 func readServices(ctx context.Context, c *connection) ([]cluster.Service, error) {
-	m, err := first(c.ServiceList(ctx))
+	m, err := firstMessage(c.ServiceList(ctx))
 	out := []cluster.Service{}
 	for _, s := range m.GetServices() {
 		out = append(out, describeService(s))
@@ -304,14 +308,14 @@ func readServices(ctx context.Context, c *connection) ([]cluster.Service, error)
 func describeService(s *machineapi.ServiceInfo) cluster.Service {
 	h := s.GetHealth()
 	service := cluster.Service{ID: s.GetId(), State: s.GetState(), Healthy: h.GetHealthy(), HealthKnown: h != nil && !h.GetUnknown()}
-	before := ""
-	for _, e := range s.GetEvents().GetEvents() { // the oldest first; health has events of its own
+	previousState := ""
+	for _, e := range s.GetEvents().GetEvents() { // oldest first; health changes are events too
 		state := e.GetState()
-		endedByItself := before == "Running" && state == "Waiting" // one that is told to stop would be Stopping first
-		if endedByItself && e.GetTs() != nil {
+		exitedUnexpectedly := previousState == "Running" && state == "Waiting" // a requested stop would pass through Stopping
+		if exitedUnexpectedly && e.GetTs() != nil {
 			service.EndedAt += cluster.TimesOf(e.GetTs().AsTime())
 		}
-		before = state
+		previousState = state
 		if state != s.GetState() {
 			service.Since, service.Why = time.Time{}, ""
 			continue
@@ -326,24 +330,24 @@ func describeService(s *machineapi.ServiceInfo) cluster.Service {
 	return service
 }
 
-// ofItsEtcd translates an error of the node's etcd. Talos passes it on unchanged, so that it looks as if
-// the node itself had refused or not answered.
-func ofItsEtcd(err error) error {
-	said, ok := status.FromError(err)
-	message := text.OneLine(said.Message())
+// classifyEtcdError attributes an error to the node's etcd member. Talos passes such errors on unchanged, so
+// they would otherwise look like a refusal or timeout of the node itself.
+func classifyEtcdError(err error) error {
+	grpcStatus, ok := status.FromError(err)
+	message := text.OneLine(grpcStatus.Message())
 	switch of := strings.Index(message, "etcdserver: "); {
-	case errors.Is(err, context.DeadlineExceeded) || said.Code() == codes.DeadlineExceeded:
-		return missing(cluster.Silent, "the etcd request timed out")
+	case errors.Is(err, context.DeadlineExceeded) || grpcStatus.Code() == codes.DeadlineExceeded:
+		return newMissingError(cluster.Silent, "the etcd request timed out")
 	case ok && of >= 0:
-		return missing(cluster.Failed, message[of:])
+		return newMissingError(cluster.Failed, message[of:])
 	case ok && strings.Contains(message, ":"+strconv.Itoa(constants.EtcdClientPort)):
-		return missing(cluster.Absent, "etcd is not running (connection failed)")
+		return newMissingError(cluster.Absent, "etcd is not running (connection failed)")
 	default:
 		return err
 	}
 }
 
-// memberID formats an etcd ID as talosctl does; 0 means none.
+// memberID formats an etcd member ID as talosctl does. It returns "" for 0.
 func memberID(id uint64) string {
 	if id == 0 {
 		return ""
@@ -351,10 +355,10 @@ func memberID(id uint64) string {
 	return fmt.Sprintf("%016x", id)
 }
 
-// readMembers asks the node's own etcd. Without QueryLocal, Talos asks any member, and the views of the
-// nodes could not be compared.
+// readMembers reads the member list from the node's own etcd member. Without QueryLocal, Talos would query
+// any member, and the nodes' lists could not be compared.
 func readMembers(ctx context.Context, c *connection) ([]cluster.Member, error) {
-	list, err := first(c.EtcdMemberList(ctx, &machineapi.EtcdMemberListRequest{QueryLocal: true}))
+	list, err := firstMessage(c.EtcdMemberList(ctx, &machineapi.EtcdMemberListRequest{QueryLocal: true}))
 	out := []cluster.Member{}
 	for _, m := range list.GetMembers() {
 		out = append(out, cluster.Member{ID: memberID(m.GetId()), Hostname: m.GetHostname(), PeerURLs: m.GetPeerUrls(), ClientURLs: m.GetClientUrls(), Learner: m.GetIsLearner()})
@@ -363,7 +367,7 @@ func readMembers(ctx context.Context, c *connection) ([]cluster.Member, error) {
 }
 
 func readEtcd(ctx context.Context, c *connection) (cluster.EtcdStatus, error) {
-	m, err := first(c.EtcdStatus(ctx))
+	m, err := firstMessage(c.EtcdStatus(ctx))
 	s := m.GetMemberStatus()
 	if err != nil || s == nil {
 		return cluster.EtcdStatus{}, cmp.Or(err, errEmpty)
@@ -372,9 +376,9 @@ func readEtcd(ctx context.Context, c *connection) (cluster.EtcdStatus, error) {
 		MemberID: memberID(s.GetMemberId()), Leader: memberID(s.GetLeader()), Term: s.GetRaftTerm(), Index: s.GetRaftIndex(), AppliedIndex: s.GetRaftAppliedIndex(),
 		DBSize: s.GetDbSize(), DBInUse: s.GetDbSizeInUse(), Learner: s.GetIsLearner(), Version: s.GetProtocolVersion(),
 	}
-	// Every member lists the alarms of all among its errors, as "memberID:14110624312194729768
-	// alarm:NOSPACE" (etcd v3.6.12 server/etcdserver/api/v3rpc/maintenance.go). There are one or two
-	// spaces, because the text form of protobuf varies between builds (internal/detrand).
+	// Each member reports the alarms of all members as errors, in the form "memberID:14110624312194729768
+	// alarm:NOSPACE" (etcd v3.6.12 server/etcdserver/api/v3rpc/maintenance.go). The separator is one or two
+	// spaces, because the protobuf text format varies between builds (internal/detrand).
 	for _, text := range s.GetErrors() {
 		id, kind, ok := strings.Cut(strings.TrimPrefix(text, "memberID:"), " ")
 		kind, isAlarm := strings.CutPrefix(strings.TrimSpace(kind), "alarm:")
@@ -388,7 +392,7 @@ func readEtcd(ctx context.Context, c *connection) (cluster.EtcdStatus, error) {
 }
 
 func readAlarms(ctx context.Context, c *connection) ([]cluster.Alarm, error) {
-	list, err := first(c.EtcdAlarmList(ctx))
+	list, err := firstMessage(c.EtcdAlarmList(ctx))
 	out := []cluster.Alarm{}
 	for _, a := range list.GetMemberAlarms() {
 		if a.GetAlarm() != machineapi.EtcdMemberAlarm_NONE {
@@ -398,14 +402,14 @@ func readAlarms(ctx context.Context, c *connection) ([]cluster.Alarm, error) {
 	return out, err
 }
 
-// readCampaigns returns the links on which the node campaigns for a VIP or has one: during that time, the
-// VIP operator keeps a finalizer "vip/LINK" on the kubelet's lifecycle (Talos v1.13.9,
+// readCampaigns returns the interfaces on which the node owns a VIP or is in its election. For each, the VIP
+// operator keeps the finalizer "vip/LINK" on the kubelet lifecycle resource (Talos v1.13.9,
 // internal/app/machined/pkg/controllers/network/operator/vip.go).
 func readCampaigns(ctx context.Context, c *connection) ([]string, error) {
 	links := []string{}
 	r, err := safe.StateGet[*k8s.KubeletLifecycle](ctx, c.COSI, k8s.NewKubeletLifecycle(k8s.NamespaceName, k8s.KubeletLifecycleID).Metadata())
 	switch {
-	case state.IsNotFoundError(err): // then the node may not campaign
+	case state.IsNotFoundError(err): // without this resource, the node cannot join an election
 		return links, nil
 	case err != nil:
 		return nil, err
@@ -421,13 +425,13 @@ func readCampaigns(ctx context.Context, c *connection) ([]string, error) {
 	return links, nil
 }
 
-// readTimeServers returns the time servers that the node uses, whether from its configuration, DHCP or
-// Talos's default.
-var readTimeServers = one(network.NamespaceName, network.TimeServerStatusType, network.TimeServerID,
+// readTimeServers reads the node's time servers, which come from its configuration, DHCP or the Talos
+// default.
+var readTimeServers = getResource(network.NamespaceName, network.TimeServerStatusType, network.TimeServerID,
 	func(r *network.TimeServerStatus) []string { return append([]string{}, r.TypedSpec().NTPServers...) })
 
 func readTimeSync(ctx context.Context, c *connection) (cluster.TimeSync, error) {
-	disabled, err := one(v1alpha1.NamespaceName, timeres.StatusType, timeres.StatusID,
+	disabled, err := getResource(v1alpha1.NamespaceName, timeres.StatusType, timeres.StatusID,
 		func(r *timeres.Status) bool { return r.TypedSpec().SyncDisabled })(ctx, c)
 	if err != nil {
 		return cluster.TimeSync{}, err
@@ -436,60 +440,60 @@ func readTimeSync(ctx context.Context, c *connection) (cluster.TimeSync, error) 
 	return cluster.TimeSync{Disabled: disabled, Servers: servers}, err
 }
 
-// nextServerAfter is how long a time server may take before the node is asked to try the next one as well.
-const nextServerAfter = 500 * time.Millisecond
+// nextServerDelay is the time to wait for one time server before also trying the next.
+const nextServerDelay = 500 * time.Millisecond
 
-// readClock has the node ask its time servers until one answers: otherwise Talos does not return the
-// node's time.
+// readClock measures the node's clock offset. Talos returns the node's time only along with the response of a
+// time server, so readClock tries each server until one responds.
 func readClock(ctx context.Context, c *connection) (cluster.Clock, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	servers, err := readTimeServers(ctx, c)
 	if err != nil || len(servers) == 0 {
-		return askClock(ctx, c, "")
+		return measureClock(ctx, c, "")
 	}
-	type answer struct {
+	type result struct {
 		clock cluster.Clock
 		err   error
 	}
-	answers := make(chan answer, len(servers))
+	results := make(chan result, len(servers))
 	for i, server := range servers {
 		go func() {
-			_ = pause.For(ctx, time.Duration(i)*nextServerAfter)
-			clock, err := askClock(ctx, c, server)
-			answers <- answer{clock, err}
+			_ = pause.For(ctx, time.Duration(i)*nextServerDelay)
+			clock, err := measureClock(ctx, c, server)
+			results <- result{clock, err}
 		}()
 	}
-	var last answer
+	var last result
 	for range servers {
-		if last = <-answers; last.err == nil {
+		if last = <-results; last.err == nil {
 			break
 		}
 	}
 	return last.clock, last.err
 }
 
-// askClock has the node ask that time server, or the first of its configuration if server is "". The time
-// in the answer counts as that of the middle of the call. The node reads its clock later than that, which
-// Error still covers.
-func askClock(ctx context.Context, c *connection, server string) (cluster.Clock, error) {
-	ask := func() (*timeapi.TimeResponse, error) { return c.TimeClient.Time(ctx, &emptypb.Empty{}) }
+// measureClock makes the node query a time server, or its first configured server if server is "". The node's
+// time is compared with the midpoint of the call. The node reads its clock later than that, but within
+// Clock.Error.
+func measureClock(ctx context.Context, c *connection, server string) (cluster.Clock, error) {
+	request := func() (*timeapi.TimeResponse, error) { return c.TimeClient.Time(ctx, &emptypb.Empty{}) }
 	if server != "" {
-		ask = func() (*timeapi.TimeResponse, error) {
+		request = func() (*timeapi.TimeResponse, error) {
 			return c.TimeClient.TimeCheck(ctx, &timeapi.TimeRequest{Server: server})
 		}
 	}
-	asked := time.Now()
-	m, err := first(talosclient.FilterMessages(ask()))
-	took := time.Since(asked)
+	started := time.Now()
+	m, err := firstMessage(talosclient.FilterMessages(request()))
+	took := time.Since(started)
 	if err != nil || m.GetLocaltime() == nil {
 		return cluster.Clock{}, cmp.Or(err, errEmpty)
 	}
-	return cluster.Clock{Ahead: m.GetLocaltime().AsTime().Sub(asked.Add(took / 2)).Seconds(), Error: (took / 2).Seconds()}, nil
+	return cluster.Clock{Ahead: m.GetLocaltime().AsTime().Sub(started.Add(took / 2)).Seconds(), Error: (took / 2).Seconds()}, nil
 }
 
 func readLinks(ctx context.Context, c *connection) ([]cluster.Link, error) {
-	list, err := all(network.NamespaceName, network.LinkStatusType, func(r *network.LinkStatus) *network.LinkStatus { return r })(ctx, c)
+	list, err := listResources(network.NamespaceName, network.LinkStatusType, func(r *network.LinkStatus) *network.LinkStatus { return r })(ctx, c)
 	names := map[uint32]string{}
 	for _, l := range list {
 		names[l.TypedSpec().Index] = l.Metadata().ID()
@@ -504,9 +508,9 @@ func readLinks(ctx context.Context, c *connection) ([]cluster.Link, error) {
 	return links, err
 }
 
-// readStaticPod finds the kube-apiserver's pod, as the kubelet reported it to Talos.
+// readStaticPod reads the status of the kube-apiserver pod, which the kubelet reports to Talos.
 func readStaticPod(ctx context.Context, c *connection) (cluster.APIServerPod, error) {
-	pods, err := all(k8s.NamespaceName, k8s.StaticPodStatusType, func(r *k8s.StaticPodStatus) *k8s.StaticPodStatus { return r })(ctx, c)
+	pods, err := listResources(k8s.NamespaceName, k8s.StaticPodStatusType, func(r *k8s.StaticPodStatus) *k8s.StaticPodStatus { return r })(ctx, c)
 	if err != nil {
 		return cluster.APIServerPod{}, err
 	}
@@ -515,10 +519,10 @@ func readStaticPod(ctx context.Context, c *connection) (cluster.APIServerPod, er
 			return describePod(p.TypedSpec().PodStatus), nil
 		}
 	}
-	return cluster.APIServerPod{}, missing(cluster.Absent, "the kubelet reports no kube-apiserver pod")
+	return cluster.APIServerPod{}, newMissingError(cluster.Absent, "the kubelet reports no kube-apiserver pod")
 }
 
-// describePod reads the PodStatus of a kube-apiserver, as Kubernetes writes it.
+// describePod converts the Kubernetes PodStatus of a kube-apiserver.
 func describePod(podStatus map[string]any) (pod cluster.APIServerPod) {
 	var status struct {
 		Phase             string
@@ -535,12 +539,14 @@ func describePod(podStatus map[string]any) (pod cluster.APIServerPod) {
 			}
 		}
 	}
-	_ = viaJSON(podStatus, &status) // fields of another type stay zero
+	_ = convertViaJSON(podStatus, &status) // fields of an unexpected type stay zero
 	pod.Phase = status.Phase
 	for _, c := range status.Conditions {
-		pod.Ready = pod.Ready || c.Type == "Ready" && c.Status == "True"
+		if c.Type == "Ready" && c.Status == "True" {
+			pod.Ready = true
+		}
 	}
-	for _, c := range status.ContainerStatuses { // there is one
+	for _, c := range status.ContainerStatuses { // the pod has one container
 		ended := c.LastState.Terminated
 		pod.Restarts, pod.StartedAt = c.RestartCount, c.State.Running.StartedAt
 		pod.Ended = cluster.ContainerEnd{Reason: ended.Reason, ExitCode: ended.ExitCode, StartedAt: ended.StartedAt, At: ended.FinishedAt}
@@ -548,8 +554,8 @@ func describePod(podStatus map[string]any) (pod cluster.APIServerPod) {
 	return pod
 }
 
-// viaJSON copies a value into one of another type with the same JSON.
-func viaJSON(from, to any) error {
+// convertViaJSON converts a value to another type by encoding and decoding it as JSON.
+func convertViaJSON(from, to any) error {
 	data, err := json.Marshal(from)
 	if err != nil {
 		return err

@@ -8,24 +8,24 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// leaderPause is the time between two questions for the leader. An election takes a second or more.
-const leaderPause = 500 * time.Millisecond
+// leaderPollInterval is the delay between two queries for the etcd leader. An election takes at least a
+// second.
+const leaderPollInterval = 500 * time.Millisecond
 
-// Leaders reports the ID of the member that leads etcd, as the node's own member knows it: first the
-// current one, then each new one. It returns when ctx has ended, or with the reason why the node does not
-// answer.
+// Leaders polls the node's etcd member, and calls report with the member ID of the current leader and of each
+// new leader. It returns when ctx is done or a query fails.
 func (c *Client) Leaders(ctx context.Context, n cluster.Node, report func(member string)) error {
-	conn, ctx, err := c.reach(ctx, n)
+	conn, ctx, err := c.connectToNode(ctx, n)
 	if err != nil {
 		return err
 	}
 	defer func() { _ = conn.Close() }()
-	for last := ""; ctx.Err() == nil; _ = pause.For(ctx, leaderPause) {
-		asked, cancel := context.WithTimeout(ctx, c.cfg.Timeout)
-		status, err := readEtcd(asked, conn)
+	for last := ""; ctx.Err() == nil; _ = pause.For(ctx, leaderPollInterval) {
+		queryCtx, cancel := context.WithTimeout(ctx, c.cfg.Timeout)
+		status, err := readEtcd(queryCtx, conn)
 		cancel()
 		if err != nil {
-			return conn.explain(err)
+			return conn.classifyError(err)
 		}
 		if status.Leader != "" && status.Leader != last {
 			last = status.Leader

@@ -14,23 +14,23 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// NodeClient acts on one node. Each call has the client's timeout, and one that changes anything is sent
-// only once. If the machine at the node's address reports the ID of another one, the call is not sent.
+// NodeClient performs actions on one node. Each call is limited by the client's timeout and is never retried.
+// A call is not sent if the machine at the node's address reports a different node ID.
 type NodeClient struct {
 	client *Client
 	node   cluster.Node
 }
 
-// Node returns a client for a node of a snapshot. If the node has no known address of its own, every call
-// returns an error that says so.
+// Node returns a client for a node in a snapshot. If the node has no known address, every call returns an
+// error.
 func (c *Client) Node(n cluster.Node) *NodeClient { return &NodeClient{client: c, node: n} }
 
-// CallError is a refused or failed call to a node.
+// CallError is returned when a call to a node fails or is rejected.
 type CallError struct {
 	Node string
-	Call string // what was asked for, such as "reboot"
+	Call string // the requested action, such as "reboot"
 	Err  error
-	// Unsure says that the node may have received the call and acted on it.
+	// Unsure reports whether the node may have executed the call despite the error.
 	Unsure bool
 	hint   string
 }
@@ -38,10 +38,10 @@ type CallError struct {
 func (e *CallError) Error() string { return fmt.Sprintf("%s on %s: %v", e.Call, e.Node, e.Err) }
 func (e *CallError) Unwrap() error { return e.Err }
 
-// Hint says what to try, or is "".
+// Hint returns a suggestion for fixing the error, or "".
 func (e *CallError) Hint() string { return e.hint }
 
-// HintCommand returns the command with which Hint ends, if any.
+// HintCommand returns the command at the end of Hint, or "" if there is none.
 func (e *CallError) HintCommand() string {
 	_, command, _ := strings.Cut(e.hint, ": ")
 	return command
@@ -53,8 +53,9 @@ var rebootModes = map[string]machineapi.RebootRequest_Mode{
 	"force":      machineapi.RebootRequest_FORCE,
 }
 
-// Reboot asks for a reboot: "default", "powercycle" (without kexec, but just as graceful) or "force".
-// Talos before 1.12 silently treats force as default. A nil error means only that the node has accepted.
+// Reboot requests a reboot in the mode "default", "powercycle" (graceful, but without kexec) or "force".
+// Talos releases before 1.12 silently treat "force" as "default". A nil error means only that the node
+// accepted the request.
 func (n *NodeClient) Reboot(ctx context.Context, mode string) error {
 	m, ok := rebootModes[mode]
 	if !ok {
@@ -65,14 +66,14 @@ func (n *NodeClient) Reboot(ctx context.Context, mode string) error {
 	})
 }
 
-// Shutdown asks the node to stop its workloads and power off. A nil error means only that the node has
-// accepted.
+// Shutdown requests that the node stop its workloads and power off. A nil error means only that the node
+// accepted the request.
 func (n *NodeClient) Shutdown(ctx context.Context) error {
 	return n.call(ctx, "shutdown", func(ctx context.Context, c *connection) error { return c.Shutdown(ctx) })
 }
 
-// ForfeitLeadership has the node's etcd pass the leadership to another member. If it does not lead,
-// nothing happens. It requires the role os:admin.
+// ForfeitLeadership makes the node's etcd member transfer leadership to another member. It does nothing if
+// the member is not the leader. It requires the os:admin role.
 func (n *NodeClient) ForfeitLeadership(ctx context.Context) error {
 	return n.call(ctx, "etcd leadership transfer", func(ctx context.Context, c *connection) error {
 		_, err := c.EtcdForfeitLeadership(ctx, &machineapi.EtcdForfeitLeadershipRequest{})
@@ -89,21 +90,21 @@ func (n *NodeClient) RestartService(ctx context.Context, id string) error {
 	})
 }
 
-// call checks that it speaks to the right machine, and then sends the call once.
-func (n *NodeClient) call(ctx context.Context, what string, do func(context.Context, *connection) error) error {
+// call verifies the node's identity and then sends the request once.
+func (n *NodeClient) call(ctx context.Context, action string, do func(context.Context, *connection) error) error {
 	ctx, cancel := context.WithTimeout(ctx, n.client.cfg.Timeout)
 	defer cancel()
-	conn, ctx, err := n.client.reach(ctx, n.node)
+	conn, ctx, err := n.client.connectToNode(ctx, n.node)
 	if err != nil {
-		return &CallError{Node: n.node.Name, Call: what, Err: err, hint: "check the status of the nodes: vipctl owner -o wide"}
+		return &CallError{Node: n.node.Name, Call: action, Err: err, hint: "check the status of the nodes: vipctl owner -o wide"}
 	}
 	defer func() { _ = conn.Close() }()
 	err = do(ctx, conn)
 	if err == nil {
 		return nil
 	}
-	failed := &CallError{Node: n.node.Name, Call: what, Err: conn.explain(err)}
-	failed.Unsure = silent(failed.Err)
+	failed := &CallError{Node: n.node.Name, Call: action, Err: conn.classifyError(err)}
+	failed.Unsure = isNoResponse(failed.Err)
 	switch {
 	case status.Code(err) == codes.PermissionDenied:
 		failed.hint = "the os:operator or os:admin role is required. Create a talosconfig with the role and pass it with --talosconfig: talosctl -n NODE config new FILE --roles os:operator"
@@ -113,9 +114,9 @@ func (n *NodeClient) call(ctx context.Context, what string, do func(context.Cont
 	return failed
 }
 
-// reach connects to a node of a snapshot, and checks that it is still the same machine.
-func (c *Client) reach(ctx context.Context, n cluster.Node) (*connection, context.Context, error) {
-	way, err := c.to(n)
+// connectToNode connects to a node in a snapshot, and verifies that the node ID has not changed.
+func (c *Client) connectToNode(ctx context.Context, n cluster.Node) (*connection, context.Context, error) {
+	way, err := c.routeTo(n)
 	if err != nil {
 		return nil, ctx, err
 	}
@@ -123,19 +124,19 @@ func (c *Client) reach(ctx context.Context, n cluster.Node) (*connection, contex
 	if err != nil {
 		return nil, ctx, err
 	}
-	asked, cancel := context.WithTimeout(ctx, c.cfg.Timeout/2) // connecting had the other half
+	queryCtx, cancel := context.WithTimeout(ctx, c.cfg.Timeout/2) // open used the other half
 	defer cancel()
-	id, err := readID(asked, conn)
-	err = conn.explain(err)
+	id, err := readID(queryCtx, conn)
+	err = conn.classifyError(err)
 	isOther := n.ID != "" && id != "" && id != n.ID
 	if isOther {
 		err = errOtherMachine
 	}
-	if isOther || silent(err) {
+	if isOther || isNoResponse(err) {
 		_ = conn.Close()
 		return nil, ctx, err
 	}
-	return conn, ctx, nil // any other error is an answer too, such as that it does not report its ID
+	return conn, ctx, nil // tolerate other errors: the node responded, but did not report its ID
 }
 
 var errOtherMachine = errors.New("a different Talos machine now responds at the node's IP address")

@@ -18,10 +18,10 @@ import (
 	"github.com/vipctl/vipctl/pkg/talos/talostest"
 )
 
-// judged is cp-1 as a snapshot has it.
-var judged = cluster.Node{Name: "cp-1", ID: "id-of-cp-1", Addr: cp1}
+// snapshotNode is cp-1 as it appears in a snapshot.
+var snapshotNode = cluster.Node{Name: "cp-1", ID: "id-of-cp-1", Addr: cp1}
 
-func TestActingOnANode(t *testing.T) {
+func TestNodeActions(t *testing.T) {
 	reboot := func(mode string) func(*NodeClient, context.Context) error {
 		return func(n *NodeClient, ctx context.Context) error { return n.Reboot(ctx, mode) }
 	}
@@ -42,8 +42,8 @@ func TestActingOnANode(t *testing.T) {
 		do      func(*NodeClient, context.Context) error
 		arrange func(*talostest.Network, *talostest.Node)
 		done    string // on cp-1
-		err     string // part of it
-		hint    string // part of it
+		err     string // a substring of the error
+		hint    string // a substring of the hint
 		unsure  bool
 	}{
 		{"reboot", reboot("default"), nothing, "reboot DEFAULT", "", "", false},
@@ -92,7 +92,7 @@ func TestActingOnANode(t *testing.T) {
 			bubble(t, func(t *testing.T, w *talostest.Network) {
 				n, other := w.Node("cp-1", "10.5.0.2"), w.Node("cp-2", "10.5.0.3")
 				tt.arrange(w, n)
-				err := tt.do(client(t, w, "10.5.0.3").Node(judged), t.Context())
+				err := tt.do(client(t, w, "10.5.0.3").Node(snapshotNode), t.Context())
 				if text := errText(err); (err == nil) != (tt.err == "") || !strings.Contains(text, tt.err) || !strings.Contains(hint(err), tt.hint) || tt.hint == "" && hint(err) != "" {
 					t.Errorf("error %q, hint %q; want %q, %q", text, hint(err), tt.err, tt.hint)
 				}

@@ -14,20 +14,20 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// pastLines is how many lines of etcd's log are read for what happened lately, about 1 MB. A quiet etcd logs some 500 a day, but one
-// that is cut off for 40 s logs over 1000 slow requests.
+// pastLines is the number of etcd log lines to search for past events, about 1 MB. An idle member logs about
+// 500 lines a day, but a 40s partition produces over 1,000 lines about slow requests.
 const pastLines = 3000
 
-// ofRaft matches how raft reports that it has lost its leader or has a new one (node.go of go.etcd.io/raft v3.7.0).
-var ofRaft = regexp.MustCompile(`^raft\.node: \w+ (lost leader|elected leader|changed leader from) (\w+)`)
+// raftLeaderMessage matches the raft messages about a lost or new leader (node.go of go.etcd.io/raft v3.7.0).
+var raftLeaderMessage = regexp.MustCompile(`^raft\.node: \w+ (lost leader|elected leader|changed leader from) (\w+)`)
 
-// readPast finds in the log of a node's etcd what has happened since the node booted, and is over.
+// readPast returns the past events in the node's etcd log since the node booted.
 func readPast(ctx context.Context, c *connection) ([]cluster.Event, error) {
 	log, err := readEtcdLog(ctx, c, pastLines)
-	if err == nil && len(log) == 0 { // a node that forwards sends nothing for one that is off
-		err = missing(cluster.Silent, "the node returned no log")
+	if err == nil && len(log) == 0 { // a forwarding node returns an empty log if the target is down
+		err = newMissingError(cluster.Silent, "the node returned no log")
 	}
-	return pastOf(log), err
+	return parsePastEvents(log), err
 }
 
 const (
@@ -40,7 +40,7 @@ const (
 	transferTimeout = 2 * time.Second
 )
 
-// etcdLogEntry holds the fields of an etcd log line that pastOf uses.
+// etcdLogEntry holds the fields of an etcd log line that parsePastEvents uses.
 type etcdLogEntry struct {
 	TS           time.Time
 	Msg          string
@@ -64,8 +64,8 @@ type peerState struct {
 	lastEvent      int       // the index of the last PeerLost event, or -1
 }
 
-// pastOf extracts the events from an etcd log, which must start with the oldest line.
-func pastOf(log []byte) []cluster.Event {
+// parsePastEvents extracts the events from an etcd log, which must start with the oldest line.
+func parsePastEvents(log []byte) []cluster.Event {
 	parser := pastParser{peers: map[string]*peerState{}}
 	var run []byte // the lines since etcd last started
 	for line := range bytes.Lines(log) {
@@ -98,7 +98,7 @@ func (p *pastParser) trackLeader(at time.Time, message string) {
 		p.transferAt = at
 		return
 	}
-	match := ofRaft.FindStringSubmatch(message)
+	match := raftLeaderMessage.FindStringSubmatch(message)
 	if match == nil {
 		return
 	}
@@ -106,7 +106,7 @@ func (p *pastParser) trackLeader(at time.Time, message string) {
 		What:        cluster.LeaderLost,
 		From:        at,
 		To:          at,
-		Of:          loggedID(match[2]),
+		Of:          normalizeMemberID(match[2]),
 		Transferred: at.Sub(p.transferAt) < transferTimeout,
 	}
 	switch {
@@ -125,7 +125,7 @@ func (p *pastParser) trackLeader(at time.Time, message string) {
 // also probes a member that has been added but has not started yet. The messages are from
 // server/etcdserver/api/rafthttp of etcd v3.7.4.
 func (p *pastParser) trackPeer(at time.Time, entry etcdLogEntry) {
-	id := loggedID(cmp.Or(entry.RemotePeerID, entry.PeerID))
+	id := normalizeMemberID(cmp.Or(entry.RemotePeerID, entry.PeerID))
 	peer := p.peers[id]
 	if peer == nil {
 		peer = &peerState{lastEvent: -1}
@@ -139,9 +139,9 @@ func (p *pastParser) trackPeer(at time.Time, entry etcdLogEntry) {
 			p.recordLoss(id, at, "")
 		}
 		peer.starting, peer.disconnectedAt = false, time.Time{}
-	case peer.starting && refusal(entry.Error) == "":
+	case peer.starting && expiredCertError(entry.Error) == "":
 	case message == "prober detected unhealthy status":
-		p.recordLoss(id, at, refusal(entry.Error))
+		p.recordLoss(id, at, expiredCertError(entry.Error))
 	case strings.HasPrefix(message, "peer became inactive"), strings.HasPrefix(message, "lost TCP streaming"):
 		if peer.disconnectedAt.IsZero() {
 			peer.disconnectedAt = at
@@ -165,16 +165,17 @@ func (p *pastParser) recordLoss(id string, until time.Time, why string) {
 	p.events = append(p.events, cluster.Event{What: cluster.PeerLost, From: from, To: until, Of: id, Why: why})
 }
 
-// refusal is an error of etcd if that says that a certificate has expired, else "". A wrong clock looks the same.
-func refusal(err string) string {
+// expiredCertError returns err if that message reports an expired certificate, and "" otherwise. A wrong
+// clock causes the same message.
+func expiredCertError(err string) string {
 	if strings.Contains(err, "certificate") && strings.Contains(err, "expired") {
 		return err
 	}
 	return ""
 }
 
-// loggedID is an ID from the log of etcd, which leaves out zeros at its beginning.
-func loggedID(id string) string {
+// normalizeMemberID restores the leading zeros that etcd omits from member IDs in its log.
+func normalizeMemberID(id string) string {
 	number, _ := strconv.ParseUint(id, 16, 64)
 	return memberID(number)
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-func TestPastOf(t *testing.T) {
+func TestParsePastEvents(t *testing.T) {
 	at := func(second int) time.Time { return time.Date(2026, 12, 23, 3, 12, second, 0, time.UTC) }
 	line := func(second int, msg, more string) string {
 		return fmt.Sprintf("{\"level\":\"info\",\"ts\":%q,\"msg\":%q%s}\n", at(second).Format(time.RFC3339Nano), msg, more)
@@ -49,7 +49,7 @@ func TestPastOf(t *testing.T) {
 		{"it ended for lack of space", `{"level":"fatal","ts":"2026-12-23T03:12:00Z","msg":"failed to save Raft hard state and entries","error":"write 0.wal: no space left on device"}` + "\n" + line(5, "starting an etcd server", ""),
 			[]cluster.Event{{What: cluster.EtcdEnded, From: at(5), To: at(5), Of: "failed to save Raft hard state and entries: write 0.wal: no space left on device"}}},
 	} {
-		if got := pastOf([]byte(tt.log)); !reflect.DeepEqual(got, tt.want) {
+		if got := parsePastEvents([]byte(tt.log)); !reflect.DeepEqual(got, tt.want) {
 			t.Errorf("%s: %+v; want %+v", tt.name, got, tt.want)
 		}
 	}

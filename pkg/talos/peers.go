@@ -8,21 +8,23 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// peersPause is the time between two questions for a node's connections. The kernel resends after 0.2, 0.6 and 1.4 s.
-const peersPause = 200 * time.Millisecond
+// peerPollInterval is the delay between two queries for a node's connections. The kernel retransmits after
+// 0.2s, 0.6s and 1.4s.
+const peerPollInterval = 200 * time.Millisecond
 
-// WatchPeers reports the connections between a node's etcd and the other members, again and again. They show within two seconds that
-// another node is gone. It returns when ctx has ended, or with the reason why the node does not answer.
+// WatchPeers polls the connections between a node's etcd member and its peers, and calls report with each
+// sample. The failure of a peer shows in these connections within two seconds. WatchPeers returns when ctx is
+// done or a query fails.
 func (c *Client) WatchPeers(ctx context.Context, way Way, report func([]cluster.Connection)) error {
 	conn, ctx, err := c.open(ctx, way)
 	if err != nil {
 		return err
 	}
 	defer func() { _ = conn.Close() }()
-	for ; ctx.Err() == nil; _ = pause.For(ctx, peersPause) {
+	for ; ctx.Err() == nil; _ = pause.For(ctx, peerPollInterval) {
 		peers, err := readPeers(ctx, conn)
 		if err != nil {
-			return conn.explain(err)
+			return conn.classifyError(err)
 		}
 		report(peers)
 	}

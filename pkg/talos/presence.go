@@ -8,14 +8,14 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/resources/network"
 )
 
-// Presence is what a node says of itself when it is back after a silence.
+// Presence holds a node's addresses and boot time, which show its state after it becomes reachable again.
 type Presence struct {
 	Addresses []netip.Addr
 	Uptime    time.Duration // accurate to a few percent
-	Booted    time.Time     // by the node's own clock
+	Booted    time.Time     // on the node's clock
 }
 
-// Presence asks a node, at its own address, which addresses it has and since when it runs.
+// Presence queries a node directly for its addresses and boot time.
 func (c *Client) Presence(ctx context.Context, node netip.Addr) (p Presence, err error) {
 	conn, ctx, err := c.open(ctx, Direct(node))
 	if err != nil {
@@ -25,13 +25,14 @@ func (c *Client) Presence(ctx context.Context, node netip.Addr) (p Presence, err
 	kernel, err := readKernel(ctx, conn)
 	if err == nil {
 		p.Uptime, p.Booted = time.Duration(kernel.Uptime*float64(time.Second)), kernel.BootedAt
-		p.Addresses, err = all(network.NamespaceName, network.AddressStatusType, func(r *network.AddressStatus) netip.Addr { return r.TypedSpec().Address.Addr() })(ctx, conn)
+		p.Addresses, err = listResources(network.NamespaceName, network.AddressStatusType, func(r *network.AddressStatus) netip.Addr { return r.TypedSpec().Address.Addr() })(ctx, conn)
 	}
-	return p, conn.explain(err)
+	return p, conn.classifyError(err)
 }
 
-// AnswersThrough says whether the Talos API of a node answers through another node, which forwards the
-// question. If both are the same, it is asked directly. False only means that no answer came before ctx ended.
+// AnswersThrough reports whether the Talos API of node responds to a request that via forwards. If both
+// addresses are equal, the request is direct. A false result means only that the request did not succeed
+// before ctx was done.
 func (c *Client) AnswersThrough(ctx context.Context, via, node netip.Addr) bool {
 	way := Direct(via)
 	if node != via {

@@ -18,18 +18,19 @@ import (
 	"golang.org/x/net/proxy"
 )
 
-// proxySchemes are the schemes that a context's proxy-url can have; "direct" means no proxy.
+// proxySchemes lists the valid schemes of a context's proxy-url. The value "direct" disables the proxy
+// instead.
 var proxySchemes = []string{"socks5", "http", "https"}
 
-// proxiesOf returns the proxy-url of each context, "" if it has none. talosctl 1.14 writes them; the
-// machinery of 1.13 does not know them.
-func proxiesOf(talosconfig []byte) map[string]string {
+// parseProxyURLs returns the proxy-url of each context, or "" for a context without one. talosctl 1.14 writes
+// this field, but the 1.13 machinery does not parse it.
+func parseProxyURLs(talosconfig []byte) map[string]string {
 	var file struct {
 		Contexts map[string]struct {
 			ProxyURL string `yaml:"proxy-url"`
 		}
 	}
-	_ = yaml.Unmarshal(talosconfig, &file) // it has been parsed before without an error
+	_ = yaml.Unmarshal(talosconfig, &file) // the caller has already parsed the file successfully
 	proxies := map[string]string{}
 	for name, c := range file.Contexts {
 		proxies[name] = c.ProxyURL
@@ -37,10 +38,11 @@ func proxiesOf(talosconfig []byte) map[string]string {
 	return proxies
 }
 
-// dialVia connects through the context's proxy or, if it has none, through that of the environment.
-func dialVia(text string) (func(ctx context.Context, addr string) (net.Conn, error), error) {
-	straight := dialer.NetDialerWithTCPKeepalive()
-	dial := straight.DialContext
+// newDialer returns a dial function for a context's proxy-url. If the URL is empty, the function uses the
+// proxy from the environment.
+func newDialer(text string) (func(ctx context.Context, addr string) (net.Conn, error), error) {
+	direct := dialer.NetDialerWithTCPKeepalive()
+	dial := direct.DialContext
 	u, err := url.Parse(text)
 	switch {
 	case text == "":
@@ -49,14 +51,14 @@ func dialVia(text string) (func(ctx context.Context, addr string) (net.Conn, err
 	case err != nil || u.Host == "" || !slices.Contains(proxySchemes, u.Scheme):
 		return nil, errors.New("proxy-url must be socks5://HOST:PORT, http://HOST:PORT, https://HOST:PORT or direct")
 	case u.Scheme == "socks5":
-		socks, err := proxy.FromURL(u, straight)
+		socks, err := proxy.FromURL(u, direct)
 		through, ok := socks.(proxy.ContextDialer)
 		if err != nil || !ok {
 			return nil, errors.New("invalid proxy-url")
 		}
 		dial = through.DialContext
 	default:
-		return func(ctx context.Context, addr string) (net.Conn, error) { return connectVia(ctx, straight, u, addr) }, nil
+		return func(ctx context.Context, addr string) (net.Conn, error) { return dialHTTPProxy(ctx, direct, u, addr) }, nil
 	}
 	return func(ctx context.Context, addr string) (net.Conn, error) { return dial(ctx, "tcp", addr) }, nil
 }
@@ -69,13 +71,13 @@ func (c *Config) dialer() func(ctx context.Context, addr string) (net.Conn, erro
 	return c.dial
 }
 
-// connectVia opens a tunnel to the address through an HTTP proxy (RFC 9110, 9.3.6).
-func connectVia(ctx context.Context, straight *net.Dialer, u *url.URL, addr string) (net.Conn, error) {
+// dialHTTPProxy opens a CONNECT tunnel to addr through an HTTP proxy (RFC 9110, 9.3.6).
+func dialHTTPProxy(ctx context.Context, direct *net.Dialer, u *url.URL, addr string) (net.Conn, error) {
 	at := u.Host
 	if u.Port() == "" {
 		at = net.JoinHostPort(u.Hostname(), map[string]string{"http": "80", "https": "443"}[u.Scheme])
 	}
-	conn, err := straight.DialContext(ctx, "tcp", at)
+	conn, err := direct.DialContext(ctx, "tcp", at)
 	if err != nil {
 		return nil, err
 	}
@@ -83,19 +85,19 @@ func connectVia(ctx context.Context, straight *net.Dialer, u *url.URL, addr stri
 		conn = tls.Client(conn, &tls.Config{ServerName: u.Hostname(), MinVersion: tls.VersionTLS12})
 	}
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
-	ask := &http.Request{Method: http.MethodConnect, URL: &url.URL{Host: addr}, Host: addr, Header: http.Header{}}
+	req := &http.Request{Method: http.MethodConnect, URL: &url.URL{Host: addr}, Host: addr, Header: http.Header{}}
 	if u.User != nil {
 		password, _ := u.User.Password()
-		ask.Header.Set("Proxy-Authorization", "Basic "+base64.StdEncoding.EncodeToString([]byte(u.User.Username()+":"+password)))
+		req.Header.Set("Proxy-Authorization", "Basic "+base64.StdEncoding.EncodeToString([]byte(u.User.Username()+":"+password)))
 	}
-	if err := ask.Write(conn); err != nil {
+	if err := req.Write(conn); err != nil {
 		_ = conn.Close()
 		return nil, err
 	}
 	read := bufio.NewReader(conn)
-	answer, err := http.ReadResponse(read, ask) //nolint:bodyclose // the body is the connection
-	if err == nil && answer.StatusCode != http.StatusOK {
-		err = fmt.Errorf("proxy %s returned %s", u.Host, answer.Status)
+	resp, err := http.ReadResponse(read, req) //nolint:bodyclose // the body is the connection
+	if err == nil && resp.StatusCode != http.StatusOK {
+		err = fmt.Errorf("proxy %s returned %s", u.Host, resp.Status)
 	}
 	if err != nil {
 		_ = conn.Close()
@@ -104,7 +106,7 @@ func connectVia(ctx context.Context, straight *net.Dialer, u *url.URL, addr stri
 	return bufferedConn{conn, read}, nil
 }
 
-// bufferedConn is a connection from which some data was already read.
+// bufferedConn is a connection that reads through a buffer, which may already hold data.
 type bufferedConn struct {
 	net.Conn
 	read io.Reader

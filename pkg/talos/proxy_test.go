@@ -11,7 +11,7 @@ import (
 	"testing"
 )
 
-// pass copies both ways until one side ends.
+// pass copies data in both directions until one side closes.
 func pass(a, b net.Conn) {
 	go func() { _, _ = io.Copy(a, b); _ = a.Close() }()
 	_, _ = io.Copy(b, a)
@@ -50,7 +50,7 @@ func socksServer(t *testing.T) string {
 	return l.Addr().String()
 }
 
-func TestProxyOfTheContext(t *testing.T) {
+func TestContextProxyURL(t *testing.T) {
 	target := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "the node") }))
 	defer target.Close()
 	web := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

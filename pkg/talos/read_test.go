@@ -35,33 +35,33 @@ import (
 
 var cp1 = netip.MustParseAddr("10.5.0.2")
 
-// told is a step of a reading, and after how long it was told.
-type told struct {
+// timedReading is a reading and the time at which it was reported.
+type timedReading struct {
 	Reading
 	after time.Duration
 }
 
-// read returns all that Read tells, until 10 s have passed.
-func read(t *testing.T, c *Client, way Way, want Facts, again time.Duration) (all []told) {
+// read returns every reading that Read reports within 10s.
+func read(t *testing.T, c *Client, way Way, want Facts, again time.Duration) (all []timedReading) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()
 	begun := time.Now()
-	c.Read(ctx, way, want, again, func(r Reading) { all = append(all, told{r, time.Since(begun)}) })
+	c.Read(ctx, way, want, again, func(r Reading) { all = append(all, timedReading{r, time.Since(begun)}) })
 	if len(all) == 0 || all[len(all)-1].Step != Complete {
 		t.Fatalf("Read told %+v; want Complete at last", all)
 	}
 	return all
 }
 
-// readNode is the node as Read tells it in the end.
+// readNode returns the node from the final reading.
 func readNode(t *testing.T, c *Client, way Way, want Facts) cluster.Node {
 	t.Helper()
 	all := read(t, c, way, want, 0)
 	return all[len(all)-1].Node
 }
 
-// lifecycle is the kubelet's, with finalizers.
+// lifecycle returns a kubelet lifecycle resource with finalizers.
 func lifecycle(phase resource.Phase, finalizers ...string) resource.Resource {
 	r := k8s.NewKubeletLifecycle(k8s.NamespaceName, k8s.KubeletLifecycleID)
 	for _, f := range finalizers {
@@ -71,14 +71,14 @@ func lifecycle(phase resource.Phase, finalizers ...string) resource.Resource {
 	return r
 }
 
-// staticPod is one as the kubelet reports it.
+// staticPod returns a static pod status in the format of the kubelet.
 func staticPod(id, phase string, conditions ...any) resource.Resource {
 	r := k8s.NewStaticPodStatus(k8s.NamespaceName, id)
 	r.TypedSpec().PodStatus = map[string]any{"phase": phase, "conditions": conditions}
 	return r
 }
 
-// publishAll gives the node one of everything that is read.
+// publishAll publishes one resource of every type that Read queries.
 func publishAll(n *talostest.Node) {
 	broadcast := network.NewAddressStatus(network.NamespaceName, "eth0/10.5.0.2/24")
 	*broadcast.TypedSpec() = network.AddressStatusSpec{Address: netip.MustParsePrefix("10.5.0.2/24"), LinkName: "eth0", Broadcast: netip.MustParseAddr("10.5.0.255"), Flags: nethelpers.AddressFlags(nethelpers.AddressPermanent)}
@@ -187,7 +187,7 @@ func TestReadEverything(t *testing.T) {
 	})
 }
 
-func TestWhichFactsAreRead(t *testing.T) {
+func TestFactsSelectQueries(t *testing.T) {
 	bubble(t, func(t *testing.T, w *talostest.Network) {
 		w.Node("cp-1", "10.5.0.2")
 		c := client(t, w, "10.5.0.2")
@@ -200,8 +200,8 @@ func TestWhichFactsAreRead(t *testing.T) {
 	})
 }
 
-// Who waits for the addresses need not wait for etcd.
-func TestReadTellsEachStep(t *testing.T) {
+// The addresses are reported without waiting for etcd.
+func TestReadReportsEachStep(t *testing.T) {
 	bubble(t, func(t *testing.T, w *talostest.Network) {
 		n := w.Node("cp-1", "10.5.0.2")
 		takes := map[string]time.Duration{network.LinkStatusType: time.Second, "EtcdMemberList": 2 * time.Second}
@@ -219,8 +219,8 @@ func TestReadTellsEachStep(t *testing.T) {
 	})
 }
 
-// Without a quorum etcd does not answer, and the rest of the node does.
-func TestReadGivesEtcdUp(t *testing.T) {
+// Without quorum, etcd hangs while the rest of the Talos API responds.
+func TestReadTimesOutOnEtcd(t *testing.T) {
 	bubble(t, func(t *testing.T, w *talostest.Network) {
 		n := w.Node("cp-1", "10.5.0.2")
 		n.Gate(func(ctx context.Context, what string) error {
@@ -237,7 +237,7 @@ func TestReadGivesEtcdUp(t *testing.T) {
 	})
 }
 
-func TestEtcdIsAskedAgain(t *testing.T) {
+func TestReadSamplesEtcdTwice(t *testing.T) {
 	bubble(t, func(t *testing.T, w *talostest.Network) {
 		n := w.Node("cp-1", "10.5.0.2")
 		begun, asked := time.Now(), []time.Duration{}
@@ -256,8 +256,8 @@ func TestEtcdIsAskedAgain(t *testing.T) {
 	})
 }
 
-// What a node's own etcd said, or did not say, is no word of the node.
-func TestWhyEtcdTellsNothing(t *testing.T) {
+// An error or timeout of etcd is not attributed to the node.
+func TestEtcdErrorReasons(t *testing.T) {
 	for _, tt := range []struct {
 		err    error
 		reason cluster.Reason
@@ -286,8 +286,8 @@ func TestWhyEtcdTellsNothing(t *testing.T) {
 	}
 }
 
-// How long etcd takes does not count the way to the node.
-func TestHowLongEtcdTakes(t *testing.T) {
+// The response time of etcd excludes the network delay to the node.
+func TestReadMeasuresEtcdResponseTime(t *testing.T) {
 	for _, tt := range []struct {
 		name string
 		gate func(ctx context.Context, what string) error
@@ -315,12 +315,12 @@ func TestHowLongEtcdTakes(t *testing.T) {
 	}
 }
 
-// That a node does not answer is told in its own words, not in those of its etcd.
-func TestWhyANodeIsSilent(t *testing.T) {
+// An unreachable node is reported with its own error rather than an etcd error.
+func TestUnreachableNodeReasons(t *testing.T) {
 	bubble(t, func(t *testing.T, w *talostest.Network) {
 		w.Node("cp-1", "10.5.0.2").Gate(talostest.Hang)
 		c := client(t, w, "10.5.0.2")
-		for range 20 { // all give up at once, in any order
+		for range 20 { // the queries time out together, in any order
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 			var got cluster.Node
 			c.Read(ctx, Direct(cp1), Everything, 0, func(r Reading) { got = r.Node })
@@ -332,7 +332,7 @@ func TestWhyANodeIsSilent(t *testing.T) {
 	})
 }
 
-func TestWhyAFactIsNotKnown(t *testing.T) {
+func TestMissingFactReasons(t *testing.T) {
 	for _, tt := range []struct {
 		err    error
 		reason cluster.Reason
@@ -364,8 +364,8 @@ func TestWhyAFactIsNotKnown(t *testing.T) {
 	}
 }
 
-// Talos's own question goes to the first server of the configuration; DHCP may have given the node others.
-func TestAnyTimeServerWillDo(t *testing.T) {
+// The Time call uses only the first configured server, but DHCP may have supplied others.
+func TestReadClockTriesEachTimeServer(t *testing.T) {
 	for _, tt := range []struct {
 		name     string
 		servers  []string
@@ -393,8 +393,8 @@ func TestAnyTimeServerWillDo(t *testing.T) {
 	}
 }
 
-// A node that has just been installed publishes little.
-func TestWhatANodeDoesNotHave(t *testing.T) {
+// A newly installed node publishes few resources.
+func TestReadHandlesMissingResources(t *testing.T) {
 	bubble(t, func(t *testing.T, w *talostest.Network) {
 		n := w.Node("cp-1", "10.5.0.2")
 		nodeIP := k8s.NewNodeIP(k8s.NamespaceName, k8s.KubeletID)
@@ -462,7 +462,7 @@ func TestStaticPodThatIsNotReady(t *testing.T) {
 	}
 }
 
-// Talos 1.8 to 1.12 has etcd's arguments in another field, and in another form.
+// Talos 1.8 to 1.12 stores the etcd arguments in a different field and format.
 func TestArgumentsOfEtcdOnOlderTalos(t *testing.T) {
 	bubble(t, func(t *testing.T, w *talostest.Network) {
 		text := func(to []byte, field protowire.Number, value string) []byte {
@@ -484,8 +484,9 @@ func TestArgumentsOfEtcdOnOlderTalos(t *testing.T) {
 	})
 }
 
-// Containerd does not see how containers end if the node crashes. It finds them gone when it starts again.
-func TestHowAContainerEnded(t *testing.T) {
+// After a node crash, containerd has no exit status for the containers. It finds them missing when it
+// restarts.
+func TestContainerTermination(t *testing.T) {
 	start, at := time.Date(2026, 8, 16, 1, 20, 16, 0, time.UTC), time.Date(2026, 8, 16, 1, 24, 13, 0, time.UTC)
 	status := func(code any, reason string, finished any) map[string]any {
 		return map[string]any{"restartCount": 2, "lastState": map[string]any{"terminated": map[string]any{"exitCode": code, "reason": reason, "startedAt": "2026-08-16T01:20:16Z", "finishedAt": finished}}}
@@ -505,8 +506,8 @@ func TestHowAContainerEnded(t *testing.T) {
 	}
 }
 
-// Talos starts a service again that has ended by itself. One that is told to stop is Stopping first.
-func TestWhenAServiceEnded(t *testing.T) {
+// Talos restarts a service that exits unexpectedly. A requested stop passes through Stopping.
+func TestServiceExitTimes(t *testing.T) {
 	at := func(second int) time.Time { return time.Date(2026, 3, 1, 12, 0, second, 0, time.UTC) }
 	s := &machineapi.ServiceInfo{Id: "etcd", State: "Running", Events: &machineapi.ServiceEvents{}}
 	for i, state := range []string{"Waiting", "Preparing", "Running", "Running", "Waiting", "Running", "Stopping", "Finished", "Waiting", "Running", "Waiting", "Running", "Running"} {

@@ -8,33 +8,36 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// Step is how far the reading of a node has got.
+// Step is the progress of reading a node.
 type Step int
 
-// The steps, in their order.
+// The steps, in order.
 const (
-	Identified Step = iota + 1 // its identity and addresses, and the nodes and VIPs that it knows
-	Described                  // all but what it must ask etcd or a time server
-	Complete                   // everything, or why not
+	Identified Step = iota + 1 // the node's identity and addresses, and the nodes and VIPs that it reports
+	Described                  // all facts except the slow ones, such as those from etcd or a time server
+	Complete                   // every fact has a value or an error
 )
 
-// Reading is what has been read of a node so far.
+// Reading holds the facts that have been read from a node so far.
 type Reading struct {
 	Step Step
 	Node cluster.Node
-	// Held says that the node has not been asked for everything yet: see ReadInTurn.
+	// Held reports whether some queries are still deferred. See ReadInTurn.
 	Held bool
 }
 
-// Read asks a node for all of the facts at once, and reports each completed step, the last time with
-// Complete. Reachable says whether the node answered at all. The caller fills in the node's name, Addr and
-// Via. The node's etcd is asked a second time after again, for EtcdLater, unless that is 0.
+// Read queries a node for the selected facts in parallel, and calls report after each completed step. The
+// last call has the step Complete. Node.Reachable shows whether the node responded at all. The caller must
+// fill in the node's Name, Addr and Via.
+//
+// If again is positive, Read samples the etcd status a second time after that delay, and stores the result in
+// EtcdLater.
 func (c *Client) Read(ctx context.Context, way Way, want Facts, again time.Duration, report func(Reading)) {
 	c.ReadInTurn(ctx, way, want, nil, again, report)
 }
 
-// ReadInTurn is Read, but asks for Ownership at first, and for the rest of the facts once rest is closed. Then it reports each step
-// again. If rest is nil, it asks for all of them at once.
+// ReadInTurn is like Read, but queries only the Ownership facts until rest is closed. It then queries the
+// remaining facts and reports each step again. If rest is nil, no facts are deferred.
 func (c *Client) ReadInTurn(ctx context.Context, way Way, want Facts, rest <-chan struct{}, again time.Duration, report func(Reading)) {
 	conn, ctx, err := c.open(ctx, way)
 	if err != nil {
@@ -42,99 +45,99 @@ func (c *Client) ReadInTurn(ctx context.Context, way Way, want Facts, rest <-cha
 		return
 	}
 	defer func() { _ = conn.Close() }()
-	r := &reader{ctx: ctx, conn: conn, answers: make(chan nodeAnswer), unanswered: map[Step]int{}}
-	r.ask(question{step: Identified, ask: func(ctx context.Context, conn *connection) (func(*cluster.Node), error) {
+	r := &reader{ctx: ctx, conn: conn, results: make(chan queryResult), pending: map[Step]int{}}
+	r.start(query{step: Identified, run: func(ctx context.Context, conn *connection) (func(*cluster.Node), error) {
 		id, err := readID(ctx, conn)
-		return func(n *cluster.Node) { n.ID = id }, conn.explain(err)
+		return func(n *cluster.Node) { n.ID = id }, conn.classifyError(err)
 	}})
-	for _, q := range questions {
+	for _, q := range queries {
 		switch {
-		case !want.include(q.in):
+		case !want.includes(q.in):
 		case rest != nil && q.in != Ownership:
-			r.held = append(r.held, q)
+			r.deferred = append(r.deferred, q)
 		default:
-			r.ask(q)
+			r.start(q)
 		}
 	}
 	if again > 0 {
-		r.ask(question{step: Complete, ask: func(ctx context.Context, conn *connection) (func(*cluster.Node), error) {
+		r.start(query{step: Complete, run: func(ctx context.Context, conn *connection) (func(*cluster.Node), error) {
 			_ = pause.For(ctx, again)
-			return laterEtcdStatus().ask(ctx, conn)
+			return laterEtcdStatusQuery().run(ctx, conn)
 		}})
 	}
-	for len(r.held) > 0 || r.isWaiting() {
-		var over <-chan struct{}
-		if len(r.held) > 0 {
-			over = ctx.Done() // then each of them fails at once, with the reason
+	for len(r.deferred) > 0 || r.hasPending() {
+		var done <-chan struct{}
+		if len(r.deferred) > 0 {
+			done = ctx.Done() // the deferred queries then fail immediately with the cause
 		}
 		select {
-		case a := <-r.answers:
-			if r.take(a) {
+		case a := <-r.results:
+			if r.apply(a) {
 				report(r.reading)
 			}
 		case <-rest:
-			r.askHeld()
+			r.startDeferred()
 			rest = nil
-		case <-over:
-			r.askHeld()
+		case <-done:
+			r.startDeferred()
 		}
 	}
 }
 
-// reader asks one node for facts, and collects the answers.
+// reader runs the queries to one node and accumulates their results.
 type reader struct {
-	ctx        context.Context //nolint:containedctx // it names the node to forward to
-	conn       *connection
-	held       []question // not asked yet
-	unanswered map[Step]int
-	answers    chan nodeAnswer
-	reading    Reading
-	silence    error // why the node does not answer
+	ctx         context.Context //nolint:containedctx // carries the node to forward to
+	conn        *connection
+	deferred    []query // not started yet
+	pending     map[Step]int
+	results     chan queryResult
+	reading     Reading
+	unreachable error // why the node has not responded
 }
 
-// nodeAnswer is the answer to one question.
-type nodeAnswer struct {
-	step Step
-	note func(*cluster.Node)
-	err  error
+// queryResult is the result of one query.
+type queryResult struct {
+	step  Step
+	store func(*cluster.Node)
+	err   error
 }
 
-func (r *reader) ask(q question) {
-	r.unanswered[q.step]++
+func (r *reader) start(q query) {
+	r.pending[q.step]++
 	go func() {
-		note, err := q.ask(r.ctx, r.conn)
-		r.answers <- nodeAnswer{q.step, note, err}
+		note, err := q.run(r.ctx, r.conn)
+		r.results <- queryResult{q.step, note, err}
 	}()
 }
 
-func (r *reader) askHeld() {
-	for _, q := range r.held {
-		r.ask(q)
+func (r *reader) startDeferred() {
+	for _, q := range r.deferred {
+		r.start(q)
 	}
-	r.held = nil
+	r.deferred = nil
 }
 
-func (r *reader) isWaiting() bool {
-	return r.unanswered[Identified]+r.unanswered[Described]+r.unanswered[Complete] > 0
+func (r *reader) hasPending() bool {
+	return r.pending[Identified]+r.pending[Described]+r.pending[Complete] > 0
 }
 
-// take notes an answer, and says whether it completes a step.
-func (r *reader) take(a nodeAnswer) bool {
-	a.note(&r.reading.Node)
-	r.unanswered[a.step]--
+// apply stores a result in the reading, and reports whether the result completes a step.
+func (r *reader) apply(a queryResult) bool {
+	a.store(&r.reading.Node)
+	r.pending[a.step]--
 	switch {
-	case !unreached(a.err):
+	case !isUnreachable(a.err):
 		r.reading.Node.Reachable = cluster.Got(true)
-	case r.silence == nil || a.step != Complete: // these say more about etcd or a time server
-		r.silence = a.err
+	case r.unreachable == nil || a.step != Complete: // errors of the last step may come from etcd or a time server
+		r.unreachable = a.err
 	}
 	r.reading.Step = 0
-	for r.reading.Step < Complete && r.unanswered[r.reading.Step+1] == 0 {
+	for r.reading.Step < Complete && r.pending[r.reading.Step+1] == 0 {
 		r.reading.Step++
 	}
 	if r.reading.Step == Complete && !r.reading.Node.Reachable.Known() {
-		r.reading.Node.Reachable = cluster.See(false, r.silence)
+		r.reading.Node.Reachable = cluster.See(false, r.unreachable)
 	}
-	r.reading.Held = len(r.held) > 0
-	return r.unanswered[a.step] == 0 && r.reading.Step >= a.step
+	r.reading.Held = len(r.deferred) > 0
+	return r.pending[a.step] == 0 && r.reading.Step >= a.step
 }

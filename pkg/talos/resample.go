@@ -10,17 +10,17 @@ import (
 func (c *Client) ResampleEtcd(ctx context.Context, n *cluster.Node) {
 	ctx, cancel := context.WithTimeout(ctx, c.cfg.Timeout)
 	defer cancel()
-	conn, ctx, err := c.reach(ctx, *n)
+	conn, ctx, err := c.connectToNode(ctx, *n)
 	if err != nil {
 		n.EtcdLater = cluster.See(cluster.EtcdStatus{}, err)
 		return
 	}
 	defer func() { _ = conn.Close() }()
-	store, _ := laterEtcdStatus().ask(ctx, conn) // store records the error too
+	store, _ := laterEtcdStatusQuery().run(ctx, conn) // store records the error too
 	store(n)
 }
 
-// laterEtcdStatus is the query for the second sample of an etcd member's status.
-func laterEtcdStatus() question {
-	return ofEtcd(Elections, func(n *cluster.Node) *cluster.Fact[cluster.EtcdStatus] { return &n.EtcdLater }, readEtcd)
+// laterEtcdStatusQuery returns the query for the second sample of an etcd member's status.
+func laterEtcdStatusQuery() query {
+	return etcdQuery(Elections, func(n *cluster.Node) *cluster.Fact[cluster.EtcdStatus] { return &n.EtcdLater }, readEtcd)
 }

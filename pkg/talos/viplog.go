@@ -22,24 +22,24 @@ import (
 )
 
 const (
-	// logFile is where Talos 1.12 and later keeps the logs of its controllers, including those of earlier
-	// boots. When it is full, ".1" is added to its name and a new file begins.
+	// logFile is where Talos 1.12 and later stores the controller logs, including those of earlier boots. A
+	// full file is rotated to the suffix ".1".
 	logFile = constants.LogMountPoint + "/controller-runtime.log"
-	// logLimit is how long a node may take to send its logs, of which Talos keeps a few MiB.
-	logLimit = time.Minute
-	// logStart is the maximum time from the kernel's start to the first line of the controllers' log. A
-	// log that begins later has lost its beginning.
-	logStart = time.Minute
-	// longestLine is more than the length of any line about a VIP.
-	longestLine = 64 << 10
+	// logTimeout limits the time to read a node's logs, of which Talos keeps a few MiB.
+	logTimeout = time.Minute
+	// maxLogStartDelay is the maximum time from the kernel's start to the first line of the controller log. A
+	// log that starts later has been truncated.
+	maxLogStartDelay = time.Minute
+	// maxLineLength limits a buffered line, in bytes. Lines about a VIP are much shorter.
+	maxLineLength = 64 << 10
 )
 
-// VIPLog reads from a node's logs when the node got and lost a VIP. Each part of a log may take the
-// client's timeout. It requires the role os:reader; with os:admin it also covers the time before the
-// node's last boot.
+// VIPLog reads from a node's logs when the node acquired and released VIPs. The client's timeout applies to
+// each chunk of a log. VIPLog requires the os:reader role. With os:admin, the result also covers earlier
+// boots.
 func (c *Client) VIPLog(ctx context.Context, n cluster.Node) vip.Log {
-	deadline := time.Now().Add(logLimit)
-	errLimit := missing(cluster.Failed, "reading the log timed out after "+text.Seconds(logLimit))
+	deadline := time.Now().Add(logTimeout)
+	errLimit := newMissingError(cluster.Failed, "reading the log timed out after "+text.Seconds(logTimeout))
 	ctx, cancel := context.WithDeadlineCause(ctx, deadline, errLimit)
 	defer cancel()
 	log, err := c.readVIPLog(ctx, n)
@@ -54,32 +54,33 @@ func (c *Client) VIPLog(ctx context.Context, n cluster.Node) vip.Log {
 }
 
 func (c *Client) readVIPLog(ctx context.Context, n cluster.Node) (vip.Log, error) {
-	conn, ctx, err := c.reach(ctx, n)
+	conn, ctx, err := c.connectToNode(ctx, n)
 	if err != nil {
 		return vip.Log{}, err
 	}
 	defer func() { _ = conn.Close() }()
-	asked, cancel := context.WithTimeout(ctx, c.cfg.Timeout)
+	queryCtx, cancel := context.WithTimeout(ctx, c.cfg.Timeout)
 	defer cancel()
-	stat, err := readKernel(asked, conn)
+	stat, err := readKernel(queryCtx, conn)
 	if err != nil {
-		return vip.Log{}, conn.explain(err)
+		return vip.Log{}, conn.classifyError(err)
 	}
 	boot := stat.BootedAt
-	var log, kernel turns
+	var log, kernel vipLogParser
 	err = conn.readLog(ctx, log.add, func(ctx context.Context) (logStream, error) {
 		return conn.Logs(ctx, constants.SystemContainerdNamespace, common.ContainerDriver_CONTAINERD, "controller-runtime", false, -1)
 	})
 	if err != nil {
 		return vip.Log{}, err
 	}
-	isComplete := !log.Since.After(boot.Add(logStart))
+	isComplete := !log.Since.After(boot.Add(maxLogStartDelay))
 	isRelease := func(t vip.Turn) bool { return !t.Took }
 	if isComplete {
 		log.Since = boot
 	}
-	// An error that a controller repeats can push everything else out of this log. The kernel's log does not
-	// have such errors, but its times are exact only to a second. It also says what broke before a VIP was released.
+	// A repeated controller error can push all other lines out of the controller log. The kernel log omits
+	// such errors, but its times are accurate only to a second. It also shows the faults that preceded a
+	// release of the VIP.
 	if !isComplete || slices.ContainsFunc(log.Turns, isRelease) {
 		var dmesg bytes.Buffer
 		err = conn.readLog(ctx, func(line []byte) {
@@ -94,31 +95,32 @@ func (c *Client) readVIPLog(ctx context.Context, n cluster.Node) (vip.Log, error
 		}
 	}
 	if !isComplete && err == nil {
-		log.Log = prepend(kernel.Log, log.Log)
+		log.Log = mergeLogs(kernel.Log, log.Log)
 	}
-	return prepend(conn.earlierBoots(ctx), log.Log), nil
+	return mergeLogs(conn.readEarlierBoots(ctx), log.Log), nil
 }
 
 type logStream = grpc.ServerStreamingClient[common.Data]
 
-// earlierBoots reads the log files. The result is empty if there are none, or if we may not read them.
-func (c *connection) earlierBoots(ctx context.Context) vip.Log {
-	var log turns
+// readEarlierBoots reads the log files on disk. The result is empty if the files are missing or access is
+// denied.
+func (c *connection) readEarlierBoots(ctx context.Context) vip.Log {
+	var log vipLogParser
 	for _, path := range []string{logFile + ".1", logFile} {
 		err := c.readLog(ctx, log.add, func(ctx context.Context) (logStream, error) {
 			return c.MachineClient.Read(ctx, &machineapi.ReadRequest{Path: path})
 		})
 		if err != nil {
-			log = turns{} // the result must have no gap
+			log = vipLogParser{} // discard older data, which would leave a gap
 		}
 	}
-	log.stopped(log.last)
+	log.endBoot(log.last)
 	log.Gaps = append(log.Gaps, vip.Gap{From: log.last}) // until the newer log begins
 	return log.Log
 }
 
-// prepend adds the part of an older log that ends where the newer one begins.
-func prepend(older, newer vip.Log) vip.Log {
+// mergeLogs prepends to newer the part of older that precedes it.
+func mergeLogs(older, newer vip.Log) vip.Log {
 	if older.Since.IsZero() || !older.Since.Before(newer.Since) {
 		return newer
 	}
@@ -132,81 +134,84 @@ func prepend(older, newer vip.Log) vip.Log {
 	return vip.Log{Since: older.Since, Turns: append(before, newer.Turns...), Gaps: append(gaps, newer.Gaps...)}
 }
 
-// readLog reads a log to its end, and passes on each line.
+// readLog opens a log stream and calls add for each line. It fails if no data arrives within the connection's
+// timeout.
 func (c *connection) readLog(ctx context.Context, add func(line []byte), open func(context.Context) (logStream, error)) error {
-	ctx, hangUp := context.WithCancelCause(ctx)
-	defer hangUp(nil)
-	silence := time.AfterFunc(c.timeout, func() { hangUp(context.DeadlineExceeded) })
-	defer silence.Stop()
-	var rest []byte // of an incomplete line
+	ctx, abort := context.WithCancelCause(ctx)
+	defer abort(nil)
+	idleTimer := time.AfterFunc(c.timeout, func() { abort(context.DeadlineExceeded) })
+	defer idleTimer.Stop()
+	var rest []byte // the start of an incomplete line
 	stream, err := open(ctx)
 	for err == nil {
 		var data *common.Data
 		if data, err = stream.Recv(); err != nil {
 			break
 		}
-		silence.Reset(c.timeout)
+		idleTimer.Reset(c.timeout)
 		rest = append(rest, data.GetBytes()...)
 		for {
-			line, after, whole := bytes.Cut(rest, []byte("\n"))
-			if !whole {
+			line, after, isTerminated := bytes.Cut(rest, []byte("\n"))
+			if !isTerminated {
 				break
 			}
 			add(line)
 			rest = after
 		}
-		if len(rest) > longestLine {
+		if len(rest) > maxLineLength {
 			rest = nil
 		}
 	}
 	switch {
 	case ctx.Err() != nil:
-		return c.explain(context.Cause(ctx))
+		return c.classifyError(context.Cause(ctx))
 	case !errors.Is(err, io.EOF):
-		return c.explain(err)
+		return c.classifyError(err)
 	}
 	add(rest)
 	return nil
 }
 
-// turns is a log of which only the lines about VIPs are kept.
-type turns struct {
+// vipLogParser builds a vip.Log from the lines of a Talos log.
+type vipLogParser struct {
 	vip.Log
-	last   time.Time          // time of the last line
-	pause  vip.Gap            // the last silence as long as a boot
-	has    map[vipOnLink]bool // the VIPs that the node has at this point
-	closed time.Time          // when a session with etcd last ended
-	beaten time.Time          // when another node last won an election
+	last            time.Time          // time of the last line
+	pause           vip.Gap            // the last pause between lines that was long enough for a reboot
+	owned           map[vipOnLink]bool // the VIPs that the node owns at this point in the log
+	sessionClosedAt time.Time          // when an etcd session last closed
+	electionLostAt  time.Time          // when another node last won an election
 }
 
-// vipOnLink is a VIP on one link. With a deviceSelector, a node can have the same VIP on several.
+// vipOnLink is a VIP on one interface. With a deviceSelector, a node can have the same VIP on several
+// interfaces.
 type vipOnLink struct {
 	addr netip.Addr
 	link string
 }
 
-// shortestBoot is less than the time from a machine's end to the first line of its next boot, and more
-// than the time between any two lines while the controllers start.
-const shortestBoot = 3 * time.Second
+// minRebootGap is shorter than the pause in the log that a reboot causes, and longer than any pause while the
+// controllers start.
+const minRebootGap = 3 * time.Second
 
-// closing is how long after the end of its session with etcd the VIP operator may log that it gives the
-// address up: at a cloud provider, it first returns the address there.
-const closing = 10 * time.Second
+// maxReleaseDelay is the longest time between the loss of an etcd session or election and the log line about
+// releasing the VIP. On a cloud provider, the VIP operator first releases the address through the provider's
+// API.
+const maxReleaseDelay = 10 * time.Second
 
-// The messages about VIPs in the logs of Talos.
+// The Talos log messages about VIPs.
 const (
-	saysTook   = "enabled shared IP"
-	saysLeft   = "removing shared IP"
-	saysClosed = "etcd session closed"
-	saysBeaten = "detected new leader"
-	saysStarts = "controller starting"
+	msgAcquired      = "enabled shared IP"
+	msgReleased      = "removing shared IP"
+	msgSessionClosed = "etcd session closed"
+	msgNewLeader     = "detected new leader"
+	msgStarting      = "controller starting"
 )
 
-var messages = []string{saysTook, saysLeft, saysClosed, saysBeaten, saysStarts}
+var vipMessages = []string{msgAcquired, msgReleased, msgSessionClosed, msgNewLeader, msgStarting}
 
-// add reads the next line.
-func (t *turns) add(line []byte) {
-	at, ok := stamp(line)
+// add parses the next line.
+func (t *vipLogParser) add(line []byte) {
+	at, ok := parseTimestamp(line)
 	if !ok {
 		return
 	}
@@ -217,7 +222,7 @@ func (t *turns) add(line []byte) {
 	if at.IsZero() {
 		return
 	}
-	if unset || at.Sub(t.last).Abs() > shortestBoot {
+	if unset || at.Sub(t.last).Abs() > minRebootGap {
 		t.pause = vip.Gap{From: t.last, To: at}
 	}
 	if t.Since.IsZero() || at.Before(t.Since) { // the clock may have been set back
@@ -225,7 +230,7 @@ func (t *turns) add(line []byte) {
 	}
 	defer func() { t.last = at }()
 	text, fields, _ := bytes.Cut(line, []byte(" {"))
-	known := slices.IndexFunc(messages, func(m string) bool { return bytes.HasSuffix(text, []byte(m)) })
+	known := slices.IndexFunc(vipMessages, func(m string) bool { return bytes.HasSuffix(text, []byte(m)) })
 	if known < 0 {
 		return
 	}
@@ -237,55 +242,57 @@ func (t *turns) add(line []byte) {
 	if err := json.Unmarshal(append([]byte("{"), fields...), &by); err != nil || by.Controller != "network.OperatorSpecController" {
 		return
 	}
-	switch message := messages[known]; message {
-	case saysStarts: // other controllers of this boot have already logged
-		t.stopped(t.pause.From)
+	switch message := vipMessages[known]; message {
+	case msgStarting: // other controllers of this boot have already logged
+		t.endBoot(t.pause.From)
 		t.addGap(t.pause)
-	case saysClosed:
-		t.closed = at
-	case saysBeaten:
-		t.beaten = at
+	case msgSessionClosed:
+		t.sessionClosedAt = at
+	case msgNewLeader:
+		t.electionLostAt = at
 	default:
 		if by.IP.IsValid() {
-			left := message == saysLeft
-			sessionLost := left && at.Sub(t.closed).Abs() < closing
-			replaced := left && !sessionLost && at.Sub(t.beaten).Abs() < closing
-			t.record(vip.Turn{VIP: by.IP.Unmap(), Link: by.Link, At: at, Took: !left, SessionLost: sessionLost, Replaced: replaced})
+			released := message == msgReleased
+			sessionLost := released && at.Sub(t.sessionClosedAt).Abs() < maxReleaseDelay
+			replaced := released && !sessionLost && at.Sub(t.electionLostAt).Abs() < maxReleaseDelay
+			t.record(vip.Turn{VIP: by.IP.Unmap(), Link: by.Link, At: at, Took: !released, SessionLost: sessionLost, Replaced: replaced})
 		}
 	}
 }
 
-func (t *turns) record(turn vip.Turn) {
-	if t.has == nil {
-		t.has = map[vipOnLink]bool{}
+// record appends an ownership change and updates the set of owned VIPs.
+func (t *vipLogParser) record(turn vip.Turn) {
+	if t.owned == nil {
+		t.owned = map[vipOnLink]bool{}
 	}
-	t.has[vipOnLink{turn.VIP, turn.Link}] = turn.Took
+	t.owned[vipOnLink{turn.VIP, turn.Link}] = turn.Took
 	t.Turns = append(t.Turns, turn)
 }
 
-// addGap records a time between two boots. There is none before the first, or if the clock was not set yet.
-func (t *turns) addGap(gap vip.Gap) {
+// addGap records the time between two boots. It ignores the time before the first boot, and gaps with an
+// unset clock.
+func (t *vipLogParser) addGap(gap vip.Gap) {
 	if !gap.From.IsZero() && gap.From.Before(gap.To) {
 		t.Gaps = append(t.Gaps, gap)
 	}
 }
 
-// stopped records that the boot ended whose last line has that time. If the node still had a VIP then, it
-// has crashed.
-func (t *turns) stopped(at time.Time) {
-	if n := len(t.Turns); n > 0 && at.Before(t.Turns[n-1].At) { // no new boot was noticed since
+// endBoot records that a boot ended at the given time. Each VIP that the node still owned is recorded as lost
+// in a crash.
+func (t *vipLogParser) endBoot(at time.Time) {
+	if n := len(t.Turns); n > 0 && at.Before(t.Turns[n-1].At) { // no reboot was detected since the last ownership change
 		at = t.Turns[n-1].At
 	}
-	for on, has := range t.has {
+	for on, has := range t.owned {
 		if has {
 			t.record(vip.Turn{VIP: on.addr, Link: on.link, At: at, Crashed: true})
 		}
 	}
 }
 
-// stamp returns the time of a line: "2026-03-01T12:00:00.123Z INFO ..." in a service's log, "user:
-// warning: [2026-03-01T12:00:00.123456789Z]: [talos] ..." in the kernel's.
-func stamp(line []byte) (time.Time, bool) {
+// parseTimestamp returns the time of a log line. A service logs "2026-03-01T12:00:00.123Z INFO ...", and the
+// kernel logs "user: warning: [2026-03-01T12:00:00.123456789Z]: [talos] ...".
+func parseTimestamp(line []byte) (time.Time, bool) {
 	const layout = "2006-01-02T15:04:05Z0700"
 	text, _, _ := bytes.Cut(line, []byte(" "))
 	if _, inner, ok := bytes.Cut(line, []byte(": [")); ok && bytes.HasSuffix(text, []byte(":")) {

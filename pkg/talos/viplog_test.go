@@ -16,8 +16,8 @@ import (
 	"github.com/vipctl/vipctl/pkg/vip"
 )
 
-// Lines as Talos v1.13 writes them, to the log controller-runtime and to the kernel's. The
-// nodes of the tests have booted on 2023-11-14 at 22:13:20.
+// Lines in the format that Talos v1.13 writes to the controller-runtime and kernel logs. The test nodes
+// booted on 2023-11-14 at 22:13:20.
 const (
 	booted   = "2023-11-14T22:13:25.101Z \x1b[34mINFO\x1b[0m controller starting {\"component\": \"controller-runtime\", \"controller\": \"network.OperatorSpecController\"}\n"
 	noTime   = "panic: {\n\n"
@@ -38,7 +38,7 @@ const (
 		"user: warning: [2023-11-16T09:00:00.9Z]: [talos] removing shared IP {\"component\": \"controller-runtime\", \"controller\": \"network.OperatorSpecController\", \"operator\": \"vip\", \"link\": \"eth0\", \"ip\": \"10.5.0.50\"}\n"
 )
 
-// written is a log in one line.
+// written formats a log as one line.
 func written(l vip.Log) string {
 	const clock = "02T15:04:05.999"
 	text := l.Error
@@ -121,7 +121,7 @@ func TestVIPLog(t *testing.T) {
 		}, early + ", +10.5.0.50 15T08:00:00.012, -10.5.0.50 16T09:00:00.002 without etcd (e1000e 0000:00:1f.6 eno1: NIC Link is Down)", 0},
 		{"another node won the election", booted + enabled + beaten + removing, whole, early + ", +10.5.0.50 15T08:00:00.012, -10.5.0.50 16T09:00:00.002 to a new leader", 0},
 		{"a session ended while it waited", booted + closed + enabled6, whole, early + ", +fd00::50 17T10:00:00.5", 0},
-		{"what is no line of a log", booted + noTime + strings.Repeat("x", 2*longestLine) + "\n" + strings.TrimSuffix(enabled, "\n"), whole, early + ", +10.5.0.50 15T08:00:00.012", 0},
+		{"what is no line of a log", booted + noTime + strings.Repeat("x", 2*maxLineLength) + "\n" + strings.TrimSuffix(enabled, "\n"), whole, early + ", +10.5.0.50 15T08:00:00.012", 0},
 		{"the clock was not set yet", strings.Replace(booted, "2023", "1970", 1) + booted + enabled, before(firstBoot+firstEnabled, strings.Replace(booted, "2023", "1970", 1)+booted+enabled),
 			"since 01T08:00:00, +10.5.0.50 02T08:00:00, -10.5.0.50 02T08:00:00 crashed, +10.5.0.50 15T08:00:00.012, nothing 02T08:00:00 to 14T22:13:25.101", 0},
 		{"the clock was set back", strings.Replace(booted, "2023", "2031", 1) + booted + enabled, whole, early + ", +10.5.0.50 15T08:00:00.012", 0},
@@ -149,7 +149,7 @@ func TestVIPLog(t *testing.T) {
 				n.Log("kernel", kernel)
 				tt.arrange(w, n)
 				begun := time.Now()
-				got := client(t, w, "10.5.0.2").VIPLog(t.Context(), judged)
+				got := client(t, w, "10.5.0.2").VIPLog(t.Context(), snapshotNode)
 				if written(got) != tt.want || got.Node != "cp-1" {
 					t.Errorf("the log of %s is\n%s\nwant that of cp-1\n%s", got.Node, written(got), tt.want)
 				}
@@ -161,8 +161,8 @@ func TestVIPLog(t *testing.T) {
 	}
 }
 
-// A node that had the VIP lost its power twice. Its logs are those of Talos v1.14, and the true times
-// without an owner were 62.8 and 77.3 s.
+// The owner of the VIP lost power twice. The logs are from Talos v1.14, and the VIP actually had no owner for
+// 62.8s and 77.3s.
 func TestVIPLogOfCrashes(t *testing.T) {
 	file, err := os.ReadFile("testdata/power-lost-twice.log")
 	if err != nil {
@@ -170,8 +170,8 @@ func TestVIPLogOfCrashes(t *testing.T) {
 	}
 	const secondBoot, thirdBoot, lastBoot = "2026-12-20T18:47:29", "2026-12-20T18:52:01", "2026-12-20T18:54:27"
 	for _, tt := range []struct {
-		name, boot string // the boot that it is in when its logs are read
-		until      string // the end of the file by then
+		name, boot string // the current boot when the logs are read
+		until      string // the end of the file at that time
 		want       string
 	}{
 		{"after the first", secondBoot, thirdBoot, "since 20T18:30:33.576, +10.7.0.50 20T18:35:00.966, -10.7.0.50 20T18:47:17.752 crashed, +10.7.0.50 20T18:49:55.657, nothing 20T18:47:17.752 to 20T18:47:29.034"},
@@ -188,7 +188,7 @@ func TestVIPLogOfCrashes(t *testing.T) {
 				n.Log(logFile, text)
 				before, _, _ := strings.Cut(text, tt.boot)
 				n.Log("controller-runtime", text[len(before):])
-				got := client(t, w, "10.5.0.2").VIPLog(t.Context(), judged)
+				got := client(t, w, "10.5.0.2").VIPLog(t.Context(), snapshotNode)
 				if written(got) != tt.want {
 					t.Errorf("the log is\n%s\nwant\n%s", written(got), tt.want)
 				}
@@ -197,13 +197,13 @@ func TestVIPLogOfCrashes(t *testing.T) {
 	}
 }
 
-// The same crashes, with the log of the node that took the VIP each time.
+// The same crashes, with the log of the node that acquired the VIP each time.
 func TestMovesAfterCrashes(t *testing.T) {
 	file, err := os.ReadFile("testdata/power-lost-twice.log")
 	if err != nil {
 		t.Fatal(err)
 	}
-	var crashed, other turns
+	var crashed, other vipLogParser
 	for line := range strings.Lines(string(file)) {
 		crashed.add([]byte(line))
 	}
@@ -227,14 +227,13 @@ func TestMovesAfterCrashes(t *testing.T) {
 	}
 }
 
-// FuzzLog: whatever a log holds, what is kept of it are turns of an address, at a time that
-// the log has.
+// FuzzLog checks that every parsed ownership change has an address and a time from the log.
 func FuzzLog(f *testing.F) {
 	for _, text := range []string{booted + enabled + removing, firstEnabled + firstOther + booted, closed + removing + enabled6, kernel, noTime, enabled + booted, firstEnabled + booted + firstEnabled} {
 		f.Add([]byte(text))
 	}
 	f.Fuzz(func(t *testing.T, text []byte) {
-		var log turns
+		var log vipLogParser
 		for line := range strings.Lines(string(text)) {
 			log.add([]byte(line))
 		}

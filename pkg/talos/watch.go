@@ -22,41 +22,41 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// How a watch notices that a node is gone or back. It has to ask the node, because Talos's servers refuse
-// HTTP/2 pings that come more often than every five minutes.
+// A watch detects an unreachable node with heartbeat requests. HTTP/2 pings are not an option, because Talos
+// rejects pings that are less than five minutes apart.
 const (
-	heartbeat        = 500 * time.Millisecond // time between two questions, unless Config.Heartbeat is set
+	defaultHeartbeat = 500 * time.Millisecond // the default for Config.Heartbeat
 	heartbeatTimeout = 1500 * time.Millisecond
 	watchRetry       = 500 * time.Millisecond
 )
 
-// AddressChange is what a watch learned about a node's addresses: the complete list, or that they are
-// unknown from now on.
+// AddressChange is an update from a watch. It holds either all addresses of a node, or the reason why they
+// have become unknown.
 type AddressChange struct {
-	// At is when it was learned here. A change is reported some ten milliseconds after the kernel made it;
-	// a gap begins between LastAnswer and At.
+	// At is the local time of the update. An address change arrives tens of milliseconds after the kernel
+	// made it. A gap began between LastAnswer and At.
 	At time.Time
-	// LastAnswer is when the node last answered; zero if it never has.
+	// LastAnswer is the time of the node's last response, or the zero time if it has never responded.
 	LastAnswer time.Time
-	// Present are all addresses of the node, sorted; nil in a gap.
+	// Present lists the node's addresses in sorted order. It is nil if Gap is set.
 	Present []netip.Prefix
-	// Gap is why the addresses are unknown from now on, nil if they are known.
+	// Gap is the reason why the addresses are unknown from now on, or nil if they are known.
 	Gap error
 }
 
-// Holds says whether the address is present.
+// Holds reports whether the node has the address.
 func (c AddressChange) Holds(addr netip.Addr) bool {
 	return slices.ContainsFunc(c.Present, func(p netip.Prefix) bool { return p.Addr() == addr })
 }
 
-// Watch reports the addresses of a node at the start, when they change, when the node stops answering, and
-// when it answers again, until ctx ends. It never calls report concurrently, and reports a loss once,
-// however many attempts follow.
+// Watch streams the addresses of a node until ctx is done. It calls report with the initial addresses, after
+// each change, when the node becomes unreachable, and when it reconnects. An outage is reported once,
+// regardless of the number of retries. Calls to report are never concurrent.
 func (c *Client) Watch(ctx context.Context, n cluster.Node, report func(AddressChange)) {
-	var answered time.Time
+	var lastResponse time.Time
 	for lost := false; ctx.Err() == nil; _ = pause.For(ctx, watchRetry) {
 		err := c.watchOnce(ctx, n, func(present []netip.Prefix, at time.Time) {
-			answered = at
+			lastResponse = at
 			if present != nil {
 				lost = false
 				report(AddressChange{At: at, LastAnswer: at, Present: present})
@@ -64,32 +64,32 @@ func (c *Client) Watch(ctx context.Context, n cluster.Node, report func(AddressC
 		})
 		if !lost && ctx.Err() == nil {
 			lost = true
-			report(AddressChange{At: time.Now(), LastAnswer: answered, Gap: err})
+			report(AddressChange{At: time.Now(), LastAnswer: lastResponse, Gap: err})
 		}
 	}
 }
 
-// watchOnce watches over one connection until it breaks. It calls answered for every answer, with the
-// addresses if they have changed.
-func (c *Client) watchOnce(ctx context.Context, n cluster.Node, answered func(present []netip.Prefix, at time.Time)) error {
+// watchOnce watches over one connection until that connection fails. It calls onResponse with the addresses
+// after each change, and with nil after each heartbeat.
+func (c *Client) watchOnce(ctx context.Context, n cluster.Node, onResponse func(present []netip.Prefix, at time.Time)) error {
 	ctx, end := context.WithCancelCause(ctx)
 	defer end(nil)
-	conn, ctx, err := c.reach(ctx, n)
+	conn, ctx, err := c.connectToNode(ctx, n)
 	if err != nil {
 		return err
 	}
 	defer func() { _ = conn.Close() }()
-	ctx = metadata.AppendToOutgoingContext(ctx, "runtime", "Talos", "context", conn.GetClusterName()) // the library does this only for its own connections
+	ctx = metadata.AppendToOutgoingContext(ctx, "runtime", "Talos", "context", conn.GetClusterName()) // the Talos client library adds this metadata only to its own calls
 	alive := make(chan time.Time, 1)
-	go func() { end(c.untilSilent(ctx, conn, alive)) }()
+	go func() { end(c.runHeartbeat(ctx, conn, alive)) }()
 	events := make(chan state.Event)
 	watched := cosiclient.NewAdapter(cosiv1alpha1.NewStateClient(conn.Conn()), cosiclient.WithDisableWatchRetry())
 	kind := resource.NewMetadata(network.NamespaceName, network.AddressStatusType, "", resource.VersionUndefined)
 	if err := watched.WatchKind(ctx, kind, events, state.WithBootstrapContents(true)); err != nil {
-		if ctx.Err() != nil { // it stopped answering meanwhile
+		if ctx.Err() != nil { // the heartbeat may have failed in the meantime
 			return context.Cause(ctx)
 		}
-		return conn.explain(err)
+		return conn.classifyError(err)
 	}
 	present, complete := map[resource.ID]netip.Prefix{}, false
 	for {
@@ -97,18 +97,18 @@ func (c *Client) watchOnce(ctx context.Context, n cluster.Node, answered func(pr
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		case at := <-alive:
-			answered(nil, at)
+			onResponse(nil, at)
 			continue
 		case e := <-events:
 			r, _ := e.Resource.(*network.AddressStatus)
 			switch {
 			case e.Type == state.Errored:
-				return conn.explain(e.Error)
+				return conn.classifyError(e.Error)
 			case e.Type == state.Bootstrapped:
 				complete = true
-			case r == nil: // a bookmark, or something that a newer Talos sends
+			case r == nil: // a bookmark, or an event type of a newer Talos release
 				continue
-			case cluster.IsServiceLink(r.TypedSpec().LinkName): // these are on every node
+			case cluster.IsServiceLink(r.TypedSpec().LinkName): // Service addresses exist on every node
 				continue
 			case e.Type == state.Destroyed:
 				delete(present, r.Metadata().ID())
@@ -119,29 +119,30 @@ func (c *Client) watchOnce(ctx context.Context, n cluster.Node, answered func(pr
 		if complete {
 			list := slices.AppendSeq([]netip.Prefix{}, maps.Values(present)) // nil would mean no change
 			slices.SortFunc(list, netip.Prefix.Compare)
-			answered(list, time.Now())
+			onResponse(list, time.Now())
 		}
 	}
 }
 
-// untilSilent asks the node again and again, reports each answer to alive, and returns why there are no more.
-func (c *Client) untilSilent(ctx context.Context, conn *connection, alive chan<- time.Time) error {
+// runHeartbeat polls the node and sends the time of each response to alive. It returns an error when the node
+// stops responding, or nil when ctx is done.
+func (c *Client) runHeartbeat(ctx context.Context, conn *connection, alive chan<- time.Time) error {
 	for ctx.Err() == nil {
-		asked, cancel := context.WithTimeout(ctx, heartbeatTimeout)
-		_, err := readHostname(asked, conn)
+		queryCtx, cancel := context.WithTimeout(ctx, heartbeatTimeout)
+		_, err := readHostname(queryCtx, conn)
 		cancel()
-		isLate := errors.Is(err, context.DeadlineExceeded) || status.Code(err) == codes.DeadlineExceeded // the server's clock can end it first
-		switch err = conn.explain(err); {
-		case silent(err) && isLate:
-			return missing(cluster.Silent, "heartbeat timed out (the node is hung, disconnected or powered off)")
-		case silent(err):
+		timedOut := errors.Is(err, context.DeadlineExceeded) || status.Code(err) == codes.DeadlineExceeded // the server can report the deadline first
+		switch err = conn.classifyError(err); {
+		case isNoResponse(err) && timedOut:
+			return newMissingError(cluster.Silent, "heartbeat timed out (the node is hung, disconnected or powered off)")
+		case isNoResponse(err):
 			return err
 		}
 		select {
 		case alive <- time.Now():
 		default: // the watch has not started
 		}
-		_ = pause.For(ctx, cmp.Or(c.cfg.Heartbeat, heartbeat))
+		_ = pause.For(ctx, cmp.Or(c.cfg.Heartbeat, defaultHeartbeat))
 	}
 	return nil
 }

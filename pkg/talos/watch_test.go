@@ -18,7 +18,7 @@ import (
 	"github.com/vipctl/vipctl/pkg/talos/talostest"
 )
 
-// watching writes down what a watch of cp-1 reports, with the seconds since it began.
+// watching records the reports of a watch of cp-1, with the seconds since its start.
 type watching struct {
 	begun time.Time
 	mu    sync.Mutex // guards told
@@ -47,7 +47,7 @@ func watch(t *testing.T, c *Client, n cluster.Node) (*watching, func()) {
 	return w, func() { cancel(); <-ended }
 }
 
-// expect lets time pass, and compares what was told meanwhile.
+// expect advances the time and checks the reports received until then.
 func (w *watching) expect(t *testing.T, after time.Duration, want ...string) {
 	t.Helper()
 	time.Sleep(after)
@@ -64,7 +64,7 @@ func TestWatch(t *testing.T) {
 	bubble(t, func(t *testing.T, w *talostest.Network) {
 		n := w.Node("cp-1", "10.5.0.2")
 		n.Carry("10.5.0.50/32")
-		seen, stop := watch(t, client(t, w, "10.5.0.3"), judged)
+		seen, stop := watch(t, client(t, w, "10.5.0.3"), snapshotNode)
 		seen.expect(t, time.Second, "0.0 [10.5.0.2/24 10.5.0.50/32]")
 		n.Shed("10.5.0.50/32")
 		seen.expect(t, time.Second, "1.0 [10.5.0.2/24]")
@@ -72,7 +72,7 @@ func TestWatch(t *testing.T) {
 		seen.expect(t, 250*time.Millisecond, "2.0 [10.5.0.2/24 10.5.0.50/32]")
 
 		w.Lead("spare", "10.5.0.2:50000")
-		w.Put("10.5.0.2:50000", nil) // a restart: one loss, however often it is tried
+		w.Put("10.5.0.2:50000", nil) // a restart is reported as one outage, despite the retries
 		w.Break("10.5.0.2:50000")
 		seen.expect(t, 5*time.Second, "2.2 lost (silent) answered 2.0")
 		w.Lead("10.5.0.2:50000", "spare")
@@ -82,10 +82,10 @@ func TestWatch(t *testing.T) {
 	})
 }
 
-func TestWatchOfANodeThatFallsSilent(t *testing.T) {
+func TestWatchReportsUnresponsiveNode(t *testing.T) {
 	bubble(t, func(t *testing.T, w *talostest.Network) {
 		n := w.Node("cp-1", "10.5.0.2")
-		seen, stop := watch(t, client(t, w, "10.5.0.3"), judged)
+		seen, stop := watch(t, client(t, w, "10.5.0.3"), snapshotNode)
 		defer stop()
 		seen.expect(t, 750*time.Millisecond, "0.0 [10.5.0.2/24]")
 		n.Gate(talostest.Hang)
@@ -96,8 +96,8 @@ func TestWatchOfANodeThatFallsSilent(t *testing.T) {
 	})
 }
 
-// It may fall silent between the connection and the watch.
-func TestWatchThatDoesNotBegin(t *testing.T) {
+// The node can become unreachable after the connection but before the watch starts.
+func TestWatchFailsToStart(t *testing.T) {
 	bubble(t, func(t *testing.T, w *talostest.Network) {
 		w.Node("cp-1", "10.5.0.2").Gate(func(ctx context.Context, what string) error {
 			if what == clusterres.IdentityType {
@@ -105,20 +105,20 @@ func TestWatchThatDoesNotBegin(t *testing.T) {
 			}
 			return talostest.Hang(ctx, what)
 		})
-		seen, stop := watch(t, client(t, w, "10.5.0.3"), judged)
+		seen, stop := watch(t, client(t, w, "10.5.0.3"), snapshotNode)
 		defer stop()
 		seen.expect(t, 1750*time.Millisecond, "1.5 lost (silent) answered -1.0")
 	})
 }
 
-// What another machine has is not told as the node's.
+// The addresses of a different machine are not attributed to the node.
 func TestWatchOfAnAddressThatMoved(t *testing.T) {
 	bubble(t, func(t *testing.T, w *talostest.Network) {
 		w.Node("cp-1", "10.5.0.2")
 		w.Node("cp-2", "10.5.0.3")
 		w.Lead("old", "10.5.0.2:50000")
 		w.Lead("10.5.0.2:50000", "10.5.0.3:50000")
-		seen, stop := watch(t, client(t, w, "10.5.0.3"), judged)
+		seen, stop := watch(t, client(t, w, "10.5.0.3"), snapshotNode)
 		defer stop()
 		seen.expect(t, 1250*time.Millisecond, "0.0 lost (failed) answered -1.0")
 		w.Lead("10.5.0.2:50000", "old")
@@ -134,7 +134,7 @@ func TestWatchThatIsRefused(t *testing.T) {
 			}
 			return nil
 		})
-		seen, stop := watch(t, client(t, w, "10.5.0.3"), judged)
+		seen, stop := watch(t, client(t, w, "10.5.0.3"), snapshotNode)
 		defer stop()
 		seen.expect(t, time.Second, "0.0 lost (failed) answered -1.0")
 	})

@@ -10,8 +10,8 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// An endpoint that cannot reach the node says so in its name: the node has said nothing.
-func TestUnreached(t *testing.T) {
+// An error from an endpoint that cannot reach the node is not a response from the node.
+func TestIsUnreachable(t *testing.T) {
 	c := &connection{}
 	for _, tt := range []struct {
 		code codes.Code
@@ -25,17 +25,18 @@ func TestUnreached(t *testing.T) {
 		{codes.PermissionDenied, "not authorized", false},
 		{codes.Internal, "no such file", false},
 	} {
-		if err := c.explain(status.Error(tt.code, tt.text)); unreached(err) != tt.want {
+		if err := c.classifyError(status.Error(tt.code, tt.text)); isUnreachable(err) != tt.want {
 			t.Errorf("unreached(%v) = %t; want %t", err, !tt.want, tt.want)
 		}
 	}
 }
 
-// Omni answers for a machine that is off, so that the connection to it says nothing of the machine.
-func TestMachineThatIsOffBehindAProxy(t *testing.T) {
+// Omni responds on behalf of a powered-off machine, so a connection to Omni does not show that the machine is
+// up.
+func TestPoweredOffNodeBehindProxy(t *testing.T) {
 	c := &connection{}
 	c.accepted.Store(true)
-	err := c.explain(status.Error(codes.Unavailable, `last connection error: connection error: desc = "transport: Error while dialing: dial tcp 10.5.0.3:50000: i/o timeout"`))
+	err := c.classifyError(status.Error(codes.Unavailable, `last connection error: connection error: desc = "transport: Error while dialing: dial tcp 10.5.0.3:50000: i/o timeout"`))
 	missing, ok := errors.AsType[*cluster.MissingError](err)
 	if !ok || missing.Reason != cluster.NoConnection {
 		t.Errorf("%v; want that there is no connection", err)

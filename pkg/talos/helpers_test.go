@@ -8,14 +8,14 @@ import (
 	"github.com/vipctl/vipctl/pkg/talos/talostest"
 )
 
-// bubble runs a test with a network of its own, in which time passes only while everybody
-// waits. What it started must have ended with it.
+// bubble runs a test with its own network in a synctest bubble. All goroutines must exit before the test
+// ends.
 func bubble(t *testing.T, test func(*testing.T, *talostest.Network)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) { test(t, talostest.New(t)) })
 }
 
-// client is one with the talosconfig of a reader.
+// client returns a client with the os:reader role.
 func client(t *testing.T, w *talostest.Network, endpoints ...string) *Client {
 	t.Helper()
 	cfg, err := Load(Options{Talosconfig: w.Talosconfig(time.Hour, endpoints...)})
