@@ -1,8 +1,8 @@
-// Package chaos runs drills: it takes the VIP from its owner in one of the Modes, measures how long the
-// VIP is gone, and waits for the cluster to recover.
+// Package chaos runs failover drills. A drill injects one of the faults in Modes, measures the downtime of
+// the VIP, and waits for the cluster to recover.
 //
-// It does no I/O of its own: World is its access to the outside, which tests replace together with the
-// clock.
+// The package performs no I/O itself. A drill reaches the cluster only through the functions in World, which
+// tests replace.
 package chaos
 
 import (
@@ -14,27 +14,28 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// Drill is one fault on one node, and everything needed to do that safely. Target, Confirmed, Leader,
-// Objective, DryRun and Abandon are optional.
+// Drill describes one fault on one node, together with the limits and dependencies needed to inject the fault
+// safely. Target, Confirmed, Leader, Objective, DryRun and Abandon are optional.
 type Drill struct {
 	Mode  Mode
-	Round int // counts the drills of this mode, from 1
+	Round int // numbers the drills of this mode, starting at 1
 	World World
 	Limits
-	// Target is the name of the node to disturb; "" is the VIP owner, or etcd's leader for a mode that
-	// concerns that.
+	// Target is the name of the node to disrupt. If Target is empty, the drill disrupts the VIP owner, or the
+	// etcd leader if Mode.OnLeader is set.
 	Target string
-	// Confirmed is the node that the user has confirmed; "" if no confirmation is needed. If the drill
-	// would hit another node, it is refused.
+	// Confirmed is the target that the user confirmed, or "" if no confirmation is required. The drill is
+	// refused if it would disrupt a different node.
 	Confirmed string
-	// Leader says whether the owner must lead etcd when the fault comes: LeaderOwner, LeaderOther, or ""
-	// for either.
+	// Leader selects whether the VIP owner must be the etcd leader when the fault is injected. It is
+	// LeaderOwner, LeaderOther, or "" to accept either.
 	Leader string
-	// Objective is the longest acceptable outage; 0 means any.
+	// Objective is the longest acceptable downtime. Zero means no limit.
 	Objective time.Duration
-	// DryRun stops right before the fault.
+	// DryRun stops the drill just before the fault would be injected.
 	DryRun bool
-	// Abandon makes Run return at once when it is closed: the second Ctrl-C.
+	// Abandon, when closed, makes Run return without waiting for recovery. The CLI closes the channel on the
+	// second Ctrl-C.
 	Abandon <-chan struct{}
 }
 
@@ -44,26 +45,26 @@ const (
 	LeaderOther = "other"
 )
 
-// Limits are the times of a drill, all greater than zero.
+// Limits holds the intervals and timeouts of a drill. All durations must be positive.
 type Limits struct {
 	Interval time.Duration // time between two probes
-	Timeout  time.Duration // a probe without an answer after this time has failed
-	Baseline time.Duration // how long the VIP must answer before the fault
-	Settle   time.Duration // how long it must answer after the last outage
-	Outage   time.Duration // how long the VIP may take to come back by itself
-	Recovery time.Duration // how long the cluster may take to recover after the undo
+	Timeout  time.Duration // timeout of a single probe
+	Baseline time.Duration // how long the VIP must be reachable before the fault
+	Settle   time.Duration // how long the VIP must be reachable after the last outage
+	Outage   time.Duration // how long to wait for the VIP to fail over
+	Recovery time.Duration // how long to wait for the cluster to recover, including the time to undo the fault
 }
 
 const (
-	// injectLimit is the maximum time for Inject. It covers a slow BMC.
-	injectLimit = 60 * time.Second
-	samplePause = 100 * time.Millisecond // time between two looks at the samples
-	wholePause  = 500 * time.Millisecond // time between two looks at the cluster
-	keepOnPause = 5 * time.Second        // time between two looks at the node's power
-	bootLimit   = 5 * time.Minute        // the longest time that a server's firmware usually takes
-	// backFor is how long the VIP must answer after an outage before the fault is undone. The rest of the
-	// settle time passes while the node recovers.
-	backFor = 2 * time.Second
+	// injectTimeout is the timeout of Fault.Inject. It allows for a slow BMC.
+	injectTimeout        = 60 * time.Second
+	samplePollInterval   = 100 * time.Millisecond // how often the probe samples are evaluated
+	recoveryPollInterval = 500 * time.Millisecond // how often the cluster is polled during recovery
+	powerCheckInterval   = 5 * time.Second        // how often the target's power state is checked during recovery
+	bootTimeout          = 5 * time.Minute        // the longest time that server firmware usually takes to boot
+	// minUptime is how long the VIP must be reachable after an outage before the fault is undone. The rest of
+	// the settle time elapses while the node recovers.
+	minUptime = 2 * time.Second
 )
 
 var (
@@ -75,35 +76,35 @@ var (
 type run struct {
 	Drill
 	out    Outcome
-	before State // the cluster before the fault
+	before State // the cluster state before the fault
 	target cluster.Node
 	fault  Fault
-	power  *Outlet // the target's, nil if the mode needs none
+	power  *Outlet // the target's power controller; nil if the mode does not need one
 
-	seen      Observation
-	vipProber Prober // the prober in seen that measures the outage
-	release   func() // ends the guardian; nil if there is none
+	observation Observation
+	vipProber   Prober // the prober in observation that measures the downtime
+	release     func() // stops the power restorer; nil if none is running
 
-	stop           <-chan struct{} // closed when the user asks to stop; nil once the journal has it
-	journalFailed  bool            // after the fault; the outcome says so
-	down           bool            // the VIP is down, as the journal says
+	stop           <-chan struct{} // closed when the user interrupts; nil once the interrupt is journaled
+	journalFailed  bool            // a journal write failed after the fault, and out.Err reports the failure
+	down           bool            // the journal last reported the VIP as down
 	probeFailed    bool            // a probe of the VIP has failed since the fault
 	powerCheckedAt time.Duration
-	switchedOnAt   time.Duration // 0 if the target was left alone, or has booted since
+	poweredOnAt    time.Duration // 0 if the drill did not power on the target, or no longer waits for it to boot
 }
 
-// Run does the drill and returns how it went. Its phases:
+// Run executes the drill and returns its outcome. A drill passes through these phases:
 //
 //	Planned ---> Guarded ---> Baseline ---> Injected ---> Observing ---> Recovering ---> Verifying ---> Recovered
 //	   |            |            |             |              |              |               |
 //	   +------------+------------+             +--------------+--------------+---------------+
 //	   |                         |                                   |
 //	Refused                   Aborted                             NotRecovered
-//	(nothing was touched)                                         (abandoned, or not recovered in time)
+//	(no fault was injected)                                       (abandoned, or not recovered in time)
 //
-// If the node rejects the fault, the drill is Refused as well. If ctx ends before the fault, the drill is
-// Aborted. If ctx ends later, the fault is undone at once, and Run returns when the cluster has recovered.
-// Only Abandon cuts that short.
+// The drill also ends as Refused if the node rejects the fault. If ctx is canceled before the fault, the
+// drill ends as Aborted. If ctx is canceled later, the fault is undone immediately, and Run returns when
+// the cluster has recovered. Only Abandon cuts that wait short.
 func (d Drill) Run(ctx context.Context) Outcome {
 	r := &run{Drill: d, stop: ctx.Done(), out: Outcome{
 		Mode: d.Mode, Round: d.Round, Objective: d.Objective, Resolution: d.Interval + d.Timeout,
@@ -111,26 +112,26 @@ func (d Drill) Run(ctx context.Context) Outcome {
 	observing, stopObserving := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopObserving()
 
-	// Planned, Guarded, Baseline: nothing is touched yet.
+	// Planned, Guarded, Baseline: no fault has been injected yet.
 	err := r.plan(ctx)
 	if err == nil {
-		err = r.makeFault(ctx)
+		err = r.prepareFault(ctx)
 	}
 	if err == nil {
-		err = r.baseline(ctx, observing)
+		err = r.runBaseline(ctx, observing)
 	}
 	if err != nil || ctx.Err() != nil {
-		r.endUntouched(ctx, err)
+		r.endBeforeFault(ctx, err)
 	} else {
-		// Injected, Observing, Recovering, Verifying: only Abandon leaves without undoing the fault.
-		undoing, leave := r.untilAbandoned(ctx)
+		// Injected, Observing, Recovering, Verifying: the fault is undone unless the drill is abandoned.
+		undoCtx, leave := r.untilAbandoned(ctx)
 		defer leave()
-		defer r.undoAfterPanic(undoing)
-		if r.inject(ctx, undoing) {
-			r.observe(undoing)
+		defer r.undoAfterPanic(undoCtx)
+		if r.inject(ctx, undoCtx) {
+			r.awaitFailover(undoCtx)
 		}
 		if r.out.Phase != Refused { // otherwise the fault was rejected
-			r.recoverAndVerify(undoing)
+			r.recoverAndVerify(undoCtx)
 		}
 	}
 
@@ -138,34 +139,35 @@ func (d Drill) Run(ctx context.Context) Outcome {
 	r.out.Interrupted = ctx.Err() != nil
 	stopObserving()
 	r.measure()
-	r.out.Result = judge(r.out)
+	r.out.Result = overallResult(r.out)
 	return r.out
 }
 
-// untilAbandoned returns a context that survives the end of ctx, but ends when the drill is abandoned.
+// untilAbandoned returns a context that outlives ctx and is canceled when the drill is abandoned.
 func (r *run) untilAbandoned(ctx context.Context) (context.Context, context.CancelFunc) {
-	undoing, leave := context.WithCancel(context.WithoutCancel(ctx))
+	undoCtx, leave := context.WithCancel(context.WithoutCancel(ctx))
 	go func() {
 		select {
 		case <-r.Abandon:
 			leave()
-		case <-undoing.Done():
+		case <-undoCtx.Done():
 		}
 	}()
-	return undoing, leave
+	return undoCtx, leave
 }
 
 func (r *run) now() time.Duration { return time.Since(r.World.Start) }
 
-// enter starts a phase.
-func (r *run) enter(phase Phase, detail string) error {
+// enterPhase sets the current phase and records the transition in the journal.
+func (r *run) enterPhase(phase Phase, detail string) error {
 	r.out.Phase = phase
-	return r.note(KindPhase, detail)
+	return r.record(KindPhase, detail)
 }
 
-// note writes an event to the journal. If that fails before the fault, the drill is refused; afterwards
-// the drill goes on, because the fault must be undone.
-func (r *run) note(kind Kind, detail string) error {
+// record writes an event to the journal. Before the fault, callers refuse the drill if the write fails. After
+// the fault the drill continues, because the fault must be undone, and the first write error is added to the
+// outcome.
+func (r *run) record(kind Kind, detail string) error {
 	err := r.World.Journal(Event{
 		RunSeconds: r.now().Seconds(), Mode: r.Mode.Name, Round: r.Round, Target: r.out.Target,
 		Phase: r.out.Phase, Kind: kind, Detail: detail, Predicted: r.out.Predicted,
@@ -180,10 +182,10 @@ func (r *run) note(kind Kind, detail string) error {
 	return err
 }
 
-// fail records an error after the fault, in the journal and in the outcome.
-func (r *run) fail(err error) {
+// recordFailure adds an error that occurred after the fault to the outcome and the journal.
+func (r *run) recordFailure(err error) {
 	r.addError(err)
-	_ = r.note(KindFailed, err.Error())
+	_ = r.record(KindFailed, err.Error())
 }
 
 // addError adds err to the outcome.
@@ -192,22 +194,22 @@ func (r *run) addError(err error) {
 	r.out.Err = errors.Join(r.out.Err, err)
 }
 
-// pause waits until d has passed, ctx ends, or the user asks to stop.
+// pause waits until d has elapsed, ctx is canceled, or the user interrupts the drill.
 func (r *run) pause(ctx context.Context, d time.Duration) {
 	select {
 	case <-r.stop:
 	case <-ctx.Done():
 	case <-time.After(d):
 	}
-	r.noteInterrupt()
+	r.recordInterrupt()
 }
 
-// noteInterrupt records once that the user has asked to stop.
-func (r *run) noteInterrupt() {
+// recordInterrupt journals the user's interrupt, if there is one. The interrupt is recorded only once.
+func (r *run) recordInterrupt() {
 	select {
 	case <-r.stop:
 		r.stop, r.out.Interrupted = nil, true
-		_ = r.note(KindInterrupted, "Interrupted. Waiting for the cluster to recover (press Ctrl-C again to exit now)")
+		_ = r.record(KindInterrupted, "Interrupted. Waiting for the cluster to recover (press Ctrl-C again to exit now)")
 	default:
 	}
 }

@@ -139,7 +139,7 @@ func TestDrill(t *testing.T) {
 				if got := w.done(); got != tt.calls {
 					t.Errorf("the cluster saw %q; want %q", got, tt.calls)
 				}
-				if err := w.broken(d, out, tt.abandon > 0); err != nil {
+				if err := w.checkInvariants(d, out, tt.abandon > 0); err != nil {
 					t.Error(err)
 				}
 				_, name, _ := strings.Cut(t.Name(), "/")
@@ -220,7 +220,7 @@ func TestDrillMeasures(t *testing.T) {
 
 // What a node that was left alone did not answer either is not the VIP's fault, but
 // it may hide the failover.
-func TestDrillDoesNotBlameTheVIPForAPause(t *testing.T) {
+func TestDrillIgnoresFailuresDuringHostPause(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := &world{takeover: time.Second}
 		d := w.drill()
@@ -238,7 +238,7 @@ func TestDrillDoesNotBlameTheVIPForAPause(t *testing.T) {
 
 // A probe that failed while another node answered late, too, does not show that the VIP is not to be
 // relied on.
-func TestABusyMachineIsNoBadBaseline(t *testing.T) {
+func TestOverloadedHostDoesNotFailBaseline(t *testing.T) {
 	for _, tt := range []struct {
 		name string
 		lag  time.Duration // how much longer than usual cp-3 takes to answer at the time
@@ -275,7 +275,7 @@ func TestABusyMachineIsNoBadBaseline(t *testing.T) {
 }
 
 // A node that takes its time to boot costs no memory.
-func TestALongDrillKeepsFewSamples(t *testing.T) {
+func TestLongDrillCompactsSamples(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := &world{takeover: time.Second, boot: 50 * time.Second}
 		out := runWith(w.drill(), 0, 0)
@@ -287,7 +287,7 @@ func TestALongDrillKeepsFewSamples(t *testing.T) {
 }
 
 // A probe that is lost while the owner still shuts down is not the failover.
-func TestTheFailoverIsWhereTheVIPMoved(t *testing.T) {
+func TestFailoverIsOutageInWhichVIPMoved(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := &world{badAt: 3 * time.Second, injectTakes: 8 * time.Second, takeover: time.Second}
 		out := runWith(w.drill(), 0, 0)
@@ -311,12 +311,12 @@ func TestDrillWithoutAReboot(t *testing.T) {
 }
 
 // A split brain that has gone by the end is a split brain.
-func TestDrillRemembersASplitBrain(t *testing.T) {
+func TestDrillReportsTransientSplitBrain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := &world{takeover: time.Second, boot: 5 * time.Second}
 		d := w.drill()
 		d.World.Whole = func(ctx context.Context, before State, target string, rebooted bool) (State, error) {
-			now, err := w.isWhole(ctx, before, target, rebooted)
+			now, err := w.checkRecovered(ctx, before, target, rebooted)
 			if err != nil {
 				err = fmt.Errorf("cp-1 and cp-2: %w", ErrSplitBrain)
 			}
@@ -329,7 +329,7 @@ func TestDrillRemembersASplitBrain(t *testing.T) {
 	})
 }
 
-func TestDrillTakesTheFaultBackWhenInjectPanics(t *testing.T) {
+func TestDrillUndoesFaultWhenInjectPanics(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := &world{}
 		d := w.drill()

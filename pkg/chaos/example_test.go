@@ -14,10 +14,10 @@ import (
 
 const interval, timeout = 10 * time.Millisecond, 20 * time.Millisecond
 
-// simulation is a cluster without a network: cp-2 takes the VIP over 300 ms after cp-1 was unplugged.
+// simulation is an in-memory cluster in which cp-2 acquires the VIP 300ms after cp-1 is unplugged.
 type simulation struct {
 	start      time.Time
-	gone, back time.Duration // when the VIP was gone
+	gone, back time.Duration // the start and end of the outage
 	owner      string
 }
 
@@ -34,7 +34,7 @@ func (s *simulation) look(context.Context) (chaos.State, error) {
 	return chaos.State{Snapshot: &cluster.Snapshot{Nodes: nodes}, Owner: s.owner, Leader: "cp-3"}, nil
 }
 
-// probes are the answers of the VIP so far. Package probe has a prober for real ones.
+// samples returns the simulated probe results so far. Package probe provides real probers.
 func (s *simulation) probes(since time.Duration) (samples []outage.Sample) {
 	for sent := time.Duration(0); sent+timeout < time.Since(s.start); sent += interval {
 		one := outage.Sample{Sent: sent, Done: sent + time.Millisecond, Result: outage.OK}
@@ -48,7 +48,8 @@ func (s *simulation) probes(since time.Duration) (samples []outage.Sample) {
 	return samples
 }
 
-// A drill with a fault of its own. The faults of vipctl are in Modes.
+// This example runs a drill with a custom fault against a simulated cluster. The built-in faults are in
+// Modes.
 func ExampleDrill() {
 	s := &simulation{start: time.Now(), owner: "cp-1"}
 	drill := chaos.Drill{
@@ -66,9 +67,9 @@ func ExampleDrill() {
 			Look:  s.look,
 			Guard: func(chaos.State, string) error { return nil }, // checks.Assessment has a guard for real clusters
 			Whole: func(ctx context.Context, _ chaos.State, _ string, _ bool) (chaos.State, error) { return s.look(ctx) },
-			Talos: func(cluster.Node) chaos.TalosAPI { return nil }, // this fault does not need it
+			Talos: func(cluster.Node) chaos.TalosAPI { return nil }, // this fault does not use the Talos API
 			StandBy: func(context.Context, chaos.Drill, chaos.State, cluster.Node) (func(), error) {
-				return func() {}, nil // a real fault can outlive this process
+				return func() {}, nil // a real implementation must undo the fault even if this process exits
 			},
 			Observe: func(context.Context, chaos.State, string) chaos.Observation {
 				return chaos.Observation{
@@ -87,8 +88,8 @@ func ExampleDrill() {
 		},
 	}
 	out := drill.Run(context.Background())
-	gone := out.Probes[0].Outage.Value.Round(100 * time.Millisecond)
-	fmt.Printf("%s: %s has the VIP, which was gone for %v\n", out.Result, out.NewOwner, gone)
+	downtime := out.Probes[0].Outage.Value.Round(100 * time.Millisecond)
+	fmt.Printf("%s: %s owns the VIP, which was down for %v\n", out.Result, out.NewOwner, downtime)
 	// Output:
 	// planned
 	// guarded
@@ -97,5 +98,5 @@ func ExampleDrill() {
 	// recovering
 	// verifying
 	// whole
-	// pass: cp-2 has the VIP, which was gone for 300ms
+	// pass: cp-2 owns the VIP, which was down for 300ms
 }

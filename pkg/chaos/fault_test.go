@@ -80,12 +80,12 @@ func runs(version string) cluster.Node {
 	return cluster.Node{Name: "cp-1", Version: cluster.Got(cluster.Version{Tag: version})}
 }
 
-func TestForceNeedsATalosThatKnowsIt(t *testing.T) {
+func TestForceRebootRequiresSupportedTalosVersion(t *testing.T) {
 	for version, known := range map[string]bool{
 		"v1.13.9": true, "v1.12.0": true, "v1.12.0-beta.0": true, "v1.12.0-rc.1": true, "v2.0.0": true,
 		"v1.12.0-alpha.2": false, "v1.11.5": false, "v1.9.0": false, "v0.14.0": false, "": false, "1.13.9": true, "main": false,
 	} {
-		_, err := forceReboot(Target{Node: runs(version)})
+		_, err := newForceRebootFault(Target{Node: runs(version)})
 		var refused *RefusedError
 		if known && err != nil || !known && !errors.As(err, &refused) {
 			t.Errorf("force on Talos %q = %v; want known %t", version, err, known)
@@ -153,7 +153,7 @@ func TestPowerCutWaitsUntilItHasTakenEffect(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const lag = 3 * time.Second
 		o := &outlet{on: true, lag: lag}
-		fault, _ := cutPower(Target{Power: o})
+		fault, _ := newPowerCutFault(Target{Power: o})
 		for _, step := range []func(context.Context) error{fault.Inject, fault.Recover} {
 			begin, was := time.Now(), o.on
 			if err := step(t.Context()); err != nil || time.Since(begin) < lag || o.on == was {
@@ -168,26 +168,26 @@ func TestPowerCutWaitsUntilItHasTakenEffect(t *testing.T) {
 	})
 }
 
-func TestPowerIsSwitchedOnUntilItWorks(t *testing.T) {
+func TestPowerOnRetriesUntilSuccess(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for name, o := range map[string]*outlet{
 			"a busy switch": {fails: 3}, "one that loses a request": {loses: 1}, "a node that is on": {on: true},
 		} {
-			if err := switchOn(t.Context(), o); err != nil || !o.on {
+			if err := powerOn(t.Context(), o); err != nil || !o.on {
 				t.Errorf("%s: %v, on %t; want it on", name, err, o.on)
 			}
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		begin := time.Now()
-		if err := switchOn(ctx, &outlet{fails: 1000}); !errors.Is(err, errBusy) || time.Since(begin) != time.Minute {
+		if err := powerOn(ctx, &outlet{fails: 1000}); !errors.Is(err, errBusy) || time.Since(begin) != time.Minute {
 			t.Errorf("a broken switch: %v after %s; want its error after a minute of trying", err, time.Since(begin))
 		}
 	})
 }
 
 // A switch that cannot bring the node back must be found out before the fault.
-func TestDrillLooksAtThePowerFirst(t *testing.T) {
+func TestDrillChecksPowerControllerBeforeFault(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := &world{}
 		d := w.drill()
@@ -199,10 +199,10 @@ func TestDrillLooksAtThePowerFirst(t *testing.T) {
 }
 
 // A node that shuts down stays off where it is switched on too early.
-func TestShutdownIsSwitchedOnOnceItIsOff(t *testing.T) {
+func TestShutdownPowersOnAfterNodeIsOff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		power := &outlet{on: true}
-		fault, _ := shutDown(Target{Talos: &node{}, Power: power})
+		fault, _ := newShutdownFault(Target{Talos: &node{}, Power: power})
 		if err := fault.Inject(t.Context()); err != nil {
 			t.Fatal(err)
 		}
@@ -215,7 +215,7 @@ func TestShutdownIsSwitchedOnOnceItIsOff(t *testing.T) {
 }
 
 // A BMC may do late what it was asked to, or lose a request.
-func TestNodeIsKeptOnUntilAllIsWhole(t *testing.T) {
+func TestNodeIsKeptPoweredOnUntilRecovered(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, power := &world{takeover: time.Second, boot: 30 * time.Second}, &outlet{on: true}
 		d := w.drill()

@@ -11,65 +11,65 @@ import (
 	"github.com/vipctl/vipctl/pkg/outage"
 )
 
-// inject requests the fault, and says whether it was accepted. If it was rejected, nothing was touched,
-// and the drill is Refused.
-func (r *run) inject(ctx, undoing context.Context) (accepted bool) {
-	injecting, cancel := context.WithTimeout(undoing, injectLimit)
+// inject requests the fault and reports whether the request was accepted. If the request is rejected, no node
+// was disrupted and the drill ends as Refused.
+func (r *run) inject(ctx, undoCtx context.Context) (accepted bool) {
+	injecting, cancel := context.WithTimeout(undoCtx, injectTimeout)
 	defer cancel()
-	defer context.AfterFunc(ctx, cancel)() // Ctrl-C does not wait for the fault
+	defer context.AfterFunc(ctx, cancel)() // Ctrl-C cancels the pending request
 	r.out.Phase = Injected                 // nothing slow may happen between this instant and the request
 	r.out.FaultAt = r.now()
 	err := r.fault.Inject(injecting)
 	if rejected, ok := errors.AsType[*RejectedError](err); ok {
-		r.releaseGuardian()
+		r.stopRestorer()
 		r.addError(rejected)
-		_ = r.enter(Refused, "The request was rejected and no node was disrupted: "+rejected.Error())
+		_ = r.enterPhase(Refused, "The request was rejected and no node was disrupted: "+rejected.Error())
 		return false
 	}
 	if err != nil {
-		r.noteInterrupt()
+		r.recordInterrupt()
 		if !r.out.Interrupted {
-			r.fail(fmt.Errorf("cannot inject the fault: %w", err))
+			r.recordFailure(fmt.Errorf("cannot inject the fault: %w", err))
 		}
 		return false
 	}
 	r.out.AckAt = r.now()
-	_ = r.note(KindAccepted, "")
+	_ = r.record(KindAccepted, "")
 	return true
 }
 
-// observe waits for the VIP to come back by itself, and records what happens to it. It returns early if
-// the drill times out, is abandoned, or the user asks to stop.
-func (r *run) observe(undoing context.Context) {
-	_ = r.enter(Observing, "")
+// awaitFailover waits for the VIP to become reachable again and journals each change of its state. It returns
+// early if the drill times out, is abandoned or is interrupted.
+func (r *run) awaitFailover(undoCtx context.Context) {
+	_ = r.enterPhase(Observing, "")
 	for noted := ""; ; {
-		r.probeFailed = r.probeFailed || r.hasFailedLately()
-		if r.isBack() {
+		r.probeFailed = r.probeFailed || r.hasRecentFailure()
+		if r.isVIPRestored() {
 			break
 		}
 		if owner := r.newOwner(); owner != noted {
 			noted = owner
-			_ = r.note(KindMoved, fmt.Sprintf("%s acquired %s", owner, r.World.VIP))
+			_ = r.record(KindMoved, fmt.Sprintf("%s acquired %s", owner, r.World.VIP))
 		}
-		r.noteDownAndBack()
+		r.recordReachability()
 		if r.now()-r.out.FaultAt >= r.Outage {
-			if !r.probeFailed { // the VIP was never gone; only the settle time exceeds this limit
+			if !r.probeFailed { // the VIP was never down; the settle time is merely longer than Limits.Outage
 				break
 			}
 			r.out.TimedOut = true
-			_ = r.note(KindTimedOut, fmt.Sprintf("%s is still down after %s", r.World.VIP, text.Setting(r.Outage)))
+			_ = r.record(KindTimedOut, fmt.Sprintf("%s is still down after %s", r.World.VIP, text.Setting(r.Outage)))
 			return
 		}
-		r.pause(undoing, samplePause)
-		if undoing.Err() != nil || r.out.Interrupted {
+		r.pause(undoCtx, samplePollInterval)
+		if undoCtx.Err() != nil || r.out.Interrupted {
 			return
 		}
 	}
-	r.noteDownAndBack()
+	r.recordReachability()
 }
 
-// noteDownAndBack records when the VIP stops answering, and when it answers again.
-func (r *run) noteDownAndBack() {
+// recordReachability journals an event if the VIP has gone down or come back up since the previous call.
+func (r *run) recordReachability() {
 	samples := slices.DeleteFunc(r.recentSamples(), func(s outage.Sample) bool { return s.Suspect })
 	if len(samples) == 0 {
 		return
@@ -81,65 +81,67 @@ func (r *run) noteDownAndBack() {
 	}
 	r.down = down
 	if down {
-		_ = r.note(KindDown, fmt.Sprintf("%s is down", r.World.VIP))
+		_ = r.record(KindDown, fmt.Sprintf("%s is down", r.World.VIP))
 		return
 	}
 	where := ""
 	if owner := r.newOwner(); owner != "" {
 		where = " on " + owner
 	}
-	_ = r.note(KindBack, fmt.Sprintf("%s is up%s", r.World.VIP, where))
+	_ = r.record(KindBack, fmt.Sprintf("%s is up%s", r.World.VIP, where))
 }
 
-// hasFailedLately says whether a recent probe of the VIP has failed since the fault.
-func (r *run) hasFailedLately() bool {
+// hasRecentFailure reports whether a recent probe of the VIP failed after the fault.
+func (r *run) hasRecentFailure() bool {
 	return slices.ContainsFunc(r.recentSamples(), func(s outage.Sample) bool {
 		return !s.Suspect && s.Result != outage.OK && s.Done > r.out.FaultAt
 	})
 }
 
-// isBack says whether the VIP answers again. If it has not been seen to fail, it must answer for the whole
-// settle time, because the fault may still take effect.
-func (r *run) isBack() bool {
+// isVIPRestored reports whether the VIP has been reachable long enough to undo the fault. If no probe has
+// failed yet, the full settle time is required, because the fault may still take effect.
+func (r *run) isVIPRestored() bool {
 	steady := r.Settle
 	if r.probeFailed {
-		steady = min(steady, backFor)
+		steady = min(steady, minUptime)
 	}
-	return r.hasAnsweredFor(steady, r.out.AckAt)
+	return r.isStableFor(steady, r.out.AckAt)
 }
 
-// hasAnsweredFor says whether the VIP has answered every probe for that long since that instant. A failure
-// is known only after the timeout, so this takes a timeout and an interval longer.
-func (r *run) hasAnsweredFor(steady, since time.Duration) bool {
+// isStableFor reports whether all probes of the VIP have succeeded for the duration steady, counting from
+// since at the earliest. A failure is detected only after the probe timeout, so the required period is
+// extended by one timeout and one interval.
+func (r *run) isStableFor(steady, since time.Duration) bool {
 	return outage.Lasting(r.recentSamples(), since, steady+r.Timeout+r.Interval, r.now())
 }
 
-// isServed says whether the kube-apiserver behind the VIP has been ready for a moment, if it was ready before the fault.
-func (r *run) isServed() bool {
-	i := slices.IndexFunc(r.seen.Probers, func(p Prober) bool { return p.Name == HTTPS })
+// isAPIServerReady reports whether the kube-apiserver behind the VIP has been ready for minUptime. It also
+// returns true if there is no HTTPS prober or the server was never ready before the fault.
+func (r *run) isAPIServerReady() bool {
+	i := slices.IndexFunc(r.observation.Probers, func(p Prober) bool { return p.Name == HTTPS })
 	if i < 0 {
 		return true
 	}
-	samples := r.seen.Probers[i].Samples(0)
+	samples := r.observation.Probers[i].Samples(0)
 	wasReady := slices.ContainsFunc(samples, func(s outage.Sample) bool { return s.Result == outage.OK && s.Done < r.out.FaultAt })
-	return !wasReady || outage.Lasting(samples, r.out.FaultAt, backFor, r.now())
+	return !wasReady || outage.Lasting(samples, r.out.FaultAt, minUptime, r.now())
 }
 
-// recentSamples returns the samples of the VIP that can show whether it has settled.
-func (r *run) recentSamples() []outage.Sample { return r.vipProber.Samples(r.recentFrom()) }
+// recentSamples returns the VIP samples that are recent enough to determine whether the VIP is stable.
+func (r *run) recentSamples() []outage.Sample { return r.vipProber.Samples(r.recentWindowStart()) }
 
-func (r *run) recentFrom() time.Duration { return r.now() - r.Settle - 3*(r.Timeout+r.Interval) }
+func (r *run) recentWindowStart() time.Duration { return r.now() - r.Settle - 3*(r.Timeout+r.Interval) }
 
-// thinSamples limits the memory used while a node boots slowly. All samples of the failover itself are
-// kept.
-func (r *run) thinSamples() {
-	moved := Moved(r.momentsSinceFault())
-	for _, p := range r.seen.Probers {
-		cfg := configOf(p.Name, p.Node, r.target.Name, r.config())
+// compactSamples drops redundant samples to limit memory use while a slow node boots. All samples of the
+// failover itself are retained.
+func (r *run) compactSamples() {
+	moved := Moved(r.eventsSinceFault())
+	for _, p := range r.observation.Probers {
+		cfg := proberConfig(p.Name, p.Node, r.target.Name, r.outageConfig())
 		cfg.Moved = moved
-		if moved > 0 && p.Node == "" { // Thin keeps all samples up to the fault: this way also those of the failover
+		if moved > 0 && p.Node == "" { // Thin retains all samples up to cfg.Fault, so this also retains the failover
 			cfg.Fault = failoverEnd(cfg)
 		}
-		p.Thin(r.recentFrom(), cfg)
+		p.Thin(r.recentWindowStart(), cfg)
 	}
 }

@@ -13,64 +13,66 @@ import (
 	"github.com/vipctl/vipctl/pkg/vip"
 )
 
-// Outcome is how a drill went. Times count from the start of the run.
+// Outcome holds the results of a drill. Timestamps are relative to the start of the run.
 type Outcome struct {
 	Mode  Mode
 	Round int
 
-	Target     string         // the disturbed node; "" if none was chosen yet
-	Owner      string         // owner of the VIP before the fault; "" if none was found
-	OwnerLeads vip.Leadership // whether it led etcd
+	Target     string         // the disrupted node; "" if none was selected
+	Owner      string         // the VIP owner before the fault; "" if none was found
+	OwnerLeads vip.Leadership // whether Owner was the etcd leader
 	NewOwner   string         // "" if unknown
-	Leader     string         // leader of etcd before the fault, "" if unknown
+	Leader     string         // the etcd leader before the fault; "" if unknown
 	KubePrism  KubePrism
-	Agent      *AgentMove // nil if no agent moved the VIP, or that is unknown
+	Agent      *AgentMove // nil unless an agent is known to have moved the VIP
 	Predicted  vip.Prediction
-	Objective  time.Duration // 0 means any
-	// Resolution is the shortest outage that is certain to be noticed: an interval, because it can lie
-	// between two probes, plus a timeout, because an answer that is delayed by less is good.
+	Objective  time.Duration // 0 means no limit
+	// Resolution is the shortest outage that is certain to be detected. It is one probe interval, because an
+	// outage can fall between two probes, plus one timeout, because a response within the timeout counts as a
+	// success.
 	Resolution time.Duration
 
-	// Phase is a final one: Recovered, Refused, Aborted or NotRecovered.
+	// Phase is the final phase: Recovered, Refused, Aborted or NotRecovered.
 	Phase  Phase
 	Result Result
-	// FaultAt is the time just before Inject was called, 0 if it was not. AckAt is when Inject returned
-	// without an error, 0 if it did not.
+	// FaultAt is the time just before Inject was called, or 0 if Inject was never called. AckAt is the time
+	// at which Inject returned successfully, or 0 if it did not.
 	FaultAt, AckAt time.Duration
 	EndAt          time.Duration
 
-	Interrupted bool // the user asked to stop, before or after the fault
-	TimedOut    bool // the VIP did not come back in time, so undoing the fault may have helped it
-	SplitBrain  bool // two owners were seen, even if only for a while
+	Interrupted bool // the user interrupted the drill, before or after the fault
+	TimedOut    bool // the VIP did not fail over in time, so undoing the fault may be what restored it
+	SplitBrain  bool // two owners were observed, even if only temporarily
 	// Err joins all errors; nil if there were none.
 	Err error
 
-	// Probes are the results of each prober; the first one measured the outage.
+	// Probes holds the result of each prober. The first entry measures the downtime of the VIP.
 	Probes []Probe
-	// Moments are the events observed after the fault, sorted by time. Unwatched are the names of those
-	// that could not be observed, and why.
+	// Moments is the timeline of events after the fault, sorted by time. Unwatched maps the name of each
+	// event that could not be observed to the reason.
 	Moments   []Moment
 	Unwatched map[string]string
 }
 
-// AgentMove is what a vipctl agent has logged about its move of the VIP.
+// AgentMove describes a fast failover, as logged by the vipctl agent that performed it.
 type AgentMove struct {
-	Node   string        // on which the agent runs
-	Gone   time.Duration // for how long the VIP did not answer it
-	Reason string        // a clause
+	Node   string        // the node on which the agent runs
+	Gone   time.Duration // the downtime that the agent measured
+	Reason string        // a clause that explains why the agent moved the VIP
 }
 
-// KubePrism says whether the nodes can reach the Kubernetes API without the VIP, according to Talos's
-// KubePrismStatuses. If so, nothing in the cluster needs the VIP. The zero value means unknown.
+// KubePrism indicates whether the nodes can reach the Kubernetes API without the VIP, according to the Talos
+// KubePrismStatuses resource. With KubePrism enabled, nothing inside the cluster depends on the VIP. The zero
+// value means unknown.
 type KubePrism string
 
 // The values of KubePrism.
 const (
-	KubePrismOn  KubePrism = "on"  // on every control-plane node
-	KubePrismOff KubePrism = "off" // not on every one
+	KubePrismOn  KubePrism = "on"  // enabled on every control plane node
+	KubePrismOff KubePrism = "off" // disabled on at least one control plane node
 )
 
-func kubePrism(snap *cluster.Snapshot) KubePrism {
+func kubePrismStatus(snap *cluster.Snapshot) KubePrism {
 	is := KubePrismOn
 	for _, n := range snap.Nodes {
 		switch {
@@ -83,18 +85,19 @@ func kubePrism(snap *cluster.Snapshot) KubePrism {
 	return is
 }
 
-// Probe is the result of one prober. Without a fault, it has no Measurement.
+// Probe is the result of one prober. Measurement is zero if no fault was injected.
 type Probe struct {
 	Name, Target string
-	Node         string // the node whose own address is probed, "" for the VIP
+	Node         string // the node whose address is probed, or "" for the VIP
 	Samples      []outage.Sample
 	outage.Measurement
-	// Excused is how many of the suspect samples failed while none of the undisturbed nodes answered at
-	// its own address either.
+	// Excused is the number of suspect samples that were excluded because all undisrupted nodes were
+	// unreachable at the same time.
 	Excused int
 }
 
-// vipProbes returns the first two probes, in the order of Observation.Probers. A missing one has no State.
+// vipProbes returns the TCP and /readyz probes of the VIP, which come first in Observation.Probers. A missing
+// probe is returned as the zero value.
 func vipProbes(probes []Probe) (tcp, readyz Probe) {
 	if len(probes) > 0 {
 		tcp = probes[0]
@@ -105,59 +108,60 @@ func vipProbes(probes []Probe) (tcp, readyz Probe) {
 	return tcp, readyz
 }
 
-// measure evaluates the samples when the last answer is in.
+// measure waits for the probes in flight, evaluates the samples, and stores the results in the outcome.
 func (r *run) measure() {
-	if r.seen.Wait == nil {
+	if r.observation.Wait == nil {
 		return
 	}
-	r.seen.Wait()
-	for _, p := range r.seen.Probers {
+	r.observation.Wait()
+	for _, p := range r.observation.Probers {
 		r.out.Probes = append(r.out.Probes, Probe{Name: p.Name, Target: p.Target, Node: p.Node, Samples: p.Samples(0)})
 	}
 	if r.out.FaultAt == 0 {
 		return
 	}
-	seen := r.momentsSinceFault()
-	cfg := r.config()
+	seen := r.eventsSinceFault()
+	cfg := r.outageConfig()
 	cfg.Moved = Moved(seen)
 	Measure(r.out.Probes, r.out.Target, cfg)
 	r.out.NewOwner = cmp.Or(r.out.NewOwner, r.newOwner())
-	r.out.Moments, r.out.Unwatched = r.moments(seen, cfg), r.seen.Unwatched()
+	r.out.Moments, r.out.Unwatched = r.buildTimeline(seen, cfg), r.observation.Unwatched()
 }
 
-func (r *run) momentsSinceFault() []Moment {
-	return slices.DeleteFunc(r.seen.Moments(), func(m Moment) bool { return m.At < r.out.FaultAt })
+func (r *run) eventsSinceFault() []Moment {
+	return slices.DeleteFunc(r.observation.Moments(), func(m Moment) bool { return m.At < r.out.FaultAt })
 }
 
-func (r *run) config() outage.Config {
+func (r *run) outageConfig() outage.Config {
 	return outage.Config{Fault: r.out.FaultAt, Settle: r.Settle, Interval: r.Interval, Timeout: r.Timeout}
 }
 
-// The probers that do not probe at every interval, besides the one of the disturbed node.
+// Names of the probers that run less often than Limits.Interval. See Pace.
 const (
-	HTTPS  = "https"  // a full handshake each time, which is most of this host's work
+	HTTPS  = "https"  // performs a full TLS handshake per probe, which dominates this host's CPU use
 	Reused = "reused" // keeps its connection open, as most clients do
 )
 
-// Pace returns the time between the probes of a prober. node is the node whose own address is probed, ""
-// for the VIP. Reused probes once a second, because a connection with too many pending requests is
+// Pace returns the probe interval of the named prober. node is the node whose address is probed, or "" for
+// the VIP. The Reused prober runs once per second, because a connection with too many pending requests is
 // abandoned.
 func Pace(name, node, target string, interval time.Duration) time.Duration {
+	probesTarget := node != "" && node == target
 	switch {
 	case name == Reused:
 		return time.Second
-	case name == HTTPS || node != "" && node == target:
+	case name == HTTPS || probesTarget:
 		return 5 * interval
 	default:
 		return interval
 	}
 }
 
-// configOf returns how the samples of one prober are evaluated.
-func configOf(name, node, target string, cfg outage.Config) outage.Config {
+// proberConfig adapts cfg to the prober with the given name and node.
+func proberConfig(name, node, target string, cfg outage.Config) outage.Config {
 	cfg.Interval = Pace(name, node, target, cfg.Interval)
 	switch {
-	case name == Reused: // back with one good answer
+	case name == Reused: // a single successful response ends the outage
 		cfg.Settle = 0
 	case node == "" && strings.HasPrefix(name, "tcp "): // another VIP, which moves independently
 		cfg.Moved = 0
@@ -167,8 +171,8 @@ func configOf(name, node, target string, cfg outage.Config) outage.Config {
 	return cfg
 }
 
-// Changes lists the changes in how samples are evaluated, newest last. A report says how many of them it
-// knows, so every change of Measure needs a line here.
+// Changes lists the changes to the evaluation of samples, oldest first. A report records the length of this
+// list when it is written, so every change to Measure requires a new entry.
 var Changes = []string{
 	"probes of node addresses and of open connections no longer wait for the settle time",
 	"the target node's own address is probed less often",
@@ -178,42 +182,44 @@ var Changes = []string{
 	"a failed VIP probe is ignored only if all other nodes were also unreachable, and outages after the VIP is up on its new owner are reported separately",
 }
 
-// Measure evaluates the samples of each prober for a fault on the target.
+// Measure evaluates the samples of each probe for a fault on target, and stores the results in probes.
 func Measure(probes []Probe, target string, cfg outage.Config) {
-	var silent [][]outage.Sample // the samples that each undisturbed node did not answer at its own address
+	var nodeFailures [][]outage.Sample // the failed and suspect samples of each undisrupted node
 	for _, p := range probes {
 		if p.Node != "" && p.Node != target {
-			silent = append(silent, slices.DeleteFunc(slices.Clone(p.Samples), func(s outage.Sample) bool {
-				return !s.Suspect && s.Result == outage.OK || s.Done < cfg.Fault
+			nodeFailures = append(nodeFailures, slices.DeleteFunc(slices.Clone(p.Samples), func(s outage.Sample) bool {
+				succeeded := !s.Suspect && s.Result == outage.OK
+				return succeeded || s.Done < cfg.Fault
 			}))
 		}
 	}
 	pace := cfg.Interval
 	for i := range probes {
 		p := &probes[i]
-		cfg := configOf(p.Name, p.Node, target, cfg)
+		cfg := proberConfig(p.Name, p.Node, target, cfg)
 		if p.Node != "" {
 			p.Measurement = outage.Measure(p.Samples, cfg)
 			continue
 		}
-		samples, excused := excuse(p.Samples, silent, pace)
+		samples, excused := excludeSharedFailures(p.Samples, nodeFailures, pace)
 		p.Measurement, p.Excused = measureFailover(samples, cfg), excused
-		if p.hidden(cfg) {
+		if p.isTooImprecise(cfg) {
 			p.State = outage.Inconclusive
 		}
 		if tcp, _ := vipProbes(probes); p.Name == Reused && len(tcp.Windows) > 0 {
-			p.deadSince(tcp.Windows[0])
+			p.backdateOutage(tcp.Windows[0])
 		}
 	}
 }
 
-// measureFailover measures the VIP's outage. If the VIP had already moved and answered for a while before
-// the first failure, the move cost no probe, and only the earlier samples limit how long it can have
-// taken.
+// measureFailover measures the outage of the VIP. If the first failure occurred well after the VIP moved, the
+// failover itself lost no probe. The failure is then reported as a later outage, and only the earlier samples
+// bound the failover time.
 func measureFailover(samples []outage.Sample, cfg outage.Config) outage.Measurement {
 	m := outage.Measure(samples, cfg)
 	over := failoverEnd(cfg)
-	if cfg.Moved == 0 || m.Outage.Lost > 0 && m.Outage.Start <= over {
+	lostProbesInFailover := m.Outage.Lost > 0 && m.Outage.Start <= over
+	if cfg.Moved == 0 || lostProbesInFailover {
 		return m
 	}
 	if m.Outage.Lost > 0 {
@@ -225,74 +231,76 @@ func measureFailover(samples []outage.Sample, cfg outage.Config) outage.Measurem
 	return m
 }
 
-// failoverEnd returns when the failover ends: an outage that begins later is not part of it. The VIP must
-// have moved.
+// failoverEnd returns the latest time at which an outage can begin and still count as part of the failover.
+// cfg.Moved must be set.
 func failoverEnd(cfg outage.Config) time.Duration { return cfg.Moved + outage.Apart + cfg.Interval }
 
-// deadSince moves the start of an open connection's outage back to that of the VIP. The connection is
-// probed only once a second, but would not have worked in between.
-func (p *Probe) deadSince(gone outage.Window) {
-	if p.State != outage.Closed || gone.Start >= p.Outage.Start || gone.Start < p.Outage.End-p.Outage.Upper { // that is the time of its last good answer
+// backdateOutage moves the start of a persistent connection's outage back to the start of the VIP outage. The
+// connection is probed only once per second, but it cannot have worked while the VIP was down.
+func (p *Probe) backdateOutage(vipOutage outage.Window) {
+	lastSuccess := p.Outage.End - p.Outage.Upper
+	if p.State != outage.Closed || vipOutage.Start >= p.Outage.Start || vipOutage.Start < lastSuccess {
 		return
 	}
 	for _, w := range []*outage.Window{&p.Outage, &p.Windows[0]} {
-		w.Start, w.Value = gone.Start, w.End-gone.Start
-		w.Lower = max(w.Lower, min(gone.Lower, w.Value))
+		w.Start, w.Value = vipOutage.Start, w.End-vipOutage.Start
+		w.Lower = max(w.Lower, min(vipOutage.Lower, w.Value))
 	}
 }
 
-// hidden says that so many samples were discarded that the outage may have been much shorter, because it
-// may have begun or ended meanwhile.
-func (p *Probe) hidden(cfg outage.Config) bool {
-	exact := 2 * (cfg.Interval + cfg.Timeout) // the distance of the bounds if every sample counts
+// isTooImprecise reports whether so many samples were discarded that the outage may have been much shorter
+// than measured. The outage may have begun or ended during the discarded samples.
+func (p *Probe) isTooImprecise(cfg outage.Config) bool {
+	exact := 2 * (cfg.Interval + cfg.Timeout) // the distance between the bounds if no sample is discarded
 	measured := p.State == outage.Closed || p.State == outage.None
 	return measured && p.Outage.Upper-p.Outage.Lower > max(exact, outage.Apart) && p.Outage.Lower < p.Outage.Upper/2
 }
 
-// excuse marks a failed sample as suspect if every undisturbed node was silent at that time too: then the cause may be
-// Kubernetes, the network or this host, and not the VIP. It returns how many it has marked.
+// excludeSharedFailures returns a copy of samples in which a failed sample is marked as suspect if all
+// undisrupted nodes were unreachable at the same time. The cause may then be Kubernetes, the network or this
+// host rather than the VIP. It also returns the number of samples marked.
 //
-// silent has a list for each of those nodes: its unanswered samples, and its suspect ones, which show neither an answer
-// nor a failure. Each counts from a pace before it to a pace after it. Otherwise two probes that are refused at once
-// would never coincide.
-func excuse(samples []outage.Sample, silent [][]outage.Sample, pace time.Duration) (judged []outage.Sample, excused int) {
-	judged = slices.Clone(samples)
-	for i, s := range judged {
+// nodeFailures holds one list per undisrupted node, with the node's failed samples and its suspect samples,
+// which prove neither success nor failure. Each of these samples is widened by pace on both sides. Otherwise
+// two probes that are refused immediately would never overlap.
+func excludeSharedFailures(samples []outage.Sample, nodeFailures [][]outage.Sample, pace time.Duration) (marked []outage.Sample, excused int) {
+	marked = slices.Clone(samples)
+	for i, s := range marked {
 		if s.Result == outage.OK || s.Suspect {
 			continue
 		}
 		overlaps := func(o outage.Sample) bool { return o.Sent-pace <= s.Done && s.Sent <= o.Done+pace }
 		failed := func(o outage.Sample) bool { return !o.Suspect && overlaps(o) }
-		hasAnswered := func(node []outage.Sample) bool { return !slices.ContainsFunc(node, overlaps) }
+		wasReachable := func(node []outage.Sample) bool { return !slices.ContainsFunc(node, overlaps) }
 		hasFailed := func(node []outage.Sample) bool { return slices.ContainsFunc(node, failed) }
-		if slices.ContainsFunc(silent, hasFailed) && !slices.ContainsFunc(silent, hasAnswered) {
-			judged[i].Suspect = true
+		if slices.ContainsFunc(nodeFailures, hasFailed) && !slices.ContainsFunc(nodeFailures, wasReachable) {
+			marked[i].Suspect = true
 			excused++
 		}
 	}
-	return judged, excused
+	return marked, excused
 }
 
-// Length compares an outage with its prediction. The zero value means unknown.
+// Length classifies the measured downtime relative to the prediction. The zero value means unknown.
 type Length string
 
-// The lengths.
+// The values of Length.
 const (
 	AsExpected Length = "asExpected"
 	Shorter    Length = "shorter"
 	Longer     Length = "longer"
 )
 
-// measured returns the result of the new TCP connections to the VIP, and whether it shows how long the VIP
-// was gone.
-func (o Outcome) measured() (m outage.Measurement, ok bool) {
+// vipMeasurement returns the measurement of the TCP probes of the VIP, and reports whether the measurement is
+// conclusive.
+func (o Outcome) vipMeasurement() (m outage.Measurement, ok bool) {
 	tcp, _ := vipProbes(o.Probes)
 	return tcp.Measurement, tcp.State == outage.Closed || tcp.State == outage.None
 }
 
-// Length compares the measured bounds with the predicted ones.
+// Length compares the bounds of the measured downtime with the predicted bounds.
 func (o Outcome) Length() Length {
-	m, measured := o.measured()
+	m, measured := o.vipMeasurement()
 	switch {
 	case !measured || o.AckAt == 0:
 		return ""
@@ -305,8 +313,8 @@ func (o Outcome) Length() Length {
 	}
 }
 
-// Doubt says why an inconclusive drill does not show how long the VIP was gone; "" if it does, or if Err
-// says why.
+// Doubt explains why the measurement of an inconclusive drill is unusable. It returns "" if the measurement
+// is conclusive or if Err already gives the reason.
 func (o Outcome) Doubt() string {
 	p, _ := vipProbes(o.Probes)
 	if o.Result != ResultInconclusive || o.Err != nil || p.State != outage.Inconclusive {
@@ -323,7 +331,7 @@ func (o Outcome) Doubt() string {
 	}
 }
 
-// Hint says what to do about a drill that did not end well, "" if nothing.
+// Hint returns the suggested next step after an unsuccessful drill, or "" if there is none.
 func (o Outcome) Hint() string {
 	var hinted interface{ Hint() string }
 	switch {
@@ -340,20 +348,20 @@ func (o Outcome) Hint() string {
 	}
 }
 
-// Result is the overall result of a drill. The zero value is no result, and never counts as good.
+// Result is the overall result of a drill. The zero value is invalid and never counts as a pass.
 type Result string
 
 // The results, worst first.
 const (
 	ResultNotRecovered    Result = "notWhole"        // the cluster is not known to have recovered
-	ResultSplitBrain      Result = "splitBrain"      // two owners were seen
-	ResultInterrupted     Result = "interrupted"     // the user stopped it; everything was undone
-	ResultRefused         Result = "refused"         // a guard refused it; nothing was touched
-	ResultInconclusive    Result = "inconclusive"    // the measurement does not show it
-	ResultObjectiveMissed Result = "objectiveMissed" // the outage was too long, or longer than the drill timeout
+	ResultSplitBrain      Result = "splitBrain"      // two owners were observed
+	ResultInterrupted     Result = "interrupted"     // the user interrupted the drill, and any fault was undone
+	ResultRefused         Result = "refused"         // a guard refused the drill, and no node was disrupted
+	ResultInconclusive    Result = "inconclusive"    // the measurement does not show whether the objective was met
+	ResultObjectiveMissed Result = "objectiveMissed" // the downtime exceeded the objective or the drill timeout
 	ResultPass            Result = "pass"
-	// ResultStopped is only for vipctl roll: some nodes are left to do, and the cluster has recovered from
-	// the others.
+	// ResultStopped is used only by vipctl roll. Some nodes remain to be rebooted, and the cluster has
+	// recovered from the completed reboots.
 	ResultStopped Result = "stopped"
 )
 
@@ -362,13 +370,14 @@ const (
 // Deprecated: use ResultNotRecovered.
 const ResultNotWhole = ResultNotRecovered
 
-// Stops says that no drill may follow: the cluster must not be disturbed again, or the user stopped.
+// Stops reports whether the result ends a series of drills, because the cluster must not be disrupted again
+// or the user stopped the series.
 func (r Result) Stops() bool {
 	return slices.Contains([]Result{ResultNotRecovered, ResultSplitBrain, ResultInterrupted, ResultRefused, ResultStopped}, r)
 }
 
-// judge returns the result of a drill, the worst that applies.
-func judge(o Outcome) Result {
+// overallResult returns the most severe result that applies to a drill.
+func overallResult(o Outcome) Result {
 	switch {
 	case o.Phase == NotRecovered:
 		return ResultNotRecovered
@@ -378,7 +387,7 @@ func judge(o Outcome) Result {
 		return ResultInterrupted
 	case o.Phase == Refused:
 		return ResultRefused
-	case o.Phase == Aborted: // a dry run that found no obstacle
+	case o.Phase == Aborted: // a dry run that passed the preflight checks
 		return ResultPass
 	case o.Phase != Recovered || o.Err != nil:
 		return ResultInconclusive
@@ -386,10 +395,10 @@ func judge(o Outcome) Result {
 	return o.Judged()
 }
 
-// Judged evaluates only the measured outage: ResultPass, ResultObjectiveMissed, or ResultInconclusive if
-// that is unknown. So an interrupted drill still shows a missed objective.
+// Judged evaluates only the measured downtime. It returns ResultPass, ResultObjectiveMissed or
+// ResultInconclusive. Unlike Result, it reveals a missed objective even if the drill was interrupted.
 func (o Outcome) Judged() Result {
-	m, measured := o.measured()
+	m, measured := o.vipMeasurement()
 	least, most := m.Longest()
 	moved := o.NewOwner != "" && o.NewOwner != o.Owner
 	movedAgainstPrediction := moved && o.Predicted.Upper == 0

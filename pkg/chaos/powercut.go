@@ -10,14 +10,14 @@ import (
 )
 
 const (
-	powerPoll  = 200 * time.Millisecond // time between two questions whether the node has power
-	powerRetry = 2 * time.Second        // time between two attempts to switch on
-	// shutdownLimit is how long a node may take to shut down. Talos drains it first, which a
+	powerPollInterval = 200 * time.Millisecond // how often the power state is polled
+	powerRetryDelay   = 2 * time.Second        // delay between attempts to power on
+	// shutdownTimeout is how long a node may take to shut down. Talos first drains the node, which a
 	// PodDisruptionBudget can delay for five minutes, and then stops the kubelet, pods and services.
-	shutdownLimit = 15 * time.Minute
+	shutdownTimeout = 15 * time.Minute
 )
 
-// MainsOnly is the advice for a node that does not boot although its switch says that it is on.
+// MainsOnly is the hint for a node that does not boot although its power controller reports that power is on.
 const MainsOnly = "a smart plug only restores AC power. Press the node's power button. Then set the node's BIOS to power on after AC power loss"
 
 // CutPower returns the fault that cuts a node's power and restores it.
@@ -29,13 +29,15 @@ func CutPower(power PowerSwitch) Fault {
 			}
 			return awaitPower(ctx, power, false)
 		},
-		Recover: func(ctx context.Context) error { return switchOn(ctx, power) },
+		Recover: func(ctx context.Context) error { return powerOn(ctx, power) },
 	}
 }
 
-// PowerCycle cuts a node's power and restores it. It waits for the cut until ctx ends or the switch has
-// had its time, and tries to restore the power until back ends. cutErr says why the power was not cut; it
-// is a *RejectedError if nothing was touched. restoreErr says why the node may be without power.
+// PowerCycle cuts a node's power and restores it. It waits for the cut until ctx is done or CutLimit has
+// elapsed, and then tries to restore power until back is done.
+//
+// cutErr is the reason why power was not cut. It is a *RejectedError if the node was not affected. restoreErr
+// is the reason why the node may still be powered off.
 func PowerCycle(ctx, back context.Context, power *Outlet) (cutErr, restoreErr error) {
 	fault := CutPower(power)
 	cutting, cancel := context.WithTimeout(ctx, CutLimit)
@@ -47,55 +49,58 @@ func PowerCycle(ctx, back context.Context, power *Outlet) (cutErr, restoreErr er
 	return cutErr, fault.Recover(back)
 }
 
-func cutPower(t Target) (Fault, error) { return CutPower(t.Power), nil }
+func newPowerCutFault(t Target) (Fault, error) { return CutPower(t.Power), nil }
 
-// shutDown has the node shut itself down, and switches it on again. It waits until the node is off,
-// because switching it on earlier would have no effect, and it would stay off.
-func shutDown(t Target) (Fault, error) {
+// newShutdownFault returns the fault that shuts a node down gracefully and powers it on again. Recovery first
+// waits until the node is off, because an earlier power-on request would have no effect and the node would
+// stay off.
+func newShutdownFault(t Target) (Fault, error) {
 	return Fault{
 		Inject: func(ctx context.Context) error { return t.Talos.Shutdown(ctx) },
 		Recover: func(ctx context.Context) error {
-			shuttingDown, cancel := context.WithTimeout(ctx, shutdownLimit)
+			shuttingDown, cancel := context.WithTimeout(ctx, shutdownTimeout)
 			defer cancel()
-			_ = awaitPower(shuttingDown, t.Power, false) // a node that stays on needs nothing
-			return switchOn(ctx, t.Power)
+			_ = awaitPower(shuttingDown, t.Power, false) // a node that stays on needs no recovery
+			return powerOn(ctx, t.Power)
 		},
 	}, nil
 }
 
-// SwitchOn restores a node's power as a drill of that mode would have. It tries until ctx ends.
+// SwitchOn restores a node's power in the same way as a drill of the given mode. It retries until ctx is
+// done.
 func SwitchOn(ctx context.Context, mode string, power PowerSwitch) error {
 	if mode == "shutdown" {
-		fault, _ := shutDown(Target{Power: power}) // which never fails
+		fault, _ := newShutdownFault(Target{Power: power}) // never returns an error
 		return fault.Recover(ctx)
 	}
-	return switchOn(ctx, power)
+	return powerOn(ctx, power)
 }
 
-// switchOn tries until ctx ends, because a node must not stay off only because its BMC was busy. It
-// repeats an accepted request that had no effect.
-func switchOn(ctx context.Context, power PowerSwitch) error {
+// powerOn powers on a node and waits for the controller to confirm the new state. It retries until ctx is
+// done, because a busy BMC must not leave a node powered off. A request that was accepted but had no effect
+// is also retried.
+func powerOn(ctx context.Context, power PowerSwitch) error {
 	var last error
 	for {
 		err := power.Switch(ctx, true)
 		if err == nil {
-			once, cancel := context.WithTimeout(ctx, 5*powerRetry)
+			once, cancel := context.WithTimeout(ctx, 5*powerRetryDelay)
 			err = awaitPower(once, power, true)
 			cancel()
 		}
 		if err == nil {
 			return nil
 		}
-		if last == nil || ctx.Err() == nil { // the end of ctx explains less than the error before it
+		if last == nil || ctx.Err() == nil { // an earlier error is more informative than the context's error
 			last = err
 		}
-		if pause.For(ctx, powerRetry) != nil {
+		if pause.For(ctx, powerRetryDelay) != nil {
 			return last
 		}
 	}
 }
 
-// awaitPower waits until the switch reports that the power is on, or off.
+// awaitPower waits until the power controller reports the requested power state.
 func awaitPower(ctx context.Context, power PowerSwitch, on bool) error {
 	last := errors.New("the power controller did not respond")
 	for {
@@ -108,7 +113,7 @@ func awaitPower(ctx context.Context, power PowerSwitch, on bool) error {
 		case ctx.Err() == nil:
 			last = err
 		}
-		if pause.For(ctx, powerPoll) != nil {
+		if pause.For(ctx, powerPollInterval) != nil {
 			return last
 		}
 	}

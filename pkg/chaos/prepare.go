@@ -15,17 +15,17 @@ import (
 	"github.com/vipctl/vipctl/pkg/vip"
 )
 
-// plan chooses the node to disturb, and has the guard check it. If the drill needs another leader of etcd,
-// it moves the leadership first.
+// plan selects the target and runs the preflight checks. If the drill requires a different etcd leader, plan
+// transfers leadership first.
 func (r *run) plan(ctx context.Context) (err error) {
-	if err := r.enter(Planned, ""); err != nil {
+	if err := r.enterPhase(Planned, ""); err != nil {
 		return err
 	}
 	if r.before, err = r.World.Look(ctx); err != nil {
 		return err
 	}
-	if leader := r.wantedLeader(); leader != "" {
-		if err := r.moveLeader(ctx, leader); err != nil {
+	if leader := r.requiredLeader(); leader != "" {
+		if err := r.transferLeadership(ctx, leader); err != nil {
 			return err
 		}
 	}
@@ -37,12 +37,12 @@ func (r *run) plan(ctx context.Context) (err error) {
 		return &RefusedError{Guard: "owner", Reason: fmt.Sprintf("the VIP moved from %s to %s after the drill was confirmed", r.Confirmed, target.Name), Remedy: "run the command again"}
 	}
 	r.target, r.out.Target, r.out.Owner, r.out.OwnerLeads = target, target.Name, r.before.Owner, r.before.Leads()
-	r.out.Leader, r.out.KubePrism = r.before.Leader, kubePrism(r.before.Snapshot)
+	r.out.Leader, r.out.KubePrism = r.before.Leader, kubePrismStatus(r.before.Snapshot)
 	r.out.Predicted = Predict(r.Drill, r.before)
 	return r.World.Guard(r.before, target.Name)
 }
 
-// Aim returns the node that the drill would disturb now.
+// SelectTarget returns the node that the drill would disrupt in the given cluster state.
 func Aim(d Drill, now State) (cluster.Node, error) {
 	name := now.Owner
 	if d.Mode.OnLeader {
@@ -62,10 +62,10 @@ func Aim(d Drill, now State) (cluster.Node, error) {
 	return cluster.Node{}, &RefusedError{Guard: "target", Reason: fmt.Sprintf("control plane node %q not found", name), Remedy: "the control plane nodes are " + text.List(known)}
 }
 
-// Predict returns how long the VIP would be gone if the drill ran now.
+// Predict returns the expected downtime of the drill in the given cluster state.
 func Predict(d Drill, now State) vip.Prediction {
 	if target, err := Aim(d, now); err == nil && target.Name != now.Owner {
-		return stays(now.Timing, now.Leads())
+		return predictNoDowntime(now.Timing, now.Leads())
 	}
 	leads := now.Leads()
 	switch d.Leader {
@@ -77,8 +77,9 @@ func Predict(d Drill, now State) vip.Prediction {
 	return d.Mode.Predict(now.Timing, leads)
 }
 
-// wantedLeader returns the node that must become etcd's leader first, "" if none.
-func (r *run) wantedLeader() string {
+// requiredLeader returns the node that must become the etcd leader before the fault, or "" if no transfer is
+// needed.
+func (r *run) requiredLeader() string {
 	ownerLeads := r.before.Leader == r.before.Owner
 	switch {
 	case r.Leader == LeaderOwner && !ownerLeads:
@@ -93,10 +94,11 @@ func (r *run) wantedLeader() string {
 	return ""
 }
 
-// moveLeader makes a node etcd's leader, and checks the result. The VIP stays where it is.
-func (r *run) moveLeader(ctx context.Context, to string) error {
+// transferLeadership makes a node the etcd leader and verifies the result. The transfer does not move the
+// VIP.
+func (r *run) transferLeadership(ctx context.Context, to string) error {
 	if r.DryRun {
-		return r.note(KindArranged, "Would transfer etcd leadership to "+to)
+		return r.record(KindArranged, "Would transfer etcd leadership to "+to)
 	}
 	if err := r.World.Guard(r.before, to); err != nil {
 		return err
@@ -112,12 +114,12 @@ func (r *run) moveLeader(ctx context.Context, to string) error {
 		return &RefusedError{Guard: "leader", Reason: fmt.Sprintf("%s did not become the etcd leader", to), Remedy: "omit --leader"}
 	}
 	r.before = now
-	return r.note(KindArranged, "Transferred etcd leadership to "+to)
+	return r.record(KindArranged, "Transferred etcd leadership to "+to)
 }
 
 // makeFault prepares the fault for the target, without injecting it.
-func (r *run) makeFault(ctx context.Context) (err error) {
-	if err := r.enter(Guarded, ""); err != nil {
+func (r *run) prepareFault(ctx context.Context) (err error) {
+	if err := r.enterPhase(Guarded, ""); err != nil {
 		return err
 	}
 	if r.Mode.NeedsPower {
@@ -125,40 +127,43 @@ func (r *run) makeFault(ctx context.Context) (err error) {
 		if err != nil {
 			return err
 		}
-		r.power = outletOf(power)
+		r.power = asTrackedSwitch(power)
 	}
 	target := Target{Node: r.target, Talos: r.World.Talos(r.target)}
-	if r.power != nil { // otherwise the interface would not be nil
+	if r.power != nil { // a nil pointer would make the interface non-nil
 		target.Power = r.power
 	}
 	r.fault, err = r.Mode.New(target)
 	return err
 }
 
-// baseline starts to observe the VIP, which must answer every probe. Then it looks at the cluster again,
-// and starts the guardian. When it returns nil, the journal says that a fault is coming.
-func (r *run) baseline(ctx, observing context.Context) error {
-	r.seen = r.World.Observe(observing, r.before, r.target.Name)
-	r.vipProber = r.seen.Probers[0]
-	if err := r.enter(Baseline, fmt.Sprintf("Preflight checks passed. Probing %s on %s for %s", r.World.VIP, r.before.Owner, text.Setting(r.Baseline))); err != nil {
+// runBaseline starts probing the VIP and requires every probe to succeed. It then repeats the preflight
+// checks and starts the power restorer. If runBaseline returns nil, the journal records that a fault is about
+// to be injected.
+func (r *run) runBaseline(ctx, observing context.Context) error {
+	r.observation = r.World.Observe(observing, r.before, r.target.Name)
+	r.vipProber = r.observation.Probers[0]
+	if err := r.enterPhase(Baseline, fmt.Sprintf("Preflight checks passed. Probing %s on %s for %s", r.World.VIP, r.before.Owner, text.Setting(r.Baseline))); err != nil {
 		return err
 	}
 	if err := r.awaitBaseline(ctx); err != nil {
 		return err
 	}
-	if err := r.guardAgain(ctx); err != nil {
+	if err := r.recheckCluster(ctx); err != nil {
 		return err
 	}
-	// The guardian acts only when this drill has ended, not when the user asks to stop.
+	// The power restorer must act only after the drill has ended, so its context ignores the user's
+	// interrupt.
 	var err error
 	if r.release, err = r.World.StandBy(observing, r.Drill, r.before, r.target); err != nil {
 		return err
 	}
-	return r.note(KindInjecting, r.Mode.progress(r.target.Name))
+	return r.record(KindInjecting, r.Mode.progressMessage(r.target.Name))
 }
 
-// guardAgain refuses the drill if the cluster has changed during the baseline. A dry run ends here.
-func (r *run) guardAgain(ctx context.Context) error {
+// recheckCluster refuses the drill if the cluster changed during the baseline. For a dry run that passes the
+// checks, it returns errDryRun.
+func (r *run) recheckCluster(ctx context.Context) error {
 	now, err := r.World.Look(ctx)
 	if err != nil {
 		return err
@@ -177,14 +182,14 @@ func (r *run) guardAgain(ctx context.Context) error {
 	return nil
 }
 
-// awaitBaseline waits for the baseline time and the outstanding answers. It refuses the drill if the VIP
-// missed a probe.
+// awaitBaseline waits for the baseline period and for the probes in flight. It refuses the drill if a probe
+// of the VIP failed or too few probes were sent on time.
 func (r *run) awaitBaseline(ctx context.Context) error {
 	from := r.now()
 	if err := pause.For(ctx, r.Baseline+r.Timeout+r.Interval); err != nil {
 		return err
 	}
-	samples, _ := excuse(r.vipProber.Samples(from), r.silentNeighbours(from), r.Interval)
+	samples, _ := excludeSharedFailures(r.vipProber.Samples(from), r.otherNodeFailures(from), r.Interval)
 	var good, failed int
 	for _, s := range samples {
 		switch {
@@ -212,39 +217,39 @@ func (r *run) awaitBaseline(ctx context.Context) error {
 	return nil
 }
 
-// silentNeighbours returns, for each of the other nodes, the samples since then that it did not answer at
-// its own address or answered much later than usual, and the suspect ones. If all of them were silent, the
-// cause may be this host or its network instead of the VIP.
-func (r *run) silentNeighbours(since time.Duration) (silent [][]outage.Sample) {
-	takes := func(s outage.Sample) time.Duration { return s.Done - s.Sent }
-	for _, p := range r.seen.Probers {
+// otherNodeFailures returns the failed, unusually slow and suspect samples of each node other than the
+// target, starting at since. If all these nodes fail at once, the cause may be this host or its network
+// rather than the VIP.
+func (r *run) otherNodeFailures(since time.Duration) (nodeFailures [][]outage.Sample) {
+	latency := func(s outage.Sample) time.Duration { return s.Done - s.Sent }
+	for _, p := range r.observation.Probers {
 		if p.Node == "" || p.Node == r.target.Name {
 			continue
 		}
 		samples := p.Samples(since)
-		slices.SortFunc(samples, func(a, b outage.Sample) int { return cmp.Compare(takes(a), takes(b)) })
-		usual := time.Duration(0)
+		slices.SortFunc(samples, func(a, b outage.Sample) int { return cmp.Compare(latency(a), latency(b)) })
+		median := time.Duration(0)
 		if len(samples) > 0 {
-			usual = takes(samples[len(samples)/2])
+			median = latency(samples[len(samples)/2])
 		}
-		silent = append(silent, slices.DeleteFunc(samples, func(s outage.Sample) bool {
-			return !s.Suspect && s.Result == outage.OK && takes(s) <= usual+r.Timeout/2
+		nodeFailures = append(nodeFailures, slices.DeleteFunc(samples, func(s outage.Sample) bool {
+			return !s.Suspect && s.Result == outage.OK && latency(s) <= median+r.Timeout/2
 		}))
 	}
-	return silent
+	return nodeFailures
 }
 
-// endUntouched ends a drill before its fault, because of err or the end of ctx.
-func (r *run) endUntouched(ctx context.Context, err error) {
-	r.releaseGuardian()
+// endBeforeFault ends a drill that failed with err or was interrupted before the fault was injected.
+func (r *run) endBeforeFault(ctx context.Context, err error) {
+	r.stopRestorer()
 	switch {
 	case ctx.Err() != nil:
 		r.addError(errors.New("interrupted before the node was disrupted"))
-		_ = r.enter(Aborted, "Interrupted before the node was disrupted")
+		_ = r.enterPhase(Aborted, "Interrupted before the node was disrupted")
 	case errors.Is(err, errDryRun):
-		_ = r.enter(Aborted, "Dry run: stopping before the disruption")
+		_ = r.enterPhase(Aborted, "Dry run: stopping before the disruption")
 	default:
 		r.addError(err)
-		_ = r.enter(Refused, "Refused: "+err.Error())
+		_ = r.enterPhase(Refused, "Refused: "+err.Error())
 	}
 }

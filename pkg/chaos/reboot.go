@@ -7,25 +7,26 @@ import (
 	"github.com/blang/semver/v4"
 )
 
-// forfeit moves etcd's leadership away from the node. The VIP stays there.
-func forfeit(t Target) (Fault, error) { return Fault{Inject: t.Talos.ForfeitLeadership}, nil }
+// newForfeitFault returns the fault that transfers etcd leadership away from the node. The VIP does not move.
+func newForfeitFault(t Target) (Fault, error) { return Fault{Inject: t.Talos.ForfeitLeadership}, nil }
 
-// restartKubelet restarts the kubelet. For a moment, its static pods are reported as gone, and Talos
-// releases the VIP.
-func restartKubelet(t Target) (Fault, error) {
+// newKubeletRestartFault returns the fault that restarts the kubelet. The node's static pods are briefly
+// reported as missing, which makes Talos release the VIP.
+func newKubeletRestartFault(t Target) (Fault, error) {
 	return Fault{Inject: func(ctx context.Context) error { return t.Talos.RestartService(ctx, "kubelet") }}, nil
 }
 
-// reboot reboots the node in one of the modes of talosctl reboot.
-func reboot(mode string) func(Target) (Fault, error) {
+// rebootFaultFactory returns a constructor for the fault that reboots a node in the given mode of talosctl
+// reboot.
+func rebootFaultFactory(mode string) func(Target) (Fault, error) {
 	return func(t Target) (Fault, error) {
 		return Fault{Inject: func(ctx context.Context) error { return t.Talos.Reboot(ctx, mode) }}, nil
 	}
 }
 
-// forceReboot refuses a Talos without the forced reboot. It would silently reboot gracefully, and the
-// drill would measure something else.
-func forceReboot(t Target) (Fault, error) {
+// newForceRebootFault returns the fault that force-reboots a node. It refuses Talos releases without forced
+// reboots, because they would silently reboot gracefully and the drill would measure the wrong fault.
+func newForceRebootFault(t Target) (Fault, error) {
 	version := t.Node.Version.Value.Tag
 	if v, err := semver.ParseTolerant(version); err != nil || v.LT(semver.MustParse("1.12.0-beta.0")) {
 		return Fault{}, &RefusedError{
@@ -34,5 +35,5 @@ func forceReboot(t Target) (Fault, error) {
 			Remedy: "use --mode graceful, or --mode hard with a power controller",
 		}
 	}
-	return reboot("force")(t)
+	return rebootFaultFactory("force")(t)
 }

@@ -10,106 +10,107 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// recoverAndVerify undoes the fault, and waits for the cluster to recover, for up to the recovery time. It
-// ends early when undoing ends, because then the drill is abandoned.
-func (r *run) recoverAndVerify(undoing context.Context) {
-	limited, cancel := context.WithTimeout(undoing, r.Recovery)
+// recoverAndVerify undoes the fault and waits up to Limits.Recovery for the cluster to recover. It returns
+// early if undoCtx is canceled, which means that the drill was abandoned.
+func (r *run) recoverAndVerify(undoCtx context.Context) {
+	recoveryCtx, cancel := context.WithTimeout(undoCtx, r.Recovery)
 	defer cancel()
-	if r.fault.Recover != nil && undoing.Err() == nil {
-		_ = r.enter(Recovering, "Restoring power to "+r.target.Name)
-		if err := r.fault.Recover(limited); err != nil {
-			r.fail(fmt.Errorf("cannot revert the fault: %w", err))
+	if r.fault.Recover != nil && undoCtx.Err() == nil {
+		_ = r.enterPhase(Recovering, "Restoring power to "+r.target.Name)
+		if err := r.fault.Recover(recoveryCtx); err != nil {
+			r.recordFailure(fmt.Errorf("cannot revert the fault: %w", err))
 		} else {
-			_ = r.note(KindRecovered, r.target.Name+" is powered on")
-			r.switchedOnAt = r.now()
+			_ = r.record(KindRecovered, r.target.Name+" is powered on")
+			r.poweredOnAt = r.now()
 		}
 	}
-	if undoing.Err() == nil {
-		_ = r.enter(Verifying, "Waiting for the cluster to recover")
+	if undoCtx.Err() == nil {
+		_ = r.enterPhase(Verifying, "Waiting for the cluster to recover")
 	}
-	var missing error
-	for limited.Err() == nil {
-		r.keepOn(limited)
-		mustHaveBooted := r.Mode.Reboots && r.out.AckAt > 0 // not necessarily after a failed Inject
-		now, err := r.World.Whole(limited, r.before, r.target.Name, mustHaveBooted)
-		r.noteBoot(now)
-		if err == nil && !r.hasAnsweredFor(r.Settle, r.out.FaultAt) {
+	var lastErr error
+	for recoveryCtx.Err() == nil {
+		r.ensurePoweredOn(recoveryCtx)
+		mustHaveBooted := r.Mode.Reboots && r.out.AckAt > 0 // a failed Inject may not have caused a reboot
+		now, err := r.World.Whole(recoveryCtx, r.before, r.target.Name, mustHaveBooted)
+		r.checkBoot(now)
+		if err == nil && !r.isStableFor(r.Settle, r.out.FaultAt) {
 			err = fmt.Errorf("the VIP has not been stable for %s", text.Setting(r.Settle))
 		}
-		if err == nil && !r.isServed() {
+		if err == nil && !r.isAPIServerReady() {
 			err = errors.New("kube-apiserver on the VIP is not ready")
 		}
 		if err == nil {
 			r.out.NewOwner = now.Owner
-			r.releaseGuardian()
-			_ = r.enter(Recovered, "Cluster recovered"+r.lateCut())
+			r.stopRestorer()
+			_ = r.enterPhase(Recovered, "Cluster recovered"+r.pendingCutWarning())
 			return
 		}
-		if isNews := missing == nil || err.Error() != missing.Error(); isNews && limited.Err() == nil {
-			missing = err
+		if changed := lastErr == nil || err.Error() != lastErr.Error(); changed && recoveryCtx.Err() == nil {
+			lastErr = err
 			r.out.SplitBrain = r.out.SplitBrain || errors.Is(err, ErrSplitBrain)
-			_ = r.note(KindWaiting, "Waiting for recovery: "+err.Error())
+			_ = r.record(KindWaiting, "Waiting for recovery: "+err.Error())
 		}
-		r.thinSamples()
-		r.pause(limited, wholePause)
+		r.compactSamples()
+		r.pause(recoveryCtx, recoveryPollInterval)
 	}
 	why := fmt.Errorf("the cluster did not recover within %s", text.Setting(r.Recovery))
-	if undoing.Err() != nil {
+	if undoCtx.Err() != nil {
 		why = errAbandoned
 	}
-	if missing != nil {
-		why = fmt.Errorf("%w: %w", why, missing)
+	if lastErr != nil {
+		why = fmt.Errorf("%w: %w", why, lastErr)
 	}
-	r.fail(why)
-	_ = r.enter(NotRecovered, "")
+	r.recordFailure(why)
+	_ = r.enterPhase(NotRecovered, "")
 }
 
-// undoAfterPanic undoes the fault if inject or observe has panicked.
-func (r *run) undoAfterPanic(undoing context.Context) {
+// undoAfterPanic undoes the fault if inject or awaitFailover has panicked.
+func (r *run) undoAfterPanic(undoCtx context.Context) {
 	if r.out.Phase == Injected || r.out.Phase == Observing {
-		r.recoverAndVerify(undoing)
+		r.recoverAndVerify(undoCtx)
 	}
 }
 
-// releaseGuardian ends the guardian, if there is one.
-func (r *run) releaseGuardian() {
+// stopRestorer stops the power restorer, if one is running.
+func (r *run) stopRestorer() {
 	if r.release != nil {
 		r.release()
 		r.release = nil
 	}
 }
 
-// keepOn switches the target on if it is off: a request to switch it off may have taken effect late, and
-// one to switch it on not at all.
-func (r *run) keepOn(ctx context.Context) {
-	if r.power == nil || r.now()-r.powerCheckedAt < keepOnPause {
+// ensurePoweredOn powers on the target if it is off. A power-off request may have taken effect late, or a
+// power-on request may have had no effect.
+func (r *run) ensurePoweredOn(ctx context.Context) {
+	if r.power == nil || r.now()-r.powerCheckedAt < powerCheckInterval {
 		return
 	}
 	r.powerCheckedAt = r.now()
 	if on, err := r.power.Powered(ctx); err == nil && !on {
-		_ = r.power.Switch(ctx, true) // the next call checks it
+		_ = r.power.Switch(ctx, true) // the next call verifies the result
 	}
 }
 
-// noteBoot records once that the target has booted since it was switched on, and so has power. Otherwise,
-// a power switch that reports "on" may only have restored the mains.
-func (r *run) noteBoot(now State) {
-	if r.switchedOnAt == 0 || now.Snapshot == nil {
+// checkBoot journals once that the target has booted since it was powered on. If the target is still
+// unreachable after bootTimeout, checkBoot journals a hint instead, because a power controller that reports
+// "on" may only have restored AC power.
+func (r *run) checkBoot(now State) {
+	if r.poweredOnAt == 0 || now.Snapshot == nil {
 		return
 	}
 	switch node := now.Snapshot.Node(r.target.Name); {
 	case HasBooted(r.before.Snapshot, now.Snapshot, r.target.Name):
-		r.switchedOnAt = 0
+		r.poweredOnAt = 0
 		r.power.CutCame()
-		_ = r.note(KindBooted, r.target.Name+" has booted")
-	case r.now()-r.switchedOnAt > bootLimit && (node == nil || !node.Reachable.Known()):
-		r.switchedOnAt = 0
-		_ = r.note(KindWaiting, fmt.Sprintf("%s has not booted after %s, although the power controller reports that power is on. Hint: %s", r.target.Name, text.Setting(bootLimit), MainsOnly))
+		_ = r.record(KindBooted, r.target.Name+" has booted")
+	case r.now()-r.poweredOnAt > bootTimeout && (node == nil || !node.Reachable.Known()):
+		r.poweredOnAt = 0
+		_ = r.record(KindWaiting, fmt.Sprintf("%s has not booted after %s, although the power controller reports that power is on. Hint: %s", r.target.Name, text.Setting(bootTimeout), MainsOnly))
 	}
 }
 
-// lateCut says that the target may still lose its power, "" if it cannot.
-func (r *run) lateCut() string {
+// pendingCutWarning returns a warning that the target may still lose power, or "" if no cut is pending.
+func (r *run) pendingCutWarning() string {
 	if r.power == nil || r.power.MayCutUntil().IsZero() {
 		return ""
 	}
@@ -117,7 +118,7 @@ func (r *run) lateCut() string {
 		r.target.Name, r.power.MayCutUntil().Format(time.TimeOnly))
 }
 
-// HasBooted says that the named node has booted between the two snapshots.
+// HasBooted reports whether the named node booted between the two snapshots.
 func HasBooted(before, now *cluster.Snapshot, node string) bool {
 	was, is := before.Node(node), now.Node(node)
 	return was != nil && is != nil && is.BootedSince(was)

@@ -8,7 +8,7 @@ import (
 	"github.com/vipctl/vipctl/pkg/outage"
 )
 
-func TestJudge(t *testing.T) {
+func TestOverallResult(t *testing.T) {
 	closed := func(lower, value, upper time.Duration) outage.Measurement {
 		return outage.Measurement{State: outage.Closed, Outage: outage.Window{Lower: lower, Value: value, Upper: upper}}
 	}
@@ -33,14 +33,14 @@ func TestJudge(t *testing.T) {
 	}
 	for _, tt := range tests {
 		tt.out.Objective, tt.out.Predicted.Upper = 2*time.Second, time.Minute
-		if got := judge(tt.out); got != tt.want {
+		if got := overallResult(tt.out); got != tt.want {
 			t.Errorf("%s: judge = %q; want %q", tt.name, got, tt.want)
 		}
 	}
 }
 
 // An open connection is asked once a second, and yet its outage is no shorter than the VIP's.
-func TestAnOpenConnectionIsDeadSinceTheVIPWasGone(t *testing.T) {
+func TestPersistentConnectionOutageStartsWithVIPOutage(t *testing.T) {
 	const down, up, again = 10300 * time.Millisecond, 13400 * time.Millisecond, 14 * time.Second
 	ask := func(every, until time.Duration) (samples []outage.Sample) {
 		for at := time.Duration(0); at < 30*time.Second; at += every {
@@ -76,7 +76,7 @@ func TestAnOpenConnectionIsDeadSinceTheVIPWasGone(t *testing.T) {
 }
 
 // The VIP is not blamed for what its neighbours did not answer either.
-func TestNeighboursThatAreSilentAsWell(t *testing.T) {
+func TestFailuresSharedWithOtherNodesAreExcluded(t *testing.T) {
 	const fault, interval, timeout = 5 * time.Second, 20 * time.Millisecond, 200 * time.Millisecond
 	type spell struct{ from, to time.Duration }
 	within := func(at time.Duration, spells []spell) bool {

@@ -13,7 +13,7 @@ import (
 // says whole of a cluster that is not. rapid prints the seed of a failure.
 func TestDrillRandomWalk(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
-		w := drawWorld(rt)
+		w := drawScenario(rt)
 		cancelAt, abandonAt := offBeat(drawTime(rt, "cancelAt", 40)), offBeat(drawTime(rt, "abandonAt", 60))
 		dry := rapid.IntRange(0, 9).Draw(rt, "dry") == 0
 		var err error
@@ -22,7 +22,7 @@ func TestDrillRandomWalk(t *testing.T) {
 			d.DryRun = dry
 			out := runWith(d, cancelAt, abandonAt)
 			abandoned := abandonAt > 0 && errors.Is(out.Err, errAbandoned)
-			err = w.broken(d, out, abandoned)
+			err = w.checkInvariants(d, out, abandoned)
 		})
 		if err != nil {
 			rt.Fatalf("%v; calls %q", err, w.calls)
@@ -31,7 +31,7 @@ func TestDrillRandomWalk(t *testing.T) {
 }
 
 // drawWorld makes each step fail one time in ten.
-func drawWorld(rt *rapid.T) *world {
+func drawScenario(rt *rapid.T) *world {
 	fails := func(err error) error {
 		if rapid.IntRange(0, 9).Draw(rt, err.Error()) == 0 {
 			return err

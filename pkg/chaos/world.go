@@ -11,46 +11,47 @@ import (
 	"github.com/vipctl/vipctl/pkg/vip"
 )
 
-// World is a drill's access to the outside. Every field is required.
+// World is the environment of a drill: the functions through which the drill queries the cluster, injects
+// faults and writes its journal. All fields are required.
 type World struct {
 	VIP netip.Addr
-	// Start is the start of the run, from which all times of a drill count.
+	// Start is the start time of the run. All timestamps of a drill are relative to Start.
 	Start time.Time
-	// Look looks at the cluster. If the VIP has no owner or two, the error says so.
+	// Look collects the current cluster state. It returns an error unless the VIP has exactly one owner.
 	Look func(context.Context) (State, error)
-	// Guard returns an error if the named node may not be disturbed now.
+	// Guard returns an error if it is not safe to disrupt the named node.
 	Guard func(now State, target string) error
-	// Whole looks at the cluster, and returns an error that says what is missing compared with before. If
-	// the fault reboots the target, the target must have booted since.
+	// Whole collects the cluster state and returns an error if the cluster has not yet recovered to the state
+	// in before. If reboots is true, the target must also have rebooted.
 	Whole func(ctx context.Context, before State, target string, reboots bool) (State, error)
-	// MoveLeader makes the named node etcd's leader.
+	// MoveLeader transfers etcd leadership to the named node.
 	MoveLeader func(ctx context.Context, now State, to string) error
-	// Talos returns the Talos API of one node, and Power its switch. An error means that there is no
-	// switch, or none that could undo a power cut.
+	// Talos returns the Talos API of a node, and Power returns the node's power controller. Power returns an
+	// error if the node has no controller that could undo a power cut.
 	Talos func(cluster.Node) TalosAPI
 	Power func(context.Context, cluster.Node) (PowerSwitch, error)
-	// StandBy ensures that the fault is undone if this process dies or hangs. release reports that the
-	// cluster has recovered, or that there was no fault.
+	// StandBy ensures that the fault is undone if this process exits or hangs. The drill calls release once
+	// the cluster has recovered, or if no fault was injected.
 	StandBy func(ctx context.Context, d Drill, before State, target cluster.Node) (release func(), err error)
-	// Observe probes the VIP, and watches which node has it, until ctx ends.
+	// Observe probes the VIP and watches its ownership until ctx is done.
 	Observe func(ctx context.Context, before State, target string) Observation
-	// Journal writes the event to the disk before it returns.
+	// Journal writes an event and syncs it to disk before returning.
 	Journal func(Event) error
 }
 
-// ErrSplitBrain is wrapped by the error of a Look that saw two nodes hold the VIP for longer than a
-// handover.
+// ErrSplitBrain is wrapped by the error of World.Look if two nodes own the VIP for longer than a handover
+// takes.
 var ErrSplitBrain = errors.New("two nodes own the VIP")
 
-// State is the cluster at one moment.
+// State is the state of the cluster at one point in time.
 type State struct {
 	Snapshot *cluster.Snapshot
-	Owner    string     // the node that has the VIP
-	Leader   string     // the node that leads etcd, "" if unknown
+	Owner    string     // the node that owns the VIP
+	Leader   string     // the etcd leader; "" if unknown
 	Timing   vip.Timing // the basis for predicting an outage
 }
 
-// Leads says whether the owner leads etcd.
+// Leads returns whether the VIP owner is also the etcd leader.
 func (s State) Leads() vip.Leadership {
 	switch s.Leader {
 	case "":
@@ -62,19 +63,19 @@ func (s State) Leads() vip.Leadership {
 	}
 }
 
-// Observation is what a drill observes of the VIP.
+// Observation provides the results of the probes and watches that run during a drill.
 type Observation struct {
-	// Probers probe the VIP and, for comparison, each node. The first one measures the drill's outage with
-	// new TCP connections to the VIP. The second asks a kube-apiserver on the VIP whether it is ready. One
-	// called "tcp ADDRESS" probes another VIP.
+	// Probers probe the VIP and, for comparison, each node. The first prober measures the downtime with new
+	// TCP connections to the VIP. The second checks the readiness of the kube-apiserver behind the VIP. A
+	// prober named "tcp ADDRESS" probes another VIP.
 	Probers []Prober
-	// Moments returns the other observed events in their order, including which node gains or loses the
-	// address.
+	// Moments returns the events observed by watches, such as nodes acquiring and releasing the VIP, in
+	// chronological order.
 	Moments func() []Moment
-	// Unwatched returns the names of the events that could not be observed, and why. It may be called once
+	// Unwatched maps the name of each event that could not be observed to the reason. It may be called after
 	// Wait has returned.
 	Unwatched func() map[string]string
-	// Wait waits for the last answer after the context has ended.
+	// Wait blocks until the context is done and all probes in flight have completed.
 	Wait func()
 }
 
@@ -82,9 +83,9 @@ type Observation struct {
 type Prober struct {
 	Name   string
 	Target string // address and port
-	Node   string // the node whose own address it is, "" for the VIP
-	// Samples returns the completed samples that were sent since then, in the order of Sent.
+	Node   string // the node whose address is probed, or "" for the VIP
+	// Samples returns the completed samples that were sent at or after since, sorted by Sent.
 	Samples func(since time.Duration) []outage.Sample
-	// Thin drops samples sent before then that do not affect the result of outage.Measure.
+	// Thin drops the samples sent before until that do not affect the result of outage.Measure.
 	Thin func(until time.Duration, cfg outage.Config)
 }

@@ -82,7 +82,7 @@ func (w *world) drill() *Drill {
 			Start:   w.start,
 			Look:    func(context.Context) (State, error) { return on("cp-1"), w.look },
 			Guard:   func(State, string) error { return w.guard },
-			Whole:   w.isWhole,
+			Whole:   w.checkRecovered,
 			Talos:   func(cluster.Node) TalosAPI { return nil },
 			Power:   func(context.Context, cluster.Node) (PowerSwitch, error) { return nil, nil },
 			StandBy: w.standBy,
@@ -151,7 +151,7 @@ func (w *world) recover(context.Context) error {
 	return nil
 }
 
-func (w *world) isWhole(_ context.Context, _ State, _ string, rebooted bool) (State, error) {
+func (w *world) checkRecovered(_ context.Context, _ State, _ string, rebooted bool) (State, error) {
 	if w.in || w.now() < w.back || rebooted && (w.downTo == 0 || w.now() < w.landedAt) {
 		return State{}, errMissing
 	}
@@ -240,7 +240,7 @@ func (w *world) transcript(t *testing.T) string {
 }
 
 // broken checks what must hold of every drill, whatever happened in it.
-func (w *world) broken(d *Drill, out Outcome, abandoned bool) error {
+func (w *world) checkInvariants(d *Drill, out Outcome, abandoned bool) error {
 	injects, recovers := w.count("inject"), w.count("recover")
 	switch {
 	case !slices.Contains([]Phase{Recovered, NotRecovered, Refused, Aborted}, out.Phase):
@@ -270,7 +270,7 @@ func (w *world) broken(d *Drill, out Outcome, abandoned bool) error {
 	case recovers == 1 && out.AckAt > 0 && !out.Interrupted && w.recoveredAt < min(w.downTo, out.FaultAt+d.Outage):
 		return fmt.Errorf("taken back at %s; the service came back at %s by itself", w.recoveredAt, w.downTo)
 	}
-	return illegal(w.lines)
+	return checkTransitions(w.lines)
 }
 
 // moves are the phases that may follow each other; the drawing is at Drill.Run.
@@ -286,7 +286,7 @@ var moves = map[Phase][]Phase{
 }
 
 // illegal finds the first move in events that the table does not know.
-func illegal(events []Event) error {
+func checkTransitions(events []Event) error {
 	at := Phase("")
 	for _, e := range events {
 		if e.Phase != at {

@@ -61,7 +61,7 @@ func TestCauseOfAShortOutage(t *testing.T) {
 }
 
 // TestTargetAnswers: a drill can end as soon as a node is back that booted slowly, because the VIP has answered for long enough by then.
-func TestTargetAnswers(t *testing.T) {
+func TestTimelineRecordsTargetReachable(t *testing.T) {
 	var samples []outage.Sample
 	for second := range 70 {
 		at, result := time.Duration(second)*time.Second, outage.OK
@@ -76,7 +76,7 @@ func TestTargetAnswers(t *testing.T) {
 		r.out.Probes = []Probe{{Name: "tcp"}, {Name: HTTPS}, {Name: "tcp cp-1", Node: "cp-1", Samples: samples[:answers]}}
 		Measure(r.out.Probes, "cp-1", cfg)
 		var got time.Duration
-		for _, m := range r.moments(nil, cfg) {
+		for _, m := range r.buildTimeline(nil, cfg) {
 			if m.What == TargetAnswers {
 				got = m.At
 			}
@@ -100,7 +100,7 @@ func TestNewOwner(t *testing.T) {
 		{[]Moment{added("cp-2"), added("cp-1"), gone("cp-1")}, "cp-2"}, // the old owner came back with it for a moment
 		{[]Moment{added("cp-2"), gone("cp-2")}, ""},
 	} {
-		r := run{seen: Observation{Moments: func() []Moment { return tt.moments }}}
+		r := run{observation: Observation{Moments: func() []Moment { return tt.moments }}}
 		if got := r.newOwner(); got != tt.want {
 			t.Errorf("after %v %q has the VIP; want %q", tt.moments, got, tt.want)
 		}

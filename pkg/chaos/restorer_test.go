@@ -11,18 +11,18 @@ import (
 )
 
 // guardianOf stands by for a node, in a drill of that mode which asked to cut the power just now, or never.
-func guardianOf(mode string, power PowerSwitch, asked time.Time) (Guardian, *[]Kind) {
+func newTestRestorer(mode string, power PowerSwitch, asked time.Time) (Guardian, *[]Kind) {
 	noted := &[]Kind{}
 	return Guardian{Mode: mode, Target: "cp-1", Power: NewOutlet(power, asked), Note: func(kind Kind, _ string) { *noted = append(*noted, kind) }}, noted
 }
 
 // A node that boots for long, or a BMC that is broken for long, keeps a drill busy for half an hour.
-func TestGuardianHasItsTimeHoweverLongTheDrillTook(t *testing.T) {
+func TestRestorerTimeoutIsIndependentOfDrillDuration(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		power, said := &outlet{}, make(chan string)
-		g, noted := guardianOf("hard", power, time.Now())
+		g, noted := newTestRestorer("hard", power, time.Now())
 		go func() {
-			for range 2 * guardianLimit / SignOfLife {
+			for range 2 * restoreTimeout / SignOfLife {
 				time.Sleep(SignOfLife)
 				said <- SaysCut
 			}
@@ -35,12 +35,12 @@ func TestGuardianHasItsTimeHoweverLongTheDrillTook(t *testing.T) {
 }
 
 // A drain that a PodDisruptionBudget blocks takes minutes, and so do pods that do not stop.
-func TestGuardianWaitsForAShutdownThatTakesLong(t *testing.T) {
+func TestRestorerWaitsForSlowShutdown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		power, said := &outlet{on: true}, make(chan string)
 		time.AfterFunc(9*time.Minute, power.goesOff)
 		close(said)
-		g, _ := guardianOf("shutdown", power, time.Time{})
+		g, _ := newTestRestorer("shutdown", power, time.Time{})
 		_, err := g.StandBy(said)
 		time.Sleep(time.Hour)
 		if err != nil || !power.on {
@@ -50,7 +50,7 @@ func TestGuardianWaitsForAShutdownThatTakesLong(t *testing.T) {
 }
 
 // The time is read from a file, and the clock may have been set since.
-func TestCutOfTheFutureIsOneOfNow(t *testing.T) {
+func TestFutureCutRequestTimeIsClampedToNow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		o := NewOutlet(&outlet{on: true}, time.Now().Add(time.Hour))
 		if until := o.MayCutUntil(); time.Until(until) > CutLimit {
@@ -60,12 +60,12 @@ func TestCutOfTheFutureIsOneOfNow(t *testing.T) {
 }
 
 // The clock of this host was set forward while the drill went on, which then died.
-func TestGuardianExpectsALateCutWhateverTheClockSays(t *testing.T) {
+func TestRestorerAwaitsLateCutDespiteClockChange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		power, said := &outlet{on: true}, make(chan string)
 		time.AfterFunc(time.Minute, power.goesOff)
 		close(said)
-		g, _ := guardianOf("hard", power, time.Now().Add(-time.Hour))
+		g, _ := newTestRestorer("hard", power, time.Now().Add(-time.Hour))
 		_, err := g.StandBy(said)
 		time.Sleep(time.Hour)
 		if err != nil || !power.on {
@@ -75,12 +75,12 @@ func TestGuardianExpectsALateCutWhateverTheClockSays(t *testing.T) {
 }
 
 // Who presses the power button of a node that runs switches it off.
-func TestNoPowerButtonForANodeThatAnswers(t *testing.T) {
+func TestNoPowerButtonHintForReachableNode(t *testing.T) {
 	for answers, want := range map[bool]int{true: 0, false: 1} {
 		synctest.Test(t, func(t *testing.T) {
 			w := &world{injectErr: errInject}
 			d := w.drill()
-			d.Recovery = 2 * bootLimit
+			d.Recovery = 2 * bootTimeout
 			d.World.Whole = func(context.Context, State, string, bool) (State, error) {
 				now := on("cp-2")
 				if answers {
@@ -96,7 +96,7 @@ func TestNoPowerButtonForANodeThatAnswers(t *testing.T) {
 	}
 }
 
-func TestWhoStandsByGoesOnAloneOnceTheDrillHasEnded(t *testing.T) {
+func TestRestorerTakesOverOnlyAfterDrillEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := &world{boot: time.Minute, takeover: time.Second}
 		d := w.drill()

@@ -9,7 +9,7 @@ import (
 )
 
 // What happens once the failover is over does not make its length unknown.
-func TestALaterEventKeepsTheResult(t *testing.T) {
+func TestLaterOutageDoesNotChangeResult(t *testing.T) {
 	const fault, moved, interval, timeout = 5 * time.Second, 8 * time.Second, 20 * time.Millisecond, 200 * time.Millisecond
 	type spell struct{ from, to time.Duration }
 	gap := spell{moved, moved + 100*time.Millisecond} // the failover
