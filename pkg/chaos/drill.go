@@ -79,7 +79,7 @@ type run struct {
 	before State // the cluster state before the fault
 	target cluster.Node
 	fault  Fault
-	power  *Outlet // the target's power controller; nil if the mode does not need one
+	power  *TrackedSwitch // the target's power controller; nil if the mode does not need one
 
 	observation Observation
 	vipProber   Prober // the prober in observation that measures the downtime

@@ -16,33 +16,33 @@ const interval, timeout = 10 * time.Millisecond, 20 * time.Millisecond
 
 // simulation is an in-memory cluster in which cp-2 acquires the VIP 300ms after cp-1 is unplugged.
 type simulation struct {
-	start      time.Time
-	gone, back time.Duration // the start and end of the outage
-	owner      string
+	start        time.Time
+	downAt, upAt time.Duration // the start and end of the outage
+	owner        string
 }
 
 func (s *simulation) unplug(context.Context) error {
-	s.gone = time.Since(s.start)
-	s.back, s.owner = s.gone+300*time.Millisecond, "cp-2"
+	s.downAt = time.Since(s.start)
+	s.upAt, s.owner = s.downAt+300*time.Millisecond, "cp-2"
 	return nil
 }
 
 func (s *simulation) plug(context.Context) error { return nil }
 
-func (s *simulation) look(context.Context) (chaos.State, error) {
+func (s *simulation) collect(context.Context) (chaos.State, error) {
 	nodes := []cluster.Node{{Name: "cp-1"}, {Name: "cp-2"}, {Name: "cp-3"}}
 	return chaos.State{Snapshot: &cluster.Snapshot{Nodes: nodes}, Owner: s.owner, Leader: "cp-3"}, nil
 }
 
 // samples returns the simulated probe results so far. Package probe provides real probers.
-func (s *simulation) probes(since time.Duration) (samples []outage.Sample) {
+func (s *simulation) samples(since time.Duration) (samples []outage.Sample) {
 	for sent := time.Duration(0); sent+timeout < time.Since(s.start); sent += interval {
-		one := outage.Sample{Sent: sent, Done: sent + time.Millisecond, Result: outage.OK}
-		if sent >= s.gone && sent < s.back {
-			one.Done, one.Result = sent+timeout, outage.Timeout
+		sample := outage.Sample{Sent: sent, Done: sent + time.Millisecond, Result: outage.OK}
+		if sent >= s.downAt && sent < s.upAt {
+			sample.Done, sample.Result = sent+timeout, outage.Timeout
 		}
 		if sent >= since {
-			samples = append(samples, one)
+			samples = append(samples, sample)
 		}
 	}
 	return samples
@@ -64,16 +64,16 @@ func ExampleDrill() {
 		},
 		World: chaos.World{
 			VIP: netip.MustParseAddr("192.0.2.50"), Start: s.start,
-			Look:  s.look,
+			Look:  s.collect,
 			Guard: func(chaos.State, string) error { return nil }, // checks.Assessment has a guard for real clusters
-			Whole: func(ctx context.Context, _ chaos.State, _ string, _ bool) (chaos.State, error) { return s.look(ctx) },
+			Whole: func(ctx context.Context, _ chaos.State, _ string, _ bool) (chaos.State, error) { return s.collect(ctx) },
 			Talos: func(cluster.Node) chaos.TalosAPI { return nil }, // this fault does not use the Talos API
 			StandBy: func(context.Context, chaos.Drill, chaos.State, cluster.Node) (func(), error) {
 				return func() {}, nil // a real implementation must undo the fault even if this process exits
 			},
 			Observe: func(context.Context, chaos.State, string) chaos.Observation {
 				return chaos.Observation{
-					Probers:   []chaos.Prober{{Name: "tcp", Samples: s.probes, Thin: func(time.Duration, outage.Config) {}}},
+					Probers:   []chaos.Prober{{Name: "tcp", Samples: s.samples, Thin: func(time.Duration, outage.Config) {}}},
 					Moments:   func() []chaos.Moment { return nil },
 					Unwatched: func() map[string]string { return nil },
 					Wait:      func() {},

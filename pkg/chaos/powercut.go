@@ -38,7 +38,7 @@ func CutPower(power PowerSwitch) Fault {
 //
 // cutErr is the reason why power was not cut. It is a *RejectedError if the node was not affected. restoreErr
 // is the reason why the node may still be powered off.
-func PowerCycle(ctx, back context.Context, power *Outlet) (cutErr, restoreErr error) {
+func PowerCycle(ctx, back context.Context, power *TrackedSwitch) (cutErr, restoreErr error) {
 	fault := CutPower(power)
 	cutting, cancel := context.WithTimeout(ctx, CutLimit)
 	defer cancel()

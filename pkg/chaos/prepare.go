@@ -29,7 +29,7 @@ func (r *run) plan(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	target, err := Aim(r.Drill, r.before)
+	target, err := SelectTarget(r.Drill, r.before)
 	if err != nil {
 		return err
 	}
@@ -43,7 +43,7 @@ func (r *run) plan(ctx context.Context) (err error) {
 }
 
 // SelectTarget returns the node that the drill would disrupt in the given cluster state.
-func Aim(d Drill, now State) (cluster.Node, error) {
+func SelectTarget(d Drill, now State) (cluster.Node, error) {
 	name := now.Owner
 	if d.Mode.OnLeader {
 		name = now.Leader
@@ -64,7 +64,7 @@ func Aim(d Drill, now State) (cluster.Node, error) {
 
 // Predict returns the expected downtime of the drill in the given cluster state.
 func Predict(d Drill, now State) vip.Prediction {
-	if target, err := Aim(d, now); err == nil && target.Name != now.Owner {
+	if target, err := SelectTarget(d, now); err == nil && target.Name != now.Owner {
 		return predictNoDowntime(now.Timing, now.Leads())
 	}
 	leads := now.Leads()

@@ -27,10 +27,10 @@ const (
 
 // PowerRestorer powers a node back on if a drill exits or hangs, or if a power cut takes effect late. It runs
 // in a separate process alongside the drill. All fields are required.
-type Guardian struct {
+type PowerRestorer struct {
 	Mode   string // the name of the drill's mode
 	Target string
-	Power  *Outlet
+	Power  *TrackedSwitch
 	// Note writes an event to the drill's journal, if the journal exists yet.
 	Note func(kind Kind, text string)
 }
@@ -38,7 +38,7 @@ type Guardian struct {
 // StandBy monitors a drill and restores power if necessary. It returns when nothing is left to undo. The
 // caller must forward the drill's messages, and close the channel when the drill exits. recovered reports
 // whether the drill saw the cluster recover.
-func (r Guardian) StandBy(messages <-chan string) (recovered bool, err error) {
+func (r PowerRestorer) StandBy(messages <-chan string) (recovered bool, err error) {
 	last, reason := r.awaitFinalMessage(messages)
 	if last == SaysDone {
 		return true, nil
@@ -61,7 +61,7 @@ func (r Guardian) StandBy(messages <-chan string) (recovered bool, err error) {
 
 // awaitFinalMessage waits for the drill to send SaysDone or SaysLate, and returns that message. If the
 // drill exits or hangs instead, reason describes the failure.
-func (r Guardian) awaitFinalMessage(messages <-chan string) (last, reason string) {
+func (r PowerRestorer) awaitFinalMessage(messages <-chan string) (last, reason string) {
 	// The timeout is accumulated from short waits, because this process may be suspended too. On resuming,
 	// only one wait expires, and the next iteration reads the heartbeats that have queued up.
 	for quiet := time.Duration(0); quiet < heartbeatTimeout; {
@@ -84,7 +84,7 @@ func (r Guardian) awaitFinalMessage(messages <-chan string) (last, reason string
 }
 
 // awaitLateCut waits for a pending power-off request to take effect or expire, and restores power.
-func (r Guardian) awaitLateCut(ctx context.Context) error {
+func (r PowerRestorer) awaitLateCut(ctx context.Context) error {
 	cutOccurred := false
 	err := r.Power.Settle(ctx, func() {
 		cutOccurred = true
@@ -97,7 +97,7 @@ func (r Guardian) awaitLateCut(ctx context.Context) error {
 }
 
 // recordFailure journals err if it is not nil, and returns err.
-func (r Guardian) recordFailure(err error) error {
+func (r PowerRestorer) recordFailure(err error) error {
 	if err != nil {
 		r.Note(KindFailed, fmt.Sprintf("Cannot power on %s: %v. Power on the node manually.", r.Target, err))
 	}

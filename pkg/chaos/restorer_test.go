@@ -11,9 +11,9 @@ import (
 )
 
 // guardianOf stands by for a node, in a drill of that mode which asked to cut the power just now, or never.
-func newTestRestorer(mode string, power PowerSwitch, asked time.Time) (Guardian, *[]Kind) {
+func newTestRestorer(mode string, power PowerSwitch, asked time.Time) (PowerRestorer, *[]Kind) {
 	noted := &[]Kind{}
-	return Guardian{Mode: mode, Target: "cp-1", Power: NewOutlet(power, asked), Note: func(kind Kind, _ string) { *noted = append(*noted, kind) }}, noted
+	return PowerRestorer{Mode: mode, Target: "cp-1", Power: NewTrackedSwitch(power, asked), Note: func(kind Kind, _ string) { *noted = append(*noted, kind) }}, noted
 }
 
 // A node that boots for long, or a BMC that is broken for long, keeps a drill busy for half an hour.
@@ -52,7 +52,7 @@ func TestRestorerWaitsForSlowShutdown(t *testing.T) {
 // The time is read from a file, and the clock may have been set since.
 func TestFutureCutRequestTimeIsClampedToNow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		o := NewOutlet(&outlet{on: true}, time.Now().Add(time.Hour))
+		o := NewTrackedSwitch(&outlet{on: true}, time.Now().Add(time.Hour))
 		if until := o.MayCutUntil(); time.Until(until) > CutLimit {
 			t.Errorf("it may cut for %s; want %s at most", time.Until(until), CutLimit)
 		}

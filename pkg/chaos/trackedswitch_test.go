@@ -125,15 +125,15 @@ func (p *plant) launch() chan string {
 		p.asked = time.Now()
 	}
 	p.standby = standby
-	outlet := NewOutlet(standby, p.asked)
+	outlet := NewTrackedSwitch(standby, p.asked)
 	go func() {
-		_, _ = Guardian{Mode: "hard", Target: "cp-1", Power: outlet, Note: func(Kind, string) {}}.StandBy(said)
+		_, _ = PowerRestorer{Mode: "hard", Target: "cp-1", Power: outlet, Note: func(Kind, string) {}}.StandBy(said)
 	}()
 	return said
 }
 
 // standBy has a guardian stand by, and starts another where it was killed. tell says to it how all has ended.
-func (p *plant) standBy(outlet *Outlet) (tell func(last string)) {
+func (p *plant) standBy(outlet *TrackedSwitch) (tell func(last string)) {
 	said, last := p.launch(), make(chan string, 1)
 	go func() {
 		for tick := time.Tick(SignOfLife); ; {
@@ -185,7 +185,7 @@ func (p *plant) strike() (what string) {
 		}
 		guardian.dead.Store(standby)
 		if standby && p.vipctl.dead.Load() { // nobody is left
-			_ = NewOutlet(&p.machine, asked).Settle(context.Background(), func() {}) // vipctl recover
+			_ = NewTrackedSwitch(&p.machine, asked).Settle(context.Background(), func() {}) // vipctl recover
 		}
 	})
 	return fmt.Sprintf("the cut takes %s; after %s, killed: vipctl %t, guardian %t", p.machine.cutTakes, at, vipctl, standby)
@@ -217,9 +217,9 @@ func TestPowerComesBackAfterADrill(t *testing.T) {
 					return w.inject(ctx)
 				}, Recover: fault.Recover}, nil
 			}
-			var outlet *Outlet
+			var outlet *TrackedSwitch
 			d.World.Power = func(context.Context, cluster.Node) (PowerSwitch, error) {
-				outlet = NewOutlet(p.vipctl, time.Time{})
+				outlet = NewTrackedSwitch(p.vipctl, time.Time{})
 				return outlet, nil
 			}
 			d.World.StandBy = func(context.Context, Drill, State, cluster.Node) (func(), error) {
@@ -256,7 +256,7 @@ func TestPowerComesBackAfterACycle(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			p := newPlant(seed)
 			what := p.strike()
-			outlet := NewOutlet(p.vipctl, time.Time{})
+			outlet := NewTrackedSwitch(p.vipctl, time.Time{})
 			tell := p.standBy(outlet)
 			ctx, cancel := context.WithTimeout(t.Context(), time.Duration(1+p.machine.draw(200))*time.Second) // Ctrl-C
 			defer cancel()

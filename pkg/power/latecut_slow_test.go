@@ -110,7 +110,7 @@ func comesBack(test context.Context, sw asDrill, stopped bool) error {
 	if stopped {
 		time.AfterFunc(3*time.Second, cancel)
 	}
-	outlet, asked := chaos.NewOutlet(sw, time.Time{}), time.Now()
+	outlet, asked := chaos.NewTrackedSwitch(sw, time.Time{}), time.Now()
 	uncut, off := chaos.PowerCycle(ctx, test, outlet)
 	if off != nil || uncut != nil && !stopped {
 		return fmt.Errorf("the cycle: %w", errors.Join(uncut, off))
@@ -118,7 +118,7 @@ func comesBack(test context.Context, sw asDrill, stopped bool) error {
 	if !outlet.MayCutUntil().IsZero() {
 		said := make(chan string, 1)
 		said <- chaos.SaysLate
-		guardian := chaos.Guardian{Mode: "hard", Target: "cp-1", Power: chaos.NewOutlet(sw, asked), Note: func(chaos.Kind, string) {}}
+		guardian := chaos.PowerRestorer{Mode: "hard", Target: "cp-1", Power: chaos.NewTrackedSwitch(sw, asked), Note: func(chaos.Kind, string) {}}
 		if _, err := guardian.StandBy(said); err != nil {
 			return err
 		}

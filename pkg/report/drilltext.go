@@ -27,7 +27,7 @@ func Plan(address string, now chaos.State, drills []chaos.Drill) []string {
 			lines = append(lines, fmt.Sprintf("Drill %d %s %s (downtime %s).", i+1, will, d.Mode.On(cmp.Or(d.Target, "the VIP owner")), downtime))
 			continue
 		}
-		if n, err := chaos.Aim(d, now); err == nil {
+		if n, err := chaos.SelectTarget(d, now); err == nil {
 			target = n.Name
 		}
 		lines = append(lines, fmt.Sprintf("This %s %s.", will, d.Mode.On(target)))

@@ -40,6 +40,6 @@ func (e *Env) openOutlet(ctx context.Context, node cluster.Node) (chaos.PowerSwi
 	case verdict == powerctl.Unknown:
 		e.UnverifiedNodes = text.Add(e.UnverifiedNodes, node.Name)
 	}
-	e.outlets[node.Name] = chaos.NewOutlet(powerctl.Adapt(sw), time.Time{})
+	e.outlets[node.Name] = chaos.NewTrackedSwitch(powerctl.Adapt(sw), time.Time{})
 	return e.outlets[node.Name], nil
 }

@@ -88,7 +88,7 @@ func (e *Env) checkNamed(now chaos.State, target string) error {
 func (e *Env) CheckDrills(ctx context.Context, now chaos.State, drills []chaos.Drill) ([]checks.Blocker, error) {
 	var targets, needPower []string
 	for i, d := range drills {
-		target, err := chaos.Aim(d, now)
+		target, err := chaos.SelectTarget(d, now)
 		if err != nil {
 			return nil, cli.Refusef("%w", err)
 		}

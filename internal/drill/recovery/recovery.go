@@ -113,7 +113,7 @@ func (r Recoverer) recoverPowerCycle(ctx context.Context, run *runs.Run, u runst
 
 // recoverDrill powers the node on if it is off, and waits until the cluster has recovered. outlet is nil if the fault
 // did not involve a power controller.
-func (r Recoverer) recoverDrill(ctx context.Context, env *drillenv.Env, run *runs.Run, u runstate.Undo, outlet *chaos.Outlet) error {
+func (r Recoverer) recoverDrill(ctx context.Context, env *drillenv.Env, run *runs.Run, u runstate.Undo, outlet *chaos.TrackedSwitch) error {
 	note := func(phase chaos.Phase, detail string) {
 		r.Streams.Errorf("%s", detail)
 		_ = run.Journal(chaos.Event{

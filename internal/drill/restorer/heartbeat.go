@@ -16,8 +16,8 @@ import (
 type heartbeat struct {
 	restorer PowerRestorer
 	secrets  []string
-	child    io.WriteCloser // the child's stdin
-	outlet   *chaos.Outlet  // the power controller as the parent uses it
+	child    io.WriteCloser       // the child's stdin
+	outlet   *chaos.TrackedSwitch // the power controller as the parent uses it
 
 	finalLine chan string
 	stopped   chan struct{}
@@ -25,7 +25,7 @@ type heartbeat struct {
 
 // startHeartbeat starts a child process, and returns once the child has queried the power controller. It then sends
 // heartbeats in the background until stop is called.
-func startHeartbeat(ctx context.Context, u runstate.Undo, run *runs.Run, outlet *chaos.Outlet, secrets []string) (*heartbeat, error) {
+func startHeartbeat(ctx context.Context, u runstate.Undo, run *runs.Run, outlet *chaos.TrackedSwitch, secrets []string) (*heartbeat, error) {
 	password, err := u.Power.Password()
 	if err != nil {
 		return nil, err

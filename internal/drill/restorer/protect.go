@@ -18,7 +18,7 @@ import (
 //
 // Call finish when this process is done with the fault. If the cluster has recovered, the child only waits for a delayed
 // power cut. Otherwise, the child takes over restoring power.
-func Protect(ctx context.Context, u runstate.Undo, run *runs.Run, outlet *chaos.Outlet, secrets []string) (finish func(recovered bool), err error) {
+func Protect(ctx context.Context, u runstate.Undo, run *runs.Run, outlet *chaos.TrackedSwitch, secrets []string) (finish func(recovered bool), err error) {
 	settled := u // the record once the cluster has recovered, or if the fault is never injected
 	settled.Recovered = true
 	var child *heartbeat
@@ -47,7 +47,7 @@ func Protect(ctx context.Context, u runstate.Undo, run *runs.Run, outlet *chaos.
 
 // ProtectPowerCycle is Protect for "vipctl power cycle". It creates a run directory, which exists until nothing is left
 // to undo. before is nil if the cluster is unreachable.
-func ProtectPowerCycle(ctx context.Context, settings *config.Config, node string, before *cluster.Snapshot, outlet *chaos.Outlet) (finish func(recovered bool), err error) {
+func ProtectPowerCycle(ctx context.Context, settings *config.Config, node string, before *cluster.Snapshot, outlet *chaos.TrackedSwitch) (finish func(recovered bool), err error) {
 	if !canOutliveParent { // this process must wait for a delayed power cut itself
 		return func(recovered bool) {
 			if recovered {

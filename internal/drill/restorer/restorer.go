@@ -86,8 +86,8 @@ func (r PowerRestorer) Run(sw power.Switch, fromParent io.Reader) error {
 			Phase: chaos.Recovering, Kind: kind, Detail: detail,
 		})
 	}
-	outlet := chaos.NewOutlet(leaveOffSwitch{PowerSwitch: powerctl.Adapt(sw), run: run}, r.Undo.CutRequested)
-	recovered, err := chaos.Guardian{Mode: r.Undo.Mode, Target: r.Undo.Target, Power: outlet, Note: note}.StandBy(heartbeats)
+	outlet := chaos.NewTrackedSwitch(leaveOffSwitch{PowerSwitch: powerctl.Adapt(sw), run: run}, r.Undo.CutRequested)
+	recovered, err := chaos.PowerRestorer{Mode: r.Undo.Mode, Target: r.Undo.Target, Power: outlet, Note: note}.StandBy(heartbeats)
 	if err != nil || openErr != nil {
 		return err
 	}

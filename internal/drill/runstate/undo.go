@@ -67,16 +67,18 @@ func (u Undo) MarkUndone(run *runs.Run) error {
 func IsUndone(run *runs.Run) bool { return errors.Is(run.Undo(&Undo{}), fs.ErrNotExist) }
 
 // OpenOutlet opens the target's power controller. It returns nil if none is needed to undo the fault.
-func (u Undo) OpenOutlet() (*chaos.Outlet, error) {
+func (u Undo) OpenOutlet() (*chaos.TrackedSwitch, error) {
 	if u.Power == nil {
 		return nil, nil
 	}
 	sw, err := powerctl.Open(u.Target, u.Power)
-	return chaos.NewOutlet(powerctl.Adapt(sw), u.CutRequested), err
+	return chaos.NewTrackedSwitch(powerctl.Adapt(sw), u.CutRequested), err
 }
 
 // MayCutUntil returns the time until which a delayed power cut can take effect, or the zero time if none is pending.
-func (u Undo) MayCutUntil() time.Time { return chaos.NewOutlet(nil, u.CutRequested).MayCutUntil() }
+func (u Undo) MayCutUntil() time.Time {
+	return chaos.NewTrackedSwitch(nil, u.CutRequested).MayCutUntil()
+}
 
 // Unfinished yields the runs whose fault may not be undone. An unreadable undo record is yielded as the zero value.
 func Unfinished() iter.Seq2[*runs.Run, Undo] {

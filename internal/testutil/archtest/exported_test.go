@@ -112,18 +112,26 @@ func TestLostComparabilityIsDetected(t *testing.T) {
 func renamed(exported []string) func(line string) string {
 	alias := regexp.MustCompile(`^(pkg/.*): type (\w+) = (\w+\.)(\w+)$`)
 	type name struct {
-		declared, used *regexp.Regexp
-		dir, pkg, now  string
+		declared, receiver, used *regexp.Regexp
+		dir, pkg, now            string
 	}
 	var names []name
 	for _, line := range exported {
 		if m := alias.FindStringSubmatch(line); m != nil && path.Base(m[1])+"." == m[3] {
-			names = append(names, name{regexp.MustCompile(`^` + m[1] + `: type ` + m[2] + `\b`), regexp.MustCompile(`\b` + m[3] + m[2] + `\b`), m[1], m[3], m[4]})
+			names = append(names, name{
+				declared: regexp.MustCompile(`^` + m[1] + `: type ` + m[2] + `\b`),
+				receiver: regexp.MustCompile(`^(` + m[1] + `: method \(\*?)` + m[2] + `\)`),
+				used:     regexp.MustCompile(`\b` + m[3] + m[2] + `\b`),
+				dir:      m[1],
+				pkg:      m[3],
+				now:      m[4],
+			})
 		}
 	}
 	return func(line string) string {
 		for _, n := range names {
 			line = n.declared.ReplaceAllString(line, n.dir+": type "+n.now)
+			line = n.receiver.ReplaceAllString(line, "${1}"+n.now+")")
 			line = n.used.ReplaceAllString(line, n.pkg+n.now)
 		}
 		return line

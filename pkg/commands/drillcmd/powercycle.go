@@ -27,7 +27,7 @@ const (
 // cyclePower cuts a node's power, restores it, and waits until the node has booted. before is the cluster, nil if it cannot
 // be seen.
 func cyclePower(ctx context.Context, f *factory.Factory, sw *powerSwitch, before *cluster.Snapshot) error {
-	outlet := chaos.NewOutlet(powerctl.Adapt(sw.Switch), time.Time{})
+	outlet := chaos.NewTrackedSwitch(powerctl.Adapt(sw.Switch), time.Time{})
 	end, err := restorer.ProtectPowerCycle(ctx, sw.file, sw.node, before, outlet)
 	if err != nil {
 		return err

@@ -137,7 +137,7 @@ func (d *session) announce(ctx context.Context, drills []chaos.Drill, plan []str
 	if d.Yes || d.DryRun {
 		return nil
 	}
-	target, err := chaos.Aim(drills[0], d.first)
+	target, err := chaos.SelectTarget(drills[0], d.first)
 	if err != nil {
 		return err
 	}

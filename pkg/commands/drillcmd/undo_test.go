@@ -164,7 +164,7 @@ func TestDrillWaitsForTheGuardiansOfOthers(t *testing.T) {
 		t.Fatal(err)
 	}
 	u.Cluster, u.CutRequested = "cluster of "+t.Name(), time.Now().Add(4*time.Second-chaos.CutLimit)
-	end, err := restorer.Protect(t.Context(), u, run, chaos.NewOutlet(powerctl.Adapt(sw), u.CutRequested), nil)
+	end, err := restorer.Protect(t.Context(), u, run, chaos.NewTrackedSwitch(powerctl.Adapt(sw), u.CutRequested), nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -275,7 +275,7 @@ func TestWhoStandsByGoesOnOnceADrillHasEnded(t *testing.T) {
 		t.Fatal(err)
 	}
 	u.Mode = "hard"
-	end, err := restorer.Protect(t.Context(), u, run, chaos.NewOutlet(powerctl.Adapt(sw), u.CutRequested), nil)
+	end, err := restorer.Protect(t.Context(), u, run, chaos.NewTrackedSwitch(powerctl.Adapt(sw), u.CutRequested), nil)
 	if err != nil {
 		t.Fatal(err)
 	}
