@@ -1,4 +1,4 @@
-// Command vipctl-agent is "vipctl agent" as a program of its own, for the pods on the control-plane nodes.
+// Command vipctl-agent is a standalone build of "vipctl agent" for the pods on the control plane nodes.
 package main
 
 import (

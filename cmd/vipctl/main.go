@@ -1,5 +1,5 @@
-// Command vipctl shows who owns a Talos control plane's virtual IP, whether
-// the set-up is sound, and how long a failover takes.
+// Command vipctl shows which node owns the virtual IP of a Talos control plane, checks the cluster for
+// problems, and measures failover time.
 package main
 
 import (

@@ -1,6 +1,6 @@
 //go:build linux && slow
 
-// Package browsertest shows pages in Chromium, for tests. The browser has no network.
+// Package browsertest loads pages in headless Chromium for tests. The browser has no network access.
 package browsertest
 
 import (
@@ -19,7 +19,7 @@ import (
 	"time"
 )
 
-// Required skips the test where there is no Chromium, or fails it if VIPCTL_LAB=required.
+// Required skips the test if Chromium is not installed. With VIPCTL_LAB=required, the test fails instead.
 func Required(t *testing.T) {
 	t.Helper()
 	if _, err := exec.LookPath("chromium"); err != nil {
@@ -30,9 +30,9 @@ func Required(t *testing.T) {
 	}
 }
 
-// Open returns the page as the browser has it once it is loaded, what the console says, and the
-// requests that the page makes.
-func Open(t *testing.T, page string) (shown string, said, asked []string) {
+// Open loads page in the browser. It returns the resulting DOM, the console messages, and the URLs that the
+// page requested.
+func Open(t *testing.T, page string) (dom string, console, urls []string) {
 	t.Helper()
 	dir := t.TempDir()
 	path, log := filepath.Join(dir, "page.html"), filepath.Join(dir, "requests.json")
@@ -56,7 +56,7 @@ func Open(t *testing.T, page string) (shown string, said, asked []string) {
 	}
 	for line := range strings.Lines(stderr.String()) {
 		if strings.Contains(line, ":CONSOLE:") {
-			said = append(said, line)
+			console = append(console, line)
 		}
 	}
 	var requests struct {
@@ -73,20 +73,21 @@ func Open(t *testing.T, page string) (shown string, said, asked []string) {
 	if err := json.Unmarshal(data, &requests); err != nil {
 		t.Fatal(err)
 	}
-	for _, e := range requests.Events { // the browser's own have no origin
+	for _, e := range requests.Events { // requests made by the browser itself have no origin
 		if e.Params.URL != "" && e.Params.Initiator != "" && e.Params.Initiator != "not an origin" {
-			asked = append(asked, e.Params.URL)
+			urls = append(urls, e.Params.URL)
 		}
 	}
-	return string(out), said, asked
+	return string(out), console, urls
 }
 
-// PlainText is what a person reads.
+// PlainText removes the HTML tags from page and decodes its entities.
 func PlainText(page string) string {
 	return html.UnescapeString(regexp.MustCompile("<[^>]*>").ReplaceAllString(page, ""))
 }
 
-// TooWide is by how many pixels the page is wider than a screen of that width, "0" where it is not.
+// HorizontalOverflow returns the number of pixels by which page exceeds a viewport of the given width, or "0"
+// if the page fits.
 func TooWide(t *testing.T, page string, width int) string {
 	t.Helper()
 	shown, _, _ := Open(t, fmt.Sprintf(`<iframe width="%d" height="800" srcdoc="%s"></iframe><script>

@@ -1,4 +1,5 @@
-// Package golden compares what tests get with files in testdata. With -update, a test rewrites its files instead.
+// Package golden compares test output with golden files in testdata. With -update, tests rewrite the files
+// instead.
 package golden
 
 import (
@@ -11,7 +12,8 @@ import (
 
 var update = flag.Bool("update", false, "rewrite the files that the tests compare with")
 
-// Compare fails the test at the first line that differs from the file's. Lines that begin with a space belong to the one above.
+// Compare fails the test at the first line of got that differs from the golden file. For context, the failure
+// message also quotes the most recent unindented line.
 func Compare(t *testing.T, file, got string) {
 	t.Helper()
 	if *update {
@@ -26,13 +28,13 @@ func Compare(t *testing.T, file, got string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	above, was := "", strings.Split(string(want), "\n")
+	heading, wantLines := "", strings.Split(string(want), "\n")
 	for i, line := range strings.Split(got, "\n") {
 		if !strings.HasPrefix(line, " ") {
-			above = line
+			heading = line
 		}
-		if i >= len(was) || line != was[i] {
-			t.Errorf("%s, line %d, in %q, is new:\n%s\nif that is right, run the test again with -update", file, i+1, above, line)
+		if i >= len(wantLines) || line != wantLines[i] {
+			t.Errorf("%s, line %d, in %q, is new:\n%s\nif that is right, run the test again with -update", file, i+1, heading, line)
 			return
 		}
 	}

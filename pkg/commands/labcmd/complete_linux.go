@@ -13,28 +13,29 @@ import (
 	"github.com/vipctl/vipctl/pkg/lab/node"
 )
 
-// status gets the lab's state for a completion. It is empty if the lab does not answer.
-func (s *session) status(cmd *cobra.Command) lab.Status {
+// completionStatus returns the lab status for shell completion. The status is empty if the lab is
+// unreachable.
+func (s *session) completionStatus(cmd *cobra.Command) lab.Status {
 	ctx, cancel := context.WithTimeout(cmd.Context(), cobrautil.CompletionLimit)
 	defer cancel()
 	st, _ := s.lab().Status(ctx)
 	return st
 }
 
-// running returns the names of the running labs.
-func running(*cobra.Command) []string {
+// completeLabNames returns the names of the running labs.
+func completeLabNames(*cobra.Command) []string {
 	names, _ := lab.List()
 	return names
 }
 
-func (s *session) nodes(cmd *cobra.Command) (names []string) {
-	for _, n := range s.status(cmd).Nodes {
+func (s *session) completeNodeNames(cmd *cobra.Command) (names []string) {
+	for _, n := range s.completionStatus(cmd).Nodes {
 		names = append(names, n.Name)
 	}
 	return names
 }
 
-// completeInject completes the fault and, if it takes one, the node.
+// completeInject completes the fault name, and then the node if the fault targets a node.
 func (s *session) completeInject(cmd *cobra.Command, args []string, _ string) (offers []string, _ cobra.ShellCompDirective) {
 	switch len(args) {
 	case 0:
@@ -43,7 +44,7 @@ func (s *session) completeInject(cmd *cobra.Command, args []string, _ string) (o
 		}
 	case 1:
 		takesNode := func(f lab.Fault) bool { return f.Name == args[0] && f.Target != lab.TargetNone }
-		if names := s.nodes(cmd); len(names) > 0 && slices.ContainsFunc(lab.Faults(), takesNode) {
+		if names := s.completeNodeNames(cmd); len(names) > 0 && slices.ContainsFunc(lab.Faults(), takesNode) {
 			offers = append(offers, names...)
 			offers = append(offers, lab.Owner+"\tthe node that owns the VIP")
 		}
@@ -51,11 +52,11 @@ func (s *session) completeInject(cmd *cobra.Command, args []string, _ string) (o
 	return offers, cobra.ShellCompDirectiveNoFileComp
 }
 
-// completeUndo completes an active fault, then a node that has it.
+// completeUndo completes the name of an active fault, and then a node on which that fault is active.
 func (s *session) completeUndo(cmd *cobra.Command, args []string, _ string) (offers []string, _ cobra.ShellCompDirective) {
 	ctx, cancel := context.WithTimeout(cmd.Context(), cobrautil.CompletionLimit)
 	defer cancel()
-	active, _ := s.lab().Faults(ctx) // none if the lab does not answer
+	active, _ := s.lab().Faults(ctx) // empty if the lab is unreachable
 	for _, a := range active {
 		switch {
 		case len(args) == 0 && !slices.Contains(offers, a.Fault):
@@ -67,8 +68,8 @@ func (s *session) completeUndo(cmd *cobra.Command, args []string, _ string) (off
 	return offers, cobra.ShellCompDirectiveNoFileComp
 }
 
-// completeFlags registers completions for the flags of a command. A flag without values here has no completion,
-// unless it is a boolean.
+// completeFlags registers a completion function for every flag of cmd. A flag that is not in values completes
+// to true or false if it is boolean, and to nothing otherwise.
 func completeFlags(cmd *cobra.Command, values map[string]cobra.CompletionFunc) {
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
 		complete := values[f.Name]
@@ -90,14 +91,14 @@ func (s *session) completeFaultFlags(cmd *cobra.Command) {
 	completeFlags(cmd, map[string]cobra.CompletionFunc{
 		"direction": cobrautil.CompleteWord("both", "in", "out"),
 		"after":     cobrautil.CompleteWord("accept", "handshake"),
-		"as":        cobrautil.CompleteList(s.nodes),
+		"as":        cobrautil.CompleteList(s.completeNodeNames),
 		"vip": cobrautil.CompleteList(func(cmd *cobra.Command) (vips []string) {
-			for _, v := range s.status(cmd).VIPs {
+			for _, v := range s.completionStatus(cmd).VIPs {
 				vips = append(vips, v.Address)
 			}
 			return vips
 		}),
-		lab.FlagFrom: cobrautil.CompleteList(func(cmd *cobra.Command) []string { return append(s.nodes(cmd), "workstation") }),
+		lab.FlagFrom: cobrautil.CompleteList(func(cmd *cobra.Command) []string { return append(s.completeNodeNames(cmd), "workstation") }),
 	})
 }
 
@@ -130,10 +131,10 @@ func completeSpecFlags(cmd *cobra.Command, f *specFlags) {
 		"apiserver-port": cobrautil.CompleteWord("6443", "443", "7443"),
 		"etcd-arg":       cobrautil.CompleteWord("heartbeat-interval=100", "election-timeout=1000"),
 		"vip-nodes":      cobrautil.CompleteList(nodes),
-		// Releases with different behavior: see "Versions" in the lab's README.
+		// These releases differ in behavior. See "Versions" in the lab's README.
 		"talos-version": cobrautil.CompleteWord(lab.DefaultTalosVersion, "v1.13.7", "v1.12.0", "v1.11.6", "v1.11.2", "v1.8.0"),
 		"kube-apiserver": func(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {
-			return nil, cobra.ShellCompDirectiveDefault // a file
+			return nil, cobra.ShellCompDirectiveDefault // complete file names
 		},
 	})
 }

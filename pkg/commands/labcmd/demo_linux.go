@@ -56,7 +56,7 @@ var (
 	}
 )
 
-func newDemo(s *session) *cobra.Command {
+func newDemoCommand(s *session) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "demo",
 		Short: "Run the main commands in a temporary lab and compare failover times",
@@ -82,7 +82,7 @@ The labs and their run records are removed on exit, including after Ctrl-C.`,
 		if err := spec.Validate(); err != nil {
 			return cli.WithHint(&cli.UsageError{Err: err}, "run `vipctl lab demo --help` for the valid values")
 		}
-		ctx, stop := signal.NotifyContext(cmd.Context(), caught...)
+		ctx, stop := signal.NotifyContext(cmd.Context(), terminalSignals...)
 		defer stop()
 		return s.demo(ctx, spec)
 	}
@@ -198,7 +198,7 @@ type demoSummary struct {
 	drills []demoDrill
 }
 
-// Grids returns the tables for the format "table".
+// Grids implements report.Tabular.
 func (s demoSummary) Grids(bool) []report.Grid {
 	grid := report.Grid{
 		Title:  fmt.Sprintf("Measured failover times with a %s lease:", text.Seconds(s.lease)),

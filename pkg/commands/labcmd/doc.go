@@ -1,3 +1,3 @@
-// Package labcmd is `vipctl lab`: the embedded lab's commands, and the hidden
-// command under which the lab starts its own processes.
+// Package labcmd implements the `vipctl lab` commands, and the hidden command that runs the internal
+// processes of a lab.
 package labcmd

@@ -17,7 +17,7 @@ import (
 	"github.com/vipctl/vipctl/pkg/report"
 )
 
-func newFault(s *session) *cobra.Command {
+func newFaultCommand(s *session) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "fault",
 		Short: "Inject, undo and list node and network faults",
@@ -29,11 +29,11 @@ func newFault(s *session) *cobra.Command {
 
 		SuggestionsMinimumDistance: 2,
 	}
-	cmd.AddCommand(newInject(s), newUndo(s), newFaultList(s))
+	cmd.AddCommand(newInjectCommand(s), newUndoCommand(s), newFaultListCommand(s))
 	return cmd
 }
 
-func newInject(s *session) *cobra.Command {
+func newInjectCommand(s *session) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "inject NAME [NODE]",
 		Short: "Inject a fault on a node or on the network",
@@ -52,21 +52,21 @@ Run "vipctl lab fault list" to list the faults and their flags.`,
 	names := addFaultFlags(cmd.Flags())
 	s.completeFaultFlags(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		req := faultRequest(args)
+		req := parseFaultRequest(args)
 		cmd.Flags().Visit(func(f *pflag.Flag) {
 			if slices.Contains(names, f.Name) {
 				req.Args[f.Name] = f.Value.String()
 			}
 		})
 		if err := lab.CheckFault(req); err != nil {
-			return meantFault(req.Fault, usage(err))
+			return withFaultSuggestion(req.Fault, convertUsageError(err))
 		}
 		if err := s.lab().Inject(cmd.Context(), req); err != nil || req.Node != lab.Owner {
-			return usage(err)
+			return convertUsageError(err)
 		}
 		active, err := s.lab().Faults(cmd.Context())
 		for _, a := range slices.Backward(active) {
-			if a.Fault == req.Fault { // the latest is this one
+			if a.Fault == req.Fault { // the most recent match is the fault that was just injected
 				s.streams.Errorf("Injected %s on %s.", a.Fault, a.Node)
 				break
 			}
@@ -76,22 +76,22 @@ Run "vipctl lab fault list" to list the faults and their flags.`,
 	return cmd
 }
 
-// addFaultFlags adds the flags of all faults and returns their names. The help of a flag that several faults
-// have describes its meaning for each.
+// addFaultFlags adds the flags of all faults and returns their names. If several faults share a flag, its
+// help text describes the meaning for each fault.
 func addFaultFlags(flags *pflag.FlagSet) []string {
 	faults, meanings := lab.Faults(), make(map[string][]string)
 	for _, f := range faults {
-		for name, what := range f.Flags {
-			if !slices.Contains(meanings[name], what) {
-				meanings[name] = append(meanings[name], what)
+		for name, meaning := range f.Flags {
+			if !slices.Contains(meanings[name], meaning) {
+				meanings[name] = append(meanings[name], meaning)
 			}
 		}
 	}
 	names := slices.Sorted(maps.Keys(meanings))
 	for _, name := range names {
 		var parts []string
-		for _, what := range meanings[name] {
-			parts = append(parts, strings.Join(faultsWith(faults, name, what), ", ")+": "+what)
+		for _, meaning := range meanings[name] {
+			parts = append(parts, strings.Join(faultsWithFlag(faults, name, meaning), ", ")+": "+meaning)
 		}
 		flags.String(name, "", strings.Join(parts, "; "))
 		if lab.IsSwitch(name) {
@@ -101,18 +101,18 @@ func addFaultFlags(flags *pflag.FlagSet) []string {
 	return names
 }
 
-// faultsWith returns the faults for which the flag has that meaning.
-func faultsWith(faults []lab.Fault, flag, what string) (names []string) {
+// faultsWithFlag returns the names of the faults in which flag has the given meaning.
+func faultsWithFlag(faults []lab.Fault, flag, meaning string) (names []string) {
 	for _, f := range faults {
-		if f.Flags[flag] == what {
+		if f.Flags[flag] == meaning {
 			names = append(names, f.Name)
 		}
 	}
 	return names
 }
 
-// meantFault adds the fault that was probably meant to an error about an unknown fault.
-func meantFault(name string, err error) error {
+// withFaultSuggestion adds a "did you mean" hint to err if name looks like a misspelled fault name.
+func withFaultSuggestion(name string, err error) error {
 	var names []string
 	for _, f := range lab.Faults() {
 		names = append(names, f.Name)
@@ -123,15 +123,15 @@ func meantFault(name string, err error) error {
 	return err
 }
 
-// usage turns a usage error of the lab into one of the command.
-func usage(err error) error {
+// convertUsageError wraps a lab.UsageError in a cli.UsageError. Other errors are returned unchanged.
+func convertUsageError(err error) error {
 	if _, ok := errors.AsType[*lab.UsageError](err); ok {
 		return &cli.UsageError{Err: err}
 	}
 	return err
 }
 
-func newUndo(s *session) *cobra.Command {
+func newUndoCommand(s *session) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "undo {NAME [NODE] | --all}",
 		Short: "Undo one fault or all faults",
@@ -158,17 +158,17 @@ Undoing power-off also powers on a node that was shut down or has crashed.`,
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		req := lab.FaultRequest{All: true}
 		if !*all {
-			req = faultRequest(args)
+			req = parseFaultRequest(args)
 			if err := lab.CheckUndo(req); err != nil {
-				return meantFault(req.Fault, usage(err))
+				return withFaultSuggestion(req.Fault, convertUsageError(err))
 			}
 		}
-		return usage(s.lab().Undo(cmd.Context(), req))
+		return convertUsageError(s.lab().Undo(cmd.Context(), req))
 	}
 	return cmd
 }
 
-func faultRequest(args []string) lab.FaultRequest {
+func parseFaultRequest(args []string) lab.FaultRequest {
 	req := lab.FaultRequest{Fault: args[0], Args: make(map[string]string)}
 	if len(args) > 1 {
 		req.Node = args[1]
@@ -176,7 +176,7 @@ func faultRequest(args []string) lab.FaultRequest {
 	return req
 }
 
-func newFaultList(s *session) *cobra.Command {
+func newFaultListCommand(s *session) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "list",
 		Short: "List available and active faults",
@@ -185,29 +185,29 @@ func newFaultList(s *session) *cobra.Command {
 		Args:              noArgs,
 		ValidArgsFunction: cobra.NoFileCompletions,
 	}
-	format := outputFlag(cmd)
+	format := addOutputFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		// The list of all faults works without a lab.
+		// The available faults can be listed even if no lab is running.
 		active, err := s.activeFaults(cmd)
 		if err != nil {
 			return err
 		}
-		return s.print(*format, faults{newHeader("LabFaults"), lab.Faults(), active})
+		return s.print(*format, faultList{newHeader("LabFaults"), lab.Faults(), active})
 	}
 	return cmd
 }
 
-type faults struct {
+type faultList struct {
 	header
 	Faults []lab.Fault       `json:"faults"`
 	Active []lab.ActiveFault `json:"active"`
 }
 
-// Grids returns the tables for the format "table".
-func (f faults) Grids(bool) []report.Grid {
+// Grids implements report.Tabular.
+func (f faultList) Grids(bool) []report.Grid {
 	all, active := report.Grid{Header: []string{"FAULT", "DESCRIPTION"}}, report.Grid{Header: []string{"ACTIVE FAULT", "TARGET"}}
 	for _, f := range f.Faults {
-		all.Rows = append(all.Rows, []string{f.Name, f.What + flagsOf(f)})
+		all.Rows = append(all.Rows, []string{f.Name, f.What + formatFaultFlags(f)})
 	}
 	for _, a := range f.Active {
 		active.Rows = append(active.Rows, []string{a.String(), cmp.Or(a.Node, "network")})
@@ -228,8 +228,8 @@ func (s *session) activeFaults(cmd *cobra.Command) ([]lab.ActiveFault, error) {
 	return append([]lab.ActiveFault{}, active...), err
 }
 
-// flagsOf returns the flags of a fault, as " (--delay, --jitter)".
-func flagsOf(f lab.Fault) string {
+// formatFaultFlags lists the flags of a fault, as in " (--delay, --jitter)".
+func formatFaultFlags(f lab.Fault) string {
 	if len(f.Flags) == 0 {
 		return ""
 	}

@@ -17,7 +17,7 @@ import (
 	"github.com/vipctl/vipctl/pkg/report"
 )
 
-const long = `Run an emulated Talos control plane on this host. Each node has its own
+const labDescription = `Run an emulated Talos control plane on this host. Each node has its own
 network namespace with a real etcd, the VIP operator, the Talos API and a
 simulated kube-apiserver. Commands run on an emulated workstation in the same
 network.
@@ -32,12 +32,12 @@ Addresses:
   VIP          10.5.0.50
   BMCs         10.5.0.102 and up`
 
-// New returns `vipctl lab`.
+// New returns the `vipctl lab` command.
 func New(streams *cli.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "lab",
 		Short: "Run an emulated control plane on this host",
-		Long:  long,
+		Long:  labDescription,
 		Example: `  # Run the main commands and compare failover times
   vipctl lab demo
 
@@ -54,23 +54,23 @@ func New(streams *cli.Streams) *cobra.Command {
 		SuggestionsMinimumDistance: 2,
 	}
 	name := cmd.PersistentFlags().String("name", defaultName(), "name of the lab")
-	_ = cmd.RegisterFlagCompletionFunc("name", cobrautil.CompleteList(running)) // fails only for an unknown flag
+	_ = cmd.RegisterFlagCompletionFunc("name", cobrautil.CompleteList(completeLabNames)) // fails only for an unknown flag
 	s := &session{streams: streams, name: name}
-	cmd.PersistentPreRunE = s.check
+	cmd.PersistentPreRunE = s.validateFlags
 	cmd.SetHelpFunc(func(cmd *cobra.Command, args []string) {
-		if refused := cmd.InheritedFlags().Lookup("output"); refused != nil { // see check
-			refused.Hidden = true
+		if inherited := cmd.InheritedFlags().Lookup("output"); inherited != nil { // validateFlags rejects the inherited flag
+			inherited.Hidden = true
 		}
 		cmd.Root().HelpFunc()(cmd, args)
 	})
 	cmd.AddCommand(
-		newDemo(s), newRun(s), newUp(s), newExec(s), newDown(s),
-		newStatus(s), newList(s), newLogs(s), newEvents(s), newFault(s), newPower(s),
+		newDemoCommand(s), newRunCommand(s), newUpCommand(s), newExecCommand(s), newDownCommand(s),
+		newStatusCommand(s), newListCommand(s), newLogsCommand(s), newEventsCommand(s), newFaultCommand(s), newPowerCommand(s),
 	)
 	return cmd
 }
 
-// session is what every command of `vipctl lab` shares.
+// session holds the state that the `vipctl lab` commands share.
 type session struct {
 	streams *cli.Streams
 	name    *string
@@ -78,10 +78,11 @@ type session struct {
 
 func (s *session) lab() *lab.Lab { return &lab.Lab{Name: *s.name} }
 
-// defaultName returns the name of the lab that this process runs in, or the usual default.
+// defaultName returns the name of the lab that this process runs in, or lab.DefaultName outside a lab.
 func defaultName() string { return cmp.Or(os.Getenv(lab.EnvName), lab.DefaultName) }
 
-// noArgs refuses arguments, which users mostly mean as a lab's name.
+// noArgs rejects positional arguments. The hint suggests --name, because such an argument is usually a lab
+// name.
 func noArgs(cmd *cobra.Command, args []string) error {
 	if err := cobrautil.NoArgs(cmd, args); err != nil {
 		return cli.WithHint(err, "to select a lab, run `%s --name %s`", cmd.CommandPath(), text.ShellQuote(args[0]))
@@ -89,14 +90,14 @@ func noArgs(cmd *cobra.Command, args []string) error {
 	return nil
 }
 
-// check refuses arguments that are wrong for every command: an invalid name, and -o for a command without that
-// flag. It also applies --no-color.
-func (s *session) check(cmd *cobra.Command, _ []string) error {
+// validateFlags rejects an invalid lab name and an output format that the command does not support. It also
+// applies --no-color.
+func (s *session) validateFlags(cmd *cobra.Command, _ []string) error {
 	if noColor, _ := cmd.Flags().GetBool("no-color"); noColor {
 		s.streams.Color = false
 	}
 	if err := lab.CheckName(*s.name); err != nil {
-		return usage(err)
+		return convertUsageError(err)
 	}
 	if cmd.HasSubCommands() || !cmd.Flags().Changed("output") {
 		return nil
@@ -110,11 +111,11 @@ func (s *session) check(cmd *cobra.Command, _ []string) error {
 	return nil
 }
 
-// formatsKey is the annotation of the flag -o that has the formats of the command.
+// formatsKey is the annotation of the --output flag that lists the formats that a command supports.
 const formatsKey = "formats"
 
-// outputFlag adds -o to the command, with the usual formats and more.
-func outputFlag(cmd *cobra.Command, more ...string) *string {
+// addOutputFlag adds --output to cmd. The flag accepts table, json, yaml and the formats in more.
+func addOutputFlag(cmd *cobra.Command, more ...string) *string {
 	formats := append([]string{report.Table, report.JSON, report.YAML}, more...)
 	format := cmd.Flags().StringP("output", "o", report.Table, "output format: "+strings.Join(formats, ", "))
 	// Both fail only for an unknown flag.
@@ -137,5 +138,5 @@ func NewProcess() *cobra.Command {
 	}
 }
 
-// progress shows what a starting lab does.
-func (s *session) progress(line string) { s.streams.Errorf("%s", line) }
+// printProgress prints a progress message during lab startup.
+func (s *session) printProgress(line string) { s.streams.Errorf("%s", line) }

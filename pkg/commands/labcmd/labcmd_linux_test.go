@@ -163,7 +163,7 @@ func TestFaultListAsDocument(t *testing.T) {
 
 func TestFaultsTable(t *testing.T) {
 	var out bytes.Buffer
-	err := report.Write(&out, report.Table, faults{Faults: lab.Faults(), Active: []lab.ActiveFault{
+	err := report.Write(&out, report.Table, faultList{Faults: lab.Faults(), Active: []lab.ActiveFault{
 		{Fault: "delay", Node: "cp-1", Args: map[string]string{"delay": "20ms"}},
 		{Fault: "delay", Node: "cp-2"}, {Fault: "lose-garp"}, {Fault: "foreign-host"},
 	}})
@@ -196,7 +196,7 @@ func TestHelpOfFaultFlags(t *testing.T) {
 
 func TestStatusTable(t *testing.T) {
 	var out bytes.Buffer
-	err := report.Write(&out, report.Table, status{Status: lab.Status{
+	err := report.Write(&out, report.Table, labStatus{Status: lab.Status{
 		Name: "default", LeaseTTLSeconds: 5, BootTimeSeconds: 3, TalosVersion: "v1.13.9",
 		ConfigStyle: "documents",
 		Faults:      []string{"foreign-host", "lose-garp (vip 10.5.0.50)"},

@@ -11,7 +11,8 @@ import (
 	"github.com/vipctl/vipctl/internal/cli"
 )
 
-// New returns `vipctl lab`, which on this system only reports that it needs Linux.
+// New returns the `vipctl lab` command. On this platform, the command only reports that the lab requires
+// Linux.
 func New(*cli.Streams) *cobra.Command {
 	return &cobra.Command{
 		Use:                "lab",

@@ -6,8 +6,9 @@ import (
 	"github.com/vipctl/vipctl/internal/cli/cobrautil"
 )
 
-// newPower is hidden, because for people "vipctl power" and the fault power-off are better. Scripts rely on it.
-func newPower(s *session) *cobra.Command {
+// newPowerCommand returns the `lab power` command, which existing scripts rely on. The command is hidden in
+// favor of "vipctl power" and the power-off fault.
+func newPowerCommand(s *session) *cobra.Command {
 	return &cobra.Command{
 		Use:               "power {on|off|cycle} NODE",
 		Short:             "Power a node on or off, or power cycle it",
@@ -16,7 +17,7 @@ func newPower(s *session) *cobra.Command {
 		Args:              cobrautil.Args(2, 2, "on, off or cycle, followed by a node name", "on cp-2"),
 		ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return usage(s.lab().Power(cmd.Context(), args[1], args[0]))
+			return convertUsageError(s.lab().Power(cmd.Context(), args[1], args[0]))
 		},
 	}
 }

@@ -20,7 +20,7 @@ import (
 	"github.com/vipctl/vipctl/pkg/lab"
 )
 
-func newRun(s *session) *cobra.Command {
+func newRunCommand(s *session) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "run [flags] -- COMMAND [ARG...]",
 		Short: "Start a lab, run a command in it, and stop the lab",
@@ -34,7 +34,7 @@ vipctl exits with the exit code of COMMAND.`,
 	cmd.Flags().SetInterspersed(false) // arguments after the command's name belong to the command
 	flags := addSpecFlags(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		spec, err := flags.read(runName(cmd, *s.name))
+		spec, err := flags.toSpec(runName(cmd, *s.name))
 		if err != nil {
 			return err
 		}
@@ -43,8 +43,9 @@ vipctl exits with the exit code of COMMAND.`,
 	return cmd
 }
 
-// runName returns a random name if none was given, so that several runs can have labs at the same time. The PID
-// would not do, because it can be the same in several containers.
+// runName returns the value of --name if the flag is set, and otherwise a random name, so that several
+// temporary labs can run concurrently. The PID is not unique enough, because processes in different
+// containers can share a PID.
 func runName(cmd *cobra.Command, name string) string {
 	if cmd.Flags().Changed("name") {
 		return name
@@ -53,19 +54,19 @@ func runName(cmd *cobra.Command, name string) string {
 }
 
 func (s *session) run(ctx context.Context, spec lab.Spec, timeout time.Duration, args []string) (err error) {
-	signals, stop := catch()
+	signals, stop := catchSignals()
 	defer stop()
 	var l *lab.Lab
-	err = untilSignal(ctx, signals, func(ctx context.Context) (err error) {
-		shown := s.streams.Waiting("Starting the lab")
-		l, err = lab.Up(ctx, spec, lab.Options{Progress: s.progress, Timeout: timeout, Bound: true})
-		shown()
+	err = runUntilSignal(ctx, signals, func(ctx context.Context) (err error) {
+		stopWaiting := s.streams.Waiting("Starting the lab")
+		l, err = lab.Up(ctx, spec, lab.Options{Progress: s.printProgress, Timeout: timeout, Bound: true})
+		stopWaiting()
 		return err
 	})
 	if l == nil {
 		return err
 	}
-	// From here on the command handles the signals, and the lab waits for the command.
+	// From here on, signals are forwarded to the command, and the lab runs until the command exits.
 	ctx = context.WithoutCancel(ctx)
 	defer func() {
 		defer s.streams.Waiting("Stopping the lab")()
@@ -79,16 +80,16 @@ func (s *session) run(ctx context.Context, spec lab.Spec, timeout time.Duration,
 	return s.exec(ctx, l, args, signals)
 }
 
-// catch collects the signals that a command in the lab would get from its terminal, until stop is called.
-func catch() (signals chan os.Signal, stop func()) {
+// catchSignals delivers terminalSignals on the returned channel until stop is called.
+func catchSignals() (signals chan os.Signal, stop func()) {
 	signals = make(chan os.Signal, 8)
-	signal.Notify(signals, caught...)
+	signal.Notify(signals, terminalSignals...)
 	return signals, func() { signal.Stop(signals) }
 }
 
-// untilSignal runs f, and cancels it at the first signal. That signal counts as an interrupt even if f has just
-// ended. Signals that arrive after f remain in the channel, so that none is lost.
-func untilSignal(ctx context.Context, signals <-chan os.Signal, f func(context.Context) error) error {
+// runUntilSignal runs f and cancels its context on the first signal. That signal counts as an interrupt even
+// if f has just returned. Later signals remain in the channel for the caller.
+func runUntilSignal(ctx context.Context, signals <-chan os.Signal, f func(context.Context) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	done := make(chan struct{})
@@ -103,20 +104,20 @@ func untilSignal(ctx context.Context, signals <-chan os.Signal, f func(context.C
 	err := f(ctx)
 	close(done)
 	watch.Wait()
-	return interrupted(ctx, err)
+	return startupError(ctx, err)
 }
 
-// interrupted returns an error with the exit code of an interrupt if the start of a lab was interrupted.
-// Nothing of the lab is left then.
-func interrupted(ctx context.Context, err error) error {
+// startupError returns an error with ExitInterrupted if ctx was canceled during lab startup, and err
+// otherwise. An interrupted startup removes the lab.
+func startupError(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
 		return &cli.CodeError{Code: cli.ExitInterrupted, Err: errors.New("lab startup was interrupted, and the lab was removed")}
 	}
 	return err
 }
 
-// caught are the signals that a command in the lab would get from its terminal.
-var caught = []os.Signal{syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGQUIT}
+// terminalSignals are the signals that a command in the lab would receive from its terminal.
+var terminalSignals = []os.Signal{syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGQUIT}
 
 // workingDirectory returns the working directory, or the root if it cannot be determined, because the directory
 // was removed or this user cannot read it.
@@ -128,7 +129,7 @@ func workingDirectory() string {
 	return dir
 }
 
-// exec runs the command, passes the signals on to it, and returns its exit code as an error.
+// exec runs a command in the lab, forwards signals to it, and returns its exit code as an error.
 func (s *session) exec(ctx context.Context, l *lab.Lab, args []string, signals <-chan os.Signal) error {
 	code, err := l.Exec(ctx, lab.Command{
 		Args: args, Env: os.Environ(), Dir: workingDirectory(),
@@ -147,21 +148,21 @@ func Exec() string {
 	case len(names) == 0:
 		return ""
 	case slices.Contains(names, defaultName()):
-		return execIn(defaultName())
+		return execPrefix(defaultName())
 	default:
-		return execIn(names[0])
+		return execPrefix(names[0])
 	}
 }
 
-// execIn returns the command prefix that runs commands in the lab of that name.
-func execIn(name string) string {
+// execPrefix returns the command prefix that runs commands in the named lab.
+func execPrefix(name string) string {
 	if name == defaultName() {
 		return "vipctl lab exec --"
 	}
 	return "vipctl lab exec --name " + text.ShellQuote(name) + " --"
 }
 
-func newExec(s *session) *cobra.Command {
+func newExecCommand(s *session) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "exec [flags] -- COMMAND [ARG...]",
 		Short: "Run a command in a running lab",
@@ -172,7 +173,7 @@ lab. vipctl exits with the exit code of COMMAND.`,
   vipctl lab exec -- sh -c 'echo "$VIPCTL_LAB_VIP $VIPCTL_LAB_NODES"'`,
 		Args: cobrautil.Args(1, -1, "a command to run", "-- vipctl owner"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			signals, stop := catch()
+			signals, stop := catchSignals()
 			defer stop()
 			return s.exec(context.WithoutCancel(cmd.Context()), s.lab(), args, signals)
 		},

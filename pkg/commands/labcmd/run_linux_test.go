@@ -30,7 +30,7 @@ func TestUntilSignal(t *testing.T) {
 			for range row.before {
 				signals <- syscall.SIGINT
 			}
-			err := untilSignal(t.Context(), signals, row.f)
+			err := runUntilSignal(t.Context(), signals, row.f)
 			if got := cli.CodeOf(err); got != row.code || len(signals) != row.after {
 				t.Errorf("untilSignal = %v (exit %d) with %d signals left; want exit %d and %d", err, got, len(signals), row.code, row.after)
 			}
@@ -41,7 +41,7 @@ func TestUntilSignal(t *testing.T) {
 // A signal that arrives after f belongs to the command, and must not be lost.
 func TestUntilSignalLeavesLaterSignals(t *testing.T) {
 	signals := make(chan os.Signal, 8)
-	if err := untilSignal(t.Context(), signals, func(context.Context) error { return nil }); err != nil {
+	if err := runUntilSignal(t.Context(), signals, func(context.Context) error { return nil }); err != nil {
 		t.Fatal(err)
 	}
 	signals <- syscall.SIGTERM

@@ -20,7 +20,7 @@ import (
 	"github.com/vipctl/vipctl/pkg/report"
 )
 
-// apiVersion and kind begin every JSON document.
+// header holds the fields that begin every JSON document.
 type header struct {
 	APIVersion string `json:"apiVersion"`
 	Kind       string `json:"kind"`
@@ -32,7 +32,7 @@ func (s *session) print(format string, doc any) error {
 	return report.Style{Color: s.streams.Color, Width: s.streams.Width()}.Write(s.streams.Out, format, doc)
 }
 
-func newStatus(s *session) *cobra.Command {
+func newStatusCommand(s *session) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "status",
 		Short: "Show a lab's nodes, power states, VIP owners and active faults",
@@ -41,7 +41,7 @@ func newStatus(s *session) *cobra.Command {
 		Args:              noArgs,
 		ValidArgsFunction: cobra.NoFileCompletions,
 	}
-	format := outputFlag(cmd)
+	format := addOutputFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		return s.printStatus(cmd.Context(), s.lab(), *format)
 	}
@@ -53,16 +53,16 @@ func (s *session) printStatus(ctx context.Context, l *lab.Lab, format string) er
 	if err != nil {
 		return err
 	}
-	return s.print(format, status{newHeader("LabStatus"), st})
+	return s.print(format, labStatus{newHeader("LabStatus"), st})
 }
 
-type status struct {
+type labStatus struct {
 	header
 	lab.Status
 }
 
-// Grids returns the tables for the format "table".
-func (st status) Grids(bool) []report.Grid {
+// Grids implements report.Tabular.
+func (st labStatus) Grids(bool) []report.Grid {
 	setting := func(seconds float64) string { return text.Setting(time.Duration(seconds * float64(time.Second))) }
 	about := report.Grid{Rows: [][]string{
 		{"Lab:", st.Name},
@@ -91,7 +91,7 @@ func (st status) Grids(bool) []report.Grid {
 	return []report.Grid{about, nodes}
 }
 
-func newList(s *session) *cobra.Command {
+func newListCommand(s *session) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:               "list",
 		Short:             "List your running labs",
@@ -99,8 +99,8 @@ func newList(s *session) *cobra.Command {
 		Args:              noArgs,
 		ValidArgsFunction: cobra.NoFileCompletions,
 	}
-	format := outputFlag(cmd, report.Name)
-	_ = cmd.Flags().MarkHidden("output") // for scripts; for people "vipctl lab status" shows more
+	format := addOutputFlag(cmd, report.Name)
+	_ = cmd.Flags().MarkHidden("output") // meant for scripts; "vipctl lab status" is more useful interactively
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		names, err := lab.List()
 		if err != nil {
@@ -110,8 +110,8 @@ func newList(s *session) *cobra.Command {
 		if *format == report.JSON || *format == report.YAML {
 			return s.print(*format, struct {
 				header
-				Labs []listed `json:"labs"`
-			}{newHeader("LabList"), describe(cmd.Context(), names)})
+				Labs []labSummary `json:"labs"`
+			}{newHeader("LabList"), summarizeLabs(cmd.Context(), names)})
 		}
 		for _, name := range names {
 			fmt.Fprintln(s.streams.Out, name)
@@ -121,23 +121,23 @@ func newList(s *session) *cobra.Command {
 	return cmd
 }
 
-// listed is a lab in the output of "lab list".
-type listed struct {
+// labSummary is an entry in the output of "lab list".
+type labSummary struct {
 	Name  string          `json:"name"`
 	Ready bool            `json:"ready"`
 	Nodes []string        `json:"nodes"`
 	VIPs  []lab.VIPStatus `json:"vips"`
 }
 
-// describe gets the state of each lab. If a lab does not answer, because it is starting or stopping, only its
-// name is set.
-func describe(ctx context.Context, names []string) []listed {
-	labs := []listed{}
+// summarizeLabs queries the status of each lab. If a lab is unreachable because it is starting or stopping,
+// only its name is set.
+func summarizeLabs(ctx context.Context, names []string) []labSummary {
+	labs := []labSummary{}
 	for _, name := range names {
 		ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 		st, _ := (&lab.Lab{Name: name}).Status(ctx)
 		cancel()
-		l := listed{Name: name, Ready: st.Ready, Nodes: []string{}, VIPs: append([]lab.VIPStatus{}, st.VIPs...)}
+		l := labSummary{Name: name, Ready: st.Ready, Nodes: []string{}, VIPs: append([]lab.VIPStatus{}, st.VIPs...)}
 		for _, n := range st.Nodes {
 			l.Nodes = append(l.Nodes, n.Name)
 		}
@@ -146,20 +146,20 @@ func describe(ctx context.Context, names []string) []listed {
 	return labs
 }
 
-func newLogs(s *session) *cobra.Command {
+func newLogsCommand(s *session) *cobra.Command {
 	return &cobra.Command{
 		Use:               "logs NODE",
 		Short:             "Print the logs of a node's processes",
 		Example:           "  vipctl lab logs cp-1",
 		Args:              cobrautil.Args(1, 1, "one node", "cp-1"),
-		ValidArgsFunction: cobrautil.CompleteArgs(1, s.nodes),
+		ValidArgsFunction: cobrautil.CompleteArgs(1, s.completeNodeNames),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return usage(s.lab().Logs(cmd.Context(), args[0], s.streams.Out))
+			return convertUsageError(s.lab().Logs(cmd.Context(), args[0], s.streams.Out))
 		},
 	}
 }
 
-func newEvents(s *session) *cobra.Command {
+func newEventsCommand(s *session) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "events",
 		Short: "Print the lab's event log",
@@ -175,12 +175,12 @@ one line. With -o yaml, each event is one document.`,
 		Args:              noArgs,
 		ValidArgsFunction: cobra.NoFileCompletions,
 	}
-	format := outputFlag(cmd)
+	format := addOutputFlag(cmd)
 	follow := cmd.Flags().BoolP("follow", "f", false, "keep printing new events")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		ctx, stop := signal.NotifyContext(cmd.Context(), os.Interrupt)
 		defer stop()
-		err := s.lab().Events(ctx, *follow, s.printEvent(*format))
+		err := s.lab().Events(ctx, *follow, s.newEventPrinter(*format))
 		if *follow && ctx.Err() != nil {
 			return cli.Exit(cli.ExitInterrupted)
 		}
@@ -189,8 +189,8 @@ one line. With -o yaml, each event is one document.`,
 	return cmd
 }
 
-// printEvent returns a function that prints one event.
-func (s *session) printEvent(format string) func(truth.Event) error {
+// newEventPrinter returns a function that prints one event in the given format.
+func (s *session) newEventPrinter(format string) func(truth.Event) error {
 	if format != report.Table {
 		return func(e truth.Event) error { return report.Style{}.WriteLine(s.streams.Out, format, e) }
 	}

@@ -59,8 +59,8 @@ func addSpecFlags(cmd *cobra.Command) *specFlags {
 	return f
 }
 
-// read returns the Spec that the flags describe.
-func (f *specFlags) read(name string) (lab.Spec, error) {
+// toSpec validates the flags and returns the Spec that they describe.
+func (f *specFlags) toSpec(name string) (lab.Spec, error) {
 	spec := f.spec
 	spec.Name, spec.VIPs = name, nil
 	var errs []error
@@ -72,7 +72,7 @@ func (f *specFlags) read(name string) (lab.Spec, error) {
 		}
 		spec.VIPs = append(spec.VIPs, vip)
 	}
-	links, err := readLinks(f.links)
+	links, err := parseLinks(f.links)
 	spec.VIPLinks, errs = links, append(errs, err)
 	if path := spec.KubeAPIServer; path != "" {
 		err := cli.Usagef("--kube-apiserver must be an executable file, got %q", path)
@@ -96,8 +96,9 @@ func (f *specFlags) read(name string) (lab.Spec, error) {
 	return spec, nil
 }
 
-// readLinks reads LINK and NODE=LINK; the former is under "".
-func readLinks(list []string) (map[string]string, error) {
+// parseLinks parses --vip-link values into a map from node name to interface name. A value without a node is
+// stored under "".
+func parseLinks(list []string) (map[string]string, error) {
 	if len(list) == 0 {
 		return nil, nil
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/vipctl/vipctl/pkg/report"
 )
 
-func newUp(s *session) *cobra.Command {
+func newUpCommand(s *session) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "up [flags]",
 		Short: "Start a lab and leave it running",
@@ -27,21 +27,21 @@ With -o json or -o yaml, the output is the same as for "vipctl lab status".`,
 		ValidArgsFunction: cobra.NoFileCompletions,
 	}
 	flags := addSpecFlags(cmd)
-	format := outputFlag(cmd)
+	format := addOutputFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		spec, err := flags.read(*s.name)
+		spec, err := flags.toSpec(*s.name)
 		if err != nil {
 			return err
 		}
-		ctx, stop := signal.NotifyContext(cmd.Context(), caught...)
+		ctx, stop := signal.NotifyContext(cmd.Context(), terminalSignals...)
 		defer stop()
-		shown := s.streams.Waiting("Starting the lab")
-		l, err := lab.Up(ctx, spec, lab.Options{Progress: s.progress, Timeout: flags.timeout})
-		shown()
+		stopWaiting := s.streams.Waiting("Starting the lab")
+		l, err := lab.Up(ctx, spec, lab.Options{Progress: s.printProgress, Timeout: flags.timeout})
+		stopWaiting()
 		if err != nil {
-			return interrupted(ctx, err)
+			return startupError(ctx, err)
 		}
-		s.streams.WriteLines([]string{"The lab is running. Try:", "$ " + execIn(spec.Name) + " vipctl owner"})
+		s.streams.WriteLines([]string{"The lab is running. Try:", "$ " + execPrefix(spec.Name) + " vipctl owner"})
 		if *format == report.Table {
 			return nil
 		}
@@ -50,7 +50,7 @@ With -o json or -o yaml, the output is the same as for "vipctl lab status".`,
 	return cmd
 }
 
-func newDown(s *session) *cobra.Command {
+func newDownCommand(s *session) *cobra.Command {
 	return &cobra.Command{
 		Use:   "down [NAME]",
 		Short: "Stop a lab",
@@ -59,14 +59,14 @@ supervisor process does not respond, it is killed.`,
 		Example: `  vipctl lab down
   vipctl lab down five`,
 		Args:              cobrautil.Args(0, 1, "at most one lab name", "five"),
-		ValidArgsFunction: cobrautil.CompleteArgs(1, running),
+		ValidArgsFunction: cobrautil.CompleteArgs(1, completeLabNames),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			l := s.lab()
 			if len(args) == 1 {
 				l.Name = args[0]
 			}
 			if err := lab.CheckName(l.Name); err != nil {
-				return usage(err)
+				return convertUsageError(err)
 			}
 			defer s.streams.Waiting("Stopping the lab")()
 			return l.Down(cmd.Context())
