@@ -10,42 +10,43 @@ import (
 	"github.com/vipctl/vipctl/pkg/outage"
 )
 
-// Analysis says whether the stored samples of a run, judged again, give the figures of its report.
+// Analysis compares the outages in a run's report with those recalculated from its stored samples.
 type Analysis struct {
 	Meta
 	RunID string `json:"runID"`
-	// Version is that of the vipctl that judged them first, "" if the report does not say.
+	// Version is the vipctl version that wrote the report, or "" if it was not recorded.
 	Version     string       `json:"version,omitempty"`
-	Judged      int          `json:"judged"` // how many probers have samples
+	Judged      int          `json:"judged"` // the number of probe series that were analyzed
 	Differences []Difference `json:"differences"`
-	// Reasons are what has changed since in how samples are judged.
+	// Reasons lists the changes to the outage calculation since the report was written.
 	Reasons []string `json:"reasons,omitempty"`
-	// Unknown is why the outages cannot be compared, "" if they can.
+	// Unknown explains why the outages cannot be compared. It is empty if they can.
 	Unknown string `json:"unknown,omitempty"`
 }
 
-// Difference is an outage that is judged differently now.
+// Difference is an outage whose recalculated value (Is) differs from the reported value (Was).
 type Difference struct {
-	Drill int     `json:"drill"` // from 1
+	Drill int     `json:"drill"` // numbered from 1
 	Probe string  `json:"probe"`
 	Was   *Outage `json:"was" jsonschema:"nullable"`
 	Is    *Outage `json:"is" jsonschema:"nullable"`
 }
 
-// firstProbing is how releases probed the VIP by default whose reports do not say.
-var firstProbing = Probing{IntervalSeconds: 0.02, TimeoutSeconds: 0.2, SettleSeconds: 15}
+// legacyProbing holds the default probe settings of the releases that did not record them in reports.
+var legacyProbing = Probing{IntervalSeconds: 0.02, TimeoutSeconds: 0.2, SettleSeconds: 15}
 
-// NewAnalysis judges the samples again. samples returns those of one prober in a drill, which is counted from 1.
+// NewAnalysis recalculates the outages of a run from its samples. The samples function returns the samples of
+// one probe in one drill. Drills are numbered from 1.
 func NewAnalysis(r *DrillReport, samples func(drill int, probe string) []outage.Sample) *Analysis {
-	a := &Analysis{Meta: meta(KindAnalysis), RunID: r.RunID, Version: r.Version, Differences: []Difference{}}
+	a := &Analysis{Meta: newMeta(KindAnalysis), RunID: r.RunID, Version: r.Version, Differences: []Difference{}}
 	for i, d := range r.Drills {
 		if d.FaultAt == nil {
 			continue
 		}
-		cfg := r.judging(d)
+		cfg := r.outageConfig(d)
 		var moments []chaos.Moment
 		for _, p := range d.Phases {
-			moments = append(moments, chaos.Moment{What: p.Name, Node: p.Node, At: cfg.Fault + duration(p.AtSeconds)})
+			moments = append(moments, chaos.Moment{What: p.Name, Node: p.Node, At: cfg.Fault + toDuration(p.AtSeconds)})
 		}
 		cfg.Moved = chaos.Moved(moments)
 		var probes []chaos.Probe
@@ -55,8 +56,9 @@ func NewAnalysis(r *DrillReport, samples func(drill int, probe string) []outage.
 		chaos.Measure(probes, d.Target, cfg)
 		for k, p := range probes {
 			a.Judged++
-			if is := NewOutage(p.Measurement, cfg.Fault); !reflect.DeepEqual(is, d.Probes[k].Outage) {
-				a.Differences = append(a.Differences, Difference{i + 1, p.Name, d.Probes[k].Outage, is})
+			reported, recalculated := d.Probes[k].Outage, NewOutage(p.Measurement, cfg.Fault)
+			if !reflect.DeepEqual(recalculated, reported) {
+				a.Differences = append(a.Differences, Difference{Drill: i + 1, Probe: p.Name, Was: reported, Is: recalculated})
 			}
 		}
 	}
@@ -70,64 +72,65 @@ func NewAnalysis(r *DrillReport, samples func(drill int, probe string) []outage.
 	return a
 }
 
-// judging returns how the samples of a drill are judged. Its fault must have been injected.
-func (r *DrillReport) judging(d Drill) outage.Config {
-	probing := cmp.Or(r.Probing, &firstProbing)
+// outageConfig returns the settings for measuring the outages of d. d.FaultAt must not be nil.
+func (r *DrillReport) outageConfig(d Drill) outage.Config {
+	probing := cmp.Or(r.Probing, &legacyProbing)
 	return outage.Config{
-		Fault: duration(d.FaultAt.RunSeconds), Settle: duration(probing.SettleSeconds),
-		Interval: duration(probing.IntervalSeconds), Timeout: duration(probing.TimeoutSeconds),
+		Fault: toDuration(d.FaultAt.RunSeconds), Settle: toDuration(probing.SettleSeconds),
+		Interval: toDuration(probing.IntervalSeconds), Timeout: toDuration(probing.TimeoutSeconds),
 	}
 }
 
-// Series has the samples of one drill, by the names of its probers. If it is long, it keeps only what matters to
-// NewAnalysis.
+// Series holds the samples of one drill by probe name. A long series is compacted to the samples that
+// NewAnalysis needs.
 type Series struct {
-	probers map[string]*prober
+	probers map[string]*probeSeries
 }
 
-type prober struct {
+type probeSeries struct {
 	outage.Config
-	samples []outage.Sample
-	most    int // at how many they are thinned
+	samples   []outage.Sample
+	compactAt int // the sample count that triggers the next compaction
 }
 
-// NewSeries returns an empty series for a drill, which is counted from 1. If the report has no such drill, or its fault was
-// not injected, the series keeps nothing.
+// NewSeries returns an empty series for a drill, numbered from 1. The series discards all samples if the
+// report has no such drill or its fault was not injected.
 func NewSeries(r *DrillReport, drill int) *Series {
-	s := &Series{map[string]*prober{}}
+	s := &Series{map[string]*probeSeries{}}
 	if drill < 1 || drill > len(r.Drills) || r.Drills[drill-1].FaultAt == nil {
 		return s
 	}
 	d := r.Drills[drill-1]
 	for _, p := range d.Probes {
-		cfg := r.judging(d)
+		cfg := r.outageConfig(d)
 		cfg.Interval = chaos.Pace(p.Name, p.Node, d.Target, cfg.Interval)
-		s.probers[p.Name] = &prober{Config: cfg, most: thinFrom}
+		s.probers[p.Name] = &probeSeries{Config: cfg, compactAt: compactThreshold}
 	}
 	return s
 }
 
-// thinFrom is how many samples are worth thinning, and written is how long it can take until a finished sample is in the
-// file.
 const (
-	thinFrom = 10_000
-	written  = 10 * time.Second
+	// compactThreshold is the minimum number of new samples between two compactions.
+	compactThreshold = 10_000
+	// maxWriteDelay is the longest time between the completion of a sample and its write to the file.
+	maxWriteDelay = 10 * time.Second
 )
 
-// Add adds a sample. They must come roughly in the order in which they were sent.
+// Add adds a sample of the named probe. Samples must be added approximately in the order in which they were
+// sent.
 func (s *Series) Add(name string, sample outage.Sample) {
 	p := s.probers[name]
 	if p == nil {
 		return
 	}
 	p.samples = append(p.samples, sample)
-	if len(p.samples) >= p.most {
-		p.samples = outage.Thin(p.samples, sample.Sent-p.Timeout-p.Interval-written, p.Config)
-		p.most = len(p.samples) + max(thinFrom, len(p.samples)/4)
+	if len(p.samples) >= p.compactAt {
+		p.samples = outage.Thin(p.samples, sample.Sent-p.Timeout-p.Interval-maxWriteDelay, p.Config)
+		p.compactAt = len(p.samples) + max(compactThreshold, len(p.samples)/4)
 	}
 }
 
-// Of returns what is kept of a prober's samples.
+// Of returns the retained samples of the named probe.
 func (s *Series) Of(name string) []outage.Sample {
 	if p := s.probers[name]; p != nil {
 		return p.samples
@@ -135,7 +138,7 @@ func (s *Series) Of(name string) []outage.Sample {
 	return nil
 }
 
-// Grids shows a row for each difference.
+// Grids renders a row for each difference.
 func (a *Analysis) Grids(bool) []Grid {
 	switch {
 	case a.Judged == 0:

@@ -11,46 +11,52 @@ import (
 	"github.com/vipctl/vipctl/pkg/outage"
 )
 
-// Comparison says how failovers changed from one run to another.
+// Comparison compares the failover times of two runs.
 type Comparison struct {
 	Meta
-	Before string       `json:"before"` // the ID of a run
+	Before string       `json:"before"` // a run ID
 	After  string       `json:"after"`
 	Modes  []ModeChange `json:"modes"`
-	// Missing are the modes that only one of the runs has measured.
+	// Missing lists the modes that were measured in only one of the runs.
 	Missing []string `json:"missing,omitempty"`
 }
 
-// ModeChange is how the failovers of one mode changed.
+// ModeChange compares the failover times of one drill mode in two runs.
 type ModeChange struct {
 	Mode   string  `json:"mode"`
 	Before Typical `json:"before"`
 	After  Typical `json:"after"`
-	// Change is unclear if the rounds do not show it.
+	// Change is unclear if the measurements are insufficient to decide.
 	Change outage.Change `json:"change" jsonschema:"enum=better,enum=same,enum=worse,enum=unclear"`
 }
 
-// Typical is what was measured of a mode, with the bounds within which the next failover should be.
+// Typical summarizes the rounds of one mode. LowerSeconds and UpperSeconds bound the expected downtime of the
+// next failover.
 type Typical struct {
 	Rounds int `json:"rounds"`
-	// Median is the median outage; between two, it has the averages of their figures.
+	// Median is the median outage. For an even number of rounds, it is the average of the two middle outages.
 	Median       *Outage `json:"median"`
 	LowerSeconds float64 `json:"lowerSeconds"`
 	UpperSeconds float64 `json:"upperSeconds"`
 }
 
-// NewComparison compares the modes that both runs have.
+// NewComparison compares the modes that were measured in both runs.
 func NewComparison(before, after *DrillReport) *Comparison {
-	c := &Comparison{Meta: meta(KindComparison), Before: before.RunID, After: after.RunID, Modes: []ModeChange{}}
+	c := &Comparison{Meta: newMeta(KindComparison), Before: before.RunID, After: after.RunID, Modes: []ModeChange{}}
 	for _, mode := range text.Add(before.modes(), after.modes()...) {
-		was, is := before.outages(mode), after.outages(mode)
+		outagesBefore, outagesAfter := before.outages(mode), after.outages(mode)
 		switch {
-		case len(was)+len(is) == 0:
-		case len(was) == 0 || len(is) == 0:
+		case len(outagesBefore)+len(outagesAfter) == 0:
+		case len(outagesBefore) == 0 || len(outagesAfter) == 0:
 			c.Missing = append(c.Missing, mode)
 		default:
-			old, now := before.typical(mode), after.typical(mode)
-			c.Modes = append(c.Modes, ModeChange{mode, newTypical(old, was), newTypical(now, is), outage.Compare(old, now)})
+			typicalBefore, typicalAfter := before.typical(mode), after.typical(mode)
+			c.Modes = append(c.Modes, ModeChange{
+				Mode:   mode,
+				Before: newTypical(typicalBefore, outagesBefore),
+				After:  newTypical(typicalAfter, outagesAfter),
+				Change: outage.Compare(typicalBefore, typicalAfter),
+			})
 		}
 	}
 	return c
@@ -60,23 +66,24 @@ func newTypical(t outage.Typical, outages []*Outage) Typical {
 	return Typical{len(outages), median(outages), t.Lower.Seconds(), t.Upper.Seconds()}
 }
 
-// WorseBy reports whether the failovers of a mode take longer than before by more than that percentage.
+// WorseBy reports whether the failover time of any mode increased by more than percent.
 func (c *Comparison) WorseBy(percent float64) bool {
 	return slices.ContainsFunc(c.Modes, func(m ModeChange) bool {
 		return m.Change == outage.Worse && m.After.LowerSeconds > m.Before.UpperSeconds*(1+percent/100)
 	})
 }
 
-// Unclear reports whether it is unknown of any mode if it takes as long as before.
+// Unclear reports whether the comparison is inconclusive: the runs have no mode in common, a mode is missing
+// from one run, or the change in a mode is unclear.
 func (c *Comparison) Unclear() bool {
 	return len(c.Modes) == 0 || len(c.Missing) > 0 || slices.ContainsFunc(c.Modes, func(m ModeChange) bool { return m.Change == outage.Unclear })
 }
 
-// Grids shows a row a mode.
+// Grids renders a row for each mode.
 func (c *Comparison) Grids(wide bool) []Grid {
 	g := Grid{Header: []string{"MODE", "BEFORE", "ROUNDS", "AFTER", "ROUNDS", "CHANGE", "BOUNDS BEFORE", "BOUNDS AFTER"}}
 	for _, m := range c.Modes {
-		g.Rows = append(g.Rows, []string{m.Mode, m.Before.Median.short(), strconv.Itoa(m.Before.Rounds), m.After.Median.short(),
+		g.Rows = append(g.Rows, []string{m.Mode, m.Before.Median.formatShort(), strconv.Itoa(m.Before.Rounds), m.After.Median.formatShort(),
 			strconv.Itoa(m.After.Rounds), string(m.Change), m.Before.String(), m.After.String()})
 	}
 	if len(c.Modes) == 0 {
@@ -93,10 +100,10 @@ func (c *Comparison) Grids(wide bool) []Grid {
 }
 
 func (t Typical) String() string {
-	return boundsText(t.LowerSeconds, t.UpperSeconds)
+	return formatBounds(t.LowerSeconds, t.UpperSeconds)
 }
 
-// modes are those of the drills, in their order.
+// modes returns the distinct drill modes in order of first use.
 func (r *DrillReport) modes() (names []string) {
 	for _, d := range r.Drills {
 		names = text.Add(names, d.Mode)
@@ -104,13 +111,13 @@ func (r *DrillReport) modes() (names []string) {
 	return names
 }
 
-// measured reports whether the length of the outage is known, with its upper bound.
-func (o *Outage) measured() bool { return o != nil && o.Seconds != nil && o.UpperSeconds != nil }
+// isMeasured reports whether the duration of the outage and its upper bound are known.
+func (o *Outage) isMeasured() bool { return o != nil && o.Seconds != nil && o.UpperSeconds != nil }
 
-// outages returns the measured outages of a mode, the shortest first. A roll does not count: it is not a drill.
+// outages returns the measured outages of a mode, shortest first. It returns nil for a roll.
 func (r *DrillReport) outages(mode string) (all []*Outage) {
 	for _, d := range r.Drills {
-		if d.Mode == mode && r.Roll == nil && d.Outage.measured() {
+		if d.Mode == mode && r.Roll == nil && d.Outage.isMeasured() {
 			all = append(all, d.Outage)
 		}
 	}
@@ -120,7 +127,8 @@ func (r *DrillReport) outages(mode string) (all []*Outage) {
 	return all
 }
 
-// median returns the median. Between two outages, it averages their figures.
+// median returns the median of a sorted, non-empty list. For an even length, it averages the two middle
+// outages.
 func median(sorted []*Outage) *Outage {
 	a, b := sorted[(len(sorted)-1)/2], sorted[len(sorted)/2]
 	if a == b {
@@ -132,17 +140,17 @@ func median(sorted []*Outage) *Outage {
 	}
 }
 
-// typical returns what the outages of a mode say about those to come.
+// typical estimates the downtime of future failovers in a mode from the measured rounds.
 func (r *DrillReport) typical(mode string) outage.Typical {
 	var rounds []outage.Bounds
 	var expected outage.Bounds
 	for _, d := range r.Drills {
-		if d.Mode == mode && d.Outage.measured() {
-			rounds = append(rounds, outage.Bounds{Lower: duration(d.Outage.LowerSeconds), Upper: duration(*d.Outage.UpperSeconds)})
-			expected = outage.Bounds{Lower: duration(d.Predicted.LowerSeconds), Upper: duration(d.Predicted.UpperSeconds)}
+		if d.Mode == mode && d.Outage.isMeasured() {
+			rounds = append(rounds, outage.Bounds{Lower: toDuration(d.Outage.LowerSeconds), Upper: toDuration(*d.Outage.UpperSeconds)})
+			expected = outage.Bounds{Lower: toDuration(d.Predicted.LowerSeconds), Upper: toDuration(d.Predicted.UpperSeconds)}
 		}
 	}
 	return outage.Sum(rounds, expected)
 }
 
-func duration(seconds float64) time.Duration { return time.Duration(math.Round(seconds * 1e9)) }
+func toDuration(seconds float64) time.Duration { return time.Duration(math.Round(seconds * 1e9)) }

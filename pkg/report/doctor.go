@@ -20,7 +20,7 @@ func (d *DoctorReport) Grids(wide bool) []Grid {
 		}
 		summary.Rows = append(summary.Rows, []string{statusLabel(line.Status), category, line.Text})
 	}
-	grids := append([]Grid{summary}, problems(d.Problems)...)
+	grids := append([]Grid{summary}, problemGrids(d.Problems)...)
 	listsChecks := d.all || wide
 	if listsChecks {
 		g := Grid{Header: []string{"STATUS", "CHECK", "FINDING"}}

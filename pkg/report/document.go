@@ -7,10 +7,11 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// APIVersion is the version of every document. It changes only if something more than an addition does.
+// APIVersion is the version of every document. It changes only with an incompatible change, not when fields
+// are added.
 const APIVersion = "vipctl.dev/v1alpha1"
 
-// Kinds of documents. For several contexts, it is the kind of the items and "List".
+// Document kinds. The kind of a list is the kind of its items followed by "List".
 const (
 	KindOwnership  = "Ownership"
 	KindEvent      = "OwnershipEvent"
@@ -35,59 +36,59 @@ const (
 	KindMonitorReport = "MonitorReport"
 )
 
-// Meta is the head of every document.
+// Meta holds the fields that begin every document.
 type Meta struct {
 	APIVersion string `json:"apiVersion"`
 	Kind       string `json:"kind"`
 }
 
-func meta(kind string) Meta { return Meta{APIVersion: APIVersion, Kind: kind} }
+func newMeta(kind string) Meta { return Meta{APIVersion: APIVersion, Kind: kind} }
 
-// Look is the head of a document on one look at a cluster.
+// Look is the header of a document that is derived from one cluster snapshot.
 type Look struct {
 	Meta
 	TakenAt time.Time `json:"takenAt"`
-	// Context is the talosconfig context, "" if none was named.
+	// Context is the talosconfig context, or "" if it has no name.
 	Context string `json:"context,omitempty"`
 }
 
-func look(kind string, a *checks.Assessment) Look {
-	return Look{meta(kind), a.Snapshot.TakenAt, a.Snapshot.Context}
+func newSnapshotHeader(kind string, a *checks.Assessment) Look {
+	return Look{newMeta(kind), a.Snapshot.TakenAt, a.Snapshot.Context}
 }
 
-// Ownership says which node has each VIP.
+// Ownership reports the owner of each VIP.
 type Ownership struct {
 	Look
 	VIPs  []checks.VIP `json:"vips"`
 	Nodes []Node       `json:"nodes"`
-	// Problems are those that affect which node has the VIP, whether it answers, and which node takes it over.
+	// Problems lists the problems that affect VIP ownership, reachability or failover.
 	Problems []checks.Problem `json:"problems"`
 }
 
-// Node is one control-plane node. One that did not answer has an error.
+// Node is a control plane node. Error is set if the node could not be queried.
 type Node struct {
 	Node    string `json:"node"`
 	Address string `json:"address"`
-	// Via is the endpoint through which it was read, and ViaReason why it was not read
+	// Via is the Talos endpoint that proxied the queries. ViaReason explains why the node was not queried
 	// directly.
 	Via       string `json:"via,omitempty"`
 	ViaReason string `json:"viaReason,omitempty"`
 	Hostname  string `json:"hostname"`
 	Version   string `json:"version,omitempty"`
 	Stage     string `json:"stage,omitempty"`
-	// Holds are the VIPs that it has, Configured those it campaigns for.
+	// Holds lists the VIPs that the node owns. Configured lists the VIPs in its configuration.
 	Holds      []string `json:"holds"`
 	Configured []string `json:"configured"`
-	// LogSince is since when its log is complete, in an OwnershipHistory only.
+	// LogSince is the time from which the node's log is complete. It is set only in an OwnershipHistory.
 	LogSince *time.Time `json:"logSince,omitempty"`
 	Error    string     `json:"error,omitempty"`
 
 	unreachable bool
 }
 
-// NewOwnership returns the document on every VIP and node.
+// NewOwnership returns an Ownership document with all VIPs and nodes.
 func NewOwnership(a *checks.Assessment) *Ownership {
-	doc := &Ownership{Look: look(KindOwnership, a), VIPs: a.VIPs, Nodes: []Node{}, Problems: a.Concerning(checks.VIPs)}
+	doc := &Ownership{Look: newSnapshotHeader(KindOwnership, a), VIPs: a.VIPs, Nodes: []Node{}, Problems: a.Concerning(checks.VIPs)}
 	for i := range a.Snapshot.Nodes {
 		doc.Nodes = append(doc.Nodes, newNode(a.Snapshot, &a.Snapshot.Nodes[i]))
 	}
@@ -120,19 +121,19 @@ func isUnreachable(n *cluster.Node) bool {
 	return reason == cluster.NoConnection || reason == cluster.Silent || reason == cluster.Refused
 }
 
-// EtcdReport is the health of etcd and of each member.
+// EtcdReport reports the health of the etcd cluster and of each member.
 type EtcdReport struct {
 	Look
 	*checks.EtcdState
-	// Problems are those that affect etcd.
+	// Problems lists the problems that affect etcd.
 	Problems []checks.Problem `json:"problems"`
 
 	unreachable []string // node names
 }
 
-// NewEtcd returns the document on etcd.
+// NewEtcd returns the EtcdReport for an assessment.
 func NewEtcd(a *checks.Assessment) *EtcdReport {
-	doc := &EtcdReport{Look: look(KindEtcd, a), EtcdState: a.Etcd(), Problems: a.Concerning(checks.Etcd)}
+	doc := &EtcdReport{Look: newSnapshotHeader(KindEtcd, a), EtcdState: a.Etcd(), Problems: a.Concerning(checks.Etcd)}
 	for _, n := range a.Snapshot.Each() {
 		if isUnreachable(n) {
 			doc.unreachable = append(doc.unreachable, n.Name)
@@ -141,88 +142,97 @@ func NewEtcd(a *checks.Assessment) *EtcdReport {
 	return doc
 }
 
-// DoctorReport is what is wrong with the set-up, and every check.
+// DoctorReport holds the problems found in a cluster and the result of every check.
 type DoctorReport struct {
 	Look
-	// Verdict is the worst of the checks. Unknown counts as warn, and skip does not count.
+	// Verdict is the most severe check status. Unknown counts as warn, and skipped checks are ignored.
 	Verdict checks.Status `json:"verdict" jsonschema:"enum=pass,enum=warn,enum=fail"`
-	// Problems have the causes first.
+	// Problems lists root causes first.
 	Problems []checks.Problem `json:"problems"`
-	// Checks are those of this release, and after them those that only earlier releases had.
+	// Checks lists the results under the current check IDs, followed by those under the IDs of earlier
+	// releases.
 	Checks []checks.Result `json:"checks"`
 
-	results []checks.Result // those of this release
-	summary []checks.Line   // for people
+	results []checks.Result // current check IDs only
+	summary []checks.Line   // the summary rows of the table output
 	all     bool
 }
 
-// NewDoctor returns the document on what the checks found. all shows every check to people,
-// too.
+// NewDoctor returns the DoctorReport for the check results. If all is set, the table output lists every
+// check.
 func NewDoctor(a *checks.Assessment, results []checks.Result, all bool) *DoctorReport {
 	problems := a.Problems(results)
-	return &DoctorReport{Look: look(KindDoctor, a), Verdict: checks.Verdict(results, problems), Problems: problems, Checks: checks.WithRenamed(results), results: results, summary: a.Summary(results), all: all}
+	return &DoctorReport{
+		Look:     newSnapshotHeader(KindDoctor, a),
+		Verdict:  checks.Verdict(results, problems),
+		Problems: problems,
+		Checks:   checks.WithRenamed(results),
+		results:  results,
+		summary:  a.Summary(results),
+		all:      all,
+	}
 }
 
-// ErrorReport is what stdout gets if a command fails that was asked for JSON or YAML.
+// ErrorReport is written to stdout when a command with JSON or YAML output fails.
 type ErrorReport struct {
 	Meta
-	// Error names the thing that failed; Hint the command or flag to try.
+	// Error is the error message. Hint suggests a command or flag to try.
 	Error string `json:"error"`
 	Hint  string `json:"hint,omitempty"`
-	// ExitCode is that of the process; in a list, that of a process which asked this
-	// context alone.
+	// ExitCode is the exit code of the process. In a list, it is the exit code of a query of this context
+	// alone.
 	ExitCode int `json:"exitCode"`
-	// Context that could not be asked, in a list.
+	// Context is the context that could not be queried. It is set only in a list.
 	Context string `json:"context,omitempty"`
 }
 
-// NewError returns the document of a failed command, with its error and hint as people see them; hint is "" if there is
-// none.
+// NewError returns the ErrorReport of a failed command. The message and the optional hint match those on
+// stderr.
 func NewError(message, hint string, exitCode int) *ErrorReport {
-	return &ErrorReport{Meta: meta(KindError), Error: message, Hint: hint, ExitCode: exitCode}
+	return &ErrorReport{Meta: newMeta(KindError), Error: message, Hint: hint, ExitCode: exitCode}
 }
 
-// VersionReport is vipctl's own version.
+// VersionReport describes the vipctl build.
 type VersionReport struct {
 	Meta
 	Version string `json:"version"`
 	Commit  string `json:"commit,omitempty"`
-	// Date of the build, RFC 3339.
+	// Date is the build date in RFC 3339 format.
 	Date string `json:"date,omitempty"`
-	// Go is the version of the compiler, Platform the system built for, as linux/amd64.
+	// Go is the compiler version. Platform is the build target, such as linux/amd64.
 	Go       string `json:"go"`
 	Platform string `json:"platform"`
 }
 
-// NewVersion returns the document of a version.
+// NewVersion returns a VersionReport.
 func NewVersion(version, commit, date, goVersion, platform string) *VersionReport {
-	return &VersionReport{Meta: meta(KindVersion), Version: version, Commit: commit, Date: date, Go: goVersion, Platform: platform}
+	return &VersionReport{Meta: newMeta(KindVersion), Version: version, Commit: commit, Date: date, Go: goVersion, Platform: platform}
 }
 
-// Grids shows the version as names and values.
+// Grids renders the version as name-value pairs.
 func (v *VersionReport) Grids(bool) []Grid {
 	return []Grid{{Rows: [][]string{{"version", v.Version}, {"commit", v.Commit}, {"date", v.Date}, {"go", v.Go}, {"platform", v.Platform}}}}
 }
 
-// List has the documents of several contexts, in the order asked. A context that could not be asked has an Error with its
-// name.
+// List holds the documents of several contexts, in the requested order. A context that could not be queried
+// is represented by an ErrorReport.
 type List[D any] struct {
 	Meta
 	Items []Item[D] `json:"items"`
 }
 
-// Item is the document of one of several contexts, or why there is none. The other field is nil.
+// Item is the result for one context in a List. Exactly one field is set.
 type Item[D any] struct {
 	Document *D
-	Failure  *ErrorReport // names the context
+	Failure  *ErrorReport // includes the context name
 }
 
-// NewList returns the document of several contexts; kind is that of the items.
+// NewList returns a List whose items are of the given kind.
 func NewList[D any](kind string, items []Item[D]) *List[D] {
-	return &List[D]{meta(kind + "List"), append([]Item[D]{}, items...)}
+	return &List[D]{newMeta(kind + "List"), append([]Item[D]{}, items...)}
 }
 
-// MarshalJSON writes whichever there is.
+// MarshalJSON encodes the failure if there is one, and the document otherwise.
 func (i Item[D]) MarshalJSON() ([]byte, error) {
 	if i.Failure != nil {
 		return marshal(i.Failure, "")
@@ -230,7 +240,7 @@ func (i Item[D]) MarshalJSON() ([]byte, error) {
 	return marshal(i.Document, "")
 }
 
-// Grids shows what each context has to show, below its name.
+// Grids renders the result of each context under the context name.
 func (l *List[D]) Grids(wide bool) []Grid {
 	var all []Grid
 	for _, i := range l.Items {

@@ -12,39 +12,39 @@ import (
 	"github.com/vipctl/vipctl/pkg/vip"
 )
 
-// DrillReport is a run of drills on one VIP.
+// DrillReport is the report of a run of drills on one VIP.
 type DrillReport struct {
 	Meta
-	// DryRun says that no fault was injected.
+	// DryRun is true if the run was a dry run, which injects no faults.
 	DryRun bool `json:"dryRun"`
-	// Result is the worst of the drills.
+	// Result is the most severe result of the drills.
 	Result     chaos.Result `json:"result" jsonschema:"enum=pass,enum=objectiveMissed,enum=notWhole,enum=splitBrain,enum=inconclusive,enum=interrupted,enum=refused,enum=stopped"`
 	VIP        string       `json:"vip"`
 	StartedAt  time.Time    `json:"startedAt"`
 	FinishedAt time.Time    `json:"finishedAt"`
-	// RunID is the ID of the run, and Directory has its journal and samples.
+	// RunID identifies the run. Directory contains its journal and samples.
 	RunID     string `json:"runID"`
 	Directory string `json:"directory,omitempty"`
 	Anchor    Anchor `json:"anchor"`
-	// Context is the talosconfig context, "" if none was named.
+	// Context is the talosconfig context, or "" if it has no name.
 	Context string `json:"context,omitempty"`
-	// Version is that of the vipctl that judged the samples, "" in older reports.
+	// Version is the vipctl version that wrote the report. Older reports omit it.
 	Version string `json:"version,omitempty"`
-	// Changes is how many of chaos.Changes that vipctl knew.
+	// Changes is the length of chaos.Changes in the vipctl version that wrote the report.
 	Changes int `json:"changes,omitempty"`
-	// Probing is how the VIP was probed; missing if Version is.
+	// Probing holds the probe settings. Reports without Version omit it.
 	Probing *Probing `json:"probing,omitempty"`
-	// Locked says who could not start another drill on the cluster: anybody, or only users of the same machine; "" if it
-	// was never locked.
+	// Locked is the scope of the lock against concurrent drills: the whole cluster, or only this machine. It
+	// is empty if no lock was acquired.
 	Locked string `json:"locked,omitempty" jsonschema:"enum=cluster,enum=machine"`
-	// Accepted are the guards that were overridden, and what they would have refused.
+	// Accepted lists the safety checks that were overridden, with their reasons.
 	Accepted []checks.Objection `json:"accepted,omitempty"`
 	Drills   []Drill            `json:"drills"`
-	// Roll is missing unless this is a run of vipctl roll: then each of Drills is a node's turn.
+	// Roll is set only for a run of vipctl roll. In that case, Drills has one entry per node.
 	Roll *Roll `json:"roll,omitempty"`
-	// Error is why the run ended early.
+	// Error explains why the run ended early.
 	Error string `json:"error,omitempty"`
-	// Hint is what to do next.
+	// Hint suggests the next step.
 	Hint string `json:"hint,omitempty"`
 }
 
@@ -54,22 +54,22 @@ const (
 	LockedMachine = "machine"
 )
 
-// NewDrillReport returns an empty report on a VIP: no drills, no result yet.
+// NewDrillReport returns a report for a VIP, without drills or a result.
 func NewDrillReport(vip, runID, directory string, dryRun bool, anchor Anchor) *DrillReport {
 	return &DrillReport{
-		Meta: meta(KindDrill), DryRun: dryRun, VIP: vip, RunID: runID, Directory: directory,
+		Meta: newMeta(KindDrill), DryRun: dryRun, VIP: vip, RunID: runID, Directory: directory,
 		StartedAt: anchor.Wall, Anchor: anchor, Drills: []Drill{}, Changes: len(chaos.Changes),
 	}
 }
 
-// Probing is how a prober asks, and how long a service must answer to be back.
+// Probing holds the probe settings. SettleSeconds is how long a service must respond to count as recovered.
 type Probing struct {
 	IntervalSeconds float64 `json:"intervalSeconds"`
 	TimeoutSeconds  float64 `json:"timeoutSeconds"`
 	SettleSeconds   float64 `json:"settleSeconds"`
 }
 
-// Add appends a drill.
+// Add appends the outcome of a drill to the report.
 func (r *DrillReport) Add(o chaos.Outcome) {
 	d := Drill{
 		Mode: o.Mode.Name, Round: o.Round, Target: o.Target, OldOwner: o.Owner, NewOwner: o.NewOwner,
@@ -93,8 +93,8 @@ func (r *DrillReport) Add(o chaos.Outcome) {
 		for _, m := range o.Moments {
 			d.Phases = append(d.Phases, Phase{m.What, m.Node, (m.At - o.FaultAt).Seconds()})
 		}
-		for _, what := range slices.Sorted(maps.Keys(o.Unwatched)) {
-			d.Unwatched = append(d.Unwatched, Unwatched{what, o.Unwatched[what]})
+		for _, phase := range slices.Sorted(maps.Keys(o.Unwatched)) {
+			d.Unwatched = append(d.Unwatched, Unwatched{Name: phase, Why: o.Unwatched[phase]})
 		}
 		for _, p := range o.Probes {
 			d.Probes = append(d.Probes, Probe{
@@ -107,15 +107,15 @@ func (r *DrillReport) Add(o chaos.Outcome) {
 	r.Drills = append(r.Drills, d)
 }
 
-// Anchor is one instant on two clocks: the start of a run, from which
-// everything in it is counted.
+// Anchor is the start of a run on the wall clock and the monotonic clock. All times in the run are relative
+// to the anchor.
 type Anchor struct {
 	Wall time.Time `json:"wall"`
-	// MonotonicNanoseconds is CLOCK_MONOTONIC, 0 if the system has none.
+	// MonotonicNanoseconds is the value of CLOCK_MONOTONIC, or 0 if the platform has no such clock.
 	MonotonicNanoseconds int64 `json:"monotonicNanoseconds"`
 }
 
-// At returns the instant that is so long after the anchor, or before it if negative.
+// At returns the instant at the given offset from the anchor. The offset may be negative.
 func (a Anchor) At(sinceStart time.Duration) Instant {
 	i := Instant{Wall: a.Wall.Add(sinceStart), RunSeconds: sinceStart.Seconds()}
 	if a.MonotonicNanoseconds != 0 {
@@ -124,86 +124,91 @@ func (a Anchor) At(sinceStart time.Duration) Instant {
 	return i
 }
 
-// Instant is a moment of a run. Wall is calculated from the anchor, so a step of
-// the clock during the run does not show in it.
+// Instant is a point in time during a run. Wall is derived from the anchor, so clock jumps during the run do
+// not affect it.
 type Instant struct {
 	Wall                 time.Time `json:"wall"`
 	RunSeconds           float64   `json:"runSeconds"`
 	MonotonicNanoseconds int64     `json:"monotonicNanoseconds"`
 }
 
-// Drill is one fault and what it did. All atSeconds count from the fault.
+// Drill describes one injected fault and its effects. All AtSeconds fields are relative to the fault.
 type Drill struct {
 	Mode     string `json:"mode"`
-	Round    int    `json:"round"` // from 1
+	Round    int    `json:"round"` // numbered from 1
 	Target   string `json:"target"`
 	OldOwner string `json:"oldOwner"`
-	// NewOwner had the VIP at the end, "" if unknown.
+	// NewOwner is the VIP owner at the end of the drill, or "" if unknown.
 	NewOwner           string `json:"newOwner"`
 	OwnerWasEtcdLeader bool   `json:"ownerWasEtcdLeader"`
-	// EtcdLeader led etcd before the fault; absent if unknown.
+	// EtcdLeader is the etcd leader before the fault. It is omitted if unknown.
 	EtcdLeader string `json:"etcdLeader,omitempty"`
-	// KubePrism is on if every control-plane node reaches the Kubernetes API without the VIP, so that pods notice nothing;
-	// absent if unknown.
+	// KubePrism is "on" if every control plane node reaches the Kubernetes API without the VIP, so that pods
+	// are unaffected by a failover. It is omitted if unknown.
 	KubePrism chaos.KubePrism `json:"kubePrism,omitempty" jsonschema:"enum=on,enum=off"`
 	Result    chaos.Result    `json:"result" jsonschema:"enum=pass,enum=objectiveMissed,enum=notWhole,enum=splitBrain,enum=inconclusive,enum=interrupted,enum=refused,enum=stopped"`
 	Error     string          `json:"error,omitempty"`
-	// Doubt is why an inconclusive drill does not show how long the VIP was gone; absent if it does.
+	// Doubt explains why an inconclusive drill could not measure the downtime. It is omitted otherwise.
 	Doubt string `json:"doubt,omitempty"`
 	Hint  string `json:"hint,omitempty"`
-	// FaultAt is just before the request that injected the fault was sent; null if there was no fault.
+	// FaultAt is the instant just before the request that injected the fault was sent. It is null if no fault
+	// was injected.
 	FaultAt *Instant `json:"faultAt" jsonschema:"nullable"`
-	// Outage is that of new TCP connections to the VIP: the one in which the address moved, or else the first after the
-	// fault; null if there was no fault.
+	// Outage is the outage of new TCP connections during which the VIP moved, or else the first outage after
+	// the fault. It is null if no fault was injected.
 	Outage *Outage `json:"outage" jsonschema:"nullable"`
-	// ResolutionSeconds is the shortest outage that is certain to be noticed.
+	// ResolutionSeconds is the shortest outage that the probes are guaranteed to detect.
 	ResolutionSeconds float64 `json:"resolutionSeconds"`
-	// ObjectiveSeconds is the longest outage that meets the objective; 0 means any.
+	// ObjectiveSeconds is the maximum acceptable downtime. Zero means no limit.
 	ObjectiveSeconds float64 `json:"objectiveSeconds,omitempty"`
-	// Objective says whether the longest outage met it, whatever else happened.
+	// Objective reports whether the longest outage stayed within ObjectiveSeconds, regardless of Result.
 	Objective string            `json:"objective,omitempty" jsonschema:"enum=met,enum=missed,enum=unknown"`
 	Predicted checks.Prediction `json:"predicted"`
-	// Length says whether the outage lasted as long as predicted; absent if unknown.
+	// Length compares the downtime with the prediction. It is omitted if unknown.
 	Length chaos.Length `json:"length,omitempty" jsonschema:"enum=asExpected,enum=shorter,enum=longer"`
-	// Cause says why it took longer than the election, or less time than the lease; "" if neither.
+	// Cause explains why the failover took longer than the election alone, or finished before the lease
+	// expired. It is empty otherwise.
 	Cause string `json:"cause,omitempty"`
-	// MovedByAgent is what a vipctl agent has logged about its move of the VIP; absent if none moved it, or if that is unknown.
+	// MovedByAgent is the log entry of the vipctl agent that moved the VIP. It is omitted if no such entry
+	// was found.
 	MovedByAgent *AgentMove  `json:"movedByAgent,omitempty"`
 	Phases       []Phase     `json:"phases"`
 	Unwatched    []Unwatched `json:"unwatched,omitempty"`
 	Probes       []Probe     `json:"probes"`
 }
 
-// AgentMove is a move of the VIP by a vipctl agent.
+// AgentMove describes a failover performed by a vipctl agent.
 type AgentMove struct {
-	Node string `json:"node"` // on which the agent runs
-	// GoneSeconds is for how long the VIP did not answer the agent.
+	Node string `json:"node"` // the node that runs the agent
+	// GoneSeconds is the downtime of the VIP as measured by the agent.
 	GoneSeconds float64 `json:"goneSeconds"`
 	Reason      string  `json:"reason"`
 }
 
-// Outage is how long a service was gone.
+// Outage is the measured downtime of a service.
 type Outage struct {
-	// State is none if no sample failed, closed if the service came back to stay, open if it did not come back, and
-	// inconclusive if that is unknown.
+	// State is "none" if no sample failed, "closed" if the service recovered and stayed up, "open" if it did
+	// not recover, and "inconclusive" otherwise.
 	State string `json:"state" jsonschema:"enum=none,enum=closed,enum=open,enum=inconclusive"`
-	// Seconds is the measured value, null unless the outage is closed, or none (then 0). The true length is between
-	// LowerSeconds and UpperSeconds; UpperSeconds is null if there is no upper bound.
+	// Seconds is the measured duration. It is 0 if State is none, and null if State is open or inconclusive.
+	// The true duration is between LowerSeconds and UpperSeconds. UpperSeconds is null if there is no upper
+	// bound.
 	Seconds      *float64 `json:"seconds" jsonschema:"nullable"`
 	LowerSeconds float64  `json:"lowerSeconds"`
 	UpperSeconds *float64 `json:"upperSeconds" jsonschema:"nullable"`
 	// Lost counts the failed samples.
 	Lost int `json:"lost"`
-	// Flapping says that good answers came in between, and Partial that the lost samples do not account for the whole
-	// length.
+	// Flapping is true if some samples succeeded during the outage. Partial is true if the lost samples do
+	// not account for the whole duration.
 	Flapping bool     `json:"flapping"`
 	Partial  bool     `json:"partial,omitempty"`
-	Windows  []Window `json:"windows"` // the spells of failure, and then the interruptions
-	// Interruptions are the other outages after the fault. Between two of them, the service answered for at least a second.
+	Windows  []Window `json:"windows"` // the failure periods of this outage, followed by Interruptions
+	// Interruptions lists the other outages after the fault. Outages are separated by at least one second of
+	// successful samples.
 	Interruptions []Window `json:"interruptions,omitempty"`
 }
 
-// Window is one spell of failure.
+// Window is a continuous period of failed samples.
 type Window struct {
 	FromAtSeconds float64  `json:"fromAtSeconds"`
 	ToAtSeconds   *float64 `json:"toAtSeconds" jsonschema:"nullable"` // null while open
@@ -212,10 +217,10 @@ type Window struct {
 	Lost          int      `json:"lost"`
 }
 
-// Phase is something that was seen to happen.
+// Phase is an event observed during a drill.
 type Phase struct {
 	Name      string  `json:"name" jsonschema:"example=address added,example=TCP connects"`
-	Node      string  `json:"node,omitempty"` // the node that it is about
+	Node      string  `json:"node,omitempty"` // the affected node
 	AtSeconds float64 `json:"atSeconds"`
 }
 
@@ -225,28 +230,28 @@ type Unwatched struct {
 	Why  string `json:"why"`
 }
 
-// Probe is one prober's view of one address.
+// Probe holds the results of one type of probe against one address.
 type Probe struct {
 	Name    string  `json:"name" jsonschema:"example=tcp,example=https"`
 	Target  string  `json:"target"`                       // host:port
-	Node    string  `json:"node,omitempty"`               // whose own address it is, "" for the VIP
-	Outage  *Outage `json:"outage" jsonschema:"nullable"` // null if it sent none
+	Node    string  `json:"node,omitempty"`               // the node that was probed, or "" for a VIP
+	Outage  *Outage `json:"outage" jsonschema:"nullable"` // null if there are no samples
 	Samples int     `json:"samples"`
-	// Late samples were answered after the timeout and count as failures;
-	// suspect ones were sent late and count for nothing.
+	// Late counts the responses that arrived after the timeout, which are treated as failures. Suspect counts
+	// the samples that were sent late, which are ignored.
 	Late    int `json:"late"`
 	Suspect int `json:"suspect"`
 }
 
-// NewOutage returns what was measured, with its times counted from the fault, an instant on the clock of m. It is nil if
-// there were no samples.
+// NewOutage converts a measurement to an Outage whose times are relative to fault. The fault time must be on
+// the same clock as m. NewOutage returns nil if there are no samples.
 func NewOutage(m outage.Measurement, fault time.Duration) *Outage {
 	if m.Samples == 0 {
 		return nil
 	}
 	o := &Outage{
 		State: string(m.State), Lost: m.Outage.Lost,
-		LowerSeconds: m.Outage.Lower.Seconds(), UpperSeconds: bounded(m.Outage.Upper),
+		LowerSeconds: m.Outage.Lower.Seconds(), UpperSeconds: finiteSeconds(m.Outage.Upper),
 		Flapping: m.Flapping, Partial: m.Partial, Windows: []Window{},
 	}
 	switch m.State {
@@ -272,7 +277,7 @@ func NewOutage(m outage.Measurement, fault time.Duration) *Outage {
 func newWindow(w outage.Window, fault time.Duration) Window {
 	out := Window{
 		FromAtSeconds: (w.Start - fault).Seconds(), ToAtSeconds: new((w.End - fault).Seconds()),
-		LowerSeconds: w.Lower.Seconds(), UpperSeconds: bounded(w.Upper), Lost: w.Lost,
+		LowerSeconds: w.Lower.Seconds(), UpperSeconds: finiteSeconds(w.Upper), Lost: w.Lost,
 	}
 	if w.Open {
 		out.ToAtSeconds, out.UpperSeconds = nil, nil
@@ -280,7 +285,7 @@ func newWindow(w outage.Window, fault time.Duration) Window {
 	return out
 }
 
-func bounded(d time.Duration) *float64 {
+func finiteSeconds(d time.Duration) *float64 {
 	if d == outage.Unbounded {
 		return nil
 	}

@@ -87,7 +87,7 @@ func TestSingleDrill(t *testing.T) {
 		r, o := NewDrillReport("192.0.2.50", "", "", false, Anchor{}), someOutcome()
 		tt.change(&o)
 		r.Add(o)
-		if row := r.results().Rows[0]; row[len(row)-1] != tt.verdict {
+		if row := r.resultGrid().Rows[0]; row[len(row)-1] != tt.verdict {
 			t.Errorf("%s: row = %q; want the result %s", tt.name, row, tt.verdict)
 		}
 		out.WriteString("# " + tt.name + "\n" + printed(t, Style{Width: 80}, Table, r) + "\n")
@@ -112,7 +112,7 @@ func TestAPIOutages(t *testing.T) {
 			Result: chaos.ResultPass, Outage: &Outage{Windows: []Window{window(0, 52.4)}},
 			Probes: []Probe{{Name: chaos.HTTPS, Outage: &Outage{Windows: tt.readyz}}},
 		}}}
-		lines := r.Drills[0].apiOutages()
+		lines := r.Drills[0].describeAPIOutages()
 		if len(lines) != min(len(tt.want), 1) {
 			t.Fatalf("%s: lines = %q; want %q", tt.name, lines, tt.want)
 		}

@@ -58,36 +58,36 @@ func (r *DrillReport) Grids(wide bool) []Grid {
 			prefix = fmt.Sprintf("Drill %d: ", i+1)
 		}
 		if wide {
-			grids = append(grids, d.details(r.heading(i))...)
+			grids = append(grids, d.detailGrids(r.heading(i))...)
 		}
 		remarks = append(remarks, d.remarks(prefix)...)
 	}
 	if r.Roll != nil && !r.DryRun {
 		remarks = append(remarks, r.rollSummary()...)
 	}
-	results := r.results()
-	results.Footer = slices.Concat(remarks, r.summary(), r.ending(wide))
+	results := r.resultGrid()
+	results.Footer = slices.Concat(remarks, r.roundStatistics(), r.closingLines(wide))
 	if len(results.Rows) > 0 && len(results.Footer) > 0 {
 		results.Footer = slices.Insert(results.Footer, 0, "")
 	}
 	return append(grids, results)
 }
 
-// results returns a table with a row for each drill, or for each node of a roll.
-func (r *DrillReport) results() Grid {
+// resultGrid returns a table with a row for each drill, or for each node of a roll.
+func (r *DrillReport) resultGrid() Grid {
 	if r.Roll != nil {
-		return r.rollResults()
+		return r.rollResultGrid()
 	}
 	g := Grid{Header: []string{"DRILL", "MODE", "FAILOVER", "DOWNTIME", "EXPECTED", "RESULT"}}
 	for i, d := range r.Drills {
 		failover, downtime := "-", "-"
-		if d.touched() {
+		if d.faultInjected() {
 			failover, downtime = d.OldOwner+" -> "+cmp.Or(d.NewOwner, "?"), d.Outage.String()
 		}
-		if d.touched() && d.NewOwner == d.OldOwner {
+		if d.faultInjected() && d.NewOwner == d.OldOwner {
 			failover = "none (" + d.OldOwner + ")"
 		}
-		g.Rows = append(g.Rows, []string{strconv.Itoa(i + 1), d.Mode, failover, downtime, span(d.Predicted), verdict(d.Result, r.DryRun)})
+		g.Rows = append(g.Rows, []string{strconv.Itoa(i + 1), d.Mode, failover, downtime, formatPrediction(d.Predicted), formatResult(d.Result, r.DryRun)})
 	}
 	if len(r.Drills) == 1 {
 		return g.without("DRILL")
@@ -95,8 +95,8 @@ func (r *DrillReport) results() Grid {
 	return g
 }
 
-// verdict returns the text of the RESULT column. Results that neither pass nor fail keep their own name.
-func verdict(result chaos.Result, isDryRun bool) string {
+// formatResult returns the text of the RESULT column. Results that neither pass nor fail keep their own name.
+func formatResult(result chaos.Result, isDryRun bool) string {
 	switch result {
 	case chaos.ResultPass:
 		if isDryRun {
@@ -116,11 +116,12 @@ func (r *DrillReport) heading(i int) string {
 	if r.Roll != nil {
 		unit = "Step"
 	}
-	return fmt.Sprintf("%s %d: %s", unit, i+1, r.Drills[i].did())
+	return fmt.Sprintf("%s %d: %s", unit, i+1, r.Drills[i].describeAction())
 }
 
-// ending returns the last lines: whether this was a dry run, why the run ended early, and where to find details.
-func (r *DrillReport) ending(wide bool) (lines []string) {
+// closingLines returns the last lines of the output: whether this was a dry run, why the run ended early, and
+// where to find details.
+func (r *DrillReport) closingLines(wide bool) (lines []string) {
 	if r.DryRun {
 		lines = []string{"Dry run: no changes were made."}
 		if r.Roll != nil && r.Result == chaos.ResultPass {
@@ -142,20 +143,20 @@ func (r *DrillReport) ending(wide bool) (lines []string) {
 	return lines
 }
 
-// summary returns a line of statistics for each mode that has several rounds.
-func (r *DrillReport) summary() (lines []string) {
+// roundStatistics returns a line of statistics for each mode that has several rounds.
+func (r *DrillReport) roundStatistics() (lines []string) {
 	for _, mode := range r.modes() {
 		all := r.outages(mode)
 		n := len(all)
 		if n < 2 {
 			continue
 		}
-		line := fmt.Sprintf("%s: %d rounds, min %s, max %s", mode, n, all[0].short(), all[n-1].short())
+		line := fmt.Sprintf("%s: %d rounds, min %s, max %s", mode, n, all[0].formatShort(), all[n-1].formatShort())
 		if n > 2 {
-			line += ", median " + median(all).short()
+			line += ", median " + median(all).formatShort()
 		}
-		if unseen, most := bounds(all); *all[n-1].Seconds <= unseen {
-			line = fmt.Sprintf("%s: %d rounds, each %s", mode, n, lessThan(most))
+		if undetected, highest := maxUpperBounds(all); *all[n-1].Seconds <= undetected {
+			line = fmt.Sprintf("%s: %d rounds, each %s", mode, n, formatUpperBound(highest))
 		}
 		if typical := r.typical(mode); n >= outage.EnoughRounds {
 			line += fmt.Sprintf(" (95%% confidence interval of the median: %s)", newTypical(typical, all))
@@ -165,35 +166,36 @@ func (r *DrillReport) summary() (lines []string) {
 	return lines
 }
 
-// bounds returns the highest upper bound of the outages in which no probe failed, and of all outages.
-func bounds(all []*Outage) (unseen, most float64) {
+// maxUpperBounds returns the highest upper bound among the outages in which no probe failed, and among all
+// outages.
+func maxUpperBounds(all []*Outage) (undetected, highest float64) {
 	for _, o := range all {
-		most = max(most, *o.UpperSeconds)
+		highest = max(highest, *o.UpperSeconds)
 		if o.State == string(outage.None) {
-			unseen = max(unseen, *o.UpperSeconds)
+			undetected = max(undetected, *o.UpperSeconds)
 		}
 	}
-	return unseen, most
+	return undetected, highest
 }
 
 // headline summarizes the whole run.
 func (r *DrillReport) headline() string {
-	result := verdict(r.Result, r.DryRun)
+	result := formatResult(r.Result, r.DryRun)
 	switch {
 	case r.Roll != nil:
 		return result + ": " + r.rollProgress()
 	case len(r.Drills) == 0:
 		return result + ": No failover was tested."
 	case len(r.Drills) == 1:
-		return result + ": " + r.Drills[0].sentence()
+		return result + ": " + r.Drills[0].describeFailover()
 	default:
 		return fmt.Sprintf("%s: %d failover drills on %s", result, len(r.Drills), r.VIP)
 	}
 }
 
-// sentence reports where the VIP moved and how long it was down.
-func (d Drill) sentence() string {
-	if !d.touched() {
+// describeFailover reports where the VIP moved and how long it was down.
+func (d Drill) describeFailover() string {
+	if !d.faultInjected() {
 		return "No node was disrupted."
 	}
 	move := ""
@@ -205,48 +207,48 @@ func (d Drill) sentence() string {
 	if d.Outage == nil || (d.Outage.Seconds == nil && d.Outage.State != string(outage.Open)) {
 		return move + "Downtime is unknown."
 	}
-	return fmt.Sprintf("%sDowntime was %s (expected %s).", move, d.Outage, span(d.Predicted))
+	return fmt.Sprintf("%sDowntime was %s (expected %s).", move, d.Outage, formatPrediction(d.Predicted))
 }
 
-// touched reports whether the fault was injected, or may have been.
-func (d Drill) touched() bool { return d.FaultAt != nil && d.Result != chaos.ResultRefused }
+// faultInjected reports whether the fault was injected, or may have been.
+func (d Drill) faultInjected() bool { return d.FaultAt != nil && d.Result != chaos.ResultRefused }
 
-// did describes the action, as in "reboot cp-3".
-func (d Drill) did() string {
+// describeAction describes the action, as in "reboot cp-3".
+func (d Drill) describeAction() string {
 	if mode, isKnown := chaos.ModeNamed(d.Mode); isKnown {
 		return mode.On(cmp.Or(d.Target, "the VIP owner"))
 	}
 	return d.Mode + " for " + d.Target
 }
 
-// probe returns the results of the named prober, or nil if there is none.
-func (d Drill) probe(name string) *Probe {
+// findProbe returns the results of the named prober, or nil if there is none.
+func (d Drill) findProbe(name string) *Probe {
 	if i := slices.IndexFunc(d.Probes, func(p Probe) bool { return p.Name == name }); i >= 0 {
 		return &d.Probes[i]
 	}
 	return nil
 }
 
-// stalledConnections reports how long an open connection stalled, if that exceeds the downtime.
-func (d Drill) stalledConnections() string {
-	p := d.probe(chaos.Reused)
+// describeStalledConnections reports how long an open connection stalled, if that exceeds the downtime.
+func (d Drill) describeStalledConnections() string {
+	p := d.findProbe(chaos.Reused)
 	isKnown := p != nil && p.Outage != nil && d.Outage != nil
 	if !isKnown || d.Outage.UpperSeconds == nil || p.Outage.LowerSeconds <= *d.Outage.UpperSeconds {
 		return ""
 	}
 	if p.Outage.Seconds == nil {
-		return "Open connections were still stalled after " + seconds(p.Outage.LowerSeconds) + ", when probing ended."
+		return "Open connections were still stalled after " + formatSeconds(p.Outage.LowerSeconds) + ", when probing ended."
 	}
-	return "Open connections stalled for " + p.Outage.short() + "."
+	return "Open connections stalled for " + p.Outage.formatShort() + "."
 }
 
-// apiOutages reports the periods in which /readyz failed on the VIP, except those that a VIP outage accounts for.
-func (d Drill) apiOutages() (lines []string) {
+// describeAPIOutages reports the periods in which /readyz failed on the VIP, except those that a VIP outage accounts for.
+func (d Drill) describeAPIOutages() (lines []string) {
 	const (
 		slack     = 1.0 // seconds; /readyz is probed less often than TCP, so its windows are less exact
 		maxListed = 3
 	)
-	p := d.probe(chaos.HTTPS)
+	p := d.findProbe(chaos.HTTPS)
 	if p == nil || p.Outage == nil || d.Outage == nil {
 		return nil
 	}
@@ -256,30 +258,30 @@ func (d Drill) apiOutages() (lines []string) {
 			return down.FromAtSeconds-slack <= w.FromAtSeconds && w.end() <= down.end()+slack
 		}
 		if !slices.ContainsFunc(d.Outage.Windows, covers) {
-			lines = append(lines, "The Kubernetes API was also unavailable "+w.period()+".")
+			lines = append(lines, "The Kubernetes API was also unavailable "+w.formatPeriod()+".")
 			total += w.end() - w.FromAtSeconds
 		}
 	}
 	if len(lines) > maxListed {
-		return []string{fmt.Sprintf("The Kubernetes API was also unavailable %d times, for %s in total.", len(lines), seconds(total))}
+		return []string{fmt.Sprintf("The Kubernetes API was also unavailable %d times, for %s in total.", len(lines), formatSeconds(total))}
 	}
 	return lines
 }
 
-// period returns the duration and start of a window, as in "for 2s at +68s".
-func (w Window) period() string {
+// formatPeriod returns the duration and start of a window, as in "for 2s at +68s".
+func (w Window) formatPeriod() string {
 	if w.ToAtSeconds == nil {
-		return "from " + offset(w.FromAtSeconds) + " until probing ended"
+		return "from " + formatOffset(w.FromAtSeconds) + " until probing ended"
 	}
-	return "for " + seconds(*w.ToAtSeconds-w.FromAtSeconds) + " at " + offset(w.FromAtSeconds)
+	return "for " + formatSeconds(*w.ToAtSeconds-w.FromAtSeconds) + " at " + formatOffset(w.FromAtSeconds)
 }
 
-// offset formats a time relative to the fault, as in "+68s".
-func offset(at float64) string {
+// formatOffset formats a time relative to the fault, as in "+68s".
+func formatOffset(at float64) string {
 	if at < 0 {
-		return seconds(at)
+		return formatSeconds(at)
 	}
-	return "+" + seconds(at)
+	return "+" + formatSeconds(at)
 }
 
 // phaseTitle returns the display name of a phase. The names in JSON are fixed.
@@ -292,29 +294,29 @@ func phaseTitle(name string) string {
 	return cmp.Or(titles[name], name)
 }
 
-// cluster compares the cluster before the fault with the cluster at the end.
-func (d Drill) cluster() Grid {
-	leader, whole := d.EtcdLeader, "no"
+// clusterGrid compares the state of the cluster before the fault and at the end of the drill.
+func (d Drill) clusterGrid() Grid {
+	leader, recovered := d.EtcdLeader, "no"
 	for _, p := range d.Phases {
 		switch p.Name {
 		case chaos.LeadsEtcd:
 			leader = p.Node
 		case chaos.ClusterWhole:
-			whole = "yes, after " + seconds(p.AtSeconds)
+			recovered = "yes, after " + formatSeconds(p.AtSeconds)
 		}
 	}
 	return Grid{Header: []string{"CLUSTER", "BEFORE", "AFTER"}, Rows: [][]string{
-		{"VIP owner", d.OldOwner, d.NewOwner}, {"etcd leader", d.EtcdLeader, leader}, {"all nodes healthy", "yes", whole},
+		{"VIP owner", d.OldOwner, d.NewOwner}, {"etcd leader", d.EtcdLeader, leader}, {"all nodes healthy", "yes", recovered},
 	}}
 }
 
-// clients says what each kind of client noticed.
-func (d Drill) clients() Grid {
-	g := Grid{Header: []string{"CLIENT", "DOWNTIME"}, Rows: [][]string{{"kubectl and other new connections", d.Outage.all()}}}
-	if p := d.probe(chaos.Reused); p != nil {
-		g.Rows = append(g.Rows, []string{"open connections", p.Outage.all()})
+// clientGrid renders the downtime for each kind of client.
+func (d Drill) clientGrid() Grid {
+	g := Grid{Header: []string{"CLIENT", "DOWNTIME"}, Rows: [][]string{{"kubectl and other new connections", d.Outage.formatWithInterruptions()}}}
+	if p := d.findProbe(chaos.Reused); p != nil {
+		g.Rows = append(g.Rows, []string{"open connections", p.Outage.formatWithInterruptions()})
 		if !slices.ContainsFunc(d.Unwatched, func(u Unwatched) bool { return u.Name == chaos.WatchOpen }) {
-			g.Rows = append(g.Rows, []string{"watches", d.watch()})
+			g.Rows = append(g.Rows, []string{"watches", d.watchDowntime()})
 		}
 	}
 	switch d.KubePrism {
@@ -326,63 +328,64 @@ func (d Drill) clients() Grid {
 	return g
 }
 
-// watch says how long a running watch was cut off, and when it noticed, if that was earlier.
-func (d Drill) watch() string {
+// watchDowntime describes how long a Kubernetes watch was interrupted. It includes the time at which the
+// disconnect was detected if the watch reopened at least a second later, or not at all.
+func (d Drill) watchDowntime() string {
 	noticed := 0.0
 	for _, p := range d.Phases {
-		at := text.Waited(duration(p.AtSeconds))
+		at := text.Waited(toDuration(p.AtSeconds))
 		switch {
 		case p.Name == chaos.WatchEnded && noticed == 0:
 			noticed = p.AtSeconds
 		case p.Name == chaos.WatchOpen && noticed > 0 && p.AtSeconds-noticed < 1:
 			return at
 		case p.Name == chaos.WatchOpen && noticed > 0:
-			return at + " (disconnect detected after " + text.Waited(duration(noticed)) + ")"
+			return at + " (disconnect detected after " + text.Waited(toDuration(noticed)) + ")"
 		}
 	}
 	if noticed == 0 {
 		return "no disconnect detected"
 	}
-	return "not reopened (disconnect detected after " + text.Waited(duration(noticed)) + ")"
+	return "not reopened (disconnect detected after " + text.Waited(toDuration(noticed)) + ")"
 }
 
-// remarks are what else there is to know of a drill, the worst first.
-func (d Drill) remarks(name string) []string {
-	lines := append(d.wrong(), d.notes()...)
+// remarks returns the failures and notes of a drill, most severe first. Each line starts with prefix.
+func (d Drill) remarks(prefix string) []string {
+	lines := append(d.failureMessages(), d.notes()...)
 	for i := range lines {
-		lines[i] = name + lines[i]
+		lines[i] = prefix + lines[i]
 	}
 	return lines
 }
 
-// wrong says what went wrong, if anything did.
-func (d Drill) wrong() (lines []string) {
+// failureMessages explains why the drill did not pass or did not meet its objective.
+func (d Drill) failureMessages() (lines []string) {
 	switch {
 	case d.Result == chaos.ResultPass:
 	case d.Error != "":
-		lines = append(lines, words(d.Result)+": "+strings.TrimPrefix(d.Error, words(d.Result)+" "))
+		lines = append(lines, resultLabel(d.Result)+": "+strings.TrimPrefix(d.Error, resultLabel(d.Result)+" "))
 	case d.Doubt != "":
-		lines = append(lines, words(d.Result)+": "+d.Doubt)
-	case d.Objective == "missed" || d.Objective == "unknown": // below
+		lines = append(lines, resultLabel(d.Result)+": "+d.Doubt)
+	case d.Objective == "missed" || d.Objective == "unknown": // reported by the next switch
 	case d.Result == chaos.ResultObjectiveMissed && d.Predicted.UpperSeconds == 0:
 		lines = append(lines, "The VIP moved unexpectedly. Its owner had not been disrupted.")
 	case d.Result == chaos.ResultObjectiveMissed:
 		lines = append(lines, "The VIP did not fail over within --drill-timeout.")
 	default:
-		lines = append(lines, words(d.Result)+map[chaos.Result]string{
+		lines = append(lines, resultLabel(d.Result)+map[chaos.Result]string{
 			chaos.ResultSplitBrain: ": two nodes owned the VIP at the same time", chaos.ResultInterrupted: ": stopped by the user, and the cluster has recovered",
 		}[d.Result])
 	}
 	switch {
 	case d.Objective == "missed":
-		lines = append(lines, "objective missed: downtime exceeded the limit of "+seconds(d.ObjectiveSeconds))
+		lines = append(lines, "objective missed: downtime exceeded the limit of "+formatSeconds(d.ObjectiveSeconds))
 	case d.Objective == "unknown" && d.Outage != nil && d.Outage.Seconds != nil:
-		lines = append(lines, "inconclusive: the downtime measurement is too imprecise to compare with the limit of "+seconds(d.ObjectiveSeconds))
+		lines = append(lines, "inconclusive: the downtime measurement is too imprecise to compare with the limit of "+formatSeconds(d.ObjectiveSeconds))
 	}
 	return lines
 }
 
-// notes are what to do, why it took so long, and what else was cut off.
+// notes returns the hint, the explanation of an unexpected downtime, and any additional outages.
 func (d Drill) notes() (lines []string) {
 	if d.Hint != "" {
 		lines = append(lines, "hint: "+d.Hint)
@@ -390,7 +393,7 @@ func (d Drill) notes() (lines []string) {
 	if d.Length == chaos.Longer {
 		lines = append(lines, "Downtime was longer than expected.")
 	}
-	for _, note := range []string{d.Cause, d.stalledConnections()} {
+	for _, note := range []string{d.Cause, d.describeStalledConnections()} {
 		if note != "" {
 			lines = append(lines, note)
 		}
@@ -399,17 +402,17 @@ func (d Drill) notes() (lines []string) {
 		return lines
 	}
 	for _, w := range d.Outage.Interruptions {
-		lines = append(lines, "The VIP was also down "+w.period()+".")
+		lines = append(lines, "The VIP was also down "+w.formatPeriod()+".")
 	}
-	return append(lines, d.apiOutages()...)
+	return append(lines, d.describeAPIOutages()...)
 }
 
-func (d Drill) details(title string) []Grid {
+func (d Drill) detailGrids(title string) []Grid {
 	about := Grid{Title: title, Rows: [][]string{
-		{"Expected:", span(d.Predicted)}, {"Basis:", d.Predicted.Basis}, {"Resolution:", seconds(d.ResolutionSeconds)},
+		{"Expected:", formatPrediction(d.Predicted)}, {"Basis:", d.Predicted.Basis}, {"Resolution:", formatSeconds(d.ResolutionSeconds)},
 	}}
-	if d.Outage.measured() {
-		about.Rows = append(about.Rows, []string{"Measured:", boundsText(d.Outage.LowerSeconds, *d.Outage.UpperSeconds)})
+	if d.Outage.isMeasured() {
+		about.Rows = append(about.Rows, []string{"Measured:", formatBounds(d.Outage.LowerSeconds, *d.Outage.UpperSeconds)})
 	}
 	if d.Outage != nil && d.Outage.Flapping {
 		about.Rows = append(about.Rows, []string{"Flapping:", fmt.Sprintf("%d periods of failed probes", len(d.Outage.Windows)-len(d.Outage.Interruptions))})
@@ -417,12 +420,12 @@ func (d Drill) details(title string) []Grid {
 	if d.Outage != nil && d.Outage.Partial {
 		about.Rows = append(about.Rows, []string{"Partial:", "some probes succeeded during the outage"})
 	}
-	if !d.touched() {
+	if !d.faultInjected() {
 		return []Grid{about}
 	}
 	phases := Grid{Header: []string{"TIME", "EVENT", "NODE"}}
 	for _, p := range d.Phases {
-		phases.Rows = append(phases.Rows, []string{timestamp(p.AtSeconds), phaseTitle(p.Name), p.Node})
+		phases.Rows = append(phases.Rows, []string{formatTimestamp(p.AtSeconds), phaseTitle(p.Name), p.Node})
 	}
 	for _, u := range d.Unwatched {
 		phases.Footer = append(phases.Footer, fmt.Sprintf("Could not observe %q: %s", phaseTitle(u.Name), u.Why))
@@ -436,37 +439,37 @@ func (d Drill) details(title string) []Grid {
 		probes.Rows = append(probes.Rows, []string{p.Name, p.Target, p.Outage.String(), strconv.Itoa(p.Samples),
 			strconv.Itoa(lost), strconv.Itoa(p.Late), strconv.Itoa(p.Suspect)})
 	}
-	return []Grid{about, d.cluster(), d.clients(), phases, {Drawing: d.timeline().lines()}, probes}
+	return []Grid{about, d.clusterGrid(), d.clientGrid(), phases, {Drawing: d.timeline().renderText()}, probes}
 }
 
-// words writes a result for people: "objective missed".
-func words(r chaos.Result) string {
-	several := map[chaos.Result]string{
+// resultLabel returns the display name of a result, such as "objective missed".
+func resultLabel(r chaos.Result) string {
+	labels := map[chaos.Result]string{
 		chaos.ResultNotRecovered: "not recovered", chaos.ResultObjectiveMissed: "objective missed", chaos.ResultSplitBrain: "split brain",
 	}
-	return cmp.Or(several[r], string(r))
+	return cmp.Or(labels[r], string(r))
 }
 
-// timestamp formats the time of an event. It keeps milliseconds, because the events of a failover are that close.
-func timestamp(at float64) string { return fmt.Sprintf("%+.3fs", at) }
+// formatTimestamp formats the time of an event. It keeps milliseconds, because the events of a failover are that close.
+func formatTimestamp(at float64) string { return fmt.Sprintf("%+.3fs", at) }
 
 // String returns the duration of the outage with its margin of error, as in "12.6s ±0.3s". The margin is rounded up,
 // so that the printed range contains the measured bounds.
 func (o *Outage) String() string {
-	if !o.measured() || o.State == string(outage.None) {
-		return o.short()
+	if !o.isMeasured() || o.State == string(outage.None) {
+		return o.formatShort()
 	}
-	value := duration(*o.Seconds)
+	value := toDuration(*o.Seconds)
 	shown := value.Round(text.Precision(value))
-	margin := max(shown-duration(o.LowerSeconds), duration(*o.UpperSeconds)-shown)
+	margin := max(shown-toDuration(o.LowerSeconds), toDuration(*o.UpperSeconds)-shown)
 	return text.Seconds(shown) + " ±" + text.Seconds(roundUp(margin, text.Precision(max(value, margin))))
 }
 
-// lessThan describes an outage of which only the upper bound is known.
-func lessThan(upper float64) string { return "less than " + text.Seconds(upperBound(upper)) }
+// formatUpperBound describes an outage of which only the upper bound is known.
+func formatUpperBound(upper float64) string { return "less than " + text.Seconds(upperBound(upper)) }
 
-// short returns the duration of the outage without its margin of error.
-func (o *Outage) short() string {
+// formatShort returns the duration of the outage without its margin of error.
+func (o *Outage) formatShort() string {
 	switch {
 	case o == nil:
 		return "not measured"
@@ -477,43 +480,49 @@ func (o *Outage) short() string {
 	case o.Seconds == nil:
 		return "unknown"
 	default:
-		return seconds(*o.Seconds)
+		return formatSeconds(*o.Seconds)
 	}
 }
 
-// all is String, and how long it was gone later.
-func (o *Outage) all() string {
+// formatWithInterruptions returns the duration of the outage followed by those of any later interruptions.
+func (o *Outage) formatWithInterruptions() string {
 	length := o.String()
 	if o == nil {
 		return length
 	}
 	for _, w := range o.Interruptions {
-		length += ", and " + w.period()
+		length += ", and " + w.formatPeriod()
 	}
 	return length
 }
 
-// boundsText formats a range, rounded outward.
-func boundsText(lower, upper float64) string { return text.Range(lowerBound(lower), upperBound(upper)) }
+// formatBounds formats a range, rounded outward.
+func formatBounds(lower, upper float64) string {
+	return text.Range(lowerBound(lower), upperBound(upper))
+}
 
 // lowerBound rounds a number of seconds down to the displayed precision.
-func lowerBound(s float64) time.Duration { return duration(s).Truncate(text.Precision(duration(s))) }
+func lowerBound(s float64) time.Duration {
+	return toDuration(s).Truncate(text.Precision(toDuration(s)))
+}
 
 // upperBound rounds a number of seconds up to the displayed precision.
-func upperBound(s float64) time.Duration { return roundUp(duration(s), text.Precision(duration(s))) }
+func upperBound(s float64) time.Duration {
+	return roundUp(toDuration(s), text.Precision(toDuration(s)))
+}
 
 func roundUp(d, unit time.Duration) time.Duration { return (d + unit - 1).Truncate(unit) }
 
-// seconds formats a number of seconds.
-func seconds(s float64) string { return text.Seconds(duration(s)) }
+// formatSeconds formats a number of seconds.
+func formatSeconds(s float64) string { return text.Seconds(toDuration(s)) }
 
 // Span formats a prediction: "40-60s", "under 1s" or "0s".
-func Span(p vip.Prediction) string { return span(checks.NewPrediction(p)) }
+func Span(p vip.Prediction) string { return formatPrediction(checks.NewPrediction(p)) }
 
-// span formats a prediction, rounded outward to tenths of a second.
-func span(p checks.Prediction) string {
+// formatPrediction formats a prediction, rounded outward to tenths of a second.
+func formatPrediction(p checks.Prediction) string {
 	const tenth = 100 * time.Millisecond
-	lower, upper := duration(p.LowerSeconds).Truncate(tenth), roundUp(duration(p.UpperSeconds), tenth)
+	lower, upper := toDuration(p.LowerSeconds).Truncate(tenth), roundUp(toDuration(p.UpperSeconds), tenth)
 	switch {
 	case p.Basis == "":
 		return "unknown"

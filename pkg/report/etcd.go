@@ -22,10 +22,10 @@ func (e *EtcdReport) Grids(wide bool) []Grid {
 	for _, n := range e.Notes {
 		if !n.Quiet {
 			notes.Footer = append(notes.Footer, "NOTE  "+n.Message)
-			notes.Footer = append(notes.Footer, section("Fix", withPrompt(n.Hint))...)
+			notes.Footer = append(notes.Footer, renderSection("Fix", withPrompt(n.Hint))...)
 		}
 	}
-	return slices.Concat([]Grid{e.overview(), lossGrid(e.Without), e.members(wide), views}, problems(e.Problems), []Grid{notes})
+	return slices.Concat([]Grid{e.overviewGrid(), lossGrid(e.Without), e.memberGrid(wide), views}, problemGrids(e.Problems), []Grid{notes})
 }
 
 // withPrompt marks a hint that is a command.
@@ -36,7 +36,7 @@ func withPrompt(hint string) string {
 	return hint
 }
 
-func (e *EtcdReport) overview() Grid {
+func (e *EtcdReport) overviewGrid() Grid {
 	verdict := upperFirst(e.Verdict)
 	if e.Verdict == checks.EtcdNoQuorum {
 		verdict = "No quorum"
@@ -56,7 +56,7 @@ func (e *EtcdReport) overview() Grid {
 	return g
 }
 
-func (e *EtcdReport) members(wide bool) Grid {
+func (e *EtcdReport) memberGrid(wide bool) Grid {
 	g := Grid{Header: []string{"MEMBER", "ROLE", "HEALTH", "VERSION", "DB SIZE", "ID", "NODE", "TALOS", "TERM", "INDEX", "LAG", "BEHIND", "READ VIA", "ERROR"}}
 	hasErrors := len(e.Outsiders) > 0
 	for _, m := range e.Members {
@@ -114,7 +114,7 @@ func lossGrid(loss *checks.EtcdLoss) Grid {
 	for _, v := range loss.VIPs {
 		switch {
 		case v.Predicted != nil:
-			g.Footer = append(g.Footer, fmt.Sprintf("Expected downtime of %s if %s crashes: %s", v.VIP, v.Owner, span(*v.Predicted)))
+			g.Footer = append(g.Footer, fmt.Sprintf("Expected downtime of %s if %s crashes: %s", v.VIP, v.Owner, formatPrediction(*v.Predicted)))
 		case loss.Quorum == checks.Fail:
 			g.Footer = append(g.Footer, fmt.Sprintf("%s cannot fail over from %s without quorum.", v.VIP, v.Owner))
 		}

@@ -8,118 +8,119 @@ import (
 
 // The types of OwnershipEvent.
 const (
-	EventLook   = "look"   // what was seen of a VIP when it was first looked at
-	EventChange = "change" // the verdict on a VIP, or which nodes have it, has changed
-	EventGap    = "gap"    // a node has not answered since HeardAt
-	EventSeen   = "seen"   // a node answers again
-	EventJoined = "joined" // a node is watched from now on
-	EventLeft   = "left"   // a node is no longer one of the control plane
+	EventLook   = "look"   // the initial state of a VIP
+	EventChange = "change" // the verdict or the owners of a VIP changed
+	EventGap    = "gap"    // a node has been unreachable since HeardAt
+	EventSeen   = "seen"   // a node is reachable again
+	EventJoined = "joined" // a node was added to the watch
+	EventLeft   = "left"   // a node left the control plane
 
-	EventSilent  = "silent"  // a VIP does not answer from here any more, or its kube-apiserver is not ready
-	EventAnswers = "answers" // a VIP answers again
+	EventSilent  = "silent"  // a VIP is unreachable from this host, or its kube-apiserver is not ready
+	EventAnswers = "answers" // a VIP is available again
 )
 
-// OwnershipEvent is a line of a watch. Look, change, silent and answers are about a
-// VIP, the others about a node. Only look and change have a verdict.
+// OwnershipEvent is an event of "vipctl owner --watch". EventLook, EventChange, EventSilent and EventAnswers
+// refer to a VIP, and the other types refer to a node. Only EventLook and EventChange have a verdict.
 type OwnershipEvent struct {
 	Meta
-	// At is when it was noticed here: in the lab, about ten milliseconds later; for a gap, a second or two.
+	// At is the time at which vipctl detected the event. In the lab, detection takes about 10ms, or one to
+	// two seconds for EventGap.
 	At   time.Time `json:"at"`
 	Type string    `json:"type" jsonschema:"enum=look,enum=change,enum=gap,enum=seen,enum=joined,enum=left,enum=silent,enum=answers"`
-	// Context is the talosconfig context, "" if none was named.
+	// Context is the talosconfig context, or "" if it has no name.
 	Context string `json:"context,omitempty"`
 
 	VIP     string `json:"vip,omitempty"`
 	Verdict string `json:"verdict,omitempty" jsonschema:"enum=owned,enum=unowned,enum=disputed,enum=splitBrain,enum=unknown"`
-	// Owner is the node that has it; absent unless the verdict is owned. Owners are all nodes that have the address, absent
-	// if the event is about a node.
+	// Owner is the VIP owner. It is omitted unless the verdict is owned. Owners lists all nodes that have the
+	// address, and is omitted in node events.
 	Owner  string   `json:"owner,omitempty"`
 	Owners []string `json:"owners,omitzero"`
-	// PreviousVerdict, PreviousOwner and PreviousOwners are those before a change.
+	// PreviousVerdict, PreviousOwner and PreviousOwners hold the state before a change.
 	PreviousVerdict string   `json:"previousVerdict,omitempty" jsonschema:"enum=owned,enum=unowned,enum=disputed,enum=splitBrain,enum=unknown"`
 	PreviousOwner   string   `json:"previousOwner,omitempty"`
 	PreviousOwners  []string `json:"previousOwners,omitzero"`
 	Reason          string   `json:"reason,omitempty"`
 
 	Node string `json:"node,omitempty"`
-	// Address is where the node is asked.
+	// Address is the Talos API address of the node.
 	Address string `json:"address,omitempty"`
-	// Error is why the node or the VIP does not answer.
+	// Error explains why the node or the VIP is unreachable.
 	Error string `json:"error,omitempty"`
-	// SinceSeconds is how long the state before lasted: of a change, the previous verdict; of a gap, and of a node that
-	// answers again, the time without an answer. Absent if it is unknown when that began.
+	// SinceSeconds is the duration of the previous verdict for a change, or the time without a response for a
+	// reachability event. It is omitted if the start of that period is unknown.
 	SinceSeconds *float64 `json:"sinceSeconds,omitempty"`
-	// HeardAt is when a node in a gap, or a VIP that fell silent, last answered; absent if it never did.
+	// HeardAt is the time of the last response from an unreachable node or VIP. It is omitted if there was no
+	// response.
 	HeardAt *time.Time `json:"heardAt,omitempty"`
-	// Ownership is the whole look at the VIP, with every source and node.
+	// Ownership holds the full state of the VIP, including every source and node.
 	Ownership *Ownership `json:"ownership,omitempty"`
 }
 
-// NewLook returns the events of a first look: one for each VIP, in the order of the document, with everything that was seen
-// of it.
+// NewLook returns an EventLook with the full initial state for each VIP, in document order.
 func NewLook(doc *Ownership) []OwnershipEvent {
 	events := make([]OwnershipEvent, 0, len(doc.VIPs))
 	for i, v := range doc.VIPs {
 		ownership := *doc
 		ownership.VIPs = doc.VIPs[i : i+1]
 		events = append(events, OwnershipEvent{
-			Meta: meta(KindEvent), At: doc.TakenAt, Type: EventLook, Context: doc.Context, VIP: v.Addr.String(),
+			Meta: newMeta(KindEvent), At: doc.TakenAt, Type: EventLook, Context: doc.Context, VIP: v.Addr.String(),
 			Verdict: string(v.Verdict), Owner: v.Owner, Owners: v.Owners, Reason: v.Reason, Ownership: &ownership,
 		})
 	}
 	return events
 }
 
-// NewChange returns the event of a change of the VIP at addr. Context is left to
-// the caller.
+// NewChange returns an EventChange for the VIP at addr. The caller must set Context.
 func NewChange(addr string, t vip.Change) OwnershipEvent {
 	e := NewSighted(t.At, addr, t.After)
-	e.Type, e.SinceSeconds = EventChange, since(t.Lasted)
-	e.PreviousVerdict, e.PreviousOwner, e.PreviousOwners = string(t.Before.Ownership), sole(t.Before), names(t.Before)
+	e.Type, e.SinceSeconds = EventChange, optionalSeconds(t.Lasted)
+	e.PreviousVerdict, e.PreviousOwner, e.PreviousOwners = string(t.Before.Ownership), soleOwner(t.Before), ownerNames(t.Before)
 	return e
 }
 
-// NewSighted returns the event of a VIP that a watch finds after the first look.
+// NewSighted returns an EventLook for a VIP that was discovered after the watch started.
 func NewSighted(at time.Time, addr string, v vip.Verdict) OwnershipEvent {
 	return OwnershipEvent{
-		Meta: meta(KindEvent), At: at, Type: EventLook, VIP: addr,
-		Verdict: string(v.Ownership), Owner: sole(v), Owners: names(v), Reason: v.Reason,
+		Meta: newMeta(KindEvent), At: at, Type: EventLook, VIP: addr,
+		Verdict: string(v.Ownership), Owner: soleOwner(v), Owners: ownerNames(v), Reason: v.Reason,
 	}
 }
 
-// NewNodeEvent returns an event of that type about a node. unseen is how long it has not answered, 0 if unknown.
-func NewNodeEvent(kind string, at time.Time, node string, unseen time.Duration) OwnershipEvent {
-	return OwnershipEvent{Meta: meta(KindEvent), At: at, Type: kind, Node: node, SinceSeconds: since(unseen)}
+// NewNodeEvent returns a node event of the given type. unreachableFor is the time without a response, or 0 if
+// unknown.
+func NewNodeEvent(kind string, at time.Time, node string, unreachableFor time.Duration) OwnershipEvent {
+	return OwnershipEvent{Meta: newMeta(KindEvent), At: at, Type: kind, Node: node, SinceSeconds: optionalSeconds(unreachableFor)}
 }
 
-// NewVIPEvent returns the event of a VIP that no longer answers, for the reason why, or that answers again if why is "".
-// heard is when it last answered before, zero if it never did.
-func NewVIPEvent(at time.Time, addr, why string, heard time.Time) OwnershipEvent {
-	e := OwnershipEvent{Meta: meta(KindEvent), At: at, Type: EventSilent, VIP: addr, Error: why}
-	if why == "" {
+// NewVIPEvent returns an EventSilent with the given reason, or an EventAnswers if reason is empty.
+// lastResponse is the time of the previous response, or zero if there was none.
+func NewVIPEvent(at time.Time, addr, reason string, lastResponse time.Time) OwnershipEvent {
+	e := OwnershipEvent{Meta: newMeta(KindEvent), At: at, Type: EventSilent, VIP: addr, Error: reason}
+	if reason == "" {
 		e.Type = EventAnswers
 	}
 	switch {
-	case heard.IsZero():
-	case why == "":
-		e.SinceSeconds = since(at.Sub(heard))
+	case lastResponse.IsZero():
+	case reason == "":
+		e.SinceSeconds = optionalSeconds(at.Sub(lastResponse))
 	default:
-		e.HeardAt = &heard
+		e.HeardAt = &lastResponse
 	}
 	return e
 }
 
-func sole(v vip.Verdict) string {
+func soleOwner(v vip.Verdict) string {
 	if v.Ownership == vip.Owned && len(v.Owners) == 1 {
 		return v.Owners[0]
 	}
 	return ""
 }
 
-// names returns a list that is never null in JSON.
-func names(v vip.Verdict) []string { return append([]string{}, v.Owners...) }
+// ownerNames returns a copy of the owners that is never null in JSON.
+func ownerNames(v vip.Verdict) []string { return append([]string{}, v.Owners...) }
 
-func since(d time.Duration) *float64 {
+func optionalSeconds(d time.Duration) *float64 {
 	if d <= 0 {
 		return nil
 	}

@@ -49,7 +49,7 @@ func NewEventTable(style Style, first *Ownership, wide bool) *EventTable {
 func (t *EventTable) Write(w io.Writer, e OwnershipEvent) error {
 	at, header := e.At.Local().Format(t.timeFormat), ""
 	if !t.hasHeader {
-		header = t.row(pad("TIME", len(at)), "VIP", "OWNER", "EVENT")
+		header = t.renderRow(pad("TIME", len(at)), "VIP", "OWNER", "EVENT")
 		t.hasHeader = true
 	}
 	message := cmp.Or(t.trackOwner(&e), e.message())
@@ -57,13 +57,13 @@ func (t *EventTable) Write(w io.Writer, e OwnershipEvent) error {
 	if current := t.tenures[e.VIP]; current.owner != "" && current.endedAt.IsZero() {
 		owner = current.owner // a probe result carries no owner
 	}
-	_, err := io.WriteString(w, header+t.row(at, cmp.Or(e.VIP, "-"), owner, message))
+	_, err := io.WriteString(w, header+t.renderRow(at, cmp.Or(e.VIP, "-"), owner, message))
 	return err
 }
 
-func (t *EventTable) row(at, addr, owner, message string) string {
+func (t *EventTable) renderRow(at, addr, owner, message string) string {
 	columns := text.Printable(at + "  " + pad(addr, t.vipWidth) + "  " + pad(owner, t.ownerWidth) + "  ")
-	return t.style.hanging(columns, text.Printable(message)) + "\n"
+	return t.style.renderWithPrefix(columns, text.Printable(message)) + "\n"
 }
 
 // trackOwner records the owner in an event. If the event completes a failover, which usually spans several events,
@@ -103,7 +103,7 @@ func (e *OwnershipEvent) Line() string {
 func (e *OwnershipEvent) message() string {
 	after, lastResponse := "", ""
 	if e.SinceSeconds != nil {
-		after = " after " + seconds(*e.SinceSeconds)
+		after = " after " + formatSeconds(*e.SinceSeconds)
 	}
 	if e.HeardAt != nil {
 		lastResponse = " (last response " + e.HeardAt.Local().Format(time.TimeOnly) + ")"
@@ -123,7 +123,7 @@ func (e *OwnershipEvent) message() string {
 		return fmt.Sprintf("%s (%s) left the control plane", e.Node, e.Address)
 	}
 	if e.Ownership != nil && len(e.Ownership.VIPs) == 1 {
-		return status(e.Ownership.VIPs[0])
+		return describeVIPStatus(e.Ownership.VIPs[0])
 	}
 	switch vip.Ownership(e.Verdict) {
 	case vip.Owned:

@@ -17,27 +17,27 @@ import (
 	"github.com/vipctl/vipctl/internal/util/wrap"
 )
 
-// Style is how tables look. The zero value is plain text.
+// Style controls the appearance of tables. The zero value is plain text.
 type Style struct {
-	// Color paints verdicts. The words alone carry the meaning.
+	// Color enables colored verdicts. The output is equally informative without color.
 	Color bool
-	// Width is how many columns the terminal has; 0 is no terminal, and nothing is wrapped.
+	// Width is the terminal width in columns. Zero disables wrapping.
 	Width int
 }
 
-// Grid is a table before it is text. Without a Header its rows are names and values. On a
-// terminal the cells of the last column are wrapped.
+// Grid is a table before layout. If Header is empty, the rows are name-value pairs. On a terminal, the cells
+// of the last column are wrapped.
 type Grid struct {
-	Title   string // a line above, "" for none
+	Title   string // optional line above the table
 	Header  []string
 	Rows    [][]string
-	Footer  []string   // lines below
-	Drawing [][]stroke // lines that keep their columns
+	Footer  []string   // lines below the table
+	Drawing [][]stroke // preformatted lines, which are never wrapped
 }
 
 func (g Grid) isEmpty() bool { return g.Title == "" && len(g.Rows)+len(g.Footer)+len(g.Drawing) == 0 }
 
-// without leaves out columns.
+// without returns a copy of g without the named columns.
 func (g Grid) without(names ...string) Grid {
 	keep := func(cells []string) (kept []string) {
 		for i, cell := range cells {
@@ -56,13 +56,13 @@ func (g Grid) without(names ...string) Grid {
 	return g
 }
 
-// stroke is a part of a drawn line. A Hue of "" is no color.
+// stroke is a segment of a preformatted line. An empty Hue means no color.
 type stroke struct {
 	Text string
 	Hue  lipgloss.Color
 }
 
-// WriteGrids prints the grids one below the other, with an empty line between.
+// WriteGrids prints the grids, separated by blank lines.
 func (s Style) WriteGrids(w io.Writer, grids []Grid) error {
 	var out bytes.Buffer
 	for _, g := range slices.DeleteFunc(slices.Clone(grids), Grid.isEmpty) {
@@ -70,28 +70,28 @@ func (s Style) WriteGrids(w io.Writer, grids []Grid) error {
 			out.WriteByte('\n')
 		}
 		if g.Title != "" {
-			fmt.Fprintln(&out, s.line(g.Title))
+			fmt.Fprintln(&out, s.renderLine(g.Title))
 		}
-		if err := s.table(&out, g); err != nil {
+		if err := s.writeTable(&out, g); err != nil {
 			return err
 		}
 		for _, line := range g.Drawing {
 			var drawn strings.Builder
 			for _, part := range line {
-				drawn.WriteString(s.brush(part.Hue, text.Printable(part.Text)))
+				drawn.WriteString(s.colorize(part.Hue, text.Printable(part.Text)))
 			}
 			fmt.Fprintln(&out, strings.TrimRight(drawn.String(), " "))
 		}
 		for _, line := range g.Footer {
-			fmt.Fprintln(&out, s.line(line))
+			fmt.Fprintln(&out, s.renderLine(line))
 		}
 	}
 	_, err := w.Write(out.Bytes())
 	return err
 }
 
-// table lays out header and rows in columns two spaces apart, without spaces at the end.
-func (s Style) table(out io.Writer, g Grid) error {
+// writeTable aligns the header and rows in columns that are two spaces apart, without trailing spaces.
+func (s Style) writeTable(out io.Writer, g Grid) error {
 	if len(g.Rows) == 0 {
 		return nil
 	}
@@ -107,7 +107,7 @@ func (s Style) table(out io.Writer, g Grid) error {
 	if len(g.Header) > 0 {
 		table.Header(g.Header)
 	}
-	left := s.Width // for the last column
+	left := s.Width // the width that remains for the last column
 	for c := range len(g.Rows[0]) - 1 {
 		widest := 0
 		for _, row := range append([][]string{g.Header}, g.Rows...) {
@@ -125,7 +125,7 @@ func (s Style) table(out io.Writer, g Grid) error {
 				cells[c] = wrap.Text(cells[c], max(left, 1), 0)
 			}
 			if s.Color {
-				cells[c] = s.paint(cells[c])
+				cells[c] = s.colorVerdict(cells[c])
 			}
 		}
 		if err := table.Append(cells); err != nil {
@@ -136,14 +136,14 @@ func (s Style) table(out io.Writer, g Grid) error {
 		return err
 	}
 	for line := range strings.Lines(printed.String()) {
-		line = strings.ReplaceAll(line, " \x1b[0m", " ") // the table ends the color again after the padding
+		line = strings.ReplaceAll(line, " \x1b[0m", " ") // tablewriter resets the color a second time after the padding
 		fmt.Fprintln(out, strings.TrimRight(line, " \n"))
 	}
 	return nil
 }
 
-// hues are the words that are colored at the beginning of a cell.
-var hues = map[string]lipgloss.Color{
+// verdictColors maps the words that are highlighted at the start of a cell to ANSI colors.
+var verdictColors = map[string]lipgloss.Color{
 	"ok": "2", "pass": "2", "healthy": "2",
 	"warn": "3", "unknown": "3", "skip": "3", "degraded": "3", "disputed": "3", "inconclusive": "3", "interrupted": "3", "refused": "3",
 	"FAIL": "1", "DOWN": "1", "fail": "1", "noQuorum": "1", "unhealthy": "1", "notWhole": "1", "splitBrain": "1", "objectiveMissed": "1",
@@ -152,17 +152,17 @@ var hues = map[string]lipgloss.Color{
 	"Down": "1", "Split": "1", "Unhealthy": "1", "Unreachable": "1", "No quorum": "1",
 }
 
-// paint colors the first word of a cell if it is a verdict.
-func (s Style) paint(cell string) string {
+// colorVerdict colors the cell if it is a verdict, or else its first word if that word is a verdict.
+func (s Style) colorVerdict(cell string) string {
 	word, _, _ := strings.Cut(cell, " ")
-	if _, isVerdict := hues[cell]; isVerdict {
+	if _, isVerdict := verdictColors[cell]; isVerdict {
 		word = cell
 	}
-	return s.brush(hues[strings.TrimSuffix(word, ":")], word) + cell[len(word):]
+	return s.colorize(verdictColors[strings.TrimSuffix(word, ":")], word) + cell[len(word):]
 }
 
-// brush colors a text, in the terminal's own colors.
-func (s Style) brush(hue lipgloss.Color, text string) string {
+// colorize renders text in a color of the terminal's ANSI palette.
+func (s Style) colorize(hue lipgloss.Color, text string) string {
 	if !s.Color || hue == "" {
 		return text
 	}
@@ -171,17 +171,17 @@ func (s Style) brush(hue lipgloss.Color, text string) string {
 	return brush.NewStyle().Foreground(hue).Render(text)
 }
 
-// line renders a title or footer line, and colors a leading severity.
-func (s Style) line(line string) string {
+// renderLine renders a title or footer line, and colors a leading severity.
+func (s Style) renderLine(line string) string {
 	line = wrapSentence(text.Printable(line), s.Width)
 	if severityLabel().MatchString(line) {
-		return s.paint(line)
+		return s.colorVerdict(line)
 	}
 	return line
 }
 
-// hanging renders a message after a prefix, and aligns the wrapped lines with the start of the message.
-func (s Style) hanging(prefix, message string) string {
+// renderWithPrefix renders a message after a prefix, and aligns the wrapped lines with the start of the message.
+func (s Style) renderWithPrefix(prefix, message string) string {
 	return prefix + wrap.Text(message, s.Width, lipgloss.Width(prefix))
 }
 

@@ -13,81 +13,82 @@ import (
 //go:embed drill.html
 var drillPage string
 
-// page is a complete HTML document: it loads nothing else, and needs no JavaScript.
-var page = sync.OnceValue(func() *template.Template {
-	return template.Must(template.New("drill").Funcs(pageWords).Parse(drillPage))
+// pageTemplate returns the template of a self-contained HTML page, which needs no external resources or
+// JavaScript.
+var pageTemplate = sync.OnceValue(func() *template.Template {
+	return template.Must(template.New("drill").Funcs(pageFuncs).Parse(drillPage))
 })
 
-var pageWords = template.FuncMap{
-	"sentence":  Drill.sentence,
-	"headline":  (*DrillReport).headline,
-	"wrong":     Drill.wrong,
-	"notes":     Drill.notes,
-	"cluster":   Drill.cluster,
-	"clients":   Drill.clients,
-	"results":   (*DrillReport).results,
-	"heading":   (*DrillReport).heading,
-	"phase":     phaseTitle,
-	"timestamp": timestamp,
-	"touched":   Drill.touched,
-	"lower":     strings.ToLower,
-	"span":      span,
-	"short":     (*Outage).short,
-	"timelines": newDrawings,
-	"rounds":    newRoundsDrawing,
-	"top":       func(lane int) int { return lane*laneHeight + 5 },
-	"minus":     func(a, b float64) float64 { return a - b },
-	"plus":      func(a, b int) int { return a + b },
+var pageFuncs = template.FuncMap{
+	"describeFailover": Drill.describeFailover,
+	"headline":         (*DrillReport).headline,
+	"failureMessages":  Drill.failureMessages,
+	"notes":            Drill.notes,
+	"cluster":          Drill.clusterGrid,
+	"clients":          Drill.clientGrid,
+	"results":          (*DrillReport).resultGrid,
+	"heading":          (*DrillReport).heading,
+	"phase":            phaseTitle,
+	"timestamp":        formatTimestamp,
+	"faultInjected":    Drill.faultInjected,
+	"lower":            strings.ToLower,
+	"prediction":       formatPrediction,
+	"short":            (*Outage).formatShort,
+	"timelines":        newDrawings,
+	"rounds":           newRoundsDrawing,
+	"top":              func(lane int) int { return lane*laneHeight + 5 },
+	"minus":            func(a, b float64) float64 { return a - b },
+	"plus":             func(a, b int) int { return a + b },
 }
 
 func writeHTML(_ Style, w io.Writer, doc any) error {
 	var out strings.Builder
-	if err := page().Execute(&out, doc); err != nil {
+	if err := pageTemplate().Execute(&out, doc); err != nil {
 		return err
 	}
 	return writePrintable(w, out.String())
 }
 
-// The drawing's sizes, in the units of its view box.
+// Dimensions of a drawing, in SVG viewBox units.
 const (
-	drawnWidth = 1000
-	drawnNames = 150 // for the names of lanes
-	laneHeight = 30
+	drawingWidth   = 1000
+	laneLabelWidth = 150 // the width reserved for lane names
+	laneHeight     = 30
 )
 
-// drawing is a time line as the page draws it.
+// drawing is the SVG layout of a timeline.
 type drawing struct {
 	timeline
-	Events []mark
+	Events []marker
 	Height int
 }
 
-// mark stands for the phases that happened around X, by their numbers in the table below.
-type mark struct {
+// marker labels the phases that occurred near position X with their row numbers in the phase table.
+type marker struct {
 	X           float64
 	First, Last int
 }
 
-// Label is the phases' numbers.
-func (m mark) Label() string {
+// Label returns the number of the phase, or the range of numbers.
+func (m marker) Label() string {
 	if m.First == m.Last {
 		return fmt.Sprint(m.First)
 	}
 	return fmt.Sprintf("%d-%d", m.First, m.Last)
 }
 
-// end is where the label ends.
-func (m mark) end() float64 { return m.X + 9*float64(len(m.Label())) }
+// end returns the x coordinate of the end of the label.
+func (m marker) end() float64 { return m.X + 9*float64(len(m.Label())) }
 
-// newDrawings draws the failover, and if more happened after that, the whole drill as well: the failover is too short to be
-// seen in that.
+// newDrawings returns a drawing of the failover. If the drill has later events, a second drawing covers the
+// whole drill, at a scale on which the failover may be too short to see.
 func newDrawings(d Drill) []*drawing {
-	if !d.touched() {
+	if !d.faultInjected() {
 		return nil
 	}
 	all := []*drawing{newDrawing(d, d.timeline())}
-	if last := d.last(); last > all[0].To {
-		all = append(all, newDrawing(d, d.timelineTo(last, d.owners())))
+	if last := d.lastEventTime(); last > all[0].To {
+		all = append(all, newDrawing(d, d.timelineTo(last, d.ownerSegments())))
 	}
 	return all
 }
@@ -99,22 +100,22 @@ func newDrawing(d Drill, line timeline) *drawing {
 		if n := len(t.Events); n > 0 && x < t.Events[n-1].end() {
 			t.Events[n-1].Last = i + 1
 		} else if p.AtSeconds <= t.To {
-			t.Events = append(t.Events, mark{x, i + 1, i + 1})
+			t.Events = append(t.Events, marker{x, i + 1, i + 1})
 		}
 	}
 	t.Height = laneHeight*(len(t.Lanes)+2) + 10
 	return t
 }
 
-// X is where an instant lies.
+// X returns the x coordinate of a time relative to the fault.
 func (d *drawing) X(at float64) float64 {
-	return drawnNames + math.Round((at-d.From)/(d.To-d.From)*(drawnWidth-drawnNames-20)*10)/10
+	return laneLabelWidth + math.Round((at-d.From)/(d.To-d.From)*(drawingWidth-laneLabelWidth-20)*10)/10
 }
 
-// Width is that of a stretch, at least a line.
-func (d *drawing) Width(s stretch) float64 { return max(2, d.X(s.To)-d.X(s.From)) }
+// Width returns the width of a segment. The minimum of 2 units keeps short segments visible.
+func (d *drawing) Width(s segment) float64 { return max(2, d.X(s.To)-d.X(s.From)) }
 
-// Ticks are whole times to write below, five or so.
+// Ticks returns about five evenly spaced round times to label the axis with.
 func (d *drawing) Ticks() (ticks []float64) {
 	unit := math.Pow10(int(math.Floor(math.Log10((d.To - d.From) / 8))))
 	step := unit
@@ -124,12 +125,12 @@ func (d *drawing) Ticks() (ticks []float64) {
 		}
 	}
 	for n := math.Ceil(d.From / step); n*step <= d.To; n++ {
-		ticks = append(ticks, math.Round(n*step*1000)/1000+0) // and no -0
+		ticks = append(ticks, math.Round(n*step*1000)/1000+0) // avoid printing -0
 	}
 	return ticks
 }
 
-// roundsDrawing has the outages of several drills side by side.
+// roundsDrawing is a bar chart of the outages of several drills.
 type roundsDrawing struct {
 	Drills  []Drill
 	Longest float64
@@ -138,7 +139,7 @@ type roundsDrawing struct {
 func newRoundsDrawing(r *DrillReport) *roundsDrawing {
 	d := &roundsDrawing{}
 	for _, drill := range r.Drills {
-		if drill.Outage.measured() {
+		if drill.Outage.isMeasured() {
 			d.Drills = append(d.Drills, drill)
 			d.Longest = max(d.Longest, *drill.Outage.UpperSeconds, drill.Predicted.UpperSeconds, drill.ObjectiveSeconds)
 		}
@@ -149,10 +150,10 @@ func newRoundsDrawing(r *DrillReport) *roundsDrawing {
 	return d
 }
 
-// X is where a length ends.
+// X returns the x coordinate at which a bar of the given duration ends.
 func (d *roundsDrawing) X(seconds float64) float64 {
-	return drawnNames + math.Round(seconds/d.Longest*(drawnWidth-drawnNames-90)*10)/10
+	return laneLabelWidth + math.Round(seconds/d.Longest*(drawingWidth-laneLabelWidth-90)*10)/10
 }
 
-// Height is that of all rows.
+// Height returns the total height of the chart.
 func (d *roundsDrawing) Height() int { return len(d.Drills)*laneHeight + 10 }

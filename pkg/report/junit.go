@@ -16,17 +16,17 @@ import (
 	"github.com/vipctl/vipctl/pkg/checks"
 )
 
-// Tested is a document that reads as the results of tests.
+// Tested is a document that can be written as JUnit test results.
 type Tested interface {
 	Suites() []junit.Testsuite
 }
 
 func writeJUnit(_ Style, w io.Writer, doc any) error {
-	tested, _ := doc.(Tested) // or the document has no such format
+	tested, _ := doc.(Tested) // lookupFormat has checked the type
 	all := junit.Testsuites{Name: "vipctl"}
 	for i, suite := range tested.Suites() {
 		suite.ID = i
-		for k := range suite.Testcases { // readers refuse an empty time
+		for k := range suite.Testcases { // JUnit parsers reject an empty time
 			suite.Testcases[k].Time = cmp.Or(suite.Testcases[k].Time, noTime)
 		}
 		suite.Time = cmp.Or(suite.Time, noTime)
@@ -41,8 +41,8 @@ func writeJUnit(_ Style, w io.Writer, doc any) error {
 
 const noTime = "0.000"
 
-// Suites has a suite for each category, and a case for each check. A check that found a cause fails. One that only fails
-// because of another problem is skipped, and names that.
+// Suites returns a suite for each category, with a test case for each check. A check that found a root cause
+// fails. A check that fails only because of another problem is skipped, with a reference to that problem.
 func (d *DoctorReport) Suites() (suites []junit.Testsuite) {
 	for _, r := range d.results {
 		i := slices.IndexFunc(suites, func(s junit.Testsuite) bool { return s.Name == string(r.Category) })
@@ -85,8 +85,9 @@ func (d *DoctorReport) testcase(r checks.Result) junit.Testcase {
 	return t
 }
 
-// Suites has a case for each drill. It fails if the drill took too long or the cluster has not recovered, and is an error
-// if the drill is inconclusive.
+// Suites returns one suite with a test case for each drill. A case fails on a missed objective, a split
+// brain, or a run that was stopped or did not recover. Other results that do not pass, such as inconclusive,
+// are errors.
 func (r *DrillReport) Suites() []junit.Testsuite {
 	suite := junit.Testsuite{Name: "failover of " + r.VIP}
 	class := "vipctl.failover-test"
@@ -94,15 +95,15 @@ func (r *DrillReport) Suites() []junit.Testsuite {
 		class = "vipctl.roll"
 	}
 	suite.SetTimestamp(r.StartedAt)
-	gone := 0.0
+	downtime := 0.0
 	for _, d := range r.Drills {
-		t := junit.Testcase{Name: fmt.Sprintf("%s, round %d", d.Mode, d.Round), Classname: class, SystemOut: &junit.Output{Data: text.PrintableLines(append([]string{d.sentence()}, d.remarks("")...))}}
+		t := junit.Testcase{Name: fmt.Sprintf("%s, round %d", d.Mode, d.Round), Classname: class, SystemOut: &junit.Output{Data: text.PrintableLines(append([]string{d.describeFailover()}, d.remarks("")...))}}
 		if r.Roll != nil {
 			t.Name = d.Target
 		}
 		if d.Outage != nil && d.Outage.Seconds != nil {
 			t.Time = fmt.Sprintf("%.3f", *d.Outage.Seconds)
-			gone += *d.Outage.Seconds
+			downtime += *d.Outage.Seconds
 		}
 		found := &junit.Result{Message: strings.Join(d.remarks(""), "; "), Type: string(d.Result)}
 		switch {
@@ -116,7 +117,7 @@ func (r *DrillReport) Suites() []junit.Testsuite {
 		}
 		suite.AddTestcase(t)
 	}
-	suite.Time = fmt.Sprintf("%.3f", gone)
+	suite.Time = fmt.Sprintf("%.3f", downtime)
 	if r.Error != "" {
 		suite.AddTestcase(junit.Testcase{Name: "the run completes", Classname: class, Error: &junit.Result{Message: r.Error, Data: text.Printable(r.Hint)}})
 	}
@@ -125,8 +126,8 @@ func (r *DrillReport) Suites() []junit.Testsuite {
 
 func isEmpty(s string) bool { return s == "" }
 
-// Suites has those of each context, with its name before theirs, and an error for one that
-// could not be asked.
+// Suites returns the suites of every context, prefixed with the context name. A context that could not be
+// queried gets a suite with one error.
 func (l *List[D]) Suites() (all []junit.Testsuite) {
 	for _, i := range l.Items {
 		if i.Failure != nil {

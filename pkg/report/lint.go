@@ -11,21 +11,21 @@ import (
 	"github.com/vipctl/vipctl/pkg/lint"
 )
 
-// LintReport is what is wrong with configuration files.
+// LintReport holds the lint findings for a set of configuration files.
 type LintReport struct {
 	Meta
 	Findings []lint.Finding `json:"findings"`
-	// Files are those that were judged, VIPs what they configure.
+	// Files lists the files that were checked. VIPs lists the VIPs that those files configure.
 	Files []string `json:"files"`
 	VIPs  []string `json:"vips"`
-	// Explain returns what the documentation says of a rule, in Markdown. Only SARIF has it; nil leaves it out.
+	// Explain returns the documentation of a rule in Markdown. It is optional and used only for SARIF output.
 	Explain func(rule string) string `json:"-"`
 }
 
-// NewLint returns the document on what was found.
+// NewLint returns the LintReport for a lint result.
 func NewLint(r *lint.Result) *LintReport {
 	return &LintReport{
-		Meta: meta(KindLint), Findings: append([]lint.Finding{}, r.Findings...),
+		Meta: newMeta(KindLint), Findings: append([]lint.Finding{}, r.Findings...),
 		Files: append([]string{}, r.Judged...), VIPs: append([]string{}, r.VIPs...),
 	}
 }
@@ -40,7 +40,7 @@ func (l *LintReport) Grids(bool) (grids []Grid) {
 	positions := make(map[lint.Finding][]string)
 	for _, f := range l.Findings {
 		key := withoutPosition(f)
-		positions[key] = append(positions[key], position(f))
+		positions[key] = append(positions[key], formatPosition(f))
 	}
 	for _, f := range l.Findings {
 		key := withoutPosition(f)
@@ -54,7 +54,7 @@ func (l *LintReport) Grids(bool) (grids []Grid) {
 
 // findingGrid shows a finding, its fix, and the other positions at which it occurs.
 func findingGrid(f lint.Finding, others []string) Grid {
-	g := Grid{Title: fmt.Sprintf("%s: %s: %s [%s]", position(f), f.Severity, f.What, f.ID)}
+	g := Grid{Title: fmt.Sprintf("%s: %s: %s [%s]", formatPosition(f), f.Severity, f.What, f.ID)}
 	fix := fixLines(f.Fix())
 	if len(fix) == 1 {
 		g.Footer = []string{"  " + fix[0]}
@@ -110,9 +110,9 @@ func (l *LintReport) summary() string {
 	return fmt.Sprintf("%s found in %s.", text.List(found), scope)
 }
 
-// position formats the place of a finding as FILE:LINE:COLUMN. A file name that starts with "::" is prefixed with "./",
+// formatPosition formats the place of a finding as FILE:LINE:COLUMN. A file name that starts with "::" is prefixed with "./",
 // because GitHub Actions treats a line that starts with "::" as a workflow command.
-func position(f lint.Finding) string {
+func formatPosition(f lint.Finding) string {
 	file := f.File
 	if strings.HasPrefix(strings.TrimSpace(file), "::") {
 		file = "./" + file
@@ -120,8 +120,8 @@ func position(f lint.Finding) string {
 	return fmt.Sprintf("%s:%d:%d", file, f.Line, f.Column)
 }
 
-// Suites has a suite for each file and each patch with findings, and a case for each rule. Warnings and notes pass, and
-// are the output of the case.
+// Suites returns a suite for each checked file and each patch with findings, with a test case for each rule.
+// Warnings and notes do not fail a case, and appear in its output.
 func (l *LintReport) Suites() (suites []junit.Testsuite) {
 	files := slices.Clone(l.Files)
 	for _, f := range l.Findings {
@@ -141,7 +141,7 @@ func (l *LintReport) testcase(file string, rule lint.Rule) junit.Testcase {
 	t := junit.Testcase{Name: rule.ID + ": " + rule.Title, Classname: "vipctl.lint." + rule.ID}
 	var failures, others []string
 	for _, f := range l.Findings {
-		line := fmt.Sprintf("%s: %s: %s", position(f), f.Severity, f.What)
+		line := fmt.Sprintf("%s: %s: %s", formatPosition(f), f.Severity, f.What)
 		switch {
 		case f.File != file || f.ID != rule.ID:
 		case f.Severity == lint.Error:

@@ -8,19 +8,19 @@ import (
 	"github.com/vipctl/vipctl/internal/util/text"
 )
 
-// writeMarkdown prints a document's tables as those of GitHub and GitLab.
+// writeMarkdown prints the tables of a document as GitHub Flavored Markdown.
 func writeMarkdown(_ Style, w io.Writer, doc any) error {
-	shown, _ := doc.(Tabular) // or the document has no such format
+	shown, _ := doc.(Tabular) // lookupFormat has checked the type
 	var out strings.Builder
 	grids := shown.Grids(true)
-	last := len(grids) - 1 // a terminal has the answer at its end, a ticket first
+	last := len(grids) - 1 // move the result, which a terminal shows last, to the top
 	for _, g := range slices.Concat(grids[last:], grids[:last]) {
 		if g.Title != "" {
-			out.WriteString("### " + markdown(g.Title) + "\n\n")
+			out.WriteString("### " + escapeMarkdown(g.Title) + "\n\n")
 		}
 		if len(g.Rows) > 0 {
 			head := g.Header
-			if head == nil { // a table must have one
+			if head == nil { // Markdown tables require a header row
 				head = make([]string, len(g.Rows[0]))
 			}
 			out.WriteString(markdownRow(head) + "|" + strings.Repeat("---|", len(head)) + "\n")
@@ -38,7 +38,7 @@ func writeMarkdown(_ Style, w io.Writer, doc any) error {
 			if strings.HasPrefix(line, "$ ") { // an indented code block needs no escaping
 				out.WriteString("    " + text.Printable(line) + "\n\n")
 			} else if line != "" {
-				out.WriteString(markdown(line) + "\n\n")
+				out.WriteString(escapeMarkdown(line) + "\n\n")
 			}
 		}
 	}
@@ -48,12 +48,12 @@ func writeMarkdown(_ Style, w io.Writer, doc any) error {
 func markdownRow(cells []string) string {
 	row := "|"
 	for _, c := range cells {
-		row += " " + markdown(c) + " |"
+		row += " " + escapeMarkdown(c) + " |"
 	}
 	return row + "\n"
 }
 
-// markdown keeps Markdown from taking a text for more than a text.
-func markdown(text string) string {
+// escapeMarkdown escapes the characters in text that Markdown would interpret as markup.
+func escapeMarkdown(text string) string {
 	return strings.NewReplacer(`\`, `\\`, "|", `\|`, "*", `\*`, "_", `\_`, "`", "\\`", "<", "&lt;", "[", `\[`, "\n", " ").Replace(text)
 }

@@ -10,63 +10,72 @@ import (
 	"github.com/vipctl/vipctl/internal/util/text"
 )
 
-// MonitorEvent is a line of vipctl monitor.
+// MonitorEvent is an event printed by vipctl monitor.
 type MonitorEvent struct {
 	Meta
 	monitor.Event
 
-	oneOfSeveral bool
+	showContext bool
 }
 
-// NewMonitorEvent returns the document of an event. If several contexts are watched, its line names the one that it is
-// about.
+// NewMonitorEvent returns the document for an event. If severalContexts is set, Line includes the context
+// name.
 func NewMonitorEvent(e monitor.Event, severalContexts bool) MonitorEvent {
-	return MonitorEvent{meta(KindMonitorEvent), e, severalContexts}
+	return MonitorEvent{newMeta(KindMonitorEvent), e, severalContexts}
 }
 
 // Line formats the event as a log line, without a newline. The timestamp is the time at which the
 // event was recorded, so that lines appear in order.
 func (e *MonitorEvent) Line() string {
 	line := e.At.Local().Format(time.DateTime) + "  "
-	if e.oneOfSeveral && e.Context != "" {
+	if e.showContext && e.Context != "" {
 		line += e.Context + "  "
 	}
 	return line + e.LogMessage()
 }
 
-// MonitorReport is what a monitor has recorded of each VIP over a length of time.
+// MonitorReport summarizes the monitor records of each VIP for a period.
 type MonitorReport struct {
 	Meta
 	From time.Time `json:"from"`
 	To   time.Time `json:"to"`
-	// VIPs are those that were watched in that time.
+	// VIPs lists the VIPs that were monitored during the period.
 	VIPs []WatchedVIP `json:"vips"`
 }
 
-// WatchedVIP is the record of one VIP.
+// WatchedVIP summarizes the monitor records of one VIP.
 type WatchedVIP struct {
 	VIP     string `json:"vip"`
 	Context string `json:"context,omitempty"`
-	// Availability is the part of the watched time in which the VIP answered, from 0 to 1; absent if nobody watched.
+	// Availability is the fraction of the monitored time in which the VIP was reachable, from 0 to 1. It is
+	// omitted if the VIP was not monitored.
 	Availability *float64 `json:"availability,omitempty"`
-	// WatchedSeconds is how long somebody watched, and GoneSeconds how much of that time the VIP did not answer.
+	// WatchedSeconds is the monitored time. GoneSeconds is the downtime within that time.
 	WatchedSeconds float64 `json:"watchedSeconds"`
 	GoneSeconds    float64 `json:"goneSeconds"`
-	// Outages are the oldest first.
+	// Outages lists the outages, oldest first.
 	Outages []monitor.Event `json:"outages"`
-	// Losses are the times in which some connections were lost, and others were answered.
+	// Losses lists the periods in which only some connections failed.
 	Losses []monitor.Event `json:"losses,omitempty"`
 
 	record monitor.Record
 }
 
-// NewMonitorReport returns the document on what was recorded between two times.
+// NewMonitorReport returns the MonitorReport for the records between from and to.
 func NewMonitorReport(records []monitor.Record, from, to time.Time) *MonitorReport {
-	doc := &MonitorReport{Meta: meta(KindMonitorReport), From: from, To: to, VIPs: []WatchedVIP{}}
+	doc := &MonitorReport{Meta: newMeta(KindMonitorReport), From: from, To: to, VIPs: []WatchedVIP{}}
 	for _, r := range records {
-		v := WatchedVIP{VIP: r.VIP, Context: r.Context, WatchedSeconds: r.Watched.Seconds(), GoneSeconds: r.Gone.Seconds(), Outages: append([]monitor.Event{}, r.Outages...), Losses: r.Losses, record: r}
-		if part, ok := r.Availability(); ok {
-			v.Availability = &part
+		v := WatchedVIP{
+			VIP:            r.VIP,
+			Context:        r.Context,
+			WatchedSeconds: r.Watched.Seconds(),
+			GoneSeconds:    r.Gone.Seconds(),
+			Outages:        append([]monitor.Event{}, r.Outages...),
+			Losses:         r.Losses,
+			record:         r,
+		}
+		if availability, ok := r.Availability(); ok {
+			v.Availability = &availability
 		}
 		doc.VIPs = append(doc.VIPs, v)
 	}
@@ -100,7 +109,7 @@ func (m *MonitorReport) summaryRow(v WatchedVIP) []string {
 	if e, ok := v.record.Longest(); ok {
 		longest = e.LengthBy(m.To)
 	}
-	downtime := seconds(v.GoneSeconds)
+	downtime := formatSeconds(v.GoneSeconds)
 	hasNoUpperBound := func(e monitor.Event) bool { return e.Seconds != nil && e.UpperSeconds == nil }
 	if slices.ContainsFunc(v.Outages, hasNoUpperBound) {
 		downtime = "at least " + downtime

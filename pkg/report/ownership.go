@@ -22,24 +22,24 @@ const (
 func (o *Ownership) Grids(wide bool) []Grid {
 	vips := Grid{Header: []string{"VIP", "OWNER", "INTERFACE", "STATUS"}}
 	for _, v := range o.VIPs {
-		vips.Rows = append(vips.Rows, []string{v.Addr.String(), strings.Join(v.Owners, ","), v.Link, status(v)})
+		vips.Rows = append(vips.Rows, []string{v.Addr.String(), strings.Join(v.Owners, ","), v.Link, describeVIPStatus(v)})
 	}
 	if len(o.VIPs) == 0 {
 		vips.Title = noVIPFound
 	}
-	grids := append([]Grid{vips, o.nodes(wide)}, problems(o.Problems)...)
+	grids := append([]Grid{vips, o.nodeGrid(wide)}, problemGrids(o.Problems)...)
 	for _, v := range o.VIPs {
 		if v.Election != nil {
-			grids = append(grids, election(v, wide))
+			grids = append(grids, electionGrid(v, wide))
 		}
 	}
 	if wide {
-		grids = append(grids, o.sources())
+		grids = append(grids, o.sourceGrid())
 	}
 	return grids
 }
 
-func (o *Ownership) nodes(wide bool) Grid {
+func (o *Ownership) nodeGrid(wide bool) Grid {
 	g := Grid{Header: []string{"NODE", "ADDRESS", "OWNS VIP", "VERSION", "STAGE", "READ VIA", "STATUS"}}
 	for _, n := range o.Nodes {
 		owns := "no"
@@ -73,8 +73,8 @@ func (n Node) status() string {
 	}
 }
 
-// status summarizes the state of a VIP.
-func status(v checks.VIP) string {
+// describeVIPStatus summarizes the state of a VIP.
+func describeVIPStatus(v checks.VIP) string {
 	unreachable := v.Reachable != nil && !*v.Reachable
 	found := func(kind vip.Trouble) bool {
 		return slices.ContainsFunc(v.Findings, func(f checks.VIPFinding) bool { return f.Kind == kind })
@@ -118,8 +118,8 @@ func unknownStatus(v checks.VIP) string {
 	}
 }
 
-// sources renders a row for each response of each source.
-func (o *Ownership) sources() Grid {
+// sourceGrid renders a row for each response of each source.
+func (o *Ownership) sourceGrid() Grid {
 	g := Grid{Header: []string{"VIP", "SOURCE", "FROM", "OWNER", "BY", "ERROR"}}
 	for _, v := range o.VIPs {
 		for _, w := range v.Witnesses {
@@ -136,15 +136,15 @@ func (o *Ownership) sources() Grid {
 	return g
 }
 
-// election renders the next owner, the election queue, and the expected downtime after a crash.
-func election(v checks.VIP, wide bool) Grid {
+// electionGrid renders the next owner, the election queue, and the expected downtime after a crash.
+func electionGrid(v checks.VIP, wide bool) Grid {
 	e := v.Election
 	g := Grid{Header: []string{"#", "HOST", "ROLE", "LEASE LEFT", "NOTE"}}
 	successor := "no node is next in line"
 	for _, c := range e.Candidates {
 		remaining, role := "", c.Role
 		if c.RemainingSeconds != nil {
-			remaining = seconds(*c.RemainingSeconds) + " of " + seconds(*c.TTLSeconds)
+			remaining = formatSeconds(*c.RemainingSeconds) + " of " + formatSeconds(*c.TTLSeconds)
 		}
 		if c.Ghost {
 			role = "stale"
@@ -159,7 +159,7 @@ func election(v checks.VIP, wide bool) Grid {
 	}
 	g.Title = fmt.Sprintf("Election for %s: %s", v.Addr, successor)
 	if p := e.Predicted; p != nil {
-		g.Footer = append(g.Footer, fmt.Sprintf("Expected downtime if %s crashes now: %s", e.Candidates[0].Hostname, span(p.Now)), "  "+p.Now.Basis)
+		g.Footer = append(g.Footer, fmt.Sprintf("Expected downtime if %s crashes now: %s", e.Candidates[0].Hostname, formatPrediction(p.Now)), "  "+p.Now.Basis)
 	}
 	g.Footer = append(g.Footer, e.Notes...)
 	for _, a := range e.Asked {

@@ -10,40 +10,42 @@ import (
 	"github.com/vipctl/vipctl/pkg/checks"
 )
 
-// Permission says whether an action on one node is safe now.
+// Permission reports whether an action on one node is currently safe.
 type Permission struct {
 	Look
 	checks.Permission
-	// Causes are why etcd would not survive it; missing if it would, and in a list.
+	// Causes lists the etcd problems found when the action is not allowed. It is omitted for the items of a
+	// PermissionList.
 	Causes []checks.Problem `json:"causes,omitempty"`
-	// Blocking are the pod disruption budgets for which a drain would wait now, as namespace/name.
+	// Blocking lists the PodDisruptionBudgets that would currently block a drain, as namespace/name.
 	Blocking []string `json:"blocking,omitempty"`
 }
 
-// PermissionList is the same for every control-plane node, in the order in which to do them.
+// PermissionList holds a Permission for every control plane node, in the recommended order.
 type PermissionList struct {
 	Meta
 	Items []Permission `json:"items"`
-	// Causes are why etcd would not survive any of them; missing if it would.
+	// Causes lists the etcd problems found when the action is not allowed for some node.
 	Causes []checks.Problem `json:"causes,omitempty"`
 }
 
-// Permissions is a Permission if one node was asked about, else a PermissionList.
+// Permissions is the result of can-i. It is encoded as a Permission if one node was specified, and as a
+// PermissionList otherwise.
 type Permissions struct {
 	Items    []checks.Permission
-	Blocking map[string][]string // by the node's name
+	Blocking map[string][]string // blocking PodDisruptionBudgets by node name
 
-	look   Look
-	one    bool
-	causes []checks.Problem // why etcd would not survive it
+	header     Look
+	singleNode bool
+	causes     []checks.Problem // etcd problems, if the action is not allowed
 }
 
-// NewPermissions asks about one node, or about all if none is named. If the node does not exist, the error is a
-// *checks.UnknownNameError.
+// NewPermissions evaluates the action for one node, or for all nodes if none is given. If the node does not
+// exist, the error is a *checks.UnknownNameError.
 func NewPermissions(a *checks.Assessment, action checks.Action, node ...string) (*Permissions, error) {
-	doc := &Permissions{look: look(KindPermission, a), one: len(node) > 0}
+	doc := &Permissions{header: newSnapshotHeader(KindPermission, a), singleNode: len(node) > 0}
 	var err error
-	if doc.one {
+	if doc.singleNode {
 		doc.Items = make([]checks.Permission, 1)
 		doc.Items[0], err = a.CanI(action, node[0])
 	} else {
@@ -55,20 +57,20 @@ func NewPermissions(a *checks.Assessment, action checks.Action, node ...string) 
 	return doc, err
 }
 
-// MarshalJSON writes whichever of the two it is.
+// MarshalJSON encodes p as a Permission or a PermissionList.
 func (p *Permissions) MarshalJSON() ([]byte, error) {
 	items := []Permission{}
 	for _, permission := range p.Items {
-		items = append(items, Permission{Look: p.look, Permission: permission, Blocking: p.Blocking[permission.Node]})
+		items = append(items, Permission{Look: p.header, Permission: permission, Blocking: p.Blocking[permission.Node]})
 	}
-	if p.one {
+	if p.singleNode {
 		items[0].Causes = p.causes
 		return json.Marshal(items[0])
 	}
-	return json.Marshal(PermissionList{meta(KindPermission + "List"), items, p.causes})
+	return json.Marshal(PermissionList{newMeta(KindPermission + "List"), items, p.causes})
 }
 
-// Names are the nodes' addresses.
+// Names returns the node addresses, for -o name.
 func (p *Permissions) Names() (names []string) {
 	for _, permission := range p.Items {
 		names = append(names, permission.Address)
@@ -79,14 +81,14 @@ func (p *Permissions) Names() (names []string) {
 // Grids renders the answer and its blockers for one node, or a table for all nodes.
 func (p *Permissions) Grids(bool) []Grid {
 	var g, advice Grid
-	if p.one {
+	if p.singleNode {
 		g = answerGrid(p.Items[0])
-		g.Footer = append(g.Footer, p.notes()...)
+		g.Footer = append(g.Footer, p.drainNotes()...)
 	} else {
 		g = answersGrid(p.Items)
-		advice.Footer = append(p.notes(), p.together()...)
+		advice.Footer = append(p.drainNotes(), p.multiNodeAdvice()...)
 	}
-	return append([]Grid{g, advice}, problems(p.causes)...)
+	return append([]Grid{g, advice}, problemGrids(p.causes)...)
 }
 
 // answerGrid renders the answer for one node, with a line for each blocker.
@@ -105,7 +107,7 @@ func answerGrid(p checks.Permission) Grid {
 	for _, b := range p.Blockers {
 		g.Footer = append(g.Footer, fmt.Sprintf("  %-*s  %s", width, b.ID, blockerReason(b)))
 	}
-	if moves := moves(p); moves != "" {
+	if moves := describeMoves(p); moves != "" {
 		g.Footer = append(g.Footer, "  "+moves)
 	}
 	return g
@@ -123,7 +125,7 @@ func answersGrid(permissions []checks.Permission) Grid {
 			hasBlockers = true
 			g.Rows = append(g.Rows, []string{p.Node, p.Address, p.Answer, b.ID, blockerReason(b)})
 		}
-		if moves := moves(p); moves != "" {
+		if moves := describeMoves(p); moves != "" {
 			row := g.Rows[len(g.Rows)-1]
 			row[len(row)-1] += "; " + moves
 		}
@@ -141,8 +143,8 @@ func blockerReason(b checks.Blocker) string {
 	return text.OneLine(b.Reason)
 }
 
-// notes name what a drain would wait for.
-func (p *Permissions) notes() (lines []string) {
+// drainNotes returns a note for each node whose drain a PodDisruptionBudget would block.
+func (p *Permissions) drainNotes() (lines []string) {
 	for _, permission := range p.Items {
 		if budgets := p.Blocking[permission.Node]; len(budgets) > 0 {
 			lines = append(lines, fmt.Sprintf("NOTE  Draining %s would be blocked by %s %s.",
@@ -152,9 +154,10 @@ func (p *Permissions) notes() (lines []string) {
 	return lines
 }
 
-// together says what holds for several nodes: a yes is for one of them. If none may go, something is wrong that a shutdown of them all
-// could make worse.
-func (p *Permissions) together() (lines []string) {
+// multiNodeAdvice explains that each yes applies to one node at a time, and how to shut down the whole
+// cluster. It returns nil if no node is allowed, because a full shutdown could make the underlying problem
+// worse.
+func (p *Permissions) multiNodeAdvice() (lines []string) {
 	isNotYes := func(permission checks.Permission) bool { return permission.Answer != checks.Yes }
 	allowed := len(slices.DeleteFunc(slices.Clone(p.Items), isNotYes))
 	if allowed == 0 || len(p.Items) < 2 {
@@ -173,13 +176,13 @@ func (p *Permissions) together() (lines []string) {
 	return lines
 }
 
-// moves says what becomes of the VIPs that the node has.
-func moves(p checks.Permission) string {
-	var words []string
+// describeMoves describes where the node's VIPs will move, and how quickly.
+func describeMoves(p checks.Permission) string {
+	var messages []string
 	for _, v := range p.VIPs {
 		if v.Seconds != nil {
-			words = append(words, fmt.Sprintf("%s will move from %s to %s within %s", v.VIP, p.Node, text.Any(v.To), seconds(*v.Seconds)))
+			messages = append(messages, fmt.Sprintf("%s will move from %s to %s within %s", v.VIP, p.Node, text.Any(v.To), formatSeconds(*v.Seconds)))
 		}
 	}
-	return strings.Join(words, "; ")
+	return strings.Join(messages, "; ")
 }

@@ -7,49 +7,49 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// PowerState is what a node's power switch reports. One that did not answer has an error.
+// PowerState is the state reported by a node's power controller. Error is set if the query failed.
 type PowerState struct {
 	Meta
 	Node string `json:"node"`
-	// Driver is the kind of switch.
+	// Driver is the type of power controller.
 	Driver string `json:"driver"`
-	// Power is "" if the switch did not report it.
+	// Power is empty if the controller did not report a power state.
 	Power string `json:"power,omitempty" jsonschema:"enum=on,enum=off"`
-	// CanOn and CanOff say whether the switch offers to switch on, and off at once.
+	// CanOn and CanOff report whether the controller supports power-on and immediate power-off.
 	CanOn  bool `json:"canOn"`
 	CanOff bool `json:"canOff"`
-	// Machine is what the switch says about its machine.
+	// Machine identifies the machine as reported by the controller.
 	Machine cluster.Machine `json:"machine"`
 	Error   string          `json:"error,omitempty"`
 	Hint    string          `json:"hint,omitempty"`
 }
 
-// PowerStateList is the same for every node that has a switch.
+// PowerStateList holds a PowerState for every node that has a power controller.
 type PowerStateList struct {
 	Meta
 	Items []PowerState `json:"items"`
 }
 
-// PowerStates is a PowerState if one node was asked about, else a PowerStateList.
+// PowerStates is encoded as a single PowerState if One is set, and as a PowerStateList otherwise.
 type PowerStates struct {
 	Items []PowerState
 	One   bool
 }
 
-// MarshalJSON writes whichever of the two it is.
+// MarshalJSON encodes p as a PowerState or a PowerStateList.
 func (p *PowerStates) MarshalJSON() ([]byte, error) {
 	items := []PowerState{}
 	for _, state := range p.Items {
-		state.Meta = meta(KindPower)
+		state.Meta = newMeta(KindPower)
 		items = append(items, state)
 	}
 	if p.One {
 		return json.Marshal(items[0])
 	}
-	return json.Marshal(PowerStateList{meta(KindPower + "List"), items})
+	return json.Marshal(PowerStateList{newMeta(KindPower + "List"), items})
 }
 
-// Grids has a row a node.
+// Grids renders a row for each node.
 func (p *PowerStates) Grids(wide bool) []Grid {
 	g := Grid{Header: []string{"NODE", "DRIVER", "UUID", "SERIAL", "MACHINE", "POWER"}}
 	for _, one := range p.Items {
@@ -65,26 +65,26 @@ func (p *PowerStates) Grids(wide bool) []Grid {
 	return []Grid{g}
 }
 
-// PowerTest says whether a drill can rely on a node's power switch.
+// PowerTest reports whether a drill can rely on a node's power controller.
 type PowerTest struct {
 	PowerState
-	// Verdict is pass if the switch belongs to the node and can switch it off and on, and unknown if it cannot be told
-	// whose it is.
+	// Verdict is pass if the controller belongs to the node and can power it off and on. It is unknown if the
+	// controller cannot be matched to a node.
 	Verdict string `json:"verdict" jsonschema:"enum=pass,enum=fail,enum=unknown"`
 	Reason  string `json:"reason"`
-	// Verified says that, according to the configuration file, a person has checked the switch.
+	// Verified is true if the configuration file marks the controller as manually verified.
 	Verified bool `json:"verified"`
-	// NodeMachine is what the node's firmware reports to Talos about the machine.
+	// NodeMachine identifies the machine as reported to Talos by the node's firmware.
 	NodeMachine cluster.Machine `json:"nodeMachine"`
 }
 
-// NewPowerTest returns the document of a test. The rest is the caller's to fill in.
+// NewPowerTest returns a PowerTest for state. The caller sets the remaining fields.
 func NewPowerTest(state PowerState) *PowerTest {
-	state.Meta = meta(KindPowerTest)
+	state.Meta = newMeta(KindPowerTest)
 	return &PowerTest{PowerState: state}
 }
 
-// Grids shows the verdict, and what it rests on.
+// Grids renders the verdict and its evidence.
 func (p *PowerTest) Grids(bool) []Grid {
 	supported := map[bool]string{true: "supported", false: "not supported"}
 	return []Grid{

@@ -7,14 +7,14 @@ import (
 	"github.com/vipctl/vipctl/pkg/checks"
 )
 
-// problems renders a block for each problem, followed by the notes.
-func problems(list []checks.Problem) []Grid {
+// problemGrids renders a block for each problem, followed by the notes.
+func problemGrids(list []checks.Problem) []Grid {
 	var grids []Grid
 	var notes Grid
 	for _, p := range list {
 		if p.Severity == string(checks.Note) {
-			notes.Footer = append(notes.Footer, headline(p))
-			notes.Footer = append(notes.Footer, section("Evidence", p.Evidence)...)
+			notes.Footer = append(notes.Footer, problemHeadline(p))
+			notes.Footer = append(notes.Footer, renderSection("Evidence", p.Evidence)...)
 			continue
 		}
 		grids = append(grids, problemGrid(p))
@@ -32,17 +32,17 @@ func problemGrid(p checks.Problem) Grid {
 		steps = append(steps, step)
 	}
 	return Grid{
-		Title:  headline(p),
-		Footer: slices.Concat(section("Evidence", p.Evidence, p.Log), section("Impact", p.So), section("Fix", steps...)),
+		Title:  problemHeadline(p),
+		Footer: slices.Concat(renderSection("Evidence", p.Evidence, p.Log), renderSection("Impact", p.So), renderSection("Fix", steps...)),
 	}
 }
 
-func headline(p checks.Problem) string {
+func problemHeadline(p checks.Problem) string {
 	return strings.ToUpper(p.Severity) + "  " + p.What + "  [" + p.ID + "]"
 }
 
-// section renders the non-empty entries one per line, with the label before the first.
-func section(label string, entries ...string) (lines []string) {
+// renderSection renders the non-empty entries one per line, with the label before the first.
+func renderSection(label string, entries ...string) (lines []string) {
 	for _, entry := range entries {
 		if entry == "" {
 			continue

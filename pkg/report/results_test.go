@@ -55,13 +55,13 @@ func TestEveryResult(t *testing.T) {
 
 		want := []string{doc.Error, doc.Hint} // and of each drill where the VIP went, for how long, and why
 		for _, d := range doc.Drills {
-			want = append(want, d.NewOwner, strings.TrimPrefix(d.Error, words(d.Result)+" "), d.Hint, d.Cause)
+			want = append(want, d.NewOwner, strings.TrimPrefix(d.Error, resultLabel(d.Result)+" "), d.Hint, d.Cause)
 			if d.Outage != nil && d.Outage.Seconds != nil {
 				length := d.Outage.String()
-				want = append(want, length, span(d.Predicted))
+				want = append(want, length, formatPrediction(d.Predicted))
 			}
 			if d.Result != chaos.ResultPass {
-				want = append(want, words(d.Result))
+				want = append(want, resultLabel(d.Result))
 			}
 		}
 		for _, format := range []string{Table, Wide, Markdown, JUnit, HTML} {

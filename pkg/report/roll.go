@@ -12,7 +12,8 @@ import (
 	"github.com/vipctl/vipctl/pkg/chaos"
 )
 
-// Roll is how far a run of vipctl roll has come. The nodes of an earlier run that it continues count.
+// Roll is the progress of a run of vipctl roll. Done includes the nodes of an earlier run that this run
+// continues.
 type Roll struct {
 	Done []string `json:"done"`
 	Left []string `json:"left"`
@@ -22,69 +23,70 @@ type Roll struct {
 func (r *DrillReport) Back() string {
 	last := r.Drills[len(r.Drills)-1]
 	node, owner := last.Target+" is done.", cmp.Or(last.NewOwner, "an unknown node")
-	if back := last.backAfter(); back != "" {
+	if back := last.formatRecoveryTime(); back != "" {
 		node = last.Target + " is back after " + back + "."
 	}
 	vip := fmt.Sprintf("%s stayed on %s.", r.VIP, owner)
-	if downtime := last.goneFor(); downtime != "" {
+	if downtime := last.formatDowntime(); downtime != "" {
 		vip = fmt.Sprintf("%s is on %s (downtime %s).", r.VIP, owner, downtime)
 	}
-	return strings.Join(slices.Concat([]string{node, vip}, last.apiOutages(), otherVIPs([]Drill{last})), " ")
+	return strings.Join(slices.Concat([]string{node, vip}, last.describeAPIOutages(), describeOtherVIPs([]Drill{last})), " ")
 }
 
-// otherVIPs returns a sentence on the downtime of each additional VIP of the cluster.
-func otherVIPs(drills []Drill) (lines []string) {
+// describeOtherVIPs returns a sentence on the downtime of each additional VIP of the cluster.
+func describeOtherVIPs(drills []Drill) (lines []string) {
 	var vips []string
-	gone := map[string]float64{}
+	downtime := map[string]float64{}
 	for _, d := range drills {
 		for _, p := range d.Probes {
 			vip := p.otherVIP()
-			if vip == "" || !d.touched() || p.Outage == nil {
+			if vip == "" || !d.faultInjected() || p.Outage == nil {
 				continue
 			}
 			vips = text.Add(vips, vip)
 			if p.Outage.UpperSeconds == nil || p.Outage.Lost > 0 {
-				gone[vip] += p.Outage.most()
+				downtime[vip] += p.Outage.maxDowntime()
 			}
 		}
 	}
 	for _, vip := range vips {
-		lines = append(lines, totalDowntime(vip, gone[vip]))
+		lines = append(lines, describeTotalDowntime(vip, downtime[vip]))
 	}
 	return lines
 }
 
-// totalDowntime describes the upper bound of a VIP's downtime, which is infinite if it is unknown.
-func totalDowntime(vip string, most float64) string {
+// describeTotalDowntime describes the upper bound of a VIP's downtime, which is infinite if it is unknown.
+func describeTotalDowntime(vip string, upper float64) string {
 	switch {
-	case math.IsInf(most, 1):
+	case math.IsInf(upper, 1):
 		return "The downtime of " + vip + " is unknown."
-	case most > 0:
-		return vip + " was down for " + lessThan(most) + " in total."
+	case upper > 0:
+		return vip + " was down for " + formatUpperBound(upper) + " in total."
 	default:
 		return "No probe of " + vip + " failed."
 	}
 }
 
-// most returns how long it was gone at most, including interruptions. It is infinite if that is unknown.
-func (o *Outage) most() float64 {
+// maxDowntime returns the upper bound of the downtime in seconds, including interruptions. It returns +Inf if
+// the bound is unknown.
+func (o *Outage) maxDowntime() float64 {
 	if o == nil || o.UpperSeconds == nil {
 		return math.Inf(1)
 	}
-	most := *o.UpperSeconds
-	for _, again := range o.Interruptions {
-		most += *cmp.Or(again.UpperSeconds, &again.LowerSeconds)
+	total := *o.UpperSeconds
+	for _, w := range o.Interruptions {
+		total += *cmp.Or(w.UpperSeconds, &w.LowerSeconds)
 	}
-	return most
+	return total
 }
 
-// rollResults returns a table with a row for each node. Nodes that pass a dry run have no row.
-func (r *DrillReport) rollResults() Grid {
+// rollResultGrid returns a table with a row for each node. Nodes that pass a dry run have no row.
+func (r *DrillReport) rollResultGrid() Grid {
 	g := Grid{Header: []string{"NODE", "BACK AFTER", "VIP OWNER", "VIP DOWNTIME", "RESULT"}}
 	for _, d := range r.Drills {
-		result := verdict(d.Result, r.DryRun)
-		if d.touched() {
-			g.Rows = append(g.Rows, []string{d.Target, cmp.Or(d.backAfter(), "-"), cmp.Or(d.NewOwner, "?"), cmp.Or(d.goneFor(), "none"), result})
+		result := formatResult(d.Result, r.DryRun)
+		if d.faultInjected() {
+			g.Rows = append(g.Rows, []string{d.Target, cmp.Or(d.formatRecoveryTime(), "-"), cmp.Or(d.NewOwner, "?"), cmp.Or(d.formatDowntime(), "none"), result})
 		} else if d.Result != chaos.ResultPass {
 			g.Rows = append(g.Rows, []string{d.Target, "-", "-", "-", result})
 		}
@@ -92,22 +94,23 @@ func (r *DrillReport) rollResults() Grid {
 	return g
 }
 
-// backAfter is how long the node did not answer, or "".
-func (d Drill) backAfter() (back string) {
+// formatRecoveryTime formats the time from the fault until the node was reachable again. It returns "" if
+// that was not observed.
+func (d Drill) formatRecoveryTime() (back string) {
 	for _, p := range d.Phases {
 		if p.Name == chaos.TargetAnswers {
-			back = text.Seconds(duration(p.AtSeconds).Round(time.Second))
+			back = text.Seconds(toDuration(p.AtSeconds).Round(time.Second))
 		}
 	}
 	return back
 }
 
-// goneFor is how long the VIP was gone, or "" if it stayed and answered every probe.
-func (d Drill) goneFor() string {
+// formatDowntime formats the downtime of the VIP. It returns "" if the VIP did not move and no probe failed.
+func (d Drill) formatDowntime() string {
 	if d.NewOwner == d.OldOwner && (d.Outage == nil || d.Outage.Lost == 0) {
 		return ""
 	}
-	return d.Outage.short()
+	return d.Outage.formatShort()
 }
 
 // rollProgress reports how many nodes are done.
@@ -118,16 +121,20 @@ func (r *DrillReport) rollProgress() string {
 // rollSummary reports the progress of a roll, its total downtime, and how to resume it.
 func (r *DrillReport) rollSummary() []string {
 	lines := []string{r.rollProgress()}
-	gone := 0.0
+	downtime := 0.0
 	for _, d := range r.Drills {
-		if most := d.Outage.most(); d.touched() && (math.IsInf(most, 1) || d.NewOwner != d.OldOwner || d.Outage.Lost > 0) {
-			gone += most
+		if !d.faultInjected() {
+			continue
+		}
+		// The upper bound is infinite if d.Outage is nil.
+		if upper := d.Outage.maxDowntime(); math.IsInf(upper, 1) || d.NewOwner != d.OldOwner || d.Outage.Lost > 0 {
+			downtime += upper
 		}
 	}
-	if gone > 0 {
-		lines[0] += " " + totalDowntime(r.VIP, gone)
+	if downtime > 0 {
+		lines[0] += " " + describeTotalDowntime(r.VIP, downtime)
 	}
-	lines = append(lines, otherVIPs(r.Drills)...)
+	lines = append(lines, describeOtherVIPs(r.Drills)...)
 	if len(r.Roll.Left) > 0 {
 		lines = append(lines, "To resume with "+text.List(r.Roll.Left)+":", "$ vipctl roll --continue")
 	}

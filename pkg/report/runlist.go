@@ -10,27 +10,28 @@ import (
 	"github.com/vipctl/vipctl/pkg/checks"
 )
 
-// RunList has the runs on this machine, the newest first.
+// RunList lists the runs recorded on this machine, newest first.
 type RunList struct {
 	Meta
 	Items []KeptRun `json:"items"`
 }
 
-// KeptRun is one run of drills.
+// KeptRun summarizes a recorded run.
 type KeptRun struct {
 	RunID   string    `json:"runID"`
 	BeganAt time.Time `json:"beganAt"`
-	// Result is that of the run's report, "" if it has none: it is still running or was interrupted.
+	// Result is the result in the run's report. It is empty if there is no report, because the run is in
+	// progress or was interrupted.
 	Result chaos.Result `json:"result,omitempty"`
 	DryRun bool         `json:"dryRun,omitempty"`
-	// Unfinished says that vipctl recover may have something to undo.
+	// Unfinished is true if the run may have left faults for vipctl recover to revert.
 	Unfinished bool        `json:"unfinished,omitempty"`
 	Context    string      `json:"context,omitempty"`
 	VIP        string      `json:"vip,omitempty"`
 	Drills     []KeptDrill `json:"drills"`
 }
 
-// KeptDrill is a drill in brief.
+// KeptDrill summarizes one drill of a recorded run.
 type KeptDrill struct {
 	Mode      string            `json:"mode"`
 	OldOwner  string            `json:"oldOwner"`
@@ -41,9 +42,9 @@ type KeptDrill struct {
 }
 
 // NewRunList returns an empty list.
-func NewRunList() *RunList { return &RunList{Meta: meta(KindRun + "List"), Items: []KeptRun{}} }
+func NewRunList() *RunList { return &RunList{Meta: newMeta(KindRun + "List"), Items: []KeptRun{}} }
 
-// Add appends a run, and what its report says; nil if it has none.
+// Add appends a run. doc is the report of the run, or nil if there is none.
 func (l *RunList) Add(id string, began time.Time, unfinished bool, doc *DrillReport) {
 	run := KeptRun{RunID: id, BeganAt: began, Unfinished: unfinished, Drills: []KeptDrill{}}
 	if doc != nil {
@@ -58,7 +59,7 @@ func (l *RunList) Add(id string, began time.Time, unfinished bool, doc *DrillRep
 	l.Items = append(l.Items, run)
 }
 
-// Names are the IDs.
+// Names returns the run IDs, for -o name.
 func (l *RunList) Names() (ids []string) {
 	for _, r := range l.Items {
 		ids = append(ids, r.RunID)
@@ -66,7 +67,7 @@ func (l *RunList) Names() (ids []string) {
 	return ids
 }
 
-// Grids shows a row for each drill, and one for a whole roll.
+// Grids renders a row for each drill, and a single row for each roll.
 func (l *RunList) Grids(wide bool) []Grid {
 	g := Grid{Header: []string{"RUN", "STARTED", "CONTEXT", "MODE", "FROM", "TO", "DOWNTIME", "EXPECTED", "RESULT"}}
 	format := "Jan 02 15:04"
@@ -79,17 +80,17 @@ func (l *RunList) Grids(wide bool) []Grid {
 		switch n := len(drills); {
 		case n == 0:
 			drills = []KeptDrill{{Result: r.Result}}
-		case drills[0].Mode == "roll": // the VIP moved with the last node
+		case drills[0].Mode == "roll": // the VIP owner is the last node of a roll
 			drills = slices.Clone(drills[n-1:])
 			drills[0].Result = r.Result
 		}
 		for _, d := range drills {
-			result := cmp.Or(verdict(d.Result, r.DryRun), "no report")
-			gone, expected := "", ""
+			result := cmp.Or(formatResult(d.Result, r.DryRun), "no report")
+			downtime, expected := "", ""
 			if d.Outage != nil {
-				gone, expected = d.Outage.short(), span(d.Predicted)
+				downtime, expected = d.Outage.formatShort(), formatPrediction(d.Predicted)
 			}
-			g.Rows = append(g.Rows, []string{r.RunID, began, r.Context, d.Mode, d.OldOwner, d.NewOwner, gone, expected, result})
+			g.Rows = append(g.Rows, []string{r.RunID, began, r.Context, d.Mode, d.OldOwner, d.NewOwner, downtime, expected, result})
 		}
 		if r.Unfinished {
 			g.Footer = append(g.Footer, "warning: a run did not finish or is still running. To restore the cluster:", "$ vipctl recover "+text.ShellQuote(r.RunID))

@@ -10,7 +10,7 @@ import (
 	"github.com/vipctl/vipctl/pkg/lint"
 )
 
-// The part of SARIF 2.1.0 that findings in files need.
+// These types model the subset of SARIF 2.1.0 that lint findings need.
 type (
 	sarifLog struct {
 		Schema  string     `json:"$schema"`
@@ -61,7 +61,7 @@ type (
 const repository = "https://github.com/vipctl/vipctl"
 
 func writeSARIF(s Style, w io.Writer, doc any) error {
-	report, _ := doc.(*LintReport) // or the document has no such format
+	report, _ := doc.(*LintReport) // lookupFormat has checked the type
 	run := sarifRun{Results: []sarifResult{}}
 	run.Tool.Driver = sarifDriver{Name: "vipctl", URI: repository}
 	for _, r := range lint.Rules {
@@ -84,14 +84,15 @@ func writeSARIF(s Style, w io.Writer, doc any) error {
 		at.Physical.Region.Line, at.Physical.Region.Column = f.Line, f.Column
 		run.Results = append(run.Results, sarifResult{f.ID, string(f.Severity), sarifText{Text: what}, []sarifLocation{at}})
 	}
-	return asJSON("  ")(s, w, sarifLog{"https://json.schemastore.org/sarif-2.1.0.json", "2.1.0", []sarifRun{run}})
+	return jsonWriter("  ")(s, w, sarifLog{"https://json.schemastore.org/sarif-2.1.0.json", "2.1.0", []sarifRun{run}})
 }
 
-// fileURI is relative if the path is, so that it is found in a repository.
+// fileURI converts a path to a URI. A relative path stays relative, so that CI systems can resolve it in the
+// repository.
 func fileURI(path string) string {
 	u := url.URL{Path: filepath.ToSlash(path)}
 	if filepath.IsAbs(path) {
-		u.Scheme, u.Path = "file", "/"+strings.TrimPrefix(u.Path, "/") // on Windows it begins with C:
+		u.Scheme, u.Path = "file", "/"+strings.TrimPrefix(u.Path, "/") // a Windows path starts with a drive letter
 	}
 	return u.String()
 }

@@ -12,60 +12,73 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// StatusReport has a row for each cluster, the worst first.
+// StatusReport holds a row for each cluster, least healthy first.
 type StatusReport struct {
 	Meta
 	Clusters []ClusterStatus `json:"clusters"`
 }
 
-// ClusterStatus is how a cluster is, in one row.
+// ClusterStatus is a one-row summary of the health of a cluster.
 type ClusterStatus struct {
 	// Context is the talosconfig context.
 	Context string `json:"context"`
-	// Verdict is fail if a VIP does not answer or a problem is grave, and unknown if the cluster cannot be looked at.
+	// Verdict is the severity of the most severe problem, or unknown if the cluster could not be queried.
 	Verdict checks.Status `json:"verdict" jsonschema:"enum=pass,enum=warn,enum=fail,enum=unknown"`
 	VIPs    []VIPStatus   `json:"vips"`
-	// Nodes are the control-plane nodes, and Responding those that respond. Both are 0 if not even the nodes are known.
+	// Nodes is the number of control plane nodes, and Responding is the number of reachable ones. Both are 0
+	// if the nodes could not be discovered.
 	Nodes      int `json:"nodes"`
 	Responding int `json:"responding"`
-	// Voters are the voting members of etcd, and Healthy those known to be healthy.
+	// Voters is the number of voting etcd members, and Healthy is the number that are confirmed healthy.
 	Voters  int `json:"etcdVoters"`
 	Healthy int `json:"etcdHealthyVoters"`
-	// Problems are what vipctl doctor finds, without notes, the gravest first; or why the cluster cannot be looked at.
+	// Problems lists the problems that vipctl doctor finds, most severe first and without notes. If the
+	// cluster could not be queried, it holds the error.
 	Problems []string `json:"problems"`
-	// ProblemIDs are the IDs of the checks that find them, in the same order; absent if the cluster cannot be looked at.
+	// ProblemIDs holds the check ID for each entry in Problems. It is omitted if the cluster could not be
+	// queried.
 	ProblemIDs []string `json:"problemIDs,omitempty"`
-	// Agents are the nodes on which a vipctl agent works, which makes a failover fast; absent if that is unknown.
+	// Agents lists the nodes with a working fast failover agent. It is omitted if unknown.
 	Agents []string `json:"agents,omitzero"`
 
-	brief string // the first problem for a narrow column, "" if it is the same
+	brief string // an optional short form of the first problem, for the table
 }
 
-// VIPStatus is a VIP, and the node that has it, "" if none is known to.
+// VIPStatus is the state of one VIP. Owner is empty if no owner is known.
 type VIPStatus struct {
 	VIP   string `json:"vip"`
 	Owner string `json:"owner"`
-	// IsDown says that clients get no answer on it, or not from a kube-apiserver that serves.
+	// IsDown is true if the VIP is unreachable or its kube-apiserver is not serving.
 	IsDown bool `json:"isDown"`
 }
 
-// NewStatus returns the document on those clusters.
+// NewStatus returns a StatusReport. It sorts clusters in place.
 func NewStatus(clusters []ClusterStatus) *StatusReport {
 	slices.SortStableFunc(clusters, func(a, b ClusterStatus) int {
-		return cmp.Or(badness(b.Verdict)-badness(a.Verdict), strings.Compare(a.Context, b.Context))
+		return cmp.Or(severityRank(b.Verdict)-severityRank(a.Verdict), strings.Compare(a.Context, b.Context))
 	})
-	return &StatusReport{meta(KindStatus), append([]ClusterStatus{}, clusters...)}
+	return &StatusReport{newMeta(KindStatus), append([]ClusterStatus{}, clusters...)}
 }
 
-// badness orders clusters: nothing is known of the first, so that it can be the worst.
-func badness(verdict checks.Status) int {
+// severityRank orders verdicts from least to most severe. Unknown ranks highest, because an unreachable
+// cluster could be in any state.
+func severityRank(verdict checks.Status) int {
 	return slices.Index([]checks.Status{checks.Pass, checks.Warn, checks.Fail, checks.Unknown}, verdict)
 }
 
-// NewClusterStatus is the row of a cluster. problems are what doctor prints of it.
+// NewClusterStatus summarizes a cluster and the problems that doctor reports for it.
 func NewClusterStatus(context string, assessment *checks.Assessment, problems []checks.Problem) ClusterStatus {
 	etcd := assessment.Etcd()
-	s := ClusterStatus{Context: context, Verdict: checks.Pass, VIPs: []VIPStatus{}, Nodes: len(assessment.Snapshot.Nodes), Voters: etcd.Voters, Healthy: etcd.Healthy, Problems: []string{}, Agents: assessment.Agents()}
+	s := ClusterStatus{
+		Context:  context,
+		Verdict:  checks.Pass,
+		VIPs:     []VIPStatus{},
+		Nodes:    len(assessment.Snapshot.Nodes),
+		Voters:   etcd.Voters,
+		Healthy:  etcd.Healthy,
+		Problems: []string{},
+		Agents:   assessment.Agents(),
+	}
 	s.Responding = len(slices.DeleteFunc(slices.Clone(assessment.Snapshot.Nodes), func(n cluster.Node) bool { return !n.Reachable.Known() }))
 	for _, v := range assessment.VIPs {
 		s.VIPs = append(s.VIPs, VIPStatus{v.Addr.String(), strings.Join(v.Owners, ","), v.IsDown()})
@@ -75,14 +88,14 @@ func NewClusterStatus(context string, assessment *checks.Assessment, problems []
 			continue
 		}
 		s.Problems, s.ProblemIDs = append(s.Problems, p.What), append(s.ProblemIDs, p.ID)
-		if badness(checks.Status(p.Severity)) > badness(s.Verdict) {
+		if severityRank(checks.Status(p.Severity)) > severityRank(s.Verdict) {
 			s.Verdict = checks.Status(p.Severity)
 		}
 	}
 	return s
 }
 
-// UnseenCluster is the row of a cluster that cannot be looked at.
+// UnseenCluster returns the status of a cluster that could not be queried.
 func UnseenCluster(context string, err error) ClusterStatus {
 	s := ClusterStatus{Context: context, Verdict: checks.Unknown, VIPs: []VIPStatus{}, Problems: []string{err.Error()}}
 	type briefError interface {
@@ -95,7 +108,7 @@ func UnseenCluster(context string, err error) ClusterStatus {
 	return s
 }
 
-// Answering counts the clusters that can be looked at and on whose VIPs something answers.
+// Answering returns the number of clusters that could be queried and have no VIP that is down.
 func (r *StatusReport) Answering() (n int) {
 	isDown := func(v VIPStatus) bool { return v.IsDown }
 	for _, c := range r.Clusters {
@@ -106,29 +119,29 @@ func (r *StatusReport) Answering() (n int) {
 	return n
 }
 
-// Grids has a row for each cluster. The column about agents is left out if nothing is known about them.
+// Grids renders a row for each cluster. The AGENTS column is omitted if no cluster has agent information.
 func (r *StatusReport) Grids(bool) []Grid {
-	const agents = 5
+	const agentsColumn = 5
 	g := Grid{Header: []string{"CLUSTER", "VIP", "OWNER", "NODES", "ETCD", "PROBLEM"}}
-	knowsAgents := slices.ContainsFunc(r.Clusters, func(c ClusterStatus) bool { return c.Agents != nil })
-	if knowsAgents {
-		g.Header = slices.Insert(g.Header, agents, "AGENTS")
+	showAgents := slices.ContainsFunc(r.Clusters, func(c ClusterStatus) bool { return c.Agents != nil })
+	if showAgents {
+		g.Header = slices.Insert(g.Header, agentsColumn, "AGENTS")
 	}
 	for _, c := range r.Clusters {
 		cells := c.Cells()
 		if len(c.ProblemIDs) > 0 {
 			cells[len(cells)-1] = c.problemCell(" [" + c.ProblemIDs[0] + "]")
 		}
-		if knowsAgents {
-			cells = slices.Insert(cells, agents, c.agents())
+		if showAgents {
+			cells = slices.Insert(cells, agentsColumn, c.agentsCell())
 		}
 		g.Rows = append(g.Rows, cells)
 	}
 	return []Grid{g}
 }
 
-// agents says in words on which nodes an agent works, "" if that is unknown.
-func (c ClusterStatus) agents() string {
+// agentsCell describes which nodes have a working agent. It returns "" if that is unknown.
+func (c ClusterStatus) agentsCell() string {
 	switch {
 	case c.Agents == nil:
 		return ""
@@ -141,7 +154,7 @@ func (c ClusterStatus) agents() string {
 	}
 }
 
-// Cells are the row in words: the cluster, its VIPs, their owners, nodes, etcd and the gravest problem.
+// Cells returns the table cells of the row: cluster, VIPs, owners, nodes, etcd and the most severe problem.
 func (c ClusterStatus) Cells() []string {
 	var vips, owners []string
 	for _, v := range c.VIPs {
@@ -173,7 +186,7 @@ func (c ClusterStatus) problemCell(suffix string) string {
 	return cell
 }
 
-// Names are the contexts.
+// Names returns the context names, for -o name.
 func (r *StatusReport) Names() (names []string) {
 	for _, c := range r.Clusters {
 		names = append(names, c.Context)

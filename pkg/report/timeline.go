@@ -12,8 +12,8 @@ import (
 	"github.com/vipctl/vipctl/pkg/chaos"
 )
 
-// timeline is what happened around an outage, a lane for each source. Its times are in seconds from
-// the fault.
+// timeline shows the events around an outage, with one lane per source. Times are in seconds relative to the
+// fault.
 type timeline struct {
 	From, To float64
 	Lanes    []lane
@@ -21,19 +21,20 @@ type timeline struct {
 
 type lane struct {
 	Name  string
-	Spans []stretch
+	Spans []segment
 }
 
-// stretch is a time in which something was so: a service that was up or down, a node that had the VIP, or
-// the node that led etcd.
-type stretch struct {
+// segment is an interval in which a lane has one state: a service is up or down, a node owns the VIP, or a
+// node is the etcd leader.
+type segment struct {
 	From, To float64
 	Is       string // up, down, VIP, or the name of a node
 }
 
-// timeline reaches from a little before the fault until the VIP has been back for a while, on one node.
+// timeline returns the timeline from shortly before the fault until shortly after the VIP is reachable on a
+// single node again.
 func (d Drill) timeline() timeline {
-	owners, end := d.owners(), 0.0
+	owners, end := d.ownerSegments(), 0.0
 	for _, p := range d.Probes {
 		if p.Outage == nil || p.Node != "" || p.Name == chaos.Reused {
 			continue
@@ -42,7 +43,7 @@ func (d Drill) timeline() timeline {
 			end = max(end, w.end())
 		}
 	}
-	for i, o := range owners[1:] { // two at once
+	for i, o := range owners[1:] { // include any period with two owners
 		if before := owners[i]; before.To > o.From {
 			end = max(end, min(before.To, o.To, d.Phases[len(d.Phases)-1].AtSeconds))
 		}
@@ -50,8 +51,8 @@ func (d Drill) timeline() timeline {
 	return d.timelineTo(end, owners)
 }
 
-// last is when the last thing happened that is known of the drill, such as that a node had booted.
-func (d Drill) last() (end float64) {
+// lastEventTime returns the time of the last phase or the end of the last failure window, whichever is later.
+func (d Drill) lastEventTime() (end float64) {
 	for _, p := range d.Phases {
 		end = max(end, p.AtSeconds)
 	}
@@ -66,42 +67,43 @@ func (d Drill) last() (end float64) {
 	return end
 }
 
-// timelineTo has a margin on both sides.
-func (d Drill) timelineTo(end float64, owners []stretch) timeline {
+// timelineTo returns the timeline from the fault to end, with a margin on both sides.
+func (d Drill) timelineTo(end float64, owners []segment) timeline {
 	margin := max(0.1, 0.3*end)
 	t := timeline{From: -margin, To: end + margin}
-	t.add("etcd leader", d.leaders(t)...)
+	t.addLane("etcd leader", d.leaderSegments(t)...)
 	for _, p := range d.Probes {
 		if p.Outage == nil {
 			continue
 		}
 		up := t.From
-		var spans []stretch
+		var spans []segment
 		for _, w := range slices.SortedFunc(slices.Values(p.Outage.Windows), func(a, b Window) int { return cmp.Compare(a.FromAtSeconds, b.FromAtSeconds) }) {
-			spans = append(spans, p.up(up, w.FromAtSeconds, owners)...)
+			spans = append(spans, p.upSegments(up, w.FromAtSeconds, owners)...)
 			up = w.end()
 			if w.ToAtSeconds == nil {
 				up = t.To
 			}
-			spans = append(spans, stretch{w.FromAtSeconds, up, "down"})
+			spans = append(spans, segment{w.FromAtSeconds, up, "down"})
 		}
-		t.add(p.title(), append(spans, p.up(up, t.To, owners)...)...)
+		t.addLane(p.title(), append(spans, p.upSegments(up, t.To, owners)...)...)
 	}
 	return t
 }
 
-// up returns a time in which a service was up, divided by whether its node had the VIP.
-func (p Probe) up(from, to float64, owners []stretch) (spans []stretch) {
+// upSegments splits an interval in which the service was up according to whether the probed node owned the
+// VIP.
+func (p Probe) upSegments(from, to float64, owners []segment) (spans []segment) {
 	for _, o := range owners {
 		if o.Is == p.Node && o.From < to && o.To > from {
-			spans = append(spans, stretch{from, o.From, "up"}, stretch{max(from, o.From), min(to, o.To), "VIP"})
+			spans = append(spans, segment{from, o.From, "up"}, segment{max(from, o.From), min(to, o.To), "VIP"})
 			from = o.To
 		}
 	}
-	return append(spans, stretch{from, to, "up"})
+	return append(spans, segment{from, to, "up"})
 }
 
-// title names what a prober asked, for people.
+// title returns the display name of the probe's target.
 func (p Probe) title() string {
 	if p.Node != "" {
 		return p.Node
@@ -112,7 +114,7 @@ func (p Probe) title() string {
 	return map[string]string{"tcp": "new connections", chaos.HTTPS: "/readyz", chaos.Reused: "open connection"}[p.Name]
 }
 
-// otherVIP is the address of the VIP that it asked, "" unless that is another than the one the drill is about.
+// otherVIP returns the probed address if it is a VIP other than the one under test, and "" otherwise.
 func (p Probe) otherVIP() string {
 	address, isOther := strings.CutPrefix(p.Name, "tcp ")
 	if p.Node != "" || !isOther {
@@ -121,30 +123,31 @@ func (p Probe) otherVIP() string {
 	return address
 }
 
-// owners returns the nodes that had the VIP, and when. A node whose power is cut cannot report that it loses the VIP: it
-// had it until it stopped answering.
-func (d Drill) owners() []stretch {
-	owners := []stretch{{math.Inf(-1), math.Inf(1), d.OldOwner}}
+// ownerSegments returns the intervals in which each node owned the VIP. A node that loses power cannot report
+// that it released the VIP, so its interval ends when it becomes unreachable.
+func (d Drill) ownerSegments() []segment {
+	owners := []segment{{math.Inf(-1), math.Inf(1), d.OldOwner}}
 	for _, p := range d.Phases {
 		for i, o := range owners {
-			silent := d.silent(o, p.AtSeconds)
+			unreachableAt := d.unreachableAt(o, p.AtSeconds)
 			switch {
 			case o.To <= p.AtSeconds:
 			case p.Name == chaos.AddressGone && p.Node == o.Is:
 				owners[i].To = p.AtSeconds
-			case p.Name == chaos.AddressAdded && (silent < p.AtSeconds || d.Result != chaos.ResultSplitBrain):
-				owners[i].To = silent
+			case p.Name == chaos.AddressAdded && (unreachableAt < p.AtSeconds || d.Result != chaos.ResultSplitBrain):
+				owners[i].To = unreachableAt
 			}
 		}
 		if p.Name == chaos.AddressAdded {
-			owners = append(owners, stretch{p.AtSeconds, math.Inf(1), p.Node})
+			owners = append(owners, segment{p.AtSeconds, math.Inf(1), p.Node})
 		}
 	}
 	return owners
 }
 
-// silent is when an owner first did not answer at its own address, until then at the latest.
-func (d Drill) silent(owner stretch, until float64) float64 {
+// unreachableAt returns the time at which an owner first failed a probe of its own address, or until if that
+// is earlier.
+func (d Drill) unreachableAt(owner segment, until float64) float64 {
 	for _, p := range d.Probes {
 		if p.Node != owner.Is || p.Outage == nil {
 			continue
@@ -158,18 +161,18 @@ func (d Drill) silent(owner stretch, until float64) float64 {
 	return until
 }
 
-func (d Drill) leaders(t timeline) (spans []stretch) {
+func (d Drill) leaderSegments(t timeline) (spans []segment) {
 	leader, since := d.EtcdLeader, t.From
 	for _, p := range d.Phases {
 		if p.Name == chaos.LeadsEtcd {
-			spans = append(spans, stretch{since, p.AtSeconds, leader})
+			spans = append(spans, segment{since, p.AtSeconds, leader})
 			leader, since = p.Node, p.AtSeconds
 		}
 	}
-	return append(spans, stretch{since, t.To, leader})
+	return append(spans, segment{since, t.To, leader})
 }
 
-// end returns when the spell ended, or the last failure of one that did not.
+// end returns the end of the window, or the time of its last failure if the window is still open.
 func (w Window) end() float64 {
 	if w.ToAtSeconds == nil {
 		return w.FromAtSeconds + w.LowerSeconds
@@ -177,8 +180,8 @@ func (w Window) end() float64 {
 	return *w.ToAtSeconds
 }
 
-// add adds a lane with the stretches that are within the timeline, if there are any.
-func (t *timeline) add(name string, spans ...stretch) {
+// addLane adds a lane with the segments clipped to the timeline. An empty lane is omitted.
+func (t *timeline) addLane(name string, spans ...segment) {
 	l := lane{Name: name}
 	for _, s := range spans {
 		s.From, s.To = max(s.From, t.From), min(s.To, t.To)
@@ -191,13 +194,13 @@ func (t *timeline) add(name string, spans ...stretch) {
 	}
 }
 
-// hue is the colour of a stretch; that of a node is none of these.
-func (s stretch) hue() lipgloss.Color {
+// color returns green for up, red for down, and no color for other states.
+func (s segment) color() lipgloss.Color {
 	return map[string]lipgloss.Color{"up": "2", "down": "1"}[s.Is]
 }
 
-// lines draws it with letters, for a terminal of 80 columns.
-func (t timeline) lines() [][]stroke {
+// renderText draws the timeline as text for an 80-column terminal.
+func (t timeline) renderText() [][]stroke {
 	const names, columns = 17, 60
 	at := func(s float64) int { return int(math.Round((s - t.From) / (t.To - t.From) * columns)) }
 	var lines [][]stroke
@@ -205,7 +208,7 @@ func (t timeline) lines() [][]stroke {
 		line, drawn := []stroke{{Text: fmt.Sprintf("%-*.*s", names, names-1, l.Name)}}, 0
 		for _, s := range l.Spans {
 			from, to := max(at(s.From), drawn), at(s.To)
-			if s.Is == "down" { // however short, it shows
+			if s.Is == "down" { // even the shortest outage gets one column
 				to = max(to, min(from+1, columns))
 			}
 			if to <= from {
@@ -219,11 +222,11 @@ func (t timeline) lines() [][]stroke {
 					text = name + text[len(name):]
 				}
 			}
-			line = append(line, stroke{Text: strings.Repeat(" ", from-drawn)}, stroke{text, s.hue()})
+			line = append(line, stroke{Text: strings.Repeat(" ", from-drawn)}, stroke{text, s.color()})
 			drawn = to
 		}
 		lines = append(lines, line)
 	}
 	zero := at(0)
-	return append(lines, []stroke{{Text: fmt.Sprintf("%*s^ fault%*s", names+zero, "", columns-zero-7, "+"+seconds(math.Round(t.To*100)/100))}})
+	return append(lines, []stroke{{Text: fmt.Sprintf("%*s^ fault%*s", names+zero, "", columns-zero-7, "+"+formatSeconds(math.Round(t.To*100)/100))}})
 }

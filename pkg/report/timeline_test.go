@@ -29,12 +29,12 @@ func TestDrawingsReachToTheLastEvent(t *testing.T) {
 	for name, doc := range everyResult(t) {
 		for _, d := range doc.Drills {
 			all := newDrawings(d)
-			if !d.touched() || len(d.Phases) == 0 {
+			if !d.faultInjected() || len(d.Phases) == 0 {
 				continue
 			}
 			last := all[len(all)-1]
-			if n := len(last.Events); last.To < d.last() || n == 0 || last.Events[n-1].Last != len(d.Phases) {
-				t.Errorf("%s: the last drawing ends at %g s with the events %v; want all %d, until %g s", name, last.To, last.Events, len(d.Phases), d.last())
+			if n := len(last.Events); last.To < d.lastEventTime() || n == 0 || last.Events[n-1].Last != len(d.Phases) {
+				t.Errorf("%s: the last drawing ends at %g s with the events %v; want all %d, until %g s", name, last.To, last.Events, len(d.Phases), d.lastEventTime())
 			}
 		}
 	}

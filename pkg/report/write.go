@@ -1,5 +1,7 @@
-// Package report prints results: as tables for people, and as JSON and YAML for scripts. Scripts rely on the documents:
-// fields can be added, but never renamed. Their JSON Schemas are in schemas/. Nothing is judged here.
+// Package report renders results as tables for people, and as JSON, YAML and other formats for programs. It
+// does not evaluate cluster health.
+//
+// Scripts rely on the documents, so fields can be added but never renamed. The JSON Schemas are in schemas/.
 package report
 
 import (
@@ -15,58 +17,59 @@ import (
 	"github.com/vipctl/vipctl/internal/util/typo"
 )
 
-// The formats.
+// Output formats.
 const (
-	Table = "table" // for people
-	Wide  = "wide"  // for people, with more columns and rows
-	JSON  = "json"  // one indented value
-	YAML  = "yaml"  // the same document
-	Name  = "name"  // one name a line, for a loop in a script
-	JUnit = "junit" // for a CI system that shows tests
-	SARIF = "sarif" // for one that shows findings in the code
+	Table = "table" // human-readable tables
+	Wide  = "wide"  // like Table, with more columns and rows
+	JSON  = "json"  // one indented JSON value
+	YAML  = "yaml"  // the JSON document as YAML
+	Name  = "name"  // one name per line, for shell loops
+	JUnit = "junit" // test results for CI systems
+	SARIF = "sarif" // findings for code scanning tools
 
-	Markdown = "markdown" // for a ticket
-	HTML     = "html"     // a page by itself
+	Markdown = "markdown" // for issues and tickets
+	HTML     = "html"     // a self-contained page
 )
 
-// format is a way to print a document, and one of a stream of them (--watch).
+// format is an output format. write prints a single document, and writeStream prints one document of a stream
+// (--watch).
 type format struct {
-	name          string
-	whole, inLine func(s Style, w io.Writer, doc any) error
-	has           func(doc any) bool // which documents have this form; nil for every one
+	name               string
+	write, writeStream func(s Style, w io.Writer, doc any) error
+	supports           func(doc any) bool // reports whether doc supports the format; nil means that all documents do
 }
 
-// formats are all formats, in the order in which help shows them. A new one gets its line
-// here.
+// formats lists all output formats, in the order in which help shows them.
 var formats = []format{
-	{Table, func(s Style, w io.Writer, doc any) error { return s.tables(w, doc, false) }, Style.sentence, nil},
-	{Wide, func(s Style, w io.Writer, doc any) error { return s.tables(w, doc, true) }, Style.sentence, nil},
-	{JSON, asJSON("  "), asJSON(""), nil},
-	{YAML, asYAML(""), asYAML("---\n"), nil},
-	{Name, nameLines, nameLines, is[named]},
-	{JUnit, writeJUnit, writeJUnit, is[Tested]},
-	{SARIF, writeSARIF, writeSARIF, is[*LintReport]},
-	{Markdown, writeMarkdown, writeMarkdown, is[*DrillReport]},
-	{HTML, writeHTML, writeHTML, is[*DrillReport]},
+	{Table, func(s Style, w io.Writer, doc any) error { return s.writeTables(w, doc, false) }, Style.writeEvent, nil},
+	{Wide, func(s Style, w io.Writer, doc any) error { return s.writeTables(w, doc, true) }, Style.writeEvent, nil},
+	{JSON, jsonWriter("  "), jsonWriter(""), nil},
+	{YAML, yamlWriter(""), yamlWriter("---\n"), nil},
+	{Name, writeNames, writeNames, hasType[nameLister]},
+	{JUnit, writeJUnit, writeJUnit, hasType[Tested]},
+	{SARIF, writeSARIF, writeSARIF, hasType[*LintReport]},
+	{Markdown, writeMarkdown, writeMarkdown, hasType[*DrillReport]},
+	{HTML, writeHTML, writeHTML, hasType[*DrillReport]},
 }
 
-func is[T any](doc any) bool { _, ok := doc.(T); return ok }
+func hasType[T any](doc any) bool { _, ok := doc.(T); return ok }
 
-// Formats lists the formats that a document has, or for nil, those that every document has.
+// Formats returns the names of the formats that doc supports. For nil, it returns the formats that all
+// documents support.
 func Formats(doc any) []string {
 	var names []string
 	for _, f := range formats {
-		if f.has == nil || f.has(doc) {
+		if f.supports == nil || f.supports(doc) {
 			names = append(names, f.name)
 		}
 	}
 	return names
 }
 
-// FormatError says that a document has no such format.
+// FormatError indicates an output format that is unknown or that a document does not support.
 type FormatError struct {
 	Format string
-	Known  []string // the formats that it has
+	Known  []string // the supported formats
 }
 
 func (e *FormatError) Error() string {
@@ -76,53 +79,53 @@ func (e *FormatError) Error() string {
 	return fmt.Sprintf("unknown output format %q", e.Format)
 }
 
-// Hint names the one that was probably meant, or lists all.
+// Hint suggests a similar format, or lists all supported formats.
 func (e *FormatError) Hint() string { return typo.Hint(e.Format, e.Known) }
 
-// CheckFormat returns a *FormatError if a document has no such format.
+// CheckFormat returns a *FormatError if doc does not support the format.
 func CheckFormat(format string, doc any) error {
-	_, err := formatOf(format, doc)
+	_, err := lookupFormat(format, doc)
 	return err
 }
 
-// Tabular is a document that has a form for people.
+// Tabular is a document that can be rendered as tables.
 type Tabular interface {
-	// Grids is a pure function of the document.
+	// Grids returns the tables. It must be a pure function of the document.
 	Grids(wide bool) []Grid
 }
 
-// Write prints v plainly, in the format. For Table and Wide v must be Tabular. An unknown
-// format is a *FormatError, and nothing is printed.
+// Write prints v in the given format, without color or wrapping. For Table and Wide, v must be Tabular. For
+// an unsupported format, Write prints nothing and returns a *FormatError.
 func Write(w io.Writer, format string, v any) error { return Style{}.Write(w, format, v) }
 
-// Write prints v in the format, in this style, which matters for Table and Wide only.
+// Write prints v in the given format. The style affects only Table and Wide.
 func (s Style) Write(w io.Writer, format string, v any) error {
-	f, err := formatOf(format, v)
+	f, err := lookupFormat(format, v)
 	if err != nil {
 		return err
 	}
-	return f.whole(s, w, v)
+	return f.write(s, w, v)
 }
 
-// WriteLine prints a document of a stream in one write: as compact JSON on a line of its own, as a YAML document after its
-// separator, or as a sentence for people.
+// WriteLine prints one document of a stream in a single write: as one line of compact JSON, as a YAML
+// document with a separator, or as a line of text.
 func (s Style) WriteLine(w io.Writer, format string, v any) error {
-	f, err := formatOf(format, v)
+	f, err := lookupFormat(format, v)
 	if err != nil {
 		return err
 	}
-	return f.inLine(s, w, v)
+	return f.writeStream(s, w, v)
 }
 
-func formatOf(name string, doc any) (format, error) {
-	i := slices.IndexFunc(formats, func(f format) bool { return f.name == name && (f.has == nil || f.has(doc)) })
+func lookupFormat(name string, doc any) (format, error) {
+	i := slices.IndexFunc(formats, func(f format) bool { return f.name == name && (f.supports == nil || f.supports(doc)) })
 	if i < 0 {
 		return format{}, &FormatError{name, Formats(doc)}
 	}
 	return formats[i], nil
 }
 
-func (s Style) tables(w io.Writer, doc any, wide bool) error {
+func (s Style) writeTables(w io.Writer, doc any, wide bool) error {
 	t, ok := doc.(Tabular)
 	if !ok {
 		return fmt.Errorf("%T cannot be printed as a table", doc)
@@ -130,8 +133,8 @@ func (s Style) tables(w io.Writer, doc any, wide bool) error {
 	return s.WriteGrids(w, t.Grids(wide))
 }
 
-// sentence prints an event for people. Documents that are not events have tables.
-func (s Style) sentence(w io.Writer, doc any) error {
+// writeEvent prints an event as a line of text. Other documents are printed as tables.
+func (s Style) writeEvent(w io.Writer, doc any) error {
 	var line string
 	switch event := doc.(type) {
 	case OwnershipEvent:
@@ -139,23 +142,23 @@ func (s Style) sentence(w io.Writer, doc any) error {
 	case MonitorEvent:
 		line = event.Line()
 	default:
-		return s.tables(w, doc, false)
+		return s.writeTables(w, doc, false)
 	}
 	_, err := fmt.Fprintln(w, wrapSentence(text.Printable(line), s.Width))
 	return err
 }
 
-// named is a document that is a list of names.
-type named interface{ Names() []string }
+// nameLister is a document that supports -o name.
+type nameLister interface{ Names() []string }
 
-// nameLines prints what a document is a list of, for a loop in the shell.
-func nameLines(_ Style, w io.Writer, doc any) error {
-	list, _ := doc.(named) // or the document has no such format
+// writeNames prints one name per line.
+func writeNames(_ Style, w io.Writer, doc any) error {
+	list, _ := doc.(nameLister) // lookupFormat has checked the type
 	_, err := fmt.Fprintln(w, text.PrintableLines(list.Names()))
 	return err
 }
 
-func asJSON(indent string) func(_ Style, w io.Writer, doc any) error {
+func jsonWriter(indent string) func(_ Style, w io.Writer, doc any) error {
 	return func(_ Style, w io.Writer, doc any) error {
 		data, err := marshal(doc, indent)
 		if err != nil {
@@ -165,13 +168,13 @@ func asJSON(indent string) func(_ Style, w io.Writer, doc any) error {
 	}
 }
 
-func asYAML(separator string) func(_ Style, w io.Writer, doc any) error {
+func yamlWriter(separator string) func(_ Style, w io.Writer, doc any) error {
 	return func(_ Style, w io.Writer, doc any) error {
 		data, err := marshal(doc, "")
 		if err != nil {
 			return err
 		}
-		out, err := yaml.JSONToYAML([]byte(text.PrintableDocument(string(data)))) // which refuses control characters
+		out, err := yaml.JSONToYAML([]byte(text.PrintableDocument(string(data)))) // JSONToYAML rejects control characters
 		if err != nil {
 			return err
 		}
@@ -184,7 +187,7 @@ func writePrintable(w io.Writer, s string) error {
 	return err
 }
 
-// marshal is json.MarshalIndent that leaves < and > as they are.
+// marshal is like json.MarshalIndent, but does not escape HTML characters and adds a trailing newline.
 func marshal(v any, indent string) ([]byte, error) {
 	var out bytes.Buffer
 	e := json.NewEncoder(&out)

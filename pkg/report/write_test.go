@@ -153,7 +153,7 @@ dead: error: no Talos node answered
 }
 
 func TestMarkdownKeepsText(t *testing.T) {
-	if got, want := markdown(`C:\_runs|<b>`), `C:\\\_runs\|&lt;b>`; got != want {
+	if got, want := escapeMarkdown(`C:\_runs|<b>`), `C:\\\_runs\|&lt;b>`; got != want {
 		t.Errorf("markdown = %s; want %s", got, want)
 	}
 }
