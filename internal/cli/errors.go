@@ -6,37 +6,37 @@ import (
 	"strings"
 )
 
-// UsageError says that the command line or a configuration file is wrong, so
-// the exit code is ExitUsage.
+// UsageError indicates an invalid command line or configuration file. Its exit code is ExitUsage.
 type UsageError struct{ Err error }
 
 func (e *UsageError) Error() string { return e.Err.Error() }
 func (e *UsageError) Unwrap() error { return e.Err }
 
-// Usagef makes a UsageError in the manner of fmt.Errorf.
+// Usagef returns a UsageError with a message formatted by fmt.Errorf.
 func Usagef(format string, args ...any) error {
 	return &UsageError{Err: fmt.Errorf(format, args...)}
 }
 
-// RefusedError says that vipctl refused to do something and touched nothing, so the exit code is ExitRefused.
+// RefusedError indicates that vipctl refused an operation and made no changes. Its exit code is ExitRefused.
 type RefusedError struct{ Err error }
 
 func (e *RefusedError) Error() string { return e.Err.Error() }
 func (e *RefusedError) Unwrap() error { return e.Err }
 
-// Refusef makes a RefusedError in the manner of fmt.Errorf.
+// Refusef returns a RefusedError with a message formatted by fmt.Errorf.
 func Refusef(format string, args ...any) error {
 	return &RefusedError{Err: fmt.Errorf(format, args...)}
 }
 
-// PrintedError is an error after the result, such as one in saving a snapshot: stdout already has a document.
+// PrintedError wraps an error that accompanies a printed result, such as a failure to save a snapshot. No
+// error document is written for it, because stdout already contains a document.
 type PrintedError struct{ Err error }
 
 func (e *PrintedError) Error() string { return e.Err.Error() }
 func (e *PrintedError) Unwrap() error { return e.Err }
 
-// Hinted is an error that says what to do about it. Packages that cannot import this one give their error types the same
-// method.
+// Hinted is an error that suggests a fix. Packages that cannot import cli implement the interface with their
+// own error types.
 type Hinted interface {
 	error
 	Hint() string
@@ -50,7 +50,7 @@ type hintedError struct {
 func (e *hintedError) Hint() string  { return e.hint }
 func (e *hintedError) Unwrap() error { return e.error }
 
-// WithHint adds to err the command or flag to try. A nil err stays nil.
+// WithHint wraps err with a hint, such as a command or flag to try. It returns nil if err is nil.
 func WithHint(err error, format string, args ...any) error {
 	if err == nil {
 		return nil
@@ -86,14 +86,15 @@ func HintOf(err error) string {
 	return ""
 }
 
-// listError is an error that people read as a list. Lines returns at least one line.
+// listError is an error that is printed on several lines. Lines returns at least one line.
 type listError interface {
 	error
 	Lines() []string
 }
 
-// linesOf returns the lines to print for err: those of a listError to which no wrapper has added text, or else one line.
-func linesOf(err error) []string {
+// errorLines returns the lines to print for err. A listError keeps its lines unless a wrapper has added text.
+// Any other error is printed on one line.
+func errorLines(err error) []string {
 	if list, ok := errors.AsType[listError](err); ok && list.Error() == err.Error() {
 		return list.Lines()
 	}

@@ -21,8 +21,7 @@ const (
 	ExitInterrupted  ExitCode = 130 // interrupted, with all faults reverted
 )
 
-// ExitCodes lists every code with its meaning, for the help page and for the
-// test that compares them.
+// ExitCodes lists every exit code with its meaning, for "vipctl help exit-codes".
 var ExitCodes = []struct {
 	Code    ExitCode
 	Meaning string
@@ -38,17 +37,16 @@ var ExitCodes = []struct {
 	{ExitInterrupted, "Interrupted (any injected faults were reverted)"},
 }
 
-// severity orders the codes for a run of several drills: the worst counts.
-var severity = []ExitCode{
+// codesBySeverity lists the exit codes from most to least severe.
+var codesBySeverity = []ExitCode{
 	ExitNotWhole, ExitSplitBrain, ExitInterrupted, ExitRefused,
 	ExitInconclusive, ExitBad, ExitFailed, ExitUsage, ExitOK,
 }
 
-// Worst returns the code that counts when several results meet in one run:
-// 5, 6, 130, 4, 7, 3 in that order, then the rest. Without arguments it is
-// ExitOK.
+// Worst returns the most severe of codes, or ExitOK if there are none. The order from most to least severe is
+// 5, 6, 130, 4, 7, 3, 1, 2, 0.
 func Worst(codes ...ExitCode) ExitCode {
-	for _, s := range severity {
+	for _, s := range codesBySeverity {
 		for _, c := range codes {
 			if c == s {
 				return c
@@ -58,14 +56,14 @@ func Worst(codes ...ExitCode) ExitCode {
 	return ExitOK
 }
 
-// CodeError ends the program with that exit code. Err is nil if there is nothing left to print.
+// CodeError makes the program exit with Code. Err is nil if there is no message to print.
 type CodeError struct {
 	Code ExitCode
 	Err  error
 }
 
-// Exit returns an error that ends the program with code and prints nothing;
-// for ExitOK it returns nil.
+// Exit returns an error that makes the program exit with code without printing a message. It returns nil for
+// ExitOK.
 func Exit(code ExitCode) error {
 	if code == ExitOK {
 		return nil
@@ -82,8 +80,8 @@ func (e *CodeError) Error() string {
 
 func (e *CodeError) Unwrap() error { return e.Err }
 
-// CodeOf maps an error to the exit code: nil is ExitOK, a CodeError its own
-// code, a UsageError ExitUsage, a RefusedError ExitRefused, anything else ExitFailed.
+// CodeOf returns the exit code for err. It returns ExitOK for nil, the Code of a CodeError, ExitUsage for a
+// UsageError, ExitRefused for a RefusedError, and ExitFailed otherwise.
 func CodeOf(err error) ExitCode {
 	var (
 		code    *CodeError

@@ -1,6 +1,4 @@
-// Package cli holds what every command shares and no other package needs:
-// the streams, the exit codes, errors that carry a hint, and the checks and
-// completions of arguments.
+// Package cli provides the streams, exit codes and error types that all commands share.
 package cli
 
 import (
@@ -17,25 +15,26 @@ import (
 	"github.com/vipctl/vipctl/internal/util/wrap"
 )
 
-// Streams are the three standard streams. Out gets the result of a command, and Err everything else.
+// Streams holds the three standard streams. Out receives the result of a command, and Err receives all other
+// output.
 type Streams struct {
 	In  io.Reader
 	Out io.Writer
 	Err io.Writer
 
-	// Interactive says that In and Err are a terminal, so that a person can be asked.
+	// Interactive is true if In and Err are terminals, so that the user can be prompted.
 	Interactive bool
-	// Color says that Out may carry color.
+	// Color is true if Out may contain color escape sequences.
 	Color bool
 
-	write func(text string) // to Err; nil writes at once
+	write func(text string) // replaces direct writes to Err after Detach; otherwise nil
 
-	mu     sync.Mutex // guards status, and the order of what is written to Err
-	status bool       // the last line of Err is a Status
+	mu        sync.Mutex // guards hasStatus and serializes writes to Err
+	hasStatus bool       // whether the last line on Err is a status line
 }
 
-// System returns the process's own streams. NO_COLOR (https://no-color.org)
-// and a dumb terminal turn color off.
+// System returns the standard streams of the process. Color is disabled by NO_COLOR (https://no-color.org),
+// by TERM=dumb, or if stdout is not a terminal.
 func System() *Streams {
 	tty := func(f *os.File) bool { return term.IsTerminal(int(f.Fd())) }
 	return &Streams{
@@ -45,11 +44,11 @@ func System() *Streams {
 	}
 }
 
-// Width returns how many columns the terminal has, 0 if Out is not a terminal. This can change at any time.
-func (s *Streams) Width() int { return width(s.Out) }
+// Width returns the current terminal width in columns, or 0 if Out is not a terminal.
+func (s *Streams) Width() int { return terminalWidth(s.Out) }
 
-func width(w io.Writer) int {
-	if w, ok := w.(interface{ Columns() int }); ok { // a terminal of tests
+func terminalWidth(w io.Writer) int {
+	if w, ok := w.(interface{ Columns() int }); ok { // a fake terminal in tests
 		return w.Columns()
 	}
 	f, ok := w.(*os.File)
@@ -66,46 +65,48 @@ func width(w io.Writer) int {
 // Errorf writes one line to Err, wrapped if Err is a terminal. Newlines and other control characters are made visible.
 func (s *Streams) Errorf(format string, args ...any) {
 	line := text.Printable(fmt.Sprintf(format, args...))
-	s.toErr(wrap.Text(line, width(s.Err), 0) + "\n")
+	s.writeErr(wrap.Text(line, terminalWidth(s.Err), 0) + "\n")
 }
 
-// WriteLines writes lines to Err in one piece, without wrapping them.
+// WriteLines writes lines to Err in a single write, without wrapping them.
 func (s *Streams) WriteLines(lines []string) {
 	if len(lines) > 0 {
-		s.toErr(text.PrintableLines(lines) + "\n")
+		s.writeErr(text.PrintableLines(lines) + "\n")
 	}
 }
 
-// Prompt writes a question to Err, for an answer to follow on the same line.
-func (s *Streams) Prompt(question string) { s.toErr(text.Printable(question)) }
+// Prompt writes a question to Err without a trailing newline.
+func (s *Streams) Prompt(question string) { s.writeErr(text.Printable(question)) }
 
-// Status shows a line that the next one replaces, such as a running time. It writes nothing if Err is not a terminal.
+// Status shows a temporary status line, which the next write to Err replaces. It writes nothing unless Err is
+// a terminal that is wide enough for the line.
 func (s *Streams) Status(line string) {
-	if width(s.Err) > len(line) {
+	if terminalWidth(s.Err) > len(line) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		s.print(s.clear() + text.Printable(line))
-		s.status = true
+		s.print(s.clearStatus() + text.Printable(line))
+		s.hasStatus = true
 	}
 }
 
-// Clear removes the last Status.
-func (s *Streams) Clear() { s.toErr("") }
+// Clear erases the status line.
+func (s *Streams) Clear() { s.writeErr("") }
 
-// clear returns what removes the last Status; mu is held.
-func (s *Streams) clear() string {
-	if !s.status {
+// clearStatus marks the status line as erased and returns the escape sequence that erases it. The caller must
+// hold mu.
+func (s *Streams) clearStatus() string {
+	if !s.hasStatus {
 		return ""
 	}
-	s.status = false
+	s.hasStatus = false
 	return "\r\x1b[K"
 }
 
-// toErr writes text in place of the last Status.
-func (s *Streams) toErr(text string) {
+// writeErr erases the status line and writes text to Err.
+func (s *Streams) writeErr(text string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if text = s.clear() + text; text != "" {
+	if text = s.clearStatus() + text; text != "" {
 		s.print(text)
 	}
 }
@@ -121,11 +122,11 @@ func (s *Streams) print(text string) {
 // Report writes err as "error: ..." and its hint, if any, as "hint: ...". It writes nothing for a CodeError without an
 // inner error.
 func (s *Streams) Report(err error) {
-	code, ok := err.(*CodeError) //nolint:errorlint // a CodeError that somebody wrapped has words of its own
-	if err == nil || ok && code.Err == nil {
+	code, ok := err.(*CodeError) //nolint:errorlint // the wrapper of a CodeError has its own message
+	if err == nil || (ok && code.Err == nil) {
 		return
 	}
-	lines := linesOf(err)
+	lines := errorLines(err)
 	s.Errorf("error: %s", lines[0])
 	for _, line := range lines[1:] {
 		s.Errorf("%s", line)

@@ -50,10 +50,10 @@ the VIP owner last. To reboot or upgrade them in that order, use "vipctl roll".`
 		},
 		Args: cobrautil.Args(1, 2, "ACTION and an optional NODE", "reboot cp-2"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := snapshot.check(cmd); err != nil {
+			if err := snapshot.validate(cmd); err != nil {
 				return err
 			}
-			return canI(cmd.Context(), f, &snapshot, args, time.Now().Add(wait))
+			return runCanI(cmd.Context(), f, &snapshot, args, time.Now().Add(wait))
 		},
 	}
 	snapshot.bind(cmd)
@@ -61,47 +61,47 @@ the VIP owner last. To reboot or upgrade them in that order, use "vipctl roll".`
 	return cmd
 }
 
-// canI checks whether the named node, or every node, can take the action now. With --wait, it does so until the answer is
-// yes.
-func canI(ctx context.Context, f *factory.Factory, snapshot *snapshotFlags, args []string, until time.Time) error {
-	action, err := actionOf(args[0])
+// runCanI checks whether the action is safe for the named node, or for every node. It repeats the check until
+// the answer is yes or the deadline has passed.
+func runCanI(ctx context.Context, f *factory.Factory, snapshot *snapshotFlags, args []string, deadline time.Time) error {
+	action, err := parseAction(args[0])
 	if err != nil {
 		return err
 	}
 	stop := f.Streams.Waiting("Querying the cluster")
 	defer stop()
-	said := ""
+	lastReason := ""
 	for {
-		assessment, live, saveErr := snapshot.lookOrLoad(ctx, f, observer.CollectOptions{Facts: talos.Agents, QueueIfAdmin: true})
+		assessment, live, saveErr := snapshot.collectOrLoad(ctx, f, observer.CollectOptions{Facts: talos.Agents, QueueIfAdmin: true})
 		if assessment == nil {
 			return saveErr
 		}
-		doc, err := permissions(f, assessment, action, args[1:])
+		doc, err := evaluatePermissions(f, assessment, action, args[1:])
 		if err != nil {
 			return &cli.UsageError{Err: err}
 		}
 		running := refuseDuringDrill(ctx, live, assessment.Snapshot, doc.Items)
 		i := slices.IndexFunc(doc.Items, func(p checks.Permission) bool { return p.Answer != checks.Yes })
 		mayBecomeYes := i >= 0 && !doc.Items[i].Never && saveErr == nil
-		if mayBecomeYes && again(ctx, f.Streams, until, doc.Items[i].Node+": "+doc.Items[i].Reason, &said) {
+		if mayBecomeYes && waitForRetry(ctx, f.Streams, deadline, doc.Items[i].Node+": "+doc.Items[i].Reason, &lastReason) {
 			continue
 		}
 		doc.Blocking = map[string][]string{}
 		var (
-			unknown error
-			codes   []cli.ExitCode
+			budgetErr error
+			codes     []cli.ExitCode
 		)
 		for _, p := range doc.Items {
 			codes = append(codes, map[string]cli.ExitCode{checks.Yes: cli.ExitOK, checks.No: cli.ExitBad, checks.CannotSay: cli.ExitInconclusive}[p.Answer])
-			n := assessment.Snapshot.Node(p.Node)                    // nil if only etcd knows it
-			if action.Name == "upgrade" && n != nil && live != nil { // nil with a saved snapshot
+			n := assessment.Snapshot.Node(p.Node)                    // nil if the node is only an etcd member
+			if action.Name == "upgrade" && n != nil && live != nil { // live is nil with --from
 				names, err := live.Kube.Blocking(ctx, observer.APIServers(assessment.Snapshot), n.InKubernetes())
-				doc.Blocking[p.Node], unknown = names, cmp.Or(unknown, err)
+				doc.Blocking[p.Node], budgetErr = names, cmp.Or(budgetErr, err)
 			}
 		}
 		stop()
-		if unknown != nil {
-			f.Streams.Errorf("warning: cannot check whether PodDisruptionBudgets would block a drain: %v", unknown)
+		if budgetErr != nil {
+			f.Streams.Errorf("warning: cannot check whether PodDisruptionBudgets would block a drain: %v", budgetErr)
 		}
 		writeErr := f.Write(doc)
 		if running != nil {
@@ -111,8 +111,9 @@ func canI(ctx context.Context, f *factory.Factory, snapshot *snapshotFlags, args
 	}
 }
 
-// refuseDuringDrill turns each yes into a no if a drill or a roll is running, which can take another node down at any time.
-// It returns an error that names it. With a saved snapshot, live is nil.
+// refuseDuringDrill adds a blocker to every item if a drill or roll is running, because the run can take
+// another node down at any time. The returned error identifies the run. The check is skipped if no item is
+// allowed or if live is nil, as it is with --from.
 func refuseDuringDrill(ctx context.Context, live *observer.Observer, snapshot *cluster.Snapshot, items []checks.Permission) error {
 	isYes := func(p checks.Permission) bool { return p.Answer == checks.Yes }
 	if live == nil || !slices.ContainsFunc(items, isYes) {
@@ -128,11 +129,16 @@ func refuseDuringDrill(ctx context.Context, live *observer.Observer, snapshot *c
 	return running
 }
 
-// permissions answers for one node, or for every node that --nodes names.
-func permissions(f *factory.Factory, assessment *checks.Assessment, action checks.Action, node []string) (*report.Permissions, error) {
+// evaluatePermissions evaluates the action for the given node. Without a node, it evaluates the nodes in
+// --nodes, or all nodes.
+func evaluatePermissions(f *factory.Factory, assessment *checks.Assessment, action checks.Action, node []string) (*report.Permissions, error) {
 	doc, err := report.NewPermissions(assessment, action, node...)
-	if err != nil || len(node) > 0 || len(f.Flags.Nodes) == 0 || assessment.Snapshot.Forwarded { // a proxy needs --nodes to connect
+	if err != nil {
 		return doc, err
+	}
+	// Behind a proxy, --nodes lists the nodes to connect to and is not a filter.
+	if len(node) > 0 || len(f.Flags.Nodes) == 0 || assessment.Snapshot.Forwarded {
+		return doc, nil
 	}
 	var named []string
 	for _, name := range f.Flags.Nodes {
@@ -146,7 +152,7 @@ func permissions(f *factory.Factory, assessment *checks.Assessment, action check
 	return doc, nil
 }
 
-func actionOf(name string) (checks.Action, error) {
+func parseAction(name string) (checks.Action, error) {
 	var names []string
 	for _, a := range checks.Actions {
 		if a.Name == name {

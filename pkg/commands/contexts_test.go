@@ -55,7 +55,7 @@ func TestSeveralContexts(t *testing.T) {
 		if h.F.Flags.AllContexts = tt.asked == ""; tt.asked != "" {
 			h.F.Flags.Contexts = strings.Split(tt.asked, ",")
 		}
-		items, code, err := askEach(t.Context(), h.F, func(_ context.Context, f *factory.Factory) (*string, cli.ExitCode, error) {
+		items, code, err := queryContexts(t.Context(), h.F, func(_ context.Context, f *factory.Factory) (*string, cli.ExitCode, error) {
 			cfg, err := f.Talosconfig()
 			if err != nil {
 				return nil, 0, err
@@ -94,7 +94,7 @@ func TestAnswerWithoutATalosNode(t *testing.T) {
 	for format, want := range map[string]string{report.Table: "CLUSTER", report.JSON: ""} {
 		h := newHarness(t)
 		h.F.Flags.Output, h.F.Flags.Timeout = format, time.Second
-		err := answer(t.Context(), h.F, report.KindStatus, func(context.Context, *factory.Factory) (*report.StatusReport, cli.ExitCode, error) {
+		err := runQuery(t.Context(), h.F, report.KindStatus, func(context.Context, *factory.Factory) (*report.StatusReport, cli.ExitCode, error) {
 			return report.NewStatus([]report.ClusterStatus{{Context: "lab"}}), cli.ExitBad, cli.WithHint(&collect.NobodyError{}, "try again")
 		})
 		if got, _, _ := strings.Cut(h.Out.String(), " "); got != want || cli.CodeOf(err) != cli.ExitFailed {
@@ -162,7 +162,7 @@ func TestContextsAreBounded(t *testing.T) {
 	var now, most atomic.Int32
 	var once sync.Once
 	full := make(chan struct{})
-	items, _, err := askEach(t.Context(), h.F, func(context.Context, *factory.Factory) (*string, cli.ExitCode, error) {
+	items, _, err := queryContexts(t.Context(), h.F, func(context.Context, *factory.Factory) (*string, cli.ExitCode, error) {
 		n := now.Add(1)
 		defer now.Add(-1)
 		for old := most.Load(); n > old && !most.CompareAndSwap(old, n); old = most.Load() {
@@ -178,7 +178,7 @@ func TestContextsAreBounded(t *testing.T) {
 	}
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()
-	if _, _, err := askEach(ended, h.F, func(context.Context, *factory.Factory) (*string, cli.ExitCode, error) {
+	if _, _, err := queryContexts(ended, h.F, func(context.Context, *factory.Factory) (*string, cli.ExitCode, error) {
 		t.Error("a context was asked after Ctrl-C")
 		return nil, 0, nil
 	}); !errors.Is(err, context.Canceled) {

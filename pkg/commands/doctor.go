@@ -25,7 +25,7 @@ import (
 // doctorOptions are the flags of doctor.
 type doctorOptions struct {
 	checks.Choice
-	list []checks.Check // by Choice
+	selected []checks.Check // the checks that Choice selects
 	snapshotFlags
 	FailOn string // warn or fail
 	All    bool
@@ -57,21 +57,21 @@ expiry date.`,
 		SuggestFor: []string{"health"},
 		Args:       cobrautil.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			opts.FailOn = strings.ToLower(opts.FailOn) // the output says FAIL, so people type that
+			opts.FailOn = strings.ToLower(opts.FailOn) // accept FAIL and WARN, as the output spells them
 			if opts.FailOn != "warn" && opts.FailOn != "fail" {
 				return cli.WithHint(cli.Usagef("--fail-on: unknown status %q", opts.FailOn), "use warn or fail")
 			}
-			if err := opts.check(cmd); err != nil {
+			if err := opts.validate(cmd); err != nil {
 				return err
 			}
 			var err error
-			if opts.list, err = checks.Choose(opts.Choice); err != nil {
+			if opts.selected, err = checks.Choose(opts.Choice); err != nil {
 				return &cli.UsageError{Err: err}
 			}
 			if !cmd.Flags().Changed("from") {
 				drillcmd.WarnOfUnfinished(f.Streams, "")
 			}
-			return answer(cmd.Context(), f, report.KindDoctor, opts.doctor)
+			return runQuery(cmd.Context(), f, report.KindDoctor, opts.run)
 		},
 	}
 	fs := cmd.Flags()
@@ -83,7 +83,7 @@ expiry date.`,
 	fs.DurationVar(&opts.Wait, "wait", 0, "how long to wait for the checks to pass")
 	opts.bind(cmd)
 	for flag, complete := range map[string]cobra.CompletionFunc{
-		"only": cobrautil.CompleteList(checkIDs), "skip": cobrautil.CompleteList(checkIDs), "category": cobrautil.CompleteList(checkCategories), "wait": cobra.NoFileCompletions,
+		"only": cobrautil.CompleteList(completeCheckIDs), "skip": cobrautil.CompleteList(completeCheckIDs), "category": cobrautil.CompleteList(completeCheckCategories), "wait": cobra.NoFileCompletions,
 		"fail-on": cobrautil.CompleteWord("warn", "fail"),
 	} {
 		_ = cmd.RegisterFlagCompletionFunc(flag, complete)
@@ -92,7 +92,7 @@ expiry date.`,
 	return cmd
 }
 
-// newExplainCommand shows the documentation of a check. It needs no cluster.
+// newExplainCommand returns the command that prints the documentation of a check. The command works offline.
 func newExplainCommand(f *factory.Factory) *cobra.Command {
 	return &cobra.Command{
 		Use:   "explain ID",
@@ -100,7 +100,7 @@ func newExplainCommand(f *factory.Factory) *cobra.Command {
 		Example: `  vipctl doctor explain etcd-learners
   vipctl doctor explain vip-segment`,
 		Args:              cobrautil.Args(1, 1, "one check ID", "vip-segment"),
-		ValidArgsFunction: cobrautil.CompleteArgs(1, checkIDs),
+		ValidArgsFunction: cobrautil.CompleteArgs(1, completeCheckIDs),
 		RunE: func(_ *cobra.Command, args []string) error {
 			if _, err := checks.Choose(checks.Choice{Only: args}); err != nil {
 				return &cli.UsageError{Err: err}
@@ -118,59 +118,60 @@ func newExplainCommand(f *factory.Factory) *cobra.Command {
 	}
 }
 
-// doctor checks one cluster. With --wait, it repeats the checks until they pass.
-func (opts *doctorOptions) doctor(ctx context.Context, f *factory.Factory) (*report.DoctorReport, cli.ExitCode, error) {
+// run checks one cluster. With --wait, it repeats the checks until they pass.
+func (opts *doctorOptions) run(ctx context.Context, f *factory.Factory) (*report.DoctorReport, cli.ExitCode, error) {
 	settings, err := f.Config()
 	if err != nil {
 		return nil, 0, err
 	}
-	said := ""
-	for until := time.Now().Add(opts.Wait); ; {
-		assessment, _, err := opts.lookOrLoad(ctx, f, observer.CollectOptions{Facts: talos.Past, AllowUnreachable: true})
+	lastReason := ""
+	for deadline := time.Now().Add(opts.Wait); ; {
+		assessment, _, err := opts.collectOrLoad(ctx, f, observer.CollectOptions{Facts: talos.Past, AllowUnreachable: true})
 		if assessment == nil {
 			return nil, 0, err
 		}
-		results := factory.Suppressed(settings, assessment.Run(opts.list))
+		results := factory.Suppressed(settings, assessment.Run(opts.selected))
 		doc := report.NewDoctor(assessment, results, opts.All)
 		code := cli.ExitOK
-		if doc.Verdict == checks.Fail || doc.Verdict == checks.Warn && opts.FailOn == "warn" {
+		if doc.Verdict == checks.Fail || (doc.Verdict == checks.Warn && opts.FailOn == "warn") {
 			code = cli.ExitBad
 		}
 		if doc.Verdict == checks.Fail && slices.ContainsFunc(assessment.VIPs, func(v checks.VIP) bool { return v.Verdict == vip.SplitBrain }) {
 			code = cli.ExitSplitBrain
 		}
-		why := "none of the checks could be evaluated"
+		reason := "none of the checks could be evaluated"
 		if len(doc.Problems) > 0 {
-			why = doc.Problems[0].What
+			reason = doc.Problems[0].What
 		}
-		if code == cli.ExitOK || err != nil || !again(ctx, f.Streams, until, why, &said) {
-			return doc, code, err // of --save, or that no Talos node answers
+		if code == cli.ExitOK || err != nil || !waitForRetry(ctx, f.Streams, deadline, reason, &lastReason) {
+			return doc, code, err // err is set if --save failed or every Talos node is unreachable
 		}
 	}
 }
 
-// again waits for the next look, and prints the reason if that has changed. It returns false if the time is up. After
-// Ctrl-C there is a next look too, which ends at once.
-func again(ctx context.Context, streams *cli.Streams, until time.Time, why string, said *string) bool {
-	if time.Now().Add(observer.PollInterval).After(until) {
+// waitForRetry sleeps for one poll interval and prints reason if it differs from *lastReason. It returns
+// false without sleeping if the next poll would start after the deadline. If ctx is canceled, waitForRetry
+// returns true early, and the next poll reports the cancellation.
+func waitForRetry(ctx context.Context, streams *cli.Streams, deadline time.Time, reason string, lastReason *string) bool {
+	if time.Now().Add(observer.PollInterval).After(deadline) {
 		return false
 	}
-	if why != *said {
-		streams.Errorf("Waiting: %s", why)
-		*said = why
+	if reason != *lastReason {
+		streams.Errorf("Waiting: %s", reason)
+		*lastReason = reason
 	}
 	_ = pause.For(ctx, observer.PollInterval)
 	return true
 }
 
-func checkIDs(*cobra.Command) (words []string) {
+func completeCheckIDs(*cobra.Command) (words []string) {
 	for _, c := range checks.All() {
 		words = append(words, c.ID+"\t"+c.Title)
 	}
 	return words
 }
 
-func checkCategories(*cobra.Command) (words []string) {
+func completeCheckCategories(*cobra.Command) (words []string) {
 	for _, c := range checks.All() {
 		words = append(words, string(c.Category))
 	}

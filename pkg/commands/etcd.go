@@ -16,9 +16,9 @@ import (
 	"github.com/vipctl/vipctl/pkg/talos"
 )
 
-// secondSample is the time between the two status requests to each etcd: ten heartbeats. An election takes one to two
-// seconds.
-const secondSample = time.Second
+// etcdResampleDelay is the time between the two status requests to each etcd member. It spans ten heartbeats.
+// A leader election takes one to two seconds.
+const etcdResampleDelay = time.Second
 
 func newEtcdCommand(f *factory.Factory) *cobra.Command {
 	var snapshot snapshotFlags
@@ -44,21 +44,21 @@ is 3 if etcd would lose quorum, and 7 if the result is unknown.`,
   vipctl etcd --from snapshot.json`,
 		Args: cobrautil.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := snapshot.check(cmd); err != nil {
+			if err := snapshot.validate(cmd); err != nil {
 				return err
 			}
 			if err := factory.RefuseEmpty(cmd.Flags(), "without"); err != nil {
 				return err
 			}
-			return answer(cmd.Context(), f, report.KindEtcd, func(ctx context.Context, f *factory.Factory) (*report.EtcdReport, cli.ExitCode, error) {
+			return runQuery(cmd.Context(), f, report.KindEtcd, func(ctx context.Context, f *factory.Factory) (*report.EtcdReport, cli.ExitCode, error) {
 				// Scripts read the raft field of the document, which compares two samples.
 				needsRaft := !f.ForPeople() || snapshot.Save != ""
-				query := observer.CollectOptions{Facts: talos.Agents, NodesOnly: true, EtcdResampleDelay: secondSample, ResampleOnlyIfNeeded: !needsRaft}
-				assessment, _, err := snapshot.lookOrLoad(ctx, f, query)
+				query := observer.CollectOptions{Facts: talos.Agents, NodesOnly: true, EtcdResampleDelay: etcdResampleDelay, ResampleOnlyIfNeeded: !needsRaft}
+				assessment, _, err := snapshot.collectOrLoad(ctx, f, query)
 				if assessment == nil {
 					return nil, 0, err
 				}
-				warnOfEndpoints(f.Streams, assessment.Snapshot)
+				warnAboutEndpoints(f.Streams, assessment.Snapshot)
 				doc := report.NewEtcd(assessment)
 				if len(without) > 0 {
 					loss, err := assessment.Without(without...)
@@ -67,7 +67,7 @@ is 3 if etcd would lose quorum, and 7 if the result is unknown.`,
 					}
 					doc.Without = loss
 				}
-				return doc, etcdCode(doc), err // of --save
+				return doc, etcdExitCode(doc), err // err is set if --save failed
 			})
 		},
 	}
@@ -77,8 +77,9 @@ is 3 if etcd would lose quorum, and 7 if the result is unknown.`,
 	return cmd
 }
 
-// etcdCode is the exit code of a report. A bad answer to --without takes precedence.
-func etcdCode(doc *report.EtcdReport) cli.ExitCode {
+// etcdExitCode returns the exit code for a report. A failed or unknown result of --without takes precedence
+// over the current health of etcd.
+func etcdExitCode(doc *report.EtcdReport) cli.ExitCode {
 	if doc.Without != nil && doc.Without.Quorum == checks.Fail {
 		return cli.ExitBad
 	}

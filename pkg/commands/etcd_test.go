@@ -16,17 +16,17 @@ func TestSecondSampleDetectsElection(t *testing.T) {
 		h := newHarness(t)
 		nodes := h.Cluster()
 		nodes[1].SetEtcd(&machineapi.EtcdMemberStatus{MemberId: 2, RaftTerm: 2}) // no leader
-		time.AfterFunc(secondSample/2, func() {
+		time.AfterFunc(etcdResampleDelay/2, func() {
 			for i, n := range nodes {
 				n.SetEtcd(&machineapi.EtcdMemberStatus{MemberId: uint64(i + 1), Leader: 2, RaftTerm: 3})
 			}
 		})
 		h.F.Flags.Timeout = 5 * time.Second
-		assessment, err := h.F.Collect(t.Context(), observer.CollectOptions{Facts: talos.Agents, NodesOnly: true, EtcdResampleDelay: secondSample, ResampleOnlyIfNeeded: true})
+		assessment, err := h.F.Collect(t.Context(), observer.CollectOptions{Facts: talos.Agents, NodesOnly: true, EtcdResampleDelay: etcdResampleDelay, ResampleOnlyIfNeeded: true})
 		if err != nil {
 			t.Fatal(err)
 		}
-		if raft := assessment.Etcd().Raft; raft == nil || raft.TermBefore != 2 || raft.TermAfter != 3 || raft.Seconds != secondSample.Seconds() {
+		if raft := assessment.Etcd().Raft; raft == nil || raft.TermBefore != 2 || raft.TermAfter != 3 || raft.Seconds != etcdResampleDelay.Seconds() {
 			t.Errorf("Raft = %+v; want terms 2 and 3, sampled 1s apart", raft)
 		}
 	})

@@ -9,17 +9,18 @@ import (
 	"github.com/vipctl/vipctl/internal/util/wrap"
 )
 
-// The Markdown that the documentation of checks has, besides paragraphs, lists, tables and code blocks.
+// These patterns match the Markdown elements and the commands in the documentation of checks.
 var (
-	markedCode  = regexp.MustCompile("`([^`]+)`")
-	markedLink  = regexp.MustCompile(`\[([^\]]+)\]\(([^)]+)\)`)
-	markedWord  = regexp.MustCompile(`\*([^*]+)\*`)
-	markedItem  = regexp.MustCompile(`\n(-|[0-9]+\.) `)
-	markedLabel = regexp.MustCompile(` (\*[A-Z][a-z ]+:\*)`)
-	typed       = regexp.MustCompile(`^(talosctl|vipctl|kubectl|ip) `)
+	markdownCode     = regexp.MustCompile("`([^`]+)`")
+	markdownLink     = regexp.MustCompile(`\[([^\]]+)\]\(([^)]+)\)`)
+	markdownEmphasis = regexp.MustCompile(`\*([^*]+)\*`)
+	markdownListItem = regexp.MustCompile(`\n(-|[0-9]+\.) `)
+	markdownLabel    = regexp.MustCompile(` (\*[A-Z][a-z ]+:\*)`)
+	commandPrefix    = regexp.MustCompile(`^(talosctl|vipctl|kubectl|ip) `)
 )
 
-// noBreak stands in for the spaces of a command while lines are wrapped. It is printable, but does not count as a space.
+// noBreak replaces the spaces in a command during line wrapping. U+2800 is printable but is not classified as
+// white space.
 const noBreak = "\u2800"
 
 // writePlain prints Markdown as plain text. On a terminal, it wraps everything but commands.
@@ -33,7 +34,7 @@ func writePlain(out io.Writer, width int, markdown string) error {
 		switch {
 		case strings.HasPrefix(block, "```"):
 			for _, line := range lines[1 : len(lines)-1] {
-				if typed.MatchString(line) {
+				if commandPrefix.MatchString(line) {
 					line = "$ " + line
 				}
 				all = append(all, "  "+strings.ReplaceAll(line, " ", noBreak))
@@ -43,13 +44,13 @@ func writePlain(out io.Writer, width int, markdown string) error {
 				if j > 0 {
 					all = append(all, "")
 				}
-				all = append(all, plainRow(row)...)
+				all = append(all, renderPlainRow(row)...)
 			}
 		default:
-			text := strings.ReplaceAll(markedItem.ReplaceAllString(block, "\r$1 "), "\n", " ")
-			text = markedLabel.ReplaceAllString(text, "\r$1")
+			text := strings.ReplaceAll(markdownListItem.ReplaceAllString(block, "\r$1 "), "\n", " ")
+			text = markdownLabel.ReplaceAllString(text, "\r$1")
 			for line := range strings.SplitSeq(text, "\r") {
-				all = append(all, plain(strings.Join(strings.Fields(line), " ")))
+				all = append(all, stripMarkdown(strings.Join(strings.Fields(line), " ")))
 			}
 		}
 	}
@@ -60,48 +61,50 @@ func writePlain(out io.Writer, width int, markdown string) error {
 	return err
 }
 
-// wrapPlain wraps a line. What follows a label is indented.
+// wrapPlain wraps a line to width. Continuation lines are indented if the line starts with a list marker or a
+// label.
 func wrapPlain(line string, width int) string {
-	lead := leads.FindString(line)
+	lead := linePrefix.FindString(line)
 	indent := len(lead)
-	if lead == "" && labels.MatchString(line) {
+	if lead == "" && labelPrefix.MatchString(line) {
 		indent = 2
 	}
 	return lead + wrap.Text(line[len(lead):], width, indent)
 }
 
 var (
-	leads  = regexp.MustCompile(`^(- |[0-9]+\. |  Impact    |  Fix       | {12})`)
-	labels = regexp.MustCompile(`^[A-Z][a-z ]+: `)
+	linePrefix  = regexp.MustCompile(`^(- |[0-9]+\. |  Impact    |  Fix       | {12})`)
+	labelPrefix = regexp.MustCompile(`^[A-Z][a-z ]+: `)
 )
 
-// plainRow renders a table row in the layout of a doctor problem: the summary, the impact, and one line for each step of the
+// renderPlainRow renders a table row in the layout of a doctor problem: the summary, the impact, and one line for each step of the
 // fix.
-func plainRow(row string) (lines []string) {
+func renderPlainRow(row string) (lines []string) {
 	for i, cell := range strings.SplitN(row, " | ", 3) {
 		label := []string{"", "  Impact    ", "  Fix       "}[i]
 		for line := range strings.SplitSeq(cell, "<br>") {
 			line = strings.TrimPrefix(line, "- ")
-			if code := markedCode.FindStringSubmatch(line); code != nil && code[0] == line && typed.MatchString(code[1]) {
+			if code := markdownCode.FindStringSubmatch(line); code != nil && code[0] == line && commandPrefix.MatchString(code[1]) {
 				line = "$" + noBreak + line
 			}
-			lines = append(lines, label+plain(line))
+			lines = append(lines, label+stripMarkdown(line))
 			label = strings.Repeat(" ", len(label))
 		}
 	}
 	return lines
 }
 
-func plain(text string) string {
-	text = markedCode.ReplaceAllStringFunc(text, func(code string) string {
+// stripMarkdown removes inline code, link and emphasis markup from text. The URLs of HTTPS links are kept.
+func stripMarkdown(text string) string {
+	text = markdownCode.ReplaceAllStringFunc(text, func(code string) string {
 		code = strings.Join(strings.Fields(strings.Trim(code, "`")), " ")
-		if typed.MatchString(code) {
+		if commandPrefix.MatchString(code) {
 			code = strings.ReplaceAll(code, " ", noBreak)
 		}
 		return strings.ReplaceAll(code, "*", "\x00")
 	})
-	text = markedLink.ReplaceAllStringFunc(text, func(link string) string {
-		parts := markedLink.FindStringSubmatch(link)
+	text = markdownLink.ReplaceAllStringFunc(text, func(link string) string {
+		parts := markdownLink.FindStringSubmatch(link)
 		switch isNumber := strings.HasPrefix(parts[1], "#"); {
 		case !strings.HasPrefix(parts[2], "https:"):
 			return parts[1]
@@ -111,5 +114,5 @@ func plain(text string) string {
 			return parts[1] + ", " + parts[2]
 		}
 	})
-	return strings.ReplaceAll(markedWord.ReplaceAllString(text, "$1"), "\x00", "*")
+	return strings.ReplaceAll(markdownEmphasis.ReplaceAllString(text, "$1"), "\x00", "*")
 }

@@ -19,8 +19,8 @@ func TestExplainIsPlainText(t *testing.T) {
 		if err := writePlain(&narrow, 60, docs.Check(c.ID)); err != nil {
 			t.Fatal(err)
 		}
-		for _, code := range markedCode.FindAllStringSubmatch(strings.ReplaceAll(docs.Check(c.ID), "\n", " "), -1) {
-			if command := strings.Join(strings.Fields(code[1]), " "); typed.MatchString(command) && !strings.Contains(narrow.String(), command) {
+		for _, code := range markdownCode.FindAllStringSubmatch(strings.ReplaceAll(docs.Check(c.ID), "\n", " "), -1) {
+			if command := strings.Join(strings.Fields(code[1]), " "); commandPrefix.MatchString(command) && !strings.Contains(narrow.String(), command) {
 				t.Errorf("%s: %s is not on one line:\n%s", c.ID, command, &narrow)
 			}
 		}

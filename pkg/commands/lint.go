@@ -26,11 +26,12 @@ import (
 
 // lintOptions are the flags of lint.
 type lintOptions struct {
-	// Patches for all machines, for control planes and for workers, as talosctl takes them.
+	// Patches apply to all machines, ControlPlane to control plane nodes and Worker to workers. The syntax is
+	// the same as in talosctl.
 	Patches, ControlPlane, Worker []string
-	Skip                          []string // IDs of rules
-	Talos                         string   // the release to judge for
-	Link                          string   // for a snippet
+	Skip                          []string // lint rule IDs
+	Talos                         string   // the Talos version to check against
+	Link                          string   // the interface name for a generated patch
 	Style                         string
 }
 
@@ -72,11 +73,11 @@ See docs/lint.md for a description of each rule.`,
 				if err != nil {
 					return err
 				}
-				return opts.snippet(f.Streams.Out, addrs)
+				return opts.printSnippet(f.Streams.Out, addrs)
 			case len(args) == 0:
 				return cli.WithHint(cli.Usagef("no files specified"), "pass files or a directory, or use --vip and --link to generate a patch")
 			}
-			return opts.lint(f, args)
+			return opts.run(f, args)
 		},
 	}
 	fs := cmd.Flags()
@@ -101,8 +102,8 @@ See docs/lint.md for a description of each rule.`,
 	return cmd
 }
 
-// lint judges files.
-func (opts *lintOptions) lint(f *factory.Factory, args []string) error {
+// run lints the files and directories in args and prints the findings.
+func (opts *lintOptions) run(f *factory.Factory, args []string) error {
 	var ids []string
 	for _, r := range lint.Rules {
 		ids = append(ids, r.ID)
@@ -129,9 +130,11 @@ func (opts *lintOptions) lint(f *factory.Factory, args []string) error {
 		return cli.WithHint(cli.Usagef("no readable Talos configuration found in %s", strings.Join(args, ", ")), "pass a machine configuration, such as controlplane.yaml")
 	}
 	has := func(is func(lint.Finding) bool) bool { return slices.ContainsFunc(result.Findings, is) }
-	unread := has(func(found lint.Finding) bool { return found.ID == lint.Syntax })
-	maybeElsewhere := unread || has(func(found lint.Finding) bool { return found.ID == lint.Invalid && found.Severity == lint.Error }) || slices.ContainsFunc(result.Left, func(l lint.Left) bool { return l.Why != "" })
-	if len(result.VIPs) == 0 && !maybeElsewhere {
+	hasSyntaxError := has(func(found lint.Finding) bool { return found.ID == lint.Syntax })
+	hasInvalidFile := has(func(found lint.Finding) bool { return found.ID == lint.Invalid && found.Severity == lint.Error })
+	hasUncheckedFile := slices.ContainsFunc(result.Left, func(l lint.Left) bool { return l.Why != "" })
+	mayHaveMissedVIP := hasSyntaxError || hasInvalidFile || hasUncheckedFile
+	if len(result.VIPs) == 0 && !mayHaveMissedVIP {
 		f.Streams.Errorf("warning: no VIP is configured in these files")
 		f.Streams.Errorf("hint: to generate a patch that adds a VIP, run:")
 		f.Streams.Errorf("  $ vipctl lint --vip ADDRESS --link INTERFACE")
@@ -143,7 +146,7 @@ func (opts *lintOptions) lint(f *factory.Factory, args []string) error {
 		return err
 	}
 	switch {
-	case unread:
+	case hasSyntaxError:
 		return cli.Exit(cli.ExitUsage)
 	case has(func(found lint.Finding) bool { return found.Severity == lint.Error }):
 		return cli.Exit(cli.ExitBad)
@@ -184,7 +187,8 @@ func reportSkipped(streams *cli.Streams, skipped []lint.Left) {
 	}
 }
 
-// readFile reads at most a byte more than lint accepts, by which lint notices that a file is too large.
+// readFile reads at most lint.MaxSize+1 bytes. The extra byte lets package lint detect a file that is too
+// large.
 func readFile(path string) ([]byte, error) {
 	file, err := userfile.Open(path)
 	if err != nil {
@@ -194,8 +198,9 @@ func readFile(path string) ([]byte, error) {
 	return readUpTo(lint.MaxSize, file)
 }
 
-// readConfigurations reads each file once, and every file in a directory that may be a configuration. What cannot be read
-// there, such as a symbolic link without a target, does not stop the rest.
+// readConfigurations reads the files in args, and every possible configuration file in the directories in
+// args. Each file is read once. An unreadable directory entry, such as a dangling symbolic link, is skipped
+// with a warning.
 func readConfigurations(streams *cli.Streams, args []string) (files []lint.File, err error) { //nolint:gocyclo // one case for each kind of argument
 	seen := make(map[string]bool)
 	read := func(path string, found bool) error {
@@ -222,7 +227,7 @@ func readConfigurations(streams *cli.Streams, args []string) (files []lint.File,
 				return err
 			case err != nil:
 				skip(path, err)
-			case entry.IsDir() && path != dir && (strings.HasPrefix(entry.Name(), ".") || entry.Name() == "node_modules" || entry.Name() == "testdata"):
+			case entry.IsDir() && path != dir && isIgnoredDir(entry.Name()):
 				return fs.SkipDir
 			case isFile(entry) && mayBeConfiguration(path):
 				if len(files) == maxFiles {
@@ -251,7 +256,7 @@ func readConfigurations(streams *cli.Streams, args []string) (files []lint.File,
 			err = readAll(arg)
 		default:
 			err = read(arg, false)
-			if err == nil && filepath.Base(arg) == "topf.yaml" { // its patches are in folders beside it
+			if err == nil && filepath.Base(arg) == "topf.yaml" { // topf keeps its patches in directories next to this file
 				err = readAll(filepath.Dir(arg))
 			}
 		}
@@ -265,23 +270,29 @@ func readConfigurations(streams *cli.Streams, args []string) (files []lint.File,
 	return files, nil
 }
 
-// maxFiles is how many files to read from directories. With more, it is probably the wrong directory.
+// isIgnoredDir reports whether lint skips a subdirectory with this name.
+func isIgnoredDir(name string) bool {
+	return strings.HasPrefix(name, ".") || name == "node_modules" || name == "testdata"
+}
+
+// maxFiles limits the number of files read from directories. More files usually indicate the wrong directory.
 const maxFiles = 10_000
 
-// isFile leaves out what can block forever, such as a pipe.
+// isFile reports whether entry is a regular file or a symbolic link. Reading a pipe, socket or device could
+// block forever.
 func isFile(entry fs.DirEntry) bool {
 	return entry.Type()&(fs.ModeDir|fs.ModeNamedPipe|fs.ModeSocket|fs.ModeDevice|fs.ModeCharDevice) == 0
 }
 
-// mayBeConfiguration reports whether a file in a directory is worth reading.
+// mayBeConfiguration reports whether the file name suggests a configuration file, patch or template.
 func mayBeConfiguration(path string) bool {
 	name := strings.ToLower(filepath.Base(path))
 	return lint.IsTemplate(name) || slices.Contains([]string{".yaml", ".yml", ".json", ".patch"}, filepath.Ext(name)) ||
 		slices.Contains([]string{"talosconfig", "kubeconfig"}, name)
 }
 
-// readPatches takes patches as talosctl does: @FILE, the patch itself, or a file's name
-// without the @.
+// readPatches reads the values of the patch flags. As in talosctl, a value is @FILE, an inline patch, or a
+// file name without the @.
 func (opts *lintOptions) readPatches() (patches []lint.File, err error) {
 	for _, flag := range []struct {
 		name, only string
@@ -307,8 +318,8 @@ func (opts *lintOptions) readPatches() (patches []lint.File, err error) {
 	return patches, nil
 }
 
-// snippet prints the configuration for the VIPs, and nothing else.
-func (opts *lintOptions) snippet(out io.Writer, addrs []netip.Addr) error {
+// printSnippet prints a machine configuration patch that configures the VIPs.
+func (opts *lintOptions) printSnippet(out io.Writer, addrs []netip.Addr) error {
 	switch {
 	case len(addrs) == 0 || opts.Link == "":
 		return cli.WithHint(cli.Usagef("--vip and --link must be used together"), "for example, --vip 10.5.0.50 --link eth0")

@@ -23,7 +23,7 @@ func Main() int {
 	ctx, interrupts := factory.CatchInterrupts(context.Background())
 	defer interrupts.Stop()
 
-	f := newVipctl(interrupts)
+	f := newFactory(interrupts)
 	root := newRootCommand(f)
 	if strings.HasPrefix(filepath.Base(os.Args[0]), "kubectl-") { // as krew installs it
 		root.Annotations = map[string]string{cobra.CommandDisplayNameAnnotation: "kubectl vip"}
@@ -31,10 +31,10 @@ func Main() int {
 	return int(f.Execute(ctx, root, os.Args[1:]))
 }
 
-// Tree returns the command line, for programs that describe it without running it.
-func Tree() *cobra.Command { return newRootCommand(newVipctl(nil)) }
+// Tree returns the root command, for tools that inspect the command tree without running it.
+func Tree() *cobra.Command { return newRootCommand(newFactory(nil)) }
 
-func newVipctl(interrupts *factory.Interrupts) *factory.Factory {
+func newFactory(interrupts *factory.Interrupts) *factory.Factory {
 	f := factory.New(cli.System(), interrupts)
 	f.LabExec, f.Version = labcmd.Exec, buildVersion().Version
 	return f

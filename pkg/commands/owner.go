@@ -64,16 +64,16 @@ later. An owner that no log confirms is marked with a question mark.`,
   vipctl owner --watch -o json | jq -c 'select(.type == "change")'`,
 		Args: cobrautil.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := opts.check(cmd); err != nil {
+			if err := opts.validate(cmd); err != nil {
 				return err
 			}
 			switch {
 			case opts.History:
-				return answer(cmd.Context(), f, report.KindHistory, ownerHistory)
+				return runQuery(cmd.Context(), f, report.KindHistory, queryOwnerHistory)
 			case opts.Watch:
 				return watchOwner(cmd.Context(), f)
 			default:
-				return answer(cmd.Context(), f, report.KindOwnership, opts.owner)
+				return runQuery(cmd.Context(), f, report.KindOwnership, opts.run)
 			}
 		},
 	}
@@ -84,9 +84,9 @@ later. An owner that no log confirms is marked with a question mark.`,
 	return cmd
 }
 
-// check refuses flags that exclude each other.
-func (opts *ownerOptions) check(cmd *cobra.Command) error {
-	if err := opts.snapshotFlags.check(cmd); err != nil {
+// validate rejects mutually exclusive flags.
+func (opts *ownerOptions) validate(cmd *cobra.Command) error {
+	if err := opts.snapshotFlags.validate(cmd); err != nil {
 		return err
 	}
 	for _, name := range []string{"watch", "election", "save"} {
@@ -102,28 +102,29 @@ func (opts *ownerOptions) check(cmd *cobra.Command) error {
 	return nil
 }
 
-// owner looks at one cluster.
-func (opts *ownerOptions) owner(ctx context.Context, f *factory.Factory) (*report.Ownership, cli.ExitCode, error) {
+// run determines the VIP owners of one cluster.
+func (opts *ownerOptions) run(ctx context.Context, f *factory.Factory) (*report.Ownership, cli.ExitCode, error) {
 	q := observer.CollectOptions{Facts: talos.Elections, StopEarly: opts.Save == ""}
-	if opts.Election { // the agents decide how long a crash takes, and the queue is worth waiting for even if all other sources agree
+	if opts.Election {
+		// The predicted downtime depends on the agents. The queue is required even if all other sources agree.
 		q = observer.CollectOptions{Facts: talos.Forecast, Queue: true}
 	}
-	assessment, _, err := opts.lookOrLoad(ctx, f, q)
+	assessment, _, err := opts.collectOrLoad(ctx, f, q)
 	if assessment == nil {
 		return nil, 0, err
 	}
-	warnOfEndpoints(f.Streams, assessment.Snapshot)
-	chosen, wrong := chooseVIPs(&f.Flags, assessment)
-	if wrong != nil {
-		return nil, 0, wrong
+	warnAboutEndpoints(f.Streams, assessment.Snapshot)
+	chosen, filterErr := filterVIPs(&f.Flags, assessment)
+	if filterErr != nil {
+		return nil, 0, filterErr
 	}
 	doc := report.NewOwnership(chosen)
-	doc.Nodes = chooseNodes(&f.Flags, doc.Nodes)
-	return doc, ownerCode(chosen), err // of --save
+	doc.Nodes = filterNodes(&f.Flags, doc.Nodes)
+	return doc, ownerExitCode(chosen), err // err is set if --save failed
 }
 
-// ownerHistory reads when each VIP of one cluster moved.
-func ownerHistory(ctx context.Context, f *factory.Factory) (*report.OwnershipHistory, cli.ExitCode, error) {
+// queryOwnerHistory reconstructs the owner changes of each VIP in one cluster from the node logs.
+func queryOwnerHistory(ctx context.Context, f *factory.Factory) (*report.OwnershipHistory, cli.ExitCode, error) {
 	o, err := f.Observer(observer.CollectOptions{Facts: talos.Agents, NodesOnly: true})
 	if err != nil {
 		return nil, 0, err
@@ -139,12 +140,12 @@ func ownerHistory(ctx context.Context, f *factory.Factory) (*report.OwnershipHis
 	if ctx.Err() != nil {
 		return nil, 0, ctx.Err()
 	}
-	warnOfEndpoints(f.Streams, assessment.Snapshot)
-	if assessment, err = chooseVIPs(&f.Flags, assessment); err != nil {
+	warnAboutEndpoints(f.Streams, assessment.Snapshot)
+	if assessment, err = filterVIPs(&f.Flags, assessment); err != nil {
 		return nil, 0, err
 	}
 	doc := report.NewHistory(assessment, logs)
-	doc.Nodes = chooseNodes(&f.Flags, doc.Nodes)
+	doc.Nodes = filterNodes(&f.Flags, doc.Nodes)
 	if !slices.ContainsFunc(logs, func(l vip.Log) bool { return l.Error == "" }) {
 		return doc, cli.ExitInconclusive, nil
 	}
@@ -182,29 +183,30 @@ func readAgentMoves(ctx context.Context, o *observer.Observer, n cluster.Node) [
 	return moves
 }
 
-// chooseVIPs limits an assessment to the VIPs in --vip, if there are any.
-func chooseVIPs(g *factory.Flags, a *checks.Assessment) (*checks.Assessment, error) {
-	asked, err := g.ParseVIPs()
-	if err != nil || len(asked) == 0 {
+// filterVIPs limits an assessment to the VIPs in --vip. Without the flag, it returns the assessment
+// unchanged.
+func filterVIPs(g *factory.Flags, a *checks.Assessment) (*checks.Assessment, error) {
+	requested, err := g.ParseVIPs()
+	if err != nil || len(requested) == 0 {
 		return a, err
 	}
 	var have []string
 	for _, v := range a.VIPs {
 		have = append(have, v.Addr.String())
 	}
-	for _, addr := range asked {
-		if !slices.Contains(have, addr.String()) { // it is a saved snapshot: a look would have rejected it
+	for _, addr := range requested {
+		if !slices.Contains(have, addr.String()) { // only with --from: live collection has already rejected the address
 			return nil, cli.WithHint(cli.Usagef("--vip: VIP %s is not in the vipctl snapshot", addr), "VIPs in the snapshot: %s", strings.Join(have, ", "))
 		}
 	}
 	chosen := *a.Snapshot
-	chosen.VIPs = slices.DeleteFunc(slices.Clone(chosen.VIPs), func(v cluster.VIP) bool { return !slices.Contains(asked, v.Addr) })
+	chosen.VIPs = slices.DeleteFunc(slices.Clone(chosen.VIPs), func(v cluster.VIP) bool { return !slices.Contains(requested, v.Addr) })
 	return checks.Assess(&chosen), nil
 }
 
-// chooseNodes returns the rows of the nodes in --nodes, in that order, or all rows without the flag. A name that is not a
-// control-plane node gets a row with an error.
-func chooseNodes(g *factory.Flags, rows []report.Node) []report.Node {
+// filterNodes returns the rows of the nodes in --nodes, in flag order, or all rows if the flag is not set. A
+// name that is not a control plane node gets a row with an error.
+func filterNodes(g *factory.Flags, rows []report.Node) []report.Node {
 	if len(g.Nodes) == 0 {
 		return rows
 	}
@@ -220,9 +222,10 @@ func chooseNodes(g *factory.Flags, rows []report.Node) []report.Node {
 	return shown
 }
 
-// ownerCode is the exit code for the worst verdict. An owner whose VIP does not answer, or whose kube-apiserver does not
-// serve, is as bad as none. So is a cluster without a VIP, unless a node does not respond: it can have one.
-func ownerCode(a *checks.Assessment) cli.ExitCode {
+// ownerExitCode returns the exit code for the most severe verdict. A VIP that has an owner but is
+// unreachable, or whose kube-apiserver is not serving, counts as unowned. A cluster without a VIP is also a
+// problem, but the result is inconclusive if the VIP configuration of any node is unknown.
+func ownerExitCode(a *checks.Assessment) cli.ExitCode {
 	codes := []cli.ExitCode{}
 	for _, v := range a.VIPs {
 		code := map[vip.Ownership]cli.ExitCode{

@@ -20,10 +20,10 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// snapshotFlags are --save and --from, of every command that looks at a cluster.
+// snapshotFlags holds the --save and --from flags of the commands that collect a snapshot.
 type snapshotFlags struct {
 	Save string // file to write the snapshot to
-	From string // file to read it from, without asking the cluster; "-" is stdin
+	From string // file to read the snapshot from instead of querying the cluster; "-" is stdin
 }
 
 func (s *snapshotFlags) bind(cmd *cobra.Command) {
@@ -31,17 +31,17 @@ func (s *snapshotFlags) bind(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&s.From, "from", "", "analyze a vipctl snapshot written by --save instead of a live cluster (- for stdin)")
 }
 
-// asking are the flags that say which nodes to ask, or how. They make no sense with --from.
-var asking = []string{
+// liveOnlyFlags lists the flags that control queries to a live cluster. They cannot be combined with --from.
+var liveOnlyFlags = []string{
 	"talosconfig", "context", "all-contexts", "endpoints", "cluster", "siderov1-keys-dir",
 	"kubeconfig", "timeout", "vip", "election", "watch", "history", "wait",
 }
 
-// check refuses flags that exclude each other.
-func (s *snapshotFlags) check(cmd *cobra.Command) error {
+// validate rejects empty file names and mutually exclusive flags.
+func (s *snapshotFlags) validate(cmd *cobra.Command) error {
 	for _, name := range []string{"save", "from"} {
 		if flag := cmd.Flags().Lookup(name); flag != nil && flag.Changed && flag.Value.String() == "" {
-			// Perhaps a shell variable is not set.
+			// An empty value usually comes from an unset shell variable.
 			return cli.WithHint(cli.Usagef("--%s requires a file name", name), "for example, --%s snapshot.json", name)
 		}
 	}
@@ -54,9 +54,9 @@ func (s *snapshotFlags) check(cmd *cobra.Command) error {
 	if s.Save != "" {
 		return cli.WithHint(cli.Usagef("--save cannot be combined with --from"), "to duplicate a vipctl snapshot, copy the file")
 	}
-	for _, name := range asking {
+	for _, name := range liveOnlyFlags {
 		if name == "vip" && cmd.Name() == "owner" {
-			continue // here it also chooses what is shown
+			continue // for owner, --vip also filters the output
 		}
 		if cmd.Flags().Changed(name) {
 			return cli.WithHint(cli.Usagef("--%s cannot be combined with --from, which does not contact the cluster", name),
@@ -66,10 +66,12 @@ func (s *snapshotFlags) check(cmd *cobra.Command) error {
 	return nil
 }
 
-// lookOrLoad judges the snapshot in the --from file. Without one, it looks at the cluster with the Observer that it returns,
-// and saves a snapshot if --save names a file. There is an assessment beside the error if only saving failed (*cli.PrintedError),
-// or if no Talos node answers and AllowUnreachable is set.
-func (s *snapshotFlags) lookOrLoad(ctx context.Context, f *factory.Factory, q observer.CollectOptions) (assessment *checks.Assessment, o *observer.Observer, err error) {
+// collectOrLoad assesses the snapshot in the --from file. Without --from, it collects a snapshot from the
+// cluster and also returns the Observer. If --save is set, the snapshot is written to that file.
+//
+// An error comes with a non-nil assessment in two cases: saving failed (*cli.PrintedError), or every Talos
+// node is unreachable and AllowUnreachable is set.
+func (s *snapshotFlags) collectOrLoad(ctx context.Context, f *factory.Factory, q observer.CollectOptions) (assessment *checks.Assessment, o *observer.Observer, err error) {
 	if s.From == "" {
 		if o, err = f.Observer(q); err == nil {
 			assessment, err = o.CollectAndConfirm(ctx)
@@ -94,7 +96,8 @@ func (s *snapshotFlags) lookOrLoad(ctx context.Context, f *factory.Factory, q ob
 	return assessment, o, err
 }
 
-// saveSnapshot replaces the file atomically. If it is not a regular file, such as /dev/null, it is written to.
+// saveSnapshot atomically replaces the file at path with the snapshot. A special file, such as /dev/null, is
+// written in place.
 func saveSnapshot(path string, snap *cluster.Snapshot) error {
 	data, err := json.MarshalIndent(snap, "", "  ")
 	if err != nil {
@@ -105,7 +108,7 @@ func saveSnapshot(path string, snap *cluster.Snapshot) error {
 	if err != nil || info.Mode().IsRegular() {
 		err := maybe.WriteFile(path, data, 0o600)
 		if e, ok := errors.AsType[*os.PathError](err); ok {
-			e.Path = path // and not the temporary file
+			e.Path = path // report the destination instead of the temporary file
 		}
 		return err
 	}
@@ -117,21 +120,23 @@ func saveSnapshot(path string, snap *cluster.Snapshot) error {
 	return errors.Join(err, file.Close())
 }
 
-// maxSnapshot is far larger than any snapshot, in bytes: a node takes about 10 KiB.
-const maxSnapshot = 16 << 20
+// maxSnapshotSize is the size limit of a snapshot file, in bytes. A real snapshot needs about 10 KiB per
+// node.
+const maxSnapshotSize = 16 << 20
 
-// readSnapshot reads the file, or stdin, until it ends, is too large, or ctx is cancelled.
+// readSnapshot reads and parses a snapshot from path, or from stdin if path is "-". It returns early if ctx
+// is canceled.
 func readSnapshot(ctx context.Context, stdin io.Reader, path string) (*cluster.Snapshot, error) {
 	data, err := factory.Interruptible(ctx.Done(), func() ([]byte, error) {
 		if path == "-" {
-			return readUpTo(maxSnapshot, stdin)
+			return readUpTo(maxSnapshotSize, stdin)
 		}
 		file, err := userfile.Open(path)
 		if err != nil {
 			return nil, err
 		}
 		defer func() { _ = file.Close() }()
-		return readUpTo(maxSnapshot, file)
+		return readUpTo(maxSnapshotSize, file)
 	})
 	if ctx.Err() != nil {
 		return nil, ctx.Err()
@@ -139,27 +144,28 @@ func readSnapshot(ctx context.Context, stdin io.Reader, path string) (*cluster.S
 	if path == "-" {
 		path = "stdin"
 	}
-	if err == nil && len(data) > maxSnapshot {
-		err = fmt.Errorf("%s is too large to be a vipctl snapshot (limit %d MiB)", path, maxSnapshot>>20)
+	if err == nil && len(data) > maxSnapshotSize {
+		err = fmt.Errorf("%s is too large to be a vipctl snapshot (limit %d MiB)", path, maxSnapshotSize>>20)
 	}
 	if err != nil {
-		return nil, notSnapshot(fmt.Errorf("--from: %w", err))
+		return nil, invalidSnapshotError(fmt.Errorf("--from: %w", err))
 	}
 	snap, err := cluster.Parse(data)
 	if err != nil {
-		return nil, notSnapshot(fmt.Errorf("--from: %s: %w", path, err))
+		return nil, invalidSnapshotError(fmt.Errorf("--from: %s: %w", path, err))
 	}
 	return snap, nil
 }
 
-func notSnapshot(err error) error {
+func invalidSnapshotError(err error) error {
 	if cli.HintOf(err) != "" {
 		return &cli.UsageError{Err: err}
 	}
 	return cli.WithHint(&cli.UsageError{Err: err}, `create a vipctl snapshot with "vipctl doctor --save FILE"`)
 }
 
-// readUpTo reads at most one byte more than limit. Up to the limit, it converts the text to UTF-8.
+// readUpTo reads at most limit+1 bytes, so that the caller can detect oversized input. Input within the limit
+// is converted to UTF-8.
 func readUpTo(limit int64, in io.Reader) ([]byte, error) {
 	data, err := io.ReadAll(io.LimitReader(in, limit+1))
 	if int64(len(data)) <= limit {

@@ -273,7 +273,7 @@ func TestFlagsThatAskDoNotGoWithASnapshot(t *testing.T) {
 			flag.Changed = true
 			defer func() { flag.Changed = false }()
 			h.F.Flags.AllContexts = true
-			refused := (&snapshotFlags{From: "x"}).check(cmd)
+			refused := (&snapshotFlags{From: "x"}).validate(cmd)
 			if want := !slices.Contains(shows, flag.Name) && (flag.Name != "vip" || cmd.Name() != "owner"); (refused != nil) != want && flag.Name != "from" && flag.Name != "save" {
 				t.Errorf("vipctl %s --%s --from x: %v; want it refused: %t", cmd.Name(), flag.Name, refused, want)
 			}
@@ -353,7 +353,7 @@ func TestWaitingSaysAThingOnce(t *testing.T) {
 	for _, why := range []string{"a", "a", "b"} {
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
-		again(ctx, h.F.Streams, time.Now().Add(time.Minute), why, &said)
+		waitForRetry(ctx, h.F.Streams, time.Now().Add(time.Minute), why, &said)
 	}
 	if want := "Waiting: a\nWaiting: b\n"; h.Err.String() != want {
 		t.Errorf("it says %q; want %q", h.Err, want)

@@ -34,7 +34,7 @@ Use "vipctl doctor" for the impact and fix of each problem, and
 	}
 }
 
-// showStatus looks at each cluster once.
+// showStatus queries each selected cluster once and prints one row per cluster.
 func showStatus(ctx context.Context, f *factory.Factory) error {
 	stop := f.Streams.Waiting("Querying the cluster")
 	defer stop()
@@ -51,15 +51,17 @@ func showStatus(ctx context.Context, f *factory.Factory) error {
 	group.SetLimit(factory.MaxParallel)
 	for i, name := range names {
 		group.Go(func() error {
-			clusters[i], failed[i] = statusOf(ctx, open(name), name)
+			clusters[i], failed[i] = queryStatus(ctx, open(name), name)
 			return ctx.Err()
 		})
 	}
 	if err := group.Wait(); err != nil {
 		return err
 	}
-	if len(names) == 1 && failed[0] != nil && (clusters[0].Nodes == 0 || isOnlyError(f, failed[0])) {
-		return failed[0]
+	if len(names) == 1 && failed[0] != nil {
+		if clusters[0].Nodes == 0 || shouldPrintOnlyError(f, failed[0]) {
+			return failed[0]
+		}
 	}
 	doc, code := report.NewStatus(clusters), cli.ExitOK
 	for i := range clusters {
@@ -81,8 +83,9 @@ func showStatus(ctx context.Context, f *factory.Factory) error {
 	return cmp.Or(err, cli.Exit(code))
 }
 
-// statusOf looks at one cluster. The error is why it cannot be looked at.
-func statusOf(ctx context.Context, f *factory.Factory, name string) (report.ClusterStatus, error) {
+// queryStatus returns the status row of one cluster. If the query fails, it returns the error and a row with
+// an unknown verdict.
+func queryStatus(ctx context.Context, f *factory.Factory, name string) (report.ClusterStatus, error) {
 	o, err := f.Observer(observer.CollectOptions{Facts: talos.Agents, AllowUnreachable: true})
 	if err != nil {
 		return report.UnseenCluster(name, err), err
@@ -92,7 +95,7 @@ func statusOf(ctx context.Context, f *factory.Factory, name string) (report.Clus
 		return report.UnseenCluster(name, err), err
 	}
 	row := report.NewClusterStatus(cmp.Or(name, o.Talosconfig.Context), assessment, assessment.Problems(factory.Suppressed(o.Settings, assessment.Run(checks.All()))))
-	if err != nil { // no Talos node answers, so most facts are unknown
+	if err != nil { // every Talos node is unreachable, so most facts are unknown
 		row.Verdict = checks.Unknown
 	}
 	return row, err

@@ -57,7 +57,8 @@ func buildVersion() *report.VersionReport {
 	return v
 }
 
-// newExitCodesTopic is "vipctl help exit-codes". It is a topic and not a command, because there is nothing to run.
+// newExitCodesTopic returns the help topic "vipctl help exit-codes". Cobra treats a command without a run
+// function as a help topic.
 func newExitCodesTopic() *cobra.Command {
 	var b strings.Builder
 	b.WriteString("vipctl uses the following exit codes:\n\n")

@@ -34,7 +34,7 @@ func watchOwner(ctx context.Context, f *factory.Factory) error {
 		if len(first.VIPs) == 0 {
 			f.Streams.Errorf("warning: no VIP found yet; use --vip ADDRESS to specify one")
 		}
-		write := eventWriter(f, format, first)
+		write := newEventWriter(f, format, first)
 		err = ownerwatch.New(o, func(e report.OwnershipEvent) error {
 			// A full pipe must not block Ctrl-C.
 			_, err := factory.Interruptible(reading.Done(), func() (any, error) { return nil, write(e) })
@@ -43,16 +43,16 @@ func watchOwner(ctx context.Context, f *factory.Factory) error {
 	}
 	switch {
 	case ctx.Err() != nil:
-		return cli.Exit(cli.ExitInterrupted) // the usual way to end it
+		return cli.Exit(cli.ExitInterrupted) // Ctrl-C is the usual way to stop watching
 	case reading.Err() != nil, neterror.Is(err, syscall.EPIPE):
-		return nil // such as head(1), which has all its lines
+		return nil // the reader, such as head(1), has closed stdout
 	default:
 		return err
 	}
 }
 
 // eventWriter returns a function that prints an event as a table row, or as a document in a machine-readable format.
-func eventWriter(f *factory.Factory, format string, first *checks.Assessment) func(report.OwnershipEvent) error {
+func newEventWriter(f *factory.Factory, format string, first *checks.Assessment) func(report.OwnershipEvent) error {
 	if !f.ForPeople() {
 		return func(e report.OwnershipEvent) error { return f.Style().WriteLine(f.Streams.Out, format, e) }
 	}

@@ -22,12 +22,14 @@ func NoArgs(cmd *cobra.Command, args []string) error {
 	return nil
 }
 
-// Args accepts from least to most arguments, or any number from least on if most is -1. what and example describe them in
-// the error.
-func Args(least, most int, what, example string) cobra.PositionalArgs {
+// Args returns a validator that accepts minArgs to maxArgs arguments. A maxArgs of -1 means no upper limit.
+// The error message includes expected and example.
+func Args(minArgs, maxArgs int, expected, example string) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
-		if len(args) < least || most >= 0 && len(args) > most {
-			return cli.WithHint(cli.Usagef("wrong number of arguments: %s expects %s", cmd.CommandPath(), what), "for example: %s %s", cmd.CommandPath(), example)
+		tooMany := maxArgs >= 0 && len(args) > maxArgs
+		if len(args) < minArgs || tooMany {
+			return cli.WithHint(cli.Usagef("wrong number of arguments: %s expects %s", cmd.CommandPath(), expected),
+				"for example: %s %s", cmd.CommandPath(), example)
 		}
 		return nil
 	}
@@ -67,13 +69,13 @@ func isDisruptive(cmd *cobra.Command) bool {
 // CompletionLimit is the timeout for cluster queries during shell completion.
 const CompletionLimit = time.Second
 
-// CompleteWord offers the words for a flag that takes one of them.
+// CompleteWord returns a completion function for a flag that takes one of words.
 func CompleteWord(words ...string) cobra.CompletionFunc {
 	return cobra.FixedCompletions(words, cobra.ShellCompDirectiveNoFileComp)
 }
 
-// CompleteList offers the words for a flag that takes a list: each once, and after a comma the next. A word may
-// have a description after a tab.
+// CompleteList returns a completion function for a comma-separated list flag. Words that are already in the
+// list are omitted. A word may be followed by a tab and a description.
 func CompleteList(words func(*cobra.Command) []string) cobra.CompletionFunc {
 	return func(cmd *cobra.Command, _ []string, typed string) (offers []cobra.Completion, _ cobra.ShellCompDirective) {
 		before := typed[:strings.LastIndexByte(typed, ',')+1] // "a,b," of "a,b,c"
@@ -87,7 +89,7 @@ func CompleteList(words func(*cobra.Command) []string) cobra.CompletionFunc {
 	}
 }
 
-// CompleteArgs offers the words for each of the first n arguments.
+// CompleteArgs returns a completion function that suggests words for each of the first n arguments.
 func CompleteArgs(n int, words func(*cobra.Command) []string) cobra.CompletionFunc {
 	return func(cmd *cobra.Command, args []string, _ string) (offers []cobra.Completion, _ cobra.ShellCompDirective) {
 		if len(args) < n {

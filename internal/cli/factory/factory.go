@@ -21,27 +21,28 @@ import (
 	"github.com/vipctl/vipctl/pkg/talos"
 )
 
-// Factory gives commands what they need. Whatever is expensive or can fail is a function, so that help and completion do
-// not trigger it.
+// Factory provides commands with their dependencies. Dependencies that are expensive or can fail are
+// functions, so that help and shell completion do not load them.
 type Factory struct {
 	Streams *cli.Streams
 
-	// Talosconfig reads the talosconfig and chooses the context.
+	// Talosconfig reads the talosconfig and selects the context.
 	Talosconfig func() (*talos.Config, error)
-	// Kube opens the Kubernetes client; without a kubeconfig it is anonymous.
+	// Kube creates the Kubernetes client. Without a kubeconfig, the client is anonymous.
 	Kube func() (*kube.Client, error)
 	// Config reads vipctl's configuration file. If the default file is missing, the configuration is empty.
 	Config func() (*config.Config, error)
 
-	// LabExec returns the command that runs others inside the lab on this machine, "" if no lab is running.
+	// LabExec returns the command prefix that runs a program inside the local lab, or "" if no lab is
+	// running.
 	LabExec func() string
-	Version string // of vipctl, for reports
+	Version string // the vipctl version, recorded in reports
 
 	Flags      Flags
 	Interrupts *Interrupts
 }
 
-// New returns the Factory of one command line.
+// New returns a Factory for one invocation of vipctl.
 func New(streams *cli.Streams, interrupts *Interrupts) *Factory {
 	f := &Factory{Streams: streams, Interrupts: interrupts, LabExec: func() string { return "" }}
 	f.Talosconfig = func() (*talos.Config, error) {
@@ -51,7 +52,7 @@ func New(streams *cli.Streams, interrupts *Interrupts) *Factory {
 		}
 		cfg, err := Interruptible(interrupts.First, func() (*talos.Config, error) { return talos.Load(opts) })
 		if err != nil {
-			return nil, configError(err)
+			return nil, classifyConfigError(err)
 		}
 		return cfg, nil
 	}
@@ -74,8 +75,9 @@ func New(streams *cli.Streams, interrupts *Interrupts) *Factory {
 	return f
 }
 
-// Interruptible calls do, but returns context.Canceled as soon as stop is closed. Opening, reading and writing a pipe or a
-// terminal can block forever and cannot be cancelled. A goroutine that does so is left behind until the process ends.
+// Interruptible calls do, but returns context.Canceled as soon as stop is closed. It is meant for I/O on
+// pipes and terminals, which can block forever and cannot be canceled. A blocked goroutine leaks until the
+// process exits.
 func Interruptible[T any](stop <-chan struct{}, do func() (T, error)) (result T, err error) {
 	done := make(chan func() (T, error), 1)
 	go func() {
@@ -90,7 +92,8 @@ func Interruptible[T any](stop <-chan struct{}, do func() (T, error)) (result T,
 	}
 }
 
-// Reading makes a command that only reads files end at once on Ctrl-C, even if it is blocked.
+// MakeInterruptible makes cmd return immediately on Ctrl-C, even if it is blocked. Use it only for commands
+// that change nothing.
 func (f *Factory) Reading(cmd *cobra.Command) *cobra.Command {
 	run := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -100,8 +103,9 @@ func (f *Factory) Reading(cmd *cobra.Command) *cobra.Command {
 	return cmd
 }
 
-// configError turns an error in a talosconfig into a usage error, unless its credentials have expired.
-func configError(err error) error {
+// classifyConfigError wraps a talosconfig error in a UsageError. Certificate errors and cancellation are
+// returned unchanged.
+func classifyConfigError(err error) error {
 	var expired *talos.CertificateError
 	if !errors.As(err, &expired) && !errors.Is(err, context.Canceled) {
 		return &cli.UsageError{Err: err}
@@ -109,7 +113,8 @@ func configError(err error) error {
 	return err
 }
 
-// ConfigPath returns the path of the configuration file, and whether a flag or the environment names it.
+// ConfigPath returns the path of the configuration file, and whether the flag or $VIPCTL_CONFIG specified
+// that path.
 func ConfigPath(flag string) (path string, named bool) {
 	if path = cmp.Or(flag, os.Getenv("VIPCTL_CONFIG")); path != "" {
 		return path, true
@@ -117,8 +122,8 @@ func ConfigPath(flag string) (path string, named bool) {
 	return filepath.Join(xdg.ConfigHome, "vipctl", "config.yaml"), false
 }
 
-// loadConfig reads the file that the flag, the environment or the default names, in this order. Only the default can be
-// missing.
+// loadConfig reads the configuration file specified by the flag, $VIPCTL_CONFIG or the default path, in that
+// order. A missing file is an error unless the path is the default.
 func loadConfig(flag string) (*config.Config, error) {
 	path, named := ConfigPath(flag)
 	cfg, err := config.Load(path, config.Names{Modes: chaos.ModeNames, Checks: checks.AllNames})
@@ -134,7 +139,7 @@ func loadConfig(flag string) (*config.Config, error) {
 	}
 }
 
-// Style is how tables look on stdout.
+// Style returns the color and width settings for tables on stdout.
 func (f *Factory) Style() report.Style {
 	return report.Style{Color: f.Streams.Color && !f.Flags.NoColor, Width: f.Streams.Width()}
 }
@@ -142,7 +147,7 @@ func (f *Factory) Style() report.Style {
 // Write prints a document to stdout.
 func (f *Factory) Write(doc any) error { return f.Style().Write(f.Streams.Out, f.Flags.Output, doc) }
 
-// ForPeople reports whether the output is text for people, not a document for programs.
+// IsTableOutput reports whether the output format is table or wide.
 func (f *Factory) ForPeople() bool {
 	return f.Flags.Output == report.Table || f.Flags.Output == report.Wide
 }

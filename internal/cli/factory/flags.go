@@ -25,9 +25,10 @@ import (
 
 // Flags are the flags that commands share.
 type Flags struct {
-	// Options are those of talosctl: the same names, shorthands, environment variables and search path.
+	// Options holds the flags shared with talosctl. They use the same names, shorthands, environment
+	// variables and search path.
 	talos.Options
-	// Contexts are those in --context. Options.Context stays empty.
+	// Contexts holds the values of --context. The flag does not set Options.Context.
 	Contexts    []string
 	AllContexts bool
 	Kubeconfig  string
@@ -43,8 +44,8 @@ func (g *Flags) bindOutput(cmd *cobra.Command) {
 	cmd.PersistentFlags().BoolVar(&g.NoColor, "no-color", false, "disable colored output (same as setting NO_COLOR)")
 }
 
-// Printing makes a command that prints the document reject an unsupported -o before it does anything. If the document has
-// formats that others lack, the command's help lists them.
+// WithOutputFormats makes cmd reject an output format that doc does not support before the command runs. If
+// doc supports additional formats, the help of cmd lists them.
 func (f *Factory) Printing(doc any, cmd *cobra.Command) *cobra.Command {
 	if len(report.Formats(doc)) > len(report.Formats(nil)) {
 		f.Flags.bindFormat(cmd, cmd.Flags(), doc)
@@ -65,7 +66,7 @@ func (g *Flags) bindFormat(cmd *cobra.Command, fs *pflag.FlagSet, doc any) {
 	_ = cmd.RegisterFlagCompletionFunc("output", cobrautil.CompleteWord(formats...))
 }
 
-// bindCluster adds the flags of every command that looks at a cluster.
+// bindCluster adds the flags of commands that query a cluster.
 func (g *Flags) bindCluster(fs *pflag.FlagSet) {
 	fs.StringVar(&g.Talosconfig, "talosconfig", "", "path to the talosconfig (default $TALOSCONFIG, then ~/.talos/config)")
 	fs.StringSliceVar(&g.Contexts, "context", nil, "talosconfig context to use (default: current context)")
@@ -79,12 +80,12 @@ func (g *Flags) bindCluster(fs *pflag.FlagSet) {
 	fs.StringSliceVar(&g.VIPs, "vip", nil, "virtual IPs to use (default: all VIPs configured on the nodes)")
 }
 
-// BindConfig adds the flag of every command that reads the configuration file.
+// BindConfig adds the --config flag.
 func (g *Flags) BindConfig(fs *pflag.FlagSet) {
 	fs.StringVar(&g.Config, "config", "", "path to the vipctl configuration file (default $VIPCTL_CONFIG, then $XDG_CONFIG_HOME/vipctl/config.yaml)")
 }
 
-// bindContexts adds the flags of every command that can look at several clusters.
+// bindContexts adds the flags of commands that can query several clusters.
 func (g *Flags) bindContexts(fs *pflag.FlagSet) {
 	fs.BoolVar(&g.AllContexts, "all-contexts", false, "query the clusters of all talosconfig contexts")
 	fs.Lookup("context").Usage = "talosconfig contexts to query, separated by commas (default: current context)"
@@ -98,13 +99,14 @@ func (g *Flags) ParseVIPs() ([]netip.Addr, error) {
 		if err != nil {
 			return nil, cli.WithHint(cli.Usagef("--vip: %q is not an IP address", s), "specify an address without a prefix length or port, such as 10.5.0.50")
 		}
-		list = append(list, addr.Unmap().WithZone("")) // as nodes report theirs
+		list = append(list, addr.Unmap().WithZone("")) // match the form that nodes report
 	}
 	return list, nil
 }
 
-// FindNodes checks that each name in --nodes is a control-plane node, and replaces a name that only DNS knows with the
-// node's own. A saved snapshot is judged without DNS. Behind a proxy, the proxy has already resolved the names.
+// ResolveNodes checks that each entry in --nodes is a control plane node, and replaces DNS names and
+// secondary addresses with the node name. DNS is not used for a saved snapshot. Behind a proxy, ResolveNodes
+// does nothing, because the proxy has already resolved the names.
 func (g *Flags) FindNodes(ctx context.Context, snap *cluster.Snapshot, saved bool) error {
 	if snap.Forwarded {
 		return nil
@@ -113,33 +115,35 @@ func (g *Flags) FindNodes(ctx context.Context, snap *cluster.Snapshot, saved boo
 	for _, n := range snap.Nodes {
 		known = append(known, n.Name)
 	}
-	for i, asked := range nodes {
-		isCalled := func(n cluster.Node) bool { return asked == n.Name || asked == n.Hostname.Value || asked == n.At() }
-		if slices.ContainsFunc(snap.Nodes, isCalled) {
+	for i, name := range nodes {
+		hasName := func(n cluster.Node) bool { return name == n.Name || name == n.Hostname.Value || name == n.At() }
+		if slices.ContainsFunc(snap.Nodes, hasName) {
 			continue
 		}
 		var addrs []netip.Addr
-		if addr, err := netip.ParseAddr(asked); err == nil {
+		if addr, err := netip.ParseAddr(name); err == nil {
 			addrs = []netip.Addr{addr}
 		} else if !saved {
-			addrs, _ = net.DefaultResolver.LookupNetIP(ctx, "ip", asked)
+			addrs, _ = net.DefaultResolver.LookupNetIP(ctx, "ip", name)
 		}
 		at := slices.IndexFunc(snap.Nodes, func(n cluster.Node) bool {
 			return slices.ContainsFunc(addrs, func(a netip.Addr) bool { _, holds := n.Holds(a.Unmap()); return holds || n.Addr == a.Unmap() })
 		})
-		isNameless := func(n cluster.Node) bool { return n.Name == n.Addr.String() } // it does not respond, so it can be the one
+		// The hostname of an unreachable node is unknown, so any name could refer to that node.
+		isNameless := func(n cluster.Node) bool { return n.Name == n.Addr.String() }
 		switch {
 		case at >= 0:
 			nodes[i] = snap.Nodes[at].Name
 		case !slices.ContainsFunc(snap.Nodes, isNameless):
-			return &cli.UsageError{Err: fmt.Errorf("--nodes: %w", &checks.UnknownNameError{What: "control plane node", Name: asked, Known: known})}
+			return &cli.UsageError{Err: fmt.Errorf("--nodes: %w", &checks.UnknownNameError{What: "control plane node", Name: name, Known: known})}
 		}
 	}
 	g.Nodes = nodes
 	return nil
 }
 
-// Format returns the output format if the document supports it.
+// Format returns the output format. It returns a usage error if doc does not support the format or --timeout
+// is not positive.
 func (f *Factory) Format(doc any) (string, error) {
 	if err := report.CheckFormat(f.Flags.Output, doc); err != nil {
 		return "", &cli.UsageError{Err: fmt.Errorf("--output: %w", err)}
@@ -150,8 +154,8 @@ func (f *Factory) Format(doc any) (string, error) {
 	return f.Flags.Output, nil
 }
 
-// RefuseEmpty rejects flags with an empty value, such as that of an unset shell variable. Otherwise the command would
-// silently use a default.
+// RejectEmpty returns a usage error if one of the named flags is set to an empty value, for example by an
+// unset shell variable. The command would otherwise silently use the default.
 func RefuseEmpty(fs *pflag.FlagSet, names ...string) error {
 	for _, name := range names {
 		flag := fs.Lookup(name)
@@ -183,7 +187,8 @@ func (g *Flags) contexts() []string {
 	return names
 }
 
-// singleContext returns the options for the selected context. It refuses several.
+// singleContext returns the Talos options for the selected context. It returns a usage error if several
+// contexts are selected.
 func (g *Flags) singleContext() (talos.Options, error) {
 	opts, names := g.Options, g.contexts()
 	if len(names) > 1 {
@@ -195,7 +200,8 @@ func (g *Flags) singleContext() (talos.Options, error) {
 	return opts, nil
 }
 
-// OnCluster adds the flags that select a cluster. Help shows them after the command's own.
+// WithClusterFlags adds the flags that select one cluster. Help lists them after the flags of the command
+// itself.
 func (f *Factory) OnCluster(cmd *cobra.Command) *cobra.Command {
 	var own []string
 	cmd.Flags().VisitAll(func(flag *pflag.Flag) { own = append(own, flag.Name) })
@@ -217,34 +223,34 @@ func (f *Factory) OnCluster(cmd *cobra.Command) *cobra.Command {
 	} {
 		_ = cmd.RegisterFlagCompletionFunc(flag, complete) // it only fails for an unknown flag; a test covers each
 	}
-	cmd.PreRunE = withVIP(func(*cobra.Command) error {
+	cmd.PreRunE = withVIPCheck(func(*cobra.Command) error {
 		_, err := f.Flags.singleContext()
 		return err
 	})
 	return cmd
 }
 
-// OnClusters adds the flags that select one or more clusters.
+// WithMultiClusterFlags adds the flags that select one or more clusters.
 func (f *Factory) OnClusters(cmd *cobra.Command) *cobra.Command {
 	f.OnCluster(cmd)
 	f.Flags.bindContexts(cmd.Flags())
-	cmd.PreRunE = withVIP(f.Flags.CheckContexts)
+	cmd.PreRunE = withVIPCheck(f.Flags.CheckContexts)
 	return cmd
 }
 
-// withVIP adds a check that --vip is not empty.
-func withVIP(check func(*cobra.Command) error) func(*cobra.Command, []string) error {
+// withVIPCheck returns a PreRunE function that runs check and rejects an empty --vip.
+func withVIPCheck(check func(*cobra.Command) error) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, _ []string) error {
 		return cmp.Or(RefuseEmpty(cmd.Flags(), "vip"), check(cmd))
 	}
 }
 
-// ParseAge parses the duration in a flag, which can be in days.
+// ParseAge parses the value of a duration flag. It also accepts a number of days, such as 90d.
 func ParseAge(flag, value string) (time.Duration, error) {
 	age, err := time.ParseDuration(value)
 	if days, found := strings.CutSuffix(value, "d"); found {
 		var n uint64
-		n, err = strconv.ParseUint(days, 10, 16) // more would overflow a Duration
+		n, err = strconv.ParseUint(days, 10, 16) // a 16-bit number of days cannot overflow a Duration
 		age = time.Duration(n) * 24 * time.Hour
 	}
 	if err != nil || age < 0 {
@@ -253,7 +259,8 @@ func ParseAge(flag, value string) (time.Duration, error) {
 	return age, nil
 }
 
-// completeFromCluster returns a completion that looks at the cluster and offers words for what it sees, or none if that takes too long.
+// completeFromCluster returns a function that queries the cluster and derives completions from the
+// assessment. The function returns no completions if the query fails or times out.
 func (f *Factory) completeFromCluster(words func(*checks.Assessment) []string) func(*cobra.Command) []string {
 	return func(cmd *cobra.Command) []string {
 		ctx, cancel := context.WithTimeout(cmd.Context(), cobrautil.CompletionLimit)
@@ -267,7 +274,7 @@ func (f *Factory) completeFromCluster(words func(*checks.Assessment) []string) f
 	}
 }
 
-// NodeNames offers the nodes of the cluster.
+// CompleteNodeNames returns the node names of the cluster as shell completions.
 func (f *Factory) NodeNames(cmd *cobra.Command) []string {
 	return f.completeFromCluster(func(a *checks.Assessment) (words []string) {
 		for _, n := range a.Snapshot.Nodes {

@@ -29,7 +29,8 @@ func wrapHelp(root *cobra.Command) {
 	})
 }
 
-// UsedMost puts these flags first in the help of a command.
+// ListFlagsFirst lists the named flags first in the help of cmd. The other flags follow under "Additional
+// Flags".
 func UsedMost(cmd *cobra.Command, names ...string) {
 	cmd.SetUsageFunc(func(shown *cobra.Command) error {
 		if shown != cmd || len(names) == 0 { // a subcommand inherits this function
@@ -67,7 +68,7 @@ func wrapPage(page string) string {
 	}
 	for line := range strings.Lines(about) {
 		line = strings.TrimRight(line, " \n")
-		if line == "" || line[0] == ' ' { // a list
+		if line == "" || line[0] == ' ' { // a blank line or an indented list item
 			end()
 			out.WriteString(wrapRow(line) + "\n")
 			continue
@@ -97,7 +98,7 @@ func wrapPage(page string) string {
 // rowPrefix matches the text before the description in a row: a flag or command name with its padding, or the indentation.
 var rowPrefix = regexp.MustCompile(`^ *\S+( \S+)*  +|^ *`)
 
-func fits(lines string) bool {
+func fitsHelpWidth(lines string) bool {
 	for line := range strings.SplitSeq(lines, "\n") {
 		if utf8.RuneCountInString(line) > helpWidth {
 			return false
@@ -108,7 +109,7 @@ func fits(lines string) bool {
 
 // wrapRow wraps the description in a row within its column. If the column is too narrow, the description moves below the name.
 func wrapRow(line string) string {
-	if fits(line) {
+	if fitsHelpWidth(line) {
 		return line
 	}
 	if strings.HasPrefix(strings.TrimSpace(line), "$ ") {
@@ -116,7 +117,7 @@ func wrapRow(line string) string {
 	}
 	prefix := rowPrefix.FindString(line)
 	description := line[len(prefix):]
-	if wrapped := prefix + wrap.Text(description, helpWidth, len(prefix)); fits(wrapped) {
+	if wrapped := prefix + wrap.Text(description, helpWidth, len(prefix)); fitsHelpWidth(wrapped) {
 		return wrapped
 	}
 	const indent = "          "
@@ -129,7 +130,7 @@ var shellWord = regexp.MustCompile(`(?:'[^']*'|"(?:\\.|[^"\\])*"|\\.|\S)+`)
 // wrapCommand wraps a line of an example so that it can still be pasted into a shell. A command continues after a
 // backslash, and a comment moves above its command.
 func wrapCommand(line string) string {
-	if fits(line) {
+	if fitsHelpWidth(line) {
 		return line
 	}
 	indent := line[:len(line)-len(strings.TrimLeft(line, " "))]
@@ -146,7 +147,7 @@ func wrapCommand(line string) string {
 		switch {
 		case current == "":
 			current = indent + word
-		case word == `\` || fits(current+" "+word+` \`):
+		case word == `\` || fitsHelpWidth(current+" "+word+` \`):
 			current += " " + word
 		default:
 			lines = append(lines, current+` \`)

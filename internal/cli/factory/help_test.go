@@ -27,7 +27,7 @@ func TestWrappedCommandKeepsItsArguments(t *testing.T) {
 		command := "  printf '[%s]' " + arguments
 		first, rest, _ := strings.Cut(command, "\n")
 		wrapped := wrapCommand(first) + "\n" + rest
-		if !fits(wrapped) {
+		if !fitsHelpWidth(wrapped) {
 			t.Errorf("the command exceeds %d columns:\n%s", helpWidth, wrapped)
 		}
 		if got, want := run(wrapped), run(command); got != want {
@@ -43,7 +43,7 @@ func TestWrappedRowKeepsItsWords(t *testing.T) {
 		"  vipctl usage " + strings.Repeat("[ARGUMENT] ", 10),
 	} {
 		wrapped := wrapRow(row)
-		if !fits(wrapped) || !slices.Equal(strings.Fields(wrapped), strings.Fields(row)) {
+		if !fitsHelpWidth(wrapped) || !slices.Equal(strings.Fields(wrapped), strings.Fields(row)) {
 			t.Errorf("wrapRow(%q) =\n%s\nwant the same words within %d columns", row, wrapped, helpWidth)
 		}
 	}

@@ -23,7 +23,7 @@ import (
 	"github.com/vipctl/vipctl/pkg/talos"
 )
 
-// Root makes root a command line with these commands.
+// ConfigureRoot adds the subcommands to root, and sets up its streams, output flags, error handling and help.
 func (f *Factory) Root(root *cobra.Command, commands ...*cobra.Command) *cobra.Command {
 	root.SilenceErrors, root.SilenceUsage = true, true
 	root.SuggestionsMinimumDistance = 2
@@ -39,7 +39,7 @@ func (f *Factory) Root(root *cobra.Command, commands ...*cobra.Command) *cobra.C
 	root.AddCommand(commands...)
 	root.InitDefaultHelpCmd()
 	if help, _, err := root.Find([]string{"help"}); err == nil && help != root {
-		refuseUnknownTopics(root, help)
+		rejectUnknownTopics(root, help)
 		completeTopics(root, help)
 	}
 	wrapHelp(root)
@@ -66,8 +66,8 @@ func flagHint(cmd *cobra.Command, err error) string {
 	return usage
 }
 
-// refuseUnknownTopics makes "vipctl help ownr" wrong usage, as "vipctl ownr" is.
-func refuseUnknownTopics(root, help *cobra.Command) {
+// rejectUnknownTopics makes "vipctl help ownr" a usage error, like "vipctl ownr".
+func rejectUnknownTopics(root, help *cobra.Command) {
 	help.Args = func(_ *cobra.Command, args []string) error {
 		found, rest, err := root.Find(args)
 		switch {
@@ -80,7 +80,7 @@ func refuseUnknownTopics(root, help *cobra.Command) {
 	}
 }
 
-// completeTopics makes "vipctl help" offer the additional topics as well: cobra offers only commands.
+// completeTopics adds the help topics to the completions of "vipctl help". Cobra only completes commands.
 func completeTopics(root, help *cobra.Command) {
 	commands := help.ValidArgsFunction
 	help.ValidArgsFunction = func(cmd *cobra.Command, args []string, typed string) ([]cobra.Completion, cobra.ShellCompDirective) {
@@ -98,7 +98,8 @@ func completeTopics(root, help *cobra.Command) {
 	}
 }
 
-// Execute runs a command line. If that fails, it prints the error, with -o json also as a document on stdout.
+// Execute runs root with args and returns the exit code. An error is printed to stderr. With JSON or YAML
+// output, it is also written to stdout as a document.
 func (f *Factory) Execute(ctx context.Context, root *cobra.Command, args []string) cli.ExitCode {
 	root.SetArgs(args)
 	err := root.ExecuteContext(ctx)
@@ -114,10 +115,10 @@ func (f *Factory) Execute(ctx context.Context, root *cobra.Command, args []strin
 	code := cli.CodeOf(err)
 	var silent *cli.CodeError
 	if errors.As(err, &silent) && silent.Err == nil {
-		return code // the command has already said why
+		return code // the command has already printed the reason
 	}
 	_, printed := errors.AsType[*cli.PrintedError](err)
-	if format := wantedFormat(f.Flags.Output, args); !printed && (format == report.JSON || format == report.YAML) {
+	if format := requestedFormat(f.Flags.Output, args); !printed && (format == report.JSON || format == report.YAML) {
 		doc := report.NewError(err.Error(), cli.HintOf(err), int(code))
 		_ = report.Write(f.Streams.Out, format, doc)
 	}
@@ -125,36 +126,39 @@ func (f *Factory) Execute(ctx context.Context, root *cobra.Command, args []strin
 	return code
 }
 
-// wantedFormat returns the output format that the command line asks for, even if the rest cannot be parsed.
-func wantedFormat(parsed string, args []string) string {
+// requestedFormat returns the value of --output in args, even if other flags are invalid.
+func requestedFormat(parsed string, args []string) string {
 	if i := slices.Index(args, "--"); i >= 0 {
-		args = args[:i] // what follows is another command's
+		args = args[:i] // the remaining arguments belong to another command
 	}
 	fs := pflag.NewFlagSet("", pflag.ContinueOnError)
 	fs.ParseErrorsAllowlist.UnknownFlags = true
 	fs.SetOutput(io.Discard)
 	format := fs.StringP("output", "o", parsed, "")
-	_ = fs.Parse(args) // what it understood is enough
+	_ = fs.Parse(args) // only --output matters here
 	return *format
 }
 
-// Interrupts distinguishes requests to stop: the first cancels the context, the second closes Abandon, and a third ends the
-// process at once. Only Ctrl-C counts as a second request. What comes within a second of the first is part of it: a closed
-// terminal sends several signals, and so do timeout(1) and an impatient finger.
+// Interrupts tracks requests to stop. The first request cancels the context, the second closes Abandon, and
+// the third terminates the process. Only Ctrl-C counts as a second request.
+//
+// Signals within a second of the first request are ignored, because a closing terminal, timeout(1) and a
+// repeated key press all send several signals.
 type Interrupts struct {
-	First   <-chan struct{} // closed at the first
+	First   <-chan struct{} // closed on the first request
 	Abandon chan struct{}
 	Stop    func()
 }
 
-const sameRequest = time.Second
+const signalDebounce = time.Second
 
-// CatchInterrupts returns a context that the first request to stop ends.
+// CatchInterrupts installs the signal handlers and returns a context that is canceled by the first request to
+// stop.
 func CatchInterrupts(parent context.Context) (context.Context, *Interrupts) {
 	ctx, cancel := context.WithCancel(parent)
 	signals := make(chan os.Signal, 8)
 	signal.Notify(signals, os.Interrupt, syscall.SIGTERM, syscall.SIGQUIT)
-	if !signal.Ignored(syscall.SIGHUP) { // nohup(1) has it ignored
+	if !signal.Ignored(syscall.SIGHUP) { // nohup(1) ignores SIGHUP
 		signal.Notify(signals, syscall.SIGHUP)
 	}
 	i := &Interrupts{First: ctx.Done(), Abandon: make(chan struct{})}
@@ -164,7 +168,7 @@ func CatchInterrupts(parent context.Context) (context.Context, *Interrupts) {
 		first := time.Now()
 		cancel()
 		for s := range signals {
-			if s == os.Interrupt && time.Since(first) > sameRequest {
+			if s == os.Interrupt && time.Since(first) > signalDebounce {
 				break
 			}
 		}
@@ -174,8 +178,9 @@ func CatchInterrupts(parent context.Context) (context.Context, *Interrupts) {
 	return ctx, i
 }
 
-// WhileRead returns a context that ends within a second after the reader of stdout has gone. A write would not show that for
-// days on a quiet cluster.
+// CancelOnClosedOutput returns a context that is canceled within a second after the reader of stdout exits.
+// Otherwise the closed pipe would only be detected by the next write, which can take days on a stable
+// cluster.
 func WhileRead(ctx context.Context, streams *cli.Streams) (context.Context, context.CancelFunc) {
 	ctx, end := context.WithCancel(ctx)
 	go func() {

@@ -20,7 +20,7 @@ import (
 	"github.com/vipctl/vipctl/pkg/talos/talostest"
 )
 
-// Main runs the tests of a package without the user's files and environment.
+// Main runs the tests of a package in isolation from the user's files and environment variables.
 func Main(m *testing.M) {
 	home, err := os.MkdirTemp("", "vipctl-test-")
 	if err != nil {
@@ -37,7 +37,7 @@ func Main(m *testing.M) {
 	_ = os.RemoveAll(home)
 }
 
-// Buffer is a stream that a test can read while a command writes.
+// Buffer is a bytes.Buffer that a test can read while a command writes to it.
 type Buffer struct {
 	mu  sync.Mutex
 	all bytes.Buffer
@@ -64,7 +64,7 @@ type Harness struct {
 	Network  *talostest.Network
 }
 
-// New returns a harness for the command line that root returns.
+// New returns a Harness for the command tree that root builds.
 func New(t *testing.T, root func(*factory.Factory) *cobra.Command) *Harness {
 	t.Helper()
 	h := &Harness{t: t, root: root, Out: &Buffer{}, Err: &Buffer{}}
@@ -79,7 +79,7 @@ func (h *Harness) Run(args ...string) cli.ExitCode {
 	return h.RunUntil(h.t.Context(), args...)
 }
 
-// RunUntil is Run until ctx ends, as by Ctrl-C.
+// RunUntil is like Run, but canceling ctx interrupts the command as Ctrl-C does.
 func (h *Harness) RunUntil(ctx context.Context, args ...string) cli.ExitCode {
 	return h.F.Execute(ctx, h.root(h.F), args)
 }
@@ -91,11 +91,11 @@ func (h *Harness) RunLine(line string) (stdout, stderr string, code cli.ExitCode
 	return h.Out.String(), h.Err.String(), code
 }
 
-// TheVIP is that of Cluster.
+// TheVIP is the VIP of the cluster that Harness.Cluster creates.
 const TheVIP = "10.5.0.50"
 
-// Cluster is cp-1, which has the VIP, cp-2 and cp-3, at 10.5.0.2 to 10.5.0.4. They are behind a proxy, so that
-// only the Talos API is asked.
+// Cluster creates the fake nodes cp-1, cp-2 and cp-3 at 10.5.0.2 to 10.5.0.4. cp-1 owns the VIP. The nodes
+// are behind a proxy, so commands only query the Talos API.
 func (h *Harness) Cluster() []*talostest.Node {
 	h.t.Helper()
 	w := talostest.New(h.t)
@@ -112,7 +112,7 @@ func (h *Harness) Cluster() []*talostest.Node {
 	return nodes
 }
 
-// Write makes a file of the test's own and returns its path.
+// Write creates a temporary file with the given name and content, and returns its path.
 func Write(t *testing.T, name, text string) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), name)

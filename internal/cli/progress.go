@@ -6,13 +6,14 @@ import (
 	"time"
 )
 
-// Waiting shows on a terminal what a command is waiting for, and for how long. The line appears after a second, and what is
-// written to Err goes above it. Call stop before writing to Out or asking a person.
-func (s *Streams) Waiting(what string) (stop func()) { return s.Clock(time.Now(), what+" ", "") }
+// ShowWaiting shows message and the elapsed time in the status line, starting after one second. Other output
+// to Err appears above the status line. Call stop before writing to Out or prompting the user.
+func (s *Streams) Waiting(message string) (stop func()) { return s.Clock(time.Now(), message+" ", "") }
 
-// Clock shows on a terminal how long ago something happened, between two texts, until stop is called.
+// ShowElapsed shows the time elapsed from since in the status line, between the texts before and after. The
+// line is updated every second until stop is called.
 func (s *Streams) Clock(since time.Time, before, after string) (stop func()) {
-	if width(s.Err) == 0 {
+	if terminalWidth(s.Err) == 0 {
 		return func() {}
 	}
 	done := make(chan struct{})

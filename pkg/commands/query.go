@@ -16,40 +16,46 @@ import (
 	"github.com/vipctl/vipctl/pkg/report"
 )
 
-// answer prints the document that ask returns for the cluster, and returns its exit code. For several contexts, it prints a
-// list with a document for each. kind is that of the document.
-func answer[D any](ctx context.Context, f *factory.Factory, kind string, ask func(context.Context, *factory.Factory) (*D, cli.ExitCode, error)) error {
+// runQuery runs query against the selected cluster, prints the resulting document and returns the exit code
+// as an error. With several contexts, runQuery prints a list with one document of the given kind per context.
+func runQuery[D any](ctx context.Context, f *factory.Factory, kind string, query queryFunc[D]) error {
 	if _, err := f.Format(new(D)); err != nil {
 		return err
 	}
 	stop := f.Streams.Waiting("Querying the cluster")
 	defer stop()
 	if f.Flags.SeveralContexts() {
-		items, code, err := askEach(ctx, f, ask)
+		items, code, err := queryContexts(ctx, f, query)
 		stop()
 		if err != nil {
 			return err
 		}
 		return cmp.Or(f.Write(report.NewList(kind, items)), cli.Exit(code))
 	}
-	doc, code, err := ask(ctx, f)
+	doc, code, err := query(ctx, f)
 	stop()
-	if doc == nil || isOnlyError(f, err) {
+	if doc == nil || shouldPrintOnlyError(f, err) {
 		return err
 	}
-	return cmp.Or(f.Write(doc), err, cli.Exit(code)) // err: the snapshot could not be saved, or no Talos node answers
+	// A document comes with an error if the snapshot could not be saved or every Talos node is unreachable.
+	return cmp.Or(f.Write(doc), err, cli.Exit(code))
 }
 
-// isOnlyError reports whether stdout gets nothing but the error: with exit code 1, programs expect a document of kind
-// Error. People also see what else was found.
-func isOnlyError(f *factory.Factory, err error) bool {
-	_, isSilence := errors.AsType[*collect.NobodyError](err)
-	return isSilence && !f.ForPeople()
+// queryFunc queries one cluster and returns the document to print and the exit code.
+type queryFunc[D any] func(context.Context, *factory.Factory) (*D, cli.ExitCode, error)
+
+// shouldPrintOnlyError reports whether err replaces the partial result. That is the case if every Talos node
+// is unreachable and the output is machine-readable, because scripts expect a document of kind Error with
+// exit code 1.
+func shouldPrintOnlyError(f *factory.Factory, err error) bool {
+	_, allUnreachable := errors.AsType[*collect.NobodyError](err)
+	return allUnreachable && !f.ForPeople()
 }
 
-// askEach asks the selected contexts in parallel. It returns the results in the order of the contexts, and the worst exit
-// code. A context that could not be asked counts as ExitFailed, so a bad verdict on another outweighs it.
-func askEach[D any](ctx context.Context, f *factory.Factory, ask func(context.Context, *factory.Factory) (*D, cli.ExitCode, error)) ([]report.Item[D], cli.ExitCode, error) {
+// queryContexts queries the selected contexts in parallel. It returns the results in context order and the
+// most severe exit code. A failed query counts as ExitFailed, so a problem found in another context takes
+// precedence.
+func queryContexts[D any](ctx context.Context, f *factory.Factory, query queryFunc[D]) ([]report.Item[D], cli.ExitCode, error) {
 	names, open, err := f.Contexts()
 	if err != nil {
 		return nil, 0, err
@@ -62,7 +68,7 @@ func askEach[D any](ctx context.Context, f *factory.Factory, ask func(context.Co
 			if ctx.Err() != nil {
 				return ctx.Err()
 			}
-			doc, code, err := ask(ctx, open(name))
+			doc, code, err := query(ctx, open(name))
 			if err != nil {
 				code = cli.ExitFailed
 				items[i].Failure = report.NewError(err.Error(), factory.HintForOne(cli.HintOf(err)), int(cli.CodeOf(err)))
@@ -78,8 +84,8 @@ func askEach[D any](ctx context.Context, f *factory.Factory, ask func(context.Co
 	return items, cli.Worst(codes...), err
 }
 
-// warnOfEndpoints warns about endpoints that are not control plane nodes, or that are the VIP itself.
-func warnOfEndpoints(streams *cli.Streams, snap *cluster.Snapshot) {
+// warnAboutEndpoints warns about Talos endpoints that are not control plane nodes or that resolve to the VIP.
+func warnAboutEndpoints(streams *cli.Streams, snap *cluster.Snapshot) {
 	warned := false
 	for _, e := range snap.Endpoints {
 		switch onVIP := slices.ContainsFunc(snap.VIPs, func(v cluster.VIP) bool { return slices.Contains(e.Addresses, v.Addr) }); {
