@@ -7,64 +7,70 @@ import (
 	"github.com/vipctl/vipctl/pkg/outage"
 )
 
-// Cause is why a VIP was gone, or moved.
+// Cause classifies why a VIP was down or moved.
 type Cause string
 
-// The causes.
+// The values of Cause.
 const (
-	Rebooted     Cause = "rebooted"     // the owner rebooted: it released the VIP first
-	ShutDown     Cause = "shutDown"     // the owner released the VIP, then stopped answering
-	Crashed      Cause = "crashed"      // the owner has booted without releasing the VIP: a crash or a power cut
-	CutOff       Cause = "cutOff"       // the owner was temporarily unreachable from this machine, and has not booted since
-	Silent       Cause = "silent"       // the owner does not answer yet: a crash, no power, or a cut network
-	SessionLost  Cause = "sessionLost"  // the owner lost its session with etcd
-	Released     Cause = "released"     // the owner released the VIP but is still running: its etcd or kubelet was restarted, or its configuration changed
-	NotServing   Cause = "notServing"   // the owner had the VIP, but its kube-apiserver did not answer at the node's own address either
-	ForeignHost  Cause = "foreignHost"  // a host that is not a control-plane node answered for the VIP
-	StaleARP     Cause = "staleARP"     // the owner had the VIP, but packets still went to another hardware address
-	Revoked      Cause = "revoked"      // the owner was running, but its lease was revoked, by vipctl failover or so that every client learns where the VIP is
-	NotAnnounced Cause = "notAnnounced" // the owner had the VIP and could be reached, but not at the VIP
+	Rebooted     Cause = "rebooted"     // the owner released the VIP and rebooted
+	ShutDown     Cause = "shutDown"     // the owner released the VIP and then became unreachable
+	Crashed      Cause = "crashed"      // the owner restarted without releasing the VIP, after a crash or power loss
+	CutOff       Cause = "cutOff"       // the owner was temporarily unreachable from this machine and has not rebooted
+	Silent       Cause = "silent"       // the owner is still unreachable, after a crash, power loss or network partition
+	SessionLost  Cause = "sessionLost"  // the owner lost its etcd session
+	Released     Cause = "released"     // the running owner released the VIP after an etcd or kubelet restart or a configuration change
+	NotServing   Cause = "notServing"   // the owner's kube-apiserver also failed on the node's own address
+	ForeignHost  Cause = "foreignHost"  // a host other than a control plane node responded on the VIP
+	StaleARP     Cause = "staleARP"     // the owner had the VIP, but packets were still sent to another MAC address
+	Revoked      Cause = "revoked"      // the running owner's lease was revoked, by vipctl failover or to announce the VIP again
+	NotAnnounced Cause = "notAnnounced" // the owner had the VIP but was reachable only on its own address
 	Unknown      Cause = "unknown"
 )
 
-// Owner is what is known, after an outage, of the node that had the VIP when it began.
+// Owner holds the observations about the node that owned the VIP when an outage began.
 type Owner struct {
-	Name string // "" if nothing is known of it
-	// LetGo says that it reported releasing the VIP; Watched, that such a report would have been seen.
+	Name string // "" if the owner is unknown
+	// ReleasedVIP is true if the node reported releasing the VIP. Watched is true if the monitor would have
+	// received such a report.
 	LetGo, Watched bool
-	// Answers says that its Talos API answers now; Silenced, that it did not for a while since the
-	// outage began.
+	// Reachable is true if the node's Talos API responds now. WasUnreachable is true if the API was
+	// unreachable at some point since the outage began.
 	Answers, Silenced bool
-	// Stage is what Talos is doing there now, such as rebooting.
+	// Stage is the node's current Talos machine stage, such as rebooting.
 	Stage string
-	// Booted says that it has booted since the outage began.
+	// Booted is true if the node has booted since the outage began.
 	Booted bool
-	// SessionLost says that, according to its log, it released the VIP because its session with etcd ended.
+	// SessionLost is true if the node's log shows that it released the VIP because its etcd session ended.
 	SessionLost bool
-	// Dead says that no other node reached it, either, when a monitor revoked its lease. Elsewhere says that other nodes
-	// reached it while this machine did not.
+	// ConfirmedDown is true if the node was also unreachable from the other nodes when a monitor revoked its
+	// lease. ReachedByPeers is true if other nodes reached the node while this machine did not.
 	Dead, Elsewhere bool
-	// Replaced says that, according to its log, another node won the election while it was running and had the VIP.
+	// Replaced is true if the node's log shows that it lost the election while it was running and had the
+	// VIP.
 	Replaced bool
-	// ByAgent is why an agent took the VIP from it, a clause of the agent's log; "" if none is known to have done so.
+	// AgentReason is the reason that an agent logged for moving the VIP, or "" if no agent is known to have
+	// moved it.
 	ByAgent string
-	// Restarted is the service that was restarted there, etcd or kubelet: either makes a node release the VIP. "" if none was.
+	// Restarted is the service that was restarted on the node: "etcd", "kubelet" or "". Restarting either
+	// service makes a node release the VIP.
 	Restarted string
-	// Reached says that other nodes answered while the VIP did not.
+	// NodesReachable is true if nodes responded while the VIP did not.
 	Reached bool
-	// NotServing says that its kube-apiserver failed at the node's own address while the VIP did not answer.
+	// NotServing is true if the node's kube-apiserver failed on the node's own address during the outage.
 	NotServing bool
-	// Unfit says that a monitor took the VIP from it because it did not serve. StaleNeighbours is why a monitor moved the VIP once
-	// more, "" if none did.
+	// RevokedAsNotServing is true if a monitor moved the VIP because the node was not serving the Kubernetes
+	// API. StaleNeighbors is the reason for which a monitor moved the VIP again to update neighbor caches, or
+	// "".
 	Unfit           bool
 	StaleNeighbours string
-	// Found is ForeignHost or StaleARP if a look found that meanwhile, and FoundReason says it in a sentence.
+	// Found is ForeignHost or StaleARP if a poll detected that problem during the outage. FoundReason
+	// describes the problem.
 	Found       Cause
 	FoundReason string
 }
 
-// Failed reports whether a kube-apiserver, asked at its node's own address, did not serve there either during the outage.
-// No answer at all proves nothing, because the node can be gone.
+// APIServerFailed reports whether most probes of a kube-apiserver on its node's own address failed during the
+// outage. Probes without any response are ignored, because the whole node may have been down.
 func (g Gone) Failed(own []outage.Sample) bool {
 	bad, good := 0, 0
 	for _, s := range own {
@@ -79,8 +85,12 @@ func (g Gone) Failed(own []outage.Sample) bool {
 	return bad > good
 }
 
-// Why returns the cause of an outage, and a sentence that explains it. moved says whether the VIP went to another node.
+// DetermineCause returns the cause of an outage and a description of the cause. The moved argument is true if
+// the VIP moved to another node.
 func Why(g Gone, moved bool, o Owner) (Cause, string) { //nolint:gocyclo // one case for each cause
+	// A monitor with fast failover revokes the lease or restarts the kubelet of an owner that is not serving.
+	movedByOtherMonitor := o.Answers && (o.Replaced || o.Restarted == "kubelet")
+	keptVIP := !moved && !o.LetGo
 	switch {
 	case o.Found != "":
 		return o.Found, o.FoundReason
@@ -99,7 +109,7 @@ func Why(g Gone, moved bool, o Owner) (Cause, string) { //nolint:gocyclo // one 
 		return Rebooted, o.Name + " was upgraded"
 	case o.Booted || o.Stage == "rebooting":
 		return Rebooted, o.Name + " rebooted"
-	case o.NotServing && (!moved && !o.LetGo || o.Answers && (o.Replaced || o.Restarted == "kubelet")): // as another monitor does then
+	case o.NotServing && (keptVIP || movedByOtherMonitor):
 		symptom := "was not serving requests"
 		if g.Refused {
 			symptom = "refused connections"
@@ -132,16 +142,18 @@ func Why(g Gone, moved bool, o Owner) (Cause, string) { //nolint:gocyclo // one 
 	}
 }
 
-// Part is how long after an outage a node can fall silent for the same reason. Later, it is for another one.
+// SameCauseWindow is how long after an outage a node that becomes unreachable is attributed to the same
+// cause.
 const Part = 15 * time.Second
 
-// IsCertain reports whether what a monitor sees of the owner explains the outage. If not, the logs of all nodes together can say more.
+// IsCertain reports whether the observations of the owner fully explain the outage. For other causes, the
+// combined logs of all nodes may give a more specific reason.
 func (c Cause) IsCertain() bool {
 	return slices.Contains([]Cause{Rebooted, ShutDown, Crashed, Silent, ForeignHost, StaleARP}, c)
 }
 
-// LearnsFor returns for how long the cause can still turn out to be another one: an owner that released the VIP and is
-// still running may be about to reboot, and one that does not answer can come back. It is 0 if that cannot happen.
+// LearnsFor returns how long after an outage the cause may still be revised, or 0 if the cause is final. An
+// owner that released the VIP may be about to reboot, and an unreachable owner may reconnect.
 func (c Cause) LearnsFor() time.Duration {
 	switch c {
 	case Released:

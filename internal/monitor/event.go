@@ -1,53 +1,57 @@
-// Package monitor decides what the probes and the nodes' own reports prove of a time in which a VIP may have been gone: how
-// long it was gone, from which node to which it moved, and why. It does no I/O.
+// Package monitor evaluates probe results and node reports. It determines whether a VIP was down, for how
+// long, between which nodes the VIP moved, and why. It performs no I/O.
 package monitor
 
 import (
 	"time"
 )
 
-// Event is something that a monitor has recorded. Events are kept for years, one a line, and printed as they are: fields
-// can be added, but never renamed.
+// Event is an entry in the monitor's journal. Events are stored for years as JSON lines and are printed
+// unchanged, so fields may be added but never renamed.
 type Event struct {
-	// ID is the same for all events about one outage. The last one holds.
+	// ID is shared by all events about the same outage. The last such event supersedes the earlier ones.
 	ID   string `json:"id,omitempty"`
 	Type Type   `json:"type" jsonschema:"enum=watching,enum=down,enum=outage,enum=cause,enum=gap,enum=losses"`
-	// At is when it was recorded.
+	// At is when the event was recorded.
 	At time.Time `json:"at"`
 	// Context is the talosconfig context.
 	Context string `json:"context,omitempty"`
-	// VIP is absent in a gap that affects all of them.
+	// VIP is absent in a gap that affects all VIPs.
 	VIP string `json:"vip,omitempty"`
 
-	// StartedAt is when the outage, or the gap, began.
+	// StartedAt is when the outage or the gap began.
 	StartedAt *time.Time `json:"startedAt,omitempty"`
-	// Seconds is how long it lasted. The true length of an outage is between LowerSeconds and UpperSeconds. All three are
-	// absent while a VIP is still down, and UpperSeconds if it was already down when the watch began.
+	// Seconds is the duration of the outage or the gap. The actual downtime lies between LowerSeconds and
+	// UpperSeconds. All three are absent while the VIP is still down. UpperSeconds is also absent if the VIP
+	// was already down when monitoring began.
 	Seconds      *float64 `json:"seconds,omitempty"`
 	LowerSeconds *float64 `json:"lowerSeconds,omitempty"`
 	UpperSeconds *float64 `json:"upperSeconds,omitempty"`
 
-	// Lost counts the connections that were lost in that time, too few in a row for an outage, and Connections counts all.
-	// Only a losses event has them.
+	// Lost is the number of failed connections that did not add up to an outage, out of a total of
+	// Connections. Both are set only in a losses event.
 	Lost        int `json:"lost,omitempty"`
 	Connections int `json:"connections,omitempty"`
 
-	// Unprobed says that the VIP is not probed from here, so that only its moves are known. Only a watching event has it.
+	// Unprobed is true if the VIP is not probed from this host, so that only its moves are known. It is set
+	// only in a watching event.
 	Unprobed bool `json:"unprobed,omitempty"`
-	// OldOwner had the VIP before, and NewOwner has had it since; "" if unknown. They are the same if the VIP did not move.
+	// OldOwner and NewOwner are the VIP's owners before and after the event, or "" if unknown. They are equal
+	// if the VIP did not move.
 	OldOwner string `json:"oldOwner,omitempty"`
 	NewOwner string `json:"newOwner,omitempty"`
 	Cause    Cause  `json:"cause,omitempty" jsonschema:"enum=rebooted,enum=shutDown,enum=crashed,enum=cutOff,enum=silent,enum=sessionLost,enum=released,enum=notServing,enum=notAnnounced,enum=foreignHost,enum=staleARP,enum=revoked,enum=unknown"`
-	// Reason is the cause as a sentence, or the reason for a gap.
+	// Reason describes the cause of an outage or a gap.
 	Reason string `json:"reason,omitempty"`
 
-	// RevokedAfterSeconds is for how long this monitor had seen the VIP gone when it revoked its owner's lease, or restarted
-	// its kubelet, so that another node took it at once. It is absent if the monitor did neither.
+	// RevokedAfterSeconds is the time from the start of the outage until this monitor revoked the owner's
+	// lease or restarted its kubelet. It is absent if the monitor did neither.
 	RevokedAfterSeconds *float64 `json:"revokedAfterSeconds,omitempty"`
-	// MovedByAgentAfterSeconds is for how long the VIP had not answered the vipctl agent that moved it, by that agent's log. It
-	// is absent if no agent did, or if its log could not be read.
+	// MovedByAgentAfterSeconds is the downtime logged by the vipctl agent that moved the VIP. It is absent if
+	// no agent moved the VIP or the agent's log was unreadable.
 	MovedByAgentAfterSeconds *float64 `json:"movedByAgentAfterSeconds,omitempty"`
-	// NotRevoked is why a monitor with fast failover did not move the VIP, "" if it did.
+	// NotRevoked explains why fast failover did not move the VIP. It is "" if fast failover moved the VIP or
+	// is disabled.
 	NotRevoked string `json:"notRevoked,omitempty"`
 }
 
@@ -56,19 +60,20 @@ type Type string
 
 // The types of Event.
 const (
-	Watching Type = "watching" // who has the VIP when a monitor begins to watch it
-	Down     Type = "down"     // the VIP has not answered for some seconds, and still does not
-	Outage   Type = "outage"   // the VIP was gone, or moved, and answers again
-	Learned  Type = "cause"    // the same outage again, now that more is known about its cause
-	Gap      Type = "gap"      // nobody watched, or no node could be reached: nothing is known of that time
-	Losses   Type = "losses"   // connections to the VIP were lost, but others were answered
+	Watching Type = "watching" // monitoring of a VIP has started, and NewOwner is its owner
+	Down     Type = "down"     // the VIP has been down for several seconds and has not recovered yet
+	Outage   Type = "outage"   // the VIP was down or moved, and has recovered
+	Learned  Type = "cause"    // an update to an earlier outage with more information about its cause
+	Gap      Type = "gap"      // no data, because no monitor was running or no node was reachable
+	Losses   Type = "losses"   // some connections to the VIP failed while others succeeded
 )
 
-// NoNodeAnswers is the reason of a Down event that proves no outage: the monitor may have lost its network.
-// The value is stored in records and matched by every release, so it must not change.
+// AllNodesUnreachable is the reason of a Down event that does not prove an outage, because the monitor itself
+// may be disconnected. The value is stored in records and matched by every release, so it must not change.
 const NoNodeAnswers = "no node can be reached from here, either"
 
-// Valid reports whether the event has what its type needs. A damaged line can lack it.
+// Valid reports whether the event has the fields that its type requires. A corrupted journal line may lack
+// them.
 func (e Event) Valid() bool { //nolint:gocyclo // one case for each type
 	known := func(seconds *float64) bool { return seconds != nil && *seconds >= 0 }
 	if e.At.IsZero() {
@@ -90,7 +95,7 @@ func (e Event) Valid() bool { //nolint:gocyclo // one case for each type
 	}
 }
 
-// EndedAt returns when the outage or the gap was over, zero if that is unknown.
+// EndedAt returns when the outage or the gap ended, or the zero time if that is unknown.
 func (e Event) EndedAt() time.Time {
 	if e.StartedAt == nil || e.Seconds == nil {
 		return time.Time{}
@@ -98,17 +103,17 @@ func (e Event) EndedAt() time.Time {
 	return e.StartedAt.Add(duration(*e.Seconds))
 }
 
-// IsUnexplained reports whether the cause of an outage that is over is still being looked for. A monitor records such an event
-// at once, and publishes it with the cause.
+// IsUnexplained reports whether the event is a finished outage whose cause is still being determined. The
+// monitor stores such an event immediately, but publishes it only when the cause is known.
 func (e Event) IsUnexplained() bool { return e.Type == Outage && e.Cause == "" }
 
-// Moved reports whether the VIP went from one node to another.
+// Moved reports whether the VIP moved to a different node.
 func (e Event) Moved() bool {
 	return e.OldOwner != "" && e.NewOwner != "" && e.OldOwner != e.NewOwner
 }
 
-// OwnerFailed reports whether fast failover ended an outage because a node was dead, was cut off or did not serve. Without
-// it, most of these outages would have taken a minute.
+// OwnerFailed reports whether fast failover ended the outage because the owner was down, partitioned or not
+// serving. Without fast failover, most such outages would last a minute.
 func (e Event) OwnerFailed() bool {
 	return e.Type == Outage && (e.RevokedAfterSeconds != nil || e.MovedByAgentAfterSeconds != nil) && e.Cause != Revoked
 }

@@ -10,67 +10,70 @@ import (
 	"github.com/vipctl/vipctl/pkg/outage"
 )
 
-// How a VIP is probed.
+// Probe intervals and timeouts.
 const (
-	// Interval is the time between two probes while all is well, FastInterval after the first failure, and SlowInterval
-	// once an outage has lasted for minutes.
+	// Interval is the time between TCP probes of a healthy VIP. FastInterval applies after the first failure,
+	// and SlowInterval once an outage has lasted for minutes.
 	Interval     = time.Second
 	FastInterval = 20 * time.Millisecond
 	SlowInterval = 200 * time.Millisecond
-	// Timeout is how long a connection may take. It is shorter than the second after which Linux
-	// sends a lost SYN again.
+	// Timeout limits a TCP probe. It is shorter than one second, after which Linux retransmits a lost SYN.
 	Timeout = 500 * time.Millisecond
-	// RequestInterval is the time between two whole requests while all is well, and FastRequestInterval while the VIP is in
-	// doubt. RequestTimeout is how long an answer can take: kube-apiserver waits that long for etcd.
+	// RequestInterval is the time between readiness requests to a healthy VIP. FastRequestInterval applies
+	// during a suspected outage. RequestTimeout limits a request and matches how long kube-apiserver waits
+	// for etcd.
 	RequestInterval     = 3 * time.Second
 	FastRequestInterval = 200 * time.Millisecond
 	RequestTimeout      = 2 * time.Second
-	// NodesInterval is the time between two probes of a node's own address while the VIP is in doubt.
+	// NodesInterval is the time between probes of a node's own address during a suspected outage.
 	NodesInterval = 100 * time.Millisecond
-	// Settle is how long a VIP must answer to count as back.
+	// Settle is how long a VIP must respond before it is considered recovered.
 	Settle = 3 * time.Second
 )
 
 const (
-	// enoughLost is how many probes in a row must go unanswered to prove an outage: a network that loses 2 % of its packets
-	// loses five in a row once in 10 million times. They must span silentFor, in which the nodes' own addresses would
-	// answer if the network worked.
+	// minConsecutiveFailures is how many probes in a row must fail to prove an outage. A network with 2%
+	// packet loss drops five in a row less than once in 10 million times. The failures must span
+	// minFailureSpan, within which the nodes would respond on their own addresses if the network worked.
 	enoughLost = 5
 	silentFor  = 3 * NodesInterval
-	// toldWithin is how late a node can report that it has released an address.
+	// maxReportDelay is how late a node's report of an address change may arrive.
 	toldWithin = 250 * time.Millisecond
 )
 
-// Evidence is what was seen of a VIP around a time in which it may have been gone. All times are on one monotonic clock.
+// Evidence holds the observations of a VIP around a suspected outage. All times are on the same monotonic
+// clock.
 type Evidence struct {
-	// Samples are connections and requests to the VIP. Of a request, By is the certificate of the host that answered.
+	// Samples are the results of TCP probes and readiness requests to the VIP. For a request, By identifies
+	// the certificate of the host that responded.
 	Samples []outage.Sample
-	// Strangers are the certificates of hosts outside the cluster.
+	// ForeignCerts holds the certificate fingerprints of hosts outside the cluster.
 	Strangers map[string]bool
-	// Blind are the times in which no node could be reached: see Sight.
+	// Disconnected lists the periods in which no node was reachable (see Connectivity).
 	Blind []Span
-	// Turns are when nodes took the address or released it, oldest first.
+	// Changes lists the nodes' reports of acquiring or releasing the VIP, oldest first.
 	Turns []Turn
 }
 
-// Turn is a node's report that it took or released the VIP.
+// OwnershipChange is a node's report that it acquired or released the VIP.
 type Turn struct {
 	Node string
 	Took bool
-	At   time.Duration // when the report arrived here
+	At   time.Duration // when the monitor received the report
 }
 
-// Gone is a time in which nothing answered on the VIP, or in which it moved.
+// Downtime is a period in which the VIP was unavailable or moved.
 type Gone struct {
 	outage.Window
-	// From released the VIP in that time, and To took it; "" if no node reported that.
+	// From is the node that released the VIP and To is the node that acquired it. Each is "" if no node
+	// reported the change.
 	From, To string
-	// Refused says that a host had the address but refused connections. Unanswered says that the port accepted connections,
-	// but no good answer came.
+	// Refused is true if most failures were refused or reset connections. RequestsFailed is true if in most
+	// failures the port accepted the connection but returned no valid response.
 	Refused, Unanswered bool
 }
 
-// Outages returns the proven outages, oldest first. A move during which every probe was answered counts as one.
+// Outages returns the proven outages, oldest first. A move counts as an outage even if no probe failed.
 func (e Evidence) Outages() []Gone {
 	samples := e.proved()
 	if released, ok := e.heldUntil(samples); ok {
@@ -95,17 +98,19 @@ func (e Evidence) Outages() []Gone {
 		}
 		all[i].From, all[i].To, e.Turns = movedDuring(g, until, e.Turns)
 	}
-	for _, g := range e.unnoticedMoves() { // before, between and after
+	for _, g := range e.unnoticedMoves() { // moves before, between and after the outages
 		i, _ := slices.BinarySearchFunc(all, g.Start+1, func(a Gone, at time.Duration) int { return cmp.Compare(a.Start, at) })
-		// An owner that crashed reports no release. The next owner of the last outage can report late that it took the VIP.
-		if g.From != "" || i == 0 || all[i-1].To != "" && all[i-1].To != g.To {
+		// A crashed owner reports no release. The new owner from the preceding outage may also report its
+		// acquisition late, which is not another move.
+		if g.From != "" || i == 0 || (all[i-1].To != "" && all[i-1].To != g.To) {
 			all = slices.Insert(all, i, g)
 		}
 	}
 	return all
 }
 
-// BlindBefore returns how long no node could be reached between the last answer of the VIP and an outage.
+// DisconnectedBefore returns how long before an outage all nodes became unreachable, counting from no earlier
+// than the last successful probe of the VIP. It returns 0 if the nodes were reachable.
 func (e Evidence) BlindBefore(g Gone) time.Duration {
 	answered := g.End - g.Upper
 	for _, s := range e.proved() {
@@ -121,7 +126,7 @@ func (e Evidence) BlindBefore(g Gone) time.Duration {
 	return 0
 }
 
-// Down returns the outage that is still going on, if there is one.
+// OngoingOutage returns the outage that is still in progress, if there is one.
 func (e Evidence) Down() (g Gone, down bool) {
 	samples := e.proved()
 	m := measure(samples)
@@ -133,12 +138,13 @@ func (e Evidence) Down() (g Gone, down bool) {
 	return Gone{}, false
 }
 
-// measure finds all outages, including one that began before the clock did.
+// measure finds all outages, including an outage that began before the probe clock started.
 func measure(samples []outage.Sample) outage.Measurement {
 	return outage.Measure(samples, outage.Config{Fault: -outage.Unbounded, Settle: Settle, Interval: FastInterval, Timeout: Timeout})
 }
 
-// Losses counts the connections since that time, and those that were lost without proving an outage.
+// CountLosses returns how many probes since the given time failed without proving an outage, and the total
+// number of probes.
 func (e Evidence) Losses(since time.Duration) (lost, of int) {
 	seen, proved := e.seen(), e.proved()
 	for i, s := range seen {
@@ -153,21 +159,24 @@ func (e Evidence) Losses(since time.Duration) (lost, of int) {
 	return lost, of
 }
 
-// Back reports whether the VIP has answered steadily for that long, after a given moment.
+// HasRecovered reports whether the VIP has responded without interruption for the duration steady since the
+// time after.
 func (e Evidence) Back(after, steady, now time.Duration) bool {
 	return outage.Lasting(e.proved(), after, steady, now)
 }
 
-// Last returns the last n samples. Failures that prove nothing are marked as suspect: whoever judges them later may not
-// know that no node could be reached then.
+// LastSamples returns the last n samples. Inconclusive failures are marked as suspect, because a later
+// evaluation may no longer have the connectivity data to exclude them.
 func (e Evidence) Last(n int) []outage.Sample {
 	samples := e.proved()
 	return slices.Clone(samples[max(0, len(samples)-n):])
 }
 
-// seen returns the samples in order of time, and marks as suspect what proves nothing: failures while no node could be
-// reached at all, and connections while the API hangs, from the last answered request before that to the first one after it.
-// They only show that the port is open.
+// usableSamples returns the samples in chronological order and marks two kinds as suspect:
+//   - failures while no node was reachable
+//   - successful TCP probes while the API was hanging, which show only that the port was open
+//
+// A hang extends from the last successful request before it to the first successful request after it.
 func (e Evidence) seen() []outage.Sample {
 	samples := slices.SortedFunc(slices.Values(e.Samples), func(a, b outage.Sample) int { return cmp.Compare(a.Sent, b.Sent) })
 	for i := range samples {
@@ -181,13 +190,13 @@ func (e Evidence) seen() []outage.Sample {
 		}
 	}
 	for _, inTurn := range []iter.Seq2[int, outage.Sample]{slices.All(samples), slices.Backward(samples)} {
-		hangs, next := false, outage.Sample{} // next is the first sample after the hang, which can be answered long after it was sent
+		hangs, next := false, outage.Sample{} // next is the first sample after the hang, which may complete long after it was sent
 		for i, s := range inTurn {
 			isConnection := s.Result == outage.OK && s.By == ""
 			switch {
 			case s.Suspect:
 			case isConnection:
-				samples[i].Suspect = hangs || next.Sent <= s.Sent && s.Sent < next.Done
+				samples[i].Suspect = hangs || (next.Sent <= s.Sent && s.Sent < next.Done)
 			default:
 				if hangs && !unanswered(s) {
 					next = s
@@ -199,7 +208,7 @@ func (e Evidence) seen() []outage.Sample {
 	return samples
 }
 
-// proved is seen, but also marks failures as suspect if they do not prove an outage.
+// conclusiveSamples is like usableSamples, but also marks failures that do not prove an outage as suspect.
 func (e Evidence) proved() []outage.Sample {
 	samples := e.seen()
 	for from := 0; from < len(samples); {
@@ -214,7 +223,8 @@ func (e Evidence) proved() []outage.Sample {
 	return samples
 }
 
-// endOfRow returns the index of the next sample that shows that the VIP was there.
+// endOfFailureRun returns the index of the next sample that proves that the VIP was up, or len(samples) if
+// there is none.
 func endOfRow(samples []outage.Sample, from int) int {
 	to := from
 	for to < len(samples) && (samples[to].Suspect || samples[to].Result != outage.OK || failedMeanwhile(samples[to:])) {
@@ -223,8 +233,8 @@ func endOfRow(samples []outage.Sample, from int) int {
 	return to
 }
 
-// provesOutage reports whether the samples between two indexes prove an outage: a host refused, the VIP moved then, or
-// enough were lost in a row.
+// provesOutage reports whether samples[from:to] prove an outage. They do if a host refused a connection, the
+// VIP moved at the same time, or enough consecutive probes failed.
 func (e Evidence) provesOutage(samples []outage.Sample, from, to int) bool {
 	if from == to {
 		return false
@@ -239,11 +249,12 @@ func (e Evidence) provesOutage(samples []outage.Sample, from, to int) bool {
 		}
 	}
 	hasMoved := slices.ContainsFunc(e.Turns, func(t Turn) bool { return first.Sent-Timeout <= t.At && t.At <= last.Done+toldWithin })
-	return hasMoved || lost >= enoughLost && lost >= enoughOf(samples, from, to) && last.Sent-first.Sent >= silentFor
+	return hasMoved || (lost >= enoughLost && lost >= enoughOf(samples, from, to) && last.Sent-first.Sent >= silentFor)
 }
 
-// failedMeanwhile reports whether other probes failed that were sent between the first of these and its answer. That answer
-// does not show that the VIP was there when they were sent: Linux sends a lost SYN again after a second.
+// overlapsFailure reports whether a probe that was sent while samples[0] was in flight failed. In that case,
+// the success of samples[0] does not prove that the VIP was up in between, because Linux retransmits a lost
+// SYN after one second.
 func failedMeanwhile(samples []outage.Sample) bool {
 	for _, s := range samples[1:] {
 		if s.Sent >= samples[0].Done {
@@ -256,14 +267,14 @@ func failedMeanwhile(samples []outage.Sample) bool {
 	return false
 }
 
-// enoughOf returns how many samples between two indexes must be lost to prove an outage, given how many of the others were:
-// the more packets a network loses at random, the longer a row of losses can be by chance.
+// requiredFailures returns how many of samples[from:to] must fail to prove an outage, given the loss rate of
+// the other samples. The higher the random packet loss, the longer a run of failures can be by chance.
 func enoughOf(samples []outage.Sample, from, to int) int {
 	lost, all := 0.0, 0.0
 	for row := 0; row < len(samples); {
 		end := endOfRow(samples, row)
-		others := samples[row:min(end+1, len(samples))] // with the answer that ended it
-		if row == from || end-row > to-from {           // a longer row is an outage, or even rarer by chance
+		others := samples[row:min(end+1, len(samples))] // including the success that ended the run
+		if row == from || end-row > to-from {           // a longer run is an outage, or is even less likely by chance
 			others = others[end-row:]
 		}
 		for _, s := range others {
@@ -277,7 +288,7 @@ func enoughOf(samples []outage.Sample, from, to int) int {
 		}
 		row = end + 1
 	}
-	if all < 2*enoughLost || lost == 0 || lost > 0.6*all { // with more, there was a long outage before
+	if all < 2*enoughLost || lost == 0 || lost > 0.6*all { // a loss rate above 60% indicates an earlier long outage
 		return enoughLost
 	}
 	return max(enoughLost, int(math.Log(1e-8)/math.Log(lost/all)))
@@ -285,16 +296,16 @@ func enoughOf(samples []outage.Sample, from, to int) int {
 
 func failed(s outage.Sample) bool { return !s.Suspect && s.Result != outage.OK }
 
-// saidNo reports whether a host answered but refused to serve. Lost packets do not look like that.
+// wasRefused reports whether a host refused or reset the connection, which packet loss cannot cause.
 func saidNo(s outage.Sample) bool { return s.Result == outage.Refused || s.Result == outage.Reset }
 
-// unanswered reports whether the port accepted the connection, but no good answer came.
+// requestFailed reports whether the port accepted the connection but returned no valid response.
 func unanswered(s outage.Sample) bool {
 	return slices.Contains([]outage.Result{outage.Silent, outage.Reset, outage.BadStatus, outage.WrongHost, outage.Failed}, s.Result)
 }
 
-// heldUntil returns until when the owner certainly had the VIP, because it reported the release. ok is false if a probe had
-// failed by then, or none had been answered.
+// ownedUntil returns the time until which the owner certainly had the VIP, based on its first reported
+// release. The result is valid only if a probe had succeeded and no probe had failed by that time.
 func (e Evidence) heldUntil(samples []outage.Sample) (until time.Duration, ok bool) {
 	i := slices.IndexFunc(e.Turns, func(t Turn) bool { return !t.Took })
 	if i < 0 {
@@ -305,13 +316,14 @@ func (e Evidence) heldUntil(samples []outage.Sample) (until time.Duration, ok bo
 		if failed(s) && s.Sent <= until {
 			return 0, false
 		}
-		ok = ok || s.Result == outage.OK && s.Done <= until
+		ok = ok || (s.Result == outage.OK && s.Done <= until)
 	}
 	return until, ok
 }
 
-// movedDuring returns which node released the VIP in an outage and which took it, and the turns that belong to other moves.
-// The reports can arrive until then, but the next move can begin sooner.
+// matchChanges returns the nodes that released and acquired the VIP during an outage, and the remaining
+// changes, which belong to other moves. Reports are accepted up to the time until, unless the next move
+// begins earlier.
 func movedDuring(g Gone, until time.Duration, turns []Turn) (left, took string, others []Turn) {
 	for i, t := range turns {
 		isNextMove := took != "" && t.At > g.End+toldWithin && (t.Took || t.Node == took)
@@ -329,7 +341,7 @@ func movedDuring(g Gone, until time.Duration, turns []Turn) (left, took string, 
 	return left, took, others
 }
 
-// newGone adds to an outage how most of its samples failed.
+// newDowntime returns the Downtime for an outage window and classifies how most of its probes failed.
 func newGone(samples []outage.Sample, w outage.Window) Gone {
 	lost, refused, accepted := 0, 0, 0
 	for _, s := range samples {
@@ -346,8 +358,8 @@ func newGone(samples []outage.Sample, w outage.Window) Gone {
 	return Gone{Window: w, Refused: 2*refused > lost, Unanswered: 2*accepted > lost}
 }
 
-// unnoticedMoves returns the moves during which no probe failed. Each took at most from the old owner's release to the first
-// answer of the new owner.
+// unnoticedMoves returns the moves during which no probe failed. The downtime of such a move is at most the
+// time from the previous owner's release to the new owner's first response.
 func (e Evidence) unnoticedMoves() (moves []Gone) {
 	for i, t := range e.Turns {
 		if !t.Took {
@@ -368,8 +380,8 @@ func (e Evidence) unnoticedMoves() (moves []Gone) {
 	return moves
 }
 
-// releaseFor returns the turn in which the old owner released the VIP that another node took in the turn of that index. If
-// both happen at once, the reports can arrive in either order.
+// findRelease returns the release that corresponds to the acquisition at the given index of e.Changes. The
+// reports of a simultaneous release and acquisition can arrive in either order.
 func (e Evidence) releaseFor(took int) (Turn, bool) {
 	if before := took - 1; before >= 0 && !e.Turns[before].Took {
 		return e.Turns[before], true
@@ -380,10 +392,10 @@ func (e Evidence) releaseFor(took int) (Turn, bool) {
 	return Turn{}, false
 }
 
-// Thin drops samples that do not count, and failures in the middle of others: they do not change the bounds of an outage
-// that lasts for hours.
+// Compact returns the samples without suspect samples and without failures in the middle of a long run.
+// Neither affects the bounds of an outage, which may last for hours.
 func (e Evidence) Thin() []outage.Sample {
-	const ends = 2 * enoughLost // on each side
+	const ends = 2 * enoughLost // failures kept at each end of a run
 	samples := slices.DeleteFunc(e.seen(), func(s outage.Sample) bool { return s.Suspect })
 	var thin []outage.Sample
 	for i, s := range samples {

@@ -8,41 +8,44 @@ import (
 )
 
 const (
-	// blindAfter is how long no node at all must answer before the network between here and there is to blame.
+	// disconnectThreshold is how long all nodes must be unreachable before failures are attributed to the
+	// network between the monitor and the cluster.
 	blindAfter = 5 * NodesInterval / 2
-	// sightAfter is how long failures do not count after that: ARP entries must be renewed, and queued packets arrive late.
+	// reconnectGracePeriod is how long failures are ignored after a reconnection. ARP entries must be
+	// renewed, and queued packets arrive late.
 	sightAfter = 2 * time.Second
 )
 
-// Span is a length of time on the clock of the probes.
+// Span is a period on the probe clock.
 type Span struct{ From, To time.Duration }
 
-// Sight is what is known of the network between here and the nodes. Their own addresses are probed while a VIP is in doubt:
-// if none of them answers either, the network is cut, or this machine hangs.
+// Connectivity tracks whether this machine can reach the nodes. The nodes' own addresses are probed during a
+// suspected outage. If no node responds either, this machine is disconnected or stalled.
 type Sight struct {
 	since    time.Duration
-	answered bool          // a node has answered since
-	reached  time.Duration // when the last probe was sent that a node answered
+	answered bool          // whether any node has responded yet
+	reached  time.Duration // when the last successful probe was sent
 	blind    []Span
 }
 
-// NewSight returns a Sight that begins with the probes of the nodes, or if an earlier monitor reached no node, at that
-// time.
+// NewConnectivity returns a Connectivity that starts at now. That is when the node probes start, or when an
+// earlier monitor lost contact with all nodes.
 func NewSight(now time.Duration) *Sight { return &Sight{since: now, reached: now} }
 
-// SightSince is NewSight if the nodes have been probed all along, and last answered at that time.
+// ConnectivitySince returns a Connectivity for nodes that have been probed continuously and last responded at
+// the given time.
 func SightSince(reached time.Duration) *Sight {
 	return &Sight{since: reached, reached: reached, answered: true}
 }
 
-// Add takes in a probe of a node. A refusal counts as an answer.
+// Add records a probe of a node. A refused connection counts as a response.
 func (s *Sight) Add(p outage.Sample) {
 	answered := p.Result == outage.OK || saidNo(p)
 	if p.Suspect || !answered || p.Sent < s.reached {
 		return
 	}
 	patience := blindAfter
-	if !s.answered { // the VIP is not to blame for what was lost before the first probe of a node
+	if !s.answered { // if even the first probes failed, earlier failures of the VIP prove nothing either
 		patience = NodesInterval / 2
 	}
 	if p.Sent-s.reached > patience {
@@ -51,7 +54,8 @@ func (s *Sight) Add(p outage.Sample) {
 	s.answered, s.reached = true, p.Sent
 }
 
-// from returns the time from the last answer until now. If no node has answered yet, that begins before the first probe.
+// spanUntil returns the period from the last response until now. If no node has responded yet, the period
+// begins before the first probe.
 func (s *Sight) from(now time.Duration) Span {
 	if !s.answered {
 		return Span{min(0, s.since), now}
@@ -59,10 +63,10 @@ func (s *Sight) from(now time.Duration) Span {
 	return Span{s.reached, now}
 }
 
-// Lost reports whether no node can be reached.
+// IsLost reports whether all nodes are currently unreachable.
 func (s *Sight) Lost(now time.Duration) bool { return now-s.reached > blindAfter+Timeout }
 
-// Blind returns the times in which no node could be reached.
+// Disconnections returns the periods in which no node was reachable.
 func (s *Sight) Blind(now time.Duration) []Span {
 	if s.Lost(now) {
 		return append(slices.Clip(s.blind), s.from(now))

@@ -6,19 +6,18 @@ import (
 	"time"
 )
 
-// beforeUs is earlier than any release. A clock that shows an earlier time has not been set since its machine was switched
-// on.
+// minValidTime precedes every vipctl release. A clock that shows an earlier time has not been set since boot.
 var beforeUs = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 
-// disorder is how much earlier than the event before it an event can seem. Two clusters can report something at the same
-// moment, and their events wait for the disk in any order. A clock that is set back further is recorded as a gap.
+// maxReordering is how much earlier than its predecessor an event's timestamp may be. Simultaneous events
+// from two clusters can be written in either order. A clock that is set back further is recorded as a gap.
 const disorder = 20 * time.Second
 
-// unset is how far behind a clock is at least that has not been set since its machine was switched on. Some machines continue
-// from when they were last switched off, or from when their system was built.
+// unsetClockLag is the minimum lag at which a clock is considered not to have been set since boot. Some
+// machines resume from the time of their last shutdown or from the build time of their system.
 const unset = 30 * 24 * time.Hour
 
-// Now returns the time by this machine's clock, or that of the latest event if the clock has not been set yet.
+// Now returns now, or the time of the latest event if this machine's clock has not been set yet.
 func Now(events []Event, now time.Time) time.Time {
 	if !now.Before(beforeUs) {
 		return now
@@ -29,9 +28,9 @@ func Now(events []Event, now time.Time) time.Time {
 	return now
 }
 
-// Straighten corrects the times of events that were recorded while the machine's clock was wrong, and keeps their order.
-// Most events agree on the time. One that does not gets the time of the next one that does, and no gap extends beyond the
-// events recorded before and after it.
+// CorrectClockJumps corrects the timestamps of events that were recorded while the clock was wrong, and
+// preserves their order. An event that is inconsistent with the rest gets the time of the next consistent
+// event. Gaps are clamped to the events recorded before and after them.
 func Straighten(events []Event, now time.Time) []Event {
 	straight := slices.Clone(events)
 	for i := 1; i < len(straight); i++ {
@@ -49,7 +48,7 @@ func Straighten(events []Event, now time.Time) []Event {
 		}
 	}
 	straightenBeginnings(straight, events, right)
-	var last time.Time // at which a monitor was running
+	var last time.Time // the last time at which a monitor was running
 	for i := range straight {
 		e := &straight[i]
 		if e.Type == Gap && e.Seconds != nil {
@@ -67,11 +66,12 @@ func Straighten(events []Event, now time.Time) []Event {
 	return straight
 }
 
-// isOfAll reports whether it is a gap that affects all VIPs: no monitor ran, or the machine slept or set its clock.
+// isGlobalGap reports whether the event is a gap that affects all VIPs, because no monitor was running, the
+// machine slept, or its clock was set.
 func (e Event) isOfAll() bool { return e.Type == Gap && e.Context == "" && e.VIP == "" }
 
-// straightenBeginnings corrects when outages and gaps began, given the events as they were recorded. Later events with the
-// same ID repeat a wrong time even if the clock is right by then.
+// correctStartTimes corrects the start times of outages and gaps. Later events with the same ID repeat a
+// wrong start time even if the clock has been corrected in between.
 func straightenBeginnings(straight, recorded []Event, right []bool) {
 	type beginning struct{ recorded, straight time.Time }
 	known := map[string]beginning{}
@@ -90,15 +90,16 @@ func straightenBeginnings(straight, recorded []Event, right []bool) {
 	}
 }
 
-// agreed says which events have the right time: those of the ascending sequence that covers the most watched time. A wrong
-// clock is corrected sooner or later, so its events count for less than months of earlier records, however many they are.
+// findConsistentEvents reports for each event whether its timestamp is correct. The correct events form the
+// ascending subsequence that covers the most monitored time. A wrong clock is corrected eventually, so its
+// events weigh less than months of earlier records, however numerous they are.
 func agreed(events []Event, now time.Time) []bool {
 	right, behind := make([]bool, len(events)), farBehind(events, now)
-	before := make([]int, len(events)) // the event before this one in the best sequence that ends here, -1 if there is none
+	before := make([]int, len(events)) // the predecessor in the best sequence that ends at each event, or -1
 	watched := make([]float64, len(events))
-	var ends []int // the last events of sequences: each is later than the one before, and its sequence is better
+	var ends []int // the last events of the candidate sequences, ascending in both time and weight
 	for i, e := range events {
-		if behind[i] || e.At.After(now) || e.At.Before(beforeUs) && !now.Before(beforeUs) {
+		if behind[i] || e.At.After(now) || (e.At.Before(beforeUs) && !now.Before(beforeUs)) {
 			continue
 		}
 		n := sort.Search(len(ends), func(n int) bool { return events[ends[n]].At.After(e.At) })
@@ -121,12 +122,13 @@ func agreed(events []Event, now time.Time) []bool {
 	return right
 }
 
-// farBehind says which events were recorded while the clock had not been set. It shows a much earlier time than the events
-// before, and never runs up to that: it is set, which leaves a gap, or has not been set yet. If the clock was ahead before, it
-// does run up to that time.
+// findUnsetClockEvents reports for each event whether it was recorded before the clock was set. Such a clock
+// is far behind the earlier events and never catches up gradually: it either jumps forward, which leaves a
+// gap, or is still unset. If the clock does catch up gradually, the earlier events were recorded with a clock
+// that was ahead.
 func farBehind(events []Event, now time.Time) []bool {
 	behind := make([]bool, len(events))
-	var last time.Time // the latest event until then
+	var last time.Time // the latest timestamp so far
 	for i := 0; i < len(events); i++ {
 		at := events[i].At
 		if at.After(now) || last.Sub(at) < unset {
@@ -150,13 +152,13 @@ func farBehind(events []Event, now time.Time) []bool {
 		for ; i < end; i++ {
 			behind[i] = isSet
 		}
-		i-- // the event at end is next
+		i-- // continue with the event at end
 	}
 	return behind
 }
 
-// watchedFor returns for how many seconds somebody watched between the previous event and this one, plus one so that every
-// event counts.
+// eventWeight returns the monitored seconds between the previous event and events[i], plus one so that every
+// event has some weight.
 func watchedFor(events []Event, i int) float64 {
 	if i == 0 {
 		return 1
@@ -168,8 +170,8 @@ func watchedFor(events []Event, i int) float64 {
 	return 1 + max(0, seconds)
 }
 
-// WatchedSince returns the time since which somebody has watched for that long in total, up to now. Gaps do not count, and
-// neither does a jump of the clock. The events must be straight.
+// RetentionCutoff returns the time since which the monitored time up to now adds up to period. Gaps and clock
+// jumps do not count. The events must have been corrected by CorrectClockJumps.
 func WatchedSince(events []Event, now time.Time, long time.Duration) time.Time {
 	all := Record{To: now}
 	for _, e := range events {

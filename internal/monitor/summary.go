@@ -6,31 +6,31 @@ import (
 	"time"
 )
 
-// Record is what is known of one VIP over a length of time.
+// Record summarizes the history of one VIP over a period.
 type Record struct {
 	Context string
 	VIP     string
-	// From and To are the period that the record covers. From is not earlier than when the VIP was first watched.
+	// From and To delimit the period. From is never earlier than the start of monitoring for the VIP.
 	From, To time.Time
-	// Outages has the last event on each outage, oldest first.
+	// Outages holds the last event of each outage, oldest first.
 	Outages []Event
-	// Losses are the times in which some connections were lost, oldest first.
+	// Losses lists the periods with sporadic connection failures, oldest first.
 	Losses []Event
-	// Watched is how much of that time somebody watched, and Gone how much of it the VIP did not answer.
+	// Watched is the monitored part of the period, and Gone is the downtime within that part.
 	Watched, Gone time.Duration
 
-	lossy    time.Duration // the time that the lost connections stand for
+	lossy    time.Duration // the downtime equivalent of the failed connections
 	gaps     []Event
 	unprobed bool
 }
 
-// Records returns a record for each VIP of each context between two times. The events must be in the order in which they
-// were recorded, whatever the machine's clock said then.
+// Records returns a record for each VIP of each context between two times. The events must be in journal
+// order, regardless of their timestamps.
 func Records(events []Event, from, to time.Time) []Record {
 	events = Straighten(events, to)
 	type key struct{ context, vip string }
 	all := map[key]*Record{}
-	var gaps []Event // of all VIPs
+	var gaps []Event // gaps that affect all VIPs
 	last := map[string]int{}
 	for i, e := range events {
 		last[e.ID] = i
@@ -48,7 +48,7 @@ func Records(events []Event, from, to time.Time) []Record {
 			r = &Record{Context: e.Context, VIP: e.VIP, From: e.At, To: to}
 			all[key{e.Context, e.VIP}] = r
 		}
-		if e.Type == Outage { // it was recorded before the clock was set, as the first events were
+		if e.Type == Outage { // an outage can start before the first event, for example if the clock was wrong
 			r.From = earliest(r.From, *e.StartedAt)
 		}
 		r.take(e, holds)
@@ -69,7 +69,8 @@ func Records(events []Event, from, to time.Time) []Record {
 	return records
 }
 
-// take adds an event. Of several with the same ID, only the last one holds.
+// addEvent adds an event to the record. An event that is not the latest with its ID is ignored, unless it is
+// a Watching event.
 func (r *Record) take(e Event, holds bool) {
 	switch {
 	case e.Type == Watching:
@@ -84,7 +85,7 @@ func (r *Record) take(e Event, holds bool) {
 	}
 }
 
-// Between returns the part of a record between two times. An outage counts only while somebody watched.
+// Between returns the part of a record between two times. Only monitored time counts as downtime.
 func (r Record) Between(from, to time.Time) Record {
 	part := r
 	part.From, part.To = latest(r.From, from), earliest(r.To, to)
@@ -113,7 +114,7 @@ func (r Record) Between(from, to time.Time) Record {
 
 type stretch struct{ from, to time.Time }
 
-// unwatched returns the gaps, oldest first. Gaps that overlap are merged.
+// mergedGaps returns the unmonitored periods, oldest first, with overlapping gaps merged.
 func (r Record) unwatched() (merged []stretch) {
 	gaps := slices.SortedFunc(slices.Values(r.gaps), func(a, b Event) int { return a.StartedAt.Compare(*b.StartedAt) })
 	for _, g := range gaps {
@@ -139,8 +140,9 @@ func overlap(gaps []stretch, from, to time.Time) (sum time.Duration) {
 	return sum
 }
 
-// Availability is the part of the watched time in which the VIP answered, from 0 to 1. Time in which half of the
-// connections were lost counts half. ok is false if nobody watched, or the VIP is not probed.
+// Availability returns the fraction of the monitored time in which the VIP was up, from 0 to 1. A period in
+// which half of the connections failed counts as half available. ok is false if the VIP was not monitored or
+// is not probed.
 func (r Record) Availability() (part float64, ok bool) {
 	if r.Watched <= 0 || r.unprobed {
 		return 0, false
@@ -148,7 +150,7 @@ func (r Record) Availability() (part float64, ok bool) {
 	return 1 - min(1, float64(r.Gone+r.lossy)/float64(r.Watched)), true
 }
 
-// Moves counts how often the VIP went to another node.
+// Moves returns how many times the VIP moved to another node.
 func (r Record) Moves() (n int) {
 	for _, o := range r.Outages {
 		if o.Moved() {
@@ -158,7 +160,7 @@ func (r Record) Moves() (n int) {
 	return n
 }
 
-// Longest returns the longest outage, which can still be going on; ok is false if there was none.
+// Longest returns the longest outage, which may still be in progress. ok is false if there was no outage.
 func (r Record) Longest() (longest Event, ok bool) {
 	lasted := func(o Event) time.Duration { return o.endOr(r.To).Sub(*o.StartedAt) }
 	for _, o := range r.Outages {
@@ -169,7 +171,7 @@ func (r Record) Longest() (longest Event, ok bool) {
 	return longest, ok
 }
 
-// endOr returns when the event ended, or now if it has not.
+// endOr returns when the event ended, or now if it is still in progress.
 func (e Event) endOr(now time.Time) time.Time {
 	if end := e.EndedAt(); !end.IsZero() {
 		return end

@@ -6,11 +6,14 @@ import (
 	"github.com/vipctl/vipctl/pkg/outage"
 )
 
-// Unfinished returns what the last monitor, which ended at mark, left open. If mark is zero, there was no monitor before.
+// Unfinished returns the events that the previous monitor left open when it stopped at mark. A zero mark
+// means that there was no previous monitor.
 //
-// left are the VIPs that were down by then, each as the event that holds unless this monitor finds out more: an outage, or
-// a gap if no node could be reached. closing are events to record now: the time since, in which no monitor ran, the ends of
-// open gaps, and outages whose cause was still being looked for.
+// The result ongoing has one provisional event for each VIP that was still down. The event is an outage, or a
+// gap if no node was reachable, and applies unless the new monitor supersedes it.
+//
+// The result closing has the events to record immediately: the gap during which no monitor ran, the ends of
+// open gaps, and the outages whose cause was still being determined.
 func Unfinished(events []Event, mark, now time.Time) (left, closing []Event) {
 	if mark.IsZero() {
 		return nil, nil
@@ -19,7 +22,7 @@ func Unfinished(events []Event, mark, now time.Time) (left, closing []Event) {
 	if last := Now(events, now); last.After(now) { // the clock has not been set yet
 		now = latest(last, mark)
 	}
-	events, mark = Straighten(events, now), earliest(mark, now) // the clock can have been ahead
+	events, mark = Straighten(events, now), earliest(mark, now) // the clock may have been ahead
 	if missed := now.Sub(mark).Seconds(); missed > 0 {
 		closing = append(closing, Event{Type: Gap, At: now, StartedAt: &mark, Seconds: &missed, Reason: "no monitor was running"})
 	}
@@ -47,16 +50,18 @@ func Unfinished(events []Event, mark, now time.Time) (left, closing []Event) {
 			closing = append(closing, e)
 		}
 	}
-	for i := range left { // the next monitor has another clock
+	for i := range left { // convert to the new monitor's clock, which may be unset
 		left[i].StartedAt = new(left[i].StartedAt.Add(clock.Sub(now)))
 	}
 	return left, closing
 }
 
-// causeLost is how long before its end a killed monitor can have recorded an outage without publishing it.
+// unpublishedWindow is how long before being killed a monitor may have stored an outage without publishing
+// it.
 const causeLost = time.Minute
 
-// Unanswered returns samples that stand for what the last monitor saw of a VIP that was down between two times.
+// SyntheticFailures returns failed samples that represent a period in which the previous monitor observed the
+// VIP to be down.
 func Unanswered(from, to time.Duration) []outage.Sample {
 	samples := make([]outage.Sample, enoughLost)
 	for i := range samples {

@@ -9,7 +9,7 @@ import (
 	"github.com/vipctl/vipctl/internal/util/text"
 )
 
-// Sentence describes the event, without its time and context.
+// Sentence describes the event without its time and context.
 func (e Event) Sentence() string { return e.describe("") }
 
 // LogMessage describes the event for a log in which each line starts with e.At. An outage is
@@ -97,7 +97,7 @@ func (e Event) notMovedNote() string {
 	return " (fast failover did not act because " + e.NotRevoked + ")"
 }
 
-// displayReason returns the reason as it is shown to people.
+// displayReason returns the reason in the wording used for display.
 func (e Event) displayReason() string {
 	if e.Reason == NoNodeAnswers {
 		return "all nodes are also unreachable from this host"

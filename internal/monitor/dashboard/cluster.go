@@ -16,7 +16,7 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// cluster shows one cluster: its VIPs, its nodes, what is wrong, and what happened last.
+// renderCluster renders one cluster's VIPs, nodes, problems and recent events.
 func (m *model) cluster(s watch.State, now time.Time) []string {
 	lines := []string{m.between(m.paint.bold(text.Printable(s.Context)), now.Format(time.TimeOnly)+keyHint)}
 	events := slices.DeleteFunc(slices.Clone(m.Events()), func(e monitor.Event) bool { return e.Context != s.Context && e.Context != "" })
@@ -34,7 +34,7 @@ func (m *model) cluster(s watch.State, now time.Time) []string {
 	lines = append(lines, "")
 	told := map[string]bool{}
 	for _, e := range slices.Backward(events) {
-		if e.ID != "" && e.Type != monitor.Down && told[e.ID] { // the last event on an outage has its cause
+		if e.ID != "" && e.Type != monitor.Down && told[e.ID] { // show only the last event of an outage, which has the cause
 			continue
 		}
 		told[e.ID] = true
@@ -51,7 +51,7 @@ func (m *model) cluster(s watch.State, now time.Time) []string {
 	return lines
 }
 
-// vip shows which node has a VIP and since when, or since when it is gone, and a strip of the last minutes.
+// renderVIP renders a VIP's owner or downtime, its timeline, and its last outage.
 func (m *model) vip(v watch.VIP, events []monitor.Event, now time.Time) []string {
 	record := monitor.Record{}
 	for _, r := range monitor.Records(events, now.Add(-time.Hour), now) {
@@ -84,7 +84,7 @@ func (m *model) vip(v watch.VIP, events []monitor.Event, now time.Time) []string
 	lines := []string{m.between(v.Address+"  "+state, answers), m.strip(v, record, now)}
 	if n := len(record.Outages); n > 0 && record.Outages[n-1].Seconds != nil {
 		last := record.Outages[n-1]
-		long, _, _ := strings.Cut(last.LengthBy(now), " (") // the bounds are in the event
+		long, _, _ := strings.Cut(last.LengthBy(now), " (") // the event list shows the bounds
 		summary := fmt.Sprintf("Last outage at %s lasted %s", last.StartedAt.Local().Format(time.TimeOnly), long)
 		if last.Reason != "" {
 			summary += ": " + last.Reason
@@ -94,11 +94,12 @@ func (m *model) vip(v watch.VIP, events []monitor.Event, now time.Time) []string
 	return lines
 }
 
-// stripTime is how far a strip reaches back.
+// timelinePeriod is the period that the timeline covers.
 const stripTime = 10 * time.Minute
 
-// strip has a cell for each span of the last ten minutes: full if the VIP answered, half full if some connections were lost,
-// low if it was gone at any time, and empty if nobody watched or asked it.
+// renderTimeline renders the last ten minutes as a row of cells. A cell is full if the VIP was up, half full
+// if some connections failed, low if the VIP was down at any point, and empty if the VIP was not monitored or
+// not probed.
 func (m *model) strip(v watch.VIP, r monitor.Record, now time.Time) string {
 	cells := max(10, m.width-len("10m ago  now"))
 	span, drawn := stripTime/time.Duration(cells), strings.Builder{}
@@ -121,10 +122,10 @@ func (m *model) strip(v watch.VIP, r monitor.Record, now time.Time) string {
 	return "10m ago " + drawn.String() + " now"
 }
 
-// usualWidth is the default width of a terminal.
+// defaultWidth is the default width of a terminal.
 const usualWidth = 80
 
-// nodes has a row for each control-plane node.
+// renderNodes renders a table with one row per control plane node.
 func (m *model) nodes(s watch.State, now time.Time) []string {
 	rows := [][]string{{"NODE", "STAGE", "API", "ETCD", "UPTIME", "SAFE TO REBOOT"}}
 	for _, n := range s.Assessment.Snapshot.Nodes {
@@ -180,7 +181,7 @@ func etcd(n cluster.Node) string {
 	}
 }
 
-// mayGo is what can-i reboot says of a node.
+// renderRebootSafety renders the result of "can-i reboot" for a node.
 func (m *model) mayGo(s watch.State, node string) string {
 	i := slices.IndexFunc(s.MayReboot, func(p checks.Permission) bool { return p.Node == node })
 	switch {
@@ -193,7 +194,7 @@ func (m *model) mayGo(s watch.State, node string) string {
 	}
 }
 
-// findings returns the cluster's problems, most severe first.
+// renderProblems renders the cluster's problems, most severe first.
 func (m *model) findings(s watch.State) (lines []string) {
 	switch {
 	case s.Error != nil:
@@ -214,7 +215,7 @@ func (m *model) findings(s watch.State) (lines []string) {
 	return lines
 }
 
-// problem returns a problem with its check ID, impact and fix. Commands are never wrapped.
+// renderProblem renders a problem with its check ID, impact and fix. Commands are never wrapped.
 func (m *model) problem(p checks.Problem) []string {
 	const indent = "            "
 	paint := m.paint.warn
@@ -244,17 +245,18 @@ func (m *model) problem(p checks.Problem) []string {
 	return lines
 }
 
-// labeled wraps a paragraph to the right of a label.
+// wrapWithLabel wraps a paragraph to the right of a label.
 func (m *model) labeled(label, paragraph string) []string {
 	lines := m.wrap(paragraph, strings.Repeat(" ", lipgloss.Width(label)))
 	lines[0] = label + lines[0]
 	return lines
 }
 
-// wrap escapes a text and fits it to the screen. All lines but the first are indented by the length of indent.
+// wrap escapes a text and wraps it to the screen width. All lines but the first are indented by the length of
+// indent.
 func (m *model) wrap(words, indent string) []string {
 	return wrap.Lines(text.Printable(words), max(m.width, 1), len(indent))
 }
 
-// length formats a running duration. It drops fractions of a second, which would flicker.
+// formatElapsed formats a running duration. It drops fractions of a second, which would flicker.
 func length(d time.Duration) string { return text.Roughly(max(0, d).Truncate(time.Second)) }

@@ -1,4 +1,5 @@
-// Package dashboard is the live screen in a terminal. It shows what package watch knows, and judges nothing itself.
+// Package dashboard implements the live terminal dashboard. It renders the state from package watch and
+// evaluates nothing itself.
 package dashboard
 
 import (
@@ -20,16 +21,16 @@ import (
 	"github.com/vipctl/vipctl/internal/monitor/watch"
 )
 
-// Source is where the screen gets its facts. Any goroutine may call its functions.
+// Source supplies the dashboard's data. Its functions must be safe for concurrent use.
 type Source struct {
 	Clusters func() []watch.State
 	Events   func() []monitor.Event // in the order in which they were recorded
 }
 
-// refresh is how often the screen is drawn again. The terminal only gets lines that have changed.
+// refreshInterval is how often the screen is redrawn. Only changed lines are written to the terminal.
 const refresh = 250 * time.Millisecond
 
-// Run shows the screen until a person quits or ctx ends, and leaves the terminal as it was.
+// Run shows the dashboard until the user quits or ctx is canceled, and then restores the terminal.
 func Run(ctx context.Context, source Source, in io.Reader, out io.Writer, color bool) error {
 	renderer := lipgloss.NewRenderer(out)
 	if !color {
@@ -49,15 +50,16 @@ func Run(ctx context.Context, source Source, in io.Reader, out io.Writer, color 
 	return err
 }
 
-// model is what a person has chosen to see.
+// model holds the dashboard's UI state.
 type model struct {
 	Source
 	paint         painter
 	width, height int
-	// isResized reports whether the terminal has another size now: SIGWINCH does not reach a process in another session, as
-	// in "vipctl lab exec". It is nil if there is no terminal.
+	// isResized reports whether the terminal size has changed. It is needed because SIGWINCH does not reach a
+	// process in another session, as in "vipctl lab exec". It is nil if there is no terminal.
 	isResized func() bool
-	// open is the context that is shown in full, and chosen the one that the cursor is on in the table; "" is the first.
+	// open is the context shown in the detail view. selected is the context under the cursor in the table,
+	// where "" means the first row.
 	open, chosen string
 	showsHelp    bool
 }
@@ -137,7 +139,7 @@ func (m *model) View() tea.View {
 	return view
 }
 
-// draw is the screen at that time, in lines that fit.
+// render returns the screen contents at the given time, truncated to the terminal size.
 func (m *model) draw(now time.Time) string {
 	if m.width == 0 || m.height == 0 { // the size is not known yet
 		return ""
@@ -158,7 +160,7 @@ func (m *model) draw(now time.Time) string {
 	return strings.Join(lines[:min(len(lines), m.height)], "\n")
 }
 
-// painter colours words that carry their meaning without it.
+// painter colors text. The text must be understandable without color.
 type painter struct{ *lipgloss.Renderer }
 
 func (p painter) in(color, text string) string {

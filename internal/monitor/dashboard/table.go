@@ -17,7 +17,7 @@ import (
 	"github.com/vipctl/vipctl/pkg/report"
 )
 
-// sorted returns the clusters in the order of vipctl status: the worst first.
+// newOverview returns the status of all clusters in the order of "vipctl status", least healthy first.
 func sorted(states []watch.State) *report.StatusReport {
 	var rows []report.ClusterStatus
 	for _, s := range states {
@@ -26,7 +26,7 @@ func sorted(states []watch.State) *report.StatusReport {
 	return report.NewStatus(rows)
 }
 
-// table has a row for each cluster, and keeps the chosen one in sight.
+// renderTable renders one row per cluster and scrolls to keep the selected row visible.
 func (m *model) table(states []watch.State, now time.Time) []string {
 	overview := sorted(states)
 	all := overview.Clusters
@@ -59,13 +59,13 @@ func (m *model) table(states []watch.State, now time.Time) []string {
 	return append([]string{head, "", lines[0]}, lines[1+from:min(len(lines), 1+from+room)]...)
 }
 
-// between writes one text on the left and one on the right.
+// justify returns a line with one text aligned left and the other aligned right.
 func (m *model) between(left, right string) string {
 	return left + strings.Repeat(" ", max(2, m.width-lipgloss.Width(left)-lipgloss.Width(right))) + right
 }
 
-// align pads the cells of each column but the last, which is broken into lines if a row is wider than the screen. An empty
-// cell is a dash.
+// alignColumns formats rows as a table. The last column is wrapped to fit the width, and an empty cell is
+// shown as a dash.
 func align(rows [][]string, width int) (lines []string) {
 	widths := make([]int, len(rows[0]))
 	for _, row := range rows {
@@ -80,12 +80,12 @@ func align(rows [][]string, width int) (lines []string) {
 			line += cell + strings.Repeat(" ", widths[i]-lipgloss.Width(cell)+2)
 		}
 		indent := lipgloss.Width(line)
-		last := strings.ReplaceAll(row[len(row)-1], "-", unbroken) // cp-1 stays on one line
+		last := strings.ReplaceAll(row[len(row)-1], "-", unbroken) // keeps names such as cp-1 on one line
 		last = strings.ReplaceAll(ansi.Wordwrap(last, max(20, width-indent), ""), unbroken, "-")
 		lines = append(lines, strings.Split(line+strings.ReplaceAll(last, "\n", "\n"+strings.Repeat(" ", indent)), "\n")...)
 	}
 	return lines
 }
 
-// unbroken is a hyphen at which no line is broken.
+// nonBreakingHyphen is a hyphen at which lines are not wrapped.
 const unbroken = "\u2011"

@@ -1,5 +1,5 @@
-// Package journal keeps entries on disk for years, one a line of JSON. One process writes, and any number can read. Entries
-// survive a crash of the writer and a full disk.
+// Package journal stores entries on disk as JSON lines for long-term retention. A journal has one writer
+// process and any number of readers. Entries survive a writer crash and a temporarily full disk.
 package journal
 
 import (
@@ -18,51 +18,52 @@ import (
 	"github.com/google/renameio/v2/maybe"
 )
 
-// The files in the directory of a journal.
+// The files in a journal directory.
 const (
 	entriesFile = "events.jsonl"
-	markFile    = "alive" // when the writer was last seen at work
+	markFile    = "alive" // the last time at which the writer was running
 	lockFile    = "lock"
 )
 
-// markLayout always has the same length, so that a mark can replace the last one even on a full disk.
+// markLayout has a fixed length, so that a mark can be overwritten in place even on a full disk.
 const markLayout = "2006-01-02T15:04:05.000Z"
 
-// Header is the first line of the file. A later format gets another version.
+// Header is the first line of the entries file. An incompatible format requires a new version.
 type Header struct {
 	APIVersion string `json:"apiVersion"`
 	Kind       string `json:"kind"`
 }
 
-// line is the header as it is written.
+// line returns the header as a JSON line.
 func (h Header) line() []byte {
-	line, _ := json.Marshal(h) // strings always can be
+	line, _ := json.Marshal(h) // marshaling strings cannot fail
 	return append(line, '\n')
 }
 
-// ErrInUse says that another process writes this journal.
+// ErrInUse is returned when another process has the journal open for writing.
 var ErrInUse = errors.New("the monitor's journal is locked by another process")
 
-// VersionError says that a newer release has written the journal.
+// VersionError is returned when the journal has an unexpected header, usually because a newer release wrote
+// it.
 type VersionError struct{ Path, Has, Want string }
 
 func (e *VersionError) Error() string {
 	return fmt.Sprintf("%s: unsupported journal version %q (this release supports %q)", e.Path, e.Has, e.Want)
 }
 
-// Journal is a journal that this process writes. Only one goroutine can use it.
+// Journal is a journal that is open for writing. It is not safe for concurrent use.
 type Journal[E any] struct {
 	dir    string
 	header Header
 	file   *os.File
 	mark   *os.File
 	lock   *flock.Flock
-	size   int64    // of the complete lines in file
+	size   int64    // the total size of the complete lines in file, in bytes
 	behind [][]byte // lines that could not be written yet
 }
 
-// Open opens the journal in a directory, and creates it if there is none. Only one process can have it open: others get
-// ErrInUse.
+// Open opens or creates the journal in a directory. It returns ErrInUse if another process has the journal
+// open.
 func Open[E any](dir string, header Header) (*Journal[E], error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, err
@@ -95,11 +96,11 @@ func (j *Journal[E]) open() (err error) {
 	if j.size == 0 {
 		return j.write(j.header.line())
 	}
-	return j.file.Truncate(j.size) // a line that was cut off was never reported as kept
+	return j.file.Truncate(j.size) // a partial line was never reported as stored
 }
 
-// inPlace reports whether the files in the directory are still the open ones. A file that was deleted or replaced can be
-// written as well, but that would be lost in the end.
+// filesIntact reports whether the open files are still the files in the directory. Writes to a deleted or
+// replaced file would succeed, but the data would be lost.
 func (j *Journal[E]) inPlace() bool {
 	same := func(name string, open interface{ Stat() (fs.FileInfo, error) }) bool {
 		has, err := open.Stat()
@@ -109,7 +110,8 @@ func (j *Journal[E]) inPlace() bool {
 	return j.lock.Locked() && same(lockFile, j.lock) && same(markFile, j.mark) && same(entriesFile, j.file)
 }
 
-// putBack opens the journal again. If it is gone, it is restored from the old file, which is still open.
+// reopen opens the journal again. If the entries file is missing or empty, reopen restores it from the old
+// file, which is still open.
 func (j *Journal[E]) putBack() error {
 	if err := j.lock.Unlock(); err != nil {
 		return err
@@ -136,8 +138,8 @@ func (j *Journal[E]) release() error {
 	return errors.Join(j.file.Close(), j.mark.Close(), j.lock.Unlock())
 }
 
-// Add keeps an entry, and returns once it is on disk. If that fails, the entry is not lost: the next call of Add or Mark
-// that can writes it.
+// Add appends an entry and returns once the entry is on disk. If the write fails, the entry stays queued and
+// the next call to Add or Mark retries it.
 func (j *Journal[E]) Add(entry E) error {
 	line, err := json.Marshal(entry)
 	if err != nil {
@@ -147,7 +149,7 @@ func (j *Journal[E]) Add(entry E) error {
 	return j.catchUp()
 }
 
-// Mark notes that the writer is at work now.
+// Mark records that the writer is running at the given time.
 func (j *Journal[E]) Mark(now time.Time) error {
 	late := j.catchUp()
 	_, err := j.mark.WriteAt([]byte(now.UTC().Format(markLayout)), 0)
@@ -182,8 +184,9 @@ func (j *Journal[E]) write(line []byte) error {
 	return nil
 }
 
-// Prune deletes the entries that are not to be kept. The other lines stay as they are, even broken ones and those that only
-// a newer release understands. Whoever reads meanwhile reads the old file.
+// Prune deletes the entries for which keep returns false. All other lines are preserved unchanged, including
+// corrupted lines and lines that only a newer release can parse. Concurrent readers continue to read the old
+// file.
 func (j *Journal[E]) Prune(keep func(E) bool) error {
 	if err := j.catchUp(); err != nil {
 		return err
@@ -214,22 +217,21 @@ func (j *Journal[E]) Prune(keep func(E) bool) error {
 	return nil
 }
 
-// Close lets another process write.
+// Close writes any queued entries and releases the lock.
 func (j *Journal[E]) Close() error {
 	return errors.Join(j.catchUp(), j.release())
 }
 
-// Contents is what a journal has.
+// Contents is the result of reading a journal.
 type Contents[E any] struct {
 	Entries []E // in the order in which they were added
-	// Broken counts the lines that are not entries: they cannot be parsed, or the entry has a method Valid that returns
-	// false.
+	// Broken counts the lines that cannot be parsed or whose entry has a Valid method that returns false.
 	Broken int
-	// Mark is when the writer was last at work, zero if unknown.
+	// Mark is the last time at which the writer was running, or zero if unknown.
 	Mark time.Time
 }
 
-// Read returns the contents of the journal in a directory. If there is none, the error is fs.ErrNotExist.
+// Read returns the contents of the journal in a directory. It returns fs.ErrNotExist if there is no journal.
 func Read[E any](dir string, header Header) (c Contents[E], err error) {
 	file, err := os.Open(filepath.Join(dir, entriesFile))
 	if err != nil {
@@ -253,13 +255,13 @@ func Read[E any](dir string, header Header) (c Contents[E], err error) {
 	return c, nil
 }
 
-// scan calls take with each line and its entry; ok is false if it is broken. It returns how many bytes of the file are
-// whole lines.
+// scan calls visit with each line and its entry, where ok is false for a corrupted line. It returns the total
+// size of the complete lines in bytes.
 func scan[E any](file *os.File, want Header, take func(line []byte, e E, ok bool)) (whole int64, err error) {
 	lines := bufio.NewReader(file)
 	for n := 1; ; n++ {
 		line, err := lines.ReadBytes('\n')
-		if errors.Is(err, io.EOF) { // what follows the last line was cut off
+		if errors.Is(err, io.EOF) { // ignore a partial last line
 			return whole, nil
 		}
 		if err != nil {

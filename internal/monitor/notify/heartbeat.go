@@ -11,7 +11,8 @@ import (
 	"github.com/vipctl/vipctl/internal/cli"
 )
 
-// Heartbeat is a URL to call regularly while all is well. The service behind it raises the alarm when the calls stop.
+// Heartbeat is a URL that is requested periodically while the monitor is healthy. The receiving service
+// raises an alert when the requests stop.
 type Heartbeat struct {
 	url     *url.URL
 	every   time.Duration
@@ -19,24 +20,25 @@ type Heartbeat struct {
 }
 
 const (
-	// callEvery leaves time for a call that fails, or that waits until the cluster is seen again: Uptime Kuma, set to a
-	// minute, raises the alarm 61 s after the last one.
+	// heartbeatInterval leaves time for a request that fails or is delayed by a failed poll. With an interval
+	// of one minute, Uptime Kuma alerts 61s after the last request.
 	callEvery = 30 * time.Second
 	callLimit = 10 * time.Second
 )
 
-// ParseHeartbeat checks the URL. Errors do not quote it.
+// ParseHeartbeat parses and validates a heartbeat URL. Errors do not quote the URL, which may contain
+// secrets.
 func ParseHeartbeat(raw string) (*Heartbeat, error) {
 	u, err := url.Parse(raw)
-	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "" {
+	if err != nil || (u.Scheme != "http" && u.Scheme != "https") || u.Hostname() == "" {
 		return nil, cli.WithHint(errors.New("invalid HTTP or HTTPS URL"), "use a URL such as https://hc-ping.com/UUID")
 	}
 	return &Heartbeat{u, callEvery, secretsOf(u, true)}, nil
 }
 
-// Run calls the URL while well returns true, until ctx ends.
+// Run requests the URL periodically while isHealthy returns true, until ctx is canceled.
 func (h *Heartbeat) Run(ctx context.Context, well func() bool, warn func(format string, args ...any)) {
-	ticker := time.NewTicker(h.every / 30) // so that the first call does not wait for long
+	ticker := time.NewTicker(h.every / 30) // a short tick, so that the first heartbeat is sent promptly
 	defer ticker.Stop()
 	for next, failed := time.Now(), false; ; {
 		select {

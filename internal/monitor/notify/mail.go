@@ -12,17 +12,18 @@ import (
 	"github.com/nicholas-fedor/shoutrrr/pkg/types"
 )
 
-// mailLimit is how long a mail server can take. Some hold unknown senders up for minutes.
+// mailTimeout limits a delivery to a mail server. Some servers delay unknown senders for minutes.
 const mailLimit = 5 * time.Minute
 
-// newMail returns the library's service, which would take the message for HTML if the URL has usehtml=yes.
+// newMailService returns Shoutrrr's SMTP service with a template that escapes the message. Without the
+// template, a URL with usehtml=yes would send the message as raw HTML.
 func newMail() types.Service {
 	s := &smtp.Service{}
-	_ = s.SetTemplateString("HTML", "<pre>{{html .message}}</pre>") // which is well-formed
+	_ = s.SetTemplateString("HTML", "<pre>{{html .message}}</pre>") // cannot fail, because the template is valid
 	return s
 }
 
-// mail has the library send a message.
+// sendMail sends a message by email through Shoutrrr.
 func (s *Service) mail(ctx context.Context, message string) *failure {
 	ctx, cancel := context.WithTimeout(ctx, mailLimit)
 	defer cancel()
@@ -32,7 +33,7 @@ func (s *Service) mail(ctx context.Context, message string) *failure {
 	}
 	go func() {
 		defer func() {
-			if mistake := recover(); mistake != nil { // otherwise the next monitor would send the message and crash as well
+			if mistake := recover(); mistake != nil { // a panic would also crash the next monitor, which retries the message
 				sent <- fmt.Errorf("internal error: %v", mistake)
 			}
 		}()
@@ -46,7 +47,8 @@ func (s *Service) mail(ctx context.Context, message string) *failure {
 	}
 }
 
-// mailFailure is what the library's error means for the next try, nil if the server has accepted the message.
+// classifyMailError converts a Shoutrrr error to a failure. It returns nil if the server has accepted the
+// message.
 func mailFailure(err error) *failure {
 	if f, ok := errors.AsType[*failure](err); ok || err == nil {
 		return f
@@ -54,14 +56,14 @@ func mailFailure(err error) *failure {
 	reason := err.Error()
 	refused := strings.Contains(reason, "error sending message to recipient")
 	if strings.Contains(reason, "error closing session") && !refused {
-		return nil // the server hung up once it had the message
+		return nil // the server closed the connection after accepting the message
 	}
 	reply, _ := errors.AsType[*textproto.Error](err)
 	if reply != nil {
 		reason = reply.Error()
 	}
 	return &failure{
-		reason: reason, final: reply != nil && reply.Code >= 500, // RFC 5321, 4.2.1: do not repeat this
+		reason: reason, final: reply != nil && reply.Code >= 500, // a permanent failure (RFC 5321, 4.2.1)
 		unanswered: reply == nil && strings.Contains(reason, "error closing message stream"),
 	}
 }

@@ -19,78 +19,82 @@ import (
 )
 
 const (
-	// often is how many outages of a VIP in a row send messages. The next ones are repetitions, unless they last for steady.
+	// flapThreshold is how many consecutive outages of a VIP are notified. After that the VIP is considered
+	// to be flapping, and only outages of at least flapMinDowntime are notified.
 	often  = 10
 	steady = time.Minute
-	// calm is how long a VIP must have answered for its next outage to be the first in a row again.
+	// flapResetAfter is how long a VIP must be stable before its count of consecutive outages is reset.
 	calm = 10 * time.Minute
-	// firstPause is the time between the first two tries to send a message. It doubles up to longestPause.
+	// initialBackoff is the delay before the first retry of a message. It doubles up to maxBackoff.
 	firstPause   = 5 * time.Second
 	longestPause = 5 * time.Minute
-	// giveUpAfter is the age at which a message that no try could send is dropped.
+	// maxMessageAge is the age at which an undelivered message is dropped.
 	giveUpAfter = 24 * time.Hour
-	// longestMessage is in bytes. Pushover takes 1024 characters.
+	// maxMessageSize is in bytes. Pushover accepts at most 1024 characters.
 	longestMessage = 1000
-	// lastWords is the time for messages to be sent when the monitor ends.
+	// shutdownTimeout is how long Close waits for messages to be sent.
 	lastWords = 15 * time.Second
 )
 
-// unansweredPauses are those before the next tries to send a message that the service got and did not answer: it may have
-// accepted it, so there are no more.
+// unconfirmedBackoffs are the retry delays for a message that was sent but got no response. The retries are
+// limited, because the service may have accepted the message each time.
 var unansweredPauses = []time.Duration{time.Minute, 5 * time.Minute, 15 * time.Minute, time.Hour}
 
-// Options are those of a Notifier. All are required, but Contexts and IsBack.
+// Options configures a Notifier. All fields except Contexts and IsRecovering are required.
 type Options struct {
 	Services []*Service
-	// File keeps messages until they are accepted. It contains no secrets of the services.
+	// File is the path at which undelivered messages are persisted. The file contains no service credentials.
 	File string
-	// After is how long a VIP must be gone to be worth a message. A node that fast failover had to replace always is.
+	// After is the minimum downtime that triggers a notification. An owner failure that fast failover handled
+	// is always notified.
 	After time.Duration
-	// Contexts says that several clusters are watched, so that each message names its own, even if that is "default".
+	// Contexts is true if several clusters are monitored. Each message then names its cluster, even if the
+	// name is "default".
 	Contexts bool
 	Warn     func(format string, args ...any)
-	// IsBack reports whether the VIP of an event answers again, though not for long enough to be sure. nil reports no.
+	// IsRecovering reports whether the VIP of an event responds again but is not yet confirmed as recovered.
+	// A nil function is treated as false.
 	IsBack func(monitor.Event) bool
 }
 
-// Notifier sends a message when a VIP is gone and when it is back. It tries again until the message is accepted, also
-// after a restart.
+// Notifier sends a message when a VIP goes down and when it recovers. It retries failed deliveries, even
+// across restarts.
 type Notifier struct {
 	Options
 	closing context.Context
 	close   context.CancelFunc
 	running sync.WaitGroup
 
-	mu    sync.Mutex               // guards what follows
-	added map[string]chan struct{} // wakes the sender of a service, by its name
-	held  map[string]*time.Timer   // by the ID of an outage that is still too short for a message
+	mu    sync.Mutex               // guards the fields below
+	added map[string]chan struct{} // wakes the sender of each service, by service name
+	held  map[string]*time.Timer   // by ID, for the outages that are still too short to notify
 	kept  struct {
-		// Begun are the IDs of the outages whose beginning was worth a message. Their end is, too.
+		// Begun holds the IDs of the outages whose start was notified. Their end is always notified too.
 		Begun []string `json:"begun"`
-		// Waiting are the messages for each service, the oldest first.
+		// Waiting holds the undelivered messages of each service, oldest first.
 		Waiting map[string][]message `json:"waiting"`
-		// Rows are the latest outages in a row of each VIP, by its context and address.
+		// Streaks holds the current series of consecutive outages of each VIP, keyed by context and address.
 		Rows map[string]row `json:"rows,omitempty"`
 	}
 }
 
 type row struct {
-	// Sent counts the outages that were worth a message.
+	// Sent counts the notified outages.
 	Sent int `json:"sent"`
-	// At is that of the last event about an outage.
+	// At is the time of the last outage event.
 	At time.Time `json:"at"`
 }
 
 type message struct {
 	Made time.Time `json:"made"`
-	// At is the time that the screen shows before the text.
+	// At is the start of the outage. It is prepended to a message that is delivered late.
 	At   time.Time `json:"at"`
 	Text string    `json:"text"`
-	// Unanswered counts the tries after which the service may have it.
+	// Unconfirmed counts the attempts that got no response and may therefore have been accepted.
 	Unanswered int `json:"unanswered,omitempty"`
 }
 
-// New returns a notifier that goes on with the messages in the file.
+// New returns a notifier and resumes delivery of the messages in o.File.
 func New(o Options) *Notifier {
 	n := &Notifier{Options: o, added: map[string]chan struct{}{}, held: map[string]*time.Timer{}}
 	n.kept.Rows = map[string]row{}
@@ -116,8 +120,8 @@ func New(o Options) *Notifier {
 	return n
 }
 
-// Notify sends a message about an event if it is worth one. An outage that is not explained yet only shows that the VIP is
-// back: the message follows with the cause.
+// Notify sends a message about an event if the event warrants one. An unexplained outage only cancels the
+// delayed "down" message. Its own message is sent once the cause is known.
 func (n *Notifier) Notify(e monitor.Event) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -127,10 +131,10 @@ func (n *Notifier) Notify(e monitor.Event) {
 	}
 	switch {
 	case e.IsUnexplained():
-	case e.Type == monitor.Down && slices.Contains(n.kept.Begun, e.ID): // an earlier monitor has sent it
+	case e.Type == monitor.Down && slices.Contains(n.kept.Begun, e.ID): // already notified by an earlier monitor
 	case e.Type == monitor.Down:
 		n.held[e.ID] = time.AfterFunc(time.Until(e.StartedAt.Add(n.noteInRow(e))), func() { n.begin(e) })
-	case e.ID != "" && e.Seconds != nil && e.Type != monitor.Learned: // it is over
+	case e.ID != "" && e.Seconds != nil && e.Type != monitor.Learned: // the outage or gap has ended
 		isLong := e.Type == monitor.Outage && *e.Seconds >= n.noteInRow(e).Seconds()
 		if begun := slices.Index(n.kept.Begun, e.ID); begun >= 0 {
 			n.kept.Begun = slices.Delete(n.kept.Begun, begun, begun+1)
@@ -141,10 +145,11 @@ func (n *Notifier) Notify(e monitor.Event) {
 	}
 }
 
-// noteInRow notes when a VIP was gone, and returns how long an outage of it must last to be worth a message.
+// updateStreak records an outage in the VIP's streak and returns the minimum downtime that triggers a
+// notification.
 func (n *Notifier) noteInRow(e monitor.Event) time.Duration {
 	r := n.kept.Rows[vipOf(e)]
-	if e.StartedAt.Sub(r.At).Abs() > calm { // it is far behind if the machine's clock has been set back
+	if e.StartedAt.Sub(r.At).Abs() > calm { // the difference is negative if the clock has been set back
 		r.Sent = 0
 	}
 	r.At = time.Now()
@@ -158,13 +163,14 @@ func (n *Notifier) noteInRow(e monitor.Event) time.Duration {
 
 func vipOf(e monitor.Event) string { return e.Context + " " + e.VIP }
 
-// begin sends the message that a VIP is gone, unless it is back.
+// notifyDown sends the delayed message that a VIP is down. It postpones the message while the VIP appears to
+// be recovering.
 func (n *Notifier) begin(e monitor.Event) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	switch {
 	case n.held[e.ID] == nil:
-	case n.IsBack != nil && n.IsBack(e): // it can be gone again in a moment
+	case n.IsBack != nil && n.IsBack(e): // the VIP may fail again, so check later
 		n.held[e.ID] = time.AfterFunc(time.Second, func() { n.begin(e) })
 	default:
 		delete(n.held, e.ID)
@@ -173,7 +179,8 @@ func (n *Notifier) begin(e monitor.Event) {
 	}
 }
 
-// addFirst queues the first message about an outage. It says when the next ones will send none.
+// enqueueFirst queues the first message about an outage. When the VIP reaches flapThreshold, the message
+// announces that further notifications are paused.
 func (n *Notifier) addFirst(e monitor.Event) {
 	r := n.kept.Rows[vipOf(e)]
 	r.Sent++
@@ -186,7 +193,7 @@ func (n *Notifier) addFirst(e monitor.Event) {
 	n.add(e, said)
 }
 
-// add queues a message about an event for each service.
+// enqueue queues a message about an event for each service.
 func (n *Notifier) add(e monitor.Event, said string) {
 	if n.Contexts {
 		said = e.Context + "  " + said
@@ -198,13 +205,14 @@ func (n *Notifier) add(e monitor.Event, said string) {
 		n.kept.Waiting[name] = append(n.kept.Waiting[name], message{Made: time.Now(), At: *e.StartedAt, Text: said})
 		select {
 		case added <- struct{}{}:
-		default: // the service has not noticed the one before yet
+		default: // a wake-up is already pending
 		}
 	}
 	n.save()
 }
 
-// Named puts the name of the only cluster that is watched before a message. In a pod, every cluster is called "default".
+// WithClusterName prefixes a message with the cluster name. It omits the name "default", which every cluster
+// has when the monitor runs in a pod.
 func Named(cluster, message string) string {
 	if cluster == "" || cluster == "default" {
 		return message
@@ -212,14 +220,15 @@ func Named(cluster, message string) string {
 	return cluster + "  " + message
 }
 
-// save writes the file. If the disk is full, the journal beside it says so.
+// save persists the state. It ignores errors, because the journal in the same directory already reports a
+// full disk.
 func (n *Notifier) save() {
 	if data, err := json.Marshal(n.kept); err == nil {
 		_ = maybe.WriteFile(n.File, data, 0o600)
 	}
 }
 
-// deliver sends the messages for a service one after the other.
+// deliver sends the queued messages of a service in order, retrying with backoff.
 func (n *Notifier) deliver(s *Service) {
 	for pause, failed := firstPause, false; ; {
 		m, ok := n.first(s.Name)
@@ -247,7 +256,8 @@ func (n *Notifier) deliver(s *Service) {
 			continue
 		}
 		wait := max(pause, why.after)
-		isLost := why.final || time.Since(m.Made) > giveUpAfter || why.unanswered && m.Unanswered == len(unansweredPauses)
+		outOfRetries := why.unanswered && m.Unanswered == len(unansweredPauses)
+		isLost := why.final || time.Since(m.Made) > giveUpAfter || outOfRetries
 		if why.unanswered && !isLost {
 			wait = max(wait, unansweredPauses[m.Unanswered])
 			m.Unanswered++
@@ -265,7 +275,7 @@ func (n *Notifier) deliver(s *Service) {
 		failed = true
 		select {
 		case <-time.After(wait):
-		case <-n.closing.Done(): // the next monitor goes on
+		case <-n.closing.Done(): // the next monitor resumes delivery
 			return
 		}
 		pause = min(2*pause, longestPause)
@@ -281,7 +291,7 @@ func (n *Notifier) first(name string) (m message, ok bool) {
 	return m, false
 }
 
-// replaceFirst replaces the first message for a service by what is known of it by now, or drops it if that is nothing.
+// replaceFirst replaces the oldest queued message of a service, or removes it if no replacement is given.
 func (n *Notifier) replaceFirst(name string, by ...message) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -289,7 +299,8 @@ func (n *Notifier) replaceFirst(name string, by ...message) {
 	n.save()
 }
 
-// Close sends what services accept at once. The rest is kept in the file.
+// Close waits up to shutdownTimeout for the messages that can be delivered without a retry. The other
+// messages remain in the file.
 func (n *Notifier) Close() {
 	n.close()
 	waiting, end := context.WithTimeout(context.Background(), lastWords)

@@ -18,49 +18,51 @@ import (
 )
 
 const (
-	// answerLimit is how long a service can take to answer.
+	// responseTimeout is how long a service may take to respond.
 	answerLimit = time.Minute
-	// answerSize is how much of an answer is read, in bytes.
+	// maxResponseSize limits how much of a response body is read, in bytes.
 	answerSize = 64 << 10
 )
 
-// failure is why a service has not accepted a message.
+// failure describes a failed delivery and whether to retry it.
 type failure struct {
 	reason string
-	// after is how long the service asks to wait before the next try, 0 if it does not say.
+	// retryAfter is the retry delay that the service requested, or 0.
 	after time.Duration
-	// final says that the same message would be refused again.
+	// permanent is true if a retry would be rejected as well.
 	final bool
-	// unanswered says that the service got the message but did not answer, so it may have accepted it.
+	// unconfirmed is true if the message was sent but got no response, so the service may have accepted it.
 	unanswered bool
 }
 
 func (f *failure) Error() string { return f.reason }
 
-// request is an HTTP request that brings one message to a service.
+// request is an HTTP request that delivers one message to a service.
 type request struct {
-	method string // "" is POST
+	method string // "" means POST
 	url    string
 	header map[string]string
 	body   string
-	// direct says that no proxy is used, and insecure that the certificate of the server is not verified.
+	// direct disables the HTTP proxy, and insecure disables verification of the server certificate.
 	direct, insecure bool
-	// plain says how to change the URL of the service if its server speaks HTTP without TLS.
+	// plainHTTPHint explains how to change the service URL if the server does not use TLS.
 	plain string
-	// accepts says whether the body of an answer with a good status means that the message is accepted. nil accepts all.
+	// accepts reports whether the body of a successful response confirms the delivery. If accepts is nil, any
+	// body does.
 	accepts func(body []byte) bool
 }
 
-// clients are by whether they are direct, and whether they are insecure.
+// clients holds an HTTP client for each combination of {direct, insecure}.
 var clients = map[[2]bool]*http.Client{
 	{false, false}: {CheckRedirect: keepMessage},
 	{true, false}:  {CheckRedirect: keepMessage, Transport: &http.Transport{}},
 	{true, true}:   {CheckRedirect: keepMessage, Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}}, //nolint:gosec // as the URL asks
 }
 
-// keepMessage follows no redirect that would lose the message: after most of them a POST goes on as a GET without a body.
+// checkRedirect refuses redirects that would lose the message. Most redirects turn a POST into a GET without
+// a body.
 func keepMessage(next *http.Request, before []*http.Request) error {
-	const appsScript = "script.googleusercontent.com" // a web app of Google has accepted the message, and has its answer there
+	const appsScript = "script.googleusercontent.com" // a Google Apps Script web app accepts the message and then redirects here
 	if next.Method != before[0].Method && next.URL.Hostname() != appsScript {
 		return http.ErrUseLastResponse
 	}
@@ -70,8 +72,8 @@ func keepMessage(next *http.Request, before []*http.Request) error {
 	return nil
 }
 
-// post sends a request and returns nil once the service has accepted it. A failure can quote
-// secrets from the URL if the answer does.
+// post sends a request and returns nil if the service has accepted it. The failure may contain secrets from
+// the URL if the response quotes them.
 func post(ctx context.Context, l request) *failure {
 	ctx, cancel := context.WithTimeout(ctx, answerLimit)
 	defer cancel()
@@ -81,7 +83,7 @@ func post(ctx context.Context, l request) *failure {
 	if err != nil {
 		return &failure{reason: "invalid URL"}
 	}
-	request.Close = true // the next one comes hours later, when a firewall may have forgotten the connection
+	request.Close = true // a firewall may drop the idle connection before the next message, hours later
 	request.Header.Set("User-Agent", "vipctl")
 	for name, value := range l.header {
 		request.Header.Set(name, value)
@@ -94,19 +96,19 @@ func post(ctx context.Context, l request) *failure {
 		return &failure{reason: "the server uses HTTP, not HTTPS" + l.plain}
 	}
 	if wrapped, ok := errors.AsType[*url.Error](err); ok {
-		return &failure{reason: wrapped.Err.Error(), unanswered: sent.Load()} // the rest is the URL
+		return &failure{reason: wrapped.Err.Error(), unanswered: sent.Load()} // omit the URL, which may contain secrets
 	}
 	defer func() { _ = response.Body.Close() }()
-	body, _ := io.ReadAll(io.LimitReader(response.Body, answerSize)) // the status is what counts
-	if status := response.StatusCode; status >= 300 || l.accepts != nil && !l.accepts(body) {
+	body, _ := io.ReadAll(io.LimitReader(response.Body, answerSize)) // a read error is ignored, because the status has already arrived
+	if status := response.StatusCode; status >= 300 || (l.accepts != nil && !l.accepts(body)) {
 		f := &failure{reason: said(response, body), after: retryAfter(response, body)}
-		f.final = status < 500 && status != http.StatusRequestTimeout && f.after == 0 // Pushover's 429 is a quota for a month
+		f.final = status < 500 && status != http.StatusRequestTimeout && f.after == 0 // Pushover's 429 means that the monthly quota is used up
 		return f
 	}
 	return nil
 }
 
-// said is what an answer says of why the message is not accepted.
+// rejectionReason extracts from a response why the service rejected the message.
 func said(response *http.Response, body []byte) string {
 	if to, err := response.Location(); err == nil {
 		return fmt.Sprintf("%s: cannot follow the redirect to %s://%s without losing the request body (use the redirect target as the URL)", response.Status, to.Scheme, to.Host)
@@ -123,14 +125,15 @@ func said(response *http.Response, body []byte) string {
 	return response.Status
 }
 
-// retryAfter is how long an answer asks to wait: in its header, or as Telegram does, in its body.
+// retryAfter returns the retry delay that a response requests, in the Retry-After header or, for Telegram, in
+// the body.
 func retryAfter(response *http.Response, body []byte) time.Duration {
 	var telegram struct {
 		Parameters struct {
 			RetryAfter int `json:"retry_after"`
 		} `json:"parameters"`
 	}
-	_ = json.Unmarshal(body, &telegram) // others answer something else
+	_ = json.Unmarshal(body, &telegram) // other services use other formats
 	seconds, header := float64(telegram.Parameters.RetryAfter), response.Header.Get("Retry-After")
 	if at, err := http.ParseTime(header); err == nil {
 		seconds = time.Until(at).Seconds()

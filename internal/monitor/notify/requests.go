@@ -19,8 +19,9 @@ import (
 	"github.com/nicholas-fedor/shoutrrr/pkg/types"
 )
 
-// The library reads the URLs. It does not send the messages, because it hides what decides about the next try: whether the
-// service refused the message, for how long it asks to wait, and whether it may have the message already.
+// Shoutrrr parses the service URLs but does not send the HTTP requests, because it hides the information
+// needed for retries: whether the service rejected the message, the requested retry delay, and whether the
+// service may already have the message.
 
 const (
 	asText = "text/plain; charset=utf-8"
@@ -28,10 +29,10 @@ const (
 	asForm = "application/x-www-form-urlencoded"
 )
 
-// Messages contain names and errors from the cluster. In them, a service must not find a mention, a link or a format. Services
-// without an entry here show text as it is.
+// Messages contain names and errors from the cluster, which must not be interpreted as mentions, links or
+// formatting. Services without an escaper here display text verbatim.
 var (
-	slackText = strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;") // as Slack asks: <!channel> would notify everybody
+	slackText = strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;") // required by Slack, where <!channel> would notify everyone
 	markdown  = strings.NewReplacer(`\`, `\\`, "`", "\\`", "*", `\*`, "_", `\_`, "~", `\~`, "|", `\|`, "#", `\#`, "[", `\[`, "]", `\]`, "<", `\<`, ">", `\>`, "&", `\&`, "@", `\@`)
 )
 
@@ -64,7 +65,7 @@ func toPushover(s types.Service, message string) (request, error) {
 	if c.Title != "" {
 		form.Set("title", c.Title)
 	}
-	if c.Priority == 2 { // repeated every minute until somebody confirms it, for as long as Pushover allows
+	if c.Priority == 2 { // emergency priority: repeat every minute until acknowledged, for as long as Pushover allows
 		form.Set("retry", "60")
 		form.Set("expire", "10800")
 	}
@@ -107,7 +108,7 @@ func toDiscord(s types.Service, message string) (request, error) {
 	body, err := json.Marshal(struct {
 		discord.WebhookPayload
 		Mentions map[string][]string `json:"allowed_mentions"`
-	}{payload, map[string][]string{"parse": {}}}) // nobody
+	}{payload, map[string][]string{"parse": {}}}) // disable all mentions
 	l.body = string(body)
 	return l, err
 }
@@ -125,13 +126,13 @@ func toSlack(s types.Service, message string) (request, error) {
 
 func toTelegram(s types.Service, message string) (request, error) {
 	c := s.(*telegram.Service).Config
-	chat, thread, _ := strings.Cut(c.Chats[0], ":")       // Parse makes a service for each
-	message = strings.ReplaceAll(message, "@", "@\u2060") // in every mode, Telegram notifies a member of the group whose name follows
+	chat, thread, _ := strings.Cut(c.Chats[0], ":")       // Parse creates one service per chat
+	message = strings.ReplaceAll(message, "@", "@\u2060") // in every parse mode, Telegram notifies a group member who is mentioned with @
 	payload := telegram.SendMessagePayload{Text: message, ID: chat, DisableNotification: !c.Notification, DisablePreview: !c.Preview}
 	if id, err := strconv.Atoi(thread); err == nil {
 		payload.MessageThreadID = &id
 	}
-	if c.Title != "" { // otherwise the message is sent as it is, whatever mode the URL has: Telegram refuses dots in Markdown, for example
+	if c.Title != "" { // without a title, send plain text regardless of the URL's mode, because Telegram rejects unescaped Markdown
 		payload.ParseMode, payload.Text = "HTML", "<b>"+html.EscapeString(c.Title)+"</b>\n"+html.EscapeString(message)
 	}
 	body, err := json.Marshal(payload)
@@ -159,7 +160,7 @@ func toWebhook(s types.Service, message string) (request, error) {
 	return request{method: c.RequestMethod, url: c.WebhookURL().String(), header: header, body: string(body), plain: " (use a URL that starts with generic+http://)"}, err
 }
 
-// saysOK reads the answers of Slack and Telegram.
+// isOKResponse reports whether a Slack or Telegram response body indicates success.
 func saysOK(body []byte) bool {
 	var answer struct {
 		OK bool `json:"ok"`

@@ -1,5 +1,5 @@
-// Package notify sends messages about a VIP to the services that people read, and calls a URL while a monitor sees its
-// clusters.
+// Package notify sends VIP outage notifications to messaging services, and heartbeats while the monitor can
+// query its clusters.
 package notify
 
 import (
@@ -24,19 +24,20 @@ import (
 	"github.com/vipctl/vipctl/internal/util/text"
 )
 
-// kind is a kind of service.
+// provider describes a supported type of notification service.
 type kind struct {
-	form string // of its URL
+	form string // the URL format, for help and error messages
 	open func() types.Service
-	// named says that the host in the URL is the name of a server. Elsewhere it can be a secret.
+	// hasServerHost is true if the host part of the URL is a server name. For other providers the host part
+	// may be a secret.
 	named bool
-	// request makes the request that brings it a message; nil for mail, which the library sends.
+	// request builds the HTTP request for a message. It is nil for email, which Shoutrrr sends.
 	request func(s types.Service, message string) (request, error)
-	// defaults are parameters that are added to a URL without them.
+	// defaults holds the query parameters that are added to a URL that lacks them.
 	defaults map[string]string
 }
 
-// kinds are all kinds, by the scheme of their URLs.
+// providers holds the supported providers by URL scheme.
 var kinds = map[string]kind{
 	"ntfy":     {"ntfy://HOST/TOPIC", func() types.Service { return &ntfy.Service{} }, true, toNtfy, nil},
 	"pushover": {"pushover://shoutrrr:API-TOKEN@USER-KEY", func() types.Service { return &pushover.Service{} }, false, toPushover, nil},
@@ -48,7 +49,7 @@ var kinds = map[string]kind{
 	"generic":  {"generic+https://HOST/PATH", func() types.Service { return &generic.Service{} }, true, toWebhook, nil},
 }
 
-// Forms returns the form of the URL for each kind of service.
+// URLFormats returns the URL format of each supported provider.
 func Forms() (forms []string) {
 	for _, scheme := range slices.Sorted(maps.Keys(kinds)) {
 		forms = append(forms, kinds[scheme].form)
@@ -56,18 +57,18 @@ func Forms() (forms []string) {
 	return forms
 }
 
-// Service is a place to which messages go.
+// Service is a notification destination.
 type Service struct {
 	// Name identifies the service without its secrets. Two services can have the same name.
 	Name    string
 	kind    kind
 	sender  types.Service
-	title   string // "" for that of the URL
+	title   string // "" to use the title from the URL
 	secrets *strings.Replacer
 }
 
-// Parse returns the services that a URL names: one for each recipient, so that a refused recipient does not make the
-// others get a message twice. Errors do not quote the URL.
+// Parse returns one service for each recipient in a URL, so that retrying a rejected recipient does not send
+// duplicates to the others. Errors do not quote the URL.
 func Parse(raw string) (services []*Service, err error) {
 	u, err := url.Parse(raw)
 	if err != nil {
@@ -75,7 +76,7 @@ func Parse(raw string) (services []*Service, err error) {
 	}
 	scheme, _, custom := strings.Cut(u.Scheme, "+")
 	k, known := kinds[scheme]
-	if !known || custom && scheme != "generic" {
+	if !known || (custom && scheme != "generic") {
 		return nil, cli.WithHint(errors.New("unsupported notification service"), "use a URL such as %s, or prefix a webhook URL with generic+", kinds["ntfy"].form)
 	}
 	for _, address := range recipients(withDefaults(*u, k.defaults)) {
@@ -97,7 +98,8 @@ func Parse(raw string) (services []*Service, err error) {
 	return services, nil
 }
 
-// recipients returns a URL for each recipient that a URL for mail or Telegram lists.
+// splitRecipients returns one URL for each recipient of an email or Telegram URL. Other URLs are returned
+// unchanged.
 func recipients(u url.URL) (urls []*url.URL) {
 	names := map[string][]string{"smtp": {"to", "toaddresses"}, "telegram": {"chats", "channels"}}[u.Scheme]
 	if names == nil {
@@ -111,7 +113,7 @@ func recipients(u url.URL) (urls []*url.URL) {
 			query[name] = values
 		}
 	}
-	if len(all) == 0 { // Parse rejects it
+	if len(all) == 0 { // Parse rejects a URL without recipients
 		u.RawQuery = query.Encode()
 		return []*url.URL{&u}
 	}
@@ -124,7 +126,7 @@ func recipients(u url.URL) (urls []*url.URL) {
 	return urls
 }
 
-// withDefaults adds the parameters that a URL does not have.
+// withDefaults returns u with any missing default parameters added.
 func withDefaults(u url.URL, defaults map[string]string) url.URL {
 	if len(defaults) == 0 {
 		return u
@@ -139,7 +141,8 @@ func withDefaults(u url.URL, defaults map[string]string) url.URL {
 	return u
 }
 
-// Send returns nil once the service has accepted the message. Errors are of the type *failure and quote no secret.
+// Send delivers a message and returns nil if the service has accepted it. Errors have the type *failure and
+// contain no secrets.
 func (s *Service) Send(ctx context.Context, message string) error {
 	f := s.send(ctx, message)
 	if f == nil {
@@ -158,14 +161,14 @@ func (s *Service) send(ctx context.Context, message string) *failure {
 		return &failure{reason: err.Error(), final: true}
 	}
 	f := post(ctx, l)
-	if f != nil && s.kind.named { // a proxy in front of one's own server can refuse for a while
+	if f != nil && s.kind.named { // a reverse proxy in front of a self-hosted server may reject requests temporarily
 		f.final = false
 	}
 	return f
 }
 
-// secretsOf returns what masks the parts of a URL that can be secret, however they are written. Short ones are words such as
-// "yes", unless they are a password.
+// newSecretMasker returns a replacer that masks the potentially secret parts of a URL in plain, URL-encoded
+// and JSON-encoded form. Short values such as "yes" are not masked, except for the password.
 func secretsOf(u *url.URL, named bool) *strings.Replacer {
 	written := append(strings.Split(u.EscapedPath(), "/"), url.PathEscape(u.User.Username()))
 	for pair := range strings.SplitSeq(u.RawQuery, "&") {
@@ -177,7 +180,7 @@ func secretsOf(u *url.URL, named bool) *strings.Replacer {
 	}
 	var secrets []string
 	add := func(plain string) {
-		quoted, _ := json.Marshal(plain) // a string always can be
+		quoted, _ := json.Marshal(plain) // marshaling a string cannot fail
 		secrets = append(secrets, plain, url.PathEscape(plain), url.QueryEscape(plain), strings.Trim(string(quoted), `"`))
 	}
 	for _, part := range written {
@@ -191,7 +194,7 @@ func secretsOf(u *url.URL, named bool) *strings.Replacer {
 	if password, ok := u.User.Password(); ok && password != "" {
 		add(password)
 	}
-	slices.SortFunc(secrets, func(a, b string) int { return len(b) - len(a) }) // the longer one of two that begin alike
+	slices.SortFunc(secrets, func(a, b string) int { return len(b) - len(a) }) // longest first, in case one secret is a prefix of another
 	var masks []string
 	for _, secret := range secrets {
 		masks = append(masks, secret, "***")

@@ -36,18 +36,19 @@ type outageDetector struct {
 // suspectedOutage tracks a possible outage from the first failed probe or ownership change until it is confirmed or
 // dismissed.
 type suspectedOutage struct {
-	id    string // of its events
+	id    string // the ID of the resulting events
 	since time.Duration
-	// noticed is when this monitor detected it. It is later than since if a previous monitor detected it first.
+	// noticed is when this monitor detected the outage. It is later than since if a previous monitor detected
+	// the outage first.
 	noticed time.Duration
-	owner   string // the VIP owner when it began
-	// before holds the last known state of each node when it began.
+	owner   string // the VIP owner at the start of the outage
+	// before holds the last known state of each node at the start of the outage.
 	before map[string]*cluster.Node
 	turns  []monitor.Turn
 	found  []finding
 	// reachedByPeers is true if other nodes reached the owner while this machine did not.
 	reachedByPeers bool
-	polled         bool // its confirmation has triggered a poll
+	polled         bool // a poll has been requested since the outage was confirmed
 	down           bool // the VIP is recorded as down
 	// isConfirmed is true if the probes prove that the VIP is down. downSince can precede the start of this monitor.
 	isConfirmed bool
@@ -58,7 +59,7 @@ type suspectedOutage struct {
 	notRevoked string
 	// compactAt is the number of samples at which most failed samples are dropped.
 	compactAt int
-	// counted is true while it is included in suspectCount.
+	// counted is true while the outage is included in suspectCount.
 	counted bool
 
 	every time.Duration // interval of the additional probes, or 0 for none
@@ -69,8 +70,8 @@ const (
 	downAfter = 5 * time.Second
 	// unownedAfter is how long an unprobed VIP must have no owner to count as down. A lease may have to expire first.
 	unownedAfter = 90 * time.Second
-	// maxSuspects limits the suspected outages within suspectWindow that get node probes. More than that point to this
-	// machine or its network, which further probes would only overload.
+	// maxSuspects limits the number of suspected outages within suspectWindow that get node probes. A higher
+	// number indicates a problem with this machine or its network, which more probes would only make worse.
 	maxSuspects   = 40
 	suspectWindow = time.Minute
 	// fastProbeDuration exceeds the duration of a failover that must wait for two leases to expire.
@@ -165,13 +166,13 @@ func (od *outageDetector) evaluate(v *watchedVIP) {
 	d, e := v.suspect, od.evidence(v)
 	od.closeSuspect(v)
 	v.samples = e.Last(samplesAfterOutage)
-	outages := slices.DeleteFunc(e.Outages(), func(g monitor.Gone) bool { return g.Open }) // the next suspected outage covers them
+	outages := slices.DeleteFunc(e.Outages(), func(g monitor.Gone) bool { return g.Open }) // open outages carry over to the next suspected outage
 	for _, gone := range outages {
 		x := od.explainer.newExplanation(v, d, gone)
-		x.disconnected = min(e.BlindBefore(gone), gone.Start-d.since+monitor.Interval) // the VIP responded before that
+		x.disconnected = min(e.BlindBefore(gone), gone.Start-d.since+monitor.Interval) // the VIP still responded before the suspected outage
 		od.explainer.unexplained = append(od.explainer.unexplained, x)
 		od.log.record(x.Event)
-		d.id, d.owner = ulid.Make().String(), x.NewOwner // of the next
+		d.id, d.owner = ulid.Make().String(), x.NewOwner // for the next outage
 	}
 	if len(outages) > 0 {
 		od.schedule.pollNow()
@@ -201,12 +202,12 @@ func (od *outageDetector) hasRecovered(v *watchedVIP) bool {
 			return false
 		}
 		for _, b := range od.planner.path.Blind(now) {
-			if b.To-b.From >= minGap { // a busy machine sends no probe for a moment, again and again
+			if b.To-b.From >= minGap { // ignore the frequent short pauses of a busy machine
 				after = max(after, b.To)
 			}
 		}
 	}
-	steady := monitor.Settle + monitor.Timeout // what is still in flight can have failed
+	steady := monitor.Settle + monitor.Timeout // probes that are still in flight may yet fail
 	if now-after < steady {
 		return false
 	}
@@ -244,14 +245,14 @@ func (od *outageDetector) reportDown(v *watchedVIP) {
 		e.Reason = "no node reports owning the VIP"
 	case allNodesUnreachable:
 		e.Reason = monitor.NoNodeAnswers
-		if why := od.untestable(v.addr); why != "" { // it is this machine that lost its network
+		if why := od.untestable(v.addr); why != "" { // this machine has lost its network
 			e.Type, e.Reason = monitor.Gap, why
 		}
 	case owner != nil && owner.last.Gap != nil:
 		since, e.Cause, e.Reason = gone.Start, monitor.Silent, "the owner, "+owner.name+", is unreachable"
 	default:
 		since = gone.Start
-		if o := od.explainer.ownerDuring(v.suspect, gone); o.Found != "" || o.NotServing { // all other causes show later
+		if o := od.explainer.ownerDuring(v.suspect, gone); o.Found != "" || o.NotServing { // other causes can be determined only after the outage
 			e.Cause, e.Reason = monitor.Why(gone, false, o)
 		}
 	}

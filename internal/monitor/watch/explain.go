@@ -33,11 +33,12 @@ type explanation struct {
 	gone monitor.Gone
 	// before is the last known state of the previous owner before the outage, or nil.
 	before *cluster.Node
-	// known holds the observations of that owner during the outage.
+	// observed holds the observations of the previous owner during the outage.
 	known monitor.Owner
 	// disconnected is how long no node was reachable just before the outage. The VIP may have been down then, too.
 	disconnected time.Duration
-	// ifBooted is true if it counts as an outage only if the previous owner turns out to have rebooted.
+	// onlyIfRebooted is true if the period counts as an outage only if the previous owner turns out to have
+	// rebooted.
 	ifBooted bool
 	// created, began and ended have monotonic clock readings, like all times that they are compared with.
 	created, began, ended time.Time
@@ -58,7 +59,7 @@ func (ex *explainer) newExplanation(v *watchedVIP, d *suspectedOutage, gone moni
 	switch {
 	case gone.Upper != outage.Unbounded:
 		x.UpperSeconds = new(gone.Upper.Seconds())
-	case gone.Lower > 0: // it began before this monitor did, and can have ended before, too
+	case gone.Lower > 0: // the outage began before this monitor started and may also have ended before then
 		x.Seconds = x.LowerSeconds
 	}
 	for _, r := range v.revoked {
@@ -81,8 +82,8 @@ func (ex *explainer) newExplanation(v *watchedVIP, d *suspectedOutage, gone moni
 	return x
 }
 
-// explain records the causes of the outages that ended before the last poll began. It records an outage again when more is
-// known.
+// explain records the causes of the outages that ended before the last poll began. It records an outage again
+// when a later poll reveals more about the cause.
 func (ex *explainer) explain(began time.Time) {
 	ex.unexplained = slices.DeleteFunc(ex.unexplained, func(x *explanation) bool {
 		if x.created.After(began) {
@@ -123,7 +124,7 @@ func (ex *explainer) applyAgentLog(x *explanation) {
 	if isUnmeasured := x.UpperSeconds == nil && *x.LowerSeconds == 0; isUnmeasured {
 		x.StartedAt, x.Seconds = new(m.At.Add(-m.Gone)), new(m.Gone.Seconds())
 		x.LowerSeconds, x.UpperSeconds = new(max(0, m.Gone-agentInterval).Seconds()), new((m.Gone + agentInterval).Seconds())
-		if n := ex.view.nodes[x.OldOwner]; n != nil { // the probes detected it later, when that node was already unreachable
+		if n := ex.view.nodes[x.OldOwner]; n != nil { // the probes detected the move later, when the node was already unreachable
 			x.known.Watched = n.watchedAt(*x.StartedAt)
 		}
 	}
@@ -226,11 +227,11 @@ func (ex *explainer) ownerDuring(d *suspectedOutage, gone monitor.Gone) monitor.
 // ownerNow returns the state of the previous owner, from the last poll and its address watch.
 func (ex *explainer) ownerNow(x *explanation) monitor.Owner {
 	o, now := x.known, ex.view.last.Snapshot.Node(x.OldOwner)
-	if v := ex.view.vipOf(x); v != nil && !x.reported && o.Found == "" && v.found.cause == monitor.ForeignHost { // it is still there
+	if v := ex.view.vipOf(x); v != nil && !x.reported && o.Found == "" && v.found.cause == monitor.ForeignHost { // the foreign host is still present
 		o.Found, o.FoundReason = v.found.cause, v.found.reason
 	}
 	bootedSince := now != nil && now.BootTime.Value.After(*x.StartedAt)
-	if now == nil || x.before == nil && !bootedSince && !isUnreachable(*now) {
+	if now == nil || (x.before == nil && !bootedSince && !isUnreachable(*now)) {
 		return monitor.Owner{Found: o.Found, FoundReason: o.FoundReason}
 	}
 	o.Answers, o.Stage = now.Reachable.Known(), now.Stage.Value.Stage
@@ -238,7 +239,7 @@ func (ex *explainer) ownerNow(x *explanation) monitor.Owner {
 	if x.before != nil {
 		o.Booted, o.Restarted = now.BootedSince(x.before), restarted(x, now)
 	}
-	if !x.Moved() && now.BootTime.Value.After(x.ended) { // it had the VIP again by then, so it booted for another reason
+	if !x.Moved() && now.BootTime.Value.After(x.ended) { // the node booted only after the VIP had recovered, so the boot is unrelated
 		o.Booted = false
 	}
 	if n := ex.view.nodes[x.OldOwner]; n != nil {
@@ -248,8 +249,8 @@ func (ex *explainer) ownerNow(x *explanation) monitor.Owner {
 	return o
 }
 
-// lossInLog returns why the old owner released the VIP, according to its log: it lost its session with etcd, or another node
-// had won the election.
+// releaseReasonFromLog reports whether, according to its log, the previous owner released the VIP because it
+// lost its etcd session or because another node won the election.
 func (ex *explainer) lossInLog(x *explanation) (session, election bool) {
 	for _, turn := range ex.view.last.logs[x.OldOwner].Turns {
 		if turn.VIP.String() == x.VIP && turn.At.After(ex.clock.timeOf(x.gone.Start).Add(-clockError)) {
@@ -259,7 +260,8 @@ func (ex *explainer) lossInLog(x *explanation) (session, election bool) {
 	return session, election
 }
 
-// restarted returns the service whose restart could have made the previous owner release the VIP, or "".
+// restartedService returns the service whose restart could have made the previous owner release the VIP, or
+// "".
 func restarted(x *explanation, now *cluster.Node) string {
 	for _, is := range now.Services.Value {
 		wasOlder := func(was cluster.Service) bool { return was.ID == is.ID && was.Since.Before(is.Since) }
@@ -281,7 +283,7 @@ type finding struct {
 // applyFindings stores the last poll's findings of foreign hosts and stale ARP entries.
 func (ex *explainer) applyFindings() {
 	causes := map[vip.Trouble]monitor.Cause{vip.ForeignHost: monitor.ForeignHost, vip.StaleARP: monitor.StaleARP}
-	for _, n := range ex.view.last.Snapshot.Nodes { // a node that has just booted has a new one
+	for _, n := range ex.view.last.Snapshot.Nodes { // a node that has just booted has a new certificate
 		delete(ex.view.foreignCerts, n.APIServer.Value.Certificate.Fingerprint)
 	}
 	for _, v := range ex.view.vips {
@@ -304,7 +306,7 @@ func (ex *explainer) applyFindings() {
 			if v.suspect != nil {
 				v.suspect.found = append(v.suspect.found, found)
 			}
-			break // the worst comes first
+			break // findings are sorted by severity
 		}
 	}
 }
@@ -312,17 +314,19 @@ func (ex *explainer) applyFindings() {
 // neighborTimeout is how long Linux can keep using the MAC address of a host that no longer responds.
 const neighborTimeout = time.Minute
 
-// revokedWithin is how long before or after an outage a lease can have been revoked because of it. An outage without a lost
-// connection has no length.
+// revocationMargin is how long before or after an outage a revocation is still attributed to the outage. The
+// margin is needed because an outage without a failed probe has no duration.
 const revokedWithin = time.Second
 
-// agentInterval is the longest time between two connections of an agent to the VIP, and so how exact its log is.
+// agentInterval is the longest interval between an agent's probes of the VIP, which limits the precision of
+// its log.
 const agentInterval = 250 * time.Millisecond
 
-// loggedWithin is how long after an outage etcd can still log that it missed another member.
+// etcdLogDelay is how long after an outage etcd may still log that another member was unreachable.
 const loggedWithin = 40 * time.Second
 
-// clockError is how far a node's clock can be off ours. It is generous, so that no line of a log is missed.
+// maxClockSkew is the tolerated difference between a node's clock and this machine's. It is generous so that
+// no log line is missed.
 const clockError = time.Minute
 
 // applyPeerReachability marks the owners that the last poll reached only through other nodes.
@@ -332,6 +336,7 @@ func (ex *explainer) applyPeerReachability() {
 			continue
 		}
 		owner := ex.view.last.Snapshot.Node(v.suspect.owner)
-		v.suspect.reachedByPeers = v.suspect.reachedByPeers || owner != nil && owner.Reachable.Known() && owner.ViaReason != ""
+		reachedByPeers := owner != nil && owner.Reachable.Known() && owner.ViaReason != ""
+		v.suspect.reachedByPeers = v.suspect.reachedByPeers || reachedByPeers
 	}
 }

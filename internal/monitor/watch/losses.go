@@ -19,7 +19,7 @@ type losses struct {
 	id          string
 	since, last time.Duration // start of the first and end of the last suspected outage with losses
 	lost, of    int
-	reported    int // how many have been recorded
+	reported    int // the value of lost in the last recorded event
 	reason      string
 	owner       string
 }
@@ -57,10 +57,14 @@ func (lc *lossCounter) addLosses(v *watchedVIP, d *suspectedOutage, e monitor.Ev
 
 // endLosses records the final counts once the losses have stopped, or after maxLossDuration.
 func (lc *lossCounter) endLosses(v *watchedVIP) {
-	now := lc.clock.now
-	if l := v.losses; l == nil || v.suspect != nil || now-l.last < lossQuietPeriod && now-l.since < maxLossDuration {
+	l := v.losses
+	if l == nil || v.suspect != nil {
 		return
-	} else if l.reported > 0 && l.reported < l.lost {
+	}
+	if now := lc.clock.now; now-l.last < lossQuietPeriod && now-l.since < maxLossDuration {
+		return
+	}
+	if l.reported > 0 && l.reported < l.lost {
 		lc.recordLosses(v)
 	}
 	v.losses = nil

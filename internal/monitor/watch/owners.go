@@ -21,23 +21,23 @@ type ownerTracker struct {
 	detector *outageDetector
 }
 
-// unreachableDelay is how long a node can be dead before it is detected as unreachable, and so how long two nodes can seem to have the VIP
-// although it has moved.
+// unreachableDelay is how long it can take to detect that a node is down. For that long after a move, two
+// nodes can appear to have the VIP.
 const unreachableDelay = 5 * time.Second
 
 // watchedNode is a node that reports its addresses whenever they change.
 type watchedNode struct {
 	name string
 	addr netip.Addr
-	// last is what it last reported.
+	// last is the node's latest report.
 	last talos.AddressChange
-	// lostAt and reconnectedAt are when its address watch last disconnected and reconnected, or zero.
+	// lostAt and reconnectedAt are when the node's address watch last disconnected and reconnected, or zero.
 	lostAt, reconnectedAt time.Time
 }
 
 // watchedAt reports whether the node's address watch was connected at the given time, based on its last disconnection.
 func (n *watchedNode) watchedAt(at time.Time) bool {
-	return at.Before(n.lostAt) || n.last.Gap == nil && !at.Before(n.reconnectedAt)
+	return at.Before(n.lostAt) || (n.last.Gap == nil && !at.Before(n.reconnectedAt))
 }
 
 // unreachableBetween reports whether the node was unreachable at any point between two times.
@@ -79,7 +79,7 @@ func (ot *ownerTracker) updateHolder(v *watchedVIP, n *watchedNode, wasReachable
 	switch old := ot.view.nodes[v.owner]; {
 	case has && !had:
 		for ; wasReachable && v.suspect != nil && old != nil && v.isHeldBy(old); old = ot.view.nodes[v.owner] {
-			delete(v.holders, old.addr) // a dead owner cannot report that it has lost, and the next one can be dead as well
+			delete(v.holders, old.addr) // a failed owner cannot report its release, and its successor may have failed too
 			ot.updateOwner(v)
 		}
 		v.holders[n.addr] = at
@@ -88,7 +88,7 @@ func (ot *ownerTracker) updateHolder(v *watchedVIP, n *watchedNode, wasReachable
 		switch {
 		case wasReachable:
 			ot.turn(v, monitor.Turn{Node: n.name, At: at})
-		case n == old && v.suspect == nil: // it crashed, or released the VIP while it was unreachable
+		case n == old && v.suspect == nil: // the owner crashed, or released the VIP while it was unreachable
 			ot.detector.openSuspect(v, at)
 			ot.schedule.pollNow()
 		}
@@ -99,7 +99,7 @@ func (ot *ownerTracker) updateHolder(v *watchedVIP, n *watchedNode, wasReachable
 // the address longest.
 func (ot *ownerTracker) updateOwner(v *watchedVIP) {
 	owner := ot.view.nodes[v.owner]
-	if owner != nil && (owner.last.At.IsZero() || owner.last.Gap == nil && v.isHeldBy(owner)) {
+	if owner != nil && (owner.last.At.IsZero() || (owner.last.Gap == nil && v.isHeldBy(owner))) {
 		return
 	}
 	var next *watchedNode
@@ -111,9 +111,9 @@ func (ot *ownerTracker) updateOwner(v *watchedVIP) {
 	}
 	switch {
 	case next != nil:
-		if owner != nil || v.suspect != nil { // otherwise the owner was unknown, or has a new name
+		if owner != nil || v.suspect != nil { // otherwise the owner was unknown or has been renamed
 			at := v.holders[next.addr]
-			if ot.clock.now-at > unreachableDelay { // both had it until now
+			if ot.clock.now-at > unreachableDelay { // both nodes had the VIP until now
 				at = ot.clock.now
 			}
 			ot.turn(v, monitor.Turn{Node: next.name, Took: true, At: at})
@@ -124,12 +124,12 @@ func (ot *ownerTracker) updateOwner(v *watchedVIP) {
 	}
 }
 
-// turn records that a node acquired or released the VIP.
+// recordChange records that a node acquired or released the VIP.
 func (ot *ownerTracker) turn(v *watchedVIP, turn monitor.Turn) {
 	if v.suspect == nil {
 		ot.detector.openSuspect(v, turn.At)
 	}
 	i, _ := slices.BinarySearchFunc(v.suspect.turns, turn.At+1, func(t monitor.Turn, at time.Duration) int { return cmp.Compare(t.At, at) })
-	v.suspect.turns = slices.Insert(v.suspect.turns, i, turn) // it can be older than the last one
+	v.suspect.turns = slices.Insert(v.suspect.turns, i, turn) // reports can arrive out of order
 	ot.schedule.pollNow()
 }

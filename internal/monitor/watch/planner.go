@@ -26,8 +26,8 @@ type probePlanner struct {
 	view  *clusterView
 }
 
-// path is the connectivity to the nodes during a suspected outage: whether any node is reachable
-// at its own address, and the responses of each kube-apiserver, by node name.
+// networkPath holds the results of the node probes during a suspected outage: the connectivity to the nodes'
+// own addresses, and the responses of each kube-apiserver by node name.
 type path struct {
 	*monitor.Sight
 	served map[string][]outage.Sample
@@ -51,7 +51,7 @@ func (p *path) add(s probeResult) {
 func (pp *probePlanner) updatePath() {
 	isInDoubt := false
 	for _, v := range pp.view.vips {
-		isInDoubt = isInDoubt || v.suspect != nil && v.isProbed
+		isInDoubt = isInDoubt || (v.suspect != nil && v.isProbed)
 	}
 	switch {
 	case !isInDoubt:
@@ -64,10 +64,10 @@ func (pp *probePlanner) updatePath() {
 	}
 }
 
-// target is something that is probed at regular intervals.
+// target is an address that is probed at a fixed interval.
 type target struct {
-	vip    netip.Addr // the zero value if it is a node's own address
-	server string     // the node whose kube-apiserver is probed, "" for its Talos API
+	vip    netip.Addr // zero if the target is a node's own address
+	server string     // the node whose kube-apiserver is probed, or "" for a TCP probe
 	at     netip.AddrPort
 	every  time.Duration
 }

@@ -17,61 +17,65 @@ import (
 // State is the current state of a watched cluster.
 type State struct {
 	Context string
-	VIPs    []VIP // in the order of their addresses
-	// Assessment is that of the last successful poll, which began at LookedAt; nil if there was none.
+	VIPs    []VIP // sorted by address
+	// Assessment is the result of the last successful poll, which began at PolledAt. It is nil before the
+	// first successful poll.
 	Assessment *checks.Assessment
 	LookedAt   time.Time
-	// ChangedAt is when something last changed that requires a poll. If that is after LookedAt, the findings can be out of
-	// date.
+	// ChangedAt is the time of the last change that requires a poll. If it is after PolledAt, the findings
+	// may be out of date.
 	ChangedAt time.Time
-	// Silent has the nodes that do not report their addresses now, by name, and since when.
+	// Unreachable maps the name of each node whose address watch is disconnected to the time of the
+	// disconnection.
 	Silent map[string]time.Time
-	// Results are the checks of doctor, Problems what it prints of them, and MayReboot the result of can-i for each node.
+	// Results and Problems are the check results and the problems that doctor would report. MayReboot is the
+	// result of "can-i reboot" for each node.
 	Results   []checks.Result
 	Problems  []checks.Problem
 	MayReboot []checks.Permission
-	// Row is what vipctl status prints of that poll. Status adds what has changed since.
+	// Row is the "vipctl status" row for the last successful poll. Status adds the changes since then.
 	Row report.ClusterStatus
-	// EtcdVoters and EtcdQuorum are from when the members were last listed: without a majority, no node can list them.
+	// EtcdVoters and EtcdQuorum are kept from the last successful member listing, because no node can list
+	// the members without quorum.
 	EtcdVoters, EtcdQuorum int
-	// Expires is when the credentials of the talosconfig do, zero if never.
+	// Expires is when the talosconfig credentials expire, or zero if they do not.
 	Expires time.Time
-	// Error is why the last poll failed, nil if it did not.
+	// Error is the error of the last poll, or nil if the poll succeeded.
 	Error error
-	// FastFailover is true if VIPs are moved away from nodes that do not serve them. Stuck is why that is impossible now,
-	// nil if it is possible.
+	// FastFailover is true if fast failover is enabled. FailoverError is why fast failover is currently
+	// unavailable, or nil.
 	FastFailover bool
 	Stuck        error
 }
 
-// VIP is one virtual IP at this moment.
+// VIP is the current state of a virtual IP.
 type VIP struct {
 	Address string
-	Owner   string // the node that has it, "" if none reports that
-	// Since is when the owner got it, according to the last poll; zero if that is unknown.
+	Owner   string // the node that reports owning the VIP, or ""
+	// Since is when the owner acquired the VIP according to the last poll, or zero if that is unknown.
 	Since   time.Time
 	Answers Answer
-	// GoneSince is the start of a confirmed outage, or zero.
+	// DownSince is the start of a confirmed outage, or zero.
 	GoneSince time.Time
-	// AnswersAgain is true if the VIP is still recorded as down, but the latest probes succeeded.
+	// IsRecovering is true if the VIP is still recorded as down, but the latest probes succeeded.
 	AnswersAgain bool
-	// Unknowable is why this machine cannot know whether others reach it, "" if it can.
+	// Untestable is why this machine cannot test whether other hosts reach the VIP, or "" if it can.
 	Unknowable string
-	// Lost counts the connections lost outside of outages since the monitor began.
+	// Lost counts the failed connections outside of outages since the monitor started.
 	Lost int
 }
 
 // IsDown reports whether the VIP is down.
 func (v VIP) IsDown() bool { return !v.GoneSince.IsZero() || v.Answers == No }
 
-// Answer is whether a VIP responds to probes. The zero value means unknown.
+// Reachability describes whether a VIP responds to probes. The zero value means unknown.
 type Answer string
 
-// The values of Answer.
+// The values of Reachability.
 const (
 	Yes      Answer = "yes"
 	No       Answer = "no"
-	Doubtful Answer = "doubtful" // a probe has failed a moment ago
+	Doubtful Answer = "doubtful" // a recent probe has failed
 )
 
 // State returns the current state. It is safe for concurrent use.
@@ -127,7 +131,7 @@ func (t *tracker) states() (vips []VIP, silent map[string]time.Time) {
 		switch isDown := v.suspect != nil && v.suspect.down; {
 		case isDown:
 			one.Answers = No
-		case !v.isProbed, len(v.samples) == 0: // it is not known
+		case !v.isProbed, len(v.samples) == 0: // reachability is unknown
 		case v.suspect != nil:
 			one.Answers = Doubtful
 		default:
@@ -143,10 +147,10 @@ func (t *tracker) states() (vips []VIP, silent map[string]time.Time) {
 	return vips, silent
 }
 
-// IsOutOfDate reports whether something has changed since the last poll, so that its findings can be wrong.
+// IsOutOfDate reports whether the cluster has changed since the last poll, so that the findings may be wrong.
 func (s State) IsOutOfDate() bool { return s.ChangedAt.After(s.LookedAt) }
 
-// LookingAgain describes what has changed since the last poll, as far as it is known.
+// RecheckMessage returns a message that describes the known changes since the last poll.
 func (s State) LookingAgain() string {
 	if len(s.Silent) == 0 {
 		return "cluster state changed, rechecking"
@@ -155,7 +159,7 @@ func (s State) LookingAgain() string {
 	return text.List(names) + text.Verb(names, " is", " are") + " unreachable, rechecking"
 }
 
-// Status is the cluster in one row.
+// Status returns the cluster's row for "vipctl status".
 func (s State) Status() report.ClusterStatus {
 	row := report.UnseenCluster(s.Context, cmp.Or(s.Error, errors.New("not checked yet")))
 	if s.Assessment != nil && s.Error == nil {

@@ -17,8 +17,9 @@ import (
 	"github.com/vipctl/vipctl/pkg/vip"
 )
 
-// tracker follows the VIPs of one cluster. It passes each input to the components that decide what to record, what to
-// probe and when to poll. It performs no I/O and reads no clock: the caller of next supplies the time.
+// tracker tracks the VIPs of one cluster. It passes each input to the components that decide what to record,
+// what to probe and when to poll. It performs no I/O and reads no clock, because the caller of handle
+// supplies the time.
 type tracker struct {
 	clock       *trackerClock
 	log         *eventLog
@@ -46,14 +47,14 @@ type (
 	// pollResult is the result of a poll.
 	pollResult struct {
 		Observation
-		logs  map[string]vip.Log // of the nodes that unexplainedOwners returned
+		logs  map[string]vip.Log // the logs of the nodes that unexplainedOwners returned
 		moves []agentlog.Move    // read if an outage had no cause yet
 		err   error
 		began time.Time
 		// isDiscovery marks the result of Cluster.Discover.
 		isDiscovery bool
 	}
-	// ended signals that the monitor is stopping.
+	// shutdown signals that the monitor is stopping.
 	ended struct{}
 )
 
@@ -103,7 +104,7 @@ func newTracker(context string, suspectCount *atomic.Int32, untestable func(neti
 	return t
 }
 
-// next processes one input, and returns the events to record.
+// handle processes one input and returns the events to record.
 func (t *tracker) next(now time.Duration, wall time.Time, what any) []monitor.Event {
 	t.clock.now, t.clock.wall, t.log.records = now, wall, nil
 	switch what := what.(type) {
@@ -114,7 +115,7 @@ func (t *tracker) next(now time.Duration, wall time.Time, what any) []monitor.Ev
 	case pollResult:
 		t.handlePoll(what)
 	case watchdog.Action:
-		if v := t.view.vips[what.VIP]; v != nil && what.Fault != failover.LeftoverLease { // which no client notices
+		if v := t.view.vips[what.VIP]; v != nil && what.Fault != failover.LeftoverLease { // revoking a leftover lease does not affect clients
 			v.revoked = append(v.revoked[max(0, len(v.revoked)-9):], what)
 		}
 	case ended:

@@ -47,7 +47,7 @@ func (cv *clusterView) syncNodes() {
 
 // requiresPoll reports whether a node has become unreachable or has reconnected since the last poll.
 func (cv *clusterView) requiresPoll(n *watchedNode, c talos.AddressChange) bool {
-	if n.last.At.IsZero() && cv.last.Assessment != nil { // its first report: compare it with the poll that found the node
+	if n.last.At.IsZero() && cv.last.Assessment != nil { // compare the node's first report with the poll that found the node
 		return isUnreachable(*cv.last.Snapshot.Node(n.name)) == (c.Gap == nil)
 	}
 	return n.last.Gap != nil || c.Gap != nil

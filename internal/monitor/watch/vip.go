@@ -32,27 +32,29 @@ type vipRegistry struct {
 	detector *outageDetector
 }
 
-// watchedVIP is what is known of a VIP.
+// watchedVIP is the observed state of a VIP.
 type watchedVIP struct {
 	addr netip.Addr
-	at   netip.AddrPort // where it is probed, if isProbed
-	// isProbed is false if the VIP is untestable, and behind a proxy, where the address can belong to another network.
+	at   netip.AddrPort // the probe target, if isProbed is true
+	// isProbed is false if the VIP is untestable or the cluster is behind a proxy. Behind a proxy, the
+	// address may belong to another network.
 	isProbed bool
-	// untestable is why this machine cannot tell whether others reach the VIP, "" if it can. gap is the event about that.
+	// untestable is why this machine cannot test whether other hosts reach the VIP, or "" if it can. gap is
+	// the event that records the untestable period.
 	untestable string
 	gap        monitor.Event
-	// owner is the node that reports having the VIP, "" if none does. holders are the addresses of all nodes that do, and since
-	// when.
+	// owner is the node that reports owning the VIP, or "". holders maps the address of each node that
+	// reports the VIP to the time of its first report.
 	owner   string
 	holders map[netip.Addr]time.Duration
-	// samples are the last few, and all since the suspected outage began.
+	// samples holds the recent probe results, including all results since a suspected outage began.
 	samples []outage.Sample
 	// suspect is nil while the VIP is healthy.
 	suspect *suspectedOutage
-	// losses are recent connections that were lost without an outage, nil if there are none.
+	// losses counts the recent connection failures outside of outages. It is nil if there are none.
 	losses *losses
-	lost   int // since the watch began
-	// revoked are the last ten things that fast failover has done.
+	lost   int // the total since monitoring began
+	// revoked holds the last ten actions of fast failover.
 	revoked []watchdog.Action
 	// lastCert is the certificate of the host that responded last.
 	lastCert string
@@ -62,13 +64,14 @@ type watchedVIP struct {
 }
 
 const (
-	// idleRetention is how long samples are kept while a VIP is healthy. Two readiness requests are among them even if one is sent only
-	// every 10 s: the last good one shows since when an API can have hung. samplesAfterOutage is how many are kept after an
-	// outage.
+	// idleRetention is how long samples are kept while a VIP is healthy. It covers two readiness requests
+	// even at an interval of 10s, because the last successful request bounds the start of an API hang.
+	// samplesAfterOutage is how many samples are kept after an outage.
 	idleRetention      = 30 * time.Second
 	samplesAfterOutage = 30
-	// minCompactSamples is the least number of samples that are kept during a suspected outage, and maxSamples the most: a VIP that
-	// responds to every other probe can stay suspected forever.
+	// minCompactSamples is the number of samples above which a suspected outage is compacted. At maxSamples
+	// the suspected outage is closed, because a VIP that fails every other probe could stay suspected
+	// forever.
 	minCompactSamples = 1000
 	maxSamples        = 10_000
 )
@@ -109,7 +112,7 @@ func (vr *vipRegistry) syncVIPs() {
 			vr.resume(v)
 		}
 	}
-	if slices.ContainsFunc(vr.view.last.Snapshot.Nodes, isUnreachable) { // it can have the others configured
+	if slices.ContainsFunc(vr.view.last.Snapshot.Nodes, isUnreachable) { // an unreachable node may have the missing VIPs configured
 		return
 	}
 	for addr, v := range vr.view.vips {
@@ -131,8 +134,8 @@ func neverBootstrapped(nodes []cluster.Node) bool {
 	})
 }
 
-// untestable returns why this machine cannot test whether other hosts reach an address, or "" if it can. It sends no
-// packets.
+// whyUntestable returns why this machine cannot test whether other hosts reach an address, or "" if it can.
+// It sends no packets.
 func untestable(addr netip.Addr) string {
 	conn, err := net.Dial("udp", netip.AddrPortFrom(addr, kube.TalosPort).String())
 	if neterror.Is(err, syscall.ENETUNREACH) {
@@ -170,7 +173,7 @@ func (vr *vipRegistry) setUntestable(v *watchedVIP, why string) {
 	vr.log.record(v.gap)
 }
 
-// forget stops tracking a VIP that is no longer configured on any node.
+// removeVIP stops tracking a VIP that is no longer configured on any node.
 func (vr *vipRegistry) forget(v *watchedVIP) {
 	if d := v.suspect; d != nil {
 		vr.detector.closeSuspect(v)

@@ -23,7 +23,8 @@ import (
 	"github.com/vipctl/vipctl/pkg/vip"
 )
 
-// Cluster configures a Watch. Unfinished and Revoked are optional. Discover and Warn are required only with FastFailover.
+// Cluster configures a Watch. Unfinished and Revoked are optional. Discover and Warn are required only with
+// FastFailover.
 type Cluster struct {
 	// Context is the talosconfig context.
 	Context string
@@ -38,7 +39,8 @@ type Cluster struct {
 	Unfinished []monitor.Event
 	// PollInterval is the time between two polls while nothing changes.
 	PollInterval time.Duration
-	// RequestEvery is the time between two readiness requests to a healthy VIP. The minimum is monitor.RequestInterval.
+	// RequestInterval is the time between two readiness requests to a healthy VIP. The minimum is
+	// monitor.RequestInterval.
 	RequestEvery time.Duration
 	// SuspectedOutages counts the suspected outages of all clusters that this process watches.
 	SuspectedOutages *atomic.Int32
@@ -46,15 +48,16 @@ type Cluster struct {
 	FastFailover bool
 	// Warn reports that there is no VIP to watch, or that fast failover is unavailable.
 	Warn func(format string, args ...any)
-	// Revoked are the latest outages that fast failover ended, possibly in a previous monitor. Their owners can return.
+	// Revoked holds the recent outages that fast failover ended, possibly in a previous monitor. Their former
+	// owners may still reconnect.
 	Revoked []monitor.Event
 }
 
 // Observation is the data that one poll collected.
 type Observation struct {
 	*checks.Assessment
-	Results   []checks.Result     // as in doctor
-	MayReboot []checks.Permission // as in can-i, for each node
+	Results   []checks.Result     // the results of the doctor checks
+	MayReboot []checks.Permission // the result of "can-i reboot" for each node
 	// Nodes is the client for address watches and logs. Credentials is a fingerprint of its credentials.
 	Nodes       *talos.Client
 	Credentials string
@@ -93,7 +96,7 @@ const (
 	pollTimeout = 2 * time.Minute
 )
 
-// New returns a watch that has not begun.
+// New returns a watch that is idle until Run is called.
 func New(c Cluster) *Watch {
 	w := &Watch{
 		Cluster:        c,
@@ -109,13 +112,13 @@ func New(c Cluster) *Watch {
 	return w
 }
 
-// Run watches until ctx ends.
+// Run watches the cluster until ctx is canceled.
 func (w *Watch) Run(ctx context.Context) {
 	if w.FastFailover {
 		w.startFailover(ctx)
 	}
 	w.nextTick = time.Now().Add(tick)
-	_ = w.loop.Run(ctx, handler{w}) // Handle never fails, so the error is that of ctx
+	_ = w.loop.Run(ctx, handler{w}) // Handle never fails, so the only possible error is ctx.Err()
 	w.process(ended{})
 }
 
@@ -156,7 +159,7 @@ func (h handler) Handle(ctx context.Context, input any) error {
 
 // reconfigure applies the nodes and credentials of a successful poll to the probes, the node watches and fast failover.
 func (w *Watch) reconfigure(ctx context.Context, l pollResult) {
-	acceptsCredentials := func(n cluster.Node) bool { return n.APIServer.Value.Status == http.StatusOK } // they can expire
+	acceptsCredentials := func(n cluster.Node) bool { return n.APIServer.Value.Status == http.StatusOK } // credentials can expire
 	w.request.Store(&probe.API{TLS: l.TLS, Authenticated: l.Authenticated && slices.ContainsFunc(l.Snapshot.Nodes, acceptsCredentials)})
 	w.loop.RetainNodes(func(name string) bool { return l.Snapshot.Node(name) != nil })
 	for _, n := range l.Snapshot.Nodes {
@@ -175,7 +178,7 @@ func (w *Watch) process(what any) {
 	}
 }
 
-// probe starts the probes that the tracker requires, and stops all others.
+// syncProbes starts the probes that the tracker requires and stops all others.
 func (w *Watch) probe(ctx context.Context) {
 	wanted := w.tracker.planner.targets()
 	for t, end := range w.probes {
@@ -223,7 +226,7 @@ func (w *Watch) requestInterval(connections time.Duration) time.Duration {
 	}
 }
 
-// request probes the readiness of a kube-apiserver with the credentials of the last poll.
+// readinessProber probes the readiness of a kube-apiserver with the credentials of the last poll.
 type request struct {
 	*Watch
 	at netip.AddrPort
@@ -264,7 +267,7 @@ func (w *Watch) beginPoll() eventloop.Collection {
 				l.logs[n.Name] = seen.Nodes.VIPLog(ctx, n)
 			}
 			if needsAgentLogs && n.Agent.Value {
-				moves, _ := seen.Nodes.AgentMoves(ctx, n) // an unreadable log explains nothing
+				moves, _ := seen.Nodes.AgentMoves(ctx, n) // an unreadable log is treated as empty
 				l.moves = append(l.moves, moves...)
 			}
 		}

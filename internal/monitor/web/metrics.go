@@ -11,14 +11,14 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// statuses are the values of vipctl_check_status. What does not apply is as good as what passes.
+// statuses maps check results to values of vipctl_check_status. A skipped check counts as passed.
 var statuses = map[checks.Status]float64{checks.Pass: 0, checks.Skip: 0, checks.Unknown: 1, checks.Warn: 2, checks.Fail: 3}
 
 func metric(name, help string, labels ...string) *prometheus.Desc {
 	return prometheus.NewDesc("vipctl_"+name, help, append([]string{"context"}, labels...), nil)
 }
 
-// The metrics about the present state. docs/monitor.md has each.
+// The metrics that describe the current state. docs/monitor.md documents each metric.
 var (
 	vipAnswers   = metric("vip_answers", "Whether the VIP is reachable from the monitor (1) or not (0).", "vip")
 	vipOwner     = metric("vip_owner", "Set to 1 for the node that reports owning the VIP.", "vip", "node")
@@ -43,7 +43,7 @@ var (
 	lookFailures = metric("look_failed", "Whether the last attempt to query the cluster failed.")
 )
 
-// metrics are what Prometheus gets.
+// metrics is the monitor's Prometheus collector.
 type metrics struct {
 	clusters func() []watch.State
 	moves    *prometheus.CounterVec
@@ -72,10 +72,10 @@ func newMetrics(clusters func() []watch.State) *metrics {
 	}
 }
 
-// Count takes in an event.
+// RecordEvent updates the counters and histograms from an event.
 func (m *metrics) Count(e monitor.Event) {
 	switch e.Type {
-	case monitor.Watching: // so that there is a 0 before the first
+	case monitor.Watching: // initialize the series to 0
 		m.moves.WithLabelValues(e.Context, e.VIP)
 		m.revoked.WithLabelValues(e.Context, e.VIP)
 		m.outages.WithLabelValues(e.Context, e.VIP)
@@ -131,7 +131,7 @@ func (m *metrics) Collect(to chan<- prometheus.Metric) {
 		if !c.Expires.IsZero() {
 			gauge(configExpiry, float64(c.Expires.Unix()))
 		}
-		if c.Error != nil { // what was seen then may be over
+		if c.Error != nil { // the results of the last successful poll may be stale
 			continue
 		}
 		etcd := c.Assessment.Etcd()
@@ -142,7 +142,7 @@ func (m *metrics) Collect(to chan<- prometheus.Metric) {
 		for _, n := range c.Assessment.Snapshot.Nodes {
 			collectNode(n, gauge)
 		}
-		causes := map[[3]string]bool{} // one check can find several of a node
+		causes := map[[3]string]bool{} // deduplicates, because one check can report several problems for a node
 		for _, p := range c.Problems {
 			for _, node := range p.Nodes {
 				causes[[3]string{p.ID, p.Severity, node}] = true
@@ -167,10 +167,10 @@ func (m *metrics) Collect(to chan<- prometheus.Metric) {
 	m.agents.Collect(to)
 }
 
-// defaultQuota is etcd's own (DefaultQuotaBytes, v3.6.12). Talos sets none.
+// defaultQuota is etcd's default storage quota (DefaultQuotaBytes, v3.6.12). Talos does not override it.
 const defaultQuota = 2 << 30
 
-// collectNode has what Talos itself offers no metrics of.
+// collectNode emits the per-node metrics, which Talos itself does not export.
 func collectNode(n cluster.Node, gauge func(d *prometheus.Desc, value float64, labels ...string)) {
 	if version, ok := n.Version.Get(); ok {
 		gauge(nodeInfo, 1, n.Name, version.Tag)

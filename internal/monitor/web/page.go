@@ -3,7 +3,7 @@ package web
 import (
 	"bytes"
 	"cmp"
-	_ "embed" // the page
+	_ "embed" // for page.html
 	"fmt"
 	"html/template"
 	"net/http"
@@ -25,13 +25,14 @@ var pageTemplate = template.Must(template.New("page").Funcs(template.FuncMap{
 	"contains": slices.Contains[[]string],
 }).Parse(pageText))
 
-// shownDays are the days that have a bar, and shownOutages how many of a VIP's last outages are listed.
+// shownDays is the number of days in the availability bar, and shownOutages is the number of recent outages
+// listed per VIP.
 const (
 	shownDays    = 90
 	shownOutages = 5
 )
 
-// servePage serves the page at /. It needs no JavaScript and loads nothing else.
+// servePage serves the status page at /. The page uses no JavaScript and loads no other resources.
 func (s *Site) servePage(w http.ResponseWriter, _ *http.Request) {
 	var out bytes.Buffer
 	if err := pageTemplate.Execute(&out, newView(s.clusters(), s.events(), time.Now())); err != nil {
@@ -44,13 +45,14 @@ func (s *Site) servePage(w http.ResponseWriter, _ *http.Request) {
 	_, _ = w.Write(out.Bytes())
 }
 
-// view is what the page shows. A colour never stands without a word and a mark.
+// view is the data for the page template. Color is always accompanied by text and a symbol.
 type view struct {
 	At string
-	// Overview has a row for each cluster if there are several, the worst first, and Clusters are in the same order.
+	// Overview has one row per cluster, least healthy first, if there are several clusters. Clusters has the
+	// same order.
 	Overview []report.ClusterStatus
 	Clusters []clusterView
-	// Headline sums up in a sentence how they are.
+	// Headline summarizes the health of all clusters in one sentence, and Status is its CSS class.
 	Headline, Status string
 }
 
@@ -58,22 +60,23 @@ type clusterView struct {
 	Name     string
 	VIPs     []vipView
 	Problems []checks.Problem
-	Nodes    []checks.Permission // to reboot
-	// Error is why the cluster could not be looked at.
+	Nodes    []checks.Permission // whether each node is safe to reboot
+	// Error is why the cluster could not be queried.
 	Error string
-	// Failover says whether fast failover could move a VIP now, "" if it is off.
+	// Failover describes whether fast failover is available. It is "" if fast failover is disabled.
 	Failover string
 	LookedAt string
-	// OutOfDate is what has changed since, so that neither Problems nor Nodes are known; "" if nothing has.
+	// OutOfDate describes the changes since the last poll, or is "" if there are none. If it is set, Problems
+	// and Nodes are empty.
 	OutOfDate   string
-	needsAction bool // because of something else than its VIPs
+	needsAction bool // the cluster has a problem other than the state of its VIPs
 }
 
 type vipView struct {
-	Address, Status string // ok, doubt or bad
-	State           string // in a few words
+	Address, Status string // Status is a CSS class, such as statusGood
+	State           string // a short description, such as "is up"
 	Days            []day
-	Answered        string // of the watched time in those days
+	Answered        string // a percentage of the monitored time in Days
 	Outages         []outageView
 }
 
@@ -102,7 +105,7 @@ func newView(clusters []watch.State, events []monitor.Event, now time.Time) *vie
 	return v
 }
 
-// countClusters is the headline of several clusters.
+// overviewHeadline returns the status and the headline for several clusters.
 func countClusters(all *report.StatusReport) (status, text string) {
 	n, answering := len(all.Clusters), all.Answering()
 	needsLook := func(c report.ClusterStatus) bool { return c.Verdict != checks.Pass }
@@ -116,7 +119,7 @@ func countClusters(all *report.StatusReport) (status, text string) {
 	}
 }
 
-// newClusterView is one cluster on the page.
+// newClusterView returns the template data for one cluster.
 func newClusterView(c watch.State, records []monitor.Record, now time.Time) clusterView {
 	view := clusterView{Name: c.Context}
 	if c.Error != nil {
@@ -145,13 +148,13 @@ func newClusterView(c watch.State, records []monitor.Record, now time.Time) clus
 	}
 	isGrave := func(p checks.Problem) bool { return p.Severity != string(checks.Note) }
 	view.needsAction = c.Error != nil || view.OutOfDate != "" || c.Stuck != nil || slices.ContainsFunc(view.Problems, isGrave)
-	if c.Error == nil && view.OutOfDate == "" { // otherwise the answers can have changed
+	if c.Error == nil && view.OutOfDate == "" { // otherwise the reboot permissions may be stale
 		view.Nodes = c.MayReboot
 	}
 	return view
 }
 
-// The statuses of things on the page, as its style sheet has them.
+// The statuses on the page. The values are CSS class names.
 const (
 	good  = "good"
 	doubt = "doubt"
@@ -159,7 +162,7 @@ const (
 	none  = "none"
 )
 
-// headline sums up one cluster.
+// clusterHeadline returns the status and the headline for a single cluster.
 func headline(c clusterView) (status, text string) {
 	vips, down, unasked, hasTrouble := len(c.VIPs), 0, 0, c.needsAction
 	for _, v := range c.VIPs {
@@ -241,7 +244,7 @@ func newVIPView(seen watch.VIP, r monitor.Record, now time.Time) vipView {
 	return v
 }
 
-// dayOf sums up how a VIP was on the day of that time.
+// summarizeDay returns the status of a VIP on the local calendar day that contains at.
 func dayOf(r monitor.Record, at time.Time) day {
 	at = at.Local()
 	from := time.Date(at.Year(), at.Month(), at.Day(), 0, 0, 0, 0, time.Local)
@@ -267,5 +270,5 @@ func dayOf(r monitor.Record, at time.Time) day {
 	}
 }
 
-// shortOutage is the longest outage, in seconds, that a planned reboot costs.
+// shortOutage is the downtime in seconds from which a day is marked as bad. A planned reboot causes less.
 const shortOutage = 1

@@ -1,4 +1,4 @@
-// Package web shows what a monitor knows: as metrics to Prometheus, and as a page to people.
+// Package web serves the monitor's status page and Prometheus metrics.
 package web
 
 import (
@@ -28,7 +28,8 @@ type Site struct {
 	events func() []monitor.Event
 }
 
-// New returns a site on the clusters as they are whenever it is asked. events are all that is kept.
+// New returns a site that calls clusters for the current state, and events for all stored events, whenever a
+// request needs them.
 func New(clusters func() []watch.State, events func() []monitor.Event) *Site {
 	s := &Site{http.NewServeMux(), newMetrics(clusters), events}
 	registry := prometheus.NewRegistry()
@@ -39,12 +40,12 @@ func New(clusters func() []watch.State, events func() []monitor.Event) *Site {
 	return s
 }
 
-// Check returns why the file with TLS and passwords cannot be used, nil if it can, or if none is named.
+// ValidateConfig returns an error if the web configuration file is unusable. An empty path is valid.
 func Check(configFile string) error {
 	if configFile == "" {
 		return nil
 	}
-	err := userfile.Check(configFile, 1<<20) // it is read again for each connection
+	err := userfile.Check(configFile, 1<<20) // the file is reread for each connection
 	if err == nil {
 		err = toolkit.Validate(configFile)
 	}
@@ -54,8 +55,8 @@ func Check(configFile string) error {
 	return errors.New(text.OneLine(text.WithoutValues(err.Error()))) // the file holds passwords
 }
 
-// Serve answers on the listener until ctx ends. configFile has TLS and passwords, in the form that all exporters of
-// Prometheus read; "" is neither.
+// Serve serves HTTP on the listener until ctx is canceled. configFile is an optional Prometheus web
+// configuration file that enables TLS and basic authentication.
 func (s *Site) Serve(ctx context.Context, l net.Listener, configFile string) error {
 	server := &http.Server{Handler: s, ReadHeaderTimeout: 10 * time.Second}
 	stop := context.AfterFunc(ctx, func() { _ = server.Close() })

@@ -50,14 +50,15 @@ output as "vipctl status" and exits.`,
 	}
 }
 
-// insideDashboard is an environment variable that is set for the process that draws the screen.
+// dashboardChildEnv is the environment variable that marks the child process that draws the dashboard.
 const insideDashboard = "VIPCTL_DASHBOARD"
 
-// usualTerminal resets the modes that the live screen sets: two extended keyboard protocols, bracketed paste, the alternate
-// screen, the hidden cursor and colours.
+// terminalReset resets the terminal modes that the dashboard sets: two extended keyboard protocols, bracketed
+// paste, the alternate screen, the hidden cursor and colors.
 const usualTerminal = "\x1b[<u\x1b[>4m\x1b[?2004l\x1b[?1049l\x1b[?25h\x1b[m"
 
-// restoringTerminal runs this command in a child process, so that the terminal is restored even after a crash.
+// runInChildProcess runs this command again in a child process, so that the terminal can be restored even
+// after a crash.
 func restoringTerminal(ctx context.Context) error {
 	self, err := os.Executable()
 	if err != nil {
@@ -70,12 +71,12 @@ func restoringTerminal(ctx context.Context) error {
 	cmd := exec.CommandContext(ctx, self, os.Args[1:]...)
 	cmd.Args[0] = os.Args[0]
 	cmd.Env = append(os.Environ(), insideDashboard+"=1")
-	var said bytes.Buffer // the live screen would hide it
+	var said bytes.Buffer // buffered, because the dashboard would hide it
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, os.Stdout, &said
 	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
 	cmd.WaitDelay = 2 * time.Second
 	err = cmd.Run()
-	if after, unknown := term.GetState(int(os.Stdin.Fd())); unknown != nil || *after != *before { // the child did not restore it
+	if after, unknown := term.GetState(int(os.Stdin.Fd())); unknown != nil || *after != *before { // the child did not restore the terminal
 		_, _ = os.Stdout.WriteString(usualTerminal)
 		_ = term.Restore(int(os.Stdin.Fd()), before)
 	}
@@ -86,7 +87,7 @@ func restoringTerminal(ctx context.Context) error {
 	return err
 }
 
-// runDashboard shows the screen until a person quits.
+// runDashboard shows the dashboard until the user quits.
 func runDashboard(ctx context.Context, f *factory.Factory) error {
 	clusters, err := watched(f, 0, false)
 	if err != nil {
@@ -99,7 +100,7 @@ func runDashboard(ctx context.Context, f *factory.Factory) error {
 		running sync.WaitGroup
 		watches []*watch.Watch
 	)
-	// If a monitor keeps records on this machine, the screen begins with them.
+	// Start with the records of a monitor on this machine, if there are any.
 	if had, err := readRecord(f, (&monitorOptions{}).directory()); err == nil {
 		events, left = lastHour(had.Entries, had.Mark, time.Now())
 	}
@@ -129,22 +130,23 @@ func runDashboard(ctx context.Context, f *factory.Factory) error {
 	}, f.Streams.In, f.Streams.Out, f.Streams.Color)
 }
 
-// lastHour returns the events of the last hour, and the older ones that still hold: since when each VIP is watched, and what
-// has not ended. left are the outages that the new watches continue: see monitor.Unfinished. mark is when the monitor that
-// recorded them last showed that it was running.
+// loadRecentEvents returns the events of the last hour, plus the older events that are still relevant: the
+// latest Watching event of each VIP and all events that have not ended. It also returns the ongoing outages
+// that the new watches resume (see monitor.Unfinished). mark is the last time at which the recording monitor
+// was running.
 func lastHour(events []monitor.Event, mark, now time.Time) (recent, left []monitor.Event) {
 	isRunning := now.Sub(mark) <= 2*markEvery
 	if isRunning {
 		mark = now
 	}
 	left, closing := monitor.Unfinished(events, mark, now)
-	if isRunning { // it can still find out why a VIP was gone
+	if isRunning { // the running monitor may still determine the cause of an outage
 		closing = slices.DeleteFunc(closing, func(e monitor.Event) bool { return e.Type != monitor.Gap })
 	}
 	later := map[string]bool{}
 	for _, e := range slices.Backward(slices.Concat(events, closing)) {
 		about := cmp.Or(e.ID, e.Context+" "+e.VIP)
-		isOver := later[about] || e.Type != monitor.Watching && e.Seconds != nil
+		isOver := later[about] || (e.Type != monitor.Watching && e.Seconds != nil)
 		if later[about] = true; !isOver || now.Sub(e.At) <= time.Hour {
 			recent = append(recent, e)
 		}

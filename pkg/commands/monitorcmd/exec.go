@@ -18,17 +18,18 @@ import (
 )
 
 const (
-	mostWaiting = 1000             // events, for each listener
-	lastWords   = 15 * time.Second // to deliver the events that are left when the monitor ends
+	mostWaiting = 1000             // per subscriber
+	lastWords   = 15 * time.Second // for delivering the queued events when the monitor stops
 )
 
-// listener receives the events of a monitor, one at a time. If it hangs, the monitor goes on.
+// subscriber handles the monitor's events one at a time in its own goroutine, so that a blocked handler does
+// not block the monitor.
 type listener struct {
 	name    string
 	streams *cli.Streams
 	waiting chan report.MonitorEvent
 	done    chan struct{}
-	// giveUp makes handle return at once, nil if that is impossible.
+	// abort makes the handler return immediately. It is nil if the handler cannot be canceled.
 	giveUp context.CancelFunc
 }
 
@@ -51,7 +52,7 @@ func (l *listener) send(e report.MonitorEvent) {
 	}
 }
 
-// close waits until the remaining events are delivered, for at most lastWords.
+// close waits up to shutdownTimeout for the queued events to be delivered.
 func (l *listener) close() {
 	close(l.waiting)
 	select {
@@ -65,11 +66,11 @@ func (l *listener) close() {
 	}
 }
 
-// hookPauses are the times to wait after each failure of the --exec command; 0 gives up. The network can be down for as long
-// as the VIP is, and a failover takes a minute.
+// hookBackoffs are the delays after each failure of the --exec command, where 0 means giving up. The network
+// may be down for as long as the VIP is, and a failover can take a minute.
 var hookPauses = []time.Duration{5 * time.Second, 30 * time.Second, 2 * time.Minute, 0}
 
-// newHook returns the listener that runs the --exec command for each event, and again if it fails.
+// newHook returns a subscriber that runs the --exec command for each event and retries on failure.
 func newHook(command string, streams *cli.Streams) *listener {
 	ctx, cancel := context.WithCancel(context.Background())
 	l := newListener("--exec", streams, func(e report.MonitorEvent) {
@@ -90,7 +91,7 @@ func newHook(command string, streams *cli.Streams) *listener {
 	return l
 }
 
-// runHook runs a shell command with the event on its stdin, for at most the limit.
+// runHook runs a shell command with the event on its stdin. The command is killed after timeout.
 func runHook(ctx context.Context, command string, limit time.Duration, e report.MonitorEvent) error {
 	input, err := json.Marshal(e)
 	if err != nil {
@@ -106,10 +107,10 @@ func runHook(ctx context.Context, command string, limit time.Duration, e report.
 		return err
 	}
 	err = cmd.Wait()
-	if err == nil || errors.Is(err, exec.ErrWaitDelay) { // the command has ended; processes that it started can go on
+	if err == nil || errors.Is(err, exec.ErrWaitDelay) { // the command has exited, and its background processes may keep running
 		return nil
 	}
-	_ = child.End(cmd) // otherwise they would run beside the next try
+	_ = child.End(cmd) // kill leftover processes, which would otherwise overlap with the retry
 	if ctx.Err() != nil {
 		err = fmt.Errorf("timed out after %s", text.Setting(limit))
 	}

@@ -1,4 +1,4 @@
-// Package monitorcmd has the commands that keep watching VIPs: monitor and dashboard.
+// Package monitorcmd implements the commands that watch VIPs continuously: monitor and dashboard.
 package monitorcmd
 
 import (
@@ -32,24 +32,25 @@ import (
 	"github.com/vipctl/vipctl/pkg/talos"
 )
 
-// monitorOptions are the flags of monitor.
+// monitorOptions holds the flags of the monitor command.
 type monitorOptions struct {
 	State     string
 	Keep      string
 	Exec      string
 	LookEvery time.Duration
-	Listen    string // address and port of the page and the metrics, "" for none
-	WebConfig string // file with TLS and passwords for them
+	Listen    string // address for the status page and metrics, or "" to disable them
+	WebConfig string // Prometheus web configuration file for Listen
 	Notify    notifyOptions
-	// ClusterName replaces the name of the context in all that the monitor says; "" keeps that.
+	// ClusterName, if set, replaces the context name in all output.
 	ClusterName string
-	// clusters are the names of those that are watched; nil if that is not known yet.
+	// clusters holds the names of the monitored clusters. It is nil until they are known.
 	clusters []string
-	// FastFailover says to move a VIP away from a node that does not serve it.
+	// FastFailover enables moving a VIP away from a node that does not serve it.
 	FastFailover bool
 }
 
-// New returns the commands of this package. status prints the state of the clusters once.
+// New returns the dashboard and monitor commands. The dashboard calls status to print the cluster status once
+// when it cannot run interactively.
 func New(f *factory.Factory, status func(context.Context, *factory.Factory) error) []*cobra.Command {
 	return []*cobra.Command{
 		f.Printing(&report.StatusReport{}, f.OnClusters(newDashboardCommand(f, status))),
@@ -122,8 +123,9 @@ Credentials are reloaded when their file changes.`,
 // journalHeader is the first line of a monitor's journal.
 var journalHeader = journal.Header{APIVersion: report.APIVersion, Kind: "MonitorJournal"}
 
-// readRecord reads the journal in a directory. Its mark is when the last monitor was at work. The latest event counts as
-// well, because the mark can be lost, or be from before the machine's clock was set.
+// readJournal reads the journal in a directory. The returned mark is the last time at which a monitor was
+// running. A later event advances the mark, because the stored mark may be missing or may predate a clock
+// correction.
 func readRecord(f *factory.Factory, dir string) (journal.Contents[monitor.Event], error) {
 	had, err := journal.Read[monitor.Event](dir, journalHeader)
 	if had.Broken > 0 {
@@ -139,14 +141,16 @@ func readRecord(f *factory.Factory, dir string) (journal.Contents[monitor.Event]
 }
 
 const (
-	// heartbeat is how often to check that a node still responds. It reports changes at once.
+	// heartbeat is how often the connection to each node is checked. Nodes report address changes
+	// immediately.
 	heartbeat = 5 * time.Second
-	// markEvery is how often a monitor writes its mark. A mark that comes late shows a gap, in which it did not watch.
+	// markInterval is how often the monitor writes its liveness mark. A late mark reveals a gap in
+	// monitoring.
 	markEvery = 10 * time.Second
 	pruneEach = 24 * time.Hour
 )
 
-// directory is where the journal is. For a service, systemd sets STATE_DIRECTORY.
+// stateDir returns the journal directory. systemd sets STATE_DIRECTORY for a service.
 func (o *monitorOptions) directory() string {
 	if named := cmp.Or(o.State, os.Getenv("STATE_DIRECTORY")); named != "" {
 		return named
@@ -154,7 +158,7 @@ func (o *monitorOptions) directory() string {
 	return filepath.Join(xdg.StateHome, "vipctl", "monitor")
 }
 
-// runMonitor watches the VIPs of each cluster until ctx ends.
+// runMonitor watches the VIPs of each cluster until ctx is canceled.
 func runMonitor(ctx context.Context, f *factory.Factory, opts *monitorOptions) error {
 	format, err := f.Format(report.MonitorEvent{})
 	if err != nil {
@@ -204,7 +208,7 @@ func runMonitor(ctx context.Context, f *factory.Factory, opts *monitorOptions) e
 	return cmp.Or(rec.close(), err)
 }
 
-// listen opens the port before the watch begins, so that mistakes show at once.
+// listen opens the port before monitoring starts, so that configuration errors are reported immediately.
 func listen(opts *monitorOptions) (net.Listener, error) {
 	if err := web.Check(opts.WebConfig); err != nil {
 		return nil, cli.WithHint(&cli.UsageError{Err: fmt.Errorf("--web.config.file: %w", err)}, "specify a file in the Prometheus web configuration format")
@@ -216,7 +220,7 @@ func listen(opts *monitorOptions) (net.Listener, error) {
 	return l, nil
 }
 
-// watched returns the clusters that the flags select.
+// selectClusters returns a watch configuration for each cluster that the flags select.
 func watched(f *factory.Factory, lookEvery time.Duration, fastFailover bool) ([]watch.Cluster, error) {
 	var names []string
 	open := func(string) *factory.Factory { return f }
@@ -227,13 +231,13 @@ func watched(f *factory.Factory, lookEvery time.Duration, fastFailover bool) ([]
 		}
 	} else {
 		cfg, err := f.Talosconfig()
-		if err != nil { // show mistakes at once
+		if err != nil { // report configuration errors immediately
 			return nil, err
 		}
 		names = []string{cfg.Context}
-		f.Flags.Contexts = names // even if the file gets another current context
+		f.Flags.Contexts = names // pin the context, in case the file's current context changes
 	}
-	if lookEvery == 0 { // a look takes about 15 ms of processor time
+	if lookEvery == 0 { // a poll takes about 15ms of CPU time
 		lookEvery = max(time.Minute, time.Duration(len(names))*500*time.Millisecond)
 	}
 	atOnce := make(chan struct{}, factory.MaxParallel)
@@ -249,7 +253,7 @@ func watched(f *factory.Factory, lookEvery time.Duration, fastFailover bool) ([]
 		}
 		clusters = append(clusters, watch.Cluster{
 			Context: name, PollInterval: lookEvery, SuspectedOutages: &doubts, FastFailover: fastFailover,
-			RequestEvery: min(10*time.Second, time.Duration(len(names))*30*time.Millisecond), // a request takes about 0.7 ms of processor time
+			RequestEvery: min(10*time.Second, time.Duration(len(names))*30*time.Millisecond), // a request takes about 0.7ms of CPU time
 			Poll: func(ctx context.Context, facts talos.Facts) (watch.Observation, error) {
 				atOnce <- struct{}{}
 				defer func() { <-atOnce }()
@@ -261,7 +265,8 @@ func watched(f *factory.Factory, lookEvery time.Duration, fastFailover bool) ([]
 	return clusters, nil
 }
 
-// mayRevoke returns an error if the talosconfig does not allow revoking a lease in etcd, as --fast-failover does.
+// checkFastFailoverAccess returns an error if the talosconfig does not allow revoking etcd leases, which
+// --fast-failover requires.
 func mayRevoke(f *factory.Factory) error {
 	cfg, err := f.Talosconfig()
 	if err != nil {
@@ -277,7 +282,7 @@ func mayRevoke(f *factory.Factory) error {
 	return nil
 }
 
-// lookForWatch looks at a cluster once, and says of it what doctor and can-i do.
+// pollCluster collects the state of a cluster and evaluates it as doctor and can-i do.
 func lookForWatch(ctx context.Context, f *factory.Factory, facts talos.Facts) (watch.Observation, error) {
 	o, err := f.Observer(observer.CollectOptions{Facts: facts, QueueIfAdmin: true})
 	if err != nil {
@@ -296,10 +301,11 @@ func lookForWatch(ctx context.Context, f *factory.Factory, facts talos.Facts) (w
 	}, err
 }
 
-// glanceWithin is how long nodes can take to answer a glance.
+// discoveryTimeout is how long a node may take to respond during discovery.
 const glanceWithin = 500 * time.Millisecond
 
-// glanceForWatch finds the nodes and the VIPs. The nodes that answer name those that do not.
+// discoverCluster quickly finds the nodes and the VIPs. Unreachable nodes are discovered through the
+// reachable nodes.
 func glanceForWatch(ctx context.Context, f *factory.Factory) (watch.Observation, error) {
 	o, err := f.Observer(observer.CollectOptions{Facts: talos.Elections, NodesOnly: true})
 	if err != nil {
@@ -308,15 +314,15 @@ func glanceForWatch(ctx context.Context, f *factory.Factory) (watch.Observation,
 	quick := *o.Talosconfig
 	quick.Timeout = min(quick.Timeout, glanceWithin)
 	o.Talosconfig = &quick
-	ctx, cancel := context.WithTimeout(ctx, 2*glanceWithin) // if no node answers, it looks for the reason
+	ctx, cancel := context.WithTimeout(ctx, 2*glanceWithin) // limits the diagnosis that runs if no node responds
 	defer cancel()
 	assessment, err := o.Collect(ctx)
 	config, _ := o.Kube.ProbeTLS()
 	return watch.Observation{TLS: config, Assessment: assessment, Nodes: o.Talos, Credentials: quick.Fingerprint(), Expires: quick.Expires()}, err
 }
 
-// renewedContexts is contexts for a process that runs for years: it reads the talosconfig again when that has changed. If
-// that fails, the file may be half written, and the old contents still hold.
+// reloadingContexts is like Factory.Contexts, but reloads the talosconfig whenever the file changes. If a
+// reload fails, for example because the file is partially written, the previous contents stay in use.
 func renewedContexts(f *factory.Factory) (names []string, open func(name string) *factory.Factory, err error) {
 	names, of, err := f.Contexts()
 	if err != nil {
@@ -326,7 +332,7 @@ func renewedContexts(f *factory.Factory) (names []string, open func(name string)
 	if err != nil {
 		return nil, nil, err
 	}
-	var mu sync.Mutex // guards of and read
+	var mu sync.Mutex // guards factoryFor and loadedAt
 	read := writtenAt(file.Path)
 	return names, func(name string) *factory.Factory {
 		mu.Lock()
@@ -340,7 +346,7 @@ func renewedContexts(f *factory.Factory) (names []string, open func(name string)
 	}, nil
 }
 
-// writtenAt returns when a file was last written, zero if there is none.
+// modTime returns the modification time of a file, or the zero time if that is unavailable.
 func writtenAt(path string) time.Time {
 	info, err := os.Stat(path)
 	if err != nil {

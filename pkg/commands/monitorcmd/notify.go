@@ -16,7 +16,7 @@ import (
 	"github.com/vipctl/vipctl/internal/util/userfile"
 )
 
-// notifyOptions are the flags about notifications. The URLs contain secrets, so errors do not quote them.
+// notifyOptions holds the notification flags. The URLs contain secrets, so errors do not quote them.
 type notifyOptions struct {
 	URLs      []string
 	File      string
@@ -25,7 +25,7 @@ type notifyOptions struct {
 	Heartbeat string
 
 	services  []*notify.Service
-	heartbeat *notify.Heartbeat // nil if none is wanted
+	heartbeat *notify.Heartbeat // nil if heartbeats are disabled
 }
 
 func (o *notifyOptions) register(fs *pflag.FlagSet) {
@@ -36,7 +36,7 @@ func (o *notifyOptions) register(fs *pflag.FlagSet) {
 	fs.StringVar(&o.Heartbeat, "heartbeat", "", "heartbeat URL to request every 30s as long as the monitor can query all clusters (default $VIPCTL_HEARTBEAT)")
 }
 
-// complete parses all URLs, so that mistakes show before the monitor starts.
+// complete parses all URLs, so that errors are reported before the monitor starts.
 func (o *notifyOptions) complete(fs *pflag.FlagSet) error {
 	if err := factory.RefuseEmpty(fs, "notify", "notify-file", "heartbeat"); err != nil {
 		return err
@@ -75,7 +75,7 @@ func (o *notifyOptions) complete(fs *pflag.FlagSet) error {
 	return usage(from, err)
 }
 
-// addAll adds the URLs in a text, which white space separates. Lines that begin with # are comments.
+// addURLs adds the whitespace-separated URLs in a text. Lines that begin with # are comments.
 func (o *notifyOptions) addAll(from, urls string) error {
 	n := 0
 	for line := range strings.Lines(urls) {
@@ -98,7 +98,8 @@ func (o *notifyOptions) add(from, raw string) error {
 	return usage(from, err)
 }
 
-// usage makes err a usage error about the value of a flag or a variable. nil stays nil.
+// asUsageError wraps err as a usage error for the named flag or environment variable. It returns nil if err
+// is nil.
 func usage(from string, err error) error {
 	if err == nil {
 		return nil
@@ -106,7 +107,7 @@ func usage(from string, err error) error {
 	return &cli.UsageError{Err: fmt.Errorf("%s: %w", from, err)}
 }
 
-// testServices sends a message to each service and prints the answers.
+// sendTestNotifications sends a test message to each service and prints the results.
 func testServices(ctx context.Context, f *factory.Factory, opts *monitorOptions) error {
 	services, cluster := opts.Notify.services, opts.ClusterName
 	if len(services) == 0 {
@@ -116,13 +117,13 @@ func testServices(ctx context.Context, f *factory.Factory, opts *monitorOptions)
 		return cli.WithHint(cli.Usagef("--notify-test does not support --output"), "omit --output. Exit code 0 means that all notifications were delivered")
 	}
 	if cluster == "" && !f.Flags.SeveralContexts() {
-		if cfg, err := f.Talosconfig(); err == nil { // the services can be tested without one
+		if cfg, err := f.Talosconfig(); err == nil { // a talosconfig is optional for this test
 			cluster = cfg.Context
 		}
 	}
 	refused := 0
 	for _, s := range services {
-		within, cancel := context.WithTimeout(ctx, 70*time.Second) // longer than Send takes, except with a mail server
+		within, cancel := context.WithTimeout(ctx, 70*time.Second) // exceeds the timeout of Send, except for email
 		err := s.Send(within, notify.Named(cluster, "This is a test notification from vipctl monitor."))
 		cancel()
 		if ctx.Err() != nil {

@@ -23,10 +23,10 @@ import (
 	"github.com/vipctl/vipctl/pkg/report"
 )
 
-// watchAll watches the clusters, and serves the web page if there is a listener, until ctx ends or the reader of stdout has
-// gone.
+// watchAll watches the clusters until ctx is canceled or stdout is closed by its reader. If listener is not
+// nil, watchAll also serves the status page and metrics.
 func watchAll(ctx context.Context, clusters []watch.Cluster, rec *recorder, listener net.Listener, opts *monitorOptions) error {
-	if len(clusters) < 10 { // there is little to collect, and this saves a tenth of the memory
+	if len(clusters) < 10 { // with so little garbage, more frequent collection is cheap and saves 10% of memory
 		debug.SetGCPercent(20)
 	}
 	reading, stop := factory.WhileRead(ctx, rec.streams)
@@ -77,34 +77,35 @@ func watchAll(ctx context.Context, clusters []watch.Cluster, rec *recorder, list
 	running.Wait()
 	switch err := context.Cause(watching); {
 	case ctx.Err() != nil:
-		return cli.Exit(cli.ExitInterrupted) // the usual way to end it
-	case errors.Is(err, context.Canceled): // the reader of stdout has gone
+		return cli.Exit(cli.ExitInterrupted) // the normal way to stop the monitor
+	case errors.Is(err, context.Canceled): // the reader closed stdout
 		return nil
 	default:
 		return err
 	}
 }
 
-// recorder keeps events on disk, and publishes them: to the screen, to the --exec command and to notification services.
+// recorder stores events in the journal and publishes them to stdout, the --exec command and the notification
+// services.
 type recorder struct {
 	streams  *cli.Streams
-	contexts bool // several are watched
-	// keepFor is how long events are kept.
+	contexts bool // whether each printed event includes the cluster name
+	// retention is how long events are kept.
 	keepFor time.Duration
-	// listeners get each event: the screen, and the command of --exec.
+	// subscribers receive each published event. They are stdout and the --exec command.
 	listeners []*listener
 	notifier  *notify.Notifier // nil if there are no services
-	// left are the outages that were still going on when the last monitor ended, by context.
+	// ongoing holds the outages that were in progress when the previous monitor stopped, by context.
 	left map[string][]monitor.Event
 
-	mu      sync.Mutex // guards what follows
+	mu      sync.Mutex // guards the fields below
 	journal *journal.Journal[monitor.Event]
 	failed  bool            // the last write failed
-	kept    []monitor.Event // all that the journal has
+	kept    []monitor.Event // a copy of all events in the journal
 	ranAt   time.Time       // when the monitor was last known to be running
 }
 
-// openRecorder continues the journal of the last monitor.
+// openRecorder opens the journal and closes the events that the previous monitor left open.
 func openRecorder(f *factory.Factory, opts *monitorOptions, format string, keep time.Duration) (*recorder, error) {
 	dir := opts.directory()
 	had, err := readRecord(f, dir)
@@ -134,7 +135,7 @@ func openRecorder(f *factory.Factory, opts *monitorOptions, format string, keep 
 	for _, e := range left {
 		if isWatched(e) {
 			r.left[e.Context] = append(r.left[e.Context], e)
-		} else { // nobody finds out more about it
+		} else { // the cluster is no longer monitored, so the provisional event is final
 			e.At = time.Now().Round(time.Millisecond)
 			closing = append(closing, e)
 		}
@@ -150,26 +151,26 @@ func openRecorder(f *factory.Factory, opts *monitorOptions, format string, keep 
 	return r, nil
 }
 
-// keep writes an event to disk. If that fails, it is written later. The notifier learns that a VIP is back, but sends
-// nothing yet.
+// store writes an event to the journal. A failed write is retried later. An unexplained outage is also passed
+// to the notifier, which cancels the delayed "down" message but sends nothing yet.
 func (r *recorder) keep(e monitor.Event) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.noteTime()
 	r.add(e)
-	if r.notifier != nil && e.IsUnexplained() { // it is published once its cause is known
+	if r.notifier != nil && e.IsUnexplained() { // the event is published once its cause is known
 		r.notifier.Notify(e)
 	}
 }
 
-// add is keep with mu held.
+// storeLocked appends an event to the journal. The caller must hold mu.
 func (r *recorder) add(e monitor.Event) {
 	r.kept = append(r.kept, e)
 	r.complain(r.journal.Add(e))
 }
 
-// revoked returns the outages that fast failover ended in the last few minutes because a node was silent. The node can come
-// back at any time.
+// recentRevocations returns the outages of the last 10 minutes that fast failover ended because the owner was
+// unreachable. Such an owner may reconnect at any time.
 func (r *recorder) revoked(context string) (recent []monitor.Event) {
 	last := map[string]monitor.Event{} // by ID: only a later event has the cause
 	for _, e := range r.events() {
@@ -185,14 +186,14 @@ func (r *recorder) revoked(context string) (recent []monitor.Event) {
 	return recent
 }
 
-// events returns all events that are kept.
+// events returns all stored events.
 func (r *recorder) events() []monitor.Event {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return slices.Clip(r.kept)
 }
 
-// complain warns if records cannot be written to disk, and says so once they can be again.
+// reportWriteResult prints a warning when journal writes start to fail, and a notice when they succeed again.
 func (r *recorder) complain(err error) {
 	switch {
 	case err != nil && !r.failed:
@@ -220,8 +221,8 @@ func (r *recorder) mark() {
 	r.complain(r.journal.Mark(time.Now()))
 }
 
-// prune deletes events older than keepFor. Only watched time counts, so that a clock which jumps ahead does not delete
-// anything. The events that say which VIPs were watched are always kept.
+// prune deletes the events that are older than the retention period. Only monitored time counts, so a clock
+// that jumps ahead does not cause deletions. Watching events are always kept.
 func (r *recorder) prune(now time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -240,7 +241,8 @@ func (r *recorder) prune(now time.Time) {
 	r.complain(r.journal.Prune(func(e monitor.Event) bool { return !old[keyOf(e)] }))
 }
 
-// markUntil writes the monitor's mark until ctx ends, and prunes the journal once a day.
+// runMaintenance periodically writes the liveness mark and prunes the journal once a day, until ctx is
+// canceled.
 func (r *recorder) markUntil(ctx context.Context) {
 	for pruned := time.Now(); pause.For(ctx, markEvery) == nil; {
 		r.mark()
@@ -252,17 +254,19 @@ func (r *recorder) markUntil(ctx context.Context) {
 	r.mark()
 }
 
-// noteTime records a gap if the monitor has not run since the last call, so that the gap comes before all that the monitor
-// sees when the machine wakes up. mu is held.
+// detectGap records a gap if the monitor has been suspended since the last call. The gap must precede all
+// events that the monitor records after the machine wakes up. The caller must hold mu.
 func (r *recorder) noteTime() {
 	last, now := r.ranAt, time.Now()
 	r.ranAt = now
 	r.noteJump(last.Round(0), now.Round(0), now.Sub(last))
 }
 
-// noteJump records a jump of the time of day between two times. elapsed is how much time has passed, without the time that
-// the machine slept. If the time of day is far ahead of that, or the second call came late, the monitor missed that time: a
-// gap. If it is far behind, the clock was set back, and a gap of no length marks where the new time begins. mu is held.
+// recordClockJump records a gap if the wall clock jumped between last and now. elapsed is the monotonic time
+// between them, which excludes sleep. The caller must hold mu.
+//
+// A jump forward, or a late call, means that the monitor missed the period. A jump back is recorded as a
+// zero-length gap that marks where the new time begins.
 func (r *recorder) noteJump(last, now time.Time, elapsed time.Duration) {
 	e := monitor.Event{Type: monitor.Gap, At: now, StartedAt: &last, Seconds: new(now.Sub(last).Seconds()), Reason: "this host was suspended or stalled, or its clock changed"}
 	switch {
