@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// TestPackages counts the packages by others in this program. docs/security.md has the number, for those who have to approve it.
+// TestPackages counts the third-party packages in this program. docs/security.md has the number, for those who have to approve it.
 func TestPackages(t *testing.T) {
 	list := exec.CommandContext(t.Context(), "go", "list", "-deps", "-tags", "grpcnotrace", "-f", "{{with .Module}}{{.Path}}{{end}}", ".")
 	list.Env, list.Stderr = append(os.Environ(), "GOOS=linux"), os.Stderr
@@ -30,7 +30,7 @@ func TestPackages(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := fmt.Sprintf("%d packages by others, %d of them gRPC and Protocol Buffers", all, forAPI)
+	want := fmt.Sprintf("%d third-party packages, %d of which belong to gRPC and Protocol Buffers", all, forAPI)
 	if !strings.Contains(strings.Join(strings.Fields(string(page)), " "), want) {
 		t.Errorf("docs/security.md must say: %s", want)
 	}

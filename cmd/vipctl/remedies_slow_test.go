@@ -157,13 +157,13 @@ func TestRemedies(t *testing.T) {
 
 const faultsHead = `# Faults
 
-What ` + "`vipctl doctor`" + ` reports first for each fault that the lab can make (` + "`vipctl lab fault list`" + `). OWNER has the
-VIP; NODE neither has it nor leads etcd. The check says what to do.
+This table shows the first problem that ` + "`vipctl doctor`" + ` reports for each lab fault (see ` + "`vipctl lab fault list`" + `). OWNER is the
+VIP owner. NODE is a node that is neither the VIP owner nor the etcd leader. Follow the link to a check for its fix.
 
-` + "`go test -tags slow -timeout 1h -run TestRemedies ./cmd/vipctl -update`" + ` makes every fault, follows the printed
-commands if they can repair it, and writes this table.
+` + "`go test -tags slow -timeout 1h -run TestRemedies ./cmd/vipctl -update`" + ` generates the table. The test injects each fault and,
+where possible, repairs it with the commands that vipctl suggests.
 
-| fault | the first problem |
+| Fault | First problem |
 |---|---|
 `
 

@@ -35,7 +35,7 @@ type mishap struct {
 	late bool
 }
 
-// group is the row of docs/safety.md that counts it.
+// group is the row of pkg/lab/README.md that counts it.
 func (m mishap) group() string {
 	if strings.HasPrefix(m.what, "a signal ") {
 		return m.what
@@ -123,7 +123,7 @@ var everyday = []mishap{
 
 // TestWholeWhateverHappens ends, stops and hinders vipctl and the process that stands by in the
 // middle of drills. The node must have power and the cluster be whole within a minute after
-// that; only where both were ended may it take vipctl recover. docs/safety.md has the table, of
+// that; only where both were ended may it take vipctl recover. pkg/lab/README.md has the table, of
 // many more drills than are done without -update.
 func TestWholeWhateverHappens(t *testing.T) {
 	seed := uint64(time.Now().UnixNano())
@@ -169,7 +169,7 @@ func TestWholeWhateverHappens(t *testing.T) {
 			delete(rows, m.group())
 		}
 	}
-	writeTable(t, "../../docs/safety.md", "recovered within |\n|---|---|---|\n", table.String())
+	writeTable(t, "../../pkg/lab/README.md", "recovered within |\n|---|---|---|\n", table.String())
 }
 
 // survives does a drill to which the mishap happens, and returns how long after that all was

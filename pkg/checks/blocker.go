@@ -22,7 +22,7 @@ type Blocker struct {
 	permanent bool   // the cluster is too small, so waiting does not help
 }
 
-// Blocker IDs. The doctor checks that a drill requires are blocker IDs too. docs/safety.md lists all of them.
+// Blocker IDs. The doctor checks that a drill requires are blocker IDs too. docs/drills.md lists all of them.
 const (
 	BlockerQuorum    = safety.BlockerQuorum    // etcd could lose quorum
 	BlockerOwner     = safety.BlockerOwner     // the VIP has no undisputed owner, or the owner cannot release the VIP

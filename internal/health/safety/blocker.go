@@ -21,7 +21,7 @@ type Blocker struct {
 	Permanent bool
 }
 
-// Blocker IDs, each with the rules that report it. docs/safety.md describes them for users.
+// Blocker IDs, each with the rules that report it. docs/drills.md describes them for users.
 //
 // Any other ID is the ID of a doctor check or the name of an action:
 //

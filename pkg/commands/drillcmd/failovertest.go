@@ -63,7 +63,7 @@ Ctrl-C exits immediately.
 
 The shutdown and hard modes require a power controller for the node in the
 config file. If vipctl crashes, a background process powers the node back on.
-See docs/safety.md for the other safeguards.`,
+See docs/drills.md for the other safeguards.`,
 		Example: `  # Try it in a local lab, without a cluster
   vipctl lab run --lease-ttl 5s -- vipctl failover-test -m graceful,hard --yes
 
