@@ -12,8 +12,8 @@ type APIServers struct {
 	cluster *Nodes
 }
 
-// IsServingStatus reports whether a /readyz status is one that a working kube-apiserver returns: 200, or 401 or 403 to a client
-// without credentials. Only 200 proves readiness: see IsServerReady.
+// IsServingStatus reports whether a /readyz status is one that a working kube-apiserver returns: 200, or 401
+// or 403 to a client without credentials. Only 200 proves readiness (see IsServerReady).
 func IsServingStatus(status int) bool { return slices.Contains([]int{200, 401, 403}, status) }
 
 // IsServerReady reports whether a kube-apiserver confirmed its readiness. With anonymous authentication disabled, a
@@ -35,8 +35,8 @@ func IsLocalEtcdFailing(n *cluster.Node) bool {
 	return IsEtcdStopped(n) || IsRequestFailure(n.Members)
 }
 
-// IsPortBlocked reports whether connections to a kube-apiserver time out while the node's Talos API responds. A firewall or
-// VPN then blocks the port, and the kube-apiserver's state is unknown.
+// IsPortBlocked reports whether connections to a kube-apiserver time out while the node's Talos API responds.
+// A firewall or VPN then blocks the port, and the kube-apiserver's state is unknown.
 func IsPortBlocked(server cluster.Fact[cluster.APIServer], talosResponds bool) bool {
 	return talosResponds && KubeAPILayer(server) == NoResponse
 }
@@ -52,9 +52,12 @@ func (a *APIServers) IsFiltered(n *cluster.Node) bool {
 // the pod (kubernetes/kubernetes#138391).
 func (a *APIServers) LacksPod(n *cluster.Node) bool {
 	kubelet, phase := Service(n, "kubelet"), n.StaticPod.Value.Phase
-	isAbsent := n.StaticPod.Reason == cluster.Absent && !a.cluster.IsKubeletRestarting(n) && a.cluster.Count(IsPodUnreported) < len(a.cluster.nodes)
-	waits := kubelet.State == "Running" && !IsUnhealthy(kubelet) && !a.cluster.Boots.IsStarting(n) && KubeAPILayer(n.APIServer) == HostReached
-	return phase == "Failed" || waits && (isAbsent || phase == "Pending")
+	isAbsent := n.StaticPod.Reason == cluster.Absent &&
+		!a.cluster.IsKubeletRestarting(n) &&
+		a.cluster.Count(IsPodUnreported) < len(a.cluster.nodes)
+	isKubeletUp := kubelet.State == "Running" && !IsUnhealthy(kubelet)
+	isOverdue := isKubeletUp && !a.cluster.Boots.IsStarting(n) && KubeAPILayer(n.APIServer) == HostReached
+	return phase == "Failed" || (isOverdue && (isAbsent || phase == "Pending"))
 }
 
 // IsPodUnreported reports whether Talos reports no kube-apiserver pod on a node that is Ready in Kubernetes. If that is
@@ -63,26 +66,29 @@ func IsPodUnreported(n *cluster.Node) bool {
 	return n.StaticPod.Reason == cluster.Absent && n.KubernetesReady.Value
 }
 
-// CrashLoopRestarts is the lowest number that an upgrade or a change of the configuration does not cause.
+// CrashLoopRestarts is the restart count that indicates a crash loop. An upgrade or a configuration change
+// causes fewer restarts.
 const CrashLoopRestarts = 3
 
-// AppearsDown reports whether neither Talos nor the port of the kube-apiserver shows that the machine is up.
+// AppearsDown reports whether the Talos API is unreachable and the kube-apiserver port shows no sign that the
+// machine is up.
 func AppearsDown(n *cluster.Node) bool {
 	reached := KubeAPILayer(n.APIServer)
 	return IsUnreachable(n) && reached != HostReached && reached < CertificateReceived
 }
 
 // LastRestart returns the time since the node's kube-apiserver started, and whether it is crash-looping.
-func (a *APIServers) LastRestart(n *cluster.Node) (ago time.Duration, again bool) {
+func (a *APIServers) LastRestart(n *cluster.Node) (ago time.Duration, isCrashLooping bool) {
 	pod := n.StaticPod.Value
-	isByItself := pod.StartedAt.After(Service(n, "kubelet").Since.Add(podReportDelay)) // a new kubelet starts it, too
-	hadRunLong := pod.Ended.At.Sub(pod.Ended.StartedAt) >= time.Minute                 // each boot counts as a restart
+	// A kubelet restart and a reboot also restart the pod, but are not crashes.
+	isAfterKubeletStart := pod.StartedAt.After(Service(n, "kubelet").Since.Add(podReportDelay))
+	hadRunLong := pod.Ended.At.Sub(pod.Ended.StartedAt) >= time.Minute
 	ago = a.cluster.Clocks.Since(n, pod.StartedAt)
-	return ago, pod.Restarts >= CrashLoopRestarts && isByItself && !hadRunLong && ago < time.Minute
+	return ago, pod.Restarts >= CrashLoopRestarts && isAfterKubeletStart && !hadRunLong && ago < time.Minute
 }
 
 // IsServerUnready reports whether the kubelet reports the kube-apiserver pod as not ready.
 func IsServerUnready(n *cluster.Node) bool {
-	pod, told := n.StaticPod.Get()
-	return told && !pod.Ready
+	pod, known := n.StaticPod.Get()
+	return known && !pod.Ready
 }

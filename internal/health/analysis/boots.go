@@ -13,7 +13,8 @@ type Boots struct {
 	cluster *Nodes
 }
 
-// bootLimit is how long after a boot all services must run, or Talos reboots (BootTimeout in v1.14.1 pkg/machinery/constants).
+// bootLimit is the time after a boot within which all services must be running, or Talos reboots the node
+// (BootTimeout in v1.14.1 pkg/machinery/constants).
 const bootLimit = 70 * time.Minute
 
 // BlockingServices describes the services other than etcd and the kubelet that keep a node from finishing its boot, and
@@ -29,27 +30,27 @@ func (b *Boots) BlockingServices(n *cluster.Node) (which string, left time.Durat
 	return which, left
 }
 
-// StoppingSince returns the time at which a node began to stop its services, and a message suffix that names the service
-// which is not stopping. Both are zero if the node is not stopping. The kubelet stops first.
+// StoppingSince returns the time at which a node began to stop its services, and the ID of a service that is
+// still stopping. Both are zero if the node is not stopping. The kubelet stops first.
 func StoppingSince(n *cluster.Node) (since time.Time, stuckService string) {
 	for _, s := range n.Services.Value {
-		stops := s.State == "Stopping"
-		isOnItsWay := stops || s.ID == "kubelet" && s.State == "Finished"
-		if !isOnItsWay || s.Since.IsZero() {
+		isStopping := s.State == "Stopping"
+		isPartOfShutdown := isStopping || (s.ID == "kubelet" && s.State == "Finished")
+		if !isPartOfShutdown || s.Since.IsZero() {
 			continue
 		}
 		if since.IsZero() || s.Since.Before(since) {
 			since = s.Since
 		}
-		if stops {
+		if isStopping {
 			stuckService = s.ID
 		}
 	}
 	return since, stuckService
 }
 
-// justBootedLimit is how long a node should have been up before another one goes down, in case it is about to fail
-// again.
+// justBootedLimit is the uptime that a node should have before another node goes down. A node that has just
+// booted may be about to fail again.
 const justBootedLimit = time.Minute
 
 // RecentlyBooted returns the nodes, other than the given node, that booted within the last minute. It returns nil if

@@ -14,11 +14,12 @@ type Clocks struct {
 	cluster *Nodes
 }
 
-// MaxTokenClockSkew is how far, in seconds, the clocks of two kube-apiservers can lie apart: beyond that, one takes a token that the
-// other issued as not yet valid (DefaultLeeway, go-jose v2.6.3 jwt/validation.go).
+// MaxTokenClockSkew is the largest tolerable difference between the clocks of two kube-apiservers, in
+// seconds. With a larger difference, one server rejects the other's tokens as not yet valid (DefaultLeeway,
+// go-jose v2.6.3 jwt/validation.go).
 const MaxTokenClockSkew = 60.0
 
-// NodeClock is the clock of a node beside ours.
+// NodeClock is the offset of a node's clock from this machine's clock.
 type NodeClock struct {
 	Node string
 	cluster.Clock

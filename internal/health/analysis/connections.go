@@ -6,7 +6,7 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// pair is two members in one snapshot.
+// pair is a pair of etcd members in one snapshot.
 type pair struct {
 	*cluster.Snapshot
 	a, b *Member
@@ -25,15 +25,15 @@ func (p pair) bothRespond() bool {
 	return from != nil && to != nil && !IsUnreachable(from) && !IsUnreachable(to)
 }
 
-// manyAttempts are more new connections than two members that reach each other open at once: on a busy machine two wait
-// for an answer. Between two members that are cut off from each other, Talos shows 10 and more.
+// manyAttempts is the number of pending connections that indicates a partition. Connected members on a busy
+// machine have two at a time. Between partitioned members, Talos shows 10 or more.
 const manyAttempts = 5
 
 // appearsPartitioned reports whether this snapshot alone shows that the members cannot reach each other. Either new
 // connections are not established, or large packets such as certificates are lost, so that connections close early and
 // the close is not acknowledged.
 func (p pair) appearsPartitioned() bool {
-	return len(p.between(isOpening)) >= manyAttempts || len(p.between(isCloseStalled)) >= manyAttempts || p.isDisconnected()
+	return len(p.connections(isOpening)) >= manyAttempts || len(p.connections(isCloseStalled)) >= manyAttempts || p.isDisconnected()
 }
 
 // isDisconnected reports whether two healthy members have no connection, or each has a wrong address for the other.
@@ -43,20 +43,21 @@ func (p pair) isDisconnected() bool {
 		return true
 	}
 	wereQueried := from.Peers.Known() && to.Peers.Known()
-	return wereQueried && p.a.IsHealthy() && p.b.IsHealthy() && len(p.between(isAlive)) == 0
+	return wereQueried && p.a.IsHealthy() && p.b.IsHealthy() && len(p.connections(isAlive)) == 0
 }
 
-// manyRetransmits take the kernel more than a second; between members that reach each other, there is only an occasional one.
-// After lateRetransmits it has tried for ten seconds, so the connection may be left from before a network recovered.
+// The kernel needs more than a second for manyRetransmits, while connected members retransmit only
+// occasionally. After lateRetransmits the kernel has retried for ten seconds, so the connection may be left
+// over from a past network outage.
 const (
 	manyRetransmits = 3
 	lateRetransmits = 5
 )
 
-// What the kernel says of a connection. One whose data the other side does not confirm stays ESTABLISHED for a quarter of
-// an hour.
+// These predicates classify a connection by its TCP state. A connection with unacknowledged data stays
+// ESTABLISHED for 15 minutes.
 func isOpening(c cluster.Connection) bool { return c.State == "SYN_SENT" }
-func isEnding(c cluster.Connection) bool  { return c.State == "FIN_WAIT1" }
+func isClosing(c cluster.Connection) bool { return c.State == "FIN_WAIT1" }
 func isAlive(c cluster.Connection) bool   { return c.State == "ESTABLISHED" && !isStalled(c) }
 func isStalled(c cluster.Connection) bool {
 	return c.State == "ESTABLISHED" && c.Timer == "ON" && c.Retransmits >= manyRetransmits
@@ -71,7 +72,7 @@ func isIdle(c cluster.Connection) bool { return isAlive(c) && c.Timer == "KEEPAL
 
 // isCloseStalled reports whether the close of a connection is being retransmitted, and began recently.
 func isCloseStalled(c cluster.Connection) bool {
-	return isEnding(c) && c.Timer == "ON" && c.Retransmits >= manyRetransmits && c.Retransmits <= lateRetransmits
+	return isClosing(c) && c.Timer == "ON" && c.Retransmits >= manyRetransmits && c.Retransmits <= lateRetransmits
 }
 
 // hasStalled reports whether data is unacknowledged on a connection that both nodes have. A node that has rebooted no
@@ -79,14 +80,14 @@ func isCloseStalled(c cluster.Connection) bool {
 // because it is left over from a paused node or a past network outage.
 func (p pair) hasStalled() bool {
 	from, to := p.nodes()
-	open := slices.Concat(p.between(isAlive), p.between(isStalled))
+	open := slices.Concat(p.connections(isAlive), p.connections(isStalled))
 	isNew := func(c cluster.Connection) bool { return isStalled(c) && c.Retransmits <= lateRetransmits }
 	theirs, stalls := connectionsOf(to, from, isIdle), isStalled
-	isQuiet := func(c cluster.Connection) bool { return slices.Contains(theirs, otherEnd(c)) } // neither waits for the other
+	isQuiet := func(c cluster.Connection) bool { return slices.Contains(theirs, otherEnd(c)) } // both ends are idle
 	if slices.ContainsFunc(connectionsOf(from, to, isIdle), isQuiet) {
 		stalls = isNew
 	}
-	return slices.ContainsFunc(p.between(stalls), func(c cluster.Connection) bool {
+	return slices.ContainsFunc(p.connections(stalls), func(c cluster.Connection) bool {
 		isKnown := slices.ContainsFunc(open, func(other cluster.Connection) bool { return other.Local == c.Remote && other.Remote == c.Local })
 		return isKnown || !from.Peers.Known() || !to.Peers.Known()
 	})
@@ -96,9 +97,9 @@ func (p pair) hasStalled() bool {
 // Callers count a close only while new connections fail, because a close can linger for two minutes after the network
 // has recovered. A node that has rebooted no longer has the connection.
 func (p pair) hasWaitedSince(before pair) bool {
-	attempts, ends, open := before.between(isOpening), before.between(isEnding), p.between(isAlive)
-	return slices.ContainsFunc(p.between(isOpening), func(c cluster.Connection) bool { return slices.Contains(attempts, c) }) ||
-		slices.ContainsFunc(p.between(isEnding), func(c cluster.Connection) bool {
+	attempts, ends, open := before.connections(isOpening), before.connections(isClosing), p.connections(isAlive)
+	return slices.ContainsFunc(p.connections(isOpening), func(c cluster.Connection) bool { return slices.Contains(attempts, c) }) ||
+		slices.ContainsFunc(p.connections(isClosing), func(c cluster.Connection) bool {
 			return slices.Contains(ends, c) && slices.Contains(open, otherEnd(c))
 		})
 }
@@ -106,8 +107,8 @@ func (p pair) hasWaitedSince(before pair) bool {
 // haveConnectedSince reports whether the members have opened a connection since the earlier snapshot, which proves that
 // they reach each other.
 func (p pair) haveConnectedSince(before pair) bool {
-	was := before.between(isAlive)
-	return slices.ContainsFunc(p.between(isAlive), func(c cluster.Connection) bool {
+	was := before.connections(isAlive)
+	return slices.ContainsFunc(p.connections(isAlive), func(c cluster.Connection) bool {
 		return !slices.Contains(was, c) && !slices.Contains(was, otherEnd(c))
 	})
 }
@@ -117,8 +118,8 @@ func otherEnd(c cluster.Connection) cluster.Connection {
 	return cluster.Connection{Local: c.Remote, Remote: c.Local, State: "ESTABLISHED"}
 }
 
-// between returns the connections between the two members that match the predicate, as reported by either node.
-func (p pair) between(is func(cluster.Connection) bool) []cluster.Connection {
+// connections returns the connections between the two members that match the predicate, as reported by either node.
+func (p pair) connections(is func(cluster.Connection) bool) []cluster.Connection {
 	from, to := p.nodes()
 	return slices.Concat(connectionsOf(from, to, is), connectionsOf(to, from, is))
 }
@@ -128,7 +129,7 @@ func connectionsOf(n, other *cluster.Node, is func(cluster.Connection) bool) (li
 	for _, c := range n.Peers.Value {
 		forPeers := c.Remote.Port() == PeerPort || c.Local.Port() == PeerPort
 		if forPeers && is(c) && HasAddress(other, c.Remote.Addr()) {
-			list = append(list, cluster.Connection{Local: c.Local, Remote: c.Remote, State: c.State}) // as the other end may have it
+			list = append(list, cluster.Connection{Local: c.Local, Remote: c.Remote, State: c.State}) // without the timer, so that both ends can be compared
 		}
 	}
 	return list

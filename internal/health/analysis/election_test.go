@@ -17,7 +17,7 @@ func lease(member uint64, started time.Duration, requests int64) string {
 	return fmt.Sprintf("%x", member<<48|uint64(snap.TestTime.Add(-started).UnixMilli()<<8+requests)&(1<<48-1))
 }
 
-func TestLeftoverIn(t *testing.T) {
+func TestFindLeftoverKey(t *testing.T) {
 	const day = 24 * time.Hour
 	for _, tt := range []struct {
 		name  string
@@ -48,7 +48,7 @@ func TestLeftoverIn(t *testing.T) {
 	}
 }
 
-func left(seconds float64) func(*cluster.Candidate) {
+func withRemainingTTL(seconds float64) func(*cluster.Candidate) {
 	return func(c *cluster.Candidate) { c.Remaining = cluster.Got(seconds) }
 }
 
@@ -81,9 +81,9 @@ func TestQueue(t *testing.T) {
 		{"two links, and a key from before a crash", snap.Healthy(3, snap.Elects(9, "cp-1", "cp-2", "cp-2"), onTwoLinks, snap.Candidate(2, grantedBy(24*time.Hour)), snap.Candidate(3, grantedBy(time.Minute))),
 			"cp-1 owner, cp-2 waiting (stale), cp-2 next"},
 		{"the owner queued up again", snap.Healthy(3, snap.Elects(9, "cp-1", "cp-2", "cp-1")), "cp-1 owner, cp-2 next, cp-1 waiting"},
-		{"a node that does not campaign, nor renew its lease", snap.Healthy(3, queue, snap.Campaigns(2), snap.Candidate(2, left(37))), "cp-1 owner, cp-2 waiting (stale), cp-3 next"},
-		{"its lease may just be late", snap.Healthy(3, queue, snap.Campaigns(2), snap.Candidate(2, left(38))), "cp-1 owner, cp-2 next, cp-3 waiting"},
-		{"a node that campaigns renews late", snap.Healthy(3, queue, snap.Candidate(2, left(1))), "cp-1 owner, cp-2 next, cp-3 waiting"},
+		{"a node that does not campaign, nor renew its lease", snap.Healthy(3, queue, snap.Campaigns(2), snap.Candidate(2, withRemainingTTL(37))), "cp-1 owner, cp-2 waiting (stale), cp-3 next"},
+		{"its lease may just be late", snap.Healthy(3, queue, snap.Campaigns(2), snap.Candidate(2, withRemainingTTL(38))), "cp-1 owner, cp-2 next, cp-3 waiting"},
+		{"a node that campaigns renews late", snap.Healthy(3, queue, snap.Candidate(2, withRemainingTTL(1))), "cp-1 owner, cp-2 next, cp-3 waiting"},
 		{"two nodes of that name", snap.Healthy(3, snap.Elects(9, "cp-1", "cp-2"), snap.Named(3, "cp-2")), "cp-1 owner, ? next"},
 	} {
 		seen := &tt.s.VIPs[0]

@@ -40,7 +40,7 @@ func (e *ClientEndpoints) OnlyNodeAt(addrs []netip.Addr) (name string) {
 	for _, n := range e.cluster.nodes {
 		switch {
 		case len(addrs) != 1 || !HasAddress(n, addrs[0]):
-		case name != "" || e.cluster.VIP(addrs[0]) != nil: // as if BGP routes it there
+		case name != "" || e.cluster.VIP(addrs[0]) != nil: // several nodes can share an address that BGP routes
 			return ""
 		default:
 			name = n.Name

@@ -8,8 +8,9 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// PreparingLimit is how long an etcd that has data can be Preparing: Talos waits for its certificates, and pulls its
-// image if the node does not have it (PreFunc in v1.14.1 internal/app/machined/pkg/system/services/etcd.go).
+// PreparingLimit is how long an etcd that has data can stay in the state Preparing. During that time Talos
+// waits for the etcd certificates and pulls the image if necessary (PreFunc in v1.14.1
+// internal/app/machined/pkg/system/services/etcd.go).
 const PreparingLimit = 30 * time.Second
 
 // JoiningLimit is how long a node may take to join etcd.
@@ -26,7 +27,7 @@ func (s *Etcd) LacksData(n *cluster.Node) bool {
 	service := Service(n, "etcd")
 	hasWaited := service.State == "Preparing" && !service.Since.IsZero() && s.Clocks.Since(n, service.Since) > PreparingLimit
 	foundNone := strings.Contains(service.Why, "failed to build initial etcd cluster") // argsForControlPlane in system/services/etcd.go
-	return foundNone || hasWaited && !s.IsPullingImages(n)
+	return foundNone || (hasWaited && !s.IsPullingImages(n))
 }
 
 // IsJoiningLate reports whether a node should have joined etcd long ago.

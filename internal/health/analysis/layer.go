@@ -10,21 +10,22 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// Layer is how far a question got. Each layer needs those before it, so the fault is in the first one that fails.
+// Layer is the last stage that a request completed. Each layer depends on the previous layers, so the fault
+// is in the first layer that fails.
 type Layer int
 
-// The layers.
+// The layers, from the least to the most progress.
 const (
 	NotQueried          Layer = iota
-	NoResponse                // nothing came back, not even a refusal
-	HostReached               // refused: the machine is up, but nothing listens on the port
-	PortOpen                  // connected, but at most a few bytes came back
-	CertificateReceived       // a large packet came back: a certificate
-	Responded                 // it answers
+	NoResponse                // no packet came back, not even a refusal
+	HostReached               // connection refused: the machine is up, but nothing listens on the port
+	PortOpen                  // connected, but at most a few bytes were received
+	CertificateReceived       // a certificate, which is the first large packet, was received
+	Responded                 // the server responded
 )
 
-// TalosAPILayer is how far this machine gets with the Talos API of a node. For a node that is read through another one, only
-// the direct path counts.
+// TalosAPILayer returns how far requests from this machine to the node's Talos API got. For a node that is
+// queried through another node, only the direct path counts.
 func TalosAPILayer(n *cluster.Node) Layer {
 	if n.Apid.Value.Fingerprint != "" {
 		return max(CertificateReceived, layerOf(n.Reachable.Reason))
@@ -32,25 +33,26 @@ func TalosAPILayer(n *cluster.Node) Layer {
 	return layerOf(n.Reachable.Reason)
 }
 
-// KubeAPILayer is how far this machine gets with the kube-apiserver at an address.
+// KubeAPILayer returns how far a request from this machine to a kube-apiserver got.
 func KubeAPILayer(server cluster.Fact[cluster.APIServer]) Layer {
-	said, asked := server.Get()
+	response, queried := server.Get()
 	switch {
-	case !asked:
+	case !queried:
 		return NotQueried
-	case said.Answered:
+	case response.Answered:
 		return Responded
-	case said.Certificate.Fingerprint != "":
+	case response.Certificate.Fingerprint != "":
 		return CertificateReceived
-	case said.Reason == cluster.NotAsked: // older snapshots have an error without a reason
+	case response.Reason == cluster.NotAsked: // older snapshots have an error without a reason
 		return PortOpen
 	default:
-		return layerOf(said.Reason)
+		return layerOf(response.Reason)
 	}
 }
 
-// IsForeignServer reports whether something other than a kube-apiserver answers there. Talos gives each kube-apiserver a
-// certificate with the name kubernetes (v1.14.1 internal/app/machined/pkg/controllers/secrets/kubernetes_cert_sans.go).
+// IsForeignServer reports whether the server is not a kube-apiserver. Talos gives each kube-apiserver a
+// certificate with the DNS name "kubernetes" (v1.14.1
+// internal/app/machined/pkg/controllers/secrets/kubernetes_cert_sans.go).
 func IsForeignServer(server cluster.APIServer) bool {
 	names := server.Certificate.DNSNames
 	return len(names) > 0 && !slices.Contains(names, "kubernetes")
@@ -68,50 +70,53 @@ func layerOf(reason cluster.Reason) Layer {
 		return HostReached
 	case cluster.Silent, cluster.Failed:
 		return PortOpen
-	default: // it showed a certificate: a wrong one, or that of a node without a configuration
+	default: // the certificate is wrong, or belongs to a node in maintenance mode
 		return CertificateReceived
 	}
 }
 
-// IsUnreachable reports whether a node was asked but its Talos API did not answer.
+// IsUnreachable reports whether the node's Talos API was queried and the request failed.
 func IsUnreachable(n *cluster.Node) bool {
 	return !n.Reachable.Known() && n.Reachable.Reason != cluster.NotAsked
 }
 
-// IsRequestFailure reports whether a fact is unknown only because no answer came: the next one can have it.
+// IsRequestFailure reports whether a fact is unknown only because its request failed, so that a retry may
+// succeed.
 func IsRequestFailure[T any](f cluster.Fact[T]) bool {
 	return slices.Contains([]cluster.Reason{cluster.NoConnection, cluster.Refused, cluster.Silent, cluster.Failed}, f.Reason)
 }
 
-// Service is a Talos service on a node, the zero value if unknown. The stage of the node also shows that one is not healthy.
+// Service returns the node's Talos service with the given ID, or the zero value if it is unknown. Without a
+// service list, the machine stage can still show that the service is unhealthy.
 func Service(n *cluster.Node, id string) cluster.Service {
 	i := slices.IndexFunc(n.Services.Value, func(s cluster.Service) bool { return s.ID == id })
 	switch {
 	case i >= 0:
 		return n.Services.Value[i]
-	case !n.Services.Known() && misses(n, id+" not healthy"):
+	case !n.Services.Known() && hasUnmetCondition(n, id+" not healthy"):
 		return cluster.Service{ID: id, State: "Running", HealthKnown: true}
 	default:
 		return cluster.Service{}
 	}
 }
 
-// awaited is how Talos names a service for which another one waits (v1.14.1
+// awaitedPattern matches the Talos message that names the dependency of a waiting service (v1.14.1
 // internal/app/machined/pkg/system/service_runner.go).
-var awaited = regexp.MustCompile(`service "([^"]+)" to be`)
+var awaitedPattern = regexp.MustCompile(`service "([^"]+)" to be`)
 
-// AwaitedService is the service for which another one waits, "" if it waits for none.
+// AwaitedService returns the ID of the service that s is waiting for, or "" if there is none.
 func AwaitedService(s cluster.Service) string {
-	if found := awaited.FindStringSubmatch(s.Why); found != nil {
+	if found := awaitedPattern.FindStringSubmatch(s.Why); found != nil {
 		return found[1]
 	}
 	return ""
 }
 
-// FailingServices are the services of a node that are not up, except those that wait for another one of them.
+// FailingServices returns the node's services that are not up. It omits a service that is only waiting for
+// another failing service.
 func FailingServices(n *cluster.Node) (held []cluster.Service) {
 	isUp := func(s cluster.Service) bool {
-		return s.State == "Running" && !IsUnhealthy(s) || s.State == "Finished" || s.State == "Skipped"
+		return (s.State == "Running" && !IsUnhealthy(s)) || s.State == "Finished" || s.State == "Skipped"
 	}
 	for _, s := range n.Services.Value {
 		if awaited := Service(n, AwaitedService(s)); !isUp(s) && (awaited.ID == "" || isUp(awaited)) {
@@ -123,8 +128,8 @@ func FailingServices(n *cluster.Node) (held []cluster.Service) {
 
 // HasRun reports whether a service has run since its node booted.
 func HasRun(s cluster.Service) bool {
-	return s.EndedAt != "" || s.State != "Initialized" && !strings.HasPrefix(s.Why, "Waiting for")
+	return s.EndedAt != "" || (s.State != "Initialized" && !strings.HasPrefix(s.Why, "Waiting for"))
 }
 
-// IsUnhealthy reports whether Talos checked a service and found it unhealthy.
+// IsUnhealthy reports whether a service failed its Talos health check.
 func IsUnhealthy(s cluster.Service) bool { return s.HealthKnown && !s.Healthy }

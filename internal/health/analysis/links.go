@@ -31,14 +31,15 @@ func (s *Nodes) UsualSubnetFor(n *cluster.Node, used map[*cluster.Node]netip.Add
 	return usual
 }
 
-// IsAddressExcluded reports whether Talos does not use a node's address for anything: the certificate of its API lacks such an
-// address (v1.14.1 internal/app/machined/pkg/controllers/secrets/api_cert_sans.go).
+// IsAddressExcluded reports whether Talos excludes the node's address from all use. The Talos API certificate
+// omits such an address (v1.14.1 internal/app/machined/pkg/controllers/secrets/api_cert_sans.go).
 func IsAddressExcluded(n *cluster.Node) bool {
 	_, isOwn := n.Holds(n.Addr)
 	return isOwn && n.Apid.Known() && !slices.Contains(n.Apid.Value.Addresses, n.Addr)
 }
 
-// IsExtraDHCPAddress reports whether a node has an address from DHCP, and beside it a fixed one in the same network.
+// IsExtraDHCPAddress reports whether the node got the address from DHCP and also has a static address in the
+// same subnet.
 func IsExtraDHCPAddress(n *cluster.Node, addr netip.Addr) bool {
 	i := slices.IndexFunc(n.Layers.Value, func(l cluster.Layered) bool { return l.Prefix.Addr() == addr && l.Layer == "operator" })
 	isFixed := func(l cluster.Layered) bool {
@@ -47,11 +48,11 @@ func IsExtraDHCPAddress(n *cluster.Node, addr netip.Addr) bool {
 	return i >= 0 && slices.ContainsFunc(n.Layers.Value, isFixed)
 }
 
-// carriers has the addresses behind a carrier's NAT (RFC 6598), which VPNs such as Tailscale use too.
-var carriers = netip.MustParsePrefix("100.64.0.0/10")
+// carrierGradeNAT is the shared address space of RFC 6598, which VPNs such as Tailscale also use.
+var carrierGradeNAT = netip.MustParsePrefix("100.64.0.0/10")
 
-// UsesPublicAddress reports whether etcd uses a public IPv4 address of a node although it has a private one too and its
-// configuration does not ask for that.
+// UsesPublicAddress reports whether addr, the node's etcd address, is a public IPv4 address although the node
+// also has a private address. It is false if advertisedSubnets selects the address explicitly.
 func UsesPublicAddress(n *cluster.Node, addr netip.Addr) bool {
 	isPhysical := func(l cluster.Link) bool {
 		return l.Type == "ether" && slices.Contains([]string{"", "bond", "vlan"}, l.Kind)
@@ -60,11 +61,11 @@ func UsesPublicAddress(n *cluster.Node, addr netip.Addr) bool {
 		hasLink := slices.ContainsFunc(n.Links.Value, func(l cluster.Link) bool { return l.Name == own.Link && isPhysical(l) })
 		return own.Prefix.Addr().Is4() && own.Prefix.Addr().IsPrivate() && !own.Prefix.IsSingleIP() && hasLink
 	}
-	isPublic := addr.Is4() && !addr.IsPrivate() && !carriers.Contains(addr)
+	isPublic := addr.Is4() && !addr.IsPrivate() && !carrierGradeNAT.Contains(addr)
 	return isPublic && len(n.EtcdConfig.Value.AdvertisedSubnets) == 0 && slices.ContainsFunc(n.Addresses.Value, isPrivate)
 }
 
-// PeerAddr is the first address at which etcd looks for a member, the zero value if it has none.
+// PeerAddr returns the IP address in the member's first peer URL, or the zero value if there is none.
 func PeerAddr(m *Member) netip.Addr {
 	if len(m.PeerURLs) == 0 {
 		return netip.Addr{}
@@ -82,7 +83,8 @@ func (s *Nodes) IsUnannounced(addr netip.Addr) bool {
 	})
 }
 
-// CloudWithoutARP is the platform of a node if its network ignores gratuitous ARP, so that no VIP of Talos can work there; else "".
+// CloudWithoutARP returns the node's platform if that platform's network ignores gratuitous ARP, which a
+// Talos VIP requires. Otherwise it returns "".
 func CloudWithoutARP(n *cluster.Node) string {
 	if n != nil && slices.Contains([]string{"aws", "azure", "gcp", "oracle"}, n.Version.Value.Platform) {
 		return n.Version.Value.Platform
@@ -90,18 +92,18 @@ func CloudWithoutARP(n *cluster.Node) string {
 	return ""
 }
 
-// IsInCloud reports whether a node's platform has the cloud's API move the VIP instead of gratuitous ARP, so that the nodes
-// need not share a segment.
+// IsInCloud reports whether the node's platform moves the VIP through a cloud API instead of gratuitous ARP.
+// The nodes then need not share a network segment.
 func IsInCloud(n *cluster.Node) bool {
 	return slices.Contains([]string{"hcloud", "equinixMetal"}, n.Version.Value.Platform)
 }
 
-// ARPInterfaces are the links on which a VIP's owner answers for it: Linux answers for each of its addresses on every
-// link.
+// ARPInterfaces returns the interfaces on which the VIP owner replied to ARP requests for the VIP. Linux
+// replies for each of its addresses on every interface.
 func ARPInterfaces(n *cluster.Node, v *cluster.VIP) (links []string) {
 	for _, r := range v.ARP.Value {
 		hasIt := func(l cluster.Link) bool { return l.Master == "" && strings.EqualFold(r.HardwareAddr, l.HardwareAddr) }
-		i := slices.IndexFunc(n.Links.Value, hasIt) // a VLAN has the address of its parent
+		i := slices.IndexFunc(n.Links.Value, hasIt) // a VLAN has the MAC address of its parent
 		if _, holds := n.Holds(v.Addr); i >= 0 && holds {
 			links = append(links, n.Links.Value[i].Name)
 		}
@@ -110,15 +112,15 @@ func ARPInterfaces(n *cluster.Node, v *cluster.VIP) (links []string) {
 	return links
 }
 
-// HasAddressInSubnet reports whether a link of the node has an address in the subnet, other than the VIP.
+// HasAddressInSubnet reports whether the node's interface has an address in the subnet, other than the VIP.
 func HasAddressInSubnet(n *cluster.Node, link string, subnet netip.Prefix, vip netip.Addr) bool {
 	return slices.ContainsFunc(n.Addresses.Value, func(own cluster.Address) bool {
 		return own.Link == link && own.Prefix.Masked() == subnet && own.Prefix.Addr() != vip
 	})
 }
 
-// SegmentOf is the connected prefix of the node that contains the address, the longest if there are several, and its
-// link. The prefix of the address itself does not count.
+// SegmentOf returns the node's most specific connected subnet that contains the address, and the subnet's
+// interface. It ignores the prefix with which the address itself is assigned.
 func SegmentOf(n *cluster.Node, addr netip.Addr) (segment netip.Prefix, link string) {
 	for _, own := range n.Addresses.Value {
 		isSubnet := !own.Prefix.IsSingleIP() && own.Prefix.Addr() != addr && own.Prefix.Contains(addr)
@@ -129,15 +131,17 @@ func SegmentOf(n *cluster.Node, addr netip.Addr) (segment netip.Prefix, link str
 	return segment, link
 }
 
-// IsUp counts "unknown" as up, as Talos's VIP operator does (RequireUp, v1.13).
+// IsUp reports whether an interface is up. Like the Talos VIP operator, it counts the state "unknown" as up
+// (RequireUp, v1.13).
 func IsUp(l cluster.Link) bool { return l.State == "up" || l.State == "unknown" }
 
-// HasNoCampaigns reports whether the node told on which links it campaigns, and that there is none.
+// HasNoCampaigns reports whether the node is known not to take part in any VIP election.
 func HasNoCampaigns(n *cluster.Node) bool {
 	return n.Campaigns.Known() && len(n.Campaigns.Value) == 0
 }
 
-// CampaignsOnlyForOtherVIPs reports whether a node campaigns for other VIPs only, because the link of this one is down.
+// CampaignsOnlyForOtherVIPs reports whether a node with several VIPs has left this VIP's election because the
+// VIP's interface is down.
 func CampaignsOnlyForOtherVIPs(n *cluster.Node, addr netip.Addr) bool {
 	_, link := SegmentOf(n, addr)
 	isDown := slices.ContainsFunc(n.Links.Value, func(l cluster.Link) bool { return l.Name == link && !IsUp(l) })

@@ -34,7 +34,7 @@ func TestSegmentOf(t *testing.T) {
 }
 
 // On which links the owner of the VIP answers for it: Linux answers on every link in the network.
-func TestAnsweringLinks(t *testing.T) {
+func TestARPInterfaces(t *testing.T) {
 	link := func(l cluster.Link) snap.Change {
 		return snap.Node(1, func(n *cluster.Node) { n.Links.Value = append(n.Links.Value, l) })
 	}
@@ -93,7 +93,7 @@ func TestUsualSubnetFor(t *testing.T) {
 }
 
 // Whether etcd uses a public address of a node without need.
-func TestUsesPublic(t *testing.T) {
+func TestUsesPublicAddress(t *testing.T) {
 	ofBridge := snap.Node(1, func(n *cluster.Node) { n.Links.Value[1].Kind = "bridge" })
 	wanted := snap.Node(1, func(n *cluster.Node) { n.EtcdConfig.Value.AdvertisedSubnets = []string{"203.0.113.0/24"} })
 	for _, tt := range []struct {

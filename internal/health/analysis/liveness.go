@@ -12,9 +12,9 @@ type Liveness struct {
 	etcd *Etcd
 }
 
-// IsRunningButUnreachable reports whether a node is running although its Talos API is unreachable: its kube-apiserver responds,
-// or other etcd members are connected to its member. Ports that accept connections without responding prove nothing,
-// because the kernel of a hung node does the same.
+// IsRunningButUnreachable reports whether a node is running although its Talos API is unreachable: its
+// kube-apiserver responds, or other etcd members are connected to its member. Ports that accept connections
+// without responding prove nothing, because the kernel of a hung node does the same.
 func (l *Liveness) IsRunningButUnreachable(n *cluster.Node) bool {
 	switch {
 	case !IsUnreachable(n):

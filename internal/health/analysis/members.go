@@ -9,52 +9,53 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// MemberState is what a member of etcd is, or a control-plane node without one.
+// MemberState is the state of an etcd member, or of a control plane node that is not a member.
 type MemberState string
 
 // The states of a member.
 const (
 	Healthy      MemberState = "healthy"
-	Unknown      MemberState = "silent"       // its status is not known
-	NoNode       MemberState = "noNode"       // no control-plane node is known to run it
-	Stopped      MemberState = "stopped"      // Talos does not have it running, or finds it unhealthy
-	Leaving      MemberState = "leaving"      // its node is about to go down
-	NoLeader     MemberState = "noLeader"     // it follows no leader
-	Slow         MemberState = "slow"         // it answers much later than the others
-	Behind       MemberState = "behind"       // it applies its log too late and refuses requests
-	Faulty       MemberState = "faulty"       // it reports an error of its own
-	Learning     MemberState = "learning"     // a learner that catches up
+	Unknown      MemberState = "silent"       // the member's status is unknown
+	NoNode       MemberState = "noNode"       // no known control plane node runs the member
+	Stopped      MemberState = "stopped"      // the etcd service is not running, or is unhealthy
+	Leaving      MemberState = "leaving"      // the node is about to go down
+	NoLeader     MemberState = "noLeader"     // the member has no leader
+	Slow         MemberState = "slow"         // the member responds much more slowly than the others
+	Behind       MemberState = "behind"       // the member lags in applying its log, and rejects requests
+	Faulty       MemberState = "faulty"       // the member reports an error
+	Learning     MemberState = "learning"     // a learner that is catching up
 	Stuck        MemberState = "stuck"        // a learner whose log does not advance
-	NeverStarted MemberState = "neverStarted" // it was added, but no node runs it
-	Replaced     MemberState = "replaced"     // an old member of a node that has another one now
+	NeverStarted MemberState = "neverStarted" // the member was added, but has never started
+	Replaced     MemberState = "replaced"     // the member's node now runs a new member
 )
 
 // The states of a node that has no member in the list.
 const (
-	Removed    MemberState = "removed"    // its member was removed, but its old data is still on the disk, as etcd's log proves
-	OwnCluster MemberState = "ownCluster" // its etcd is a cluster of its own
-	Copied     MemberState = "copied"     // its etcd says that it is another node's member
-	Joining    MemberState = "joining"    // it waits to join
-	Left       MemberState = "left"       // it left on purpose
-	Outside    MemberState = "outside"    // no member is known there
+	Removed    MemberState = "removed"    // the member was removed, but the etcd log shows that its data is still on disk
+	OwnCluster MemberState = "ownCluster" // the node's etcd forms a separate cluster
+	Copied     MemberState = "copied"     // the node's etcd reports the member ID of another node
+	Joining    MemberState = "joining"    // the node is waiting to join
+	Left       MemberState = "left"       // the node left the cluster deliberately
+	Outside    MemberState = "outside"    // the reason is unknown
 )
 
-// Member is a member of etcd, joined with its node.
+// Member is an etcd member together with its node.
 type Member struct {
 	cluster.Member
-	Node  *cluster.Node // nil if no node of the snapshot fits
+	Node  *cluster.Node // nil if no node in the snapshot matches
 	State MemberState
-	// Detail is the reason for the state, in the words of Talos or etcd: the state of the service, the stage of the
-	// node, or etcd's errors; for a replaced member, the ID of the new one.
+	// Detail is the reason for State as Talos or etcd reports it: the service state, the machine stage, or
+	// etcd's errors. For a replaced member, it is the ID of the new member.
 	Detail string
-	// ReplacedBy is the node that has replaced it, nil if none has.
+	// ReplacedBy is the node that runs the member's replacement, or nil.
 	ReplacedBy *cluster.Node
-	// IsUnreliable means that the member calls itself healthy but cannot be relied on: it is slow, follows another leader than
-	// most, was the leader until an election during the look, or its node loses packets or may be about to go down.
+	// IsUnreliable is true if the member's vote cannot be counted on, even if it reports itself healthy. The
+	// member is slow, follows a different leader than most members, cannot reach the leader, or lost its
+	// leadership during collection; or its node loses packets or may be about to go down.
 	IsUnreliable bool
 }
 
-// Name is the name of its node, or its ID if it has none.
+// Name returns the name of the member's node, or the member ID if the node is unknown.
 func (m *Member) Name() string {
 	if m.Node != nil {
 		return m.Node.Name
@@ -62,10 +63,10 @@ func (m *Member) Name() string {
 	return m.ID
 }
 
-// Label is what people call it: its host name, or its ID if it never started.
+// Label returns the member's display name: its hostname, or its ID if it never started.
 func (m *Member) Label() string { return cmp.Or(m.Hostname, m.ID) }
 
-// Status is what the member last reported about itself, the zero value if nothing.
+// Status returns the latest status that the member reported, or the zero value if there is none.
 func (m *Member) Status() cluster.EtcdStatus {
 	if m.Node == nil || m.State == Replaced {
 		return cluster.EtcdStatus{}
@@ -73,60 +74,60 @@ func (m *Member) Status() cluster.EtcdStatus {
 	return m.Node.LatestEtcd().Value
 }
 
-// IsHealthy reports whether the member takes part.
+// IsHealthy reports whether the member participates in the cluster. A slow member counts as healthy.
 func (m *Member) IsHealthy() bool { return m.State == Healthy || m.State == Slow }
 
-// IsKnown reports whether enough was seen to tell if the member takes part.
+// IsKnown reports whether the snapshot shows if the member is healthy.
 func (m *Member) IsKnown() bool {
 	return m.State != Unknown && m.State != NoNode && m.State != NeverStarted
 }
 
-// NonMember is a control-plane node that has no member in the list.
+// NonMember is a control plane node that is not in the etcd member list.
 type NonMember struct {
 	Node   *cluster.Node
 	State  MemberState
-	Detail string // the ID that its etcd claims, "" if it claims none
+	Detail string // the member ID that the node's etcd reports, if any
 }
 
-// applyLimit is how many committed entries a member can be late in applying before it refuses all requests
+// applyLimit is the number of committed but unapplied entries above which a member rejects all requests
 // (maxGapBetweenApplyAndCommitIndex in etcd v3.6.12 server/etcdserver/v3_server.go).
 const applyLimit = 5000
 
-// When an answer of etcd is late, in seconds: after the election timeout the others hold an election without it. And how long a
-// healthy member takes at most.
+// Thresholds for etcd response times. SlowResponseSeconds is the election timeout, after which the other
+// members hold an election. A healthy member responds within FastResponseSeconds.
 const (
 	SlowResponseSeconds = 1.0
 	FastResponseSeconds = 0.1
 )
 
-// goingDown are the stages of Talos after which a node's etcd is gone for a while, or for good.
-var goingDown = []string{"rebooting", "shutting down", "resetting", "upgrading"}
+// shutdownStages are the machine stages that stop the node's etcd, temporarily or permanently.
+var shutdownStages = []string{"rebooting", "shutting down", "resetting", "upgrading"}
 
 // stateOf returns the state of a node's member, and the reason. The member's own status takes precedence over Talos's
 // health check, which can keep a failed result for up to 43s (measured with Talos's own code).
 func (s *Etcd) stateOf(n *cluster.Node) (MemberState, string) {
-	said, answers := n.LatestEtcd().Get()
+	status, hasStatus := n.LatestEtcd().Get()
 	service := Service(n, "etcd")
 	switch {
 	case IsWorker(n):
 		return Stopped, "the node is a worker"
 	case IsEtcdStopped(n):
 		return Stopped, service.State
-	case slices.Contains(goingDown, n.Stage.Value.Stage): // it may still answer
+	case slices.Contains(shutdownStages, n.Stage.Value.Stage): // etcd may still respond
 		return Leaving, n.Stage.Value.Stage
-	case answers && said.Leader == "", s.IsWaitingForQuorum(n):
+	case hasStatus && status.Leader == "", s.IsWaitingForQuorum(n):
 		return NoLeader, ""
-	case s.listsAsFollower(n):
+	case s.isPresumedFollower(n):
 		return Healthy, ""
-	case !answers && IsUnhealthy(service):
+	case !hasStatus && IsUnhealthy(service):
 		return Stopped, "unhealthy"
 	case IsUnreachable(n):
 		return Unknown, ""
-	case !answers:
+	case !hasStatus:
 		return Unknown, n.LatestEtcd().Why()
-	case len(said.Errors) > 0:
-		return Faulty, strings.Join(said.Errors, ", ")
-	case said.Index > said.AppliedIndex+applyLimit:
+	case len(status.Errors) > 0:
+		return Faulty, strings.Join(status.Errors, ", ")
+	case status.Index > status.AppliedIndex+applyLimit:
 		return Behind, ""
 	case s.SlowResponseTime(n) > 0:
 		return Slow, ""
@@ -135,7 +136,8 @@ func (s *Etcd) stateOf(n *cluster.Node) (MemberState, string) {
 	}
 }
 
-// IsWorker reports whether a node has the configuration of a worker. It can still be a member of etcd from before.
+// IsWorker reports whether the node is configured as a worker. A former control plane node can still be an
+// etcd member.
 func IsWorker(n *cluster.Node) bool { return n.Type.Value == "worker" }
 
 // IsEtcdStopped reports whether Talos does not run etcd on the node. Older snapshots of vipctl owner have the machine's
@@ -144,7 +146,7 @@ func IsEtcdStopped(n *cluster.Node) bool {
 	switch isListed := Service(n, "etcd").State != ""; {
 	case IsWorker(n), !isListed && n.LatestEtcd().Reason == cluster.Absent:
 		return true
-	case !isListed && n.LatestEtcd().Known(): // the stage is older
+	case !isListed && n.LatestEtcd().Known(): // the etcd status is newer than the stage
 		return false
 	default:
 		return IsStopped(n, "etcd")
@@ -156,11 +158,11 @@ func IsStopped(n *cluster.Node, id string) bool {
 	if state := Service(n, id).State; state != "" {
 		return state != "Running"
 	}
-	return misses(n, id+" not running")
+	return hasUnmetCondition(n, id+" not running")
 }
 
-// misses reports whether one of the node's unmet readiness conditions contains the text.
-func misses(n *cluster.Node, what string) bool {
+// hasUnmetCondition reports whether one of the node's unmet readiness conditions contains the text.
+func hasUnmetCondition(n *cluster.Node, what string) bool {
 	return slices.ContainsFunc(n.Stage.Value.Unmet, func(unmet string) bool { return strings.Contains(unmet, what) })
 }
 
@@ -168,24 +170,25 @@ func misses(n *cluster.Node, what string) bool {
 // facts that predict a boot timeout are unknown.
 func MayGoDown(n *cluster.Node) bool {
 	isBooting := n.Stage.Value.Stage == "booting"
-	return IsRequestFailure(n.Stage) || isBooting && (IsRequestFailure(n.BootTime) || IsRequestFailure(n.Services))
+	return IsRequestFailure(n.Stage) || (isBooting && (IsRequestFailure(n.BootTime) || IsRequestFailure(n.Services)))
 }
 
-// isHidden reports whether the talosconfig's role may not read the etcd status and alarms on a node. That applies to
+// isStatusForbidden reports whether the talosconfig's role may not read the etcd status and alarms on a node. That applies to
 // os:reader before Talos v1.9.6, and in v1.10.0 (siderolabs/talos#10824).
-func isHidden(n *cluster.Node) bool { return n.LatestEtcd().Reason == cluster.Unauthorized }
+func isStatusForbidden(n *cluster.Node) bool { return n.LatestEtcd().Reason == cluster.Unauthorized }
 
-// listsAsFollower reports whether a node's etcd follows a leader although its status is hidden: it has listed the
-// members, which requires a leader and a majority (etcd v3.5.0 server/etcdserver/api/v3rpc/member.go). If two members
-// may be on the node, that does not show which one it is.
-func (s *Etcd) listsAsFollower(n *cluster.Node) bool {
+// isPresumedFollower reports whether the node's etcd has a leader although its status may not be read. The
+// evidence is that it listed the members, which requires a leader and quorum (etcd v3.5.0
+// server/etcdserver/api/v3rpc/member.go). The result is false if two members match the node, because either
+// could have responded.
+func (s *Etcd) isPresumedFollower(n *cluster.Node) bool {
 	here := 0
 	for _, m := range s.listed {
 		if s.nodeOf(m) == n {
 			here++
 		}
 	}
-	return isHidden(n) && n.Members.Known() && here == 1 && sameMembers(n.Members.Value, s.listed)
+	return isStatusForbidden(n) && n.Members.Known() && here == 1 && sameMembers(n.Members.Value, s.listed)
 }
 
 func (s *Etcd) hasStartedEtcd(n *cluster.Node) bool {
@@ -202,12 +205,12 @@ func (s *Etcd) IsWaitingForQuorum(n *cluster.Node) bool {
 // CannotReachLeader reports whether the node's etcd has a leader that does not respond. The member list request then
 // times out, and the node's kube-apiserver fails too. Either sign alone can have other causes.
 func (s *Nodes) CannotReachLeader(n *cluster.Node) bool {
-	said := n.LatestEtcd().Value
-	return said.Leader != "" && said.Leader != said.MemberID && n.Members.Reason == cluster.Silent && isAPIServerIll(n)
+	status := n.LatestEtcd().Value
+	return status.Leader != "" && status.Leader != status.MemberID && n.Members.Reason == cluster.Silent && isAPIServerFailing(n)
 }
 
-func isAPIServerIll(n *cluster.Node) bool {
-	return n.APIServer.Value.Status >= 500 || n.StaticPod.Known() && !n.StaticPod.Value.Ready
+func isAPIServerFailing(n *cluster.Node) bool {
+	return n.APIServer.Value.Status >= 500 || (n.StaticPod.Known() && !n.StaticPod.Value.Ready)
 }
 
 // Hangs reports whether a member is running but does not respond. A status request that timed out is not sufficient,
@@ -221,7 +224,7 @@ func (m *Member) Hangs() bool {
 	if Service(n, "etcd").State != "Running" || n.LatestEtcd().Reason != cluster.Silent {
 		return false
 	}
-	if isAPIServerIll(n) {
+	if isAPIServerFailing(n) {
 		return true
 	}
 	// The request for the connections has the same deadline as the etcd requests, but does not involve etcd.
@@ -237,37 +240,38 @@ func (s *Nodes) hasLeader() bool {
 // network, the other members or the node's time request must have been fast. One slow response in either snapshot is
 // enough, because a disk can stall intermittently.
 func (s *Etcd) SlowResponseTime(n *cluster.Node) float64 {
-	isUnanswered := n.Members.Reason == cluster.Silent || n.Alarms.Reason == cluster.Silent // either goes through the leader
-	waitsForLeader := isUnanswered && s.nodeReporting(n.LatestEtcd().Value.Leader) == nil
+	timedOut := n.Members.Reason == cluster.Silent || n.Alarms.Reason == cluster.Silent // both requests go through the leader
+	waitsForLeader := timedOut && s.nodeReporting(n.LatestEtcd().Value.Leader) == nil
 	if waitsForLeader {
 		return 0
 	}
-	for _, look := range []*cluster.Snapshot{s.Earlier, s.Snapshot} {
-		if look == nil {
+	for _, snapshot := range []*cluster.Snapshot{s.Earlier, s.Snapshot} {
+		if snapshot == nil {
 			continue
 		}
-		if then := look.Node(n.Name); then != nil && isLate(then, othersTook(look, n.Name)) {
+		if then := snapshot.Node(n.Name); then != nil && isSlowerThanPeers(then, peerResponseTimes(snapshot, n.Name)) {
 			return then.EtcdTook.Value
 		}
 	}
 	return 0
 }
 
-// isLate reports whether the node's etcd responded slowly compared with the other members.
-func isLate(n *cluster.Node, others []float64) bool {
+// isSlowerThanPeers reports whether the node's etcd responded slowly compared with the other members.
+func isSlowerThanPeers(n *cluster.Node, others []float64) bool {
 	if len(others) == 0 {
 		return false
 	}
 	took, usual, slowest := n.EtcdTook.Value, others[(len(others)-1)/2], others[len(others)-1]
-	clock, told := n.Clock.Get()
-	isNetworkQuick := told && clock.Error <= FastResponseSeconds
-	isStalling := isNetworkQuick && max(took, slowest) >= 2*SlowResponseSeconds // a busy machine does not take that long
-	return took >= SlowResponseSeconds && usual <= FastResponseSeconds || took >= SlowResponseSeconds/2 && isStalling
+	clock, isClockKnown := n.Clock.Get()
+	isNetworkFast := isClockKnown && clock.Error <= FastResponseSeconds
+	isStalling := isNetworkFast && max(took, slowest) >= 2*SlowResponseSeconds // longer than on a busy machine
+	isOutlier := took >= SlowResponseSeconds && usual <= FastResponseSeconds
+	return isOutlier || (took >= SlowResponseSeconds/2 && isStalling)
 }
 
-// othersTook returns the sorted etcd response times of the other nodes, without the members that have no leader.
-func othersTook(look *cluster.Snapshot, but string) (others []float64) {
-	for _, n := range look.Each() {
+// peerResponseTimes returns the sorted etcd response times of the other nodes, without the members that have no leader.
+func peerResponseTimes(snapshot *cluster.Snapshot, but string) (others []float64) {
+	for _, n := range snapshot.Each() {
 		if took, ok := n.EtcdTook.Get(); ok && n.Name != but && n.LatestEtcd().Value.Leader != "" {
 			others = append(others, took)
 		}
@@ -276,7 +280,8 @@ func othersTook(look *cluster.Snapshot, but string) (others []float64) {
 	return others
 }
 
-// findMembers joins the members with their nodes, in the order of their host names; those without one come last.
+// findMembers matches the listed members with their nodes and sorts them by hostname. Members without a
+// hostname come last.
 func (s *Etcd) findMembers() {
 	for _, listed := range s.listed {
 		m := &Member{Member: listed, Node: s.nodeOf(listed)}
@@ -284,7 +289,7 @@ func (s *Etcd) findMembers() {
 		switch {
 		case m.ReplacedBy != nil:
 			m.State, m.Detail = Replaced, m.ReplacedBy.LatestEtcd().Value.MemberID
-		case m.Node == nil && m.Hostname == "": // etcd learns a member's name when that starts
+		case m.Node == nil && m.Hostname == "": // etcd learns a member's name when the member starts
 			m.State = NeverStarted
 		case m.Node == nil:
 			m.State = NoNode
@@ -292,8 +297,8 @@ func (s *Etcd) findMembers() {
 			m.State, m.Detail = s.stateOf(m.Node)
 			if m.Learner && m.State != Unknown && m.State != Stopped {
 				m.State = Learning
-				before, asked := s.etcdBefore(m.Node).Get()
-				if asked && before.Index == m.Status().Index {
+				before, known := s.etcdBefore(m.Node).Get()
+				if known && before.Index == m.Status().Index {
 					m.State = Stuck
 				}
 			}
@@ -315,8 +320,8 @@ func (s *Etcd) MembersOrNodes() (list []*Member) {
 		return s.Members
 	}
 	for _, n := range s.nodes {
-		said := n.LatestEtcd().Value
-		m := &Member{Member: cluster.Member{ID: said.MemberID, Hostname: n.Name, Learner: said.Learner}, Node: n}
+		status := n.LatestEtcd().Value
+		m := &Member{Member: cluster.Member{ID: status.MemberID, Hostname: n.Name, Learner: status.Learner}, Node: n}
 		m.State, m.Detail = s.stateOf(m.Node)
 		list = append(list, m)
 	}
@@ -336,7 +341,8 @@ func (s *Etcd) findLeaderAndUnreliable() {
 		leader := m.Status().Leader
 		followsFew := leader != "" && !quorum.IsMajority(followers[leader], all)
 		wasDeposed := s.Raft != nil && s.Raft.Elections() > 0 && m.ID == s.Raft.LeaderBefore
-		m.IsUnreliable = m.State == Slow || followsFew || wasDeposed || m.Node != nil && (s.CannotReachLeader(m.Node) || s.Paths.HasPacketLoss(m.Node) || MayGoDown(m.Node))
+		hasUnreliableNode := m.Node != nil && (s.CannotReachLeader(m.Node) || s.Paths.HasPacketLoss(m.Node) || MayGoDown(m.Node))
+		m.IsUnreliable = m.State == Slow || followsFew || wasDeposed || hasUnreliableNode
 		if len(followers) == 1 && followers[m.ID] > 0 {
 			s.Leader = m
 		}
@@ -349,7 +355,7 @@ func (s *Etcd) HasHealthyMember(n *cluster.Node) bool {
 	return m != nil && m.IsHealthy()
 }
 
-// MayHaveMember reports whether a node may run a member of etcd whose state is unknown.
+// MayHaveMember reports whether the node has an etcd member whose state is unknown and that may be running.
 func (s *Etcd) MayHaveMember(n *cluster.Node) bool {
 	m := s.MemberOn(n)
 	return m != nil && m.State == Unknown && !s.Liveness.IsDown(n)

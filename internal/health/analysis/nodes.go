@@ -70,9 +70,9 @@ func (s *Nodes) IsPullingImages(n *cluster.Node) bool {
 	return isLate && kubelet.State == "Preparing" && Service(n, "etcd").State == "Preparing"
 }
 
-// podReportDelay is how long after a start of the kubelet the state of its pods may be missing: Talos asks for it every
-// 15 s (v1.13.9 internal/app/machined/pkg/controllers/k8s/kubelet_static_pod.go), and judges the node by it a little
-// later.
+// podReportDelay is how long pod status may be missing after the kubelet starts. Talos polls the status every
+// 15s (v1.13.9 internal/app/machined/pkg/controllers/k8s/kubelet_static_pod.go), and updates the node's
+// readiness shortly afterward.
 const podReportDelay = 20 * time.Second
 
 // IsKubeletRestarting reports whether the kubelet changed state so recently that its pod status may be missing.
@@ -87,10 +87,11 @@ func Responds(n *cluster.Node) bool { return n.Reachable.Known() }
 // Names returns the names of all nodes.
 func (s *Nodes) Names() []string { return s.NamesOf(func(*cluster.Node) bool { return true }) }
 
-// StartingLimit is how long after a boot etcd can take to run. After that, something keeps it from starting.
+// StartingLimit is how long etcd may take to start after a boot. A longer delay indicates a problem.
 const StartingLimit = 2 * time.Minute
 
-// CrashLoopWindow is how long a node or its etcd should have run after it failed twice in a row.
+// CrashLoopWindow is how long a node or its etcd must run after two consecutive failures to count as stable
+// again.
 const CrashLoopWindow = 10 * time.Minute
 
 // LastEtcdExit returns the time since the node's etcd last exited unexpectedly, and whether it also exited shortly

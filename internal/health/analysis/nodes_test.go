@@ -10,7 +10,7 @@ import (
 )
 
 // What on cp-3 has failed by itself and could fail again. Each failure was 20 s ago.
-func TestWhatFails(t *testing.T) {
+func TestFailureCauses(t *testing.T) {
 	crashed := snap.Crashed(3, 1, time.Hour)
 	ended := func(change func(end *cluster.ContainerEnd)) snap.Change {
 		return snap.Node(3, func(n *cluster.Node) { change(&n.StaticPod.Value.Ended) })

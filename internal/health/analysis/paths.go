@@ -18,20 +18,23 @@ func HasMACAddress(n *cluster.Node, hw string) bool {
 	return slices.ContainsFunc(n.Links.Value, func(l cluster.Link) bool { return strings.EqualFold(l.HardwareAddr, hw) })
 }
 
-// isCalled reports whether a discovery entry refers to the node. Either hostname may include the domain.
-func isCalled(n *cluster.Node, p cluster.PeerAddress) bool {
-	return p.Hostname == n.Name || strings.HasPrefix(p.Hostname, n.Name+".") || strings.HasPrefix(n.Name, p.Hostname+".") && p.Hostname != ""
+// matchesDiscoveryEntry reports whether a discovery entry refers to the node. Either hostname may include the domain.
+func matchesDiscoveryEntry(n *cluster.Node, p cluster.PeerAddress) bool {
+	if p.Hostname == n.Name || strings.HasPrefix(p.Hostname, n.Name+".") {
+		return true
+	}
+	return p.Hostname != "" && strings.HasPrefix(n.Name, p.Hostname+".")
 }
 
-// lateTime is how long, in seconds, a node takes to report its time if packets get lost on the way: the kernel
-// retransmits after 0.2 s at the earliest.
-const lateTime = 0.2
+// retransmitDelay is the minimum delay, in seconds, that a lost packet adds to a request. The kernel
+// retransmits after 0.2s at the earliest.
+const retransmitDelay = 0.2
 
 // IsSlow reports whether a node responds much later than the other nodes, or its kube-apiserver accepts connections
 // without responding.
 func (p *NetworkPaths) IsSlow(n *cluster.Node) bool {
-	isServerSilent := n.Via == "" && KubeAPILayer(n.APIServer) == PortOpen
-	return isServerSilent || n.Clock.Value.Error >= lateTime && p.IsSlowest(n)
+	isServerHanging := n.Via == "" && KubeAPILayer(n.APIServer) == PortOpen
+	return isServerHanging || (n.Clock.Value.Error >= retransmitDelay && p.IsSlowest(n))
 }
 
 // IsSlowest reports whether a node took more than four times as long as every other node to report its time, which
@@ -39,15 +42,16 @@ func (p *NetworkPaths) IsSlow(n *cluster.Node) bool {
 func (p *NetworkPaths) IsSlowest(n *cluster.Node) bool {
 	took := n.Clock.Value.Error
 	isQuick := func(other *cluster.Node) bool { return other.Clock.Known() && other.Clock.Value.Error < took/4 }
-	return took >= lateTime/8 && p.cluster.Count(isQuick) == len(p.cluster.nodes)-1
+	return took >= retransmitDelay/8 && p.cluster.Count(isQuick) == len(p.cluster.nodes)-1
 }
 
-// PacketLossThreshold is how many lost connections show more than an occasional lost packet: the kernel sends each first packet again.
+// PacketLossThreshold is the number of failed connections that indicates packet loss. An occasional lost
+// packet does not fail a connection, because the kernel retransmits the SYN.
 const PacketLossThreshold = 2
 
 // FailedConnections returns how many of the repeated connections from this machine to a node failed, and how many were attempted.
 func FailedConnections(n *cluster.Node) (lost, tried int) {
-	all := triesTo(n)
+	all := connectionAttempts(n)
 	return all.Lost + all.Stalled, all.Tried
 }
 
@@ -55,12 +59,13 @@ func FailedConnections(n *cluster.Node) (lost, tried int) {
 // stages.
 func LosesPackets(n *cluster.Node) bool {
 	lost, tried := FailedConnections(n)
-	return lost >= PacketLossThreshold && (lost < tried || triesTo(n).Lost > 0 && triesTo(n).Stalled > 0)
+	failedAtBothStages := connectionAttempts(n).Lost > 0 && connectionAttempts(n).Stalled > 0
+	return lost >= PacketLossThreshold && (lost < tried || failedAtBothStages)
 }
 
-// triesTo sums the connection attempts that reflect the path to a node. If all attempts fail on one port and succeed on
+// connectionAttempts sums the connection attempts that reflect the path to a node. If all attempts fail on one port and succeed on
 // another, the failures are left out, because their cause is a hung process or a firewall.
-func triesTo(n *cluster.Node) (all cluster.Tries) {
+func connectionAttempts(n *cluster.Node) (all cluster.Tries) {
 	isGood := func(t cluster.Tries) bool { return t.Lost+t.Stalled == 0 }
 	for _, t := range n.Tries {
 		if t.Lost+t.Stalled < t.Tried || !slices.ContainsFunc(n.Tries, isGood) {
@@ -73,7 +78,7 @@ func triesTo(n *cluster.Node) (all cluster.Tries) {
 // DropsNewConnections reports whether a node mostly loses the small first packet of a connection, which means that it drops new
 // connections.
 func DropsNewConnections(n *cluster.Node) bool {
-	return LosesPackets(n) && triesTo(n).Lost > triesTo(n).Stalled
+	return LosesPackets(n) && connectionAttempts(n).Lost > connectionAttempts(n).Stalled
 }
 
 // HasHighLatency reports whether connections to a node take much longer than connections to all other nodes. A distant
@@ -83,11 +88,11 @@ func (p *NetworkPaths) HasHighLatency(n *cluster.Node) bool {
 		isQuicker := func(other *cluster.Node) bool { return other != n && took(other) < took(n)/4 }
 		return took(n) >= limit && len(p.cluster.nodes) > 1 && p.cluster.Count(isQuicker) == len(p.cluster.nodes)-1
 	}
-	return !LosesPackets(n) && (isLate(quickest, 0.1) || isLate(SlowestConnection, 0.2))
+	return !LosesPackets(n) && (isLate(fastestConnection, 0.1) || isLate(SlowestConnection, 0.2))
 }
 
-// quickest returns the duration of the fastest repeated connection to a node in seconds, or 0 if there was none.
-func quickest(n *cluster.Node) (took float64) {
+// fastestConnection returns the duration of the fastest repeated connection to a node in seconds, or 0 if there was none.
+func fastestConnection(n *cluster.Node) (took float64) {
 	for _, t := range n.Tries {
 		if took == 0 || t.Quickest < took {
 			took = t.Quickest
@@ -109,7 +114,7 @@ func (p *NetworkPaths) AlternateAddresses(n *cluster.Node) (addrs []string) {
 	for _, observer := range p.cluster.nodes {
 		for _, peer := range observer.Discovery.Value {
 			for _, addr := range peer.Addresses {
-				if isCalled(n, peer) && addr.Is4() == n.Addr.Is4() && !p.cluster.ClientEndpoints.IsClusterAddress(addr) {
+				if matchesDiscoveryEntry(n, peer) && addr.Is4() == n.Addr.Is4() && !p.cluster.ClientEndpoints.IsClusterAddress(addr) {
 					addrs = text.Add(addrs, addr.String())
 				}
 			}
@@ -131,14 +136,14 @@ func RejectsClientCertificate(n *cluster.Node) bool {
 // machine, while other nodes reached that API and this machine reached the node's kube-apiserver. That sign does not
 // count if several nodes show it, because a firewall may restrict their Talos API.
 func (p *NetworkPaths) HasPacketLoss(n *cluster.Node) bool {
-	if n.Tries != nil { // that is certain
+	if n.Tries != nil { // direct evidence
 		return LosesPackets(n) && p.cluster.Count(LosesPackets) < len(p.cluster.nodes)
 	}
-	return slices.ContainsFunc([]*cluster.Snapshot{p.cluster.Earlier, p.cluster.Snapshot}, func(look *cluster.Snapshot) bool {
-		if look == nil || look.Forwarded || look.Node(n.Name) == nil {
+	return slices.ContainsFunc([]*cluster.Snapshot{p.cluster.Earlier, p.cluster.Snapshot}, func(snapshot *cluster.Snapshot) bool {
+		if snapshot == nil || snapshot.Forwarded || snapshot.Node(n.Name) == nil {
 			return false
 		}
-		others := slices.DeleteFunc(look.Each(), func(other *cluster.Node) bool { return other.Name == n.Name })
-		return stalls(look.Node(n.Name)) && !slices.ContainsFunc(others, stalls)
+		others := slices.DeleteFunc(snapshot.Each(), func(other *cluster.Node) bool { return other.Name == n.Name })
+		return timesOutDirectly(snapshot.Node(n.Name)) && !slices.ContainsFunc(others, timesOutDirectly)
 	})
 }

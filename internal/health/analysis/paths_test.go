@@ -10,7 +10,7 @@ import (
 )
 
 // For which hosts clients accept a certificate.
-func TestCovers(t *testing.T) {
+func TestIsValidForHost(t *testing.T) {
 	certificate := cluster.Certificate{DNSNames: []string{"k8s.example.com", "*.lab.example.com"}, Addresses: []netip.Addr{snap.TestVIP}}
 	for host, want := range map[string]bool{
 		"k8s.example.com": true, "K8S.Example.com": true, "192.0.2.50": true, "a.lab.example.com": true, "A.Lab.Example.com": true,
@@ -78,7 +78,7 @@ func TestNodesWithoutSAN(t *testing.T) {
 }
 
 // How far this machine gets with the kube-apiserver of a node, by what comes back.
-func TestKubeAPI(t *testing.T) {
+func TestKubeAPILayer(t *testing.T) {
 	certificate := cluster.Certificate{Fingerprint: "f1"}
 	for _, tt := range []struct {
 		name string

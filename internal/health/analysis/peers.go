@@ -35,13 +35,13 @@ func (pc *PeerConnections) Connected(n *cluster.Node) quorum.VoteResult {
 			continue
 		}
 		wereQueried = true
-		said := other.LatestEtcd().Value
+		status := other.LatestEtcd().Value
 		switch isOpen := pc.etcd.hasLeader() && len(connectionsOf(other, n, isAlive)) > 0; {
 		case len(connectionsOf(other, n, isOpening))+len(connectionsOf(other, n, isStalled)) > 0: // other open connections may be stale
 			attemptsFail = true
 		case isOpen && len(connectionsOf(other, n, isAcknowledged)) == 0:
 			mayReach = true
-		case isOpen && said.Leader == said.MemberID:
+		case isOpen && status.Leader == status.MemberID:
 			return quorum.Won
 		case isOpen:
 			reach = true
@@ -84,14 +84,14 @@ func (pc *PeerConnections) findPartitions() {
 func (pc *PeerConnections) MayBePartitioned() bool {
 	return slices.ContainsFunc(pc.reachablePairs(), func(p [2]*Member) bool {
 		now := pair{pc.etcd.Snapshot, p[0], p[1]}
-		return len(now.between(isOpening))+len(now.between(isEnding))+len(now.between(isStalled)) > 0 || now.isDisconnected()
+		return len(now.connections(isOpening))+len(now.connections(isClosing))+len(now.connections(isStalled)) > 0 || now.isDisconnected()
 	})
 }
 
 // DropsLargePackets reports whether members can connect to each other, but large packets are lost.
 func (pc *PeerConnections) DropsLargePackets() bool {
-	isOpened := func(p [2]*Member) bool { return len((pair{pc.etcd.Snapshot, p[0], p[1]}).between(isOpening)) == 0 }
-	waits := func(m *Member) bool { return m.State == Stuck || m.Node != nil && pc.etcd.CannotReachLeader(m.Node) }
+	isOpened := func(p [2]*Member) bool { return len((pair{pc.etcd.Snapshot, p[0], p[1]}).connections(isOpening)) == 0 }
+	waits := func(m *Member) bool { return m.State == Stuck || (m.Node != nil && pc.etcd.CannotReachLeader(m.Node)) }
 	return slices.ContainsFunc(pc.Partitioned, isOpened) || slices.ContainsFunc(pc.etcd.Members, waits)
 }
 
@@ -120,9 +120,10 @@ func (pc *PeerConnections) isPartitioned(a, b *Member) bool {
 	if !before.bothRespond() {
 		return false
 	}
-	attemptsFail := len(now.between(isOpening))+len(before.between(isOpening)) > 0
-	isWaiting := now.hasStalled() || attemptsFail && now.hasWaitedSince(before)
-	return now.appearsPartitioned() && before.appearsPartitioned() || isWaiting && !now.haveConnectedSince(before)
+	attemptsFail := len(now.connections(isOpening))+len(before.connections(isOpening)) > 0
+	isWaiting := now.hasStalled() || (attemptsFail && now.hasWaitedSince(before))
+	bothAgree := now.appearsPartitioned() && before.appearsPartitioned()
+	return bothAgree || (isWaiting && !now.haveConnectedSince(before))
 }
 
 // addFiltered records that one member cannot open connections to another.
@@ -173,11 +174,11 @@ func (pc *PeerConnections) StalledWith(n *cluster.Node) []string {
 	})
 }
 
-// stalls reports whether the node's Talos API timed out from this machine, while its kube-apiserver responded or was
+// timesOutDirectly reports whether the node's Talos API timed out from this machine, while its kube-apiserver responded or was
 // not queried.
-func stalls(n *cluster.Node) bool {
+func timesOutDirectly(n *cluster.Node) bool {
 	const ofOlderSnapshots = "no answer in time"
-	isLate := n.ViaCause == cluster.Silent || n.ViaCause == "" && n.ViaReason == ofOlderSnapshots
+	isLate := n.ViaCause == cluster.Silent || (n.ViaCause == "" && n.ViaReason == ofOlderSnapshots)
 	isOpen := KubeAPILayer(n.APIServer) >= CertificateReceived || KubeAPILayer(n.APIServer) == NotQueried
 	return n.Via != "" && isLate && isOpen
 }
@@ -252,7 +253,7 @@ func (pc *PeerConnections) unreachableFrom(n *cluster.Node) (addrs []netip.Addr,
 // addresses of a node's etcd, or discovery data with more than one control plane node. If no node was queried for the
 // member list, the snapshot is assumed to be complete.
 func HasAllNodes(s *cluster.Snapshot) bool {
-	asked := false
+	queried := false
 	for _, n := range s.Each() {
 		controlPlanes := 0
 		for _, p := range n.Discovery.Value {
@@ -267,9 +268,9 @@ func HasAllNodes(s *cluster.Snapshot) bool {
 		if len(n.Members.Value) > 0 || controlPlanes > 1 || hasAll {
 			return true
 		}
-		asked = asked || n.Members.Reason != cluster.NotAsked
+		queried = queried || n.Members.Reason != cluster.NotAsked
 	}
-	return !asked
+	return !queried
 }
 
 // Partition is a split between etcd members: no node in Here reaches a node in There.
@@ -284,7 +285,7 @@ func (g Partition) String() string {
 
 // Partitions groups the partitioned pairs. Members that cannot reach the same set of members are on the same side.
 func (pc *PeerConnections) Partitions() (partitions []Partition) {
-	far, told := map[string][]string{}, map[[2]string]bool{}
+	far, reported := map[string][]string{}, map[[2]string]bool{}
 	var names []string
 	for _, cut := range pc.Partitioned {
 		one, other := cut[0].Node.Name, cut[1].Node.Name
@@ -292,13 +293,13 @@ func (pc *PeerConnections) Partitions() (partitions []Partition) {
 		names = text.Add(names, one, other)
 	}
 	for _, name := range names {
-		if !slices.ContainsFunc(far[name], func(other string) bool { return !told[quorum.Pair(name, other)] }) {
+		if !slices.ContainsFunc(far[name], func(other string) bool { return !reported[quorum.Pair(name, other)] }) {
 			continue
 		}
 		side := slices.DeleteFunc(slices.Clone(names), func(other string) bool { return !slices.Equal(far[other], far[name]) })
 		for _, here := range side {
 			for _, there := range far[name] {
-				told[quorum.Pair(here, there)] = true
+				reported[quorum.Pair(here, there)] = true
 			}
 		}
 		partitions = append(partitions, Partition{side, far[name]})

@@ -7,22 +7,23 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// Raft compares two samples of the status of etcd's members.
+// Raft is the comparison of two status samples of the etcd members.
 type Raft struct {
 	Samples
-	Stalled []string // nodes whose log does not advance though others are ahead
-	Lagging []string // nodes whose log is behind but advances
+	Stalled []string // nodes whose log is behind and not advancing
+	Lagging []string // nodes whose log is behind but advancing
 }
 
-// Samples are the figures of both.
+// Samples holds the values of the two status samples.
 type Samples struct {
-	Seconds                   float64 // between them
-	TermBefore, TermAfter     uint64  // the highest of each
+	Seconds                   float64 // the time between the samples
+	TermBefore, TermAfter     uint64  // the highest term in each sample
 	LeaderBefore, LeaderAfter string  // member IDs, "" if none is known or the members do not agree
-	EntriesPerSecond          float64 // by which the longest log grew
+	EntriesPerSecond          float64 // the growth rate of the longest log
 }
 
-// Elections is the highest number of elections between the samples: each has a term of its own.
+// Elections returns an upper bound for the number of leader elections between the samples. Each election
+// starts a new term.
 func (s Samples) Elections() int {
 	return int(s.TermAfter - min(s.TermBefore, s.TermAfter)) //nolint:gosec // few
 }
@@ -40,8 +41,8 @@ func (s *Nodes) etcdBefore(n *cluster.Node) cluster.Fact[cluster.EtcdStatus] {
 	return cluster.Fact[cluster.EtcdStatus]{}
 }
 
-// compareSamples compares the samples of the nodes that gave both; Raft stays nil if none did. A node whose etcd belongs
-// to another cluster is left out, because that has its own terms and log.
+// compareSamples sets Raft from the nodes that returned both samples, and leaves it nil if no node did. It
+// ignores a node whose etcd belongs to another cluster, which has its own terms and log.
 func (s *Etcd) compareSamples() {
 	r := Raft{Samples: Samples{Seconds: s.EtcdLaterAfter}}
 	if s.EtcdLaterAfter == 0 && s.Earlier != nil {
@@ -53,7 +54,7 @@ func (s *Etcd) compareSamples() {
 	for _, n := range s.nodes {
 		before, knownBefore := s.etcdBefore(n).Get()
 		after, knownAfter := n.LatestEtcd().Get()
-		isForeign := len(s.listed) > 0 && !lists(s.listed, after.MemberID)
+		isForeign := len(s.listed) > 0 && !containsMember(s.listed, after.MemberID)
 		if !knownBefore || !knownAfter || isForeign {
 			continue
 		}
@@ -86,12 +87,12 @@ func (s *Etcd) compareSamples() {
 	s.Raft = &r
 }
 
-// Member is the member of that ID, nil if none is listed.
+// Member returns the listed member with the given ID, or nil.
 func (s *Etcd) Member(id string) *Member {
 	return First(s.Members, func(m *Member) bool { return m.ID == id })
 }
 
-// First is the first element for which is returns true, nil if there is none.
+// First returns the first element that matches the predicate, or nil.
 func First[T any](list []*T, is func(*T) bool) *T {
 	if i := slices.IndexFunc(list, is); i >= 0 {
 		return list[i]

@@ -12,43 +12,43 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// FailureCause is the reason why a service of Talos does not run, or why other members refuse an etcd.
+// FailureCause is the reason why a Talos service is not running, or why other members reject an etcd member.
 type FailureCause string
 
-// The troubles.
+// The failure causes.
 const (
-	OtherService       FailureCause = "otherService" // it waits for another service: see AwaitedService
-	DiskError          FailureCause = "diskFails"    // the kernel reports errors of the disk or its file system
+	OtherService       FailureCause = "otherService" // the service is waiting for another service (see AwaitedService)
+	DiskError          FailureCause = "diskFails"    // the disk or its file system reports errors
 	DiskFull           FailureCause = "diskFull"
-	KernelLimit        FailureCause = "kernelFull" // a limit of the kernel, such as that of mounts, in the words of a full disk
-	NoMount            FailureCause = "noMount"    // a directory cannot be mounted into its container
-	NoDevice           FailureCause = "noDevice"   // it waits for a device
-	NoSettings         FailureCause = "noSettings" // it waits for its configuration
-	Killed             FailureCause = "killed"     // it was killed, usually for lack of memory
-	NoVolume           FailureCause = "noVolume"   // it waits for a volume of the node's disk
-	NoAddress          FailureCause = "noAddress"  // Talos finds no address for it, or the node does not have that
-	DNSFailure         FailureCause = "noName"     // a name cannot be looked up, such as that of the registry
+	KernelLimit        FailureCause = "kernelFull" // a kernel limit, such as the number of mounts, is reported as a full disk
+	NoMount            FailureCause = "noMount"    // a directory cannot be mounted into the container
+	NoDevice           FailureCause = "noDevice"   // the service is waiting for a device
+	NoSettings         FailureCause = "noSettings" // the service is waiting for its configuration
+	Killed             FailureCause = "killed"     // the process was killed, usually for lack of memory
+	NoVolume           FailureCause = "noVolume"   // the service is waiting for a volume
+	NoAddress          FailureCause = "noAddress"  // Talos finds no address for the service, or the node lacks the address
+	DNSFailure         FailureCause = "noName"     // a DNS name, such as the registry's, cannot be resolved
 	WrongImage         FailureCause = "wrongImage"
-	NoImage            FailureCause = "noImage"     // its image cannot be pulled
-	NetworkUnreachable FailureCause = "noWay"       // it does not reach another address
-	NoContainer        FailureCause = "noContainer" // no container can be started for it
-	PortInUse          FailureCause = "portTaken"   // another program has its port
-	WrongTime          FailureCause = "wrongTime"   // it finds a certificate too old or too new
-	InvalidArgument    FailureCause = "arguments"   // it does not take an argument, or a setting
-	UsageOnly          FailureCause = "usage"       // the same, but only how it is used is left of its error
-	Outdated           FailureCause = "outdated"    // it is older than the others
-	TooManyLearners    FailureCause = "learners"    // it finds more learners in its data than it allows
-	DataCorrupt        FailureCause = "dataBroken"  // it cannot go on with its data; that of a snapshot alone it can do without
+	NoImage            FailureCause = "noImage"     // the image cannot be pulled
+	NetworkUnreachable FailureCause = "noWay"       // a remote address is unreachable
+	NoContainer        FailureCause = "noContainer" // the container cannot be started
+	PortInUse          FailureCause = "portTaken"   // another process is using the port
+	WrongTime          FailureCause = "wrongTime"   // a certificate has expired or is not yet valid
+	InvalidArgument    FailureCause = "arguments"   // an argument or setting is rejected
+	UsageOnly          FailureCause = "usage"       // like InvalidArgument, but only the usage text is left of the error
+	Outdated           FailureCause = "outdated"    // the member's etcd version is older than the cluster's
+	TooManyLearners    FailureCause = "learners"    // the data has more learners than etcd allows
+	DataCorrupt        FailureCause = "dataBroken"  // etcd cannot start with its data; a broken Raft snapshot alone is not fatal
 	DataSuspect        FailureCause = "dataDoubtful"
-	RemovedMemberData  FailureCause = "oldData"     // its member was removed, so the others refuse it as long as it has that data
-	ForeignClusterData FailureCause = "otherData"   // its data is of another cluster
-	BadCertificate     FailureCause = "certificate" // others refuse it
-	UnknownAuthority   FailureCause = "authority"   // its certificates are of another authority than the others'
+	RemovedMemberData  FailureCause = "oldData"     // the member was removed, and is rejected while it has its old data
+	ForeignClusterData FailureCause = "otherData"   // the data belongs to another cluster
+	BadCertificate     FailureCause = "certificate" // peers reject the member's certificate
+	UnknownAuthority   FailureCause = "authority"   // the certificates are from a different CA than the peers'
 )
 
-// troubles are the words by which Talos, containerd, the kernel and the programs themselves name them (etcd v3.7.4, raft v3.7.0,
-// bbolt v1.5.0). The first that fits counts.
-var troubles = []struct {
+// causePatterns maps the error messages of Talos, containerd, the kernel and the services (etcd v3.7.4, raft
+// v3.7.0, bbolt v1.5.0) to failure causes. The first match wins.
+var causePatterns = []struct {
 	is    FailureCause
 	words *regexp.Regexp
 }{
@@ -62,7 +62,7 @@ var troubles = []struct {
 	{DNSFailure, regexp.MustCompile(`lookup \S+( on \S+)?: `)},
 	{WrongImage, regexp.MustCompile(`pull.*(not found|manifest unknown|nauthorized|denied|Forbidden|toomanyrequests)`)},
 	{NoImage, regexp.MustCompile(`pull image|failed to pull`)},
-	{"", regexp.MustCompile(`dial tcp (127\.0\.0\.1|\[::1\]):`)}, // its own port, so the network is not to blame
+	{"", regexp.MustCompile(`dial tcp (127\.0\.0\.1|\[::1\]):`)}, // a loopback address, so the network is not the cause
 	{NetworkUnreachable, regexp.MustCompile(`dial tcp .*(no route to host|timeout|unreachable|reset|refused)`)},
 	{NoMount, regexp.MustCompile(`error mounting`)},
 	{NoDevice, regexp.MustCompile(`"/dev/.* to exist`)},
@@ -83,9 +83,9 @@ var troubles = []struct {
 	{ForeignClusterData, regexp.MustCompile(`cluster ID mismatch`)},
 }
 
-// CauseInError finds the trouble that an error names, "" if it is none of these.
+// CauseInError returns the failure cause that an error message indicates, or "" if no pattern matches.
 func CauseInError(why string) FailureCause {
-	for _, t := range troubles {
+	for _, t := range causePatterns {
 		if t.words.MatchString(why) {
 			return t.is
 		}
@@ -93,7 +93,7 @@ func CauseInError(why string) FailureCause {
 	return ""
 }
 
-// ServiceFailureCause finds what keeps a service from running by what Talos says of it.
+// ServiceFailureCause returns the failure cause that Talos's last message about a service indicates.
 func ServiceFailureCause(s cluster.Service) FailureCause {
 	if AwaitedService(s) != "" {
 		return OtherService
@@ -127,23 +127,28 @@ func KernelDiskError(n *cluster.Node) string {
 	return ""
 }
 
-// EtcdFailureCause finds what keeps a node's etcd from running, also by its log.
+// EtcdFailureCause returns the reason why the node's etcd is not running, from the service status or else the
+// etcd log.
 func EtcdFailureCause(n *cluster.Node) FailureCause {
 	return cmp.Or(ServiceFailureCause(Service(n, "etcd")), CauseInError(n.EtcdError.Value))
 }
 
-// going is how Talos begins the message that it will restart a service, with the service's name.
-var going = regexp.MustCompile(`^Error running \w+\([^)]*\), going to restart forever: (failed to [a-z ]+:? "[^"]*": |task "[^"]*" failed: )?`)
+// restartPrefix matches the start of the Talos message that announces a service restart, including the
+// service name.
+var restartPrefix = regexp.MustCompile(`^Error running \w+\([^)]*\), going to restart forever: (failed to [a-z ]+:? "[^"]*": |task "[^"]*" failed: )?`)
 
-// HasExitedUnexpectedly reports whether a service has just exited without being told to.
-func HasExitedUnexpectedly(s cluster.Service) bool { return going.MatchString(s.Why) }
+// HasExitedUnexpectedly reports whether a service has just exited and Talos is about to restart it.
+func HasExitedUnexpectedly(s cluster.Service) bool { return restartPrefix.MatchString(s.Why) }
 
-// FailureMessage is why a service does not run, without its name, so that it is the same for all services with that cause.
-func FailureMessage(s cluster.Service) string { return ShortenError(going.ReplaceAllString(s.Why, "")) }
+// FailureMessage returns the reason why a service is not running. It omits the service name, so that services
+// with the same cause have the same message.
+func FailureMessage(s cluster.Service) string {
+	return ShortenError(restartPrefix.ReplaceAllString(s.Why, ""))
+}
 
-// useless are the parts of an error that do not help: that it is about a service, the prefix of a log line, the address
-// of an image whose name is there too, long paths, and the usage of the program.
-var useless = regexp.MustCompile(strings.Join([]string{
+// errorNoise matches the unhelpful parts of an error: the service prefix, the log line header, the URL of an
+// image that is also named, long paths, and usage text.
+var errorNoise = regexp.MustCompile(strings.Join([]string{
 	`^(Failed to run pre stage|task "[^"]*" failed): `,
 	`[IWEF]\d{4} [\d:.]+ +\d+ \S+\] ("command failed" err=)?`,
 	`(Head|Get) "[^"]*": `,
@@ -151,11 +156,12 @@ var useless = regexp.MustCompile(strings.Join([]string{
 	`\s*Usage:.*`,
 }, "|"))
 
-// ShortenError is an error without the parts that do not help. The last log line of a program says more than how it exited. Of
-// nested errors, the first says what failed and the last ones why.
+// ShortenError removes the unhelpful parts of an error message. It prefers a program's last log line to its
+// exit status. Of a long chain of wrapped errors, it keeps the first, which names the operation, and the last
+// ones, which name the cause.
 func ShortenError(why string) string {
 	const longError = 200 // bytes
-	why = useless.ReplaceAllString(strings.NewReplacer(`\n`, " ", "\n", " ", `\`, "").Replace(why), "${before}")
+	why = errorNoise.ReplaceAllString(strings.NewReplacer(`\n`, " ", "\n", " ", `\`, "").Replace(why), "${before}")
 	if ended, log, ok := strings.Cut(why, ` (last log "`); ok {
 		why = cmp.Or(strings.Trim(log, `") `), ended)
 	}
@@ -167,8 +173,8 @@ func ShortenError(why string) string {
 	return text.Short(strings.Join(parts, ": "), 2*longError)
 }
 
-// healthDelay is how long after a start of etcd Talos may still call it unhealthy, until its next check (measured with Talos's own
-// code).
+// healthDelay is how long Talos may still report etcd as unhealthy after etcd starts, because the next health
+// check has not run yet (measured with Talos's own code).
 const healthDelay = 45 * time.Second
 
 // IsHealthStale reports whether Talos's only unmet condition is the health of an etcd member that has just started and
@@ -178,7 +184,8 @@ func (s *Etcd) IsHealthStale(n *cluster.Node) bool {
 	return s.HasHealthyMember(n) && !since.IsZero() && s.Clocks.Since(n, since) < healthDelay && OnlyUnmetConditions(n, "services: etcd")
 }
 
-// OnlyUnmetConditions reports whether each condition which Talos misses has one of the words.
+// OnlyUnmetConditions reports whether the node has unmet readiness conditions, and each contains one of the
+// substrings.
 func OnlyUnmetConditions(n *cluster.Node, words ...string) bool {
 	isOther := func(unmet string) bool {
 		return !slices.ContainsFunc(words, func(word string) bool { return strings.Contains(unmet, word) })
@@ -186,19 +193,20 @@ func OnlyUnmetConditions(n *cluster.Node, words ...string) bool {
 	return len(n.Stage.Value.Unmet) > 0 && !slices.ContainsFunc(n.Stage.Value.Unmet, isOther)
 }
 
-// LacksOnlyRoute reports whether Talos misses nothing on a node but a default route, without which etcd and the kubelet run
-// (services/etcd.go and services/kubelet.go in v1.14.1 internal/app/machined/pkg/system).
+// LacksOnlyRoute reports whether a missing default route is the node's only unmet condition. etcd and the
+// kubelet run without a default route (services/etcd.go and services/kubelet.go in v1.14.1
+// internal/app/machined/pkg/system).
 func LacksOnlyRoute(n *cluster.Node) bool {
 	return OnlyUnmetConditions(n, "waiting on: connectivity") && (Service(n, "etcd").State == "Running" || Service(n, "kubelet").State == "Running")
 }
 
-// IsReady reports whether Talos calls a node ready, or would if that had a default route.
+// IsReady reports whether Talos considers the node ready, or would if the node had a default route.
 func IsReady(n *cluster.Node) bool {
-	return n.Stage.Value.Ready && n.Stage.Value.Stage == "running" || LacksOnlyRoute(n)
+	return (n.Stage.Value.Ready && n.Stage.Value.Stage == "running") || LacksOnlyRoute(n)
 }
 
-// HasStarted reports whether a service has run since its node booted. While the boot hangs, Talos does not even list the
-// services that it has not begun to start.
+// HasStarted reports whether the service has run since its node booted. During a boot, Talos does not list
+// the services that it has not yet begun to start.
 func HasStarted(n *cluster.Node, id string) bool {
 	s := Service(n, id)
 	isUnlisted := s.State == "" && n.Services.Known() && n.Stage.Value.Stage == "booting"

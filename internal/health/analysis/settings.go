@@ -14,8 +14,8 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// ParseRelease reads a node's version. A custom build, such as v1.13.7-3-gabcdef0-dirty, counts as the release that it
-// was made from.
+// ParseRelease parses a Talos version tag. A custom build, such as v1.13.7-3-gabcdef0-dirty, counts as the
+// release that it is based on.
 func ParseRelease(tag string) (semver.Version, bool) {
 	v, err := semver.ParseTolerant(tag)
 	if err != nil {
@@ -27,26 +27,26 @@ func ParseRelease(tag string) (semver.Version, bool) {
 	return v, true
 }
 
-// HasRelease reports whether a node has that release of Talos 1, or a newer one.
+// HasRelease reports whether the node runs Talos 1.<release> or later.
 func HasRelease(n *cluster.Node, release int) bool {
 	version, ok := ParseRelease(n.Version.Value.Tag)
 	return ok && (version.Major > 1 || version.Minor >= uint64(release))
 }
 
-// RefusedArguments are the entries of a node's cluster.etcd.extraArgs with which its etcd does not start, although it
-// may still run without them. If an etcd with the same entries has exited without saying which it refuses, it can be any
-// of them.
+// RefusedArguments returns the entries of the node's cluster.etcd.extraArgs that prevent etcd from starting.
+// The running etcd may predate those entries. If an etcd with the same entries exited without naming the
+// invalid flag, RefusedArguments returns all entries.
 func (s *Nodes) RefusedArguments(n *cluster.Node) (refused []string) {
 	args, all := n.EtcdConfig.Value.ExtraArgs, []string{}
-	refuses := func(how FailureCause, said string) bool {
+	refuses := func(how FailureCause, message string) bool {
 		return s.Count(func(other *cluster.Node) bool {
 			isSame := other.Version.Value.Tag == n.Version.Value.Tag && maps.Equal(other.EtcdConfig.Value.ExtraArgs, args)
-			return isSame && EtcdFailureCause(other) == how && strings.Contains(other.EtcdError.Value, said)
+			return isSame && EtcdFailureCause(other) == how && strings.Contains(other.EtcdError.Value, message)
 		}) > 0
 	}
 	for _, name := range slices.Sorted(maps.Keys(args)) {
 		flag, isKnown := etcdflags.Find(name)
-		if flag.Talos > 0 { // UnsupportedArguments has it
+		if flag.Talos > 0 { // reported by UnsupportedArguments
 			continue
 		}
 		all = append(all, name+": "+args[name])
@@ -55,7 +55,7 @@ func (s *Nodes) RefusedArguments(n *cluster.Node) (refused []string) {
 			refused = append(refused, name+" ("+flag.Reason+")")
 		case !etcdflags.Accepts(name, args[name]):
 			refused = append(refused, name+": "+args[name]+" ("+etcdflags.Expected(name)+")")
-		case !etcdflags.IsKnown(name) && !HasRelease(n, 15): // that may have a newer etcd
+		case !etcdflags.IsKnown(name) && !HasRelease(n, 15): // Talos 1.15 may ship a newer etcd
 			refused = append(refused, name+" (unknown etcd flag)")
 		case refuses(InvalidArgument, "-"+name):
 			refused = append(refused, name+": "+args[name])
@@ -67,8 +67,8 @@ func (s *Nodes) RefusedArguments(n *cluster.Node) (refused []string) {
 	return refused
 }
 
-// UnsupportedArguments are the arguments of a node's etcd that a release of Talos no longer accepts, by that release: 14 is
-// 1.14.
+// UnsupportedArguments returns the node's etcd arguments that some Talos release no longer accepts. The key
+// is the minor version of the first such release, such as 14 for Talos 1.14.
 func UnsupportedArguments(n *cluster.Node) map[int][]string {
 	gone := map[int][]string{}
 	for _, name := range slices.Sorted(maps.Keys(n.EtcdConfig.Value.ExtraArgs)) {
@@ -82,10 +82,11 @@ func UnsupportedArguments(n *cluster.Node) map[int][]string {
 // IsCorrupt reports whether an alarm means that the data of a member differs from that of the others.
 func IsCorrupt(alarm cluster.Alarm) bool { return alarm.Alarm == "CORRUPT" }
 
-// defaultQuota is etcd's own, in bytes (DefaultQuotaBytes, v3.6.12). Talos sets none.
+// defaultQuota is etcd's default database quota in bytes (DefaultQuotaBytes, v3.6.12). Talos does not
+// override it.
 const defaultQuota = 2 << 30
 
-// QuotaOf is how large the database of a node's etcd may grow, in bytes. A negative quota is none.
+// QuotaOf returns the size limit of the node's etcd database in bytes. A negative value means no limit.
 func QuotaOf(n *cluster.Node) int64 {
 	quota, _ := strconv.ParseInt(n.EtcdConfig.Value.ExtraArgs["quota-backend-bytes"], 0, 64)
 	return cmp.Or(quota, defaultQuota)
@@ -101,7 +102,8 @@ func (s *Nodes) IsNearlyFull(n *cluster.Node) bool {
 	return !hasAlarm && n.EtcdConfig.Known() && isNearQuota(n, n.LatestEtcd().Value.DBSize)
 }
 
-// IsFullOfData reports whether defragmenting a node's database frees too little.
+// IsFullOfData reports whether the node's etcd database would still be close to its quota after
+// defragmentation.
 func IsFullOfData(n *cluster.Node) bool { return isNearQuota(n, n.LatestEtcd().Value.DBInUse) }
 
 // WasEtcdQueried reports whether the snapshot includes etcd data. A snapshot of vipctl owner does not.
@@ -112,19 +114,20 @@ func (s *Nodes) WasEtcdQueried() bool {
 
 // AreAlarmsForbidden reports whether the talosconfig's role may not read etcd alarms on any node.
 func (s *Nodes) AreAlarmsForbidden() bool {
-	return s.Count(isHidden) > 0 && s.Count(ReportsAlarms) == 0
+	return s.Count(isStatusForbidden) > 0 && s.Count(ReportsAlarms) == 0
 }
 
-// ReportsAlarms reports whether a node has told the alarms of all members.
+// ReportsAlarms reports whether the node returned the etcd alarms of all members.
 func ReportsAlarms(n *cluster.Node) bool { return n.Alarms.Known() || n.LatestEtcd().Known() }
 
-// UnmatchedSubnets are the subnets from which a node must choose an address for its etcd, if it has none in any of them.
+// UnmatchedSubnets returns the node's etcd advertisedSubnets if the node has no address in any of them.
+// Otherwise it returns nil.
 func UnmatchedSubnets(n *cluster.Node) []string {
 	subnets := n.EtcdConfig.Value.AdvertisedSubnets
 	for _, subnet := range subnets {
 		prefix, err := netip.ParsePrefix(subnet)
 		isIn := func(a cluster.Address) bool { return prefix.Contains(a.Prefix.Addr()) }
-		if err != nil || slices.ContainsFunc(n.Addresses.Value, isIn) { // !SUBNET leaves one out
+		if err != nil || slices.ContainsFunc(n.Addresses.Value, isIn) { // an exclusion ("!SUBNET") does not parse
 			return nil
 		}
 	}

@@ -9,42 +9,44 @@ import (
 	"github.com/vipctl/vipctl/pkg/vip"
 )
 
-// VIP is what the sources show of a virtual IP.
+// VIP is the analysis of one virtual IP.
 type VIP struct {
 	Addr netip.Addr
-	// Verdict is on what was seen both times, if there were two looks.
+	// Verdict combines both snapshots if there are two.
 	vip.Verdict
-	// Verdicts are the verdicts on both looks, each by itself; none if there was only one.
+	// Verdicts holds the separate verdict of each snapshot. It is nil if there is only one snapshot.
 	Verdicts     []vip.Verdict
 	Observations []vip.Witness
-	// LastOwner is the node that had it when it was last seen, "" if a node has it now or if that is unknown.
+	// LastOwner is the last known owner. It is "" if the VIP has an owner now, or if no previous owner is
+	// known.
 	LastOwner string
-	// Reachable says whether anything answers on it from here, nil if that was not tried.
+	// Reachable is whether the VIP responds to this machine. It is nil if the VIP was not probed.
 	Reachable *bool
-	// NeedsConfirmation means that what was seen may be a handover.
+	// NeedsConfirmation is true if the snapshot may have been taken during a handover.
 	NeedsConfirmation bool
-	// Queue is the election in etcd, the owner's key first; none if it was not asked.
+	// Queue is the VIP election in etcd, with the owner's key first. It is empty if the election was not
+	// queried.
 	Queue []Key
 }
 
-// NewVIP judges what was seen of the VIP, or what was seen both times if there were two looks.
+// NewVIP determines the ownership of a VIP. It combines both snapshots if there are two.
 func NewVIP(s *cluster.Snapshot, facts *cluster.VIP) VIP {
 	v := VIP{Addr: facts.Addr, Observations: Observations(s, facts)}
 	v.Verdict = vip.Evaluate(v.Observations)
 	if s.Earlier != nil {
 		before := s.Earlier.VIP(facts.Addr)
-		if before == nil { // it was not known then, but the nodes reported their addresses anyway
+		if before == nil { // the VIP was not known then, but the nodes still reported their addresses
 			before = &cluster.VIP{Addr: facts.Addr}
 		}
 		v.Verdicts = []vip.Verdict{vip.Evaluate(Observations(s.Earlier, before)), v.Verdict}
 		v.Verdict = vip.Confirm(v.Verdicts[0], v.Verdicts[1])
 	}
 	v.NeedsConfirmation = vip.NeedsConfirmation(v.Verdict)
-	if !v.NeedsConfirmation && v.Ownership == vip.Unknown { // a node that answers there may just have taken it over
+	if !v.NeedsConfirmation && v.Ownership == vip.Unknown { // the responding node may have just acquired the VIP
 		by := s.Node(v.RespondingNode())
 		v.NeedsConfirmation = by != nil && by.Addresses.Known()
 	}
-	if slices.Equal(v.Silent, []string{Others}) { // there may be none
+	if slices.Equal(v.Silent, []string{Others}) { // there may be no other nodes
 		v.Reason = "no node reports owning the VIP, but the list of control plane nodes may be incomplete"
 	}
 	if len(v.Owners) == 0 {
@@ -56,7 +58,8 @@ func NewVIP(s *cluster.Snapshot, facts *cluster.VIP) VIP {
 	return v
 }
 
-// SoleOwner is the one node that has the address, whatever other sources say; "" if there is none or more than one.
+// SoleOwner returns the node that has the address, even if other sources disagree. It returns "" unless
+// exactly one node has the address.
 func (v *VIP) SoleOwner() string {
 	if len(v.Owners) == 1 {
 		return v.Owners[0]
@@ -64,13 +67,13 @@ func (v *VIP) SoleOwner() string {
 	return ""
 }
 
-// MayBeOwner reports whether what a source saw may well belong to the owner, which does not report it: nothing
-// contradicts that.
+// MayBeOwner reports whether an ambiguous observation may refer to the owner, in which case it is not a
+// contradiction.
 func (v *VIP) MayBeOwner(w vip.Witness) bool {
 	return w.Silence == vip.Unclear && slices.Contains(w.Perhaps, v.SoleOwner())
 }
 
-// RespondingNode is the node whose certificate answers on the VIP, "" if unknown.
+// RespondingNode returns the node whose certificate the VIP presents, or "" if it is unknown.
 func (v *VIP) RespondingNode() string {
 	for _, w := range v.Observations {
 		if w.Source == vip.Certificate {
@@ -80,29 +83,30 @@ func (v *VIP) RespondingNode() string {
 	return ""
 }
 
-// AddFinding adds something that is wrong with the VIP.
+// AddFinding records a problem with the VIP.
 func (v *VIP) AddFinding(trouble vip.Trouble, node, format string, args ...any) {
 	v.Findings = append(v.Findings, vip.Finding{Kind: trouble, Node: node, Text: fmt.Sprintf(format, args...)})
 }
 
-// lastOwner is the node that answers on the VIP, or a silent node that another source names, or one whose addresses
-// included the VIP when it last updated discovery.
-func lastOwner(s *cluster.Snapshot, addr netip.Addr, witnesses []vip.Witness) string {
-	quiet := func(name string) bool { return s.Node(name) != nil && IsUnreachable(s.Node(name)) }
-	for _, w := range witnesses {
-		if w.Source == vip.Certificate && w.Owner != "" { // it answers there now
+// lastOwner returns the most likely previous owner, or "". It prefers the node that responds on the VIP, then
+// an unreachable node that another source names, then an unreachable node whose discovery entry includes the
+// VIP.
+func lastOwner(s *cluster.Snapshot, addr netip.Addr, observations []vip.Witness) string {
+	isUnreachable := func(name string) bool { return s.Node(name) != nil && IsUnreachable(s.Node(name)) }
+	for _, w := range observations {
+		if w.Source == vip.Certificate && w.Owner != "" {
 			return w.Owner
 		}
 	}
-	for _, w := range witnesses {
-		if quiet(w.Owner) {
+	for _, w := range observations {
+		if isUnreachable(w.Owner) {
 			return w.Owner
 		}
 	}
 	for _, n := range s.Nodes {
 		for _, p := range n.Discovery.Value {
 			for _, other := range s.Nodes {
-				if slices.Contains(p.Addresses, addr) && isCalled(&other, p) && quiet(other.Name) {
+				if slices.Contains(p.Addresses, addr) && matchesDiscoveryEntry(&other, p) && isUnreachable(other.Name) {
 					return other.Name
 				}
 			}
@@ -111,7 +115,7 @@ func lastOwner(s *cluster.Snapshot, addr netip.Addr, witnesses []vip.Witness) st
 	return ""
 }
 
-// PresentsCertificate reports whether a kube-apiserver or apid showed a certificate.
+// PresentsCertificate reports whether a kube-apiserver or apid presented a certificate.
 func PresentsCertificate(server cluster.Fact[cluster.APIServer], apid cluster.Fact[cluster.Certificate]) bool {
 	return server.Value.Certificate.Fingerprint != "" || apid.Value.Fingerprint != ""
 }

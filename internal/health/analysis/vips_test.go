@@ -9,7 +9,7 @@ import (
 )
 
 // Which node has the VIP or, if none says so, which had it last.
-func TestWhoHasTheVIP(t *testing.T) {
+func TestVIPOwnership(t *testing.T) {
 	discovered := snap.Node(2, func(n *cluster.Node) {
 		n.Discovery = cluster.Got([]cluster.PeerAddress{{Hostname: "cp-1.example.com", Addresses: []netip.Addr{snap.NodeAddr(1), snap.TestVIP}}})
 	})

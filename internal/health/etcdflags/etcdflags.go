@@ -1,5 +1,5 @@
-// Package etcdflags has the flags in cluster.etcd.extraArgs with which etcd does not start, although Talos Linux accepts
-// the configuration.
+// Package etcdflags identifies the flags in cluster.etcd.extraArgs that Talos Linux accepts in a machine
+// configuration, but that prevent etcd from starting.
 package etcdflags
 
 import (
@@ -8,24 +8,27 @@ import (
 	"strings"
 )
 
-// Unsupported is such a flag.
+// Unsupported describes a flag that prevents etcd from starting.
 type Unsupported struct {
-	Talos       int // etcd does not start with it from Talos 1.Talos on; 0 for every release
+	Talos       int // the first affected minor version of Talos 1, or 0 for all releases
 	Reason      string
-	Replacement string // the flag that replaces it from Talos 1.NewNames on; "" if there is none
+	Replacement string // the flag to use from Talos 1.<RenameRelease> on, if any
 }
 
-// RenameRelease is the release of Talos 1 with etcd 3.6, which added the names without "experimental-".
+// RenameRelease is the minor version of Talos 1 that introduced etcd 3.6, which added the flag names without
+// "experimental-".
 const RenameRelease = 11
 
-// In etcd v3.5.21, server/etcdmain/config.go, lines 223 to 233, but not in v3.6.4.
-var until35 = strings.Fields(`enable-v2 experimental-enable-v2v3 proxy proxy-failure-wait proxy-refresh-interval proxy-dial-timeout
+// removedIn36 lists the flags that etcd v3.5.21 has (server/etcdmain/config.go, lines 223 to 233) and v3.6.4
+// does not.
+var removedIn36 = strings.Fields(`enable-v2 experimental-enable-v2v3 proxy proxy-failure-wait proxy-refresh-interval proxy-dial-timeout
 	proxy-write-timeout proxy-read-timeout`)
 
-// In etcd v3.6.12, server/embed/config.go, lines 810 to 954, but not in v3.7.1, which has no experimental flags at all.
+// These flags exist in etcd v3.6.12 (server/embed/config.go, lines 810 to 954), but not in v3.7.1, which has
+// no experimental flags.
 var (
-	until36 = []string{"discovery", "discovery-proxy"}
-	// renamed only lost the "experimental-" in front.
+	removedIn37 = []string{"discovery", "discovery-proxy"}
+	// renamed lists the flags that only lost the prefix "experimental-".
 	renamed = strings.Fields(`peer-skip-client-san-verification enable-distributed-tracing distributed-tracing-address
 		distributed-tracing-service-name distributed-tracing-instance-id distributed-tracing-sampling-rate corrupt-check-time
 		compact-hash-check-time compaction-batch-limit compaction-sleep-interval downgrade-check-time warning-apply-duration
@@ -38,37 +41,38 @@ var (
 	}
 )
 
-// Talos sets these, and does not start etcd if extraArgs has one of them (argsForControlPlane in
-// internal/app/machined/pkg/system/services/etcd.go): always since v1.3 at the latest, and from14 since v1.14.
+// Talos sets these flags itself, and does not start etcd if extraArgs contains one (argsForControlPlane in
+// internal/app/machined/pkg/system/services/etcd.go). That applies to alwaysManaged since v1.3 or earlier,
+// and to managedSince14 since v1.14.
 var (
-	always = strings.Fields(`name auto-tls peer-auto-tls data-dir listen-peer-urls listen-client-urls client-cert-auth cert-file key-file
+	alwaysManaged = strings.Fields(`name auto-tls peer-auto-tls data-dir listen-peer-urls listen-client-urls client-cert-auth cert-file key-file
 		trusted-ca-file peer-client-cert-auth peer-cert-file peer-key-file peer-trusted-ca-file experimental-initial-corrupt-check
 		experimental-watch-progress-notify-interval experimental-compact-hash-check-enabled`)
-	from14 = strings.Fields(`feature-gates listen-client-http-urls tls-min-version watch-progress-notify-interval`)
+	managedSince14 = strings.Fields(`feature-gates listen-client-http-urls tls-min-version watch-progress-notify-interval`)
 )
 
-// Find looks up a flag by its name without dashes.
+// Find looks up an unsupported flag by its name without the leading dashes.
 func Find(name string) (Unsupported, bool) {
 	plain, experimental := strings.CutPrefix(name, "experimental-")
 	switch {
-	case slices.Contains(until35, name):
+	case slices.Contains(removedIn36, name):
 		return Unsupported{Talos: 11, Reason: "etcd 3.6 removed this flag"}, true
-	case slices.Contains(always, name):
+	case slices.Contains(alwaysManaged, name):
 		return Unsupported{Reason: "Talos manages this flag"}, true
-	case slices.Contains(from14, name):
+	case slices.Contains(managedSince14, name):
 		return Unsupported{Talos: 14, Reason: "Talos manages this flag"}, true
 	case gates[name] != "":
 		return Unsupported{Talos: 14, Reason: "the feature gate " + gates[name] + " replaced this flag, and Talos manages the feature gates"}, true
 	case experimental && slices.Contains(renamed, plain):
 		return Unsupported{Talos: 14, Reason: "etcd 3.7 does not support this flag", Replacement: plain}, true
-	case experimental || slices.Contains(until36, name):
+	case experimental || slices.Contains(removedIn37, name):
 		return Unsupported{Talos: 14, Reason: "etcd 3.7 does not support this flag"}, true
 	}
 	return Unsupported{}, false
 }
 
-// numbers are the flags that must be whole numbers (v3.7.4 server/embed/config.go).
-var numbers = strings.Fields(`auth-token-ttl backend-batch-limit election-timeout heartbeat-interval max-concurrent-streams max-request-bytes
+// integerFlags lists the flags that require an integer (v3.7.4 server/embed/config.go).
+var integerFlags = strings.Fields(`auth-token-ttl backend-batch-limit election-timeout heartbeat-interval max-concurrent-streams max-request-bytes
 	max-snapshots max-txn-ops max-wals quota-backend-bytes snapshot-count`)
 
 // Expected describes the values of a flag for which Accepts is false.
@@ -85,14 +89,15 @@ func Expected(name string) string {
 	}
 }
 
-// Accepts reports whether a flag that must be a whole number is one. Talos does not pass on an empty value.
+// Accepts reports whether the value is valid for the flag. It validates only integer flags. An empty value is
+// valid, because Talos does not pass it to etcd.
 func Accepts(name, value string) bool {
 	_, err := strconv.ParseInt(value, 0, 64)
-	return err == nil || value == "" || !slices.Contains(numbers, name)
+	return err == nil || value == "" || !slices.Contains(integerFlags, name)
 }
 
-// others are the flags of etcd 3.7 that are in none of the lists above (v3.7.4 server/embed/config.go).
-var others = strings.Fields(`advertise-client-urls auth-token auto-compaction-mode auto-compaction-retention backend-batch-interval
+// otherFlags lists the remaining flags of etcd 3.7 (v3.7.4 server/embed/config.go).
+var otherFlags = strings.Fields(`advertise-client-urls auth-token auto-compaction-mode auto-compaction-retention backend-batch-interval
 	backend-bbolt-freelist-type bcrypt-cost cipher-suites client-cert-allowed-hostname client-cert-file client-crl-file client-key-file cors
 	discovery-cacert discovery-cert discovery-dial-timeout discovery-endpoints discovery-insecure-skip-tls-verify discovery-insecure-transport
 	discovery-keepalive-time discovery-keepalive-timeout discovery-key discovery-password discovery-request-timeout discovery-srv
@@ -103,8 +108,9 @@ var others = strings.Fields(`advertise-client-urls auth-token auto-compaction-mo
 	raft-read-timeout raft-write-timeout self-signed-cert-validity socket-reuse-address socket-reuse-port strict-reconfig-check tls-max-version
 	unsafe-no-fsync wal-dir config-file initial-cluster-state`)
 
-// IsKnown reports whether any etcd from 3.4 to 3.7 has a flag of that name. A newer one may have more.
+// IsKnown reports whether the flag exists in any etcd release from 3.4 to 3.7. Newer releases may have more
+// flags.
 func IsKnown(name string) bool {
 	_, isListed := Find(name)
-	return isListed || slices.Contains(slices.Concat(numbers, renamed, others), name)
+	return isListed || slices.Contains(slices.Concat(integerFlags, renamed, otherFlags), name)
 }

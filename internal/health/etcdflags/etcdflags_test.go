@@ -25,13 +25,13 @@ func TestFlags(t *testing.T) {
 		}
 		return fs.Parse(args)
 	}
-	names := slices.Concat(until35, until36, from14, always, slices.Collect(maps.Keys(gates)))
+	names := slices.Concat(removedIn36, removedIn37, managedSince14, alwaysManaged, slices.Collect(maps.Keys(gates)))
 	for _, name := range renamed {
 		names = append(names, "experimental-"+name)
 	}
 	for _, name := range names {
 		gone, _ := Find(name)
-		if err := parse(name); (err == nil) != (slices.Contains(slices.Concat(from14, always), name) && !strings.HasPrefix(name, "experimental-")) {
+		if err := parse(name); (err == nil) != (slices.Contains(slices.Concat(managedSince14, alwaysManaged), name) && !strings.HasPrefix(name, "experimental-")) {
 			t.Errorf("etcd 3.7 says %v of --%s; Find says %q", err, name, gone.Reason)
 		}
 		if gone.Replacement != "" {

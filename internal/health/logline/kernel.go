@@ -7,10 +7,10 @@ import (
 	"time"
 )
 
-// ofDmesg is the header with which Talos writes a line of the kernel's log.
-var ofDmesg = regexp.MustCompile(`^\w+: +\w+: \[([^\]]*)\]: `)
+// dmesgHeader matches the header that Talos adds to a kernel log line.
+var dmesgHeader = regexp.MustCompile(`^\w+: +\w+: \[([^\]]*)\]: `)
 
-// linkDown is how network cards report that they have lost their link.
+// linkDown matches the messages with which NIC drivers report a lost link.
 var linkDown = regexp.MustCompile(`[Ll]ink (is |status definitely )?[Dd]own`)
 
 // installableDisk matches the block devices that Talos can be installed on. It excludes optical drives, loop devices and
@@ -27,9 +27,10 @@ var diskError = regexp.MustCompile(strings.Join([]string{
 // IsDiskError reports whether a kernel message is an error of a disk that can be the system disk.
 func IsDiskError(message string) bool { return diskError.MatchString(message) }
 
-// broken are lines that report a fault whatever their level is, the gravest first. Talos writes into the kernel's log too: of what
-// it reports there, only failed tasks and volumes count, and the controllers that make what a control plane is made of.
-var broken = []*regexp.Regexp{
+// faultPatterns match the lines that report a fault regardless of their log level, most severe first. Talos
+// also writes to the kernel log. Of its messages, only failed tasks, failed volumes, and failures of the
+// control plane controllers count.
+var faultPatterns = []*regexp.Regexp{
 	diskError,
 	regexp.MustCompile(`Out of memory: Killed process|invoked oom-killer|Memory cgroup out of memory|Sending SIGKILL to cgroup`),
 	regexp.MustCompile(`nf_conntrack: table full`),
@@ -42,30 +43,30 @@ var broken = []*regexp.Regexp{
 // It ignores kernel messages from before since. Messages of Talos count at any age, because Talos logs a failed boot task
 // or volume only once.
 func KernelFault(log string, since time.Time) (line string, times int) {
-	worst := len(broken)
+	worst := len(faultPatterns)
 	for one := range strings.Lines(log) {
-		words := strings.TrimSpace(ofDmesg.ReplaceAllString(colours.ReplaceAllString(one, ""), ""))
-		if at, ok := loggedAt(one); ok && at.Before(since) && !strings.HasPrefix(words, "[talos]") {
+		message := strings.TrimSpace(dmesgHeader.ReplaceAllString(colorCodes.ReplaceAllString(one, ""), ""))
+		if at, ok := loggedAt(one); ok && at.Before(since) && !strings.HasPrefix(message, "[talos]") {
 			continue
 		}
-		for grade, fault := range broken[:min(worst+1, len(broken))] {
-			if !fault.MatchString(words) || isConsequence(words) {
+		for grade, fault := range faultPatterns[:min(worst+1, len(faultPatterns))] {
+			if !fault.MatchString(message) || isConsequence(message) {
 				continue
 			}
 			if grade < worst {
 				worst, times = grade, 0
 			}
-			line = ofTalos(words)
+			line = stripTalosDetails(message)
 			times++
 			break
 		}
 	}
-	return show(line), times
+	return sanitize(line), times
 }
 
 // loggedAt returns the timestamp of a kernel log line.
 func loggedAt(line string) (at time.Time, ok bool) {
-	header := ofDmesg.FindStringSubmatch(line)
+	header := dmesgHeader.FindStringSubmatch(line)
 	if header == nil {
 		return time.Time{}, false
 	}
@@ -73,8 +74,8 @@ func loggedAt(line string) (at time.Time, ok bool) {
 	return at, err == nil
 }
 
-// KernelFaultBefore returns what the kernel's log reports as broken in the two minutes before that time, or else a link that went down then;
-// "" if it has neither.
+// KernelFaultBefore returns the most severe fault that the kernel logged in the two minutes before the given
+// time, or else a link-down message from that period. It returns "" if there is neither.
 func KernelFaultBefore(log string, at time.Time) string {
 	var near strings.Builder
 	down := ""
@@ -83,8 +84,8 @@ func KernelFaultBefore(log string, at time.Time) string {
 			continue
 		}
 		near.WriteString(line)
-		if words := ofDmesg.ReplaceAllString(line, ""); linkDown.MatchString(words) {
-			down = show(words)
+		if message := dmesgHeader.ReplaceAllString(line, ""); linkDown.MatchString(message) {
+			down = sanitize(message)
 		}
 	}
 	line, _ := KernelFault(near.String(), time.Time{})
@@ -92,16 +93,16 @@ func KernelFaultBefore(log string, at time.Time) string {
 }
 
 var (
-	// reported is the error in a line of one of Talos's controllers.
-	reported = regexp.MustCompile(`"error": "((?:\\.|[^"\\])*)"`)
-	ofTask   = regexp.MustCompile(`^\[talos\] (task \S+ \(\S+\): failed: |retrying error: )?`)
+	// controllerError captures the error in a log line of a Talos controller.
+	controllerError = regexp.MustCompile(`"error": "((?:\\.|[^"\\])*)"`)
+	taskPrefix      = regexp.MustCompile(`^\[talos\] (task \S+ \(\S+\): failed: |retrying error: )?`)
 )
 
-// ofTalos takes what is only for Talos's authors off a line.
-func ofTalos(words string) string {
-	if m := reported.FindStringSubmatch(words); m != nil && strings.HasPrefix(words, "[talos]") {
+// stripTalosDetails removes the internal details from a Talos log message.
+func stripTalosDetails(message string) string {
+	if m := controllerError.FindStringSubmatch(message); m != nil && strings.HasPrefix(message, "[talos]") {
 		first, _, _ := strings.Cut(m[1], `\n`)
 		return strings.ReplaceAll(first, `\"`, `"`)
 	}
-	return ofTask.ReplaceAllString(words, "")
+	return taskPrefix.ReplaceAllString(message, "")
 }

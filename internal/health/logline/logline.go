@@ -1,5 +1,6 @@
-// Package logline finds the one line in a log that says why a program has ended, or what the kernel and Talos report as broken.
-// In doubt it finds none: most errors in a log are consequences, or harmless.
+// Package logline finds the log line that explains why a program exited, or that reports a kernel or Talos
+// fault. It returns no line if the evidence is unclear, because most errors in a log are consequences or
+// harmless.
 package logline
 
 import (
@@ -12,30 +13,30 @@ import (
 	"github.com/vipctl/vipctl/internal/util/text"
 )
 
-// longest is the length at which a line is cut, in bytes.
-const longest = 500
+// maxLineLength is the length in bytes at which a line is truncated.
+const maxLineLength = 500
 
-// severity orders lines by how likely they are to be the reason.
+// severity ranks log lines by how likely they are to explain an exit.
 type severity int
 
 const (
-	chatter severity = iota
-	plain            // text without a level
+	info  severity = iota
+	plain          // text without a level
 	warning
 	failure
 	fatal
 )
 
-// entry is a line of a log without its header.
+// entry is a log line without its header.
 type entry struct {
 	severity severity
-	words    string
-	isBare   bool // it had no header, as help and the trace of a panic have none
+	message  string
+	isBare   bool // the line had no header, like usage text and stack traces
 }
 
-// ExitReason returns the line that says why a program has ended, "" if none does for certain. With isFatal, the line itself says that
-// it ended the program. The log can be that of a container or of a service of Talos. Only call it for a program that has ended: one
-// that runs always logs some error.
+// ExitReason returns the log line that explains why a program exited, or "" if there is none. isFatal is true
+// if the line itself is a fatal error. The log can be from a container or a Talos service. Call ExitReason
+// only for a program that has exited, because a running program always logs some errors.
 func ExitReason(log string) (line string, isFatal bool) {
 	var best entry
 	isHelp, before := false, ""
@@ -46,19 +47,19 @@ func ExitReason(log string) (line string, isFatal bool) {
 			isHelp = false
 		case isHelp:
 			continue
-		case strings.HasPrefix(e.words, "Usage:"): // the line before it says what is wrong
+		case strings.HasPrefix(e.message, "Usage:"): // the previous line has the error
 			isHelp, e = true, entry{fatal, before, true}
-		case strings.HasPrefix(e.words, "panic: "):
+		case strings.HasPrefix(e.message, "panic: "):
 			isHelp = true
-		case strings.HasPrefix(e.words, "goroutine "): // the trace of a crash
-			isHelp, e.words = true, ""
+		case strings.HasPrefix(e.message, "goroutine "): // a stack trace
+			isHelp, e.message = true, ""
 		}
-		before = e.words
+		before = e.message
 		switch {
-		case isServing(e.words): // what it logged before did not end it
+		case isServing(e.message): // earlier errors did not cause the exit
 			best = entry{}
-		case e.words == "" || isConsequence(e.words):
-		case e.severity == fatal && best.severity == fatal: // the first one is the cause of the others
+		case e.message == "" || isConsequence(e.message):
+		case e.severity == fatal && best.severity == fatal: // the first fatal error causes the others
 		case e.severity >= max(best.severity, plain):
 			best = e
 		}
@@ -66,107 +67,107 @@ func ExitReason(log string) (line string, isFatal bool) {
 	if best.severity < plain {
 		return "", false
 	}
-	return show(best.words), best.severity == fatal
+	return sanitize(best.message), best.severity == fatal
 }
 
-func isServing(words string) bool { return words == "ready to serve client requests" }
+func isServing(message string) bool { return message == "ready to serve client requests" }
 
-// Headers of lines, and what ends a program whatever its level says.
+// Patterns for log headers, and for messages that are fatal regardless of their level.
 var (
-	ofRuntime = regexp.MustCompile(`^\S+Z std(out|err) [FP] `)
-	ofKlog    = regexp.MustCompile(`^([IWEF])\d{4} [\d:.]+ +\d+ \S+\] `)
-	ofEtcd34  = regexp.MustCompile(`^\d{4}-\d\d-\d\d [\d:.]+ ([A-Z]) \| `)
-	ofGoLog   = regexp.MustCompile(`^\d{4}/\d\d/\d\d [\d:.]+ (\S+\.go:\d+: )?`)
-	colours   = regexp.MustCompile("\x1b\\[[0-9;]*m")
-	ends      = regexp.MustCompile(`^(panic: |fatal error: |\[signal |Error: |"command failed"|flag provided but not defined|etcdmain: )|permanently removed from the cluster`)
-	prefixes  = regexp.MustCompile(`^(Error: |command failed: |etcdmain: )`)
-	quoted    = regexp.MustCompile(`^("(?:\\.|[^"\\])*").*? err=("(?:\\.|[^"\\])*")`) // the structured messages of klog
-	field     = regexp.MustCompile(`\b(level|msg|error|err)=("(?:\\.|[^"\\])*"|\S+)`)
+	runtimeHeader = regexp.MustCompile(`^\S+Z std(out|err) [FP] `)
+	klogHeader    = regexp.MustCompile(`^([IWEF])\d{4} [\d:.]+ +\d+ \S+\] `)
+	etcd34Header  = regexp.MustCompile(`^\d{4}-\d\d-\d\d [\d:.]+ ([A-Z]) \| `)
+	goLogHeader   = regexp.MustCompile(`^\d{4}/\d\d/\d\d [\d:.]+ (\S+\.go:\d+: )?`)
+	colorCodes    = regexp.MustCompile("\x1b\\[[0-9;]*m")
+	fatalMessage  = regexp.MustCompile(`^(panic: |fatal error: |\[signal |Error: |"command failed"|flag provided but not defined|etcdmain: )|permanently removed from the cluster`)
+	prefixes      = regexp.MustCompile(`^(Error: |command failed: |etcdmain: )`)
+	quoted        = regexp.MustCompile(`^("(?:\\.|[^"\\])*").*? err=("(?:\\.|[^"\\])*")`) // the structured messages of klog
+	field         = regexp.MustCompile(`\b(level|msg|error|err)=("(?:\\.|[^"\\])*"|\S+)`)
 )
 
-// parse takes the header off a line.
+// parse splits a log line into its severity and message.
 func parse(line string) entry {
-	line = strings.TrimSpace(colours.ReplaceAllString(ofRuntime.ReplaceAllString(line, ""), ""))
+	line = strings.TrimSpace(colorCodes.ReplaceAllString(runtimeHeader.ReplaceAllString(line, ""), ""))
 	e := entry{plain, line, true}
 	switch {
 	case strings.HasPrefix(line, "{"):
-		e = ofJSON(line)
+		e = parseJSON(line)
 	case strings.Contains(line, "level="):
-		e = ofFields(line)
+		e = parseLogfmt(line)
 	default:
-		for _, header := range []*regexp.Regexp{ofKlog, ofEtcd34} {
+		for _, header := range []*regexp.Regexp{klogHeader, etcd34Header} {
 			if m := header.FindStringSubmatch(line); m != nil {
 				level := map[string]severity{"W": warning, "E": failure, "F": fatal, "C": fatal}[m[1]]
 				e = entry{level, line[len(m[0]):], false}
 			}
 		}
-		if header := ofGoLog.FindString(line); header != "" {
+		if header := goLogHeader.FindString(line); header != "" {
 			e = entry{plain, line[len(header):], false}
 		}
 	}
-	if ends.MatchString(e.words) {
+	if fatalMessage.MatchString(e.message) {
 		e.severity = fatal
 	}
-	if m := quoted.FindStringSubmatch(e.words); m != nil {
-		e.words = unquote(m[1]) + ": " + unquote(m[2])
+	if m := quoted.FindStringSubmatch(e.message); m != nil {
+		e.message = unquote(m[1]) + ": " + unquote(m[2])
 	}
-	e.words = strings.TrimSpace(prefixes.ReplaceAllString(e.words, ""))
+	e.message = strings.TrimSpace(prefixes.ReplaceAllString(e.message, ""))
 	return e
 }
 
 var levels = map[string]severity{"panic": fatal, "fatal": fatal, "error": failure, "warn": warning, "warning": warning}
 
-func ofJSON(line string) entry {
-	var said struct {
+func parseJSON(line string) entry {
+	var fields struct {
 		Level, Msg, Error, Err string
 		V                      *int
 	}
-	if json.Unmarshal([]byte(line), &said) != nil {
+	if json.Unmarshal([]byte(line), &fields) != nil {
 		return entry{plain, line, true}
 	}
-	e := entry{levels[said.Level], said.Msg, false}
-	if said.Level == "" && said.V == nil { // the kubelet's has no level, and an error no verbosity
+	e := entry{levels[fields.Level], fields.Msg, false}
+	if fields.Level == "" && fields.V == nil { // the kubelet logs no level, and its errors have no verbosity
 		e.severity = failure
 	}
-	if why := cmp.Or(said.Error, said.Err); why != "" {
-		e.words += ": " + why
+	if why := cmp.Or(fields.Error, fields.Err); why != "" {
+		e.message += ": " + why
 	}
 	return e
 }
 
-func ofFields(line string) entry {
-	said := map[string]string{}
+func parseLogfmt(line string) entry {
+	fields := map[string]string{}
 	for _, m := range field.FindAllStringSubmatch(line, -1) {
-		said[m[1]] = unquote(m[2])
+		fields[m[1]] = unquote(m[2])
 	}
-	e := entry{levels[said["level"]], said["msg"], false}
-	if why := cmp.Or(said["error"], said["err"]); why != "" {
-		e.words += ": " + why
+	e := entry{levels[fields["level"]], fields["msg"], false}
+	if why := cmp.Or(fields["error"], fields["err"]); why != "" {
+		e.message += ": " + why
 	}
 	return e
 }
 
-// unquote returns a text in Go's quotes without them, and any other as it is.
-func unquote(words string) string {
-	if bare, err := strconv.Unquote(words); err == nil {
+// unquote removes Go quotes from a string. It returns any other string unchanged.
+func unquote(message string) string {
+	if bare, err := strconv.Unquote(message); err == nil {
 		return bare
 	}
-	return words
+	return message
 }
 
-// consequences are errors that follow from others: of another program that does not answer, or of the end itself.
+// consequences matches secondary errors, which result from an unreachable dependency or from the exit itself.
 var consequences = regexp.MustCompile(`^fatal error: fault$|connection refused|deadline exceeded|exit code|exit status|back-off|leaderelection lost|` +
 	`Client\.Timeout exceeded|context canceled|use of closed network connection|i/o timeout|connection reset|EOF$`)
 
-func isConsequence(words string) bool { return consequences.MatchString(words) }
+func isConsequence(message string) bool { return consequences.MatchString(message) }
 
 // secret matches lines that may hold a secret.
 var secret = regexp.MustCompile(`(?i)bearer |eyJ|BEGIN |password|token=|secret=|://[^/\s]*@|PrivateKey`)
 
-// show makes a line fit to be read and saved: "" if it may hold a secret.
-func show(words string) string {
-	if secret.MatchString(words) {
+// sanitize makes a line safe to display and store. It returns "" if the line may contain a secret.
+func sanitize(message string) string {
+	if secret.MatchString(message) {
 		return ""
 	}
-	return text.Short(text.Printable(text.OneLine(words)), longest)
+	return text.Short(text.Printable(text.OneLine(message)), maxLineLength)
 }

@@ -33,8 +33,8 @@ func TestOfProgram(t *testing.T) {
 			t.Errorf("%s: %q; want %q", tt.name, got, tt.want)
 		}
 	}
-	if got, isFatal := ExitReason("Error: " + strings.Repeat("long ", 200)); !isFatal || len(got) > longest+3 {
-		t.Errorf("a long line has %d bytes (fatal: %t); want at most %d", len(got), isFatal, longest)
+	if got, isFatal := ExitReason("Error: " + strings.Repeat("long ", 200)); !isFatal || len(got) > maxLineLength+3 {
+		t.Errorf("a long line has %d bytes (fatal: %t); want at most %d", len(got), isFatal, maxLineLength)
 	}
 }
 

@@ -4,12 +4,13 @@ package quorum
 
 import "slices"
 
-// VoteResult is the result of a vote, in the words of etcd's raft library. The zero value means that it is unknown.
+// VoteResult is the outcome of a vote, named as in etcd's raft library. The zero value means that the outcome
+// is unknown.
 type VoteResult int8
 
-// The answers.
+// The vote results.
 const (
-	Pending VoteResult = iota // it depends on voters whose state is unknown
+	Pending VoteResult = iota // the outcome depends on voters whose state is unknown
 	Won
 	Lost
 )
@@ -18,11 +19,12 @@ const (
 type Voters struct {
 	// Votes records whether each voter can vote.
 	Votes map[string]VoteResult
-	// Partitioned are the pairs that cannot reach each other, and Unseen those for which that is unknown: see Pair.
+	// Partitioned holds the pairs that cannot reach each other, and Unverified the pairs whose connectivity
+	// is unknown. Pair returns the keys.
 	Partitioned, Unverified map[[2]string]bool
 }
 
-// Pair is the key of two voters in Cut and Unseen, in either order.
+// Pair returns the key of two voters in Partitioned and Unverified. The order of the voters does not matter.
 func Pair(a, b string) [2]string { return [2]string{min(a, b), max(a, b)} }
 
 // Majority returns the number of votes that quorum requires, or 0 if there are no voters.

@@ -11,9 +11,9 @@ import (
 	"github.com/vipctl/vipctl/pkg/vip"
 )
 
-// told writes witnesses: "arp cp-1", "arp !02:99" for a stranger, "arp nobody", and
+// formatObservations writes witnesses: "arp cp-1", "arp !02:99" for a stranger, "arp nobody", and
 // "arp noAnswer: why" for a silence.
-func told(witnesses []vip.Witness) string {
+func formatObservations(witnesses []vip.Witness) string {
 	var words []string
 	for _, c := range witnesses {
 		who := string(c.Source)
@@ -37,7 +37,7 @@ func told(witnesses []vip.Witness) string {
 }
 
 // What the nodes say of their own addresses.
-func TestAddressWitnesses(t *testing.T) {
+func TestAddressObservations(t *testing.T) {
 	silent := snap.OnVIP(func(v *cluster.VIP) { v.APIServer = cluster.Fact[cluster.APIServer]{} })
 	noMembers := snap.All(func(i int) snap.Change {
 		return snap.Node(i, func(n *cluster.Node) { n.Members = snap.Missing[[]cluster.Member](cluster.Silent) })
@@ -74,14 +74,14 @@ func TestAddressWitnesses(t *testing.T) {
 			n.Links.Value = append(n.Links.Value, cluster.Link{Name: "eth1"})
 		})), "cp-1 has nobody"},
 	} {
-		if got := told(Observations(tt.s, &tt.s.VIPs[0])); got != tt.want {
+		if got := formatObservations(Observations(tt.s, &tt.s.VIPs[0])); got != tt.want {
 			t.Errorf("%s: Witnesses say %q; want %q", tt.name, got, tt.want)
 		}
 	}
 }
 
 // What everybody else says.
-func TestOtherWitnesses(t *testing.T) {
+func TestOtherObservations(t *testing.T) {
 	apid := func(seen string) snap.Change {
 		return snap.OnVIP(func(v *cluster.VIP) {
 			v.APIServer, v.Apid = cluster.Got(cluster.APIServer{Error: "refused"}), cluster.Got(cluster.Certificate{Fingerprint: seen})
@@ -145,8 +145,8 @@ func TestOtherWitnesses(t *testing.T) {
 		unasked := snap.OnVIP(func(v *cluster.VIP) { *v = cluster.VIP{Addr: v.Addr} })
 		s := snap.Healthy(3, append([]snap.Change{unasked}, tt.changes...)...)
 		got := slices.DeleteFunc(Observations(s, &s.VIPs[0]), func(c vip.Witness) bool { return c.Source == vip.Address })
-		if told(got) != tt.want {
-			t.Errorf("%s: Witnesses say %q; want %q", tt.name, told(got), tt.want)
+		if formatObservations(got) != tt.want {
+			t.Errorf("%s: Witnesses say %q; want %q", tt.name, formatObservations(got), tt.want)
 		}
 	}
 }

@@ -9,22 +9,23 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// memberList is the list of members that counts if the nodes disagree. A node whose etcd is a cluster of its own lists
-// only itself, so the longest list shows which cluster is meant, or the one with the longer log if two are equally long.
-// Within that cluster the list of a node with a leader is the newest, then the one that most nodes give.
+// memberList returns the authoritative etcd member list, even if the nodes disagree. A node that forms its
+// own cluster lists only itself, so the longest list identifies the intended cluster. The longer Raft log
+// breaks a tie. Within that cluster, memberList prefers the list of a node that has a leader, and then the
+// list that most nodes report.
 func memberList(nodes []*cluster.Node) []cluster.Member {
 	var longest, best []cluster.Member
 	var log uint64
 	for _, n := range nodes {
-		list, said := n.Members.Value, n.LatestEtcd().Value
-		if order := cmp.Or(len(list)-len(longest), cmp.Compare(said.Index, log)); order > 0 {
-			longest, log = list, said.Index
+		list, status := n.Members.Value, n.LatestEtcd().Value
+		if order := cmp.Or(len(list)-len(longest), cmp.Compare(status.Index, log)); order > 0 {
+			longest, log = list, status.Index
 		}
 	}
 	most := 0
 	for _, n := range nodes {
 		list, weight := n.Members.Value, 0
-		if !slices.ContainsFunc(list, func(m cluster.Member) bool { return lists(longest, m.ID) }) {
+		if !slices.ContainsFunc(list, func(m cluster.Member) bool { return containsMember(longest, m.ID) }) {
 			continue
 		}
 		for _, other := range nodes {
@@ -32,9 +33,9 @@ func memberList(nodes []*cluster.Node) []cluster.Member {
 				weight += 2
 			}
 		}
-		switch said := n.LatestEtcd().Value; said.Leader {
+		switch status := n.LatestEtcd().Value; status.Leader {
 		case "":
-		case said.MemberID:
+		case status.MemberID:
 			weight += 2*len(nodes) + 1
 		default:
 			weight += 2 * len(nodes)
@@ -46,7 +47,7 @@ func memberList(nodes []*cluster.Node) []cluster.Member {
 	return best
 }
 
-func lists(list []cluster.Member, id string) bool {
+func containsMember(list []cluster.Member, id string) bool {
 	return slices.ContainsFunc(list, func(m cluster.Member) bool { return m.ID == id })
 }
 
@@ -59,18 +60,19 @@ func sameMembers(a, b []cluster.Member) bool {
 	})
 }
 
-// nodeOf finds a member's node: by the ID that its etcd reports or, if no node reports that ID, by address or host name
-// among the nodes that report none. If two nodes report it because a disk was copied, the address or name decides.
+// nodeOf returns the node that runs the member, or nil. It first matches the member ID that a node's etcd
+// reports. Otherwise it matches the address or hostname among the nodes that report no ID. If two nodes
+// report the same ID because a disk was cloned, the address or hostname decides.
 func (s *Etcd) nodeOf(m cluster.Member) *cluster.Node {
 	isListedAs := func(n *cluster.Node) bool {
 		at := n.Addr.IsValid() && slices.ContainsFunc(slices.Concat(m.PeerURLs, m.ClientURLs), func(u string) bool { return HostOf(u) == n.Addr })
-		return at || m.Hostname != "" && slices.Contains([]string{n.Name, n.Hostname.Value}, m.Hostname)
+		return at || (m.Hostname != "" && slices.Contains([]string{n.Name, n.Hostname.Value}, m.Hostname))
 	}
 	original := First(s.nodes, func(n *cluster.Node) bool {
 		return n.LatestEtcd().Known() && n.LatestEtcd().Value.MemberID == m.ID && isListedAs(n)
 	})
-	if says := cmp.Or(original, s.nodeReporting(m.ID)); says != nil {
-		return says
+	if reporter := cmp.Or(original, s.nodeReporting(m.ID)); reporter != nil {
+		return reporter
 	}
 	return First(s.nodes, func(n *cluster.Node) bool { return !n.LatestEtcd().Known() && isListedAs(n) })
 }
@@ -80,18 +82,19 @@ func (s *Nodes) nodeReporting(id string) *cluster.Node {
 	return First(s.nodes, func(n *cluster.Node) bool { return n.LatestEtcd().Known() && n.LatestEtcd().Value.MemberID == id })
 }
 
-// replacedBy is the node that a lost member was on and that has another member now; nil if there is none. The member was
-// on that node if etcd lists both under one host name, or if it has the node's address and no other node has its name.
+// replacedBy returns the node that used to run the member and now runs a new member, or nil. The old member
+// belonged to that node if both members have the same hostname, or if the old member has the node's address
+// and no node has its hostname.
 func (s *Etcd) replacedBy(m cluster.Member) *cluster.Node {
 	if m.Hostname == "" || s.nodeReporting(m.ID) != nil {
 		return nil
 	}
 	named := slices.ContainsFunc(s.nodes, func(n *cluster.Node) bool { return n.Name == m.Hostname || n.Hostname.Value == m.Hostname })
 	for _, n := range s.nodes {
-		said := n.LatestEtcd().Value
+		status := n.LatestEtcd().Value
 		here := !named && slices.ContainsFunc(m.PeerURLs, func(u string) bool { return HostOf(u).IsValid() && HostOf(u) == n.Addr })
 		for _, now := range s.listed {
-			if said.Leader != "" && now.ID == said.MemberID && (here || now.Hostname == m.Hostname) {
+			if status.Leader != "" && now.ID == status.MemberID && (here || now.Hostname == m.Hostname) {
 				return n
 			}
 		}
@@ -99,9 +102,10 @@ func (s *Etcd) replacedBy(m cluster.Member) *cluster.Node {
 	return nil
 }
 
-// findNonMembers finds the control-plane nodes without a member, by what their etcd reports and by the state of that
-// service: Preparing if it never joined, Finished if it left. After each boot it waits for other services, so Waiting
-// does not show why there is no member. Without a list of members there are no outsiders.
+// findNonMembers finds and classifies the control plane nodes that are not in the member list. The etcd
+// service is Preparing on a node that never joined, and Finished on a node that left. The state Waiting
+// proves nothing, because etcd waits for other services after every boot. Without a member list, no node is a
+// non-member.
 func (s *Etcd) findNonMembers() {
 	for _, n := range s.nodes {
 		if len(s.Members) == 0 || slices.ContainsFunc(s.Members, func(m *Member) bool { return m.Node == n }) {
@@ -109,6 +113,7 @@ func (s *Etcd) findNonMembers() {
 		}
 		o := NonMember{Node: n, Detail: n.LatestEtcd().Value.MemberID}
 		listsOthers := len(n.Members.Value) > 0 && !slices.ContainsFunc(n.Members.Value, func(m cluster.Member) bool { return s.Member(m.ID) != nil })
+		isStoppedDuringBoot := IsEtcdStopped(n) && (n.Stage.Value.Stage == "booting" || IsRequestFailure(n.Stage))
 		switch state := Service(n, "etcd").State; {
 		case !n.Reachable.Known():
 			o.State = Outside
@@ -118,7 +123,7 @@ func (s *Etcd) findNonMembers() {
 			o.State = OwnCluster
 		case CauseInError(n.EtcdError.Value) == RemovedMemberData:
 			o.State = Removed
-		case state == "Preparing", n.LatestEtcd().Value.Learner, IsEtcdStopped(n) && (n.Stage.Value.Stage == "booting" || IsRequestFailure(n.Stage)):
+		case state == "Preparing", n.LatestEtcd().Value.Learner, isStoppedDuringBoot:
 			o.State = Joining
 		case state == "Finished":
 			o.State = Left
@@ -129,7 +134,8 @@ func (s *Etcd) findNonMembers() {
 	}
 }
 
-// HostOf is the address in a URL such as https://192.0.2.1:2380, the zero value if it holds a name.
+// HostOf returns the IP address in a URL such as https://192.0.2.1:2380, or the zero value if the host is a
+// DNS name.
 func HostOf(text string) netip.Addr {
 	u, err := url.Parse(text)
 	if err != nil {
@@ -142,29 +148,30 @@ func HostOf(text string) netip.Addr {
 // ResurrectedMembers returns the members that only this node's etcd lists and that no node runs. etcd 3.6 can find
 // members in its data that were removed long ago (etcd-io/etcd#20967).
 func (s *Etcd) ResurrectedMembers(n *cluster.Node) (members []cluster.Member) {
-	isOutsider := slices.ContainsFunc(s.NonMembers, func(o NonMember) bool { return o.Node == n })
-	if isOutsider || !n.LatestEtcd().Known() {
+	isNonMember := slices.ContainsFunc(s.NonMembers, func(o NonMember) bool { return o.Node == n })
+	if isNonMember || !n.LatestEtcd().Known() {
 		return nil
 	}
 	return slices.DeleteFunc(slices.Clone(n.Members.Value), func(m cluster.Member) bool { return s.Member(m.ID) != nil || s.nodeReporting(m.ID) != nil })
 }
 
-// Difference is something that the nodes list differently.
+// Difference is a disagreement between the member lists of the nodes.
 type Difference struct {
 	Member, ID string
-	// What is "listed" if some do not list the member at all, otherwise what differs, such as "learner" or "peer URL
-	// https://192.0.2.1:2380".
+	// What is "listed" if some nodes do not list the member at all. Otherwise it names the attribute that
+	// differs, such as "learner" or "peer URL https://192.0.2.1:2380".
 	What                  string
 	ListedBy, MissingFrom []string
 }
 
-// Differences compares the lists of all nodes whose own etcd answers; otherwise a node's list comes from another member.
+// Differences compares the member lists of the nodes whose own etcd responds. Any other node returns the list
+// of another member.
 func Differences(s *cluster.Snapshot) []Difference {
 	type trait struct{ id, what string }
 	found, order, listers := []Difference{}, []trait{}, []string{}
 	by, labels := map[trait][]string{}, map[string]string{}
 	for _, n := range s.Each() {
-		isOwn := n.LatestEtcd().Known() || isHidden(n)
+		isOwn := n.LatestEtcd().Known() || isStatusForbidden(n)
 		if !n.Members.Known() || !isOwn {
 			continue
 		}
@@ -189,7 +196,7 @@ func Differences(s *cluster.Snapshot) []Difference {
 	}
 	for _, t := range order {
 		all := listers
-		if t.what != "listed" { // a node that does not list it at all is told once
+		if t.what != "listed" { // report a node that omits the member only once
 			all = by[trait{t.id, "listed"}]
 		}
 		missing := slices.DeleteFunc(slices.Clone(all), func(name string) bool { return slices.Contains(by[t], name) })
