@@ -13,19 +13,19 @@ import (
 	"github.com/vipctl/vipctl/pkg/vip"
 )
 
-// Assessment is the judgement of a snapshot. It never changes once it is made.
+// Assessment is the evaluation of a snapshot. It is immutable.
 type Assessment struct {
 	Snapshot *cluster.Snapshot
 	// VIPs are in the order of the snapshot.
 	VIPs []VIP
-	// Etcd is judged on the first call.
+	// Etcd returns the state of etcd, which is computed on the first call.
 	Etcd func() *EtcdState
 
 	diagnosis *rules.Diagnosis
 	policy    *safety.Policy
 }
 
-// Assess judges a snapshot; it is a pure function of it.
+// Assess evaluates a snapshot. The result depends only on the snapshot.
 func Assess(s *cluster.Snapshot) *Assessment {
 	a := &Assessment{Snapshot: s, VIPs: []VIP{}, diagnosis: rules.Diagnose(s)}
 	a.policy = safety.NewPolicy(a.diagnosis, a.runForPolicy)
@@ -36,60 +36,72 @@ func Assess(s *cluster.Snapshot) *Assessment {
 	return a
 }
 
-// NeedsConfirmation reports whether a second look, vip.ResampleAfter later, would tell more: a change of a VIP may be a
-// handover, a learner of etcd may catch up, members of etcd may be about to reconnect or to agree on a new leader, a
-// node that does not campaign for no visible reason may just have lost its etcd, and one that seems to run but does not
-// respond may just have gone down.
+// NeedsConfirmation reports whether the snapshot may show a transient state, so that a second snapshot should
+// be collected vip.ResampleAfter later. The transient states are:
+//
+//   - A VIP may be in a handover.
+//   - An etcd learner may be catching up.
+//   - etcd members may be about to reconnect or to agree on a new leader.
+//   - A node that left the VIP election for no visible reason may have just lost its etcd.
+//   - An unreachable node that appears to be running may have just gone down.
 func (a *Assessment) NeedsConfirmation() bool {
 	mayBeHandover := func(v VIP) bool { return v.LookAgain }
 	mayChange := func(m *analysis.Member) bool {
-		return m.IsUnreliable && m.State == analysis.Healthy || m.State == analysis.Learning
+		return (m.IsUnreliable && m.State == analysis.Healthy) || m.State == analysis.Learning
 	}
 	isIdle := func(n *cluster.Node) bool {
 		return len(n.VIPs.Value) > 0 && n.Services.Known() && analysis.HasNoCampaigns(n) && a.diagnosis.WhyNoCampaign(n) == ""
 	}
-	return slices.ContainsFunc(a.VIPs, mayBeHandover) || slices.ContainsFunc(a.diagnosis.Etcd.Members, mayChange) || a.diagnosis.Etcd.Peers.MayBePartitioned() ||
-		slices.ContainsFunc(a.Snapshot.Each(), isIdle) || slices.ContainsFunc(a.Snapshot.Each(), a.diagnosis.Etcd.Liveness.MayHaveJustFailed)
+	etcd, nodes := a.diagnosis.Etcd, a.Snapshot.Each()
+	return slices.ContainsFunc(a.VIPs, mayBeHandover) ||
+		slices.ContainsFunc(etcd.Members, mayChange) ||
+		etcd.Peers.MayBePartitioned() ||
+		slices.ContainsFunc(nodes, isIdle) ||
+		slices.ContainsFunc(nodes, etcd.Liveness.MayHaveJustFailed)
 }
 
-// IsConclusive reports whether every VIP has an owner and is served, every node has answered, and no source names another
-// node. Then there is no need to wait for further sources.
+// IsConclusive reports whether every VIP has an owner and is serving, every node has responded, and no source
+// names another owner. A collector then need not wait for the remaining sources.
 func IsConclusive(s *cluster.Snapshot) bool {
 	for i := range s.VIPs {
 		witnesses := analysis.Observations(s, &s.VIPs[i])
 		verdict := vip.Evaluate(witnesses)
-		answers := slices.ContainsFunc(witnesses, func(w vip.Witness) bool { return w.Source == vip.Certificate && w.Silence == "" })
+		hasCertificate := slices.ContainsFunc(witnesses, func(w vip.Witness) bool { return w.Source == vip.Certificate && w.Silence == "" })
 		server := s.VIPs[i].APIServer.Value
 		served := analysis.IsServingStatus(server.Status) || server.HandshakeOnly()
 		certain := verdict.Ownership == vip.Owned && len(verdict.Silent) == 0
-		if !certain || !answers || !served {
+		if !certain || !hasCertificate || !served {
 			return false
 		}
 	}
 	return len(s.VIPs) > 0
 }
 
-// WhyAt says what happened to several nodes about that time, "" if nothing is known to have. The snapshot must have their Past.
+// WhyAt describes the past event that affected the cluster around the given time, or returns "" if none is
+// known. It requires the Past fact of the nodes.
 func (a *Assessment) WhyAt(at time.Time) string { return a.diagnosis.WhyAt(at) }
 
-// ClockAhead is by how much the clocks of the nodes are ahead of this machine's, 0 if none is known.
+// ClockAhead returns how far the median node clock is ahead of this machine's clock, or 0 if no node clock is
+// known.
 func (a *Assessment) ClockAhead() time.Duration { return a.diagnosis.Nodes.Clocks.Offset() }
 
-// Timing is what the length of an outage depends on: the lease, how etcd is set, and whether agents move the VIPs.
+// Timing returns the settings that determine the failover time: the lease TTL, etcd's timeouts, and whether
+// agents move the VIPs.
 func (a *Assessment) Timing() vip.Timing { return a.diagnosis.Nodes.Timing() }
 
-// TimingOf is Timing for one VIP, whose neighbours may not be told when it moves.
+// TimingOf returns Timing for one VIP, including whether a move of the VIP is announced to its neighbors.
 func (a *Assessment) TimingOf(addr netip.Addr) vip.Timing { return a.diagnosis.Nodes.TimingOf(addr) }
 
-// Others is what a witness has instead of a node for control-plane nodes that may exist beside those of the snapshot.
+// Others is the From value of the vip.Witness that stands for control plane nodes that may be missing from
+// the snapshot.
 const Others = analysis.Others
 
-// Witnesses returns what every source says of the VIP: each node of its own addresses, then the certificate, the
-// segment, this machine's neighbour table, and the election. A source that was not asked is not a witness, but a node
-// always is, because it may be the owner.
+// Witnesses returns what each source reports about the VIP, in this order: the nodes' address lists, the
+// certificate, ARP, this machine's neighbor table, and the election. A source that was not queried is
+// omitted. Every node is included, because any node may be the owner.
 func Witnesses(s *cluster.Snapshot, v *cluster.VIP) []vip.Witness { return analysis.Observations(s, v) }
 
-// Claims returns the Witnesses.
+// Claims calls Witnesses.
 //
 // Deprecated: use Witnesses.
 func Claims(s *cluster.Snapshot, v *cluster.VIP) []vip.Witness { return Witnesses(s, v) }

@@ -1,7 +1,8 @@
-// Package checks judges a snapshot of a cluster once: who has each VIP, whether etcd is healthy, what is wrong, and what
-// to do about it. Every command shows a part of that Assessment, and so does the guard of a drill.
+// Package checks evaluates a cluster snapshot: which node owns each VIP, whether etcd is healthy, what is
+// wrong, and how to fix it. Assess is the entry point. The commands and the safety checks of a drill all use
+// the resulting Assessment.
 //
-// It does no I/O. A fact that could not be collected never counts as good.
+// The package does no I/O. A fact that could not be collected never counts as healthy.
 package checks
 
 import (
@@ -15,63 +16,63 @@ import (
 	"github.com/vipctl/vipctl/internal/util/typo"
 )
 
-// Status is what a check found.
+// Status is the outcome of a check.
 type Status string
 
 // The statuses.
 const (
-	Pass    Status = "pass"    // its title is true
-	Warn    Status = "warn"    // works, but needs fixing
-	Fail    Status = "fail"    // its title is not true
-	Skip    Status = "skip"    // does not apply here, or could not be asked for a reason that is not a fault of the cluster
-	Unknown Status = "unknown" // a fact that it depends on could not be collected; never counts as good
+	Pass    Status = "pass"    // the check's title is true
+	Warn    Status = "warn"    // the cluster works, but needs fixing
+	Fail    Status = "fail"    // the check's title is false
+	Skip    Status = "skip"    // the check does not apply, or cannot run for a reason other than a cluster fault
+	Unknown Status = "unknown" // a required fact could not be collected; never counts as a pass
 
-	// Note is for Problems only: something to know that does not fail a check.
+	// Note is the severity of an informational Problem. It is never the status of a check.
 	Note Status = "note"
 )
 
-func gravestFirst(a, b Status) int {
+func compareSeverity(a, b Status) int {
 	order := []Status{Fail, Warn, Unknown, Pass, Skip}
 	return slices.Index(order, a) - slices.Index(order, b)
 }
 
-// Category groups checks by what they look at.
+// Category groups checks by subject.
 type Category string
 
-// The categories, in the order in which they are shown.
+// The categories, in display order.
 const (
 	Talos      Category = "talos"
 	VIPs       Category = "vip"
 	Kubernetes Category = "kubernetes"
 	Etcd       Category = "etcd"
 
-	fastFailover Category = "fastFailover" // only a line of the summary
+	fastFailover Category = "fastFailover" // used only in the summary
 )
 
-// Shown is the category as people read it.
+// Shown returns the display name of the category.
 func (c Category) Shown() string {
 	return map[Category]string{Talos: "nodes", VIPs: "VIP", Kubernetes: "Kubernetes", Etcd: "etcd", fastFailover: "fast failover"}[c]
 }
 
 // Check is a condition that a healthy cluster meets.
 type Check struct {
-	// ID is stable and in kebab-case; it is also its heading in docs/checks.md.
+	// ID is a stable kebab-case identifier, and the check's heading in docs/checks.md.
 	ID       string
 	Category Category
 	// Title is a sentence that is true when the check passes.
 	Title string
-	// So is what it means if the title is not true.
+	// So describes the impact of a failure.
 	So string
-	// After is empty.
+	// After is always empty.
 	//
-	// Deprecated: what follows from what depends on where it is; see Problem.Explains.
+	// Deprecated: dependencies between checks vary by node. Use Problem.Explains.
 	After      []string
 	definition *rules.Check
 }
 
-// Finding is what one check found.
+// Finding is the outcome of one check.
 //
-// Deprecated: nothing returns one; see Result.
+// Deprecated: no function returns a Finding. Use Result.
 type Finding struct {
 	Status  Status
 	Message string
@@ -79,27 +80,29 @@ type Finding struct {
 	Do      []string
 }
 
-// Result is a check with what it found, as the doctor's document has it.
+// Result is the outcome of a check, as it appears in the JSON output of vipctl doctor.
 type Result struct {
 	ID       string   `json:"id"`
 	Category Category `json:"category"`
 	// Title is a sentence that is true when the check passes.
 	Title  string `json:"title"`
 	Status Status `json:"status" jsonschema:"enum=pass,enum=warn,enum=fail,enum=skip,enum=unknown"`
-	// Message says what was seen: lower case, no full stop, never "".
+	// Message describes the observation, in lower case and without a final period. It is never empty.
 	Message string `json:"message"`
-	// Nodes are the nodes at fault or, if there are none, those that could not be asked. Some results are not about particular nodes.
+	// Nodes lists the nodes at fault or, if there are none, the nodes that could not be queried. It is empty
+	// for a cluster-wide result.
 	Nodes []string `json:"nodes,omitempty"`
-	// Hint says what to do, "" if nothing.
+	// Hint is the suggested fix, if any.
 	Hint string `json:"hint,omitempty"`
 	Doc  string `json:"doc"`
-	// Suppressed is the reason given in the configuration file for ignoring the check, "" if it is not ignored.
+	// Suppressed is the reason that the configuration file gives for ignoring the check, or "" if the check
+	// is not ignored.
 	Suppressed string `json:"suppressed,omitempty"`
 
-	isUnread bool // a fact that it rests on is missing, and nothing else is wrong
+	isMissingFact bool // a required fact is missing, and nothing else is wrong
 }
 
-// Run judges the snapshot by each check, in their order.
+// Run evaluates the checks against the snapshot and returns their results in the same order.
 func (a *Assessment) Run(list []Check) []Result {
 	results := make([]Result, 0, len(list))
 	for _, c := range list {
@@ -116,8 +119,8 @@ func (a *Assessment) Run(list []Check) []Result {
 	return results
 }
 
-// addSymptoms changes a result to what is wrong. What is unknown is added to the message. A note can mean
-// that the check does not apply.
+// addSymptoms updates a result with the symptoms of its check. If the result was Unknown, the reason stays in
+// the message. A note that is an exemption turns Pass into Skip.
 func (a *Assessment) addSymptoms(r *Result, unknown string) {
 	var messages, hints []string
 	worst := r.Status
@@ -131,7 +134,7 @@ func (a *Assessment) addSymptoms(r *Result, unknown string) {
 			}
 			continue
 		}
-		worst = slices.MinFunc([]Status{worst, Status(f.Grade)}, gravestFirst)
+		worst = slices.MinFunc([]Status{worst, Status(f.Grade)}, compareSeverity)
 		if messages == nil {
 			r.Nodes = nil
 		}
@@ -139,7 +142,7 @@ func (a *Assessment) addSymptoms(r *Result, unknown string) {
 		hints = text.Add(hints, a.diagnosis.Do(f)...)
 	}
 	if messages == nil {
-		r.isUnread = r.Status == Unknown
+		r.isMissingFact = r.Status == Unknown
 		return
 	}
 	if r.Status == Unknown {
@@ -148,7 +151,7 @@ func (a *Assessment) addSymptoms(r *Result, unknown string) {
 	r.Status, r.Message, r.Hint = worst, strings.Join(messages, "; "), strings.Join(hints, "; ")
 }
 
-// Suppress has the check with that ID ignored.
+// Suppress marks the results of the check with the given ID as ignored.
 func Suppress(results []Result, id, reason string) {
 	ids := Named(id)
 	for i := range results {
@@ -158,8 +161,8 @@ func Suppress(results []Result, id, reason string) {
 	}
 }
 
-// Verdict is that of the gravest problem: Fail, Warn, or Pass if there are only notes. Skip counts for nothing, so it
-// takes at least one Pass to pass.
+// Verdict returns the overall status: Fail or Warn according to the most severe problem, and otherwise Pass.
+// If no check passed, for example because all were skipped, the verdict is Warn.
 func Verdict(results []Result, problems []Problem) Status {
 	for _, status := range []Status{Fail, Warn} {
 		if slices.ContainsFunc(problems, func(p Problem) bool { return p.Severity == string(status) }) {
@@ -174,24 +177,24 @@ func Verdict(results []Result, problems []Problem) Status {
 
 // Choice selects checks. The zero value selects all.
 type Choice struct {
-	Only       []string // IDs; empty is every check
+	Only       []string // check IDs; empty selects every check
 	Skip       []string // IDs to leave out
-	Categories []string // as they are called or Shown, in any case; empty is every category
+	Categories []string // category IDs or display names, case-insensitive; empty selects every category
 }
 
-// UnknownNameError means that something was named that does not exist.
+// UnknownNameError reports a name that does not exist.
 type UnknownNameError struct {
-	What  string   // what was looked for, such as "check"
-	Name  string   // as it was given
-	Known []string // the names that there are
+	What  string   // the kind of name, such as "check"
+	Name  string   // the name as given
+	Known []string // the valid names
 }
 
 func (e *UnknownNameError) Error() string { return fmt.Sprintf("unknown %s %q", e.What, e.Name) }
 
-// Hint names the one that was probably meant, or lists them all.
+// Hint suggests the closest valid name, or lists all valid names.
 func (e *UnknownNameError) Hint() string { return typo.Hint(e.Name, e.Known) }
 
-// IDs are those of all checks, in the order of All.
+// IDs returns the IDs of all checks, in the order of All.
 func IDs() (ids []string) {
 	for _, c := range All() {
 		ids = append(ids, c.ID)
@@ -199,18 +202,18 @@ func IDs() (ids []string) {
 	return ids
 }
 
-// renamed has the IDs of checks in earlier releases, with the checks that replace them.
+// renamed maps the check IDs of earlier releases to the checks that replace them.
 var renamed = map[string][]string{
 	"etcd-no-learner-or-alarm": {rules.EtcdLearners, rules.EtcdAlarms},
 }
 
-// AllNames are the IDs of all checks, followed by those of earlier releases.
+// AllNames returns the IDs of all checks, followed by the check IDs of earlier releases.
 func AllNames() []string {
 	return append(IDs(), slices.Sorted(maps.Keys(renamed))...)
 }
 
-// Named are the IDs of the checks that an ID stands for, which may be one of an earlier release; none if there is no
-// such check.
+// Named resolves a check ID, which may be from an earlier release, to the IDs of the current checks. It
+// returns nil for an unknown ID.
 func Named(id string) []string {
 	if slices.Contains(IDs(), id) {
 		return []string{id}
@@ -218,8 +221,8 @@ func Named(id string) []string {
 	return renamed[id]
 }
 
-// WithRenamed adds the checks of earlier releases for scripts that look for them. Each has the worst result of those
-// that replace it.
+// WithRenamed appends results under the check IDs of earlier releases, for scripts that depend on those IDs.
+// Each gets the worst result of the checks that replace it.
 func WithRenamed(results []Result) []Result {
 	all := slices.Clone(results)
 	for _, id := range slices.Sorted(maps.Keys(renamed)) {
@@ -227,15 +230,15 @@ func WithRenamed(results []Result) []Result {
 		if len(today) < len(renamed[id]) {
 			continue
 		}
-		worst := slices.MinFunc(today, func(a, b Result) int { return gravestFirst(a.Status, b.Status) })
+		worst := slices.MinFunc(today, func(a, b Result) int { return compareSeverity(a.Status, b.Status) })
 		worst.ID = id
 		all = append(all, worst)
 	}
 	return all
 }
 
-// resolve is Named for a list. An unknown ID is an *UnknownNameError.
-func resolve(ids []string) (today []string, err error) {
+// resolveIDs applies Named to each ID. It returns an *UnknownNameError for an unknown ID.
+func resolveIDs(ids []string) (today []string, err error) {
 	for _, id := range ids {
 		named := Named(id)
 		if named == nil {
@@ -262,14 +265,14 @@ func resolveCategories(names []string) (chosen []Category, err error) {
 	return chosen, nil
 }
 
-// Choose returns the checks that c selects, in the order of All. An unknown name is an
-// *UnknownNameError; an empty selection is an error too.
+// Choose returns the checks that c selects, in the order of All. It returns an *UnknownNameError for an
+// unknown name, and an error if no check is selected.
 func Choose(c Choice) ([]Check, error) {
-	only, err := resolve(c.Only)
+	only, err := resolveIDs(c.Only)
 	if err != nil {
 		return nil, err
 	}
-	skip, err := resolve(c.Skip)
+	skip, err := resolveIDs(c.Skip)
 	if err != nil {
 		return nil, err
 	}

@@ -12,95 +12,96 @@ import (
 	"github.com/vipctl/vipctl/pkg/vip"
 )
 
-// Election is the election of a VIP, as etcd has it.
+// Election is the state of a VIP election in etcd.
 type Election struct {
-	// Revision is etcd's in the newest answer, from which the candidates are. It is 0 if there was no answer.
+	// Revision is the etcd revision of the newest response, from which Candidates is taken. It is 0 if no
+	// member responded.
 	Revision int64 `json:"revision"`
-	// Asked are the nodes whose etcd was asked.
+	// Asked lists the nodes whose etcd was queried.
 	Asked []ElectionAsked `json:"asked"`
-	// Candidates are in the order in which they get the VIP.
+	// Candidates are in the order in which they would acquire the VIP.
 	Candidates []Candidate `json:"candidates"`
-	// Predicted is missing if there is no owner, if no candidate is next, or if etcd would have no quorum without the
+	// Predicted is nil if there is no owner or no next candidate, or if etcd would lose quorum without the
 	// owner.
 	Predicted *CrashPrediction `json:"predicted,omitempty"`
-	// Notes say what could make the prediction wrong.
+	// Notes lists caveats about the prediction.
 	Notes []string `json:"notes,omitempty"`
 }
 
-// ElectionAsked is a node whose etcd was asked. If there is an error, it gave no answer.
+// ElectionAsked is the result of querying one node's etcd for the election. Error is set if the query failed.
 type ElectionAsked struct {
 	Node     string `json:"node"`
 	Revision int64  `json:"revision,omitempty"`
 	Error    string `json:"error,omitempty"`
 }
 
-// Candidate is a key in the queue.
+// Candidate is a key in a VIP election.
 type Candidate struct {
-	Position int    `json:"position"` // from 1 on
+	Position int    `json:"position"` // starts at 1
 	Hostname string `json:"hostname"`
-	// Node is the node with that host name, "" if there is none or more than one.
+	// Node is the name of the node with that hostname. It is "" unless exactly one node matches.
 	Node string `json:"node"`
-	// Role is next for the first key behind the owner's that is not a ghost and is another node's.
+	// Role is "next" for the first live key of a node other than the owner.
 	Role string `json:"role" jsonschema:"enum=owner,enum=next,enum=waiting"`
-	// Lease is in lower-case hexadecimal.
+	// Lease is the lease ID in lower-case hexadecimal.
 	Lease string `json:"lease"`
-	// TTLSeconds is the entire time of the lease, AgeSeconds how long ago it was last renewed, and RemainingSeconds what
-	// is left. etcd counts in whole seconds, so up to a second more is left. They are missing if there is an Error.
+	// TTLSeconds is the full TTL of the lease, AgeSeconds the time since its last renewal, and
+	// RemainingSeconds the time until it expires. etcd rounds down, so up to a second more may remain. All
+	// three are nil if Error is set.
 	TTLSeconds       *float64 `json:"ttlSeconds,omitempty"`
 	AgeSeconds       *float64 `json:"ageSeconds,omitempty"`
 	RemainingSeconds *float64 `json:"remainingSeconds,omitempty"`
-	// Ghost means that no node campaigns with this key. When its turn comes, the VIP has no owner until the lease has
-	// expired.
+	// Ghost is true for a stale key, with which no node campaigns. When a stale key reaches the head of the
+	// queue, the VIP has no owner until the key's lease expires.
 	Ghost       bool   `json:"ghost"`
 	GhostReason string `json:"ghostReason,omitempty"`
 	Error       string `json:"error,omitempty"`
 
-	// Stale is Ghost.
+	// Stale has the same value as Ghost.
 	//
-	// Deprecated: see Ghost.
+	// Deprecated: use Ghost.
 	Stale bool `json:"-"`
-	// StaleReason is GhostReason.
+	// StaleReason has the same value as GhostReason.
 	//
-	// Deprecated: see GhostReason.
+	// Deprecated: use GhostReason.
 	StaleReason string `json:"-"`
 }
 
-// The roles in a queue.
+// The values of Candidate.Role.
 const (
 	roleOwner   = "owner"
 	roleNext    = "next"
 	roleWaiting = "waiting"
 )
 
-// CrashPrediction is for how long the VIP would be gone if its owner crashed at the
-// moment of the answer.
+// CrashPrediction is the predicted downtime if the owner had crashed at the time of the query.
 type CrashPrediction struct {
-	// Follower is for an owner that follows in etcd, Leader for one that leads.
+	// Follower applies if the owner is an etcd follower, and Leader if the owner is the etcd leader.
 	Follower Prediction `json:"follower"`
 	Leader   Prediction `json:"leader"`
-	// OwnerIsEtcdLeader says which of them applies now; missing if unknown.
+	// OwnerIsEtcdLeader selects the prediction that applies now. It is nil if the owner's role is unknown.
 	OwnerIsEtcdLeader *bool `json:"ownerIsEtcdLeader,omitempty"`
-	// Now is the one that applies, or the range of both if that is unknown.
+	// Now is the prediction that applies, or the span of both if the owner's role is unknown.
 	Now Prediction `json:"now"`
 }
 
-// Prediction is how long the VIP should be gone.
+// Prediction is the expected range of VIP downtime.
 type Prediction struct {
 	LowerSeconds float64 `json:"lowerSeconds"`
 	UpperSeconds float64 `json:"upperSeconds"`
-	// Basis says what it was calculated from.
+	// Basis explains the calculation.
 	Basis string `json:"basis"`
 }
 
-// NewPrediction is the same in seconds.
+// NewPrediction converts a vip.Prediction to seconds.
 func NewPrediction(p vip.Prediction) Prediction {
 	return Prediction{LowerSeconds: p.Lower.Seconds(), UpperSeconds: p.Upper.Seconds(), Basis: p.Basis}
 }
 
-// newElection writes a VIP's queue in etcd as its document has it.
-func newElection(a *Assessment, v *analysis.VIP, asked []cluster.ElectionView) *Election {
+// newElection builds the output form of a VIP election.
+func newElection(a *Assessment, v *analysis.VIP, views []cluster.ElectionView) *Election {
 	e := &Election{Asked: []ElectionAsked{}, Candidates: []Candidate{}}
-	for _, view := range asked {
+	for _, view := range views {
 		e.Asked = append(e.Asked, ElectionAsked{view.Node, view.Election.Value.Revision, view.Election.Why()})
 		e.Revision = max(e.Revision, view.Election.Value.Revision)
 	}
@@ -129,7 +130,16 @@ func newElection(a *Assessment, v *analysis.VIP, asked []cluster.ElectionView) *
 }
 
 func newCandidate(key analysis.Key) Candidate {
-	candidate := Candidate{Hostname: key.Hostname, Node: key.Node, Lease: key.Lease, Ghost: key.StaleReason != "", GhostReason: key.StaleReason, Stale: key.StaleReason != "", StaleReason: key.StaleReason}
+	isStale := key.StaleReason != ""
+	candidate := Candidate{
+		Hostname:    key.Hostname,
+		Node:        key.Node,
+		Lease:       key.Lease,
+		Ghost:       isStale,
+		GhostReason: key.StaleReason,
+		Stale:       isStale,
+		StaleReason: key.StaleReason,
+	}
 	ttl, left := key.TTL.Value, key.Remaining.Value
 	if key.TTL.Known() && key.Remaining.Known() {
 		candidate.TTLSeconds, candidate.RemainingSeconds, candidate.AgeSeconds = &ttl, &left, new(max(0, ttl-left))
@@ -139,8 +149,8 @@ func newCandidate(key analysis.Key) Candidate {
 	return candidate
 }
 
-// predict says how long the VIP would be gone if the owner crashed now or why that is unknown, and what could make it
-// wrong. next is the place of the next owner in the queue, -1 if there is none.
+// predict sets the predicted downtime for a crash of the owner, and adds notes on its caveats or on why there
+// is no prediction. next is the queue index of the next owner, or -1 if there is none.
 func (e *Election) predict(a *Assessment, next int, timing vip.Timing) {
 	owner := e.Candidates[0]
 	note := func(format string, args ...any) { e.Notes = append(e.Notes, fmt.Sprintf(format, args...)) }
@@ -163,8 +173,8 @@ func (e *Election) predict(a *Assessment, next int, timing vip.Timing) {
 	ahead := e.Candidates[1:next]
 	leads := a.diagnosis.Etcd.Leadership(owner.Node)
 	e.Predicted = &CrashPrediction{
-		Follower: owner.crash(ahead, timing, vip.OwnerFollows), Leader: owner.crash(ahead, timing, vip.OwnerLeads),
-		Now: owner.crash(ahead, timing, leads),
+		Follower: owner.predictCrash(ahead, timing, vip.OwnerFollows), Leader: owner.predictCrash(ahead, timing, vip.OwnerLeads),
+		Now: owner.predictCrash(ahead, timing, leads),
 	}
 	if leads != vip.LeadershipUnknown {
 		e.Predicted.OwnerIsEtcdLeader = new(leads == vip.OwnerLeads)
@@ -174,20 +184,21 @@ func (e *Election) predict(a *Assessment, next int, timing vip.Timing) {
 	}
 }
 
-// crash predicts a crash of the owner now; ahead are ghost keys and other keys of the owner before the next candidate. If
-// etcd did not report what is left of a lease, it may be all of it.
-func (c Candidate) crash(ahead []Candidate, timing vip.Timing, leads vip.Leadership) Prediction {
+// predictCrash predicts the downtime if the owner c crashed now. ahead holds the stale keys and the owner's
+// other keys that precede the next candidate. A lease with an unknown remaining TTL is assumed to have its
+// full TTL left.
+func (c Candidate) predictCrash(ahead []Candidate, timing vip.Timing, leads vip.Leadership) Prediction {
 	if c.RemainingSeconds == nil || c.TTLSeconds == nil {
 		return NewPrediction(timing.Crash(leads))
 	}
 	timing.Lease = analysis.Seconds(*c.TTLSeconds)
-	var ghosts []time.Duration
+	var staleLeases []time.Duration
 	for _, s := range ahead {
 		left := timing.Lease
 		if s.RemainingSeconds != nil {
 			left = analysis.Seconds(*s.RemainingSeconds)
 		}
-		ghosts = append(ghosts, left)
+		staleLeases = append(staleLeases, left)
 	}
-	return NewPrediction(timing.CrashNow(analysis.Seconds(*c.RemainingSeconds), ghosts, leads))
+	return NewPrediction(timing.CrashNow(analysis.Seconds(*c.RemainingSeconds), staleLeases, leads))
 }

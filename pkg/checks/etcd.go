@@ -14,13 +14,13 @@ import (
 	"github.com/vipctl/vipctl/pkg/vip"
 )
 
-// newEtcd writes what is known of etcd, and what is wrong with it, into its document.
+// newEtcd builds the output form of the etcd analysis.
 func newEtcd(a *Assessment) *EtcdState {
 	s, voters := a.Snapshot, a.diagnosis.Etcd.Quorum.Voters
 	certain, _ := a.diagnosis.Etcd.Quorum.Remaining()
 	e := &EtcdState{
 		Voters: len(voters.Votes), Healthy: a.diagnosis.Etcd.Quorum.HealthyVoters(), Quorum: voters.Majority(),
-		Alarms: s.Alarms(), Differences: differences(s), without: a.diagnosis.Etcd.Quorum.Without,
+		Alarms: s.Alarms(), Differences: newDifferences(s), without: a.diagnosis.Etcd.Quorum.Without,
 		Reasons: []string{}, Notes: []EtcdNote{}, Indispensable: []string{}, Doubtful: []string{},
 		Members: []EtcdMember{}, Outsiders: []EtcdOutsider{}, URLsOnVIP: []EtcdURL{}, Views: []EtcdView{},
 	}
@@ -52,8 +52,8 @@ func newEtcd(a *Assessment) *EtcdState {
 		}
 		e.Views = append(e.Views, view)
 	}
-	hasMajority := a.diagnosis.Etcd.Quorum.Current()
-	if hasMajority != quorum.Lost {
+	currentQuorum := a.diagnosis.Etcd.Quorum.Current()
+	if currentQuorum != quorum.Lost {
 		needed, doubtful := a.diagnosis.Etcd.Quorum.CriticalMembers()
 		e.Indispensable, e.Doubtful = append(e.Indispensable, needed...), append(e.Doubtful, doubtful...)
 	}
@@ -63,7 +63,7 @@ func newEtcd(a *Assessment) *EtcdState {
 	e.Reasons = append(e.Reasons, etcdReasons(a, e)...)
 	e.Notes = etcdNotes(a, e)
 	switch {
-	case hasMajority == quorum.Lost:
+	case currentQuorum == quorum.Lost:
 		e.Verdict = EtcdNoQuorum
 	case !quorum.IsMajority(e.Healthy, e.Voters):
 		e.Verdict = EtcdUnknown
@@ -75,7 +75,7 @@ func newEtcd(a *Assessment) *EtcdState {
 	return e
 }
 
-func differences(s *cluster.Snapshot) []EtcdDifference {
+func newDifferences(s *cluster.Snapshot) []EtcdDifference {
 	list := []EtcdDifference{}
 	for _, differs := range analysis.Differences(s) {
 		list = append(list, EtcdDifference(differs))
@@ -84,20 +84,20 @@ func differences(s *cluster.Snapshot) []EtcdDifference {
 }
 
 func newMember(a *Assessment, m *analysis.Member) EtcdMember {
-	said := m.Status()
+	status := m.Status()
 	member := EtcdMember{ID: m.ID, Hostname: m.Hostname, Learner: m.Learner, Leader: m == a.diagnosis.Etcd.Leader, State: MemberState(m.State), Health: MemberUnhealthy,
 		PeerURLs: append([]string{}, m.PeerURLs...), ClientURLs: append([]string{}, m.ClientURLs...),
-		Version: said.Version, Term: said.Term, Index: said.Index, DBSize: said.DBSize, DBInUse: said.DBInUse, Lag: said.Index - min(said.Index, said.AppliedIndex)}
+		Version: status.Version, Term: status.Term, Index: status.Index, DBSize: status.DBSize, DBInUse: status.DBInUse, Lag: status.Index - min(status.Index, status.AppliedIndex)}
 	if m.Node != nil {
 		member.Node, member.Via, member.ViaReason, member.TalosVersion = m.Node.Name, m.Node.Via, m.Node.ViaReason, m.Node.Version.Value.Tag
 	}
 	for _, other := range a.diagnosis.Etcd.Members {
-		if said.Term > 0 {
-			member.Behind = max(member.Behind, other.Status().Index-min(said.Index, other.Status().Index))
+		if status.Term > 0 {
+			member.Behind = max(member.Behind, other.Status().Index-min(status.Index, other.Status().Index))
 		}
 	}
-	if said.DBSize > 0 {
-		member.Fragmentation = 1 - float64(min(max(said.DBInUse, 0), said.DBSize))/float64(said.DBSize)
+	if status.DBSize > 0 {
+		member.Fragmentation = 1 - float64(min(max(status.DBInUse, 0), status.DBSize))/float64(status.DBSize)
 	}
 	switch {
 	case m.IsHealthy(), m.State == analysis.Learning, m.State == analysis.Stuck:
@@ -115,7 +115,8 @@ func newMember(a *Assessment, m *analysis.Member) EtcdMember {
 	return member
 }
 
-// etcdReasons are why etcd is not healthy: what is wrong with it, and the members that could not be asked.
+// etcdReasons returns the reasons why etcd is not healthy: its symptoms, and the members that could not be
+// queried.
 func etcdReasons(a *Assessment, e *EtcdState) (reasons []string) {
 	for i, m := range a.diagnosis.Etcd.Members {
 		isSymptom := m.Hangs() && !m.Learner
@@ -131,14 +132,14 @@ func etcdReasons(a *Assessment, e *EtcdState) (reasons []string) {
 	return reasons
 }
 
-// When the fragmentation of a member's database is worth a word, by the alerts that come with etcd (v3.6 contrib/mixin).
+// The thresholds for reporting database fragmentation, taken from etcd's own alerts (v3.6 contrib/mixin).
 const (
-	leastInUse = 100 << 20 // bytes
-	fragmented = 0.5       // of the file is free
+	minBytesInUse          = 100 << 20 // bytes
+	fragmentationThreshold = 0.5       // the unused fraction of the file
 )
 
-// etcdNotes are things to know beyond the verdict. Quiet ones are for scripts: people see the same in the table of the
-// members, or as a problem.
+// etcdNotes returns information that does not affect the verdict. Quiet notes are for scripts only, because
+// the member table or a problem already shows the same information.
 func etcdNotes(a *Assessment, e *EtcdState) []EtcdNote { //nolint:gocyclo // a list
 	notes := []EtcdNote{}
 	add := func(isQuiet, applies bool, about, hint, format string, args ...any) {
@@ -172,7 +173,7 @@ func etcdNotes(a *Assessment, e *EtcdState) []EtcdNote { //nolint:gocyclo // a l
 			talos = text.Add(talos, m.TalosVersion)
 		}
 		n := a.Snapshot.Node(m.Node)
-		note(m.Fragmentation > fragmented && m.DBInUse > leastInUse, "fragmentation", on(m.Node)+" etcd defrag",
+		note(m.Fragmentation > fragmentationThreshold && m.DBInUse > minBytesInUse, "fragmentation", on(m.Node)+" etcd defrag",
 			"%.0f%% of the etcd database on %s (%d MiB) is unused space", 100*m.Fragmentation, m.Label(), m.DBSize>>20)
 		quietly(n != nil && a.diagnosis.Nodes.IsNearlyFull(n), "databaseSize", on(m.Node)+" etcd defrag",
 			"the etcd database on %s (%d MiB) is close to its quota", m.Label(), m.DBSize>>20)
@@ -183,20 +184,20 @@ func etcdNotes(a *Assessment, e *EtcdState) []EtcdNote { //nolint:gocyclo // a l
 		leads := a.diagnosis.Etcd.Leadership(v.Owner) == vip.OwnerLeads && a.diagnosis.Etcd.Quorum.Without(v.Owner) == quorum.Won
 		note(leads && !a.Timing().Agents, "leaderOwnsVIP", on(v.Owner)+" etcd forfeit-leadership",
 			"%s is the etcd leader and owns %s, so failover after a crash takes %s instead of %s",
-			v.Owner, v.Addr, span(a.Timing().Crash(vip.OwnerLeads)), span(a.Timing().Crash(vip.OwnerFollows)))
+			v.Owner, v.Addr, formatRange(a.Timing().Crash(vip.OwnerLeads)), formatRange(a.Timing().Crash(vip.OwnerFollows)))
 	}
 	for _, o := range e.Outsiders {
 		quietly(!o.Answers, "elsewhere", "", "%s", o.Error)
 	}
-	silent, said, listed := a.diagnosis.Nodes.NamesOf(analysis.IsUnreachable), false, false
+	unreachable, hasStatus, listed := a.diagnosis.Nodes.NamesOf(analysis.IsUnreachable), false, false
 	for _, n := range a.Snapshot.Each() {
-		said, listed = said || n.LatestEtcd().Known(), listed || n.Alarms.Known()
+		hasStatus, listed = hasStatus || n.LatestEtcd().Known(), listed || n.Alarms.Known()
 		quietly(n.ViaReason != "" && !a.Snapshot.Forwarded, "readVia", "", "%s was queried through %s because the direct connection failed: %s", n.Name, n.Via, n.ViaReason)
 	}
-	quietly(e.Voters == 0 && len(silent) > 0, "silentNodes", "",
-		"the reachable nodes have no quorum, but the unreachable nodes (%s) may have quorum", strings.Join(silent, ", "))
+	quietly(e.Voters == 0 && len(unreachable) > 0, "silentNodes", "",
+		"the reachable nodes have no quorum, but the unreachable nodes (%s) may have quorum", strings.Join(unreachable, ", "))
 	note(a.diagnosis.Nodes.AreAlarmsForbidden(), "alarmsNotListed", "use a talosconfig with the os:operator role", "%s", rules.AlarmsHidden)
-	quietly(said && !listed, "alarmsNotListed", "", "no node returned the etcd alarm list, so only alarms in each member's own status are shown")
+	quietly(hasStatus && !listed, "alarmsNotListed", "", "no node returned the etcd alarm list, so only alarms in each member's own status are shown")
 	if a.diagnosis.Etcd.Raft != nil {
 		for _, name := range a.diagnosis.Etcd.Raft.Lagging {
 			quietly(true, "behind", "", "the Raft log on %s is advancing but lags behind the other members", name)
@@ -205,24 +206,23 @@ func etcdNotes(a *Assessment, e *EtcdState) []EtcdNote { //nolint:gocyclo // a l
 	return notes
 }
 
-// span writes a prediction as "61-64s".
-func span(p vip.Prediction) string { return text.Range(p.Lower, p.Upper) }
+// formatRange formats a prediction in the form "61-64s".
+func formatRange(p vip.Prediction) string { return text.Range(p.Lower, p.Upper) }
 
-// Survives says whether etcd keeps its quorum without the members of those nodes,
-// host names or IDs: Pass, Fail, or Unknown if it depends on members that could not be
-// asked.
+// Survives reports whether etcd keeps quorum without the given nodes (by name) or members (by ID). The result
+// is Pass, Fail, or Unknown if it depends on members that could not be queried.
 func (e *EtcdState) Survives(without ...string) Status { return statusOf(e.without(without...)) }
 
 func statusOf(answer quorum.VoteResult) Status {
 	return map[quorum.VoteResult]Status{quorum.Won: Pass, quorum.Lost: Fail, quorum.Pending: Unknown}[answer]
 }
 
-// Without says what the loss of those would mean. Each can be a node's name or address, or a member's host name or ID;
-// anything else is an *UnknownNameError.
-func (a *Assessment) Without(asked ...string) (*EtcdLoss, error) {
+// Without predicts the effect of losing the given nodes. Each argument is a node's name or address, or a
+// member's hostname or ID. Anything else yields an *UnknownNameError.
+func (a *Assessment) Without(query ...string) (*EtcdLoss, error) {
 	loss := &EtcdLoss{Nodes: []string{}, Needed: a.diagnosis.Etcd.Quorum.Voters.Majority(), VIPs: []LostVIP{}}
-	for _, name := range asked {
-		found, err := a.nodeOrMember(name)
+	for _, name := range query {
+		found, err := a.resolveNodeOrMember(name)
 		if err != nil {
 			return nil, err
 		}
@@ -247,7 +247,7 @@ func (a *Assessment) Without(asked ...string) (*EtcdLoss, error) {
 		lost := LostVIP{VIP: v.Addr.String(), Owner: owner}
 		if loss.Quorum == Pass {
 			leads := a.diagnosis.Etcd.Leadership(owner)
-			if loss.Leader { // an election renews every lease, whoever held it
+			if loss.Leader { // a leader election resets every lease
 				leads = vip.OwnerLeads
 			}
 			lost.Predicted = new(NewPrediction(a.TimingOf(v.Addr).Crash(leads)))
@@ -258,29 +258,30 @@ func (a *Assessment) Without(asked ...string) (*EtcdLoss, error) {
 	return loss, nil
 }
 
-// nodeOrMember returns the name of a node, or the ID of a member that has no known node.
-func (a *Assessment) nodeOrMember(asked string) (string, error) {
+// resolveNodeOrMember returns the name of the matching node, or the ID of a matching member that has no known
+// node.
+func (a *Assessment) resolveNodeOrMember(query string) (string, error) {
 	known, found := []string{}, ""
-	if asked != "" && a.Snapshot.Node(asked) != nil { // another may have it as its host name, too
-		return asked, nil
+	if query != "" && a.Snapshot.Node(query) != nil { // the name takes precedence over another node's hostname
+		return query, nil
 	}
 	for _, n := range a.Snapshot.Each() {
 		known = append(known, n.Name)
-		if slices.Contains([]string{n.Name, n.Hostname.Value, n.KubernetesName.Value, n.At()}, asked) {
+		if slices.Contains([]string{n.Name, n.Hostname.Value, n.KubernetesName.Value, n.At()}, query) {
 			found = n.Name
 		}
 	}
-	bare := func(id string) string { return strings.TrimLeft(id, "0") } // scripts have IDs with and without them
+	bare := func(id string) string { return strings.TrimLeft(id, "0") } // scripts pass IDs with and without leading zeros
 	for _, m := range a.diagnosis.Etcd.Members {
 		if m.Node == nil {
 			known = append(known, m.Label())
 		}
-		if found == "" && (asked == m.Hostname || bare(asked) == bare(m.ID)) {
+		if found == "" && (query == m.Hostname || bare(query) == bare(m.ID)) {
 			found = m.Name()
 		}
 	}
-	if found == "" || asked == "" {
-		return "", &UnknownNameError{"node or etcd member", asked, known}
+	if found == "" || query == "" {
+		return "", &UnknownNameError{"node or etcd member", query, known}
 	}
 	return found, nil
 }

@@ -9,7 +9,8 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// "vipctl doctor --save FILE" writes such a file. One of three nodes was off.
+// This example assesses a snapshot from "vipctl doctor --save FILE", taken while one of three nodes was
+// powered off.
 func ExampleAssess() {
 	data, err := os.ReadFile("testdata/snapshots/talos-1.14-one-off.json")
 	if err != nil {

@@ -10,56 +10,58 @@ import (
 	"github.com/vipctl/vipctl/pkg/vip"
 )
 
-// VIP is one virtual IP: who has it, and what each source says of it.
+// VIP describes the ownership of one virtual IP, and the observation of each source.
 type VIP struct {
 	Addr    netip.Addr    `json:"vip"`
 	Verdict vip.Ownership `json:"verdict" jsonschema:"enum=owned,enum=unowned,enum=disputed,enum=splitBrain,enum=unknown"`
-	// Reachable says whether anything answers on the VIP from here; missing if that was not tried.
+	// Reachable is whether the VIP responds to this machine. It is nil if the VIP was not probed.
 	Reachable *bool `json:"reachable,omitempty"`
-	// Owner is the node that has it, "" unless the verdict is owned. Owners are all nodes that hold the address.
+	// Owner is the owning node if the verdict is "owned", and otherwise "". Owners lists all nodes that have
+	// the address.
 	Owner  string   `json:"owner"`
 	Owners []string `json:"owners"`
-	// Last is the node that had it when it was last seen, if no node is known to have it now; "" if unknown.
+	// Last is the last known owner. It is set only if no node is known to have the address now.
 	Last string `json:"last,omitempty"`
-	// Link is the link that has the address, if a single node holds it.
+	// Link is the interface that has the address, if exactly one node has the address.
 	Link   string `json:"link,omitempty"`
 	Reason string `json:"reason"`
-	// Witnesses are what each source says.
+	// Witnesses holds the observation of each source.
 	Witnesses []vip.Witness `json:"witnesses"`
-	// Claims are the Witnesses.
+	// Claims has the same value as Witnesses.
 	//
 	// Deprecated: use Witnesses.
 	Claims []vip.Witness `json:"-"`
-	// Findings are what is wrong, the gravest first. Sources that could not be asked are not findings but witnesses with
-	// an error.
+	// Findings lists the problems, most severe first. A source that could not be queried is not a finding,
+	// but appears in Witnesses with an error.
 	Findings []VIPFinding `json:"findings"`
-	// Sightings are both looks in their order, if one look was not enough.
+	// Sightings holds the verdicts of the first and the second snapshot, if two were collected.
 	Sightings []Sighting `json:"sightings,omitempty"`
-	// Election is the queue in etcd, if it was asked for.
+	// Election is the VIP election in etcd, if it was queried.
 	Election *Election `json:"election,omitempty"`
 
-	// Silent are the nodes that did not report whether they hold the address.
+	// Silent lists the nodes that did not report whether they have the address.
 	Silent []string `json:"-"`
 
-	// NeedsConfirmation means that what was seen may be a handover, so the cluster should be looked at again after
-	// vip.ResampleAfter.
+	// LookAgain is true if the snapshot may have been taken during a handover. Collect another snapshot after
+	// vip.ResampleAfter to confirm the verdict.
 	LookAgain bool `json:"-"`
 }
 
-// VIPFinding is something wrong with a VIP, and what to do about it.
+// VIPFinding is a problem with a VIP, and its suggested fix.
 type VIPFinding struct {
-	// Kind is the trouble in the document.
+	// Kind is the problem type.
 	Kind vip.Trouble `json:"trouble" jsonschema:"enum=twoOwners,enum=noOwner,enum=foreignHost,enum=leftoverAddress,enum=staticAddress,enum=staleARP,enum=proxyARP,enum=answeredElsewhere,enum=ownerWithoutKey,enum=keyWithoutOwner,enum=duplicateAddress,enum=unreachable,enum=ownerNotServing,enum=noMajority,enum=serviceAddress,enum=ghost"`
-	// Node is the node to look at, "" if it is not a single one.
+	// Node is the node to investigate, or "" if the problem is not specific to one node.
 	Node    string `json:"node"`
 	Message string `json:"message"`
-	// Hint names the command or setting to try. Do has the same, with each command or sentence by itself.
+	// Hint names the command or setting to try. Do holds the same text, with one command or sentence per
+	// element.
 	Hint string `json:"hint"`
 
 	Do []string `json:"-"`
 }
 
-// Sighting is the verdict of one look alone.
+// Sighting is the verdict of a single snapshot.
 type Sighting struct {
 	TakenAt time.Time     `json:"takenAt"`
 	Verdict vip.Ownership `json:"verdict" jsonschema:"enum=owned,enum=unowned,enum=disputed,enum=splitBrain,enum=unknown"`
@@ -77,7 +79,7 @@ func newVIP(a *Assessment, v *analysis.VIP) VIP {
 		out.Owner = v.SoleOwner()
 	}
 	if len(v.Verdicts) > 0 {
-		out.Sightings = []Sighting{sighting(a.Snapshot.Earlier.TakenAt, v.Verdicts[0]), sighting(a.Snapshot.TakenAt, v.Verdicts[1])}
+		out.Sightings = []Sighting{newSighting(a.Snapshot.Earlier.TakenAt, v.Verdicts[0]), newSighting(a.Snapshot.TakenAt, v.Verdicts[1])}
 	}
 	for _, f := range v.Findings {
 		do := a.diagnosis.Do(a.diagnosis.Against(v, f))
@@ -89,18 +91,20 @@ func newVIP(a *Assessment, v *analysis.VIP) VIP {
 	return out
 }
 
-func sighting(at time.Time, v vip.Verdict) Sighting {
+func newSighting(at time.Time, v vip.Verdict) Sighting {
 	return Sighting{TakenAt: at, Verdict: v.Ownership, Owners: append([]string{}, v.Owners...), Reason: v.Reason}
 }
 
-// IsDown reports whether clients get no answer on it, or not from a kube-apiserver that serves.
+// IsDown reports whether the VIP is unreachable, or its kube-apiserver is not serving.
 func (v VIP) IsDown() bool {
-	isSilent := v.Reachable != nil && !*v.Reachable
-	return isSilent || slices.ContainsFunc(v.Findings, func(f VIPFinding) bool { return f.Kind == vip.Unreachable || f.Kind == vip.OwnerNotServing })
+	isUnreachable := v.Reachable != nil && !*v.Reachable
+	isOutage := func(f VIPFinding) bool { return f.Kind == vip.Unreachable || f.Kind == vip.OwnerNotServing }
+	return isUnreachable || slices.ContainsFunc(v.Findings, isOutage)
 }
 
-// Agreement counts the kinds of source that named a node, and those of them that name only the owner.
-func (v VIP) Agreement() (agree, spoke int) {
+// Agreement returns the number of sources that name only the owner, and the number of sources that name any
+// host.
+func (v VIP) Agreement() (agree, total int) {
 	for _, source := range vip.Sources {
 		named, others := false, false
 		for _, w := range v.Witnesses {
@@ -113,11 +117,11 @@ func (v VIP) Agreement() (agree, spoke int) {
 			}
 		}
 		if named || others {
-			spoke++
+			total++
 		}
 		if named && !others {
 			agree++
 		}
 	}
-	return agree, spoke
+	return agree, total
 }

@@ -7,58 +7,62 @@ import (
 	"github.com/vipctl/vipctl/pkg/vip"
 )
 
-// Action is something that is done to a node, and stops its etcd for a while or for good.
+// Action is an operation on a node that stops its etcd, temporarily or permanently.
 type Action struct {
 	Name string
-	Does string // what it is for people
-	// Leaves means that the node's member leaves etcd for good.
+	Does string // a human-readable description
+	// Leaves is true if the node's member leaves etcd permanently.
 	Leaves bool
 }
 
-// Reboot is what drills and rolls do.
+// Reboot is the action that drills and rolls perform.
 var Reboot = Action(safety.Reboot)
 
-// Actions are all that can be asked about.
+// Actions lists the actions that CanI can evaluate.
 var Actions = []Action{Reboot, Action(safety.Shutdown), Action(safety.Upgrade), Action(safety.Reset), Action(safety.Remove)}
 
-// Permission says whether an action on a node would do harm now.
+// Permission states whether an action on a node is safe now.
 type Permission struct {
 	Action string `json:"action"`
 	Node   string `json:"node"`
-	// Address is the node's, as talosctl takes it.
+	// Address is the node's address, in the form that talosctl accepts.
 	Address string `json:"address"`
 	Answer  string `json:"answer" jsonschema:"enum=yes,enum=no,enum=unknown"`
 	Reason  string `json:"reason"`
-	// VIPs are those that the node has, and what happens to them.
+	// VIPs lists the VIPs that the node owns, and where they would move.
 	VIPs []MovedVIP `json:"vips"`
-	// Never means that waiting does not help: the cluster is too small.
+	// Never is true if the cluster is too small for the action, so that waiting does not help.
 	Never bool `json:"never,omitempty"`
-	// Blockers are all reasons against the action; missing if the answer is yes. Reason repeats the first.
+	// Blockers lists all reasons against the action, and is empty if the answer is yes. Reason repeats the
+	// first blocker.
 	Blockers []Blocker `json:"blockers,omitempty"`
 }
 
 // MovedVIP is a VIP whose owner goes down.
 type MovedVIP struct {
 	VIP string `json:"vip"`
-	// To are the nodes that can take it over.
+	// To lists the nodes that can acquire the VIP.
 	To []string `json:"to"`
-	// Seconds is how long it is gone at most; missing if no node takes it over, or if a cloud's API moves it.
+	// Seconds is the maximum downtime. It is nil if no node would acquire the VIP, or if a cloud API moves
+	// the VIP.
 	Seconds *float64 `json:"seconds,omitempty"`
 }
 
-// The answers.
+// The values of Permission.Answer.
 const (
 	Yes       = "yes"
 	No        = "no"
 	CannotSay = "unknown"
 )
 
-// CanI says whether the action can be done to the node now. The answer is no if etcd would lose its majority, no other node
-// could take the VIP over and serve it, no kube-apiserver would be left, or the node could not come back. It is unknown if
-// that cannot be judged, or if the other nodes have not been up for long enough to rely on them. The node is given by name
-// or address; an unknown one is an *UnknownNameError.
-func (a *Assessment) CanI(action Action, asked string) (Permission, error) {
-	name, err := a.nodeOrMember(asked)
+// CanI determines whether the action is safe on the node now. The answer is no if etcd would lose quorum, no
+// other node could acquire and serve the VIP, no kube-apiserver would remain, or the node could not start
+// again. The answer is unknown if facts are missing, or if the other nodes have not been up long enough to be
+// reliable.
+//
+// The node is given by name or address. An unknown node yields an *UnknownNameError.
+func (a *Assessment) CanI(action Action, query string) (Permission, error) {
+	name, err := a.resolveNodeOrMember(query)
 	if err != nil {
 		return Permission{}, err
 	}
@@ -95,8 +99,8 @@ func (p *Permission) Block(b Blocker) {
 	}
 }
 
-// InOrder answers for every control-plane node, in the order in which to take them down: the leader of etcd and the
-// owner of a VIP come last, because each of their moves has a cost.
+// InOrder returns the result of CanI for every control plane node, in the recommended order of taking the
+// nodes down. The etcd leader and the VIP owners come last, because every move of those roles is disruptive.
 func (a *Assessment) InOrder(action Action) ([]Permission, error) {
 	var first, last []Permission
 	for _, n := range a.Snapshot.Each() {
@@ -116,8 +120,9 @@ func (a *Assessment) InOrder(action Action) ([]Permission, error) {
 	return append(first, last...), nil
 }
 
-// canFail returns how many nodes can fail at the same time, whichever they are. It is 0 if can-i does not say yes for each.
-func canFail(a *Assessment) int {
+// faultTolerance returns the number of arbitrary nodes that can fail at the same time. It is 0 unless CanI
+// permits a reboot of every node.
+func faultTolerance(a *Assessment) int {
 	list, err := a.InOrder(Reboot)
 	isRefused := func(p Permission) bool { return p.Answer != Yes }
 	if err != nil || len(a.VIPs) == 0 || slices.ContainsFunc(list, isRefused) {

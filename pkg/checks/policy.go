@@ -59,7 +59,7 @@ func (a *Assessment) Blockers(r Request) []Blocker {
 func (a *Assessment) runForPolicy(ids ...string) (results []safety.CheckResult, problems []safety.Problem) {
 	ran := a.Run(slices.DeleteFunc(All(), func(c Check) bool { return !slices.Contains(ids, c.ID) }))
 	for _, r := range ran {
-		result := safety.CheckResult{ID: r.ID, IsUnknown: r.isUnread}
+		result := safety.CheckResult{ID: r.ID, IsUnknown: r.isMissingFact}
 		if r.Status == Skip {
 			result.SkipReason = r.Message
 		}

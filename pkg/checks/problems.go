@@ -8,38 +8,39 @@ import (
 	"github.com/vipctl/vipctl/pkg/vip"
 )
 
-// Problem is something that a person should look at: a cause with its consequences.
+// Problem is a root cause that needs attention, together with its consequences.
 type Problem struct {
-	// ID is that of the check that found it, which is also the heading in docs/checks.md.
+	// ID is the ID of the check that found the problem, which is also its heading in docs/checks.md.
 	ID string `json:"id"`
-	// Severity: a note never changes the exit code.
+	// Severity is fail, warn or note. A note never changes the exit code.
 	Severity string `json:"severity" jsonschema:"enum=fail,enum=warn,enum=note"`
-	// Nodes are the nodes to look at; none if it is not about particular ones.
+	// Nodes lists the affected nodes. It is empty for a cluster-wide problem.
 	Nodes []string `json:"nodes"`
 	What  string   `json:"what"`
-	// Evidence is what was observed, or "" if What has it all.
+	// Evidence is the supporting observation, or "" if the summary in What is sufficient.
 	Evidence string `json:"evidence,omitempty"`
-	// Log is the line of a log that says why, with the name of the log; "" if none does, or if none was read.
+	// Log is the log line that explains the problem, with the name of the log. It is "" if no such line was
+	// found.
 	Log string `json:"log,omitempty"`
-	// So is what it means.
+	// So describes the impact.
 	So string `json:"so,omitempty"`
-	// Do are commands to paste, and sentences.
+	// Do lists the steps of the fix, as commands and sentences.
 	Do []string `json:"do"`
 	// Commands are the entries of Do that are commands.
 	Commands []string `json:"commands"`
-	// Explains are the checks that fail, or cannot be judged, because of it.
+	// Explains lists the checks that fail or cannot be evaluated because of this problem.
 	Explains []string `json:"explains"`
 
-	isLatent bool // see kind
+	isLatent bool // nothing is broken yet, so the problem does not prevent drills
 }
 
-// Problems are the causes behind the results, the gravest first. The consequences of a cause are reported with it, not
-// as problems of their own.
+// Problems returns the root causes behind the results, most severe first. Consequences are reported with
+// their cause, not as separate problems.
 func (a *Assessment) Problems(results []Result) []Problem {
 	suppressed, chosen := map[string]string{}, rules.Symptoms{}
 	for _, r := range results {
 		suppressed[r.ID] = r.Suppressed
-		if r.isUnread {
+		if r.isMissingFact {
 			chosen = append(chosen, rules.MissingFact(r.ID, r.Nodes, r.Message, r.Title))
 		}
 	}
@@ -50,7 +51,7 @@ func (a *Assessment) Problems(results []Result) []Problem {
 	}
 	problems := []Problem{}
 	for _, f := range chosen.Causes(a.diagnosis.Nodes.Names()) {
-		p := a.problem(f)
+		p := a.newProblem(f)
 		if why := suppressed[f.Check]; why != "" {
 			p.Severity, p.What = string(Note), p.What+" (suppressed: "+why+")"
 		}
@@ -63,8 +64,8 @@ func (a *Assessment) Problems(results []Result) []Problem {
 	return problems
 }
 
-// problem puts a cause into words, with its consequences.
-func (a *Assessment) problem(cause *rules.Symptom) Problem {
+// newProblem builds the Problem for a root cause.
+func (a *Assessment) newProblem(cause *rules.Symptom) Problem {
 	check := All()[slices.IndexFunc(All(), func(c Check) bool { return c.ID == cause.Check })]
 	p := Problem{ID: check.ID, Severity: string(cause.Grade), Nodes: append([]string{}, cause.Nodes()...),
 		What: a.diagnosis.Summary(cause), Evidence: a.diagnosis.Evidence(cause),
@@ -82,15 +83,16 @@ func (a *Assessment) problem(cause *rules.Symptom) Problem {
 	return p
 }
 
-// AreVIPsHealthy reports whether every VIP has an undisputed owner and can move.
+// AreVIPsHealthy reports whether every VIP has an undisputed owner and is able to move.
 func (a *Assessment) AreVIPsHealthy() bool {
-	ill := func(v VIP) bool { return v.Verdict != vip.Owned || len(v.Findings)+len(v.Silent) > 0 }
+	isUnhealthy := func(v VIP) bool { return v.Verdict != vip.Owned || len(v.Findings)+len(v.Silent) > 0 }
 	canMove := len(a.Snapshot.Alarms()) == 0
-	return len(a.VIPs) > 0 && canMove && !slices.ContainsFunc(a.VIPs, ill)
+	return len(a.VIPs) > 0 && canMove && !slices.ContainsFunc(a.VIPs, isUnhealthy)
 }
 
-// Concerning are the problems that matter now to the VIP, or to etcd: those found by its own checks, and those that
-// explain the failure of one of them. If the VIPs are well, there are none.
+// Concerning returns the problems that currently affect the category VIPs or Etcd: the problems that its
+// checks found, and the root causes of their failures. Notes are omitted. For VIPs, the result is empty if
+// AreVIPsHealthy is true.
 func (a *Assessment) Concerning(category Category) []Problem {
 	if category == VIPs && a.AreVIPsHealthy() {
 		return []Problem{}
@@ -106,6 +108,7 @@ func (a *Assessment) Concerning(category Category) []Problem {
 	}
 	concerns := func(id string) bool { return slices.Contains(ids, id) }
 	return slices.DeleteFunc(a.Problems(a.Run(All())), func(p Problem) bool {
-		return p.Severity == string(Note) || !concerns(p.ID) && !slices.ContainsFunc(p.Explains, concerns)
+		isRelevant := concerns(p.ID) || slices.ContainsFunc(p.Explains, concerns)
+		return p.Severity == string(Note) || !isRelevant
 	})
 }

@@ -68,7 +68,7 @@ func TestCanFail(t *testing.T) {
 		"five nodes":                     {snap.Healthy(5), 2},
 		"five, and two of them for VIPs": {snap.Healthy(5, without(3), without(4), without(5)), 1},
 	} {
-		if got := canFail(Assess(tt.s)); got != tt.want {
+		if got := faultTolerance(Assess(tt.s)); got != tt.want {
 			t.Errorf("%s: %d can fail; want %d", name, got, tt.want)
 		}
 	}

@@ -29,7 +29,7 @@ func (a *Assessment) Recovered(before *cluster.Snapshot, aim Aim, reboots bool) 
 	return guardError(remaining[:1])
 }
 
-// Whole is Recovered.
+// Whole calls Recovered.
 //
 // Deprecated: use Recovered.
 func (a *Assessment) Whole(before *cluster.Snapshot, aim Aim, reboots bool) error {

@@ -47,7 +47,7 @@ func (a *Assessment) Summary(results []Result) []Line {
 	}
 	i := slices.IndexFunc(lines, func(l Line) bool { return l.Category == VIPs && l.Status == Pass })
 	if i >= 0 && !slices.ContainsFunc(lines, func(l Line) bool { return l.Status == Fail }) {
-		switch many := canFail(a); {
+		switch many := faultTolerance(a); {
 		case many > 1:
 			lines[i].Text += fmt.Sprintf(" (any %d nodes can fail)", many)
 		case many == 1:
@@ -226,17 +226,17 @@ func (a *Assessment) nodesLine() string {
 }
 
 func (a *Assessment) vipsLine() string {
-	var words []string
+	var parts []string
 	for i, v := range a.VIPs {
 		line := v.Addr.String() + " on " + text.List(v.Owners)
-		silent := v.Reachable != nil && !*v.Reachable
+		isUnreachable := v.Reachable != nil && !*v.Reachable
 		switch owned := len(v.Owners) > 0; {
-		case owned && silent:
+		case owned && isUnreachable:
 			line += ", but unreachable"
 		case owned:
-		case silent && (a.diagnosis.Etcd.Liveness.IsClusterUnreachable() || len(a.diagnosis.Etcd.Liveness.PossibleOwners(&a.diagnosis.VIPs[i])) > 0):
+		case isUnreachable && (a.diagnosis.Etcd.Liveness.IsClusterUnreachable() || len(a.diagnosis.Etcd.Liveness.PossibleOwners(&a.diagnosis.VIPs[i])) > 0):
 			line = v.Addr.String() + " is unreachable from this host"
-		case silent:
+		case isUnreachable:
 			line = v.Addr.String() + " is down"
 		case v.Last == "":
 			line = v.Addr.String() + " is not on any reachable node"
@@ -245,21 +245,21 @@ func (a *Assessment) vipsLine() string {
 		default:
 			line = v.Addr.String() + " possibly on " + v.Last
 		}
-		words = append(words, line)
+		parts = append(parts, line)
 	}
 	at := a.Snapshot.ClusterEndpoint
-	switch server, asked := a.Snapshot.EndpointServer.Get(); {
-	case len(words) > 0:
+	switch server, queried := a.Snapshot.EndpointServer.Get(); {
+	case len(parts) > 0:
 	case a.diagnosis.Nodes.ClientEndpoints.Configured() != "":
 		return "not configured; the cluster endpoint is " + a.diagnosis.Nodes.ClientEndpoints.Configured()
-	case !asked || at == nil:
+	case !queried || at == nil:
 		return "none found"
 	case server.Answered:
 		return at.Name + " is reachable, but its owner is unknown"
 	default:
 		return at.Name + " is unreachable"
 	}
-	return strings.Join(words, "; ")
+	return strings.Join(parts, "; ")
 }
 
 // checkedServers reports whether the snapshot contains the state of any kube-apiserver.

@@ -5,25 +5,25 @@ import (
 	"errors"
 )
 
-// Reason says why a fact is unknown. The zero value, NotAsked, also stands for an answer that was not
-// waited for. Code decides by the Reason; the text beside it is for people.
+// Reason is the machine-readable reason why a fact is unknown. The zero value, NotAsked, also covers a
+// request whose response was not awaited. Programs should compare the Reason, not the accompanying text.
 type Reason string
 
 // The reasons.
 const (
 	NotAsked         Reason = ""
-	Known            Reason = "known"            // it is known
-	NoConnection     Reason = "noConnection"     // nothing accepts connections there
-	Silent           Reason = "silent"           // connected, but no answer in time
-	Refused          Reason = "refused"          // the machine is there, but nothing listens on the port
-	WrongCertificate Reason = "wrongCertificate" // from another authority, or it refuses ours
-	Expired          Reason = "expired"          // its certificate has expired or is not yet valid, or a clock is wrong
-	WrongName        Reason = "wrongName"        // its certificate is for other names and addresses
-	Unauthorized     Reason = "unauthorized"     // our credentials or this process may not read it
-	Maintenance      Reason = "maintenance"      // the node has no configuration
-	Unsupported      Reason = "unsupported"      // this version or this machine cannot provide it
-	Absent           Reason = "absent"           // the node does not have it (yet)
-	Failed           Reason = "failed"           // anything else
+	Known            Reason = "known"            // the fact has a value
+	NoConnection     Reason = "noConnection"     // no connection could be established
+	Silent           Reason = "silent"           // connected, but the request timed out
+	Refused          Reason = "refused"          // connection refused: the machine is up, but nothing listens on the port
+	WrongCertificate Reason = "wrongCertificate" // the server certificate is from another CA, or the client certificate was rejected
+	Expired          Reason = "expired"          // the certificate has expired or is not yet valid, or a clock is wrong
+	WrongName        Reason = "wrongName"        // the certificate is for other names and addresses
+	Unauthorized     Reason = "unauthorized"     // the credentials or this process lack permission
+	Maintenance      Reason = "maintenance"      // the node is in maintenance mode and has no configuration
+	Unsupported      Reason = "unsupported"      // this version or this machine cannot provide the fact
+	Absent           Reason = "absent"           // the resource does not exist on the node, or not yet
+	Failed           Reason = "failed"           // any other error
 )
 
 // Details that distinguish failures with the same Reason. Snapshots store them and the diagnosis compares them, so the
@@ -33,18 +33,19 @@ const (
 	DetailCertificateRejected = "client certificate was rejected" // with WrongCertificate
 )
 
-// Fact is a value that was asked for, or the reason why it is unknown. The zero value was never asked for.
+// Fact is a collected value, or the reason why the value is unknown. The zero value is a fact that was not
+// collected.
 type Fact[T any] struct {
 	Value  T // the zero value unless Reason is Known
 	Reason Reason
-	Detail string // why it is unknown, for people
+	Detail string // a human-readable explanation of Reason
 }
 
 // Got returns a known fact.
 func Got[T any](v T) Fact[T] { return Fact[T]{Value: v, Reason: Known} }
 
-// See returns Got(v) if err is nil. Otherwise the fact is unknown, for the reason given by a *MissingError
-// in err, or Failed.
+// See converts a value and an error to a fact. It returns Got(v) if err is nil. Otherwise the fact is
+// unknown, with the reason of a *MissingError in err, or else Failed.
 func See[T any](v T, err error) Fact[T] {
 	if err == nil {
 		return Got(v)
@@ -61,7 +62,7 @@ func (f Fact[T]) Known() bool { return f.Reason == Known }
 // Get returns the value and whether it is known.
 func (f Fact[T]) Get() (T, bool) { return f.Value, f.Reason == Known }
 
-// Why says in words why the fact is unknown, "" if it is known.
+// Why returns a human-readable reason why the fact is unknown, or "" if the fact is known.
 func (f Fact[T]) Why() string {
 	switch f.Reason {
 	case Known:
@@ -73,10 +74,10 @@ func (f Fact[T]) Why() string {
 	}
 }
 
-// MissingError is why a value could not be read.
+// MissingError is the reason why a value could not be collected.
 type MissingError struct {
 	Reason Reason
-	Detail string // for people: lower case, without a full stop
+	Detail string // human-readable, in lower case and without a final period
 }
 
 func (e *MissingError) Error() string { return e.Detail }
@@ -87,7 +88,8 @@ type factJSON[T any] struct {
 	Error  string `json:"error,omitempty"`
 }
 
-// MarshalJSON writes {"value": ...}, {"reason": ..., "error": ...}, or null if the fact was not asked for.
+// MarshalJSON encodes the fact as {"value": ...}, {"reason": ..., "error": ...}, or null if it was not
+// collected.
 func (f Fact[T]) MarshalJSON() ([]byte, error) {
 	switch f.Reason {
 	case Known:
@@ -99,7 +101,8 @@ func (f Fact[T]) MarshalJSON() ([]byte, error) {
 	}
 }
 
-// UnmarshalJSON reads what MarshalJSON writes, and the facts without a reason of older snapshots.
+// UnmarshalJSON decodes the output of MarshalJSON. It also accepts facts from older snapshots, which have an
+// error but no reason.
 func (f *Fact[T]) UnmarshalJSON(data []byte) error {
 	var j struct {
 		Value  json.RawMessage // null is a value: an empty list
@@ -119,7 +122,7 @@ func (f *Fact[T]) UnmarshalJSON(data []byte) error {
 	case j.Error != "" || j.Reason != NotAsked:
 		f.Reason, f.Detail = j.Reason, j.Error
 		if j.Reason == NotAsked {
-			f.Reason = reasonOf(j.Error)
+			f.Reason = legacyReason(j.Error)
 		}
 	}
 	return nil

@@ -8,30 +8,30 @@ import (
 	"strings"
 )
 
-// VersionError says that a snapshot has an unknown version.
+// VersionError reports a snapshot with an unsupported API version.
 type VersionError struct{ Version string }
 
 func (e *VersionError) Error() string {
 	return fmt.Sprintf("unsupported vipctl snapshot version %q (expected %s)", e.Version, APIVersion)
 }
 
-// Hint says how to read it.
+// Hint suggests how to read the snapshot.
 func (e *VersionError) Hint() string {
 	return "use the vipctl release that saved the snapshot, or a newer release"
 }
 
-// Parse reads a saved snapshot. Another kind or version is an error, and so are two nodes with the same
-// name. Missing facts count as not asked for.
+// Parse decodes a saved snapshot. It returns an error for a different kind or version, and for duplicate node
+// names. Missing facts count as not collected.
 func Parse(data []byte) (*Snapshot, error) {
 	var head struct {
-		APIVersion string `json:"apiVersion"` // errors use this name, with every version of Go
+		APIVersion string `json:"apiVersion"` // the tag gives errors the same field name in every Go version
 		Kind       string `json:"kind"`
 	}
 	if err := json.Unmarshal(data, &head); err != nil {
 		if wrong, ok := errors.AsType[*json.UnmarshalTypeError](err); ok && wrong.Field == "" {
 			err = fmt.Errorf("expected a JSON object, got %s", wrong.Value)
 		}
-		return nil, fmt.Errorf("not a vipctl snapshot: %w", plain(err))
+		return nil, fmt.Errorf("not a vipctl snapshot: %w", simplifyJSONError(err))
 	}
 	if head.Kind != Kind {
 		return nil, fmt.Errorf("not a vipctl snapshot: expected kind %q, got %q", Kind, head.Kind)
@@ -41,7 +41,7 @@ func Parse(data []byte) (*Snapshot, error) {
 	}
 	snap := &Snapshot{}
 	if err := json.Unmarshal(data, snap); err != nil {
-		return nil, fmt.Errorf("not a vipctl snapshot: %w", plain(err))
+		return nil, fmt.Errorf("not a vipctl snapshot: %w", simplifyJSONError(err))
 	}
 	if snap.Earlier != nil && snap.Earlier.Earlier != nil {
 		return nil, errors.New("invalid vipctl snapshot: earlier snapshots are nested more than one level deep")
@@ -52,18 +52,18 @@ func Parse(data []byte) (*Snapshot, error) {
 		}
 		s.dropEndpoints()
 		for i := range s.VIPs {
-			s.VIPs[i].APIServer.Value.complete()
+			s.VIPs[i].APIServer.Value.fillReason()
 		}
 		for i := range s.Nodes {
-			s.Nodes[i].APIServer.Value.complete()
+			s.Nodes[i].APIServer.Value.fillReason()
 		}
 	}
 	return snap, nil
 }
 
-// plain says what is wrong with the JSON without naming Go types.
-func plain(err error) error {
-	if strings.HasPrefix(err.Error(), "invalid character") { // which may be part of a password
+// simplifyJSONError rewrites a decoding error so that it names no Go types.
+func simplifyJSONError(err error) error {
+	if strings.HasPrefix(err.Error(), "invalid character") { // the character may be part of a password
 		return errors.New("invalid JSON")
 	}
 	wrong, ok := errors.AsType[*json.UnmarshalTypeError](err)

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// Times is a list of times that can be compared with ==, as a slice cannot. It is written to JSON as a list.
+// Times is a list of times that, unlike a slice, is comparable with ==. It is encoded as a JSON array.
 type Times string // in RFC 3339, each followed by a space
 
 // TimesOf returns the list of the given times.

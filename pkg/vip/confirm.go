@@ -2,10 +2,12 @@ package vip
 
 import "slices"
 
-// Confirm combines two verdicts on one VIP that were taken about ResampleAfter apart. The second one stands, and its
-// reason mentions the first. If the first found only an old neighbour entry, the first is returned: that look refreshed
-// the entry, and people should still hear of it. Two owners are a split brain only if two nodes held the address both
-// times; otherwise the VIP is Disputed.
+// Confirm combines two verdicts on one VIP that were taken about ResampleAfter apart. It returns the second
+// verdict, with a reason that refers to the first where relevant. Two owners are a split brain only if two
+// nodes had the address both times. Otherwise the VIP is Disputed.
+//
+// If the first verdict found only an outdated neighbor entry, Confirm returns the first verdict. The first
+// check refreshed the entry, so the second cannot report the problem.
 func Confirm(first, second Verdict) Verdict {
 	both := 0
 	for _, name := range second.Owners {

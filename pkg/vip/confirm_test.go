@@ -8,7 +8,7 @@ import (
 	"github.com/vipctl/vipctl/internal/testutil/golden"
 )
 
-func TestNeedsSecondLook(t *testing.T) {
+func TestNeedsConfirmation(t *testing.T) {
 	for witnesses, want := range map[string]bool{
 		"cp-1 has, cp-2 free":                                     false,
 		"cp-1 free, cp-2 silent":                                  false,
@@ -20,8 +20,8 @@ func TestNeedsSecondLook(t *testing.T) {
 		"cp-1 has, cp-2 free, neighbour cp-2, certificate cp-2":   true,
 		"cp-1 has, cp-2 free, neighbour !02:99, certificate cp-1": false,
 	} {
-		if got := NeedsConfirmation(Evaluate(said(t, witnesses))); got != want {
-			t.Errorf("NeedsSecondLook(%s) = %t; want %t", witnesses, got, want)
+		if got := NeedsConfirmation(Evaluate(parseWitnesses(t, witnesses))); got != want {
+			t.Errorf("NeedsConfirmation(%s) = %t; want %t", witnesses, got, want)
 		}
 	}
 }
@@ -55,7 +55,7 @@ func TestConfirm(t *testing.T) {
 		{"an old entry, both times", entry, entry, Disputed},
 		{"one owner, both times", one, one, Owned},
 	} {
-		got := Confirm(Evaluate(said(t, tt.first)), Evaluate(said(t, tt.second)))
+		got := Confirm(Evaluate(parseWitnesses(t, tt.first)), Evaluate(parseWitnesses(t, tt.second)))
 		if got.Ownership != tt.want {
 			t.Errorf("%s: Confirm(%s; %s) = %v, %q; want %v", tt.name, tt.first, tt.second, got.Ownership, got.Reason, tt.want)
 		}

@@ -6,47 +6,47 @@ import (
 	"github.com/vipctl/vipctl/internal/util/text"
 )
 
-// Add appends those of the words that are not there yet.
+// Add appends the strings in more that words does not contain yet.
 //
-// Deprecated: it has nothing to do with a VIP.
+// Deprecated: this text helper is unrelated to VIPs.
 func Add(words []string, more ...string) []string { return text.Add(words, more...) }
 
-// List joins words for people: a, b and c.
+// List joins words in the form "a, b and c".
 //
-// Deprecated: it has nothing to do with a VIP.
+// Deprecated: this text helper is unrelated to VIPs.
 func List(words []string) string { return text.List(words) }
 
-// Count writes how many there are of something, for people: "1 node is".
+// Count formats a number with the singular or plural text, such as "1 node is".
 //
-// Deprecated: it has nothing to do with a VIP.
+// Deprecated: this text helper is unrelated to VIPs.
 func Count(n int, one, many string) string { return text.Count(n, one, many) }
 
-// Seconds writes a length of time for people: "61.8 s".
+// Seconds formats a duration for display.
 //
-// Deprecated: it has nothing to do with a VIP.
+// Deprecated: this text helper is unrelated to VIPs.
 func Seconds(d time.Duration) string { return text.Seconds(d) }
 
-// Waited is Seconds of how long somebody waited in vain, in tenths.
+// Waited formats the duration of an unsuccessful wait, in tenths of a second.
 //
-// Deprecated: it has nothing to do with a VIP.
+// Deprecated: this text helper is unrelated to VIPs.
 func Waited(d time.Duration) string { return text.Waited(d) }
 
-// Figure is Seconds without its unit.
+// Figure formats a duration in seconds, without the unit.
 //
-// Deprecated: it has nothing to do with a VIP.
+// Deprecated: this text helper is unrelated to VIPs.
 func Figure(d time.Duration) string { return text.Figure(d) }
 
-// Claim is a Witness.
+// Claim is an alias for Witness.
 //
 // Deprecated: use Witness.
 type Claim = Witness
 
-// FindingKind is a Trouble.
+// FindingKind is an alias for Trouble.
 //
 // Deprecated: use Trouble.
 type FindingKind = Trouble
 
-// FindingKinds are the Troubles.
+// FindingKinds is the same list as Troubles.
 //
 // Deprecated: use Troubles.
 var FindingKinds = Troubles

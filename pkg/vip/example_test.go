@@ -7,7 +7,8 @@ import (
 	"github.com/vipctl/vipctl/pkg/vip"
 )
 
-// Two nodes report their addresses, and a machine answers for the VIP on the segment: first the owner, then a stranger.
+// Two nodes report their addresses. The ARP reply for the VIP comes first from the owner, and then from a
+// foreign host.
 func ExampleEvaluate() {
 	nodes := []vip.Witness{
 		{Source: vip.Address, From: "cp-1", Owner: "cp-1"},
@@ -25,7 +26,8 @@ func ExampleEvaluate() {
 	// disputed: foreign host: cp-1 owns the VIP, but an ARP reply came from 02:00:00:00:00:99, which does not belong to a control plane node
 }
 
-// How long the VIP is gone if its owner loses power, with the settings of Talos and with a shorter lease.
+// This example predicts the downtime after the owner loses power, with the Talos defaults and with a shorter
+// lease.
 func ExampleTiming_Crash() {
 	for _, timing := range []vip.Timing{{}, {Lease: 15 * time.Second}} {
 		p := timing.Crash(vip.OwnerFollows)

@@ -22,11 +22,11 @@ func atSecond(t *testing.T, text string) time.Time {
 	return historyStart.Add(time.Duration(s * float64(time.Second)))
 }
 
-// logged is a log written as "cp-1 since 0: +10 -20.5!": it took the VIP at 10 s, and let go
+// parseLog is a log written as "cp-1 since 0: +10 -20.5!": it took the VIP at 10 s, and let go
 // at 20.5 s, for it had lost its session with etcd. With "x30" it crashed some time after
 // 30 s. An address before a turn is another VIP, "/eth1" after it the link, and "?480-560" a
 // time between two boots.
-func logged(t *testing.T, text string) Log {
+func parseLog(t *testing.T, text string) Log {
 	t.Helper()
 	head, turns, _ := strings.Cut(text, ":")
 	node, since, readable := strings.Cut(head, " since ")
@@ -50,8 +50,8 @@ func logged(t *testing.T, text string) Log {
 	return l
 }
 
-// told writes a move as "10 cp-1 -> cp-2 gone 0.01 s (why)".
-func told(m Move) string {
+// formatMove writes a move as "10 cp-1 -> cp-2 gone 0.01 s (why)".
+func formatMove(m Move) string {
 	side := func(node string, perhaps []string) string {
 		if node == "" && len(perhaps) == 0 {
 			return "-"
@@ -162,12 +162,12 @@ func TestMoves(t *testing.T) {
 	} {
 		var logs []Log
 		for _, l := range tt.logs {
-			logs = append(logs, logged(t, l))
+			logs = append(logs, parseLog(t, l))
 		}
 		moves := Moves(netip.MustParseAddr("10.5.0.50"), tt.owner, logs, 0, historyStart.Add(10000*time.Second))
 		var got []string
 		for _, m := range moves {
-			got = append(got, told(m))
+			got = append(got, formatMove(m))
 		}
 		if strings.Join(got, "\n") != strings.Join(tt.want, "\n") {
 			t.Errorf("%s: the moves are\n%s\nwant\n%s", tt.name, strings.Join(got, "\n"), strings.Join(tt.want, "\n"))
@@ -242,12 +242,12 @@ func TestMovesUseAgentLogs(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			var logs []Log
 			for _, l := range tt.logs {
-				logs = append(logs, logged(t, l))
+				logs = append(logs, parseLog(t, l))
 			}
 			logs[len(logs)-1].AgentMoves = tt.agent
 			var got []string
 			for _, m := range Moves(addr, "", logs, 0, atSecond(t, "10000")) {
-				got = append(got, told(m))
+				got = append(got, formatMove(m))
 			}
 			if !slices.Equal(got, tt.want) {
 				t.Errorf("the moves are\n%s\nwant\n%s", strings.Join(got, "\n"), strings.Join(tt.want, "\n"))

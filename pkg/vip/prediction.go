@@ -8,17 +8,18 @@ import (
 	"github.com/vipctl/vipctl/internal/util/text"
 )
 
-// Prediction is how long the VIP is expected to be gone, without the time that clients take to learn of the move.
+// Prediction is the expected range of VIP downtime. It excludes the time that clients take to detect the
+// move.
 type Prediction struct {
 	Lower, Upper time.Duration
-	// Basis says what it was calculated from: lower case, no full stop.
+	// Basis explains the calculation, in lower case and without a final period.
 	Basis string
 }
 
-// Leadership says whether the VIP's owner is also the etcd leader. The zero value means that it is unknown.
+// Leadership is the etcd role of the VIP owner. The zero value means that the role is unknown.
 type Leadership int
 
-// The kinds of leadership.
+// The etcd roles of a VIP owner.
 const (
 	LeadershipUnknown Leadership = iota
 	OwnerFollows                 // another member is the etcd leader
@@ -37,23 +38,24 @@ func (l Leadership) String() string {
 	}
 }
 
-// Timing has the settings that determine how long a failover takes. A value of 0 means Talos's own: DefaultLease,
-// Heartbeat and ElectionTimeout.
+// Timing holds the settings that determine the failover time. A zero duration selects the Talos default:
+// DefaultLease, Heartbeat or ElectionTimeout.
 type Timing struct {
-	// Lease is the time to live of the owner's lease.
+	// Lease is the TTL of the owner's lease.
 	Lease time.Duration
 	// Heartbeat and Election are etcd's --heartbeat-interval and --election-timeout.
 	Heartbeat, Election time.Duration
-	// Untold means that neighbours are not told when the VIP moves: Talos announces only IPv4 addresses.
+	// Untold is true if a move of the VIP is not announced to its neighbors. Talos announces only IPv4
+	// addresses.
 	Untold bool
-	// Agents means that a vipctl agent on every control-plane node is able to move the VIPs. If the owner crashes, the agent
-	// beside etcd's leader revokes its lease.
+	// Agents is true if every control plane node runs a vipctl agent that can move the VIPs. If the owner
+	// crashes, the agent on the etcd leader's node revokes the owner's lease.
 	Agents bool
 }
 
-// untilNoticed takes into account how long neighbours need to find the new owner by themselves. That time runs in
-// parallel with the outage.
-func (t Timing) untilNoticed(p Prediction) Prediction {
+// withNeighborDelay extends a prediction to the time that neighbors need to discover an unannounced move.
+// That time runs concurrently with the outage.
+func (t Timing) withNeighborDelay(p Prediction) Prediction {
 	if t.Untold && p.Upper < NeighbourMemory {
 		p.Upper = NeighbourMemory
 		p.Basis += "; Talos does not notify neighbors when an IPv6 VIP moves"
@@ -61,8 +63,8 @@ func (t Timing) untilNoticed(p Prediction) Prediction {
 	return p
 }
 
-// effective are the settings that apply: etcd grants no lease shorter than one and a half election timeouts, in whole
-// seconds (MinLeaseTTL in server/etcdserver/server.go).
+// effective returns the settings with defaults applied. It raises the lease to etcd's minimum of 1.5 election
+// timeouts, rounded up to whole seconds (MinLeaseTTL in server/etcdserver/server.go).
 func (t Timing) effective() Timing {
 	t.Lease, t.Heartbeat, t.Election = cmp.Or(t.Lease, DefaultLease), cmp.Or(t.Heartbeat, Heartbeat), cmp.Or(t.Election, ElectionTimeout)
 	shortest := (t.Election*3/2 + time.Second - 1).Truncate(time.Second)
@@ -70,31 +72,32 @@ func (t Timing) effective() Timing {
 	return t
 }
 
-// Handover is for an owner that resigns: on a graceful reboot or shutdown, or when its kubelet restarts. etcd tells the
-// next candidate at once, whatever the lease. Measured with Talos's own operator: 10 to 16 ms.
+// Handover predicts the downtime if the owner resigns, as in a graceful reboot, a shutdown or a kubelet
+// restart. etcd notifies the next candidate immediately, regardless of the lease. Measured with Talos's own
+// operator: 10-16ms.
 func (t Timing) Handover() Prediction {
-	return t.untilNoticed(Prediction{
+	return t.withNeighborDelay(Prediction{
 		Upper: time.Second,
 		Basis: fmt.Sprintf("the VIP owner releases the VIP without waiting for its %s etcd lease to expire", text.Seconds(t.effective().Lease)),
 	})
 }
 
-// Crash is for an owner that disappears without resigning: a power cut, or its network is cut.
+// Crash predicts the downtime if the owner fails without resigning, as in a power or network failure.
 //
-// If another member leads etcd, the lease expires. It was last renewed at most a third of its time plus KeepAliveLook
-// ago, and the leader notices the end within LeaseScan.
+// If another member is the etcd leader, failover waits for the lease to expire. The last renewal was at most
+// a third of the TTL plus KeepAliveLook ago, and the leader detects the expiry within LeaseScan.
 //
-// If the owner led etcd, a new leader must be elected first. It restarts every lease and adds an election timeout
-// (Promote in server/lease/lessor.go). A follower waits for one to two election timeouts after the last heartbeat,
-// counted in ticks of a heartbeat, which is up to two heartbeats less when counted from the crash. If two voters are
-// left, their votes can split, and they wait once more. Measured with a lease of 60 s: 62.1 to 62.5 s; with one of 5 s:
-// 7.3 and 7.9 s.
+// If the owner was the etcd leader, a new leader must be elected first. The new leader resets every lease and
+// adds an election timeout (Promote in server/lease/lessor.go). A follower waits one to two election timeouts
+// after the last heartbeat. It counts in heartbeat ticks, so the wait after the crash can be up to two
+// heartbeats shorter. If two voters remain, a split vote can repeat the wait. Measured: 62.1-62.5s with a 60s
+// lease, and 7.3s and 7.9s with a 5s lease.
 //
-// Not included: further changes of the leader, each of which restarts the wait, and candidates in the queue that are
-// gone themselves.
+// The prediction excludes further leader changes, each of which restarts the wait, and candidates that are
+// down themselves.
 func (t Timing) Crash(owner Leadership) Prediction {
 	if t.Agents {
-		return t.untilNoticed(t.revoked(owner))
+		return t.withNeighborDelay(t.crashWithAgents(owner))
 	}
 	lease := t.effective().Lease
 	follower := Prediction{
@@ -102,49 +105,50 @@ func (t Timing) Crash(owner Leadership) Prediction {
 		Upper: lease + LeaseScan,
 		Basis: fmt.Sprintf("failover waits for the VIP owner's etcd lease to expire (TTL %s, renewed every %s)", text.Seconds(lease), text.Seconds(lease/KeepAlivesPerLease)),
 	}
-	return t.untilNoticed(either(owner, follower, t.rearmed(),
+	return t.withNeighborDelay(selectPrediction(owner, follower, t.leaderCrash(),
 		fmt.Sprintf("failover waits for the %s etcd lease to expire, and takes longer if the VIP owner is also the etcd leader", text.Seconds(lease))))
 }
 
-// CrashNow is for an owner that disappears at the moment when etcd was asked how much of its lease is left: remaining,
-// in whole seconds and rounded down (LeaseTimeToLive in server/etcdserver/v3_server.go), so up to TTLGrain more is left.
-// ghosts is what is left of the leases of keys ahead of the next live candidate with which no node campaigns: that
-// candidate gets the VIP when all of them are gone (waitDeletes in client/v3/concurrency/key.go). They run in parallel,
-// so the longest counts.
+// CrashNow predicts the downtime if the owner crashes at the time of a lease query. remaining is the TTL that
+// etcd reported. etcd rounds down to seconds (LeaseTimeToLive in server/etcdserver/v3_server.go), so up to
+// TTLGrain more may be left. staleLeases holds the remaining TTLs of the stale keys ahead of the next live
+// candidate, which wins once all those keys are deleted (waitDeletes in client/v3/concurrency/key.go). The
+// leases expire concurrently, so the longest counts.
 //
-// If another member leads etcd, the rest of the lease expires, and the leader notices within LeaseScan. If the owner
-// leads etcd, the rest does not matter: every lease restarts, as in Crash.
+// If another member is the etcd leader, the leader detects the expiry within LeaseScan. If the owner is the
+// leader, the remaining TTLs do not matter, because every lease is reset as in Crash.
 //
-// If the crash comes later than the question, the prediction is too long by the time between them or, if the lease was
-// renewed meanwhile, too short by up to a third of the lease. If something still renews the lease of a ghost, the VIP is
-// gone until that stops.
-func (t Timing) CrashNow(remaining time.Duration, ghosts []time.Duration, owner Leadership) Prediction {
-	if t.Agents { // these leases do not matter
+// If the crash comes after the query, the prediction is too long by that delay, or too short by up to a third
+// of the TTL if the lease was renewed in between. If the lease of a stale key is still being renewed, the VIP
+// stays down until the renewals stop.
+func (t Timing) CrashNow(remaining time.Duration, staleLeases []time.Duration, owner Leadership) Prediction {
+	if t.Agents { // agents revoke the leases
 		return t.Crash(owner)
 	}
 	lease := t.effective().Lease
 	last := max(0, remaining)
-	for _, ghost := range ghosts {
-		last = max(last, ghost)
+	for _, ttl := range staleLeases {
+		last = max(last, ttl)
 	}
 	behind := ""
-	if len(ghosts) > 0 {
+	if len(staleLeases) > 0 {
 		behind = fmt.Sprintf("; failover also waits for %s in the VIP election to expire (longer if a stale key's etcd lease is still being renewed)",
-			text.Count(len(ghosts), "stale key", "stale keys"))
+			text.Count(len(staleLeases), "stale key", "stale keys"))
 	}
 	follower := Prediction{
 		Lower: last,
 		Upper: last + TTLGrain + LeaseScan,
 		Basis: fmt.Sprintf("the VIP owner's etcd lease expires in %s (TTL %s)", text.Seconds(max(0, remaining)), text.Seconds(lease)) + behind,
 	}
-	leader := t.rearmed()
+	leader := t.leaderCrash()
 	leader.Basis += behind
-	return t.untilNoticed(either(owner, follower, leader,
+	return t.withNeighborDelay(selectPrediction(owner, follower, leader,
 		fmt.Sprintf("the VIP owner's etcd lease expires in %s, or restarts at %s if the VIP owner is also the etcd leader", text.Seconds(max(0, remaining)), text.Seconds(lease))+behind))
 }
 
-// revoked is for an owner whose lease an agent revokes. If it led etcd, a new leader must be elected first: see Crash.
-func (t Timing) revoked(owner Leadership) Prediction {
+// crashWithAgents predicts the downtime if an agent revokes the owner's lease. If the owner was the etcd
+// leader, a new leader must be elected first (see Crash).
+func (t Timing) crashWithAgents(owner Leadership) Prediction {
 	t = t.effective()
 	const basis = "an agent revokes the VIP owner's etcd lease"
 	follower := Prediction{Upper: AgentMoves, Basis: basis}
@@ -153,11 +157,11 @@ func (t Timing) revoked(owner Leadership) Prediction {
 		Upper: 2*(2*t.Election) + AgentMoves,
 		Basis: "the VIP owner is also the etcd leader, and an agent can revoke the etcd lease only after a new leader is elected",
 	}
-	return either(owner, follower, leader, basis+", which takes longer if the VIP owner is also the etcd leader")
+	return selectPrediction(owner, follower, leader, basis+", which takes longer if the VIP owner is also the etcd leader")
 }
 
-// rearmed is for an owner that leads etcd.
-func (t Timing) rearmed() Prediction {
+// leaderCrash predicts the downtime if the crashed owner was the etcd leader.
+func (t Timing) leaderCrash() Prediction {
 	t = t.effective()
 	renewed := t.Lease + t.Election
 	return Prediction{
@@ -167,9 +171,9 @@ func (t Timing) rearmed() Prediction {
 	}
 }
 
-// either chooses between the predictions for an owner that follows in etcd and one that leads. If that is unknown, it
-// spans both.
-func either(owner Leadership, follower, leader Prediction, unknown string) Prediction {
+// selectPrediction returns the prediction for the owner's etcd role. If the role is unknown, the result spans
+// both predictions.
+func selectPrediction(owner Leadership, follower, leader Prediction, unknown string) Prediction {
 	switch owner {
 	case OwnerFollows:
 		return follower
@@ -184,9 +188,10 @@ func either(owner Leadership, follower, leader Prediction, unknown string) Predi
 	}
 }
 
-// Force is for a forced reboot. It skips the steps in which the owner resigns, but the owner may still get to it, so the
-// VIP is gone for anything from no time to that of a crash, counted from the end of etcd. Until then, for up to
-// ForceStop, etcd keeps renewing the lease. Measured with a lease of 5 s: 0.01 and 10.9 s.
+// Force predicts the downtime of a forced reboot. A forced reboot skips the steps in which the owner resigns,
+// although the owner may still resign in time. The downtime therefore ranges from zero to that of a crash,
+// counted from the time at which etcd stops. Until then, for up to ForceStop, the lease is still renewed.
+// Measured with a 5s lease: 0.01s and 10.9s.
 func (t Timing) Force() Prediction {
 	then := fmt.Sprintf("the %s etcd lease expires", text.Seconds(t.effective().Lease))
 	if t.Agents {

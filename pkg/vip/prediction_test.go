@@ -58,7 +58,7 @@ func TestPredict(t *testing.T) {
 
 // Outages of crashes that were measured with Talos's own operator and a real
 // etcd: each must have been predicted.
-func TestPredictCrashHoldsWhatWasMeasured(t *testing.T) {
+func TestCrashPredictionCoversMeasurements(t *testing.T) {
 	for _, tt := range []struct {
 		lease    time.Duration
 		owner    Leadership
@@ -80,7 +80,7 @@ func TestPredictCrashHoldsWhatWasMeasured(t *testing.T) {
 	}
 }
 
-func TestLeadershipIsAWord(t *testing.T) {
+func TestLeadershipString(t *testing.T) {
 	for leadership, want := range map[Leadership]string{OwnerFollows: "follower", OwnerLeads: "leader", LeadershipUnknown: "unknown"} {
 		if got := leadership.String(); got != want {
 			t.Errorf("Leadership(%d).String() = %q; want %q", leadership, got, want)

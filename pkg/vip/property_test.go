@@ -11,11 +11,11 @@ import (
 var anyWitnesses = rapid.Custom(func(t *rapid.T) []Witness {
 	var witnesses []Witness
 	for _, node := range []string{"cp-1", "cp-2", "cp-3"} {
-		witnesses = append(witnesses, witness(node, rapid.SampledFrom([]string{"has", "won", "static", "leftover", "free", "free", "silent"}).Draw(t, node)))
+		witnesses = append(witnesses, parseWitness(node, rapid.SampledFrom([]string{"has", "won", "static", "leftover", "free", "free", "silent"}).Draw(t, node)))
 	}
 	for range rapid.IntRange(0, 5).Draw(t, "others") {
 		source := rapid.SampledFrom(Sources[1:]).Draw(t, "source")
-		witnesses = append(witnesses, witness(string(source), rapid.SampledFrom([]string{"cp-1", "cp-2", "cp-3", "nobody", "silent", "!02:99"}).Draw(t, "says")))
+		witnesses = append(witnesses, parseWitness(string(source), rapid.SampledFrom([]string{"cp-1", "cp-2", "cp-3", "nobody", "silent", "!02:99"}).Draw(t, "says")))
 	}
 	return witnesses
 })
@@ -30,7 +30,7 @@ func holders(witnesses []Witness) (names []string) {
 	return names
 }
 
-func TestTheVerdictFitsWhatNodesSay(t *testing.T) {
+func TestVerdictMatchesNodeAddresses(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		witnesses := anyWitnesses.Draw(t, "witnesses")
 		got, held := Evaluate(witnesses), holders(witnesses)
@@ -45,18 +45,18 @@ func TestTheVerdictFitsWhatNodesSay(t *testing.T) {
 			got.Ownership == Unowned && len(held)+len(got.Silent) > 0,
 			got.Ownership == Unknown && (len(held) > 0 || len(got.Silent) == 0),
 			(got.Ownership == Owned || got.Ownership == Unknown) != (len(got.Findings) == 0):
-			t.Fatalf("%v have the address; Judge = %+v", held, got)
+			t.Fatalf("%v have the address; Evaluate = %+v", held, got)
 		}
 	})
 }
 
 // A node that stops answering does not make another one the owner, nor an owned address unowned.
-func TestSilenceProvesNothing(t *testing.T) {
+func TestInconclusiveObservationsProveNothing(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		witnesses := anyWitnesses.Draw(t, "witnesses")
 		before := Evaluate(witnesses)
 		i := rapid.IntRange(0, 2).Draw(t, "node")
-		witnesses[i] = witness(witnesses[i].From, "silent")
+		witnesses[i] = parseWitness(witnesses[i].From, "silent")
 		now := Evaluate(witnesses)
 		if now.Ownership == Unowned || now.Ownership == Owned && before.Ownership == Unowned {
 			t.Fatalf("%s turned silent, and it is %+v; before %+v", witnesses[i].From, now, before)
@@ -64,12 +64,12 @@ func TestSilenceProvesNothing(t *testing.T) {
 	})
 }
 
-func TestTheOrderOfWitnessesDoesNotMatter(t *testing.T) {
+func TestObservationOrderDoesNotMatter(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		witnesses := anyWitnesses.Draw(t, "witnesses")
 		got := Evaluate(witnesses)
 		again := Evaluate(rapid.Permutation(witnesses).Draw(t, "in another order"))
-		if again.Ownership != got.Ownership || brief(again.Findings) != brief(got.Findings) {
+		if again.Ownership != got.Ownership || formatFindings(again.Findings) != formatFindings(got.Findings) {
 			t.Fatalf("in another order: %+v; want %+v", again, got)
 		}
 	})

@@ -42,7 +42,7 @@ func allTenures(addr netip.Addr, logs []Log, now time.Time) []tenure {
 // tenures returns the periods in which the node owned the VIP on at least one link.
 func (l *Log) tenures(addr netip.Addr, now time.Time) (all []tenure) {
 	turns := slices.DeleteFunc(slices.Clone(l.Turns), func(t Turn) bool { return t.VIP != addr })
-	for i := len(turns) - 2; i >= 0; i-- { // a clock that was set back was wrong before
+	for i := len(turns) - 2; i >= 0; i-- { // a clock that was set back was wrong before the correction
 		if turns[i].At.After(turns[i+1].At) {
 			turns[i].At = turns[i+1].At
 		}

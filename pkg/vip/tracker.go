@@ -7,27 +7,27 @@ import (
 	"time"
 )
 
-// Tracker follows the verdict on one VIP while all nodes are watched. The zero value has seen nothing.
+// Tracker tracks the verdict on one VIP while all nodes are watched. The zero value is ready to use.
 type Tracker struct {
-	// Verdict is the one that holds now.
+	// Verdict is the current verdict.
 	Verdict Verdict
-	// Since is when it began to hold; zero if it already held when first seen.
+	// Since is when the current verdict began. It is zero for the first verdict.
 	Since time.Time
-	// held is since when each of the owners has held the address.
+	// held maps each owner to the time at which it was first seen with the address.
 	held map[string]time.Time
 }
 
-// Change is a change of the verdict: of its kind, or of the nodes that hold the address.
+// Change is a change in the ownership state or in the set of owners.
 type Change struct {
 	At            time.Time
 	Before, After Verdict
-	// Lasted is how long Before held, 0 if it is unknown when that began.
+	// Lasted is the duration of Before, or 0 if its start is unknown.
 	Lasted time.Duration
 }
 
-// Next takes what all nodes say at that time and returns the change that this makes, or nil. Two holders are Disputed at
-// first, and a split brain once both have held the address for ResampleAfter, whichever others join or leave them. Time
-// must not go backwards.
+// Next evaluates the observations made at the given time, and returns the resulting change or nil. Two owners
+// are Disputed at first. They become a split brain once both have had the address for ResampleAfter, even if
+// other owners come and go. The time must not decrease between calls.
 func (t *Tracker) Next(at time.Time, witnesses []Witness) *Change {
 	now, held := Evaluate(witnesses), map[string]time.Time{}
 	for _, name := range now.Owners {
@@ -36,7 +36,7 @@ func (t *Tracker) Next(at time.Time, witnesses []Witness) *Change {
 	t.held = held
 	if now.Ownership == SplitBrain {
 		earlier := Verdict{}
-		if at.Sub(t.twoSince()) >= ResampleAfter {
+		if at.Sub(t.twoOwnersSince()) >= ResampleAfter {
 			earlier = now
 		}
 		now = Confirm(earlier, now)
@@ -56,16 +56,17 @@ func (t *Tracker) Next(at time.Time, witnesses []Witness) *Change {
 	return change
 }
 
-// Due is when the passing of time alone changes the verdict: two owners are a split brain then. It is zero if waiting
-// changes nothing.
+// Due returns the time at which two current owners become a split brain without any new observation. It
+// returns the zero time if no such change is pending.
 func (t *Tracker) Due() time.Time {
 	if len(t.held) < 2 || t.Verdict.Ownership == SplitBrain {
 		return time.Time{}
 	}
-	return t.twoSince().Add(ResampleAfter)
+	return t.twoOwnersSince().Add(ResampleAfter)
 }
 
-// twoSince is since when two of the owners, of which there must be several, have held the address.
-func (t *Tracker) twoSince() time.Time {
+// twoOwnersSince returns the time since which at least two of the current owners have had the address. It
+// requires at least two owners.
+func (t *Tracker) twoOwnersSince() time.Time {
 	return slices.SortedFunc(maps.Values(t.held), time.Time.Compare)[1]
 }

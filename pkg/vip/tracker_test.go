@@ -56,7 +56,7 @@ func changes(t *testing.T, lines []string) string {
 			t.Fatal(err)
 		}
 		before, at := tracker.Verdict.Ownership, start.Add(time.Duration(ms)*time.Millisecond)
-		if c := tracker.Next(at, said(t, text)); c != nil {
+		if c := tracker.Next(at, parseWitnesses(t, text)); c != nil {
 			told = append(told, fmt.Sprint(ms, " ", c.After.Ownership, " ", strings.Join(c.After.Owners, ","), " ", c.Lasted))
 			if !c.At.Equal(at) || c.Before.Ownership != before {
 				t.Errorf("%s: the change is at %v, before it %q; want %v, %q", line, c.At, c.Before.Ownership, at, before)
@@ -82,7 +82,7 @@ func TestTrackerDue(t *testing.T) {
 		{5 * time.Second, "cp-1 has, cp-3 has", start.Add(7 * time.Second)},
 		{6 * time.Second, "cp-2 has, cp-3 has", start.Add(8 * time.Second)},
 	} {
-		tracker.Next(start.Add(tt.after), said(t, tt.witnesses))
+		tracker.Next(start.Add(tt.after), parseWitnesses(t, tt.witnesses))
 		if got := tracker.Due(); !got.Equal(tt.want) {
 			t.Errorf("%s after %v: Due() = %v; want %v", tt.witnesses, tt.after, got, tt.want)
 		}

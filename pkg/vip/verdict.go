@@ -1,73 +1,73 @@
 package vip
 
-// Ownership is the verdict's kind. The zero value is not a verdict.
+// Ownership is the ownership state of a VIP. The zero value is not a valid state.
 type Ownership string
 
-// The kinds of ownership.
+// The ownership states.
 const (
-	Owned      Ownership = "owned"      // one node holds it and nothing contradicts
-	Unowned    Ownership = "unowned"    // every node answered and none has it
+	Owned      Ownership = "owned"      // one node has the address, and no source contradicts
+	Unowned    Ownership = "unowned"    // every node responded, and none has the address
 	Disputed   Ownership = "disputed"   // the sources contradict each other
-	SplitBrain Ownership = "splitBrain" // two nodes hold the address, and did at both looks: TwoOwners that last
-	Unknown    Ownership = "unknown"    // no node is known to hold it, and some are silent
+	SplitBrain Ownership = "splitBrain" // two nodes have the address, and had it in both checks
+	Unknown    Ownership = "unknown"    // no node reports the address, and some nodes did not respond
 )
 
-// Verdict is what the witnesses amount to.
+// Verdict is the result of evaluating the observations of a VIP.
 type Verdict struct {
 	Ownership Ownership
-	// Owners are the nodes that hold the address, in the order of the witnesses: one if Owned, two or more if
-	// SplitBrain, any number if Disputed.
+	// Owners are the nodes that have the address, in the order of the observations: one if Owned, two or more
+	// if SplitBrain, and any number if Disputed.
 	Owners []string
-	// Silent are the nodes that did not say whether they hold the address.
+	// Silent lists the nodes that did not report whether they have the address.
 	Silent []string
-	// Findings are what contradicts, the gravest first.
+	// Findings lists the problems, most severe first.
 	Findings []Finding
-	// OldEntry means that only an old entry in this machine's neighbour table contradicts the owner.
+	// OldEntry is true if the only contradiction is an outdated entry in this machine's neighbor table.
 	OldEntry bool
-	// Reason is a sentence for people: lower case, no full stop.
+	// Reason is a human-readable explanation, in lower case and without a final period.
 	Reason string
 }
 
-// Trouble is a kind of problem with a VIP.
+// Trouble identifies a type of problem with a VIP.
 type Trouble string
 
-// The kinds, the gravest first. Judge finds those down to KeyWithoutOwner in the witnesses. The others need more facts and
-// do not change the verdict.
+// The problem types, most severe first. Evaluate detects the types up to KeyWithoutOwner. The others require
+// more facts and do not change the verdict.
 const (
-	TwoOwners         Trouble = "twoOwners"         // two nodes hold the address
-	NoOwner           Trouble = "noOwner"           // every node answered, and none holds it
-	ForeignHost       Trouble = "foreignHost"       // a machine that is not a control-plane node answers for it
-	LeftoverAddress   Trouble = "leftoverAddress"   // a node holds it though Talos did not assign it
-	StaticAddress     Trouble = "staticAddress"     // a node has it in its configuration, whichever node is elected
-	StaleARP          Trouble = "staleARP"          // the segment, or this machine by an entry in use, still sends to a node that has released it
-	ProxyARP          Trouble = "proxyARP"          // a node that does not have it answers for it beside the owner
-	AnsweredElsewhere Trouble = "answeredElsewhere" // connections from here end at a node that is not the owner
+	TwoOwners         Trouble = "twoOwners"         // two nodes have the address
+	NoOwner           Trouble = "noOwner"           // every node responded, and none has the address
+	ForeignHost       Trouble = "foreignHost"       // a host other than a control plane node responds for the VIP
+	LeftoverAddress   Trouble = "leftoverAddress"   // a node has the address although Talos did not assign it
+	StaticAddress     Trouble = "staticAddress"     // a node has the address configured statically, regardless of the election
+	StaleARP          Trouble = "staleARP"          // ARP replies or this machine's active neighbor entry point to a former owner
+	ProxyARP          Trouble = "proxyARP"          // a node without the address replies to ARP in addition to the owner
+	AnsweredElsewhere Trouble = "answeredElsewhere" // connections from this machine reach a node other than the owner
 	OwnerWithoutKey   Trouble = "ownerWithoutKey"   // the owner is not the elected node
-	KeyWithoutOwner   Trouble = "keyWithoutOwner"   // the elected node does not hold it
-	DuplicateAddress  Trouble = "duplicateAddress"  // the owner's kernel found the address in use elsewhere and does not use it
-	Unreachable       Trouble = "unreachable"       // the owner has it, but nothing serves on it from here
-	OwnerNotServing   Trouble = "ownerNotServing"   // the owner's kube-apiserver does not serve
-	NoMajority        Trouble = "noMajority"        // etcd has no majority, so the owner gives it up soon
-	ServiceAddress    Trouble = "serviceAddress"    // a Service has the address too, so Kubernetes puts it on every node
-	GhostKey          Trouble = "ghost"             // a key in the queue with which no node campaigns
+	KeyWithoutOwner   Trouble = "keyWithoutOwner"   // the elected node does not have the address
+	DuplicateAddress  Trouble = "duplicateAddress"  // duplicate address detection failed, so the owner does not use the address
+	Unreachable       Trouble = "unreachable"       // the VIP has an owner, but is unreachable from this machine
+	OwnerNotServing   Trouble = "ownerNotServing"   // the owner's kube-apiserver is not serving
+	NoMajority        Trouble = "noMajority"        // etcd has no quorum, so the owner will soon release the VIP
+	ServiceAddress    Trouble = "serviceAddress"    // a Service has the same address, so Kubernetes assigns it on every node
+	GhostKey          Trouble = "ghost"             // the election has a stale key, with which no node campaigns
 
-	// StaleKey is GhostKey.
+	// StaleKey is an alias for GhostKey.
 	//
-	// Deprecated: see GhostKey.
+	// Deprecated: use GhostKey.
 	StaleKey = GhostKey
 )
 
-// Troubles are all kinds, the gravest first.
+// Troubles lists all problem types, most severe first.
 var Troubles = []Trouble{
 	TwoOwners, NoOwner, ForeignHost, LeftoverAddress, StaticAddress, StaleARP, ProxyARP, AnsweredElsewhere,
 	OwnerWithoutKey, KeyWithoutOwner, DuplicateAddress, Unreachable, OwnerNotServing, NoMajority, ServiceAddress, GhostKey,
 }
 
-// Finding is a problem with a VIP that the cluster shows. A source that could not be asked is not one.
+// Finding is an observed problem with a VIP. An unavailable source is not a finding.
 type Finding struct {
 	Kind Trouble
-	// Node is the node to look at, "" if it is not a single one.
+	// Node is the node to investigate, or "" if the problem is not specific to one node.
 	Node string
-	// Text is a sentence for people: lower case, no full stop.
+	// Text is a human-readable description, in lower case and without a final period.
 	Text string
 }

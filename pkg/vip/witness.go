@@ -1,68 +1,69 @@
-// Package vip is the domain of a Talos virtual (shared) IP: who owns it, judged
-// from what each source says, and how long a failover takes.
+// Package vip models a Talos virtual (shared) IP. It determines the owner from the observations of several
+// sources, reconstructs past moves from logs, and predicts the failover time.
 //
-// It does no I/O: the adapters ask the sources, and this package judges the answers.
+// The package does no I/O. The caller collects the observations.
 package vip
 
-// Source is a way of learning who has the VIP. The zero value is no source.
+// Source is a method of determining the VIP owner. The zero value is not a valid source.
 type Source string
 
 // The sources, from the most to the least direct.
 const (
-	// Address is a node's own list of addresses. Each node speaks only for itself.
+	// Address is a node's own address list. It shows only whether that node has the VIP.
 	Address Source = "address"
-	// Certificate is the serving certificate that answers on the VIP, compared with each node's own. It identifies the
-	// node that is reached from here.
+	// Certificate is the serving certificate that the VIP presents, compared with the certificate of each
+	// node. It identifies the node that this machine reaches.
 	Certificate Source = "certificate"
-	// ARP is a hardware address that answers for the VIP on the segment, by ARP or NDP. Each one that answers is a
-	// witness.
+	// ARP is a MAC address that replies to ARP or NDP requests for the VIP. Each such address is a separate
+	// Witness.
 	ARP Source = "arp"
-	// Neighbour is this machine's kernel's neighbour entry for the VIP, if in use. It can be older than the last move.
+	// Neighbour is the entry for the VIP in this machine's neighbor table, if the entry is in use. The entry
+	// can predate the last move.
 	Neighbour Source = "neighbour"
-	// Election is the first key in etcd's queue for the VIP.
+	// Election is the first key in the VIP election in etcd.
 	Election Source = "election"
 )
 
-// Sources are all of them, in their order.
+// Sources lists all sources, from the most to the least direct.
 var Sources = []Source{Address, Certificate, ARP, Neighbour, Election}
 
-// Silence is why a witness names no node. The zero value means that it names one.
+// Silence is the reason why an observation is inconclusive. The zero value means that it is conclusive.
 type Silence string
 
-// The kinds of silence.
+// The reasons for an inconclusive observation.
 const (
-	NotAsked Silence = "notAsked" // for lack of permission, of a path, or of a reason to ask
-	NoAnswer Silence = "noAnswer" // it was asked but did not answer, or refused
-	Unclear  Silence = "unclear"  // the answer can mean one node or another
+	NotAsked Silence = "notAsked" // the query was not permitted, possible or necessary
+	NoAnswer Silence = "noAnswer" // the query timed out or was refused
+	Unclear  Silence = "unclear"  // the response is ambiguous
 )
 
-// Witness is what one source said of one VIP. With a Silence it said nothing, so its node may be the owner.
+// Witness is one source's observation of one VIP. If Silence is set, the observation is inconclusive and does
+// not rule out any owner.
 type Witness struct {
 	Source Source `json:"witness" jsonschema:"enum=address,enum=certificate,enum=arp,enum=neighbour,enum=election"`
-	// From is the node that was asked, or "here".
+	// From is the node that was queried, or "here" for this machine.
 	From string `json:"from"`
-	// Owner is the node that has the VIP according to the source. It is "" if the asked node says that it does not have
-	// it (Address), or if no node was elected (Election).
+	// Owner is the node that has the VIP according to the source. It is "" if the queried node does not have
+	// the VIP (Address), or if no node was elected (Election).
 	Owner string `json:"owner"`
-	// Stranger is a hardware address, the fingerprint of a certificate, or a host name that no control-plane node is
-	// known to have.
+	// Stranger identifies an unknown host. It is a MAC address, certificate fingerprint or hostname that no
+	// control plane node is known to have.
 	Stranger string `json:"stranger,omitempty"`
-	// Perhaps are the nodes that Stranger may belong to, because they do not report theirs.
+	// Perhaps lists the nodes that Stranger may belong to, because they did not report their own identifier.
 	Perhaps []string `json:"perhaps,omitempty"`
-	// By is how the address got onto its node, for Address; "" if unknown.
+	// By is how the node got the address. It is set only for the source Address, and is "" if unknown.
 	By    Origin `json:"by,omitempty" jsonschema:"enum=election,enum=configuration,enum=nobody"`
 	Error string `json:"error,omitempty"`
-	// Silence is why the source said nothing: it was not asked, it gave no answer, or its answer can mean one node or
-	// another.
+	// Silence is the reason why the observation is inconclusive, or "" if it is conclusive.
 	Silence Silence `json:"silence,omitempty" jsonschema:"enum=notAsked,enum=noAnswer,enum=unclear"`
 }
 
-// Origin is how an address got onto a node. The zero value means that it is unknown.
+// Origin is how a node got an address. The zero value means that the origin is unknown.
 type Origin string
 
 // The origins of an address.
 const (
-	ByElection Origin = "election"      // the VIP operator put it there
-	ByConfig   Origin = "configuration" // the machine configuration, or the kernel's command line
-	ByNobody   Origin = "nobody"        // the kernel has it, but Talos did not assign it: left over
+	ByElection Origin = "election"      // the VIP operator assigned the address
+	ByConfig   Origin = "configuration" // the machine configuration or the kernel command line assigned the address
+	ByNobody   Origin = "nobody"        // a leftover address: the kernel has it, but Talos did not assign it
 )

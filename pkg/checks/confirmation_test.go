@@ -25,7 +25,7 @@ func TestSightings(t *testing.T) {
 }
 
 // Whether to look at the cluster again, and whether to wait for other sources.
-func TestWhenToLookAgain(t *testing.T) {
+func TestVIPNeedsConfirmation(t *testing.T) {
 	neighbour := snap.OnVIP(func(v *cluster.VIP) {
 		v.Neighbour = cluster.Got(cluster.Neighbour{HardwareAddr: snap.Hardware(2), State: "reachable"})
 	})
@@ -50,14 +50,14 @@ func TestWhenToLookAgain(t *testing.T) {
 			t.Errorf("%s: LookAgain = %t; want %t", tt.name, got, tt.secondLook)
 		}
 		if got := IsConclusive(tt.s); got != tt.agreed {
-			t.Errorf("%s: Agreed() = %t; want %t", tt.name, got, tt.agreed)
+			t.Errorf("%s: IsConclusive() = %t; want %t", tt.name, got, tt.agreed)
 		}
 		if agree, spoke := v.Agreement(); agree != tt.agreeing || spoke != tt.whoSpoken {
 			t.Errorf("%s: Agreement() = %d of %d; want %d of %d", tt.name, agree, spoke, tt.agreeing, tt.whoSpoken)
 		}
 	}
 	if IsConclusive(snap.Healthy(3, snap.NoVIPs)) {
-		t.Error("Agreed() without a VIP = true; want false")
+		t.Error("IsConclusive() without a VIP = true; want false")
 	}
 }
 
@@ -80,7 +80,7 @@ func TestWhenToLookAtEtcdAgain(t *testing.T) {
 		{"a disk stalls", snap.Healthy(3, snap.Takes(1, 2), snap.Takes(2, 0.01), snap.Takes(3, 0.01)), false},
 	} {
 		if got := Assess(tt.s).NeedsConfirmation(); got != tt.want {
-			t.Errorf("%s: LookAgain() = %t; want %t", tt.name, got, tt.want)
+			t.Errorf("%s: NeedsConfirmation() = %t; want %t", tt.name, got, tt.want)
 		}
 	}
 }

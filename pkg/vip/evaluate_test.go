@@ -9,11 +9,11 @@ import (
 	"github.com/vipctl/vipctl/internal/testutil/golden"
 )
 
-// said reads witnesses. "cp-1 has", "cp-1 free" and "cp-1 silent" are nodes that speak for
+// parseWitnesses reads witnesses. "cp-1 has", "cp-1 free" and "cp-1 silent" are nodes that speak for
 // themselves; one that "won" has the address by election, one with it "static" by its
 // configuration, and one with it "leftover" without an origin. "arp cp-1", "election nobody" and
 // "certificate silent" are the other sources, and "arp !02:99" names one that is not a node.
-func said(t testing.TB, text string) []Witness {
+func parseWitnesses(t testing.TB, text string) []Witness {
 	t.Helper()
 	var witnesses []Witness
 	for part := range strings.SplitSeq(text, ",") {
@@ -21,12 +21,12 @@ func said(t testing.TB, text string) []Witness {
 		if !ok {
 			t.Fatalf("witness %q: want two words", part)
 		}
-		witnesses = append(witnesses, witness(who, what))
+		witnesses = append(witnesses, parseWitness(who, what))
 	}
 	return witnesses
 }
 
-func witness(who, what string) Witness {
+func parseWitness(who, what string) Witness {
 	c := Witness{Source: Address, From: who}
 	if slices.Contains(Sources, Source(who)) {
 		c = Witness{Source: Source(who), From: "here"}
@@ -47,8 +47,8 @@ func witness(who, what string) Witness {
 	return c
 }
 
-// brief writes findings as kind and node.
-func brief(findings []Finding) string {
+// formatFindings writes findings as kind and node.
+func formatFindings(findings []Finding) string {
 	var words []string
 	for _, f := range findings {
 		words = append(words, strings.TrimSuffix(string(f.Kind)+":"+f.Node, ":"))
@@ -56,7 +56,7 @@ func brief(findings []Finding) string {
 	return strings.Join(words, " ")
 }
 
-func TestJudge(t *testing.T) {
+func TestEvaluate(t *testing.T) {
 	for _, tt := range []struct {
 		name, witnesses  string
 		want             Ownership
@@ -114,9 +114,9 @@ func TestJudge(t *testing.T) {
 		{"no node was elected, and no node holds it", "cp-1 free, cp-2 free, election nobody", Unowned, "", "noOwner"},
 		{"etcd does not answer", "cp-1 has, cp-2 free, election silent", Owned, "cp-1", ""},
 	} {
-		got := Evaluate(said(t, tt.witnesses))
-		if got.Ownership != tt.want || strings.Join(got.Owners, " ") != tt.owners || brief(got.Findings) != tt.findings {
-			t.Errorf("%s: Judge(%s) = %v [%s] with findings %v; want %v [%s] with %q",
+		got := Evaluate(parseWitnesses(t, tt.witnesses))
+		if got.Ownership != tt.want || strings.Join(got.Owners, " ") != tt.owners || formatFindings(got.Findings) != tt.findings {
+			t.Errorf("%s: Evaluate(%s) = %v [%s] with findings %v; want %v [%s] with %q",
 				tt.name, tt.witnesses, got.Ownership, strings.Join(got.Owners, " "), got.Findings, tt.want, tt.owners, tt.findings)
 		}
 	}
@@ -142,28 +142,28 @@ func TestReason(t *testing.T) {
 		"cp-1 has, election !old",
 		"cp-1 free, election cp-1",
 	} {
-		fmt.Fprintf(&messages, "%s\n  %s\n", witnesses, Evaluate(said(t, witnesses)).Reason)
+		fmt.Fprintf(&messages, "%s\n  %s\n", witnesses, Evaluate(parseWitnesses(t, witnesses)).Reason)
 	}
 	golden.Compare(t, "testdata/reasons.txt", messages.String())
 }
 
 // What a silent node has is not known, so that it may be the stranger.
-func TestStrangerThatMayBeANode(t *testing.T) {
+func TestUnknownHostMayBeANode(t *testing.T) {
 	for source, want := range map[Source]Trouble{
 		Election:    OwnerWithoutKey,
 		ARP:         ForeignHost,
 		Certificate: ForeignHost,
 		Neighbour:   StaleARP,
 	} {
-		witnesses := append(said(t, "cp-1 has, cp-2 silent, cp-3 silent"), Witness{Source: source, Stranger: "02:99", Perhaps: []string{"cp-2", "cp-3"}})
+		witnesses := append(parseWitnesses(t, "cp-1 has, cp-2 silent, cp-3 silent"), Witness{Source: source, Stranger: "02:99", Perhaps: []string{"cp-2", "cp-3"}})
 		if got := Evaluate(witnesses).Findings[0]; got.Kind != want || !strings.Contains(got.Text, "02:99") || !strings.Contains(got.Text, "cp-2 or cp-3") {
 			t.Errorf("by %s: %+v; want %s naming the unknown host and both nodes", source, got, want)
 		}
 	}
 }
 
-func TestSilentNodes(t *testing.T) {
-	if got := Evaluate(said(t, "cp-1 has, cp-2 silent, arp silent, election silent")).Silent; !slices.Equal(got, []string{"cp-2"}) {
+func TestUnreachableNodes(t *testing.T) {
+	if got := Evaluate(parseWitnesses(t, "cp-1 has, cp-2 silent, arp silent, election silent")).Silent; !slices.Equal(got, []string{"cp-2"}) {
 		t.Errorf("Silent = %v; want cp-2 alone, for the others hide no owner", got)
 	}
 }

@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// olderWords reads the snapshots of the release 17ecf4d16, which have words instead of reasons.
-var olderWords = []struct {
+// legacyReasons maps the error texts in snapshots of release 17ecf4d16, which have no Reason, to reasons.
+var legacyReasons = []struct {
 	words  string
 	reason Reason
 }{
@@ -34,9 +34,9 @@ var olderWords = []struct {
 	{"reports no kube-apiserver pod", Absent},
 }
 
-func reasonOf(text string) Reason {
+func legacyReason(text string) Reason {
 	text = strings.ToLower(text)
-	for _, w := range olderWords {
+	for _, w := range legacyReasons {
 		if strings.Contains(text, w.words) {
 			return w.reason
 		}
@@ -44,10 +44,10 @@ func reasonOf(text string) Reason {
 	return Failed
 }
 
-// dropEndpoints removes nodes that are only endpoints without an answer. The release 17ecf4d16 has a node
-// for each endpoint. If etcd's members are unknown, it may be a silent node, and stays.
+// dropEndpoints removes the nodes that are only unreachable endpoints, because release 17ecf4d16 recorded a
+// node for each endpoint. If the etcd members are unknown, such an entry may be a real node and is kept.
 func (s *Snapshot) dropEndpoints() {
-	named := map[string]bool{} // addresses and host names
+	named := map[string]bool{} // addresses and hostnames
 	listed := false
 	for _, n := range s.Nodes {
 		for _, m := range n.Members.Value {
@@ -78,9 +78,9 @@ func (s *Snapshot) dropEndpoints() {
 	})
 }
 
-// complete adds the reason that a server's error lacks in an older snapshot.
-func (s *APIServer) complete() {
+// fillReason derives Reason from Error, because older snapshots record only the error.
+func (s *APIServer) fillReason() {
 	if s.Error != "" && s.Reason == NotAsked {
-		s.Reason = reasonOf(s.Error)
+		s.Reason = legacyReason(s.Error)
 	}
 }
