@@ -8,27 +8,30 @@ import (
 	"time"
 )
 
-// never is later than any sample.
+// never is a sentinel time that is later than any sample.
 const never = time.Duration(math.MaxInt64)
 
-// evidence holds the good and the failed samples of a run, each sorted by Sent, without the suspect ones.
+// sampleIndex holds the successful (good) and the failed samples of a run, each sorted by Sent. Suspect
+// samples are omitted.
 //
-// What a sample proves: a good one, that the service was up at some instant in [Sent, Done]; a failed one,
-// that it was down at some instant in [Sent, Done], because it may have been in flight when the outage
-// began, and an answer that is delayed beyond the timeout fails too. No sample shows at which instant. So
-// a good sample that overlaps a failed one may have come before or after the outage: it may have been sent
-// during the outage, held in a queue (an unresolved ARP entry keeps SYNs) and answered in a burst at its
-// end.
-type evidence struct {
+// A good sample proves that the service was up at some instant in [Sent, Done]. A failed sample proves that
+// the service was down at some instant in [Sent, Done]: the probe may have been in flight when the outage
+// began, and a response that is delayed beyond the timeout also counts as a failure. Neither kind of sample
+// identifies the instant.
+//
+// A good sample that overlaps a failed sample may therefore belong before or after the outage. For example,
+// the probe may have been sent during the outage, queued behind an unresolved ARP entry, and answered in a
+// burst when the outage ended.
+type sampleIndex struct {
 	good, failed []Sample
-	// answered[i] is the earliest Done of good[i:], and answered[len(good)] is never.
-	answered []time.Duration
+	// earliestDone[i] is the earliest Done in good[i:]. earliestDone[len(good)] is never.
+	earliestDone []time.Duration
 }
 
-// weigh sorts the samples that count into good and failed ones.
-func weigh(samples []Sample) evidence {
-	var e evidence
-	for _, s := range inOrder(samples) {
+// indexSamples partitions the samples into good and failed samples, ignoring suspect samples.
+func indexSamples(samples []Sample) sampleIndex {
+	var e sampleIndex
+	for _, s := range sortedBySent(samples) {
 		switch {
 		case s.Suspect:
 		case s.Result == OK:
@@ -37,16 +40,17 @@ func weigh(samples []Sample) evidence {
 			e.failed = append(e.failed, s)
 		}
 	}
-	e.answered = make([]time.Duration, len(e.good)+1)
-	e.answered[len(e.good)] = never
+	e.earliestDone = make([]time.Duration, len(e.good)+1)
+	e.earliestDone[len(e.good)] = never
 	for i, s := range slices.Backward(e.good) {
-		e.answered[i] = min(s.Done, e.answered[i+1])
+		e.earliestDone[i] = min(s.Done, e.earliestDone[i+1])
 	}
 	return e
 }
 
-// inOrder returns a copy of the samples, sorted by Sent.
-func inOrder(samples []Sample) []Sample {
+// sortedBySent returns the samples sorted by Sent. It does not modify its argument, and makes a copy only if
+// the samples are not already sorted.
+func sortedBySent(samples []Sample) []Sample {
 	bySent := func(a, b Sample) int { return cmp.Compare(a.Sent, b.Sent) }
 	if slices.IsSortedFunc(samples, bySent) {
 		return samples
@@ -56,19 +60,21 @@ func inOrder(samples []Sample) []Sample {
 	return sorted
 }
 
-// firstAfter returns the index of the first good sample sent after t, len(e.good) if there is none.
-func (e evidence) firstAfter(t time.Duration) int {
+// firstGoodAfter returns the index of the first good sample sent after t, or len(e.good) if there is no such
+// sample.
+func (e sampleIndex) firstGoodAfter(t time.Duration) int {
 	return sort.Search(len(e.good), func(i int) bool { return e.good[i].Sent > t })
 }
 
-// backAfter returns the earliest answer to a good sample sent after t, never if there is none.
-func (e evidence) backAfter(t time.Duration) time.Duration {
-	return e.answered[e.firstAfter(t)]
+// firstResponseAfter returns the earliest Done of the good samples sent after t, or never if there are no
+// such samples.
+func (e sampleIndex) firstResponseAfter(t time.Duration) time.Duration {
+	return e.earliestDone[e.firstGoodAfter(t)]
 }
 
-// lastBefore returns the last good sample that was answered by t.
-func (e evidence) lastBefore(t time.Duration) (Sample, bool) {
-	for _, s := range slices.Backward(e.good[:e.firstAfter(t)]) {
+// lastGoodBefore returns the last good sample that completed at or before t.
+func (e sampleIndex) lastGoodBefore(t time.Duration) (Sample, bool) {
+	for _, s := range slices.Backward(e.good[:e.firstGoodAfter(t)]) {
 		if s.Done <= t {
 			return s, true
 		}
@@ -76,9 +82,8 @@ func (e evidence) lastBefore(t time.Duration) (Sample, bool) {
 	return Sample{}, false
 }
 
-// window returns the outage from the first to the last of the failed samples, of which there must be at
-// least one.
-func (e evidence) window(failed []Sample) Window {
+// window returns the outage that spans the given failed samples. failed must not be empty.
+func (e sampleIndex) window(failed []Sample) Window {
 	first, last := failed[0], failed[len(failed)-1]
 	ended := first.Done
 	for _, s := range failed {
@@ -86,7 +91,7 @@ func (e evidence) window(failed []Sample) Window {
 	}
 	w := Window{
 		Start: first.Sent,
-		End:   e.backAfter(last.Sent),
+		End:   e.firstResponseAfter(last.Sent),
 		Lower: max(0, last.Sent-ended),
 		Upper: Unbounded,
 		Lost:  len(failed),
@@ -96,33 +101,37 @@ func (e evidence) window(failed []Sample) Window {
 		w.End = last.Done
 	}
 	w.Value = w.End - w.Start
-	if before, ok := e.lastBefore(first.Sent); ok && !w.Open {
-		w.Upper = max(w.End-before.Sent, e.longest(ended, last.Sent))
+	if before, ok := e.lastGoodBefore(first.Sent); ok && !w.Open {
+		w.Upper = max(w.End-before.Sent, e.longestPossibleOutage(ended, last.Sent))
 	}
 	return w
 }
 
-// longest returns the length of the longest outage that began by began, was still going on after lasted,
-// and in which no good sample lies completely.
+// longestPossibleOutage returns the length of the longest outage that is consistent with the good samples,
+// began at or before began, and ended after lasted. An outage is consistent if it contains no good sample
+// entirely.
 //
-// An outage [b, e) has a last good sample sent by b. Every later one was sent after b, and so answered at
-// e or later. Hence e - b is at most the earliest of those answers minus the Sent of that last one, for
-// some good sample with b <= began and e > lasted. This finds the maximum. It matters for outages shorter
-// than the timeout, because a failed sample does not show where they lie between its Sent and Done.
-func (e evidence) longest(began, lasted time.Duration) time.Duration {
+// For an outage [b, e), consider the last good sample sent at or before b. Every later good sample was sent
+// after b and must therefore have completed at or after e. Hence e - b is at most the earliest Done of the
+// later samples minus the Sent of that last sample. The function maximizes this difference subject to b <=
+// began and e > lasted.
+//
+// This bound matters for outages shorter than the probe timeout, because a failed sample does not show where
+// between its Sent and Done the outage lies.
+func (e sampleIndex) longestPossibleOutage(began, lasted time.Duration) time.Duration {
 	var longest time.Duration
-	i := sort.Search(len(e.answered), func(i int) bool { return e.answered[i] > lasted })
+	i := sort.Search(len(e.earliestDone), func(i int) bool { return e.earliestDone[i] > lasted })
 	for i = max(i, 1); i < len(e.good) && e.good[i-1].Sent <= began; i++ {
 		longest = max(longest, e.gap(i))
 	}
 	return longest
 }
 
-// gap returns how long an outage between good[i-1] and good[i] can have been without failing a sample. If
-// Thin dropped samples between them it is 0, because it keeps wider gaps.
-func (e evidence) gap(i int) time.Duration {
+// gap returns the length of the longest outage that fits between good[i-1] and good[i] without failing a
+// sample. It returns 0 if Thin dropped samples between the two, because Thin always retains a wider gap.
+func (e sampleIndex) gap(i int) time.Duration {
 	if e.good[i].Skipped > 0 {
 		return 0
 	}
-	return e.answered[i] - e.good[i-1].Sent
+	return e.earliestDone[i] - e.good[i-1].Sent
 }

@@ -33,7 +33,7 @@ func TestLasting(t *testing.T) {
 	}
 }
 
-func TestLastingKnowsNothingOfTheFuture(t *testing.T) {
+func TestLastingIgnoresFutureSamples(t *testing.T) {
 	samples, fault := draw(t, "5+|20+")
 	if Lasting(samples, fault, 200*ms, 250*ms) {
 		t.Error("Lasting(now: 250ms) = true; the settle time ends at 301ms")

@@ -6,40 +6,39 @@ import (
 	"time"
 )
 
-// Config is what Measure needs besides the samples.
+// Config holds the parameters of Measure.
 type Config struct {
-	// Fault is the instant just before the fault was injected. Earlier outages do not count, but earlier
-	// samples limit the bounds.
+	// Fault is the time just before the fault was injected. Earlier outages are ignored, but earlier samples
+	// still constrain the bounds.
 	Fault time.Duration
-	// Settle is how long the service must stay good to count as back.
+	// Settle is how long the service must stay up to count as recovered.
 	Settle time.Duration
-	// Moved is when the address was seen on another node, 0 if it was not.
+	// Moved is the time at which another node was seen acquiring the address, or 0 if no move was seen.
 	Moved time.Duration
-	// Interval and Timeout are the prober's.
+	// Interval and Timeout are the probe interval and the probe timeout.
 	Interval, Timeout time.Duration
 }
 
-// State is the overall result, as shown and in JSON.
+// State is the overall result of a measurement. Its values appear in text and JSON output.
 type State string
 
 // The states of a measurement.
 const (
-	// Inconclusive: no samples, no good sample before the outage, or the run
-	// ended before the service had been good for the settle time.
+	// Inconclusive means that there are no samples, that no good sample precedes the outage, or that the run
+	// ended before the service had been up for the settle time.
 	Inconclusive State = "inconclusive"
-	// None: no sample failed. There may still have been an outage of up to Outage.Upper.
+	// None means that no sample failed. An outage of up to Outage.Upper may still have gone undetected.
 	None State = "none"
-	// Closed: the service failed, and came back for good.
+	// Closed means that the service went down and then recovered.
 	Closed State = "closed"
-	// Open: the service failed, and did not answer again.
+	// Open means that the service went down and never responded again.
 	Open State = "open"
 )
 
-// Apart is how long a service must be good between two outages. With a shorter interruption, they count as
-// one.
+// Apart is how long a service must be up between two failures for them to count as separate outages.
 const Apart = time.Second
 
-// Unbounded is the Upper of an outage whose beginning or end was not seen. It is longer than any
+// Unbounded is the Upper bound of an outage whose beginning or end was not observed. It exceeds every
 // objective, so code that does not check for it errs on the safe side.
 const Unbounded = time.Duration(math.MaxInt64)
 
@@ -47,35 +46,35 @@ const Unbounded = time.Duration(math.MaxInt64)
 // between Lower and Upper.
 type Window struct {
 	// Start is when the first failed sample was sent. End is when the first good sample after the last
-	// failed one was answered; in an open window, when the last failed sample ended.
+	// failure completed. If the window is open, End is when the last failed sample completed.
 	Start, End time.Duration
-	// Value is End - Start. If no answers are delayed, its error is at most an interval and the time of an
-	// answer.
+	// Value is End - Start. If no responses are delayed, its error is at most one probe interval plus the
+	// response time.
 	Value, Lower, Upper time.Duration
 	// Lost is the number of failed samples.
 	Lost int
-	// Open says that no good sample followed.
+	// Open indicates that no good sample followed the failures.
 	Open bool
 }
 
-// Measurement is what the samples of one prober show about one fault.
+// Measurement is the result of evaluating one prober's samples for one fault.
 type Measurement struct {
 	State State
-	// Outage goes from a failed sample after the fault until the service is good for Apart. Of several, it
-	// is the last one that began before the address moved, or else the first. If no sample failed, only
-	// Upper is set.
+	// Outage extends from a failed sample after the fault until the service has been up for Apart. If there
+	// are several outages, Outage is the last one that began before the address moved, or else the first. If
+	// no sample failed, only Upper is set.
 	Outage Window
-	// Windows are the periods of failure inside Outage, separated by good answers; more than one means
-	// that the service was Flapping.
+	// Windows lists the periods of failure within Outage, which are separated by good samples. Flapping is
+	// set if there is more than one period.
 	Windows  []Window
 	Flapping bool
-	// Later are the other outages, sorted by time. Some may have come before Outage.
+	// Later lists the other outages in chronological order. Despite the name, some may precede Outage.
 	Later []Window
-	// Partial says that some samples in the outage were answered, so that the lost samples do not add up
-	// to its length. Then Lost * interval is worth showing too.
+	// Partial indicates that some probes succeeded during the outage. Lost * interval is then less than the
+	// length of the outage, and is worth reporting separately.
 	Partial bool
-	// Samples is the number of samples given, Late of those answered after the timeout, and Suspect of
-	// those that did not count.
+	// Samples is the total number of samples. Late counts the samples that completed after the timeout, and
+	// Suspect counts the samples that were ignored.
 	Samples, Late, Suspect int
 }
 
@@ -88,15 +87,15 @@ func (m Measurement) Longest() (least, most time.Duration) {
 	return least, most
 }
 
-// Measure returns the outage that followed the fault according to the samples of one prober. The samples
-// can be in any order, and are not changed. All answers must be in: a missing sample proves nothing.
+// Measure evaluates one prober's samples and returns the outage that followed the fault. The samples may be
+// in any order and are not modified. All probes must have completed, because a missing sample proves nothing.
 //
-// The bounds hold for one outage whatever the prober met: answers out of order, samples in flight when the
-// outage began, answers delayed in a queue and released in a burst at its end. They rest only on what each
-// sample proves, see evidence. For a flapping outage, they bound the time from the beginning of its first
-// period to the end of its last, as far as samples saw them.
+// The bounds of a single outage hold even if responses arrive out of order, probes are in flight when the
+// outage begins, or responses are queued and released in a burst when the outage ends. The bounds rely only
+// on what each sample proves (see sampleIndex). If the service flaps, the bounds cover the time from the
+// beginning of the first observed period of failure to the end of the last.
 func Measure(samples []Sample, cfg Config) Measurement {
-	e := weigh(samples)
+	e := indexSamples(samples)
 	m := Measurement{Samples: len(samples)}
 	for _, s := range samples {
 		m.Samples += s.Skipped
@@ -107,82 +106,83 @@ func Measure(samples []Sample, cfg Config) Measurement {
 			m.Late++
 		}
 	}
-	spells := e.spells(cfg.Fault)
-	if len(spells) == 0 {
-		m.Outage.Upper, m.State = e.unseen(cfg)
+	periods := e.failurePeriods(cfg.Fault)
+	if len(periods) == 0 {
+		m.Outage.Upper, m.State = e.undetectedOutageBound(cfg)
 		return m
 	}
-	outages := e.outages(spells, min(Apart, cfg.Settle))
-	failover := cfg.failover(outages)
-	for _, spell := range outages[failover] {
-		m.Windows = append(m.Windows, e.window(spell))
+	outages := e.groupOutages(periods, min(Apart, cfg.Settle))
+	failover := cfg.failoverIndex(outages)
+	for _, period := range outages[failover] {
+		m.Windows = append(m.Windows, e.window(period))
 	}
 	lost := slices.Concat(outages[failover]...)
 	m.Outage = e.window(lost)
 	m.Flapping = len(m.Windows) > 1
-	m.Partial = e.partial(lost, samples, cfg.Interval)
+	m.Partial = e.isPartial(lost, samples, cfg.Interval)
 	for _, other := range slices.Delete(outages, failover, failover+1) {
 		m.Later = append(m.Later, e.window(slices.Concat(other...)))
 	}
-	m.State = e.state(m, cfg.Settle)
+	m.State = e.classify(m, cfg.Settle)
 	return m
 }
 
-// failover returns the index of the outage that belongs to the move of the address: the last one that
-// began by then.
-func (cfg Config) failover(outages [][][]Sample) (which int) {
-	for i, spells := range outages {
-		if spells[0][0].Sent <= cfg.Moved+cfg.Interval { // the sample after the move can be the first that fails
-			which = i
+// failoverIndex returns the index of the last outage that began no later than the move of the address, or 0
+// if there is no such outage.
+func (cfg Config) failoverIndex(outages [][][]Sample) (index int) {
+	for i, periods := range outages {
+		if periods[0][0].Sent <= cfg.Moved+cfg.Interval { // the first failed sample may be sent just after the move
+			index = i
 		}
 	}
-	return which
+	return index
 }
 
-// spells groups the failed samples that ended after the fault. A good sample that lies completely between
-// two failed ones separates them.
-func (e evidence) spells(fault time.Duration) [][]Sample {
-	var spells [][]Sample
+// failurePeriods groups the failed samples that completed after the fault into periods of continuous failure.
+// A good sample that lies entirely between two failed samples starts a new period.
+func (e sampleIndex) failurePeriods(fault time.Duration) [][]Sample {
+	var periods [][]Sample
 	var last time.Duration
 	for _, s := range e.failed {
 		if s.Done < fault {
 			continue
 		}
-		if n := len(spells); n > 0 && e.backAfter(last) > s.Sent {
-			spells[n-1] = append(spells[n-1], s)
+		if n := len(periods); n > 0 && e.firstResponseAfter(last) > s.Sent {
+			periods[n-1] = append(periods[n-1], s)
 		} else {
-			spells = append(spells, []Sample{s})
+			periods = append(periods, []Sample{s})
 		}
 		last = s.Sent
 	}
-	return spells
+	return periods
 }
 
-// outages groups the periods of failure of each outage. The service was good for at least apart between two
-// outages.
-func (e evidence) outages(spells [][]Sample, apart time.Duration) (outages [][][]Sample) {
-	for i, spell := range spells {
-		if i == 0 || e.goodBetween(spells[i-1], spell) >= apart {
+// groupOutages groups periods of failure into outages. Two periods belong to separate outages if the service
+// was up for at least apart between them.
+func (e sampleIndex) groupOutages(periods [][]Sample, apart time.Duration) (outages [][][]Sample) {
+	for i, period := range periods {
+		if i == 0 || e.uptimeBetween(periods[i-1], period) >= apart {
 			outages = append(outages, nil)
 		}
 		last := len(outages) - 1
-		outages[last] = append(outages[last], spell)
+		outages[last] = append(outages[last], period)
 	}
 	return outages
 }
 
-// goodBetween returns how long the service was good between two periods of failure, from answer to answer.
-func (e evidence) goodBetween(before, next []Sample) time.Duration {
-	back := e.backAfter(before[len(before)-1].Sent)
-	good, ok := e.lastBefore(next[0].Sent)
+// uptimeBetween returns how long the service was up between two periods of failure, measured from the first
+// to the last successful response.
+func (e sampleIndex) uptimeBetween(before, next []Sample) time.Duration {
+	back := e.firstResponseAfter(before[len(before)-1].Sent)
+	good, ok := e.lastGoodBefore(next[0].Sent)
 	if !ok {
 		return 0
 	}
 	return good.Done - back
 }
 
-// state returns the state of a measurement with failed samples.
-func (e evidence) state(m Measurement, settle time.Duration) State {
+// classify returns the State of a measurement that has failed samples.
+func (e sampleIndex) classify(m Measurement, settle time.Duration) State {
 	last := m.Outage
 	if n := len(m.Later); n > 0 && m.Later[n-1].End > last.End {
 		last = m.Later[n-1]
@@ -199,33 +199,34 @@ func (e evidence) state(m Measurement, settle time.Duration) State {
 	}
 }
 
-// unseen returns how long an outage after the fault can have been without failing a sample: the longest
-// time without a good sample completely inside.
-func (e evidence) unseen(cfg Config) (time.Duration, State) {
+// undetectedOutageBound returns the length of the longest outage after the fault that could have failed no
+// sample, and the State of a measurement without failures. The bound is the longest period that contains no
+// good sample entirely.
+func (e sampleIndex) undetectedOutageBound(cfg Config) (time.Duration, State) {
 	n := len(e.good)
 	if n == 0 || e.good[n-1].Sent < cfg.Fault {
 		return Unbounded, Inconclusive
 	}
-	upper := e.longest(never, cfg.Fault)
+	upper := e.longestPossibleOutage(never, cfg.Fault)
 	if e.good[0].Sent > cfg.Fault {
-		upper = max(upper, e.answered[0]-cfg.Fault)
+		upper = max(upper, e.earliestDone[0]-cfg.Fault)
 	}
-	if back := e.backAfter(cfg.Fault - 1); e.good[n-1].Done-back < cfg.Settle {
+	if back := e.firstResponseAfter(cfg.Fault - 1); e.good[n-1].Done-back < cfg.Settle {
 		return upper, Inconclusive
 	}
 	return upper, None
 }
 
-// partial says that more than one of the samples due in the outage did not fail. Those due are counted up
-// to the first good one sent after it, instead of to its answer, which may have been delayed. Suspect ones
-// may have failed.
-func (e evidence) partial(failed, samples []Sample, interval time.Duration) bool {
+// isPartial reports whether more than one of the probes that were due during the outage did not fail. Probes
+// count as due until the next good sample was sent, rather than completed, because its response may have been
+// delayed. Suspect samples count as possible failures.
+func (e sampleIndex) isPartial(failed, samples []Sample, interval time.Duration) bool {
 	if interval <= 0 {
 		return false
 	}
 	start, last := failed[0].Sent, failed[len(failed)-1].Sent
 	until := last + interval
-	if i := e.firstAfter(last); i < len(e.good) {
+	if i := e.firstGoodAfter(last); i < len(e.good) {
 		until = e.good[i].Sent
 	}
 	seen := len(failed)
@@ -238,15 +239,15 @@ func (e evidence) partial(failed, samples []Sample, interval time.Duration) bool
 	return due-seen > 1
 }
 
-// Lasting says whether the service has been good for the settle time, as known at now, counting from the
-// first answer to a sample sent after the instant after. A sample that failed counts if it ended after
-// that instant.
+// Lasting reports whether the service has been up for the settle time, based on the samples completed by now.
+// The period starts no earlier than the first response to a probe sent at or after the time after. Any
+// failure that completed after that time restarts the period.
 //
-// The settle time runs from answer to answer, as in Measure, so that a stalled prober proves nothing. Only
-// samples since the last failure are read, so that repeated calls are cheap.
+// As in Measure, the period is measured between responses, so a stalled prober cannot satisfy the condition.
+// The scan stops at the most recent failure, which keeps repeated calls cheap.
 func Lasting(samples []Sample, after, settle, now time.Duration) bool {
 	since, until := never, time.Duration(0)
-	for _, s := range slices.Backward(inOrder(samples)) {
+	for _, s := range slices.Backward(sortedBySent(samples)) {
 		switch {
 		case s.Suspect || s.Done > now:
 		case s.Result == OK && s.Sent >= after:

@@ -182,7 +182,7 @@ func describe(m Measurement) string {
 
 // Counted as one, a moment in the handover and a second ten seconds later would be
 // a failover of ten seconds.
-func TestMeasureCountsWhatComesLaterByItself(t *testing.T) {
+func TestMeasureReportsLaterOutagesSeparately(t *testing.T) {
 	m := measurePicture(t, "10+ | 3r 500+ 50r 10+ 2r 800+", 15*time.Second)
 	if got, want := describe(m), "closed 0.061 (0.039 - 0.081), 3 lost, later [1.241]"; got != want {
 		t.Errorf("two outages ten seconds apart are\n%s; want\n%s", got, want)
@@ -193,7 +193,7 @@ func TestMeasureCountsWhatComesLaterByItself(t *testing.T) {
 }
 
 // A node that shuts down gives the VIP up a minute after it was told to.
-func TestTheFailoverIsTheOutageOfTheMove(t *testing.T) {
+func TestMeasureSelectsOutageInWhichAddressMoved(t *testing.T) {
 	const picture = "10+ | - 100+ 3r 100+ 2r 800+" // the samples after the fault are sent from 200 ms on
 	samples, fault := draw(t, strings.ReplaceAll(picture, " ", ""))
 	lone, failover := "0.021 (0.000 - 0.041), 1 lost", "0.061 (0.039 - 0.081), 3 lost"
@@ -231,14 +231,14 @@ func TestMeasureTakesSamplesInAnyOrder(t *testing.T) {
 	}
 }
 
-func TestMeasureSaysWhenTheOutageWas(t *testing.T) {
+func TestMeasureReportsStartAndEnd(t *testing.T) {
 	o := measurePicture(t, "10+ | 5- 20+", 150*ms).Outage
 	if o.Start != 200*ms || o.End != 301*ms {
 		t.Errorf("Outage from %v to %v; want from 200ms to 301ms", o.Start, o.End)
 	}
 }
 
-func TestMeasureOfNothing(t *testing.T) {
+func TestMeasureWithoutSamples(t *testing.T) {
 	m := Measure(nil, Config{})
 	if m.State != Inconclusive || m.Outage.Upper != Unbounded {
 		t.Errorf("Measure(nil) = %+v; want inconclusive, without an upper bound", m)

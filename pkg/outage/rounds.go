@@ -5,22 +5,23 @@ import (
 	"time"
 )
 
-// Bounds limit the length of one outage.
+// Bounds are the lower and upper bounds on the length of an outage.
 type Bounds struct{ Lower, Upper time.Duration }
 
-// Typical has the bounds within which an outage of the same kind should lie.
+// Typical holds the bounds within which another outage of the same type is expected to lie.
 type Typical struct {
 	Bounds
-	// Sure says that the bounds rest on enough rounds, or on what was expected of them.
+	// Sure indicates that the bounds are based on at least EnoughRounds rounds, or that every round matched
+	// the prediction.
 	Sure bool
 }
 
-// EnoughRounds is the number of rounds needed to bound the median of all outages to come.
+// EnoughRounds is the minimum number of rounds that yields a 95% confidence interval for the median downtime.
 const EnoughRounds = 6
 
-// Sum summarizes the outages of several rounds. With six or more, the bounds contain the median of all
-// outages to come with a probability of 95 %. Fewer rounds say little, because the length of a failover is
-// random; but if each was as expected, the next one will be too.
+// Sum summarizes the outages of several rounds. With EnoughRounds or more, the result is a 95% confidence
+// interval for the median downtime. Fewer rounds prove little, because failover time is random. If all of
+// them match the expected bounds, however, the next round is assumed to match too.
 func Sum(rounds []Bounds, expected Bounds) Typical {
 	lower, upper := make([]time.Duration, len(rounds)), make([]time.Duration, len(rounds))
 	asExpected := true
@@ -34,7 +35,7 @@ func Sum(rounds []Bounds, expected Bounds) Typical {
 	case n == 0:
 		return Typical{}
 	case n >= EnoughRounds:
-		k := rank(n)
+		k := confidenceRank(n)
 		return Typical{Bounds{lower[k], upper[n-1-k]}, true}
 	case asExpected:
 		return Typical{Bounds{min(lower[0], expected.Lower), max(upper[n-1], expected.Upper)}, true}
@@ -43,10 +44,10 @@ func Sum(rounds []Bounds, expected Bounds) Typical {
 	}
 }
 
-// rank returns how many of n values can be left out on each side so that the others contain the median
-// with a probability of 95 %: the interval of order statistics.
-func rank(n int) int {
-	below, term := 0.0, 1.0 // of the binomial distribution with p = 1/2
+// confidenceRank returns how many of n sorted values can be dropped from each end so that the remaining range
+// contains the median with 95% confidence. This is the order statistic interval.
+func confidenceRank(n int) int {
+	below, term := 0.0, 1.0 // the CDF and PMF of the binomial distribution with p = 1/2
 	for range n {
 		term /= 2
 	}
@@ -58,18 +59,18 @@ func rank(n int) int {
 	}
 }
 
-// Change says how outages changed.
+// Change is the result of comparing the downtime of two sets of rounds.
 type Change string
 
-// The changes.
+// The values of Change.
 const (
 	Better  Change = "better"
 	Same    Change = "same"
 	Worse   Change = "worse"
-	Unclear Change = "unclear" // the bounds do not show it
+	Unclear Change = "unclear" // the bounds overlap and are based on too few rounds
 )
 
-// Compare says how outages changed. If their bounds overlap, the answer is Same or Unclear.
+// Compare reports how the downtime changed. If the bounds overlap, the result is Same or Unclear.
 func Compare(before, after Typical) Change {
 	switch {
 	case after.Upper < before.Lower:

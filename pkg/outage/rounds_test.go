@@ -34,9 +34,9 @@ func TestCompare(t *testing.T) {
 }
 
 // The ranks are those of the tables for the confidence interval of a median, at 95 %.
-func TestRank(t *testing.T) {
+func TestConfidenceRank(t *testing.T) {
 	for n, want := range map[int]int{6: 0, 8: 0, 9: 1, 10: 1, 12: 2, 20: 5, 50: 17} {
-		if got := rank(n); got != want {
+		if got := confidenceRank(n); got != want {
 			t.Errorf("rank(%d) = %d; want %d", n, got, want)
 		}
 	}

@@ -1,38 +1,39 @@
-// Package outage finds the outages that the samples of a prober prove, each with a lower and an upper
-// bound.
+// Package outage detects outages in probe samples and computes a lower and an upper bound for the length of
+// each outage.
 //
-// Every time in it is a duration since the start of the run, on one monotonic clock. A sample is an
-// interval: it only proves that the service was up at some instant between Sent and Done.
+// All times are durations since the start of the run, taken from one monotonic clock. A sample covers an
+// interval: a successful ("good") sample proves only that the service was up at some instant between Sent and
+// Done.
 package outage
 
 import "time"
 
-// Result is how a sample ended, as shown and in JSON. The zero value is no result, and never counts as
-// good.
+// Result is the result of one probe. Its values appear in text and JSON output. The zero value means that
+// there is no result, and never counts as a success.
 type Result string
 
-// The results. Only OK is good.
+// The values of Result. Only OK counts as a success.
 const (
-	OK          Result = "ok"          // answered in time, by a server of the cluster
-	Timeout     Result = "timeout"     // no answer in time: a black hole
-	Silent      Result = "silent"      // connected, but no answer in time
-	Late        Result = "late"        // answered after the timeout, which counts as a failure
-	Refused     Result = "refused"     // the SYN was answered with a reset: the VIP is there, but the server is not
+	OK          Result = "ok"          // a server of the cluster responded in time
+	Timeout     Result = "timeout"     // no response within the timeout, as when packets are dropped
+	Silent      Result = "silent"      // connected, but no response within the timeout
+	Late        Result = "late"        // the response arrived after the timeout
+	Refused     Result = "refused"     // connection refused: a host has the address, but the port is closed
 	Unreachable Result = "unreachable" // no route, or ARP failed
 	Reset       Result = "reset"       // the connection was established and then reset
-	WrongHost   Result = "wrongHost"   // answered with a certificate of no known node
-	BadStatus   Result = "badStatus"   // an HTTP answer that means not ready
+	WrongHost   Result = "wrongHost"   // the server's certificate belongs to no known node
+	BadStatus   Result = "badStatus"   // the HTTP status indicates that the server is not ready
 	Failed      Result = "failed"      // any other error
 )
 
-// Sample is one probe. It is Suspect, and does not count, if the prober itself sent it more than an
-// interval late.
+// Sample records one probe. A Suspect sample is unreliable and is ignored, for example because the prober
+// sent it more than one interval late.
 type Sample struct {
 	Sent, Done time.Duration
 	Result     Result
-	// By is the node that answered, "" if unknown.
+	// By is the node that responded, or "" if unknown.
 	By      string
 	Suspect bool
-	// Skipped is the number of good samples that Thin dropped right before it.
+	// Skipped is the number of good samples that Thin dropped immediately before this sample.
 	Skipped int
 }

@@ -109,7 +109,7 @@ func measure(t *testing.T, seed uint64, c conditions) (world, Measurement) {
 	return w, m
 }
 
-func TestTruthLiesWithinTheBounds(t *testing.T) {
+func TestBoundsContainTrueDowntime(t *testing.T) {
 	for name, c := range map[string]conditions{
 		"packets take a moment":             {},
 		"answers queue and come in a burst": {held: 100},
@@ -132,7 +132,7 @@ func TestTruthLiesWithinTheBounds(t *testing.T) {
 }
 
 // Where nothing is held back and a packet takes up to a millisecond.
-func TestValueErrsByAnInterval(t *testing.T) {
+func TestValueIsAccurateToOneInterval(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(simulations) {
 		w, m := measure(t, seed, conditions{})
@@ -150,7 +150,7 @@ func TestValueErrsByAnInterval(t *testing.T) {
 }
 
 // The bounds of a flapping outage reach from the first spell to the last.
-func TestTruthOfFlappingLiesWithinTheBounds(t *testing.T) {
+func TestBoundsContainTrueDowntimeWhenFlapping(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(simulations / 10) {
 		r := rand.New(rand.NewPCG(seed, 2))

@@ -2,19 +2,21 @@ package outage
 
 import "time"
 
-// Thin drops most of the good samples that were sent before until and are surrounded by good ones, so that
-// a long run needs no more memory than a short one. Measure returns the same for the result with the same
-// cfg, even if later samples are added; Sample.Skipped counts the dropped ones. All answers to samples
-// sent before until must be in.
+// Thin compacts samples so that memory use does not grow with the length of a run. It drops most good samples
+// that were sent before until and are surrounded by other good samples. Sample.Skipped counts the dropped
+// samples. Given the same cfg, Measure returns the same result before and after compaction, even if later
+// samples are appended. All probes sent before until must have completed.
 //
-// Besides all later ones, it keeps the samples up to the fault, the failed and suspect ones, those at the
-// widest gap between two answers, the last one, the good ones around each of these, and answers that
-// overtook another.
+// Thin retains:
+//   - the samples sent up to the fault, and those sent at or after until
+//   - the failed samples, the samples on both sides of the widest gap, and the last sample
+//   - the good samples near any of the above
+//   - the suspect samples, and the samples that completed out of order
 func Thin(samples []Sample, until time.Duration, cfg Config) []Sample {
-	samples = inOrder(samples)
-	around := int(2 * (cfg.Timeout + cfg.Interval) / cfg.Interval) // until the last sample in flight there has ended
-	before, after := weigh(samples).widest(cfg.Fault, until)
-	var matter []int // indexes of the samples to keep, not counting the suspect ones
+	samples = sortedBySent(samples)
+	radius := int(2 * (cfg.Timeout + cfg.Interval) / cfg.Interval) // the number of neighbors that can overlap a sample, with a margin
+	before, after := indexSamples(samples).widestGap(cfg.Fault, until)
+	var anchors []int // indexes of the samples to retain, not counting suspect samples
 	n := 0
 	for _, s := range samples {
 		if s.Suspect {
@@ -22,45 +24,45 @@ func Thin(samples []Sample, until time.Duration, cfg Config) []Sample {
 		}
 		isAtWidestGap := s.Sent == before || s.Sent == after
 		if s.Result != OK || isAtWidestGap || s.Sent <= cfg.Fault || s.Sent >= until {
-			matter = append(matter, n)
+			anchors = append(anchors, n)
 		}
 		n++
 	}
-	matter = append(matter, n)
+	anchors = append(anchors, n)
 
-	var thin []Sample
-	var answered time.Duration // the last answer so far
+	var retained []Sample
+	var latestDone time.Duration // the latest Done of the good samples so far
 	n = 0
 	skipped := 0
 	for _, s := range samples {
 		if s.Suspect {
-			thin = append(thin, s)
+			retained = append(retained, s)
 			continue
 		}
-		for matter[0] < n-around {
-			matter = matter[1:]
+		for anchors[0] < n-radius {
+			anchors = anchors[1:]
 		}
-		isNearOne, overtookAnother := matter[0] <= n+around, s.Done < answered
-		if isNearOne || overtookAnother {
+		isNearAnchor, isOutOfOrder := anchors[0] <= n+radius, s.Done < latestDone
+		if isNearAnchor || isOutOfOrder {
 			s.Skipped, skipped = s.Skipped+skipped, 0
-			thin = append(thin, s)
+			retained = append(retained, s)
 		} else {
 			skipped += 1 + s.Skipped
 		}
 		if s.Result == OK {
-			answered = max(answered, s.Done)
+			latestDone = max(latestDone, s.Done)
 		}
 		n++
 	}
-	return thin
+	return retained
 }
 
-// widest returns when the two good samples were sent between whose answers lies the longest possible
-// outage without a failed sample, after the fault and before until.
-func (e evidence) widest(fault, until time.Duration) (before, after time.Duration) {
+// widestGap returns the Sent times of the two consecutive good samples with the largest gap between them.
+// Only gaps after the fault and before until are considered.
+func (e sampleIndex) widestGap(fault, until time.Duration) (before, after time.Duration) {
 	var gap time.Duration
 	for i := 1; i < len(e.good) && e.good[i].Sent < until; i++ {
-		if e.answered[i] > fault && e.gap(i) > gap {
+		if e.earliestDone[i] > fault && e.gap(i) > gap {
 			before, after, gap = e.good[i-1].Sent, e.good[i].Sent, e.gap(i)
 		}
 	}

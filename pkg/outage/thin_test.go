@@ -10,7 +10,7 @@ import (
 
 // A run of some outages, each after a good time of its own, that is thinned again and again while its
 // answers come in, is measured as it is whole.
-func TestThinChangesNoMeasurement(t *testing.T) {
+func TestThinPreservesMeasurement(t *testing.T) {
 	t.Parallel()
 	whole, thinned := 0, 0
 	for seed := range uint64(simulations / 5) {
@@ -51,7 +51,7 @@ func TestThinChangesNoMeasurement(t *testing.T) {
 	}
 }
 
-func TestThinKeepsALongRunShort(t *testing.T) {
+func TestThinBoundsSampleCount(t *testing.T) {
 	samples, fault := draw(t, "250+|3000-30000+")
 	cfg := Config{Fault: fault, Settle: time.Second, Interval: interval, Timeout: timeout}
 	thin := Thin(samples, never, cfg)

@@ -93,11 +93,11 @@ func TestExecErrors(t *testing.T) {
 	}
 }
 
-func TestExecGivesUp(t *testing.T) {
+func TestExecTimesOut(t *testing.T) {
 	s, _ := scripted(t)
 	s.OffCommand = []string{s.OffCommand[0], "hang"}
 	sw := open(t, s)
-	sw.(*device).limit = time.Second
+	sw.(*device).timeout = time.Second
 	refuses(t, sw, false, true, context.DeadlineExceeded.Error(), "")
 }
 

@@ -22,7 +22,8 @@ const ipmiPort = 623
 // ipmi is a session with a BMC over RMCP+ (IPMI v2.0, "lanplus").
 type ipmi struct{ *client.Client }
 
-// openIPMI logs in as an operator, which is enough to switch the power (IPMI v2.0, appendix G).
+// openIPMI logs in with the Operator privilege level, which is sufficient for power control (IPMI v2.0,
+// appendix G).
 func openIPMI(ctx context.Context, s Settings, password string) (session, error) {
 	u, err := url.Parse(s.URL)
 	if err != nil {
@@ -37,13 +38,13 @@ func openIPMI(ctx context.Context, s Settings, password string) (session, error)
 	}
 	c, err := client.NewClient(host, port, s.Username, password)
 	if err != nil {
-		return nil, &refusal{"the username is too long for IPMI", ""}
+		return nil, &rejectedError{"the username is too long for IPMI", ""}
 	}
 	if err := c.WithMaxPrivilegeLevel(types.PrivilegeLevelOperator).Connect(ctx); err != nil {
 		done, cancel := context.WithCancel(ctx)
-		cancel() // there is no session to end
+		cancel() // there is no session to close on the BMC
 		_ = c.Close(done)
-		return nil, loginError(err)
+		return nil, classifyLoginError(err)
 	}
 	return ipmi{c}, nil
 }
@@ -53,11 +54,11 @@ func (i ipmi) close(ctx context.Context) { _ = i.Close(ctx) }
 func (i ipmi) read(ctx context.Context) (State, error) {
 	status, err := i.GetChassisStatus(ctx)
 	if err != nil {
-		return State{}, ipmiError(err)
+		return State{}, classifyIPMIError(err)
 	}
 	state := State{On: status.PowerIsOn, CanOn: true, CanOff: true}
-	if told, err := i.GetSystemGUID(ctx); err == nil { // optional for a BMC
-		if uuid, err := types.ParseGUID(told.GUID[:], types.GUIDModeSMBIOS); err == nil {
+	if resp, err := i.GetSystemGUID(ctx); err == nil { // BMCs need not support this command
+		if uuid, err := types.ParseGUID(resp.GUID[:], types.GUIDModeSMBIOS); err == nil {
 			state.Machine = cluster.Machine{UUID: uuid.String()}
 		}
 	}
@@ -70,38 +71,39 @@ func (i ipmi) set(ctx context.Context, on bool) error {
 		action = chassis.ChassisControlPowerUp
 	}
 	_, err := i.ChassisControl(ctx, action)
-	return ipmiError(err)
+	return classifyIPMIError(err)
 }
 
-// lateCodes do not say whether the BMC will carry out the request (IPMI v2.0, table 5-2).
-var lateCodes = []types.CompletionCode{
+// ambiguousCodes are the completion codes that leave open whether the BMC will carry out the request (IPMI
+// v2.0, table 5-2).
+var ambiguousCodes = []types.CompletionCode{
 	types.CodeNodeBusy, types.CodeProcessTimeout, types.CodeCannotProvideResponse, types.CodeCannotExecuteDuplicatedRequest, types.CodeUnspecifiedError,
 }
 
-// ipmiError turns other completion codes into a refusal.
-func ipmiError(err error) error {
+// classifyIPMIError converts an error response to a *rejectedError, unless its completion code is ambiguous.
+func classifyIPMIError(err error) error {
 	var reply *types.ResponseError
 	switch {
 	case !errors.As(err, &reply):
 		return err
-	case slices.Contains(lateCodes, reply.CompletionCode()):
+	case slices.Contains(ambiguousCodes, reply.CompletionCode()):
 		return errors.New(reply.Error())
 	}
-	return &refusal{reply.Error(), ""}
+	return &rejectedError{reply.Error(), ""}
 }
 
-// loginError explains why there is no session. go-ipmi v0.9.1 only has a text for that, which it repeats for every
-// cipher suite that it has tried.
-func loginError(err error) error {
+// classifyLoginError explains why an IPMI session could not be opened. go-ipmi v0.9.1 reports the cause only
+// as text, which it repeats for every cipher suite that it tried.
+func classifyLoginError(err error) error {
 	text := err.Error()
 	reason := text[strings.LastIndex(text, ": ")+1:]
 	switch {
 	case strings.Contains(text, "no datagram matched"):
 		return fmt.Errorf("the BMC did not respond: %w", context.DeadlineExceeded)
 	case strings.Contains(text, client.ErrRAKPAuthentication.Error()):
-		return &refusal{"the BMC rejected the username or password", checkCredentials}
+		return &rejectedError{"the BMC rejected the username or password", credentialsHint}
 	case strings.Contains(text, "RMCP+ status"):
-		return &refusal{"the BMC refused the session:" + reason, "grant the BMC user the Operator privilege level for IPMI over LAN"}
+		return &rejectedError{"the BMC refused the session:" + reason, "grant the BMC user the Operator privilege level for IPMI over LAN"}
 	}
 	return err
 }

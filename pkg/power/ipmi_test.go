@@ -70,8 +70,8 @@ func TestIPMIErrors(t *testing.T) {
 	})
 	refuses(t, open(t, s), true, false, "0xd5", "") // it is off
 	for _, tt := range []struct{ name, user, password, want, hint string }{
-		{"wrong password", user, "x", "password", checkCredentials},
-		{"unknown user", "nobody", password, "password", checkCredentials},
+		{"wrong password", user, "x", "password", credentialsHint},
+		{"unknown user", "nobody", password, "password", credentialsHint},
 		{"a user who may only look", "looker", password, ": Unauthorized role", "Operator"},
 	} {
 		s.Username = tt.user

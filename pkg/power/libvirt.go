@@ -16,13 +16,13 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// libvirt is a connection to a libvirt daemon, with one of its virtual machines.
+// libvirt is a connection to a libvirt daemon, bound to one domain.
 type libvirt struct {
 	*libvirtapi.Libvirt
 	domain libvirtapi.Domain
 }
 
-// openLibvirt connects, and finds the domain.
+// openLibvirt connects to the daemon and looks up the domain.
 func openLibvirt(ctx context.Context, s Settings, password string) (session, error) {
 	at, err := url.Parse(s.URL)
 	if err != nil {
@@ -34,12 +34,12 @@ func openLibvirt(ctx context.Context, s Settings, password string) (session, err
 			at.User = url.User(s.Username)
 		}
 	}
-	l, err := await(ctx, func() (*libvirtapi.Libvirt, error) { return connectLibvirt(ctx, at) })
+	l, err := callWithContext(ctx, func() (*libvirtapi.Libvirt, error) { return connectLibvirt(ctx, at) })
 	if err != nil {
-		return nil, libvirtError(err)
+		return nil, classifyLibvirtError(err)
 	}
 	found := libvirt{Libvirt: l}
-	found.domain, err = await(ctx, func() (libvirtapi.Domain, error) {
+	found.domain, err = callWithContext(ctx, func() (libvirtapi.Domain, error) {
 		if id, err := uuid.Parse(s.Domain); err == nil {
 			return l.DomainLookupByUUID(libvirtapi.UUID(id))
 		}
@@ -47,13 +47,13 @@ func openLibvirt(ctx context.Context, s Settings, password string) (session, err
 	})
 	if err != nil {
 		found.close(ctx)
-		return nil, libvirtError(err)
+		return nil, classifyLibvirtError(err)
 	}
 	return found, nil
 }
 
-// connectLibvirt leaves SSH to the ssh program if there is one. With a password it does not, because ssh takes none
-// from other programs.
+// connectLibvirt connects to a libvirt daemon. For SSH URLs it uses the ssh program if that is installed,
+// unless a password is configured, because ssh does not accept passwords from other programs.
 func connectLibvirt(ctx context.Context, at *url.URL) (*libvirtapi.Libvirt, error) {
 	driver, transport, _ := strings.Cut(at.Scheme, "+")
 	if _, password := at.User.Password(); transport == "ssh" && !password {
@@ -68,8 +68,9 @@ func connectLibvirt(ctx context.Context, at *url.URL) (*libvirtapi.Libvirt, erro
 	return libvirtapi.ConnectToURI(at)
 }
 
-// libvirtSocket returns the socket of libvirtd. If only the driver's own daemon runs, such as virtqemud, it returns
-// that one's (libvirt, "modular daemons").
+// libvirtSocket returns the path of the libvirtd socket. If only the socket of the driver's modular daemon
+// exists, such as that of virtqemud, it returns that path instead (see "modular daemons" in the libvirt
+// documentation).
 func libvirtSocket(dir, driver string) string {
 	socket, own := filepath.Join(dir, "libvirt-sock"), filepath.Join(dir, "virt"+driver+"d-sock")
 	if _, err := os.Stat(socket); err == nil {
@@ -82,18 +83,18 @@ func libvirtSocket(dir, driver string) string {
 }
 
 func (l libvirt) close(ctx context.Context) {
-	_, _ = await(ctx, func() (any, error) { return nil, l.Disconnect() })
+	_, _ = callWithContext(ctx, func() (any, error) { return nil, l.Disconnect() })
 }
 
 func (l libvirt) read(ctx context.Context) (State, error) {
-	return await(ctx, func() (State, error) {
+	return callWithContext(ctx, func() (State, error) {
 		state, _, err := l.DomainGetState(l.domain, 0)
 		if err != nil {
-			return State{}, libvirtError(err)
+			return State{}, classifyLibvirtError(err)
 		}
-		persistent, err := l.DomainIsPersistent(l.domain) // otherwise it is gone once it is off
+		persistent, err := l.DomainIsPersistent(l.domain) // a transient domain disappears when it is powered off
 		if err != nil {
-			return State{}, libvirtError(err)
+			return State{}, classifyLibvirtError(err)
 		}
 		now := libvirtapi.DomainState(state)
 		found := State{
@@ -102,53 +103,54 @@ func (l libvirt) read(ctx context.Context) (State, error) {
 			Machine: cluster.Machine{UUID: uuid.UUID(l.domain.UUID).String(), Name: l.domain.Name},
 		}
 		if now == libvirtapi.DomainShutdown {
-			found.neither = goingOff
+			found.indeterminate = poweringOff
 		}
 		return found, nil
 	})
 }
 
 func (l libvirt) set(ctx context.Context, on bool) error {
-	_, err := await(ctx, func() (any, error) {
+	_, err := callWithContext(ctx, func() (any, error) {
 		if on {
 			return nil, l.DomainCreate(l.domain)
 		}
 		return nil, l.DomainDestroy(l.domain)
 	})
-	return libvirtError(err)
+	return classifyLibvirtError(err)
 }
 
-// refused are the errors after which nothing was done. After others, such as a failed destruction, a machine can
-// still go down.
-var refused = []libvirtapi.ErrorNumber{
+// libvirtRejections are the errors that guarantee that a request had no effect. After any other error, such
+// as a failed destroy operation, the machine may still go down.
+var libvirtRejections = []libvirtapi.ErrorNumber{
 	libvirtapi.ErrOperationDenied, libvirtapi.ErrOperationInvalid, libvirtapi.ErrAuthFailed, libvirtapi.ErrAccessDenied, libvirtapi.ErrNoDomain,
 }
 
-func libvirtError(err error) error {
+func classifyLibvirtError(err error) error {
 	var reply libvirtapi.Error
 	if !errors.As(err, &reply) {
 		return err
 	}
 	reason := strings.TrimSpace(reply.Message)
-	if slices.Contains(refused, libvirtapi.ErrorNumber(reply.Code)) {
-		return &refusal{reason, ""}
+	if slices.Contains(libvirtRejections, libvirtapi.ErrorNumber(reply.Code)) {
+		return &rejectedError{reason, ""}
 	}
 	return errors.New(reason)
 }
 
-// await returns when ctx ends, because go-libvirt does not support contexts. A late call continues in the background.
-func await[T any](ctx context.Context, ask func() (T, error)) (T, error) {
-	type answer struct {
+// callWithContext runs call and returns early if ctx is done, because go-libvirt does not support contexts.
+// An abandoned call continues in the background.
+func callWithContext[T any](ctx context.Context, call func() (T, error)) (T, error) {
+	type result struct {
 		value T
 		err   error
 	}
-	answers := make(chan answer, 1)
+	results := make(chan result, 1)
 	go func() {
-		value, err := ask()
-		answers <- answer{value, err}
+		value, err := call()
+		results <- result{value, err}
 	}()
 	select {
-	case a := <-answers:
+	case a := <-results:
 		return a.value, a.err
 	case <-ctx.Done():
 		var none T

@@ -17,13 +17,14 @@ import (
 	"github.com/vipctl/vipctl/internal/util/text"
 )
 
-// remoteLibvirt is a shell script for the other machine. Its arguments are libvirt's URI there, and a socket or "".
-// virt-ssh-helper, which libvirt has since 6.8, finds the daemon for the URI.
-const remoteLibvirt = `if [ -z "$2" ] && command -v virt-ssh-helper >/dev/null; then exec virt-ssh-helper "$1"; fi; ` +
+// remoteLibvirtScript is the shell script that runs on the remote host. Its arguments are the libvirt URI on
+// that host and an optional socket path. virt-ssh-helper, available since libvirt 6.8, finds the daemon for
+// the URI.
+const remoteLibvirtScript = `if [ -z "$2" ] && command -v virt-ssh-helper >/dev/null; then exec virt-ssh-helper "$1"; fi; ` +
 	`exec nc -U "${2:-/var/run/libvirt/libvirt-sock}"`
 
-// connectBySSH connects to a libvirt daemon with this machine's ssh, as virsh does. Only ssh reads ~/.ssh/config, and
-// asks a host for the kind of key that is in known_hosts.
+// connectBySSH connects to a libvirt daemon through the local ssh program, as virsh does. Unlike the built-in
+// SSH client, ssh reads ~/.ssh/config and negotiates the host key type that is listed in known_hosts.
 func connectBySSH(ctx context.Context, at *url.URL) (*libvirtapi.Libvirt, error) {
 	uri, query := libvirtapi.RemoteURI(at), at.Query()
 	args := []string{"-T", "-e", "none", "-o", "BatchMode=yes"}
@@ -35,13 +36,13 @@ func connectBySSH(ctx context.Context, at *url.URL) (*libvirtapi.Libvirt, error)
 	if query.Get("no_verify") == "1" {
 		args = append(args, "-o", "StrictHostKeyChecking=no")
 	}
-	args = append(args, "--", at.Hostname(), "sh", "-c", quoted(remoteLibvirt), "sh", quoted(string(uri)), quoted(query.Get("socket")))
+	args = append(args, "--", at.Hostname(), "sh", "-c", quoteForRemoteShell(remoteLibvirtScript), "sh", quoteForRemoteShell(string(uri)), quoteForRemoteShell(query.Get("socket")))
 
-	var said child.Tail
-	here, there := net.Pipe()
+	var stderr child.Tail
+	local, remote := net.Pipe()
 	ssh := exec.CommandContext(ctx, "ssh", args...)
-	ssh.Stdout, ssh.Stderr, ssh.Env = there, &said, environment()
-	ssh.WaitDelay = 100 * time.Millisecond // for a ControlMaster, which keeps its output open
+	ssh.Stdout, ssh.Stderr, ssh.Env = remote, &stderr, commandEnv()
+	ssh.WaitDelay = 100 * time.Millisecond // a ControlMaster process keeps the output pipes open
 	input, err := ssh.StdinPipe()
 	if err == nil {
 		err = ssh.Start()
@@ -51,25 +52,27 @@ func connectBySSH(ctx context.Context, at *url.URL) (*libvirtapi.Libvirt, error)
 	}
 	ended := make(chan struct{})
 	go func() {
-		_, _ = io.Copy(input, there)
+		_, _ = io.Copy(input, remote)
 		_ = input.Close()
 	}()
 	go func() {
 		_ = ssh.Wait()
-		_ = there.Close()
+		_ = remote.Close()
 		close(ended)
 	}()
-	l := libvirtapi.NewWithDialer(dialers.NewAlreadyConnected(here))
+	l := libvirtapi.NewWithDialer(dialers.NewAlreadyConnected(local))
 	if err = l.ConnectToURI(uri); err == nil {
 		return l, nil
 	}
-	_ = here.Close()
+	_ = local.Close()
 	<-ended
-	if _, answered := errors.AsType[libvirtapi.Error](err); !answered && said.String() != "" && ctx.Err() == nil {
-		return nil, &refusal{"ssh: " + strings.TrimPrefix(child.Reason(said.String()), "ssh: "), "check that you can log in without a prompt: ssh " + text.ShellQuote(at.Hostname())}
+	if _, answered := errors.AsType[libvirtapi.Error](err); !answered && stderr.String() != "" && ctx.Err() == nil {
+		return nil, &rejectedError{"ssh: " + strings.TrimPrefix(child.Reason(stderr.String()), "ssh: "), "check that you can log in without a prompt: ssh " + text.ShellQuote(at.Hostname())}
 	}
 	return nil, err
 }
 
-// quoted quotes a word for the shell of the other machine.
-func quoted(word string) string { return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'" }
+// quoteForRemoteShell quotes a word for the POSIX shell on the remote host.
+func quoteForRemoteShell(word string) string {
+	return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
+}

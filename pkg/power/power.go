@@ -1,5 +1,5 @@
-// Package power switches a machine off and on from outside, and reports whether it has power. Each kind of switch has
-// a file of its own, and a line in the table drivers.
+// Package power controls and queries the power of a machine out of band, through a BMC, a hypervisor or
+// user-supplied commands. Each type of power controller has its own file and an entry in the drivers table.
 package power
 
 import (
@@ -11,60 +11,61 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// Timeout limits one call to a switch. A call is several requests, and BMCs are slow.
+// Timeout limits one call to a Switch. A call consists of several requests, and BMCs are slow.
 const Timeout = 30 * time.Second
 
-// A busy switch is asked again every busyPause for up to busyLimit: PiKVM holds a machine's button for 5.5 s, and
-// takes no requests meanwhile.
+// A request to a busy controller is retried every busyRetryDelay for up to busyTimeout. For example, PiKVM
+// holds the power button for 5.5s and rejects requests during that time.
 const (
-	busyPause = time.Second
-	busyLimit = 10 * time.Second
+	busyRetryDelay = time.Second
+	busyTimeout    = 10 * time.Second
 )
 
-// Switch is the power switch of one machine. Every call opens a new connection and ends within Timeout. Every error
-// is an *Error.
+// Switch is the power controller of one machine. Every call opens a new connection and returns within
+// Timeout. Every error is an *Error.
 type Switch interface {
-	// Read returns the state. If that is neither on nor off, such as while a machine is going off, it also returns an
-	// error, so that a caller who waits for one of them tries again. State.On is true then, because the machine can
-	// still have power.
+	// Read returns the power state. If the machine is neither on nor off, for example while it is powering
+	// off, Read also returns an error so that a polling caller retries. State.On is true in that case,
+	// because the machine may still have power.
 	Read(ctx context.Context) (State, error)
-	// Set switches the machine on, or off without a shutdown. It returns once the switch has accepted the request;
-	// the machine can take longer. If the machine is already in that state, Set does nothing.
+	// Set powers the machine on, or powers it off without a graceful shutdown. It returns as soon as the
+	// controller has accepted the request, which may be before the state changes. If the machine is already
+	// in the requested state, Set does nothing.
 	Set(ctx context.Context, on bool) error
 }
 
-// State is what a switch reports about its machine.
+// State is the status of a machine as reported by its power controller.
 type State struct {
-	// On says that the machine has power.
+	// On indicates that the machine has power.
 	On bool
-	// CanOn and CanOff report whether the switch offers to switch on, and off without a shutdown. They are true if it
-	// does not say.
+	// CanOn and CanOff indicate whether the controller supports powering on and forcibly powering off. Both
+	// are true if the controller does not report its capabilities.
 	CanOn, CanOff bool
-	// Machine identifies the machine, as far as the switch does.
+	// Machine holds the identifiers of the machine that the controller reports.
 	Machine cluster.Machine
 
-	// neither is why the machine is neither on nor off; "" if it is one of them.
-	neither string
+	// indeterminate explains why the machine is neither on nor off. It is "" if the state is definite.
+	indeterminate string
 }
 
-const goingOff = "the node is still powering off"
+const poweringOff = "the node is still powering off"
 
-// is reports whether the machine is on, or off, and stays so.
-func (s State) is(on bool) bool { return s.neither == "" && s.On == on }
+// matches reports whether the machine is definitely in the given power state.
+func (s State) matches(on bool) bool { return s.indeterminate == "" && s.On == on }
 
-// New returns a switch. If the settings are wrong, the error is a *SettingsError. An empty password means that there
-// is none.
+// New returns a Switch for the given settings. If the settings are invalid, the error is a *SettingsError.
+// password is "" if no password is configured.
 func New(s Settings, password string) (Switch, error) {
 	if err := s.Check(password != ""); err != nil {
 		return nil, err
 	}
-	return &device{Settings: s, password: password, open: s.driver().open, limit: Timeout}, nil
+	return &device{Settings: s, password: password, open: s.driver().open, timeout: Timeout}, nil
 }
 
-// session is a connection to a switch.
+// session is an open connection to a power controller.
 type session interface {
 	read(ctx context.Context) (State, error)
-	// set comes after read. Unless the error is a *refusal, the request may have been carried out.
+	// set must be called after read. Unless the error is a *rejectedError, the request may have taken effect.
 	set(ctx context.Context, on bool) error
 	close(ctx context.Context)
 }
@@ -74,70 +75,70 @@ type device struct {
 	Settings
 	password string
 	open     func(ctx context.Context, s Settings, password string) (session, error)
-	limit    time.Duration // of each call
+	timeout  time.Duration // the timeout of each call
 }
 
 func (d *device) Read(ctx context.Context) (State, error) {
-	ctx, cancel := context.WithTimeout(ctx, d.limit)
+	ctx, cancel := context.WithTimeout(ctx, d.timeout)
 	defer cancel()
-	s, state, err := d.begin(ctx)
+	s, state, err := d.connectAndRead(ctx)
 	if err != nil {
-		return State{}, d.failed(doingRead, err, false)
+		return State{}, d.wrapError(opRead, err, false)
 	}
 	s.close(ctx)
-	if state.neither != "" {
-		return state, d.failed(doingRead, &refusal{state.neither, ""}, false)
+	if state.indeterminate != "" {
+		return state, d.wrapError(opRead, &rejectedError{state.indeterminate, ""}, false)
 	}
 	return state, nil
 }
 
 func (d *device) Set(ctx context.Context, on bool) error {
-	ctx, cancel := context.WithTimeout(ctx, d.limit)
+	ctx, cancel := context.WithTimeout(ctx, d.timeout)
 	defer cancel()
-	doing, unsure := doingOff, false
+	doing, unsure := opPowerOff, false
 	if on {
-		doing = doingOn
+		doing = opPowerOn
 	}
 	for start := time.Now(); ; {
-		maybeDone, err := d.try(ctx, on)
+		maybeDone, err := d.trySet(ctx, on)
 		if err == nil {
 			return nil
 		}
 		unsure = unsure || maybeDone
-		_, isBusy := errors.AsType[*busy](err)
-		if !isBusy || time.Since(start) > busyLimit || pause.For(ctx, busyPause) != nil {
-			return d.failed(doing, err, unsure)
+		_, isBusy := errors.AsType[*busyError](err)
+		if !isBusy || time.Since(start) > busyTimeout || pause.For(ctx, busyRetryDelay) != nil {
+			return d.wrapError(doing, err, unsure)
 		}
 	}
 }
 
-// try sends the request once, unless the machine is already in that state. maybeDone means that the request may have
-// been carried out in spite of the error.
-func (d *device) try(ctx context.Context, on bool) (maybeDone bool, err error) {
-	s, now, err := d.begin(ctx)
+// trySet sends one power request, unless the machine is already in the requested state. maybeDone reports
+// whether the request may have taken effect despite the error.
+func (d *device) trySet(ctx context.Context, on bool) (maybeDone bool, err error) {
+	s, now, err := d.connectAndRead(ctx)
 	if err != nil {
 		return false, err
 	}
 	defer s.close(ctx)
-	if now.is(on) {
+	if now.matches(on) {
 		return false, nil
 	}
 	if err = s.set(ctx, on); err == nil {
 		return false, nil
 	}
-	_, refused := errors.AsType[*refusal](err)
-	if again, now, failed := d.begin(ctx); failed == nil {
+	_, refused := errors.AsType[*rejectedError](err)
+	if again, now, failed := d.connectAndRead(ctx); failed == nil {
 		again.close(ctx)
-		if now.is(on) {
+		if now.matches(on) {
 			return false, nil
 		}
-		refused = refused && now.neither == "" // it could be going off because of this request
+		refused = refused && now.indeterminate == "" // this request may be the reason that the machine is powering off
 	}
 	return !refused, err
 }
 
-// begin connects, and reads the state.
-func (d *device) begin(ctx context.Context) (session, State, error) {
+// connectAndRead opens a session and reads the power state.
+func (d *device) connectAndRead(ctx context.Context) (session, State, error) {
 	s, err := d.open(ctx, d.Settings, d.password)
 	if err != nil {
 		return nil, State{}, err

@@ -111,13 +111,13 @@ func (*forgetful) read(context.Context) (State, error) { return State{On: true},
 func (*forgetful) close(context.Context)               {}
 func (f *forgetful) set(context.Context, bool) error {
 	f.asked = true
-	return &busy{errors.New("HTTP 500")}
+	return &busyError{errors.New("HTTP 500")}
 }
 
 func TestEarlierRequestsCount(t *testing.T) {
 	t.Parallel()
 	f := &forgetful{}
-	refuses(t, &device{limit: Timeout, open: func(context.Context, Settings, string) (session, error) {
+	refuses(t, &device{timeout: Timeout, open: func(context.Context, Settings, string) (session, error) {
 		if f.asked {
 			return nil, errors.New("connection refused")
 		}

@@ -15,41 +15,43 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// proxmoxPause is the time between two questions about the progress of a request.
-const proxmoxPause = 300 * time.Millisecond
+// proxmoxPollInterval is how often the progress of a request is polled.
+const proxmoxPollInterval = 300 * time.Millisecond
 
-// proxmox is a virtual machine of Proxmox VE, with an API token.
+// proxmox is a session for one Proxmox VE virtual machine, authenticated with an API token.
 type proxmox struct {
-	web        *http.Client
-	url, token string // of the API
+	client     *http.Client
+	url, token string // the base URL of the API, and the API token
 	id         int
-	host, path string // where the machine is now
-	now        proxmoxStatus
+	host, path string // the VM's current host, and the VM's API path on that host
+	status     proxmoxStatus
 }
 
-// proxmoxStatus is what a host reports about a machine.
+// proxmoxStatus is the status of a VM as reported by its host.
 type proxmoxStatus struct {
 	Status string
-	Lock   string // why it cannot be switched, such as backup; "" if it can
+	Lock   string // the operation that blocks power requests, such as "backup"; "" if unlocked
 	HA     struct {
 		Managed int
-		State   string // of the cluster's resource manager, the CRM
+		State   string // the state in the cluster resource manager (CRM)
 	}
 }
 
-// running reports whether the machine has power, and leaving whether the CRM is switching it off.
-func (s proxmoxStatus) running() bool { return s.Status == "running" }
-func (s proxmoxStatus) leaving() bool {
-	return s.running() && s.HA.Managed == 1 && (s.HA.State == "request_stop" || s.HA.State == "stopped")
+// isRunning reports whether the VM is powered on.
+func (s proxmoxStatus) isRunning() bool { return s.Status == "running" }
+
+// isStopping reports whether the CRM is about to stop the running VM.
+func (s proxmoxStatus) isStopping() bool {
+	return s.isRunning() && s.HA.Managed == 1 && (s.HA.State == "request_stop" || s.HA.State == "stopped")
 }
 
-// openProxmox finds the host of the machine, which could have moved.
+// openProxmox looks up the current host of the VM, which may have been migrated.
 func openProxmox(ctx context.Context, s Settings, password string) (session, error) {
-	web, err := webClient(s)
+	web, err := newHTTPClient(s)
 	if err != nil {
 		return nil, err
 	}
-	p := &proxmox{web: web, url: strings.TrimRight(s.URL, "/") + "/api2/json", token: s.Username + "=" + password, id: s.VMID}
+	p := &proxmox{client: web, url: strings.TrimRight(s.URL, "/") + "/api2/json", token: s.Username + "=" + password, id: s.VMID}
 	var machines []struct {
 		VMID int
 		Node string
@@ -64,13 +66,13 @@ func openProxmox(ctx context.Context, s Settings, password string) (session, err
 			return p, nil
 		}
 	}
-	return nil, &refusal{fmt.Sprintf("VM %d does not exist or is not visible to the API token", p.id), "check vmID, and grant the API token the VM.Audit privilege on the VM"}
+	return nil, &rejectedError{fmt.Sprintf("VM %d does not exist or is not visible to the API token", p.id), "check vmID, and grant the API token the VM.Audit privilege on the VM"}
 }
 
 func (p *proxmox) close(context.Context) {}
 
 func (p *proxmox) read(ctx context.Context) (State, error) {
-	if err := p.get(ctx, p.path+"/status/current", &p.now); err != nil {
+	if err := p.get(ctx, p.path+"/status/current", &p.status); err != nil {
 		return State{}, err
 	}
 	var config struct{ Name, SMBIOS1 string }
@@ -83,25 +85,26 @@ func (p *proxmox) read(ctx context.Context) (State, error) {
 		return State{}, err
 	}
 	_, permitted := may[at]["VM.PowerMgmt"]
-	can := permitted && p.now.Lock == ""
-	state := State{On: p.now.running(), CanOn: can, CanOff: can}
-	if p.now.leaving() {
-		state.neither = goingOff
+	can := permitted && p.status.Lock == ""
+	state := State{On: p.status.isRunning(), CanOn: can, CanOff: can}
+	if p.status.isStopping() {
+		state.indeterminate = poweringOff
 	}
-	state.Machine = smbios(config.SMBIOS1)
+	state.Machine = parseSMBIOS(config.SMBIOS1)
 	state.Machine.Name = config.Name
 	return state, nil
 }
 
-// smbios reads the identity that the machine's firmware gets, such as uuid=...,serial=...,base64=1.
-func smbios(text string) (m cluster.Machine) {
+// parseSMBIOS extracts the machine identity from a VM's smbios1 setting, such as
+// uuid=...,serial=...,base64=1.
+func parseSMBIOS(text string) (m cluster.Machine) {
 	values := make(map[string]string)
 	for pair := range strings.SplitSeq(text, ",") {
 		key, value, _ := strings.Cut(pair, "=")
 		values[key] = value
 	}
 	m.UUID, m.Serial = values["uuid"], values["serial"]
-	if values["base64"] == "1" { // it does not apply to the UUID
+	if values["base64"] == "1" { // the UUID is never encoded
 		plain, _ := base64.StdEncoding.DecodeString(m.Serial)
 		m.Serial = string(plain)
 	}
@@ -109,26 +112,26 @@ func smbios(text string) (m cluster.Machine) {
 }
 
 func (p *proxmox) set(ctx context.Context, on bool) error {
-	if p.now.Lock != "" { // the request would be accepted but fail later
-		return &refusal{"the VM is locked (" + p.now.Lock + ")", ""}
+	if p.status.Lock != "" { // the request would be accepted but fail later
+		return &rejectedError{"the VM is locked (" + p.status.Lock + ")", ""}
 	}
 	action := "stop"
 	if on {
 		action = "start"
 	}
 	var task string
-	if err := p.ask(ctx, http.MethodPost, p.path+"/status/"+action, &task); err != nil {
+	if err := p.request(ctx, http.MethodPost, p.path+"/status/"+action, &task); err != nil {
 		return err
 	}
-	if err := p.finish(ctx, task); err != nil || on || p.now.HA.Managed == 0 {
+	if err := p.awaitTask(ctx, task); err != nil || on || p.status.HA.Managed == 0 {
 		return err
 	}
 	return p.awaitHA(ctx)
 }
 
-// finish waits for the task that a request has started, and returns why it failed. If that is unknown, the request
-// was still accepted.
-func (p *proxmox) finish(ctx context.Context, task string) error {
+// awaitTask waits for a Proxmox task and returns an error if the task failed. If the status of the task
+// cannot be determined, awaitTask returns nil, because the request was still accepted.
+func (p *proxmox) awaitTask(ctx context.Context, task string) error {
 	for ctx.Err() == nil {
 		var now struct{ Status, ExitStatus string }
 		known := p.get(ctx, "/nodes/"+p.host+"/tasks/"+task+"/status", &now) == nil
@@ -138,41 +141,43 @@ func (p *proxmox) finish(ctx context.Context, task string) error {
 		if now.Status == "stopped" {
 			return errors.New(now.ExitStatus)
 		}
-		_ = pause.For(ctx, proxmoxPause)
+		_ = pause.For(ctx, proxmoxPollInterval)
 	}
 	return nil
 }
 
-// awaitHA waits until the CRM has noticed a request to stop a machine under HA, for which it looks every 10 s. Until
-// then, a request to start the machine would be lost, so an interrupt also has to wait.
+// awaitHA waits until the CRM, which polls every 10s, has noticed the request to stop an HA-managed VM. A
+// start request sent earlier would be lost, so awaitHA ignores the cancellation of ctx and honors only its
+// deadline.
 func (p *proxmox) awaitHA(ctx context.Context) error {
 	limit, _ := ctx.Deadline()
 	ctx, cancel := context.WithDeadline(context.WithoutCancel(ctx), limit)
 	defer cancel()
 	for {
 		var now proxmoxStatus
-		if err := p.get(ctx, p.path+"/status/current", &now); err == nil && (now.leaving() || !now.running()) {
+		if err := p.get(ctx, p.path+"/status/current", &now); err == nil && (now.isStopping() || !now.isRunning()) {
 			return nil
 		}
-		if pause.For(ctx, proxmoxPause) != nil {
+		if pause.For(ctx, proxmoxPollInterval) != nil {
 			return errors.New("the Proxmox HA manager has not processed the request yet")
 		}
 	}
 }
 
 func (p *proxmox) get(ctx context.Context, path string, into any) error {
-	return p.ask(ctx, http.MethodGet, path, into)
+	return p.request(ctx, http.MethodGet, path, into)
 }
 
-// ask returns an error for every status from 400 on, including the 595 of a host that cannot reach another.
-func (p *proxmox) ask(ctx context.Context, method, path string, into any) error {
+// request calls the API and decodes the response data. Every status of 400 or above is an error, including
+// 595, which a host returns when it cannot reach another host.
+func (p *proxmox) request(ctx context.Context, method, path string, into any) error {
 	req, err := http.NewRequestWithContext(ctx, method, p.url+path, nil)
 	if err != nil {
 		return err
 	}
 	req.Header.Set("Accept", "application/json")
 	req.Header.Set("Authorization", "PVEAPIToken="+p.token)
-	resp, err := p.web.Do(req)
+	resp, err := p.client.Do(req)
 	if err != nil {
 		return err
 	}
@@ -187,6 +192,6 @@ func (p *proxmox) ask(ctx context.Context, method, path string, into any) error 
 	case http.StatusForbidden:
 		hint = "grant the API token the VM.Audit and VM.PowerMgmt privileges on the VM"
 	}
-	_, said, _ := strings.Cut(resp.Status, " ")
-	return httpError(resp.StatusCode, said, hint)
+	_, detail, _ := strings.Cut(resp.Status, " ")
+	return httpError(resp.StatusCode, detail, hint)
 }

@@ -61,7 +61,7 @@ func TestRedfishLogsInBySession(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	refuses(t, wrong, false, false, "HTTP 401", checkCredentials)
+	refuses(t, wrong, false, false, "HTTP 401", credentialsHint)
 	b.basic = 0
 	switches(t, open(t, s), bmcMachine)
 	if b.sessions != 0 {
@@ -72,7 +72,7 @@ func TestRedfishLogsInBySession(t *testing.T) {
 	}
 }
 
-func TestRedfishAsksAgain(t *testing.T) {
+func TestRedfishRetriesWhenBusy(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes several seconds")
 	}
@@ -87,7 +87,7 @@ func TestRedfishAsksAgain(t *testing.T) {
 	}
 	b.busy = 1000
 	sw := open(t, settings(t, b.start(t)))
-	sw.(*device).limit = 2 * time.Second
+	sw.(*device).timeout = 2 * time.Second
 	refuses(t, sw, true, false, "HTTP 400 Bad Request: iLO.2.14.InvalidOperationForSystemState", "")
 }
 
@@ -103,7 +103,7 @@ func TestRedfishStates(t *testing.T) {
 		{"Off", false, "", []string{"1 On"}},
 		{"PoweringOn", true, "", []string{"1 ForceOff"}},
 		{"Paused", true, "", []string{"1 ForceOff"}},
-		{"PoweringOff", true, goingOff, []string{"1 On", "1 ForceOff"}},
+		{"PoweringOff", true, poweringOff, []string{"1 On", "1 ForceOff"}},
 		{"", true, "not report", []string{"1 On", "1 ForceOff"}},
 	} {
 		b := newBMC("1")
@@ -124,7 +124,7 @@ func TestRedfishStates(t *testing.T) {
 	}
 }
 
-func TestRedfishTakesTheStateForTheAnswer(t *testing.T) {
+func TestRedfishTrustsPowerStateOverResponse(t *testing.T) {
 	b := newBMC("1")
 	b.answer = http.StatusBadRequest
 	sw := open(t, settings(t, b.start(t)))
@@ -137,7 +137,7 @@ func TestRedfishTakesTheStateForTheAnswer(t *testing.T) {
 	refuses(t, sw, true, true, "HTTP 500", "")
 }
 
-func TestRedfishTellsWhatItOffers(t *testing.T) {
+func TestRedfishReportsSupportedResetTypes(t *testing.T) {
 	for _, tt := range []struct {
 		offers      []string
 		canOn, canN bool
@@ -156,7 +156,7 @@ func TestRedfishTellsWhatItOffers(t *testing.T) {
 }
 
 // The list can be a separate resource, which can also lack it.
-func TestRedfishReadsWhatItOffers(t *testing.T) {
+func TestRedfishReadsSupportedResetTypes(t *testing.T) {
 	for info, canOff := range map[string]bool{
 		`{"Parameters": [{"Name": "ResetType", "DataType": "String", "AllowableValues": ["On", "GracefulShutdown"]}]}`: false,
 		`{"Parameters": [{"Name": "ResetType", "DataType": "String"}]}`:                                                true,
@@ -180,7 +180,7 @@ func TestRedfishErrors(t *testing.T) {
 		hint     string // in the hint
 	}{
 		{name: "wrong user", settings: func(s *Settings) { s.Username = "nobody" },
-			want: "HTTP 401 Unauthorized: no valid session", hint: checkCredentials},
+			want: "HTTP 401 Unauthorized: no valid session", hint: credentialsHint},
 		{name: "unknown system", settings: func(s *Settings) { s.SystemID = "7" },
 			want: `"7"`, hint: ": 1"},
 		{name: "two systems and none named", systems: []string{"1", "2"},
@@ -222,16 +222,16 @@ func TestRedfishWithoutVerification(t *testing.T) {
 	}
 }
 
-func TestRedfishGivesUpOnAHangingBMC(t *testing.T) {
+func TestRedfishTimesOutOnHungBMC(t *testing.T) {
 	b := newBMC("1")
 	b.hang = make(chan struct{})
 	sw := open(t, settings(t, b.start(t)))
 	defer close(b.hang) // before the server's own cleanup waits for it
-	sw.(*device).limit = 50 * time.Millisecond
+	sw.(*device).timeout = 50 * time.Millisecond
 	if _, err := sw.Read(t.Context()); !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("Read with the switch's own limit = %v; want a deadline", err)
 	}
-	sw.(*device).limit = Timeout
+	sw.(*device).timeout = Timeout
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 	defer cancel()
 	if err := sw.Set(ctx, true); !errors.Is(err, context.DeadlineExceeded) {
@@ -256,7 +256,7 @@ func TestRedfishFollowsNoRedirect(t *testing.T) {
 
 // Go never uses the environment's proxies for loopback addresses, so a test with a request could not fail.
 func TestNoProxyIsUsed(t *testing.T) {
-	c, err := webClient(Settings{})
+	c, err := newHTTPClient(Settings{})
 	if err != nil {
 		t.Fatal(err)
 	}

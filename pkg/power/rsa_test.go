@@ -35,7 +35,7 @@ func TestRSAKeyExchange(t *testing.T) {
 		}
 		srv.Config.ErrorLog = log.New(io.Discard, "", 0)
 		srv.StartTLS()
-		client, err := webClient(Settings{URL: srv.URL, InsecureSkipVerify: true})
+		client, err := newHTTPClient(Settings{URL: srv.URL, InsecureSkipVerify: true})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -12,56 +12,59 @@ import (
 	"strings"
 )
 
-// Settings say how to reach a power switch, without its password. Each driver takes only the keys in its line of the
-// table drivers.
+// Settings describes how to reach a power controller, excluding the password. Each driver accepts only the
+// keys listed in its entry in the drivers table.
 type Settings struct {
-	// Driver is the kind of switch, one of Drivers.
+	// Driver is the type of power controller. It must be one of Drivers.
 	Driver string `json:"driver" yaml:"driver"`
-	// URL is the address of the switch, without a user and password.
+	// URL is the address of the controller, without credentials.
 	URL string `json:"url,omitempty" yaml:"url,omitempty"`
-	// Username is "" for a switch without authentication. For proxmox it is the ID of an API token.
+	// Username is "" if the controller requires no authentication. For proxmox, it is the ID of an API token.
 	Username string `json:"username,omitempty" yaml:"username,omitempty"`
-	// CAFile has the certificates (PEM) that the switch can use or be signed by; "" means those of the system.
+	// CAFile is a PEM file with the controller's certificate or its CA certificates. If CAFile is "", the
+	// system roots are used.
 	CAFile string `json:"caFile,omitempty" yaml:"caFile,omitempty"`
 	// InsecureSkipVerify accepts any certificate, so anyone on the network path can read the password.
 	InsecureSkipVerify bool `json:"insecureSkipVerify,omitempty" yaml:"insecureSkipVerify,omitempty"`
 	// SystemID selects a computer system if a Redfish service has several.
 	SystemID string `json:"systemID,omitempty" yaml:"systemID,omitempty"`
-	// VMID is the number of a virtual machine of Proxmox VE.
+	// VMID is the ID of a Proxmox VE virtual machine.
 	VMID int `json:"vmID,omitempty" yaml:"vmID,omitempty"`
-	// Domain is the name or UUID of a virtual machine of libvirt.
+	// Domain is the name or UUID of a libvirt domain.
 	Domain string `json:"domain,omitempty" yaml:"domain,omitempty"`
-	// OnCommand, OffCommand and StatusCommand are programs with their arguments, for exec. They are run without a shell.
+	// OnCommand, OffCommand and StatusCommand are the commands of the exec driver, each a program followed by
+	// its arguments. They are run without a shell.
 	OnCommand     []string `json:"onCommand,omitempty" yaml:"onCommand,omitempty"`
 	OffCommand    []string `json:"offCommand,omitempty" yaml:"offCommand,omitempty"`
 	StatusCommand []string `json:"statusCommand,omitempty" yaml:"statusCommand,omitempty"`
 }
 
-// driver is a kind of switch.
+// driver describes one type of power controller.
 type driver struct {
 	name string
 	open func(ctx context.Context, s Settings, password string) (session, error)
-	// needs and takes are keys of Settings, and "password".
-	needs, takes []string
-	// url is a regular expression that URLs match, and example is one; "" if the driver has no URL.
-	url     string
-	example string
-	// keys means that a user can log in with an SSH key instead of a password.
-	keys bool
+	// required and optional list the keys of Settings that the driver accepts. They may include "password".
+	required, optional []string
+	// urlPattern is a regular expression that matches valid URLs, and exampleURL is a valid URL. Both are ""
+	// if the driver takes no URL.
+	urlPattern string
+	exampleURL string
+	// supportsSSHKeys indicates that a user can log in with an SSH key instead of a password.
+	supportsSSHKeys bool
 }
 
-// drivers has all kinds of switches. A new one needs a function that connects and a type that reads the state and switches, as in
-// ipmi.go, and a section in docs/power.md.
+// drivers lists the supported power controllers. A new driver needs an open function, a session
+// implementation (see ipmi.go for an example), and a section in docs/power.md.
 var drivers = []driver{
-	{name: "redfish", open: openRedfish, needs: []string{"url"}, takes: []string{"username", "password", "caFile", "insecureSkipVerify", "systemID"},
-		url: `^https?://[^:/?#][^?#]*$`, example: "https://bmc.example"},
-	{name: "ipmi", open: openIPMI, needs: []string{"url", "username", "password"},
-		url: `^ipmi://[^:/?#][^/?#]*$`, example: "ipmi://bmc.example"},
-	{name: "proxmox", open: openProxmox, needs: []string{"url", "vmID", "username", "password"}, takes: []string{"caFile", "insecureSkipVerify"},
-		url: `^https://[^:/?#][^?#]*$`, example: "https://pve.example:8006"},
-	{name: "libvirt", open: openLibvirt, needs: []string{"url", "domain"}, takes: []string{"username", "password"}, keys: true,
-		url: `^\w+(\+unix)?:///|^\w+\+(ssh|tls|tcp)://[^:/?#]`, example: "qemu+ssh://kvm.example/system"},
-	{name: "exec", open: openExec, needs: []string{"onCommand", "offCommand", "statusCommand"}, takes: []string{"password"}},
+	{name: "redfish", open: openRedfish, required: []string{"url"}, optional: []string{"username", "password", "caFile", "insecureSkipVerify", "systemID"},
+		urlPattern: `^https?://[^:/?#][^?#]*$`, exampleURL: "https://bmc.example"},
+	{name: "ipmi", open: openIPMI, required: []string{"url", "username", "password"},
+		urlPattern: `^ipmi://[^:/?#][^/?#]*$`, exampleURL: "ipmi://bmc.example"},
+	{name: "proxmox", open: openProxmox, required: []string{"url", "vmID", "username", "password"}, optional: []string{"caFile", "insecureSkipVerify"},
+		urlPattern: `^https://[^:/?#][^?#]*$`, exampleURL: "https://pve.example:8006"},
+	{name: "libvirt", open: openLibvirt, required: []string{"url", "domain"}, optional: []string{"username", "password"}, supportsSSHKeys: true,
+		urlPattern: `^\w+(\+unix)?:///|^\w+\+(ssh|tls|tcp)://[^:/?#]`, exampleURL: "qemu+ssh://kvm.example/system"},
+	{name: "exec", open: openExec, required: []string{"onCommand", "offCommand", "statusCommand"}, optional: []string{"password"}},
 }
 
 // Drivers returns the valid names for Settings.Driver.
@@ -73,7 +76,7 @@ func Drivers() []string {
 	return names
 }
 
-// driver returns the driver of these settings, or nil.
+// driver returns the driver that s.Driver names, or nil if the name is unknown.
 func (s Settings) driver() *driver {
 	i := slices.IndexFunc(drivers, func(d driver) bool { return d.name == s.Driver })
 	if i < 0 {
@@ -82,21 +85,22 @@ func (s Settings) driver() *driver {
 	return &drivers[i]
 }
 
-// SettingsError is what is wrong with Settings. It never repeats a value, because somebody could have put a password
-// in the wrong place.
+// SettingsError describes invalid Settings. It never includes a value, because a user may have entered a
+// password in the wrong field.
 type SettingsError struct {
-	Reason string // continues "the power controller"
-	Remedy string // for Hint; may be ""
+	Reason string // completes the sentence "the power controller ..."
+	Remedy string // the suggested fix, which Hint returns; may be ""
 }
 
 func (e *SettingsError) Error() string { return "the power controller " + e.Reason }
 
-// Hint says what would be right.
+// Hint returns the suggested fix.
 func (e *SettingsError) Hint() string { return e.Remedy }
 
-// Check returns a *SettingsError if a key is missing or does not fit the others. password reports whether there is one.
+// Check returns a *SettingsError if a key is missing, invalid, or in conflict with another key. password
+// indicates whether a password is configured.
 func (s Settings) Check(password bool) error {
-	d, set := s.driver(), s.set()
+	d, set := s.driver(), s.configuredKeys()
 	if d == nil {
 		return &SettingsError{"has a missing or unknown driver", "set driver to one of: " + strings.Join(Drivers(), ", ")}
 	}
@@ -104,12 +108,12 @@ func (s Settings) Check(password bool) error {
 		set = append(set, "password")
 	}
 	for _, key := range set {
-		if !slices.Contains(d.needs, key) && !slices.Contains(d.takes, key) {
+		if !slices.Contains(d.required, key) && !slices.Contains(d.optional, key) {
 			return &SettingsError{fmt.Sprintf("has %s set, which the %s driver does not support", key, d.name), "see docs/power.md for an example of each driver"}
 		}
 	}
-	remedy := map[string]string{"url": "use a URL such as " + d.example, "password": "add passwordEnv or passwordFile"}
-	for _, key := range d.needs {
+	remedy := map[string]string{"url": "use a URL such as " + d.exampleURL, "password": "add passwordEnv or passwordFile"}
+	for _, key := range d.required {
 		if !slices.Contains(set, key) {
 			return &SettingsError{"is missing the required " + key + " setting", cmp.Or(remedy[key], "add the "+key+" key")}
 		}
@@ -118,9 +122,9 @@ func (s Settings) Check(password bool) error {
 		return err
 	}
 	switch {
-	case s.Username != "" && !password && !d.keys:
+	case s.Username != "" && !password && !d.supportsSSHKeys:
 		return &SettingsError{"has a username but no password", remedy["password"]}
-	case s.Username == "" && password && slices.Contains(d.takes, "username"):
+	case s.Username == "" && password && slices.Contains(d.optional, "username"):
 		return &SettingsError{"has a password but no username", "add the username key"}
 	case s.CAFile != "" && s.InsecureSkipVerify:
 		return &SettingsError{"has both caFile and insecureSkipVerify set", "remove one of the two keys"}
@@ -129,21 +133,21 @@ func (s Settings) Check(password bool) error {
 }
 
 func (s Settings) checkURL(d *driver) error {
-	if d.url == "" {
+	if d.urlPattern == "" {
 		return nil
 	}
 	u, err := url.Parse(s.URL)
 	switch {
 	case err == nil && u.User != nil:
 		return &SettingsError{"has credentials in its url", "move the credentials to username and either passwordEnv or passwordFile"}
-	case err != nil || !regexp.MustCompile(d.url).MatchString(s.URL):
-		return &SettingsError{"has a url that is not valid for the " + d.name + " driver", "use a URL such as " + d.example}
+	case err != nil || !regexp.MustCompile(d.urlPattern).MatchString(s.URL):
+		return &SettingsError{"has a url that is not valid for the " + d.name + " driver", "use a URL such as " + d.exampleURL}
 	}
 	return nil
 }
 
-// set returns the keys that have a value, except driver.
-func (s Settings) set() []string {
+// configuredKeys returns the keys that have a value, other than "driver".
+func (s Settings) configuredKeys() []string {
 	var keys []string
 	v := reflect.ValueOf(s)
 	for i := range v.NumField() {
@@ -156,7 +160,8 @@ func (s Settings) set() []string {
 	return keys
 }
 
-// From makes paths absolute that are relative to dir: CAFile, and programs with a slash in their name, such as ./pdu.
+// From resolves relative paths against dir. It applies to CAFile and to programs whose name contains a slash,
+// such as ./pdu.
 func (s *Settings) From(dir string) {
 	files := []*string{&s.CAFile}
 	for _, command := range [][]string{s.OnCommand, s.OffCommand, s.StatusCommand} {
@@ -171,8 +176,9 @@ func (s *Settings) From(dir string) {
 	}
 }
 
-// name identifies the switch in errors. It leaves out the parts of the URL that can contain a secret.
-func (s Settings) name() string {
+// displayName identifies the controller in error messages. It omits the parts of the URL that may contain a
+// secret.
+func (s Settings) displayName() string {
 	u, err := url.Parse(s.URL)
 	switch {
 	case len(s.StatusCommand) > 0:

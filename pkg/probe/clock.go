@@ -5,36 +5,36 @@ import (
 	"time"
 )
 
-// Clock gives all the times of a run as offsets. Two anchors relate them to other clocks: Start to the
-// wall clock, and Monotonic to the records of other processes on this machine.
+// Clock measures time as an offset from the start of a run. Start relates offsets to the wall clock, and
+// Monotonic relates them to the timestamps of other processes on this host.
 type Clock struct {
-	// Start is offset 0. Its monotonic reading is lost when it is saved and read back; then Now is
-	// meaningless.
+	// Start is the time at offset 0. Serializing Start drops its monotonic reading, so Now is meaningless on
+	// a deserialized Clock.
 	Start time.Time
-	// Monotonic is the reading of CLOCK_MONOTONIC at Start; 0 except on Linux.
+	// Monotonic is the value of CLOCK_MONOTONIC at Start. It is 0 on systems other than Linux.
 	Monotonic time.Duration
 }
 
 // NewClock returns a clock that starts now.
-func NewClock() Clock { return anchored(monotonic) }
+func NewClock() Clock { return calibrate(monotonic) }
 
-// anchorTries is enough for one try without an interruption.
-const anchorTries = 5
+// calibrationAttempts is large enough that at least one attempt is unlikely to be preempted.
+const calibrationAttempts = 5
 
-// anchored returns a clock with anchors as precise as possible: of several tries, it uses the one with the
-// shortest time between the two readings. If the thread loses its processor there, they differ by half of
-// that wait.
-func anchored(monotonic func() time.Duration) (best Clock) {
-	least := time.Duration(math.MaxInt64)
-	for range anchorTries {
+// calibrate returns a Clock whose Start and Monotonic match as closely as possible. It reads the wall clock
+// between two monotonic readings several times, and uses the attempt with the shortest delay. If the thread
+// is preempted during an attempt, the error is up to half of the delay.
+func calibrate(monotonic func() time.Duration) (best Clock) {
+	shortest := time.Duration(math.MaxInt64)
+	for range calibrationAttempts {
 		before := monotonic()
 		start := time.Now()
-		if between := monotonic() - before; between < least {
-			least, best = between, Clock{Start: start, Monotonic: before + between/2}
+		if between := monotonic() - before; between < shortest {
+			shortest, best = between, Clock{Start: start, Monotonic: before + between/2}
 		}
 	}
 	return best
 }
 
-// Now returns the time since the start. Setting the system clock does not affect it.
+// Now returns the time since Start. It is not affected by changes to the system clock.
 func (c Clock) Now() time.Duration { return time.Since(c.Start) }

@@ -24,10 +24,10 @@ func TestClockOffsetOfMonotonic(t *testing.T) {
 
 // A thread may lose its processor between two readings; the anchors do not err
 // by that.
-func TestAStallDoesNotShiftTheAnchors(t *testing.T) {
+func TestCalibrationIgnoresStalledAttempt(t *testing.T) {
 	const stall = 100 * time.Millisecond
 	readings := 0
-	clock := anchored(func() time.Duration {
+	clock := calibrate(func() time.Duration {
 		if readings++; readings == 2 { // after the first try's time.Now
 			time.Sleep(stall)
 		}

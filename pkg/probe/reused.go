@@ -13,21 +13,21 @@ import (
 	"github.com/vipctl/vipctl/pkg/outage"
 )
 
-// How client-go detects a dead connection (k8s.io/apimachinery v0.36, pkg/util/net/http.go:
-// HTTP2_READ_IDLE_TIMEOUT_SECONDS and HTTP2_PING_TIMEOUT_SECONDS), and how long it tries to open a new one
-// (k8s.io/client-go v0.36, transport/cache.go).
+// These timeouts match client-go. The first two control the detection of dead connections
+// (k8s.io/apimachinery v0.36, pkg/util/net/http.go: HTTP2_READ_IDLE_TIMEOUT_SECONDS and
+// HTTP2_PING_TIMEOUT_SECONDS). The third limits dialing (k8s.io/client-go v0.36, transport/cache.go).
 const (
-	readIdle = 30 * time.Second
-	pingTime = 15 * time.Second
-	dialTime = 30 * time.Second
+	readIdleTimeout = 30 * time.Second
+	pingTimeout     = 15 * time.Second
+	dialTimeout     = 30 * time.Second
 )
 
-// watched is the object that Watch watches: a small one that every cluster has.
-const watched = "/api/v1/namespaces/default/services?watch=true&fieldSelector=metadata.name%3Dkubernetes"
+// watchPath selects the object that Watch watches, a small Service that exists in every cluster.
+const watchPath = "/api/v1/namespaces/default/services?watch=true&fieldSelector=metadata.name%3Dkubernetes"
 
-// Reused asks a kube-apiserver over one HTTP/2 connection, which it keeps, like kubectl and every
-// controller, until it breaks or does not answer a ping. So it can be dead for longer than new connections
-// fail.
+// Reused probes a kube-apiserver over one persistent HTTP/2 connection. Like kubectl and Kubernetes
+// controllers, it keeps the connection until the connection breaks or a ping times out. Its outage can
+// therefore last longer than the outage of new connections.
 type Reused struct {
 	addr   netip.AddrPort
 	client *http.Client
@@ -37,13 +37,13 @@ type Reused struct {
 func NewReused(addr netip.AddrPort, config *tls.Config) *Reused {
 	return &Reused{addr, &http.Client{Transport: &http.Transport{
 		TLSClientConfig: config.Clone(), ForceAttemptHTTP2: true, MaxConnsPerHost: 1,
-		DialContext: (&net.Dialer{Timeout: dialTime, KeepAlive: dialTime}).DialContext,
-		HTTP2:       &http.HTTP2Config{SendPingTimeout: readIdle, PingTimeout: pingTime},
+		DialContext: (&net.Dialer{Timeout: dialTimeout, KeepAlive: dialTimeout}).DialContext,
+		HTTP2:       &http.HTTP2Config{SendPingTimeout: readIdleTimeout, PingTimeout: pingTimeout},
 	}}}
 }
 
-// Probe sends a GET. Any answer is good, because the connection is what is tested. The returned name is
-// always "".
+// Probe sends a GET request. Any response counts as a success, because only the connection is being tested.
+// The returned node name is always "".
 func (p *Reused) Probe(ctx context.Context) (outage.Result, string) {
 	resp, err := p.get(ctx, "/readyz")
 	if err != nil {
@@ -54,11 +54,11 @@ func (p *Reused) Probe(ctx context.Context) (outage.Result, string) {
 	return outage.OK, ""
 }
 
-// Watch keeps a watch open over the same connection, like "kubectl get --watch" and every controller. It
-// calls opened, and returns when the watch has ended; the error is a *StatusError if the server refuses
-// it.
+// Watch runs a Kubernetes watch over the same connection, as "kubectl get --watch" and controllers do. It
+// calls opened once the watch is established, and returns when the watch ends. If the server rejects the
+// watch, the error is a *StatusError.
 func (p *Reused) Watch(ctx context.Context, opened func()) error {
-	resp, err := p.get(ctx, watched)
+	resp, err := p.get(ctx, watchPath)
 	if err != nil {
 		return err
 	}
@@ -71,7 +71,7 @@ func (p *Reused) Watch(ctx context.Context, opened func()) error {
 	return err
 }
 
-// StatusError is an HTTP status other than success.
+// StatusError reports an unsuccessful HTTP status.
 type StatusError struct{ Status int }
 
 func (e *StatusError) Error() string {

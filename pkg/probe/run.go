@@ -1,11 +1,11 @@
-// Package probe probes a service on schedule, and passes on the samples.
+// Package probe probes a service at a fixed rate and reports each result as a sample.
 //
-// It works in an open loop: each sample is sent when it is due, whatever happened to those before it. So a
-// slow or dead service cannot delay the probes and thereby hide the length of its outage (coordinated
-// omission). Each sample is a new connection, without retries, proxies or DNS lookups, and a late answer
-// counts as a failure.
+// Probing is open-loop: each probe is sent when it is due, regardless of earlier probes. A slow or
+// unreachable service therefore cannot delay the probes and hide the length of its outage (coordinated
+// omission). Except with Reused, each probe opens a new connection, without retries, proxies or DNS lookups.
+// A late response counts as a failure.
 //
-// It sends only to the addresses that it is given, and listens on none.
+// The package connects only to the addresses that it is given, and does not listen on any port.
 package probe
 
 import (
@@ -21,34 +21,34 @@ import (
 
 // Prober probes a service once per call.
 type Prober interface {
-	// Probe sends a probe, and returns its result and the node that answered ("" if unknown). It returns
-	// soon after ctx is done, with outage.Timeout. Many calls run at the same time.
+	// Probe sends one probe and returns the result and the node that responded, or "" if the node is unknown.
+	// If ctx is done, Probe must promptly return outage.Timeout. Probe is called concurrently.
 	//
-	// The empty Result means that this machine could not send the probe at all. Such a sample does not
-	// count.
+	// An empty Result means that this host could not send the probe. Such a sample is ignored.
 	Probe(ctx context.Context) (result outage.Result, by string)
 }
 
-// Pacer is the schedule of a run. Sample k is due k * Interval after the start, whatever happens.
+// Pacer is the schedule of a run. Sample k is due k * Interval after the start, regardless of earlier
+// samples.
 type Pacer struct {
-	// Interval is the time between samples, more than 0.
+	// Interval is the time between samples. It must be positive.
 	Interval time.Duration
-	// Timeout is how long an answer may take, more than 0.
+	// Timeout is the timeout of each probe. It must be positive.
 	Timeout time.Duration
 }
 
-// Run probes until ctx is done, waits for the samples in flight (no longer than the timeout), and returns.
-// It passes each sample to sink when it ends, so not in the order of Sent, and from many goroutines at
-// once; Recorder.Add is a suitable sink.
+// Run probes until ctx is done, and then waits up to the timeout for the probes in flight. It passes each
+// sample to sink on completion, so sink is called concurrently and out of order. Recorder.Add is a suitable
+// sink.
 //
-// It also watches itself: samples that were due more than an interval ago, because this machine was too
-// busy, are recorded as suspect instead of being sent, and so are those that end more than an interval
-// after their timeout.
+// Run also detects when this host is overloaded. A probe that is overdue by more than one interval is
+// recorded as suspect instead of being sent. A probe that completes more than one interval after its timeout
+// is also suspect.
 func Run(ctx context.Context, clock Clock, pacer Pacer, prober Prober, sink func(outage.Sample)) {
 	run(ctx, clock, pacer, prober, sink, pause.For)
 }
 
-// run is Run with its own function for pausing.
+// run implements Run with a replaceable pause function.
 func run(ctx context.Context, clock Clock, pacer Pacer, prober Prober, sink func(outage.Sample), pause func(context.Context, time.Duration) error) {
 	var inFlight sync.WaitGroup
 	defer inFlight.Wait()
@@ -59,13 +59,13 @@ func run(ctx context.Context, clock Clock, pacer Pacer, prober Prober, sink func
 			continue
 		}
 		inFlight.Go(func() {
-			sink(sample(context.WithoutCancel(ctx), clock, pacer, prober, due))
+			sink(probeOnce(context.WithoutCancel(ctx), clock, pacer, prober, due))
 		})
 	}
 }
 
-// sample sends one sample, and returns it when it has ended.
-func sample(ctx context.Context, clock Clock, pacer Pacer, prober Prober, due time.Duration) outage.Sample {
+// probeOnce sends one probe and returns its sample when the probe completes.
+func probeOnce(ctx context.Context, clock Clock, pacer Pacer, prober Prober, due time.Duration) outage.Sample {
 	s := outage.Sample{Sent: clock.Now()}
 	ctx, cancel := context.WithTimeout(ctx, pacer.Timeout)
 	defer cancel()
@@ -74,7 +74,7 @@ func sample(ctx context.Context, clock Clock, pacer Pacer, prober Prober, due ti
 	if s.Result == outage.OK && s.Done-s.Sent > pacer.Timeout {
 		s.Result = outage.Late
 	}
-	noticedLate := s.Done-s.Sent > pacer.Timeout+pacer.Interval // so it is unknown whether the answer came in time
+	noticedLate := s.Done-s.Sent > pacer.Timeout+pacer.Interval // the response may or may not have arrived in time
 	s.Suspect = s.Result == "" || s.Sent-due > pacer.Interval || noticedLate
 	return s
 }
@@ -90,7 +90,7 @@ type Recorder struct {
 func (r *Recorder) Add(s outage.Sample) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	// Samples come nearly sorted: only those in flight can be overtaken.
+	// Samples arrive nearly sorted, because only probes in flight can be reordered.
 	i := len(r.samples)
 	for i > 0 && r.samples[i-1].Sent > s.Sent {
 		i--
@@ -98,7 +98,7 @@ func (r *Recorder) Add(s outage.Sample) {
 	r.samples = slices.Insert(r.samples, i, s)
 }
 
-// Samples returns a copy of the samples sent since then, sorted by Sent.
+// Samples returns a copy of the samples sent at or after since, sorted by Sent.
 func (r *Recorder) Samples(since time.Duration) []outage.Sample {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -106,7 +106,7 @@ func (r *Recorder) Samples(since time.Duration) []outage.Sample {
 	return slices.Clone(r.samples[i:])
 }
 
-// Thin drops samples sent before then that do not affect the result of outage.Measure with the same cfg.
+// Thin drops the samples sent before until that do not affect the result of outage.Measure with the same cfg.
 func (r *Recorder) Thin(until time.Duration, cfg outage.Config) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -30,7 +30,7 @@ func after(ctx context.Context, d time.Duration) (outage.Result, string) {
 	return outage.OK, "cp-1"
 }
 
-func TestRunKeepsItsScheduleWhateverHappens(t *testing.T) {
+func TestRunKeepsScheduleDespiteFailures(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second+ms)
 		defer cancel()
@@ -66,7 +66,7 @@ func TestRunKeepsItsScheduleWhateverHappens(t *testing.T) {
 	})
 }
 
-func TestRunDrainsWhatIsInFlight(t *testing.T) {
+func TestRunWaitsForProbesInFlight(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 90*ms)
 		defer cancel()
@@ -87,7 +87,7 @@ func TestRunDrainsWhatIsInFlight(t *testing.T) {
 	})
 }
 
-func TestRunJudgesEachSample(t *testing.T) {
+func TestRunClassifiesEachSample(t *testing.T) {
 	tests := []struct {
 		name    string
 		prober  fake
@@ -122,7 +122,7 @@ func TestRunJudgesEachSample(t *testing.T) {
 
 // A machine that stands still for a second must not send fifty questions at
 // once, nor take its own absence for the service's.
-func TestRunSuspectsItself(t *testing.T) {
+func TestRunMarksDelayedSamplesAsSuspect(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second+ms)
 		defer cancel()
@@ -163,7 +163,7 @@ func TestClock(t *testing.T) {
 	})
 }
 
-func TestRecorderKeepsTheOrderOfSent(t *testing.T) {
+func TestRecorderSortsBySent(t *testing.T) {
 	var r Recorder
 	for _, sent := range []int{0, 3, 1, 2, 5, 4, 5} {
 		r.Add(outage.Sample{Sent: time.Duration(sent)})
@@ -187,7 +187,7 @@ func TestRecorderKeepsTheOrderOfSent(t *testing.T) {
 }
 
 // What is sent after the time to thin until may have overtaken what was sent before.
-func TestRecorderThinsWithoutAChange(t *testing.T) {
+func TestRecorderThinPreservesMeasurement(t *testing.T) {
 	cfg := outage.Config{Fault: 105 * time.Millisecond, Settle: time.Second, Interval: 20 * time.Millisecond, Timeout: 200 * time.Millisecond}
 	var whole, thin Recorder
 	for i := range 400 {

@@ -136,7 +136,7 @@ func knows(cert tls.Certificate) *Hosts {
 	return hosts
 }
 
-func TestHTTPSJudgesTheStatus(t *testing.T) {
+func TestHTTPSClassifiesStatus(t *testing.T) {
 	cert := certificate(t)
 	client := &tls.Config{Certificates: []tls.Certificate{certificate(t)}}
 	hosts := knows(cert)
@@ -164,7 +164,7 @@ func TestHTTPSJudgesTheStatus(t *testing.T) {
 	}
 }
 
-func TestHTTPSAsksForReadyzOnANewConnection(t *testing.T) {
+func TestHTTPSRequestsReadyzOnNewConnection(t *testing.T) {
 	type seen struct{ path, from, version string }
 	requests := make(chan seen, 2)
 	cert := certificate(t)
@@ -187,7 +187,7 @@ func TestHTTPSAsksForReadyzOnANewConnection(t *testing.T) {
 	}
 }
 
-func TestHTTPSSaysWhoAnswered(t *testing.T) {
+func TestHTTPSIdentifiesNode(t *testing.T) {
 	known, foreign := certificate(t), certificate(t)
 	hosts := knows(known)
 	vip := func(cert tls.Certificate) Prober { return HTTPS{Addr: apiserver(t, cert, status(200)), Hosts: hosts} }

@@ -13,8 +13,8 @@ import (
 	"github.com/vipctl/vipctl/pkg/outage"
 )
 
-// TCP checks whether a port accepts a connection, and closes it at once. It does not know which node
-// answered.
+// TCP probes whether a port accepts connections, and closes each connection immediately. It cannot identify
+// the node that responded.
 type TCP struct {
 	Addr netip.AddrPort
 }
@@ -25,12 +25,12 @@ func (p TCP) Probe(ctx context.Context) (outage.Result, string) {
 	if err != nil {
 		return classify(err), ""
 	}
-	_ = conn.Close() // nothing was sent that could get lost
+	_ = conn.Close() // no data was sent, so none can be lost
 	return outage.OK, ""
 }
 
-// dial opens a connection that Close resets, so that fifty a second leave neither side with ports in
-// TIME_WAIT.
+// dial opens a connection that Close terminates with a reset. At fifty connections per second, a normal close
+// would accumulate ports in TIME_WAIT.
 func dial(ctx context.Context, addr netip.AddrPort) (net.Conn, error) {
 	dialer := net.Dialer{KeepAlive: -1}
 	conn, err := dialer.DialContext(ctx, "tcp", addr.String())
@@ -38,21 +38,21 @@ func dial(ctx context.Context, addr netip.AddrPort) (net.Conn, error) {
 		return nil, err
 	}
 	if tcp, ok := conn.(*net.TCPConn); ok {
-		_ = tcp.SetLinger(0) // without it, Close still closes normally
+		_ = tcp.SetLinger(0) // if this fails, Close closes the connection normally
 	}
 	return conn, nil
 }
 
-// ours are errors that mean that this machine ran out of a resource, so that the service was not probed.
-var ours = []syscall.Errno{syscall.EMFILE, syscall.ENFILE, syscall.EADDRNOTAVAIL, syscall.ENOBUFS, syscall.ENOMEM}
+// localResourceErrors indicate that this host ran out of a resource and did not send the probe.
+var localResourceErrors = []syscall.Errno{syscall.EMFILE, syscall.ENFILE, syscall.EADDRNOTAVAIL, syscall.ENOBUFS, syscall.ENOMEM}
 
-// classify returns the result of a sample whose connection failed with this error.
+// classify maps a connection error to a probe result.
 func classify(err error) outage.Result {
 	var timeout net.Error
 	switch {
 	case err == nil:
 		return outage.OK
-	case neterror.Is(err, ours...):
+	case neterror.Is(err, localResourceErrors...):
 		return ""
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled),
 		errors.Is(err, os.ErrDeadlineExceeded), neterror.Is(err, syscall.ETIMEDOUT):

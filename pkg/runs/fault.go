@@ -9,13 +9,13 @@ import (
 	"time"
 )
 
-// Fault is the disturbance of a node in a drill.
+// Fault identifies the disruption of a node by a drill.
 type Fault struct {
-	Mode   string `json:"mode"`   // of the drill
+	Mode   string `json:"mode"`   // the drill's mode
 	Target string `json:"target"` // the node's name
 }
 
-// event is the part of a line of the journal that is read here.
+// event holds the fields of a journal line that this package uses.
 type event struct {
 	Fault
 	Phase      string  `json:"phase"`
@@ -26,7 +26,7 @@ type event struct {
 	at time.Time
 }
 
-// events yields the events in the journal, none if it cannot be read.
+// events yields the events in the journal. It yields nothing if the journal cannot be read.
 func (r *Run) events() iter.Seq[event] {
 	return func(yield func(event) bool) {
 		f, err := os.Open(filepath.Join(r.Path, journalName))
@@ -36,17 +36,17 @@ func (r *Run) events() iter.Seq[event] {
 		defer func() { _ = f.Close() }()
 		for lines := bufio.NewScanner(f); lines.Scan(); {
 			var e event
-			wasCutOff := json.Unmarshal(lines.Bytes(), &e) != nil // by a crash
+			isTruncated := json.Unmarshal(lines.Bytes(), &e) != nil // a crash can truncate a line
 			e.at = r.Began().Add(time.Duration(e.RunSeconds * float64(time.Second)))
-			if !wasCutOff && !yield(e) {
+			if !isTruncated && !yield(e) {
 				return
 			}
 		}
 	}
 }
 
-// OpenFault returns the last fault that the journal does not report as undone; false if there is none. It
-// serves runs of a vipctl that kept no undo.json.
+// OpenFault returns the last fault in the journal and reports whether that fault has yet to be undone. It
+// supports runs of older vipctl releases, which did not write undo.json.
 func (r *Run) OpenFault() (last Fault, open bool) {
 	for e := range r.events() {
 		switch {

@@ -7,14 +7,14 @@ import (
 	"github.com/vipctl/vipctl/internal/drill/hostlock"
 )
 
-// BusyError says that another drill on the same cluster is running on this host.
+// BusyError indicates that another drill on the same cluster is running on this host.
 type BusyError struct{ Lock string }
 
 func (e *BusyError) Error() string {
 	return "another drill is running on this cluster (started on this host)"
 }
 
-// Hint says what to do.
+// Hint returns the suggested fix.
 func (e *BusyError) Hint() string {
 	return fmt.Sprintf("wait for the other drill to finish (lock file: %s)", e.Lock)
 }
@@ -27,9 +27,9 @@ func Lock(cluster string) (unlock func(), err error) {
 	return unlock, err
 }
 
-// LockAs takes this host's lock for drills on a cluster, which all users share. The cluster is given by
-// its ID. If the lock is taken, the error is a *BusyError. The lock ends with the process at the latest.
-// died is the previous holder if that did not unlock it, else "".
+// LockAs acquires this host's drill lock for the cluster with the given ID. The lock is shared by all users
+// and is released when the process exits. If another process holds the lock, the error is a *BusyError. died
+// names the previous holder if that holder exited without unlocking, and is "" otherwise.
 func LockAs(holder, cluster string) (unlock func(), died string, err error) {
 	lock, err := hostlock.Take(holder, cluster)
 	if busy, ok := errors.AsType[*hostlock.BusyError](err); ok {

@@ -1,11 +1,11 @@
-// Package runs keeps the records of failover-test and roll on this host:
+// Package runs stores the records of failover-test and roll on this host:
 //
-//	$XDG_STATE_HOME/vipctl/runs/ID/           one directory for each run, sorted by time
-//	    journal.ndjson                        each step, on the disk before it is taken
+//	$XDG_STATE_HOME/vipctl/runs/ID/           one directory per run; IDs sort by time
+//	    journal.ndjson                        each step, synced to disk before it is taken
 //	    undo.json                             how to undo the current fault; deleted once the cluster has recovered
-//	    samples.ndjson                        every probe
+//	    samples.ndjson                        every probe sample
 //	    report.json                           the result
-//	    roll.json                             the nodes of vipctl roll that are done, and those that are left
+//	    roll.json                             the completed and remaining nodes of vipctl roll
 package runs
 
 import (
@@ -25,7 +25,7 @@ import (
 // Run is the directory of a run. Its methods are not safe for concurrent use.
 type Run struct {
 	ID   string // a ULID
-	Path string // its directory
+	Path string // the run directory
 
 	journal *os.File
 }
@@ -38,40 +38,41 @@ const (
 	rollName    = "roll.json"
 )
 
-func home() string { return filepath.Join(xdg.StateHome, "vipctl", "runs") }
+func runsDir() string { return filepath.Join(xdg.StateHome, "vipctl", "runs") }
 
 // Begin creates the directory of a new run.
 func Begin() (*Run, error) {
 	id := ulid.Make().String()
-	dir := filepath.Join(home(), id)
+	dir := filepath.Join(runsDir(), id)
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, err
 	}
 	return Open(dir)
 }
 
-// Open opens a run for writing, by its ID or the path of its directory.
+// Open opens a run for writing. The argument is a run ID or the path of a run directory.
 func Open(run string) (*Run, error) {
 	r, err := Find(run)
 	if err != nil {
 		return nil, err
 	}
-	r.journal, err = r.file(journalName)
+	r.journal, err = r.openForAppend(journalName)
 	return r, err
 }
 
-// Unfinished lists the IDs of the runs whose fault has not been reported as undone, newest last.
+// Unfinished returns the IDs of the runs that have a fault that is not recorded as undone, oldest first.
 func Unfinished() []string {
 	return slices.DeleteFunc(All(), func(id string) bool {
-		return !kept(id).Unfinished()
+		return !runByID(id).Unfinished()
 	})
 }
 
-// Close closes the journal. The directory stays.
+// Close closes the journal. It does not remove the run directory.
 func (r *Run) Close() error { return r.journal.Close() }
 
-// file opens a file of lines for appending. If a crash cut off the last line, it ends that line.
-func (r *Run) file(name string) (*os.File, error) {
+// openForAppend opens a line-oriented file for appending. If a crash truncated the last line, openForAppend
+// terminates that line first.
+func (r *Run) openForAppend(name string) (*os.File, error) {
 	f, err := os.OpenFile(filepath.Join(r.Path, name), os.O_CREATE|os.O_APPEND|os.O_RDWR, 0o600)
 	if err != nil {
 		return nil, err
@@ -86,7 +87,7 @@ func (r *Run) file(name string) (*os.File, error) {
 	return f, err
 }
 
-// Journal appends an event to the journal, and returns when it is on the disk.
+// Journal appends an event to the journal and syncs the journal to disk.
 func (r *Run) Journal(event any) error {
 	line, err := json.Marshal(event)
 	if err != nil {
@@ -98,19 +99,19 @@ func (r *Run) Journal(event any) error {
 	return r.journal.Sync()
 }
 
-// KeepUndo saves how to undo a fault, and returns when it is on the disk.
-func (r *Run) KeepUndo(undo any) error { return r.write(undoName, undo) }
+// KeepUndo durably saves the instructions for undoing a fault to undo.json.
+func (r *Run) KeepUndo(undo any) error { return r.writeJSON(undoName, undo) }
 
-// Undo reads what KeepUndo wrote. If there is nothing to undo, the error wraps fs.ErrNotExist.
-func (r *Run) Undo(into any) error { return r.read(undoName, into) }
+// Undo decodes undo.json. If there is nothing to undo, the error wraps fs.ErrNotExist.
+func (r *Run) Undo(into any) error { return r.readJSON(undoName, into) }
 
-// KeepRoll saves the progress of a roll, and returns when it is on the disk.
-func (r *Run) KeepRoll(roll any) error { return r.write(rollName, roll) }
+// KeepRoll durably saves the progress of a roll to roll.json.
+func (r *Run) KeepRoll(roll any) error { return r.writeJSON(rollName, roll) }
 
-// Roll reads what KeepRoll wrote. If the run is not a roll, the error wraps fs.ErrNotExist.
-func (r *Run) Roll(into any) error { return r.read(rollName, into) }
+// Roll decodes roll.json. If the run is not a roll, the error wraps fs.ErrNotExist.
+func (r *Run) Roll(into any) error { return r.readJSON(rollName, into) }
 
-func (r *Run) read(name string, into any) error {
+func (r *Run) readJSON(name string, into any) error {
 	data, err := os.ReadFile(filepath.Join(r.Path, name))
 	if err != nil {
 		return err
@@ -121,7 +122,7 @@ func (r *Run) read(name string, into any) error {
 	return nil
 }
 
-// DropUndo records that the fault is undone and the cluster has recovered.
+// DropUndo deletes undo.json, which records that the fault is undone and the cluster has recovered.
 func (r *Run) DropUndo() error {
 	if err := os.Remove(filepath.Join(r.Path, undoName)); !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -129,10 +130,10 @@ func (r *Run) DropUndo() error {
 	return nil
 }
 
-// Report writes report.json, completely or not at all.
-func (r *Run) Report(doc any) error { return r.write(reportName, doc) }
+// Report writes report.json atomically.
+func (r *Run) Report(doc any) error { return r.writeJSON(reportName, doc) }
 
-func (r *Run) write(name string, doc any) error {
+func (r *Run) writeJSON(name string, doc any) error {
 	data, err := json.MarshalIndent(doc, "", "  ")
 	if err != nil {
 		return err

@@ -23,7 +23,7 @@ func begin(t *testing.T) *Run {
 	return r
 }
 
-func TestRunKeepsWhatItIsGiven(t *testing.T) {
+func TestRunStoresRecords(t *testing.T) {
 	xdg.StateHome = t.TempDir()
 	r := begin(t)
 	samples, err := r.KeepSamples()
@@ -122,7 +122,7 @@ func TestUnfinished(t *testing.T) {
 }
 
 // The user can stop a drill in the moment between the last line before the fault and the fault.
-func TestFaultThatNeverCame(t *testing.T) {
+func TestFaultThatWasNeverInjected(t *testing.T) {
 	xdg.StateHome = t.TempDir()
 	for phase, want := range map[string]bool{"aborted": false, "refused": false, "whole": false, "notWhole": true} {
 		r := begin(t)

@@ -18,7 +18,7 @@ import (
 
 // Sample is a line of samples.ndjson.
 type Sample struct {
-	Drill       int     `json:"drill"` // from 1
+	Drill       int     `json:"drill"` // the number of the drill, starting at 1
 	Probe       string  `json:"probe"`
 	SentSeconds float64 `json:"sentSeconds"` // since the start of the run
 	DoneSeconds float64 `json:"doneSeconds"`
@@ -36,14 +36,14 @@ type SampleFile struct {
 
 // KeepSamples opens samples.ndjson for appending.
 func (r *Run) KeepSamples() (*SampleFile, error) {
-	f, err := r.file(samplesName)
+	f, err := r.openForAppend(samplesName)
 	if err != nil {
 		return nil, err
 	}
 	return &SampleFile{file: f, out: bufio.NewWriter(f)}, nil
 }
 
-// Add appends a sample of one prober in a drill, counted from 1. Close returns any error.
+// Add appends a sample of the named prober. Drills are numbered from 1. Write errors are deferred to Close.
 func (f *SampleFile) Add(drill int, probe string, s outage.Sample) {
 	line, _ := json.Marshal(Sample{ // strings and finite numbers always marshal
 		Drill: drill, Probe: probe, SentSeconds: s.Sent.Seconds(), DoneSeconds: s.Done.Seconds(),
@@ -54,7 +54,7 @@ func (f *SampleFile) Add(drill int, probe string, s outage.Sample) {
 	_, _ = f.out.Write(append(line, '\n')) // Close returns the error
 }
 
-// Close returns the first error since the file was opened.
+// Close flushes and closes the file. It also returns the first write error, if any.
 func (f *SampleFile) Close() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -72,9 +72,9 @@ func (r *Run) ReadSamples() (list []Sample, err error) {
 	return list, nil
 }
 
-// Samples reads samples.ndjson one sample at a time, because those of a long run can need more memory than
-// the machine has. They are sorted by drill, and in each drill nearly by the time they were sent. An error
-// comes last. A line that a crash cut off is an error only if the run did not go on.
+// Samples streams samples.ndjson, because the samples of a long run may not fit in memory. The samples are
+// sorted by drill, and nearly sorted by send time within each drill. An error, if any, is yielded last. A
+// line that a crash truncated is an error only if it is the last line.
 func (r *Run) Samples() iter.Seq2[Sample, error] {
 	return func(yield func(Sample, error) bool) {
 		f, err := os.Open(filepath.Join(r.Path, samplesName))
@@ -84,12 +84,12 @@ func (r *Run) Samples() iter.Seq2[Sample, error] {
 		}
 		defer func() { _ = f.Close() }()
 		n := 0
-		var unread error // why the last line cannot be read
+		var parseErr error // the parse error of the most recent line
 		lines := bufio.NewScanner(f)
 		for lines.Scan() {
 			var s Sample
-			unread = json.Unmarshal(lines.Bytes(), &s)
-			if unread != nil {
+			parseErr = json.Unmarshal(lines.Bytes(), &s)
+			if parseErr != nil {
 				continue
 			}
 			if !yield(s, nil) {
@@ -97,16 +97,19 @@ func (r *Run) Samples() iter.Seq2[Sample, error] {
 			}
 			n++
 		}
-		if err := cmp.Or(lines.Err(), unread); err != nil {
+		if err := cmp.Or(lines.Err(), parseErr); err != nil {
 			yield(Sample{}, fmt.Errorf("cannot read %s of run %s after %d samples: %w", samplesName, r.ID, n, err))
 		}
 	}
 }
 
-// Judgeable returns the sample as it was measured.
+// Judgeable converts the stored sample to an outage.Sample.
 func (s Sample) Judgeable() outage.Sample {
-	return outage.Sample{Sent: instant(s.SentSeconds), Done: instant(s.DoneSeconds), Result: outage.Result(s.Result), By: s.By, Suspect: s.Suspect}
+	return outage.Sample{Sent: secondsToDuration(s.SentSeconds), Done: secondsToDuration(s.DoneSeconds), Result: outage.Result(s.Result), By: s.By, Suspect: s.Suspect}
 }
 
-// instant is exact to the nanosecond, because a run is shorter than a month.
-func instant(seconds float64) time.Duration { return time.Duration(math.Round(seconds * 1e9)) }
+// secondsToDuration converts seconds to a Duration. The conversion is exact to the nanosecond for runs
+// shorter than a month.
+func secondsToDuration(seconds float64) time.Duration {
+	return time.Duration(math.Round(seconds * 1e9))
+}

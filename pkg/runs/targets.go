@@ -8,27 +8,29 @@ import (
 	"time"
 )
 
-// disturbs is how long after a drill or a roll a boot of its node is attributed to it.
-const disturbs = 30 * time.Minute
+// bootAttributionWindow is how long after a drill or roll a boot of the target is attributed to that run.
+const bootAttributionWindow = 30 * time.Minute
 
-// Disturbed reports whether a drill or a roll on this host took that node down for the boot at that time. Nodes of several
-// clusters can have the same name; an older vipctl did not record the cluster's ID.
+// Disturbed reports whether a drill or roll started on this host explains the node's boot at the given time.
+// The cluster ID distinguishes nodes that have the same name. An empty ID matches every cluster, because
+// older vipctl releases did not record the ID.
 func Disturbed(cluster, node string, booted time.Time) bool {
-	const clocks = time.Minute // can differ by that much
-	for e := range injected(booted.Add(-disturbs)) {
-		isHere := e.Cluster == cluster || e.Cluster == "" || cluster == ""
-		if isHere && e.Target == node && e.at.Before(booted.Add(clocks)) {
+	const maxClockSkew = time.Minute
+	for e := range injectionEvents(booted.Add(-bootAttributionWindow)) {
+		sameCluster := e.Cluster == cluster || e.Cluster == "" || cluster == ""
+		if sameCluster && e.Target == node && e.at.Before(booted.Add(maxClockSkew)) {
 			return true
 		}
 	}
 	return false
 }
 
-// injected yields the faults of the runs that were still going on after that time.
-func injected(after time.Time) iter.Seq[event] {
+// injectionEvents yields the fault injection events of all runs that were still active at or after the given
+// time.
+func injectionEvents(after time.Time) iter.Seq[event] {
 	return func(yield func(event) bool) {
 		for _, id := range All() {
-			r := kept(id)
+			r := runByID(id)
 			info, err := os.Stat(filepath.Join(r.Path, journalName))
 			if err != nil || info.ModTime().Before(after) {
 				continue
@@ -42,12 +44,12 @@ func injected(after time.Time) iter.Seq[event] {
 	}
 }
 
-// Targets returns the names of the nodes that drills on this host have disturbed, in runs that were
-// still going on after that time.
+// Targets returns the names of the nodes that drills on this host have disrupted, in runs that were still
+// active at or after the given time.
 //
-// Deprecated: use Disturbed, which tells clusters apart.
+// Deprecated: use Disturbed, which distinguishes between clusters.
 func Targets(after time.Time) (nodes []string) {
-	for e := range injected(after) {
+	for e := range injectionEvents(after) {
 		if !slices.Contains(nodes, e.Target) {
 			nodes = append(nodes, e.Target)
 		}

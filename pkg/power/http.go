@@ -14,22 +14,25 @@ import (
 	"github.com/vipctl/vipctl/internal/util/userfile"
 )
 
-// webClient returns a client for switches with an HTTP API.
+// newHTTPClient returns a client for power controllers that have an HTTP API.
 //
-// It ignores proxies from the environment: a BMC is on a management network, a proxy would see its password, and the
-// switch has to work when little else does. It only follows redirects of a GET to the same server, because PiKVM
-// wants no slash at the end of a path but others want one. A redirected POST could become a GET, and switch nothing.
-func webClient(s Settings) (*http.Client, error) {
+// The client ignores proxy environment variables: a BMC is on a management network, a proxy could see the
+// password, and power control must work when little else does.
+//
+// The client follows only redirects of GET requests to the same server. These redirects are needed because
+// PiKVM rejects a trailing slash that other services require. A redirected POST could turn into a GET and
+// have no effect.
+func newHTTPClient(s Settings) (*http.Client, error) {
 	conf := &tls.Config{MinVersion: tls.VersionTLS12, CipherSuites: cipherSuites(), InsecureSkipVerify: s.InsecureSkipVerify}
 	if s.CAFile != "" {
 		trusted, err := userfile.Read(s.CAFile, 1<<20)
 		if err != nil {
 			return nil, err
 		}
-		if conf.VerifyConnection, err = verifyBy(text.UTF8(trusted), s.URL); err != nil {
-			return nil, &refusal{s.CAFile + " " + err.Error(), ""}
+		if conf.VerifyConnection, err = newCertificateVerifier(text.UTF8(trusted), s.URL); err != nil {
+			return nil, &rejectedError{s.CAFile + " " + err.Error(), ""}
 		}
-		conf.InsecureSkipVerify = true // VerifyConnection does it
+		conf.InsecureSkipVerify = true // VerifyConnection verifies the certificate instead
 	}
 	return &http.Client{
 		Transport: &http.Transport{TLSClientConfig: conf, DisableKeepAlives: true},
@@ -37,7 +40,7 @@ func webClient(s Settings) (*http.Client, error) {
 			if from := via[0]; from.Method == http.MethodGet && from.URL.Scheme == to.URL.Scheme && from.URL.Host == to.URL.Host && len(via) < 3 {
 				return nil
 			}
-			return &refusal{"the power controller redirects to " + to.URL.Redacted(), "set the power controller's url to the redirect target"}
+			return &rejectedError{"the power controller redirects to " + to.URL.Redacted(), "set the power controller's url to the redirect target"}
 		},
 	}, nil
 }
@@ -52,10 +55,10 @@ func cipherSuites() (ids []uint16) {
 		tls.TLS_RSA_WITH_AES_128_CBC_SHA, tls.TLS_RSA_WITH_AES_256_CBC_SHA)
 }
 
-// verifyBy verifies a server as crypto/tls does, with these certificates as authorities. It accepts a server's
-// certificate that is one of them as it is, because a BMC's own often does not name its host, which crypto/tls would
-// reject.
-func verifyBy(trusted []byte, address string) (func(tls.ConnectionState) error, error) {
+// newCertificateVerifier returns a function that verifies a server like crypto/tls does, with the trusted PEM
+// certificates as roots. A server certificate that is itself in trusted is accepted without further checks,
+// because a BMC's self-signed certificate often lacks the hostname that crypto/tls requires.
+func newCertificateVerifier(trusted []byte, address string) (func(tls.ConnectionState) error, error) {
 	at, err := url.Parse(address)
 	if err != nil {
 		return nil, err
@@ -86,16 +89,17 @@ func verifyBy(trusted []byte, address string) (func(tls.ConnectionState) error, 
 	}, nil
 }
 
-// httpError returns a refusal for an HTTP status below 500. From 500 on, something may have been done. said is what
-// the service wrote besides the status.
-func httpError(code int, said, hint string) error {
+// httpError returns the error for an unsuccessful HTTP response. A status below 500 yields a *rejectedError.
+// With any other status, the request may have taken effect. detail is the message that the service sent with
+// the status.
+func httpError(code int, detail, hint string) error {
 	answer := strings.TrimSpace(fmt.Sprintf("HTTP %d %s", code, http.StatusText(code)))
-	if said = text.OneLine(said); said != "" && said != http.StatusText(code) {
-		answer += ": " + said
+	if detail = text.OneLine(detail); detail != "" && detail != http.StatusText(code) {
+		answer += ": " + detail
 	}
 	answer = text.Short(answer, 250)
 	if code >= http.StatusInternalServerError {
 		return errors.New(answer)
 	}
-	return &refusal{answer, hint}
+	return &rejectedError{answer, hint}
 }

@@ -17,26 +17,26 @@ import (
 	"github.com/vipctl/vipctl/internal/util/text"
 )
 
-// Last names the newest run for Find.
+// Last is the name that Find resolves to the newest run.
 const Last = "last"
 
 // All lists the IDs of the runs on this host, newest last.
 func All() []string {
-	entries, _ := os.ReadDir(home()) // there may be no directory yet
+	entries, _ := os.ReadDir(runsDir()) // the directory may not exist yet
 	var ids []string
 	for _, e := range entries {
 		if _, err := ulid.ParseStrict(e.Name()); err == nil && e.IsDir() {
 			ids = append(ids, e.Name())
 		}
 	}
-	return ids // ReadDir sorts by name, and so by time
+	return ids // ReadDir sorts by name, and ULIDs sort by time
 }
 
-// kept returns the run of that ID on this host.
-func kept(id string) *Run { return &Run{ID: id, Path: filepath.Join(home(), id)} }
+// runByID returns the run with the given ID, without checking that the run exists.
+func runByID(id string) *Run { return &Run{ID: id, Path: filepath.Join(runsDir(), id)} }
 
-// UnreadableError says that runs on this host belong to another user, such as root if a drill was done
-// with sudo, so that it is unknown whether they left a fault.
+// UnreadableError indicates that runs on this host belong to another user, such as root after a drill run
+// with sudo. Whether those runs left a fault in effect is unknown.
 type UnreadableError struct{ Path string }
 
 func (e *UnreadableError) Error() string {
@@ -46,37 +46,38 @@ func (e *UnreadableError) Error() string {
 // Unwrap returns fs.ErrPermission.
 func (e *UnreadableError) Unwrap() error { return fs.ErrPermission }
 
-// Hint says how to undo the fault, and how to make the runs readable.
+// Hint explains how to undo any remaining fault and how to make the runs readable.
 func (e *UnreadableError) Hint() string {
 	undo, own := "sudo vipctl recover "+text.ShellQuote(e.Path), e.Path
 	switch {
-	case filepath.Dir(e.Path) == home():
-		own = home()
-	case strings.HasPrefix(home(), e.Path): // it is the directory of all runs
+	case filepath.Dir(e.Path) == runsDir():
+		own = runsDir()
+	case strings.HasPrefix(runsDir(), e.Path): // e.Path is the runs directory or one of its parents
 		undo = fmt.Sprintf("sudo env XDG_STATE_HOME=%s vipctl recover", text.ShellQuote(xdg.StateHome))
 	}
 	return fmt.Sprintf(`to undo any remaining fault, run: %s. Then, to make the run directories readable, run: sudo chown -R "$USER" %s`, undo, text.ShellQuote(own))
 }
 
-// Unreadable returns an *UnreadableError if there are runs that this user may not read, else nil.
+// Unreadable returns an *UnreadableError if the current user cannot read some run, and nil otherwise.
 func Unreadable() error {
-	if _, err := os.ReadDir(home()); errors.Is(err, fs.ErrPermission) {
-		return denied(home())
+	if _, err := os.ReadDir(runsDir()); errors.Is(err, fs.ErrPermission) {
+		return newUnreadableError(runsDir())
 	}
 	for _, id := range slices.Backward(All()) {
-		if err := kept(id).unreadable(); err != nil {
+		if err := runByID(id).checkReadable(); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// unreadable returns an *UnreadableError if this user may not read whether the run left a fault, else nil.
-func (r *Run) unreadable() error {
+// checkReadable returns an *UnreadableError if the current user is not permitted to read the run's undo file
+// or journal.
+func (r *Run) checkReadable() error {
 	for _, name := range []string{undoName, journalName} {
 		f, err := os.Open(filepath.Join(r.Path, name))
 		if errors.Is(err, fs.ErrPermission) {
-			return denied(r.Path)
+			return newUnreadableError(r.Path)
 		}
 		if err == nil {
 			_ = f.Close()
@@ -85,8 +86,9 @@ func (r *Run) unreadable() error {
 	return nil
 }
 
-// denied returns the path, or the directory above it, that this user may not read.
-func denied(path string) error {
+// newUnreadableError returns an *UnreadableError for path. If path cannot be accessed at all, the error names
+// the parent directory that denies access.
+func newUnreadableError(path string) error {
 	for {
 		if _, err := os.Stat(path); !errors.Is(err, fs.ErrPermission) {
 			return &UnreadableError{path}
@@ -95,7 +97,7 @@ func denied(path string) error {
 	}
 }
 
-// Find returns a run to read: by its ID, by the path of its directory, or the newest with Last.
+// Find locates a run for reading. The argument is a run ID, the path of a run directory, or Last.
 func Find(run string) (*Run, error) {
 	if run == Last {
 		all := All()
@@ -107,26 +109,27 @@ func Find(run string) (*Run, error) {
 	dir := run
 	isID := run == filepath.Base(run) && run != "." && filepath.IsLocal(run)
 	if isID {
-		dir = filepath.Join(home(), run)
+		dir = filepath.Join(runsDir(), run)
 	}
 	info, err := os.Stat(dir)
 	if errors.Is(err, fs.ErrPermission) {
-		return nil, denied(dir)
+		return nil, newUnreadableError(dir)
 	}
 	if err != nil || !info.IsDir() {
 		return nil, fmt.Errorf("run %s not found", run)
 	}
-	if dir, err = filepath.Abs(dir); err != nil { // its last part is the ID
+	if dir, err = filepath.Abs(dir); err != nil { // the last element of the absolute path is the ID
 		return nil, err
 	}
 	r := &Run{ID: filepath.Base(dir), Path: dir}
-	if err := r.unreadable(); err != nil {
+	if err := r.checkReadable(); err != nil {
 		return nil, err
 	}
 	return r, nil
 }
 
-// Began is when the run began, to the millisecond; the zero time if its ID does not show it.
+// Began returns the start time of the run with millisecond precision, or the zero time if the ID is not a
+// ULID.
 func (r *Run) Began() time.Time {
 	id, err := ulid.ParseStrict(r.ID)
 	if err != nil {
@@ -135,7 +138,7 @@ func (r *Run) Began() time.Time {
 	return id.Timestamp()
 }
 
-// Unfinished says that the run's fault has not been reported as undone.
+// Unfinished reports whether the run has a fault that is not recorded as undone.
 func (r *Run) Unfinished() bool {
 	if _, err := os.Stat(filepath.Join(r.Path, undoName)); err == nil {
 		return true
@@ -144,24 +147,24 @@ func (r *Run) Unfinished() bool {
 	return open
 }
 
-// ReadReport reads what Report wrote. If the run is still going on or ended without a report, the error
-// wraps fs.ErrNotExist.
-func (r *Run) ReadReport(into any) error { return r.read(reportName, into) }
+// ReadReport decodes report.json. If the run is still in progress or ended without a report, the error wraps
+// fs.ErrNotExist.
+func (r *Run) ReadReport(into any) error { return r.readJSON(reportName, into) }
 
 // Remove deletes the run's directory.
 func (r *Run) Remove() error { return os.RemoveAll(r.Path) }
 
-// Outdated returns the runs other than the newest keep, unless keep is negative, and those that began
-// before that time, unless it is zero. It never returns a run that is still going on, or whose fault has
-// not been reported as undone.
+// Outdated returns the runs that are not among the newest keep runs or that began earlier than before. A
+// negative keep or a zero before disables the respective limit. The result never includes a run that is
+// unreadable, is still in progress, or has a fault that is not recorded as undone.
 func Outdated(keep int, before time.Time) (list []*Run) {
 	all := All()
 	slices.Reverse(all)
 	for i, id := range all {
-		r := kept(id)
+		r := runByID(id)
 		isTooMany := keep >= 0 && i >= keep
 		isTooOld := r.Began().Before(before)
-		mayBeRemoved := r.unreadable() == nil && r.ended() && !r.Unfinished()
+		mayBeRemoved := r.checkReadable() == nil && r.hasEnded() && !r.Unfinished()
 		if mayBeRemoved && (isTooMany || isTooOld) {
 			list = append(list, r)
 		}
@@ -169,18 +172,18 @@ func Outdated(keep int, before time.Time) (list []*Run) {
 	return list
 }
 
-// cutOff is how old the last line of a run's journal or samples must be for a run without a report to
-// count as ended. A user can take a while to confirm a drill, and the pause between two drills can be
-// long.
-const cutOff = 24 * time.Hour
+// inactivityTimeout is how long the journal and samples of a run without a report must be unmodified before
+// the run counts as ended. The timeout is long because a user may be slow to confirm a drill, and the
+// cooldown between drills can be long.
+const inactivityTimeout = 24 * time.Hour
 
-// ended says that the run has ended: it has a report, or was interrupted.
-func (r *Run) ended() bool {
+// hasEnded reports whether the run has written its report or has been inactive for inactivityTimeout.
+func (r *Run) hasEnded() bool {
 	if _, err := os.Stat(filepath.Join(r.Path, reportName)); err == nil {
 		return true
 	}
 	return !slices.ContainsFunc([]string{journalName, samplesName}, func(name string) bool {
 		info, err := os.Stat(filepath.Join(r.Path, name))
-		return err == nil && time.Since(info.ModTime()) < cutOff
+		return err == nil && time.Since(info.ModTime()) < inactivityTimeout
 	})
 }

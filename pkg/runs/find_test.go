@@ -14,7 +14,7 @@ import (
 	"github.com/vipctl/vipctl/pkg/outage"
 )
 
-func TestKeptRunsAreRead(t *testing.T) {
+func TestStoredRunsCanBeRead(t *testing.T) {
 	xdg.StateHome = t.TempDir()
 	if _, err := Find(Last); err == nil {
 		t.Error("there is a last run before the first")
@@ -64,7 +64,7 @@ func TestKeptRunsAreRead(t *testing.T) {
 	}
 }
 
-func TestOutdatedLeavesWhatMayBeNeeded(t *testing.T) {
+func TestOutdatedSkipsActiveAndUnfinishedRuns(t *testing.T) {
 	xdg.StateHome = t.TempDir()
 	var ids []string
 	for i := range 4 {
@@ -97,8 +97,8 @@ func TestOutdatedLeavesWhatMayBeNeeded(t *testing.T) {
 			t.Errorf("Outdated(%d, %v) = %q; want %q", tt.keep, tt.before, got, tt.want)
 		}
 	}
-	before := time.Now().Add(-cutOff)
-	if err := os.Chtimes(filepath.Join(home(), ids[2], journalName), before, before); err != nil {
+	before := time.Now().Add(-inactivityTimeout)
+	if err := os.Chtimes(filepath.Join(runsDir(), ids[2], journalName), before, before); err != nil {
 		t.Fatal(err)
 	}
 	if got := len(Outdated(0, time.Time{})); got != 3 {
@@ -123,7 +123,7 @@ func TestFindByRelativePath(t *testing.T) {
 }
 
 // A crash can cut off the last line of a file. What follows it later must be readable.
-func TestRunGoesOnAfterACrash(t *testing.T) {
+func TestRunResumesAfterCrash(t *testing.T) {
 	xdg.StateHome = t.TempDir()
 	r := begin(t)
 	_ = r.Close()
@@ -156,7 +156,7 @@ func TestRunGoesOnAfterACrash(t *testing.T) {
 }
 
 // A list of thousands of runs finds each by its ID.
-func TestFindByIDLooksAtNoOtherRun(t *testing.T) {
+func TestFindByIDReadsNoOtherRun(t *testing.T) {
 	xdg.StateHome = t.TempDir()
 	first := begin(t)
 	_ = first.Close()

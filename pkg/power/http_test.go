@@ -76,7 +76,7 @@ func TestCertificates(t *testing.T) {
 		if err := os.WriteFile(s.CAFile, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: tt.named.Raw}), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		client, err := webClient(s)
+		client, err := newHTTPClient(s)
 		if err != nil {
 			t.Fatal(err)
 		}
