@@ -11,7 +11,7 @@ import (
 	"github.com/vipctl/vipctl/pkg/talos"
 )
 
-// newEnv reads the settings and opens the clients, without contacting the cluster.
+// newEnv loads the configuration and creates the clients, without contacting the cluster.
 func newEnv(f *factory.Factory) (*drillenv.Env, error) {
 	o, err := f.Observer(observer.CollectOptions{Facts: talos.Agents, QueueIfAdmin: true})
 	if err != nil {
@@ -20,7 +20,7 @@ func newEnv(f *factory.Factory) (*drillenv.Env, error) {
 	return drillenv.New(o, f.Flags.Nodes), nil
 }
 
-// connectEnv is newEnv followed by Env.SelectVIPs.
+// connectEnv creates an Env and queries the cluster to select the VIPs.
 func connectEnv(ctx context.Context, f *factory.Factory, allVIPs bool) (*drillenv.Env, error) {
 	env, err := newEnv(f)
 	if err != nil {

@@ -13,7 +13,7 @@ import (
 	"github.com/vipctl/vipctl/pkg/runs"
 )
 
-// exitCodes has the exit code of each result.
+// exitCodes maps each drill result to its exit code.
 var exitCodes = map[chaos.Result]cli.ExitCode{
 	chaos.ResultPass:            cli.ExitOK,
 	chaos.ResultObjectiveMissed: cli.ExitBad,
@@ -25,70 +25,70 @@ var exitCodes = map[chaos.Result]cli.ExitCode{
 	chaos.ResultNotRecovered:    cli.ExitNotWhole,
 }
 
-// ending is the result and the exit code of a drill, or of a run that ended early.
-type ending struct {
+// exitStatus is the result and exit code of a drill, or of a run that ended early.
+type exitStatus struct {
 	result chaos.Result
 	code   cli.ExitCode
 }
 
-// endingWith returns the usual ending with that result. No result is a failure.
-func endingWith(result chaos.Result) ending {
+// statusForResult returns the default exit status for a result. An unknown or empty result is a failure.
+func statusForResult(result chaos.Result) exitStatus {
 	code, isKnown := exitCodes[result]
 	if !isKnown {
 		code = cli.ExitFailed
 	}
-	return ending{result, code}
+	return exitStatus{result, code}
 }
 
-// endingOf returns how a drill ended.
-func endingOf(d report.Drill) ending {
-	if d.Result == chaos.ResultRefused && d.FaultAt != nil { // the node or its power switch refused
-		return ending{chaos.ResultInconclusive, cli.ExitFailed}
+// statusForDrill returns the exit status of a finished drill.
+func statusForDrill(d report.Drill) exitStatus {
+	if d.Result == chaos.ResultRefused && d.FaultAt != nil { // the node or its power controller rejected the fault
+		return exitStatus{chaos.ResultInconclusive, cli.ExitFailed}
 	}
-	return endingWith(d.Result)
+	return statusForResult(d.Result)
 }
 
-// endingBy returns how a run ended that an error stopped.
-func endingBy(err error) ending {
+// statusForError returns the exit status of a run that ended with err.
+func statusForError(err error) exitStatus {
 	_, isRefused := errors.AsType[*cli.RefusedError](err)
 	_, isLate := errors.AsType[windowError](err)
 	switch {
 	case isLate:
-		return endingWith(chaos.ResultStopped)
+		return statusForResult(chaos.ResultStopped)
 	case errors.Is(err, context.Canceled):
-		return endingWith(chaos.ResultInterrupted)
+		return statusForResult(chaos.ResultInterrupted)
 	case errors.Is(err, chaos.ErrSplitBrain):
-		return endingWith(chaos.ResultSplitBrain)
+		return statusForResult(chaos.ResultSplitBrain)
 	case isRefused:
-		return endingWith(chaos.ResultRefused)
+		return statusForResult(chaos.ResultRefused)
 	}
-	return ending{chaos.ResultInconclusive, cli.CodeOf(err)}
+	return exitStatus{chaos.ResultInconclusive, cli.CodeOf(err)}
 }
 
-// interruption says how far a run came that Ctrl-C ended between two drills.
-func interruption(done []report.Drill) string {
+// interruptMessage describes how far a run had progressed when Ctrl-C ended it between two drills.
+func interruptMessage(done []report.Drill) string {
 	if len(done) == 0 {
 		return "interrupted before any node was disrupted"
 	}
 	return "interrupted after " + done[len(done)-1].Target
 }
 
-// finishDrills writes the report to the run's directory and to stdout, and returns the exit code, which is the same in
-// every format. err is why the run ended early, nil if it did not.
+// finishDrills writes the report to the run directory and to stdout. The returned error carries the exit
+// code, which does not depend on the output format. err is the reason why the run ended early, or nil.
 func finishDrills(f *factory.Factory, run *runs.Run, doc *report.DrillReport, err error) error {
-	worst := endingWith(chaos.ResultPass)
-	count := func(e ending) {
+	worst := statusForResult(chaos.ResultPass)
+	count := func(e exitStatus) {
 		if e.code != worst.code && cli.Worst(worst.code, e.code) == e.code {
 			worst = e
 		}
 	}
 	for _, d := range doc.Drills {
-		count(endingOf(d))
+		count(statusForDrill(d))
 	}
 	if err != nil {
-		count(endingBy(err))
+		count(statusForError(err))
 		if errors.Is(err, context.Canceled) {
-			err = errors.New(interruption(doc.Drills))
+			err = errors.New(interruptMessage(doc.Drills))
 		}
 		doc.Error, doc.Hint = err.Error(), cli.HintOf(err)
 	}
@@ -106,10 +106,10 @@ func finishDrills(f *factory.Factory, run *runs.Run, doc *report.DrillReport, er
 		f.Streams.Errorf("") // separates the result from the progress lines
 	}
 	failed = errors.Join(failed, f.Write(doc))
-	isOneScreen := forPeople && f.Streams.Width() != 0 // stdout and stderr are one terminal, which already has the errors
+	isOneScreen := forPeople && f.Streams.Width() != 0 // stdout and stderr share a terminal, which already shows the errors
 	if !isOneScreen {
 		for _, d := range doc.Drills {
-			if d.Error != "" && (!forPeople || d.Result == chaos.ResultNotRecovered) { // people find the others on stdout
+			if d.Error != "" && (!forPeople || d.Result == chaos.ResultNotRecovered) { // text output already includes the other errors
 				f.Streams.Report(cli.WithHint(errors.New(d.Error), "%s", d.Hint))
 			}
 		}

@@ -48,9 +48,9 @@ To fail over automatically after a crash, use "vipctl monitor --fast-failover".
 To measure the downtime of a reboot or crash, use "vipctl failover-test".`,
 		Example: `  vipctl failover
   vipctl failover --vip 10.5.0.50 --yes`,
-		Args: failoverArgs,
+		Args: validateFailoverArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if !cmd.Flags().Changed("timeout") { // a dead node must not prolong the outage
+			if !cmd.Flags().Changed("timeout") { // an unreachable node must not prolong the outage
 				f.Flags.Timeout = 2 * time.Second
 			}
 			return moveVIPs(cmd.Context(), f, yes)
@@ -65,7 +65,7 @@ To measure the downtime of a reboot or crash, use "vipctl failover-test".`,
 const suggestFailoverTest = `did you mean "vipctl failover-test"?`
 
 // failoverArgs rejects all arguments, and suggests failover-test for "failover test".
-func failoverArgs(cmd *cobra.Command, args []string) error {
+func validateFailoverArgs(cmd *cobra.Command, args []string) error {
 	if len(args) > 0 && args[0] == "test" {
 		return cli.WithHint(cli.Usagef("unknown command %q for %q", args[0], cmd.CommandPath()), suggestFailoverTest)
 	}
@@ -81,12 +81,13 @@ func failoverFlagError(cmd *cobra.Command, err error) error {
 	return cmd.Parent().FlagErrorFunc()(cmd, err)
 }
 
-// moveVIPs moves the VIPs that --vip names, or all that one node has.
+// moveVIPs moves the VIPs selected by --vip. Without the flag, it moves all VIPs, which must have the same
+// owner.
 func moveVIPs(ctx context.Context, f *factory.Factory, yes bool) error {
 	if !yes && !f.Streams.Interactive {
 		return cli.WithHint(cli.Usagef("--yes is required when not running interactively"), "add --yes to move the VIP without a prompt")
 	}
-	if err := mayMove(f); err != nil {
+	if err := checkFailoverRole(f); err != nil {
 		return err
 	}
 	stop := f.Streams.Waiting("Checking the cluster")
@@ -114,7 +115,7 @@ func moveVIPs(ctx context.Context, f *factory.Factory, yes bool) error {
 		}
 	}
 	if !yes {
-		answer, err := answerTo(ctx, f.Streams, "Continue? [y/N] ")
+		answer, err := promptLine(ctx, f.Streams, "Continue? [y/N] ")
 		if err != nil {
 			return err
 		}
@@ -125,7 +126,7 @@ func moveVIPs(ctx context.Context, f *factory.Factory, yes bool) error {
 	doc := report.NewFailover()
 	for _, m := range moves {
 		stop := f.Streams.Waiting("Moving " + m.vip.Addr().String())
-		done, err := m.do(ctx)
+		done, err := m.execute(ctx)
 		stop()
 		if err != nil {
 			return err
@@ -135,7 +136,8 @@ func moveVIPs(ctx context.Context, f *factory.Factory, yes bool) error {
 	return f.Write(doc)
 }
 
-// planMoves plans the moves of the VIPs in --vip, or of all VIPs, which must then be on one node.
+// planMoves plans a move for each VIP selected by --vip. Without the flag, it plans a move for every VIP and
+// requires all VIPs to have the same owner.
 func planMoves(o *observer.Observer, assessment *checks.Assessment) ([]*vipMove, error) {
 	var moves []*vipMove
 	for _, v := range assessment.VIPs {
@@ -154,8 +156,9 @@ func planMoves(o *observer.Observer, assessment *checks.Assessment) ([]*vipMove,
 	return moves, nil
 }
 
-// mayMove returns an error if the talosconfig allows neither revoking a lease nor restarting a kubelet.
-func mayMove(f *factory.Factory) error {
+// checkFailoverRole returns an error if the talosconfig permits neither revoking a lease nor restarting a
+// kubelet.
+func checkFailoverRole(f *factory.Factory) error {
 	cfg, err := f.Talosconfig()
 	if err != nil {
 		return err
@@ -167,24 +170,26 @@ func mayMove(f *factory.Factory) error {
 	return nil
 }
 
-// vipMove is a VIP that is about to move.
+// vipMove is a planned move of one VIP.
 type vipMove struct {
 	*observer.Observer
 	vip      netip.AddrPort
-	from, to string   // to is "" if it is not known
-	alsoOn   []string // other nodes that have it although etcd did not elect them
+	from, to string   // the current and next owner; to is "" if unknown
+	alsoOn   []string // other nodes that have the VIP assigned without having won the election
 	owner    *cluster.Node
-	others   []cluster.Node // that respond
-	// leases are those of the owner, one for each link with the VIP; none without the role os:admin.
+	others   []cluster.Node // the reachable nodes other than the owner
+	// leases are the owner's etcd leases, one per interface with the VIP. The list is empty without the
+	// os:admin role.
 	leases []string
-	// through is the connection that revoked the lease, nil before that.
-	through *etcd.Conn
+	// etcdConn is the connection that revoked the leases. It is nil until they are revoked.
+	etcdConn *etcd.Conn
 }
 
-// planMove finds out which node has a VIP and which is next. It refuses a move that would not help.
+// planMove determines the current and next owner of a VIP. It returns an error if the preflight checks block
+// the move.
 func planMove(o *observer.Observer, assessment *checks.Assessment, v checks.VIP) (*vipMove, error) {
 	m := &vipMove{Observer: o, vip: netip.AddrPortFrom(v.Addr, cluster.APIServerPort(assessment.Snapshot.Nodes, v.Addr)), from: v.Owner}
-	queue := withoutLeftovers(assessment.Snapshot.VIP(v.Addr).Elections, assessment.Snapshot.TakenAt)
+	queue := liveCandidates(assessment.Snapshot.VIP(v.Addr).Elections, assessment.Snapshot.TakenAt)
 	for _, c := range queue {
 		switch {
 		case c.Hostname == queue[0].Hostname:
@@ -201,7 +206,9 @@ func planMove(o *observer.Observer, assessment *checks.Assessment, v checks.VIP)
 			m.others = append(m.others, n)
 		}
 	}
-	m.alsoOn = slices.DeleteFunc(slices.Clone(v.Owners), func(name string) bool { return name == m.from || m.owner != nil && name == m.owner.Name })
+	m.alsoOn = slices.DeleteFunc(slices.Clone(v.Owners), func(name string) bool {
+		return name == m.from || (m.owner != nil && name == m.owner.Name)
+	})
 	return m, m.preflight(assessment)
 }
 
@@ -221,9 +228,9 @@ func (m *vipMove) preflight(assessment *checks.Assessment) error {
 	return drillenv.Refusal(blockers)
 }
 
-// withoutLeftovers returns the newest view of the election, without keys from before a crash. It is empty if no node
-// reported any.
-func withoutLeftovers(views []cluster.ElectionView, at time.Time) []cluster.Candidate {
+// liveCandidates returns the candidates in the most recent view of the election, excluding stale keys left by
+// a crash. The result is empty if no node reported the election.
+func liveCandidates(views []cluster.ElectionView, at time.Time) []cluster.Candidate {
 	var newest cluster.Election
 	for _, v := range views {
 		if v.Election.Value.Revision > newest.Revision {
@@ -238,14 +245,15 @@ func withoutLeftovers(views []cluster.ElectionView, at time.Time) []cluster.Cand
 }
 
 const (
-	// moveLimit is how long the VIP can take to arrive on the next node, and arrived is how long it must then answer.
-	moveLimit = 30 * time.Second
-	arrived   = 2 * time.Second
+	// moveTimeout is how long to wait for the VIP to become reachable on the next node.
+	moveTimeout = 30 * time.Second
+	// moveSettleTime is how long the VIP must then stay reachable.
+	moveSettleTime = 2 * time.Second
 )
 
-// do moves the VIP, waits until it answers on the next node, and measures how long it was gone.
-func (m *vipMove) do(ctx context.Context) (done report.Move, err error) {
-	waiting, cancel := context.WithTimeout(ctx, moveLimit)
+// execute moves the VIP, waits until the VIP is reachable on the next node, and measures the downtime.
+func (m *vipMove) execute(ctx context.Context) (done report.Move, err error) {
+	waiting, cancel := context.WithTimeout(ctx, moveTimeout)
 	defer cancel()
 	clock, pacer, samples := probe.NewClock(), probe.Pacer{Interval: 10 * time.Millisecond, Timeout: 200 * time.Millisecond}, &probe.Recorder{}
 	go probe.Run(waiting, clock, pacer, probe.TCP{Addr: m.vip}, samples.Add)
@@ -256,34 +264,34 @@ func (m *vipMove) do(ctx context.Context) (done report.Move, err error) {
 	if err := m.release(waiting); err != nil {
 		return done, cmp.Or(ctx.Err(), err)
 	}
-	if m.through != nil {
-		defer func() { _ = m.through.Close() }()
+	if m.etcdConn != nil {
+		defer func() { _ = m.etcdConn.Close() }()
 	}
 	done = report.Move{VIP: m.vip.Addr().String(), From: m.from}
-	for done.To == "" || !outage.Lasting(samples.Samples(0), began, arrived, clock.Now()) {
+	for done.To == "" || !outage.Lasting(samples.Samples(0), began, moveSettleTime, clock.Now()) {
 		switch err := pause.For(waiting, 100*time.Millisecond); {
 		case ctx.Err() != nil:
 			return done, ctx.Err()
 		case err != nil:
-			return done, cli.WithCommand(fmt.Errorf("%s was released by %s but did not become reachable on another node within %s", m.vip.Addr(), m.from, text.Seconds(moveLimit)), "to find the cause, run", "vipctl doctor")
+			return done, cli.WithCommand(fmt.Errorf("%s was released by %s but did not become reachable on another node within %s", m.vip.Addr(), m.from, text.Seconds(moveTimeout)), "to find the cause, run", "vipctl doctor")
 		}
 		if done.To == "" {
 			done.To = m.nextOwner(waiting)
 		}
 	}
-	least, most := outage.Measure(samples.Samples(0), outage.Config{Fault: began, Settle: arrived / 2, Interval: pacer.Interval, Timeout: pacer.Timeout}).Longest()
-	if most != outage.Unbounded { // otherwise it was already gone
+	least, most := outage.Measure(samples.Samples(0), outage.Config{Fault: began, Settle: moveSettleTime / 2, Interval: pacer.Interval, Timeout: pacer.Timeout}).Longest()
+	if most != outage.Unbounded { // an unbounded outage means that the VIP was already down
 		done.LowerSeconds, done.UpperSeconds = new(least.Seconds()), new(most.Seconds())
 	}
 	return done, nil
 }
 
-// nextOwner returns the node that has the VIP now, "" if that is still the old one, or unknown.
+// nextOwner returns the new owner of the VIP, or "" if the VIP has not moved yet or the owner is unknown.
 func (m *vipMove) nextOwner(ctx context.Context) string {
-	if m.through != nil {
+	if m.etcdConn != nil {
 		ctx, cancel := context.WithTimeout(ctx, m.Talosconfig.Timeout)
 		defer cancel()
-		if queue, err := m.through.Queue(ctx, m.vip.Addr()); err == nil && len(queue) > 0 && queue[0].Hostname != m.from {
+		if queue, err := m.etcdConn.Queue(ctx, m.vip.Addr()); err == nil && len(queue) > 0 && queue[0].Hostname != m.from {
 			return queue[0].Hostname
 		}
 		return ""
@@ -301,14 +309,14 @@ func (m *vipMove) nextOwner(ctx context.Context) string {
 	return assessment.VIPs[i].Owner
 }
 
-// release takes the VIP from its owner.
+// release makes the current owner release the VIP, by revoking its leases or restarting its kubelet.
 func (m *vipMove) release(ctx context.Context) error {
 	ownerResponds := m.owner != nil && m.owner.Reachable.Known()
-	if len(m.leases) > 0 && ownerResponds && m.revoke(ctx, *m.owner) == nil {
+	if len(m.leases) > 0 && ownerResponds && m.revokeThrough(ctx, *m.owner) == nil {
 		return nil
 	}
-	// If the owner's etcd hangs, the owner does not notice that it has lost its lease, and would keep the address beside
-	// the next owner.
+	// If the owner's etcd member hangs, the owner does not notice that its lease was revoked. Without a
+	// kubelet restart, it would keep the address alongside the next owner.
 	if len(m.leases) == 0 || ownerResponds {
 		if err := m.Talos.Node(*m.owner).RestartService(ctx, "kubelet"); err != nil || len(m.leases) == 0 {
 			return err
@@ -316,33 +324,33 @@ func (m *vipMove) release(ctx context.Context) error {
 	}
 	err := errors.New("no other node is reachable")
 	for _, n := range m.others {
-		if err = m.revoke(ctx, n); err == nil {
+		if err = m.revokeThrough(ctx, n); err == nil {
 			return nil
 		}
 	}
 	return err
 }
 
-// revoke ends the owner's leases through the etcd of a node.
-func (m *vipMove) revoke(ctx context.Context, through cluster.Node) error {
+// revokeThrough revokes the owner's leases through the etcd member on the given node.
+func (m *vipMove) revokeThrough(ctx context.Context, through cluster.Node) error {
 	ctx, cancel := context.WithTimeout(ctx, m.Talosconfig.Timeout)
 	defer cancel()
 	conn, err := m.Etcd().Open(ctx, through.Addr)
 	if err != nil {
 		return err
 	}
-	if err = m.revokeBy(ctx, conn); err != nil {
+	if err = m.revokeLeases(ctx, conn); err != nil {
 		_ = conn.Close()
 		return err
 	}
-	m.through = conn
+	m.etcdConn = conn
 	return nil
 }
 
-// revokeBy ends the lease with which the owner has won, until another node has won. Before that it ends leftover leases, which
-// would delay the next owner.
-func (m *vipMove) revokeBy(ctx context.Context, conn *etcd.Conn) error {
-	for ; ; _ = pause.For(ctx, 20*time.Millisecond) { // in which the owner notices that it has won with its next lease
+// revokeLeases revokes stale leases, which would delay the election, and then the owner's leases until
+// another node is elected.
+func (m *vipMove) revokeLeases(ctx context.Context, conn *etcd.Conn) error {
+	for ; ; _ = pause.For(ctx, 20*time.Millisecond) { // the pause lets the owner notice that its next lease has won
 		queue, err := conn.Queue(ctx, m.vip.Addr())
 		if err != nil {
 			return err

@@ -42,7 +42,7 @@ func TestNextOwnerMustServe(t *testing.T) {
 }
 
 // TestHintIfNoNodeHasTheVIP: an administrator is not told to become one.
-func TestHintIfNoNodeHasTheVIP(t *testing.T) {
+func TestHintWhenVIPHasNoOwner(t *testing.T) {
 	now := healthyCluster(t)
 	for i := range now.Snapshot.Nodes {
 		now.Snapshot.Nodes[i].Addresses.Value = nil

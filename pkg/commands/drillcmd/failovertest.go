@@ -29,13 +29,13 @@ import (
 type failoverOptions struct {
 	drillenv.Options
 	ModeNames  []string
-	Modes      []chaos.Mode // by ModeNames
+	Modes      []chaos.Mode // parsed from ModeNames
 	Rounds     int
 	MaxOutages []string
-	Objectives map[string]time.Duration // from MaxOutages, by mode; "" is for all others
+	Objectives map[string]time.Duration // parsed from MaxOutages, by mode; the key "" is the default
 	Target     string
 	Leader     string        // chaos.LeaderOwner, chaos.LeaderOther or "any"
-	Cooldown   time.Duration // between two faults; 0 is the lease
+	Cooldown   time.Duration // minimum time between faults; 0 means the lease TTL
 }
 
 const anyLeader = "any"
@@ -74,7 +74,7 @@ See docs/drills.md for the other safeguards.`,
   vipctl failover-test --mode hard --rounds 3 --max-outage 65s`,
 		Args: cobrautil.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := cmp.Or(opts.complete(), factory.RefuseEmpty(cmd.Flags(), choosing...)); err != nil {
+			if err := cmp.Or(opts.complete(), factory.RefuseEmpty(cmd.Flags(), nonEmptyFlags...)); err != nil {
 				return err
 			}
 			if runF != nil {
@@ -99,18 +99,19 @@ See docs/drills.md for the other safeguards.`,
 	fs.StringVar(&opts.Leader, "leader", anyLeader, "move etcd leadership before the fault to the VIP owner (owner), to another node (other), or not at all (any). Moving requires the os:admin role")
 	fs.DurationVar(&opts.Cooldown, "cooldown", 0, "minimum time between faults (default: the TTL of the VIP owner's etcd lease)")
 	fs.StringSliceVar(&opts.Accept, "accept", nil, "IDs of the blockers to override, as listed in a refusal")
-	_ = cmd.RegisterFlagCompletionFunc("mode", cobrautil.CompleteList(drillModes))
+	_ = cmd.RegisterFlagCompletionFunc("mode", cobrautil.CompleteList(modeCompletions))
 	_ = cmd.RegisterFlagCompletionFunc("target", cobrautil.CompleteList(f.NodeNames))
 	_ = cmd.RegisterFlagCompletionFunc("leader", cobrautil.CompleteWord(chaos.LeaderOwner, chaos.LeaderOther, anyLeader))
 	_ = cmd.RegisterFlagCompletionFunc("accept", cobrautil.CompleteList(func(*cobra.Command) []string { return checks.Acceptable() }))
 	return cmd
 }
 
-// choosing are the flags that choose what is disrupted, and which outage is too long. To other commands an empty one is as
-// good as none, as with talosctl, but a drill must not fall back on another cluster.
-var choosing = []string{"talosconfig", "context", "nodes", "endpoints", "cluster", "siderov1-keys-dir", "kubeconfig", "config", "max-outage", "target"}
+// nonEmptyFlags are the flags that select what to disrupt and how much downtime to accept. Like talosctl,
+// other commands treat an empty value as unset. A drill rejects an empty value, because it must not fall back
+// to a different cluster.
+var nonEmptyFlags = []string{"talosconfig", "context", "nodes", "endpoints", "cluster", "siderov1-keys-dir", "kubeconfig", "config", "max-outage", "target"}
 
-// complete validates the flags and fills in the fields that follow from them.
+// complete validates the flags and sets the fields that are derived from them.
 func (o *failoverOptions) complete() error {
 	if len(o.ModeNames) == 0 {
 		return cli.WithHint(cli.Usagef("--mode is required"), "for example, --mode graceful reboots the VIP owner. See --help for all modes")
@@ -118,7 +119,7 @@ func (o *failoverOptions) complete() error {
 	for _, name := range o.ModeNames {
 		mode, isKnown := chaos.ModeNamed(name)
 		if !isKnown {
-			return unknownMode("mode", name)
+			return unknownModeError("mode", name)
 		}
 		o.Modes = append(o.Modes, mode)
 	}
@@ -158,7 +159,7 @@ func (o *failoverOptions) complete() error {
 			return cli.WithHint(cli.Usagef("--max-outage: %q is not a positive duration", limit), "for example, 2s or hard=65s")
 		}
 		if mode != "" && !slices.Contains(chaos.ModeNames(), mode) {
-			return unknownMode("max-outage", mode)
+			return unknownModeError("max-outage", mode)
 		}
 		o.Objectives[mode] = d
 	}
@@ -175,12 +176,12 @@ func checkAccept(names, acceptable []string) error {
 	return nil
 }
 
-func unknownMode(flag, name string) error {
+func unknownModeError(flag, name string) error {
 	return cli.WithHint(cli.Usagef("--%s: unknown mode %q", flag, name), "%s", typo.Hint(name, chaos.ModeNames()))
 }
 
-// runFailoverTest runs one drill after the other until one ends the run. Between two faults it waits for the cooldown: by
-// then, the lease of a crashed node has expired and no longer delays the election.
+// runFailoverTest runs the drills in sequence until all are done or a result stops the run. Between faults it
+// waits for the cooldown, so that the lease of a crashed node expires and cannot delay the next election.
 func runFailoverTest(ctx context.Context, f *factory.Factory, opts *failoverOptions) error {
 	if err := checkCanConfirm(opts.Options, f.Streams); err != nil {
 		return err
@@ -189,22 +190,22 @@ func runFailoverTest(ctx context.Context, f *factory.Factory, opts *failoverOpti
 		opts.LeaseDuration = chaos.CutLimit
 	}
 	return runSession(ctx, f, opts.Options, false, func(ctx context.Context, d *session) error {
-		drills := opts.drills(d.Settings)
-		if err := d.announce(ctx, drills, report.Plan(d.doc.VIP, d.first, drills)); err != nil {
+		drills := opts.buildDrills(d.Settings)
+		if err := d.confirmPlan(ctx, drills, report.Plan(d.doc.VIP, d.initial, drills)); err != nil {
 			return err
 		}
-		cooldown := cmp.Or(opts.Cooldown, d.first.Timing.Lease, vip.DefaultLease)
+		cooldown := cmp.Or(opts.Cooldown, d.initial.Timing.Lease, vip.DefaultLease)
 		for i, drill := range drills {
 			if len(drills) > 1 {
 				d.streams.Errorf("")
 				d.streams.Errorf("Drill %d of %d: %s", i+1, len(drills), drill.Mode.Name)
 			}
-			if err := d.prepare(ctx, &drill); err != nil {
+			if err := d.prepareDrill(ctx, &drill); err != nil {
 				return err
 			}
 			out := drill.Run(ctx)
-			out.Agent = d.AgentMove(ctx, d.first.Snapshot, out)
-			d.add(out)
+			out.Agent = d.AgentMove(ctx, d.initial.Snapshot, out)
+			d.recordOutcome(out)
 			if isLast := i == len(drills)-1; isLast || out.Result.Stops() {
 				return nil
 			}
@@ -219,17 +220,17 @@ func runFailoverTest(ctx context.Context, f *factory.Factory, opts *failoverOpti
 	})
 }
 
-// coolDown waits until the next drill may start, and reports the wait.
+// coolDown prints the remaining cooldown and waits until the next drill may start.
 func (d *session) coolDown(ctx context.Context, until time.Time) error {
 	if remaining := time.Until(until).Round(time.Second); remaining > 0 {
-		d.screen.print(time.Now(), fmt.Sprintf("Waiting %s before the next drill (--cooldown)", text.Seconds(remaining)))
+		d.progress.print(time.Now(), fmt.Sprintf("Waiting %s before the next drill (--cooldown)", text.Seconds(remaining)))
 		defer d.streams.Clock(time.Now(), clockIndent+"Cooling down ", " of "+text.Seconds(remaining))()
 	}
 	return pause.For(ctx, time.Until(until))
 }
 
-// drills returns the selected drills in order. They have no World yet.
-func (o *failoverOptions) drills(cfg *config.Config) (drills []chaos.Drill) {
+// buildDrills returns the requested drills in order. The caller must still set their World.
+func (o *failoverOptions) buildDrills(cfg *config.Config) (drills []chaos.Drill) {
 	for _, mode := range o.Modes {
 		for round := range o.Rounds {
 			drills = append(drills, chaos.Drill{
@@ -242,7 +243,7 @@ func (o *failoverOptions) drills(cfg *config.Config) (drills []chaos.Drill) {
 	return drills
 }
 
-func drillModes(*cobra.Command) (words []string) {
+func modeCompletions(*cobra.Command) (words []string) {
 	for _, m := range chaos.Modes {
 		words = append(words, m.Name+"\t"+m.Does)
 	}

@@ -67,7 +67,7 @@ func TestObjectives(t *testing.T) {
 	}
 }
 
-func TestDefaultsAreTheContract(t *testing.T) {
+func TestFlagDefaultsAreStable(t *testing.T) {
 	o := parseFailover(t, "--mode hard")
 	for _, d := range []struct {
 		name      string
@@ -95,7 +95,7 @@ type terminal struct{ factorytest.Buffer }
 func (*terminal) Columns() int { return 80 }
 
 // On a terminal stdout and stderr are the same screen.
-func TestDrillThatDidNotEndWholeIsToldOnce(t *testing.T) {
+func TestUnrecoveredDrillIsReportedOnce(t *testing.T) {
 	defer func(home string) { xdg.StateHome = home }(xdg.StateHome)
 	xdg.StateHome = t.TempDir()
 	for _, isTerminal := range []bool{true, false} {
@@ -159,7 +159,7 @@ func TestDrillWithAgents(t *testing.T) {
 func TestCooldownIsReportedInAPipe(t *testing.T) {
 	var stderr strings.Builder
 	streams := &cli.Streams{Err: &stderr}
-	d := &session{streams: streams, screen: &drillScreen{streams: streams}}
+	d := &session{streams: streams, progress: &progressPrinter{streams: streams}}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if err := d.coolDown(ctx, time.Now().Add(time.Hour)); !errors.Is(err, context.Canceled) || !strings.Contains(stderr.String(), "--cooldown") {
@@ -176,24 +176,24 @@ func TestFailoverSuggestsFailoverTest(t *testing.T) {
 	}
 }
 
-func TestNoResultIsNotGood(t *testing.T) {
-	if got := endingWith(""); got.code != cli.ExitFailed {
+func TestEmptyResultIsFailure(t *testing.T) {
+	if got := statusForResult(""); got.code != cli.ExitFailed {
 		t.Errorf("a drill without a result ends with exit code %d; want %d", got.code, cli.ExitFailed)
 	}
 }
 
-func TestEndingBy(t *testing.T) {
+func TestStatusForError(t *testing.T) {
 	for name, tt := range map[string]struct {
 		err  error
-		want ending
+		want exitStatus
 	}{
-		"a guard refuses":     {cli.WithHint(cli.Refusef("the cluster is not ready for this"), "vipctl doctor"), ending{chaos.ResultRefused, 4}},
-		"Ctrl-C":              {cli.Refusef("cannot read the switch: %w", context.Canceled), ending{chaos.ResultInterrupted, 130}},
-		"two nodes have it":   {fmt.Errorf("%w: cp-1 and cp-2", chaos.ErrSplitBrain), ending{chaos.ResultSplitBrain, 6}},
-		"the disk is full":    {errors.New("no space left on device"), ending{chaos.ResultInconclusive, 1}},
-		"the config is wrong": {cli.Usagef("no such VIP"), ending{chaos.ResultInconclusive, 2}},
+		"a guard refuses":     {cli.WithHint(cli.Refusef("the cluster is not ready for this"), "vipctl doctor"), exitStatus{chaos.ResultRefused, 4}},
+		"Ctrl-C":              {cli.Refusef("cannot read the switch: %w", context.Canceled), exitStatus{chaos.ResultInterrupted, 130}},
+		"two nodes have it":   {fmt.Errorf("%w: cp-1 and cp-2", chaos.ErrSplitBrain), exitStatus{chaos.ResultSplitBrain, 6}},
+		"the disk is full":    {errors.New("no space left on device"), exitStatus{chaos.ResultInconclusive, 1}},
+		"the config is wrong": {cli.Usagef("no such VIP"), exitStatus{chaos.ResultInconclusive, 2}},
 	} {
-		if got := endingBy(tt.err); got != tt.want {
+		if got := statusForError(tt.err); got != tt.want {
 			t.Errorf("%s: %+v; want %+v", name, got, tt.want)
 		}
 	}

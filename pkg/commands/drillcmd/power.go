@@ -70,25 +70,25 @@ func newPowerStatusCommand(f *factory.Factory) *cobra.Command {
 				nodes = nodesWithPower(cfg)
 			}
 			if len(nodes) == 0 {
-				sayNoPower(f)
+				printNoControllers(f)
 			}
-			var switches []*powerSwitch
+			var switches []*powerController
 			for _, node := range nodes {
-				sw, err := openSwitch(f, node)
+				sw, err := openController(f, node)
 				if err != nil {
 					return err
 				}
 				switches = append(switches, sw)
 			}
-			return showPower(cmd.Context(), f, one, switches...)
+			return printPowerStates(cmd.Context(), f, one, switches...)
 		},
 	}
 	f.Flags.BindConfig(cmd.Flags())
 	return cmd
 }
 
-// sayNoPower explains why there is no power switch to ask.
-func sayNoPower(f *factory.Factory) {
+// printNoControllers explains that no power controllers are configured.
+func printNoControllers(f *factory.Factory) {
 	path, _ := factory.ConfigPath(f.Flags.Config)
 	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
 		f.Streams.Errorf("No power controllers are configured: %s does not exist.", path)
@@ -98,20 +98,21 @@ func sayNoPower(f *factory.Factory) {
 	f.Streams.Errorf("hint: see docs/power.md, or select a different file with --config")
 }
 
-// showPower asks the switches in parallel and prints the answers. If one does not answer, the exit code is 1.
-func showPower(ctx context.Context, f *factory.Factory, one bool, switches ...*powerSwitch) error {
+// printPowerStates queries the power controllers in parallel and prints their states. The exit code is 1 if
+// any query fails.
+func printPowerStates(ctx context.Context, f *factory.Factory, one bool, switches ...*powerController) error {
 	doc := &report.PowerStates{One: one, Items: make([]report.PowerState, len(switches))}
 	stop := f.Streams.Waiting("Querying power controllers")
-	var asked sync.WaitGroup
+	var queries sync.WaitGroup
 	for i, sw := range switches {
-		asked.Go(func() {
+		queries.Go(func() {
 			state, err := sw.Read(ctx)
-			if doc.Items[i] = sw.document(state); err != nil {
+			if doc.Items[i] = sw.toReport(state); err != nil {
 				doc.Items[i] = report.PowerState{Node: sw.node, Driver: sw.config.Driver, Error: err.Error(), Hint: cli.HintOf(err)}
 			}
 		})
 	}
-	asked.Wait()
+	queries.Wait()
 	stop()
 	if err := f.Write(doc); err != nil {
 		return err
@@ -128,16 +129,16 @@ func showPower(ctx context.Context, f *factory.Factory, one bool, switches ...*p
 	return cli.Exit(code)
 }
 
-// powerSwitch is the switch of a node.
-type powerSwitch struct {
+// powerController is the configured power controller of a node.
+type powerController struct {
 	power.Switch
 	node   string
 	config *config.Power
-	file   *config.Config // which names it
+	file   *config.Config // the config file that defines the controller
 }
 
-// openSwitch opens the switch that the configuration file names for the node.
-func openSwitch(f *factory.Factory, node string) (*powerSwitch, error) {
+// openController opens the power controller that the config file defines for the node.
+func openController(f *factory.Factory, node string) (*powerController, error) {
 	cfg, err := f.Config()
 	if err != nil {
 		return nil, err
@@ -148,17 +149,17 @@ func openSwitch(f *factory.Factory, node string) (*powerSwitch, error) {
 			"add nodes.%s.power to the config file (--config). Configured nodes: %s", node, cmp.Or(strings.Join(nodesWithPower(cfg), ", "), "none"))
 	}
 	sw, err := powerctl.Open(node, p)
-	return &powerSwitch{sw, node, p, cfg}, err
+	return &powerController{sw, node, p, cfg}, err
 }
 
-// document returns what the switch reports as a document.
-func (p *powerSwitch) document(s power.State) report.PowerState {
-	return report.PowerState{Node: p.node, Driver: p.config.Driver, Power: onOff(s.On), CanOn: s.CanOn, CanOff: s.CanOff, Machine: s.Machine}
+// toReport converts the controller's state to its report form.
+func (p *powerController) toReport(s power.State) report.PowerState {
+	return report.PowerState{Node: p.node, Driver: p.config.Driver, Power: formatPowerState(s.On), CanOn: s.CanOn, CanOff: s.CanOff, Machine: s.Machine}
 }
 
-func onOff(on bool) string { return map[bool]string{true: "on", false: "off"}[on] }
+func formatPowerState(on bool) string { return map[bool]string{true: "on", false: "off"}[on] }
 
-// nodesWithPower returns the nodes for which the file names a switch, sorted by name.
+// nodesWithPower returns the sorted names of the nodes that have a power controller in the config file.
 func nodesWithPower(cfg *config.Config) []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(cfg.Nodes)), func(name string) bool { return cfg.Nodes[name].Power == nil })
 }
@@ -181,7 +182,7 @@ and add "verified: true" to the controller in the config file.`,
 		Example: "  vipctl power test cp-1",
 		Args:    cobrautil.Args(1, 1, "one node", "cp-1"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			sw, err := openSwitch(f, args[0])
+			sw, err := openController(f, args[0])
 			if err != nil {
 				return err
 			}
@@ -195,16 +196,16 @@ and add "verified: true" to the controller in the config file.`,
 			if err != nil {
 				return err
 			}
-			node := cluster.Node{} // nothing is known of one that is not there
+			node := cluster.Node{} // stays empty if the node is not in the snapshot
 			if n := snapshot.Node(sw.node); n != nil {
 				node = *n
 			}
-			doc := report.NewPowerTest(sw.document(state))
+			doc := report.NewPowerTest(sw.toReport(state))
 			doc.NodeMachine, doc.Verified = node.Machine.Value, sw.config.Verified
 			doc.Verdict, doc.Reason = powerctl.Verify(state, sw.config.Verified, node)
 			switch {
 			case doc.Verdict == powerctl.Fail || !state.On:
-			case readErr != nil: // it is switching off, or does not say whether it is on
+			case readErr != nil: // the node is powering off, or the controller reports no power state
 				doc.Verdict, doc.Reason = powerctl.Fail, errors.Unwrap(readErr).Error()
 			case power.TakesFailureForOff(cmd.Context(), sw.Switch):
 				doc.Verdict, doc.Reason = powerctl.Fail, powerctl.UnreliableStatus

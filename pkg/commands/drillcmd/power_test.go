@@ -153,7 +153,7 @@ func TestPowerTest(t *testing.T) {
 }
 
 // If any failure meant off, a drill would believe that a dead strip has switched the node off.
-func TestPowerTestOfAStatusThatGuesses(t *testing.T) {
+func TestPowerTestRejectsUnreliableStatusCommand(t *testing.T) {
 	config, _ := outlets(t, ", verified: true")
 	text, err := os.ReadFile(config)
 	if err != nil {
@@ -172,7 +172,7 @@ func TestPowerTestOfAStatusThatGuesses(t *testing.T) {
 }
 
 // A BMC may not report whether its machine has power. It can still be switched, but no drill can rely on it.
-func TestPowerTestOfASwitchThatDoesNotTell(t *testing.T) {
+func TestPowerTestWithoutPowerState(t *testing.T) {
 	bmc := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		_, _ = fmt.Fprint(w, map[string]string{
 			"/redfish/v1/":          `{"Systems": {"@odata.id": "/redfish/v1/Systems"}}`,
@@ -244,7 +244,7 @@ type told struct {
 
 func (s told) Read(context.Context) (power.State, error) { return s.State, nil }
 
-func TestMayCut(t *testing.T) {
+func TestCheckPowerCut(t *testing.T) {
 	const own, other = "4c4c4544-0042-3510-8053-b7c04f4e4731", "4c4c4544-0042-3510-8053-b7c04f4e4732"
 	h := newHarness(t)
 	h.F.Flags.Timeout = 5 * time.Second
@@ -270,7 +270,7 @@ func TestMayCut(t *testing.T) {
 	} {
 		before := len(h.Err.String())
 		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
-		_, err := mayCut(ctx, h.F, &powerSwitch{told{State: tt.state}, tt.node, &config.Power{}, &config.Config{}}, tt.returns)
+		_, err := checkPowerCut(ctx, h.F, &powerController{told{State: tt.state}, tt.node, &config.Power{}, &config.Config{}}, tt.returns)
 		cancel()
 		if got := errorText(err); !strings.Contains(got, tt.refusal) || tt.refusal == "" && got != "" || !strings.Contains(h.Err.String()[before:], tt.warning) {
 			t.Errorf("%s: %q, and %q on the screen; want %q and %q", tt.name, got, h.Err.String()[before:], tt.refusal, tt.warning)

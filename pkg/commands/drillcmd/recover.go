@@ -56,7 +56,7 @@ stop the warnings about it. The run is not deleted.`,
 			if len(args) == 0 {
 				args = runs.Unfinished()
 				if err := runs.Unreadable(); err != nil && len(args) > 0 {
-					warn(f.Streams, err)
+					printWarning(f.Streams, err)
 				}
 			}
 			if len(args) == 0 {
@@ -75,8 +75,8 @@ stop the warnings about it. The run is not deleted.`,
 				return recovery.Forget(f.Streams, run)
 			}
 			err = newRecoverer(f, wait).Recover(cmd.Context(), run)
-			_, isUnderWay := errors.AsType[*cli.RefusedError](err)
-			if err != nil && !isUnderWay && cmd.Context().Err() == nil {
+			_, isStillRunning := errors.AsType[*cli.RefusedError](err)
+			if err != nil && !isStillRunning && cmd.Context().Err() == nil {
 				f.Streams.Errorf("If the cluster no longer exists, dismiss this run with:")
 				f.Streams.WriteLines([]string{"$ vipctl recover " + text.ShellQuote(id) + " --forget"})
 			}
@@ -100,8 +100,8 @@ func newRecoverer(f *factory.Factory, timeout time.Duration) recovery.Recoverer 
 	}
 }
 
-// useRunFiles uses the files and the context of the drill, unless flags name others. The files may not exist, because the
-// run can come from another host.
+// useRunFiles defaults the talosconfig, context and config file to the values that the run used, unless flags
+// override them. Files that do not exist are skipped, because the run may come from another host.
 func useRunFiles(g *factory.Flags, u runstate.Undo) {
 	exists := func(path string) bool { _, err := os.Stat(path); return path != "" && err == nil }
 	if g.Talosconfig == "" && exists(u.Talosconfig) {
@@ -115,7 +115,7 @@ func useRunFiles(g *factory.Flags, u runstate.Undo) {
 	}
 }
 
-// recoverWithoutRun names the nodes that are off, as their power switches report.
+// recoverWithoutRun queries the configured power controllers and reports the nodes that are powered off.
 func recoverWithoutRun(ctx context.Context, f *factory.Factory) error {
 	settings, err := f.Config()
 	if err != nil {
@@ -140,7 +140,7 @@ func recoverWithoutRun(ctx context.Context, f *factory.Factory) error {
 	if unreadable == nil {
 		f.Streams.Errorf("No unfinished runs on this host.")
 	} else if len(off)+len(unknown) > 0 {
-		warn(f.Streams, unreadable)
+		printWarning(f.Streams, unreadable)
 	}
 	switch {
 	case len(off) > 0:

@@ -23,10 +23,10 @@ type rollOptions struct {
 	drillenv.Options
 	runstate.Progress
 	All, Continue bool
-	runIDs        []string // of the rolls to continue; if empty, the last one
+	runIDs        []string // the rolls that --continue may resume; empty means the most recent roll
 	NodeTimeout   time.Duration
-	Until         string    // when the last node must be back, as in a change window; "" for no limit
-	until         time.Time // the same, zero for no limit
+	Until         string    // the end of the change window; "" for no limit
+	until         time.Time // parsed from Until; zero for no limit
 }
 
 func newRollCommand(f *factory.Factory) *cobra.Command {
@@ -60,7 +60,7 @@ See docs/roll.md for more examples.`,
 		ValidArgsFunction: cobrautil.CompleteArgs(5, f.NodeNames),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			_, err := f.Format(&report.DrillReport{})
-			if err := cmp.Or(opts.complete(args, cmd.ArgsLenAtDash()), factory.RefuseEmpty(cmd.Flags(), choosing...), err); err != nil {
+			if err := cmp.Or(opts.complete(args, cmd.ArgsLenAtDash()), factory.RefuseEmpty(cmd.Flags(), nonEmptyFlags...), err); err != nil {
 				return err
 			}
 			return opts.run(cmd.Context(), f)
@@ -75,14 +75,15 @@ See docs/roll.md for more examples.`,
 	fs.BoolVar(&opts.DryRun, "dry-run", false, "run the checks and show the order without disrupting any node")
 	fs.BoolVarP(&opts.Yes, "yes", "y", false, "skip the confirmation prompt")
 	fs.StringSliceVar(&opts.Accept, "accept", nil, "IDs of the blockers to override, as listed in a refusal (quorum requires fewer than three control plane nodes)")
-	_ = cmd.RegisterFlagCompletionFunc("accept", cobrautil.CompleteList(func(*cobra.Command) []string { return rollAcceptable() }))
+	_ = cmd.RegisterFlagCompletionFunc("accept", cobrautil.CompleteList(func(*cobra.Command) []string { return rollOverridableBlockers() }))
 	return cmd
 }
 
 // rollAcceptable returns the IDs that --accept takes. Quorum is overridable only with one or two control plane nodes.
-func rollAcceptable() []string { return append(checks.Acceptable(), checks.BlockerQuorum) }
+func rollOverridableBlockers() []string { return append(checks.Acceptable(), checks.BlockerQuorum) }
 
-// complete validates the flags. The arguments from dash on are the command; -1 means that there is none.
+// complete validates the flags and arguments. args[dash:] is the command, and dash is -1 if there is no
+// command.
 func (o *rollOptions) complete(args []string, dash int) error {
 	o.Left = args
 	if dash >= 0 {
@@ -90,8 +91,8 @@ func (o *rollOptions) complete(args []string, dash int) error {
 	}
 	named, hasCommand := len(o.Left) > 0, len(o.Command) > 0
 	for _, wrong := range []struct {
-		is         bool
-		what, hint string
+		applies       bool
+		message, hint string
 	}{
 		{o.Continue && (len(o.Left) > 1 || o.All || dash >= 0 || o.NoReboot), "--continue cannot be combined with nodes, --all, --no-reboot or a command", "the nodes and command come from the earlier roll: vipctl roll --continue [RUN]"},
 		{o.All && named, "--all cannot be combined with node names", "to run a command, put it after --: vipctl roll --all -- talosctl -n {} upgrade --image IMAGE"},
@@ -101,8 +102,8 @@ func (o *rollOptions) complete(args []string, dash int) error {
 		{o.NoReboot && !hasCommand, "--no-reboot requires a command", "put the command after --: vipctl roll --all --no-reboot -- COMMAND {}"},
 		{o.NodeTimeout < time.Second, "--node-timeout must be at least 1s", "for example, --node-timeout 30m"},
 	} {
-		if wrong.is {
-			return cli.WithHint(cli.Usagef("%s", wrong.what), "%s", wrong.hint)
+		if wrong.applies {
+			return cli.WithHint(cli.Usagef("%s", wrong.message), "%s", wrong.hint)
 		}
 	}
 	var err error
@@ -117,6 +118,6 @@ func (o *rollOptions) complete(args []string, dash int) error {
 	if o.Continue {
 		o.runIDs, o.Left = o.Left, nil
 	}
-	o.Recovery = o.NodeTimeout + 10*time.Second // if the cluster has recovered, turn.recovered gives up first
-	return checkAccept(o.Accept, rollAcceptable())
+	o.Recovery = o.NodeTimeout + 10*time.Second // if the cluster has recovered, rollStep.checkRecovered must time out first
+	return checkAccept(o.Accept, rollOverridableBlockers())
 }

@@ -73,7 +73,7 @@ func healthyCluster(t *testing.T) (now chaos.State) {
 	return now
 }
 
-func TestRollChooses(t *testing.T) {
+func TestRollOrdersNodes(t *testing.T) {
 	now := healthyCluster(t)
 	names := []string{}
 	for _, n := range now.Snapshot.Nodes {
@@ -95,7 +95,7 @@ func TestRollChooses(t *testing.T) {
 		"the last one has booted already": {rollOptions{Progress: runstate.Progress{Roll: rolled(other), Current: &booted}}, 1, 0},
 	} {
 		o := tt.opts
-		if err := o.choose(checks.Assess(now.Snapshot)); err != nil || len(o.Done) != tt.done || len(o.Left) != tt.left || tt.left > 0 && o.Left[tt.left-1] != now.Owner {
+		if err := o.orderNodes(checks.Assess(now.Snapshot)); err != nil || len(o.Done) != tt.done || len(o.Left) != tt.left || tt.left > 0 && o.Left[tt.left-1] != now.Owner {
 			t.Errorf("%s: done %v, left %v, %v; want %d and %d, %s last", name, o.Done, o.Left, err, tt.done, tt.left, now.Owner)
 		}
 		if o.Done == nil {
@@ -106,11 +106,11 @@ func TestRollChooses(t *testing.T) {
 		}
 	}
 	gone := rollOptions{Continue: true, Progress: runstate.Progress{Roll: rolled("cp-9", other)}}
-	if err := gone.choose(checks.Assess(now.Snapshot)); err != nil || !slices.Equal(gone.Left, []string{other}) {
+	if err := gone.orderNodes(checks.Assess(now.Snapshot)); err != nil || !slices.Equal(gone.Left, []string{other}) {
 		t.Errorf("a node was removed since the roll began: left %v, %v; want %s", gone.Left, err, other)
 	}
 	o := rollOptions{Progress: runstate.Progress{Roll: rolled("cp-9")}}
-	if _, unknown := errors.AsType[*checks.UnknownNameError](o.choose(checks.Assess(now.Snapshot))); !unknown {
+	if _, unknown := errors.AsType[*checks.UnknownNameError](o.orderNodes(checks.Assess(now.Snapshot))); !unknown {
 		t.Error("a node that does not exist is no error")
 	}
 }
@@ -126,7 +126,7 @@ func TestRollCanBeContinuedFromTheStart(t *testing.T) {
 		}
 		defer func() { _ = run.Close() }()
 		o, refused := &rollOptions{Progress: runstate.Progress{Roll: rolled("cp-1", "cp-2")}}, errors.New("the VIP has no owner")
-		out := o.do(t.Context(), &drillenv.Env{}, run, chaos.Drill{DryRun: isDry, Round: 1, Target: "cp-1", World: chaos.World{
+		out := o.rollNode(t.Context(), &drillenv.Env{}, run, chaos.Drill{DryRun: isDry, Round: 1, Target: "cp-1", World: chaos.World{
 			Look:    func(context.Context) (chaos.State, error) { return chaos.State{}, refused },
 			Journal: func(chaos.Event) error { return nil },
 		}})
@@ -146,7 +146,7 @@ func TestRollReportsTwoOwners(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { _ = run.Close() }()
-	out := (&rollOptions{}).do(t.Context(), &drillenv.Env{}, run, chaos.Drill{Round: 2, World: chaos.World{
+	out := (&rollOptions{}).rollNode(t.Context(), &drillenv.Env{}, run, chaos.Drill{Round: 2, World: chaos.World{
 		Look:    func(context.Context) (chaos.State, error) { return chaos.State{}, chaos.ErrSplitBrain },
 		Journal: func(chaos.Event) error { return nil },
 	}})
@@ -156,7 +156,7 @@ func TestRollReportsTwoOwners(t *testing.T) {
 }
 
 // A node is done only if its command succeeded and the cluster has recovered.
-func TestRollJudgesATurn(t *testing.T) {
+func TestRollStepResult(t *testing.T) {
 	failed := errors.New("the command failed")
 	for name, tt := range map[string]struct {
 		out             chaos.Outcome
@@ -176,7 +176,7 @@ func TestRollJudgesATurn(t *testing.T) {
 		"Ctrl-C right before it":   {chaos.Outcome{Phase: chaos.Aborted, Result: chaos.ResultInterrupted}, nil, nil, chaos.ResultInterrupted, 2},
 	} {
 		o := &rollOptions{Progress: runstate.Progress{Roll: rolled("cp-1", "cp-2"), Current: &cluster.Node{Name: "cp-1"}}}
-		out := (&turn{rollOptions: o, missing: tt.missing, failed: tt.failed}).judge(chaos.Drill{Round: 2, Target: "cp-1"}, tt.out)
+		out := (&rollStep{rollOptions: o, incomplete: tt.missing, commandErr: tt.failed}).finish(chaos.Drill{Round: 2, Target: "cp-1"}, tt.out)
 		if tt.failed != nil && !errors.Is(out.Err, tt.failed) {
 			t.Errorf("%s: the reason is %v; want it to say that the command failed", name, out.Err)
 		}
@@ -187,7 +187,7 @@ func TestRollJudgesATurn(t *testing.T) {
 }
 
 // An upgrade that failed can leave its node down. Once somebody has booted the node, that must not count as upgraded.
-func TestRollNotesHowTheCommandEndsWhileItWaits(t *testing.T) {
+func TestRollRecordsCommandExitDuringRecovery(t *testing.T) {
 	h := newHarness(t)
 	h.F.Flags.Timeout = 5 * time.Second
 	h.Cluster()
@@ -202,10 +202,10 @@ func TestRollNotesHowTheCommandEndsWhileItWaits(t *testing.T) {
 	for _, how := range []error{nil, errors.New("exit status 1")} {
 		ended := make(chan error, 1)
 		ended <- how
-		turn := &turn{rollOptions: &rollOptions{}, w: w, ended: ended}
-		_, err := turn.recovered(t.Context(), chaos.State{Snapshot: assessment.Snapshot}, "cp-2", false)
-		if hasFailed := how != nil; err == nil || (turn.failed != nil) != hasFailed || (turn.Current == nil) != hasFailed {
-			t.Errorf("a command that ended with %v: it failed: %v, a boot counts for %v, and the cluster is not whole: %v", how, turn.failed, turn.Current, err)
+		turn := &rollStep{rollOptions: &rollOptions{}, env: w, commandDone: ended}
+		_, err := turn.checkRecovered(t.Context(), chaos.State{Snapshot: assessment.Snapshot}, "cp-2", false)
+		if hasFailed := how != nil; err == nil || (turn.commandErr != nil) != hasFailed || (turn.Current == nil) != hasFailed {
+			t.Errorf("a command that ended with %v: it failed: %v, a boot counts for %v, and the cluster is not whole: %v", how, turn.commandErr, turn.Current, err)
 		}
 	}
 }
@@ -238,11 +238,11 @@ func TestRollCommand(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer lock.Release()
-	turn := &turn{rollOptions: o, w: &drillenv.Env{Observer: &observer.Observer{Talosconfig: cfg}, Lock: &clusterlock.Lock{Host: lock}}, dir: run.Path}
-	if err := turn.start(t.Context(), snapshot.Nodes[0]); err != nil {
+	turn := &rollStep{rollOptions: o, env: &drillenv.Env{Observer: &observer.Observer{Talosconfig: cfg}, Lock: &clusterlock.Lock{Host: lock}}, dir: run.Path}
+	if err := turn.startCommand(t.Context(), snapshot.Nodes[0]); err != nil {
 		t.Fatal(err)
 	}
-	if err := <-turn.ended; err == nil || err.Error() != "exit status 4: bye cp-1 1" {
+	if err := <-turn.commandDone; err == nil || err.Error() != "exit status 4: bye cp-1 1" {
 		t.Errorf("the command ends with %v; want its exit code and what it said", err)
 	}
 	if said, _ := os.ReadFile(runstate.CommandLog(run.Path, "cp-1")); string(said) != "1\nbye cp-1 1\n" {
@@ -268,7 +268,7 @@ func rollAndDie(args []string) {
 		panic(err)
 	}
 	w := &drillenv.Env{Observer: &observer.Observer{Talosconfig: cfg}, Lock: &clusterlock.Lock{Host: lock}}
-	if err := (&turn{rollOptions: o, w: w, dir: dir}).start(context.Background(), *o.Current); err != nil {
+	if err := (&rollStep{rollOptions: o, env: w, dir: dir}).startCommand(context.Background(), *o.Current); err != nil {
 		panic(err)
 	}
 	self, _ := os.FindProcess(os.Getpid())
@@ -343,7 +343,7 @@ func TestRollOfTwoVIPs(t *testing.T) {
 }
 
 // TestAcceptedObjections has a roll accept a different objection against each of two nodes.
-func TestAcceptedObjections(t *testing.T) {
+func TestAcceptedBlockers(t *testing.T) {
 	h := newHarness(t)
 	h.F.Flags.Timeout = 5 * time.Second
 	h.Cluster()
@@ -360,7 +360,7 @@ func TestAcceptedObjections(t *testing.T) {
 		names = append(names, n.Name)
 	}
 	o := rollOptions{Progress: runstate.Progress{Roll: rolled(names...)}}
-	accepted, err := w.CheckDrills(t.Context(), now, o.drills())
+	accepted, err := w.CheckDrills(t.Context(), now, o.buildDrills())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -17,28 +17,29 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// start runs the command for the node. It ends with ctx, but goes on if this process is killed.
-func (t *turn) start(ctx context.Context, node cluster.Node) error {
-	words := strings.Split(strings.ReplaceAll(strings.Join(t.Command, "\x00"), "{}", node.At()), "\x00")
-	cmd, talosconfig := child.Command(ctx, words[0], words[1:]...), runstate.CommandTalosconfig(t.dir)
-	config, err := t.w.Talosconfig.Only(node.At())
-	log, noLog := os.OpenFile(runstate.CommandLog(t.dir, node.Name), os.O_CREATE|os.O_APPEND|os.O_RDWR, 0o600)
+// startCommand starts the roll's command for the node. The command is terminated when ctx is done, but keeps
+// running if this process is killed.
+func (t *rollStep) startCommand(ctx context.Context, node cluster.Node) error {
+	argv := strings.Split(strings.ReplaceAll(strings.Join(t.Command, "\x00"), "{}", node.At()), "\x00")
+	cmd, talosconfig := child.Command(ctx, argv[0], argv[1:]...), runstate.CommandTalosconfig(t.dir)
+	config, err := t.env.Talosconfig.Only(node.At())
+	log, logErr := os.OpenFile(runstate.CommandLog(t.dir, node.Name), os.O_CREATE|os.O_APPEND|os.O_RDWR, 0o600)
 	cmd.Env, cmd.Stdout, cmd.Stderr = append(os.Environ(), "TALOSCONFIG="+talosconfig, clusterlock.RollVariable+"=1"), log, log
-	if err = errors.Join(err, noLog, os.WriteFile(talosconfig, config, 0o600)); err == nil {
-		err = errors.Join(t.w.Lock.Host.LendTo(cmd), cmd.Start())
+	if err = errors.Join(err, logErr, os.WriteFile(talosconfig, config, 0o600)); err == nil {
+		err = errors.Join(t.env.Lock.Host.LendTo(cmd), cmd.Start())
 	}
 	if err != nil {
 		return &chaos.RejectedError{Err: errors.Join(err, os.Remove(talosconfig))}
 	}
 	ended := make(chan error, 1)
-	t.ended = ended
+	t.commandDone = ended
 	go func() {
 		err := cmd.Wait()
 		if err != nil {
-			var said child.Tail
+			var output child.Tail
 			_, _ = log.Seek(0, io.SeekStart)
-			_, _ = io.Copy(&said, log)
-			err = fmt.Errorf("%w: %s", err, cmp.Or(text.Short(child.Reason(said.String()), 200), "no output"))
+			_, _ = io.Copy(&output, log)
+			err = fmt.Errorf("%w: %s", err, cmp.Or(text.Short(child.Reason(output.String()), 200), "no output"))
 		}
 		_, _ = log.Close(), os.Remove(talosconfig)
 		ended <- err

@@ -69,7 +69,7 @@ func listRuns(f *factory.Factory) error {
 		}
 		list.Add(run.ID, run.Began(), run.Unfinished(), doc)
 	}
-	if unreadable != nil && len(list.Items) == 0 { // "there is no run yet" would be wrong
+	if unreadable != nil && len(list.Items) == 0 { // an empty list would wrongly suggest that there are no runs
 		return unreadable
 	}
 	return cmp.Or(f.Write(list), unreadable)
@@ -86,14 +86,14 @@ func newRunsShowCommand(f *factory.Factory) *cobra.Command {
 		RunE: func(_ *cobra.Command, args []string) error {
 			run, doc, err := readRun(args[0])
 			if err != nil {
-				return runError(args[0], run, err)
+				return explainRunError(args[0], run, err)
 			}
 			return f.Write(doc)
 		},
 	}
 }
 
-// readRun finds a run and reads its report. If it has none, the error wraps fs.ErrNotExist.
+// readRun finds a run and reads its report. If the run has no report, the error wraps fs.ErrNotExist.
 func readRun(name string) (*runs.Run, *report.DrillReport, error) {
 	run, err := runs.Find(name)
 	if err != nil {
@@ -106,9 +106,9 @@ func readRun(name string) (*runs.Run, *report.DrillReport, error) {
 	return run, doc, nil
 }
 
-// runError adds what to do about a run that cannot be read. name is what a person called it, and run is nil if it was not
-// found.
-func runError(name string, run *runs.Run, err error) error {
+// explainRunError adds a hint to an error from readRun. name is the argument that the user gave, and run is
+// nil if the run was not found.
+func explainRunError(name string, run *runs.Run, err error) error {
 	switch {
 	case errors.Is(err, fs.ErrPermission):
 		return err
@@ -141,16 +141,16 @@ any differences from the original report. The run is not modified.`,
 		RunE: func(_ *cobra.Command, args []string) error {
 			run, doc, err := readRun(args[0])
 			if err != nil {
-				return runError(args[0], run, err)
+				return explainRunError(args[0], run, err)
 			}
-			stored := &storedSamples{doc: doc}
+			stored := &sampleReader{doc: doc}
 			var stop func()
 			stored.next, stop = iter.Pull2(run.Samples())
 			defer stop()
 			done := f.Streams.Waiting("Analyzing samples")
-			a := report.NewAnalysis(doc, stored.of)
+			a := report.NewAnalysis(doc, stored.samplesFor)
 			done()
-			if stored.err != nil && !errors.Is(stored.err, fs.ErrNotExist) { // a refused run has none
+			if stored.err != nil && !errors.Is(stored.err, fs.ErrNotExist) { // a refused run has no samples
 				return stored.err
 			}
 			if err := f.Write(a); err != nil {
@@ -167,19 +167,19 @@ any differences from the original report. The run is not modified.`,
 	}
 }
 
-// storedSamples reads the samples of a run drill by drill, so that only those of one are in memory.
-type storedSamples struct {
+// sampleReader reads the stored samples of a run one drill at a time, which limits memory use.
+type sampleReader struct {
 	doc   *report.DrillReport
 	next  func() (runs.Sample, error, bool)
-	ahead runs.Sample // the first of a later drill
+	ahead runs.Sample // the lookahead: the first sample of a later drill
 	err   error
 
-	drill  int // to which the series belongs
+	drill  int // the drill that series belongs to
 	series *report.Series
 }
 
-// of returns the samples of a prober in a drill. The drills must be asked for in order.
-func (s *storedSamples) of(drill int, probe string) []outage.Sample {
+// samplesFor returns the samples of one prober in one drill. Drills must be requested in ascending order.
+func (s *sampleReader) samplesFor(drill int, probe string) []outage.Sample {
 	if s.series == nil || drill != s.drill {
 		s.drill, s.series = drill, report.NewSeries(s.doc, drill)
 		for more := true; more && s.err == nil && s.ahead.Drill <= drill; {
@@ -193,7 +193,7 @@ func (s *storedSamples) of(drill int, probe string) []outage.Sample {
 }
 
 func newRunsCompareCommand(f *factory.Factory) *cobra.Command {
-	most := ""
+	maxRegression := ""
 	cmd := &cobra.Command{
 		Use:   "compare RUN RUN",
 		Short: "Compare the downtime of two runs",
@@ -205,15 +205,15 @@ more rounds, compare evaluates the median.`,
 		Args:              cobrautil.Args(2, 2, "two runs", "RUN last"),
 		ValidArgsFunction: completeRuns(2),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			percent, err := strconv.ParseFloat(strings.TrimSuffix(most, "%"), 64)
+			percent, err := strconv.ParseFloat(strings.TrimSuffix(maxRegression, "%"), 64)
 			if cmd.Flags().Changed("max-regression") && (err != nil || !(percent >= 0)) {
-				return cli.WithHint(cli.Usagef("--max-regression: %q is not a percentage", most), "for example, --max-regression 20%%")
+				return cli.WithHint(cli.Usagef("--max-regression: %q is not a percentage", maxRegression), "for example, --max-regression 20%%")
 			}
 			var docs [2]*report.DrillReport
 			for i, name := range args {
 				var run *runs.Run
 				if run, docs[i], err = readRun(name); err != nil {
-					return runError(name, run, err)
+					return explainRunError(name, run, err)
 				}
 			}
 			c := report.NewComparison(docs[0], docs[1])
@@ -221,16 +221,16 @@ more rounds, compare evaluates the median.`,
 				return err
 			}
 			switch {
-			case most != "" && c.WorseBy(percent):
+			case maxRegression != "" && c.WorseBy(percent):
 				return cli.Exit(cli.ExitBad)
-			case most != "" && c.Unclear():
+			case maxRegression != "" && c.Unclear():
 				return cli.Exit(cli.ExitInconclusive)
 			default:
 				return nil
 			}
 		},
 	}
-	cmd.Flags().StringVar(&most, "max-regression", "", "exit with code 3 if downtime grew by more than this percentage, or with code 7 if the result is inconclusive")
+	cmd.Flags().StringVar(&maxRegression, "max-regression", "", "exit with code 3 if downtime grew by more than this percentage, or with code 7 if the result is inconclusive")
 	return cmd
 }
 

@@ -83,7 +83,7 @@ func TestStoredSamplesAreReadDrillByDrill(t *testing.T) {
 			FaultAt: &report.Instant{RunSeconds: float64(drill*many+baseline) * 0.02}, Probes: []report.Probe{{Name: "tcp"}},
 		})
 	}
-	stored := &storedSamples{doc: doc}
+	stored := &sampleReader{doc: doc}
 	next, stop := iter.Pull2(func(yield func(runs.Sample, error) bool) {
 		for i := range 2 * many {
 			sent := float64(i) * 0.02
@@ -96,7 +96,7 @@ func TestStoredSamplesAreReadDrillByDrill(t *testing.T) {
 	defer stop()
 	stored.next = next
 	for drill := 1; drill <= 2; drill++ {
-		samples := stored.of(drill, "tcp")
+		samples := stored.samplesFor(drill, "tcp")
 		all := len(samples)
 		for _, s := range samples {
 			all += s.Skipped

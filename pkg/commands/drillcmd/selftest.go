@@ -19,10 +19,10 @@ import (
 	"github.com/vipctl/vipctl/pkg/report"
 )
 
-// The outage that selftest makes, and how long the port answers before it and after it.
+// The length of the test outage, and how long the port accepts connections before and after the outage.
 const (
-	madeOutage = 500 * time.Millisecond
-	madeAround = 2 * time.Second
+	selftestOutage = 500 * time.Millisecond
+	selftestMargin = 2 * time.Second
 )
 
 func newSelftestCommand(f *factory.Factory) *cobra.Command {
@@ -40,7 +40,7 @@ whether the actual duration is within the measured bounds.`,
 				return cli.WithHint(cli.Usagef("--interval and --probe-timeout must be at least 1ms"), "for example, --interval 20ms")
 			}
 			stop := f.Streams.Waiting("Measuring a test outage")
-			doc, err := selftest(cmd.Context(), pacer)
+			doc, err := runSelftest(cmd.Context(), pacer)
 			stop()
 			if err != nil {
 				return err
@@ -57,9 +57,9 @@ whether the actual duration is within the measured bounds.`,
 	return cmd
 }
 
-// selftest measures an outage whose length it knows.
-func selftest(ctx context.Context, pacer probe.Pacer) (*report.Selftest, error) {
-	port, err := answering("127.0.0.1:0")
+// runSelftest creates an outage of known length on a loopback port and measures it.
+func runSelftest(ctx context.Context, pacer probe.Pacer) (*report.Selftest, error) {
+	port, err := listenAndAccept("127.0.0.1:0")
 	if err != nil {
 		return nil, err
 	}
@@ -72,27 +72,28 @@ func selftest(ctx context.Context, pacer probe.Pacer) (*report.Selftest, error) 
 		defer close(done)
 		probe.Run(probing, clock, pacer, probe.TCP{Addr: at}, samples.Add)
 	}()
-	err = pause.For(ctx, madeAround)
+	err = pause.For(ctx, selftestMargin)
 	from := clock.Now()
 	_ = port.Close()
-	err = errors.Join(err, pause.For(ctx, madeOutage))
-	port, failed := answering(at.String())
+	err = errors.Join(err, pause.For(ctx, selftestOutage))
+	port, failed := listenAndAccept(at.String())
 	to := clock.Now()
 	if err := errors.Join(err, failed); err != nil {
 		return nil, err
 	}
 	defer func() { _ = port.Close() }()
-	if err := pause.For(ctx, madeAround); err != nil {
+	if err := pause.For(ctx, selftestMargin); err != nil {
 		return nil, err
 	}
 	stop()
 	<-done
-	m := outage.Measure(samples.Samples(0), outage.Config{Fault: from, Settle: madeAround / 2, Interval: pacer.Interval, Timeout: pacer.Timeout})
+	m := outage.Measure(samples.Samples(0), outage.Config{Fault: from, Settle: selftestMargin / 2, Interval: pacer.Interval, Timeout: pacer.Timeout})
 	return report.NewSelftest(m, from, to-from, pacer.Interval+pacer.Timeout), nil
 }
 
-// answering opens a port that accepts connections until it is closed.
-func answering(address string) (net.Listener, error) {
+// listenAndAccept opens a listener that accepts and immediately closes connections until the listener is
+// closed.
+func listenAndAccept(address string) (net.Listener, error) {
 	l, err := net.Listen("tcp", address)
 	if err != nil {
 		return nil, err

@@ -27,10 +27,10 @@ type session struct {
 	abandon      <-chan struct{} // closed by the second Ctrl-C, which exits without waiting for recovery
 	run          *runs.Run
 	doc          *report.DrillReport
-	screen       *drillScreen
+	progress     *progressPrinter
 	samples      *runs.SampleFile // nil before the first drill
-	first        chaos.State      // the cluster when it was locked
-	leaseFailure string           // why other hosts are not locked out, "" if they are
+	initial      chaos.State      // the cluster state just before the cluster was locked
+	leaseFailure string           // why runs on other hosts are not locked out; "" if they are
 }
 
 // checkCanConfirm refuses a drill if there is no terminal on which to confirm it.
@@ -42,50 +42,50 @@ func checkCanConfirm(o drillenv.Options, streams *cli.Streams) error {
 	return nil
 }
 
-// runSession locks the cluster, calls do, which disrupts its nodes, and writes the report, even if do ends early. Unless allVIPs
-// is true, there must be a single VIP, or --vip must choose one.
+// runSession locks the cluster, calls do to disrupt the nodes, and writes the report, even if do fails.
+// Unless allVIPs is true, the cluster must have a single VIP, or --vip must select one.
 func runSession(ctx context.Context, f *factory.Factory, opts drillenv.Options, allVIPs bool, do func(context.Context, *session) error) error {
-	flush := sync.OnceFunc(f.Streams.Detach()) // a reader that goes away must not stop a drill
+	flush := sync.OnceFunc(f.Streams.Detach()) // a closed output pipe must not stop a drill
 	defer flush()
-	if err := runs.Unreadable(); err != nil { // an earlier drill can still cut a node's power
+	if err := runs.Unreadable(); err != nil { // an earlier drill might still cut a node's power
 		return &cli.RefusedError{Err: err}
 	}
 	WarnOfUnfinished(f.Streams, "")
 	stop := f.Streams.Waiting("Checking the cluster")
-	w, err := connectEnv(ctx, f, allVIPs)
+	env, err := connectEnv(ctx, f, allVIPs)
 	stop()
 	if err != nil {
 		return err
 	}
-	w.Options = opts
+	env.Options = opts
 	run, err := runs.Begin()
 	if err != nil {
 		return runstate.SaveError(err)
 	}
 	defer func() { _ = run.Close() }()
-	doc := report.NewDrillReport(w.VIP.String(), run.ID, run.Path, opts.DryRun,
-		report.Anchor{Wall: w.Clock.Start, MonotonicNanoseconds: w.Clock.Monotonic.Nanoseconds()})
-	doc.Context, doc.Version = w.Talosconfig.Context, f.Version
+	doc := report.NewDrillReport(env.VIP.String(), run.ID, run.Path, opts.DryRun,
+		report.Anchor{Wall: env.Clock.Start, MonotonicNanoseconds: env.Clock.Monotonic.Nanoseconds()})
+	doc.Context, doc.Version = env.Talosconfig.Context, f.Version
 	doc.Probing = &report.Probing{IntervalSeconds: opts.Interval.Seconds(), TimeoutSeconds: opts.Timeout.Seconds(), SettleSeconds: opts.Settle.Seconds()}
 	d := &session{
-		Env: w, streams: f.Streams, abandon: f.Interrupts.Abandon, run: run, doc: doc,
-		screen: &drillScreen{streams: f.Streams, start: w.Clock.Start, stop: func() {}},
+		Env: env, streams: f.Streams, abandon: f.Interrupts.Abandon, run: run, doc: doc,
+		progress: &progressPrinter{streams: f.Streams, start: env.Clock.Start, stop: func() {}},
 	}
-	err = d.locked(ctx, do)
-	f.Interrupts.Stop() // nothing is left to undo: from here on a signal ends the program
+	err = d.withClusterLock(ctx, do)
+	f.Interrupts.Stop() // nothing is left to undo, so signals may terminate the process again
 	flush()
 	return finishDrills(f, run, doc, err)
 }
 
-// locked calls do while the cluster is locked.
-func (d *session) locked(ctx context.Context, do func(context.Context, *session) error) (err error) {
+// withClusterLock calls do while holding the cluster lock.
+func (d *session) withClusterLock(ctx context.Context, do func(context.Context, *session) error) (err error) {
 	stop := d.streams.Waiting("Checking the cluster")
 	defer stop()
-	if d.first, err = d.InitialState(ctx); err != nil {
+	if d.initial, err = d.InitialState(ctx); err != nil {
 		return err
 	}
 	var unlock func()
-	if unlock, d.leaseFailure, err = d.LockCluster(ctx, d.first.Snapshot); err != nil {
+	if unlock, d.leaseFailure, err = d.LockCluster(ctx, d.initial.Snapshot); err != nil {
 		return err
 	}
 	defer unlock()
@@ -97,19 +97,19 @@ func (d *session) locked(ctx context.Context, do func(context.Context, *session)
 	err = do(ctx, d)
 	if d.samples != nil {
 		if err := d.samples.Close(); err != nil {
-			d.streams.Report(runstate.SaveError(err)) // the drills are done, and their results count
+			d.streams.Report(runstate.SaveError(err)) // not fatal: the results of the drills are still valid
 		}
 	}
 	return err
 }
 
-// announce checks whether the drills are possible, prints the plan, and asks for confirmation.
-func (d *session) announce(ctx context.Context, drills []chaos.Drill, plan []string) error {
+// confirmPlan runs the preflight checks, prints the plan, and prompts for confirmation.
+func (d *session) confirmPlan(ctx context.Context, drills []chaos.Drill, plan []string) error {
 	if err := d.CheckRole(drills); err != nil {
 		return err
 	}
 	stop := d.streams.Waiting("Running preflight checks")
-	accepted, err := d.CheckDrills(ctx, d.first, drills)
+	accepted, err := d.CheckDrills(ctx, d.initial, drills)
 	stop()
 	if err != nil {
 		return err
@@ -137,12 +137,12 @@ func (d *session) announce(ctx context.Context, drills []chaos.Drill, plan []str
 	if d.Yes || d.DryRun {
 		return nil
 	}
-	target, err := chaos.SelectTarget(drills[0], d.first)
+	target, err := chaos.SelectTarget(drills[0], d.initial)
 	if err != nil {
 		return err
 	}
 	for _, node := range text.Add([]string{target.Name}, d.UnverifiedNodes...) {
-		if err := confirm(ctx, d.streams, node); err != nil {
+		if err := confirmNode(ctx, d.streams, node); err != nil {
 			return err
 		}
 	}
@@ -150,10 +150,11 @@ func (d *session) announce(ctx context.Context, drills []chaos.Drill, plan []str
 	return nil
 }
 
-// prepare gives a drill what it needs to run. First it waits for power cuts that an earlier drill can still cause.
-func (d *session) prepare(ctx context.Context, drill *chaos.Drill) (err error) {
+// prepareDrill connects a drill to the cluster, the run directory and the progress output. It first waits for
+// any pending power cuts of earlier drills.
+func (d *session) prepareDrill(ctx context.Context, drill *chaos.Drill) (err error) {
 	if !drill.DryRun {
-		if err := recovery.AwaitPendingCuts(ctx, d.streams, d.first.Snapshot); err != nil {
+		if err := recovery.AwaitPendingCuts(ctx, d.streams, d.initial.Snapshot); err != nil {
 			return err
 		}
 	}
@@ -166,33 +167,33 @@ func (d *session) prepare(ctx context.Context, drill *chaos.Drill) (err error) {
 	drill.Abandon = d.abandon
 	drill.World = d.World(drillenv.Recorder{
 		Run:       d.run,
-		ClusterID: runstate.ClusterID(d.first.Snapshot),
+		ClusterID: runstate.ClusterID(d.initial.Snapshot),
 		OnSample:  func(probe string, s outage.Sample) { d.samples.Add(number, probe, s) },
-		OnEvent:   d.screen.show,
+		OnEvent:   d.progress.printEvent,
 	})
 	return nil
 }
 
-// add adds a finished drill to the report.
-func (d *session) add(out chaos.Outcome) {
-	d.screen.end()
+// recordOutcome stops the progress timer and adds a finished drill to the report.
+func (d *session) recordOutcome(out chaos.Outcome) {
+	d.progress.stopTimer()
 	d.doc.Add(out)
 }
 
-// confirm asks a person to type the name of the node that is about to be disrupted.
-func confirm(ctx context.Context, streams *cli.Streams, node string) error {
-	typed, err := answerTo(ctx, streams, "Type "+node+" to continue: ")
+// confirmNode prompts the user to type the name of the node that is about to be disrupted.
+func confirmNode(ctx context.Context, streams *cli.Streams, node string) error {
+	typed, err := promptLine(ctx, streams, "Type "+node+" to continue: ")
 	if err == nil && typed != node {
 		return cli.WithHint(cli.Refusef("not confirmed: %q does not match %s", typed, node), "no changes were made")
 	}
 	return err
 }
 
-// answerTo asks a person, and returns the line that they type.
-func answerTo(ctx context.Context, streams *cli.Streams, question string) (string, error) {
+// promptLine prints a prompt and returns the line that the user types.
+func promptLine(ctx context.Context, streams *cli.Streams, question string) (string, error) {
 	streams.Prompt(question)
 	return factory.Interruptible(ctx.Done(), func() (string, error) {
-		line, _ := bufio.NewReader(streams.In).ReadString('\n') // no line is no confirmation
+		line, _ := bufio.NewReader(streams.In).ReadString('\n') // a read error yields an empty or partial line, which the caller validates
 		return strings.TrimSpace(line), nil
 	})
 }

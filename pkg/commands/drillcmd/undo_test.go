@@ -72,7 +72,7 @@ func TestWarningOfARoll(t *testing.T) {
 }
 
 // A lab is gone with its talosconfig, and nothing can or must be recovered.
-func TestNoWarningOfAClusterThatIsGone(t *testing.T) {
+func TestNoWarningForDeletedCluster(t *testing.T) {
 	run, u, _ := cut(t, "cp-1")
 	u.Mode, u.Talosconfig = "graceful", filepath.Join(t.TempDir(), "talosconfig")
 	h := newHarness(t)
@@ -96,7 +96,7 @@ func TestForgetAPowerCycle(t *testing.T) {
 }
 
 // The command of a killed roll can go on. Its run must not be forgotten.
-func TestRecoverADrillUnderWay(t *testing.T) {
+func TestRecoverWhileDrillIsRunning(t *testing.T) {
 	run, u, _ := cut(t, "cp-1")
 	const name = "cluster of a drill under way"
 	u.Mode, u.Power, u.Before = "graceful", nil, &cluster.Snapshot{Nodes: []cluster.Node{{Name: "cp-1", Cluster: cluster.Got(name)}}}
@@ -157,7 +157,7 @@ func TestDrillWaitsForALatePowerCycle(t *testing.T) {
 }
 
 // The drill of another user has ended, and its node can still lose its power.
-func TestDrillWaitsForTheGuardiansOfOthers(t *testing.T) {
+func TestDrillWaitsForRestorersOfOtherUsers(t *testing.T) {
 	run, u, _ := cut(t, "cp-1")
 	sw, err := u.Power.Switch()
 	if err != nil {
@@ -268,7 +268,7 @@ func TestPowerCycleThatCannotBeginLeavesNothing(t *testing.T) {
 }
 
 // A terminal that takes no more output keeps vipctl alive, and must not keep the node off.
-func TestWhoStandsByGoesOnOnceADrillHasEnded(t *testing.T) {
+func TestRestorerTakesOverAfterDrillEnds(t *testing.T) {
 	run, u, done := cut(t, "cp-2")
 	sw, err := u.Power.Switch()
 	if err != nil {

@@ -11,11 +11,12 @@ import (
 	"github.com/vipctl/vipctl/pkg/runs"
 )
 
-// WarnOfUnfinished warns of runs whose fault may not be undone, and of those that cannot be read. switched is the node that
-// a person is about to switch, "" for none: a late power cut of that node needs no warning.
+// WarnOfUnfinished prints a warning for each run that is unreadable or whose fault may still be in effect.
+// switched is the node whose power the user is about to change, or "". A pending power cut of that node needs
+// no warning.
 func WarnOfUnfinished(streams *cli.Streams, switched string) {
 	if err := runs.Unreadable(); err != nil {
-		warn(streams, err)
+		printWarning(streams, err)
 	}
 	for run, u := range runstate.Unfinished() {
 		of := "" // the user may be working on another cluster
@@ -29,7 +30,7 @@ func WarnOfUnfinished(streams *cli.Streams, switched string) {
 			continue
 		}
 		if _, err := os.Stat(u.Talosconfig); u.Talosconfig != "" && errors.Is(err, fs.ErrNotExist) {
-			continue // such as a lab's, which is gone with all its nodes
+			continue // the cluster was deleted, as happens when a lab exits
 		}
 		what, next := "drill", []string{"$ vipctl recover " + text.ShellQuote(run.ID)}
 		var roll runstate.Progress
@@ -46,8 +47,8 @@ func WarnOfUnfinished(streams *cli.Streams, switched string) {
 	}
 }
 
-// warn prints an error as a warning.
-func warn(streams *cli.Streams, err error) {
+// printWarning prints an error and its hint as a warning.
+func printWarning(streams *cli.Streams, err error) {
 	streams.Errorf("warning: %v", err)
 	if hint := cli.HintOf(err); hint != "" {
 		streams.Errorf("hint: %s", hint)

@@ -8,47 +8,49 @@ import (
 	"github.com/vipctl/vipctl/internal/util/text"
 )
 
-// firstTurn is how long a node's turn is expected to take before one has shown that.
-const firstTurn = 10 * time.Minute
+// defaultNodeDuration is the assumed time per node until the first node has finished.
+const defaultNodeDuration = 10 * time.Minute
 
-// startsLate is how long after the end of its change window a job can still start by mistake, such as after a long queue.
-const startsLate = 6 * time.Hour
+// lateStartMargin is how long after the end of a change window a job is assumed to have started late, for
+// example after a long queue, rather than early for the next day's window.
+const lateStartMargin = 6 * time.Hour
 
-// parseUntil returns the end of a change window: the next time that a clock here shows those hours and minutes, or a full date. It is
-// zero if there is none.
-func parseUntil(said string, now time.Time) (time.Time, error) {
-	if said == "" {
+// parseUntil returns the end of the change window. value is either an RFC 3339 timestamp or HH:MM, which
+// means the next occurrence of that local time. An empty value yields the zero time.
+func parseUntil(value string, now time.Time) (time.Time, error) {
+	if value == "" {
 		return time.Time{}, nil
 	}
-	if at, err := time.Parse(time.RFC3339, said); err == nil {
+	if at, err := time.Parse(time.RFC3339, value); err == nil {
 		return at, nil
 	}
-	clock, err := time.Parse("15:04", said)
+	clock, err := time.Parse("15:04", value)
 	if err != nil {
-		return time.Time{}, cli.WithHint(cli.Usagef("--until: %q is not a valid time", said), "for example, --until 04:00 or --until 2026-05-01T04:00:00Z")
+		return time.Time{}, cli.WithHint(cli.Usagef("--until: %q is not a valid time", value), "for example, --until 04:00 or --until 2026-05-01T04:00:00Z")
 	}
 	at := time.Date(now.Year(), now.Month(), now.Day(), clock.Hour(), clock.Minute(), 0, 0, now.Location())
 	if !at.After(now) {
 		at = at.AddDate(0, 0, 1)
 	}
-	if closed := at.AddDate(0, 0, -1); now.Sub(closed) < startsLate {
-		return time.Time{}, cli.WithHint(cli.Refusef("--until: the change window closed at %s", said), "for tomorrow's window, use --until %s", at.Format(time.RFC3339))
+	if closed := at.AddDate(0, 0, -1); now.Sub(closed) < lateStartMargin {
+		return time.Time{}, cli.WithHint(cli.Refusef("--until: the change window closed at %s", value), "for tomorrow's window, use --until %s", at.Format(time.RFC3339))
 	}
 	return at, nil
 }
 
-// windowError says that a roll stopped because its next node would not be back in time.
+// windowError indicates that a roll stopped because the next node would not finish within the change window.
 type windowError struct{ error }
 
-// fits returns an error if a node that goes down now would not be back before the window closes.
-func (o *rollOptions) fits(node string, now time.Time) error {
-	takes, why := time.Duration(o.LongestTurn*float64(time.Second)), "the slowest node so far took"
-	if takes == 0 {
-		takes, why = firstTurn, "the first node is assumed to take"
+// checkWindow returns an error if a node that goes down now would not be back before the change window
+// closes.
+func (o *rollOptions) checkWindow(node string, now time.Time) error {
+	estimate, why := time.Duration(o.LongestTurn*float64(time.Second)), "the slowest node so far took"
+	if estimate == 0 {
+		estimate, why = defaultNodeDuration, "the first node is assumed to take"
 	}
-	if o.until.IsZero() || !now.Add(takes).After(o.until) {
+	if o.until.IsZero() || !now.Add(estimate).After(o.until) {
 		return nil
 	}
-	return cli.WithCommand(windowError{fmt.Errorf("%s would not be back by %s, because %s %s", node, o.until.Local().Format("15:04"), why, text.Roughly(takes))},
+	return cli.WithCommand(windowError{fmt.Errorf("%s would not be back by %s, because %s %s", node, o.until.Local().Format("15:04"), why, text.Roughly(estimate))},
 		"to resume in the next window, run", "vipctl roll --continue --until TIME")
 }

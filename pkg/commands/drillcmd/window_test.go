@@ -36,7 +36,7 @@ func TestChangeWindow(t *testing.T) {
 			continue
 		}
 		o := &rollOptions{until: until, Progress: runstate.Progress{LongestTurn: tt.longest.Seconds()}}
-		if err := o.fits("cp-2", now); (err == nil) != tt.fits {
+		if err := o.checkWindow("cp-2", now); (err == nil) != tt.fits {
 			t.Errorf("until %q, if a turn takes %s: %v; want that it fits: %t", tt.until, tt.longest, err, tt.fits)
 		}
 	}
@@ -55,7 +55,7 @@ func TestClosedWindow(t *testing.T) {
 func TestPlanAfterACrash(t *testing.T) {
 	o := rollOptions{Progress: runstate.Progress{Roll: rolled("cp-2", "cp-3")}}
 	plan := func(changes ...snap.Change) string {
-		return strings.Join(o.plan(chaos.State{Snapshot: snap.Healthy(3, changes...), Owner: "cp-1"}), "\n")
+		return strings.Join(o.describePlan(chaos.State{Snapshot: snap.Healthy(3, changes...), Owner: "cp-1"}), "\n")
 	}
 	if said := plan(snap.Crashed(3, 4, time.Minute)); !strings.Contains(said, "warning: ") || !strings.Contains(said, "cp-3 crashed") {
 		t.Errorf("after crashes the plan is\n%s\nwant that it says to wait", said)
@@ -67,7 +67,7 @@ func TestPlanAfterACrash(t *testing.T) {
 
 func TestPlanQuotesTheCommand(t *testing.T) {
 	o := rollOptions{Progress: runstate.Progress{Roll: rolled("cp-2"), Command: []string{"sh", "-c", "echo {}; true"}}}
-	lines := o.plan(chaos.State{Snapshot: snap.Healthy(3), Owner: "cp-1"})
+	lines := o.describePlan(chaos.State{Snapshot: snap.Healthy(3), Owner: "cp-1"})
 	if want := `$ sh -c 'echo {}; true'`; !slices.Contains(lines, want) {
 		t.Errorf("plan = %q; want the line %q", lines, want)
 	}

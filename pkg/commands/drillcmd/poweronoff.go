@@ -22,10 +22,10 @@ import (
 )
 
 const (
-	// powerSettles is how long a switch can take to do what it has accepted.
-	powerSettles = 30 * time.Second
-	// powerAgain is the time between two questions to it.
-	powerAgain = 500 * time.Millisecond
+	// powerChangeTimeout is how long to wait for an accepted power request to take effect.
+	powerChangeTimeout = 30 * time.Second
+	// powerPollInterval is how often the power state is polled during that wait.
+	powerPollInterval = 500 * time.Millisecond
 )
 
 func newPowerOnCommand(f *factory.Factory) *cobra.Command {
@@ -36,14 +36,14 @@ func newPowerOnCommand(f *factory.Factory) *cobra.Command {
 		Example: "  vipctl power on cp-1",
 		Args:    cobrautil.Args(1, 1, "one node", "cp-1"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			sw, err := openSwitch(f, args[0])
+			sw, err := openController(f, args[0])
 			if err != nil {
 				return err
 			}
-			if err := sw.set(cmd.Context(), true); err != nil {
+			if err := sw.setAndWait(cmd.Context(), true); err != nil {
 				return err
 			}
-			return showPower(cmd.Context(), f, true, sw)
+			return printPowerStates(cmd.Context(), f, true, sw)
 		},
 	}
 	f.Flags.BindConfig(cmd.Flags())
@@ -79,8 +79,9 @@ restores power.`,
 	}, "This will cut power to %s without a shutdown and then restore power.", true)
 }
 
-// newPowerCutCommand makes a command that cuts a node's power. The command checks whose switch it is, and asks for
-// confirmation. consequence is the warning's format, which takes the node's name. restores is true for a power cycle.
+// newPowerCutCommand completes cmd as a command that cuts a node's power, after verifying the power
+// controller and prompting for confirmation. consequence is the format string of the warning and takes the
+// node's name. restores is true for a power cycle.
 func newPowerCutCommand(f *factory.Factory, cmd *cobra.Command, consequence string, restores bool) *cobra.Command {
 	var (
 		yes    bool
@@ -95,11 +96,11 @@ func newPowerCutCommand(f *factory.Factory, cmd *cobra.Command, consequence stri
 		if err := checkAccept(accept, []string{checks.BlockerDrill}); err != nil {
 			return err
 		}
-		sw, err := openSwitch(f, args[0])
+		sw, err := openController(f, args[0])
 		if err != nil {
 			return err
 		}
-		snapshot, err := mayCut(cmd.Context(), f, sw, restores)
+		snapshot, err := checkPowerCut(cmd.Context(), f, sw, restores)
 		if err != nil {
 			return err
 		}
@@ -107,11 +108,11 @@ func newPowerCutCommand(f *factory.Factory, cmd *cobra.Command, consequence stri
 		warnOfBlockers(f.Streams, snapshot, sw.node)
 		if !yes {
 			f.Streams.Errorf(consequence, sw.node)
-			if err := confirm(cmd.Context(), f.Streams, sw.node); err != nil {
+			if err := confirmNode(cmd.Context(), f.Streams, sw.node); err != nil {
 				return err
 			}
 		}
-		if len(accept) == 0 { // only now, because a Lease can be lost while a person is asked
+		if len(accept) == 0 { // lock only after the prompt, because the Lease could be lost while waiting for input
 			unlock, err := lockForCut(cmd.Context(), f, snapshot, sw.node)
 			if err != nil {
 				return err
@@ -121,12 +122,12 @@ func newPowerCutCommand(f *factory.Factory, cmd *cobra.Command, consequence stri
 		if restores {
 			err = cyclePower(cmd.Context(), f, sw, snapshot)
 		} else {
-			err = sw.set(cmd.Context(), false)
+			err = sw.setAndWait(cmd.Context(), false)
 		}
 		if err != nil {
 			return err
 		}
-		return showPower(cmd.Context(), f, true, sw)
+		return printPowerStates(cmd.Context(), f, true, sw)
 	}
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "skip the confirmation prompt")
 	cmd.Flags().StringSliceVar(&accept, "accept", nil, "set to "+checks.BlockerDrill+" to cut power while a drill or roll is running, which can take two nodes down at once")
@@ -150,8 +151,8 @@ func lockForCut(ctx context.Context, f *factory.Factory, snapshot *cluster.Snaps
 	return lock.Release, nil
 }
 
-// warnOfBlockers prints the blockers of a reboot of the node. They do not refuse a power cut, which is the last resort
-// for a broken cluster. The snapshot is nil if the cluster is unreachable.
+// warnOfBlockers prints the blockers of a reboot of the node as warnings. Blockers do not prevent a power
+// cut, which is the last resort for a broken cluster. The snapshot is nil if the cluster is unreachable.
 func warnOfBlockers(streams *cli.Streams, snapshot *cluster.Snapshot, node string) {
 	if snapshot == nil || snapshot.Node(node) == nil {
 		return
@@ -161,20 +162,21 @@ func warnOfBlockers(streams *cli.Streams, snapshot *cluster.Snapshot, node strin
 	}
 }
 
-// mayCut refuses if the switch belongs to another machine, or if restores is true and it cannot switch the node back on. If
-// it cannot tell whose switch it is, it warns. It returns the cluster as it is, nil if that cannot be seen.
-func mayCut(ctx context.Context, f *factory.Factory, sw *powerSwitch, restores bool) (*cluster.Snapshot, error) {
+// checkPowerCut refuses a power cut if the controller belongs to another machine, or if restores is true and
+// the controller cannot power the node back on. It prints a warning if the controller's machine cannot be
+// identified. It returns a snapshot of the cluster, or nil if the cluster is unreachable.
+func checkPowerCut(ctx context.Context, f *factory.Factory, sw *powerController, restores bool) (*cluster.Snapshot, error) {
 	defer f.Streams.Waiting("Querying the power controller and the nodes")()
 	state, err := sw.Read(ctx)
-	if err != nil && !state.CanOff { // otherwise the machine is neither on nor off, such as one that hangs
+	if err != nil && !state.CanOff { // with CanOff set, the machine is merely neither on nor off, for example because it hangs
 		return nil, err
 	}
 	if restores && power.TakesFailureForOff(ctx, sw.Switch) {
 		return nil, powerctl.Refusal(sw.node, powerctl.UnreliableStatus)
 	}
-	snapshot, lookErr := queryNodes(ctx, f)
+	snapshot, queryErr := queryNodes(ctx, f)
 	if !restores {
-		state.CanOn = true // this is not needed
+		state.CanOn = true // power off does not require the ability to power on
 	}
 	node := cluster.Node{Name: sw.node, Machine: cluster.Fact[cluster.Machine]{Detail: "the cluster is unreachable"}}
 	if snapshot != nil {
@@ -191,8 +193,8 @@ func mayCut(ctx context.Context, f *factory.Factory, sw *powerSwitch, restores b
 		return nil, powerctl.Refusal(sw.node, reason)
 	case powerctl.Unknown:
 		switch {
-		case lookErr != nil:
-			reason = lookErr.Error()
+		case queryErr != nil:
+			reason = queryErr.Error()
 		case !node.Reachable.Known():
 			reason = "the node is unreachable"
 		}
@@ -201,20 +203,21 @@ func mayCut(ctx context.Context, f *factory.Factory, sw *powerSwitch, restores b
 	return snapshot, nil
 }
 
-// set switches a node as a person wants it, and waits until the switch reports that.
-func (sw *powerSwitch) set(ctx context.Context, on bool) error {
+// setAndWait changes a node's power state at the user's request and waits for the controller to confirm the
+// change. It also tells any power restorer whether to leave the node off.
+func (sw *powerController) setAndWait(ctx context.Context, on bool) error {
 	runstate.SetLeaveOff(sw.node, sw.config, !on)
 	if err := sw.Set(ctx, on); err != nil {
 		return err
 	}
-	return sw.await(ctx, on)
+	return sw.awaitState(ctx, on)
 }
 
-// await waits until the switch reports that the power is on, or off.
-func (sw *powerSwitch) await(ctx context.Context, on bool) error {
-	waiting, cancel := context.WithTimeout(ctx, powerSettles)
+// awaitState waits until the controller reports the requested power state.
+func (sw *powerController) awaitState(ctx context.Context, on bool) error {
+	waiting, cancel := context.WithTimeout(ctx, powerChangeTimeout)
 	defer cancel()
-	last := fmt.Errorf("the power controller for %s accepted the request, but power is still %s", sw.node, onOff(!on))
+	last := fmt.Errorf("the power controller for %s accepted the request, but power is still %s", sw.node, formatPowerState(!on))
 	for {
 		state, err := sw.Read(waiting)
 		if err == nil && state.On == on {
@@ -223,7 +226,7 @@ func (sw *powerSwitch) await(ctx context.Context, on bool) error {
 		if err != nil && waiting.Err() == nil {
 			last = err
 		}
-		if pause.For(waiting, powerAgain) != nil {
+		if pause.For(waiting, powerPollInterval) != nil {
 			return cmp.Or(ctx.Err(), last)
 		}
 	}

@@ -12,35 +12,36 @@ import (
 	"github.com/vipctl/vipctl/pkg/report"
 )
 
-// clockIndent aligns the running clock with the messages above it.
+// clockIndent aligns the live timer with the messages above it.
 const clockIndent = "          "
 
-// drillScreen prints a line for each event of a drill. On a terminal, a clock runs until the next event.
-type drillScreen struct {
+// progressPrinter prints a line for each event of a drill. On a terminal, it also shows a live timer until
+// the next event.
+type progressPrinter struct {
 	streams *cli.Streams
-	start   time.Time // of the run
+	start   time.Time // the start of the run
 	isRoll  bool
 
-	mu     sync.Mutex // guards what follows
-	stop   func()     // stops the clock
-	isDown bool       // the last event was that the VIP went down
+	mu     sync.Mutex // guards the fields below
+	stop   func()     // stops the timer
+	isDown bool       // the VIP is down, and the timer shows the downtime
 }
 
 // print writes a progress message. On a terminal, wrapped lines are aligned with the start of the message.
-func (s *drillScreen) print(at time.Time, message string) {
+func (s *progressPrinter) print(at time.Time, message string) {
 	lines := wrap.Lines(text.Printable(message), s.streams.Width(), len(clockIndent))
 	lines[0] = at.Format(time.TimeOnly) + "  " + lines[0]
 	s.streams.WriteLines(lines)
 }
 
-// isTransient reports whether an event is shown only next to the running clock. On a terminal, a roll keeps only the
-// actions and failures of each node. In a pipe there is no clock, so every event is printed.
-func (s *drillScreen) isTransient(kind chaos.Kind) bool {
+// isTransient reports whether an event is shown only next to the live timer. On a terminal, a roll keeps only
+// the actions and failures of each node. In a pipe there is no timer, so every event is printed.
+func (s *progressPrinter) isTransient(kind chaos.Kind) bool {
 	permanent := []chaos.Kind{chaos.KindInjecting, chaos.KindFailed, chaos.KindInterrupted}
 	return s.isRoll && s.streams.Interactive && !slices.Contains(permanent, kind)
 }
 
-func (s *drillScreen) show(e chaos.Event) {
+func (s *progressPrinter) printEvent(e chaos.Event) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.isRoll && e.Kind == chaos.KindInterrupted {
@@ -58,7 +59,7 @@ func (s *drillScreen) show(e chaos.Event) {
 		label = e.Detail + " "
 	default:
 		s.print(at, e.Detail+expected)
-		if s.isDown && e.Kind == chaos.KindMoved { // the clock keeps measuring the downtime
+		if s.isDown && e.Kind == chaos.KindMoved { // the timer keeps measuring the downtime
 			return
 		}
 		s.isDown = e.Kind == chaos.KindDown
@@ -67,8 +68,8 @@ func (s *drillScreen) show(e chaos.Event) {
 	s.stop = s.streams.Clock(at, clockIndent+label, expected)
 }
 
-// end stops the clock.
-func (s *drillScreen) end() {
+// stopTimer stops the live timer.
+func (s *progressPrinter) stopTimer() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.stop()

@@ -22,7 +22,7 @@ import (
 	"github.com/vipctl/vipctl/pkg/runs"
 )
 
-// run gives each node its turn, the VIP owner last, until all are done or one fails.
+// run processes the nodes one at a time, ending with the VIP owner, until all nodes are done or one fails.
 func (o *rollOptions) run(ctx context.Context, f *factory.Factory) error {
 	if err := checkCanConfirm(o.Options, f.Streams); err != nil {
 		return err
@@ -37,46 +37,46 @@ func (o *rollOptions) run(ctx context.Context, f *factory.Factory) error {
 	}
 	o.IsRoll = true
 	return runSession(ctx, f, o.Options, true, func(ctx context.Context, d *session) error {
-		if err := o.choose(checks.Assess(d.first.Snapshot)); err != nil {
+		if err := o.orderNodes(checks.Assess(d.initial.Snapshot)); err != nil {
 			return err
 		}
-		d.doc.Roll, d.screen.isRoll = &o.Roll, true
-		drills := o.drills()
+		d.doc.Roll, d.progress.isRoll = &o.Roll, true
+		drills := o.buildDrills()
 		if len(drills) == 0 {
 			return nil
 		}
-		if err := d.announce(ctx, drills, o.plan(d.first)); err != nil {
-			return hintAtQuorum(err)
+		if err := d.confirmPlan(ctx, drills, o.describePlan(d.initial)); err != nil {
+			return withQuorumHint(err)
 		}
 		if !o.DryRun {
-			_ = d.run.KeepRoll(o.Progress) // for --continue; if it fails, so does the first turn, before anything is done to its node
+			_ = d.run.KeepRoll(o.Progress) // for --continue; if saving fails, the first step fails too, before it disrupts its node
 		}
 		for _, drill := range drills {
-			if err := cmp.Or(ctx.Err(), o.fits(drill.Target, time.Now()), d.prepare(ctx, &drill)); err != nil {
+			if err := cmp.Or(ctx.Err(), o.checkWindow(drill.Target, time.Now()), d.prepareDrill(ctx, &drill)); err != nil {
 				return err
 			}
 			begun := time.Now()
-			out := o.do(ctx, d.Env, d.run, drill)
+			out := o.rollNode(ctx, d.Env, d.run, drill)
 			if isBetween := out.Result == chaos.ResultInterrupted && out.FaultAt == 0; isBetween {
-				d.screen.end()
+				d.progress.stopTimer()
 				return ctx.Err()
 			}
-			d.add(out)
+			d.recordOutcome(out)
 			o.LongestTurn = max(o.LongestTurn, time.Since(begun).Seconds())
 			if out.Result != chaos.ResultPass {
 				return nil
 			}
 			if !o.DryRun {
 				_ = d.run.KeepRoll(o.Progress)
-				d.screen.print(time.Now(), d.doc.Back())
+				d.progress.print(time.Now(), d.doc.Back())
 			}
 		}
 		return nil
 	})
 }
 
-// resume takes over the nodes that are left of the named run, or of the last roll on this cluster, once the cluster has
-// recovered from it.
+// resume loads the progress of the specified roll, or of the most recent roll on this cluster. If that roll
+// left a fault in effect, resume first waits for the cluster to recover.
 func (o *rollOptions) resume(ctx context.Context, f *factory.Factory) error {
 	snapshot, err := queryNodes(ctx, f)
 	if err != nil {
@@ -101,19 +101,20 @@ func (o *rollOptions) resume(ctx context.Context, f *factory.Factory) error {
 		if err := newRecoverer(f, o.NodeTimeout).Recover(ctx, run); err != nil {
 			return err
 		}
-		return pause.For(ctx, o.Settle) // as between two nodes: the members of etcd can still be reconnecting
+		return pause.For(ctx, o.Settle) // as between two nodes, etcd members may still be reconnecting
 	}
 	return cli.WithHint(cli.Usagef("no matching roll to continue on this cluster"), "list past runs with \"vipctl runs list\", or start a new roll with \"vipctl roll --all\"")
 }
 
-// choose puts the nodes that are left in order, the VIP owner last. If the current one has booted since, it is done.
-func (o *rollOptions) choose(assessment *checks.Assessment) error {
-	var asked []string
+// orderNodes determines the remaining nodes and sorts them so that the VIP owner is last. The node that was
+// in progress counts as done if it has rebooted since.
+func (o *rollOptions) orderNodes(assessment *checks.Assessment) error {
+	var requested []string
 	for _, name := range o.Left {
 		switch p, err := assessment.CanI(checks.Reboot, name); {
 		case err == nil:
-			asked = append(asked, p.Node)
-		case !o.Continue: // otherwise the node has been removed since the roll began
+			requested = append(requested, p.Node)
+		case !o.Continue: // with --continue, an unknown node was removed after the roll began
 			return &cli.UsageError{Err: err}
 		}
 	}
@@ -124,15 +125,15 @@ func (o *rollOptions) choose(assessment *checks.Assessment) error {
 		switch {
 		case isCurrent && !o.NoReboot && assessment.Snapshot.Node(p.Node).BootedSince(o.Current):
 			o.Done, o.Current = append(o.Done, p.Node), nil
-		case o.All || slices.Contains(asked, p.Node):
+		case o.All || slices.Contains(requested, p.Node):
 			o.Left = append(o.Left, p.Node)
 		}
 	}
 	return err
 }
 
-// drills returns one for each node that is left.
-func (o *rollOptions) drills() (drills []chaos.Drill) {
+// buildDrills returns one drill for each remaining node.
+func (o *rollOptions) buildDrills() (drills []chaos.Drill) {
 	mode, _ := chaos.ModeNamed("graceful")
 	if len(o.Command) > 0 {
 		mode.Name, mode.Does, mode.Doing = "command", "run the command for the VIP owner", "Running the command for the VIP owner"
@@ -143,8 +144,8 @@ func (o *rollOptions) drills() (drills []chaos.Drill) {
 	return drills
 }
 
-// plan says what will happen.
-func (o *rollOptions) plan(now chaos.State) (lines []string) {
+// describePlan returns the lines that describe the roll before it starts.
+func (o *rollOptions) describePlan(now chaos.State) (lines []string) {
 	will, order := "will", strings.Join(o.Left, ", then ")
 	if o.DryRun {
 		will = "would"
@@ -153,11 +154,11 @@ func (o *rollOptions) plan(now chaos.State) (lines []string) {
 	if len(o.Command) > 0 {
 		lines = []string{fmt.Sprintf("This %s run the following command for %s:", will, order), "$ " + text.ShellJoin(o.Command)}
 	}
-	ownsVIP, several := o.Left[len(o.Left)-1] == now.Owner, len(now.Snapshot.VIPs) > 1 // then each can move with its own node
+	ownsVIP, several := o.Left[len(o.Left)-1] == now.Owner, len(now.Snapshot.VIPs) > 1 // with several VIPs, each may have a different owner
 	if ownsVIP && !several && !o.NoReboot && len(now.Snapshot.Nodes) > 1 {
 		lines = append(lines, now.Owner+" owns the VIP and goes last, so the VIP moves only once.")
 	}
-	isFirst := len(o.Done) == 0 && !o.NoReboot // later, the last node of the roll has always just booted
+	isFirst := len(o.Done) == 0 && !o.NoReboot // later in a roll, the previous node has always just booted
 	if may, err := checks.Assess(now.Snapshot).CanI(checks.Reboot, o.Left[0]); isFirst && err == nil && may.Answer == checks.CannotSay {
 		lines = append(lines, fmt.Sprintf("warning: cannot verify that %s is safe to reboot: %s", o.Left[0], may.Reason))
 	}
@@ -165,21 +166,23 @@ func (o *rollOptions) plan(now chaos.State) (lines []string) {
 		lines = append(lines, "The roll stops before any node that would not be back by "+o.until.Local().Format("15:04 on Monday")+".")
 	}
 	if !o.NoReboot && acceptsOutage(o.Accept, now.Snapshot) {
-		lines = append(lines, "The Kubernetes API will be down while each node reboots."+lastBoot(now.Snapshot))
+		lines = append(lines, "The Kubernetes API will be down while each node reboots."+describeLastBoot(now.Snapshot))
 	}
 	return lines
 }
 
-// acceptsOutage reports whether etcd needs every node, and a person accepts that the Kubernetes API is gone.
+// acceptsOutage reports whether etcd needs every node for quorum and the user has accepted the resulting
+// Kubernetes API downtime.
 func acceptsOutage(accept []string, snapshot *cluster.Snapshot) bool {
 	return len(snapshot.Nodes) < quorum.MinVoters && slices.Contains(accept, checks.BlockerQuorum)
 }
 
-// lastBoot says how long etcd took to run after a node's last boot, "" if that is unknown.
-func lastBoot(snapshot *cluster.Snapshot) string {
+// describeLastBoot returns a sentence that states how long a node's last boot took until etcd was running, or
+// "" if the duration is unknown.
+func describeLastBoot(snapshot *cluster.Snapshot) string {
 	for _, n := range snapshot.Nodes {
 		for _, s := range n.Services.Value {
-			if took := s.Since.Sub(n.Kernel.Value.BootedAt); s.ID == "etcd" && n.Kernel.Known() && took > time.Second && took < time.Hour { // otherwise etcd was restarted since
+			if took := s.Since.Sub(n.Kernel.Value.BootedAt); s.ID == "etcd" && n.Kernel.Known() && took > time.Second && took < time.Hour { // a longer time means that etcd was restarted after the boot
 				return fmt.Sprintf(" The last boot of %s took %s, excluding firmware.", n.Name, text.Seconds(took.Round(time.Second)))
 			}
 		}
@@ -187,8 +190,9 @@ func lastBoot(snapshot *cluster.Snapshot) string {
 	return ""
 }
 
-// hintAtQuorum explains the cost of overriding the quorum blocker in a cluster that cannot tolerate a failure.
-func hintAtQuorum(err error) error {
+// withQuorumHint explains the cost of overriding the quorum blocker in a cluster that cannot tolerate a
+// failure.
+func withQuorumHint(err error) error {
 	isSmallCluster := func(b checks.Blocker) bool { return b.ID == checks.BlockerQuorum && b.Overridable }
 	if blocked, ok := errors.AsType[*checks.BlockedError](err); ok && slices.ContainsFunc(blocked.Blockers, isSmallCluster) {
 		return cli.WithHint(err, "with --accept quorum, the Kubernetes API is down while each node reboots")
@@ -196,30 +200,31 @@ func hintAtQuorum(err error) error {
 	return err
 }
 
-// turn is that of one node in a roll.
-type turn struct {
+// rollStep holds the state of a roll while it processes one node.
+type rollStep struct {
 	*rollOptions
-	w       *drillenv.Env
-	dir     string     // of the run
-	ended   chan error // receives how the command ended; nil unless it runs
-	failed  error      // what to say of it if it failed
-	missing error      // why the node is not done although the cluster has recovered
-	since   time.Time  // when the wait for the cluster began
+	env         *drillenv.Env
+	dir         string     // the run directory
+	commandDone chan error // receives the command's exit error; nil unless the command is running
+	commandErr  error      // the error to report if the command failed
+	incomplete  error      // why the node is not done although the cluster has recovered
+	waitStart   time.Time  // when the wait for recovery began
 }
 
-// do gives a node its turn. If the result is a pass, the node is done.
-func (o *rollOptions) do(ctx context.Context, w *drillenv.Env, run *runs.Run, d chaos.Drill) (out chaos.Outcome) {
-	t := &turn{rollOptions: o, w: w, dir: run.Path}
-	running, end := context.WithCancel(context.WithoutCancel(ctx)) // Ctrl-C does not end the command
+// rollNode reboots one node, or runs the command for it, and waits for recovery. The node is done if the
+// result is a pass.
+func (o *rollOptions) rollNode(ctx context.Context, w *drillenv.Env, run *runs.Run, d chaos.Drill) (out chaos.Outcome) {
+	t := &rollStep{rollOptions: o, env: w, dir: run.Path}
+	running, end := context.WithCancel(context.WithoutCancel(ctx)) // Ctrl-C does not terminate the command
 	if len(o.Command) > 0 {
 		d.Mode.New = func(target chaos.Target) (chaos.Fault, error) {
-			return chaos.Fault{Inject: func(context.Context) error { return t.start(running, target.Node) }}, nil
+			return chaos.Fault{Inject: func(context.Context) error { return t.startCommand(running, target.Node) }}, nil
 		}
 	}
 	standBy := d.World.StandBy
 	d.World.StandBy = func(ctx context.Context, d chaos.Drill, before chaos.State, target cluster.Node) (func(), error) {
 		o.Current = before.Snapshot.Node(target.Name)
-		if len(o.Command) > 0 { // then a boot proves nothing until that has succeeded
+		if len(o.Command) > 0 { // a reboot proves nothing until the command has succeeded
 			o.Current = nil
 		}
 		if err := run.KeepRoll(o.Progress); err != nil {
@@ -227,76 +232,77 @@ func (o *rollOptions) do(ctx context.Context, w *drillenv.Env, run *runs.Run, d 
 		}
 		return standBy(ctx, d, before, target)
 	}
-	d.World.Whole = t.recovered
-	for range 5 { // one lost probe must not end a roll
+	d.World.Whole = t.checkRecovered
+	for range 5 { // retry the baseline, because one lost probe must not end a roll
 		out = d.Run(ctx)
 		if refused, ok := errors.AsType[*chaos.RefusedError](out.Err); !ok || refused.Guard != chaos.GuardBaseline {
 			break
 		}
 	}
 	end()
-	if t.ended != nil {
-		<-t.ended //nolint:errcheck // what it was is in the command's log
+	if t.commandDone != nil {
+		<-t.commandDone //nolint:errcheck // the command's log has the details
 	}
-	out = t.judge(d, out)
+	out = t.finish(d, out)
 	if !d.DryRun {
-		_ = run.KeepRoll(o.Progress) // if that fails, so does the next node, before anything is done to it
+		_ = run.KeepRoll(o.Progress) // if saving fails, the next step fails too, before it disrupts its node
 	}
 	return out
 }
 
-// recovered looks at the cluster, and returns an error that says what is missing before the next node's turn. If waiting
-// would not help, it returns no error, but keeps the reason in t.missing.
-func (t *turn) recovered(ctx context.Context, before chaos.State, target string, _ bool) (now chaos.State, err error) {
-	if t.since.IsZero() {
-		t.since = time.Now()
+// checkRecovered queries the cluster and returns an error that explains why the roll cannot proceed to the
+// next node yet. If further waiting cannot help, it returns nil and stores the reason in t.incomplete.
+func (t *rollStep) checkRecovered(ctx context.Context, before chaos.State, target string, _ bool) (now chaos.State, err error) {
+	if t.waitStart.IsZero() {
+		t.waitStart = time.Now()
 	}
 	select {
-	case err := <-t.ended:
-		if t.ended = nil; err == nil {
+	case err := <-t.commandDone:
+		if t.commandDone = nil; err == nil {
 			t.Current = before.Snapshot.Node(target)
 		} else {
-			t.failed = cli.WithHint(fmt.Errorf("the command failed: %w", err), "the command's output is in %s", runstate.CommandLog(t.dir, target))
+			t.commandErr = cli.WithHint(fmt.Errorf("the command failed: %w", err), "the command's output is in %s", runstate.CommandLog(t.dir, target))
 		}
 	default:
 	}
-	if now, err = t.w.CheckRecovered(ctx, before, target, false); err != nil {
+	if now, err = t.env.CheckRecovered(ctx, before, target, false); err != nil {
 		return now, err
 	}
-	t.missing = nil
+	t.incomplete = nil
 	switch {
-	case t.ended != nil:
-		t.missing = errors.New("the command is still running")
-	case t.failed != nil:
-		t.missing = t.failed
+	case t.commandDone != nil:
+		t.incomplete = errors.New("the command is still running")
+	case t.commandErr != nil:
+		t.incomplete = t.commandErr
 	case !t.NoReboot && !chaos.HasBooted(before.Snapshot, now.Snapshot, target):
-		t.missing = errors.New(target + " has not rebooted (add --no-reboot if the command is not meant to reboot the node)")
+		t.incomplete = errors.New(target + " has not rebooted (add --no-reboot if the command is not meant to reboot the node)")
 	}
-	mustStop := t.failed != nil || time.Since(t.since) > t.NodeTimeout
-	if t.missing == nil || !mustStop {
-		return now, t.missing
+	mustStop := t.commandErr != nil || time.Since(t.waitStart) > t.NodeTimeout
+	if t.incomplete == nil || !mustStop {
+		return now, t.incomplete
 	}
-	if name := before.Snapshot.Node(target).InKubernetes(); t.w.Kube.Cordoned(ctx, runstate.NodeAddresses(now.Snapshot), name) {
-		t.missing = fmt.Errorf("%w. %s is still cordoned, possibly because draining the node timed out. To uncordon the node, run: kubectl uncordon %s", t.missing, target, text.ShellQuote(name))
+	if name := before.Snapshot.Node(target).InKubernetes(); t.env.Kube.Cordoned(ctx, runstate.NodeAddresses(now.Snapshot), name) {
+		t.incomplete = fmt.Errorf("%w. %s is still cordoned, possibly because draining the node timed out. To uncordon the node, run: kubectl uncordon %s", t.incomplete, target, text.ShellQuote(name))
 	}
 	return now, nil
 }
 
-// judge returns the result of the turn, a pass if the node is done, and updates the record of the roll.
-func (t *turn) judge(d chaos.Drill, out chaos.Outcome) chaos.Outcome {
+// finish adjusts the drill's outcome so that the result is a pass if the node is done, and updates the
+// progress of the roll.
+func (t *rollStep) finish(d chaos.Drill, out chaos.Outcome) chaos.Outcome {
 	hasRecovered := out.Phase == chaos.Recovered && !out.SplitBrain
 	switch {
-	case hasRecovered && t.missing == nil:
+	case hasRecovered && t.incomplete == nil:
 		out.Result, out.Err = chaos.ResultPass, nil
 		t.Done, t.Left, t.Current = append(t.Done, d.Target), t.Left[1:], nil
 	case hasRecovered:
-		out.Result, out.Err = chaos.ResultStopped, t.missing
+		out.Result, out.Err = chaos.ResultStopped, t.incomplete
 	case out.Result == chaos.ResultRefused && d.Round > 1:
 		out.Result = chaos.ResultStopped
 	}
 	if !hasRecovered {
-		out.Err = errors.Join(out.Err, t.failed)
+		out.Err = errors.Join(out.Err, t.commandErr)
 	}
-	out.Target = d.Target // even if the drill ended before it had one
+	out.Target = d.Target // even if the drill ended before selecting a target
 	return out
 }
