@@ -16,43 +16,44 @@ import (
 	"github.com/vipctl/vipctl/pkg/lab/node"
 )
 
-// control is the supervisor's end of the socket to a machine.
-type control struct {
+// controlConn is the supervisor's end of the control socket to a machine.
+type controlConn struct {
 	socket net.Conn
 
-	mu  sync.Mutex // one order at a time; guards following
-	in  *bufio.Reader
-	num int // of the last order
+	mu     sync.Mutex // serializes orders and guards the following fields
+	in     *bufio.Reader
+	lastID int // ID of the most recent order
 }
 
-// newControl returns the supervisor's end and, as a file, the machine's.
-func newControl() (*control, *os.File, error) {
+// newControlConn creates a socket pair. It returns the supervisor's connection and the file that the machine
+// inherits.
+func newControlConn() (*controlConn, *os.File, error) {
 	fds, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
 		return nil, nil, fmt.Errorf("failed to create the node's control socket: %w", err)
 	}
-	theirs, ours := os.NewFile(uintptr(fds[0]), "control"), os.NewFile(uintptr(fds[1]), "control")
-	defer func() { _ = ours.Close() }()
-	socket, err := net.FileConn(ours)
+	childEnd, parentEnd := os.NewFile(uintptr(fds[0]), "control"), os.NewFile(uintptr(fds[1]), "control")
+	defer func() { _ = parentEnd.Close() }()
+	socket, err := net.FileConn(parentEnd)
 	if err != nil {
-		_ = theirs.Close()
+		_ = childEnd.Close()
 		return nil, nil, fmt.Errorf("failed to create the node's control socket: %w", err)
 	}
-	return &control{socket: socket, in: bufio.NewReader(socket)}, theirs, nil
+	return &controlConn{socket: socket, in: bufio.NewReader(socket)}, childEnd, nil
 }
 
-var errMachineGone = errors.New("the node process has exited")
+var errMachineExited = errors.New("the node process has exited")
 
-// orderTime limits how long a machine can take to answer an order.
-const orderTime = 10 * time.Second
+// orderTimeout is how long the supervisor waits for a machine to reply to an order.
+const orderTimeout = 10 * time.Second
 
-// order gives the machine an order and waits for its reply.
-func (c *control) order(o node.Order) error {
+// sendOrder sends an order to the machine and waits for the reply.
+func (c *controlConn) sendOrder(o node.Order) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.num++
-	o.ID = c.num
-	_ = c.socket.SetDeadline(time.Now().Add(orderTime))
+	c.lastID++
+	o.ID = c.lastID
+	_ = c.socket.SetDeadline(time.Now().Add(orderTimeout))
 	err := json.NewEncoder(c.socket).Encode(o)
 	for err == nil {
 		var line []byte
@@ -61,7 +62,7 @@ func (c *control) order(o node.Order) error {
 			err = json.Unmarshal(line, &r)
 		}
 		switch {
-		case err != nil || r.ID != o.ID: // the late reply to another order is ignored
+		case err != nil || r.ID != o.ID: // ignore late replies to earlier orders
 		case r.Error != "":
 			return errors.New(r.Error)
 		default:
@@ -71,15 +72,15 @@ func (c *control) order(o node.Order) error {
 	if errors.Is(err, os.ErrDeadlineExceeded) {
 		return fmt.Errorf("no response from the node process: %w", err)
 	}
-	return errMachineGone
+	return errMachineExited
 }
 
-// order gives an order to the machine, which must be on or booting. If the machine goes down before it has
-// answered, it gets the order again after its next boot.
-func (m *machine) order(ctx context.Context, o node.Order) error {
-	ctx, cancel := context.WithTimeout(ctx, m.bootTime+orderTime)
+// sendOrder sends an order to the machine, which must be running or booting. If the machine exits before
+// replying, the order is sent again after the next boot.
+func (m *machine) sendOrder(ctx context.Context, o node.Order) error {
+	ctx, cancel := context.WithTimeout(ctx, m.bootTime+orderTimeout)
 	defer cancel()
-	var ended *boot
+	var ended *bootInstance
 	for {
 		m.mu.Lock()
 		now, power := m.boot, m.power
@@ -87,21 +88,21 @@ func (m *machine) order(ctx context.Context, o node.Order) error {
 		m.mu.Unlock()
 		switch {
 		case frozen:
-			return withHint(fmt.Errorf("%s is frozen", m.place.Name), "run \"vipctl lab fault undo freeze %s\" to unfreeze the node", m.place.Name)
+			return withHint(fmt.Errorf("%s is frozen", m.layout.Name), "run \"vipctl lab fault undo freeze %s\" to unfreeze the node", m.layout.Name)
 		case now != nil && now != ended:
-			if err := now.control.order(o); !errors.Is(err, errMachineGone) {
+			if err := now.control.sendOrder(o); !errors.Is(err, errMachineExited) {
 				return err
 			}
 			ended = now
 		case power == PowerOff:
-			return m.errOff()
+			return m.poweredOffError()
 		case !sleep(ctx, 10*time.Millisecond):
-			return fmt.Errorf("%s did not boot: %w", m.place.Name, ctx.Err())
+			return fmt.Errorf("%s did not boot: %w", m.layout.Name, ctx.Err())
 		}
 	}
 }
 
-// errOff is the error for operations that require the machine to be on.
-func (m *machine) errOff() error {
-	return withHint(fmt.Errorf("%s is powered off", m.place.Name), "run \"vipctl lab fault undo power-off %s\" to power on the node", m.place.Name)
+// poweredOffError returns the error for an operation that requires the machine to be powered on.
+func (m *machine) poweredOffError() error {
+	return withHint(fmt.Errorf("%s is powered off", m.layout.Name), "run \"vipctl lab fault undo power-off %s\" to power on the node", m.layout.Name)
 }

@@ -20,36 +20,35 @@ const (
 	exitNotFound      = 127
 )
 
-// workstation is the host on which commands run.
+// workstation is the emulated client host on which the user's commands run.
 type workstation struct {
 	ns     *netns.Namespace
-	bin    string            // directory that has this binary as vipctl
+	bin    string            // directory that contains this binary under the name vipctl
 	env    map[string]string // set for every command
 	reaper *reaper
 }
 
-// start starts a command with the three files as its standard streams, in a
-// session of its own.
+// start starts a command in a new session, with the three files in stdio as its standard streams.
 func (w *workstation) start(c Command, stdio []*os.File) (*exec.Cmd, error) {
 	if len(c.Args) == 0 || len(stdio) != 3 {
 		return nil, errors.New("a command name, stdin, stdout and stderr are required")
 	}
-	env := w.environment(c.Env)
-	path, err := lookPath(c.Args[0], c.Dir, valueOf(env, "PATH"))
+	env := w.commandEnv(c.Env)
+	path, err := lookPath(c.Args[0], c.Dir, lookupEnv(env, "PATH"))
 	if err != nil {
 		return nil, err
 	}
 	cmd := &exec.Cmd{
-		Path: path, Args: c.Args, Env: env, Dir: visible(c.Dir),
+		Path: path, Args: c.Args, Env: env, Dir: dirOrRoot(c.Dir),
 		Stdin: stdio[0], Stdout: stdio[1], Stderr: stdio[2],
 		SysProcAttr: &syscall.SysProcAttr{Setsid: true},
 	}
 	return cmd, w.ns.Do(func() error { return w.reaper.start(cmd) })
 }
 
-// environment returns the caller's environment with the lab's variables and this binary first on the PATH. It
-// omits proxies, which are unreachable from the lab.
-func (w *workstation) environment(caller []string) []string {
+// commandEnv returns the caller's environment plus the lab's variables, with this binary first on the PATH.
+// Proxy variables are removed, because proxies are unreachable from the lab.
+func (w *workstation) commandEnv(caller []string) []string {
 	var env []string
 	path := "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 	for _, kv := range caller {
@@ -68,7 +67,7 @@ func (w *workstation) environment(caller []string) []string {
 	return append(env, "PATH="+w.bin+":"+path)
 }
 
-func valueOf(env []string, key string) string {
+func lookupEnv(env []string, key string) string {
 	for _, kv := range env {
 		if v, ok := strings.CutPrefix(kv, key+"="); ok {
 			return v
@@ -77,8 +76,7 @@ func valueOf(env []string, key string) string {
 	return ""
 }
 
-// lookPath finds a program as a shell does, but on the caller's PATH and from
-// the caller's directory.
+// lookPath locates a program like a shell, using the caller's PATH and working directory.
 func lookPath(name, dir, path string) (string, error) {
 	if strings.Contains(name, "/") {
 		if !filepath.IsAbs(name) {
@@ -96,23 +94,24 @@ func lookPath(name, dir, path string) (string, error) {
 	return "", fmt.Errorf("%s: %w", name, exec.ErrNotFound)
 }
 
-// visible returns the directory if it exists in the lab, otherwise the root.
-func visible(dir string) string {
+// dirOrRoot returns dir if the directory is accessible inside the lab, and "/" otherwise.
+func dirOrRoot(dir string) string {
 	if info, err := os.Stat(dir); err == nil && info.IsDir() && unix.Access(dir, unix.X_OK) == nil {
 		return dir
 	}
 	return "/"
 }
 
-// startCode is the exit code for a command that could not be started.
-func startCode(err error) int {
+// exitCodeForStartError returns the exit code for a command that could not be started.
+func exitCodeForStartError(err error) int {
 	if errors.Is(err, exec.ErrNotFound) || errors.Is(err, os.ErrNotExist) {
 		return exitNotFound
 	}
 	return exitNotExecutable
 }
 
-// exitCode returns the exit code of a command that ran: 128 plus the signal's number if a signal ended it.
+// exitCode returns the exit code of a finished command, or 128 plus the signal number if the command was
+// killed by a signal.
 func exitCode(state *os.ProcessState) int {
 	if ws, ok := state.Sys().(syscall.WaitStatus); ok && ws.Signaled() {
 		return 128 + int(ws.Signal())

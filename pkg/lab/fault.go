@@ -12,53 +12,53 @@ import (
 	"time"
 )
 
-// Scope is what a fault affects, which decides what part of the lab injects it.
+// Scope identifies the lab component that a fault affects and that injects the fault.
 type Scope string
 
-// The scopes.
+// Fault scopes.
 const (
 	ScopePower   Scope = "power"   // the node's power
-	ScopeSwitch  Scope = "switch"  // the switch, at the node's port
-	ScopeNetwork Scope = "network" // something else on the segment
+	ScopeSwitch  Scope = "switch"  // the node's switch port
+	ScopeNetwork Scope = "network" // another host on the network segment
 	ScopeNode    Scope = "node"    // the node itself
 )
 
-// Target is the node argument that a fault takes.
+// Target specifies whether a fault takes a node argument.
 type Target string
 
-// The targets.
+// Fault targets.
 const (
 	TargetNode    Target = ""              // one node, which must be named
 	TargetNodeAll Target = "node-or-every" // one node, or all nodes if none is named
 	TargetNone    Target = "none"          // no node
 )
 
-// Fault is something that can go wrong with a node or the network.
+// Fault describes a type of node or network failure that the lab can inject.
 type Fault struct {
 	Name   string `json:"name"`
 	What   string `json:"what"`
 	Scope  Scope  `json:"scope"`
 	Target Target `json:"target,omitempty"`
-	// Lasting faults are in etcd or on the node's disk: a reboot or a power cut does
-	// not end them.
+	// Lasting is true if the fault is stored in etcd or on the node's disk, and therefore survives reboots
+	// and power loss.
 	Lasting bool `json:"lasting,omitempty"`
-	// Reset means that a reset of the node ends a lasting fault.
+	// Reset is true if resetting the node clears a lasting fault.
 	Reset bool `json:"reset,omitempty"`
-	// Flags maps the names of its arguments to their descriptions. See checks.
+	// Flags maps each flag name to its description. See flagValidators for the accepted values.
 	Flags map[string]string `json:"flags,omitempty"`
-	// Needs are the flags that must be given.
+	// Needs lists the required flags.
 	Needs []string `json:"needs,omitempty"`
 }
 
-// outlives reports whether the fault remains when the node's processes end.
-func (f Fault) outlives() bool {
+// survivesReboot reports whether the fault stays active after the node's processes exit.
+func (f Fault) survivesReboot() bool {
 	return f.Lasting || f.Scope == ScopeSwitch || f.Scope == ScopeNetwork || f.Name == faultPowerOff
 }
 
-// FlagFrom is an argument of the fault partition.
+// FlagFrom is the flag of the partition fault that lists the hosts to isolate the node from.
 const FlagFrom = "from"
 
-// The other arguments.
+// Names of other fault flags.
 const (
 	flagDirection = "direction"
 	flagDelay     = "delay"
@@ -72,10 +72,10 @@ const (
 	flagExpired   = "expired-cert"
 )
 
-// afterHelp describes the argument "after" of the faults api-hang, api-garbage and api-drip.
+// afterHelp is the help text for the --after flag of the api-hang, api-garbage and api-drip faults.
 const afterHelp = "when the fault starts on each connection: accept (after the TCP connection is accepted, default) or handshake (after the TLS handshake)"
 
-// Defaults of the faults delay and loss.
+// Defaults for the delay and loss faults.
 const (
 	defaultDelay   = "100ms"
 	defaultPercent = "10"
@@ -94,7 +94,7 @@ const (
 	faultForeignHost = "foreign-host"
 )
 
-// Faults lists every fault, in the order in which they are shown.
+// Faults returns all supported faults in display order.
 func Faults() []Fault { //nolint:funlen // a table
 	const direction = "direction of the affected traffic: in, out or both (default: both)"
 	vip := map[string]string{flagVIP: "VIP to use (default: the first VIP)"}
@@ -173,9 +173,9 @@ func Faults() []Fault { //nolint:funlen // a table
 	}
 }
 
-// checks returns a check for the value of each flag, by the flag's name, which means the same for every fault.
-// A flag without a check takes any value.
-func checks() map[string]func(string) error {
+// flagValidators maps flag names to functions that validate their values. A flag has the same syntax for
+// every fault. A flag without a validator accepts any value.
+func flagValidators() map[string]func(string) error {
 	return map[string]func(string) error{
 		FlagFrom:      checkHosts,
 		flagDirection: checkDirection,
@@ -184,12 +184,12 @@ func checks() map[string]func(string) error {
 		flagPercent:   checkPercent,
 		flagVIP:       func(v string) error { _, err := netip.ParseAddr(v); return err },
 		"address":     func(v string) error { _, err := netip.ParseAddr(v); return err },
-		flagAnnounce:  checkSwitch,
-		"hold":        checkSwitch,
-		"once":        checkSwitch,
-		flagMemory:    checkSwitch,
-		flagDiskFull:  checkSwitch,
-		flagExpired:   checkSwitch,
+		flagAnnounce:  checkBool,
+		"hold":        checkBool,
+		"once":        checkBool,
+		flagMemory:    checkBool,
+		flagDiskFull:  checkBool,
+		flagExpired:   checkBool,
 		"pause":       checkDelay,
 		"every":       checkDelay,
 		"after":       checkStage,
@@ -198,12 +198,12 @@ func checks() map[string]func(string) error {
 	}
 }
 
-// IsSwitch reports whether a flag of a fault is a boolean, which is true if the flag is given without a value.
+// IsSwitch reports whether the named fault flag is a boolean flag, which can be specified without a value.
 func IsSwitch(name string) bool {
 	return slices.Contains([]string{flagAnnounce, "hold", "once", flagMemory, flagDiskFull, flagExpired}, name)
 }
 
-func checkSwitch(v string) error { _, err := strconv.ParseBool(v); return err }
+func checkBool(v string) error { _, err := strconv.ParseBool(v); return err }
 
 func checkOffset(v string) error { _, err := time.ParseDuration(v); return err }
 
@@ -228,7 +228,7 @@ func checkDirection(v string) error {
 	return nil
 }
 
-// maxDelay is far more than any cluster tolerates.
+// maxDelay is the upper limit for injected delays. It is far longer than any cluster tolerates.
 const maxDelay = time.Minute
 
 func checkDelay(v string) error {
@@ -241,34 +241,35 @@ func checkDelay(v string) error {
 
 func checkPercent(v string) error {
 	n, err := strconv.ParseFloat(v, 64)
-	if err == nil && !(n > 0 && n <= 100) { // refuses NaN, too
+	if err == nil && !(n > 0 && n <= 100) { // also rejects NaN
 		err = errors.New("must be greater than 0 and at most 100")
 	}
 	return err
 }
 
-// Owner can replace a node's name and stands for the node that holds the VIP.
+// Owner is a placeholder that can be used instead of a node name to select the current VIP owner.
 const Owner = "owner"
 
-// FaultRequest is a fault to inject or to undo.
+// FaultRequest is a request to inject or undo a fault.
 type FaultRequest struct {
 	Fault string            `json:"fault"`
 	Node  string            `json:"node"` // a node's name, or Owner, or "" if the fault needs none
 	Args  map[string]string `json:"args,omitempty"`
-	// All undoes every fault; the other fields are empty then.
+	// All requests that every active fault be undone. The other fields must be empty.
 	All bool `json:"all,omitempty"`
 }
 
 // ActiveFault is a fault that was injected and not undone.
 type ActiveFault struct {
 	Fault string            `json:"fault"`
-	Node  string            `json:"node,omitempty"` // "" if it affects the network or every node
+	Node  string            `json:"node,omitempty"` // empty if the fault affects the network or every node
 	Args  map[string]string `json:"args,omitempty"`
-	// AsOwner means that the request named Owner. Another node can be the owner by now.
+	// AsOwner is true if the request selected the node with Owner. The VIP may have moved to another node
+	// since.
 	AsOwner bool `json:"asOwner,omitempty"`
 }
 
-// String is the fault with its arguments, without the node.
+// String returns the fault's name and arguments, without the node.
 func (a ActiveFault) String() string {
 	var args []string
 	for _, name := range slices.Sorted(maps.Keys(a.Args)) {
@@ -280,36 +281,36 @@ func (a ActiveFault) String() string {
 	return fmt.Sprintf("%s (%s)", a.Fault, strings.Join(args, ", "))
 }
 
-// on returns where the fault is, for messages.
-func (a ActiveFault) on() string { return cmp.Or(a.Node, "the network") }
+// location returns the affected node's name, or "the network", for use in messages.
+func (a ActiveFault) location() string { return cmp.Or(a.Node, "the network") }
 
-// UsageError is the error for a request that is invalid whatever the lab's state: it names an unknown fault,
-// node or flag, or has an invalid value.
+// UsageError indicates a request that is invalid regardless of the lab's state, such as an unknown fault,
+// node or flag, or an invalid value.
 type UsageError struct{ msg string }
 
 func (e *UsageError) Error() string { return e.msg }
 
-func usagef(format string, args ...any) error { return &UsageError{fmt.Sprintf(format, args...)} }
+func usageErrorf(format string, args ...any) error { return &UsageError{fmt.Sprintf(format, args...)} }
 
-// hintedError is an error with advice.
+// hintedError is an error that carries a hint for the user.
 type hintedError interface {
 	error
 	Hint() string
 }
 
-type hinted struct {
+type errorWithHint struct {
 	error
 	hint string
 }
 
-func (e *hinted) Hint() string  { return e.hint }
-func (e *hinted) Unwrap() error { return e.error }
+func (e *errorWithHint) Hint() string  { return e.hint }
+func (e *errorWithHint) Unwrap() error { return e.error }
 
 func withHint(err error, format string, args ...any) error {
-	return &hinted{error: err, hint: fmt.Sprintf(format, args...)}
+	return &errorWithHint{error: err, hint: fmt.Sprintf(format, args...)}
 }
 
-// listHint is the advice for an unknown fault or a wrong argument.
+// listHint is the hint for an unknown fault or an invalid flag.
 const listHint = `run "vipctl lab fault list" to list the faults and their flags`
 
 // CheckFault returns a UsageError with a hint if the request is invalid for every lab. It does not check
@@ -321,38 +322,38 @@ func CheckFault(req FaultRequest) error {
 	}
 	for _, name := range slices.Sorted(maps.Keys(req.Args)) {
 		if _, ok := f.Flags[name]; !ok {
-			return withHint(usagef("fault %s does not accept --%s", f.Name, name), listHint)
+			return withHint(usageErrorf("fault %s does not accept --%s", f.Name, name), listHint)
 		}
-		if check := checks()[name]; check != nil {
+		if check := flagValidators()[name]; check != nil {
 			if err := check(req.Args[name]); err != nil {
-				return withHint(usagef("--%s %q: %v", name, req.Args[name], err), listHint)
+				return withHint(usageErrorf("--%s %q: %v", name, req.Args[name], err), listHint)
 			}
 		}
 	}
 	for _, name := range f.Needs {
 		if req.Args[name] == "" {
-			return withHint(usagef("fault %s requires --%s", f.Name, name), "set --%s to %s", name, f.Flags[name])
+			return withHint(usageErrorf("fault %s requires --%s", f.Name, name), "set --%s to %s", name, f.Flags[name])
 		}
 	}
 	switch {
 	case f.Target == TargetNode && req.Node == "":
-		return withHint(usagef("fault %s requires a node", f.Name), `specify a node name or %q, as in "vipctl lab fault inject %s %s"`, Owner, f.Name, Owner)
+		return withHint(usageErrorf("fault %s requires a node", f.Name), `specify a node name or %q, as in "vipctl lab fault inject %s %s"`, Owner, f.Name, Owner)
 	case f.Target == TargetNone && req.Node != "":
-		return withHint(usagef("fault %s applies to the whole network and does not accept a node", f.Name), `run "vipctl lab fault inject %s"`, f.Name)
+		return withHint(usageErrorf("fault %s applies to the whole network and does not accept a node", f.Name), `run "vipctl lab fault inject %s"`, f.Name)
 	}
 	return nil
 }
 
-// CheckUndo is CheckFault for a request to undo.
+// CheckUndo is like CheckFault, but validates a request to undo a fault.
 func CheckUndo(req FaultRequest) error {
 	f, err := findFault(req.Fault)
 	if err == nil && f.Target == TargetNone && req.Node != "" {
-		err = withHint(usagef("fault %s applies to the whole network and does not accept a node", f.Name), `run "vipctl lab fault undo %s"`, f.Name)
+		err = withHint(usageErrorf("fault %s applies to the whole network and does not accept a node", f.Name), `run "vipctl lab fault undo %s"`, f.Name)
 	}
 	return err
 }
 
-// findFault returns the fault with that name. Its error suggests similar names.
+// findFault returns the fault with the given name. For an unknown name, the error suggests similar names.
 func findFault(name string) (Fault, error) {
 	plain := func(name string) string { return strings.ToLower(strings.ReplaceAll(name, "-", "")) }
 	var near []string
@@ -364,7 +365,7 @@ func findFault(name string) (Fault, error) {
 			near = append(near, f.Name)
 		}
 	}
-	err := usagef("unknown fault %q", name)
+	err := usageErrorf("unknown fault %q", name)
 	if len(near) == 0 || plain(name) == "" {
 		return Fault{}, withHint(err, listHint)
 	}

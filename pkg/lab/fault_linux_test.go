@@ -70,11 +70,11 @@ func TestEveryFaultHasASetter(t *testing.T) {
 			t.Errorf("there are two faults %s", fault.Name)
 		}
 		names[fault.Name] = true
-		if (&faults{}).setter(fault) == nil {
+		if (&faultInjector{}).setterFor(fault) == nil {
 			t.Errorf("setter(%s) = nil; want the function that injects it", fault.Name)
 		}
 		for flag := range fault.Flags {
-			if fault.Scope != ScopeNode && checks()[flag] == nil {
+			if fault.Scope != ScopeNode && flagValidators()[flag] == nil {
 				t.Errorf("the flag --%s of %s has no check", flag, fault.Name)
 			}
 		}
@@ -102,15 +102,15 @@ func TestPartitioned(t *testing.T) {
 	}
 	for name, row := range map[string]struct {
 		fault ActiveFault
-		want  []oneWay
+		want  []hostPair
 	}{
-		"from one host":                 {partition("cp-2", "both"), []oneWay{{"cp-2", "cp-1"}, {"cp-1", "cp-2"}}},
-		"incoming frames":               {partition("cp-2", "in"), []oneWay{{"cp-2", "cp-1"}}},
-		"outgoing frames":               {partition("cp-2", "out"), []oneWay{{"cp-1", "cp-2"}}},
-		"from all, with a foreign host": {partition("", "in"), []oneWay{{"cp-2", "cp-1"}, {workstationName, "cp-1"}, {foreignName, "cp-1"}}},
+		"from one host":                 {partition("cp-2", "both"), []hostPair{{"cp-2", "cp-1"}, {"cp-1", "cp-2"}}},
+		"incoming frames":               {partition("cp-2", "in"), []hostPair{{"cp-2", "cp-1"}}},
+		"outgoing frames":               {partition("cp-2", "out"), []hostPair{{"cp-1", "cp-2"}}},
+		"from all, with a foreign host": {partition("", "in"), []hostPair{{"cp-2", "cp-1"}, {workstationName, "cp-1"}, {foreignName, "cp-1"}}},
 		"from itself":                   {partition("cp-1", "in"), nil},
 	} {
-		if got, err := partitioned(row.fault, hosts); !slices.Equal(got, row.want) || (err != nil) != (row.want == nil) {
+		if got, err := partitionedPairs(row.fault, hosts); !slices.Equal(got, row.want) || (err != nil) != (row.want == nil) {
 			t.Errorf("partitioned(%s) = %v, %v; want %v", name, got, err, row.want)
 		}
 	}
@@ -132,7 +132,7 @@ func TestImpairment(t *testing.T) {
 		{"cp-2", l2.Out, l2.Impairment{Delay: 100 * time.Millisecond}},
 		{"cp-3", l2.In, l2.Impairment{}},
 	} {
-		if got, err := impairment(active, row.node, row.way); err != nil || got != row.want {
+		if got, err := combinedImpairment(active, row.node, row.way); err != nil || got != row.want {
 			t.Errorf("impairment(%s, %v) = %+v, %v; want %+v", row.node, row.way, got, err, row.want)
 		}
 	}
@@ -157,14 +157,14 @@ func TestUndoOnTheOwner(t *testing.T) {
 		"neither a fault nor an owner":          {nil, "", "10.5.0.50 has 0 owners"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			f := &faults{spec: Spec{}.Default(), log: &truth.Log{}, machines: map[string]*machine{}, active: row.active}
-			for _, p := range f.spec.places() {
-				f.machines[p.Name] = &machine{place: p, power: PowerOn}
+			f := &faultInjector{spec: Spec{}.Default(), log: &truth.Log{}, machines: map[string]*machine{}, active: row.active}
+			for _, p := range f.spec.nodeLayouts() {
+				f.machines[p.Name] = &machine{layout: p, power: PowerOn}
 			}
 			if row.owner != "" {
-				f.log.Record(truth.Event{Node: row.owner, Kind: truth.AddressAdded, Detail: prefixOf(DefaultVIP)})
+				f.log.Record(truth.Event{Node: row.owner, Kind: truth.AddressAdded, Detail: hostPrefix(DefaultVIP)})
 			}
-			got, err := f.find("freeze", Owner)
+			got, err := f.findActive("freeze", Owner)
 			if err == nil && got.Node != row.want || err != nil && !strings.Contains(err.Error(), row.want) {
 				t.Errorf("find(freeze, owner) = %+v, %v; want %s", got, err, row.want)
 			}

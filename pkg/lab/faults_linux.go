@@ -16,96 +16,98 @@ import (
 	"github.com/vipctl/vipctl/pkg/lab/truth"
 )
 
-// faults injects and undoes faults, and remembers those that are active.
-type faults struct {
+// faultInjector injects and undoes faults, and tracks the active faults.
+type faultInjector struct {
 	spec     Spec
 	machines map[string]*machine
-	segments []*l2.Switch // the main one first; a host's ports have its name
+	segments []*l2.Switch // main segment first; switch ports are named after their hosts
 	log      *truth.Log
 
-	turn    sync.Mutex // one inject or undo at a time; guards foreign
+	opMu    sync.Mutex // serializes inject, undo and power operations; guards foreign
 	foreign *foreignHost
 
 	mu     sync.Mutex // guards active
 	active []ActiveFault
 }
 
-// setter injects or undoes a fault. The list of active faults changes only after it has returned.
-type setter func(ctx context.Context, a ActiveFault, on bool) error
+// faultSetter injects a fault if on is true, and undoes the fault otherwise. The list of active faults is
+// updated only after the function returns.
+type faultSetter func(ctx context.Context, a ActiveFault, on bool) error
 
-// setter returns the function for the fault. Nodes inject the faults of ScopeNode themselves.
-func (f *faults) setter(fault Fault) setter {
+// setterFor returns the function that injects and undoes the fault. Faults with ScopeNode are forwarded to
+// the node.
+func (f *faultInjector) setterFor(fault Fault) faultSetter {
 	if fault.Scope == ScopeNode {
 		return func(ctx context.Context, a ActiveFault, on bool) error {
-			return f.machines[a.Node].order(ctx, node.Order{Fault: a.Fault, On: on, Args: a.Args})
+			return f.machines[a.Node].sendOrder(ctx, node.Order{Fault: a.Fault, On: on, Args: a.Args})
 		}
 	}
-	return map[string]setter{
-		faultPowerOff:    f.cutPower,
-		faultFreeze:      f.freeze,
-		faultPartition:   f.partition,
-		faultLinkDown:    f.unplug,
-		faultDelay:       f.impair,
-		faultLoss:        f.impair,
-		faultLoseGARP:    f.loseARP,
-		faultSecurity:    f.dropFromVIPs,
+	return map[string]faultSetter{
+		faultPowerOff:    f.setPowerOff,
+		faultFreeze:      f.setFreeze,
+		faultPartition:   f.setPartition,
+		faultLinkDown:    f.setLinkDown,
+		faultDelay:       f.setImpairment,
+		faultLoss:        f.setImpairment,
+		faultLoseGARP:    f.setGARPLoss,
+		faultSecurity:    f.setPortSecurity,
 		faultForeignHost: f.setForeignHost,
 	}[fault.Name]
 }
 
-func (f *faults) cutPower(_ context.Context, a ActiveFault, on bool) error {
+func (f *faultInjector) setPowerOff(_ context.Context, a ActiveFault, on bool) error {
 	m := f.machines[a.Node]
 	if on {
 		m.powerOff()
-		offset, _ := time.ParseDuration(a.Args[flagClock]) // it is valid, or not given
-		m.setClock(offset)
+		offset, _ := time.ParseDuration(a.Args[flagClock]) // already validated; zero if the flag is not set
+		m.setClockOffset(offset)
 	} else {
 		m.powerOn(m.bootTime)
 	}
 	return nil
 }
 
-// powerActions are what Lab.Power can do.
+// powerActions maps the actions of Lab.Power to BMC reset types.
 var powerActions = map[string]bmc.ResetType{"on": bmc.On, "off": bmc.ForceOff, "cycle": bmc.PowerCycle}
 
-// power implements Lab.Power. This is not a fault, so it adds none to the active ones.
-func (f *faults) power(ctx context.Context, name, action string) error {
-	f.turn.Lock()
-	defer f.turn.Unlock()
-	m, err := f.node(name)
+// applyPowerAction implements Lab.Power. A power action is not tracked as an active fault.
+func (f *faultInjector) applyPowerAction(ctx context.Context, name, action string) error {
+	f.opMu.Lock()
+	defer f.opMu.Unlock()
+	m, err := f.findMachine(name)
 	if err != nil {
 		return err
 	}
 	return m.Reset(ctx, powerActions[action])
 }
 
-func (f *faults) freeze(_ context.Context, a ActiveFault, on bool) error {
+func (f *faultInjector) setFreeze(_ context.Context, a ActiveFault, on bool) error {
 	if on {
 		return f.machines[a.Node].freeze()
 	}
 	return f.machines[a.Node].thaw()
 }
 
-func (f *faults) inject(ctx context.Context, req FaultRequest) error {
-	f.turn.Lock()
-	defer f.turn.Unlock()
+func (f *faultInjector) inject(ctx context.Context, req FaultRequest) error {
+	f.opMu.Lock()
+	defer f.opMu.Unlock()
 	if err := CheckFault(req); err != nil {
 		return err
 	}
 	a := ActiveFault{Fault: req.Fault, Args: req.Args, AsOwner: req.Node == Owner}
 	if req.Node != "" {
-		m, err := f.node(req.Node)
+		m, err := f.findMachine(req.Node)
 		if err != nil {
 			return err
 		}
-		a.Node = m.place.Name
+		a.Node = m.layout.Name
 	}
-	if slices.ContainsFunc(f.list(), a.same) {
-		return withHint(fmt.Errorf("fault %s is already active on %s", a.Fault, a.on()),
+	if slices.ContainsFunc(f.list(), a.sameFaultAndNode) {
+		return withHint(fmt.Errorf("fault %s is already active on %s", a.Fault, a.location()),
 			`run "%s" to undo the fault`, strings.TrimSpace("vipctl lab fault undo "+a.Fault+" "+a.Node))
 	}
 	if err := f.set(ctx, a, true); err != nil {
-		return fmt.Errorf("failed to inject %s on %s: %w", a.Fault, a.on(), err)
+		return fmt.Errorf("failed to inject %s on %s: %w", a.Fault, a.location(), err)
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -113,9 +115,9 @@ func (f *faults) inject(ctx context.Context, req FaultRequest) error {
 	return nil
 }
 
-// set injects or undoes a fault and records it. The time is read first, so that everything that the fault
-// causes is later.
-func (f *faults) set(ctx context.Context, a ActiveFault, on bool) error {
+// set injects or undoes a fault and records an event. The timestamp is taken first, so that the event
+// precedes all effects of the fault.
+func (f *faultInjector) set(ctx context.Context, a ActiveFault, on bool) error {
 	fault, err := findFault(a.Fault)
 	if err != nil {
 		return err
@@ -124,24 +126,24 @@ func (f *faults) set(ctx context.Context, a ActiveFault, on bool) error {
 	if on {
 		kind = truth.FaultInjected
 	}
-	if err := f.setter(fault)(ctx, a, on); err != nil {
+	if err := f.setterFor(fault)(ctx, a, on); err != nil {
 		return err
 	}
 	f.log.Record(truth.Event{At: at, Node: a.Node, Kind: kind, Detail: a.String()})
 	return nil
 }
 
-// undo undoes a fault, or all of them, the latest first: a fault that was injected before a freeze can be
-// undone only after the thaw. It returns an error if the fault is not active, so that a mistyped node is
-// noticed.
-func (f *faults) undo(ctx context.Context, req FaultRequest) error {
-	f.turn.Lock()
-	defer f.turn.Unlock()
+// undo undoes one fault, or all faults in reverse order of injection. The order matters because a frozen node
+// cannot undo earlier faults until it is thawed. Undoing a fault that is not active is an error, so that a
+// mistyped node name is noticed.
+func (f *faultInjector) undo(ctx context.Context, req FaultRequest) error {
+	f.opMu.Lock()
+	defer f.opMu.Unlock()
 	if !req.All {
 		if err := CheckUndo(req); err != nil {
 			return err
 		}
-		a, err := f.find(req.Fault, req.Node)
+		a, err := f.findActive(req.Fault, req.Node)
 		if err != nil {
 			return err
 		}
@@ -149,38 +151,41 @@ func (f *faults) undo(ctx context.Context, req FaultRequest) error {
 	}
 	var errs []error
 	for _, a := range slices.Backward(f.list()) {
-		if slices.ContainsFunc(f.list(), a.same) { // it has not ended meanwhile
+		if slices.ContainsFunc(f.list(), a.sameFaultAndNode) { // undoing another fault may have cleared this fault
 			errs = append(errs, f.undoOne(ctx, a))
 		}
 	}
 	return errors.Join(errs...)
 }
 
-func (f *faults) undoOne(ctx context.Context, a ActiveFault) error {
+func (f *faultInjector) undoOne(ctx context.Context, a ActiveFault) error {
 	if err := f.set(ctx, a, false); err != nil {
-		return fmt.Errorf("failed to undo %s on %s: %w", a.Fault, a.on(), err)
+		return fmt.Errorf("failed to undo %s on %s: %w", a.Fault, a.location(), err)
 	}
-	f.remove(a.same)
+	f.remove(a.sameFaultAndNode)
 	return nil
 }
 
-// same reports whether both are the same fault on the same node.
-func (a ActiveFault) same(b ActiveFault) bool { return a.Fault == b.Fault && a.Node == b.Node }
+// sameFaultAndNode reports whether a and b are the same fault on the same node, ignoring their arguments.
+func (a ActiveFault) sameFaultAndNode(b ActiveFault) bool {
+	return a.Fault == b.Fault && a.Node == b.Node
+}
 
-// after returns the faults that will be active once a is injected or undone.
-func (f *faults) after(a ActiveFault, on bool) []ActiveFault {
-	list := slices.DeleteFunc(f.list(), a.same)
+// activeAfter returns the faults that will be active after the given fault is injected (on is true) or
+// undone.
+func (f *faultInjector) activeAfter(a ActiveFault, on bool) []ActiveFault {
+	list := slices.DeleteFunc(f.list(), a.sameFaultAndNode)
 	if on {
 		list = append(list, a)
 	}
 	return list
 }
 
-// node returns the machine with that name. Owner stands for the owner of the first VIP.
-func (f *faults) node(name string) (*machine, error) {
+// findMachine returns the machine with the given name. The name Owner selects the owner of the first VIP.
+func (f *faultInjector) findMachine(name string) (*machine, error) {
 	names := slices.Sorted(maps.Keys(f.machines))
 	if name == Owner {
-		held := holders(f.log.Events(), f.spec.VIPs[0])
+		held := vipOwners(f.log.Events(), f.spec.VIPs[0])
 		if len(held) != 1 {
 			return nil, withHint(fmt.Errorf("%s has %d owners", f.spec.VIPs[0], len(held)), "specify one of these nodes instead: %s", strings.Join(names, ", "))
 		}
@@ -189,46 +194,48 @@ func (f *faults) node(name string) (*machine, error) {
 	if m := f.machines[name]; m != nil {
 		return m, nil
 	}
-	return nil, withHint(usagef("unknown node %q", name), "available nodes: %s", strings.Join(names, ", "))
+	return nil, withHint(usageErrorf("unknown node %q", name), "available nodes: %s", strings.Join(names, ", "))
 }
 
-// find returns the active fault on that node. Without a node it returns the one on the network, or the only one
-// on any node. Owner is the node that holds the VIP, or held it when the fault was injected. A node that is off
-// for another reason, such as a shutdown, counts as powered off.
-func (f *faults) find(fault, name string) (ActiveFault, error) {
+// findActive returns the active fault with the given name on a node.
+//
+// If no node is specified, findActive returns the network-wide fault, or the fault's only instance on any
+// node. The name Owner selects the current VIP owner, or the node that owned the VIP when the fault was
+// injected. The power-off fault also matches a node that is off for another reason, such as a shutdown.
+func (f *faultInjector) findActive(fault, name string) (ActiveFault, error) {
 	a := ActiveFault{Fault: fault}
 	on := slices.DeleteFunc(f.list(), func(b ActiveFault) bool { return b.Fault != fault })
 	if name == Owner {
-		if owners := f.onOwner(on); len(owners) > 0 {
+		if owners := f.filterByOwner(on); len(owners) > 0 {
 			on, name = owners, ""
 		}
 	}
 	if name != "" {
-		m, err := f.node(name)
+		m, err := f.findMachine(name)
 		if err != nil {
 			return a, err
 		}
-		a.Node = m.place.Name
+		a.Node = m.layout.Name
 		if fault == faultPowerOff && !m.Power() {
 			return a, nil
 		}
 	}
-	if i := slices.IndexFunc(on, a.same); i >= 0 {
+	if i := slices.IndexFunc(on, a.sameFaultAndNode); i >= 0 {
 		return on[i], nil
 	}
 	switch {
 	case name != "" || len(on) == 0:
-		return a, withHint(fmt.Errorf("fault %s is not active on %s", fault, a.on()), `run "vipctl lab fault list" to see the active faults`)
+		return a, withHint(fmt.Errorf("fault %s is not active on %s", fault, a.location()), `run "vipctl lab fault list" to see the active faults`)
 	case len(on) > 1:
 		return a, withHint(fmt.Errorf("fault %s is active on %d nodes", fault, len(on)), `specify the node, as in "vipctl lab fault undo %s %s"`, fault, on[0].Node)
 	}
 	return on[0], nil
 }
 
-// onOwner returns the faults that are on the owner or, if there are none, those that were injected on a former
-// owner.
-func (f *faults) onOwner(all []ActiveFault) []ActiveFault {
-	held := holders(f.log.Events(), f.spec.VIPs[0])
+// filterByOwner returns the faults that are active on the current VIP owner. If there are none, it returns
+// the faults that were injected using the name Owner.
+func (f *faultInjector) filterByOwner(all []ActiveFault) []ActiveFault {
+	held := vipOwners(f.log.Events(), f.spec.VIPs[0])
 	now := slices.DeleteFunc(slices.Clone(all), func(a ActiveFault) bool { return !slices.Contains(held, a.Node) })
 	if len(now) > 0 {
 		return now
@@ -237,29 +244,34 @@ func (f *faults) onOwner(all []ActiveFault) []ActiveFault {
 }
 
 // list returns the active faults, in the order of their injection.
-func (f *faults) list() []ActiveFault {
+func (f *faultInjector) list() []ActiveFault {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return slices.Clone(f.active)
 }
 
-// ended removes the faults that ended with a node's processes or, after a reset, with its etcd's data.
-func (f *faults) ended(name string, reset bool) {
+// handleMachineExit removes the faults that are cleared when a node's processes exit. If the node was
+// reset, it also removes the faults that are cleared by wiping the node's etcd data.
+func (f *faultInjector) handleMachineExit(name string, reset bool) {
 	f.remove(func(a ActiveFault) bool {
 		fault, err := findFault(a.Fault)
-		return a.Node == name && err == nil && (!fault.outlives() || reset && fault.Reset)
+		if a.Node != name || err != nil {
+			return false
+		}
+		return !fault.survivesReboot() || (reset && fault.Reset)
 	})
 }
 
-// poweredOn removes a power cut that the BMC has undone. It can be called late, so it checks the power again: a
-// newer power cut is added to the list only after the power is off.
-func (f *faults) poweredOn(name string) {
+// handlePowerOn removes the power-off fault of a node that was powered on through its BMC. The call is
+// asynchronous, so the power state is checked again to avoid removing a newer power-off fault. The check is
+// sufficient because a power-off fault is added only after the power is off.
+func (f *faultInjector) handlePowerOn(name string) {
 	f.remove(func(a ActiveFault) bool {
 		return a.Node == name && a.Fault == faultPowerOff && f.machines[name].Power()
 	})
 }
 
-func (f *faults) remove(which func(ActiveFault) bool) {
+func (f *faultInjector) remove(which func(ActiveFault) bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.active = slices.DeleteFunc(f.active, which)

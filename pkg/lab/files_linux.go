@@ -17,30 +17,30 @@ import (
 	"github.com/vipctl/vipctl/pkg/lab/pki"
 )
 
-// certificateLife is how long the lab's client certificates are valid.
-const certificateLife = 365 * 24 * time.Hour
+// certificateLifetime is the validity period of the lab's client certificates.
+const certificateLifetime = 365 * 24 * time.Hour
 
-// bmcUser is the user of the BMCs.
+// bmcUser is the username for all BMCs.
 const bmcUser = "admin"
 
-// files has the paths of the lab's files, all below dir.
-type files struct{ dir string }
+// labFiles provides the paths of the lab's files, which are all under dir.
+type labFiles struct{ dir string }
 
-func (f files) path(name string) string { return filepath.Join(f.dir, name) }
+func (f labFiles) path(name string) string { return filepath.Join(f.dir, name) }
 
-func (f files) secrets() string     { return f.path("secrets.yaml") }
-func (f files) talosconfig() string { return f.path("talosconfig") }
-func (f files) kubeconfig() string  { return f.path("kubeconfig") }
-func (f files) config() string      { return f.path("vipctl.yaml") }
-func (f files) password() string    { return f.path("bmc-password") }
-func (f files) node(name string) string {
+func (f labFiles) secretsPath() string     { return f.path("secrets.yaml") }
+func (f labFiles) talosconfigPath() string { return f.path("talosconfig") }
+func (f labFiles) kubeconfigPath() string  { return f.path("kubeconfig") }
+func (f labFiles) configPath() string      { return f.path("vipctl.yaml") }
+func (f labFiles) passwordPath() string    { return f.path("bmc-password") }
+func (f labFiles) nodeDir(name string) string {
 	return f.path(filepath.Join("nodes", name))
 }
 
-// write writes all files that clients of the lab read, and the secrets that the nodes share. It returns the
-// BMCs' password.
-func (f files) write(s Spec, cluster *pki.Cluster) (password string, err error) {
-	if err := cluster.WriteFile(f.secrets()); err != nil {
+// write writes the client configuration files and the cluster secrets that the nodes share. It returns the
+// BMC password.
+func (f labFiles) write(s Spec, cluster *pki.Cluster) (password string, err error) {
+	if err := cluster.WriteFile(f.secretsPath()); err != nil {
 		return "", err
 	}
 	if err := f.writeTalosconfigs(s, cluster); err != nil {
@@ -50,13 +50,13 @@ func (f files) write(s Spec, cluster *pki.Cluster) (password string, err error) 
 	if err != nil {
 		return "", fmt.Errorf("failed to generate the kubeconfig: %w", err)
 	}
-	config, err := yaml.Marshal(vipctlConfig(s, f.password()))
+	config, err := yaml.Marshal(newConfigFile(s, f.passwordPath()))
 	if err != nil {
 		return "", fmt.Errorf("failed to generate the vipctl configuration: %w", err)
 	}
 	password = rand.Text()
 	for path, data := range map[string][]byte{
-		f.kubeconfig(): kubeconfig, f.config(): config, f.password(): []byte(password + "\n"),
+		f.kubeconfigPath(): kubeconfig, f.configPath(): config, f.passwordPath(): []byte(password + "\n"),
 	} {
 		if err := os.WriteFile(path, data, 0o600); err != nil {
 			return "", err
@@ -65,10 +65,10 @@ func (f files) write(s Spec, cluster *pki.Cluster) (password string, err error) 
 	return password, nil
 }
 
-// writeTalosconfigs writes one talosconfig for each role, and one that has the VIPs
-// as endpoints, which the documentation of Talos advises against.
-func (f files) writeTalosconfigs(s Spec, cluster *pki.Cluster) error {
-	nodes, _ := s.addresses()
+// writeTalosconfigs writes a talosconfig for each role. It also writes a talosconfig that uses the VIPs as
+// endpoints, a setup that the Talos documentation advises against.
+func (f labFiles) writeTalosconfigs(s Spec, cluster *pki.Cluster) error {
+	nodes, _ := s.nodeAddresses()
 	for suffix, role := range map[string]string{
 		"": "os:admin", "-operator": "os:operator", "-reader": "os:reader", "-vip": "os:admin",
 	} {
@@ -76,22 +76,22 @@ func (f files) writeTalosconfigs(s Spec, cluster *pki.Cluster) error {
 		if suffix == "-vip" {
 			endpoints = addrStrings(s.VIPs)
 		}
-		data, err := cluster.Talosconfig(s.Name, endpoints, nodes, role, certificateLife)
+		data, err := cluster.Talosconfig(s.Name, endpoints, nodes, role, certificateLifetime)
 		if err != nil {
 			return fmt.Errorf("failed to generate the talosconfig for %s: %w", role, err)
 		}
-		if err := os.WriteFile(f.talosconfig()+suffix, data, 0o600); err != nil {
+		if err := os.WriteFile(f.talosconfigPath()+suffix, data, 0o600); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// environment returns the variables that the lab adds to those of a command's caller.
-func (f files) environment(s Spec) map[string]string {
-	nodes, workers := s.addresses()
+// environment returns the environment variables that the lab sets for commands on the workstation.
+func (f labFiles) environment(s Spec) map[string]string {
+	nodes, workers := s.nodeAddresses()
 	return map[string]string{
-		"TALOSCONFIG": f.talosconfig(), "KUBECONFIG": f.kubeconfig(), "VIPCTL_CONFIG": f.config(),
+		"TALOSCONFIG": f.talosconfigPath(), "KUBECONFIG": f.kubeconfigPath(), "VIPCTL_CONFIG": f.configPath(),
 		EnvName: s.Name, EnvVIP: strings.Join(addrStrings(s.VIPs), ","), EnvNodes: strings.Join(nodes, ","),
 		EnvWorkers: strings.Join(workers, ","),
 	}
@@ -104,7 +104,7 @@ func addrStrings(addrs []netip.Addr) (all []string) {
 	return all
 }
 
-// The part of vipctl's configuration file that the lab fills in.
+// These types are the subset of the vipctl configuration file that the lab generates.
 type (
 	configFile struct {
 		APIVersion string                `yaml:"apiVersion"`
@@ -123,7 +123,7 @@ type (
 	}
 )
 
-func vipctlConfig(s Spec, passwordFile string) configFile {
+func newConfigFile(s Spec, passwordFile string) configFile {
 	c := configFile{APIVersion: "vipctl.dev/v1alpha1", Nodes: make(map[string]configNode)}
 	for _, v := range s.VIPs {
 		c.VIPs = append(c.VIPs, v.String())
@@ -131,8 +131,8 @@ func vipctlConfig(s Spec, passwordFile string) configFile {
 	if s.LeaseTTL != defaultLeaseTTL {
 		c.LeaseTTL = s.LeaseTTL.String()
 	}
-	for _, p := range s.places() {
-		if p.Worker { // it never has the VIP
+	for _, p := range s.nodeLayouts() {
+		if p.Worker { // workers never own a VIP
 			continue
 		}
 		c.Nodes[p.Name] = configNode{Power: configPower{

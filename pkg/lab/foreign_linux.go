@@ -14,41 +14,41 @@ import (
 	"github.com/vipctl/vipctl/pkg/lab/operator"
 )
 
-// foreignName is the switch port of the foreign host, and foreignLink the
-// supervisor's end of its cable.
+// foreignName is the name of the foreign host's switch port. foreignLink is the supervisor's end of the
+// host's veth pair.
 const (
 	foreignName = "foreign-host"
 	foreignLink = "foreign"
 )
 
-// foreignMAC is the foreign host's hardware address. Others in the lab begin with 02.
+// foreignMAC returns the foreign host's MAC address. All other MAC addresses in the lab start with 02.
 func foreignMAC() net.HardwareAddr { return net.HardwareAddr{0x06, 0, 0, 0, 0, 0x66} }
 
-// foreignHost is a host that was given the VIP's address by mistake. Nothing
-// listens there: its kernel answers ARP, ping, and SYN with RST.
+// foreignHost emulates a non-cluster host that was assigned the VIP by mistake. The host runs no services.
+// Its kernel responds to ARP and ping, and resets TCP connections.
 type foreignHost struct {
 	ns   *netns.Namespace
 	port *l2.Port
 }
 
-// setForeignHost puts a foreign host on the segment, or takes it away.
-func (f *faults) setForeignHost(ctx context.Context, a ActiveFault, on bool) error {
+// setForeignHost adds a foreign host to the VIP's segment, or removes the host.
+func (f *faultInjector) setForeignHost(ctx context.Context, a ActiveFault, on bool) error {
 	if !on {
 		defer func() { f.foreign = nil }()
 		if f.foreign == nil {
-			return nil // an undo before this one reported an error
+			return nil // an earlier undo removed the host but returned an error
 		}
 		return f.foreign.remove()
 	}
-	vip, err := f.vip(a.Args[flagVIP])
+	vip, err := f.resolveVIP(a.Args[flagVIP])
 	if err != nil {
 		return err
 	}
-	f.foreign, err = newForeignHost(f.segments[f.spec.segmentOf(vip)])
+	f.foreign, err = newForeignHost(f.segments[f.spec.segmentIndex(vip)])
 	if err != nil {
 		return err
 	}
-	err = f.foreign.ns.Do(func() error { return takeVIP(ctx, vip, a.Args[flagAnnounce]) })
+	err = f.foreign.ns.Do(func() error { return assignVIP(ctx, vip, a.Args[flagAnnounce]) })
 	if err != nil {
 		err = errors.Join(err, f.foreign.remove())
 		f.foreign = nil
@@ -56,11 +56,11 @@ func (f *faults) setForeignHost(ctx context.Context, a ActiveFault, on bool) err
 	return err
 }
 
-// newForeignHost makes a host without an address on a segment.
+// newForeignHost creates a host without an IP address and attaches it to the switch.
 func newForeignHost(sw *l2.Switch) (*foreignHost, error) {
 	ns, err := netns.New()
 	if err != nil {
-		return nil, explain(err, sysctl)
+		return nil, explainNamespaceError(err, readSysctl)
 	}
 	h := &foreignHost{ns: ns}
 	if err := netns.Plug(netns.Cable{Name: foreignLink, PeerNS: ns, Peer: nodeLink, PeerMAC: foreignMAC()}); err != nil {
@@ -80,9 +80,9 @@ func (h *foreignHost) remove() error {
 	return errors.Join(append(errs, netns.Unplug(foreignLink), h.ns.Close())...)
 }
 
-// takeVIP gives the VIP to the link of this namespace, once the link passes frames. If announce is true, it
-// also sends a gratuitous ARP.
-func takeVIP(ctx context.Context, vip netip.Addr, announce string) error {
+// assignVIP waits for carrier and then assigns the VIP to the interface in the current network namespace. If
+// announce is true, it also sends a gratuitous ARP.
+func assignVIP(ctx context.Context, vip netip.Addr, announce string) error {
 	if err := netns.SetUp(nodeLink); err != nil {
 		return err
 	}
@@ -92,9 +92,9 @@ func takeVIP(ctx context.Context, vip netip.Addr, announce string) error {
 	announces, _ := strconv.ParseBool(announce)
 	switch {
 	case vip.Is6() && announces:
-		return usagef("--announce requires an IPv4 VIP, got %s", vip)
+		return usageErrorf("--announce requires an IPv4 VIP, got %s", vip)
 	case vip.Is6():
-		// Configure turns off duplicate address detection, which would find the owner's address.
+		// Configure disables duplicate address detection, which would detect the conflict with the VIP owner.
 		return netns.Configure(nodeLink, netip.PrefixFrom(vip, NetworkIPv6.Bits()))
 	}
 	kernel := operator.NewKernel(nodeLink, false)
@@ -107,9 +107,10 @@ func takeVIP(ctx context.Context, vip netip.Addr, announce string) error {
 	return nil
 }
 
-// awaitCarrier waits until the link passes frames, which takes up to a second after it is up.
+// awaitCarrier waits until the interface has carrier, which can take up to a second after the interface is
+// brought up.
 func awaitCarrier(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, orderTime)
+	ctx, cancel := context.WithTimeout(ctx, orderTimeout)
 	defer cancel()
 	for {
 		link, err := net.InterfaceByName(nodeLink)

@@ -15,20 +15,20 @@ import (
 // files over the first suitable one. The mount is visible only in the lab.
 var mountPoints = []string{"/media", "/mnt", "/srv", "/run", "/dev/shm"}
 
-// prepareHost makes the supervisor's mounts private, mounts a /proc of the lab's own
-// processes, and returns the directory for the lab's files.
+// prepareHost makes the supervisor's mounts private and mounts /proc for the lab's PID namespace. It returns
+// the directory for the lab's files.
 func prepareHost(avoid ...string) (dir string, err error) {
 	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, ""); err != nil {
-		return "", explain(fmt.Errorf("failed to make the lab's mounts private: %w", err), sysctl)
+		return "", explainNamespaceError(fmt.Errorf("failed to make the lab's mounts private: %w", err), readSysctl)
 	}
 	if err := unix.Mount("proc", "/proc", "proc", unix.MS_NOSUID|unix.MS_NODEV|unix.MS_NOEXEC, ""); err != nil {
-		return "", refusedProc(fmt.Errorf("failed to mount /proc: %w", err))
+		return "", explainProcMountError(fmt.Errorf("failed to mount /proc: %w", err))
 	}
 	if dir, err = pickMountPoint(avoid); err != nil {
 		return "", err
 	}
 	if err := unix.Mount("vipctl-lab", dir, "tmpfs", unix.MS_NOSUID|unix.MS_NODEV, "mode=0700"); err != nil {
-		return "", explain(fmt.Errorf("failed to mount a tmpfs over %s: %w", dir, err), sysctl)
+		return "", explainNamespaceError(fmt.Errorf("failed to mount a tmpfs over %s: %w", dir, err), readSysctl)
 	}
 	if err := unix.Sethostname([]byte("workstation")); err != nil {
 		return "", fmt.Errorf("failed to set the workstation's hostname: %w", err)
@@ -36,21 +36,20 @@ func prepareHost(avoid ...string) (dir string, err error) {
 	return dir, nil
 }
 
-// refusedProc explains why the kernel refuses to mount a new /proc: container runtimes cover parts of the
-// present one.
-func refusedProc(err error) error {
+// explainProcMountError adds a hint to an error from mounting /proc. The kernel refuses the mount if a
+// container runtime has masked parts of the existing /proc.
+func explainProcMountError(err error) error {
 	if errors.Is(err, unix.EPERM) {
 		return withHint(err, "if the lab runs in a container that masks parts of /proc, start the container with --security-opt systempaths=unconfined or --privileged")
 	}
-	return explain(err, sysctl)
+	return explainNamespaceError(err, readSysctl)
 }
 
-// pickMountPoint returns the first existing mount point that hides none of
-// the paths to avoid.
+// pickMountPoint returns the first existing mount point that contains none of the paths in avoid.
 func pickMountPoint(avoid []string) (string, error) {
 	for _, dir := range mountPoints {
 		info, err := os.Stat(dir)
-		if err != nil || !info.IsDir() || hides(dir, avoid) {
+		if err != nil || !info.IsDir() || containsAnyPath(dir, avoid) {
 			continue
 		}
 		if resolved, err := filepath.EvalSymlinks(dir); err == nil && resolved == dir {
@@ -60,7 +59,7 @@ func pickMountPoint(avoid []string) (string, error) {
 	return "", fmt.Errorf("no usable mount point for the lab's files (tried %s)", strings.Join(mountPoints, ", "))
 }
 
-func hides(dir string, paths []string) bool {
+func containsAnyPath(dir string, paths []string) bool {
 	for _, p := range paths {
 		if p == dir || strings.HasPrefix(p, dir+"/") {
 			return true
@@ -69,8 +68,8 @@ func hides(dir string, paths []string) bool {
 	return false
 }
 
-// installSelf puts this binary on the workstation's PATH as vipctl. A bind mount survives the removal of the
-// file, which `go run` removes when it ends.
+// installSelf adds this binary to the workstation's PATH as vipctl. It uses a bind mount, which remains valid
+// after `go run` deletes the binary.
 func installSelf(dir string) error {
 	bin := filepath.Join(dir, "bin")
 	if err := os.MkdirAll(bin, 0o755); err != nil {
@@ -87,7 +86,7 @@ func installSelf(dir string) error {
 	if unix.Mount(exe, path, "", unix.MS_BIND, "") == nil {
 		return nil
 	}
-	// The file has been removed already, but the kernel still has it.
+	// The binary may already be deleted, but it is still readable through /proc.
 	if err := copyFile(path, "/proc/self/exe"); err != nil {
 		return fmt.Errorf("failed to add vipctl to the workstation's PATH: %w", err)
 	}

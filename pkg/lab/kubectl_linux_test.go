@@ -140,7 +140,7 @@ func TestKubectlWithRealAPIServer(t *testing.T) {
 }
 
 func testKubectl(t *testing.T, k kubectl) {
-	for _, p := range testSpec("").places() {
+	for _, p := range testSpec("").nodeLayouts() {
 		k.eventually("control-plane", "get", "nodes", p.Name, "--no-headers")
 		k.expect("True "+p.Addr.String()+" "+p.Name+";", "get", "node", p.Name, "-o",
 			`jsonpath={.status.conditions[?(@.type=="Ready")].status} {.status.addresses[*].address};`)
@@ -203,7 +203,7 @@ func (k kubectl) bootID(node string) (id string) {
 // owner returns the node that holds the VIP.
 func (k kubectl) owner() string {
 	k.t.Helper()
-	held := holders(events(k.t, k.lab), DefaultVIP)
+	held := vipOwners(events(k.t, k.lab), DefaultVIP)
 	if len(held) != 1 {
 		k.t.Fatalf("%s is held by %v; want one node", DefaultVIP, held)
 	}
@@ -311,9 +311,9 @@ func testUnready(t *testing.T, l *Lab, bin string) {
 // testCordon shuts down a node that does not hold the VIP, and powers it on.
 func testCordon(t *testing.T, l *Lab, bin string) {
 	k := newKubectl(t, l, bin)
-	node := testSpec("").places()[0]
+	node := testSpec("").nodeLayouts()[0]
 	if k.owner() == node.Name {
-		node = testSpec("").places()[1]
+		node = testSpec("").nodeLayouts()[1]
 	}
 	if err := (reach{t, l}).talos(node.Addr.String(), "admin").Shutdown(t.Context()); err != nil {
 		t.Fatal(err)

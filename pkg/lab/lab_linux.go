@@ -14,20 +14,20 @@ import (
 	"github.com/vipctl/vipctl/pkg/lab/truth"
 )
 
-// Lab is a client of the running lab of that name.
+// Lab is a client for a running lab, which is identified by its name.
 type Lab struct{ Name string }
 
 // Environment variables that the lab sets for commands on the workstation.
 const (
 	EnvName  = "VIPCTL_LAB"       // the lab's name
-	EnvVIP   = "VIPCTL_LAB_VIP"   // its VIPs, separated by commas
-	EnvNodes = "VIPCTL_LAB_NODES" // its control planes' addresses, separated by commas
-	// EnvWorkers has the workers' addresses, and is empty if there are none.
+	EnvVIP   = "VIPCTL_LAB_VIP"   // comma-separated VIPs
+	EnvNodes = "VIPCTL_LAB_NODES" // comma-separated addresses of the control plane nodes
+	// EnvWorkers holds the comma-separated addresses of the worker nodes, if any.
 	EnvWorkers = "VIPCTL_LAB_WORKERS"
 )
 
-// request sends the request and calls f with every answer.
-func (l *Lab) request(ctx context.Context, r request, f func(answer) error) error {
+// call sends a request to the supervisor and calls f for each response.
+func (l *Lab) call(ctx context.Context, r request, f func(response) error) error {
 	c, err := dial(l.Name)
 	if err != nil {
 		return err
@@ -37,15 +37,15 @@ func (l *Lab) request(ctx context.Context, r request, f func(answer) error) erro
 	if err := c.send(r); err != nil {
 		return err
 	}
-	if err := c.each(f); err != nil {
+	if err := c.forEachResponse(f); err != nil {
 		return errors.Join(ctx.Err(), err)
 	}
 	return nil
 }
 
-// Status asks for the lab's state.
+// Status returns the current state of the lab.
 func (l *Lab) Status(ctx context.Context) (s Status, err error) {
-	err = l.request(ctx, request{Op: opStatus}, func(a answer) error {
+	err = l.call(ctx, request{Op: opStatus}, func(a response) error {
 		if a.Status != nil {
 			s = *a.Status
 		}
@@ -54,11 +54,11 @@ func (l *Lab) Status(ctx context.Context) (s Status, err error) {
 	return s, err
 }
 
-// Events calls f with the events so far, in the order of their times. With follow it calls f in the order of
-// their numbers, and goes on with new events until ctx ends or f returns an error. Either way events arrive
-// after a delay of truth.HoldBack.
+// Events calls f for each recorded event, in timestamp order. If follow is true, Events delivers the events
+// in sequence number order instead, and streams new events until ctx is done or f returns an error. In both
+// modes, events are delayed by truth.HoldBack.
 func (l *Lab) Events(ctx context.Context, follow bool, f func(truth.Event) error) error {
-	return l.request(ctx, request{Op: opEvents, Follow: follow}, func(a answer) error {
+	return l.call(ctx, request{Op: opEvents, Follow: follow}, func(a response) error {
 		if a.Event == nil {
 			return nil
 		}
@@ -66,39 +66,39 @@ func (l *Lab) Events(ctx context.Context, follow bool, f func(truth.Event) error
 	})
 }
 
-// Logs writes the standard output and error of the node's processes: at least the last megabyte.
+// Logs writes the stdout and stderr of the node's processes to w. The lab retains at least the last 1 MiB.
 func (l *Lab) Logs(ctx context.Context, node string, w io.Writer) error {
-	return l.request(ctx, request{Op: opLogs, Node: node}, func(a answer) error {
+	return l.call(ctx, request{Op: opLogs, Node: node}, func(a response) error {
 		_, err := w.Write(a.Text)
 		return err
 	})
 }
 
-// Inject injects a fault. It returns the errors of CheckFault, too.
+// Inject injects a fault. The request is validated with CheckFault first.
 func (l *Lab) Inject(ctx context.Context, r FaultRequest) error {
-	return l.request(ctx, request{Op: opInject, Fault: &r}, ignore)
+	return l.call(ctx, request{Op: opInject, Fault: &r}, ignoreResponse)
 }
 
-// Undo undoes a fault, or all of them. If Node is empty, the fault must be active on the network or on one node
-// only.
+// Undo undoes one fault or all faults. If Node is empty, the fault must be active on the network or on
+// exactly one node.
 func (l *Lab) Undo(ctx context.Context, r FaultRequest) error {
-	return l.request(ctx, request{Op: opUndo, Fault: &r}, ignore)
+	return l.call(ctx, request{Op: opUndo, Fault: &r}, ignoreResponse)
 }
 
-// Power switches a node's power as its BMC does. Actions are "on", which also works after a shutdown or a
-// crash, "off", and "cycle" for off and on. It does not wait for the node to boot.
+// Power controls a node's power in the same way as its BMC. The action is "on", "off" or "cycle". The "on"
+// action also works after a shutdown or a crash. Power does not wait for the node to boot.
 func (l *Lab) Power(ctx context.Context, node, action string) error {
 	if _, ok := powerActions[action]; !ok {
-		return withHint(usagef("unknown power action %q", action), "specify on, off or cycle")
+		return withHint(usageErrorf("unknown power action %q", action), "specify on, off or cycle")
 	}
-	return l.request(ctx, request{Op: opPower, Node: node, Power: action}, ignore)
+	return l.call(ctx, request{Op: opPower, Node: node, Power: action}, ignoreResponse)
 }
 
-func ignore(answer) error { return nil }
+func ignoreResponse(response) error { return nil }
 
-// Faults asks for the faults that were injected and not undone.
+// Faults returns the active faults.
 func (l *Lab) Faults(ctx context.Context) (active []ActiveFault, err error) {
-	err = l.request(ctx, request{Op: opFaults}, func(a answer) error {
+	err = l.call(ctx, request{Op: opFaults}, func(a response) error {
 		active = append(active, a.Faults...)
 		return nil
 	})
@@ -113,13 +113,14 @@ type Command struct {
 	Dir  string   `json:"dir"`
 
 	Stdin, Stdout, Stderr *os.File `json:"-"`
-	// Signals are passed on to the program. It has its own session, so signals from the terminal do not reach
-	// it otherwise.
+	// Signals delivers signals to forward to the program. The program runs in its own session, so it does not
+	// receive terminal signals directly.
 	Signals <-chan os.Signal `json:"-"`
 }
 
-// Exec runs a command on the workstation and returns its exit code: 128 plus the signal's number if a signal
-// ended it. The command and its session are killed when ctx ends or this process dies.
+// Exec runs a command on the workstation and returns its exit code, or 128 plus the signal number if the
+// command was killed by a signal. All processes in the command's session are killed when ctx is done or the
+// calling process exits.
 func (l *Lab) Exec(ctx context.Context, cmd Command) (int, error) {
 	c, err := dial(l.Name)
 	if err != nil {
@@ -145,9 +146,9 @@ func (l *Lab) Exec(ctx context.Context, cmd Command) (int, error) {
 		}
 	}()
 	code := 0
-	err = c.each(func(a answer) error {
+	err = c.forEachResponse(func(a response) error {
 		code = a.Exit
-		if len(a.Text) > 0 { // why it could not be started
+		if len(a.Text) > 0 { // the reason why the command could not be started
 			_, err := fmt.Fprintf(cmd.Stderr, "error: %s\n", a.Text)
 			return err
 		}
@@ -156,16 +157,16 @@ func (l *Lab) Exec(ctx context.Context, cmd Command) (int, error) {
 	return code, errors.Join(ctx.Err(), err)
 }
 
-// downTime is how long Down waits before it uses force.
-const downTime = 10 * time.Second
+// stopTimeout is how long Down waits before killing the supervisor.
+const stopTimeout = 10 * time.Second
 
-// Down ends the lab. When it returns, nothing of the lab is left. A supervisor that does not answer is killed,
+// Down stops the lab and waits until all of its resources are released. An unresponsive supervisor is killed,
 // which has the same effect.
 func (l *Lab) Down(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, downTime)
+	ctx, cancel := context.WithTimeout(ctx, stopTimeout)
 	defer cancel()
-	err := l.request(ctx, request{Op: opDown}, ignore)
-	if err != nil && !errors.Is(err, errGone) {
+	err := l.call(ctx, request{Op: opDown}, ignoreResponse)
+	if err != nil && !errors.Is(err, errLabStopped) {
 		if errors.Is(err, errNoLab) {
 			return err
 		}
@@ -173,14 +174,14 @@ func (l *Lab) Down(ctx context.Context) error {
 			return fmt.Errorf("failed to stop lab %s: %w", l.Name, errors.Join(err, killErr))
 		}
 	}
-	ctx, cancel = context.WithTimeout(context.WithoutCancel(ctx), downTime)
+	ctx, cancel = context.WithTimeout(context.WithoutCancel(ctx), stopTimeout)
 	defer cancel()
 	for {
 		if _, err := supervisorPID(l.Name); errors.Is(err, errNoLab) {
 			return nil
 		}
 		if !sleep(ctx, 5*time.Millisecond) {
-			return fmt.Errorf("lab %s did not stop within %v", l.Name, downTime)
+			return fmt.Errorf("lab %s did not stop within %v", l.Name, stopTimeout)
 		}
 	}
 }
@@ -196,7 +197,7 @@ func killSupervisor(name string) error {
 	return unix.Kill(pid, unix.SIGKILL)
 }
 
-// supervisorPID returns the process that listens to the lab's socket.
+// supervisorPID returns the PID of the process that listens on the lab's socket.
 func supervisorPID(name string) (int, error) {
 	c, err := dial(name)
 	if err != nil {
@@ -205,7 +206,7 @@ func supervisorPID(name string) (int, error) {
 	return c.pid, c.Close()
 }
 
-// sleep waits for d and returns false if ctx has ended.
+// sleep waits for d or until ctx is done. It returns false if ctx is done.
 func sleep(ctx context.Context, d time.Duration) bool {
 	select {
 	case <-time.After(d):

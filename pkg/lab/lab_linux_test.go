@@ -212,7 +212,7 @@ type traces struct {
 // tracesOf returns the traces of a process and all its descendants.
 func tracesOf(root int) traces {
 	tr := traces{started: make(map[int]string), spaces: make(map[string]bool)}
-	all := processes()
+	all := listProcesses()
 	pids := []int{root}
 	for i := 0; i < len(pids); i++ {
 		for _, p := range all {

@@ -14,19 +14,19 @@ import (
 	"github.com/vipctl/vipctl/pkg/lab/process"
 )
 
-// launched is a supervisor that this process started.
-type launched struct {
+// supervisorProcess is a handle to a supervisor that this process started.
+type supervisorProcess struct {
 	cmd    *exec.Cmd
-	stderr *os.File      // a file without a name
-	gone   chan struct{} // closed when the supervisor and with it the entire lab has ended
-	// lifeline is the write end of a pipe. The supervisor ends when the pipe is closed, unless release has
-	// written to it.
+	stderr *os.File      // anonymous in-memory file
+	exited chan struct{} // closed when the supervisor, and therefore the whole lab, has exited
+	// lifeline is the write end of a pipe to the supervisor. The supervisor exits when the pipe is closed,
+	// unless detach has written to the pipe.
 	lifeline *os.File
 }
 
-// launch starts the supervisor in namespaces of its own. The listener is made here,
-// in the network namespace of its clients.
-func launch(spec Spec) (*launched, error) {
+// launch starts the supervisor in new namespaces. The listener is created before the supervisor starts, so
+// that the socket is in the clients' network namespace.
+func launch(spec Spec) (*supervisorProcess, error) {
 	listener, err := listenSocket(spec.Name)
 	if err != nil {
 		return nil, err
@@ -37,42 +37,42 @@ func launch(spec Spec) (*launched, error) {
 		return nil, fmt.Errorf("cannot pass the lab's socket to the supervisor: %w", err)
 	}
 	defer func() { _ = socket.Close() }()
-	stderr, err := memfile("vipctl-lab-supervisor")
+	stderr, err := createMemFile("vipctl-lab-supervisor")
 	if err != nil {
 		return nil, err
 	}
-	theirs, ours, err := os.Pipe()
+	childEnd, parentEnd, err := os.Pipe()
 	if err != nil {
 		return nil, fmt.Errorf("cannot create a pipe: %w", err)
 	}
-	defer func() { _ = theirs.Close() }()
+	defer func() { _ = childEnd.Close() }()
 	arg, err := newSupervisorArgs(spec)
 	if err != nil {
 		return nil, err
 	}
 	cmd := process.Self(process.Supervisor, arg)
-	cmd.Env = environment()
+	cmd.Env = supervisorEnv()
 	cmd.Stdout, cmd.Stderr = stderr, stderr
 	cmd.Dir = "/"
-	cmd.ExtraFiles = []*os.File{socket, theirs} // listenerFD, lifelineFD
-	cmd.SysProcAttr = namespaces(needUser())
+	cmd.ExtraFiles = []*os.File{socket, childEnd} // listenerFD, lifelineFD
+	cmd.SysProcAttr = namespaceAttrs(needsUserNamespace())
 	if err := cmd.Start(); err != nil {
-		_ = ours.Close()
-		return nil, explain(fmt.Errorf("cannot create the lab's namespaces: %w", err), sysctl)
+		_ = parentEnd.Close()
+		return nil, explainNamespaceError(fmt.Errorf("cannot create the lab's namespaces: %w", err), readSysctl)
 	}
-	// Reap the supervisor, so that a killed one does not remain a zombie for as long as the caller runs.
-	sup := &launched{cmd: cmd, stderr: stderr, lifeline: ours, gone: make(chan struct{})}
+	// Reap the supervisor, so that it does not remain a zombie process until the caller exits.
+	sup := &supervisorProcess{cmd: cmd, stderr: stderr, lifeline: parentEnd, exited: make(chan struct{})}
 	go func() {
-		defer close(sup.gone)
+		defer close(sup.exited)
 		_ = cmd.Wait()
-		_ = ours.Close() // using it here keeps the garbage collector from closing it earlier
+		_ = parentEnd.Close() // this reference keeps the garbage collector from closing the pipe early
 	}()
 	return sup, nil
 }
 
-// namespaces returns the attributes of a process that has its own namespaces, and its own session, so that
-// signals from the terminal do not reach it.
-func namespaces(user bool) *syscall.SysProcAttr {
+// namespaceAttrs returns the attributes that start a process in new namespaces. The process also gets a new
+// session, so that it does not receive terminal signals.
+func namespaceAttrs(user bool) *syscall.SysProcAttr {
 	attr := &syscall.SysProcAttr{
 		Setsid: true,
 		Cloneflags: unix.CLONE_NEWPID | unix.CLONE_NEWNS | unix.CLONE_NEWNET |
@@ -86,8 +86,8 @@ func namespaces(user bool) *syscall.SysProcAttr {
 	return attr
 }
 
-// memfile makes a file in memory that is gone when no process has it open.
-func memfile(name string) (*os.File, error) {
+// createMemFile creates an in-memory file that is freed when its last descriptor is closed.
+func createMemFile(name string) (*os.File, error) {
 	fd, err := unix.MemfdCreate(name, unix.MFD_CLOEXEC)
 	if err != nil {
 		return nil, fmt.Errorf("cannot create an in-memory file: %w", err)
@@ -95,26 +95,26 @@ func memfile(name string) (*os.File, error) {
 	return os.NewFile(uintptr(fd), name), nil
 }
 
-// release lets the lab outlive this process.
-func (s *launched) release() error {
+// detach lets the lab keep running after this process exits.
+func (s *supervisorProcess) detach() error {
 	_, err := s.lifeline.Write([]byte{1})
 	return err
 }
 
-// released waits for release. It returns false if the process that started the lab ends first.
-func released(lifeline io.Reader) bool {
+// awaitDetach waits until the parent process calls detach. It returns false if the parent exits first.
+func awaitDetach(lifeline io.Reader) bool {
 	n, _ := lifeline.Read(make([]byte, 1))
 	return n == 1
 }
 
-// end kills the supervisor, and with it the lab, and waits until they are gone.
-func (s *launched) end() {
+// kill kills the supervisor, which terminates the whole lab, and waits for the supervisor to exit.
+func (s *supervisorProcess) kill() {
 	_ = s.cmd.Process.Kill()
-	<-s.gone
+	<-s.exited
 }
 
-// reason returns why the supervisor ended: the last error that it wrote.
-func (s *launched) reason() error {
+// exitError returns the reason why the supervisor exited, based on the last error in its output.
+func (s *supervisorProcess) exitError() error {
 	text, err := os.ReadFile(fmt.Sprintf("/proc/self/fd/%d", s.stderr.Fd()))
 	if err != nil {
 		return fmt.Errorf("the lab supervisor exited and its log is unreadable: %w", err)
@@ -138,7 +138,7 @@ func (s *launched) reason() error {
 	}
 }
 
-// tail returns the last n lines that a process wrote. A process that wrote nothing was killed.
+// tail joins the last n lines of a process's output. Empty output is reported as a killed process.
 func tail(text string, n int) string {
 	lines := strings.Split(strings.TrimSpace(text), "\n")
 	if lines[0] == "" {

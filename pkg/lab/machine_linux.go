@@ -21,53 +21,53 @@ import (
 	"github.com/vipctl/vipctl/pkg/lab/truth"
 )
 
-// crashed begins the detail of a PowerOff event if the machine crashed.
-const crashed = "crash: "
+// crashPrefix is the prefix of a PowerOff event's detail if the machine crashed.
+const crashPrefix = "crash: "
 
-// reset is the detail of the PowerOff event of a node that was reset.
-const reset = "reset"
+// reasonReset is the detail of the PowerOff event for a node that was reset.
+const reasonReset = "reset"
 
-// machine is a node's hardware: power, firmware, cables and console. Its disk is
-// a directory, which outlives every power cut.
+// machine emulates a node's hardware: power, firmware, NICs and console. The disk is a directory that
+// persists across power cycles.
 //
 //	off -> booting -> on -> off (power cut, power-off, crash)
 //	          ^------- on (reboot)
 type machine struct {
-	place    place
+	layout   nodeLayout
 	config   string // path of the node.Config
 	bootTime time.Duration
 	console  console
-	lab      labParts
+	lab      machineEnv
 
-	mu    sync.Mutex // guards following
-	power PowerState
-	cut   context.CancelFunc // cuts the power; nil when off
-	off   chan struct{}      // closed when the power is off
-	boot  *boot              // nil unless on
-	boots int
-	clock time.Duration // how far its clock will be ahead in the next boot, or behind if it is negative
+	mu          sync.Mutex // guards the following fields
+	power       PowerState
+	cutPower    context.CancelFunc // cuts the power; nil when off
+	off         chan struct{}      // closed when the power is off
+	boot        *bootInstance      // nil unless on
+	boots       int
+	clockOffset time.Duration // clock offset for the next boot; positive is ahead
 }
 
-// labParts are the parts of a lab that all its machines share.
-type labParts struct {
+// machineEnv holds the lab components that all machines share.
+type machineEnv struct {
 	truth    truth.Recorder
 	events   *os.File     // write end of the event log
-	segments []*l2.Switch // of Spec.segments; a machine's port has its name on each
+	segments []*l2.Switch // in the order of Spec.segments; ports are named after their machines
 	reaper   *reaper
-	ended    func(node string, reset bool) // called when a machine's processes have ended
+	onExit   func(node string, reset bool) // called after a machine's processes have exited
 }
 
-// boot is a machine from its first process to its last.
-type boot struct {
-	cmd     *exec.Cmd
-	cables  string     // prefix of the names of our ends
-	ports   []*l2.Port // of each link
-	control *control
-	frozen  bool // guarded by machine.mu
+// bootInstance holds the state of a single boot of a machine, until all of its processes have exited.
+type bootInstance struct {
+	cmd        *exec.Cmd
+	vethPrefix string     // name prefix of the supervisor's ends of the veth pairs
+	ports      []*l2.Port // one per interface
+	control    *controlConn
+	frozen     bool // guarded by machine.mu
 }
 
-// newMachine writes the node's configuration below dir and returns its machine, off.
-func newMachine(p place, cfg node.Config, dir string, bootTime time.Duration, c labParts) (*machine, error) {
+// newMachine writes the node's configuration to dir and returns a machine that is powered off.
+func newMachine(p nodeLayout, cfg node.Config, dir string, bootTime time.Duration, c machineEnv) (*machine, error) {
 	if err := os.MkdirAll(cfg.Dir, 0o700); err != nil {
 		return nil, fmt.Errorf("failed to create the disk for %s: %w", p.Name, err)
 	}
@@ -75,10 +75,11 @@ func newMachine(p place, cfg node.Config, dir string, bootTime time.Duration, c 
 	if err := process.WriteConfig(process.Machine, path, cfg); err != nil {
 		return nil, fmt.Errorf("%s: %w", p.Name, err)
 	}
-	return &machine{place: p, config: path, bootTime: bootTime, lab: c, power: PowerOff}, nil
+	return &machine{layout: p, config: path, bootTime: bootTime, lab: c, power: PowerOff}, nil
 }
 
-// powerOn switches the machine on; its firmware takes delay. If the machine is already on, nothing happens.
+// powerOn powers on the machine, which boots after the given firmware delay. It does nothing if the machine
+// is already on.
 func (m *machine) powerOn(delay time.Duration) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -86,20 +87,20 @@ func (m *machine) powerOn(delay time.Duration) {
 		return
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	m.power, m.cut, m.off = PowerBooting, cancel, make(chan struct{})
+	m.power, m.cutPower, m.off = PowerBooting, cancel, make(chan struct{})
 	m.record(truth.PowerOn, "")
 	go m.run(ctx, delay)
 }
 
-// setClock sets the clock of the next boot.
-func (m *machine) setClock(offset time.Duration) {
+// setClockOffset sets the clock offset for the next boot.
+func (m *machine) setClockOffset(offset time.Duration) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.clock = offset
+	m.clockOffset = offset
 }
 
-// powerOff cuts the power. It cuts the ports before it kills the processes, so that none of them can send a
-// last frame. When it returns, all of them have ended.
+// powerOff cuts the power and waits until all of the machine's processes have exited. The switch ports are
+// disconnected first, so that no process can send a final frame.
 func (m *machine) powerOff() {
 	m.mu.Lock()
 	if m.power == PowerOff {
@@ -107,45 +108,46 @@ func (m *machine) powerOff() {
 		return
 	}
 	if m.boot != nil {
-		m.silence("power cut")
+		m.disconnectPorts("power cut")
 	}
-	m.cut()
+	m.cutPower()
 	off := m.off
 	m.mu.Unlock()
 	<-off
 }
 
-// silence cuts every port and records it. The caller holds mu, and the machine is on.
-func (m *machine) silence(why string) {
+// disconnectPorts disconnects all of the machine's switch ports and records an event. The caller must hold
+// mu, and the machine must be on.
+func (m *machine) disconnectPorts(why string) {
 	for _, p := range m.boot.ports {
 		p.Cut()
 	}
 	m.record(truth.LinkCut, why)
-	m.forget()
+	m.resetResponseTracking()
 }
 
-// forget makes the switches record the machine's next answers for a VIP.
-func (m *machine) forget() {
+// resetResponseTracking makes the switches record the machine's next responses from a VIP as new events.
+func (m *machine) resetResponseTracking() {
 	for _, sw := range m.lab.segments {
-		sw.Forget(m.place.Name)
+		sw.Forget(m.layout.Name)
 	}
 }
 
-// run boots the machine, and again after each reboot, until the power is off.
+// run boots the machine and handles reboots until the machine is powered off.
 func (m *machine) run(ctx context.Context, delay time.Duration) {
 	defer func() {
 		m.mu.Lock()
 		defer m.mu.Unlock()
-		m.cut()
-		m.power, m.cut = PowerOff, nil
+		m.cutPower()
+		m.power, m.cutPower = PowerOff, nil
 		close(m.off)
 	}()
 	for sleep(ctx, delay) {
 		at, err := m.runOnce(ctx)
-		m.forget()
-		why, again := reasonOf(ctx, err)
-		m.lab.ended(m.place.Name, why == reset)
-		m.lab.truth.Record(truth.Event{At: at, Node: m.place.Name, Kind: truth.PowerOff, Detail: why})
+		m.resetResponseTracking()
+		why, again := classifyExit(ctx, err)
+		m.lab.onExit(m.layout.Name, why == reasonReset)
+		m.lab.truth.Record(truth.Event{At: at, Node: m.layout.Name, Kind: truth.PowerOff, Detail: why})
 		if !again {
 			return
 		}
@@ -155,11 +157,12 @@ func (m *machine) run(ctx context.Context, delay time.Duration) {
 		m.record(truth.PowerOn, why)
 		delay = m.bootTime
 	}
-	m.record(truth.PowerOff, "power cut") // cut while the firmware was at work
+	m.record(truth.PowerOff, "power cut") // power was cut during the firmware delay
 }
 
-// reasonOf returns why the machine's processes ended, and whether it boots again.
-func reasonOf(ctx context.Context, err error) (why string, again bool) {
+// classifyExit returns the reason why the machine's processes exited, and whether the machine should boot
+// again.
+func classifyExit(ctx context.Context, err error) (why string, again bool) {
 	exit, ok := errors.AsType[*exec.ExitError](err)
 	switch {
 	case ctx.Err() != nil:
@@ -167,16 +170,16 @@ func reasonOf(ctx context.Context, err error) (why string, again bool) {
 	case ok && exit.ExitCode() == node.ExitReboot:
 		return "reboot", true
 	case ok && exit.ExitCode() == node.ExitReset:
-		return reset, true
+		return reasonReset, true
 	case ok && exit.ExitCode() == node.ExitPowerOff:
 		return "power-off", false
 	default:
-		return crashed + fmt.Sprint(err), false
+		return crashPrefix + fmt.Sprint(err), false
 	}
 }
 
-// runOnce starts the machine's first process, connects its links, and waits until all its processes have ended.
-// It returns the time at which they had. When ctx ends, it kills them.
+// runOnce starts the machine's init process, connects its interfaces, and waits until all of its processes
+// have exited. It returns the time of the exit. The processes are killed when ctx is done.
 func (m *machine) runOnce(ctx context.Context) (at time.Duration, err error) {
 	b, err := m.start()
 	if err != nil {
@@ -184,8 +187,8 @@ func (m *machine) runOnce(ctx context.Context) (at time.Duration, err error) {
 	}
 	defer func() { _ = b.control.socket.Close() }()
 	defer context.AfterFunc(ctx, func() { _ = b.cmd.Process.Kill() })()
-	connected := m.connect(b)
-	if connected != nil {
+	connectErr := m.connect(b)
+	if connectErr != nil {
 		_ = b.cmd.Process.Kill()
 	}
 	err = m.lab.reaper.wait(b.cmd)
@@ -196,53 +199,53 @@ func (m *machine) runOnce(ctx context.Context) (at time.Duration, err error) {
 	for _, p := range b.ports {
 		_ = p.Close()
 	}
-	for i := range m.place.Links {
-		_ = netns.Unplug(cable(b.cables, i)) // usually gone with the machine's namespace
+	for i := range m.layout.Links {
+		_ = netns.Unplug(vethName(b.vethPrefix, i)) // usually already deleted with the machine's namespace
 	}
 	if exit, ok := errors.AsType[*exec.ExitError](err); ok && exit.Exited() {
-		return at, err // its exit code explains more than a failed connection
+		return at, err // the exit code is more informative than the connection error
 	}
-	return at, errors.Join(connected, err)
+	return at, errors.Join(connectErr, err)
 }
 
-// start starts the machine's first process in namespaces of its own.
-func (m *machine) start() (*boot, error) {
-	c, theirs, err := newControl()
+// start starts the machine's init process in new namespaces.
+func (m *machine) start() (*bootInstance, error) {
+	c, childEnd, err := newControlConn()
 	if err != nil {
 		return nil, err
 	}
-	defer func() { _ = theirs.Close() }()
+	defer func() { _ = childEnd.Close() }()
 	cmd := process.Self(process.Machine, m.config)
 	cmd.Stdout, cmd.Stderr = &m.console, &m.console
-	cmd.ExtraFiles = []*os.File{m.lab.events, theirs} // process.TruthFD, process.ControlFD
-	cmd.SysProcAttr = namespaces(false)
+	cmd.ExtraFiles = []*os.File{m.lab.events, childEnd} // process.TruthFD, process.ControlFD
+	cmd.SysProcAttr = namespaceAttrs(false)
 	if err := m.lab.reaper.start(cmd); err != nil {
 		_ = c.socket.Close()
-		return nil, fmt.Errorf("failed to start %s: %w", m.place.Name, err)
+		return nil, fmt.Errorf("failed to start %s: %w", m.layout.Name, err)
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.boots++
-	return &boot{cmd: cmd, control: c, cables: fmt.Sprintf("%s.%d", m.place.Name, m.boots)}, nil
+	return &bootInstance{cmd: cmd, control: c, vethPrefix: fmt.Sprintf("%s.%d", m.layout.Name, m.boots)}, nil
 }
 
-// cable returns the name of our end of the cable to a host's link.
-func cable(host string, link int) string {
+// vethName returns the name of the supervisor's end of the veth pair for a host's interface.
+func vethName(host string, link int) string {
 	if link == 0 {
 		return host
 	}
 	return fmt.Sprintf("%s.%d", host, link)
 }
 
-// connect connects the machine's links to the switches and informs the machine.
-func (m *machine) connect(b *boot) error {
-	for i, l := range m.place.Links {
-		name := cable(b.cables, i)
+// connect attaches the machine's interfaces to the switches and notifies the machine.
+func (m *machine) connect(b *bootInstance) error {
+	for i, l := range m.layout.Links {
+		name := vethName(b.vethPrefix, i)
 		err := netns.Plug(netns.Cable{Name: name, PeerPID: b.cmd.Process.Pid, Peer: l.Name, PeerMAC: l.MAC})
 		if err != nil {
 			return err
 		}
-		port, err := m.lab.segments[l.Segment].Attach(m.place.Name, name)
+		port, err := m.lab.segments[l.Segment].Attach(m.layout.Name, name)
 		if err != nil {
 			return err
 		}
@@ -250,23 +253,23 @@ func (m *machine) connect(b *boot) error {
 	}
 	m.mu.Lock()
 	m.power, m.boot = PowerOn, b
-	clock := m.clock
-	m.clock = 0
+	clock := m.clockOffset
+	m.clockOffset = 0
 	m.mu.Unlock()
-	return b.control.order(node.Order{LinkReady: true, Clock: clock})
+	return b.control.sendOrder(node.Order{LinkReady: true, Clock: clock})
 }
 
-// freeze silences the machine's ports, because the kernel answers ARP and SYN for stopped processes as well.
-// Then it stops them all.
+// freeze stops all of the machine's processes. It disconnects the switch ports first, because the kernel
+// keeps responding to ARP and TCP SYN on behalf of stopped processes.
 func (m *machine) freeze() error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.boot == nil {
-		return m.errOff()
+		return m.poweredOffError()
 	}
-	m.silence("freeze")
+	m.disconnectPorts("freeze")
 	m.boot.frozen = true
-	if err := signalMachine(m.boot.cmd.Process.Pid, unix.SIGSTOP, stopped); err != nil {
+	if err := signalMachine(m.boot.cmd.Process.Pid, unix.SIGSTOP, isStopped); err != nil {
 		return errors.Join(err, m.thawLocked())
 	}
 	return nil
@@ -277,13 +280,13 @@ func (m *machine) thaw() error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.boot == nil {
-		return m.errOff()
+		return m.poweredOffError()
 	}
 	return m.thawLocked()
 }
 
 func (m *machine) thawLocked() error {
-	if err := signalMachine(m.boot.cmd.Process.Pid, unix.SIGCONT, func(state byte) bool { return !stopped(state) }); err != nil {
+	if err := signalMachine(m.boot.cmd.Process.Pid, unix.SIGCONT, func(state byte) bool { return !isStopped(state) }); err != nil {
 		return err
 	}
 	m.boot.frozen = false
@@ -294,7 +297,7 @@ func (m *machine) thawLocked() error {
 	return nil
 }
 
-// state returns the power state and the PID of the first process, which is 0 unless the machine is on.
+// state returns the power state and the PID of the init process. The PID is 0 unless the machine is on.
 func (m *machine) state() (PowerState, int) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -310,7 +313,7 @@ func (m *machine) Power() bool {
 	return state != PowerOff
 }
 
-// Reset does what a client of the BMC asks for.
+// Reset performs a power action that a BMC client requested.
 func (m *machine) Reset(ctx context.Context, kind bmc.ResetType) error {
 	switch kind {
 	case bmc.On:
@@ -321,7 +324,7 @@ func (m *machine) Reset(ctx context.Context, kind bmc.ResetType) error {
 		m.powerOff()
 		m.powerOn(m.bootTime)
 	case bmc.GracefulShutdown:
-		return m.order(ctx, node.Order{ACPI: true})
+		return m.sendOrder(ctx, node.Order{ACPI: true})
 	default:
 		return fmt.Errorf("the BMC does not support the reset type %s", kind)
 	}
@@ -329,19 +332,19 @@ func (m *machine) Reset(ctx context.Context, kind bmc.ResetType) error {
 }
 
 func (m *machine) record(kind truth.Kind, detail string) {
-	m.lab.truth.Record(truth.Event{Node: m.place.Name, Kind: kind, Detail: detail})
+	m.lab.truth.Record(truth.Event{Node: m.layout.Name, Kind: kind, Detail: detail})
 }
 
-// consoleSize is the least that a console keeps, in bytes.
+// consoleSize is the minimum number of bytes that a console retains.
 const consoleSize = 1 << 20
 
-// console keeps the end of a node's output, across its boots.
+// console retains a node's most recent output across reboots.
 type console struct {
 	mu   sync.Mutex // guards text
 	text []byte
 }
 
-// Write never fails.
+// Write appends p to the console and discards the oldest output if needed. It never fails.
 func (c *console) Write(p []byte) (int, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -352,7 +355,7 @@ func (c *console) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-func (c *console) copy() []byte {
+func (c *console) contents() []byte {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return slices.Clone(c.text)

@@ -11,17 +11,19 @@ import (
 	"github.com/vipctl/vipctl/pkg/lab/node"
 )
 
-// The lab's subnets. In each the workstation is .1, the control planes start at .2,
-// and the workers follow; the default VIP is .50. A node's BMC is 100 above it, always
-// on the main segment. IPv6 addresses have the same digits: 10.5.0.10 is fd10:5::10.
-// Hosts have them only if a VIP is IPv6.
+// The lab's subnets. In each subnet, the workstation is .1, the control plane nodes start at .2, and the
+// workers follow. The default VIP is .50. A node's BMC is on the main segment, at the node's host number plus
+// 100.
+//
+// Hosts have IPv6 addresses only if a VIP is IPv6. An IPv6 address uses the same digits as the IPv4 address:
+// 10.5.0.10 corresponds to fd10:5::10.
 var (
 	Network     = netip.MustParsePrefix("10.5.0.0/24")
 	NetworkIPv6 = netip.MustParsePrefix("fd10:5::/64")
 	// The second subnet, if Spec.Subnets is 2.
 	SecondNetwork     = netip.MustParsePrefix("10.5.1.0/24")
 	SecondNetworkIPv6 = netip.MustParsePrefix("fd10:5:0:1::/64")
-	// The VLAN, whatever its ID.
+	// The subnets of the VLAN, which do not depend on the VLAN ID.
 	VLANNetwork     = netip.MustParsePrefix("10.6.0.0/24")
 	VLANNetworkIPv6 = netip.MustParsePrefix("fd10:6::/64")
 
@@ -32,10 +34,10 @@ const (
 	workstationHost = 1
 	firstNodeHost   = 2
 	firstBMCHost    = 102
-	secondCardHost  = 200 // above the node's own
+	secondNICOffset = 200 // offset from the node's host number
 )
 
-// The names of a node's main link and of its second network card, in the node.
+// Names of a node's primary and secondary interfaces.
 const (
 	nodeLink   = "eth0"
 	secondLink = "eth1"
@@ -45,29 +47,30 @@ const (
 type segment struct {
 	Name       string
 	IPv4, IPv6 netip.Prefix
-	VLAN       uint16 // 0: none
+	VLAN       uint16 // 0 if the segment is not a VLAN
 }
 
 func (s segment) contains(a netip.Addr) bool { return s.IPv4.Contains(a) || s.IPv6.Contains(a) }
 
-// link is a link to a segment.
+// link is a host's network interface and the segment that the interface is attached to.
 type link struct {
 	node.Link
 	MAC     net.HardwareAddr
 	Segment int // index in Spec.segments
 }
 
-// place is a node's name and its addresses.
-type place struct {
+// nodeLayout holds a node's name, role, addresses and interfaces.
+type nodeLayout struct {
 	Name   string
 	Worker bool
 	Addr   netip.Addr
 	BMC    netip.Addr
-	Links  []link // the main one first
+	Links  []link // primary interface first
 }
 
-// has reports whether the node has a link with that name or alternative name. It has one that a deviceSelector matches.
-func (p place) has(linkName string, release node.Release) bool {
+// hasLink reports whether the node has an interface with the given name or alternative name. An empty name
+// represents a deviceSelector, which always matches.
+func (p nodeLayout) hasLink(linkName string, release node.Release) bool {
 	var links []node.Link
 	for _, l := range p.Links {
 		links = append(links, l.Link)
@@ -76,8 +79,8 @@ func (p place) has(linkName string, release node.Release) bool {
 	return linkName == "" || linkName == "lo" || slices.ContainsFunc(p.Links, func(l link) bool { return l.Name == linkName })
 }
 
-// segments returns the segments that the node has a link to, as indexes in Spec.segments.
-func (p place) segments() []int {
+// segments returns the segments that the node is attached to, as indexes into Spec.segments.
+func (p nodeLayout) segments() []int {
 	var all []int
 	for _, l := range p.Links {
 		if !slices.Contains(all, l.Segment) {
@@ -87,7 +90,7 @@ func (p place) segments() []int {
 	return all
 }
 
-// segments returns the lab's segments, the main one first.
+// segments returns the lab's segments, starting with the main segment.
 func (s Spec) segments() []segment {
 	all := []segment{{Name: "main", IPv4: Network, IPv6: NetworkIPv6}}
 	if s.Subnets == 2 {
@@ -99,71 +102,72 @@ func (s Spec) segments() []segment {
 	return all
 }
 
-// segmentOf returns the index of the segment that the address belongs to, or 0.
-func (s Spec) segmentOf(addr netip.Addr) int {
+// segmentIndex returns the index of the segment that contains addr, or 0 if no segment does.
+func (s Spec) segmentIndex(addr netip.Addr) int {
 	return max(0, slices.IndexFunc(s.segments(), func(seg segment) bool { return seg.contains(addr) }))
 }
 
 // hasIPv6 reports whether the hosts have IPv6 addresses.
 func (s Spec) hasIPv6() bool { return slices.ContainsFunc(s.VIPs, netip.Addr.Is6) }
 
-// places returns all nodes, in the order of their numbers, control planes first.
-func (s Spec) places() []place {
-	var all []place
+// nodeLayouts returns the layouts of all nodes in numerical order, control plane nodes first.
+func (s Spec) nodeLayouts() []nodeLayout {
+	var all []nodeLayout
 	for i := range s.ControlPlanes + s.Workers {
 		home, n := 0, firstNodeHost+i
-		p := place{Name: fmt.Sprintf("cp-%d", i+1), BMC: host(Network, firstBMCHost+i)}
+		p := nodeLayout{Name: fmt.Sprintf("cp-%d", i+1), BMC: hostAddr(Network, firstBMCHost+i)}
 		if i >= s.ControlPlanes {
 			p.Name, p.Worker = fmt.Sprintf("worker-%d", i-s.ControlPlanes+1), true
 		}
-		// The smaller half is on the second segment, so the first has the quorum.
+		// Put the minority of the control plane on the second segment, so that the main segment has quorum.
 		if s.Subnets == 2 && !p.Worker && i >= s.ControlPlanes-s.ControlPlanes/2 {
 			home = 1
 		}
-		p.Links = s.links(n, home)
+		p.Links = s.nodeLinks(n, home)
 		p.Addr = p.Links[0].Addrs[0].Addr()
 		all = append(all, p)
 	}
 	return all
 }
 
-// links returns the links of a node whose main one is on the segment home.
-func (s Spec) links(n, home int) []link {
+// nodeLinks returns the interfaces of the node with host number n. The primary interface is on the segment
+// with index home.
+func (s Spec) nodeLinks(n, home int) []link {
 	segments := s.segments()
-	all := []link{s.link(n, home, segments[home])}
+	all := []link{s.newLink(n, home, segments[home])}
 	if s.NetworkCards == 2 {
-		second := s.link(n+secondCardHost, home, segments[home])
+		second := s.newLink(n+secondNICOffset, home, segments[home])
 		second.Name = secondLink
 		all = append(all, second)
 	}
 	for i := range all {
-		all[i].AltNames = []string{fmt.Sprintf("enx%x", []byte(all[i].MAC))} // as udev's policy "mac" names it
+		all[i].AltNames = []string{fmt.Sprintf("enx%x", []byte(all[i].MAC))} // the name under udev's "mac" naming policy
 	}
 	for i, seg := range segments {
 		if seg.VLAN > 0 {
-			all = append(all, s.link(n, i, seg))
+			all = append(all, s.newLink(n, i, seg))
 		}
 	}
 	return all
 }
 
-func (s Spec) link(n, i int, seg segment) link {
+func (s Spec) newLink(n, i int, seg segment) link {
 	l := link{Segment: i, MAC: s.mac(n), Link: node.Link{Name: nodeLink, VLAN: seg.VLAN}}
 	if seg.VLAN > 0 {
 		l.Name = fmt.Sprintf("%s.%d", nodeLink, seg.VLAN)
 	}
-	l.Addrs = append(l.Addrs, netip.PrefixFrom(host(seg.IPv4, n), seg.IPv4.Bits()))
+	l.Addrs = append(l.Addrs, netip.PrefixFrom(hostAddr(seg.IPv4, n), seg.IPv4.Bits()))
 	if s.hasIPv6() {
-		l.Addrs = append(l.Addrs, netip.PrefixFrom(host(seg.IPv6, n), seg.IPv6.Bits()))
+		l.Addrs = append(l.Addrs, netip.PrefixFrom(hostAddr(seg.IPv6, n), seg.IPv6.Bits()))
 	}
 	return l
 }
 
-// workstation returns the links of the workstation, which is on every segment.
-func (s Spec) workstation() []link {
+// workstationLinks returns the interfaces of the workstation, which is attached to every segment.
+func (s Spec) workstationLinks() []link {
 	var all []link
 	for i, seg := range s.segments() {
-		l := s.link(workstationHost, i, seg)
+		l := s.newLink(workstationHost, i, seg)
 		if seg.VLAN == 0 {
 			l.Name = fmt.Sprintf("eth%d", i)
 		}
@@ -172,21 +176,26 @@ func (s Spec) workstation() []link {
 	return all
 }
 
-// gateways returns the default gateways of a node: the workstation if there is a second subnet, otherwise none.
-func (s Spec) gateways(p place) []netip.Addr {
+// gateways returns a node's default gateways. The workstation is the gateway if the lab has two subnets.
+// Otherwise, there is no gateway.
+func (s Spec) gateways(p nodeLayout) []netip.Addr {
 	if s.Subnets != 2 {
 		return nil
 	}
 	var all []netip.Addr
-	for _, a := range s.workstation()[p.Links[0].Segment].Addrs {
+	for _, a := range s.workstationLinks()[p.Links[0].Segment].Addrs {
 		all = append(all, a.Addr())
 	}
 	return all
 }
 
-// vipsOf returns the VIPs that are configured on the node, with their links.
-func (s Spec) vipsOf(p place) []node.VIP {
-	if p.Worker && len(s.VIPNodes) == 0 || len(s.VIPNodes) > 0 && !slices.Contains(s.VIPNodes, p.Name) {
+// configuredVIPs returns the VIPs that are configured on the node, with their interfaces.
+func (s Spec) configuredVIPs(p nodeLayout) []node.VIP {
+	hasVIPs := !p.Worker
+	if len(s.VIPNodes) > 0 {
+		hasVIPs = slices.Contains(s.VIPNodes, p.Name)
+	}
+	if !hasVIPs {
 		return nil
 	}
 	var all []node.VIP
@@ -196,9 +205,10 @@ func (s Spec) vipsOf(p place) []node.VIP {
 	return all
 }
 
-// vipLink returns the link that the node's configuration names for the VIP: the one in Spec.VIPLinks, otherwise
-// the VLAN or the main one. It returns "" if a deviceSelector matches both network cards.
-func (s Spec) vipLink(p place, vip netip.Addr) string {
+// vipLink returns the interface on which the node configures the VIP. Spec.VIPLinks takes precedence,
+// followed by the VLAN whose subnet contains the VIP, and then the primary interface. The result is empty if
+// a deviceSelector matches both NICs.
+func (s Spec) vipLink(p nodeLayout, vip netip.Addr) string {
 	for _, key := range []string{p.Name, ""} {
 		if name := s.VIPLinks[key]; name != "" {
 			return name
@@ -216,25 +226,26 @@ func (s Spec) vipLink(p place, vip netip.Addr) string {
 	return nodeLink
 }
 
-// eligible returns the nodes that can win the VIP: control planes that have it configured on an existing link.
-func (s Spec) eligible(vip netip.Addr) (names []string) {
+// eligibleNodes returns the nodes that can win the VIP election: the control plane nodes that have the VIP
+// configured on an existing interface.
+func (s Spec) eligibleNodes(vip netip.Addr) (names []string) {
 	release, _ := node.ParseRelease(s.TalosVersion)
-	for _, p := range s.places() {
-		if !p.Worker && slices.ContainsFunc(s.vipsOf(p), func(v node.VIP) bool { return v.Addr == vip && p.has(v.Link, release) }) {
+	for _, p := range s.nodeLayouts() {
+		if !p.Worker && slices.ContainsFunc(s.configuredVIPs(p), func(v node.VIP) bool { return v.Addr == vip && p.hasLink(v.Link, release) }) {
 			names = append(names, p.Name)
 		}
 	}
 	return names
 }
 
-// vipNote returns why no node can hold the VIP, or why some cannot reach it. It returns "" if neither is the
-// case.
+// vipNote explains why no node can own the VIP, or why the VIP can be unreachable. It returns "" if there is
+// no such problem.
 func (s Spec) vipNote(vip netip.Addr) string {
 	segments := s.segments()
 	at := slices.IndexFunc(segments, func(seg segment) bool { return seg.contains(vip) })
-	able := s.eligible(vip)
+	able := s.eligibleNodes(vip)
 	var elsewhere []string
-	for _, p := range s.places() {
+	for _, p := range s.nodeLayouts() {
 		if slices.Contains(able, p.Name) && !slices.ContainsFunc(p.Links, func(l link) bool { return l.Segment == at }) {
 			elsewhere = append(elsewhere, p.Name)
 		}
@@ -250,9 +261,9 @@ func (s Spec) vipNote(vip netip.Addr) string {
 	return ""
 }
 
-// host returns the address in the network with the host part n. For IPv6 it has the same decimal digits: 10 is
-// ::10, not ::a.
-func host(network netip.Prefix, n int) netip.Addr {
+// hostAddr returns the address with host number n in the network. IPv6 addresses keep the decimal digits, so
+// 10 becomes ::10 rather than ::a.
+func hostAddr(network netip.Prefix, n int) netip.Addr {
 	b := network.Addr().AsSlice()
 	if network.Addr().Is6() {
 		digits, _ := strconv.ParseUint(strconv.Itoa(n), 16, 16) // n has three digits at most
@@ -263,15 +274,15 @@ func host(network netip.Prefix, n int) netip.Addr {
 	return addr
 }
 
-// mac returns a locally administered unicast address (IEEE 802: second bit of the first byte set, first bit
-// clear), the same at every start.
+// mac returns a deterministic, locally administered unicast MAC address for a host number. In IEEE 802, such
+// an address has bit 1 of the first byte set and bit 0 clear.
 func (s Spec) mac(host int) net.HardwareAddr {
 	return net.HardwareAddr{0x02, byte(s.Seed >> 24), byte(s.Seed >> 16), byte(s.Seed >> 8), byte(s.Seed), byte(host)}
 }
 
-// addresses returns the nodes' own addresses.
-func (s Spec) addresses() (controlPlanes, workers []string) {
-	for _, p := range s.places() {
+// nodeAddresses returns the primary addresses of the control plane nodes and the workers.
+func (s Spec) nodeAddresses() (controlPlanes, workers []string) {
+	for _, p := range s.nodeLayouts() {
 		if p.Worker {
 			workers = append(workers, p.Addr.String())
 		} else {

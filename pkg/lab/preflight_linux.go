@@ -10,18 +10,19 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// needUser reports whether the lab needs a user namespace, which gives it the capabilities that this process
+// needsUserNamespace reports whether the lab needs a user namespace to gain capabilities that this process
 // lacks.
-func needUser() bool {
+func needsUserNamespace() bool {
 	status, err := os.ReadFile("/proc/self/status")
 	if err != nil {
 		return os.Geteuid() != 0
 	}
-	return os.Geteuid() != 0 || !capable(string(status), unix.CAP_SYS_ADMIN) || !capable(string(status), unix.CAP_NET_ADMIN)
+	return os.Geteuid() != 0 || !hasCapability(string(status), unix.CAP_SYS_ADMIN) || !hasCapability(string(status), unix.CAP_NET_ADMIN)
 }
 
-// capable reads the effective capabilities (CapEff) of proc_pid_status(5).
-func capable(status string, capability uint) bool {
+// hasCapability reports whether the effective set (CapEff) in status contains the capability. See
+// proc_pid_status(5) for the format.
+func hasCapability(status string, capability uint) bool {
 	for line := range strings.Lines(status) {
 		if hex, ok := strings.CutPrefix(line, "CapEff:"); ok {
 			set, err := strconv.ParseUint(strings.TrimSpace(hex), 16, 64)
@@ -31,8 +32,8 @@ func capable(status string, capability uint) bool {
 	return false
 }
 
-// sysctl returns a kernel setting, or "" if it does not exist.
-func sysctl(name string) string {
+// readSysctl returns the value of a kernel setting, or "" if the setting cannot be read.
+func readSysctl(name string) string {
 	b, err := os.ReadFile(filepath.Join("/proc/sys", name))
 	if err != nil {
 		return ""
@@ -60,16 +61,16 @@ func (e *namespaceError) Hint() string {
 	return e.advice + ": " + e.command
 }
 
-// explain turns an error from creating or using namespaces into one that names what this machine lacks, with a hint
-// on how to provide it. Other errors are returned unchanged.
-func explain(err error, sysctl func(string) string) error {
+// explainNamespaceError converts an error from creating or using namespaces into an error that names the
+// missing host prerequisite and hints at a fix. Other errors are returned unchanged.
+func explainNamespaceError(err error, sysctl func(string) string) error {
 	needsSetting := func(reason, advice, setting string) error {
 		return &namespaceError{reason: reason, advice: advice, command: "sudo sysctl -w " + setting, cause: err}
 	}
 	denied := errors.Is(err, unix.EPERM) || errors.Is(err, unix.EACCES)
 	limited := errors.Is(err, unix.ENOSPC)
 
-	if needUser() {
+	if needsUserNamespace() {
 		advice := "run vipctl as root, or allow user namespaces"
 		if os.Geteuid() == 0 {
 			advice = "start the container with --privileged, or allow user namespaces on the host"

@@ -39,7 +39,7 @@ func TestHolders(t *testing.T) {
 			for _, e := range row.events {
 				events = append(events, event(e))
 			}
-			if got := holders(events, vip); !slices.Equal(got, row.want) {
+			if got := vipOwners(events, vip); !slices.Equal(got, row.want) {
 				t.Errorf("holders(%v) = %v; want %v", row.events, got, row.want)
 			}
 		})
@@ -60,17 +60,17 @@ func TestReadiness(t *testing.T) {
 		{truth.Event{At: 3e9, Node: "cp-1", Kind: truth.AddressAdded, Detail: "10.5.0.50/32"}, "10.5.0.50 is owned by cp-1 (3.0s)", true},
 	}
 	for _, s := range steps {
-		line, err := r.see(s.event, 0)
-		if line != s.line || err != nil || r.done() != s.done {
-			t.Errorf("see(%v) = %q, %v, done %v; want %q, done %v", s.event, line, err, r.done(), s.line, s.done)
+		line, err := r.handleEvent(s.event, 0)
+		if line != s.line || err != nil || r.isReady() != s.done {
+			t.Errorf("see(%v) = %q, %v, done %v; want %q, done %v", s.event, line, err, r.isReady(), s.line, s.done)
 		}
 	}
 	r = newReadiness(Spec{}.Default())
-	if _, err := r.see(truth.Event{Node: "cp-2", Kind: truth.PowerOff, Detail: crashed + "exit status 2"}, 0); err == nil {
+	if _, err := r.handleEvent(truth.Event{Node: "cp-2", Kind: truth.PowerOff, Detail: crashPrefix + "exit status 2"}, 0); err == nil {
 		t.Error("see(a crash of cp-2 during its boot) = nil; want an error")
 	}
 	want := "cp-1 has not booted, cp-2 has not booted, cp-3 has not booted, 10.5.0.50 has no owner"
-	if got := r.missing(); got != want {
+	if got := r.describePending(); got != want {
 		t.Errorf("missing() = %q; want %q", got, want)
 	}
 }
@@ -91,10 +91,10 @@ func TestExplain(t *testing.T) {
 		"restricted by AppArmor (Ubuntu)": {map[string]string{"kernel/apparmor_restrict_unprivileged_userns": "1"}, refused, "apparmor_restrict_unprivileged_userns=0"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			if row.sysctl != nil && !needUser() {
+			if row.sysctl != nil && !needsUserNamespace() {
 				t.Skip("root needs no user namespace; run as another user to test this")
 			}
-			err := explain(row.err, func(name string) string { return row.sysctl[name] })
+			err := explainNamespaceError(row.err, func(name string) string { return row.sysctl[name] })
 			hint := ""
 			if h, ok := err.(interface{ Hint() string }); ok {
 				hint = h.Hint()
@@ -110,7 +110,7 @@ func TestExplain(t *testing.T) {
 }
 
 func TestParseStat(t *testing.T) {
-	for stat, want := range map[string]proc{
+	for stat, want := range map[string]procStat{
 		"12 (etcd) S 1 12 12 0 -1":          {pid: 12, parent: 1, session: 12, state: 'S'},
 		"7 (a) b (c) Z) T 3 7 5 0 -1":       {pid: 7, parent: 3, session: 5, state: 'T'},
 		"7 (half":                           {},
@@ -128,7 +128,7 @@ func TestParseStat(t *testing.T) {
 
 func TestWorkstationEnvironment(t *testing.T) {
 	w := &workstation{bin: "/lab/bin", env: map[string]string{"KUBECONFIG": "/lab/kubeconfig"}}
-	got := w.environment([]string{"PATH=/bin", "KUBECONFIG=/home/me", "HTTPS_PROXY=http://x", "no_proxy=y", "LANG=C"})
+	got := w.commandEnv([]string{"PATH=/bin", "KUBECONFIG=/home/me", "HTTPS_PROXY=http://x", "no_proxy=y", "LANG=C"})
 	slices.Sort(got)
 	want := []string{"KUBECONFIG=/lab/kubeconfig", "LANG=C", "PATH=/lab/bin:/bin"}
 	if !slices.Equal(got, want) {
@@ -158,7 +158,7 @@ func TestLookPath(t *testing.T) {
 }
 
 func TestUndoForeignHostAgain(t *testing.T) {
-	f := &faults{} // an earlier undo removed the host, and then failed
+	f := &faultInjector{} // an earlier undo removed the host, and then failed
 	if err := f.setForeignHost(t.Context(), ActiveFault{Fault: faultForeignHost}, false); err != nil {
 		t.Errorf("setForeignHost(off) = %v; want nil", err)
 	}

@@ -15,7 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// reaper starts processes and waits for them. It is part of PID 1, so it also waits for orphans.
+// reaper starts and waits for child processes. It runs in PID 1, so it also reaps orphaned processes.
 type reaper struct {
 	mu  sync.Mutex // guards own, and is held while a process starts
 	own map[int]bool
@@ -23,7 +23,7 @@ type reaper struct {
 
 func newReaper() *reaper { return &reaper{own: make(map[int]bool)} }
 
-// start starts a command, for which wait must be called.
+// start starts a command. The caller must call wait afterward.
 func (r *reaper) start(cmd *exec.Cmd) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -34,7 +34,7 @@ func (r *reaper) start(cmd *exec.Cmd) error {
 	return nil
 }
 
-// wait waits for a command that start started.
+// wait waits for a command that was started by the start method.
 func (r *reaper) wait(cmd *exec.Cmd) error {
 	err := cmd.Wait()
 	r.mu.Lock()
@@ -43,7 +43,7 @@ func (r *reaper) wait(cmd *exec.Cmd) error {
 	return err
 }
 
-// run reaps orphans until ctx ends.
+// run reaps orphaned processes until ctx is done.
 func (r *reaper) run(ctx context.Context) {
 	died := make(chan os.Signal, 1)
 	signal.Notify(died, unix.SIGCHLD)
@@ -61,30 +61,30 @@ func (r *reaper) run(ctx context.Context) {
 func (r *reaper) reap() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for _, p := range processes() {
+	for _, p := range listProcesses() {
 		if p.parent == os.Getpid() && p.state == 'Z' && !r.own[p.pid] {
 			_, _ = unix.Wait4(p.pid, nil, unix.WNOHANG, nil)
 		}
 	}
 }
 
-// proc is a line of proc_pid_stat(5).
-type proc struct {
+// procStat holds the fields of proc_pid_stat(5) that the lab uses.
+type procStat struct {
 	pid, parent, session int
 	state                byte
 }
 
-// processes returns all processes of this PID namespace and those below.
-func processes() []proc {
+// listProcesses returns all processes in this PID namespace and its descendants.
+func listProcesses() []procStat {
 	paths, err := filepath.Glob("/proc/[0-9]*/stat")
 	if err != nil {
 		return nil // the pattern is valid
 	}
-	var all []proc
+	var all []procStat
 	for _, path := range paths {
 		stat, err := os.ReadFile(path)
 		if err != nil {
-			continue // it ended meanwhile
+			continue // the process has exited
 		}
 		if p, ok := parseStat(stat); ok {
 			all = append(all, p)
@@ -93,9 +93,9 @@ func processes() []proc {
 	return all
 }
 
-// parseStat reads "pid (name) state ppid pgrp session ..."; the name can contain blanks and parentheses, so the
-// last parenthesis counts.
-func parseStat(stat []byte) (p proc, ok bool) {
+// parseStat parses "pid (name) state ppid pgrp session ...". The name can contain spaces and parentheses, so
+// it extends to the last closing parenthesis.
+func parseStat(stat []byte) (p procStat, ok bool) {
 	head, _, found := bytes.Cut(stat, []byte(" ("))
 	end := bytes.LastIndexByte(stat, ')')
 	if !found || end < 0 {
@@ -113,12 +113,12 @@ func parseStat(stat []byte) (p proc, ok bool) {
 	return p, errs == [3]error{}
 }
 
-// killSession kills every process of the session. They can start new ones meanwhile, so it looks again until
-// there are none.
+// killSession kills every process in the session. It rescans until no process is left, because processes can
+// fork during a scan.
 func killSession(session int) {
 	for range 100 {
 		found := false
-		for _, p := range processes() {
+		for _, p := range listProcesses() {
 			if p.session == session && p.state != 'Z' {
 				found = true
 				_ = unix.Kill(p.pid, unix.SIGKILL)
@@ -130,8 +130,8 @@ func killSession(session int) {
 	}
 }
 
-// signalMachine sends the signal to every process of the PID namespace whose first process is pid. They can
-// start new ones meanwhile, so it repeats this until done is true for all.
+// signalMachine sends sig to every process in the PID namespace whose init process is pid. It rescans until
+// done returns true for every process, because processes can fork during a scan.
 func signalMachine(pid int, sig unix.Signal, done func(state byte) bool) error {
 	space, err := pidNamespace(pid)
 	if err != nil {
@@ -139,7 +139,7 @@ func signalMachine(pid int, sig unix.Signal, done func(state byte) bool) error {
 	}
 	for range 1000 {
 		missing := 0
-		for _, p := range processes() {
+		for _, p := range listProcesses() {
 			if p.state == 'Z' || done(p.state) {
 				continue
 			}
@@ -156,7 +156,7 @@ func signalMachine(pid int, sig unix.Signal, done func(state byte) bool) error {
 	return fmt.Errorf("the node's processes did not respond to signal %q", sig)
 }
 
-func stopped(state byte) bool { return state == 'T' || state == 't' }
+func isStopped(state byte) bool { return state == 'T' || state == 't' }
 
 func pidNamespace(pid int) (string, error) {
 	return os.Readlink(fmt.Sprintf("/proc/%d/ns/pid", pid))

@@ -13,7 +13,7 @@ import (
 	"github.com/vipctl/vipctl/pkg/lab/truth"
 )
 
-// serve answers clients until the listener is closed.
+// serve accepts client connections until the listener is closed.
 func (s *supervisor) serve(l *net.UnixListener) {
 	for {
 		c, err := l.AcceptUnix()
@@ -24,15 +24,15 @@ func (s *supervisor) serve(l *net.UnixListener) {
 			sleep(s.ctx, 10*time.Millisecond)
 			continue
 		}
-		go s.answer(c)
+		go s.handleConn(c)
 	}
 }
 
-func (s *supervisor) answer(u *net.UnixConn) {
+func (s *supervisor) handleConn(u *net.UnixConn) {
 	defer func() { _ = u.Close() }()
 	c := newConn(u)
 	if _, err := checkPeer(u); err != nil {
-		_ = c.out.Encode(lastAnswer(err))
+		_ = c.out.Encode(finalResponse(err))
 		return
 	}
 	r, files, err := c.receive()
@@ -40,33 +40,33 @@ func (s *supervisor) answer(u *net.UnixConn) {
 		return
 	}
 	defer closeAll(files)
-	var last answer
+	var last response
 	if r.Op == opExec {
-		last = s.exec(c, r, files)
+		last = s.handleExec(c, r, files)
 	} else {
 		ctx, cancel := context.WithCancel(s.ctx)
 		defer cancel()
-		go func() { // the client sends nothing more, so this returns when it is gone
+		go func() { // the client sends no more data, so Decode returns on disconnect
 			defer cancel()
 			var more request
 			_ = c.in.Decode(&more)
 		}()
-		last = lastAnswer(s.do(ctx, c, r))
+		last = finalResponse(s.handleRequest(ctx, c, r))
 	}
 	_ = c.out.Encode(last)
 	if r.Op == opDown {
-		s.end()
+		s.stop()
 	}
 }
 
-// do handles every request except exec.
-func (s *supervisor) do(ctx context.Context, c *conn, r request) error {
+// handleRequest handles every type of request except exec.
+func (s *supervisor) handleRequest(ctx context.Context, c *conn, r request) error {
 	switch {
 	case r.Op == opStatus:
 		status := s.status()
-		return c.out.Encode(answer{Status: &status})
+		return c.out.Encode(response{Status: &status})
 	case r.Op == opEvents:
-		send := func(e truth.Event) error { return c.out.Encode(answer{Event: &e}) }
+		send := func(e truth.Event) error { return c.out.Encode(response{Event: &e}) }
 		if r.Follow {
 			return s.log.Follow(ctx, send)
 		}
@@ -77,19 +77,19 @@ func (s *supervisor) do(ctx context.Context, c *conn, r request) error {
 		}
 		return nil
 	case r.Op == opLogs:
-		m, err := s.faults.node(r.Node)
+		m, err := s.faults.findMachine(r.Node)
 		if err != nil {
 			return err
 		}
-		return c.out.Encode(answer{Text: m.console.copy()})
+		return c.out.Encode(response{Text: m.console.contents()})
 	case r.Op == opFaults:
-		return c.out.Encode(answer{Faults: s.faults.list()})
+		return c.out.Encode(response{Faults: s.faults.list()})
 	case r.Op == opInject && r.Fault != nil:
 		return s.faults.inject(context.WithoutCancel(ctx), *r.Fault)
 	case r.Op == opUndo && r.Fault != nil:
 		return s.faults.undo(context.WithoutCancel(ctx), *r.Fault)
 	case r.Op == opPower:
-		return s.faults.power(context.WithoutCancel(ctx), r.Node, r.Power)
+		return s.faults.applyPowerAction(context.WithoutCancel(ctx), r.Node, r.Power)
 	case r.Op == opDown:
 		s.killAll()
 		return nil
@@ -98,21 +98,21 @@ func (s *supervisor) do(ctx context.Context, c *conn, r request) error {
 	}
 }
 
-// exec runs a command for a client, passes its signals on, and kills it when
-// the client is gone.
-func (s *supervisor) exec(c *conn, r request, stdio []*os.File) answer {
+// handleExec runs a command for a client and forwards the client's signals. The command is killed if the
+// client disconnects.
+func (s *supervisor) handleExec(c *conn, r request, stdio []*os.File) response {
 	if r.Exec == nil {
-		return lastAnswer(errors.New("no command specified"))
+		return finalResponse(errors.New("no command specified"))
 	}
 	cmd, err := s.workstation.start(*r.Exec, stdio)
 	if err != nil {
-		return answer{Last: true, Exit: startCode(err), Text: []byte(err.Error())}
+		return response{Last: true, Exit: exitCodeForStartError(err), Text: []byte(err.Error())}
 	}
-	closeAll(stdio) // otherwise the reader of a pipe waits until the supervisor closes it
+	closeAll(stdio) // otherwise the supervisor's copies would delay EOF on the client's pipes
 	pid := cmd.Process.Pid
-	gone := make(chan struct{})
+	disconnected := make(chan struct{})
 	go func() {
-		defer close(gone)
+		defer close(disconnected)
 		for {
 			var more request
 			if c.in.Decode(&more) != nil {
@@ -123,20 +123,20 @@ func (s *supervisor) exec(c *conn, r request, stdio []*os.File) answer {
 			}
 		}
 	}()
-	ended := make(chan struct{})
+	exited := make(chan struct{})
 	go func() {
 		select {
-		case <-gone:
+		case <-disconnected:
 			killSession(pid)
-		case <-ended:
+		case <-exited:
 		}
 	}()
-	_ = s.reaper.wait(cmd) // the result is in its ProcessState
-	close(ended)
-	return answer{Last: true, Exit: exitCode(cmd.ProcessState)}
+	_ = s.reaper.wait(cmd) // the result is in cmd.ProcessState
+	close(exited)
+	return response{Last: true, Exit: exitCode(cmd.ProcessState)}
 }
 
-// status describes the lab as it is now.
+// status returns the current state of the lab.
 func (s *supervisor) status() Status {
 	events, active := s.log.Events(), s.faults.list()
 	st := Status{
@@ -152,16 +152,16 @@ func (s *supervisor) status() Status {
 	}
 	held := make(map[string][]string)
 	for _, vip := range s.spec.VIPs {
-		nodes := holders(events, vip)
+		nodes := vipOwners(events, vip)
 		st.VIPs = append(st.VIPs, VIPStatus{Address: vip.String(), Holders: nodes,
-			Eligible: append([]string{}, s.spec.eligible(vip)...), Note: s.spec.vipNote(vip)})
+			Eligible: append([]string{}, s.spec.eligibleNodes(vip)...), Note: s.spec.vipNote(vip)})
 		for _, n := range nodes {
 			held[n] = append(held[n], vip.String())
 		}
 	}
-	for _, p := range s.spec.places() {
+	for _, p := range s.spec.nodeLayouts() {
 		power, pid := s.faults.machines[p.Name].state()
-		n := s.spec.nodeStatus(p)
+		n := s.spec.staticNodeStatus(p)
 		n.Power, n.PID, n.VIPs, n.Faults = power, pid, append([]string{}, held[p.Name]...), []string{}
 		for _, a := range active {
 			if a.Node == p.Name {
@@ -176,7 +176,7 @@ func (s *supervisor) status() Status {
 func wasReady(spec Spec, events []truth.Event) bool {
 	r := newReadiness(spec)
 	for _, e := range events {
-		_, _ = r.see(e, 0)
+		_, _ = r.handleEvent(e, 0)
 	}
-	return r.done()
+	return r.isReady()
 }

@@ -14,11 +14,11 @@ import (
 	"github.com/vipctl/vipctl/pkg/lab/truth"
 )
 
-// A lab is reached through an abstract Unix socket (unix(7)), which has no file and
-// is gone with its lab. A client sends one byte, which may carry file descriptors,
-// and a request. Lines of JSON follow in both directions until the last answer.
+// Clients connect to a lab through an abstract Unix socket (see unix(7)), which needs no file and disappears
+// with the lab. A client sends one byte, which may carry file descriptors, followed by a request. Both sides
+// then exchange JSON lines until the final response.
 
-// op is what a client asks for.
+// op is the operation that a client requests.
 type op string
 
 const (
@@ -40,11 +40,11 @@ type request struct {
 	Follow bool          `json:"follow,omitempty"`
 	Fault  *FaultRequest `json:"fault,omitempty"`
 	Exec   *Command      `json:"exec,omitempty"`
-	// Signal is a signal for the command that exec is running.
+	// Signal is a signal to forward to the running command of an exec request.
 	Signal int `json:"signal,omitempty"`
 }
 
-type answer struct {
+type response struct {
 	Error  string        `json:"error,omitempty"`
 	Hint   string        `json:"hint,omitempty"`
 	Usage  bool          `json:"usage,omitempty"` // the error is a UsageError
@@ -56,8 +56,8 @@ type answer struct {
 	Exit   int           `json:"exit,omitempty"`
 }
 
-// err returns the error that the answer carries.
-func (a answer) err() error {
+// err returns the error in the response, if any.
+func (a response) err() error {
 	if a.Error == "" {
 		return nil
 	}
@@ -71,9 +71,9 @@ func (a answer) err() error {
 	return withHint(err, "%s", a.Hint)
 }
 
-// lastAnswer is the last answer, with the error of the request.
-func lastAnswer(err error) answer {
-	a := answer{Last: true}
+// finalResponse returns the response that completes a request. The response includes err if it is not nil.
+func finalResponse(err error) response {
+	a := response{Last: true}
 	if err != nil {
 		a.Error = err.Error()
 		_, a.Usage = errors.AsType[*UsageError](err)
@@ -84,7 +84,7 @@ func lastAnswer(err error) answer {
 	return a
 }
 
-// socketPrefix begins the names of the sockets of this user's labs.
+// socketPrefix returns the prefix of the socket names for the current user's labs.
 func socketPrefix() string { return fmt.Sprintf("@vipctl-lab-%d-", os.Geteuid()) }
 
 func listenSocket(name string) (*net.UnixListener, error) {
@@ -105,7 +105,7 @@ type conn struct {
 	*net.UnixConn
 	in  *json.Decoder
 	out *json.Encoder
-	pid int // of the supervisor, for a client
+	pid int // the supervisor's PID; set only on the client side
 }
 
 var errNoLab = errors.New("lab not found")
@@ -136,8 +136,8 @@ func newConn(c *net.UnixConn) *conn {
 	return &conn{UnixConn: c, in: json.NewDecoder(c), out: json.NewEncoder(c)}
 }
 
-// checkPeer refuses processes of other users, because any user can bind or connect to an abstract name. It
-// returns the PID at the other end.
+// checkPeer returns the peer's PID, or an error if the peer runs as another user. The check is necessary
+// because any user can bind or connect to an abstract socket name.
 func checkPeer(c *net.UnixConn) (pid int, err error) {
 	raw, err := c.SyscallConn()
 	if err != nil {
@@ -173,7 +173,7 @@ func (c *conn) send(r request, files ...*os.File) error {
 	return nil
 }
 
-// receive reads a request and the files that came with it.
+// receive reads a request and any file descriptors that were sent with it.
 func (c *conn) receive() (r request, files []*os.File, err error) {
 	var (
 		first [1]byte
@@ -183,7 +183,7 @@ func (c *conn) receive() (r request, files []*os.File, err error) {
 	if err != nil {
 		return r, nil, err
 	}
-	if files, err = filesOf(oob[:n]); err != nil {
+	if files, err = parseReceivedFiles(oob[:n]); err != nil {
 		return r, nil, err
 	}
 	if err = c.in.Decode(&r); err != nil {
@@ -193,7 +193,7 @@ func (c *conn) receive() (r request, files []*os.File, err error) {
 	return r, files, nil
 }
 
-func filesOf(oob []byte) (files []*os.File, err error) {
+func parseReceivedFiles(oob []byte) (files []*os.File, err error) {
 	messages, err := unix.ParseSocketControlMessage(oob)
 	if err != nil {
 		return nil, err
@@ -216,13 +216,14 @@ func closeAll(files []*os.File) {
 	}
 }
 
-// each calls f with every answer until the last one, or until an error.
-func (c *conn) each(f func(answer) error) error {
+// forEachResponse calls f for each response, up to and including the final response. It stops at the first
+// error.
+func (c *conn) forEachResponse(f func(response) error) error {
 	for {
-		var a answer
+		var a response
 		if err := c.in.Decode(&a); err != nil {
 			if errors.Is(err, io.EOF) || errors.Is(err, unix.ECONNRESET) {
-				err = errGone
+				err = errLabStopped
 			}
 			return err
 		}
@@ -235,8 +236,8 @@ func (c *conn) each(f func(answer) error) error {
 	}
 }
 
-// errGone means that the lab ended before its last answer.
-var errGone = errors.New("the lab has stopped")
+// errLabStopped indicates that the lab stopped before sending the final response.
+var errLabStopped = errors.New("the lab has stopped")
 
 // List returns the names of this user's running labs, in no particular order.
 func List() ([]string, error) {
@@ -247,8 +248,8 @@ func List() ([]string, error) {
 	var names []string
 	for line := range strings.Lines(string(table)) {
 		fields := strings.Fields(line)
-		// Num RefCount Protocol Flags Type St Inode Path; flag 0x10000 is a
-		// listening socket (__SO_ACCEPTCON), the others are its connections.
+		// The columns are Num, RefCount, Protocol, Flags, Type, St, Inode and Path. Flag 0x10000
+		// (__SO_ACCEPTCON) distinguishes a listening socket from its connections.
 		if len(fields) == 8 && fields[3] == "00010000" {
 			if name, ok := strings.CutPrefix(fields[7], socketPrefix()); ok {
 				names = append(names, name)

@@ -1,9 +1,8 @@
-// Package lab runs a Talos control plane on one Linux machine: emulated nodes,
-// their BMCs and a workstation, each in a network namespace of its own, connected
-// by a switch in user space.
+// Package lab runs an emulated Talos cluster on a single Linux host. The nodes, their BMCs and a workstation
+// each have their own network namespace and are connected by a userspace switch.
 //
-// Up starts a lab from a Spec. Lab is a client of a running one. When the lab's supervisor process ends, the
-// kernel ends all its other processes.
+// Up starts a lab from a Spec, and Lab is a client for a running lab. When the lab's supervisor process
+// exits, the kernel kills all other processes in the lab.
 package lab
 
 import (
@@ -25,84 +24,90 @@ import (
 	"github.com/vipctl/vipctl/pkg/lab/node"
 )
 
-// Defaults, and the version of Kubernetes.
+// The default lab name and Talos version, and the Kubernetes version that the nodes report.
 const (
 	DefaultName         = "default"
 	DefaultTalosVersion = "v1.14.1"
 	KubernetesVersion   = "v1.36.3"
 )
 
-// Spec describes a lab. The zero value, after Default, has three control planes and
-// the lease of Talos.
+// Spec describes a lab. Calling Default on the zero value yields three control plane nodes with the Talos
+// lease TTL.
 type Spec struct {
 	Name          string `json:"name"`
 	ControlPlanes int    `json:"controlPlanes"` // 1 to 5
-	// Workers are nodes without etcd and kube-apiserver: 0 to 5.
+	// Workers is the number of nodes without etcd and kube-apiserver, from 0 to 5.
 	Workers int `json:"workers,omitempty"`
-	// VIPs can be IPv4 and IPv6. One outside the lab's networks is allowed, but only its owner can reach it.
+	// VIPs lists the IPv4 and IPv6 VIPs. A VIP outside the lab's subnets is allowed, but is reachable only
+	// from its owner.
 	VIPs []netip.Addr `json:"vips"`
-	// LeaseTTL is the election lease: whole seconds, at least 2 s, because etcd silently raises shorter leases.
-	// Talos: 60 s.
+	// LeaseTTL is the TTL of the VIP election lease, in whole seconds. The minimum is 2s, because etcd
+	// silently extends shorter leases. Talos uses 60s.
 	LeaseTTL time.Duration `json:"leaseTTL"`
-	// BootTime is how long a node's firmware takes at power-on and at a reboot, but
-	// not when the lab starts.
+	// BootTime is the firmware delay at power-on and reboot. The first boot of a lab has no delay.
 	BootTime time.Duration `json:"bootTime"`
-	// VIPNodes are the nodes that have the VIPs configured; if there are none, all control planes do. A worker
-	// that has one never campaigns, as on Talos.
+	// VIPNodes lists the nodes that have the VIPs configured. The default is all control plane nodes. As on
+	// Talos, a worker with a VIP never joins the election.
 	VIPNodes []string `json:"vipNodes,omitempty"`
-	// VIPLinks has the link that VIPs are configured on, by node; "" is for all other nodes. The default is the
-	// VLAN for a VIP in its subnets, otherwise eth0. eth0 also has the alternative name enx followed by its
-	// hardware address. If the link does not exist, the node never campaigns, as on Talos.
+	// VIPLinks maps node names to the interface on which VIPs are configured. The key "" applies to all other
+	// nodes. The default is the VLAN interface for a VIP in the VLAN's subnets, and eth0 otherwise. eth0 also
+	// has the alternative name "enx" followed by its MAC address. As on Talos, a node never joins the
+	// election if the interface does not exist.
 	VIPLinks map[string]string `json:"vipLinks,omitempty"`
-	// VLAN is the ID of a VLAN that all hosts have as link eth0.ID; 0 means none.
+	// VLAN is the ID of a VLAN that all hosts join through the interface eth0.ID. Zero disables the VLAN.
 	VLAN uint16 `json:"vlan,omitempty"`
-	// NetworkCards is 1 or 2. With 2, each node has a second card on its segment, as link eth1. Unless VIPLinks says
-	// otherwise, a deviceSelector matches both for a VIP, so that each node campaigns with two keys.
+	// NetworkCards is the number of NICs per node, 1 or 2. The second NIC is eth1, on the same segment as
+	// eth0. Unless VIPLinks is set, the VIP's deviceSelector matches both NICs, so each node campaigns with
+	// two election keys.
 	NetworkCards int `json:"networkCards,omitempty"`
-	// Subnets is 1 or 2. With 2, the smaller half of the control planes is in another
-	// subnet, and the workstation is the router.
+	// Subnets is the number of subnets, 1 or 2. With two subnets, half of the control plane nodes (rounded
+	// down) are in the second subnet, and the workstation acts as the router.
 	Subnets int `json:"subnets,omitempty"`
-	// TalosVersion is the release that the nodes report and behave like, from v1.8 on.
+	// TalosVersion is the Talos release that the nodes report and emulate. It must be v1.8 or later.
 	TalosVersion string `json:"talosVersion"`
-	// ConfigStyle is node.StyleLegacy or node.StyleDocuments; by default the latter if TalosVersion supports
-	// it.
+	// ConfigStyle is node.StyleLegacy or node.StyleDocuments. The default is node.StyleDocuments if
+	// TalosVersion supports it and the nodes have one NIC.
 	ConfigStyle string `json:"configStyle,omitempty"`
-	// TalosTiming keeps Talos's delays; without it etcd's health is checked at once.
+	// TalosTiming enables the delays of real Talos nodes. If it is false, etcd health is checked without an
+	// initial delay.
 	TalosTiming bool `json:"talosTiming,omitempty"`
-	// HCloudCall is how long each call to Hetzner Cloud's API takes, if it moves the VIPs there. The winner of the
-	// election makes three before it adds the address. 0 means that nodes announce the VIPs themselves.
+	// HCloudCall is the latency of each emulated Hetzner Cloud API call. The election winner makes three
+	// calls before it adds the address. Zero disables the emulation, and nodes announce the VIPs themselves.
 	HCloudCall time.Duration `json:"hcloudCall,omitempty"`
-	// VIPTraffic makes nodes send packets from the VIPs that they have, as they do for clients. When a former owner returns
-	// that was cut off, its neighbours then look for the VIP there again.
+	// VIPTraffic makes nodes send packets from the VIPs that they own, as if they were serving clients. When
+	// a partitioned former owner reconnects, this traffic makes its neighbors send VIP traffic to that node
+	// again.
 	VIPTraffic bool `json:"vipTraffic,omitempty"`
-	// NoBootstrap leaves the cluster without etcd, until Bootstrap is called on a node.
+	// NoBootstrap starts the cluster without etcd. etcd starts when Bootstrap is called on a node.
 	NoBootstrap bool `json:"noBootstrap,omitempty"`
-	// EtcdArgs are additional arguments of etcd, by name: heartbeat-interval and election-timeout, in
-	// milliseconds.
+	// EtcdArgs holds extra etcd arguments by name. The supported arguments are heartbeat-interval and
+	// election-timeout, in milliseconds.
 	EtcdArgs map[string]string `json:"etcdArgs,omitempty"`
-	// EtcdListenSubnets sets cluster.etcd.listenSubnets to the nodes' main network. If the nodes have IPv6 addresses, because a
-	// VIP is one, etcd before Talos v1.12.2 then listens at ::1 but not at 127.0.0.1.
+	// EtcdListenSubnets sets cluster.etcd.listenSubnets to the nodes' main subnet. On Talos before v1.12.2,
+	// this makes etcd listen on ::1 instead of 127.0.0.1 if the nodes have IPv6 addresses. Nodes have IPv6
+	// addresses only if a VIP is IPv6.
 	EtcdListenSubnets bool `json:"etcdListenSubnets,omitempty"`
-	// APIServerPort is the port of the kube-apiservers and of the cluster's endpoint.
+	// APIServerPort is the port of kube-apiserver and of the cluster endpoint.
 	APIServerPort uint16 `json:"apiServerPort,omitempty"`
-	// NoKubePrism turns KubePrism off: a worker's kubelet then goes to the
-	// cluster's endpoint, and a control plane's to the node itself, as on Talos.
+	// NoKubePrism disables KubePrism. As on Talos, the kubelet then connects to the cluster endpoint on a
+	// worker, and to the local kube-apiserver on a control plane node.
 	NoKubePrism bool `json:"noKubePrism,omitempty"`
-	// Endpoint is the host of the cluster's endpoint in machine configurations and the kubeconfig: by default
-	// the first VIP. Host names do not resolve in the lab.
+	// Endpoint is the host of the cluster endpoint in the machine configurations and the kubeconfig. The
+	// default is the first VIP. Hostnames do not resolve in the lab.
 	Endpoint string `json:"endpoint,omitempty"`
-	// KubeAPIServer is the absolute path of a kube-apiserver v1.36 that the nodes
-	// run; without it they run a stand-in.
+	// KubeAPIServer is the absolute path of a kube-apiserver v1.36 binary for the nodes to run. If it is
+	// empty, the nodes run an emulated kube-apiserver.
 	KubeAPIServer string `json:"kubeAPIServer,omitempty"`
-	// Agent is the absolute path of the vipctl whose agent runs on each control plane, or Self; "" means none. Without
-	// AgentCapabilities the agents have no capability.
+	// Agent is Self or the absolute path of the vipctl binary that runs as the agent on each control plane
+	// node. If it is empty, no agent runs. The agents have no Linux capabilities unless AgentCapabilities is
+	// set.
 	Agent             string `json:"agent,omitempty"`
 	AgentCapabilities bool   `json:"agentCapabilities,omitempty"`
-	// Seed changes the nodes' hardware addresses.
+	// Seed determines the nodes' MAC addresses and seeds the injected packet loss and jitter.
 	Seed uint32 `json:"seed,omitempty"`
 }
 
-// Self is the program that starts the lab.
+// Self is the value of Spec.Agent that selects the binary that starts the lab.
 const Self = "/proc/self/exe"
 
 // Defaults and limits of a Spec.
@@ -111,14 +116,14 @@ const (
 	minLeaseTTL     = 2 * time.Second
 	maxLeaseTTL     = 10 * time.Minute
 	maxBootTime     = 10 * time.Minute
-	maxNodes        = 5 // of each kind
+	maxNodes        = 5 // per role
 	maxVLAN         = 4094
 	broadcastHost   = 255
 )
 
-// SpecError is an invalid field of a Spec.
+// SpecError describes an invalid field of a Spec.
 type SpecError struct {
-	Field string // the name of its flag, without the leading dashes
+	Field string // name of the corresponding flag, without the leading dashes
 	Msg   string
 }
 
@@ -156,18 +161,18 @@ func (s Spec) Default() Spec {
 	return s
 }
 
-// They are compiled at their first use. Otherwise every command would start more slowly.
+// The patterns are compiled on first use, so that they do not slow down the startup of every command.
 var (
-	namePattern = pattern(`^[a-z0-9]([a-z0-9-]{0,30}[a-z0-9])?$`)
-	hostPattern = pattern(`^[a-z0-9]([a-z0-9.-]{0,251}[a-z0-9])?$`)
-	linkPattern = pattern(`^[^\s/]{1,15}$`) // IFNAMSIZ is 16 with its zero
+	namePattern = lazyRegexp(`^[a-z0-9]([a-z0-9-]{0,30}[a-z0-9])?$`)
+	hostPattern = lazyRegexp(`^[a-z0-9]([a-z0-9.-]{0,251}[a-z0-9])?$`)
+	linkPattern = lazyRegexp(`^[^\s/]{1,15}$`) // IFNAMSIZ is 16, including the terminating NUL
 )
 
-func pattern(expression string) func() *regexp.Regexp {
+func lazyRegexp(expression string) func() *regexp.Regexp {
 	return sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(expression) })
 }
 
-// CheckName returns a UsageError if name is not a valid name of a lab.
+// CheckName returns a UsageError if name is not a valid lab name.
 func CheckName(name string) error {
 	if err := checkName(name); err != nil {
 		return withHint(&UsageError{err.Error()}, `run "vipctl lab list" to see the running labs`)
@@ -175,7 +180,7 @@ func CheckName(name string) error {
 	return nil
 }
 
-// checkName returns a SpecError if name is not a valid name of a lab.
+// checkName returns a SpecError if name is not a valid lab name.
 func checkName(name string) error {
 	if namePattern().MatchString(name) {
 		return nil
@@ -183,132 +188,132 @@ func checkName(name string) error {
 	return &SpecError{Field: "name", Msg: fmt.Sprintf("%q is not a valid lab name: use up to 32 lowercase letters, digits and dashes", name)}
 }
 
-// Validate returns everything that is wrong with the Spec, as SpecErrors.
+// Validate returns a SpecError for each invalid field, joined into a single error.
 func (s Spec) Validate() error {
 	var errs []error
-	wrong := func(field, format string, args ...any) {
+	addError := func(field, format string, args ...any) {
 		errs = append(errs, &SpecError{Field: field, Msg: fmt.Sprintf(format, args...)})
 	}
 	if err := checkName(s.Name); err != nil {
 		errs = append(errs, err)
 	}
-	s.checkTimes(wrong)
+	s.checkDurations(addError)
 	release, err := node.ParseRelease(s.TalosVersion)
 	if err != nil {
-		wrong("talos-version", "%v", err)
+		addError("talos-version", "%v", err)
 	}
 	switch {
 	case !slices.Contains([]string{"", node.StyleLegacy, node.StyleDocuments}, s.ConfigStyle):
-		wrong("config-style", "%q is not supported: use %s or %s", s.ConfigStyle, node.StyleLegacy, node.StyleDocuments)
+		addError("config-style", "%q is not supported: use %s or %s", s.ConfigStyle, node.StyleLegacy, node.StyleDocuments)
 	case s.ConfigStyle == node.StyleDocuments && !release.Has(node.Documents):
-		wrong("config-style", "Talos %s does not support VIP configuration documents, which require v1.12 or later", s.TalosVersion)
+		addError("config-style", "Talos %s does not support VIP configuration documents, which require v1.12 or later", s.TalosVersion)
 	}
 	if _, err := netip.ParseAddr(s.Endpoint); s.Endpoint != "" && err != nil && !hostPattern().MatchString(s.Endpoint) {
-		wrong("endpoint", "%q is not a valid IP address or hostname", s.Endpoint)
+		addError("endpoint", "%q is not a valid IP address or hostname", s.Endpoint)
 	}
 	if _, _, err := etcd.Times(s.EtcdArgs); err != nil {
-		wrong("etcd-arg", "%v", err)
+		addError("etcd-arg", "%v", err)
 	}
 	if slices.Contains([]uint16{0, 2379, 2380, constants.ApidPort}, s.APIServerPort) {
-		wrong("apiserver-port", "port %d is reserved and cannot be used for kube-apiserver", s.APIServerPort)
+		addError("apiserver-port", "port %d is reserved and cannot be used for kube-apiserver", s.APIServerPort)
 	}
 	if s.KubeAPIServer != "" && !filepath.IsAbs(s.KubeAPIServer) {
-		wrong("kube-apiserver", "%q is not an absolute path", s.KubeAPIServer)
+		addError("kube-apiserver", "%q is not an absolute path", s.KubeAPIServer)
 	}
 	if s.Agent != "" && !filepath.IsAbs(s.Agent) {
-		wrong("agent", "%q is not an absolute path", s.Agent)
+		addError("agent", "%q is not an absolute path", s.Agent)
 	}
 	if s.AgentCapabilities && s.Agent == "" {
-		wrong("agent-capabilities", "requires --agent")
+		addError("agent-capabilities", "requires --agent")
 	}
-	if s.checkSize(wrong); len(errs) == 0 { // places needs a valid size
-		s.checkVIPs(wrong)
+	if s.checkTopology(addError); len(errs) == 0 { // nodeLayouts requires valid counts
+		s.checkVIPs(addError)
 	}
 	return errors.Join(errs...)
 }
 
-// checkTimes checks how long things take.
-func (s Spec) checkTimes(wrong func(field, format string, args ...any)) {
+// checkDurations validates the lease TTL, the boot time and the Hetzner Cloud API latency.
+func (s Spec) checkDurations(addError func(field, format string, args ...any)) {
 	if s.LeaseTTL < minLeaseTTL || s.LeaseTTL > maxLeaseTTL || s.LeaseTTL%time.Second != 0 {
-		wrong("lease-ttl", "must be a whole number of seconds between %gs and %gs, got %gs", minLeaseTTL.Seconds(), maxLeaseTTL.Seconds(), s.LeaseTTL.Seconds())
+		addError("lease-ttl", "must be a whole number of seconds between %gs and %gs, got %gs", minLeaseTTL.Seconds(), maxLeaseTTL.Seconds(), s.LeaseTTL.Seconds())
 	}
 	if s.BootTime < 0 || s.BootTime > maxBootTime {
-		wrong("boot-time", "must be between 0s and %[2]gs, got %[1]gs", s.BootTime.Seconds(), maxBootTime.Seconds())
+		addError("boot-time", "must be between 0s and %[2]gs, got %[1]gs", s.BootTime.Seconds(), maxBootTime.Seconds())
 	}
 	if s.HCloudCall < 0 || s.HCloudCall > maxDelay {
-		wrong("hcloud-call", "must be between 0s and %[2]gs, got %[1]gs", s.HCloudCall.Seconds(), maxDelay.Seconds())
+		addError("hcloud-call", "must be between 0s and %[2]gs, got %[1]gs", s.HCloudCall.Seconds(), maxDelay.Seconds())
 	}
 }
 
-// checkSize checks the numbers of nodes and networks.
-func (s Spec) checkSize(wrong func(field, format string, args ...any)) {
+// checkTopology validates the VLAN ID and the numbers of nodes, NICs and subnets.
+func (s Spec) checkTopology(addError func(field, format string, args ...any)) {
 	if s.ControlPlanes < 1 || s.ControlPlanes > maxNodes {
-		wrong("control-planes", "must be between 1 and %[2]d, got %[1]d", s.ControlPlanes, maxNodes)
+		addError("control-planes", "must be between 1 and %[2]d, got %[1]d", s.ControlPlanes, maxNodes)
 	}
 	if s.Workers < 0 || s.Workers > maxNodes {
-		wrong("workers", "must be between 0 and %[2]d, got %[1]d", s.Workers, maxNodes)
+		addError("workers", "must be between 0 and %[2]d, got %[1]d", s.Workers, maxNodes)
 	}
 	if s.VLAN > maxVLAN {
-		wrong("vlan", "must be between 1 and %[2]d, got %[1]d", s.VLAN, maxVLAN)
+		addError("vlan", "must be between 1 and %[2]d, got %[1]d", s.VLAN, maxVLAN)
 	}
 	if s.NetworkCards != 1 && s.NetworkCards != 2 {
-		wrong("network-cards", "must be 1 or 2, got %d", s.NetworkCards)
+		addError("network-cards", "must be 1 or 2, got %d", s.NetworkCards)
 	}
 	switch {
 	case s.Subnets != 1 && s.Subnets != 2:
-		wrong("subnets", "must be 1 or 2, got %d", s.Subnets)
+		addError("subnets", "must be 1 or 2, got %d", s.Subnets)
 	case s.Subnets == 2 && s.ControlPlanes < 2:
-		wrong("subnets", "two subnets require at least two control plane nodes")
+		addError("subnets", "two subnets require at least two control plane nodes")
 	}
 }
 
-// checkVIPs checks the VIPs, and the nodes and links that they are configured on.
-func (s Spec) checkVIPs(wrong func(field, format string, args ...any)) {
+// checkVIPs validates the VIPs and the nodes and interfaces on which they are configured.
+func (s Spec) checkVIPs(addError func(field, format string, args ...any)) {
 	for i, vip := range s.VIPs {
-		if reason := s.refuseVIP(vip, s.VIPs[:i]); reason != "" {
-			wrong("vip", "%s %s", vip, reason)
+		if reason := s.invalidVIPReason(vip, s.VIPs[:i]); reason != "" {
+			addError("vip", "%s %s", vip, reason)
 		}
 	}
 	names := s.nodeNames()
 	for _, n := range s.VIPNodes {
 		if !slices.Contains(names, n) {
-			wrong("vip-nodes", "unknown node %q (available nodes: %s)", n, strings.Join(names, ", "))
+			addError("vip-nodes", "unknown node %q (available nodes: %s)", n, strings.Join(names, ", "))
 		}
 	}
 	for _, n := range slices.Sorted(maps.Keys(s.VIPLinks)) {
 		if n != "" && !slices.Contains(names, n) {
-			wrong("vip-link", "unknown node %q (available nodes: %s)", n, strings.Join(names, ", "))
+			addError("vip-link", "unknown node %q (available nodes: %s)", n, strings.Join(names, ", "))
 		}
 		if !linkPattern().MatchString(s.VIPLinks[n]) {
-			wrong("vip-link", "%q is not a valid interface name", s.VIPLinks[n])
+			addError("vip-link", "%q is not a valid interface name", s.VIPLinks[n])
 		}
 	}
 	if s.configStyle() == node.StyleLegacy {
-		s.checkLegacy(wrong)
+		s.checkLegacyStyle(addError)
 	}
 }
 
-// checkLegacy checks that legacy machine configurations can express the VIPs.
-func (s Spec) checkLegacy(wrong func(field, format string, args ...any)) {
-	for _, p := range s.places() {
+// checkLegacyStyle verifies that the legacy configuration style can express the VIPs.
+func (s Spec) checkLegacyStyle(addError func(field, format string, args ...any)) {
+	for _, p := range s.nodeLayouts() {
 		seen := make(map[string]netip.Addr)
-		for _, vip := range s.vipsOf(p) {
+		for _, vip := range s.configuredVIPs(p) {
 			if p.Worker {
-				wrong("vip-nodes", "%s: virtual (shared) IP is not allowed on non-controlplane nodes with --config-style legacy", p.Name)
+				addError("vip-nodes", "%s: virtual (shared) IP is not allowed on non-controlplane nodes with --config-style legacy", p.Name)
 				break
 			}
 			if first, taken := seen[vip.Link]; taken {
-				wrong("vip", "%s on %s already has VIP %s. The legacy configuration style allows only one VIP per interface. Put %s on another interface, or use --config-style documents (Talos v1.12 or later)",
+				addError("vip", "%s on %s already has VIP %s. The legacy configuration style allows only one VIP per interface. Put %s on another interface, or use --config-style documents (Talos v1.12 or later)",
 					cmp.Or(vip.Link, "every NIC"), p.Name, first, vip.Addr)
-				return // it is the same on the other nodes
+				return // the other nodes would repeat the same error
 			}
 			seen[vip.Link] = vip.Addr
 		}
 	}
 }
 
-// configStyle returns the requested style, or the newest that the release supports. Only a legacy configuration has
-// a deviceSelector, which can match two network cards.
+// configStyle returns the requested style, or the newest style that the release supports. With two NICs, the
+// default is the legacy style, because only a legacy deviceSelector can match both NICs.
 func (s Spec) configStyle() string {
 	release, _ := node.ParseRelease(s.TalosVersion)
 	switch {
@@ -321,8 +326,8 @@ func (s Spec) configStyle() string {
 	}
 }
 
-// refuseVIP returns why the address cannot be a VIP, or "".
-func (s Spec) refuseVIP(vip netip.Addr, before []netip.Addr) string {
+// invalidVIPReason returns the reason why the address cannot be a VIP, or "" if the address is valid.
+func (s Spec) invalidVIPReason(vip netip.Addr, before []netip.Addr) string {
 	if !vip.IsGlobalUnicast() || vip.Is4In6() || vip.Zone() != "" {
 		return "is not a unicast address that can be used as a VIP"
 	}
@@ -331,13 +336,13 @@ func (s Spec) refuseVIP(vip netip.Addr, before []netip.Addr) string {
 	}
 	for _, seg := range s.segments() {
 		switch vip {
-		case seg.IPv4.Addr(), seg.IPv6.Addr(), host(seg.IPv4, broadcastHost):
+		case seg.IPv4.Addr(), seg.IPv6.Addr(), hostAddr(seg.IPv4, broadcastHost):
 			return "is the subnet's network or broadcast address"
-		case host(seg.IPv4, workstationHost), host(seg.IPv6, workstationHost):
+		case hostAddr(seg.IPv4, workstationHost), hostAddr(seg.IPv6, workstationHost):
 			return "is already used by the workstation"
 		}
 	}
-	for _, p := range s.places() {
+	for _, p := range s.nodeLayouts() {
 		if vip == p.BMC {
 			return "is already used by a BMC"
 		}
@@ -352,7 +357,7 @@ func (s Spec) refuseVIP(vip netip.Addr, before []netip.Addr) string {
 
 func (s Spec) nodeNames() []string {
 	var names []string
-	for _, p := range s.places() {
+	for _, p := range s.nodeLayouts() {
 		names = append(names, p.Name)
 	}
 	return names

@@ -104,7 +104,7 @@ func TestSpecValidate(t *testing.T) {
 func TestHardwareAddressesAreLocalAndDiffer(t *testing.T) {
 	seen := make(map[string]bool)
 	for _, seed := range []uint32{0, 1, 0xffffffff} {
-		for _, p := range (Spec{ControlPlanes: 5, Workers: 5, NetworkCards: 2, Seed: seed}).places() {
+		for _, p := range (Spec{ControlPlanes: 5, Workers: 5, NetworkCards: 2, Seed: seed}).nodeLayouts() {
 			for _, l := range p.Links {
 				if l.MAC[0]&3 != 2 {
 					t.Errorf("MAC of %s, %s = %x; want locally administered unicast", p.Name, l.Name, l.MAC)
@@ -145,7 +145,7 @@ func TestPlaces(t *testing.T) {
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			got := row.spec.Default().places()
+			got := row.spec.Default().nodeLayouts()
 			for i, want := range row.want {
 				if line := placeLine(got[i]); want != "" && line != want {
 					t.Errorf("places()[%d] = %s; want %s", i, line, want)
@@ -155,7 +155,7 @@ func TestPlaces(t *testing.T) {
 	}
 }
 
-func placeLine(p place) string {
+func placeLine(p nodeLayout) string {
 	parts := []string{p.Name, p.BMC.String()}
 	for _, l := range p.Links {
 		var addrs []string
@@ -195,7 +195,7 @@ func TestEligibleNodes(t *testing.T) {
 			if err := spec.Validate(); err != nil {
 				t.Fatal(err)
 			}
-			able, note := strings.Join(spec.eligible(row.vip), " "), spec.vipNote(row.vip)
+			able, note := strings.Join(spec.eligibleNodes(row.vip), " "), spec.vipNote(row.vip)
 			if able != row.able || !strings.Contains(note, row.note) || (note == "") != (row.note == "") {
 				t.Errorf("eligible(%v) = %s, note %q; want %s, %q", row.vip, able, note, row.able, row.note)
 			}

@@ -7,12 +7,12 @@ type PowerState string
 
 // The power states.
 const (
-	PowerOn      PowerState = "on"      // its processes run
-	PowerBooting PowerState = "booting" // powered, but the firmware is still at work
+	PowerOn      PowerState = "on"      // the node's processes are running
+	PowerBooting PowerState = "booting" // powered on, but still in the firmware delay
 	PowerOff     PowerState = "off"
 )
 
-// Status is a lab at one moment.
+// Status is a snapshot of a lab's state.
 type Status struct {
 	Name            string      `json:"name"`
 	Ready           bool        `json:"ready"` // every node has booted and every VIP has had an owner
@@ -24,10 +24,10 @@ type Status struct {
 	ConfigStyle     string      `json:"configStyle"` // legacy or documents
 	// ClusterID is the Talos cluster ID, which is unique to this lab.
 	ClusterID string `json:"clusterID"`
-	// Segments are the lab's networks, the main one first.
+	// Segments lists the lab's network segments, starting with the main segment.
 	Segments []SegmentStatus `json:"segments"`
 	Nodes    []NodeStatus    `json:"nodes"`
-	// Faults are those that affect the network or all nodes.
+	// Faults lists the active faults that affect the network or all nodes.
 	Faults []string `json:"faults"`
 	// Dir is the directory of the lab's files. Only processes in the lab can see it.
 	Dir string `json:"dir"`
@@ -37,9 +37,10 @@ type Status struct {
 type VIPStatus struct {
 	Address string   `json:"address"`
 	Holders []string `json:"holders"`
-	// Eligible are the nodes that can win it: control planes that have it configured on an existing link.
+	// Eligible lists the nodes that can win the VIP election: the control plane nodes that have the VIP
+	// configured on an existing interface.
 	Eligible []string `json:"eligible"`
-	// Note explains why no node can hold the VIP, or why some cannot reach it.
+	// Note explains why no node can own the VIP, or why the VIP can be unreachable.
 	Note string `json:"note,omitempty"`
 }
 
@@ -50,7 +51,7 @@ type SegmentStatus struct {
 	VLAN    uint16   `json:"vlan,omitempty"`
 }
 
-// LinkStatus is a link of a node with the node's own addresses on it.
+// LinkStatus describes a node's interface and its addresses, excluding VIPs.
 type LinkStatus struct {
 	Name      string   `json:"name"`
 	Segment   string   `json:"segment"`
@@ -63,22 +64,22 @@ const (
 	RoleWorker       = "worker"
 )
 
-// NodeStatus is a node at one moment.
+// NodeStatus is a snapshot of a node's state.
 type NodeStatus struct {
 	Name    string     `json:"name"`
 	Role    string     `json:"role"` // RoleControlPlane or RoleWorker
 	Address string     `json:"address"`
 	BMC     string     `json:"bmc"`
 	Power   PowerState `json:"power"`
-	PID     int        `json:"pid,omitempty"` // of its first process, in the lab
-	VIPs    []string   `json:"vips"`          // that it holds
-	// VIPLinks are the links that VIPs are configured on, separated by commas, by VIP.
+	PID     int        `json:"pid,omitempty"` // PID of the node's init process in the lab's PID namespace
+	VIPs    []string   `json:"vips"`          // VIPs that the node owns
+	// VIPLinks maps each VIP to the comma-separated interfaces on which the VIP is configured.
 	VIPLinks map[string]string `json:"vipLinks,omitempty"`
 	Links    []LinkStatus      `json:"links"`
 	Faults   []string          `json:"faults"`
 }
 
-// segmentStatus describes the segments.
+// segmentStatus returns the status of every segment.
 func (s Spec) segmentStatus() (all []SegmentStatus) {
 	for _, seg := range s.segments() {
 		st := SegmentStatus{Name: seg.Name, VLAN: seg.VLAN, Subnets: []string{seg.IPv4.String()}}
@@ -90,8 +91,8 @@ func (s Spec) segmentStatus() (all []SegmentStatus) {
 	return all
 }
 
-// nodeStatus describes the node, without the fields that change.
-func (s Spec) nodeStatus(p place) NodeStatus {
+// staticNodeStatus returns the fields of a node's status that do not change while the lab runs.
+func (s Spec) staticNodeStatus(p nodeLayout) NodeStatus {
 	n := NodeStatus{Name: p.Name, Role: RoleControlPlane, Address: p.Addr.String(), BMC: p.BMC.String()}
 	if p.Worker {
 		n.Role = RoleWorker
@@ -103,7 +104,7 @@ func (s Spec) nodeStatus(p place) NodeStatus {
 		}
 		n.Links = append(n.Links, st)
 	}
-	for _, vip := range s.vipsOf(p) {
+	for _, vip := range s.configuredVIPs(p) {
 		if n.VIPLinks == nil {
 			n.VIPLinks = make(map[string]string)
 		}

@@ -28,26 +28,26 @@ import (
 	"github.com/vipctl/vipctl/pkg/lab/truth"
 )
 
-// workstationName is the host name, and the switch port, of the workstation.
+// workstationName is the workstation's hostname and the name of its switch port.
 const workstationName = "workstation"
 
-// supervisor is PID 1 of a lab. When it ends, the kernel ends everything in the lab.
+// supervisor is PID 1 of a lab. When the supervisor exits, the kernel kills every process in the lab.
 type supervisor struct {
 	spec  Spec
-	files files
-	ctx   context.Context // ends with the lab
-	end   context.CancelFunc
+	files labFiles
+	ctx   context.Context // canceled when the lab stops
+	stop  context.CancelFunc
 
 	clusterID   string
 	log         *truth.Log
 	segments    []*l2.Switch // in the order of Spec.segments
 	reaper      *reaper
 	workstation *workstation
-	faults      *faults
+	faults      *faultInjector
 }
 
-// RunProcess runs one of the lab's processes and returns its exit code. Package process has the roles and the
-// files that they inherit.
+// RunProcess runs one of the lab's processes and returns its exit code. Package process defines the roles and
+// the file descriptors that each role inherits.
 func RunProcess(role string, args []string) int {
 	run, ok := map[string]func(string) int{
 		process.Supervisor: runSupervisor,
@@ -62,7 +62,8 @@ func RunProcess(role string, args []string) int {
 	return run(args[0])
 }
 
-// runSupervisor prints an error for launched.reason to read.
+// runSupervisor runs the supervisor and returns its exit code. Errors are printed in the format that
+// supervisorProcess.exitError parses.
 func runSupervisor(arg string) int {
 	err := supervise(arg)
 	if err == nil {
@@ -75,7 +76,7 @@ func runSupervisor(arg string) int {
 	return 1
 }
 
-// supervise runs the supervisor until the lab ends.
+// supervise builds the lab, powers on the nodes and serves clients until the lab is stopped.
 func supervise(arg string) error {
 	var args supervisorArgs
 	if err := json.Unmarshal([]byte(arg), &args); err != nil {
@@ -92,17 +93,17 @@ func supervise(arg string) error {
 		return err
 	}
 	go func() {
-		if !released(os.NewFile(lifelineFD, "lifeline")) {
+		if !awaitDetach(os.NewFile(lifelineFD, "lifeline")) {
 			end()
 		}
 	}()
-	s := &supervisor{spec: args.Spec, files: files{dir}, ctx: ctx, end: end, log: &truth.Log{}, reaper: newReaper()}
+	s := &supervisor{spec: args.Spec, files: labFiles{dir}, ctx: ctx, stop: end, log: &truth.Log{}, reaper: newReaper()}
 	if err := s.build(); err != nil {
 		return err
 	}
 	go s.reaper.run(ctx)
 	go s.serve(host)
-	for _, p := range s.spec.places() {
+	for _, p := range s.spec.nodeLayouts() {
 		s.faults.machines[p.Name].powerOn(0)
 	}
 	<-ctx.Done()
@@ -110,7 +111,7 @@ func supervise(arg string) error {
 	return nil
 }
 
-// inheritListener takes over the socket that launch made.
+// inheritListener takes over the listening socket that launch created.
 func inheritListener() (*net.UnixListener, error) {
 	f := os.NewFile(listenerFD, "listener")
 	defer func() { _ = f.Close() }()
@@ -118,14 +119,15 @@ func inheritListener() (*net.UnixListener, error) {
 	if err != nil {
 		return nil, fmt.Errorf("failed to inherit the lab's control socket: %w", err)
 	}
-	// With SO_PEERCRED clients get the PID of the process that called listen(2) last, which must be this one.
+	// SO_PEERCRED reports the PID of the last process that called listen(2). Call it again so that clients
+	// get the supervisor's PID.
 	if err := unix.Listen(listenerFD, unix.SOMAXCONN); err != nil {
 		return nil, fmt.Errorf("failed to inherit the lab's control socket: %w", err)
 	}
 	return l.(*net.UnixListener), nil
 }
 
-// build makes all parts of the lab, with the nodes switched off.
+// build creates all lab components and leaves the nodes powered off.
 func (s *supervisor) build() error {
 	cluster, err := pki.New(s.spec.TalosVersion, time.Now())
 	if err != nil {
@@ -150,16 +152,16 @@ func (s *supervisor) build() error {
 	for range s.spec.segments() {
 		s.segments = append(s.segments, l2.New(s.log, watch...))
 	}
-	s.faults = &faults{spec: s.spec, segments: s.segments, log: s.log, machines: make(map[string]*machine)}
-	s.log.OnRecord(s.follow)
+	s.faults = &faultInjector{spec: s.spec, segments: s.segments, log: s.log, machines: make(map[string]*machine)}
+	s.log.OnRecord(s.handleEvent)
 	go s.log.ReadLines(r)
 	if err := netns.SetUp("lo"); err != nil {
-		return explain(err, sysctl)
+		return explainNamespaceError(err, readSysctl)
 	}
 	if err := s.buildWorkstation(); err != nil {
 		return err
 	}
-	for _, p := range s.spec.places() {
+	for _, p := range s.spec.nodeLayouts() {
 		if err := s.buildNode(p, events, password); err != nil {
 			return err
 		}
@@ -167,22 +169,22 @@ func (s *supervisor) build() error {
 	return nil
 }
 
-// follow passes on events that other parts of the lab depend on.
-func (s *supervisor) follow(e truth.Event) {
+// handleEvent notifies the switches and the fault injector of the events that affect them.
+func (s *supervisor) handleEvent(e truth.Event) {
 	switch e.Kind {
 	case truth.AddressRemoved:
 		for _, sw := range s.segments {
 			sw.Forget(e.Node)
 		}
 	case truth.PowerOn:
-		go s.faults.poweredOn(e.Node) // in the background: the machine that records it is locked
+		go s.faults.handlePowerOn(e.Node) // asynchronous, because the machine holds its lock while recording the event
 	}
 }
 
-// buildWorkstation makes the workstation. The supervisor listens there as well, so that commands on the
-// workstation can reach the lab.
+// buildWorkstation creates the workstation. The supervisor also listens in the workstation's network
+// namespace, so that commands on the workstation can control the lab.
 func (s *supervisor) buildWorkstation() error {
-	ns, err := s.host(workstationName, workstationHost, s.spec.workstation()...)
+	ns, err := s.buildHost(workstationName, workstationHost, s.spec.workstationLinks()...)
 	if err != nil {
 		return err
 	}
@@ -202,17 +204,17 @@ func (s *supervisor) buildWorkstation() error {
 	})
 }
 
-// host makes a network namespace with links to the switches. Its number n is
-// the host part of its addresses.
-func (s *supervisor) host(name string, n int, links ...link) (*netns.Namespace, error) {
+// buildHost creates a network namespace and attaches its interfaces to the switches. n is the host number in
+// the host's addresses.
+func (s *supervisor) buildHost(name string, n int, links ...link) (*netns.Namespace, error) {
 	ns, err := netns.New()
 	if err != nil {
-		return nil, explain(err, sysctl)
+		return nil, explainNamespaceError(err, readSysctl)
 	}
 	for i, l := range links {
-		end := cable(fmt.Sprintf("host.%d", n), i)
+		end := vethName(fmt.Sprintf("host.%d", n), i)
 		if err := netns.Plug(netns.Cable{Name: end, PeerNS: ns, Peer: l.Name, PeerMAC: s.spec.mac(n)}); err != nil {
-			return nil, explain(err, sysctl)
+			return nil, explainNamespaceError(err, readSysctl)
 		}
 		if err := ns.Do(func() error { return netns.Configure(l.Name, l.Addrs...) }); err != nil {
 			return nil, err
@@ -224,16 +226,16 @@ func (s *supervisor) host(name string, n int, links ...link) (*netns.Namespace, 
 	return ns, nil
 }
 
-// buildNode makes a node, switched off, and its BMC.
-func (s *supervisor) buildNode(p place, events *os.File, password string) error {
-	dir := s.files.node(p.Name)
+// buildNode creates a powered-off node and its BMC.
+func (s *supervisor) buildNode(p nodeLayout, events *os.File, password string) error {
+	dir := s.files.nodeDir(p.Name)
 	cfg := node.Config{
 		Cluster: s.spec.Name, Name: p.Name, Worker: p.Worker,
 		Link: p.Links[0].Name, Addr: p.Links[0].Addrs[0], Gateways: s.spec.gateways(p),
-		VIPs: s.spec.vipsOf(p), AllVIPs: s.spec.VIPs, ConfigStyle: s.spec.configStyle(),
+		VIPs: s.spec.configuredVIPs(p), AllVIPs: s.spec.VIPs, ConfigStyle: s.spec.configStyle(),
 		LeaseTTL: s.spec.LeaseTTL, HCloudCall: s.spec.HCloudCall, VIPTraffic: s.spec.VIPTraffic, TalosTiming: s.spec.TalosTiming,
 		TalosVersion: s.spec.TalosVersion, KubernetesVersion: KubernetesVersion,
-		Dir: dir + "/disk", Secrets: s.files.secrets(), KubeAPIServer: s.spec.KubeAPIServer,
+		Dir: dir + "/disk", Secrets: s.files.secretsPath(), KubeAPIServer: s.spec.KubeAPIServer,
 		APIServerPort: s.spec.APIServerPort, NoKubePrism: s.spec.NoKubePrism, Endpoint: s.spec.Endpoint,
 		EtcdArgs: s.spec.EtcdArgs, EtcdListenSubnets: s.spec.EtcdListenSubnets,
 		Agent: s.spec.Agent, AgentCapabilities: s.spec.AgentCapabilities,
@@ -241,7 +243,7 @@ func (s *supervisor) buildNode(p place, events *os.File, password string) error 
 	for _, l := range p.Links {
 		cfg.Links = append(cfg.Links, l.Link)
 	}
-	for _, q := range s.spec.places() {
+	for _, q := range s.spec.nodeLayouts() {
 		if peer := (node.Peer{Name: q.Name, Addr: q.Addr}); q.Worker {
 			cfg.Workers = append(cfg.Workers, peer)
 		} else {
@@ -249,7 +251,7 @@ func (s *supervisor) buildNode(p place, events *os.File, password string) error 
 		}
 	}
 	m, err := newMachine(p, cfg, dir, s.spec.BootTime,
-		labParts{truth: s.log, events: events, segments: s.segments, reaper: s.reaper, ended: s.faults.ended})
+		machineEnv{truth: s.log, events: events, segments: s.segments, reaper: s.reaper, onExit: s.faults.handleMachineExit})
 	if err != nil {
 		return err
 	}
@@ -263,10 +265,10 @@ func (s *supervisor) buildNode(p place, events *os.File, password string) error 
 	return s.buildBMC(p, bmc.New(bmc.System{Name: p.Name, UUID: systemUUID, Serial: serial}, m, bmcUser, password))
 }
 
-// buildBMC gives the node a BMC on a port of its own, which works while the node is
-// off. The socket keeps its network namespace alive.
-func (s *supervisor) buildBMC(p place, service http.Handler) error {
-	ns, err := s.host("bmc-"+p.Name, int(p.BMC.As4()[3]),
+// buildBMC starts the node's BMC on a separate switch port, so that the BMC is reachable while the node is
+// off. The listening socket keeps the BMC's network namespace alive.
+func (s *supervisor) buildBMC(p nodeLayout, service http.Handler) error {
+	ns, err := s.buildHost("bmc-"+p.Name, int(p.BMC.As4()[3]),
 		link{Link: node.Link{Name: nodeLink, Addrs: []netip.Prefix{netip.PrefixFrom(p.BMC, Network.Bits())}}})
 	if err != nil {
 		return err
@@ -283,17 +285,19 @@ func (s *supervisor) buildBMC(p place, service http.Handler) error {
 	})
 }
 
-// killAll kills every process of the lab except this one, and waits until they have ended.
+// killAll kills every process in the lab except the supervisor, and waits until they have exited.
 func (s *supervisor) killAll() {
 	for {
 		others := false
-		for _, p := range processes() {
-			others = others || p.pid != os.Getpid() && p.state != 'Z'
+		for _, p := range listProcesses() {
+			if p.pid != os.Getpid() && p.state != 'Z' {
+				others = true
+			}
 		}
 		if !others {
 			return
 		}
-		// If PID 1 signals -1, the kernel signals every other process of its PID namespace.
+		// When called from PID 1, kill(-1) signals every other process in the PID namespace.
 		_ = unix.Kill(-1, unix.SIGKILL)
 		time.Sleep(time.Millisecond)
 	}

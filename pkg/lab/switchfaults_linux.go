@@ -15,25 +15,25 @@ import (
 	"github.com/vipctl/vipctl/pkg/lab/l2"
 )
 
-// oneWay is one direction between two hosts.
-type oneWay struct{ from, to string }
+// hostPair is one direction of the traffic between two hosts.
+type hostPair struct{ from, to string }
 
-// partition drops the frames between a node and other hosts. When it is undone, frames pass again unless
-// another partition drops them.
+// setPartition drops the frames between a node and other hosts. Undoing the fault restores the traffic that
+// no other partition blocks.
 //
-// If all nodes of a VIP were cut off from each other for longer than a lease, the VIP can then take another
-// lease to come back: etcd's new leader gives the old candidates' leases their full time again (lessor.Promote
-// in etcd v3.6.12).
-func (f *faults) partition(_ context.Context, a ActiveFault, on bool) error {
+// If all candidates for a VIP were partitioned from each other for longer than the lease TTL, the VIP can
+// stay down for another TTL after the partition heals. The reason is that a new etcd leader resets the TTL of
+// the old candidates' leases (lessor.Promote in etcd v3.6.12).
+func (f *faultInjector) setPartition(_ context.Context, a ActiveFault, on bool) error {
 	hosts := append(slices.Sorted(maps.Keys(f.machines)), workstationName)
-	ways, err := partitioned(a, hosts)
+	ways, err := partitionedPairs(a, hosts)
 	if err != nil {
 		return err
 	}
-	drop := make(map[oneWay]bool)
-	for _, b := range f.after(a, on) {
+	drop := make(map[hostPair]bool)
+	for _, b := range f.activeAfter(a, on) {
 		if b.Fault == faultPartition {
-			ways, _ := partitioned(b, hosts) // its arguments were valid when it was injected
+			ways, _ := partitionedPairs(b, hosts) // the arguments were validated at injection
 			for _, w := range ways {
 				drop[w] = true
 			}
@@ -51,9 +51,9 @@ func (f *faults) partition(_ context.Context, a ActiveFault, on bool) error {
 	return nil
 }
 
-// partitioned returns the directions that a partition cuts. A partition from all hosts also applies to a
-// foreign host that is added later.
-func partitioned(a ActiveFault, hosts []string) (ways []oneWay, err error) {
+// partitionedPairs returns the host pairs whose traffic a partition blocks. A partition from all hosts also
+// applies to a foreign host that is added later.
+func partitionedPairs(a ActiveFault, hosts []string) (ways []hostPair, err error) {
 	others := slices.DeleteFunc(slices.Clone(hosts), func(h string) bool { return h == a.Node })
 	chosen := append(slices.Clone(others), foreignName)
 	if list := a.Args[FlagFrom]; list != "" {
@@ -61,21 +61,21 @@ func partitioned(a ActiveFault, hosts []string) (ways []oneWay, err error) {
 	}
 	for _, h := range chosen {
 		if h != foreignName && !slices.Contains(others, h) {
-			return nil, withHint(usagef("%q is not another host in this lab", h), "hosts are %s", strings.Join(others, ", "))
+			return nil, withHint(usageErrorf("%q is not another host in this lab", h), "hosts are %s", strings.Join(others, ", "))
 		}
-		for _, way := range a.ways() {
+		for _, way := range a.directions() {
 			if way == l2.In {
-				ways = append(ways, oneWay{h, a.Node})
+				ways = append(ways, hostPair{h, a.Node})
 			} else {
-				ways = append(ways, oneWay{a.Node, h})
+				ways = append(ways, hostPair{a.Node, h})
 			}
 		}
 	}
 	return ways, nil
 }
 
-// ways returns the directions of the node's frames that the fault affects.
-func (a ActiveFault) ways() []l2.Way {
+// directions returns the traffic directions that the fault affects, relative to the node.
+func (a ActiveFault) directions() []l2.Way {
 	switch a.Args[flagDirection] {
 	case "in":
 		return []l2.Way{l2.In}
@@ -86,10 +86,10 @@ func (a ActiveFault) ways() []l2.Way {
 	}
 }
 
-// unplug pulls out all cables of the node, or puts them in again.
-func (f *faults) unplug(_ context.Context, a ActiveFault, on bool) error {
+// setLinkDown unplugs or reconnects all of the node's network cables.
+func (f *faultInjector) setLinkDown(_ context.Context, a ActiveFault, on bool) error {
 	var errs []error
-	for _, segment := range f.machines[a.Node].place.segments() {
+	for _, segment := range f.machines[a.Node].layout.segments() {
 		sw := f.segments[segment]
 		if on {
 			errs = append(errs, sw.Unplug(a.Node))
@@ -101,11 +101,11 @@ func (f *faults) unplug(_ context.Context, a ActiveFault, on bool) error {
 	return errors.Join(errs...)
 }
 
-// impair sets the delay and loss of the node's frames according to its active faults.
-func (f *faults) impair(_ context.Context, a ActiveFault, on bool) error {
-	after := f.after(a, on)
+// setImpairment updates the delay and loss on the node's switch ports to match the node's active faults.
+func (f *faultInjector) setImpairment(_ context.Context, a ActiveFault, on bool) error {
+	after := f.activeAfter(a, on)
 	for _, way := range []l2.Way{l2.In, l2.Out} {
-		i, err := impairment(after, a.Node, way)
+		i, err := combinedImpairment(after, a.Node, way)
 		if err != nil {
 			return err
 		}
@@ -117,10 +117,10 @@ func (f *faults) impair(_ context.Context, a ActiveFault, on bool) error {
 	return nil
 }
 
-// impairment combines the node's faults in one direction.
-func impairment(active []ActiveFault, node string, way l2.Way) (i l2.Impairment, err error) {
+// combinedImpairment combines the node's delay and loss faults for one direction.
+func combinedImpairment(active []ActiveFault, node string, way l2.Way) (i l2.Impairment, err error) {
 	for _, a := range active {
-		if a.Node != node || !slices.Contains(a.ways(), way) {
+		if a.Node != node || !slices.Contains(a.directions(), way) {
 			continue
 		}
 		switch a.Fault {
@@ -140,24 +140,25 @@ func impairment(active []ActiveFault, node string, way l2.Way) (i l2.Impairment,
 	return i, nil
 }
 
-// loseARP drops the gratuitous ARPs of a node. Without a node it drops those of all nodes, as a separate fault.
-func (f *faults) loseARP(_ context.Context, a ActiveFault, on bool) error {
-	return f.onVIPs(a, on, (*l2.Switch).LoseARP)
+// setGARPLoss drops a node's gratuitous ARP packets. If no node is specified, it drops the packets of all
+// nodes, independently of any per-node fault.
+func (f *faultInjector) setGARPLoss(_ context.Context, a ActiveFault, on bool) error {
+	return f.setVIPFilter(a, on, (*l2.Switch).LoseARP)
 }
 
-// dropFromVIPs drops the frames that the node sends from VIPs.
-func (f *faults) dropFromVIPs(_ context.Context, a ActiveFault, on bool) error {
-	return f.onVIPs(a, on, (*l2.Switch).Refuse)
+// setPortSecurity drops the frames that the node sends with a VIP as the source address.
+func (f *faultInjector) setPortSecurity(_ context.Context, a ActiveFault, on bool) error {
+	return f.setVIPFilter(a, on, (*l2.Switch).Refuse)
 }
 
-// onVIPs sets a fault of a port for the named VIP or, if none is named, for all. To undo the fault, it passes
-// no VIPs.
-func (f *faults) onVIPs(a ActiveFault, on bool, set func(*l2.Switch, string, ...netip.Addr)) error {
+// setVIPFilter applies a switch port filter to the VIP in the fault's arguments, or to all VIPs by default.
+// It undoes the fault by calling set without any VIPs.
+func (f *faultInjector) setVIPFilter(a ActiveFault, on bool, set func(*l2.Switch, string, ...netip.Addr)) error {
 	var vips []netip.Addr
 	if on {
 		vips = f.spec.VIPs
 		if name := a.Args[flagVIP]; name != "" {
-			vip, err := f.vip(name)
+			vip, err := f.resolveVIP(name)
 			if err != nil {
 				return err
 			}
@@ -170,14 +171,14 @@ func (f *faults) onVIPs(a ActiveFault, on bool, set func(*l2.Switch, string, ...
 	return nil
 }
 
-// vip returns the VIP with that name, or the first if name is empty.
-func (f *faults) vip(name string) (netip.Addr, error) {
+// resolveVIP parses name as one of the lab's VIPs. An empty name selects the first VIP.
+func (f *faultInjector) resolveVIP(name string) (netip.Addr, error) {
 	if name == "" {
 		return f.spec.VIPs[0], nil
 	}
 	vip, err := netip.ParseAddr(name)
 	if err != nil || !slices.Contains(f.spec.VIPs, vip) {
-		return vip, withHint(usagef("%s is not a VIP of this lab", name), "VIPs are %s", fmt.Sprint(f.spec.VIPs))
+		return vip, withHint(usageErrorf("%s is not a VIP of this lab", name), "VIPs are %s", fmt.Sprint(f.spec.VIPs))
 	}
 	return vip, nil
 }

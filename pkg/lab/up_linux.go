@@ -14,15 +14,15 @@ import (
 
 // Options describe how a lab is started. Spec describes the lab itself.
 type Options struct {
-	// Progress is called with a line for each step. It can be nil.
+	// Progress, if not nil, is called with a message for each startup step.
 	Progress func(line string)
-	// Timeout bounds the wait for every node and VIP; 0 is a minute.
+	// Timeout limits how long Up waits for the lab to become ready. Zero means one minute.
 	Timeout time.Duration
-	// Bound ends the lab when this process ends, for whatever reason.
+	// Bound stops the lab when the calling process exits for any reason.
 	Bound bool
 }
 
-// Files that the supervisor inherits.
+// File descriptors that the supervisor inherits.
 const (
 	listenerFD = 3
 	lifelineFD = 4
@@ -31,11 +31,12 @@ const (
 // supervisorArgs are the supervisor's arguments.
 type supervisorArgs struct {
 	Spec Spec `json:"spec"`
-	// Visible are paths that the lab's own files must not hide.
+	// Visible lists the paths that the mount for the lab's files must not hide.
 	Visible []string `json:"visible"`
 }
 
-// newSupervisorArgs keeps the caller's directory, home and binary visible.
+// newSupervisorArgs returns the supervisor's arguments as JSON. They keep the caller's working directory,
+// home directory and binaries visible in the lab.
 func newSupervisorArgs(spec Spec) (string, error) {
 	args := supervisorArgs{Spec: spec}
 	for _, find := range []func() (string, error){os.Getwd, os.UserHomeDir, os.Executable} {
@@ -48,9 +49,9 @@ func newSupervisorArgs(spec Spec) (string, error) {
 	return string(data), err
 }
 
-// environment returns the environment of the supervisor and the nodes. From ours it takes only the settings of
-// the Go runtime, because other variables, such as proxies, could change how they behave.
-func environment() []string {
+// supervisorEnv returns the environment for the supervisor and the nodes. Only Go runtime settings are
+// inherited, because other variables, such as proxy settings, could change the lab's behavior.
+func supervisorEnv() []string {
 	env := []string{"PATH=/usr/sbin:/usr/bin:/sbin:/bin"}
 	for _, key := range []string{"GODEBUG", "GOGC", "GOMEMLIMIT", "GOTRACEBACK", "GORACE", "GOCOVERDIR"} {
 		if v, ok := os.LookupEnv(key); ok {
@@ -60,8 +61,8 @@ func environment() []string {
 	return env
 }
 
-// Up starts a lab and waits until every node has booted and every VIP is held. If it fails, nothing of the lab
-// is left.
+// Up starts a lab and waits until every node has booted and every VIP with an eligible node has an owner. If
+// Up fails, it leaves nothing behind.
 func Up(ctx context.Context, spec Spec, opts Options) (*Lab, error) {
 	if err := spec.Validate(); err != nil {
 		return nil, err
@@ -81,15 +82,15 @@ func Up(ctx context.Context, spec Spec, opts Options) (*Lab, error) {
 	l := &Lab{Name: spec.Name}
 	if err := l.awaitReady(ctx, spec, opts, since); err != nil {
 		err = l.explainCrash(ctx, err)
-		sup.end()
-		if errors.Is(err, errGone) {
-			err = sup.reason()
+		sup.kill()
+		if errors.Is(err, errLabStopped) {
+			err = sup.exitError()
 		}
 		return nil, err
 	}
-	if !opts.Bound && sup.release() != nil {
-		sup.end()
-		return nil, sup.reason()
+	if !opts.Bound && sup.detach() != nil {
+		sup.kill()
+		return nil, sup.exitError()
 	}
 	return l, nil
 }
@@ -104,14 +105,14 @@ func (l *Lab) awaitReady(ctx context.Context, spec Spec, opts Options, since tim
 	defer cancel()
 	ready := newReadiness(spec)
 	err := l.Events(waiting, true, func(e truth.Event) error {
-		line, err := ready.see(e, since)
+		line, err := ready.handleEvent(e, since)
 		if err != nil {
 			return err
 		}
 		if line != "" && opts.Progress != nil {
 			opts.Progress(line)
 		}
-		if ready.done() {
+		if ready.isReady() {
 			return errReady
 		}
 		return nil
@@ -122,14 +123,14 @@ func (l *Lab) awaitReady(ctx context.Context, spec Spec, opts Options, since tim
 	case ctx.Err() != nil:
 		return fmt.Errorf("failed to start the lab: %w", ctx.Err())
 	case waiting.Err() != nil:
-		return withHint(fmt.Errorf("the lab did not become ready within %gs: %s", timeout.Seconds(), ready.missing()),
+		return withHint(fmt.Errorf("the lab did not become ready within %gs: %s", timeout.Seconds(), ready.describePending()),
 			"increase --timeout if this host is under heavy load")
 	default:
 		return err
 	}
 }
 
-// explainCrash adds the end of a crashed node's log to the error. The lab must still be running.
+// explainCrash appends the last lines of a crashed node's log to the error. The lab must still be running.
 func (l *Lab) explainCrash(ctx context.Context, err error) error {
 	crash, ok := errors.AsType[*crashError](err)
 	if !ok {
