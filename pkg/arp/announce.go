@@ -8,8 +8,8 @@ import (
 	"github.com/mdlayher/ethernet"
 )
 
-// Announce tells every host on a link that an IPv4 address is there, as Talos does when a node takes a VIP. This machine must have
-// the address. It needs CAP_NET_RAW, and Linux.
+// Announce broadcasts a gratuitous ARP for an IPv4 address on an interface, as Talos does when a node
+// acquires a VIP. The address must be assigned to this machine. Announce requires Linux and CAP_NET_RAW.
 func Announce(link *net.Interface, addr netip.Addr) error {
 	conn, err := arp.Dial(link)
 	if err != nil {

@@ -1,5 +1,5 @@
-// Package arp looks at this machine's network segment: which hardware addresses answer for an address, by
-// ARP (IPv4, RFC 826) or neighbour discovery (IPv6, RFC 4861), and what the kernel's neighbour table says.
+// Package arp finds the MAC addresses that claim an IP address on the local network segment. It uses ARP for
+// IPv4 (RFC 826) and neighbor discovery for IPv6 (RFC 4861), and reads the kernel's neighbor table.
 package arp
 
 import (
@@ -16,24 +16,24 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// Options say how long to listen. The zero value suits any network.
+// Options sets how long to wait for replies. The zero value suits any network.
 type Options struct {
-	// Silence is how long to listen if there is no answer; 0 means 250 ms. Machines on a wire answer
-	// within a millisecond or two, on Wi-Fi within some 100 ms.
+	// Silence is how long to wait for the first reply. Zero means 250ms. Hosts reply within 1-2ms on a wired
+	// network, and within about 100ms on Wi-Fi.
 	Silence time.Duration
-	// Linger is how long to go on listening after the first answer; 0 means 60 ms. A second machine with
-	// the address got the same question, and answers about as fast.
+	// Linger is how long to wait for more replies after the first. Zero means 60ms. A second host with the
+	// same address receives the same request, and replies about as fast.
 	Linger time.Duration
 }
 
-// askAgain is the time between the first two questions. It doubles with each further one, which makes five
-// if there is no answer.
-const askAgain = 15 * time.Millisecond
+// initialRetryDelay is the delay between the first two requests. It doubles after each request, so the
+// default timeout allows five requests.
+const initialRetryDelay = 15 * time.Millisecond
 
-// Client asks the segment and the kernel. It has no state, and can be used by several goroutines.
+// Client queries the network segment and the neighbor table. It is stateless and safe for concurrent use.
 type Client struct{ opts Options }
 
-// New returns a client. It opens no socket yet, so a missing right shows with each question.
+// New returns a client. It opens no socket, so missing privileges are reported by each query.
 func New(opts Options) *Client {
 	if opts.Silence <= 0 {
 		opts.Silence = 250 * time.Millisecond
@@ -44,35 +44,35 @@ func New(opts Options) *Client {
 	return &Client{opts}
 }
 
-// Source adds to a snapshot which hardware addresses answer for a VIP on the segment, and to which one
-// this machine's kernel sends. For a node it adds only the latter, which gives the hardware address of a
-// node whose Talos API does not answer.
+// Source is a collect.Source. For a VIP, it records the ARP or NDP replies and the entry in the local
+// neighbor table. For a node, it records only the neighbor entry, which provides the MAC address even if the
+// Talos API is unreachable.
 //
-// The kernel is asked first, because it also receives the answers from the segment, and corrects a stale
+// The neighbor table is read first, because the kernel also receives the replies and would correct a stale
 // entry.
 func (c *Client) Source(ctx context.Context, about cluster.Subject) func(*cluster.Snapshot) {
-	neighbour := cluster.See(c.Neighbour(about.Addr))
+	neighbor := cluster.See(c.Neighbour(about.Addr))
 	if !about.VIP {
 		return func(snap *cluster.Snapshot) {
 			for i := range snap.Nodes {
 				if n := &snap.Nodes[i]; n.Addr == about.Addr {
-					n.Neighbour = neighbour
+					n.Neighbour = neighbor
 				}
 			}
 		}
 	}
-	replies := cluster.See(c.whoHas(ctx, about.Addr, neighbour.Value))
+	replies := cluster.See(c.whoHas(ctx, about.Addr, neighbor.Value))
 	if slices.ContainsFunc(replies.Value, func(r cluster.ARPReply) bool { return r.Announced }) { // the address moved after the entry was read
-		neighbour = cluster.See(c.Neighbour(about.Addr))
+		neighbor = cluster.See(c.Neighbour(about.Addr))
 	}
 	return func(snap *cluster.Snapshot) {
 		if v := snap.VIP(about.Addr); v != nil {
-			v.ARP, v.Neighbour = replies, neighbour
+			v.ARP, v.Neighbour = replies, neighbor
 		}
 	}
 }
 
-// Nodes adds to a snapshot which hardware addresses answer for the nodes' own addresses.
+// Nodes is a collect.Source that records the ARP or NDP replies for each node's address.
 func (c *Client) Nodes(ctx context.Context, about cluster.Subject) func(*cluster.Snapshot) {
 	if about.VIP {
 		return nil
@@ -87,27 +87,26 @@ func (c *Client) Nodes(ctx context.Context, about cluster.Subject) func(*cluster
 	}
 }
 
-// WhoHas asks the segment who has the address, and returns the hardware addresses in the order of their
-// first answers. Announcements of the address count as answers. No answer is weak evidence that nobody has
-// it.
+// WhoHas sends ARP or NDP requests for an address, and returns the replying MAC addresses in order of
+// arrival. Unsolicited announcements count as replies. An empty result is only weak evidence that no host has
+// the address.
 //
-// If ctx ends, it returns the answers so far. The error is a *cluster.MissingError: Unsupported if the
-// address is not on a segment of this machine, Unauthorized without CAP_NET_RAW.
+// If ctx is done, WhoHas returns the replies received so far. The error is a *cluster.MissingError with the
+// reason Unsupported if the address is not on a local segment, or Unauthorized without CAP_NET_RAW.
 func (c *Client) WhoHas(ctx context.Context, addr netip.Addr) ([]cluster.ARPReply, error) {
 	return c.whoHas(ctx, addr, cluster.Neighbour{})
 }
 
-// whoHas is WhoHas with an extra question to the neighbour to which this machine sends. If that one
-// answers for an address that it does not have (proxy ARP), its kernel waits up to 0.8 s before it answers
-// a broadcast, so that the owner is first, but answers a direct question at once (proxy_delay in arp(7)).
-// If it does not answer, it is a former owner.
-func (c *Client) whoHas(ctx context.Context, addr netip.Addr, sendsTo cluster.Neighbour) ([]cluster.ARPReply, error) {
+// whoHas is like WhoHas, but also sends a unicast request to the MAC address in the neighbor table. This
+// distinguishes proxy ARP from a former owner, which does not reply. A proxy ARP host delays its reply to a
+// broadcast by up to 0.8s, but replies to a unicast request immediately (proxy_delay in arp(7)).
+func (c *Client) whoHas(ctx context.Context, addr netip.Addr, entry cluster.Neighbour) ([]cluster.ARPReply, error) {
 	addr = addr.Unmap()
-	link, err := linkTo(addr)
+	link, err := findInterface(addr)
 	if err != nil {
 		return nil, err
 	}
-	w, err := open(link, addr)
+	w, err := openResolver(link, addr)
 	if errors.Is(err, fs.ErrPermission) {
 		return nil, &cluster.MissingError{Reason: cluster.Unauthorized, Detail: "ARP and NDP probes require CAP_NET_RAW"}
 	} else if err != nil {
@@ -115,24 +114,24 @@ func (c *Client) whoHas(ctx context.Context, addr netip.Addr, sendsTo cluster.Ne
 	}
 	defer func() { _ = w.Close() }()
 	defer context.AfterFunc(ctx, func() { _ = w.SetReadDeadline(time.Unix(1, 0)) })()
-	var neighbour net.HardwareAddr
-	if sendsTo.InUse() {
-		neighbour, _ = net.ParseMAC(sendsTo.HardwareAddr)
+	var neighbor net.HardwareAddr
+	if entry.InUse() {
+		neighbor, _ = net.ParseMAC(entry.HardwareAddr)
 	}
 	replies := []cluster.ARPReply{}
 	begun := time.Now()
 	end := begun.Add(c.opts.Silence)
-	nextQuestion, gap := begun, askAgain
+	nextRequest, gap := begun, initialRetryDelay
 	for now := begun; now.Before(end) && ctx.Err() == nil; now = time.Now() {
-		if !now.Before(nextQuestion) {
-			if err := w.ask(neighbour); err != nil {
+		if !now.Before(nextRequest) {
+			if err := w.request(neighbor); err != nil {
 				return replies, err
 			}
-			nextQuestion, gap = now.Add(gap), 2*gap
+			nextRequest, gap = now.Add(gap), 2*gap
 		}
 		until := end
-		if nextQuestion.Before(end) {
-			until = nextQuestion
+		if nextRequest.Before(end) {
+			until = nextRequest
 		}
 		_ = w.SetReadDeadline(until)
 		hw, announced, err := w.receive()
@@ -153,15 +152,15 @@ func (c *Client) whoHas(ctx context.Context, addr netip.Addr, sendsTo cluster.Ne
 	return replies, nil
 }
 
-// linkTo returns the link of this machine whose subnet has the address; of several, the smallest subnet.
-// Nothing is asked across a router.
-func linkTo(addr netip.Addr) (*net.Interface, error) {
+// findInterface returns the local interface with the most specific subnet that contains addr. It returns an
+// error if addr is local or behind a router.
+func findInterface(addr netip.Addr) (*net.Interface, error) {
 	links, err := net.Interfaces()
 	if err != nil {
 		return nil, err
 	}
 	var found *net.Interface
-	most := 0
+	longestPrefix := 0
 	for _, link := range links {
 		isUsable := link.Flags&net.FlagUp != 0 && len(link.HardwareAddr) == 6
 		own, err := link.Addrs()
@@ -174,8 +173,8 @@ func linkTo(addr netip.Addr) (*net.Interface, error) {
 			case err != nil:
 			case p.Addr() == addr:
 				return nil, &cluster.MissingError{Reason: cluster.Unsupported, Detail: fmt.Sprintf("%s is assigned to this host's interface %s", addr, link.Name)}
-			case isUsable && p.Bits() > most && p.Masked().Contains(addr):
-				found, most = &link, p.Bits()
+			case isUsable && p.Bits() > longestPrefix && p.Masked().Contains(addr):
+				found, longestPrefix = &link, p.Bits()
 			}
 		}
 	}

@@ -18,13 +18,13 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// patient listens long enough for a machine whose processors are busy.
+// patient waits long enough for a machine with busy CPUs.
 var patient = Options{Silence: 3 * time.Second, Linger: 200 * time.Millisecond}
 
-// elsewhere is a hardware address that nobody on the segment has.
+// elsewhere is a MAC address that no host on the segment has.
 var elsewhere = net.HardwareAddr{2, 0, 0, 0, 0, 99}
 
-// whoHas asks from the host; the hardware addresses are sorted.
+// whoHas calls WhoHas on the host, and sorts the MAC addresses.
 func (h *host) whoHas(opts Options, addr string) (hws []string, err error) {
 	h.t.Helper()
 	h.do(func() error {
@@ -125,8 +125,8 @@ func TestSegment(t *testing.T) {
 	})
 }
 
-// whichLink: of several links whose subnets have the address the smallest is asked, and none
-// that is down or has no hardware address.
+// whichLink checks that the most specific subnet is chosen, ignoring interfaces that are down or have no MAC
+// address.
 func whichLink(t *testing.T, us, b *host) {
 	us.do(func() error {
 		wide := &netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: "wide"}, PeerName: "end"}
@@ -139,7 +139,7 @@ func whichLink(t *testing.T, us, b *host) {
 	us.carry("lo", "10.9.0.40/27")
 	for addr, want := range map[string]string{"10.9.0.2": "eth0", "10.9.0.201": "eth0", "10.9.0.50": "eth0", "10.9.1.1": "wide"} {
 		us.do(func() error {
-			if got, err := linkTo(netip.MustParseAddr(addr)); err != nil || got.Name != want {
+			if got, err := findInterface(netip.MustParseAddr(addr)); err != nil || got.Name != want {
 				t.Errorf("linkTo(%s) = %+v, %v; want %s", addr, got, err, want)
 			}
 			return nil
@@ -150,7 +150,7 @@ func whichLink(t *testing.T, us, b *host) {
 	}
 }
 
-// withoutTheRight drops CAP_NET_RAW from the thread on which it asks.
+// withoutTheRight calls WhoHas on a thread without CAP_NET_RAW.
 func withoutTheRight(t *testing.T, us *host) {
 	us.do(func() error {
 		head := unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}
@@ -175,7 +175,7 @@ func withoutTheRight(t *testing.T, us *host) {
 	})
 }
 
-// announcement: b answers, and c tells everybody that it takes the address.
+// announcement: b replies, and c announces that it has acquired the address.
 func announcement(t *testing.T, us, b, c *host) {
 	stop, ended := make(chan struct{}), make(chan struct{})
 	go func() {
@@ -218,13 +218,13 @@ func announcement(t *testing.T, us, b, c *host) {
 	<-ended
 }
 
-// proxy: b has the VIP, and the kernel of c, to which this machine sends, answers for every address.
+// proxy: b owns the VIP, and the neighbor entry points to c, which runs proxy ARP.
 func proxy(t *testing.T, us, b, c *host) {
 	vip := netip.MustParseAddr("10.9.0.50")
 	us.remember(netlink.NUD_PERMANENT, vip.String(), c.hw)
 	c.do(func() error {
 		return errors.Join(os.WriteFile("/proc/sys/net/ipv4/ip_forward", []byte("1"), 0), os.WriteFile("/proc/sys/net/ipv4/conf/eth0/proxy_arp_pvlan", []byte("1"), 0),
-			os.WriteFile("/proc/sys/net/ipv4/neigh/eth0/proxy_delay", []byte("100000"), 0)) // up to 1000 s, so that only a question to c alone is answered
+			os.WriteFile("/proc/sys/net/ipv4/neigh/eth0/proxy_delay", []byte("100000"), 0)) // up to 1000s, so that c replies only to unicast requests
 	})
 	defer c.do(func() error { return os.WriteFile("/proc/sys/net/ipv4/conf/eth0/proxy_arp_pvlan", []byte("0"), 0) })
 	snap := &cluster.Snapshot{VIPs: []cluster.VIP{{Addr: vip}}}
@@ -237,7 +237,7 @@ func proxy(t *testing.T, us, b, c *host) {
 	}
 }
 
-// answering are the hardware addresses that answered, sorted.
+// answering returns the sorted MAC addresses of the replies.
 func answering(replies cluster.Fact[[]cluster.ARPReply]) (hws []string) {
 	for _, r := range replies.Value {
 		hws = append(hws, r.HardwareAddr)
@@ -246,7 +246,7 @@ func answering(replies cluster.Fact[[]cluster.ARPReply]) (hws []string) {
 	return hws
 }
 
-// nodes: a node's address that two hosts have, and one that nobody asks about because it is a VIP.
+// nodes checks a node address that two hosts claim, and that VIPs are skipped.
 func nodes(t *testing.T, us, b, c *host) {
 	addr := netip.MustParseAddr("10.9.0.51")
 	snap := &cluster.Snapshot{Nodes: []cluster.Node{{Addr: netip.MustParseAddr("10.9.0.2")}, {Addr: addr}}}
@@ -262,7 +262,7 @@ func nodes(t *testing.T, us, b, c *host) {
 	}
 }
 
-// remember puts an entry into the host's neighbour table.
+// remember adds an entry to the host's neighbor table.
 func (h *host) remember(state int, addr string, hw net.HardwareAddr) {
 	h.t.Helper()
 	h.do(func() error {
@@ -289,7 +289,7 @@ func neighbours(t *testing.T, us, b *host) {
 			t.Errorf("Neighbour(%s) = %+v, %v; want %+v", addr, got, err, want)
 		}
 	}
-	us.do(func() error { // the kernel looks for who is sent something
+	us.do(func() error { // sending a packet makes the kernel resolve the address
 		conn, err := net.Dial("udp", "10.9.0.2:9")
 		if err != nil {
 			return err
@@ -306,7 +306,7 @@ func neighbours(t *testing.T, us, b *host) {
 	}
 }
 
-// source: who answers is asked of a VIP only, and both have the kernel's entry.
+// source checks that only a VIP is probed, and that both VIPs and nodes get the neighbor entry.
 func source(t *testing.T, us, b *host) {
 	vip, node := netip.MustParseAddr("10.9.0.50"), netip.MustParseAddr("10.9.0.3")
 	us.remember(netlink.NUD_PERMANENT, "10.9.0.50", elsewhere)
@@ -367,7 +367,7 @@ func (f *frames) ReadFrom(p []byte) (int, net.Addr, error) {
 	return n, nil, nil
 }
 
-// broken: one broken frame on the segment must not end the look.
+// broken checks that a malformed frame does not end the query.
 func broken(t *testing.T, us *host) {
 	head := []byte{255, 255, 255, 255, 255, 255, 2, 0, 0, 0, 0, 3}
 	for name, frame := range map[string][]byte{
@@ -385,7 +385,7 @@ func broken(t *testing.T, us *host) {
 			if err != nil {
 				return err
 			}
-			s := &byARP{Client: client, addr: netip.MustParseAddr("10.9.0.50")}
+			s := &arpResolver{Client: client, addr: netip.MustParseAddr("10.9.0.50")}
 			if hw, _, err := s.receive(); hw != nil || err != nil {
 				t.Errorf("%s: receive = %v, %v; want nothing", name, hw, err)
 			}

@@ -1,5 +1,5 @@
-// Package config reads vipctl's configuration file, which has VIPs, power switches and objectives. An unknown key is
-// an error that names its line.
+// Package config reads vipctl's configuration file, which defines VIPs, power controllers, downtime
+// objectives and suppressed checks. An unknown key is an error that includes the line number.
 package config
 
 import (
@@ -26,24 +26,24 @@ import (
 	"github.com/vipctl/vipctl/pkg/power"
 )
 
-// APIVersion is the only version of the file so far.
+// APIVersion is the only supported version of the file format.
 const APIVersion = "vipctl.dev/v1alpha1"
 
-// maxSize is more than a configuration or password file ever has, in bytes.
+// maxSize is the size limit for a configuration or password file, in bytes.
 const maxSize = 1 << 20
 
-// Config is the content of the file. The zero value stands for a missing file.
+// Config is the content of the file. The zero value represents a missing file.
 type Config struct {
 	APIVersion string `json:"apiVersion" yaml:"apiVersion"`
-	// VIPs are the virtual IPs to look at, in addition to those that are discovered.
+	// VIPs lists virtual IPs to check in addition to the discovered VIPs.
 	VIPs []netip.Addr `json:"vips,omitempty" yaml:"vips,omitempty"`
-	// LeaseTTL is the lease time of the VIP's owner; 0 means Talos's default of 60 s.
+	// LeaseTTL is the TTL of the VIP owner's etcd lease. Zero means the Talos default of 60s.
 	LeaseTTL Duration `json:"leaseTTL,omitempty" yaml:"leaseTTL,omitempty"`
-	// Nodes has the nodes by host name.
+	// Nodes holds the settings of each node, by hostname.
 	Nodes map[string]Node `json:"nodes,omitempty" yaml:"nodes,omitempty"`
-	// Objectives has the longest acceptable outage for each mode of drill.
+	// Objectives holds the maximum acceptable downtime for each drill mode.
 	Objectives map[string]Duration `json:"objectives,omitempty" yaml:"objectives,omitempty"`
-	// Suppress has checks of the doctor to ignore.
+	// Suppress lists the doctor checks to ignore.
 	Suppress []Suppression `json:"suppress,omitempty" yaml:"suppress,omitempty"`
 
 	// Path is the absolute path of the file; "" if there is none.
@@ -61,50 +61,50 @@ type Suppression struct {
 // Holds reports whether the suppression still applies.
 func (s Suppression) Holds(now time.Time) bool { return now.Format(time.DateOnly) <= s.Until }
 
-// Names has the valid names of things that this package does not know.
+// Names provides the valid drill modes and check IDs, which other packages define.
 type Names struct {
-	Modes  func() []string // of drills
-	Checks func() []string // of the doctor
+	Modes  func() []string // drill modes
+	Checks func() []string // check IDs
 }
 
-// Node has the settings of a node.
+// Node holds the settings of one node.
 type Node struct {
-	// Power is the node's power switch, or nil.
+	// Power is the node's power controller, or nil.
 	Power *Power `json:"power,omitempty" yaml:"power,omitempty"`
 }
 
-// Power is a node's power switch. It only says where to find the password. Paths in the file can be relative to it;
-// Load makes them absolute.
+// Power configures a node's power controller. It holds the location of the password, never the password
+// itself. Load resolves relative paths against the directory of the configuration file.
 type Power struct {
 	power.Settings `yaml:",inline"`
 	// PasswordEnv is the environment variable that contains the password.
 	PasswordEnv string `json:"passwordEnv,omitempty" yaml:"passwordEnv,omitempty"`
-	// PasswordFile is a file that contains the password. A newline after it is ignored.
+	// PasswordFile is a file that contains the password. Trailing newlines are ignored.
 	PasswordFile string `json:"passwordFile,omitempty" yaml:"passwordFile,omitempty"`
-	// Verified means that a person has checked that the switch belongs to this node. It is needed if the switch does
-	// not identify its machine.
+	// Verified records that a person has confirmed that the power controller belongs to this node. It is
+	// required if the controller cannot identify its machine.
 	Verified bool `json:"verified,omitempty" yaml:"verified,omitempty"`
 }
 
 // Duration is a time.Duration, written as "60s" or "1m30s".
 type Duration time.Duration
 
-// MarshalText writes d like time.Duration.String, so that a Config that is written as YAML or JSON can be read again.
+// MarshalText formats d like time.Duration.String, so that a marshaled Config can be loaded again.
 func (d Duration) MarshalText() ([]byte, error) { return []byte(time.Duration(d).String()), nil }
 
-// UnmarshalText reads whatever time.ParseDuration reads, including negative durations.
+// UnmarshalText accepts the format of time.ParseDuration, including negative durations.
 func (d *Duration) UnmarshalText(text []byte) error {
 	parsed, err := time.ParseDuration(string(text))
 	*d = Duration(parsed)
 	return err
 }
 
-// Error is a mistake in the file.
+// Error describes invalid content in the configuration file.
 type Error struct {
 	File   string
-	Line   int // from 1; 0 if unknown
+	Line   int // starts at 1; 0 if unknown
 	Reason string
-	Remedy string // for Hint; may be ""
+	Remedy string // returned by Hint; may be empty
 }
 
 func (e *Error) Error() string {
@@ -114,13 +114,13 @@ func (e *Error) Error() string {
 	return fmt.Sprintf("%s:%d: %s", e.File, e.Line, e.Reason)
 }
 
-// Hint says how to correct the mistake.
+// Hint returns a suggestion for fixing the error, or "".
 func (e *Error) Hint() string { return e.Remedy }
 
-// Load reads the file at path. If there is no file, the error wraps fs.ErrNotExist. If there is a mistake in it, the
-// error is an *Error.
+// Load reads and validates the file at path. If the file does not exist, the error wraps fs.ErrNotExist. If
+// its content is invalid, the error is an *Error.
 func Load(path string, known Names) (*Config, error) {
-	data, err := read(path)
+	data, err := readFile(path)
 	if err != nil {
 		return nil, fmt.Errorf("configuration file %s: %w", path, err)
 	}
@@ -145,22 +145,22 @@ func Load(path string, known Names) (*Config, error) {
 	return c, nil
 }
 
-// read returns the content of a file. The error does not contain the path.
-func read(path string) ([]byte, error) {
+// readFile returns the content of a file as UTF-8. The error does not contain the path.
+func readFile(path string) ([]byte, error) {
 	data, err := userfile.Read(path, maxSize)
-	return text.UTF8(data), nameless(err)
+	return text.UTF8(data), unwrapPathError(err)
 }
 
-// nameless removes the path from an error of the os package.
-func nameless(err error) error {
+// unwrapPathError strips the operation and path from an *fs.PathError.
+func unwrapPathError(err error) error {
 	if at, ok := errors.AsType[*fs.PathError](err); ok {
 		return at.Err
 	}
 	return err
 }
 
-// parse reads the content of a file. Every error is an *Error. None repeats a value that could be a secret, because
-// the file could be another program's, or have a password in the wrong place.
+// parse decodes and validates the content of a file. Every error is an *Error. Errors never quote a value
+// that could be a secret, because the file could belong to another program or contain a misplaced password.
 func parse(file string, data []byte, known Names) (*Config, error) {
 	var head header
 	c, decoder := &Config{}, yaml.NewDecoder(bytes.NewReader(data))
@@ -168,9 +168,9 @@ func parse(file string, data []byte, known Names) (*Config, error) {
 	err := yaml.Unmarshal(data, &head)
 	switch {
 	case err == nil && len(bytes.TrimSpace(data)) == 0:
-		return nil, &Error{file, 1, "the file is empty", begin}
+		return nil, &Error{file, 1, "the file is empty", apiVersionHint}
 	case err == nil && head.APIVersion != APIVersion:
-		return nil, &Error{file, 1, "apiVersion is missing or is not supported by this version of vipctl", begin}
+		return nil, &Error{file, 1, "apiVersion is missing or is not supported by this version of vipctl", apiVersionHint}
 	case err == nil:
 		err = decoder.Decode(c)
 	}
@@ -178,15 +178,15 @@ func parse(file string, data []byte, known Names) (*Config, error) {
 		err = errors.New("the file must contain only one YAML document")
 	}
 	if err != nil {
-		wrong := explain(file, data, err)
+		invalid := decodeError(file, data, err)
 		if !bytes.Contains(data, []byte(APIVersion)) { // another program's file can have secrets as keys
-			wrong.Reason = text.WithoutValues(wrong.Reason)
+			invalid.Reason = text.WithoutValues(invalid.Reason)
 		}
-		return nil, wrong
+		return nil, invalid
 	}
-	if wrong := c.check(known); wrong != nil {
-		wrong.File, wrong.Line = file, lineOf(data, wrong.path...)
-		return nil, &wrong.Error
+	if invalid := c.validate(known); invalid != nil {
+		invalid.File, invalid.Line = file, findKeyLine(data, invalid.path...)
+		return nil, &invalid.Error
 	}
 	return c, nil
 }
@@ -196,37 +196,38 @@ type header struct {
 	APIVersion string `yaml:"apiVersion"`
 }
 
-const begin = `start the file with "apiVersion: ` + APIVersion + `"`
+// apiVersionHint is the hint for a file without a valid apiVersion.
+const apiVersionHint = `start the file with "apiVersion: ` + APIVersion + `"`
 
-// mistake is an Error at the key that path leads to.
-type mistake struct {
+// validationError is an Error with the path of the offending YAML key.
+type validationError struct {
 	Error
 	path []string
 }
 
-// check finds invalid values, and keys that are missing or do not fit together.
-func (c *Config) check(known Names) *mistake {
-	wrong := func(path []string, remedy, format string, args ...any) *mistake {
-		return &mistake{Error{Reason: fmt.Sprintf(format, args...), Remedy: remedy}, path}
+// validate checks for invalid values, and for missing or conflicting keys. It also unmaps IPv4-mapped VIPs.
+func (c *Config) validate(known Names) *validationError {
+	invalid := func(path []string, remedy, format string, args ...any) *validationError {
+		return &validationError{Error{Reason: fmt.Sprintf(format, args...), Remedy: remedy}, path}
 	}
 	for i, addr := range c.VIPs {
 		c.VIPs[i] = addr.Unmap()
 		if !addr.IsGlobalUnicast() {
-			return wrong([]string{"vips"}, "", "VIP %s is not a routable unicast address", addr)
+			return invalid([]string{"vips"}, "", "VIP %s is not a routable unicast address", addr)
 		}
 		if slices.Contains(c.VIPs[:i], c.VIPs[i]) {
-			return wrong([]string{"vips"}, "", "VIP %s is listed more than once", addr)
+			return invalid([]string{"vips"}, "", "VIP %s is listed more than once", addr)
 		}
 	}
 	if c.LeaseTTL < 0 {
-		return wrong([]string{"leaseTTL"}, "", "leaseTTL must be greater than zero")
+		return invalid([]string{"leaseTTL"}, "", "leaseTTL must be greater than zero")
 	}
 	for mode, longest := range c.Objectives {
 		switch {
 		case !slices.Contains(known.Modes(), mode):
-			return wrong([]string{"objectives", mode}, typo.Hint(mode, known.Modes()), "unknown drill mode %q under objectives", mode)
+			return invalid([]string{"objectives", mode}, typo.Hint(mode, known.Modes()), "unknown drill mode %q under objectives", mode)
 		case longest <= 0:
-			return wrong([]string{"objectives", mode}, "", "objectives.%s must be greater than zero", mode)
+			return invalid([]string{"objectives", mode}, "", "objectives.%s must be greater than zero", mode)
 		}
 	}
 	for _, s := range c.Suppress {
@@ -237,29 +238,30 @@ func (c *Config) check(known Names) *mistake {
 			if near := typo.Meant(s.Check, known.Checks()); near != "" {
 				remedy = "did you mean " + near + "?"
 			}
-			return wrong([]string{"suppress"}, remedy, "unknown check ID %q under suppress", s.Check)
+			return invalid([]string{"suppress"}, remedy, "unknown check ID %q under suppress", s.Check)
 		case s.Reason == "":
-			return wrong([]string{"suppress"}, "add a \"reason\" key that explains why the check is suppressed", "the suppress entry for %s is missing a reason", s.Check)
+			return invalid([]string{"suppress"}, "add a \"reason\" key that explains why the check is suppressed", "the suppress entry for %s is missing a reason", s.Check)
 		case err != nil:
-			return wrong([]string{"suppress"}, "set \"until\" to a date in YYYY-MM-DD format, such as 2027-01-31", "the suppress entry for %s has an invalid expiry date %q", s.Check, s.Until)
+			return invalid([]string{"suppress"}, "set \"until\" to a date in YYYY-MM-DD format, such as 2027-01-31", "the suppress entry for %s has an invalid expiry date %q", s.Check, s.Until)
 		}
 	}
 	for name, node := range c.Nodes {
-		if reason, remedy := node.Power.wrong(); reason != "" {
-			return wrong([]string{"nodes", name, "power"}, remedy, "the power controller of %s %s", name, reason)
+		if reason, remedy := node.Power.validate(); reason != "" {
+			return invalid([]string{"nodes", name, "power"}, remedy, "the power controller of %s %s", name, reason)
 		}
 	}
 	return nil
 }
 
-// wrong returns what is wrong with a power switch, or "".
-func (p *Power) wrong() (reason, remedy string) {
+// validate returns the problem with the power settings and its fix. The reason is "" if the settings are
+// valid.
+func (p *Power) validate() (reason, remedy string) {
 	if p == nil {
 		return "", ""
 	}
 	paths := []string{p.PasswordFile, p.CAFile}
 	for _, command := range [][]string{p.OnCommand, p.OffCommand, p.StatusCommand} {
-		paths = append(paths, command[:min(len(command), 1)]...) // a remote shell can replace ~ in the arguments
+		paths = append(paths, command[:min(len(command), 1)]...) // only the program, because a remote shell can expand ~ in the arguments
 	}
 	switch {
 	case p.PasswordEnv != "" && p.PasswordFile != "":
@@ -279,18 +281,18 @@ const schemaURL = "https://github.com/vipctl/vipctl/blob/main/schemas/config.jso
 
 var unknownField = regexp.MustCompile(`field (\S+) not found in type (\S+)`)
 
-// explain turns an error of the YAML library into one for people, without the values that it quotes.
-func explain(file string, data []byte, err error) *Error {
+// decodeError converts an error of the YAML library to an *Error that quotes no values.
+func decodeError(file string, data []byte, err error) *Error {
 	remedy := "for valid keys, see " + schemaURL
-	if wrong, ok := errors.AsType[*yaml.LoadErrors](err); ok {
-		first := wrong.Errors[0]
+	if invalid, ok := errors.AsType[*yaml.LoadErrors](err); ok {
+		first := invalid.Errors[0]
 		reason := first.Err.Error()
 		if m := unknownField.FindStringSubmatch(reason); m != nil {
 			reason = fmt.Sprintf("unknown key %q", m[1])
-			if near := typo.Meant(m[1], keysOf(m[2])); near != "" {
+			if near := typo.Meant(m[1], yamlKeys(m[2])); near != "" {
 				remedy = "did you mean " + near + "? For valid keys, see " + schemaURL
 			}
-		} else if !strings.HasPrefix(reason, "mapping key") { // which comes twice
+		} else if !strings.HasPrefix(reason, "mapping key") { // keep the library's message for a duplicate key
 			reason = notyaml.Mismatch(err)
 		}
 		if strings.Contains(reason, "duration") {
@@ -306,8 +308,8 @@ func explain(file string, data []byte, err error) *Error {
 	return e
 }
 
-// keysOf returns the keys of a mapping by the name of its type.
-func keysOf(name string) (keys []string) {
+// yamlKeys returns the valid YAML keys of the Go type with the given name.
+func yamlKeys(name string) (keys []string) {
 	for _, t := range []reflect.Type{reflect.TypeFor[Config](), reflect.TypeFor[Node](), reflect.TypeFor[Power](), reflect.TypeFor[Suppression]()} {
 		for _, field := range reflect.VisibleFields(t) {
 			if key, _, _ := strings.Cut(field.Tag.Get("yaml"), ","); t.String() == name {
@@ -318,8 +320,8 @@ func keysOf(name string) (keys []string) {
 	return keys
 }
 
-// lineOf returns the line of the key that the path leads to, or of the last one on the way that exists.
-func lineOf(data []byte, path ...string) int {
+// findKeyLine returns the line of the key at path, or of its deepest existing ancestor.
+func findKeyLine(data []byte, path ...string) int {
 	var root yaml.Node
 	if err := yaml.Unmarshal(data, &root); err != nil || len(root.Content) == 0 {
 		return 0
@@ -335,9 +337,9 @@ func lineOf(data []byte, path ...string) int {
 	return line
 }
 
-// Password reads the password, which is "" if none is configured. An empty variable or file is an error, because the
-// switch would be asked without a password. No error repeats the name of the variable or file, because somebody could
-// have put the password there.
+// Password reads the password, or returns "" if none is configured. An empty variable or file is an error,
+// because the power controller would receive a request without a password. Errors never include the name of
+// the variable or file, in case the user entered the password there by mistake.
 func (p *Power) Password() (string, error) {
 	switch {
 	case p.PasswordEnv != "":
@@ -347,7 +349,7 @@ func (p *Power) Password() (string, error) {
 		}
 		return password, nil
 	case p.PasswordFile != "":
-		data, err := read(p.PasswordFile)
+		data, err := readFile(p.PasswordFile)
 		if err != nil {
 			return "", &passwordError{fmt.Sprintf("cannot read passwordFile: %v", err), "set passwordFile to the path of a file that contains the password"}
 		}
@@ -361,7 +363,7 @@ func (p *Power) Password() (string, error) {
 	}
 }
 
-// Switch reads the password and returns the power switch.
+// Switch reads the password and returns a client for the power controller.
 func (p *Power) Switch() (power.Switch, error) {
 	password, err := p.Password()
 	if err != nil {
@@ -374,5 +376,5 @@ type passwordError struct{ reason, hint string }
 
 func (e *passwordError) Error() string { return e.reason }
 
-// Hint says where the password belongs.
+// Hint explains where to put the password.
 func (e *passwordError) Hint() string { return e.hint }

@@ -100,8 +100,8 @@ func TestLoad(t *testing.T) {
 	}
 }
 
-// TestExamplesOfTheDocumentation checks that the examples are valid files.
-func TestExamplesOfTheDocumentation(t *testing.T) {
+// TestDocumentedExamplesLoad checks that the examples are valid files.
+func TestDocumentedExamplesLoad(t *testing.T) {
 	drivers := power.Drivers()
 	for _, page := range []string{"../../README.md", "../../docs/cli.md", "../../docs/power.md"} {
 		text, err := os.ReadFile(page)
@@ -125,7 +125,7 @@ func TestExamplesOfTheDocumentation(t *testing.T) {
 	}
 }
 
-// TestTypesAndParserAgree checks that a marshalled Config can be read again.
+// TestTypesAndParserAgree checks that a marshaled Config can be read again.
 func TestTypesAndParserAgree(t *testing.T) {
 	want, err := parse("f", []byte(whole), known)
 	if err != nil {
@@ -153,7 +153,7 @@ func TestLoadWithoutAFile(t *testing.T) {
 	}
 }
 
-func TestLoadRefuses(t *testing.T) {
+func TestLoadRejectsInvalidContent(t *testing.T) {
 	const head = "apiVersion: vipctl.dev/v1alpha1\n"
 	power := func(keys string) string { return head + "nodes:\n  cp-1:\n    power: {" + keys + "}\n" }
 	tests := []struct {

@@ -11,67 +11,69 @@ import (
 )
 
 const (
-	// servingKeys precede the address of each kube-apiserver that serves. It writes its key once it is ready, and then every 10 s
-	// with a lease of 15 s (pkg/controlplane/reconcilers/lease.go, Kubernetes v1.34).
-	servingKeys = "/registry/masterleases/"
-	// endpointsKey has the endpoints of the Service "kubernetes".
+	// masterLeasePrefix is followed by the address of each serving kube-apiserver. A kube-apiserver writes
+	// its key when it becomes ready, and then every 10s with a 15s lease
+	// (pkg/controlplane/reconcilers/lease.go, Kubernetes v1.34).
+	masterLeasePrefix = "/registry/masterleases/"
+	// endpointsKey holds the EndpointSlice of the "kubernetes" Service.
 	endpointsKey = "/registry/endpointslices/default/kubernetes"
 )
 
-// APIServers is what Kubernetes has stored about its kube-apiservers.
+// APIServers describes the kube-apiservers that are registered in etcd.
 type APIServers struct {
-	Serving []netip.Addr // the addresses at which they advertise themselves; none if they do not
-	Port    uint16       // 0 if it is unknown
+	Serving []netip.Addr // the advertised addresses; empty if none is registered
+	Port    uint16       // 0 if unknown
 }
 
-// APIServers reads which kube-apiservers serve. It needs a majority.
+// APIServers reads the addresses and port of the serving kube-apiservers. It requires quorum.
 func (c *Conn) APIServers(ctx context.Context) (known APIServers, err error) {
-	begun := time.Now()
-	serving, err := keysIn(ctx, c.conn, servingKeys)
+	started := time.Now()
+	serving, err := rangePrefix(ctx, c.conn, masterLeasePrefix)
 	if err != nil {
-		return APIServers{}, explain(ctx, err, begun)
+		return APIServers{}, classifyError(ctx, err, started)
 	}
 	for _, kv := range serving.Kvs {
-		if addr, addrErr := netip.ParseAddr(strings.TrimPrefix(string(kv.Key), servingKeys)); addrErr == nil {
+		if addr, addrErr := netip.ParseAddr(strings.TrimPrefix(string(kv.Key), masterLeasePrefix)); addrErr == nil {
 			known.Serving = append(known.Serving, addr)
 		}
 	}
-	endpoints, err := keysIn(ctx, c.conn, endpointsKey)
+	endpoints, err := rangePrefix(ctx, c.conn, endpointsKey)
 	if err != nil {
-		return APIServers{}, explain(ctx, err, begun)
+		return APIServers{}, classifyError(ctx, err, started)
 	}
 	for _, kv := range endpoints.Kvs {
 		if string(kv.Key) == endpointsKey {
-			known.Port = portOf(kv.Value)
+			known.Port = endpointSlicePort(kv.Value)
 		}
 	}
 	return known, nil
 }
 
-// portOf returns the port of an EndpointSlice, 0 if it has none or is not stored as Protobuf, which is the default. The numbers
-// are those of the fields in runtime.Unknown (apimachinery/pkg/runtime/generated.proto), and in EndpointSlice and EndpointPort
+// endpointSlicePort returns the port of a stored EndpointSlice. It returns 0 if there is no port or the
+// encoding is not Protobuf, the default. The field numbers are from runtime.Unknown
+// (apimachinery/pkg/runtime/generated.proto), and from EndpointSlice and EndpointPort
 // (api/discovery/v1/generated.proto).
-func portOf(stored []byte) uint16 {
+func endpointSlicePort(stored []byte) uint16 {
 	slice, isProtobuf := bytes.CutPrefix(stored, []byte("k8s\x00"))
 	if !isProtobuf {
 		return 0
 	}
 	const raw, ports, port = 2, 3, 3
-	return uint16(field(field(field(slice, raw).bytes, ports).bytes, port).number) //nolint:gosec // a port
+	return uint16(findProtoField(findProtoField(findProtoField(slice, raw).bytes, ports).bytes, port).number) //nolint:gosec // a port
 }
 
-// value is that of a field: bytes or a number.
-type value struct {
+// protoValue is the value of a Protobuf field: bytes or a number.
+type protoValue struct {
 	bytes  []byte
 	number uint64
 }
 
-// field returns the first field with that number in a Protobuf message, zero if there is none.
-func field(message []byte, wanted protowire.Number) (found value) {
+// findProtoField returns the first field with the given number in a Protobuf message, or the zero value.
+func findProtoField(message []byte, wanted protowire.Number) (found protoValue) {
 	for len(message) > 0 {
 		number, kind, n := protowire.ConsumeTag(message)
 		if n < 0 {
-			return value{}
+			return protoValue{}
 		}
 		message = message[n:]
 		switch kind {
@@ -84,11 +86,11 @@ func field(message []byte, wanted protowire.Number) (found value) {
 		}
 		switch {
 		case n < 0:
-			return value{}
+			return protoValue{}
 		case number == wanted:
 			return found
 		}
-		message, found = message[n:], value{}
+		message, found = message[n:], protoValue{}
 	}
-	return value{}
+	return protoValue{}
 }

@@ -18,24 +18,24 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// Conn is a permanent connection to the etcd of one node, for several questions a second. It reconnects by
-// itself.
+// Conn is a long-lived connection to one node's etcd member, suitable for frequent requests. It reconnects
+// automatically.
 type Conn struct{ conn *grpc.ClientConn }
 
-// reconnect retries a broken connection soon, because a node that has just booted may be the next owner.
-var reconnect = backoff.Config{BaseDelay: 100 * time.Millisecond, Multiplier: 1.6, Jitter: 0.2, MaxDelay: time.Second}
+// reconnectBackoff is short, because a node that has just booted may be the next VIP owner.
+var reconnectBackoff = backoff.Config{BaseDelay: 100 * time.Millisecond, Multiplier: 1.6, Jitter: 0.2, MaxDelay: time.Second}
 
-// alive has a connection end if nothing was acknowledged on it for a while. Otherwise it would hang for up to two minutes after
-// the network has been down: the kernel waits longer before each attempt to send again. etcd allows a ping every 5 s.
-var alive = keepalive.ClientParameters{Time: 10 * time.Second, Timeout: 2 * time.Second}
+// keepaliveParams closes a connection that stops acknowledging pings. Without it, TCP retransmission backoff
+// could stall the connection for up to two minutes after a network outage. etcd allows one ping every 5s.
+var keepaliveParams = keepalive.ClientParameters{Time: 10 * time.Second, Timeout: 2 * time.Second}
 
-// Open returns a connection to the etcd of a node. It may not be established yet. The error is that of the
-// credentials.
+// Open returns a connection to a node's etcd member without waiting for it to be established. It fails if the
+// credentials are unavailable.
 func (c *Client) Open(ctx context.Context, node netip.Addr) (*Conn, error) {
-	begun := time.Now()
-	conn, err := c.connect(ctx, node, grpc.WithKeepaliveParams(alive), grpc.WithConnectParams(grpc.ConnectParams{Backoff: reconnect, MinConnectTimeout: time.Second}))
+	started := time.Now()
+	conn, err := c.connect(ctx, node, grpc.WithKeepaliveParams(keepaliveParams), grpc.WithConnectParams(grpc.ConnectParams{Backoff: reconnectBackoff, MinConnectTimeout: time.Second}))
 	if err != nil {
-		return nil, explain(ctx, err, begun)
+		return nil, classifyError(ctx, err, started)
 	}
 	conn.Connect()
 	return &Conn{conn}, nil
@@ -44,7 +44,8 @@ func (c *Client) Open(ctx context.Context, node netip.Addr) (*Conn, error) {
 // Close closes the connection.
 func (c *Conn) Close() error { return c.conn.Close() }
 
-// IsConnected reports whether the connection is established. If it had ended because it was not used, it is opened again.
+// IsConnected reports whether the connection is established. If the connection is idle, IsConnected starts to
+// reconnect.
 func (c *Conn) IsConnected() bool {
 	state := c.conn.GetState()
 	if state == connectivity.Idle {
@@ -53,32 +54,32 @@ func (c *Conn) IsConnected() bool {
 	return state == connectivity.Ready
 }
 
-// Queue reads the election of a VIP, owner first, without the times of the leases. A member without a
-// leader returns an error at once.
+// Queue returns the candidates in a VIP's election, owner first, without their lease times. A member without
+// a leader returns an error immediately.
 func (c *Conn) Queue(ctx context.Context, vip netip.Addr) ([]cluster.Candidate, error) {
-	return c.candidates(ctx, queueOf(vip))
+	return c.listCandidates(ctx, electionPrefix(vip))
 }
 
-// Elections reads the queues of all VIPs, as Queue does for one.
+// Elections is like Queue, but returns the candidates for all VIPs.
 func (c *Conn) Elections(ctx context.Context) (map[netip.Addr][]cluster.Candidate, error) {
-	all, err := c.candidates(ctx, prefix)
-	return byVIP(all), err
+	all, err := c.listCandidates(ctx, prefix)
+	return groupByVIP(all), err
 }
 
-func (c *Conn) candidates(ctx context.Context, prefix string) ([]cluster.Candidate, error) {
-	begun := time.Now()
-	keys, err := keysIn(ctx, c.conn, prefix)
+func (c *Conn) listCandidates(ctx context.Context, prefix string) ([]cluster.Candidate, error) {
+	started := time.Now()
+	keys, err := rangePrefix(ctx, c.conn, prefix)
 	list := make([]cluster.Candidate, len(keys.GetKvs()))
 	for i, kv := range keys.GetKvs() {
-		list[i] = candidate(kv)
+		list[i] = newCandidate(kv)
 	}
-	return list, explain(ctx, err, begun)
+	return list, classifyError(ctx, err, started)
 }
 
-// Revoke ends a lease, given as in cluster.Candidate, which deletes its key. It returns false if the lease
-// no longer exists.
+// Revoke revokes a lease, which deletes its key. The lease ID has the format of cluster.Candidate.Lease.
+// Revoke returns false if the lease no longer exists.
 func (c *Conn) Revoke(ctx context.Context, lease string) (existed bool, err error) {
-	begun := time.Now()
+	started := time.Now()
 	id, err := strconv.ParseInt(lease, 16, 64)
 	if err != nil {
 		return false, err
@@ -87,14 +88,14 @@ func (c *Conn) Revoke(ctx context.Context, lease string) (existed bool, err erro
 	if errors.Is(rpctypes.Error(err), rpctypes.ErrLeaseNotFound) {
 		return false, nil
 	}
-	return err == nil, explain(ctx, err, begun)
+	return err == nil, classifyError(ctx, err, started)
 }
 
-// Winners reports the host name of the node that wins the election of a VIP, as the etcd on that node sees
-// it: first the current one, then each new one. The winner is first in the queue. It returns when ctx has
-// ended, or with the reason why the member does not answer.
+// Winners watches a VIP's election on one node's etcd member, and calls report with the hostname of the
+// current winner and of each new winner. The winner is the first candidate in the queue. Winners returns when
+// ctx is done or the watch fails.
 func (c *Client) Winners(ctx context.Context, node, vip netip.Addr, report func(hostname string)) error {
-	begun := time.Now()
+	started := time.Now()
 	conn, err := c.Open(ctx, node)
 	if err != nil {
 		return err
@@ -103,11 +104,11 @@ func (c *Client) Winners(ctx context.Context, node, vip netip.Addr, report func(
 	changes, err := pb.NewWatchClient(conn.conn).Watch(ctx)
 	if err == nil {
 		err = changes.Send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{
-			CreateRequest: &pb.WatchCreateRequest{Key: []byte(queueOf(vip)), RangeEnd: endOf(queueOf(vip))},
+			CreateRequest: &pb.WatchCreateRequest{Key: []byte(electionPrefix(vip)), RangeEnd: prefixEnd(electionPrefix(vip))},
 		}})
 	}
 	for last := ""; err == nil; {
-		if _, err = changes.Recv(); err != nil { // the first message confirms the watch; then come the changes
+		if _, err = changes.Recv(); err != nil { // the first message confirms the watch, and later messages are changes
 			break
 		}
 		var queue []cluster.Candidate
@@ -117,14 +118,14 @@ func (c *Client) Winners(ctx context.Context, node, vip netip.Addr, report func(
 			report(last)
 		}
 	}
-	return explain(ctx, err, begun)
+	return classifyError(ctx, err, started)
 }
 
-// MoveLeader has the member on the node leader pass the leadership to the member with that ID, in
-// hexadecimal. It returns when the other one leads. The VIPs stay where they are, but every lease starts
-// again at its full length.
+// MoveLeader transfers etcd leadership from the member on the given node to the member with the hexadecimal
+// ID to. It returns when the transfer is complete. The VIPs do not move, but every lease is reset to its full
+// TTL.
 func (c *Client) MoveLeader(ctx context.Context, leader netip.Addr, to string) error {
-	begun := time.Now()
+	started := time.Now()
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
 	id, err := strconv.ParseUint(to, 16, 64)
@@ -137,8 +138,8 @@ func (c *Client) MoveLeader(ctx context.Context, leader netip.Addr, to string) e
 	}
 	defer func() { _ = conn.Close() }()
 	_, err = pb.NewMaintenanceClient(conn.conn).MoveLeader(ctx, &pb.MoveLeaderRequest{TargetID: id})
-	return explain(ctx, err, begun)
+	return classifyError(ctx, err, started)
 }
 
-// queueOf is the prefix of the keys in the election of a VIP.
-func queueOf(vip netip.Addr) string { return prefix + vip.String() + "/" }
+// electionPrefix returns the key prefix of a VIP's election.
+func electionPrefix(vip netip.Addr) string { return prefix + vip.String() + "/" }

@@ -73,7 +73,7 @@ func TestConn(t *testing.T) {
 	}
 }
 
-// servers has kube-apiservers store what real ones do, and reads it.
+// servers writes the keys that real kube-apiservers store, and checks that they are parsed.
 func servers(t *testing.T, conn *Conn, member *embed.Etcd) {
 	t.Helper()
 	slice, port := discovery.EndpointSlice{}, int32(7443)
@@ -88,8 +88,8 @@ func servers(t *testing.T, conn *Conn, member *embed.Etcd) {
 			t.Fatal(err)
 		}
 	}
-	put(servingKeys+"10.5.0.2", nil)
-	put(servingKeys+"fd10:5::3", nil)
+	put(masterLeasePrefix+"10.5.0.2", nil)
+	put(masterLeasePrefix+"fd10:5::3", nil)
 	put(endpointsKey+"-2", protobuf.Bytes()) // of another Service
 	serving := []netip.Addr{netip.MustParseAddr("10.5.0.2"), netip.MustParseAddr("fd10:5::3")}
 	for _, tt := range []struct {
@@ -105,7 +105,8 @@ func servers(t *testing.T, conn *Conn, member *embed.Etcd) {
 	}
 }
 
-// TestFromFiles reads the files of etcd and those of the kube-apiserver, as Talos writes them, and says which one is missing.
+// TestFromFiles loads the certificates of etcd and of the kube-apiserver in the Talos layout, and checks that
+// an error names the missing file.
 func TestFromFiles(t *testing.T) {
 	pool, cert := identity(t)
 	_, ofKubernetes := identity(t)

@@ -15,8 +15,9 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
-// FromFiles returns the TLS configuration for a client of etcd from a directory in which Talos keeps such a certificate: that of etcd
-// (/system/secrets/etcd) or of the kube-apiserver (/system/secrets/kubernetes/kube-apiserver). The latter's ca.crt is not etcd's.
+// FromFiles loads the TLS configuration for an etcd client from a Talos secrets directory:
+// /system/secrets/etcd or /system/secrets/kubernetes/kube-apiserver. In the second directory, ca.crt is not
+// the etcd CA, so the etcd-client files are used.
 func FromFiles(dir string) (*tls.Config, error) {
 	caFile, client := filepath.Join(dir, "ca.crt"), filepath.Join(dir, "admin")
 	if _, err := os.Stat(filepath.Join(dir, "etcd-client.crt")); err == nil {
@@ -37,17 +38,17 @@ func FromFiles(dir string) (*tls.Config, error) {
 	return &tls.Config{RootCAs: roots, Certificates: []tls.Certificate{pair}, MinVersion: tls.VersionTLS12}, nil
 }
 
-// Leadership is what a member knows of etcd's leader, without asking the others.
+// Leadership is one member's local view of the etcd leader.
 type Leadership struct {
-	Member uint64 // the ID of the one that was asked
-	Leader uint64 // 0 if it knows of none
+	Member uint64 // the ID of the queried member
+	Leader uint64 // 0 if the member has no leader
 }
 
-// Leadership asks the member who leads.
+// Leadership queries the member for its current leader.
 func (c *Conn) Leadership(ctx context.Context) (Leadership, error) {
-	begun := time.Now()
+	started := time.Now()
 	resp, err := pb.NewMaintenanceClient(c.conn).Status(ctx, &pb.StatusRequest{})
-	return Leadership{resp.GetHeader().GetMemberId(), resp.GetLeader()}, explain(ctx, err, begun)
+	return Leadership{resp.GetHeader().GetMemberId(), resp.GetLeader()}, classifyError(ctx, err, started)
 }
 
 // Member is a voting etcd member.
@@ -56,18 +57,18 @@ func (c *Conn) Leadership(ctx context.Context) (Leadership, error) {
 // must compare ID, and use ID as the map key.
 type Member struct {
 	ID   uint64
-	Name string // on Talos, the host name of its node when etcd was started there
+	Name string // on Talos, the node's hostname at the time etcd started
 	Addr netip.Addr
-	// Addrs are all addresses that it advertises, Addr among them.
+	// Addrs lists all addresses that the member advertises, including Addr.
 	Addrs []netip.Addr
 }
 
-// Members returns the voting members that have started. It needs a majority.
+// Members returns the voting members that have started. It requires quorum.
 func (c *Conn) Members(ctx context.Context) (members []Member, err error) {
-	begun := time.Now()
+	started := time.Now()
 	resp, err := pb.NewClusterClient(c.conn).MemberList(ctx, &pb.MemberListRequest{Linearizable: true})
 	for _, m := range resp.GetMembers() {
-		var addrs []netip.Addr // those for the other members first
+		var addrs []netip.Addr // peer addresses first
 		for _, advertised := range slices.Concat(m.GetPeerURLs(), m.GetClientURLs()) {
 			at, urlErr := url.Parse(advertised)
 			if urlErr != nil {
@@ -81,5 +82,5 @@ func (c *Conn) Members(ctx context.Context) (members []Member, err error) {
 			members = append(members, Member{m.GetID(), m.GetName(), addrs[0], addrs})
 		}
 	}
-	return members, explain(ctx, err, begun)
+	return members, classifyError(ctx, err, started)
 }

@@ -1,5 +1,5 @@
-// Package etcd reads the elections of the VIPs from the nodes' etcd, over etcd's own API: the queue, and
-// the time left on each lease. It can revoke such a lease, but writes no keys.
+// Package etcd reads the VIP elections through the etcd API: the queue of candidates, and the time left on
+// each lease. It can also revoke a lease and transfer leadership, but it writes no keys.
 package etcd
 
 import (
@@ -33,33 +33,33 @@ import (
 // Port is etcd's client port on Talos (constants.EtcdClientPort, Talos v1.13.9).
 const Port = 2379
 
-// prefix precedes the VIP in the keys of its election (constants.EtcdRootTalosKey and vip.go of the VIP
-// operator, Talos v1.13.9). The VIP is followed by a slash and the lease
-// (client/v3/concurrency/election.go, etcd v3.6.12).
+// prefix starts the key of every VIP election (constants.EtcdRootTalosKey and vip.go of the VIP operator,
+// Talos v1.13.9). It is followed by the VIP, a slash and the lease ID (client/v3/concurrency/election.go,
+// etcd v3.6.12).
 const prefix = "talos:v1:vip:election:"
 
-// Client asks the members of etcd on a cluster's nodes, each directly. Reads need a quorum, so that no
-// member returns an outdated queue.
+// Client connects directly to the etcd members on a cluster's nodes. Reads are linearizable, so they require
+// quorum and never return a stale queue.
 type Client struct {
-	// Timeout is for everything that one node is asked, including Credentials.
+	// Timeout limits all requests to one node together, including the call to Credentials.
 	Timeout time.Duration
-	// Credentials returns the TLS configuration for a client of the etcd on that node. Its error may be a
+	// Credentials returns the TLS configuration for a client of the node's etcd member. Its error may be a
 	// *cluster.MissingError.
 	Credentials func(ctx context.Context, node netip.Addr) (*tls.Config, error)
-	// Dial makes the connections; nil means TCP.
+	// Dial opens the connections. If it is nil, the client dials TCP.
 	Dial func(ctx context.Context, addr string) (net.Conn, error)
 }
 
-// Source adds the election of every VIP to a snapshot, as the etcd of each node sees it.
+// Source is a collect.Source that records each etcd member's view of every VIP election.
 func (c *Client) Source(ctx context.Context, about cluster.Subject) func(*cluster.Snapshot) {
 	if about.VIP {
 		return nil
 	}
-	begun := time.Now()
+	started := time.Now()
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
-	elections, revision, err := c.read(ctx, about.Addr)
-	err = explain(ctx, err, begun)
+	elections, revision, err := c.readElections(ctx, about.Addr)
+	err = classifyError(ctx, err, started)
 	return func(snap *cluster.Snapshot) {
 		for i := range snap.Nodes {
 			if snap.Nodes[i].Addr != about.Addr {
@@ -75,15 +75,15 @@ func (c *Client) Source(ctx context.Context, about cluster.Subject) func(*cluste
 	}
 }
 
-// read reads the queue of every VIP, and each candidate's lease. If a lease ends in between, its times are
-// unknown but the candidate stays.
-func (c *Client) read(ctx context.Context, node netip.Addr) (elections map[netip.Addr][]cluster.Candidate, revision int64, err error) {
+// readElections reads the queue of every VIP and the lease of each candidate. If a lease expires between the
+// two reads, the candidate is returned with unknown lease times.
+func (c *Client) readElections(ctx context.Context, node netip.Addr) (elections map[netip.Addr][]cluster.Candidate, revision int64, err error) {
 	conn, err := c.connect(ctx, node)
 	if err != nil {
 		return nil, 0, err
 	}
 	defer func() { _ = conn.Close() }()
-	queue, err := keysIn(ctx, conn, prefix)
+	queue, err := rangePrefix(ctx, conn, prefix)
 	if err != nil {
 		return nil, 0, err
 	}
@@ -93,11 +93,11 @@ func (c *Client) read(ctx context.Context, node netip.Addr) (elections map[netip
 		wg.Go(func() { candidates[i] = readCandidate(ctx, pb.NewLeaseClient(conn), kv) })
 	}
 	wg.Wait()
-	return byVIP(candidates), queue.Header.GetRevision(), nil
+	return groupByVIP(candidates), queue.Header.GetRevision(), nil
 }
 
-// byVIP sorts the candidates of several elections.
-func byVIP(all []cluster.Candidate) map[netip.Addr][]cluster.Candidate {
+// groupByVIP groups candidates by the VIP in their key.
+func groupByVIP(all []cluster.Candidate) map[netip.Addr][]cluster.Candidate {
 	elections := map[netip.Addr][]cluster.Candidate{}
 	for _, candidate := range all {
 		text, _, _ := strings.Cut(strings.TrimPrefix(candidate.Key, prefix), "/")
@@ -108,7 +108,7 @@ func byVIP(all []cluster.Candidate) map[netip.Addr][]cluster.Candidate {
 	return elections
 }
 
-// connect opens a connection to the etcd of the node.
+// connect creates a gRPC client for the node's etcd member.
 func (c *Client) connect(ctx context.Context, node netip.Addr, options ...grpc.DialOption) (*grpc.ClientConn, error) {
 	config, err := c.Credentials(ctx, node)
 	if err != nil {
@@ -121,49 +121,49 @@ func (c *Client) connect(ctx context.Context, node netip.Addr, options ...grpc.D
 	return grpc.NewClient("passthrough:///"+netip.AddrPortFrom(node, Port).String(), options...)
 }
 
-// keysIn reads the keys with a prefix, oldest first. A member without a leader returns an error at once instead of waiting for
-// one.
-func keysIn(ctx context.Context, conn *grpc.ClientConn, prefix string) (*pb.RangeResponse, error) {
+// rangePrefix reads the keys with a prefix, oldest first. A member without a leader returns an error
+// immediately instead of waiting for an election.
+func rangePrefix(ctx context.Context, conn *grpc.ClientConn, prefix string) (*pb.RangeResponse, error) {
 	ctx = metadata.AppendToOutgoingContext(ctx, rpctypes.MetadataRequireLeaderKey, rpctypes.MetadataHasLeader)
 	return pb.NewKVClient(conn).Range(ctx, &pb.RangeRequest{
-		Key: []byte(prefix), RangeEnd: endOf(prefix), SortTarget: pb.RangeRequest_CREATE, SortOrder: pb.RangeRequest_ASCEND,
+		Key: []byte(prefix), RangeEnd: prefixEnd(prefix), SortTarget: pb.RangeRequest_CREATE, SortOrder: pb.RangeRequest_ASCEND,
 	})
 }
 
-// endOf returns the key after all those with a prefix.
-func endOf(prefix string) []byte {
+// prefixEnd returns the first key after all keys with the prefix.
+func prefixEnd(prefix string) []byte {
 	end := []byte(prefix)
 	end[len(end)-1]++
 	return end
 }
 
-// candidate returns the candidate of a key, without the times of its lease.
-func candidate(kv *mvccpb.KeyValue) cluster.Candidate {
+// newCandidate converts an election key to a candidate without lease times.
+func newCandidate(kv *mvccpb.KeyValue) cluster.Candidate {
 	return cluster.Candidate{Key: string(kv.Key), Hostname: string(kv.Value), Lease: strconv.FormatInt(kv.Lease, 16), CreateRevision: kv.CreateRevision}
 }
 
-// readCandidate also reads the length of the key's lease and the time left, in seconds. etcd's leader rounds
-// the time left down: it can be up to a second more, and is less by the time that the answer took. Right
-// after the election of a leader it can exceed the length.
+// readCandidate is like newCandidate, but also reads the lease's TTL and remaining time, in seconds. The etcd
+// leader rounds the remaining time down, so the true value can be up to a second higher, minus the response
+// latency. Right after a leader election, the remaining time can exceed the TTL.
 func readCandidate(ctx context.Context, leases pb.LeaseClient, kv *mvccpb.KeyValue) cluster.Candidate {
-	one := candidate(kv)
+	one := newCandidate(kv)
 	resp, err := leases.LeaseTimeToLive(ctx, &pb.LeaseTimeToLiveRequest{ID: kv.Lease})
 	switch {
 	case kv.Lease == 0:
 		err = errors.New("the VIP election key has no etcd lease and will never expire")
-	case err == nil && resp.GrantedTTL <= 0: // this is its answer for an unknown lease
+	case err == nil && resp.GrantedTTL <= 0: // etcd's response for an unknown lease
 		err = errors.New("the etcd lease has expired or was revoked")
 	}
 	one.TTL, one.Remaining = cluster.See(float64(resp.GetGrantedTTL()), err), cluster.See(float64(max(resp.GetTTL(), 0)), err)
 	return one
 }
 
-// words translate the errors of etcd and of the connection to it (api/v3rpc/rpctypes/error.go, etcd
+// knownErrors maps substrings of etcd and connection errors to reasons (api/v3rpc/rpctypes/error.go, etcd
 // v3.6.12).
-var words = []struct {
-	has    string
-	reason cluster.Reason
-	means  string
+var knownErrors = []struct {
+	substring string
+	reason    cluster.Reason
+	detail    string
 }{
 	{"no leader", cluster.Failed, "etcd member has no leader (no quorum)"},
 	{"rpc not supported for learner", cluster.Unsupported, "etcd member is a learner and cannot serve this request"},
@@ -173,24 +173,26 @@ var words = []struct {
 	{"certificate is valid for", cluster.WrongName, "server certificate is not valid for this address"},
 	{"cannot validate certificate for", cluster.WrongName, "server certificate is not valid for this address"},
 	{"certificate", cluster.WrongCertificate, cluster.DetailCertificateRejected},
-	// A server that refuses our certificate says so and closes, possibly while we are still writing.
+	// A server that rejects the client certificate closes the connection, possibly while the client is still
+	// writing.
 	{"broken pipe", cluster.WrongCertificate, "connection closed (the etcd member rejected the client certificate or is shutting down)"},
 	{"connection reset", cluster.WrongCertificate, "connection closed (the etcd member rejected the client certificate or is shutting down)"},
 	{"connection refused", cluster.Refused, "connection refused (etcd is not running)"},
 }
 
-// explain says in plain words why a member did not answer.
-func explain(ctx context.Context, err error, begun time.Time) error {
+// classifyError converts an etcd or connection error to a *cluster.MissingError with a reason and a readable
+// message.
+func classifyError(ctx context.Context, err error, started time.Time) error {
 	if _, ok := errors.AsType[*cluster.MissingError](err); ok || err == nil {
 		return err
 	}
 	if ctx.Err() != nil || status.Code(err) == codes.DeadlineExceeded {
-		return &cluster.MissingError{Reason: cluster.Silent, Detail: fmt.Sprintf("etcd did not respond within %s", text.Waited(time.Since(begun)))}
+		return &cluster.MissingError{Reason: cluster.Silent, Detail: fmt.Sprintf("etcd did not respond within %s", text.Waited(time.Since(started)))}
 	}
 	text := neterror.Plain(status.Convert(err).Message())
-	for _, w := range words {
-		if strings.Contains(text, w.has) {
-			return &cluster.MissingError{Reason: w.reason, Detail: "etcd: " + w.means}
+	for _, w := range knownErrors {
+		if strings.Contains(text, w.substring) {
+			return &cluster.MissingError{Reason: w.reason, Detail: "etcd: " + w.detail}
 		}
 	}
 	return &cluster.MissingError{Reason: cluster.Failed, Detail: "etcd: " + text}

@@ -41,7 +41,7 @@ var (
 	vip6 = netip.MustParseAddr("fd10:5::50")
 )
 
-// identity makes an authority, and a certificate for the node that serves both ends.
+// identity creates a CA and a node certificate for both client and server use.
 func identity(t *testing.T) (*x509.CertPool, tls.Certificate) {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
@@ -65,7 +65,7 @@ func identity(t *testing.T) (*x509.CertPool, tls.Certificate) {
 	return pool, tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key, Leaf: leaf}
 }
 
-// client asks for the node's etcd at a port of this machine.
+// client returns a client that reaches the node's etcd member at a local port.
 func client(addr net.Addr, pool *x509.CertPool, cert tls.Certificate) *Client {
 	return &Client{
 		Timeout: 20 * time.Second,
@@ -84,8 +84,7 @@ func client(addr net.Addr, pool *x509.CertPool, cert tls.Certificate) *Client {
 	}
 }
 
-// startEtcd starts a member of the version that Talos ships. It asks clients for a
-// certificate.
+// startEtcd starts a member of the etcd version that Talos ships. The member requires client certificates.
 func startEtcd(t *testing.T, cert tls.Certificate) *embed.Etcd {
 	t.Helper()
 	dir := t.TempDir()
@@ -117,10 +116,10 @@ func startEtcd(t *testing.T, cert tls.Certificate) *embed.Etcd {
 	return member
 }
 
-// ask fills a snapshot with the node, another one and two VIPs.
+// ask fills a snapshot that has two nodes and two VIPs.
 func ask(t *testing.T, c *Client) *cluster.Snapshot {
 	snap := &cluster.Snapshot{Nodes: []cluster.Node{{Name: "cp-1", Addr: node}, {Name: "cp-2"}}, VIPs: []cluster.VIP{{Addr: vip4}, {Addr: vip6}}}
-	snap.VIPs[0].Elections = []cluster.ElectionView{{Node: "cp-0"}, {Node: "cp-3"}} // who answered before
+	snap.VIPs[0].Elections = []cluster.ElectionView{{Node: "cp-0"}, {Node: "cp-3"}} // earlier responses
 	c.Source(t.Context(), cluster.Subject{Addr: node})(snap)
 	if names := snap.VIPs[0].Elections; len(names) != 3 || names[0].Node != "cp-0" || names[1].Node != "cp-1" || names[2].Node != "cp-3" || len(snap.VIPs[1].Elections) != 1 {
 		t.Fatalf("elections = %+v; want cp-1's view in its place", snap.VIPs)
@@ -191,7 +190,7 @@ func TestElections(t *testing.T) {
 	})
 	t.Run("certificates that are refused", func(t *testing.T) {
 		otherPool, other := identity(t)
-		for range 10 { // whatever comes first, its reason or its end
+		for range 10 { // the TLS alert and the close can arrive in either order
 			if got := ask(t, client(member.Clients[0].Addr(), pool, other)).VIPs[1].Elections[0].Election; got.Reason != cluster.WrongCertificate || !strings.Contains(got.Detail, "rejected") {
 				t.Fatalf("election for another's certificate = %+v; want it refused", got)
 			}
@@ -230,7 +229,7 @@ func TestWinners(t *testing.T) {
 	put("10.5.0.5/1", "other")
 	put("10.5.0.50/1", "cp-1")
 	wins("cp-1")
-	put("10.5.0.50/2", "cp-2") // who waits
+	put("10.5.0.50/2", "cp-2") // a waiting candidate
 	if _, err := member.Server.DeleteRange(t.Context(), &pb.DeleteRangeRequest{Key: []byte(prefix + "10.5.0.50/1")}); err != nil {
 		t.Fatal(err)
 	}
@@ -241,14 +240,14 @@ func TestWinners(t *testing.T) {
 	}
 }
 
-func TestVIPsAreNotAsked(t *testing.T) {
+func TestSourceSkipsVIPs(t *testing.T) {
 	if fill := new(Client).Source(t.Context(), cluster.Subject{Addr: vip4, VIP: true}); fill != nil {
 		t.Error("Source asked a VIP; want the nodes asked only")
 	}
 }
 
-// leaderless is a member without a quorum. It tells at once only who says that a leader is
-// needed (etcd v3.6.12 server/etcdserver/api/v3rpc/interceptor.go).
+// leaderless is a member without quorum. It fails immediately only for requests that require a leader (etcd
+// v3.6.12 server/etcdserver/api/v3rpc/interceptor.go).
 type leaderless struct{ pb.UnimplementedKVServer }
 
 func (*leaderless) Range(ctx context.Context, _ *pb.RangeRequest) (*pb.RangeResponse, error) {
@@ -275,7 +274,7 @@ func TestMemberWithoutALeader(t *testing.T) {
 
 func TestMemberThatHangs(t *testing.T) {
 	pool, cert := identity(t)
-	l, err := net.Listen("tcp", "127.0.0.1:0") // nobody accepts
+	l, err := net.Listen("tcp", "127.0.0.1:0") // never accepts
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -287,7 +286,7 @@ func TestMemberThatHangs(t *testing.T) {
 	}
 }
 
-func TestWhyAMemberToldNothing(t *testing.T) {
+func TestMemberErrorReasons(t *testing.T) {
 	denied := &cluster.MissingError{Reason: cluster.Unauthorized, Detail: "os:admin"}
 	var messages strings.Builder
 	for _, tt := range []struct {
@@ -307,13 +306,13 @@ func TestWhyAMemberToldNothing(t *testing.T) {
 		{errors.New("x509: cannot validate certificate for 10.5.0.2 because it doesn't contain any IP SANs"), cluster.WrongName},
 		{errors.New("else"), cluster.Failed},
 	} {
-		got := cluster.See(0, explain(t.Context(), tt.err, time.Now().Add(-2*time.Second)))
+		got := cluster.See(0, classifyError(t.Context(), tt.err, time.Now().Add(-2*time.Second)))
 		if got.Reason != tt.reason {
 			t.Errorf("explain(%v) = %+v; want %s", tt.err, got, tt.reason)
 		}
 		fmt.Fprintf(&messages, "%v\n  %s\n", tt.err, got.Detail)
 	}
-	if err := explain(t.Context(), nil, time.Now()); err != nil {
+	if err := classifyError(t.Context(), nil, time.Now()); err != nil {
 		t.Errorf("explain(nil) = %v; want nil", err)
 	}
 	golden.Compare(t, "testdata/errors.txt", messages.String())

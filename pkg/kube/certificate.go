@@ -22,55 +22,55 @@ import (
 // TalosPort is the port of apid (constants.ApidPort, Talos v1.13.9).
 const TalosPort = 50000
 
-// Certificate does one TLS handshake to see which certificate the server presents, and accepts any. It
-// shows no certificate of ours and sends no data, so it needs no rights, and also works with a server that
-// demands a client certificate, such as apid.
+// Certificate performs a TLS handshake and returns the server's certificate without verifying it. It sends no
+// client certificate and no data, so it needs no credentials. It also works with servers that require a
+// client certificate, such as apid.
 //
-// The server has proved that it has the certificate's key: in TLS 1.2 with its signature, in TLS 1.3 with the
-// complete handshake.
+// The server has proved possession of the certificate's private key: in TLS 1.2 by its signature, and in TLS
+// 1.3 by completing the handshake.
 func (c *Client) Certificate(ctx context.Context, at netip.AddrPort) (cluster.Certificate, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
-	begun := time.Now()
+	started := time.Now()
 	var (
-		certificate *x509.Certificate
-		wanted      bool
+		certificate   *x509.Certificate
+		certRequested bool
 	)
 	conn, err := (&tls.Dialer{Config: &tls.Config{
-		InsecureSkipVerify: true, //nolint:gosec // looked at, not trusted: see Certificate
+		InsecureSkipVerify: true, //nolint:gosec // the certificate is inspected, not trusted
 		MinVersion:         tls.VersionTLS12,
 		VerifyConnection: func(state tls.ConnectionState) error {
 			certificate = state.PeerCertificates[0]
 			return nil
 		},
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
-			wanted = true
+			certRequested = true
 			return &tls.Certificate{}, nil
 		},
 	}}).DialContext(ctx, "tcp", at.String())
 	switch {
 	case err == nil:
 		_ = conn.Close()
-	case !wanted || certificate == nil: // else the server only ended the handshake because we showed no certificate
-		return cluster.Certificate{}, explain(ctx, at, begun, err)
+	case !certRequested || certificate == nil: // otherwise the server aborted only because the client sent no certificate
+		return cluster.Certificate{}, classifyError(ctx, at, started, err)
 	}
-	return describe(certificate), nil
+	return describeCertificate(certificate), nil
 }
 
-// explain says in plain words why a server did not answer, as a *cluster.MissingError.
-func explain(ctx context.Context, at netip.AddrPort, begun time.Time, err error) *cluster.MissingError {
-	bare, connected := err, true // without the text that net puts around the reason
+// classifyError converts a connection error to a *cluster.MissingError with a reason and a readable message.
+func classifyError(ctx context.Context, at netip.AddrPort, started time.Time, err error) *cluster.MissingError {
+	cause, connected := err, true // the cause, without the prefix that package net adds
 	if op, ok := errors.AsType[*net.OpError](err); ok && op.Err != nil {
-		bare, connected = op.Err, op.Op != "dial"
+		cause, connected = op.Err, op.Op != "dial"
 	}
-	missing := &cluster.MissingError{Reason: cluster.Failed, Detail: strings.TrimPrefix(text.OneLine(neterror.Plain(bare.Error())), "connect: ")}
+	missing := &cluster.MissingError{Reason: cluster.Failed, Detail: strings.TrimPrefix(text.OneLine(neterror.Plain(cause.Error())), "connect: ")}
 	timeout, isNet := errors.AsType[net.Error](err)
-	late := ctx.Err() != nil || isNet && timeout.Timeout() || neterror.Is(err, syscall.ETIMEDOUT)
+	timedOut := ctx.Err() != nil || (isNet && timeout.Timeout()) || neterror.Is(err, syscall.ETIMEDOUT)
 	switch {
-	case late && connected:
-		missing.Reason, missing.Detail = cluster.Silent, fmt.Sprintf("no response from %s within %s", at, text.Waited(time.Since(begun)))
-	case late: // a firewall may drop the packets, so this says nothing about the server
-		missing.Reason, missing.Detail = cluster.NoConnection, fmt.Sprintf("connection to %s timed out after %s", at, text.Waited(time.Since(begun)))
+	case timedOut && connected:
+		missing.Reason, missing.Detail = cluster.Silent, fmt.Sprintf("no response from %s within %s", at, text.Waited(time.Since(started)))
+	case timedOut: // a firewall may have dropped the packets, so the server's state is unknown
+		missing.Reason, missing.Detail = cluster.NoConnection, fmt.Sprintf("connection to %s timed out after %s", at, text.Waited(time.Since(started)))
 	case neterror.Is(err, syscall.ECONNREFUSED, syscall.ECONNRESET, syscall.ECONNABORTED):
 		missing.Reason = cluster.Refused
 	case neterror.Is(err, syscall.EHOSTUNREACH, syscall.ENETUNREACH):
@@ -79,14 +79,14 @@ func explain(ctx context.Context, at netip.AddrPort, begun time.Time, err error)
 	return missing
 }
 
-// Fingerprint returns the SHA-256 of a certificate's DER form, in lower-case
-// hexadecimal, as in cluster.Certificate.
+// Fingerprint returns the SHA-256 hash of a certificate's DER encoding in lowercase hexadecimal, as stored in
+// cluster.Certificate.
 func Fingerprint(cert *x509.Certificate) string {
 	sum := sha256.Sum256(cert.Raw)
 	return hex.EncodeToString(sum[:])
 }
 
-func describe(cert *x509.Certificate) cluster.Certificate {
+func describeCertificate(cert *x509.Certificate) cluster.Certificate {
 	d := cluster.Certificate{Fingerprint: Fingerprint(cert), DNSNames: cert.DNSNames, NotAfter: cert.NotAfter}
 	for _, ip := range cert.IPAddresses {
 		if addr, ok := netip.AddrFromSlice(ip); ok {

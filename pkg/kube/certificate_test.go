@@ -21,8 +21,8 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// mint makes a certificate of its own for a test's server.
-func mint(t *testing.T) tls.Certificate {
+// newCertificate creates a self-signed certificate for a test server.
+func newCertificate(t *testing.T) tls.Certificate {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -40,8 +40,8 @@ func mint(t *testing.T) tls.Certificate {
 	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key, Leaf: leaf}
 }
 
-// present serves TLS on the address, and returns where.
-func present(t *testing.T, address string, cfg *tls.Config) netip.AddrPort {
+// serveTLS serves TLS on the address, and returns the listener's address.
+func serveTLS(t *testing.T, address string, cfg *tls.Config) netip.AddrPort {
 	t.Helper()
 	l, err := net.Listen("tcp", address)
 	if err != nil {
@@ -78,9 +78,9 @@ func TestCertificateIsThatOfTheServer(t *testing.T) {
 				shown <- len(s.PeerCertificates)
 				return nil
 			}
-			cert := mint(t)
+			cert := newCertificate(t)
 			tt.cfg.Certificates = []tls.Certificate{cert}
-			at, want := present(t, tt.listen, tt.cfg), Fingerprint(cert.Leaf)
+			at, want := serveTLS(t, tt.listen, tt.cfg), Fingerprint(cert.Leaf)
 			got, err := newClient(t, &Config{}, 5*time.Second).Certificate(t.Context(), at)
 			if err != nil || got.Fingerprint != want || got.NotAfter.IsZero() {
 				t.Errorf("Certificate(%s) = %+v, %v; want the fingerprint %s", at, got, err, want)
@@ -90,21 +90,20 @@ func TestCertificateIsThatOfTheServer(t *testing.T) {
 				if n != 0 {
 					t.Errorf("%d certificates were shown to the server; want none", n)
 				}
-			default: // TLS 1.2 ends before
+			default: // a TLS 1.2 handshake ends earlier
 			}
 		})
 	}
 }
 
-// Why there is no answer is told in the same words, whether the certificate or more was
-// asked for.
-func TestWhyAServerDoesNotAnswer(t *testing.T) {
+// Certificate and Look report a failure with the same message.
+func TestConnectionErrorReasons(t *testing.T) {
 	for _, tt := range []struct {
 		name    string
 		at      netip.AddrPort
 		timeout time.Duration
 		reason  cluster.Reason
-		detail  string // how it begins
+		detail  string // the expected prefix
 	}{
 		{"nobody listens", closedPort(t), 5 * time.Second, cluster.Refused, "connection refused"},
 		{"it never speaks", listen(t, func(c net.Conn) { _, _ = io.Copy(io.Discard, c) }), 100 * time.Millisecond, cluster.Silent, "no response from 127.0.0.1:"},
@@ -125,7 +124,7 @@ func TestWhyAServerDoesNotAnswer(t *testing.T) {
 	}
 }
 
-func TestExplain(t *testing.T) {
+func TestClassifyError(t *testing.T) {
 	dialing := func(why syscall.Errno) error {
 		return &net.OpError{Op: "dial", Net: "tcp", Err: os.NewSyscallError("connect", why)}
 	}
@@ -147,19 +146,19 @@ func TestExplain(t *testing.T) {
 		{late, io.EOF, cluster.Silent, "no response from 10.5.0.2:6443 within 2s"},
 		{t.Context(), errors.New("a\n b"), cluster.Failed, "a b"},
 	} {
-		got, _ := errors.AsType[*cluster.MissingError](explain(tt.ctx, at, time.Now().Add(-2*time.Second), tt.err))
+		got, _ := errors.AsType[*cluster.MissingError](classifyError(tt.ctx, at, time.Now().Add(-2*time.Second), tt.err))
 		if got.Reason != tt.reason || got.Detail != tt.detail {
 			t.Errorf("explain(%v) = %+v; want %s: %s", tt.err, got, tt.reason, tt.detail)
 		}
 	}
 }
 
-// Without the key, a certificate that was copied from its owner proves nothing.
-func TestCertificateMustBeProved(t *testing.T) {
+// A server that presents a copied certificate without its private key is rejected.
+func TestCertificateRequiresPrivateKey(t *testing.T) {
 	for _, version := range []uint16{tls.VersionTLS12, tls.VersionTLS13} {
-		stolen := mint(t)
-		stolen.PrivateKey = mint(t).PrivateKey
-		at := present(t, "127.0.0.1:0", &tls.Config{Certificates: []tls.Certificate{stolen}, MaxVersion: version, ClientAuth: tls.RequireAnyClientCert})
+		stolen := newCertificate(t)
+		stolen.PrivateKey = newCertificate(t).PrivateKey
+		at := serveTLS(t, "127.0.0.1:0", &tls.Config{Certificates: []tls.Certificate{stolen}, MaxVersion: version, ClientAuth: tls.RequireAnyClientCert})
 		if got, err := newClient(t, &Config{}, 5*time.Second).Certificate(t.Context(), at); err == nil {
 			t.Errorf("Certificate of a server without the key, in TLS %#x = %+v; want an error", version, got)
 		}

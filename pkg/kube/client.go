@@ -21,26 +21,26 @@ import (
 // v1.13.9).
 const Port = cluster.DefaultAPIServerPort
 
-// maxHeader limits how much of a response is read, in bytes. A kube-apiserver sends less.
-const maxHeader = 64 << 10
+// maxHeaderBytes limits the size of the response headers. A kube-apiserver sends much less.
+const maxHeaderBytes = 64 << 10
 
-// Client asks kube-apiservers. It can be used by several goroutines.
+// Client queries kube-apiservers. It is safe for concurrent use.
 type Client struct {
-	// Ahead is how far the nodes' clocks are ahead of this machine's. Others read in the Lease since when a
-	// drill has it, in the time of the nodes.
+	// Ahead is the offset of the nodes' clocks from the local clock. It converts the acquire time of the
+	// drill Lease to the nodes' time, because other clients read that time.
 	Ahead time.Duration
-	// LeaseDuration is how long the Lease of a drill that died blocks other drills; a minute at least.
+	// LeaseDuration is how long the Lease of a crashed drill blocks other drills. The minimum is one minute.
 	LeaseDuration time.Duration
 
 	cfg       *Config
 	timeout   time.Duration
-	port      uint16    // of kube-apiservers that are not in ports
-	ports     *sync.Map // of netip.Addr to uint16
+	port      uint16    // the default for addresses that are not in ports
+	ports     *sync.Map // netip.Addr to uint16
 	talosPort uint16
 }
 
-// At returns where to ask the kube-apiserver at a node's address or a VIP, on the port that the Source
-// learned last.
+// At returns the address and port of the kube-apiserver on a node address or VIP. The port is the one that
+// Source last detected, or the default.
 func (c *Client) At(addr netip.Addr) netip.AddrPort {
 	if port, ok := c.ports.Load(addr); ok {
 		return netip.AddrPortFrom(addr, port.(uint16))
@@ -48,8 +48,7 @@ func (c *Client) At(addr netip.Addr) netip.AddrPort {
 	return netip.AddrPortFrom(addr, c.port)
 }
 
-// New returns a client that gives each server that long to answer, including the connection. It does not
-// connect yet.
+// New returns a client. The timeout limits each request, including the time to connect. New does not connect.
 func New(cfg *Config, timeout time.Duration) (*Client, error) {
 	if timeout <= 0 {
 		return nil, fmt.Errorf("timeout must be positive, got %s", timeout)
@@ -57,12 +56,12 @@ func New(cfg *Config, timeout time.Duration) (*Client, error) {
 	return &Client{cfg: cfg, timeout: timeout, port: Port, ports: &sync.Map{}, talosPort: TalosPort}, nil
 }
 
-// Server returns the server that the kubeconfig names, with its addresses; nil if no kubeconfig is used,
-// or if the server is only reachable through a proxy.
+// Server returns the server in the kubeconfig with its resolved addresses. It returns nil if no kubeconfig is
+// used or the kubeconfig specifies a proxy.
 func (c *Client) Server(ctx context.Context) *cluster.Endpoint {
 	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
-	at, full := resolve(ctx, c.cfg.Server), c.cfg.full
+	at, full := resolveEndpoint(ctx, c.cfg.Server), c.cfg.full
 	if at == nil || full.Proxy != nil {
 		return nil
 	}
@@ -76,15 +75,14 @@ func (c *Client) Server(ctx context.Context) *cluster.Endpoint {
 	return at
 }
 
-// resolve returns a server's URL with the addresses that it resolves to from here, nil if it names no
-// host.
-func resolve(ctx context.Context, server string) *cluster.Endpoint {
+// resolveEndpoint resolves the host of a server URL on this machine. It returns nil if the URL has no host.
+func resolveEndpoint(ctx context.Context, server string) *cluster.Endpoint {
 	u, err := url.Parse(server)
 	if err != nil || u.Hostname() == "" {
 		return nil
 	}
 	at := &cluster.Endpoint{Name: server, ServerName: u.Hostname()}
-	addrs, err := net.DefaultResolver.LookupNetIP(ctx, "ip", u.Hostname()) // an address resolves to itself
+	addrs, err := net.DefaultResolver.LookupNetIP(ctx, "ip", u.Hostname()) // an IP address resolves to itself
 	if err != nil {
 		at.Error = "cannot resolve " + u.Hostname()
 	}
@@ -94,106 +92,109 @@ func resolve(ctx context.Context, server string) *cluster.Endpoint {
 	return at
 }
 
-// Look asks one kube-apiserver for its certificate and for /readyz. Error says what went wrong.
+// Look probes one kube-apiserver for its certificate and its /readyz status. A failure is reported in the
+// Error field of the result.
 func (c *Client) Look(ctx context.Context, at netip.AddrPort) cluster.APIServer {
-	return c.lookFor(ctx, at, at.Addr().String())
+	return c.probeWithName(ctx, at, at.Addr().String())
 }
 
-// lookFor is Look for a server that has that name: a proxy can choose the server by it, and a server the
-// certificate.
-func (c *Client) lookFor(ctx context.Context, at netip.AddrPort, name string) cluster.APIServer {
+// probeWithName is like Look, but sends a server name. A proxy can route by that name, and a server can
+// select its certificate by it.
+func (c *Client) probeWithName(ctx context.Context, at netip.AddrPort, name string) cluster.APIServer {
 	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
-	begun := time.Now()
+	started := time.Now()
 	var server cluster.APIServer
-	if err := c.look(ctx, at, name, &server); err != nil {
-		why := explain(ctx, at, begun, err)
+	if err := c.probe(ctx, at, name, &server); err != nil {
+		why := classifyError(ctx, at, started, err)
 		server.Reason, server.Error = why.Reason, why.Detail
 	}
 	return server
 }
 
-// look makes the connection itself, because a transport would go on connecting after the timeout, and
-// would use a proxy of the environment.
-func (c *Client) look(ctx context.Context, at netip.AddrPort, name string, server *cluster.APIServer) error {
+// probe fills in the certificate and /readyz status of a server. It dials the connection itself, because an
+// http.Transport would keep connecting after the timeout.
+func (c *Client) probe(ctx context.Context, at netip.AddrPort, name string, server *cluster.APIServer) error {
 	config, _ := c.ProbeTLS()
-	config.ServerName = name // not sent if it is an address
+	config.ServerName = name // SNI is omitted for an IP address
 	conn, err := (&tls.Dialer{Config: config}).DialContext(ctx, "tcp", at.String())
 	if err != nil {
 		return err
 	}
 	defer func() { _ = conn.Close() }()
-	server.Certificate = describe(conn.(*tls.Conn).ConnectionState().PeerCertificates[0])
+	server.Certificate = describeCertificate(conn.(*tls.Conn).ConnectionState().PeerCertificates[0])
 	transport := &http.Transport{
 		DisableKeepAlives:      true,
-		MaxResponseHeaderBytes: maxHeader,
+		MaxResponseHeaderBytes: maxHeaderBytes,
 		DialTLSContext:         func(context.Context, string, string) (net.Conn, error) { return conn, nil },
 	}
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "https://"+net.JoinHostPort(name, fmt.Sprint(at.Port()))+"/readyz", nil)
 	if err != nil {
 		return err
 	}
-	asked := time.Now()
-	resp, err := transport.RoundTrip(req) // not through a client, which would follow redirects
+	sent := time.Now()
+	resp, err := transport.RoundTrip(req) // an http.Client would follow redirects
 	if err != nil {
 		return err
 	}
-	server.Answered, server.Status, server.Clock = true, resp.StatusCode, clockOf(resp, asked, time.Since(asked))
-	_ = resp.Body.Close() // its text does not matter
+	server.Answered, server.Status, server.Clock = true, resp.StatusCode, clockOffset(resp, sent, time.Since(sent))
+	_ = resp.Body.Close() // only the status matters
 	return nil
 }
 
-// clockOf compares the clock of the machine that answered with ours; the zero value if the response has no
-// date. A date is in whole seconds, so half a second is added to the time and to the error.
-func clockOf(resp *http.Response, asked time.Time, took time.Duration) cluster.Clock {
+// clockOffset compares the Date header of a response with the local clock. It returns the zero value if the
+// header is missing. The header has a resolution of one second, so half a second is added to the time and to
+// the error.
+func clockOffset(resp *http.Response, sent time.Time, took time.Duration) cluster.Clock {
 	date, err := http.ParseTime(resp.Header.Get("Date"))
 	if err != nil {
 		return cluster.Clock{}
 	}
 	const half = time.Second / 2
-	return cluster.Clock{Ahead: date.Add(half).Sub(asked.Add(took / 2)).Seconds(), Error: (half + took/2).Seconds()}
+	return cluster.Clock{Ahead: date.Add(half).Sub(sent.Add(took / 2)).Seconds(), Error: (half + took/2).Seconds()}
 }
 
-// ProbeTLS returns the TLS configuration for looking at a kube-apiserver. It accepts any certificate,
-// because the certificate is what the caller wants to know. It shows the client certificate of the
-// kubeconfig if there is one, which is safe with any server, but no token, which whoever answers on the
-// VIP could steal. authenticated says that there is a client certificate, so that /readyz is not answered
-// with 401.
+// ProbeTLS returns the TLS configuration for probing a kube-apiserver. It accepts any server certificate,
+// because the caller wants to inspect it. It presents the kubeconfig's client certificate, which is safe with
+// any server. Probes never send a token, because any host that claims the VIP could steal it.
+//
+// The authenticated result reports whether there is a client certificate. Without one, /readyz may return
+// 401.
 func (c *Client) ProbeTLS() (config *tls.Config, authenticated bool) {
 	return &tls.Config{
-		InsecureSkipVerify: true, //nolint:gosec // looked at, not trusted: see above
+		InsecureSkipVerify: true, //nolint:gosec // the certificate is inspected, not trusted
 		Certificates:       c.cfg.certificates,
 		MinVersion:         tls.VersionTLS12,
 	}, len(c.cfg.certificates) > 0
 }
 
-// Source adds to a snapshot which certificate answers on the kube-apiserver's port of an address and, with
-// readyz, whether the kube-apiserver is ready. If there is no certificate, apid's on port 50000 identifies
-// the machine.
+// Source returns a collect.Source that records the certificate on the kube-apiserver port of an address. If
+// readyz is true, it also records whether the kube-apiserver is ready. If that port serves no certificate,
+// the source records the certificate of apid on port 50000, which identifies the machine.
 func (c *Client) Source(readyz bool) func(context.Context, cluster.Subject) func(*cluster.Snapshot) {
 	return func(ctx context.Context, about cluster.Subject) func(*cluster.Snapshot) {
 		if about.Port != 0 {
 			c.ports.Store(about.Addr, about.Port)
 		}
 		at := c.At(about.Addr)
-		server := c.askServer(ctx, at, readyz, about.VIP)
+		server := c.queryServer(ctx, at, readyz, about.VIP)
 		hasCertificate := server.Certificate.Fingerprint != ""
 		var apid cluster.Fact[cluster.Certificate]
 		if !hasCertificate && ctx.Err() == nil {
 			apid = cluster.See(c.Certificate(ctx, netip.AddrPortFrom(about.Addr, c.talosPort)))
 		}
-		isCutShort := errors.Is(context.Cause(ctx), context.Canceled) // which says nothing about the server
+		isCanceled := errors.Is(context.Cause(ctx), context.Canceled) // a canceled probe is no evidence about the server
 		switch {
-		case isCutShort && !hasCertificate && !apid.Known():
+		case isCanceled && !hasCertificate && !apid.Known():
 			return nil
-		case isCutShort && hasCertificate && !server.Answered:
+		case isCanceled && hasCertificate && !server.Answered:
 			server.Reason, server.Error = "", ""
 		}
 		return func(snap *cluster.Snapshot) {
 			snap.NoKubeconfig = c.cfg.Unused
 			isKnown := slices.ContainsFunc(snap.Nodes, func(n cluster.Node) bool { return n.APIServerPort.Known() })
 			if port := cluster.APIServerPort(snap.Nodes, about.Addr); isKnown && port != at.Port() {
-				c.ports.Store(about.Addr, port) // for the next look: this one asked before the port was known
+				c.ports.Store(about.Addr, port) // discard this probe of the wrong port, and correct the next collection
 				return
 			}
 			if v := snap.VIP(about.Addr); v != nil && about.VIP {
@@ -208,9 +209,9 @@ func (c *Client) Source(readyz bool) func(context.Context, cluster.Subject) func
 	}
 }
 
-// askServer asks a kube-apiserver for its certificate and, with readyz, whether it is ready. It takes no more
-// than half of the timeout: the rest is for apid.
-func (c *Client) askServer(ctx context.Context, at netip.AddrPort, readyz, isVIP bool) (server cluster.APIServer) {
+// queryServer reads the certificate of a kube-apiserver and, if readyz is true, its readiness. It uses at
+// most half of the timeout, to leave time for querying apid.
+func (c *Client) queryServer(ctx context.Context, at netip.AddrPort, readyz, isVIP bool) (server cluster.APIServer) {
 	ctx, cancel := context.WithTimeout(ctx, c.timeout/2)
 	defer cancel()
 	if !readyz {

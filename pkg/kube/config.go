@@ -1,6 +1,6 @@
-// Package kube looks at the kube-apiservers of a control plane: whether each is ready, and which serving
-// certificate it presents. It does not verify that certificate, but uses it to identify the node that
-// answers. With credentials it also reads what blocks a drain, and keeps the Lease of a drill.
+// Package kube probes the kube-apiservers of a control plane for their readiness and serving certificates.
+// Probes do not verify the certificate, but use it to identify the responding node. With credentials, the
+// package also finds what would block a drain, and manages the Lease that prevents concurrent drills.
 package kube
 
 import (
@@ -18,14 +18,13 @@ import (
 	"github.com/vipctl/vipctl/internal/util/userfile"
 )
 
-// Config is the part of a kubeconfig that is needed here. The zero value is anonymous.
+// Config holds the parts of a kubeconfig that the Client needs. The zero value makes anonymous requests.
 type Config struct {
-	// Path is the file it was read from, "" if there is none.
+	// Path is the path of the kubeconfig, or "" if there is none.
 	Path string
-	// Unused is why the named kubeconfig is not used, "" if none was named or it is used. Snapshots keep
-	// it.
+	// Unused is the reason why the specified kubeconfig is not used, or "". It is stored in snapshots.
 	Unused string
-	// Server is the kube-apiserver that it names, such as https://192.0.2.50:6443; "" if no kubeconfig is
+	// Server is the server URL in the kubeconfig, such as https://192.0.2.50:6443, or "" if no kubeconfig is
 	// used.
 	Server string
 
@@ -33,7 +32,7 @@ type Config struct {
 	full         *rest.Config // nil if no kubeconfig is used
 }
 
-// ConfigError says that a kubeconfig cannot be used.
+// ConfigError is returned when a kubeconfig is unreadable or invalid.
 type ConfigError struct {
 	Path string
 	Err  error
@@ -42,13 +41,13 @@ type ConfigError struct {
 func (e *ConfigError) Error() string { return fmt.Sprintf("kubeconfig %s: %v", e.Path, e.Err) }
 func (e *ConfigError) Unwrap() error { return e.Err }
 
-// Hint says what to try.
+// Hint returns a suggestion for fixing the error.
 func (e *ConfigError) Hint() string {
 	return "specify a valid file with --kubeconfig or KUBECONFIG, or unset both to skip the checks that need a kubeconfig"
 }
 
-// Load reads the kubeconfig that the flag names, or those in $KUBECONFIG. If neither names one, the Config
-// is anonymous: ~/.kube/config is not used automatically, because it may be another cluster's.
+// Load reads the kubeconfig at the path in flag, or the files in $KUBECONFIG. If both are empty, it returns
+// an anonymous Config. It never falls back to ~/.kube/config, which may belong to another cluster.
 func Load(flag string) (*Config, error) {
 	path, files := flag, []string{flag}
 	if flag == "" {
@@ -58,18 +57,18 @@ func Load(flag string) (*Config, error) {
 			return &Config{}, nil
 		}
 	}
-	if err := readable(files); err != nil {
+	if err := checkReadable(files); err != nil {
 		return nil, &ConfigError{Path: path, Err: err}
 	}
 	rules := &clientcmd.ClientConfigLoadingRules{Precedence: files}
 	kubeconfig, err := clientcmd.NewNonInteractiveDeferredLoadingClientConfig(rules, nil).ClientConfig()
-	if err != nil && strings.Contains(err.Error(), "proxy-url") { // it may hold a password
+	if err != nil && strings.Contains(err.Error(), "proxy-url") { // the URL may contain a password
 		err = errors.New("invalid proxy-url")
 	}
 	if err != nil {
 		return nil, &ConfigError{Path: path, Err: err}
 	}
-	cfg, err := credentials(kubeconfig)
+	cfg, err := loadClientCertificate(kubeconfig)
 	if err != nil {
 		return nil, &ConfigError{Path: path, Err: err}
 	}
@@ -77,28 +76,29 @@ func Load(flag string) (*Config, error) {
 	return cfg, nil
 }
 
-// notOne begins every error about a file's contents.
-const notOne = "not a valid kubeconfig"
+// invalidKubeconfig is the prefix of every error about a file's contents.
+const invalidKubeconfig = "not a valid kubeconfig"
 
-// Without returns the anonymous configuration that replaces a kubeconfig that Load refuses. It keeps
-// nothing of the error that could come from the file.
+// Without returns the anonymous Config to use when Load fails with err. The recorded reason omits any part of
+// the error that could come from the file.
 func Without(err error) *Config {
 	reason := err.Error()
-	if text, _, cut := strings.Cut(reason, notOne+": "); cut {
-		reason = text + notOne
+	if text, _, cut := strings.Cut(reason, invalidKubeconfig+": "); cut {
+		reason = text + invalidKubeconfig
 	}
 	return &Config{Unused: reason}
 }
 
-// fileLimit is more than the size of any kubeconfig, in bytes.
-const fileLimit = 16 << 20
+// maxFileSize is the size limit for a kubeconfig, in bytes.
+const maxFileSize = 16 << 20
 
-// readable says in plain words why no file can be read; client-go names its own variables or Go types. As
-// with kubectl, some of several files in $KUBECONFIG may be missing.
-func readable(paths []string) error {
+// checkReadable returns an error if a file is invalid or none of the files exists. As with kubectl, some of
+// the files in $KUBECONFIG may be missing. It runs before client-go, whose errors mention internal variables
+// and Go types.
+func checkReadable(paths []string) error {
 	found := false
 	for _, path := range paths {
-		err := userfile.Check(path, fileLimit) // it is read again later
+		err := userfile.Check(path, maxFileSize) // the file must be readable more than once
 		if err == nil {
 			_, err = clientcmd.LoadFromFile(path)
 		}
@@ -106,9 +106,9 @@ func readable(paths []string) error {
 		case errors.Is(err, fs.ErrNotExist):
 			continue
 		case err != nil && len(paths) > 1:
-			return fmt.Errorf("%s: %w", path, unread(err))
+			return fmt.Errorf("%s: %w", path, decodeError(err))
 		case err != nil:
-			return unread(err)
+			return decodeError(err)
 		}
 		found = true
 	}
@@ -118,22 +118,22 @@ func readable(paths []string) error {
 	return nil
 }
 
-// unread says on one line why a file is not a kubeconfig. It quotes nothing: the file may be a different
-// one, with a password.
-func unread(err error) error {
+// decodeError converts a load error to a one-line message. The message never quotes the file, which could be
+// an unrelated file that contains a password.
+func decodeError(err error) error {
 	if failed, ok := errors.AsType[*fs.PathError](err); ok {
 		return failed.Err
 	}
-	_, said, isYAML := strings.Cut(err.Error(), "yaml: ")
-	if !isYAML { // the error names a Go type, or the kind that the file claims
-		return errors.New(notOne)
+	_, message, isYAML := strings.Cut(err.Error(), "yaml: ")
+	if !isYAML { // the error would name a Go type or quote the file's kind
+		return errors.New(invalidKubeconfig)
 	}
-	return fmt.Errorf(notOne+": %s", text.OneLine(text.WithoutValues(said)))
+	return fmt.Errorf(invalidKubeconfig+": %s", text.OneLine(text.WithoutValues(message)))
 }
 
-// credentials reads the client certificate from a kubeconfig. It ignores tokens and runs no exec plugins:
-// a look must not open a browser.
-func credentials(k *rest.Config) (*Config, error) {
+// loadClientCertificate reads the client certificate from a kubeconfig. It ignores tokens and exec plugins,
+// because a probe must not open a browser.
+func loadClientCertificate(k *rest.Config) (*Config, error) {
 	if err := rest.LoadTLSFiles(k); err != nil {
 		return nil, err
 	}

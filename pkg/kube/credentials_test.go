@@ -8,14 +8,14 @@ import (
 	"time"
 )
 
-// The plan of a drill names why there is no Lease.
-func TestWhyThereIsNoLease(t *testing.T) {
+// The drill plan shows the reason why the Lease is unavailable.
+func TestLeaseUnavailableReasons(t *testing.T) {
 	const head = "apiVersion: v1\nkind: Config\ncurrent-context: a\ncontexts: [{name: a, context: {cluster: a, user: a}}]\n" +
 		"clusters: [{name: a, cluster: {server: 'https://127.0.0.1:6443'}}]\n"
 	for _, tt := range []struct{ name, users, want string }{
 		{"an exec plugin", "users: [{name: a, user: {exec: {apiVersion: client.authentication.k8s.io/v1, command: aws, args: [hunter2], interactiveMode: Never}}}]", "plugin aws"},
 		{"an auth provider", "users: [{name: a, user: {auth-provider: {name: oidc, config: {id-token: hunter2}}}}]", "provider oidc"},
-		{"a file that cannot be used", "users: hunter2", notOne},
+		{"a file that cannot be used", "users: hunter2", invalidKubeconfig},
 		{"none", "", errNoCredentials.Error()},
 	} {
 		t.Setenv("KUBECONFIG", "")

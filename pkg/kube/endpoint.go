@@ -10,33 +10,35 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// AskEndpoint adds to a snapshot where the cluster's endpoint leads from here, and what answers there,
-// because every kubeconfig and every worker uses it. VIPs and nodes have been asked already. If no node
-// responds, the kubeconfig may name the endpoint. If it names another server, that is asked for its certificate.
+// AskEndpoint resolves the cluster endpoint, which kubeconfigs and workers use, and adds the result to the
+// snapshot. It probes the endpoint unless that is a VIP or node, which Source has already probed. If no node
+// is reachable, the kubeconfig's server is taken as the endpoint. If the kubeconfig names a different server,
+// AskEndpoint also records that server's certificate.
 func (c *Client) AskEndpoint(ctx context.Context, snap *cluster.Snapshot) {
-	endpoint := endpointOf(snap)
+	endpoint := clusterEndpoint(snap)
 	if endpoint == "" || snap.Forwarded {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, c.timeout/2)
 	defer cancel()
-	snap.ClusterEndpoint = resolve(ctx, endpoint)
-	isAsked := func(addr netip.Addr) bool {
+	snap.ClusterEndpoint = resolveEndpoint(ctx, endpoint)
+	isProbed := func(addr netip.Addr) bool {
 		return snap.VIP(addr) != nil || slices.ContainsFunc(snap.Nodes, func(n cluster.Node) bool {
 			_, holds := n.Holds(addr)
 			return holds || n.Addr == addr
 		})
 	}
-	if at := snap.ClusterEndpoint; at != nil && len(at.Addresses) > 0 && !slices.ContainsFunc(at.Addresses, isAsked) {
-		snap.EndpointServer = cluster.Got(c.lookFor(ctx, netip.AddrPortFrom(at.Addresses[0], portOf(endpoint)), at.ServerName))
+	if at := snap.ClusterEndpoint; at != nil && len(at.Addresses) > 0 && !slices.ContainsFunc(at.Addresses, isProbed) {
+		snap.EndpointServer = cluster.Got(c.probeWithName(ctx, netip.AddrPortFrom(at.Addresses[0], urlPort(endpoint)), at.ServerName))
 	}
 	if k := snap.Kubeconfig; k != nil && k.Name != endpoint && len(k.Addresses) > 0 && k.ServerName != "*" {
-		k.Certificate = c.lookFor(ctx, netip.AddrPortFrom(k.Addresses[0], portOf(k.Name)), k.ServerName).Certificate
+		k.Certificate = c.probeWithName(ctx, netip.AddrPortFrom(k.Addresses[0], urlPort(k.Name)), k.ServerName).Certificate
 	}
 }
 
-// endpointOf returns the endpoint as the nodes know it, "" if it is unknown.
-func endpointOf(snap *cluster.Snapshot) string {
+// clusterEndpoint returns the endpoint that the nodes report, or the kubeconfig's server if no node is
+// reachable. It returns "" if the endpoint is unknown.
+func clusterEndpoint(snap *cluster.Snapshot) string {
 	responds := false
 	for _, n := range snap.Each() {
 		if n.Endpoint.Value != "" {
@@ -50,8 +52,8 @@ func endpointOf(snap *cluster.Snapshot) string {
 	return snap.Kubeconfig.Name
 }
 
-// portOf returns the port of a URL such as https://192.0.2.60:6443.
-func portOf(endpoint string) uint16 {
+// urlPort returns the port of a URL such as https://192.0.2.60:6443. The default is 443.
+func urlPort(endpoint string) uint16 {
 	u, err := url.Parse(endpoint)
 	if err != nil || u.Port() == "" {
 		return 443

@@ -13,13 +13,13 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// The endpoint is asked if nobody else is at its address.
+// The endpoint is probed unless its address belongs to a VIP or node.
 func TestAskEndpoint(t *testing.T) {
 	c, at, server, _ := plane(t, nil)
 	endpoint := "https://" + netip.AddrPortFrom(at, c.port).String()
 	for name, tt := range map[string]struct {
 		snap cluster.Snapshot
-		want string // the certificate that answers
+		want string // the expected certificate
 	}{
 		"a load balancer": {cluster.Snapshot{}, server},
 		"the VIP":         {cluster.Snapshot{VIPs: []cluster.VIP{{Addr: at}}}, ""},
@@ -35,7 +35,7 @@ func TestAskEndpoint(t *testing.T) {
 }
 
 // The server of the kubeconfig stands in for the endpoint if no node responds.
-func TestAskEndpointOfSilentNodes(t *testing.T) {
+func TestAskEndpointWithUnreachableNodes(t *testing.T) {
 	c, at, server, _ := plane(t, nil)
 	kubeconfig := &cluster.Endpoint{Name: "https://" + netip.AddrPortFrom(at, c.port).String()}
 	for responds, want := range map[bool]string{false: server, true: ""} {
@@ -50,12 +50,12 @@ func TestAskEndpointOfSilentNodes(t *testing.T) {
 	}
 }
 
-// A name is followed to where it leads from here.
+// A DNS name is resolved on this machine.
 func TestAskEndpointByName(t *testing.T) {
 	c, _, _, _ := plane(t, nil)
 	for name, want := range map[string]cluster.Endpoint{
 		"localhost":    {Addresses: []netip.Addr{netip.MustParseAddr("127.0.0.1")}},
-		"k8s..example": {Error: "cannot resolve k8s..example"}, // nobody is asked for a name that cannot exist
+		"k8s..example": {Error: "cannot resolve k8s..example"}, // an invalid name causes no DNS query
 	} {
 		snap := cluster.Snapshot{Nodes: []cluster.Node{{Endpoint: cluster.Got("https://" + name + ":1")}}}
 		c.AskEndpoint(t.Context(), &snap)
@@ -66,12 +66,12 @@ func TestAskEndpointByName(t *testing.T) {
 	}
 }
 
-// A server can have another certificate for each name, and a proxy can choose the server by it. The kubeconfig is followed only
-// if it names another server than the endpoint.
-func TestAskEndpointForItsName(t *testing.T) {
-	named := mint(t)
+// A server can select its certificate by name, and a proxy can route by name. The kubeconfig's server is
+// probed only if it differs from the endpoint.
+func TestAskEndpointSendsServerName(t *testing.T) {
+	named := newCertificate(t)
 	s := httptest.NewUnstartedServer(http.NotFoundHandler())
-	s.TLS = &tls.Config{GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return &named, nil }} // if asked for a name
+	s.TLS = &tls.Config{GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return &named, nil }} // used if the client sends SNI
 	s.StartTLS()
 	t.Cleanup(s.Close)
 	byAddress, byName := s.URL, strings.Replace(s.URL, "127.0.0.1", "localhost", 1)

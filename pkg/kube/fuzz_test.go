@@ -15,8 +15,7 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// Whatever certificate a server shows, what is kept of it can be written, and read
-// as the same.
+// The description of any certificate survives a JSON round trip.
 func FuzzDescribe(f *testing.F) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -38,7 +37,7 @@ func FuzzDescribe(f *testing.F) {
 		if err != nil {
 			return
 		}
-		first, err := json.Marshal(describe(cert))
+		first, err := json.Marshal(describeCertificate(cert))
 		if err != nil {
 			t.Fatalf("describe(%x) cannot be written: %v", der, err)
 		}

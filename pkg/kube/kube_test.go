@@ -35,7 +35,7 @@ func serve(t *testing.T, handler http.HandlerFunc) (*httptest.Server, netip.Addr
 	return s, netip.MustParseAddrPort(s.Listener.Addr().String())
 }
 
-func TestLookSeesStatusAndCertificate(t *testing.T) {
+func TestLookReturnsStatusAndCertificate(t *testing.T) {
 	for _, status := range []int{200, 401, 403, 500} {
 		var path string
 		s, at := serve(t, func(w http.ResponseWriter, r *http.Request) {
@@ -69,7 +69,7 @@ func TestLookFollowsNoRedirect(t *testing.T) {
 	}
 }
 
-func TestLookBearsAnEndlessAnswer(t *testing.T) {
+func TestLookIgnoresEndlessBody(t *testing.T) {
 	_, at := serve(t, func(w http.ResponseWriter, r *http.Request) {
 		for r.Context().Err() == nil {
 			if _, err := w.Write(make([]byte, 1<<16)); err != nil {
@@ -83,7 +83,7 @@ func TestLookBearsAnEndlessAnswer(t *testing.T) {
 }
 
 // Headers that never end would fill the memory.
-func TestLookBearsEndlessHeaders(t *testing.T) {
+func TestLookLimitsHeaderSize(t *testing.T) {
 	_, at := serve(t, func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Large", strings.Repeat("x", 1<<20))
 	})
@@ -92,9 +92,8 @@ func TestLookBearsEndlessHeaders(t *testing.T) {
 	}
 }
 
-// The certificate of the kubeconfig tells the server who asks for /readyz. Where
-// only the server's own is looked at, nobody is shown any.
-func TestWhomTheKubeconfigIsShown(t *testing.T) {
+// The client certificate is sent with a /readyz request, but not when only the server's certificate is read.
+func TestClientCertificateIsSentOnlyForReadyz(t *testing.T) {
 	shown := make(chan int, 1)
 	s := httptest.NewUnstartedServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	s.TLS = &tls.Config{ClientAuth: tls.RequestClientCert, VerifyConnection: func(state tls.ConnectionState) error {
@@ -104,7 +103,7 @@ func TestWhomTheKubeconfigIsShown(t *testing.T) {
 	s.StartTLS()
 	t.Cleanup(s.Close)
 	at := netip.MustParseAddrPort(s.Listener.Addr().String())
-	c := newClient(t, &Config{certificates: []tls.Certificate{mint(t)}}, 5*time.Second)
+	c := newClient(t, &Config{certificates: []tls.Certificate{newCertificate(t)}}, 5*time.Second)
 	if got := c.Look(t.Context(), at); !got.Answered || <-shown != 1 || !authenticated(c) {
 		t.Errorf("Look with a certificate = %+v; want an answer to who showed it", got)
 	}
@@ -138,8 +137,8 @@ func serveOn(t *testing.T, l net.Listener, talk func(net.Conn)) {
 	}()
 }
 
-// The status says it all, so the rest of the answer is not awaited.
-func TestLookAtAServerThatStopsAfterTheStatus(t *testing.T) {
+// The probe returns after the status line, without waiting for the body.
+func TestLookDoesNotWaitForBody(t *testing.T) {
 	_, at := serve(t, func(w http.ResponseWriter, r *http.Request) {
 		_ = http.NewResponseController(w).Flush()
 		<-r.Context().Done()
@@ -149,7 +148,7 @@ func TestLookAtAServerThatStopsAfterTheStatus(t *testing.T) {
 	}
 }
 
-// closedPort returns an address where nobody listens.
+// closedPort returns an address with no listener.
 func closedPort(t *testing.T) netip.AddrPort {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -160,7 +159,7 @@ func closedPort(t *testing.T) netip.AddrPort {
 	return netip.MustParseAddrPort(l.Addr().String())
 }
 
-func TestNewRefusesATimeoutOfNothing(t *testing.T) {
+func TestNewRejectsZeroTimeout(t *testing.T) {
 	for _, timeout := range []time.Duration{0, -time.Second} {
 		if c, err := New(&Config{}, timeout); err == nil {
 			t.Errorf("New(%s) = %v; want an error", timeout, c)
@@ -189,7 +188,7 @@ func TestLoad(t *testing.T) {
 		{"a missing file", filepath.Join(dir, "none"), "", "none: file does not exist"},
 		{"a missing file of the environment", "", filepath.Join(dir, "none"), "none: file does not exist"},
 		{"a directory", "", dir, dir + ": is a directory"},
-		{"a word", "", write("word", "cp-1"), "word: " + notOne},
+		{"a word", "", write("word", "cp-1"), "word: " + invalidKubeconfig},
 		{"the second of two is a directory", "", token + string(os.PathListSeparator) + dir, ": " + dir + ": is a directory"},
 		{"a context that is not there", write("context", `{"current-context":"b"}`), "", "context"},
 		{"a certificate whose file is missing", write("missing", `{"current-context":"a","contexts":[{"name":"a","context":{"cluster":"a","user":"a"}}],"clusters":[{"name":"a","cluster":{"server":"https://127.0.0.1:6443"}}],"users":[{"name":"a","user":{"client-certificate":"gone.crt","client-key":"gone.key"}}]}`), "", "gone.crt"},
@@ -211,14 +210,14 @@ func TestLoad(t *testing.T) {
 	}
 }
 
-// What is kept of a kubeconfig that cannot be used holds nothing of the file.
+// The reason recorded for an invalid kubeconfig contains nothing from the file.
 func TestWithout(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "kubeconfig")
 	if err := os.WriteFile(path, []byte("token: {hunter2"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	_, err := Load(path)
-	if got, want := Without(err).Unused, "kubeconfig "+path+": "+notOne; got != want {
+	if got, want := Without(err).Unused, "kubeconfig "+path+": "+invalidKubeconfig; got != want {
 		t.Errorf("Without(%v) = %q; want %q", err, got, want)
 	}
 	_, err = Load(path + "x")
@@ -227,9 +226,9 @@ func TestWithout(t *testing.T) {
 	}
 }
 
-// A client's certificate is taken, and a key that is not its own refused.
-func TestLoadTakesTheCertificate(t *testing.T) {
-	cert, other := mint(t), mint(t)
+// Load reads the client certificate, and rejects a key that does not match.
+func TestLoadReadsClientCertificate(t *testing.T) {
+	cert, other := newCertificate(t), newCertificate(t)
 	file := func(key any) string {
 		der, err := x509.MarshalPKCS8PrivateKey(key)
 		if err != nil {

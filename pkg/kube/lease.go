@@ -16,29 +16,29 @@ import (
 	"k8s.io/client-go/rest"
 )
 
-// This Lease marks a drill in progress.
+// The Lease that marks a drill in progress.
 const (
 	leaseNamespace = "kube-system"
 	leaseName      = "vipctl-drill"
-	// leaseDuration is how long the Lease is valid after its last renewal, and so how long a drill that
-	// died blocks others. It covers a power cut, in which the kube-apiservers cannot write while etcd
-	// elects a leader.
+	// leaseDuration is how long the Lease stays valid after a renewal, and therefore how long a crashed drill
+	// blocks other drills. It must outlast the etcd leader election after a power cut, during which the
+	// kube-apiservers cannot write.
 	leaseDuration = time.Minute
 	leaseRenewal  = 10 * time.Second
 )
 
-// HeldError says that another drill is in progress on this cluster.
+// HeldError is returned when another drill or roll holds the cluster's Lease.
 type HeldError struct {
 	Holder string
 	Since  time.Time
-	Until  time.Time // when the Lease ends if its holder has died; zero if unknown
+	Until  time.Time // when the Lease expires unless it is renewed; zero if unknown
 }
 
 func (e *HeldError) Error() string {
 	return fmt.Sprintf("a drill or roll started by %s has been running on this cluster since %s", e.Holder, e.Since.Local().Format(time.TimeOnly))
 }
 
-// Hint says what to do.
+// Hint explains how to wait for the Lease or remove it.
 func (e *HeldError) Hint() string {
 	ends := "automatically"
 	if !e.Until.IsZero() {
@@ -47,36 +47,38 @@ func (e *HeldError) Hint() string {
 	return fmt.Sprintf("wait for the other run to finish. If that run crashed, its lock (a Kubernetes Lease) expires %s. To remove the lock sooner, confirm that any command started by that run has exited, and then run: %s", ends, e.HintCommand())
 }
 
-// HintCommand returns the command with which Hint ends, if any.
+// HintCommand returns the command at the end of Hint.
 func (e *HeldError) HintCommand() string {
 	return fmt.Sprintf("kubectl -n %s delete lease %s", leaseNamespace, leaseName)
 }
 
-// errNoCredentials says that there are no credentials with which to read an object of Kubernetes.
+// errNoCredentials is returned when a request requires credentials and no kubeconfig was specified.
 var errNoCredentials = errors.New("no kubeconfig with a client certificate or token specified")
 
-// Lease is the cluster's Lease for a drill, which HoldLease takes.
+// Lease is the cluster-wide lock for a drill, stored as a Kubernetes Lease. HoldLease acquires it.
 type Lease struct {
-	holder string
-	since  time.Time // zero stands for any Lease with that holder
-	lasts  time.Duration
-	limit  time.Duration // for giving it back
+	holder        string
+	since         time.Time // the acquire time; zero matches any Lease with the same holder
+	duration      time.Duration
+	deleteTimeout time.Duration // limits the time to delete the Lease
 
-	mu      sync.Mutex // guards servers: one request at a time
+	mu      sync.Mutex // serializes the requests to servers
 	servers []leaseServer
-	stop    func() // ends the renewals
+	stop    func() // stops the renewals
 }
 
-// HoldLease takes the cluster's Lease for a drill, and renews it until Release is called. It uses the
-// nodes' own kube-apiservers, because a drill takes the VIP away. If another drill has the Lease, the
-// error is a *HeldError; any other error means that it is not available with these credentials. The
-// holder's name must belong to this process only.
+// HoldLease acquires the cluster's drill Lease, and renews it until Release is called. It uses the
+// kube-apiservers on the nodes, because a drill takes the VIP down. The holder name must be unique to this
+// process.
+//
+// If another drill holds the Lease, the error is a *HeldError. Any other error means that the Lease is
+// unavailable, for example for lack of credentials.
 func (c *Client) HoldLease(ctx context.Context, nodes []netip.Addr, holder string) (*Lease, error) {
-	l, err := c.leaseOf(nodes, holder)
+	l, err := c.newLease(nodes, holder)
 	if err != nil {
 		return nil, err
 	}
-	l.since = time.Now().Add(c.Ahead).Truncate(time.Microsecond) // in the time of the nodes, as a Lease stores it
+	l.since = time.Now().Add(c.Ahead).Truncate(time.Microsecond) // on the nodes' clock, with the precision of a Lease
 	if err := l.Renew(ctx); err != nil {
 		return nil, err
 	}
@@ -92,44 +94,44 @@ func (c *Client) HoldLease(ctx context.Context, nodes []netip.Addr, holder strin
 			case <-renewing.Done():
 				return
 			case <-tick.C:
-				_ = l.Renew(renewing) // if that fails, so does the drill's own call before its next fault
+				_ = l.Renew(renewing) // the drill calls Renew before each fault and sees any lasting error
 			}
 		}
 	}()
 	return l, nil
 }
 
-// Renew renews the Lease. If it has expired or was deleted, because this machine slept or was cut off,
-// Renew takes it again. If another drill has taken it meanwhile, the error is a *HeldError. Call it right
-// before each fault.
+// Renew renews the Lease. It reacquires a Lease that expired or was deleted, for example while this machine
+// was asleep or disconnected. If another drill has acquired the Lease, the error is a *HeldError. Call Renew
+// immediately before each fault.
 func (l *Lease) Renew(ctx context.Context) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.try(ctx, func(server leaseServer) error { return l.write(ctx, server) })
+	return l.tryServers(ctx, func(server leaseServer) error { return l.write(ctx, server) })
 }
 
-// Release ends the renewals and deletes the Lease. If that fails, the Lease expires.
+// Release stops the renewals and deletes the Lease. If the deletion fails, the Lease expires later.
 func (l *Lease) Release() {
 	l.stop()
-	l.drop()
+	l.deleteIfOwned()
 }
 
-// CheckLease returns a *HeldError if a drill has the Lease, and changes nothing. Any other error means that
-// the Lease is not available with these credentials.
+// CheckLease returns a *HeldError if a drill holds the Lease. It changes nothing. Any other error means that
+// the Lease is unavailable, for example for lack of credentials.
 func (c *Client) CheckLease(ctx context.Context, nodes []netip.Addr) error {
-	l, err := c.leaseOf(nodes, "")
+	l, err := c.newLease(nodes, "")
 	if err != nil {
 		return err
 	}
-	return l.try(ctx, func(server leaseServer) error {
+	return l.tryServers(ctx, func(server leaseServer) error {
 		_, err := l.read(ctx, server)
 		return err
 	})
 }
 
-// TakeLease is HoldLease, or CheckLease if look is true.
+// TakeLease calls HoldLease, or CheckLease if look is true.
 //
-// Deprecated: see HoldLease, whose Lease can be renewed before each fault.
+// Deprecated: Use HoldLease, whose Lease can be renewed before each fault.
 func (c *Client) TakeLease(ctx context.Context, nodes []netip.Addr, holder string, look bool) (release func(), err error) {
 	if look {
 		return func() {}, c.CheckLease(ctx, nodes)
@@ -141,27 +143,27 @@ func (c *Client) TakeLease(ctx context.Context, nodes []netip.Addr, holder strin
 	return l.Release, nil
 }
 
-// DropLease deletes the Lease of a holder that has died. If that fails, the Lease expires.
+// DropLease deletes the Lease of a holder that has crashed. If the deletion fails, the Lease expires later.
 func (c *Client) DropLease(nodes []netip.Addr, holder string) {
-	if l, err := c.leaseOf(nodes, holder); err == nil {
-		l.drop()
+	if l, err := c.newLease(nodes, holder); err == nil {
+		l.deleteIfOwned()
 	}
 }
 
-// leaseOf returns the Lease of a holder, without asking for it. It leads there through each node's kube-apiserver.
-func (c *Client) leaseOf(nodes []netip.Addr, holder string) (*Lease, error) {
-	configs, err := c.servers(nodes)
+// newLease returns a Lease for a holder, with a client for each node's kube-apiserver. It makes no request.
+func (c *Client) newLease(nodes []netip.Addr, holder string) (*Lease, error) {
+	configs, err := c.nodeConfigs(nodes)
 	if err != nil {
 		return nil, err
 	}
-	l := &Lease{holder: holder, lasts: max(leaseDuration, c.LeaseDuration), limit: time.Duration(len(nodes)) * c.timeout}
+	l := &Lease{holder: holder, duration: max(leaseDuration, c.LeaseDuration), deleteTimeout: time.Duration(len(nodes)) * c.timeout}
 	for _, config := range configs {
 		clock := &serverClock{}
 		config.Wrap(func(next http.RoundTripper) http.RoundTripper {
 			clock.RoundTripper = next
 			return clock
 		})
-		server, err := clientFor(config, coordination.SchemeGroupVersion)
+		server, err := newRESTClient(config, coordination.SchemeGroupVersion)
 		if err != nil {
 			return nil, err
 		}
@@ -170,16 +172,19 @@ func (c *Client) leaseOf(nodes []netip.Addr, holder string) (*Lease, error) {
 	return l, nil
 }
 
-// owns says whether the Lease is this one. The name alone does not prove that: two containers can have the
-// same user, host name and PID, which is all that older releases use.
+// owns reports whether spec belongs to this Lease. It compares the acquire time as well as the holder. Older
+// releases derive the holder from the user, hostname and PID, which can be equal in two containers.
 func (l *Lease) owns(spec coordination.LeaseSpec) bool {
 	isNamed := spec.HolderIdentity != nil && *spec.HolderIdentity == l.holder
-	return isNamed && (l.since.IsZero() || spec.AcquireTime != nil && spec.AcquireTime.Time.Equal(l.since))
+	if !isNamed {
+		return false
+	}
+	return l.since.IsZero() || (spec.AcquireTime != nil && spec.AcquireTime.Time.Equal(l.since))
 }
 
-// read returns the Lease if this drill may write it: its own, an expired one, or a new one if there is none.
-// If another drill is in progress, the error is a *HeldError. It always asks, because the answer to an
-// earlier write may have been lost.
+// read returns the Lease object if this drill may write it: the drill's own, an expired one, or a new one if
+// none exists. If another drill holds the Lease, the error is a *HeldError. read never caches, because the
+// response to an earlier write may have been lost.
 func (l *Lease) read(ctx context.Context, server leaseServer) (*coordination.Lease, error) {
 	lease, err := server.get(ctx)
 	if apierrors.IsNotFound(err) {
@@ -188,14 +193,14 @@ func (l *Lease) read(ctx context.Context, server leaseServer) (*coordination.Lea
 	if err != nil {
 		return nil, err
 	}
-	spec, lasts := lease.Spec, leaseDuration
+	spec, duration := lease.Spec, leaseDuration
 	if spec.LeaseDurationSeconds != nil {
-		lasts = time.Duration(*spec.LeaseDurationSeconds) * time.Second
+		duration = time.Duration(*spec.LeaseDurationSeconds) * time.Second
 	}
-	if l.owns(spec) || spec.RenewTime == nil || server.clock.now.Sub(spec.RenewTime.Time) >= lasts {
+	if l.owns(spec) || spec.RenewTime == nil || server.clock.now.Sub(spec.RenewTime.Time) >= duration {
 		return lease, nil
 	}
-	held := &HeldError{Holder: somebody, Since: spec.RenewTime.Time, Until: time.Now().Add(lasts - server.clock.now.Sub(spec.RenewTime.Time))}
+	held := &HeldError{Holder: unknownHolder, Since: spec.RenewTime.Time, Until: time.Now().Add(duration - server.clock.now.Sub(spec.RenewTime.Time))}
 	if spec.HolderIdentity != nil {
 		held.Holder = *spec.HolderIdentity
 	}
@@ -205,10 +210,10 @@ func (l *Lease) read(ctx context.Context, server leaseServer) (*coordination.Lea
 	return nil, held
 }
 
-const somebody = "another user"
+const unknownHolder = "another user"
 
-// write takes or renews the Lease. If two drills try at once, the kube-apiserver accepts only one, and the
-// other reads whose it is.
+// write acquires or renews the Lease. If two drills race, the kube-apiserver accepts one write, and the loser
+// reads the holder on its retry.
 func (l *Lease) write(ctx context.Context, server leaseServer) error {
 	for range 3 {
 		lease, err := l.read(ctx, server)
@@ -216,11 +221,11 @@ func (l *Lease) write(ctx context.Context, server leaseServer) error {
 			return err
 		}
 		lease.Spec = coordination.LeaseSpec{
-			HolderIdentity: &l.holder, LeaseDurationSeconds: new(int32(l.lasts / time.Second)),
+			HolderIdentity: &l.holder, LeaseDurationSeconds: new(int32(l.duration / time.Second)),
 			AcquireTime: &meta.MicroTime{Time: l.since}, RenewTime: &meta.MicroTime{Time: server.clock.now},
 		}
 		request := server.request(http.MethodPost)
-		if lease.ResourceVersion != "" { // it exists
+		if lease.ResourceVersion != "" { // the Lease exists
 			request = server.request(http.MethodPut).Name(leaseName)
 		}
 		err = request.Body(lease).Do(ctx).Error()
@@ -228,16 +233,16 @@ func (l *Lease) write(ctx context.Context, server leaseServer) error {
 			return err
 		}
 	}
-	return &HeldError{Holder: somebody, Since: time.Now()}
+	return &HeldError{Holder: unknownHolder, Since: time.Now()}
 }
 
-// drop deletes the Lease if it is this one.
-func (l *Lease) drop() {
-	ctx, cancel := context.WithTimeout(context.Background(), l.limit)
+// deleteIfOwned deletes the Lease object if it belongs to this Lease.
+func (l *Lease) deleteIfOwned() {
+	ctx, cancel := context.WithTimeout(context.Background(), l.deleteTimeout)
 	defer cancel()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	_ = l.try(ctx, func(server leaseServer) error {
+	_ = l.tryServers(ctx, func(server leaseServer) error {
 		lease, err := server.get(ctx)
 		if err != nil || !l.owns(lease.Spec) {
 			return err
@@ -247,7 +252,7 @@ func (l *Lease) drop() {
 	})
 }
 
-// leaseServer is a kube-apiserver that is asked for the Lease.
+// leaseServer is a client for the Lease on one kube-apiserver.
 type leaseServer struct {
 	*rest.RESTClient
 	clock *serverClock
@@ -262,14 +267,15 @@ func (s leaseServer) get(ctx context.Context) (*coordination.Lease, error) {
 	return lease, s.request(http.MethodGet).Name(leaseName).Do(ctx).Into(lease)
 }
 
-// serverClock keeps the time of a server's last response. The times in a Lease are those of the
-// kube-apiservers, because the clock of a workstation can be wrong, and corrected during a drill.
+// serverClock records the Date header of a server's last response. The Lease is timed by the kube-apiserver's
+// clock, because a workstation's clock can be wrong or be corrected during a drill.
 type serverClock struct {
 	http.RoundTripper
 	now time.Time
 }
 
-// RoundTrip uses a new connection each time: an old one can have broken while this machine slept.
+// RoundTrip uses a new connection for each request, because an idle connection can break while this machine
+// is asleep.
 func (c *serverClock) RoundTrip(req *http.Request) (*http.Response, error) {
 	req = req.Clone(req.Context())
 	req.Close = true
@@ -284,16 +290,16 @@ func (c *serverClock) RoundTrip(req *http.Request) (*http.Response, error) {
 	return resp, nil
 }
 
-// servers returns the nodes' own kube-apiservers, with the credentials of the kubeconfig. They are asked
-// without a proxy, as Look does.
-func (c *Client) servers(nodes []netip.Addr) (configs []*rest.Config, err error) {
+// nodeConfigs returns a client configuration for each node's kube-apiserver, with the kubeconfig's
+// credentials. Like probes, these clients bypass any proxy.
+func (c *Client) nodeConfigs(nodes []netip.Addr) (configs []*rest.Config, err error) {
 	full := c.cfg.full
 	switch {
 	case full == nil && c.cfg.Unused != "":
 		return nil, errors.New(c.cfg.Unused)
 	case full == nil:
 		return nil, errNoCredentials
-	case full.ExecProvider != nil: // it could ask for a login in the middle of a drill
+	case full.ExecProvider != nil: // the plugin could prompt for a login during a drill
 		return nil, fmt.Errorf("%s uses the exec plugin %s, but vipctl requires a kubeconfig with a client certificate or token", c.cfg.Path, full.ExecProvider.Command)
 	case full.AuthProvider != nil:
 		return nil, fmt.Errorf("%s uses the auth provider %s, but vipctl requires a kubeconfig with a client certificate or token", c.cfg.Path, full.AuthProvider.Name)
@@ -308,22 +314,22 @@ func (c *Client) servers(nodes []netip.Addr) (configs []*rest.Config, err error)
 	return configs, nil
 }
 
-// try asks the servers in order until one gives a final answer.
-func (l *Lease) try(ctx context.Context, do func(leaseServer) error) (err error) {
+// tryServers calls do with each server until it succeeds or fails permanently.
+func (l *Lease) tryServers(ctx context.Context, do func(leaseServer) error) (err error) {
 	for _, server := range l.servers {
-		if err = do(server); err == nil || final(err) || ctx.Err() != nil {
+		if err = do(server); err == nil || isPermanent(err) || ctx.Err() != nil {
 			break
 		}
 	}
-	if asked, ok := errors.AsType[*url.Error](err); ok { // without its long URL
-		return asked.Err
+	if urlErr, ok := errors.AsType[*url.Error](err); ok { // strip the long URL
+		return urlErr.Err
 	}
 	return err
 }
 
-// final says that every kube-apiserver would answer the same. If the etcd behind one is unhealthy, another
-// may still answer.
-func final(err error) bool {
+// isPermanent reports whether every kube-apiserver would return the same error. Other errors, such as those
+// from an unhealthy etcd member, are worth retrying on another server.
+func isPermanent(err error) bool {
 	_, held := errors.AsType[*HeldError](err)
 	isRefused := apierrors.IsForbidden(err) || apierrors.IsUnauthorized(err)
 	return held || isRefused || apierrors.IsNotFound(err) || apierrors.IsConflict(err)

@@ -17,15 +17,15 @@ import (
 	"k8s.io/client-go/rest"
 )
 
-// shelf keeps one Lease, as a kube-apiserver does: an update must know the newest version.
-type shelf struct {
+// leaseStore stores one Lease like a kube-apiserver: an update must carry the latest resource version.
+type leaseStore struct {
 	mu      sync.Mutex
 	lease   *coordination.Lease
 	version int
-	ahead   time.Duration // of this machine's clock
+	ahead   time.Duration // the offset from the local clock
 }
 
-func (s *shelf) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+func (s *leaseStore) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	w.Header().Set("Date", time.Now().Add(s.ahead).UTC().Format(http.TimeFormat))
@@ -64,17 +64,17 @@ func (s *shelf) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	_ = json.NewEncoder(w).Encode(s.lease)
 }
 
-// leaseClient speaks to the shelf, with credentials.
-func leaseClient(t *testing.T, s *shelf) (*Client, []netip.Addr) {
+// leaseClient returns a client with credentials for the leaseStore.
+func leaseClient(t *testing.T, s *leaseStore) (*Client, []netip.Addr) {
 	t.Helper()
 	_, at := serve(t, s.ServeHTTP)
 	c := newClient(t, &Config{full: &rest.Config{BearerToken: "x", TLSClientConfig: rest.TLSClientConfig{Insecure: true}, ContentConfig: rest.ContentConfig{ContentType: "application/json"}}}, 5*time.Second)
 	c.port = at.Port()
-	return c, []netip.Addr{netip.MustParseAddr("127.0.0.2"), at.Addr()} // nobody listens at the first
+	return c, []netip.Addr{netip.MustParseAddr("127.0.0.2"), at.Addr()} // the first address has no listener
 }
 
-func TestLeaseKeepsOthersOff(t *testing.T) {
-	s := &shelf{}
+func TestLeaseBlocksOtherDrills(t *testing.T) {
+	s := &leaseStore{}
 	c, nodes := leaseClient(t, s)
 	release, err := c.TakeLease(t.Context(), nodes, "ann@desk", false)
 	if err != nil {
@@ -101,9 +101,9 @@ func TestLeaseKeepsOthersOff(t *testing.T) {
 	}
 }
 
-// The first kube-apiserver writes the Lease but does not answer.
-func TestLeaseWhoseAnswerIsLost(t *testing.T) {
-	s := &shelf{}
+// The first kube-apiserver writes the Lease but does not respond.
+func TestLeaseSurvivesLostResponse(t *testing.T) {
+	s := &leaseStore{}
 	_, at := serve(t, func(w http.ResponseWriter, r *http.Request) {
 		if r.Method == http.MethodPost {
 			s.ServeHTTP(httptest.NewRecorder(), r)
@@ -120,8 +120,8 @@ func TestLeaseWhoseAnswerIsLost(t *testing.T) {
 	release()
 }
 
-func TestLeaseOfOneWhoDiedRunsOut(t *testing.T) {
-	s := &shelf{lease: &coordination.Lease{ObjectMeta: meta.ObjectMeta{Name: leaseName, ResourceVersion: "1"}, Spec: coordination.LeaseSpec{
+func TestLeaseOfCrashedHolderExpires(t *testing.T) {
+	s := &leaseStore{lease: &coordination.Lease{ObjectMeta: meta.ObjectMeta{Name: leaseName, ResourceVersion: "1"}, Spec: coordination.LeaseSpec{
 		HolderIdentity: new("dead"), RenewTime: &meta.MicroTime{Time: time.Now().Add(-2 * leaseDuration)},
 	}}}
 	c, nodes := leaseClient(t, s)
@@ -132,9 +132,9 @@ func TestLeaseOfOneWhoDiedRunsOut(t *testing.T) {
 	release()
 }
 
-// The command of a roll can go on when its machine has died.
-func TestLeaseLastsAsLongAsTheDrillCanDoHarm(t *testing.T) {
-	s := &shelf{}
+// The command of a roll can keep running after the machine that started it has crashed.
+func TestLeaseUsesConfiguredDuration(t *testing.T) {
+	s := &leaseStore{}
 	c, nodes := leaseClient(t, s)
 	c.LeaseDuration = 30 * time.Minute
 	release, err := c.TakeLease(t.Context(), nodes, "ann@desk", false)
@@ -154,10 +154,10 @@ func TestLeaseLastsAsLongAsTheDrillCanDoHarm(t *testing.T) {
 	}
 }
 
-// This machine's clock was right when the client was made, and is an hour off since: ahead or behind.
-func TestLeaseIsInTheTimeOfTheServer(t *testing.T) {
+// The local clock was correct when the client was created, and is now an hour ahead or behind.
+func TestLeaseUsesServerClock(t *testing.T) {
 	for _, ahead := range []time.Duration{time.Hour, -time.Hour} {
-		s := &shelf{ahead: ahead}
+		s := &leaseStore{ahead: ahead}
 		c, nodes := leaseClient(t, s)
 		release, err := c.TakeLease(t.Context(), nodes, "ann@desk", false)
 		if err != nil {
@@ -178,9 +178,9 @@ func TestLeaseIsInTheTimeOfTheServer(t *testing.T) {
 	}
 }
 
-// A machine sleeps until its Lease has expired. Another drill begins, and ends.
-func TestLeaseOfAMachineThatSlept(t *testing.T) {
-	s := &shelf{}
+// A machine sleeps until its Lease has expired. In the meantime, another drill starts and finishes.
+func TestLeaseRenewalAfterSleep(t *testing.T) {
+	s := &leaseStore{}
 	c, nodes := leaseClient(t, s)
 	ann, err := c.HoldLease(t.Context(), nodes, "ann@desk")
 	if err != nil {
@@ -208,23 +208,24 @@ func TestLeaseWithoutCredentials(t *testing.T) {
 	}
 }
 
-// The plan of a drill says why there is no Lease.
-func TestLeaseOfServersThatDoNotAnswer(t *testing.T) {
-	c, nodes := leaseClient(t, &shelf{})
+// The drill plan shows the reason why the Lease is unavailable.
+func TestLeaseWithUnreachableServers(t *testing.T) {
+	c, nodes := leaseClient(t, &leaseStore{})
 	if _, err := c.TakeLease(t.Context(), nodes[:1], "ann", true); err == nil || strings.Contains(err.Error(), "https://") {
 		t.Errorf("TakeLease = %v; want the reason without a URL", err)
 	}
 }
 
-// The nodes are asked directly, as in every other look at them: with a proxy, a drill would see them healthy and have no Lease.
+// Lease requests bypass the proxy, as probes do. Otherwise a drill could find the nodes healthy but fail to
+// acquire the Lease.
 func TestLeaseUsesNoProxy(t *testing.T) {
-	c, nodes := leaseClient(t, &shelf{})
-	servers, err := c.servers(nodes)
+	c, nodes := leaseClient(t, &leaseStore{})
+	servers, err := c.nodeConfigs(nodes)
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, server := range servers {
-		if server.Proxy == nil { // then client-go takes that of the environment
+		if server.Proxy == nil { // client-go would then use the proxy from the environment
 			t.Errorf("%s is asked through HTTPS_PROXY", server.Host)
 		} else if proxy, err := server.Proxy(nil); proxy != nil || err != nil {
 			t.Errorf("%s is asked through %v, %v", server.Host, proxy, err)
@@ -233,8 +234,8 @@ func TestLeaseUsesNoProxy(t *testing.T) {
 }
 
 // Two containers on one machine can have the same user, host name and PID.
-func TestLeaseOfANamesake(t *testing.T) {
-	c, nodes := leaseClient(t, &shelf{})
+func TestLeaseDistinguishesHoldersWithSameName(t *testing.T) {
+	c, nodes := leaseClient(t, &leaseStore{})
 	release, err := c.TakeLease(t.Context(), nodes, "root@runner (PID 1)", false)
 	if err != nil {
 		t.Fatal(err)

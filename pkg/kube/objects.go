@@ -14,9 +14,9 @@ import (
 	"k8s.io/client-go/rest"
 )
 
-// kinds are the types of Kubernetes that vipctl reads and writes. A clientset of client-go registers all
-// types, which would slow down the start of every command.
-var kinds = sync.OnceValue(func() *runtime.Scheme {
+// apiScheme registers only the Kubernetes types that vipctl uses. A client-go clientset registers all types,
+// which would slow down the start of every command.
+var apiScheme = sync.OnceValue(func() *runtime.Scheme {
 	s := runtime.NewScheme()
 	for _, add := range []func(*runtime.Scheme) error{coordination.AddToScheme, core.AddToScheme, policy.AddToScheme} {
 		if err := add(s); err != nil {
@@ -26,28 +26,28 @@ var kinds = sync.OnceValue(func() *runtime.Scheme {
 	return s
 })
 
-// clientFor returns a client for the objects of that version at one kube-apiserver. It does not connect yet.
-func clientFor(config *rest.Config, version schema.GroupVersion) (*rest.RESTClient, error) {
+// newRESTClient returns a client for one API group version on one kube-apiserver. It does not connect.
+func newRESTClient(config *rest.Config, version schema.GroupVersion) (*rest.RESTClient, error) {
 	c := rest.CopyConfig(config)
 	c.GroupVersion, c.APIPath = &version, "/apis"
 	if version.Group == "" {
 		c.APIPath = "/api"
 	}
-	c.NegotiatedSerializer = serializer.NewCodecFactory(kinds()).WithoutConversion()
+	c.NegotiatedSerializer = serializer.NewCodecFactory(apiScheme()).WithoutConversion()
 	return rest.RESTClientFor(c)
 }
 
-// list reads the objects of one resource in all namespaces, from the first of the nodes' kube-apiservers
-// that gives a final answer. fields is a field selector, "" for all.
+// list reads the objects of one resource in all namespaces. It tries each node's kube-apiserver until a
+// request succeeds or fails permanently. The fields argument is a field selector, or "" for all objects.
 func (c *Client) list(ctx context.Context, nodes []netip.Addr, version schema.GroupVersion, resource, fields string, into runtime.Object) error {
-	configs, err := c.servers(nodes)
+	configs, err := c.nodeConfigs(nodes)
 	for _, config := range configs {
-		server, invalid := clientFor(config, version)
+		server, invalid := newRESTClient(config, version)
 		if invalid != nil {
 			return invalid
 		}
 		err = server.Get().Resource(resource).Param("resourceVersion", "0").Param("fieldSelector", fields).Do(ctx).Into(into)
-		if err == nil || final(err) || ctx.Err() != nil {
+		if err == nil || isPermanent(err) || ctx.Err() != nil {
 			break
 		}
 	}

@@ -10,11 +10,11 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// ServiceAt finds the Service that has the address, as an external one or from a load balancer of the
-// cluster: "namespace/name", "" if there is none. It asks the nodes' own kube-apiservers, because any host
-// could be answering on the address. Without credentials it does not ask.
+// ServiceAt returns the "namespace/name" of the Service that has addr as an external or load balancer IP, or
+// "" if there is none. It queries the kube-apiservers on the nodes, because any host could be responding on
+// addr. Without credentials, it returns the zero Fact.
 func (c *Client) ServiceAt(ctx context.Context, nodes []netip.Addr, addr netip.Addr) cluster.Fact[string] {
-	if _, err := c.servers(nodes); err != nil {
+	if _, err := c.nodeConfigs(nodes); err != nil {
 		return cluster.Fact[string]{}
 	}
 	list := &core.ServiceList{}
@@ -22,11 +22,11 @@ func (c *Client) ServiceAt(ctx context.Context, nodes []netip.Addr, addr netip.A
 		return cluster.See("", err)
 	}
 	for _, s := range list.Items {
-		has := append([]string{s.Spec.LoadBalancerIP}, s.Spec.ExternalIPs...)
+		ips := append([]string{s.Spec.LoadBalancerIP}, s.Spec.ExternalIPs...)
 		for _, ingress := range s.Status.LoadBalancer.Ingress {
-			has = append(has, ingress.IP)
+			ips = append(ips, ingress.IP)
 		}
-		if slices.ContainsFunc(has, func(text string) bool { its, err := netip.ParseAddr(text); return err == nil && its.Unmap() == addr }) {
+		if slices.ContainsFunc(ips, func(text string) bool { ip, err := netip.ParseAddr(text); return err == nil && ip.Unmap() == addr }) {
 			return cluster.Got(s.Namespace + "/" + s.Name)
 		}
 	}

@@ -32,7 +32,7 @@ func TestServiceAt(t *testing.T) {
 	})
 	c := newClient(t, &Config{full: &rest.Config{BearerToken: "x", TLSClientConfig: rest.TLSClientConfig{Insecure: true}, ContentConfig: rest.ContentConfig{ContentType: "application/json"}}}, 5*time.Second)
 	c.port = at.Port()
-	nodes := []netip.Addr{netip.MustParseAddr("127.0.0.2"), at.Addr()} // nobody listens at the first
+	nodes := []netip.Addr{netip.MustParseAddr("127.0.0.2"), at.Addr()} // the first address has no listener
 	for addr, want := range map[string]string{"10.5.0.50": "web/ingress", "10.5.0.51": "web/old", "10.5.0.52": ""} {
 		if got := c.ServiceAt(t.Context(), nodes, netip.MustParseAddr(addr)); got != cluster.Got(want) {
 			t.Errorf("ServiceAt(%s) = %+v; want %q", addr, got, want)

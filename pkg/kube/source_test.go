@@ -13,14 +13,14 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// plane is a kube-apiserver and an apid at 127.0.0.2, where the kube-apiserver is the
-// handler's or, without one, what talk makes of it.
+// plane starts a kube-apiserver and an apid at 127.0.0.2. The kube-apiserver uses the HTTP handler or, if
+// that is nil, the raw connection handler.
 func plane(t *testing.T, talk func(net.Conn)) (c *Client, at netip.Addr, server, apid string) {
 	t.Helper()
 	at = netip.MustParseAddr("127.0.0.2")
 	c = newClient(t, &Config{Unused: "why"}, 4*time.Second)
-	cert := mint(t)
-	c.talosPort, apid = present(t, "127.0.0.2:0", &tls.Config{Certificates: []tls.Certificate{cert}, ClientAuth: tls.RequireAndVerifyClientCert}).Port(), Fingerprint(cert.Leaf)
+	cert := newCertificate(t)
+	c.talosPort, apid = serveTLS(t, "127.0.0.2:0", &tls.Config{Certificates: []tls.Certificate{cert}, ClientAuth: tls.RequireAndVerifyClientCert}).Port(), Fingerprint(cert.Leaf)
 	l, err := net.Listen("tcp", "127.0.0.2:0")
 	if err != nil {
 		t.Skipf("no listening on 127.0.0.2: %v", err)
@@ -30,14 +30,14 @@ func plane(t *testing.T, talk func(net.Conn)) (c *Client, at netip.Addr, server,
 		serveOn(t, l, talk)
 		return c, at, "", apid
 	}
-	cert = mint(t)
+	cert = newCertificate(t)
 	s := &http.Server{Handler: http.NotFoundHandler(), ReadHeaderTimeout: time.Minute, TLSConfig: &tls.Config{Certificates: []tls.Certificate{cert}}}
 	t.Cleanup(func() { _ = s.Close() })
 	go func() { _ = s.ServeTLS(l, "", "") }()
 	return c, at, Fingerprint(cert.Leaf), apid
 }
 
-// ask fills a snapshot with the VIP and a node at the same address, and one elsewhere.
+// ask fills a snapshot that has a VIP and a node at the same address, and a second node.
 func ask(t *testing.T, c *Client, at netip.Addr, isVIP, readyz bool) *cluster.Snapshot {
 	snap := &cluster.Snapshot{Nodes: []cluster.Node{{Name: "cp-1", Addr: at}, {Name: "cp-2"}}, VIPs: []cluster.VIP{{Addr: at}}}
 	c.Source(readyz)(t.Context(), cluster.Subject{Addr: at, VIP: isVIP})(snap)
@@ -63,7 +63,7 @@ func TestSourceOfCertificates(t *testing.T) {
 	}
 }
 
-// Where the kube-apiserver shows no certificate, apid's tells who the machine is.
+// If the kube-apiserver presents no certificate, the certificate of apid identifies the machine.
 func TestSourceFallsBackToApid(t *testing.T) {
 	for name, tt := range map[string]struct {
 		talk   func(net.Conn)
@@ -85,7 +85,7 @@ func TestSourceFallsBackToApid(t *testing.T) {
 	}
 }
 
-func TestSourceThatIsCutShortSaysNothing(t *testing.T) {
+func TestCanceledSourceRecordsNothing(t *testing.T) {
 	c, at, _, _ := plane(t, func(c net.Conn) { _, _ = io.Copy(io.Discard, c) })
 	ctx, cancel := context.WithCancel(t.Context())
 	time.AfterFunc(10*time.Millisecond, cancel)
@@ -96,8 +96,8 @@ func TestSourceThatIsCutShortSaysNothing(t *testing.T) {
 	}
 }
 
-// TestSourceWhoseTimeIsOver says that nothing answered.
-func TestSourceWhoseTimeIsOver(t *testing.T) {
+// A source that times out records the timeout.
+func TestSourceRecordsTimeout(t *testing.T) {
 	c, at, _, _ := plane(t, func(c net.Conn) { _, _ = io.Copy(io.Discard, c) })
 	for _, readyz := range []bool{true, false} {
 		ctx, giveUp := context.WithCancelCause(t.Context())
@@ -110,13 +110,14 @@ func TestSourceWhoseTimeIsOver(t *testing.T) {
 	}
 }
 
-// A kube-apiserver that showed its certificate, and was not waited for, is not one that does not answer.
-func TestSourceThatIsCutShortKeepsTheCertificate(t *testing.T) {
+// A kube-apiserver that presented its certificate before the probe was canceled is not reported as
+// unresponsive.
+func TestCanceledSourceKeepsCertificate(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	_, at := serve(t, func(_ http.ResponseWriter, r *http.Request) {
 		cancel()
 		<-r.Context().Done()
-		panic(http.ErrAbortHandler) // or the server would answer after all
+		panic(http.ErrAbortHandler) // otherwise the server would still respond
 	})
 	c := newClient(t, &Config{}, 30*time.Second)
 	c.port = at.Port()
@@ -142,7 +143,7 @@ func TestSourceOnAnotherPort(t *testing.T) {
 	if got, want := c.At(at), netip.AddrPortFrom(at, port); got != want {
 		t.Errorf("At = %s; want %s", got, want)
 	}
-	c.ports.Clear() // an answer from before the port was known tells nothing
+	c.ports.Clear() // a result from before the port was known is discarded
 	c.Source(false)(t.Context(), cluster.Subject{Addr: at})(snap)
 	if got := snap.Nodes[0].APIServer.Value; got.Error != "" {
 		t.Errorf("the answer of port 1 replaces that of the kube-apiserver: %+v", got)
@@ -152,9 +153,9 @@ func TestSourceOnAnotherPort(t *testing.T) {
 // A monitor keeps its client while the machine configuration changes.
 func TestSourceAfterThePortMovedBack(t *testing.T) {
 	c, at, server, _ := plane(t, nil)
-	c.ports.Store(at, uint16(1)) // from an earlier look
+	c.ports.Store(at, uint16(1)) // from an earlier collection
 	snap := &cluster.Snapshot{Nodes: []cluster.Node{{Name: "cp-1", Addr: at, APIServerPort: cluster.Got(c.port)}}}
-	for range 2 { // the first look finds out
+	for range 2 { // the first collection detects the port
 		c.Source(false)(t.Context(), cluster.Subject{Addr: at})(snap)
 	}
 	if got := snap.Nodes[0].APIServer.Value; got.Certificate.Fingerprint != server {

@@ -1,5 +1,5 @@
-// Package child runs a user's commands within limits: a command that hangs is killed with its child processes, and
-// one that never stops writing does not fill the memory.
+// Package child runs user-supplied commands with limits. It kills a hanging command along with its child
+// processes, and bounds the memory used for a command's output.
 package child
 
 import (
@@ -7,27 +7,27 @@ import (
 	"os/exec"
 )
 
-// Command is exec.CommandContext, but when ctx ends it also kills the child processes of the command.
+// Command is like exec.CommandContext, but also kills the command's child processes when ctx is done.
 func Command(ctx context.Context, name string, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, name, args...)
-	separate(cmd)
+	setProcessGroup(cmd)
 	cmd.Cancel = func() error { return End(cmd) }
 	return cmd
 }
 
-// mostKept is the size of a Tail in bytes.
-const mostKept = 16 << 10
+// tailSize is the capacity of a Tail, in bytes.
+const tailSize = 16 << 10
 
-// Tail keeps the last 16 KiB written to it.
-type Tail struct{ kept []byte }
+// Tail is an io.Writer that keeps the last 16 KiB written to it.
+type Tail struct{ buf []byte }
 
 func (t *Tail) Write(text []byte) (int, error) {
-	if t.kept = append(t.kept, text...); len(t.kept) > 4*mostKept {
-		t.kept = append(t.kept[:0], t.last()...)
+	if t.buf = append(t.buf, text...); len(t.buf) > 4*tailSize {
+		t.buf = append(t.buf[:0], t.last()...)
 	}
 	return len(text), nil
 }
 
-func (t *Tail) last() []byte { return t.kept[max(0, len(t.kept)-mostKept):] }
+func (t *Tail) last() []byte { return t.buf[max(0, len(t.buf)-tailSize):] }
 
 func (t *Tail) String() string { return string(t.last()) }

@@ -13,7 +13,7 @@ func TestTail(t *testing.T) {
 		}
 	}
 	_, _ = tail.Write([]byte("the end"))
-	if got := tail.String(); len(got) != mostKept || !strings.HasSuffix(got, "x\nthe end") || cap(tail.kept) > 16*mostKept {
-		t.Errorf("%d bytes are kept in %d, which end with %q; want the last %d", len(got), cap(tail.kept), got[max(0, len(got)-9):], mostKept)
+	if got := tail.String(); len(got) != tailSize || !strings.HasSuffix(got, "x\nthe end") || cap(tail.buf) > 16*tailSize {
+		t.Errorf("%d bytes are kept in %d, which end with %q; want the last %d", len(got), cap(tail.buf), got[max(0, len(got)-9):], tailSize)
 	}
 }

@@ -11,8 +11,8 @@ import (
 	"time"
 )
 
-// TestCommandEndsWithAllThatItStarted reads from a pipe that a background process keeps open until it ends.
-func TestCommandEndsWithAllThatItStarted(t *testing.T) {
+// The test reads from a pipe that a background process keeps open until it exits.
+func TestCancelKillsChildProcesses(t *testing.T) {
 	pipe := filepath.Join(t.TempDir(), "pipe")
 	if err := syscall.Mkfifo(pipe, 0o600); err != nil {
 		t.Fatal(err)

@@ -4,7 +4,7 @@ package child
 
 import "os/exec"
 
-func separate(*exec.Cmd) {}
+func setProcessGroup(*exec.Cmd) {}
 
-// End kills a command that was started, but not its child processes, because this system has no process groups.
+// End kills a started command. Its child processes keep running, because this system has no process groups.
 func End(cmd *exec.Cmd) error { return cmd.Process.Kill() }

@@ -5,14 +5,14 @@ import (
 	"strings"
 )
 
-// Reason returns the line of a command's output that says why it failed. That is the last line, unless the command
-// then prints its usage, as talosctl does, or how to get help.
+// Reason returns the line of a command's output that explains its failure. That is the last line, not
+// counting a trailing usage text (as talosctl prints) or a reference to --help.
 func Reason(output string) string {
 	lines := strings.Split(strings.TrimSpace(output), "\n")
 	isUsage := func(line string) bool { return strings.HasPrefix(strings.ToLower(line), "usage") }
 	endsWithError := strings.Contains(strings.ToLower(lines[len(lines)-1]), "error") // Python's argparse prints its usage first
 	if i := slices.IndexFunc(lines, isUsage); i >= 0 && !endsWithError {
-		lines = lines[:max(i, 1)] // with nothing before it, the usage is the reason
+		lines = lines[:max(i, 1)] // if the usage comes first, return its first line
 	}
 	for i := len(lines) - 1; i > 0; i-- {
 		if line := strings.TrimSpace(lines[i]); line != "" && !strings.Contains(line, "--help") {

@@ -1,7 +1,8 @@
-// Package gc lets vipctl start without a garbage collection, which would take a tenth of a short command's
-// time. Import it for its effect.
+// Package gc delays the first garbage collection, which would take a tenth of a short command's run time.
+// Import it for its side effect.
 //
-// Go initialises a package as soon as it can, and this one imports so little that its turn comes before most.
+// Go initializes a package as soon as its imports are initialized. This package has few imports, so it runs
+// before most others.
 package gc
 
 import (
@@ -10,26 +11,27 @@ import (
 	"runtime/debug"
 )
 
-// startPercent has the first collection wait until the heap has 16 MB, not 4 MB: the packages
-// that vipctl links allocate 5 MB before main starts.
-const startPercent = 400
+// startupPercent delays the first collection until the heap reaches 16 MB instead of 4 MB. Package
+// initialization alone allocates 5 MB.
+const startupPercent = 400
 
 func init() {
 	runtime.MemProfileRate = 0 // vipctl writes no heap profile
 	if os.Getenv("GOGC") == "" {
-		start()
+		delayFirstCollection()
 	}
 }
 
-// start lasts until the first collection, which finds that nothing uses the value here.
-func start() {
-	usual := debug.SetGCPercent(startPercent)
-	runtime.AddCleanup(new([16]byte), endStart, usual)
+// delayFirstCollection raises the GC percentage until the first collection, which runs the cleanup of an
+// unreachable value.
+func delayFirstCollection() {
+	usual := debug.SetGCPercent(startupPercent)
+	runtime.AddCleanup(new([16]byte), restorePercent, usual)
 }
 
-// endStart returns to the usual percentage, unless a command has chosen its own.
-func endStart(usual int) {
-	if chosen := debug.SetGCPercent(usual); chosen != startPercent {
+// restorePercent restores the previous GC percentage, unless a command has set its own.
+func restorePercent(usual int) {
+	if chosen := debug.SetGCPercent(usual); chosen != startupPercent {
 		debug.SetGCPercent(chosen)
 	}
 }

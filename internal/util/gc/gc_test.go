@@ -14,11 +14,11 @@ func percent() int {
 	return int(gogc[0].Value.Uint64())
 }
 
-func TestFirstCollectionEndsTheStart(t *testing.T) {
+func TestFirstCollectionRestoresPercent(t *testing.T) {
 	defer debug.SetGCPercent(debug.SetGCPercent(100))
-	start()
-	if got := percent(); got != startPercent {
-		t.Fatalf("the start has %d %%, not %d %%", got, startPercent)
+	delayFirstCollection()
+	if got := percent(); got != startupPercent {
+		t.Fatalf("the start has %d %%, not %d %%", got, startupPercent)
 	}
 	runtime.GC()
 	for deadline := time.Now().Add(10 * time.Second); percent() != 100; time.Sleep(time.Millisecond) {
@@ -28,9 +28,9 @@ func TestFirstCollectionEndsTheStart(t *testing.T) {
 	}
 }
 
-func TestChosenPercentageStays(t *testing.T) {
+func TestExplicitPercentIsKept(t *testing.T) {
 	defer debug.SetGCPercent(debug.SetGCPercent(20))
-	endStart(100)
+	restorePercent(100)
 	if got := percent(); got != 20 {
 		t.Errorf("a command chose 20 %%, and the end of the start made it %d %%", got)
 	}

@@ -1,5 +1,5 @@
-// Package neterror recognises why a connection failed, on every operating system. Go has constants such as
-// syscall.ECONNREFUSED on Windows too, but Windows returns other numbers and sentences.
+// Package neterror classifies connection errors on every operating system. Go defines constants such as
+// syscall.ECONNREFUSED on Windows too, but Windows returns different codes and messages.
 package neterror
 
 import (
@@ -10,8 +10,9 @@ import (
 	"syscall"
 )
 
-// onWindows has the errors of Windows, from Microsoft's lists of socket errors and of system errors.
-var onWindows = []struct {
+// windowsErrnos maps Unix errors to their Windows codes, from Microsoft's lists of socket errors and system
+// errors.
+var windowsErrnos = []struct {
 	name    syscall.Errno
 	numbers []syscall.Errno
 }{
@@ -29,8 +30,8 @@ var onWindows = []struct {
 	{syscall.ENOMEM, []syscall.Errno{8, 14}},
 }
 
-// plain replaces the sentences of Windows by what Linux says.
-var plain = strings.NewReplacer(
+// windowsMessages replaces Windows error messages with their Linux equivalents.
+var windowsMessages = strings.NewReplacer(
 	"connectex: ", "connect: ",
 	"No connection could be made because the target machine actively refused it.", "connection refused",
 	"An existing connection was forcibly closed by the remote host.", "connection reset by peer",
@@ -39,24 +40,24 @@ var plain = strings.NewReplacer(
 	"A socket operation was attempted to an unreachable host.", "no route to host",
 )
 
-// Is reports whether an error is one of those, which are named as on Linux.
-func Is(err error, those ...syscall.Errno) bool { return is(runtime.GOOS, err, those) }
+// Is reports whether err matches one of the Unix error numbers, or its Windows equivalent.
+func Is(err error, targets ...syscall.Errno) bool { return matchesOnOS(runtime.GOOS, err, targets) }
 
-func is(system string, err error, those []syscall.Errno) bool {
+func matchesOnOS(system string, err error, targets []syscall.Errno) bool {
 	number, ok := errors.AsType[syscall.Errno](err)
-	if !ok || slices.Contains(those, number) {
+	if !ok || slices.Contains(targets, number) {
 		return ok
 	}
 	if system != "windows" {
 		return false
 	}
-	for _, e := range onWindows {
-		if slices.Contains(e.numbers, number) && slices.Contains(those, e.name) {
+	for _, e := range windowsErrnos {
+		if slices.Contains(e.numbers, number) && slices.Contains(targets, e.name) {
 			return true
 		}
 	}
 	return false
 }
 
-// Plain returns the text of an error with the words of Linux for why a connection failed.
-func Plain(text string) string { return plain.Replace(text) }
+// Plain replaces the Windows wording of a connection error in text with the Linux wording.
+func Plain(text string) string { return windowsMessages.Replace(text) }

@@ -30,7 +30,7 @@ func TestIs(t *testing.T) {
 		{"windows", dialing(10065), []syscall.Errno{syscall.EHOSTUNREACH}, true},
 		{"windows", dialing(10060), []syscall.Errno{syscall.ETIMEDOUT}, true},
 	} {
-		if got := is(tt.system, tt.err, tt.those); got != tt.want {
+		if got := matchesOnOS(tt.system, tt.err, tt.those); got != tt.want {
 			t.Errorf("on %s, %v is one of %v: %v; want %v", tt.system, tt.err, tt.those, got, tt.want)
 		}
 	}

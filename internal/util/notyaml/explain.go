@@ -14,22 +14,23 @@ import (
 )
 
 var (
-	begun     = text.Pattern(`^while (\w+ing a [a-z ]+) at line (\d+)(?:, column (\d+))?`)
-	atLine    = text.Pattern(`(?s)^.*line (\d+)(?:, column (\d+))?: (.*)`)
-	atOffset  = text.Pattern(`^offset (\d+): (.*)`)
-	noSpace   = text.Pattern(`^\s*(?:- )?[\w-]+:[^\s/]`)
-	closed    = text.Pattern(`^\s*([\w-]+:)\s*(\{\s*\}|\[\s*\])\s*$`) // a key with an empty value in brackets
-	wrongType = text.Pattern("cannot construct !!(\\w+)(?: `[^`]*`)? into (\\S+)")
-	values    = text.Pattern("`[^`]*`|\"[^\"]*\"")
+	parseContext = text.Pattern(`^while (\w+ing a [a-z ]+) at line (\d+)(?:, column (\d+))?`)
+	atLine       = text.Pattern(`(?s)^.*line (\d+)(?:, column (\d+))?: (.*)`)
+	atOffset     = text.Pattern(`^offset (\d+): (.*)`)
+	noSpace      = text.Pattern(`^\s*(?:- )?[\w-]+:[^\s/]`)
+	emptyValue   = text.Pattern(`^\s*([\w-]+:)\s*(\{\s*\}|\[\s*\])\s*$`) // a key with an empty value in brackets
+	wrongType    = text.Pattern("cannot construct !!(\\w+)(?: `[^`]*`)? into (\\S+)")
+	values       = text.Pattern("`[^`]*`|\"[^\"]*\"")
 )
 
-// unclosed has what the library was reading when it went on to another line, and what is wrong then.
+// unclosed maps the construct that the YAML library was parsing to the message for its missing closing
+// delimiter.
 var unclosed = map[string]string{
 	"parsing a flow sequence": "missing closing ]", "parsing a flow mapping": "missing closing }", "scanning a quoted scalar": "missing closing quotation mark",
 }
 
-// plainer rewords some of the library's messages.
-var plainer = strings.NewReplacer(
+// rewordings replaces some messages of the YAML library with clearer messages.
+var rewordings = strings.NewReplacer(
 	"did not find expected node content", "a value is missing",
 	"did not find expected '-' indicator", "the indentation of this line does not match the list above",
 	"mapping values are not allowed in this context", "unexpected colon (quote the value or reduce the indentation)",
@@ -40,14 +41,16 @@ var plainer = strings.NewReplacer(
 	"did not find expected", "expected",
 )
 
-// Explain turns an error of the YAML library into a Problem. It prefers a common mistake near the place where reading
-// stopped, and never quotes a value.
+// Explain converts an error of the YAML library to a Problem. It prefers a common mistake near the position
+// where parsing stopped, and never quotes a value.
 func Explain(err error, data []byte) Problem {
 	message := strings.TrimPrefix(err.Error(), "yaml: ")
 	message = strings.TrimSpace(strings.TrimPrefix(message, "construct errors:"))
 	p := Problem{Line: 1, Reason: message}
 	stop := atLine().FindStringSubmatch(message)
-	if m := begun().FindStringSubmatch(message); m != nil && unclosed[m[1]] != "" && stop != nil && stop[1] != m[2] {
+	m := parseContext().FindStringSubmatch(message)
+	isUnclosed := m != nil && unclosed[m[1]] != "" && stop != nil && stop[1] != m[2]
+	if isUnclosed {
 		p.Line, _ = strconv.Atoi(m[2])
 		p.Column, _ = strconv.Atoi(m[3])
 		p.Reason = unclosed[m[1]]
@@ -59,36 +62,37 @@ func Explain(err error, data []byte) Problem {
 		offset, _ := strconv.Atoi(m[1])
 		p.Line, p.Reason = 1+bytes.Count(data[:min(offset, len(data))], []byte("\n")), m[2]
 	}
-	if strings.HasPrefix(message, "while parsing") || strings.Contains(message, "<document start>") { // the library counts lines from 0 there
+	if strings.HasPrefix(message, "while parsing") || strings.Contains(message, "<document start>") { // the library counts lines from 0 in these messages
 		p.Line++
 	}
 	lines := bytes.SplitAfter(data, []byte("\n"))
 	p.Line, p.Column = min(max(p.Line, 1), len(lines)), max(p.Column, 1)
-	p.Reason = plainer.Replace(withoutValues(p.Reason))
+	p.Reason = rewordings.Replace(withoutValues(p.Reason))
 	if usual := Find(data, p.Line); usual != nil {
 		return *usual
 	}
 	switch {
 	case strings.Contains(message, "did not find expected key"):
-		return p.indentation(lines)
+		return p.explainIndentation(lines)
 	case strings.Contains(message, "mapping values are not allowed"):
 		line := lines[p.Line-1]
 		isFirstColon := !bytes.Contains(line[:min(p.Column-1, len(line))], []byte(":"))
-		if at := textAbove(lines[:p.Line-1]); at > 0 && isFirstColon {
+		if at := findStrayText(lines[:p.Line-1]); at > 0 && isFirstColon {
 			return Problem{at, 1, "this line is neither a key (missing colon) nor a comment (missing #)", ""}
 		}
-		for at := max(p.Line-1, 1); at <= p.Line; at++ { // the line before, or this
+		for at := max(p.Line-1, 1); at <= p.Line; at++ { // the previous line and this line
 			if found := noSpace().FindIndex(lines[at-1]); found != nil {
-				return withoutSpace(at, found[1])
+				return missingSpaceProblem(at, found[1])
 			}
 		}
 	}
 	return p
 }
 
-// textAbove returns the first of the last lines that have neither a key nor an item, such as a title. It returns 0 if there
-// are none, or if they continue a value.
-func textAbove(lines [][]byte) (first int) {
+// findStrayText returns the number of the line at which the trailing run of plain text starts, such as a
+// title. Plain text is neither a key nor a list item. The result is 0 if there is no such text, or if the
+// text continues a value.
+func findStrayText(lines [][]byte) (first int) {
 	for at := len(lines); at > 0; at-- {
 		switch line := bytes.TrimSpace(lines[at-1]); {
 		case len(line) == 0 || line[0] == '#':
@@ -103,13 +107,14 @@ func textAbove(lines [][]byte) (first int) {
 	return first
 }
 
-func withoutSpace(line, column int) Problem {
+func missingSpaceProblem(line, column int) Problem {
 	return Problem{line, column, "missing space after the colon", "Add a space."}
 }
 
-// indentation explains a missing key: the line is between two levels, or below a value that is already closed. If
-// reading stopped further to the right, there is something behind a value.
-func (p Problem) indentation(lines [][]byte) Problem {
+// explainIndentation explains the error "did not find expected key". The line is either indented between two
+// levels, or nested under an empty value. If parsing stopped further to the right, there is extra text after
+// a value.
+func (p Problem) explainIndentation(lines [][]byte) Problem {
 	indent := func(line []byte) int { return len(line) - len(bytes.TrimLeft(line, " ")) }
 	here, isNearest := indent(lines[p.Line-1]), true
 	if p.Column > here+1 {
@@ -122,9 +127,9 @@ func (p Problem) indentation(lines [][]byte) Problem {
 			continue
 		}
 		if found := noSpace().FindIndex(line); isNearest && found != nil {
-			return withoutSpace(at, found[1])
+			return missingSpaceProblem(at, found[1])
 		}
-		if isNearest && closed().Match(line) && indent(line) < here {
+		if isNearest && emptyValue().Match(line) && indent(line) < here {
 			return Problem{at, indent(line) + 1, "a key with an empty value ([] or {}) cannot be followed by indented content", "Remove the brackets."}
 		}
 		isNearest = false
@@ -137,12 +142,12 @@ func (p Problem) indentation(lines [][]byte) Problem {
 	return p
 }
 
-// typeNames has words for the types of Go and YAML.
+// typeNames maps Go and YAML type names to the terms used in messages.
 var typeNames = map[string]string{
 	"seq": "a list", "map": "a mapping", "str": "a string", "string": "a string", "int": "a number", "float": "a number", "bool": "true or false", "null": "null",
 }
 
-// Mismatch rewords an error of the YAML library about a value of the wrong type, without the value.
+// Mismatch rewords a YAML library error about a value of the wrong type. The result omits the value.
 func Mismatch(err error) string {
 	if all, ok := errors.AsType[*yaml.LoadErrors](err); ok {
 		err = all.Errors[0].Err
@@ -168,9 +173,9 @@ func Mismatch(err error) string {
 	return withoutValues(text)
 }
 
-// withoutValues removes what a message quotes from a file, because that can be a secret.
+// withoutValues removes the quoted file content from a message, because it could be a secret.
 func withoutValues(text string) string {
-	if before, _, is := strings.Cut(text, "unknown anchor '"); is { // *hunter2 may be a password without quotes
+	if before, _, is := strings.Cut(text, "unknown anchor '"); is { // *hunter2 may be an unquoted password
 		return before + "unknown anchor"
 	}
 	return values().ReplaceAllString(text, "...")

@@ -1,4 +1,5 @@
-// Package notyaml explains why a file is not YAML. The YAML library only reports where reading stopped.
+// Package notyaml explains YAML syntax errors. The YAML library reports only where parsing stopped, which is
+// often not where the mistake is.
 package notyaml
 
 import (
@@ -11,7 +12,7 @@ import (
 	"github.com/vipctl/vipctl/internal/util/text"
 )
 
-// Problem is where a text is not YAML, and why. Lines and columns count from 1.
+// Problem is the position and cause of a YAML syntax error. Lines and columns start at 1.
 type Problem struct {
 	Line, Column int
 	Reason       string // such as "YAML does not allow tabs for indentation"
@@ -26,7 +27,8 @@ const rawOutput = "terraform output -raw NAME | vipctl lint -"
 
 const removeFences = "Remove the code fences."
 
-// mistakes are common ones. If the expression has a group, the problem is where that begins.
+// mistakes lists common YAML mistakes. If a pattern has a group, the problem is reported at the start of that
+// group.
 var mistakes = []struct {
 	mark            func() *regexp.Regexp
 	reason, instead string
@@ -40,11 +42,12 @@ var mistakes = []struct {
 	{text.Pattern(`[“”„‘’]`), "YAML does not recognize typographic quotation marks", `Use straight quotation marks (").`},
 }
 
-// Find looks for a common mistake up to the line after the one where reading stopped. It returns nil if there is none.
+// Find searches for a common mistake, up to one line after the line where parsing stopped. It returns nil if
+// there is none.
 func Find(data []byte, stopped int) *Problem {
-	if !utf8.Valid(data) && !bytes.Contains(data, []byte{0}) { // with a 0 it is UTF-16, which YAML can be
-		first := bytes.IndexByte(bytes.ToValidUTF8(data, []byte{0}), 0) // there is no other 0
-		return at(data, first, "invalid UTF-8 character", "Save the file as UTF-8.")
+	if !utf8.Valid(data) && !bytes.Contains(data, []byte{0}) { // a zero byte indicates UTF-16, which is valid YAML
+		first := bytes.IndexByte(bytes.ToValidUTF8(data, []byte{0}), 0) // the data has no other zero byte
+		return problemAt(data, first, "invalid UTF-8 character", "Save the file as UTF-8.")
 	}
 	lines := bytes.SplitAfter(data, []byte("\n"))
 	until := len(bytes.Join(lines[:min(stopped+1, len(lines))], nil))
@@ -62,13 +65,13 @@ func Find(data []byte, stopped int) *Problem {
 		case len(last) > 2:
 			offset = last[2]
 		}
-		return at(data, offset, m.reason, m.instead)
+		return problemAt(data, offset, m.reason, m.instead)
 	}
 	return nil
 }
 
-// at places a problem by its offset in bytes.
-func at(data []byte, offset int, reason, instead string) *Problem {
+// problemAt returns a Problem at a byte offset.
+func problemAt(data []byte, offset int, reason, instead string) *Problem {
 	begin := 1 + bytes.LastIndexByte(data[:offset], '\n')
 	return &Problem{1 + bytes.Count(data[:offset], []byte("\n")), 1 + utf8.RuneCount(data[begin:offset]), reason, instead}
 }

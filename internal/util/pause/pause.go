@@ -1,4 +1,4 @@
-// Package pause waits.
+// Package pause provides a sleep that a context can cancel.
 package pause
 
 import (
@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// For waits for d, and returns the error of ctx if that ends first.
+// For sleeps for d. It returns the error of ctx if ctx is done first.
 func For(ctx context.Context, d time.Duration) error {
 	if d <= 0 {
 		return ctx.Err()

@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// Add appends the words that are not in the list yet.
+// Add appends each word that is not already in the list.
 func Add(words []string, more ...string) []string {
 	for _, word := range more {
 		if !slices.Contains(words, word) {
@@ -18,10 +18,10 @@ func Add(words []string, more ...string) []string {
 	return words
 }
 
-// List joins words: a, b and c.
+// List joins words in the form "a, b and c".
 func List(words []string) string { return join(words, " and ") }
 
-// Any joins alternatives: a, b or c.
+// Any joins alternatives in the form "a, b or c".
 func Any(words []string) string { return join(words, " or ") }
 
 func join(words []string, before string) string {
@@ -32,30 +32,29 @@ func join(words []string, before string) string {
 	return strings.Join(words[:last], ", ") + before + words[last]
 }
 
-// Verb returns one for a single name, and many for more.
-func Verb(names []string, one, many string) string {
+// Verb returns the singular form if there is exactly one name, and the plural form otherwise.
+func Verb(names []string, singular, plural string) string {
 	if len(names) == 1 {
-		return one
+		return singular
 	}
-	return many
+	return plural
 }
 
-// Count returns a number with its noun: "1 node is", "3 nodes are". one and many are the singular and the
-// plural, with a verb if needed.
-func Count(n int, one, many string) string {
+// Count returns a number followed by the singular or plural form, such as "1 node is" or "3 nodes are".
+func Count(n int, singular, plural string) string {
 	if n == 1 {
-		return "1 " + one
+		return "1 " + singular
 	}
-	return strconv.Itoa(n) + " " + many
+	return strconv.Itoa(n) + " " + plural
 }
 
-// Short cuts a text that is longer than most bytes.
-func Short(s string, most int) string {
-	if len(s) <= most {
+// Short truncates s to maxBytes and appends "..." if s is longer than that.
+func Short(s string, maxBytes int) string {
+	if len(s) <= maxBytes {
 		return s
 	}
-	return strings.ToValidUTF8(s[:most], "") + "..."
+	return strings.ToValidUTF8(s[:maxBytes], "") + "..."
 }
 
-// OneLine replaces all white space by single spaces, and trims the text.
+// OneLine collapses each run of white space to a single space, and trims both ends.
 func OneLine(s string) string { return strings.Join(strings.Fields(s), " ") }

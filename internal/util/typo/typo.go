@@ -15,8 +15,9 @@ func Hint(word string, known []string) string {
 	return "expected one of " + strings.Join(known, ", ")
 }
 
-// Meant returns the known word that differs by one letter, or by two in a word of more than four; "" if there is
-// none. Words with different numbers mean different things: cp-9 is not a misspelled cp-1.
+// Meant returns the known word that is closest to word, or "" if none is close. The maximum edit distance is
+// one, or two for a word of more than four letters. Words with different digits never match: cp-9 is not a
+// misspelling of cp-1.
 func Meant(word string, known []string) (near string) {
 	limit := 2
 	if len(word) > 4 {

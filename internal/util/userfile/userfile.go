@@ -1,5 +1,5 @@
-// Package userfile reads the files that people name, with a flag or in a configuration file. They can be anything:
-// the output of <(command) in a shell, a device without an end, or a pipe to which nothing is written.
+// Package userfile reads files that a user specifies in a flag or configuration file. It handles special
+// files: process substitution with <(command), endless devices, and pipes without a writer.
 package userfile
 
 import (
@@ -11,12 +11,14 @@ import (
 	"time"
 )
 
-// patience is how long a pipe may have no writer. One that was started together with vipctl needs some milliseconds.
-var patience = 5 * time.Second
+// pipeTimeout limits the wait for a writer on a named pipe. A writer that starts together with vipctl needs a
+// few milliseconds.
+var pipeTimeout = 5 * time.Second
 
 var errDirectory = errors.New("is a directory")
 
-// Open opens a file for reading. Opening a pipe without a writer would block for ever.
+// Open opens a file for reading. Unlike os.Open, it times out on a named pipe without a writer, and rejects
+// directories.
 func Open(path string) (*os.File, error) {
 	info, err := os.Stat(path)
 	switch {
@@ -35,12 +37,13 @@ func Open(path string) (*os.File, error) {
 	select {
 	case err := <-opened:
 		return file, err
-	case <-time.After(patience):
+	case <-time.After(pipeTimeout):
 		return nil, &fs.PathError{Op: "open", Path: path, Err: errors.New("no process is writing to the pipe")}
 	}
 }
 
-// Read returns the content of a file of at most limit bytes, in whole MiB.
+// Read returns the content of a file, or an error if the file exceeds limit bytes. The limit must be a
+// multiple of 1 MiB.
 func Read(path string, limit int64) ([]byte, error) {
 	file, err := Open(path)
 	if err != nil {
@@ -54,7 +57,8 @@ func Read(path string, limit int64) ([]byte, error) {
 	return data, err
 }
 
-// Check returns why a library cannot read a file of at most limit bytes as often as it likes, nil if it can.
+// Check returns an error unless path is os.DevNull or a regular file of at most limit bytes. Use it before
+// passing the path to a library that may read the file more than once.
 func Check(path string, limit int64) error {
 	info, err := os.Stat(path)
 	switch {

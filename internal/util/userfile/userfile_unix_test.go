@@ -13,7 +13,7 @@ import (
 )
 
 func TestRead(t *testing.T) {
-	defer func(was time.Duration) { patience = was }(patience)
+	defer func(was time.Duration) { pipeTimeout = was }(pipeTimeout)
 	dir := t.TempDir()
 	path := func(name, content string) string {
 		file := filepath.Join(dir, name)
@@ -38,7 +38,7 @@ func TestRead(t *testing.T) {
 	if data, err := Read(pipe, 1<<20); string(data) != "late" || err != nil {
 		t.Errorf("a pipe with a writer is read as %q, %v", data, err)
 	}
-	patience = time.Millisecond
+	pipeTimeout = time.Millisecond
 	for _, tt := range []struct{ path, want, err string }{
 		{path("file", "text"), "text", ""},
 		{path("full", strings.Repeat("x", 1<<20)), strings.Repeat("x", 1<<20), ""},

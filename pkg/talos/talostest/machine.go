@@ -16,31 +16,31 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 )
 
-// Hostname is part of the Talos API, like the methods below.
+// Hostname returns the node's name. Like the methods below, it implements the Talos API.
 func (n *Node) Hostname(context.Context, *emptypb.Empty) (*machineapi.HostnameResponse, error) {
 	return &machineapi.HostnameResponse{Messages: []*machineapi.Hostname{{Hostname: n.Name}}}, nil
 }
 
-// Version returns the version of Talos.
+// Version returns a fixed Talos version.
 func (n *Node) Version(context.Context, *emptypb.Empty) (*machineapi.VersionResponse, error) {
 	return &machineapi.VersionResponse{Messages: []*machineapi.Version{{
 		Version: &machineapi.VersionInfo{Tag: "v1.13.9"}, Platform: &machineapi.PlatformInfo{Name: "metal", Mode: "metal-mode"},
 	}}}, nil
 }
 
-// SystemStat returns the boot time, and an uptime of a minute on two processors.
+// SystemStat returns the boot time, and the CPU times of two CPUs after one minute of uptime.
 func (n *Node) SystemStat(context.Context, *emptypb.Empty) (*machineapi.SystemStatResponse, error) {
 	return &machineapi.SystemStatResponse{Messages: []*machineapi.SystemStat{{
 		BootTime: n.boot, CpuTotal: &machineapi.CPUStat{User: 20, Idle: 100}, Cpu: []*machineapi.CPUStat{{}, {}},
 	}}}, nil
 }
 
-// ServiceList returns one service with a health check, and one without.
+// ServiceList returns etcd, a running service without a health check, and a service that is still preparing.
 func (n *Node) ServiceList(context.Context, *emptypb.Empty) (*machineapi.ServiceListResponse, error) {
 	n.mu.Lock()
-	etcd := &machineapi.ServiceInfo{Id: "etcd", State: cmp.Or(n.etcdIll, "Running"), Health: &machineapi.ServiceHealth{Healthy: n.etcdIll == ""}}
-	if n.etcdIll != "" {
-		etcd.Events = &machineapi.ServiceEvents{Events: []*machineapi.ServiceEvent{{Msg: "Starting service", State: "Starting"}, {Msg: n.etcdEvent, State: n.etcdIll}}}
+	etcd := &machineapi.ServiceInfo{Id: "etcd", State: cmp.Or(n.etcdState, "Running"), Health: &machineapi.ServiceHealth{Healthy: n.etcdState == ""}}
+	if n.etcdState != "" {
+		etcd.Events = &machineapi.ServiceEvents{Events: []*machineapi.ServiceEvent{{Msg: "Starting service", State: "Starting"}, {Msg: n.etcdEvent, State: n.etcdState}}}
 	}
 	n.mu.Unlock()
 	return &machineapi.ServiceListResponse{Messages: []*machineapi.ServiceList{{Services: []*machineapi.ServiceInfo{
@@ -50,7 +50,7 @@ func (n *Node) ServiceList(context.Context, *emptypb.Empty) (*machineapi.Service
 	}}}}, nil
 }
 
-// EtcdMemberList answers only for this node's own etcd.
+// EtcdMemberList returns the members from SetMembers. It rejects a request without QueryLocal.
 func (n *Node) EtcdMemberList(_ context.Context, req *machineapi.EtcdMemberListRequest) (*machineapi.EtcdMemberListResponse, error) {
 	if !req.GetQueryLocal() {
 		return nil, fmt.Errorf("any member's list is not %s's", n.Name)
@@ -60,7 +60,7 @@ func (n *Node) EtcdMemberList(_ context.Context, req *machineapi.EtcdMemberListR
 	return &machineapi.EtcdMemberListResponse{Messages: []*machineapi.EtcdMembers{{Members: n.members}}}, nil
 }
 
-// EtcdStatus returns what SetEtcd set.
+// EtcdStatus returns the status from SetEtcd.
 func (n *Node) EtcdStatus(context.Context, *emptypb.Empty) (*machineapi.EtcdStatusResponse, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -98,17 +98,17 @@ func (n *Node) ServiceRestart(_ context.Context, req *machineapi.ServiceRestartR
 	return &machineapi.ServiceRestartResponse{Messages: []*machineapi.ServiceRestart{{}}}, nil
 }
 
-// Logs sends the last lines of what Log set, or all.
+// Logs streams the requested lines of a log that was set with Log.
 func (n *Node) Logs(req *machineapi.LogsRequest, stream grpc.ServerStreamingServer[common.Data]) error {
 	ofService := req.GetNamespace() == "system" && req.GetDriver() == common.ContainerDriver_CONTAINERD
 	ofPod := req.GetNamespace() == "k8s.io" && req.GetDriver() == common.ContainerDriver_CRI
-	if !ofService && !ofPod || req.GetTailLines() == 0 || req.GetFollow() {
+	if (!ofService && !ofPod) || req.GetTailLines() == 0 || req.GetFollow() {
 		return fmt.Errorf("%v asks for no lines of a service or a pod, or for all to come", req)
 	}
 	return n.sendTail("Logs", req.GetId(), int(req.GetTailLines()), stream)
 }
 
-// Containers returns what RunPods set.
+// Containers returns the containers from RunPods.
 func (n *Node) Containers(_ context.Context, req *machineapi.ContainersRequest) (*machineapi.ContainersResponse, error) {
 	if req.GetNamespace() != "k8s.io" || req.GetDriver() != common.ContainerDriver_CRI {
 		return nil, fmt.Errorf("%v does not ask for the containers of Kubernetes", req)
@@ -118,17 +118,17 @@ func (n *Node) Containers(_ context.Context, req *machineapi.ContainersRequest) 
 	return &machineapi.ContainersResponse{Messages: []*machineapi.Container{{Containers: n.pods}}}, nil
 }
 
-// Dmesg sends what Log set for "kernel".
+// Dmesg streams the log that was set for "kernel".
 func (n *Node) Dmesg(_ *machineapi.DmesgRequest, stream grpc.ServerStreamingServer[common.Data]) error {
 	return n.send("Dmesg", "kernel", stream)
 }
 
-// Read sends what Log set for that path.
+// Read streams the log that was set for the path.
 func (n *Node) Read(req *machineapi.ReadRequest, stream grpc.ServerStreamingServer[common.Data]) error {
 	return n.send("Read", req.GetPath(), stream)
 }
 
-// PacketCapture sends what Log set for that link.
+// PacketCapture streams the data that was set with Log for the interface.
 func (n *Node) PacketCapture(req *machineapi.PacketCaptureRequest, stream grpc.ServerStreamingServer[common.Data]) error {
 	return n.send("PacketCapture", req.GetInterface(), stream)
 }
@@ -150,14 +150,14 @@ func (n *Node) sendTail(call, id string, tail int, stream grpc.ServerStreamingSe
 	}
 	const piece = 100 // bytes, regardless of lines
 	for part := range slices.Chunk([]byte(text), piece) {
-		if err := n.pass(stream.Context(), call); err != nil {
+		if err := n.runGate(stream.Context(), call); err != nil {
 			return err
 		}
 		if err := stream.Send(&common.Data{Bytes: part}); err != nil {
 			return err
 		}
 	}
-	return n.pass(stream.Context(), call)
+	return n.runGate(stream.Context(), call)
 }
 
 // clock is a node's time service.
@@ -172,7 +172,7 @@ func (c clock) Time(context.Context, *emptypb.Empty) (*timeapi.TimeResponse, err
 	return &timeapi.TimeResponse{Messages: []*timeapi.Time{{Localtime: timestamppb.New(time.Now().Add(c.node.ahead)), Remotetime: timestamppb.Now()}}}, nil
 }
 
-// TimeCheck answers like Time, unless the server is called silent.
+// TimeCheck is like Time, but hangs for the server named "silent".
 func (c clock) TimeCheck(ctx context.Context, req *timeapi.TimeRequest) (*timeapi.TimeResponse, error) {
 	if req.GetServer() == "silent" {
 		<-ctx.Done()
@@ -181,7 +181,7 @@ func (c clock) TimeCheck(ctx context.Context, req *timeapi.TimeRequest) (*timeap
 	return c.Time(ctx, &emptypb.Empty{})
 }
 
-// Netstat returns the connections that SetSockets set.
+// Netstat returns the connections from SetSockets.
 func (n *Node) Netstat(context.Context, *machineapi.NetstatRequest) (*machineapi.NetstatResponse, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -1,8 +1,8 @@
-// Package talostest is a network of Talos nodes for tests, as httptest is for web servers. It uses Talos's
-// own API and resources over TLS, without a machine below. The connections are in memory, so that a test
-// in a bubble of testing/synctest controls the time.
+// Package talostest provides fake Talos nodes for tests, like httptest does for web servers. The nodes serve
+// the real Talos API and resources over TLS. Connections are in memory, so a test can control time with
+// testing/synctest.
 //
-// Its exported names may change at any time.
+// The exported names of this package may change at any time.
 package talostest
 
 import (
@@ -30,7 +30,7 @@ import (
 // Network holds the nodes of one cluster.
 type Network struct {
 	t  testing.TB
-	CA *x509.PEMEncodedCertificateAndKey // of the Talos API
+	CA *x509.PEMEncodedCertificateAndKey // the CA of the Talos API
 
 	mu    sync.Mutex
 	ports map[string]port // ports, conns and nodes are protected by mu
@@ -38,7 +38,7 @@ type Network struct {
 	nodes map[string]*Node // by address, for forwarding between nodes
 }
 
-// port connects to what is behind an address, or returns why that fails.
+// port connects to the listener at an address, or returns a dial error.
 type port func(context.Context) (net.Conn, error)
 
 // New returns an empty network.
@@ -57,7 +57,7 @@ func NewCA(t testing.TB) *x509.PEMEncodedCertificateAndKey {
 	return x509.NewCertificateAndKeyFromCertificateAuthority(ca)
 }
 
-// Issue signs a certificate. With a negative life, it expired that long ago.
+// Issue signs a certificate that expires after life. A negative life yields an expired certificate.
 func Issue(t testing.TB, ca *x509.PEMEncodedCertificateAndKey, life time.Duration, usage stdx509.ExtKeyUsage, addrs ...string) *x509.KeyPair {
 	t.Helper()
 	authority, err := x509.NewCertificateAuthorityFromCertificateAndKey(ca)
@@ -76,8 +76,8 @@ func Issue(t testing.TB, ca *x509.PEMEncodedCertificateAndKey, life time.Duratio
 	return pair
 }
 
-// Talosconfig writes a file with the context "lab", and returns its path. The client certificate is valid
-// for life.
+// Talosconfig writes a talosconfig with the context "lab", and returns its path. The client certificate
+// expires after life.
 func (w *Network) Talosconfig(life time.Duration, endpoints ...string) string {
 	w.t.Helper()
 	pair := x509.NewCertificateAndKeyFromKeyPair(Issue(w.t, w.CA, life, stdx509.ExtKeyUsageClientAuth))
@@ -92,7 +92,7 @@ func (w *Network) Talosconfig(life time.Duration, endpoints ...string) string {
 	return path
 }
 
-// Dial is for talos.Config. Addresses without a port behind them refuse connections.
+// Dial implements talos.Config.Dial. An address without a listener refuses the connection.
 func (w *Network) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	w.mu.Lock()
 	to := w.ports[addr]
@@ -110,19 +110,19 @@ func (w *Network) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	return conn, nil
 }
 
-// Refusal returns a dialer's error for that error of the kernel.
+// Refusal returns the error that a dialer reports for the given errno.
 func Refusal(why syscall.Errno) error {
 	return &net.OpError{Op: "dial", Net: "tcp", Err: os.NewSyscallError("connect", why)}
 }
 
-// Put sets what is behind an address, such as "10.5.0.2:50000"; nil removes it.
+// Put sets the dial function for an address such as "10.5.0.2:50000". A nil function removes it.
 func (w *Network) Put(addr string, to func(context.Context) (net.Conn, error)) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.ports[addr] = to
 }
 
-// Lead makes an address lead to another one.
+// Lead routes connections for addr to the current listener at to.
 func (w *Network) Lead(addr, to string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -139,13 +139,13 @@ func (w *Network) Break(addr string) {
 	delete(w.conns, addr)
 }
 
-// Lost connects to a machine that is off: no packet comes back.
+// Lost is a dial function for a powered-off machine. It blocks until ctx is done.
 func Lost(ctx context.Context) (net.Conn, error) {
 	<-ctx.Done()
 	return nil, ctx.Err()
 }
 
-// Listen opens a listener behind an address, until the test ends.
+// Listen opens a listener at an address. The listener is closed when the test ends.
 func (w *Network) Listen(addr string) net.Listener {
 	l := bufconn.Listen(1 << 16)
 	w.t.Cleanup(func() { _ = l.Close() })
@@ -153,8 +153,8 @@ func (w *Network) Listen(addr string) net.Listener {
 	return l
 }
 
-// Answer has a server other than a Talos node answer at the address.
-func (w *Network) Answer(addr string, talk func(net.Conn)) {
+// Answer starts a server at the address that passes each raw connection to handle.
+func (w *Network) Answer(addr string, handle func(net.Conn)) {
 	l := w.Listen(addr)
 	go func() {
 		for {
@@ -164,7 +164,7 @@ func (w *Network) Answer(addr string, talk func(net.Conn)) {
 			}
 			go func() {
 				defer func() { _ = conn.Close() }()
-				talk(conn)
+				handle(conn)
 			}()
 		}
 	}()
@@ -178,11 +178,11 @@ func (w *Network) serverTLS(addrs ...string) *tls.Config {
 	return &tls.Config{Certificates: []tls.Certificate{*pair.Certificate}, ClientAuth: tls.RequireAndVerifyClientCert, ClientCAs: clients, MinVersion: tls.VersionTLS13}
 }
 
-// VIP is the virtual IP of the nodes of Three.
+// VIP is the virtual IP of the cluster that Three creates.
 var VIP = netip.MustParseAddr("10.5.0.50")
 
-// Three returns cp-1, cp-2 and cp-3 at 10.5.0.2, 10.5.0.3 and 10.5.0.4: members of one etcd, connected,
-// with VIP configured. The first one has it.
+// Three starts cp-1, cp-2 and cp-3 at 10.5.0.2, 10.5.0.3 and 10.5.0.4. The nodes form a healthy etcd cluster
+// and have VIP configured. cp-1 owns the VIP.
 func (w *Network) Three() []*Node {
 	w.t.Helper()
 	nodes := []*Node{w.Node("cp-1", "10.5.0.2"), w.Node("cp-2", "10.5.0.3"), w.Node("cp-3", "10.5.0.4")}

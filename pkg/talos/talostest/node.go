@@ -32,7 +32,7 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// Node is a control-plane node. State holds its resources.
+// Node is a fake control plane node. State holds its resources.
 type Node struct {
 	machineapi.UnimplementedMachineServiceServer
 	Name, Addr string
@@ -47,14 +47,14 @@ type Node struct {
 	ahead     time.Duration
 	done      []string
 	blank     bool
-	etcdIll   string // the state of the service etcd if it is not healthy
-	etcdEvent string // the message of its last event
+	etcdState string // the state of the etcd service if it is unhealthy
+	etcdEvent string // the message of the etcd service's last event
 	sockets   []*machineapi.ConnectRecord
 	logs      map[string]string // by ID or path
 	pods      []*machineapi.ContainerInfo
 }
 
-// Node starts a control-plane node. Its identity is "id-of-" and its name.
+// Node starts a control plane node with the node ID "id-of-" followed by its name.
 func (w *Network) Node(name, addr string) *Node {
 	w.t.Helper()
 	n := &Node{Name: name, Addr: addr, State: state.WrapCore(namespaced.NewState(inmem.Build)), network: w, boot: 1_700_000_000, status: &machineapi.EtcdMemberStatus{MemberId: 1}}
@@ -67,7 +67,7 @@ func (w *Network) Node(name, addr string) *Node {
 	n.Publish(identity, typ, nodeIP)
 	n.Carry(addr + "/24")
 	n.SetMembers()
-	n.serve(w.Listen(net.JoinHostPort(addr, "50000")), addr, VIP.String(), "127.0.0.1", "10.5.0.2") // the last two for addresses that lead to it
+	n.serve(w.Listen(net.JoinHostPort(addr, "50000")), addr, VIP.String(), "127.0.0.1", "10.5.0.2") // the last two are for addresses that route to the node
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.nodes[addr] = n
@@ -93,19 +93,19 @@ func (n *Node) Withdraw(r resource.Resource) {
 	}
 }
 
-func address(prefix string) *network.AddressStatus {
+func newAddressStatus(prefix string) *network.AddressStatus {
 	r := network.NewAddressStatus(network.NamespaceName, "eth0/"+prefix)
 	r.TypedSpec().Address, r.TypedSpec().LinkName = netip.MustParsePrefix(prefix), "eth0"
 	return r
 }
 
-// Carry gives the node an address on eth0, such as "10.5.0.50/32".
-func (n *Node) Carry(prefix string) { n.Publish(address(prefix)) }
+// Carry adds an address to eth0, such as "10.5.0.50/32".
+func (n *Node) Carry(prefix string) { n.Publish(newAddressStatus(prefix)) }
 
 // Shed removes an address from eth0.
-func (n *Node) Shed(prefix string) { n.Withdraw(address(prefix)) }
+func (n *Node) Shed(prefix string) { n.Withdraw(newAddressStatus(prefix)) }
 
-// Win gives the node a VIP, as the election does.
+// Win assigns a VIP to the node, as the VIP operator does after winning the election.
 func (n *Node) Win(vip string) {
 	spec := network.NewAddressSpec(network.NamespaceName, "eth0/"+vip+"/32")
 	spec.TypedSpec().Address, spec.TypedSpec().LinkName = netip.MustParsePrefix(vip+"/32"), "eth0"
@@ -114,7 +114,7 @@ func (n *Node) Win(vip string) {
 	n.Carry(vip + "/32")
 }
 
-// Lose takes a VIP away from the node.
+// Lose removes a VIP from the node.
 func (n *Node) Lose(vip string) {
 	n.Shed(vip + "/32")
 	n.Withdraw(network.NewAddressSpec(network.NamespaceName, "eth0/"+vip+"/32"))
@@ -127,7 +127,7 @@ func (n *Node) Configure(vips ...string) {
 	n.Publish(r)
 }
 
-// Discover adds a machine to the node's discovery.
+// Discover adds a member to the node's discovery data.
 func (n *Node) Discover(name string, typ machinetype.Type, addrs ...string) {
 	r := cluster.NewMember(cluster.NamespaceName, name)
 	r.TypedSpec().NodeID, r.TypedSpec().Hostname, r.TypedSpec().MachineType = "id-of-"+name, name, typ
@@ -137,26 +137,26 @@ func (n *Node) Discover(name string, typ machinetype.Type, addrs ...string) {
 	n.Publish(r)
 }
 
-// set changes what a call answers.
+// set calls change with the node's mutex held.
 func (n *Node) set(change func()) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	change()
 }
 
-// Gate sets a function that is called before each answer, with the name of the call, such as "Hostname",
-// or the type of the resources. It can wait or refuse.
+// Gate sets a hook that runs before each response. The hook receives the method name, such as "Hostname", or
+// the resource type. It can delay the response or return an error.
 func (n *Node) Gate(gate func(ctx context.Context, what string) error) {
 	n.set(func() { n.gate = gate })
 }
 
-// Hang is a Gate that never lets an answer through.
+// Hang is a Gate that blocks every response.
 func Hang(ctx context.Context, _ string) error {
 	<-ctx.Done()
 	return ctx.Err()
 }
 
-// SetMembers sets the members that the node's etcd lists, with IDs from 1.
+// SetMembers sets the node's etcd member list. Member IDs start at 1.
 func (n *Node) SetMembers(nodes ...*Node) {
 	members := []*machineapi.EtcdMember{}
 	for i, m := range nodes {
@@ -168,9 +168,9 @@ func (n *Node) SetMembers(nodes ...*Node) {
 // SetEtcd sets the status of the node's etcd.
 func (n *Node) SetEtcd(status *machineapi.EtcdMemberStatus) { n.set(func() { n.status = status }) }
 
-// EtcdIsIll puts the service etcd into that state, in which it is not healthy. Event is what its last event says.
+// EtcdIsIll marks the etcd service as unhealthy, with the given state and last event message.
 func (n *Node) EtcdIsIll(state, event string) {
-	n.set(func() { n.etcdIll, n.etcdEvent = state, event })
+	n.set(func() { n.etcdState, n.etcdEvent = state, event })
 }
 
 // SetSockets sets the TCP connections of the node.
@@ -178,11 +178,11 @@ func (n *Node) SetSockets(sockets ...*machineapi.ConnectRecord) {
 	n.set(func() { n.sockets = sockets })
 }
 
-// SetClock makes the node's clock go ahead of the test's.
+// SetClock sets how far the node's clock is ahead of the test's clock.
 func (n *Node) SetClock(ahead time.Duration) { n.set(func() { n.ahead = ahead }) }
 
-// Log sets what the log of a service holds, or the kernel's ("kernel"), a file, or what passes a
-// link. It is sent in pieces, before each of which the Gate is asked.
+// Log sets the content of a service log, the kernel log ("kernel"), a file, or an interface's packet capture.
+// The content is streamed in chunks, and the Gate runs before each chunk.
 func (n *Node) Log(id, text string) {
 	n.set(func() {
 		if n.logs == nil {
@@ -192,7 +192,7 @@ func (n *Node) Log(id, text string) {
 	})
 }
 
-// RunPods sets the containers of Kubernetes on the node, by their IDs.
+// RunPods sets the IDs of the Kubernetes containers that run on the node.
 func (n *Node) RunPods(ids ...string) {
 	n.set(func() {
 		n.pods = nil
@@ -202,17 +202,17 @@ func (n *Node) RunPods(ids ...string) {
 	})
 }
 
-// Blank makes the node's answers empty, but for its resources.
+// Blank makes the node return empty responses to all unary calls except resource queries.
 func (n *Node) Blank() { n.set(func() { n.blank = true }) }
 
-// Done are the changes that were asked of the node, such as "reboot DEFAULT".
+// Done returns the actions that were requested of the node, such as "reboot DEFAULT".
 func (n *Node) Done() []string {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return append([]string{}, n.done...)
 }
 
-// Alone keeps the other nodes from forwarding to this one.
+// Alone prevents other nodes from forwarding requests to this node.
 func (n *Node) Alone() {
 	n.network.mu.Lock()
 	defer n.network.mu.Unlock()
@@ -225,8 +225,8 @@ func (n *Node) isBlank() bool {
 	return n.blank
 }
 
-// pass asks the gate.
-func (n *Node) pass(ctx context.Context, what string) error {
+// runGate calls the node's Gate, if there is one.
+func (n *Node) runGate(ctx context.Context, what string) error {
 	n.mu.Lock()
 	gate := n.gate
 	n.mu.Unlock()
@@ -236,7 +236,8 @@ func (n *Node) pass(ctx context.Context, what string) error {
 	return gate(ctx, what)
 }
 
-// serve answers on the listener as apid does: for itself, or for the node that the caller names.
+// serve serves the Talos API on the listener. Like apid, it handles each request itself or forwards it to the
+// node in the request's metadata.
 func (n *Node) serve(l net.Listener, addrs ...string) {
 	s := grpc.NewServer(
 		grpc.Creds(credentials.NewTLS(n.network.serverTLS(addrs...))),
@@ -245,7 +246,7 @@ func (n *Node) serve(l net.Listener, addrs ...string) {
 			if err != nil {
 				return nil, err
 			}
-			return to.answer(ctx, req, info.FullMethod)
+			return to.dispatch(ctx, req, info.FullMethod)
 		}),
 		grpc.StreamInterceptor(func(_ any, stream grpc.ServerStream, info *grpc.StreamServerInfo, h grpc.StreamHandler) error {
 			to, err := n.route(stream.Context())
@@ -265,7 +266,7 @@ func (n *Node) serve(l net.Listener, addrs ...string) {
 	go func() { _ = s.Serve(l) }()
 }
 
-// route finds the node that a call is for.
+// route returns the target node of a request.
 func (n *Node) route(ctx context.Context) (*Node, error) {
 	md, _ := metadata.FromIncomingContext(ctx)
 	if len(md.Get("nodes")) > 0 {
@@ -283,11 +284,11 @@ func (n *Node) route(ctx context.Context) (*Node, error) {
 	return to, nil
 }
 
-// answer calls the method of this node, whoever took the call.
-func (n *Node) answer(ctx context.Context, req any, method string) (any, error) {
-	own := !strings.HasPrefix(method, "/cosi.") // the gate is asked about resources by their type
+// dispatch calls a method on this node, regardless of which node received the request.
+func (n *Node) dispatch(ctx context.Context, req any, method string) (any, error) {
+	own := !strings.HasPrefix(method, "/cosi.") // resource queries reach the gate with their resource type instead
 	if own {
-		if err := n.pass(ctx, method[strings.LastIndex(method, "/")+1:]); err != nil {
+		if err := n.runGate(ctx, method[strings.LastIndex(method, "/")+1:]); err != nil {
 			return nil, err
 		}
 	}
@@ -313,5 +314,5 @@ func (n *Node) answer(ctx context.Context, req any, method string) (any, error) 
 }
 
 func (n *Node) resources() *server.State {
-	return server.NewState(state.Filter(n.State, func(ctx context.Context, a state.Access) error { return n.pass(ctx, a.ResourceType) }))
+	return server.NewState(state.Filter(n.State, func(ctx context.Context, a state.Access) error { return n.runGate(ctx, a.ResourceType) }))
 }

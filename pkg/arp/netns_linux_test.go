@@ -33,7 +33,7 @@ func TestMain(m *testing.M) {
 		cmd.SysProcAttr.GidMappings = []syscall.SysProcIDMap{{ContainerID: 0, HostID: os.Getegid(), Size: 1}}
 	}
 	if err := cmd.Start(); err != nil {
-		os.Exit(m.Run()) // newHost tells what to do
+		os.Exit(m.Run()) // newHost explains the failure
 	}
 	err := cmd.Wait()
 	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
@@ -52,7 +52,7 @@ type host struct {
 	hw net.HardwareAddr // of eth0
 }
 
-// newHost makes an empty namespace, or says why there is none.
+// newHost creates an empty network namespace, or reports why it cannot.
 func newHost(t *testing.T) *host {
 	t.Helper()
 	h := &host{t: t}
@@ -94,7 +94,7 @@ func (h *host) do(f func() error) {
 	}
 }
 
-// carry puts addresses on the host's link.
+// carry assigns addresses to the host's interface.
 func (h *host) carry(link string, prefixes ...string) {
 	h.t.Helper()
 	h.do(func() error {
@@ -108,7 +108,7 @@ func (h *host) carry(link string, prefixes ...string) {
 				return err
 			}
 			if a.IP.To4() == nil {
-				a.Flags = unix.IFA_F_NODAD // used at once, also where another has it
+				a.Flags = unix.IFA_F_NODAD // usable immediately, even if another host has the address
 			}
 			if err := netlink.AddrAdd(l, a); err != nil {
 				return fmt.Errorf("adding %s: %w", p, err)

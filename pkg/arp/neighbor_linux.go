@@ -12,17 +12,18 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// states are the kernel's names for the states of an entry, as in ip-neighbour(8).
+// states maps the states of a neighbor entry to their names in ip-neighbour(8).
 var states = map[int]string{
 	unix.NUD_INCOMPLETE: "incomplete", unix.NUD_REACHABLE: "reachable", unix.NUD_STALE: "stale", unix.NUD_DELAY: "delay",
 	unix.NUD_PROBE: "probe", unix.NUD_FAILED: "failed", unix.NUD_NOARP: "noarp", unix.NUD_PERMANENT: "permanent",
 }
 
-// Neighbour reads the kernel's entry for the address, which requires no rights. It says where this machine
-// sends frames for the address, and is empty if it has sent none lately.
+// Neighbour returns the kernel's neighbor entry for the address, which determines the MAC address that this
+// machine sends to. The entry has no MAC address if this machine has sent no traffic to the address recently.
+// Neighbour requires no privileges.
 func (c *Client) Neighbour(addr netip.Addr) (cluster.Neighbour, error) {
 	addr = addr.Unmap()
-	link, err := linkTo(addr)
+	link, err := findInterface(addr)
 	if err != nil {
 		return cluster.Neighbour{}, err
 	}
@@ -42,12 +43,11 @@ func (c *Client) Neighbour(addr netip.Addr) (cluster.Neighbour, error) {
 	return cluster.Neighbour{Link: link.Name}, nil
 }
 
-// Moves reports the hardware address to which this machine sends frames for the address: first the current
-// one, then each new one. It returns when ctx has ended, or with the reason why the table cannot be
-// followed.
+// Moves watches the kernel's neighbor entry for the address, and calls report with the current MAC address
+// and with each new one. It returns when ctx is done or the watch fails.
 func (c *Client) Moves(ctx context.Context, addr netip.Addr, report func(net.HardwareAddr)) error {
 	addr = addr.Unmap()
-	link, err := linkTo(addr)
+	link, err := findInterface(addr)
 	if err != nil {
 		return err
 	}

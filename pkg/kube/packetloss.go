@@ -23,13 +23,13 @@ const connections = 8
 // Ephemeral ports on Linux range from 32768 to 60999. Each connection uses its own part of that range, because the
 // kernel would choose adjacent ports, which could all take the same path.
 const (
-	firstPort = 32768
-	portsEach = (61000 - firstPort) / connections
+	firstPort     = 32768
+	portsPerRange = (61000 - firstPort) / connections
 )
 
 // dialFromRange connects from a random source port in the given part of the ephemeral range.
 func dialFromRange(ctx context.Context, at netip.AddrPort, part int) (net.Conn, error) {
-	port := firstPort + part*portsEach + rand.IntN(portsEach) //nolint:gosec // any port will do
+	port := firstPort + part*portsPerRange + rand.IntN(portsPerRange) //nolint:gosec // any port will do
 	dialer := net.Dialer{LocalAddr: &net.TCPAddr{Port: port}}
 	return dialer.DialContext(ctx, "tcp", at.String())
 }
@@ -64,14 +64,15 @@ func countLost(ctx context.Context, at netip.AddrPort) (lost int) {
 	return lost
 }
 
-// triesLimit is how long one of the connections of Try may take. The kernel repeats a lost packet after 0.2 s at the earliest, or
-// after a second if it is the first.
-const triesLimit = 2500 * time.Millisecond
+// tryTimeout limits each connection of Try. The kernel retransmits a lost packet after at least 0.2s, and a
+// lost SYN after 1s.
+const tryTimeout = 2500 * time.Millisecond
 
-// Try opens several connections to a server at once, each from another port, and counts those that come to nothing. Each goes as far
-// as the server's certificate, the first large packet. It needs no rights.
+// Try opens several connections to a server in parallel from different source ports, and counts those that
+// are lost or stall. Each connection continues until the server's certificate arrives, which is the first
+// large packet. Try needs no credentials.
 func (c *Client) Try(ctx context.Context, at netip.AddrPort) cluster.Tries {
-	ctx, cancel := context.WithTimeout(ctx, triesLimit)
+	ctx, cancel := context.WithTimeout(ctx, tryTimeout)
 	defer cancel()
 	var (
 		tries = cluster.Tries{Port: at.Port(), Tried: connections}
@@ -80,13 +81,13 @@ func (c *Client) Try(ctx context.Context, at netip.AddrPort) cluster.Tries {
 	)
 	for i := range connections {
 		wg.Go(func() {
-			begun := time.Now()
-			isShown, err := fetchCertificate(ctx, at, i)
-			took := time.Since(begun).Seconds()
+			started := time.Now()
+			received, err := fetchCertificate(ctx, at, i)
+			took := time.Since(started).Seconds()
 			lock.Lock()
 			defer lock.Unlock()
 			switch {
-			case isShown:
+			case received:
 				tries.Slowest = max(tries.Slowest, took)
 				if tries.Quickest == 0 || took < tries.Quickest {
 					tries.Quickest = took
@@ -103,21 +104,22 @@ func (c *Client) Try(ctx context.Context, at netip.AddrPort) cluster.Tries {
 }
 
 // fetchCertificate connects as dialFromRange does, and reports whether the server then sent its certificate.
-func fetchCertificate(ctx context.Context, at netip.AddrPort, part int) (isShown bool, err error) {
+func fetchCertificate(ctx context.Context, at netip.AddrPort, part int) (received bool, err error) {
 	conn, err := dialFromRange(ctx, at, part)
 	if err != nil {
 		return false, err
 	}
 	defer func() { _ = conn.Close() }()
 	_ = tls.Client(conn, &tls.Config{
-		InsecureSkipVerify: true, //nolint:gosec // only its size matters
+		InsecureSkipVerify: true, //nolint:gosec // only the certificate's size matters
 		MinVersion:         tls.VersionTLS12,
-		VerifyConnection:   func(tls.ConnectionState) error { isShown = true; return nil },
-	}).HandshakeContext(ctx) // the server may refuse us because we show no certificate
-	return isShown, nil
+		VerifyConnection:   func(tls.ConnectionState) error { received = true; return nil },
+	}).HandshakeContext(ctx) // the server may reject a client without a certificate
+	return received, nil
 }
 
-// TryAll tries the Talos API and the kube-apiserver of every node of a snapshot, and writes the results into it.
+// TryAll calls Try for the Talos API and the kube-apiserver of every node, and stores the results in the
+// snapshot.
 func (c *Client) TryAll(ctx context.Context, snap *cluster.Snapshot) {
 	var wg sync.WaitGroup
 	for _, n := range snap.Each() {
