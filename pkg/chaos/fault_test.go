@@ -87,7 +87,7 @@ func TestForceRebootRequiresSupportedTalosVersion(t *testing.T) {
 	} {
 		_, err := newForceRebootFault(Target{Node: runs(version)})
 		var refused *RefusedError
-		if known && err != nil || !known && !errors.As(err, &refused) {
+		if (known && err != nil) || (!known && !errors.As(err, &refused)) {
 			t.Errorf("force on Talos %q = %v; want known %t", version, err, known)
 		}
 		if refused != nil && !strings.Contains(refused.Error(), "Talos 1.12") {

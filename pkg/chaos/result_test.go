@@ -118,7 +118,7 @@ func TestFailuresSharedWithOtherNodesAreExcluded(t *testing.T) {
 			}
 			Measure(probes, "cp-1", outage.Config{Fault: fault, Settle: 3 * time.Second, Interval: interval, Timeout: timeout})
 			m := probes[0].Measurement
-			if m.State != tt.want || m.State != outage.Inconclusive && m.Outage.Upper > tt.most {
+			if m.State != tt.want || (m.State != outage.Inconclusive && m.Outage.Upper > tt.most) {
 				t.Errorf("%s (at once: %t): %s, %+v; want %s, and at most %v", tt.name, unreachable, m.State, m.Outage, tt.want, tt.most)
 			}
 		}

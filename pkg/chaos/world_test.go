@@ -132,7 +132,7 @@ func (w *world) inject(ctx context.Context) error {
 		return context.Cause(ctx)
 	}
 	time.Sleep(w.injectTakes)
-	if w.injectErr == nil || w.half && !w.rejected() {
+	if w.injectErr == nil || (w.half && !w.rejected()) {
 		w.in = true
 		w.downFrom, w.downTo = w.now(), w.now()+w.takeover
 		w.landedAt = w.now() + w.land
@@ -152,7 +152,7 @@ func (w *world) recover(context.Context) error {
 }
 
 func (w *world) checkRecovered(_ context.Context, _ State, _ string, rebooted bool) (State, error) {
-	if w.in || w.now() < w.back || rebooted && (w.downTo == 0 || w.now() < w.landedAt) {
+	if w.in || w.now() < w.back || (rebooted && (w.downTo == 0 || w.now() < w.landedAt)) {
 		return State{}, errMissing
 	}
 	return on("cp-2"), w.whole
@@ -265,7 +265,7 @@ func (w *world) checkInvariants(d *Drill, out Outcome, abandoned bool) error {
 		return fmt.Errorf("not whole is %q, %w", out.Result, out.Err)
 	case out.Phase == Refused && out.Err == nil:
 		return errors.New("refused without a reason")
-	case out.Result == ResultPass && (out.Err != nil || out.Interrupted || out.TimedOut || !d.DryRun && out.Phase != Recovered):
+	case out.Result == ResultPass && (out.Err != nil || out.Interrupted || out.TimedOut || (!d.DryRun && out.Phase != Recovered)):
 		return fmt.Errorf("it passed: %+v", out)
 	case recovers == 1 && out.AckAt > 0 && !out.Interrupted && w.recoveredAt < min(w.downTo, out.FaultAt+d.Outage):
 		return fmt.Errorf("taken back at %s; the service came back at %s by itself", w.recoveredAt, w.downTo)

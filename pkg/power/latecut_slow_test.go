@@ -112,7 +112,7 @@ func comesBack(test context.Context, sw asDrill, stopped bool) error {
 	}
 	outlet, asked := chaos.NewTrackedSwitch(sw, time.Time{}), time.Now()
 	uncut, off := chaos.PowerCycle(ctx, test, outlet)
-	if off != nil || uncut != nil && !stopped {
+	if off != nil || (uncut != nil && !stopped) {
 		return fmt.Errorf("the cycle: %w", errors.Join(uncut, off))
 	}
 	if !outlet.MayCutUntil().IsZero() {

@@ -110,7 +110,7 @@ func TestRedfishStates(t *testing.T) {
 		b.state["1"], b.idle = tt.state, true
 		sw := open(t, settings(t, b.start(t)))
 		got, err := sw.Read(t.Context())
-		if got.On != tt.on || !got.CanOff || (err == nil) != (tt.err == "") || err != nil && !strings.Contains(err.Error(), tt.err) {
+		if got.On != tt.on || !got.CanOff || (err == nil) != (tt.err == "") || (err != nil && !strings.Contains(err.Error(), tt.err)) {
 			t.Errorf("%q: Read() = %+v, %v; want on %t and the error %q", tt.state, got, err, tt.on, tt.err)
 		}
 		for _, on := range []bool{true, false} {

@@ -31,12 +31,12 @@ func Lock(cluster string) (unlock func(), err error) {
 // and is released when the process exits. If another process holds the lock, the error is a *BusyError. died
 // names the previous holder if that holder exited without unlocking, and is "" otherwise.
 func LockAs(holder, cluster string) (unlock func(), died string, err error) {
-	lock, err := hostlock.Take(holder, cluster)
+	lock, err := hostlock.Acquire(holder, cluster)
 	if busy, ok := errors.AsType[*hostlock.BusyError](err); ok {
 		return nil, "", &BusyError{busy.Lock}
 	}
 	if err != nil {
 		return nil, "", err
 	}
-	return lock.Release, lock.Died, nil
+	return lock.Release, lock.DeadHolder, nil
 }

@@ -22,7 +22,7 @@ func Check(ctx context.Context, client *kube.Client, snapshot *cluster.Snapshot,
 	if err := checkLegacyRollCommand(runstate.ClusterID(snapshot)); err != nil {
 		return "", err
 	}
-	deadHolder, err := hostlock.Look(hostLockName(snapshot, vip))
+	deadHolder, err := hostlock.Check(hostLockName(snapshot, vip))
 	if err != nil {
 		return "", hostLockError(err)
 	}

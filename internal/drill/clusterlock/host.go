@@ -21,7 +21,7 @@ func AcquireHost(snapshot *cluster.Snapshot, vip netip.Addr) (*hostlock.Lock, er
 	if err := checkLegacyRollCommand(clusterID); err != nil {
 		return nil, err
 	}
-	lock, err := hostlock.Take(Holder(), hostLockName(snapshot, vip))
+	lock, err := hostlock.Acquire(Holder(), hostLockName(snapshot, vip))
 	if err != nil {
 		return nil, hostLockError(err)
 	}

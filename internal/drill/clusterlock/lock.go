@@ -36,8 +36,8 @@ func Acquire(ctx context.Context, client *kube.Client, snapshot *cluster.Snapsho
 	client.Ahead = checks.Assess(snapshot).ClockAhead()
 	lease, err := client.HoldLease(ctx, nodes, Holder())
 	held, isHeld := errors.AsType[*kube.HeldError](err)
-	if isHeld && held.Holder == host.Died { // the holder also held the host lock, so its process has died
-		client.DropLease(nodes, host.Died)
+	if isHeld && held.Holder == host.DeadHolder { // the holder also held the host lock, so its process has died
+		client.DropLease(nodes, host.DeadHolder)
 		lease, err = client.HoldLease(ctx, nodes, Holder())
 		held, isHeld = errors.AsType[*kube.HeldError](err)
 	}

@@ -19,7 +19,7 @@ func RestorerLockName(clusterID, node string) string { return clusterID + "." + 
 
 // HasRestorer reports whether any user of this host has a power restorer running for the node.
 func HasRestorer(clusterID, node string) bool {
-	_, err := hostlock.Look(RestorerLockName(clusterID, node))
+	_, err := hostlock.Check(RestorerLockName(clusterID, node))
 	_, busy := errors.AsType[*hostlock.BusyError](err)
 	return busy
 }

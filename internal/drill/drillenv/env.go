@@ -45,13 +45,13 @@ type Env struct {
 
 	// namedNodes is the value of --nodes. That flag does not select the target, but a user may expect it to, so a
 	// target that it omits is refused.
-	namedNodes []string
-	outlets    map[string]*chaos.TrackedSwitch // the open power controllers, by node
+	namedNodes       []string
+	powerControllers map[string]*chaos.TrackedSwitch // the open power controllers, by node
 }
 
 // New returns an Env without contacting the cluster. namedNodes is the value of --nodes.
 func New(o *observer.Observer, namedNodes []string) *Env {
-	return &Env{Observer: o, Clock: probe.NewClock(), namedNodes: namedNodes, outlets: map[string]*chaos.TrackedSwitch{}}
+	return &Env{Observer: o, Clock: probe.NewClock(), namedNodes: namedNodes, powerControllers: map[string]*chaos.TrackedSwitch{}}
 }
 
 // SelectVIPs queries the cluster and sets VIP and OtherVIPs. Unless allVIPs is true, the cluster must have a single VIP,

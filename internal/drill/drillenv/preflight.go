@@ -21,8 +21,8 @@ func Refusal(blockers []checks.Blocker) error {
 	return &cli.RefusedError{Err: &checks.BlockedError{Blockers: blockers}}
 }
 
-// request returns the safety policy request for a drill on the target.
-func (e *Env) request(target, owner string) checks.Request {
+// policyRequest returns the safety policy request for a drill on the target.
+func (e *Env) policyRequest(target, owner string) checks.Request {
 	procedure := checks.Drill
 	if e.IsRoll {
 		procedure = checks.Roll
@@ -37,9 +37,9 @@ func (e *Env) InitialState(ctx context.Context) (chaos.State, error) {
 	if err != nil {
 		return chaos.State{}, err
 	}
-	now, err := e.stateOf(assessment)
+	now, err := e.stateFromAssessment(assessment)
 	if _, isRefused := errors.AsType[*cli.RefusedError](err); isRefused {
-		_, remaining := checks.Override(assessment.Blockers(e.request("", "")), e.Accept)
+		_, remaining := checks.Override(assessment.Blockers(e.policyRequest("", "")), e.Accept)
 		return now, Refusal(remaining) // never nil: the owner blocker is not overridable
 	}
 	return now, err
@@ -51,10 +51,10 @@ func (e *Env) preflight(now chaos.State, targets ...string) ([]checks.Blocker, e
 	var blockers []checks.Blocker
 	affected := map[checks.Blocker][]string{}
 	for _, target := range targets {
-		if err := e.checkNamed(now, target); err != nil {
+		if err := e.checkTargetInNodesFlag(now, target); err != nil {
 			return nil, err
 		}
-		for _, b := range assessment.Blockers(e.request(target, now.Owner)) {
+		for _, b := range assessment.Blockers(e.policyRequest(target, now.Owner)) {
 			i := slices.IndexFunc(blockers, func(other checks.Blocker) bool { return other.ID == b.ID && other.Reason == b.Reason })
 			if i < 0 {
 				i, blockers = len(blockers), append(blockers, b)
@@ -71,8 +71,8 @@ func (e *Env) preflight(now chaos.State, targets ...string) ([]checks.Blocker, e
 	return accepted, Refusal(remaining)
 }
 
-// checkNamed refuses a target that --nodes leaves out.
-func (e *Env) checkNamed(now chaos.State, target string) error {
+// checkTargetInNodesFlag refuses a target that --nodes omits.
+func (e *Env) checkTargetInNodesFlag(now chaos.State, target string) error {
 	n := now.Snapshot.Node(target)
 	if n == nil || len(e.namedNodes) == 0 {
 		return nil
@@ -105,7 +105,7 @@ func (e *Env) CheckDrills(ctx context.Context, now chaos.State, drills []chaos.D
 		return nil, err
 	}
 	for _, name := range needPower {
-		if _, err := e.openOutlet(ctx, *now.Snapshot.Node(name)); err != nil {
+		if _, err := e.openPowerController(ctx, *now.Snapshot.Node(name)); err != nil {
 			return nil, err
 		}
 	}

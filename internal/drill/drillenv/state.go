@@ -11,17 +11,17 @@ import (
 	"github.com/vipctl/vipctl/pkg/vip"
 )
 
-// state queries the cluster. It returns an error unless exactly one node owns the VIP.
-func (e *Env) state(ctx context.Context) (chaos.State, error) {
+// collectState queries the cluster. It returns an error unless exactly one node owns the VIP.
+func (e *Env) collectState(ctx context.Context) (chaos.State, error) {
 	now, err := e.CollectAndConfirm(ctx)
 	if err != nil {
 		return chaos.State{}, err
 	}
-	return e.stateOf(now)
+	return e.stateFromAssessment(now)
 }
 
-// stateOf is state for an existing assessment.
-func (e *Env) stateOf(now *checks.Assessment) (chaos.State, error) {
+// stateFromAssessment is like collectState, but uses an existing assessment.
+func (e *Env) stateFromAssessment(now *checks.Assessment) (chaos.State, error) {
 	i := slices.IndexFunc(now.VIPs, func(v checks.VIP) bool { return v.Addr == e.VIP })
 	if i < 0 {
 		return chaos.State{}, cli.Refusef("VIP %s was not found on any node", e.VIP)
@@ -40,7 +40,7 @@ func (e *Env) stateOf(now *checks.Assessment) (chaos.State, error) {
 // CheckRecovered queries the cluster, and returns an error that describes what has not yet recovered from the fault. If
 // before is the zero value, the etcd membership is allowed to have changed.
 func (e *Env) CheckRecovered(ctx context.Context, before chaos.State, target string, rebooted bool) (chaos.State, error) {
-	now, err := e.state(ctx)
+	now, err := e.collectState(ctx)
 	if err != nil {
 		return now, err
 	}

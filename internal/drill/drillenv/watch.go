@@ -132,8 +132,8 @@ func (w *watcher) watchElection(ctx context.Context) {
 	for _, n := range others {
 		w.keepWatching(ctx, chaos.Announced, func() error {
 			return w.Talos.Announcements(ctx, n, w.VIP, func(hw net.HardwareAddr) {
-				sender := nodeWith(hw, w.nodes)
-				if sender == n.Name { // its own does not prove that others receive it
+				sender := nodeWithMAC(hw, w.nodes)
+				if sender == n.Name { // a node seeing its own ARP does not prove that other nodes receive it
 					sender = ""
 				}
 				w.addChange(chaos.Announced, sender)
@@ -141,7 +141,7 @@ func (w *watcher) watchElection(ctx context.Context) {
 		})
 	}
 	w.keepWatching(ctx, chaos.NeighbourMoved, func() error {
-		return arp.New(arp.Options{}).Moves(ctx, w.VIP, func(hw net.HardwareAddr) { w.addChange(chaos.NeighbourMoved, nodeWith(hw, w.nodes)) })
+		return arp.New(arp.Options{}).Moves(ctx, w.VIP, func(hw net.HardwareAddr) { w.addChange(chaos.NeighbourMoved, nodeWithMAC(hw, w.nodes)) })
 	})
 }
 
@@ -156,7 +156,7 @@ func (w *watcher) keepWatching(ctx context.Context, what string, watch func() er
 				w.failed[what] = err
 				watched := w.watched[what]
 				w.mu.Unlock()
-				if isRefusal(err) && !watched {
+				if isPermanentError(err) && !watched {
 					return
 				}
 			}
@@ -165,8 +165,8 @@ func (w *watcher) keepWatching(ctx context.Context, what string, watch func() er
 	})
 }
 
-// isRefusal reports whether the same request would be refused again.
-func isRefusal(err error) bool {
+// isPermanentError reports whether retrying the request would fail in the same way.
+func isPermanentError(err error) bool {
 	if missing, ok := errors.AsType[*cluster.MissingError](err); ok {
 		return missing.Reason == cluster.Unauthorized || missing.Reason == cluster.Unsupported
 	}
@@ -212,11 +212,11 @@ func (w *watcher) unwatched() map[string]string {
 	return why
 }
 
-// nodeWith returns the name of the node with that MAC address, or "" if there is none.
-func nodeWith(hw net.HardwareAddr, nodes []cluster.Node) string {
+// nodeWithMAC returns the name of the node with the given MAC address, or "" if there is none.
+func nodeWithMAC(hw net.HardwareAddr, nodes []cluster.Node) string {
 	for _, n := range nodes {
 		for _, l := range n.Links.Value {
-			if hw != nil && l.HardwareAddr == hw.String() { // that of a loopback is ""
+			if hw != nil && l.HardwareAddr == hw.String() { // a loopback interface has an empty MAC address
 				return n.Name
 			}
 		}

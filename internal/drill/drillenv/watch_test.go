@@ -15,18 +15,18 @@ import (
 	"github.com/vipctl/vipctl/pkg/probe"
 )
 
-func TestNodeWith(t *testing.T) {
+func TestNodeWithMAC(t *testing.T) {
 	hw := net.HardwareAddr{2, 0, 0, 0, 0, 2}
 	nodes := []cluster.Node{
 		{Name: "cp-1", Links: cluster.Got([]cluster.Link{{Name: "lo"}, {Name: "eth0", HardwareAddr: "02:00:00:00:00:01"}})},
 		{Name: "cp-2", Links: cluster.Got([]cluster.Link{{Name: "lo"}, {Name: "eth0", HardwareAddr: hw.String()}})},
 	}
 	for want, hw := range map[string]net.HardwareAddr{"cp-2": hw, "": nil} {
-		if got := nodeWith(hw, nodes); got != want {
+		if got := nodeWithMAC(hw, nodes); got != want {
 			t.Errorf("%q has %q; want %q", got, hw, want)
 		}
 	}
-	if got := nodeWith(net.HardwareAddr{2, 0, 0, 0, 0, 9}, nodes); got != "" {
+	if got := nodeWithMAC(net.HardwareAddr{2, 0, 0, 0, 0, 9}, nodes); got != "" {
 		t.Errorf("%q has an address that nobody has", got)
 	}
 }

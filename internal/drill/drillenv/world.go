@@ -16,7 +16,7 @@ import (
 	"github.com/vipctl/vipctl/pkg/runs"
 )
 
-// Recorder is where a drill's events and samples go.
+// Recorder receives the events and probe samples of a drill.
 type Recorder struct {
 	Run       *runs.Run
 	ClusterID string
@@ -33,9 +33,9 @@ func (e *Env) World(r Recorder) chaos.World {
 		Start:      e.Clock.Start,
 		Whole:      e.CheckRecovered,
 		MoveLeader: e.moveLeader,
-		Power:      e.openOutlet,
+		Power:      e.openPowerController,
 		Look: func(ctx context.Context) (chaos.State, error) {
-			now, err := e.state(ctx)
+			now, err := e.collectState(ctx)
 			return now, cmp.Or(e.Lock.Renew(ctx), err) // a lost lock takes precedence: another drill may have caused err
 		},
 		Guard: func(now chaos.State, target string) error {
@@ -91,7 +91,7 @@ func (e *Env) protect(ctx context.Context, run *runs.Run, mode chaos.Mode, befor
 	if mode.CutsPower {
 		u.CutRequested = time.Now()
 	}
-	finish, err := restorer.Protect(ctx, u, run, e.outlets[target], powerctl.PasswordVariables(e.Settings))
+	finish, err := restorer.Protect(ctx, u, run, e.powerControllers[target], powerctl.PasswordVariables(e.Settings))
 	if err != nil {
 		return nil, err
 	}

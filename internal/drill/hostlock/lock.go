@@ -1,6 +1,6 @@
-// Package hostlock has a lock for each cluster, which all users of this host share. It lasts as long as
-// the process that took it and the commands that it was lent to. So if vipctl is killed while its command
-// still works on a node, the lock remains.
+// Package hostlock provides named file locks that are shared by all users of this host. A lock is held by the
+// process that acquired it and by any commands that inherited it. If vipctl is killed while one of its
+// commands is still working on a node, the lock therefore remains held.
 package hostlock
 
 import (
@@ -18,75 +18,75 @@ import (
 
 // Lock is a lock held by this process.
 type Lock struct {
-	// Died is the previous holder if it did not release the lock, else "".
-	Died string
-	file *os.File
+	// DeadHolder is the previous holder if that holder exited without releasing the lock, and "" otherwise.
+	DeadHolder string
+	file       *os.File
 }
 
-// BusyError says that another process has the lock.
+// BusyError indicates that another process holds the lock.
 type BusyError struct {
-	Lock   string // its file
-	Holder string // the holder, "" if unknown
+	Lock   string // the path of the lock file
+	Holder string // "" if unknown
 }
 
 func (e *BusyError) Error() string {
 	return fmt.Sprintf("a drill or roll is running on this cluster (started on this host by %s)", cmp.Or(e.Holder, "another user"))
 }
 
-// Hint says what to do.
+// Hint returns the suggested fix.
 func (e *BusyError) Hint() string {
 	return fmt.Sprintf("wait for the drill or roll to finish. A command that was started by a killed roll holds the lock file %s until the command exits", e.Lock)
 }
 
-// othersError says that the lock file belongs to another user and cannot be read.
-type othersError struct {
+// permissionError indicates that the lock file belongs to another user and cannot be read.
+type permissionError struct {
 	error
 	lock string
 }
 
-// Hint says what to do.
-func (e *othersError) Hint() string {
+// Hint returns the suggested fix.
+func (e *permissionError) Hint() string {
 	return "another user's drill or roll created the lock file. Wait for that drill or roll to finish. If no drill or roll is running, delete the lock file: sudo rm " + text.ShellQuote(e.lock)
 }
 
-// Take takes the lock of that name, such as the ID of a cluster, and records the holder. If another
-// process has it, the error is a *BusyError.
-func Take(holder, name string) (*Lock, error) {
-	path := pathOf(name)
+// Acquire acquires the named lock and records the holder in the lock file. The name is typically a cluster
+// ID. If another process holds the lock, the error is a *BusyError.
+func Acquire(holder, name string) (*Lock, error) {
+	path := lockPath(name)
 	for {
-		file, err := open(path)
+		file, err := openOrCreate(path)
 		if err != nil {
 			return nil, err
 		}
-		isHeld, err := tryLock(file)
+		acquired, err := tryLock(file)
 		last, _ := os.ReadFile(path)
 		switch {
 		case err != nil:
-		case !isHeld:
+		case !acquired:
 			err = &BusyError{path, string(last)}
-		case !isAt(path, file): // it was just released, and another process may have made a new file
+		case !isSameFile(path, file): // the file was deleted on release, and another process may have created a new one
 			_ = file.Close()
 			continue
 		default:
-			if f, err := os.OpenFile(path, os.O_WRONLY|os.O_TRUNC, 0); err == nil { // another user's file keeps that name
+			if f, err := os.OpenFile(path, os.O_WRONLY|os.O_TRUNC, 0); err == nil { // another user's file is not writable and keeps the old holder
 				_, _ = f.WriteString(holder)
 				_ = f.Close()
 			}
-			return &Lock{Died: string(last), file: file}, nil
+			return &Lock{DeadHolder: string(last), file: file}, nil
 		}
 		_ = file.Close()
 		return nil, err
 	}
 }
 
-// Look changes nothing. If another process has the lock of that name, the error is a *BusyError. died is the
-// last holder if it did not release the lock, else "".
-func Look(name string) (died string, err error) {
-	path := pathOf(name)
+// Check returns a *BusyError if another process holds the named lock. It does not modify the lock file.
+// deadHolder is the last holder if that holder exited without releasing the lock, and "" otherwise.
+func Check(name string) (deadHolder string, err error) {
+	path := lockPath(name)
 	last, err := os.ReadFile(path)
 	switch {
 	case errors.Is(err, fs.ErrPermission):
-		return "", &othersError{err, path}
+		return "", &permissionError{err, path}
 	case IsLocked(path):
 		return "", &BusyError{path, string(last)}
 	case errors.Is(err, fs.ErrNotExist):
@@ -95,41 +95,42 @@ func Look(name string) (died string, err error) {
 	return string(last), err
 }
 
-// IsLocked reports whether another process has the file locked.
+// IsLocked reports whether another process holds a lock on the file.
 func IsLocked(path string) bool {
 	file, err := os.Open(path)
 	if err != nil {
 		return false
 	}
-	defer func() { _ = file.Close() }() // which also unlocks it
+	defer func() { _ = file.Close() }() // closing the file releases the lock
 	isFree, err := tryLock(file)
 	return err == nil && !isFree
 }
 
-func pathOf(name string) string {
-	return filepath.Join(directory(), "vipctl-"+strings.Map(plain, name)+".lock")
+func lockPath(name string) string {
+	return filepath.Join(lockDir(), "vipctl-"+strings.Map(sanitizeRune, name)+".lock")
 }
 
-// open opens the file, and creates it if necessary. Linux refuses to open another user's file with
-// O_CREATE (protected_regular in proc_sys_fs(5)).
-func open(path string) (*os.File, error) {
+// openOrCreate opens the lock file, creating it if necessary. It first tries without O_CREATE, because Linux
+// refuses to open another user's file with that flag (protected_regular in proc_sys_fs(5)).
+func openOrCreate(path string) (*os.File, error) {
 	file, err := os.Open(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		file, err = os.OpenFile(path, os.O_CREATE|os.O_RDONLY, 0o644)
 	}
 	if errors.Is(err, fs.ErrPermission) {
-		return nil, &othersError{err, path}
+		return nil, &permissionError{err, path}
 	}
 	return file, err
 }
 
-func isAt(path string, file *os.File) bool {
-	is, err := file.Stat()
-	there, gone := os.Stat(path)
-	return err == nil && gone == nil && os.SameFile(is, there)
+// isSameFile reports whether path still refers to the open file.
+func isSameFile(path string, file *os.File) bool {
+	opened, err := file.Stat()
+	current, pathErr := os.Stat(path)
+	return err == nil && pathErr == nil && os.SameFile(opened, current)
 }
 
-// Release releases the lock, also for the commands that it was lent to.
+// Release releases the lock, including for any commands that inherited it.
 func (l *Lock) Release() {
 	_ = os.Remove(l.file.Name())
 	unlock(l.file)
@@ -139,7 +140,7 @@ func (l *Lock) Release() {
 // RemoveAll deletes the lock files of a cluster that no longer exists: the lock named after the cluster, and the locks
 // named "CLUSTER.NODE".
 func RemoveAll(cluster string) error {
-	path := pathOf(cluster)
+	path := lockPath(cluster)
 	nodeLocks, err := filepath.Glob(strings.TrimSuffix(path, ".lock") + ".*.lock")
 	if err != nil {
 		return err
@@ -153,16 +154,16 @@ func RemoveAll(cluster string) error {
 	return errors.Join(errs...)
 }
 
-// directory is the same for every user and shell, unlike $TMPDIR.
-func directory() string {
+// lockDir returns the directory of the lock files. Unlike $TMPDIR, /tmp is the same for every user and shell.
+func lockDir() string {
 	if runtime.GOOS == "windows" {
 		return os.TempDir()
 	}
 	return "/tmp"
 }
 
-// plain keeps the characters that are safe in a file name.
-func plain(r rune) rune {
+// sanitizeRune replaces a character that is not safe in a file name with an underscore.
+func sanitizeRune(r rune) rune {
 	switch {
 	case r >= 'a' && r <= 'z', r >= 'A' && r <= 'Z':
 		return r

@@ -12,7 +12,7 @@ import (
 // Root may read every file, so it asks as nobody.
 func TestLockOfAnotherUser(t *testing.T) {
 	const cluster = "test-of-another-user"
-	path := filepath.Join(directory(), "vipctl-"+cluster+".lock")
+	path := filepath.Join(lockDir(), "vipctl-"+cluster+".lock")
 	if err := os.WriteFile(path, nil, 0); err != nil {
 		t.Fatal(err)
 	}
@@ -25,7 +25,7 @@ func TestLockOfAnotherUser(t *testing.T) {
 		}
 		defer func() { _ = syscall.Setfsuid(0) }()
 	}
-	_, err := Take("", cluster)
+	_, err := Acquire("", cluster)
 	hinted, ok := err.(interface{ Hint() string })
 	if !ok || !strings.Contains(hinted.Hint(), "another user") || !strings.HasSuffix(hinted.Hint(), "sudo rm "+path) {
 		t.Errorf("Take = %v; want a hint that names the other user's file", err)
@@ -33,19 +33,19 @@ func TestLockOfAnotherUser(t *testing.T) {
 }
 
 // The lock of a process that was killed is free, and its file is still there.
-func TestLockTellsWhoDied(t *testing.T) {
+func TestLockReportsDeadHolder(t *testing.T) {
 	const cluster = "test-of-one-who-died"
-	path := filepath.Join(directory(), "vipctl-"+cluster+".lock")
+	path := filepath.Join(lockDir(), "vipctl-"+cluster+".lock")
 	if err := os.WriteFile(path, []byte("anna@desk (PID 7)"), 0o644); err != nil {
 		t.Fatal(err)
 	}
 	for _, want := range []string{"anna@desk (PID 7)", ""} {
-		lock, err := Take("anna@desk (PID 8)", cluster)
+		lock, err := Acquire("anna@desk (PID 8)", cluster)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if text, _ := os.ReadFile(path); lock.Died != want || string(text) != "anna@desk (PID 8)" {
-			t.Errorf("Take says that %q died, and writes %q; want %q and its own name", lock.Died, text, want)
+		if text, _ := os.ReadFile(path); lock.DeadHolder != want || string(text) != "anna@desk (PID 8)" {
+			t.Errorf("Take says that %q died, and writes %q; want %q and its own name", lock.DeadHolder, text, want)
 		}
 		lock.Release()
 	}

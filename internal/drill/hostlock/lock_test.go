@@ -7,7 +7,7 @@ import (
 )
 
 // Whoever unlocks takes the file away, and the next makes another.
-func TestOneHasTheLock(t *testing.T) {
+func TestLockIsExclusive(t *testing.T) {
 	var (
 		holders atomic.Int32
 		all     sync.WaitGroup
@@ -15,7 +15,7 @@ func TestOneHasTheLock(t *testing.T) {
 	for range 32 {
 		all.Go(func() {
 			for range 2000 {
-				lock, err := Take("", "test-of-many")
+				lock, err := Acquire("", "test-of-many")
 				if err != nil {
 					continue
 				}

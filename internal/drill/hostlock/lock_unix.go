@@ -20,11 +20,11 @@ func tryLock(f *os.File) (held bool, err error) {
 
 func unlock(f *os.File) { _ = syscall.Flock(int(f.Fd()), syscall.LOCK_UN) }
 
-// LendTo makes a command that has not started yet hold the lock too, with all processes that it starts.
-// Its input must be empty.
+// LendTo makes a command and its descendants inherit the lock. The command must not have started yet and must
+// not need stdin, because the lock file is passed as stdin.
 func (l *Lock) LendTo(cmd *exec.Cmd) error {
-	_, err := l.file.Seek(0, io.SeekEnd) // so that the command reads nothing
-	cmd.Stdin = l.file                   // ssh and sudo close all files but the first three
+	_, err := l.file.Seek(0, io.SeekEnd) // the command must read EOF from stdin
+	cmd.Stdin = l.file                   // ssh and sudo close all descriptors except stdin, stdout and stderr
 	cmd.ExtraFiles = append(cmd.ExtraFiles, l.file)
 	return err
 }

@@ -18,5 +18,5 @@ func tryLock(f *os.File) (held bool, err error) {
 
 func unlock(*os.File) {} // closing the file unlocks it
 
-// LendTo does nothing: on Windows a lock ends with the process that took it.
+// LendTo does nothing on Windows, where a lock is released when the process that acquired it exits.
 func (l *Lock) LendTo(*exec.Cmd) error { return nil }

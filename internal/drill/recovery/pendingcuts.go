@@ -45,7 +45,7 @@ func AwaitPendingCuts(ctx context.Context, streams *cli.Streams, snapshot *clust
 // on, in case the power restorer has exited, and refuses the new drill: the node is booting, and the VIP may have moved
 // to a node that the user has not confirmed.
 func awaitPendingCut(ctx context.Context, streams *cli.Streams, run *runs.Run, u runstate.Undo, until time.Time) error {
-	outlet, err := u.OpenOutlet()
+	controller, err := u.OpenPowerController()
 	if err != nil {
 		return err
 	}
@@ -59,7 +59,7 @@ func awaitPendingCut(ctx context.Context, streams *cli.Streams, run *runs.Run, u
 			time.Sleep(time.Second)
 		}
 	}()
-	err = outlet.Settle(waiting, func() { streams.Errorf("Powering on %s", u.Target) })
+	err = controller.Settle(waiting, func() { streams.Errorf("Powering on %s", u.Target) })
 	cancel()
 	if ctx.Err() != nil {
 		return ctx.Err()

@@ -59,11 +59,11 @@ func (r Recoverer) Recover(ctx context.Context, run *runs.Run) error {
 		return err // the drill is still running
 	}
 	defer lock.Release()
-	outlet, err := u.OpenOutlet()
+	controller, err := u.OpenPowerController()
 	if err != nil {
 		return err
 	}
-	return r.recoverDrill(ctx, env, run, u, outlet)
+	return r.recoverDrill(ctx, env, run, u, controller)
 }
 
 // undoFromJournal reconstructs the undo record of a fault that only the journal has. The current state of the cluster
@@ -88,19 +88,19 @@ func (r Recoverer) undoFromJournal(ctx context.Context, run *runs.Run, fault run
 
 // recoverPowerCycle powers the node back on after an unfinished "vipctl power cycle".
 func (r Recoverer) recoverPowerCycle(ctx context.Context, run *runs.Run, u runstate.Undo) error {
-	outlet, err := u.OpenOutlet()
+	controller, err := u.OpenPowerController()
 	if err != nil {
 		return err
 	}
 	waiting, cancel := context.WithTimeout(ctx, r.Timeout)
 	defer cancel()
 	defer r.Streams.Waiting("Waiting for " + u.Target)()
-	if _, err := outlet.Powered(waiting); err != nil {
+	if _, err := controller.Powered(waiting); err != nil {
 		r.Streams.Errorf("Waiting for the power controller: %v", err)
-	} else if until := outlet.MayCutUntil(); !until.IsZero() {
+	} else if until := controller.MayCutUntil(); !until.IsZero() {
 		reportPendingCut(r.Streams, u.Target, until)
 	}
-	err = outlet.Settle(waiting, func() { r.Streams.Errorf("Powering on %s", u.Target) })
+	err = controller.Settle(waiting, func() { r.Streams.Errorf("Powering on %s", u.Target) })
 	switch {
 	case ctx.Err() != nil:
 		return ctx.Err()
@@ -111,9 +111,9 @@ func (r Recoverer) recoverPowerCycle(ctx context.Context, run *runs.Run, u runst
 	return u.MarkUndone(run)
 }
 
-// recoverDrill powers the node on if it is off, and waits until the cluster has recovered. outlet is nil if the fault
+// recoverDrill powers the node on if it is off, and waits until the cluster has recovered. controller is nil if the fault
 // did not involve a power controller.
-func (r Recoverer) recoverDrill(ctx context.Context, env *drillenv.Env, run *runs.Run, u runstate.Undo, outlet *chaos.TrackedSwitch) error {
+func (r Recoverer) recoverDrill(ctx context.Context, env *drillenv.Env, run *runs.Run, u runstate.Undo, controller *chaos.TrackedSwitch) error {
 	note := func(phase chaos.Phase, detail string) {
 		r.Streams.Errorf("%s", detail)
 		_ = run.Journal(chaos.Event{
@@ -126,20 +126,20 @@ func (r Recoverer) recoverDrill(ctx context.Context, env *drillenv.Env, run *run
 	var reported error
 	for {
 		var powerErr error
-		if outlet != nil {
-			on, err := outlet.Powered(waiting)
+		if controller != nil {
+			on, err := controller.Powered(waiting)
 			powerErr = err
 			if err == nil && !on {
 				note(chaos.Recovering, "Powering on "+u.Target)
-				powerErr = chaos.SwitchOn(waiting, "", outlet)
+				powerErr = chaos.SwitchOn(waiting, "", controller)
 			}
 		}
 		now, pending := env.CheckRecovered(waiting, chaos.State{}, u.Target, false) // a node may have been replaced since
-		if pending == nil && outlet != nil {
+		if pending == nil && controller != nil {
 			if chaos.HasBooted(u.Before, now.Snapshot, u.Target) {
-				outlet.CutCame()
+				controller.CutCame()
 			}
-			if until := outlet.MayCutUntil(); !until.IsZero() {
+			if until := controller.MayCutUntil(); !until.IsZero() {
 				pending = fmt.Errorf("%s has a pending power-off request that may take effect until %s", u.Target, until.Format(time.TimeOnly))
 			}
 		}

@@ -14,10 +14,10 @@ import (
 
 // heartbeat is the parent's connection to a child process.
 type heartbeat struct {
-	restorer PowerRestorer
-	secrets  []string
-	child    io.WriteCloser       // the child's stdin
-	outlet   *chaos.TrackedSwitch // the power controller as the parent uses it
+	restorer   PowerRestorer
+	secrets    []string
+	child      io.WriteCloser       // the child's stdin
+	controller *chaos.TrackedSwitch // the power controller as the parent uses it
 
 	finalLine chan string
 	stopped   chan struct{}
@@ -25,17 +25,17 @@ type heartbeat struct {
 
 // startHeartbeat starts a child process, and returns once the child has queried the power controller. It then sends
 // heartbeats in the background until stop is called.
-func startHeartbeat(ctx context.Context, u runstate.Undo, run *runs.Run, outlet *chaos.TrackedSwitch, secrets []string) (*heartbeat, error) {
+func startHeartbeat(ctx context.Context, u runstate.Undo, run *runs.Run, controller *chaos.TrackedSwitch, secrets []string) (*heartbeat, error) {
 	password, err := u.Power.Password()
 	if err != nil {
 		return nil, err
 	}
 	h := &heartbeat{
-		restorer:  PowerRestorer{Undo: u, Password: password, RunDir: run.Path},
-		secrets:   secrets,
-		outlet:    outlet,
-		finalLine: make(chan string, 1),
-		stopped:   make(chan struct{}),
+		restorer:   PowerRestorer{Undo: u, Password: password, RunDir: run.Path},
+		secrets:    secrets,
+		controller: controller,
+		finalLine:  make(chan string, 1),
+		stopped:    make(chan struct{}),
 	}
 	if h.child, err = spawn(ctx, h.restorer, secrets); err != nil {
 		return nil, err
@@ -53,7 +53,7 @@ func (h *heartbeat) run() {
 			_ = h.child.Close()
 			return
 		case <-tick:
-			if h.outlet.HasCut() {
+			if h.controller.HasCut() {
 				h.send(chaos.SaysCut)
 			} else {
 				h.send("")

@@ -13,19 +13,19 @@ import (
 	"github.com/vipctl/vipctl/pkg/runs"
 )
 
-// Protect saves the undo record and, if u has a power controller, starts a PowerRestorer in a child process. outlet is
+// Protect saves the undo record and, if u has a power controller, starts a PowerRestorer in a child process. tracked is
 // that controller as this process uses it. secrets names the environment variables to withhold from the child.
 //
 // Call finish when this process is done with the fault. If the cluster has recovered, the child only waits for a delayed
 // power cut. Otherwise, the child takes over restoring power.
-func Protect(ctx context.Context, u runstate.Undo, run *runs.Run, outlet *chaos.TrackedSwitch, secrets []string) (finish func(recovered bool), err error) {
+func Protect(ctx context.Context, u runstate.Undo, run *runs.Run, tracked *chaos.TrackedSwitch, secrets []string) (finish func(recovered bool), err error) {
 	settled := u // the record once the cluster has recovered, or if the fault is never injected
 	settled.Recovered = true
 	var child *heartbeat
 	if err = run.KeepUndo(u); err != nil {
 		err = runstate.SaveError(err)
 	} else if u.Power != nil {
-		child, err = startHeartbeat(ctx, u, run, outlet, secrets)
+		child, err = startHeartbeat(ctx, u, run, tracked, secrets)
 	}
 	if err != nil {
 		_ = settled.MarkUndone(run)
@@ -35,7 +35,7 @@ func Protect(ctx context.Context, u runstate.Undo, run *runs.Run, outlet *chaos.
 		switch {
 		case !recovered:
 			child.stop("")
-		case u.Power == nil || outlet.MayCutUntil().IsZero():
+		case u.Power == nil || tracked.MayCutUntil().IsZero():
 			child.stop(chaos.SaysDone)
 			_ = settled.MarkUndone(run) // if this fails, "vipctl recover" finds nothing to undo
 		default:
@@ -47,11 +47,11 @@ func Protect(ctx context.Context, u runstate.Undo, run *runs.Run, outlet *chaos.
 
 // ProtectPowerCycle is Protect for "vipctl power cycle". It creates a run directory, which exists until nothing is left
 // to undo. before is nil if the cluster is unreachable.
-func ProtectPowerCycle(ctx context.Context, settings *config.Config, node string, before *cluster.Snapshot, outlet *chaos.TrackedSwitch) (finish func(recovered bool), err error) {
+func ProtectPowerCycle(ctx context.Context, settings *config.Config, node string, before *cluster.Snapshot, tracked *chaos.TrackedSwitch) (finish func(recovered bool), err error) {
 	if !canOutliveParent { // this process must wait for a delayed power cut itself
 		return func(recovered bool) {
 			if recovered {
-				_ = outlet.Settle(context.Background(), func() {})
+				_ = tracked.Settle(context.Background(), func() {})
 			}
 		}, nil
 	}
@@ -71,5 +71,5 @@ func ProtectPowerCycle(ctx context.Context, settings *config.Config, node string
 		CutRequested: time.Now(),
 		Before:       before,
 	}
-	return Protect(ctx, u, run, outlet, powerctl.PasswordVariables(settings))
+	return Protect(ctx, u, run, tracked, powerctl.PasswordVariables(settings))
 }

@@ -60,7 +60,7 @@ func Main(stdin io.Reader, stdout io.Writer) error {
 		fmt.Fprintln(stdout, strings.ReplaceAll(err.Error(), "\n", " "))
 		return cli.Exit(cli.ExitFailed)
 	}
-	if lock, err := hostlock.Take(r.Undo.Holder, clusterlock.RestorerLockName(r.Undo.Cluster, r.Undo.Target)); err == nil {
+	if lock, err := hostlock.Acquire(r.Undo.Holder, clusterlock.RestorerLockName(r.Undo.Cluster, r.Undo.Target)); err == nil {
 		defer lock.Release() // other runs wait for this lock before they disrupt a node
 	}
 	fmt.Fprintln(stdout, readyLine)
@@ -86,8 +86,8 @@ func (r PowerRestorer) Run(sw power.Switch, fromParent io.Reader) error {
 			Phase: chaos.Recovering, Kind: kind, Detail: detail,
 		})
 	}
-	outlet := chaos.NewTrackedSwitch(leaveOffSwitch{PowerSwitch: powerctl.Adapt(sw), run: run}, r.Undo.CutRequested)
-	recovered, err := chaos.PowerRestorer{Mode: r.Undo.Mode, Target: r.Undo.Target, Power: outlet, Note: note}.StandBy(heartbeats)
+	controller := chaos.NewTrackedSwitch(leaveOffSwitch{PowerSwitch: powerctl.Adapt(sw), run: run}, r.Undo.CutRequested)
+	recovered, err := chaos.PowerRestorer{Mode: r.Undo.Mode, Target: r.Undo.Target, Power: controller, Note: note}.StandBy(heartbeats)
 	if err != nil || openErr != nil {
 		return err
 	}

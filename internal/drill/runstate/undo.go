@@ -66,8 +66,8 @@ func (u Undo) MarkUndone(run *runs.Run) error {
 // IsUndone reports whether the run has no undo record.
 func IsUndone(run *runs.Run) bool { return errors.Is(run.Undo(&Undo{}), fs.ErrNotExist) }
 
-// OpenOutlet opens the target's power controller. It returns nil if none is needed to undo the fault.
-func (u Undo) OpenOutlet() (*chaos.TrackedSwitch, error) {
+// OpenPowerController opens the target's power controller. It returns nil if none is needed to undo the fault.
+func (u Undo) OpenPowerController() (*chaos.TrackedSwitch, error) {
 	if u.Power == nil {
 		return nil, nil
 	}

@@ -221,7 +221,7 @@ func TestPowerCutDuringADrill(t *testing.T) {
 		if tt.lock != "" {
 			name = clusterlock.RestorerLockName(name, tt.lock)
 		}
-		lock, err := hostlock.Take("ann@desk (PID 7)", name)
+		lock, err := hostlock.Acquire("ann@desk (PID 7)", name)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -272,7 +272,7 @@ func TestCheckPowerCut(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 		_, err := checkPowerCut(ctx, h.F, &powerController{told{State: tt.state}, tt.node, &config.Power{}, &config.Config{}}, tt.returns)
 		cancel()
-		if got := errorText(err); !strings.Contains(got, tt.refusal) || tt.refusal == "" && got != "" || !strings.Contains(h.Err.String()[before:], tt.warning) {
+		if got := errorText(err); !strings.Contains(got, tt.refusal) || (tt.refusal == "" && got != "") || !strings.Contains(h.Err.String()[before:], tt.warning) {
 			t.Errorf("%s: %q, and %q on the screen; want %q and %q", tt.name, got, h.Err.String()[before:], tt.refusal, tt.warning)
 		}
 	}

@@ -95,7 +95,7 @@ func TestRollOrdersNodes(t *testing.T) {
 		"the last one has booted already": {rollOptions{Progress: runstate.Progress{Roll: rolled(other), Current: &booted}}, 1, 0},
 	} {
 		o := tt.opts
-		if err := o.orderNodes(checks.Assess(now.Snapshot)); err != nil || len(o.Done) != tt.done || len(o.Left) != tt.left || tt.left > 0 && o.Left[tt.left-1] != now.Owner {
+		if err := o.orderNodes(checks.Assess(now.Snapshot)); err != nil || len(o.Done) != tt.done || len(o.Left) != tt.left || (tt.left > 0 && o.Left[tt.left-1] != now.Owner) {
 			t.Errorf("%s: done %v, left %v, %v; want %d and %d, %s last", name, o.Done, o.Left, err, tt.done, tt.left, now.Owner)
 		}
 		if o.Done == nil {
@@ -131,7 +131,7 @@ func TestRollCanBeContinuedFromTheStart(t *testing.T) {
 			Journal: func(chaos.Event) error { return nil },
 		}})
 		var kept runstate.Progress
-		if err := run.Roll(&kept); out.Target != "cp-1" || out.Result != chaos.ResultRefused || isDry != errors.Is(err, fs.ErrNotExist) || !isDry && len(kept.Left) != 2 {
+		if err := run.Roll(&kept); out.Target != "cp-1" || out.Result != chaos.ResultRefused || isDry != errors.Is(err, fs.ErrNotExist) || (!isDry && len(kept.Left) != 2) {
 			t.Errorf("dry run %t: %q is %s, and kept is %+v, %v; want cp-1 refused, and both nodes left, or nothing after a dry run", isDry, out.Target, out.Result, kept, err)
 		}
 	}
@@ -314,8 +314,8 @@ func TestRollCommandOfAKilledVipctl(t *testing.T) {
 			if err != nil {
 				return err
 			}
-			if lock.Release(); !strings.Contains(lock.Died, fmt.Sprintf("(PID %d,", killed.ProcessState.Pid())) {
-				t.Errorf("%q has died; want the roll that was killed, for its Lease", lock.Died)
+			if lock.Release(); !strings.Contains(lock.DeadHolder, fmt.Sprintf("(PID %d,", killed.ProcessState.Pid())) {
+				t.Errorf("%q has died; want the roll that was killed, for its Lease", lock.DeadHolder)
 			}
 			return nil
 		})

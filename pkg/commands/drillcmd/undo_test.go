@@ -100,7 +100,7 @@ func TestRecoverWhileDrillIsRunning(t *testing.T) {
 	run, u, _ := cut(t, "cp-1")
 	const name = "cluster of a drill under way"
 	u.Mode, u.Power, u.Before = "graceful", nil, &cluster.Snapshot{Nodes: []cluster.Node{{Name: "cp-1", Cluster: cluster.Got(name)}}}
-	lock, err := hostlock.Take("ann@desk (PID 7)", name)
+	lock, err := hostlock.Acquire("ann@desk (PID 7)", name)
 	if err := errors.Join(err, run.KeepUndo(u)); err != nil {
 		t.Fatal(err)
 	}

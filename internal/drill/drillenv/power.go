@@ -12,9 +12,10 @@ import (
 	"github.com/vipctl/vipctl/pkg/power"
 )
 
-// openOutlet opens the node's power controller, and verifies that the controller can power that node off and on again.
-// The heartbeat to the power restorer reports the state of the same outlet.
-func (e *Env) openOutlet(ctx context.Context, node cluster.Node) (chaos.PowerSwitch, error) {
+// openPowerController opens the node's power controller, and verifies that the controller can power that node
+// off and on again. The controller is stored in e.powerControllers, because the heartbeat to the power
+// restorer reports its pending cut.
+func (e *Env) openPowerController(ctx context.Context, node cluster.Node) (chaos.PowerSwitch, error) {
 	p := e.Settings.Nodes[node.Name].Power
 	if p == nil {
 		return nil, cli.WithHint(cli.Refusef("no power controller is configured for %s", node.Name),
@@ -34,12 +35,12 @@ func (e *Env) openOutlet(ctx context.Context, node cluster.Node) (chaos.PowerSwi
 	switch verdict, reason := powerctl.Verify(state, p.Verified, node); {
 	case verdict == powerctl.Fail:
 		return nil, powerctl.Refusal(node.Name, reason)
-	case verdict == powerctl.Unknown && e.Yes: // no user is present to verify it
+	case verdict == powerctl.Unknown && e.Yes: // no user is present to verify the controller
 		return nil, cli.WithHint(cli.Refusef("cannot verify that the power controller belongs to %s: %s", node.Name, reason),
 			"omit --yes to confirm interactively, or check the controller manually and set nodes.%s.power.verified to true in the config file", node.Name)
 	case verdict == powerctl.Unknown:
 		e.UnverifiedNodes = text.Add(e.UnverifiedNodes, node.Name)
 	}
-	e.outlets[node.Name] = chaos.NewTrackedSwitch(powerctl.Adapt(sw), time.Time{})
-	return e.outlets[node.Name], nil
+	e.powerControllers[node.Name] = chaos.NewTrackedSwitch(powerctl.Adapt(sw), time.Time{})
+	return e.powerControllers[node.Name], nil
 }
