@@ -22,15 +22,15 @@ func then(owner string, err error) func(*Drill) {
 		asked := false
 		d.World.Look = func(context.Context) (State, error) {
 			if asked {
-				return on(owner), err
+				return stateWithOwner(owner), err
 			}
 			asked = true
-			return on("cp-1"), nil
+			return stateWithOwner("cp-1"), nil
 		}
 	}
 }
 
-// Each row is a way out of a drill. Its name is also the name of the journal
+// Each test case covers one way in which a drill can end. The case's name is also the name of its journal
 // transcript in testdata.
 func TestDrill(t *testing.T) {
 	tests := []struct {
@@ -88,7 +88,7 @@ func TestDrill(t *testing.T) {
 		{name: "cancelled before the fault", cancel: 550 * time.Millisecond,
 			phase: Aborted, result: ResultInterrupted, err: errAny},
 
-		{name: "nobody can stand by", world: world{noGuardian: errNotHere},
+		{name: "nobody can stand by", world: world{restorerErr: errNotHere},
 			phase: Refused, result: ResultRefused, err: errNotHere},
 		{name: "the request is rejected", world: world{injectErr: &RejectedError{errInject}},
 			phase: Refused, result: ResultRefused, err: errInject, calls: "inject"},
@@ -132,8 +132,8 @@ func TestDrill(t *testing.T) {
 					t.Errorf("it ended %s, %s; want %s, %s", out.Phase, out.Result, tt.phase, tt.result)
 				}
 				anyWill := errors.Is(tt.err, errAny)
-				if tt.err == nil && out.Err != nil || anyWill && out.Err == nil ||
-					!anyWill && !errors.Is(out.Err, tt.err) {
+				if (tt.err == nil && out.Err != nil) || (anyWill && out.Err == nil) ||
+					(!anyWill && !errors.Is(out.Err, tt.err)) {
 					t.Errorf("Err = %v; want %v", out.Err, tt.err)
 				}
 				if got := w.done(); got != tt.calls {
@@ -151,7 +151,7 @@ func TestDrill(t *testing.T) {
 
 var errAny = errors.New("any error")
 
-// runWith runs d with a first and a second Ctrl-C at their times.
+// runWith runs d and simulates a first Ctrl-C at cancelAt and a second at abandonAt.
 func runWith(d *Drill, cancelAt, abandonAt time.Duration) Outcome {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
@@ -177,7 +177,8 @@ func (w *world) done() string {
 	return strings.Join(seen, " ")
 }
 
-// A cluster has not recovered while its API takes connections and refuses every request: a roll would go on to the next node.
+// A cluster has not recovered while its API accepts connections but fails every request. Otherwise a roll
+// would proceed to the next node.
 func TestDrillWaitsForTheAPI(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := &world{takeover: time.Second, unreadyFor: 15 * time.Second}
@@ -218,8 +219,8 @@ func TestDrillMeasures(t *testing.T) {
 	})
 }
 
-// What a node that was left alone did not answer either is not the VIP's fault, but
-// it may hide the failover.
+// Probe failures that an undisrupted node shares are not attributed to the VIP, but they may hide the
+// failover.
 func TestDrillIgnoresFailuresDuringHostPause(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := &world{takeover: time.Second}
@@ -236,8 +237,7 @@ func TestDrillIgnoresFailuresDuringHostPause(t *testing.T) {
 	})
 }
 
-// A probe that failed while another node answered late, too, does not show that the VIP is not to be
-// relied on.
+// A probe that failed while another node also responded late does not prove that the VIP is unreliable.
 func TestOverloadedHostDoesNotFailBaseline(t *testing.T) {
 	for _, tt := range []struct {
 		name string
@@ -274,7 +274,7 @@ func TestOverloadedHostDoesNotFailBaseline(t *testing.T) {
 	}
 }
 
-// A node that takes its time to boot costs no memory.
+// Memory use must not grow while a slow node boots.
 func TestLongDrillCompactsSamples(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := &world{takeover: time.Second, boot: 50 * time.Second}
@@ -286,7 +286,7 @@ func TestLongDrillCompactsSamples(t *testing.T) {
 	})
 }
 
-// A probe that is lost while the owner still shuts down is not the failover.
+// A probe that is lost while the owner is still shutting down is not part of the failover.
 func TestFailoverIsOutageInWhichVIPMoved(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := &world{badAt: 3 * time.Second, injectTakes: 8 * time.Second, takeover: time.Second}
@@ -298,7 +298,7 @@ func TestFailoverIsOutageInWhichVIPMoved(t *testing.T) {
 	})
 }
 
-// A node that gives up the VIP and keeps its power is not waited for.
+// The drill does not wait for a reboot if the fault does not cause one.
 func TestDrillWithoutAReboot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := &world{land: time.Hour} // when it would have booted
@@ -310,7 +310,7 @@ func TestDrillWithoutAReboot(t *testing.T) {
 	})
 }
 
-// A split brain that has gone by the end is a split brain.
+// A split brain is reported even if it has resolved by the end of the drill.
 func TestDrillReportsTransientSplitBrain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := &world{takeover: time.Second, boot: 5 * time.Second}

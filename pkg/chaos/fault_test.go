@@ -16,11 +16,11 @@ import (
 
 var errBusy = errors.New("busy")
 
-// node is a fake Talos API of one node, and its power switch.
+// node fakes the Talos API and the power controller of one node.
 type node struct {
 	asked []string
 	err   error
-	power *outlet
+	power *fakeController
 }
 
 func (n *node) ask(what string) error { n.asked = append(n.asked, what); return n.err }
@@ -45,9 +45,9 @@ func TestModes(t *testing.T) {
 			t.Errorf("there is no mode %s", name)
 			continue
 		}
-		power := &outlet{on: true}
+		power := &fakeController{on: true}
 		m, n := Modes[i], &node{power: power}
-		fault, err := m.New(Target{Node: runs("v1.13.9"), Talos: n, Power: power})
+		fault, err := m.New(Target{Node: nodeWithVersion("v1.13.9"), Talos: n, Power: power})
 		if err != nil {
 			t.Fatalf("%s: New = %v", name, err)
 		}
@@ -75,8 +75,8 @@ func TestModes(t *testing.T) {
 	}
 }
 
-// runs is a node with this version of Talos.
-func runs(version string) cluster.Node {
+// nodeWithVersion returns a node that runs the given Talos version.
+func nodeWithVersion(version string) cluster.Node {
 	return cluster.Node{Name: "cp-1", Version: cluster.Got(cluster.Version{Tag: version})}
 }
 
@@ -85,7 +85,7 @@ func TestForceRebootRequiresSupportedTalosVersion(t *testing.T) {
 		"v1.13.9": true, "v1.12.0": true, "v1.12.0-beta.0": true, "v1.12.0-rc.1": true, "v2.0.0": true,
 		"v1.12.0-alpha.2": false, "v1.11.5": false, "v1.9.0": false, "v0.14.0": false, "": false, "1.13.9": true, "main": false,
 	} {
-		_, err := newForceRebootFault(Target{Node: runs(version)})
+		_, err := newForceRebootFault(Target{Node: nodeWithVersion(version)})
 		var refused *RefusedError
 		if (known && err != nil) || (!known && !errors.As(err, &refused)) {
 			t.Errorf("force on Talos %q = %v; want known %t", version, err, known)
@@ -96,8 +96,8 @@ func TestForceRebootRequiresSupportedTalosVersion(t *testing.T) {
 	}
 }
 
-// outlet is a fake power switch, whose sensor lags behind.
-type outlet struct {
+// fakeController is a fake power controller that reports state changes with a delay.
+type fakeController struct {
 	mu      sync.Mutex // guards on: a test may take the power away meanwhile
 	on      bool
 	lag     time.Duration
@@ -108,7 +108,7 @@ type outlet struct {
 	asked   []string
 }
 
-func (o *outlet) Switch(ctx context.Context, on bool) error {
+func (o *fakeController) Switch(ctx context.Context, on bool) error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if ctx.Err() != nil {
@@ -133,14 +133,14 @@ func (o *outlet) Switch(ctx context.Context, on bool) error {
 	return nil
 }
 
-// goesOff takes the power away.
-func (o *outlet) goesOff() {
+// losePower powers the node off.
+func (o *fakeController) losePower() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.on = false
 }
 
-func (o *outlet) Powered(context.Context) (bool, error) {
+func (o *fakeController) Powered(context.Context) (bool, error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if time.Since(o.changed) < o.lag {
@@ -152,7 +152,7 @@ func (o *outlet) Powered(context.Context) (bool, error) {
 func TestPowerCutWaitsUntilItHasTakenEffect(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const lag = 3 * time.Second
-		o := &outlet{on: true, lag: lag}
+		o := &fakeController{on: true, lag: lag}
 		fault, _ := newPowerCutFault(Target{Power: o})
 		for _, step := range []func(context.Context) error{fault.Inject, fault.Recover} {
 			begin, was := time.Now(), o.on
@@ -170,7 +170,7 @@ func TestPowerCutWaitsUntilItHasTakenEffect(t *testing.T) {
 
 func TestPowerOnRetriesUntilSuccess(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		for name, o := range map[string]*outlet{
+		for name, o := range map[string]*fakeController{
 			"a busy switch": {fails: 3}, "one that loses a request": {loses: 1}, "a node that is on": {on: true},
 		} {
 			if err := powerOn(t.Context(), o); err != nil || !o.on {
@@ -180,13 +180,13 @@ func TestPowerOnRetriesUntilSuccess(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		begin := time.Now()
-		if err := powerOn(ctx, &outlet{fails: 1000}); !errors.Is(err, errBusy) || time.Since(begin) != time.Minute {
+		if err := powerOn(ctx, &fakeController{fails: 1000}); !errors.Is(err, errBusy) || time.Since(begin) != time.Minute {
 			t.Errorf("a broken switch: %v after %s; want its error after a minute of trying", err, time.Since(begin))
 		}
 	})
 }
 
-// A switch that cannot bring the node back must be found out before the fault.
+// A power controller that cannot restore power must be detected before the fault.
 func TestDrillChecksPowerControllerBeforeFault(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := &world{}
@@ -198,15 +198,15 @@ func TestDrillChecksPowerControllerBeforeFault(t *testing.T) {
 	})
 }
 
-// A node that shuts down stays off where it is switched on too early.
+// A node that is shutting down stays off if it is powered on too early.
 func TestShutdownPowersOnAfterNodeIsOff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		power := &outlet{on: true}
+		power := &fakeController{on: true}
 		fault, _ := newShutdownFault(Target{Talos: &node{}, Power: power})
 		if err := fault.Inject(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		time.AfterFunc(90*time.Second, power.goesOff)
+		time.AfterFunc(90*time.Second, power.losePower)
 		begin := time.Now()
 		if err := fault.Recover(t.Context()); err != nil || !power.on || time.Since(begin) < 90*time.Second {
 			t.Errorf("%v after %s, on %t; want it on, once it was off", err, time.Since(begin), power.on)
@@ -214,13 +214,13 @@ func TestShutdownPowersOnAfterNodeIsOff(t *testing.T) {
 	})
 }
 
-// A BMC may do late what it was asked to, or lose a request.
+// A BMC may carry out a request late, or drop it.
 func TestNodeIsKeptPoweredOnUntilRecovered(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w, power := &world{takeover: time.Second, boot: 30 * time.Second}, &outlet{on: true}
+		w, power := &world{takeover: time.Second, boot: 30 * time.Second}, &fakeController{on: true}
 		d := w.drill()
 		d.World.Power = func(context.Context, cluster.Node) (PowerSwitch, error) { return power, nil }
-		time.AfterFunc(15*time.Second, power.goesOff) // the node boots by then
+		time.AfterFunc(15*time.Second, power.losePower) // the node boots by then
 		if out := runWith(d, 0, 0); out.Phase != Recovered || !power.on {
 			t.Errorf("it ended %s, power on %t; want it whole, and on", out.Phase, power.on)
 		}

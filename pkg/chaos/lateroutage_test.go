@@ -8,7 +8,7 @@ import (
 	"github.com/vipctl/vipctl/pkg/outage"
 )
 
-// What happens once the failover is over does not make its length unknown.
+// Events after the failover must not make its measurement inconclusive.
 func TestLaterOutageDoesNotChangeResult(t *testing.T) {
 	const fault, moved, interval, timeout = 5 * time.Second, 8 * time.Second, 20 * time.Millisecond, 200 * time.Millisecond
 	type spell struct{ from, to time.Duration }

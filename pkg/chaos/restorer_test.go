@@ -10,16 +10,17 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// guardianOf stands by for a node, in a drill of that mode which asked to cut the power just now, or never.
+// newTestRestorer returns a PowerRestorer for a drill of the given mode, and the event kinds that it
+// journals. asked is the time of the power-off request, or zero if there was none.
 func newTestRestorer(mode string, power PowerSwitch, asked time.Time) (PowerRestorer, *[]Kind) {
 	noted := &[]Kind{}
 	return PowerRestorer{Mode: mode, Target: "cp-1", Power: NewTrackedSwitch(power, asked), Note: func(kind Kind, _ string) { *noted = append(*noted, kind) }}, noted
 }
 
-// A node that boots for long, or a BMC that is broken for long, keeps a drill busy for half an hour.
+// A slow boot or a long BMC failure can keep a drill running for half an hour.
 func TestRestorerTimeoutIsIndependentOfDrillDuration(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		power, said := &outlet{}, make(chan string)
+		power, said := &fakeController{}, make(chan string)
 		g, noted := newTestRestorer("hard", power, time.Now())
 		go func() {
 			for range 2 * restoreTimeout / SignOfLife {
@@ -34,11 +35,11 @@ func TestRestorerTimeoutIsIndependentOfDrillDuration(t *testing.T) {
 	})
 }
 
-// A drain that a PodDisruptionBudget blocks takes minutes, and so do pods that do not stop.
+// A shutdown takes minutes if a PodDisruptionBudget blocks the drain or pods do not terminate.
 func TestRestorerWaitsForSlowShutdown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		power, said := &outlet{on: true}, make(chan string)
-		time.AfterFunc(9*time.Minute, power.goesOff)
+		power, said := &fakeController{on: true}, make(chan string)
+		time.AfterFunc(9*time.Minute, power.losePower)
 		close(said)
 		g, _ := newTestRestorer("shutdown", power, time.Time{})
 		_, err := g.StandBy(said)
@@ -49,21 +50,21 @@ func TestRestorerWaitsForSlowShutdown(t *testing.T) {
 	})
 }
 
-// The time is read from a file, and the clock may have been set since.
+// The request time is read from a file, and the clock may have been adjusted since.
 func TestFutureCutRequestTimeIsClampedToNow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		o := NewTrackedSwitch(&outlet{on: true}, time.Now().Add(time.Hour))
+		o := NewTrackedSwitch(&fakeController{on: true}, time.Now().Add(time.Hour))
 		if until := o.MayCutUntil(); time.Until(until) > CutLimit {
 			t.Errorf("it may cut for %s; want %s at most", time.Until(until), CutLimit)
 		}
 	})
 }
 
-// The clock of this host was set forward while the drill went on, which then died.
+// This host's clock was set forward during the drill, and then the drill died.
 func TestRestorerAwaitsLateCutDespiteClockChange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		power, said := &outlet{on: true}, make(chan string)
-		time.AfterFunc(time.Minute, power.goesOff)
+		power, said := &fakeController{on: true}, make(chan string)
+		time.AfterFunc(time.Minute, power.losePower)
 		close(said)
 		g, _ := newTestRestorer("hard", power, time.Now().Add(-time.Hour))
 		_, err := g.StandBy(said)
@@ -74,7 +75,7 @@ func TestRestorerAwaitsLateCutDespiteClockChange(t *testing.T) {
 	})
 }
 
-// Who presses the power button of a node that runs switches it off.
+// Pressing the power button of a running node would power it off.
 func TestNoPowerButtonHintForReachableNode(t *testing.T) {
 	for answers, want := range map[bool]int{true: 0, false: 1} {
 		synctest.Test(t, func(t *testing.T) {
@@ -82,7 +83,7 @@ func TestNoPowerButtonHintForReachableNode(t *testing.T) {
 			d := w.drill()
 			d.Recovery = 2 * bootTimeout
 			d.World.Whole = func(context.Context, State, string, bool) (State, error) {
-				now := on("cp-2")
+				now := stateWithOwner("cp-2")
 				if answers {
 					now.Snapshot.Nodes[0].Reachable = cluster.Got(true)
 				}
@@ -112,7 +113,7 @@ func TestRestorerTakesOverOnlyAfterDrillEnds(t *testing.T) {
 			}
 			return whole(ctx, before, target, reboots)
 		}
-		if out := runWith(d, offBeat(10*time.Second), offBeat(20*time.Second)); out.Phase != NotRecovered || standing.Err() == nil {
+		if out := runWith(d, betweenPolls(10*time.Second), betweenPolls(20*time.Second)); out.Phase != NotRecovered || standing.Err() == nil {
 			t.Errorf("it ended %s, and whoever stands by was told %v", out.Phase, standing.Err())
 		}
 	})

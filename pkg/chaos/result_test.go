@@ -39,7 +39,7 @@ func TestOverallResult(t *testing.T) {
 	}
 }
 
-// An open connection is asked once a second, and yet its outage is no shorter than the VIP's.
+// A persistent connection is probed only once per second, but its outage must be no shorter than the VIP's.
 func TestPersistentConnectionOutageStartsWithVIPOutage(t *testing.T) {
 	const down, up, again = 10300 * time.Millisecond, 13400 * time.Millisecond, 14 * time.Second
 	ask := func(every, until time.Duration) (samples []outage.Sample) {
@@ -75,7 +75,7 @@ func TestPersistentConnectionOutageStartsWithVIPOutage(t *testing.T) {
 	}
 }
 
-// The VIP is not blamed for what its neighbours did not answer either.
+// Probe failures that the other nodes share are not attributed to the VIP.
 func TestFailuresSharedWithOtherNodesAreExcluded(t *testing.T) {
 	const fault, interval, timeout = 5 * time.Second, 20 * time.Millisecond, 200 * time.Millisecond
 	type spell struct{ from, to time.Duration }

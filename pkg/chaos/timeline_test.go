@@ -60,7 +60,8 @@ func TestCauseOfAShortOutage(t *testing.T) {
 	}
 }
 
-// TestTargetAnswers: a drill can end as soon as a node is back that booted slowly, because the VIP has answered for long enough by then.
+// After a slow boot, a drill can end as soon as the target is reachable, because the VIP has long been stable
+// by then.
 func TestTimelineRecordsTargetReachable(t *testing.T) {
 	var samples []outage.Sample
 	for second := range 70 {

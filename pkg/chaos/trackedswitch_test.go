@@ -15,7 +15,7 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// machine is a node with a power switch that takes its time, loses requests, and fails, on a fake clock.
+// machine simulates a node whose power controller is slow, drops requests and fails. It runs on a fake clock.
 type machine struct {
 	mu       sync.Mutex
 	random   *rand.Rand
@@ -27,7 +27,7 @@ type machine struct {
 
 var errSlow = errors.New("the BMC is busy")
 
-// draw is at random, from 0 to below n.
+// draw returns a random number in [0, n).
 func (m *machine) draw(n int) int {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -40,7 +40,7 @@ func (m *machine) set(on bool) {
 	}
 }
 
-// Switch sends nothing where the machine is in that state, as package power does.
+// Switch does nothing if the machine is already in the requested state, like package power.
 func (m *machine) Switch(ctx context.Context, on bool) error {
 	if err := pause.For(ctx, 50*time.Millisecond); err != nil {
 		return err
@@ -73,7 +73,7 @@ func (m *machine) Powered(ctx context.Context) (bool, error) {
 	return m.on.Load(), nil
 }
 
-// process is one that may die: then nothing that it does has an effect any more.
+// process simulates a process that can be killed, after which its requests have no effect.
 type process struct {
 	PowerSwitch
 	dead atomic.Bool
@@ -95,8 +95,8 @@ func (p *process) Powered(ctx context.Context) (bool, error) {
 	return p.PowerSwitch.Powered(ctx)
 }
 
-// plant is a machine, whoever cuts its power, and who stands by.
-type plant struct {
+// scenario combines a machine, the process that cuts its power, and the power restorer.
+type scenario struct {
 	machine machine
 	vipctl  *process
 
@@ -105,9 +105,9 @@ type plant struct {
 	asked   time.Time
 }
 
-func newPlant(seed uint64) *plant {
+func newScenario(seed uint64) *scenario {
 	draw := rand.New(rand.NewPCG(seed, 0)) //nolint:gosec // a seed repeats its run
-	p := &plant{machine: machine{random: draw, cutTakes: time.Duration(draw.IntN(121)) * time.Second}}
+	p := &scenario{machine: machine{random: draw, cutTakes: time.Duration(draw.IntN(121)) * time.Second}}
 	if draw.IntN(2) == 0 {
 		p.machine.cutTakes = time.Duration(draw.IntN(3)) * time.Second
 	}
@@ -116,8 +116,8 @@ func newPlant(seed uint64) *plant {
 	return p
 }
 
-// launch starts a guardian, and returns what vipctl writes to it.
-func (p *plant) launch() chan string {
+// launch starts a power restorer and returns the channel on which vipctl sends messages to it.
+func (p *scenario) launch() chan string {
 	said, standby := make(chan string, 1000), &process{PowerSwitch: &p.machine}
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -132,8 +132,8 @@ func (p *plant) launch() chan string {
 	return said
 }
 
-// standBy has a guardian stand by, and starts another where it was killed. tell says to it how all has ended.
-func (p *plant) standBy(outlet *TrackedSwitch) (tell func(last string)) {
+// standBy starts a power restorer and replaces it if it is killed. tell sends the final message.
+func (p *scenario) standBy(outlet *TrackedSwitch) (tell func(last string)) {
 	said, last := p.launch(), make(chan string, 1)
 	go func() {
 		for tick := time.Tick(SignOfLife); ; {
@@ -168,9 +168,9 @@ func (p *plant) standBy(outlet *TrackedSwitch) (tell func(last string)) {
 	}
 }
 
-// strike kills one of the processes, or both, at a moment drawn at random, and has a person recover where
-// both are dead.
-func (p *plant) strike() (what string) {
+// killAtRandom kills vipctl, the power restorer or both at a random time. If both are killed, it simulates a
+// manual recovery.
+func (p *scenario) killAtRandom() (what string) {
 	at := time.Duration(p.machine.draw(60000)) * time.Millisecond
 	vipctl, standby := p.machine.draw(2) == 0, p.machine.draw(2) == 0
 	time.AfterFunc(at, func() {
@@ -191,8 +191,8 @@ func (p *plant) strike() (what string) {
 	return fmt.Sprintf("the cut takes %s; after %s, killed: vipctl %t, guardian %t", p.machine.cutTakes, at, vipctl, standby)
 }
 
-// settled waits until everybody is done, and says what is wrong.
-func (p *plant) settled() error {
+// checkFinalState waits for all processes to finish and returns an error if the final state is wrong.
+func (p *scenario) checkFinalState() error {
 	time.Sleep(2 * time.Hour)
 	switch {
 	case !p.machine.on.Load():
@@ -204,11 +204,11 @@ func (p *plant) settled() error {
 	}
 }
 
-// However late a cut comes, whatever is lost, and whoever is killed: the node has power in the end.
+// The node must end up powered on, regardless of delayed cuts, dropped requests and killed processes.
 func TestPowerComesBackAfterADrill(t *testing.T) {
 	for seed := range uint64(200) {
 		synctest.Test(t, func(t *testing.T) {
-			p, w := newPlant(seed), &world{takeover: time.Second}
+			p, w := newScenario(seed), &world{takeover: time.Second}
 			d := w.drill()
 			d.Mode.New = func(target Target) (Fault, error) {
 				fault := CutPower(target.Power)
@@ -236,15 +236,15 @@ func TestPowerComesBackAfterADrill(t *testing.T) {
 				if booted := time.Since(time.Unix(0, p.machine.since.Load())) > 5*time.Second; !p.machine.on.Load() || !booted {
 					return State{}, errMissing
 				}
-				return on("cp-2"), nil
+				return stateWithOwner("cp-2"), nil
 			}
-			what := p.strike()
-			ctrlC := offBeat(time.Duration(p.machine.draw(60)) * time.Second)
+			what := p.killAtRandom()
+			ctrlC := betweenPolls(time.Duration(p.machine.draw(60)) * time.Second)
 			out := runWith(d, ctrlC, 0)
 			if out.Phase == NotRecovered { // vipctl ends, and says so
 				p.vipctl.dead.Store(true)
 			}
-			if err := p.settled(); err != nil {
+			if err := p.checkFinalState(); err != nil {
 				t.Errorf("seed %d: %v; %s, Ctrl-C after %s, %s", seed, err, what, ctrlC, out.Phase)
 			}
 		})
@@ -254,8 +254,8 @@ func TestPowerComesBackAfterADrill(t *testing.T) {
 func TestPowerComesBackAfterACycle(t *testing.T) {
 	for seed := range uint64(100) {
 		synctest.Test(t, func(t *testing.T) {
-			p := newPlant(seed)
-			what := p.strike()
+			p := newScenario(seed)
+			what := p.killAtRandom()
 			outlet := NewTrackedSwitch(p.vipctl, time.Time{})
 			tell := p.standBy(outlet)
 			ctx, cancel := context.WithTimeout(t.Context(), time.Duration(1+p.machine.draw(200))*time.Second) // Ctrl-C
@@ -271,7 +271,7 @@ func TestPowerComesBackAfterACycle(t *testing.T) {
 			default:
 				tell(SaysLate)
 			}
-			if err := p.settled(); err != nil {
+			if err := p.checkFinalState(); err != nil {
 				t.Errorf("seed %d: %v; %s, %v", seed, err, what, uncut)
 			}
 		})

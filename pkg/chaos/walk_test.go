@@ -9,12 +9,12 @@ import (
 	"pgregory.net/rapid"
 )
 
-// A drill in a random world ends legally, takes back what it did, and never
-// says whole of a cluster that is not. rapid prints the seed of a failure.
+// In any random scenario, a drill makes only valid phase transitions, undoes its fault, and never reports an
+// unhealthy cluster as recovered. rapid prints the seed of a failure.
 func TestDrillRandomWalk(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		w := drawScenario(rt)
-		cancelAt, abandonAt := offBeat(drawTime(rt, "cancelAt", 40)), offBeat(drawTime(rt, "abandonAt", 60))
+		cancelAt, abandonAt := betweenPolls(drawTime(rt, "cancelAt", 40)), betweenPolls(drawTime(rt, "abandonAt", 60))
 		dry := rapid.IntRange(0, 9).Draw(rt, "dry") == 0
 		var err error
 		synctest.Test(t, func(*testing.T) {
@@ -30,7 +30,7 @@ func TestDrillRandomWalk(t *testing.T) {
 	})
 }
 
-// drawWorld makes each step fail one time in ten.
+// drawScenario generates a scenario in which each step fails with a probability of 10%.
 func drawScenario(rt *rapid.T) *world {
 	fails := func(err error) error {
 		if rapid.IntRange(0, 9).Draw(rt, err.Error()) == 0 {
@@ -44,7 +44,7 @@ func drawScenario(rt *rapid.T) *world {
 		injectErr = &RejectedError{reject}
 	}
 	return &world{
-		look: fails(errLook), noGuardian: fails(errNobody), guard: fails(errGuard), available: fails(errNotHere), whole: fails(errMissing),
+		look: fails(errLook), restorerErr: fails(errNobody), guard: fails(errGuard), available: fails(errNotHere), whole: fails(errMissing),
 		injectErr: injectErr, recoverErr: fails(errRecover),
 		half:         rapid.Bool().Draw(rt, "half"),
 		stuck:        rapid.IntRange(0, 19).Draw(rt, "stuck") == 0,
@@ -57,16 +57,16 @@ func drawScenario(rt *rapid.T) *world {
 	}
 }
 
-// drawTime draws up to that many seconds in steps of a tenth; half of the
-// time it is 0.
+// drawTime generates a duration of up to the given number of seconds, in steps of 100ms. Half of the results
+// are 0.
 func drawTime(rt *rapid.T, name string, seconds int) time.Duration {
 	tenths := rapid.IntRange(-10*seconds, 10*seconds).Draw(rt, name)
 	return time.Duration(max(0, tenths)) * 100 * time.Millisecond
 }
 
-// offBeat moves t between the drill's looks at its samples, so that a seed
-// repeats its run. 0, which is never, stays 0.
-func offBeat(t time.Duration) time.Duration {
+// betweenPolls shifts t so that it falls between two polls of the drill, which makes a seed reproducible.
+// Zero means never and is not shifted.
+func betweenPolls(t time.Duration) time.Duration {
 	if t == 0 {
 		return 0
 	}

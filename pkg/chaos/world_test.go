@@ -27,25 +27,24 @@ var (
 	errMissing = errors.New("cp-1 is not running")
 )
 
-// world is a cluster, a prober and a disk on a fake clock. It is fault, journal
-// and prober in one, so that what happened in which order is one list.
-// The zero values are a world in which all goes well.
+// world fakes the cluster, the prober and the journal on a fake clock. One type implements all three, so that
+// all calls are recorded in one ordered list. The zero value is a scenario without failures.
 type world struct {
 	start time.Time
 
-	look, guard, available, whole, noGuardian error
-	injectErr, recoverErr                     error
-	half                                      bool          // an Inject that fails has its effect all the same
-	injectTakes                               time.Duration // from request to effect and acknowledgement
-	takeover                                  time.Duration // how long the service is gone after the fault
-	boot                                      time.Duration // how long the node takes after the recovery
-	land                                      time.Duration // how long the effect is yet to be seen
-	badAt                                     time.Duration // when one sample fails by itself
-	unreadyFor                                time.Duration // how long after the fault the kube-apiserver is not ready
-	suspect                                   bool          // every sample is sent late
-	silentFrom                                time.Duration // when the prober stops
-	journalFails                              int           // the n-th Append fails, and all after it
-	stuck                                     bool          // Inject waits for its context
+	look, guard, available, whole, restorerErr error
+	injectErr, recoverErr                      error
+	half                                       bool          // an Inject that fails has its effect all the same
+	injectTakes                                time.Duration // from request to effect and acknowledgement
+	takeover                                   time.Duration // how long the service is gone after the fault
+	boot                                       time.Duration // how long the node takes after the recovery
+	land                                       time.Duration // how long the effect is yet to be seen
+	badAt                                      time.Duration // when one sample fails by itself
+	unreadyFor                                 time.Duration // how long after the fault the kube-apiserver is not ready
+	suspect                                    bool          // every sample is sent late
+	silentFrom                                 time.Duration // when the prober stops
+	journalFails                               int           // the n-th Append fails, and all after it
+	stuck                                      bool          // Inject waits for its context
 
 	guarded                bool // a process stands by
 	in                     bool // the fault is in the cluster
@@ -80,7 +79,7 @@ func (w *world) drill() *Drill {
 		World: World{
 			VIP:     netip.MustParseAddr("192.0.2.50"),
 			Start:   w.start,
-			Look:    func(context.Context) (State, error) { return on("cp-1"), w.look },
+			Look:    func(context.Context) (State, error) { return stateWithOwner("cp-1"), w.look },
 			Guard:   func(State, string) error { return w.guard },
 			Whole:   w.checkRecovered,
 			Talos:   func(cluster.Node) TalosAPI { return nil },
@@ -96,15 +95,15 @@ func (w *world) drill() *Drill {
 	}
 }
 
-// on is a cluster in which that node has the VIP, and cp-3 leads etcd.
-func on(owner string) State {
+// stateWithOwner returns a cluster state in which owner owns the VIP and cp-3 is the etcd leader.
+func stateWithOwner(owner string) State {
 	return State{Snapshot: &cluster.Snapshot{Nodes: []cluster.Node{{Name: "cp-1"}, {Name: "cp-2"}, {Name: "cp-3"}}}, Owner: owner, Leader: "cp-3"}
 }
 
-// standBy is the process that undoes the fault if this one cannot.
+// standBy fakes starting the power restorer.
 func (w *world) standBy(context.Context, Drill, State, cluster.Node) (func(), error) {
-	if w.noGuardian != nil {
-		return nil, w.noGuardian
+	if w.restorerErr != nil {
+		return nil, w.restorerErr
 	}
 	w.calls, w.guarded = append(w.calls, "stand by"), true
 	return func() { w.calls, w.guarded = append(w.calls, "release"), false }, nil
@@ -155,7 +154,7 @@ func (w *world) checkRecovered(_ context.Context, _ State, _ string, rebooted bo
 	if w.in || w.now() < w.back || (rebooted && (w.downTo == 0 || w.now() < w.landedAt)) {
 		return State{}, errMissing
 	}
-	return on("cp-2"), w.whole
+	return stateWithOwner("cp-2"), w.whole
 }
 
 func (w *world) write(e Event) error {
@@ -170,7 +169,7 @@ func (w *world) write(e Event) error {
 
 func (w *world) thin(until time.Duration, cfg outage.Config) { w.thinUntil, w.thinConfig = until, cfg }
 
-// samples is an open-loop prober's view: it hands out those that are done.
+// samples returns the completed samples of a simulated open-loop prober.
 func (w *world) samples(since time.Duration) []outage.Sample {
 	var all []outage.Sample
 	until := w.now()
@@ -197,7 +196,8 @@ func (w *world) samples(since time.Duration) []outage.Sample {
 	return slices.DeleteFunc(all, func(s outage.Sample) bool { return s.Sent < since })
 }
 
-// requests are samples of a kube-apiserver that is not ready for a while after the fault, though it takes connections.
+// requests returns the samples of a kube-apiserver that accepts connections but is not ready for a while
+// after the fault.
 func (w *world) requests(since time.Duration) []outage.Sample {
 	all := w.samples(since)
 	for i, s := range all {
@@ -208,13 +208,13 @@ func (w *world) requests(since time.Duration) []outage.Sample {
 	return all
 }
 
-// rejected says that the request for the fault was answered with a no.
+// rejected reports whether the request for the fault was rejected.
 func (w *world) rejected() bool {
 	_, no := errors.AsType[*RejectedError](w.injectErr)
 	return no && !w.stuck && w.count("inject") > 0
 }
 
-// count says how often a call was made.
+// count returns how often a call was made.
 func (w *world) count(call string) int {
 	n := 0
 	for _, c := range w.calls {
@@ -225,7 +225,7 @@ func (w *world) count(call string) int {
 	return n
 }
 
-// transcript is the journal as it stands on the disk.
+// transcript returns the contents of the journal.
 func (w *world) transcript(t *testing.T) string {
 	t.Helper()
 	var text strings.Builder
@@ -239,7 +239,7 @@ func (w *world) transcript(t *testing.T) string {
 	return text.String()
 }
 
-// broken checks what must hold of every drill, whatever happened in it.
+// checkInvariants checks the properties that must hold for every drill.
 func (w *world) checkInvariants(d *Drill, out Outcome, abandoned bool) error {
 	injects, recovers := w.count("inject"), w.count("recover")
 	switch {
@@ -273,8 +273,8 @@ func (w *world) checkInvariants(d *Drill, out Outcome, abandoned bool) error {
 	return checkTransitions(w.lines)
 }
 
-// moves are the phases that may follow each other; the drawing is at Drill.Run.
-var moves = map[Phase][]Phase{
+// validTransitions lists the phases that may follow each phase. See the diagram at Drill.Run.
+var validTransitions = map[Phase][]Phase{
 	"":         {Planned, Refused},
 	Planned:    {Guarded, Refused, Aborted},
 	Guarded:    {Baseline, Refused, Aborted},
@@ -285,12 +285,12 @@ var moves = map[Phase][]Phase{
 	Verifying:  {Recovered, NotRecovered},
 }
 
-// illegal finds the first move in events that the table does not know.
+// checkTransitions returns an error for the first phase transition that is not in validTransitions.
 func checkTransitions(events []Event) error {
 	at := Phase("")
 	for _, e := range events {
 		if e.Phase != at {
-			if !slices.Contains(moves[at], e.Phase) {
+			if !slices.Contains(validTransitions[at], e.Phase) {
 				return fmt.Errorf("illegal move from %q to %q (%s)", at, e.Phase, e.Kind)
 			}
 			at = e.Phase

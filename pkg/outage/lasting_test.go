@@ -40,7 +40,7 @@ func TestLastingIgnoresFutureSamples(t *testing.T) {
 	}
 }
 
-// Who waits for Lasting must find the outage closed.
+// Once Lasting returns true, Measure must report the outage as closed.
 func TestMeasureAgreesWithLasting(t *testing.T) {
 	samples, fault := draw(t, "5+|10r5+r20-2q40+")
 	cfg := Config{Fault: fault, Settle: 300 * ms, Interval: interval, Timeout: timeout}

@@ -145,7 +145,7 @@ func TestMeasure(t *testing.T) {
 	}
 }
 
-// describe writes a measurement in a line, in seconds.
+// describe formats a measurement as one line, with times in seconds.
 func describe(m Measurement) string {
 	seconds := func(d time.Duration) string {
 		if d == Unbounded {
@@ -180,8 +180,8 @@ func describe(m Measurement) string {
 	return text + lengths("later", m.Later)
 }
 
-// Counted as one, a moment in the handover and a second ten seconds later would be
-// a failover of ten seconds.
+// If they were merged, a brief outage during the handover and another ten seconds later would look like a
+// ten-second failover.
 func TestMeasureReportsLaterOutagesSeparately(t *testing.T) {
 	m := measurePicture(t, "10+ | 3r 500+ 50r 10+ 2r 800+", 15*time.Second)
 	if got, want := describe(m), "closed 0.061 (0.039 - 0.081), 3 lost, later [1.241]"; got != want {
@@ -192,7 +192,7 @@ func TestMeasureReportsLaterOutagesSeparately(t *testing.T) {
 	}
 }
 
-// A node that shuts down gives the VIP up a minute after it was told to.
+// A node that is shutting down can release the VIP a minute after the request.
 func TestMeasureSelectsOutageInWhichAddressMoved(t *testing.T) {
 	const picture = "10+ | - 100+ 3r 100+ 2r 800+" // the samples after the fault are sent from 200 ms on
 	samples, fault := draw(t, strings.ReplaceAll(picture, " ", ""))

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// world is a service with one outage, and a prober that asks it in an open
-// loop. Nothing here knows how Measure works.
+// world simulates a service with one outage and an open-loop prober. The simulation is independent of how
+// Measure works.
 type world struct {
 	interval, timeout time.Duration
 	// latency is the longest time that a packet takes one way.
@@ -21,7 +21,7 @@ type world struct {
 	suspect int
 }
 
-// conditions are those that a simulation is run under.
+// conditions are the parameters of a simulation.
 type conditions struct {
 	// latency is the longest time that a packet takes one way, in per cent of
 	// the timeout; 0 is a millisecond.
@@ -59,7 +59,7 @@ func (w world) length() time.Duration { return w.up - w.down }
 
 func (w world) isDown(t time.Duration) bool { return t >= w.down && t < w.up }
 
-// sample is what becomes of one request.
+// sample returns the result of one simulated probe.
 func (w world) sample(sent time.Duration, r *rand.Rand) Sample {
 	travel := func() time.Duration { return time.Duration(r.Int64N(int64(w.latency)) + 1) }
 	lost := Sample{Sent: sent, Done: sent + w.timeout + time.Duration(r.Int64N(int64(ms))), Result: Timeout}
@@ -87,11 +87,11 @@ func (w world) sample(sent time.Duration, r *rand.Rand) Sample {
 	return Sample{Sent: sent, Done: done, Result: OK}
 }
 
-// simulations is how many worlds each property is tried on.
+// simulations is the number of simulations per property.
 const simulations = 5_000
 
-// measure runs a world of the given seed, and fails where its outage lies
-// outside the bounds.
+// measure runs the simulation with the given seed, and fails the test if the true outage is outside the
+// measured bounds.
 func measure(t *testing.T, seed uint64, c conditions) (world, Measurement) {
 	t.Helper()
 	r := rand.New(rand.NewPCG(seed, 1))
@@ -131,7 +131,7 @@ func TestBoundsContainTrueDowntime(t *testing.T) {
 	}
 }
 
-// Where nothing is held back and a packet takes up to a millisecond.
+// This test assumes that no responses are queued and that a packet takes up to a millisecond.
 func TestValueIsAccurateToOneInterval(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(simulations) {
@@ -149,7 +149,7 @@ func TestValueIsAccurateToOneInterval(t *testing.T) {
 	}
 }
 
-// The bounds of a flapping outage reach from the first spell to the last.
+// The bounds of a flapping outage extend from the first period of failure to the last.
 func TestBoundsContainTrueDowntimeWhenFlapping(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(simulations / 10) {

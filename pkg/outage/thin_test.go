@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// A run of some outages, each after a good time of its own, that is thinned again and again while its
-// answers come in, is measured as it is whole.
+// Repeatedly compacting a run with several outages, while its samples arrive, must not change the
+// measurement.
 func TestThinPreservesMeasurement(t *testing.T) {
 	t.Parallel()
 	whole, thinned := 0, 0

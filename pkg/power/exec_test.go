@@ -46,7 +46,7 @@ func scripted(t *testing.T) (s Settings, dir string) {
 func TestExecSwitches(t *testing.T) {
 	t.Setenv("BMC_PASSWORD", password)
 	s, dir := scripted(t)
-	switches(t, open(t, s), cluster.Machine{})
+	checkPowerCycle(t, open(t, s), cluster.Machine{})
 	read := func(name string) string {
 		text, err := os.ReadFile(filepath.Join(dir, name))
 		if err != nil {
@@ -88,7 +88,7 @@ func TestExecErrors(t *testing.T) {
 			if tt.status != nil {
 				s.StatusCommand = tt.status
 			}
-			refuses(t, open(t, s), false, tt.unsure, tt.want, "")
+			checkSetFails(t, open(t, s), false, tt.unsure, tt.want, "")
 		})
 	}
 }
@@ -98,7 +98,7 @@ func TestExecTimesOut(t *testing.T) {
 	s.OffCommand = []string{s.OffCommand[0], "hang"}
 	sw := open(t, s)
 	sw.(*device).timeout = time.Second
-	refuses(t, sw, false, true, context.DeadlineExceeded.Error(), "")
+	checkSetFails(t, sw, false, true, context.DeadlineExceeded.Error(), "")
 }
 
 func TestTakesFailureForOff(t *testing.T) {

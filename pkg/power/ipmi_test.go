@@ -59,7 +59,7 @@ func ipmiServer(t *testing.T, replaced map[types.Command]handlers.HandlerFunc) S
 }
 
 func TestIPMISwitches(t *testing.T) {
-	switches(t, open(t, ipmiServer(t, nil)), cluster.Machine{UUID: "4c4c4544-0042-3510-8053-b7c04f4e4732"})
+	checkPowerCycle(t, open(t, ipmiServer(t, nil)), cluster.Machine{UUID: "4c4c4544-0042-3510-8053-b7c04f4e4732"})
 }
 
 func TestIPMIErrors(t *testing.T) {
@@ -68,7 +68,7 @@ func TestIPMIErrors(t *testing.T) {
 			return nil, types.CodeNotSupported, nil
 		},
 	})
-	refuses(t, open(t, s), true, false, "0xd5", "") // it is off
+	checkSetFails(t, open(t, s), true, false, "0xd5", "") // it is off
 	for _, tt := range []struct{ name, user, password, want, hint string }{
 		{"wrong password", user, "x", "password", credentialsHint},
 		{"unknown user", "nobody", password, "password", credentialsHint},
@@ -79,6 +79,6 @@ func TestIPMIErrors(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		t.Run(tt.name, func(t *testing.T) { refuses(t, sw, true, false, tt.want, tt.hint) })
+		t.Run(tt.name, func(t *testing.T) { checkSetFails(t, sw, true, false, tt.want, tt.hint) })
 	}
 }

@@ -46,9 +46,9 @@ esac
 			t.Fatal(err)
 		}
 	}
-	started(t, exec.Command(program, "-n", "-c", filepath.Join(dir, "lan.conf"), "-f", filepath.Join(dir, "commands"), "-s", dir))
+	startProgram(t, exec.Command(program, "-n", "-c", filepath.Join(dir, "lan.conf"), "-f", filepath.Join(dir, "commands"), "-s", dir))
 	sw := open(t, Settings{Driver: "ipmi", URL: fmt.Sprintf("ipmi://127.0.0.1:%d", port), Username: user})
-	answers(t, sw)
+	awaitReachable(t, sw)
 	if err := sw.Set(t.Context(), false); err != nil {
 		t.Fatal(err)
 	}

@@ -127,18 +127,18 @@ func (s *libvirtServer) answer(proc uint32) (reply []byte, failed uint32) {
 
 func TestLibvirtSwitches(t *testing.T) {
 	s := (&libvirtServer{on: true}).start(t)
-	switches(t, open(t, s), libvirtMachine)
+	checkPowerCycle(t, open(t, s), libvirtMachine)
 	s.Domain = libvirtMachine.UUID
-	switches(t, open(t, s), libvirtMachine)
+	checkPowerCycle(t, open(t, s), libvirtMachine)
 }
 
 func TestLibvirtErrors(t *testing.T) {
 	s := (&libvirtServer{on: true, refuses: "access denied", code: 88}).start(t)
-	refuses(t, open(t, s), false, false, "access denied", "")
+	checkSetFails(t, open(t, s), false, false, "access denied", "")
 	s = (&libvirtServer{on: true, refuses: "Device or resource busy", code: 38}).start(t)
-	refuses(t, open(t, s), false, true, "Device or resource busy", "")
+	checkSetFails(t, open(t, s), false, true, "Device or resource busy", "")
 	s = (&libvirtServer{on: true, hangsUp: true}).start(t)
-	refuses(t, open(t, s), false, true, "interrupted", "")
+	checkSetFails(t, open(t, s), false, true, "interrupted", "")
 	s.URL = "qemu+unix:///system?socket=/nowhere"
-	refuses(t, open(t, s), false, false, "no such file", "")
+	checkSetFails(t, open(t, s), false, false, "no such file", "")
 }

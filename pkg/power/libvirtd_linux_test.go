@@ -36,23 +36,23 @@ func TestLibvirtd(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	started(t, cmd)
+	startProgram(t, cmd)
 	s := Settings{Driver: "libvirt", URL: "test+unix:///default?socket=" + filepath.Join(dir, "libvirt-sock"), Domain: "test"}
 	sw := open(t, s)
-	answers(t, sw)
+	awaitReachable(t, sw)
 	// The machine exists while there is a connection.
 	kept, err := openLibvirt(t.Context(), s, "")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer kept.close(t.Context())
-	switches(t, sw, cluster.Machine{UUID: "6695eb01-f6a4-8304-79aa-97f2502e193f", Name: "test"})
+	checkPowerCycle(t, sw, cluster.Machine{UUID: "6695eb01-f6a4-8304-79aa-97f2502e193f", Name: "test"})
 	s.Domain = "other"
-	refuses(t, open(t, s), false, false, "not found", "")
+	checkSetFails(t, open(t, s), false, false, "not found", "")
 }
 
-// started runs a program until the test ends, and shows its output if the test fails.
-func started(t *testing.T, cmd *exec.Cmd) {
+// startProgram runs a program until the test ends, and prints its output if the test fails.
+func startProgram(t *testing.T, cmd *exec.Cmd) {
 	t.Helper()
 	var said bytes.Buffer
 	cmd.Stdout, cmd.Stderr, cmd.WaitDelay = &said, &said, time.Second
@@ -70,8 +70,8 @@ func started(t *testing.T, cmd *exec.Cmd) {
 	})
 }
 
-// answers waits until the switch answers.
-func answers(t *testing.T, sw Switch) {
+// awaitReachable waits until the power controller responds.
+func awaitReachable(t *testing.T, sw Switch) {
 	t.Helper()
 	var err error
 	for until := time.Now().Add(30 * time.Second); time.Now().Before(until); time.Sleep(50 * time.Millisecond) {

@@ -55,7 +55,7 @@ func TestLibvirtBySSH(t *testing.T) {
 	t.Setenv("PATH", dir+":"+os.Getenv("PATH"))
 
 	s.URL, s.Username = "qemu+ssh://kvm.example:2222/system?keyfile=/k&socket="+socket, "vipctl"
-	switches(t, open(t, s), libvirtMachine)
+	checkPowerCycle(t, open(t, s), libvirtMachine)
 	got, err := os.ReadFile(filepath.Join(dir, "arguments"))
 	if want := "-T -e none -o BatchMode=yes -p 2222 -l vipctl -i /k -- kvm.example sh -c "; err != nil || !strings.HasPrefix(string(got), want) {
 		t.Errorf("ssh got %q, %v; want it to begin with %q", got, err, want)
@@ -63,10 +63,10 @@ func TestLibvirtBySSH(t *testing.T) {
 
 	write("virt-ssh-helper", `[ "$1" = qemu:///system ] && exec nc -U `+socket)
 	s.URL, s.Username = "qemu+ssh://alias/system", ""
-	switches(t, open(t, s), libvirtMachine)
+	checkPowerCycle(t, open(t, s), libvirtMachine)
 
 	s.URL = "qemu+ssh://unknown/system"
-	refuses(t, open(t, s), false, false, "ssh: Host key verification failed.", "ssh unknown")
+	checkSetFails(t, open(t, s), false, false, "ssh: Host key verification failed.", "ssh unknown")
 }
 
 func TestLibvirtSocket(t *testing.T) {

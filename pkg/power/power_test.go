@@ -10,7 +10,7 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// open returns the switch, with the password of the tests if it takes one.
+// open returns a Switch, with the test password if the driver takes one.
 func open(t *testing.T, s Settings) Switch {
 	t.Helper()
 	with := password
@@ -24,8 +24,8 @@ func open(t *testing.T, s Settings) Switch {
 	return sw
 }
 
-// switches switches the machine off and on, each twice, because repeating it is not an error.
-func switches(t *testing.T, sw Switch, machine cluster.Machine) {
+// checkPowerCycle powers the machine off and on, twice each, because repeating a request is not an error.
+func checkPowerCycle(t *testing.T, sw Switch, machine cluster.Machine) {
 	t.Helper()
 	for i, on := range []bool{false, false, true, true} {
 		if err := sw.Set(t.Context(), on); err != nil {
@@ -42,8 +42,8 @@ func switches(t *testing.T, sw Switch, machine cluster.Machine) {
 	}
 }
 
-// refuses checks the error of Set. An empty hint matches any.
-func refuses(t *testing.T, sw Switch, on, unsure bool, want, hint string) {
+// checkSetFails checks the error that Set returns. An empty hint matches any hint.
+func checkSetFails(t *testing.T, sw Switch, on, unsure bool, want, hint string) {
 	t.Helper()
 	err := sw.Set(t.Context(), on)
 	var e *Error
@@ -104,20 +104,21 @@ func TestCheck(t *testing.T) {
 	}
 }
 
-// forgetful is a switch that is busy after a request that it may carry out, and then cannot be reached.
-type forgetful struct{ asked bool }
+// vanishingSession reports that it is busy after a request that may have taken effect, and then becomes
+// unreachable.
+type vanishingSession struct{ asked bool }
 
-func (*forgetful) read(context.Context) (State, error) { return State{On: true}, nil }
-func (*forgetful) close(context.Context)               {}
-func (f *forgetful) set(context.Context, bool) error {
+func (*vanishingSession) read(context.Context) (State, error) { return State{On: true}, nil }
+func (*vanishingSession) close(context.Context)               {}
+func (f *vanishingSession) set(context.Context, bool) error {
 	f.asked = true
 	return &busyError{errors.New("HTTP 500")}
 }
 
 func TestEarlierRequestsCount(t *testing.T) {
 	t.Parallel()
-	f := &forgetful{}
-	refuses(t, &device{timeout: Timeout, open: func(context.Context, Settings, string) (session, error) {
+	f := &vanishingSession{}
+	checkSetFails(t, &device{timeout: Timeout, open: func(context.Context, Settings, string) (session, error) {
 		if f.asked {
 			return nil, errors.New("connection refused")
 		}

@@ -122,10 +122,10 @@ const allowed = `"VM.Audit":1,"VM.PowerMgmt":0`
 
 func TestProxmoxSwitches(t *testing.T) {
 	s := (&pve{on: true, rights: allowed}).start(t)
-	switches(t, open(t, s), cluster.Machine{UUID: "4c4c4544-0042-3510-8053-b7c04f4e4732", Serial: "B5S4G72", Name: "cp-1"})
+	checkPowerCycle(t, open(t, s), cluster.Machine{UUID: "4c4c4544-0042-3510-8053-b7c04f4e4732", Serial: "B5S4G72", Name: "cp-1"})
 }
 
-// The HA manager only takes a stop after some time, and a start before that is lost.
+// The HA manager processes a stop request only after a delay, and an earlier start request is lost.
 func TestProxmoxUnderHA(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes several seconds")
@@ -156,23 +156,23 @@ func TestProxmoxUnderHA(t *testing.T) {
 
 func TestProxmoxErrors(t *testing.T) {
 	locked := open(t, (&pve{on: true, rights: allowed, lock: "backup"}).start(t))
-	refuses(t, locked, false, false, "(backup)", "")
+	checkSetFails(t, locked, false, false, "(backup)", "")
 	if got, err := locked.Read(t.Context()); err != nil || got.CanOff {
 		t.Errorf("locked, Read() = %+v, %v; want no CanOff", got, err)
 	}
 	forbidden := open(t, (&pve{on: true, rights: `"VM.Audit":1`, status: http.StatusForbidden}).start(t))
-	refuses(t, forbidden, false, false, "HTTP 403", "VM.PowerMgmt")
+	checkSetFails(t, forbidden, false, false, "HTTP 403", "VM.PowerMgmt")
 	if got, err := forbidden.Read(t.Context()); err != nil || got.CanOff {
 		t.Errorf("without the right, Read() = %+v, %v; want no CanOff", got, err)
 	}
 	const busy = "can't lock file '/var/lock/qemu-server/lock-104.conf' - got timeout"
-	refuses(t, open(t, (&pve{on: true, rights: allowed, exit: busy}).start(t)), false, true, busy, "")
+	checkSetFails(t, open(t, (&pve{on: true, rights: allowed, exit: busy}).start(t)), false, true, busy, "")
 	// One host cannot reach the other.
-	refuses(t, open(t, (&pve{on: true, rights: allowed, status: 595}).start(t)), false, true, "HTTP 595", "")
+	checkSetFails(t, open(t, (&pve{on: true, rights: allowed, status: 595}).start(t)), false, true, "HTTP 595", "")
 
 	s := (&pve{on: true, rights: allowed}).start(t)
 	s.VMID = 103 // a container
-	refuses(t, open(t, s), false, false, "VM 103", "VM.Audit")
+	checkSetFails(t, open(t, s), false, false, "VM 103", "VM.Audit")
 	s.Username = "other"
-	refuses(t, open(t, s), false, false, "HTTP 401", "vipctl@pve!power")
+	checkSetFails(t, open(t, s), false, false, "HTTP 401", "vipctl@pve!power")
 }

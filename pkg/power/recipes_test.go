@@ -60,8 +60,8 @@ func serve(t *testing.T, start func(http.Handler) *httptest.Server, pattern stri
 	return srv
 }
 
-// tells checks that the switch does not report off if the outlet does not answer.
-func tells(t *testing.T, sw Switch, srv *httptest.Server) {
+// checkUnreachableIsNotOff checks that the controller does not report "off" while the outlet is unreachable.
+func checkUnreachableIsNotOff(t *testing.T, sw Switch, srv *httptest.Server) {
 	t.Helper()
 	if TakesFailureForOff(t.Context(), sw) {
 		t.Error("it takes a failure for off")
@@ -85,13 +85,13 @@ func TestRecipeForTasmota(t *testing.T) {
 		return fmt.Sprintf(`{"POWER":%q}`, power)
 	})
 	s := recipe(t, "Plugs", "cp-1", "http://tasmota.example", srv.URL)
-	switches(t, open(t, s), cluster.Machine{})
+	checkPowerCycle(t, open(t, s), cluster.Machine{})
 	secret = password
-	refuses(t, open(t, s), false, false, "statusCommand", "")
+	checkSetFails(t, open(t, s), false, false, "statusCommand", "")
 	with := recipe(t, "Plugs", "cp-1", "http://tasmota.example", srv.URL,
 		"[curl, -fsS", "[curl, -fsS, -G, -d, user=admin, --data-urlencode, password@-", "curl -fsS '", "curl -fsS -G -d user=admin --data-urlencode password@- '")
-	switches(t, open(t, with), cluster.Machine{})
-	tells(t, open(t, s), srv)
+	checkPowerCycle(t, open(t, with), cluster.Machine{})
+	checkUnreachableIsNotOff(t, open(t, s), srv)
 }
 
 // Shelly answers according to https://shelly-api-docs.shelly.cloud/gen2, with digest authentication (RFC 7616).
@@ -124,12 +124,12 @@ func TestRecipeForShelly(t *testing.T) {
 	home := t.TempDir()
 	t.Setenv("HOME", home)
 	s := recipe(t, "Plugs", "cp-2", "http://shelly.example", srv.URL)
-	refuses(t, open(t, s), false, false, `"off": curl: (22)`, "")
+	checkSetFails(t, open(t, s), false, false, `"off": curl: (22)`, "")
 	if err := os.WriteFile(filepath.Join(home, ".netrc"), []byte("machine 127.0.0.1 login admin password "+password), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	switches(t, open(t, s), cluster.Machine{})
-	tells(t, open(t, s), srv)
+	checkPowerCycle(t, open(t, s), cluster.Machine{})
+	checkUnreachableIsNotOff(t, open(t, s), srv)
 }
 
 // Turing Pi answers as bmcd does (src/api/legacy.rs).
@@ -144,8 +144,8 @@ func TestRecipeForTuringPi(t *testing.T) {
 		return fmt.Sprintf(`{"response":[{"result":[%s]}]}`, text)
 	})
 	s := recipe(t, "Turing Pi", "cp-1", "https://turingpi.example", srv.URL, "/etc/turingpi.pem", certificateOf(t, srv))
-	switches(t, open(t, s), cluster.Machine{})
-	tells(t, open(t, s), srv)
+	checkPowerCycle(t, open(t, s), cluster.Machine{})
+	checkUnreachableIsNotOff(t, open(t, s), srv)
 }
 
 // PiKVM answers as kvmd does (kvmd/apps/kvmd/api/redfish, kvmd/htserver.py): it rejects paths with a slash at the
@@ -177,7 +177,7 @@ func TestRecipeForPiKVM(t *testing.T) {
 		})
 		s := recipe(t, "PiKVM", "cp-1", "https://pikvm.example", srv.URL, "username: admin", "username: "+user, "pikvm.pem", certificateOf(t, srv))
 		s.SystemID = port
-		switches(t, open(t, s), bmcMachine)
+		checkPowerCycle(t, open(t, s), bmcMachine)
 		if got, want := b.resets(), []string{ids[0] + " ForceOff", ids[0] + " On"}; !slices.Equal(got, want) {
 			t.Errorf("port %q: PiKVM was sent %q; want %q", port, got, want)
 		}

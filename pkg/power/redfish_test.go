@@ -32,7 +32,7 @@ func certificateOf(t *testing.T, srv *httptest.Server) string {
 
 func TestRedfishSwitches(t *testing.T) {
 	b := newBMC("1")
-	switches(t, open(t, settings(t, b.start(t))), bmcMachine)
+	checkPowerCycle(t, open(t, settings(t, b.start(t))), bmcMachine)
 	if got, want := b.resets(), []string{"1 ForceOff", "1 On"}; !slices.Equal(got, want) {
 		t.Errorf("the BMC was sent %q; want %q", got, want)
 	}
@@ -61,9 +61,9 @@ func TestRedfishLogsInBySession(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	refuses(t, wrong, false, false, "HTTP 401", credentialsHint)
+	checkSetFails(t, wrong, false, false, "HTTP 401", credentialsHint)
 	b.basic = 0
-	switches(t, open(t, s), bmcMachine)
+	checkPowerCycle(t, open(t, s), bmcMachine)
 	if b.sessions != 0 {
 		t.Errorf("%d sessions are left", b.sessions)
 	}
@@ -88,7 +88,7 @@ func TestRedfishRetriesWhenBusy(t *testing.T) {
 	b.busy = 1000
 	sw := open(t, settings(t, b.start(t)))
 	sw.(*device).timeout = 2 * time.Second
-	refuses(t, sw, true, false, "HTTP 400 Bad Request: iLO.2.14.InvalidOperationForSystemState", "")
+	checkSetFails(t, sw, true, false, "HTTP 400 Bad Request: iLO.2.14.InvalidOperationForSystemState", "")
 }
 
 // A machine that is neither on nor off makes Read fail, but can be switched.
@@ -132,9 +132,9 @@ func TestRedfishTrustsPowerStateOverResponse(t *testing.T) {
 		t.Errorf("Set off, refused and yet off = %v; want nil", err)
 	}
 	b.idle = true
-	refuses(t, sw, true, false, "HTTP 400", "")
+	checkSetFails(t, sw, true, false, "HTTP 400", "")
 	b.answer = http.StatusInternalServerError // it may still do it
-	refuses(t, sw, true, true, "HTTP 500", "")
+	checkSetFails(t, sw, true, true, "HTTP 500", "")
 }
 
 func TestRedfishReportsSupportedResetTypes(t *testing.T) {
@@ -205,8 +205,8 @@ func TestRedfishErrors(t *testing.T) {
 			if tt.settings != nil {
 				tt.settings(&s)
 			}
-			refuses(t, open(t, s), false, false, tt.want, tt.hint)
-			refuses(t, open(t, s), false, false, s.URL, "")
+			checkSetFails(t, open(t, s), false, false, tt.want, tt.hint)
+			checkSetFails(t, open(t, s), false, false, s.URL, "")
 			if got := b.resets(); len(got) > 0 {
 				t.Errorf("the BMC was sent %q; want nothing", got)
 			}

@@ -6,11 +6,11 @@ import (
 	"github.com/vipctl/vipctl/pkg/outage"
 )
 
-// What a sample of /readyz costs, client and server together: at 20 ms and
-// four probers there are 200 a second.
+// This benchmark measures the combined client and server cost of a /readyz probe. Four probers at a 20ms
+// interval send 200 probes per second.
 func BenchmarkHTTPS(b *testing.B) {
 	cert := certificate(b)
-	p := HTTPS{Addr: apiserver(b, cert, status(200)), Hosts: knows(cert)}
+	p := HTTPS{Addr: apiserver(b, cert, status(200)), Hosts: hostsWith(cert)}
 	for b.Loop() {
 		if result, _ := p.Probe(b.Context()); result != outage.OK {
 			b.Fatal(result)

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// offset is where a reading of CLOCK_MONOTONIC lies on the clock.
+// offset converts a CLOCK_MONOTONIC reading to an offset on the clock.
 func offset(clock Clock, reading time.Duration) time.Duration { return reading - clock.Monotonic }
 
 // Two clocks must agree on a reading of CLOCK_MONOTONIC, which is how offsets
@@ -22,8 +22,7 @@ func TestClockOffsetOfMonotonic(t *testing.T) {
 	}
 }
 
-// A thread may lose its processor between two readings; the anchors do not err
-// by that.
+// A thread can be preempted between two clock readings. The delay must not skew the calibration.
 func TestCalibrationIgnoresStalledAttempt(t *testing.T) {
 	const stall = 100 * time.Millisecond
 	readings := 0

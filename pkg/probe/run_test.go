@@ -17,12 +17,12 @@ const ms = time.Millisecond
 
 var pace = Pacer{Interval: 20 * ms, Timeout: 200 * ms}
 
-// fake answers as it is told, by the time since it was made.
+// fake is a prober whose response depends on the time since its creation.
 type fake func(ctx context.Context) (outage.Result, string)
 
 func (f fake) Probe(ctx context.Context) (outage.Result, string) { return f(ctx) }
 
-// after answers OK after d, or Timeout where ctx ends before.
+// after returns OK after d, or Timeout if ctx is done first.
 func after(ctx context.Context, d time.Duration) (outage.Result, string) {
 	if pause.For(ctx, d) != nil {
 		return outage.Timeout, ""
@@ -120,8 +120,8 @@ func TestRunClassifiesEachSample(t *testing.T) {
 	}
 }
 
-// A machine that stands still for a second must not send fifty questions at
-// once, nor take its own absence for the service's.
+// After a one-second stall, the host must neither send fifty probes at once nor report its own stall as an
+// outage.
 func TestRunMarksDelayedSamplesAsSuspect(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second+ms)
@@ -186,7 +186,7 @@ func TestRecorderSortsBySent(t *testing.T) {
 	}
 }
 
-// What is sent after the time to thin until may have overtaken what was sent before.
+// A sample sent after the compaction cutoff may complete before a sample sent earlier.
 func TestRecorderThinPreservesMeasurement(t *testing.T) {
 	cfg := outage.Config{Fault: 105 * time.Millisecond, Settle: time.Second, Interval: 20 * time.Millisecond, Timeout: 200 * time.Millisecond}
 	var whole, thin Recorder

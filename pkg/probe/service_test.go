@@ -27,8 +27,8 @@ import (
 	"github.com/vipctl/vipctl/pkg/outage"
 )
 
-// ask probes once, with a timeout that a busy machine keeps.
-func ask(t *testing.T, p Prober, timeout time.Duration) (outage.Result, string) {
+// probeWithTimeout sends one probe, with a timeout that is long enough for a busy host.
+func probeWithTimeout(t *testing.T, p Prober, timeout time.Duration) (outage.Result, string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), timeout)
 	defer cancel()
@@ -37,7 +37,7 @@ func ask(t *testing.T, p Prober, timeout time.Duration) (outage.Result, string) 
 
 func want(t *testing.T, p Prober, timeout time.Duration, result outage.Result, by string) {
 	t.Helper()
-	if got, who := ask(t, p, timeout); got != result || who != by {
+	if got, who := probeWithTimeout(t, p, timeout); got != result || who != by {
 		t.Errorf("%T.Probe = %v, %q; want %v, %q", p, got, who, result, by)
 	}
 }
@@ -62,7 +62,7 @@ func listen(t *testing.T, f func(net.Conn)) netip.AddrPort {
 	return netip.MustParseAddrPort(l.Addr().String())
 }
 
-// closedPort returns an address where nobody listens.
+// closedPort returns an address on which nothing listens.
 func closedPort(t *testing.T) netip.AddrPort {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -115,7 +115,7 @@ func TestTCP(t *testing.T) {
 	want(t, TCP{closedPort(t)}, 5*time.Second, outage.Refused, "")
 }
 
-// Whoever is probed must not be left with connections in TIME_WAIT.
+// Probes must not leave the server with connections in TIME_WAIT.
 func TestTCPResetsTheConnection(t *testing.T) {
 	ended := make(chan error, 1)
 	addr := listen(t, func(c net.Conn) {
@@ -129,8 +129,8 @@ func TestTCPResetsTheConnection(t *testing.T) {
 	}
 }
 
-// knows returns hosts that know the certificate for that of cp-1.
-func knows(cert tls.Certificate) *Hosts {
+// hostsWith returns Hosts that attribute the certificate to cp-1.
+func hostsWith(cert tls.Certificate) *Hosts {
 	hosts := &Hosts{}
 	hosts.Store(sha256.Sum256(cert.Leaf.Raw), "cp-1")
 	return hosts
@@ -139,7 +139,7 @@ func knows(cert tls.Certificate) *Hosts {
 func TestHTTPSClassifiesStatus(t *testing.T) {
 	cert := certificate(t)
 	client := &tls.Config{Certificates: []tls.Certificate{certificate(t)}}
-	hosts := knows(cert)
+	hosts := hostsWith(cert)
 	for _, tt := range []struct {
 		name   string
 		status int
@@ -174,7 +174,7 @@ func TestHTTPSRequestsReadyzOnNewConnection(t *testing.T) {
 		}
 		requests <- seen{r.Method + " " + r.URL.Path, r.RemoteAddr, r.Proto}
 	})
-	p := HTTPS{Addr: addr, Hosts: knows(cert)}
+	p := HTTPS{Addr: addr, Hosts: hostsWith(cert)}
 	for range 2 {
 		want(t, p, 5*time.Second, outage.OK, "cp-1")
 	}
@@ -189,7 +189,7 @@ func TestHTTPSRequestsReadyzOnNewConnection(t *testing.T) {
 
 func TestHTTPSIdentifiesNode(t *testing.T) {
 	known, foreign := certificate(t), certificate(t)
-	hosts := knows(known)
+	hosts := hostsWith(known)
 	vip := func(cert tls.Certificate) Prober { return HTTPS{Addr: apiserver(t, cert, status(200)), Hosts: hosts} }
 
 	want(t, vip(known), 5*time.Second, outage.OK, "cp-1")
@@ -234,7 +234,7 @@ func TestHTTPSFailures(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			by := map[bool]string{true: "cp-1"}[tt.addr == hangs] // the only one that shows a certificate
-			want(t, HTTPS{Addr: tt.addr, Hosts: knows(cert)}, tt.timeout, tt.want, by)
+			want(t, HTTPS{Addr: tt.addr, Hosts: hostsWith(cert)}, tt.timeout, tt.want, by)
 		})
 	}
 }
@@ -266,10 +266,10 @@ func TestClassify(t *testing.T) {
 	}
 }
 
-// The whole of it against a real service that goes away and comes back.
+// This end-to-end test probes a real service that goes down and comes back.
 func TestRunMeasuresARealOutage(t *testing.T) {
 	cert := certificate(t)
-	hosts := knows(cert)
+	hosts := hostsWith(cert)
 	server := &http.Server{Handler: status(200), ErrorLog: log.New(io.Discard, "", 0)}
 	t.Cleanup(func() { _ = server.Close() })
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -336,7 +336,7 @@ func TestRunMeasuresARealOutage(t *testing.T) {
 	}
 }
 
-// TestAPI: an open port is not an answer.
+// An open port alone does not count as a response.
 func TestAPI(t *testing.T) {
 	cert, client := certificate(t), &tls.Config{Certificates: []tls.Certificate{certificate(t)}}
 	sum := fmt.Sprintf("%x", sha256.Sum256(cert.Leaf.Raw))

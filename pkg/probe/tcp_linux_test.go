@@ -11,7 +11,7 @@ import (
 	"github.com/vipctl/vipctl/pkg/outage"
 )
 
-// On Linux a listener whose queue is full drops what comes: a black hole.
+// On Linux, a listener with a full backlog drops new connections, like a black hole.
 func TestTCPTimesOutInABlackHole(t *testing.T) {
 	fd, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM|syscall.SOCK_CLOEXEC, 0)
 	if err != nil {
@@ -32,7 +32,7 @@ func TestTCPTimesOutInABlackHole(t *testing.T) {
 	addr := netip.AddrPortFrom(netip.AddrFrom4(local.Addr), uint16(local.Port))
 
 	for range 5 { // the queue takes one or two
-		conn, err := dial(shortly(t), addr)
+		conn, err := dial(shortContext(t), addr)
 		if err != nil {
 			break
 		}
@@ -46,8 +46,8 @@ func TestTCPTimesOutInABlackHole(t *testing.T) {
 	}
 }
 
-// shortly is a context that ends soon.
-func shortly(t *testing.T) context.Context {
+// shortContext returns a context with a short timeout.
+func shortContext(t *testing.T) context.Context {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 300*ms)
 	t.Cleanup(cancel)

@@ -122,7 +122,7 @@ func TestFindByRelativePath(t *testing.T) {
 	}
 }
 
-// A crash can cut off the last line of a file. What follows it later must be readable.
+// A crash can truncate the last line of a file. Lines appended later must be readable.
 func TestRunResumesAfterCrash(t *testing.T) {
 	xdg.StateHome = t.TempDir()
 	r := begin(t)
@@ -155,7 +155,7 @@ func TestRunResumesAfterCrash(t *testing.T) {
 	}
 }
 
-// A list of thousands of runs finds each by its ID.
+// Listing thousands of runs looks up each run by its ID, so the lookup must be cheap.
 func TestFindByIDReadsNoOtherRun(t *testing.T) {
 	xdg.StateHome = t.TempDir()
 	first := begin(t)

@@ -87,7 +87,7 @@ func TestOneDrillAtATime(t *testing.T) {
 	}
 }
 
-// A run whose fault is in says so until it is undone, also in a copy of its directory.
+// A run is unfinished until its fault is undone, even in a copy of its directory.
 func TestUnfinished(t *testing.T) {
 	xdg.StateHome = t.TempDir()
 	done, open := begin(t), begin(t)
@@ -121,7 +121,7 @@ func TestUnfinished(t *testing.T) {
 	}
 }
 
-// The user can stop a drill in the moment between the last line before the fault and the fault.
+// The user can interrupt a drill after the fault is journaled but before it is injected.
 func TestFaultThatWasNeverInjected(t *testing.T) {
 	xdg.StateHome = t.TempDir()
 	for phase, want := range map[string]bool{"aborted": false, "refused": false, "whole": false, "notWhole": true} {

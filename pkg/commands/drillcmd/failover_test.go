@@ -41,7 +41,7 @@ func TestNextOwnerMustServe(t *testing.T) {
 	}
 }
 
-// TestHintIfNoNodeHasTheVIP: an administrator is not told to become one.
+// A user who already has the os:admin role is not told to obtain it.
 func TestHintWhenVIPHasNoOwner(t *testing.T) {
 	now := healthyCluster(t)
 	for i := range now.Snapshot.Nodes {
@@ -53,7 +53,7 @@ func TestHintWhenVIPHasNoOwner(t *testing.T) {
 	}
 }
 
-// TestSecondOwnerIsNamed: a move takes the VIP only from the node that etcd has elected.
+// A move takes the VIP only from the node that won the etcd election.
 func TestSecondOwnerIsNamed(t *testing.T) {
 	now := healthyCluster(t)
 	addr := now.Snapshot.VIPs[0].Addr

@@ -89,7 +89,7 @@ func TestFlagDefaultsAreStable(t *testing.T) {
 	}
 }
 
-// terminal is a stream as wide as one.
+// terminal is an output stream with the width of a terminal.
 type terminal struct{ factorytest.Buffer }
 
 func (*terminal) Columns() int { return 80 }
@@ -121,7 +121,8 @@ func TestUnrecoveredDrillIsReportedOnce(t *testing.T) {
 	}
 }
 
-// failover-test expects a second if an agent runs on every node, and finds the move in the log of the one that acted.
+// If an agent runs on every node, failover-test predicts a fast failover and finds the move in the log of the
+// agent that acted.
 func TestDrillWithAgents(t *testing.T) {
 	h := newHarness(t)
 	for _, n := range h.Cluster() {

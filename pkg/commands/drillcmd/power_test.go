@@ -25,7 +25,8 @@ import (
 	"github.com/vipctl/vipctl/pkg/power"
 )
 
-// strip is a power strip: the outlets' states are files beside it, and log has what was done.
+// strip is a script that fakes a power strip. It stores the state of each outlet in a file and logs every
+// action.
 const strip = `#!/bin/sh
 cd "$(dirname "$0")"
 case $1 in
@@ -34,8 +35,8 @@ status) cat "$2" ;;
 esac
 `
 
-// outlets writes a configuration file in which cp-1 and cp-2 are plugged into a strip, and cp-3's switch is broken. more
-// are keys of cp-1's.
+// outlets writes a config file in which cp-1 and cp-2 are plugged into a power strip and the controller of
+// cp-3 is broken. more holds additional keys for cp-1.
 func outlets(t *testing.T, more string) (config string, done func() string) {
 	t.Helper()
 	dir := t.TempDir()
@@ -125,7 +126,7 @@ func TestPowerCycleInADirectory(t *testing.T) {
 	}
 }
 
-// A strip does not know its machines.
+// A power strip reports no machine identity.
 func TestPowerTest(t *testing.T) {
 	for _, tt := range []struct {
 		line, more string
@@ -152,7 +153,7 @@ func TestPowerTest(t *testing.T) {
 	}
 }
 
-// If any failure meant off, a drill would believe that a dead strip has switched the node off.
+// If every failure were read as "off", a drill would conclude that an unreachable power strip has cut power.
 func TestPowerTestRejectsUnreliableStatusCommand(t *testing.T) {
 	config, _ := outlets(t, ", verified: true")
 	text, err := os.ReadFile(config)
@@ -171,7 +172,7 @@ func TestPowerTestRejectsUnreliableStatusCommand(t *testing.T) {
 	}
 }
 
-// A BMC may not report whether its machine has power. It can still be switched, but no drill can rely on it.
+// A BMC may not report the power state. It can still control power, but a drill cannot rely on it.
 func TestPowerTestWithoutPowerState(t *testing.T) {
 	bmc := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		_, _ = fmt.Fprint(w, map[string]string{
@@ -194,8 +195,8 @@ func TestPowerTestWithoutPowerState(t *testing.T) {
 	}
 }
 
-// A drill, a roll and a power restorer each have a node down, or are about to: cutting the power of another one would be the
-// second.
+// While a drill, roll or power restorer is running, one node is down or about to be. A power cut would take
+// down a second node.
 func TestPowerCutDuringADrill(t *testing.T) {
 	t.Cleanup(xdg.Reload) // after the variable has its old value again
 	t.Setenv("XDG_STATE_HOME", t.TempDir())
@@ -236,13 +237,13 @@ func TestPowerCutDuringADrill(t *testing.T) {
 	}
 }
 
-// told is a power switch that says what the test wants.
-type told struct {
+// stubController is a power controller that reports a fixed state.
+type stubController struct {
 	power.Switch
 	power.State
 }
 
-func (s told) Read(context.Context) (power.State, error) { return s.State, nil }
+func (s stubController) Read(context.Context) (power.State, error) { return s.State, nil }
 
 func TestCheckPowerCut(t *testing.T) {
 	const own, other = "4c4c4544-0042-3510-8053-b7c04f4e4731", "4c4c4544-0042-3510-8053-b7c04f4e4732"
@@ -270,7 +271,7 @@ func TestCheckPowerCut(t *testing.T) {
 	} {
 		before := len(h.Err.String())
 		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
-		_, err := checkPowerCut(ctx, h.F, &powerController{told{State: tt.state}, tt.node, &config.Power{}, &config.Config{}}, tt.returns)
+		_, err := checkPowerCut(ctx, h.F, &powerController{stubController{State: tt.state}, tt.node, &config.Power{}, &config.Config{}}, tt.returns)
 		cancel()
 		if got := errorText(err); !strings.Contains(got, tt.refusal) || (tt.refusal == "" && got != "") || !strings.Contains(h.Err.String()[before:], tt.warning) {
 			t.Errorf("%s: %q, and %q on the screen; want %q and %q", tt.name, got, h.Err.String()[before:], tt.refusal, tt.warning)

@@ -115,7 +115,8 @@ func TestRollOrdersNodes(t *testing.T) {
 	}
 }
 
-// A roll that is refused at its first node says that --continue does the rest, and a dry run leaves nothing to continue.
+// A roll that is refused at its first node can be resumed with --continue. A dry run leaves nothing to
+// resume.
 func TestRollCanBeContinuedFromTheStart(t *testing.T) {
 	defer func(home string) { xdg.StateHome = home }(xdg.StateHome)
 	xdg.StateHome = t.TempDir()
@@ -137,7 +138,7 @@ func TestRollCanBeContinuedFromTheStart(t *testing.T) {
 	}
 }
 
-// Two nodes with the VIP are worse than a roll that stopped.
+// A split brain takes precedence over a stopped roll.
 func TestRollReportsTwoOwners(t *testing.T) {
 	defer func(home string) { xdg.StateHome = home }(xdg.StateHome)
 	xdg.StateHome = t.TempDir()
@@ -186,7 +187,7 @@ func TestRollStepResult(t *testing.T) {
 	}
 }
 
-// An upgrade that failed can leave its node down. Once somebody has booted the node, that must not count as upgraded.
+// A failed upgrade can leave its node down. A later manual boot must not count as a completed upgrade.
 func TestRollRecordsCommandExitDuringRecovery(t *testing.T) {
 	h := newHarness(t)
 	h.F.Flags.Timeout = 5 * time.Second
@@ -210,7 +211,7 @@ func TestRollRecordsCommandExitDuringRecovery(t *testing.T) {
 	}
 }
 
-// commandOf returns the command of a roll, in a run of its own, on a cluster with only cp-1.
+// commandOf returns the command of a roll with its own run directory, for a cluster that consists of cp-1.
 func commandOf(t *testing.T, script string) (o *rollOptions, run *runs.Run, snapshot *cluster.Snapshot) {
 	t.Helper()
 	run, err := runs.Begin()
@@ -224,7 +225,7 @@ func commandOf(t *testing.T, script string) (o *rollOptions, run *runs.Run, snap
 	return o, run, snapshot
 }
 
-// The talosconfig of a command has only its node, and is gone once it has ended.
+// The command's talosconfig targets only its node and is deleted when the command exits.
 func TestRollCommand(t *testing.T) {
 	defer func(home string) { xdg.StateHome = home }(xdg.StateHome)
 	xdg.StateHome = t.TempDir()
@@ -276,8 +277,8 @@ func rollAndDie(args []string) {
 	select {}
 }
 
-// A command goes on if its vipctl is killed. Until it has ended, nobody on this host can disrupt another node, from
-// whatever state directory, and whatever files the command has closed.
+// A command keeps running if vipctl is killed. Until the command exits, no user of this host can disrupt
+// another node, regardless of the state directory and of which files the command has closed.
 func TestRollCommandOfAKilledVipctl(t *testing.T) {
 	if runtime.GOOS == "windows" {
 		t.Skip("a lock ends with its process")
@@ -325,7 +326,7 @@ func TestRollCommandOfAKilledVipctl(t *testing.T) {
 	}
 }
 
-// A drill is about one VIP. A roll disrupts every node anyway, and measures them all.
+// A drill measures one VIP. A roll disrupts every node anyway, so it measures all VIPs.
 func TestRollOfTwoVIPs(t *testing.T) {
 	const other = "10.5.0.51"
 	h := newHarness(t)
@@ -342,7 +343,7 @@ func TestRollOfTwoVIPs(t *testing.T) {
 	}
 }
 
-// TestAcceptedObjections has a roll accept a different objection against each of two nodes.
+// TestAcceptedBlockers overrides a different blocker for each of two nodes in a roll.
 func TestAcceptedBlockers(t *testing.T) {
 	h := newHarness(t)
 	h.F.Flags.Timeout = 5 * time.Second
@@ -369,7 +370,7 @@ func TestAcceptedBlockers(t *testing.T) {
 	}
 }
 
-// TestReleasedRoll continues the roll that each release left.
+// TestReleasedRoll resumes a roll recorded by each earlier release.
 func TestReleasedRoll(t *testing.T) {
 	defer func(home string) { xdg.StateHome = home }(xdg.StateHome)
 	for release, id := range map[string]string{

@@ -72,8 +72,8 @@ func TestRuns(t *testing.T) {
 	}
 }
 
-// A run of two drills, each followed by a long time in which all was well, is read drill by drill, and only a little of it
-// is kept.
+// The samples of a run with two drills and long healthy periods are read one drill at a time, and only a few
+// are retained.
 func TestStoredSamplesAreReadDrillByDrill(t *testing.T) {
 	const many, baseline = 100_000, 100
 	cutOff := errors.New("cut off")

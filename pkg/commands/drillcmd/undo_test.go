@@ -25,8 +25,8 @@ import (
 	"github.com/vipctl/vipctl/pkg/runs"
 )
 
-// cut is a run of vipctl power cycle NODE that has just asked to cut the power, without a power restorer. done is what the strip
-// is asked to do.
+// cut creates the run of a "vipctl power cycle NODE" that has just requested the power cut and has no power
+// restorer. done returns the requests that the power strip received.
 func cut(t *testing.T, node string) (run *runs.Run, u runstate.Undo, done func() string) {
 	t.Helper()
 	t.Cleanup(xdg.Reload) // after the variable has its old value again
@@ -49,7 +49,8 @@ func cut(t *testing.T, node string) (run *runs.Run, u runstate.Undo, done func()
 	return run, u, done
 }
 
-// TestWarningOfARoll has a roll killed during the turn of a node, with and without other nodes left.
+// TestWarningOfARoll simulates a roll that was killed while processing a node, with and without remaining
+// nodes.
 func TestWarningOfARoll(t *testing.T) {
 	run, u, _ := cut(t, "cp-1")
 	u.Mode, u.Before = "graceful", &cluster.Snapshot{Context: "prod"}
@@ -71,7 +72,7 @@ func TestWarningOfARoll(t *testing.T) {
 	}
 }
 
-// A lab is gone with its talosconfig, and nothing can or must be recovered.
+// A lab is deleted together with its talosconfig, which leaves nothing to recover.
 func TestNoWarningForDeletedCluster(t *testing.T) {
 	run, u, _ := cut(t, "cp-1")
 	u.Mode, u.Talosconfig = "graceful", filepath.Join(t.TempDir(), "talosconfig")
@@ -95,7 +96,7 @@ func TestForgetAPowerCycle(t *testing.T) {
 	}
 }
 
-// The command of a killed roll can go on. Its run must not be forgotten.
+// The command of a killed roll may still be running, so its run must not be dismissed.
 func TestRecoverWhileDrillIsRunning(t *testing.T) {
 	run, u, _ := cut(t, "cp-1")
 	const name = "cluster of a drill under way"
@@ -130,7 +131,7 @@ func TestRecoverAPowerCycle(t *testing.T) {
 	}
 }
 
-// With two nodes off at once, etcd would lose its majority.
+// With two nodes off at once, etcd would lose quorum.
 func TestDrillWaitsForALatePowerCycle(t *testing.T) {
 	for node, want := range map[string]struct {
 		left time.Duration // until no cut may come any more
@@ -156,7 +157,7 @@ func TestDrillWaitsForALatePowerCycle(t *testing.T) {
 	}
 }
 
-// The drill of another user has ended, and its node can still lose its power.
+// Another user's drill has ended, but its target may still lose power.
 func TestDrillWaitsForRestorersOfOtherUsers(t *testing.T) {
 	run, u, _ := cut(t, "cp-1")
 	sw, err := u.Power.Switch()
@@ -267,7 +268,7 @@ func TestPowerCycleThatCannotBeginLeavesNothing(t *testing.T) {
 	}
 }
 
-// A terminal that takes no more output keeps vipctl alive, and must not keep the node off.
+// A terminal that blocks output keeps vipctl alive, but must not keep the node powered off.
 func TestRestorerTakesOverAfterDrillEnds(t *testing.T) {
 	run, u, done := cut(t, "cp-2")
 	sw, err := u.Power.Switch()

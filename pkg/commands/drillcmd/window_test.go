@@ -51,7 +51,8 @@ func TestClosedWindow(t *testing.T) {
 	}
 }
 
-// doctor says to leave the other nodes up for a while after a node has crashed twice: the plan of a roll must not hide that.
+// doctor advises keeping the other nodes up for a while after a node has crashed twice. The plan of a roll
+// must include that warning.
 func TestPlanAfterACrash(t *testing.T) {
 	o := rollOptions{Progress: runstate.Progress{Roll: rolled("cp-2", "cp-3")}}
 	plan := func(changes ...snap.Change) string {
