@@ -32,10 +32,10 @@ type Owner struct {
 	Name string // "" if the owner is unknown
 	// ReleasedVIP is true if the node reported releasing the VIP. Watched is true if the monitor would have
 	// received such a report.
-	LetGo, Watched bool
+	ReleasedVIP, Watched bool
 	// Reachable is true if the node's Talos API responds now. WasUnreachable is true if the API was
 	// unreachable at some point since the outage began.
-	Answers, Silenced bool
+	Reachable, WasUnreachable bool
 	// Stage is the node's current Talos machine stage, such as rebooting.
 	Stage string
 	// Booted is true if the node has booted since the outage began.
@@ -44,25 +44,25 @@ type Owner struct {
 	SessionLost bool
 	// ConfirmedDown is true if the node was also unreachable from the other nodes when a monitor revoked its
 	// lease. ReachedByPeers is true if other nodes reached the node while this machine did not.
-	Dead, Elsewhere bool
+	ConfirmedDown, ReachedByPeers bool
 	// Replaced is true if the node's log shows that it lost the election while it was running and had the
 	// VIP.
 	Replaced bool
 	// AgentReason is the reason that an agent logged for moving the VIP, or "" if no agent is known to have
 	// moved it.
-	ByAgent string
+	AgentReason string
 	// Restarted is the service that was restarted on the node: "etcd", "kubelet" or "". Restarting either
 	// service makes a node release the VIP.
 	Restarted string
 	// NodesReachable is true if nodes responded while the VIP did not.
-	Reached bool
+	NodesReachable bool
 	// NotServing is true if the node's kube-apiserver failed on the node's own address during the outage.
 	NotServing bool
 	// RevokedAsNotServing is true if a monitor moved the VIP because the node was not serving the Kubernetes
 	// API. StaleNeighbors is the reason for which a monitor moved the VIP again to update neighbor caches, or
 	// "".
-	Unfit           bool
-	StaleNeighbours string
+	RevokedAsNotServing bool
+	StaleNeighbors      string
 	// Found is ForeignHost or StaleARP if a poll detected that problem during the outage. FoundReason
 	// describes the problem.
 	Found       Cause
@@ -71,14 +71,14 @@ type Owner struct {
 
 // APIServerFailed reports whether most probes of a kube-apiserver on its node's own address failed during the
 // outage. Probes without any response are ignored, because the whole node may have been down.
-func (g Gone) Failed(own []outage.Sample) bool {
+func (g Downtime) APIServerFailed(own []outage.Sample) bool {
 	bad, good := 0, 0
 	for _, s := range own {
 		switch {
 		case s.Suspect || s.Done < g.Start || s.Sent > g.End:
 		case s.Result == outage.OK:
 			good++
-		case saidNo(s) || unanswered(s):
+		case wasRefused(s) || requestFailed(s):
 			bad++
 		}
 	}
@@ -87,21 +87,21 @@ func (g Gone) Failed(own []outage.Sample) bool {
 
 // DetermineCause returns the cause of an outage and a description of the cause. The moved argument is true if
 // the VIP moved to another node.
-func Why(g Gone, moved bool, o Owner) (Cause, string) { //nolint:gocyclo // one case for each cause
+func DetermineCause(g Downtime, moved bool, o Owner) (Cause, string) { //nolint:gocyclo // one case for each cause
 	// A monitor with fast failover revokes the lease or restarts the kubelet of an owner that is not serving.
-	movedByOtherMonitor := o.Answers && (o.Replaced || o.Restarted == "kubelet")
-	keptVIP := !moved && !o.LetGo
+	movedByOtherMonitor := o.Reachable && (o.Replaced || o.Restarted == "kubelet")
+	keptVIP := !moved && !o.ReleasedVIP
 	switch {
 	case o.Found != "":
 		return o.Found, o.FoundReason
 	case o.Name == "":
 		return Unknown, "the previous VIP owner is unknown"
-	case o.StaleNeighbours != "":
-		return Revoked, o.StaleNeighbours
-	case o.Unfit:
+	case o.StaleNeighbors != "":
+		return Revoked, o.StaleNeighbors
+	case o.RevokedAsNotServing:
 		return NotServing, "kube-apiserver on " + o.Name + " was not serving requests"
-	case o.Booted && !o.LetGo:
-		if !o.Watched && !o.Dead {
+	case o.Booted && !o.ReleasedVIP:
+		if !o.Watched && !o.ConfirmedDown {
 			return Unknown, o.Name + " rebooted or crashed (the monitor could not tell which)"
 		}
 		return Crashed, o.Name + " crashed or lost power"
@@ -113,29 +113,29 @@ func Why(g Gone, moved bool, o Owner) (Cause, string) { //nolint:gocyclo // one 
 		symptom := "was not serving requests"
 		if g.Refused {
 			symptom = "refused connections"
-		} else if g.Unanswered {
+		} else if g.RequestsFailed {
 			symptom = "accepted connections but did not respond"
 		}
 		return NotServing, "kube-apiserver on " + o.Name + " " + symptom
-	case o.LetGo && (o.Stage == "shutting down" || !o.Answers):
+	case o.ReleasedVIP && (o.Stage == "shutting down" || !o.Reachable):
 		return ShutDown, o.Name + " was shut down or is rebooting"
-	case !o.Answers:
+	case !o.Reachable:
 		return Silent, o.Name + " became unreachable"
-	case o.Silenced && !o.Elsewhere && (!o.LetGo || o.Dead || o.SessionLost):
+	case o.WasUnreachable && !o.ReachedByPeers && (!o.ReleasedVIP || o.ConfirmedDown || o.SessionLost):
 		return CutOff, o.Name + " was temporarily unreachable from this host"
-	case o.Silenced && o.Elsewhere && !moved:
+	case o.WasUnreachable && o.ReachedByPeers && !moved:
 		return CutOff, o.Name + " was unreachable from this host but reachable from other nodes"
-	case o.ByAgent != "":
-		return Revoked, "the agent reported that " + o.ByAgent
+	case o.AgentReason != "":
+		return Revoked, "the agent reported that " + o.AgentReason
 	case o.SessionLost:
 		return SessionLost, o.Name + " lost its etcd session"
 	case o.Replaced:
 		return Revoked, o.Name + " lost the VIP election while still running, for example after \"vipctl failover\""
-	case o.Restarted != "" && (moved || o.LetGo):
+	case o.Restarted != "" && (moved || o.ReleasedVIP):
 		return Released, o.Name + " released the VIP because " + o.Restarted + " was restarted"
-	case moved || o.LetGo:
+	case moved || o.ReleasedVIP:
 		return Released, o.Name + " released the VIP and is still running"
-	case o.Reached:
+	case o.NodesReachable:
 		return NotAnnounced, o.Name + " owned the VIP but was reachable only on its own IP address"
 	default:
 		return Unknown, "the cause is unknown"
@@ -144,7 +144,7 @@ func Why(g Gone, moved bool, o Owner) (Cause, string) { //nolint:gocyclo // one 
 
 // SameCauseWindow is how long after an outage a node that becomes unreachable is attributed to the same
 // cause.
-const Part = 15 * time.Second
+const SameCauseWindow = 15 * time.Second
 
 // IsCertain reports whether the observations of the owner fully explain the outage. For other causes, the
 // combined logs of all nodes may give a more specific reason.
@@ -157,7 +157,7 @@ func (c Cause) IsCertain() bool {
 func (c Cause) LearnsFor() time.Duration {
 	switch c {
 	case Released:
-		return Part
+		return SameCauseWindow
 	case Silent, ShutDown:
 		return 24 * time.Hour
 	default:

@@ -60,17 +60,17 @@ type Type string
 
 // The types of Event.
 const (
-	Watching Type = "watching" // monitoring of a VIP has started, and NewOwner is its owner
-	Down     Type = "down"     // the VIP has been down for several seconds and has not recovered yet
-	Outage   Type = "outage"   // the VIP was down or moved, and has recovered
-	Learned  Type = "cause"    // an update to an earlier outage with more information about its cause
-	Gap      Type = "gap"      // no data, because no monitor was running or no node was reachable
-	Losses   Type = "losses"   // some connections to the VIP failed while others succeeded
+	Watching    Type = "watching" // monitoring of a VIP has started, and NewOwner is its owner
+	Down        Type = "down"     // the VIP has been down for several seconds and has not recovered yet
+	Outage      Type = "outage"   // the VIP was down or moved, and has recovered
+	CauseUpdate Type = "cause"    // an update to an earlier outage with more information about its cause
+	Gap         Type = "gap"      // no data, because no monitor was running or no node was reachable
+	Losses      Type = "losses"   // some connections to the VIP failed while others succeeded
 )
 
 // AllNodesUnreachable is the reason of a Down event that does not prove an outage, because the monitor itself
 // may be disconnected. The value is stored in records and matched by every release, so it must not change.
-const NoNodeAnswers = "no node can be reached from here, either"
+const AllNodesUnreachable = "no node can be reached from here, either"
 
 // Valid reports whether the event has the fields that its type requires. A corrupted journal line may lack
 // them.
@@ -88,7 +88,7 @@ func (e Event) Valid() bool { //nolint:gocyclo // one case for each type
 		return e.StartedAt != nil && e.VIP != "" && e.Seconds == nil
 	case Losses:
 		return e.StartedAt != nil && e.VIP != "" && known(e.Seconds) && e.Lost > 0 && e.Connections >= e.Lost
-	case Outage, Learned:
+	case Outage, CauseUpdate:
 		return e.StartedAt != nil && e.VIP != "" && known(e.Seconds) && known(e.LowerSeconds)
 	default:
 		return false
@@ -100,7 +100,7 @@ func (e Event) EndedAt() time.Time {
 	if e.StartedAt == nil || e.Seconds == nil {
 		return time.Time{}
 	}
-	return e.StartedAt.Add(duration(*e.Seconds))
+	return e.StartedAt.Add(secondsToDuration(*e.Seconds))
 }
 
 // IsUnexplained reports whether the event is a finished outage whose cause is still being determined. The
@@ -118,6 +118,6 @@ func (e Event) OwnerFailed() bool {
 	return e.Type == Outage && (e.RevokedAfterSeconds != nil || e.MovedByAgentAfterSeconds != nil) && e.Cause != Revoked
 }
 
-func duration(seconds float64) time.Duration {
+func secondsToDuration(seconds float64) time.Duration {
 	return time.Duration(seconds * float64(time.Second)).Round(time.Microsecond)
 }

@@ -35,10 +35,10 @@ const (
 	// minConsecutiveFailures is how many probes in a row must fail to prove an outage. A network with 2%
 	// packet loss drops five in a row less than once in 10 million times. The failures must span
 	// minFailureSpan, within which the nodes would respond on their own addresses if the network worked.
-	enoughLost = 5
-	silentFor  = 3 * NodesInterval
+	minConsecutiveFailures = 5
+	minFailureSpan         = 3 * NodesInterval
 	// maxReportDelay is how late a node's report of an address change may arrive.
-	toldWithin = 250 * time.Millisecond
+	maxReportDelay = 250 * time.Millisecond
 )
 
 // Evidence holds the observations of a VIP around a suspected outage. All times are on the same monotonic
@@ -48,58 +48,58 @@ type Evidence struct {
 	// the certificate of the host that responded.
 	Samples []outage.Sample
 	// ForeignCerts holds the certificate fingerprints of hosts outside the cluster.
-	Strangers map[string]bool
+	ForeignCerts map[string]bool
 	// Disconnected lists the periods in which no node was reachable (see Connectivity).
-	Blind []Span
+	Disconnected []Span
 	// Changes lists the nodes' reports of acquiring or releasing the VIP, oldest first.
-	Turns []Turn
+	Changes []OwnershipChange
 }
 
 // OwnershipChange is a node's report that it acquired or released the VIP.
-type Turn struct {
-	Node string
-	Took bool
-	At   time.Duration // when the monitor received the report
+type OwnershipChange struct {
+	Node     string
+	Acquired bool
+	At       time.Duration // when the monitor received the report
 }
 
 // Downtime is a period in which the VIP was unavailable or moved.
-type Gone struct {
+type Downtime struct {
 	outage.Window
 	// From is the node that released the VIP and To is the node that acquired it. Each is "" if no node
 	// reported the change.
 	From, To string
 	// Refused is true if most failures were refused or reset connections. RequestsFailed is true if in most
 	// failures the port accepted the connection but returned no valid response.
-	Refused, Unanswered bool
+	Refused, RequestsFailed bool
 }
 
 // Outages returns the proven outages, oldest first. A move counts as an outage even if no probe failed.
-func (e Evidence) Outages() []Gone {
-	samples := e.proved()
-	if released, ok := e.heldUntil(samples); ok {
+func (e Evidence) Outages() []Downtime {
+	samples := e.conclusiveSamples()
+	if released, ok := e.ownedUntil(samples); ok {
 		// A node has the VIP until it reports the release.
 		samples = append(samples, outage.Sample{Sent: released, Done: released, Result: outage.OK})
 	}
 	m := measure(samples)
-	var all []Gone
+	var all []Downtime
 	for _, w := range append([]outage.Window{m.Outage}, m.Later...) {
 		if w.Lost > 0 {
-			all = append(all, newGone(samples, w))
+			all = append(all, newDowntime(samples, w))
 		}
 	}
 	if len(all) == 0 {
 		return e.unnoticedMoves()
 	}
-	slices.SortFunc(all, func(a, b Gone) int { return cmp.Compare(a.Start, b.Start) })
+	slices.SortFunc(all, func(a, b Downtime) int { return cmp.Compare(a.Start, b.Start) })
 	for i, g := range all {
 		until := g.End + Settle
 		if i+1 < len(all) {
 			until = min(until, all[i+1].Start)
 		}
-		all[i].From, all[i].To, e.Turns = movedDuring(g, until, e.Turns)
+		all[i].From, all[i].To, e.Changes = matchChanges(g, until, e.Changes)
 	}
 	for _, g := range e.unnoticedMoves() { // moves before, between and after the outages
-		i, _ := slices.BinarySearchFunc(all, g.Start+1, func(a Gone, at time.Duration) int { return cmp.Compare(a.Start, at) })
+		i, _ := slices.BinarySearchFunc(all, g.Start+1, func(a Downtime, at time.Duration) int { return cmp.Compare(a.Start, at) })
 		// A crashed owner reports no release. The new owner from the preceding outage may also report its
 		// acquisition late, which is not another move.
 		if g.From != "" || i == 0 || (all[i-1].To != "" && all[i-1].To != g.To) {
@@ -111,14 +111,14 @@ func (e Evidence) Outages() []Gone {
 
 // DisconnectedBefore returns how long before an outage all nodes became unreachable, counting from no earlier
 // than the last successful probe of the VIP. It returns 0 if the nodes were reachable.
-func (e Evidence) BlindBefore(g Gone) time.Duration {
+func (e Evidence) DisconnectedBefore(g Downtime) time.Duration {
 	answered := g.End - g.Upper
-	for _, s := range e.proved() {
+	for _, s := range e.conclusiveSamples() {
 		if s.Result == outage.OK && !s.Suspect && s.Done <= g.Start {
 			answered = max(answered, s.Sent)
 		}
 	}
-	for _, b := range e.Blind {
+	for _, b := range e.Disconnected {
 		if from := max(b.From, answered); from < min(b.To, g.Start) {
 			return g.Start - from
 		}
@@ -127,15 +127,15 @@ func (e Evidence) BlindBefore(g Gone) time.Duration {
 }
 
 // OngoingOutage returns the outage that is still in progress, if there is one.
-func (e Evidence) Down() (g Gone, down bool) {
-	samples := e.proved()
+func (e Evidence) OngoingOutage() (g Downtime, down bool) {
+	samples := e.conclusiveSamples()
 	m := measure(samples)
 	for _, w := range append(m.Later, m.Outage) {
 		if w.Open && w.Lost > 0 {
-			return newGone(samples, w), true
+			return newDowntime(samples, w), true
 		}
 	}
-	return Gone{}, false
+	return Downtime{}, false
 }
 
 // measure finds all outages, including an outage that began before the probe clock started.
@@ -145,30 +145,30 @@ func measure(samples []outage.Sample) outage.Measurement {
 
 // CountLosses returns how many probes since the given time failed without proving an outage, and the total
 // number of probes.
-func (e Evidence) Losses(since time.Duration) (lost, of int) {
-	seen, proved := e.seen(), e.proved()
+func (e Evidence) CountLosses(since time.Duration) (lost, total int) {
+	seen, conclusive := e.usableSamples(), e.conclusiveSamples()
 	for i, s := range seen {
 		if s.Suspect || s.Sent < since {
 			continue
 		}
-		of++
-		if s.Result != outage.OK && proved[i].Suspect {
+		total++
+		if s.Result != outage.OK && conclusive[i].Suspect {
 			lost++
 		}
 	}
-	return lost, of
+	return lost, total
 }
 
 // HasRecovered reports whether the VIP has responded without interruption for the duration steady since the
 // time after.
-func (e Evidence) Back(after, steady, now time.Duration) bool {
-	return outage.Lasting(e.proved(), after, steady, now)
+func (e Evidence) HasRecovered(after, steady, now time.Duration) bool {
+	return outage.Lasting(e.conclusiveSamples(), after, steady, now)
 }
 
 // LastSamples returns the last n samples. Inconclusive failures are marked as suspect, because a later
 // evaluation may no longer have the connectivity data to exclude them.
-func (e Evidence) Last(n int) []outage.Sample {
-	samples := e.proved()
+func (e Evidence) LastSamples(n int) []outage.Sample {
+	samples := e.conclusiveSamples()
 	return slices.Clone(samples[max(0, len(samples)-n):])
 }
 
@@ -177,31 +177,31 @@ func (e Evidence) Last(n int) []outage.Sample {
 //   - successful TCP probes while the API was hanging, which show only that the port was open
 //
 // A hang extends from the last successful request before it to the first successful request after it.
-func (e Evidence) seen() []outage.Sample {
+func (e Evidence) usableSamples() []outage.Sample {
 	samples := slices.SortedFunc(slices.Values(e.Samples), func(a, b outage.Sample) int { return cmp.Compare(a.Sent, b.Sent) })
 	for i := range samples {
 		s := &samples[i]
-		if s.Result == outage.OK && e.Strangers[s.By] {
+		if s.Result == outage.OK && e.ForeignCerts[s.By] {
 			s.Result = outage.WrongHost
 		}
-		whileBlind := func(b Span) bool { return b.From <= s.Done && s.Sent <= b.To+sightAfter }
-		if failed(*s) && slices.ContainsFunc(e.Blind, whileBlind) {
+		whileDisconnected := func(b Span) bool { return b.From <= s.Done && s.Sent <= b.To+reconnectGracePeriod }
+		if isFailure(*s) && slices.ContainsFunc(e.Disconnected, whileDisconnected) {
 			s.Suspect = true
 		}
 	}
-	for _, inTurn := range []iter.Seq2[int, outage.Sample]{slices.All(samples), slices.Backward(samples)} {
+	for _, direction := range []iter.Seq2[int, outage.Sample]{slices.All(samples), slices.Backward(samples)} {
 		hangs, next := false, outage.Sample{} // next is the first sample after the hang, which may complete long after it was sent
-		for i, s := range inTurn {
+		for i, s := range direction {
 			isConnection := s.Result == outage.OK && s.By == ""
 			switch {
 			case s.Suspect:
 			case isConnection:
 				samples[i].Suspect = hangs || (next.Sent <= s.Sent && s.Sent < next.Done)
 			default:
-				if hangs && !unanswered(s) {
+				if hangs && !requestFailed(s) {
 					next = s
 				}
-				hangs = unanswered(s)
+				hangs = requestFailed(s)
 			}
 		}
 	}
@@ -209,10 +209,10 @@ func (e Evidence) seen() []outage.Sample {
 }
 
 // conclusiveSamples is like usableSamples, but also marks failures that do not prove an outage as suspect.
-func (e Evidence) proved() []outage.Sample {
-	samples := e.seen()
+func (e Evidence) conclusiveSamples() []outage.Sample {
+	samples := e.usableSamples()
 	for from := 0; from < len(samples); {
-		to := endOfRow(samples, from)
+		to := endOfFailureRun(samples, from)
 		if !e.provesOutage(samples, from, to) {
 			for i := from; i < to; i++ {
 				samples[i].Suspect = samples[i].Suspect || samples[i].Result != outage.OK
@@ -225,9 +225,9 @@ func (e Evidence) proved() []outage.Sample {
 
 // endOfFailureRun returns the index of the next sample that proves that the VIP was up, or len(samples) if
 // there is none.
-func endOfRow(samples []outage.Sample, from int) int {
+func endOfFailureRun(samples []outage.Sample, from int) int {
 	to := from
-	for to < len(samples) && (samples[to].Suspect || samples[to].Result != outage.OK || failedMeanwhile(samples[to:])) {
+	for to < len(samples) && (samples[to].Suspect || samples[to].Result != outage.OK || overlapsFailure(samples[to:])) {
 		to++
 	}
 	return to
@@ -241,26 +241,26 @@ func (e Evidence) provesOutage(samples []outage.Sample, from, to int) bool {
 	}
 	first, last, lost := samples[from], samples[to-1], 0
 	for _, s := range samples[from:to] {
-		if failed(s) && saidNo(s) {
+		if isFailure(s) && wasRefused(s) {
 			return true
 		}
-		if failed(s) {
+		if isFailure(s) {
 			lost++
 		}
 	}
-	hasMoved := slices.ContainsFunc(e.Turns, func(t Turn) bool { return first.Sent-Timeout <= t.At && t.At <= last.Done+toldWithin })
-	return hasMoved || (lost >= enoughLost && lost >= enoughOf(samples, from, to) && last.Sent-first.Sent >= silentFor)
+	hasMoved := slices.ContainsFunc(e.Changes, func(t OwnershipChange) bool { return first.Sent-Timeout <= t.At && t.At <= last.Done+maxReportDelay })
+	return hasMoved || (lost >= minConsecutiveFailures && lost >= requiredFailures(samples, from, to) && last.Sent-first.Sent >= minFailureSpan)
 }
 
 // overlapsFailure reports whether a probe that was sent while samples[0] was in flight failed. In that case,
 // the success of samples[0] does not prove that the VIP was up in between, because Linux retransmits a lost
 // SYN after one second.
-func failedMeanwhile(samples []outage.Sample) bool {
+func overlapsFailure(samples []outage.Sample) bool {
 	for _, s := range samples[1:] {
 		if s.Sent >= samples[0].Done {
 			return false
 		}
-		if failed(s) {
+		if isFailure(s) {
 			return true
 		}
 	}
@@ -269,13 +269,13 @@ func failedMeanwhile(samples []outage.Sample) bool {
 
 // requiredFailures returns how many of samples[from:to] must fail to prove an outage, given the loss rate of
 // the other samples. The higher the random packet loss, the longer a run of failures can be by chance.
-func enoughOf(samples []outage.Sample, from, to int) int {
+func requiredFailures(samples []outage.Sample, from, to int) int {
 	lost, all := 0.0, 0.0
-	for row := 0; row < len(samples); {
-		end := endOfRow(samples, row)
-		others := samples[row:min(end+1, len(samples))] // including the success that ended the run
-		if row == from || end-row > to-from {           // a longer run is an outage, or is even less likely by chance
-			others = others[end-row:]
+	for run := 0; run < len(samples); {
+		end := endOfFailureRun(samples, run)
+		others := samples[run:min(end+1, len(samples))] // including the success that ended the run
+		if run == from || end-run > to-from {           // a longer run is an outage, or is even less likely by chance
+			others = others[end-run:]
 		}
 		for _, s := range others {
 			if s.Suspect {
@@ -286,34 +286,34 @@ func enoughOf(samples []outage.Sample, from, to int) int {
 				lost++
 			}
 		}
-		row = end + 1
+		run = end + 1
 	}
-	if all < 2*enoughLost || lost == 0 || lost > 0.6*all { // a loss rate above 60% indicates an earlier long outage
-		return enoughLost
+	if all < 2*minConsecutiveFailures || lost == 0 || lost > 0.6*all { // a loss rate above 60% indicates an earlier long outage
+		return minConsecutiveFailures
 	}
-	return max(enoughLost, int(math.Log(1e-8)/math.Log(lost/all)))
+	return max(minConsecutiveFailures, int(math.Log(1e-8)/math.Log(lost/all)))
 }
 
-func failed(s outage.Sample) bool { return !s.Suspect && s.Result != outage.OK }
+func isFailure(s outage.Sample) bool { return !s.Suspect && s.Result != outage.OK }
 
 // wasRefused reports whether a host refused or reset the connection, which packet loss cannot cause.
-func saidNo(s outage.Sample) bool { return s.Result == outage.Refused || s.Result == outage.Reset }
+func wasRefused(s outage.Sample) bool { return s.Result == outage.Refused || s.Result == outage.Reset }
 
 // requestFailed reports whether the port accepted the connection but returned no valid response.
-func unanswered(s outage.Sample) bool {
+func requestFailed(s outage.Sample) bool {
 	return slices.Contains([]outage.Result{outage.Silent, outage.Reset, outage.BadStatus, outage.WrongHost, outage.Failed}, s.Result)
 }
 
 // ownedUntil returns the time until which the owner certainly had the VIP, based on its first reported
 // release. The result is valid only if a probe had succeeded and no probe had failed by that time.
-func (e Evidence) heldUntil(samples []outage.Sample) (until time.Duration, ok bool) {
-	i := slices.IndexFunc(e.Turns, func(t Turn) bool { return !t.Took })
+func (e Evidence) ownedUntil(samples []outage.Sample) (until time.Duration, ok bool) {
+	i := slices.IndexFunc(e.Changes, func(t OwnershipChange) bool { return !t.Acquired })
 	if i < 0 {
 		return 0, false
 	}
-	until = e.Turns[i].At - toldWithin
+	until = e.Changes[i].At - maxReportDelay
 	for _, s := range samples {
-		if failed(s) && s.Sent <= until {
+		if isFailure(s) && s.Sent <= until {
 			return 0, false
 		}
 		ok = ok || (s.Result == outage.OK && s.Done <= until)
@@ -324,54 +324,54 @@ func (e Evidence) heldUntil(samples []outage.Sample) (until time.Duration, ok bo
 // matchChanges returns the nodes that released and acquired the VIP during an outage, and the remaining
 // changes, which belong to other moves. Reports are accepted up to the time until, unless the next move
 // begins earlier.
-func movedDuring(g Gone, until time.Duration, turns []Turn) (left, took string, others []Turn) {
-	for i, t := range turns {
-		isNextMove := took != "" && t.At > g.End+toldWithin && (t.Took || t.Node == took)
+func matchChanges(g Downtime, until time.Duration, changes []OwnershipChange) (releasedBy, acquired string, others []OwnershipChange) {
+	for i, t := range changes {
+		isNextMove := acquired != "" && t.At > g.End+maxReportDelay && (t.Acquired || t.Node == acquired)
 		switch {
 		case isNextMove, t.At > until:
-			return left, took, append(others, turns[i:]...)
+			return releasedBy, acquired, append(others, changes[i:]...)
 		case t.At < g.Start-Timeout:
 			others = append(others, t)
-		case t.Took:
-			took = t.Node
+		case t.Acquired:
+			acquired = t.Node
 		default:
-			left = t.Node
+			releasedBy = t.Node
 		}
 	}
-	return left, took, others
+	return releasedBy, acquired, others
 }
 
 // newDowntime returns the Downtime for an outage window and classifies how most of its probes failed.
-func newGone(samples []outage.Sample, w outage.Window) Gone {
+func newDowntime(samples []outage.Sample, w outage.Window) Downtime {
 	lost, refused, accepted := 0, 0, 0
 	for _, s := range samples {
-		if failed(s) && s.Sent >= w.Start && s.Sent < w.End {
+		if isFailure(s) && s.Sent >= w.Start && s.Sent < w.End {
 			lost++
-			if saidNo(s) {
+			if wasRefused(s) {
 				refused++
 			}
-			if unanswered(s) {
+			if requestFailed(s) {
 				accepted++
 			}
 		}
 	}
-	return Gone{Window: w, Refused: 2*refused > lost, Unanswered: 2*accepted > lost}
+	return Downtime{Window: w, Refused: 2*refused > lost, RequestsFailed: 2*accepted > lost}
 }
 
 // unnoticedMoves returns the moves during which no probe failed. The downtime of such a move is at most the
 // time from the previous owner's release to the new owner's first response.
-func (e Evidence) unnoticedMoves() (moves []Gone) {
-	for i, t := range e.Turns {
-		if !t.Took {
+func (e Evidence) unnoticedMoves() (moves []Downtime) {
+	for i, t := range e.Changes {
+		if !t.Acquired {
 			continue
 		}
-		g := Gone{To: t.Node, Window: outage.Window{Start: t.At, End: t.At, Upper: outage.Unbounded}}
-		if left, ok := e.releaseFor(i); ok {
-			g.From, g.Start = left.Node, min(left.At, t.At)
+		g := Downtime{To: t.Node, Window: outage.Window{Start: t.At, End: t.At, Upper: outage.Unbounded}}
+		if releasedBy, ok := e.findRelease(i); ok {
+			g.From, g.Start = releasedBy.Node, min(releasedBy.At, t.At)
 			g.Value = g.End - g.Start
 			for _, s := range e.Samples {
 				if s.Result == outage.OK && s.Sent >= t.At {
-					g.Upper = min(g.Upper, s.Done-g.Start+toldWithin)
+					g.Upper = min(g.Upper, s.Done-g.Start+maxReportDelay)
 				}
 			}
 		}
@@ -382,28 +382,28 @@ func (e Evidence) unnoticedMoves() (moves []Gone) {
 
 // findRelease returns the release that corresponds to the acquisition at the given index of e.Changes. The
 // reports of a simultaneous release and acquisition can arrive in either order.
-func (e Evidence) releaseFor(took int) (Turn, bool) {
-	if before := took - 1; before >= 0 && !e.Turns[before].Took {
-		return e.Turns[before], true
+func (e Evidence) findRelease(acquired int) (OwnershipChange, bool) {
+	if before := acquired - 1; before >= 0 && !e.Changes[before].Acquired {
+		return e.Changes[before], true
 	}
-	if after := took + 1; after < len(e.Turns) && !e.Turns[after].Took && e.Turns[after].At-e.Turns[took].At < Settle {
-		return e.Turns[after], true
+	if after := acquired + 1; after < len(e.Changes) && !e.Changes[after].Acquired && e.Changes[after].At-e.Changes[acquired].At < Settle {
+		return e.Changes[after], true
 	}
-	return Turn{}, false
+	return OwnershipChange{}, false
 }
 
 // Compact returns the samples without suspect samples and without failures in the middle of a long run.
 // Neither affects the bounds of an outage, which may last for hours.
-func (e Evidence) Thin() []outage.Sample {
-	const ends = 2 * enoughLost // failures kept at each end of a run
-	samples := slices.DeleteFunc(e.seen(), func(s outage.Sample) bool { return s.Suspect })
-	var thin []outage.Sample
+func (e Evidence) Compact() []outage.Sample {
+	const ends = 2 * minConsecutiveFailures // failures kept at each end of a run
+	samples := slices.DeleteFunc(e.usableSamples(), func(s outage.Sample) bool { return s.Suspect })
+	var compacted []outage.Sample
 	for i, s := range samples {
-		inTheMidst := i >= ends && i < len(samples)-ends &&
-			!slices.ContainsFunc(samples[i-ends:i+ends], func(s outage.Sample) bool { return !failed(s) })
-		if !inTheMidst {
-			thin = append(thin, s)
+		isMidRun := i >= ends && i < len(samples)-ends &&
+			!slices.ContainsFunc(samples[i-ends:i+ends], func(s outage.Sample) bool { return !isFailure(s) })
+		if !isMidRun {
+			compacted = append(compacted, s)
 		}
 	}
-	return thin
+	return compacted
 }

@@ -40,13 +40,13 @@ func times(s string, n int) string { return strings.Repeat(s, n) }
 
 // What was lost while no node could be reached does not become an outage later, when that is forgotten.
 func TestWhatWasExcusedStaysSo(t *testing.T) {
-	cut := Evidence{Samples: answers(0, Interval, "++++------"), Blind: []Span{{4 * time.Second, 9 * time.Second}}}
+	cut := Evidence{Samples: answers(0, Interval, "++++------"), Disconnected: []Span{{4 * time.Second, 9 * time.Second}}}
 	back := answers(10*time.Second, FastInterval, times("+", 200))
-	if got := (Evidence{Samples: append(cut.Last(10), back...)}).Outages(); len(got) > 0 {
+	if got := (Evidence{Samples: append(cut.LastSamples(10), back...)}).Outages(); len(got) > 0 {
 		t.Errorf("Outages() = %+v; want none", got)
 	}
-	gone := Evidence{Samples: answers(0, Interval, "++++--------")}.Last(10)
-	if since, down := (Evidence{Samples: gone}).Down(); !down || since.Start > 4*time.Second {
+	gone := Evidence{Samples: answers(0, Interval, "++++--------")}.LastSamples(10)
+	if since, down := (Evidence{Samples: gone}).OngoingOutage(); !down || since.Start > 4*time.Second {
 		t.Errorf("Down() = %v, %t; want that it is gone since the first probe that failed", since, down)
 	}
 }
@@ -63,9 +63,9 @@ func TestLosses(t *testing.T) {
 	}{
 		{Evidence{Samples: answers(0, Interval, "++-+--+?+-+")}, 3, 7}, // since the third second
 		{Evidence{Samples: answers(0, FastInterval, times("+", 200)+times("-", 100)+times("+", 200))}, 0, 350},
-		{Evidence{Samples: answers(0, Interval, "++-+--+++"), Blind: []Span{{2 * time.Second, 3 * time.Second}}}, 0, 4},
+		{Evidence{Samples: answers(0, Interval, "++-+--+++"), Disconnected: []Span{{2 * time.Second, 3 * time.Second}}}, 0, 4},
 	} {
-		if lost, of := tt.Losses(3 * time.Second); lost != tt.lost || of != tt.of {
+		if lost, of := tt.CountLosses(3 * time.Second); lost != tt.lost || of != tt.of {
 			t.Errorf("Losses() = %d of %d; want %d of %d", lost, of, tt.lost, tt.of)
 		}
 	}
@@ -74,7 +74,7 @@ func TestLosses(t *testing.T) {
 // TestThin: an outage of an hour needs no more memory than a short one, and has the same length.
 func TestThin(t *testing.T) {
 	for _, e := range []Evidence{requests("AAA" + times("s", 3600) + "AAAA"), {Samples: answers(0, Interval, "+++"+times("-", 3600)+"++++")}} {
-		thin := Evidence{Samples: e.Thin()}
+		thin := Evidence{Samples: e.Compact()}
 		if want, got := e.Outages(), thin.Outages(); len(thin.Samples) > 200 || len(got) != 1 || got[0].Value != want[0].Value || got[0].Upper != want[0].Upper {
 			t.Errorf("%d samples show %+v; want a few that show %+v", len(thin.Samples), got, want)
 		}
@@ -86,8 +86,10 @@ func TestOutages(t *testing.T) {
 	after := func(fast string) []outage.Sample {
 		return append(calm[:5:5], answers(5*time.Second, FastInterval, fast+times("+", 200))...)
 	}
-	left := func(node string, at time.Duration) Turn { return Turn{Node: node, At: at} }
-	took := func(node string, at time.Duration) Turn { return Turn{Node: node, Took: true, At: at} }
+	left := func(node string, at time.Duration) OwnershipChange { return OwnershipChange{Node: node, At: at} }
+	took := func(node string, at time.Duration) OwnershipChange {
+		return OwnershipChange{Node: node, Acquired: true, At: at}
+	}
 	tests := []struct {
 		name string
 		Evidence
@@ -102,26 +104,26 @@ func TestOutages(t *testing.T) {
 		{"half are lost, and by chance eight in a row, a while apart", Evidence{Samples: answers(0, 200*ms, times("+-", 20)+times("-", 8)+times("+-", 20))}, ""},
 		{"nobody answers for a second", Evidence{Samples: after(times("-", 50))}, "1.001s (0.48 - 2.001) ? -> ?"},
 		{"nothing listens for a moment", Evidence{Samples: after("rr")}, "0.041s (0.019 - 1.041) ? -> ? refused"},
-		{"no node could be reached, either", Evidence{Samples: after(times("-", 50)), Blind: []Span{{5 * time.Second, 6 * time.Second}}}, ""},
-		{"and the VIP comes back a second later", Evidence{Samples: after(times("-", 100)), Blind: []Span{{5 * time.Second, 6 * time.Second}}}, ""},
-		{"the VIP is gone for long after that", Evidence{Samples: after(times("-", 500)), Blind: []Span{{0, 6 * time.Second}}}, "6.981s (6.46 - 11.001) ? -> ?"},
+		{"no node could be reached, either", Evidence{Samples: after(times("-", 50)), Disconnected: []Span{{5 * time.Second, 6 * time.Second}}}, ""},
+		{"and the VIP comes back a second later", Evidence{Samples: after(times("-", 100)), Disconnected: []Span{{5 * time.Second, 6 * time.Second}}}, ""},
+		{"the VIP is gone for long after that", Evidence{Samples: after(times("-", 500)), Disconnected: []Span{{0, 6 * time.Second}}}, "6.981s (6.46 - 11.001) ? -> ?"},
 		{"this machine stood still", Evidence{Samples: after(times("?", 50))}, ""},
-		{"a reboot that a probe has seen", Evidence{Samples: after("--"), Turns: []Turn{left("cp-1", 5005*ms), took("cp-2", 5030*ms)}}, "0.041s (0 - 0.286) cp-1 -> cp-2"},
-		{"one that none has seen", Evidence{Samples: after(""), Turns: []Turn{left("cp-1", 5005*ms), took("cp-2", 5015*ms)}}, "0.01s (0 - 0.266) cp-1 -> cp-2"},
-		{"the address was taken before it was let go", Evidence{Samples: after(""), Turns: []Turn{took("cp-2", 5005*ms), left("cp-1", 5015*ms)}}, "0s (0 - 0.266) cp-1 -> cp-2"},
+		{"a reboot that a probe has seen", Evidence{Samples: after("--"), Changes: []OwnershipChange{left("cp-1", 5005*ms), took("cp-2", 5030*ms)}}, "0.041s (0 - 0.286) cp-1 -> cp-2"},
+		{"one that none has seen", Evidence{Samples: after(""), Changes: []OwnershipChange{left("cp-1", 5005*ms), took("cp-2", 5015*ms)}}, "0.01s (0 - 0.266) cp-1 -> cp-2"},
+		{"the address was taken before it was let go", Evidence{Samples: after(""), Changes: []OwnershipChange{took("cp-2", 5005*ms), left("cp-1", 5015*ms)}}, "0s (0 - 0.266) cp-1 -> cp-2"},
 		{"some probes are lost, and later the VIP moves", Evidence{Samples: append(answers(0, Interval, "+-+-+-+-+-+-+"), answers(13*time.Second, FastInterval, "--"+times("+", 200))...),
-			Turns: []Turn{left("cp-1", 13005*ms), took("cp-2", 13030*ms)}}, "0.041s (0 - 0.286) cp-1 -> cp-2"},
-		{"two moves that no probe has seen", Evidence{Samples: after(""), Turns: []Turn{left("cp-1", 5005*ms), took("cp-2", 5015*ms), left("cp-2", 6505*ms), took("cp-3", 6525*ms)}},
+			Changes: []OwnershipChange{left("cp-1", 13005*ms), took("cp-2", 13030*ms)}}, "0.041s (0 - 0.286) cp-1 -> cp-2"},
+		{"two moves that no probe has seen", Evidence{Samples: after(""), Changes: []OwnershipChange{left("cp-1", 5005*ms), took("cp-2", 5015*ms), left("cp-2", 6505*ms), took("cp-3", 6525*ms)}},
 			"0.01s (0 - 0.266) cp-1 -> cp-2; 0.02s (0 - 0.286) cp-2 -> cp-3"},
-		{"three moves in a row, of which a probe has seen one", Evidence{Samples: after(times("+", 120) + "--"), Turns: []Turn{
+		{"three moves in a row, of which a probe has seen one", Evidence{Samples: after(times("+", 120) + "--"), Changes: []OwnershipChange{
 			left("cp-1", 5005*ms), took("cp-2", 5015*ms), left("cp-2", 7405*ms), took("cp-3", 7430*ms), left("cp-3", 9905*ms), took("cp-1", 9915*ms)}},
 			"0.01s (0 - 0.266) cp-1 -> cp-2; 0.041s (0 - 0.061) cp-2 -> cp-3; 0.01s (0 - 0.266) cp-3 -> cp-1"},
-		{"a crash", Evidence{Samples: after(times("-", 500)), Turns: []Turn{took("cp-2", 14990*ms)}}, "10.001s (9.48 - 11.001) ? -> cp-2"},
-		{"two crashes, of which a probe has seen the first", Evidence{Samples: after(times("-", 50) + times("+", 200)), Turns: []Turn{took("cp-2", 5990*ms), took("cp-3", 9500*ms)}},
+		{"a crash", Evidence{Samples: after(times("-", 500)), Changes: []OwnershipChange{took("cp-2", 14990*ms)}}, "10.001s (9.48 - 11.001) ? -> cp-2"},
+		{"two crashes, of which a probe has seen the first", Evidence{Samples: after(times("-", 50) + times("+", 200)), Changes: []OwnershipChange{took("cp-2", 5990*ms), took("cp-3", 9500*ms)}},
 			"1.001s (0.48 - 2.001) ? -> cp-2; 0s (0 - unknown) ? -> cp-3"},
 		{"a cut of 10s, and soon after it a crash that costs half a second", Evidence{Samples: after(times("-", 500) + times("+", 150) + times("-", 25))},
 			"10.001s (9.48 - 11.001) ? -> ?; 0.501s (0 - 0.521) ? -> ?"},
-		{"who had it let go, and has it again", Evidence{Samples: after(""), Turns: []Turn{left("cp-1", 5005*ms)}}, ""},
+		{"who had it let go, and has it again", Evidence{Samples: after(""), Changes: []OwnershipChange{left("cp-1", 5005*ms)}}, ""},
 		{"nobody has looked", Evidence{}, ""},
 		{"the port is open, and the API does not answer", requests("AAssssssssssAAAAAA"), "10.001s (7 - 11.001) ? -> ? unanswered"},
 		{"and does not listen then", Evidence{Samples: answers(0, Interval, "AAssssrrrrrrAAAAAA")}, "10.001s (7 - 11.001) ? -> ? refused"},
@@ -130,7 +132,7 @@ func TestOutages(t *testing.T) {
 			outage.Sample{Sent: 5101 * ms, Done: 6101 * ms, Result: outage.OK, By: "A"}, outage.Sample{Sent: 5301 * ms, Done: 6301 * ms, Result: outage.OK, By: "A"})}, "0.501s (0 - 1.501) ? -> ?"},
 		{"a crash, and the new owner's API fails at first", Evidence{Samples: append(answers(0, Interval, "A++++"), answers(5*time.Second, FastInterval, times("-", 50)+"+s"+times("+", 100)+times("A", 200))...)}, "3.041s (0.52 - 4.041) ? -> ?"},
 		{"a request now and then is not answered", requests("AAsAAssAAsAAAAAAA"), ""},
-		{"another host answers", Evidence{Samples: requests("AAXXXXXXXXXXAAAAAA").Samples, Strangers: map[string]bool{"X": true}}, "10.001s (8.999 - 11.001) ? -> ? unanswered"},
+		{"another host answers", Evidence{Samples: requests("AAXXXXXXXXXXAAAAAA").Samples, ForeignCerts: map[string]bool{"X": true}}, "10.001s (8.999 - 11.001) ? -> ? unanswered"},
 		{"a node with a new certificate answers", requests("AAXXXXXXXXXXAAAAAA"), ""},
 	}
 	for _, tt := range tests {
@@ -145,7 +147,7 @@ func TestOutages(t *testing.T) {
 				if g.Refused {
 					text += " refused"
 				}
-				if g.Unanswered {
+				if g.RequestsFailed {
 					text += " unanswered"
 				}
 				got = append(got, text)

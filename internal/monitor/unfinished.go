@@ -14,7 +14,7 @@ import (
 //
 // The result closing has the events to record immediately: the gap during which no monitor ran, the ends of
 // open gaps, and the outages whose cause was still being determined.
-func Unfinished(events []Event, mark, now time.Time) (left, closing []Event) {
+func Unfinished(events []Event, mark, now time.Time) (ongoing, closing []Event) {
 	if mark.IsZero() {
 		return nil, nil
 	}
@@ -22,7 +22,7 @@ func Unfinished(events []Event, mark, now time.Time) (left, closing []Event) {
 	if last := Now(events, now); last.After(now) { // the clock has not been set yet
 		now = latest(last, mark)
 	}
-	events, mark = Straighten(events, now), earliest(mark, now) // the clock may have been ahead
+	events, mark = CorrectClockJumps(events, now), earliest(mark, now) // the clock may have been ahead
 	if missed := now.Sub(mark).Seconds(); missed > 0 {
 		closing = append(closing, Event{Type: Gap, At: now, StartedAt: &mark, Seconds: &missed, Reason: "no monitor was running"})
 	}
@@ -36,36 +36,36 @@ func Unfinished(events []Event, mark, now time.Time) (left, closing []Event) {
 		}
 		lasted := max(0, mark.Sub(*e.StartedAt)).Seconds()
 		switch {
-		case e.Type == Down && e.Reason == NoNodeAnswers:
+		case e.Type == Down && e.Reason == AllNodesUnreachable:
 			e.Type, e.Seconds, e.Reason = Gap, &lasted, "all nodes were unreachable when the monitor stopped"
-			left = append(left, e)
+			ongoing = append(ongoing, e)
 		case e.Type == Down:
 			e.Type, e.Seconds, e.LowerSeconds, e.Cause, e.Reason = Outage, &lasted, &lasted, Unknown, "the VIP was still down when the monitor stopped"
-			left = append(left, e)
+			ongoing = append(ongoing, e)
 		case e.Type == Gap && e.Seconds == nil:
 			e.At, e.Seconds = now, &lasted
 			closing = append(closing, e)
-		case e.IsUnexplained() && mark.Sub(e.At) < causeLost:
+		case e.IsUnexplained() && mark.Sub(e.At) < unpublishedWindow:
 			e.At, e.Cause, e.Reason = now, Unknown, "the monitor was killed before it determined the cause of the outage"
 			closing = append(closing, e)
 		}
 	}
-	for i := range left { // convert to the new monitor's clock, which may be unset
-		left[i].StartedAt = new(left[i].StartedAt.Add(clock.Sub(now)))
+	for i := range ongoing { // convert to the new monitor's clock, which may be unset
+		ongoing[i].StartedAt = new(ongoing[i].StartedAt.Add(clock.Sub(now)))
 	}
-	return left, closing
+	return ongoing, closing
 }
 
 // unpublishedWindow is how long before being killed a monitor may have stored an outage without publishing
 // it.
-const causeLost = time.Minute
+const unpublishedWindow = time.Minute
 
 // SyntheticFailures returns failed samples that represent a period in which the previous monitor observed the
 // VIP to be down.
-func Unanswered(from, to time.Duration) []outage.Sample {
-	samples := make([]outage.Sample, enoughLost)
+func SyntheticFailures(from, to time.Duration) []outage.Sample {
+	samples := make([]outage.Sample, minConsecutiveFailures)
 	for i := range samples {
-		at := from + (to-from)*time.Duration(i)/(enoughLost-1)
+		at := from + (to-from)*time.Duration(i)/(minConsecutiveFailures-1)
 		samples[i] = outage.Sample{Sent: at, Done: at, Result: outage.Timeout}
 	}
 	return samples

@@ -35,7 +35,7 @@ func offered(t *testing.T, hidden bool) offers {
 	for _, name := range power.Drivers() {
 		all["value "+name+" of config.nodes.*.power.driver"] = ""
 	}
-	for _, form := range notify.Forms() {
+	for _, form := range notify.URLFormats() {
 		scheme, _, _ := strings.Cut(form, ":")
 		all["value "+scheme+": of --notify of vipctl monitor"] = ""
 	}

@@ -297,7 +297,7 @@ func TestErrorsQuoteNoSecret(t *testing.T) {
 		if _, err := kube.Load(path); err == nil || strings.Contains(err.Error(), "hunter2") {
 			t.Errorf("the kubeconfig %q: %v; want an error without hunter2", held, err)
 		}
-		if err := web.Check(path); err == nil || strings.Contains(err.Error(), "hunter2") {
+		if err := web.ValidateConfig(path); err == nil || strings.Contains(err.Error(), "hunter2") {
 			t.Errorf("the file for --web.config.file %q: %v; want an error without hunter2", held, err)
 		}
 		for _, line := range []string{

@@ -15,7 +15,7 @@ func TestMonitorLinesAreInOrder(t *testing.T) {
 		{Type: monitor.Watching, At: started.Add(time.Second), VIP: "10.5.0.50"},
 		{Type: monitor.Down, At: started.Add(5 * time.Second), VIP: "10.5.0.50", StartedAt: &started},
 		{Type: monitor.Down, At: started.Add(time.Minute), VIP: "10.5.0.51", StartedAt: new(started.Add(55 * time.Second))},
-		{Type: monitor.Learned, At: started.Add(2 * time.Minute), VIP: "10.5.0.50", StartedAt: &started, Seconds: new(9.0)},
+		{Type: monitor.CauseUpdate, At: started.Add(2 * time.Minute), VIP: "10.5.0.50", StartedAt: &started, Seconds: new(9.0)},
 	}
 	previous := ""
 	for _, e := range events {

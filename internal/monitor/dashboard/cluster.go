@@ -17,32 +17,32 @@ import (
 )
 
 // renderCluster renders one cluster's VIPs, nodes, problems and recent events.
-func (m *model) cluster(s watch.State, now time.Time) []string {
-	lines := []string{m.between(m.paint.bold(text.Printable(s.Context)), now.Format(time.TimeOnly)+keyHint)}
+func (m *model) renderCluster(s watch.State, now time.Time) []string {
+	lines := []string{m.justify(m.paint.bold(text.Printable(s.Context)), now.Format(time.TimeOnly)+keyHint)}
 	events := slices.DeleteFunc(slices.Clone(m.Events()), func(e monitor.Event) bool { return e.Context != s.Context && e.Context != "" })
 	for _, v := range s.VIPs {
-		lines = append(lines, m.vip(v, events, now)...)
+		lines = append(lines, m.renderVIP(v, events, now)...)
 	}
 	if s.Assessment != nil {
-		lines = append(append(lines, ""), m.nodes(s, now)...)
+		lines = append(append(lines, ""), m.renderNodes(s, now)...)
 	}
-	lines = append(append(lines, ""), m.findings(s)...)
+	lines = append(append(lines, ""), m.renderProblems(s)...)
 	room := m.height - len(lines) - 1
 	if room < 1 || len(events) == 0 {
 		return lines
 	}
 	lines = append(lines, "")
-	told := map[string]bool{}
+	shown := map[string]bool{}
 	for _, e := range slices.Backward(events) {
-		if e.ID != "" && e.Type != monitor.Down && told[e.ID] { // show only the last event of an outage, which has the cause
+		if e.ID != "" && e.Type != monitor.Down && shown[e.ID] { // show only the last event of an outage, which has the cause
 			continue
 		}
-		told[e.ID] = true
+		shown[e.ID] = true
 		at := time.TimeOnly
 		if now.Sub(e.At) > 12*time.Hour {
 			at = time.DateTime
 		}
-		entry := m.labeled(m.paint.dim(e.At.Local().Format(at))+"  ", e.Sentence())
+		entry := m.wrapWithLabel(m.paint.dim(e.At.Local().Format(at))+"  ", e.Sentence())
 		lines = append(lines, entry...)
 		if room -= len(entry); room <= 0 {
 			break
@@ -52,36 +52,36 @@ func (m *model) cluster(s watch.State, now time.Time) []string {
 }
 
 // renderVIP renders a VIP's owner or downtime, its timeline, and its last outage.
-func (m *model) vip(v watch.VIP, events []monitor.Event, now time.Time) []string {
+func (m *model) renderVIP(v watch.VIP, events []monitor.Event, now time.Time) []string {
 	record := monitor.Record{}
 	for _, r := range monitor.Records(events, now.Add(-time.Hour), now) {
 		if r.VIP == v.Address {
 			record = r
 		}
 	}
-	var state, answers string
-	switch v.Answers {
+	var state, reachability string
+	switch v.Reachability {
 	case "":
-		answers = text.Printable(v.Unknowable)
-	case watch.Yes:
-		answers = m.paint.good("Reachable")
-	case watch.Doubtful:
-		answers = m.paint.warn("A recent probe failed")
+		reachability = text.Printable(v.Untestable)
+	case watch.Up:
+		reachability = m.paint.good("Reachable")
+	case watch.Suspected:
+		reachability = m.paint.warn("A recent probe failed")
 	}
 	switch {
-	case !v.GoneSince.IsZero():
-		state, answers = m.paint.bad("DOWN for "+length(now.Sub(v.GoneSince))), "Unreachable"
-	case v.Answers == watch.No:
+	case !v.DownSince.IsZero():
+		state, reachability = m.paint.bad("DOWN for "+formatElapsed(now.Sub(v.DownSince))), "Unreachable"
+	case v.Reachability == watch.Down:
 		state = m.paint.bad("DOWN")
 	case v.Owner == "":
 		state = m.paint.warn("no known owner")
 	default:
 		state = "on " + m.paint.bold(text.Printable(v.Owner))
 		if !v.Since.IsZero() {
-			state += " for " + length(max(0, now.Sub(v.Since)))
+			state += " for " + formatElapsed(max(0, now.Sub(v.Since)))
 		}
 	}
-	lines := []string{m.between(v.Address+"  "+state, answers), m.strip(v, record, now)}
+	lines := []string{m.justify(v.Address+"  "+state, reachability), m.renderTimeline(v, record, now)}
 	if n := len(record.Outages); n > 0 && record.Outages[n-1].Seconds != nil {
 		last := record.Outages[n-1]
 		long, _, _ := strings.Cut(last.LengthBy(now), " (") // the event list shows the bounds
@@ -95,21 +95,21 @@ func (m *model) vip(v watch.VIP, events []monitor.Event, now time.Time) []string
 }
 
 // timelinePeriod is the period that the timeline covers.
-const stripTime = 10 * time.Minute
+const timelinePeriod = 10 * time.Minute
 
 // renderTimeline renders the last ten minutes as a row of cells. A cell is full if the VIP was up, half full
 // if some connections failed, low if the VIP was down at any point, and empty if the VIP was not monitored or
 // not probed.
-func (m *model) strip(v watch.VIP, r monitor.Record, now time.Time) string {
+func (m *model) renderTimeline(v watch.VIP, r monitor.Record, now time.Time) string {
 	cells := max(10, m.width-len("10m ago  now"))
-	span, drawn := stripTime/time.Duration(cells), strings.Builder{}
+	span, drawn := timelinePeriod/time.Duration(cells), strings.Builder{}
 	for i := range cells {
 		from := now.Add(time.Duration(i-cells) * span)
 		part := r.Between(from, from.Add(span))
 		_, isKnown := part.Availability()
-		isGone := !v.GoneSince.IsZero() && v.GoneSince.Before(from.Add(span))
+		isDown := !v.DownSince.IsZero() && v.DownSince.Before(from.Add(span))
 		switch {
-		case isGone || part.Gone > 0:
+		case isDown || part.Gone > 0:
 			drawn.WriteString(m.paint.bad("▁"))
 		case isKnown && len(part.Losses) > 0:
 			drawn.WriteString(m.paint.warn("▄"))
@@ -123,39 +123,39 @@ func (m *model) strip(v watch.VIP, r monitor.Record, now time.Time) string {
 }
 
 // defaultWidth is the default width of a terminal.
-const usualWidth = 80
+const defaultWidth = 80
 
 // renderNodes renders a table with one row per control plane node.
-func (m *model) nodes(s watch.State, now time.Time) []string {
+func (m *model) renderNodes(s watch.State, now time.Time) []string {
 	rows := [][]string{{"NODE", "STAGE", "API", "ETCD", "UPTIME", "SAFE TO REBOOT"}}
 	for _, n := range s.Assessment.Snapshot.Nodes {
 		name := text.Printable(n.Name)
 		if slices.ContainsFunc(s.VIPs, func(v watch.VIP) bool { return v.Owner == n.Name }) {
 			name += " (VIP)"
 		}
-		if since, isSilent := s.Silent[n.Name]; isSilent || !n.Reachable.Known() {
+		if since, isDisconnected := s.Unreachable[n.Name]; isDisconnected || !n.Reachable.Known() {
 			status := "unreachable"
-			if isSilent {
-				status = "unreachable for " + length(now.Sub(since))
+			if isDisconnected {
+				status = "unreachable for " + formatElapsed(now.Sub(since))
 			}
 			rows = append(rows, []string{name, "unknown", "", "", "", status})
 			continue
 		}
 		upFor := ""
 		if booted, known := n.BootTime.Get(); known {
-			upFor = length(now.Sub(booted))
+			upFor = formatElapsed(now.Sub(booted))
 		}
-		rows = append(rows, []string{name, text.Printable(n.Stage.Value.Stage), api(n), etcd(n), upFor, m.mayGo(s, n.Name)})
+		rows = append(rows, []string{name, text.Printable(n.Stage.Value.Stage), apiServerStatus(n), etcdRole(n), upFor, m.renderRebootSafety(s, n.Name)})
 	}
-	if m.width < usualWidth { // only the essentials
+	if m.width < defaultWidth { // only the essentials
 		for i, row := range rows {
 			rows[i] = []string{row[0], row[1], row[5]}
 		}
 	}
-	return align(rows, m.width)
+	return alignColumns(rows, m.width)
 }
 
-func api(n cluster.Node) string {
+func apiServerStatus(n cluster.Node) string {
 	switch server := n.APIServer.Value; {
 	case !server.Answered:
 		return "unreachable"
@@ -166,15 +166,15 @@ func api(n cluster.Node) string {
 	}
 }
 
-func etcd(n cluster.Node) string {
-	switch said, known := n.LatestEtcd().Get(); {
+func etcdRole(n cluster.Node) string {
+	switch member, known := n.LatestEtcd().Get(); {
 	case !known:
 		return "unreachable"
-	case said.Learner:
+	case member.Learner:
 		return "learner"
-	case said.Leader == "":
+	case member.Leader == "":
 		return "no leader"
-	case said.Leader == said.MemberID:
+	case member.Leader == member.MemberID:
 		return "leader"
 	default:
 		return "follower"
@@ -182,7 +182,7 @@ func etcd(n cluster.Node) string {
 }
 
 // renderRebootSafety renders the result of "can-i reboot" for a node.
-func (m *model) mayGo(s watch.State, node string) string {
+func (m *model) renderRebootSafety(s watch.State, node string) string {
 	i := slices.IndexFunc(s.MayReboot, func(p checks.Permission) bool { return p.Node == node })
 	switch {
 	case i < 0 || s.Error != nil || s.IsOutOfDate():
@@ -195,18 +195,18 @@ func (m *model) mayGo(s watch.State, node string) string {
 }
 
 // renderProblems renders the cluster's problems, most severe first.
-func (m *model) findings(s watch.State) (lines []string) {
+func (m *model) renderProblems(s watch.State) (lines []string) {
 	switch {
 	case s.Error != nil:
 		return append([]string{m.paint.bad("Failed to query the cluster")}, m.wrap("  "+s.Error.Error(), "  ")...)
 	case s.Assessment == nil:
 		return []string{"Checking the cluster..."}
 	case s.IsOutOfDate():
-		return m.wrap(s.LookingAgain(), "")
+		return m.wrap(s.RecheckMessage(), "")
 	}
 	for _, p := range s.Problems {
 		if p.Severity != string(checks.Note) {
-			lines = append(lines, m.problem(p)...)
+			lines = append(lines, m.renderProblem(p)...)
 		}
 	}
 	if len(lines) == 0 {
@@ -216,18 +216,18 @@ func (m *model) findings(s watch.State) (lines []string) {
 }
 
 // renderProblem renders a problem with its check ID, impact and fix. Commands are never wrapped.
-func (m *model) problem(p checks.Problem) []string {
+func (m *model) renderProblem(p checks.Problem) []string {
 	const indent = "            "
 	paint := m.paint.warn
 	if p.Severity == string(checks.Fail) {
 		paint = m.paint.bad
 	}
-	lines := m.labeled(paint(strings.ToUpper(p.Severity))+"  ", p.What+"  ["+p.ID+"]")
+	lines := m.wrapWithLabel(paint(strings.ToUpper(p.Severity))+"  ", p.What+"  ["+p.ID+"]")
 	if p.Evidence != "" {
-		lines = append(lines, m.labeled("  Evidence  ", p.Evidence)...)
+		lines = append(lines, m.wrapWithLabel("  Evidence  ", p.Evidence)...)
 	}
 	if p.So != "" {
-		lines = append(lines, m.labeled("  Impact    ", p.So)...)
+		lines = append(lines, m.wrapWithLabel("  Impact    ", p.So)...)
 	}
 	label := "  Fix       "
 	for _, step := range p.Do {
@@ -238,7 +238,7 @@ func (m *model) problem(p checks.Problem) []string {
 				lines = append(lines, indent+`(run "vipctl doctor" for the full command)`)
 			}
 		} else {
-			lines = append(lines, m.labeled(label, step)...)
+			lines = append(lines, m.wrapWithLabel(label, step)...)
 		}
 		label = indent
 	}
@@ -246,7 +246,7 @@ func (m *model) problem(p checks.Problem) []string {
 }
 
 // wrapWithLabel wraps a paragraph to the right of a label.
-func (m *model) labeled(label, paragraph string) []string {
+func (m *model) wrapWithLabel(label, paragraph string) []string {
 	lines := m.wrap(paragraph, strings.Repeat(" ", lipgloss.Width(label)))
 	lines[0] = label + lines[0]
 	return lines
@@ -254,9 +254,9 @@ func (m *model) labeled(label, paragraph string) []string {
 
 // wrap escapes a text and wraps it to the screen width. All lines but the first are indented by the length of
 // indent.
-func (m *model) wrap(words, indent string) []string {
-	return wrap.Lines(text.Printable(words), max(m.width, 1), len(indent))
+func (m *model) wrap(paragraph, indent string) []string {
+	return wrap.Lines(text.Printable(paragraph), max(m.width, 1), len(indent))
 }
 
 // formatElapsed formats a running duration. It drops fractions of a second, which would flicker.
-func length(d time.Duration) string { return text.Roughly(max(0, d).Truncate(time.Second)) }
+func formatElapsed(d time.Duration) string { return text.Roughly(max(0, d).Truncate(time.Second)) }

@@ -28,7 +28,7 @@ type Source struct {
 }
 
 // refreshInterval is how often the screen is redrawn. Only changed lines are written to the terminal.
-const refresh = 250 * time.Millisecond
+const refreshInterval = 250 * time.Millisecond
 
 // Run shows the dashboard until the user quits or ctx is canceled, and then restores the terminal.
 func Run(ctx context.Context, source Source, in io.Reader, out io.Writer, color bool) error {
@@ -60,13 +60,13 @@ type model struct {
 	isResized func() bool
 	// open is the context shown in the detail view. selected is the context under the cursor in the table,
 	// where "" means the first row.
-	open, chosen string
-	showsHelp    bool
+	open, selected string
+	showsHelp      bool
 }
 
 type redraw struct{}
 
-func tick() tea.Cmd { return tea.Tick(refresh, func(time.Time) tea.Msg { return redraw{} }) }
+func tick() tea.Cmd { return tea.Tick(refreshInterval, func(time.Time) tea.Msg { return redraw{} }) }
 
 // Init implements tea.Model.
 func (m *model) Init() tea.Cmd { return tick() }
@@ -82,7 +82,7 @@ func (m *model) Update(msg tea.Msg) (tea.Model, tea.Cmd) {
 	case tea.WindowSizeMsg:
 		m.width, m.height = msg.Width, msg.Height
 	case tea.KeyPressMsg:
-		return m, m.press(msg.String())
+		return m, m.handleKey(msg.String())
 	}
 	return m, nil
 }
@@ -105,9 +105,9 @@ Timeline
 // keyHint follows the clock in the first line of every screen.
 const keyHint = "   ? help  q quit"
 
-func (m *model) press(key string) tea.Cmd {
-	rows := sorted(m.Clusters()).Names()
-	at := max(0, slices.Index(rows, m.chosen))
+func (m *model) handleKey(key string) tea.Cmd {
+	rows := newOverview(m.Clusters()).Names()
+	at := max(0, slices.Index(rows, m.selected))
 	switch key {
 	case "q", "ctrl+c":
 		return tea.Quit
@@ -121,35 +121,35 @@ func (m *model) press(key string) tea.Cmd {
 	case "enter", "right":
 		m.open = rows[at]
 	case "up", "k":
-		m.chosen = rows[max(0, at-1)]
+		m.selected = rows[max(0, at-1)]
 	case "down", "j":
-		m.chosen = rows[min(len(rows)-1, at+1)]
+		m.selected = rows[min(len(rows)-1, at+1)]
 	case "home", "g":
-		m.chosen = rows[0]
+		m.selected = rows[0]
 	case "end", "G":
-		m.chosen = rows[len(rows)-1]
+		m.selected = rows[len(rows)-1]
 	}
 	return nil
 }
 
 // View implements tea.Model.
 func (m *model) View() tea.View {
-	view := tea.NewView(m.draw(time.Now()))
+	view := tea.NewView(m.render(time.Now()))
 	view.AltScreen = true
 	return view
 }
 
 // render returns the screen contents at the given time, truncated to the terminal size.
-func (m *model) draw(now time.Time) string {
+func (m *model) render(now time.Time) string {
 	if m.width == 0 || m.height == 0 { // the size is not known yet
 		return ""
 	}
 	states := m.Clusters()
 	var lines []string
 	if i := slices.IndexFunc(states, func(s watch.State) bool { return s.Context == m.open }); i >= 0 || len(states) == 1 {
-		lines = m.cluster(states[max(0, i)], now)
+		lines = m.renderCluster(states[max(0, i)], now)
 	} else {
-		lines = m.table(states, now)
+		lines = m.renderTable(states, now)
 	}
 	if m.showsHelp {
 		lines = append([]string{lines[0], ""}, strings.Split(help, "\n")...)
@@ -163,13 +163,13 @@ func (m *model) draw(now time.Time) string {
 // painter colors text. The text must be understandable without color.
 type painter struct{ *lipgloss.Renderer }
 
-func (p painter) in(color, text string) string {
+func (p painter) colorize(color, text string) string {
 	return p.NewStyle().Foreground(lipgloss.Color(color)).Render(text)
 }
-func (p painter) good(text string) string { return p.in("2", text) }
-func (p painter) warn(text string) string { return p.in("3", text) }
+func (p painter) good(text string) string { return p.colorize("2", text) }
+func (p painter) warn(text string) string { return p.colorize("3", text) }
 func (p painter) bad(text string) string {
 	return p.NewStyle().Foreground(lipgloss.Color("1")).Bold(true).Render(text)
 }
-func (p painter) dim(text string) string  { return p.in("8", text) }
+func (p painter) dim(text string) string  { return p.colorize("8", text) }
 func (p painter) bold(text string) string { return p.NewStyle().Bold(true).Render(text) }

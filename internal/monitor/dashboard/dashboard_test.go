@@ -40,13 +40,13 @@ func looked(t testing.TB, snapshot, context string, vip watch.VIP) (watch.State,
 		t.Fatal(err)
 	}
 	vip.Address = "10.5.0.50"
-	if vip.Answers != watch.No {
+	if vip.Reachability != watch.Down {
 		vip.Owner = a.VIPs[0].Owner
 	}
 	results := a.Run(checks.All())
 	problems := a.Problems(results)
 	return watch.State{
-		Context: context, VIPs: []watch.VIP{vip}, Assessment: a, LookedAt: snap.TakenAt,
+		Context: context, VIPs: []watch.VIP{vip}, Assessment: a, PolledAt: snap.TakenAt,
 		Results: results, Problems: problems, MayReboot: mayReboot, Row: report.NewClusterStatus(context, a, problems),
 	}, snap.TakenAt.Add(time.Minute)
 }
@@ -62,12 +62,12 @@ func screenOf(width, height int, states []watch.State, events ...monitor.Event) 
 func TestScreens(t *testing.T) {
 	defer func(was *time.Location) { time.Local = was }(time.Local)
 	time.Local = time.UTC
-	healthy, now := looked(t, "healthy", "prod", watch.VIP{Answers: watch.Yes})
+	healthy, now := looked(t, "healthy", "prod", watch.VIP{Reachability: watch.Up})
 	healthy.VIPs[0].Since = now.Add(-13 * time.Second)
-	off, offNow := looked(t, "power-off-owner", "prod", watch.VIP{Answers: watch.Yes})
+	off, offNow := looked(t, "power-off-owner", "prod", watch.VIP{Reachability: watch.Up})
 	gone := healthy
-	gone.VIPs = []watch.VIP{{Address: "10.5.0.50", Answers: watch.No, GoneSince: now.Add(-7 * time.Second)}}
-	gone.ChangedAt, gone.Silent = now.Add(-7*time.Second), map[string]time.Time{healthy.VIPs[0].Owner: now.Add(-7 * time.Second)}
+	gone.VIPs = []watch.VIP{{Address: "10.5.0.50", Reachability: watch.Down, DownSince: now.Add(-7 * time.Second)}}
+	gone.ChangedAt, gone.Unreachable = now.Add(-7*time.Second), map[string]time.Time{healthy.VIPs[0].Owner: now.Add(-7 * time.Second)}
 	far := watch.State{Context: "far", Error: &collect.NobodyError{Causes: []string{"10.7.0.2: no route to host"}, Reasons: []cluster.Reason{cluster.Silent}}}
 	gone.Context, gone.Row.Context = "gone", "gone"
 	watching := monitor.Event{Type: monitor.Watching, At: now.Add(-9 * time.Minute), Context: "prod", VIP: "10.5.0.50", NewOwner: healthy.VIPs[0].Owner}
@@ -94,7 +94,7 @@ func TestScreens(t *testing.T) {
 	}
 	var all strings.Builder
 	for _, tt := range tests {
-		drawn := screenOf(tt.width, tt.height, tt.states, tt.events...).draw(tt.now)
+		drawn := screenOf(tt.width, tt.height, tt.states, tt.events...).render(tt.now)
 		all.WriteString("# " + tt.name + "\n" + drawn + "\n\n")
 		lines := strings.Split(drawn, "\n")
 		if len(lines) > tt.height {
@@ -107,8 +107,8 @@ func TestScreens(t *testing.T) {
 		}
 	}
 	withHelp := screenOf(80, 24, []watch.State{healthy})
-	withHelp.press("?")
-	all.WriteString("# help\n" + withHelp.draw(now) + "\n")
+	withHelp.handleKey("?")
+	all.WriteString("# help\n" + withHelp.render(now) + "\n")
 	golden.Compare(t, "testdata/screens.txt", all.String())
 }
 
@@ -117,7 +117,7 @@ func TestStripOfUnprobedVIP(t *testing.T) {
 	now := time.Now()
 	watching := monitor.Event{Type: monitor.Watching, At: now.Add(-time.Hour), VIP: "10.5.0.50", Unprobed: true}
 	record := monitor.Records([]monitor.Event{watching}, now.Add(-time.Hour), now)[0]
-	if strip := screenOf(80, 24, nil).strip(watch.VIP{}, record, now); strings.Contains(strip, "█") {
+	if strip := screenOf(80, 24, nil).renderTimeline(watch.VIP{}, record, now); strings.Contains(strip, "█") {
 		t.Errorf("the strip is %q; want an empty one", strip)
 	}
 }
@@ -125,7 +125,7 @@ func TestStripOfUnprobedVIP(t *testing.T) {
 // TestNamesAreNotBroken: the name of a node stays on one line, however wide the screen is.
 func TestNamesAreNotBroken(t *testing.T) {
 	for width := 26; width < 60; width++ {
-		lines := align([][]string{{"NODE", "SAFE TO REBOOT"}, {"cp-2", "unknown: cannot tell whether etcd on cp-1 is reliable"}}, width)
+		lines := alignColumns([][]string{{"NODE", "SAFE TO REBOOT"}, {"cp-2", "unknown: cannot tell whether etcd on cp-1 is reliable"}}, width)
 		if !strings.Contains(strings.Join(lines, "\n"), "cp-1") {
 			t.Errorf("at a width of %d the lines are %q", width, lines)
 		}
@@ -134,50 +134,50 @@ func TestNamesAreNotBroken(t *testing.T) {
 
 // TestMayRebootIsOutOfDate: what the last look that succeeded said of reboots does not hold once looks fail.
 func TestMayRebootIsOutOfDate(t *testing.T) {
-	healthy, now := looked(t, "healthy", "prod", watch.VIP{Answers: watch.Yes})
+	healthy, now := looked(t, "healthy", "prod", watch.VIP{Reachability: watch.Up})
 	healthy.Error = errors.New("no Talos node answers")
-	if screen := screenOf(80, 24, []watch.State{healthy}).draw(now); strings.Contains(screen, "yes") {
+	if screen := screenOf(80, 24, []watch.State{healthy}).render(now); strings.Contains(screen, "yes") {
 		t.Errorf("a node can go down, by a cluster that cannot be looked at:\n%s", screen)
 	}
 }
 
 // TestKeys opens the second of three clusters and goes back.
 func TestKeys(t *testing.T) {
-	a, now := looked(t, "healthy", "a", watch.VIP{Answers: watch.Yes})
+	a, now := looked(t, "healthy", "a", watch.VIP{Reachability: watch.Up})
 	b, c := a, a
 	b.Context, b.Row.Context, c.Context, c.Row.Context = "b", "b", "c", "c"
 	m := screenOf(80, 24, []watch.State{c, b, a})
 	for _, step := range []struct{ key, want string }{{"down", "> b"}, {"enter", "b   "}, {"esc", "> b"}, {"end", "> c"}, {"down", "> c"}, {"up", "> b"}, {"home", "> a"}} {
-		m.press(step.key)
-		if got := m.draw(now); !strings.Contains("\n"+got, "\n"+step.want) && !strings.Contains(got, step.want) {
+		m.handleKey(step.key)
+		if got := m.render(now); !strings.Contains("\n"+got, "\n"+step.want) && !strings.Contains(got, step.want) {
 			t.Errorf("after %s no line begins with %q:\n%s", step.key, step.want, got)
 		}
 	}
-	if m.press("q") == nil || m.press("ctrl+c") == nil {
+	if m.handleKey("q") == nil || m.handleKey("ctrl+c") == nil {
 		t.Error("q or Ctrl-C does not quit")
 	}
 }
 
 func TestHelpFitsAndClosesOnEsc(t *testing.T) {
-	a, now := looked(t, "healthy", "a", watch.VIP{Answers: watch.Yes})
+	a, now := looked(t, "healthy", "a", watch.VIP{Reachability: watch.Up})
 	b := a
 	b.Context, b.Row.Context = "b", "b"
 	m := screenOf(80, 24, []watch.State{a, b})
-	m.press("enter")
-	before := m.draw(now)
-	m.press("?")
-	if got := m.draw(now); !strings.Contains(got, help) {
+	m.handleKey("enter")
+	before := m.render(now)
+	m.handleKey("?")
+	if got := m.render(now); !strings.Contains(got, help) {
 		t.Errorf("the help is missing or truncated:\n%s", got)
 	}
-	m.press("esc")
-	if got := m.draw(now); got != before {
+	m.handleKey("esc")
+	if got := m.render(now); got != before {
 		t.Errorf("after Esc the screen is\n%s\nwant the open cluster:\n%s", got, before)
 	}
 }
 
 // BenchmarkDraw draws a hundred clusters.
 func BenchmarkDraw(b *testing.B) {
-	one, now := looked(b, "power-off-owner", "", watch.VIP{Answers: watch.Yes})
+	one, now := looked(b, "power-off-owner", "", watch.VIP{Reachability: watch.Up})
 	states := make([]watch.State, 100)
 	for i := range states {
 		states[i] = one
@@ -185,14 +185,14 @@ func BenchmarkDraw(b *testing.B) {
 	}
 	m := screenOf(200, 50, states)
 	for b.Loop() {
-		m.draw(now)
+		m.render(now)
 	}
 }
 
 func TestNamesCannotForgeLines(t *testing.T) {
-	state, now := looked(t, "healthy", "prod\nforged", watch.VIP{Answers: watch.Yes})
+	state, now := looked(t, "healthy", "prod\nforged", watch.VIP{Reachability: watch.Up})
 	state.VIPs[0].Owner = "cp-3\nforged"
-	screen := screenOf(120, 24, []watch.State{state}).draw(now)
+	screen := screenOf(120, 24, []watch.State{state}).render(now)
 	if strings.Count(screen, `\nforged`) != 2 {
 		t.Errorf("the context and the owner are not on one line each:\n%s", screen)
 	}

@@ -53,13 +53,13 @@ func (e *VersionError) Error() string {
 
 // Journal is a journal that is open for writing. It is not safe for concurrent use.
 type Journal[E any] struct {
-	dir    string
-	header Header
-	file   *os.File
-	mark   *os.File
-	lock   *flock.Flock
-	size   int64    // the total size of the complete lines in file, in bytes
-	behind [][]byte // lines that could not be written yet
+	dir     string
+	header  Header
+	file    *os.File
+	mark    *os.File
+	lock    *flock.Flock
+	size    int64    // the total size of the complete lines in file, in bytes
+	pending [][]byte // lines that could not be written yet
 }
 
 // Open opens or creates the journal in a directory. It returns ErrInUse if another process has the journal
@@ -101,36 +101,36 @@ func (j *Journal[E]) open() (err error) {
 
 // filesIntact reports whether the open files are still the files in the directory. Writes to a deleted or
 // replaced file would succeed, but the data would be lost.
-func (j *Journal[E]) inPlace() bool {
+func (j *Journal[E]) filesIntact() bool {
 	same := func(name string, open interface{ Stat() (fs.FileInfo, error) }) bool {
 		has, err := open.Stat()
-		there, missing := os.Stat(filepath.Join(j.dir, name))
-		return err == nil && missing == nil && os.SameFile(has, there) && (name != entriesFile || there.Size() >= j.size)
+		onDisk, statErr := os.Stat(filepath.Join(j.dir, name))
+		return err == nil && statErr == nil && os.SameFile(has, onDisk) && (name != entriesFile || onDisk.Size() >= j.size)
 	}
 	return j.lock.Locked() && same(lockFile, j.lock) && same(markFile, j.mark) && same(entriesFile, j.file)
 }
 
 // reopen opens the journal again. If the entries file is missing or empty, reopen restores it from the old
 // file, which is still open.
-func (j *Journal[E]) putBack() error {
+func (j *Journal[E]) reopen() error {
 	if err := j.lock.Unlock(); err != nil {
 		return err
 	}
-	had := make([]byte, j.size)
-	_, lost := j.file.ReadAt(had, 0)
-	again, err := Open[E](j.dir, j.header)
+	contents := make([]byte, j.size)
+	_, readErr := j.file.ReadAt(contents, 0)
+	reopened, err := Open[E](j.dir, j.header)
 	if err != nil {
 		return err
 	}
-	if isEmpty := again.size == int64(len(j.header.line())); isEmpty && lost == nil {
-		again.size = 0
-		if err := again.write(had); err != nil {
-			return errors.Join(err, again.release())
+	if isEmpty := reopened.size == int64(len(j.header.line())); isEmpty && readErr == nil {
+		reopened.size = 0
+		if err := reopened.write(contents); err != nil {
+			return errors.Join(err, reopened.release())
 		}
 	}
-	again.behind = j.behind
+	reopened.pending = j.pending
 	_ = j.release()
-	*j = *again
+	*j = *reopened
 	return nil
 }
 
@@ -145,28 +145,28 @@ func (j *Journal[E]) Add(entry E) error {
 	if err != nil {
 		return err
 	}
-	j.behind = append(j.behind, append(line, '\n'))
-	return j.catchUp()
+	j.pending = append(j.pending, append(line, '\n'))
+	return j.flush()
 }
 
 // Mark records that the writer is running at the given time.
 func (j *Journal[E]) Mark(now time.Time) error {
-	late := j.catchUp()
+	flushErr := j.flush()
 	_, err := j.mark.WriteAt([]byte(now.UTC().Format(markLayout)), 0)
-	return errors.Join(err, late)
+	return errors.Join(err, flushErr)
 }
 
-func (j *Journal[E]) catchUp() error {
-	if !j.inPlace() {
-		if err := j.putBack(); err != nil {
+func (j *Journal[E]) flush() error {
+	if !j.filesIntact() {
+		if err := j.reopen(); err != nil {
 			return err
 		}
 	}
-	for len(j.behind) > 0 {
-		if err := j.write(j.behind[0]); err != nil {
+	for len(j.pending) > 0 {
+		if err := j.write(j.pending[0]); err != nil {
 			return err
 		}
-		j.behind = j.behind[1:]
+		j.pending = j.pending[1:]
 	}
 	return nil
 }
@@ -188,7 +188,7 @@ func (j *Journal[E]) write(line []byte) error {
 // corrupted lines and lines that only a newer release can parse. Concurrent readers continue to read the old
 // file.
 func (j *Journal[E]) Prune(keep func(E) bool) error {
-	if err := j.catchUp(); err != nil {
+	if err := j.flush(); err != nil {
 		return err
 	}
 	if _, err := j.file.Seek(0, io.SeekStart); err != nil {
@@ -219,7 +219,7 @@ func (j *Journal[E]) Prune(keep func(E) bool) error {
 
 // Close writes any queued entries and releases the lock.
 func (j *Journal[E]) Close() error {
-	return errors.Join(j.catchUp(), j.release())
+	return errors.Join(j.flush(), j.release())
 }
 
 // Contents is the result of reading a journal.
@@ -257,12 +257,12 @@ func Read[E any](dir string, header Header) (c Contents[E], err error) {
 
 // scan calls visit with each line and its entry, where ok is false for a corrupted line. It returns the total
 // size of the complete lines in bytes.
-func scan[E any](file *os.File, want Header, take func(line []byte, e E, ok bool)) (whole int64, err error) {
+func scan[E any](file *os.File, want Header, visit func(line []byte, e E, ok bool)) (size int64, err error) {
 	lines := bufio.NewReader(file)
 	for n := 1; ; n++ {
 		line, err := lines.ReadBytes('\n')
 		if errors.Is(err, io.EOF) { // ignore a partial last line
-			return whole, nil
+			return size, nil
 		}
 		if err != nil {
 			return 0, err
@@ -278,8 +278,8 @@ func scan[E any](file *os.File, want Header, take func(line []byte, e E, ok bool
 			if checked, can := any(e).(interface{ Valid() bool }); can {
 				ok = ok && checked.Valid()
 			}
-			take(line, e, ok)
+			visit(line, e, ok)
 		}
-		whole += int64(len(line))
+		size += int64(len(line))
 	}
 }

@@ -14,16 +14,16 @@ import (
 // Heartbeat is a URL that is requested periodically while the monitor is healthy. The receiving service
 // raises an alert when the requests stop.
 type Heartbeat struct {
-	url     *url.URL
-	every   time.Duration
-	secrets *strings.Replacer
+	url      *url.URL
+	interval time.Duration
+	secrets  *strings.Replacer
 }
 
 const (
 	// heartbeatInterval leaves time for a request that fails or is delayed by a failed poll. With an interval
 	// of one minute, Uptime Kuma alerts 61s after the last request.
-	callEvery = 30 * time.Second
-	callLimit = 10 * time.Second
+	heartbeatInterval = 30 * time.Second
+	heartbeatTimeout  = 10 * time.Second
 )
 
 // ParseHeartbeat parses and validates a heartbeat URL. Errors do not quote the URL, which may contain
@@ -33,12 +33,12 @@ func ParseHeartbeat(raw string) (*Heartbeat, error) {
 	if err != nil || (u.Scheme != "http" && u.Scheme != "https") || u.Hostname() == "" {
 		return nil, cli.WithHint(errors.New("invalid HTTP or HTTPS URL"), "use a URL such as https://hc-ping.com/UUID")
 	}
-	return &Heartbeat{u, callEvery, secretsOf(u, true)}, nil
+	return &Heartbeat{u, heartbeatInterval, newSecretMasker(u, true)}, nil
 }
 
 // Run requests the URL periodically while isHealthy returns true, until ctx is canceled.
-func (h *Heartbeat) Run(ctx context.Context, well func() bool, warn func(format string, args ...any)) {
-	ticker := time.NewTicker(h.every / 30) // a short tick, so that the first heartbeat is sent promptly
+func (h *Heartbeat) Run(ctx context.Context, isHealthy func() bool, warn func(format string, args ...any)) {
+	ticker := time.NewTicker(h.interval / 30) // a short tick, so that the first heartbeat is sent promptly
 	defer ticker.Stop()
 	for next, failed := time.Now(), false; ; {
 		select {
@@ -46,16 +46,16 @@ func (h *Heartbeat) Run(ctx context.Context, well func() bool, warn func(format 
 			return
 		case <-ticker.C:
 		}
-		if time.Now().Before(next) || !well() {
+		if time.Now().Before(next) || !isHealthy() {
 			continue
 		}
-		within, cancel := context.WithTimeout(ctx, callLimit)
+		requestCtx, cancel := context.WithTimeout(ctx, heartbeatTimeout)
 		began := time.Now()
-		failure := post(within, request{method: http.MethodGet, url: h.url.String()})
+		failure := post(requestCtx, request{method: http.MethodGet, url: h.url.String()})
 		cancel()
-		next = began.Add(h.every)
+		next = began.Add(h.interval)
 		if failure != nil {
-			next = began.Add(max(h.every/3, failure.after))
+			next = began.Add(max(h.interval/3, failure.retryAfter))
 		}
 		switch {
 		case ctx.Err() != nil:

@@ -82,12 +82,12 @@ func TestWhatIsWorthAMessage(t *testing.T) {
 	gap := over("1", 60)
 	gap.Type, gap.Reason = monitor.Gap, "no node could be reached"
 	learned := over("1", 60)
-	learned.Type = monitor.Learned
+	learned.Type = monitor.CauseUpdate
 	saved, again := over("1", 0.6), over("1", 0.1)
 	saved.RevokedAfterSeconds, saved.Cause, saved.Reason, saved.OldOwner, saved.NewOwner = new(0.5), monitor.Silent, "cp-1 does not answer", "cp-1", "cp-2"
 	again.RevokedAfterSeconds, again.Cause = new(0.0), monitor.Revoked
 	crashed := saved
-	crashed.Type, crashed.Cause = monitor.Learned, monitor.Crashed
+	crashed.Type, crashed.Cause = monitor.CauseUpdate, monitor.Crashed
 	watching := monitor.Event{Type: monitor.Watching, VIP: "10.5.0.50"}
 	unexplained := over("1", 60)
 	unexplained.Cause = ""
@@ -138,7 +138,7 @@ func TestVIPThatIsJustBack(t *testing.T) {
 		n := notifier(file, 10*time.Second, p)
 		defer n.Close()
 		began := time.Now()
-		n.IsBack = func(monitor.Event) bool { return time.Since(began) < 8*time.Second }
+		n.IsRecovering = func(monitor.Event) bool { return time.Since(began) < 8*time.Second }
 		n.Notify(down("1", 5))
 		time.Sleep(7 * time.Second)
 		if got := p.received(); got != "" {
@@ -173,7 +173,7 @@ func TestServiceThatIsDown(t *testing.T) {
 			t.Errorf("the other service received %q", got)
 		}
 		flaky.isDown(false)
-		time.Sleep(longestPause)
+		time.Sleep(maxBackoff)
 		if got, want := flaky.received(), at+"  "+unreachable+"; was down for 605s"; got != want {
 			t.Errorf("it received %q; want %q", got, want)
 		}
@@ -253,10 +253,10 @@ func TestServiceThatNeverAccepts(t *testing.T) {
 		p := &phone{down: true}
 		n := notifier(file, 0, p)
 		n.Notify(over("1", 60))
-		time.Sleep(giveUpAfter + longestPause)
+		time.Sleep(maxMessageAge + maxBackoff)
 		n.Notify(over("2", 70))
 		p.isDown(false)
-		time.Sleep(longestPause)
+		time.Sleep(maxBackoff)
 		if got := p.received(); got != "was down for 70s" {
 			t.Errorf("it received %q; want the second message", got)
 		}
@@ -268,9 +268,9 @@ func TestServiceThatNeverAccepts(t *testing.T) {
 // day.
 func TestServiceThatMayHaveIt(t *testing.T) {
 	for want, answer := range map[int]failure{
-		len(unansweredPauses) + 1: {reason: "no answer", unanswered: true},
-		1:                         {reason: "no such user", final: true},
-		25:                        {reason: "too many messages", after: time.Hour}, // in a day
+		len(unconfirmedBackoffs) + 1: {reason: "no answer", unconfirmed: true},
+		1:                            {reason: "no such user", permanent: true},
+		25:                           {reason: "too many messages", retryAfter: time.Hour}, // in a day
 	} {
 		file := filepath.Join(t.TempDir(), "messages.json")
 		synctest.Test(t, func(t *testing.T) {
@@ -284,7 +284,7 @@ func TestServiceThatMayHaveIt(t *testing.T) {
 			n.Close()
 			n.Services[0].Name = "phone"
 			n = New(n.Options) // the next monitor goes on
-			time.Sleep(2 * giveUpAfter)
+			time.Sleep(2 * maxMessageAge)
 			n.Close()
 			if tries != want && tries != want+1 { // the next monitor tries at once
 				t.Errorf("%s: %d tries; want %d", answer.reason, tries, want)
@@ -425,7 +425,7 @@ func TestHeartbeat(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	h.every = 60 * time.Millisecond
+	h.interval = 60 * time.Millisecond
 	warnings := make(chan string, 10)
 	var ill atomic.Bool
 	ended := make(chan struct{})
@@ -452,12 +452,12 @@ func TestHeartbeat(t *testing.T) {
 	ill.Store(true)
 	select {
 	case <-calls: // it was on its way
-	case <-time.After(h.every):
+	case <-time.After(h.interval):
 	}
 	select {
 	case <-calls:
 		t.Error("it calls while the cluster cannot be seen")
-	case <-time.After(3 * h.every):
+	case <-time.After(3 * h.interval):
 	}
 	for _, raw := range []string{"hunter2", "ftp://hunter2", "https://", "http://hunter2%"} {
 		if _, err := ParseHeartbeat(raw); err == nil || strings.Contains(err.Error(), "hunter2") {

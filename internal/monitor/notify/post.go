@@ -19,20 +19,20 @@ import (
 
 const (
 	// responseTimeout is how long a service may take to respond.
-	answerLimit = time.Minute
+	responseTimeout = time.Minute
 	// maxResponseSize limits how much of a response body is read, in bytes.
-	answerSize = 64 << 10
+	maxResponseSize = 64 << 10
 )
 
 // failure describes a failed delivery and whether to retry it.
 type failure struct {
 	reason string
 	// retryAfter is the retry delay that the service requested, or 0.
-	after time.Duration
+	retryAfter time.Duration
 	// permanent is true if a retry would be rejected as well.
-	final bool
+	permanent bool
 	// unconfirmed is true if the message was sent but got no response, so the service may have accepted it.
-	unanswered bool
+	unconfirmed bool
 }
 
 func (f *failure) Error() string { return f.reason }
@@ -46,7 +46,7 @@ type request struct {
 	// direct disables the HTTP proxy, and insecure disables verification of the server certificate.
 	direct, insecure bool
 	// plainHTTPHint explains how to change the service URL if the server does not use TLS.
-	plain string
+	plainHTTPHint string
 	// accepts reports whether the body of a successful response confirms the delivery. If accepts is nil, any
 	// body does.
 	accepts func(body []byte) bool
@@ -54,14 +54,14 @@ type request struct {
 
 // clients holds an HTTP client for each combination of {direct, insecure}.
 var clients = map[[2]bool]*http.Client{
-	{false, false}: {CheckRedirect: keepMessage},
-	{true, false}:  {CheckRedirect: keepMessage, Transport: &http.Transport{}},
-	{true, true}:   {CheckRedirect: keepMessage, Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}}, //nolint:gosec // as the URL asks
+	{false, false}: {CheckRedirect: checkRedirect},
+	{true, false}:  {CheckRedirect: checkRedirect, Transport: &http.Transport{}},
+	{true, true}:   {CheckRedirect: checkRedirect, Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}}, //nolint:gosec // as the URL asks
 }
 
 // checkRedirect refuses redirects that would lose the message. Most redirects turn a POST into a GET without
 // a body.
-func keepMessage(next *http.Request, before []*http.Request) error {
+func checkRedirect(next *http.Request, before []*http.Request) error {
 	const appsScript = "script.googleusercontent.com" // a Google Apps Script web app accepts the message and then redirects here
 	if next.Method != before[0].Method && next.URL.Hostname() != appsScript {
 		return http.ErrUseLastResponse
@@ -75,7 +75,7 @@ func keepMessage(next *http.Request, before []*http.Request) error {
 // post sends a request and returns nil if the service has accepted it. The failure may contain secrets from
 // the URL if the response quotes them.
 func post(ctx context.Context, l request) *failure {
-	ctx, cancel := context.WithTimeout(ctx, answerLimit)
+	ctx, cancel := context.WithTimeout(ctx, responseTimeout)
 	defer cancel()
 	var sent atomic.Bool
 	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{WroteRequest: func(w httptrace.WroteRequestInfo) { sent.Store(w.Err == nil) }})
@@ -90,26 +90,26 @@ func post(ctx context.Context, l request) *failure {
 	}
 	response, err := clients[[2]bool{l.direct, l.insecure}].Do(request)
 	if ctx.Err() != nil {
-		return &failure{reason: "request timed out", unanswered: sent.Load()}
+		return &failure{reason: "request timed out", unconfirmed: sent.Load()}
 	}
 	if _, isPlain := errors.AsType[tls.RecordHeaderError](err); isPlain || errors.Is(err, http.ErrSchemeMismatch) {
-		return &failure{reason: "the server uses HTTP, not HTTPS" + l.plain}
+		return &failure{reason: "the server uses HTTP, not HTTPS" + l.plainHTTPHint}
 	}
 	if wrapped, ok := errors.AsType[*url.Error](err); ok {
-		return &failure{reason: wrapped.Err.Error(), unanswered: sent.Load()} // omit the URL, which may contain secrets
+		return &failure{reason: wrapped.Err.Error(), unconfirmed: sent.Load()} // omit the URL, which may contain secrets
 	}
 	defer func() { _ = response.Body.Close() }()
-	body, _ := io.ReadAll(io.LimitReader(response.Body, answerSize)) // a read error is ignored, because the status has already arrived
+	body, _ := io.ReadAll(io.LimitReader(response.Body, maxResponseSize)) // a read error is ignored, because the status has already arrived
 	if status := response.StatusCode; status >= 300 || (l.accepts != nil && !l.accepts(body)) {
-		f := &failure{reason: said(response, body), after: retryAfter(response, body)}
-		f.final = status < 500 && status != http.StatusRequestTimeout && f.after == 0 // Pushover's 429 means that the monthly quota is used up
+		f := &failure{reason: rejectionReason(response, body), retryAfter: retryAfter(response, body)}
+		f.permanent = status < 500 && status != http.StatusRequestTimeout && f.retryAfter == 0 // Pushover's 429 means that the monthly quota is used up
 		return f
 	}
 	return nil
 }
 
 // rejectionReason extracts from a response why the service rejected the message.
-func said(response *http.Response, body []byte) string {
+func rejectionReason(response *http.Response, body []byte) string {
 	if to, err := response.Location(); err == nil {
 		return fmt.Sprintf("%s: cannot follow the redirect to %s://%s without losing the request body (use the redirect target as the URL)", response.Status, to.Scheme, to.Host)
 	}
@@ -140,5 +140,5 @@ func retryAfter(response *http.Response, body []byte) time.Duration {
 	} else if number, err := strconv.ParseFloat(header, 64); err == nil {
 		seconds = number
 	}
-	return time.Duration(min(max(0, seconds), giveUpAfter.Seconds()) * float64(time.Second))
+	return time.Duration(min(max(0, seconds), maxMessageAge.Seconds()) * float64(time.Second))
 }

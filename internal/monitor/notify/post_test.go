@@ -60,7 +60,7 @@ func TestRequestsAreThoseOfTheLibrary(t *testing.T) {
 		if json.Unmarshal(body, &document) == nil {
 			last.body = document
 		}
-		if form, err := url.ParseQuery(string(body)); err == nil && r.Header.Get("Content-Type") == asForm {
+		if form, err := url.ParseQuery(string(body)); err == nil && r.Header.Get("Content-Type") == contentTypeForm {
 			last.body = form
 		}
 		answer := `{"ok":true,"status":1}`
@@ -152,14 +152,14 @@ func TestAnswers(t *testing.T) {
 		status                 int
 		want                   failure
 	}{
-		{"Pushover does not know the user", pushover, "", `{"user":"invalid","errors":["user identifier is invalid"],"status":0}`, 400, failure{reason: "400 Bad Request: [user identifier is invalid]", final: true}},
-		{"the quota of Pushover is used up", pushover, "", "", 429, failure{reason: "429 Too Many Requests", final: true}},
+		{"Pushover does not know the user", pushover, "", `{"user":"invalid","errors":["user identifier is invalid"],"status":0}`, 400, failure{reason: "400 Bad Request: [user identifier is invalid]", permanent: true}},
+		{"the quota of Pushover is used up", pushover, "", "", 429, failure{reason: "429 Too Many Requests", permanent: true}},
 		{"Pushover has a problem", pushover, "", "", 500, failure{reason: "500 Internal Server Error"}},
-		{"too many messages for Telegram", telegram, "", `{"ok":false,"description":"Too Many Requests: retry after 35","parameters":{"retry_after":35}}`, 429, failure{reason: "429 Too Many Requests: Too Many Requests: retry after 35", after: 35 * time.Second}},
-		{"too many for a webhook", webhook, "120", "", 429, failure{reason: "429 Too Many Requests", after: 2 * time.Minute}},
-		{"a webhook that is being updated", webhook, "1.5", "<html>", 503, failure{reason: "503 Service Unavailable", after: 1500 * time.Millisecond}},
+		{"too many messages for Telegram", telegram, "", `{"ok":false,"description":"Too Many Requests: retry after 35","parameters":{"retry_after":35}}`, 429, failure{reason: "429 Too Many Requests: Too Many Requests: retry after 35", retryAfter: 35 * time.Second}},
+		{"too many for a webhook", webhook, "120", "", 429, failure{reason: "429 Too Many Requests", retryAfter: 2 * time.Minute}},
+		{"a webhook that is being updated", webhook, "1.5", "<html>", 503, failure{reason: "503 Service Unavailable", retryAfter: 1500 * time.Millisecond}},
 		{"the proxy in front of a webhook has lost it", webhook, "", "", 404, failure{reason: "404 Not Found"}},
-		{"a number that is too large", webhook, "1e300", "", 503, failure{reason: "503 Service Unavailable", after: giveUpAfter}},
+		{"a number that is too large", webhook, "1e300", "", 503, failure{reason: "503 Service Unavailable", retryAfter: maxMessageAge}},
 	} {
 		f := failureOf(t, tt.url, func(w http.ResponseWriter, _ *http.Request) {
 			w.Header().Set("Retry-After", tt.after)
@@ -175,7 +175,7 @@ func TestAnswers(t *testing.T) {
 		w.Header().Set("Retry-After", in5Minutes)
 		w.WriteHeader(http.StatusServiceUnavailable)
 	})
-	if f == nil || f.after < 4*time.Minute || f.after > 5*time.Minute {
+	if f == nil || f.retryAfter < 4*time.Minute || f.retryAfter > 5*time.Minute {
 		t.Errorf("Retry-After: %s: %+v; want 5 minutes", in5Minutes, f)
 	}
 }
@@ -200,7 +200,7 @@ func TestNoAnswer(t *testing.T) {
 		conn, _, _ := http.NewResponseController(w).Hijack()
 		_ = conn.Close()
 	}
-	if f := failureOf(t, "generic+https://HOST/hook", hangsUp); f == nil || !f.unanswered {
+	if f := failureOf(t, "generic+https://HOST/hook", hangsUp); f == nil || !f.unconfirmed {
 		t.Errorf("a server that hangs up: %+v; want that it may have the message", f)
 	}
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
@@ -208,7 +208,7 @@ func TestNoAnswer(t *testing.T) {
 		t.Fatal(err)
 	}
 	_ = listener.Close()
-	if f, _ := errors.AsType[*failure](send(t, "generic+http://"+listener.Addr().String())); f == nil || f.unanswered {
+	if f, _ := errors.AsType[*failure](send(t, "generic+http://"+listener.Addr().String())); f == nil || f.unconfirmed {
 		t.Errorf("a server that is off: %+v; want that it does not have the message", f)
 	}
 }

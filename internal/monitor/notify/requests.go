@@ -24,21 +24,21 @@ import (
 // service may already have the message.
 
 const (
-	asText = "text/plain; charset=utf-8"
-	asJSON = "application/json"
-	asForm = "application/x-www-form-urlencoded"
+	contentTypeText = "text/plain; charset=utf-8"
+	contentTypeJSON = "application/json"
+	contentTypeForm = "application/x-www-form-urlencoded"
 )
 
 // Messages contain names and errors from the cluster, which must not be interpreted as mentions, links or
 // formatting. Services without an escaper here display text verbatim.
 var (
-	slackText = strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;") // required by Slack, where <!channel> would notify everyone
-	markdown  = strings.NewReplacer(`\`, `\\`, "`", "\\`", "*", `\*`, "_", `\_`, "~", `\~`, "|", `\|`, "#", `\#`, "[", `\[`, "]", `\]`, "<", `\<`, ">", `\>`, "&", `\&`, "@", `\@`)
+	slackEscaper    = strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;") // required by Slack, where <!channel> would notify everyone
+	markdownEscaper = strings.NewReplacer(`\`, `\\`, "`", "\\`", "*", `\*`, "_", `\_`, "~", `\~`, "|", `\|`, "#", `\#`, "[", `\[`, "]", `\]`, "<", `\<`, ">", `\>`, "&", `\&`, "@", `\@`)
 )
 
-func toNtfy(s types.Service, message string) (request, error) {
+func newNtfyRequest(s types.Service, message string) (request, error) {
 	c := s.(*ntfy.Service).Config
-	header := map[string]string{"Content-Type": asText}
+	header := map[string]string{"Content-Type": contentTypeText}
 	for name, value := range map[string]string{
 		"Title": c.Title, "Priority": c.Priority.String(), "Tags": strings.Join(c.Tags, ","), "Delay": c.Delay, "Actions": strings.Join(c.Actions, ";"),
 		"Click": c.Click, "Attach": c.Attach, "X-Icon": c.Icon, "Filename": c.Filename, "Email": c.Email,
@@ -56,10 +56,10 @@ func toNtfy(s types.Service, message string) (request, error) {
 	if c.Username != "" || c.Password != "" {
 		header["Authorization"] = "Basic " + base64.StdEncoding.EncodeToString([]byte(c.Username+":"+c.Password))
 	}
-	return request{url: c.GetAPIURL(), header: header, body: message, direct: true, insecure: c.DisableTLSVerification, plain: " (add ?scheme=http to the URL)", accepts: json.Valid}, nil
+	return request{url: c.GetAPIURL(), header: header, body: message, direct: true, insecure: c.DisableTLSVerification, plainHTTPHint: " (add ?scheme=http to the URL)", accepts: json.Valid}, nil
 }
 
-func toPushover(s types.Service, message string) (request, error) {
+func newPushoverRequest(s types.Service, message string) (request, error) {
 	c := s.(*pushover.Service).Config
 	form := url.Values{"token": {c.Token}, "user": {c.User}, "device": {strings.Join(c.Devices, ",")}, "message": {message}, "priority": {strconv.Itoa(int(c.Priority))}}
 	if c.Title != "" {
@@ -70,37 +70,37 @@ func toPushover(s types.Service, message string) (request, error) {
 		form.Set("expire", "10800")
 	}
 	accepts := func(body []byte) bool {
-		var answer struct {
+		var response struct {
 			Status int `json:"status"`
 		}
-		return json.Unmarshal(body, &answer) == nil && answer.Status == 1
+		return json.Unmarshal(body, &response) == nil && response.Status == 1
 	}
-	return request{url: "https://api.pushover.net/1/messages.json", header: map[string]string{"Content-Type": asForm}, body: form.Encode(), accepts: accepts}, nil
+	return request{url: "https://api.pushover.net/1/messages.json", header: map[string]string{"Content-Type": contentTypeForm}, body: form.Encode(), accepts: accepts}, nil
 }
 
-func toGotify(s types.Service, message string) (request, error) {
+func newGotifyRequest(s types.Service, message string) (request, error) {
 	c := s.(*gotify.Service).Config
 	at := url.URL{Scheme: "https", Host: c.Host}
 	if c.DisableTLS {
 		at.Scheme = "http"
 	}
 	if display, _ := c.Extras["client::display"].(map[string]any); display["contentType"] == "text/markdown" {
-		message = markdown.Replace(message)
+		message = markdownEscaper.Replace(message)
 	}
 	body, err := json.Marshal(gotify.MessageRequest{Message: message, Title: c.Title, Priority: c.Priority, Extras: c.Extras})
 	return request{
-		url: at.JoinPath(c.Path, "message").String(), header: map[string]string{"Content-Type": asJSON, "X-Gotify-Key": c.Token}, body: string(body),
-		direct: true, insecure: c.InsecureSkipVerify, plain: " (add ?disabletls=yes to the URL)", accepts: json.Valid,
+		url: at.JoinPath(c.Path, "message").String(), header: map[string]string{"Content-Type": contentTypeJSON, "X-Gotify-Key": c.Token}, body: string(body),
+		direct: true, insecure: c.InsecureSkipVerify, plainHTTPHint: " (add ?disabletls=yes to the URL)", accepts: json.Valid,
 	}, err
 }
 
-func toDiscord(s types.Service, message string) (request, error) {
+func newDiscordRequest(s types.Service, message string) (request, error) {
 	c := s.(*discord.Service).Config
-	l := request{url: discord.CreatePostURLFromConfig(c), header: map[string]string{"Content-Type": asJSON}, body: message}
+	l := request{url: discord.CreatePostURLFromConfig(c), header: map[string]string{"Content-Type": contentTypeJSON}, body: message}
 	if c.JSON {
 		return l, nil
 	}
-	payload, err := discord.CreatePayloadFromItems(discord.CreateItemsFromPlain(markdown.Replace(message), c.SplitLines)[0], c.Title, c.LevelColors())
+	payload, err := discord.CreatePayloadFromItems(discord.CreateItemsFromPlain(markdownEscaper.Replace(message), c.SplitLines)[0], c.Title, c.LevelColors())
 	if err != nil {
 		return l, err
 	}
@@ -113,18 +113,18 @@ func toDiscord(s types.Service, message string) (request, error) {
 	return l, err
 }
 
-func toSlack(s types.Service, message string) (request, error) {
+func newSlackRequest(s types.Service, message string) (request, error) {
 	c := s.(*slack.Service).Config
-	body, err := json.Marshal(slack.CreateJSONPayload(c, slackText.Replace(message)))
-	l := request{url: c.Token.WebhookURL(), header: map[string]string{"Content-Type": asJSON}, body: string(body)}
+	body, err := json.Marshal(slack.CreateJSONPayload(c, slackEscaper.Replace(message)))
+	l := request{url: c.Token.WebhookURL(), header: map[string]string{"Content-Type": contentTypeJSON}, body: string(body)}
 	l.accepts = func(body []byte) bool { return len(body) == 0 || string(body) == "ok" }
 	if c.Token.IsAPIToken() {
-		l.url, l.header["Authorization"], l.accepts = "https://slack.com/api/chat.postMessage", c.Token.Authorization(), saysOK
+		l.url, l.header["Authorization"], l.accepts = "https://slack.com/api/chat.postMessage", c.Token.Authorization(), isOKResponse
 	}
 	return l, err
 }
 
-func toTelegram(s types.Service, message string) (request, error) {
+func newTelegramRequest(s types.Service, message string) (request, error) {
 	c := s.(*telegram.Service).Config
 	chat, thread, _ := strings.Cut(c.Chats[0], ":")       // Parse creates one service per chat
 	message = strings.ReplaceAll(message, "@", "@\u2060") // in every parse mode, Telegram notifies a group member who is mentioned with @
@@ -136,10 +136,10 @@ func toTelegram(s types.Service, message string) (request, error) {
 		payload.ParseMode, payload.Text = "HTML", "<b>"+html.EscapeString(c.Title)+"</b>\n"+html.EscapeString(message)
 	}
 	body, err := json.Marshal(payload)
-	return request{url: "https://api.telegram.org/bot" + c.Token + "/sendMessage", header: map[string]string{"Content-Type": asJSON}, body: string(body), accepts: saysOK}, err
+	return request{url: "https://api.telegram.org/bot" + c.Token + "/sendMessage", header: map[string]string{"Content-Type": contentTypeJSON}, body: string(body), accepts: isOKResponse}, err
 }
 
-func toWebhook(s types.Service, message string) (request, error) {
+func newWebhookRequest(s types.Service, message string) (request, error) {
 	hook := s.(*generic.Service)
 	c := hook.Config
 	payload, err := hook.GetPayload(c, types.Params{c.MessageKey: message})
@@ -157,13 +157,13 @@ func toWebhook(s types.Service, message string) (request, error) {
 			header[name] = values[0]
 		}
 	}
-	return request{method: c.RequestMethod, url: c.WebhookURL().String(), header: header, body: string(body), plain: " (use a URL that starts with generic+http://)"}, err
+	return request{method: c.RequestMethod, url: c.WebhookURL().String(), header: header, body: string(body), plainHTTPHint: " (use a URL that starts with generic+http://)"}, err
 }
 
 // isOKResponse reports whether a Slack or Telegram response body indicates success.
-func saysOK(body []byte) bool {
-	var answer struct {
+func isOKResponse(body []byte) bool {
+	var response struct {
 		OK bool `json:"ok"`
 	}
-	return json.Unmarshal(body, &answer) == nil && answer.OK
+	return json.Unmarshal(body, &response) == nil && response.OK
 }

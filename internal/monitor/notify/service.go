@@ -25,12 +25,12 @@ import (
 )
 
 // provider describes a supported type of notification service.
-type kind struct {
-	form string // the URL format, for help and error messages
-	open func() types.Service
+type provider struct {
+	format     string // the URL format, for help and error messages
+	newService func() types.Service
 	// hasServerHost is true if the host part of the URL is a server name. For other providers the host part
 	// may be a secret.
-	named bool
+	hasServerHost bool
 	// request builds the HTTP request for a message. It is nil for email, which Shoutrrr sends.
 	request func(s types.Service, message string) (request, error)
 	// defaults holds the query parameters that are added to a URL that lacks them.
@@ -38,21 +38,21 @@ type kind struct {
 }
 
 // providers holds the supported providers by URL scheme.
-var kinds = map[string]kind{
-	"ntfy":     {"ntfy://HOST/TOPIC", func() types.Service { return &ntfy.Service{} }, true, toNtfy, nil},
-	"pushover": {"pushover://shoutrrr:API-TOKEN@USER-KEY", func() types.Service { return &pushover.Service{} }, false, toPushover, nil},
-	"discord":  {"discord://TOKEN@WEBHOOK-ID", func() types.Service { return &discord.Service{} }, false, toDiscord, nil},
-	"slack":    {"slack://hook:TOKEN-TOKEN-TOKEN@webhook", func() types.Service { return &slack.Service{} }, false, toSlack, nil},
-	"telegram": {"telegram://TOKEN@telegram?chats=CHAT", func() types.Service { return &telegram.Service{} }, false, toTelegram, nil},
-	"gotify":   {"gotify://HOST/TOKEN", func() types.Service { return &gotify.Service{} }, true, toGotify, map[string]string{"title": "vipctl", "priority": "5"}},
-	"smtp":     {"smtp://USER:PASSWORD@HOST:587/?from=ADDRESS&to=ADDRESS", newMail, true, nil, nil},
-	"generic":  {"generic+https://HOST/PATH", func() types.Service { return &generic.Service{} }, true, toWebhook, nil},
+var providers = map[string]provider{
+	"ntfy":     {"ntfy://HOST/TOPIC", func() types.Service { return &ntfy.Service{} }, true, newNtfyRequest, nil},
+	"pushover": {"pushover://shoutrrr:API-TOKEN@USER-KEY", func() types.Service { return &pushover.Service{} }, false, newPushoverRequest, nil},
+	"discord":  {"discord://TOKEN@WEBHOOK-ID", func() types.Service { return &discord.Service{} }, false, newDiscordRequest, nil},
+	"slack":    {"slack://hook:TOKEN-TOKEN-TOKEN@webhook", func() types.Service { return &slack.Service{} }, false, newSlackRequest, nil},
+	"telegram": {"telegram://TOKEN@telegram?chats=CHAT", func() types.Service { return &telegram.Service{} }, false, newTelegramRequest, nil},
+	"gotify":   {"gotify://HOST/TOKEN", func() types.Service { return &gotify.Service{} }, true, newGotifyRequest, map[string]string{"title": "vipctl", "priority": "5"}},
+	"smtp":     {"smtp://USER:PASSWORD@HOST:587/?from=ADDRESS&to=ADDRESS", newMailService, true, nil, nil},
+	"generic":  {"generic+https://HOST/PATH", func() types.Service { return &generic.Service{} }, true, newWebhookRequest, nil},
 }
 
 // URLFormats returns the URL format of each supported provider.
-func Forms() (forms []string) {
-	for _, scheme := range slices.Sorted(maps.Keys(kinds)) {
-		forms = append(forms, kinds[scheme].form)
+func URLFormats() (forms []string) {
+	for _, scheme := range slices.Sorted(maps.Keys(providers)) {
+		forms = append(forms, providers[scheme].format)
 	}
 	return forms
 }
@@ -60,11 +60,11 @@ func Forms() (forms []string) {
 // Service is a notification destination.
 type Service struct {
 	// Name identifies the service without its secrets. Two services can have the same name.
-	Name    string
-	kind    kind
-	sender  types.Service
-	title   string // "" to use the title from the URL
-	secrets *strings.Replacer
+	Name     string
+	provider provider
+	sender   types.Service
+	title    string // "" to use the title from the URL
+	secrets  *strings.Replacer
 }
 
 // Parse returns one service for each recipient in a URL, so that retrying a rejected recipient does not send
@@ -72,16 +72,16 @@ type Service struct {
 func Parse(raw string) (services []*Service, err error) {
 	u, err := url.Parse(raw)
 	if err != nil {
-		return nil, cli.WithHint(errors.New("invalid URL"), "use a URL such as %s. In a password, encode # as %%23 and %% as %%25", kinds["ntfy"].form)
+		return nil, cli.WithHint(errors.New("invalid URL"), "use a URL such as %s. In a password, encode # as %%23 and %% as %%25", providers["ntfy"].format)
 	}
 	scheme, _, custom := strings.Cut(u.Scheme, "+")
-	k, known := kinds[scheme]
+	k, known := providers[scheme]
 	if !known || (custom && scheme != "generic") {
-		return nil, cli.WithHint(errors.New("unsupported notification service"), "use a URL such as %s, or prefix a webhook URL with generic+", kinds["ntfy"].form)
+		return nil, cli.WithHint(errors.New("unsupported notification service"), "use a URL such as %s, or prefix a webhook URL with generic+", providers["ntfy"].format)
 	}
-	for _, address := range recipients(withDefaults(*u, k.defaults)) {
-		s := &Service{Name: scheme, kind: k, sender: k.open(), secrets: secretsOf(address, k.named)}
-		if k.named {
+	for _, address := range splitRecipients(withDefaults(*u, k.defaults)) {
+		s := &Service{Name: scheme, provider: k, sender: k.newService(), secrets: newSecretMasker(address, k.hasServerHost)}
+		if k.hasServerHost {
 			s.Name += " " + u.Host
 		}
 		if q := address.Query(); scheme == "smtp" && !q.Has("subject") && !q.Has("title") {
@@ -91,7 +91,7 @@ func Parse(raw string) (services []*Service, err error) {
 			address, err = (&generic.Service{}).GetServiceURLFromCustom(address)
 		}
 		if err != nil || u.Hostname() == "" || s.sender.Initialize(address, nil) != nil {
-			return nil, cli.WithHint(errors.New("incomplete or invalid "+scheme+" URL"), "the expected format is %s", k.form)
+			return nil, cli.WithHint(errors.New("incomplete or invalid "+scheme+" URL"), "the expected format is %s", k.format)
 		}
 		services = append(services, s)
 	}
@@ -100,7 +100,7 @@ func Parse(raw string) (services []*Service, err error) {
 
 // splitRecipients returns one URL for each recipient of an email or Telegram URL. Other URLs are returned
 // unchanged.
-func recipients(u url.URL) (urls []*url.URL) {
+func splitRecipients(u url.URL) (urls []*url.URL) {
 	names := map[string][]string{"smtp": {"to", "toaddresses"}, "telegram": {"chats", "channels"}}[u.Scheme]
 	if names == nil {
 		return []*url.URL{&u}
@@ -153,29 +153,29 @@ func (s *Service) Send(ctx context.Context, message string) error {
 }
 
 func (s *Service) send(ctx context.Context, message string) *failure {
-	if s.kind.request == nil {
-		return s.mail(ctx, message)
+	if s.provider.request == nil {
+		return s.sendMail(ctx, message)
 	}
-	l, err := s.kind.request(s.sender, message)
+	l, err := s.provider.request(s.sender, message)
 	if err != nil {
-		return &failure{reason: err.Error(), final: true}
+		return &failure{reason: err.Error(), permanent: true}
 	}
 	f := post(ctx, l)
-	if f != nil && s.kind.named { // a reverse proxy in front of a self-hosted server may reject requests temporarily
-		f.final = false
+	if f != nil && s.provider.hasServerHost { // a reverse proxy in front of a self-hosted server may reject requests temporarily
+		f.permanent = false
 	}
 	return f
 }
 
 // newSecretMasker returns a replacer that masks the potentially secret parts of a URL in plain, URL-encoded
 // and JSON-encoded form. Short values such as "yes" are not masked, except for the password.
-func secretsOf(u *url.URL, named bool) *strings.Replacer {
+func newSecretMasker(u *url.URL, hasServerHost bool) *strings.Replacer {
 	written := append(strings.Split(u.EscapedPath(), "/"), url.PathEscape(u.User.Username()))
 	for pair := range strings.SplitSeq(u.RawQuery, "&") {
 		_, value, _ := strings.Cut(pair, "=")
 		written = append(written, value)
 	}
-	if !named {
+	if !hasServerHost {
 		written = append(written, u.Host)
 	}
 	var secrets []string

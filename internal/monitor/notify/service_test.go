@@ -278,7 +278,7 @@ func TestFormsAreDocumented(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, form := range Forms() {
+	for _, form := range URLFormats() {
 		if !strings.Contains(string(page), "`"+form+"`") {
 			t.Errorf("docs/monitor.md does not have %s", form)
 		}
@@ -289,7 +289,7 @@ func TestFormsAreDocumented(t *testing.T) {
 func TestRecipients(t *testing.T) {
 	for _, query := range []string{"to=a@b,c@d", "to=a@b&to=c@d", "to=a@b&toaddresses=c@d", "TO=a@b&to=c@d,"} {
 		var got []string
-		for _, u := range recipients(url.URL{Scheme: "smtp", RawQuery: query}) {
+		for _, u := range splitRecipients(url.URL{Scheme: "smtp", RawQuery: query}) {
 			got = append(got, u.Query().Get("to"))
 		}
 		slices.Sort(got)

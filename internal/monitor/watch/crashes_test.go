@@ -45,7 +45,7 @@ func (w *world) outages() (all []string) {
 	last := map[string]monitor.Event{}
 	var ids []string
 	for _, e := range w.events {
-		if e.Type == monitor.Outage || e.Type == monitor.Learned {
+		if e.Type == monitor.Outage || e.Type == monitor.CauseUpdate {
 			if _, known := last[e.ID]; !known {
 				ids = append(ids, e.ID)
 			}

@@ -43,9 +43,9 @@ type suspectedOutage struct {
 	noticed time.Duration
 	owner   string // the VIP owner at the start of the outage
 	// before holds the last known state of each node at the start of the outage.
-	before map[string]*cluster.Node
-	turns  []monitor.Turn
-	found  []finding
+	before   map[string]*cluster.Node
+	changes  []monitor.OwnershipChange
+	findings []finding
 	// reachedByPeers is true if other nodes reached the owner while this machine did not.
 	reachedByPeers bool
 	polled         bool // a poll has been requested since the outage was confirmed
@@ -62,7 +62,7 @@ type suspectedOutage struct {
 	// counted is true while the outage is included in suspectCount.
 	counted bool
 
-	every time.Duration // interval of the additional probes, or 0 for none
+	interval time.Duration // interval of the additional probes, or 0 for none
 }
 
 const (
@@ -99,7 +99,7 @@ func (od *outageDetector) handleSample(p probeResult) {
 	switch {
 	case v.suspect != nil:
 		if len(v.samples) > v.suspect.compactAt {
-			v.samples = od.evidence(v).Thin()
+			v.samples = od.evidence(v).Compact()
 			v.suspect.compactAt = 2*len(v.samples) + minCompactSamples
 		}
 	case hasFailed:
@@ -108,7 +108,7 @@ func (od *outageDetector) handleSample(p probeResult) {
 		isRecent := func(s outage.Sample) bool { return p.sample.Sent-s.Sent < idleRetention }
 		v.samples = slices.Delete(v.samples, 0, max(0, slices.IndexFunc(v.samples, isRecent)))
 		if v.losses != nil {
-			v.losses.of++
+			v.losses.total++
 		}
 	}
 }
@@ -122,11 +122,11 @@ func (od *outageDetector) openSuspect(v *watchedVIP, since time.Duration) {
 }
 
 func (od *outageDetector) closeSuspect(v *watchedVIP) {
-	od.uncount(v.suspect)
+	od.removeFromCount(v.suspect)
 	v.suspect = nil
 }
 
-func (od *outageDetector) uncount(d *suspectedOutage) {
+func (od *outageDetector) removeFromCount(d *suspectedOutage) {
 	if d.counted {
 		od.suspectCount.Add(-1)
 		d.counted = false
@@ -137,12 +137,12 @@ func (od *outageDetector) uncount(d *suspectedOutage) {
 // and stop while no node is reachable.
 func (od *outageDetector) adjustProbeRate(v *watchedVIP) {
 	switch lasted := od.clock.now - v.suspect.since; {
-	case od.planner.path == nil || od.planner.path.Lost(od.clock.now):
-		v.suspect.every = 0
+	case od.planner.path == nil || od.planner.path.IsLost(od.clock.now):
+		v.suspect.interval = 0
 	case lasted > fastProbeDuration, lasted > inconclusiveAfter && !v.suspect.down:
-		v.suspect.every = monitor.SlowInterval
+		v.suspect.interval = monitor.SlowInterval
 	default:
-		v.suspect.every = monitor.FastInterval
+		v.suspect.interval = monitor.FastInterval
 	}
 }
 
@@ -152,24 +152,24 @@ func (od *outageDetector) evaluate(v *watchedVIP) {
 		return
 	}
 	if od.clock.now-v.suspect.since > suspectWindow {
-		od.uncount(v.suspect)
+		od.removeFromCount(v.suspect)
 	}
 	if !od.hasRecovered(v) && !od.isInconclusive(v) && len(v.samples) < maxSamples {
 		if od.notRevoked != nil {
 			v.suspect.notRevoked = cmp.Or(od.notRevoked(v.addr), v.suspect.notRevoked)
 		}
 		od.reportDown(v)
-		v.suspect.isResponding = v.suspect.down && v.isProbed && od.evidence(v).Back(v.suspect.since, 0, od.clock.now)
+		v.suspect.isResponding = v.suspect.down && v.isProbed && od.evidence(v).HasRecovered(v.suspect.since, 0, od.clock.now)
 		od.adjustProbeRate(v)
 		return
 	}
 	d, e := v.suspect, od.evidence(v)
 	od.closeSuspect(v)
-	v.samples = e.Last(samplesAfterOutage)
-	outages := slices.DeleteFunc(e.Outages(), func(g monitor.Gone) bool { return g.Open }) // open outages carry over to the next suspected outage
-	for _, gone := range outages {
-		x := od.explainer.newExplanation(v, d, gone)
-		x.disconnected = min(e.BlindBefore(gone), gone.Start-d.since+monitor.Interval) // the VIP still responded before the suspected outage
+	v.samples = e.LastSamples(samplesAfterOutage)
+	outages := slices.DeleteFunc(e.Outages(), func(g monitor.Downtime) bool { return g.Open }) // open outages carry over to the next suspected outage
+	for _, downtime := range outages {
+		x := od.explainer.newExplanation(v, d, downtime)
+		x.disconnected = min(e.DisconnectedBefore(downtime), downtime.Start-d.since+monitor.Interval) // the VIP still responded before the suspected outage
 		od.explainer.unexplained = append(od.explainer.unexplained, x)
 		od.log.record(x.Event)
 		d.id, d.owner = ulid.Make().String(), x.NewOwner // for the next outage
@@ -184,24 +184,24 @@ func (od *outageDetector) evaluate(v *watchedVIP) {
 
 // isInconclusive reports whether a suspected outage has lasted a while with failed probes but no confirmed outage.
 func (od *outageDetector) isInconclusive(v *watchedVIP) bool {
-	if od.clock.now-v.suspect.since < inconclusiveAfter || len(v.suspect.turns) > 0 || !v.isProbed {
+	if od.clock.now-v.suspect.since < inconclusiveAfter || len(v.suspect.changes) > 0 || !v.isProbed {
 		return false
 	}
 	e := od.evidence(v)
-	return len(e.Blind) == 0 && len(e.Outages()) == 0
+	return len(e.Disconnected) == 0 && len(e.Outages()) == 0
 }
 
 // hasRecovered reports whether the VIP has been responding for long enough.
 func (od *outageDetector) hasRecovered(v *watchedVIP) bool {
 	now, after := od.clock.now, v.suspect.since
-	if n := len(v.suspect.turns); n > 0 {
-		after = max(after, v.suspect.turns[n-1].At)
+	if n := len(v.suspect.changes); n > 0 {
+		after = max(after, v.suspect.changes[n-1].At)
 	}
 	if od.planner.path != nil { // only responses after connectivity returned count
-		if od.planner.path.Lost(now) {
+		if od.planner.path.IsLost(now) {
 			return false
 		}
-		for _, b := range od.planner.path.Blind(now) {
+		for _, b := range od.planner.path.Disconnections(now) {
 			if b.To-b.From >= minGap { // ignore the frequent short pauses of a busy machine
 				after = max(after, b.To)
 			}
@@ -214,13 +214,13 @@ func (od *outageDetector) hasRecovered(v *watchedVIP) bool {
 	if !v.isProbed {
 		return v.owner != ""
 	}
-	return od.evidence(v).Back(after, steady, now)
+	return od.evidence(v).HasRecovered(after, steady, now)
 }
 
 func (od *outageDetector) evidence(v *watchedVIP) monitor.Evidence {
-	e := monitor.Evidence{Samples: v.samples, Turns: v.suspect.turns, Strangers: od.view.foreignCerts}
+	e := monitor.Evidence{Samples: v.samples, Changes: v.suspect.changes, ForeignCerts: od.view.foreignCerts}
 	if od.planner.path != nil {
-		e.Blind = od.planner.path.Blind(od.clock.now)
+		e.Disconnected = od.planner.path.Disconnections(od.clock.now)
 	}
 	return e
 }
@@ -232,11 +232,11 @@ func (od *outageDetector) reportDown(v *watchedVIP) {
 	}
 	now, since := od.clock.now, v.suspect.since
 	e := monitor.Event{ID: v.suspect.id, Type: monitor.Down, VIP: v.addr.String(), OldOwner: v.suspect.owner}
-	gone, proved := od.isDown(v)
+	downtime, confirmed := od.confirmOutage(v)
 	owner := od.view.nodes[v.suspect.owner]
 	hasNoOwner := !v.isProbed && v.owner == "" && now-since > unownedAfter
-	allNodesUnreachable := od.planner.path != nil && od.planner.path.Lost(now) && now-v.suspect.noticed > downAfter && !v.respondedSince(now-downAfter)
-	isConfirmed := proved && now-max(gone.Start, v.suspect.noticed) >= downAfter
+	allNodesUnreachable := od.planner.path != nil && od.planner.path.IsLost(now) && now-v.suspect.noticed > downAfter && !v.respondedSince(now-downAfter)
+	isConfirmed := confirmed && now-max(downtime.Start, v.suspect.noticed) >= downAfter
 	if !hasNoOwner && !allNodesUnreachable && !isConfirmed {
 		return
 	}
@@ -244,19 +244,19 @@ func (od *outageDetector) reportDown(v *watchedVIP) {
 	case hasNoOwner:
 		e.Reason = "no node reports owning the VIP"
 	case allNodesUnreachable:
-		e.Reason = monitor.NoNodeAnswers
+		e.Reason = monitor.AllNodesUnreachable
 		if why := od.untestable(v.addr); why != "" { // this machine has lost its network
 			e.Type, e.Reason = monitor.Gap, why
 		}
 	case owner != nil && owner.last.Gap != nil:
-		since, e.Cause, e.Reason = gone.Start, monitor.Silent, "the owner, "+owner.name+", is unreachable"
+		since, e.Cause, e.Reason = downtime.Start, monitor.Silent, "the owner, "+owner.name+", is unreachable"
 	default:
-		since = gone.Start
-		if o := od.explainer.ownerDuring(v.suspect, gone); o.Found != "" || o.NotServing { // other causes can be determined only after the outage
-			e.Cause, e.Reason = monitor.Why(gone, false, o)
+		since = downtime.Start
+		if o := od.explainer.ownerDuring(v.suspect, downtime); o.Found != "" || o.NotServing { // other causes can be determined only after the outage
+			e.Cause, e.Reason = monitor.DetermineCause(downtime, false, o)
 		}
 	}
-	v.suspect.down, e.StartedAt, e.NotRevoked = true, new(od.clock.timeOf(since)), v.suspect.notRevoked
+	v.suspect.down, e.StartedAt, e.NotRevoked = true, new(od.clock.toWallTime(since)), v.suspect.notRevoked
 	od.log.record(e)
 	od.schedule.pollNow()
 }
@@ -267,33 +267,33 @@ func (v *watchedVIP) respondedSince(then time.Duration) bool {
 }
 
 // isDown returns the current outage and whether it is confirmed. The first confirmation triggers a poll.
-func (od *outageDetector) isDown(v *watchedVIP) (gone monitor.Gone, proved bool) {
-	gone, proved = od.evidence(v).Down()
-	v.suspect.isConfirmed, v.suspect.downSince = proved, gone.Start
-	if proved && !v.suspect.polled { // the cause may be visible only during the outage
+func (od *outageDetector) confirmOutage(v *watchedVIP) (downtime monitor.Downtime, confirmed bool) {
+	downtime, confirmed = od.evidence(v).OngoingOutage()
+	v.suspect.isConfirmed, v.suspect.downSince = confirmed, downtime.Start
+	if confirmed && !v.suspect.polled { // the cause may be visible only during the outage
 		v.suspect.polled = true
 		od.schedule.pollNow()
 	}
-	return gone, proved
+	return downtime, confirmed
 }
 
 // recordConnectivityGap records a period in which no node was reachable either. It counts as an outage only if the owner
 // turns out to have rebooted.
 func (od *outageDetector) recordConnectivityGap(v *watchedVIP, d *suspectedOutage, e monitor.Evidence) {
-	var blind time.Duration
-	for _, b := range e.Blind {
-		blind += b.To - max(b.From, d.since)
+	var disconnected time.Duration
+	for _, b := range e.Disconnected {
+		disconnected += b.To - max(b.From, d.since)
 	}
-	if blind < minGap && !d.down {
+	if disconnected < minGap && !d.down {
 		return
 	}
 	since, until := d.since, od.clock.now-monitor.Settle-monitor.Timeout // until the VIP responded again
-	if n := len(e.Blind); n > 0 {
-		since, until = max(since, e.Blind[0].From), e.Blind[n-1].To
+	if n := len(e.Disconnected); n > 0 {
+		since, until = max(since, e.Disconnected[0].From), e.Disconnected[n-1].To
 	}
 	lasted := until - since
-	x := od.explainer.newExplanation(v, d, monitor.Gone{Window: outage.Window{Start: since, End: until, Value: lasted, Upper: lasted + monitor.Interval}})
-	x.ifBooted = true
+	x := od.explainer.newExplanation(v, d, monitor.Downtime{Window: outage.Window{Start: since, End: until, Value: lasted, Upper: lasted + monitor.Interval}})
+	x.onlyIfRebooted = true
 	od.explainer.unexplained = append(od.explainer.unexplained, x)
 	od.log.record(monitor.Event{ID: d.id, Type: monitor.Gap, VIP: x.VIP, StartedAt: x.StartedAt, Seconds: x.Seconds, Reason: "all nodes were unreachable from this machine (the VIP is reachable again)"})
 	od.schedule.pollNow()

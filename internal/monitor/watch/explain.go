@@ -30,16 +30,16 @@ type explainer struct {
 // explanation is a finished outage whose cause is being determined.
 type explanation struct {
 	monitor.Event
-	gone monitor.Gone
+	downtime monitor.Downtime
 	// before is the last known state of the previous owner before the outage, or nil.
 	before *cluster.Node
 	// observed holds the observations of the previous owner during the outage.
-	known monitor.Owner
+	observed monitor.Owner
 	// disconnected is how long no node was reachable just before the outage. The VIP may have been down then, too.
 	disconnected time.Duration
 	// onlyIfRebooted is true if the period counts as an outage only if the previous owner turns out to have
 	// rebooted.
-	ifBooted bool
+	onlyIfRebooted bool
 	// created, began and ended have monotonic clock readings, like all times that they are compared with.
 	created, began, ended time.Time
 	reported              bool
@@ -48,32 +48,32 @@ type explanation struct {
 }
 
 // newExplanation creates the event for an outage, without a cause.
-func (ex *explainer) newExplanation(v *watchedVIP, d *suspectedOutage, gone monitor.Gone) *explanation {
+func (ex *explainer) newExplanation(v *watchedVIP, d *suspectedOutage, downtime monitor.Downtime) *explanation {
 	owner := d.owner
-	x := &explanation{gone: gone, before: d.before[owner], known: ex.ownerDuring(d, gone), created: ex.clock.wall}
-	x.began, x.ended = ex.clock.wall.Add(gone.Start-ex.clock.now), ex.clock.wall.Add(gone.End-ex.clock.now)
+	x := &explanation{downtime: downtime, before: d.before[owner], observed: ex.ownerDuring(d, downtime), created: ex.clock.wall}
+	x.began, x.ended = ex.clock.wall.Add(downtime.Start-ex.clock.now), ex.clock.wall.Add(downtime.End-ex.clock.now)
 	x.Event = monitor.Event{
-		ID: d.id, Type: monitor.Outage, VIP: v.addr.String(), StartedAt: new(ex.clock.timeOf(gone.Start)),
-		Seconds: new(gone.Value.Seconds()), LowerSeconds: new(gone.Lower.Seconds()), OldOwner: owner, NewOwner: cmp.Or(gone.To, owner, v.owner),
+		ID: d.id, Type: monitor.Outage, VIP: v.addr.String(), StartedAt: new(ex.clock.toWallTime(downtime.Start)),
+		Seconds: new(downtime.Value.Seconds()), LowerSeconds: new(downtime.Lower.Seconds()), OldOwner: owner, NewOwner: cmp.Or(downtime.To, owner, v.owner),
 	}
 	switch {
-	case gone.Upper != outage.Unbounded:
-		x.UpperSeconds = new(gone.Upper.Seconds())
-	case gone.Lower > 0: // the outage began before this monitor started and may also have ended before then
+	case downtime.Upper != outage.Unbounded:
+		x.UpperSeconds = new(downtime.Upper.Seconds())
+	case downtime.Lower > 0: // the outage began before this monitor started and may also have ended before then
 		x.Seconds = x.LowerSeconds
 	}
 	for _, r := range v.revoked {
-		at := ex.clock.momentOf(r.At)
-		if at < gone.Start-revokedWithin || at > gone.End+revokedWithin {
+		at := ex.clock.toProbeTime(r.At)
+		if at < downtime.Start-revocationMargin || at > downtime.End+revocationMargin {
 			continue
 		}
-		x.RevokedAfterSeconds = new(max(0, at-gone.Start).Seconds())
-		x.known.Unfit, x.known.Dead = r.Fault == failover.NotServing, r.Fault == failover.Unreachable
+		x.RevokedAfterSeconds = new(max(0, at-downtime.Start).Seconds())
+		x.observed.RevokedAsNotServing, x.observed.ConfirmedDown = r.Fault == failover.NotServing, r.Fault == failover.Unreachable
 		if owner == "" { // the owner was unreachable when this monitor started
-			x.OldOwner, x.known.Name = r.Host, r.Host
+			x.OldOwner, x.observed.Name = r.Host, r.Host
 		}
 		if r.Fault == failover.StaleNeighbors {
-			x.known.StaleNeighbours = r.Reason
+			x.observed.StaleNeighbors = r.Reason
 		}
 	}
 	if x.RevokedAfterSeconds == nil && d.down {
@@ -91,15 +91,15 @@ func (ex *explainer) explain(began time.Time) {
 		}
 		ex.applyAgentLog(x)
 		owner := ex.ownerNow(x)
-		if x.ifBooted && !owner.Booted {
-			return owner.Answers || ex.clock.wall.Sub(x.ended) > monitor.Silent.LearnsFor()
+		if x.onlyIfRebooted && !owner.Booted {
+			return owner.Reachable || ex.clock.wall.Sub(x.ended) > monitor.Silent.LearnsFor()
 		}
-		x.ifBooted = false
+		x.onlyIfRebooted = false
 		ex.reportCause(x, owner)
 		if x.settled.IsZero() && ex.clock.wall.Sub(x.ended) > x.Cause.LearnsFor() {
 			x.settled = ex.clock.wall
 		}
-		return !x.settled.IsZero() && (x.Cause.IsCertain() || ex.clock.wall.Sub(x.settled) > loggedWithin)
+		return !x.settled.IsZero() && (x.Cause.IsCertain() || ex.clock.wall.Sub(x.settled) > etcdLogDelay)
 	})
 }
 
@@ -120,19 +120,19 @@ func (ex *explainer) applyAgentLog(x *explanation) {
 	if !ok || !x.Moved() {
 		return
 	}
-	x.MovedByAgentAfterSeconds, x.known.ByAgent = new(m.Gone.Seconds()), m.Reason
+	x.MovedByAgentAfterSeconds, x.observed.AgentReason = new(m.Gone.Seconds()), m.Reason
 	if isUnmeasured := x.UpperSeconds == nil && *x.LowerSeconds == 0; isUnmeasured {
 		x.StartedAt, x.Seconds = new(m.At.Add(-m.Gone)), new(m.Gone.Seconds())
 		x.LowerSeconds, x.UpperSeconds = new(max(0, m.Gone-agentInterval).Seconds()), new((m.Gone + agentInterval).Seconds())
 		if n := ex.view.nodes[x.OldOwner]; n != nil { // the probes detected the move later, when the node was already unreachable
-			x.known.Watched = n.watchedAt(*x.StartedAt)
+			x.observed.Watched = n.watchedAt(*x.StartedAt)
 		}
 	}
 }
 
 // reportCause records the cause of an outage, unless it is unchanged.
 func (ex *explainer) reportCause(x *explanation, owner monitor.Owner) {
-	cause, reason := monitor.Why(x.gone, x.Moved(), owner)
+	cause, reason := monitor.DetermineCause(x.downtime, x.Moved(), owner)
 	if f, found := ex.foreignHost(x); found && cause == monitor.NotAnnounced {
 		cause, reason = f.cause, f.reason
 	}
@@ -140,7 +140,7 @@ func (ex *explainer) reportCause(x *explanation, owner monitor.Owner) {
 		cause = x.Cause
 	}
 	past := ""
-	if !cause.IsCertain() && owner.StaleNeighbours == "" {
+	if !cause.IsCertain() && owner.StaleNeighbors == "" {
 		past = ex.view.last.WhyAt(*x.StartedAt)
 	}
 	if x.reported && cause == x.Cause && (past == "" || past == x.Reason) {
@@ -148,9 +148,9 @@ func (ex *explainer) reportCause(x *explanation, owner monitor.Owner) {
 	}
 	reason = cmp.Or(past, reason)
 	if x.reported {
-		x.Type = monitor.Learned
+		x.Type = monitor.CauseUpdate
 	}
-	ex.recordDisconnection(x, owner.Booted || !owner.Answers)
+	ex.recordDisconnection(x, owner.Booted || !owner.Reachable)
 	x.reported, x.Cause, x.Reason = true, cause, reason
 	ex.log.record(x.Event)
 }
@@ -159,10 +159,10 @@ func (ex *explainer) reportCause(x *explanation, owner monitor.Owner) {
 // be determined now.
 func (ex *explainer) reportUnexplained(before time.Time, reason string) {
 	for _, x := range ex.unexplained {
-		if !x.reported && !x.ifBooted && x.created.Before(before) {
+		if !x.reported && !x.onlyIfRebooted && x.created.Before(before) {
 			x.reported, x.Cause, x.Reason = true, monitor.Unknown, reason
 			ex.recordDisconnection(x, false)
-			if f, found := ex.foreignHost(x); found && !x.Moved() && !x.known.LetGo {
+			if f, found := ex.foreignHost(x); found && !x.Moved() && !x.observed.ReleasedVIP {
 				x.Cause, x.Reason = f.cause, f.reason
 			}
 			ex.log.record(x.Event)
@@ -172,12 +172,12 @@ func (ex *explainer) reportUnexplained(before time.Time, reason string) {
 
 // recordDisconnection accounts for the period before an outage in which no node was reachable. The period is added to the
 // outage if the owner was down too, and recorded as a gap otherwise.
-func (ex *explainer) recordDisconnection(x *explanation, wasGone bool) {
+func (ex *explainer) recordDisconnection(x *explanation, ownerWasDown bool) {
 	if x.disconnected < minGap {
 		return
 	}
 	since, seconds := x.StartedAt.Add(-x.disconnected), x.disconnected.Seconds()
-	if wasGone {
+	if ownerWasDown {
 		x.StartedAt, x.Seconds = &since, new(*x.Seconds+seconds)
 	} else {
 		ex.log.record(monitor.Event{ID: ulid.Make().String(), Type: monitor.Gap, VIP: x.VIP, StartedAt: &since, Seconds: &seconds, Reason: "all nodes were unreachable from this machine"})
@@ -191,7 +191,7 @@ func (ex *explainer) foreignHost(x *explanation) (f finding, found bool) {
 	if v := ex.view.vipOf(x); v != nil {
 		f = v.foreign
 	}
-	return f, f.cause != "" && (x.gone.Start-f.at).Abs() < neighborTimeout
+	return f, f.cause != "" && (x.downtime.Start-f.at).Abs() < neighborTimeout
 }
 
 // unexplainedOwners returns the nodes whose logs can show the cause.
@@ -208,16 +208,16 @@ func (ex *explainer) needsAgentLogs() bool {
 }
 
 // ownerDuring returns the observations of the VIP owner during the outage.
-func (ex *explainer) ownerDuring(d *suspectedOutage, gone monitor.Gone) monitor.Owner {
+func (ex *explainer) ownerDuring(d *suspectedOutage, downtime monitor.Downtime) monitor.Owner {
 	o := monitor.Owner{
-		Name: d.owner, LetGo: gone.From != "" && gone.From == d.owner && !d.resumed(), Answers: true,
-		Elsewhere: d.reachedByPeers, Reached: gone.Lower > 0, NotServing: ex.planner.path != nil && gone.Failed(ex.planner.path.served[d.owner]),
+		Name: d.owner, ReleasedVIP: downtime.From != "" && downtime.From == d.owner && !d.resumed(), Reachable: true,
+		ReachedByPeers: d.reachedByPeers, NodesReachable: downtime.Lower > 0, NotServing: ex.planner.path != nil && downtime.APIServerFailed(ex.planner.path.served[d.owner]),
 	}
 	if n := ex.view.nodes[d.owner]; n != nil {
-		o.Watched = !d.resumed() && n.watchedAt(ex.clock.wall.Add(gone.Start-ex.clock.now))
+		o.Watched = !d.resumed() && n.watchedAt(ex.clock.wall.Add(downtime.Start-ex.clock.now))
 	}
-	for _, f := range d.found {
-		if f.at >= gone.Start && (f.at <= gone.End || f.cause == monitor.ForeignHost) { // a foreign host can respond intermittently
+	for _, f := range d.findings {
+		if f.at >= downtime.Start && (f.at <= downtime.End || f.cause == monitor.ForeignHost) { // a foreign host can respond intermittently
 			o.Found, o.FoundReason = f.cause, f.reason
 		}
 	}
@@ -226,7 +226,7 @@ func (ex *explainer) ownerDuring(d *suspectedOutage, gone monitor.Gone) monitor.
 
 // ownerNow returns the state of the previous owner, from the last poll and its address watch.
 func (ex *explainer) ownerNow(x *explanation) monitor.Owner {
-	o, now := x.known, ex.view.last.Snapshot.Node(x.OldOwner)
+	o, now := x.observed, ex.view.last.Snapshot.Node(x.OldOwner)
 	if v := ex.view.vipOf(x); v != nil && !x.reported && o.Found == "" && v.found.cause == monitor.ForeignHost { // the foreign host is still present
 		o.Found, o.FoundReason = v.found.cause, v.found.reason
 	}
@@ -234,26 +234,26 @@ func (ex *explainer) ownerNow(x *explanation) monitor.Owner {
 	if now == nil || (x.before == nil && !bootedSince && !isUnreachable(*now)) {
 		return monitor.Owner{Found: o.Found, FoundReason: o.FoundReason}
 	}
-	o.Answers, o.Stage = now.Reachable.Known(), now.Stage.Value.Stage
+	o.Reachable, o.Stage = now.Reachable.Known(), now.Stage.Value.Stage
 	o.Booted = bootedSince
 	if x.before != nil {
-		o.Booted, o.Restarted = now.BootedSince(x.before), restarted(x, now)
+		o.Booted, o.Restarted = now.BootedSince(x.before), restartedService(x, now)
 	}
 	if !x.Moved() && now.BootTime.Value.After(x.ended) { // the node booted only after the VIP had recovered, so the boot is unrelated
 		o.Booted = false
 	}
 	if n := ex.view.nodes[x.OldOwner]; n != nil {
-		o.Silenced = n.unreachableBetween(x.began, x.ended.Add(monitor.Part))
+		o.WasUnreachable = n.unreachableBetween(x.began, x.ended.Add(monitor.SameCauseWindow))
 	}
-	o.SessionLost, o.Replaced = ex.lossInLog(x)
+	o.SessionLost, o.Replaced = ex.releaseReasonFromLog(x)
 	return o
 }
 
 // releaseReasonFromLog reports whether, according to its log, the previous owner released the VIP because it
 // lost its etcd session or because another node won the election.
-func (ex *explainer) lossInLog(x *explanation) (session, election bool) {
+func (ex *explainer) releaseReasonFromLog(x *explanation) (session, election bool) {
 	for _, turn := range ex.view.last.logs[x.OldOwner].Turns {
-		if turn.VIP.String() == x.VIP && turn.At.After(ex.clock.timeOf(x.gone.Start).Add(-clockError)) {
+		if turn.VIP.String() == x.VIP && turn.At.After(ex.clock.toWallTime(x.downtime.Start).Add(-maxClockSkew)) {
 			session, election = session || turn.SessionLost, election || turn.Replaced
 		}
 	}
@@ -262,10 +262,10 @@ func (ex *explainer) lossInLog(x *explanation) (session, election bool) {
 
 // restartedService returns the service whose restart could have made the previous owner release the VIP, or
 // "".
-func restarted(x *explanation, now *cluster.Node) string {
+func restartedService(x *explanation, now *cluster.Node) string {
 	for _, is := range now.Services.Value {
 		wasOlder := func(was cluster.Service) bool { return was.ID == is.ID && was.Since.Before(is.Since) }
-		isRecent := is.State == "Running" && is.Since.Sub(x.ended).Abs() < clockError
+		isRecent := is.State == "Running" && is.Since.Sub(x.ended).Abs() < maxClockSkew
 		if (is.ID == "etcd" || is.ID == "kubelet") && isRecent && slices.ContainsFunc(x.before.Services.Value, wasOlder) {
 			return is.ID
 		}
@@ -304,7 +304,7 @@ func (ex *explainer) applyFindings() {
 				v.foreign = found
 			}
 			if v.suspect != nil {
-				v.suspect.found = append(v.suspect.found, found)
+				v.suspect.findings = append(v.suspect.findings, found)
 			}
 			break // findings are sorted by severity
 		}
@@ -316,18 +316,18 @@ const neighborTimeout = time.Minute
 
 // revocationMargin is how long before or after an outage a revocation is still attributed to the outage. The
 // margin is needed because an outage without a failed probe has no duration.
-const revokedWithin = time.Second
+const revocationMargin = time.Second
 
 // agentInterval is the longest interval between an agent's probes of the VIP, which limits the precision of
 // its log.
 const agentInterval = 250 * time.Millisecond
 
 // etcdLogDelay is how long after an outage etcd may still log that another member was unreachable.
-const loggedWithin = 40 * time.Second
+const etcdLogDelay = 40 * time.Second
 
 // maxClockSkew is the tolerated difference between a node's clock and this machine's. It is generous so that
 // no log line is missed.
-const clockError = time.Minute
+const maxClockSkew = time.Minute
 
 // applyPeerReachability marks the owners that the last poll reached only through other nodes.
 func (ex *explainer) applyPeerReachability() {

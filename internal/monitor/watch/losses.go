@@ -18,7 +18,7 @@ type lossCounter struct {
 type losses struct {
 	id          string
 	since, last time.Duration // start of the first and end of the last suspected outage with losses
-	lost, of    int
+	lost, total int
 	reported    int // the value of lost in the last recorded event
 	reason      string
 	owner       string
@@ -37,7 +37,7 @@ const (
 
 // addLosses counts the failed probes of a suspected outage that was dismissed.
 func (lc *lossCounter) addLosses(v *watchedVIP, d *suspectedOutage, e monitor.Evidence) {
-	lost, of := e.Losses(d.since)
+	lost, total := e.CountLosses(d.since)
 	if lost == 0 {
 		return
 	}
@@ -46,9 +46,9 @@ func (lc *lossCounter) addLosses(v *watchedVIP, d *suspectedOutage, e monitor.Ev
 		v.losses = &losses{id: ulid.Make().String(), since: d.since, owner: d.owner, reason: "part of the network path, such as a bond member or a firewall, may be faulty or overloaded"}
 	}
 	l := v.losses
-	l.last, l.lost, l.of = lc.clock.now, l.lost+lost, l.of+of
-	if len(d.found) > 0 {
-		l.reason = d.found[0].reason
+	l.last, l.lost, l.total = lc.clock.now, l.lost+lost, l.total+total
+	if len(d.findings) > 0 {
+		l.reason = d.findings[0].reason
 	}
 	if l.reported == 0 && l.lost >= minLosses {
 		lc.recordLosses(v)
@@ -74,7 +74,7 @@ func (lc *lossCounter) recordLosses(v *watchedVIP) {
 	l := v.losses
 	l.reported = l.lost
 	lc.log.record(monitor.Event{
-		ID: l.id, Type: monitor.Losses, VIP: v.addr.String(), StartedAt: new(lc.clock.timeOf(l.since)), Seconds: new((l.last - l.since).Seconds()), Lost: l.lost, Connections: l.of,
+		ID: l.id, Type: monitor.Losses, VIP: v.addr.String(), StartedAt: new(lc.clock.toWallTime(l.since)), Seconds: new((l.last - l.since).Seconds()), Lost: l.lost, Connections: l.total,
 		OldOwner: l.owner, NewOwner: l.owner, Reason: l.reason,
 	})
 }

@@ -74,7 +74,7 @@ func (ot *ownerTracker) handleAddresses(c eventloop.AddressChange) {
 
 // updateHolder records whether a node has the VIP. If the node was unreachable, the time of the change is unknown.
 func (ot *ownerTracker) updateHolder(v *watchedVIP, n *watchedNode, wasReachable, has bool) {
-	at := ot.clock.momentOf(n.last.At)
+	at := ot.clock.toProbeTime(n.last.At)
 	_, had := v.holders[n.addr]
 	switch old := ot.view.nodes[v.owner]; {
 	case has && !had:
@@ -87,7 +87,7 @@ func (ot *ownerTracker) updateHolder(v *watchedVIP, n *watchedNode, wasReachable
 		delete(v.holders, n.addr)
 		switch {
 		case wasReachable:
-			ot.turn(v, monitor.Turn{Node: n.name, At: at})
+			ot.recordChange(v, monitor.OwnershipChange{Node: n.name, At: at})
 		case n == old && v.suspect == nil: // the owner crashed, or released the VIP while it was unreachable
 			ot.detector.openSuspect(v, at)
 			ot.schedule.pollNow()
@@ -116,7 +116,7 @@ func (ot *ownerTracker) updateOwner(v *watchedVIP) {
 			if ot.clock.now-at > unreachableDelay { // both nodes had the VIP until now
 				at = ot.clock.now
 			}
-			ot.turn(v, monitor.Turn{Node: next.name, Took: true, At: at})
+			ot.recordChange(v, monitor.OwnershipChange{Node: next.name, Acquired: true, At: at})
 		}
 		v.owner = next.name
 	case owner != nil && owner.last.Gap == nil:
@@ -125,11 +125,11 @@ func (ot *ownerTracker) updateOwner(v *watchedVIP) {
 }
 
 // recordChange records that a node acquired or released the VIP.
-func (ot *ownerTracker) turn(v *watchedVIP, turn monitor.Turn) {
+func (ot *ownerTracker) recordChange(v *watchedVIP, change monitor.OwnershipChange) {
 	if v.suspect == nil {
-		ot.detector.openSuspect(v, turn.At)
+		ot.detector.openSuspect(v, change.At)
 	}
-	i, _ := slices.BinarySearchFunc(v.suspect.turns, turn.At+1, func(t monitor.Turn, at time.Duration) int { return cmp.Compare(t.At, at) })
-	v.suspect.turns = slices.Insert(v.suspect.turns, i, turn) // reports can arrive out of order
+	i, _ := slices.BinarySearchFunc(v.suspect.changes, change.At+1, func(t monitor.OwnershipChange, at time.Duration) int { return cmp.Compare(t.At, at) })
+	v.suspect.changes = slices.Insert(v.suspect.changes, i, change) // reports can arrive out of order
 	ot.schedule.pollNow()
 }

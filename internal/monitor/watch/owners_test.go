@@ -36,7 +36,7 @@ func TestMoves(t *testing.T) {
 			tracker.view.vips[v.addr] = v
 			tracker.view.nodes["cp-1"], tracker.view.nodes["cp-2"] = &watchedNode{name: "cp-1", addr: first}, &watchedNode{name: "cp-2", addr: first.Next()}
 			happens := func(what any, after time.Duration) {
-				for _, r := range tracker.next(now, start.Add(now), what) {
+				for _, r := range tracker.handle(now, start.Add(now), what) {
 					moves = append(moves, r.OldOwner+" "+r.NewOwner)
 				}
 				now += after

@@ -16,7 +16,7 @@ import (
 // connectivity on this machine.
 type probePlanner struct {
 	// path is nil unless a probed VIP has a suspected outage.
-	path *path
+	path *networkPath
 	// suspectCount counts the suspected outages of all clusters.
 	suspectCount *atomic.Int32
 	// lastReached returns when fast failover last reached any node. It is nil if fast failover is disabled.
@@ -28,12 +28,12 @@ type probePlanner struct {
 
 // networkPath holds the results of the node probes during a suspected outage: the connectivity to the nodes'
 // own addresses, and the responses of each kube-apiserver by node name.
-type path struct {
-	*monitor.Sight
+type networkPath struct {
+	*monitor.Connectivity
 	served map[string][]outage.Sample
 }
 
-func (p *path) add(s probeResult) {
+func (p *networkPath) add(s probeResult) {
 	switch {
 	case p == nil: // the probe was still in flight when the suspected outage was closed
 	case s.server == "":
@@ -49,27 +49,27 @@ func (p *path) add(s probeResult) {
 // updatePath starts or stops tracking the connectivity to the nodes, depending on whether a probed VIP has a suspected
 // outage.
 func (pp *probePlanner) updatePath() {
-	isInDoubt := false
+	hasSuspect := false
 	for _, v := range pp.view.vips {
-		isInDoubt = isInDoubt || (v.suspect != nil && v.isProbed)
+		hasSuspect = hasSuspect || (v.suspect != nil && v.isProbed)
 	}
 	switch {
-	case !isInDoubt:
+	case !hasSuspect:
 		pp.path = nil
 	case pp.path != nil:
 	case pp.lastReached != nil:
-		pp.path = &path{monitor.SightSince(pp.lastReached()), map[string][]outage.Sample{}}
+		pp.path = &networkPath{monitor.ConnectivitySince(pp.lastReached()), map[string][]outage.Sample{}}
 	default:
-		pp.path = &path{monitor.NewSight(pp.clock.now), map[string][]outage.Sample{}}
+		pp.path = &networkPath{monitor.NewConnectivity(pp.clock.now), map[string][]outage.Sample{}}
 	}
 }
 
 // target is an address that is probed at a fixed interval.
 type target struct {
-	vip    netip.Addr // zero if the target is a node's own address
-	server string     // the node whose kube-apiserver is probed, or "" for a TCP probe
-	at     netip.AddrPort
-	every  time.Duration
+	vip      netip.Addr // zero if the target is a node's own address
+	server   string     // the node whose kube-apiserver is probed, or "" for a TCP probe
+	at       netip.AddrPort
+	interval time.Duration
 }
 
 // targets returns the targets to probe now.
@@ -77,9 +77,9 @@ func (pp *probePlanner) targets() map[target]bool {
 	all := map[target]bool{}
 	for addr, v := range pp.view.vips {
 		if v.isProbed {
-			all[target{vip: addr, at: v.at, every: monitor.Interval}] = true
-			if v.suspect != nil && v.suspect.every > 0 {
-				all[target{vip: addr, at: v.at, every: v.suspect.every}] = true
+			all[target{vip: addr, at: v.at, interval: monitor.Interval}] = true
+			if v.suspect != nil && v.suspect.interval > 0 {
+				all[target{vip: addr, at: v.at, interval: v.suspect.interval}] = true
 			}
 		}
 	}
@@ -91,7 +91,7 @@ func (pp *probePlanner) targets() map[target]bool {
 		if n.Addr.IsValid() && n.Via == "" {
 			nodes = append(nodes, n.Addr)
 			at := netip.AddrPortFrom(n.Addr, cluster.APIServerPort(pp.view.last.Snapshot.Nodes, n.Addr))
-			all[target{server: n.Name, at: at, every: monitor.FastRequestInterval}] = true
+			all[target{server: n.Name, at: at, interval: monitor.FastRequestInterval}] = true
 		}
 	}
 	if len(nodes) == 0 {
@@ -101,7 +101,7 @@ func (pp *probePlanner) targets() map[target]bool {
 		nodes = slices.DeleteFunc(nodes, func(addr netip.Addr) bool { return pp.view.vips[addr] != nil })
 	}
 	for _, addr := range nodes { // the Talos API does not depend on the VIP, and polls require it anyway
-		all[target{at: netip.AddrPortFrom(addr, kube.TalosPort), every: monitor.NodesInterval}] = true
+		all[target{at: netip.AddrPortFrom(addr, kube.TalosPort), interval: monitor.NodesInterval}] = true
 	}
 	return all
 }

@@ -19,18 +19,18 @@ func (vr *vipRegistry) resume(v *watchedVIP) {
 		vr.log.record(unfinished)
 		return
 	}
-	since := vr.clock.momentOf(*unfinished.StartedAt)
+	since := vr.clock.toProbeTime(*unfinished.StartedAt)
 	vr.detector.openSuspect(v, since)
 	v.suspect.id, v.suspect.owner, v.suspect.before, v.suspect.noticed = unfinished.ID, unfinished.OldOwner, nil, vr.clock.now
 	if v.isProbed && unfinished.Type == monitor.Outage {
-		v.samples = monitor.Unanswered(since, since+unfinished.EndedAt().Sub(*unfinished.StartedAt))
+		v.samples = monitor.SyntheticFailures(since, since+unfinished.EndedAt().Sub(*unfinished.StartedAt))
 		return
 	}
-	v.suspect.turns = []monitor.Turn{{Node: unfinished.OldOwner, At: since}} // bounds the downtime if another node acquires the VIP
+	v.suspect.changes = []monitor.OwnershipChange{{Node: unfinished.OldOwner, At: since}} // bounds the downtime if another node acquires the VIP
 	if v.isProbed {
-		vr.planner.path.Sight = monitor.NewSight(since)
+		vr.planner.path.Connectivity = monitor.NewConnectivity(since)
 	} else if v.owner != "" {
-		v.suspect.turns = append(v.suspect.turns, monitor.Turn{Node: v.owner, Took: true, At: vr.clock.now})
+		v.suspect.changes = append(v.suspect.changes, monitor.OwnershipChange{Node: v.owner, Acquired: true, At: vr.clock.now})
 	}
 }
 

@@ -21,13 +21,13 @@ type State struct {
 	// Assessment is the result of the last successful poll, which began at PolledAt. It is nil before the
 	// first successful poll.
 	Assessment *checks.Assessment
-	LookedAt   time.Time
+	PolledAt   time.Time
 	// ChangedAt is the time of the last change that requires a poll. If it is after PolledAt, the findings
 	// may be out of date.
 	ChangedAt time.Time
 	// Unreachable maps the name of each node whose address watch is disconnected to the time of the
 	// disconnection.
-	Silent map[string]time.Time
+	Unreachable map[string]time.Time
 	// Results and Problems are the check results and the problems that doctor would report. MayReboot is the
 	// result of "can-i reboot" for each node.
 	Results   []checks.Result
@@ -44,8 +44,8 @@ type State struct {
 	Error error
 	// FastFailover is true if fast failover is enabled. FailoverError is why fast failover is currently
 	// unavailable, or nil.
-	FastFailover bool
-	Stuck        error
+	FastFailover  bool
+	FailoverError error
 }
 
 // VIP is the current state of a virtual IP.
@@ -53,29 +53,29 @@ type VIP struct {
 	Address string
 	Owner   string // the node that reports owning the VIP, or ""
 	// Since is when the owner acquired the VIP according to the last poll, or zero if that is unknown.
-	Since   time.Time
-	Answers Answer
+	Since        time.Time
+	Reachability Reachability
 	// DownSince is the start of a confirmed outage, or zero.
-	GoneSince time.Time
+	DownSince time.Time
 	// IsRecovering is true if the VIP is still recorded as down, but the latest probes succeeded.
-	AnswersAgain bool
+	IsRecovering bool
 	// Untestable is why this machine cannot test whether other hosts reach the VIP, or "" if it can.
-	Unknowable string
+	Untestable string
 	// Lost counts the failed connections outside of outages since the monitor started.
 	Lost int
 }
 
 // IsDown reports whether the VIP is down.
-func (v VIP) IsDown() bool { return !v.GoneSince.IsZero() || v.Answers == No }
+func (v VIP) IsDown() bool { return !v.DownSince.IsZero() || v.Reachability == Down }
 
 // Reachability describes whether a VIP responds to probes. The zero value means unknown.
-type Answer string
+type Reachability string
 
 // The values of Reachability.
 const (
-	Yes      Answer = "yes"
-	No       Answer = "no"
-	Doubtful Answer = "doubtful" // a recent probe has failed
+	Up        Reachability = "yes"
+	Down      Reachability = "no"
+	Suspected Reachability = "doubtful" // a recent probe has failed
 )
 
 // State returns the current state. It is safe for concurrent use.
@@ -94,14 +94,14 @@ func States(watches []*Watch) (states []State) {
 }
 
 func (w *Watch) updateState() {
-	vips, silent := w.tracker.states()
+	vips, unreachable := w.tracker.states()
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.state.VIPs, w.state.Silent, w.state.ChangedAt = vips, silent, w.tracker.schedule.changedAt
+	w.state.VIPs, w.state.Unreachable, w.state.ChangedAt = vips, unreachable, w.tracker.schedule.changedAt
 	if w.fastFailover == nil {
 		return
 	}
-	was, is := w.state.Stuck, w.fastFailover.Err()
+	was, is := w.state.FailoverError, w.fastFailover.Err()
 	if expired, ok := errors.AsType[*talos.CertificateError](w.state.Error); ok && is == nil { // no node can be queried about an unreachable owner
 		is = expired
 	}
@@ -111,51 +111,51 @@ func (w *Watch) updateState() {
 	case was != nil && is == nil:
 		w.Warn("Fast failover is available again for cluster %s", w.Context)
 	}
-	w.state.FastFailover, w.state.Stuck = true, is
+	w.state.FastFailover, w.state.FailoverError = true, is
 }
 
 // states returns the state of each VIP, sorted by address, and the time at which each unreachable node disconnected.
-func (t *tracker) states() (vips []VIP, silent map[string]time.Time) {
-	vips, silent = make([]VIP, 0, len(t.view.vips)), map[string]time.Time{}
+func (t *tracker) states() (vips []VIP, unreachable map[string]time.Time) {
+	vips, unreachable = make([]VIP, 0, len(t.view.vips)), map[string]time.Time{}
 	for name, n := range t.view.nodes {
 		if n.last.Gap != nil && !n.lostAt.IsZero() {
-			silent[name] = n.lostAt
+			unreachable[name] = n.lostAt
 		}
 	}
 	for addr, v := range t.view.vips {
-		one := VIP{Address: addr.String(), Owner: v.owner, Unknowable: v.untestable, Lost: v.lost}
+		one := VIP{Address: addr.String(), Owner: v.owner, Untestable: v.untestable, Lost: v.lost}
 		if n := t.view.nodes[v.owner]; n != nil && n.last.Gap != nil { // the owner is unreachable
 			one.Owner = ""
 		}
 		one.Since = t.view.ownerSince(v)
 		switch isDown := v.suspect != nil && v.suspect.down; {
 		case isDown:
-			one.Answers = No
+			one.Reachability = Down
 		case !v.isProbed, len(v.samples) == 0: // reachability is unknown
 		case v.suspect != nil:
-			one.Answers = Doubtful
+			one.Reachability = Suspected
 		default:
-			one.Answers = Yes
+			one.Reachability = Up
 		}
-		one.AnswersAgain = v.suspect != nil && v.suspect.isResponding
+		one.IsRecovering = v.suspect != nil && v.suspect.isResponding
 		if v.suspect != nil && v.suspect.isConfirmed {
-			one.GoneSince = t.clock.timeOf(v.suspect.downSince)
+			one.DownSince = t.clock.toWallTime(v.suspect.downSince)
 		}
 		vips = append(vips, one)
 	}
 	slices.SortFunc(vips, func(a, b VIP) int { return strings.Compare(a.Address, b.Address) })
-	return vips, silent
+	return vips, unreachable
 }
 
 // IsOutOfDate reports whether the cluster has changed since the last poll, so that the findings may be wrong.
-func (s State) IsOutOfDate() bool { return s.ChangedAt.After(s.LookedAt) }
+func (s State) IsOutOfDate() bool { return s.ChangedAt.After(s.PolledAt) }
 
 // RecheckMessage returns a message that describes the known changes since the last poll.
-func (s State) LookingAgain() string {
-	if len(s.Silent) == 0 {
+func (s State) RecheckMessage() string {
+	if len(s.Unreachable) == 0 {
 		return "cluster state changed, rechecking"
 	}
-	names := slices.Sorted(maps.Keys(s.Silent))
+	names := slices.Sorted(maps.Keys(s.Unreachable))
 	return text.List(names) + text.Verb(names, " is", " are") + " unreachable, rechecking"
 }
 
@@ -165,8 +165,8 @@ func (s State) Status() report.ClusterStatus {
 	if s.Assessment != nil && s.Error == nil {
 		row = s.Row
 		if s.IsOutOfDate() {
-			row.Verdict, row.Problems, row.ProblemIDs = checks.Warn, []string{s.LookingAgain()}, nil
-			row.Responding = min(row.Responding, row.Nodes-len(s.Silent))
+			row.Verdict, row.Problems, row.ProblemIDs = checks.Warn, []string{s.RecheckMessage()}, nil
+			row.Responding = min(row.Responding, row.Nodes-len(s.Unreachable))
 		}
 	}
 	row.VIPs = []report.VIPStatus{}
@@ -193,7 +193,7 @@ func (w *Watch) storePoll(l pollResult) {
 		w.state.EtcdVoters, w.state.EtcdQuorum = etcd.Voters, etcd.Quorum
 	}
 	w.state.Expires = l.Expires
-	w.state.Assessment, w.state.LookedAt, w.state.Results, w.state.MayReboot = l.Assessment, l.began, l.Results, l.MayReboot
+	w.state.Assessment, w.state.PolledAt, w.state.Results, w.state.MayReboot = l.Assessment, l.began, l.Results, l.MayReboot
 	w.state.Problems = l.Problems(l.Results)
 	w.state.Row = report.NewClusterStatus(w.Context, l.Assessment, w.state.Problems)
 }

@@ -55,7 +55,7 @@ type (
 		isDiscovery bool
 	}
 	// shutdown signals that the monitor is stopping.
-	ended struct{}
+	shutdown struct{}
 )
 
 const (
@@ -105,20 +105,20 @@ func newTracker(context string, suspectCount *atomic.Int32, untestable func(neti
 }
 
 // handle processes one input and returns the events to record.
-func (t *tracker) next(now time.Duration, wall time.Time, what any) []monitor.Event {
+func (t *tracker) handle(now time.Duration, wall time.Time, input any) []monitor.Event {
 	t.clock.now, t.clock.wall, t.log.records = now, wall, nil
-	switch what := what.(type) {
+	switch input := input.(type) {
 	case probeResult:
-		t.detector.handleSample(what)
+		t.detector.handleSample(input)
 	case eventloop.AddressChange:
-		t.owners.handleAddresses(what)
+		t.owners.handleAddresses(input)
 	case pollResult:
-		t.handlePoll(what)
+		t.handlePoll(input)
 	case watchdog.Action:
-		if v := t.view.vips[what.VIP]; v != nil && what.Fault != failover.LeftoverLease { // revoking a leftover lease does not affect clients
-			v.revoked = append(v.revoked[max(0, len(v.revoked)-9):], what)
+		if v := t.view.vips[input.VIP]; v != nil && input.Fault != failover.LeftoverLease { // revoking a leftover lease does not affect clients
+			v.revoked = append(v.revoked[max(0, len(v.revoked)-9):], input)
 		}
-	case ended:
+	case shutdown:
 		t.explainer.reportUnexplained(wall, "the monitor stopped before it determined the cause")
 	default:
 		for _, v := range t.view.vips {
@@ -156,7 +156,7 @@ func (t *tracker) handlePoll(l pollResult) {
 
 // recordStartupGap records a gap if the first polls fail. No VIP is known until one succeeds, so nothing is probed.
 func (t *tracker) recordStartupGap(l pollResult) {
-	e := monitor.Event{ID: t.startupGapID, Type: monitor.Gap, StartedAt: new(t.clock.timeOf(0)), Reason: "failed to query the cluster"}
+	e := monitor.Event{ID: t.startupGapID, Type: monitor.Gap, StartedAt: new(t.clock.toWallTime(0)), Reason: "failed to query the cluster"}
 	switch {
 	case l.err != nil && t.view.last.Assessment == nil && t.startupGapID == "":
 		t.startupGapID = ulid.Make().String()

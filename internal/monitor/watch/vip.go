@@ -84,14 +84,14 @@ func (v *watchedVIP) isHeldBy(n *watchedNode) bool {
 
 // syncVIPs replaces the tracked VIPs with those of the last poll.
 func (vr *vipRegistry) syncVIPs() {
-	there := map[netip.Addr]bool{}
+	configured := map[netip.Addr]bool{}
 	for _, seen := range vr.view.last.VIPs {
 		v := vr.view.vips[seen.Addr]
 		if v == nil && seen.Owner == "" && neverBootstrapped(vr.view.last.Snapshot.Nodes) { // there is no VIP yet
 			vr.schedule.pollWithin(repollInterval)
 			continue
 		}
-		there[seen.Addr] = true
+		configured[seen.Addr] = true
 		isForwarded, isNew := vr.view.last.Snapshot.Forwarded, v == nil
 		if isNew {
 			v = &watchedVIP{addr: seen.Addr, owner: seen.Owner, holders: map[netip.Addr]time.Duration{}}
@@ -116,8 +116,8 @@ func (vr *vipRegistry) syncVIPs() {
 		return
 	}
 	for addr, v := range vr.view.vips {
-		if !there[addr] {
-			vr.forget(v)
+		if !configured[addr] {
+			vr.removeVIP(v)
 		}
 	}
 	for _, unfinished := range vr.unfinished {
@@ -136,7 +136,7 @@ func neverBootstrapped(nodes []cluster.Node) bool {
 
 // whyUntestable returns why this machine cannot test whether other hosts reach an address, or "" if it can.
 // It sends no packets.
-func untestable(addr netip.Addr) string {
+func whyUntestable(addr netip.Addr) string {
 	conn, err := net.Dial("udp", netip.AddrPortFrom(addr, kube.TalosPort).String())
 	if neterror.Is(err, syscall.ENETUNREACH) {
 		return "this machine has no route to the VIP"
@@ -169,18 +169,18 @@ func (vr *vipRegistry) setUntestable(v *watchedVIP, why string) {
 		id, since = v.suspect.id, v.suspect.since
 		vr.detector.closeSuspect(v)
 	}
-	v.gap = monitor.Event{ID: id, Type: monitor.Gap, VIP: v.addr.String(), StartedAt: new(vr.clock.timeOf(since)), Reason: why}
+	v.gap = monitor.Event{ID: id, Type: monitor.Gap, VIP: v.addr.String(), StartedAt: new(vr.clock.toWallTime(since)), Reason: why}
 	vr.log.record(v.gap)
 }
 
 // removeVIP stops tracking a VIP that is no longer configured on any node.
-func (vr *vipRegistry) forget(v *watchedVIP) {
+func (vr *vipRegistry) removeVIP(v *watchedVIP) {
 	if d := v.suspect; d != nil {
 		vr.detector.closeSuspect(v)
 		if d.down {
 			lasted := (vr.clock.now - d.since).Seconds()
 			vr.log.record(monitor.Event{
-				ID: d.id, Type: monitor.Outage, VIP: v.addr.String(), StartedAt: new(vr.clock.timeOf(d.since)), Seconds: &lasted, LowerSeconds: &lasted,
+				ID: d.id, Type: monitor.Outage, VIP: v.addr.String(), StartedAt: new(vr.clock.toWallTime(d.since)), Seconds: &lasted, LowerSeconds: &lasted,
 				OldOwner: d.owner, Cause: monitor.Released, Reason: "the VIP is no longer configured on any node",
 			})
 		}

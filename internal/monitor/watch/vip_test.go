@@ -37,7 +37,7 @@ func TestTheVIPIsProbedOnThePortOfTheCluster(t *testing.T) {
 		w.process(pollResult{Observation: Observation{Assessment: checks.Assess(&cluster.Snapshot{
 			VIPs: []cluster.VIP{{Addr: vip}}, Nodes: []cluster.Node{{Name: "cp-1", APIServerPort: cluster.Got(port)}},
 		})}})
-		w.probe(ctx)
+		w.syncProbes(ctx)
 		conn, err := server.Accept() // which waits for a probe
 		if err != nil {
 			t.Fatal(err)
@@ -131,15 +131,15 @@ func TestFastFailoverIsStuck(t *testing.T) {
 
 // TestTheLastGoodRequestIsKept: without it, nothing shows since when an API has hung that still accepts connections.
 func TestTheLastGoodRequestIsKept(t *testing.T) {
-	tracker := newTracker("prod", new(atomic.Int32), untestable)
+	tracker := newTracker("prod", new(atomic.Int32), whyUntestable)
 	v := &watchedVIP{addr: theVIP, lastCert: "a certificate"}
 	tracker.view.vips[v.addr] = v
 	for second := range 30 {
 		at := time.Duration(second) * time.Second
 		s := outage.Sample{Sent: at, Done: at, Result: outage.OK}
-		tracker.next(at, start.Add(at), probeResult{vip: v.addr, sample: s})
+		tracker.handle(at, start.Add(at), probeResult{vip: v.addr, sample: s})
 		if s.By = "a certificate"; second%10 == 0 {
-			tracker.next(at, start.Add(at), probeResult{vip: v.addr, sample: s})
+			tracker.handle(at, start.Add(at), probeResult{vip: v.addr, sample: s})
 		}
 	}
 	requests := slices.DeleteFunc(slices.Clone(v.samples), func(s outage.Sample) bool { return s.By == "" })
@@ -151,16 +151,16 @@ func TestTheLastGoodRequestIsKept(t *testing.T) {
 // TestForeignHostThatIsGone: this machine still sends to it for a while, but no look can find it any more.
 func TestForeignHostThatIsGone(t *testing.T) {
 	for began, want := range map[time.Duration]monitor.Cause{20 * time.Second: monitor.ForeignHost, 10 * time.Minute: monitor.NotAnnounced} {
-		tracker := newTracker("prod", new(atomic.Int32), untestable)
+		tracker := newTracker("prod", new(atomic.Int32), whyUntestable)
 		tracker.view.last.Assessment = checks.Assess(&cluster.Snapshot{})
 		tracker.view.vips[theVIP] = &watchedVIP{addr: theVIP, foreign: finding{10 * time.Second, monitor.ForeignHost, "another host has it"}}
-		x := &explanation{Event: monitor.Event{VIP: theVIP.String(), StartedAt: new(start.Add(began))}, gone: monitor.Gone{Window: outage.Window{Start: began}}}
-		tracker.explainer.reportCause(x, monitor.Owner{Name: "cp-1", Answers: true, Reached: true})
+		x := &explanation{Event: monitor.Event{VIP: theVIP.String(), StartedAt: new(start.Add(began))}, downtime: monitor.Downtime{Window: outage.Window{Start: began}}}
+		tracker.explainer.reportCause(x, monitor.Owner{Name: "cp-1", Reachable: true, NodesReachable: true})
 		if reported := tracker.log.records[0]; reported.Cause != want {
 			t.Errorf("%v after the start the cause is %s, %s; want %s", began, reported.Cause, reported.Reason, want)
 		}
 		x.reported, tracker.explainer.unexplained = false, []*explanation{x}
-		if reported := tracker.next(began, start.Add(time.Hour), ended{})[0]; (reported.Cause == monitor.ForeignHost) != (want == monitor.ForeignHost) {
+		if reported := tracker.handle(began, start.Add(time.Hour), shutdown{})[0]; (reported.Cause == monitor.ForeignHost) != (want == monitor.ForeignHost) {
 			t.Errorf("%v after the start the cause at the end of the monitor is %s", began, reported.Cause)
 		}
 	}

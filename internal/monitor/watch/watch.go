@@ -41,7 +41,7 @@ type Cluster struct {
 	PollInterval time.Duration
 	// RequestInterval is the time between two readiness requests to a healthy VIP. The minimum is
 	// monitor.RequestInterval.
-	RequestEvery time.Duration
+	RequestInterval time.Duration
 	// SuspectedOutages counts the suspected outages of all clusters that this process watches.
 	SuspectedOutages *atomic.Int32
 	// FastFailover moves a VIP away from a node that does not serve it. It requires the os:admin role.
@@ -107,7 +107,7 @@ func New(c Cluster) *Watch {
 		state:          State{Context: c.Context},
 	}
 	w.request.Store(&probe.API{})
-	w.tracker = newTracker(c.Context, c.SuspectedOutages, untestable)
+	w.tracker = newTracker(c.Context, c.SuspectedOutages, whyUntestable)
 	w.tracker.registry.unfinished = c.Unfinished
 	return w
 }
@@ -119,7 +119,7 @@ func (w *Watch) Run(ctx context.Context) {
 	}
 	w.nextTick = time.Now().Add(tick)
 	_ = w.loop.Run(ctx, handler{w}) // Handle never fails, so the only possible error is ctx.Err()
-	w.process(ended{})
+	w.process(shutdown{})
 }
 
 // handler implements eventloop.Handler, and keeps its methods out of the API of Watch.
@@ -152,7 +152,7 @@ func (h handler) Handle(ctx context.Context, input any) error {
 		}
 	}
 	h.process(input)
-	h.probe(ctx)
+	h.syncProbes(ctx)
 	h.updateState()
 	return nil
 }
@@ -169,8 +169,8 @@ func (w *Watch) reconfigure(ctx context.Context, l pollResult) {
 }
 
 // process passes an input to the tracker, and stores and publishes the resulting events.
-func (w *Watch) process(what any) {
-	for _, e := range w.tracker.next(w.clock.Now(), time.Now(), what) {
+func (w *Watch) process(input any) {
+	for _, e := range w.tracker.handle(w.clock.Now(), time.Now(), input) {
 		w.Store(e)
 		if !e.IsUnexplained() {
 			w.Publish(e)
@@ -179,7 +179,7 @@ func (w *Watch) process(what any) {
 }
 
 // syncProbes starts the probes that the tracker requires and stops all others.
-func (w *Watch) probe(ctx context.Context) {
+func (w *Watch) syncProbes(ctx context.Context) {
 	wanted := w.tracker.planner.targets()
 	for t, end := range w.probes {
 		if !wanted[t] {
@@ -198,18 +198,18 @@ func (w *Watch) probe(ctx context.Context) {
 // called.
 func (w *Watch) startProbe(ctx context.Context, t target) (end context.CancelFunc) {
 	ctx, end = context.WithCancel(ctx)
-	run := func(every, timeout time.Duration, prober probe.Prober) {
-		go probe.Run(ctx, w.clock, probe.Pacer{Interval: every, Timeout: timeout}, prober, func(s outage.Sample) {
+	run := func(interval, timeout time.Duration, prober probe.Prober) {
+		go probe.Run(ctx, w.clock, probe.Pacer{Interval: interval, Timeout: timeout}, prober, func(s outage.Sample) {
 			w.loop.Send(ctx, probeResult{t.vip, t.server, s})
 		})
 	}
 	if t.server == "" {
-		run(t.every, monitor.Timeout, probe.TCP{Addr: t.at})
+		run(t.interval, monitor.Timeout, probe.TCP{Addr: t.at})
 	} else {
-		run(t.every, monitor.RequestTimeout, request{w, t.at})
+		run(t.interval, monitor.RequestTimeout, readinessProber{w, t.at})
 	}
 	if t.vip.IsValid() {
-		run(w.requestInterval(t.every), monitor.RequestTimeout, request{w, t.at})
+		run(w.requestInterval(t.interval), monitor.RequestTimeout, readinessProber{w, t.at})
 	}
 	return end
 }
@@ -222,18 +222,18 @@ func (w *Watch) requestInterval(connections time.Duration) time.Duration {
 	case monitor.SlowInterval:
 		return monitor.Interval
 	default:
-		return max(monitor.RequestInterval, w.RequestEvery)
+		return max(monitor.RequestInterval, w.RequestInterval)
 	}
 }
 
 // readinessProber probes the readiness of a kube-apiserver with the credentials of the last poll.
-type request struct {
+type readinessProber struct {
 	*Watch
 	at netip.AddrPort
 }
 
 // Probe implements probe.Prober.
-func (r request) Probe(ctx context.Context) (outage.Result, string) {
+func (r readinessProber) Probe(ctx context.Context) (outage.Result, string) {
 	api := *r.request.Load()
 	api.Addr = r.at
 	return api.Probe(ctx)

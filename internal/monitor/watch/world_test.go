@@ -87,7 +87,7 @@ func (w *world) compareMessages(t *testing.T) {
 
 // happens tells the tracker what has happened, and notes the messages for people.
 func (w *world) happens(what any) {
-	for _, r := range w.tracker.next(w.now, start.Add(w.now), what) {
+	for _, r := range w.tracker.handle(w.now, start.Add(w.now), what) {
 		w.events = append(w.events, r)
 		if !r.IsUnexplained() {
 			w.said = append(w.said, fmt.Sprintf("%.0fs: %s", w.now.Seconds(), r.Sentence()))
@@ -106,7 +106,7 @@ func (w *world) run(until time.Duration) {
 			if _, goesOn := w.probes[t]; !goesOn {
 				w.probes[t] = w.now
 			}
-			if (w.now-w.probes[t])%t.every == 0 {
+			if (w.now-w.probes[t])%t.interval == 0 {
 				w.probe(t)
 			}
 		}
@@ -434,7 +434,7 @@ func TestGoneSinceAnEarlierMonitor(t *testing.T) {
 	since := start.Add(-time.Minute)
 	w.tracker.registry.unfinished = []monitor.Event{{ID: "left", Type: monitor.Outage, VIP: theVIP.String(), StartedAt: &since, Seconds: new(50.0), LowerSeconds: new(50.0), OldOwner: "cp-1"}}
 	w.run(2 * time.Second)
-	if vips, _ := w.tracker.states(); len(vips) != 1 || !vips[0].GoneSince.Equal(since) {
+	if vips, _ := w.tracker.states(); len(vips) != 1 || !vips[0].DownSince.Equal(since) {
 		t.Errorf("the VIPs are %+v; want one that has been gone since %v", vips, since)
 	}
 }
@@ -464,7 +464,7 @@ func TestAnswersAgain(t *testing.T) {
 	}{{"", 20 * time.Second, false}, {"cp-1", 21 * time.Second, true}, {"", 22 * time.Second, false}, {"cp-1", 30 * time.Second, false}} {
 		w.owner = step.owner
 		w.run(step.until)
-		if vips, _ := w.tracker.states(); vips[0].AnswersAgain != step.want {
+		if vips, _ := w.tracker.states(); vips[0].IsRecovering != step.want {
 			t.Errorf("at %v the VIP is %+v; want AnswersAgain %t", step.until, vips[0], step.want)
 		}
 	}

@@ -14,33 +14,33 @@ import (
 // statuses maps check results to values of vipctl_check_status. A skipped check counts as passed.
 var statuses = map[checks.Status]float64{checks.Pass: 0, checks.Skip: 0, checks.Unknown: 1, checks.Warn: 2, checks.Fail: 3}
 
-func metric(name, help string, labels ...string) *prometheus.Desc {
+func newDesc(name, help string, labels ...string) *prometheus.Desc {
 	return prometheus.NewDesc("vipctl_"+name, help, append([]string{"context"}, labels...), nil)
 }
 
 // The metrics that describe the current state. docs/monitor.md documents each metric.
 var (
-	vipAnswers   = metric("vip_answers", "Whether the VIP is reachable from the monitor (1) or not (0).", "vip")
-	vipOwner     = metric("vip_owner", "Set to 1 for the node that reports owning the VIP.", "vip", "node")
-	etcdVoters   = metric("etcd_voters", "Number of voting etcd members.")
-	etcdHealthy  = metric("etcd_healthy_voters", "Number of voting etcd members that are known to be healthy.")
-	etcdQuorum   = metric("etcd_quorum", "Number of healthy voting etcd members required for quorum.")
-	etcdMayFail  = metric("etcd_failures_tolerated", "Number of additional etcd members that can fail without losing quorum.")
-	etcdSize     = metric("etcd_db_size_bytes", "Size of the etcd database file, in bytes.", "node")
-	etcdInUse    = metric("etcd_db_in_use_bytes", "Space in use in the etcd database file, in bytes.", "node")
-	etcdQuota    = metric("etcd_db_quota_bytes", "Storage quota of the etcd database, in bytes. etcd rejects writes above this size.", "node")
-	nodeInfo     = metric("node_info", "Talos version of the node in the version label. The value is always 1.", "node", "version")
-	nodeStage    = metric("node_stage", "Talos machine stage of the node (such as running or rebooting) in the stage label. The value is always 1.", "node", "stage")
-	serviceUp    = metric("node_service_healthy", "Whether the Talos service is running and healthy. A running service without a health check counts as healthy.", "node", "service")
-	certExpiry   = metric("certificate_expiry_timestamp_seconds", "Expiration time of the node's kube-apiserver serving certificate, as a Unix timestamp.", "node")
-	configExpiry = metric("talosconfig_expiry_timestamp_seconds", "Expiration time of the talosconfig client certificate, as a Unix timestamp.")
-	lostProbes   = metric("vip_lost_connections_total", "Total number of failed probe connections to the VIP, excluding failures during outages.", "vip")
-	problem      = metric("problem", "Problems reported by vipctl doctor, with one series per problem and node. The value is always 1.", "check", "severity", "node")
-	checkStatus  = metric("check_status", "Result of a vipctl doctor check: 0 pass, 1 unknown, 2 warn, 3 fail.", "check")
-	nodeReboot   = metric("node_reboot_allowed", "Whether the node is safe to reboot, according to vipctl can-i reboot.", "node")
-	failoverOn   = metric("fast_failover_ready", "Whether fast failover is ready to move a VIP. Absent if fast failover is disabled.")
-	lastLook     = metric("last_look_timestamp_seconds", "Start time of the last successful cluster check, as a Unix timestamp.")
-	lookFailures = metric("look_failed", "Whether the last attempt to query the cluster failed.")
+	vipReachable  = newDesc("vip_answers", "Whether the VIP is reachable from the monitor (1) or not (0).", "vip")
+	vipOwner      = newDesc("vip_owner", "Set to 1 for the node that reports owning the VIP.", "vip", "node")
+	etcdVoters    = newDesc("etcd_voters", "Number of voting etcd members.")
+	etcdHealthy   = newDesc("etcd_healthy_voters", "Number of voting etcd members that are known to be healthy.")
+	etcdQuorum    = newDesc("etcd_quorum", "Number of healthy voting etcd members required for quorum.")
+	etcdTolerance = newDesc("etcd_failures_tolerated", "Number of additional etcd members that can fail without losing quorum.")
+	etcdSize      = newDesc("etcd_db_size_bytes", "Size of the etcd database file, in bytes.", "node")
+	etcdInUse     = newDesc("etcd_db_in_use_bytes", "Space in use in the etcd database file, in bytes.", "node")
+	etcdQuota     = newDesc("etcd_db_quota_bytes", "Storage quota of the etcd database, in bytes. etcd rejects writes above this size.", "node")
+	nodeInfo      = newDesc("node_info", "Talos version of the node in the version label. The value is always 1.", "node", "version")
+	nodeStage     = newDesc("node_stage", "Talos machine stage of the node (such as running or rebooting) in the stage label. The value is always 1.", "node", "stage")
+	serviceUp     = newDesc("node_service_healthy", "Whether the Talos service is running and healthy. A running service without a health check counts as healthy.", "node", "service")
+	certExpiry    = newDesc("certificate_expiry_timestamp_seconds", "Expiration time of the node's kube-apiserver serving certificate, as a Unix timestamp.", "node")
+	configExpiry  = newDesc("talosconfig_expiry_timestamp_seconds", "Expiration time of the talosconfig client certificate, as a Unix timestamp.")
+	lostProbes    = newDesc("vip_lost_connections_total", "Total number of failed probe connections to the VIP, excluding failures during outages.", "vip")
+	problem       = newDesc("problem", "Problems reported by vipctl doctor, with one series per problem and node. The value is always 1.", "check", "severity", "node")
+	checkStatus   = newDesc("check_status", "Result of a vipctl doctor check: 0 pass, 1 unknown, 2 warn, 3 fail.", "check")
+	nodeReboot    = newDesc("node_reboot_allowed", "Whether the node is safe to reboot, according to vipctl can-i reboot.", "node")
+	failoverReady = newDesc("fast_failover_ready", "Whether fast failover is ready to move a VIP. Absent if fast failover is disabled.")
+	lastPoll      = newDesc("last_look_timestamp_seconds", "Start time of the last successful cluster check, as a Unix timestamp.")
+	pollFailed    = newDesc("look_failed", "Whether the last attempt to query the cluster failed.")
 )
 
 // metrics is the monitor's Prometheus collector.
@@ -73,7 +73,7 @@ func newMetrics(clusters func() []watch.State) *metrics {
 }
 
 // RecordEvent updates the counters and histograms from an event.
-func (m *metrics) Count(e monitor.Event) {
+func (m *metrics) RecordEvent(e monitor.Event) {
 	switch e.Type {
 	case monitor.Watching: // initialize the series to 0
 		m.moves.WithLabelValues(e.Context, e.VIP)
@@ -96,7 +96,7 @@ func (m *metrics) Count(e monitor.Event) {
 
 // Describe implements prometheus.Collector.
 func (m *metrics) Describe(to chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{vipAnswers, vipOwner, etcdVoters, etcdHealthy, etcdQuorum, etcdMayFail, etcdSize, etcdInUse, etcdQuota, nodeInfo, nodeStage, serviceUp, certExpiry, configExpiry, lostProbes, problem, checkStatus, nodeReboot, failoverOn, lastLook, lookFailures} {
+	for _, d := range []*prometheus.Desc{vipReachable, vipOwner, etcdVoters, etcdHealthy, etcdQuorum, etcdTolerance, etcdSize, etcdInUse, etcdQuota, nodeInfo, nodeStage, serviceUp, certExpiry, configExpiry, lostProbes, problem, checkStatus, nodeReboot, failoverReady, lastPoll, pollFailed} {
 		to <- d
 	}
 	m.moves.Describe(to)
@@ -112,22 +112,22 @@ func (m *metrics) Collect(to chan<- prometheus.Metric) {
 			to <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, value, append([]string{c.Context}, labels...)...)
 		}
 		for _, v := range c.VIPs {
-			if v.Answers != "" {
-				gauge(vipAnswers, truth(v.Answers != watch.No), v.Address)
+			if v.Reachability != "" {
+				gauge(vipReachable, boolToFloat(v.Reachability != watch.Down), v.Address)
 			}
 			to <- prometheus.MustNewConstMetric(lostProbes, prometheus.CounterValue, float64(v.Lost), c.Context, v.Address)
 			if v.Owner != "" {
 				gauge(vipOwner, 1, v.Address, v.Owner)
 			}
 		}
-		gauge(lookFailures, truth(c.Error != nil))
+		gauge(pollFailed, boolToFloat(c.Error != nil))
 		if c.FastFailover {
-			gauge(failoverOn, truth(c.Stuck == nil))
+			gauge(failoverReady, boolToFloat(c.FailoverError == nil))
 		}
 		if c.Assessment == nil {
 			continue
 		}
-		gauge(lastLook, float64(c.LookedAt.UnixMilli())/1000)
+		gauge(lastPoll, float64(c.PolledAt.UnixMilli())/1000)
 		if !c.Expires.IsZero() {
 			gauge(configExpiry, float64(c.Expires.Unix()))
 		}
@@ -138,7 +138,7 @@ func (m *metrics) Collect(to chan<- prometheus.Metric) {
 		gauge(etcdVoters, float64(c.EtcdVoters))
 		gauge(etcdHealthy, float64(etcd.Healthy))
 		gauge(etcdQuorum, float64(c.EtcdQuorum))
-		gauge(etcdMayFail, float64(etcd.Tolerance))
+		gauge(etcdTolerance, float64(etcd.Tolerance))
 		for _, n := range c.Assessment.Snapshot.Nodes {
 			collectNode(n, gauge)
 		}
@@ -158,7 +158,7 @@ func (m *metrics) Collect(to chan<- prometheus.Metric) {
 			gauge(checkStatus, statuses[r.Status], r.ID)
 		}
 		for _, p := range c.MayReboot {
-			gauge(nodeReboot, truth(p.Answer == checks.Yes && !c.IsOutOfDate()), p.Node)
+			gauge(nodeReboot, boolToFloat(p.Answer == checks.Yes && !c.IsOutOfDate()), p.Node)
 		}
 	}
 	m.moves.Collect(to)
@@ -179,7 +179,7 @@ func collectNode(n cluster.Node, gauge func(d *prometheus.Desc, value float64, l
 		gauge(nodeStage, 1, n.Name, stage.Stage)
 	}
 	for _, s := range n.Services.Value {
-		gauge(serviceUp, truth(s.State == "Running" && (s.Healthy || !s.HealthKnown)), n.Name, s.ID)
+		gauge(serviceUp, boolToFloat(s.State == "Running" && (s.Healthy || !s.HealthKnown)), n.Name, s.ID)
 	}
 	if etcd, ok := n.LatestEtcd().Get(); ok {
 		quota, err := strconv.ParseFloat(n.EtcdConfig.Value.ExtraArgs["quota-backend-bytes"], 64)
@@ -195,7 +195,7 @@ func collectNode(n cluster.Node, gauge func(d *prometheus.Desc, value float64, l
 	}
 }
 
-func truth(is bool) float64 {
+func boolToFloat(is bool) float64 {
 	if is {
 		return 1
 	}

@@ -65,7 +65,7 @@ type clusterView struct {
 	Error string
 	// Failover describes whether fast failover is available. It is "" if fast failover is disabled.
 	Failover string
-	LookedAt string
+	PolledAt string
 	// OutOfDate describes the changes since the last poll, or is "" if there are none. If it is set, Problems
 	// and Nodes are empty.
 	OutOfDate   string
@@ -76,13 +76,13 @@ type vipView struct {
 	Address, Status string // Status is a CSS class, such as statusGood
 	State           string // a short description, such as "is up"
 	Days            []day
-	Answered        string // a percentage of the monitored time in Days
+	Availability    string // a percentage of the monitored time in Days
 	Outages         []outageView
 }
 
 type day struct{ Status, Title string }
 
-type outageView struct{ When, Length, Way, Reason string }
+type outageView struct{ When, Length, Owners, Reason string }
 
 func newView(clusters []watch.State, events []monitor.Event, now time.Time) *view {
 	v := &view{At: now.Format(time.DateTime + " MST")}
@@ -94,28 +94,28 @@ func newView(clusters []watch.State, events []monitor.Event, now time.Time) *vie
 		v.Clusters = append(v.Clusters, newClusterView(c, records, now))
 	}
 	if len(clusters) == 1 {
-		v.Status, v.Headline = headline(v.Clusters[0])
+		v.Status, v.Headline = clusterHeadline(v.Clusters[0])
 		return v
 	}
 	overview := report.NewStatus(rows)
 	v.Overview = overview.Clusters
 	order := overview.Names()
 	slices.SortStableFunc(v.Clusters, func(a, b clusterView) int { return slices.Index(order, a.Name) - slices.Index(order, b.Name) })
-	v.Status, v.Headline = countClusters(overview)
+	v.Status, v.Headline = overviewHeadline(overview)
 	return v
 }
 
 // overviewHeadline returns the status and the headline for several clusters.
-func countClusters(all *report.StatusReport) (status, text string) {
+func overviewHeadline(all *report.StatusReport) (status, text string) {
 	n, answering := len(all.Clusters), all.Answering()
-	needsLook := func(c report.ClusterStatus) bool { return c.Verdict != checks.Pass }
+	hasProblem := func(c report.ClusterStatus) bool { return c.Verdict != checks.Pass }
 	switch {
 	case answering < n:
-		return bad, fmt.Sprintf("%d of %d clusters are available", answering, n)
-	case slices.ContainsFunc(all.Clusters, needsLook):
-		return doubt, fmt.Sprintf("All %d clusters are available, but problems were found", n)
+		return statusBad, fmt.Sprintf("%d of %d clusters are available", answering, n)
+	case slices.ContainsFunc(all.Clusters, hasProblem):
+		return statusWarn, fmt.Sprintf("All %d clusters are available, but problems were found", n)
 	default:
-		return good, fmt.Sprintf("All %d clusters are healthy", n)
+		return statusGood, fmt.Sprintf("All %d clusters are healthy", n)
 	}
 }
 
@@ -126,13 +126,13 @@ func newClusterView(c watch.State, records []monitor.Record, now time.Time) clus
 		view.Error = strings.TrimSpace(c.Error.Error())
 	}
 	switch {
-	case c.Stuck != nil:
-		view.Failover = "Fast failover is unavailable: " + c.Stuck.Error()
+	case c.FailoverError != nil:
+		view.Failover = "Fast failover is unavailable: " + c.FailoverError.Error()
 	case c.FastFailover:
 		view.Failover = "Fast failover is enabled."
 	}
-	if !c.LookedAt.IsZero() {
-		view.LookedAt = c.LookedAt.Format(time.DateTime)
+	if !c.PolledAt.IsZero() {
+		view.PolledAt = c.PolledAt.Format(time.DateTime)
 	}
 	for _, seen := range c.VIPs {
 		record := monitor.Record{}
@@ -142,12 +142,12 @@ func newClusterView(c watch.State, records []monitor.Record, now time.Time) clus
 		view.VIPs = append(view.VIPs, newVIPView(seen, record, now))
 	}
 	if c.Assessment != nil && c.IsOutOfDate() {
-		view.OutOfDate = c.LookingAgain()
+		view.OutOfDate = c.RecheckMessage()
 	} else {
 		view.Problems = c.Problems
 	}
-	isGrave := func(p checks.Problem) bool { return p.Severity != string(checks.Note) }
-	view.needsAction = c.Error != nil || view.OutOfDate != "" || c.Stuck != nil || slices.ContainsFunc(view.Problems, isGrave)
+	isSerious := func(p checks.Problem) bool { return p.Severity != string(checks.Note) }
+	view.needsAction = c.Error != nil || view.OutOfDate != "" || c.FailoverError != nil || slices.ContainsFunc(view.Problems, isSerious)
 	if c.Error == nil && view.OutOfDate == "" { // otherwise the reboot permissions may be stale
 		view.Nodes = c.MayReboot
 	}
@@ -156,60 +156,60 @@ func newClusterView(c watch.State, records []monitor.Record, now time.Time) clus
 
 // The statuses on the page. The values are CSS class names.
 const (
-	good  = "good"
-	doubt = "doubt"
-	bad   = "bad"
-	none  = "none"
+	statusGood = "good"
+	statusWarn = "doubt"
+	statusBad  = "bad"
+	statusNone = "none"
 )
 
 // clusterHeadline returns the status and the headline for a single cluster.
-func headline(c clusterView) (status, text string) {
-	vips, down, unasked, hasTrouble := len(c.VIPs), 0, 0, c.needsAction
+func clusterHeadline(c clusterView) (status, text string) {
+	vips, down, unprobed, hasProblems := len(c.VIPs), 0, 0, c.needsAction
 	for _, v := range c.VIPs {
 		switch v.Status {
-		case bad:
+		case statusBad:
 			down++
-		case doubt:
-			hasTrouble = true
-		case none:
-			unasked++
+		case statusWarn:
+			hasProblems = true
+		case statusNone:
+			unprobed++
 		}
 	}
 	switch {
 	case down > 0 && vips == 1:
-		return bad, "The VIP is down"
+		return statusBad, "The VIP is down"
 	case down > 0:
-		return bad, fmt.Sprintf("%d of %d VIPs are down", down, vips)
+		return statusBad, fmt.Sprintf("%d of %d VIPs are down", down, vips)
 	case vips == 0 && c.Error != "":
-		return bad, "Failed to query the cluster"
-	case vips == 0 && hasTrouble:
-		return doubt, "No VIP found"
+		return statusBad, "Failed to query the cluster"
+	case vips == 0 && hasProblems:
+		return statusWarn, "No VIP found"
 	case vips == 0:
-		return none, "No VIP detected yet"
-	case unasked == vips && hasTrouble:
-		return doubt, "Problems found (the VIP is not probed from this host)"
-	case unasked == vips:
-		return none, "Only VIP ownership is monitored (the VIP is not probed from this host)"
-	case hasTrouble:
-		return doubt, "The VIP is up, but the cluster needs attention"
+		return statusNone, "No VIP detected yet"
+	case unprobed == vips && hasProblems:
+		return statusWarn, "Problems found (the VIP is not probed from this host)"
+	case unprobed == vips:
+		return statusNone, "Only VIP ownership is monitored (the VIP is not probed from this host)"
+	case hasProblems:
+		return statusWarn, "The VIP is up, but the cluster needs attention"
 	case vips == 1:
-		return good, "The VIP is up and no problems were found"
+		return statusGood, "The VIP is up and no problems were found"
 	default:
-		return good, fmt.Sprintf("All %d VIPs are up and no problems were found", vips)
+		return statusGood, fmt.Sprintf("All %d VIPs are up and no problems were found", vips)
 	}
 }
 
 func newVIPView(seen watch.VIP, r monitor.Record, now time.Time) vipView {
-	v := vipView{Address: seen.Address, Status: good, State: "is up"}
+	v := vipView{Address: seen.Address, Status: statusGood, State: "is up"}
 	switch {
 	case seen.IsDown():
-		v.Status, v.State = bad, "is down"
-	case seen.Answers == watch.Doubtful:
-		v.Status, v.State = doubt, "failed a recent probe"
-	case seen.Answers == "":
-		v.Status, v.State = none, "is not probed"
-		if seen.Unknowable != "" {
-			v.State += " (" + seen.Unknowable + ")"
+		v.Status, v.State = statusBad, "is down"
+	case seen.Reachability == watch.Suspected:
+		v.Status, v.State = statusWarn, "failed a recent probe"
+	case seen.Reachability == "":
+		v.Status, v.State = statusNone, "is not probed"
+		if seen.Untestable != "" {
+			v.State += " (" + seen.Untestable + ")"
 		}
 	}
 	if seen.Owner != "" {
@@ -219,54 +219,54 @@ func newVIPView(seen watch.VIP, r monitor.Record, now time.Time) vipView {
 		}
 	} else {
 		v.State += ", with no known owner"
-		if v.Status == good {
-			v.Status = doubt
+		if v.Status == statusGood {
+			v.Status = statusWarn
 		}
 	}
 	if _, isKnown := r.Availability(); isKnown {
-		v.Answered = r.Answered()
+		v.Availability = r.Answered()
 	}
 	for _, o := range slices.Backward(r.Outages) {
 		if len(v.Outages) == shownOutages {
 			break
 		}
-		way := cmp.Or(o.OldOwner, "unknown owner")
+		owners := cmp.Or(o.OldOwner, "unknown owner")
 		if o.Moved() {
-			way += " → " + o.NewOwner
+			owners += " → " + o.NewOwner
 		}
 		v.Outages = append(v.Outages, outageView{
-			When: o.StartedAt.Local().Format(time.DateTime), Length: o.LengthBy(r.To), Way: way, Reason: o.Explanation(),
+			When: o.StartedAt.Local().Format(time.DateTime), Length: o.LengthBy(r.To), Owners: owners, Reason: o.Explanation(),
 		})
 	}
 	for n := shownDays - 1; n >= 0; n-- {
-		v.Days = append(v.Days, dayOf(r, now.AddDate(0, 0, -n)))
+		v.Days = append(v.Days, summarizeDay(r, now.AddDate(0, 0, -n)))
 	}
 	return v
 }
 
 // summarizeDay returns the status of a VIP on the local calendar day that contains at.
-func dayOf(r monitor.Record, at time.Time) day {
+func summarizeDay(r monitor.Record, at time.Time) day {
 	at = at.Local()
 	from := time.Date(at.Year(), at.Month(), at.Day(), 0, 0, 0, 0, time.Local)
 	part := r.Between(from, from.AddDate(0, 0, 1))
 	title := from.Format(time.DateOnly) + ": "
-	longest, gone := part.Longest()
+	longest, hasOutage := part.Longest()
 	_, isProbed := part.Availability()
 	switch {
 	case part.Watched <= 0:
-		return day{none, title + "not monitored"}
+		return day{statusNone, title + "not monitored"}
 	case slices.ContainsFunc(part.Outages, func(o monitor.Event) bool { return o.Seconds == nil }):
-		return day{bad, title + "down"}
-	case gone && *longest.Seconds >= shortOutage:
-		return day{bad, title + "down for " + longest.LengthBy(part.To)}
+		return day{statusBad, title + "down"}
+	case hasOutage && *longest.Seconds >= shortOutage:
+		return day{statusBad, title + "down for " + longest.LengthBy(part.To)}
 	case !isProbed:
-		return day{none, title + "not probed"}
+		return day{statusNone, title + "not probed"}
 	case len(part.Losses) > 0:
-		return day{doubt, title + "some connections failed"}
-	case gone:
-		return day{good, title + "down for " + longest.LengthBy(part.To)}
+		return day{statusWarn, title + "some connections failed"}
+	case hasOutage:
+		return day{statusGood, title + "down for " + longest.LengthBy(part.To)}
 	default:
-		return day{good, title + "no downtime"}
+		return day{statusGood, title + "no downtime"}
 	}
 }
 

@@ -41,7 +41,7 @@ func New(clusters func() []watch.State, events func() []monitor.Event) *Site {
 }
 
 // ValidateConfig returns an error if the web configuration file is unusable. An empty path is valid.
-func Check(configFile string) error {
+func ValidateConfig(configFile string) error {
 	if configFile == "" {
 		return nil
 	}

@@ -21,7 +21,7 @@ import (
 )
 
 // seen is what a monitor knows of a cluster that was saved.
-func seen(t *testing.T, snapshot, context string, answers watch.Answer) watch.State {
+func seen(t *testing.T, snapshot, context string, answers watch.Reachability) watch.State {
 	t.Helper()
 	data, err := os.ReadFile("../../../pkg/checks/testdata/snapshots/" + snapshot + ".json")
 	if err != nil {
@@ -39,8 +39,8 @@ func seen(t *testing.T, snapshot, context string, answers watch.Answer) watch.St
 	results := a.Run(checks.All())
 	problems := a.Problems(results)
 	return watch.State{
-		Context: context, VIPs: []watch.VIP{{Address: "10.5.0.50", Owner: a.VIPs[0].Owner, Answers: answers}},
-		Assessment: a, LookedAt: time.Now(), Results: results, Problems: problems, MayReboot: mayReboot, Row: report.NewClusterStatus(context, a, problems),
+		Context: context, VIPs: []watch.VIP{{Address: "10.5.0.50", Owner: a.VIPs[0].Owner, Reachability: answers}},
+		Assessment: a, PolledAt: time.Now(), Results: results, Problems: problems, MayReboot: mayReboot, Row: report.NewClusterStatus(context, a, problems),
 	}
 }
 
@@ -69,17 +69,17 @@ func get(t *testing.T, s *Site, path string) string {
 }
 
 func TestMetrics(t *testing.T) {
-	prod := seen(t, "healthy", "prod", watch.Yes)
-	prod.FastFailover, prod.Stuck = true, errors.New("etcd does not answer")
-	s := site([]watch.State{prod, seen(t, "power-off-owner", "lab", watch.No), {Context: "new", Error: errors.New("nobody answers")}})
-	s.Count(monitor.Event{Type: monitor.Watching, Context: "prod", VIP: "10.5.0.50"})
-	s.Count(crashed("prod", time.Hour, 52))
+	prod := seen(t, "healthy", "prod", watch.Up)
+	prod.FastFailover, prod.FailoverError = true, errors.New("etcd does not answer")
+	s := site([]watch.State{prod, seen(t, "power-off-owner", "lab", watch.Down), {Context: "new", Error: errors.New("nobody answers")}})
+	s.RecordEvent(monitor.Event{Type: monitor.Watching, Context: "prod", VIP: "10.5.0.50"})
+	s.RecordEvent(crashed("prod", time.Hour, 52))
 	quick := crashed("prod", time.Hour, 0.6)
 	quick.RevokedAfterSeconds = new(0.5)
-	s.Count(quick)
+	s.RecordEvent(quick)
 	byAgent := crashed("prod", time.Hour, 0.4)
 	byAgent.MovedByAgentAfterSeconds = new(0.357)
-	s.Count(byAgent)
+	s.RecordEvent(byAgent)
 	problems, err := testutil.CollectAndLint(s.metrics)
 	if err != nil || len(problems) > 0 {
 		t.Errorf("the linter of Prometheus says %v, %v", problems, err)
@@ -114,32 +114,32 @@ func TestMetrics(t *testing.T) {
 
 // TestRebootsWhileLooking: a node must not be rebooted by what was seen before something changed.
 func TestRebootsWhileLooking(t *testing.T) {
-	changed := seen(t, "healthy", "prod", watch.Yes)
+	changed := seen(t, "healthy", "prod", watch.Up)
 	const allowed = `vipctl_node_reboot_allowed{context="prod",node="cp-1"} `
 	if text := get(t, site([]watch.State{changed}), "/metrics"); !strings.Contains(text, allowed+"1") {
 		t.Errorf("no %s1 in\n%s", allowed, text)
 	}
-	changed.ChangedAt = changed.LookedAt.Add(time.Second)
+	changed.ChangedAt = changed.PolledAt.Add(time.Second)
 	if text := get(t, site([]watch.State{changed}), "/metrics"); !strings.Contains(text, allowed+"0") {
 		t.Errorf("no %s0 after a change in\n%s", allowed, text)
 	}
 }
 
 func TestPage(t *testing.T) {
-	healthy, down := seen(t, "healthy", "prod", watch.Yes), seen(t, "power-off-owner", "lab", watch.No)
+	healthy, down := seen(t, "healthy", "prod", watch.Up), seen(t, "power-off-owner", "lab", watch.Down)
 	watched := monitor.Event{Type: monitor.Watching, At: time.Now().AddDate(0, 0, -9), Context: "prod", VIP: "10.5.0.50", NewOwner: "cp-1"}
 	quick := crashed("prod", time.Hour, 0.6)
 	quick.RevokedAfterSeconds = new(0.5)
 	moving := healthy
-	moving.VIPs = []watch.VIP{{Address: "10.5.0.50", Owner: "cp-1", Answers: watch.Yes, Since: time.Date(2026, 3, 3, 12, 0, 0, 0, time.Local)}}
+	moving.VIPs = []watch.VIP{{Address: "10.5.0.50", Owner: "cp-1", Reachability: watch.Up, Since: time.Date(2026, 3, 3, 12, 0, 0, 0, time.Local)}}
 	isOn, isStuck := healthy, healthy
-	isOn.FastFailover, isStuck.FastFailover, isStuck.Stuck = true, true, errors.New("etcd does not answer")
+	isOn.FastFailover, isStuck.FastFailover, isStuck.FailoverError = true, true, errors.New("etcd does not answer")
 	other, moved := healthy, down
 	other.Context, other.Row.Context = "other", "other"
-	moved.VIPs = []watch.VIP{{Address: "10.5.0.50", Owner: "cp-2", Answers: watch.Yes}}
-	moved.ChangedAt, moved.Silent = moved.LookedAt.Add(time.Second), map[string]time.Time{"cp-1": moved.LookedAt}
+	moved.VIPs = []watch.VIP{{Address: "10.5.0.50", Owner: "cp-2", Reachability: watch.Up}}
+	moved.ChangedAt, moved.Unreachable = moved.PolledAt.Add(time.Second), map[string]time.Time{"cp-1": moved.PolledAt}
 	gone := healthy
-	gone.VIPs = []watch.VIP{{Address: "10.5.0.50", Owner: "cp-1", Answers: watch.Doubtful, GoneSince: time.Now().Add(-3 * time.Second)}}
+	gone.VIPs = []watch.VIP{{Address: "10.5.0.50", Owner: "cp-1", Reachability: watch.Suspected, DownSince: time.Now().Add(-3 * time.Second)}}
 	noVIP, unprobed := down, down
 	noVIP.VIPs, unprobed.VIPs = nil, []watch.VIP{{Address: "10.5.0.50", Owner: "cp-2"}}
 	tests := []struct {
@@ -163,7 +163,7 @@ func TestPage(t *testing.T) {
 		{"it cannot be looked at", []watch.State{{Context: "far", Error: errors.New("no route to host")}}, nil, []string{`<h1 class="bad">`, "no route to host"}},
 		{"it has no VIP", []watch.State{noVIP}, nil, []string{`<h1 class="doubt">`}},
 		{"it is not probed, and a node is off", []watch.State{unprobed}, nil, []string{`<h1 class="doubt">`, `10.5.0.50</strong> <span class="none">`}},
-		{"it has just moved", []watch.State{moved}, nil, []string{`<h1 class="doubt">`, moved.LookingAgain()}},
+		{"it has just moved", []watch.State{moved}, nil, []string{`<h1 class="doubt">`, moved.RecheckMessage()}},
 		{"nobody can look", []watch.State{{Context: "prod", VIPs: healthy.VIPs, Error: errors.New("certificate <expired>")}}, nil,
 			[]string{`<h1 class="doubt">`, "certificate &lt;expired&gt;"}},
 	}
@@ -198,19 +198,19 @@ func TestDays(t *testing.T) {
 		events        []monitor.Event
 		status, title string
 	}{
-		{[]monitor.Event{watching}, good, "no downtime"},
-		{[]monitor.Event{watching, event(monitor.Outage, 0.5)}, good, "at least 0.5s"},
-		{[]monitor.Event{watching, event(monitor.Outage, 52)}, bad, "at least 52s"},
-		{[]monitor.Event{watching, event(monitor.Losses, 60)}, doubt, "connections failed"},
-		{[]monitor.Event{unprobed}, none, "not probed"},
-		{[]monitor.Event{unprobed, event(monitor.Outage, 0.5)}, none, "not probed"},
-		{[]monitor.Event{unprobed, event(monitor.Outage, 52)}, bad, "at least 52s"},
+		{[]monitor.Event{watching}, statusGood, "no downtime"},
+		{[]monitor.Event{watching, event(monitor.Outage, 0.5)}, statusGood, "at least 0.5s"},
+		{[]monitor.Event{watching, event(monitor.Outage, 52)}, statusBad, "at least 52s"},
+		{[]monitor.Event{watching, event(monitor.Losses, 60)}, statusWarn, "connections failed"},
+		{[]monitor.Event{unprobed}, statusNone, "not probed"},
+		{[]monitor.Event{unprobed, event(monitor.Outage, 0.5)}, statusNone, "not probed"},
+		{[]monitor.Event{unprobed, event(monitor.Outage, 52)}, statusBad, "at least 52s"},
 	} {
 		record := monitor.Records(tt.events, noon, noon.Add(2*time.Hour))[0]
-		if got := dayOf(record, noon); got.Status != tt.status || !strings.HasPrefix(got.Title, "2026-03-03") || !strings.HasSuffix(got.Title, tt.title) {
+		if got := summarizeDay(record, noon); got.Status != tt.status || !strings.HasPrefix(got.Title, "2026-03-03") || !strings.HasSuffix(got.Title, tt.title) {
 			t.Errorf("dayOf = %v; want %s, %q", got, tt.status, tt.title)
 		}
-		if v := newVIPView(watch.VIP{}, record, noon); v.Answered == "unknown" {
+		if v := newVIPView(watch.VIP{}, record, noon); v.Availability == "unknown" {
 			t.Error("the page says that the VIP answered unknown of the watched time")
 		}
 	}

@@ -39,27 +39,27 @@ output as "vipctl status" and exits.`,
 		Args: cobrautil.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			switch {
-			case os.Getenv(insideDashboard) != "":
+			case os.Getenv(dashboardChildEnv) != "":
 				return runDashboard(cmd.Context(), f)
 			case !f.Streams.Interactive, f.Streams.Width() == 0, cmd.Flags().Changed("output"):
 				return status(cmd.Context(), f)
 			default:
-				return restoringTerminal(cmd.Context())
+				return runInChildProcess(cmd.Context())
 			}
 		},
 	}
 }
 
 // dashboardChildEnv is the environment variable that marks the child process that draws the dashboard.
-const insideDashboard = "VIPCTL_DASHBOARD"
+const dashboardChildEnv = "VIPCTL_DASHBOARD"
 
 // terminalReset resets the terminal modes that the dashboard sets: two extended keyboard protocols, bracketed
 // paste, the alternate screen, the hidden cursor and colors.
-const usualTerminal = "\x1b[<u\x1b[>4m\x1b[?2004l\x1b[?1049l\x1b[?25h\x1b[m"
+const terminalReset = "\x1b[<u\x1b[>4m\x1b[?2004l\x1b[?1049l\x1b[?25h\x1b[m"
 
 // runInChildProcess runs this command again in a child process, so that the terminal can be restored even
 // after a crash.
-func restoringTerminal(ctx context.Context) error {
+func runInChildProcess(ctx context.Context) error {
 	self, err := os.Executable()
 	if err != nil {
 		return err
@@ -70,17 +70,17 @@ func restoringTerminal(ctx context.Context) error {
 	}
 	cmd := exec.CommandContext(ctx, self, os.Args[1:]...)
 	cmd.Args[0] = os.Args[0]
-	cmd.Env = append(os.Environ(), insideDashboard+"=1")
-	var said bytes.Buffer // buffered, because the dashboard would hide it
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, os.Stdout, &said
+	cmd.Env = append(os.Environ(), dashboardChildEnv+"=1")
+	var stderr bytes.Buffer // buffered, because the dashboard would hide it
+	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, os.Stdout, &stderr
 	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
 	cmd.WaitDelay = 2 * time.Second
 	err = cmd.Run()
 	if after, unknown := term.GetState(int(os.Stdin.Fd())); unknown != nil || *after != *before { // the child did not restore the terminal
-		_, _ = os.Stdout.WriteString(usualTerminal)
+		_, _ = os.Stdout.WriteString(terminalReset)
 		_ = term.Restore(int(os.Stdin.Fd()), before)
 	}
-	_, _ = said.WriteTo(os.Stderr)
+	_, _ = stderr.WriteTo(os.Stderr)
 	if ended, ok := err.(*exec.ExitError); ok && ended.ExitCode() > 0 { //nolint:errorlint // of this very process
 		return cli.Exit(cli.ExitCode(ended.ExitCode()))
 	}
@@ -89,27 +89,27 @@ func restoringTerminal(ctx context.Context) error {
 
 // runDashboard shows the dashboard until the user quits.
 func runDashboard(ctx context.Context, f *factory.Factory) error {
-	clusters, err := watched(f, 0, false)
+	clusters, err := selectClusters(f, 0, false)
 	if err != nil {
 		return err
 	}
 	var (
 		mu      sync.Mutex // guards events
 		events  []monitor.Event
-		left    []monitor.Event
+		ongoing []monitor.Event
 		running sync.WaitGroup
 		watches []*watch.Watch
 	)
 	// Start with the records of a monitor on this machine, if there are any.
-	if had, err := readRecord(f, (&monitorOptions{}).directory()); err == nil {
-		events, left = lastHour(had.Entries, had.Mark, time.Now())
+	if contents, err := readJournal(f, (&monitorOptions{}).stateDir()); err == nil {
+		events, ongoing = loadRecentEvents(contents.Entries, contents.Mark, time.Now())
 	}
 	watching, end := context.WithCancel(ctx)
 	defer running.Wait()
 	defer end()
 	for _, c := range clusters {
 		c.PollInterval = min(c.PollInterval, max(10*time.Second, time.Duration(len(clusters))*time.Second))
-		c.Unfinished = slices.DeleteFunc(slices.Clone(left), func(e monitor.Event) bool { return e.Context != c.Context })
+		c.Unfinished = slices.DeleteFunc(slices.Clone(ongoing), func(e monitor.Event) bool { return e.Context != c.Context })
 		c.Publish = func(monitor.Event) {}
 		c.Store = func(e monitor.Event) {
 			mu.Lock()
@@ -134,12 +134,12 @@ func runDashboard(ctx context.Context, f *factory.Factory) error {
 // latest Watching event of each VIP and all events that have not ended. It also returns the ongoing outages
 // that the new watches resume (see monitor.Unfinished). mark is the last time at which the recording monitor
 // was running.
-func lastHour(events []monitor.Event, mark, now time.Time) (recent, left []monitor.Event) {
-	isRunning := now.Sub(mark) <= 2*markEvery
+func loadRecentEvents(events []monitor.Event, mark, now time.Time) (recent, ongoing []monitor.Event) {
+	isRunning := now.Sub(mark) <= 2*markInterval
 	if isRunning {
 		mark = now
 	}
-	left, closing := monitor.Unfinished(events, mark, now)
+	ongoing, closing := monitor.Unfinished(events, mark, now)
 	if isRunning { // the running monitor may still determine the cause of an outage
 		closing = slices.DeleteFunc(closing, func(e monitor.Event) bool { return e.Type != monitor.Gap })
 	}
@@ -152,5 +152,5 @@ func lastHour(events []monitor.Event, mark, now time.Time) (recent, left []monit
 		}
 	}
 	slices.Reverse(recent)
-	return recent, left
+	return recent, ongoing
 }

@@ -18,49 +18,49 @@ import (
 )
 
 const (
-	mostWaiting = 1000             // per subscriber
-	lastWords   = 15 * time.Second // for delivering the queued events when the monitor stops
+	maxQueuedEvents = 1000             // per subscriber
+	shutdownTimeout = 15 * time.Second // for delivering the queued events when the monitor stops
 )
 
 // subscriber handles the monitor's events one at a time in its own goroutine, so that a blocked handler does
 // not block the monitor.
-type listener struct {
+type subscriber struct {
 	name    string
 	streams *cli.Streams
-	waiting chan report.MonitorEvent
+	queue   chan report.MonitorEvent
 	done    chan struct{}
 	// abort makes the handler return immediately. It is nil if the handler cannot be canceled.
-	giveUp context.CancelFunc
+	abort context.CancelFunc
 }
 
-func newListener(name string, streams *cli.Streams, handle func(report.MonitorEvent)) *listener {
-	l := &listener{name: name, streams: streams, waiting: make(chan report.MonitorEvent, mostWaiting), done: make(chan struct{})}
+func newSubscriber(name string, streams *cli.Streams, handle func(report.MonitorEvent)) *subscriber {
+	l := &subscriber{name: name, streams: streams, queue: make(chan report.MonitorEvent, maxQueuedEvents), done: make(chan struct{})}
 	go func() {
 		defer close(l.done)
-		for e := range l.waiting {
+		for e := range l.queue {
 			handle(e)
 		}
 	}()
 	return l
 }
 
-func (l *listener) send(e report.MonitorEvent) {
+func (l *subscriber) send(e report.MonitorEvent) {
 	select {
-	case l.waiting <- e:
+	case l.queue <- e:
 	default:
-		l.streams.Errorf("warning: dropped an event because the queue for %s is full (%d events)", l.name, mostWaiting)
+		l.streams.Errorf("warning: dropped an event because the queue for %s is full (%d events)", l.name, maxQueuedEvents)
 	}
 }
 
 // close waits up to shutdownTimeout for the queued events to be delivered.
-func (l *listener) close() {
-	close(l.waiting)
+func (l *subscriber) close() {
+	close(l.queue)
 	select {
 	case <-l.done:
-	case <-time.After(lastWords):
+	case <-time.After(shutdownTimeout):
 		l.streams.Errorf("warning: some events were not delivered to %s before shutdown", l.name)
-		if l.giveUp != nil {
-			l.giveUp()
+		if l.abort != nil {
+			l.abort()
 			<-l.done
 		}
 	}
@@ -68,13 +68,13 @@ func (l *listener) close() {
 
 // hookBackoffs are the delays after each failure of the --exec command, where 0 means giving up. The network
 // may be down for as long as the VIP is, and a failover can take a minute.
-var hookPauses = []time.Duration{5 * time.Second, 30 * time.Second, 2 * time.Minute, 0}
+var hookBackoffs = []time.Duration{5 * time.Second, 30 * time.Second, 2 * time.Minute, 0}
 
 // newHook returns a subscriber that runs the --exec command for each event and retries on failure.
-func newHook(command string, streams *cli.Streams) *listener {
+func newHook(command string, streams *cli.Streams) *subscriber {
 	ctx, cancel := context.WithCancel(context.Background())
-	l := newListener("--exec", streams, func(e report.MonitorEvent) {
-		for _, wait := range hookPauses {
+	l := newSubscriber("--exec", streams, func(e report.MonitorEvent) {
+		for _, wait := range hookBackoffs {
 			err := runHook(ctx, command, time.Minute, e)
 			switch {
 			case err == nil || ctx.Err() != nil:
@@ -87,21 +87,21 @@ func newHook(command string, streams *cli.Streams) *listener {
 			_ = pause.For(ctx, wait)
 		}
 	})
-	l.giveUp = cancel
+	l.abort = cancel
 	return l
 }
 
 // runHook runs a shell command with the event on its stdin. The command is killed after timeout.
-func runHook(ctx context.Context, command string, limit time.Duration, e report.MonitorEvent) error {
+func runHook(ctx context.Context, command string, timeout time.Duration, e report.MonitorEvent) error {
 	input, err := json.Marshal(e)
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, limit)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	var said child.Tail
+	var output child.Tail
 	cmd := child.Command(ctx, "sh", "-c", command)
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = bytes.NewReader(append(input, '\n')), &said, &said
+	cmd.Stdin, cmd.Stdout, cmd.Stderr = bytes.NewReader(append(input, '\n')), &output, &output
 	cmd.WaitDelay = time.Second
 	if err := cmd.Start(); err != nil {
 		return err
@@ -112,7 +112,7 @@ func runHook(ctx context.Context, command string, limit time.Duration, e report.
 	}
 	_ = child.End(cmd) // kill leftover processes, which would otherwise overlap with the retry
 	if ctx.Err() != nil {
-		err = fmt.Errorf("timed out after %s", text.Setting(limit))
+		err = fmt.Errorf("timed out after %s", text.Setting(timeout))
 	}
-	return errors.New(strings.TrimSuffix(err.Error()+": "+text.Short(child.Reason(said.String()), 200), ": "))
+	return errors.New(strings.TrimSuffix(err.Error()+": "+text.Short(child.Reason(output.String()), 200), ": "))
 }

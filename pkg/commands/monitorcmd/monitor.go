@@ -34,13 +34,13 @@ import (
 
 // monitorOptions holds the flags of the monitor command.
 type monitorOptions struct {
-	State     string
-	Keep      string
-	Exec      string
-	LookEvery time.Duration
-	Listen    string // address for the status page and metrics, or "" to disable them
-	WebConfig string // Prometheus web configuration file for Listen
-	Notify    notifyOptions
+	State        string
+	Keep         string
+	Exec         string
+	PollInterval time.Duration
+	Listen       string // address for the status page and metrics, or "" to disable them
+	WebConfig    string // Prometheus web configuration file for Listen
+	Notify       notifyOptions
 	// ClusterName, if set, replaces the context name in all output.
 	ClusterName string
 	// clusters holds the names of the monitored clusters. It is nil until they are known.
@@ -79,7 +79,7 @@ With --notify, the monitor sends a notification when a VIP goes down and when it
 recovers. Notification URLs use the Shoutrrr format. They contain secrets, so
 you can also pass them with --notify-file or VIPCTL_NOTIFY:
 
-  ` + strings.Join(notify.Forms(), "\n  ") + `
+  ` + strings.Join(notify.URLFormats(), "\n  ") + `
 
 Records are kept for 400 days. Use "vipctl monitor report" to view them. Periods
 in which no monitor was running or no node was reachable are recorded as gaps,
@@ -102,7 +102,7 @@ Credentials are reloaded when their file changes.`,
 				return err
 			}
 			if opts.Notify.Test {
-				return testServices(cmd.Context(), f, opts)
+				return sendTestNotifications(cmd.Context(), f, opts)
 			}
 			return runMonitor(cmd.Context(), f, opts)
 		},
@@ -110,7 +110,7 @@ Credentials are reloaded when their file changes.`,
 	cmd.PersistentFlags().StringVar(&opts.State, "state", "", "directory for the monitor's records (default $STATE_DIRECTORY, or else $XDG_STATE_HOME/vipctl/monitor)")
 	cmd.Flags().StringVar(&opts.Keep, "keep", "400d", "how long to keep outage and failover records")
 	cmd.Flags().StringVar(&opts.Exec, "exec", "", "shell command to run for each event, with the event as JSON on stdin")
-	cmd.Flags().DurationVar(&opts.LookEvery, "look-every", 0, "interval between runs of the doctor checks (default 1m, or 0.5s per cluster with more than 120 clusters)")
+	cmd.Flags().DurationVar(&opts.PollInterval, "look-every", 0, "interval between runs of the doctor checks (default 1m, or 0.5s per cluster with more than 120 clusters)")
 	cmd.Flags().StringVar(&opts.Listen, "listen", "", "address to serve the status page and metrics on, such as 127.0.0.1:9633")
 	cmd.Flags().StringVar(&opts.WebConfig, "web.config.file", "", "Prometheus web configuration file that enables TLS and basic authentication for --listen")
 	cmd.Flags().BoolVar(&opts.FastFailover, "fast-failover", false, "move the VIP when its owner is unreachable or stops serving the Kubernetes API (requires the os:admin role)")
@@ -126,18 +126,18 @@ var journalHeader = journal.Header{APIVersion: report.APIVersion, Kind: "Monitor
 // readJournal reads the journal in a directory. The returned mark is the last time at which a monitor was
 // running. A later event advances the mark, because the stored mark may be missing or may predate a clock
 // correction.
-func readRecord(f *factory.Factory, dir string) (journal.Contents[monitor.Event], error) {
-	had, err := journal.Read[monitor.Event](dir, journalHeader)
-	if had.Broken > 0 {
-		f.Streams.Errorf("warning: skipped %s in %s", text.Count(had.Broken, "unreadable record", "unreadable records"), dir)
+func readJournal(f *factory.Factory, dir string) (journal.Contents[monitor.Event], error) {
+	contents, err := journal.Read[monitor.Event](dir, journalHeader)
+	if contents.Broken > 0 {
+		f.Streams.Errorf("warning: skipped %s in %s", text.Count(contents.Broken, "unreadable record", "unreadable records"), dir)
 	}
-	now := monitor.Now(had.Entries, time.Now())
-	for _, e := range had.Entries {
-		if e.At.After(had.Mark) && !e.At.After(now) {
-			had.Mark = e.At
+	now := monitor.Now(contents.Entries, time.Now())
+	for _, e := range contents.Entries {
+		if e.At.After(contents.Mark) && !e.At.After(now) {
+			contents.Mark = e.At
 		}
 	}
-	return had, err
+	return contents, err
 }
 
 const (
@@ -146,12 +146,12 @@ const (
 	heartbeat = 5 * time.Second
 	// markInterval is how often the monitor writes its liveness mark. A late mark reveals a gap in
 	// monitoring.
-	markEvery = 10 * time.Second
-	pruneEach = 24 * time.Hour
+	markInterval  = 10 * time.Second
+	pruneInterval = 24 * time.Hour
 )
 
 // stateDir returns the journal directory. systemd sets STATE_DIRECTORY for a service.
-func (o *monitorOptions) directory() string {
+func (o *monitorOptions) stateDir() string {
 	if named := cmp.Or(o.State, os.Getenv("STATE_DIRECTORY")); named != "" {
 		return named
 	}
@@ -168,8 +168,8 @@ func runMonitor(ctx context.Context, f *factory.Factory, opts *monitorOptions) e
 	if err != nil {
 		return err
 	}
-	if opts.LookEvery < 0 {
-		return cli.WithHint(cli.Usagef("--look-every must not be negative, got %s", text.Setting(opts.LookEvery)), "use an interval such as --look-every 1m")
+	if opts.PollInterval < 0 {
+		return cli.WithHint(cli.Usagef("--look-every must not be negative, got %s", text.Setting(opts.PollInterval)), "use an interval such as --look-every 1m")
 	}
 	if opts.Exec != "" {
 		if _, err := exec.LookPath("sh"); err != nil { // as in the container image
@@ -177,7 +177,7 @@ func runMonitor(ctx context.Context, f *factory.Factory, opts *monitorOptions) e
 		}
 	}
 	f.Flags.Heartbeat = heartbeat
-	clusters, err := watched(f, opts.LookEvery, opts.FastFailover)
+	clusters, err := selectClusters(f, opts.PollInterval, opts.FastFailover)
 	if err != nil {
 		return err
 	}
@@ -210,7 +210,7 @@ func runMonitor(ctx context.Context, f *factory.Factory, opts *monitorOptions) e
 
 // listen opens the port before monitoring starts, so that configuration errors are reported immediately.
 func listen(opts *monitorOptions) (net.Listener, error) {
-	if err := web.Check(opts.WebConfig); err != nil {
+	if err := web.ValidateConfig(opts.WebConfig); err != nil {
 		return nil, cli.WithHint(&cli.UsageError{Err: fmt.Errorf("--web.config.file: %w", err)}, "specify a file in the Prometheus web configuration format")
 	}
 	l, err := net.Listen("tcp", opts.Listen)
@@ -221,12 +221,12 @@ func listen(opts *monitorOptions) (net.Listener, error) {
 }
 
 // selectClusters returns a watch configuration for each cluster that the flags select.
-func watched(f *factory.Factory, lookEvery time.Duration, fastFailover bool) ([]watch.Cluster, error) {
+func selectClusters(f *factory.Factory, pollInterval time.Duration, fastFailover bool) ([]watch.Cluster, error) {
 	var names []string
 	open := func(string) *factory.Factory { return f }
 	if f.Flags.SeveralContexts() {
 		var err error
-		if names, open, err = renewedContexts(f); err != nil {
+		if names, open, err = reloadingContexts(f); err != nil {
 			return nil, err
 		}
 	} else {
@@ -237,29 +237,29 @@ func watched(f *factory.Factory, lookEvery time.Duration, fastFailover bool) ([]
 		names = []string{cfg.Context}
 		f.Flags.Contexts = names // pin the context, in case the file's current context changes
 	}
-	if lookEvery == 0 { // a poll takes about 15ms of CPU time
-		lookEvery = max(time.Minute, time.Duration(len(names))*500*time.Millisecond)
+	if pollInterval == 0 { // a poll takes about 15ms of CPU time
+		pollInterval = max(time.Minute, time.Duration(len(names))*500*time.Millisecond)
 	}
-	atOnce := make(chan struct{}, factory.MaxParallel)
+	semaphore := make(chan struct{}, factory.MaxParallel)
 	var (
-		clusters []watch.Cluster
-		doubts   atomic.Int32
+		clusters         []watch.Cluster
+		suspectedOutages atomic.Int32
 	)
 	for _, name := range names {
 		if fastFailover {
-			if err := mayRevoke(open(name)); err != nil {
+			if err := checkFastFailoverAccess(open(name)); err != nil {
 				return nil, err
 			}
 		}
 		clusters = append(clusters, watch.Cluster{
-			Context: name, PollInterval: lookEvery, SuspectedOutages: &doubts, FastFailover: fastFailover,
-			RequestEvery: min(10*time.Second, time.Duration(len(names))*30*time.Millisecond), // a request takes about 0.7ms of CPU time
+			Context: name, PollInterval: pollInterval, SuspectedOutages: &suspectedOutages, FastFailover: fastFailover,
+			RequestInterval: min(10*time.Second, time.Duration(len(names))*30*time.Millisecond), // a request takes about 0.7ms of CPU time
 			Poll: func(ctx context.Context, facts talos.Facts) (watch.Observation, error) {
-				atOnce <- struct{}{}
-				defer func() { <-atOnce }()
-				return lookForWatch(ctx, open(name), facts)
+				semaphore <- struct{}{}
+				defer func() { <-semaphore }()
+				return pollCluster(ctx, open(name), facts)
 			},
-			Discover: func(ctx context.Context) (watch.Observation, error) { return glanceForWatch(ctx, open(name)) },
+			Discover: func(ctx context.Context) (watch.Observation, error) { return discoverCluster(ctx, open(name)) },
 		})
 	}
 	return clusters, nil
@@ -267,7 +267,7 @@ func watched(f *factory.Factory, lookEvery time.Duration, fastFailover bool) ([]
 
 // checkFastFailoverAccess returns an error if the talosconfig does not allow revoking etcd leases, which
 // --fast-failover requires.
-func mayRevoke(f *factory.Factory) error {
+func checkFastFailoverAccess(f *factory.Factory) error {
 	cfg, err := f.Talosconfig()
 	if err != nil {
 		return err
@@ -283,7 +283,7 @@ func mayRevoke(f *factory.Factory) error {
 }
 
 // pollCluster collects the state of a cluster and evaluates it as doctor and can-i do.
-func lookForWatch(ctx context.Context, f *factory.Factory, facts talos.Facts) (watch.Observation, error) {
+func pollCluster(ctx context.Context, f *factory.Factory, facts talos.Facts) (watch.Observation, error) {
 	o, err := f.Observer(observer.CollectOptions{Facts: facts, QueueIfAdmin: true})
 	if err != nil {
 		return watch.Observation{}, err
@@ -302,19 +302,19 @@ func lookForWatch(ctx context.Context, f *factory.Factory, facts talos.Facts) (w
 }
 
 // discoveryTimeout is how long a node may take to respond during discovery.
-const glanceWithin = 500 * time.Millisecond
+const discoveryTimeout = 500 * time.Millisecond
 
 // discoverCluster quickly finds the nodes and the VIPs. Unreachable nodes are discovered through the
 // reachable nodes.
-func glanceForWatch(ctx context.Context, f *factory.Factory) (watch.Observation, error) {
+func discoverCluster(ctx context.Context, f *factory.Factory) (watch.Observation, error) {
 	o, err := f.Observer(observer.CollectOptions{Facts: talos.Elections, NodesOnly: true})
 	if err != nil {
 		return watch.Observation{}, err
 	}
 	quick := *o.Talosconfig
-	quick.Timeout = min(quick.Timeout, glanceWithin)
+	quick.Timeout = min(quick.Timeout, discoveryTimeout)
 	o.Talosconfig = &quick
-	ctx, cancel := context.WithTimeout(ctx, 2*glanceWithin) // limits the diagnosis that runs if no node responds
+	ctx, cancel := context.WithTimeout(ctx, 2*discoveryTimeout) // limits the diagnosis that runs if no node responds
 	defer cancel()
 	assessment, err := o.Collect(ctx)
 	config, _ := o.Kube.ProbeTLS()
@@ -323,8 +323,8 @@ func glanceForWatch(ctx context.Context, f *factory.Factory) (watch.Observation,
 
 // reloadingContexts is like Factory.Contexts, but reloads the talosconfig whenever the file changes. If a
 // reload fails, for example because the file is partially written, the previous contents stay in use.
-func renewedContexts(f *factory.Factory) (names []string, open func(name string) *factory.Factory, err error) {
-	names, of, err := f.Contexts()
+func reloadingContexts(f *factory.Factory) (names []string, open func(name string) *factory.Factory, err error) {
+	names, factoryFor, err := f.Contexts()
 	if err != nil {
 		return nil, nil, err
 	}
@@ -333,21 +333,21 @@ func renewedContexts(f *factory.Factory) (names []string, open func(name string)
 		return nil, nil, err
 	}
 	var mu sync.Mutex // guards factoryFor and loadedAt
-	read := writtenAt(file.Path)
+	loadedAt := modTime(file.Path)
 	return names, func(name string) *factory.Factory {
 		mu.Lock()
 		defer mu.Unlock()
-		if written := writtenAt(file.Path); !written.Equal(read) {
+		if written := modTime(file.Path); !written.Equal(loadedAt) {
 			if _, again, err := f.Contexts(); err == nil {
-				of, read = again, written
+				factoryFor, loadedAt = again, written
 			}
 		}
-		return of(name)
+		return factoryFor(name)
 	}, nil
 }
 
 // modTime returns the modification time of a file, or the zero time if that is unavailable.
-func writtenAt(path string) time.Time {
+func modTime(path string) time.Time {
 	info, err := os.Stat(path)
 	if err != nil {
 		return time.Time{}

@@ -45,7 +45,7 @@ func (o *notifyOptions) complete(fs *pflag.FlagSet) error {
 		return cli.WithHint(cli.Usagef("--notify-after must not be negative, got %s", text.Setting(o.After)), "use a duration such as --notify-after 30s")
 	}
 	for _, raw := range o.URLs {
-		if err := o.add("--notify", raw); err != nil {
+		if err := o.addURL("--notify", raw); err != nil {
 			return err
 		}
 	}
@@ -54,12 +54,12 @@ func (o *notifyOptions) complete(fs *pflag.FlagSet) error {
 		if err != nil {
 			return cli.WithHint(&cli.UsageError{Err: fmt.Errorf("--notify-file: %w", err)}, "specify a file with one URL per line")
 		}
-		if err := o.addAll(o.File, string(text.UTF8(lines))); err != nil {
+		if err := o.addURLs(o.File, string(text.UTF8(lines))); err != nil {
 			return err
 		}
 	}
 	if len(o.URLs) == 0 && o.File == "" {
-		if err := o.addAll("VIPCTL_NOTIFY", os.Getenv("VIPCTL_NOTIFY")); err != nil {
+		if err := o.addURLs("VIPCTL_NOTIFY", os.Getenv("VIPCTL_NOTIFY")); err != nil {
 			return err
 		}
 	}
@@ -72,11 +72,11 @@ func (o *notifyOptions) complete(fs *pflag.FlagSet) error {
 	}
 	var err error
 	o.heartbeat, err = notify.ParseHeartbeat(strings.TrimSpace(o.Heartbeat))
-	return usage(from, err)
+	return asUsageError(from, err)
 }
 
 // addURLs adds the whitespace-separated URLs in a text. Lines that begin with # are comments.
-func (o *notifyOptions) addAll(from, urls string) error {
+func (o *notifyOptions) addURLs(from, urls string) error {
 	n := 0
 	for line := range strings.Lines(urls) {
 		n++
@@ -84,7 +84,7 @@ func (o *notifyOptions) addAll(from, urls string) error {
 			continue
 		}
 		for _, raw := range strings.Fields(line) {
-			if err := o.add(fmt.Sprintf("%s, line %d", from, n), raw); err != nil {
+			if err := o.addURL(fmt.Sprintf("%s, line %d", from, n), raw); err != nil {
 				return err
 			}
 		}
@@ -92,15 +92,15 @@ func (o *notifyOptions) addAll(from, urls string) error {
 	return nil
 }
 
-func (o *notifyOptions) add(from, raw string) error {
+func (o *notifyOptions) addURL(from, raw string) error {
 	services, err := notify.Parse(raw)
 	o.services = append(o.services, services...)
-	return usage(from, err)
+	return asUsageError(from, err)
 }
 
 // asUsageError wraps err as a usage error for the named flag or environment variable. It returns nil if err
 // is nil.
-func usage(from string, err error) error {
+func asUsageError(from string, err error) error {
 	if err == nil {
 		return nil
 	}
@@ -108,7 +108,7 @@ func usage(from string, err error) error {
 }
 
 // sendTestNotifications sends a test message to each service and prints the results.
-func testServices(ctx context.Context, f *factory.Factory, opts *monitorOptions) error {
+func sendTestNotifications(ctx context.Context, f *factory.Factory, opts *monitorOptions) error {
 	services, cluster := opts.Notify.services, opts.ClusterName
 	if len(services) == 0 {
 		return cli.WithHint(cli.Usagef("--notify-test requires a notification URL"), "specify one with --notify URL, --notify-file FILE or VIPCTL_NOTIFY")
@@ -124,17 +124,17 @@ func testServices(ctx context.Context, f *factory.Factory, opts *monitorOptions)
 	refused := 0
 	for _, s := range services {
 		within, cancel := context.WithTimeout(ctx, 70*time.Second) // exceeds the timeout of Send, except for email
-		err := s.Send(within, notify.Named(cluster, "This is a test notification from vipctl monitor."))
+		err := s.Send(within, notify.WithClusterName(cluster, "This is a test notification from vipctl monitor."))
 		cancel()
 		if ctx.Err() != nil {
 			return cli.Exit(cli.ExitInterrupted)
 		}
-		answer := "delivered"
+		result := "delivered"
 		if err != nil {
 			refused++
-			answer = "failed: " + err.Error()
+			result = "failed: " + err.Error()
 		}
-		_, _ = fmt.Fprintln(f.Streams.Out, text.Printable(s.Name+": "+answer))
+		_, _ = fmt.Fprintln(f.Streams.Out, text.Printable(s.Name+": "+result))
 	}
 	if refused > 0 {
 		return fmt.Errorf("failed to deliver the test notification to %s", text.Count(refused, "service", "services"))

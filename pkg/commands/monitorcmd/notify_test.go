@@ -78,7 +78,7 @@ func TestNoMessageWhileTheCauseIsLookedFor(t *testing.T) {
 	e := monitor.Event{ID: "1", Type: monitor.Down, VIP: factorytest.TheVIP, StartedAt: new(time.Now())}
 	rec.publish(e)
 	e.Type, e.Seconds, e.LowerSeconds = monitor.Outage, new(0.5), new(0.5)
-	rec.keep(e)
+	rec.store(e)
 	time.Sleep(1500 * time.Millisecond)
 	if err := rec.close(); err != nil {
 		t.Fatal(err)

@@ -39,17 +39,17 @@ func watchAll(ctx context.Context, clusters []watch.Cluster, rec *recorder, list
 	)
 	site := web.New(func() []watch.State { return watch.States(watches) }, rec.events)
 	for _, c := range clusters {
-		c.Unfinished, c.Revoked, c.Warn = rec.left[c.Context], rec.revoked(c.Context), rec.streams.Errorf
-		c.Store, c.Publish = rec.keep, func(e monitor.Event) {
-			site.Count(e)
+		c.Unfinished, c.Revoked, c.Warn = rec.ongoing[c.Context], rec.recentRevocations(c.Context), rec.streams.Errorf
+		c.Store, c.Publish = rec.store, func(e monitor.Event) {
+			site.RecordEvent(e)
 			rec.publish(e)
 		}
 		watches = append(watches, watch.New(c))
 	}
 	if rec.notifier != nil {
-		rec.notifier.IsBack = func(e monitor.Event) bool {
-			isIt := func(v watch.VIP) bool { return v.Address == e.VIP && v.AnswersAgain }
-			return slices.ContainsFunc(watch.States(watches), func(s watch.State) bool { return s.Context == e.Context && slices.ContainsFunc(s.VIPs, isIt) })
+		rec.notifier.IsRecovering = func(e monitor.Event) bool {
+			isRecovering := func(v watch.VIP) bool { return v.Address == e.VIP && v.IsRecovering }
+			return slices.ContainsFunc(watch.States(watches), func(s watch.State) bool { return s.Context == e.Context && slices.ContainsFunc(s.VIPs, isRecovering) })
 		}
 	}
 	for _, w := range watches {
@@ -69,11 +69,11 @@ func watchAll(ctx context.Context, clusters []watch.Cluster, rec *recorder, list
 	}
 	if h := opts.Notify.heartbeat; h != nil {
 		running.Go(func() {
-			isUnseen := func(s watch.State) bool { return s.Assessment == nil || s.Error != nil }
-			h.Run(watching, func() bool { return !slices.ContainsFunc(watch.States(watches), isUnseen) }, rec.streams.Errorf)
+			isUnavailable := func(s watch.State) bool { return s.Assessment == nil || s.Error != nil }
+			h.Run(watching, func() bool { return !slices.ContainsFunc(watch.States(watches), isUnavailable) }, rec.streams.Errorf)
 		})
 	}
-	rec.markUntil(watching)
+	rec.runMaintenance(watching)
 	running.Wait()
 	switch err := context.Cause(watching); {
 	case ctx.Err() != nil:
@@ -88,60 +88,60 @@ func watchAll(ctx context.Context, clusters []watch.Cluster, rec *recorder, list
 // recorder stores events in the journal and publishes them to stdout, the --exec command and the notification
 // services.
 type recorder struct {
-	streams  *cli.Streams
-	contexts bool // whether each printed event includes the cluster name
+	streams     *cli.Streams
+	showContext bool // whether each printed event includes the cluster name
 	// retention is how long events are kept.
-	keepFor time.Duration
+	retention time.Duration
 	// subscribers receive each published event. They are stdout and the --exec command.
-	listeners []*listener
-	notifier  *notify.Notifier // nil if there are no services
+	subscribers []*subscriber
+	notifier    *notify.Notifier // nil if there are no services
 	// ongoing holds the outages that were in progress when the previous monitor stopped, by context.
-	left map[string][]monitor.Event
+	ongoing map[string][]monitor.Event
 
 	mu      sync.Mutex // guards the fields below
 	journal *journal.Journal[monitor.Event]
 	failed  bool            // the last write failed
-	kept    []monitor.Event // a copy of all events in the journal
+	stored  []monitor.Event // a copy of all events in the journal
 	ranAt   time.Time       // when the monitor was last known to be running
 }
 
 // openRecorder opens the journal and closes the events that the previous monitor left open.
 func openRecorder(f *factory.Factory, opts *monitorOptions, format string, keep time.Duration) (*recorder, error) {
-	dir := opts.directory()
-	had, err := readRecord(f, dir)
+	dir := opts.stateDir()
+	contents, err := readJournal(f, dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
-	r := &recorder{streams: f.Streams, contexts: f.Flags.SeveralContexts() || opts.ClusterName != "", keepFor: keep, left: map[string][]monitor.Event{}, kept: had.Entries, ranAt: time.Now()}
+	r := &recorder{streams: f.Streams, showContext: f.Flags.SeveralContexts() || opts.ClusterName != "", retention: keep, ongoing: map[string][]monitor.Event{}, stored: contents.Entries, ranAt: time.Now()}
 	if r.journal, err = journal.Open[monitor.Event](dir, journalHeader); err != nil {
 		if errors.Is(err, journal.ErrInUse) {
 			return nil, cli.WithHint(&cli.UsageError{Err: err}, "another monitor is using this state directory. Use --state to choose a different directory")
 		}
 		return nil, err
 	}
-	r.listeners = append(r.listeners, newListener("stdout", f.Streams, func(e report.MonitorEvent) {
+	r.subscribers = append(r.subscribers, newSubscriber("stdout", f.Streams, func(e report.MonitorEvent) {
 		_ = f.Style().WriteLine(f.Streams.Out, format, e) // a full disk is not a reason to stop watching
 	}))
 	if opts.Exec != "" {
-		r.listeners = append(r.listeners, newHook(opts.Exec, f.Streams))
+		r.subscribers = append(r.subscribers, newHook(opts.Exec, f.Streams))
 	}
 	if len(opts.Notify.services) > 0 {
 		r.notifier = notify.New(notify.Options{
 			Services: opts.Notify.services, File: filepath.Join(dir, "messages.json"), After: opts.Notify.After, Contexts: f.Flags.SeveralContexts(), Warn: f.Streams.Errorf,
 		})
 	}
-	left, closing := monitor.Unfinished(had.Entries, had.Mark, time.Now().Round(time.Millisecond))
+	ongoing, closing := monitor.Unfinished(contents.Entries, contents.Mark, time.Now().Round(time.Millisecond))
 	isWatched := func(e monitor.Event) bool { return opts.clusters == nil || slices.Contains(opts.clusters, e.Context) }
-	for _, e := range left {
+	for _, e := range ongoing {
 		if isWatched(e) {
-			r.left[e.Context] = append(r.left[e.Context], e)
+			r.ongoing[e.Context] = append(r.ongoing[e.Context], e)
 		} else { // the cluster is no longer monitored, so the provisional event is final
 			e.At = time.Now().Round(time.Millisecond)
 			closing = append(closing, e)
 		}
 	}
 	for _, e := range closing {
-		r.keep(e)
+		r.store(e)
 		if e.VIP != "" && isWatched(e) {
 			r.publish(e)
 		}
@@ -153,25 +153,25 @@ func openRecorder(f *factory.Factory, opts *monitorOptions, format string, keep 
 
 // store writes an event to the journal. A failed write is retried later. An unexplained outage is also passed
 // to the notifier, which cancels the delayed "down" message but sends nothing yet.
-func (r *recorder) keep(e monitor.Event) {
+func (r *recorder) store(e monitor.Event) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.noteTime()
-	r.add(e)
+	r.detectGap()
+	r.storeLocked(e)
 	if r.notifier != nil && e.IsUnexplained() { // the event is published once its cause is known
 		r.notifier.Notify(e)
 	}
 }
 
 // storeLocked appends an event to the journal. The caller must hold mu.
-func (r *recorder) add(e monitor.Event) {
-	r.kept = append(r.kept, e)
-	r.complain(r.journal.Add(e))
+func (r *recorder) storeLocked(e monitor.Event) {
+	r.stored = append(r.stored, e)
+	r.reportWriteResult(r.journal.Add(e))
 }
 
 // recentRevocations returns the outages of the last 10 minutes that fast failover ended because the owner was
 // unreachable. Such an owner may reconnect at any time.
-func (r *recorder) revoked(context string) (recent []monitor.Event) {
+func (r *recorder) recentRevocations(context string) (recent []monitor.Event) {
 	last := map[string]monitor.Event{} // by ID: only a later event has the cause
 	for _, e := range r.events() {
 		if e.Context == context && e.RevokedAfterSeconds != nil && time.Since(*e.StartedAt) < 10*time.Minute {
@@ -190,11 +190,11 @@ func (r *recorder) revoked(context string) (recent []monitor.Event) {
 func (r *recorder) events() []monitor.Event {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return slices.Clip(r.kept)
+	return slices.Clip(r.stored)
 }
 
 // reportWriteResult prints a warning when journal writes start to fail, and a notice when they succeed again.
-func (r *recorder) complain(err error) {
+func (r *recorder) reportWriteResult(err error) {
 	switch {
 	case err != nil && !r.failed:
 		r.streams.Errorf("warning: failed to save monitor records (will retry): %v", err)
@@ -205,8 +205,8 @@ func (r *recorder) complain(err error) {
 }
 
 func (r *recorder) publish(e monitor.Event) {
-	doc := report.NewMonitorEvent(e, r.contexts)
-	for _, l := range r.listeners {
+	doc := report.NewMonitorEvent(e, r.showContext)
+	for _, l := range r.subscribers {
 		l.send(doc)
 	}
 	if r.notifier != nil {
@@ -217,8 +217,8 @@ func (r *recorder) publish(e monitor.Event) {
 func (r *recorder) mark() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.noteTime()
-	r.complain(r.journal.Mark(time.Now()))
+	r.detectGap()
+	r.reportWriteResult(r.journal.Mark(time.Now()))
 }
 
 // prune deletes the events that are older than the retention period. Only monitored time counts, so a clock
@@ -227,26 +227,26 @@ func (r *recorder) prune(now time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	keyOf := func(e monitor.Event) string { return fmt.Sprint(e.ID, e.Type, e.At.UnixNano(), e.Context, e.VIP) }
-	straight, old := monitor.Straighten(r.kept, now), map[string]bool{}
-	oldest := monitor.WatchedSince(straight, now, r.keepFor)
-	for i, e := range straight {
+	corrected, old := monitor.CorrectClockJumps(r.stored, now), map[string]bool{}
+	oldest := monitor.RetentionCutoff(corrected, now, r.retention)
+	for i, e := range corrected {
 		if e.Type != monitor.Watching && e.At.Before(oldest) {
-			old[keyOf(r.kept[i])] = true
+			old[keyOf(r.stored[i])] = true
 		}
 	}
 	if len(old) == 0 {
 		return
 	}
-	r.kept = slices.DeleteFunc(slices.Clone(r.kept), func(e monitor.Event) bool { return old[keyOf(e)] })
-	r.complain(r.journal.Prune(func(e monitor.Event) bool { return !old[keyOf(e)] }))
+	r.stored = slices.DeleteFunc(slices.Clone(r.stored), func(e monitor.Event) bool { return old[keyOf(e)] })
+	r.reportWriteResult(r.journal.Prune(func(e monitor.Event) bool { return !old[keyOf(e)] }))
 }
 
 // runMaintenance periodically writes the liveness mark and prunes the journal once a day, until ctx is
 // canceled.
-func (r *recorder) markUntil(ctx context.Context) {
-	for pruned := time.Now(); pause.For(ctx, markEvery) == nil; {
+func (r *recorder) runMaintenance(ctx context.Context) {
+	for pruned := time.Now(); pause.For(ctx, markInterval) == nil; {
 		r.mark()
-		if now := time.Now(); now.Sub(pruned) > pruneEach {
+		if now := time.Now(); now.Sub(pruned) > pruneInterval {
 			r.prune(now.Round(0))
 			pruned = now
 		}
@@ -256,10 +256,10 @@ func (r *recorder) markUntil(ctx context.Context) {
 
 // detectGap records a gap if the monitor has been suspended since the last call. The gap must precede all
 // events that the monitor records after the machine wakes up. The caller must hold mu.
-func (r *recorder) noteTime() {
+func (r *recorder) detectGap() {
 	last, now := r.ranAt, time.Now()
 	r.ranAt = now
-	r.noteJump(last.Round(0), now.Round(0), now.Sub(last))
+	r.recordClockJump(last.Round(0), now.Round(0), now.Sub(last))
 }
 
 // recordClockJump records a gap if the wall clock jumped between last and now. elapsed is the monotonic time
@@ -267,15 +267,15 @@ func (r *recorder) noteTime() {
 //
 // A jump forward, or a late call, means that the monitor missed the period. A jump back is recorded as a
 // zero-length gap that marks where the new time begins.
-func (r *recorder) noteJump(last, now time.Time, elapsed time.Duration) {
+func (r *recorder) recordClockJump(last, now time.Time, elapsed time.Duration) {
 	e := monitor.Event{Type: monitor.Gap, At: now, StartedAt: &last, Seconds: new(now.Sub(last).Seconds()), Reason: "this host was suspended or stalled, or its clock changed"}
 	switch {
-	case now.Sub(last) > 2*markEvery:
-		r.add(e)
+	case now.Sub(last) > 2*markInterval:
+		r.storeLocked(e)
 		r.publish(e)
-	case now.Sub(last) < elapsed-2*markEvery:
+	case now.Sub(last) < elapsed-2*markInterval:
 		e.StartedAt, e.Seconds, e.Reason = &now, new(0.0), "this host's clock was set back"
-		r.add(e)
+		r.storeLocked(e)
 	}
 }
 
@@ -283,7 +283,7 @@ func (r *recorder) close() error {
 	if r.notifier != nil {
 		r.notifier.Close()
 	}
-	for _, l := range r.listeners {
+	for _, l := range r.subscribers {
 		l.close()
 	}
 	r.mu.Lock()

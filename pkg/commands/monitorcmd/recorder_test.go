@@ -23,23 +23,23 @@ func TestRecorderWhoseClockIsSet(t *testing.T) {
 	}
 	now := time.Now().Round(time.Millisecond)
 	outage := func(id string, at time.Time) {
-		rec.keep(monitor.Event{ID: id, Type: monitor.Outage, At: at, VIP: factorytest.TheVIP, StartedAt: &at, Seconds: new(1.0), LowerSeconds: new(1.0)})
+		rec.store(monitor.Event{ID: id, Type: monitor.Outage, At: at, VIP: factorytest.TheVIP, StartedAt: &at, Seconds: new(1.0), LowerSeconds: new(1.0)})
 	}
 	outage("old", now.Add(-200*day))
 	outage("young", now.Add(-10*day))
 	ahead := now.Add(400 * day)
-	rec.noteJump(now, ahead, markEvery)
+	rec.recordClockJump(now, ahead, markInterval)
 	rec.prune(ahead)
 	outage("meanwhile", ahead.Add(5*time.Second))
 	right := now.Add(30 * time.Second)
-	rec.noteJump(ahead.Add(20*time.Second), right, markEvery)
+	rec.recordClockJump(ahead.Add(20*time.Second), right, markInterval)
 	rec.prune(right)
 	outage("later", right.Add(time.Minute))
 
 	if err := rec.close(); err != nil {
 		t.Fatal(err)
 	}
-	had, err := readRecord(h.F, dir)
+	had, err := readJournal(h.F, dir)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -68,17 +68,17 @@ func TestReportAfterAClockThatWasBehind(t *testing.T) {
 	}
 	now := time.Now().Round(time.Millisecond)
 	watching := func(at time.Time) {
-		rec.keep(monitor.Event{Type: monitor.Watching, At: at, VIP: factorytest.TheVIP, NewOwner: "cp-1"})
+		rec.store(monitor.Event{Type: monitor.Watching, At: at, VIP: factorytest.TheVIP, NewOwner: "cp-1"})
 	}
 	watching(now.Add(-20 * day))
 	began := now.Add(-10 * day)
-	rec.keep(monitor.Event{ID: "old", Type: monitor.Outage, At: began, VIP: factorytest.TheVIP, StartedAt: &began, Seconds: new(1.0), LowerSeconds: new(1.0), OldOwner: "cp-1", NewOwner: "cp-2"})
+	rec.store(monitor.Event{ID: "old", Type: monitor.Outage, At: began, VIP: factorytest.TheVIP, StartedAt: &began, Seconds: new(1.0), LowerSeconds: new(1.0), OldOwner: "cp-1", NewOwner: "cp-2"})
 	behind := now.Add(-180 * day)
 	for range 5 {
 		watching(behind)
 		behind = behind.Add(time.Minute)
 	}
-	rec.noteJump(behind, now, markEvery)
+	rec.recordClockJump(behind, now, markInterval)
 	rec.prune(now)
 	if err := rec.close(); err != nil {
 		t.Fatal(err)
@@ -112,26 +112,26 @@ func TestMonitorThatStartsWithAnUnsetClock(t *testing.T) {
 				return rec
 			}
 			rec := open()
-			rec.keep(monitor.Event{Type: monitor.Watching, At: began.Add(-day), VIP: factorytest.TheVIP, NewOwner: "cp-1"})
+			rec.store(monitor.Event{Type: monitor.Watching, At: began.Add(-day), VIP: factorytest.TheVIP, NewOwner: "cp-1"})
 			for _, e := range last {
-				rec.keep(e)
+				rec.store(e)
 			}
 			_ = rec.journal.Mark(began.Add(2 * time.Minute))
 			_ = rec.close()
 			synctest.Test(t, func(t *testing.T) {
 				rec := open()
-				rec.keep(monitor.Event{Type: monitor.Watching, At: time.Now(), VIP: factorytest.TheVIP, NewOwner: "cp-1"})
-				for _, left := range rec.left[""] {
+				rec.store(monitor.Event{Type: monitor.Watching, At: time.Now(), VIP: factorytest.TheVIP, NewOwner: "cp-1"})
+				for _, left := range rec.ongoing[""] {
 					left.At = time.Now()
-					rec.keep(left)
+					rec.store(left)
 				}
 				noRoute := monitor.Event{ID: "gap", Type: monitor.Gap, At: time.Now(), VIP: factorytest.TheVIP, StartedAt: new(time.Now()), Reason: "this machine has no route to it"}
-				rec.keep(noRoute)
+				rec.store(noRoute)
 				time.Sleep(time.Minute)
 				rec.ranAt = time.Now()
-				rec.noteJump(time.Now(), now, time.Second)
+				rec.recordClockJump(time.Now(), now, time.Second)
 				noRoute.At, noRoute.Seconds = now, new(now.Sub(*noRoute.StartedAt).Seconds())
-				rec.keep(noRoute)
+				rec.store(noRoute)
 				rec.prune(now)
 				_ = rec.close()
 			})
@@ -159,12 +159,12 @@ func TestMonitorWhoseClockIsYearsBehind(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			rec.keep(monitor.Event{Type: monitor.Watching, At: time.Now(), VIP: factorytest.TheVIP, NewOwner: "cp-1"})
+			rec.store(monitor.Event{Type: monitor.Watching, At: time.Now(), VIP: factorytest.TheVIP, NewOwner: "cp-1"})
 			for range outages {
 				time.Sleep(every)
 				rec.ranAt = time.Now()
 				n++
-				rec.keep(monitor.Event{ID: fmt.Sprint(n), Type: monitor.Outage, At: time.Now(), VIP: factorytest.TheVIP, StartedAt: new(time.Now()), Seconds: new(1.0), LowerSeconds: new(1.0), Cause: monitor.Crashed})
+				rec.store(monitor.Event{ID: fmt.Sprint(n), Type: monitor.Outage, At: time.Now(), VIP: factorytest.TheVIP, StartedAt: new(time.Now()), Seconds: new(1.0), LowerSeconds: new(1.0), Cause: monitor.Crashed})
 			}
 			rec.mark()
 			if err := rec.close(); err != nil {
@@ -176,7 +176,7 @@ func TestMonitorWhoseClockIsYearsBehind(t *testing.T) {
 	runs(right, 20, time.Minute)
 	runs(right.AddDate(-3, 0, 0), 2, time.Hour)
 	runs(right.Add(3*time.Hour), 1, time.Minute)
-	had, err := readRecord(h.F, dir)
+	had, err := readJournal(h.F, dir)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -196,13 +196,13 @@ func TestOutageWhenTheMachineWakesUp(t *testing.T) {
 	}
 	now := time.Now().Round(time.Millisecond)
 	began := now.Add(-9 * time.Hour)
-	rec.keep(monitor.Event{Type: monitor.Watching, At: began, VIP: factorytest.TheVIP, NewOwner: "cp-1"})
+	rec.store(monitor.Event{Type: monitor.Watching, At: began, VIP: factorytest.TheVIP, NewOwner: "cp-1"})
 	rec.ranAt = now.Add(-8 * time.Hour)
-	rec.keep(monitor.Event{ID: "a", Type: monitor.Outage, At: now, VIP: factorytest.TheVIP, StartedAt: new(now.Add(-time.Second)), Seconds: new(1.0), LowerSeconds: new(1.0)})
+	rec.store(monitor.Event{ID: "a", Type: monitor.Outage, At: now, VIP: factorytest.TheVIP, StartedAt: new(now.Add(-time.Second)), Seconds: new(1.0), LowerSeconds: new(1.0)})
 	if err := rec.close(); err != nil {
 		t.Fatal(err)
 	}
-	had, err := readRecord(h.F, dir)
+	had, err := readJournal(h.F, dir)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -220,9 +220,9 @@ func TestMonitorOfOneCluster(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, name := range []string{"berlin", "paris"} {
-		rec.keep(monitor.Event{ID: name, Type: monitor.Gap, Context: name, VIP: factorytest.TheVIP, At: time.Now(), StartedAt: new(time.Now()), Reason: "no node of " + name + " could be reached"})
+		rec.store(monitor.Event{ID: name, Type: monitor.Gap, Context: name, VIP: factorytest.TheVIP, At: time.Now(), StartedAt: new(time.Now()), Reason: "no node of " + name + " could be reached"})
 	}
-	rec.keep(monitor.Event{ID: "down", Type: monitor.Down, Context: "paris", VIP: "10.5.0.51", At: time.Now(), StartedAt: new(time.Now()), Reason: "cp-1 of paris does not answer"})
+	rec.store(monitor.Event{ID: "down", Type: monitor.Down, Context: "paris", VIP: "10.5.0.51", At: time.Now(), StartedAt: new(time.Now()), Reason: "cp-1 of paris does not answer"})
 	if err := rec.close(); err != nil {
 		t.Fatal(err)
 	}

@@ -33,16 +33,16 @@ Gaps in monitoring are excluded.`,
 			if err != nil {
 				return err
 			}
-			had, err := readRecord(f, opts.directory())
+			contents, err := readJournal(f, opts.stateDir())
 			if errors.Is(err, fs.ErrNotExist) {
-				return cli.WithHint(cli.Usagef("no monitor records found in %s", opts.directory()), `run "vipctl monitor" first, or specify its directory with --state`)
+				return cli.WithHint(cli.Usagef("no monitor records found in %s", opts.stateDir()), `run "vipctl monitor" first, or specify its directory with --state`)
 			}
 			if err != nil {
 				return err
 			}
-			events, mark, now := had.Entries, had.Mark, monitor.Now(had.Entries, time.Now())
+			events, mark, now := contents.Entries, contents.Mark, monitor.Now(contents.Entries, time.Now())
 			to := now
-			if !mark.IsZero() && to.Sub(mark) > 2*markEvery {
+			if !mark.IsZero() && to.Sub(mark) > 2*markInterval {
 				f.Streams.Errorf("warning: no monitor has been running since %s", mark.Local().Format(time.DateTime))
 				to = mark
 			}

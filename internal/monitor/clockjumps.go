@@ -7,19 +7,19 @@ import (
 )
 
 // minValidTime precedes every vipctl release. A clock that shows an earlier time has not been set since boot.
-var beforeUs = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
+var minValidTime = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 
 // maxReordering is how much earlier than its predecessor an event's timestamp may be. Simultaneous events
 // from two clusters can be written in either order. A clock that is set back further is recorded as a gap.
-const disorder = 20 * time.Second
+const maxReordering = 20 * time.Second
 
 // unsetClockLag is the minimum lag at which a clock is considered not to have been set since boot. Some
 // machines resume from the time of their last shutdown or from the build time of their system.
-const unset = 30 * 24 * time.Hour
+const unsetClockLag = 30 * 24 * time.Hour
 
 // Now returns now, or the time of the latest event if this machine's clock has not been set yet.
 func Now(events []Event, now time.Time) time.Time {
-	if !now.Before(beforeUs) {
+	if !now.Before(minValidTime) {
 		return now
 	}
 	for _, e := range events {
@@ -31,61 +31,61 @@ func Now(events []Event, now time.Time) time.Time {
 // CorrectClockJumps corrects the timestamps of events that were recorded while the clock was wrong, and
 // preserves their order. An event that is inconsistent with the rest gets the time of the next consistent
 // event. Gaps are clamped to the events recorded before and after them.
-func Straighten(events []Event, now time.Time) []Event {
-	straight := slices.Clone(events)
-	for i := 1; i < len(straight); i++ {
-		if before := straight[i-1].At; before.After(straight[i].At) && before.Sub(straight[i].At) < disorder {
-			straight[i].At = before
+func CorrectClockJumps(events []Event, now time.Time) []Event {
+	corrected := slices.Clone(events)
+	for i := 1; i < len(corrected); i++ {
+		if before := corrected[i-1].At; before.After(corrected[i].At) && before.Sub(corrected[i].At) < maxReordering {
+			corrected[i].At = before
 		}
 	}
-	right := agreed(straight, now)
+	isCorrect := findConsistentEvents(corrected, now)
 	next := now
-	for i := len(straight) - 1; i >= 0; i-- {
-		if right[i] {
-			next = straight[i].At
+	for i := len(corrected) - 1; i >= 0; i-- {
+		if isCorrect[i] {
+			next = corrected[i].At
 		} else {
-			straight[i].At = next
+			corrected[i].At = next
 		}
 	}
-	straightenBeginnings(straight, events, right)
+	correctStartTimes(corrected, events, isCorrect)
 	var last time.Time // the last time at which a monitor was running
-	for i := range straight {
-		e := &straight[i]
+	for i := range corrected {
+		e := &corrected[i]
 		if e.Type == Gap && e.Seconds != nil {
 			began := earliest(*e.StartedAt, e.At)
-			if e.isOfAll() {
+			if e.isGlobalGap() {
 				began = latest(began, last)
 			}
 			ended := latest(began, earliest(e.EndedAt(), e.At))
 			e.StartedAt, e.Seconds = &began, new(ended.Sub(began).Seconds())
 		}
-		if right[i] {
+		if isCorrect[i] {
 			last = e.At
 		}
 	}
-	return straight
+	return corrected
 }
 
 // isGlobalGap reports whether the event is a gap that affects all VIPs, because no monitor was running, the
 // machine slept, or its clock was set.
-func (e Event) isOfAll() bool { return e.Type == Gap && e.Context == "" && e.VIP == "" }
+func (e Event) isGlobalGap() bool { return e.Type == Gap && e.Context == "" && e.VIP == "" }
 
 // correctStartTimes corrects the start times of outages and gaps. Later events with the same ID repeat a
 // wrong start time even if the clock has been corrected in between.
-func straightenBeginnings(straight, recorded []Event, right []bool) {
-	type beginning struct{ recorded, straight time.Time }
+func correctStartTimes(corrected, recorded []Event, isCorrect []bool) {
+	type beginning struct{ recorded, corrected time.Time }
 	known := map[string]beginning{}
 	for i, e := range recorded {
-		if e.StartedAt == nil || e.isOfAll() {
+		if e.StartedAt == nil || e.isGlobalGap() {
 			continue
 		}
-		if first, ok := known[e.ID]; ok && (!right[i] || first.recorded.Equal(*e.StartedAt)) {
-			straight[i].StartedAt = &first.straight
-		} else if !right[i] {
-			straight[i].StartedAt = new(e.StartedAt.Add(straight[i].At.Sub(e.At)))
+		if first, ok := known[e.ID]; ok && (!isCorrect[i] || first.recorded.Equal(*e.StartedAt)) {
+			corrected[i].StartedAt = &first.corrected
+		} else if !isCorrect[i] {
+			corrected[i].StartedAt = new(e.StartedAt.Add(corrected[i].At.Sub(e.At)))
 		}
 		if _, ok := known[e.ID]; !ok && e.ID != "" {
-			known[e.ID] = beginning{*e.StartedAt, *straight[i].StartedAt}
+			known[e.ID] = beginning{*e.StartedAt, *corrected[i].StartedAt}
 		}
 	}
 }
@@ -93,17 +93,17 @@ func straightenBeginnings(straight, recorded []Event, right []bool) {
 // findConsistentEvents reports for each event whether its timestamp is correct. The correct events form the
 // ascending subsequence that covers the most monitored time. A wrong clock is corrected eventually, so its
 // events weigh less than months of earlier records, however numerous they are.
-func agreed(events []Event, now time.Time) []bool {
-	right, behind := make([]bool, len(events)), farBehind(events, now)
+func findConsistentEvents(events []Event, now time.Time) []bool {
+	isCorrect, behind := make([]bool, len(events)), findUnsetClockEvents(events, now)
 	before := make([]int, len(events)) // the predecessor in the best sequence that ends at each event, or -1
 	watched := make([]float64, len(events))
 	var ends []int // the last events of the candidate sequences, ascending in both time and weight
 	for i, e := range events {
-		if behind[i] || e.At.After(now) || (e.At.Before(beforeUs) && !now.Before(beforeUs)) {
+		if behind[i] || e.At.After(now) || (e.At.Before(minValidTime) && !now.Before(minValidTime)) {
 			continue
 		}
 		n := sort.Search(len(ends), func(n int) bool { return events[ends[n]].At.After(e.At) })
-		before[i], watched[i] = -1, watchedFor(events, i)
+		before[i], watched[i] = -1, eventWeight(events, i)
 		if n > 0 {
 			before[i] = ends[n-1]
 			watched[i] += watched[before[i]]
@@ -116,22 +116,22 @@ func agreed(events []Event, now time.Time) []bool {
 	}
 	if len(ends) > 0 {
 		for i := ends[len(ends)-1]; i >= 0; i = before[i] {
-			right[i] = true
+			isCorrect[i] = true
 		}
 	}
-	return right
+	return isCorrect
 }
 
 // findUnsetClockEvents reports for each event whether it was recorded before the clock was set. Such a clock
 // is far behind the earlier events and never catches up gradually: it either jumps forward, which leaves a
 // gap, or is still unset. If the clock does catch up gradually, the earlier events were recorded with a clock
 // that was ahead.
-func farBehind(events []Event, now time.Time) []bool {
+func findUnsetClockEvents(events []Event, now time.Time) []bool {
 	behind := make([]bool, len(events))
 	var last time.Time // the latest timestamp so far
 	for i := 0; i < len(events); i++ {
 		at := events[i].At
-		if at.After(now) || last.Sub(at) < unset {
+		if at.After(now) || last.Sub(at) < unsetClockLag {
 			if !at.After(now) {
 				last = latest(last, at)
 			}
@@ -146,9 +146,9 @@ func farBehind(events []Event, now time.Time) []bool {
 		}
 		next, isGap := now, true
 		if end < len(events) {
-			next, isGap = events[end].At, events[end].isOfAll()
+			next, isGap = events[end].At, events[end].isGlobalGap()
 		}
-		isSet := isGap && next.Sub(at) >= unset
+		isSet := isGap && next.Sub(at) >= unsetClockLag
 		for ; i < end; i++ {
 			behind[i] = isSet
 		}
@@ -159,12 +159,12 @@ func farBehind(events []Event, now time.Time) []bool {
 
 // eventWeight returns the monitored seconds between the previous event and events[i], plus one so that every
 // event has some weight.
-func watchedFor(events []Event, i int) float64 {
+func eventWeight(events []Event, i int) float64 {
 	if i == 0 {
 		return 1
 	}
 	e, seconds := events[i], events[i].At.Sub(events[i-1].At).Seconds()
-	if e.isOfAll() && e.Seconds != nil {
+	if e.isGlobalGap() && e.Seconds != nil {
 		seconds -= *e.Seconds
 	}
 	return 1 + max(0, seconds)
@@ -172,19 +172,19 @@ func watchedFor(events []Event, i int) float64 {
 
 // RetentionCutoff returns the time since which the monitored time up to now adds up to period. Gaps and clock
 // jumps do not count. The events must have been corrected by CorrectClockJumps.
-func WatchedSince(events []Event, now time.Time, long time.Duration) time.Time {
+func RetentionCutoff(events []Event, now time.Time, period time.Duration) time.Time {
 	all := Record{To: now}
 	for _, e := range events {
-		if e.isOfAll() {
+		if e.isGlobalGap() {
 			all.gaps = append(all.gaps, e)
 		}
 	}
-	for _, g := range slices.Backward(all.unwatched()) {
+	for _, g := range slices.Backward(all.mergedGaps()) {
 		watched := max(0, now.Sub(g.to))
-		if watched >= long {
+		if watched >= period {
 			break
 		}
-		long, now = long-watched, g.from
+		period, now = period-watched, g.from
 	}
-	return now.Add(-long)
+	return now.Add(-period)
 }

@@ -55,7 +55,7 @@ func (e Event) summary(start string) string {
 			return e.VIP + " is down"
 		}
 		return e.VIP + " has been down" + since
-	case Learned:
+	case CauseUpdate:
 		return fmt.Sprintf("Updated cause of the %s outage%s", e.VIP, at)
 	default:
 		if e.Cause == Released && e.NewOwner == "" { // no node has the VIP configured
@@ -73,7 +73,7 @@ func (e Event) gapSummary(at string) string {
 	if e.Seconds == nil {
 		return subject + " was interrupted" + at
 	}
-	return fmt.Sprintf("%s was interrupted%s for %s", subject, at, text.Roughly(duration(*e.Seconds)))
+	return fmt.Sprintf("%s was interrupted%s for %s", subject, at, text.Roughly(secondsToDuration(*e.Seconds)))
 }
 
 // moveClause names the new owner and what moved the VIP. It is empty if the VIP did not move.
@@ -99,13 +99,15 @@ func (e Event) notMovedNote() string {
 
 // displayReason returns the reason in the wording used for display.
 func (e Event) displayReason() string {
-	if e.Reason == NoNodeAnswers {
+	if e.Reason == AllNodesUnreachable {
 		return "all nodes are also unreachable from this host"
 	}
 	return e.Reason
 }
 
-func (e Event) agentDowntime() string { return text.Waited(duration(*e.MovedByAgentAfterSeconds)) }
+func (e Event) agentDowntime() string {
+	return text.Waited(secondsToDuration(*e.MovedByAgentAfterSeconds))
+}
 
 // ByAgent describes how fast an agent moved the VIP. It returns "" if no agent is known to have moved it.
 func (e Event) ByAgent() string {
@@ -149,9 +151,9 @@ func (e Event) Message() string {
 // the outage started before the monitor did.
 func (e Event) lengthWithoutBounds() string {
 	if e.UpperSeconds == nil {
-		return "at least " + text.Seconds(duration(*e.LowerSeconds))
+		return "at least " + text.Seconds(secondsToDuration(*e.LowerSeconds))
 	}
-	return text.Seconds(duration(*e.Seconds))
+	return text.Seconds(secondsToDuration(*e.Seconds))
 }
 
 // Length formats the downtime with its bounds. An ongoing outage is measured up to e.At.
@@ -167,9 +169,9 @@ func (e Event) LengthBy(now time.Time) string {
 	case e.UpperSeconds == nil:
 		return e.lengthWithoutBounds()
 	case *e.LowerSeconds == 0:
-		return "under " + text.Seconds(duration(*e.UpperSeconds))
+		return "under " + text.Seconds(secondsToDuration(*e.UpperSeconds))
 	}
-	lower, upper := duration(*e.LowerSeconds), duration(*e.UpperSeconds)
+	lower, upper := secondsToDuration(*e.LowerSeconds), secondsToDuration(*e.UpperSeconds)
 	if text.Figure(lower) == text.Figure(upper) {
 		return e.lengthWithoutBounds()
 	}

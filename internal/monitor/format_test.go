@@ -37,7 +37,7 @@ func TestEventText(t *testing.T) {
 		{"outage with equal bounds", func(e *Event) { e.LowerSeconds, e.UpperSeconds = e.Seconds, e.Seconds }},
 		{"outage of unknown length", func(e *Event) { e.LowerSeconds, e.UpperSeconds = new(0.0), nil }},
 		{"VIP removed", func(e *Event) { e.Cause, e.NewOwner = Released, "" }},
-		{"cause learned on the next day", func(e *Event) { e.Type, e.At = Learned, started.AddDate(0, 0, 1) }},
+		{"cause learned on the next day", func(e *Event) { e.Type, e.At = CauseUpdate, started.AddDate(0, 0, 1) }},
 		{"fast failover", func(e *Event) { e.RevokedAfterSeconds = new(0.5) }},
 		{"fast failover without an upper bound", func(e *Event) { e.RevokedAfterSeconds, e.UpperSeconds = new(0.5), nil }},
 		{"fast failover to announce the VIP", func(e *Event) { e.RevokedAfterSeconds, e.Cause = new(0.5), Revoked }},

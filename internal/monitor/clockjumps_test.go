@@ -91,7 +91,7 @@ func TestClockThatWasAhead(t *testing.T) {
 		slept.VIP = ""
 		events = append(events, slept, spent(Outage, fmt.Sprint(d), d*day, 1))
 	}
-	for i, e := range Straighten(events, at(0)) {
+	for i, e := range CorrectClockJumps(events, at(0)) {
 		if i > 0 && !e.At.Equal(events[i].At) {
 			t.Fatalf("event %d was recorded at %v, not at %v", i, events[i].At, e.At)
 		}
@@ -124,7 +124,7 @@ func TestWatchedSince(t *testing.T) {
 		{"with two", []Event{gap(35, 5), gap(50, 5)}, 20},
 		{"with one that goes on", []Event{gap(50, 100)}, 20},
 	} {
-		if got := WatchedSince(tt.events, at(60), 30*time.Minute); !got.Equal(at(tt.want)) {
+		if got := RetentionCutoff(tt.events, at(60), 30*time.Minute); !got.Equal(at(tt.want)) {
 			t.Errorf("%s: since %v; want %v", tt.name, got, at(tt.want))
 		}
 	}

@@ -25,7 +25,7 @@ func TestRecords(t *testing.T) {
 	moved := spent(Outage, "a", 10, 1)
 	moved.OldOwner, moved.NewOwner = "cp-1", "cp-2"
 	learned := moved
-	learned.Type, learned.Cause = Learned, Crashed
+	learned.Type, learned.Cause = CauseUpdate, Crashed
 	tests := []struct {
 		name           string
 		events         []Event
@@ -61,7 +61,7 @@ func TestRecords(t *testing.T) {
 
 func TestUnfinished(t *testing.T) {
 	down := Event{Type: Down, ID: "a", VIP: "10.5.0.50", At: at(1), StartedAt: new(at(0))}
-	blind := Event{Type: Down, ID: "c", VIP: "10.5.0.51", At: at(1), StartedAt: new(at(0)), Reason: NoNodeAnswers}
+	blind := Event{Type: Down, ID: "c", VIP: "10.5.0.51", At: at(1), StartedAt: new(at(0)), Reason: AllNodesUnreachable}
 	over := func(id string, cause Cause, ended float64) Event {
 		e := spent(Outage, id, ended-1, 1)
 		e.Cause = cause
@@ -100,7 +100,7 @@ func BenchmarkRecords(b *testing.B) {
 	for i := range outages {
 		o := spent(Outage, strconv.Itoa(i), float64(10*i+1), 1)
 		learned := o
-		learned.Type = Learned
+		learned.Type = CauseUpdate
 		gap := spent(Gap, "", float64(10*i+5), 1)
 		gap.VIP = ""
 		events = append(events, o, learned, gap)

@@ -27,7 +27,7 @@ type Record struct {
 // Records returns a record for each VIP of each context between two times. The events must be in journal
 // order, regardless of their timestamps.
 func Records(events []Event, from, to time.Time) []Record {
-	events = Straighten(events, to)
+	events = CorrectClockJumps(events, to)
 	type key struct{ context, vip string }
 	all := map[key]*Record{}
 	var gaps []Event // gaps that affect all VIPs
@@ -36,9 +36,9 @@ func Records(events []Event, from, to time.Time) []Record {
 		last[e.ID] = i
 	}
 	for i, e := range events {
-		holds := e.ID == "" || last[e.ID] == i
+		isLatest := e.ID == "" || last[e.ID] == i
 		if e.VIP == "" {
-			if holds {
+			if isLatest {
 				gaps = append(gaps, e)
 			}
 			continue
@@ -51,7 +51,7 @@ func Records(events []Event, from, to time.Time) []Record {
 		if e.Type == Outage { // an outage can start before the first event, for example if the clock was wrong
 			r.From = earliest(r.From, *e.StartedAt)
 		}
-		r.take(e, holds)
+		r.addEvent(e, isLatest)
 	}
 	var records []Record
 	for _, r := range all {
@@ -71,11 +71,11 @@ func Records(events []Event, from, to time.Time) []Record {
 
 // addEvent adds an event to the record. An event that is not the latest with its ID is ignored, unless it is
 // a Watching event.
-func (r *Record) take(e Event, holds bool) {
+func (r *Record) addEvent(e Event, isLatest bool) {
 	switch {
 	case e.Type == Watching:
 		r.unprobed = e.Unprobed
-	case !holds:
+	case !isLatest:
 	case e.Type == Gap:
 		r.gaps = append(r.gaps, e)
 	case e.Type == Losses:
@@ -93,7 +93,7 @@ func (r Record) Between(from, to time.Time) Record {
 	if !part.To.After(part.From) {
 		return part
 	}
-	gaps := part.unwatched()
+	gaps := part.mergedGaps()
 	part.Watched = part.To.Sub(part.From) - overlap(gaps, part.From, part.To)
 	for _, o := range r.Outages {
 		if !o.StartedAt.After(part.To) && !o.endOr(r.To).Before(part.From) {
@@ -112,25 +112,25 @@ func (r Record) Between(from, to time.Time) Record {
 	return part
 }
 
-type stretch struct{ from, to time.Time }
+type timeRange struct{ from, to time.Time }
 
 // mergedGaps returns the unmonitored periods, oldest first, with overlapping gaps merged.
-func (r Record) unwatched() (merged []stretch) {
+func (r Record) mergedGaps() (merged []timeRange) {
 	gaps := slices.SortedFunc(slices.Values(r.gaps), func(a, b Event) int { return a.StartedAt.Compare(*b.StartedAt) })
 	for _, g := range gaps {
 		last := len(merged) - 1
 		if last >= 0 && !g.StartedAt.After(merged[last].to) {
 			merged[last].to = latest(merged[last].to, g.endOr(r.To))
 		} else {
-			merged = append(merged, stretch{*g.StartedAt, g.endOr(r.To)})
+			merged = append(merged, timeRange{*g.StartedAt, g.endOr(r.To)})
 		}
 	}
 	return merged
 }
 
 // overlap returns how much of the gaps, which must be sorted, lies between two times.
-func overlap(gaps []stretch, from, to time.Time) (sum time.Duration) {
-	first, _ := slices.BinarySearchFunc(gaps, from, func(g stretch, at time.Time) int { return g.to.Compare(at) })
+func overlap(gaps []timeRange, from, to time.Time) (sum time.Duration) {
+	first, _ := slices.BinarySearchFunc(gaps, from, func(g timeRange, at time.Time) int { return g.to.Compare(at) })
 	for _, g := range gaps[first:] {
 		if !g.from.Before(to) {
 			break

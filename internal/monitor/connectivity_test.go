@@ -24,19 +24,19 @@ func TestSight(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			s := NewSight(10 * time.Second)
+			s := NewConnectivity(10 * time.Second)
 			for _, p := range answers(10*time.Second, NodesInterval, tt.nodes) {
 				s.Add(p)
 			}
-			got := s.Blind(tt.now)
+			got := s.Disconnections(tt.now)
 			if len(got) != len(tt.want) || len(got) > 0 && got[0] != tt.want[0] {
 				t.Errorf("Blind() = %v; want %v", got, tt.want)
 			}
 		})
 	}
-	s := NewSight(0)
+	s := NewConnectivity(0)
 	s.Add(outage.Sample{Sent: time.Second, Result: outage.OK, Suspect: true})
-	if !s.Lost(2 * time.Second) {
+	if !s.IsLost(2 * time.Second) {
 		t.Error("a suspect sample counts as an answer")
 	}
 }

@@ -1,0 +1,79 @@
+package monitor
+
+import (
+	"slices"
+	"time"
+
+	"github.com/vipctl/vipctl/pkg/outage"
+)
+
+const (
+	// disconnectThreshold is how long all nodes must be unreachable before failures are attributed to the
+	// network between the monitor and the cluster.
+	disconnectThreshold = 5 * NodesInterval / 2
+	// reconnectGracePeriod is how long failures are ignored after a reconnection. ARP entries must be
+	// renewed, and queued packets arrive late.
+	reconnectGracePeriod = 2 * time.Second
+)
+
+// Span is a period on the probe clock.
+type Span struct{ From, To time.Duration }
+
+// Connectivity tracks whether this machine can reach the nodes. The nodes' own addresses are probed during a
+// suspected outage. If no node responds either, this machine is disconnected or stalled.
+type Connectivity struct {
+	since          time.Duration
+	hasResponded   bool          // whether any node has responded yet
+	lastSuccess    time.Duration // when the last successful probe was sent
+	disconnections []Span
+}
+
+// NewConnectivity returns a Connectivity that starts at now. That is when the node probes start, or when an
+// earlier monitor lost contact with all nodes.
+func NewConnectivity(now time.Duration) *Connectivity {
+	return &Connectivity{since: now, lastSuccess: now}
+}
+
+// ConnectivitySince returns a Connectivity for nodes that have been probed continuously and last responded at
+// the given time.
+func ConnectivitySince(reached time.Duration) *Connectivity {
+	return &Connectivity{since: reached, lastSuccess: reached, hasResponded: true}
+}
+
+// Add records a probe of a node. A refused connection counts as a response.
+func (s *Connectivity) Add(p outage.Sample) {
+	responded := p.Result == outage.OK || wasRefused(p)
+	if p.Suspect || !responded || p.Sent < s.lastSuccess {
+		return
+	}
+	threshold := disconnectThreshold
+	if !s.hasResponded { // if even the first probes failed, earlier failures of the VIP prove nothing either
+		threshold = NodesInterval / 2
+	}
+	if p.Sent-s.lastSuccess > threshold {
+		s.disconnections = append(s.disconnections, s.spanUntil(p.Sent))
+	}
+	s.hasResponded, s.lastSuccess = true, p.Sent
+}
+
+// spanUntil returns the period from the last response until now. If no node has responded yet, the period
+// begins before the first probe.
+func (s *Connectivity) spanUntil(now time.Duration) Span {
+	if !s.hasResponded {
+		return Span{min(0, s.since), now}
+	}
+	return Span{s.lastSuccess, now}
+}
+
+// IsLost reports whether all nodes are currently unreachable.
+func (s *Connectivity) IsLost(now time.Duration) bool {
+	return now-s.lastSuccess > disconnectThreshold+Timeout
+}
+
+// Disconnections returns the periods in which no node was reachable.
+func (s *Connectivity) Disconnections(now time.Duration) []Span {
+	if s.IsLost(now) {
+		return append(slices.Clip(s.disconnections), s.spanUntil(now))
+	}
+	return s.disconnections
+}
