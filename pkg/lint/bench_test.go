@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// repeated repeats text for each number below n, which replaces %[1]d.
-func repeated(n int, text string) string {
+// repeatNumbered concatenates n copies of text, with %[1]d replaced by the index of each copy.
+func repeatNumbered(n int, text string) string {
 	var all strings.Builder
 	for i := range n {
 		fmt.Fprintf(&all, text, i, i/250, i%250)
@@ -16,14 +16,15 @@ func repeated(n int, text string) string {
 	return all.String()
 }
 
-// large makes configurations with a lot of one thing. Twice as much should take about twice as long.
+// large holds generators for configurations with many items of one kind. Lint time should grow linearly with
+// the item count.
 var large = map[string]func(n int) (all files, patches []string){
 	"interfaces": func(n int) (files, []string) {
 		return files{"cp.yaml": "machine:\n  type: controlplane\n  network:\n    interfaces:\n" +
-			"      - {interface: eth0, dhcp: true, vip: {ip: 10.0.0.50}}\n" + repeated(n, "      - {interface: eth1%[1]d, addresses: [10.%[2]d.%[3]d.2/24]}\n")}, nil
+			"      - {interface: eth0, dhcp: true, vip: {ip: 10.0.0.50}}\n" + repeatNumbered(n, "      - {interface: eth1%[1]d, addresses: [10.%[2]d.%[3]d.2/24]}\n")}, nil
 	},
 	"documents": func(n int) (files, []string) {
-		return files{"cp.yaml": "machine:\n  type: controlplane\n" + repeated(n, "---\napiVersion: v1alpha1\nkind: LinkConfig\nname: eth%[1]d\naddresses: [{address: 10.%[2]d.%[3]d.2/24}]\n") +
+		return files{"cp.yaml": "machine:\n  type: controlplane\n" + repeatNumbered(n, "---\napiVersion: v1alpha1\nkind: LinkConfig\nname: eth%[1]d\naddresses: [{address: 10.%[2]d.%[3]d.2/24}]\n") +
 			"---\napiVersion: v1alpha1\nkind: Layer2VIPConfig\nname: 10.0.0.50\nlink: eth0\n"}, nil
 	},
 	"machines": func(n int) (files, []string) {
@@ -36,7 +37,7 @@ var large = map[string]func(n int) (all files, patches []string){
 	},
 	"nodes": func(n int) (files, []string) {
 		return files{"talconfig.yaml": "clusterName: home\nendpoint: https://10.0.200.50:6443\nnodes:\n" +
-			repeated(n, "  - {hostname: m-%[1]d, ipAddress: 10.0.%[2]d.%[3]d, controlPlane: true, networkInterfaces: [{interface: eth0, dhcp: true, vip: {ip: 10.0.200.50}}]}\n")}, nil
+			repeatNumbered(n, "  - {hostname: m-%[1]d, ipAddress: 10.0.%[2]d.%[3]d, controlPlane: true, networkInterfaces: [{interface: eth0, dhcp: true, vip: {ip: 10.0.200.50}}]}\n")}, nil
 	},
 	"patches": func(n int) (files, []string) {
 		var patches []string
@@ -47,8 +48,8 @@ var large = map[string]func(n int) (all files, patches []string){
 	},
 }
 
-// TestLintOfManyMachines: what takes more memory for each machine if there are more of them takes more time, too.
-func TestLintOfManyMachines(t *testing.T) {
+// TestAllocationsScaleLinearlyWithMachines uses memory as a deterministic proxy for run time.
+func TestAllocationsScaleLinearlyWithMachines(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes several seconds")
 	}
@@ -60,7 +61,7 @@ func TestLintOfManyMachines(t *testing.T) {
 		}
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)
-		lines(t, all)
+		lintAndFormat(t, all)
 		runtime.ReadMemStats(&after)
 		return (after.TotalAlloc - before.TotalAlloc) / uint64(n)
 	}
@@ -70,25 +71,25 @@ func TestLintOfManyMachines(t *testing.T) {
 	}
 }
 
-// repository makes a machine and n manifests of other programs, some of them large.
-func repository(n int) (all []File, size int) {
+// generateRepository returns one machine configuration and n unrelated manifests, some of them large.
+func generateRepository(n int) (all []File, size int) {
 	add := func(name, text string) {
 		all, size = append(all, File{Name: name, Data: []byte(text), Found: true}), size+len(text)
 	}
 	add("talos/cp.yaml", controlPlane("cp-1", 2))
 	for i := range n {
-		text := "---\napiVersion: helm.toolkit.fluxcd.io/v2\nkind: HelmRelease\nmetadata: {name: app}\nspec:\n  values:\n    env:\n" + repeated(20, "      - {name: V%[1]d, value: cluster}\n")
+		text := "---\napiVersion: helm.toolkit.fluxcd.io/v2\nkind: HelmRelease\nmetadata: {name: app}\nspec:\n  values:\n    env:\n" + repeatNumbered(20, "      - {name: V%[1]d, value: cluster}\n")
 		if i%20 == 0 {
-			text = "apiVersion: apiextensions.k8s.io/v1\nkind: CustomResourceDefinition\nspec:\n  properties:\n" + repeated(5000, "    key%[1]d: {type: string, description: of the machine}\n")
+			text = "apiVersion: apiextensions.k8s.io/v1\nkind: CustomResourceDefinition\nspec:\n  properties:\n" + repeatNumbered(5000, "    key%[1]d: {type: string, description: of the machine}\n")
 		}
 		add(fmt.Sprintf("apps/%d/manifest.yaml", i), text)
 	}
 	return all, size
 }
 
-// TestLintOfARepository: manifests of other programs are not parsed, which takes several times their size.
-func TestLintOfARepository(t *testing.T) {
-	all, size := repository(200)
+// TestUnrelatedManifestsAreNotParsed relies on the fact that parsing a file allocates several times its size.
+func TestUnrelatedManifestsAreNotParsed(t *testing.T) {
+	all, size := generateRepository(200)
 	Lint(all[:1], nil, nil) // what is only made once
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
@@ -100,7 +101,7 @@ func TestLintOfARepository(t *testing.T) {
 }
 
 func BenchmarkLintOfARepository(b *testing.B) {
-	all, size := repository(3000)
+	all, size := generateRepository(3000)
 	b.SetBytes(int64(size))
 	b.ReportAllocs()
 	for b.Loop() {
@@ -108,14 +109,14 @@ func BenchmarkLintOfARepository(b *testing.B) {
 	}
 }
 
-// BenchmarkLint has two sizes, to show whether the time grows faster than the configuration.
+// BenchmarkLint runs each case at two sizes to reveal superlinear growth.
 func BenchmarkLint(b *testing.B) {
 	for what, of := range large {
 		for _, n := range []int{1000, 2000} {
 			b.Run(fmt.Sprintf("%s/%d", what, n), func(b *testing.B) {
 				all, patches := of(n)
 				for b.Loop() {
-					if _, result := lines(b, all, patches...); len(result.VIPs) != 1 {
+					if _, result := lintAndFormat(b, all, patches...); len(result.VIPs) != 1 {
 						b.Fatalf("VIPs %q, findings %+v", result.VIPs, result.Findings)
 					}
 				}

@@ -10,60 +10,71 @@ import (
 	"github.com/vipctl/vipctl/pkg/lint/internal/tree"
 )
 
-// cluster is one cluster in one state: all its machines could run at the same time.
+// cluster is a set of machines that could run together. An older copy of a cluster's files forms a separate
+// cluster.
 type cluster struct {
 	machines, controlPlanes []*machine
-	vips                    []netip.Addr            // of all machines
-	differing               map[netip.Prefix]bool   // see findDiffering
-	subnets                 map[string][]*tree.Node // of pods and services, from the first machine that has them
-	// hasBrokenFile means that a file could not be read, such as a template, which may belong to another machine.
-	hasBrokenFile bool
-	// listed are the hosts that a talosconfig lists as machines.
-	listed []string
-	// hasLargerState means that the files have another state of this cluster, with more control-plane nodes.
-	hasLargerState bool
+	vips                    []netip.Addr            // VIPs of all machines
+	uniqueAddressSubnets    map[netip.Prefix]bool   // subnets in which node addresses should be unique
+	subnets                 map[string][]*tree.Node // pod and service subnets, from the first machine that sets them
+	// hasUnreadableFile is true if a nearby file, such as a template, could not be read and may define
+	// another machine.
+	hasUnreadableFile bool
+	// talosconfigHosts are the hosts that talosconfigs list as endpoints or nodes.
+	talosconfigHosts []string
+	// hasLargerVersion is true if the files contain another version of this cluster with more control plane
+	// nodes.
+	hasLargerVersion bool
 }
 
-// findClusters decides which files belong together. A repository can have several clusters, old folders, examples, and
-// files that a tool generated from others. A tool's file has all machines of its cluster. Others belong together if they
-// are in one folder, or have the same ID, endpoint or VIP, until a machine repeats.
-func (g *group) findClusters() {
-	isLater := func(m *machine) bool { return m.isLayer() || len(m.vips) == 0 } // of two files for one machine, the one without the VIP is older
-	first, later := slices.DeleteFunc(slices.Clone(g.machines), isLater), slices.DeleteFunc(slices.Clone(g.machines), func(m *machine) bool { return !isLater(m) })
+// findClusters groups the machines into clusters. A repository may contain several clusters, outdated copies, examples
+// and generated files. A generator file lists all machines of its cluster. Other machines are grouped by cluster ID,
+// endpoint, VIP or directory. A second file for the same machine starts a new cluster.
+func (g *fileGroup) findClusters() {
+	// Assign machines with a VIP first. If two files describe one machine, the file without the VIP is assumed to be older.
+	var first, later []*machine
+	for _, m := range g.machines {
+		if m.isSharedPatch() || len(m.vips) == 0 {
+			later = append(later, m)
+		} else {
+			first = append(first, m)
+		}
+	}
 	for _, m := range append(first, later...) {
-		m.marks = m.findMarks()
-		for _, c := range g.nearest(m) {
+		m.identifiers = m.collectIdentifiers()
+		for _, c := range g.selectClusters(m) {
 			c.machines = append(c.machines, m)
 		}
 	}
-	unread, listed := g.unread(), g.listed()
+	unread, listed := g.listUnreadableFiles(), g.listTalosconfigHosts()
 	for _, c := range g.clusters {
-		c.hasBrokenFile, c.listed = slices.ContainsFunc(unread, c.isBeside), listed
-		c.readMachines()
+		c.hasUnreadableFile, c.talosconfigHosts = slices.ContainsFunc(unread, c.mayIncludeFile), listed
+		c.aggregateMachines()
 	}
 	for _, c := range g.clusters {
-		c.hasLargerState = slices.ContainsFunc(g.clusters, func(o *cluster) bool {
-			return len(o.controlPlanes) > len(c.controlPlanes) && slices.ContainsFunc(c.machines, func(m *machine) bool { return o.compare(m) == same })
+		c.hasLargerVersion = slices.ContainsFunc(g.clusters, func(o *cluster) bool {
+			return len(o.controlPlanes) > len(c.controlPlanes) && slices.ContainsFunc(c.machines, func(m *machine) bool { return o.compareMachine(m) == sameCluster })
 		})
 	}
 }
 
-// nearest returns the cluster to which a machine belongs: one with the same ID, endpoint or VIP, or else the nearest. It can
-// be new. Several clusters can share a patch.
-func (g *group) nearest(m *machine) (best []*cluster) {
+// selectClusters returns the clusters that a machine belongs to. It prefers a cluster with the same ID,
+// endpoint or VIP, and then the cluster in the closest directory. It creates a cluster if none fits. Only a
+// shared patch can belong to several clusters.
+func (g *fileGroup) selectClusters(m *machine) (best []*cluster) {
 	highest := 0
 	for _, c := range g.clusters {
-		is, near := c.compare(m), 1+common(c.place(), m.place, "/")
-		if is == different || slices.ContainsFunc(c.machines, m.isOther) {
+		is, score := c.compareMachine(m), 1+countCommonSegments(c.location(), m.location, "/")
+		if is == differentCluster || slices.ContainsFunc(c.machines, m.conflictsWith) {
 			continue
 		}
-		if is == same {
-			near += 1000 // more than a path has folders
+		if is == sameCluster {
+			score += 1000 // outweighs any directory depth
 		}
-		if near > highest {
-			best, highest = nil, near
+		if score > highest {
+			best, highest = nil, score
 		}
-		if near == highest && (best == nil || m.isLayer()) {
+		if score == highest && (best == nil || m.isSharedPatch()) {
 			best = append(best, c)
 		}
 	}
@@ -74,75 +85,88 @@ func (g *group) nearest(m *machine) (best []*cluster) {
 	return best
 }
 
-// isLayer reports whether a file is a patch for any machine.
-func (m *machine) isLayer() bool { return m.isPatch && !m.isSingle }
+// isSharedPatch reports whether m is a patch that is not specific to one node.
+func (m *machine) isSharedPatch() bool { return m.isPatch && !m.isPerNode }
 
-// isOther reports whether two machines belong to different states or clusters: a tool lists only one of them, or another
-// folder has the same machine.
-func (m *machine) isOther(o *machine) bool {
-	return !m.isLayer() && m.commonFile != o.commonFile || m.place != o.place && m.sharesMark(o) || m.isSameMachine(o)
+// conflictsWith reports whether two machines cannot be in the same cluster. This is the case if they come from different
+// generator files, or if they are two versions of the same machine.
+func (m *machine) conflictsWith(o *machine) bool {
+	if !m.isSharedPatch() && m.generatorFile != o.generatorFile {
+		return true
+	}
+	if m.location != o.location && m.sharesIdentifier(o) {
+		return true
+	}
+	return m.isVersionOf(o)
 }
 
-// relation is whether files are about the same cluster.
+// relation indicates whether two machines belong to the same cluster.
 type relation int
 
 const (
-	unknown relation = iota
-	different
-	same
+	unknownRelation relation = iota
+	differentCluster
+	sameCluster
 )
 
-func (c *cluster) compare(m *machine) (is relation) {
+func (c *cluster) compareMachine(m *machine) (is relation) {
 	for _, o := range c.machines {
-		if is = max(is, m.compare(o)); is == same {
+		if is = max(is, m.compareCluster(o)); is == sameCluster {
 			break
 		}
 	}
 	return is
 }
 
-// compare compares what identifies the cluster of a machine.
-func (m *machine) compare(o *machine) relation {
+// compareCluster determines whether two machines belong to the same cluster, based on their cluster IDs,
+// cluster names, endpoints and VIPs.
+func (m *machine) compareCluster(o *machine) relation {
 	host, other := m.endpointHost(), o.endpointHost()
 	switch {
-	case m.cluster != "" && m.cluster == o.cluster:
-		return same
-	case m.cluster != "" && o.cluster != "", m.ofCluster != "" && o.ofCluster != "" && m.ofCluster != o.ofCluster:
-		return different
-	case m.meets(o), m.ofCluster != "" && m.ofCluster == o.ofCluster && m.place == o.place:
-		return same
+	case m.clusterID != "" && m.clusterID == o.clusterID:
+		return sameCluster
+	case m.clusterID != "" && o.clusterID != "", m.clusterName != "" && o.clusterName != "" && m.clusterName != o.clusterName:
+		return differentCluster
+	case m.sharesEndpointOrVIP(o), m.clusterName != "" && m.clusterName == o.clusterName && m.location == o.location:
+		return sameCluster
 	case host != "" && other != "":
-		return different
-	case m.place == o.place && m.isNext(o):
-		return same
+		return differentCluster
+	case m.location == o.location && m.isNumberedSibling(o):
+		return sameCluster
 	case len(m.vips) > 0 && len(o.vips) > 0:
-		return different
+		return differentCluster
 	}
-	return unknown
+	return unknownRelation
 }
 
-// meets reports whether the endpoint or a VIP of one machine is also that of the other.
-func (m *machine) meets(o *machine) bool {
+// sharesEndpointOrVIP reports whether the endpoint host or a VIP of m is also the endpoint host or a VIP of
+// o.
+func (m *machine) sharesEndpointOrVIP(o *machine) bool {
 	host, other := m.endpointHost(), o.endpointHost()
 	hasVIP := func(m *machine, host string) bool {
 		return slices.ContainsFunc(m.vips, func(v *virtualIP) bool { return v.text == host })
 	}
-	return host != "" && (host == other || hasVIP(o, host)) || other != "" && hasVIP(m, other) ||
-		slices.ContainsFunc(m.vips, func(v *virtualIP) bool { return o.vip(v.addr) != nil })
+	if host != "" && (host == other || hasVIP(o, host)) {
+		return true
+	}
+	if other != "" && hasVIP(m, other) {
+		return true
+	}
+	return slices.ContainsFunc(m.vips, func(v *virtualIP) bool { return o.findVIP(v.addr) != nil })
 }
 
-func (c *cluster) place() string { return c.machines[0].place }
+func (c *cluster) location() string { return c.machines[0].location }
 
-// name is the name of the cluster, "" if no file has it.
+// name returns the cluster name, or "" if no file sets it.
 func (c *cluster) name() (name string) {
 	for _, m := range c.machines {
-		name = cmp.Or(name, m.ofCluster)
+		name = cmp.Or(name, m.clusterName)
 	}
 	return name
 }
 
-// common counts the parts with which both paths begin.
-func common(a, b, separator string) (n int) {
+// countCommonSegments returns the number of leading segments that two paths share.
+func countCommonSegments(a, b, separator string) (n int) {
 	one, other := strings.Split(a, separator), strings.Split(b, separator)
 	for n < min(len(one), len(other)) && one[n] == other[n] {
 		n++
@@ -150,10 +174,10 @@ func common(a, b, separator string) (n int) {
 	return n
 }
 
-// unread returns the files that could belong to a machine but cannot be read, such as templates.
-func (g *group) unread() (files []string) {
+// listUnreadableFiles returns the files that may define a machine but cannot be read, such as templates.
+func (g *fileGroup) listUnreadableFiles() (files []string) {
 	for _, s := range g.sources {
-		if !s.read && (s.isBroken() || s.why() != "") {
+		if !s.consumed && (s.hasReportableError() || s.explainSkip() != "") {
 			files = append(files, s.Name)
 		}
 	}
@@ -165,140 +189,146 @@ func (g *group) unread() (files []string) {
 	return files
 }
 
-// isBeside reports whether a file is near enough to be for one more machine: in the folder of the others, or one beside that.
-// A tool's file names all machines.
-func (c *cluster) isBeside(file string) bool {
-	folder := c.place()
+// mayIncludeFile reports whether a file is close enough to define another machine of the cluster. The file
+// must be under the parent of the cluster's directory. A cluster from a generator file has no other machines.
+func (c *cluster) mayIncludeFile(file string) bool {
+	folder := c.location()
 	if above := path.Dir(folder); above != "." {
 		folder = above
 	}
-	return c.machines[0].commonFile == "" && (folder == "." || strings.HasPrefix(path.Clean(file), folder+"/"))
+	return c.machines[0].generatorFile == "" && (folder == "." || strings.HasPrefix(path.Clean(file), folder+"/"))
 }
 
-// findMarks returns the host name of a machine and the addresses by which others reach it. A part of a machine has none.
-func (m *machine) findMarks() (list []any) {
-	if m.isPatch && len(m.own()) == 0 {
+// collectIdentifiers returns the hostname and the primary addresses of the machine. It returns nil for a
+// patch without addresses.
+func (m *machine) collectIdentifiers() (list []any) {
+	if m.isPatch && len(m.knownAddresses()) == 0 {
 		return nil
 	}
-	if name := m.host.KnownText(); name != "" {
+	if name := m.hostname.KnownText(); name != "" {
 		list = append(list, name)
-	} else if m.commonFile != "" && m.isSingle {
+	} else if m.generatorFile != "" && m.isPerNode {
 		list = append(list, m.name)
 	}
-	for _, a := range m.outside() {
+	for _, a := range m.primaryAddresses() {
 		list = append(list, a.Addr())
 	}
 	return list
 }
 
-func (m *machine) sharesMark(o *machine) bool {
-	return slices.ContainsFunc(m.marks, func(mark any) bool { return slices.Contains(o.marks, mark) })
+func (m *machine) sharesIdentifier(o *machine) bool {
+	return slices.ContainsFunc(m.identifiers, func(mark any) bool { return slices.Contains(o.identifiers, mark) })
 }
 
-// isSameMachine reports whether two files have the whole of one machine, so that one of them is older.
-func (m *machine) isSameMachine(o *machine) bool {
-	extends := func(name, other string) bool { // cp-1-old.yaml
+// isVersionOf reports whether m and o are two versions of the same machine's configuration, such as a file
+// and its outdated copy.
+func (m *machine) isVersionOf(o *machine) bool {
+	extends := func(name, other string) bool { // such as cp-1-old.yaml and cp-1.yaml
 		return strings.HasPrefix(name, other) && strings.HasPrefix(name[len(other):], "-")
 	}
-	alike := (!m.host.Exists() || !o.host.Exists()) && (extends(m.name, o.name) || extends(o.name, m.name))
-	if m.name != o.name && !alike || m.isPatch != o.isPatch {
+	similarNames := (!m.hostname.Exists() || !o.hostname.Exists()) && (extends(m.name, o.name) || extends(o.name, m.name))
+	if (m.name != o.name && !similarNames) || m.isPatch != o.isPatch {
 		return false
 	}
-	mine, others := m.own(), o.own()
+	mine, others := m.knownAddresses(), o.knownAddresses()
 	if len(mine) == 0 || len(others) == 0 {
-		return !alike && !m.isPatch && (m.place != o.place || m.isNumbered() != o.isNumbered()) // such as controlplane.yaml and cp-1.yaml
+		return !similarNames && !m.isPatch && (m.location != o.location || m.hasNumberedFileName() != o.hasNumberedFileName()) // such as controlplane.yaml and cp-1.yaml
 	}
-	return (m.commonFile == "" || m.commonFile != o.commonFile) && meet(mine, others)
+	return (m.generatorFile == "" || m.generatorFile != o.generatorFile) && haveCommonAddress(mine, others)
 }
 
-// canBe reports whether two files can be about one machine. Each machine has one configuration, and patches.
-func (m *machine) canBe(o *machine) bool {
+// mayBeSameNode reports whether m and o may apply to the same node. A node has only one base configuration,
+// so at least one of them must be a patch.
+func (m *machine) mayBeSameNode(o *machine) bool {
 	if !m.isPatch && !o.isPatch {
 		return false
 	}
-	host, other := m.host.KnownText(), o.host.KnownText()
-	if m.isNext(o) || host != "" && other != "" && host != other {
+	host, other := m.hostname.KnownText(), o.hostname.KnownText()
+	hostnamesDiffer := host != "" && other != "" && host != other
+	if m.isNumberedSibling(o) || hostnamesDiffer {
 		return false
 	}
-	mine, others := m.own(), o.own()
-	return meet(mine, others) || !slices.ContainsFunc(mine, func(a address) bool {
+	mine, others := m.knownAddresses(), o.knownAddresses()
+	return haveCommonAddress(mine, others) || !slices.ContainsFunc(mine, func(a address) bool {
 		return slices.ContainsFunc(others, func(b address) bool { return a.Contains(b.Addr()) || b.Contains(a.Addr()) })
 	})
 }
 
-// meet reports whether both lists have an address in common.
-func meet(some, others []address) bool {
+// haveCommonAddress reports whether any address is in both lists.
+func haveCommonAddress(some, others []address) bool {
 	return slices.ContainsFunc(some, func(a address) bool {
 		return slices.ContainsFunc(others, func(b address) bool { return a.Addr() == b.Addr() })
 	})
 }
 
-// isNext reports whether the names of two machines, or of their files, only differ in their numbers, such as cp-1 and cp-2.
-func (m *machine) isNext(o *machine) bool {
-	differ := func(a, b string) bool { return a != b && numberless.Replace(a) == numberless.Replace(b) }
-	return m.isSingle && o.isSingle && (differ(m.name, o.name) || differ(nameOf(m.at.File), nameOf(o.at.File)))
+// isNumberedSibling reports whether the hostnames or file names of two machines differ only in their digits,
+// such as cp-1 and cp-2.
+func (m *machine) isNumberedSibling(o *machine) bool {
+	differ := func(a, b string) bool { return a != b && digitStripper.Replace(a) == digitStripper.Replace(b) }
+	return m.isPerNode && o.isPerNode && (differ(m.name, o.name) || differ(fileStem(m.at.File), fileStem(o.at.File)))
 }
 
-var numberless = strings.NewReplacer("0", "", "1", "", "2", "", "3", "", "4", "", "5", "", "6", "", "7", "", "8", "", "9", "")
+var digitStripper = strings.NewReplacer("0", "", "1", "", "2", "", "3", "", "4", "", "5", "", "6", "", "7", "", "8", "", "9", "")
 
-// readMachines collects what the machines have.
-func (c *cluster) readMachines() {
+// aggregateMachines derives the cluster's VIPs, subnets and control plane nodes from its machines.
+func (c *cluster) aggregateMachines() {
 	c.subnets = make(map[string][]*tree.Node)
-	c.connectLinks()
-	c.findDiffering()
+	c.associateLinks()
+	c.findUniqueAddressSubnets()
 	for _, m := range c.machines {
 		for _, v := range m.vips {
 			if v.addr.IsValid() && !slices.Contains(c.vips, v.addr) {
 				c.vips = append(c.vips, v.addr)
 			}
 		}
-		m.complete = m.complete && !m.hasUnread && (m.makes || !c.hasBrokenFile)
-		for whose, subnets := range m.subnets {
-			if len(c.subnets[whose]) == 0 {
-				c.subnets[whose] = subnets
+		m.complete = m.complete && !m.hasUnreadParts && (m.generatesConfig || !c.hasUnreadableFile)
+		for subnetKind, subnets := range m.subnets {
+			if len(c.subnets[subnetKind]) == 0 {
+				c.subnets[subnetKind] = subnets
 			}
 		}
-		if m.kind == "" && c.isAmongVIPs(m) {
-			m.kind = controlplane
+		if m.role == "" && c.isNamedLikeVIPNodes(m) {
+			m.role = controlplane
 		}
-		if m.kind == controlplane && !c.isBase(m) {
+		if m.role == controlplane && !c.isBaseConfig(m) {
 			c.controlPlanes = append(c.controlPlanes, m)
 		}
 	}
 }
 
-// isAmongVIPs reports whether a machine is named like others that have a VIP: node2 is like node1 and node3, and node3 is like node1 and
-// node2 if the workers have names of their own.
-func (c *cluster) isAmongVIPs(m *machine) bool {
+// isNamedLikeVIPNodes reports whether a machine's name places it in a numbered series of machines with a VIP.
+// For example, node2 qualifies if node1 and node3 have a VIP. node3 qualifies if node1 and node2 have a VIP
+// and the workers are named differently.
+func (c *cluster) isNamedLikeVIPNodes(m *machine) bool {
 	before, after, others := 0, 0, 0
 	for _, o := range c.machines {
 		switch {
-		case o == m || o.isLayer():
-		case len(o.vips) == 0 && !m.isNext(o):
+		case o == m || o.isSharedPatch():
+		case len(o.vips) == 0 && !m.isNumberedSibling(o):
 			others++
-		case len(o.vips) == 0: // so these names say nothing
+		case len(o.vips) == 0: // a sibling without a VIP shows that the series includes workers
 			others -= len(c.machines)
-		case m.isNext(o) && o.name < m.name:
+		case m.isNumberedSibling(o) && o.name < m.name:
 			before++
-		case m.isNext(o):
+		case m.isNumberedSibling(o):
 			after++
 		}
 	}
-	return before > 0 && after > 0 || before > 1 && others > 0
+	return (before > 0 && after > 0) || (before > 1 && others > 0)
 }
 
-// connectLinks finds entries that can be about the same link of one machine. What a tool generates is complete, so no other
-// file adds to it.
-func (c *cluster) connectLinks() {
+// associateLinks records, for each link, the other entries that may describe the same interface on the same
+// node. A generated configuration is complete, so entries in other files are not associated with it.
+func (c *cluster) associateLinks() {
 	for _, m := range c.machines {
 		for _, o := range c.machines {
-			if m != o && (m.makes || !m.canBe(o)) {
+			if m != o && (m.generatesConfig || !m.mayBeSameNode(o)) {
 				continue
 			}
 			for _, l := range m.links {
 				for _, other := range o.links {
-					if l != other && l.canBeSame(other) {
-						l.sameLink = append(l.sameLink, other)
+					if l != other && l.mayBeSameInterface(other) {
+						l.equivalents = append(l.equivalents, other)
 					}
 				}
 			}
@@ -306,32 +336,35 @@ func (c *cluster) connectLinks() {
 	}
 }
 
-// isBase reports whether a file is what talosctl generated and the others were made from. It is not a machine.
-func (c *cluster) isBase(m *machine) bool {
+// isBaseConfig reports whether m is a generic configuration from talosctl gen config from which the per-node
+// files were derived. A base configuration does not count as a node.
+func (c *cluster) isBaseConfig(m *machine) bool {
 	sharesName := slices.ContainsFunc(c.machines, func(o *machine) bool { return o != m && o.name == m.name })
-	empty := (!m.isSingle || sharesName) && len(m.links) == 0
-	return m.commonFile == "" && !m.isNumbered() && slices.ContainsFunc(c.machines, func(o *machine) bool {
-		return o.kind == m.kind && (empty && len(o.links) > 0 || !m.isSingle && o.isSingle)
+	empty := (!m.isPerNode || sharesName) && len(m.links) == 0
+	return m.generatorFile == "" && !m.hasNumberedFileName() && slices.ContainsFunc(c.machines, func(o *machine) bool {
+		return o.role == m.role && ((empty && len(o.links) > 0) || (!m.isPerNode && o.isPerNode))
 	})
 }
 
-// isNumbered reports whether the file is named after one of several machines, such as cp-1.yaml.
-func (m *machine) isNumbered() bool { return strings.ContainsAny(nameOf(m.at.File), "0123456789") }
+// hasNumberedFileName reports whether the machine's file name contains a digit, such as cp-1.yaml.
+func (m *machine) hasNumberedFileName() bool {
+	return strings.ContainsAny(fileStem(m.at.File), "0123456789")
+}
 
-// holder returns the machine that has this address of its own, or nil.
-func (c *cluster) holder(host string) *machine {
+// findMachineByAddress returns the machine that has host as a node address, or nil.
+func (c *cluster) findMachineByAddress(host string) *machine {
 	return find(c.machines, func(m *machine) bool {
-		return slices.ContainsFunc(m.own(), func(a address) bool { return a.Addr().String() == host })
+		return slices.ContainsFunc(m.knownAddresses(), func(a address) bool { return a.Addr().String() == host })
 	})
 }
 
-// machineAt returns the name of the machine that has an address, or "". One that only a talosconfig lists is named by its
-// address.
-func (c *cluster) machineAt(host string) string {
-	if m := c.holder(host); m != nil {
+// lookupNodeName returns the name of the node with the given address, or "". If only a talosconfig lists the
+// node, its address serves as its name.
+func (c *cluster) lookupNodeName(host string) string {
+	if m := c.findMachineByAddress(host); m != nil {
 		return m.name
 	}
-	if slices.Contains(c.listed, host) {
+	if slices.Contains(c.talosconfigHosts, host) {
 		return host
 	}
 	return ""

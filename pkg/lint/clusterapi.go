@@ -8,8 +8,9 @@ import (
 	"github.com/vipctl/vipctl/pkg/lint/internal/tree"
 )
 
-// clusterAPI has the kinds of Cluster API's providers for Talos, and where they say what to generate.
-var clusterAPI = []struct {
+// clusterAPIKinds lists the resource kinds of the Talos providers for Cluster API, with the path to each
+// kind's configuration spec.
+var clusterAPIKinds = []struct {
 	kind string
 	path []string
 }{
@@ -25,8 +26,8 @@ func isClusterAPI(s *source) bool {
 	})
 }
 
-// readClusterAPI reads one machine for each kind that Cluster API creates.
-func (g *group) readClusterAPI(s *source) {
+// readClusterAPI adds one machine for each Talos configuration spec in the Cluster API manifests.
+func (g *fileGroup) readClusterAPI(s *source) {
 	var endpoint, network *tree.Node
 	for _, d := range s.documents {
 		network = network.Or(d.Get("spec", "clusterNetwork"))
@@ -35,37 +36,38 @@ func (g *group) readClusterAPI(s *source) {
 		}
 	}
 	for _, d := range s.documents {
-		for _, c := range clusterAPI {
+		for _, c := range clusterAPIKinds {
 			spec := d.Get(c.path...)
 			if d.Get("kind").Text() != c.kind || !spec.Exists() {
 				continue
 			}
-			version, kind := cmp.Or(g.talos, spec.Get("talosVersion").Text()), spec.Get("generateType").Text()
+			version, kind := cmp.Or(g.targetVersion, spec.Get("talosVersion").Text()), spec.Get("generateType").Text()
 			if kind == "init" {
 				kind = "controlplane"
 			}
-			documents := generated(d, version, kind, endpoint)
+			documents := generateDefaults(d, version, kind, endpoint)
 			if data := spec.Get("data"); data.Exists() {
-				documents = g.textPatch(data).documents
+				documents = g.parseInlinePatch(data).documents
 			}
 			if len(documents) == 0 {
 				continue
 			}
-			patches := []*patch{clusterNetwork(d, version, network.Get("pods", "cidrBlocks"), network.Get("services", "cidrBlocks"))}
+			patches := []*patch{newSubnetsPatch(d, version, network.Get("pods", "cidrBlocks"), network.Get("services", "cidrBlocks"))}
 			if json := spec.Get("configPatches"); json.Exists() {
 				patches = append(patches, newPatch(json, json))
 			}
 			for _, text := range spec.Get("strategicPatches").Items() {
-				patches = append(patches, g.textPatch(text))
+				patches = append(patches, g.parseInlinePatch(text))
 			}
-			m := g.addMachine(tool{commonFile: s.Name, version: version, makes: true, platform: platformOf(d)}, d, documents, append(patches, g.patches...))
-			m.isSingle = false
+			m := g.addMachine(tool{generatorFile: s.Name, version: version, generatesConfig: true, platform: clusterAPIPlatform(d)}, d, documents, append(patches, g.patches...))
+			m.isPerNode = false
 		}
 	}
 }
 
-// platformOf returns the platform of a TalosControlPlane. Only on Sidero Metal must machines find their own addresses.
-func platformOf(d *tree.Node) string {
+// clusterAPIPlatform returns the platform of a TalosControlPlane. Only Sidero Metal counts as bare metal,
+// where the platform does not assign addresses.
+func clusterAPIPlatform(d *tree.Node) string {
 	kind := d.Get("spec", "infrastructureTemplate", "kind").Text()
 	if kind == "MetalMachineTemplate" {
 		return bareMetal

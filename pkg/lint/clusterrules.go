@@ -11,49 +11,54 @@ import (
 	"github.com/vipctl/vipctl/pkg/lint/internal/tree"
 )
 
-// with returns the control-plane nodes that have a VIP and those that lack it. Nodes that could have it in an unread
-// part or in another file are in neither list.
-func (c *cluster) with(addr netip.Addr) (with, without []*machine) {
+// partitionByVIP splits the control plane nodes by whether they have the VIP configured. A node is in neither
+// list if the VIP may be configured in another file or in a part that could not be read.
+func (c *cluster) partitionByVIP(addr netip.Addr) (with, without []*machine) {
 	for _, m := range c.controlPlanes {
 		elsewhere := func(o *machine) bool {
-			return o.vip(addr) != nil && m.canBe(o) && (o.isSingle || !m.complete) && m.insteadOf(addr, c.machines) == nil
+			return o.findVIP(addr) != nil && m.mayBeSameNode(o) && (o.isPerNode || !m.complete) && m.findDivergentVIP(addr, c.machines) == nil
 		}
 		switch {
-		case m.vip(addr) != nil:
+		case m.findVIP(addr) != nil:
 			with = append(with, m)
-		case !m.hasUnread && !slices.ContainsFunc(c.machines, elsewhere) && !slices.ContainsFunc(m.vips, func(v *virtualIP) bool { return !v.addr.IsValid() }):
+		case !m.hasUnreadParts && !slices.ContainsFunc(c.machines, elsewhere) && !slices.ContainsFunc(m.vips, func(v *virtualIP) bool { return !v.addr.IsValid() }):
 			without = append(without, m)
 		}
 	}
 	return with, without
 }
 
-func names(machines []*machine) (list []string) {
+func machineNames(machines []*machine) (list []string) {
 	for _, m := range machines {
 		list = text.Add(list, m.name)
 	}
 	return list
 }
 
-func judgeAlike(c *cluster, found found) {
+func checkVIPsMatch(c *cluster, report reportFunc) {
 	for _, addr := range c.vips {
-		with, without := c.with(addr)
+		with, without := c.partitionByVIP(addr)
 		if len(with) == 0 {
 			continue
 		}
-		others := names(with)
+		others := machineNames(with)
 		for _, m := range without {
-			isOfCluster := func(other *machine) bool { // what is missing in its file can make it another cluster's
-				return m.complete || path.Dir(other.at.File) == path.Dir(m.at.File) || m.endpoint.Exists() && m.endpointHost() == other.endpointHost()
+			// A partial file may lack the settings that would show that it belongs to another cluster.
+			isOfCluster := func(other *machine) bool {
+				if m.complete || path.Dir(other.at.File) == path.Dir(m.at.File) {
+					return true
+				}
+				return m.endpoint.Exists() && m.endpointHost() == other.endpointHost()
 			}
 			if !slices.ContainsFunc(with, isOfCluster) {
 				continue
 			}
-			if own := m.insteadOf(addr, with); own != nil {
-				alike, _ := c.with(own.addr)
-				isMinority := len(alike) < len(with) || len(alike) == len(with) && m != c.controlPlanes[0] // in a tie, the first machine is right
+			if own := m.findDivergentVIP(addr, with); own != nil {
+				alike, _ := c.partitionByVIP(own.addr)
+				// In a tie, the VIP of the first control plane node is assumed to be correct.
+				isMinority := len(alike) < len(with) || (len(alike) == len(with) && m != c.controlPlanes[0])
 				if isMinority {
-					found(own.at, Error, addr.String(), "%s uses VIP %s, but %s %s %s", m.name, own.addr, text.List(others), text.Verb(others, "uses", "use"), addr)
+					report(own.at, Error, addr.String(), "%s uses VIP %s, but %s %s %s", m.name, own.addr, text.List(others), text.Verb(others, "uses", "use"), addr)
 				}
 				continue
 			}
@@ -64,16 +69,17 @@ func judgeAlike(c *cluster, found found) {
 			if m.isPatch {
 				caveat, severity = unlessSetElsewhere, Warning
 			}
-			at, instead := m.roomFor(addr, with[0])
-			found(at, severity, instead, "%[3]s cannot take over %[4]s because VIP %[1]s is configured only on %[2]s%[5]s", addr, text.List(others), m.name, role, caveat)
+			at, fix := m.suggestAddingVIP(addr, with[0])
+			report(at, severity, fix, "%[3]s cannot take over %[4]s because VIP %[1]s is configured only on %[2]s%[5]s", addr, text.List(others), m.name, role, caveat)
 		}
 	}
 }
 
-// insteadOf returns a VIP that only this machine has, while the others have addr.
-func (m *machine) insteadOf(addr netip.Addr, others []*machine) *virtualIP {
+// findDivergentVIP returns a VIP of m that is in the address family of addr and that none of the other
+// machines has, or nil.
+func (m *machine) findDivergentVIP(addr netip.Addr, others []*machine) *virtualIP {
 	for _, v := range m.vips {
-		known := slices.ContainsFunc(others, func(o *machine) bool { return o != m && o.vip(v.addr) != nil })
+		known := slices.ContainsFunc(others, func(o *machine) bool { return o != m && o.findVIP(v.addr) != nil })
 		if v.addr.IsValid() && v.addr.Is4() == addr.Is4() && !known {
 			return v
 		}
@@ -81,14 +87,14 @@ func (m *machine) insteadOf(addr netip.Addr, others []*machine) *virtualIP {
 	return nil
 }
 
-// roomFor returns where a missing VIP belongs on a machine, and what to write there, in the style of a machine that
-// has it. The link is the one in the VIP's subnet, or else that of the other machine. instead is "" if that has no
-// name.
-func (m *machine) roomFor(addr netip.Addr, like *machine) (at *tree.Node, instead string) {
-	has := like.vip(addr)
-	own := find(m.links, func(l *link) bool { return l.subnetWith(addr).IsValid() })
+// suggestAddingVIP returns the position and the YAML for adding a missing VIP to m, in the style of the
+// machine like. It uses the link in the VIP's subnet, or else the link that like uses. The YAML is "" if that
+// link is only known by an alias or selector.
+func (m *machine) suggestAddingVIP(addr netip.Addr, like *machine) (at *tree.Node, fix string) {
+	has := like.findVIP(addr)
+	own := find(m.links, func(l *link) bool { return l.subnetContaining(addr).IsValid() })
 	if own == nil {
-		own = find(m.links, has.link.canBeSame)
+		own = find(m.links, has.link.mayBeSameInterface)
 	}
 	at, name := m.at, has.link.name
 	if own != nil {
@@ -101,19 +107,20 @@ func (m *machine) roomFor(addr netip.Addr, like *machine) (at *tree.Node, instea
 		return at, ""
 	case !has.inInterface:
 		return at, strings.TrimSpace(Snippet(Documents, addr, name))
-	case m.at.Get("ipAddress").Exists(): // talhelper's
-		return at, "networkInterfaces:" + withVIP(addr, name, "\n  ")
+	case m.at.Get("ipAddress").Exists(): // a talhelper node
+		return at, "networkInterfaces:" + renderInterfaceWithVIP(addr, name, "\n  ")
 	}
 	return at, strings.TrimSpace(Snippet(Legacy, addr, name))
 }
 
-// judgeLinksAlike ignores names such as enp3s0, which depend on the hardware. The ID of a VLAN does not.
-func judgeLinksAlike(c *cluster, found found) {
+// checkVIPLinksMatch reports a VIP that is on different links on different nodes. It compares VLAN IDs and
+// names such as eth0 and bond0, but not names such as enp3s0, which depend on the hardware.
+func checkVIPLinksMatch(c *cluster, report reportFunc) {
 	first := make(map[netip.Addr]*machine)
 	for _, m := range c.controlPlanes {
 		for _, v := range m.vips {
-			judgeVLAN(c, m, v, found)
-			proven := v.link.subnetWith(v.addr).IsValid()
+			checkVIPVLAN(c, m, v, report)
+			proven := v.link.subnetContaining(v.addr).IsValid()
 			numbered := strings.HasPrefix(v.link.name, "eth") || strings.HasPrefix(v.link.name, "bond")
 			if proven || v.link.alias || !numbered || !v.addr.IsValid() {
 				continue
@@ -121,22 +128,23 @@ func judgeLinksAlike(c *cluster, found found) {
 			other := first[v.addr]
 			if other == nil {
 				first[v.addr] = m
-			} else if there := other.vip(v.addr).link; there.name != v.link.name {
-				found(v.linkAt, Note, "", "VIP %s uses interface %s here, but %s on %s", v.addr, v.link, there, other.name)
+			} else if there := other.findVIP(v.addr).link; there.name != v.link.name {
+				report(v.linkAt, Note, "", "VIP %s uses interface %s here, but %s on %s", v.addr, v.link, there, other.name)
 			}
 		}
 	}
 }
 
-// judgeVLAN finds a VIP that is on another VLAN than on all other machines, of which there must be several.
-func judgeVLAN(c *cluster, m *machine, v *virtualIP, found found) {
-	here, vlans := v.link.vlan, make(map[string]int) // how many nodes have the VIP on each; "" is none
+// checkVIPVLAN reports a VIP whose VLAN differs from the VLAN on all other nodes. At least two other nodes
+// must agree.
+func checkVIPVLAN(c *cluster, m *machine, v *virtualIP, report reportFunc) {
+	here, vlans := v.link.vlan, make(map[string]int) // node count by VLAN ID; "" means no VLAN
 	for _, o := range c.controlPlanes {
-		if other := o.vip(v.addr); other != nil {
+		if other := o.findVIP(v.addr); other != nil {
 			vlans[other.link.vlan]++
 		}
 	}
-	if here == "" || vlans[here] != 1 || len(vlans) != 2 || m.hasUnread {
+	if here == "" || vlans[here] != 1 || len(vlans) != 2 || m.hasUnreadParts {
 		return
 	}
 	for other, count := range vlans {
@@ -147,163 +155,170 @@ func judgeVLAN(c *cluster, m *machine, v *virtualIP, found found) {
 		if v.inInterface {
 			key = "vlanId"
 		}
-		found(v.link.at, Warning, key+": "+other, "VIP %[1]s will be unreachable while %[4]s owns it, because %[4]s uses VLAN %[2]s and the other nodes use VLAN %[3]s", v.addr, here, other, m.name)
+		report(v.link.at, Warning, key+": "+other, "VIP %[1]s will be unreachable while %[4]s owns it, because %[4]s uses VLAN %[2]s and the other nodes use VLAN %[3]s", v.addr, here, other, m.name)
 	}
 }
 
 const removeVIP = "Remove the VIP from this worker."
 
-// judgeWorker accepts a document in a patch for all machines, because a worker ignores it.
-func judgeWorker(c *cluster, m *machine, found found) {
+// checkVIPOnWorker reports a VIP on a worker. A VIP document in a patch for all machines is allowed, because
+// workers ignore the document.
+func checkVIPOnWorker(c *cluster, m *machine, report reportFunc) {
 	for _, v := range m.vips {
 		isForAll := slices.ContainsFunc(c.controlPlanes, func(o *machine) bool {
-			return slices.ContainsFunc(o.vips, func(other *virtualIP) bool { return other.at.Place == v.at.Place })
+			return slices.ContainsFunc(o.vips, func(other *virtualIP) bool { return other.at.Position == v.at.Position })
 		})
 		switch {
-		case m.kind != worker || v.isDocument && isForAll:
+		case m.role != worker || (v.isDocument && isForAll):
 		case isForAll:
-			found(v.at, Error, "Move the VIP to a patch that applies only to control plane nodes.", "%s is a worker, and Talos allows VIP %s only on control plane nodes", m.name, v.text)
+			report(v.at, Error, "Move the VIP to a patch that applies only to control plane nodes.", "%s is a worker, and Talos allows VIP %s only on control plane nodes", m.name, v.text)
 		case v.isDocument:
-			found(v.at, Warning, removeVIP, "worker %s cannot own VIP %s because workers do not run etcd", m.name, v.text)
+			report(v.at, Warning, removeVIP, "worker %s cannot own VIP %s because workers do not run etcd", m.name, v.text)
 		default:
-			found(v.at, Error, removeVIP, "%s is a worker, and Talos allows VIP %s only on control plane nodes", m.name, v.text)
+			report(v.at, Error, removeVIP, "%s is a worker, and Talos allows VIP %s only on control plane nodes", m.name, v.text)
 		}
 	}
 }
 
-// judgeCount only counts if each file is for a single machine.
-func judgeCount(c *cluster, found found) {
-	isComplete := !c.hasBrokenFile && !c.hasLargerState && !slices.ContainsFunc(c.controlPlanes, func(m *machine) bool { return !m.isSingle || m.isPatch })
+// checkControlPlaneCount reports a cluster with fewer than three control plane nodes. It runs only if every
+// node has its own configuration, because the count is otherwise unknown.
+func checkControlPlaneCount(c *cluster, report reportFunc) {
+	isComplete := !c.hasUnreadableFile && !c.hasLargerVersion && !slices.ContainsFunc(c.controlPlanes, func(m *machine) bool { return !m.isPerNode || m.isPatch })
 	if len(c.vips) == 0 || !isComplete {
 		return
 	}
 	count := 0
 	for _, m := range c.controlPlanes {
-		count += max(len(m.reached), 1)
+		count += max(len(m.toolAddresses), 1)
 	}
 	switch count {
 	case 1:
 		m := c.controlPlanes[0]
-		found(m.at, Note, "", "%s is the only control plane node in these files, so the VIP cannot fail over", m.name)
+		report(m.at, Note, "", "%s is the only control plane node in these files, so the VIP cannot fail over", m.name)
 	case 2:
-		found(c.controlPlanes[len(c.controlPlanes)-1].at, Warning, "", "with only two control plane nodes, etcd loses quorum and the VIP goes down if either node fails")
+		report(c.controlPlanes[len(c.controlPlanes)-1].at, Warning, "", "with only two control plane nodes, etcd loses quorum and the VIP goes down if either node fails")
 	}
 }
 
-// claim is something that only one machine can have, such as an address.
+// claim is a value that must be unique to one machine, such as an address or a hostname.
 type claim struct {
-	what string
-	at   *tree.Node
+	description string
+	at          *tree.Node
 }
 
-// claims returns those of a machine, without the VIP, which judgeTaken checks.
-func (c *cluster) claims(m *machine) (list []claim) {
-	if name := m.host.KnownText(); name != "" && len(m.reached) < 2 {
-		list = append(list, claim{"hostname " + name, m.host})
+// listClaims returns the hostname, addresses and MAC addresses of a machine. VIPs are excluded because
+// checkVIPConflicts covers them.
+func (c *cluster) listClaims(m *machine) (list []claim) {
+	if name := m.hostname.KnownText(); name != "" && len(m.toolAddresses) < 2 {
+		list = append(list, claim{"hostname " + name, m.hostname})
 	}
-	for _, a := range append(m.outside(), slices.DeleteFunc(m.own(), func(a address) bool { return !c.differing[a.Masked()] })...) {
+	for _, a := range append(m.primaryAddresses(), slices.DeleteFunc(m.knownAddresses(), func(a address) bool { return !c.uniqueAddressSubnets[a.Masked()] })...) {
 		if !slices.Contains(c.vips, a.Addr()) {
 			list = append(list, claim{"address " + a.Addr().String(), a.at})
 		}
 	}
 	for _, d := range m.documents {
-		if at := hardwareIn(d.Get("selector", "match")); d.Get("kind").Text() == "LinkAliasConfig" && at != nil {
+		if at := extractMAC(d.Get("selector", "match")); d.Get("kind").Text() == "LinkAliasConfig" && at != nil {
 			list = append(list, claim{"MAC address " + strings.ToLower(at.Text()), at})
 		}
 	}
 	for _, l := range m.links {
-		if text := l.hardware.KnownText(); text != "" && !strings.Contains(text, "*") {
-			list = append(list, claim{"MAC address " + strings.ToLower(text), l.hardware})
+		if text := l.mac.KnownText(); text != "" && !strings.Contains(text, "*") {
+			list = append(list, claim{"MAC address " + strings.ToLower(text), l.mac})
 		}
 	}
 	return list
 }
 
-// findDiffering finds the subnets in which at least two of three machines have their own address. On a link that only the machine uses, all
-// can have the same.
-func (c *cluster) findDiffering() {
+// findUniqueAddressSubnets marks the subnets in which node addresses are expected to be unique: those with at
+// least three addresses and at most one duplicate. In other subnets, such as on a link that is private to
+// each node, all nodes may use the same address.
+func (c *cluster) findUniqueAddressSubnets() {
 	all := map[netip.Prefix][]netip.Addr{}
 	for _, m := range c.machines {
-		for _, a := range m.own() {
+		for _, a := range m.knownAddresses() {
 			if !a.IsSingleIP() {
 				all[a.Masked()] = append(all[a.Masked()], a.Addr())
 			}
 		}
 	}
-	c.differing = map[netip.Prefix]bool{}
+	c.uniqueAddressSubnets = map[netip.Prefix]bool{}
 	for subnet, addresses := range all {
 		slices.SortFunc(addresses, netip.Addr.Compare)
 		count := len(addresses)
-		c.differing[subnet] = count > 2 && len(slices.Compact(addresses)) >= count-1
+		c.uniqueAddressSubnets[subnet] = count > 2 && len(slices.Compact(addresses)) >= count-1
 	}
 }
 
-// judgeApart finds claims of several machines. It ignores files that can be for several machines, or for the same.
-func judgeApart(c *cluster, found found) {
+// checkUniqueClaims reports hostnames, addresses and MAC addresses that several machines use. It ignores
+// shared files, and pairs of files that may apply to the same node.
+func checkUniqueClaims(c *cluster, report reportFunc) {
 	owners := make(map[string][]*machine)
 	var more []claim
 	for _, m := range c.machines {
-		if !m.isSingle {
+		if !m.isPerNode {
 			continue
 		}
-		for _, claim := range c.claims(m) {
-			others := owners[claim.what]
-			if slices.ContainsFunc(others, func(o *machine) bool { return o == m || m.canBe(o) }) {
+		for _, claim := range c.listClaims(m) {
+			others := owners[claim.description]
+			if slices.ContainsFunc(others, func(o *machine) bool { return o == m || m.mayBeSameNode(o) }) {
 				continue
 			}
 			if len(others) > 0 {
 				more = append(more, claim)
 			}
-			owners[claim.what] = append(others, m)
+			owners[claim.description] = append(others, m)
 		}
 	}
 	for _, claim := range more {
-		who := names(owners[claim.what])
-		if len(who) < len(owners[claim.what]) { // they have the same name
+		who := machineNames(owners[claim.description])
+		if len(who) < len(owners[claim.description]) { // the machines have the same name, so use file names
 			who = nil
-			for _, m := range owners[claim.what] {
+			for _, m := range owners[claim.description] {
 				who = text.Add(who, path.Base(m.at.File))
 			}
 			if len(who) == 1 {
 				who = []string{"several nodes"}
 			}
 		}
-		found(claim.at, Error, "", "duplicate %s on %s", claim.what, text.List(who))
+		report(claim.at, Error, "", "duplicate %s on %s", claim.description, text.List(who))
 	}
 }
 
-// inVLAN is an address of a machine in a VLAN.
-type inVLAN struct {
+// vlanAddress is a machine's address on a VLAN.
+type vlanAddress struct {
 	m            *machine
 	vlan, subnet string
 	at           *tree.Node
 }
 
-// judgeOddVLAN finds a machine on which a VLAN has another subnet, or a subnet another VLAN, than on all others.
-func judgeOddVLAN(c *cluster, found found) {
-	var all []inVLAN
+// checkVLANSubnets reports a machine whose mapping between VLANs and subnets differs from the mapping on all
+// other machines.
+func checkVLANSubnets(c *cluster, report reportFunc) {
+	var all []vlanAddress
 	for _, m := range c.machines {
 		for _, l := range m.links {
-			hasVIP := slices.ContainsFunc(m.vips, func(v *virtualIP) bool { return v.link == l }) // judgeVLAN looks at that
+			hasVIP := slices.ContainsFunc(m.vips, func(v *virtualIP) bool { return v.link == l }) // checkVIPVLAN covers links with a VIP
 			for _, a := range l.addresses {
 				if l.vlan != "" && !hasVIP && a.Addr().Is4() && !a.IsSingleIP() {
-					all = append(all, inVLAN{m, l.vlan, a.Masked().String(), a.at})
+					all = append(all, vlanAddress{m, l.vlan, a.Masked().String(), a.at})
 				}
 			}
 		}
 	}
-	vlan, subnet := func(a inVLAN) string { return a.vlan }, func(a inVLAN) string { return a.subnet }
+	vlan, subnet := func(a vlanAddress) string { return a.vlan }, func(a vlanAddress) string { return a.subnet }
 	for _, a := range all {
-		if other := a.onOthers(all, vlan, subnet); other != "" {
-			found(a.at, Warning, "Choose an address in "+other+".", "VLAN %s uses subnet %s here, but %s on the other nodes", a.vlan, a.subnet, other)
-		} else if other := a.onOthers(all, subnet, vlan); other != "" {
-			found(a.at, Warning, "", "subnet %s is on VLAN %s here, but on VLAN %s on the other nodes", a.subnet, a.vlan, other)
+		if other := a.findConflictingConsensus(all, vlan, subnet); other != "" {
+			report(a.at, Warning, "Choose an address in "+other+".", "VLAN %s uses subnet %s here, but %s on the other nodes", a.vlan, a.subnet, other)
+		} else if other := a.findConflictingConsensus(all, subnet, vlan); other != "" {
+			report(a.at, Warning, "", "subnet %s is on VLAN %s here, but on VLAN %s on the other nodes", a.subnet, a.vlan, other)
 		}
 	}
 }
 
-// onOthers returns the value that all other machines have for the same key, of which there must be several, "" if this one has it too.
-func (a inVLAN) onOthers(all []inVLAN, key, value func(inVLAN) string) string {
+// findConflictingConsensus returns the value that at least two other machines unanimously have for a's key.
+// It returns "" if there is no such value or if a's machine has the same value.
+func (a vlanAddress) findConflictingConsensus(all []vlanAddress, key, value func(vlanAddress) string) string {
 	var here, there, machines []string
 	for _, other := range all {
 		switch {
@@ -320,22 +335,23 @@ func (a inVLAN) onOthers(all []inVLAN, key, value func(inVLAN) string) string {
 	return there[0]
 }
 
-// judgeTokens finds workers that cannot join the cluster, because their token is not that of the control plane.
-func judgeTokens(c *cluster, found found) {
+// checkJoinTokens reports workers that cannot join the cluster because their tokens differ from the control
+// plane's tokens.
+func checkJoinTokens(c *cluster, report reportFunc) {
 	for _, key := range []string{"machine", "cluster"} {
 		token := func(m *machine) *tree.Node { return m.document("").Get(key, "token") }
 		isKnown := func(m *machine) bool {
 			text := token(m).KnownText()
 			return text != "" && !strings.HasPrefix(text, "ENC")
 		}
-		first := find(c.machines, func(m *machine) bool { return m.kind == controlplane && isKnown(m) })
+		first := find(c.machines, func(m *machine) bool { return m.role == controlplane && isKnown(m) })
 		if first == nil {
 			continue
 		}
 		right := token(first)
 		for _, m := range c.machines {
-			if m.kind == worker && isKnown(m) && token(m).Text() != right.Text() {
-				found(token(m), Warning, "", "%s cannot join the cluster because its %s.token differs from the token in %s", m.name, key, right.File)
+			if m.role == worker && isKnown(m) && token(m).Text() != right.Text() {
+				report(token(m), Warning, "", "%s cannot join the cluster because its %s.token differs from the token in %s", m.name, key, right.File)
 			}
 		}
 	}

@@ -7,25 +7,25 @@ import (
 	"testing"
 )
 
-// onePatch returns a patch for one machine, with its host name and address, in the legacy style.
-func onePatch(host, address string, more ...string) string {
+// perNodePatch returns a legacy-style patch with the hostname and address of one node.
+func perNodePatch(host, address string, more ...string) string {
 	return fmt.Sprintf("machine:\n  network:\n    hostname: %s\n    interfaces:\n      - interface: eth0\n        addresses: [%s]\n        routes: [{network: 0.0.0.0/0, gateway: 10.5.0.1}]\n%s",
 		host, address, strings.Join(more, ""))
 }
 
-// TestOnePatchForEachMachine has patches without a type, of which each is for another machine.
-func TestOnePatchForEachMachine(t *testing.T) {
+// TestPerNodePatches covers patches without a machine type that each apply to a different node.
+func TestPerNodePatches(t *testing.T) {
 	messages := newTranscript(t)
 	const vip = "        vip: {ip: 10.5.0.50}\n"
 	const documents = "apiVersion: v1alpha1\nkind: HostnameConfig\nhostname: %s\nauto: off\n---\napiVersion: v1alpha1\nkind: LinkConfig\nname: %s\naddresses: [{address: %s}]\n---\napiVersion: v1alpha1\nkind: Layer2VIPConfig\nname: 10.5.0.50\nlink: eno1\n"
 	patches := func(third string) files {
-		return files{"cp-1.yaml": onePatch("cp-1", "10.5.0.11/24", vip), "cp-2.yaml": onePatch("cp-2", "10.5.0.12/24", vip), "cp-3.yaml": third, "worker-1.yaml": onePatch("worker-1", "10.5.0.21/24")}
+		return files{"cp-1.yaml": perNodePatch("cp-1", "10.5.0.11/24", vip), "cp-2.yaml": perNodePatch("cp-2", "10.5.0.12/24", vip), "cp-3.yaml": third, "worker-1.yaml": perNodePatch("worker-1", "10.5.0.21/24")}
 	}
 	with := func(all files, name, text string) files {
 		all[name] = text
 		return all
 	}
-	good := onePatch("cp-3", "10.5.0.13/24", vip)
+	good := perNodePatch("cp-3", "10.5.0.13/24", vip)
 	for _, tt := range []struct {
 		name string
 		all  files
@@ -34,28 +34,28 @@ func TestOnePatchForEachMachine(t *testing.T) {
 		{"three alike", patches(good), nil},
 		{"the VIP is on the link of another machine", files{"cp-1.yaml": fmt.Sprintf(documents, "cp-1", "eno1", "10.5.0.11/24"), "cp-2.yaml": fmt.Sprintf(documents, "cp-2", "eno2", "10.5.0.12/24")},
 			[]string{"cp-2.yaml:14: error: vip-link"}},
-		{"no prefix length", patches(onePatch("cp-3", "10.5.0.13", vip)),
+		{"no prefix length", patches(perNodePatch("cp-3", "10.5.0.13", vip)),
 			[]string{"cp-3.yaml:6: error: address-prefix"}},
-		{"one address twice", patches(onePatch("cp-3", "10.5.0.12/24", vip)), []string{"cp-3.yaml:6: error: machines-apart"}},
-		{"one host name twice", patches(onePatch("cp-2", "10.5.0.13/24", vip)), []string{"cp-3.yaml:3: error: machines-apart"}},
-		{"one without the VIP", patches(onePatch("cp-3", "10.5.0.13/24")),
+		{"one address twice", patches(perNodePatch("cp-3", "10.5.0.12/24", vip)), []string{"cp-3.yaml:6: error: machines-apart"}},
+		{"one host name twice", patches(perNodePatch("cp-2", "10.5.0.13/24", vip)), []string{"cp-3.yaml:3: error: machines-apart"}},
+		{"one without the VIP", patches(perNodePatch("cp-3", "10.5.0.13/24")),
 			[]string{"cp-3.yaml:5: warning: vip-alike"}},
 		{"one with the VIP of another cluster", patches(strings.Replace(good, ".50", ".60", 1)), []string{"cp-3.yaml:8: error: vip-alike"}},
-		{"the VIP is in a patch for all", with(patches(onePatch("cp-3", "10.5.0.13/24")), "vip.yaml", "machine: {network: {interfaces: [{interface: eth0, vip: {ip: 10.5.0.50}}]}}\n"), nil},
-		{"the VIP is in another patch for the same machine", with(patches(onePatch("cp-3", "10.5.0.13/24")), "cp-3-vip.yaml", "machine: {network: {hostname: cp-3, interfaces: [{interface: eth0, vip: {ip: 10.5.0.50}}]}}\n"), nil},
+		{"the VIP is in a patch for all", with(patches(perNodePatch("cp-3", "10.5.0.13/24")), "vip.yaml", "machine: {network: {interfaces: [{interface: eth0, vip: {ip: 10.5.0.50}}]}}\n"), nil},
+		{"the VIP is in another patch for the same machine", with(patches(perNodePatch("cp-3", "10.5.0.13/24")), "cp-3-vip.yaml", "machine: {network: {hostname: cp-3, interfaces: [{interface: eth0, vip: {ip: 10.5.0.50}}]}}\n"), nil},
 		{"the host names are in files of their own", with(patches(good), "names/cp-3.yaml", "machine: {network: {hostname: cp-3}}\n"), nil},
-		{"names that do not tell the type", files{"node-1.yaml": onePatch("node-1", "10.5.0.11/24", vip), "node-2.yaml": onePatch("node-2", "10.5.0.12/24"), "node-3.yaml": onePatch("node-3", "10.5.0.13/24", vip), "node-4.yaml": onePatch("node-4", "10.5.0.14/24")},
+		{"names that do not tell the type", files{"node-1.yaml": perNodePatch("node-1", "10.5.0.11/24", vip), "node-2.yaml": perNodePatch("node-2", "10.5.0.12/24"), "node-3.yaml": perNodePatch("node-3", "10.5.0.13/24", vip), "node-4.yaml": perNodePatch("node-4", "10.5.0.14/24")},
 			[]string{"node-2.yaml:5: warning: vip-alike"}},
-		{"old patches", with(with(patches(good), "old/cp-1.yaml", onePatch("cp-1", "10.5.0.101/24")), "old/cp-2.yaml", onePatch("cp-2", "10.5.0.102/24")), nil},
+		{"old patches", with(with(patches(good), "old/cp-1.yaml", perNodePatch("cp-1", "10.5.0.101/24")), "old/cp-2.yaml", perNodePatch("cp-2", "10.5.0.102/24")), nil},
 	} {
-		if got, _ := messages.folder(tt.all); !slices.Equal(got, tt.want) {
+		if got, _ := messages.lintDirectory(tt.all); !slices.Equal(got, tt.want) {
 			t.Errorf("%s: lint says\n  %s\nwant\n  %s", tt.name, strings.Join(got, "\n  "), strings.Join(tt.want, "\n  "))
 		}
 	}
 }
 
-// TestClusters has repositories with more than one cluster.
-func TestClusters(t *testing.T) {
+// TestGroupsMachinesByCluster covers repositories with more than one cluster.
+func TestGroupsMachinesByCluster(t *testing.T) {
 	messages := newTranscript(t)
 	machine := func(cluster, host, address, vip string) string {
 		return fmt.Sprintf("machine: {type: controlplane, network: {hostname: %s, interfaces: [{interface: eth0, addresses: [%s/24], vip: {ip: %s}}]}}\ncluster: {clusterName: %s, controlPlane: {endpoint: 'https://%[3]s:6443'}}\n", host, address, vip, cluster)
@@ -91,14 +91,14 @@ func TestClusters(t *testing.T) {
 		{"a generated worker.yaml that nobody applies", files{"cp-1.yaml": controlPlane("cp-1", 2, "  id: bGFi\n"), "worker.yaml": "machine: {type: worker}\ncluster: {id: bGFi, controlPlane: {endpoint: 'https://10.9.0.2:6443'}}\n",
 			"w-1.yaml": "machine: {type: worker, network: {hostname: w-1}}\ncluster: {id: bGFi, controlPlane: {endpoint: 'https://10.5.0.50:6443'}}\n"}, nil},
 	} {
-		if got, _ := messages.folder(tt.all); !slices.Equal(got, tt.want) {
+		if got, _ := messages.lintDirectory(tt.all); !slices.Equal(got, tt.want) {
 			t.Errorf("%s: lint says\n  %s\nwant\n  %s", tt.name, strings.Join(got, "\n  "), strings.Join(tt.want, "\n  "))
 		}
 	}
 }
 
-// TestSecretsThatAreNotThere has what people and tools write in the place of secrets.
-func TestSecretsThatAreNotThere(t *testing.T) {
+// TestSecretPlaceholders covers the values that users and tools substitute for secrets.
+func TestSecretPlaceholders(t *testing.T) {
 	messages := newTranscript(t)
 	for _, secret := range []string{"'******'", "***REMOVED***", "LS0t...LS0tCg==", "KeyGoesHere", "'=='", "''"} {
 		text := strings.ReplaceAll(`machine:
@@ -118,7 +118,7 @@ cluster:
   etcd: {ca: {crt: SECRET, key: SECRET}}
   controlPlane: {endpoint: "https://10.6.0.50:6443"}
 `, "SECRET", secret)
-		got, _ := messages.folder(files{"cp.yaml": text, "talosconfig": strings.ReplaceAll("contexts:\n  home:\n    endpoints: [10.6.0.50]\n    ca: SECRET\n    key: SECRET\n", "SECRET", secret)})
+		got, _ := messages.lintDirectory(files{"cp.yaml": text, "talosconfig": strings.ReplaceAll("contexts:\n  home:\n    endpoints: [10.6.0.50]\n    ca: SECRET\n    key: SECRET\n", "SECRET", secret)})
 		want := []string{"cp.yaml:7: error: vip-subnet", "talosconfig:3: error: talosconfig-endpoint"}
 		if !slices.Equal(got, want) {
 			t.Errorf("with %s for the secrets lint says\n  %s\nwant\n  %s", secret, strings.Join(got, "\n  "), strings.Join(want, "\n  "))
@@ -126,25 +126,25 @@ cluster:
 	}
 }
 
-// TestFilesOfOthers has files that look like those of Talos or talhelper.
-func TestFilesOfOthers(t *testing.T) {
+// TestSkipsLookalikeFiles covers unrelated files that resemble Talos or talhelper files.
+func TestSkipsLookalikeFiles(t *testing.T) {
 	for _, text := range []string{
 		"cluster_name: home\nendpoint: https://10.5.0.50:6443\nvip: 10.5.0.50\nnodes:\n  - {hostname: cp-1, ip: 10.5.0.11, role: controlplane}\n",
 		"apiVersion: v1alpha1\nkind: Pipeline\nname: build\n",
 	} {
-		if got, result := folder(files{"nodes.yaml": text}); len(got)+len(result.Judged) > 0 {
+		if got, result := lintDirectory(files{"nodes.yaml": text}); len(got)+len(result.Judged) > 0 {
 			t.Errorf("of %q lint says %q", text, got)
 		}
 	}
 }
 
-// TestVIPInAPatchForAll: the lines that give a worker the VIP also give it to the control plane.
-func TestVIPInAPatchForAll(t *testing.T) {
+// TestVIPInSharedPatch covers a patch that configures the VIP on both workers and control plane nodes.
+func TestVIPInSharedPatch(t *testing.T) {
 	const document = "patches:\n  - {apiVersion: v1alpha1, kind: DHCPv4Config, name: eth0}\n  - {apiVersion: v1alpha1, kind: Layer2VIPConfig, name: 10.5.0.50, link: eth0}\n"
 	const legacy = "patches:\n  - machine: {network: {interfaces: [{interface: eth0, dhcp: true, vip: {ip: 10.5.0.50}}]}}\n"
 	for version, patch := range map[string]string{"v1.13.8": document, "v1.11.3": legacy} {
 		text := talhelperWith(version, "[]", "  - {hostname: w-1, ipAddress: 10.5.0.21}\n"+patch)
-		_, result := folder(files{"talconfig.yaml": text})
+		_, result := lintDirectory(files{"talconfig.yaml": text})
 		for _, f := range result.Findings {
 			if f.Instead == removeVIP || f.Severity != Note && version == "v1.13.8" {
 				t.Errorf("Talos %s: lint says %+v", version, f)
@@ -156,8 +156,9 @@ func TestVIPInAPatchForAll(t *testing.T) {
 	}
 }
 
-// TestNextRelease has keys that Talos 1.14 refuses in files for an older release, or for a part of it.
-func TestNextRelease(t *testing.T) {
+// TestReportsKeysRejectedAfterUpgrade covers keys that Talos 1.14 rejects in files for an older release or a
+// prerelease.
+func TestReportsKeysRejectedAfterUpgrade(t *testing.T) {
 	const patch = "controlPlane:\n  patches:\n    - |-\n      cluster:\n        apiServer: {extraArgs: {profiling: 'false'}}\n        proxy: {disabled: true}\n"
 	for version, want := range map[string]string{"v1.13.8": "note: release", "v1.14.0-alpha.2": "note: release", "v1.14.0": "error: release, error: release", "${VERSION}": ""} {
 		files := []File{{Name: "talconfig.yaml", Data: []byte(talhelperWith(version, "[{interface: eth0, dhcp: true, vip: {ip: 10.5.0.50}}]", patch))}}
@@ -179,22 +180,22 @@ func TestNextRelease(t *testing.T) {
 	}
 }
 
-// TestNewerKeys has keys and values that the loader of the linked Talos does not know yet.
-func TestNewerKeys(t *testing.T) {
+// TestAcceptsKeysNewerThanLoader covers keys and values that the linked Talos loader does not support yet.
+func TestAcceptsKeysNewerThanLoader(t *testing.T) {
 	for text, want := range map[string]int{
 		"apiVersion: v1alpha1\nkind: DHCPv4Config\nname: eth0\nignoreRoutes: true\n":            0,
 		"apiVersion: v1alpha1\nkind: LinkConfig\nname: eth0\nignoreRoutes: true\n":              1,
 		"apiVersion: v1alpha1\nkind: UserVolumeConfig\nname: data\nfilesystem: {type: btrfs}\n": 0,
 		"apiVersion: v1alpha1\nkind: UserVolumeConfig\nname: data\nfilesystem: {type: zfs}\n":   1,
 	} {
-		if found, _ := folder(files{"a.yaml": text}); len(found) != want {
+		if found, _ := lintDirectory(files{"a.yaml": text}); len(found) != want {
 			t.Errorf("of %q lint says %q; want %d findings", text, found, want)
 		}
 	}
 }
 
-// TestOneThingWrong has clusters in which a single value is not like the others.
-func TestOneThingWrong(t *testing.T) {
+// TestReportsInconsistentValue covers clusters in which one node has a different value than the others.
+func TestReportsInconsistentValue(t *testing.T) {
 	messages := newTranscript(t)
 	const vip = "        vip: {ip: 10.5.0.50}\n"
 	const alias = "apiVersion: v1alpha1\nkind: HostnameConfig\nhostname: cp-1\nauto: off\n---\napiVersion: v1alpha1\nkind: LinkAliasConfig\nname: wan\nselector: {match: 'mac(link.permanent_addr) == \"02:00:00:00:00:02\"'}\n" +
@@ -204,7 +205,7 @@ func TestOneThingWrong(t *testing.T) {
 		all := files{}
 		for n := first; n < first+3; n++ {
 			name := fmt.Sprintf("%s-%d", cluster, n)
-			all[cluster+"/"+name+".yaml"] = onePatch(name, fmt.Sprintf("10.5.0.%d/24", n)) + "cluster: {clusterName: " + cluster + "}\n"
+			all[cluster+"/"+name+".yaml"] = perNodePatch(name, fmt.Sprintf("10.5.0.%d/24", n)) + "cluster: {clusterName: " + cluster + "}\n"
 		}
 		return all
 	}
@@ -214,13 +215,13 @@ func TestOneThingWrong(t *testing.T) {
 	}
 	whole := controlPlane("cp-1", 2)
 	withLink := func(host string, n int, address string) string {
-		return onePatch(host, fmt.Sprintf("10.5.0.%d/24", n), vip, "      - interface: eth1\n        mtu: 9000\n        addresses: ["+address+"/24]\n")
+		return perNodePatch(host, fmt.Sprintf("10.5.0.%d/24", n), vip, "      - interface: eth1\n        mtu: 9000\n        addresses: ["+address+"/24]\n")
 	}
 	storage := func(third string) files {
 		return files{"cp-1.yaml": withLink("cp-1", 11, "10.9.0.11"), "cp-2.yaml": withLink("cp-2", 12, "10.9.0.12"), "cp-3.yaml": withLink("cp-3", 13, third)}
 	}
 	vlan := func(n, id int, subnet string) string {
-		return onePatch(fmt.Sprintf("cp-%d", n), fmt.Sprintf("10.5.0.%d/24", n), fmt.Sprintf("        vlans: [{vlanId: %d, addresses: [%s.%d/24]}]\n", id, subnet, n))
+		return perNodePatch(fmt.Sprintf("cp-%d", n), fmt.Sprintf("10.5.0.%d/24", n), fmt.Sprintf("        vlans: [{vlanId: %d, addresses: [%s.%d/24]}]\n", id, subnet, n))
 	}
 	kubeletUses := func(subnets string) string {
 		return talhelperWith("v1.11.0", "[{interface: eth0, dhcp: true, vip: {ip: 10.5.0.50}}]", "patches: [\"machine: {kubelet: {nodeIP: {validSubnets: ["+subnets+"]}}}\"]\n")
@@ -235,8 +236,8 @@ func TestOneThingWrong(t *testing.T) {
 		want []string
 	}{
 		{"a VIP, though all control planes get another one", files{
-			"all.yaml": "machine: {network: {interfaces: [{interface: eth0, vip: {ip: 10.5.0.50}}]}}\n", "cp-1.yaml": onePatch("cp-1", "10.5.0.11/24", vip),
-			"cp-2.yaml": onePatch("cp-2", "10.5.0.12/24", "        vip: {ip: 10.5.0.5}\n"), "cp-3.yaml": onePatch("cp-3", "10.5.0.13/24", vip),
+			"all.yaml": "machine: {network: {interfaces: [{interface: eth0, vip: {ip: 10.5.0.50}}]}}\n", "cp-1.yaml": perNodePatch("cp-1", "10.5.0.11/24", vip),
+			"cp-2.yaml": perNodePatch("cp-2", "10.5.0.12/24", "        vip: {ip: 10.5.0.5}\n"), "cp-3.yaml": perNodePatch("cp-3", "10.5.0.13/24", vip),
 		}, []string{"cp-2.yaml:8: error: vip-alike"}},
 		{"a link that has no such alias", files{"cp-1.yaml": fmt.Sprintf(alias, "lan")}, []string{"cp-1.yaml:19: error: vip-link"}},
 		{"a link by the name that the kernel gives it", files{"cp-1.yaml": fmt.Sprintf(alias, "enp1s0")}, nil},
@@ -244,7 +245,7 @@ func TestOneThingWrong(t *testing.T) {
 		{"services with the subnet of the pods", files{"1.yaml": whole + "  network: {podSubnets: [10.244.0.0/16], serviceSubnets: [10.244.0.0/16]}\n"},
 			[]string{"1.yaml:11: error: vip-cluster-network"}},
 		{"some addresses of the pods for services", files{"1.yaml": whole + "  network: {podSubnets: [10.244.0.0/16], serviceSubnets: [10.244.255.0/24]}\n"}, nil},
-		{"the kubelet may only use another subnet", files{"1.yaml": strings.Replace(complete("10.5.0.2/24", "10.5.0.1", "10.5.0.50", "https://10.5.0.50:6443"), "  features:", "  kubelet: {nodeIP: {validSubnets: [10.50.0.0/24]}}\n  features:", 1)},
+		{"the kubelet may only use another subnet", files{"1.yaml": strings.Replace(completeConfig("10.5.0.2/24", "10.5.0.1", "10.5.0.50", "https://10.5.0.50:6443"), "  features:", "  kubelet: {nodeIP: {validSubnets: [10.50.0.0/24]}}\n  features:", 1)},
 			[]string{"1.yaml:6: error: subnets-only-vip"}},
 		{"an address twice on a link that is only for storage", storage("10.9.0.12"), []string{"cp-3.yaml:11: error: machines-apart"}},
 		{"one address for all on a link of their own", files{"cp-1.yaml": withLink("cp-1", 11, "10.9.0.1"), "cp-2.yaml": withLink("cp-2", 12, "10.9.0.1"), "cp-3.yaml": withLink("cp-3", 13, "10.9.0.1")}, nil},
@@ -255,7 +256,7 @@ func TestOneThingWrong(t *testing.T) {
 			"cp-2.yaml:11: warning: vip-cluster-network",
 			"cp-3.yaml:11: warning: vip-cluster-network",
 		}},
-		{"the last of the control planes without the VIP", files{"mc1.yaml": onePatch("mc1", "10.5.0.11/24", vip), "mc2.yaml": onePatch("mc2", "10.5.0.12/24", vip), "mc3.yaml": onePatch("mc3", "10.5.0.13/24"), "nv1.yaml": onePatch("nv1", "10.5.0.21/24")},
+		{"the last of the control planes without the VIP", files{"mc1.yaml": perNodePatch("mc1", "10.5.0.11/24", vip), "mc2.yaml": perNodePatch("mc2", "10.5.0.12/24", vip), "mc3.yaml": perNodePatch("mc3", "10.5.0.13/24"), "nv1.yaml": perNodePatch("nv1", "10.5.0.21/24")},
 			[]string{"mc3.yaml:5: warning: vip-alike"}},
 		{"a worker with the type and port of another file", files{"controlplane.yaml": "machine: {type: controlplane}\ncluster: {clusterName: a, controlPlane: {endpoint: 'https://a.example:6443'}}\n", "worker.yaml": "machine: {type: controlplane}\n",
 			"w-1.yaml": "machine: {type: worker}\ncluster: {clusterName: a, controlPlane: {endpoint: 'https://a.example:6433'}}\n"}, []string{
@@ -281,7 +282,7 @@ func TestOneThingWrong(t *testing.T) {
 		{"the kubelet of a machine with DHCP may use the subnet of the VIP and another one", files{"talconfig.yaml": kubeletUses("10.5.0.32/27, 10.5.0.0/28")}, nil},
 		{"a worker from another run of talosctl gen config", files{"controlplane.yaml": "machine: {type: controlplane, token: abc}\ncluster: {clusterName: a}\n", "worker.yaml": "machine: {type: worker, token: def}\ncluster: {clusterName: a}\n"},
 			[]string{"worker.yaml:1: warning: tokens-alike"}},
-		{"the VIP for all is on a link on which no machine is", files{"all.yaml": "machine: {network: {interfaces: [{interface: bond0.87, vip: {ip: 10.5.0.50}}]}}\n", "cp-1.yaml": onePatch("cp-1", "10.5.0.11/24"), "cp-2.yaml": onePatch("cp-2", "10.5.0.12/24")},
+		{"the VIP for all is on a link on which no machine is", files{"all.yaml": "machine: {network: {interfaces: [{interface: bond0.87, vip: {ip: 10.5.0.50}}]}}\n", "cp-1.yaml": perNodePatch("cp-1", "10.5.0.11/24"), "cp-2.yaml": perNodePatch("cp-2", "10.5.0.12/24")},
 			[]string{"all.yaml:1: error: vip-link", "all.yaml:1: warning: vip-link-unaddressed"}},
 		{"two links with one address", files{"cp-1.yaml": withLink("cp-1", 11, "10.5.0.11")}, []string{"cp-1.yaml:11: error: machines-apart"}},
 		{"a ring of links to one neighbour each", files{"cp-1.yaml": strings.ReplaceAll(withLink("cp-1", 11, "10.9.0.1")+"      - interface: eth2\n        addresses: [10.9.0.1/32]\n", "10.9.0.1/24", "10.9.0.1/32")}, nil},
@@ -292,7 +293,7 @@ func TestOneThingWrong(t *testing.T) {
 		{"an address for a link that no alias names", files{"cp-1.yaml": fmt.Sprintf(alias, "wan") + "---\napiVersion: v1alpha1\nkind: LinkConfig\nname: wan1\nmtu: 9000\n"}, []string{"cp-1.yaml:23: error: link-missing"}},
 		{"an address of another cluster", two, []string{"b/b-22.yaml:6: warning: vip-taken"}},
 	} {
-		if got, _ := messages.folder(tt.all); !slices.Equal(got, tt.want) {
+		if got, _ := messages.lintDirectory(tt.all); !slices.Equal(got, tt.want) {
 			t.Errorf("%s: lint says\n  %s\nwant\n  %s", tt.name, strings.Join(got, "\n  "), strings.Join(tt.want, "\n  "))
 		}
 	}

@@ -8,14 +8,15 @@ import (
 	"strings"
 )
 
-func (m *machine) endpointHost() string { return hostOf(m.endpoint.Text()) }
+func (m *machine) endpointHost() string { return extractHost(m.endpoint.Text()) }
 
-func hostOf(endpoint string) string {
+func extractHost(endpoint string) string {
 	host, _ := splitEndpoint(endpoint)
 	return host
 }
 
-// splitEndpoint reads a URL, an address, or an address with a port. The port of a URL is 443 by default.
+// splitEndpoint returns the host and port of a URL, a host with a port, or a bare IP address. The port is ""
+// for a bare IP address and otherwise defaults to 443.
 func splitEndpoint(text string) (host, port string) {
 	if addr, err := netip.ParseAddr(text); err == nil {
 		return addr.Unmap().String(), ""
@@ -34,8 +35,9 @@ func splitEndpoint(text string) (host, port string) {
 	return host, port
 }
 
-// usualEndpoint returns the endpoint of most control-plane nodes. In a tie the VIP wins.
-func (c *cluster) usualEndpoint() (usual string) {
+// mostCommonEndpoint returns the endpoint that most control plane nodes use. In a tie, an endpoint that
+// points to a VIP wins.
+func (c *cluster) mostCommonEndpoint() (commonEndpoint string) {
 	count := make(map[string]int)
 	for _, m := range c.controlPlanes {
 		text := m.endpoint.KnownText()
@@ -43,14 +45,14 @@ func (c *cluster) usualEndpoint() (usual string) {
 			continue
 		}
 		count[text] += 2
-		if count[text] == 2 && c.hasVIP(hostOf(text)) {
+		if count[text] == 2 && c.hasVIP(extractHost(text)) {
 			count[text]++
 		}
-		if count[text] > count[usual] {
-			usual = text
+		if count[text] > count[commonEndpoint] {
+			commonEndpoint = text
 		}
 	}
-	return usual
+	return commonEndpoint
 }
 
 func (c *cluster) hasVIP(host string) bool {
@@ -58,8 +60,9 @@ func (c *cluster) hasVIP(host string) bool {
 	return err == nil && slices.Contains(c.vips, addr)
 }
 
-// vipLike returns the first VIP in the address family of a host, or "". A name can have any.
-func (c *cluster) vipLike(host string) string {
+// findVIPInFamily returns the first VIP in the address family of host, or "". A DNS name matches either
+// family.
+func (c *cluster) findVIPInFamily(host string) string {
 	addr, err := netip.ParseAddr(host)
 	for _, v := range c.vips {
 		if err != nil || v.Is4() == addr.Is4() {
@@ -69,56 +72,61 @@ func (c *cluster) vipLike(host string) string {
 	return ""
 }
 
-// judgeEndpointsAlike finds endpoints that differ between machines.
-func judgeEndpointsAlike(c *cluster, found found) {
-	usual := c.usualEndpoint()
+// checkEndpointsMatch reports cluster endpoints that differ between machines.
+func checkEndpointsMatch(c *cluster, report reportFunc) {
+	commonEndpoint := c.mostCommonEndpoint()
 	for _, m := range c.controlPlanes {
 		text := m.endpoint.KnownText()
-		if text == "" || text == usual {
+		if text == "" || text == commonEndpoint {
 			continue
 		}
-		what := m.name + " has a different cluster endpoint than the other control plane nodes"
-		if m.release < withKubeDocuments { // later ones do not derive the issuer of tokens from the endpoint
-			found(m.endpoint, Error, usual, "%s, so the API servers reject each other's service account tokens", what)
+		message := m.name + " has a different cluster endpoint than the other control plane nodes"
+		if m.release < kubeDocumentsRelease { // later releases do not derive the service account token issuer from the endpoint
+			report(m.endpoint, Error, commonEndpoint, "%s, so the API servers reject each other's service account tokens", message)
 		} else {
-			found(m.endpoint, Warning, usual, "%s", what)
+			report(m.endpoint, Warning, commonEndpoint, "%s", message)
 		}
 	}
 	for _, m := range c.machines {
 		text := m.endpoint.KnownText()
 		host, _ := splitEndpoint(text)
-		differs := m.kind == worker && text != "" && text != usual && usual != "" && len(c.vips) == 0 // else judgeEndpointLeads says more
-		if differs && (host == hostOf(usual) || c.machineAt(host) == "") {
-			found(m.endpoint, Warning, usual, "%s has a different cluster endpoint than the control plane nodes", m.name)
+		differs := m.role == worker && text != "" && text != commonEndpoint && commonEndpoint != "" && len(c.vips) == 0 // with a VIP, checkEndpointTarget gives a more specific finding
+		if differs && (host == extractHost(commonEndpoint) || c.lookupNodeName(host) == "") {
+			report(m.endpoint, Warning, commonEndpoint, "%s has a different cluster endpoint than the control plane nodes", m.name)
 		}
 	}
 }
 
-// judgeEndpointLeads finds endpoints that do not lead to the kube-apiservers.
-func judgeEndpointLeads(c *cluster, found found) {
-	usual, right := c.usualEndpoint(), c.apiPort()
+// checkEndpointTarget reports cluster endpoints with a scheme, host or port that does not reach the API
+// servers.
+func checkEndpointTarget(c *cluster, report reportFunc) {
+	commonEndpoint, apiPort := c.mostCommonEndpoint(), c.apiPort()
 	for _, m := range c.machines {
 		text := m.endpoint.Text()
 		host, port := splitEndpoint(text)
-		if strings.HasPrefix(text, "http://") && !m.endpoint.Unknown() {
-			found(m.endpoint, Error, rightEndpoint(text), "the cluster endpoint uses http://, but the API server only accepts https://")
+		if strings.HasPrefix(text, "http://") && !m.endpoint.HasPlaceholder() {
+			report(m.endpoint, Error, normalizeEndpoint(text), "the cluster endpoint uses http://, but the API server only accepts https://")
 			continue
 		}
-		if _, err := netip.ParseAddr(host); err != nil || text != usual && m.kind != worker || len(c.vips) == 0 || c.isBase(m) {
+		if text != commonEndpoint && m.role != worker { // checkEndpointsMatch reports this endpoint
 			continue
 		}
-		if c.hasVIP(host) && port != right {
-			found(m.endpoint, Error, httpsURL(host, right), "the cluster endpoint uses port %s, but the API server listens on port %s", port, right)
+		if _, err := netip.ParseAddr(host); err != nil || len(c.vips) == 0 || c.isBaseConfig(m) {
+			continue
 		}
-		other, known := c.vipLike(host), c.hasVIP(host) || c.machineAt(host) != ""
-		partly := slices.ContainsFunc(c.machines, func(m *machine) bool { return m.hasUnread }) // with addresses that are not known here
-		if other != "" && !known && !partly {
-			found(m.endpoint, Warning, httpsURL(other, right), "cluster endpoint %s is neither the VIP (%s) nor a known node address (ignore this if the endpoint is a load balancer)", host, other)
+		if c.hasVIP(host) && port != apiPort {
+			report(m.endpoint, Error, httpsURL(host, apiPort), "the cluster endpoint uses port %s, but the API server listens on port %s", port, apiPort)
+		}
+		other, known := c.findVIPInFamily(host), c.hasVIP(host) || c.lookupNodeName(host) != ""
+		hasUnreadParts := slices.ContainsFunc(c.machines, func(m *machine) bool { return m.hasUnreadParts }) // such a machine may have unknown addresses
+		if other != "" && !known && !hasUnreadParts {
+			report(m.endpoint, Warning, httpsURL(other, apiPort), "cluster endpoint %s is neither the VIP (%s) nor a known node address (ignore this if the endpoint is a load balancer)", host, other)
 		}
 	}
 }
 
-// apiPort returns the port of the kube-apiservers, which the files of workers do not have.
+// apiPort returns the kube-apiserver port. It searches all machines, because worker configurations do not
+// include the port.
 func (c *cluster) apiPort() string {
 	for _, m := range c.machines {
 		if m.apiPort.Exists() {
@@ -128,14 +136,15 @@ func (c *cluster) apiPort() string {
 	return "6443"
 }
 
-// byVIP returns an endpoint with the VIP as its host.
-func (c *cluster) byVIP(endpoint string) string {
+// replaceHostWithVIP returns the endpoint as a URL with the VIP as its host.
+func (c *cluster) replaceHostWithVIP(endpoint string) string {
 	host, port := splitEndpoint(endpoint)
-	return httpsURL(cmp.Or(c.vipLike(host), c.vips[0].String()), cmp.Or(port, "6443"))
+	return httpsURL(cmp.Or(c.findVIPInFamily(host), c.vips[0].String()), cmp.Or(port, "6443"))
 }
 
-// rightEndpoint corrects an endpoint: it has https, a port, and brackets around an IPv6 address.
-func rightEndpoint(text string) string {
+// normalizeEndpoint returns the endpoint as an HTTPS URL with a port and with brackets around an IPv6
+// address.
+func normalizeEndpoint(text string) string {
 	host, port := strings.TrimRight(strings.TrimPrefix(strings.TrimPrefix(text, "http://"), "https://"), "/"), "6443"
 	addr, rest := strings.TrimSuffix(host, ":"+port), strings.LastIndex(host, ":")
 	if _, err := netip.ParseAddr(strings.Trim(addr, "[]")); err != nil && rest > 0 {
@@ -151,33 +160,33 @@ func httpsURL(host, port string) string {
 	return "https://" + host + ":" + port
 }
 
-// judgeEndpoint finds an endpoint that is a single machine, if there is a VIP.
-func judgeEndpoint(c *cluster, found found) {
-	usual := c.usualEndpoint()
-	host := hostOf(usual)
-	name := c.machineAt(host)
+// checkSingleNodeEndpoint reports a cluster endpoint that points to one node although the cluster has a VIP.
+func checkSingleNodeEndpoint(c *cluster, report reportFunc) {
+	commonEndpoint := c.mostCommonEndpoint()
+	host := extractHost(commonEndpoint)
+	name := c.lookupNodeName(host)
 	if name == "" || len(c.vips) == 0 || c.hasVIP(host) {
 		return
 	}
 	for _, m := range c.machines {
-		if m.endpoint.Text() == usual {
-			found(m.endpoint, Note, c.byVIP(usual), "the cluster endpoint points to %s instead of the VIP, so clients fail when that node is down", name)
+		if m.endpoint.Text() == commonEndpoint {
+			report(m.endpoint, Note, c.replaceHostWithVIP(commonEndpoint), "the cluster endpoint points to %s instead of the VIP, so clients fail when that node is down", name)
 		}
 	}
 }
 
-// judgeForeignEndpoint finds the endpoint of another cluster in a tool's file.
-func judgeForeignEndpoint(g *group, found found) {
+// checkForeignEndpoint reports a generator file whose cluster endpoint belongs to another cluster.
+func checkForeignEndpoint(g *fileGroup, report reportFunc) {
 	for _, c := range g.clusters {
 		m := c.machines[0]
 		host := m.endpointHost()
-		if _, err := netip.ParseAddr(host); err != nil || m.commonFile == "" || c.hasVIP(host) || c.machineAt(host) != "" {
+		if _, err := netip.ParseAddr(host); err != nil || m.generatorFile == "" || c.hasVIP(host) || c.lookupNodeName(host) != "" {
 			continue
 		}
 		for _, o := range g.clusters {
-			isTheirs := o.hasVIP(host) || o.holder(host) != nil
-			if o != c && isTheirs && o.machines[0].commonFile != m.commonFile && !slices.ContainsFunc(c.machines, func(m *machine) bool { return slices.ContainsFunc(o.machines, m.sharesMark) }) {
-				found(m.endpoint, Warning, "", "cluster endpoint %s belongs to another cluster, defined in %s", host, o.machines[0].at.File)
+			isTheirs := o.hasVIP(host) || o.findMachineByAddress(host) != nil
+			if o != c && isTheirs && o.machines[0].generatorFile != m.generatorFile && !slices.ContainsFunc(c.machines, func(m *machine) bool { return slices.ContainsFunc(o.machines, m.sharesIdentifier) }) {
+				report(m.endpoint, Warning, "", "cluster endpoint %s belongs to another cluster, defined in %s", host, o.machines[0].at.File)
 			}
 		}
 	}

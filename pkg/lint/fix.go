@@ -16,7 +16,7 @@ type Fix struct {
 	Command string
 }
 
-// generalAdvice has, by rule ID, the advice for findings without a correction of their own.
+// generalAdvice maps a rule ID to the advice for findings that have no specific fix.
 var generalAdvice = map[string]string{
 	"vip-address":     "choose an unused host address in the subnet of the nodes.",
 	"vip-subnet":      "choose an unused address in the subnet of the nodes.",
@@ -31,15 +31,16 @@ var generalAdvice = map[string]string{
 	"etcd-flags":      "correct or remove the flag.",
 }
 
-// instruction matches a Finding.Instead that starts with a sentence. YAML follows if the sentence ends with a colon.
-var instruction = text.Pattern(`^[A-Z][a-z]+ .*(\.$|:\n)`)
+// instructionPattern matches a Finding.Instead that starts with a sentence. YAML follows if the sentence ends
+// with a colon.
+var instructionPattern = text.Pattern(`^[A-Z][a-z]+ .*(\.$|:\n)`)
 
 // Fix returns the correction in Instead as an instruction, or general advice if Instead is empty.
 func (f Finding) Fix() Fix {
 	switch {
 	case f.Instead == "":
 		return Fix{Advice: generalAdvice[f.ID]}
-	case instruction().MatchString(f.Instead):
+	case instructionPattern().MatchString(f.Instead):
 		sentence, yaml, _ := strings.Cut(f.Instead, "\n")
 		return Fix{Advice: strings.ToLower(sentence[:1]) + sentence[1:], YAML: yaml}
 	case f.ID == Syntax && strings.Contains(f.Instead, "vipctl lint"):

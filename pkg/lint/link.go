@@ -10,24 +10,24 @@ import (
 	"github.com/vipctl/vipctl/pkg/lint/internal/tree"
 )
 
-// link is a network interface, as configured.
+// link is the configuration of a network interface.
 type link struct {
-	name             string     // "" if a deviceSelector chooses it
-	at               *tree.Node // the first entry or document about it, which need not be the one that makes it
-	hardware         *tree.Node // the hardware address that selects it
-	alias            bool       // it is named by an alias or a selector, so another name can mean the same link
-	selector         *tree.Node
-	vlan             string // its ID, "" if it is not a VLAN
-	named            bool   // it is configured, not only given a VIP
-	dhcp             bool
-	addresses        []address
-	routes           []route
-	hasUnreadAddress bool       // one of its addresses is a variable
-	bare             *tree.Node // an address without a prefix length, which Talos treats as a subnet of its own
-	sameLink         []*link    // all entries that can be about the same link, this one first
+	name              string     // "" if a deviceSelector chooses the interface
+	at                *tree.Node // the first entry or document that mentions the link, not necessarily its definition
+	mac               *tree.Node // the MAC address that selects the interface
+	alias             bool       // identified by an alias or selector, so the interface may also have another name
+	selector          *tree.Node
+	vlan              string // VLAN ID; "" if the link is not a VLAN
+	configured        bool   // the link has its own entry or link document
+	dhcp              bool
+	addresses         []address
+	routes            []route
+	hasUnknownAddress bool       // the link may have an unknown address, such as a variable
+	bareAddress       *tree.Node // an address without a prefix length, which Talos treats as a single-address subnet
+	equivalents       []*link    // all entries that may describe the same interface, starting with this entry
 }
 
-// address is a machine's own address, with the subnet.
+// address is a node address with its prefix length.
 type address struct {
 	netip.Prefix
 	at *tree.Node
@@ -36,38 +36,39 @@ type address struct {
 type route struct {
 	network netip.Prefix
 	gateway netip.Addr
-	at      *tree.Node // the gateway, nil if there is none
+	at      *tree.Node // the gateway value; nil for a route without a gateway
 }
 
-// virtualIP is a VIP on one machine.
+// virtualIP is a VIP as configured on one machine.
 type virtualIP struct {
 	addr        netip.Addr // invalid if text is not an address
 	text        string
 	at          *tree.Node
 	link        *link
-	linkAt      *tree.Node // the name of the link, or its interface
-	isDocument  bool       // Talos gets it as a document
-	inInterface bool       // it is written as a key of its interface
-	cloud       bool       // a provider's API moves it, not ARP
+	linkAt      *tree.Node // the link reference in a VIP document, or the enclosing interface entry
+	isDocument  bool       // Talos receives the VIP as a separate document
+	inInterface bool       // the VIP is written under the vip key of an interface entry
+	cloud       bool       // a cloud provider's API moves the VIP, rather than ARP
 }
 
-func (l *link) add(at *tree.Node) {
+func (l *link) addAddress(at *tree.Node) {
 	text := at.Text()
 	prefix, err := netip.ParsePrefix(text)
-	if addr, bare := netip.ParseAddr(text); bare == nil {
+	if addr, addrErr := netip.ParseAddr(text); addrErr == nil {
 		prefix, err = netip.PrefixFrom(addr, addr.BitLen()), nil
-		l.bare = at
+		l.bareAddress = at
 	}
 	switch {
 	case err == nil:
 		l.addresses = append(l.addresses, address{prefix, at})
 	case text != "":
-		l.hasUnreadAddress = true
+		l.hasUnknownAddress = true
 	}
 }
 
-// isAlias reports whether an alias names the link. A %d in it stands for a number.
-func (l *link) isAlias(alias string) bool {
+// matchesAlias reports whether the link's name matches an alias. A %d in the alias is a placeholder for a
+// number.
+func (l *link) matchesAlias(alias string) bool {
 	before, after, pattern := strings.Cut(alias, "%d")
 	if pattern {
 		return strings.HasPrefix(l.name, before) && strings.HasSuffix(l.name, after)
@@ -75,7 +76,7 @@ func (l *link) isAlias(alias string) bool {
 	return l.name == alias
 }
 
-// String names the link for people.
+// String returns a description of the link for use in messages.
 func (l *link) String() string {
 	switch {
 	case l.name == "":
@@ -88,27 +89,28 @@ func (l *link) String() string {
 }
 
 func (l *link) hasDHCP() bool {
-	return slices.ContainsFunc(l.sameLink, func(l *link) bool { return l.dhcp })
+	return slices.ContainsFunc(l.equivalents, func(l *link) bool { return l.dhcp })
 }
 
-// hasUnknownSubnets reports whether the link can be in further subnets, which are unknown.
+// hasUnknownSubnets reports whether the link may be in subnets that the files do not reveal.
 func (l *link) hasUnknownSubnets() bool {
-	return slices.ContainsFunc(l.sameLink, func(l *link) bool { return l.hasUnreadAddress || l.singleAddress() != nil })
+	return slices.ContainsFunc(l.equivalents, func(l *link) bool { return l.hasUnknownAddress || l.findHostOnlyAddress() != nil })
 }
 
-// singleAddress returns an address that Talos treats as a subnet of its own: one without a prefix length, or with /32 or /128
-// if there is no other.
-func (l *link) singleAddress() *tree.Node {
-	if l.bare != nil || len(l.addresses) == 0 || slices.ContainsFunc(l.addresses, func(a address) bool { return !a.IsSingleIP() }) {
-		return l.bare
+// findHostOnlyAddress returns an address that Talos treats as a single-address subnet, or nil. An address
+// without a prefix length always qualifies. A /32 or /128 address qualifies if the link has no address with a
+// shorter prefix.
+func (l *link) findHostOnlyAddress() *tree.Node {
+	if l.bareAddress != nil || len(l.addresses) == 0 || slices.ContainsFunc(l.addresses, func(a address) bool { return !a.IsSingleIP() }) {
+		return l.bareAddress
 	}
 	return l.addresses[0].at
 }
 
-// subnetWith returns the subnet of the link that contains an address, or an invalid prefix. Single addresses do not
-// count.
-func (l *link) subnetWith(addr netip.Addr) netip.Prefix {
-	for _, part := range l.sameLink {
+// subnetContaining returns the link's subnet that contains addr, or an invalid prefix. Single-address subnets
+// are ignored.
+func (l *link) subnetContaining(addr netip.Addr) netip.Prefix {
+	for _, part := range l.equivalents {
 		for _, a := range part.addresses {
 			if !a.IsSingleIP() && a.Contains(addr) {
 				return a.Masked()
@@ -119,9 +121,9 @@ func (l *link) subnetWith(addr netip.Addr) netip.Prefix {
 }
 
 // subnets returns the subnets of the link in the address family of addr.
-func (l *link) subnets(addr netip.Addr) (list []string) {
-	var last netip.Prefix // mostly, all have the same
-	for _, part := range l.sameLink {
+func (l *link) subnetsInFamily(addr netip.Addr) (list []string) {
+	var last netip.Prefix // skips repeats cheaply, since most addresses share a subnet
+	for _, part := range l.equivalents {
 		for _, a := range part.addresses {
 			if subnet := a.Masked(); subnet != last && a.Addr().Is4() == addr.Is4() {
 				last, list = subnet, text.Add(list, subnet.String())
@@ -131,32 +133,34 @@ func (l *link) subnets(addr netip.Addr) (list []string) {
 	return list
 }
 
-// canBeSame reports whether both entries can be about the same link: they have the same name, one has an alias or a
-// selector, or one is named like eth0 and the other like enp3s0.
-func (l *link) canBeSame(other *link) bool {
+// mayBeSameInterface reports whether two entries may describe the same interface. This is the case if the
+// names are equal, if either entry uses an alias or a selector, or if the names follow different schemes,
+// such as eth0 and enp3s0.
+func (l *link) mayBeSameInterface(other *link) bool {
 	bySelector := strings.Trim(l.name, "."+l.vlan) == "" || strings.Trim(other.name, "."+other.vlan) == ""
 	both := func(a, b string) bool { return strings.HasPrefix(l.name, a) && strings.HasPrefix(other.name, b) }
 	switch {
-	case l.vlan != other.vlan || exclude(l.selector, other.selector):
+	case l.vlan != other.vlan || selectorsConflict(l.selector, other.selector):
 		return false
 	case l.name == other.name || bySelector:
 		return true
 	}
-	byAlias := l.alias && fromHardware().MatchString(other.name) || other.alias && fromHardware().MatchString(l.name)
+	byAlias := (l.alias && nicNamePattern().MatchString(other.name)) || (other.alias && nicNamePattern().MatchString(l.name))
 	return l.vlan == "" && (byAlias || both("eth", "en") || both("en", "eth"))
 }
 
-// fromHardware matches the names that the kernel and Talos give to network cards.
-var fromHardware = text.Pattern(`^(eth\d|en[a-z]|em\d|p\d)`)
+// nicNamePattern matches the names that the kernel and Talos assign to physical NICs.
+var nicNamePattern = text.Pattern(`^(eth\d|en[a-z]|em\d|p\d)`)
 
-// exclude reports whether no link can match both selectors, because they want different values for the same key.
-func exclude(a, b *tree.Node) bool {
+// selectorsConflict reports whether two device selectors require different values for the same key, so that
+// no interface can match both.
+func selectorsConflict(a, b *tree.Node) bool {
 	if a == nil {
 		return false
 	}
 	for _, key := range a.Keys {
 		mine, others := a.Get(key.Value).Text(), b.Get(key.Value).Text()
-		if others != "" && !strings.EqualFold(mine, others) && !strings.Contains(mine+others, "*") && !tree.HasUnknown(mine+others) {
+		if others != "" && !strings.EqualFold(mine, others) && !strings.Contains(mine+others, "*") && !tree.ContainsPlaceholder(mine+others) {
 			return true
 		}
 	}

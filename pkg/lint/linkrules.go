@@ -9,25 +9,26 @@ import (
 	"github.com/vipctl/vipctl/pkg/lint/internal/tree"
 )
 
-// references has the keys with which documents name a link that another one makes.
-var references = map[string]string{"LinkConfig": "name", "DHCPv4Config": "name", "DHCPv6Config": "name", "VLANConfig": "parent", "Layer2VIPConfig": "link", "HCloudVIPConfig": "link"}
+// linkReferenceKeys maps a document kind to the key that references a link defined elsewhere.
+var linkReferenceKeys = map[string]string{"LinkConfig": "name", "DHCPv4Config": "name", "DHCPv6Config": "name", "VLANConfig": "parent", "Layer2VIPConfig": "link", "HCloudVIPConfig": "link"}
 
-// made returns the names of the links that the documents of a machine make, and of those in other files of the cluster: if the names of
-// files differ in a number, they can still be about one machine.
-func (c *cluster) made(m *machine) (names, elsewhere []string) {
+// listDefinedLinks returns the names of the links that are defined for a machine. elsewhere lists the links
+// in the cluster's other files, because files whose names differ only in a number may still apply to the same
+// node.
+func (c *cluster) listDefinedLinks(m *machine) (names, elsewhere []string) {
 	for _, o := range c.machines {
 		list := &elsewhere
-		if o == m || m.canBe(o) {
+		if o == m || m.mayBeSameNode(o) {
 			list = &names
 		}
 		for _, l := range o.links {
-			if l.at.Get("kind").Text() == "" { // an interface of the document without a kind
+			if l.at.Get("kind").Text() == "" { // an interface entry in the legacy document
 				*list = text.Add(*list, l.name)
 			}
 		}
-		for _, d := range o.documents { // not o.links: the first document about a link may be that of its DHCP
+		for _, d := range o.documents { // o.links is insufficient, because link.at may be a DHCP document
 			kind := d.Get("kind").Text()
-			if kind == "LinkAliasConfig" || kind != "LinkConfig" && purposes[kind] == ofLink {
+			if kind == "LinkAliasConfig" || (kind != "LinkConfig" && documentCategories[kind] == linkCategory) {
 				*list = text.Add(*list, d.Get("name").Text())
 			}
 		}
@@ -35,51 +36,53 @@ func (c *cluster) made(m *machine) (names, elsewhere []string) {
 	return names, elsewhere
 }
 
-// judgeLinkExists finds documents for a link that nothing makes. The names of network cards are not known here.
-func judgeLinkExists(c *cluster, m *machine, found found) {
-	isReference := func(d *tree.Node) bool { return references[d.Get("kind").Text()] != "" }
-	if m.hasUnread || !slices.ContainsFunc(m.documents, isReference) {
+// checkLinkReferences reports references to undefined links that resemble the name of a defined link.
+// Physical NIC names are skipped because they cannot be verified offline.
+func checkLinkReferences(c *cluster, m *machine, report reportFunc) {
+	isReference := func(d *tree.Node) bool { return linkReferenceKeys[d.Get("kind").Text()] != "" }
+	if m.hasUnreadParts || !slices.ContainsFunc(m.documents, isReference) {
 		return
 	}
-	made, elsewhere := c.made(m)
+	defined, elsewhere := c.listDefinedLinks(m)
 	for _, d := range m.documents {
-		at := d.Get(references[d.Get("kind").Text()])
+		at := d.Get(linkReferenceKeys[d.Get("kind").Text()])
 		name := at.KnownText()
-		isMade := slices.ContainsFunc(slices.Concat(made, elsewhere), func(other string) bool { return (&link{name: name}).isAlias(other) })
-		isReported := slices.ContainsFunc(m.vips, func(v *virtualIP) bool { return v.linkAt == at && m.otherLinkFor(v) != nil })
-		if name == "" || isMade || isReported || fromHardware().MatchString(name) {
+		isDefined := slices.ContainsFunc(slices.Concat(defined, elsewhere), func(other string) bool { return (&link{name: name}).matchesAlias(other) })
+		isReported := slices.ContainsFunc(m.vips, func(v *virtualIP) bool { return v.linkAt == at && m.findOtherLinkInSubnet(v) != nil })
+		if name == "" || isDefined || isReported || nicNamePattern().MatchString(name) {
 			continue
 		}
-		right := typo.Meant(name, made)
-		if i := slices.IndexFunc(made, func(other string) bool { return numberless.Replace(other) == numberless.Replace(name) }); i >= 0 {
-			right = made[i]
+		suggestion := typo.Meant(name, defined)
+		if i := slices.IndexFunc(defined, func(other string) bool { return digitStripper.Replace(other) == digitStripper.Replace(name) }); i >= 0 {
+			suggestion = defined[i]
 		}
-		if right != "" {
-			found(at, Error, right, "interface %s is not defined by any document", name)
+		if suggestion != "" {
+			report(at, Error, suggestion, "interface %s is not defined by any document", name)
 		}
 	}
 }
 
-// judgeLayerLink finds a VIP in a file for all machines whose link has its subnet on none of them.
-func judgeLayerLink(c *cluster, found found) {
+// checkSharedVIPLink reports a VIP in a shared file if the per-node files have the VIP's subnet only on other
+// links.
+func checkSharedVIPLink(c *cluster, report reportFunc) {
 	for _, m := range c.machines {
 		for _, v := range m.vips {
-			if m.isSingle || v.cloud || v.link.subnetWith(v.addr).IsValid() {
+			if m.isPerNode || v.cloud || v.link.subnetContaining(v.addr).IsValid() {
 				continue
 			}
-			right := c.linksFor(v.addr)
-			if len(right) > 0 && !slices.ContainsFunc(right, v.link.canBeSame) {
-				v.reportWrongLink(right[0], found)
+			suggestion := c.findLinksInSubnet(v.addr)
+			if len(suggestion) > 0 && !slices.ContainsFunc(suggestion, v.link.mayBeSameInterface) {
+				v.reportWrongLink(suggestion[0], report)
 			}
 		}
 	}
 }
 
-// linksFor returns the links of single machines that have the subnet of a VIP.
-func (c *cluster) linksFor(addr netip.Addr) (links []*link) {
+// findLinksInSubnet returns the links in per-node files that have a subnet containing addr.
+func (c *cluster) findLinksInSubnet(addr netip.Addr) (links []*link) {
 	for _, m := range c.machines {
 		for _, l := range m.links {
-			if m.isSingle && l.subnetWith(addr).IsValid() {
+			if m.isPerNode && l.subnetContaining(addr).IsValid() {
 				links = append(links, l)
 			}
 		}
@@ -87,15 +90,15 @@ func (c *cluster) linksFor(addr netip.Addr) (links []*link) {
 	return links
 }
 
-// judgeTwice finds an address that two links of a machine have.
-func judgeTwice(_ *cluster, m *machine, found found) {
+// checkRepeatedAddress reports an address that is assigned to two links of the same machine.
+func checkRepeatedAddress(_ *cluster, m *machine, report reportFunc) {
 	for i, l := range m.links {
 		for _, other := range m.links[:i] {
 			for _, a := range l.addresses {
-				isTwice := slices.ContainsFunc(other.addresses, func(b address) bool { return a.Addr() == b.Addr() })
-				isRing := a.IsSingleIP() || a.Bits() == a.Addr().BitLen()-1 // links to one neighbour each can share it
-				if isTwice && !isRing && m.isSingle && !slices.Contains(l.sameLink, other) {
-					found(a.at, Error, "", "%s has address %s on both %s and %s", m.name, a.Addr(), other, l)
+				isRepeated := slices.ContainsFunc(other.addresses, func(b address) bool { return a.Addr() == b.Addr() })
+				isPointToPoint := a.IsSingleIP() || a.Bits() == a.Addr().BitLen()-1 // point-to-point links may share an address
+				if isRepeated && !isPointToPoint && m.isPerNode && !slices.Contains(l.equivalents, other) {
+					report(a.at, Error, "", "%s has address %s on both %s and %s", m.name, a.Addr(), other, l)
 				}
 			}
 		}

@@ -1,5 +1,6 @@
-// Package lint checks configuration files before they are applied. It finds what Talos accepts but the VIP does not
-// survive. It does no I/O, and never repeats a secret from a file.
+// Package lint checks Talos configuration files before they are applied. It detects settings that Talos
+// accepts but that break the VIP. The package performs no I/O and never includes a secret from a file in its
+// output.
 package lint
 
 import (
@@ -12,46 +13,48 @@ import (
 	"github.com/vipctl/vipctl/pkg/lint/internal/tree"
 )
 
-// Severity is how bad a finding is.
+// Severity classifies a finding by its impact.
 type Severity string
 
-// The severities.
+// The severities, from highest to lowest.
 const (
-	Error   Severity = "error"   // the VIP, or the node, does not work
-	Warning Severity = "warning" // it works until something else fails
-	Note    Severity = "note"    // good to know
+	Error   Severity = "error"   // the VIP or the node does not work
+	Warning Severity = "warning" // the VIP works until another failure occurs
+	Note    Severity = "note"    // informational
 )
 
-// Finding is something wrong, and where.
+// Finding is a problem at a position in a file.
 type Finding struct {
 	File string `json:"file"`
-	// Line and Column count from 1.
+	// Line and Column are 1-based.
 	Line     int      `json:"line"`
 	Column   int      `json:"column"`
 	Severity Severity `json:"severity" jsonschema:"enum=error,enum=warning,enum=note"`
-	// ID is the rule's, and its heading in docs/lint.md.
+	// ID is the rule ID, which is also the rule's heading in docs/lint.md.
 	ID string `json:"id"`
-	// What is wrong, in lower case and without a full stop.
+	// What describes the problem. The message starts in lower case and has no final period.
 	What string `json:"what"`
-	// Instead is the correction: YAML in the style of the file, a command, or an instruction. It is "" if unknown.
+	// Instead is the suggested fix: YAML in the style of the file, a command, or an instruction. It is "" if
+	// no specific fix is known.
 	Instead string `json:"instead,omitempty"`
 }
 
-// File is a file, or a patch.
+// File is an input to Lint, either a configuration file or a patch.
 type File struct {
 	Name string
 	Data []byte
-	// Found means that the file was found in a directory, not named by the user.
+	// Found is true if the file was discovered in a directory rather than named by the user.
 	Found bool
-	// Only limits a patch to controlplane or worker machines; "" means all.
+	// Only restricts a patch to one machine type, "controlplane" or "worker". If Only is "", the patch
+	// applies to all machines.
 	Only string
 }
 
-// Left is a file that was skipped.
+// Left describes a skipped file.
 type Left struct {
 	Name string
-	// Why has the form "REASON: COMMAND", where the command makes the file readable. It is "" for a file that is
-	// unrelated to Talos.
+	// Why is the reason for skipping the file, in the form "REASON: COMMAND". The command makes the file
+	// readable. Why is "" if the file is unrelated to Talos.
 	Why string
 	// Found is copied from the File.
 	Found bool
@@ -59,31 +62,33 @@ type Left struct {
 
 // Result is the outcome of Lint.
 type Result struct {
-	// Findings are in the order of the files, and in each from top to bottom. Notes come last.
+	// Findings are sorted by file and then by position. Notes come last.
 	Findings []Finding
-	// Judged and Passed are the names of the files that were checked and skipped.
+	// Judged lists the files that were checked. Passed lists the files that were skipped.
 	Judged, Passed []string
-	// Left has the reason for each file in Passed.
+	// Left gives the reason for skipping each file in Passed.
 	Left []Left
-	// VIPs are the configured VIPs as written, so one can be a variable.
+	// VIPs lists the configured VIPs as written, so an entry may be a variable rather than an address.
 	VIPs []string
 }
 
-// Lint checks all files together, after applying the patches to each machine configuration. read reads a file that
-// another one names; its path is relative to the same directory as the names of the files.
+// Lint applies the patches to each machine configuration and checks all files together. It calls read to load
+// a file that another file references. The path passed to read is relative to the same directory as the file
+// names.
 //
-// It loads the files (source.go), reads the machines in them (forms.go), groups these by cluster (cluster.go), and
-// applies the rules (rules.go).
+// Lint loads the files (source.go), extracts their machines (formats.go), groups the machines by cluster
+// (cluster.go), and evaluates the rules (rules.go).
 func Lint(files, patches []File, read func(name string) ([]byte, error)) *Result {
 	return LintFor("", files, patches, read)
 }
 
-// LintFor is Lint for a release of Talos, such as v1.14, whatever release the files name.
+// LintFor is like Lint but checks against the given Talos release, such as v1.14, instead of the release in
+// the files.
 func LintFor(talos string, files, patches []File, read func(name string) ([]byte, error)) *Result {
-	g := &group{talos: talos, readFile: read, opened: make(map[string]*source)}
+	g := &fileGroup{targetVersion: talos, readFile: read, opened: make(map[string]*source)}
 	for _, file := range patches {
-		if s := load(file); s.err != nil {
-			g.syntaxIn(s)
+		if s := loadSource(file); s.err != nil {
+			g.reportFileSyntaxError(s)
 		} else if len(s.documents) > 0 {
 			p := newPatch(s.documents[0], s.documents...)
 			p.only = file.Only
@@ -91,91 +96,93 @@ func LintFor(talos string, files, patches []File, read func(name string) ([]byte
 		}
 	}
 	for _, file := range files {
-		s := load(file)
+		s := loadSource(file)
 		g.sources = append(g.sources, s)
 		if name := path.Clean(file.Name); g.opened[name] == nil {
 			g.opened[name] = s
 		}
 	}
-	for _, form := range forms {
+	for _, form := range fileFormats {
 		for _, s := range g.sources {
-			readable := s.err == nil && s.left == "" && len(s.documents) > 0
-			if readable && !s.read && form.is(s) {
-				s.read, s.form = true, form
+			readable := s.err == nil && s.skipReason == "" && len(s.documents) > 0
+			if readable && !s.consumed && form.matches(s) {
+				s.consumed, s.format = true, form
 				form.read(g, s)
 			}
 		}
 	}
 	g.findClusters()
 	for _, rule := range Rules {
-		if rule.find != nil {
-			rule.find(g, func(at *tree.Node, severity Severity, instead, what string, values ...any) {
-				g.found(rule.ID, at, severity, instead, what, values...)
+		if rule.check != nil {
+			rule.check(g, func(at *tree.Node, severity Severity, fix, message string, values ...any) {
+				g.report(rule.ID, at, severity, fix, message, values...)
 			})
 		}
 	}
 	for _, s := range g.sources {
-		g.judgeNext(s)
+		g.checkUpgrade(s)
 	}
-	return g.result()
+	return g.buildResult()
 }
 
-// group is everything known about the files.
-type group struct {
-	talos        string // the release to judge for, "" for that of the files
-	readFile     func(name string) ([]byte, error)
-	sources      []*source
-	opened       map[string]*source // the sources, and further files that these name
-	patches      []*patch           // for every machine configuration
-	machines     []*machine
-	clusters     []*cluster
-	contexts     []*tree.Node // of talosconfigs
-	kubeClusters []*tree.Node // of kubeconfigs
-	// refused has what Talos rejects. A rule's error at the same place replaces it, because that explains more.
-	findings, refused []Finding
+// fileGroup holds the state of one lint run: the files, the machines and clusters in them, and the findings.
+type fileGroup struct {
+	targetVersion string // target Talos release; "" selects the release in the files
+	readFile      func(name string) ([]byte, error)
+	sources       []*source
+	opened        map[string]*source // the sources and the files that they reference, by cleaned path
+	patches       []*patch           // applied to every machine configuration
+	machines      []*machine
+	clusters      []*cluster
+	contexts      []*tree.Node // talosconfig contexts
+	kubeClusters  []*tree.Node // kubeconfig cluster entries
+	// rejections are the errors that Talos or a generator would report. A rule's error at the same position
+	// supersedes a rejection, because the rule's message is more helpful.
+	findings, rejections []Finding
 }
 
-func newFinding(id string, at *tree.Node, severity Severity, instead, what string, values []any) Finding {
+func newFinding(id string, at *tree.Node, severity Severity, fix, message string, values []any) Finding {
 	return Finding{
 		File: at.File, Line: max(at.Line, 1), Column: max(at.Column, 1),
-		Severity: severity, ID: id, What: text.Printable(fmt.Sprintf(what, values...)), Instead: instead,
+		Severity: severity, ID: id, What: text.Printable(fmt.Sprintf(message, values...)), Instead: fix,
 	}
 }
 
-func (g *group) found(id string, at *tree.Node, severity Severity, instead, what string, values ...any) {
-	g.findings = append(g.findings, newFinding(id, at, severity, instead, what, values))
+func (g *fileGroup) report(id string, at *tree.Node, severity Severity, fix, message string, values ...any) {
+	g.findings = append(g.findings, newFinding(id, at, severity, fix, message, values))
 }
 
-// refuse records something that Talos rejects.
-func (g *group) refuse(at *tree.Node, instead, what string, values ...any) {
-	g.refused = append(g.refused, newFinding(Invalid, at, Error, instead, what, values))
+// reject records an error that Talos or a generator would report.
+func (g *fileGroup) reject(at *tree.Node, fix, message string, values ...any) {
+	g.rejections = append(g.rejections, newFinding(Invalid, at, Error, fix, message, values))
 }
 
-func (g *group) syntaxIn(s *source) {
-	g.syntax(&tree.Node{Place: tree.Place{File: s.Name, Line: 1, Column: 1}}, s.err)
+func (g *fileGroup) reportFileSyntaxError(s *source) {
+	g.reportSyntaxError(&tree.Node{Position: tree.Position{File: s.Name, Line: 1, Column: 1}}, s.err)
 }
 
-// syntax records why the text that begins at a place is not YAML.
-func (g *group) syntax(at *tree.Node, err *syntaxError) {
-	n := &tree.Node{Place: tree.Place{File: at.File, Line: at.Line - 1 + err.Line, Column: at.Column - 1 + err.Column}}
-	g.found(Syntax, n, Error, err.Instead, "%s", err.Reason)
+// reportSyntaxError records a syntax error in YAML text that starts at the given node. The position in err is
+// relative to that text.
+func (g *fileGroup) reportSyntaxError(at *tree.Node, err *syntaxError) {
+	n := &tree.Node{Position: tree.Position{File: at.File, Line: at.Line - 1 + err.Line, Column: at.Column - 1 + err.Column}}
+	g.report(Syntax, n, Error, err.Instead, "%s", err.Reason)
 }
 
-func (g *group) result() *Result {
+func (g *fileGroup) buildResult() *Result {
 	result := &Result{}
 	for _, s := range g.sources {
 		switch {
-		case s.read:
-		case s.isBroken():
-			g.syntaxIn(s)
+		case s.consumed:
+		case s.hasReportableError():
+			g.reportFileSyntaxError(s)
 		default:
 			result.Passed = append(result.Passed, s.Name)
-			result.Left = append(result.Left, Left{s.Name, s.why(), s.Found})
+			result.Left = append(result.Left, Left{s.Name, s.explainSkip(), s.Found})
 			continue
 		}
 		result.Judged = append(result.Judged, s.Name)
 	}
-	result.Findings = inOrder(g.findings, g.refused, result.Judged)
+	result.Findings = sortFindings(g.findings, g.rejections, result.Judged)
 	for _, m := range g.machines {
 		for _, v := range m.vips {
 			if v.text != "" {
@@ -186,19 +193,22 @@ func (g *group) result() *Result {
 	return result
 }
 
-func (f Finding) place() tree.Place { return tree.Place{File: f.File, Line: f.Line, Column: f.Column} }
+func (f Finding) position() tree.Position {
+	return tree.Position{File: f.File, Line: f.Line, Column: f.Column}
+}
 
-// inOrder sorts findings by place, with notes last, and drops duplicates.
-func inOrder(findings, refused []Finding, files []string) []Finding {
-	explained, seen := make(map[tree.Place]bool), make(map[Finding]bool)
+// sortFindings merges findings and rejections and sorts them by position, with notes last. It drops
+// duplicates and superseded rejections.
+func sortFindings(findings, rejections []Finding, files []string) []Finding {
+	explained, seen := make(map[tree.Position]bool), make(map[Finding]bool)
 	for _, f := range findings {
 		if f.ID != Invalid && f.Severity == Error {
-			explained[f.place()] = true
+			explained[f.position()] = true
 		}
 	}
-	refused = slices.DeleteFunc(refused, func(f Finding) bool { return explained[f.place()] })
-	list := []Finding{} // which JSON writes as [], not null
-	for _, f := range append(refused, findings...) {
+	rejections = slices.DeleteFunc(rejections, func(f Finding) bool { return explained[f.position()] })
+	list := []Finding{} // non-nil, so that JSON encodes it as [] rather than null
+	for _, f := range append(rejections, findings...) {
 		if !seen[f] {
 			seen[f] = true
 			list = append(list, f)
@@ -206,7 +216,7 @@ func inOrder(findings, refused []Finding, files []string) []Finding {
 	}
 	order, notesLast := make(map[string]int), map[Severity]int{Note: 1}
 	for i, file := range files {
-		order[file] = i - len(files) // a patch has 0 and comes last
+		order[file] = i - len(files) // patches are not in the map, so they get 0 and sort last
 	}
 	slices.SortStableFunc(list, func(a, b Finding) int {
 		return cmp.Or(

@@ -12,11 +12,11 @@ import (
 	"testing"
 )
 
-// files are the files of a directory by name.
+// files maps the file names in a directory to their contents.
 type files map[string]string
 
-// lines returns the findings as FILE:LINE:COLUMN: severity: ID.
-func lines(t testing.TB, all files, patches ...string) (list []string, result *Result) {
+// lintAndFormat lints the files and formats the findings as FILE:LINE:COLUMN: severity: ID.
+func lintAndFormat(t testing.TB, all files, patches ...string) (list []string, result *Result) {
 	t.Helper()
 	var given, changes []File
 	for name := range all {
@@ -39,17 +39,17 @@ func lines(t testing.TB, all files, patches ...string) (list []string, result *R
 	return list, result
 }
 
-// expect fails unless exactly these findings are made.
-func expect(t *testing.T, name string, all files, patches []string, want ...string) {
+// expectFindings fails the test unless Lint reports exactly the given findings.
+func expectFindings(t *testing.T, name string, all files, patches []string, want ...string) {
 	t.Helper()
-	got, result := lines(t, all, patches...)
+	got, result := lintAndFormat(t, all, patches...)
 	if !slices.Equal(got, want) {
 		t.Errorf("%s: lint says\n  %s\nwant\n  %s\nin words: %+v", name, strings.Join(got, "\n  "), strings.Join(want, "\n  "), result.Findings)
 	}
 }
 
-// TestCases has configurations that people really had, and that talosctl validate accepts.
-func TestCases(t *testing.T) {
+// TestRealWorldCases covers real-world mistakes that talosctl validate accepts.
+func TestRealWorldCases(t *testing.T) {
 	messages := newTranscript(t)
 	for dir, want := range map[string][]string{
 		"vip-in-the-pool-of-a-load-balancer": {
@@ -136,12 +136,12 @@ func TestCases(t *testing.T) {
 		"variable-beside-the-vip": {"talconfig.yaml:2:15: note: release"},
 	} {
 		all := files{}
-		for name, text := range cases(t) {
+		for name, text := range loadCases(t) {
 			if inside, ok := strings.CutPrefix(name, dir+"/"); ok {
 				all[inside] = text
 			}
 		}
-		_, result := lines(t, all)
+		_, result := lintAndFormat(t, all)
 		messages.add(result)
 		var got []string
 		for _, f := range result.Findings {
@@ -153,8 +153,8 @@ func TestCases(t *testing.T) {
 	}
 }
 
-// cases returns the files in testdata/cases.
-func cases(t testing.TB) files {
+// loadCases returns the files in testdata/cases.
+func loadCases(t testing.TB) files {
 	t.Helper()
 	all := files{}
 	root := os.DirFS("testdata/cases")
@@ -171,7 +171,8 @@ func cases(t testing.TB) files {
 	return all
 }
 
-// controlPlane returns a machine with a static address, the VIP 10.5.0.50 and further text, in the legacy style.
+// controlPlane returns a legacy-style configuration with a static address, the VIP 10.5.0.50 and any
+// additional lines.
 func controlPlane(host string, n int, more ...string) string {
 	return fmt.Sprintf(`machine:
   type: controlplane
@@ -186,29 +187,31 @@ cluster:
 %s`, host, n, strings.Join(more, ""))
 }
 
-func three(first string) files {
+func threeNodeCluster(first string) files {
 	return files{"1.yaml": first, "2.yaml": controlPlane("cp-2", 3), "3.yaml": controlPlane("cp-3", 4)}
 }
 
-func with(text, old, replacement string) string {
+func replaceText(text, old, replacement string) string {
 	if !strings.Contains(text, old) {
 		panic(old + " is not in the text")
 	}
 	return strings.Replace(text, old, replacement, 1)
 }
 
-// TestRules has, for each rule, what it finds and what is fine.
+// TestRules covers the configurations that each rule reports and accepts.
 func TestRules(t *testing.T) {
 	cp := controlPlane("cp-1", 2)
-	vip := func(replacement string) files { return three(with(cp, "vip: {ip: 10.5.0.50}", replacement)) }
+	vip := func(replacement string) files {
+		return threeNodeCluster(replaceText(cp, "vip: {ip: 10.5.0.50}", replacement))
+	}
 	link := func(documents ...string) files {
 		return files{"a.yaml": strings.Join(documents, "---\n")}
 	}
 	worker := func(more, controlPlanes string) files {
 		all := files{"w.yaml": "machine: {type: worker}\ncluster:\n  id: bGFi\n" + more}
-		for name, text := range three(cp) {
+		for name, text := range threeNodeCluster(cp) {
 			if controlPlanes != "" {
-				text = with(with(text, ":6443", ":7443"), "{endpoint", "{"+controlPlanes+"endpoint")
+				text = replaceText(replaceText(text, ":6443", ":7443"), "{endpoint", "{"+controlPlanes+"endpoint")
 			}
 			all[name] = text + "  id: bGFi\n"
 		}
@@ -221,58 +224,58 @@ func TestRules(t *testing.T) {
 		all  files
 		want []string
 	}{
-		{"three alike are fine", three(cp), nil},
+		{"three alike are fine", threeNodeCluster(cp), nil},
 		{"documents are fine", link(static, document), nil},
 		{"a VIP document alone leaves default DHCP on", link(document), nil},
 		{"both styles in one file", link("machine:\n  network:\n    interfaces: [{interface: eth0, addresses: [10.5.0.2/24]}]\n", document), nil},
 
 		{"no address", vip("vip: {ip: cluster}"), []string{"1.yaml:8:19: error: vip-address"}},
-		{"with a netmask", link(static, with(document, "10.5.0.50", "10.5.0.50/24")), []string{"a.yaml:8:7: error: vip-address"}},
-		{"a variable may give DHCP", three(with(cp, "addresses: [10.5.0.2/24]", "dhcp: ${DHCP}")), nil},
-		{"two variables are two links", three(with(cp, "- interface: eth0\n        addresses: [10.5.0.2/24]",
+		{"with a netmask", link(static, replaceText(document, "10.5.0.50", "10.5.0.50/24")), []string{"a.yaml:8:7: error: vip-address"}},
+		{"a variable may give DHCP", threeNodeCluster(replaceText(cp, "addresses: [10.5.0.2/24]", "dhcp: ${DHCP}")), nil},
+		{"two variables are two links", threeNodeCluster(replaceText(cp, "- interface: eth0\n        addresses: [10.5.0.2/24]",
 			"- {interface: \"${LAN}\", addresses: [10.5.0.2/24]}\n      - interface: ${WAN}\n        addresses: [10.9.0.2/24]")), []string{"1.yaml:7:9: error: vip-link"}},
 		{"a variable may be anything", vip("vip: {ip: \"${VIP}\"}"), nil},
 		{"two mistakes in one line", link(static, "{apiVersion: v1alpha1, kind: Layer2VIPConfig, name: 10.5.0.255, link: eth0, colour: red}\n"), []string{"a.yaml:6:53: error: vip-address", "a.yaml:6:77: error: invalid"}},
-		{"loopback", link(with(document, "10.5.0.50", "127.0.0.1")), []string{"a.yaml:3:7: error: vip-address"}},
-		{"broadcast", link(static, with(document, "10.5.0.50", "10.5.0.255")), []string{"a.yaml:8:7: error: vip-address"}},
-		{"the network itself", link(static, with(document, "10.5.0.50", "10.5.0.0")), []string{"a.yaml:8:7: error: vip-address"}},
+		{"loopback", link(replaceText(document, "10.5.0.50", "127.0.0.1")), []string{"a.yaml:3:7: error: vip-address"}},
+		{"broadcast", link(static, replaceText(document, "10.5.0.50", "10.5.0.255")), []string{"a.yaml:8:7: error: vip-address"}},
+		{"the network itself", link(static, replaceText(document, "10.5.0.50", "10.5.0.0")), []string{"a.yaml:8:7: error: vip-address"}},
 
-		{"off the subnet", link(static, with(document, "10.5.0.50", "10.6.0.50")), []string{"a.yaml:8:7: error: vip-subnet"}},
-		{"off the subnet, with a route through a gateway", link(static+"routes: [{destination: 10.6.0.0/24, gateway: 10.5.0.1}]\n", with(document, "10.5.0.50", "10.6.0.50")), []string{"a.yaml:9:7: error: vip-subnet"}},
-		{"off the subnet, with a route to the link itself", link(static+"routes: [{destination: 10.6.0.0/24}]\n", with(document, "10.5.0.50", "10.6.0.50")), nil},
-		{"IPv6 off the subnet", link(with(static, "10.5.0.2/24", "fd00::2/64"), with(document, "10.5.0.50", "fd01::50")), []string{"a.yaml:8:7: warning: vip-subnet"}},
-		{"IPv6 where only IPv4 is static", link(static, with(document, "10.5.0.50", "fd01::50")), nil},
-		{"DHCP may give the subnet", link(with(static, "addresses: [{address: 10.5.0.2/24}]", "up: true"), "apiVersion: v1alpha1\nkind: DHCPv4Config\nname: eth0\n", document), nil},
-		{"Hetzner moves the VIP itself", link(static, with(document, "Layer2VIPConfig\nname: 10.5.0.50", "HCloudVIPConfig\napiToken: x\nname: 10.6.0.50")), nil},
-		{"so does Equinix", three(with(cp, "ip: 10.5.0.50", "ip: 10.5.0.50, equinixMetal: {apiToken: x}")), nil},
-		{"on another link", link(static, with(document, "eth0", "eth1")), []string{"a.yaml:9:7: error: vip-link"}},
-		{"on a link that may be the same", link(static, with(document, "eth0", "enp3s0")), nil},
-		{"on an alias of it", link("apiVersion: v1alpha1\nkind: LinkAliasConfig\nname: net%d\nselector: {match: 'true'}\n", static, with(document, "eth0", "net0")), nil},
-		{"on the parent of a VLAN, in the legacy style", three(with(cp, "addresses: [10.5.0.2/24]", "vlans: [{vlanId: 5, addresses: [10.5.0.2/24]}]")), []string{"1.yaml:6:9: error: vip-link"}},
+		{"off the subnet", link(static, replaceText(document, "10.5.0.50", "10.6.0.50")), []string{"a.yaml:8:7: error: vip-subnet"}},
+		{"off the subnet, with a route through a gateway", link(static+"routes: [{destination: 10.6.0.0/24, gateway: 10.5.0.1}]\n", replaceText(document, "10.5.0.50", "10.6.0.50")), []string{"a.yaml:9:7: error: vip-subnet"}},
+		{"off the subnet, with a route to the link itself", link(static+"routes: [{destination: 10.6.0.0/24}]\n", replaceText(document, "10.5.0.50", "10.6.0.50")), nil},
+		{"IPv6 off the subnet", link(replaceText(static, "10.5.0.2/24", "fd00::2/64"), replaceText(document, "10.5.0.50", "fd01::50")), []string{"a.yaml:8:7: warning: vip-subnet"}},
+		{"IPv6 where only IPv4 is static", link(static, replaceText(document, "10.5.0.50", "fd01::50")), nil},
+		{"DHCP may give the subnet", link(replaceText(static, "addresses: [{address: 10.5.0.2/24}]", "up: true"), "apiVersion: v1alpha1\nkind: DHCPv4Config\nname: eth0\n", document), nil},
+		{"Hetzner moves the VIP itself", link(static, replaceText(document, "Layer2VIPConfig\nname: 10.5.0.50", "HCloudVIPConfig\napiToken: x\nname: 10.6.0.50")), nil},
+		{"so does Equinix", threeNodeCluster(replaceText(cp, "ip: 10.5.0.50", "ip: 10.5.0.50, equinixMetal: {apiToken: x}")), nil},
+		{"on another link", link(static, replaceText(document, "eth0", "eth1")), []string{"a.yaml:9:7: error: vip-link"}},
+		{"on a link that may be the same", link(static, replaceText(document, "eth0", "enp3s0")), nil},
+		{"on an alias of it", link("apiVersion: v1alpha1\nkind: LinkAliasConfig\nname: net%d\nselector: {match: 'true'}\n", static, replaceText(document, "eth0", "net0")), nil},
+		{"on the parent of a VLAN, in the legacy style", threeNodeCluster(replaceText(cp, "addresses: [10.5.0.2/24]", "vlans: [{vlanId: 5, addresses: [10.5.0.2/24]}]")), []string{"1.yaml:6:9: error: vip-link"}},
 		{"on a VLAN without addresses", link("machine: {type: controlplane, network: {interfaces: [{interface: eth0, dhcp: true, vlans: [{vlanId: 5, vip: {ip: 10.6.0.50}}]}]}}\n"),
 			[]string{"a.yaml:1:92: warning: vip-link-unaddressed"}},
 		{"a patch may leave the addresses to another", link("machine: {network: {interfaces: [{interface: eth0, vip: {ip: 10.5.0.50}}]}}\n"), []string{"a.yaml:1:34: warning: vip-link-unaddressed"}},
 		{"an ignored interface", link("machine: {type: controlplane, network: {interfaces: [{interface: eth0, ignore: true, vip: {ip: 10.5.0.50}}]}}\n"), nil},
 
-		{"among the static addresses", three(with(cp, "[10.5.0.2/24]", "[10.5.0.2/24, 10.5.0.50/32]")), []string{"1.yaml:7:34: error: vip-taken"}},
-		{"another machine's address", three(with(cp, "10.5.0.2/24", "10.5.0.50/24")), []string{"1.yaml:7:21: error: vip-taken"}},
-		{"the gateway", three(with(cp, "vip: {", "routes: [{network: 0.0.0.0/0, gateway: 10.5.0.50}]\n        vip: {")), []string{"1.yaml:8:48: error: vip-taken"}},
-		{"in the subnet of services", three(with(cp, "cluster:\n", "cluster:\n  network: {podSubnets: [10.244.0.0/16], serviceSubnets: [10.0.0.0/12]}\n")), []string{
+		{"among the static addresses", threeNodeCluster(replaceText(cp, "[10.5.0.2/24]", "[10.5.0.2/24, 10.5.0.50/32]")), []string{"1.yaml:7:34: error: vip-taken"}},
+		{"another machine's address", threeNodeCluster(replaceText(cp, "10.5.0.2/24", "10.5.0.50/24")), []string{"1.yaml:7:21: error: vip-taken"}},
+		{"the gateway", threeNodeCluster(replaceText(cp, "vip: {", "routes: [{network: 0.0.0.0/0, gateway: 10.5.0.50}]\n        vip: {")), []string{"1.yaml:8:48: error: vip-taken"}},
+		{"in the subnet of services", threeNodeCluster(replaceText(cp, "cluster:\n", "cluster:\n  network: {podSubnets: [10.244.0.0/16], serviceSubnets: [10.0.0.0/12]}\n")), []string{
 			"1.yaml:7:21: error: vip-cluster-network", "1.yaml:8:19: error: vip-cluster-network", "2.yaml:7:21: error: vip-cluster-network",
 			"2.yaml:8:19: error: vip-cluster-network", "3.yaml:7:21: error: vip-cluster-network", "3.yaml:8:19: error: vip-cluster-network",
 		}},
 
-		{"a machine in the default subnet of pods", three(strings.ReplaceAll(cp, "10.5.0.", "10.244.0.")), []string{
+		{"a machine in the default subnet of pods", threeNodeCluster(strings.ReplaceAll(cp, "10.5.0.", "10.244.0.")), []string{
 			"1.yaml:7:21: warning: vip-cluster-network",
 			"1.yaml:8:19: warning: vip-cluster-network",
 			"3.yaml:1:1: warning: control-planes",
 			"1.yaml:1:1: note: control-planes",
 		}},
-		{"no prefix length", three(with(cp, "10.5.0.2/24", "10.5.0.2")), []string{"1.yaml:7:21: error: address-prefix"}},
-		{"no prefix length, and nothing needs it", three(with(cp, "[10.5.0.2/24]", "[10.5.0.2/24, 10.9.0.2]")), nil},
+		{"no prefix length", threeNodeCluster(replaceText(cp, "10.5.0.2/24", "10.5.0.2")), []string{"1.yaml:7:21: error: address-prefix"}},
+		{"no prefix length, and nothing needs it", threeNodeCluster(replaceText(cp, "[10.5.0.2/24]", "[10.5.0.2/24, 10.9.0.2]")), nil},
 
-		{"a gateway elsewhere", three(with(cp, "vip: {", "routes: [{gateway: 10.6.0.1}]\n        vip: {")), []string{"1.yaml:8:28: error: gateway-unreachable"}},
-		{"with a route to it", three(with(cp, "vip: {", "routes: [{network: 10.6.0.1/32}, {gateway: 10.6.0.1}]\n        vip: {")), nil},
+		{"a gateway elsewhere", threeNodeCluster(replaceText(cp, "vip: {", "routes: [{gateway: 10.6.0.1}]\n        vip: {")), []string{"1.yaml:8:28: error: gateway-unreachable"}},
+		{"with a route to it", threeNodeCluster(replaceText(cp, "vip: {", "routes: [{network: 10.6.0.1/32}, {gateway: 10.6.0.1}]\n        vip: {")), nil},
 
 		{"another VIP than the others", vip("vip: {ip: 10.5.0.51}"), []string{"1.yaml:8:19: error: vip-alike"}},
 		{"no VIP", vip("mtu: 1500"), []string{"1.yaml:6:9: error: vip-alike"}},
@@ -285,54 +288,54 @@ func TestRules(t *testing.T) {
 			"2.yaml": "machine: {type: controlplane, network: {interfaces: [{interface: eth1, dhcp: true, vip: {ip: 10.5.0.50}}]}}\n",
 			"3.yaml": "machine: {type: controlplane, network: {interfaces: [{interface: enp3s0, dhcp: true, vip: {ip: 10.5.0.50}}]}}\n",
 		}, []string{"2.yaml:1:54: note: vip-links-alike"}},
-		{"a worker, legacy", three(strings.Replace(cp, "controlplane", "worker", 1)), []string{"1.yaml:8:19: error: vip-on-worker", "3.yaml:1:1: warning: control-planes"}},
+		{"a worker, legacy", threeNodeCluster(strings.Replace(cp, "controlplane", "worker", 1)), []string{"1.yaml:8:19: error: vip-on-worker", "3.yaml:1:1: warning: control-planes"}},
 		{"a worker, documents", link("machine: {type: worker}\n", document), []string{"a.yaml:5:7: warning: vip-on-worker"}},
 
-		{"a type in other words", three(with(cp, "controlplane", "control-plane")), []string{"1.yaml:2:9: error: machine-type"}},
-		{"an unknown type", three(with(cp, "controlplane", "etcd")), []string{"1.yaml:2:9: error: machine-type", "3.yaml:1:1: warning: control-planes"}},
-		{"one address on two machines", three(with(cp, "10.5.0.2/24", "10.5.0.3/24")), []string{"2.yaml:7:21: error: machines-apart"}},
-		{"one host name on two machines", three(with(cp, "cp-1", "cp-2")), []string{"2.yaml:4:15: error: machines-apart"}},
+		{"a type in other words", threeNodeCluster(replaceText(cp, "controlplane", "control-plane")), []string{"1.yaml:2:9: error: machine-type"}},
+		{"an unknown type", threeNodeCluster(replaceText(cp, "controlplane", "etcd")), []string{"1.yaml:2:9: error: machine-type", "3.yaml:1:1: warning: control-planes"}},
+		{"one address on two machines", threeNodeCluster(replaceText(cp, "10.5.0.2/24", "10.5.0.3/24")), []string{"2.yaml:7:21: error: machines-apart"}},
+		{"one host name on two machines", threeNodeCluster(replaceText(cp, "cp-1", "cp-2")), []string{"2.yaml:4:15: error: machines-apart"}},
 		{"one machine in two files", files{"1.yaml": cp, "1-copy.yaml": cp, "2.yaml": controlPlane("cp-2", 3), "3.yaml": controlPlane("cp-3", 4)}, nil},
 		{"a further link may be alike", files{
-			"1.yaml": with(cp, "cluster:\n", "      - {interface: br0, addresses: [192.168.9.1/24]}\ncluster:\n"),
-			"2.yaml": with(controlPlane("cp-2", 3), "cluster:\n", "      - {interface: br0, addresses: [192.168.9.1/24]}\ncluster:\n"), "3.yaml": controlPlane("cp-3", 4),
+			"1.yaml": replaceText(cp, "cluster:\n", "      - {interface: br0, addresses: [192.168.9.1/24]}\ncluster:\n"),
+			"2.yaml": replaceText(controlPlane("cp-2", 3), "cluster:\n", "      - {interface: br0, addresses: [192.168.9.1/24]}\ncluster:\n"), "3.yaml": controlPlane("cp-3", 4),
 		}, nil},
 
-		{"another endpoint than the others", three(with(cp, "//10.5.0.50", "//10.5.0.51")), []string{"1.yaml:10:28: error: endpoint-reached"}},
-		{"an endpoint that nobody has", files{"a.yaml": with(cp, "//10.5.0.50", "//10.5.0.51")}, []string{"a.yaml:10:28: warning: endpoint-reached", "a.yaml:1:1: note: control-planes"}},
-		{"a name may be anybody's", files{"a.yaml": with(cp, "//10.5.0.50", "//k8s.example")}, []string{"a.yaml:1:1: note: control-planes"}},
-		{"an endpoint without its port", files{"a.yaml": with(cp, ":6443", "")}, []string{"a.yaml:10:28: error: endpoint-reached", "a.yaml:1:1: note: control-planes"}},
-		{"another port", files{"a.yaml": with(with(cp, ":6443", ":443"), "{endpoint", "{localAPIServerPort: 443, endpoint")}, []string{"a.yaml:1:1: note: control-planes"}},
+		{"another endpoint than the others", threeNodeCluster(replaceText(cp, "//10.5.0.50", "//10.5.0.51")), []string{"1.yaml:10:28: error: endpoint-reached"}},
+		{"an endpoint that nobody has", files{"a.yaml": replaceText(cp, "//10.5.0.50", "//10.5.0.51")}, []string{"a.yaml:10:28: warning: endpoint-reached", "a.yaml:1:1: note: control-planes"}},
+		{"a name may be anybody's", files{"a.yaml": replaceText(cp, "//10.5.0.50", "//k8s.example")}, []string{"a.yaml:1:1: note: control-planes"}},
+		{"an endpoint without its port", files{"a.yaml": replaceText(cp, ":6443", "")}, []string{"a.yaml:10:28: error: endpoint-reached", "a.yaml:1:1: note: control-planes"}},
+		{"another port", files{"a.yaml": replaceText(replaceText(cp, ":6443", ":443"), "{endpoint", "{localAPIServerPort: 443, endpoint")}, []string{"a.yaml:1:1: note: control-planes"}},
 		{"a worker has another endpoint", worker("  controlPlane: {endpoint: \"https://10.5.0.51:6443\"}\n", ""), []string{"w.yaml:4:28: warning: endpoint-reached"}},
 		{"a worker has a wrong port", worker("  controlPlane: {endpoint: \"https://10.5.0.50\"}\n", ""), []string{"w.yaml:4:28: error: endpoint-reached"}},
 		{"a worker does not know the port", worker("  controlPlane: {endpoint: \"https://10.5.0.50:7443\"}\n", "localAPIServerPort: 7443, "), nil},
-		{"the endpoint is a machine, everywhere", files{"a.yaml": with(cp, "//10.5.0.50", "//10.5.0.2")}, []string{"a.yaml:1:1: note: control-planes", "a.yaml:10:28: note: endpoint-one-machine"}},
-		{"the endpoint is one machine", three(with(cp, "//10.5.0.50", "//10.5.0.3")), []string{"1.yaml:10:28: error: endpoint-reached"}},
-		{"KubePrism is off", three(with(cp, "  network:\n", "  features: {kubePrism: {enabled: false}}\n  network:\n")), []string{"1.yaml:3:35: warning: kubeprism-off"}},
-		{"etcd has only the VIP", three(cp + "  etcd: {advertisedSubnets: [10.5.0.50/32]}\n"), []string{"1.yaml:11:29: error: subnets-only-vip"}},
-		{"the kubelet has only the VIP", three(with(cp, "  network:\n", "  kubelet: {nodeIP: {validSubnets: [10.5.0.50]}}\n  network:\n")), []string{"1.yaml:3:36: error: subnets-only-vip"}},
-		{"all but the VIP", three(cp + "  etcd: {advertisedSubnets: [10.5.0.0/24, \"!10.5.0.50/32\"]}\n"), nil},
-		{"the default timeouts", three(cp + "  etcd: {extraArgs: {election-timeout: \"1000\"}}\n"), nil},
-		{"a flag that is gone", three(cp + "  etcd: {extraArgs: {experimental-enable-lease-checkpoint: \"true\"}}\n"), []string{"1.yaml:11:22: warning: etcd-flags"}},
-		{"a flag that Talos has always set", three(cp + "  etcd: {extraArgs: {experimental-watch-progress-notify-interval: 5s}}\n"), []string{"1.yaml:11:22: error: etcd-flags"}},
+		{"the endpoint is a machine, everywhere", files{"a.yaml": replaceText(cp, "//10.5.0.50", "//10.5.0.2")}, []string{"a.yaml:1:1: note: control-planes", "a.yaml:10:28: note: endpoint-one-machine"}},
+		{"the endpoint is one machine", threeNodeCluster(replaceText(cp, "//10.5.0.50", "//10.5.0.3")), []string{"1.yaml:10:28: error: endpoint-reached"}},
+		{"KubePrism is off", threeNodeCluster(replaceText(cp, "  network:\n", "  features: {kubePrism: {enabled: false}}\n  network:\n")), []string{"1.yaml:3:35: warning: kubeprism-off"}},
+		{"etcd has only the VIP", threeNodeCluster(cp + "  etcd: {advertisedSubnets: [10.5.0.50/32]}\n"), []string{"1.yaml:11:29: error: subnets-only-vip"}},
+		{"the kubelet has only the VIP", threeNodeCluster(replaceText(cp, "  network:\n", "  kubelet: {nodeIP: {validSubnets: [10.5.0.50]}}\n  network:\n")), []string{"1.yaml:3:36: error: subnets-only-vip"}},
+		{"all but the VIP", threeNodeCluster(cp + "  etcd: {advertisedSubnets: [10.5.0.0/24, \"!10.5.0.50/32\"]}\n"), nil},
+		{"the default timeouts", threeNodeCluster(cp + "  etcd: {extraArgs: {election-timeout: \"1000\"}}\n"), nil},
+		{"a flag that is gone", threeNodeCluster(cp + "  etcd: {extraArgs: {experimental-enable-lease-checkpoint: \"true\"}}\n"), []string{"1.yaml:11:22: warning: etcd-flags"}},
+		{"a flag that Talos has always set", threeNodeCluster(cp + "  etcd: {extraArgs: {experimental-watch-progress-notify-interval: 5s}}\n"), []string{"1.yaml:11:22: error: etcd-flags"}},
 		{"a flag that is gone, with Talos 1.14", files{"a.yaml": cp + "  etcd: {extraArgs: {experimental-compact-hash-check-enabled: \"true\"}}\n---\napiVersion: v1alpha1\nkind: KubePrismConfig\nport: 7445\n"},
 			[]string{"a.yaml:11:22: error: etcd-flags", "a.yaml:1:1: note: control-planes"}},
 		{"a flag that Talos sets", files{"a.yaml": cp + "  etcd: {extraArgs: {data-dir: /data}}\n"}, []string{"a.yaml:11:22: error: etcd-flags", "a.yaml:1:1: note: control-planes"}},
-		{"a timeout with a unit", three(cp + "  etcd: {extraArgs: {election-timeout: 5s}}\n"), []string{"1.yaml:11:40: error: etcd-flags"}},
-		{"a quota with a unit", three(cp + "  etcd: {extraArgs: {quota-backend-bytes: [8GiB]}}\n"), []string{"1.yaml:11:44: error: etcd-flags"}},
-		{"a quota that is a variable", three(cp + "  etcd: {extraArgs: {quota-backend-bytes: \"${QUOTA}\"}}\n"), nil},
-		{"an empty timeout", three(cp + "  etcd: {extraArgs: {election-timeout: \"\"}}\n"), nil},
+		{"a timeout with a unit", threeNodeCluster(cp + "  etcd: {extraArgs: {election-timeout: 5s}}\n"), []string{"1.yaml:11:40: error: etcd-flags"}},
+		{"a quota with a unit", threeNodeCluster(cp + "  etcd: {extraArgs: {quota-backend-bytes: [8GiB]}}\n"), []string{"1.yaml:11:44: error: etcd-flags"}},
+		{"a quota that is a variable", threeNodeCluster(cp + "  etcd: {extraArgs: {quota-backend-bytes: \"${QUOTA}\"}}\n"), nil},
+		{"an empty timeout", threeNodeCluster(cp + "  etcd: {extraArgs: {election-timeout: \"\"}}\n"), nil},
 		{"a worker has no etcd", worker("  etcd: {extraArgs: {election-timeout: 5s}, advertisedSubnets: [10.5.0.50/32]}\n", ""), nil},
-		{"nobody is told of an IPv6 VIP", link("machine: {type: controlplane, ca: {crt: ''}, features: {kubePrism: {enabled: true}}}\ncluster: {controlPlane: {endpoint: 'https://lab:6443'}}\n", with(document, "10.5.0.50", "fd00::50")), []string{"a.yaml:6:7: note: ipv6-notice"}},
-		{"others are told", link("machine: {type: controlplane, sysctls: {net.ipv6.conf.all.ndisc_notify: '1'}}\n", with(document, "10.5.0.50", "fd00::50")), nil},
-		{"timeouts that etcd refuses", three(cp + "  etcd: {extraArgs: {heartbeat-interval: \"500\"}}\n"), []string{"1.yaml:11:42: error: etcd-timeouts"}},
+		{"nobody is told of an IPv6 VIP", link("machine: {type: controlplane, ca: {crt: ''}, features: {kubePrism: {enabled: true}}}\ncluster: {controlPlane: {endpoint: 'https://lab:6443'}}\n", replaceText(document, "10.5.0.50", "fd00::50")), []string{"a.yaml:6:7: note: ipv6-notice"}},
+		{"others are told", link("machine: {type: controlplane, sysctls: {net.ipv6.conf.all.ndisc_notify: '1'}}\n", replaceText(document, "10.5.0.50", "fd00::50")), nil},
+		{"timeouts that etcd refuses", threeNodeCluster(cp + "  etcd: {extraArgs: {heartbeat-interval: \"500\"}}\n"), []string{"1.yaml:11:42: error: etcd-timeouts"}},
 	} {
-		expect(t, tt.name, tt.all, nil, tt.want...)
+		expectFindings(t, tt.name, tt.all, nil, tt.want...)
 	}
 }
 
-func TestClients(t *testing.T) {
-	all := three(controlPlane("cp-1", 2))
+func TestClientConfigRules(t *testing.T) {
+	all := threeNodeCluster(controlPlane("cp-1", 2))
 	all["9.yaml"] = "machine: {type: worker, network: {hostname: w-1, interfaces: [{interface: eth0, addresses: [10.5.0.9/24]}]}}\ncluster: {controlPlane: {endpoint: 'https://10.5.0.50:6443'}}\n"
 	all["talosconfig"] = "context: lab\ncontexts:\n  lab:\n    endpoints: [10.5.0.2, 10.5.0.50, 10.5.0.9, other]\n    nodes: [10.5.0.50]\n"
 	all["kubeconfig"] = `apiVersion: v1
@@ -342,10 +345,10 @@ clusters:
   - {name: one, cluster: {server: "https://10.5.0.2:6443"}}
   - {name: other, cluster: {server: "https://k8s.example"}}
 `
-	expect(t, "clients", all, nil,
+	expectFindings(t, "clients", all, nil,
 		"kubeconfig:5:35: warning: kubeconfig-server",
 		"talosconfig:4:38: warning: talosconfig-endpoint", "talosconfig:5:13: warning: talosconfig-endpoint", "talosconfig:4:27: note: talosconfig-endpoint")
-	_, result := lines(t, all)
+	_, result := lintAndFormat(t, all)
 	if got := result.Findings[0].Instead; got != "https://10.5.0.50:6443" {
 		t.Errorf("the server should be %q; want the VIP", got)
 	}
@@ -380,8 +383,8 @@ func TestTalconfig(t *testing.T) {
 		want []string
 	}{
 		{"a node lacks it", files{"talconfig.yaml": talconfig}, []string{"talconfig.yaml:12:5: error: vip-alike"}},
-		{"a patch brings it", files{"talconfig.yaml": with(talconfig, "  - hostname: w-1", fmt.Sprintf(inline, 50)+"  - hostname: w-1")}, nil},
-		{"a patch brings another", files{"talconfig.yaml": with(talconfig, "  - hostname: w-1", fmt.Sprintf(inline, 51)+"  - hostname: w-1")}, []string{"talconfig.yaml:20:57: error: vip-alike"}},
+		{"a patch brings it", files{"talconfig.yaml": replaceText(talconfig, "  - hostname: w-1", fmt.Sprintf(inline, 50)+"  - hostname: w-1")}, nil},
+		{"a patch brings another", files{"talconfig.yaml": replaceText(talconfig, "  - hostname: w-1", fmt.Sprintf(inline, 51)+"  - hostname: w-1")}, []string{"talconfig.yaml:20:57: error: vip-alike"}},
 		{"a file brings it", files{"talos/talconfig.yaml": talconfig + "controlPlane:\n  patches: ['@./vip.yaml']\n",
 			"talos/vip.yaml": "apiVersion: v1alpha1\nkind: Layer2VIPConfig\nname: 10.5.0.50\nlink: eth0\n"}, nil},
 		{"a file that is not there may bring it", files{"talconfig.yaml": talconfig + "patches: ['@./vip.yaml']\n"}, []string{"talconfig.yaml:17:11: error: invalid"}},
@@ -391,26 +394,27 @@ func TestTalconfig(t *testing.T) {
 			[]string{"talconfig.yaml:1:15: note: release"}},
 		{"a JSON patch brings it, which Talos 1.12 does not take", files{"talconfig.yaml": "talosVersion: v1.12.0\n" + talconfig + "controlPlane:\n  patches: ['[{\"op\": \"add\", \"path\": \"/machine/network/interfaces\", \"value\": [{\"interface\": \"eth0\", \"dhcp\": true, \"vip\": {\"ip\": \"10.5.0.50\"}}]}]']\n"},
 			[]string{"talconfig.yaml:19:13: error: invalid"}},
-		{"a JSON patch of what is not there", files{"talconfig.yaml": "talosVersion: v1.11.0\n" + with(talconfig, "  - hostname: cp-3\n    ipAddress: 10.5.0.4\n    controlPlane: true\n", "") + "patches:\n  - |-\n    - op: replace\n      path: /machine/network/interfaces/5\n      value: x\n"},
+		{"a JSON patch of what is not there", files{"talconfig.yaml": "talosVersion: v1.11.0\n" + replaceText(talconfig, "  - hostname: cp-3\n    ipAddress: 10.5.0.4\n    controlPlane: true\n", "") + "patches:\n  - |-\n    - op: replace\n      path: /machine/network/interfaces/5\n      value: x\n"},
 			[]string{"talconfig.yaml:12:5: warning: control-planes", "talconfig.yaml:17:7: error: invalid", "talconfig.yaml:1:15: note: release"}},
-		{"what talhelper makes of it lies beside it", files{"talconfig.yaml": with(talconfig, "    controlPlane: true\n  - hostname: w-1", "    controlPlane: true\n    networkInterfaces: *nics\n  - hostname: w-1"),
+		{"what talhelper makes of it lies beside it", files{"talconfig.yaml": replaceText(talconfig, "    controlPlane: true\n  - hostname: w-1", "    controlPlane: true\n    networkInterfaces: *nics\n  - hostname: w-1"),
 			"clusterconfig/home-cp-1.yaml": controlPlane("cp-1", 2), "clusterconfig/home-cp-2.yaml": controlPlane("cp-2", 3), "clusterconfig/home-cp-3.yaml": controlPlane("cp-3", 4)}, nil},
 		{"a patch with an anchor", files{"talconfig.yaml": "patches:\n  - |-\n    machine:\n      network:\n        interfaces:\n          - &eth0\n            interface: eth0\n            bond: {mod: x}\n          - <<: *eth0\n            interface: eth1\n" + talconfig},
 			[]string{"talconfig.yaml:8:20: error: invalid"}},
 		{"a folded patch that is not YAML", files{"talconfig.yaml": "patches:\n  - >-\n    machine:\n      network: [\n" + talconfig}, []string{"talconfig.yaml:4:5: error: syntax"}},
 		{"older patches", files{"talconfig.yaml": talconfig + "controlPlane:\n  inlinePatch:\n    cluster: {etcd: {extraArgs: {election-timeout: \"5000\"}}}\n  networkInterfaces: *nics\n"},
 			[]string{"talconfig.yaml:19:52: note: etcd-timeouts"}},
-		{"the VIP is a node's address", files{"talconfig.yaml": with(talconfig, "10.5.0.5\n", "10.5.0.50\n") + "controlPlane: {networkInterfaces: *nics}\n"}, []string{"talconfig.yaml:16:16: error: vip-taken"}},
+		{"the VIP is a node's address", files{"talconfig.yaml": replaceText(talconfig, "10.5.0.5\n", "10.5.0.50\n") + "controlPlane: {networkInterfaces: *nics}\n"}, []string{"talconfig.yaml:16:16: error: vip-taken"}},
 		{"one control plane", files{"talconfig.yaml": "clusterName: x\nendpoint: https://10.5.0.50:6443\nnodes:\n  - {hostname: a, ipAddress: 10.5.0.2, controlPlane: true, networkInterfaces: [{interface: eth0, dhcp: true, vip: {ip: 10.5.0.50}}]}\n"},
 			[]string{"talconfig.yaml:4:5: note: control-planes"}},
 		{"variables", files{"talconfig.yaml": strings.NewReplacer("10.5.0.50", "${VIP}", "10.5.0.2", "${CP1}").Replace(talconfig)}, nil},
 	} {
-		expect(t, tt.name, tt.all, nil, tt.want...)
+		expectFindings(t, tt.name, tt.all, nil, tt.want...)
 	}
 }
 
-// TestForms tests what is special about each form; people_test.go has the rest.
-func TestForms(t *testing.T) {
+// TestFormatSpecificBehavior covers the peculiarities of each file format. layouts_test.go covers the common
+// behavior.
+func TestFormatSpecificBehavior(t *testing.T) {
 	vip := "machine: {network: {interfaces: [{interface: eth0, dhcp: true, vip: {ip: %s}}]}}"
 	talm := func(n int, address string) string {
 		return fmt.Sprintf("# talm: nodes=[%q], templates=[\"x\"]\nmachine:\n  type: controlplane\n  network: {hostname: cp-%d, interfaces: [{interface: eth0, dhcp: true, vip: {ip: 10.5.0.50}}]}\n", address, n)
@@ -442,12 +446,12 @@ func TestForms(t *testing.T) {
 		{"topf: a template may give the link its address", files{"topf.yaml": "clusterEndpoint: https://10.5.0.50:6443\nnodes: [{host: a, ip: 10.5.0.2, role: control-plane}]\n", "all/1.yaml": strings.Replace(fmt.Sprintf(vip, "10.5.0.50"), "dhcp: true, ", "", 1), "all/2.yaml.tpl": "{{ .Data }}"},
 			[]string{"all/2.yaml.tpl:1:1: error: syntax", "topf.yaml:2:9: note: control-planes"}},
 	} {
-		expect(t, tt.name, tt.all, nil, tt.want...)
+		expectFindings(t, tt.name, tt.all, nil, tt.want...)
 	}
 }
 
-// TestPatches checks that findings are placed in the patch or in the file, depending on which has the mistake.
-func TestPatches(t *testing.T) {
+// TestFindingsPointToPatchOrBase checks that a finding points to the file that contains the mistake.
+func TestFindingsPointToPatchOrBase(t *testing.T) {
 	file := files{"a.yaml": "machine:\n  type: controlplane\n  network:\n    interfaces:\n      - interface: eth0\n        addresses: [10.5.0.2/24]\n        routes: [{gateway: 10.6.0.1}]\n"}
 	alone, gateway := "a.yaml:1:1: note: control-planes", "a.yaml:7:28: error: gateway-unreachable"
 	for _, tt := range []struct {
@@ -468,10 +472,10 @@ func TestPatches(t *testing.T) {
 		{"no such key", "machine:\n  netwrk: {}\n", []string{gateway, "patch-0.yaml:2:3: error: invalid"}},
 		{"no YAML", "machine: [\n", []string{gateway, "patch-0.yaml:2:1: error: syntax"}},
 	} {
-		expect(t, tt.name, file, []string{tt.patch}, tt.want...)
+		expectFindings(t, tt.name, file, []string{tt.patch}, tt.want...)
 	}
 	complete := files{"a.yaml": file["a.yaml"] + "  certSANs: [a]\n  ca: {crt: '', key: ''}\n  features: {kubePrism: {enabled: true}}\ncluster: {controlPlane: {endpoint: 'https://lab:6443'}}\n"}
-	expect(t, "it takes an interface away by its selector, which Talos cannot", files{"a.yaml": strings.Replace(file["a.yaml"], "interface: eth0", "deviceSelector: {driver: igb}", 1)},
+	expectFindings(t, "it takes an interface away by its selector, which Talos cannot", files{"a.yaml": strings.Replace(file["a.yaml"], "interface: eth0", "deviceSelector: {driver: igb}", 1)},
 		[]string{"machine:\n  network:\n    interfaces:\n      - deviceSelector: {driver: igb}\n        $patch: delete\n"}, gateway, "patch-0.yaml:4:9: error: invalid")
 	for path, want := range map[string][]string{
 		"/machine/certSANs/-": {gateway},
@@ -479,16 +483,16 @@ func TestPatches(t *testing.T) {
 		"/machine/certSANs/2": {gateway, "patch-0.yaml:1:2: error: invalid"},
 		"/machine/type/x":     {gateway, "patch-0.yaml:1:2: error: invalid"},
 	} {
-		expect(t, path, complete, []string{`[{"op":"add","path":"` + path + `","value":"b"}]`}, want...)
+		expectFindings(t, path, complete, []string{`[{"op":"add","path":"` + path + `","value":"b"}]`}, want...)
 	}
 	newer := "---\napiVersion: v1alpha1\nkind: KubeNodeConfig\nnodeIP:\n  validSubnets: [10.5.0.50/32]\n"
-	expect(t, "it takes something away from a newer document", three(controlPlane("cp-1", 2, newer)), []string{"apiVersion: v1alpha1\nkind: KubeNodeConfig\nnodeIP:\n  $patch: delete\n"})
-	expect(t, "it takes nothing away", three(controlPlane("cp-1", 2, newer)), []string{"apiVersion: v1alpha1\nkind: KubeNodeConfig\nlabels: {a: b}\n"}, "1.yaml:15:17: error: subnets-only-vip")
-	expect(t, "on several files, once", three(controlPlane("cp-1", 2)), []string{"machine: {features: {kubePrism: {enabled: false}}}"}, "patch-0.yaml:1:43: warning: kubeprism-off")
+	expectFindings(t, "it takes something away from a newer document", threeNodeCluster(controlPlane("cp-1", 2, newer)), []string{"apiVersion: v1alpha1\nkind: KubeNodeConfig\nnodeIP:\n  $patch: delete\n"})
+	expectFindings(t, "it takes nothing away", threeNodeCluster(controlPlane("cp-1", 2, newer)), []string{"apiVersion: v1alpha1\nkind: KubeNodeConfig\nlabels: {a: b}\n"}, "1.yaml:15:17: error: subnets-only-vip")
+	expectFindings(t, "on several files, once", threeNodeCluster(controlPlane("cp-1", 2)), []string{"machine: {features: {kubePrism: {enabled: false}}}"}, "patch-0.yaml:1:43: warning: kubeprism-off")
 }
 
-// TestFiles checks which files are read and which are skipped.
-func TestFiles(t *testing.T) {
+// TestFileSelection checks which files are linted and which are skipped.
+func TestFileSelection(t *testing.T) {
 	good := controlPlane("cp-1", 2)
 	for _, tt := range []struct {
 		name, text string
@@ -549,16 +553,16 @@ func TestFiles(t *testing.T) {
 	}
 }
 
-// literal returns the correction of a finding if it is YAML to write, and "" if it is an instruction.
-func literal(f Finding) string {
-	if instruction().MatchString(f.Instead) {
+// literalFix returns the fix of a finding if the fix is YAML, and "" if it is an instruction.
+func literalFix(f Finding) string {
+	if instructionPattern().MatchString(f.Instead) {
 		return ""
 	}
 	return f.Instead
 }
 
-// TestWords has the messages and suggestions for common mistakes.
-func TestWords(t *testing.T) {
+// TestMessagesForCommonMistakes checks the messages and fixes for common mistakes.
+func TestMessagesForCommonMistakes(t *testing.T) {
 	messages := newTranscript(t)
 	nic := "machine:\n  network:\n    interfaces:\n      - interface: eth0\n"
 	etcd := "machine: {type: controlplane}\ncluster:\n  etcd:\n    extraArgs:\n      "
@@ -598,38 +602,38 @@ func TestWords(t *testing.T) {
 		{nic + "        vip: {ip: 10.5.0.50}\n  hostname: cp\u00a0\n", "6:15", "syntax", ""},
 		{etcd + "enable-v2: \"true\"\n", "5:7", "etcd-flags", ""},
 	} {
-		_, result := lines(t, files{"a.yaml": tt.text})
+		_, result := lintAndFormat(t, files{"a.yaml": tt.text})
 		messages.add(result)
 		f := append(result.Findings, Finding{})[0]
-		if got := fmt.Sprintf("%d:%d", f.Line, f.Column); got != tt.place || f.ID != tt.id || literal(f) != tt.yaml {
+		if got := fmt.Sprintf("%d:%d", f.Line, f.Column); got != tt.place || f.ID != tt.id || literalFix(f) != tt.yaml {
 			t.Errorf("of %q lint says %s %q, instead %q; want %s %q, %q", tt.text, got, f.ID, f.Instead, tt.place, tt.id, tt.yaml)
 		}
 	}
 }
 
-// TestOneMistake checks that one mistake makes one finding, not further ones that follow from it.
-func TestOneMistake(t *testing.T) {
-	broken := three(controlPlane("cp-1", 2))
-	broken["3.yaml"] = with(broken["3.yaml"], "        vip:", "      vip:")
-	expect(t, "one of three cannot be read", broken, nil, "3.yaml:8:7: error: syntax")
-	expect(t, "a patch is not there, on which another builds", files{"talconfig.yaml": talhelperWith("v1.11.1", "[{interface: eth0, dhcp: true, vip: {ip: 10.5.0.50}}]",
+// TestOneMistakeYieldsOneFinding checks that a mistake causes no follow-on findings.
+func TestOneMistakeYieldsOneFinding(t *testing.T) {
+	broken := threeNodeCluster(controlPlane("cp-1", 2))
+	broken["3.yaml"] = replaceText(broken["3.yaml"], "        vip:", "      vip:")
+	expectFindings(t, "one of three cannot be read", broken, nil, "3.yaml:8:7: error: syntax")
+	expectFindings(t, "a patch is not there, on which another builds", files{"talconfig.yaml": talhelperWith("v1.11.1", "[{interface: eth0, dhcp: true, vip: {ip: 10.5.0.50}}]",
 		"patches:\n  - '@./no.yaml'\n  - '[{\"op\": \"add\", \"path\": \"/machine/sysctls/a\", \"value\": \"1\"}]'\n")}, nil,
 		"talconfig.yaml:10:5: error: invalid", "talconfig.yaml:5:5: note: control-planes")
 	vlan := func(host string, n, id int) string {
-		return with(controlPlane(host, n), fmt.Sprintf("addresses: [10.5.0.%d/24]\n        vip: {ip: 10.5.0.50}", n), fmt.Sprintf("vlans: [{vlanId: %d, addresses: [10.5.0.%d/24], vip: {ip: 10.5.0.50}}]", id, n))
+		return replaceText(controlPlane(host, n), fmt.Sprintf("addresses: [10.5.0.%d/24]\n        vip: {ip: 10.5.0.50}", n), fmt.Sprintf("vlans: [{vlanId: %d, addresses: [10.5.0.%d/24], vip: {ip: 10.5.0.50}}]", id, n))
 	}
-	expect(t, "a VLAN has another number on one machine", files{"1.yaml": vlan("cp-1", 2, 20), "2.yaml": vlan("cp-2", 3, 20), "3.yaml": vlan("cp-3", 4, 30)}, nil, "3.yaml:7:17: warning: vip-links-alike")
-	generated := complete("10.5.0.2/24", "10.5.0.1", "10.5.0.50", "https://10.5.0.50:6443") + "---\napiVersion: v1alpha1\nkind: HostnameConfig\nauto: stable\n"
+	expectFindings(t, "a VLAN has another number on one machine", files{"1.yaml": vlan("cp-1", 2, 20), "2.yaml": vlan("cp-2", 3, 20), "3.yaml": vlan("cp-3", 4, 30)}, nil, "3.yaml:7:17: warning: vip-links-alike")
+	generated := completeConfig("10.5.0.2/24", "10.5.0.1", "10.5.0.50", "https://10.5.0.50:6443") + "---\napiVersion: v1alpha1\nkind: HostnameConfig\nauto: stable\n"
 	for _, patch := range []string{"machine:\n  network:\n    hostname: cp-1\n", "apiVersion: v1alpha1\nkind: HostnameConfig\nhostname: cp-1\n"} {
-		_, result := lines(t, files{"a.yaml": generated}, patch)
+		_, result := lintAndFormat(t, files{"a.yaml": generated}, patch)
 		if f := result.Findings[0]; f.File != "patch-0.yaml" || f.Line != 3 || f.Instead != "apiVersion: v1alpha1\nkind: HostnameConfig\nhostname: cp-1\nauto: off" {
 			t.Errorf("of a host name from Talos 1.12 on lint says %+v", f)
 		}
 	}
 }
 
-// TestLeft has files that are skipped in a directory, with the reason. There is none for files of other programs.
-func TestLeft(t *testing.T) {
+// TestSkipReasons checks the reasons for skipping files in a directory. Unrelated files have no reason.
+func TestSkipReasons(t *testing.T) {
 	messages := newTranscript(t)
 	for text, command := range map[string]string{
 		"machine:\n  type: {{ .Role }}\n{{ if .VIP }}\n":                       "gomplate -f cp.yaml | vipctl lint -",
@@ -654,8 +658,8 @@ func TestLeft(t *testing.T) {
 	}
 }
 
-// TestTemplates checks that a template is recognised by how its variables are written.
-func TestTemplates(t *testing.T) {
+// TestDetectsTemplateLanguage checks that a template language is recognized by its variable syntax.
+func TestDetectsTemplateLanguage(t *testing.T) {
 	for _, tt := range []struct{ name, variable, tool string }{
 		{"cp.yaml.tpl", "${lower(link)}", "terraform output -raw NAME"}, {"cp.tftpl", "%{ if vip != \"\" }", "terraform output -raw NAME"},
 		{"cp.yaml.tpl", "{{ .Node.Host }}", "topf render"},
@@ -674,13 +678,13 @@ func TestTemplates(t *testing.T) {
 	if result := Lint([]File{{Name: "talos.tf", Data: []byte(terraform), Found: true}}, nil, nil); !strings.Contains(result.Left[0].Why, "terraform output -raw NAME") {
 		t.Errorf("of a file of Terraform lint says %+v", result.Left)
 	}
-	_, result := lines(t, files{"stdin": "<<EOT\n" + controlPlane("cp-1", 2) + "EOT\n"})
+	_, result := lintAndFormat(t, files{"stdin": "<<EOT\n" + controlPlane("cp-1", 2) + "EOT\n"})
 	if f := result.Findings[0]; f.Line != 1 || !strings.HasPrefix(f.Instead, "terraform output -raw") {
 		t.Errorf("of what terraform output prints without -raw lint says %+v", f)
 	}
 }
 
-// TestTalhelperKeys has unknown keys, which talhelper ignores, along with the VIP in them.
+// TestTalhelperKeys covers unknown keys, which talhelper ignores together with any VIP under them.
 func TestTalhelperKeys(t *testing.T) {
 	const nics = "[{interface: eth0, dhcp: true, vip: {ip: 10.5.0.50}}]"
 	good := talhelperWith("v1.13.2", nics, "")
@@ -691,7 +695,7 @@ func TestTalhelperKeys(t *testing.T) {
 		{"clusterName", "colour: red\nclusterName", "1:1: note", ""},
 		{"clusterName", "x-nics: &x []\nclusterName", "", ""},
 	} {
-		got, result := lines(t, files{"talconfig.yaml": with(good, tt.old, tt.new)})
+		got, result := lintAndFormat(t, files{"talconfig.yaml": replaceText(good, tt.old, tt.new)})
 		want := []string{"talconfig.yaml:" + tt.finding + ": invalid"}
 		got = slices.DeleteFunc(got, func(line string) bool { return strings.Contains(line, "control-planes") })
 		if tt.finding == "" {
@@ -703,8 +707,8 @@ func TestTalhelperKeys(t *testing.T) {
 	}
 }
 
-// TestRelease has documents that are too new for a release of Talos, and keys that are too old.
-func TestRelease(t *testing.T) {
+// TestReleaseCompatibility covers documents that are too new for a Talos release and keys that are too old.
+func TestReleaseCompatibility(t *testing.T) {
 	messages := newTranscript(t)
 	const nics = "[{interface: eth0, dhcp: true, vip: {ip: 10.5.0.50}}]"
 	document := func(kind string) string {
@@ -724,7 +728,7 @@ func TestRelease(t *testing.T) {
 		{"v1.14.0", "patches: ['{machine: {network: {disableSearchDomain: false}}}']\n", ""},
 		{"v1.14.0", "patches: ['{cluster: {allowSchedulingOnControlPlanes: false}}']\n", "error: release"},
 	} {
-		_, result := lines(t, files{"talconfig.yaml": talhelperWith(tt.version, nics, tt.patch)})
+		_, result := lintAndFormat(t, files{"talconfig.yaml": talhelperWith(tt.version, nics, tt.patch)})
 		messages.add(result)
 		got := ""
 		for _, f := range result.Findings {
@@ -738,20 +742,20 @@ func TestRelease(t *testing.T) {
 	}
 }
 
-// TestManyMistakes checks that the list of findings is limited, and says so.
-func TestManyMistakes(t *testing.T) {
+// TestLimitsFindingsPerDocument checks that findings are capped and that the cap is reported.
+func TestLimitsFindingsPerDocument(t *testing.T) {
 	text := "machine:\n"
 	for i := range 3000 {
 		text += fmt.Sprintf("  key%d: x\n", i)
 	}
-	_, result := lines(t, files{"a.yaml": text})
-	if n := len(result.Findings); n < 100 || n > 1000 || !strings.Contains(result.Findings[0].What, fmt.Sprint(mostRefused-1)) {
+	_, result := lintAndFormat(t, files{"a.yaml": text})
+	if n := len(result.Findings); n < 100 || n > 1000 || !strings.Contains(result.Findings[0].What, fmt.Sprint(maxRejections-1)) {
 		t.Errorf("lint has %d findings, the first %+v; want some hundred, and that there are more", n, result.Findings[0])
 	}
 }
 
-// TestDocumentation checks that docs/lint.md has a heading for each rule, in the same order.
-func TestDocumentation(t *testing.T) {
+// TestEveryRuleIsDocumented checks that docs/lint.md has a heading for each rule, in the same order.
+func TestEveryRuleIsDocumented(t *testing.T) {
 	text, err := os.ReadFile("../../docs/lint.md")
 	if err != nil {
 		t.Fatal(err)
@@ -768,9 +772,9 @@ func TestDocumentation(t *testing.T) {
 	}
 }
 
-// FuzzLint checks that every finding has a place in its file and a message, whatever the file contains.
+// FuzzLint checks that every finding has a message and a position within its file, for any input.
 func FuzzLint(f *testing.F) {
-	for _, text := range cases(f) {
+	for _, text := range loadCases(f) {
 		f.Add([]byte(text), []byte("machine: {network: {interfaces: [{interface: eth0, vip: {ip: 10.5.0.50}}]}}"))
 	}
 	f.Add([]byte(talconfig), []byte(`[{"op":"add","path":"/machine/type","value":"worker"}]`))
@@ -790,7 +794,7 @@ func FuzzLint(f *testing.F) {
 	})
 }
 
-func TestByVIP(t *testing.T) {
+func TestReplaceHostWithVIP(t *testing.T) {
 	c := &cluster{vips: []netip.Addr{netip.MustParseAddr("10.5.0.50"), netip.MustParseAddr("2001:db8::50")}}
 	for endpoint, want := range map[string]string{
 		"https://10.5.0.2:6443":          "https://10.5.0.50:6443",
@@ -800,7 +804,7 @@ func TestByVIP(t *testing.T) {
 		"https://cp-1.example:6443":      "https://10.5.0.50:6443",
 		"https://10.5.0.2":               "https://10.5.0.50:443",
 	} {
-		if got := c.byVIP(endpoint); got != want {
+		if got := c.replaceHostWithVIP(endpoint); got != want {
 			t.Errorf("byVIP(%s) = %s; want %s", endpoint, got, want)
 		}
 	}

@@ -8,40 +8,41 @@ import (
 	"github.com/vipctl/vipctl/pkg/lint/internal/tree"
 )
 
-// near counts the folders that a file has in common with a cluster.
-func (c *cluster) near(at *tree.Node) int {
-	return common(path.Dir(path.Clean(at.File)), c.place(), "/")
+// proximity returns the number of leading directories that a node's file shares with the cluster's location.
+func (c *cluster) proximity(at *tree.Node) int {
+	return countCommonSegments(path.Dir(path.Clean(at.File)), c.location(), "/")
 }
 
-// judgeServices finds VIPs that the same cluster gives to its Services. Nothing in a manifest names its cluster, so it
-// counts for the nearest one, unless that has a nearer pool.
-func judgeServices(g *group, found found) {
-	var given []services.Addresses
+// checkServiceConflicts reports VIPs that a Service requests or that a load balancer pool contains. Manifests
+// do not name their cluster, so each is attributed to the cluster in the closest directory. A pool is ignored
+// if that cluster has a closer pool.
+func checkServiceConflicts(g *fileGroup, report reportFunc) {
+	var assigned []services.Addresses
 	for _, s := range g.sources {
-		if s.read || len(g.clusters) == 0 {
+		if s.consumed || len(g.clusters) == 0 {
 			continue
 		}
 		for _, d := range s.documents {
 			list := services.Find(d)
-			given, s.read = append(given, list...), s.read || len(list) > 0
+			assigned, s.consumed = append(assigned, list...), s.consumed || len(list) > 0
 		}
 	}
 	for _, c := range g.clusters {
 		hasNearerPool := func(a services.Addresses) bool {
-			return slices.ContainsFunc(given, func(b services.Addresses) bool { return b.Pool != "" && c.near(b.At) > c.near(a.At) })
+			return slices.ContainsFunc(assigned, func(b services.Addresses) bool { return b.Pool != "" && c.proximity(b.At) > c.proximity(a.At) })
 		}
 		for _, vip := range c.vips {
-			for _, a := range given {
-				maybeTheirs := func(other *cluster) bool {
-					isCluster := len(other.vips)+len(other.controlPlanes) > 0 // not only patches
-					return isCluster && !slices.Contains(other.vips, vip) && other.near(a.At) >= c.near(a.At)
+			for _, a := range assigned {
+				mayBelongTo := func(other *cluster) bool {
+					isCluster := len(other.vips)+len(other.controlPlanes) > 0 // false for a group of patches only
+					return isCluster && !slices.Contains(other.vips, vip) && other.proximity(a.At) >= c.proximity(a.At)
 				}
 				switch {
-				case !a.Contain(vip) || slices.ContainsFunc(g.clusters, maybeTheirs):
+				case !a.Contains(vip) || slices.ContainsFunc(g.clusters, mayBelongTo):
 				case a.Pool == "":
-					found(a.At, Warning, "", "VIP %s is also assigned to a Kubernetes Service", vip)
+					report(a.At, Warning, "", "VIP %s is also assigned to a Kubernetes Service", vip)
 				case !hasNearerPool(a):
-					found(a.At, Warning, "Exclude "+vip.String()+" from the pool.", "%s contains VIP %s, so the VIP could be assigned to a Service", a.Pool, vip)
+					report(a.At, Warning, "Exclude "+vip.String()+" from the pool.", "%s contains VIP %s, so the VIP could be assigned to a Service", a.Pool, vip)
 				}
 			}
 		}

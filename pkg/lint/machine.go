@@ -10,135 +10,138 @@ import (
 	"github.com/vipctl/vipctl/pkg/lint/internal/tree"
 )
 
-// machine is what a machine configuration says about addresses and the VIP, in whatever form it is written. A patch
-// is a machine, too, with most of it unknown.
+// machine holds the address and VIP settings of a machine configuration, independent of the file format. A
+// patch is also represented as a machine, with most settings unknown.
 type machine struct {
 	tool
-	name      string // the host name, or that of the file
-	kind      string // controlplane or worker; "" if unknown
-	isPatch   bool   // it has no type, so another file has the rest
-	typeAt    *tree.Node
-	complete  bool   // nothing else can add to it: what is not in it is missing, not unknown
-	validated bool   // Talos's own validation has judged all of it
-	hasUnread bool   // part of it could not be read
-	isSingle  bool   // it is for a single machine
-	cluster   string // the ID of its cluster, "" if unknown
-	release   int    // of Talos, at least: the number after "1.", or 0
-	cloud     bool   // the platform can set further addresses
+	name           string // the hostname, or else the file name
+	role           string // controlplane or worker; "" if unknown
+	isPatch        bool   // the machine type is not set, so the rest of the configuration is in another file
+	typeAt         *tree.Node
+	complete       bool   // no other file can add settings, so an absent setting is missing rather than unknown
+	validated      bool   // Talos validation has checked the entire configuration
+	hasUnreadParts bool   // part of the configuration could not be read
+	isPerNode      bool   // the configuration applies to one specific node
+	clusterID      string // "" if unknown
+	release        int    // minimum Talos 1.x minor version; 0 if unknown
+	cloud          bool   // the cloud platform may assign additional addresses
 
-	at        *tree.Node // where it begins
-	place     string     // the folder, or the tool's file, that has all machines of the cluster
-	marks     []any      // what only one machine has
-	documents []*tree.Node
-	links     []*link
-	vips      []*virtualIP
-	reached   []address // by which a tool reaches the machine, or several machines with one configuration
+	at            *tree.Node // start of the configuration
+	location      string     // the directory or generator file that contains the cluster's machines
+	identifiers   []any      // the hostname and addresses that identify the machine
+	documents     []*tree.Node
+	links         []*link
+	vips          []*virtualIP
+	toolAddresses []address // addresses that a tool connects to; one per node that shares this configuration
 
-	host, endpoint              *tree.Node
-	subnets                     map[string][]*tree.Node // of pods and services
-	kubePrism                   *tree.Node              // where KubePrism is off, or belongs; nil if it is on or unknown
-	etcdSubnets, kubeletSubnets *tree.Node              // of the addresses that they can use
+	hostname, endpoint          *tree.Node
+	subnets                     map[string][]*tree.Node // pod and service subnets, keyed by "pods" and "services"
+	kubePrismOffAt              *tree.Node              // where KubePrism is disabled or omitted; nil if enabled or unknown
+	etcdSubnets, kubeletSubnets *tree.Node              // subnets from which etcd and the kubelet select an address
 	etcdArgs                    *tree.Node
 	sysctls                     *tree.Node
-	apiPort                     *tree.Node // of the kube-apiserver, if it is not 6443
+	apiPort                     *tree.Node // kube-apiserver port; nil means the default, 6443
 }
 
-// bareMetal is the platform that does not set addresses.
+// bareMetal is the name of the only platform that does not assign addresses.
 const bareMetal = "metal"
 
-// The types of machines.
+// The machine types.
 const (
 	controlplane = "controlplane"
 	worker       = "worker"
 )
 
-// What a network document is about. Any that is about a link or DHCP turns off default DHCP on all links
-// (RunDefaultDHCPOperators in Talos's pkg/machinery/config/container).
+// The categories of network documents. Any link or DHCP document disables default DHCP on all links (see
+// RunDefaultDHCPOperators in pkg/machinery/config/container in Talos).
 const (
-	ofLink = "link"
-	ofDHCP = "DHCP"
-	ofVIP  = "VIP"
+	linkCategory = "link"
+	dhcpCategory = "DHCP"
+	vipCategory  = "VIP"
 )
 
-var purposes = map[string]string{
-	"LinkConfig": ofLink, "BondConfig": ofLink, "BridgeConfig": ofLink, "VLANConfig": ofLink, "DummyLinkConfig": ofLink, "WireguardConfig": ofLink,
-	"VRFConfig": ofLink, "VethConfig": ofLink, "DHCPv4Config": ofDHCP, "DHCPv6Config": ofDHCP, "Layer2VIPConfig": ofVIP, "HCloudVIPConfig": ofVIP,
+var documentCategories = map[string]string{
+	"LinkConfig": linkCategory, "BondConfig": linkCategory, "BridgeConfig": linkCategory, "VLANConfig": linkCategory, "DummyLinkConfig": linkCategory, "WireguardConfig": linkCategory,
+	"VRFConfig": linkCategory, "VethConfig": linkCategory, "DHCPv4Config": dhcpCategory, "DHCPv6Config": dhcpCategory, "Layer2VIPConfig": vipCategory, "HCloudVIPConfig": vipCategory,
 }
 
-func nameOf(file string) string { return strings.TrimSuffix(path.Base(file), path.Ext(file)) }
+func fileStem(file string) string { return strings.TrimSuffix(path.Base(file), path.Ext(file)) }
 
-// readMachine reads a configuration that begins at a place.
+// readMachine extracts a machine from the documents of a configuration that starts at the given node.
 func readMachine(at *tree.Node, documents []*tree.Node) *machine {
-	m := &machine{at: at, documents: documents, name: nameOf(at.File)}
+	m := &machine{at: at, documents: documents, name: fileStem(at.File)}
 	m.readSettings()
 	defaultDHCP := true
 	for _, d := range documents {
-		switch purposes[d.Get("kind").Text()] {
-		case ofLink:
-			l := m.link(d.Get("name").Text(), d)
+		switch documentCategories[d.Get("kind").Text()] {
+		case linkCategory:
+			l := m.findOrAddLink(d.Get("name").Text(), d)
 			l.vlan = d.Get("vlanID").Text()
 			m.readLink(l, d)
 			defaultDHCP = false
-		case ofDHCP:
-			m.link(d.Get("name").Text(), d).dhcp = true
+		case dhcpCategory:
+			m.findOrAddLink(d.Get("name").Text(), d).dhcp = true
 			defaultDHCP = false
 		}
 	}
 	for _, d := range documents {
-		if purposes[d.Get("kind").Text()] == ofVIP {
+		if documentCategories[d.Get("kind").Text()] == vipCategory {
 			m.readVIPDocument(d, defaultDHCP)
 		}
 	}
 	aliases := slices.DeleteFunc(slices.Clone(documents), func(d *tree.Node) bool { return d.Get("kind").Text() != "LinkAliasConfig" })
 	for _, l := range m.links {
 		for _, d := range aliases {
-			if l.isAlias(d.Get("name").Text()) {
-				l.alias, l.hardware = true, hardwareIn(d.Get("selector", "match"))
+			if l.matchesAlias(d.Get("name").Text()) {
+				l.alias, l.mac = true, extractMAC(d.Get("selector", "match"))
 			}
 		}
-		one := l.hardware != nil && !strings.Contains(l.hardware.Text(), "*")
-		m.isSingle = m.isSingle || one || len(l.addresses) > 0
+		hasExactMAC := l.mac != nil && !strings.Contains(l.mac.Text(), "*")
+		m.isPerNode = m.isPerNode || hasExactMAC || len(l.addresses) > 0
 	}
-	if name := m.host.KnownText(); name != "" {
-		m.name, m.isSingle = name, true
+	if name := m.hostname.KnownText(); name != "" {
+		m.name, m.isPerNode = name, true
 	}
 	m.isPatch = m.typeAt.KnownText() == ""
-	m.guessKind()
+	m.inferType()
 	return m
 }
 
-// guessKind tells by the names of a patch and its folder, or by its VIP, what kind of machine it is for.
-func (m *machine) guessKind() {
-	if m.isPatch && m.isSingle {
+// inferType infers the machine type of a single-node patch from its directory name, file name and hostname. A
+// patch with a VIP is assumed to be for a control plane node unless a name suggests a worker.
+func (m *machine) inferType() {
+	if m.isPatch && m.isPerNode {
 		at := m.at
-		switch called := called().FindStringSubmatch(path.Join(path.Base(path.Dir(at.File)), path.Base(at.File), m.name)); {
-		case called != nil && called[1] != "":
-			m.kind = worker
-		case called != nil || len(m.vips) > 0:
-			m.kind = controlplane
+		names := path.Join(path.Base(path.Dir(at.File)), path.Base(at.File), m.name)
+		switch match := roleNamePattern().FindStringSubmatch(names); {
+		case match != nil && match[1] != "":
+			m.role = worker
+		case match != nil || len(m.vips) > 0:
+			m.role = controlplane
 		}
 	}
 }
 
-// called matches what people call machines of each type.
-var called = text.Pattern(`(?i)(worker)|control|master|\bcp`)
+// roleNamePattern matches common names for workers (first group) and control plane nodes.
+var roleNamePattern = text.Pattern(`(?i)(worker)|control|master|\bcp`)
 
-var hardwareAddress = text.Pattern(`(?i)"((?:[0-9a-f]{2}:){5}[0-9a-f]{2})"`)
+var quotedMACPattern = text.Pattern(`(?i)"((?:[0-9a-f]{2}:){5}[0-9a-f]{2})"`)
 
-// hardwareIn returns the hardware address that an expression compares with, or nil.
-func hardwareIn(match *tree.Node) *tree.Node {
-	if found := hardwareAddress().FindStringSubmatch(match.RawText()); found != nil {
-		return tree.Scalar(match, found[1])
+// extractMAC returns the MAC address in a link selector expression, or nil.
+func extractMAC(match *tree.Node) *tree.Node {
+	if groups := quotedMACPattern().FindStringSubmatch(match.RawText()); groups != nil {
+		return tree.Scalar(match, groups[1])
 	}
 	return nil
 }
 
-// document returns the first document of a kind, or nil. "" is the document without a kind.
+// document returns the first document of the given kind, or nil. The kind "" selects the legacy v1alpha1
+// document.
 func (m *machine) document(kind string) *tree.Node {
 	return find(m.documents, func(d *tree.Node) bool { return d.Get("kind").Text() == kind })
 }
 
-// find returns the first item of which something is true, or nil.
+// find returns the first item that satisfies the predicate, or nil.
 func find[T any](list []*T, is func(*T) bool) *T {
 	for _, item := range list {
 		if is(item) {
@@ -148,48 +151,50 @@ func find[T any](list []*T, is func(*T) bool) *T {
 	return nil
 }
 
-// readSettings reads everything except links and VIPs. Up to Talos 1.11, the document without a kind has it all.
+// readSettings reads all settings except those in link and VIP documents. Up to Talos 1.11, all of these
+// settings are in the legacy v1alpha1 document.
 func (m *machine) readSettings() {
 	d := m.document("")
 	machine, cluster := d.Get("machine"), d.Get("cluster")
 	m.typeAt = machine.Get("type")
-	switch strings.NewReplacer("-", "", "_", "", " ", "").Replace(strings.ToLower(m.typeAt.Text())) { // judgeType reports how it must be written
+	switch strings.NewReplacer("-", "", "_", "", " ", "").Replace(strings.ToLower(m.typeAt.Text())) { // checkMachineType reports a nonstandard spelling
 	case controlplane, "init", "master":
-		m.kind = controlplane
+		m.role = controlplane
 	case worker, "join":
-		m.kind = worker
+		m.role = worker
 	}
-	m.cluster = m.document("DiscoveryIdentityConfig").Get("clusterID").Or(cluster.Get("id")).KnownText() // SOPS encrypts it differently in each file
-	m.ofCluster = m.document("KubeClusterConfig").Get("clusterName").Or(cluster.Get("clusterName")).KnownText()
-	m.host = m.document("HostnameConfig").Get("hostname").Or(machine.Get("network", "hostname"))
+	m.clusterID = m.document("DiscoveryIdentityConfig").Get("clusterID").Or(cluster.Get("id")).KnownText() // ignore an ID that SOPS has encrypted, because the ciphertext differs per file
+	m.clusterName = m.document("KubeClusterConfig").Get("clusterName").Or(cluster.Get("clusterName")).KnownText()
+	m.hostname = m.document("HostnameConfig").Get("hostname").Or(machine.Get("network", "hostname"))
 	m.endpoint = m.document("KubeClusterConfig").Get("endpoint").Or(cluster.Get("controlPlane", "endpoint"))
-	m.complete = m.kind != "" && machine.Get("ca").Exists() && m.endpoint.Exists() // Talos requires them, so anything else is a layer
+	m.complete = m.role != "" && machine.Get("ca").Exists() && m.endpoint.Exists() // Talos requires these settings, so a file without them is partial
 	m.subnets = make(map[string][]*tree.Node)
-	for whose, key := range map[string]string{"pods": "podSubnets", "services": "serviceSubnets"} {
-		m.subnets[whose] = m.document("KubeNetworkConfig").Get(key).Or(cluster.Get("network", key)).Items()
+	for subnetKind, key := range map[string]string{"pods": "podSubnets", "services": "serviceSubnets"} {
+		m.subnets[subnetKind] = m.document("KubeNetworkConfig").Get(key).Or(cluster.Get("network", key)).Items()
 	}
 	m.kubeletSubnets = m.document("KubeNodeConfig").Get("nodeIP", "validSubnets").Or(machine.Get("kubelet", "nodeIP", "validSubnets"))
-	if etcd := cluster.Get("etcd"); m.kind != worker {
+	if etcd := cluster.Get("etcd"); m.role != worker {
 		m.etcdSubnets, m.etcdArgs = etcd.Get("advertisedSubnets").Or(etcd.Get("subnet")), etcd.Get("extraArgs")
 	}
 	m.sysctls = m.document("SysctlConfig").Get("params").Or(machine.Get("sysctls"))
 	m.apiPort = m.document("KubeAPIServerConfig").Get("apiPort").Or(cluster.Get("controlPlane", "localAPIServerPort"))
 	features := machine.Get("features")
 	enabled := features.Get("kubePrism", "enabled")
-	platform, installed := installedBy(machine.Get("install", "image").Text())
+	platform, installed := parseInstallerImage(machine.Get("install", "image").Text())
 	m.cloud = !slices.Contains([]string{"", bareMetal}, platform)
-	older := installed > 0 && installed < withKubePrism
-	nowhere := !enabled.Exists() && m.document("KubePrismConfig") == nil && !older // from Talos 1.14 on, the document turns it on
-	if enabled.Is(false) || m.complete && nowhere {
-		m.kubePrism = enabled.Or(features).Or(m.at)
+	predatesKubePrism := installed > 0 && installed < kubePrismRelease
+	// In Talos 1.14 and later, a KubePrismConfig document enables KubePrism.
+	omitted := !enabled.Exists() && m.document("KubePrismConfig") == nil && !predatesKubePrism
+	if enabled.IsBool(false) || (m.complete && omitted) {
+		m.kubePrismOffAt = enabled.Or(features).Or(m.at)
 	}
 	for _, d := range m.documents {
 		kind := d.Get("kind").Text()
 		if kind != "" {
-			m.release = max(m.release, withDocuments)
+			m.release = max(m.release, multiDocumentRelease)
 		}
 		if strings.HasPrefix(kind, "Kube") && !strings.HasPrefix(kind, "KubeSpan") {
-			m.release = withKubeDocuments
+			m.release = kubeDocumentsRelease
 		}
 	}
 	for _, device := range machine.Get("network", "interfaces").Items() {
@@ -197,41 +202,41 @@ func (m *machine) readSettings() {
 	}
 }
 
-var installer = text.Pattern(`/(?:([a-z]+)-)?installer(?:-secureboot)?(?:/\w+)?(?::(\S+))?`)
+var installerImagePattern = text.Pattern(`/(?:([a-z]+)-)?installer(?:-secureboot)?(?:/\w+)?(?::(\S+))?`)
 
-// installedBy returns the platform and the release of Talos from the name of an installer image.
-func installedBy(image string) (platform string, minor int) {
-	m := append(installer().FindStringSubmatch(image), "", "", "")
-	return m[1], release(m[2])
+// parseInstallerImage returns the platform and the Talos minor version from an installer image reference.
+func parseInstallerImage(image string) (platform string, minor int) {
+	m := append(installerImagePattern().FindStringSubmatch(image), "", "", "")
+	return m[1], parseMinorVersion(m[2])
 }
 
 // readDevice reads an entry of machine.network.interfaces, and its VLANs.
 func (m *machine) readDevice(device *tree.Node) {
-	if device.Get("ignore").Is(true) {
+	if device.Get("ignore").IsBool(true) {
 		return
 	}
 	name := device.Get("interface").Text()
-	l := m.link(name, device)
+	l := m.findOrAddLink(name, device)
 	l.alias, l.selector = l.alias || name == "", device.Get("deviceSelector")
-	l.hasUnreadAddress = name == "" && l.selector == nil // a JSON patch changes an interface that another layer describes
+	l.hasUnknownAddress = name == "" && l.selector == nil // a JSON patch modifies an interface that another file defines
 	if hardware := device.Get("deviceSelector", "hardwareAddr").Or(device.Get("deviceSelector", "permanentAddr")); hardware.Exists() {
-		l.hardware = hardware
+		l.mac = hardware
 	}
 	m.readLink(l, device)
 	for _, vlan := range device.Get("vlans").Items() {
-		v := m.link(name+"."+vlan.Get("vlanId").Text(), vlan)
+		v := m.findOrAddLink(name+"."+vlan.Get("vlanId").Text(), vlan)
 		v.vlan, v.alias = vlan.Get("vlanId").Text(), l.alias
 		m.readLink(v, vlan)
 	}
 }
 
-// readLink reads an interface, a VLAN, or a document that configures a link.
+// readLink reads the addresses, routes and VIP from an interface entry, a VLAN entry or a link document.
 func (m *machine) readLink(l *link, n *tree.Node) {
-	l.named = true
-	l.dhcp = l.dhcp || n.Get("dhcp").Is(true)
-	l.hasUnreadAddress = l.hasUnreadAddress || n.Get("dhcp").Unknown()
+	l.configured = true
+	l.dhcp = l.dhcp || n.Get("dhcp").IsBool(true)
+	l.hasUnknownAddress = l.hasUnknownAddress || n.Get("dhcp").HasPlaceholder()
 	for _, a := range append(slices.Clone(n.Get("addresses").Items()), n.Get("cidr")) {
-		l.add(a.Get("address").Or(a))
+		l.addAddress(a.Get("address").Or(a))
 	}
 	for _, r := range n.Get("routes").Items() {
 		network, _ := netip.ParsePrefix(r.Get("network").Or(r.Get("destination")).Text())
@@ -245,10 +250,11 @@ func (m *machine) readLink(l *link, n *tree.Node) {
 	}
 }
 
-// readVIPDocument reads the document of a VIP. A link that nothing else configures has default DHCP, if that is on.
+// readVIPDocument reads a VIP document. If nothing else configures the VIP's link, the link uses DHCP when
+// defaultDHCP is true.
 func (m *machine) readVIPDocument(d *tree.Node, defaultDHCP bool) {
 	known := len(m.links)
-	l := m.link(d.Get("link").Text(), d)
+	l := m.findOrAddLink(d.Get("link").Text(), d)
 	if len(m.links) > known {
 		l.dhcp = defaultDHCP
 	}
@@ -265,23 +271,25 @@ func newVIP(at *tree.Node, l *link, linkAt *tree.Node, cloud bool) *virtualIP {
 	return v
 }
 
-// link returns the link of that name, or a new one. A link that a selector selects has no name and is always new.
-func (m *machine) link(name string, at *tree.Node) *link {
+// findOrAddLink returns the link with the given name and creates it if necessary. A link chosen by a device
+// selector has no name, so it is always created.
+func (m *machine) findOrAddLink(name string, at *tree.Node) *link {
 	hasName := name != "" && !strings.HasPrefix(name, ".")
 	l := find(m.links, func(l *link) bool { return l.name == name && hasName })
 	if l == nil {
 		l = &link{name: name, at: at}
-		l.sameLink = []*link{l}
+		l.equivalents = []*link{l}
 		m.links = append(m.links, l)
 	}
 	return l
 }
 
-// reach adds the addresses by which a tool reaches the machine. Several mean several machines.
-func (m *machine) reach(at *tree.Node) {
+// addToolAddresses records the comma-separated addresses that a tool uses to connect to the machine. Multiple
+// addresses mean that multiple nodes share the configuration.
+func (m *machine) addToolAddresses(at *tree.Node) {
 	for text := range strings.SplitSeq(at.RawText(), ",") {
 		if addr, err := netip.ParseAddr(strings.Trim(text, "\" ")); err == nil {
-			m.reached = append(m.reached, address{netip.PrefixFrom(addr, addr.BitLen()), at})
+			m.toolAddresses = append(m.toolAddresses, address{netip.PrefixFrom(addr, addr.BitLen()), at})
 		}
 	}
 }
@@ -289,34 +297,37 @@ func (m *machine) reach(at *tree.Node) {
 // unlessSetElsewhere qualifies a finding about a setting that is missing from a partial configuration.
 const unlessSetElsewhere = " (ignore this if another file or patch adds the setting)"
 
-// misses records what a machine lacks. That is an error only if nothing else can supply it.
-func (m *machine) misses(found found, at *tree.Node, instead, what string) {
+// reportMissing reports a missing setting. The finding is an error for a complete configuration. Otherwise it
+// is a warning, because another file may supply the setting.
+func (m *machine) reportMissing(report reportFunc, at *tree.Node, fix, message string) {
 	severity := Error
 	if !m.complete {
-		severity, what = Warning, what+unlessSetElsewhere
+		severity, message = Warning, message+unlessSetElsewhere
 	}
-	found(at, severity, instead, "%s", what)
+	report(at, severity, fix, "%s", message)
 }
 
-// own returns the known addresses of the machine, without the VIP.
-func (m *machine) own() []address {
-	list := slices.Clone(m.reached)
+// knownAddresses returns the machine's static addresses and the addresses that a tool connects to.
+func (m *machine) knownAddresses() []address {
+	list := slices.Clone(m.toolAddresses)
 	for _, l := range m.links {
 		list = append(list, l.addresses...)
 	}
 	return list
 }
 
-// allAddresses returns the addresses of the machine, none if it can have others.
-func (m *machine) allAddresses() []address {
-	canHaveMore := func(l *link) bool { return l.hasDHCP() || l.hasUnreadAddress }
-	if !m.complete && !m.isSingle || m.cloud || slices.ContainsFunc(m.links, canHaveMore) {
+// exhaustiveAddresses returns all addresses of the machine, or nil if the machine may have addresses that the files do
+// not list.
+func (m *machine) exhaustiveAddresses() []address {
+	isSharedPartial := !m.complete && !m.isPerNode
+	canHaveMore := func(l *link) bool { return l.hasDHCP() || l.hasUnknownAddress }
+	if isSharedPartial || m.cloud || slices.ContainsFunc(m.links, canHaveMore) {
 		return nil
 	}
-	return m.own()
+	return m.knownAddresses()
 }
 
 // vip returns the machine's VIP with this address, or nil.
-func (m *machine) vip(addr netip.Addr) *virtualIP {
+func (m *machine) findVIP(addr netip.Addr) *virtualIP {
 	return find(m.vips, func(v *virtualIP) bool { return v.addr == addr && addr.IsValid() })
 }

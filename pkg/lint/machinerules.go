@@ -15,42 +15,45 @@ import (
 	"github.com/vipctl/vipctl/pkg/vip"
 )
 
-// judgeKubePrism only matters if the endpoint is the VIP, because a kubelet without KubePrism connects to the endpoint.
-func judgeKubePrism(c *cluster, m *machine, found found) {
-	inLayer := slices.ContainsFunc(c.machines, func(o *machine) bool {
+// checkKubePrism reports that KubePrism is disabled while the cluster endpoint is the VIP. Without KubePrism,
+// the kubelet connects to the endpoint and therefore depends on the VIP.
+func checkKubePrism(c *cluster, m *machine, report reportFunc) {
+	setByPatch := slices.ContainsFunc(c.machines, func(o *machine) bool {
 		return o.isPatch && (o.document("KubePrismConfig") != nil || o.document("").Get("machine", "features", "kubePrism").Exists())
 	})
-	if m.kubePrism == nil || inLayer || !c.hasVIP(m.endpointHost()) {
+	if m.kubePrismOffAt == nil || setByPatch || !c.hasVIP(m.endpointHost()) {
 		return
 	}
-	instead := "machine:\n  features:\n    kubePrism:\n      enabled: true\n      port: 7445"
-	if m.release >= withKubeDocuments {
-		instead = "apiVersion: v1alpha1\nkind: KubePrismConfig\nport: 7445"
+	fix := "machine:\n  features:\n    kubePrism:\n      enabled: true\n      port: 7445"
+	if m.release >= kubeDocumentsRelease {
+		fix = "apiVersion: v1alpha1\nkind: KubePrismConfig\nport: 7445"
 	}
-	found(m.kubePrism, Warning, instead, "KubePrism is disabled, so workers cannot reach the Kubernetes API while the VIP is down")
+	report(m.kubePrismOffAt, Warning, fix, "KubePrism is disabled, so workers cannot reach the Kubernetes API while the VIP is down")
 }
 
-// judgeEtcd finds a configuration without Kubernetes, as talosctl gen config --skip-k8s-etcd writes it.
-func judgeEtcd(c *cluster, m *machine, found found) {
+// checkEtcdConfigured reports a VIP in a configuration without etcd, such as the output of talosctl gen
+// config --skip-k8s-etcd.
+func checkEtcdConfigured(c *cluster, m *machine, report reportFunc) {
 	hasCluster := slices.ContainsFunc(c.machines, func(o *machine) bool { return o.endpoint.Exists() || o.document("").Get("cluster", "etcd").Exists() })
-	if hasCluster || m.kind != controlplane || !m.document("").Get("machine", "token").Exists() {
+	if hasCluster || m.role != controlplane || !m.document("").Get("machine", "token").Exists() {
 		return
 	}
 	for _, v := range m.vips {
 		if !v.cloud {
-			m.misses(found, v.at, "", m.name+" cannot acquire the VIP because the node does not run etcd")
+			m.reportMissing(report, v.at, "", m.name+" cannot acquire the VIP because the node does not run etcd")
 		}
 	}
 }
 
-// addressesFor returns the addresses of a machine, or of all machines for a patch that is for all; none if there can be others.
-func (c *cluster) addressesFor(m *machine) (own []address) {
-	if !m.isLayer() {
-		return m.allAddresses()
+// targetAddresses returns the addresses of the nodes that m applies to, which is every node for a shared
+// patch. It returns nil if the nodes may have unknown addresses.
+func (c *cluster) targetAddresses(m *machine) (own []address) {
+	if !m.isSharedPatch() {
+		return m.exhaustiveAddresses()
 	}
 	for _, o := range c.machines {
-		more := o.allAddresses()
-		if !o.isLayer() && len(more) == 0 {
+		more := o.exhaustiveAddresses()
+		if !o.isSharedPatch() && len(more) == 0 {
 			return nil
 		}
 		own = append(own, more...)
@@ -58,18 +61,19 @@ func (c *cluster) addressesFor(m *machine) (own []address) {
 	return own
 }
 
-// judgeSubnets finds lists of subnets that leave etcd or the kubelet no address, or only the VIP, which Talos never lets them use.
-func judgeSubnets(c *cluster, m *machine, found found) {
-	own := c.addressesFor(m)
+// checkAllowedSubnets reports subnet lists for etcd or the kubelet that match no node address or match only
+// the VIP. Talos never lets these services use the VIP.
+func checkAllowedSubnets(c *cluster, m *machine, report reportFunc) {
+	own := c.targetAddresses(m)
 	for _, list := range []struct {
-		who string
-		at  *tree.Node
+		component string
+		at        *tree.Node
 	}{
 		{"etcd", m.etcdSubnets},
 		{"the kubelet", m.kubeletSubnets},
 	} {
 		subnets, hasOther, hasOwn := 0, false, false
-		for _, at := range list.at.All() {
+		for _, at := range list.at.AsList() {
 			if at.Text() == "" || strings.HasPrefix(at.Text(), "!") {
 				continue
 			}
@@ -77,53 +81,54 @@ func judgeSubnets(c *cluster, m *machine, found found) {
 			subnets, hasOther = subnets+1, hasOther || !c.hasVIP(strings.TrimSuffix(strings.TrimSuffix(at.Text(), "/32"), "/128"))
 			hasOwn = hasOwn || err != nil || slices.ContainsFunc(own, func(a address) bool { return subnet.Contains(a.Addr()) })
 		}
-		instead := "List the subnet of the nodes."
+		fix := "List the subnet of the nodes."
 		if len(own) > 0 {
-			instead = "- " + own[0].Masked().String()
+			fix = "- " + own[0].Masked().String()
 		}
 		switch {
 		case subnets > 0 && !hasOther:
-			found(list.at, Error, instead, "these subnets match only the VIP, but %s cannot use the VIP as its address", list.who)
+			report(list.at, Error, fix, "these subnets match only the VIP, but %s cannot use the VIP as its address", list.component)
 		case subnets > 0 && !hasOwn && len(own) > 0:
 			severity := Error
-			if m.hasUnread {
+			if m.hasUnreadParts {
 				severity = Warning
 			}
-			found(list.at, severity, instead, "%s has no address in these subnets, so %s will not start", m.name, list.who)
+			report(list.at, severity, fix, "%s has no address in these subnets, so %s will not start", m.name, list.component)
 		}
 	}
 }
 
-// etcd's own limits (Validate in server/embed/config.go, v3.6.12).
+// The limits that etcd enforces (see Validate in server/embed/config.go, v3.6.12).
 const (
 	heartbeatsPerElection = 5
-	longestElection       = 50 * time.Second
+	maxElectionTimeout    = 50 * time.Second
 )
 
-// judgeTimeouts reports how etcd's timeouts change the length of a failover.
-func judgeTimeouts(_ *cluster, m *machine, found found) {
+// checkEtcdTimeouts reports etcd timeouts that are invalid or that change the failover time.
+func checkEtcdTimeouts(_ *cluster, m *machine, report reportFunc) {
 	args := m.etcdArgs
-	election, at := milliseconds(args, "election-timeout", vip.ElectionTimeout)
-	heartbeat, also := milliseconds(args, "heartbeat-interval", vip.Heartbeat)
-	if at = at.Or(also); !at.Exists() || election <= 0 || heartbeat <= 0 {
+	election, at := readDurationFlag(args, "election-timeout", vip.ElectionTimeout)
+	heartbeat, heartbeatAt := readDurationFlag(args, "heartbeat-interval", vip.Heartbeat)
+	if at = at.Or(heartbeatAt); !at.Exists() || election <= 0 || heartbeat <= 0 {
 		return
 	}
-	if election < heartbeatsPerElection*heartbeat || election > longestElection {
-		found(at, Error, "", "etcd will not start: election-timeout (%s) must be at least five times heartbeat-interval (%s) and at most 50s",
+	if election < heartbeatsPerElection*heartbeat || election > maxElectionTimeout {
+		report(at, Error, "", "etcd will not start: election-timeout (%s) must be at least five times heartbeat-interval (%s) and at most 50s",
 			text.Setting(election), text.Setting(heartbeat))
 		return
 	}
-	now, usual := crash(election, heartbeat), crash(vip.ElectionTimeout, vip.Heartbeat)
-	if now != usual {
-		found(at, Note, "", "these etcd timeouts change the failover time from %[2]s to %[1]s when the crashed VIP owner was also the etcd leader", now, usual)
+	configured, byDefault := formatCrashDowntime(election, heartbeat), formatCrashDowntime(vip.ElectionTimeout, vip.Heartbeat)
+	if configured != byDefault {
+		report(at, Note, "", "these etcd timeouts change the failover time from %[2]s to %[1]s when the crashed VIP owner was also the etcd leader", configured, byDefault)
 	}
 }
 
-// milliseconds returns an argument of etcd, or its default. What is not a number is 0.
-func milliseconds(args *tree.Node, name string, usual time.Duration) (time.Duration, *tree.Node) {
+// readDurationFlag returns the value of an etcd flag given in milliseconds, or the default if the flag is
+// unset. It returns 0 for a non-numeric value.
+func readDurationFlag(args *tree.Node, name string, byDefault time.Duration) (time.Duration, *tree.Node) {
 	at := args.Get(name)
 	if !at.Exists() {
-		return usual, at
+		return byDefault, at
 	}
 	text := at.Text()
 	for _, item := range at.Items() {
@@ -136,80 +141,82 @@ func milliseconds(args *tree.Node, name string, usual time.Duration) (time.Durat
 	return time.Duration(n) * time.Millisecond, at
 }
 
-// crash returns how long the VIP is gone if its owner leads etcd and crashes.
-func crash(election, heartbeat time.Duration) string {
+// formatCrashDowntime returns the predicted downtime range for a crash of a VIP owner that is also the etcd
+// leader.
+func formatCrashDowntime(election, heartbeat time.Duration) string {
 	p := vip.Timing{Election: election, Heartbeat: heartbeat}.Crash(vip.OwnerLeads)
 	return text.Range(p.Lower, p.Upper)
 }
 
-// judgeFlags finds flags with which etcd does not start.
-func judgeFlags(_ *cluster, m *machine, found found) {
+// checkEtcdFlags reports flags that prevent etcd from starting.
+func checkEtcdFlags(_ *cluster, m *machine, report reportFunc) {
 	if m.etcdArgs == nil {
 		return
 	}
 	for key, value := range m.etcdArgs.Pairs() {
-		for _, at := range value.All() {
-			if !at.Unknown() && !etcdflags.Accepts(key.Value, at.RawText()) {
-				found(at, Error, "", "etcd will not start because the value of %s is invalid: %s", key.Value, etcdflags.Expected(key.Value))
+		for _, at := range value.AsList() {
+			if !at.HasPlaceholder() && !etcdflags.Accepts(key.Value, at.RawText()) {
+				report(at, Error, "", "etcd will not start because the value of %s is invalid: %s", key.Value, etcdflags.Expected(key.Value))
 			}
 		}
-		gone, ok := etcdflags.Find(strings.TrimLeft(key.Value, "-"))
+		unsupported, ok := etcdflags.Find(strings.TrimLeft(key.Value, "-"))
 		if !ok {
 			continue
 		}
-		severity, instead := Warning, gone.Replacement
-		if m.release >= gone.Talos {
+		severity, fix := Warning, unsupported.Replacement
+		if m.release >= unsupported.Talos {
 			severity = Error
 		}
-		what := fmt.Sprintf("etcd will not start with %s on Talos 1.%d or later, because %s", key.Value, gone.Talos, gone.Reason)
-		if gone.Talos == 0 {
-			what = fmt.Sprintf("etcd will not start with %s, because %s", key.Value, gone.Reason)
+		message := fmt.Sprintf("etcd will not start with %s on Talos 1.%d or later, because %s", key.Value, unsupported.Talos, unsupported.Reason)
+		if unsupported.Talos == 0 {
+			message = fmt.Sprintf("etcd will not start with %s, because %s", key.Value, unsupported.Reason)
 		}
-		if instead != "" && m.release < etcdflags.RenameRelease {
-			what += fmt.Sprintf(" (its replacement, %s, requires Talos 1.%d or later)", instead, etcdflags.RenameRelease)
+		if fix != "" && m.release < etcdflags.RenameRelease {
+			message += fmt.Sprintf(" (its replacement, %s, requires Talos 1.%d or later)", fix, etcdflags.RenameRelease)
 			if m.release > 0 {
-				instead = ""
+				fix = ""
 			}
 		}
-		found(key, severity, instead, "%s", what)
+		report(key, severity, fix, "%s", message)
 	}
 }
 
-// notice is the kernel parameter that makes a machine announce a new IPv6 address. Talos only announces a VIP by ARP,
-// which is for IPv4.
-const notice = "net.ipv6.conf.all.ndisc_notify"
+// ndiscNotifySysctl is the kernel parameter that makes a node announce a new IPv6 address. Talos itself
+// announces a VIP only with ARP, which is limited to IPv4.
+const ndiscNotifySysctl = "net.ipv6.conf.all.ndisc_notify"
 
-// judgeNotice ignores partial configurations, because another part can set the parameter.
-func judgeNotice(m *machine, v *virtualIP, found found) {
+// checkIPv6Announcement reports an IPv6 VIP on a node that does not set ndisc_notify. Partial configurations
+// are skipped, because another file may set the parameter.
+func checkIPv6Announcement(m *machine, v *virtualIP, report reportFunc) {
 	if !v.addr.Is6() || v.cloud || !m.complete {
 		return
 	}
 	if m.sysctls != nil && slices.ContainsFunc(m.sysctls.Keys, func(k *tree.Node) bool { return strings.HasSuffix(k.Value, "ndisc_notify") }) {
 		return
 	}
-	instead := strings.TrimSpace(Notice)
-	if m.release >= withKubeDocuments {
-		instead = "apiVersion: v1alpha1\nkind: SysctlConfig\nparams:\n  " + notice + ": \"1\""
+	fix := strings.TrimSpace(Notice)
+	if m.release >= kubeDocumentsRelease {
+		fix = "apiVersion: v1alpha1\nkind: SysctlConfig\nparams:\n  " + ndiscNotifySysctl + ": \"1\""
 	}
-	found(v.at, Note, instead, "Talos does not announce IPv6 VIP %s after a failover. Neighbors may send traffic to the previous owner for up to 50s", v.addr)
+	report(v.at, Note, fix, "Talos does not announce IPv6 VIP %s after a failover. Neighbors may send traffic to the previous owner for up to 50s", v.addr)
 }
 
-// isType reports whether Talos accepts this as the type of a machine.
-func isType(text string) bool {
+// isMachineType reports whether Talos accepts text as a machine type.
+func isMachineType(text string) bool {
 	return slices.Contains([]string{"controlplane", "worker", "init", "join"}, text)
 }
 
-func judgeType(_ *cluster, m *machine, found found) {
-	text, file := m.typeAt.KnownText(), nameOf(m.at.File)
-	if m.kind == controlplane && m.commonFile == "" && strings.HasPrefix(strings.ToLower(file), worker) {
-		found(m.typeAt, Warning, "type: worker", "the file name %s suggests a worker, but the machine type is controlplane", path.Base(m.at.File))
+func checkMachineType(_ *cluster, m *machine, report reportFunc) {
+	text, file := m.typeAt.KnownText(), fileStem(m.at.File)
+	if m.role == controlplane && m.generatorFile == "" && strings.HasPrefix(strings.ToLower(file), worker) {
+		report(m.typeAt, Warning, "type: worker", "the file name %s suggests a worker, but the machine type is controlplane", path.Base(m.at.File))
 	}
-	if text == "" || isType(text) {
+	if text == "" || isMachineType(text) {
 		return
 	}
-	what, instead := "unknown machine type "+text, "type: "+m.kind
-	if m.kind == "" {
-		what, instead = what+" (must be controlplane or worker)", ""
+	message, fix := "unknown machine type "+text, "type: "+m.role
+	if m.role == "" {
+		message, fix = message+" (must be controlplane or worker)", ""
 	}
-	found(m.typeAt, Error, instead, "%s", what)
+	report(m.typeAt, Error, fix, "%s", message)
 }

@@ -15,41 +15,42 @@ import (
 	"github.com/vipctl/vipctl/pkg/lint/internal/tree"
 )
 
-// Limits of a file, far above any real one, which bound the time and memory to read it. Talos's loader takes time
-// that grows with the square of the number of keys in a mapping.
+// These limits bound the time and memory needed to parse a file. They are far above the size of real
+// configurations. The run time of the Talos loader is quadratic in the number of keys in a mapping.
 const (
-	// MaxSize is how many bytes a file may have.
+	// MaxSize is the maximum size of a file in bytes.
 	MaxSize  = 4 << 20
 	maxNodes = 400_000
 	maxKeys  = 5_000
 	maxDepth = 100
 )
 
-// oddSpaces matches a value that begins or ends with a character that only looks like a space, or has one after its key.
-var oddSpaces = text.Pattern(`^(\w+:)?[\x{00a0}\x{2000}-\x{200b}\x{202f}\x{3000}]|[\x{00a0}\x{2000}-\x{200b}\x{202f}\x{3000}]$`)
+// unicodeSpacePattern matches a non-ASCII space character at the start or end of a value, or directly after a
+// key.
+var unicodeSpacePattern = text.Pattern(`^(\w+:)?[\x{00a0}\x{2000}-\x{200b}\x{202f}\x{3000}]|[\x{00a0}\x{2000}-\x{200b}\x{202f}\x{3000}]$`)
 
-// syntaxError is why a file cannot be read.
+// syntaxError describes why a file cannot be parsed.
 type syntaxError struct {
 	notyaml.Problem
-	template bool // it must be rendered first
+	isTemplate bool // the file is a template that must be rendered first
 }
 
-func problem(line, column int, instead, reason string, values ...any) *syntaxError {
-	return &syntaxError{Problem: notyaml.Problem{Line: max(line, 1), Column: max(column, 1), Reason: fmt.Sprintf(reason, values...), Instead: instead}}
+func newSyntaxError(line, column int, fix, reason string, values ...any) *syntaxError {
+	return &syntaxError{Problem: notyaml.Problem{Line: max(line, 1), Column: max(column, 1), Reason: fmt.Sprintf(reason, values...), Instead: fix}}
 }
 
-// parse reads the documents of a file. With an error, it also returns the documents before it.
+// parse parses the YAML documents in a file. On error, it also returns the documents that precede the error.
 func parse(name string, data []byte) (documents []*tree.Node, err *syntaxError) {
 	defer func() {
 		if p := recover(); p != nil {
 			var known bool
-			if err, known = p.(*syntaxError); !known { // the library is a release candidate
-				err = problem(1, 1, "", "the file is not valid YAML")
+			if err, known = p.(*syntaxError); !known { // the YAML library is a release candidate and may panic
+				err = newSyntaxError(1, 1, "", "the file is not valid YAML")
 			}
 		}
 	}()
 	if len(data) > MaxSize {
-		return nil, problem(1, 1, "", "the file is larger than %d MiB", MaxSize>>20)
+		return nil, newSyntaxError(1, 1, "", "the file is larger than %d MiB", MaxSize>>20)
 	}
 	decoder, lines := yaml.NewDecoder(bytes.NewReader(data)), bytes.Split(data, []byte("\n"))
 	for {
@@ -57,36 +58,37 @@ func parse(name string, data []byte) (documents []*tree.Node, err *syntaxError) 
 		if err := decoder.Decode(&document); errors.Is(err, io.EOF) {
 			return documents, nil
 		} else if err != nil {
-			if template := unrendered(name, data); template != nil {
+			if template := detectTemplate(name, data); template != nil {
 				return documents, template
 			}
 			return documents, &syntaxError{Problem: notyaml.Explain(err, data)}
 		}
 		p := &parser{file: name, data: data, lines: lines, anchors: make(map[*yaml.Node]*tree.Node)}
 		for _, y := range document.Content {
-			if n := p.read(y, 0); n.Exists() {
+			if n := p.convertNode(y, 0); n.Exists() {
 				documents = append(documents, n)
 			}
 		}
 	}
 }
 
-// parser converts the nodes of the YAML library. It replaces aliases and merge keys with their values.
+// parser converts nodes of the YAML library to tree nodes. It resolves aliases and merge keys.
 type parser struct {
 	file    string
 	data    []byte
 	lines   [][]byte
-	anchors map[*yaml.Node]*tree.Node // those read so far
+	anchors map[*yaml.Node]*tree.Node // anchored nodes converted so far
 }
 
-// fail ends parse with an error.
+// fail aborts parsing with a panic that parse recovers.
 func (p *parser) fail(at *yaml.Node, reason string, values ...any) {
-	panic(problem(at.Line, at.Column, "", reason, values...))
+	panic(newSyntaxError(at.Line, at.Column, "", reason, values...))
 }
 
-// misread ends parse at something that is YAML, but not what was meant. It prefers the cause to the symptom.
-func (p *parser) misread(at *yaml.Node, symptom string) {
-	if template := unrendered(p.file, p.data); template != nil {
+// failWithCause aborts parsing at valid YAML that the author cannot have intended. It reports the likely
+// cause, such as an unrendered template, and falls back to the symptom.
+func (p *parser) failWithCause(at *yaml.Node, symptom string) {
+	if template := detectTemplate(p.file, p.data); template != nil {
 		panic(template)
 	}
 	if usual := notyaml.Find(p.data, max(at.Line, 1)); usual != nil {
@@ -95,7 +97,7 @@ func (p *parser) misread(at *yaml.Node, symptom string) {
 	p.fail(at, "%s", symptom)
 }
 
-func (p *parser) read(y *yaml.Node, depth int) *tree.Node {
+func (p *parser) convertNode(y *yaml.Node, depth int) *tree.Node {
 	if y.Kind == yaml.AliasNode {
 		if p.anchors[y.Alias] == nil {
 			p.fail(y, "a YAML anchor refers to itself")
@@ -108,27 +110,27 @@ func (p *parser) read(y *yaml.Node, depth int) *tree.Node {
 		p.fail(y, "the document is nested more than %d levels deep", maxDepth)
 	}
 	isPlain := y.Kind == yaml.ScalarNode && y.Style == 0
-	if isPlain && strings.ContainsFunc(y.Value, func(r rune) bool { return r > unicode.MaxASCII }) && oddSpaces().MatchString(y.Value) {
-		p.misread(y, notyaml.UnicodeSpace)
+	if isPlain && strings.ContainsFunc(y.Value, func(r rune) bool { return r > unicode.MaxASCII }) && unicodeSpacePattern().MatchString(y.Value) {
+		p.failWithCause(y, notyaml.UnicodeSpace)
 	}
-	place := tree.Place{File: p.file, Line: max(y.Line, 1), Column: max(y.Column, 1)}
-	if y.Style&(yaml.LiteralStyle|yaml.FoldedStyle) != 0 { // the text begins on the next line
+	place := tree.Position{File: p.file, Line: max(y.Line, 1), Column: max(y.Column, 1)}
+	if y.Style&(yaml.LiteralStyle|yaml.FoldedStyle) != 0 { // the text of a block scalar starts on the next line
 		place.Line, place.Column = place.Line+1, 1
 		if place.Line <= len(p.lines) {
 			text := p.lines[place.Line-1]
 			place.Column += len(text) - len(bytes.TrimLeft(text, " "))
 		}
 	}
-	n := &tree.Node{Place: place, Kind: y.Kind, Tag: y.ShortTag(), Style: y.Style, Value: y.Value, Size: 1}
+	n := &tree.Node{Position: place, Kind: y.Kind, Tag: y.ShortTag(), Style: y.Style, Value: y.Value, Size: 1}
 	if y.Kind == yaml.MappingNode {
-		p.readMapping(n, y, depth)
+		p.convertMapping(n, y, depth)
 	} else {
 		for _, item := range y.Content {
-			n.Below = append(n.Below, p.read(item, depth+1))
+			n.Children = append(n.Children, p.convertNode(item, depth+1))
 		}
 	}
 	n.Size += len(n.Keys)
-	for _, b := range n.Below {
+	for _, b := range n.Children {
 		n.Size += b.Size
 		n.Anchored = n.Anchored || b.Anchored
 	}
@@ -142,22 +144,24 @@ func (p *parser) read(y *yaml.Node, depth int) *tree.Node {
 	return n
 }
 
-func (p *parser) readMapping(n *tree.Node, y *yaml.Node, depth int) {
+func (p *parser) convertMapping(n *tree.Node, y *yaml.Node, depth int) {
 	if len(y.Content) > 2*maxKeys {
 		p.fail(y, "the mapping has more than %d keys", maxKeys)
 	}
 	seen := make(map[string]*tree.Node)
 	var merged []*tree.Node
 	for i := 0; i+1 < len(y.Content); i += 2 {
-		key, value := p.read(y.Content[i], depth+1), p.read(y.Content[i+1], depth+1)
+		key, value := p.convertNode(y.Content[i], depth+1), p.convertNode(y.Content[i+1], depth+1)
+		// A second document that lacks its --- separator becomes part of the first document's mapping.
+		startsDocument := depth == 0 && key.Value == "apiVersion" && value.Value == "v1alpha1"
 		switch {
 		case key.Kind != yaml.ScalarNode: // such as {{ vip }}
-			p.misread(y.Content[i], "a key must be a string, not a mapping or list")
+			p.failWithCause(y.Content[i], "a key must be a string, not a mapping or list")
 		case key.Tag == "!!merge":
-			merged = append(merged, value.All()...)
+			merged = append(merged, value.AsList()...)
 			continue
-		case depth == 0 && key.Value == "apiVersion" && value.Value == "v1alpha1" && (seen["apiVersion"] != nil || seen["machine"] != nil || seen["cluster"] != nil):
-			panic(problem(key.Line, key.Column, "---\napiVersion: v1alpha1", "missing --- separator before this document"))
+		case startsDocument && (seen["apiVersion"] != nil || seen["machine"] != nil || seen["cluster"] != nil):
+			panic(newSyntaxError(key.Line, key.Column, "---\napiVersion: v1alpha1", "missing --- separator before this document"))
 		case seen[key.Value] != nil:
 			p.fail(y.Content[i], "duplicate key %s (first defined on line %d)", key.Value, seen[key.Value].Line)
 		}

@@ -13,16 +13,16 @@ import (
 
 // patch is a change to a machine configuration.
 type patch struct {
-	at *tree.Node // the patch, or what names it
-	// documents are a strategic merge patch, operations a JSON patch.
+	at *tree.Node // the patch itself, or the reference to its file
+	// documents holds a strategic merge patch. operations holds a JSON patch.
 	documents, operations []*tree.Node
-	only                  string // the type of machine that it is for; "" for all
-	lenient               bool   // talhelper drops keys that Talos does not know
-	missing               bool   // it could not be read
+	only                  string // the machine type that the patch applies to; "" for all types
+	lenient               bool   // talhelper drops unknown keys instead of passing them to Talos
+	missing               bool   // the patch could not be read
 	fromTalhelper         bool
 }
 
-// newPatch sorts documents by the kind of patch that they are.
+// newPatch creates a patch and separates JSON patch operations from strategic merge documents.
 func newPatch(at *tree.Node, documents ...*tree.Node) *patch {
 	p := &patch{at: at}
 	for _, d := range documents {
@@ -40,96 +40,101 @@ func isJSONPatch(d *tree.Node) bool {
 	return len(items) > 0 && items[0].Get("op").Exists() && items[0].Get("path").Exists()
 }
 
-// textPatch reads a patch that is a string in a file. Its nodes have their places in that file.
-func (g *group) textPatch(at *tree.Node) *patch {
+// parseInlinePatch parses a patch that is embedded in a file as a string. Node positions refer to the
+// enclosing file.
+func (g *fileGroup) parseInlinePatch(at *tree.Node) *patch {
 	documents, err := parse(at.File, []byte(at.Value))
-	if err != nil && at.Unknown() {
-		documents, err = parse(at.File, withoutBraces([]byte(at.Value)))
+	if err != nil && at.HasPlaceholder() {
+		documents, err = parse(at.File, sanitizePlaceholders([]byte(at.Value)))
 	}
 	if err != nil {
-		g.syntax(at, err)
+		g.reportSyntaxError(at, err)
 		return &patch{at: at, missing: true}
 	}
 	for _, d := range documents {
-		d.Each(func(n *tree.Node) { n.Line, n.Column = n.Line+at.Line-1, n.Column+at.Column-1 })
+		d.Walk(func(n *tree.Node) { n.Line, n.Column = n.Line+at.Line-1, n.Column+at.Column-1 })
 	}
 	return newPatch(at, documents...)
 }
 
-// filePatch reads a patch from a file. Its name is relative to the file that names it, or to where the tool runs.
-func (g *group) filePatch(at *tree.Node, name string) *patch {
-	if at.Unknown() {
+// loadPatchFile loads the patch file with the given name. A relative name is resolved against the directory
+// of the referencing file, and then against the working directory.
+func (g *fileGroup) loadPatchFile(at *tree.Node, name string) *patch {
+	if at.HasPlaceholder() {
 		return &patch{at: at, missing: true}
 	}
 	dir := path.Dir(at.File)
 	beside := path.Join(dir, name)
-	source, err := g.openNamed(beside)
+	source, err := g.openReferenced(beside)
 	if path.IsAbs(name) || err != nil {
-		if other, otherErr := g.openNamed(name); otherErr == nil {
+		if other, otherErr := g.openReferenced(name); otherErr == nil {
 			source, err = other, nil
 		}
 	}
 	for rest := name; err != nil && path.IsAbs(name) && strings.Contains(rest, "/"); {
 		_, rest, _ = strings.Cut(rest, "/")
-		if other, otherErr := g.openNamed(path.Join(dir, rest)); otherErr == nil {
-			g.found(Invalid, at, Note, rest, "checked %s instead of the patch's absolute path, which is not readable on this host", other.Name)
-			return g.patchIn(other, at)
+		if other, otherErr := g.openReferenced(path.Join(dir, rest)); otherErr == nil {
+			g.report(Invalid, at, Note, rest, "checked %s instead of the patch's absolute path, which is not readable on this host", other.Name)
+			return g.patchFromSource(other, at)
 		}
 	}
 	switch {
 	case err == nil:
-		return g.patchIn(source, at)
-	case g.readFile != nil && gitignore.Ignored(beside, g.readFile):
-		g.found(Invalid, at, Note, "", "skipped missing patch %s, which is listed in .gitignore", name)
+		return g.patchFromSource(source, at)
+	case g.readFile != nil && gitignore.IsIgnored(beside, g.readFile):
+		g.report(Invalid, at, Note, "", "skipped missing patch %s, which is listed in .gitignore", name)
 	default:
 		text := err.Error()
-		reason := strings.TrimSpace(text[strings.LastIndex(text, ": ")+1:]) // without the path
-		g.refuse(at, "", "cannot read patch %s: %s", name, reason)
+		reason := strings.TrimSpace(text[strings.LastIndex(text, ": ")+1:]) // strip the path from the error message
+		g.reject(at, "", "cannot read patch %s: %s", name, reason)
 	}
 	return &patch{at: at, missing: true}
 }
 
-// patchIn reads a patch that is an entire file. A template counts as missing, because it could say anything.
-func (g *group) patchIn(s *source, at *tree.Node) *patch {
-	s.read = s.err == nil || !s.err.template
+// patchFromSource returns the contents of a file as a patch. A template is treated as a missing patch,
+// because its rendered content is unknown.
+func (g *fileGroup) patchFromSource(s *source, at *tree.Node) *patch {
+	s.consumed = s.err == nil || !s.err.isTemplate
 	switch {
 	case s.err == nil:
 		return newPatch(at, s.documents...)
-	case s.read:
-		g.syntaxIn(s)
+	case s.consumed:
+		g.reportFileSyntaxError(s)
 	}
 	return &patch{at: at, missing: true}
 }
 
-// apply applies patches to documents, as talosctl does. isComplete means that the documents have everything that the
-// configuration has. lost means that part of a patch is missing, which could be the VIP or its link.
-func (g *group) apply(t tool, documents []*tree.Node, patches []*patch, isComplete bool) (_ []*tree.Node, lost bool) {
+// applyPatches applies patches to documents as talosctl does. isComplete indicates that the documents are the
+// entire configuration. lost reports whether part of a patch was unreadable or rejected and may have
+// configured the VIP or its link.
+func (g *fileGroup) applyPatches(t tool, documents []*tree.Node, patches []*patch, isComplete bool) (_ []*tree.Node, lost bool) {
 	for _, p := range patches {
-		changes, refused := g.accepted(p.documents, p.lenient)
-		lost = lost || p.missing || refused
+		changes, rejected := g.filterDocuments(p.documents, p.lenient)
+		lost = lost || p.missing || rejected
 		if p.operations != nil {
-			documents, refused = g.applyJSON(documents, p, isComplete && !lost)
-			lost = lost || refused
+			documents, rejected = g.applyJSONPatch(documents, p, isComplete && !lost)
+			lost = lost || rejected
 		}
 		for _, change := range changes {
-			documents = g.overlay(t, documents, change)
+			documents = g.mergeDocument(t, documents, change)
 		}
 	}
 	return documents, lost
 }
 
-// overlay merges a document into the one of the same kind and name, or adds it.
-func (g *group) overlay(t tool, documents []*tree.Node, change *tree.Node) []*tree.Node {
+// mergeDocument merges change into the document with the same kind and name. If no document matches, it
+// appends change.
+func (g *fileGroup) mergeDocument(t tool, documents []*tree.Node, change *tree.Node) []*tree.Node {
 	at := slices.IndexFunc(documents, change.SameDocument)
-	deleted := change.Deletes()
+	deleted := change.IsDeleteDirective()
 	missing := func(at *tree.Node) {
-		if !t.upgrades { // else the first release can have generated it
-			g.refuse(at, "", "the patch deletes an entry that does not exist in the configuration")
+		if !t.keepsOriginalLayout { // otherwise, an older Talos release may have generated the entry
+			g.reject(at, "", "the patch deletes an entry that does not exist in the configuration")
 		}
 	}
 	switch {
 	case at < 0 && deleted:
-		if change.Get("name").Exists() { // Talos accepts it for other documents
+		if change.Get("name").Exists() { // Talos allows deleting a nonexistent unnamed document
 			missing(change)
 		}
 		return documents
@@ -139,18 +144,18 @@ func (g *group) overlay(t tool, documents []*tree.Node, change *tree.Node) []*tr
 		return slices.Delete(slices.Clone(documents), at, at+1)
 	}
 	documents = slices.Clone(documents)
-	documents[at] = tree.Merged("", documents[at], change, missing)
+	documents[at] = tree.Merge("", documents[at], change, missing)
 	return documents
 }
 
-// operationNames are those of RFC 6902.
+// operationNames lists the JSON patch operations in RFC 6902.
 var operationNames = []string{"add", "replace", "remove", "move", "copy", "test"}
 
-// applyJSON applies the operations of a JSON patch in order. If the documents are not the complete configuration, it
-// adds what is missing on the way to a value.
-func (g *group) applyJSON(documents []*tree.Node, p *patch, isComplete bool) (_ []*tree.Node, lost bool) {
+// applyJSONPatch applies the operations of a JSON patch in order. If the configuration is partial, missing
+// parent keys are created instead of reported.
+func (g *fileGroup) applyJSONPatch(documents []*tree.Node, p *patch, isComplete bool) (_ []*tree.Node, lost bool) {
 	if isComplete && len(documents) > 1 {
-		g.refuse(p.at, "Rewrite the patch as a strategic merge patch, without op and path.",
+		g.reject(p.at, "Rewrite the patch as a strategic merge patch, without op and path.",
 			"JSON patches cannot be applied to multi-document configurations, which are the default since Talos 1.12")
 		isComplete = false
 	}
@@ -163,31 +168,31 @@ func (g *group) applyJSON(documents []*tree.Node, p *patch, isComplete bool) (_ 
 		}
 	}
 	for _, op := range p.operations {
-		root = g.applyOperation(root, op, isComplete && (!p.fromTalhelper || !writtenByTalhelper().MatchString(op.Get("path").Text())))
+		root = g.applyOperation(root, op, isComplete && (!p.fromTalhelper || !talhelperGeneratedPaths().MatchString(op.Get("path").Text())))
 	}
-	if len(root.Below) == 0 {
+	if len(root.Children) == 0 {
 		return others, false
 	}
-	taken, lost := g.accepted([]*tree.Node{root}, p.lenient)
+	taken, lost := g.filterDocuments([]*tree.Node{root}, p.lenient)
 	return append(taken, others...), lost
 }
 
 // applyOperation applies one operation of a JSON patch to a configuration.
-func (g *group) applyOperation(root, op *tree.Node, isComplete bool) *tree.Node {
-	name, path, value := g.operationName(op), op.Get("path"), op.Get("value")
-	keys, from := tree.Pointer(path.Text()), tree.Pointer(op.Get("from").Text())
-	isPointer := strings.HasPrefix(path.Text(), "/") || path.Unknown()
-	isAllowed := isPointer && root.Allows(name, keys)
+func (g *fileGroup) applyOperation(root, op *tree.Node, isComplete bool) *tree.Node {
+	name, path, value := g.resolveOperationName(op), op.Get("path"), op.Get("value")
+	keys, from := tree.SplitPointer(path.Text()), tree.SplitPointer(op.Get("from").Text())
+	isPointer := strings.HasPrefix(path.Text(), "/") || path.HasPlaceholder()
+	isAllowed := isPointer && root.CanApply(name, keys)
 	switch name {
 	case "move", "copy":
-		value = root.To(from)
-		isAllowed = isPointer && value != nil && root.Allows("add", keys)
+		value = root.Resolve(from)
+		isAllowed = isPointer && value != nil && root.CanApply("add", keys)
 	case "test":
-		isAllowed = isAllowed && root.To(keys).Equal(value)
+		isAllowed = isAllowed && root.Resolve(keys).Equal(value)
 	}
 	switch {
-	case !isPointer || isComplete && !isAllowed:
-		g.refuse(op, "", "cannot apply the JSON patch because path %s does not exist", path.Text())
+	case !isPointer || (isComplete && !isAllowed):
+		g.reject(op, "", "cannot apply the JSON patch because path %s does not exist", path.Text())
 		return root
 	case name == "remove":
 		return root.With(keys, path, nil, true)
@@ -199,14 +204,15 @@ func (g *group) applyOperation(root, op *tree.Node, isComplete bool) *tree.Node 
 	return root.With(keys, path, value, name == "replace")
 }
 
-// operationName returns the name of an operation, or the one that was probably meant.
-func (g *group) operationName(op *tree.Node) string {
+// resolveOperationName returns the name of a JSON patch operation. It reports a misspelled name and returns
+// the likely correction.
+func (g *fileGroup) resolveOperationName(op *tree.Node) string {
 	at := op.Get("op")
 	name := at.RawText()
-	if name == "" || slices.Contains(operationNames, name) || at.Unknown() {
+	if name == "" || slices.Contains(operationNames, name) || at.HasPlaceholder() {
 		return name
 	}
-	right := typo.Meant(name, operationNames)
-	g.refuse(at, right, "unknown JSON patch operation %s (must be one of %s)", name, strings.Join(operationNames, ", "))
-	return cmp.Or(right, name)
+	suggestion := typo.Meant(name, operationNames)
+	g.reject(at, suggestion, "unknown JSON patch operation %s (must be one of %s)", name, strings.Join(operationNames, ", "))
+	return cmp.Or(suggestion, name)
 }

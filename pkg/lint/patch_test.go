@@ -11,8 +11,8 @@ import (
 	"github.com/vipctl/vipctl/pkg/lint/internal/tree"
 )
 
-// TestPatchesAsTalos compares the result of patches with that of Talos's own patcher.
-func TestPatchesAsTalos(t *testing.T) {
+// TestPatchingMatchesTalos compares patch results with the results of the Talos patcher.
+func TestPatchingMatchesTalos(t *testing.T) {
 	const eth0 = "machine: {network: {interfaces: [{interface: eth0, mtu: 1500, addresses: [10.5.0.2/24], vlans: [{vlanId: 5, dhcp: true}]}, {deviceSelector: {driver: igb}, dhcp: true}]}}\n"
 	legacy, documents := genConfig(t, 11, talos.TypeControlPlane), genConfig(t, 13, talos.TypeControlPlane)
 	for _, tt := range []struct{ base, patch string }{
@@ -55,16 +55,16 @@ func TestPatchesAsTalos(t *testing.T) {
 		base, _ := parse("base", []byte(tt.base))
 		first, _ := parse("first", []byte(eth0))
 		change, _ := parse("patch", []byte(tt.patch))
-		g := &group{}
-		documents, _ := g.apply(tool{}, base, []*patch{newPatch(first[0], first...), newPatch(change[0], change...)}, true)
-		if got, want := canonical(t, tree.Encode(documents...)), canonical(t, want); got != want || len(g.refused) > 0 {
-			t.Errorf("%s makes\n%s\nand Talos's patcher makes\n%s\nrefused: %+v", tt.patch, got, want, g.refused)
+		g := &fileGroup{}
+		documents, _ := g.applyPatches(tool{}, base, []*patch{newPatch(first[0], first...), newPatch(change[0], change...)}, true)
+		if got, want := canonicalize(t, tree.Encode(documents...)), canonicalize(t, want); got != want || len(g.rejections) > 0 {
+			t.Errorf("%s makes\n%s\nand Talos's patcher makes\n%s\nrefused: %+v", tt.patch, got, want, g.rejections)
 		}
 	}
 }
 
-// canonical returns a configuration as Talos writes it.
-func canonical(t *testing.T, text []byte) string {
+// canonicalize returns a configuration in the encoding that Talos produces.
+func canonicalize(t *testing.T, text []byte) string {
 	t.Helper()
 	config, err := configloader.NewFromBytes(text)
 	if err != nil {

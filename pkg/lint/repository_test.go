@@ -10,8 +10,9 @@ import (
 	"testing"
 )
 
-// folder returns the findings for a directory, except notes on the number of control-plane nodes and on the next release.
-func folder(all files) (list []string, result *Result) {
+// lintDirectory returns the findings for a directory, without notes about the control plane size or the next
+// Talos release.
+func lintDirectory(all files) (list []string, result *Result) {
 	var given []File
 	for _, name := range slices.Sorted(maps.Keys(all)) {
 		if path.Base(name) != ".gitignore" {
@@ -41,9 +42,9 @@ func talhelperFile(version, interfaces string, more ...string) string {
 	return text + strings.Join(more, "")
 }
 
-// TestRepositories has what else is in a repository, such as old states and examples, and what the tools accept. None
-// of it is a mistake.
-func TestRepositories(t *testing.T) {
+// TestAcceptsTypicalRepositories checks that outdated copies, examples and tool-specific syntax are not
+// reported as mistakes.
+func TestAcceptsTypicalRepositories(t *testing.T) {
 	messages := newTranscript(t)
 	const nic = "{interface: eth0, dhcp: true, vip: {ip: 10.5.0.50}}"
 	good := talhelperFile("v1.11.3", nic)
@@ -69,7 +70,7 @@ func TestRepositories(t *testing.T) {
 	whole := "machine:\n  type: controlplane\n  token: %[1]s\n  ca: {crt: %[1]s, key: %[1]s}\n  install: {image: \"ghcr.io/siderolabs/installer:%[2]s\"}\n" +
 		"  features: {%[3]s}\n  network: {interfaces: [" + nic + "]}\ncluster:\n  id: %[1]s\n  secret: %[1]s\n  token: %[1]s\n  ca: {crt: %[1]s, key: %[1]s}\n  controlPlane: {endpoint: \"https://10.5.0.50:6443\"}\n"
 	omni := "kind: Cluster\nname: home\ntalos: {version: v1.11.1}\n---\nkind: %s\nmachines: [m-1, m-2, m-3]\npatches: [{name: vip, file: %s}]\n"
-	dhcp := three(strings.ReplaceAll(controlPlane("cp-1", 2), "addresses: [10.5.0.2/24]", "dhcp: true"))
+	dhcp := threeNodeCluster(strings.ReplaceAll(controlPlane("cp-1", 2), "addresses: [10.5.0.2/24]", "dhcp: true"))
 	for name, text := range dhcp {
 		for _, n := range []string{"3", "4"} {
 			text = strings.ReplaceAll(text, "addresses: [10.5.0."+n+"/24]", "dhcp: true")
@@ -158,9 +159,9 @@ func TestRepositories(t *testing.T) {
 			"talconfig.yaml:6: note: invalid",
 			"talconfig.yaml:7: note: invalid",
 		}},
-		{"a copied host name", three(strings.Replace(controlPlane("cp-1", 2), "cp-1", "cp-2", 1)), []string{"2.yaml:4: error: machines-apart"}},
+		{"a copied host name", threeNodeCluster(strings.Replace(controlPlane("cp-1", 2), "cp-1", "cp-2", 1)), []string{"2.yaml:4: error: machines-apart"}},
 	} {
-		got, result := messages.folder(tt.all)
+		got, result := messages.lintDirectory(tt.all)
 		if !slices.Equal(got, tt.want) {
 			t.Errorf("%s: lint says\n  %s\nwant\n  %s", tt.name, strings.Join(got, "\n  "), strings.Join(tt.want, "\n  "))
 		}
@@ -172,7 +173,8 @@ func TestRepositories(t *testing.T) {
 	}
 }
 
-// TestServicesOfSeveralClusters: a pool only counts for the VIP of its own cluster.
+// TestServicesOfSeveralClusters checks that a load balancer pool is compared only with the VIP of its own
+// cluster.
 func TestServicesOfSeveralClusters(t *testing.T) {
 	messages := newTranscript(t)
 	pool := func(addresses string) string {
@@ -193,17 +195,17 @@ func TestServicesOfSeveralClusters(t *testing.T) {
 		"folders that do not name the cluster": {files{"talos/a/cp.yaml": vip("a", "10.5.0.50"), "talos/b/cp.yaml": vip("b", "10.6.0.50"), "apps/pool.yaml": pool("10.5.0.0/24")}, nil},
 		"a cluster without Talos":              {files{"a/talos/cp.yaml": vip("a", "10.5.0.50"), "a/apps/pool.yaml": pool("10.5.0.200-10.5.0.250"), "b/apps/pool.yaml": pool("10.5.0.0/24")}, nil},
 	} {
-		if got, _ := messages.folder(tt.all); !slices.Equal(got, tt.want) {
+		if got, _ := messages.lintDirectory(tt.all); !slices.Equal(got, tt.want) {
 			t.Errorf("%s: lint says %q; want %q", name, got, tt.want)
 		}
 	}
-	if _, result := messages.folder(files{"apps/pool.yaml": pool("10.5.0.0/24")}); len(result.Judged) > 0 {
+	if _, result := messages.lintDirectory(files{"apps/pool.yaml": pool("10.5.0.0/24")}); len(result.Judged) > 0 {
 		t.Errorf("lint judged %q without a configuration of Talos", result.Judged)
 	}
 }
 
-// TestAdvice checks that a file is correct after following the suggestion.
-func TestAdvice(t *testing.T) {
+// TestFollowingAdviceFixesFile checks that a file is valid after the suggested fix is applied.
+func TestFollowingAdviceFixesFile(t *testing.T) {
 	cp := controlPlane("cp-1", 2)
 	for _, tt := range []struct{ name, text, instead string }{
 		{"a line below closed brackets", strings.Replace(cp, "cluster:\n", "  sysctls: {}\n    a: b\ncluster:\n", 1), ""},
@@ -217,14 +219,14 @@ func TestAdvice(t *testing.T) {
 		{"a number in quotes", strings.Replace(cp, "vip:", "mtu: \"1500\"\n        vip:", 1), "1500"},
 		{"a mapping for a list", strings.Replace(cp, "vip:", "bond: {mode: active-backup, deviceSelector: {driver: igc}}\n        vip:", 1), "deviceSelectors:\n  - {driver: igc}"},
 	} {
-		_, before := folder(files{"a.yaml": tt.text})
+		_, before := lintDirectory(files{"a.yaml": tt.text})
 		f := append(before.Findings, Finding{})[0]
-		if f.Instead == "" || literal(f) != tt.instead {
+		if f.Instead == "" || literalFix(f) != tt.instead {
 			t.Errorf("%s: lint says %+v; want instead %q", tt.name, before.Findings, tt.instead)
 			continue
 		}
-		text, err := apply(tt.text, f)
-		found, after := folder(files{"a.yaml": text})
+		text, err := applyFix(tt.text, f)
+		found, after := lintDirectory(files{"a.yaml": text})
 		if err != nil || len(found) > 0 || !slices.Equal(after.VIPs, []string{"10.5.0.50"}) {
 			t.Errorf("%s: after that lint says %q, with the VIPs %q, of\n%s(%v)", tt.name, found, after.VIPs, text, err)
 		}

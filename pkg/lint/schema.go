@@ -15,10 +15,10 @@ import (
 	"github.com/vipctl/vipctl/pkg/lint/internal/tree"
 )
 
-// The schema of a document is the Go type that Talos reads it into.
+// The schema of a document is the Go type that Talos decodes the document into.
 
-// schemaOf returns the type for a document, or nil if Talos's loader does not know its kind.
-func schemaOf(d *tree.Node) reflect.Type {
+// lookupSchema returns the Go type of a document, or nil if the Talos loader does not support its kind.
+func lookupSchema(d *tree.Node) reflect.Type {
 	text := []byte("debug: false")
 	if kind := d.Get("kind"); kind.Exists() {
 		text = tree.Encode(tree.Mapping(d, "apiVersion", d.Get("apiVersion"), "kind", kind))
@@ -30,10 +30,10 @@ func schemaOf(d *tree.Node) reflect.Type {
 	return reflect.TypeOf(config.Documents()[0])
 }
 
-// keyIn returns the type of a key's value in a mapping of type t, or that of the items of a list. It is nil if Talos
-// does not know the key.
-func keyIn(t reflect.Type, key string) reflect.Type {
-	t = pointedTo(t)
+// lookupKeyType returns the type of the value under key in a mapping of type t, or the element type if t is a
+// list. It returns nil for an unknown key.
+func lookupKeyType(t reflect.Type, key string) reflect.Type {
+	t = derefType(t)
 	switch t.Kind() {
 	case reflect.Map, reflect.Slice:
 		return t.Elem()
@@ -50,9 +50,10 @@ func keyIn(t reflect.Type, key string) reflect.Type {
 	return nil
 }
 
-// keysOf returns the keys of a mapping of type t, or nothing if it can have any.
-func keysOf(t reflect.Type) (keys []string) {
-	if t = pointedTo(t); t.Kind() == reflect.Struct {
+// listKeys returns the YAML keys of struct type t. It returns nil for other types, such as maps, which accept
+// any key.
+func listKeys(t reflect.Type) (keys []string) {
+	if t = derefType(t); t.Kind() == reflect.Struct {
 		for _, field := range reflect.VisibleFields(t) {
 			if name, inline := yamlName(field); !inline {
 				keys = append(keys, name)
@@ -62,124 +63,135 @@ func keysOf(t reflect.Type) (keys []string) {
 	return keys
 }
 
-// yamlName returns the key of a field. If it is inline, the mapping has the field's own keys instead.
+// yamlName returns the YAML key of a struct field. The keys of an inline field appear directly in the parent
+// mapping.
 func yamlName(field reflect.StructField) (name string, inline bool) {
 	name, options, _ := strings.Cut(field.Tag.Get("yaml"), ",")
 	return cmp.Or(name, strings.ToLower(field.Name)), options == "inline"
 }
 
-func pointedTo(t reflect.Type) reflect.Type {
+func derefType(t reflect.Type) reflect.Type {
 	for t.Kind() == reflect.Pointer {
 		t = t.Elem()
 	}
 	return t
 }
 
-// typeAt returns the type of the value at a path such as machine.network.interfaces[].vip.
-func typeAt(t reflect.Type, path string) reflect.Type {
+// lookupPathType returns the type of the value at a path such as machine.network.interfaces[].vip, or nil for
+// an unknown path.
+func lookupPathType(t reflect.Type, path string) reflect.Type {
 	for key := range strings.SplitSeq(strings.ReplaceAll(path, "[]", ".[]"), ".") {
-		if t = keyIn(t, key); t == nil {
+		if t = lookupKeyType(t, key); t == nil {
 			return nil
 		}
 	}
 	return t
 }
 
-// fromTalos has what Talos's own code says, in files that hack/talos-data writes.
+// talosData holds the files that hack/talos-data generates from the Talos source code.
 //
 //go:embed talos
-var fromTalos embed.FS
+var talosData embed.FS
 
-// known is what the newest release says about documents.
-var known struct {
+// latestSchema describes the documents of the latest supported Talos release.
+var latestSchema struct {
 	Talos string
-	Kinds map[string]int    // with the release of Talos 1 that added them; 10 stands for older ones, too
-	Keys  map[string]string // the paths of all keys, by the kind of document
-	// Refused has the keys that Talos rejects next to documents; "if set" accepts false, 0 or nothing, and
-	// ResolverConfig.hostDNS is a document with that key.
+	Kinds map[string]int    // the Talos 1.x minor version that added each kind; 10 means 1.10 or earlier
+	Keys  map[string]string // space-separated key paths, by document kind
+	// Refused maps a legacy key to the documents that Talos rejects in combination with that key. The suffix
+	// "if set" means that a false, zero or empty value is allowed. An entry such as ResolverConfig.hostDNS
+	// means a document that has the given key.
 	Refused map[string]string
-	Values  map[string]string // what values can be, by their Go type
+	Values  map[string]string // space-separated enum values, by Go type
 }
 
-var kinds = readKnown()
+var knownKinds = loadLatestSchema()
 
-func readKnown() []string {
-	text, _ := fromTalos.ReadFile("talos/documents.json")
-	if err := json.Unmarshal(text, &known); err != nil {
+func loadLatestSchema() []string {
+	text, _ := talosData.ReadFile("talos/documents.json")
+	if err := json.Unmarshal(text, &latestSchema); err != nil {
 		panic(err)
 	}
-	return slices.Sorted(maps.Keys(known.Kinds))
+	return slices.Sorted(maps.Keys(latestSchema.Kinds))
 }
 
-// judgeRelease only trusts the release in the files of talhelper, topf and Omni. Elsewhere it can be that of the
-// installation.
-func judgeRelease(_ *cluster, m *machine, found found) {
+// checkRelease reports documents that the target Talos release does not support, and legacy keys that
+// conflict with a document. It relies only on an explicitly stated release, because an installer image may
+// still name the release that was first installed.
+func checkRelease(_ *cluster, m *machine, report reportFunc) {
 	for _, d := range m.documents {
 		kind := d.Get("kind")
-		since := known.Kinds[kind.Text()]
-		stated := m.release > 0 && m.version != "" && (m.isSingle || m.commonFile == "")
+		since := latestSchema.Kinds[kind.Text()]
+		stated := m.release > 0 && m.version != "" && (m.isPerNode || m.generatorFile == "")
 		if stated && since > max(m.release, 10) && !strings.Contains(m.version, "-") {
-			found(kind, Error, "", "%s requires Talos 1.%d or later, but the configuration is for Talos 1.%d", kind.Text(), since, m.release)
+			report(kind, Error, "", "%s requires Talos 1.%d or later, but the configuration is for Talos 1.%d", kind.Text(), since, m.release)
 		}
 	}
 	severity, unless := Error, ""
-	if m.upgrades {
+	if m.keepsOriginalLayout {
 		severity, unless = Note, " (ignore this if the cluster was created with an older Talos version)"
 	}
-	for path, names := range known.Refused {
-		old, instead := m.document("").Get(strings.Split(path, ".")...), ""
+	for path, names := range latestSchema.Refused {
+		old, fix := m.document("").Get(strings.Split(path, ".")...), ""
 		names, ifSet := strings.CutSuffix(names, " if set")
 		by := slices.DeleteFunc(strings.Fields(names), func(name string) bool { return !m.hasDocument(name) })
-		if m.validated || len(by) == 0 || !old.Exists() || ifSet && !hasValue(old) { // Talos itself has judged what is validated
+		if m.validated || len(by) == 0 || !old.Exists() { // Talos validation has already reported any conflict
 			continue
 		}
-		if old == m.host {
-			instead = m.hostDocument()
+		if ifSet && !hasValue(old) {
+			continue
 		}
-		found(old, severity, instead, "%s cannot be combined with its %s, %s%s", path, text.Verb(by, "replacement", "replacements"), text.List(by), unless)
+		if old == m.hostname {
+			fix = m.renderHostnameDocument()
+		}
+		report(old, severity, fix, "%s cannot be combined with its %s, %s%s", path, text.Verb(by, "replacement", "replacements"), text.List(by), unless)
 	}
 }
 
-// hasDocument reports whether there is a document of a kind, or one with a key, such as ResolverConfig.hostDNS. Its
-// loader drops keys of Talos 1.14, but a tool generates them.
+// hasDocument reports whether the machine has a document of the given kind. A name such as
+// ResolverConfig.hostDNS also requires the key. The key is assumed to exist in a configuration generated for
+// Talos 1.14 or later, because the linked loader drops keys added in that release.
 func (m *machine) hasDocument(name string) bool {
 	kind, key, hasKey := strings.Cut(name, ".")
-	d, isGenerated := m.document(kind), m.commonFile != "" && m.release >= withKubeDocuments
+	d, isGenerated := m.document(kind), m.generatorFile != "" && m.release >= kubeDocumentsRelease
 	return d != nil && (!hasKey || isGenerated || d.Get(key).Exists())
 }
 
-// hasValue reports whether n is more than false, 0 or empty.
+// hasValue reports whether n is set to a value other than false, zero or empty.
 func hasValue(n *tree.Node) bool {
-	return len(n.Below) > 0 || n.Text() != "" && n.Text() != "0" && !n.Is(false)
+	if len(n.Children) > 0 {
+		return true
+	}
+	return n.Text() != "" && n.Text() != "0" && !n.IsBool(false)
 }
 
-// judgeNext counts what the newest release refuses in a tool's file for an older one. People and programs raise the release
-// there without a look at the patches.
-func (g *group) judgeNext(s *source) {
+// checkUpgrade adds a note if a generator file for an older Talos release has keys that the latest release
+// rejects. Users and bots often bump the version in such a file without reviewing the patches.
+func (g *fileGroup) checkUpgrade(s *source) {
 	isOlder := func(m *machine) bool {
-		return m.commonFile == s.Name && 0 < m.release && m.release < release(known.Talos) && !m.upgrades
+		return m.generatorFile == s.Name && 0 < m.release && m.release < parseMinorVersion(latestSchema.Talos) && !m.keepsOriginalLayout
 	}
-	if g.talos != "" || !slices.ContainsFunc(g.machines, isOlder) {
+	if g.targetVersion != "" || !slices.ContainsFunc(g.machines, isOlder) {
 		return
 	}
-	isRefused := make(map[tree.Place]bool)
-	next := &group{talos: known.Talos, readFile: g.readFile, sources: g.sources, opened: g.opened}
-	s.form.read(next, s)
+	isRejected := make(map[tree.Position]bool)
+	next := &fileGroup{targetVersion: latestSchema.Talos, readFile: g.readFile, sources: g.sources, opened: g.opened}
+	s.format.read(next, s)
 	for _, m := range next.machines {
-		judgeRelease(nil, m, func(at *tree.Node, severity Severity, _, _ string, _ ...any) {
+		checkRelease(nil, m, func(at *tree.Node, severity Severity, _, _ string, _ ...any) {
 			if severity == Error {
-				next.refuse(at, "", "")
+				next.reject(at, "", "")
 			}
 		})
 	}
-	for _, f := range next.refused {
-		isRefused[f.place()] = true
+	for _, f := range next.rejections {
+		isRejected[f.position()] = true
 	}
-	for _, f := range slices.Concat(g.findings, g.refused) {
-		delete(isRefused, f.place())
+	for _, f := range slices.Concat(g.findings, g.rejections) {
+		delete(isRejected, f.position())
 	}
-	if n := len(isRefused); n > 0 {
-		found := s.first().Get("talosVersion").Or(s.first())
-		g.found("release", found, Note, "", "Talos 1.%d will reject %s in this file or its patches (run with --talos v1.%[1]d for details)", release(known.Talos), text.Count(n, "key", "keys"))
+	if n := len(isRejected); n > 0 {
+		at := s.firstDocument().Get("talosVersion").Or(s.firstDocument())
+		g.report("release", at, Note, "", "Talos 1.%d will reject %s in this file or its patches (run with --talos v1.%[1]d for details)", parseMinorVersion(latestSchema.Talos), text.Count(n, "key", "keys"))
 	}
 }

@@ -6,18 +6,21 @@ import (
 	"strings"
 )
 
-// The styles of a machine configuration.
+// The configuration styles that Snippet can generate.
 const (
-	Documents = "document" // a Layer2VIPConfig, from Talos 1.12
+	Documents = "document" // a Layer2VIPConfig document, for Talos 1.12 and later
 	Legacy    = "legacy"   // machine.network.interfaces
 )
 
-// Notice is what an IPv6 VIP also needs, in the legacy style.
-const Notice = "machine:\n  sysctls:\n    " + notice + ": \"1\"\n"
+// Notice is a legacy-style patch that enables the ndisc_notify sysctl, so that a node announces an IPv6 VIP
+// to its neighbors after a failover.
+const Notice = "machine:\n  sysctls:\n    " + ndiscNotifySysctl + ": \"1\"\n"
 
-// Snippet returns a patch that configures a VIP on a link. In the legacy style it turns on DHCP, because naming an
-// interface there turns off its default DHCP, and has the Notice for an IPv6 VIP. In the other style, the caller adds
-// one Notice for all VIPs.
+// Snippet returns a patch that configures a VIP on an interface.
+//
+// The Legacy style enables DHCP, because listing an interface disables default DHCP on that interface. It
+// also includes Notice for an IPv6 VIP. With the Documents style, the caller must add Notice once for all
+// VIPs.
 func Snippet(style string, addr netip.Addr, link string) string {
 	if style == Documents {
 		return fmt.Sprintf("apiVersion: v1alpha1\nkind: Layer2VIPConfig\nname: %s\nlink: %s\n", addr, link)
@@ -26,11 +29,12 @@ func Snippet(style string, addr netip.Addr, link string) string {
 	if addr.Is6() {
 		begin = Notice
 	}
-	return begin + "  network:\n    interfaces:" + withVIP(addr, link, "\n      ") + "\n"
+	return begin + "  network:\n    interfaces:" + renderInterfaceWithVIP(addr, link, "\n      ") + "\n"
 }
 
-// withVIP returns an item of machine.network.interfaces that has a VIP. Each of its lines begins with newLine.
-func withVIP(addr netip.Addr, link, newLine string) string {
+// renderInterfaceWithVIP returns a machine.network.interfaces entry that configures a VIP. Every line is
+// prefixed with newLine.
+func renderInterfaceWithVIP(addr netip.Addr, link, newLine string) string {
 	parent, vlan, isVLAN := strings.Cut(link, ".")
 	lines, indent := []string{"", "- interface: " + parent, "  dhcp: true # omit if the interface has static addresses"}, "  "
 	if isVLAN {

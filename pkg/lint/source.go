@@ -12,110 +12,125 @@ import (
 	"github.com/vipctl/vipctl/pkg/lint/internal/tree"
 )
 
-// source is a file with its documents.
+// source is an input file with its parsed YAML documents.
 type source struct {
 	File
-	documents []*tree.Node
-	err       *syntaxError
-	form      form
-	read      bool   // a form, or the file that names this one, has read it
-	left      string // why it is skipped, and what to do
+	documents  []*tree.Node
+	err        *syntaxError
+	format     fileFormat
+	consumed   bool   // the file was read as one of the formats, or as a file that another file references
+	skipReason string // why the file is skipped, in the form of Left.Why
 }
 
-// first returns the first document, or nil.
-func (s *source) first() *tree.Node {
+// firstDocument returns the first document, or nil if the file is empty.
+func (s *source) firstDocument() *tree.Node {
 	if len(s.documents) == 0 {
 		return nil
 	}
 	return s.documents[0]
 }
 
-// ours recognises a file that cannot be parsed, or a template, as one of the forms.
-var ours = text.Pattern(`(?m)^(talosVersion|clusterEndpoint|contexts):|^clusterName:(?s:.*)^nodes:|^apiVersion: v1alpha1\s*$|^kind: (ControlPlane|Talos\w+)\s*$|path"?: ["']?/(machine|cluster)/|` +
+// talosContentPattern matches text in one of the supported formats. It identifies templates and other files
+// that cannot be parsed.
+var talosContentPattern = text.Pattern(`(?m)^(talosVersion|clusterEndpoint|contexts):|^clusterName:(?s:.*)^nodes:|^apiVersion: v1alpha1\s*$|^kind: (ControlPlane|Talos\w+)\s*$|path"?: ["']?/(machine|cluster)/|` +
 	`include "talos|^data "talos_machine_configuration"|^ *"(machine|cluster)": *\{|^(machine|cluster):[^\n]*\n([ \t#{-][^\n]*\n|\n)*?[ \t]+(type|network|install|kubelet|features|sysctls|time|files|registries|controlPlane|apiServer|etcd|inlineManifests|allowSchedulingOnControlPlanes):`)
 
-// isBroken reports whether a file should have been read but is not YAML.
-func (s *source) isBroken() bool {
-	return s.err != nil && (!s.Found || !s.err.template && ours().Match(s.Data))
+// hasReportableError reports whether the file failed to parse and the failure deserves a finding. A file that was
+// discovered in a directory qualifies only if it resembles a Talos file and is not a template.
+func (s *source) hasReportableError() bool {
+	if s.err == nil {
+		return false
+	}
+	if !s.Found {
+		return true
+	}
+	return !s.err.isTemplate && talosContentPattern().Match(s.Data)
 }
 
-// why is the reason in Left.
-func (s *source) why() string {
-	if s.err != nil && s.err.template && ours().Match(s.Data) {
+// explainSkip returns the value of Left.Why for the file.
+func (s *source) explainSkip() string {
+	if s.err != nil && s.err.isTemplate && talosContentPattern().Match(s.Data) {
 		return s.err.Reason + ": " + s.err.Instead
 	}
-	return s.left
+	return s.skipReason
 }
 
-// variable matches a variable that talhelper and others replace before Talos reads the file.
-var variable = text.Pattern(`\$\{([^{}]*)\}`)
+// variablePattern matches a ${NAME} variable, which tools such as talhelper expand before Talos reads the
+// file.
+var variablePattern = text.Pattern(`\$\{([^{}]*)\}`)
 
-var notYAML = text.Pattern(`\$\{([^{}]*)\}|(\*{3,}\w*\**)`)
+var unsafePlaceholderPattern = text.Pattern(`\$\{([^{}]*)\}|(\*{3,}\w*\**)`)
 
-// withoutBraces rewrites ${X} and ***X*** as $(X), because they can break the YAML around them.
-func withoutBraces(data []byte) []byte { return notYAML().ReplaceAll(data, []byte("$$($1$2)")) }
+// sanitizePlaceholders rewrites ${X} and ***X*** placeholders in the form $(X), because braces and asterisks
+// can make the surrounding YAML invalid.
+func sanitizePlaceholders(data []byte) []byte {
+	return unsafePlaceholderPattern().ReplaceAll(data, []byte("$$($1$2)"))
+}
 
-// sealed maps the beginning of a file that is encrypted or stored elsewhere to the command that opens it.
-var sealed = map[string]string{
+// skipReasonByPrefix maps the leading bytes of an encrypted file or a Git LFS pointer to the reason for
+// skipping the file.
+var skipReasonByPrefix = map[string]string{
 	"\x00GITCRYPT\x00":            "the file is encrypted with git-crypt: git-crypt unlock",
 	"$ANSIBLE_VAULT":              "the file is encrypted with Ansible Vault: ansible-vault view FILE | vipctl lint -",
 	"age-encryption.org/":         "the file is encrypted with age: age --decrypt FILE | vipctl lint -",
 	"version https://git-lfs.git": "the file is a Git LFS pointer: git lfs pull",
 }
 
-// named matches the names of Talos's files and directories. For a sealed file there is nothing else to go by.
-var named = text.Pattern(`(?i)talos|control-?plane|worker|machineconfig|vip|\bcp`)
+// talosNamePattern matches file and directory names that suggest Talos configuration. The name is the only
+// hint for an encrypted file or a Git LFS pointer.
+var talosNamePattern = text.Pattern(`(?i)talos|control-?plane|worker|machineconfig|vip|\bcp`)
 
-// ofManifest matches the beginning of a manifest of Kubernetes.
-var ofManifest = text.Pattern(`(?m)^apiVersion: *["']?(?:v1\b|[\w.-]+/)`)
+// manifestPattern matches the apiVersion line of a Kubernetes manifest.
+var manifestPattern = text.Pattern(`(?m)^apiVersion: *["']?(?:v1\b|[\w.-]+/)`)
 
-// isForeign recognises most files of other programs without the time and memory to parse them. A repository can have
-// thousands of manifests and dashboards, and large ones.
-func isForeign(file File) bool {
+// isUnrelated reports whether a file belongs to another program. It recognizes most such files without
+// parsing them, which saves time and memory in a repository with thousands of manifests and large dashboards.
+func isUnrelated(file File) bool {
 	has := func(word string) bool { return bytes.Contains(file.Data, []byte(word)) }
 	if path.Ext(file.Name) == ".json" {
 		return !slices.ContainsFunc([]string{`"machine"`, `"/machine`, `"/cluster/`}, has)
 	}
 	for document := range bytes.SplitSeq(file.Data, []byte("\n---")) {
-		if !ofManifest().Match(document) {
+		if !manifestPattern().Match(document) {
 			return false
 		}
 	}
-	return !slices.ContainsFunc(services.Words, has) && !has("cluster.x-k8s.io") && !has("clusters:") // Cluster API and a kubeconfig
+	return !slices.ContainsFunc(services.Keywords, has) && !has("cluster.x-k8s.io") && !has("clusters:") // Cluster API manifests and kubeconfigs are relevant
 }
 
-func load(file File) *source {
+func loadSource(file File) *source {
 	s := &source{File: file}
-	if IsTemplate(file.Name) && !isPlain(file.Name, file.Data) {
-		s.err = unrendered(file.Name, file.Data)
+	if IsTemplate(file.Name) && !needsNoRendering(file.Name, file.Data) {
+		s.err = detectTemplate(file.Name, file.Data)
 		return s
 	}
-	for begin, left := range sealed {
-		if bytes.HasPrefix(file.Data, []byte(begin)) {
-			if !file.Found || named().MatchString(file.Name) {
-				s.left = strings.ReplaceAll(left, "FILE", text.ShellQuote(file.Name))
+	for prefix, reason := range skipReasonByPrefix {
+		if bytes.HasPrefix(file.Data, []byte(prefix)) {
+			if !file.Found || talosNamePattern().MatchString(file.Name) {
+				s.skipReason = strings.ReplaceAll(reason, "FILE", text.ShellQuote(file.Name))
 			}
 			return s
 		}
 	}
-	if file.Found && isForeign(file) {
+	if file.Found && isUnrelated(file) {
 		return s
 	}
 	s.documents, s.err = parse(file.Name, file.Data)
 	if s.err != nil {
-		if documents, err := parse(file.Name, withoutBraces(file.Data)); err == nil {
+		if documents, err := parse(file.Name, sanitizePlaceholders(file.Data)); err == nil {
 			s.documents, s.err = documents, nil
 		}
 	}
-	s.withoutSOPS()
-	if len(s.documents) == 0 && modeline().Match(file.Data) {
-		s.left = "talm has not generated this node's configuration yet: talm template -f " + text.ShellQuote(file.Name) + " | vipctl lint -"
+	s.stripSOPSMetadata()
+	if len(s.documents) == 0 && talmModelinePattern().Match(file.Data) {
+		s.skipReason = "talm has not generated this node's configuration yet: talm template -f " + text.ShellQuote(file.Name) + " | vipctl lint -"
 	}
 	return s
 }
 
-// withoutSOPS removes the metadata that SOPS adds. If everything else is encrypted, the file is skipped.
-func (s *source) withoutSOPS() {
+// stripSOPSMetadata removes the sops key from each document. It marks the file as skipped if all values of a
+// document are encrypted.
+func (s *source) stripSOPSMetadata() {
 	for i, d := range s.documents {
 		at := d.Index("sops")
 		if at < 0 {
@@ -123,15 +138,16 @@ func (s *source) withoutSOPS() {
 		}
 		s.documents[i] = d.Without(at)
 		if !slices.ContainsFunc(s.documents[i].Scalars(), func(n *tree.Node) bool { return n.Text() != "" && !strings.HasPrefix(n.Value, "ENC") }) {
-			if !s.Found || isTalos(s.documents[i], true) {
-				s.left = "the file is encrypted with SOPS: sops --decrypt " + text.ShellQuote(s.Name) + " | vipctl lint -"
+			if !s.Found || isTalosDocument(s.documents[i], true) {
+				s.skipReason = "the file is encrypted with SOPS: sops --decrypt " + text.ShellQuote(s.Name) + " | vipctl lint -"
 			}
 		}
 	}
 }
 
-// openNamed returns a file that another one names. If it is not among the sources, it is read.
-func (g *group) openNamed(name string) (*source, error) {
+// openReferenced returns a file that another file references. It reads the file unless the file is already
+// loaded.
+func (g *fileGroup) openReferenced(name string) (*source, error) {
 	name = path.Clean(name)
 	if s := g.opened[name]; s != nil {
 		return s, nil
@@ -143,7 +159,7 @@ func (g *group) openNamed(name string) (*source, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := load(File{Name: name, Data: data})
+	s := loadSource(File{Name: name, Data: data})
 	g.opened[name] = s
 	return s, nil
 }

@@ -12,8 +12,8 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
-// inWordsOnly turns a suggestion that leaves a choice into one that a person could choose.
-func inWordsOnly(instead string) string {
+// concretizeAdvice converts open-ended advice into a concrete value that a user could choose.
+func concretizeAdvice(instead string) string {
 	if _, example, is := strings.Cut(instead, "for example "); is {
 		return strings.TrimSuffix(example, ".")
 	}
@@ -33,27 +33,27 @@ func inWordsOnly(instead string) string {
 	return instead
 }
 
-// spot is a value in a document.
-type spot struct {
+// nodeLocation identifies a value in a document.
+type nodeLocation struct {
 	root, parent, node *yaml.Node
 	at                 int // in parent.Content
 }
 
-// findAt finds the mapping or the scalar at a place.
-func findAt(root, parent, n *yaml.Node, i, line, column int, mapping bool) (s *spot) {
+// findAt returns the mapping or scalar at a line and column.
+func findAt(root, parent, n *yaml.Node, i, line, column int, mapping bool) (s *nodeLocation) {
 	for i, child := range n.Content {
 		if s = findAt(root, n, child, i, line, column, mapping); s != nil {
 			return s
 		}
 	}
 	if n.Line == line && n.Column == column && (n.Kind == yaml.MappingNode) == mapping {
-		return &spot{root, parent, n, i}
+		return &nodeLocation{root, parent, n, i}
 	}
 	return nil
 }
 
-// put merges a suggestion into a value, as a person would.
-func put(into, from *yaml.Node) {
+// mergeFix merges a suggested fix into a value, as a user would.
+func mergeFix(into, from *yaml.Node) {
 	for i := 0; i+1 < len(from.Content) && from.Kind == yaml.MappingNode; i += 2 {
 		value := from.Content[i+1]
 		at := slices.IndexFunc(into.Content, func(n *yaml.Node) bool { return n.Value == from.Content[i].Value })
@@ -61,30 +61,30 @@ func put(into, from *yaml.Node) {
 		case at < 0 || at%2 == 1:
 			into.Content = append(into.Content, from.Content[i], value)
 		case value.Kind == yaml.SequenceNode && len(value.Content) == 1 && value.Content[0].Kind == yaml.MappingNode && len(into.Content[at+1].Content) > 0:
-			put(into.Content[at+1].Content[0], value.Content[0]) // there is one interface
+			mergeFix(into.Content[at+1].Content[0], value.Content[0]) // there is one interface
 		case value.Kind == yaml.MappingNode && into.Content[at+1].Kind == yaml.MappingNode:
-			put(into.Content[at+1], value)
+			mergeFix(into.Content[at+1], value)
 		default:
 			into.Content[at+1] = value
 		}
 	}
 }
 
-// drop removes a value with its key, and the mapping or list around it if that is then empty.
-func (s *spot) drop() {
+// remove deletes a value and its key. It also deletes the enclosing mapping or list if that becomes empty.
+func (s *nodeLocation) remove() {
 	if s.parent.Kind == yaml.MappingNode {
 		s.parent.Content = slices.Delete(s.parent.Content, s.at-s.at%2, s.at-s.at%2+2)
 	} else {
 		s.parent.Content = slices.Delete(s.parent.Content, s.at, s.at+1)
 	}
 	if up := findAt(s.root, nil, s.root, 0, s.parent.Line, s.parent.Column, true); len(s.parent.Content) == 0 && up != nil && up.parent != nil {
-		up.drop()
+		up.remove()
 	}
 }
 
-// apply follows the suggestion of a finding, and returns the new text of the file.
-func apply(text string, f Finding) (string, error) {
-	instead := inWordsOnly(f.Instead)
+// applyFix applies the fix of a finding and returns the new file content.
+func applyFix(text string, f Finding) (string, error) {
+	instead := concretizeAdvice(f.Instead)
 	if f.ID == Syntax {
 		lines := strings.SplitAfter(text, "\n")
 		line := []rune(lines[f.Line-1])
@@ -131,16 +131,16 @@ func apply(text string, f Finding) (string, error) {
 		return "", err
 	}
 	wanted := suggestion.Content[0]
-	var scalar, mapping *spot
+	var scalar, mapping *nodeLocation
 	for _, d := range documents {
-		for _, literal := range literals(d) { // a patch in a file
+		for _, literal := range listLiterals(d) { // a patch in a file
 			if n := strings.Count(literal.Value, "\n") + 1; f.Line > literal.Line && f.Line <= literal.Line+n {
 				inside := f
 				first := strings.Split(text, "\n")[literal.Line]
 				inside.Line, inside.Column = f.Line-literal.Line, f.Column-(len(first)-len(strings.TrimLeft(first, " ")))
-				changed, err := apply(literal.Value, inside)
+				changed, err := applyFix(literal.Value, inside)
 				literal.Value = changed
-				return encoded(documents), err
+				return encodeDocuments(documents), err
 			}
 		}
 		if scalar == nil {
@@ -161,51 +161,51 @@ func apply(text string, f Finding) (string, error) {
 	switch {
 	case elsewhere:
 		for _, d := range documents {
-			for _, m := range mappings(d) {
+			for _, m := range listMappings(d) {
 				name := scalarOf(m, "interface") + "." + scalarOf(m, "vlanId")
 				if strings.HasSuffix(link, strings.TrimSuffix(name, ".")) && len(name) > 1 {
-					put(m, wanted)
+					mergeFix(m, wanted)
 					for i, k := range mapping.node.Content {
 						if k.Value == "vip" && m != mapping.node {
 							mapping.node.Content = slices.Delete(mapping.node.Content, i, i+2)
 							break
 						}
 					}
-					return encoded(documents), nil
+					return encodeDocuments(documents), nil
 				}
 			}
 		}
 		return "", fmt.Errorf("there is no %s", link)
 	case strings.HasPrefix(f.What, "unknown key") && wanted.Kind == yaml.MappingNode && leaf.Tag != "!!null":
-		put(scalar.parent, wanted)
-		scalar.drop()
+		mergeFix(scalar.parent, wanted)
+		scalar.remove()
 	case strings.Contains(f.What, "colon"):
 		*scalar.node = *wanted
 	case strings.HasPrefix(instead, "Remove "):
-		scalar.drop()
+		scalar.remove()
 	case wanted.Kind == yaml.ScalarNode:
 		*scalar.node = yaml.Node{Kind: yaml.ScalarNode, Value: wanted.Value}
 	case wanted.Kind == yaml.SequenceNode:
 		*scalar.parent = *wanted
 	case leaf.Tag == "!!null": // a key that belongs elsewhere
 		*leaf = *scalar.parent.Content[scalar.at+1]
-		scalar.drop()
-		put(scalar.root, wanted)
+		scalar.remove()
+		mergeFix(scalar.root, wanted)
 	case slices.Contains(keys, "apiVersion") && len(keys) > 1:
 		if scalar != nil && strings.Contains(instead, ": "+scalar.node.Value+"\n") && scalar.node.Value != "v1alpha1" && !strings.Contains(instead, "DHCP") {
-			scalar.drop()
+			scalar.remove()
 		}
-		return encoded(append(documents, wanted)), nil
+		return encodeDocuments(append(documents, wanted)), nil
 	case slices.Contains(keys, "machine") || slices.Contains(keys, "cluster"):
-		put(documents[0], wanted)
+		mergeFix(documents[0], wanted)
 	case mapping != nil && !slices.Contains(keys, "vip") || mapping != nil && scalarOf(mapping.node, "interface")+scalarOf(mapping.node, "vlanId")+scalarOf(mapping.node, "dhcp") != "":
-		put(mapping.node, wanted)
+		mergeFix(mapping.node, wanted)
 	case scalar != nil && scalar.parent.Kind == yaml.MappingNode:
-		put(scalar.parent, wanted)
+		mergeFix(scalar.parent, wanted)
 	default:
 		return "", fmt.Errorf("nothing stands at %d:%d", f.Line, f.Column)
 	}
-	return encoded(documents), nil
+	return encodeDocuments(documents), nil
 }
 
 func scalarOf(m *yaml.Node, key string) string {
@@ -217,9 +217,9 @@ func scalarOf(m *yaml.Node, key string) string {
 	return ""
 }
 
-func mappings(n *yaml.Node) (list []*yaml.Node) {
+func listMappings(n *yaml.Node) (list []*yaml.Node) {
 	for _, child := range n.Content {
-		list = append(list, mappings(child)...)
+		list = append(list, listMappings(child)...)
 	}
 	if n.Kind == yaml.MappingNode {
 		list = append(list, n)
@@ -227,9 +227,9 @@ func mappings(n *yaml.Node) (list []*yaml.Node) {
 	return list
 }
 
-func literals(n *yaml.Node) (list []*yaml.Node) {
+func listLiterals(n *yaml.Node) (list []*yaml.Node) {
 	for _, child := range n.Content {
-		list = append(list, literals(child)...)
+		list = append(list, listLiterals(child)...)
 	}
 	if n.Style&yaml.LiteralStyle != 0 {
 		list = append(list, n)
@@ -237,7 +237,7 @@ func literals(n *yaml.Node) (list []*yaml.Node) {
 	return list
 }
 
-func encoded(documents []*yaml.Node) string {
+func encodeDocuments(documents []*yaml.Node) string {
 	var text bytes.Buffer
 	encoder := yaml.NewEncoder(&text)
 	for _, d := range documents {
@@ -248,8 +248,9 @@ func encoded(documents []*yaml.Node) string {
 	return text.String()
 }
 
-// slips are what people mistype or misplace: a pattern in a machine's file, and its replacement.
-var slips = []struct{ name, old, new string }{
+// typos lists common typing and placement mistakes, each as a pattern in a machine's file and its
+// replacement.
+var typos = []struct{ name, old, new string }{
 	{"the VIP is off the subnet", `(ip: "?|name: )10\.5\.0\.50`, "${1}10.6.0.50"},
 	{"the VIP has a netmask", `(ip: "?|name: )10\.5\.0\.50`, "${1}10.5.0.50/24"},
 	{"the VIP has the netmask of one address", `(ip: "?|name: )10\.5\.0\.50`, "${1}10.5.0.50/32"},
@@ -297,22 +298,23 @@ var slips = []struct{ name, old, new string }{
 	{"a flag that etcd has lost", `listen-metrics-urls: http://0.0.0.0:2381`, "experimental-corrupt-check-time: 5m"},
 }
 
-// TestSuggestions checks that following a suggestion removes its finding, and that the VIP is then found.
-func TestSuggestions(t *testing.T) {
+// TestSuggestedFixesResolveFindings checks that applying a fix removes its finding and that the VIP is then
+// detected.
+func TestSuggestedFixesResolveFindings(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes several seconds")
 	}
 	tried, suggested := map[string]bool{}, map[string]bool{}
-	for i, p := range people {
+	for i, p := range layouts {
 		for j, w := range networks {
-			for k, slip := range slips {
+			for k, slip := range typos {
 				const share = 3 // try one in three, to save time
 				all := p.make(w)
-				if (i+j+k)%share != 0 || !putFault(all, slip.old, slip.new, false) {
+				if (i+j+k)%share != 0 || !injectFault(all, slip.old, slip.new, false) {
 					continue
 				}
 				name := p.name + ", " + w.name + ", " + slip.name
-				_, result := lines(t, all)
+				_, result := lintAndFormat(t, all)
 				if len(result.Findings) == 0 {
 					continue
 				}
@@ -323,13 +325,13 @@ func TestSuggestions(t *testing.T) {
 					}
 					suggested[slip.name] = true
 					changed := maps.Clone(all)
-					text, err := apply(all[f.File], f)
+					text, err := applyFix(all[f.File], f)
 					changed[f.File] = text
 					if err != nil {
 						t.Errorf("%s: %v; %+v", name, err, f)
 						continue
 					}
-					_, after := lines(t, changed)
+					_, after := lintAndFormat(t, changed)
 					still := slices.ContainsFunc(after.Findings, func(g Finding) bool { return g.ID == f.ID && g.What == f.What && g.File == f.File })
 					if still || len(after.VIPs) == 0 {
 						t.Errorf("%s: after %q instead, in answer to %q, lint says %+v of\n%s", name, f.Instead, f.What, after.Findings, text)
@@ -343,7 +345,7 @@ func TestSuggestions(t *testing.T) {
 	if len(tried) < least {
 		t.Errorf("%d slips are found; want %d", len(tried), least)
 	}
-	for _, slip := range slips {
+	for _, slip := range typos {
 		if !tried[slip.name] {
 			t.Logf("not found: %s", slip.name)
 		}

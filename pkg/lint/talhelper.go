@@ -14,125 +14,140 @@ import (
 )
 
 func isTalconfig(s *source) bool {
-	d := s.first()
-	isNode := func(n *tree.Node) bool { // other lists of machines have host names, too
-		return n.Get("ipAddress").Exists() || n.Get("hostname").Exists() && strings.HasPrefix(path.Base(s.Name), "talconfig")
+	d := s.firstDocument()
+	isNode := func(n *tree.Node) bool {
+		if n.Get("ipAddress").Exists() {
+			return true
+		}
+		// Other inventories also list hostnames, so the file name must match too.
+		return n.Get("hostname").Exists() && strings.HasPrefix(path.Base(s.Name), "talconfig")
 	}
 	return slices.ContainsFunc(d.Get("nodes").Items(), isNode) && d.Get("endpoint").Or(d.Get("clusterName")).Exists() && !isTopf(s)
 }
 
-// readTalconfig reads the nodes of talhelper's talconfig.yaml. For each it makes the machine configuration that
-// talhelper would, as far as the rules need it.
-func (g *group) readTalconfig(s *source) {
-	g.fillInVariables(s)
+// readTalconfig reads talhelper's talconfig.yaml. For each node, it reproduces the parts of the generated
+// machine configuration that the rules need.
+func (g *fileGroup) readTalconfig(s *source) {
+	g.expandVariables(s)
 	d := s.documents[0]
-	g.judgeKeys(d, keysOfFile...)
-	g.judgeKeys(d.Get("controlPlane"), keysOfGroup...)
-	g.judgeKeys(d.Get("worker"), keysOfGroup...)
-	version := cmp.Or(g.talos, d.Get("talosVersion").Text())
-	everywhere := g.talhelperPatches(d.Get("patches").Items())
+	g.checkTalhelperKeys(d, talconfigKeys...)
+	g.checkTalhelperKeys(d.Get("controlPlane"), talhelperGroupKeys...)
+	g.checkTalhelperKeys(d.Get("worker"), talhelperGroupKeys...)
+	version := cmp.Or(g.targetVersion, d.Get("talosVersion").Text())
+	clusterPatches := g.readTalhelperPatches(d.Get("patches").Items())
 	for _, n := range d.Get("nodes").Items() {
-		g.judgeKeys(n, slices.Concat(keysOfNode, keysOfGroup)...)
+		g.checkTalhelperKeys(n, slices.Concat(talhelperNodeKeys, talhelperGroupKeys)...)
 		kind, section := "worker", "worker"
-		if n.Get("controlPlane").Is(true) {
+		if n.Get("controlPlane").IsBool(true) {
 			kind, section = "controlplane", "controlPlane"
 		}
 		interfaces, hostname := n.Get("networkInterfaces").Or(d.Get(section, "networkInterfaces")), n.Get("hostname")
-		if n.Get("ignoreHostname").Is(true) {
+		if n.Get("ignoreHostname").IsBool(true) {
 			hostname = nil
 		}
-		subnets := clusterNetwork(n, version, d.Get("clusterPodNets"), d.Get("clusterSvcNets"))
+		subnets := newSubnetsPatch(n, version, d.Get("clusterPodNets"), d.Get("clusterSvcNets"))
 		own := tree.Mapping(n, "machine", tree.Mapping(n, "network", tree.Mapping(n, "interfaces", interfaces)))
-		patches := []*patch{hostName(n, version, hostname), {at: n, documents: []*tree.Node{own}, lenient: true}, subnets}
-		if !n.Get("overridePatches").Is(true) {
-			patches = append(patches, g.nodePatches(d.Get(section))...)
+		patches := []*patch{newHostnamePatch(n, version, hostname), {at: n, documents: []*tree.Node{own}, lenient: true}, subnets}
+		if !n.Get("overridePatches").IsBool(true) {
+			patches = append(patches, g.readNodePatches(d.Get(section))...)
 		}
-		talhelper := tool{commonFile: d.File, ofCluster: d.Get("clusterName").KnownText(), version: version, converts: true, platform: n.Get("machineSpec").Or(d.Get(section, "machineSpec")).Get("mode").Text()}
-		m := g.addGenerated(talhelper, n, kind, d.Get("endpoint"), slices.Concat(patches, g.nodePatches(n), everywhere))
-		m.isSingle, m.name = true, cmp.Or(n.Get("hostname").Text(), m.name)
-		m.reach(n.Get("ipAddress"))
+		talhelper := tool{
+			generatorFile:      d.File,
+			clusterName:        d.Get("clusterName").KnownText(),
+			version:            version,
+			platform:           n.Get("machineSpec").Or(d.Get(section, "machineSpec")).Get("mode").Text(),
+			convertsInterfaces: true,
+		}
+		m := g.addGeneratedMachine(talhelper, n, kind, d.Get("endpoint"), slices.Concat(patches, g.readNodePatches(n), clusterPatches))
+		m.isPerNode, m.name = true, cmp.Or(n.Get("hostname").Text(), m.name)
+		m.addToolAddresses(n.Get("ipAddress"))
 	}
 }
 
-// fillInVariables reads the file again with the variables from the talenv.yaml next to it.
-func (g *group) fillInVariables(s *source) {
+// expandVariables parses the file again after substituting the variables from the talenv file in the same
+// directory.
+func (g *fileGroup) expandVariables(s *source) {
 	for _, name := range []string{"talenv.yaml", "talenv.yml", "talenv.sops.yaml", "talenv.sops.yml"} {
-		env, err := g.openNamed(path.Join(path.Dir(s.Name), name))
+		env, err := g.openReferenced(path.Join(path.Dir(s.Name), name))
 		if err != nil {
 			continue
 		}
-		env.read = true
-		text := variable().ReplaceAllFunc(s.Data, func(name []byte) []byte {
-			if value := env.first().Get(string(name[2 : len(name)-1])); value.Text() != "" && !value.Unknown() {
+		env.consumed = true
+		text := variablePattern().ReplaceAllFunc(s.Data, func(name []byte) []byte {
+			if value := env.firstDocument().Get(string(name[2 : len(name)-1])); value.Text() != "" && !value.HasPlaceholder() {
 				return []byte(value.RawText())
 			}
 			return name
 		})
-		if filled := load(File{Name: s.Name, Data: text}); filled.err == nil && isTalconfig(filled) {
+		if filled := loadSource(File{Name: s.Name, Data: text}); filled.err == nil && isTalconfig(filled) {
 			s.documents = filled.documents
 		}
 		return
 	}
 }
 
-// asDocuments treats the interfaces like the documents into which talhelper turns them from Talos 1.12 on. Talos
-// accepts a VIP on a worker then, and default DHCP stays on if nothing but a VIP is configured.
-func (m *machine) asDocuments() {
-	ended := slices.ContainsFunc(m.links, func(l *link) bool {
+// convertInterfacesToDocuments models how talhelper converts interface entries to documents for Talos 1.12
+// and later. After the conversion, Talos accepts a VIP on a worker, and default DHCP stays enabled if the
+// interfaces configure only a VIP.
+func (m *machine) convertInterfacesToDocuments() {
+	disablesDefaultDHCP := slices.ContainsFunc(m.links, func(l *link) bool {
 		more := l.at.Get("mtu").Or(l.at.Get("bond")).Or(l.at.Get("bridge"))
-		return l.vlan != "" || l.dhcp || l.hasUnreadAddress || len(l.addresses)+len(l.routes) > 0 || more.Exists()
+		return l.vlan != "" || l.dhcp || l.hasUnknownAddress || len(l.addresses)+len(l.routes) > 0 || more.Exists()
 	})
 	for _, l := range m.links {
-		l.dhcp = l.dhcp || !ended
+		l.dhcp = l.dhcp || !disablesDefaultDHCP
 	}
 	for _, v := range m.vips {
 		v.isDocument = true
 	}
 }
 
-// talhelper's keys (its pkg/config/config.go): in the file, in a node, and in a node or a group of nodes.
+// The keys that talhelper accepts at the top level, in a node, and in either a node or a node group (see
+// pkg/config/config.go in talhelper).
 var (
-	keysOfFile = strings.Fields(`clusterName talosVersion kubernetesVersion endpoint domain allowSchedulingOnMasters allowSchedulingOnControlPlanes
+	talconfigKeys = strings.Fields(`clusterName talosVersion kubernetesVersion endpoint domain allowSchedulingOnMasters allowSchedulingOnControlPlanes
 		additionalMachineCertSans additionalApiServerCertSans inlineManifests clusterPodNets clusterSvcNets cniConfig patches nodes imageFactory controlPlane worker`)
-	keysOfNode  = strings.Fields(`hostname ipAddress controlPlane installDisk installDiskSelector ignoreHostname overridePatches overrideExtraManifests overrideMachineCertSANs`)
-	keysOfGroup = strings.Fields(`nodeLabels nodeAnnotations nodeTaints machineDisks machineFiles disableSearchDomain kernelModules nameservers networkInterfaces
+	talhelperNodeKeys  = strings.Fields(`hostname ipAddress controlPlane installDisk installDiskSelector ignoreHostname overridePatches overrideExtraManifests overrideMachineCertSANs`)
+	talhelperGroupKeys = strings.Fields(`nodeLabels nodeAnnotations nodeTaints machineDisks machineFiles disableSearchDomain kernelModules nameservers networkInterfaces
 		extraManifests certSANs patches talosImageURL noSchematicValidate schematic imageSchematic machineSpec ingressFirewall extensionServices volumes
 		userVolumes filenameTmpl configPatches inlinePatch`)
 )
 
-// judgeKeys finds keys that talhelper silently ignores, and corrects them if it is clear what was meant. A key that
-// only holds an anchor is fine.
-func (g *group) judgeKeys(n *tree.Node, known ...string) {
+// checkTalhelperKeys reports keys that talhelper silently ignores. If the intended key is clear, it corrects
+// the key in n. An unknown key is allowed if its value defines a YAML anchor.
+func (g *fileGroup) checkTalhelperKeys(n *tree.Node, known ...string) {
 	for i, at := range n.Or(tree.Null).Keys {
-		key, value, severity, right := at.Value, n.Below[i], Note, typo.Meant(at.Value, known)
-		if slices.Contains(known, key) || right == "" && value.Anchored {
+		key, value, severity, suggestion := at.Value, n.Children[i], Note, typo.Meant(at.Value, known)
+		if slices.Contains(known, key) || (suggestion == "" && value.Anchored) {
 			continue
 		}
-		if slices.Contains([]string{"controlPlane", "networkInterfaces", "nodes", "patches"}, cmp.Or(right, key)) {
+		if slices.Contains([]string{"controlPlane", "networkInterfaces", "nodes", "patches"}, cmp.Or(suggestion, key)) {
 			severity = Error
 		}
-		instead := right
-		if right == "" && key == "networkInterfaces" && !n.Get("controlPlane").Exists() {
-			instead = "controlPlane:\n  networkInterfaces:"
+		fix := suggestion
+		if suggestion == "" && key == "networkInterfaces" && !n.Get("controlPlane").Exists() {
+			fix = "controlPlane:\n  networkInterfaces:"
 			n.Put(tree.Scalar(at, "controlPlane"), tree.Mapping(value, key, value))
 		}
-		n.Keys[i] = tree.Scalar(at, cmp.Or(right, key))
-		g.found(Invalid, at, severity, instead, "talhelper silently ignores key %s, which is not valid here", key)
+		n.Keys[i] = tree.Scalar(at, cmp.Or(suggestion, key))
+		g.report(Invalid, at, severity, fix, "talhelper silently ignores key %s, which is not valid here", key)
 	}
 }
 
-// writtenByTalhelper matches what talhelper makes of keys that lint does not read (its pkg/talos/nodeconfig.go).
-var writtenByTalhelper = text.Pattern(`^/(machine/(certSANs|disks|files|install|kernel|node\w+|network/nameservers)|cluster/(apiServer/certSANs|\w+Manifests|network/cni))\b`)
+// talhelperGeneratedPaths matches the JSON pointers that talhelper populates from keys that this package does
+// not read (see pkg/talos/nodeconfig.go in talhelper).
+var talhelperGeneratedPaths = text.Pattern(`^/(machine/(certSANs|disks|files|install|kernel|node\w+|network/nameservers)|cluster/(apiServer/certSANs|\w+Manifests|network/cni))\b`)
 
-// nodePatches returns the patches of a node, or of all control-plane nodes or workers, under the present and two
-// older keys.
-func (g *group) nodePatches(n *tree.Node) []*patch {
+// readNodePatches returns the patches of a node or node group, including those under the deprecated
+// configPatches and inlinePatch keys.
+func (g *fileGroup) readNodePatches(n *tree.Node) []*patch {
 	all := append(slices.Clone(n.Get("patches").Items()), n.Get("configPatches"), n.Get("inlinePatch"))
-	return g.talhelperPatches(slices.DeleteFunc(all, func(at *tree.Node) bool { return !at.Exists() }))
+	return g.readTalhelperPatches(slices.DeleteFunc(all, func(at *tree.Node) bool { return !at.Exists() }))
 }
 
-// talhelperPatches reads a list of patches. A string without a space names a file, with or without an @.
-func (g *group) talhelperPatches(list []*tree.Node) (patches []*patch) {
+// readTalhelperPatches reads a list of patches. A string is a file name if it starts with @ or contains no
+// whitespace or opening bracket.
+func (g *fileGroup) readTalhelperPatches(list []*tree.Node) (patches []*patch) {
 	for _, at := range list {
 		name, isFile := strings.CutPrefix(at.RawText(), "@")
 		isFile = isFile || !strings.ContainsAny(name, " \n[{")
@@ -141,20 +156,20 @@ func (g *group) talhelperPatches(list []*tree.Node) (patches []*patch) {
 		case at.Kind != yaml.ScalarNode:
 			p = newPatch(at, at)
 		case isFile:
-			p = g.filePatch(at, name)
+			p = g.loadPatchFile(at, name)
 		default:
-			p = g.textPatch(at)
+			p = g.parseInlinePatch(at)
 		}
-		unescape(p.documents)
+		unescapeDollars(p.documents)
 		p.fromTalhelper = true
 		patches = append(patches, p)
 	}
 	return patches
 }
 
-// unescape replaces $$ by $, as talhelper and others do along with variables.
-func unescape(documents []*tree.Node) {
+// unescapeDollars replaces $$ with $, as talhelper and similar tools do when they expand variables.
+func unescapeDollars(documents []*tree.Node) {
 	for _, d := range documents {
-		d.Each(func(n *tree.Node) { n.Value = strings.ReplaceAll(n.Value, "$$", "$") })
+		d.Walk(func(n *tree.Node) { n.Value = strings.ReplaceAll(n.Value, "$$", "$") })
 	}
 }

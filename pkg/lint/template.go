@@ -12,15 +12,15 @@ import (
 
 // language is a template language.
 type language struct {
-	suffixes []string              // of file names
-	mark     func() *regexp.Regexp // what only this language has; nil if there is nothing
-	byName   bool                  // the mark only counts in a file that is named like a template
-	command  string                // renders FILE
+	suffixes       []string              // file name extensions
+	marker         func() *regexp.Regexp // syntax unique to the language; nil if there is none
+	needsExtension bool                  // the marker counts only in a file with a template extension
+	command        string                // the command that renders FILE
 }
 
-// templates are the languages in which people write configurations. The first whose mark is in a file is the right one;
-// if there is none, the file's name decides.
-var templates = []language{
+// templateLanguages lists the template languages used for Talos configurations. The first language whose
+// marker occurs in a file is selected. If no marker occurs, the file extension decides.
+var templateLanguages = []language{
 	{nil, text.Pattern(`(?s)cluster\.x-k8s\.io/.*\.Values\b`), false, "helm template CHART | vipctl lint -"},
 	{nil, text.Pattern(`\.Values\b|include "talos`), false, "talm template -f NODE | vipctl lint -"},
 	{nil, text.Pattern(`\{\{-? *["']?op://`), false, "op inject -i FILE | vipctl lint -"},
@@ -37,30 +37,33 @@ var templates = []language{
 	{nil, text.Pattern(`(?m)^\$\{\w+\}$`), false, "envsubst <FILE | vipctl lint -"},
 }
 
-// toRender matches what must be rendered, unlike a variable such as ${VIP}, which can be read as it is unless it stands for whole lines.
-var toRender = text.Pattern(`%\{|\{\{|\{%|\{#|#%|#\{|\$\{\w*[^\w}]|(?m)^\$\{\w+\}$`)
+// templateSyntaxPattern matches syntax that must be rendered before parsing. A simple variable such as ${VIP}
+// can be parsed as is, so it matches only if it fills a whole line.
+var templateSyntaxPattern = text.Pattern(`%\{|\{\{|\{%|\{#|#%|#\{|\$\{\w*[^\w}]|(?m)^\$\{\w+\}$`)
 
-// isPlain reports whether a file has nothing to render, whatever its name is.
-func isPlain(name string, data []byte) bool {
-	return !strings.HasSuffix(name, ".tf") && !toRender().Match(data)
+// needsNoRendering reports whether a file is free of template syntax, even if it has a template extension.
+// Terraform source always needs rendering.
+func needsNoRendering(name string, data []byte) bool {
+	return !strings.HasSuffix(name, ".tf") && !templateSyntaxPattern().Match(data)
 }
 
-// unrendered returns an error with the command that renders a template, at its first mark; nil for other files.
-func unrendered(name string, data []byte) *syntaxError {
-	isNamed, begin := IsTemplate(name), toRender().FindIndex(data)
-	i := slices.IndexFunc(templates, func(t language) bool {
-		return begin != nil && t.mark != nil && (isNamed || !t.byName) && t.mark().Match(data)
+// detectTemplate returns an error if the file is a template, and nil otherwise. The error points to the first
+// template syntax and suggests a command that renders the file.
+func detectTemplate(name string, data []byte) *syntaxError {
+	isNamed, begin := IsTemplate(name), templateSyntaxPattern().FindIndex(data)
+	i := slices.IndexFunc(templateLanguages, func(t language) bool {
+		return begin != nil && t.marker != nil && (isNamed || !t.needsExtension) && t.marker().Match(data)
 	})
-	if i < 0 && !isPlain(name, data) {
+	if i < 0 && !needsNoRendering(name, data) {
 		begin = []int{0}
-		i = slices.IndexFunc(templates, func(t language) bool { return t.named(name) })
+		i = slices.IndexFunc(templateLanguages, func(t language) bool { return t.matchesExtension(name) })
 	}
 	if i < 0 {
 		return nil
 	}
 	line := 1 + bytes.Count(data[:begin[0]], []byte("\n"))
-	err := problem(line, 1, templates[i].commandFor(path.Base(name)), "the file is an unrendered template")
-	err.template = true
+	err := newSyntaxError(line, 1, templateLanguages[i].commandFor(path.Base(name)), "the file is an unrendered template")
+	err.isTemplate = true
 	return err
 }
 
@@ -76,11 +79,11 @@ func (t language) commandFor(file string) string {
 	return before + text.ShellQuote(strings.ReplaceAll(argument, "FILE", quoted)) + after
 }
 
-// IsTemplate reports whether a file is named like a template.
+// IsTemplate reports whether a file name has a template extension.
 func IsTemplate(name string) bool {
-	return slices.ContainsFunc(templates, func(t language) bool { return t.named(name) })
+	return slices.ContainsFunc(templateLanguages, func(t language) bool { return t.matchesExtension(name) })
 }
 
-func (t language) named(name string) bool {
+func (t language) matchesExtension(name string) bool {
 	return slices.ContainsFunc(t.suffixes, func(suffix string) bool { return strings.HasSuffix(strings.ToLower(name), suffix) })
 }

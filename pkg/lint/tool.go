@@ -12,69 +12,71 @@ import (
 	"github.com/vipctl/vipctl/pkg/lint/internal/tree"
 )
 
-// tool is the program that a file is written for. The zero value is Talos itself, which gets the file as it is.
+// tool describes the program that consumes a file, such as talhelper or Omni. The zero value means that Talos
+// reads the file directly.
 type tool struct {
-	commonFile string // has all machines of a cluster; "" if each has a file of its own
-	ofCluster  string // the name of the cluster, "" if unknown
-	version    string // the release of Talos, "" if unknown
-	platform   string // on which the machines run, "" if unknown
-	makes      bool   // it generates the rest of each configuration, with the secrets
-	converts   bool   // it turns interfaces into documents from Talos 1.12 on
-	upgrades   bool   // its clusters keep the form that their first release generated
+	generatorFile       string // the file that lists all machines of a cluster; "" if each machine has its own file
+	clusterName         string // "" if unknown
+	version             string // Talos version; "" if unknown
+	platform            string // Talos platform of the machines; "" if unknown
+	generatesConfig     bool   // the tool generates the rest of each configuration, including secrets
+	convertsInterfaces  bool   // the tool converts interface entries to documents for Talos 1.12 and later
+	keepsOriginalLayout bool   // a cluster keeps the configuration layout of the Talos release that created it
 }
 
-// addMachine applies patches to a configuration that begins at a place, and reads the result.
-func (g *group) addMachine(t tool, at *tree.Node, documents []*tree.Node, patches []*patch) *machine {
+// addMachine applies patches to the configuration that starts at the given node, and adds the resulting
+// machine to the group.
+func (g *fileGroup) addMachine(t tool, at *tree.Node, documents []*tree.Node, patches []*patch) *machine {
 	unpatched := readMachine(at, documents)
-	accepted, hasUnread := g.accepted(documents, false)
+	accepted, hasUnread := g.filterDocuments(documents, false)
 	documents = nil
 	for _, d := range accepted {
-		if !d.Deletes() {
+		if !d.IsDeleteDirective() {
 			documents = append(documents, tree.WithoutDeletes(d))
 		}
 	}
-	isWhole := (t.makes || unpatched.complete) && !t.upgrades && !hasUnread
-	patches = slices.DeleteFunc(slices.Clone(patches), func(p *patch) bool { return p.only != "" && p.only != unpatched.kind })
-	documents, lost := g.apply(t, documents, patches, isWhole)
+	isWhole := (t.generatesConfig || unpatched.complete) && !t.keepsOriginalLayout && !hasUnread
+	patches = slices.DeleteFunc(slices.Clone(patches), func(p *patch) bool { return p.only != "" && p.only != unpatched.role })
+	documents, lost := g.applyPatches(t, documents, patches, isWhole)
 	m := readMachine(at, documents)
-	t.version = cmp.Or(g.talos, t.version)
-	t.ofCluster = cmp.Or(t.ofCluster, m.ofCluster)
-	m.tool, m.hasUnread, m.complete = t, hasUnread || lost, m.complete || t.makes
-	m.place = cmp.Or(t.commonFile, path.Dir(path.Clean(at.File)))
-	m.cloud = m.cloud || t.platform != "" && t.platform != bareMetal
+	t.version = cmp.Or(g.targetVersion, t.version)
+	t.clusterName = cmp.Or(t.clusterName, m.clusterName)
+	m.tool, m.hasUnreadParts, m.complete = t, hasUnread || lost, m.complete || t.generatesConfig
+	m.location = cmp.Or(t.generatorFile, path.Dir(path.Clean(at.File)))
+	m.cloud = m.cloud || (t.platform != "" && t.platform != bareMetal)
 	if t.version != "" {
-		m.release = release(t.version)
+		m.release = parseMinorVersion(t.version)
 	}
-	if t.converts && m.release >= withDocuments {
-		m.asDocuments()
+	if t.convertsInterfaces && m.release >= multiDocumentRelease {
+		m.convertInterfacesToDocuments()
 	}
 	g.machines = append(g.machines, m)
-	if !m.hasUnread {
+	if !m.hasUnreadParts {
 		g.validate(m)
 	}
 	return m
 }
 
-// addGenerated is addMachine for a tool that has talosctl generate the configuration.
-func (g *group) addGenerated(t tool, at *tree.Node, kind string, endpoint *tree.Node, patches []*patch) *machine {
-	t.makes = true
-	return g.addMachine(t, at, generated(at, t.version, kind, endpoint), append(patches, g.patches...))
+// addGeneratedMachine is like addMachine but starts from the default configuration that talosctl generates.
+func (g *fileGroup) addGeneratedMachine(t tool, at *tree.Node, kind string, endpoint *tree.Node, patches []*patch) *machine {
+	t.generatesConfig = true
+	return g.addMachine(t, at, generateDefaults(at, t.version, kind, endpoint), append(patches, g.patches...))
 }
 
-// The releases of Talos 1 that changed how a configuration is written.
+// The Talos 1.x minor versions that changed the configuration format.
 const (
-	withKubePrism     = 5
-	oldest            = 8  // of those in fromTalos; older ones are taken for it
-	withDocuments     = 12 // Layer2VIPConfig, and a second document in each configuration
-	withKubeDocuments = 14 // KubeClusterConfig and others
+	kubePrismRelease     = 5
+	oldestRelease        = 8  // the oldest release in talosData, also used for earlier releases
+	multiDocumentRelease = 12 // adds Layer2VIPConfig and makes generated configurations multi-document
+	kubeDocumentsRelease = 14 // adds KubeClusterConfig and related documents
 )
 
-var minorVersion = text.Pattern(`^v?1\.(\d+)(\.0-(?:alpha|beta|rc))?`)
+var minorVersionPattern = text.Pattern(`^v?1\.(\d+)(\.0-(?:alpha|beta|rc))?`)
 
-// release returns the number after "1." in a version of Talos, or 0 if it is unknown. A prerelease has only a part of what
-// is new, so it is taken for the release before.
-func release(version string) int {
-	m := minorVersion().FindStringSubmatch(version)
+// parseMinorVersion returns the minor version of a Talos 1.x version, or 0 if it is unknown. A prerelease of
+// a .0 version counts as the previous minor version, because it may lack some of the new features.
+func parseMinorVersion(version string) int {
+	m := minorVersionPattern().FindStringSubmatch(version)
 	if m == nil {
 		return 0
 	}
@@ -82,55 +84,55 @@ func release(version string) int {
 	if m[2] != "" {
 		n--
 	}
-	return max(n, 1) // Talos 1.0 is a known release, too
+	return max(n, 1) // report Talos 1.0 as 1, because 0 means unknown
 }
 
-// IsRelease reports whether a text is a release of Talos that LintFor knows how to judge for.
-func IsRelease(text string) bool { return release(text) > 0 }
+// IsRelease reports whether text is a Talos version that LintFor accepts.
+func IsRelease(text string) bool { return parseMinorVersion(text) > 0 }
 
-// generated returns what talosctl generates for a machine, before patches. Its values are placed where the machine is
-// written.
-func generated(at *tree.Node, version, kind string, endpoint *tree.Node) []*tree.Node {
+// generateDefaults returns the unpatched configuration that talosctl generates for a machine. The generated
+// values get the position of at.
+func generateDefaults(at *tree.Node, version, kind string, endpoint *tree.Node) []*tree.Node {
 	name, text := controlplane, []byte(nil)
 	if kind == worker {
 		name = worker
 	}
-	for r := min(max(release(version), oldest), release(known.Talos)); text == nil; r-- { // a file is for later releases, too
-		text, _ = fromTalos.ReadFile(fmt.Sprintf("talos/%s-1.%d.yaml", name, r))
+	for r := min(max(parseMinorVersion(version), oldestRelease), parseMinorVersion(latestSchema.Talos)); text == nil; r-- { // each file also covers later releases, up to the next file
+		text, _ = talosData.ReadFile(fmt.Sprintf("talos/%s-1.%d.yaml", name, r))
 	}
 	documents, _ := parse(at.File, bytes.Replace(text, []byte("type: "+name), []byte("type: "+kind), 1))
 	for _, d := range documents {
-		d.Each(func(n *tree.Node) {
+		d.Walk(func(n *tree.Node) {
 			switch {
-			case n.Value != anyEndpoint:
-				n.Place = at.Place
+			case n.Value != placeholderEndpoint:
+				n.Position = at.Position
 			case endpoint != nil:
 				*n = *endpoint
 			default:
-				n.Place, n.Tag, n.Value = at.Place, "!!null", ""
+				n.Position, n.Tag, n.Value = at.Position, "!!null", ""
 			}
 		})
 	}
 	return documents
 }
 
-// clusterNetwork returns a patch with the subnets of pods and services, if the tool's file has them.
-func clusterNetwork(at *tree.Node, version string, pods, services *tree.Node) *patch {
+// newSubnetsPatch returns a patch that sets the pod and service subnets. A nil value is omitted.
+func newSubnetsPatch(at *tree.Node, version string, pods, services *tree.Node) *patch {
 	subnets := []any{"podSubnets", pods, "serviceSubnets", services}
-	if release(version) >= withKubeDocuments {
-		return newPatch(at, document(at, "KubeNetworkConfig", subnets...))
+	if parseMinorVersion(version) >= kubeDocumentsRelease {
+		return newPatch(at, newDocument(at, "KubeNetworkConfig", subnets...))
 	}
 	return newPatch(at, tree.Mapping(at, "cluster", tree.Mapping(at, "network", tree.Mapping(at, subnets...))))
 }
 
-// hostName returns a patch with the name of a machine, if the tool's file has it.
-func hostName(at *tree.Node, version string, name *tree.Node) *patch {
-	if release(version) >= withDocuments && name.Exists() {
-		return newPatch(at, document(at, "HostnameConfig", "hostname", name, "auto", tree.Scalar(at, "off")))
+// newHostnamePatch returns a patch that sets the hostname. A nil name is omitted.
+func newHostnamePatch(at *tree.Node, version string, name *tree.Node) *patch {
+	if parseMinorVersion(version) >= multiDocumentRelease && name.Exists() {
+		return newPatch(at, newDocument(at, "HostnameConfig", "hostname", name, "auto", tree.Scalar(at, "off")))
 	}
 	return newPatch(at, tree.Mapping(at, "machine", tree.Mapping(at, "network", tree.Mapping(at, "hostname", name))))
 }
 
-func document(at *tree.Node, kind string, pairs ...any) *tree.Node {
+func newDocument(at *tree.Node, kind string, pairs ...any) *tree.Node {
 	return tree.Mapping(at, append([]any{"apiVersion", tree.Scalar(at, "v1alpha1"), "kind", tree.Scalar(at, kind)}, pairs...)...)
 }

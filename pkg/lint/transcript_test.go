@@ -43,9 +43,9 @@ func (tr transcript) add(result *Result) {
 	}
 }
 
-// folder lints the files as a directory and records the result.
-func (tr transcript) folder(all files) ([]string, *Result) {
-	list, result := folder(all)
+// lintDirectory lints the files as a directory and records the result.
+func (tr transcript) lintDirectory(all files) ([]string, *Result) {
+	list, result := lintDirectory(all)
 	tr.add(result)
 	return list, result
 }

@@ -16,16 +16,16 @@ import (
 	"github.com/vipctl/vipctl/pkg/lint/internal/tree"
 )
 
-// genConfig returns what talosctl gen config of a release writes, without real secrets. For Talos 1.14,
-// hack/talos-data has written it.
+// genConfig returns the output of talosctl gen config for a release, without real secrets. The output for
+// Talos 1.14 comes from hack/talos-data.
 func genConfig(t *testing.T, release int, kind talos.Type) string {
 	t.Helper()
 	if release == 14 {
-		text, err := fromTalos.ReadFile("talos/" + kind.String() + "-1.14.yaml")
+		text, err := talosData.ReadFile("talos/" + kind.String() + "-1.14.yaml")
 		if err != nil {
 			t.Fatal(err)
 		}
-		return strings.ReplaceAll(string(text), anyAddress, "10.5.0.50")
+		return strings.ReplaceAll(string(text), placeholderAddress, "10.5.0.50")
 	}
 	pair := &x509.PEMEncodedCertificateAndKey{Crt: []byte("none"), Key: []byte("none")}
 	input, err := generate.NewInput("lab", "https://10.5.0.50:6443", "1.33.0", generate.WithSecretsBundle(&secrets.Bundle{
@@ -47,9 +47,9 @@ func genConfig(t *testing.T, release int, kind talos.Type) string {
 	return text
 }
 
-// TestReleases checks that the generated configuration of each release is fine with a VIP, and that mistakes are
-// found in whatever document they are.
-func TestReleases(t *testing.T) {
+// TestGeneratedConfigsOfEachRelease checks that each release's generated configuration is valid with a VIP,
+// and that mistakes are detected in any document.
+func TestGeneratedConfigsOfEachRelease(t *testing.T) {
 	const oldest, newest = 8, 14
 	legacyVIP := "machine: {network: {interfaces: [{interface: eth0, addresses: [10.5.0.2/24], vip: {ip: 10.5.0.50}}]}}\n"
 	vip := "apiVersion: v1alpha1\nkind: LinkConfig\nname: eth0\naddresses: [{address: 10.5.0.2/24}]\n---\napiVersion: v1alpha1\nkind: Layer2VIPConfig\nname: 10.5.0.50\nlink: eth0\n"
@@ -69,22 +69,22 @@ func TestReleases(t *testing.T) {
 	} {
 		for release := oldest; release <= newest; release++ {
 			patches := []string{legacyVIP}
-			if release >= withDocuments {
+			if release >= multiDocumentRelease {
 				patches = []string{vip}
 			}
 			if patch := tt.patch; patch != "" {
-				if release >= withKubeDocuments && tt.from14 != "" {
+				if release >= kubeDocumentsRelease && tt.from14 != "" {
 					patch = tt.from14
 				}
 				patches = append(patches, patch)
 			}
-			_, result := lines(t, files{"controlplane.yaml": genConfig(t, release, talos.TypeControlPlane)}, patches...)
+			_, result := lintAndFormat(t, files{"controlplane.yaml": genConfig(t, release, talos.TypeControlPlane)}, patches...)
 			var got []string
 			for _, f := range result.Findings {
 				if f.ID != "control-planes" {
 					got = append(got, fmt.Sprintf("%s: %s", f.Severity, f.ID))
 				}
-				if strings.Contains(f.Instead, "machine:") && release >= withKubeDocuments {
+				if strings.Contains(f.Instead, "machine:") && release >= kubeDocumentsRelease {
 					t.Errorf("%s, Talos 1.%d: instead %s; want a document", tt.name, release, f.Instead)
 				}
 			}
@@ -95,7 +95,7 @@ func TestReleases(t *testing.T) {
 	}
 	for release := oldest; release <= newest; release++ {
 		all := files{"controlplane.yaml": genConfig(t, release, talos.TypeControlPlane), "worker.yaml": genConfig(t, release, talos.TypeWorker)}
-		expect(t, fmt.Sprintf("Talos 1.%d", release), all, nil)
+		expectFindings(t, fmt.Sprintf("Talos 1.%d", release), all, nil)
 	}
 }
 
@@ -103,39 +103,39 @@ func TestReleases(t *testing.T) {
 func TestJSONPatches(t *testing.T) {
 	const patch = `[{"op":"add","path":"/machine/network/interfaces","value":[{"interface":"eth0","dhcp":true,"vip":{"ip":"10.5.0.50"}}]}]`
 	for release, want := range map[int][]string{11: nil, 12: {"patch-0.yaml:1:1: error: invalid"}, 14: {"patch-0.yaml:1:1: error: invalid"}} {
-		_, result := lines(t, files{"controlplane.yaml": genConfig(t, release, talos.TypeControlPlane)}, patch)
-		expect(t, fmt.Sprintf("Talos 1.%d", release), files{"controlplane.yaml": genConfig(t, release, talos.TypeControlPlane)}, []string{patch}, want...)
+		_, result := lintAndFormat(t, files{"controlplane.yaml": genConfig(t, release, talos.TypeControlPlane)}, patch)
+		expectFindings(t, fmt.Sprintf("Talos 1.%d", release), files{"controlplane.yaml": genConfig(t, release, talos.TypeControlPlane)}, []string{patch}, want...)
 		if !slices.Equal(result.VIPs, []string{"10.5.0.50"}) {
 			t.Errorf("Talos 1.%d: the VIPs are %q; want 10.5.0.50", release, result.VIPs)
 		}
 	}
 }
 
-// TestData checks that the data for releases that the linked Talos knows is what it says itself. The module of
-// hack/talos-data checks all of it.
-func TestData(t *testing.T) {
-	for release := oldest; release <= 13; release++ {
+// TestEmbeddedDataMatchesTalos compares the embedded data with the linked Talos module, for the releases that
+// the module supports. The tests in hack/talos-data cover all releases.
+func TestEmbeddedDataMatchesTalos(t *testing.T) {
+	for release := oldestRelease; release <= 13; release++ {
 		for _, kind := range []talos.Type{talos.TypeControlPlane, talos.TypeWorker} {
 			at := tree.Scalar(&tree.Node{}, "https://10.5.0.50:6443")
 			written, err := parse("x", []byte(genConfig(t, release, kind)))
 			if err != nil {
 				t.Fatal(err)
 			}
-			documents := generated(at, fmt.Sprintf("v1.%d.0", release), kind.String(), at)
-			if got, want := keysIn("", documents), keysIn("", written); !slices.Equal(got, want) {
+			documents := generateDefaults(at, fmt.Sprintf("v1.%d.0", release), kind.String(), at)
+			if got, want := listKeyPaths("", documents), listKeyPaths("", written); !slices.Equal(got, want) {
 				t.Errorf("Talos 1.%d, %s: got\n%s\nwant\n%s", release, kind, strings.Join(got, "\n"), strings.Join(want, "\n"))
 			}
 		}
 	}
 }
 
-// keysIn returns the paths of all keys.
-func keysIn(path string, list []*tree.Node) (paths []string) {
+// listKeyPaths returns the paths of all keys.
+func listKeyPaths(path string, list []*tree.Node) (paths []string) {
 	for _, n := range list {
 		for key, value := range n.Pairs() {
 			if key != nil {
 				paths = append(paths, path+"."+key.Value)
-				paths = append(paths, keysIn(path+"."+key.Value, []*tree.Node{value})...)
+				paths = append(paths, listKeyPaths(path+"."+key.Value, []*tree.Node{value})...)
 			}
 		}
 	}

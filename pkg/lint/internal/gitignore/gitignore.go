@@ -9,10 +9,10 @@ import (
 	"github.com/bmatcuk/doublestar/v4"
 )
 
-// Ignored reports whether a .gitignore in the directory of a file, or above it, lists the file. read reads a file by
-// its path.
-func Ignored(name string, read func(path string) ([]byte, error)) bool {
-	const highest = 10 // directories to look in
+// IsIgnored reports whether a .gitignore file in the named file's directory or in a parent directory matches
+// the file. It calls read to load each .gitignore file.
+func IsIgnored(name string, read func(path string) ([]byte, error)) bool {
+	const highest = 10 // maximum number of directories to search
 	folder := path.Dir(name)
 	for rest := path.Base(name); strings.Count(rest, "/") < highest; {
 		lines, _ := read(path.Join(folder, ".gitignore"))

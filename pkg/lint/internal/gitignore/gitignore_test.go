@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestIgnored(t *testing.T) {
+func TestIsIgnored(t *testing.T) {
 	for _, tt := range []struct {
 		folder, lines string
 		want          bool // of a/b/c.yaml
@@ -30,7 +30,7 @@ func TestIgnored(t *testing.T) {
 		{".", "[!c].yaml\n", false},
 		{".", "[c.yaml\n", false},
 	} {
-		got := Ignored("a/b/c.yaml", func(path string) ([]byte, error) {
+		got := IsIgnored("a/b/c.yaml", func(path string) ([]byte, error) {
 			if path == tt.folder+"/.gitignore" || "./"+path == tt.folder+"/.gitignore" {
 				return []byte(tt.lines), nil
 			}
@@ -46,7 +46,7 @@ func TestNearestFileDecides(t *testing.T) {
 	files := map[string]string{".gitignore": "*.yaml\n", "a/.gitignore": "!c.yaml\n"}
 	read := func(path string) ([]byte, error) { return []byte(files[path]), nil }
 	for name, want := range map[string]bool{"a/c.yaml": false, "a/d.yaml": true, "c.yaml": true} {
-		if got := Ignored(name, read); got != want {
+		if got := IsIgnored(name, read); got != want {
 			t.Errorf("%s is ignored: %t; want %t", name, got, want)
 		}
 	}

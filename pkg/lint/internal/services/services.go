@@ -1,4 +1,4 @@
-// Package services finds the addresses that manifests of Kubernetes give to Services.
+// Package services finds the IP addresses that Kubernetes manifests assign to Services.
 package services
 
 import (
@@ -9,45 +9,50 @@ import (
 	"github.com/vipctl/vipctl/pkg/lint/internal/tree"
 )
 
-// Addresses are a single address, a subnet or a range.
+// Addresses is a single IP address, a subnet or an address range.
 type Addresses struct {
 	At *tree.Node
-	// Pool names the pool from which any Service can get them; "" if a certain Service has them.
+	// Pool names the load balancer pool that contains the addresses. It is "" if a specific Service requests
+	// them.
 	Pool string
 	text string
 }
 
-// requests are the keys by which a Service, or the values of its chart, ask for an address.
-var requests = strings.Fields(`loadBalancerIP externalIPs lbipam.cilium.io/ips io.cilium/lb-ipam-ips metallb.io/loadBalancerIPs
+// requestKeys lists the keys with which a Service or its Helm values request an address.
+var requestKeys = strings.Fields(`loadBalancerIP externalIPs lbipam.cilium.io/ips io.cilium/lb-ipam-ips metallb.io/loadBalancerIPs
 	metallb.universe.tf/loadBalancerIPs kube-vip.io/loadbalancerIPs`)
 
-// Words has a word of each manifest in which Find can find something.
-var Words = append([]string{"CiliumLoadBalancerIPPool", "IPAddressPool", "kubevip"}, requests...)
+// Keywords is used to filter files before parsing. Find returns nothing for a manifest that contains none of
+// these strings.
+var Keywords = append([]string{"CiliumLoadBalancerIPPool", "IPAddressPool", "kubevip"}, requestKeys...)
 
-// Find returns the addresses in a manifest. It leaves out pools that are off, or only for some Services.
+// Find returns the Service addresses in a manifest. It omits pools that are disabled or restricted to
+// selected Services.
 func Find(d *tree.Node) []Addresses {
 	spec, name := d.Get("spec"), d.Get("metadata", "name").Text()
 	switch d.Get("kind").Text() {
 	case "CustomResourceDefinition":
 		return nil
 	case "CiliumLoadBalancerIPPool":
-		return ofCilium(spec, "Cilium pool "+name)
+		return readCiliumPool(spec, "Cilium pool "+name)
 	case "IPAddressPool":
-		if auto := spec.Get("autoAssign"); auto.Exists() && !auto.Is(true) || spec.Get("serviceAllocation").Exists() {
+		auto := spec.Get("autoAssign")
+		isManual := auto.Exists() && !auto.IsBool(true)
+		if isManual || spec.Get("serviceAllocation").Exists() {
 			return nil
 		}
-		return read("MetalLB pool "+name, spec.Get("addresses"))
+		return readAddresses("MetalLB pool "+name, spec.Get("addresses"))
 	case "ConfigMap":
 		if name == "kubevip" {
-			return ofKubeVIP(d.Get("data"))
+			return readKubeVIPPools(d.Get("data"))
 		}
 	}
-	return requested(d)
+	return findRequested(d)
 }
 
-// read reads an address, or several in a list or between commas.
-func read(pool string, value *tree.Node) (list []Addresses) {
-	for _, at := range value.All() {
+// readAddresses reads a single value, a YAML list or a comma-separated list of addresses.
+func readAddresses(pool string, value *tree.Node) (list []Addresses) {
+	for _, at := range value.AsList() {
 		for text := range strings.SplitSeq(at.Text(), ",") {
 			list = append(list, Addresses{at, pool, strings.TrimSpace(text)})
 		}
@@ -55,12 +60,14 @@ func read(pool string, value *tree.Node) (list []Addresses) {
 	return list
 }
 
-func ofCilium(spec *tree.Node, pool string) (list []Addresses) {
-	if off := spec.Get("disabled"); off.Exists() && !off.Is(false) || len(spec.Get("serviceSelector").Values()) > 0 {
+func readCiliumPool(spec *tree.Node, pool string) (list []Addresses) {
+	disabled := spec.Get("disabled")
+	mayBeDisabled := disabled.Exists() && !disabled.IsBool(false)
+	if mayBeDisabled || len(spec.Get("serviceSelector").Values()) > 0 {
 		return nil
 	}
 	for _, block := range spec.Get("blocks").Or(spec.Get("cidrs")).Items() {
-		list = append(list, read(pool, block.Get("cidr"))...)
+		list = append(list, readAddresses(pool, block.Get("cidr"))...)
 		if start := block.Get("start"); start.Exists() {
 			list = append(list, Addresses{start, pool, start.Text() + "-" + block.Get("stop").Or(start).Text()})
 		}
@@ -68,29 +75,30 @@ func ofCilium(spec *tree.Node, pool string) (list []Addresses) {
 	return list
 }
 
-func ofKubeVIP(data *tree.Node) (list []Addresses) {
+func readKubeVIPPools(data *tree.Node) (list []Addresses) {
 	for i, value := range data.Values() {
 		if key := data.Keys[i].Value; strings.HasPrefix(key, "cidr-") || strings.HasPrefix(key, "range-") {
-			list = append(list, read("kube-vip pool "+key, value)...)
+			list = append(list, readAddresses("kube-vip pool "+key, value)...)
 		}
 	}
 	return list
 }
 
-// requested returns the addresses for which Services ask.
-func requested(d *tree.Node) (list []Addresses) {
-	d.Each(func(n *tree.Node) {
+// findRequested returns the addresses that Services request explicitly.
+func findRequested(d *tree.Node) (list []Addresses) {
+	d.Walk(func(n *tree.Node) {
 		for key, value := range n.Pairs() {
-			if key != nil && slices.Contains(requests, key.Value) {
-				list = append(list, read("", value)...)
+			if key != nil && slices.Contains(requestKeys, key.Value) {
+				list = append(list, readAddresses("", value)...)
 			}
 		}
 	})
 	return list
 }
 
-// Contain reports whether an address is one of these. It is not if they are unknown, such as a variable.
-func (a Addresses) Contain(addr netip.Addr) bool {
+// Contains reports whether a includes addr. It returns false if a cannot be parsed, for example because it is
+// a variable.
+func (a Addresses) Contains(addr netip.Addr) bool {
 	if subnet, err := netip.ParsePrefix(a.text); err == nil {
 		return subnet.Contains(addr)
 	}

@@ -16,7 +16,7 @@ func node(y *yaml.Node) *tree.Node {
 		if y.Kind == yaml.MappingNode && i%2 == 0 {
 			n.Keys = append(n.Keys, node(below))
 		} else {
-			n.Below = append(n.Below, node(below))
+			n.Children = append(n.Children, node(below))
 		}
 	}
 	return n
@@ -59,7 +59,7 @@ func TestFind(t *testing.T) {
 			if a.At == nil {
 				t.Errorf("%s: addresses %+v without a place", tt.text, a)
 			}
-			if a.Contain(vip) {
+			if a.Contains(vip) {
 				got = a.Pool
 			}
 		}

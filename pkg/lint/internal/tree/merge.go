@@ -11,37 +11,38 @@ func (n *Node) SameDocument(other *Node) bool {
 	return n.Get("kind").Text() == other.Get("kind").Text() && n.Get("name").Text() == other.Get("name").Text()
 }
 
-// Deletes reports whether n is a patch that deletes the value in its place.
-func (n *Node) Deletes() bool { return n.Get("$patch").Text() == "delete" }
+// IsDeleteDirective reports whether n is a mapping that contains $patch: delete.
+func (n *Node) IsDeleteDirective() bool { return n.Get("$patch").Text() == "delete" }
 
-// WithoutDeletes drops the $patch: delete entries of a document that patches nothing.
-func WithoutDeletes(d *Node) *Node { return Merged("", nil, d, func(*Node) {}) }
+// WithoutDeletes returns d without its $patch: delete entries. It is used for a document that has no base to
+// patch.
+func WithoutDeletes(d *Node) *Node { return Merge("", nil, d, func(*Node) {}) }
 
-// How Talos merges lists and mappings (Merge, and merge:"replace", in config/types of its pkg/machinery). In some
-// lists, an item of the patch changes the item that has the same value for one of these keys. Other lists are
-// appended to or replaced.
+// These tables mirror the merge rules of Talos (see the Merge methods and merge:"replace" tags in
+// pkg/machinery/config/types). For a list in mergeKeysByList, a patch item modifies the existing item that
+// has the same value for one of the keys. A list in replacedLists is replaced. Other lists are appended to.
 var (
-	mergedBy      = map[string][]string{"interfaces": {"interface", "deviceSelector"}, "vlans": {"vlanId"}, "admissionControl": {"name"}, "configFiles": {"mountPath"}}
-	replacedLists = []string{"podSubnets", "serviceSubnets", "auditPolicy"}
+	mergeKeysByList = map[string][]string{"interfaces": {"interface", "deviceSelector"}, "vlans": {"vlanId"}, "admissionControl": {"name"}, "configFiles": {"mountPath"}}
+	replacedLists   = []string{"podSubnets", "serviceSubnets", "auditPolicy"}
 )
 
-// Merged applies the patch b to a, which is nil if there is nothing yet. Both are the value of key. missing is called
-// with each delete in b that finds nothing to delete.
-func Merged(key string, a, b *Node, missing func(*Node)) *Node {
-	isEmpty := !b.Exists() || b.Kind == yaml.ScalarNode && b.Value == "" // which changes nothing
+// Merge returns the result of applying the strategic merge patch b to a, which may be nil. key is the mapping key of both
+// values. Merge calls missing for each delete directive in b that has no target.
+func Merge(key string, a, b *Node, missing func(*Node)) *Node {
+	isEmpty := !b.Exists() || (b.Kind == yaml.ScalarNode && b.Value == "") // an empty patch changes nothing
 	switch {
-	case a.Exists() && (isEmpty || b.Kind == yaml.ScalarNode && a.Value == b.Value):
+	case a.Exists() && (isEmpty || (b.Kind == yaml.ScalarNode && a.Value == b.Value)):
 		return a
 	case b.Kind == yaml.ScalarNode || slices.Contains(replacedLists, key):
 		return b
 	}
-	m := b.Bare()
+	m := b.EmptyCopy()
 	if a.Exists() && a.Kind == b.Kind {
-		m = a.Bare()
-		m.Add(a)
+		m = a.EmptyCopy()
+		m.AppendAll(a)
 	}
 	if b.Kind == yaml.SequenceNode {
-		m.mergeItems(mergedBy[key], b.Below, missing)
+		m.mergeItems(mergeKeysByList[key], b.Children, missing)
 		return m
 	}
 	return m.mergeKeys(key, b, a == nil, missing)
@@ -51,18 +52,18 @@ func (n *Node) mergeKeys(key string, patch *Node, isNew bool, missing func(*Node
 	for name, change := range patch.Pairs() {
 		at := n.Index(name.Value)
 		switch {
-		case change.Deletes() && at < 0:
-			if isNew { // else Talos accepts it
+		case change.IsDeleteDirective() && at < 0:
+			if isNew { // Talos allows deleting a nonexistent key from an existing mapping
 				missing(change)
 			}
-		case change.Deletes():
+		case change.IsDeleteDirective():
 			n = n.Without(at)
 		case at < 0:
-			n.Put(name, Merged(name.Value, nil, change, missing))
+			n.Put(name, Merge(name.Value, nil, change, missing))
 		case key == "extraArgs":
-			n.Below[at] = change
+			n.Children[at] = change
 		default:
-			n.Below[at] = Merged(name.Value, n.Below[at], change, missing)
+			n.Children[at] = Merge(name.Value, n.Children[at], change, missing)
 		}
 	}
 	return n
@@ -70,33 +71,34 @@ func (n *Node) mergeKeys(key string, patch *Node, isNew bool, missing func(*Node
 
 func (n *Node) mergeItems(keys []string, changes []*Node, missing func(*Node)) {
 	for _, change := range changes {
-		at := n.itemFor(change, keys)
+		at := n.findPatchTarget(change, keys)
 		switch {
-		case change.Deletes() && at < 0:
+		case change.IsDeleteDirective() && at < 0:
 			missing(change)
-		case change.Deletes():
-			n.Below = slices.Delete(n.Below, at, at+1)
+		case change.IsDeleteDirective():
+			n.Children = slices.Delete(n.Children, at, at+1)
 		case at < 0:
-			n.Below = append(n.Below, Merged("", nil, change, missing))
+			n.Children = append(n.Children, Merge("", nil, change, missing))
 		default:
-			n.Below[at] = Merged("", n.Below[at], change, missing)
+			n.Children[at] = Merge("", n.Children[at], change, missing)
 		}
 	}
 }
 
-// itemFor returns the index of the item that a patch changes, or -1. Talos compares the first of the keys that the patch
-// has; for a delete, that is its first key besides $patch, whose value must be a scalar.
-func (n *Node) itemFor(change *Node, keys []string) int {
-	if change.Deletes() {
+// findPatchTarget returns the index of the list item that a patch item modifies, or -1. Talos matches on the
+// first of keys that the patch item has. A delete directive matches on its first key other than $patch, which
+// must have a scalar value.
+func (n *Node) findPatchTarget(change *Node, keys []string) int {
+	if change.IsDeleteDirective() {
 		rest := change.Without(change.Index("$patch"))
-		if len(rest.Keys) == 0 || rest.Below[0].Kind != yaml.ScalarNode {
+		if len(rest.Keys) == 0 || rest.Children[0].Kind != yaml.ScalarNode {
 			return -1
 		}
 		keys = []string{rest.Keys[0].Value}
 	}
 	for _, key := range keys {
 		if value := change.Get(key); value.Exists() {
-			return slices.IndexFunc(n.Below, func(item *Node) bool { return value.Equal(item.Get(key)) })
+			return slices.IndexFunc(n.Children, func(item *Node) bool { return value.Equal(item.Get(key)) })
 		}
 	}
 	return -1

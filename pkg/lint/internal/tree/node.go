@@ -1,4 +1,4 @@
-// Package tree has the values of YAML files with their places, and changes them as Talos's patches do.
+// Package tree represents YAML values with their source positions and applies Talos patches to them.
 package tree
 
 import (
@@ -15,39 +15,41 @@ import (
 	"github.com/vipctl/vipctl/internal/util/text"
 )
 
-// Place is where a value is written.
-type Place struct {
+// Position is the location of a value in a file.
+type Position struct {
 	File         string
 	Line, Column int
 }
 
-// Node is a value with its place. A missing value is nil, on which all methods that read work.
+// Node is a YAML value with its position. A nil *Node represents a missing value, and accessors such as Get,
+// Text and Items accept it.
 type Node struct {
-	Place
+	Position
 	Kind  yaml.Kind // a scalar, a sequence or a mapping
 	Tag   string
 	Style yaml.Style
-	Value string // of a scalar
-	// StandIn is what Talos's loader gets instead of a value that is unknown here.
+	Value string // set for scalars only
+	// StandIn replaces an unknown value, such as a variable, when the node is passed to the Talos loader.
 	StandIn string
-	// Anchored means that the value has an anchor, or contains one.
+	// Anchored is true if the value or one of its descendants defines a YAML anchor.
 	Anchored bool
-	Keys     []*Node // of a mapping
-	Below    []*Node // the values of a mapping, or the items of a sequence
-	Size     int     // the number of nodes in it, including itself
+	Keys     []*Node // set for mappings only
+	Children []*Node // the values of a mapping, or the items of a sequence
+	Size     int     // the number of nodes in the subtree, including this node
 }
 
-// Null is an empty value.
+// Null is the YAML null value.
 var Null = &Node{Kind: yaml.ScalarNode, Tag: "!!null", Value: "null"}
 
-// Scalar returns a string in the place of another value.
+// Scalar returns a string node with the position of at.
 func Scalar(at *Node, text string) *Node {
-	return &Node{Place: at.Place, Kind: yaml.ScalarNode, Tag: "!!str", Value: text}
+	return &Node{Position: at.Position, Kind: yaml.ScalarNode, Tag: "!!str", Value: text}
 }
 
-// Mapping returns a mapping of keys to values. It skips nil values.
+// Mapping returns a mapping with the position of at. pairs alternates between string keys and *Node values.
+// Pairs with a nil value are omitted.
 func Mapping(at *Node, pairs ...any) *Node {
-	m := &Node{Place: at.Place, Kind: yaml.MappingNode, Tag: "!!map"}
+	m := &Node{Position: at.Position, Kind: yaml.MappingNode, Tag: "!!map"}
 	for i := 0; i+1 < len(pairs); i += 2 {
 		key, _ := pairs[i].(string)
 		if value, _ := pairs[i+1].(*Node); value != nil {
@@ -57,15 +59,15 @@ func Mapping(at *Node, pairs ...any) *Node {
 	return m
 }
 
-// Sequence returns a sequence of items.
+// Sequence returns a sequence of items with the position of at.
 func Sequence(at *Node, items ...*Node) *Node {
-	return &Node{Place: at.Place, Kind: yaml.SequenceNode, Tag: "!!seq", Below: items}
+	return &Node{Position: at.Position, Kind: yaml.SequenceNode, Tag: "!!seq", Children: items}
 }
 
 // Pairs yields the keys and values of a mapping, or the items of a sequence with a nil key.
 func (n *Node) Pairs() iter.Seq2[*Node, *Node] {
 	return func(yield func(key, value *Node) bool) {
-		for i, value := range n.Below {
+		for i, value := range n.Children {
 			var key *Node
 			if n.Kind == yaml.MappingNode {
 				key = n.Keys[i]
@@ -82,23 +84,23 @@ func (n *Node) Put(key, value *Node) {
 	if key != nil {
 		n.Keys = append(n.Keys, key)
 	}
-	n.Below = append(n.Below, value)
+	n.Children = append(n.Children, value)
 }
 
-// Add appends what is in another mapping or sequence.
-func (n *Node) Add(other *Node) {
-	n.Keys, n.Below = append(n.Keys, other.Keys...), append(n.Below, other.Below...)
+// AppendAll appends the entries of another mapping or sequence to n.
+func (n *Node) AppendAll(other *Node) {
+	n.Keys, n.Children = append(n.Keys, other.Keys...), append(n.Children, other.Children...)
 }
 
-// Bare returns an empty mapping or sequence in the place of n.
-func (n *Node) Bare() *Node {
-	return &Node{Place: n.Place, Kind: n.Kind, Tag: n.Tag, Style: n.Style}
+// EmptyCopy returns a node with the position, kind, tag and style of n but without content.
+func (n *Node) EmptyCopy() *Node {
+	return &Node{Position: n.Position, Kind: n.Kind, Tag: n.Tag, Style: n.Style}
 }
 
-// Without returns a mapping without one of its keys.
+// Without returns a copy of a mapping without the entry at the given index.
 func (n *Node) Without(at int) *Node {
-	rest := n.Bare()
-	rest.Keys, rest.Below = slices.Concat(n.Keys[:at], n.Keys[at+1:]), slices.Concat(n.Below[:at], n.Below[at+1:])
+	rest := n.EmptyCopy()
+	rest.Keys, rest.Children = slices.Concat(n.Keys[:at], n.Keys[at+1:]), slices.Concat(n.Children[:at], n.Children[at+1:])
 	return rest
 }
 
@@ -110,14 +112,14 @@ func (n *Node) Index(key string) int {
 	return slices.IndexFunc(n.Keys, func(k *Node) bool { return k.Value == key })
 }
 
-// Get returns the value to which a path of keys leads, or nil.
+// Get returns the value at a path of mapping keys, or nil.
 func (n *Node) Get(path ...string) *Node {
 	for _, key := range path {
 		at := n.Index(key)
 		if at < 0 {
 			return nil
 		}
-		n = n.Below[at]
+		n = n.Children[at]
 	}
 	return n
 }
@@ -127,7 +129,7 @@ func (n *Node) Items() []*Node {
 	if n == nil || n.Kind != yaml.SequenceNode {
 		return nil
 	}
-	return n.Below
+	return n.Children
 }
 
 // Values returns the values of a mapping.
@@ -135,11 +137,11 @@ func (n *Node) Values() []*Node {
 	if n == nil || n.Kind != yaml.MappingNode {
 		return nil
 	}
-	return n.Below
+	return n.Children
 }
 
-// All returns the items of a sequence, or any other value as the only item.
-func (n *Node) All() []*Node {
+// AsList returns the items of a sequence. Any other non-null value is returned as a one-item list.
+func (n *Node) AsList() []*Node {
 	if n.Items() == nil && n.Exists() {
 		return []*Node{n}
 	}
@@ -158,25 +160,25 @@ func (n *Node) RawText() string {
 	return strings.TrimSpace(n.Value)
 }
 
-// KnownText is Text, or "" if part of it is unknown.
+// KnownText is like Text but returns "" if the value contains a placeholder.
 func (n *Node) KnownText() string {
-	if n.Unknown() {
+	if n.HasPlaceholder() {
 		return ""
 	}
 	return n.Text()
 }
 
-// Is reports whether n is true, or false, as Talos reads it: yes and True are true. A missing or unknown value is
-// neither.
-func (n *Node) Is(value bool) bool {
+// IsBool reports whether n decodes to the given boolean. As in Talos, yes and True mean true. A missing or
+// unknown value is neither true nor false.
+func (n *Node) IsBool(value bool) bool {
 	var is bool
 	return n.KnownText() != "" && n.yaml().Decode(&is) == nil && is == value
 }
 
-// Exists reports whether there is a value that is not null.
+// Exists reports whether n is present and not null.
 func (n *Node) Exists() bool { return n != nil && n.Tag != "!!null" }
 
-// Or returns n if it exists, else another value.
+// Or returns n if it exists, and other otherwise.
 func (n *Node) Or(other *Node) *Node {
 	if n.Exists() {
 		return n
@@ -184,20 +186,20 @@ func (n *Node) Or(other *Node) *Node {
 	return other
 }
 
-// Each calls a function for n and everything in it, including keys. A node that an alias repeats gets one call.
-func (n *Node) Each(do func(*Node)) { n.each(do, make(map[*Node]bool)) }
+// Walk calls do for n and all its descendants, including keys. A node that aliases share is visited once.
+func (n *Node) Walk(do func(*Node)) { n.walk(do, make(map[*Node]bool)) }
 
-func (n *Node) each(do func(*Node), seen map[*Node]bool) {
+func (n *Node) walk(do func(*Node), seen map[*Node]bool) {
 	if seen[n] {
 		return
 	}
 	seen[n] = true
 	do(n)
 	for _, key := range n.Keys {
-		key.each(do, seen)
+		key.walk(do, seen)
 	}
-	for _, b := range n.Below {
-		b.each(do, seen)
+	for _, b := range n.Children {
+		b.walk(do, seen)
 	}
 }
 
@@ -206,18 +208,19 @@ func (n *Node) Scalars() (list []*Node) {
 	if n.Kind == yaml.ScalarNode {
 		return []*Node{n}
 	}
-	for _, b := range n.Below {
+	for _, b := range n.Children {
 		list = append(list, b.Scalars()...)
 	}
 	return list
 }
 
-// Equal compares values, not how they are written. An unknown value only equals the same variable.
+// Equal reports whether two nodes have the same value, regardless of formatting. A variable equals only the
+// same variable.
 func (n *Node) Equal(other *Node) bool {
 	if !n.Exists() || !other.Exists() {
 		return n.Exists() == other.Exists()
 	}
-	if n.Tag == "!!str" && other.Tag == "!!str" { // the usual case, without the work
+	if n.Tag == "!!str" && other.Tag == "!!str" { // fast path for the common case
 		return n.Value == other.Value
 	}
 	var a, b any
@@ -225,7 +228,7 @@ func (n *Node) Equal(other *Node) bool {
 	return reflect.DeepEqual(a, b)
 }
 
-// yaml converts n to a node of the YAML library, with stand-ins.
+// yaml converts n to a node of the YAML library and substitutes stand-ins for unknown values.
 func (n *Node) yaml() *yaml.Node { return n.convert(true) }
 
 func (n *Node) convert(standIns bool) *yaml.Node {
@@ -242,7 +245,7 @@ func (n *Node) convert(standIns bool) *yaml.Node {
 	return y
 }
 
-// Encode writes documents as YAML.
+// Encode returns the documents as YAML, or nil if they cannot be encoded.
 func Encode(documents ...*Node) []byte {
 	var text bytes.Buffer
 	encoder := yaml.NewEncoder(&text)
@@ -266,15 +269,18 @@ func (n *Node) Decode(t reflect.Type) error {
 	return n.yaml().Decode(reflect.New(t).Interface())
 }
 
-// filledIn matches what another tool or a person replaces before Talos reads the value: variables, templates, names such as
-// REPLACE_WITH_MAC, values that SOPS has encrypted, references to secret stores, and asterisks for a secret.
-var filledIn = text.Pattern(`\$\{[^\s"']*\}|\$\([^\s"']*\)|\$\w+|(?:\{\{|\$\{|#\{)[^\n]*?\}+|<[^<>=\s][^<>\n]*>|ENC\[[^\n]*?\]|%\w+%|@\w+@|__\w+__|!!\w+!!|\b[A-Z][A-Z0-9]*(?:_[A-Z0-9]+)+\b|(?:op://|azkv://|ref\+|vault:)[^\s"']+|\*{3,}\w*\**`)
+// placeholderPattern matches text that a tool or a user replaces before Talos reads the value: variables,
+// template expressions, names such as REPLACE_WITH_MAC, SOPS ciphertext, secret store references, and
+// asterisks that mask a secret.
+var placeholderPattern = text.Pattern(`\$\{[^\s"']*\}|\$\([^\s"']*\)|\$\w+|(?:\{\{|\$\{|#\{)[^\n]*?\}+|<[^<>=\s][^<>\n]*>|ENC\[[^\n]*?\]|%\w+%|@\w+@|__\w+__|!!\w+!!|\b[A-Z][A-Z0-9]*(?:_[A-Z0-9]+)+\b|(?:op://|azkv://|ref\+|vault:)[^\s"']+|\*{3,}\w*\**`)
 
-// FillIn replaces the unknown parts of a text.
-func FillIn(text, with string) string { return filledIn().ReplaceAllString(text, with) }
+// ReplacePlaceholders replaces every placeholder in text.
+func ReplacePlaceholders(text, with string) string {
+	return placeholderPattern().ReplaceAllString(text, with)
+}
 
-// HasUnknown reports whether part of a text is unknown.
-func HasUnknown(text string) bool { return filledIn().MatchString(text) }
+// ContainsPlaceholder reports whether text contains a placeholder, such as a variable.
+func ContainsPlaceholder(text string) bool { return placeholderPattern().MatchString(text) }
 
-// Unknown reports whether part of a scalar's value is unknown.
-func (n *Node) Unknown() bool { return HasUnknown(n.Text()) }
+// HasPlaceholder reports whether n is a scalar that contains a placeholder, so that its value is unknown.
+func (n *Node) HasPlaceholder() bool { return ContainsPlaceholder(n.Text()) }

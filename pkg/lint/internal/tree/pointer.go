@@ -8,8 +8,8 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
-// Pointer splits a JSON pointer, the path of a JSON patch, into keys.
-func Pointer(path string) []string {
+// SplitPointer splits a JSON pointer, such as the path of a JSON patch operation, into unescaped keys.
+func SplitPointer(path string) []string {
 	keys := strings.Split(strings.TrimPrefix(path, "/"), "/")
 	for i, key := range keys {
 		keys[i] = strings.NewReplacer("~1", "/", "~0", "~").Replace(key)
@@ -17,9 +17,10 @@ func Pointer(path string) []string {
 	return keys
 }
 
-// item returns the index of an item to which a key of a JSON pointer leads, or -1. Talos counts negative numbers from
-// the end. An item to add can be at the end, which is also "-".
-func item(key string, length int, add bool) int {
+// parseIndex converts a JSON pointer key to a list index, or returns -1 if the key is invalid. As in Talos, a
+// negative index counts from the end. If add is true, the position after the last item is also valid and can
+// be written as "-".
+func parseIndex(key string, length int, add bool) int {
 	if add && key == "-" {
 		return length
 	}
@@ -36,15 +37,15 @@ func item(key string, length int, add bool) int {
 	return i
 }
 
-// To returns the value to which a JSON pointer leads, or nil.
-func (n *Node) To(path []string) *Node {
+// Resolve returns the value at a JSON pointer, or nil.
+func (n *Node) Resolve(path []string) *Node {
 	for _, key := range path {
 		items := n.Items()
 		if items == nil {
 			n = n.Get(key)
 			continue
 		}
-		i := item(key, len(items), false)
+		i := parseIndex(key, len(items), false)
 		if i < 0 {
 			return nil
 		}
@@ -53,9 +54,10 @@ func (n *Node) To(path []string) *Node {
 	return n
 }
 
-// With returns n with another value at a JSON pointer; nil removes it. It adds what is missing on the way, and replaces
-// a scalar there. A missing item on the way is the last one, or else a new one. replace overwrites an item instead of
-// inserting before it.
+// With returns a copy of n with value stored at a JSON pointer. A nil value removes the entry. Missing
+// parents are created, and a scalar parent is replaced. An out-of-range index in a parent list selects the
+// last item, or a new item if the list is empty. If replace is true, a list item is overwritten rather than
+// inserted.
 func (n *Node) With(path []string, at, value *Node, replace bool) *Node {
 	if len(path) == 0 {
 		return value
@@ -68,7 +70,7 @@ func (n *Node) With(path []string, at, value *Node, replace bool) *Node {
 		}
 	}
 	if n.Kind == yaml.MappingNode {
-		m := n.Bare()
+		m := n.EmptyCopy()
 		for other, beside := range n.Pairs() {
 			if other.Value != key {
 				m.Put(other, beside)
@@ -79,37 +81,37 @@ func (n *Node) With(path []string, at, value *Node, replace bool) *Node {
 		}
 		return m
 	}
-	list := Sequence(value.Or(at), slices.Clone(n.Below)...)
-	i := item(key, len(list.Below), len(rest) == 0 && !replace)
+	list := Sequence(value.Or(at), slices.Clone(n.Children)...)
+	i := parseIndex(key, len(list.Children), len(rest) == 0 && !replace)
 	if i < 0 {
-		i = len(list.Below)
+		i = len(list.Children)
 	}
-	if len(rest) > 0 && len(list.Below) > 0 {
-		i = min(i, len(list.Below)-1)
-		value, replace = list.Below[i].With(rest, at, value, replace), true
+	if len(rest) > 0 && len(list.Children) > 0 {
+		i = min(i, len(list.Children)-1)
+		value, replace = list.Children[i].With(rest, at, value, replace), true
 	} else {
 		value = (*Node)(nil).With(rest, at, value, replace)
 	}
-	if replace && i < len(list.Below) {
-		list.Below = slices.Delete(list.Below, i, i+1)
+	if replace && i < len(list.Children) {
+		list.Children = slices.Delete(list.Children, i, i+1)
 	}
 	if value != nil {
-		list.Below = slices.Insert(list.Below, i, value)
+		list.Children = slices.Insert(list.Children, i, value)
 	}
 	return list
 }
 
-// Allows reports whether an operation of a JSON patch can be applied to a path. Talos's replace a missing key, but not a
-// missing item.
-func (n *Node) Allows(operation string, keys []string) bool {
-	parent, key := n.To(keys[:len(keys)-1]), keys[len(keys)-1]
+// CanApply reports whether a JSON patch operation can be applied at a path. Talos allows replacing a missing
+// mapping key but not a missing list item.
+func (n *Node) CanApply(operation string, keys []string) bool {
+	parent, key := n.Resolve(keys[:len(keys)-1]), keys[len(keys)-1]
 	isMapping := parent != nil && parent.Kind == yaml.MappingNode
 	isList := parent != nil && parent.Kind == yaml.SequenceNode
 	switch {
 	case operation == "add" && isList:
-		return item(key, len(parent.Below), true) >= 0
-	case operation == "add" || operation == "replace" && !isList:
+		return parseIndex(key, len(parent.Children), true) >= 0
+	case operation == "add" || (operation == "replace" && !isList):
 		return isMapping
 	}
-	return n.To(keys) != nil
+	return n.Resolve(keys) != nil
 }

@@ -9,8 +9,8 @@ import (
 	"testing"
 )
 
-// network is a way to connect the control-plane nodes, with the VIP 10.5.0.50: as an item of
-// machine.network.interfaces, and as documents. N stands for the number of the machine.
+// network is a control plane network setup with the VIP 10.5.0.50, written both as a
+// machine.network.interfaces entry and as documents. N is a placeholder for the node number.
 type network struct{ name, legacy, documents string }
 
 var networks = []network{
@@ -99,15 +99,16 @@ link: bond0.20
 `},
 }
 
-// of returns the text for one machine, indented.
-func of(text string, n, indent int) string {
+// renderForNode returns the indented text for node n.
+func renderForNode(text string, n, indent int) string {
 	text = strings.ReplaceAll(text, "1N", fmt.Sprintf("1%d", n))
 	before := strings.Repeat(" ", indent)
 	return before + strings.TrimSuffix(strings.ReplaceAll(text, "\n", "\n"+before), before)
 }
 
-// plain returns a machine configuration as people write it by hand, with the same text for all secrets.
-func plain(w network, n int, secret string) string {
+// handwrittenConfig returns a typical handwritten machine configuration that uses the same value for all
+// secrets.
+func handwrittenConfig(w network, n int, secret string) string {
 	return strings.ReplaceAll(`---
 # yaml-language-server: $schema=https://raw.githubusercontent.com/siderolabs/talos/refs/heads/main/website/content/v1.11/schemas/config.schema.json
 version: v1alpha1
@@ -142,7 +143,7 @@ machine:
     hostname: cp-`+fmt.Sprint(n)+`
     nameservers: [10.5.0.1]
     interfaces:
-`+of(w.legacy, n, 6)+`cluster:
+`+renderForNode(w.legacy, n, 6)+`cluster:
   id: SECRET
   secret: SECRET
   token: SECRET
@@ -164,18 +165,18 @@ machine:
 `, "SECRET", secret)
 }
 
-// people has the ways in which people keep the configuration of three control-plane nodes.
-var people = []struct {
+// layouts lists the ways to organize the configuration of three control plane nodes.
+var layouts = []struct {
 	name string
 	make func(network) files
 }{
 	{"by hand", func(w network) files {
-		return files{"cp-1.yaml": plain(w, 1, "op://talos/secrets/x"), "cp-2.yaml": plain(w, 2, "op://talos/secrets/x"), "cp-3.yaml": plain(w, 3, "op://talos/secrets/x")}
+		return files{"cp-1.yaml": handwrittenConfig(w, 1, "op://talos/secrets/x"), "cp-2.yaml": handwrittenConfig(w, 2, "op://talos/secrets/x"), "cp-3.yaml": handwrittenConfig(w, 3, "op://talos/secrets/x")}
 	}},
 	{"SOPS", func(w network) files {
 		all := files{}
 		for n := 1; n <= 3; n++ {
-			all[fmt.Sprintf("cp-%d.sops.yaml", n)] = plain(w, n, fmt.Sprintf("ENC[AES256_GCM,data:AAA%d,iv:AAAA,tag:AAAA,type:str]", n)) + "sops:\n  encrypted_regex: ^(token|crt|key|secret|id)$\n  version: 3.9.0\n"
+			all[fmt.Sprintf("cp-%d.sops.yaml", n)] = handwrittenConfig(w, n, fmt.Sprintf("ENC[AES256_GCM,data:AAA%d,iv:AAAA,tag:AAAA,type:str]", n)) + "sops:\n  encrypted_regex: ^(token|crt|key|secret|id)$\n  version: 3.9.0\n"
 		}
 		return all
 	}},
@@ -183,7 +184,7 @@ var people = []struct {
 		all := files{}
 		for n := 1; n <= 3; n++ {
 			all[fmt.Sprintf("controlplane-%d.yaml", n)] = "machine:\n  type: controlplane\n  kubelet:\n    nodeIP:\n      validSubnets: [10.5.0.0/24]\ncluster:\n  controlPlane:\n    endpoint: https://10.5.0.50:6443\n---\napiVersion: v1alpha1\nkind: HostnameConfig\nhostname: cp-" +
-				fmt.Sprint(n) + "\nauto: off\n---\n" + of(w.documents, n, 0)
+				fmt.Sprint(n) + "\nauto: off\n---\n" + renderForNode(w.documents, n, 0)
 		}
 		return all
 	}},
@@ -191,14 +192,14 @@ var people = []struct {
 		all := files{}
 		for n := 1; n <= 3; n++ {
 			all[fmt.Sprintf("10.5.0.1%d.yaml", n)] = fmt.Sprintf("node: 10.5.0.1%d\nmetadata:\n    namespace: config\n    type: MachineConfigs.config.talos.dev\n    id: v1alpha1\n    version: 2\n    owner:\n    phase: running\nspec: |\n%s", n,
-				of(strings.TrimPrefix(plain(w, n, "Tm9uZQ=="), "---\n"), n, 4))
+				renderForNode(strings.TrimPrefix(handwrittenConfig(w, n, "Tm9uZQ=="), "---\n"), n, 4))
 		}
 		return all
 	}},
 	{"talhelper", func(w network) files {
 		nodes := ""
 		for n := 1; n <= 3; n++ {
-			nodes += fmt.Sprintf("  - hostname: \"cp-%d\"\n    ipAddress: \"10.5.0.1%d\"\n    installDisk: /dev/vda\n    controlPlane: true\n    schematic: *schematic\n    networkInterfaces:\n%s", n, n, of(w.legacy, n, 6))
+			nodes += fmt.Sprintf("  - hostname: \"cp-%d\"\n    ipAddress: \"10.5.0.1%d\"\n    installDisk: /dev/vda\n    controlPlane: true\n    schematic: *schematic\n    networkInterfaces:\n%s", n, n, renderForNode(w.legacy, n, 6))
 		}
 		return files{"talos/talconfig.yaml": `---
 clusterName: home-kubernetes
@@ -239,7 +240,7 @@ controlPlane:
 			"control-plane/02-scheduling.yaml": "cluster:\n  allowSchedulingOnControlPlanes: true\n",
 		}
 		for n := 1; n <= 3; n++ {
-			all[fmt.Sprintf("node/cp-%d/01-network.yaml", n)] = of(w.documents, n, 0)
+			all[fmt.Sprintf("node/cp-%d/01-network.yaml", n)] = renderForNode(w.documents, n, 0)
 		}
 		return all
 	}},
@@ -264,7 +265,7 @@ machine:
   clusterName: talm
   controlPlane:
     endpoint: https://10.5.0.50:6443
-`, n, n, n, of(w.legacy, n, 6))
+`, n, n, n, renderForNode(w.legacy, n, 6))
 		}
 		return all
 	}},
@@ -296,7 +297,7 @@ machines:
   - 37e3e700-1
 `
 		for n := 1; n <= 3; n++ {
-			text += fmt.Sprintf("---\nkind: Machine\nname: b2107c00-%d\ninstall: {disk: /dev/vda}\npatches:\n  - name: network-%d\n    inline:\n      machine:\n        network:\n          hostname: cp-%d\n          interfaces:\n%s", n, n, n, of(w.legacy, n, 12))
+			text += fmt.Sprintf("---\nkind: Machine\nname: b2107c00-%d\ninstall: {disk: /dev/vda}\npatches:\n  - name: network-%d\n    inline:\n      machine:\n        network:\n          hostname: cp-%d\n          interfaces:\n%s", n, n, n, renderForNode(w.legacy, n, 12))
 		}
 		return files{"cluster.yaml": text}
 	}},
@@ -335,12 +336,12 @@ spec:
           machine:
             network:
               interfaces:
-` + of(strings.ReplaceAll(legacy, "dhcp: false\n", "dhcp: true\n"), 1, 16)}
+` + renderForNode(strings.ReplaceAll(legacy, "dhcp: false\n", "dhcp: true\n"), 1, 16)}
 	}},
 	{"talhelper for Talos 1.13", func(w network) files {
 		text := "x-disk: &disk /dev/sda\nclusterName: home\ntalosVersion: v1.13.2\nkubernetesVersion: v1.35.0\nendpoint: https://10.5.0.50:6443\nnodes:\n"
 		for n := 1; n <= 3; n++ {
-			text += fmt.Sprintf("  - hostname: cp-%d\n    ipAddress: 10.5.0.1%d\n    controlPlane: true\n    installDisk: *disk\n    networkInterfaces:\n%s", n, n, of(w.legacy, n, 6))
+			text += fmt.Sprintf("  - hostname: cp-%d\n    ipAddress: 10.5.0.1%d\n    controlPlane: true\n    installDisk: *disk\n    networkInterfaces:\n%s", n, n, renderForNode(w.legacy, n, 6))
 		}
 		return files{"talconfig.yaml": text + "  - {hostname: w-1, ipAddress: 10.5.0.21, controlPlane: false, installDisk: *disk}\npatches: ['@./patches/sysctls.yaml']\n",
 			"patches/sysctls.yaml": "machine:\n  sysctls: {vm.nr_hugepages: \"1024\"}\n", "talsecret.sops.yaml": "cluster: {id: 'ENC[x]'}\nsops: {age: []}\n"}
@@ -349,7 +350,7 @@ spec:
 		all := files{"controlplane.yaml": "version: v1alpha1\nmachine: {type: controlplane, token: x}\ncluster: {controlPlane: {endpoint: 'https://10.5.0.50:6443'}}\n",
 			"worker.yaml": "version: v1alpha1\nmachine: {type: worker, token: x}\ncluster: {controlPlane: {endpoint: 'https://10.5.0.50:6443'}}\n"}
 		for n := 1; n <= 3; n++ {
-			all[fmt.Sprintf("patches/cp-%d.patch", n)] = fmt.Sprintf("machine:\n  network:\n    hostname: cp-%d\n    interfaces:\n%s", n, of(w.legacy, n, 6))
+			all[fmt.Sprintf("patches/cp-%d.patch", n)] = fmt.Sprintf("machine:\n  network:\n    hostname: cp-%d\n    interfaces:\n%s", n, renderForNode(w.legacy, n, 6))
 		}
 		return all
 	}},
@@ -357,21 +358,22 @@ spec:
 		all := files{"apps/x.yaml": "apiVersion: v1\nkind: Service\nmetadata: [\n", "charts/values.yaml": "cluster: {name: x, replicas: 3}\nmachine: {cpu: 4}\n", "ci.yml": "machine: {image: ubuntu}\njobs: {}\n",
 			"talos/controlplane.yaml": "machine: {type: controlplane, token: '${TOKEN}'}\ncluster: {controlPlane: {endpoint: 'https://10.5.0.50:6443'}}\n"}
 		for n := 1; n <= 3; n++ {
-			all[fmt.Sprintf("talos/cp-%d.yaml", n)] = plain(w, n, "${SECRET}")
+			all[fmt.Sprintf("talos/cp-%d.yaml", n)] = handwrittenConfig(w, n, "${SECRET}")
 		}
 		return all
 	}},
 	{"patches", func(w network) files {
-		return files{"patches/vip.yaml": "- op: add\n  path: /machine/network/interfaces\n  value:\n" + of(w.legacy, 1, 4), "patches/cni.yaml": "cluster:\n  network:\n    cni:\n      name: none\n",
+		return files{"patches/vip.yaml": "- op: add\n  path: /machine/network/interfaces\n  value:\n" + renderForNode(w.legacy, 1, 4), "patches/cni.yaml": "cluster:\n  network:\n    cni:\n      name: none\n",
 			"patches/kubelet.yaml": "machine:\n  kubelet:\n    extraArgs:\n      rotate-server-certificates: true\n", "service.yaml": "apiVersion: v1\nkind: Service\nmetadata: {name: x}\n"}
 	}},
 }
 
-// TestPeople checks that correct configurations have neither an error nor a warning, and that their VIP is found.
-func TestPeople(t *testing.T) {
-	for _, p := range people {
+// TestAcceptsValidLayouts checks that valid configurations cause no errors or warnings and that their VIP is
+// detected.
+func TestAcceptsValidLayouts(t *testing.T) {
+	for _, p := range layouts {
 		for _, w := range networks {
-			_, result := lines(t, p.make(w))
+			_, result := lintAndFormat(t, p.make(w))
 			for _, f := range result.Findings {
 				if f.Severity != Note {
 					t.Errorf("%s, %s: %+v", p.name, w.name, f)
@@ -384,7 +386,8 @@ func TestPeople(t *testing.T) {
 	}
 }
 
-// faults are mistakes that people make: the text that they replace, in one file or in all, and the rule that finds it.
+// faults lists common mistakes. Each has a text replacement, for one file or all files, and the rule that
+// should detect it.
 var faults = []struct {
 	name, old, new string
 	everywhere     bool
@@ -413,8 +416,8 @@ var faults = []struct {
 	{"a list that is not closed", `(?m)^( +\w+): \[([^\]\n]*)\]$`, "$1: [$2", false, "syntax", ""},
 }
 
-// putFault puts a fault into a file, or into all. It returns false if none has the text.
-func putFault(all files, old, replacement string, everywhere bool) bool {
+// injectFault replaces text in one file or in all files. It returns false if no file contains the text.
+func injectFault(all files, old, replacement string, everywhere bool) bool {
 	mistake, done := regexp.MustCompile(old), false
 	for _, name := range slices.Sorted(maps.Keys(all)) {
 		at := mistake.FindStringSubmatchIndex(all[name])
@@ -432,10 +435,11 @@ func putFault(all files, old, replacement string, everywhere bool) bool {
 	return done
 }
 
-// TestFaults puts one fault at a time into correct configurations. In nine of ten it must be the first finding.
-func TestFaults(t *testing.T) {
+// TestDetectsInjectedFaults injects one fault at a time into valid configurations. The fault must be the
+// first finding in 90% of the cases.
+func TestDetectsInjectedFaults(t *testing.T) {
 	tried, first := 0, 0
-	for i, p := range people {
+	for i, p := range layouts {
 		for j, w := range networks {
 			for k, f := range faults {
 				const share = 4 // try one in four, to save time
@@ -444,10 +448,10 @@ func TestFaults(t *testing.T) {
 				}
 				all := p.make(w)
 				known := regexp.MustCompile(f.needs).MatchString(strings.Join(slices.Collect(maps.Values(all)), "\n"))
-				if !known || !putFault(all, f.old, f.new, f.everywhere) {
+				if !known || !injectFault(all, f.old, f.new, f.everywhere) {
 					continue
 				}
-				_, result := lines(t, all)
+				_, result := lintAndFormat(t, all)
 				found := result.Findings
 				tried++
 				if len(found) > 0 && strings.Contains(f.want, found[0].ID) {

@@ -7,18 +7,19 @@ import (
 	"testing"
 )
 
-// talhelperWith returns a talconfig.yaml with one control-plane node, which has these interfaces and further keys.
+// talhelperWith returns a talconfig.yaml with one control plane node that has the given interfaces and
+// additional keys.
 func talhelperWith(version, interfaces, more string) string {
 	return "clusterName: x\ntalosVersion: " + version + "\nendpoint: https://10.5.0.50:6443\nnodes:\n  - hostname: cp-1\n    ipAddress: 10.5.0.2\n    controlPlane: true\n    networkInterfaces: " + interfaces + "\n" + more
 }
 
-// complete returns a configuration with all that Talos's own validation requires.
-func complete(address, gateway, vip, endpoint string) string {
+// completeConfig returns a configuration with every setting that Talos validation requires.
+func completeConfig(address, gateway, vip, endpoint string) string {
 	return fmt.Sprintf("version: v1alpha1\nmachine:\n  type: controlplane\n  token: ${TOKEN}\n  ca: {crt: \"${CRT}\", key: \"${KEY}\"}\n  features: {kubePrism: {enabled: true, port: 7445}}\n  network:\n    interfaces:\n      - interface: eth0\n        addresses: [%q]\n        routes: [{network: 0.0.0.0/0, gateway: %q}]\n        vip: {ip: %q}\ncluster:\n  controlPlane: {endpoint: %q}\n  token: ${TOKEN}\n  ca: {crt: \"${CRT}\", key: \"${KEY}\"}\n", address, gateway, vip, endpoint)
 }
 
-// TestWorks has correct configurations in which lint once found mistakes.
-func TestWorks(t *testing.T) {
+// TestNoFalsePositives covers valid configurations that resemble mistakes.
+func TestNoFalsePositives(t *testing.T) {
 	entry := func(selector, what string) string {
 		return "machine: {network: {interfaces: [{" + selector + ", " + what + "}]}}\n"
 	}
@@ -47,10 +48,10 @@ func TestWorks(t *testing.T) {
 		)
 	}
 	for _, variable := range []string{"${VIP}", "$VIP", "{{ vip }}", "<VIP>", "%VIP%", "__VIP__", "@VIP@", "#{vip}#", "<%= vip %>", "op://lab/vip/ip", "ref+vault://lab#vip", "${VIP:-10.5.0.50}"} {
-		rows = append(rows, row{"a variable: " + variable, files{"a.yaml": complete(variable+"/24", variable, variable, "https://"+variable+":6443")}, nil})
+		rows = append(rows, row{"a variable: " + variable, files{"a.yaml": completeConfig(variable+"/24", variable, variable, "https://"+variable+":6443")}, nil})
 	}
 	base := "version: v1alpha1\nmachine: {type: controlplane, token: x}\ncluster: {controlPlane: {endpoint: 'https://10.5.0.50:6443'}}\n"
-	generated := three(controlPlane("cp-1", 2))
+	generated := threeNodeCluster(controlPlane("cp-1", 2))
 	generated["controlplane.yaml"] = base
 	rows = append(rows,
 		row{"what talosctl generated lies beside the machines", generated, nil},
@@ -72,7 +73,7 @@ func TestWorks(t *testing.T) {
 		}},
 	)
 	for _, r := range rows {
-		_, result := lines(t, r.all, r.patches...)
+		_, result := lintAndFormat(t, r.all, r.patches...)
 		for _, f := range result.Findings {
 			if f.Severity != Note {
 				t.Errorf("%s: %+v", r.name, f)
@@ -84,8 +85,9 @@ func TestWorks(t *testing.T) {
 	}
 }
 
-// TestOthers checks that files of other programs are skipped without a word, whatever is wrong with them.
-func TestOthers(t *testing.T) {
+// TestSkipsUnrelatedFilesSilently checks that files of other programs cause no output, even if they are
+// malformed.
+func TestSkipsUnrelatedFilesSilently(t *testing.T) {
 	for _, text := range []string{
 		"apiVersion: v1\nkind: ConfigMap\ndata:\n  machine: [\n",
 		"apiVersion: apps/v1\nkind: Deployment\nspec:\n  a: b: c\n  clusterName: x\n",

@@ -9,8 +9,8 @@ import (
 	"github.com/vipctl/vipctl/pkg/lint/internal/tree"
 )
 
-// places has the keys that people put in the wrong place or misspell, where Talos has them.
-var places = strings.Fields(`
+// knownKeyPaths lists the correct paths of keys that users often misplace or misspell.
+var knownKeyPaths = strings.Fields(`
 	machine.type machine.certSANs machine.sysctls machine.kubelet.nodeIP.validSubnets machine.nodeLabels machine.install machine.install.disk
 	machine.install.image machine.features.kubePrism machine.network machine.network.hostname machine.network.nameservers machine.network.interfaces
 	machine.network.interfaces[].interface machine.network.interfaces[].deviceSelector machine.network.interfaces[].dhcp
@@ -24,25 +24,26 @@ var places = strings.Fields(`
 	parent vlanID hostname
 `)
 
-// keysOfLinks are the keys that documents about links have for each other's.
-var keysOfLinks = strings.Fields(`name link links addresses parent vlanID hostname`)
+// linkDocumentKeys lists the keys that users confuse between the kinds of network documents.
+var linkDocumentKeys = strings.Fields(`name link links addresses parent vlanID hostname`)
 
 func lastKey(path string) string { return path[strings.LastIndex(path, ".")+1:] }
 
-// above is the rest of the path, with its last dot.
-func above(path string) string { return strings.TrimSuffix(path, lastKey(path)) }
+// parentPath returns the path without its last key. The trailing dot is kept.
+func parentPath(path string) string { return strings.TrimSuffix(path, lastKey(path)) }
 
-// rightPlace returns where Talos has the last key of a path, or "" if there is no such place or several are equally
-// likely. The best is the one that begins most like the path, or else the shortest.
-func rightPlace(path string) string {
+// findCorrectPath returns the correct path for the last key of a misplaced path. It prefers the candidate
+// with the longest common prefix, and then the shortest candidate. It returns "" if there is no candidate or
+// if the best candidates tie.
+func findCorrectPath(path string) string {
 	key := lastKey(path)
 	best, highest := "", math.MinInt
-	for _, known := range places {
-		if !strings.EqualFold(lastKey(known), key) || !strings.Contains(known, ".") || key == "extraArgs" { // these could be any component's
+	for _, known := range knownKeyPaths {
+		if !strings.EqualFold(lastKey(known), key) || !strings.Contains(known, ".") || key == "extraArgs" { // extraArgs could belong to any component
 			continue
 		}
-		const perKey = 10 // more than a path has keys
-		score := perKey*common(known, path, ".") - strings.Count(known, ".")
+		const perKey = 10 // outweighs any path depth
+		score := perKey*countCommonSegments(known, path, ".") - strings.Count(known, ".")
 		switch {
 		case score > highest:
 			best, highest = known, score
@@ -53,9 +54,9 @@ func rightPlace(path string) string {
 	return best
 }
 
-// inPlace writes a path as nested keys. If only the new path leads to an interface, that is the first one that has a
-// name; "" if there is none.
-func inPlace(path string, interfaces *tree.Node, from string) string {
+// renderKeyPath renders a key path as nested YAML. If the key moves into an interface entry from elsewhere,
+// the YAML uses the first named interface. In that case the result is "" if no interface has a name.
+func renderKeyPath(path string, interfaces *tree.Node, from string) string {
 	const list = "machine.network.interfaces[]."
 	keys, empty := strings.Split(strings.ReplaceAll(path, "[]", ".-"), "."), &tree.Node{Kind: yaml.ScalarNode, Tag: "!!null"}
 	var root *tree.Node

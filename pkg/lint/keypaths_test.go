@@ -7,7 +7,7 @@ import (
 	"github.com/vipctl/vipctl/pkg/lint/internal/tree"
 )
 
-func TestRightName(t *testing.T) {
+func TestSuggestsCorrectKeyName(t *testing.T) {
 	schemas := map[string]*tree.Node{"": {}, "LinkConfig": tree.Mapping(tree.Null, "apiVersion", tree.Scalar(tree.Null, "v1alpha1"), "kind", tree.Scalar(tree.Null, "LinkConfig"))}
 	for _, tt := range []struct{ kind, place, key, want string }{
 		{"", "machine.network.interfaces[]", "vips", "vip"},
@@ -17,19 +17,19 @@ func TestRightName(t *testing.T) {
 		{"", "machine.network.interfaces[]", "colour", ""},
 		{"", "machine", "interfaxe", ""},
 	} {
-		if got := typo.Meant(tt.key, keysOf(typeAt(schemaOf(schemas[tt.kind]), tt.place))); got != tt.want {
+		if got := typo.Meant(tt.key, listKeys(lookupPathType(lookupSchema(schemas[tt.kind]), tt.place))); got != tt.want {
 			t.Errorf("%s %s.%s: got %q, want %q", tt.kind, tt.place, tt.key, got, tt.want)
 		}
 	}
 }
 
-func TestRightPlace(t *testing.T) {
+func TestFindCorrectPath(t *testing.T) {
 	for path, want := range map[string]string{
 		"machine.network.vip": "machine.network.interfaces[].vip", // not that of a VLAN, which is a level lower
 		"cluster.cni":         "cluster.network.cni",
 		"machine.colour":      "",
 	} {
-		if got := rightPlace(path); got != want {
+		if got := findCorrectPath(path); got != want {
 			t.Errorf("%s: got %q, want %q", path, got, want)
 		}
 	}

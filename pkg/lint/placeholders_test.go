@@ -10,8 +10,8 @@ import (
 	"github.com/vipctl/vipctl/pkg/lint/internal/tree"
 )
 
-// TestUnknown has what lint cannot know: placeholders, and what another layer supplies.
-func TestUnknown(t *testing.T) {
+// TestToleratesUnknownValues covers placeholders and settings that another file supplies.
+func TestToleratesUnknownValues(t *testing.T) {
 	messages := newTranscript(t)
 	node := func(host, hardware, address, vip string) string {
 		return "machine:\n  type: controlplane\n  network:\n    hostname: \"" + host + "\"\n    interfaces:\n      - deviceSelector: {hardwareAddr: \"" + hardware + "\"}\n        addresses: [\"" + address + "/24\"]\n        vip: {ip: \"" + vip + "\"}\n"
@@ -40,10 +40,10 @@ func TestUnknown(t *testing.T) {
 			"patches/link.yaml":   "machine: {network: {interfaces: [{mtu: 9000, dhcp: false, routes: [{network: 0.0.0.0/0, gateway: 10.5.0.1}]}]}}\n",
 			"patches/cp/vip.yaml": "- {op: add, path: /machine/network/interfaces/0/vip, value: {ip: 10.5.0.50}}\n",
 		}, nil},
-		{"one machine has the VIP in a patch", files{"1.yaml": controlPlane("cp-1", 2), "2.yaml": controlPlane("cp-2", 3), "3.yaml": with(controlPlane("cp-3", 4), "        vip: {ip: 10.5.0.50}\n", ""),
+		{"one machine has the VIP in a patch", files{"1.yaml": controlPlane("cp-1", 2), "2.yaml": controlPlane("cp-2", 3), "3.yaml": replaceText(controlPlane("cp-3", 4), "        vip: {ip: 10.5.0.50}\n", ""),
 			"vip.yaml": "machine: {network: {interfaces: [{interface: eth0, vip: {ip: 10.5.0.50}}]}}\n"}, nil},
 		{"two clusters, whose endpoints are in templates", files{
-			"main/nodes/1.yaml": with(node("cp-1", "52:54:00:00:00:01", "10.5.0.2", "10.5.0.50"), "        vip: {ip: \"10.5.0.50\"}\n", ""),
+			"main/nodes/1.yaml": replaceText(node("cp-1", "52:54:00:00:00:01", "10.5.0.2", "10.5.0.50"), "        vip: {ip: \"10.5.0.50\"}\n", ""),
 			"test/nodes/2.yaml": node("cp-2", "52:54:00:00:00:02", "10.5.0.3", "10.5.0.50"),
 			"test/nodes/3.yaml": node("cp-3", "52:54:00:00:00:03", "10.5.0.4", "10.5.0.50"),
 		}, nil},
@@ -53,15 +53,15 @@ func TestUnknown(t *testing.T) {
 			"installDisk:", "nameservers: [10.5.0.1], machineFiles: [{path: /var/a, op: create, content: a, permissions: 0o644}], installDisk:") + "additionalMachineCertSans: [a]\npatches:\n  - |-\n" +
 			"    - {op: replace, path: /machine/certSANs/0, value: b}\n    - {op: add, path: /machine/files/-, value: {path: /var/b, op: create, content: b}}\n    - {op: remove, path: /machine/network/nameservers/0}\n"}, nil},
 	} {
-		if got, _ := messages.folder(tt.all); !slices.Equal(got, tt.want) {
+		if got, _ := messages.lintDirectory(tt.all); !slices.Equal(got, tt.want) {
 			t.Errorf("%s: lint says\n  %s\nwant\n  %s", tt.name, strings.Join(got, "\n  "), strings.Join(tt.want, "\n  "))
 		}
 	}
 }
 
-// TestLayers takes each part out of complete configurations, into another file or one that lint does not see. Whatever is
-// missing then is no mistake.
-func TestLayers(t *testing.T) {
+// TestToleratesPartialConfigs moves each part of a complete configuration to another file, which may not be
+// linted. The missing part must not be reported as a mistake.
+func TestToleratesPartialConfigs(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes several seconds")
 	}
@@ -73,7 +73,7 @@ func TestLayers(t *testing.T) {
 		if err != nil || changeErr != nil {
 			t.Fatal(err, changeErr)
 		}
-		documents, _ = (&group{}).apply(tool{}, documents, []*patch{newPatch(change[0], change...)}, true)
+		documents, _ = (&fileGroup{}).applyPatches(tool{}, documents, []*patch{newPatch(change[0], change...)}, true)
 		for i, d := range documents {
 			split := func(name string, rest, layer *tree.Node) {
 				others := slices.Concat(documents[:i], documents[i+1:])
@@ -85,7 +85,7 @@ func TestLayers(t *testing.T) {
 					"in another file": {"controlplane.yaml": base, "layer.yaml": more}, "in another folder": {"nodes/cp-1.yaml": base, "all/layer.yaml": more},
 					"elsewhere": {"controlplane.yaml": base},
 				} {
-					got, _ := folder(all)
+					got, _ := lintDirectory(all)
 					if where == "elsewhere" { // a warning can say what it assumes
 						got = slices.DeleteFunc(got, func(line string) bool { return strings.Contains(line, " warning: ") })
 					}
@@ -99,11 +99,11 @@ func TestLayers(t *testing.T) {
 				continue
 			}
 			for k, key := range d.Keys {
-				split(key.Value, d.Without(k), tree.Mapping(d, key.Value, d.Below[k]))
-				for b, below := range d.Below[k].Keys {
+				split(key.Value, d.Without(k), tree.Mapping(d, key.Value, d.Children[k]))
+				for b, below := range d.Children[k].Keys {
 					rest := d.Without(k)
-					rest.Put(key, d.Below[k].Without(b))
-					split(key.Value+"."+below.Value, rest, tree.Mapping(d, key.Value, tree.Mapping(d, below.Value, d.Below[k].Below[b])))
+					rest.Put(key, d.Children[k].Without(b))
+					split(key.Value+"."+below.Value, rest, tree.Mapping(d, key.Value, tree.Mapping(d, below.Value, d.Children[k].Children[b])))
 				}
 			}
 		}

@@ -1,0 +1,283 @@
+package lint
+
+import (
+	"net/netip"
+	"reflect"
+	"slices"
+	"strings"
+
+	"go.yaml.in/yaml/v4"
+
+	"github.com/vipctl/vipctl/internal/util/notyaml"
+	"github.com/vipctl/vipctl/internal/util/text"
+	"github.com/vipctl/vipctl/internal/util/typo"
+	"github.com/vipctl/vipctl/pkg/lint/internal/tree"
+)
+
+// filterDocuments removes the parts of documents that Talos would reject and records an error for each part.
+// Documents that are newer than the linked Talos loader are kept. lost reports whether a rejected part may
+// have configured the VIP or its link. For lenient, see patch.lenient.
+func (g *fileGroup) filterDocuments(documents []*tree.Node, lenient bool) (list []*tree.Node, lost bool) {
+	for _, d := range documents {
+		kind, version := d.Get("kind"), d.Get("apiVersion")
+		key := []string{"apiVersion"}
+		switch {
+		case kind.Exists() && !version.Exists():
+			g.reject(d, "apiVersion: v1alpha1", "the document has no apiVersion")
+			d = d.With(key, d, tree.Scalar(d, "v1alpha1"), true)
+		case slices.Contains(knownKinds, kind.Text()) && version.Text() != "v1alpha1" && !version.HasPlaceholder():
+			g.reject(version, "v1alpha1", "unsupported apiVersion for %s", kind.Text())
+			d = d.With(key, d, tree.Scalar(version, "v1alpha1"), true)
+		}
+		schema := lookupSchema(d)
+		switch {
+		case d.Kind != yaml.MappingNode:
+			g.reject(d, "", "a machine configuration must be a YAML mapping")
+			lost = true
+		case kind.Text() == "" && version.Exists():
+			g.reject(d, "", "the document has no kind")
+			lost = true
+		case schema == nil && (slices.Contains(knownKinds, kind.Text()) || kind.HasPlaceholder()):
+			list = append(list, d)
+		case schema == nil:
+			g.reportUnknownKind(kind)
+			list = append(list, d)
+			lost = true
+		default:
+			f := &filter{g: g, lenient: lenient, document: d, schema: schema}
+			if d = f.filterValue(d, schema, ""); d != nil {
+				list = append(list, d)
+			}
+			lost = lost || f.lost
+		}
+	}
+	return list, lost
+}
+
+func (g *fileGroup) reportUnknownKind(kind *tree.Node) {
+	if known := typo.Meant(kind.Text(), knownKinds); known != "" {
+		g.reject(kind, "kind: "+known, "unknown Talos document kind %s", kind.Text())
+		return
+	}
+	g.report(Invalid, kind, Note, "", "document kind %s is either misspelled or newer than this version of vipctl", kind.Text())
+}
+
+// filter removes the values that Talos would reject from a document, so that one error does not hide other
+// errors.
+type filter struct {
+	g        *fileGroup // nil disables reporting
+	lenient  bool
+	document *tree.Node
+	schema   reflect.Type
+	rejected int
+	lost     bool // a removed value may have configured the VIP or its link
+}
+
+// maxRejections limits the number of errors reported for one document.
+const maxRejections = 500
+
+// linkPathPattern matches key paths that may affect links.
+var linkPathPattern = text.Pattern(`(?i)machine\.network|vip|interface|link`)
+
+// countRejection counts an error at a key path and reports whether the caller should record the error.
+func (f *filter) countRejection(path string) bool {
+	f.rejected++
+	f.lost = f.lost || documentCategories[f.document.Get("kind").Text()] != "" || linkPathPattern().MatchString(path)
+	if f.g != nil && f.rejected == maxRejections {
+		f.g.reject(f.document, "", "too many errors in this document (showing the first %d)", maxRejections-1)
+	}
+	return f.g != nil && f.rejected < maxRejections
+}
+
+func (f *filter) reject(at *tree.Node, path, fix, message string, values ...any) {
+	if f.countRejection(path) {
+		f.g.reject(at, fix, message, values...)
+	}
+}
+
+// rejectType records that a value has the wrong type. The message omits the value, which may be a secret.
+func (f *filter) rejectType(at *tree.Node, path, fix string, err error) {
+	f.reject(at, path, fix, "%s", strings.TrimPrefix(path+": "+notyaml.Mismatch(err), ": "))
+}
+
+// filterValue returns the part of n that Talos accepts as a value of type t, or nil.
+func (f *filter) filterValue(n *tree.Node, t reflect.Type, path string) *tree.Node {
+	switch {
+	case n.Kind == yaml.ScalarNode:
+		return f.filterScalar(n, t, path)
+	case n.IsDeleteDirective() && strings.Contains(path, "[]") && !strings.HasSuffix(path, "[]"):
+		f.reject(n, path, "", "a patch cannot delete a key inside a list item, only the whole item")
+		return nil
+	case n.IsDeleteDirective() || derefType(t).Kind() == reflect.Interface:
+		return n
+	}
+	if err := n.EmptyCopy().Decode(t); err != nil {
+		f.rejectType(n, path, "", err)
+		return nil
+	}
+	kept := n.EmptyCopy()
+	for key, value := range n.Pairs() {
+		name, at := "", path+"[]"
+		if key != nil {
+			name, at = key.Value, strings.TrimPrefix(path+"."+key.Value, ".")
+		}
+		if of := lookupKeyType(t, name); of != nil {
+			value = f.filterValue(value, of, at)
+		} else if key != nil {
+			f.reportUnknownKey(t, n, key, value, at)
+			value = nil
+		}
+		if value != nil {
+			kept.Put(key, value)
+		}
+	}
+	if err := tree.WithoutDeletes(kept).Decode(t); err != nil { // the fields are valid individually but not in combination
+		f.rejectType(n, path, "", err)
+		return nil
+	}
+	return kept
+}
+
+// Placeholder values, which replace variables and appear in the default generated configurations.
+const (
+	placeholderAddress  = "192.0.2.1"
+	placeholderEndpoint = "https://" + placeholderAddress + ":6443"
+)
+
+// standIns are tried in order as replacements for a variable if Talos rejects placeholderAddress.
+var standIns = []string{"true", "1", "AAAA", placeholderAddress, placeholderAddress + "/24", placeholderEndpoint, "1s", "02:00:00:00:00:01"}
+
+// filterScalar returns a scalar that Talos accepts as type t, or nil. It substitutes a stand-in for an
+// unknown value and tries to repair an invalid value.
+func (f *filter) filterScalar(n *tree.Node, t reflect.Type, path string) *tree.Node {
+	if !n.HasPlaceholder() {
+		err := n.Decode(t)
+		if err == nil {
+			return n
+		}
+		isNew := slices.Contains(strings.Fields(latestSchema.Values[derefType(t).String()]), n.Text()) // valid in a Talos release newer than the loader
+		isKey := t == reflect.TypeFor[[]byte]()                                                        // users often truncate or redact keys and certificates
+		if !isKey && !isNew {
+			return f.repair(n, t, path, err)
+		}
+	}
+	text := tree.ReplacePlaceholders(n.RawText(), placeholderAddress)
+	if strings.HasSuffix(path, "endpoint") {
+		text = normalizeEndpoint(text)
+	}
+	for _, text := range append([]string{text}, standIns...) {
+		known := *n
+		known.StandIn, known.Tag, known.Style = text, "", 0
+		if known.Decode(t) == nil {
+			return &known
+		}
+	}
+	return nil
+}
+
+// repair records an error for an invalid scalar. If the intended value is clear, repair returns that value so
+// that the rules can still check it. Otherwise it returns nil.
+func (f *filter) repair(n *tree.Node, t reflect.Type, path string, err error) *tree.Node {
+	_, noAddress := netip.ParseAddr(n.Text())
+	unquoted, kind := *n, derefType(t).Kind()
+	unquoted.Tag, unquoted.Style = "", 0
+	key, value, isPair := strings.Cut(n.Text(), ":")
+	isPair = isPair && kind == reflect.Struct && lookupKeyType(t, key) != nil
+	switch {
+	case reflect.Bool <= kind && kind <= reflect.Float64 && unquoted.Decode(t) == nil:
+		f.rejectType(n, path, n.Value, err)
+		return &unquoted
+	case isPair && !secretKeyPattern().MatchString(key):
+		f.reject(n, path, key+": "+value, "missing space after the colon")
+		return tree.Mapping(n, key, tree.Scalar(n, value))
+	case strings.HasSuffix(path, ".vip"):
+		f.reject(n, path, "vip:\n  ip: "+n.Text(), "vip must be a mapping with an ip key, not a plain address")
+		return tree.Mapping(n, "ip", n)
+	case noAddress == nil && strings.Contains(err.Error(), "ParsePrefix"):
+		f.reject(n, path, suggestPrefixLength(n.Text()), "%s has no prefix length", n.Text())
+	case strings.HasSuffix(path, "endpoint") && n.Text() != "":
+		right := normalizeEndpoint(n.Text())
+		f.reject(n, path, right, "the endpoint must be a URL of the form https://HOST:PORT")
+		return tree.Scalar(n, right)
+	default:
+		f.rejectType(n, path, "", err)
+	}
+	return nil
+}
+
+// reportUnknownKey records a key that is not valid in a mapping of type t, and suggests the likely
+// correction.
+func (f *filter) reportUnknownKey(t reflect.Type, in, key, value *tree.Node, path string) {
+	kind := f.document.Get("kind")
+	isDocument := kind.Exists()
+	if slices.Contains(strings.Fields(latestSchema.Keys[kind.Text()]), path) { // valid in a Talos release newer than the loader
+		return
+	}
+	fix, message := typo.Meant(key.Value, listKeys(t)), "unknown key "+path
+	switch {
+	case fix != "" || strings.HasSuffix(parentPath(path), ".vip."):
+	case isDocument && parentPath(path) == "":
+		fit := slices.DeleteFunc(slices.Clone(linkDocumentKeys), func(name string) bool {
+			return f.document.Get(name) != nil || !isValidAs(value, lookupKeyType(t, name))
+		})
+		if len(fit) == 1 {
+			fix = fit[0]
+		}
+	case !isDocument && (!f.lenient || key.Value == "vip"): // talhelper drops other unknown keys, so their location is irrelevant
+		var hint string
+		fix, hint = f.suggestLocation(value, path)
+		message += hint
+	}
+	if !f.countRejection(path) {
+		return
+	}
+	if f.lenient && fix == "" {
+		f.g.report(Invalid, key, Note, "", "talhelper silently ignores key %s, which is not valid here", key.Value)
+		return
+	}
+	if in.Index(fix) >= 0 && !in.Get(fix).Exists() {
+		message += " (indent it under " + fix + ")"
+	}
+	f.g.report(Invalid, key, Error, renderCorrectedKey(fix, value, lookupKeyType(t, fix)), "%s", message)
+}
+
+// suggestLocation returns YAML that shows the correct location of a misplaced key. If the YAML cannot be
+// generated, it returns a hint with the key path instead. Both results are "" if no location fits.
+func (f *filter) suggestLocation(value *tree.Node, path string) (fix, hint string) {
+	right := findCorrectPath(path)
+	if right == "" || !isValidAs(value, lookupPathType(f.schema, right)) {
+		return "", ""
+	}
+	if fix = renderKeyPath(right, f.document.Get("machine", "network", "interfaces"), path); fix == "" {
+		hint = " (did you mean " + right + "?)"
+	}
+	return fix, hint
+}
+
+// renderCorrectedKey returns the corrected key. It includes the value if the value must be restructured to
+// match type t.
+func renderCorrectedKey(key string, value *tree.Node, t reflect.Type) string {
+	if t == nil || isValidAs(value, t) {
+		return key
+	}
+	forms := []*tree.Node{tree.Sequence(value, value), tree.Mapping(value, "ip", value)}
+	if items := value.Items(); len(items) == 1 {
+		forms = append(forms, items[0], tree.Mapping(value, "ip", items[0]))
+	}
+	for _, form := range forms {
+		if isValidAs(form, t) {
+			return redactSecrets(strings.TrimSpace(string(tree.Encode(tree.Mapping(value, key, form)))), []*tree.Node{value})
+		}
+	}
+	return key
+}
+
+// isValidAs reports whether Talos accepts the entire value as type t.
+func isValidAs(value *tree.Node, t reflect.Type) bool {
+	if t == nil {
+		return false
+	}
+	f := &filter{document: value, schema: t}
+	f.filterValue(value, t, "")
+	return f.rejected == 0
+}
