@@ -8,7 +8,7 @@ run:
 linters:
   default: none
   enable:
-    # mistakes
+    # correctness
     - bodyclose
     - copyloopvar
     - durationcheck
@@ -24,7 +24,7 @@ linters:
     - unused
     - usetesting
     - wastedassign
-    # the house's own rules
+    # project conventions
     - forbidigo
     - funlen
     - gocritic
@@ -34,7 +34,7 @@ linters:
     - revive
   settings:
     errcheck:
-      # A write to a terminal or a closed pipe has nobody left to tell.
+      # Errors from printing or closing usually cannot be reported anywhere.
       exclude-functions:
         - fmt.Fprint
         - fmt.Fprintf
@@ -86,7 +86,7 @@ linters:
         linters: [bodyclose, errcheck, funlen, gocyclo, unparam]
       - path: ^(cmd|hack)/|_test\.go$
         linters: [forbidigo]
-      # Nobody unwraps what a test says, and a fixture comes first.
+      # Test errors are never unwrapped, and test helpers take the fixture before the context.
       - path: _test\.go$
         text: non-wrapping format verb|context-as-argument
 

@@ -3,7 +3,7 @@ version: 2
 project_name: vipctl
 
 env:
-  # The Go that releases are built with. .ci/run reads it here, and fails when it has a known hole.
+  # The Go toolchain for releases. .ci/run reads this line and fails if the version has a known vulnerability.
   - GOTOOLCHAIN=go1.27.3
 
 before:
@@ -23,7 +23,7 @@ builds:
       - -X github.com/vipctl/vipctl/pkg/commands.commit={{ .Commit }}
       - -X github.com/vipctl/vipctl/pkg/commands.date={{ .CommitDate }}
     mod_timestamp: &time "{{ .CommitTimestamp }}"
-  # For its own image only.
+  # Only used in the agent image.
   - id: vipctl-agent
     main: ./cmd/vipctl-agent
     binary: vipctl-agent
@@ -31,15 +31,15 @@ builds:
     goos: [linux]
     goarch: [amd64, arm64]
     flags: [-trimpath]
-    tags: [grpcnotrace] # a page of gRPC's that nothing serves
+    tags: [grpcnotrace] # omits the gRPC trace page, which is never served
     ldflags: [-s -w]
     mod_timestamp: *time
 
 archives:
   - ids: [vipctl]
     formats: [tar.gz]
-    # Named without the version, so that releases/latest/download/ has them at an address that
-    # stays, and with what uname says, so that one line fetches the right one anywhere.
+    # Archive names omit the version, so that URLs under releases/latest/download/ are stable. They
+    # use the OS and architecture names of uname, so that one command downloads the right archive.
     name_template: &name >-
       vipctl-{{ title .Os }}-{{ if eq .Arch "amd64" }}x86_64{{ else if eq .Os "linux" }}aarch64{{ else }}arm64{{ end }}
     format_overrides:
@@ -47,7 +47,7 @@ archives:
         formats: [zip]
     files:
       - LICENSE
-      # What its pages lead to.
+      # The documentation and the files that it links to.
       - "*.md"
       - docs/*.md
       - docs/images/*
@@ -64,7 +64,7 @@ nfpms:
     description: &description Check and drill the VIP failover of Talos Linux control planes
     license: Apache-2.0
     section: admin
-    # It depends on nothing, and neither does the lab.
+    # The packages have no dependencies, not even for the lab.
     contents:
       - src: man/*
         dst: /usr/share/man/man1/
@@ -98,7 +98,7 @@ homebrew_casks:
       owner: vipctl
       name: homebrew-tap
       token: "{{ .Env.TAP_TOKEN }}"
-    # A fork that has no tap releases without it.
+    # Skip the upload without a token, so that a fork without a tap can release.
     skip_upload: '{{ if envOrDefault "TAP_TOKEN" "" }}auto{{ else }}true{{ end }}'
     homepage: *homepage
     description: *description
@@ -107,8 +107,8 @@ homebrew_casks:
       zsh: completions/_vipctl
       fish: completions/vipctl.fish
     manpages: [man/vipctl.1]
-    # The program is not notarized by Apple, and macOS would refuse to start it. Homebrew deprecates the
-    # stanza that goreleaser's own hooks write. The path in braces is for Homebrew to fill in.
+    # The binary is not notarized by Apple, so macOS would refuse to run it while it is quarantined. Homebrew has
+    # deprecated the stanza that goreleaser's hooks generate. Homebrew expands the path in braces.
     custom_block: |
       postflight_steps do
         on_macos do
@@ -118,7 +118,7 @@ homebrew_casks:
 
 # scoop install https://github.com/vipctl/vipctl/releases/latest/download/vipctl.json
 scoops:
-  - skip_upload: true # it is a file of the release
+  - skip_upload: true # published as a release asset
     homepage: *homepage
     description: *description
     license: Apache-2.0
@@ -126,14 +126,14 @@ scoops:
 # kubectl krew install --manifest-url https://github.com/vipctl/vipctl/releases/latest/download/vip.yaml
 krews:
   - name: vip
-    skip_upload: true # it is a file of the release
+    skip_upload: true # published as a release asset
     homepage: *homepage
     short_description: Check and drill the VIP of Talos control planes
     description: |
       Shows which node has the virtual IP of a Talos Linux control plane, says whether it would
       survive the loss of a node, and measures how long a failover takes.
 
-# These tools are run by Go, which checks them against its checksum database.
+# These tools run through the go command, which verifies them against the Go checksum database.
 sboms:
   - artifacts: binary
     documents: ["{{ .Binary }}-{{ title .Os }}-{{ .Arch }}.cdx.json"]
@@ -143,7 +143,7 @@ sboms:
 checksum:
   name_template: checksums.txt
   extra_files:
-    - glob: agent.yaml # with the digest of the image, which is built first
+    - glob: agent.yaml # contains the digest of the agent image, which is built first
 
 signs:
   - artifacts: checksum
@@ -160,7 +160,7 @@ release:
     - glob: agent.yaml
     - glob: dist/krew/vip.yaml
     - glob: dist/scoop/vipctl.json
-  # Above the changes: GitHub cuts off what exceeds 125,000 characters.
+  # The instructions precede the changelog, because GitHub truncates release notes at 125,000 characters.
   header: |
     To check what you downloaded:
 

@@ -7,7 +7,7 @@ on:
   schedule:
     - cron: "23 2 * * 6"
   workflow_dispatch:
-  workflow_call: # before a release
+  workflow_call: # called by the release workflow
 permissions:
   contents: read
 

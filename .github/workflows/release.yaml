@@ -1,6 +1,6 @@
-# A tag such as v1.2.3 makes a release: archives and packages, the images, the manifest of the agent, the
-# Helm chart, and the Homebrew cask. For the cask, the secret TAP_TOKEN is a token that may write to the
-# repository vipctl/homebrew-tap.
+# Pushing a tag such as v1.2.3 publishes a release: archives, packages, images, the agent manifest, the
+# Helm chart and the Homebrew cask. The cask requires the secret TAP_TOKEN, a token with write access to
+# the repository vipctl/homebrew-tap.
 name: release
 on:
   push:
@@ -37,15 +37,15 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 90
     permissions:
-      contents: write # the release
-      packages: write # the images and the chart
-      id-token: write # signatures without a key
+      contents: write # to create the release
+      packages: write # to push the images and the chart
+      id-token: write # for keyless signing
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
           persist-credentials: false
-          fetch-depth: 0 # the list of changes goes back to the last tag
-      - name: Images, and the manifest that has the agent's digest
+          fetch-depth: 0 # the changelog needs the history since the previous tag
+      - name: Publish the images and pin the agent manifest
         env:
           GITHUB_TOKEN: ${{ github.token }}
         run: |
@@ -56,24 +56,24 @@ jobs:
               "linux/amd64=$(realpath "dist/$1"_linux_amd64*/"$1")" "linux/arm64=$(realpath "dist/$1"_linux_arm64*/"$1")"
           }
           tags=("$GITHUB_REF_NAME")
-          [[ $GITHUB_REF_NAME == *-* ]] || tags=(latest "${tags[@]}") # v1.2.3-rc.1 is not for everybody
+          [[ $GITHUB_REF_NAME == *-* ]] || tags=(latest "${tags[@]}") # do not tag prereleases as latest
           for tag in "${tags[@]}"; do
             image vipctl
             image vipctl-agent -bare -manifest ../../deploy/agent.yaml >agent.yaml
           done
           go run "$(sed -n 's/.* \(.*cosign@[^,]*\),.*/\1/p' .goreleaser.yaml)" sign --yes ghcr.io/vipctl/vipctl{,-agent}:"$GITHUB_REF_NAME"
-      - name: Archives, packages, cask
+      - name: Publish the archives, packages and cask
         env:
           GITHUB_TOKEN: ${{ github.token }}
           TAP_TOKEN: ${{ secrets.TAP_TOKEN }}
         run: go run "$(sed -n 's/^readonly goreleaser=//p' .ci/run)" release --clean
-      - name: Chart
+      - name: Publish the Helm chart
         run: |
           helm=$(sed -n 's/^readonly helm=//p' .ci/run)
           go run "$helm" package deploy/vipctl --version "${GITHUB_REF_NAME#v}" --app-version "$GITHUB_REF_NAME"
           go run "$helm" push "vipctl-${GITHUB_REF_NAME#v}.tgz" oci://ghcr.io/vipctl/charts
 
-  stranger: # Does it work for somebody without an account?
+  stranger: # verifies that the release can be installed without credentials
     needs: release
     if: ${{ !cancelled() && needs.release.result == 'success' }}
     runs-on: ubuntu-24.04

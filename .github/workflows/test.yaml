@@ -3,7 +3,7 @@ on:
   push:
     branches: [main]
   pull_request:
-  workflow_call: # a release is tested first
+  workflow_call: # called by the release workflow
 permissions:
   contents: read
 
@@ -15,7 +15,7 @@ jobs:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
           persist-credentials: false
-      - name: Let the lab have user namespaces
+      - name: Allow unprivileged user namespaces for the lab
         run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
       - run: .ci/run
 
@@ -31,6 +31,6 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
         with:
-          go-version-file: go.mod # macOS has no go in its PATH
+          go-version-file: go.mod # the macOS runner has no go in its PATH
       - run: go run ./cmd/vipctl version
       - run: go test ./internal/util/neterror

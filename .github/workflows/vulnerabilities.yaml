@@ -1,5 +1,5 @@
-# Changes are checked against a database of their own time (.ci/run). This finds what is published
-# later.
+# .ci/run checks changes against a pinned vulnerability database. This workflow detects vulnerabilities
+# that are published later.
 name: vulnerabilities
 on:
   schedule:
@@ -16,7 +16,7 @@ jobs:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
           persist-credentials: false
-      - name: Scan what vipctl calls, and the Go that releases are built with
+      - name: Scan vipctl and the release Go toolchain
         run: |
           GOTOOLCHAIN=$(sed -n 's/^ *- GOTOOLCHAIN=//p' .goreleaser.yaml)
           export GOTOOLCHAIN
