@@ -14,19 +14,20 @@ import (
 
 const (
 	now = time.Hour
-	// longAgo is before the etcds started that granted the leases of queue.
+	// longAgo precedes the start of the etcd members that granted the leases returned by queue.
 	longAgo = 100_000 * time.Hour
 )
 
 var (
 	well = ProbeHistory{LastSuccess: now}
-	// gone has been silent for 0.3 s, and unready for 11 s.
+	// gone has been failing for 0.3s, and unready for 11s.
 	gone    = ProbeHistory{LastSuccess: now - 400*time.Millisecond, FailingSince: now - 300*time.Millisecond, LastFailure: now}
 	unready = ProbeHistory{LastSuccess: now - 12*time.Second, FailingSince: now - 11*time.Second, LastFailure: now}
 	tried   = ProbeHistory{LastFailure: now}
 )
 
-// queue has a key for each word, such as "cp-1/a1": the host name, and the lease. A lease a... is of member a.
+// queue returns one candidate for each word of the form hostname/lease, such as "cp-1/a1". The first letter
+// of the lease identifies the etcd member that granted it.
 func queue(words string) (all []cluster.Candidate) {
 	for word := range strings.FieldsSeq(words) {
 		host, lease, _ := strings.Cut(word, "/")
@@ -35,7 +36,8 @@ func queue(words string) (all []cluster.Candidate) {
 	return all
 }
 
-// restarted is the key of a node whose etcd, the member of that letter, was restarted since it granted the leases of queue.
+// restarted returns the key of a node whose etcd member has restarted since it granted the leases returned by
+// queue.
 func restarted(host, member string) cluster.Candidate {
 	return cluster.Candidate{Hostname: host, Lease: member + "100000000002"}
 }
@@ -49,8 +51,8 @@ func healthy() Observation {
 	return s
 }
 
-// say returns the action of a step. Reasons are compared with golden files.
-func (s Decision) say() string {
+// describeAction returns the action of a decision. Reasons are compared with golden files.
+func (s Decision) describeAction() string {
 	lease := strings.ReplaceAll(s.Lease, "0", "")
 	switch {
 	case s.Restart:
@@ -76,14 +78,14 @@ func compareReasons(t *testing.T, reasons map[string][]string) {
 	golden.Compare(t, "testdata/"+t.Name()+".txt", out.String())
 }
 
-func dies(n *Node) { n.TCP, n.Ready, n.Etcd, n.Indirect = gone, gone, gone, tried }
+func markDown(n *Node) { n.TCP, n.Ready, n.Etcd, n.Indirect = gone, gone, gone, tried }
 
-// says has a node answer now, since when it runs and whether it has the VIP.
-func says(s *Observation, node int, uptime time.Duration, hasVIP bool) {
+// setStatus sets a node's self-reported uptime and whether it has the VIP.
+func setStatus(s *Observation, node int, uptime time.Duration, hasVIP bool) {
 	s.Nodes[node].Status = NodeStatus{At: s.Now, HasVIP: hasVIP, Uptime: uptime, Booted: s.Time.Add(-uptime)}
 }
 
-func TestNext(t *testing.T) {
+func TestDecideForSingleObservations(t *testing.T) {
 	reasons := map[string][]string{}
 	for _, tt := range []struct {
 		name   string
@@ -91,44 +93,44 @@ func TestNext(t *testing.T) {
 		want   string
 	}{
 		{"all is well", func(*Observation) {}, ""},
-		{"the owner is dead", func(s *Observation) { s.TCP = gone; dies(&s.Nodes[0]) },
+		{"the owner is dead", func(s *Observation) { s.TCP = gone; markDown(&s.Nodes[0]) },
 			"revoke cp-1/a1"},
 		{"one connection was lost", func(s *Observation) { s.TCP = ProbeHistory{LastSuccess: now - 1, FailingSince: now, LastFailure: now} }, ""},
-		{"a node that does not have the VIP is dead", func(s *Observation) { dies(&s.Nodes[1]) }, ""},
+		{"a node that does not have the VIP is dead", func(s *Observation) { markDown(&s.Nodes[1]) }, ""},
 		{"this machine is cut off", func(s *Observation) {
 			s.TCP = gone
 			for i := range s.Nodes {
-				dies(&s.Nodes[i])
+				markDown(&s.Nodes[i])
 			}
 		}, "wait"},
-		{"two of three nodes are dead", func(s *Observation) { s.TCP = gone; dies(&s.Nodes[0]); dies(&s.Nodes[1]) },
+		{"two of three nodes are dead", func(s *Observation) { s.TCP = gone; markDown(&s.Nodes[0]); markDown(&s.Nodes[1]) },
 			"wait"},
-		{"other nodes reach the owner", func(s *Observation) { s.TCP = gone; dies(&s.Nodes[0]); s.Nodes[0].Indirect = well },
+		{"other nodes reach the owner", func(s *Observation) { s.TCP = gone; markDown(&s.Nodes[0]); s.Nodes[0].Indirect = well },
 			"wait"},
 		{"they did until it died", func(s *Observation) {
 			s.TCP = gone
-			dies(&s.Nodes[0])
+			markDown(&s.Nodes[0])
 			s.Nodes[0].Indirect = ProbeHistory{LastSuccess: now - 280*time.Millisecond, FailingSince: now - 250*time.Millisecond, LastFailure: now}
 		},
 			"revoke cp-1/a1"},
-		{"others have not been asked yet", func(s *Observation) { s.TCP = gone; dies(&s.Nodes[0]); s.Nodes[0].Indirect = ProbeHistory{} },
+		{"others have not been asked yet", func(s *Observation) { s.TCP = gone; markDown(&s.Nodes[0]); s.Nodes[0].Indirect = ProbeHistory{} },
 			"wait"},
-		{"etcd has no leader yet", func(s *Observation) { s.TCP, s.Queue = gone, nil; dies(&s.Nodes[0]) },
+		{"etcd has no leader yet", func(s *Observation) { s.TCP, s.Queue = gone, nil; markDown(&s.Nodes[0]) },
 			"wait"},
 		{"no other node serves", func(s *Observation) {
 			s.TCP = gone
-			dies(&s.Nodes[0])
+			markDown(&s.Nodes[0])
 			s.Nodes[1].Ready, s.Nodes[2].Ready = unready, ProbeHistory{}
 		},
 			"wait"},
 		{"the others are unready while etcd elects a leader", func(s *Observation) {
 			s.TCP = gone
-			dies(&s.Nodes[0])
+			markDown(&s.Nodes[0])
 			s.Nodes[1].Ready = gone
 			s.Nodes[2].Ready = gone
 		},
 			"revoke cp-1/a1"},
-		{"nobody waits", func(s *Observation) { s.TCP = gone; dies(&s.Nodes[0]); s.Queue = s.Queue[:1] },
+		{"nobody waits", func(s *Observation) { s.TCP = gone; markDown(&s.Nodes[0]); s.Queue = s.Queue[:1] },
 			"wait"},
 
 		{"a key from before a crash, behind the owner", func(s *Observation) { s.Queue = append(queue("cp-1/a1 cp-2/b1 cp-3/c1"), restarted("cp-2", "b")) },
@@ -165,7 +167,7 @@ func TestNext(t *testing.T) {
 		s, k := healthy(), Controller{}
 		tt.change(&s)
 		step := k.Decide(s)
-		if got := step.say(); got != tt.want {
+		if got := step.describeAction(); got != tt.want {
 			t.Errorf("%s: %q; want %q", tt.name, got, tt.want)
 		}
 		reasons[tt.name] = []string{step.Reason}
@@ -173,9 +175,9 @@ func TestNext(t *testing.T) {
 	compareReasons(t, reasons)
 }
 
-// TestStories plays what happens one after the other. Each line is a time after the first, what has changed since the
-// line before, and the step that follows.
-func TestStories(t *testing.T) {
+// Each scenario is a sequence of steps. A step has a time offset, the change since the previous step, and the
+// expected decision.
+func TestDecideOverTime(t *testing.T) {
 	reasons := map[string][]string{}
 	type line struct {
 		after  time.Duration
@@ -184,11 +186,11 @@ func TestStories(t *testing.T) {
 	}
 	const ms = time.Millisecond
 	none := func(*Observation) {}
-	ownerDies := line{0, func(s *Observation) { s.TCP = gone; dies(&s.Nodes[0]) }, "revoke cp-1/a1"}
+	ownerDies := line{0, func(s *Observation) { s.TCP = gone; markDown(&s.Nodes[0]) }, "revoke cp-1/a1"}
 	replaced := line{100 * ms, func(s *Observation) { s.TCP = well; s.Queue = queue("cp-2/b1 cp-3/c1") }, ""}
-	// isBack has the old owner answer, which still has the VIP, and letsGo remove that.
-	isBack := func(s *Observation) { s.Nodes[0].TCP = well; says(s, 0, longAgo, true) }
-	letsGo := func(s *Observation) { says(s, 0, longAgo, false) }
+	// isBack reconnects the former owner with the VIP still assigned, and letsGo removes the VIP.
+	isBack := func(s *Observation) { s.Nodes[0].TCP = well; setStatus(s, 0, longAgo, true) }
+	letsGo := func(s *Observation) { setStatus(s, 0, longAgo, false) }
 	const again = "revoke cp-2/b1"
 	unfit := line{0, func(s *Observation) { s.Ready, s.Nodes[0].Ready = unready, unready }, "revoke cp-1/a1"}
 	for name, story := range map[string][]line{
@@ -198,7 +200,7 @@ func TestStories(t *testing.T) {
 			{5300 * ms, isBack, "restart cp-1"}, {5400 * ms, isBack, ""}, {5500 * ms, letsGo, again}},
 		"this machine looks for the VIP there": {ownerDies, replaced, {5000 * ms, func(s *Observation) { isBack(s); s.TCP = gone }, "wait"},
 			{5300 * ms, isBack, "restart cp-1"}, {5500 * ms, letsGo, again}},
-		"it has booted meanwhile":                                       {ownerDies, replaced, {5000 * ms, func(s *Observation) { isBack(s); says(s, 0, 2*time.Second, false) }, ""}, {6000 * ms, none, ""}},
+		"it has booted meanwhile":                                       {ownerDies, replaced, {5000 * ms, func(s *Observation) { isBack(s); setStatus(s, 0, 2*time.Second, false) }, ""}, {6000 * ms, none, ""}},
 		"it was cut off for so long that it removed the address":        {ownerDies, replaced, {100 * time.Second, func(s *Observation) { isBack(s); letsGo(s) }, ""}, {101 * time.Second, none, ""}},
 		"it was cut off for 70s, and had removed the address after 60s": {ownerDies, replaced, {70 * time.Second, func(s *Observation) { isBack(s); letsGo(s) }, ""}, {71 * time.Second, none, ""}},
 		"the new owner has another link, which can announce the VIP": {ownerDies, {100 * ms, func(s *Observation) { s.TCP = well; s.Queue = queue("cp-2/b1 cp-2/b2 cp-3/c1") }, ""},
@@ -206,23 +208,23 @@ func TestStories(t *testing.T) {
 		"another monitor has moved it": {ownerDies, replaced, {5000 * ms, isBack, ""}, {5200 * ms, func(s *Observation) { letsGo(s); s.Queue = queue("cp-3/c1 cp-2/b2") }, ""}, {6000 * ms, none, ""}},
 		"another monitor has moved it before the node says that it has let go": {ownerDies, replaced, {5000 * ms, func(s *Observation) { s.Nodes[0].TCP = well }, ""},
 			{6000 * ms, func(s *Observation) { s.Queue = queue("cp-3/c1 cp-2/b2") }, ""}, {15 * time.Second, letsGo, ""}, {16 * time.Second, none, ""}},
-		"another monitor has replaced the owner": {{0, none, ""}, {100 * ms, func(s *Observation) { dies(&s.Nodes[0]); s.Queue = queue("cp-2/b1 cp-3/c1") }, ""}, {5000 * ms, isBack, ""},
+		"another monitor has replaced the owner": {{0, none, ""}, {100 * ms, func(s *Observation) { markDown(&s.Nodes[0]); s.Queue = queue("cp-2/b1 cp-3/c1") }, ""}, {5000 * ms, isBack, ""},
 			{5300 * ms, letsGo, again}},
-		"the owner gave it up while this machine was cut off": {{0, none, ""}, {60 * time.Second, func(s *Observation) { dies(&s.Nodes[0]); s.Queue = queue("cp-2/b1 cp-3/c1 cp-1/a2") }, ""},
+		"the owner gave it up while this machine was cut off": {{0, none, ""}, {60 * time.Second, func(s *Observation) { markDown(&s.Nodes[0]); s.Queue = queue("cp-2/b1 cp-3/c1 cp-1/a2") }, ""},
 			{60100 * ms, func(s *Observation) { isBack(s); letsGo(s) }, ""}, {60500 * ms, none, ""}},
-		"the next node is silent by now": {ownerDies, replaced, {5000 * ms, isBack, ""}, {6000 * ms, func(s *Observation) { letsGo(s); dies(&s.Nodes[2]) }, ""}},
+		"the next node is silent by now": {ownerDies, replaced, {5000 * ms, isBack, ""}, {6000 * ms, func(s *Observation) { letsGo(s); markDown(&s.Nodes[2]) }, ""}},
 		"a cloud needs some seconds to move the address": {ownerDies,
-			{100 * ms, func(s *Observation) { s.Queue = queue("cp-2/b1 cp-3/c1"); says(s, 1, longAgo, false) }, "wait"},
-			{5000 * ms, func(s *Observation) { says(s, 1, longAgo, false) }, "wait"},
-			{6000 * ms, func(s *Observation) { s.TCP = well; says(s, 1, longAgo, true) }, ""}},
+			{100 * ms, func(s *Observation) { s.Queue = queue("cp-2/b1 cp-3/c1"); setStatus(s, 1, longAgo, false) }, "wait"},
+			{5000 * ms, func(s *Observation) { setStatus(s, 1, longAgo, false) }, "wait"},
+			{6000 * ms, func(s *Observation) { s.TCP = well; setStatus(s, 1, longAgo, true) }, ""}},
 		"the winner never takes the VIP": {
 			{0, func(s *Observation) { s.TCP = gone }, "wait"},
-			{29 * time.Second, func(s *Observation) { says(s, 0, longAgo, false) }, "wait"},
-			{30 * time.Second, func(s *Observation) { says(s, 0, longAgo, false) }, "revoke cp-1/a1"},
+			{29 * time.Second, func(s *Observation) { setStatus(s, 0, longAgo, false) }, "wait"},
+			{30 * time.Second, func(s *Observation) { setStatus(s, 0, longAgo, false) }, "revoke cp-1/a1"},
 		},
 		"all nodes had lost power, and the first key is from before": {
 			{0, func(s *Observation) { s.TCP = gone }, "wait"},
-			{100 * ms, func(s *Observation) { says(s, 0, time.Minute, false) }, "revoke cp-1/a1"}},
+			{100 * ms, func(s *Observation) { setStatus(s, 0, time.Minute, false) }, "revoke cp-1/a1"}},
 		"it has two keys, one for each link": {
 			{0, func(s *Observation) { s.Queue = queue("cp-1/a1 cp-1/a2 cp-2/b1 cp-2/b2 cp-3/c1 cp-3/c2") }, ""},
 			{100 * ms, func(s *Observation) { s.Ready, s.Nodes[0].Ready = unready, unready }, "revoke cp-1/a1"},
@@ -244,13 +246,13 @@ func TestStories(t *testing.T) {
 		for _, line := range story {
 			s.Now, s.Time = now+line.after, time.UnixMilli(1<<38).Add(line.after)
 			line.change(&s)
-			for i := range s.Nodes { // whoever answered still does
+			for i := range s.Nodes { // reachable nodes stay reachable
 				if s.Nodes[i].Ready.IsUp() {
 					s.Nodes[i].Ready.LastSuccess = s.Now
 				}
 			}
 			step := k.Decide(s)
-			if got := step.say(); got != line.want {
+			if got := step.describeAction(); got != line.want {
 				t.Errorf("%s, after %v: %q; want %q", name, line.after, got, line.want)
 			}
 			reasons[name] = append(reasons[name], step.Reason)
@@ -259,25 +261,25 @@ func TestStories(t *testing.T) {
 	compareReasons(t, reasons)
 }
 
-// TestAnnounces has a node come back that was cut off, while the new owner announces the VIP by itself.
-func TestAnnounces(t *testing.T) {
+// A partitioned node reconnects while the new owner announces the VIP repeatedly.
+func TestFormerOwnerIsIgnoredWhenOwnerAnnounces(t *testing.T) {
 	s, k := healthy(), Controller{Announces: true}
 	k.Decide(s)
-	dies(&s.Nodes[0])
+	markDown(&s.Nodes[0])
 	s.Queue = queue("cp-2/b1 cp-2/b2 cp-3/c1")
 	k.Decide(s)
 	for _, ago := range []time.Duration{time.Second, 2 * time.Second} {
 		s.Now = now + ago
 		s.Nodes[0].TCP = well
-		says(&s, 0, longAgo, false)
-		if got := k.Decide(s).say(); got != "" {
+		setStatus(&s, 0, longAgo, false)
+		if got := k.Decide(s).describeAction(); got != "" {
 			t.Errorf("after %v: %q; want the VIP left where it is", ago, got)
 		}
 	}
 }
 
-// TestCutOff has this machine lose all nodes for a while. When it reaches them again, the owner answers last.
-func TestCutOff(t *testing.T) {
+// This machine loses contact with all nodes. When it reconnects, the owner is the last node to respond.
+func TestMonitorReconnectsToOwnerLast(t *testing.T) {
 	s, k := healthy(), Controller{}
 	vip := Node{TCP: well, Ready: well}
 	all := []*Node{&vip, &s.Nodes[0], &s.Nodes[1], &s.Nodes[2]}
@@ -297,13 +299,14 @@ func TestCutOff(t *testing.T) {
 		}
 	}
 	s.TCP, s.Ready = vip.TCP, vip.Ready
-	if got := k.Decide(s).say(); got != "" {
+	if got := k.Decide(s).describeAction(); got != "" {
 		t.Errorf("%q; want the VIP left where it is", got)
 	}
 }
 
-// TestEtcdRecovers has the owner's etcd hang. An agent cannot make that node let go, and waits for the kube-apiserver afterwards.
-func TestEtcdRecovers(t *testing.T) {
+// The owner's etcd member hangs. An agent cannot make the node release the VIP, and afterwards waits for its
+// kube-apiserver to recover.
+func TestWaitsForAPIServerAfterEtcdRecovers(t *testing.T) {
 	reasons := map[string][]string{}
 	s, k := healthy(), Controller{CannotRestart: true}
 	s.Ready, s.Nodes[0].Ready = unready, unready
@@ -319,7 +322,7 @@ func TestEtcdRecovers(t *testing.T) {
 		s.Now, s.Nodes[0].Etcd = now+tt.after, tt.etcd
 		s.Nodes[1].Ready, s.Nodes[2].Ready = ProbeHistory{LastSuccess: s.Now}, ProbeHistory{LastSuccess: s.Now}
 		step := k.Decide(s)
-		if got := step.say(); got != tt.want {
+		if got := step.describeAction(); got != tt.want {
 			t.Errorf("after %v: %q; want %q", tt.after, got, tt.want)
 		}
 		reasons["after "+tt.after.String()] = []string{step.Reason}
@@ -327,7 +330,7 @@ func TestEtcdRecovers(t *testing.T) {
 	compareReasons(t, reasons)
 }
 
-func TestLeases(t *testing.T) {
+func TestLeasesToRevoke(t *testing.T) {
 	for _, tt := range []struct {
 		queue string
 		found Fault
@@ -350,9 +353,9 @@ func TestLeases(t *testing.T) {
 	}
 }
 
-func TestPulse(t *testing.T) {
+func TestProbeHistoryTracksFailures(t *testing.T) {
 	for _, tt := range []struct {
-		attempts string // each began 100 ms after the one before: + was answered, and - was not
+		attempts string // probes 100ms apart: + succeeded, - failed
 		order    []int  // in which they ended, nil if as they began
 		failing  time.Duration
 		answers  bool

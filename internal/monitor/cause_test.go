@@ -10,8 +10,8 @@ import (
 	"github.com/vipctl/vipctl/pkg/outage"
 )
 
-// TestWhy lists what each kind of evidence proves of the node that had the VIP.
-func TestWhy(t *testing.T) {
+// Each case lists the observations of the previous owner and the cause that they prove.
+func TestDetermineCause(t *testing.T) {
 	tests := []struct {
 		name  string
 		gone  Downtime
@@ -60,12 +60,12 @@ func TestWhy(t *testing.T) {
 	}
 }
 
-func TestFailed(t *testing.T) {
+func TestAPIServerFailed(t *testing.T) {
 	gone := Downtime{Window: outage.Window{Start: 5 * time.Second, End: 9 * time.Second}}
 	for picture, want := range map[string]bool{
 		"AAAAArrrrAAA": true, "AAAAAssssAAA": true, "rrrrrAAAAAArrr": false, "AAAAA----AAA": false, "AAAAA????AAA": false, "": false,
 	} {
-		if got := gone.APIServerFailed(answers(0, Interval, picture)); got != want {
+		if got := gone.APIServerFailed(parseSamples(0, Interval, picture)); got != want {
 			t.Errorf("Failed(%s) = %t; want %t", picture, got, want)
 		}
 	}

@@ -8,19 +8,19 @@ import (
 	"time"
 )
 
-// TestRecordsOfAWrongClock: outages are found whatever the machine's clock said when they were recorded. The monitor began
-// at noon, and the report is made an hour later.
-func TestRecordsOfAWrongClock(t *testing.T) {
+// Outages are found regardless of the clock at the time of recording. The monitor started at noon, and the
+// report is made an hour later.
+func TestRecordsSurviveWrongClock(t *testing.T) {
 	const day = 24 * 60
 	watching := func(minute float64) Event {
 		return Event{Type: Watching, VIP: "10.5.0.50", At: at(minute), NewOwner: "cp-1"}
 	}
 	slept := func(from, to float64) Event {
-		e := spent(Gap, "", from, to-from)
+		e := newTimedEvent(Gap, "", from, to-from)
 		e.VIP = ""
 		return e
 	}
-	settled := func(e Event) Event { // it is recorded once the VIP has answered for a while
+	settled := func(e Event) Event { // an outage is recorded once the VIP has been up for a while
 		e.At = e.At.Add(time.Minute)
 		return e
 	}
@@ -31,18 +31,18 @@ func TestRecordsOfAWrongClock(t *testing.T) {
 		watched float64 // minutes
 		want    string  // when the outages began
 	}{
-		{"the clock was right", []Event{watching(0), spent(Outage, "a", 10, 1), slept(20, 30), spent(Outage, "b", 40, 1)}, 50, "10 40"},
-		{"two clusters recorded at the same moment", []Event{watching(0), spent(Outage, "a", 10, 1), spent(Outage, "b", 9.99, 1), spent(Outage, "c", 40, 1)}, 60, "9.99 10 40"},
-		{"it was set back a little", []Event{watching(0), spent(Outage, "a", 10, 1), spent(Outage, "b", 9.8, 1), spent(Outage, "c", 9.9, 1), spent(Outage, "d", 40, 1)}, 60, "9.8 9.9 10 40"},
-		{"it was ahead for a minute", []Event{watching(0), spent(Outage, "a", 10, 1), slept(20, 400*day), slept(21, 21), spent(Outage, "b", 40, 1)}, 59, "10 40"},
-		{"with an outage meanwhile", []Event{watching(0), spent(Outage, "a", 10, 1), slept(20, 400*day), spent(Outage, "b", 400*day+1, 1), slept(23, 23)}, 57, "10 22"},
-		{"it was a day ahead when the monitor began", []Event{watching(day), slept(1, 1), spent(Outage, "a", 10, 1)}, 59, "10"},
-		{"it is ahead no more, and the monitor was killed", []Event{watching(0), spent(Outage, "a", 10, 1), slept(20, day), watching(30), spent(Outage, "b", 40, 1)}, 50, "10 40"},
-		{"it was years behind when the machine started", []Event{watching(0), spent(Outage, "a", 10, 1), watching(years), spent(Outage, "b", years+1, 1), slept(years+3, 30), spent(Outage, "c", 40, 1)}, 41, "10 29 40"},
-		{"it was years behind when the first monitor began", []Event{watching(years), settled(spent(Outage, "a", years+1, 1)), slept(years+5, 30), spent(Outage, "b", 40, 1)}, 30, "28 40"},
-		{"it was weeks behind when the machine started", []Event{watching(0), spent(Outage, "a", 10, 1), watching(weeks), watching(weeks), spent(Outage, "b", weeks+1, 1), spent(Outage, "c", weeks+2.5, 0.5), slept(weeks+4, 30), spent(Outage, "d", 40, 1)}, 41, "10 29 29.5 40"},
-		{"and for longer than the monitor had watched before", []Event{watching(0), spent(Outage, "a", 3, 1), spent(Outage, "b", 5, 1), watching(weeks), spent(Outage, "c", weeks+20, 1), slept(weeks+25, 30), spent(Outage, "d", 40, 1)}, 36, "3 5 29 40"},
-		{"and its monitor was restarted there", []Event{watching(0), spent(Outage, "a", 10, 1), watching(weeks), slept(weeks+1, weeks+2), watching(weeks + 2), slept(weeks+3, weeks+4), watching(weeks + 4), slept(11, 30), watching(30), spent(Outage, "b", 40, 1)}, 41, "10 40"},
+		{"the clock was right", []Event{watching(0), newTimedEvent(Outage, "a", 10, 1), slept(20, 30), newTimedEvent(Outage, "b", 40, 1)}, 50, "10 40"},
+		{"two clusters recorded at the same moment", []Event{watching(0), newTimedEvent(Outage, "a", 10, 1), newTimedEvent(Outage, "b", 9.99, 1), newTimedEvent(Outage, "c", 40, 1)}, 60, "9.99 10 40"},
+		{"it was set back a little", []Event{watching(0), newTimedEvent(Outage, "a", 10, 1), newTimedEvent(Outage, "b", 9.8, 1), newTimedEvent(Outage, "c", 9.9, 1), newTimedEvent(Outage, "d", 40, 1)}, 60, "9.8 9.9 10 40"},
+		{"it was ahead for a minute", []Event{watching(0), newTimedEvent(Outage, "a", 10, 1), slept(20, 400*day), slept(21, 21), newTimedEvent(Outage, "b", 40, 1)}, 59, "10 40"},
+		{"with an outage meanwhile", []Event{watching(0), newTimedEvent(Outage, "a", 10, 1), slept(20, 400*day), newTimedEvent(Outage, "b", 400*day+1, 1), slept(23, 23)}, 57, "10 22"},
+		{"it was a day ahead when the monitor began", []Event{watching(day), slept(1, 1), newTimedEvent(Outage, "a", 10, 1)}, 59, "10"},
+		{"it is ahead no more, and the monitor was killed", []Event{watching(0), newTimedEvent(Outage, "a", 10, 1), slept(20, day), watching(30), newTimedEvent(Outage, "b", 40, 1)}, 50, "10 40"},
+		{"it was years behind when the machine started", []Event{watching(0), newTimedEvent(Outage, "a", 10, 1), watching(years), newTimedEvent(Outage, "b", years+1, 1), slept(years+3, 30), newTimedEvent(Outage, "c", 40, 1)}, 41, "10 29 40"},
+		{"it was years behind when the first monitor began", []Event{watching(years), settled(newTimedEvent(Outage, "a", years+1, 1)), slept(years+5, 30), newTimedEvent(Outage, "b", 40, 1)}, 30, "28 40"},
+		{"it was weeks behind when the machine started", []Event{watching(0), newTimedEvent(Outage, "a", 10, 1), watching(weeks), watching(weeks), newTimedEvent(Outage, "b", weeks+1, 1), newTimedEvent(Outage, "c", weeks+2.5, 0.5), slept(weeks+4, 30), newTimedEvent(Outage, "d", 40, 1)}, 41, "10 29 29.5 40"},
+		{"and for longer than the monitor had watched before", []Event{watching(0), newTimedEvent(Outage, "a", 3, 1), newTimedEvent(Outage, "b", 5, 1), watching(weeks), newTimedEvent(Outage, "c", weeks+20, 1), slept(weeks+25, 30), newTimedEvent(Outage, "d", 40, 1)}, 36, "3 5 29 40"},
+		{"and its monitor was restarted there", []Event{watching(0), newTimedEvent(Outage, "a", 10, 1), watching(weeks), slept(weeks+1, weeks+2), watching(weeks + 2), slept(weeks+3, weeks+4), watching(weeks + 4), slept(11, 30), watching(30), newTimedEvent(Outage, "b", 40, 1)}, 41, "10 40"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			records := Records(tt.events, at(-60), at(60))
@@ -60,13 +60,13 @@ func TestRecordsOfAWrongClock(t *testing.T) {
 	}
 }
 
-// TestGapOfAWrongClock: the machine started without a network and with a clock that was years behind, so the gap until it had
-// a route to the VIP seems to have begun years ago. Outages before it still count.
-func TestGapOfAWrongClock(t *testing.T) {
+// The machine started without a network and with a clock that was years behind, so the gap until it had a
+// route to the VIP appears to have begun years ago. Earlier outages must still count.
+func TestGapWithWrongClockHidesNoOutages(t *testing.T) {
 	const years = -3 * 365 * 24 * 60
-	before := []Event{{Type: Watching, VIP: "10.5.0.50", At: at(0), NewOwner: "cp-1"}, spent(Outage, "a", 10, 1)}
+	before := []Event{{Type: Watching, VIP: "10.5.0.50", At: at(0), NewOwner: "cp-1"}, newTimedEvent(Outage, "a", 10, 1)}
 	began := Event{ID: "gap", Type: Gap, VIP: "10.5.0.50", At: at(years), StartedAt: new(at(years))}
-	set := spent(Gap, "", years+1, 30-years-1)
+	set := newTimedEvent(Gap, "", years+1, 30-years-1)
 	set.VIP = ""
 	ended := began
 	ended.At, ended.Seconds = at(35), new(60.0*(35-years))
@@ -80,16 +80,16 @@ func TestGapOfAWrongClock(t *testing.T) {
 	}
 }
 
-// TestClockThatWasAhead: the clock was 40 days ahead when the monitor began. The machine sleeps every night, also when the
-// time is reached that the clock showed then.
-func TestClockThatWasAhead(t *testing.T) {
+// The clock was 40 days ahead when the monitor started. The machine sleeps every night, including the night
+// in which the real time reaches the wrong timestamps.
+func TestClockAheadAtStartup(t *testing.T) {
 	const day = 24 * 60
-	events := []Event{{Type: Watching, VIP: "10.5.0.50", At: at(-14.1 * day)}, spent(Gap, "", -55*day, 0)}
+	events := []Event{{Type: Watching, VIP: "10.5.0.50", At: at(-14.1 * day)}, newTimedEvent(Gap, "", -55*day, 0)}
 	events[1].VIP = ""
 	for d := -54.0; d < 0; d++ {
-		slept := spent(Gap, "", d*day-600, 480)
+		slept := newTimedEvent(Gap, "", d*day-600, 480)
 		slept.VIP = ""
-		events = append(events, slept, spent(Outage, fmt.Sprint(d), d*day, 1))
+		events = append(events, slept, newTimedEvent(Outage, fmt.Sprint(d), d*day, 1))
 	}
 	for i, e := range CorrectClockJumps(events, at(0)) {
 		if i > 0 && !e.At.Equal(events[i].At) {
@@ -98,8 +98,8 @@ func TestClockThatWasAhead(t *testing.T) {
 	}
 }
 
-// TestNow: a report works even if the machine's clock has not been set since it was switched on.
-func TestNow(t *testing.T) {
+// A report must work even if the clock has not been set since boot.
+func TestNowWithUnsetClock(t *testing.T) {
 	events := []Event{{At: at(1)}, {At: at(5)}, {At: time.Unix(60, 0)}}
 	for now, want := range map[time.Time]time.Time{at(3): at(3), at(9): at(9), time.Unix(90, 0): at(5)} {
 		if got := Now(events, now); !got.Equal(want) {
@@ -108,9 +108,9 @@ func TestNow(t *testing.T) {
 	}
 }
 
-func TestWatchedSince(t *testing.T) {
+func TestRetentionCutoffExcludesGaps(t *testing.T) {
 	gap := func(from, lasted float64) Event {
-		e := spent(Gap, "", from, lasted)
+		e := newTimedEvent(Gap, "", from, lasted)
 		e.VIP = ""
 		return e
 	}

@@ -7,7 +7,7 @@ import (
 	"github.com/vipctl/vipctl/pkg/outage"
 )
 
-func TestSight(t *testing.T) {
+func TestConnectivityTracksDisconnections(t *testing.T) {
 	tests := []struct {
 		name  string
 		nodes string // what became of the probes of a node, one each 100 ms from 10 s on
@@ -25,7 +25,7 @@ func TestSight(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			s := NewConnectivity(10 * time.Second)
-			for _, p := range answers(10*time.Second, NodesInterval, tt.nodes) {
+			for _, p := range parseSamples(10*time.Second, NodesInterval, tt.nodes) {
 				s.Add(p)
 			}
 			got := s.Disconnections(tt.now)

@@ -12,9 +12,10 @@ import (
 
 const ms = time.Millisecond
 
-// answers makes samples from a picture. Each character is a probe, sent at equal intervals: + answered, - lost, r refused,
-// ? suspect, and a space is none. Of whole requests: A answered, X answered by a foreign host, s accepted but not answered.
-func answers(from, every time.Duration, picture string) (samples []outage.Sample) {
+// parseSamples returns one sample per character, at equal intervals. For TCP probes, + is a success, - is
+// lost, r is refused, ? is suspect, and a space is no probe. For requests, A is a success, X is a response
+// from a foreign host, and s is an accepted connection without a response.
+func parseSamples(from, every time.Duration, picture string) (samples []outage.Sample) {
 	for i, what := range picture {
 		s := outage.Sample{Sent: from + time.Duration(i)*every}
 		switch what {
@@ -38,14 +39,15 @@ func answers(from, every time.Duration, picture string) (samples []outage.Sample
 
 func times(s string, n int) string { return strings.Repeat(s, n) }
 
-// What was lost while no node could be reached does not become an outage later, when that is forgotten.
-func TestWhatWasExcusedStaysSo(t *testing.T) {
-	cut := Evidence{Samples: answers(0, Interval, "++++------"), Disconnected: []Span{{4 * time.Second, 9 * time.Second}}}
-	back := answers(10*time.Second, FastInterval, times("+", 200))
+// Probes that failed while no node was reachable must not become an outage after the connectivity data is
+// discarded.
+func TestFailuresWhileDisconnectedStayExcluded(t *testing.T) {
+	cut := Evidence{Samples: parseSamples(0, Interval, "++++------"), Disconnected: []Span{{4 * time.Second, 9 * time.Second}}}
+	back := parseSamples(10*time.Second, FastInterval, times("+", 200))
 	if got := (Evidence{Samples: append(cut.LastSamples(10), back...)}).Outages(); len(got) > 0 {
 		t.Errorf("Outages() = %+v; want none", got)
 	}
-	gone := Evidence{Samples: answers(0, Interval, "++++--------")}.LastSamples(10)
+	gone := Evidence{Samples: parseSamples(0, Interval, "++++--------")}.LastSamples(10)
 	if since, down := (Evidence{Samples: gone}).OngoingOutage(); !down || since.Start > 4*time.Second {
 		t.Errorf("Down() = %v, %t; want that it is gone since the first probe that failed", since, down)
 	}
@@ -53,17 +55,17 @@ func TestWhatWasExcusedStaysSo(t *testing.T) {
 
 // requests are sent once a second. The ten connections between two of them are all accepted.
 func requests(picture string) Evidence {
-	return Evidence{Samples: append(answers(0, Interval, picture), answers(50*ms, 100*ms, times("+", 10*len(picture)))...)}
+	return Evidence{Samples: append(parseSamples(0, Interval, picture), parseSamples(50*ms, 100*ms, times("+", 10*len(picture)))...)}
 }
 
-func TestLosses(t *testing.T) {
+func TestCountLosses(t *testing.T) {
 	for _, tt := range []struct {
 		Evidence
 		lost, of int
 	}{
-		{Evidence{Samples: answers(0, Interval, "++-+--+?+-+")}, 3, 7}, // since the third second
-		{Evidence{Samples: answers(0, FastInterval, times("+", 200)+times("-", 100)+times("+", 200))}, 0, 350},
-		{Evidence{Samples: answers(0, Interval, "++-+--+++"), Disconnected: []Span{{2 * time.Second, 3 * time.Second}}}, 0, 4},
+		{Evidence{Samples: parseSamples(0, Interval, "++-+--+?+-+")}, 3, 7}, // since the third second
+		{Evidence{Samples: parseSamples(0, FastInterval, times("+", 200)+times("-", 100)+times("+", 200))}, 0, 350},
+		{Evidence{Samples: parseSamples(0, Interval, "++-+--+++"), Disconnected: []Span{{2 * time.Second, 3 * time.Second}}}, 0, 4},
 	} {
 		if lost, of := tt.CountLosses(3 * time.Second); lost != tt.lost || of != tt.of {
 			t.Errorf("Losses() = %d of %d; want %d of %d", lost, of, tt.lost, tt.of)
@@ -71,9 +73,9 @@ func TestLosses(t *testing.T) {
 	}
 }
 
-// TestThin: an outage of an hour needs no more memory than a short one, and has the same length.
-func TestThin(t *testing.T) {
-	for _, e := range []Evidence{requests("AAA" + times("s", 3600) + "AAAA"), {Samples: answers(0, Interval, "+++"+times("-", 3600)+"++++")}} {
+// An outage of an hour needs no more memory than a short one, and compaction does not change its duration.
+func TestCompactPreservesOutageBounds(t *testing.T) {
+	for _, e := range []Evidence{requests("AAA" + times("s", 3600) + "AAAA"), {Samples: parseSamples(0, Interval, "+++"+times("-", 3600)+"++++")}} {
 		thin := Evidence{Samples: e.Compact()}
 		if want, got := e.Outages(), thin.Outages(); len(thin.Samples) > 200 || len(got) != 1 || got[0].Value != want[0].Value || got[0].Upper != want[0].Upper {
 			t.Errorf("%d samples show %+v; want a few that show %+v", len(thin.Samples), got, want)
@@ -82,9 +84,9 @@ func TestThin(t *testing.T) {
 }
 
 func TestOutages(t *testing.T) {
-	calm := answers(0, Interval, "+++++") // until 4 s
+	calm := parseSamples(0, Interval, "+++++") // until 4 s
 	after := func(fast string) []outage.Sample {
-		return append(calm[:5:5], answers(5*time.Second, FastInterval, fast+times("+", 200))...)
+		return append(calm[:5:5], parseSamples(5*time.Second, FastInterval, fast+times("+", 200))...)
 	}
 	left := func(node string, at time.Duration) OwnershipChange { return OwnershipChange{Node: node, At: at} }
 	took := func(node string, at time.Duration) OwnershipChange {
@@ -99,9 +101,9 @@ func TestOutages(t *testing.T) {
 		{"one probe is lost", Evidence{Samples: after("-")}, ""},
 		{"four in a row are lost", Evidence{Samples: after("----")}, ""},
 		{"the way was cut for 0.2s, and no node was asked meanwhile", Evidence{Samples: after(times("-", 10))}, ""},
-		{"four are lost that were sent a second apart", Evidence{Samples: answers(0, Interval, "++++----++++++")}, ""},
+		{"four are lost that were sent a second apart", Evidence{Samples: parseSamples(0, Interval, "++++----++++++")}, ""},
 		{"every second one is lost", Evidence{Samples: after(times("-+", 20))}, ""},
-		{"half are lost, and by chance eight in a row, a while apart", Evidence{Samples: answers(0, 200*ms, times("+-", 20)+times("-", 8)+times("+-", 20))}, ""},
+		{"half are lost, and by chance eight in a row, a while apart", Evidence{Samples: parseSamples(0, 200*ms, times("+-", 20)+times("-", 8)+times("+-", 20))}, ""},
 		{"nobody answers for a second", Evidence{Samples: after(times("-", 50))}, "1.001s (0.48 - 2.001) ? -> ?"},
 		{"nothing listens for a moment", Evidence{Samples: after("rr")}, "0.041s (0.019 - 1.041) ? -> ? refused"},
 		{"no node could be reached, either", Evidence{Samples: after(times("-", 50)), Disconnected: []Span{{5 * time.Second, 6 * time.Second}}}, ""},
@@ -111,7 +113,7 @@ func TestOutages(t *testing.T) {
 		{"a reboot that a probe has seen", Evidence{Samples: after("--"), Changes: []OwnershipChange{left("cp-1", 5005*ms), took("cp-2", 5030*ms)}}, "0.041s (0 - 0.286) cp-1 -> cp-2"},
 		{"one that none has seen", Evidence{Samples: after(""), Changes: []OwnershipChange{left("cp-1", 5005*ms), took("cp-2", 5015*ms)}}, "0.01s (0 - 0.266) cp-1 -> cp-2"},
 		{"the address was taken before it was let go", Evidence{Samples: after(""), Changes: []OwnershipChange{took("cp-2", 5005*ms), left("cp-1", 5015*ms)}}, "0s (0 - 0.266) cp-1 -> cp-2"},
-		{"some probes are lost, and later the VIP moves", Evidence{Samples: append(answers(0, Interval, "+-+-+-+-+-+-+"), answers(13*time.Second, FastInterval, "--"+times("+", 200))...),
+		{"some probes are lost, and later the VIP moves", Evidence{Samples: append(parseSamples(0, Interval, "+-+-+-+-+-+-+"), parseSamples(13*time.Second, FastInterval, "--"+times("+", 200))...),
 			Changes: []OwnershipChange{left("cp-1", 13005*ms), took("cp-2", 13030*ms)}}, "0.041s (0 - 0.286) cp-1 -> cp-2"},
 		{"two moves that no probe has seen", Evidence{Samples: after(""), Changes: []OwnershipChange{left("cp-1", 5005*ms), took("cp-2", 5015*ms), left("cp-2", 6505*ms), took("cp-3", 6525*ms)}},
 			"0.01s (0 - 0.266) cp-1 -> cp-2; 0.02s (0 - 0.286) cp-2 -> cp-3"},
@@ -126,11 +128,11 @@ func TestOutages(t *testing.T) {
 		{"who had it let go, and has it again", Evidence{Samples: after(""), Changes: []OwnershipChange{left("cp-1", 5005*ms)}}, ""},
 		{"nobody has looked", Evidence{}, ""},
 		{"the port is open, and the API does not answer", requests("AAssssssssssAAAAAA"), "10.001s (7 - 11.001) ? -> ? unanswered"},
-		{"and does not listen then", Evidence{Samples: answers(0, Interval, "AAssssrrrrrrAAAAAA")}, "10.001s (7 - 11.001) ? -> ? refused"},
+		{"and does not listen then", Evidence{Samples: parseSamples(0, Interval, "AAssssrrrrrrAAAAAA")}, "10.001s (7 - 11.001) ? -> ? refused"},
 		{"what was sent last is answered at its end", Evidence{Samples: append(requests("AAssssssss  AAAAAA").Samples, outage.Sample{Sent: 10 * time.Second, Done: 12 * time.Second, Result: outage.OK, By: "A"})}, "10s (5 - 11) ? -> ? unanswered"},
 		{"requests that were sent meanwhile are answered a second later", Evidence{Samples: append(after(times("-", 25)),
 			outage.Sample{Sent: 5101 * ms, Done: 6101 * ms, Result: outage.OK, By: "A"}, outage.Sample{Sent: 5301 * ms, Done: 6301 * ms, Result: outage.OK, By: "A"})}, "0.501s (0 - 1.501) ? -> ?"},
-		{"a crash, and the new owner's API fails at first", Evidence{Samples: append(answers(0, Interval, "A++++"), answers(5*time.Second, FastInterval, times("-", 50)+"+s"+times("+", 100)+times("A", 200))...)}, "3.041s (0.52 - 4.041) ? -> ?"},
+		{"a crash, and the new owner's API fails at first", Evidence{Samples: append(parseSamples(0, Interval, "A++++"), parseSamples(5*time.Second, FastInterval, times("-", 50)+"+s"+times("+", 100)+times("A", 200))...)}, "3.041s (0.52 - 4.041) ? -> ?"},
 		{"a request now and then is not answered", requests("AAsAAssAAsAAAAAAA"), ""},
 		{"another host answers", Evidence{Samples: requests("AAXXXXXXXXXXAAAAAA").Samples, ForeignCerts: map[string]bool{"X": true}}, "10.001s (8.999 - 11.001) ? -> ? unanswered"},
 		{"a node with a new certificate answers", requests("AAXXXXXXXXXXAAAAAA"), ""},

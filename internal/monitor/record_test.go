@@ -12,17 +12,17 @@ var noon = time.Date(2026, 3, 3, 12, 0, 0, 0, time.UTC)
 
 func at(minutes float64) time.Time { return noon.Add(time.Duration(minutes * float64(time.Minute))) }
 
-// spent is an event on a length of time, both in minutes.
-func spent(kind Type, id string, from, lasted float64) Event {
+// newTimedEvent returns an event with the given start and duration, both in minutes.
+func newTimedEvent(kind Type, id string, from, lasted float64) Event {
 	return Event{Type: kind, ID: id, VIP: "10.5.0.50", At: at(from + lasted), StartedAt: new(at(from)), Seconds: new(60 * lasted), LowerSeconds: new(60 * lasted)}
 }
 
 func TestRecords(t *testing.T) {
 	watching := Event{Type: Watching, VIP: "10.5.0.50", At: noon, NewOwner: "cp-1"}
 	down := Event{Type: Down, ID: "b", VIP: "10.5.0.50", At: at(51), StartedAt: new(at(50))}
-	gap := spent(Gap, "", 30, 10)
+	gap := newTimedEvent(Gap, "", 30, 10)
 	gap.VIP = ""
-	moved := spent(Outage, "a", 10, 1)
+	moved := newTimedEvent(Outage, "a", 10, 1)
 	moved.OldOwner, moved.NewOwner = "cp-1", "cp-2"
 	learned := moved
 	learned.Type, learned.Cause = CauseUpdate, Crashed
@@ -40,7 +40,7 @@ func TestRecords(t *testing.T) {
 		{"half of one does", []Event{watching, moved}, 10.5, 60, 49.5, 0.5, 1, 1},
 		{"a gap is no time watched", []Event{watching, gap}, 0, 60, 50, 0, 0, 0},
 		{"the VIP is down, and stays so", []Event{watching, down}, 0, 60, 60, 10, 1, 0},
-		{"and is back", []Event{watching, down, spent(Outage, "b", 50, 2)}, 0, 60, 60, 2, 1, 0},
+		{"and is back", []Event{watching, down, newTimedEvent(Outage, "b", 50, 2)}, 0, 60, 60, 2, 1, 0},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -63,7 +63,7 @@ func TestUnfinished(t *testing.T) {
 	down := Event{Type: Down, ID: "a", VIP: "10.5.0.50", At: at(1), StartedAt: new(at(0))}
 	blind := Event{Type: Down, ID: "c", VIP: "10.5.0.51", At: at(1), StartedAt: new(at(0)), Reason: AllNodesUnreachable}
 	over := func(id string, cause Cause, ended float64) Event {
-		e := spent(Outage, id, ended-1, 1)
+		e := newTimedEvent(Outage, id, ended-1, 1)
 		e.Cause = cause
 		return e
 	}
@@ -98,10 +98,10 @@ func BenchmarkRecords(b *testing.B) {
 	const outages = 40_000
 	events := []Event{{Type: Watching, VIP: "10.5.0.50", At: noon, NewOwner: "cp-1"}}
 	for i := range outages {
-		o := spent(Outage, strconv.Itoa(i), float64(10*i+1), 1)
+		o := newTimedEvent(Outage, strconv.Itoa(i), float64(10*i+1), 1)
 		learned := o
 		learned.Type = CauseUpdate
-		gap := spent(Gap, "", float64(10*i+5), 1)
+		gap := newTimedEvent(Gap, "", float64(10*i+5), 1)
 		gap.VIP = ""
 		events = append(events, o, learned, gap)
 	}

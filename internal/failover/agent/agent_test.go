@@ -17,8 +17,9 @@ const ms = time.Millisecond
 
 var address = netip.MustParseAddr("10.5.0.50")
 
-// guarded is the agent on cp-2 of three nodes. cp-1 has the VIP, and cp-2 leads etcd. An hour has passed.
-func guarded(t *testing.T) *Agent {
+// newLeaderAgent returns the agent on cp-2 in a three-node cluster, one hour after its start. cp-1 owns the
+// VIP, and cp-2 is the etcd leader.
+func newLeaderAgent(t *testing.T) *Agent {
 	t.Helper()
 	clock := probe.NewClock()
 	clock.Start = clock.Start.Add(-time.Hour)
@@ -35,25 +36,25 @@ func guarded(t *testing.T) *Agent {
 		n.observed.Etcd.Add(now, true)
 		a.nodes[id] = n
 	}
-	a.decide(address, waiting("cp-1 cp-2 cp-3"))
+	a.decide(address, newQueue("cp-1 cp-2 cp-3"))
 	return a
 }
 
-// waiting is an election. Each node has a lease of its own member of etcd.
-func waiting(hosts string) (queue []cluster.Candidate) {
+// newQueue returns an election queue in which each node holds a lease granted by its own etcd member.
+func newQueue(hosts string) (queue []cluster.Candidate) {
 	for i, host := range strings.Fields(hosts) {
 		queue = append(queue, cluster.Candidate{Hostname: host, Lease: host[3:] + "100000000001", CreateRevision: int64(i + 1)})
 	}
 	return queue
 }
 
-// silent has the last connections to a host unanswered, for that long.
-func (a *Agent) silent(h *host, since time.Duration) {
+// markUnresponsive makes the probes to a host appear to have failed for the given duration.
+func (a *Agent) markUnresponsive(h *host, since time.Duration) {
 	now := a.clock.Now()
 	h.lastProbe, h.pendingSince, h.lastSuccess = now, now-since, now-since-tick
 }
 
-func TestDecide(t *testing.T) {
+func TestDecideWhichNodeLosesItsLease(t *testing.T) {
 	// restarts has a node wait with a new key, while another node leads etcd and its old key is still there.
 	restarts := func(host string) func(*Agent, *vip) {
 		return func(a *Agent, v *vip) {
@@ -67,24 +68,30 @@ func TestDecide(t *testing.T) {
 		want   string // host that loses its lease
 	}{
 		{"all is well", func(*Agent, *vip) {}, ""},
-		{"the owner is dead", func(a *Agent, v *vip) { a.silent(&v.host, 400*ms); a.silent(&a.nodes[1].host, 400*ms) }, "cp-1"},
-		{"it stood still for a moment", func(a *Agent, v *vip) { a.silent(&v.host, 200*ms); a.silent(&a.nodes[1].host, 200*ms) }, ""},
+		{"the owner is dead", func(a *Agent, v *vip) {
+			a.markUnresponsive(&v.host, 400*ms)
+			a.markUnresponsive(&a.nodes[1].host, 400*ms)
+		}, "cp-1"},
+		{"it stood still for a moment", func(a *Agent, v *vip) {
+			a.markUnresponsive(&v.host, 200*ms)
+			a.markUnresponsive(&a.nodes[1].host, 200*ms)
+		}, ""},
 		{"another node leads etcd", func(a *Agent, v *vip) {
 			a.leadership.Leader = 3
-			a.silent(&v.host, 400*ms)
-			a.silent(&a.nodes[1].host, 400*ms)
+			a.markUnresponsive(&v.host, 400*ms)
+			a.markUnresponsive(&a.nodes[1].host, 400*ms)
 		}, ""},
-		{"only the VIP is silent, not its owner", func(a *Agent, v *vip) { a.silent(&v.host, 400*ms) }, ""},
+		{"only the VIP is silent, not its owner", func(a *Agent, v *vip) { a.markUnresponsive(&v.host, 400*ms) }, ""},
 		{"no other node answers either", func(a *Agent, v *vip) {
-			a.silent(&v.host, 400*ms)
-			a.silent(&a.nodes[1].host, 400*ms)
-			a.silent(&a.nodes[3].host, 400*ms)
+			a.markUnresponsive(&v.host, 400*ms)
+			a.markUnresponsive(&a.nodes[1].host, 400*ms)
+			a.markUnresponsive(&a.nodes[3].host, 400*ms)
 		}, ""},
 		{"etcd on this node was restarted", restarts("cp-2"), "cp-2"},
 		{"etcd on another one was: the leader's agent acts", restarts("cp-1"), ""},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			a := guarded(t)
+			a := newLeaderAgent(t)
 			for _, n := range a.nodes {
 				n.lastSuccess = a.clock.Now()
 			}
@@ -96,15 +103,15 @@ func TestDecide(t *testing.T) {
 	}
 }
 
-// TestSaysOf has the old owner of a VIP join the election again, which it does once it has removed the address.
-func TestSaysOf(t *testing.T) {
-	a := guarded(t)
-	a.decide(address, waiting("cp-1 cp-2 cp-3")[1:])
+// The previous owner rejoins the election, which it does only after removing the address.
+func TestInferStatusOfRejoinedOwner(t *testing.T) {
+	a := newLeaderAgent(t)
+	a.decide(address, newQueue("cp-1 cp-2 cp-3")[1:])
 	v := a.vips[address]
 	if r := v.inferStatus("cp-1", 1); r != (failover.NodeStatus{}) {
 		t.Errorf("cp-1 is said to have let go: %+v; want nothing, because it has not joined", r)
 	}
-	back := waiting("cp-1")[0]
+	back := newQueue("cp-1")[0]
 	back.CreateRevision = 9
 	a.decide(address, append(v.queue, back))
 	if r := v.inferStatus("cp-1", 1); r != (failover.NodeStatus{At: 1, Uptime: 1}) {
@@ -114,16 +121,16 @@ func TestSaysOf(t *testing.T) {
 		t.Errorf("cp-3 says %+v; want nothing, because it never left", r)
 	}
 	back.Lease = "10000000ffff1" // as if its clock had been set back
-	a.decide(address, append(waiting("cp-1 cp-2 cp-3")[1:], back))
+	a.decide(address, append(newQueue("cp-1 cp-2 cp-3")[1:], back))
 	if r := v.inferStatus("cp-1", 1); r != (failover.NodeStatus{At: 1}) {
 		t.Errorf("cp-1 says %+v; want that it has booted", r)
 	}
 }
 
-// TestOtherLink has the owner of a VIP win it again on its other link, and campaign with a new key on the first.
-func TestOtherLink(t *testing.T) {
-	a := guarded(t)
-	queue := waiting("cp-1 cp-1 cp-2")
+// The owner wins again on its second interface and campaigns with a new key on the first.
+func TestWinOnAnotherInterfaceIsNotAMove(t *testing.T) {
+	a := newLeaderAgent(t)
+	queue := newQueue("cp-1 cp-1 cp-2")
 	a.decide(address, queue)
 	v := a.vips[address]
 	wonAt := v.wonAt
@@ -138,32 +145,32 @@ func TestOtherLink(t *testing.T) {
 	}
 }
 
-// TestReportMove has a VIP answer again after its move.
-func TestReportMove(t *testing.T) {
-	a := guarded(t)
+func TestReportsMoveOnceVIPResponds(t *testing.T) {
+	a := newLeaderAgent(t)
 	var moved []agentlog.Move
 	a.Moved = func(m agentlog.Move) { moved = append(moved, m) }
 	v := a.vips[address]
 	v.lastSuccess, v.pendingSince = 900*ms, 1000*ms
 	v.beginMove(failover.Decision{Host: "cp-3", Lease: v.queue[2].Lease}, 1100*ms) // an old key, not the owner's
 	v.beginMove(failover.Decision{Host: "cp-1", Lease: v.queue[0].Lease}, 1300*ms)
-	v.beginMove(failover.Decision{Host: "cp-1", Lease: v.queue[0].Lease}, 1400*ms) // on its other link
+	v.beginMove(failover.Decision{Host: "cp-1", Lease: v.queue[0].Lease}, 1400*ms) // on the owner's second interface
 	v.lastSuccess = 1200 * ms
-	a.connectNowhere()
+	a.probeWithoutSending()
 	v.lastSuccess = 1350 * ms
-	a.connectNowhere() // the new owner is not known yet
+	a.probeWithoutSending() // the new owner is not known yet
 	v.queue = v.queue[1:]
 	v.lastSuccess = 2000 * ms
-	a.connectNowhere()
-	a.connectNowhere()
+	a.probeWithoutSending()
+	a.probeWithoutSending()
 	if len(moved) != 1 || moved[0].Gone != 350*ms || moved[0].From != "cp-1" || moved[0].To != "cp-2" {
 		t.Errorf("it reported %+v; want one move from cp-1 to cp-2 after 0.35s", moved)
 	}
 }
 
-// TestWinsAgain has a node lose an old lease and win with its next one. When the VIP leaves it an hour later, that was somebody else.
-func TestWinsAgain(t *testing.T) {
-	a := guarded(t)
+// A node loses an old lease and wins with its next one. A move an hour later must not be attributed to this
+// agent.
+func TestNoMoveReportedWhenOwnerWinsAgain(t *testing.T) {
+	a := newLeaderAgent(t)
 	a.Moved = func(m agentlog.Move) { t.Errorf("it reported %+v; want no move", m) }
 	v := a.vips[address]
 	v.beginMove(failover.Decision{Host: "cp-1", Lease: v.queue[0].Lease}, time.Second)
@@ -171,19 +178,18 @@ func TestWinsAgain(t *testing.T) {
 		if v.lastSuccess == time.Hour {
 			v.queue = v.queue[1:]
 		}
-		a.connectNowhere()
+		a.probeWithoutSending()
 	}
 }
 
-// TestReason has a VIP stay silent that is not moved, and counts what the agent logs.
-func TestReason(t *testing.T) {
+func TestOnlyLeaderLogsWhyVIPIsNotMoved(t *testing.T) {
 	for leader, want := range map[uint64]int{2: 1, 3: 0} {
-		a := guarded(t)
+		a := newLeaderAgent(t)
 		a.leadership.Leader = leader
 		logged := 0
 		a.Log = func(string, ...any) { logged++ }
 		v := a.vips[address]
-		a.silent(&v.host, 2*time.Second)
+		a.markUnresponsive(&v.host, 2*time.Second)
 		a.unresponsiveSince = v.pendingSince
 		a.decide(address, v.queue)
 		a.decide(address, v.queue)
@@ -193,8 +199,8 @@ func TestReason(t *testing.T) {
 	}
 }
 
-// TestContested has cp-2 win the VIP from cp-1, which answers again and can still have the address.
-func TestContested(t *testing.T) {
+// cp-2 wins the VIP from cp-1, which reconnects and may still have the address.
+func TestAnnouncesWhileFormerOwnerMayHaveVIP(t *testing.T) {
 	for _, tt := range []struct {
 		name   string
 		change func(a *Agent, v *vip, now time.Duration)
@@ -203,12 +209,12 @@ func TestContested(t *testing.T) {
 		{"it has not let go", func(*Agent, *vip, time.Duration) {}, 1},
 		{"it let go a moment ago", func(_ *Agent, v *vip, now time.Duration) { v.rejoinedAt = now - time.Second }, 1},
 		{"it let go some seconds ago", func(_ *Agent, v *vip, now time.Duration) { v.rejoinedAt = now - 4*time.Second }, 0},
-		{"it is silent", func(a *Agent, _ *vip, _ time.Duration) { a.silent(&a.nodes[1].host, 400*ms) }, 0},
+		{"it is silent", func(a *Agent, _ *vip, _ time.Duration) { a.markUnresponsive(&a.nodes[1].host, 400*ms) }, 0},
 		{"it had the VIP long ago", func(_ *Agent, v *vip, now time.Duration) { v.wonAt = now - 2*time.Minute }, 0},
 		{"another node has won", func(a *Agent, _ *vip, _ time.Duration) { a.leadership.Member = 3 }, 0},
 	} {
-		a := guarded(t)
-		a.decide(address, waiting("cp-1 cp-2 cp-3")[1:])
+		a := newLeaderAgent(t)
+		a.decide(address, newQueue("cp-1 cp-2 cp-3")[1:])
 		tt.change(a, a.vips[address], a.clock.Now())
 		if got := a.contestedVIPs(); len(got) != tt.want {
 			t.Errorf("%s: cp-2 announces %v; want %d VIPs", tt.name, got, tt.want)

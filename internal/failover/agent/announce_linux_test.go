@@ -42,7 +42,8 @@ func ownNetwork(t *testing.T) {
 	}
 }
 
-// newLink adds a link with those addresses, and returns a socket that receives the ARP packets sent by it.
+// newLink adds an interface with the given addresses and returns a socket that receives its outgoing ARP
+// packets.
 func newLink(t *testing.T, name string, addrs ...string) (socket int) {
 	t.Helper()
 	must := func(err error) {

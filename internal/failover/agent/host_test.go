@@ -15,8 +15,8 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// quiet keeps the agent from connecting to anything.
-func quiet(a *Agent) {
+// disableProbes keeps the agent from connecting to any host.
+func disableProbes(a *Agent) {
 	never := a.clock.Now() + 24*time.Hour
 	a.readinessProbedAt = never
 	for _, n := range a.nodes {
@@ -27,8 +27,8 @@ func quiet(a *Agent) {
 	}
 }
 
-// TestLongOutage has a VIP that has been silent for an hour, and counts the connections to the etcd of another node.
-func TestLongOutage(t *testing.T) {
+// The VIP has been down for an hour. The test counts the connections to another node's etcd member.
+func TestProbesSlowDownDuringLongOutage(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -41,9 +41,9 @@ func TestLongOutage(t *testing.T) {
 			_ = c.Close()
 		}
 	}()
-	a := guarded(t)
-	a.silent(&a.vips[address].host, time.Hour)
-	quiet(a)
+	a := newLeaderAgent(t)
+	a.markUnresponsive(&a.vips[address].host, time.Hour)
+	disableProbes(a)
 	delete(a.nodes, 3)
 	a.nodes[1].addr, a.nodes[1].lastProbe = l.Addr().(*net.TCPAddr).AddrPort(), 0
 	for end := time.Now().Add(1500 * ms); time.Now().Before(end); {
@@ -57,26 +57,26 @@ func TestLongOutage(t *testing.T) {
 	}
 }
 
-// connectNowhere has the agent connect to hosts, but each attempt ends before it sends anything.
-func (a *Agent) connectNowhere() {
+// probeWithoutSending runs the agent's probes, but cancels each probe before it sends anything.
+func (a *Agent) probeWithoutSending() {
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
 	a.probeHosts(ctx, a.clock.Now())
 }
 
-// TestConnect checks to which hosts the agent connects: etcd logs each connection.
-func TestConnect(t *testing.T) {
+// Unnecessary probes matter because etcd logs every connection.
+func TestProbesNodesOnlyWhenNeeded(t *testing.T) {
 	for _, tt := range []struct {
 		name   string
 		change func(*Agent)
 		want   string
 	}{
 		{"all is well", func(*Agent) {}, "VIP"},
-		{"the VIP is silent", func(a *Agent) { a.silent(&a.vips[address].host, 100*ms) }, "VIP cp-1 cp-3"},
-		{"a node is silent", func(a *Agent) { a.silent(&a.nodes[3].host, 100*ms) }, "VIP cp-3"},
+		{"the VIP is silent", func(a *Agent) { a.markUnresponsive(&a.vips[address].host, 100*ms) }, "VIP cp-1 cp-3"},
+		{"a node is silent", func(a *Agent) { a.markUnresponsive(&a.nodes[3].host, 100*ms) }, "VIP cp-3"},
 		{"this node has lost etcd", func(a *Agent) { a.hasEtcd = false }, "VIP cp-1 cp-3"},
 	} {
-		a := guarded(t)
+		a := newLeaderAgent(t)
 		tt.change(a)
 		hosts := map[string]*host{"VIP": &a.vips[address].host}
 		for _, n := range a.nodes {
@@ -85,7 +85,7 @@ func TestConnect(t *testing.T) {
 		for _, h := range hosts {
 			h.lastProbe = 0
 		}
-		a.connectNowhere()
+		a.probeWithoutSending()
 		maps.DeleteFunc(hosts, func(_ string, h *host) bool { return h.lastProbe == 0 })
 		if got := strings.Join(slices.Sorted(maps.Keys(hosts)), " "); got != tt.want {
 			t.Errorf("%s: it connects to %s; want %s", tt.name, got, tt.want)
@@ -93,8 +93,7 @@ func TestConnect(t *testing.T) {
 	}
 }
 
-// TestCalm has VIPs that have been silent for some time. The agent has less to do while it is calm.
-func TestCalm(t *testing.T) {
+func TestIdleUnlessOutageIsRecent(t *testing.T) {
 	for _, tt := range []struct {
 		silent       []time.Duration
 		urgent, calm bool
@@ -105,26 +104,25 @@ func TestCalm(t *testing.T) {
 		{[]time.Duration{time.Hour}, false, true},
 		{[]time.Duration{time.Hour, 100 * ms}, true, false},
 	} {
-		a := guarded(t)
+		a := newLeaderAgent(t)
 		addr := address
 		for _, since := range tt.silent {
-			a.decide(addr, waiting("cp-1 cp-2 cp-3"))
-			a.silent(&a.vips[addr].host, since)
+			a.decide(addr, newQueue("cp-1 cp-2 cp-3"))
+			a.markUnresponsive(&a.vips[addr].host, since)
 			addr = addr.Next()
 		}
-		quiet(a)
-		a.connectNowhere()
+		disableProbes(a)
+		a.probeWithoutSending()
 		if urgent, calm := a.isUrgent(a.clock.Now()), a.isIdle(); urgent != tt.urgent || calm != tt.calm {
 			t.Errorf("VIPs are silent for %v: urgent %t, calm %t; want %t, %t", tt.silent, urgent, calm, tt.urgent, tt.calm)
 		}
 	}
 }
 
-// TestForget has a VIP leave the configuration.
-func TestForget(t *testing.T) {
-	a := guarded(t)
+func TestPrunesVIPWithoutCandidates(t *testing.T) {
+	a := newLeaderAgent(t)
 	a.vips[address].seenAt = a.clock.Now() - time.Hour
-	a.pruneVIPs(map[netip.Addr][]cluster.Candidate{address: waiting("cp-1")})
+	a.pruneVIPs(map[netip.Addr][]cluster.Candidate{address: newQueue("cp-1")})
 	if len(a.vips) != 1 {
 		t.Error("it has forgotten a VIP for which a node campaigns")
 	}

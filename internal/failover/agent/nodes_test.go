@@ -35,9 +35,9 @@ func TestDialLocal(t *testing.T) {
 	}
 }
 
-// TestLearn has a node get another address, and another one leave.
-func TestLearn(t *testing.T) {
-	a := guarded(t)
+// One node changes its address and another leaves the cluster.
+func TestSyncNodesFollowsMemberList(t *testing.T) {
+	a := newLeaderAgent(t)
 	for _, n := range a.nodes {
 		n.etcd = a.dial(t.Context(), n.addr.Addr(), refuse)
 	}
@@ -51,13 +51,13 @@ func TestLearn(t *testing.T) {
 
 func refuse(context.Context, string) (net.Conn, error) { return nil, net.ErrClosed }
 
-// TestNames has the host name of cp-1 change while its etcd runs.
-func TestNames(t *testing.T) {
-	a := guarded(t)
-	queue := waiting("cp-1 cp-1 cp-2 cp-3")
-	queue[1].Hostname = "new-1" // on the second link; the first keeps the old name until it campaigns again
-	a.silent(&a.vips[address].host, 400*ms)
-	a.silent(&a.nodes[1].host, 400*ms)
+// The hostname of cp-1 changes while its etcd member keeps running.
+func TestHostnameChangeKeepsNodeIdentity(t *testing.T) {
+	a := newLeaderAgent(t)
+	queue := newQueue("cp-1 cp-1 cp-2 cp-3")
+	queue[1].Hostname = "new-1" // the first interface keeps the old name until it campaigns again
+	a.markUnresponsive(&a.vips[address].host, 400*ms)
+	a.markUnresponsive(&a.nodes[1].host, 400*ms)
 	for _, id := range []uint64{2, 3} {
 		a.nodes[id].lastSuccess = a.clock.Now()
 	}
@@ -66,8 +66,7 @@ func TestNames(t *testing.T) {
 	}
 }
 
-// TestServes judges cp-1 by what etcd says of the kube-apiservers.
-func TestServes(t *testing.T) {
+func TestIsServingUsesEndpointsInEtcd(t *testing.T) {
 	for _, tt := range []struct {
 		serving string // the addresses that advertise themselves
 		want    bool
@@ -77,7 +76,7 @@ func TestServes(t *testing.T) {
 		{"", true}, // they do not advertise themselves
 		{"10.5.0.3 192.168.7.2", true},
 	} {
-		a := guarded(t)
+		a := newLeaderAgent(t)
 		for addr := range strings.FieldsSeq(tt.serving) {
 			a.servers.Serving = append(a.servers.Serving, netip.MustParseAddr(addr))
 		}
@@ -94,8 +93,8 @@ func (*emptyEtcd) Range(context.Context, *pb.RangeRequest) (*pb.RangeResponse, e
 	return &pb.RangeResponse{}, nil
 }
 
-// TestAskNodeWhoseAPIServerHangs: its etcd answers, so the node can let go of the VIP.
-func TestAskNodeWhoseAPIServerHangs(t *testing.T) {
+// The node's etcd member still responds, so the node is able to release the VIP.
+func TestProbeNodeWithHungAPIServer(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes several seconds")
 	}
@@ -108,7 +107,7 @@ func TestAskNodeWhoseAPIServerHangs(t *testing.T) {
 	go func() { _ = server.Serve(member) }()
 	defer server.Stop()
 
-	a := guarded(t)
+	a := newLeaderAgent(t)
 	n := a.nodes[1]
 	a.tls = &tls.Config{InsecureSkipVerify: true} //nolint:gosec // on loopback
 	n.etcd = a.dial(t.Context(), n.addr.Addr(), func(ctx context.Context, _ string) (net.Conn, error) {
@@ -131,10 +130,10 @@ func listen(t *testing.T) net.Listener {
 	return l
 }
 
-// TestAskNode asks a node on which neither the kube-apiserver nor etcd answers.
-func TestAskNode(t *testing.T) {
+// Neither kube-apiserver nor etcd responds.
+func TestProbeNodeWithUnreachableServices(t *testing.T) {
 	t.Parallel()
-	a := guarded(t)
+	a := newLeaderAgent(t)
 	n := a.nodes[1]
 	n.etcd = a.dial(t.Context(), n.addr.Addr(), refuse)
 	ctx, cancel := context.WithCancel(t.Context())

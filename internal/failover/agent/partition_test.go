@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// TestRegained has cp-2 lose all other nodes, and reach them again.
-func TestRegained(t *testing.T) {
+// cp-2 loses contact with all other nodes and then reconnects.
+func TestDetectsEndOfPartition(t *testing.T) {
 	for _, tt := range []struct {
 		name    string
 		alone   time.Duration // 0 if it never was
@@ -18,7 +18,7 @@ func TestRegained(t *testing.T) {
 		{"for a moment", 100 * ms, false, false},
 		{"it was not cut off, and its etcd does not answer", 0, false, false},
 	} {
-		a := guarded(t)
+		a := newLeaderAgent(t)
 		a.hasEtcd = tt.hasEtcd
 		now := a.clock.Now()
 		if tt.alone > 0 {

@@ -12,9 +12,9 @@ import (
 	"github.com/vipctl/vipctl/internal/failover/agentlog"
 )
 
-// TestJudge has etcd fail for a moment, and then for long.
-func TestJudge(t *testing.T) {
-	a := guarded(t)
+// etcd fails briefly and then for a long time.
+func TestReportsOnlyPersistentProblems(t *testing.T) {
+	a := newLeaderAgent(t)
 	var said []string
 	a.Changed = func(s agentlog.State) { said = append(said, s.Problem) }
 	down, busy := errors.New("etcd is down"), errors.New("etcd is busy")
@@ -22,7 +22,7 @@ func TestJudge(t *testing.T) {
 	for _, step := range []struct {
 		obstacle error
 		before   func()
-		want     []string // all that has been said by then
+		want     []string // all problems reported so far
 	}{
 		{down, func() { since(time.Second) }, nil},
 		{nil, func() {}, []string{""}},
@@ -40,9 +40,8 @@ func TestJudge(t *testing.T) {
 	}
 }
 
-// TestObstacle has the agent on cp-2 reach no other node.
-func TestObstacle(t *testing.T) {
-	a := guarded(t)
+func TestPrerequisitesRequireQuorumAndVIP(t *testing.T) {
+	a := newLeaderAgent(t)
 	for _, n := range a.nodes {
 		n.etcd = a.dial(t.Context(), n.addr.Addr(), refuse)
 	}
@@ -55,9 +54,9 @@ func TestObstacle(t *testing.T) {
 	}
 }
 
-// TestOpen starts the agent before Talos has written the certificates of etcd.
-func TestOpen(t *testing.T) {
-	a := guarded(t)
+// The agent starts before Talos has written the etcd certificates.
+func TestReportsMissingCertificates(t *testing.T) {
+	a := newLeaderAgent(t)
 	a.Certificates = t.TempDir()
 	ctx, cancel := context.WithCancel(t.Context())
 	said := ""
@@ -73,9 +72,8 @@ func TestOpen(t *testing.T) {
 	}
 }
 
-// TestLook looks while the etcd beside the agent does not answer.
-func TestLook(t *testing.T) {
-	a := guarded(t)
+func TestReconcileReportsUnavailableEtcd(t *testing.T) {
+	a := newLeaderAgent(t)
 	a.local = a.dial(t.Context(), a.nodes[2].addr.Addr(), refuse)
 	for _, n := range a.nodes {
 		n.etcd = a.local

@@ -39,7 +39,7 @@ func TestMetric(t *testing.T) {
 	}
 }
 
-// TestReady asks an agent before it knows, in trouble, and able, and then none.
+// TestReady queries an agent that is starting, unready and ready, and then a node without an agent.
 func TestReady(t *testing.T) {
 	if runtime.GOOS != "linux" {
 		t.Skip("only Linux has abstract sockets")
@@ -69,7 +69,7 @@ func TestReady(t *testing.T) {
 	first.set(agentlog.State{At: time.Now()})
 	expect(true, "able to move the VIPs")
 
-	// Another agent answers once the first has ended.
+	// A second agent takes over the socket once the first has exited.
 	next, stop := context.WithCancel(t.Context())
 	go func() {
 		second.serve(next, socket, func(format string, args ...any) { complaint <- fmt.Sprintf(format, args...) })

@@ -37,10 +37,10 @@ import (
 	"github.com/vipctl/vipctl/pkg/talos/talostest"
 )
 
-// port is a port on loopback. While it is silent, the kernel drops attempts to connect, as if the host had no power.
+// port is a loopback port that can make the kernel drop connection attempts, as if the host had no power.
 type port struct {
 	*net.TCPListener
-	mu sync.Mutex // held while it is silent
+	mu sync.Mutex // held while connections are dropped
 }
 
 func listen(t *testing.T, addr string) *port {
@@ -59,24 +59,24 @@ func (p *port) Accept() (net.Conn, error) {
 	return conn, err
 }
 
-func (p *port) silence(t *testing.T) {
+func (p *port) dropConnections(t *testing.T) {
 	t.Helper()
 	p.mu.Lock()
-	p.queue(t, 0)      // the first probes fill it
+	p.setBacklog(t, 0) // the first probes fill it
 	t.Cleanup(func() { // a test that fails must not wait for the servers for ever
 		p.mu.TryLock()
 		p.mu.Unlock()
 	})
 }
 
-func (p *port) wake(t *testing.T) {
+func (p *port) acceptConnections(t *testing.T) {
 	t.Helper()
-	p.queue(t, 128)
+	p.setBacklog(t, 128)
 	p.mu.Unlock()
 }
 
-// queue sets how many connections the kernel completes before they are accepted.
-func (p *port) queue(t *testing.T, length int) {
+// setBacklog sets how many connections the kernel completes before they are accepted.
+func (p *port) setBacklog(t *testing.T, length int) {
 	t.Helper()
 	raw, err := p.SyscallConn()
 	if err == nil {
@@ -92,7 +92,7 @@ type election struct {
 	pb.UnimplementedKVServer
 	pb.UnimplementedLeaseServer
 	won     func() // is called when another node is first
-	forgets bool   // revokes a lease, but does not answer
+	forgets bool   // revoke leases without responding
 
 	mu   sync.Mutex
 	keys []*mvccpb.KeyValue
@@ -120,8 +120,8 @@ func (e *election) LeaseRevoke(ctx context.Context, r *pb.LeaseRevokeRequest) (*
 	return &pb.LeaseRevokeResponse{}, nil
 }
 
-// control is a control plane on loopback: cp-1 has the VIP.
-type control struct {
+// fakeCluster is a control plane on loopback in which cp-1 owns the VIP.
+type fakeCluster struct {
 	Cluster
 	election
 	vip  *port
@@ -131,13 +131,14 @@ type control struct {
 	// network has the Talos API of the nodes, as they reach each other.
 	network *talostest.Network
 	nodes   map[string]*talostest.Node
-	// isUnready says that no kube-apiserver is ready. Only clients with a certificate get to know that.
+	// isUnready makes every kube-apiserver report that it is not ready, but only to clients with a
+	// certificate.
 	isUnready atomic.Bool
 }
 
-func newControl(t *testing.T) *control {
+func newFakeCluster(t *testing.T) *fakeCluster {
 	t.Helper()
-	c := &control{api: map[string]*port{}, kube: map[string]*port{}, etcd: map[string]*port{}, network: talostest.New(t), nodes: map[string]*talostest.Node{}}
+	c := &fakeCluster{api: map[string]*port{}, kube: map[string]*port{}, etcd: map[string]*port{}, network: talostest.New(t), nodes: map[string]*talostest.Node{}}
 	serve := func(l *port) {
 		s := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			switch {
@@ -194,7 +195,7 @@ func etcdCredentials(t *testing.T, ca *x509.PEMEncodedCertificateAndKey) []resou
 	return []resource.Resource{root, own}
 }
 
-// kubernetesCredentials has the certificate with which a kube-apiserver asks kubelets.
+// kubernetesCredentials returns the client certificate that kube-apiserver uses for kubelets.
 func kubernetesCredentials(t *testing.T, ca *x509.PEMEncodedCertificateAndKey) resource.Resource {
 	t.Helper()
 	certs := secrets.NewKubernetesDynamicCerts()
@@ -217,8 +218,9 @@ func client(t *testing.T, to, of *talostest.Network) *talos.Client {
 	return c
 }
 
-// watch runs a watchdog until the test ends, as if it had been running for a while. It reports what the watchdog has done.
-func (c *control) watch(t *testing.T, since time.Duration) (w *Watchdog, acts chan Action) {
+// watch runs a watchdog until the test ends, as if it had already been running for a while. The channel
+// receives the watchdog's actions.
+func (c *fakeCluster) watch(t *testing.T, since time.Duration) (w *Watchdog, acts chan Action) {
 	t.Helper()
 	acts = make(chan Action, 10)
 	clock := probe.NewClock()
@@ -234,15 +236,15 @@ func (c *control) watch(t *testing.T, since time.Duration) (w *Watchdog, acts ch
 }
 
 // loseOwner has this machine lose cp-1, which has the VIP.
-func (c *control) loseOwner(t *testing.T) {
+func (c *fakeCluster) loseOwner(t *testing.T) {
 	t.Helper()
 	for _, p := range []*port{c.vip, c.api["cp-1"], c.kube["cp-1"], c.etcd["cp-1"]} {
-		p.silence(t)
+		p.dropConnections(t)
 	}
 }
 
-// until waits for a condition.
-func until(t *testing.T, what string, is func() bool) {
+// waitFor waits for a condition.
+func waitFor(t *testing.T, what string, is func() bool) {
 	t.Helper()
 	for end := time.Now().Add(30 * time.Second); !is(); time.Sleep(10 * time.Millisecond) {
 		if time.Now().After(end) {
@@ -262,16 +264,16 @@ func (w *Watchdog) allServe() bool {
 	return true
 }
 
-// TestWatchdog has the owner of a VIP fall silent while two watchdogs watch.
-func TestWatchdog(t *testing.T) {
+// The owner becomes unreachable while two watchdogs are running.
+func TestTwoWatchdogsMoveVIPOnce(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes several seconds")
 	}
-	c := newControl(t)
-	c.won = func() { c.vip.wake(t) }
+	c := newFakeCluster(t)
+	c.won = func() { c.vip.acceptConnections(t) }
 	w, acts := c.watch(t, 0)
 	_, others := c.watch(t, 0)
-	until(t, "all nodes serve", w.allServe)
+	waitFor(t, "all nodes serve", w.allServe)
 	c.nodes["cp-1"].Alone()
 	c.loseOwner(t)
 	var did Action
@@ -284,7 +286,7 @@ func TestWatchdog(t *testing.T) {
 	if did.Host != "cp-1" || did.Fault != failover.Unreachable || did.Err != nil {
 		t.Errorf("it did %+v; want the lease of cp-1 revoked", did)
 	}
-	until(t, "the VIP answers", func() bool {
+	waitFor(t, "the VIP answers", func() bool {
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		return w.vips[c.VIPs[0]].probes.TCP.IsUp()
@@ -295,40 +297,41 @@ func TestWatchdog(t *testing.T) {
 	}
 }
 
-// TestNothingIsForwarded has the owner of a VIP fall silent in a cluster whose firewalls keep the nodes from asking each other.
-func TestNothingIsForwarded(t *testing.T) {
+// The owner becomes unreachable in a cluster whose firewalls prevent the nodes from proxying requests to each
+// other.
+func TestOwnerFailsWithoutTalosProxying(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes several seconds")
 	}
-	c := newControl(t)
-	c.won = func() { c.vip.wake(t) }
+	c := newFakeCluster(t)
+	c.won = func() { c.vip.acceptConnections(t) }
 	w, acts := c.watch(t, 0)
-	until(t, "all nodes serve", w.allServe)
+	waitFor(t, "all nodes serve", w.allServe)
 	for _, n := range c.nodes {
 		n.Alone()
 	}
 	c.loseOwner(t)
-	until(t, "the VIP is moved", func() bool { return len(acts) > 0 })
+	waitFor(t, "the VIP is moved", func() bool { return len(acts) > 0 })
 }
 
-// TestCutOffWatchdog has only this machine lose the owner of a VIP. The other nodes still reach it, but do not say so if
-// they refuse the talosconfig, such as an expired one.
-func TestCutOffWatchdog(t *testing.T) {
+// The other nodes still reach the owner, but cannot confirm that if they reject the talosconfig, for example
+// because it has expired.
+func TestOwnerUnreachableOnlyFromWatchdog(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes several seconds")
 	}
 	for name, isRefused := range map[string]bool{"with a valid talosconfig": false, "with one that is refused": true} {
 		t.Run(name, func(t *testing.T) {
-			c := newControl(t)
+			c := newFakeCluster(t)
 			c.won = func() {}
 			w, acts := c.watch(t, 0)
-			until(t, "all nodes serve", w.allServe)
+			waitFor(t, "all nodes serve", w.allServe)
 			if isRefused {
 				c.Talos = client(t, c.network, talostest.New(t))
 				w.Track(t.Context(), c.Cluster)
 			}
 			c.loseOwner(t)
-			until(t, "the owner has been lost for a while", func() bool {
+			waitFor(t, "the owner has been lost for a while", func() bool {
 				w.mu.Lock()
 				defer w.mu.Unlock()
 				return w.nodes[c.Nodes[0].Addr].observed.TCP.FailingFor() > 2*indirectTimeout
@@ -340,16 +343,16 @@ func TestCutOffWatchdog(t *testing.T) {
 	}
 }
 
-// TestLostAnswer has etcd revoke the lease of the owner, but no answer arrives.
-func TestLostAnswer(t *testing.T) {
+// etcd revokes the owner's lease, but the response never arrives.
+func TestRevocationWithLostResponse(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes several seconds")
 	}
-	c := newControl(t)
+	c := newFakeCluster(t)
 	c.forgets = true
-	c.won = func() { c.vip.wake(t) }
+	c.won = func() { c.vip.acceptConnections(t) }
 	w, acts := c.watch(t, 0)
-	until(t, "all nodes serve", w.allServe)
+	waitFor(t, "all nodes serve", w.allServe)
 	c.nodes["cp-1"].Alone()
 	c.loseOwner(t)
 	select {
@@ -362,29 +365,27 @@ func TestLostAnswer(t *testing.T) {
 	}
 }
 
-// TestFirewall has a firewall drop what is sent to etcd.
-func TestFirewall(t *testing.T) {
-	c := newControl(t)
+func TestEtcdBlockedByFirewall(t *testing.T) {
+	c := newFakeCluster(t)
 	for _, p := range c.etcd {
-		p.silence(t)
-		defer p.wake(t)
+		p.dropConnections(t)
+		defer p.acceptConnections(t)
 	}
 	w, _ := c.watch(t, warningThreshold)
-	until(t, "it reports that port 2379 cannot be reached", func() bool {
+	waitFor(t, "it reports that port 2379 cannot be reached", func() bool {
 		err := w.Err()
 		return err != nil && strings.Contains(err.Error(), "port 2379")
 	})
 	for _, p := range c.api {
-		p.silence(t)
-		defer p.wake(t)
+		p.dropConnections(t)
+		defer p.acceptConnections(t)
 	}
-	until(t, "it reports that no node answers", func() bool {
+	waitFor(t, "it reports that no node answers", func() bool {
 		return strings.Contains(w.Err().Error(), "all control plane nodes")
 	})
 }
 
-// TestCredentialsOfADyingNode has a node fall silent while it is asked for the credentials of etcd.
-func TestCredentialsOfADyingNode(t *testing.T) {
+func TestNodeFailsDuringCredentialsRequest(t *testing.T) {
 	network := talostest.New(t)
 	network.Node("cp-1", "10.5.0.2").Gate(talostest.Hang)
 	network.Node("cp-2", "10.5.0.3").Publish(etcdCredentials(t, talostest.NewCA(t))...)
@@ -400,12 +401,12 @@ func TestCredentialsOfADyingNode(t *testing.T) {
 	}
 }
 
-// TestNewEtcd has the cluster be rebuilt with other certificates.
-func TestNewEtcd(t *testing.T) {
+// The cluster is rebuilt with new certificates.
+func TestReconnectsAfterClusterRebuild(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes several seconds")
 	}
-	c := newControl(t)
+	c := newFakeCluster(t)
 	current, old := map[*talostest.Node][]resource.Resource{}, talostest.NewCA(t)
 	for _, n := range c.nodes {
 		for _, r := range etcdCredentials(t, old) {
@@ -418,18 +419,18 @@ func TestNewEtcd(t *testing.T) {
 		}
 	}
 	w, _ := c.watch(t, warningThreshold)
-	until(t, "etcd's certificate is refused", func() bool {
+	waitFor(t, "etcd's certificate is refused", func() bool {
 		err := w.Err()
 		return err != nil && strings.Contains(err.Error(), "unknown authority")
 	})
 	for n, all := range current {
 		n.Publish(all...)
 	}
-	until(t, "the election can be read", func() bool { return w.Err() == nil })
+	waitFor(t, "the election can be read", func() bool { return w.Err() == nil })
 }
 
-// TestTroubleOfLongAgo: what kept etcd from answering before it did is not why it cannot be read now.
-func TestTroubleOfLongAgo(t *testing.T) {
+// An error from before the last successful read does not explain why etcd is unreadable now.
+func TestOldErrorIsNotReported(t *testing.T) {
 	clock := probe.NewClock()
 	clock.Start = clock.Start.Add(-time.Hour)
 	w := New(clock, func(Action) {}, func(netip.Addr, outage.Sample) {})
@@ -441,26 +442,26 @@ func TestTroubleOfLongAgo(t *testing.T) {
 	}
 }
 
-// TestOldOwner cuts off the owner of a VIP for a while. When it is back, it still has the address.
-func TestOldOwner(t *testing.T) {
+// The owner is partitioned for a while and still has the address when it reconnects.
+func TestFormerOwnerReconnectsWithVIP(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes several seconds")
 	}
-	c := newControl(t)
-	c.won = sync.OnceFunc(func() { c.vip.wake(t) })
+	c := newFakeCluster(t)
+	c.won = sync.OnceFunc(func() { c.vip.acceptConnections(t) })
 	w, acts := c.watch(t, 0)
-	until(t, "all nodes serve", w.allServe)
+	waitFor(t, "all nodes serve", w.allServe)
 	old, vip := c.nodes["cp-1"], c.VIPs[0].String()
 	old.Win(vip)
 	old.Alone()
 	c.loseOwner(t)
-	until(t, "the VIP is moved", func() bool { return len(acts) == 1 })
+	waitFor(t, "the VIP is moved", func() bool { return len(acts) == 1 })
 	for _, p := range []*port{c.api["cp-1"], c.kube["cp-1"], c.etcd["cp-1"]} {
-		p.wake(t)
+		p.acceptConnections(t)
 	}
-	until(t, "the old owner must let go", func() bool { return slices.Equal(old.Done(), []string{"restart kubelet"}) })
+	waitFor(t, "the old owner must let go", func() bool { return slices.Equal(old.Done(), []string{"restart kubelet"}) })
 	old.Lose(vip)
-	until(t, "the VIP is announced again", func() bool { return len(acts) == 3 })
+	waitFor(t, "the VIP is announced again", func() bool { return len(acts) == 3 })
 	for _, want := range []failover.Decision{
 		{Host: "cp-1", Fault: failover.Unreachable}, {Host: "cp-1", Fault: failover.StaleNeighbors, Restart: true}, {Host: "cp-2", Fault: failover.StaleNeighbors},
 	} {
@@ -471,23 +472,23 @@ func TestOldOwner(t *testing.T) {
 	}
 }
 
-// TestReadiness asks a kube-apiserver that is not ready and, like that of Talos up to 1.13, says so only to a client with a
+// As in Talos up to 1.13, the kube-apiserver reports that it is not ready only to a client with a
 // certificate.
-func TestReadiness(t *testing.T) {
+func TestReadinessProbeUsesClientCertificate(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes several seconds")
 	}
-	c := newControl(t)
+	c := newFakeCluster(t)
 	c.isUnready.Store(true)
 	w, _ := c.watch(t, 0)
-	until(t, "the kube-apiserver says that it is not ready", func() bool {
+	waitFor(t, "the kube-apiserver says that it is not ready", func() bool {
 		result, _ := readinessProber{w, netip.AddrPortFrom(c.VIPs[0], 6443)}.Probe(t.Context())
 		return result == outage.BadStatus
 	})
 }
 
-// TestRevocation has several nodes answer whether they have ended a lease, in any order.
-func TestRevocation(t *testing.T) {
+// Several nodes respond to the revocation of the same lease, in any order.
+func TestConcurrentRevocationResponses(t *testing.T) {
 	lost, refused := &cluster.MissingError{Reason: cluster.Silent}, &cluster.MissingError{Reason: cluster.Failed}
 	for _, tt := range []struct {
 		name     string

@@ -23,8 +23,8 @@ import (
 	"github.com/vipctl/vipctl/pkg/report"
 )
 
-// looked is what a watch knows after it has looked at a saved cluster, a minute before now.
-func looked(t testing.TB, snapshot, context string, vip watch.VIP) (watch.State, time.Time) {
+// loadState returns the state of a watch that polled a saved snapshot one minute before the returned time.
+func loadState(t testing.TB, snapshot, context string, vip watch.VIP) (watch.State, time.Time) {
 	t.Helper()
 	data, err := os.ReadFile("../../../pkg/checks/testdata/snapshots/" + snapshot + ".json")
 	if err != nil {
@@ -51,20 +51,20 @@ func looked(t testing.TB, snapshot, context string, vip watch.VIP) (watch.State,
 	}, snap.TakenAt.Add(time.Minute)
 }
 
-func screenOf(width, height int, states []watch.State, events ...monitor.Event) *model {
+func newTestModel(width, height int, states []watch.State, events ...monitor.Event) *model {
 	plain := lipgloss.NewRenderer(io.Discard)
 	plain.SetColorProfile(termenv.Ascii)
 	source := Source{func() []watch.State { return states }, func() []monitor.Event { return events }}
 	return &model{Source: source, paint: painter{plain}, width: width, height: height}
 }
 
-// TestScreens keeps what the screen says in each state.
+// TestScreens compares the screen in each state with a golden file.
 func TestScreens(t *testing.T) {
 	defer func(was *time.Location) { time.Local = was }(time.Local)
 	time.Local = time.UTC
-	healthy, now := looked(t, "healthy", "prod", watch.VIP{Reachability: watch.Up})
+	healthy, now := loadState(t, "healthy", "prod", watch.VIP{Reachability: watch.Up})
 	healthy.VIPs[0].Since = now.Add(-13 * time.Second)
-	off, offNow := looked(t, "power-off-owner", "prod", watch.VIP{Reachability: watch.Up})
+	off, offNow := loadState(t, "power-off-owner", "prod", watch.VIP{Reachability: watch.Up})
 	gone := healthy
 	gone.VIPs = []watch.VIP{{Address: "10.5.0.50", Reachability: watch.Down, DownSince: now.Add(-7 * time.Second)}}
 	gone.ChangedAt, gone.Unreachable = now.Add(-7*time.Second), map[string]time.Time{healthy.VIPs[0].Owner: now.Add(-7 * time.Second)}
@@ -94,7 +94,7 @@ func TestScreens(t *testing.T) {
 	}
 	var all strings.Builder
 	for _, tt := range tests {
-		drawn := screenOf(tt.width, tt.height, tt.states, tt.events...).render(tt.now)
+		drawn := newTestModel(tt.width, tt.height, tt.states, tt.events...).render(tt.now)
 		all.WriteString("# " + tt.name + "\n" + drawn + "\n\n")
 		lines := strings.Split(drawn, "\n")
 		if len(lines) > tt.height {
@@ -106,24 +106,23 @@ func TestScreens(t *testing.T) {
 			}
 		}
 	}
-	withHelp := screenOf(80, 24, []watch.State{healthy})
+	withHelp := newTestModel(80, 24, []watch.State{healthy})
 	withHelp.handleKey("?")
 	all.WriteString("# help\n" + withHelp.render(now) + "\n")
 	golden.Compare(t, "testdata/screens.txt", all.String())
 }
 
-// TestStripOfUnprobedVIP: it does not show that a VIP answered if nobody asked it.
-func TestStripOfUnprobedVIP(t *testing.T) {
+// The timeline must not show a VIP as up if it was not probed.
+func TestTimelineOfUnprobedVIP(t *testing.T) {
 	now := time.Now()
 	watching := monitor.Event{Type: monitor.Watching, At: now.Add(-time.Hour), VIP: "10.5.0.50", Unprobed: true}
 	record := monitor.Records([]monitor.Event{watching}, now.Add(-time.Hour), now)[0]
-	if strip := screenOf(80, 24, nil).renderTimeline(watch.VIP{}, record, now); strings.Contains(strip, "█") {
+	if strip := newTestModel(80, 24, nil).renderTimeline(watch.VIP{}, record, now); strings.Contains(strip, "█") {
 		t.Errorf("the strip is %q; want an empty one", strip)
 	}
 }
 
-// TestNamesAreNotBroken: the name of a node stays on one line, however wide the screen is.
-func TestNamesAreNotBroken(t *testing.T) {
+func TestNodeNamesAreNotWrapped(t *testing.T) {
 	for width := 26; width < 60; width++ {
 		lines := alignColumns([][]string{{"NODE", "SAFE TO REBOOT"}, {"cp-2", "unknown: cannot tell whether etcd on cp-1 is reliable"}}, width)
 		if !strings.Contains(strings.Join(lines, "\n"), "cp-1") {
@@ -132,21 +131,20 @@ func TestNamesAreNotBroken(t *testing.T) {
 	}
 }
 
-// TestMayRebootIsOutOfDate: what the last look that succeeded said of reboots does not hold once looks fail.
-func TestMayRebootIsOutOfDate(t *testing.T) {
-	healthy, now := looked(t, "healthy", "prod", watch.VIP{Reachability: watch.Up})
+func TestRebootSafetyUnknownAfterFailedPoll(t *testing.T) {
+	healthy, now := loadState(t, "healthy", "prod", watch.VIP{Reachability: watch.Up})
 	healthy.Error = errors.New("no Talos node answers")
-	if screen := screenOf(80, 24, []watch.State{healthy}).render(now); strings.Contains(screen, "yes") {
+	if screen := newTestModel(80, 24, []watch.State{healthy}).render(now); strings.Contains(screen, "yes") {
 		t.Errorf("a node can go down, by a cluster that cannot be looked at:\n%s", screen)
 	}
 }
 
 // TestKeys opens the second of three clusters and goes back.
 func TestKeys(t *testing.T) {
-	a, now := looked(t, "healthy", "a", watch.VIP{Reachability: watch.Up})
+	a, now := loadState(t, "healthy", "a", watch.VIP{Reachability: watch.Up})
 	b, c := a, a
 	b.Context, b.Row.Context, c.Context, c.Row.Context = "b", "b", "c", "c"
-	m := screenOf(80, 24, []watch.State{c, b, a})
+	m := newTestModel(80, 24, []watch.State{c, b, a})
 	for _, step := range []struct{ key, want string }{{"down", "> b"}, {"enter", "b   "}, {"esc", "> b"}, {"end", "> c"}, {"down", "> c"}, {"up", "> b"}, {"home", "> a"}} {
 		m.handleKey(step.key)
 		if got := m.render(now); !strings.Contains("\n"+got, "\n"+step.want) && !strings.Contains(got, step.want) {
@@ -159,10 +157,10 @@ func TestKeys(t *testing.T) {
 }
 
 func TestHelpFitsAndClosesOnEsc(t *testing.T) {
-	a, now := looked(t, "healthy", "a", watch.VIP{Reachability: watch.Up})
+	a, now := loadState(t, "healthy", "a", watch.VIP{Reachability: watch.Up})
 	b := a
 	b.Context, b.Row.Context = "b", "b"
-	m := screenOf(80, 24, []watch.State{a, b})
+	m := newTestModel(80, 24, []watch.State{a, b})
 	m.handleKey("enter")
 	before := m.render(now)
 	m.handleKey("?")
@@ -177,22 +175,22 @@ func TestHelpFitsAndClosesOnEsc(t *testing.T) {
 
 // BenchmarkDraw draws a hundred clusters.
 func BenchmarkDraw(b *testing.B) {
-	one, now := looked(b, "power-off-owner", "", watch.VIP{Reachability: watch.Up})
+	one, now := loadState(b, "power-off-owner", "", watch.VIP{Reachability: watch.Up})
 	states := make([]watch.State, 100)
 	for i := range states {
 		states[i] = one
 		states[i].Row.Context = fmt.Sprint("cluster-", i)
 	}
-	m := screenOf(200, 50, states)
+	m := newTestModel(200, 50, states)
 	for b.Loop() {
 		m.render(now)
 	}
 }
 
 func TestNamesCannotForgeLines(t *testing.T) {
-	state, now := looked(t, "healthy", "prod\nforged", watch.VIP{Reachability: watch.Up})
+	state, now := loadState(t, "healthy", "prod\nforged", watch.VIP{Reachability: watch.Up})
 	state.VIPs[0].Owner = "cp-3\nforged"
-	screen := screenOf(120, 24, []watch.State{state}).render(now)
+	screen := newTestModel(120, 24, []watch.State{state}).render(now)
 	if strings.Count(screen, `\nforged`) != 2 {
 		t.Errorf("the context and the owner are not on one line each:\n%s", screen)
 	}

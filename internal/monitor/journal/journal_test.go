@@ -46,7 +46,7 @@ func add(t *testing.T, j *Journal[entry], list ...int) {
 	}
 }
 
-func TestJournalGoesOn(t *testing.T) {
+func TestJournalContinuesAfterReopening(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "new")
 	if _, err := Read[entry](dir, header); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("Read without a journal = %v; want fs.ErrNotExist", err)
@@ -84,7 +84,7 @@ func TestJournalGoesOn(t *testing.T) {
 }
 
 // A writer can be killed at any byte.
-func TestJournalIsWholeWhereverItWasCutOff(t *testing.T) {
+func TestJournalSurvivesTruncationAtAnyByte(t *testing.T) {
 	dir := t.TempDir()
 	j := open(t, dir)
 	add(t, j, 1, 2, 3)
@@ -113,7 +113,7 @@ func TestJournalIsWholeWhereverItWasCutOff(t *testing.T) {
 	}
 }
 
-func TestJournalWithASpoiledLine(t *testing.T) {
+func TestJournalWithCorruptedLine(t *testing.T) {
 	dir := t.TempDir()
 	j := open(t, dir)
 	add(t, j, 1, 2, 3)
@@ -126,7 +126,7 @@ func TestJournalWithASpoiledLine(t *testing.T) {
 	}
 }
 
-func TestJournalOfANewerRelease(t *testing.T) {
+func TestJournalFromNewerRelease(t *testing.T) {
 	dir := t.TempDir()
 	if err := open(t, dir).Close(); err != nil {
 		t.Fatal(err)
@@ -140,8 +140,8 @@ func TestJournalOfANewerRelease(t *testing.T) {
 	}
 }
 
-// What does not fit on a full disk is written once it does, in order.
-func TestJournalCatchesUp(t *testing.T) {
+// Entries that do not fit on a full disk are written later, in order.
+func TestJournalRetriesFailedWrites(t *testing.T) {
 	dir := t.TempDir()
 	j := open(t, dir)
 	add(t, j, 1)
@@ -162,8 +162,8 @@ func TestJournalCatchesUp(t *testing.T) {
 	}
 }
 
-// TestJournalWhoseFilesAreTakenAway: they can still be written, but the entries would be lost when the writer ends.
-func TestJournalWhoseFilesAreTakenAway(t *testing.T) {
+// Writes to a deleted file succeed, but the entries would be lost when the writer exits.
+func TestJournalRestoresDeletedFiles(t *testing.T) {
 	remove := func(names ...string) func(dir string) error {
 		return func(dir string) (err error) {
 			for _, name := range names {
@@ -215,8 +215,8 @@ func TestJournalWhoseFilesAreTakenAway(t *testing.T) {
 	}
 }
 
-// TestJournalWhoseDirectoryAnotherTook: two writers would spoil each other's entries.
-func TestJournalWhoseDirectoryAnotherTook(t *testing.T) {
+// Two writers would corrupt each other's entries.
+func TestJournalDirectoryTakenByAnotherWriter(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "state")
 	j := open(t, dir)
 	add(t, j, 1)
@@ -239,8 +239,8 @@ func TestJournalWhoseDirectoryAnotherTook(t *testing.T) {
 	}
 }
 
-// TestPruneKeepsWhatItCannotRead: a newer release, or a person, may be able to read it.
-func TestPruneKeepsWhatItCannotRead(t *testing.T) {
+// A newer release or a user may be able to read such lines.
+func TestPruneKeepsUnparsableLines(t *testing.T) {
 	dir := t.TempDir()
 	j := open(t, dir)
 	add(t, j, 1, 2)

@@ -21,15 +21,15 @@ import (
 	"github.com/vipctl/vipctl/internal/monitor"
 )
 
-// phone is a service that accepts messages, or is down.
-type phone struct {
+// fakeService is a service that records messages, or rejects them while it is down.
+type fakeService struct {
 	types.Service
 	mu   sync.Mutex
 	down bool
 	got  []string
 }
 
-func (p *phone) Send(message string, _ *types.Params) error {
+func (p *fakeService) Send(message string, _ *types.Params) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.down {
@@ -39,14 +39,14 @@ func (p *phone) Send(message string, _ *types.Params) error {
 	return nil
 }
 
-func (p *phone) isDown(down bool) {
+func (p *fakeService) setDown(down bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.down = down
 }
 
 // received are the messages since the last call, without the address at the beginning.
-func (p *phone) received() string {
+func (p *fakeService) received() string {
 	synctest.Wait()
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -58,7 +58,7 @@ func (p *phone) received() string {
 	return strings.Join(said, "; ")
 }
 
-func notifier(file string, after time.Duration, phones ...*phone) *Notifier {
+func notifier(file string, after time.Duration, phones ...*fakeService) *Notifier {
 	o := Options{File: file, After: after, Warn: func(string, ...any) {}}
 	for _, p := range phones {
 		o.Services = append(o.Services, &Service{Name: "phone", sender: p, secrets: strings.NewReplacer()})
@@ -66,44 +66,45 @@ func notifier(file string, after time.Duration, phones ...*phone) *Notifier {
 	return New(o)
 }
 
-// down is an event of an outage that began some seconds ago, and over its end.
+// down returns the event for an outage that began the given seconds ago. outageEnded returns the event for
+// its end.
 func down(id string, seconds float64) monitor.Event {
 	began := time.Now().Add(-time.Duration(seconds * float64(time.Second)))
 	return monitor.Event{ID: id, Type: monitor.Down, VIP: "10.5.0.50", StartedAt: &began}
 }
 
-func over(id string, seconds float64) monitor.Event {
+func outageEnded(id string, seconds float64) monitor.Event {
 	e := down(id, seconds)
 	e.Type, e.Seconds, e.LowerSeconds, e.UpperSeconds, e.Cause = monitor.Outage, &seconds, &seconds, &seconds, monitor.Unknown
 	return e
 }
 
-func TestWhatIsWorthAMessage(t *testing.T) {
-	gap := over("1", 60)
+func TestWhichEventsAreNotified(t *testing.T) {
+	gap := outageEnded("1", 60)
 	gap.Type, gap.Reason = monitor.Gap, "no node could be reached"
-	learned := over("1", 60)
+	learned := outageEnded("1", 60)
 	learned.Type = monitor.CauseUpdate
-	saved, again := over("1", 0.6), over("1", 0.1)
+	saved, again := outageEnded("1", 0.6), outageEnded("1", 0.1)
 	saved.RevokedAfterSeconds, saved.Cause, saved.Reason, saved.OldOwner, saved.NewOwner = new(0.5), monitor.Silent, "cp-1 does not answer", "cp-1", "cp-2"
 	again.RevokedAfterSeconds, again.Cause = new(0.0), monitor.Revoked
 	crashed := saved
 	crashed.Type, crashed.Cause = monitor.CauseUpdate, monitor.Crashed
 	watching := monitor.Event{Type: monitor.Watching, VIP: "10.5.0.50"}
-	unexplained := over("1", 60)
+	unexplained := outageEnded("1", 60)
 	unexplained.Cause = ""
 	for name, tt := range map[string]struct {
 		after  time.Duration
 		events []monitor.Event
 		want   []bool // whether there is a message about each
 	}{
-		"a move":                         {5 * time.Second, []monitor.Event{over("1", 0.3)}, []bool{false}},
-		"an outage":                      {5 * time.Second, []monitor.Event{down("1", 5), over("1", 60)}, []bool{true, true}},
-		"its cause is known later":       {5 * time.Second, []monitor.Event{over("1", 60), learned}, []bool{true, false}},
+		"a move":                         {5 * time.Second, []monitor.Event{outageEnded("1", 0.3)}, []bool{false}},
+		"an outage":                      {5 * time.Second, []monitor.Event{down("1", 5), outageEnded("1", 60)}, []bool{true, true}},
+		"its cause is known later":       {5 * time.Second, []monitor.Event{outageEnded("1", 60), learned}, []bool{true, false}},
 		"it was perhaps none":            {5 * time.Second, []monitor.Event{down("1", 5), gap}, []bool{true, true}},
 		"a gap alone":                    {5 * time.Second, []monitor.Event{gap}, []bool{false}},
-		"an outage that is too short":    {90 * time.Second, []monitor.Event{down("1", 5), over("1", 60)}, []bool{false, false}},
-		"its cause is still looked for":  {5 * time.Second, []monitor.Event{down("1", 5), unexplained, over("1", 60)}, []bool{true, false, true}},
-		"every move is worth it":         {0, []monitor.Event{over("1", 0.3)}, []bool{true}},
+		"an outage that is too short":    {90 * time.Second, []monitor.Event{down("1", 5), outageEnded("1", 60)}, []bool{false, false}},
+		"its cause is still looked for":  {5 * time.Second, []monitor.Event{down("1", 5), unexplained, outageEnded("1", 60)}, []bool{true, false, true}},
+		"every move is worth it":         {0, []monitor.Event{outageEnded("1", 0.3)}, []bool{true}},
 		"fast failover ended it":         {5 * time.Second, []monitor.Event{saved, crashed}, []bool{true, false}},
 		"the VIP is announced again":     {5 * time.Second, []monitor.Event{again}, []bool{false}},
 		"it goes on for long enough":     {7 * time.Second, []monitor.Event{down("1", 5)}, []bool{true}},
@@ -111,7 +112,7 @@ func TestWhatIsWorthAMessage(t *testing.T) {
 	} {
 		file := filepath.Join(t.TempDir(), "messages.json")
 		synctest.Test(t, func(t *testing.T) {
-			p := &phone{}
+			p := &fakeService{}
 			n := notifier(file, tt.after, p)
 			for i, e := range tt.events {
 				e.StartedAt = new(time.Now().Add(-5 * time.Second)) // on the clock in here
@@ -130,11 +131,11 @@ func TestWhatIsWorthAMessage(t *testing.T) {
 	}
 }
 
-// TestVIPThatIsJustBack: there is no alarm while it answers, and there is one if it is gone again.
-func TestVIPThatIsJustBack(t *testing.T) {
+// The alert is postponed while the VIP responds, and is sent if the VIP fails again.
+func TestNoAlertWhileVIPIsRecovering(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "messages.json")
 	synctest.Test(t, func(t *testing.T) {
-		p := &phone{}
+		p := &fakeService{}
 		n := notifier(file, 10*time.Second, p)
 		defer n.Close()
 		began := time.Now()
@@ -151,12 +152,12 @@ func TestVIPThatIsJustBack(t *testing.T) {
 	})
 }
 
-// TestServiceThatIsDown: it gets each message once it is back, even from the next monitor. Other services do not wait for
-// it.
-func TestServiceThatIsDown(t *testing.T) {
+// The service receives every message after it recovers, even from the next monitor. Other services are not
+// delayed.
+func TestDeliveryResumesWhenServiceRecovers(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "messages.json")
 	synctest.Test(t, func(t *testing.T) {
-		flaky, steady := &phone{down: true}, &phone{}
+		flaky, steady := &fakeService{down: true}, &fakeService{}
 		n := notifier(file, 5*time.Second, flaky, steady)
 		began := time.Now().Add(-5 * time.Second).Local()
 		at, unreachable := began.Format(time.DateTime), monitor.Event{Type: monitor.Down, VIP: "10.5.0.50", StartedAt: &began}.Message()
@@ -168,11 +169,11 @@ func TestServiceThatIsDown(t *testing.T) {
 		n.Close()
 		n = notifier(file, 5*time.Second, flaky, steady)
 		time.Sleep(5 * time.Minute)
-		n.Notify(over("1", 605))
+		n.Notify(outageEnded("1", 605))
 		if got := steady.received(); got != "was down for 605s" {
 			t.Errorf("the other service received %q", got)
 		}
-		flaky.isDown(false)
+		flaky.setDown(false)
 		time.Sleep(maxBackoff)
 		if got, want := flaky.received(), at+"  "+unreachable+"; was down for 605s"; got != want {
 			t.Errorf("it received %q; want %q", got, want)
@@ -188,8 +189,8 @@ func TestServiceThatIsDown(t *testing.T) {
 	})
 }
 
-// TestServerThatIsDown uses a real server that refuses connections for ten minutes. Only the notifier's clock is not real.
-func TestServerThatIsDown(t *testing.T) {
+// A real server refuses connections for ten minutes. Only the notifier's clock is simulated.
+func TestRetriesRefusedConnections(t *testing.T) {
 	mail := services[0]
 	mail.url = "smtp://me:" + secret + "@HOST/?from=vipctl@example.org&to=a@example.org"
 	for _, tt := range append(services, mail) {
@@ -214,8 +215,8 @@ func TestServerThatIsDown(t *testing.T) {
 			file := filepath.Join(t.TempDir(), "messages.json")
 			synctest.Test(t, func(t *testing.T) {
 				n := New(Options{Services: phones, File: file, Warn: t.Logf})
-				n.Notify(over("1", 60))
-				n.Notify(over("2", 70))
+				n.Notify(outageEnded("1", 60))
+				n.Notify(outageEnded("2", 70))
 				time.Sleep(10 * time.Minute)
 				close(begin)
 				<-begun
@@ -238,24 +239,22 @@ func TestServerThatIsDown(t *testing.T) {
 	}
 }
 
-// TestServiceThatPanics: a mistake in the library must not end the monitor.
-func TestServiceThatPanics(t *testing.T) {
+func TestLibraryPanicIsRecovered(t *testing.T) {
 	broken := &Service{sender: struct{ types.Service }{}, secrets: strings.NewReplacer()} // calls a method of nil
 	if err := broken.Send(t.Context(), sentence); err == nil || !strings.Contains(err.Error(), "internal error") {
 		t.Errorf("Send = %v; want an internal error", err)
 	}
 }
 
-// TestServiceThatNeverAccepts: one message that is refused does not hold up the others for ever.
-func TestServiceThatNeverAccepts(t *testing.T) {
+func TestRejectedMessageDoesNotBlockQueue(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "messages.json")
 	synctest.Test(t, func(t *testing.T) {
-		p := &phone{down: true}
+		p := &fakeService{down: true}
 		n := notifier(file, 0, p)
-		n.Notify(over("1", 60))
+		n.Notify(outageEnded("1", 60))
 		time.Sleep(maxMessageAge + maxBackoff)
-		n.Notify(over("2", 70))
-		p.isDown(false)
+		n.Notify(outageEnded("2", 70))
+		p.setDown(false)
 		time.Sleep(maxBackoff)
 		if got := p.received(); got != "was down for 70s" {
 			t.Errorf("it received %q; want the second message", got)
@@ -264,9 +263,8 @@ func TestServiceThatNeverAccepts(t *testing.T) {
 	})
 }
 
-// TestServiceThatMayHaveIt: a service that receives a message but does not answer gets it again a few times, and not for a
-// day.
-func TestServiceThatMayHaveIt(t *testing.T) {
+// A service that receives a message but does not respond gets a few retries, not a day of them.
+func TestUnconfirmedMessageHasLimitedRetries(t *testing.T) {
 	for want, answer := range map[int]failure{
 		len(unconfirmedBackoffs) + 1: {reason: "no answer", unconfirmed: true},
 		1:                            {reason: "no such user", permanent: true},
@@ -275,11 +273,11 @@ func TestServiceThatMayHaveIt(t *testing.T) {
 		file := filepath.Join(t.TempDir(), "messages.json")
 		synctest.Test(t, func(t *testing.T) {
 			tries := 0
-			n := New(Options{File: file, Services: []*Service{{Name: "phone", secrets: strings.NewReplacer(), sender: answers{answer: func() error {
+			n := New(Options{File: file, Services: []*Service{{Name: "phone", secrets: strings.NewReplacer(), sender: staticService{answer: func() error {
 				tries++
 				return &answer
 			}}}}, Warn: func(string, ...any) {}})
-			n.Notify(over("1", 60))
+			n.Notify(outageEnded("1", 60))
 			time.Sleep(30 * time.Minute)
 			n.Close()
 			n.Services[0].Name = "phone"
@@ -293,32 +291,33 @@ func TestServiceThatMayHaveIt(t *testing.T) {
 	}
 }
 
-// answers is a service that answers the same each time.
-type answers struct {
+// staticService is a service that returns the same result for every message.
+type staticService struct {
 	types.Service
 	answer func() error
 }
 
-func (a answers) Send(string, *types.Params) error { return a.answer() }
+func (a staticService) Send(string, *types.Params) error { return a.answer() }
 
 // outage is one of 13 s: its start and its end are published.
 func outage(n *Notifier, context, id string) {
-	for _, e := range []monitor.Event{down(id, 5), over(id, 13)} {
+	for _, e := range []monitor.Event{down(id, 5), outageEnded(id, 13)} {
 		e.Context = context
 		n.Notify(e)
 		time.Sleep(8 * time.Second)
 	}
 }
 
-// TestOutagesInARow: each start and each end gets through, of one VIP that is gone a few times and of many at once.
-func TestOutagesInARow(t *testing.T) {
+// Every start and end is delivered, both for repeated outages of one VIP and for simultaneous outages of
+// many.
+func TestConsecutiveOutagesAreNotified(t *testing.T) {
 	for name, contextOf := range map[string]func(i int) string{
 		"one cluster":   func(int) string { return "prod" },
 		"many clusters": func(i int) string { return fmt.Sprint("prod-", i) },
 	} {
 		file := filepath.Join(t.TempDir(), "messages.json")
 		synctest.Test(t, func(t *testing.T) {
-			p := &phone{}
+			p := &fakeService{}
 			n := notifier(file, 5*time.Second, p)
 			for i := range 10 {
 				outage(n, contextOf(i), fmt.Sprint(i))
@@ -332,12 +331,12 @@ func TestOutagesInARow(t *testing.T) {
 	}
 }
 
-// TestVIPThatFlaps: short repetitions are held back, also by the next monitor, until the VIP has answered for a while. A
-// message says so.
-func TestVIPThatFlaps(t *testing.T) {
+// Short repeated outages are suppressed, even by the next monitor, until the VIP has been stable for a while.
+// A message announces the pause.
+func TestFlappingPausesNotifications(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "messages.json")
 	synctest.Test(t, func(t *testing.T) {
-		p := &phone{}
+		p := &fakeService{}
 		for i := range 60 {
 			n := notifier(file, 5*time.Second, p)
 			outage(n, "prod", fmt.Sprint(i))
@@ -356,7 +355,7 @@ func TestVIPThatFlaps(t *testing.T) {
 		defer n.Close()
 		n.Notify(down("long", 5))
 		time.Sleep(time.Minute)
-		n.Notify(over("long", 65))
+		n.Notify(outageEnded("long", 65))
 		if got := p.received(); !strings.Contains(got, "has been unreachable") || !strings.Contains(got, "was down for 65s") {
 			t.Errorf("an outage of more than a minute sends %q; want its start and its end", got)
 		}
@@ -368,11 +367,11 @@ func TestVIPThatFlaps(t *testing.T) {
 	})
 }
 
-// TestRowOfAWrongClock: the last monitor ran while the clock was a year ahead. That must not hold up messages.
-func TestRowOfAWrongClock(t *testing.T) {
+// The previous monitor ran with a clock that was a year ahead, which must not suppress messages.
+func TestStreakFromWrongClockIsReset(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "messages.json")
 	synctest.Test(t, func(t *testing.T) {
-		p := &phone{}
+		p := &fakeService{}
 		if err := os.WriteFile(file, fmt.Appendf(nil, `{"rows":{"prod 10.5.0.50":{"sent":10,"at":%q}}}`, time.Now().AddDate(1, 0, 0).Format(time.RFC3339)), 0o600); err != nil {
 			t.Fatal(err)
 		}
@@ -385,8 +384,8 @@ func TestRowOfAWrongClock(t *testing.T) {
 	})
 }
 
-// TestNameOfTheCluster: it is in each message, unless it is only the one that every pod has.
-func TestNameOfTheCluster(t *testing.T) {
+// The name is omitted only if it is "default", as it is in every pod.
+func TestMessagesIncludeClusterName(t *testing.T) {
 	for _, tt := range []struct {
 		context string
 		several bool
@@ -399,10 +398,10 @@ func TestNameOfTheCluster(t *testing.T) {
 	} {
 		file := filepath.Join(t.TempDir(), "messages.json")
 		synctest.Test(t, func(t *testing.T) {
-			p := &phone{}
+			p := &fakeService{}
 			n := notifier(file, 0, p)
 			n.Contexts = tt.several
-			e := over("1", 60)
+			e := outageEnded("1", 60)
 			e.Context = tt.context
 			n.Notify(e)
 			if got := p.received(); !strings.HasPrefix(got, tt.want) {
@@ -466,8 +465,8 @@ func TestHeartbeat(t *testing.T) {
 	}
 }
 
-// TestHeartbeatIsInTime: Uptime Kuma raises the alarm if two calls are more than 61 s apart.
-func TestHeartbeatIsInTime(t *testing.T) {
+// Uptime Kuma raises an alert if two heartbeats are more than 61s apart.
+func TestHeartbeatMeetsDeadline(t *testing.T) {
 	calls := atomic.Int32{}
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		if n := calls.Add(1); n == 3 || n == 4 {
@@ -484,7 +483,7 @@ func TestHeartbeatIsInTime(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 		defer cancel()
 		var last, accepted time.Time
-		h.Run(ctx, func() bool { // which is asked before each call
+		h.Run(ctx, func() bool { // called before each heartbeat
 			if n := calls.Load(); n != 3 && n != 4 {
 				accepted = last
 			}

@@ -15,7 +15,8 @@ import (
 	"time"
 )
 
-// failureOf sends a message to a URL whose server does what handle says, and returns why it is not accepted, nil if it is.
+// failureOf sends a message to a test server with the given handler. It returns the failure, or nil if the
+// message was accepted.
 func failureOf(t *testing.T, raw string, handle http.HandlerFunc) *failure {
 	t.Helper()
 	s := httptest.NewTLSServer(handle)
@@ -25,8 +26,9 @@ func failureOf(t *testing.T, raw string, handle http.HandlerFunc) *failure {
 	return f
 }
 
-// TestPlainHTTP: a server at home often has no TLS. The failure says how to change the URL, and the changed URL works.
-func TestPlainHTTP(t *testing.T) {
+// Self-hosted servers often have no TLS. The failure explains how to change the URL, and the changed URL
+// works.
+func TestPlainHTTPServerYieldsHint(t *testing.T) {
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "{}") }))
 	defer s.Close()
 	host := s.Listener.Addr().String()
@@ -45,8 +47,8 @@ func TestPlainHTTP(t *testing.T) {
 	}
 }
 
-// TestRequestsAreThoseOfTheLibrary: a URL does what the documentation of the library says, with all its options.
-func TestRequestsAreThoseOfTheLibrary(t *testing.T) {
+// A URL must behave as the Shoutrrr documentation describes, with all its options.
+func TestRequestsMatchShoutrrr(t *testing.T) {
 	type got struct {
 		method, url string
 		header      http.Header
@@ -113,8 +115,8 @@ func TestRequestsAreThoseOfTheLibrary(t *testing.T) {
 	}
 }
 
-// TestRedirects: after most redirects a request goes on without its body, so the message would be lost.
-func TestRedirects(t *testing.T) {
+// Most redirects drop the request body, which would lose the message.
+func TestRedirectsDoNotLoseMessage(t *testing.T) {
 	for _, tt := range []struct {
 		status   int
 		url, to  string
@@ -144,8 +146,7 @@ func TestRedirects(t *testing.T) {
 	}
 }
 
-// TestAnswers: what an answer means for the next try.
-func TestAnswers(t *testing.T) {
+func TestResponseDeterminesRetry(t *testing.T) {
 	const pushover, telegram, webhook = "pushover://shoutrrr:" + secret + "@user", "telegram://123:" + secret + "@telegram?chats=42", "generic+https://HOST/hook"
 	for _, tt := range []struct {
 		name, url, after, body string
@@ -180,8 +181,8 @@ func TestAnswers(t *testing.T) {
 	}
 }
 
-// TestSlowAnswer: a service that needs 12 s has accepted the message, and must not get it again.
-func TestSlowAnswer(t *testing.T) {
+// A service that responds after 12s has accepted the message and must not receive it again.
+func TestSlowResponseCountsAsDelivered(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes several seconds")
 	}
@@ -193,8 +194,8 @@ func TestSlowAnswer(t *testing.T) {
 	}
 }
 
-// TestNoAnswer: only a service that got the message may have accepted it.
-func TestNoAnswer(t *testing.T) {
+// Only a service that received the message may have accepted it.
+func TestOnlySentRequestIsUnconfirmed(t *testing.T) {
 	hangsUp := func(w http.ResponseWriter, r *http.Request) {
 		_, _ = io.ReadAll(r.Body)
 		conn, _, _ := http.NewResponseController(w).Hijack()
@@ -213,8 +214,7 @@ func TestNoAnswer(t *testing.T) {
 	}
 }
 
-// TestEndlessAnswer: a service, or what answers in its place, cannot fill the memory.
-func TestEndlessAnswer(t *testing.T) {
+func TestResponseSizeIsLimited(t *testing.T) {
 	for _, raw := range []string{"generic+https://HOST/hook", "ntfy://HOST/vip?disabletlsverification=yes", "gotify://HOST/Ahunter2hunter2?insecureskipverify=yes", "telegram://123:" + secret + "@telegram?chats=42"} {
 		const size = 100 << 20
 		written := 0
@@ -246,7 +246,7 @@ func TestGotify(t *testing.T) {
 	}
 }
 
-// TestTelegramGetsNoMarkup: it refuses a sentence that is no valid Markdown or HTML.
+// Telegram rejects a message that is not valid Markdown or HTML.
 func TestTelegramGetsNoMarkup(t *testing.T) {
 	for query, want := range map[string]string{
 		"&parsemode=markdownv2":   `"text":"` + sentence + `"`,
@@ -277,8 +277,8 @@ func TestPushoverEmergency(t *testing.T) {
 	}
 }
 
-// TestSecretsInAnswers: a server can quote the URL, in whatever form.
-func TestSecretsInAnswers(t *testing.T) {
+// A server may quote the URL in any encoding.
+func TestSecretsInResponsesAreMasked(t *testing.T) {
 	for _, path := range []string{"/hunter2%20hunter2", "/hunter2%2dhunter2", "/hunter2%2Fhunter2", "/a?token=hunter2+hunter2", "/a?token=hunter2%22hunter2", "/a?token=hunter2%2Bhunter2"} {
 		f := failureOf(t, "generic+https://HOST"+path, func(w http.ResponseWriter, r *http.Request) {
 			w.WriteHeader(http.StatusNotFound)
@@ -298,8 +298,7 @@ func TestSecretsInAnswers(t *testing.T) {
 	}
 }
 
-// TestMailServerThatHangsUp has accepted the message by then.
-func TestMailServerThatHangsUp(t *testing.T) {
+func TestMailServerDisconnectsAfterAccepting(t *testing.T) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

@@ -26,8 +26,8 @@ type delivery struct{ path, authorization, body string }
 // server is the address of the last webServer.
 var server atomic.Value
 
-// TestMain redirects all HTTPS connections to that server: the library asks Discord, Pushover, Slack and Telegram at fixed
-// addresses.
+// TestMain redirects all HTTPS connections to the test server, because Discord, Pushover, Slack and Telegram
+// have fixed addresses.
 func TestMain(m *testing.M) {
 	http.DefaultTransport = &http.Transport{DialTLSContext: func(ctx context.Context, network, _ string) (net.Conn, error) {
 		dialer := tls.Dialer{Config: &tls.Config{InsecureSkipVerify: true}}
@@ -36,7 +36,7 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// webServer answers every request with a status and a body.
+// webServer responds to every request with the given status and body.
 func webServer(t *testing.T, status int, answer string) (s *httptest.Server, received chan delivery) {
 	t.Helper()
 	return webServerAt(t, "127.0.0.1:0", status, answer)
@@ -78,13 +78,13 @@ func mailServer(t *testing.T, at string) (address string, received chan delivery
 			if err != nil {
 				return
 			}
-			go takeMail(conn, received)
+			go serveSMTP(conn, received)
 		}
 	}()
 	return listener.Addr().String(), received
 }
 
-func takeMail(conn net.Conn, received chan delivery) {
+func serveSMTP(conn net.Conn, received chan delivery) {
 	defer func() { _ = conn.Close() }()
 	r := textproto.NewReader(bufio.NewReader(conn))
 	_, _ = fmt.Fprint(conn, "220 ready\r\n")
@@ -165,8 +165,8 @@ func TestServices(t *testing.T) {
 	}
 }
 
-// TestTextFromTheCluster: a node can have any name. No service finds a mention, a link or a format in it.
-func TestTextFromTheCluster(t *testing.T) {
+// A node can have any name. No service may interpret the name as a mention, a link or formatting.
+func TestClusterTextIsEscaped(t *testing.T) {
 	const name = "<!channel> @everyone *_[cp-1](https://x)"
 	for _, tt := range []struct{ url, answer, want string }{
 		{"slack://hook:AAAAAAAAA-BBBBBBBBB-" + secret + "@webhook", "ok", "&lt;!channel&gt; @everyone *_[cp-1](https://x)"},
@@ -205,8 +205,8 @@ func TestTextFromTheCluster(t *testing.T) {
 	}
 }
 
-// TestServicesThatRefuse: an answer that is not the service's own, and a server that is gone, are failures as well.
-func TestServicesThatRefuse(t *testing.T) {
+// A response from something other than the service is a failure too, and so is an unreachable server.
+func TestRejectionsAreFailures(t *testing.T) {
 	for _, tt := range services {
 		for name, answer := range map[string]string{"a refusal": `{"ok":false,"description":"Unauthorized","error":"unauthorized"}`, "a proxy's page": "<html>", "nothing": ""} {
 			t.Run(name+" from "+tt.url, func(t *testing.T) {
@@ -246,7 +246,7 @@ func TestMail(t *testing.T) {
 	}
 }
 
-func TestParseRefuses(t *testing.T) {
+func TestParseRejectsInvalidURLs(t *testing.T) {
 	for raw, want := range map[string]string{
 		"":                                   "unsupported",
 		"hunter2":                            "unsupported",
@@ -272,8 +272,7 @@ func TestParseRefuses(t *testing.T) {
 	}
 }
 
-// TestFormsAreDocumented compares the documentation with the kinds of services.
-func TestFormsAreDocumented(t *testing.T) {
+func TestURLFormatsAreDocumented(t *testing.T) {
 	page, err := os.ReadFile("../../../docs/monitor.md")
 	if err != nil {
 		t.Fatal(err)
@@ -285,8 +284,7 @@ func TestFormsAreDocumented(t *testing.T) {
 	}
 }
 
-// TestRecipients: each recipient gets a message, however the URL lists them.
-func TestRecipients(t *testing.T) {
+func TestEachRecipientGetsAMessage(t *testing.T) {
 	for _, query := range []string{"to=a@b,c@d", "to=a@b&to=c@d", "to=a@b&toaddresses=c@d", "TO=a@b&to=c@d,"} {
 		var got []string
 		for _, u := range splitRecipients(url.URL{Scheme: "smtp", RawQuery: query}) {

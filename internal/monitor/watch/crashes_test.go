@@ -9,21 +9,21 @@ import (
 	"github.com/vipctl/vipctl/internal/monitor"
 )
 
-// TestTwoOwnersCrash has the next owner crash as well, at any time after it took the VIP. Each of them is to blame for one
-// outage, whether it boots before the VIP moves or long after it.
+// The next owner also crashes, at any time after acquiring the VIP. Each crash must be attributed to one
+// outage, whether the node boots before the VIP moves or long after.
 func TestTwoOwnersCrash(t *testing.T) {
 	const ms = time.Millisecond
 	for _, crash := range []time.Duration{30100 * ms, 30400 * ms, 30900 * ms} { // between two probes
 		for _, gone := range []time.Duration{200 * ms, 800 * ms, 3 * time.Second} {
 			for _, has := range []time.Duration{1200 * ms, 2 * time.Second, 4 * time.Second, 7 * time.Second} {
 				for _, boot := range []time.Duration{700 * ms, 30 * time.Second} {
-					w := newWorld()
+					w := newSimulation()
 					changes := map[time.Duration]change{}
 					for i, at := range []time.Duration{crash, crash + gone + has} {
 						old, next := w.nodes()[i], w.nodes()[i+1]
-						changes[at] = func(w *world) { w.owner, w.off[old] = "", w.now }
-						changes[at+gone] = func(w *world) { w.owner = next }
-						changes[at+boot+20*ms] = func(w *world) { w.boot(old) }
+						changes[at] = func(w *simulation) { w.owner, w.off[old] = "", w.now }
+						changes[at+gone] = func(w *simulation) { w.owner = next }
+						changes[at+boot+20*ms] = func(w *simulation) { w.boot(old) }
 					}
 					for at := time.Duration(0); at < 90*time.Second; at += 20 * ms {
 						if change := changes[at]; change != nil {
@@ -41,7 +41,7 @@ func TestTwoOwnersCrash(t *testing.T) {
 }
 
 // outages returns what is recorded of each outage in the end.
-func (w *world) outages() (all []string) {
+func (w *simulation) outages() (all []string) {
 	last := map[string]monitor.Event{}
 	var ids []string
 	for _, e := range w.events {

@@ -13,8 +13,8 @@ import (
 	"github.com/vipctl/vipctl/pkg/talos"
 )
 
-// TestMoves has nodes report that they have the VIP (+), that they do not (-), or fall silent (?).
-func TestMoves(t *testing.T) {
+// Nodes report that they have the VIP (+), report that they do not (-), or become unreachable (?).
+func TestOwnerFollowsAddressReports(t *testing.T) {
 	for _, tt := range []struct{ name, reports, moves, owner string }{
 		{"it moves", "-cp-1 +cp-2", "cp-1 cp-2", "cp-2"},
 		{"the new owner is quicker to report", "+cp-2 -cp-1", "cp-1 cp-2", "cp-2"},
@@ -32,7 +32,7 @@ func TestMoves(t *testing.T) {
 			)
 			first := netip.MustParseAddr("10.5.0.2")
 			v := &watchedVIP{addr: theVIP, owner: "cp-1", holders: map[netip.Addr]time.Duration{first: 0}}
-			tracker := newTracker("prod", new(atomic.Int32), unknown)
+			tracker := newTracker("prod", new(atomic.Int32), alwaysTestable)
 			tracker.view.vips[v.addr] = v
 			tracker.view.nodes["cp-1"], tracker.view.nodes["cp-2"] = &watchedNode{name: "cp-1", addr: first}, &watchedNode{name: "cp-2", addr: first.Next()}
 			happens := func(what any, after time.Duration) {
@@ -63,9 +63,9 @@ func TestMoves(t *testing.T) {
 	}
 }
 
-// TestFirstReports: that the nodes report their addresses after the first look is not a change, so its findings hold.
-func TestFirstReports(t *testing.T) {
-	w := newWorld()
+// The nodes' first address reports after the first poll must not invalidate its findings.
+func TestFirstReportsAreNotAChange(t *testing.T) {
+	w := newSimulation()
 	w.run(10 * time.Second)
 	if changed := w.tracker.schedule.changedAt; !changed.IsZero() {
 		t.Errorf("something has changed %v after the start; want no change", changed.Sub(start))
@@ -77,9 +77,9 @@ func TestFirstReports(t *testing.T) {
 	}
 }
 
-// TestMoveBeforeTheFirstReports: the VIP moves after the first look, which says who has it, and before the nodes report that.
-func TestMoveBeforeTheFirstReports(t *testing.T) {
-	w := newWorld()
+// The VIP moves after the first poll has found its owner, but before the nodes first report their addresses.
+func TestMoveBeforeFirstReports(t *testing.T) {
+	w := newSimulation()
 	w.run(20 * time.Millisecond)
 	w.owner = "cp-2"
 	w.run(30 * time.Second)

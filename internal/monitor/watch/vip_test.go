@@ -21,8 +21,8 @@ import (
 	"github.com/vipctl/vipctl/pkg/talos/talostest"
 )
 
-// TestTheVIPIsProbedOnThePortOfTheCluster: localAPIServerPort can be another than 6443, and change.
-func TestTheVIPIsProbedOnThePortOfTheCluster(t *testing.T) {
+// localAPIServerPort can differ from 6443 and can change.
+func TestVIPIsProbedOnConfiguredPort(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	ignore := func(monitor.Event) {}
@@ -46,8 +46,8 @@ func TestTheVIPIsProbedOnThePortOfTheCluster(t *testing.T) {
 	}
 }
 
-// TestVIPIsWatchedBeforeTheFirstLook: that look waits for dead nodes, and the VIP can be gone.
-func TestVIPIsWatchedBeforeTheFirstLook(t *testing.T) {
+// The first poll waits for unreachable nodes, and the VIP may already be down.
+func TestVIPIsWatchedBeforeFirstPoll(t *testing.T) {
 	network := talostest.New(t)
 	cfg, err := talos.Load(talos.Options{Talosconfig: network.Talosconfig(time.Hour, "10.5.0.2")})
 	if err != nil {
@@ -91,8 +91,8 @@ func TestVIPIsWatchedBeforeTheFirstLook(t *testing.T) {
 	<-ended
 }
 
-// TestRestartedKubeletIsKnown: the owner then releases the VIP by itself, but because of this monitor.
-func TestRestartedKubeletIsKnown(t *testing.T) {
+// The owner releases the VIP itself, but only because this monitor restarted its kubelet.
+func TestKubeletRestartIsAttributedToFastFailover(t *testing.T) {
 	w := New(Cluster{SuspectedOutages: new(atomic.Int32)})
 	v := &watchedVIP{addr: theVIP}
 	w.tracker.view.vips[theVIP] = v
@@ -111,8 +111,8 @@ func TestRestartedKubeletIsKnown(t *testing.T) {
 	}
 }
 
-// TestFastFailoverIsStuck has the talosconfig expire, and renews it.
-func TestFastFailoverIsStuck(t *testing.T) {
+// The talosconfig expires and is then renewed.
+func TestFastFailoverUnavailableWithExpiredTalosconfig(t *testing.T) {
 	var said []string
 	w := New(Cluster{Context: "prod", SuspectedOutages: new(atomic.Int32), Warn: func(format string, args ...any) { said = append(said, fmt.Sprintf(format, args...)) }})
 	w.fastFailover = watchdog.New(w.clock, nil, nil)
@@ -129,8 +129,9 @@ func TestFastFailoverIsStuck(t *testing.T) {
 	}
 }
 
-// TestTheLastGoodRequestIsKept: without it, nothing shows since when an API has hung that still accepts connections.
-func TestTheLastGoodRequestIsKept(t *testing.T) {
+// The last successful request is the only evidence of when an API that still accepts connections began to
+// hang.
+func TestLastSuccessfulRequestIsKept(t *testing.T) {
 	tracker := newTracker("prod", new(atomic.Int32), whyUntestable)
 	v := &watchedVIP{addr: theVIP, lastCert: "a certificate"}
 	tracker.view.vips[v.addr] = v
@@ -148,8 +149,8 @@ func TestTheLastGoodRequestIsKept(t *testing.T) {
 	}
 }
 
-// TestForeignHostThatIsGone: this machine still sends to it for a while, but no look can find it any more.
-func TestForeignHostThatIsGone(t *testing.T) {
+// This machine keeps sending to the foreign host for a while, although polls no longer find the host.
+func TestForeignHostThatHasLeft(t *testing.T) {
 	for began, want := range map[time.Duration]monitor.Cause{20 * time.Second: monitor.ForeignHost, 10 * time.Minute: monitor.NotAnnounced} {
 		tracker := newTracker("prod", new(atomic.Int32), whyUntestable)
 		tracker.view.last.Assessment = checks.Assess(&cluster.Snapshot{})

@@ -14,7 +14,7 @@ import (
 
 func TestPageInABrowser(t *testing.T) {
 	browsertest.Required(t)
-	states := []watch.State{seen(t, "healthy", "prod", watch.Up), seen(t, "power-off-owner", "customer-frankfurt-2", watch.Down)}
+	states := []watch.State{loadState(t, "healthy", "prod", watch.Up), loadState(t, "power-off-owner", "customer-frankfurt-2", watch.Down)}
 	var events []monitor.Event
 	for day := range 30 {
 		events = append(events, crashed("prod", time.Duration(1+day)*24*time.Hour, 52.4))

@@ -11,9 +11,9 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// TestMetricsStay holds the monitor to the metrics of released versions: alerts and dashboards use them. At a
-// release, -update adds what is new.
-func TestMetricsStay(t *testing.T) {
+// Alerts and dashboards depend on the metrics of released versions. At a release, -update adds the new
+// metrics.
+func TestReleasedMetricsArePreserved(t *testing.T) {
 	const file = "testdata/metrics.txt"
 	data, err := os.ReadFile(file)
 	if err != nil {

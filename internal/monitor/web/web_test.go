@@ -20,8 +20,8 @@ import (
 	"github.com/vipctl/vipctl/pkg/report"
 )
 
-// seen is what a monitor knows of a cluster that was saved.
-func seen(t *testing.T, snapshot, context string, answers watch.Reachability) watch.State {
+// loadState returns the monitor's state for a saved snapshot.
+func loadState(t *testing.T, snapshot, context string, answers watch.Reachability) watch.State {
 	t.Helper()
 	data, err := os.ReadFile("../../../pkg/checks/testdata/snapshots/" + snapshot + ".json")
 	if err != nil {
@@ -69,9 +69,9 @@ func get(t *testing.T, s *Site, path string) string {
 }
 
 func TestMetrics(t *testing.T) {
-	prod := seen(t, "healthy", "prod", watch.Up)
+	prod := loadState(t, "healthy", "prod", watch.Up)
 	prod.FastFailover, prod.FailoverError = true, errors.New("etcd does not answer")
-	s := site([]watch.State{prod, seen(t, "power-off-owner", "lab", watch.Down), {Context: "new", Error: errors.New("nobody answers")}})
+	s := site([]watch.State{prod, loadState(t, "power-off-owner", "lab", watch.Down), {Context: "new", Error: errors.New("nobody answers")}})
 	s.RecordEvent(monitor.Event{Type: monitor.Watching, Context: "prod", VIP: "10.5.0.50"})
 	s.RecordEvent(crashed("prod", time.Hour, 52))
 	quick := crashed("prod", time.Hour, 0.6)
@@ -93,7 +93,7 @@ func TestMetrics(t *testing.T) {
 		`vipctl_node_service_healthy{context="prod",node="cp-1",service="etcd"} 1`,
 		`vipctl_node_stage{context="prod",node="cp-1",stage="running"} 1`,
 		`vipctl_etcd_db_quota_bytes{context="prod",node="cp-1"} 2.147483648e+09`,
-		`vipctl_problem{check="nodes-answer",context="lab",node="` + seen(t, "power-off-owner", "", "").Problems[0].Nodes[0] + `",severity="fail"} 1`,
+		`vipctl_problem{check="nodes-answer",context="lab",node="` + loadState(t, "power-off-owner", "", "").Problems[0].Nodes[0] + `",severity="fail"} 1`,
 		`vipctl_vip_moves_total{context="prod",vip="10.5.0.50"} 3`,
 		`vipctl_fast_failovers_total{context="prod",vip="10.5.0.50"} 1`,
 		`vipctl_fast_failover_ready{context="prod"} 0`,
@@ -112,9 +112,9 @@ func TestMetrics(t *testing.T) {
 	}
 }
 
-// TestRebootsWhileLooking: a node must not be rebooted by what was seen before something changed.
-func TestRebootsWhileLooking(t *testing.T) {
-	changed := seen(t, "healthy", "prod", watch.Up)
+// A reboot must not be allowed based on a poll that precedes a change.
+func TestRebootNotAllowedWhileOutOfDate(t *testing.T) {
+	changed := loadState(t, "healthy", "prod", watch.Up)
 	const allowed = `vipctl_node_reboot_allowed{context="prod",node="cp-1"} `
 	if text := get(t, site([]watch.State{changed}), "/metrics"); !strings.Contains(text, allowed+"1") {
 		t.Errorf("no %s1 in\n%s", allowed, text)
@@ -126,7 +126,7 @@ func TestRebootsWhileLooking(t *testing.T) {
 }
 
 func TestPage(t *testing.T) {
-	healthy, down := seen(t, "healthy", "prod", watch.Up), seen(t, "power-off-owner", "lab", watch.Down)
+	healthy, down := loadState(t, "healthy", "prod", watch.Up), loadState(t, "power-off-owner", "lab", watch.Down)
 	watched := monitor.Event{Type: monitor.Watching, At: time.Now().AddDate(0, 0, -9), Context: "prod", VIP: "10.5.0.50", NewOwner: "cp-1"}
 	quick := crashed("prod", time.Hour, 0.6)
 	quick.RevokedAfterSeconds = new(0.5)
@@ -185,8 +185,7 @@ func TestPage(t *testing.T) {
 	}
 }
 
-// TestDays: only a day on which the VIP is known to have answered is good.
-func TestDays(t *testing.T) {
+func TestDayIsGoodOnlyIfVIPWasUp(t *testing.T) {
 	noon := time.Date(2026, 3, 3, 12, 0, 0, 0, time.Local)
 	watching := monitor.Event{Type: monitor.Watching, At: noon, VIP: "10.5.0.50", NewOwner: "cp-1"}
 	unprobed := watching

@@ -8,8 +8,8 @@ import (
 	"github.com/vipctl/vipctl/internal/monitor"
 )
 
-// TestLastHour reads the record of a monitor that still runs, and of one that has stopped.
-func TestLastHour(t *testing.T) {
+// The test reads the journals of a running monitor and of a stopped monitor.
+func TestLoadRecentEvents(t *testing.T) {
 	now := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 	watching := []monitor.Event{{Type: monitor.Watching, At: now.Add(-2 * time.Hour)}, {Type: monitor.Watching, At: now.Add(-30 * time.Minute)}}
 	if got, _ := loadRecentEvents(watching, now.Add(-markInterval), now); len(got) != 1 {
@@ -21,8 +21,9 @@ func TestLastHour(t *testing.T) {
 	}
 }
 
-// TestLastHourOfALongWatch: the screen knows at once that the VIP was watched for days, and what is still going on.
-func TestLastHourOfALongWatch(t *testing.T) {
+// The dashboard must show immediately that the VIP has been monitored for days, and which events are still in
+// progress.
+func TestLoadRecentEventsKeepsOngoingState(t *testing.T) {
 	now := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 	at := func(ago time.Duration, e monitor.Event) monitor.Event {
 		e.At, e.StartedAt = now.Add(-ago), new(now.Add(-ago))

@@ -19,7 +19,7 @@ import (
 	"github.com/vipctl/vipctl/pkg/talos/talostest"
 )
 
-// TestMonitorBehindAProxy: the VIP is not probed there, but its nodes report when it moves.
+// Behind a proxy the VIP is not probed, but the nodes still report its moves.
 func TestMonitorBehindAProxy(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes several seconds")
@@ -75,7 +75,7 @@ func TestMonitorBehindAProxy(t *testing.T) {
 	}
 }
 
-func TestMonitorRefuses(t *testing.T) {
+func TestMonitorRejectsInvalidOptions(t *testing.T) {
 	for line, want := range map[string]string{
 		"monitor --keep soon":                   "--keep: \"soon\"",
 		"monitor --look-every -1s":              "-1s",
@@ -90,8 +90,8 @@ func TestMonitorRefuses(t *testing.T) {
 	}
 }
 
-// TestMonitorRecordWithDamagedLines: an entry that lacks what its type needs counts as one that cannot be read.
-func TestMonitorRecordWithDamagedLines(t *testing.T) {
+// An entry that lacks the fields required by its type counts as unreadable.
+func TestMonitorSkipsCorruptedRecords(t *testing.T) {
 	now := time.Now().UTC()
 	at := func(minutes int) string { return now.Add(time.Duration(minutes) * time.Minute).Format(time.RFC3339) }
 	whole := fmt.Sprintf(`{"type":"watching","at":%q,"vip":"10.5.0.50","newOwner":"cp-1"}
@@ -129,7 +129,7 @@ func TestMonitorRecordWithDamagedLines(t *testing.T) {
 	}
 }
 
-// TestMonitorRestartsDuringAnOutage: it is one outage, however many monitors see it.
+// The outage is recorded once, however many monitors observe it.
 func TestMonitorRestartsDuringAnOutage(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes several seconds")

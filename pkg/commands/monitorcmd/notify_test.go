@@ -17,7 +17,8 @@ import (
 	"github.com/vipctl/vipctl/pkg/talos"
 )
 
-// webhook is the URL of a service that accepts what is not sent to /refused or /moved, and hands over each message.
+// webhook starts a service that accepts all paths except /refused and /moved. It returns the URL and a
+// channel of the received messages.
 func webhook(t *testing.T) (url string, messages chan string) {
 	t.Helper()
 	messages = make(chan string, 10)
@@ -37,7 +38,7 @@ func webhook(t *testing.T) (url string, messages chan string) {
 	return "generic+" + s.URL, messages
 }
 
-// TestRecorderNotifies: a message has the words of the screen.
+// A notification has the same text as the terminal output.
 func TestRecorderNotifies(t *testing.T) {
 	url, messages := webhook(t)
 	services, err := notify.Parse(url)
@@ -62,9 +63,8 @@ func TestRecorderNotifies(t *testing.T) {
 	}
 }
 
-// TestNoMessageWhileTheCauseIsLookedFor: a VIP that is back in time is not reported as gone, however long it takes to find
-// out why it was.
-func TestNoMessageWhileTheCauseIsLookedFor(t *testing.T) {
+// A VIP that recovers in time is not reported as down, however long it takes to determine the cause.
+func TestNoAlertWhileCauseIsPending(t *testing.T) {
 	url, messages := webhook(t)
 	services, err := notify.Parse(url)
 	if err != nil {
@@ -126,7 +126,7 @@ func TestNotifyTest(t *testing.T) {
 	}
 }
 
-// TestNotifyTestNamesTheCluster: whoever sets up many monitors sees which one has sent the message.
+// A user who sets up many monitors must see which monitor sent the message.
 func TestNotifyTestNamesTheCluster(t *testing.T) {
 	url, messages := webhook(t)
 	for context, want := range map[string]string{"prod": "prod  This is", "default": "This is"} {

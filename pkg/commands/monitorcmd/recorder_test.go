@@ -13,8 +13,8 @@ import (
 	"github.com/vipctl/vipctl/pkg/report"
 )
 
-// TestRecorderWhoseClockIsSet: a clock that runs 400 days ahead for a while makes no outage old, and hides none.
-func TestRecorderWhoseClockIsSet(t *testing.T) {
+// A clock that is temporarily 400 days ahead must neither expire nor hide any outage.
+func TestClockJumpAheadPrunesNothing(t *testing.T) {
 	const day = 24 * time.Hour
 	h, dir := newHarness(t), t.TempDir()
 	rec, err := openRecorder(h.F, &monitorOptions{State: dir}, "table", 100*day)
@@ -57,9 +57,9 @@ func TestRecorderWhoseClockIsSet(t *testing.T) {
 	}
 }
 
-// TestReportAfterAClockThatWasBehind: the machine started with a clock that was half a year behind, a few times, until its
-// clock was set. What was recorded before that is still in the report.
-func TestReportAfterAClockThatWasBehind(t *testing.T) {
+// The machine booted several times with a clock that was half a year behind. Earlier records must still
+// appear in the report.
+func TestReportAfterClockWasBehind(t *testing.T) {
 	const day = 24 * time.Hour
 	h, dir := newHarness(t), t.TempDir()
 	rec, err := openRecorder(h.F, &monitorOptions{State: dir}, "table", 400*day)
@@ -88,9 +88,9 @@ func TestReportAfterAClockThatWasBehind(t *testing.T) {
 	}
 }
 
-// TestMonitorThatStartsWithAnUnsetClock: on a machine without a clock of its own it can be the year 2000 at first. What was
-// recorded before stays in the report once the clock is set.
-func TestMonitorThatStartsWithAnUnsetClock(t *testing.T) {
+// A machine without a hardware clock can start in the year 2000. Earlier records must stay in the report once
+// the clock is set.
+func TestMonitorStartsWithUnsetClock(t *testing.T) {
 	const day = 24 * time.Hour
 	dir, now := t.TempDir(), time.Now().Round(time.Millisecond)
 	began := now.Add(-10 * day)
@@ -147,9 +147,9 @@ func TestMonitorThatStartsWithAnUnsetClock(t *testing.T) {
 	}
 }
 
-// TestMonitorWhoseClockIsYearsBehind: it runs for longer like that than it had run before. No outage is lost, neither from the
-// report nor from the disk.
-func TestMonitorWhoseClockIsYearsBehind(t *testing.T) {
+// The monitor runs longer with the wrong clock than it ran before. No outage may be lost from the report or
+// the journal.
+func TestMonitorWithClockYearsBehind(t *testing.T) {
 	h, dir := newHarness(t), t.TempDir()
 	n := 0
 	runs := func(from time.Time, outages int, every time.Duration) {
@@ -186,9 +186,8 @@ func TestMonitorWhoseClockIsYearsBehind(t *testing.T) {
 	}
 }
 
-// TestOutageWhenTheMachineWakesUp: the monitor has not watched while the machine slept, even if it records an outage before
-// anything else.
-func TestOutageWhenTheMachineWakesUp(t *testing.T) {
+// The time asleep is a gap, even if the first event after waking is an outage.
+func TestSleepIsRecordedAsGapBeforeOutage(t *testing.T) {
 	h, dir := newHarness(t), t.TempDir()
 	rec, err := openRecorder(h.F, &monitorOptions{State: dir}, "table", time.Hour)
 	if err != nil {
@@ -211,9 +210,9 @@ func TestOutageWhenTheMachineWakesUp(t *testing.T) {
 	}
 }
 
-// TestMonitorOfOneCluster: an earlier monitor of several clusters left a gap open in each, and in one of them a VIP that was
-// down. This one watches only the other.
-func TestMonitorOfOneCluster(t *testing.T) {
+// An earlier monitor of several clusters left an open gap in each, and an ongoing outage in one. The new
+// monitor watches only the other cluster.
+func TestMonitorClosesEventsOfOtherClusters(t *testing.T) {
 	h, dir := newHarness(t), t.TempDir()
 	rec, err := openRecorder(h.F, &monitorOptions{State: dir}, "table", time.Hour)
 	if err != nil {

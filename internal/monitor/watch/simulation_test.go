@@ -29,8 +29,8 @@ var (
 	start  = time.Date(2026, 3, 2, 9, 0, 0, 0, time.UTC)
 )
 
-// world is a cluster of three and what a monitor sees of it, in steps of 20 ms. cp-1 has the VIP at first.
-type world struct {
+// simulation models a three-node cluster and a monitor in steps of 20ms. cp-1 initially owns the VIP.
+type simulation struct {
 	tracker   *tracker
 	now       time.Duration
 	owner     string                   // who has the VIP, "" if nobody has
@@ -47,22 +47,22 @@ type world struct {
 	kubelet   map[string]time.Duration // when that of a node was restarted
 	holds     map[string]string        // what each node has reported
 	probes    map[target]time.Duration // since when something is probed
-	said      []string                 // published events, as messages
+	messages  []string                 // published events, as messages
 	published []string                 // published events, as fields
 	events    []monitor.Event
 }
 
-func newWorld() *world {
+func newSimulation() *simulation {
 	var suspectCount atomic.Int32
-	return &world{
-		tracker: newTracker("prod", &suspectCount, unknown),
+	return &simulation{
+		tracker: newTracker("prod", &suspectCount, alwaysTestable),
 		owner:   "cp-1", off: map[string]time.Duration{}, unready: map[string]bool{}, booted: map[string]time.Duration{}, holds: map[string]string{}, probes: map[target]time.Duration{},
 	}
 }
 
-func (w *world) nodes() []string { return []string{"cp-1", "cp-2", "cp-3"} }
+func (w *simulation) nodes() []string { return []string{"cp-1", "cp-2", "cp-3"} }
 
-func (w *world) addr(node string) netip.Addr {
+func (w *simulation) addr(node string) netip.Addr {
 	return netip.AddrFrom4([4]byte{10, 5, 0, byte(2 + slices.Index(w.nodes(), node))})
 }
 
@@ -80,24 +80,24 @@ func fieldsOf(e monitor.Event) string {
 }
 
 // compareMessages compares the published messages, which include the measured downtime, with the test's golden file.
-func (w *world) compareMessages(t *testing.T) {
+func (w *simulation) compareMessages(t *testing.T) {
 	t.Helper()
-	golden.Compare(t, "testdata/"+strings.ReplaceAll(t.Name(), ",", "")+".txt", strings.Join(w.said, "\n")+"\n")
+	golden.Compare(t, "testdata/"+strings.ReplaceAll(t.Name(), ",", "")+".txt", strings.Join(w.messages, "\n")+"\n")
 }
 
-// happens tells the tracker what has happened, and notes the messages for people.
-func (w *world) happens(what any) {
+// send passes an input to the tracker and records the published messages.
+func (w *simulation) send(what any) {
 	for _, r := range w.tracker.handle(w.now, start.Add(w.now), what) {
 		w.events = append(w.events, r)
 		if !r.IsUnexplained() {
-			w.said = append(w.said, fmt.Sprintf("%.0fs: %s", w.now.Seconds(), r.Sentence()))
+			w.messages = append(w.messages, fmt.Sprintf("%.0fs: %s", w.now.Seconds(), r.Sentence()))
 			w.published = append(w.published, fmt.Sprintf("%.0fs: %s", w.now.Seconds(), fieldsOf(r)))
 		}
 	}
 }
 
-// run lets time pass until then.
-func (w *world) run(until time.Duration) {
+// run advances the simulation to the given time.
+func (w *simulation) run(until time.Duration) {
 	const step = 20 * time.Millisecond
 	for ; w.now < until; w.now += step {
 		wanted := w.tracker.planner.targets()
@@ -115,16 +115,16 @@ func (w *world) run(until time.Duration) {
 		}
 		if !start.Add(w.now).Before(w.tracker.schedule.nextPoll) {
 			w.tracker.schedule.nextPoll = start.Add(w.now + time.Minute)
-			w.happens(w.look())
+			w.send(w.poll())
 		}
 		if w.now%tick == 0 {
-			w.happens(nil)
+			w.send(nil)
 		}
 	}
 }
 
-// probe hands over the result of a probe at once. In reality, a lost probe is only known after its timeout.
-func (w *world) probe(t target) {
+// probe delivers the result of a probe immediately. A real lost probe is detected only after its timeout.
+func (w *simulation) probe(t target) {
 	host := t.server
 	for _, name := range w.nodes() {
 		if t.at.Addr() == w.addr(name) {
@@ -144,27 +144,27 @@ func (w *world) probe(t target) {
 	case isServer && w.unready[host]:
 		s.Result = outage.Refused
 	}
-	w.happens(probeResult{t.vip, t.server, s})
+	w.send(probeResult{t.vip, t.server, s})
 }
 
 // hasPower reports whether a node has power.
-func (w *world) hasPower(name string) bool {
+func (w *simulation) hasPower(name string) bool {
 	_, off := w.off[name]
 	return !off
 }
 
 // boot gives a node its power back. Its old connections break at the latest now.
-func (w *world) boot(name string) {
+func (w *simulation) boot(name string) {
 	delete(w.off, name)
 	w.booted[name] = w.now + time.Hour
 	w.reportAs(name, "silent")
 }
 
-// report makes a node report its addresses if they have changed, or marks it as silent.
-func (w *world) report(name string) {
+// report makes a node report its addresses if they have changed, or marks the node as unreachable.
+func (w *simulation) report(name string) {
 	is := "without"
 	switch {
-	case !w.hasPower(name) && w.now-w.off[name] < 5*time.Second: // that it is silent is noticed later
+	case !w.hasPower(name) && w.now-w.off[name] < 5*time.Second: // the failure is detected with a delay
 		return
 	case w.blind, name == w.unheard, !w.hasPower(name):
 		is = "silent"
@@ -174,7 +174,7 @@ func (w *world) report(name string) {
 	w.reportAs(name, is)
 }
 
-func (w *world) reportAs(name, is string) {
+func (w *simulation) reportAs(name, is string) {
 	if was := w.holds[name]; was == is || w.tracker.view.nodes[name] == nil {
 		return
 	}
@@ -186,10 +186,10 @@ func (w *world) reportAs(name, is string) {
 	case "with":
 		c.Present = []netip.Prefix{netip.PrefixFrom(theVIP, 32)}
 	}
-	w.happens(eventloop.AddressChange{Node: name, AddressChange: c})
+	w.send(eventloop.AddressChange{Node: name, AddressChange: c})
 }
 
-func (w *world) look() pollResult {
+func (w *simulation) poll() pollResult {
 	if w.blind {
 		return pollResult{err: errors.New("no node responds"), began: start.Add(w.now)}
 	}
@@ -226,24 +226,24 @@ func (w *world) look() pollResult {
 	return pollResult{Observation: Observation{Assessment: checks.Assess(snap)}, logs: w.logs, moves: w.moves, began: start.Add(w.now)}
 }
 
-type change func(*world)
+type change func(*simulation)
 
-// TestWhatPeopleAreTold simulates what happens to a cluster, and checks every message that a person would get.
-func TestWhatPeopleAreTold(t *testing.T) {
+// Each scenario simulates a cluster and checks every message that a user would receive.
+func TestPublishedMessages(t *testing.T) {
 	const s = time.Second
-	moves := func(to string) change { return func(w *world) { w.owner = to } }
+	moves := func(to string) change { return func(w *simulation) { w.owner = to } }
 	dies := func(name string) change {
-		return func(w *world) {
+		return func(w *simulation) {
 			if w.off[name] = w.now; w.owner == name {
 				w.owner = ""
 			}
 		}
 	}
-	boots := func(name string) change { return func(w *world) { w.boot(name) } }
-	serves := func(name string, does bool) change { return func(w *world) { w.unready[name] = !does } }
-	sees := func(does bool) change { return func(w *world) { w.blind = !does } }
+	boots := func(name string) change { return func(w *simulation) { w.boot(name) } }
+	serves := func(name string, does bool) change { return func(w *simulation) { w.unready[name] = !does } }
+	sees := func(does bool) change { return func(w *simulation) { w.blind = !does } }
 	movedByAgent := func(reason string) change {
-		return func(w *world) {
+		return func(w *simulation) {
 			w.owner = "cp-2"
 			w.moves = []agentlog.Move{{At: start.Add(w.now), VIP: theVIP, From: "cp-1", To: "cp-2", Gone: 357 * time.Millisecond, Reason: reason}}
 		}
@@ -271,7 +271,7 @@ func TestWhatPeopleAreTold(t *testing.T) {
 			"34s: outage revoked to cp-2 by agent",
 		}},
 		"an agent moves the VIP between two probes, and the next owner crashes as well": {map[time.Duration]change{
-			30 * s: func(w *world) { dies("cp-1")(w); w.owner = "cp-2" }, 36 * s: dies("cp-2"), 38 * s: moves("cp-3"), 60 * s: boots("cp-1"), 61 * s: boots("cp-2")}, []string{
+			30 * s: func(w *simulation) { dies("cp-1")(w); w.owner = "cp-2" }, 36 * s: dies("cp-2"), 38 * s: moves("cp-3"), 60 * s: boots("cp-1"), 61 * s: boots("cp-2")}, []string{
 			"35s: outage silent to cp-2",
 			"42s: outage silent to cp-3",
 			"60s: cause crashed",
@@ -282,12 +282,12 @@ func TestWhatPeopleAreTold(t *testing.T) {
 			"40s: cause shutDown",
 			"60s: cause rebooted",
 		}},
-		"another monitor, or vipctl failover, revokes its lease": {map[time.Duration]change{30 * s: func(w *world) {
+		"another monitor, or vipctl failover, revokes its lease": {map[time.Duration]change{30 * s: func(w *simulation) {
 			w.owner, w.logs = "cp-2", map[string]vip.Log{"cp-1": {Turns: []vip.Turn{{VIP: theVIP, At: start.Add(w.now), Replaced: true}}}}
 		}}, []string{
 			"34s: outage revoked to cp-2",
 		}},
-		"its kubelet is restarted": {map[time.Duration]change{30 * s: func(w *world) {
+		"its kubelet is restarted": {map[time.Duration]change{30 * s: func(w *simulation) {
 			w.owner, w.kubelet = "cp-2", map[string]time.Duration{"cp-1": w.now}
 		}}, []string{
 			"34s: outage released to cp-2",
@@ -314,8 +314,8 @@ func TestWhatPeopleAreTold(t *testing.T) {
 			"35s: down",
 			"64s: outage released to cp-3",
 		}},
-		"all nodes lose power at once": {map[time.Duration]change{30 * s: func(w *world) { dies("cp-1")(w); dies("cp-2")(w); dies("cp-3")(w) },
-			90 * s: func(w *world) { boots("cp-1")(w); boots("cp-2")(w); boots("cp-3")(w) }, 100 * s: moves("cp-2")}, []string{
+		"all nodes lose power at once": {map[time.Duration]change{30 * s: func(w *simulation) { dies("cp-1")(w); dies("cp-2")(w); dies("cp-3")(w) },
+			90 * s: func(w *simulation) { boots("cp-1")(w); boots("cp-2")(w); boots("cp-3")(w) }, 100 * s: moves("cp-2")}, []string{
 			"35s: down",
 			"104s: outage crashed to cp-2",
 		}},
@@ -331,7 +331,7 @@ func TestWhatPeopleAreTold(t *testing.T) {
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := newWorld()
+			w := newSimulation()
 			for at := time.Duration(0); at < 5*time.Minute; at += time.Second {
 				if change := tt.changes[at]; change != nil {
 					change(w)
@@ -346,12 +346,12 @@ func TestWhatPeopleAreTold(t *testing.T) {
 	}
 }
 
-// TestMonitorThatStartsDuringAnOutage: the owner was dead long before the first look. No short outage is reported.
-func TestMonitorThatStartsDuringAnOutage(t *testing.T) {
-	w := newWorld()
+// The owner failed long before the first poll, so the outage must not be reported as short.
+func TestMonitorStartsDuringOutage(t *testing.T) {
+	w := newSimulation()
 	w.owner, w.off["cp-1"] = "", 0
 	w.run(time.Second)
-	w.happens(watchdog.Action{Decision: failover.Decision{Lease: "1", Host: "cp-1", Fault: failover.Unreachable}, VIP: theVIP, At: start.Add(w.now)})
+	w.send(watchdog.Action{Decision: failover.Decision{Lease: "1", Host: "cp-1", Fault: failover.Unreachable}, VIP: theVIP, At: start.Add(w.now)})
 	w.owner = "cp-2"
 	w.run(30 * time.Second)
 	w.boot("cp-1")
@@ -362,9 +362,9 @@ func TestMonitorThatStartsDuringAnOutage(t *testing.T) {
 	w.compareMessages(t)
 }
 
-// TestShortOutage: an agent can move the VIP between two probes. Its log shows how long the VIP was gone.
-func TestShortOutage(t *testing.T) {
-	w := newWorld()
+// An agent can move the VIP between two probes. Its log then supplies the downtime.
+func TestAgentLogSuppliesDowntime(t *testing.T) {
+	w := newSimulation()
 	w.run(10100 * time.Millisecond)
 	w.owner, w.off["cp-1"] = "", w.now
 	w.run(10500 * time.Millisecond)
@@ -378,9 +378,9 @@ func TestShortOutage(t *testing.T) {
 	w.compareMessages(t)
 }
 
-// TestOwnerThatOnlyThisMachineCannotReach: it was not cut off, and did not hang.
-func TestOwnerThatOnlyThisMachineCannotReach(t *testing.T) {
-	w := newWorld()
+// The owner was neither partitioned from the cluster nor hung.
+func TestOwnerUnreachableOnlyFromMonitor(t *testing.T) {
+	w := newSimulation()
 	w.run(10 * time.Second)
 	w.unheard = "cp-1"
 	w.run(30 * time.Second)
@@ -392,9 +392,10 @@ func TestOwnerThatOnlyThisMachineCannotReach(t *testing.T) {
 	w.compareMessages(t)
 }
 
-// TestReasonInTheLogsOfAllNodes: no node reaches another for a while, which the owner alone does not show. Etcd logs it late.
-func TestReasonInTheLogsOfAllNodes(t *testing.T) {
-	w := newWorld()
+// All nodes are briefly partitioned from each other, which the owner's log alone does not show. etcd logs the
+// partition late.
+func TestReasonFromCombinedLogs(t *testing.T) {
+	w := newSimulation()
 	w.run(30 * time.Second)
 	w.owner = ""
 	w.run(60 * time.Second)
@@ -402,15 +403,16 @@ func TestReasonInTheLogsOfAllNodes(t *testing.T) {
 	w.run(80 * time.Second)
 	w.parted = [2]time.Duration{45 * time.Second, 60 * time.Second}
 	w.run(3 * time.Minute)
-	n := len(w.said)
-	if !strings.HasSuffix(w.published[n-2], "outage released to cp-3") || !strings.Contains(w.published[n-1], ": cause ") || !strings.Contains(w.said[n-1], "etcd members") {
-		t.Errorf("told:\n%s", strings.Join(w.said, "\n"))
+	n := len(w.messages)
+	if !strings.HasSuffix(w.published[n-2], "outage released to cp-3") || !strings.Contains(w.published[n-1], ": cause ") || !strings.Contains(w.messages[n-1], "etcd members") {
+		t.Errorf("told:\n%s", strings.Join(w.messages, "\n"))
 	}
 }
 
-// TestMovesOnABusyMachine: a machine that sends few of its probes still notices every move, and does not blame the network.
-func TestMovesOnABusyMachine(t *testing.T) {
-	w := newWorld()
+// A machine that sends only some of its probes must still detect every move, and must not report a network
+// problem.
+func TestBusyMachineDetectsEveryMove(t *testing.T) {
+	w := newSimulation()
 	w.busy = true
 	w.run(30 * time.Second)
 	var want []string
@@ -423,13 +425,12 @@ func TestMovesOnABusyMachine(t *testing.T) {
 	w.run(w.now + 10*time.Second)
 	blamesNetwork := func(e monitor.Event) bool { return e.Type == monitor.Gap || e.Type == monitor.Down }
 	if got := w.outages(); !slices.Equal(got, want) || slices.ContainsFunc(w.events, blamesNetwork) {
-		t.Errorf("recorded %q; want %q\ntold:\n%s", got, want, strings.Join(w.said, "\n"))
+		t.Errorf("recorded %q; want %q\ntold:\n%s", got, want, strings.Join(w.messages, "\n"))
 	}
 }
 
-// TestGoneSinceAnEarlierMonitor: an outage that an earlier monitor has seen did not begin with this one.
-func TestGoneSinceAnEarlierMonitor(t *testing.T) {
-	w := newWorld()
+func TestResumedOutageKeepsStartTime(t *testing.T) {
+	w := newSimulation()
 	w.unready["cp-1"] = true
 	since := start.Add(-time.Minute)
 	w.tracker.registry.unfinished = []monitor.Event{{ID: "left", Type: monitor.Outage, VIP: theVIP.String(), StartedAt: &since, Seconds: new(50.0), LowerSeconds: new(50.0), OldOwner: "cp-1"}}
@@ -439,9 +440,9 @@ func TestGoneSinceAnEarlierMonitor(t *testing.T) {
 	}
 }
 
-// TestOwnerSince: the VIP moves away and back while the monitor is cut off.
-func TestOwnerSince(t *testing.T) {
-	w := newWorld()
+// The VIP moves away and back while the monitor is disconnected.
+func TestOwnerSinceAfterUnobservedMoves(t *testing.T) {
+	w := newSimulation()
 	w.run(10 * time.Second)
 	w.blind = true
 	w.run(20 * time.Second)
@@ -453,9 +454,9 @@ func TestOwnerSince(t *testing.T) {
 	}
 }
 
-// TestAnswersAgain: a VIP that is down counts as back only after a while, but it is known at once that it answers.
-func TestAnswersAgain(t *testing.T) {
-	w := newWorld()
+// An outage ends only after a settling period, but the state shows immediately that the VIP responds.
+func TestIsRecoveringBeforeOutageEnds(t *testing.T) {
+	w := newSimulation()
 	w.run(10 * time.Second)
 	for _, step := range []struct {
 		owner string
@@ -470,5 +471,5 @@ func TestAnswersAgain(t *testing.T) {
 	}
 }
 
-// unknown gives no reason why a VIP would be unknowable.
-func unknown(netip.Addr) string { return "" }
+// alwaysTestable treats every VIP as testable.
+func alwaysTestable(netip.Addr) string { return "" }
