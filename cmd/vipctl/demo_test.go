@@ -96,6 +96,7 @@ func checkDemoOutput(t *testing.T, r result, lease time.Duration) {
 
 func TestDemoComparesThreeFailovers(t *testing.T) {
 	t.Parallel()
+	reserveDrillSlot(t)
 	const lease = 10 * time.Second
 	d := newDemo(t, "--lease-ttl", lease.String())
 	checkDemoOutput(t, finish(t, d.Cmd), lease)
@@ -105,6 +106,7 @@ func TestDemoComparesThreeFailovers(t *testing.T) {
 // The interrupt arrives while a node is powered off, when the drill and its guardian hold lock files on the host.
 func TestInterruptedDemoLeavesNothing(t *testing.T) {
 	t.Parallel()
+	reserveDrillSlot(t)
 	d := newDemo(t)
 	var stderr bytes.Buffer
 	d.Stderr = &stderr

@@ -46,6 +46,7 @@ func (l *testLab) judge(code int, r result) report.DrillReport {
 
 func TestDrillsMeasureTheTruth(t *testing.T) {
 	t.Parallel()
+	reserveDrillSlot(t)
 	lab := newLab(t, "--lease-ttl", "8s") // so that an owner that is gone is looked for twice
 	_, before := lab.owner()
 	drilling := lab.start("", append(quick, "--mode", "graceful,hard")...)
@@ -83,6 +84,7 @@ func TestDrillsMeasureTheTruth(t *testing.T) {
 
 func TestDrillsInRounds(t *testing.T) {
 	t.Parallel()
+	reserveDrillSlot(t)
 	lab := newLab(t, "--lease-ttl", "5s")
 	doc := lab.drills(0, "--mode", "graceful", "--rounds", "3", "--max-outage", "1s")
 	if len(doc.Drills) != 3 {
@@ -104,6 +106,7 @@ func TestDrillsInRounds(t *testing.T) {
 // effect late.
 func TestSoftAndForcedDrills(t *testing.T) {
 	t.Parallel()
+	reserveDrillSlot(t)
 	lab := newLab(t, "--lease-ttl", "5s", "--boot-time", "3s")
 	doc := lab.drills(0, "--mode", "soft,force", "--settle", "3s")
 	if len(doc.Drills) != 2 || doc.Drills[0].Mode != "soft" || doc.Drills[1].Mode != "force" || doc.Result != "pass" {

@@ -21,6 +21,7 @@ import (
 // What an interrupted drill measured is held to the truth in TestDrillsInRounds.
 func TestInterrupt(t *testing.T) {
 	t.Parallel()
+	reserveDrillSlot(t)
 	lab := newLab(t, "--lease-ttl", "5s")
 	for _, tt := range []struct {
 		name string

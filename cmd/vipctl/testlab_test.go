@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"runtime"
 	"slices"
 	"sync/atomic"
 	"testing"
@@ -28,6 +29,18 @@ type testLab struct {
 }
 
 var labs atomic.Int32
+
+// drillSlots limits the number of tests that run drills at the same time. A lab with a drill takes
+// about half a CPU, and a drill only finishes once all its probes succeed for several seconds. On a
+// saturated machine that never happens, and the drills keep each other from finishing.
+var drillSlots = make(chan struct{}, runtime.GOMAXPROCS(0))
+
+// reserveDrillSlot blocks until the test may run drills. The slot is released when the test ends.
+func reserveDrillSlot(t *testing.T) {
+	t.Helper()
+	drillSlots <- struct{}{}
+	t.Cleanup(func() { <-drillSlots })
+}
 
 // newLab starts a lab with the flags of "vipctl lab run". It ends with this process, however that ends,
 // because its command reads a pipe of this process.
