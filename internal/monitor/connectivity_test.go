@@ -29,7 +29,7 @@ func TestConnectivityTracksDisconnections(t *testing.T) {
 				s.Add(p)
 			}
 			got := s.Disconnections(tt.now)
-			if len(got) != len(tt.want) || len(got) > 0 && got[0] != tt.want[0] {
+			if len(got) != len(tt.want) || (len(got) > 0 && got[0] != tt.want[0]) {
 				t.Errorf("Blind() = %v; want %v", got, tt.want)
 			}
 		})

@@ -96,7 +96,7 @@ func TestDecideWhichNodeLosesItsLease(t *testing.T) {
 				n.lastSuccess = a.clock.Now()
 			}
 			tt.change(a, a.vips[address])
-			if step := a.decide(address, a.vips[address].queue); (step.Lease != "") != (tt.want != "") || step.Lease != "" && step.Host != tt.want {
+			if step := a.decide(address, a.vips[address].queue); (step.Lease != "") != (tt.want != "") || (step.Lease != "" && step.Host != tt.want) {
 				t.Errorf("it does %+v; want that %q loses the VIP", step, tt.want)
 			}
 		})

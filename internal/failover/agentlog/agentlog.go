@@ -27,7 +27,7 @@ func (m Move) String() string {
 	return fmt.Sprintf("%s moved %s from %s to %s, after %.3f s without an answer: %s", m.At.UTC().Format(timeLayout), m.VIP, m.From, m.To, m.Gone.Seconds(), m.Reason)
 }
 
-// The pattern is not anchored, because the container runtime may prefix its own timestamp.
+// movePattern is not anchored, because the container runtime may prefix its own timestamp.
 var movePattern = regexp.MustCompile(`(\S+Z) moved (\S+) from (\S+) to (\S+), after (\d+\.\d+) s without an answer: (.*)`)
 
 // Parse parses a log line. It returns false if the line does not describe a move.

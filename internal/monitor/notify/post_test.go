@@ -93,7 +93,7 @@ func TestRequestsMatchShoutrrr(t *testing.T) {
 			t.Errorf("%s: %v", raw, err)
 			continue
 		}
-		message := `cp-1 rebooted, "ü"` // what has to be escaped is in TestTextFromTheCluster
+		message := `cp-1 rebooted, "ü"` // what has to be escaped is in TestClusterTextIsEscaped
 		if strings.HasSuffix(raw, "/raw") {
 			message = `{"content":"cp-1"}`
 		}
@@ -133,14 +133,14 @@ func TestRedirectsDoNotLoseMessage(t *testing.T) {
 		f := failureOf(t, tt.url, func(w http.ResponseWriter, r *http.Request) {
 			body, _ := io.ReadAll(r.Body)
 			isNew := r.URL.Path == "/new"
-			delivered = delivered || strings.Contains(string(body), "cp-1") && (isNew || r.Host == "script.google.com")
+			delivered = delivered || (strings.Contains(string(body), "cp-1") && (isNew || r.Host == "script.google.com"))
 			if !isNew && r.URL.Path != "/login" && r.URL.Path != "/echo" {
 				http.Redirect(w, r, tt.to, tt.status)
 				return
 			}
 			_, _ = io.WriteString(w, "{}")
 		})
-		if (f == nil) != tt.accepted || delivered != tt.accepted || f != nil && !strings.Contains(f.reason, "to https://") {
+		if (f == nil) != tt.accepted || delivered != tt.accepted || (f != nil && !strings.Contains(f.reason, "to https://")) {
 			t.Errorf("%d from %s to %s: %v, delivered: %t; want accepted: %t", tt.status, tt.url, tt.to, f, delivered, tt.accepted)
 		}
 	}

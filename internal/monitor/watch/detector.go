@@ -266,7 +266,7 @@ func (v *watchedVIP) respondedSince(then time.Duration) bool {
 	return slices.ContainsFunc(v.samples, func(s outage.Sample) bool { return s.Result == outage.OK && s.Done > then })
 }
 
-// isDown returns the current outage and whether it is confirmed. The first confirmation triggers a poll.
+// confirmOutage returns the current outage and whether it is confirmed. The first confirmation triggers a poll.
 func (od *outageDetector) confirmOutage(v *watchedVIP) (downtime monitor.Downtime, confirmed bool) {
 	downtime, confirmed = od.evidence(v).OngoingOutage()
 	v.suspect.isConfirmed, v.suspect.downSince = confirmed, downtime.Start

@@ -115,7 +115,7 @@ func TestNotifyTest(t *testing.T) {
 	} {
 		t.Setenv("VIPCTL_NOTIFY", tt.env)
 		out, stderr, code := newHarness(t).RunLine(strings.TrimSpace("monitor --notify-test " + tt.args))
-		if code != tt.code || !strings.Contains(out+stderr, tt.want) || strings.Contains(out+stderr, "hunter2") || code == 2 && !strings.Contains(stderr, "hint: ") {
+		if code != tt.code || !strings.Contains(out+stderr, tt.want) || strings.Contains(out+stderr, "hunter2") || (code == 2 && !strings.Contains(stderr, "hint: ")) {
 			t.Errorf("vipctl monitor --notify-test %s, VIPCTL_NOTIFY=%q = %d\n%s%s\nwant %d, %q, and no secret", tt.args, tt.env, code, out, stderr, tt.code, tt.want)
 		}
 		for range tt.messages {
