@@ -1,5 +1,5 @@
-// Package node describes an emulated Talos node: its configuration, its release of Talos, its faults, and the orders
-// that its first process, package machined, gets from the supervisor.
+// Package node describes an emulated Talos node: its configuration, its Talos release, its faults, and the
+// orders that the supervisor sends to the node's init process (package machined).
 package node
 
 import (
@@ -21,110 +21,118 @@ import (
 const (
 	ExitReboot   = 10 // boot again after the boot time
 	ExitPowerOff = 11 // stay off
-	ExitReset    = 12 // like ExitReboot, but etcd's data has been wiped
+	ExitReset    = 12 // like ExitReboot, but the etcd data has been wiped
 )
 
-// Config is the configuration of a machine. The supervisor writes it to a file as JSON and
-// passes the file's name on the machine's command line.
+// Config is the configuration of an emulated node. The supervisor writes it to a JSON file and passes the
+// path on the machine's command line.
 type Config struct {
 	Cluster string `json:"cluster"`
-	Name    string `json:"name"` // host name: cp-1
-	// Worker makes it a worker: no etcd, no kube-apiserver.
+	Name    string `json:"name"` // hostname, such as cp-1
+	// Worker is true for a worker node, which runs neither etcd nor kube-apiserver.
 	Worker bool `json:"worker,omitempty"`
-	// Addr is the node's main address with its prefix length, which the other nodes use. Link is the name of
-	// the link that has it.
+	// Addr is the node's primary address and prefix length. Other nodes connect to this address. Link is the
+	// name of the interface that has Addr.
 	Addr netip.Prefix `json:"addr"`
 	Link string       `json:"link"`
-	// Links are all links. The supervisor moves them into the machine's network namespace, and the machine
-	// configures them. If there are none, the only link is Link with Addr.
+	// Links lists all interfaces. The supervisor moves them into the machine's network namespace, and the
+	// machine configures them. If Links is empty, the node has a single interface, Link, with the address
+	// Addr.
 	Links []Link `json:"links,omitempty"`
-	// Gateways are the default gateways, one for each address family.
+	// Gateways lists the default gateways, one per address family.
 	Gateways []netip.Addr `json:"gateways,omitempty"`
-	// VIPs are the VIPs configured on this node. AllVIPs are the addresses of all VIPs of the cluster.
+	// VIPs lists the VIPs that are configured on this node. AllVIPs lists every VIP in the cluster.
 	VIPs    []VIP        `json:"vips"`
 	AllVIPs []netip.Addr `json:"allVIPs"`
-	// Peers are all control-plane nodes, this one included.
+	// Peers lists all control plane nodes, which can include this node.
 	Peers []Peer `json:"peers"`
-	// Workers are all workers, this one included.
+	// Workers lists all worker nodes, which can include this node.
 	Workers []Peer `json:"workers,omitempty"`
-	// LeaseTTL is the election lease (Talos: 60 s), in whole seconds.
+	// LeaseTTL is the TTL of the VIP election lease, in whole seconds. Talos uses 60s.
 	LeaseTTL time.Duration `json:"leaseTTL"`
-	// HCloudCall is how long each call to Hetzner Cloud's API takes, or 0 if the node announces its VIPs itself.
+	// HCloudCall is the latency of each emulated Hetzner Cloud API call. Zero means that the node announces
+	// its VIPs itself.
 	HCloudCall time.Duration `json:"hcloudCall,omitempty"`
-	// VIPTraffic makes the node send packets from the VIPs that it has.
+	// VIPTraffic makes the node send packets from the VIPs that it owns.
 	VIPTraffic bool `json:"vipTraffic,omitempty"`
-	// TalosTiming keeps Talos's delays: etcd's first health check comes after 5 s, and
-	// the status of static pods is refreshed every 15 s.
+	// TalosTiming enables the delays of a real Talos node. The first etcd health check runs after 5s, and
+	// static pod statuses are refreshed every 15s.
 	TalosTiming       bool   `json:"talosTiming"`
 	TalosVersion      string `json:"talosVersion"`      // v1.13.9
 	KubernetesVersion string `json:"kubernetesVersion"` // v1.36.3
-	// ConfigStyle is StyleLegacy or StyleDocuments; by default documents if the release supports them.
+	// ConfigStyle is StyleLegacy or StyleDocuments. The default is StyleDocuments if the release supports it.
 	ConfigStyle string `json:"configStyle,omitempty"`
-	// EtcdArgs are additional arguments of etcd, by name, as in etcd.Config.
+	// EtcdArgs holds extra etcd arguments by name, as in etcd.Config.
 	EtcdArgs map[string]string `json:"etcdArgs,omitempty"`
-	// EtcdListenSubnets restricts the addresses at which etcd listens. See EtcdListen.
+	// EtcdListenSubnets restricts the addresses on which etcd listens. See EtcdListen.
 	EtcdListenSubnets bool `json:"etcdListenSubnets,omitempty"`
-	// APIServerPort is the port of every kube-apiserver and of the cluster's endpoint; 0 means Talos's default. See APIPort.
+	// APIServerPort is the port of every kube-apiserver and of the cluster endpoint. Zero selects the Talos
+	// default. See APIPort.
 	APIServerPort uint16 `json:"apiServerPort,omitempty"`
-	// Clock is that of the Order.
+	// Clock is the clock offset for this boot, copied from the first Order.
 	Clock time.Duration `json:"-"`
 	// NoKubePrism disables KubePrism in the machine configuration.
 	NoKubePrism bool `json:"noKubePrism,omitempty"`
-	// Endpoint is the host of the cluster's endpoint; by default the first VIP.
+	// Endpoint is the host of the cluster endpoint. The default is the first VIP.
 	Endpoint string `json:"endpoint,omitempty"`
-	// KubeAPIServer is the path of a real kube-apiserver; "" means the stand-in.
+	// KubeAPIServer is the path of a real kube-apiserver binary. If it is empty, the node runs an emulated
+	// kube-apiserver.
 	KubeAPIServer string `json:"kubeAPIServer,omitempty"`
-	// Agent is the vipctl whose agent runs on the node; "" means none. AgentCapabilities gives it all rights on the node.
+	// Agent is the path of the vipctl binary that runs as the node's agent. If it is empty, no agent runs.
+	// AgentCapabilities grants the agent all Linux capabilities on the node.
 	Agent             string `json:"agent,omitempty"`
 	AgentCapabilities bool   `json:"agentCapabilities,omitempty"`
-	// Dir is the node's disk: it survives a power cut.
+	// Dir is the directory that serves as the node's disk. It persists across power cycles.
 	Dir string `json:"dir"`
-	// Secrets is the file with the cluster's secrets bundle.
+	// Secrets is the path of the cluster's secrets bundle.
 	Secrets string `json:"secrets"`
 }
 
-// VIP is a shared address in a node's machine configuration. As on Talos the link need not exist.
+// VIP is a virtual IP in a node's machine configuration. As on Talos, the configured interface does not have
+// to exist.
 type VIP struct {
 	Addr netip.Addr `json:"addr"`
-	// Link is "" if a deviceSelector matches every network card: one VIP operator then runs for each.
+	// Link is the interface name. It is empty if a deviceSelector matches every NIC, in which case one VIP
+	// operator runs per NIC.
 	Link string `json:"link"`
 }
 
-// The styles of a machine configuration.
+// Machine configuration styles.
 const (
 	// StyleLegacy uses machine.network.interfaces[].vip, with one VIP per link.
 	StyleLegacy = "legacy"
-	// StyleDocuments uses a document Layer2VIPConfig for each VIP, from Talos v1.12 on.
+	// StyleDocuments uses one Layer2VIPConfig document per VIP. It requires Talos v1.12 or later.
 	StyleDocuments = "documents"
 )
 
-// Link is a link of the node with the node's own addresses on it.
+// Link is a network interface of a node and its addresses, excluding VIPs.
 type Link struct {
 	Name  string         `json:"name"`
 	Addrs []netip.Prefix `json:"addrs"` // IPv4 first
-	// VLAN is the VLAN's ID, or 0 if the link is not a VLAN. Its parent is the node's main link.
+	// VLAN is the VLAN ID, or 0 if the interface is not a VLAN. The parent of a VLAN is the node's primary
+	// interface.
 	VLAN uint16 `json:"vlan,omitempty"`
-	// AltNames are its alternative names, as udev assigns them.
+	// AltNames lists the alternative interface names that udev would assign.
 	AltNames []string `json:"altNames,omitempty"`
 }
 
-// Hardware returns the UUID and the serial number in the machine's firmware (SMBIOS), which are the same in
-// each boot.
+// Hardware returns the machine's SMBIOS UUID and serial number. Both are stable across reboots.
 func (c Config) Hardware() (systemUUID, serial string) {
 	id := uuid.NewSHA1(uuid.NameSpaceOID, []byte(c.NodeID()))
 	return id.String(), fmt.Sprintf("LAB%X", id[:4])
 }
 
-// NodeID returns the node's identity, which is the same in each boot.
+// NodeID returns the node's Talos identity, which is stable across reboots.
 func (c Config) NodeID() string { return NodeID(c.Cluster, c.Name) }
 
-// NodeID is the identity that Talos gives a machine of that name.
+// NodeID derives a Talos node identity from a cluster name and a node name.
 func NodeID(cluster, name string) string {
 	sum := sha256.Sum256([]byte(cluster + "/" + name))
 	return strings.TrimRight(base64.URLEncoding.EncodeToString(sum[:]), "=")
 }
 
-// AllLinks returns Links or, if there are none, Link with Addr.
+// AllLinks returns the node's interfaces. If Links is empty, it returns a single interface built from Link
+// and Addr.
 func (c Config) AllLinks() []Link {
 	if len(c.Links) == 0 {
 		return []Link{{Name: c.Link, Addrs: []netip.Prefix{c.Addr}}}
@@ -138,9 +146,9 @@ func (c Config) APIPort() uint16 { return cmp.Or(c.APIServerPort, constants.Defa
 // APIServer returns the address and the port of the node's own kube-apiserver.
 func (c Config) APIServer() netip.AddrPort { return netip.AddrPortFrom(c.Addr.Addr(), c.APIPort()) }
 
-// EtcdListen returns the addresses at which etcd listens for clients (Talos v1.12.1
-// internal/app/machined/pkg/controllers/etcd/spec.go). With listen subnets these are a loopback address and the node's own in
-// its main network, which is then the listen subnet.
+// EtcdListen returns the addresses on which etcd listens for clients (Talos v1.12.1
+// internal/app/machined/pkg/controllers/etcd/spec.go). By default, etcd listens on the wildcard address. With
+// EtcdListenSubnets, etcd listens on a loopback address and on the node's addresses in its primary subnet.
 func (c Config) EtcdListen() (all []netip.Addr) {
 	everywhere, loopback := netip.IPv4Unspecified(), netip.AddrFrom4([4]byte{127, 0, 0, 1})
 	if !c.Has(etcdAtIPv4) && slices.ContainsFunc(c.Addrs(), netip.Addr.Is6) {
@@ -153,7 +161,8 @@ func (c Config) EtcdListen() (all []netip.Addr) {
 	return append([]netip.Addr{loopback}, own...)
 }
 
-// EtcdLocal returns the loopback address at which the node's own clients reach its etcd. Talos resolves localhost instead.
+// EtcdLocal returns the loopback address that local clients use to connect to etcd. Real Talos resolves
+// localhost instead.
 func (c Config) EtcdLocal() netip.Addr {
 	if at := c.EtcdListen()[0]; at.IsLoopback() {
 		return at
@@ -161,18 +170,18 @@ func (c Config) EtcdLocal() netip.Addr {
 	return netip.AddrFrom4([4]byte{127, 0, 0, 1})
 }
 
-// movedBy is how far the node's other address is above its own.
-const movedBy = 150
+// movedAddressOffset is added to the last octet of the node's address by the new-address fault.
+const movedAddressOffset = 150
 
-// Moved is the address that the node gets instead of Addr with the fault new-address.
+// Moved returns the address that replaces Addr while the new-address fault is active.
 func (c Config) Moved() netip.Prefix {
 	b := c.Addr.Addr().AsSlice()
-	b[len(b)-1] += movedBy
+	b[len(b)-1] += movedAddressOffset
 	addr, _ := netip.AddrFromSlice(b)
 	return netip.PrefixFrom(addr, c.Addr.Bits())
 }
 
-// Addrs returns the node's own addresses on all links, Addr first.
+// Addrs returns the node's addresses on all interfaces, starting with Addr. VIPs are not included.
 func (c Config) Addrs() []netip.Addr {
 	all := []netip.Addr{c.Addr.Addr()}
 	for _, l := range c.AllLinks() {
@@ -185,8 +194,8 @@ func (c Config) Addrs() []netip.Addr {
 	return all
 }
 
-// LinkNamed returns the name of the link that a VIP's configuration refers to: newer releases also find a link
-// by an alternative name.
+// LinkNamed resolves the interface name in a VIP's configuration. On releases that support alternative names,
+// it maps an alternative name to the primary name. Other names are returned unchanged.
 func (r Release) LinkNamed(name string, links []Link) string {
 	for _, l := range links {
 		if r.Has(altNames) && slices.Contains(l.AltNames, name) {
@@ -196,8 +205,8 @@ func (r Release) LinkNamed(name string, links []Link) string {
 	return name
 }
 
-// Resolved returns the configuration with the VIPs' links by their own names: alternative names are replaced, and a
-// VIP on every network card becomes one for each.
+// Resolved returns a copy of the configuration in which every VIP refers to a single interface by its primary
+// name. A VIP whose deviceSelector matches every NIC is expanded into one entry per NIC.
 func (c Config) Resolved() Config {
 	release, _ := ParseRelease(c.TalosVersion)
 	var vips []VIP
@@ -216,8 +225,9 @@ func (c Config) Resolved() Config {
 	return c
 }
 
-// LinkOf returns the first link that a VIP is configured on, or whose network contains the address,
-// or else the main link.
+// LinkOf returns the interface for an address. It prefers the first interface on which the address is
+// configured as a VIP, then the first interface whose subnet contains the address, and finally the primary
+// interface.
 func (c Config) LinkOf(addr netip.Addr) string {
 	for _, vip := range c.VIPs {
 		if vip.Addr == addr {
@@ -232,29 +242,30 @@ func (c Config) LinkOf(addr netip.Addr) string {
 	return c.Link
 }
 
-// Peer is another node of the lab, or the node itself.
+// Peer is the name and address of a node in the lab.
 type Peer struct {
 	Name string     `json:"name"`
 	Addr netip.Addr `json:"addr"`
 }
 
-// Order is an order of the supervisor to a running machine: a line of JSON on the control
-// socket. The machine answers each with a Reply.
+// Order is a request from the supervisor to a running machine, sent as a line of JSON on the control socket.
+// The machine responds to each Order with a Reply.
 type Order struct {
 	ID int `json:"id"`
 	// LinkReady reports that the links are in the machine's network namespace. It is the first order after power-on.
 	LinkReady bool `json:"linkReady,omitempty"`
-	// Clock comes with it: how far the machine's clock is ahead in this boot, or behind if it is negative.
+	// Clock is the machine's clock offset for this boot. It is sent with LinkReady. A positive offset puts
+	// the clock ahead.
 	Clock time.Duration `json:"clock,omitempty"`
 	// Fault names a fault to inject (On) or undo.
 	Fault string            `json:"fault,omitempty"`
 	On    bool              `json:"on,omitempty"`
 	Args  map[string]string `json:"args,omitempty"`
-	// ACPI presses the power button, which makes Talos shut down with force.
+	// ACPI emulates a press of the power button, which Talos treats as a forced shutdown.
 	ACPI bool `json:"acpi,omitempty"`
 }
 
-// Reply answers the Order of the same ID.
+// Reply is the response to the Order with the same ID.
 type Reply struct {
 	ID    int    `json:"id"`
 	Error string `json:"error,omitempty"`

@@ -13,18 +13,20 @@ import (
 	"time"
 )
 
-// Fault is a fault of a node. Undo gets the arguments of Inject. If the fault outlasts a boot, Undo can run in a
-// later one.
+// Fault implements a fault that a node injects itself. Undo receives the same arguments as Inject. If the
+// fault survives reboots, Undo can run in a later boot.
 type Fault struct {
 	Inject, Undo func(context.Context, FaultArgs) error
-	// OnWorkers means that workers can have the fault; Always, that nodes without a configuration can have it, too.
+	// OnWorkers allows the fault on workers. Always allows the fault on any node, including a node in
+	// maintenance mode.
 	OnWorkers, Always bool
 }
 
-// ForWorkers returns the fault as one that workers can have, too.
+// ForWorkers returns a copy of the fault that is also allowed on workers.
 func (n Fault) ForWorkers() Fault { n.OnWorkers = true; return n }
 
-// Either returns a fault that one function injects and undoes.
+// Either returns a Fault that is implemented by a single function. The function's first argument is true to
+// inject the fault and false to undo the fault.
 func Either(set func(on bool, args FaultArgs) error) Fault {
 	return Fault{
 		Inject: func(_ context.Context, args FaultArgs) error { return set(true, args) },
@@ -32,12 +34,12 @@ func Either(set func(on bool, args FaultArgs) error) Fault {
 	}
 }
 
-// Toggle returns a fault whose function cannot fail.
+// Toggle is like Either, but for a function that takes no fault arguments and cannot fail.
 func Toggle(set func(on bool)) Fault {
 	return Either(func(on bool, _ FaultArgs) error { set(on); return nil })
 }
 
-// FaultArgs are the arguments of a fault, by name. The supervisor has checked them.
+// FaultArgs holds a fault's arguments by name. The supervisor has already validated them.
 type FaultArgs map[string]string
 
 // Flag reports whether a boolean argument is set, either without a value or to true.
@@ -47,7 +49,8 @@ func (a FaultArgs) Flag(name string) bool {
 	return ok && (on || err != nil)
 }
 
-// Duration returns a duration, or the default if none is given.
+// Duration returns the named argument as a duration, or the given default if the argument is missing or not a
+// positive duration.
 func (a FaultArgs) Duration(name string, otherwise time.Duration) time.Duration {
 	if d, err := time.ParseDuration(a[name]); err == nil && d > 0 {
 		return d
@@ -55,7 +58,7 @@ func (a FaultArgs) Duration(name string, otherwise time.Duration) time.Duration 
 	return otherwise
 }
 
-// FaultVIP returns the VIP that a fault affects: by default the first.
+// FaultVIP returns the VIP that the "vip" argument selects. The default is the first VIP.
 func (c Config) FaultVIP(args FaultArgs) (netip.Addr, error) {
 	all := c.AllVIPs
 	if args["vip"] == "" && len(all) > 0 {
@@ -73,13 +76,13 @@ func (c Config) Path(elem ...string) string {
 	return filepath.Join(append([]string{c.Dir}, elem...)...)
 }
 
-// HasFile reports whether SetFile has created the file.
+// HasFile reports whether a marker file exists. See SetFile.
 func HasFile(path string) bool {
 	_, err := os.Stat(path)
 	return err == nil
 }
 
-// SetFile creates an empty file, or removes it.
+// SetFile creates an empty marker file if exists is true, and removes the file otherwise.
 func SetFile(path string, exists bool) error {
 	if exists {
 		return os.WriteFile(path, nil, 0o600)

@@ -26,13 +26,13 @@ import (
 // installDisk is required in the configuration of a bare-metal machine. The lab's nodes do not install anything.
 const installDisk = "/dev/vda"
 
-// HCloudToken stands for the token of Hetzner Cloud's API, which the lab does not call.
+// HCloudToken is a placeholder for the Hetzner Cloud API token. The lab never calls that API.
 const HCloudToken = "token-of-the-lab"
 
-// MachineConfig returns the node's machine configuration: the one that "talosctl gen config" of its release
-// generates from the cluster's secrets, with the node's own network added.
+// MachineConfig returns the node's machine configuration. It is equivalent to the output of "talosctl gen
+// config" for the node's release and the cluster's secrets, plus the node's network settings.
 func MachineConfig(cfg Config, bundle *secrets.Bundle) (config.Provider, error) {
-	docs, err := generated(cfg, bundle)
+	docs, err := generateBaseDocuments(cfg, bundle)
 	if err != nil {
 		return nil, fmt.Errorf("failed to generate the machine configuration: %w", err)
 	}
@@ -55,25 +55,25 @@ func MachineConfig(cfg Config, bundle *secrets.Bundle) (config.Provider, error) 
 	if cfg.NoKubePrism {
 		main.MachineConfig.MachineFeatures.KubePrismSupport = &v1alpha1.KubePrism{ServerEnabled: new(false)}
 	}
-	// The generated document would make Talos choose the host name.
+	// Remove the generated hostname document, which would make Talos pick a hostname automatically.
 	docs = slices.DeleteFunc(docs, func(d confdoc.Document) bool { return d.Kind() == network.HostnameKind })
 	if configStyle(cfg) == StyleLegacy {
-		legacyNetwork(main.MachineConfig, cfg)
+		setLegacyNetwork(main.MachineConfig, cfg)
 	} else {
 		docs = append(docs, networkDocuments(cfg)...)
 	}
-	whole, err := container.New(docs...)
+	provider, err := container.New(docs...)
 	if err != nil {
 		return nil, fmt.Errorf("failed to assemble the machine configuration: %w", err)
 	}
-	text, err := whole.EncodeBytes(encoder.WithComments(encoder.CommentsDisabled))
+	text, err := provider.EncodeBytes(encoder.WithComments(encoder.CommentsDisabled))
 	if err != nil {
 		return nil, fmt.Errorf("failed to encode the machine configuration: %w", err)
 	}
 	return container.NewReadonly(text, docs...)
 }
 
-// MachineType returns the type of a worker or of a control plane.
+// MachineType returns the Talos machine type for a worker or a control plane node.
 func MachineType(worker bool) machinetype.Type {
 	if worker {
 		return machinetype.TypeWorker
@@ -81,7 +81,7 @@ func MachineType(worker bool) machinetype.Type {
 	return machinetype.TypeControlPlane
 }
 
-// configStyle returns the style that the configuration asks for, or the newest that the version supports.
+// configStyle returns the configured style, or by default the newest style that the Talos release supports.
 func configStyle(cfg Config) string {
 	if cfg.ConfigStyle != "" {
 		return cfg.ConfigStyle
@@ -92,8 +92,9 @@ func configStyle(cfg Config) string {
 	return StyleDocuments
 }
 
-// generated returns the documents without the node's network, the main one first.
-func generated(cfg Config, bundle *secrets.Bundle) ([]confdoc.Document, error) {
+// generateBaseDocuments returns the configuration documents without the node's network settings. The v1alpha1
+// document is first.
+func generateBaseDocuments(cfg Config, bundle *secrets.Bundle) ([]confdoc.Document, error) {
 	contract, err := config.ParseContractFromVersion(cfg.TalosVersion)
 	if err != nil {
 		contract = config.TalosVersionCurrent
@@ -106,14 +107,14 @@ func generated(cfg Config, bundle *secrets.Bundle) ([]confdoc.Document, error) {
 	if err != nil {
 		return nil, err
 	}
-	whole, err := input.Config(MachineType(cfg.Worker))
+	provider, err := input.Config(MachineType(cfg.Worker))
 	if err != nil {
 		return nil, err
 	}
-	return whole.Documents(), nil
+	return provider.Documents(), nil
 }
 
-// ControlPlanes returns the addresses of the control planes.
+// ControlPlanes returns the addresses of the control plane nodes.
 func (c Config) ControlPlanes() (hosts []string) {
 	for _, p := range c.Peers {
 		hosts = append(hosts, p.Addr.String())
@@ -121,7 +122,8 @@ func (c Config) ControlPlanes() (hosts []string) {
 	return hosts
 }
 
-// EndpointHost is the host of the cluster's endpoint: by default the first VIP, or the node itself if there is none.
+// EndpointHost returns the host of the cluster endpoint. The default is the first VIP, or the node's own
+// address if the cluster has no VIP.
 func (c Config) EndpointHost() string {
 	switch {
 	case c.Endpoint != "":
@@ -137,21 +139,22 @@ func (c Config) EndpointURL() string {
 	return "https://" + net.JoinHostPort(c.EndpointHost(), strconv.Itoa(int(c.APIPort())))
 }
 
-// legacyNetwork writes the node's network to machine.network. A VLAN is part of its parent interface. An
-// interface or a VLAN can have one VIP. Each additional VIP is in another entry for the same interface.
-func legacyNetwork(m *v1alpha1.MachineConfig, cfg Config) {
+// setLegacyNetwork writes the node's network settings to machine.network. VLANs are nested under their parent
+// interface. An interface or VLAN entry holds only one VIP, so each additional VIP gets another entry for the
+// same interface.
+func setLegacyNetwork(m *v1alpha1.MachineConfig, cfg Config) {
 	own := &v1alpha1.Device{DeviceInterface: cfg.Link}
 	devices := v1alpha1.NetworkDeviceList{own}
 	free := map[string]**v1alpha1.DeviceVIPConfig{cfg.Link: &own.DeviceVIPConfig}
 	for _, l := range cfg.AllLinks() {
 		switch {
 		case l.Name == cfg.Link:
-			own.DeviceAddresses = prefixes(l.Addrs)
+			own.DeviceAddresses = prefixStrings(l.Addrs)
 		case l.VLAN != 0:
-			vlan := &v1alpha1.Vlan{VlanID: l.VLAN, VlanAddresses: prefixes(l.Addrs)}
+			vlan := &v1alpha1.Vlan{VlanID: l.VLAN, VlanAddresses: prefixStrings(l.Addrs)}
 			own.DeviceVlans, free[l.Name] = append(own.DeviceVlans, vlan), &vlan.VlanVIP
 		default:
-			device := &v1alpha1.Device{DeviceInterface: l.Name, DeviceAddresses: prefixes(l.Addrs)}
+			device := &v1alpha1.Device{DeviceInterface: l.Name, DeviceAddresses: prefixStrings(l.Addrs)}
 			devices, free[l.Name] = append(devices, device), &device.DeviceVIPConfig
 		}
 	}
@@ -178,7 +181,7 @@ func legacyNetwork(m *v1alpha1.MachineConfig, cfg Config) {
 	m.MachineNetwork = &v1alpha1.NetworkConfig{NetworkHostname: cfg.Name, NetworkInterfaces: devices} //nolint:staticcheck // which older versions need
 }
 
-func prefixes(list []netip.Prefix) []string {
+func prefixStrings(list []netip.Prefix) []string {
 	var text []string
 	for _, p := range list {
 		text = append(text, p.String())
@@ -186,7 +189,7 @@ func prefixes(list []netip.Prefix) []string {
 	return text
 }
 
-// networkDocuments returns the node's network as documents.
+// networkDocuments returns the node's network settings as configuration documents.
 func networkDocuments(cfg Config) []confdoc.Document {
 	hostname := network.NewHostnameConfigV1Alpha1()
 	hostname.ConfigAuto, hostname.ConfigHostname = new(nethelpers.AutoHostnameKindOff), cfg.Name
@@ -225,7 +228,7 @@ func networkDocuments(cfg Config) []confdoc.Document {
 	return docs
 }
 
-// VIPAddresses returns the addresses of the VIPs that are configured on the node, each once.
+// VIPAddresses returns the distinct addresses of the VIPs that are configured on the node.
 func (c Config) VIPAddresses() []string {
 	list := make([]string, 0, len(c.VIPs))
 	for _, vip := range c.VIPs {

@@ -7,41 +7,42 @@ import (
 	"github.com/blang/semver/v4"
 )
 
-// Release is a release of Talos. The zero Release is the newest.
+// Release is a Talos release. The zero value represents the newest release.
 type Release struct {
 	version semver.Version
 	known   bool
 }
 
-// Change is a change of Talos. It has the first release with the change or, if it was backported, the first one
-// of each minor version.
+// Change identifies a change in Talos behavior by the first release that includes the change. A backported
+// change lists the first release of each minor version, in ascending order.
 type Change []semver.Version
 
-func since(versions ...string) (c Change) {
+func introducedIn(versions ...string) (c Change) {
 	for _, v := range versions {
 		c = append(c, semver.MustParse(v))
 	}
 	return c
 }
 
-// The changes that clients of a VIP can see.
+// Changes in Talos behavior that are visible to VIP clients.
 var (
-	NoUserDisks = since("1.10.0-0") // a reboot has no phase unmountUser
-	altNames    = since("1.10.0-0") // a VIP's configuration can use another name of the link, such as enx020000000002 (siderolabs/talos d45eaeb74)
-	NoBroadcast = since("1.11.3")   // an IPv4 VIP is not its own broadcast address (siderolabs/talos#11902)
-	// Documents are the configuration documents for VIPs, which allow several VIPs on a link.
-	Documents  = since("1.12.0-alpha.2")
-	etcdAtIPv4 = since("1.12.2")        // etcd listens at 127.0.0.1 although the node has IPv6 addresses (siderolabs/talos#12542)
-	Force      = since("1.12.0-beta.0") // the reboot mode FORCE, which older releases treat as a normal reboot
-	KeepsLogs  = since("1.12.0")        // the logs of Talos's controllers survive a reboot (siderolabs/talos#12115)
-	OpenHealth = since("1.14.0-0")      // a new cluster's kube-apiserver answers /readyz and similar paths without authentication
-	BootIDs    = since("1.14.0-0")      // the boot ID is a resource
-	// A candidate whose operator is stopped revokes its lease. In older releases its key stays in the queue
-	// until the lease expires (siderolabs/talos f7790816e).
-	RevokesLease = since("1.12.11", "1.13.8", "1.14.0-beta.1")
+	NoUserDisks = introducedIn("1.10.0-0") // a reboot has no unmountUser phase
+	altNames    = introducedIn("1.10.0-0") // a VIP can refer to an interface by an alternative name, such as enx020000000002 (siderolabs/talos d45eaeb74)
+	NoBroadcast = introducedIn("1.11.3")   // an IPv4 VIP is not its own broadcast address (siderolabs/talos#11902)
+	// Documents adds the VIP configuration documents, which allow multiple VIPs per interface.
+	Documents  = introducedIn("1.12.0-alpha.2")
+	etcdAtIPv4 = introducedIn("1.12.2")        // etcd listens on 127.0.0.1 even if the node has IPv6 addresses (siderolabs/talos#12542)
+	Force      = introducedIn("1.12.0-beta.0") // the reboot mode FORCE, which older releases treat as a normal reboot
+	KeepsLogs  = introducedIn("1.12.0")        // the logs of Talos's controllers survive a reboot (siderolabs/talos#12115)
+	OpenHealth = introducedIn("1.14.0-0")      // a new cluster's kube-apiserver serves /readyz and similar paths without authentication
+	BootIDs    = introducedIn("1.14.0-0")      // the boot ID is a resource
+	// RevokesLease makes a candidate revoke its lease when its operator is stopped. In older releases, the
+	// candidate's key stays in the election until the lease expires (siderolabs/talos f7790816e).
+	RevokesLease = introducedIn("1.12.11", "1.13.8", "1.14.0-beta.1")
 )
 
-// ParseRelease reads a version such as v1.13.9. The lab cannot imitate releases before v1.8.
+// ParseRelease parses a version such as v1.13.9. It rejects releases before v1.8, which the lab cannot
+// emulate.
 func ParseRelease(s string) (Release, error) {
 	text, ok := strings.CutPrefix(s, "v")
 	version, err := semver.Parse(text)
@@ -54,13 +55,14 @@ func ParseRelease(s string) (Release, error) {
 	return Release{version: version, known: true}, nil
 }
 
-// Has reports whether the node's release has the change. A version that cannot be read counts as the newest.
+// Has reports whether the node's Talos release includes the change. An invalid version is treated as the
+// newest release.
 func (c Config) Has(change Change) bool {
 	r, _ := ParseRelease(c.TalosVersion)
 	return r.Has(change)
 }
 
-// Has reports whether the release has the change.
+// Has reports whether the release includes the change.
 func (r Release) Has(c Change) bool {
 	for _, first := range c {
 		if r.known && r.version.Major == first.Major && r.version.Minor == first.Minor {

@@ -11,14 +11,14 @@ import (
 	"github.com/mdlayher/packet"
 )
 
-// gratuitousARP writes the frame by which Talos announces a VIP:
+// sendGratuitousARP sends the frame that Talos uses to announce a VIP:
 //
 //	ethernet  destination ff:ff:ff:ff:ff:ff, source hw, type 0x0806
 //	ARP       request (1), sender hw, ip, target hw, ip
 //
-// It is an announcement as in RFC 5227, section 3, except that the target hardware address is the
-// sender's and not zero.
-func gratuitousARP(conn net.PacketConn, hw net.HardwareAddr, ip netip.Addr) error {
+// The frame is an ARP announcement as defined in RFC 5227, section 3, except that the target MAC address is
+// the sender's address instead of zero.
+func sendGratuitousARP(conn net.PacketConn, hw net.HardwareAddr, ip netip.Addr) error {
 	request, err := arp.NewPacket(arp.OperationRequest, hw, ip, hw, ip)
 	if err != nil {
 		return err

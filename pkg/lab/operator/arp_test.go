@@ -28,7 +28,7 @@ func (s *sink) WriteTo(frame []byte, to net.Addr) (int, error) {
 func TestGratuitousARPIsLikeTalos(t *testing.T) {
 	hw, _ := net.ParseMAC("02:00:0a:05:00:02")
 	conn := &sink{}
-	if err := gratuitousARP(conn, hw, netip.MustParseAddr("10.5.0.50")); err != nil {
+	if err := sendGratuitousARP(conn, hw, netip.MustParseAddr("10.5.0.50")); err != nil {
 		t.Fatal(err)
 	}
 	want := strings.Join([]string{
@@ -38,12 +38,12 @@ func TestGratuitousARPIsLikeTalos(t *testing.T) {
 		strings.Repeat("00", 18), // padding to Ethernet's minimum length
 	}, "")
 	if len(conn.frames) != 1 || hex.EncodeToString(conn.frames[0]) != want {
-		t.Fatalf("gratuitousARP wrote %x; want one frame %s", conn.frames, want)
+		t.Fatalf("sendGratuitousARP wrote %x; want one frame %s", conn.frames, want)
 	}
 	if to, ok := conn.to[0].(*packet.Addr); !ok || to.HardwareAddr.String() != "ff:ff:ff:ff:ff:ff" {
-		t.Errorf("gratuitousARP wrote to %v; want broadcast", conn.to[0])
+		t.Errorf("sendGratuitousARP wrote to %v; want broadcast", conn.to[0])
 	}
-	if err := gratuitousARP(conn, hw, netip.MustParseAddr("fd00::50")); err == nil {
-		t.Error("gratuitousARP of an IPv6 address = nil; want an error")
+	if err := sendGratuitousARP(conn, hw, netip.MustParseAddr("fd00::50")); err == nil {
+		t.Error("sendGratuitousARP of an IPv6 address = nil; want an error")
 	}
 }

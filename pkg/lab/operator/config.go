@@ -1,8 +1,9 @@
 //go:build linux
 
-// Package operator is the VIP operator of a node. It campaigns in etcd with Talos's key, value and lease, adds
-// the address when it is elected, announces it with one gratuitous ARP, and releases everything in Talos's
-// order (v1.13.9 internal/app/machined/pkg/controllers/network/operator/vip.go).
+// Package operator emulates the Talos VIP operator (v1.13.9
+// internal/app/machined/pkg/controllers/network/operator/vip.go). The operator campaigns in etcd with the
+// same key, value and lease as Talos. When elected, it adds the address and sends one gratuitous ARP. It
+// releases its resources in the same order as Talos.
 //
 // Its exported names may change at any time.
 package operator
@@ -18,53 +19,54 @@ import (
 	"github.com/vipctl/vipctl/pkg/lab/truth"
 )
 
-// Config is the configuration of one VIP's operator on one node. HCloudCall and LeavesLease are optional.
+// Config configures the operator for one VIP on one node. HCloudCall and LeavesLease are optional.
 type Config struct {
 	VIP  netip.Addr
 	Link string
-	// Hostname returns the host name that the node writes into the election. It is called for each campaign,
-	// because the host name can change.
+	// Hostname returns the hostname that the node stores in its election key. It is called for each campaign,
+	// because the hostname can change.
 	Hostname func() (string, error)
-	// TTL of the lease, in whole seconds. etcd raises less than 2 s to 2 s.
+	// TTL is the lease TTL, in whole seconds. etcd enforces a minimum of 2s.
 	TTL time.Duration
-	// Client returns a client of the node's own etcd. The operator closes it.
+	// Client returns a client for the local etcd member. The operator closes the client.
 	Client func(context.Context) (*clientv3.Client, error)
-	// HCloudCall is how long each call to Hetzner Cloud's API takes, or 0 if the VIP is not one of a cloud.
+	// HCloudCall is the latency of each emulated Hetzner Cloud API call, or 0 for a layer 2 VIP.
 	HCloudCall time.Duration
 	Gate       Gate
 	Kernel     Kernel
 	Truth      truth.Recorder
-	// LeavesLease makes a candidate that is stopped while it waits leave its key and its lease behind, as Talos
-	// did before v1.12.11 and v1.13.8.
+	// LeavesLease makes a waiting candidate leave its key and lease behind when it is stopped, as Talos did
+	// before v1.12.11 and v1.13.8.
 	LeavesLease bool
 	Log         *slog.Logger
 }
 
-// Gate decides when a node can campaign, and when it must give up.
+// Gate decides when a node can campaign and when it must withdraw from the election.
 type Gate interface {
-	// Enter waits until the node can campaign: the service etcd is running and healthy, and the kubelet's
-	// lifecycle, which gets the operator's finalizer, is not torn down.
+	// Enter waits until the etcd service is running and healthy and the KubeletLifecycle resource is not
+	// being torn down. It then adds the operator's finalizer to the KubeletLifecycle.
 	Enter(ctx context.Context) error
-	// LostWaiting is closed when a candidate must give up: the lifecycle is torn down, or
-	// the service etcd is gone.
+	// LostWaiting returns a channel that is closed when a waiting candidate must withdraw, because the
+	// KubeletLifecycle was torn down or the etcd service was removed.
 	LostWaiting(ctx context.Context) <-chan struct{}
-	// Lost is closed when an owner must give up: for the same reasons, if they arose since Enter, or because
-	// the kube-apiserver's static pod was removed since this call.
+	// Lost returns a channel that is closed when the owner must resign. This happens if a LostWaiting
+	// condition has occurred since Enter, or if the kube-apiserver static pod is removed after this call.
 	Lost(ctx context.Context) <-chan struct{}
 	// Leave removes the finalizer. It must be called once after each successful Enter.
 	Leave(ctx context.Context) error
 }
 
-// Kernel adds and removes the VIP on the link, and announces it.
+// Kernel adds, removes and announces a VIP on a network interface.
 type Kernel interface {
-	// AddAddress returns fs.ErrExist if the link has the address.
+	// AddAddress adds the address to the interface. It returns fs.ErrExist if the address is already present.
 	AddAddress(prefix netip.Prefix) error
-	// RemoveAddress returns fs.ErrNotExist if the address or the link is gone.
+	// RemoveAddress removes the address from the interface. It returns fs.ErrNotExist if the address or the
+	// interface does not exist.
 	RemoveAddress(prefix netip.Prefix) error
 	// Announce sends one gratuitous ARP for an IPv4 address.
 	Announce(ip netip.Addr) error
 }
 
-// ElectionPrefix is the prefix of the election's keys in etcd. A candidate's key is the
-// prefix, a slash and its lease ID in hexadecimal digits.
+// ElectionPrefix returns the etcd key prefix of the VIP's election. A candidate's key consists of the prefix,
+// a slash and the candidate's lease ID in hexadecimal.
 func ElectionPrefix(vip netip.Addr) string { return "talos:v1:vip:election:" + vip.String() }

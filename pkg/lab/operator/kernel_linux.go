@@ -17,22 +17,22 @@ import (
 type kernel struct {
 	link      string
 	broadcast bool
-	index     int // of the link when the address was added
+	index     int // interface index at the time the address was added
 }
 
-// NewKernel returns a Kernel for a link in this process's network namespace. AddAddress must be called first.
-// With broadcast, an IPv4 address is its own broadcast address, as on Talos before v1.11.3. It is not safe for
-// concurrent use.
+// NewKernel returns a Kernel for an interface in the current network namespace. If broadcast is true, an IPv4
+// address is also its own broadcast address, as on Talos before v1.11.3. AddAddress must be called before the
+// other methods. The Kernel is not safe for concurrent use.
 func NewKernel(link string, broadcast bool) Kernel { return &kernel{link: link, broadcast: broadcast} }
 
-// AddAddress looks the link up and adds the address.
+// AddAddress looks up the interface and adds the address.
 func (k *kernel) AddAddress(prefix netip.Prefix) error {
 	ifi, err := net.InterfaceByName(k.link)
 	if err != nil {
 		return err
 	}
 	k.index = ifi.Index
-	a := address(prefix)
+	a := netlinkAddr(prefix)
 	if k.broadcast && prefix.Addr().Is4() {
 		a.Broadcast = a.IP
 	}
@@ -41,7 +41,7 @@ func (k *kernel) AddAddress(prefix netip.Prefix) error {
 
 // RemoveAddress removes the address from the link that it was added to.
 func (k *kernel) RemoveAddress(prefix netip.Prefix) error {
-	err := netlink.AddrDel(k.device(), address(prefix))
+	err := netlink.AddrDel(k.device(), netlinkAddr(prefix))
 	if errors.Is(err, unix.EADDRNOTAVAIL) || errors.Is(err, unix.ENODEV) {
 		return fmt.Errorf("%w: %w", fs.ErrNotExist, err)
 	}
@@ -58,16 +58,16 @@ func (k *kernel) Announce(ip netip.Addr) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(gratuitousARP(conn, ifi.HardwareAddr, ip), conn.Close())
+	return errors.Join(sendGratuitousARP(conn, ifi.HardwareAddr, ip), conn.Close())
 }
 
 func (k *kernel) device() netlink.Link {
 	return &netlink.Device{LinkAttrs: netlink.LinkAttrs{Name: k.link, Index: k.index}}
 }
 
-// address returns the address for netlink, with the scope global and, because the prefix is a /32,
-// no broadcast address.
-func address(prefix netip.Prefix) *netlink.Addr {
+// netlinkAddr converts a prefix to a netlink address with global scope. A /32 prefix gets no broadcast
+// address.
+func netlinkAddr(prefix netip.Prefix) *netlink.Addr {
 	bits := prefix.Addr().BitLen()
 	return &netlink.Addr{IPNet: &net.IPNet{
 		IP: prefix.Addr().AsSlice(), Mask: net.CIDRMask(prefix.Bits(), bits),

@@ -125,7 +125,7 @@ func wantFrame(t *testing.T, conn *packet.Conn, veth netlink.Link) {
 		t.Fatal(err)
 	}
 	want := &sink{}
-	if err := gratuitousARP(want, link.Attrs().HardwareAddr, netip.MustParseAddr("10.5.0.50")); err != nil {
+	if err := sendGratuitousARP(want, link.Attrs().HardwareAddr, netip.MustParseAddr("10.5.0.50")); err != nil {
 		t.Fatal(err)
 	}
 	if string(buffer[:n]) != string(want.frames[0]) {

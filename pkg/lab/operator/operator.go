@@ -19,29 +19,29 @@ import (
 const (
 	// retryInterval is the pause after a failed campaign.
 	retryInterval = time.Second
-	// cleanupTimeout limits each step of giving up (Talos v1.13.9 internal/pkg/etcd/session.go).
+	// cleanupTimeout limits each cleanup step after a campaign (Talos v1.13.9 internal/pkg/etcd/session.go).
 	cleanupTimeout = 10 * time.Second
 )
 
-// operator is the operator of one VIP on one node.
+// operator manages one VIP on one node.
 type operator struct {
 	Config
-	hostname string // in this campaign
-	added    bool   // the link has the address, and this operator must remove it
+	hostname string // hostname used in the current campaign
+	added    bool   // the address is assigned, and this operator must remove it
 }
 
-// Run campaigns for the VIP until the context ends. After giving up it campaigns again at once, and after an
-// error it first waits for a second. It returns nil once the address has been removed.
+// Run campaigns for the VIP until ctx is done. It starts a new campaign immediately after withdrawing, or one
+// second after an error. It returns nil once the address has been removed.
 //
-// On Talos the operator is stopped when the link goes down or the configuration changes. In that case it
-// resigns before it removes the address, which takes up to 20 s if etcd does not answer. In all other cases it
-// removes the address first.
+// Talos stops the operator when the interface goes down or the configuration changes. A stopped operator
+// resigns before it removes the address, which takes up to 20s if etcd is unreachable. In all other cases,
+// the operator removes the address first.
 func Run(ctx context.Context, cfg Config) error {
 	o := &operator{Config: cfg}
 	o.Log = cfg.Log.With("link", cfg.Link, "ip", cfg.VIP.String())
 	for ctx.Err() == nil {
 		err := o.campaign(ctx)
-		err = errors.Join(err, o.removeAddress()) // if campaign left it
+		err = errors.Join(err, o.removeAddress()) // in case campaign left the address assigned
 		if err == nil {
 			continue
 		}
@@ -56,9 +56,9 @@ func Run(ctx context.Context, cfg Config) error {
 	return o.removeAddress()
 }
 
-// campaign waits until the node can campaign and is elected, then keeps the address until it must give up. The
-// deferred calls release everything in Talos's order, the last one first: election, lease, client, finalizer.
-// It returns nil if it gave up without an error.
+// campaign waits for the gate, joins the election and, once elected, owns the VIP until the operator must
+// resign. The deferred calls release resources in the same order as Talos: election key, lease, client and
+// finalizer. It returns nil if the operator withdrew without an error.
 func (o *operator) campaign(ctx context.Context) error {
 	if err := o.Gate.Enter(ctx); err != nil {
 		return fmt.Errorf("wait for preconditions: %w", err)
@@ -95,11 +95,11 @@ func (o *operator) campaign(ctx context.Context) error {
 	defer o.cleanup(ctx, "resign", func(ctx context.Context) error {
 		return o.deleteKey(ctx, client, election.Key(), election.Rev())
 	})
-	return o.own(ctx, session, election)
+	return o.holdVIP(ctx, session, election)
 }
 
-// resignPrevious ends an election that this host name still leads, for example from before
-// a crash.
+// resignPrevious deletes the leader's election key if the key has this node's hostname. Such a key can be
+// left over from a crash.
 func (o *operator) resignPrevious(ctx context.Context, client *clientv3.Client, election *concurrency.Election) error {
 	leader, err := election.Leader(ctx)
 	if errors.Is(err, concurrency.ErrElectionNoLeader) {
@@ -116,12 +116,12 @@ func (o *operator) resignPrevious(ctx context.Context, client *clientv3.Client, 
 	return o.deleteKey(ctx, client, string(kv.Key), kv.CreateRevision)
 }
 
-// awaitElection waits in the queue, which is ordered by create revision. It returns false if
-// the candidate gave up.
+// awaitElection waits until the candidate is first in the election queue, which is ordered by create
+// revision. It returns false if the candidate withdrew.
 func (o *operator) awaitElection(ctx context.Context, session *concurrency.Session, election *concurrency.Election) (bool, error) {
-	elected := make(chan error, 1) // buffered, because after giving up there is no receiver
+	elected := make(chan error, 1) // buffered, because there is no receiver after a withdrawal
 	campaign := ctx
-	if o.LeavesLease { // etcd's client deletes the key when its context ends
+	if o.LeavesLease { // the etcd client would delete the key when its context is canceled
 		campaign = context.WithoutCancel(ctx)
 	}
 	go func(hostname string) { elected <- election.Campaign(campaign, hostname) }(o.hostname)
@@ -132,23 +132,23 @@ func (o *operator) awaitElection(ctx context.Context, session *concurrency.Sessi
 		}
 		return true, nil
 	case <-session.Done():
-		o.noteLostLease(ctx, session)
+		o.recordLostLease(ctx, session)
 	case <-ctx.Done():
 	case <-o.Gate.LostWaiting(ctx):
 	}
 	return false, nil
 }
 
-// own adds the address and keeps it until there is a reason to give up.
-func (o *operator) own(ctx context.Context, session *concurrency.Session, election *concurrency.Election) error {
+// holdVIP adds the address and keeps it until the operator must resign.
+func (o *operator) holdVIP(ctx context.Context, session *concurrency.Session, election *concurrency.Election) error {
 	select {
-	case <-session.Done(): // the lease was lost in the queue, and so was the key
-		o.noteLostLease(ctx, session)
+	case <-session.Done(): // the lease and the key expired while the candidate was waiting
+		o.recordLostLease(ctx, session)
 		return nil
 	default:
 	}
-	lost := o.Gate.Lost(ctx) // before others notice the address and react to it
-	if err := o.acquire(ctx); err != nil {
+	lost := o.Gate.Lost(ctx) // call before adding the address, so that reactions to the address are not missed
+	if err := o.assignHCloudAlias(ctx); err != nil {
 		return err
 	}
 	if err := o.addAddress(); err != nil {
@@ -158,7 +158,7 @@ func (o *operator) own(ctx context.Context, session *concurrency.Session, electi
 	for observed, owns := election.Observe(ctx), true; owns; {
 		select {
 		case <-session.Done():
-			o.noteLostLease(ctx, session)
+			o.recordLostLease(ctx, session)
 			owns = false
 		case <-ctx.Done():
 			owns = false
@@ -170,7 +170,7 @@ func (o *operator) own(ctx context.Context, session *concurrency.Session, electi
 			}
 		}
 	}
-	if o.HCloudCall > 0 && o.call(ctx) == nil {
+	if o.HCloudCall > 0 && o.simulateHCloudCall(ctx) == nil {
 		o.Log.Info("unassigned Hetzner Cloud alias IP", "vip", o.VIP.String())
 	}
 	o.Log.Info("removing shared IP")
@@ -180,16 +180,16 @@ func (o *operator) own(ctx context.Context, session *concurrency.Session, electi
 	return o.removeAddress()
 }
 
-// acquire lets Hetzner Cloud assign the address to this node (v1.13.9 operator/vip/hcloud.go). Meanwhile Talos does not
-// notice whether the node is still the owner.
-func (o *operator) acquire(ctx context.Context) error {
+// assignHCloudAlias emulates the Hetzner Cloud API calls that assign the VIP to this node (v1.13.9
+// operator/vip/hcloud.go). During these calls, Talos does not check whether the node is still elected.
+func (o *operator) assignHCloudAlias(ctx context.Context) error {
 	if o.HCloudCall == 0 {
 		return nil
 	}
 	for _, done := range []string{
 		"trying to remove previous Hetzner Cloud IP alias", "cleared previous Hetzner Cloud IP alias", "assigned Hetzner Cloud IP alias",
 	} {
-		if err := o.call(ctx); err != nil {
+		if err := o.simulateHCloudCall(ctx); err != nil {
 			return err
 		}
 		o.Log.Info(done, "vip", o.VIP.String())
@@ -197,8 +197,8 @@ func (o *operator) acquire(ctx context.Context) error {
 	return nil
 }
 
-// call waits as long as a call to Hetzner Cloud's API takes.
-func (o *operator) call(ctx context.Context) error {
+// simulateHCloudCall waits for the duration of one Hetzner Cloud API call.
+func (o *operator) simulateHCloudCall(ctx context.Context) error {
 	select {
 	case <-ctx.Done():
 		return ctx.Err()
@@ -207,8 +207,8 @@ func (o *operator) call(ctx context.Context) error {
 	}
 }
 
-// cleanup performs one step of giving up, even if the context has ended. An error does not prevent the next
-// step, because etcd can be unreachable.
+// cleanup runs one cleanup step, even if ctx is done. Errors are only logged, so that the remaining steps run
+// when etcd is unreachable.
 func (o *operator) cleanup(ctx context.Context, step string, do func(context.Context) error) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
 	defer cancel()
@@ -217,8 +217,8 @@ func (o *operator) cleanup(ctx context.Context, step string, do func(context.Con
 	}
 }
 
-// deleteKey deletes a key if it still has that create revision. Unlike concurrency.Election.Resign, it records
-// only deletions of a key that existed.
+// deleteKey deletes a key if it still has the given create revision. It is used instead of
+// concurrency.Election.Resign so that an event is recorded only if the key existed.
 func (o *operator) deleteKey(ctx context.Context, client *clientv3.Client, key string, created int64) error {
 	response, err := client.Txn(ctx).If(clientv3.Compare(clientv3.CreateRevision(key), "=", created)).Then(clientv3.OpDelete(key)).Commit()
 	if err == nil && response.Succeeded {
@@ -227,8 +227,8 @@ func (o *operator) deleteKey(ctx context.Context, client *clientv3.Client, key s
 	return err
 }
 
-// revoke revokes the lease, which also deletes a remaining key. Old releases of Talos use a context that can
-// have ended, and then do not revoke the lease.
+// revoke revokes the lease, which also deletes any remaining key. Older Talos releases fail to revoke the
+// lease if ctx is already canceled, and LeavesLease emulates that behavior.
 func (o *operator) revoke(ctx context.Context, session *concurrency.Session) {
 	if o.LeavesLease && ctx.Err() != nil {
 		session.Orphan()
@@ -244,9 +244,9 @@ func (o *operator) revoke(ctx context.Context, session *concurrency.Session) {
 	})
 }
 
-// noteLostLease records that no keep-alive was answered in time, or that the lease no longer exists. It ignores
-// sessions that ended with their context.
-func (o *operator) noteLostLease(ctx context.Context, session *concurrency.Session) {
+// recordLostLease records that the lease has expired or could not be renewed in time. It does nothing if the
+// session ended because ctx was canceled.
+func (o *operator) recordLostLease(ctx context.Context, session *concurrency.Session) {
 	if ctx.Err() == nil {
 		o.record(truth.LeaseLost, leaseID(session))
 		o.Log.Info("etcd session closed")
@@ -255,11 +255,14 @@ func (o *operator) noteLostLease(ctx context.Context, session *concurrency.Sessi
 
 func leaseID(session *concurrency.Session) string { return fmt.Sprintf("%x", int64(session.Lease())) }
 
-// prefix returns the address as it is on the link: with /32 or /128.
+// prefix returns the VIP as a /32 or /128 prefix, the form in which it is assigned to the interface.
 func (o *operator) prefix() netip.Prefix { return netip.PrefixFrom(o.VIP, o.VIP.BitLen()) }
 
-// addAddress adds the address and announces it with one gratuitous ARP, unless it is IPv6 or the link already
-// had it. On Hetzner Cloud, Talos does not announce it, but the lab's switch has to learn what that cloud's network knows. AddressAdded is recorded after the kernel has answered, so its time is late.
+// addAddress adds the VIP to the interface. It sends one gratuitous ARP, unless the VIP is IPv6 or was
+// already assigned. Talos sends no gratuitous ARP on Hetzner Cloud, but the lab does, because the lab's
+// switch has no other way to learn the new owner.
+//
+// The AddressAdded event is recorded after the kernel responds, so its timestamp is slightly late.
 func (o *operator) addAddress() error {
 	err := o.Kernel.AddAddress(o.prefix())
 	if err != nil && !errors.Is(err, fs.ErrExist) {
@@ -267,7 +270,7 @@ func (o *operator) addAddress() error {
 	}
 	o.added = true
 	if err != nil {
-		return nil //nolint:nilerr // the link had it
+		return nil //nolint:nilerr // the address was already assigned
 	}
 	o.record(truth.AddressAdded, o.prefix().String())
 	if !o.VIP.Is4() {
@@ -281,7 +284,7 @@ func (o *operator) addAddress() error {
 	return nil
 }
 
-// removeAddress removes the address if this operator must remove it.
+// removeAddress removes the VIP from the interface if this operator assigned it.
 func (o *operator) removeAddress() error {
 	if !o.added {
 		return nil

@@ -21,18 +21,18 @@ import (
 	"github.com/vipctl/vipctl/pkg/lab/truth"
 )
 
-// api is the machine's Talos API, the service apid.
-type api struct {
+// apiService runs the machine's Talos API, which is the apid service.
+type apiService struct {
 	m      *machine
 	faults *talosapi.Faults
 
-	mu      sync.Mutex // guards what follows
+	mu      sync.Mutex // guards the following fields
 	running bool
 	refused bool   // a fault closed the port
 	close   func() // nil while the port is closed
 }
 
-func (a *api) start() {
+func (a *apiService) start() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.running = true
@@ -44,15 +44,15 @@ func (a *api) start() {
 	a.m.Services.Start("apid")
 }
 
-func (a *api) stop() {
+func (a *apiService) stop() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.running = false
 	a.closePort()
 }
 
-// refuse closes the port and resets its connections, or opens it again.
-func (a *api) refuse(on bool) error {
+// setRefused closes the port and resets open connections if on is true. Otherwise, it reopens the port.
+func (a *apiService) setRefused(on bool) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.refused = on
@@ -63,44 +63,48 @@ func (a *api) refuse(on bool) error {
 	return a.listen()
 }
 
-// listen opens the port if it should be open. The caller holds mu.
-func (a *api) listen() (err error) {
+// listen opens the port if the service is running and no fault has closed the port. The caller must hold mu.
+func (a *apiService) listen() (err error) {
 	if a.running && !a.refused && a.close == nil {
-		a.close, err = a.m.parts.listen(a.m)
+		a.close, err = a.m.deps.listen(a.m)
 	}
 	return err
 }
 
-func (a *api) closePort() {
+func (a *apiService) closePort() {
 	if a.close != nil {
 		a.close()
 		a.close = nil
 	}
 }
 
-// talosNoLeader is how long after the loss of etcd's leader Talos's API reports it: 3.2 to 3.8 s.
-const talosNoLeader = 3500 * time.Millisecond
+// noLeaderReportDelay is how long the Talos API takes to report that etcd has lost its leader. On real Talos,
+// the delay is 3.2-3.8s.
+const noLeaderReportDelay = 3500 * time.Millisecond
 
-// apiListener returns the function that starts a machine's API, on port 50000 of every address.
-func apiListener(server, proxy *tls.Config, member *clientv3.Client, local func(netip.Addr) bool) func(*machine) (func(), error) {
+// newAPIListener returns a function that starts the machine's Talos API on port 50000 of all addresses.
+func newAPIListener(server, proxy *tls.Config, member *clientv3.Client, local func(netip.Addr) bool) func(*machine) (func(), error) {
 	return func(m *machine) (func(), error) {
 		noLeaderAfter := time.Duration(0)
 		if m.Config.TalosTiming {
-			noLeaderAfter = talosNoLeader
+			noLeaderAfter = noLeaderReportDelay
 		}
 		s, err := talosapi.New(talosapi.Config{
 			NoLeaderAfter: noLeaderAfter,
 			Hostname:      os.Hostname, TalosVersion: m.Config.TalosVersion, Started: m.boot.Started, BootTime: m.boot.Time, BootID: m.boot.ID,
 			State: m.State, Events: m.events, Logs: m.Journal.Logs, Sequencer: m, Services: apiServices{m}, Containers: m.kubelet.Containers, Dir: m.Config.Dir,
-			Etcd: member, EtcdCluster: func() (*clientv3.Client, error) { return m.etcd.Client(true) }, Capture: capture,
+			Etcd: member, EtcdCluster: func() (*clientv3.Client, error) { return m.etcd.Client(true) }, Capture: capturePackets,
 			Kubeconfig: func() ([]byte, error) { return m.secrets.Cluster.Kubeconfig(m.Config.Cluster, m.Config.EndpointURL()) }, ServerTLS: server, ProxyTLS: proxy,
 			Talosconfig: func(role string, ttl time.Duration) ([]byte, error) {
 				return m.secrets.Cluster.Talosconfig(m.Config.Cluster, []string{m.Config.Addr.Addr().String()}, nil, role, ttl)
 			},
 			HCloud: m.Config.HCloudCall > 0, Worker: m.Config.Worker, Maintenance: m.maintenance, Faults: m.api.faults, Clock: m.clock,
 			IsLocal: func(target string) bool {
+				if target == m.Config.Name || target == "localhost" {
+					return true
+				}
 				ip, err := netip.ParseAddr(strings.Trim(target, "[]"))
-				return target == m.Config.Name || target == "localhost" || err == nil && local(ip)
+				return err == nil && local(ip)
 			},
 		})
 		if err != nil {
@@ -121,23 +125,23 @@ func apiListener(server, proxy *tls.Config, member *clientv3.Client, local func(
 	}
 }
 
-// apiServices lets clients of the API see and change the machine's services.
+// apiServices lets Talos API clients list and control the machine's services.
 type apiServices struct{ m *machine }
 
-// List returns the services.
+// List returns the status of every service.
 func (s apiServices) List() []*machineapi.ServiceInfo { return s.m.Services.List() }
 
 // RestartKubelet restarts the kubelet.
-func (s apiServices) RestartKubelet() error { return s.change(s.m.kubelet.Restart) }
+func (s apiServices) RestartKubelet() error { return s.runUnlessShuttingDown(s.m.kubelet.Restart) }
 
 // StartKubelet starts the kubelet if it is not running.
-func (s apiServices) StartKubelet() error { return s.change(s.m.kubelet.Start) }
+func (s apiServices) StartKubelet() error { return s.runUnlessShuttingDown(s.m.kubelet.Start) }
 
-var errGoingDown = errors.New("the node is shutting down")
+var errShuttingDown = errors.New("the node is shutting down")
 
-func (s apiServices) change(do func()) error {
+func (s apiServices) runUnlessShuttingDown(do func()) error {
 	if s.m.GoingDown() {
-		return errGoingDown
+		return errShuttingDown
 	}
 	do()
 	return nil

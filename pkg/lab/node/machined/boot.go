@@ -24,45 +24,44 @@ import (
 	"github.com/vipctl/vipctl/pkg/lab/truth"
 )
 
-// bootMark distinguishes a boot of the machine from others.
-type bootMark struct {
+// bootInfo identifies a single boot of the machine.
+type bootInfo struct {
 	Started time.Time
-	Time    uint64 // Started in Unix seconds, or later: it always increases from boot to boot
+	Time    uint64 // Started in Unix seconds, increased if necessary to exceed the previous boot's value
 	ID      string
-	// LosesRace means that in a forced reboot the owner of a VIP does not resign. See losesRace.
+	// LosesRace is true if a VIP owner fails to resign during a forced reboot. See losesResignRace.
 	LosesRace bool
 }
 
-// markBoot records a new boot on the node's disk.
-func markBoot(dir, link string, now time.Time) (bootMark, error) {
+// recordBoot records a new boot on the node's disk.
+func recordBoot(dir, link string, now time.Time) (bootInfo, error) {
 	path := filepath.Join(dir, "boots")
 	var last, boots uint64
 	if data, err := os.ReadFile(path); err == nil {
 		_, err = fmt.Sscan(string(data), &last, &boots)
 		if err != nil {
-			return bootMark{}, fmt.Errorf("read %s: %w", path, err)
+			return bootInfo{}, fmt.Errorf("read %s: %w", path, err)
 		}
 	}
 	boots++
-	mark := bootMark{Started: now, Time: max(uint64(now.Unix()), last+1), ID: uuid.NewString(), LosesRace: losesRace(link, boots)}
+	mark := bootInfo{Started: now, Time: max(uint64(now.Unix()), last+1), ID: uuid.NewString(), LosesRace: losesResignRace(link, boots)}
 	return mark, os.WriteFile(path, fmt.Appendln(nil, mark.Time, boots), 0o600)
 }
 
-// bootSequence boots the machine. It runs Talos's sequences initialize and boot, without the tasks that prepare
-// disks.
-func (m *machine) bootSequence(ctx context.Context) {
+// runBootSequence runs the Talos initialize and boot sequences, without the tasks that prepare disks.
+func (m *machine) runBootSequence(ctx context.Context) {
 	if m.maintenance {
-		m.maintenanceSequence(ctx)
+		m.runMaintenanceSequence(ctx)
 		return
 	}
-	m.publishConfigured()
-	m.sequencer.perform(ctx, sequence{name: "initialize", stage: runtime.MachineStageBooting, phases: []phase{
+	m.publishConfigResources()
+	m.sequencer.run(ctx, sequence{name: "initialize", stage: runtime.MachineStageBooting, phases: []phase{
 		singleTask("config", "loadConfig", func(context.Context) { m.Services.Start("machined") }),
 	}}, "")
 	if ctx.Err() != nil || m.GoingDown() {
 		return
 	}
-	m.sequencer.perform(ctx, sequence{name: "boot", stage: runtime.MachineStageBooting, after: runtime.MachineStageRunning, phases: []phase{
+	m.sequencer.run(ctx, sequence{name: "boot", stage: runtime.MachineStageBooting, after: runtime.MachineStageRunning, phases: []phase{
 		singleTask("containerd", "startContainerd", func(context.Context) { m.Services.Start("containerd") }),
 		singleTask("udevd", "startUdevd", func(context.Context) { m.Services.Start("udevd") }),
 		singleTask("startEverything", "startAllServices", m.startAllServices),
@@ -72,17 +71,17 @@ func (m *machine) bootSequence(ctx context.Context) {
 	}
 }
 
-// publishConfigured publishes the resources that result from the node's configuration.
-func (m *machine) publishConfigured() {
+// publishConfigResources publishes the resources that are derived from the machine configuration.
+func (m *machine) publishConfigResources() {
 	m.State.PublishCommon(node.MachineType(m.Config.Worker), m.boot.ID, m.clock.HasServers())
 	m.kubelet.PublishNodeIP()
 	m.State.PublishConfigured(m.etcd.Advertised())
-	if m.secrets == nil { // a test's machine
+	if m.secrets == nil { // machines in unit tests have no secrets
 		return
 	}
 	err := m.State.ForwardIPv4()
 	asWritten := m.Config
-	asWritten.VIPs = m.configured
+	asWritten.VIPs = m.configuredVIPs
 	cfg, configErr := node.MachineConfig(asWritten, m.secrets.Cluster.Bundle())
 	if configErr == nil {
 		m.State.PublishMachineConfig(cfg)
@@ -95,8 +94,8 @@ func (m *machine) publishConfigured() {
 	}
 }
 
-// awaitBooted waits until the machine is running and ready and, on a control plane, the status of its
-// kube-apiserver has been published.
+// awaitBooted waits until the machine is running and ready. On a control plane node, it also waits until the
+// kube-apiserver static pod is ready.
 func (m *machine) awaitBooted(ctx context.Context) error {
 	if !m.Config.Worker {
 		ready := func(r resource.Resource) (bool, error) {
@@ -115,12 +114,12 @@ func (m *machine) awaitBooted(ctx context.Context) error {
 	return err
 }
 
-// timePoll is how often a node without time servers looks for them.
-const timePoll = 100 * time.Millisecond
+// timeServerPollInterval is how often a node checks whether its time servers have become reachable.
+const timeServerPollInterval = 100 * time.Millisecond
 
-// awaitTime waits until the node's time is synchronized, because Talos starts neither etcd nor the kubelet
-// before that. It returns false if the context ends first.
-func (m *machine) awaitTime(ctx context.Context) bool {
+// awaitTimeSync waits until the node's time is synchronized, which Talos requires before starting etcd or the
+// kubelet. It returns false if ctx is done first.
+func (m *machine) awaitTimeSync(ctx context.Context) bool {
 	if m.clock.HasServers() {
 		return true
 	}
@@ -130,7 +129,7 @@ func (m *machine) awaitTime(ctx context.Context) bool {
 		}
 	}
 	for !m.clock.HasServers() {
-		if !background.Pause(ctx, timePoll) {
+		if !background.Pause(ctx, timeServerPollInterval) {
 			return false
 		}
 	}
@@ -139,14 +138,15 @@ func (m *machine) awaitTime(ctx context.Context) bool {
 	return true
 }
 
-// startAllServices starts the other services and waits for the last one, etcd.
+// startAllServices starts the remaining services. On a control plane node, it then waits until etcd is
+// healthy.
 func (m *machine) startAllServices(ctx context.Context) {
 	m.api.start()
 	m.Services.Start("cri")
 	if !m.Config.Worker {
 		m.Services.Start("trustd")
 	}
-	if !m.awaitTime(ctx) {
+	if !m.awaitTimeSync(ctx) {
 		return
 	}
 	if !m.Config.Worker {
@@ -155,6 +155,6 @@ func (m *machine) startAllServices(ctx context.Context) {
 	m.kubelet.Start()
 	m.operators.start()
 	if !m.Config.Worker {
-		_, _ = m.State.WatchFor(ctx, v1alpha1.NewService("etcd").Metadata(), state.WithCondition(etcdHealthy)) // or until ctx is canceled
+		_, _ = m.State.WatchFor(ctx, v1alpha1.NewService("etcd").Metadata(), state.WithCondition(isEtcdHealthy)) // or until ctx is canceled
 	}
 }

@@ -16,17 +16,18 @@ import (
 )
 
 const (
-	// maxFrame is larger than any frame in the lab.
+	// maxFrame is the size of the receive buffer, which is larger than any frame in the lab.
 	maxFrame = 64 << 10
-	// snapLength is how much of each packet Talos returns by default (gopacket's afpacket.DefaultFrameSize).
+	// snapLength is the number of bytes per packet that Talos captures by default (gopacket's
+	// afpacket.DefaultFrameSize).
 	snapLength = 4096
 	// captureWait is how long a capture waits for a packet before it checks whether the client is still connected.
 	captureWait = 100 * time.Millisecond
 )
 
-// capture writes the packets of a link, in both directions, as a pcap file: the header first,
-// then one packet at a time, with the kernel's timestamps.
-func capture(ctx context.Context, req *machineapi.PacketCaptureRequest, write func([]byte) error) error {
+// capturePackets streams an interface's inbound and outbound packets in pcap format. It writes the file
+// header first, followed by one packet per call to write. Timestamps come from the kernel.
+func capturePackets(ctx context.Context, req *machineapi.PacketCaptureRequest, write func([]byte) error) error {
 	snap := int(req.GetSnapLen())
 	if snap == 0 {
 		snap = snapLength
@@ -36,27 +37,28 @@ func capture(ctx context.Context, req *machineapi.PacketCaptureRequest, write fu
 		return err
 	}
 	defer func() { _ = unix.Close(fd) }()
-	if err := write(pcapHead(snap)); err != nil {
+	if err := write(pcapHeader(snap)); err != nil {
 		return err
 	}
 	frame, oob := make([]byte, maxFrame), make([]byte, 128)
 	for ctx.Err() == nil {
 		n, oobn, _, _, err := unix.Recvmsg(fd, frame, oob, unix.MSG_TRUNC)
 		if errors.Is(err, unix.EAGAIN) || errors.Is(err, unix.EINTR) || errors.Is(err, unix.ENETDOWN) {
-			continue // no packet yet, or the link is down, which can change
+			continue // no packet yet, or the interface is temporarily down
 		}
 		if err != nil {
 			return fmt.Errorf("failed to read packets on %s: %w", req.GetInterface(), err)
 		}
 		kept := min(n, snap, len(frame))
-		if err := write(pcapPacket(arrival(oob[:oobn]), frame[:kept], n)); err != nil {
+		if err := write(pcapPacket(packetTimestamp(oob[:oobn]), frame[:kept], n)); err != nil {
 			return err
 		}
 	}
 	return ctx.Err()
 }
 
-// openCapture returns a packet socket for the link. The filter is set before the socket receives anything.
+// openCapture opens a packet socket on the requested interface. The filter is attached before the socket
+// receives any packets.
 func openCapture(req *machineapi.PacketCaptureRequest) (int, error) {
 	link, err := netlink.LinkByName(req.GetInterface())
 	if err != nil {
@@ -67,7 +69,7 @@ func openCapture(req *machineapi.PacketCaptureRequest) (int, error) {
 	if err != nil {
 		return 0, fmt.Errorf("error creating afpacket handle: %w", err)
 	}
-	if err := tuneCapture(fd, link.Attrs().Index, req); err != nil {
+	if err := setCaptureOptions(fd, link.Attrs().Index, req); err != nil {
 		_ = unix.Close(fd)
 		return 0, err
 	}
@@ -79,8 +81,8 @@ func openCapture(req *machineapi.PacketCaptureRequest) (int, error) {
 	return fd, nil
 }
 
-func tuneCapture(fd, link int, req *machineapi.PacketCaptureRequest) error {
-	if filter := rawFilter(req.GetBpfFilter()); len(filter) > 0 {
+func setCaptureOptions(fd, link int, req *machineapi.PacketCaptureRequest) error {
+	if filter := toSockFilter(req.GetBpfFilter()); len(filter) > 0 {
 		prog := &unix.SockFprog{Len: uint16(len(filter)), Filter: &filter[0]}
 		if err := unix.SetsockoptSockFprog(fd, unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, prog); err != nil {
 			return fmt.Errorf("error setting BPF filter: %w", err)
@@ -99,7 +101,7 @@ func tuneCapture(fd, link int, req *machineapi.PacketCaptureRequest) error {
 	)
 }
 
-func rawFilter(list []*machineapi.BPFInstruction) []unix.SockFilter {
+func toSockFilter(list []*machineapi.BPFInstruction) []unix.SockFilter {
 	filter := make([]unix.SockFilter, 0, len(list))
 	for _, i := range list {
 		filter = append(filter, unix.SockFilter{Code: uint16(i.GetOp()), Jt: uint8(i.GetJt()), Jf: uint8(i.GetJf()), K: i.GetK()})
@@ -107,8 +109,8 @@ func rawFilter(list []*machineapi.BPFInstruction) []unix.SockFilter {
 	return filter
 }
 
-// arrival returns the kernel's timestamp of a packet, or the current time if there is none.
-func arrival(oob []byte) time.Time {
+// packetTimestamp returns a packet's kernel timestamp, or the current time if the timestamp is missing.
+func packetTimestamp(oob []byte) time.Time {
 	messages, err := unix.ParseSocketControlMessage(oob)
 	if err != nil {
 		return time.Now()
@@ -121,8 +123,8 @@ func arrival(oob []byte) time.Time {
 	return time.Now()
 }
 
-// pcapHead returns the header of a pcap file with Ethernet frames and timestamps in microseconds.
-func pcapHead(snap int) []byte {
+// pcapHeader returns the header of a pcap file with Ethernet frames and microsecond timestamps.
+func pcapHeader(snap int) []byte {
 	const magic, major, minor, ethernet = 0xa1b2c3d4, 2, 4, 1
 	b := binary.LittleEndian.AppendUint32(nil, magic)
 	b = binary.LittleEndian.AppendUint16(b, major)
@@ -132,7 +134,7 @@ func pcapHead(snap int) []byte {
 	return binary.LittleEndian.AppendUint32(b, ethernet)
 }
 
-// pcapPacket returns a packet in the format of a pcap file. length is its length before it was truncated.
+// pcapPacket encodes a packet as a pcap record. length is the packet's length before truncation.
 func pcapPacket(at time.Time, data []byte, length int) []byte {
 	b := make([]byte, 0, 16+len(data))
 	b = binary.LittleEndian.AppendUint32(b, uint32(at.Unix()))

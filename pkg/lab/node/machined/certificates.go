@@ -12,11 +12,12 @@ import (
 	"github.com/vipctl/vipctl/pkg/lab/pki"
 )
 
-// As on Talos, the certificates of a node's servers name all addresses that the node has had since it booted.
-// So they name the VIP only if the node has been its owner. The kube-apiserver's certificate also names the
-// host of the cluster's endpoint.
+// As on Talos, a node's server certificates include every address that the node has had since it booted. They
+// therefore include a VIP only if the node has owned that VIP. The kube-apiserver certificate also includes
+// the host of the cluster endpoint.
 
-// apidTTL is how long the certificate of the Talos API is valid. It is renewed halfway through.
+// apidTTL is the lifetime of the Talos API certificate. The certificate is renewed after half of its
+// lifetime.
 const apidTTL = 24 * time.Hour
 
 // apidCertificate is the certificate of the node's Talos API.
@@ -24,9 +25,9 @@ type apidCertificate struct {
 	cluster  *pki.Cluster
 	hostname string
 
-	mu    sync.Mutex // guards what follows
+	mu    sync.Mutex // guards the following fields
 	addrs []netip.Addr
-	cert  *tls.Certificate // nil if it must be issued again
+	cert  *tls.Certificate // nil if the certificate must be reissued
 }
 
 func (c *apidCertificate) setAddrs(addrs []netip.Addr) {
@@ -35,8 +36,8 @@ func (c *apidCertificate) setAddrs(addrs []netip.Addr) {
 	c.addrs, c.cert = addrs, nil
 }
 
-// get is a tls.Config's GetCertificate.
-func (c *apidCertificate) get(*tls.ClientHelloInfo) (*tls.Certificate, error) {
+// getCertificate implements tls.Config.GetCertificate. It reissues the certificate when needed.
+func (c *apidCertificate) getCertificate(*tls.ClientHelloInfo) (*tls.Certificate, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.cert == nil || time.Until(c.cert.Leaf.NotAfter) < apidTTL/2 {
@@ -49,9 +50,9 @@ func (c *apidCertificate) get(*tls.ClientHelloInfo) (*tls.Certificate, error) {
 	return c.cert, nil
 }
 
-// writeAPIServerFiles issues the kube-apiserver's certificates for the addresses and writes them to the node's
-// disk. A real kube-apiserver reloads them. The stand-in reads them only when it starts, so its certificate
-// names every VIP.
+// writeAPIServerFiles issues the kube-apiserver certificates for addrs and writes them to the node's disk. A
+// real kube-apiserver reloads the files when they change. The emulated kube-apiserver reads them only at
+// startup, so its certificate includes every VIP.
 func (m *machine) writeAPIServerFiles(cluster *pki.Cluster, addrs []netip.Addr) (pki.APIServerFiles, error) {
 	if m.Config.KubeAPIServer == "" {
 		addrs = append(slices.Clone(addrs), m.Config.AllVIPs...)
@@ -62,7 +63,8 @@ func (m *machine) writeAPIServerFiles(cluster *pki.Cluster, addrs []netip.Addr) 
 	return cluster.APIServerFiles(m.Config.Path("pki", "apiserver"), m.Config.Name, addrs)
 }
 
-// renewCertificates issues the certificates of the node's servers for the addresses that it has had since it booted.
+// renewCertificates reissues the node's server certificates. addrs lists every address that the node has had
+// since it booted.
 func (m *machine) renewCertificates(addrs []netip.Addr) {
 	if m.secrets == nil {
 		return // in maintenance mode
@@ -76,9 +78,10 @@ func (m *machine) renewCertificates(addrs []netip.Addr) {
 	}
 }
 
-// wrongCertificate issues a certificate that clients of the Talos API must refuse. With a negative ttl it
-// expired that long ago. Without a host name it does not name the node.
-func (m *machine) wrongCertificate(ttl time.Duration, foreign bool, hostname string) (tls.Certificate, error) {
+// issueInvalidCertificate issues a certificate that Talos API clients must reject. A negative ttl yields an
+// expired certificate. If foreign is true, another cluster's CA signs the certificate. An empty hostname
+// yields a certificate without the node's name and addresses.
+func (m *machine) issueInvalidCertificate(ttl time.Duration, foreign bool, hostname string) (tls.Certificate, error) {
 	cluster, addrs := m.secrets.Cluster, append([]netip.Addr{m.Config.Addr.Addr()}, m.Config.AllVIPs...)
 	if foreign {
 		var err error

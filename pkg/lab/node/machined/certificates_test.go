@@ -21,7 +21,7 @@ func TestAPIDCertificateNamesFormerVIP(t *testing.T) {
 		if named {
 			c.setAddrs([]netip.Addr{own, testVIP})
 		}
-		cert, err := c.get(nil)
+		cert, err := c.getCertificate(nil)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -34,7 +34,7 @@ func TestAPIDCertificateNamesFormerVIP(t *testing.T) {
 		if ttl := time.Until(cert.Leaf.NotAfter); ttl > apidTTL {
 			t.Errorf("the certificate is valid for %v; want %v", ttl, apidTTL)
 		}
-		if again, err := c.get(nil); err != nil || again != cert {
+		if again, err := c.getCertificate(nil); err != nil || again != cert {
 			t.Errorf("get() again = %v, %v; want the same certificate", again, err)
 		}
 	}

@@ -14,14 +14,14 @@ import (
 	"github.com/vipctl/vipctl/pkg/lab/node"
 )
 
-// control is the machine's end of the socket to the supervisor.
-type control struct {
+// controlConn is the machine's end of the control socket to the supervisor.
+type controlConn struct {
 	conn net.Conn
 	in   *json.Decoder
 	out  *json.Encoder
 }
 
-func newControl(f *os.File) (*control, error) {
+func newControlConn(f *os.File) (*controlConn, error) {
 	conn, err := net.FileConn(f)
 	if err != nil {
 		return nil, fmt.Errorf("control socket: %w", err)
@@ -29,11 +29,12 @@ func newControl(f *os.File) (*control, error) {
 	if err := f.Close(); err != nil {
 		return nil, fmt.Errorf("control socket: %w", err)
 	}
-	return &control{conn: conn, in: json.NewDecoder(conn), out: json.NewEncoder(conn)}, nil
+	return &controlConn{conn: conn, in: json.NewDecoder(conn), out: json.NewEncoder(conn)}, nil
 }
 
-// awaitLink waits for the first order, which must be LinkReady, and replies with the result of setup. It returns the machine's clock.
-func (c *control) awaitLink(setup func() error) (clock time.Duration, err error) {
+// awaitLink waits for the first order, which must be LinkReady, and replies with the result of setup. It
+// returns the clock offset from the order.
+func (c *controlConn) awaitLink(setup func() error) (clock time.Duration, err error) {
 	var o node.Order
 	if err := c.in.Decode(&o); err != nil {
 		return 0, fmt.Errorf("failed to wait for the network interface: %w", err)
@@ -45,8 +46,8 @@ func (c *control) awaitLink(setup func() error) (clock time.Duration, err error)
 	return o.Clock, errors.Join(err, c.reply(o, err))
 }
 
-// serve executes orders, one after the other, until the supervisor closes the connection.
-func (c *control) serve(obey func(node.Order) error) error {
+// serve handles orders one at a time until the supervisor closes the connection.
+func (c *controlConn) serve(handle func(node.Order) error) error {
 	for {
 		var o node.Order
 		if err := c.in.Decode(&o); err != nil {
@@ -55,13 +56,13 @@ func (c *control) serve(obey func(node.Order) error) error {
 			}
 			return fmt.Errorf("failed to read a supervisor request: %w", err)
 		}
-		if err := c.reply(o, obey(o)); err != nil {
+		if err := c.reply(o, handle(o)); err != nil {
 			return err
 		}
 	}
 }
 
-func (c *control) reply(o node.Order, err error) error {
+func (c *controlConn) reply(o node.Order, err error) error {
 	r := node.Reply{ID: o.ID}
 	if err != nil {
 		r.Error = err.Error()

@@ -94,7 +94,7 @@ func newFake(t *testing.T, change func(*node.Config)) (*machine, *diary, <-chan 
 	if change != nil {
 		change(&cfg)
 	}
-	m, err := newMachine(cfg, d, log.New(t.Output(), "", 0), bootMark{Time: 1, ID: "1"})
+	m, err := newMachine(cfg, d, log.New(t.Output(), "", 0), bootInfo{Time: 1, ID: "1"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -111,7 +111,7 @@ func newFake(t *testing.T, change func(*node.Config)) (*machine, *diary, <-chan 
 		Advertise: func(context.Context) error { return nil },
 	}
 	m.kubelet.APIServerReady = func(context.Context) error { return nil }
-	m.parts = parts{
+	m.deps = dependencies{
 		operator: fakeOperator(m, d),
 		listen:   func(*machine) (func(), error) { return func() { d.note("api closed") }, nil },
 	}

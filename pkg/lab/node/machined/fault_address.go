@@ -24,8 +24,9 @@ import (
 	"github.com/vipctl/vipctl/pkg/lab/truth"
 )
 
-// address returns a fault that adds or removes the address of a VIP. It excludes the node's VIP operators meanwhile.
-func (f *faults) address(inject, undo func(netip.Addr) error) node.Fault {
+// addressFault returns a fault that adds or removes a VIP address. The node's VIP operators cannot change
+// addresses while inject or undo runs.
+func (f *faultInjector) addressFault(inject, undo func(netip.Addr) error) node.Fault {
 	on := func(do func(netip.Addr) error) func(context.Context, node.FaultArgs) error {
 		return func(_ context.Context, args node.FaultArgs) error {
 			vip, err := f.m.Config.FaultVIP(args)
@@ -40,18 +41,18 @@ func (f *faults) address(inject, undo func(netip.Addr) error) node.Fault {
 	return node.Fault{Inject: on(inject), Undo: on(undo), OnWorkers: true}
 }
 
-// hostPrefix returns the address as VIP operators add it: with /32 or /128.
+// hostPrefix returns the VIP as a /32 or /128 prefix, the form in which VIP operators assign it.
 func hostPrefix(vip netip.Addr) netip.Prefix { return netip.PrefixFrom(vip, vip.BitLen()) }
 
-// addLeftover adds the VIP without announcement or spec.
-func (f *faults) addLeftover(vip netip.Addr) error { return f.add(hostPrefix(vip)) }
+// addLeftover assigns the VIP without sending a gratuitous ARP or publishing an address spec.
+func (f *faultInjector) addLeftover(vip netip.Addr) error { return f.addAddress(hostPrefix(vip)) }
 
-func (f *faults) removeLeftover(vip netip.Addr) error { return f.remove(hostPrefix(vip)) }
+func (f *faultInjector) removeLeftover(vip netip.Addr) error { return f.removeAddress(hostPrefix(vip)) }
 
-// addSecondOwner does what the VIP's operator does when it is elected: it publishes
-// the specs, adds the address and sends a gratuitous ARP.
-func (f *faults) addSecondOwner(vip netip.Addr) error {
-	if err := f.add(hostPrefix(vip)); err != nil {
+// addSecondOwner makes the node act like an elected VIP owner. It adds the address, publishes the address
+// specs and sends a gratuitous ARP.
+func (f *faultInjector) addSecondOwner(vip netip.Addr) error {
+	if err := f.addAddress(hostPrefix(vip)); err != nil {
 		return err
 	}
 	f.m.State.PublishAddressSpec(f.m.Config.LinkOf(vip), hostPrefix(vip), network.ConfigOperator)
@@ -59,7 +60,7 @@ func (f *faults) addSecondOwner(vip netip.Addr) error {
 		return nil
 	}
 	k := operator.NewKernel(f.m.Config.LinkOf(vip), false)
-	if err := k.AddAddress(hostPrefix(vip)); err != nil && !errors.Is(err, fs.ErrExist) { // which initializes k with the link
+	if err := k.AddAddress(hostPrefix(vip)); err != nil && !errors.Is(err, fs.ErrExist) { // makes k look up the interface for Announce
 		return err
 	}
 	if err := k.Announce(vip); err != nil {
@@ -69,16 +70,16 @@ func (f *faults) addSecondOwner(vip netip.Addr) error {
 	return nil
 }
 
-func (f *faults) removeSecondOwner(vip netip.Addr) error {
+func (f *faultInjector) removeSecondOwner(vip netip.Addr) error {
 	if !f.m.owned.has(hostPrefix(vip)) {
 		f.m.State.DropAddressSpec(f.m.Config.LinkOf(vip), hostPrefix(vip), network.ConfigOperator)
 	}
-	return f.remove(hostPrefix(vip))
+	return f.removeAddress(hostPrefix(vip))
 }
 
-// staticPrefix returns the VIP as the machine configuration would have it as a static address: with the link's
-// prefix length.
-func (f *faults) staticPrefix(vip netip.Addr) netip.Prefix {
+// staticPrefix returns the VIP with the prefix length of its interface, as it would appear as a static
+// address in the machine configuration.
+func (f *faultInjector) staticPrefix(vip netip.Addr) netip.Prefix {
 	for _, l := range f.m.Config.AllLinks() {
 		for _, p := range l.Addrs {
 			if l.Name == f.m.Config.LinkOf(vip) && p.Addr().BitLen() == vip.BitLen() {
@@ -89,37 +90,38 @@ func (f *faults) staticPrefix(vip netip.Addr) netip.Prefix {
 	return hostPrefix(vip)
 }
 
-func (f *faults) addStatic(vip netip.Addr) error {
-	err := f.add(f.staticPrefix(vip))
+func (f *faultInjector) addStatic(vip netip.Addr) error {
+	err := f.addAddress(f.staticPrefix(vip))
 	if err == nil {
 		f.m.State.PublishAddressSpec(f.m.Config.LinkOf(vip), f.staticPrefix(vip), network.ConfigMachineConfiguration)
 	}
 	return err
 }
 
-func (f *faults) removeStatic(vip netip.Addr) error {
+func (f *faultInjector) removeStatic(vip netip.Addr) error {
 	f.m.State.DropAddressSpec(f.m.Config.LinkOf(vip), f.staticPrefix(vip), network.ConfigMachineConfiguration)
-	return f.remove(f.staticPrefix(vip))
+	return f.removeAddress(f.staticPrefix(vip))
 }
 
-// add adds the address to its link, unless the link already has it. It returns an error if the node's own
-// operator has added it.
-func (f *faults) add(prefix netip.Prefix) error {
+// addAddress adds the address to its interface, if it is not already present. It returns an error if the
+// node's VIP operator owns the address.
+func (f *faultInjector) addAddress(prefix netip.Prefix) error {
 	if f.m.owned.has(prefix) {
 		return fmt.Errorf("the node already owns %v", prefix.Addr())
 	}
-	return f.change(prefix, truth.AddressAdded, netlink.AddrAdd, unix.EEXIST)
+	return f.applyAddressChange(prefix, truth.AddressAdded, netlink.AddrAdd, unix.EEXIST)
 }
 
-// remove removes the address from its link, unless it is already gone or the node has become the VIP's owner.
-func (f *faults) remove(prefix netip.Prefix) error {
+// removeAddress removes the address from its interface, if it is present. It does nothing if the node has
+// become the VIP owner.
+func (f *faultInjector) removeAddress(prefix netip.Prefix) error {
 	if f.m.owned.has(prefix) {
 		return nil
 	}
-	return f.change(prefix, truth.AddressRemoved, netlink.AddrDel, unix.EADDRNOTAVAIL)
+	return f.applyAddressChange(prefix, truth.AddressRemoved, netlink.AddrDel, unix.EADDRNOTAVAIL)
 }
 
-func (f *faults) change(prefix netip.Prefix, kind truth.Kind, do func(netlink.Link, *netlink.Addr) error, done error) error {
+func (f *faultInjector) applyAddressChange(prefix netip.Prefix, kind truth.Kind, do func(netlink.Link, *netlink.Addr) error, done error) error {
 	name := f.m.Config.LinkOf(prefix.Addr())
 	link, err := netlink.LinkByName(name)
 	if err != nil {
@@ -139,13 +141,14 @@ func (f *faults) change(prefix netip.Prefix, kind truth.Kind, do func(netlink.Li
 	return err
 }
 
-// misconfiguredFile is the file on the node's disk that puts its VIPs on a link that does not exist.
-func misconfiguredFile(dir string) string { return filepath.Join(dir, "wrong-link") }
+// wrongLinkMarkerPath returns the path of the marker file that configures the node's VIPs on a nonexistent
+// interface.
+func wrongLinkMarkerPath(dir string) string { return filepath.Join(dir, "wrong-link") }
 
-// missingLink is a name that a link has on other hardware.
+// missingLink is a realistic interface name that no lab node has.
 const missingLink = "enp0s31f6"
 
-func onMissingLink(vips []node.VIP) []node.VIP {
+func withMissingLink(vips []node.VIP) []node.VIP {
 	vips = slices.Clone(vips)
 	for i := range vips {
 		vips[i].Link = missingLink
@@ -153,21 +156,22 @@ func onMissingLink(vips []node.VIP) []node.VIP {
 	return vips
 }
 
-// misconfigureLink changes the link that the node's VIPs are configured on, and reboots.
-func (f *faults) misconfigureLink(on bool, _ node.FaultArgs) error {
+// setWrongLink configures the node's VIPs on a nonexistent interface, or restores the configuration. It then
+// reboots the node.
+func (f *faultInjector) setWrongLink(on bool, _ node.FaultArgs) error {
 	if f.m.GoingDown() {
-		return errGoingDown
+		return errShuttingDown
 	}
-	err := node.SetFile(misconfiguredFile(f.m.Config.Dir), on)
+	err := node.SetFile(wrongLinkMarkerPath(f.m.Config.Dir), on)
 	if err == nil {
 		f.m.Reboot(machineapi.RebootRequest_DEFAULT)
 	}
 	return err
 }
 
-// changeAddress gives the node another address instead of its own. As on Talos, etcd then advertises the new one. The
-// kube-apiserver goes on advertising the old one.
-func (f *faults) changeAddress(ctx context.Context, _ node.FaultArgs) error {
+// changeAddress replaces the node's primary address. As on Talos, etcd advertises the new address, while
+// kube-apiserver keeps advertising the old address.
+func (f *faultInjector) changeAddress(ctx context.Context, _ node.FaultArgs) error {
 	now := f.m.Config.Moved()
 	if err := f.replaceAddress(f.m.Config.Addr, now); err != nil {
 		return err
@@ -175,15 +179,16 @@ func (f *faults) changeAddress(ctx context.Context, _ node.FaultArgs) error {
 	return f.m.etcd.Move(ctx, new(now.Addr()))
 }
 
-func (f *faults) restoreAddress(ctx context.Context, _ node.FaultArgs) error {
+func (f *faultInjector) restoreAddress(ctx context.Context, _ node.FaultArgs) error {
 	if err := f.replaceAddress(f.m.Config.Moved(), f.m.Config.Addr); err != nil {
 		return err
 	}
 	return f.m.etcd.Move(ctx, nil)
 }
 
-// replaceAddress replaces an address of the main link, and adds the routes again that the kernel removes with it.
-func (f *faults) replaceAddress(old, now netip.Prefix) error {
+// replaceAddress replaces an address on the primary interface. It then restores the default routes, which the
+// kernel deletes along with the old address.
+func (f *faultInjector) replaceAddress(old, now netip.Prefix) error {
 	link, err := netlink.LinkByName(f.m.Config.Link)
 	if err != nil {
 		return fmt.Errorf("link %s: %w", f.m.Config.Link, err)
@@ -197,9 +202,9 @@ func (f *faults) replaceAddress(old, now netip.Prefix) error {
 	return addDefaultRoutes(f.m.Config)
 }
 
-// takeHostname gives the node the host name of another. As on Talos the Kubernetes node
-// keeps its name, and etcd's member keeps its name until etcd is restarted.
-func (f *faults) takeHostname(_ context.Context, args node.FaultArgs) error {
+// duplicateHostname gives the node another node's hostname. As on Talos, the Kubernetes node keeps its name,
+// and the etcd member keeps its name until etcd restarts.
+func (f *faultInjector) duplicateHostname(_ context.Context, args node.FaultArgs) error {
 	var others []string
 	for _, p := range f.m.Config.Peers {
 		if p.Name != f.m.Config.Name {
@@ -218,16 +223,16 @@ func (f *faults) takeHostname(_ context.Context, args node.FaultArgs) error {
 	return f.setHostname(name)
 }
 
-func (f *faults) rename(_ context.Context, args node.FaultArgs) error {
+func (f *faultInjector) rename(_ context.Context, args node.FaultArgs) error {
 	return f.setHostname(cmp.Or(args["to"], f.m.Config.Name+"-renamed"))
 }
 
-func (f *faults) restoreHostname(context.Context, node.FaultArgs) error {
+func (f *faultInjector) restoreHostname(context.Context, node.FaultArgs) error {
 	return f.setHostname(f.m.Config.Name)
 }
 
-// setHostname sets the host name and restarts the VIP operators, which use it.
-func (f *faults) setHostname(name string) error {
+// setHostname sets the hostname and restarts the VIP operators, which campaign with the hostname.
+func (f *faultInjector) setHostname(name string) error {
 	if err := unix.Sethostname([]byte(name)); err != nil {
 		return fmt.Errorf("failed to set the hostname: %w", err)
 	}

@@ -18,38 +18,38 @@ import (
 // the reply.
 const faultTimeout = 9 * time.Second
 
-// faults injects and undoes the faults of one machine, one after the other.
-type faults struct {
-	m     *machine
-	ghost ghost // the key that the fault ghost left behind
+// faultInjector injects and undoes a machine's faults, one at a time.
+type faultInjector struct {
+	m        *machine
+	staleKey staleKey // created by the "ghost" fault
 }
 
-// table returns the faults by name.
-func (f *faults) table() map[string]node.Fault {
+// faultsByName returns the implementation of every node fault.
+func (f *faultInjector) faultsByName() map[string]node.Fault {
 	all := map[string]node.Fault{
-		"duplicate-hostname": {Inject: f.takeHostname, Undo: f.restoreHostname, OnWorkers: true},
-		"ghost":              {Inject: f.leaveGhost, Undo: f.removeGhost},
-		"leftover-vip":       f.address(f.addLeftover, f.removeLeftover),
+		"duplicate-hostname": {Inject: f.duplicateHostname, Undo: f.restoreHostname, OnWorkers: true},
+		"ghost":              {Inject: f.addStaleKey, Undo: f.removeStaleKey},
+		"leftover-vip":       f.addressFault(f.addLeftover, f.removeLeftover),
 		"new-address":        {Inject: f.changeAddress, Undo: f.restoreAddress},
 		"rename":             {Inject: f.rename, Undo: f.restoreHostname, OnWorkers: true},
-		"split-brain":        f.address(f.addSecondOwner, f.removeSecondOwner),
-		"static-vip":         f.address(f.addStatic, f.removeStatic),
-		"wrong-link":         node.Either(f.misconfigureLink),
+		"split-brain":        f.addressFault(f.addSecondOwner, f.removeSecondOwner),
+		"static-vip":         f.addressFault(f.addStatic, f.removeStatic),
+		"wrong-link":         node.Either(f.setWrongLink),
 	}
 	maps.Copy(all, f.m.etcd.Faults())
 	maps.Copy(all, f.m.kubelet.Faults())
 	api := f.m.api.faults
 	for name, fault := range map[string]node.Fault{
-		"api-hang":         f.connections(api.Hang),
-		"api-garbage":      f.connections(api.Garbage),
-		"api-drip":         f.connections(api.Slow),
-		"api-refuse":       node.Either(func(on bool, _ node.FaultArgs) error { return f.m.api.refuse(on) }),
+		"api-hang":         f.connectionFault(api.Hang),
+		"api-garbage":      f.connectionFault(api.Garbage),
+		"api-drip":         f.connectionFault(api.Slow),
+		"api-refuse":       node.Either(func(on bool, _ node.FaultArgs) error { return f.m.api.setRefused(on) }),
 		"api-oversize":     node.Toggle(api.Oversize),
-		"api-expired-cert": f.certificate(-24*time.Hour, false, f.m.Config.Name),
-		"api-foreign-cert": f.certificate(time.Hour, true, f.m.Config.Name),
-		"api-wrong-name":   f.certificate(time.Hour, false, ""),
-		"clock-skew":       node.Either(f.setClock),
-		"no-time-server":   node.Either(f.loseTimeServers),
+		"api-expired-cert": f.certificateFault(-24*time.Hour, false, f.m.Config.Name),
+		"api-foreign-cert": f.certificateFault(time.Hour, true, f.m.Config.Name),
+		"api-wrong-name":   f.certificateFault(time.Hour, false, ""),
+		"clock-skew":       node.Either(f.setClockSkew),
+		"no-time-server":   node.Either(f.setTimeServersUnreachable),
 		faultMaintenance:   node.Either(func(on bool, _ node.FaultArgs) error { return f.setMaintenance(on) }),
 	} {
 		fault.Always = true
@@ -58,13 +58,13 @@ func (f *faults) table() map[string]node.Fault {
 	return all
 }
 
-// obey carries out an order of the supervisor.
-func (f *faults) obey(o node.Order) error {
+// handleOrder executes an order from the supervisor.
+func (f *faultInjector) handleOrder(o node.Order) error {
 	if o.ACPI {
-		f.m.Shutdown(true) // Talos treats the power button as a shutdown with force
+		f.m.Shutdown(true) // Talos treats the power button as a forced shutdown
 		return nil
 	}
-	fault, ok := f.table()[o.Fault]
+	fault, ok := f.faultsByName()[o.Fault]
 	switch {
 	case !ok:
 		return fmt.Errorf("unknown fault %q", o.Fault)
@@ -81,8 +81,9 @@ func (f *faults) obey(o node.Order) error {
 	return fault.Undo(ctx, o.Args)
 }
 
-// connections returns a fault of the Talos API's connections.
-func (f *faults) connections(set func(talosapi.Stage, bool)) node.Fault {
+// connectionFault returns a fault that affects Talos API connections, starting at the stage that the "after"
+// argument selects.
+func (f *faultInjector) connectionFault(set func(talosapi.Stage, bool)) node.Fault {
 	return node.Either(func(on bool, args node.FaultArgs) error {
 		from := talosapi.FromAccept
 		if args["after"] == "handshake" {
@@ -93,9 +94,9 @@ func (f *faults) connections(set func(talosapi.Stage, bool)) node.Fault {
 	})
 }
 
-// certificate returns a fault that makes the Talos API present a wrong certificate: valid for ttl and for
-// hostname, or for no node if hostname is "".
-func (f *faults) certificate(ttl time.Duration, foreign bool, hostname string) node.Fault {
+// certificateFault returns a fault that makes the Talos API present an invalid certificate. See
+// issueInvalidCertificate for the parameters.
+func (f *faultInjector) certificateFault(ttl time.Duration, foreign bool, hostname string) node.Fault {
 	api := f.m.api.faults
 	return node.Either(func(on bool, _ node.FaultArgs) error {
 		switch {
@@ -107,7 +108,7 @@ func (f *faults) certificate(ttl time.Duration, foreign bool, hostname string) n
 		case api.ShowsCertificate():
 			return errors.New("another Talos API certificate fault is already active on the node")
 		}
-		cert, err := f.m.wrongCertificate(ttl, foreign, hostname)
+		cert, err := f.m.issueInvalidCertificate(ttl, foreign, hostname)
 		if err == nil {
 			api.ShowCertificate(&cert)
 		}
@@ -115,9 +116,9 @@ func (f *faults) certificate(ttl time.Duration, foreign bool, hostname string) n
 	})
 }
 
-// setClock changes the time that the node reports in the Talos API, in events and as its boot time.
+// setClockSkew offsets the time that the node reports in the Talos API, in events and as its boot time.
 // Certificates and leases still use the real clock.
-func (f *faults) setClock(on bool, args node.FaultArgs) error {
+func (f *faultInjector) setClockSkew(on bool, args node.FaultArgs) error {
 	offset, err := time.ParseDuration(args["offset"])
 	switch {
 	case !on:
@@ -129,11 +130,12 @@ func (f *faults) setClock(on bool, args node.FaultArgs) error {
 	return nil
 }
 
-// timeFile is the file on the node's disk that makes its time servers unreachable.
-func timeFile(dir string) string { return filepath.Join(dir, "no-time-server") }
+// noTimeServerMarkerPath returns the path of the marker file that makes the node's time servers unreachable.
+func noTimeServerMarkerPath(dir string) string { return filepath.Join(dir, "no-time-server") }
 
-// loseTimeServers has no effect until the node's next boot, which waits for the time servers.
-func (f *faults) loseTimeServers(on bool, _ node.FaultArgs) error {
+// setTimeServersUnreachable makes the node's time servers unreachable, or reachable again. Services are not
+// affected until the next boot, which waits for time synchronization.
+func (f *faultInjector) setTimeServersUnreachable(on bool, _ node.FaultArgs) error {
 	f.m.clock.LoseServers(on)
-	return node.SetFile(timeFile(f.m.Config.Dir), on)
+	return node.SetFile(noTimeServerMarkerPath(f.m.Config.Dir), on)
 }

@@ -110,18 +110,18 @@ func TestStalledProcess(t *testing.T) {
 
 func TestFaultsByKindOfNode(t *testing.T) {
 	m, _, _ := newFake(t, nil)
-	f := &faults{m: m}
-	for name, fault := range f.table() {
+	f := &faultInjector{m: m}
+	for name, fault := range f.faultsByName() {
 		if fault.Inject == nil || fault.Undo == nil {
 			t.Errorf("%s cannot be injected and undone", name)
 		}
 	}
 	m, _, _ = newFake(t, func(c *node.Config) { c.Worker = true })
-	f = &faults{m: m}
-	if err := f.obey(node.Order{Fault: "etcd-kill", On: true}); err == nil {
+	f = &faultInjector{m: m}
+	if err := f.handleOrder(node.Order{Fault: "etcd-kill", On: true}); err == nil {
 		t.Error("etcd-kill on a worker = nil; want an error")
 	}
-	if err := f.obey(node.Order{Fault: "no-time-server", On: true}); err != nil {
+	if err := f.handleOrder(node.Order{Fault: "no-time-server", On: true}); err != nil {
 		t.Errorf("no-time-server on a worker = %v; want nil", err)
 	}
 }
@@ -129,7 +129,7 @@ func TestFaultsByKindOfNode(t *testing.T) {
 func TestFaultsThatNeedAnotherNode(t *testing.T) {
 	m, _, _ := newFake(t, func(c *node.Config) { c.Peers = []node.Peer{{Name: c.Name, Addr: c.Addr.Addr()}} })
 	for _, name := range []string{"member-removed", "duplicate-hostname"} {
-		if err := (&faults{m: m}).obey(node.Order{Fault: name, On: true}); err == nil || !strings.Contains(err.Error(), "no other") {
+		if err := (&faultInjector{m: m}).handleOrder(node.Order{Fault: name, On: true}); err == nil || !strings.Contains(err.Error(), "no other") {
 			t.Errorf("%s on the only node = %v; want an error because there is no other node", name, err)
 		}
 	}

@@ -14,46 +14,46 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/resources/v1alpha1"
 )
 
-// gate decides when the node can campaign and when it must resign. It uses the resources that Talos's VIP
-// operator uses (v1.13.9 internal/app/machined/pkg/controllers/network/operator/vip.go).
+// gate decides when the node can campaign and when it must resign. It watches the same resources as the Talos
+// VIP operator (v1.13.9 internal/app/machined/pkg/controllers/network/operator/vip.go).
 type gate struct {
 	state     state.State
-	finalizer resource.Finalizer // vip/<link>: two VIPs on a link share it, as on Talos
+	finalizer resource.Finalizer // vip/<link>; as on Talos, all VIPs on an interface share the finalizer
 
 	// Enter sets the following fields. Each operator has its own gate.
 	unwatch context.CancelFunc
 	waiting chan struct{} // closed when a candidate must stop waiting
 	lost    chan struct{} // closed when an owner must resign
-	owner   atomic.Bool   // since Lost was called
+	owner   atomic.Bool   // set when Lost is called
 }
 
-func lifecycle() resource.Pointer {
+func kubeletLifecycle() resource.Pointer {
 	return k8s.NewKubeletLifecycle(k8s.NamespaceName, k8s.KubeletLifecycleID).Metadata()
 }
 
-// Enter waits until the service etcd is running and healthy and the kubelet's lifecycle is
-// running, and adds the finalizer to the lifecycle.
+// Enter waits until the etcd service is running and healthy and the KubeletLifecycle resource is in the
+// running phase. It then adds the finalizer to the KubeletLifecycle.
 func (g *gate) Enter(ctx context.Context) error {
 	for {
-		if _, err := g.state.WatchFor(ctx, v1alpha1.NewService("etcd").Metadata(), state.WithCondition(etcdHealthy)); err != nil {
+		if _, err := g.state.WatchFor(ctx, v1alpha1.NewService("etcd").Metadata(), state.WithCondition(isEtcdHealthy)); err != nil {
 			return fmt.Errorf("failed to wait for etcd: %w", err)
 		}
-		_, err := g.state.WatchFor(ctx, lifecycle(), state.WithPhases(resource.PhaseRunning), state.WithEventTypes(state.Created, state.Updated))
+		_, err := g.state.WatchFor(ctx, kubeletLifecycle(), state.WithPhases(resource.PhaseRunning), state.WithEventTypes(state.Created, state.Updated))
 		if err != nil {
 			return fmt.Errorf("failed to wait for the kubelet lifecycle resource: %w", err)
 		}
-		switch err := g.state.AddFinalizer(ctx, lifecycle(), g.finalizer); {
+		switch err := g.state.AddFinalizer(ctx, kubeletLifecycle(), g.finalizer); {
 		case err == nil:
 			g.watch()
 			return nil
-		case state.IsNotFoundError(err), state.IsPhaseConflictError(err): // the lifecycle was torn down in between
+		case state.IsNotFoundError(err), state.IsPhaseConflictError(err): // the resource was torn down after the watch returned
 		default:
 			return fmt.Errorf("failed to add the finalizer: %w", err)
 		}
 	}
 }
 
-func etcdHealthy(r resource.Resource) (bool, error) {
+func isEtcdHealthy(r resource.Resource) (bool, error) {
 	if resource.IsTombstone(r) {
 		return false, nil
 	}
@@ -61,8 +61,8 @@ func etcdHealthy(r resource.Resource) (bool, error) {
 	return ok && etcd.TypedSpec().Running && etcd.TypedSpec().Healthy, nil
 }
 
-// Lost returns a channel that is closed when an owner must resign. Only after this call is the loss of the
-// kube-apiserver's pod a reason to resign.
+// Lost returns a channel that is closed when the owner must resign. Removal of the kube-apiserver pod closes
+// the channel only if the removal happens after this call.
 func (g *gate) Lost(context.Context) <-chan struct{} {
 	g.owner.Store(true)
 	return g.lost
@@ -71,7 +71,7 @@ func (g *gate) Lost(context.Context) <-chan struct{} {
 // LostWaiting returns a channel that is closed when a candidate must stop waiting.
 func (g *gate) LostWaiting(context.Context) <-chan struct{} { return g.waiting }
 
-// watch watches the resources until Leave.
+// watch starts watching the resources. Leave stops the watches.
 func (g *gate) watch() {
 	ctx, cancel := context.WithCancel(context.Background())
 	g.unwatch, g.waiting, g.lost = cancel, make(chan struct{}), make(chan struct{})
@@ -80,19 +80,19 @@ func (g *gate) watch() {
 	pods := k8s.NewStaticPodStatus(k8s.NamespaceName, "").Metadata()
 	for _, err := range []error{
 		g.state.Watch(ctx, v1alpha1.NewService("etcd").Metadata(), events),
-		g.state.Watch(ctx, lifecycle(), events),
+		g.state.Watch(ctx, kubeletLifecycle(), events),
 		g.state.WatchKind(ctx, pods, events),
 	} {
-		if err != nil { // without the watch it must not keep the address
+		if err != nil { // without a watch, the operator must not keep the VIP
 			close(g.waiting)
 			close(g.lost)
 			return
 		}
 	}
-	go g.follow(ctx, events, g.waiting, g.lost)
+	go g.handleEvents(ctx, events, g.waiting, g.lost)
 }
 
-func (g *gate) follow(ctx context.Context, events <-chan state.Event, waiting, lost chan struct{}) {
+func (g *gate) handleEvents(ctx context.Context, events <-chan state.Event, waiting, lost chan struct{}) {
 	for {
 		var e state.Event
 		select {
@@ -100,7 +100,7 @@ func (g *gate) follow(ctx context.Context, events <-chan state.Event, waiting, l
 			return
 		case e = <-events:
 		}
-		switch all, owner := mustGiveUp(e); {
+		switch all, owner := mustWithdraw(e); {
 		case all:
 			close(waiting)
 			close(lost)
@@ -112,25 +112,26 @@ func (g *gate) follow(ctx context.Context, events <-chan state.Event, waiting, l
 	}
 }
 
-// mustGiveUp reports whether an event means that every candidate must give up, because the lifecycle is torn
-// down or the service etcd is gone, or only an owner, because the kube-apiserver's pod is gone. An unhealthy
-// etcd or an unready kube-apiserver is not a reason.
-func mustGiveUp(e state.Event) (all, owner bool) {
+// mustWithdraw reports which operators must withdraw from the election because of an event. All operators
+// must withdraw if the watch fails, the KubeletLifecycle is torn down or the etcd service is removed. Only
+// the owner must withdraw if the kube-apiserver pod is removed. An unhealthy etcd or an unready
+// kube-apiserver has no effect.
+func mustWithdraw(e state.Event) (all, owner bool) {
 	if e.Type == state.Errored {
 		return true, true
 	}
 	if e.Resource == nil {
 		return false, false // a bookmark
 	}
-	md, gone := e.Resource.Metadata(), e.Type == state.Destroyed
+	md, destroyed := e.Resource.Metadata(), e.Type == state.Destroyed
 	switch md.Type() {
 	case v1alpha1.ServiceType:
-		return gone, gone
+		return destroyed, destroyed
 	case k8s.KubeletLifecycleType:
-		down := gone || md.Phase() == resource.PhaseTearingDown
+		down := destroyed || md.Phase() == resource.PhaseTearingDown
 		return down, down
 	case k8s.StaticPodStatusType:
-		return false, gone && strings.HasPrefix(md.ID(), "kube-system/kube-apiserver-")
+		return false, destroyed && strings.HasPrefix(md.ID(), "kube-system/kube-apiserver-")
 	}
 	return false, false
 }
@@ -138,7 +139,7 @@ func mustGiveUp(e state.Event) (all, owner bool) {
 // Leave removes the finalizer.
 func (g *gate) Leave(ctx context.Context) error {
 	g.unwatch()
-	err := g.state.RemoveFinalizer(ctx, lifecycle(), g.finalizer)
+	err := g.state.RemoveFinalizer(ctx, kubeletLifecycle(), g.finalizer)
 	if err != nil && !state.IsNotFoundError(err) {
 		return fmt.Errorf("failed to remove the finalizer: %w", err)
 	}

@@ -19,8 +19,8 @@ import (
 	"github.com/vipctl/vipctl/pkg/lab/node"
 )
 
-// isolate makes mounts private, mounts the /proc of the machine's PID namespace and sets the host name.
-func isolate(hostname string) error {
+// setUpNamespaces makes mounts private, mounts /proc for the machine's PID namespace and sets the hostname.
+func setUpNamespaces(hostname string) error {
 	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, ""); err != nil {
 		return fmt.Errorf("failed to make mounts private: %w", err)
 	}
@@ -33,7 +33,8 @@ func isolate(hostname string) error {
 	return nil
 }
 
-// setUpLinks brings the loopback and the machine's links up, with their addresses, and adds the default routes.
+// setUpLinks brings up loopback and the machine's interfaces, assigns their addresses and adds the default
+// routes.
 func setUpLinks(cfg node.Config) error {
 	if err := netns.SetUp("lo"); err != nil {
 		return err
@@ -47,7 +48,7 @@ func setUpLinks(cfg node.Config) error {
 			if err == nil {
 				err = netlink.LinkAddAltName(link, name)
 			}
-			if err != nil && !errors.Is(err, unix.EOPNOTSUPP) { // a kernel before v5.5
+			if err != nil && !errors.Is(err, unix.EOPNOTSUPP) { // kernels before v5.5 do not support alternative names
 				return fmt.Errorf("failed to add alternative name %s to interface %s: %w", name, l.Name, err)
 			}
 		}
@@ -64,13 +65,14 @@ func addDefaultRoutes(cfg node.Config) error {
 	return nil
 }
 
-// trafficEvery is how often the node sends a packet from each VIP that it has.
-const trafficEvery = time.Second
+// vipTrafficInterval is how often the node sends a packet from each VIP that it owns.
+const vipTrafficInterval = time.Second
 
-// sendFromVIPs sends packets from the VIPs that the node has, as a kube-apiserver does whose client is gone. The kernel
-// asks all neighbours for the client by ARP, with the VIP as the sender, so they look for the VIP here from then on.
+// sendFromVIPs periodically sends packets from the node's VIPs, like a kube-apiserver whose client has
+// disappeared. The kernel broadcasts ARP requests for the client with the VIP as the sender address, which
+// points the neighbors' ARP entries for the VIP at this node.
 func sendFromVIPs(ctx context.Context, cfg node.Config) {
-	for background.Pause(ctx, trafficEvery) {
+	for background.Pause(ctx, vipTrafficInterval) {
 		for _, vip := range cfg.VIPs {
 			for _, l := range cfg.AllLinks() {
 				if l.Name == vip.Link && vip.Addr.Is4() {
@@ -81,13 +83,13 @@ func sendFromVIPs(ctx context.Context, cfg node.Config) {
 	}
 }
 
-// sendFrom sends a packet from the address to a host that does not exist in the network. It does nothing if the node does
-// not have the address.
+// sendFrom sends a packet from addr to an unused address in the subnet. It does nothing if addr is not
+// assigned to the node.
 func sendFrom(addr netip.Addr, network netip.Prefix) {
 	const discard = 9
-	gone := network.Masked().Addr().As4()
-	gone[3] = 254
-	conn, err := net.DialUDP("udp4", net.UDPAddrFromAddrPort(netip.AddrPortFrom(addr, 0)), net.UDPAddrFromAddrPort(netip.AddrPortFrom(netip.AddrFrom4(gone), discard)))
+	unused := network.Masked().Addr().As4()
+	unused[3] = 254
+	conn, err := net.DialUDP("udp4", net.UDPAddrFromAddrPort(netip.AddrPortFrom(addr, 0)), net.UDPAddrFromAddrPort(netip.AddrPortFrom(netip.AddrFrom4(unused), discard)))
 	if err != nil {
 		return
 	}

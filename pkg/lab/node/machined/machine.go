@@ -1,8 +1,8 @@
 //go:build linux
 
-// Package machined is the first process of an emulated Talos node: PID 1 of its own namespaces, with the Talos API
-// and, on a control plane, a real etcd, the VIP operator and a kube-apiserver or a stand-in for it. It imitates what
-// a client of the VIP can see.
+// Package machined is the init process of an emulated Talos node. It runs as PID 1 in its own namespaces and
+// serves the Talos API. On a control plane node, it also runs a real etcd, the VIP operator, and a real or
+// emulated kube-apiserver. The emulation covers the behavior that a VIP client can observe.
 package machined
 
 import (
@@ -22,51 +22,51 @@ import (
 	"github.com/vipctl/vipctl/pkg/lab/truth"
 )
 
-// machine is the node while it is powered on.
+// machine holds the state of a node while the node is powered on.
 type machine struct {
 	*services.Runtime
-	// configured are the VIPs as in the machine configuration, which can use alternative names of links; Config
-	// has the links' own names.
-	configured []node.VIP
-	parts      parts
-	boot       bootMark
-	clock      *talosapi.Clock
-	// maintenance means that the node has no configuration.
+	// configuredVIPs holds the VIPs as written in the machine configuration, where an interface can have an
+	// alternative name. Config.VIPs holds the resolved interface names.
+	configuredVIPs []node.VIP
+	deps           dependencies
+	boot           bootInfo
+	clock          *talosapi.Clock
+	// maintenance is true if the node booted without a machine configuration.
 	maintenance bool
 	events      *talosapi.EventLog
-	// secrets are nil in tests and without a configuration.
+	// secrets is nil in unit tests and in maintenance mode.
 	secrets *secretFiles
 
 	status    *services.Status
 	sequencer *sequencer
 	etcd      *member.Member
 	kubelet   *kubelet.Kubelet
-	operators *operators
-	api       *api
+	operators *operatorManager
+	api       *apiService
 
-	owned           owned
+	owned           ownedVIPs
 	operatorClients operatorClients
-	etcdUnreachable atomic.Bool   // for the VIP operators, in a forced reboot
+	etcdUnreachable atomic.Bool   // blocks the VIP operators' etcd requests during a forced reboot
 	refuseTime      time.Duration // 0 in tests
 
-	exit chan int // buffered: the exit code
+	exit chan int // buffered; receives the exit code
 }
 
-// parts are the functions that tests replace.
-type parts struct {
-	// operator runs the operator of one VIP until the context ends.
+// dependencies holds the functions that tests replace with fakes.
+type dependencies struct {
+	// operator runs the operator for one VIP until ctx is done.
 	operator func(ctx context.Context, vip int) error
 	// listen starts the Talos API; the returned function stops it.
 	listen func(*machine) (stop func(), err error)
 }
 
-func newMachine(cfg node.Config, rec truth.Recorder, logger *log.Logger, mark bootMark) (*machine, error) {
+func newMachine(cfg node.Config, rec truth.Recorder, logger *log.Logger, mark bootInfo) (*machine, error) {
 	st, err := talosapi.NewState(context.Background())
 	if err != nil {
 		return nil, err
 	}
-	if node.HasFile(misconfiguredFile(cfg.Dir)) {
-		cfg.VIPs = onMissingLink(cfg.VIPs)
+	if node.HasFile(wrongLinkMarkerPath(cfg.Dir)) {
+		cfg.VIPs = withMissingLink(cfg.VIPs)
 	}
 	journal, err := services.NewJournal(cfg, logger.Writer())
 	if err != nil {
@@ -74,32 +74,32 @@ func newMachine(cfg node.Config, rec truth.Recorder, logger *log.Logger, mark bo
 	}
 	clock := &talosapi.Clock{}
 	clock.Set(cfg.Clock)
-	clock.LoseServers(node.HasFile(timeFile(cfg.Dir)))
+	clock.LoseServers(node.HasFile(noTimeServerMarkerPath(cfg.Dir)))
 	r := &services.Runtime{Config: cfg.Resolved(), Truth: rec, Log: logger, Journal: journal}
 	m := &machine{
-		Runtime: r, configured: cfg.VIPs, boot: mark, clock: clock, maintenance: node.HasFile(maintenanceFile(cfg.Dir)),
-		events: talosapi.NewEventLog(clock), owned: owned{addrs: map[string][]netip.Prefix{}}, exit: make(chan int, 1),
+		Runtime: r, configuredVIPs: cfg.VIPs, boot: mark, clock: clock, maintenance: node.HasFile(maintenanceMarkerPath(cfg.Dir)),
+		events: talosapi.NewEventLog(clock), owned: ownedVIPs{addrs: map[string][]netip.Prefix{}}, exit: make(chan int, 1),
 	}
 	m.State = &resources.Store{State: st, Config: m.Config, Log: logger, Maintenance: m.maintenance}
 	m.Services, m.status = services.New(m.State, m.events, clock, journal)
 	m.sequencer = &sequencer{truth: rec, events: m.events, journal: journal, status: m.status}
-	m.GoingDown = m.sequencer.goingDown
+	m.GoingDown = m.sequencer.isShuttingDown
 	m.etcd = member.New(r)
 	m.kubelet = kubelet.New(r, mark.ID, m.etcd.Process)
 	m.etcd.Started = m.kubelet.EtcdStarted
-	m.operators = &operators{m: m}
-	m.api = &api{m: m, faults: &talosapi.Faults{}}
+	m.operators = &operatorManager{m: m}
+	m.api = &apiService{m: m, faults: &talosapi.Faults{}}
 	return m, nil
 }
 
-// run runs the machine until it ends, and returns its exit code.
+// run runs the machine until it exits, and returns the exit code.
 func (m *machine) run(ctx context.Context) int {
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
 	wg.Go(func() { m.etcd.Process.Run(ctx) })
 	wg.Go(func() { m.kubelet.Run(ctx) })
 	wg.Go(func() { m.status.Follow(ctx) })
-	wg.Go(func() { m.bootSequence(ctx) })
+	wg.Go(func() { m.runBootSequence(ctx) })
 	if m.Config.VIPTraffic {
 		wg.Go(func() { sendFromVIPs(ctx, m.Config) })
 	}
@@ -114,8 +114,8 @@ func (m *machine) run(ctx context.Context) int {
 	}
 }
 
-// end ends the machine with the exit code. Only the first call has an effect.
-func (m *machine) end(code int) {
+// requestExit makes run return the given exit code. Only the first call has an effect.
+func (m *machine) requestExit(code int) {
 	select {
 	case m.exit <- code:
 	default:

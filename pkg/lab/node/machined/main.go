@@ -26,9 +26,12 @@ import (
 	"github.com/vipctl/vipctl/pkg/lab/truth"
 )
 
-// Main runs a machine. It must be PID 1 of its own PID, network, mount and UTS namespaces and inherit the truth log
-// and the control socket (see package process). It returns ExitReboot, ExitPowerOff or ExitReset, or 1 if it could
-// not start or its supervisor is gone. The caller must exit with that code, which ends all processes of the machine.
+// Main runs a machine. The process must be PID 1 in its own PID, network, mount and UTS namespaces, and must
+// inherit the truth log and the control socket (see package process).
+//
+// Main returns node.ExitReboot, node.ExitPowerOff or node.ExitReset. It returns 1 if the machine fails to
+// start or the supervisor has exited. The caller must exit with the returned code, which terminates all of
+// the machine's processes.
 func Main(configPath string) int {
 	logger := log.New(os.Stderr, "", log.LstdFlags|log.Lmicroseconds)
 	code, err := powerOn(configPath, logger)
@@ -39,7 +42,7 @@ func Main(configPath string) int {
 	return code
 }
 
-// powerOn runs the machine from its start to its end.
+// powerOn sets up the machine, runs it and returns its exit code.
 func powerOn(configPath string, logger *log.Logger) (int, error) {
 	ignoreSignals()
 	cfg, err := process.ReadConfig[node.Config](process.Machine, configPath)
@@ -47,19 +50,19 @@ func powerOn(configPath string, logger *log.Logger) (int, error) {
 		return 1, err
 	}
 	truthLog := process.Truth()
-	unix.CloseOnExec(process.TruthFD) // children get it as their own ExtraFile
+	unix.CloseOnExec(process.TruthFD) // child processes receive it explicitly through ExtraFiles
 	rec := truth.NewWriter(cfg.Name, truthLog)
-	ctl, err := newControl(os.NewFile(process.ControlFD, "control"))
+	ctl, err := newControlConn(os.NewFile(process.ControlFD, "control"))
 	if err != nil {
 		return 1, err
 	}
-	if err := isolate(cfg.Name); err != nil {
+	if err := setUpNamespaces(cfg.Name); err != nil {
 		return 1, err
 	}
 	if cfg.Clock, err = ctl.awaitLink(func() error { return setUpLinks(cfg) }); err != nil {
 		return 1, err
 	}
-	mark, err := markBoot(cfg.Dir, cfg.Link, time.Now())
+	mark, err := recordBoot(cfg.Dir, cfg.Link, time.Now())
 	if err != nil {
 		return 1, fmt.Errorf("failed to record the boot: %w", err)
 	}
@@ -67,17 +70,18 @@ func powerOn(configPath string, logger *log.Logger) (int, error) {
 	if err != nil {
 		return 1, err
 	}
-	return m.operate(ctl, truthLog)
+	return m.startAndRun(ctl, truthLog)
 }
 
-// operate runs the machine to its end.
-func (m *machine) operate(ctl *control, truthLog *os.File) (int, error) {
+// startAndRun starts the machine's components and the control socket handler, and runs the machine until it
+// exits.
+func (m *machine) startAndRun(ctl *controlConn, truthLog *os.File) (int, error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	addresses := &resources.Addresses{State: m.State, Events: m.events, Grown: m.renewCertificates}
-	prepare := m.configuredParts
+	prepare := m.setUpConfiguredNode
 	if m.maintenance {
-		prepare = m.maintenanceParts
+		prepare = m.setUpMaintenanceNode
 	}
 	if err := prepare(ctx, truthLog, addresses); err != nil {
 		return 1, err
@@ -86,17 +90,17 @@ func (m *machine) operate(ctl *control, truthLog *os.File) (int, error) {
 	run := func(do func() error) {
 		if err := do(); err != nil {
 			m.Log.Printf("%v", err)
-			m.end(1)
+			m.requestExit(1)
 		}
 	}
 	go run(func() error { return addresses.FollowKernel(ctx) })
-	go run(func() error { return ctl.serve((&faults{m: m}).obey) })
+	go run(func() error { return ctl.serve((&faultInjector{m: m}).handleOrder) })
 	return m.run(ctx), nil
 }
 
-// configuredParts creates the parts that a node with a configuration has.
-func (m *machine) configuredParts(ctx context.Context, truthLog *os.File, addresses *resources.Addresses) error {
-	secrets, err := m.readSecrets()
+// setUpConfiguredNode creates the components of a node that has a machine configuration.
+func (m *machine) setUpConfiguredNode(ctx context.Context, truthLog *os.File, addresses *resources.Addresses) error {
+	secrets, err := m.issueCertificates()
 	if err != nil {
 		return err
 	}
@@ -113,16 +117,16 @@ func (m *machine) configuredParts(ctx context.Context, truthLog *os.File, addres
 		return secrets.Cluster.RenewPeer(secrets.Etcd, m.Config.Name, m.Config.Addrs(), ttl)
 	}
 	m.kubelet.Connect(secrets.NodeFiles)
-	m.parts.operator = func(ctx context.Context, vip int) error {
+	m.deps.operator = func(ctx context.Context, vip int) error {
 		return operator.Run(ctx, m.operatorConfig(m.Config.VIPs[vip]))
 	}
-	m.parts.listen = apiListener(secrets.server, secrets.proxy, member, addresses.Has)
+	m.deps.listen = newAPIListener(secrets.server, secrets.proxy, member, addresses.Has)
 	go m.State.Discover(ctx, secrets.proxy)
 	return nil
 }
 
-// ignoreSignals ignores signals that are not meant for a machine, such as a terminal's Ctrl-C. It catches them
-// instead of ignoring them, because child processes would inherit ignored signals.
+// ignoreSignals discards signals that are not meant for the machine, such as Ctrl-C from a terminal. It
+// handles the signals rather than calling signal.Ignore, because child processes inherit ignored signals.
 func ignoreSignals() {
 	signals := make(chan os.Signal, 1)
 	signal.Notify(signals, unix.SIGINT, unix.SIGTERM, unix.SIGHUP)
@@ -136,10 +140,10 @@ func ignoreSignals() {
 type secretFiles struct {
 	pki.NodeFiles
 	apid          *apidCertificate
-	server, proxy *tls.Config // of apid, for clients and for calls to other nodes
+	server, proxy *tls.Config // apid's TLS configurations for serving clients and for proxying to other nodes
 }
 
-// makeReadOnly lets the node's processes only read the directory from now on.
+// makeReadOnly remounts the directory read-only for all of the node's processes.
 func makeReadOnly(dir string) error {
 	err := unix.Mount(dir, dir, "", unix.MS_BIND, "")
 	if err == nil {
@@ -151,8 +155,8 @@ func makeReadOnly(dir string) error {
 	return nil
 }
 
-// readSecrets issues the node's certificates for this boot.
-func (m *machine) readSecrets() (*secretFiles, error) {
+// issueCertificates reads the cluster secrets and issues the node's certificates for this boot.
+func (m *machine) issueCertificates() (*secretFiles, error) {
 	cluster, err := pki.ReadFile(m.Config.Secrets)
 	if err != nil {
 		return nil, err
@@ -165,7 +169,7 @@ func (m *machine) readSecrets() (*secretFiles, error) {
 	if s.server, err = cluster.TalosServerTLS(m.Config.Name, own); err != nil {
 		return nil, fmt.Errorf("apid certificate: %w", err)
 	}
-	s.server.Certificates, s.server.GetCertificate = nil, s.apid.get
+	s.server.Certificates, s.server.GetCertificate = nil, s.apid.getCertificate
 	if m.Config.Worker {
 		return s, nil
 	}

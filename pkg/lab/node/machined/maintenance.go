@@ -18,25 +18,26 @@ import (
 	"github.com/vipctl/vipctl/pkg/lab/pki"
 )
 
-// faultMaintenance boots the node without its configuration. It outlasts reboots and power cuts.
+// faultMaintenance is the fault that boots the node without its machine configuration. The fault survives
+// reboots and power loss.
 const faultMaintenance = "maintenance"
 
 var errInMaintenance = errors.New("the node is in maintenance mode")
 
-// maintenanceFile is the file on the node's disk that hides its configuration.
-func maintenanceFile(dir string) string { return filepath.Join(dir, "maintenance") }
+// maintenanceMarkerPath returns the path of the marker file that makes the node boot into maintenance mode.
+func maintenanceMarkerPath(dir string) string { return filepath.Join(dir, "maintenance") }
 
-// setMaintenance hides the node's configuration, or restores it, and reboots. The rest of the disk stays as it is.
-func (f *faults) setMaintenance(on bool) error {
+// setMaintenance reboots the node into or out of maintenance mode. The data on the node's disk is preserved.
+func (f *faultInjector) setMaintenance(on bool) error {
 	down := f.m.GoingDown()
 	if on && down {
-		return errGoingDown
+		return errShuttingDown
 	}
-	if err := node.SetFile(maintenanceFile(f.m.Config.Dir), on); err != nil {
+	if err := node.SetFile(maintenanceMarkerPath(f.m.Config.Dir), on); err != nil {
 		return err
 	}
 	switch {
-	case down, on == f.m.maintenance: // the next boot does the rest, or there is nothing to do
+	case down, on == f.m.maintenance: // the node is already going down, or is already in the requested mode
 	case on:
 		f.m.Reboot(machineapi.RebootRequest_DEFAULT)
 	default:
@@ -45,32 +46,34 @@ func (f *faults) setMaintenance(on bool) error {
 	return nil
 }
 
-// leaveMaintenance reboots a node in maintenance mode, on which only the API has to be stopped.
+// leaveMaintenance reboots a node that is in maintenance mode. The sequence is short because the API is the
+// only service to stop.
 func (m *machine) leaveMaintenance() {
 	m.startSequence(sequence{
-		name: "reboot", stage: runtime.MachineStageRebooting, down: true, takeOver: []string{"initialize"},
+		name: "reboot", stage: runtime.MachineStageRebooting, down: true, preempts: []string{"initialize"},
 		phases: []phase{
 			singleTask("stopEverything", "stopAllServices", m.stopAllServices),
-			singleTask("reboot", "reboot", func(context.Context) { m.end(node.ExitReboot) }),
+			singleTask("reboot", "reboot", func(context.Context) { m.requestExit(node.ExitReboot) }),
 		},
 	})
 }
 
-// maintenanceParts creates the only part that a node without a configuration has: the API.
-func (m *machine) maintenanceParts(_ context.Context, _ *os.File, addresses *resources.Addresses) error {
+// setUpMaintenanceNode creates the Talos API, which is the only component of a node in maintenance mode.
+func (m *machine) setUpMaintenanceNode(_ context.Context, _ *os.File, addresses *resources.Addresses) error {
 	server, err := pki.MaintenanceTLS(m.Config.Name, []netip.Addr{m.Config.Addr.Addr()})
 	if err != nil {
 		return err
 	}
-	m.parts.listen = apiListener(server, nil, nil, addresses.Has)
+	m.deps.listen = newAPIListener(server, nil, nil, addresses.Has)
 	return nil
 }
 
-// maintenanceSequence is the sequence initialize of a node without a configuration: its task loadConfig waits for one
-// (Talos v1.13.9 internal/app/machined/pkg/controllers/config/acquire.go).
-func (m *machine) maintenanceSequence(ctx context.Context) {
+// runMaintenanceSequence runs the initialize sequence of a node without a machine configuration. The
+// loadConfig task blocks while it waits for a configuration (Talos v1.13.9
+// internal/app/machined/pkg/controllers/config/acquire.go).
+func (m *machine) runMaintenanceSequence(ctx context.Context) {
 	m.State.PublishCommon(machinetype.TypeUnknown, m.boot.ID, m.clock.HasServers())
-	m.sequencer.perform(ctx, sequence{name: "initialize", stage: runtime.MachineStageBooting, phases: []phase{
+	m.sequencer.run(ctx, sequence{name: "initialize", stage: runtime.MachineStageBooting, phases: []phase{
 		singleTask("earlyServices", "startMachined", func(context.Context) {
 			for _, id := range []string{"udevd", "machined", "containerd"} {
 				m.Services.Start(id)

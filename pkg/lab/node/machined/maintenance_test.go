@@ -24,7 +24,7 @@ import (
 // hideConfig hides the configuration on the machine's disk.
 func hideConfig(t *testing.T) func(*node.Config) {
 	return func(cfg *node.Config) {
-		if err := os.WriteFile(maintenanceFile(cfg.Dir), nil, 0o600); err != nil {
+		if err := os.WriteFile(maintenanceMarkerPath(cfg.Dir), nil, 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -46,12 +46,12 @@ func TestMaintenanceEnds(t *testing.T) {
 		code int
 	}{
 		{"when its fault is undone", func(t *testing.T, m *machine) {
-			if err := (&faults{m: m}).obey(node.Order{Fault: faultMaintenance}); err != nil {
+			if err := (&faultInjector{m: m}).handleOrder(node.Order{Fault: faultMaintenance}); err != nil {
 				t.Fatal(err)
 			}
 		}, node.ExitReboot},
 		{"when the power button is pressed", func(t *testing.T, m *machine) {
-			if err := (&faults{m: m}).obey(node.Order{ACPI: true}); err != nil {
+			if err := (&faultInjector{m: m}).handleOrder(node.Order{ACPI: true}); err != nil {
 				t.Fatal(err)
 			}
 		}, node.ExitPowerOff},
@@ -74,7 +74,7 @@ func TestMaintenanceEnds(t *testing.T) {
 					t.Errorf("the machine had a service %s; want nothing like that in maintenance", service.GetId())
 				}
 			}
-			if hidden, want := node.HasFile(maintenanceFile(m.Config.Dir)), !strings.Contains(tt.name, "undone"); hidden != want {
+			if hidden, want := node.HasFile(maintenanceMarkerPath(m.Config.Dir)), !strings.Contains(tt.name, "undone"); hidden != want {
 				t.Errorf("its configuration is hidden afterwards: %v; want %v", hidden, want)
 			}
 		})
@@ -88,7 +88,7 @@ func TestMaintenancePublishesNoCluster(t *testing.T) {
 		cluster.NewMember(cluster.NamespaceName, m.Config.Name).Metadata(),
 		k8s.NewNodename(k8s.NamespaceName, k8s.NodenameID).Metadata(),
 		network.NewOperatorSpec(network.NamespaceName, "vip/eth0/"+testVIP.String()).Metadata(),
-		lifecycle(),
+		kubeletLifecycle(),
 	} {
 		if resources.Exists(m.State, ptr) {
 			t.Errorf("%v is published in maintenance; want it missing", ptr)
@@ -99,13 +99,13 @@ func TestMaintenancePublishesNoCluster(t *testing.T) {
 func TestMaintenanceStartsWithReboot(t *testing.T) {
 	m, d, exit := newFake(t, nil)
 	eventually(t, "it has the VIP", func() bool { return d.has("vip taken") })
-	if err := (&faults{m: m}).obey(node.Order{Fault: faultMaintenance, On: true}); err != nil {
+	if err := (&faultInjector{m: m}).handleOrder(node.Order{Fault: faultMaintenance, On: true}); err != nil {
 		t.Fatal(err)
 	}
 	if code := <-exit; code != node.ExitReboot || !d.has("vip released") {
 		t.Errorf("exit code = %d, VIP released: %v; want %d, true", code, d.has("vip released"), node.ExitReboot)
 	}
-	if !node.HasFile(maintenanceFile(m.Config.Dir)) {
+	if !node.HasFile(maintenanceMarkerPath(m.Config.Dir)) {
 		t.Error("its configuration is not hidden")
 	}
 }

@@ -26,18 +26,18 @@ import (
 	"github.com/vipctl/vipctl/pkg/lab/operator"
 )
 
-// operators runs the operator of each VIP while its link is up.
-type operators struct {
+// operatorManager runs an operator for each VIP while the VIP's interface is up.
+type operatorManager struct {
 	m *machine
 
-	mu     sync.Mutex // guards what follows
+	mu     sync.Mutex // guards the following fields
 	cancel context.CancelFunc
 	done   chan struct{}
 	runs   sync.Map // VIP's index -> context.CancelFunc of its running operator
 }
 
 // start starts all operators.
-func (o *operators) start() {
+func (o *operatorManager) start() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	ctx, cancel := context.WithCancel(context.Background())
@@ -47,14 +47,14 @@ func (o *operators) start() {
 		defer close(done)
 		var wg sync.WaitGroup
 		for vip := range o.m.Config.VIPs {
-			wg.Go(func() { o.keep(ctx, vip) })
+			wg.Go(func() { o.runWhileLinkUp(ctx, vip) })
 		}
 		wg.Wait()
 	}()
 }
 
-// stop stops all operators, and waits for that no longer than Talos does (10 s).
-func (o *operators) stop() {
+// stop stops all operators. Like Talos, it waits at most 10s for them to exit.
+func (o *operatorManager) stop() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.cancel == nil {
@@ -68,30 +68,30 @@ func (o *operators) stop() {
 	}
 }
 
-// restart restarts all operators, as a change of the configuration does.
-func (o *operators) restart() {
+// restart restarts all operators, as a configuration change does on Talos.
+func (o *operatorManager) restart() {
 	o.runs.Range(func(_, cancel any) bool {
 		cancel.(context.CancelFunc)() // the map has no other values
 		return true
 	})
 }
 
-// keep runs the operator of one VIP whenever its link is up. When the link goes down it waits until the
-// operator has stopped.
-func (o *operators) keep(ctx context.Context, vip int) {
+// runWhileLinkUp runs the operator for one VIP whenever the VIP's interface is up. When the interface goes
+// down, it stops the operator and waits for the operator to exit.
+func (o *operatorManager) runWhileLinkUp(ctx context.Context, vip int) {
 	link := o.m.Config.VIPs[vip].Link
-	for o.waitLink(ctx, link, true) {
+	for o.waitForLinkState(ctx, link, true) {
 		run, cancel := context.WithCancel(ctx)
 		o.runs.Store(vip, cancel)
 		done := make(chan struct{})
 		go func() {
 			defer close(done)
 			defer cancel()
-			if err := o.m.parts.operator(run, vip); err != nil && ctx.Err() == nil {
+			if err := o.m.deps.operator(run, vip); err != nil && ctx.Err() == nil {
 				o.m.Log.Printf("VIP operator for %v failed: %v", o.m.Config.VIPs[vip].Addr, err)
 			}
 		}()
-		o.waitLink(run, link, false)
+		o.waitForLinkState(run, link, false)
 		cancel()
 		<-done
 		if !background.Pause(ctx, 10*time.Millisecond) {
@@ -100,15 +100,17 @@ func (o *operators) keep(ctx context.Context, vip int) {
 	}
 }
 
-// waitLink waits until the link is up, or down, and reports whether the context has not ended.
-func (o *operators) waitLink(ctx context.Context, link string, up bool) bool {
+// waitForLinkState waits until the interface is up or down, as requested. It returns false if ctx is done
+// first.
+func (o *operatorManager) waitForLinkState(ctx context.Context, link string, up bool) bool {
 	_, err := o.m.State.WatchFor(ctx, network.NewLinkStatus(network.NamespaceName, link).Metadata(),
-		state.WithCondition(func(r resource.Resource) (bool, error) { return linkUp(r) == up, nil }))
+		state.WithCondition(func(r resource.Resource) (bool, error) { return isLinkUp(r) == up, nil }))
 	return err == nil
 }
 
-// linkUp checks the condition of Talos's RequireUp: the operational state is up or unknown.
-func linkUp(r resource.Resource) bool {
+// isLinkUp reports whether the interface's operational state is up or unknown, which is the RequireUp
+// condition in Talos.
+func isLinkUp(r resource.Resource) bool {
 	link, ok := r.(*network.LinkStatus)
 	if !ok {
 		return false // a tombstone
@@ -136,8 +138,8 @@ func (m *machine) operatorConfig(vip node.VIP) operator.Config {
 	}
 }
 
-// addressController replaces Talos's AddressSpecController for a VIP operator: it adds and removes the address,
-// with its specs, and announces it.
+// addressController emulates the Talos AddressSpecController for a VIP operator. It adds, announces and
+// removes the address, and maintains the address specs.
 type addressController struct {
 	operator.Kernel
 	m    *machine
@@ -187,14 +189,14 @@ func (c *addressController) log(message, address string) {
 	c.m.Journal.Controller("network.AddressSpecController").Info(message, "address", address, "link", c.link)
 }
 
-// owned are the VIPs that the node's own operators have added.
-type owned struct {
+// ownedVIPs tracks the addresses that the node's VIP operators have assigned.
+type ownedVIPs struct {
 	mu    sync.Mutex                // guards addrs; held while an address is added or removed
 	addrs map[string][]netip.Prefix // by link
 }
 
-// has reports whether an operator has added the address to a link. The caller holds mu.
-func (o *owned) has(prefix netip.Prefix) bool {
+// has reports whether an operator has assigned the address to any interface. The caller must hold mu.
+func (o *ownedVIPs) has(prefix netip.Prefix) bool {
 	for _, addrs := range o.addrs {
 		if slices.Contains(addrs, prefix) {
 			return true

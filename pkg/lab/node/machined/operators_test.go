@@ -36,7 +36,7 @@ func TestAddressSpecOfOwner(t *testing.T) {
 		"the kernel refuses to remove it":  {fakeKernel{remove: fs.ErrPermission}, true, true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			m, err := newMachine(node.Config{Link: "eth0", Dir: t.TempDir()}, &truth.Log{}, log.New(io.Discard, "", 0), bootMark{})
+			m, err := newMachine(node.Config{Link: "eth0", Dir: t.TempDir()}, &truth.Log{}, log.New(io.Discard, "", 0), bootInfo{})
 			if err != nil {
 				t.Fatal(err)
 			}

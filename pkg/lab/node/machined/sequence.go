@@ -17,13 +17,13 @@ import (
 	"github.com/vipctl/vipctl/pkg/lab/truth"
 )
 
-// sequence has the phases that take a machine from one stage to the next, such as a reboot.
+// sequence is a list of phases that moves a machine from one stage to another, such as a reboot.
 type sequence struct {
 	name     string
-	stage    runtime.MachineStage // while it runs
-	after    runtime.MachineStage // once it is done; unknown means the same as before
-	takeOver []string             // the running sequences that it can cancel
-	down     bool                 // it ends with a reboot or shutdown
+	stage    runtime.MachineStage // the machine's stage while the sequence runs
+	after    runtime.MachineStage // the stage after the sequence; MachineStageUnknown leaves the stage unchanged
+	preempts []string             // names of the running sequences that this sequence can cancel
+	down     bool                 // the sequence ends in a reboot or shutdown
 	phases   []phase
 }
 
@@ -34,7 +34,7 @@ type phase struct {
 
 type task struct {
 	name string
-	run  func(context.Context) // it cannot fail
+	run  func(context.Context) // tasks cannot fail
 }
 
 // singleTask returns a phase with one task.
@@ -42,7 +42,7 @@ func singleTask(name, taskName string, run func(context.Context)) phase {
 	return phase{name: name, tasks: []task{{name: taskName, run: run}}}
 }
 
-func nothing(context.Context) {}
+func noopTask(context.Context) {}
 
 // sequencer runs one sequence at a time.
 type sequencer struct {
@@ -51,19 +51,19 @@ type sequencer struct {
 	journal *services.Journal
 	status  *services.Status
 
-	mu     sync.Mutex // guards what follows
-	name   string     // "" if none is running
+	mu     sync.Mutex // guards the following fields
+	name   string     // name of the running sequence, if any
 	down   bool
 	cancel context.CancelFunc
 	done   chan struct{}
 }
 
-// enter cancels the running sequence and returns the context of the new one, or false if
-// the running one must not be canceled. The caller must call leave.
+// enter cancels the running sequence, if any, and returns the context for s. It returns false if s is not
+// allowed to cancel the running sequence. On success, the caller must call leave when s is finished.
 func (q *sequencer) enter(ctx context.Context, s sequence) (_ context.Context, leave func(), ok bool) {
 	q.mu.Lock()
 	for q.name != "" {
-		if !slices.Contains(s.takeOver, q.name) {
+		if !slices.Contains(s.preempts, q.name) {
 			q.mu.Unlock()
 			return nil, nil, false
 		}
@@ -87,15 +87,15 @@ func (q *sequencer) enter(ctx context.Context, s sequence) (_ context.Context, l
 	}, true
 }
 
-// goingDown reports whether a reboot or shutdown has begun.
-func (q *sequencer) goingDown() bool {
+// isShuttingDown reports whether a reboot or shutdown has started.
+func (q *sequencer) isShuttingDown() bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return q.down
 }
 
-// perform runs a sequence to its end, with the events that Talos emits.
-func (q *sequencer) perform(ctx context.Context, s sequence, actor string) {
+// run runs a sequence to completion and emits the same events as Talos.
+func (q *sequencer) run(ctx context.Context, s sequence, actor string) {
 	emit := func(action machineapi.SequenceEvent_Action, code common.Code, msg string) {
 		e := &machineapi.SequenceEvent{Sequence: s.name, Action: action}
 		if msg != "" {

@@ -78,11 +78,11 @@ func TestOperatorsCannotResignWhileEtcdIsUnreachable(t *testing.T) {
 	m := &machine{}
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
 	defer cancel()
-	if m.awaitEtcd(ctx); ctx.Err() != nil {
+	if m.blockIfEtcdUnreachable(ctx); ctx.Err() != nil {
 		t.Error("awaitEtcd() waited although etcd is reachable")
 	}
 	m.etcdUnreachable.Store(true)
-	if m.awaitEtcd(ctx); ctx.Err() == nil {
+	if m.blockIfEtcdUnreachable(ctx); ctx.Err() == nil {
 		t.Error("awaitEtcd() did not wait although etcd is unreachable")
 	}
 }
@@ -126,10 +126,10 @@ func TestShutdownLocksOutReboot(t *testing.T) {
 		t.Fatal("enter shutdown = false; want true")
 	}
 	defer leave()
-	if _, _, ok := m.sequencer.enter(t.Context(), sequence{name: "reboot", takeOver: []string{"boot", "reboot"}}); ok {
+	if _, _, ok := m.sequencer.enter(t.Context(), sequence{name: "reboot", preempts: []string{"boot", "reboot"}}); ok {
 		t.Error("enter reboot during a shutdown = true; want false")
 	}
-	m.sequencer.perform(t.Context(), sequence{name: "reboot", takeOver: []string{"boot"}}, "me")
+	m.sequencer.run(t.Context(), sequence{name: "reboot", preempts: []string{"boot"}}, "me")
 	if d.has("sequence-started reboot") {
 		t.Errorf("diary = %s; want no reboot", strings.Join(d.all(), ", "))
 	}

@@ -22,7 +22,7 @@ import (
 // v1.13.9 internal/app/machined/pkg/runtime/v1alpha1/v1alpha1_sequencer_tasks.go).
 const finalizersTimeout = 30 * time.Second
 
-// flushTime is how long the last events have to reach the clients before the API is closed.
+// flushTime is how long the API stays open so that the final events can reach the clients.
 const flushTime = 20 * time.Millisecond
 
 // Reboot starts the reboot sequence and returns its actor ID.
@@ -32,33 +32,33 @@ func (m *machine) Reboot(mode machineapi.RebootRequest_Mode) string {
 	}
 	s := sequence{
 		name: "reboot", stage: runtime.MachineStageRebooting, down: true,
-		takeOver: []string{"initialize", "boot", "reboot", "reset"},
+		preempts: []string{"initialize", "boot", "reboot", "reset"},
 	}
 	if mode == machineapi.RebootRequest_FORCE {
-		s.phases = []phase{singleTask("reboot", "reboot", m.forceDown)}
+		s.phases = []phase{singleTask("reboot", "reboot", m.forceReboot)}
 	} else {
-		s.phases = append(m.stopPhases(mode != machineapi.RebootRequest_POWERCYCLE), singleTask("reboot", "reboot", func(context.Context) { m.end(node.ExitReboot) }))
+		s.phases = append(m.stopPhases(mode != machineapi.RebootRequest_POWERCYCLE), singleTask("reboot", "reboot", func(context.Context) { m.requestExit(node.ExitReboot) }))
 	}
 	return m.startSequence(s)
 }
 
-// Shutdown starts the shutdown sequence and returns its actor ID. Without force the node is cordoned first, and
-// keeps the VIP until that is done. There are no pods to drain.
+// Shutdown starts the shutdown sequence and returns its actor ID. Unless force is true, the node is cordoned
+// first, and keeps the VIP until cordoning completes. Lab nodes have no pods to drain.
 func (m *machine) Shutdown(force bool) string {
-	phases := []phase{singleTask("storeShutdown", "storeShutdown", nothing)}
+	phases := []phase{singleTask("storeShutdown", "storeShutdown", noopTask)}
 	if !force {
 		phases = append(phases, singleTask("drain", "cordonAndDrainNode", m.kubelet.Cordon))
 	}
 	phases = append(phases, m.stopPhases(false)...)
-	phases = append(phases, singleTask("shutdown", "shutdown", func(context.Context) { m.end(node.ExitPowerOff) }))
+	phases = append(phases, singleTask("shutdown", "shutdown", func(context.Context) { m.requestExit(node.ExitPowerOff) }))
 	return m.startSequence(sequence{
 		name: "shutdown", stage: runtime.MachineStageShuttingDown, down: true, phases: phases,
-		takeOver: []string{"initialize", "boot", "reboot", "reset", "upgrade", "shutdown"},
+		preempts: []string{"initialize", "boot", "reboot", "reset", "upgrade", "shutdown"},
 	})
 }
 
-// Reset deletes etcd's data and reboots, like a reset of the partition EPHEMERAL. With graceful, the node
-// leaves the etcd cluster first.
+// Reset wipes the etcd data and reboots, like a Talos reset of the EPHEMERAL partition. If graceful is true,
+// the node leaves the etcd cluster first.
 func (m *machine) Reset(graceful bool) string {
 	phases := m.stopPhases(false)
 	if graceful {
@@ -70,10 +70,10 @@ func (m *machine) Reset(graceful bool) string {
 				m.Log.Printf("wipe: %v", err)
 			}
 		}),
-		singleTask("reboot", "reboot", func(context.Context) { m.end(node.ExitReset) }))
+		singleTask("reboot", "reboot", func(context.Context) { m.requestExit(node.ExitReset) }))
 	return m.startSequence(sequence{
 		name: "reset", stage: runtime.MachineStageResetting, down: true, phases: phases,
-		takeOver: []string{"initialize", "boot", "reboot", "reset"},
+		preempts: []string{"initialize", "boot", "reboot", "reset"},
 	})
 }
 
@@ -83,7 +83,7 @@ func (m *machine) Bootstrap() error { return m.etcd.Bootstrap() }
 // leaveTimeout limits how long a reset tries to leave the etcd cluster.
 const leaveTimeout = 5 * time.Second
 
-// leaveEtcd removes the node's member from the cluster.
+// leaveEtcd removes the node's etcd member from the cluster.
 func (m *machine) leaveEtcd(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, leaveTimeout)
 	defer cancel()
@@ -92,34 +92,34 @@ func (m *machine) leaveEtcd(ctx context.Context) {
 	}
 }
 
-// startSequence starts the sequence without waiting for it.
+// startSequence runs the sequence in the background and returns its actor ID.
 func (m *machine) startSequence(s sequence) (actor string) {
 	actor = uuid.NewString()
 	m.Journal.Printf("%s via API received. actor id: %s", s.name, actor)
-	go m.sequencer.perform(context.Background(), s, actor)
+	go m.sequencer.run(context.Background(), s, actor)
 	return actor
 }
 
-// stopPhases returns the phases of an orderly reboot or shutdown up to the last one (Talos v1.13.9
-// internal/app/machined/pkg/runtime/v1alpha1/v1alpha1_sequencer.go). The VIP is released in the first step of the
-// first phase, while etcd runs. The API runs until stopEverything.
+// stopPhases returns all but the last phase of a graceful reboot or shutdown (Talos v1.13.9
+// internal/app/machined/pkg/runtime/v1alpha1/v1alpha1_sequencer.go). The VIP is released at the start of the
+// first phase, while etcd is still running. The API is available until the stopEverything phase.
 func (m *machine) stopPhases(kexec bool) []phase {
 	phases := []phase{
 		singleTask("cleanup", "stopAllPods", m.stopAllPods),
-		singleTask("dbus", "stopDBus", nothing),
+		singleTask("dbus", "stopDBus", noopTask),
 		singleTask("stopServices", "stopServicesForUpgrade", m.stopServices),
 	}
 	if !m.Config.Has(node.NoUserDisks) {
-		phases = append(phases, singleTask("unmountUser", "unmountUserDisks", nothing))
+		phases = append(phases, singleTask("unmountUser", "unmountUserDisks", noopTask))
 	}
 	phases = append(phases,
-		singleTask("umount", "unmountPodMounts", nothing),
-		singleTask("unmountBind", "unmountSystemDiskBindMounts", nothing),
-		singleTask("unmountSystem", "unmountEphemeralPartition", nothing),
-		singleTask("volumeFinalize", "teardownLifecycle", nothing),
+		singleTask("umount", "unmountPodMounts", noopTask),
+		singleTask("unmountBind", "unmountSystemDiskBindMounts", noopTask),
+		singleTask("unmountSystem", "unmountEphemeralPartition", noopTask),
+		singleTask("volumeFinalize", "teardownLifecycle", noopTask),
 	)
 	if kexec {
-		phases = append(phases, singleTask("kexec", "kexecPrepare", nothing))
+		phases = append(phases, singleTask("kexec", "kexecPrepare", noopTask))
 	}
 	return append(phases, singleTask("stopEverything", "stopAllServices", m.stopAllServices))
 }
@@ -133,16 +133,16 @@ func (m *machine) stopAllPods(ctx context.Context) {
 	m.kubelet.ShutDown(ctx)
 }
 
-// tearDownLifecycle tears down the kubelet's lifecycle and waits for its finalizers.
+// tearDownLifecycle tears down the KubeletLifecycle resource and waits until its finalizers are removed.
 func (m *machine) tearDownLifecycle(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, finalizersTimeout)
 	defer cancel()
-	_, err := m.State.Teardown(ctx, lifecycle())
+	_, err := m.State.Teardown(ctx, kubeletLifecycle())
 	if state.IsNotFoundError(err) {
 		return nil
 	}
 	if err == nil {
-		_, err = m.State.WatchFor(ctx, lifecycle(), state.WithFinalizerEmpty())
+		_, err = m.State.WatchFor(ctx, kubeletLifecycle(), state.WithFinalizerEmpty())
 	}
 	return err
 }
@@ -154,7 +154,7 @@ func (m *machine) stopServices(context.Context) {
 	m.Services.Stop("cri")
 }
 
-// stopAllServices stops the rest, the API last.
+// stopAllServices stops the remaining services. The Talos API is stopped last.
 func (m *machine) stopAllServices(context.Context) {
 	m.operators.stop()
 	m.Services.Stop("udevd")
@@ -163,12 +163,12 @@ func (m *machine) stopAllServices(context.Context) {
 	time.Sleep(m.refuseTime)
 }
 
-// refuseTime is how long a machine still refuses connections after its API has been closed, as Talos does while
-// it unmounts and syncs its disks. A talosctl that follows a reboot reconnects after a second. If the machine
-// were already silent, it would wait for half a minute.
+// refuseTime is how long a machine keeps refusing connections after its API has closed, as Talos does while
+// it unmounts and syncs its disks. While following a reboot, talosctl reconnects after one second. If the
+// machine were already unreachable by then, that attempt would hang for 30s.
 const refuseTime = 1500 * time.Millisecond
 
-// closeAPI sends the last event and closes the API.
+// closeAPI publishes the final event and stops the Talos API.
 func (m *machine) closeAPI() {
 	const restart = 0x1234567 // LINUX_REBOOT_CMD_RESTART of reboot(2)
 	m.events.Publish(&machineapi.RestartEvent{Cmd: restart}, "")
