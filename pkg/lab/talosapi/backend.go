@@ -13,15 +13,16 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// backend is a node that a call goes to. target is "" if the client named no node, which means this node.
+// backend is the node that receives a proxied call. An empty target means that the client specified no node,
+// which selects the local node.
 type backend struct {
 	target string
 	conn   *grpc.ClientConn
-	// maintenance gives every client the role os:reader.
+	// maintenance grants every client the os:reader role.
 	maintenance bool
 }
 
-// String names the backend in the proxy's errors.
+// String returns the backend's name for use in proxy errors.
 func (b *backend) String() string {
 	if b.target == "" {
 		return "local"
@@ -29,8 +30,8 @@ func (b *backend) String() string {
 	return b.target
 }
 
-// GetConnection returns the connection and the context of the outgoing call. The context has the client's
-// roles, and marks the call as forwarded.
+// GetConnection returns the context and the connection for the outgoing call. The context carries the
+// client's roles and marks the call as forwarded.
 func (b *backend) GetConnection(ctx context.Context, _ string) (context.Context, *grpc.ClientConn, error) {
 	md := metadata.MD{}
 	incoming, _ := metadata.FromIncomingContext(ctx)
@@ -52,11 +53,11 @@ func (b *backend) GetConnection(ctx context.Context, _ string) (context.Context,
 	return metadata.NewOutgoingContext(ctx, md), b.conn, nil
 }
 
-// AppendInfo adds the target's name to a reply if the call goes to several nodes.
+// AppendInfo adds the target's hostname to a response from one of multiple nodes.
 //
-// A unary reply is {repeated Reply messages = 1}, and each Reply has
-// {common.Metadata metadata = 1}, which the node leaves empty: appending that field
-// to the encoded Reply sets it. A streamed message has the metadata itself.
+// A unary response is {repeated Reply messages = 1}, and each Reply has {common.Metadata metadata = 1}, which
+// the node leaves empty. Appending that field to the encoded Reply therefore sets the metadata. In a streamed
+// message, the metadata is a top-level field.
 func (b *backend) AppendInfo(streaming bool, resp []byte) ([]byte, error) {
 	info, err := proto.Marshal(&common.Empty{Metadata: &common.Metadata{Hostname: b.target}})
 	if err != nil || streaming {
@@ -76,8 +77,8 @@ func (b *backend) AppendInfo(streaming bool, resp []byte) ([]byte, error) {
 	return append(out, resp[n+m:]...), nil
 }
 
-// BuildError turns a node's error into a reply, so that the client still gets the
-// other nodes' replies.
+// BuildError converts a node's error into a response, so that the client still receives the responses from
+// the other nodes.
 func (b *backend) BuildError(streaming bool, err error) ([]byte, error) {
 	reply := &common.Empty{Metadata: &common.Metadata{
 		Hostname: b.target,

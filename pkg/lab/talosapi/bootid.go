@@ -8,7 +8,8 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/resources/runtime"
 )
 
-// BootID is the resource of that name, which Talos v1.14 introduced. The machinery module of v1.13 lacks it.
+// BootID is the boot ID resource that Talos v1.14 introduced. It is defined here because the v1.13 machinery
+// module does not include it.
 type BootID = typed.Resource[BootIDSpec, bootIDKind]
 
 // BootIDSpec is the spec of a BootID.
@@ -28,13 +29,13 @@ func (bootIDKind) ResourceDefinition() meta.ResourceDefinitionSpec {
 	return meta.ResourceDefinitionSpec{Type: bootIDType, DefaultNamespace: runtime.NamespaceName, PrintColumns: []meta.PrintColumn{{Name: "Boot ID", JSONPath: "{.bootID}"}}}
 }
 
-// NewBootID returns the BootID of a node.
+// NewBootID returns an empty BootID resource.
 func NewBootID() *BootID {
 	return typed.NewResource[BootIDSpec, bootIDKind](resource.NewMetadata(runtime.NamespaceName, bootIDType, "boot-id", resource.VersionUndefined), BootIDSpec{})
 }
 
 func init() {
 	if err := protobuf.RegisterDynamic[BootIDSpec](bootIDType, &BootID{}); err != nil {
-		panic(err) // a bug in this file
+		panic(err) // indicates a programming error
 	}
 }

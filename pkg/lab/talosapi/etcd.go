@@ -19,9 +19,8 @@ import (
 	"google.golang.org/protobuf/types/known/emptypb"
 )
 
-// members returns a client of all members of the cluster, which the caller
-// closes.
-func (s *machineService) members() (*clientv3.Client, error) {
+// newClusterClient returns a client that connects to all etcd members. The caller must close the client.
+func (s *machineService) newClusterClient() (*clientv3.Client, error) {
 	client, err := s.cfg.EtcdCluster()
 	if err != nil {
 		return nil, fmt.Errorf("failed to create etcd client: %w", err)
@@ -29,13 +28,13 @@ func (s *machineService) members() (*clientv3.Client, error) {
 	return client, nil
 }
 
-// EtcdMemberList returns the list of members from any member, or from this node's member if query_local is set.
-// Both require a leader.
+// EtcdMemberList lists the etcd members. It queries any member, or the local member if query_local is set. In
+// both cases, etcd must have a leader.
 func (s *machineService) EtcdMemberList(ctx context.Context, req *machine.EtcdMemberListRequest) (*machine.EtcdMemberListResponse, error) {
 	client := s.cfg.Etcd
 	if !req.GetQueryLocal() {
 		var err error
-		if client, err = s.members(); err != nil {
+		if client, err = s.newClusterClient(); err != nil {
 			return nil, err
 		}
 		defer func() { _ = client.Close() }()
@@ -54,9 +53,9 @@ func (s *machineService) EtcdMemberList(ctx context.Context, req *machine.EtcdMe
 	return &machine.EtcdMemberListResponse{Messages: []*machine.EtcdMembers{reply}}, nil
 }
 
-// EtcdRemoveMemberByID removes a member from the cluster. The member's node remains unchanged.
+// EtcdRemoveMemberByID removes an etcd member from the cluster. It does not change the member's node.
 func (s *machineService) EtcdRemoveMemberByID(ctx context.Context, req *machine.EtcdRemoveMemberByIDRequest) (*machine.EtcdRemoveMemberByIDResponse, error) {
-	client, err := s.members()
+	client, err := s.newClusterClient()
 	if err != nil {
 		return nil, err
 	}
@@ -71,7 +70,7 @@ func (s *machineService) EtcdRemoveMemberByID(ctx context.Context, req *machine.
 	return &machine.EtcdRemoveMemberByIDResponse{Messages: []*machine.EtcdRemoveMemberByID{{}}}, nil
 }
 
-// EtcdStatus returns the state of this node's member. It works without quorum.
+// EtcdStatus returns the status of the local etcd member. It does not require quorum.
 func (s *machineService) EtcdStatus(ctx context.Context, _ *emptypb.Empty) (*machine.EtcdStatusResponse, error) {
 	st, err := s.cfg.Etcd.Status(ctx, s.cfg.Etcd.Endpoints()[0])
 	if err != nil {
@@ -99,13 +98,13 @@ func (s *machineService) EtcdStatus(ctx context.Context, _ *emptypb.Empty) (*mac
 	}}}}, nil
 }
 
-// EtcdAlarmList returns the active alarms. Without a quorum it hangs.
+// EtcdAlarmList returns the active etcd alarms. It blocks while etcd has no quorum.
 func (s *machineService) EtcdAlarmList(ctx context.Context, _ *emptypb.Empty) (*machine.EtcdAlarmListResponse, error) {
 	resp, err := s.cfg.Etcd.AlarmList(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("failed to list etcd alarms: %w", err)
 	}
-	return &machine.EtcdAlarmListResponse{Messages: []*machine.EtcdAlarm{{MemberAlarms: alarms(resp.Alarms)}}}, nil
+	return &machine.EtcdAlarmListResponse{Messages: []*machine.EtcdAlarm{{MemberAlarms: convertAlarms(resp.Alarms)}}}, nil
 }
 
 // EtcdAlarmDisarm disarms every alarm and returns the alarms that were active.
@@ -114,10 +113,10 @@ func (s *machineService) EtcdAlarmDisarm(ctx context.Context, _ *emptypb.Empty) 
 	if err != nil {
 		return nil, fmt.Errorf("failed to disarm etcd alarm: %w", err)
 	}
-	return &machine.EtcdAlarmDisarmResponse{Messages: []*machine.EtcdAlarmDisarm{{MemberAlarms: alarms(resp.Alarms)}}}, nil
+	return &machine.EtcdAlarmDisarmResponse{Messages: []*machine.EtcdAlarmDisarm{{MemberAlarms: convertAlarms(resp.Alarms)}}}, nil
 }
 
-func alarms(list []*etcdserverpb.AlarmMember) []*machine.EtcdMemberAlarm {
+func convertAlarms(list []*etcdserverpb.AlarmMember) []*machine.EtcdMemberAlarm {
 	kinds := map[etcdserverpb.AlarmType]machine.EtcdMemberAlarm_AlarmType{
 		etcdserverpb.AlarmType_NOSPACE: machine.EtcdMemberAlarm_NOSPACE,
 		etcdserverpb.AlarmType_CORRUPT: machine.EtcdMemberAlarm_CORRUPT,
@@ -129,7 +128,7 @@ func alarms(list []*etcdserverpb.AlarmMember) []*machine.EtcdMemberAlarm {
 	return all
 }
 
-// EtcdDefragment defragments this node's member, which does not answer other requests meanwhile.
+// EtcdDefragment defragments the local etcd member, which blocks other requests to that member.
 func (s *machineService) EtcdDefragment(ctx context.Context, _ *emptypb.Empty) (*machine.EtcdDefragmentResponse, error) {
 	if _, err := s.cfg.Etcd.Defragment(ctx, s.cfg.Etcd.Endpoints()[0]); err != nil {
 		return nil, fmt.Errorf("failed to defragment etcd: %w", err)
@@ -137,19 +136,19 @@ func (s *machineService) EtcdDefragment(ctx context.Context, _ *emptypb.Empty) (
 	return &machine.EtcdDefragmentResponse{Messages: []*machine.EtcdDefragment{{}}}, nil
 }
 
-// EtcdForfeitLeadership makes another member the leader if this node's member is
-// the leader, and returns its name.
+// EtcdForfeitLeadership transfers leadership to another etcd member if the local member is the leader. It
+// returns the name of the new leader.
 func (s *machineService) EtcdForfeitLeadership(ctx context.Context, _ *machine.EtcdForfeitLeadershipRequest) (*machine.EtcdForfeitLeadershipResponse, error) {
-	to, err := forfeit(clientv3.WithRequireLeader(ctx), s.cfg.Etcd)
+	to, err := transferLeadership(clientv3.WithRequireLeader(ctx), s.cfg.Etcd)
 	if err != nil {
 		return nil, fmt.Errorf("failed to forfeit leadership: %w", err)
 	}
 	return &machine.EtcdForfeitLeadershipResponse{Messages: []*machine.EtcdForfeitLeadership{{Member: to}}}, nil
 }
 
-// forfeit transfers the leadership from the client's member to another member and returns its name, or "" if
-// the client's member is not the leader.
-func forfeit(ctx context.Context, client *clientv3.Client) (string, error) {
+// transferLeadership transfers leadership from the client's etcd member to another member and returns the new
+// leader's name. It returns "" if the client's member is not the leader.
+func transferLeadership(ctx context.Context, client *clientv3.Client) (string, error) {
 	resp, err := client.MemberList(ctx)
 	if err != nil {
 		return "", fmt.Errorf("failed to list etcd members: %w", err)
@@ -177,11 +176,11 @@ func forfeit(ctx context.Context, client *clientv3.Client) (string, error) {
 	return resp.Members[i].Name, nil
 }
 
-// chunkSize is the number of a snapshot's bytes in one message (Talos: 1024, which is slow).
+// chunkSize is the number of snapshot bytes per message. Talos uses 1024, which is slow.
 const chunkSize = 32 << 10
 
-// EtcdSnapshot streams the database of this node's member, followed by its
-// SHA-256, which the client checks.
+// EtcdSnapshot streams the local etcd member's database, followed by a SHA-256 checksum for the client to
+// verify.
 func (s *machineService) EtcdSnapshot(_ *machine.EtcdSnapshotRequest, stream grpc.ServerStreamingServer[common.Data]) error {
 	snapshot, err := s.cfg.Etcd.Snapshot(stream.Context())
 	if err != nil {
@@ -189,7 +188,7 @@ func (s *machineService) EtcdSnapshot(_ *machine.EtcdSnapshotRequest, stream grp
 	}
 	defer func() { _ = snapshot.Close() }()
 	for {
-		buf := make([]byte, chunkSize) // a new buffer, because the stream keeps it
+		buf := make([]byte, chunkSize) // allocate a new buffer, because the stream retains it
 		n, err := io.ReadFull(snapshot, buf)
 		if n > 0 {
 			if err := stream.Send(&common.Data{Bytes: buf[:n]}); err != nil {

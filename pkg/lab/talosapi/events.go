@@ -14,16 +14,16 @@ import (
 	"google.golang.org/protobuf/types/known/anypb"
 )
 
-// eventsKept is the number of past events that a node keeps (Talos v1.13.9
+// maxEvents is the number of past events that a node retains (Talos v1.13.9
 // internal/app/machined/pkg/runtime/v1alpha1/v1alpha1_events.go).
-const eventsKept = 1000
+const maxEvents = 1000
 
-// EventLog has the newest events of this boot. It is safe for concurrent use.
+// EventLog retains the most recent Talos events of the current boot. It is safe for concurrent use.
 type EventLog struct {
 	log    *history[event]
 	clock  *Clock
 	source [5]byte // distinguishes this log's IDs from those of other logs
-	count  uint32  // of assigned IDs
+	count  uint32  // number of IDs assigned
 }
 
 type event struct {
@@ -31,9 +31,10 @@ type event struct {
 	at time.Time
 }
 
-// NewEventLog returns an empty log. The clock gives the events their times; nil means the correct time.
+// NewEventLog returns an empty log that timestamps events with the given clock. A nil clock uses the real
+// time.
 func NewEventLog(c *Clock) *EventLog {
-	l := &EventLog{log: newHistory[event](eventsKept), clock: c}
+	l := &EventLog{log: newHistory[event](maxEvents), clock: c}
 	_, _ = rand.Read(l.source[:]) // never fails
 	return l
 }
@@ -41,9 +42,9 @@ func NewEventLog(c *Clock) *EventLog {
 // eventIDs encodes the IDs of events as Talos does, so that they sort by time.
 var eventIDs = base32.NewEncoding("0123456789abcdefghijklmnopqrstuv").WithPadding(base32.NoPadding)
 
-// id returns the ID of the next event in the format of github.com/rs/xid: the time in Unix seconds, the source
-// and a counter.
-func (l *EventLog) id(at time.Time) string {
+// nextID returns the next event ID in the github.com/rs/xid format, which consists of the time in Unix
+// seconds, the source and a counter.
+func (l *EventLog) nextID(at time.Time) string {
 	var raw [12]byte
 	l.count++
 	binary.BigEndian.PutUint32(raw[8:], l.count) // its first byte is overwritten
@@ -56,32 +57,33 @@ func (l *EventLog) id(at time.Time) string {
 func (l *EventLog) Publish(payload proto.Message, actor string) {
 	value, err := proto.Marshal(payload)
 	if err != nil {
-		panic(fmt.Sprintf("marshal %T: %v", payload, err)) // events only have fields that can be marshalled
+		panic(fmt.Sprintf("marshal %T: %v", payload, err)) // events contain only fields that can be marshaled
 	}
 	l.log.add(func() event {
 		at := l.clock.Now()
 		return event{at: at, Event: &machine.Event{
 			Data:    &anypb.Any{TypeUrl: "talos/runtime/" + string(payload.ProtoReflect().Descriptor().FullName()), Value: value},
-			Id:      l.id(at),
+			Id:      l.nextID(at),
 			ActorId: actor,
 		}}
 	})
 }
 
-// first returns the index of the first past event that the request asks for.
-func (l *EventLog) first(req *machine.EventsRequest, events []event) int {
-	first := tail(events, int(req.GetTailEvents()))
+// startIndex returns the index of the oldest past event that the request selects.
+func (l *EventLog) startIndex(req *machine.EventsRequest, events []event) int {
+	first := tailIndex(events, int(req.GetTailEvents()))
 	since := l.clock.Now().Add(-time.Duration(req.GetTailSeconds()) * time.Second)
 	for i, e := range events[:first] {
-		if req.GetTailId() != "" && e.GetId() > req.GetTailId() || req.GetTailSeconds() > 0 && e.at.After(since) {
+		afterTailID := req.GetTailId() != "" && e.GetId() > req.GetTailId()
+		withinTailSeconds := req.GetTailSeconds() > 0 && e.at.After(since)
+		if afterTailID || withinTailSeconds {
 			return i
 		}
 	}
 	return first
 }
 
-// Events streams the past events that the client asks for, then the new ones.
-// The first event is empty.
+// Events streams the requested past events, followed by new events. The stream starts with an empty event.
 func (s *machineService) Events(req *machine.EventsRequest, stream grpc.ServerStreamingServer[machine.Event]) error {
 	if raw, err := eventIDs.DecodeString(req.GetTailId()); req.GetTailId() != "" && (err != nil || len(raw) != 12) {
 		return errors.New("error parsing tail_id: xid: invalid ID")
@@ -90,7 +92,7 @@ func (s *machineService) Events(req *machine.EventsRequest, stream grpc.ServerSt
 		return err
 	}
 	log := s.cfg.Events
-	return log.log.stream(stream.Context(), true, func(past []event) int { return log.first(req, past) }, func(e event) error {
+	return log.log.stream(stream.Context(), true, func(past []event) int { return log.startIndex(req, past) }, func(e event) error {
 		if req.GetWithActorId() != "" && e.GetActorId() != req.GetWithActorId() {
 			return nil
 		}

@@ -14,49 +14,50 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 )
 
-// Stage is the stage from which a fault affects a connection.
+// Stage is the point in a connection's lifetime at which a fault takes effect.
 type Stage int
 
 // The stages of a connection.
 const (
-	FromAccept    Stage = iota // from the start: no TLS handshake succeeds
+	FromAccept    Stage = iota // before the TLS handshake, so that no handshake succeeds
 	FromHandshake              // after the TLS handshake
 	stages
 )
 
-// Faults are the faults of a node's API that affect its connections. The zero value has none. It is safe for
-// concurrent use.
+// Faults injects connection faults into a node's Talos API. The zero value has no active faults. It is safe
+// for concurrent use.
 type Faults struct {
 	hang, slow, garbage [stages]atomic.Bool
 	reset, oversize     atomic.Bool
 	certificate         atomic.Pointer[tls.Certificate]
 }
 
-// Hang makes new and open connections hang from that stage on, or continue.
+// Hang sets whether new and open connections hang, starting at the given stage.
 func (f *Faults) Hang(from Stage, on bool) { f.hang[from].Store(on) }
 
-// Slow makes the API send only four bytes a second from that stage on, also on open connections.
+// Slow sets whether new and open connections are throttled to four bytes per second, starting at the given
+// stage.
 func (f *Faults) Slow(from Stage, on bool) { f.slow[from].Store(on) }
 
-// Garbage makes the API answer with random bytes instead of TLS or, after the handshake, of HTTP/2. Connections
-// that were opened before a change are closed at their next use.
+// Garbage sets whether the API responds with invalid bytes instead of TLS records or, after the handshake,
+// HTTP/2 frames. Connections that were opened before the change are closed on their next use.
 func (f *Faults) Garbage(from Stage, on bool) { f.garbage[from].Store(on) }
 
-// Reset makes the API close connections with a TCP reset.
+// Reset sets whether the API closes connections with a TCP reset.
 func (f *Faults) Reset(on bool) { f.reset.Store(on) }
 
-// Oversize makes each answer 40 MiB long, which is more than the 32 MiB that
-// clients of Talos accept (constants.GRPCMaxMessageSize).
+// Oversize sets whether every response is padded by 40 MiB, which exceeds the 32 MiB limit of Talos clients
+// (constants.GRPCMaxMessageSize).
 func (f *Faults) Oversize(on bool) { f.oversize.Store(on) }
 
-// ShowCertificate replaces the API's certificate in new connections; nil
-// restores the API's own.
+// ShowCertificate makes the API present cert on new connections. Passing nil restores the regular
+// certificate.
 func (f *Faults) ShowCertificate(cert *tls.Certificate) { f.certificate.Store(cert) }
 
-// ShowsCertificate reports whether the API's certificate is replaced.
+// ShowsCertificate reports whether ShowCertificate has replaced the regular certificate.
 func (f *Faults) ShowsCertificate() bool { return f.certificate.Load() != nil }
 
-// Listener returns the listener with the faults applied.
+// Listener wraps ln so that the faults apply to its connections.
 func (f *Faults) Listener(ln net.Listener) net.Listener { return &faultyListener{ln, f} }
 
 type faultyListener struct {
@@ -64,14 +65,15 @@ type faultyListener struct {
 	faults *Faults
 }
 
-// Accept returns the next connection that is not answered with garbage.
+// Accept returns the next connection. While the garbage fault is active, it handles connections itself
+// instead of returning them.
 func (l *faultyListener) Accept() (net.Conn, error) {
 	for {
 		raw, err := l.Listener.Accept()
 		if err != nil {
 			return nil, err
 		}
-		conn := l.faults.conn(raw, FromAccept)
+		conn := l.faults.wrapConn(raw, FromAccept)
 		if !conn.garbage {
 			return conn, nil
 		}
@@ -79,27 +81,28 @@ func (l *faultyListener) Accept() (net.Conn, error) {
 	}
 }
 
-// faultyConn is a connection with the faults of one stage.
+// faultyConn applies the faults of one stage to a connection.
 type faultyConn struct {
 	net.Conn
 	faults  *Faults
 	stage   Stage
-	garbage bool          // whether the fault garbage was on when it was opened
-	closed  chan struct{} // wakes calls that are waiting
+	garbage bool          // the garbage fault was active when the connection was opened
+	closed  chan struct{} // unblocks pending reads and writes
 	once    sync.Once
 }
 
-func (f *Faults) conn(c net.Conn, stage Stage) *faultyConn {
+func (f *Faults) wrapConn(c net.Conn, stage Stage) *faultyConn {
 	return &faultyConn{Conn: c, faults: f, stage: stage, garbage: f.garbage[stage].Load(), closed: make(chan struct{})}
 }
 
-// faultPoll is how often a hanging connection checks whether the fault has ended.
-const faultPoll = 10 * time.Millisecond
+// hangPollInterval is how often a hanging connection checks whether the fault has been undone.
+const hangPollInterval = 10 * time.Millisecond
 
-// wait waits while the API hangs. It returns an error if the connection must be closed.
-func (c *faultyConn) wait() error {
+// waitWhileHanging blocks while the hang fault is active. It returns an error if the connection must be
+// closed.
+func (c *faultyConn) waitWhileHanging() error {
 	for c.faults.hang[c.stage].Load() {
-		if err := c.sleep(faultPoll); err != nil {
+		if err := c.sleep(hangPollInterval); err != nil {
 			return err
 		}
 	}
@@ -118,22 +121,22 @@ func (c *faultyConn) sleep(d time.Duration) error {
 	}
 }
 
-// Read returns the received data, but not while the API hangs.
+// Read reads from the connection and withholds the data while the hang fault is active.
 func (c *faultyConn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
-	if fault := c.wait(); fault != nil {
+	if fault := c.waitWhileHanging(); fault != nil {
 		return 0, fault
 	}
 	return n, err
 }
 
-// byteInterval is the time between two bytes of a slow API. A handshake of
-// about 1000 bytes takes minutes.
+// byteInterval is the delay between bytes while the API is throttled. At this rate, a handshake of about 1000
+// bytes takes minutes.
 const byteInterval = 250 * time.Millisecond
 
-// Write sends the data, byte by byte while the API is slow.
+// Write writes to the connection, one byte at a time while the API is throttled.
 func (c *faultyConn) Write(p []byte) (int, error) {
-	if err := c.wait(); err != nil {
+	if err := c.waitWhileHanging(); err != nil {
 		return 0, err
 	}
 	sent := 0
@@ -154,7 +157,7 @@ func (c *faultyConn) Write(p []byte) (int, error) {
 func (c *faultyConn) Close() error {
 	c.once.Do(func() { close(c.closed) })
 	if tcp, ok := c.Conn.(*net.TCPConn); ok && c.faults.reset.Load() {
-		_ = tcp.SetLinger(0) // which makes the kernel send RST instead of FIN
+		_ = tcp.SetLinger(0) // makes the kernel send RST instead of FIN
 	}
 	return c.Conn.Close()
 }
@@ -162,8 +165,7 @@ func (c *faultyConn) Close() error {
 // garbage is neither a TLS record (no record has type 0xde) nor an HTTP/2 frame with an acceptable length.
 var garbage = []byte(strings.Repeat("\xde\xad\xbe\xef", 64))
 
-// sendGarbage answers everything with garbage until the client closes the
-// connection.
+// sendGarbage responds to all input with garbage until the client closes the connection.
 func sendGarbage(conn net.Conn) {
 	defer func() { _ = conn.Close() }()
 	for buf := make([]byte, 4096); ; {
@@ -177,7 +179,7 @@ func sendGarbage(conn net.Conn) {
 }
 
 // credentials returns the server's TLS credentials with the faults applied.
-func (f *Faults) credentials(cfg *tls.Config) credentials.TransportCredentials {
+func (f *Faults) serverCredentials(cfg *tls.Config) credentials.TransportCredentials {
 	own := cfg.Clone()
 	cfg = cfg.Clone()
 	cfg.GetConfigForClient = func(*tls.ClientHelloInfo) (*tls.Config, error) {
@@ -197,13 +199,13 @@ type faultyTLS struct {
 	faults *Faults
 }
 
-// ServerHandshake does the handshake, then applies the faults that follow it.
+// ServerHandshake performs the TLS handshake and then applies the FromHandshake faults.
 func (c *faultyTLS) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
 	conn, info, err := c.TransportCredentials.ServerHandshake(raw)
 	if err != nil {
 		return nil, nil, err
 	}
-	faulty := c.faults.conn(conn, FromHandshake)
+	faulty := c.faults.wrapConn(conn, FromHandshake)
 	if faulty.garbage {
 		go sendGarbage(conn)
 		return nil, nil, credentials.ErrConnDispatched // this error keeps gRPC from closing the connection
@@ -216,26 +218,26 @@ func (c *faultyTLS) Clone() credentials.TransportCredentials {
 	return &faultyTLS{TransportCredentials: c.TransportCredentials.Clone(), faults: c.faults}
 }
 
-// An oversize answer has extraBytes more. They are one page of zeros, repeated, so they need little memory.
-// They are in a field that no message of Talos or COSI has.
+// An oversize response is padded with extraBytes in a field that no Talos or COSI message uses. The padding
+// repeats a single page of zeros to save memory.
 const (
 	extraBytes                  = 40 << 20
 	extraPage                   = 64 << 10
 	extraField protowire.Number = 1 << 20
 )
 
-// oversizeCodec adds extraBytes to each message that it encodes while on is set.
+// oversizeCodec pads each encoded message with extraBytes while the oversize fault is active.
 type oversizeCodec struct {
 	encoding.CodecV2
 	on   *atomic.Bool
 	page []byte
 }
 
-func (f *Faults) codec(c encoding.CodecV2) encoding.CodecV2 {
+func (f *Faults) wrapCodec(c encoding.CodecV2) encoding.CodecV2 {
 	return &oversizeCodec{CodecV2: c, on: &f.oversize, page: make([]byte, extraPage)}
 }
 
-// Marshal encodes the message.
+// Marshal encodes the message and appends the padding if the oversize fault is active.
 func (c *oversizeCodec) Marshal(v any) (mem.BufferSlice, error) {
 	data, err := c.CodecV2.Marshal(v)
 	if err != nil || !c.on.Load() {

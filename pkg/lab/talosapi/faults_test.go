@@ -296,7 +296,7 @@ func TestMaintenanceMode(t *testing.T) {
 func TestOversizeAnswersNeedLittleMemory(t *testing.T) {
 	var faults Faults
 	faults.Oversize(true)
-	c := faults.codec(proxy.Codec())
+	c := faults.wrapCodec(proxy.Codec())
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
 	data, err := c.Marshal(proxy.NewFrame([]byte("answer")))

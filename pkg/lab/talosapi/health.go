@@ -23,39 +23,39 @@ import (
 	"google.golang.org/protobuf/types/known/emptypb"
 )
 
-// clusterService answers requests about the entire cluster.
+// clusterService implements the Talos ClusterService.
 type clusterService struct {
 	clusterapi.UnimplementedClusterServiceServer
 	cfg    Config
 	router *router
 }
 
-// HealthCheck waits for one check after the other and reports each new result, until all have passed or the
-// client's time limit is over. It has those of Talos's checks that can fail in a lab (v1.13.9
+// HealthCheck runs the checks in order and streams each changed result, until all checks pass or the client's
+// timeout expires. It implements the Talos health checks that can fail in a lab (v1.13.9
 // pkg/cluster/check/default.go).
 func (s *clusterService) HealthCheck(req *clusterapi.HealthCheckRequest, stream grpc.ServerStreamingServer[clusterapi.HealthCheckProgress]) error {
 	ctx, cancel := context.WithTimeout(stream.Context(), req.GetWaitTimeout().AsDuration())
 	defer cancel()
-	nodes, err := s.nodes(ctx, req.GetClusterInfo())
+	nodes, err := s.nodesToCheck(ctx, req.GetClusterInfo())
 	if err != nil {
 		return err
 	}
-	report := func(text string) { // if this fails, the context has ended
+	report := func(text string) { // Send fails only if the context is done
 		_ = stream.Send(&clusterapi.HealthCheckProgress{Message: text})
 	}
 	report(fmt.Sprintf("discovered nodes: %q", nodes))
-	ctx = metadata.NewOutgoingContext(ctx, metadata.MD{"proxyfrom": {"health"}, rolesKey: passedRoles(ctx).Strings()})
+	ctx = metadata.NewOutgoingContext(ctx, metadata.MD{"proxyfrom": {"health"}, rolesKey: forwardedRoles(ctx).Strings()})
 	controlPlanes := slices.DeleteFunc(slices.Clone(nodes), func(n healthNode) bool { return !n.controlPlane })
 	for _, c := range []struct {
 		name  string
 		check func(context.Context, healthNode) error
 		nodes []healthNode
 	}{
-		{"etcd to be healthy", serviceHealthy("etcd"), controlPlanes},
-		{"etcd members to be control plane nodes", etcdMembers(controlPlanes), controlPlanes},
-		{"kubelet to be healthy", serviceHealthy("kubelet"), nodes},
-		{"all nodes to finish boot sequence", booted, nodes},
-		{"all control plane static pods to be running", staticPodsReady, controlPlanes},
+		{"etcd to be healthy", checkServiceHealthy("etcd"), controlPlanes},
+		{"etcd members to be control plane nodes", checkEtcdMembers(controlPlanes), controlPlanes},
+		{"kubelet to be healthy", checkServiceHealthy("kubelet"), nodes},
+		{"all nodes to finish boot sequence", checkBooted, nodes},
+		{"all control plane static pods to be running", checkStaticPodsExist, controlPlanes},
 	} {
 		checkAll := func(ctx context.Context) (errs error) {
 			for _, n := range c.nodes {
@@ -65,18 +65,18 @@ func (s *clusterService) HealthCheck(req *clusterapi.HealthCheckRequest, stream 
 			}
 			return errs
 		}
-		if err := await(ctx, func(result string) { report("waiting for " + c.name + ": " + result) }, checkAll); err != nil {
+		if err := retryUntilPassing(ctx, func(result string) { report("waiting for " + c.name + ": " + result) }, checkAll); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// healthInterval is the time between two attempts of a check, and the time limit of each.
+// healthInterval is both the retry interval and the timeout for each attempt of a check.
 const healthInterval = 5 * time.Second
 
-// await repeats the check until it passes, and reports each new result.
-func await(ctx context.Context, report func(string), check func(context.Context) error) error {
+// retryUntilPassing retries the check until it passes or ctx is done, and reports each changed result.
+func retryUntilPassing(ctx context.Context, report func(string), check func(context.Context) error) error {
 	report("...")
 	for last := ""; ctx.Err() == nil; {
 		attempt, cancel := context.WithTimeout(ctx, healthInterval)
@@ -99,25 +99,25 @@ func await(ctx context.Context, report func(string), check func(context.Context)
 	return ctx.Err()
 }
 
-// healthNode is a node of the cluster whose health is checked.
+// healthNode is a node that is included in a health check.
 type healthNode struct {
-	addrs        []netip.Addr // requests go to the first one
+	addrs        []netip.Addr // requests are sent to the first address
 	controlPlane bool
 	conn         *grpc.ClientConn
 }
 
 func (n healthNode) String() string { return n.addrs[0].String() }
 
-func (n healthNode) machine() machine.MachineServiceClient {
+func (n healthNode) machineClient() machine.MachineServiceClient {
 	return machine.NewMachineServiceClient(n.conn)
 }
 
-func (n healthNode) state() state.State {
+func (n healthNode) stateClient() state.State {
 	return state.WrapCore(cosiclient.NewAdapter(cosiv1alpha1.NewStateClient(n.conn)))
 }
 
-// nodes returns the nodes that the client names or, if it names none, the cluster's members.
-func (s *clusterService) nodes(ctx context.Context, info *clusterapi.ClusterInfo) (nodes []healthNode, err error) {
+// nodesToCheck returns the nodes that the client specified, or all cluster members by default.
+func (s *clusterService) nodesToCheck(ctx context.Context, info *clusterapi.ClusterInfo) (nodes []healthNode, err error) {
 	add := func(controlPlane bool, addrs ...netip.Addr) {
 		conn, dialErr := s.router.dial(addrs[0].String())
 		nodes, err = append(nodes, healthNode{addrs, controlPlane, conn}), errors.Join(err, dialErr)
@@ -149,9 +149,9 @@ func (s *clusterService) nodes(ctx context.Context, info *clusterapi.ClusterInfo
 	return nodes, err
 }
 
-func serviceHealthy(id string) func(context.Context, healthNode) error {
+func checkServiceHealthy(id string) func(context.Context, healthNode) error {
 	return func(ctx context.Context, n healthNode) error {
-		resp, err := n.machine().ServiceList(ctx, &emptypb.Empty{})
+		resp, err := n.machineClient().ServiceList(ctx, &emptypb.Empty{})
 		if err != nil {
 			return err
 		}
@@ -164,10 +164,11 @@ func serviceHealthy(id string) func(context.Context, healthNode) error {
 	}
 }
 
-// etcdMembers returns a check that a node lists exactly one etcd member on each control plane, and no others.
-func etcdMembers(controlPlanes []healthNode) func(context.Context, healthNode) error {
+// checkEtcdMembers returns a check that verifies that a node's etcd member list matches the control plane
+// nodes.
+func checkEtcdMembers(controlPlanes []healthNode) func(context.Context, healthNode) error {
 	return func(ctx context.Context, n healthNode) error {
-		resp, err := n.machine().EtcdMemberList(ctx, &machine.EtcdMemberListRequest{})
+		resp, err := n.machineClient().EtcdMemberList(ctx, &machine.EtcdMemberListRequest{})
 		if err != nil {
 			return err
 		}
@@ -176,7 +177,7 @@ func etcdMembers(controlPlanes []healthNode) func(context.Context, healthNode) e
 			return fmt.Errorf("etcd has %d members, and there are %d control plane nodes", len(members), len(controlPlanes))
 		}
 		for _, m := range members {
-			if !slices.ContainsFunc(m.GetPeerUrls(), func(peer string) bool { return isOneOf(peer, controlPlanes) }) {
+			if !slices.ContainsFunc(m.GetPeerUrls(), func(peer string) bool { return peerURLMatchesAnyNode(peer, controlPlanes) }) {
 				return fmt.Errorf("etcd member %s is not a control plane node", m.GetHostname())
 			}
 		}
@@ -184,15 +185,15 @@ func etcdMembers(controlPlanes []healthNode) func(context.Context, healthNode) e
 	}
 }
 
-func isOneOf(peerURL string, nodes []healthNode) bool {
+func peerURLMatchesAnyNode(peerURL string, nodes []healthNode) bool {
 	u, err := url.Parse(peerURL)
 	return err == nil && slices.ContainsFunc(nodes, func(n healthNode) bool {
 		return slices.ContainsFunc(n.addrs, func(a netip.Addr) bool { return a.String() == u.Hostname() })
 	})
 }
 
-func booted(ctx context.Context, n healthNode) error {
-	r, err := safe.StateGetByID[*runtime.MachineStatus](ctx, n.state(), runtime.MachineStatusID)
+func checkBooted(ctx context.Context, n healthNode) error {
+	r, err := safe.StateGetByID[*runtime.MachineStatus](ctx, n.stateClient(), runtime.MachineStatusID)
 	if err != nil {
 		return err
 	}
@@ -202,10 +203,10 @@ func booted(ctx context.Context, n healthNode) error {
 	return nil
 }
 
-func staticPodsReady(ctx context.Context, n healthNode) error {
-	list, err := safe.StateListAll[*k8s.StaticPodStatus](ctx, n.state())
+func checkStaticPodsExist(ctx context.Context, n healthNode) error {
+	list, err := safe.StateListAll[*k8s.StaticPodStatus](ctx, n.stateClient())
 	if err == nil && list.Len() == 0 {
 		err = errors.New("no static pods")
 	}
-	return err // whether they are ready is part of the machine's status
+	return err // pod readiness is covered by the machine status check
 }

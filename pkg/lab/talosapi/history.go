@@ -6,11 +6,11 @@ import (
 	"sync"
 )
 
-// history has the newest entries of a log, which can be followed.
+// history retains the most recent entries of a log and lets readers follow new entries.
 type history[T any] struct {
-	keep int // the number of entries that it keeps, plus up to a quarter
+	keep int // number of entries to retain; up to 25% more can be buffered
 
-	mu      sync.Mutex    // guards what follows
+	mu      sync.Mutex    // guards the following fields
 	entries []T           // oldest first
 	dropped int           // the number of entries that were removed from the front
 	grown   chan struct{} // closed and replaced when an entry is added
@@ -20,12 +20,12 @@ func newHistory[T any](keep int) *history[T] {
 	return &history[T]{keep: keep, grown: make(chan struct{})}
 }
 
-// add adds the entry that next returns. No other entry is added while next runs.
+// add appends the entry that next returns. The lock is held while next runs, so entries are created in order.
 func (h *history[T]) add(next func() T) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.entries = append(h.entries, next())
-	if len(h.entries) > h.keep+h.keep/4 { // so that not every entry causes a copy
+	if len(h.entries) > h.keep+h.keep/4 { // trim in batches to avoid a copy per entry
 		extra := len(h.entries) - h.keep
 		h.entries = slices.Clone(h.entries[extra:])
 		h.dropped += extra
@@ -34,8 +34,8 @@ func (h *history[T]) add(next func() T) {
 	h.grown = make(chan struct{})
 }
 
-// stream sends the entries from the one that first chooses. With follow it goes on with new ones until the
-// context ends. first gets all entries and returns an index.
+// stream sends the retained entries, starting at the index that first returns. If follow is true, it then
+// sends new entries until ctx is done.
 func (h *history[T]) stream(ctx context.Context, follow bool, first func([]T) int, send func(T) error) error {
 	h.mu.Lock()
 	next := h.dropped + first(h.entries)
@@ -60,8 +60,8 @@ func (h *history[T]) stream(ctx context.Context, follow bool, first func([]T) in
 	}
 }
 
-// tail returns the index of the nth entry from the end, or 0 if n is negative.
-func tail[T any](entries []T, n int) int {
+// tailIndex returns the index at which the last n entries start, or 0 if n is negative.
+func tailIndex[T any](entries []T, n int) int {
 	if n < 0 {
 		return 0
 	}

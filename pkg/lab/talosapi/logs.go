@@ -21,17 +21,17 @@ import (
 	"google.golang.org/protobuf/types/known/emptypb"
 )
 
-// linesKept is the number of lines that a node keeps of each log, and lineLength the number of bytes of a line.
+// maxLogLines is the number of lines that a node retains per log. maxLineLength is the maximum length of a
+// line in bytes.
 const (
-	linesKept  = 2000
-	lineLength = 4096
+	maxLogLines   = 2000
+	maxLineLength = 4096
 )
 
-// Logs are the logs of one boot of a node: the kernel's, one of each service
-// and one of each container. They are safe for concurrent use.
+// Logs holds the kernel, service and container logs of a node's current boot. It is safe for concurrent use.
 type Logs struct {
-	// File is the file with the log of Talos's controllers, including earlier boots. It is "" if there is none,
-	// as before Talos v1.12.
+	// File is the path of the persistent Talos controller log, which includes earlier boots. It is empty
+	// before Talos v1.12, which has no such file.
 	File string
 
 	kernel *lineLog
@@ -43,8 +43,8 @@ type Logs struct {
 // NewLogs returns empty logs.
 func NewLogs() *Logs { return &Logs{kernel: newLineLog(), services: map[string]*lineLog{}} }
 
-// Kernel adds a line to the kernel's log, in the format that Dmesg returns: messages that user space writes to
-// /dev/kmsg are warnings.
+// Kernel adds a line to the kernel log in the format that Dmesg returns. Messages that user space writes to
+// /dev/kmsg have the warning level.
 func (l *Logs) Kernel(text string) {
 	_, _ = fmt.Fprintf(l.kernel, "user: warning: [%s]: %s\n", time.Now().UTC().Format(time.RFC3339Nano), text) // never fails
 }
@@ -60,8 +60,9 @@ func (l *Logs) Service(id string) io.Writer {
 	return l.services[id]
 }
 
-// Container returns the log of a new container of a pod, which it creates: "kube-system/kube-apiserver-cp-1:kube-apiserver:ID".
-// Requests without the ID get the log of the newest container. Each write must consist of complete lines.
+// Container creates the log for a new container with a name such as
+// "kube-system/kube-apiserver-cp-1:kube-apiserver:ID". A request without the ID selects the newest
+// container's log. Each write must consist of complete lines.
 func (l *Logs) Container(display string) io.Writer {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -70,7 +71,7 @@ func (l *Logs) Container(display string) io.Writer {
 	return containerLog{log}
 }
 
-// containerLog adds what containerd writes in front of each line.
+// containerLog adds containerd's log prefix to each line.
 type containerLog struct{ *lineLog }
 
 func (c containerLog) Write(p []byte) (int, error) {
@@ -80,29 +81,28 @@ func (c containerLog) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// lineLog has the newest lines of a log, each with its line feed.
+// lineLog retains the most recent lines of a log, including their trailing newlines.
 type lineLog struct{ *history[string] }
 
-func newLineLog() *lineLog { return &lineLog{newHistory[string](linesKept)} }
+func newLineLog() *lineLog { return &lineLog{newHistory[string](maxLogLines)} }
 
 // Write adds the lines in p. It never fails.
 func (g *lineLog) Write(p []byte) (int, error) {
 	for line := range bytes.Lines(p) {
 		text := strings.TrimSuffix(string(line), "\n")
-		g.add(func() string { return text[:min(len(text), lineLength)] + "\n" })
+		g.add(func() string { return text[:min(len(text), maxLineLength)] + "\n" })
 	}
 	return len(p), nil
 }
 
-// send sends the last n lines, all if n is negative, and the new ones if follow
-// is set.
+// send streams the last n lines, or all lines if n is negative. If follow is true, it also streams new lines.
 func (g *lineLog) send(stream grpc.ServerStreamingServer[common.Data], n int, follow bool) error {
-	return g.stream(stream.Context(), follow, func(lines []string) int { return tail(lines, n) }, func(line string) error {
+	return g.stream(stream.Context(), follow, func(lines []string) int { return tailIndex(lines, n) }, func(line string) error {
 		return stream.Send(&common.Data{Bytes: []byte(line)})
 	})
 }
 
-// Dmesg streams the kernel's log. With Tail it omits past lines.
+// Dmesg streams the kernel log. If the request sets Tail, past lines are omitted.
 func (s *machineService) Dmesg(req *machine.DmesgRequest, stream grpc.ServerStreamingServer[common.Data]) error {
 	n := -1
 	if req.GetTail() {
@@ -111,7 +111,8 @@ func (s *machineService) Dmesg(req *machine.DmesgRequest, stream grpc.ServerStre
 	return s.cfg.Logs.kernel.send(stream, n, req.GetFollow())
 }
 
-// Containers lists the containers of pods. Those of Talos itself are processes of the lab without a container.
+// Containers lists the Kubernetes containers. Talos system containers are not supported, because the lab does
+// not run system services in containers.
 func (s *machineService) Containers(_ context.Context, req *machine.ContainersRequest) (*machine.ContainersResponse, error) {
 	isPods := req.GetNamespace() == constants.K8sContainerdNamespace
 	switch {
@@ -132,7 +133,7 @@ func (s *machineService) Containers(_ context.Context, req *machine.ContainersRe
 	return &machine.ContainersResponse{Messages: []*machine.Container{{Containers: list}}}, nil
 }
 
-// Logs streams the log of a service, or of a container of a pod.
+// Logs streams the log of a service or a Kubernetes container.
 func (s *machineService) Logs(req *machine.LogsRequest, stream grpc.ServerStreamingServer[common.Data]) error {
 	logs := s.cfg.Logs
 	logs.mu.Lock()
@@ -148,11 +149,11 @@ func (s *machineService) Logs(req *machine.LogsRequest, stream grpc.ServerStream
 	}
 }
 
-// LogsContainers lists the logs of services.
+// LogsContainers lists the services that have a log.
 func (s *machineService) LogsContainers(context.Context, *emptypb.Empty) (*machine.LogsContainersResponse, error) {
 	s.cfg.Logs.mu.Lock()
 	defer s.cfg.Logs.mu.Unlock()
 	ids := slices.Sorted(maps.Keys(s.cfg.Logs.services))
-	ids = slices.DeleteFunc(ids, func(id string) bool { return strings.Contains(id, "/") }) // containers of pods
+	ids = slices.DeleteFunc(ids, func(id string) bool { return strings.Contains(id, "/") }) // exclude Kubernetes containers
 	return &machine.LogsContainersResponse{Messages: []*machine.LogsContainer{{Ids: ids}}}, nil
 }

@@ -25,13 +25,14 @@ import (
 	"google.golang.org/protobuf/types/known/emptypb"
 )
 
-// machineService answers requests about this node. Methods that it lacks return Unimplemented.
+// machineService implements the Talos MachineService for the local node. Unsupported methods return
+// Unimplemented.
 type machineService struct {
 	machine.UnimplementedMachineServiceServer
 	cfg Config
 }
 
-// Version returns the node's release. In maintenance mode it has no features.
+// Version returns the node's Talos version and platform. In maintenance mode, the response has no features.
 func (s *machineService) Version(context.Context, *emptypb.Empty) (*machine.VersionResponse, error) {
 	platform := &machine.PlatformInfo{Name: "metal", Mode: "metal"}
 	if s.cfg.HCloud {
@@ -48,7 +49,7 @@ func (s *machineService) Version(context.Context, *emptypb.Empty) (*machine.Vers
 	}}}, nil
 }
 
-// Hostname returns the node's host name.
+// Hostname returns the node's hostname.
 func (s *machineService) Hostname(context.Context, *emptypb.Empty) (*machine.HostnameResponse, error) {
 	name, err := s.cfg.Hostname()
 	if err != nil {
@@ -57,13 +58,13 @@ func (s *machineService) Hostname(context.Context, *emptypb.Empty) (*machine.Hos
 	return &machine.HostnameResponse{Messages: []*machine.Hostname{{Hostname: name}}}, nil
 }
 
-// Read returns the boot ID, which clients use to distinguish boots, the log of Talos's controllers, or files in
-// /proc about the node's network. The node has no other files.
+// Read streams a file. The only supported files are the boot ID, which clients use to detect reboots, the
+// Talos controller log, and the network files in /proc.
 func (s *machineService) Read(req *machine.ReadRequest, stream grpc.ServerStreamingServer[common.Data]) error {
 	path := filepath.Clean(req.GetPath())
 	switch {
 	case path == "/proc/sys/kernel/random/boot_id":
-		return send([]byte(s.cfg.BootID+"\n"), stream)
+		return sendInChunks([]byte(s.cfg.BootID+"\n"), stream)
 	case path == "/var/log/controller-runtime.log" && s.cfg.Logs.File != "":
 		path = s.cfg.Logs.File
 	case !strings.HasPrefix(path, "/proc/net/") && !strings.HasPrefix(path, "/proc/sys/net/"):
@@ -76,10 +77,10 @@ func (s *machineService) Read(req *machine.ReadRequest, stream grpc.ServerStream
 	if err != nil {
 		return err
 	}
-	return send(data, stream)
+	return sendInChunks(data, stream)
 }
 
-func send(data []byte, stream grpc.ServerStreamingServer[common.Data]) error {
+func sendInChunks(data []byte, stream grpc.ServerStreamingServer[common.Data]) error {
 	for part := range slices.Chunk(data, 1<<20) {
 		if err := stream.Send(&common.Data{Bytes: part}); err != nil {
 			return err
@@ -88,7 +89,7 @@ func send(data []byte, stream grpc.ServerStreamingServer[common.Data]) error {
 	return nil
 }
 
-// Kubeconfig returns an administrator's kubeconfig, as a compressed archive of one file.
+// Kubeconfig streams an admin kubeconfig as a gzipped tar archive.
 func (s *machineService) Kubeconfig(_ *emptypb.Empty, stream grpc.ServerStreamingServer[common.Data]) error {
 	data, err := s.cfg.Kubeconfig()
 	if err != nil {
@@ -104,11 +105,10 @@ func (s *machineService) Kubeconfig(_ *emptypb.Empty, stream grpc.ServerStreamin
 	if err := errors.Join(err, archive.Close(), zip.Close()); err != nil {
 		return err
 	}
-	return send(packed.Bytes(), stream)
+	return sendInChunks(packed.Bytes(), stream)
 }
 
-// PacketCapture streams the packets of a link as a pcap file until the client
-// closes the stream.
+// PacketCapture streams an interface's packets in pcap format until the client closes the stream.
 func (s *machineService) PacketCapture(req *machine.PacketCaptureRequest, stream grpc.ServerStreamingServer[common.Data]) error {
 	_, err := s.cfg.State.Get(stream.Context(), network.NewLinkStatus(network.NamespaceName, req.GetInterface()).Metadata())
 	if state.IsNotFoundError(err) {
@@ -130,9 +130,9 @@ func (s *machineService) ServiceList(context.Context, *emptypb.Empty) (*machine.
 // ServiceStart starts the kubelet, the only system service that Talos starts on request. It does nothing if the
 // service is running.
 func (s *machineService) ServiceStart(_ context.Context, req *machine.ServiceStartRequest) (*machine.ServiceStartResponse, error) {
-	running, err := s.running(req.GetId())
+	running, err := s.isServiceRunning(req.GetId())
 	if err == nil && !running {
-		err = kubeletOnly(req.GetId(), "start", s.cfg.Services.StartKubelet)
+		err = runIfKubelet(req.GetId(), "start", s.cfg.Services.StartKubelet)
 	}
 	return &machine.ServiceStartResponse{Messages: []*machine.ServiceStart{{
 		Resp: fmt.Sprintf("Service %q started", req.GetId()),
@@ -141,13 +141,13 @@ func (s *machineService) ServiceStart(_ context.Context, req *machine.ServiceSta
 
 // ServiceRestart restarts the kubelet, or starts it if it is not running.
 func (s *machineService) ServiceRestart(_ context.Context, req *machine.ServiceRestartRequest) (*machine.ServiceRestartResponse, error) {
-	running, err := s.running(req.GetId())
+	running, err := s.isServiceRunning(req.GetId())
 	switch {
 	case err != nil:
 	case running:
-		err = kubeletOnly(req.GetId(), "restart", s.cfg.Services.RestartKubelet)
+		err = runIfKubelet(req.GetId(), "restart", s.cfg.Services.RestartKubelet)
 	default:
-		err = kubeletOnly(req.GetId(), "start", s.cfg.Services.StartKubelet)
+		err = runIfKubelet(req.GetId(), "start", s.cfg.Services.StartKubelet)
 	}
 	return &machine.ServiceRestartResponse{Messages: []*machine.ServiceRestart{{
 		Resp: fmt.Sprintf("Service %q restarted", req.GetId()),
@@ -156,30 +156,30 @@ func (s *machineService) ServiceRestart(_ context.Context, req *machine.ServiceR
 
 // ServiceStop refuses to stop any service, even the kubelet.
 func (s *machineService) ServiceStop(_ context.Context, req *machine.ServiceStopRequest) (*machine.ServiceStopResponse, error) {
-	running, err := s.running(req.GetId())
+	running, err := s.isServiceRunning(req.GetId())
 	if err == nil && running {
-		err = unsupported(req.GetId(), "stop")
+		err = unsupportedOperationError(req.GetId(), "stop")
 	}
 	return &machine.ServiceStopResponse{Messages: []*machine.ServiceStop{{
 		Resp: fmt.Sprintf("Service %q stopped", req.GetId()),
 	}}}, err
 }
 
-// kubeletOnly calls do for the kubelet and returns an error for any other service. The messages are Talos's
-// (v1.13.9 internal/app/machined/pkg/system/system.go).
-func kubeletOnly(id, verb string, do func() error) error {
+// runIfKubelet calls do if the service is the kubelet, and returns an error for any other service. The error
+// messages match Talos (v1.13.9 internal/app/machined/pkg/system/system.go).
+func runIfKubelet(id, verb string, do func() error) error {
 	if id != "kubelet" {
-		return unsupported(id, verb)
+		return unsupportedOperationError(id, verb)
 	}
 	return do()
 }
 
-func unsupported(id, verb string) error {
+func unsupportedOperationError(id, verb string) error {
 	return fmt.Errorf("service %q doesn't support %s operation via API", id, verb)
 }
 
-// running reports whether a service is running or is about to start.
-func (s *machineService) running(id string) (bool, error) {
+// isServiceRunning reports whether a service is running or is about to start.
+func (s *machineService) isServiceRunning(id string) (bool, error) {
 	list := s.cfg.Services.List()
 	i := slices.IndexFunc(list, func(i *machine.ServiceInfo) bool { return i.GetId() == id })
 	if i < 0 {
@@ -198,7 +198,7 @@ func (s *machineService) Shutdown(_ context.Context, req *machine.ShutdownReques
 	return &machine.ShutdownResponse{Messages: []*machine.Shutdown{{ActorId: s.cfg.Sequencer.Shutdown(req.GetForce())}}}, nil
 }
 
-// Reset wipes the partition EPHEMERAL and reboots. There is no other partition to wipe.
+// Reset wipes the EPHEMERAL partition and reboots. Lab nodes have no other partitions.
 func (s *machineService) Reset(_ context.Context, req *machine.ResetRequest) (*machine.ResetResponse, error) {
 	wipe := req.GetSystemPartitionsToWipe()
 	if len(wipe) != 1 || wipe[0].GetLabel() != constants.EphemeralPartitionLabel || !wipe[0].GetWipe() || !req.GetReboot() ||
@@ -208,7 +208,7 @@ func (s *machineService) Reset(_ context.Context, req *machine.ResetRequest) (*m
 	return &machine.ResetResponse{Messages: []*machine.Reset{{ActorId: s.cfg.Sequencer.Reset(req.GetGraceful())}}}, nil
 }
 
-// Bootstrap starts the cluster's etcd on this node.
+// Bootstrap starts a new etcd cluster on this node.
 func (s *machineService) Bootstrap(_ context.Context, req *machine.BootstrapRequest) (*machine.BootstrapResponse, error) {
 	switch {
 	case s.cfg.Worker:

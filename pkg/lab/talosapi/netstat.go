@@ -13,8 +13,8 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/api/machine"
 )
 
-// Netstat returns the node's TCP sockets, such as the connections between etcd's peers on port 2380. It omits
-// sockets of other protocols, and the processes.
+// Netstat returns the node's TCP sockets, such as the etcd peer connections on port 2380. It does not report
+// other protocols or process information.
 func (s *machineService) Netstat(_ context.Context, req *machine.NetstatRequest) (*machine.NetstatResponse, error) {
 	reply := &machine.Netstat{}
 	for _, table := range []struct {
@@ -36,7 +36,7 @@ func (s *machineService) Netstat(_ context.Context, req *machine.NetstatRequest)
 			return nil, fmt.Errorf("/proc/net/%s: %w", table.name, err)
 		}
 		for _, r := range records {
-			if passes(req.GetFilter(), r) {
+			if matchesFilter(req.GetFilter(), r) {
 				reply.Connectrecord = append(reply.Connectrecord, r)
 			}
 		}
@@ -44,7 +44,7 @@ func (s *machineService) Netstat(_ context.Context, req *machine.NetstatRequest)
 	return &machine.NetstatResponse{Messages: []*machine.Netstat{reply}}, nil
 }
 
-func passes(filter machine.NetstatRequest_Filter, r *machine.ConnectRecord) bool {
+func matchesFilter(filter machine.NetstatRequest_Filter, r *machine.ConnectRecord) bool {
 	switch listens := r.GetRemoteport() == 0; filter {
 	case machine.NetstatRequest_LISTENING:
 		return listens
@@ -54,22 +54,23 @@ func passes(filter machine.NetstatRequest_Filter, r *machine.ConnectRecord) bool
 	return true
 }
 
-// parseSockets reads a table of /proc/net: a header, then one socket per line (proc_pid_net(5)).
+// parseSockets parses a socket table in /proc/net, which has a header followed by one socket per line. See
+// proc_pid_net(5).
 func parseSockets(proto, text string) ([]*machine.ConnectRecord, error) {
 	var records []*machine.ConnectRecord
 	for _, line := range strings.Split(strings.TrimSpace(text), "\n")[1:] {
-		words := strings.Fields(line)
-		if len(words) < 12 {
-			return nil, fmt.Errorf("%d fields in %q", len(words), line)
+		fields := strings.Fields(line)
+		if len(fields) < 12 {
+			return nil, fmt.Errorf("%d fields in %q", len(fields), line)
 		}
 		r := &machine.ConnectRecord{L4Proto: proto, Process: &machine.ConnectRecord_Process{}}
 		var local, remote, state error
-		r.Localip, r.Localport, local = parseEndpoint(words[1])
-		r.Remoteip, r.Remoteport, remote = parseEndpoint(words[2])
+		r.Localip, r.Localport, local = parseEndpoint(fields[1])
+		r.Remoteip, r.Remoteport, remote = parseEndpoint(fields[2])
 		var code uint64
-		code, state = strconv.ParseUint(words[3], 16, 8)
+		code, state = strconv.ParseUint(fields[3], 16, 8)
 		r.State = machine.ConnectRecord_State(code)
-		_, rest := fmt.Sscanf(strings.Join(words[4:12], " "), "%x:%x %x:%x %x %d %d %d %d %x", &r.Txqueue, &r.Rxqueue,
+		_, rest := fmt.Sscanf(strings.Join(fields[4:12], " "), "%x:%x %x:%x %x %d %d %d %d %x", &r.Txqueue, &r.Rxqueue,
 			&r.Tr, &r.Timerwhen, &r.Retrnsmt, &r.Uid, &r.Timeout, &r.Inode, &r.Ref, &r.Pointer)
 		if local != nil || remote != nil || state != nil || rest != nil {
 			return nil, fmt.Errorf("cannot read %q", line)
@@ -79,12 +80,12 @@ func parseSockets(proto, text string) ([]*machine.ConnectRecord, error) {
 	return records, nil
 }
 
-// parseEndpoint reads "0200050A:C350": the address in words of 32 bits, each in
-// the machine's byte order, and the port.
+// parseEndpoint parses an address and port such as "0200050A:C350". The address consists of 32-bit words in
+// host byte order.
 func parseEndpoint(s string) (ip string, port uint32, err error) {
 	host, p, _ := strings.Cut(s, ":")
 	raw, err := hex.DecodeString(host)
-	if err != nil || len(raw) != net.IPv4len && len(raw) != net.IPv6len {
+	if err != nil || (len(raw) != net.IPv4len && len(raw) != net.IPv6len) {
 		return "", 0, fmt.Errorf("%q is not an address", host)
 	}
 	for w := raw; len(w) > 0; w = w[4:] {

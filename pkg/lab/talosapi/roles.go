@@ -18,10 +18,10 @@ import (
 // nodes.
 const rolesKey = "talos-role"
 
-// errNotAuthorized is Talos's answer to a client without the required role.
+// errNotAuthorized is the error that Talos returns to a client without the required role.
 var errNotAuthorized = status.Error(codes.PermissionDenied, "not authorized")
 
-// allowedRoles returns the roles that can call a method, which has a name such as
+// allowedRoles returns the roles that may call a method, given its full name such as
 // "/machine.MachineService/Version" (Talos v1.13.9 internal/app/machined/pkg/system/services/machined.go).
 func allowedRoles(method string) role.Set {
 	service, name, _ := strings.Cut(strings.TrimPrefix(method, "/"), "/")
@@ -46,20 +46,30 @@ func allowedRoles(method string) role.Set {
 	return role.MakeSet(role.Admin)
 }
 
-// allowedRoles returns the roles that can call a method in the node's release: readers could not get etcd's
-// status and alarms before v1.9.6 and in v1.10.0 (siderolabs/talos#10824).
+// allowedRoles returns the roles that may call a method in the node's Talos release.
 func (cfg Config) allowedRoles(method string) role.Set {
-	release, err := semver.ParseTolerant(cfg.TalosVersion)
-	wasClosed := err == nil && (release.LT(semver.MustParse("1.9.6")) || release.GE(semver.MustParse("1.10.0-0")) && release.LT(semver.MustParse("1.10.1")))
 	isStatus := strings.HasSuffix(method, "/EtcdStatus") || strings.HasSuffix(method, "/EtcdAlarmList")
-	if wasClosed && isStatus {
+	if isStatus && cfg.restrictsEtcdStatus() {
 		return role.MakeSet(role.Admin, role.Operator)
 	}
 	return allowedRoles(method)
 }
 
-// clientRoles returns the roles in the client's certificate (its organizations) or, if the client is another
-// node's apid (os:impersonator), the roles that it passes on.
+// restrictsEtcdStatus reports whether the node's Talos release denies os:reader access to the etcd status and
+// alarms. This is the case before v1.9.6 and in v1.10.0 (siderolabs/talos#10824).
+func (cfg Config) restrictsEtcdStatus() bool {
+	release, err := semver.ParseTolerant(cfg.TalosVersion)
+	if err != nil {
+		return false
+	}
+	if release.LT(semver.MustParse("1.9.6")) {
+		return true
+	}
+	return release.GE(semver.MustParse("1.10.0-0")) && release.LT(semver.MustParse("1.10.1"))
+}
+
+// clientRoles returns the roles in the organization field of the client's certificate. If the client is
+// another node's apid (os:impersonator), it returns the forwarded roles instead.
 func clientRoles(ctx context.Context) role.Set {
 	p, _ := peer.FromContext(ctx)
 	info, ok := p.AuthInfo.(credentials.TLSInfo)
@@ -68,19 +78,19 @@ func clientRoles(ctx context.Context) role.Set {
 	}
 	roles, _ := role.Parse(info.State.PeerCertificates[0].Subject.Organization)
 	if roles.Includes(role.Impersonator) && metadata.ValueFromIncomingContext(ctx, rolesKey) != nil {
-		return passedRoles(ctx)
+		return forwardedRoles(ctx)
 	}
 	return roles
 }
 
-// passedRoles returns the roles in a call's metadata.
-func passedRoles(ctx context.Context) role.Set {
+// forwardedRoles returns the roles in a call's metadata.
+func forwardedRoles(ctx context.Context) role.Set {
 	roles, _ := role.Parse(metadata.ValueFromIncomingContext(ctx, rolesKey))
 	return roles
 }
 
-// controlPlaneOnly has the methods that only control planes support, with the names in Talos's error messages
-// (v1.13.9 internal/app/machined/internal/server/v1alpha1).
+// controlPlaneOnly maps the methods that only control plane nodes support to their names in Talos error
+// messages (v1.13.9 internal/app/machined/internal/server/v1alpha1).
 var controlPlaneOnly = map[string]string{
 	"/cluster.ClusterService/HealthCheck":           "cluster health check",
 	"/machine.MachineService/Kubeconfig":            "kubeconfig",
@@ -94,9 +104,9 @@ var controlPlaneOnly = map[string]string{
 	"/machine.MachineService/EtcdStatus":            "etcd status",
 }
 
-// authorize checks the roles that apid passes to machined, and whether this type of node supports the method.
+// authorize verifies that the forwarded roles may call the method and that the node type supports the method.
 func (cfg Config) authorize(ctx context.Context, method string) error {
-	if !cfg.allowedRoles(method).IncludesAny(passedRoles(ctx)) {
+	if !cfg.allowedRoles(method).IncludesAny(forwardedRoles(ctx)) {
 		return errNotAuthorized
 	}
 	if api := controlPlaneOnly[method]; api != "" && (cfg.Worker || cfg.Maintenance) {
@@ -119,6 +129,5 @@ func (cfg Config) authorizeStream(srv any, stream grpc.ServerStream, info *grpc.
 	return next(srv, stream)
 }
 
-// ReaderMetadata returns the metadata, as keys and values, with which a node
-// calls another node as os:reader.
+// ReaderMetadata returns the metadata key-value pairs for calling another node with the os:reader role.
 func ReaderMetadata() []string { return []string{rolesKey, string(role.Reader)} }

@@ -23,8 +23,8 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// router decides where a call goes: to this node, to the node in the metadata "node", or to all nodes in
-// "nodes".
+// router routes a call to the local node, to the node in the "node" metadata, or to all nodes in the "nodes"
+// metadata.
 type router struct {
 	cfg   Config
 	local *grpc.ClientConn // to this node's machined
@@ -33,9 +33,9 @@ type router struct {
 	conns map[string]*grpc.ClientConn // to other nodes' apid, by target
 }
 
-// direct is the proxy's director. It does not forward a call that another apid has already forwarded
-// ("proxyfrom").
-func (r *router) direct(ctx context.Context, method string) (proxy.Mode, []proxy.Backend, error) {
+// selectBackends is the proxy's director function. A call that another apid has already forwarded, as
+// indicated by the "proxyfrom" metadata, is always handled locally.
+func (r *router) selectBackends(ctx context.Context, method string) (proxy.Mode, []proxy.Backend, error) {
 	md, _ := metadata.FromIncomingContext(ctx)
 	nodes, node := md["nodes"], md["node"]
 	one := func(b *backend, err error) (proxy.Mode, []proxy.Backend, error) {
@@ -49,13 +49,13 @@ func (r *router) direct(ctx context.Context, method string) (proxy.Mode, []proxy
 	case r.cfg.Worker && slices.ContainsFunc(slices.Concat(nodes, node), func(n string) bool { return !r.cfg.IsLocal(n) }):
 		return one(nil, status.Error(codes.PermissionDenied, "no request forwarding"))
 	case nodes == nil:
-		return one(r.backend(node[0]))
-	case strings.HasPrefix(method, "/cosi."): // the replies of several nodes cannot be combined
+		return one(r.backendFor(node[0]))
+	case strings.HasPrefix(method, "/cosi."): // COSI responses from multiple nodes cannot be merged
 		return one(nil, status.Errorf(codes.InvalidArgument, "one-2-many proxying is not supported for method %s", method))
 	}
 	var backends []proxy.Backend
 	for _, target := range nodes {
-		b, err := r.backend(target)
+		b, err := r.backendFor(target)
 		if err != nil {
 			return proxy.One2Many, nil, err
 		}
@@ -64,8 +64,8 @@ func (r *router) direct(ctx context.Context, method string) (proxy.Mode, []proxy
 	return proxy.One2Many, backends, nil
 }
 
-// backend returns the backend for a target, which is a host name or an address without a port.
-func (r *router) backend(target string) (*backend, error) {
+// backendFor returns the backend for a target, which is a hostname or an address without a port.
+func (r *router) backendFor(target string) (*backend, error) {
 	if _, _, err := net.SplitHostPort(target); target == "" || err == nil {
 		return nil, status.Errorf(codes.Internal, "invalid target %q", target)
 	}
@@ -76,8 +76,8 @@ func (r *router) backend(target string) (*backend, error) {
 	return &backend{target: target, conn: conn}, nil
 }
 
-// dial returns the connection to a target, which is reused. The node's certificate must have the target exactly
-// as the client named it. Like Talos, it retries a node that was down after up to 15 s.
+// dial returns a cached connection to the target. The node's certificate must be valid for the target exactly
+// as the client specified it. As on Talos, reconnection attempts back off for up to 15s.
 func (r *router) dial(target string) (*grpc.ClientConn, error) {
 	if r.cfg.IsLocal(target) {
 		return r.local, nil

@@ -56,7 +56,7 @@ func TestFilterSockets(t *testing.T) {
 	for filter, want := range map[machine.NetstatRequest_Filter][2]bool{
 		machine.NetstatRequest_ALL: {true, true}, machine.NetstatRequest_LISTENING: {true, false}, machine.NetstatRequest_CONNECTED: {false, true},
 	} {
-		if got := [2]bool{passes(filter, listener), passes(filter, connected)}; got != want {
+		if got := [2]bool{matchesFilter(filter, listener), matchesFilter(filter, connected)}; got != want {
 			t.Errorf("%v passes a listener and a connection = %v; want %v", filter, got, want)
 		}
 	}
@@ -64,20 +64,20 @@ func TestFilterSockets(t *testing.T) {
 
 func TestHistory(t *testing.T) {
 	g := newLineLog()
-	for range 3 * linesKept {
+	for range 3 * maxLogLines {
 		_, _ = g.Write([]byte("old\n"))
 	}
-	_, _ = g.Write([]byte("a\nb\n" + strings.Repeat("x", 2*lineLength)))
+	_, _ = g.Write([]byte("a\nb\n" + strings.Repeat("x", 2*maxLineLength)))
 	var got []string
 	read := func(n int) error {
 		got = nil
-		return g.stream(t.Context(), false, func(lines []string) int { return tail(lines, n) }, func(line string) error { got = append(got, line); return nil })
+		return g.stream(t.Context(), false, func(lines []string) int { return tailIndex(lines, n) }, func(line string) error { got = append(got, line); return nil })
 	}
-	if err := read(3); err != nil || len(got) != 3 || got[0] != "a\n" || got[1] != "b\n" || len(got[2]) != lineLength+1 {
+	if err := read(3); err != nil || len(got) != 3 || got[0] != "a\n" || got[1] != "b\n" || len(got[2]) != maxLineLength+1 {
 		t.Errorf("the last 3 lines = %.20q, %v; want a, b and a long one cut", got, err)
 	}
-	if err := read(-1); err != nil || len(got) < linesKept || len(got) > 2*linesKept {
-		t.Errorf("the log has %d lines, %v; want about %d", len(got), err, linesKept)
+	if err := read(-1); err != nil || len(got) < maxLogLines || len(got) > 2*maxLogLines {
+		t.Errorf("the log has %d lines, %v; want about %d", len(got), err, maxLogLines)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error)

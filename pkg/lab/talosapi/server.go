@@ -1,8 +1,9 @@
-// Package talosapi is the Talos API of an emulated node, as clients see it: gRPC with mutual TLS on port 50000,
-// roles from the client's certificate, and calls that are routed to other nodes according to their metadata.
+// Package talosapi implements the Talos API of an emulated node. The API is gRPC with mutual TLS on port
+// 50000. Roles come from the client's certificate, and calls are routed to other nodes according to their
+// metadata.
 //
-// As in Talos, apid terminates TLS and routes each call, and machined checks the client's roles and answers.
-// Here apid reaches machined in memory.
+// As in Talos, apid terminates TLS and routes each call, and machined authorizes and handles the call. In the
+// lab, apid connects to machined in memory.
 //
 // Its exported names may change at any time.
 package talosapi
@@ -32,78 +33,79 @@ import (
 // Port is the port of every Talos API (Talos: constants.ApidPort).
 const Port = constants.ApidPort
 
-// Config has everything that a Server needs to answer.
+// Config holds the settings and dependencies of a Server.
 type Config struct {
-	// Hostname returns the node's host name, which can change.
+	// Hostname returns the node's current hostname.
 	Hostname func() (string, error)
-	// TalosVersion is the node's release: "v1.13.9".
+	// TalosVersion is the node's Talos release, such as "v1.13.9".
 	TalosVersion string
-	// Started is the start of this boot, and BootTime the same in Unix seconds. BootID is the boot's
-	// /proc/sys/kernel/random/boot_id.
+	// Started is the start time of this boot, and BootTime is the same time in Unix seconds. BootID is the
+	// content of /proc/sys/kernel/random/boot_id.
 	Started  time.Time
 	BootTime uint64
 	BootID   string
-	// State has the node's resources and their definitions.
+	// State holds the node's resources and their definitions.
 	State state.State
 	// Events and Logs are the node's events and logs.
 	Events *EventLog
 	Logs   *Logs
-	// Sequencer and Services carry out clients' requests to the machine.
+	// Sequencer and Services execute client requests on the machine.
 	Sequencer Sequencer
 	Services  Services
-	// Dir is the directory with the node's disk.
+	// Dir is the directory that serves as the node's disk.
 	Dir string
-	// Containers returns the containers of the node's pods, with Talos's names and without the namespace; nil means none.
+	// Containers returns the node's Kubernetes containers, named as in Talos but without the namespace. If it
+	// is nil, the node has no containers.
 	Containers func() []*machine.ContainerInfo
-	// Etcd is a client of the node's own member. The Server does not close it.
+	// Etcd is a client for the local etcd member. The Server does not close it.
 	Etcd *clientv3.Client
-	// NoLeaderAfter is how long EtcdStatus takes to answer if etcd has no leader.
+	// NoLeaderAfter is how long EtcdStatus delays its response if etcd has no leader.
 	NoLeaderAfter time.Duration
-	// EtcdCluster returns a new client of all members, for calls that must not depend on the node's own member.
-	// The Server closes it.
+	// EtcdCluster returns a new client that connects to all etcd members, for calls that must not depend on
+	// the local member. The Server closes the client.
 	EtcdCluster func() (*clientv3.Client, error)
 	// Kubeconfig returns a new kubeconfig for an administrator.
 	Kubeconfig func() ([]byte, error)
-	// Talosconfig returns a new talosconfig with that role. It expires after ttl.
+	// Talosconfig returns a new talosconfig for the role that expires after ttl.
 	Talosconfig func(role string, ttl time.Duration) ([]byte, error)
-	// Capture captures the requested packets until the context ends or write fails. It passes them to write as
-	// the parts of a pcap file.
+	// Capture captures the requested packets and passes them to write in pcap format, until ctx is done or
+	// write fails.
 	Capture func(ctx context.Context, req *machine.PacketCaptureRequest, write func([]byte) error) error
-	// ServerTLS is for clients; ProxyTLS for calls to other nodes.
+	// ServerTLS is used to serve clients. ProxyTLS is used to forward calls to other nodes.
 	ServerTLS *tls.Config
 	ProxyTLS  *tls.Config
 	// IsLocal reports whether a call's target is this node.
 	IsLocal func(target string) bool
-	// HCloud makes the node one of Hetzner Cloud.
+	// HCloud makes the node report Hetzner Cloud as its platform.
 	HCloud bool
-	// Worker makes it the API of a worker: it does not forward calls, and calls
-	// about the control plane are Unimplemented.
+	// Worker selects the behavior of a worker node. A worker does not forward calls, and returns
+	// Unimplemented for control plane methods.
 	Worker bool
-	// Maintenance makes it the API of a node without a configuration: it gives all clients the role os:reader
-	// and does not forward calls (Talos v1.13.9
+	// Maintenance selects the behavior of a node in maintenance mode. Such a node grants every client the
+	// os:reader role and does not forward calls (Talos v1.13.9
 	// internal/app/machined/pkg/controllers/runtime/api_service_config.go).
 	Maintenance bool
-	// Faults are the faults of the API.
+	// Faults injects faults into the API's connections.
 	Faults *Faults
-	// Clock is the node's clock; nil means the correct time.
+	// Clock is the node's clock. A nil clock uses the real time.
 	Clock *Clock
-	// Port is the port of the other nodes' APIs; 0 means Port.
+	// Port is the Talos API port of the other nodes. Zero selects the default port.
 	Port uint16
 }
 
-// Sequencer starts the machine's sequences. Reboot, Shutdown and Reset return before the sequence runs. They
-// return the actor ID of its events.
+// Sequencer starts the machine's sequences. Reboot, Shutdown and Reset run asynchronously and return the
+// actor ID that identifies the sequence's events.
 type Sequencer interface {
 	Reboot(mode machine.RebootRequest_Mode) (actor string)
 	Shutdown(force bool) (actor string)
-	// Reset wipes the partition EPHEMERAL and reboots.
+	// Reset wipes the EPHEMERAL partition and reboots.
 	Reset(graceful bool) (actor string)
 	// Bootstrap starts a new etcd cluster with this node as its only member. If etcd already has data, it
 	// returns the same gRPC status as Talos.
 	Bootstrap() error
 }
 
-// Services are the services of the machine.
+// Services lists and controls the machine's services.
 type Services interface {
 	List() []*machine.ServiceInfo
 	// RestartKubelet returns once the kubelet has been stopped and started again.
@@ -120,7 +122,7 @@ type Server struct {
 	router   *router
 }
 
-// New returns a Server that does not serve yet.
+// New creates a Server. Call Serve to start it.
 func New(cfg Config) (*Server, error) {
 	s := &Server{inner: bufconn.Listen(1 << 20)}
 	local, err := grpc.NewClient("passthrough:///machined",
@@ -134,16 +136,16 @@ func New(cfg Config) (*Server, error) {
 	s.router = &router{cfg: cfg, local: local, conns: map[string]*grpc.ClientConn{}}
 	s.machined = newMachined(cfg, s.router)
 	s.apid = grpc.NewServer(
-		grpc.Creds(cfg.Faults.credentials(cfg.ServerTLS)),
-		grpc.ForceServerCodecV2(cfg.Faults.codec(proxy.Codec())),
+		grpc.Creds(cfg.Faults.serverCredentials(cfg.ServerTLS)),
+		grpc.ForceServerCodecV2(cfg.Faults.wrapCodec(proxy.Codec())),
 		grpc.MaxRecvMsgSize(constants.GRPCMaxMessageSize),
-		grpc.UnknownServiceHandler(proxy.TransparentHandler(s.router.direct, proxy.WithStreamedDetector(isStreamed))),
+		grpc.UnknownServiceHandler(proxy.TransparentHandler(s.router.selectBackends, proxy.WithStreamedDetector(isStreamed))),
 	)
 	return s, nil
 }
 
-// newMachined returns the server of the services, which checks the clients' roles. Like Talos, it has no
-// keep-alive policy, so grpc-go refuses pings at intervals of less than 5 minutes.
+// newMachined returns the gRPC server that authorizes and handles calls. As in Talos, the server has no
+// keepalive policy, so grpc-go rejects pings that are less than 5 minutes apart.
 func newMachined(cfg Config, r *router) *grpc.Server {
 	machined := grpc.NewServer(
 		grpc.MaxRecvMsgSize(constants.GRPCMaxMessageSize),
@@ -157,7 +159,7 @@ func newMachined(cfg Config, r *router) *grpc.Server {
 	return machined
 }
 
-// Serve serves the API on the listener until Stop. It then returns nil.
+// Serve serves the API on the listener. It returns nil after Stop is called.
 func (s *Server) Serve(ln net.Listener) error {
 	inner := make(chan error, 1)
 	go func() { inner <- s.machined.Serve(s.inner) }()
@@ -166,7 +168,7 @@ func (s *Server) Serve(ln net.Listener) error {
 	return errors.Join(err, <-inner)
 }
 
-// Stop ends every call and connection at once and closes the listener.
+// Stop immediately terminates all calls and connections and closes the listener.
 func (s *Server) Stop() {
 	s.apid.Stop()
 	s.machined.Stop()

@@ -27,9 +27,9 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// defined returns one resource of each type that the lab's nodes support. To requests for other types they
-// answer like an older release of Talos without them.
-func defined() []meta.ResourceWithRD {
+// supportedResources returns an instance of each resource type that lab nodes support. For other types, a
+// node responds like an older Talos release that lacks the type.
+func supportedResources() []meta.ResourceWithRD {
 	return []meta.ResourceWithRD{
 		&cluster.Affiliate{}, &cluster.Identity{}, &cluster.Info{}, &cluster.Member{},
 		&config.MachineConfig{}, &config.MachineType{},
@@ -46,8 +46,8 @@ func defined() []meta.ResourceWithRD {
 	}
 }
 
-// NewState returns a state without resources, with Talos's definitions of the
-// resources (types, aliases, sensitivity) and the namespaces that they are in.
+// NewState returns a state that contains only the Talos namespaces and resource definitions, including
+// aliases and sensitivity.
 func NewState(ctx context.Context) (state.State, error) {
 	st := state.WrapCore(namespaced.NewState(inmem.Build))
 	spaces := registry.NewNamespaceRegistry(st)
@@ -66,7 +66,7 @@ func NewState(ctx context.Context) (state.State, error) {
 			return nil, fmt.Errorf("failed to register namespace %s: %w", name, err)
 		}
 	}
-	for _, r := range defined() {
+	for _, r := range supportedResources() {
 		if err := definitions.Register(ctx, r); err != nil {
 			return nil, fmt.Errorf("failed to register %s: %w", r.ResourceDefinition().Type, err)
 		}
@@ -74,9 +74,13 @@ func NewState(ctx context.Context) (state.State, error) {
 	return st, nil
 }
 
-// accessPolicy returns Talos's rules in Talos's order (v1.13.9 internal/app/resources/access.go): clients
-// cannot write; undefined types are denied, not "not found"; sensitive types are only for os:admin; undefined
-// namespaces are denied.
+// accessPolicy returns a rule that applies the same checks as Talos, in the same order (v1.13.9
+// internal/app/resources/access.go):
+//
+//   - Writes are denied.
+//   - Undefined types are denied rather than reported as not found.
+//   - Sensitive types require os:admin.
+//   - Undefined namespaces are denied.
 func accessPolicy(st state.CoreState) state.FilteringRule {
 	return func(ctx context.Context, access state.Access) error {
 		if !access.Verb.Readonly() {
@@ -90,7 +94,7 @@ func accessPolicy(st state.CoreState) state.FilteringRule {
 		if err != nil {
 			return err
 		}
-		if rd.TypedSpec().Sensitivity == meta.Sensitive && !passedRoles(ctx).Includes(role.Admin) {
+		if rd.TypedSpec().Sensitivity == meta.Sensitive && !forwardedRoles(ctx).Includes(role.Admin) {
 			return errNotAuthorized
 		}
 		_, err = safe.StateGet[*meta.Namespace](ctx, st, meta.NewNamespace(access.ResourceNamespace, meta.NamespaceSpec{}).Metadata())

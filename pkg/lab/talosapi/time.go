@@ -16,8 +16,8 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 )
 
-// Clock is a node's clock, and whether the node can reach time servers. Its zero value and nil have the correct
-// time and reachable time servers. It is safe for concurrent use.
+// Clock holds a node's clock offset and whether its time servers are reachable. A zero or nil Clock reports
+// the real time and reachable time servers. It is safe for concurrent use.
 type Clock struct {
 	offset    atomic.Int64
 	noServers atomic.Bool
@@ -43,17 +43,16 @@ func (c *Clock) LoseServers(lost bool) { c.noServers.Store(lost) }
 // HasServers reports whether time servers are reachable.
 func (c *Clock) HasServers() bool { return c == nil || !c.noServers.Load() }
 
-// timeService compares the node's clock with a time server's.
+// timeService compares the node's clock with a time server's clock.
 //
-// Talos gets the server's time by NTP. The lab cannot reach the outside world, so here every server has the
-// time of the machine that the lab runs on. So the difference between localtime and remotetime is the node's
-// offset.
+// Talos queries the server over NTP. The lab has no external network access, so every server reports the
+// host's time. The difference between localtime and remotetime is therefore the node's clock offset.
 type timeService struct {
 	timeapi.UnimplementedTimeServiceServer
 	clock *Clock
 }
 
-// Time compares the clock with the default server's.
+// Time compares the node's clock with the default time server.
 func (s *timeService) Time(ctx context.Context, _ *emptypb.Empty) (*timeapi.TimeResponse, error) {
 	return s.TimeCheck(ctx, &timeapi.TimeRequest{Server: constants.DefaultNTPServer})
 }
@@ -61,7 +60,7 @@ func (s *timeService) Time(ctx context.Context, _ *emptypb.Empty) (*timeapi.Time
 // ntpTimeout is how long Talos waits for a time server (v1.13.9).
 const ntpTimeout = 5 * time.Second
 
-// TimeCheck compares the clock with that of the server that the client names.
+// TimeCheck compares the node's clock with the requested time server.
 func (s *timeService) TimeCheck(ctx context.Context, req *timeapi.TimeRequest) (*timeapi.TimeResponse, error) {
 	if req.GetServer() == "" {
 		return nil, status.Error(codes.InvalidArgument, "ntp server is required")
@@ -79,8 +78,8 @@ func (s *timeService) TimeCheck(ctx context.Context, req *timeapi.TimeRequest) (
 	}}}, nil
 }
 
-// SystemStat returns the start of this boot, which moves with the clock, because the kernel derives it from the
-// clock. Each CPU has been idle for the node's entire uptime.
+// SystemStat returns the boot time and CPU statistics. The boot time includes the clock offset, because the
+// kernel derives the boot time from the clock. Every CPU is reported as idle for the node's entire uptime.
 func (s *machineService) SystemStat(context.Context, *emptypb.Empty) (*machine.SystemStatResponse, error) {
 	reply := &machine.SystemStat{
 		BootTime: s.cfg.BootTime + uint64(int64(s.cfg.Clock.Offset()/time.Second)),

@@ -24,10 +24,10 @@ import (
 	"google.golang.org/protobuf/types/known/emptypb"
 )
 
-// etcdData is where a node has the data of etcd, which is all that the lab has below /var.
+// etcdData is the node's etcd data directory, which is the only content of /var on a lab node.
 const etcdData = "/var/lib/etcd"
 
-// Memory returns the memory of the machine on which the lab runs.
+// Memory returns the memory statistics of the host that runs the lab.
 func (s *machineService) Memory(context.Context, *emptypb.Empty) (*machine.MemoryResponse, error) {
 	proc, err := procfs.NewDefaultFS()
 	if err != nil {
@@ -60,7 +60,7 @@ func (s *machineService) Processes(context.Context, *emptypb.Empty) (*machine.Pr
 		args, err := p.CmdLine()
 		stat, statErr := p.Stat()
 		isOurs := slices.ContainsFunc(args, func(arg string) bool { return strings.HasPrefix(arg, filepath.Dir(s.cfg.Dir)+"/") })
-		if err != nil || statErr != nil || !isOurs { // it may just have ended
+		if err != nil || statErr != nil || !isOurs { // the process may have just exited
 			continue
 		}
 		name := stat.Comm
@@ -75,7 +75,7 @@ func (s *machineService) Processes(context.Context, *emptypb.Empty) (*machine.Pr
 	return &machine.ProcessesResponse{Messages: []*machine.Process{{Processes: list}}}, nil
 }
 
-// Mounts returns the file system that has the node's disk.
+// Mounts returns the file system that contains the node's disk.
 func (s *machineService) Mounts(context.Context, *emptypb.Empty) (*machine.MountsResponse, error) {
 	var disk unix.Statfs_t
 	if err := unix.Statfs(s.cfg.Dir, &disk); err != nil {
@@ -87,29 +87,29 @@ func (s *machineService) Mounts(context.Context, *emptypb.Empty) (*machine.Mount
 	}}}}, nil
 }
 
-// file is a file or directory on the node's disk.
-type file struct {
-	path string // on the node
+// diskEntry is a file or directory on the node's disk.
+type diskEntry struct {
+	path string // path as seen on the node
 	fs.FileInfo
-	from string // in the lab
+	hostPath string // actual path in the lab
 }
 
-// files returns what is at and below a path, directories before what is in them.
-func (s *machineService) files(root string) (list []file, err error) {
-	for _, parent := range []string{"/var", "/var/lib"} { // they have nothing else
+// listEntries returns the entry at root and all entries below it. Each directory precedes its contents.
+func (s *machineService) listEntries(root string) (list []diskEntry, err error) {
+	for _, parent := range []string{"/var", "/var/lib"} { // these directories contain only etcdData
 		if info, err := os.Stat(s.cfg.Dir); err == nil {
-			list = append(list, file{parent, info, s.cfg.Dir})
+			list = append(list, diskEntry{parent, info, s.cfg.Dir})
 		}
 	}
 	dir := filepath.Join(s.cfg.Dir, "etcd")
 	err = filepath.Walk(dir, func(name string, info fs.FileInfo, err error) error {
-		if err == nil { // etcd may just have removed it
-			list = append(list, file{etcdData + strings.TrimPrefix(name, dir), info, name})
+		if err == nil { // skip files that etcd has just removed
+			list = append(list, diskEntry{etcdData + strings.TrimPrefix(name, dir), info, name})
 		}
 		return nil
 	})
 	root = path.Clean(root)
-	list = slices.DeleteFunc(list, func(f file) bool {
+	list = slices.DeleteFunc(list, func(f diskEntry) bool {
 		return f.path != root && !strings.HasPrefix(f.path, strings.TrimSuffix(root, "/")+"/")
 	})
 	if err == nil && len(list) == 0 {
@@ -118,10 +118,11 @@ func (s *machineService) files(root string) (list []file, err error) {
 	return list, err
 }
 
-// DiskUsage sends the size of each directory below the paths, and of the files if the client asks for all.
+// DiskUsage streams the size of each directory under the requested paths. It includes files if the request
+// sets All.
 func (s *machineService) DiskUsage(req *machine.DiskUsageRequest, stream grpc.ServerStreamingServer[machine.DiskUsageInfo]) error {
 	for _, root := range req.GetPaths() {
-		list, err := s.files(root)
+		list, err := s.listEntries(root)
 		if err != nil {
 			return err
 		}
@@ -134,7 +135,8 @@ func (s *machineService) DiskUsage(req *machine.DiskUsageRequest, stream grpc.Se
 			}
 			name := strings.TrimPrefix(strings.TrimPrefix(f.path, path.Clean(root)), "/")
 			isTooDeep := name != "" && req.GetRecursionDepth() > 0 && strings.Count(name, "/") >= int(req.GetRecursionDepth())
-			if isTooDeep || !f.IsDir() && !req.GetAll() || size < req.GetThreshold() {
+			isExcludedFile := !f.IsDir() && !req.GetAll()
+			if isTooDeep || isExcludedFile || size < req.GetThreshold() {
 				continue
 			}
 			if err := stream.Send(&machine.DiskUsageInfo{Name: f.path, RelativeName: cmp.Or(name, "."), Size: size}); err != nil {
@@ -145,9 +147,9 @@ func (s *machineService) DiskUsage(req *machine.DiskUsageRequest, stream grpc.Se
 	return nil
 }
 
-// Copy sends a file or a directory as a compressed archive.
+// Copy streams a file or directory as a gzipped tar archive.
 func (s *machineService) Copy(req *machine.CopyRequest, stream grpc.ServerStreamingServer[common.Data]) error {
-	list, err := s.files(req.GetRootPath())
+	list, err := s.listEntries(req.GetRootPath())
 	if err != nil {
 		return err
 	}
@@ -168,7 +170,7 @@ func (s *machineService) Copy(req *machine.CopyRequest, stream grpc.ServerStream
 		}
 		var data []byte
 		if !f.IsDir() {
-			data, err = os.ReadFile(f.from)
+			data, err = os.ReadFile(f.hostPath)
 			header.Size = int64(len(data))
 		}
 		if err == nil {
@@ -184,5 +186,5 @@ func (s *machineService) Copy(req *machine.CopyRequest, stream grpc.ServerStream
 	if err := errors.Join(archive.Close(), zip.Close()); err != nil {
 		return err
 	}
-	return send(packed.Bytes(), stream)
+	return sendInChunks(packed.Bytes(), stream)
 }

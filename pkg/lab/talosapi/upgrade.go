@@ -11,41 +11,43 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// A node of the lab has neither a disk for another release nor anything that a machine configuration could change while it runs. So
-// that everything can be tried which vipctl advises, it accepts both, and says what it does instead.
+// Lab nodes cannot install another release or apply configuration changes. They still accept these requests,
+// so that users can try every command that vipctl recommends. Each handler reports what the lab does instead.
 
-// Upgrade reboots the node, as an upgrade ends.
+// Upgrade simulates an upgrade by rebooting the node.
 func (s *machineService) Upgrade(_ context.Context, req *machine.UpgradeRequest) (*machine.UpgradeResponse, error) {
 	if req.GetImage() == "" {
 		return nil, status.Error(codes.InvalidArgument, "the installer image is missing")
 	}
-	said := fmt.Sprintf("the lab simulates the upgrade with a reboot and does not install %s", req.GetImage())
-	s.cfg.Logs.Kernel("[talos] " + said)
+	message := fmt.Sprintf("the lab simulates the upgrade with a reboot and does not install %s", req.GetImage())
+	s.cfg.Logs.Kernel("[talos] " + message)
 	actor := s.cfg.Sequencer.Reboot(machine.RebootRequest_DEFAULT)
-	return &machine.UpgradeResponse{Messages: []*machine.Upgrade{{Ack: said, ActorId: actor}}}, nil
+	return &machine.UpgradeResponse{Messages: []*machine.Upgrade{{Ack: message, ActorId: actor}}}, nil
 }
 
-// Rollback reboots the node, as one does that goes back to the release before.
+// Rollback simulates a rollback by rebooting the node.
 func (s *machineService) Rollback(context.Context, *machine.RollbackRequest) (*machine.RollbackResponse, error) {
 	s.cfg.Logs.Kernel("[talos] the lab simulates the rollback with a reboot")
 	s.cfg.Sequencer.Reboot(machine.RebootRequest_DEFAULT)
 	return &machine.RollbackResponse{Messages: []*machine.Rollback{{}}}, nil
 }
 
-// ApplyConfiguration checks the configuration, and reboots if the client asks for that.
+// ApplyConfiguration parses the configuration without applying it. It reboots the node if the request's mode
+// is REBOOT.
 func (s *machineService) ApplyConfiguration(_ context.Context, req *machine.ApplyConfigurationRequest) (*machine.ApplyConfigurationResponse, error) {
 	if _, err := configloader.NewFromBytes(req.GetData()); err != nil {
 		return nil, status.Error(codes.InvalidArgument, err.Error())
 	}
-	said := "The configuration is valid. The lab does not apply configuration changes."
+	message := "The configuration is valid. The lab does not apply configuration changes."
 	if req.GetMode() == machine.ApplyConfigurationRequest_REBOOT && !req.GetDryRun() {
-		said += " The node is rebooting as requested."
+		message += " The node is rebooting as requested."
 		s.cfg.Sequencer.Reboot(machine.RebootRequest_DEFAULT)
 	}
-	return &machine.ApplyConfigurationResponse{Messages: []*machine.ApplyConfiguration{{Mode: req.GetMode(), ModeDetails: said}}}, nil
+	return &machine.ApplyConfigurationResponse{Messages: []*machine.ApplyConfiguration{{Mode: req.GetMode(), ModeDetails: message}}}, nil
 }
 
-// GenerateClientConfiguration returns a new talosconfig with one of the requested roles.
+// GenerateClientConfiguration returns a new talosconfig for the requested role. The request must have exactly
+// one role.
 func (s *machineService) GenerateClientConfiguration(_ context.Context, req *machine.GenerateClientConfigurationRequest) (*machine.GenerateClientConfigurationResponse, error) {
 	if len(req.GetRoles()) != 1 {
 		return nil, status.Error(codes.InvalidArgument, "the lab supports only one role per talosconfig")
@@ -58,9 +60,9 @@ func (s *machineService) GenerateClientConfiguration(_ context.Context, req *mac
 	if err != nil {
 		return nil, err
 	}
-	made := &machine.GenerateClientConfiguration{Talosconfig: data}
+	generated := &machine.GenerateClientConfiguration{Talosconfig: data}
 	if c := file.Contexts[file.Context]; c != nil {
-		made.Ca, made.Crt, made.Key = []byte(c.CA), []byte(c.Crt), []byte(c.Key)
+		generated.Ca, generated.Crt, generated.Key = []byte(c.CA), []byte(c.Crt), []byte(c.Key)
 	}
-	return &machine.GenerateClientConfigurationResponse{Messages: []*machine.GenerateClientConfiguration{made}}, nil
+	return &machine.GenerateClientConfigurationResponse{Messages: []*machine.GenerateClientConfiguration{generated}}, nil
 }
