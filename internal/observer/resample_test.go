@@ -24,7 +24,7 @@ func TestNeedsSecondSample(t *testing.T) {
 		{"write between two queries", snap.Healthy(3, leaderAheadBy(maxIndexSkew)), false},
 		{"lagging members", snap.Healthy(3, leaderAheadBy(maxIndexSkew+1)), true},
 		{"different terms", snap.Healthy(3, func(s *cluster.Snapshot) { s.Nodes[1].Etcd.Value.Term++ }), true},
-		{"unreachable node", snap.Healthy(3, snap.Off(3)), true},
+		{"unreachable node", snap.Healthy(3, snap.PoweredOff(3)), true},
 		{"alarm", snap.Healthy(3, snap.Alarm("a1", "NOSPACE")), true},
 	} {
 		if got := needsSecondSample(checks.Assess(tt.snapshot).Etcd()); got != tt.want {

@@ -79,7 +79,7 @@ func IsConclusive(s *cluster.Snapshot) bool {
 
 // WhyAt describes the past event that affected the cluster around the given time, or returns "" if none is
 // known. It requires the Past fact of the nodes.
-func (a *Assessment) WhyAt(at time.Time) string { return a.diagnosis.WhyAt(at) }
+func (a *Assessment) WhyAt(at time.Time) string { return a.diagnosis.DescribeEventAt(at) }
 
 // ClockAhead returns how far the median node clock is ahead of this machine's clock, or 0 if no node clock is
 // known.

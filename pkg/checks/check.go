@@ -128,18 +128,18 @@ func (a *Assessment) addSymptoms(r *Result, unknown string) {
 		if !f.Concerns(r.ID) {
 			continue
 		}
-		if f.Grade == rules.Note {
+		if f.Severity == rules.Note {
 			if f.IsExemption && r.Status == Pass {
-				r.Status, r.Message = Skip, a.diagnosis.What(f)
+				r.Status, r.Message = Skip, a.diagnosis.Describe(f)
 			}
 			continue
 		}
-		worst = slices.MinFunc([]Status{worst, Status(f.Grade)}, compareSeverity)
+		worst = slices.MinFunc([]Status{worst, Status(f.Severity)}, compareSeverity)
 		if messages == nil {
 			r.Nodes = nil
 		}
-		messages, r.Nodes = append(messages, a.diagnosis.What(f)), text.Add(r.Nodes, f.Nodes()...)
-		hints = text.Add(hints, a.diagnosis.Do(f)...)
+		messages, r.Nodes = append(messages, a.diagnosis.Describe(f)), text.Add(r.Nodes, f.Nodes()...)
+		hints = text.Add(hints, a.diagnosis.FixText(f)...)
 	}
 	if messages == nil {
 		r.isMissingFact = r.Status == Unknown

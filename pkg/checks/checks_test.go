@@ -43,11 +43,11 @@ var talosRows = map[string][]row{
 		{"one boots, and waits for its services only", snap.Healthy(3, snap.Stage(2, cluster.Stage{Stage: "booting", Unmet: []string{"services: etcd"}})), Pass, ""},
 	},
 	"versions-alike": {
-		{"in the middle of an upgrade", snap.Healthy(3, snap.Runs(3, "v1.13.8")), Warn, ""},
+		{"in the middle of an upgrade", snap.Healthy(3, snap.ReleaseOnMetal(3, "v1.13.8")), Warn, ""},
 	},
 	"hostnames-differ": {
-		{"two are alike", snap.Healthy(3, snap.Named(3, "cp-1")), Fail, "cp-3"},
-		{"one has none", snap.Healthy(3, snap.Named(3, "")), Fail, "cp-3"},
+		{"two are alike", snap.Healthy(3, snap.Hostname(3, "cp-1")), Fail, "cp-3"},
+		{"one has none", snap.Healthy(3, snap.Hostname(3, "")), Fail, "cp-3"},
 	},
 	"clocks-agree": {
 		{"one is 5s ahead", snap.Healthy(3, snap.Clock(2, 5, 0.02)), Warn, "cp-2"},
@@ -82,42 +82,42 @@ var talosRows = map[string][]row{
 
 var kubernetesRows = map[string][]row{
 	"kubelet-runs": {
-		{"one does not", snap.Healthy(3, snap.Node(2, snap.Service1("kubelet", "Failed", false))), Fail, "cp-2"},
-		{"one is not healthy", snap.Healthy(3, snap.Node(2, snap.Service1("kubelet", "Running", false))), Fail, "cp-2"},
+		{"one does not", snap.Healthy(3, snap.Node(2, snap.SetService("kubelet", "Failed", false))), Fail, "cp-2"},
+		{"one is not healthy", snap.Healthy(3, snap.Node(2, snap.SetService("kubelet", "Running", false))), Fail, "cp-2"},
 		{"Talos tells nothing of one", snap.Healthy(1, snap.Node(1, func(n *cluster.Node) { n.Services.Value = nil })), Unknown, "cp-1"},
 	},
 	"apiserver-ready": {
 		{"200 needs no kubelet", snap.Healthy(1, snap.NoPod(1, cluster.Failed)), Pass, ""},
-		{"401, and the kubelet says that it is ready", snap.Healthy(1, snap.ServerOf(1, snap.APIServer(1, 401))), Pass, ""},
-		{"401, and the kubelet says that it is not", snap.Healthy(3, snap.ServerOf(2, snap.APIServer(2, 401)), snap.Pod(2, "Running")), Fail, "cp-2"},
-		{"a pod without a phase", snap.Healthy(3, snap.ServerOf(2, snap.APIServer(2, 403)), snap.Pod(2, "")), Fail, "cp-2"},
-		{"401, and the kubelet has not told Talos yet", snap.Healthy(1, snap.ServerOf(1, snap.APIServer(1, 401)), snap.NoPod(1, cluster.Absent)), Pass, ""},
-		{"401, and the kubelet tells nothing", snap.Healthy(1, snap.ServerOf(1, snap.APIServer(1, 401)), snap.NoPod(1, cluster.Failed)), Unknown, "cp-1"},
-		{"one is dead", snap.Healthy(3, snap.ServerOf(2, cluster.APIServer{Reason: cluster.Refused, Error: "connection refused"}), snap.Pod(2, "Running")), Fail, "cp-2"},
-		{"one is dead, by its kubelet's word, and its port cannot be reached from here", snap.Healthy(3, snap.Via(2), snap.ServerOf(2, cluster.APIServer{Error: "no route"}), snap.Pod(2, "Failed")), Fail, "cp-2"},
-		{"one is not ready", snap.Healthy(3, snap.ServerOf(2, snap.APIServer(2, 500))), Fail, "cp-2"},
-		{"only the certificate was asked for", snap.Healthy(3, snap.ServerOf(2, cluster.APIServer{Certificate: cluster.Certificate{Fingerprint: "f2"}})), Pass, ""},
+		{"401, and the kubelet says that it is ready", snap.Healthy(1, snap.NodeResponse(1, snap.APIServer(1, 401))), Pass, ""},
+		{"401, and the kubelet says that it is not", snap.Healthy(3, snap.NodeResponse(2, snap.APIServer(2, 401)), snap.Pod(2, "Running")), Fail, "cp-2"},
+		{"a pod without a phase", snap.Healthy(3, snap.NodeResponse(2, snap.APIServer(2, 403)), snap.Pod(2, "")), Fail, "cp-2"},
+		{"401, and the kubelet has not told Talos yet", snap.Healthy(1, snap.NodeResponse(1, snap.APIServer(1, 401)), snap.NoPod(1, cluster.Absent)), Pass, ""},
+		{"401, and the kubelet tells nothing", snap.Healthy(1, snap.NodeResponse(1, snap.APIServer(1, 401)), snap.NoPod(1, cluster.Failed)), Unknown, "cp-1"},
+		{"one is dead", snap.Healthy(3, snap.NodeResponse(2, cluster.APIServer{Reason: cluster.Refused, Error: "connection refused"}), snap.Pod(2, "Running")), Fail, "cp-2"},
+		{"one is dead, by its kubelet's word, and its port cannot be reached from here", snap.Healthy(3, snap.Via(2), snap.NodeResponse(2, cluster.APIServer{Error: "no route"}), snap.Pod(2, "Failed")), Fail, "cp-2"},
+		{"one is not ready", snap.Healthy(3, snap.NodeResponse(2, snap.APIServer(2, 500))), Fail, "cp-2"},
+		{"only the certificate was asked for", snap.Healthy(3, snap.NodeResponse(2, cluster.APIServer{Certificate: cluster.Certificate{Fingerprint: "f2"}})), Pass, ""},
 		{"one says nothing at all", snap.Healthy(3, snap.Down(3, cluster.Silent)), Unknown, "cp-3"},
 		{"one's Talos is down, and its port refuses", snap.Healthy(3, snap.Down(3, cluster.Refused)), Fail, "cp-3"},
-		{"one's Talos is down, and the port was not asked", snap.Healthy(3, snap.Off(3), snap.Node(3, func(n *cluster.Node) { n.APIServer = cluster.Fact[cluster.APIServer]{} })), Unknown, "cp-3"},
+		{"one's Talos is down, and the port was not asked", snap.Healthy(3, snap.PoweredOff(3), snap.Node(3, func(n *cluster.Node) { n.APIServer = cluster.Fact[cluster.APIServer]{} })), Unknown, "cp-3"},
 	},
 	"vip-answers": {
-		{"its port is closed from here, and the owner's is not", snap.Healthy(3, snap.Server(cluster.APIServer{Reason: cluster.NoConnection}), snap.OnVIP(func(v *cluster.VIP) { v.Apid = cluster.Got(cluster.Certificate{Fingerprint: "t1"}) })),
+		{"its port is closed from here, and the owner's is not", snap.Healthy(3, snap.VIPResponse(cluster.APIServer{Reason: cluster.NoConnection}), snap.OnVIP(func(v *cluster.VIP) { v.Apid = cluster.Got(cluster.Certificate{Fingerprint: "t1"}) })),
 			Skip, ""},
 	},
 	"apiserver-certificate": {
-		{"it does not", snap.Healthy(3, snap.Server(cluster.APIServer{Answered: true, Certificate: cluster.Certificate{Fingerprint: "f1"}})), Fail, "cp-1"},
-		{"none was presented", snap.Healthy(3, snap.Server(cluster.APIServer{Error: "refused"})), Unknown, ""},
+		{"it does not", snap.Healthy(3, snap.VIPResponse(cluster.APIServer{Answered: true, Certificate: cluster.Certificate{Fingerprint: "f1"}})), Fail, "cp-1"},
+		{"none was presented", snap.Healthy(3, snap.VIPResponse(cluster.APIServer{Error: "refused"})), Unknown, ""},
 		{"not asked", snap.Healthy(3, snap.OnVIP(func(v *cluster.VIP) { v.APIServer = cluster.Fact[cluster.APIServer]{} })), Skip, ""},
 		{"through a proxy", snap.Healthy(3, snap.Forwarded), Skip, ""},
 	},
 	"apiserver-certificate-lasts": {
-		{"a week is enough", snap.Healthy(1, snap.Expires(1, 7*24*time.Hour)), Pass, ""},
-		{"one ends in three days", snap.Healthy(3, snap.Expires(2, 72*time.Hour)), Warn, "cp-2"},
-		{"one ends now", snap.Healthy(3, snap.Expires(2, 0)), Fail, "cp-2"},
-		{"none was presented", snap.Healthy(3, snap.ServerOf(2, cluster.APIServer{Error: "refused"})), Unknown, "cp-2"},
+		{"a week is enough", snap.Healthy(1, snap.CertificateExpiresIn(1, 7*24*time.Hour)), Pass, ""},
+		{"one ends in three days", snap.Healthy(3, snap.CertificateExpiresIn(2, 72*time.Hour)), Warn, "cp-2"},
+		{"one ends now", snap.Healthy(3, snap.CertificateExpiresIn(2, 0)), Fail, "cp-2"},
+		{"none was presented", snap.Healthy(3, snap.NodeResponse(2, cluster.APIServer{Error: "refused"})), Unknown, "cp-2"},
 		{"not asked", snap.Healthy(1, snap.Node(1, func(n *cluster.Node) { n.APIServer = cluster.Fact[cluster.APIServer]{} })), Skip, ""},
-		{"one's Talos is down, and its kube-apiserver answers", snap.Healthy(3, snap.Down(3, cluster.Silent), snap.ServerOf(3, snap.APIServer(3, 200))), Pass, ""},
+		{"one's Talos is down, and its kube-apiserver answers", snap.Healthy(3, snap.Down(3, cluster.Silent), snap.NodeResponse(3, snap.APIServer(3, 200))), Pass, ""},
 		{"through a proxy", snap.Healthy(1, snap.Forwarded), Skip, ""},
 	},
 	"node-ip-not-vip": {
@@ -136,7 +136,7 @@ var whileOff = map[string]Status{
 func TestChecks(t *testing.T) {
 	said := ""
 	for _, c := range All() {
-		off := row{"one is off", snap.Healthy(3, snap.Agents(true, true, true), snap.Off(3)), cmp.Or(whileOff[c.ID], Unknown), "cp-3"}
+		off := row{"one is off", snap.Healthy(3, snap.Agents(true, true, true), snap.PoweredOff(3)), cmp.Or(whileOff[c.ID], Unknown), "cp-3"}
 		if off.status == Pass {
 			off.nodes = ""
 		}
@@ -171,7 +171,7 @@ func TestNothingKnownNeverPasses(t *testing.T) {
 		"nothing":         {},
 		"a VIP alone":     {VIPs: []cluster.VIP{{Addr: snap.TestVIP}}},
 		"nodes not asked": {Nodes: []cluster.Node{{Name: "cp-1"}, {Name: "cp-2"}}, VIPs: []cluster.VIP{{Addr: snap.TestVIP}}},
-		"all nodes off":   snap.Healthy(3, snap.All(snap.Off), snap.Server(cluster.APIServer{Error: "no route to host"}), func(s *cluster.Snapshot) { s.Endpoints, s.CredentialsExpire = nil, time.Time{} }),
+		"all nodes off":   snap.Healthy(3, snap.All(snap.PoweredOff), snap.VIPResponse(cluster.APIServer{Error: "no route to host"}), func(s *cluster.Snapshot) { s.Endpoints, s.CredentialsExpire = nil, time.Time{} }),
 	} {
 		for _, r := range Assess(s).Run(All()) {
 			if r.Status == Pass || r.Message == "" {
@@ -199,7 +199,7 @@ func TestVerdict(t *testing.T) {
 		{"all is well", snap.Healthy(3), Pass},
 		{"a note", snap.Healthy(1), Pass},
 		{"a warning", snap.Healthy(2), Warn},
-		{"a failure among warnings", snap.Healthy(4, snap.Off(4)), Fail},
+		{"a failure among warnings", snap.Healthy(4, snap.PoweredOff(4)), Fail},
 		{"not looked at", &cluster.Snapshot{}, Warn},
 	} {
 		a := Assess(tt.s)

@@ -39,8 +39,8 @@ func TestNoCommandNamesACauseOfItsOwn(t *testing.T) {
 		nodes := rapid.IntRange(2, 5).Draw(t, "nodes")
 		var changes []snap.Change
 		for range rapid.IntRange(1, 3).Draw(t, "troubles") {
-			what := rapid.SampledFrom(sortedTroubles()).Draw(t, "trouble")
-			changes = append(changes, snap.Troubles[what](rapid.IntRange(1, nodes).Draw(t, "of node")))
+			what := rapid.SampledFrom(sortedFaults()).Draw(t, "trouble")
+			changes = append(changes, snap.Faults[what](rapid.IntRange(1, nodes).Draw(t, "of node")))
 		}
 		a := Assess(snap.Healthy(nodes, changes...))
 		doctor := a.Problems(a.Run(All()))

@@ -11,7 +11,7 @@ import (
 
 func TestSightings(t *testing.T) {
 	s := snap.Healthy(3, func(s *cluster.Snapshot) {
-		s.Earlier = snap.Healthy(3, snap.Carries(3, "192.0.2.50/32", "eth0"))
+		s.Earlier = snap.Healthy(3, snap.AddAddress(3, "192.0.2.50/32", "eth0"))
 		s.Earlier.TakenAt = snap.TestTime.Add(-vip.ResampleAfter)
 	})
 	for i, want := range []Sighting{
@@ -27,7 +27,7 @@ func TestSightings(t *testing.T) {
 // Whether to look at the cluster again, and whether to wait for other sources.
 func TestVIPNeedsConfirmation(t *testing.T) {
 	neighbour := snap.OnVIP(func(v *cluster.VIP) {
-		v.Neighbour = cluster.Got(cluster.Neighbour{HardwareAddr: snap.Hardware(2), State: "reachable"})
+		v.Neighbour = cluster.Got(cluster.Neighbour{HardwareAddr: snap.MAC(2), State: "reachable"})
 	})
 	unasked := snap.OnVIP(func(v *cluster.VIP) { v.APIServer = cluster.Fact[cluster.APIServer]{} })
 	second := func(s *cluster.Snapshot) { s.VIPs = append(s.VIPs, cluster.VIP{Addr: snap.NodeAddr(51)}) }
@@ -37,12 +37,12 @@ func TestVIPNeedsConfirmation(t *testing.T) {
 		secondLook, agreed  bool
 		agreeing, whoSpoken int
 	}{
-		{"all agree", snap.Healthy(3, snap.Answering(snap.Hardware(1))), false, true, 3, 3},
+		{"all agree", snap.Healthy(3, snap.ARPReplies(snap.MAC(1))), false, true, 3, 3},
 		{"only the nodes were asked", snap.Healthy(3, unasked), false, false, 1, 1},
-		{"one node is off", snap.Healthy(3, snap.Off(3)), false, false, 2, 2},
-		{"two owners", snap.Healthy(3, snap.Carries(3, "192.0.2.50/32", "eth0")), true, false, 0, 2},
+		{"one node is off", snap.Healthy(3, snap.PoweredOff(3)), false, false, 2, 2},
+		{"two owners", snap.Healthy(3, snap.AddAddress(3, "192.0.2.50/32", "eth0")), true, false, 0, 2},
 		{"an old entry of this machine", snap.Healthy(3, neighbour), false, false, 0, 3},
-		{"a foreign host", snap.Healthy(3, snap.Answering(snap.Hardware(1), snap.Hardware(9))), true, false, 0, 3},
+		{"a foreign host", snap.Healthy(3, snap.ARPReplies(snap.MAC(1), snap.MAC(9))), true, false, 0, 3},
 		{"one of two VIPs has no owner", snap.Healthy(3, second), false, false, 2, 2},
 	} {
 		v := Assess(tt.s).VIPs[0]
@@ -62,7 +62,7 @@ func TestVIPNeedsConfirmation(t *testing.T) {
 }
 
 // Also where the VIP is well, a second look may tell more.
-func TestWhenToLookAtEtcdAgain(t *testing.T) {
+func TestEtcdNeedsConfirmation(t *testing.T) {
 	for _, tt := range []struct {
 		name string
 		s    *cluster.Snapshot
@@ -70,14 +70,14 @@ func TestWhenToLookAtEtcdAgain(t *testing.T) {
 	}{
 		{"all is well", snap.Healthy(3), false},
 		{"two leaders: an election is held just now", snap.Healthy(3, snap.Follows(3, "a3")), true},
-		{"two members do not reach each other", snap.Healthy(3, snap.Parted(2, 3)), true},
-		{"data on a connection is not confirmed", snap.Healthy(3, snap.Unconfirmed(2, 3, 3)), true},
-		{"a connection that is not answered yet", snap.Healthy(3, snap.Hangs(2, 3, 1)), true},
-		{"a learner", snap.Healthy(4, snap.AllList(snap.LastLearns)), true},
+		{"two members do not reach each other", snap.Healthy(3, snap.Partitioned(2, 3)), true},
+		{"data on a connection is not confirmed", snap.Healthy(3, snap.Retransmitting(2, 3, 3)), true},
+		{"a connection that is not answered yet", snap.Healthy(3, snap.PendingConnections(2, 3, 1)), true},
+		{"a learner", snap.Healthy(4, snap.AllMemberLists(snap.LastIsLearner)), true},
 		{"a node does not campaign, for no reason", snap.Healthy(3, snap.Campaigns(3)), true},
 		{"a node does not campaign without etcd", snap.Healthy(3, snap.Campaigns(3), snap.EtcdStopped(3)), false},
-		{"a node has just gone: its last connections are still open", snap.Healthy(3, snap.Down(3, cluster.NoConnection), snap.ConfirmedTo(1)), true},
-		{"a disk stalls", snap.Healthy(3, snap.Takes(1, 2), snap.Takes(2, 0.01), snap.Takes(3, 0.01)), false},
+		{"a node has just gone: its last connections are still open", snap.Healthy(3, snap.Down(3, cluster.NoConnection), snap.AllAcknowledged(1)), true},
+		{"a disk stalls", snap.Healthy(3, snap.EtcdResponseTime(1, 2), snap.EtcdResponseTime(2, 0.01), snap.EtcdResponseTime(3, 0.01)), false},
 	} {
 		if got := Assess(tt.s).NeedsConfirmation(); got != tt.want {
 			t.Errorf("%s: NeedsConfirmation() = %t; want %t", tt.name, got, tt.want)

@@ -121,7 +121,7 @@ func newElection(a *Assessment, v *analysis.VIP, views []cluster.ElectionView) *
 		return e
 	}
 	e.predict(a, next, a.TimingOf(v.Addr))
-	for _, successor := range a.diagnosis.MoveOf(v, v.Queue[0].Node).To {
+	for _, successor := range a.diagnosis.PredictMove(v, v.Queue[0].Node).To {
 		if next >= 0 && v.Queue[next].Node == successor.Node && successor.Serves == rules.Fail {
 			e.Notes = append(e.Notes, successor.Node+" is next, "+successor.Why)
 		}

@@ -126,7 +126,7 @@ func etcdReasons(a *Assessment, e *EtcdState) (reasons []string) {
 	}
 	for _, f := range a.diagnosis.Symptoms() {
 		if strings.HasPrefix(f.Check, "etcd-") && f.Check != rules.EtcdQuorum && f.IsDegradation() {
-			reasons = text.Add(reasons, a.diagnosis.What(f))
+			reasons = text.Add(reasons, a.diagnosis.Describe(f))
 		}
 	}
 	return reasons
@@ -251,7 +251,7 @@ func (a *Assessment) Without(query ...string) (*EtcdLoss, error) {
 				leads = vip.OwnerLeads
 			}
 			lost.Predicted = new(NewPrediction(a.TimingOf(v.Addr).Crash(leads)))
-			_, lost.Doubt = a.diagnosis.MoveOf(v, loss.Nodes...).Verdict()
+			_, lost.Doubt = a.diagnosis.PredictMove(v, loss.Nodes...).Verdict()
 		}
 		loss.VIPs = append(loss.VIPs, lost)
 	}

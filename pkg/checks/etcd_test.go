@@ -17,7 +17,7 @@ func TestEtcd(t *testing.T) {
 			n.Services = cluster.Got([]cluster.Service{{ID: "etcd", State: "Running", Healthy: healthy, HealthKnown: known}})
 		})
 	}
-	twoSamples := snap.All(func(i int) snap.Change { return snap.Later(i, snap.Grows(40)) })
+	twoSamples := snap.All(func(i int) snap.Change { return snap.SecondSample(i, snap.AppendEntries(40)) })
 	var messages strings.Builder
 	for _, tt := range []struct {
 		name string
@@ -28,9 +28,9 @@ func TestEtcd(t *testing.T) {
 		{"five healthy", snap.Healthy(5), "healthy 5/5 3 2 cp-1"},
 		{"one of one", snap.Healthy(1), "healthy 1/1 1 0 cp-1"},
 		{"one without a leader", snap.Healthy(3, snap.Follows(3, "")), "degraded 2/3 2 0 cp-1"},
-		{"one is off", snap.Healthy(3, snap.Off(3)), "degraded 2/3 2 0 cp-1"},
-		{"the first is off", snap.Healthy(3, snap.Off(1)), "degraded 2/3 2 0 cp-1"},
-		{"two are off, and may have a quorum with the third", snap.Healthy(3, snap.Off(2), snap.Off(3)), "unknown 1/3 2 0 cp-1"},
+		{"one is off", snap.Healthy(3, snap.PoweredOff(3)), "degraded 2/3 2 0 cp-1"},
+		{"the first is off", snap.Healthy(3, snap.PoweredOff(1)), "degraded 2/3 2 0 cp-1"},
+		{"two are off, and may have a quorum with the third", snap.Healthy(3, snap.PoweredOff(2), snap.PoweredOff(3)), "unknown 1/3 2 0 cp-1"},
 		{"two without a leader", snap.Healthy(3, snap.Follows(2, ""), snap.Follows(3, "")), "noQuorum 1/3 2 0 cp-1"},
 		{"two do not run", snap.Healthy(3, snap.EtcdStopped(2), snap.EtcdStopped(3)), "noQuorum 1/3 2 0 cp-1"},
 		{"two leaders", snap.Healthy(3, snap.Follows(3, "a3")), "degraded 3/3 2 0 "},
@@ -47,56 +47,56 @@ func TestEtcd(t *testing.T) {
 		{"one reports errors", snap.Healthy(3, snap.Etcd(3, func(e *cluster.EtcdStatus) { e.Errors = []string{"a", "b"} })), "degraded 2/3 2 0 cp-1"},
 		{"one is late in applying", snap.Healthy(3, snap.Etcd(3, func(e *cluster.EtcdStatus) { e.Index = 5901 })), "degraded 2/3 2 0 cp-1"},
 		{"one is a little late", snap.Healthy(3, snap.Etcd(3, func(e *cluster.EtcdStatus) { e.Index = 5900 })), "healthy 3/3 2 1 cp-1"},
-		{"a learner", snap.Healthy(4, snap.AllList(snap.LastLearns)), "degraded 3/3 2 1 cp-1"},
-		{"a member that never started", snap.Healthy(3, snap.AllList(func(l []cluster.Member) []cluster.Member { return append(l, cluster.Member{ID: "f9", Learner: true}) })), "degraded 3/3 2 1 cp-1"},
+		{"a learner", snap.Healthy(4, snap.AllMemberLists(snap.LastIsLearner)), "degraded 3/3 2 1 cp-1"},
+		{"a member that never started", snap.Healthy(3, snap.AllMemberLists(func(l []cluster.Member) []cluster.Member { return append(l, cluster.Member{ID: "f9", Learner: true}) })), "degraded 3/3 2 1 cp-1"},
 		{"a member without a node", snap.Healthy(3, func(s *cluster.Snapshot) { s.Nodes = s.Nodes[:2] }), "degraded 2/3 2 0 cp-1"},
 		{"an alarm", snap.Healthy(3, snap.Alarm("a2", "CORRUPT"), snap.Etcd(2, func(e *cluster.EtcdStatus) { e.Alarms = []cluster.Alarm{{MemberID: "a2", Alarm: "CORRUPT"}} })), "degraded 3/3 2 1 cp-1"},
-		{"a URL has the VIP", snap.Healthy(3, snap.AllList(func(l []cluster.Member) []cluster.Member {
+		{"a URL has the VIP", snap.Healthy(3, snap.AllMemberLists(func(l []cluster.Member) []cluster.Member {
 			l[1].PeerURLs = []string{"https://192.0.2.50:2380"}
 			return l
 		})), "degraded 3/3 2 1 cp-1"},
 
 		// Our role may not read the members' status.
-		{"each lists the members", snap.Healthy(3, snap.All(snap.Hidden)), "healthy 3/3 2 1 "},
-		{"one lists none", snap.Healthy(3, snap.All(snap.Hidden), snap.Node(3, func(n *cluster.Node) { n.Members = snap.Missing[[]cluster.Member](cluster.Silent) })), "degraded 2/3 2 0 "},
-		{"and Talos finds it not healthy", snap.Healthy(3, snap.All(snap.Hidden), health(3, false, true), snap.Node(3, func(n *cluster.Node) { n.Members = snap.Missing[[]cluster.Member](cluster.Silent) })), "degraded 2/3 2 0 "},
-		{"one does not run", snap.Healthy(3, snap.EtcdStopped(3), snap.All(snap.Hidden)), "degraded 2/3 2 0 "},
-		{"one has a cluster of its own", snap.Healthy(3, snap.OfItsOwn(3), snap.All(snap.Hidden)), "degraded 2/3 2 0 "},
-		{"one was replaced, and its old member is listed", snap.Healthy(3, snap.OldMember("192.0.2.33"), snap.All(snap.Hidden)), "unknown 2/4 3 0 "},
+		{"each lists the members", snap.Healthy(3, snap.All(snap.EtcdStatusForbidden)), "healthy 3/3 2 1 "},
+		{"one lists none", snap.Healthy(3, snap.All(snap.EtcdStatusForbidden), snap.Node(3, func(n *cluster.Node) { n.Members = snap.Missing[[]cluster.Member](cluster.Silent) })), "degraded 2/3 2 0 "},
+		{"and Talos finds it not healthy", snap.Healthy(3, snap.All(snap.EtcdStatusForbidden), health(3, false, true), snap.Node(3, func(n *cluster.Node) { n.Members = snap.Missing[[]cluster.Member](cluster.Silent) })), "degraded 2/3 2 0 "},
+		{"one does not run", snap.Healthy(3, snap.EtcdStopped(3), snap.All(snap.EtcdStatusForbidden)), "degraded 2/3 2 0 "},
+		{"one has a cluster of its own", snap.Healthy(3, snap.SeparateCluster(3), snap.All(snap.EtcdStatusForbidden)), "degraded 2/3 2 0 "},
+		{"one was replaced, and its old member is listed", snap.Healthy(3, snap.OldMember("192.0.2.33"), snap.All(snap.EtcdStatusForbidden)), "unknown 2/4 3 0 "},
 
 		// No node lists the members.
 		{"no member has a leader", snap.Healthy(3, snap.All(snap.Leaderless), snap.Discovers(3)), "noQuorum 0/0 0 0 "},
-		{"one is off, and the others follow no leader", snap.Healthy(3, snap.All(snap.Leaderless), snap.Off(3), snap.Discovers(3)), "noQuorum 0/0 0 0 "},
+		{"one is off, and the others follow no leader", snap.Healthy(3, snap.All(snap.Leaderless), snap.PoweredOff(3), snap.Discovers(3)), "noQuorum 0/0 0 0 "},
 		{"none runs", snap.Healthy(2, snap.All(snap.EtcdStopped), snap.Discovers(2)), "noQuorum 0/0 0 0 "},
 		{"none runs, and there may be other nodes", snap.Healthy(1, snap.EtcdStopped(1), snap.Discovers(1)), "unknown 0/0 0 0 "},
 		{"there are no nodes", &cluster.Snapshot{}, "unknown 0/0 0 0 "},
 
 		// Nodes that do not agree.
-		{"one lists fewer", snap.Healthy(3, snap.Lists(3, snap.WithoutLast)), "degraded 3/3 2 1 cp-1"},
-		{"one lists a learner that votes elsewhere", snap.Healthy(3, snap.Lists(3, snap.LastLearns)), "degraded 3/3 2 1 cp-1"},
-		{"one lists another URL", snap.Healthy(2, snap.Lists(2, func(l []cluster.Member) []cluster.Member {
+		{"one lists fewer", snap.Healthy(3, snap.MemberList(3, snap.WithoutLast)), "degraded 3/3 2 1 cp-1"},
+		{"one lists a learner that votes elsewhere", snap.Healthy(3, snap.MemberList(3, snap.LastIsLearner)), "degraded 3/3 2 1 cp-1"},
+		{"one lists another URL", snap.Healthy(2, snap.MemberList(2, func(l []cluster.Member) []cluster.Member {
 			l[0].PeerURLs = []string{"https://192.0.2.9:2380"}
 			return l
 		})), "degraded 2/2 2 0 cp-1"},
-		{"one whose own etcd is down lists another's", snap.Healthy(3, snap.Lists(3, snap.WithoutLast), snap.Node(3, func(n *cluster.Node) { n.Etcd = snap.Missing[cluster.EtcdStatus](cluster.Silent) })), "degraded 2/3 2 0 cp-1"},
-		{"a node without a member", snap.Healthy(3, snap.AllList(snap.WithoutLast), snap.EtcdStopped(3)), "degraded 2/2 2 0 cp-1"},
-		{"its log says that it was removed", snap.Healthy(3, snap.AllList(snap.WithoutLast), snap.EtcdStopped(3), snap.EtcdSays(3, snap.WasRemoved)), "degraded 2/2 2 0 cp-1"},
-		{"an address where nothing answers and that no member has", snap.Healthy(4, snap.Off(4), snap.AllList(snap.WithoutLast)), "healthy 3/3 2 1 cp-1"},
+		{"one whose own etcd is down lists another's", snap.Healthy(3, snap.MemberList(3, snap.WithoutLast), snap.Node(3, func(n *cluster.Node) { n.Etcd = snap.Missing[cluster.EtcdStatus](cluster.Silent) })), "degraded 2/3 2 0 cp-1"},
+		{"a node without a member", snap.Healthy(3, snap.AllMemberLists(snap.WithoutLast), snap.EtcdStopped(3)), "degraded 2/2 2 0 cp-1"},
+		{"its log says that it was removed", snap.Healthy(3, snap.AllMemberLists(snap.WithoutLast), snap.EtcdStopped(3), snap.EtcdError(3, snap.WasRemoved)), "degraded 2/2 2 0 cp-1"},
+		{"an address where nothing answers and that no member has", snap.Healthy(4, snap.PoweredOff(4), snap.AllMemberLists(snap.WithoutLast)), "healthy 3/3 2 1 cp-1"},
 		{"two nodes of one member", snap.Healthy(3, snap.Etcd(3, func(e *cluster.EtcdStatus) { e.MemberID = "a2" })), "degraded 2/3 2 0 cp-1"},
-		{"a cluster of its own: that of the most nodes counts", snap.Healthy(3, snap.OfItsOwn(3)), "degraded 2/3 2 0 cp-1"},
-		{"the leader's list counts, whatever others list", snap.Healthy(3, snap.Lists(2, snap.WithoutLast), snap.Node(3, func(n *cluster.Node) { n.Members = snap.Missing[[]cluster.Member](cluster.Silent) })), "degraded 3/3 2 1 cp-1"},
+		{"a cluster of its own: that of the most nodes counts", snap.Healthy(3, snap.SeparateCluster(3)), "degraded 2/3 2 0 cp-1"},
+		{"the leader's list counts, whatever others list", snap.Healthy(3, snap.MemberList(2, snap.WithoutLast), snap.Node(3, func(n *cluster.Node) { n.Members = snap.Missing[[]cluster.Member](cluster.Silent) })), "degraded 3/3 2 1 cp-1"},
 
-		{"two without a leader, each with a list of its own", snap.Healthy(3, snap.Follows(2, ""), snap.Follows(3, ""), snap.Lists(2, snap.WithoutLast), snap.Lists(3, func(l []cluster.Member) []cluster.Member { return l[1:] })), "noQuorum 1/3 2 0 cp-1"},
+		{"two without a leader, each with a list of its own", snap.Healthy(3, snap.Follows(2, ""), snap.Follows(3, ""), snap.MemberList(2, snap.WithoutLast), snap.MemberList(3, func(l []cluster.Member) []cluster.Member { return l[1:] })), "noQuorum 1/3 2 0 cp-1"},
 
 		// Two samples.
 		{"all logs grow", snap.Healthy(3, twoSamples), "healthy 3/3 2 1 cp-1"},
 		{"an election", snap.Healthy(3, snap.All(func(i int) snap.Change {
-			return snap.Later(i, func(e *cluster.EtcdStatus) { e.Term, e.Leader = 4, "a2" })
+			return snap.SecondSample(i, func(e *cluster.EtcdStatus) { e.Term, e.Leader = 4, "a2" })
 		})), "degraded 3/3 2 0 cp-2"},
-		{"a log that stands still", snap.Healthy(3, twoSamples, snap.Etcd(3, snap.Grows(^uint64(199))), snap.Later(3, snap.Grows(0))), "degraded 3/3 2 1 cp-1"},
-		{"a log that catches up", snap.Healthy(3, twoSamples, snap.Etcd(3, snap.Grows(^uint64(199))), snap.Later(3, snap.Grows(1))), "healthy 3/3 2 1 cp-1"},
-		{"nothing is written", snap.Healthy(3, snap.All(func(i int) snap.Change { return snap.Later(i, snap.Grows(0)) })), "healthy 3/3 2 1 cp-1"},
-		{"one falls silent", snap.Healthy(3, twoSamples, snap.SilentLater(3)), "degraded 2/3 2 0 cp-1"},
+		{"a log that stands still", snap.Healthy(3, twoSamples, snap.Etcd(3, snap.AppendEntries(^uint64(199))), snap.SecondSample(3, snap.AppendEntries(0))), "degraded 3/3 2 1 cp-1"},
+		{"a log that catches up", snap.Healthy(3, twoSamples, snap.Etcd(3, snap.AppendEntries(^uint64(199))), snap.SecondSample(3, snap.AppendEntries(1))), "healthy 3/3 2 1 cp-1"},
+		{"nothing is written", snap.Healthy(3, snap.All(func(i int) snap.Change { return snap.SecondSample(i, snap.AppendEntries(0)) })), "healthy 3/3 2 1 cp-1"},
+		{"one falls silent", snap.Healthy(3, twoSamples, snap.SecondSampleTimesOut(3)), "degraded 2/3 2 0 cp-1"},
 	} {
 		e := Assess(tt.s).Etcd()
 		got := fmt.Sprintf("%s %d/%d %d %d %s", e.Verdict, e.Healthy, e.Voters, e.Quorum, e.Tolerance, e.Leader)
@@ -116,13 +116,13 @@ func TestEtcd(t *testing.T) {
 
 // Another cluster's terms and log are no measure of this one's.
 func TestRaft(t *testing.T) {
-	s := snap.Healthy(3, snap.Later(1, snap.Grows(40)), snap.Later(2, snap.Grows(50)), snap.OfItsOwn(3), snap.Later(3, func(e *cluster.EtcdStatus) { e.Term, e.Index = 9, 9000 }))
+	s := snap.Healthy(3, snap.SecondSample(1, snap.AppendEntries(40)), snap.SecondSample(2, snap.AppendEntries(50)), snap.SeparateCluster(3), snap.SecondSample(3, func(e *cluster.EtcdStatus) { e.Term, e.Index = 9, 9000 }))
 	s.EtcdLaterAfter = 2
 	want := EtcdRaft{Seconds: 2, TermBefore: 3, TermAfter: 3, LeaderBefore: "a1", LeaderAfter: "a1", EntriesPerSecond: 25}
 	if got := Assess(s).Etcd().Raft; got == nil || fmt.Sprint(*got) != fmt.Sprint(want) {
 		t.Errorf("Raft = %+v; want %+v", got, want)
 	}
-	if got := Assess(snap.Healthy(3, snap.Later(1, snap.Grows(0)), snap.Follows(2, "a2"), snap.Later(2, snap.Grows(0)))).Etcd().Raft; got.LeaderBefore != "" || got.LeaderAfter != "" {
+	if got := Assess(snap.Healthy(3, snap.SecondSample(1, snap.AppendEntries(0)), snap.Follows(2, "a2"), snap.SecondSample(2, snap.AppendEntries(0)))).Etcd().Raft; got.LeaderBefore != "" || got.LeaderAfter != "" {
 		t.Errorf("Raft with two leaders = %+v; want none named", got)
 	}
 	if got := Assess(snap.Healthy(3)).Etcd().Raft; got != nil {
@@ -131,9 +131,9 @@ func TestRaft(t *testing.T) {
 }
 
 func TestEtcdMember(t *testing.T) {
-	s := snap.Healthy(2, snap.Runs(1, "v1.13.9"), snap.Via(1), snap.Etcd(1, func(e *cluster.EtcdStatus) {
+	s := snap.Healthy(2, snap.ReleaseOnMetal(1, "v1.13.9"), snap.Via(1), snap.Etcd(1, func(e *cluster.EtcdStatus) {
 		*e = cluster.EtcdStatus{MemberID: "a1", Leader: "a1", Version: "3.6.12", Term: 3, Index: 100, AppliedIndex: 90, DBSize: 400, DBInUse: 100}
-	}), snap.AllList(func(l []cluster.Member) []cluster.Member { return append([]cluster.Member{{ID: "f0"}}, l[1], l[0]) }))
+	}), snap.AllMemberLists(func(l []cluster.Member) []cluster.Member { return append([]cluster.Member{{ID: "f0"}}, l[1], l[0]) }))
 	e := Assess(s).Etcd()
 	got := e.Members[0]
 	want := EtcdMember{ID: "a1", Hostname: "cp-1", Node: "cp-1", Via: "192.0.2.1", ViaReason: s.Nodes[0].ViaReason, Leader: true, Health: MemberHealthy, State: StateHealthy,
@@ -177,8 +177,8 @@ func TestEtcdNotes(t *testing.T) {
 		{"two versions", snap.Healthy(3, leads, snap.Etcd(1, func(e *cluster.EtcdStatus) { e.Version = "3.5.9" }), snap.Etcd(2, func(e *cluster.EtcdStatus) { e.Version = "3.6.12" })),
 			"etcdVersions"},
 		{"none was asked", snap.Healthy(3, snap.All(unasked)), "notAsked"},
-		{"none was asked, and one is off", snap.Healthy(3, snap.All(unasked), snap.Off(3)), "notAsked"},
-		{"all nodes are off", snap.Healthy(3, snap.All(snap.Off)), ""},
+		{"none was asked, and one is off", snap.Healthy(3, snap.All(unasked), snap.PoweredOff(3)), "notAsked"},
+		{"all nodes are off", snap.Healthy(3, snap.All(snap.PoweredOff)), ""},
 	} {
 		var words []string
 		for _, n := range Assess(tt.s).Etcd().Notes {
@@ -204,17 +204,17 @@ func TestQuietNotes(t *testing.T) {
 		want string
 	}{
 		{"nothing", snap.Healthy(3, leads), ""},
-		{"a database near its quota", snap.Healthy(3, leads, snap.Database(2, 1700)), "databaseSize"},
-		{"two versions of Talos", snap.Healthy(3, leads, snap.Runs(3, "v1.12.0")), "talosVersions"},
+		{"a database near its quota", snap.Healthy(3, leads, snap.DatabaseSize(2, 1700)), "databaseSize"},
+		{"two versions of Talos", snap.Healthy(3, leads, snap.ReleaseOnMetal(3, "v1.12.0")), "talosVersions"},
 		{"a node that is reached through another", snap.Healthy(3, leads, snap.Node(3, func(n *cluster.Node) { n.Via, n.ViaReason = "cp-1", "no route to host" })),
 			"readVia"},
-		{"a node that is off, and no member", snap.Healthy(3, leads, snap.Off(3), snap.AllList(snap.WithoutLast)),
+		{"a node that is off, and no member", snap.Healthy(3, leads, snap.PoweredOff(3), snap.AllMemberLists(snap.WithoutLast)),
 			"evenVoters; elsewhere"},
-		{"all nodes are off", snap.Healthy(3, snap.All(snap.Off)), "silentNodes"},
+		{"all nodes are off", snap.Healthy(3, snap.All(snap.PoweredOff)), "silentNodes"},
 		{"our role may not list the alarms", snap.Healthy(3, leads, snap.All(func(i int) snap.Change {
 			return snap.Node(i, func(n *cluster.Node) { n.Alarms = snap.Missing[[]cluster.Alarm](cluster.Unauthorized) })
 		})), "alarmsNotListed"},
-		{"a log that catches up", snap.Healthy(3, leads, snap.Etcd(3, func(e *cluster.EtcdStatus) { e.Index, e.AppliedIndex = 700, 700 }), snap.Later(1, snap.Grows(10)), snap.Later(2, snap.Grows(10)), snap.Later(3, snap.Grows(100))),
+		{"a log that catches up", snap.Healthy(3, leads, snap.Etcd(3, func(e *cluster.EtcdStatus) { e.Index, e.AppliedIndex = 700, 700 }), snap.SecondSample(1, snap.AppendEntries(10)), snap.SecondSample(2, snap.AppendEntries(10)), snap.SecondSample(3, snap.AppendEntries(100))),
 			"behind"},
 	} {
 		var words []string
@@ -240,16 +240,16 @@ func TestWithout(t *testing.T) {
 		want    string // nodes, quorum, healthy of needed, silent, tolerance, whether the leader goes; VIPs
 	}{
 		{"a node by its name", snap.Healthy(3), "cp-2", "[cp-2] pass 2/2 0 0 false"},
-		{"the same by address, member, its ID with a leading zero, and host name", snap.Healthy(3, snap.Named(2, "two")), "192.0.2.2 a2 0a2 two cp-2", "[cp-2] pass 2/2 0 0 false"},
+		{"the same by address, member, its ID with a leading zero, and host name", snap.Healthy(3, snap.Hostname(2, "two")), "192.0.2.2 a2 0a2 two cp-2", "[cp-2] pass 2/2 0 0 false"},
 		{"the owner, which leads etcd", snap.Healthy(3), "cp-1", "[cp-1] pass 2/2 0 0 true 192.0.2.50 of cp-1 62-66s"},
 		{"the owner, which follows", snap.Healthy(3, follower), "cp-1", "[cp-1] pass 2/2 0 0 false 192.0.2.50 of cp-1 40-60s"},
 		{"the owner and the leader", snap.Healthy(5, follower), "cp-1 cp-3", "[cp-1 cp-3] pass 3/3 0 0 true 192.0.2.50 of cp-1 62-66s"},
 		{"two of three", snap.Healthy(3), "cp-1 cp-3", "[cp-1 cp-3] fail 1/2 0 0 true 192.0.2.50 of cp-1"},
 		{"one of five", snap.Healthy(5), "cp-5", "[cp-5] pass 4/3 0 1 false"},
-		{"another than the one that is off", snap.Healthy(3, snap.Off(3)), "cp-2", "[cp-2] fail 1/2 0 0 false"},
-		{"another than the one that is silent", snap.Healthy(3, snap.Mute(3)), "cp-2", "[cp-2] unknown 1/2 1 0 false"},
+		{"another than the one that is off", snap.Healthy(3, snap.PoweredOff(3)), "cp-2", "[cp-2] fail 1/2 0 0 false"},
+		{"another than the one that is silent", snap.Healthy(3, snap.TalosAPIDown(3)), "cp-2", "[cp-2] unknown 1/2 1 0 false"},
 		{"a member that no node is known of", snap.Healthy(3, func(s *cluster.Snapshot) { s.Nodes = s.Nodes[:2] }), "cp-3", "[a3] pass 2/2 0 0 false"},
-		{"no node lists the members", snap.Healthy(3, snap.All(snap.Off)), "cp-1", "[cp-1] unknown 0/0 0 0 false"},
+		{"no node lists the members", snap.Healthy(3, snap.All(snap.PoweredOff)), "cp-1", "[cp-1] unknown 0/0 0 0 false"},
 		{"a stranger", snap.Healthy(3, func(s *cluster.Snapshot) { s.Nodes = s.Nodes[:2] }), "cp-9", "unknown cp-9 [cp-1 cp-2 cp-3]"},
 	} {
 		loss, err := Assess(tt.s).Without(strings.Fields(tt.without)...)
@@ -269,7 +269,7 @@ func TestWithout(t *testing.T) {
 			t.Errorf("%s: Without(%s) = %s; want %s", tt.name, tt.without, got, tt.want)
 		}
 	}
-	if _, err := Assess(snap.Healthy(3, snap.Off(3))).Without(""); err == nil {
+	if _, err := Assess(snap.Healthy(3, snap.PoweredOff(3))).Without(""); err == nil {
 		t.Error(`Without("") = nil; want an error`)
 	}
 }

@@ -30,13 +30,13 @@ func rebootOfOwner(procedure Procedure) Request {
 // onlyOwnerHasVIP removes the VIP from the machine configuration of cp-2 and cp-3.
 func onlyOwnerHasVIP(s *cluster.Snapshot) {
 	for i := 2; i <= 3; i++ {
-		snap.Configured(i)(s)
+		snap.ConfiguredVIPs(i)(s)
 		snap.Campaigns(i)(s)
 	}
 }
 
 func TestOverrideLeavesOtherBlockers(t *testing.T) {
-	noSpace, badArgument := snap.Alarm("a1", "NOSPACE"), snap.Argument(1, "enable-v2")
+	noSpace, badArgument := snap.Alarm("a1", "NOSPACE"), snap.EtcdArgument(1, "enable-v2")
 	for _, tt := range []struct {
 		name      string
 		snapshot  *cluster.Snapshot
@@ -46,12 +46,12 @@ func TestOverrideLeavesOtherBlockers(t *testing.T) {
 	}{
 		{"an alarm does not hide a missing successor", snap.Healthy(3, onlyOwnerHasVIP, noSpace), Drill, rules.EtcdAlarms, []string{BlockerSuccessor}},
 		{"a missing successor does not hide a failing boot", snap.Healthy(3, onlyOwnerHasVIP, badArgument), Drill, BlockerSuccessor, []string{BlockerReturn}},
-		{"a missing successor does not hide a failing handover", snap.Healthy(5, snap.Elsewhere(2), snap.Follows(1, "")), Manual, BlockerSuccessor, []string{BlockerOwner}},
+		{"a missing successor does not hide a failing handover", snap.Healthy(5, snap.InOtherSubnet(2), snap.Follows(1, "")), Manual, BlockerSuccessor, []string{BlockerOwner}},
 		{"quorum does not hide a failing boot", snap.Healthy(2, badArgument), Roll, BlockerQuorum, []string{BlockerReturn}},
 		{"a roll of one node needs only quorum", snap.Healthy(1), Roll, BlockerQuorum, nil},
 		{"a roll of two nodes needs only quorum", snap.Healthy(2), Roll, BlockerQuorum, nil},
 		{"a drill cannot override quorum", snap.Healthy(2), Drill, BlockerQuorum, []string{BlockerQuorum}},
-		{"a roll of three nodes cannot override quorum", snap.Healthy(3, snap.Parted(2, 3)), Roll, BlockerQuorum, []string{rules.EtcdPeers, BlockerQuorum}},
+		{"a roll of three nodes cannot override quorum", snap.Healthy(3, snap.Partitioned(2, 3)), Roll, BlockerQuorum, []string{rules.EtcdPeers, BlockerQuorum}},
 	} {
 		_, remaining := Override(Assess(tt.snapshot).Blockers(rebootOfOwner(tt.procedure)), []string{tt.accept})
 		if got := blockerIDs(remaining); !slices.Equal(got, tt.want) {
@@ -84,7 +84,7 @@ func TestCertainBlockerDecides(t *testing.T) {
 
 func TestRefusalText(t *testing.T) {
 	var got strings.Builder
-	for _, s := range []*cluster.Snapshot{snap.Healthy(3, onlyOwnerHasVIP, snap.Alarm("a1", "NOSPACE")), snap.Healthy(3, snap.Off(3))} {
+	for _, s := range []*cluster.Snapshot{snap.Healthy(3, onlyOwnerHasVIP, snap.Alarm("a1", "NOSPACE")), snap.Healthy(3, snap.PoweredOff(3))} {
 		refusal := &BlockedError{Blockers: Assess(s).Blockers(rebootOfOwner(Drill))}
 		fmt.Fprintf(&got, "%s\nhint: %s\nas one line: %v\n\n", strings.Join(refusal.Lines(), "\n"), refusal.Hint(), refusal)
 	}

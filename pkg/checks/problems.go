@@ -67,11 +67,11 @@ func (a *Assessment) Problems(results []Result) []Problem {
 // newProblem builds the Problem for a root cause.
 func (a *Assessment) newProblem(cause *rules.Symptom) Problem {
 	check := All()[slices.IndexFunc(All(), func(c Check) bool { return c.ID == cause.Check })]
-	p := Problem{ID: check.ID, Severity: string(cause.Grade), Nodes: append([]string{}, cause.Nodes()...),
+	p := Problem{ID: check.ID, Severity: string(cause.Severity), Nodes: append([]string{}, cause.Nodes()...),
 		What: a.diagnosis.Summary(cause), Evidence: a.diagnosis.Evidence(cause),
-		Log: a.diagnosis.Line(cause), So: a.diagnosis.Impact(cause, check.So),
+		Log: a.diagnosis.LogLine(cause), So: a.diagnosis.Impact(cause, check.So),
 		Do: []string{}, Commands: []string{}, Explains: cause.Explains(), isLatent: cause.IsLatent}
-	if cause.Grade == rules.Unknown {
+	if cause.Severity == rules.Unknown {
 		p.Severity = string(Warn)
 	}
 	for _, step := range a.diagnosis.Steps(cause) {

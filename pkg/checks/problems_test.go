@@ -29,16 +29,16 @@ func TestSummary(t *testing.T) {
 	}{
 		{snap.Healthy(3), "pass pass pass pass"},
 		{snap.Healthy(5), "pass pass pass pass"},
-		{snap.Healthy(3, snap.Off(3)), "fail pass warn warn"},
-		{snap.Healthy(3, snap.Off(1), snap.Nobody), "fail fail warn warn"},
-		{snap.Healthy(3, snap.Off(1)), "fail unknown warn warn"},
+		{snap.Healthy(3, snap.PoweredOff(3)), "fail pass warn warn"},
+		{snap.Healthy(3, snap.PoweredOff(1), snap.VIPUnreachable), "fail fail warn warn"},
+		{snap.Healthy(3, snap.PoweredOff(1)), "fail unknown warn warn"},
 		{snap.Healthy(3, snap.Alarm("a1", "NOSPACE")), "pass pass pass fail"},
-		{snap.Healthy(1, snap.Nobody), "pass fail pass pass"},
-		{snap.Healthy(1, snap.NoVIPs, snap.Off(1)), "fail unknown unknown unknown"},
+		{snap.Healthy(1, snap.VIPUnreachable), "pass fail pass pass"},
+		{snap.Healthy(1, snap.NoVIPs, snap.PoweredOff(1)), "fail unknown unknown unknown"},
 		{snap.Healthy(3, snap.Agents(true, true, true)), "pass pass pass pass pass"},
 		{snap.Healthy(3, snap.Agents(true, true, false)), "pass warn pass pass warn"},
 		{snap.Healthy(3, snap.Agents(false, false, false)), "pass pass pass pass skip"},
-		{snap.Healthy(3, snap.Agents(false, false), snap.Off(3)), "fail pass warn warn skip"},
+		{snap.Healthy(3, snap.Agents(false, false), snap.PoweredOff(3)), "fail pass warn warn skip"},
 	} {
 		a := Assess(tt.s)
 		var words []string
@@ -54,8 +54,8 @@ func TestSummary(t *testing.T) {
 	golden.Compare(t, "testdata/summary.txt", texts.String())
 }
 
-// TestCanFail: etcd and each VIP must survive it.
-func TestCanFail(t *testing.T) {
+// TestFaultTolerance: etcd and each VIP must survive it.
+func TestFaultTolerance(t *testing.T) {
 	without := func(i int) snap.Change {
 		return snap.Node(i, func(n *cluster.Node) { n.VIPs = cluster.Got([]netip.Addr{}) })
 	}

@@ -13,7 +13,7 @@ import (
 )
 
 // What happened when these owners were rebooted is known, so a yes must name a time that was long enough.
-func TestRebootOfAnOwnerInTrouble(t *testing.T) {
+func TestRebootOfUnhealthyOwner(t *testing.T) {
 	for _, tt := range []struct {
 		snapshot, node string
 		answer         string

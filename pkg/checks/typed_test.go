@@ -23,7 +23,7 @@ var forOne = []string{"bootstrap", "cp", "edit machineconfig", "etcd defrag", "e
 
 // At three in the morning a command is pasted as it stands: so each exists, and names the
 // node that takes it.
-func TestHintsCanBeTyped(t *testing.T) {
+func TestHintsAreValidCommands(t *testing.T) {
 	typed := func(what, hint string) {
 		for _, text := range strings.Split(hint, "talosctl ")[1:] {
 			text, _, _ = strings.Cut(text, ";")

@@ -29,7 +29,7 @@ func example() *Snapshot {
 	}
 }
 
-func TestASavedSnapshotReadsBackTheSame(t *testing.T) {
+func TestSnapshotRoundTrip(t *testing.T) {
 	want := example()
 	data, err := json.Marshal(want)
 	if err != nil {
@@ -40,7 +40,7 @@ func TestASavedSnapshotReadsBackTheSame(t *testing.T) {
 	}
 }
 
-func TestParseRefuses(t *testing.T) {
+func TestParseRejectsInvalidInput(t *testing.T) {
 	const head = `{"apiVersion":"vipctl.dev/v1alpha1","kind":"Snapshot",`
 	for _, tt := range []struct{ name, data, err string }{
 		{"nothing", ``, "not a vipctl snapshot: unexpected end of JSON input"},
@@ -105,7 +105,7 @@ func TestOlderSnapshots(t *testing.T) {
 
 // Older snapshots have a node for each endpoint. One at which nobody answers is none where etcd's
 // members are known; where they are not, it may be a node without power.
-func TestSilentEndpoints(t *testing.T) {
+func TestParseDropsUnreachableEndpoints(t *testing.T) {
 	const head = `{"apiVersion":"vipctl.dev/v1alpha1","kind":"Snapshot","endpoints":[{"name":"10.5.0.4","addresses":["10.5.0.4"]}],
 		"nodes":[{"name":"10.5.0.4","addr":"10.5.0.4","reachable":{"reason":"noConnection","error":"no route to it"}},{"name":"cp-1","addr":"10.5.0.2",
 		"discovery":{"value":[{"hostname":"cp-1","controlPlane":true,"addresses":["10.5.0.2"]}]},"members":`
@@ -149,7 +149,7 @@ func TestFact(t *testing.T) {
 	}
 }
 
-func TestSnapshotFinds(t *testing.T) {
+func TestSnapshotLookups(t *testing.T) {
 	s := example()
 	if got := s.Node("cp-2"); got != &s.Nodes[1] || s.Node("cp-9") != nil {
 		t.Errorf("Node(cp-2) = %v, Node(cp-9) = %v; want the second node, and nil", got, s.Node("cp-9"))

@@ -64,7 +64,7 @@ var onTwoLinks = snap.All(func(i int) snap.Change {
 
 // The queue of an election: the owner, who is next, and the keys with which no node campaigns.
 func TestQueue(t *testing.T) {
-	queue := snap.Elects(9, "cp-1", "cp-2", "cp-3")
+	queue := snap.Election(9, "cp-1", "cp-2", "cp-3")
 	var messages strings.Builder
 	for _, tt := range []struct {
 		name string
@@ -72,19 +72,19 @@ func TestQueue(t *testing.T) {
 		want string
 	}{
 		{"three nodes", snap.Healthy(3, queue), "cp-1 owner, cp-2 next, cp-3 waiting"},
-		{"a host that is not a node", snap.Healthy(3, snap.Elects(9, "cp-1", "old", "cp-2")), "cp-1 owner, ? waiting (stale), cp-2 next"},
-		{"a host that may be a silent node, of which only the address is known", snap.Healthy(3, snap.Elects(9, "cp-1", "cp-3"), snap.Down(3, cluster.Silent), snap.Node(3, func(n *cluster.Node) { n.Name = "192.0.2.3" })), "cp-1 owner, ? next"},
+		{"a host that is not a node", snap.Healthy(3, snap.Election(9, "cp-1", "old", "cp-2")), "cp-1 owner, ? waiting (stale), cp-2 next"},
+		{"a host that may be a silent node, of which only the address is known", snap.Healthy(3, snap.Election(9, "cp-1", "cp-3"), snap.Down(3, cluster.Silent), snap.Node(3, func(n *cluster.Node) { n.Name = "192.0.2.3" })), "cp-1 owner, ? next"},
 		{"a key without a lease", snap.Healthy(3, queue, snap.Candidate(2, func(c *cluster.Candidate) { c.Lease = "0" })), "cp-1 owner, cp-2 waiting (stale), cp-3 next"},
-		{"a node that queued up again", snap.Healthy(3, snap.Elects(9, "cp-1", "cp-2", "cp-3", "cp-2")), "cp-1 owner, cp-2 waiting (stale), cp-3 next, cp-2 waiting"},
-		{"two links with the VIP on each node", snap.Healthy(3, snap.Elects(9, "cp-1", "cp-1", "cp-2", "cp-2"), onTwoLinks), "cp-1 owner, cp-1 waiting, cp-2 next, cp-2 waiting"},
-		{"one more key than links", snap.Healthy(3, snap.Elects(9, "cp-1", "cp-2", "cp-2", "cp-2"), onTwoLinks), "cp-1 owner, cp-2 waiting (stale), cp-2 next, cp-2 waiting"},
-		{"two links, and a key from before a crash", snap.Healthy(3, snap.Elects(9, "cp-1", "cp-2", "cp-2"), onTwoLinks, snap.Candidate(2, grantedBy(24*time.Hour)), snap.Candidate(3, grantedBy(time.Minute))),
+		{"a node that queued up again", snap.Healthy(3, snap.Election(9, "cp-1", "cp-2", "cp-3", "cp-2")), "cp-1 owner, cp-2 waiting (stale), cp-3 next, cp-2 waiting"},
+		{"two links with the VIP on each node", snap.Healthy(3, snap.Election(9, "cp-1", "cp-1", "cp-2", "cp-2"), onTwoLinks), "cp-1 owner, cp-1 waiting, cp-2 next, cp-2 waiting"},
+		{"one more key than links", snap.Healthy(3, snap.Election(9, "cp-1", "cp-2", "cp-2", "cp-2"), onTwoLinks), "cp-1 owner, cp-2 waiting (stale), cp-2 next, cp-2 waiting"},
+		{"two links, and a key from before a crash", snap.Healthy(3, snap.Election(9, "cp-1", "cp-2", "cp-2"), onTwoLinks, snap.Candidate(2, grantedBy(24*time.Hour)), snap.Candidate(3, grantedBy(time.Minute))),
 			"cp-1 owner, cp-2 waiting (stale), cp-2 next"},
-		{"the owner queued up again", snap.Healthy(3, snap.Elects(9, "cp-1", "cp-2", "cp-1")), "cp-1 owner, cp-2 next, cp-1 waiting"},
+		{"the owner queued up again", snap.Healthy(3, snap.Election(9, "cp-1", "cp-2", "cp-1")), "cp-1 owner, cp-2 next, cp-1 waiting"},
 		{"a node that does not campaign, nor renew its lease", snap.Healthy(3, queue, snap.Campaigns(2), snap.Candidate(2, withRemainingTTL(37))), "cp-1 owner, cp-2 waiting (stale), cp-3 next"},
 		{"its lease may just be late", snap.Healthy(3, queue, snap.Campaigns(2), snap.Candidate(2, withRemainingTTL(38))), "cp-1 owner, cp-2 next, cp-3 waiting"},
 		{"a node that campaigns renews late", snap.Healthy(3, queue, snap.Candidate(2, withRemainingTTL(1))), "cp-1 owner, cp-2 next, cp-3 waiting"},
-		{"two nodes of that name", snap.Healthy(3, snap.Elects(9, "cp-1", "cp-2"), snap.Named(3, "cp-2")), "cp-1 owner, ? next"},
+		{"two nodes of that name", snap.Healthy(3, snap.Election(9, "cp-1", "cp-2"), snap.Hostname(3, "cp-2")), "cp-1 owner, ? next"},
 	} {
 		seen := &tt.s.VIPs[0]
 		v := VIP{}

@@ -18,10 +18,10 @@ func TestSegmentOf(t *testing.T) {
 		want    string
 	}{
 		{"that of its only address", nil, "192.0.2.0/24 on eth0"},
-		{"of two the smaller one, as in routing", []snap.Change{snap.Carries(1, "192.0.2.60/26", "eth1")}, "192.0.2.0/26 on eth1"},
-		{"the prefix of the VIP itself says nothing", []snap.Change{snap.OnlyCarries(1, "192.0.2.50/24", "eth0")}, ""},
-		{"a single address is not a subnet", []snap.Change{snap.OnlyCarries(1, "192.0.2.1/32", "eth0")}, ""},
-		{"the node is behind a router", []snap.Change{snap.Elsewhere(1)}, ""},
+		{"of two the smaller one, as in routing", []snap.Change{snap.AddAddress(1, "192.0.2.60/26", "eth1")}, "192.0.2.0/26 on eth1"},
+		{"the prefix of the VIP itself says nothing", []snap.Change{snap.OnlyAddress(1, "192.0.2.50/24", "eth0")}, ""},
+		{"a single address is not a subnet", []snap.Change{snap.OnlyAddress(1, "192.0.2.1/32", "eth0")}, ""},
+		{"the node is behind a router", []snap.Change{snap.InOtherSubnet(1)}, ""},
 	} {
 		got := ""
 		if segment, link := SegmentOf(&snap.Healthy(3, tt.changes...).Nodes[0], snap.TestVIP); segment.IsValid() {
@@ -43,12 +43,12 @@ func TestARPInterfaces(t *testing.T) {
 		changes []snap.Change
 		want    string
 	}{
-		{"on the only one", []snap.Change{snap.Answering(snap.Hardware(1))}, "eth0"},
-		{"on two in one network", []snap.Change{snap.TwoLinks(1), snap.Answering(snap.Hardware(11), snap.Hardware(1))}, "eth0 eth1"},
-		{"on a VLAN, which has the hardware address of its parent", []snap.Change{link(cluster.Link{Name: "eth0.100", HardwareAddr: snap.Hardware(1)}), snap.Answering(snap.Hardware(1))}, "eth0"},
-		{"on a bond, and not on its part", []snap.Change{link(cluster.Link{Name: "eth1", Master: "bond0", HardwareAddr: snap.Hardware(9)}), link(cluster.Link{Name: "bond0", HardwareAddr: snap.Hardware(9)}), snap.Answering(snap.Hardware(9))}, "bond0"},
-		{"another machine answers", []snap.Change{snap.Answering(snap.Hardware(9))}, ""},
-		{"the node does not have the VIP", []snap.Change{snap.Lets(), snap.Answering(snap.Hardware(1))}, ""},
+		{"on the only one", []snap.Change{snap.ARPReplies(snap.MAC(1))}, "eth0"},
+		{"on two in one network", []snap.Change{snap.TwoLinks(1), snap.ARPReplies(snap.MAC(11), snap.MAC(1))}, "eth0 eth1"},
+		{"on a VLAN, which has the hardware address of its parent", []snap.Change{link(cluster.Link{Name: "eth0.100", HardwareAddr: snap.MAC(1)}), snap.ARPReplies(snap.MAC(1))}, "eth0"},
+		{"on a bond, and not on its part", []snap.Change{link(cluster.Link{Name: "eth1", Master: "bond0", HardwareAddr: snap.MAC(9)}), link(cluster.Link{Name: "bond0", HardwareAddr: snap.MAC(9)}), snap.ARPReplies(snap.MAC(9))}, "bond0"},
+		{"another machine answers", []snap.Change{snap.ARPReplies(snap.MAC(9))}, ""},
+		{"the node does not have the VIP", []snap.Change{snap.ReleaseVIP(), snap.ARPReplies(snap.MAC(1))}, ""},
 	} {
 		s := snap.Healthy(3, tt.changes...)
 		if got := strings.Join(ARPInterfaces(&s.Nodes[0], &s.VIPs[0]), " "); got != tt.want {
@@ -59,9 +59,9 @@ func TestARPInterfaces(t *testing.T) {
 
 // Which subnet etcd should use on cp-3, because it uses that one on most nodes.
 func TestUsualSubnetFor(t *testing.T) {
-	second := snap.Carries(3, "198.51.100.3/24", "eth1")
+	second := snap.AddAddress(3, "198.51.100.3/24", "eth1")
 	uses := func(addr string) snap.Change {
-		return snap.AllList(func(l []cluster.Member) []cluster.Member {
+		return snap.AllMemberLists(func(l []cluster.Member) []cluster.Member {
 			l[2].PeerURLs = []string{"https://" + addr + ":2380"}
 			return l
 		})
@@ -73,9 +73,9 @@ func TestUsualSubnetFor(t *testing.T) {
 	}{
 		{"it uses that one", []snap.Change{second}, ""},
 		{"it uses another one, but is in that one too", []snap.Change{second, uses("198.51.100.3")}, "192.0.2.0/24"},
-		{"it is not in that one", []snap.Change{snap.Elsewhere(3), uses("198.51.100.3")}, ""},
+		{"it is not in that one", []snap.Change{snap.InOtherSubnet(3), uses("198.51.100.3")}, ""},
 		{"it uses an address that the node does not have", []snap.Change{uses("198.51.100.3")}, ""},
-		{"it uses the VIP, which is another fault", []snap.Change{snap.Carries(3, "192.0.2.50/32", "eth0"), uses("192.0.2.50")}, ""},
+		{"it uses the VIP, which is another fault", []snap.Change{snap.AddAddress(3, "192.0.2.50/32", "eth0"), uses("192.0.2.50")}, ""},
 	} {
 		s := Of(snap.Healthy(3, tt.changes...))
 		used := map[*cluster.Node]netip.Addr{}
@@ -102,12 +102,12 @@ func TestUsesPublicAddress(t *testing.T) {
 		addr    string
 		want    bool
 	}{
-		{"the node has a private one too", []snap.Change{snap.Public(1)}, "203.0.113.1", true},
-		{"the configuration asks for it", []snap.Change{snap.Public(1), wanted}, "203.0.113.1", false},
-		{"the private one is that of a bridge for containers", []snap.Change{snap.Public(1), ofBridge}, "203.0.113.1", false},
+		{"the node has a private one too", []snap.Change{snap.PublicAddress(1)}, "203.0.113.1", true},
+		{"the configuration asks for it", []snap.Change{snap.PublicAddress(1), wanted}, "203.0.113.1", false},
+		{"the private one is that of a bridge for containers", []snap.Change{snap.PublicAddress(1), ofBridge}, "203.0.113.1", false},
 		{"the node has no private one", nil, "203.0.113.1", false},
-		{"it is the private one", []snap.Change{snap.Public(1)}, "10.0.0.1", false},
-		{"it is that of a VPN such as Tailscale", []snap.Change{snap.Public(1)}, "100.64.0.1", false},
+		{"it is the private one", []snap.Change{snap.PublicAddress(1)}, "10.0.0.1", false},
+		{"it is that of a VPN such as Tailscale", []snap.Change{snap.PublicAddress(1)}, "100.64.0.1", false},
 	} {
 		if got := UsesPublicAddress(&snap.Healthy(3, tt.changes...).Nodes[0], netip.MustParseAddr(tt.addr)); got != tt.want {
 			t.Errorf("%s: %t; want %t", tt.name, got, tt.want)

@@ -11,9 +11,11 @@ import (
 func TestLiveness(t *testing.T) {
 	const runs, gone, perhapsGone, unknown = "runs", "gone", "runs, or has just gone", "unknown"
 	unreachable, refuses, saysNothing := snap.Down(3, cluster.NoConnection), snap.Down(3, cluster.Refused), snap.Down(3, cluster.Silent)
-	confirms := snap.ConfirmedTo(1)
+	confirms := snap.AllAcknowledged(1)
 	secondLook := func(s *cluster.Snapshot) { s.Earlier = snap.Healthy(3) }
-	portIs := func(reason cluster.Reason) snap.Change { return snap.ServerOf(3, cluster.APIServer{Reason: reason}) }
+	portIs := func(reason cluster.Reason) snap.Change {
+		return snap.NodeResponse(3, cluster.APIServer{Reason: reason})
+	}
 	noneAsked := snap.All(func(i int) snap.Change {
 		return snap.Node(i, func(n *cluster.Node) { n.Peers = cluster.Fact[[]cluster.Connection]{} })
 	})
@@ -23,25 +25,25 @@ func TestLiveness(t *testing.T) {
 		s    *cluster.Snapshot
 		want string
 	}{
-		{"it is off, and the other members try to connect in vain", snap.Healthy(3, snap.Off(3)), gone},
-		{"its kube-apiserver answers", snap.Healthy(3, snap.Mute(3)), runs},
+		{"it is off, and the other members try to connect in vain", snap.Healthy(3, snap.PoweredOff(3)), gone},
+		{"its kube-apiserver answers", snap.Healthy(3, snap.TalosAPIDown(3)), runs},
 		{"its Talos API refuses, and the other members are connected", snap.Healthy(3, refuses), runs},
-		{"its Talos API refuses, and the other members try in vain", snap.Healthy(3, snap.Off(3), snap.Node(3, func(n *cluster.Node) { n.Reachable.Reason = cluster.Refused })), gone},
+		{"its Talos API refuses, and the other members try in vain", snap.Healthy(3, snap.PoweredOff(3), snap.Node(3, func(n *cluster.Node) { n.Reachable.Reason = cluster.Refused })), gone},
 
 		{"it is unreachable from here, and old connections are open", snap.Healthy(3, unreachable), unknown},
 		{"it is unreachable from here, and confirms what the leader sends", snap.Healthy(3, unreachable, confirms), perhapsGone},
 		{"and it still does in a second look", snap.Healthy(3, unreachable, confirms, secondLook), runs},
-		{"it no longer confirms what the leader sends", snap.Healthy(3, snap.Unconfirmed(1, 3, 3), unreachable), gone},
+		{"it no longer confirms what the leader sends", snap.Healthy(3, snap.Retransmitting(1, 3, 3), unreachable), gone},
 
 		{"its ports accept connections, but say nothing: its kernel may be all that runs", snap.Healthy(3, saysNothing, portIs(cluster.Silent)), unknown},
 		{"the same, and its etcd has closed a connection", snap.Healthy(3, saysNothing, portIs(cluster.Silent), closedBy3), runs},
 
-		{"no other node was asked for its connections", snap.Healthy(3, snap.Off(3), noneAsked), unknown},
-		{"one member tries in vain, and the leader was not asked", snap.Healthy(3, snap.Off(3), snap.Node(1, func(n *cluster.Node) { n.Peers = cluster.Fact[[]cluster.Connection]{} })), unknown},
+		{"no other node was asked for its connections", snap.Healthy(3, snap.PoweredOff(3), noneAsked), unknown},
+		{"one member tries in vain, and the leader was not asked", snap.Healthy(3, snap.PoweredOff(3), snap.Node(1, func(n *cluster.Node) { n.Peers = cluster.Fact[[]cluster.Connection]{} })), unknown},
 		{"no member has a leader, and it confirms what one sends", snap.Healthy(3, unreachable, confirms, snap.Leaderless(1), snap.Leaderless(2)), runs},
-		{"no other node runs etcd", snap.Healthy(3, snap.Off(3), snap.EtcdStopped(1), snap.EtcdStopped(2)), unknown},
-		{"the leader reaches it, and another member tries in vain", snap.Healthy(3, refuses, confirms, snap.Hangs(2, 3, 1)), runs},
-		{"another member reaches it, and the leader tries in vain", snap.Healthy(3, refuses, snap.ConfirmedTo(2), snap.Hangs(1, 3, 1)), unknown},
+		{"no other node runs etcd", snap.Healthy(3, snap.PoweredOff(3), snap.EtcdStopped(1), snap.EtcdStopped(2)), unknown},
+		{"the leader reaches it, and another member tries in vain", snap.Healthy(3, refuses, confirms, snap.PendingConnections(2, 3, 1)), runs},
+		{"another member reaches it, and the leader tries in vain", snap.Healthy(3, refuses, snap.AllAcknowledged(2), snap.PendingConnections(1, 3, 1)), unknown},
 	} {
 		s := Of(tt.s)
 		n := s.Node("cp-3")

@@ -34,9 +34,9 @@ func TestFailureCauses(t *testing.T) {
 		{"they were running until the boot before", []snap.Change{crashed, ended(func(end *cluster.ContainerEnd) { end.At = snap.TestTime.Add(-time.Hour) })}, ""},
 		{"a drill cut its power", []snap.Change{crashed, snap.Node(3, func(n *cluster.Node) { n.Drilled = true })}, ""},
 
-		{"etcd exited", []snap.Change{snap.EtcdEnds(3, 20*time.Second)}, ""},
-		{"etcd exited twice within ten minutes", []snap.Change{snap.EtcdEnds(3, 9*time.Minute, 20*time.Second)}, "etcd"},
-		{"etcd exited twice within an hour", []snap.Change{snap.EtcdEnds(3, time.Hour, 20*time.Second)}, ""},
+		{"etcd exited", []snap.Change{snap.EtcdExits(3, 20*time.Second)}, ""},
+		{"etcd exited twice within ten minutes", []snap.Change{snap.EtcdExits(3, 9*time.Minute, 20*time.Second)}, "etcd"},
+		{"etcd exited twice within an hour", []snap.Change{snap.EtcdExits(3, time.Hour, 20*time.Second)}, ""},
 
 		{"the kube-apiserver started for the third time", []snap.Change{restarts(3, 10*time.Second)}, "kube-apiserver"},
 		{"the kube-apiserver started twice, as in an upgrade", []snap.Change{restarts(2, 10*time.Second)}, ""},

@@ -25,7 +25,7 @@ func TestIsValidForHost(t *testing.T) {
 // To which node alone an address leads.
 func TestOnlyNodeAt(t *testing.T) {
 	const shared = "203.0.113.7"
-	everywhere := snap.All(func(i int) snap.Change { return snap.Carries(i, shared+"/32", "lo") })
+	everywhere := snap.All(func(i int) snap.Change { return snap.AddAddress(i, shared+"/32", "lo") })
 	for _, tt := range []struct {
 		name  string
 		s     *cluster.Snapshot
@@ -105,11 +105,11 @@ func TestIsClusterUnreachable(t *testing.T) {
 		s    *cluster.Snapshot
 		want bool
 	}{
-		{"one of three nodes responds", snap.Healthy(3, snap.Off(1), snap.Off(2)), false},
+		{"one of three nodes responds", snap.Healthy(3, snap.PoweredOff(1), snap.PoweredOff(2)), false},
 		{"nothing comes back from any node", snap.Healthy(3, unreachable), true},
 		{"connections open, but large packets get lost", snap.Healthy(3, snap.All(func(i int) snap.Change { return snap.Down(i, cluster.Silent) })), true},
 		{"one node refuses connections", snap.Healthy(3, unreachable, snap.Down(2, cluster.Refused)), false},
-		{"the kube-apiserver of one node answers", snap.Healthy(3, unreachable, snap.ServerOf(2, snap.APIServer(2, 200))), false},
+		{"the kube-apiserver of one node answers", snap.Healthy(3, unreachable, snap.NodeResponse(2, snap.APIServer(2, 200))), false},
 		{"nothing comes back from the only node, which may be off", snap.Healthy(1, unreachable), false},
 	} {
 		if got := Of(tt.s).Liveness.IsClusterUnreachable(); got != tt.want {

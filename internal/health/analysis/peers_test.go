@@ -12,7 +12,7 @@ import (
 // Which members of etcd cannot reach each other, by their connections now and, if there were two looks, a moment before.
 func TestPartitions(t *testing.T) {
 	type seen []snap.Change
-	parted, closes := snap.Parted(1, 3), snap.Closes(1, 3)
+	parted, closes := snap.Partitioned(1, 3), snap.UnacknowledgedClose(1, 3)
 	none := snap.All(func(i int) snap.Change {
 		return snap.Node(i, func(n *cluster.Node) {
 			n.Peers.Value = slices.DeleteFunc(n.Peers.Value, func(c cluster.Connection) bool {
@@ -28,28 +28,28 @@ func TestPartitions(t *testing.T) {
 	}{
 		{"all are connected", nil, seen{}, ""},
 		{"many new connections wait on both sides", nil, seen{parted}, "cp-1 cp-3"},
-		{"many wait on one side", nil, seen{snap.Hangs(1, 3, 6)}, "cp-1 cp-3"},
+		{"many wait on one side", nil, seen{snap.PendingConnections(1, 3, 6)}, "cp-1 cp-3"},
 		{"many wait, but none did a moment before", seen{}, seen{parted}, ""},
-		{"two are just being opened", nil, seen{snap.Hangs(1, 3, 2)}, ""},
-		{"two are being opened each time, but other ones", seen{snap.Hangs(3, 1, 2)}, seen{snap.Hangs(1, 3, 2)}, ""},
-		{"the same one waits both times", seen{snap.Hangs(1, 3, 1)}, seen{snap.Hangs(1, 3, 2)}, "cp-1 cp-3"},
+		{"two are just being opened", nil, seen{snap.PendingConnections(1, 3, 2)}, ""},
+		{"two are being opened each time, but other ones", seen{snap.PendingConnections(3, 1, 2)}, seen{snap.PendingConnections(1, 3, 2)}, ""},
+		{"the same one waits both times", seen{snap.PendingConnections(1, 3, 1)}, seen{snap.PendingConnections(1, 3, 2)}, "cp-1 cp-3"},
 		{"there is no connection at all", nil, seen{none}, "cp-1 cp-3"},
 
 		{"one is being closed both times, as for a while after a split", seen{closes}, seen{closes}, ""},
-		{"one is being closed both times, and a new one waits", seen{closes}, seen{closes, snap.Hangs(1, 3, 1)}, "cp-1 cp-3"},
-		{"the same, but another one was opened in between", seen{closes}, seen{closes, snap.Hangs(1, 3, 1), snap.Connects(1, 3)}, ""},
-		{"the same, but the other node has booted, and knows nothing of the old one", seen{closes, snap.Forgets(3)}, seen{closes, snap.Hangs(1, 3, 1), snap.Forgets(3)}, ""},
+		{"one is being closed both times, and a new one waits", seen{closes}, seen{closes, snap.PendingConnections(1, 3, 1)}, "cp-1 cp-3"},
+		{"the same, but another one was opened in between", seen{closes}, seen{closes, snap.PendingConnections(1, 3, 1), snap.NewConnection(1, 3)}, ""},
+		{"the same, but the other node has booted, and knows nothing of the old one", seen{closes, snap.DropsClosingConnections(3)}, seen{closes, snap.PendingConnections(1, 3, 1), snap.DropsClosingConnections(3)}, ""},
 
-		{"data was sent again once: a packet was lost", nil, seen{snap.Unconfirmed(1, 3, 1)}, ""},
-		{"data was sent again three times, and is not confirmed", nil, seen{snap.Unconfirmed(1, 3, 3)}, "cp-1 cp-3"},
-		{"data is not confirmed both times", seen{snap.Unconfirmed(1, 3, 10)}, seen{snap.Unconfirmed(1, 3, 11)}, "cp-1 cp-3"},
-		{"data was not confirmed, but is now", seen{snap.Unconfirmed(1, 3, 11)}, seen{}, ""},
-		{"data is not confirmed both times, but another connection was opened in between", seen{snap.Unconfirmed(1, 3, 11)}, seen{snap.Unconfirmed(1, 3, 11), snap.Connects(1, 3)}, ""},
-		{"data is not confirmed, because the other node has booted since", nil, seen{snap.Unconfirmed(1, 3, 11), snap.Connects(1, 3), isUnknownTo3}, ""},
+		{"data was sent again once: a packet was lost", nil, seen{snap.Retransmitting(1, 3, 1)}, ""},
+		{"data was sent again three times, and is not confirmed", nil, seen{snap.Retransmitting(1, 3, 3)}, "cp-1 cp-3"},
+		{"data is not confirmed both times", seen{snap.Retransmitting(1, 3, 10)}, seen{snap.Retransmitting(1, 3, 11)}, "cp-1 cp-3"},
+		{"data was not confirmed, but is now", seen{snap.Retransmitting(1, 3, 11)}, seen{}, ""},
+		{"data is not confirmed both times, but another connection was opened in between", seen{snap.Retransmitting(1, 3, 11)}, seen{snap.Retransmitting(1, 3, 11), snap.NewConnection(1, 3)}, ""},
+		{"data is not confirmed, because the other node has booted since", nil, seen{snap.Retransmitting(1, 3, 11), snap.NewConnection(1, 3), isUnknownTo3}, ""},
 
-		{"each looks for the other at an address that it no longer has", nil, seen{snap.MovedTo("198.51.100.", 1, 3)}, "cp-1 cp-3"},
-		{"only one of them has another address now, and still reaches the others", nil, seen{snap.MovedTo("198.51.100.", 3)}, ""},
-		{"one is off, which is not a matter of connections", nil, seen{snap.Off(3)}, ""},
+		{"each looks for the other at an address that it no longer has", nil, seen{snap.WrongPeerAddress("198.51.100.", 1, 3)}, "cp-1 cp-3"},
+		{"only one of them has another address now, and still reaches the others", nil, seen{snap.WrongPeerAddress("198.51.100.", 3)}, ""},
+		{"one is off, which is not a matter of connections", nil, seen{snap.PoweredOff(3)}, ""},
 	} {
 		s := snap.Healthy(3, tt.now...)
 		if tt.before != nil {

@@ -36,10 +36,10 @@ func TestArguments(t *testing.T) {
 		{"a misspelt one", []snap.Change{has(1, "hartbeat-interval=200")}, "hartbeat-interval (unknown etcd flag)"},
 		{"a newer etcd may have it", []snap.Change{has(1, "hartbeat-interval=200"), snap.Release(1, "v1.15.0")}, ""},
 		{"a value that only etcd knows to be wrong", []snap.Change{has(1, "auto-compaction-mode=never")}, ""},
-		{"one with which etcd has exited", []snap.Change{has(1, "auto-compaction-mode=never", "max-wals=5"), snap.EtcdSays(1, badValue)}, "auto-compaction-mode: never"},
-		{"one with which the etcd of another node has exited", []snap.Change{has(1, "auto-compaction-mode=never"), has(2, "auto-compaction-mode=never"), snap.EtcdSays(2, badValue)}, "auto-compaction-mode: never"},
-		{"the other node has another release", []snap.Change{has(1, "auto-compaction-mode=never"), has(2, "auto-compaction-mode=never"), snap.EtcdSays(2, badValue), snap.Release(2, "v1.14.0")}, ""},
-		{"etcd has exited without saying which it refuses", []snap.Change{has(1, "auto-compaction-mode=never", "max-wals=5"), snap.EtcdSays(1, onlyUsage)}, "auto-compaction-mode: never, max-wals: 5"},
+		{"one with which etcd has exited", []snap.Change{has(1, "auto-compaction-mode=never", "max-wals=5"), snap.EtcdError(1, badValue)}, "auto-compaction-mode: never"},
+		{"one with which the etcd of another node has exited", []snap.Change{has(1, "auto-compaction-mode=never"), has(2, "auto-compaction-mode=never"), snap.EtcdError(2, badValue)}, "auto-compaction-mode: never"},
+		{"the other node has another release", []snap.Change{has(1, "auto-compaction-mode=never"), has(2, "auto-compaction-mode=never"), snap.EtcdError(2, badValue), snap.Release(2, "v1.14.0")}, ""},
+		{"etcd has exited without saying which it refuses", []snap.Change{has(1, "auto-compaction-mode=never", "max-wals=5"), snap.EtcdError(1, onlyUsage)}, "auto-compaction-mode: never, max-wals: 5"},
 	} {
 		s := Of(snap.Healthy(3, tt.changes...))
 		got := strings.Join(s.RefusedArguments(s.Node("cp-1")), ", ")
@@ -69,7 +69,7 @@ func TestNearQuota(t *testing.T) {
 		{"there is no quota", 100000, 100000, snap.Quota(2, "-1"), ""},
 		{"another database has reached its quota, as the alarm says", 1639, 100, snap.Alarm("a1", "NOSPACE"), ""},
 	} {
-		s := snap.Healthy(3, snap.Database(2, tt.size), snap.InUse(2, tt.data))
+		s := snap.Healthy(3, snap.DatabaseSize(2, tt.size), snap.DatabaseInUse(2, tt.data))
 		if tt.more != nil {
 			tt.more(s)
 		}

@@ -19,15 +19,15 @@ func TestVIPOwnership(t *testing.T) {
 		want string
 	}{
 		{"one node has it", snap.Healthy(3), "cp-1"},
-		{"one node has it, but another one answers on it", snap.Healthy(3, snap.Server(snap.APIServer(2, 200))), "cp-1"},
-		{"two nodes have it", snap.Healthy(3, snap.Carries(3, "192.0.2.50/32", "eth0")), ""},
-		{"no node has it", snap.Healthy(3, snap.Lets(), snap.Nobody), ""},
-		{"no node has it any more, but one still answers on it", snap.Healthy(3, snap.Lets()), "last cp-1"},
-		{"only the Talos API of the node that answers on it is dead", snap.Healthy(3, snap.Mute(1)), "last cp-1"},
-		{"etcd elected a node that is off", snap.Healthy(3, snap.Off(1), snap.Nobody, snap.Elects(9, "cp-1", "cp-2")), "last cp-1"},
-		{"etcd elected a node that responds, and does not have it yet", snap.Healthy(3, snap.Off(1), snap.Nobody, snap.Elects(9, "cp-2")), ""},
-		{"discovery has it among the addresses of a node that is off", snap.Healthy(3, snap.Off(1), snap.Nobody, discovered), "last cp-1"},
-		{"discovery has it among those of a node that responds, and is outdated", snap.Healthy(3, snap.Lets(), snap.Nobody, discovered), ""},
+		{"one node has it, but another one answers on it", snap.Healthy(3, snap.VIPResponse(snap.APIServer(2, 200))), "cp-1"},
+		{"two nodes have it", snap.Healthy(3, snap.AddAddress(3, "192.0.2.50/32", "eth0")), ""},
+		{"no node has it", snap.Healthy(3, snap.ReleaseVIP(), snap.VIPUnreachable), ""},
+		{"no node has it any more, but one still answers on it", snap.Healthy(3, snap.ReleaseVIP()), "last cp-1"},
+		{"only the Talos API of the node that answers on it is dead", snap.Healthy(3, snap.TalosAPIDown(1)), "last cp-1"},
+		{"etcd elected a node that is off", snap.Healthy(3, snap.PoweredOff(1), snap.VIPUnreachable, snap.Election(9, "cp-1", "cp-2")), "last cp-1"},
+		{"etcd elected a node that responds, and does not have it yet", snap.Healthy(3, snap.PoweredOff(1), snap.VIPUnreachable, snap.Election(9, "cp-2")), ""},
+		{"discovery has it among the addresses of a node that is off", snap.Healthy(3, snap.PoweredOff(1), snap.VIPUnreachable, discovered), "last cp-1"},
+		{"discovery has it among those of a node that responds, and is outdated", snap.Healthy(3, snap.ReleaseVIP(), snap.VIPUnreachable, discovered), ""},
 	} {
 		v := NewVIP(tt.s, &tt.s.VIPs[0])
 		got := v.SoleOwner()

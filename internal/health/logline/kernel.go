@@ -49,12 +49,12 @@ func KernelFault(log string, since time.Time) (line string, times int) {
 		if at, ok := loggedAt(one); ok && at.Before(since) && !strings.HasPrefix(message, "[talos]") {
 			continue
 		}
-		for grade, fault := range faultPatterns[:min(worst+1, len(faultPatterns))] {
+		for rank, fault := range faultPatterns[:min(worst+1, len(faultPatterns))] {
 			if !fault.MatchString(message) || isConsequence(message) {
 				continue
 			}
-			if grade < worst {
-				worst, times = grade, 0
+			if rank < worst {
+				worst, times = rank, 0
 			}
 			line = stripTalosDetails(message)
 			times++

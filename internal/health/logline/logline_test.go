@@ -7,7 +7,7 @@ import (
 )
 
 // Each log ends with the program, or with what the kernel wrote last.
-func TestOfProgram(t *testing.T) {
+func TestExitReason(t *testing.T) {
 	const runtime = "2026-12-01T05:14:46.762186576Z stderr F "
 	for _, tt := range []struct {
 		name, log, want string
@@ -38,7 +38,7 @@ func TestOfProgram(t *testing.T) {
 	}
 }
 
-func TestOfKernel(t *testing.T) {
+func TestKernelFault(t *testing.T) {
 	const kern, talos = "kern:     err: [2026-12-01T11:04:59.623432535Z]: ", "user: warning: [2026-12-01T11:04:59.623432535Z]: [talos] "
 	for _, tt := range []struct {
 		name, log, want string
@@ -67,7 +67,7 @@ func TestOfKernel(t *testing.T) {
 	}
 }
 
-func TestSlowDisk(t *testing.T) {
+func TestDescribeSlowDisk(t *testing.T) {
 	const slow = `{"level":"warn","ts":"2026-12-23T12:00:00.000000Z","caller":"wal/wal.go:846","msg":"slow fdatasync","took":"%s","expected-duration":"1s"}` + "\n"
 	for log, want := range map[string]string{
 		"": "", strings.Replace(slow, "%s", "2.881s", 1): "1 time, taking up to 2.9s",
@@ -79,7 +79,7 @@ func TestSlowDisk(t *testing.T) {
 	}
 }
 
-func TestLostPeer(t *testing.T) {
+func TestPeerLostSince(t *testing.T) {
 	const (
 		lost   = `{"level":"warn","ts":"2026-12-23T12:00:05.5Z","msg":"prober detected unhealthy status","remote-peer-id":"a2"}` + "\n"
 		later  = `{"level":"warn","ts":"2026-12-23T12:07:05.5Z","msg":"prober detected unhealthy status","remote-peer-id":"a2"}` + "\n"

@@ -12,9 +12,9 @@ import (
 
 // Conflicts over the IP or MAC address of a node.
 var (
-	nodeAddressConflict = &symptomType{Check: NodesAnswer, Grade: Fail, breaks: network, impactMode: impactAndEffects}
-	nodeAddressTaken    = &symptomType{Check: NodesAnswer, Grade: Fail, breaks: allOfNode | majority, impactMode: impactAndEffects}
-	duplicateMAC        = &symptomType{Check: NodesAnswer, Grade: Fail, breaks: allOfNode, impactMode: impactAndEffects}
+	nodeAddressConflict = &symptomType{Check: NodesAnswer, Severity: Fail, breaks: network, impactMode: impactAndEffects}
+	nodeAddressTaken    = &symptomType{Check: NodesAnswer, Severity: Fail, breaks: allOfNode | etcdQuorum, impactMode: impactAndEffects}
+	duplicateMAC        = &symptomType{Check: NodesAnswer, Severity: Fail, breaks: allOfNode, impactMode: impactAndEffects}
 )
 
 // checkTakenNodeAddresses reports a node that has the address which discovery lists for another

@@ -22,8 +22,8 @@ func TestOtherDevices(t *testing.T) {
 			}
 		})
 	}
-	each := snap.All(func(i int) snap.Change { return answers(i, snap.Hardware(i)) })
-	taken := answers(2, stranger, snap.Hardware(2))
+	each := snap.All(func(i int) snap.Change { return answers(i, snap.MAC(i)) })
+	taken := answers(2, stranger, snap.MAC(2))
 	links := func(list ...cluster.Link) snap.Change {
 		return snap.Node(2, func(n *cluster.Node) { n.Links = cluster.Got(append(n.Links.Value, list...)) })
 	}
@@ -34,13 +34,13 @@ func TestOtherDevices(t *testing.T) {
 	}{
 		{"each node answers for itself", snap.Healthy(3, each), ""},
 		{"another device answers too", snap.Healthy(3, each, taken), "fail nodes-answer [cp-2]"},
-		{"another node has the address too", snap.Healthy(3, each, answers(2, snap.Hardware(2), snap.Hardware(3)), snap.Carries(3, "192.0.2.2/24", "eth0")), "fail nodes-answer [cp-2]"},
-		{"another node answers for it, and does not have it", snap.Healthy(3, each, answers(2, snap.Hardware(2), snap.Hardware(3))), ""},
+		{"another node has the address too", snap.Healthy(3, each, answers(2, snap.MAC(2), snap.MAC(3)), snap.AddAddress(3, "192.0.2.2/24", "eth0")), "fail nodes-answer [cp-2]"},
+		{"another node answers for it, and does not have it", snap.Healthy(3, each, answers(2, snap.MAC(2), snap.MAC(3))), ""},
 		{"the other is a part of its bond, its bridge, or a VLAN", snap.Healthy(3, each, links(cluster.Link{Name: "eth1", State: "up", HardwareAddr: strings.ToUpper(stranger)}), taken), ""},
-		{"a router answers for every address beside the nodes", snap.Healthy(3, snap.All(func(i int) snap.Change { return answers(i, snap.Hardware(i), stranger) })), ""},
+		{"a router answers for every address beside the nodes", snap.Healthy(3, snap.All(func(i int) snap.Change { return answers(i, snap.MAC(i), stranger) })), ""},
 		{"a cloud answers instead of the nodes", snap.Healthy(3, snap.All(func(i int) snap.Change { return answers(i, "ee:ee:ee:ee:ee:0"+snap.NodeName(i)[3:]) })), ""},
 		{"the links of the node are not known", snap.Healthy(3, each, taken, snap.Node(2, func(n *cluster.Node) { n.Links = snap.Missing[[]cluster.Link](cluster.Failed) })), "warn vip-link-up [cp-2]"},
-		{"it is reached at an address that it does not have", snap.Healthy(3, each, taken, snap.OnlyCarries(2, "192.0.2.99/24", "eth0")), ""},
+		{"it is reached at an address that it does not have", snap.Healthy(3, each, taken, snap.OnlyAddress(2, "192.0.2.99/24", "eth0")), ""},
 	} {
 		if _, problems := answer(tt.s); summed(problems) != tt.problems {
 			t.Errorf("%s: problems are %s; want %s", tt.name, summed(problems), tt.problems)
@@ -55,7 +55,7 @@ func TestProxies(t *testing.T) {
 	}
 	sendsTo := func(i int) snap.Change {
 		return snap.OnVIP(func(v *cluster.VIP) {
-			v.Neighbour = cluster.Got(cluster.Neighbour{HardwareAddr: snap.Hardware(i), State: "reachable", Link: "eth0"})
+			v.Neighbour = cluster.Got(cluster.Neighbour{HardwareAddr: snap.MAC(i), State: "reachable", Link: "eth0"})
 		})
 	}
 	is := vip.Finding{Kind: vip.ProxyARP, Node: "cp-2", Text: "proxy ARP: cp-1 and cp-2 reply to ARP requests for the VIP, but cp-2 does not own the VIP"}
@@ -64,15 +64,15 @@ func TestProxies(t *testing.T) {
 		s    *cluster.Snapshot
 		want []vip.Finding
 	}{
-		{"it answers too late to be heard", snap.Healthy(3, snap.Answering(snap.Hardware(1)), proxy(2, "eth0")), []vip.Finding{is}},
+		{"it answers too late to be heard", snap.Healthy(3, snap.ARPReplies(snap.MAC(1)), proxy(2, "eth0")), []vip.Finding{is}},
 		{"on all links", snap.Healthy(3, proxy(2, "all")), []vip.Finding{is}},
-		{"it was heard", snap.Healthy(3, snap.Answering(snap.Hardware(1), snap.Hardware(2)), proxy(2, "eth0")), []vip.Finding{is}},
-		{"it was heard, and its setting is not known", snap.Healthy(3, snap.Answering(snap.Hardware(1), snap.Hardware(2))), []vip.Finding{is}},
+		{"it was heard", snap.Healthy(3, snap.ARPReplies(snap.MAC(1), snap.MAC(2)), proxy(2, "eth0")), []vip.Finding{is}},
+		{"it was heard, and its setting is not known", snap.Healthy(3, snap.ARPReplies(snap.MAC(1), snap.MAC(2))), []vip.Finding{is}},
 		{"this machine believes it", snap.Healthy(3, sendsTo(2), proxy(2, "eth0")), []vip.Finding{is}},
 		{"it is the owner", snap.Healthy(3, proxy(1, "all")), nil},
 		{"on another link", snap.Healthy(3, proxy(2, "eth1")), nil},
-		{"it is in another subnet", snap.Healthy(3, snap.Elsewhere(2), proxy(2, "all")), nil},
-		{"no node is known to have the VIP", snap.Healthy(3, snap.Lets(), proxy(2, "all"), snap.Down(1, cluster.NoConnection)), nil},
+		{"it is in another subnet", snap.Healthy(3, snap.InOtherSubnet(2), proxy(2, "all")), nil},
+		{"no node is known to have the VIP", snap.Healthy(3, snap.ReleaseVIP(), proxy(2, "all"), snap.Down(1, cluster.NoConnection)), nil},
 	} {
 		var got []vip.Finding
 		for _, f := range checks.Assess(tt.s).VIPs[0].Findings {

@@ -34,9 +34,9 @@ var vipAgentsCheck = Check{
 }
 
 var (
-	agentMissing         = &symptomType{Check: VIPAgents, Grade: Warn, needs: machine | localKubelet, IsLatent: true}
-	agentMissingOnLeader = &symptomType{Check: VIPAgents, Grade: Warn, needs: machine | localKubelet, IsLatent: true}
-	agentNotWorking      = &symptomType{Check: VIPAgents, Grade: Warn, needs: memberNeeds | localEtcd | majority, IsLatent: true}
+	agentMissing         = &symptomType{Check: VIPAgents, Severity: Warn, needs: machine | localKubelet, IsLatent: true}
+	agentMissingOnLeader = &symptomType{Check: VIPAgents, Severity: Warn, needs: machine | localKubelet, IsLatent: true}
+	agentNotWorking      = &symptomType{Check: VIPAgents, Severity: Warn, needs: memberNeeds | localEtcd | etcdQuorum, IsLatent: true}
 )
 
 // checkAgents reports nodes whose agent is missing or not working. A cluster without any agent does

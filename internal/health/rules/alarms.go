@@ -35,15 +35,15 @@ var etcdAlarmsCheck = Check{
 
 var (
 	alarmActive = &symptomType{
-		Check: EtcdAlarms, Grade: Fail, breaks: leases, impactMode: impactAndEffects,
+		Check: EtcdAlarms, Severity: Fail, breaks: leases, impactMode: impactAndEffects,
 		blocks: blockRule{actions: allActions, certainty: Fail},
 	}
-	databaseNearlyFull = &symptomType{Check: EtcdAlarms, Grade: Warn}
+	databaseNearlyFull = &symptomType{Check: EtcdAlarms, Severity: Warn}
 )
 
 // checkEtcdAlarms reports each active alarm.
 func checkEtcdAlarms(d *Diagnosis, found *Symptoms) {
-	for _, alarm := range alarms(d) {
+	for _, alarm := range consolidatedAlarms(d) {
 		// Corruption is specific to one member. A full database affects all of them.
 		var nodes []string
 		if m := d.Etcd.Member(alarm.MemberID); analysis.IsCorrupt(alarm) && m != nil && m.Node != nil {
@@ -54,9 +54,9 @@ func checkEtcdAlarms(d *Diagnosis, found *Symptoms) {
 	}
 }
 
-// alarms returns etcd's alarms. If a quorum of members is reported as corrupt, any member
+// consolidatedAlarms returns etcd's alarms. If a quorum of members is reported as corrupt, any member
 // could be the corrupt one, so those alarms become a single alarm without a member.
-func alarms(d *Diagnosis) []cluster.Alarm {
+func consolidatedAlarms(d *Diagnosis) []cluster.Alarm {
 	alarms := d.Snapshot.Alarms()
 	others := slices.DeleteFunc(slices.Clone(alarms), analysis.IsCorrupt)
 	if corrupt := len(alarms) - len(others); corrupt < max(2, d.Etcd.Quorum.Voters.Majority()) {

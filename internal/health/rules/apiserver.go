@@ -42,28 +42,28 @@ var apiServerReadyCheck = Check{
 }
 
 var (
-	apiNotReady      = &symptomType{Check: APIServerReady, Grade: Fail, breaks: localAPIServer, needs: apiServerNeeds}
-	apiUnresponsive  = &symptomType{Check: APIServerReady, Grade: Fail, breaks: localAPIServer, needs: apiServerNeeds}
-	apiEtcdFailing   = &symptomType{Check: APIServerReady, Grade: Unknown, needs: apiServerNeeds | talosAPI}
-	apiPortInUse     = &symptomType{Check: APIServerReady, Grade: Fail, breaks: localAPIServer, needs: machine}
-	apiPortFiltered  = &symptomType{Check: APIServerReady, Grade: Fail, breaks: localAPIServer, needs: machine}
-	apiPodNotStarted = &symptomType{Check: APIServerReady, Grade: Fail, breaks: localAPIServer | candidacy, needs: apiServerNeeds}
-	apiPodNotDefined = &symptomType{Check: APIServerReady, Grade: Fail, breaks: localAPIServer | candidacy, needs: apiServerNeeds}
-	apiAllDown       = &symptomType{Check: APIServerReady, Grade: Fail, breaks: localAPIServer, needs: apiServerNeeds | leases}
-	apiRestarting    = &symptomType{Check: APIServerReady, Grade: Warn, needs: apiServerNeeds | localAPIServer}
-	apiPodsInvisible = &symptomType{Check: APIServerReady, Grade: Note}
+	apiNotReady      = &symptomType{Check: APIServerReady, Severity: Fail, breaks: localAPIServer, needs: apiServerNeeds}
+	apiUnresponsive  = &symptomType{Check: APIServerReady, Severity: Fail, breaks: localAPIServer, needs: apiServerNeeds}
+	apiEtcdFailing   = &symptomType{Check: APIServerReady, Severity: Unknown, needs: apiServerNeeds | talosAPI}
+	apiPortInUse     = &symptomType{Check: APIServerReady, Severity: Fail, breaks: localAPIServer, needs: machine}
+	apiPortFiltered  = &symptomType{Check: APIServerReady, Severity: Fail, breaks: localAPIServer, needs: machine}
+	apiPodNotStarted = &symptomType{Check: APIServerReady, Severity: Fail, breaks: localAPIServer | candidacy, needs: apiServerNeeds}
+	apiPodNotDefined = &symptomType{Check: APIServerReady, Severity: Fail, breaks: localAPIServer | candidacy, needs: apiServerNeeds}
+	apiAllDown       = &symptomType{Check: APIServerReady, Severity: Fail, breaks: localAPIServer, needs: apiServerNeeds | leases}
+	apiRestarting    = &symptomType{Check: APIServerReady, Severity: Warn, needs: apiServerNeeds | localAPIServer}
+	apiPodsInvisible = &symptomType{Check: APIServerReady, Severity: Note}
 
 	// In these three, the kube-apiserver may be working although this machine cannot reach it.
-	apiPortBlocked = &symptomType{Check: APIServerReady, Grade: Note}
-	apiRefusesHere = &symptomType{Check: APIServerReady, Grade: Fail, breaks: localAPIServer, needs: apiServerNeeds}
-	apiSilentHere  = graded(Unknown, apiRefusesHere)
+	apiPortBlocked = &symptomType{Check: APIServerReady, Severity: Note}
+	apiRefusesHere = &symptomType{Check: APIServerReady, Severity: Fail, breaks: localAPIServer, needs: apiServerNeeds}
+	apiSilentHere  = withSeverity(Unknown, apiRefusesHere)
 
 	apiOOMKilled = &symptomType{
-		Check: APIServerReady, Grade: Fail, breaks: localAPIServer, needs: machine, impactMode: impactAndEffects,
+		Check: APIServerReady, Severity: Fail, breaks: localAPIServer, needs: machine, impactMode: impactAndEffects,
 		supersedes: []*symptomType{apiRestarting, apiAllDown, apiUnresponsive, apiNotReady, apiPortBlocked, apiRefusesHere, apiSilentHere},
 	}
-	apiOOMKilledButUp   = graded(Warn, apiOOMKilled)
-	apiOOMKilledEarlier = &symptomType{Check: APIServerReady, Grade: Note}
+	apiOOMKilledButUp   = withSeverity(Warn, apiOOMKilled)
+	apiOOMKilledEarlier = &symptomType{Check: APIServerReady, Severity: Note}
 )
 
 // talosOOMHandlerSince is the first minor release of Talos 1 that kills processes under memory pressure.

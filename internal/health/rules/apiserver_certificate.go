@@ -24,9 +24,9 @@ var certificateLastsCheck = Check{
 }
 
 var (
-	certificateExpired       = &symptomType{Check: CertificateLasts, Grade: Fail, breaks: localAPIServer, needs: machine}
-	certificateExpiring      = &symptomType{Check: CertificateLasts, Grade: Warn}
-	loopbackCertificateAging = &symptomType{Check: CertificateLasts, Grade: Warn}
+	certificateExpired       = &symptomType{Check: CertificateLasts, Severity: Fail, breaks: localAPIServer, needs: machine}
+	certificateExpiring      = &symptomType{Check: CertificateLasts, Severity: Warn}
+	loopbackCertificateAging = &symptomType{Check: CertificateLasts, Severity: Warn}
 )
 
 const (

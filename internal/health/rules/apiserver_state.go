@@ -13,7 +13,7 @@ import (
 // Server is the state of a node's kube-apiserver. Pass means that the kube-apiserver is running and that nothing
 // indicates a failure, which is weaker than analysis.IsServerReady.
 type Server struct {
-	Serves   Grade        // Pass, Fail or Unknown
+	Serves   Status       // Pass, Fail or Unknown
 	kind     *symptomType // nil if nothing is wrong, or nothing is known
 	evidence string       // in full sentences
 }

@@ -31,15 +31,15 @@ var etcdTakesArgumentsCheck = Check{
 var (
 	// invalidArgumentsFatal applies once invalid arguments have stopped etcd on any node.
 	invalidArgumentsFatal = &symptomType{
-		Check: EtcdTakesArguments, Grade: Fail, breaks: etcdArguments, impactMode: impactAndEffects,
+		Check: EtcdTakesArguments, Severity: Fail, breaks: etcdArguments, impactMode: impactAndEffects,
 		blocks: blockRule{actions: withBoot, certainty: Fail},
 	}
-	invalidArguments    = graded(Warn, invalidArgumentsFatal)
-	etcdSettingsPending = &symptomType{Check: EtcdTakesArguments, Grade: Warn, IsLatent: true}
+	invalidArguments    = withSeverity(Warn, invalidArgumentsFatal)
+	etcdSettingsPending = &symptomType{Check: EtcdTakesArguments, Severity: Warn, IsLatent: true}
 
-	flagsRemoved            = &symptomType{Check: EtcdTakesArguments, Grade: Fail, breaks: etcdArguments, blocks: blockRule{actions: withBoot, certainty: Fail}}
-	flagsRemovedNextRelease = &symptomType{Check: EtcdTakesArguments, Grade: Warn, blocks: blockRule{actions: onlyUpgrade, certainty: Unknown}}
-	flagsRemovedLater       = &symptomType{Check: EtcdTakesArguments, Grade: Warn}
+	flagsRemoved            = &symptomType{Check: EtcdTakesArguments, Severity: Fail, breaks: etcdArguments, blocks: blockRule{actions: withBoot, certainty: Fail}}
+	flagsRemovedNextRelease = &symptomType{Check: EtcdTakesArguments, Severity: Warn, blocks: blockRule{actions: onlyUpgrade, certainty: Unknown}}
+	flagsRemovedLater       = &symptomType{Check: EtcdTakesArguments, Severity: Warn}
 )
 
 // checkInvalidArguments reports arguments that prevent etcd from starting.

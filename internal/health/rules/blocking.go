@@ -10,13 +10,13 @@ import (
 // blockRule names the actions that a symptom makes unsafe. The zero value blocks nothing.
 type blockRule struct {
 	actions   []string // the names that can-i takes
-	certainty Grade    // Fail if the action would do harm, or Unknown if it might
+	certainty Status   // Fail if the action would do harm, or Unknown if it might
 }
 
 // Common sets of blocked actions.
 var (
 	allActions  = []string{"reboot", "shutdown", "upgrade", "reset", "remove"}
-	withBoot    = []string{"reboot", "shutdown", "upgrade"} // after which the node must start again with what it has
+	withBoot    = []string{"reboot", "shutdown", "upgrade"} // actions after which the node must boot with its current state
 	onlyUpgrade = []string{"upgrade"}
 	onlyReset   = []string{"reset"}
 )

@@ -24,7 +24,7 @@ var etcdBootstrappedCheck = Check{
 	},
 }
 
-var notBootstrapped = &symptomType{Check: EtcdBootstrapped, Grade: Fail, breaks: etcdData, impactMode: impactOnly}
+var notBootstrapped = &symptomType{Check: EtcdBootstrapped, Severity: Fail, breaks: etcdData, impactMode: impactOnly}
 
 // checkBootstrapped reports a control plane on which every etcd service is waiting to be
 // bootstrapped or to join a cluster.

@@ -13,7 +13,7 @@ import (
 // What becomes of the VIP is said only as far as it is known.
 // If the list of nodes is unknown, there may be others or none.
 func TestOthersAreNotMadeUp(t *testing.T) {
-	v := checks.Assess(snap.Healthy(1, snap.EtcdStopped(1), snap.Lets(), snap.Nobody, snap.Discovers(1))).VIPs[0]
+	v := checks.Assess(snap.Healthy(1, snap.EtcdStopped(1), snap.ReleaseVIP(), snap.VIPUnreachable, snap.Discovers(1))).VIPs[0]
 	if want := "no node reports owning the VIP, but the list of control plane nodes may be incomplete"; v.Verdict != vip.Unknown || v.Reason != want {
 		t.Errorf("the VIP of a single node is %s: %s; want unknown: %s", v.Verdict, v.Reason, want)
 	}
@@ -21,7 +21,7 @@ func TestOthersAreNotMadeUp(t *testing.T) {
 
 // Another control-plane node that is not known may have the VIP: who answers for it is no stranger.
 func TestAnUnknownNodeIsNoStranger(t *testing.T) {
-	s := snap.Healthy(1, snap.EtcdStopped(1), snap.Lets(), snap.Nobody, snap.Discovers(1))
+	s := snap.Healthy(1, snap.EtcdStopped(1), snap.ReleaseVIP(), snap.VIPUnreachable, snap.Discovers(1))
 	s.VIPs[0].ARP = cluster.Got([]cluster.ARPReply{{HardwareAddr: "02:00:00:00:00:09"}})
 	if v := checks.Assess(s).VIPs[0]; v.Verdict != vip.Unknown || len(v.Findings) > 0 {
 		t.Errorf("the VIP is %s, with %+v; want unknown, and nothing wrong", v.Verdict, v.Findings)
@@ -30,7 +30,7 @@ func TestAnUnknownNodeIsNoStranger(t *testing.T) {
 
 // Two owners that are seen only once are usually a handover, which is no reason to reboot anything.
 func TestAHandoverIsNoReasonToReboot(t *testing.T) {
-	s := snap.Healthy(3, snap.Carries(3, "192.0.2.50/32", "eth0"))
+	s := snap.Healthy(3, snap.AddAddress(3, "192.0.2.50/32", "eth0"))
 	s.Earlier = snap.Healthy(3)
 	for _, f := range checks.Assess(s).VIPs[0].Findings {
 		if strings.Contains(f.Hint, "reboot") {
@@ -46,10 +46,10 @@ func TestOwnerWithoutAMajority(t *testing.T) {
 		s    *cluster.Snapshot
 		want string
 	}{
-		{"two of three are off", snap.Healthy(3, snap.Off(2), snap.Off(3), snap.Follows(1, "")), "cp-1 will release 192.0.2.50 within 60s"},
-		{"with a lease of 5s", snap.Healthy(3, snap.Off(2), snap.Off(3), snap.Follows(1, ""), func(s *cluster.Snapshot) { s.LeaseTTL = 5 }), "cp-1 will release 192.0.2.50 within 5s"},
-		{"one of three is off", snap.Healthy(3, snap.Off(3)), ""},
-		{"no node has it", snap.Healthy(3, snap.Off(2), snap.Off(3), snap.Follows(1, ""), snap.Lets()), ""},
+		{"two of three are off", snap.Healthy(3, snap.PoweredOff(2), snap.PoweredOff(3), snap.Follows(1, "")), "cp-1 will release 192.0.2.50 within 60s"},
+		{"with a lease of 5s", snap.Healthy(3, snap.PoweredOff(2), snap.PoweredOff(3), snap.Follows(1, ""), func(s *cluster.Snapshot) { s.LeaseTTL = 5 }), "cp-1 will release 192.0.2.50 within 5s"},
+		{"one of three is off", snap.Healthy(3, snap.PoweredOff(3)), ""},
+		{"no node has it", snap.Healthy(3, snap.PoweredOff(2), snap.PoweredOff(3), snap.Follows(1, ""), snap.ReleaseVIP()), ""},
 	} {
 		v := checks.Assess(tt.s).VIPs[0]
 		got := ""

@@ -52,7 +52,7 @@ func (f Symptoms) causeOn(symptom *Symptom, node string) (first *Symptom) {
 		if wouldFormCycle || !other.explains(symptom, node) {
 			continue
 		}
-		if !symptom.isMissingFact || other.Grade == Fail {
+		if !symptom.isMissingFact || other.Severity == Fail {
 			return other
 		}
 		if first == nil {
@@ -73,17 +73,17 @@ func (f *Symptom) root() *Symptom {
 // explains reports whether f breaks a component that the other symptom needs on the node. Only a
 // failure explains a failure. Any fault on a node explains a missing fact of that node.
 func (f *Symptom) explains(other *Symptom, node string) bool {
-	if f.Grade == Note || other.Grade == Note {
+	if f.Severity == Note || other.Severity == Note {
 		return false
 	}
-	if other.Grade == Fail && f.Grade != Fail {
+	if other.Severity == Fail && f.Severity != Fail {
 		return false
 	}
 	if f.vip.IsValid() && other.vip.IsValid() && f.vip != other.vip {
 		return false
 	}
 	if other.isMissingFact {
-		isFault := f.Grade == Fail || f.breaks != 0
+		isFault := f.Severity == Fail || f.breaks != 0
 		reachesNode := len(other.nodes) == 0 || f.Affects(node) || f.breaks&allOfCluster != 0
 		return isFault && reachesNode
 	}

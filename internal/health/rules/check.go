@@ -44,7 +44,7 @@ const (
 )
 
 // Applicability reports whether the check can be evaluated on the snapshot; see Requirement.
-func (c *Check) Applicability(d *Diagnosis) (status Grade, reason string, nodes []string) {
+func (c *Check) Applicability(d *Diagnosis) (status Status, reason string, nodes []string) {
 	if c.Requires == nil {
 		return Pass, "", nil
 	}

@@ -36,25 +36,25 @@ var vipUsedCheck = Check{
 }
 
 var (
-	clusterEndpointsDiffer = &symptomType{Check: VIPUsed, Grade: Warn}
-	endpointIsSingleNode   = &symptomType{Check: VIPUsed, Grade: Warn}
-	endpointIsNotVIP       = &symptomType{Check: VIPUsed, Grade: Note, IsExemption: true}
-	endpointNotServing     = &symptomType{Check: VIPUsed, Grade: Fail}
-	endpointUnresolved     = &symptomType{Check: VIPUsed, Grade: Fail}
-	endpointNodeDown       = &symptomType{Check: VIPUsed, Grade: Fail, needs: answerNeeds &^ allOfVIP}
-	endpointBackendDown    = &symptomType{Check: VIPUsed, Grade: Fail, needs: answerNeeds &^ allOfVIP}
-	endpointHasStaleRecord = &symptomType{Check: VIPUsed, Grade: Warn}
-	endpointHasWrongPort   = &symptomType{Check: VIPUsed, Grade: Warn}
-	certificateLacksName   = &symptomType{Check: CertificateHasVIP, Grade: Fail}
-	kubeconfigIsSingleNode = &symptomType{Check: VIPUsed, Grade: Warn}
-	kubeconfigUnknownHost  = &symptomType{Check: VIPUsed, Grade: Note} // the host may be a load balancer
-	kubeconfigRejected     = &symptomType{Check: VIPUsed, Grade: Fail}
-	kubeconfigUnverified   = &symptomType{Check: VIPUsed, Grade: Note}
+	clusterEndpointsDiffer = &symptomType{Check: VIPUsed, Severity: Warn}
+	endpointIsSingleNode   = &symptomType{Check: VIPUsed, Severity: Warn}
+	endpointIsNotVIP       = &symptomType{Check: VIPUsed, Severity: Note, IsExemption: true}
+	endpointNotServing     = &symptomType{Check: VIPUsed, Severity: Fail}
+	endpointUnresolved     = &symptomType{Check: VIPUsed, Severity: Fail}
+	endpointNodeDown       = &symptomType{Check: VIPUsed, Severity: Fail, needs: responseNeeds &^ allOfVIP}
+	endpointBackendDown    = &symptomType{Check: VIPUsed, Severity: Fail, needs: responseNeeds &^ allOfVIP}
+	endpointHasStaleRecord = &symptomType{Check: VIPUsed, Severity: Warn}
+	endpointHasWrongPort   = &symptomType{Check: VIPUsed, Severity: Warn}
+	certificateLacksName   = &symptomType{Check: CertificateHasVIP, Severity: Fail}
+	kubeconfigIsSingleNode = &symptomType{Check: VIPUsed, Severity: Warn}
+	kubeconfigUnknownHost  = &symptomType{Check: VIPUsed, Severity: Note} // the host may be a load balancer
+	kubeconfigRejected     = &symptomType{Check: VIPUsed, Severity: Fail}
+	kubeconfigUnverified   = &symptomType{Check: VIPUsed, Severity: Note}
 )
 
 // checkClusterEndpoint checks the endpoint that kubelets and worker nodes use.
 func checkClusterEndpoint(d *Diagnosis, found *Symptoms) {
-	configured := d.having(func(n *cluster.Node) string { return n.Endpoint.Value })
+	configured := d.groupNodesBy(func(n *cluster.Node) string { return n.Endpoint.Value })
 	if len(configured) > 1 && len(d.VIPs) > 0 {
 		found.report(d, clusterEndpointsDifferSymptom(configured))
 	}
@@ -171,7 +171,7 @@ func checkEndpointServes(d *Diagnosis, found *Symptoms, endpoint cluster.Endpoin
 		symptom = endpointUnresolvedSymptom(endpoint, working)
 	}
 	if !isUsedByKubeconfig(d, endpoint) { // the endpoint may not be meant for this machine
-		symptom.symptomType = graded(Unknown, symptom.symptomType)
+		symptom.symptomType = withSeverity(Unknown, symptom.symptomType)
 	}
 	found.report(d, symptom)
 	return true

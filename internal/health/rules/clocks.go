@@ -47,19 +47,19 @@ var timeServersCheck = Check{
 }
 
 var (
-	majorClockSkew = &symptomType{Check: ClocksAgree, Grade: Fail, breaks: rightTime}
-	minorClockSkew = &symptomType{Check: ClocksAgree, Grade: Warn}
-	localClockSkew = &symptomType{Check: ClocksAgree, Grade: Note}
+	majorClockSkew = &symptomType{Check: ClocksAgree, Severity: Fail, breaks: correctTime}
+	minorClockSkew = &symptomType{Check: ClocksAgree, Severity: Warn}
+	localClockSkew = &symptomType{Check: ClocksAgree, Severity: Note}
 
 	timeServerUnreachable = &symptomType{
-		Check: TimeServers, Grade: Warn, needs: machine | network | timeServer,
+		Check: TimeServers, Severity: Warn, needs: machine | network | timeServer,
 		blocks: blockRule{actions: withBoot, certainty: Fail},
 	}
 	timeServerUnconfirmed = &symptomType{
-		Check: TimeServers, Grade: Unknown, needs: machine | network | talosAPI | timeServer,
+		Check: TimeServers, Severity: Unknown, needs: machine | network | talosAPI | timeServer,
 		blocks: blockRule{actions: withBoot, certainty: Unknown},
 	}
-	timeSyncDisabled = &symptomType{Check: TimeServers, Grade: Note, IsExemption: true}
+	timeSyncDisabled = &symptomType{Check: TimeServers, Severity: Note, IsExemption: true}
 )
 
 // maxEtcdClockSkew is the clock skew, in seconds, above which etcd logs warnings
@@ -84,7 +84,7 @@ func checkTimeServers(d *Diagnosis, found *Symptoms) {
 
 // timeServerStatus reports whether the node could synchronize its clock if it booted now. It also
 // returns Pass if the node needs no time server or was not queried.
-func timeServerStatus(n *cluster.Node) Grade {
+func timeServerStatus(n *cluster.Node) Status {
 	if n.Clock.Known() || analysis.IsUnreachable(n) {
 		return Pass
 	}

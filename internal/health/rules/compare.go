@@ -12,15 +12,15 @@ import (
 
 // Nodes whose etcd or kubelet uses a different subnet than most nodes.
 var (
-	etcdInOtherSubnet            = &symptomType{Check: EtcdPlaces, Grade: Warn, IsLatent: true, breaks: peerAddress}
-	etcdUnreachableInOtherSubnet = &symptomType{Check: EtcdPlaces, Grade: Fail, breaks: peerAddress}
-	nodeNotReadyInOtherSubnet    = &symptomType{Check: EtcdPlaces, Grade: Fail, breaks: peerAddress | network}
-	kubeletInOtherSubnet         = &symptomType{Check: KubeletRuns, Grade: Warn}
+	etcdInOtherSubnet            = &symptomType{Check: EtcdPlaces, Severity: Warn, IsLatent: true, breaks: peerAddress}
+	etcdUnreachableInOtherSubnet = &symptomType{Check: EtcdPlaces, Severity: Fail, breaks: peerAddress}
+	nodeNotReadyInOtherSubnet    = &symptomType{Check: EtcdPlaces, Severity: Fail, breaks: peerAddress | network}
+	kubeletInOtherSubnet         = &symptomType{Check: KubeletRuns, Severity: Warn}
 )
 
-// having groups the nodes by a value, and formats each group as "v1.13.9 on cp-1 and cp-2". Nodes
+// groupNodesBy groups the nodes by a value, and formats each group as "v1.13.9 on cp-1 and cp-2". Nodes
 // with an empty value are omitted.
-func (d *Diagnosis) having(valueOf func(*cluster.Node) string) (groups []string) {
+func (d *Diagnosis) groupNodesBy(valueOf func(*cluster.Node) string) (groups []string) {
 	nodesByValue := map[string][]string{}
 	for _, n := range d.Snapshot.Each() {
 		if value := valueOf(n); value != "" {
@@ -66,7 +66,7 @@ type subnetOutlier struct {
 	usual    netip.Prefix // the subnet that most nodes use
 }
 
-// etcdSymptom grades an unusual etcd peer address by the harm that it has done.
+// etcdSymptom returns the symptom of an unusual etcd peer address. The severity depends on the harm done.
 func (o subnetOutlier) etcdSymptom(d *Diagnosis, isAlsoKubeletAddr bool) Symptom {
 	if isAlsoKubeletAddr {
 		o.services = "etcd and the kubelet"

@@ -2,75 +2,76 @@ package rules
 
 import "strings"
 
-// parts are the parts of a cluster that depend on each other. One trouble explains another if it breaks a part that the
-// other needs: on the same node, for the same VIP, or for the entire cluster. All others are reported separately,
-// however close they seem.
+// components is a set of cluster components that can depend on each other. One symptom explains another if it
+// breaks a component that the other needs: on the same node, for the same VIP, or cluster-wide. Symptoms
+// without such a dependency are reported separately, however related they seem.
 type components uint32
 
-// The parts of a node.
+// The components of a node. Each comment states what holds if the component works.
 const (
-	machine        components = 1 << iota // it has power, has booted, and stays up
-	controlPlane                          // it has the configuration of a control-plane node
-	network                               // its packets get through in both directions
-	rightTime                             // its clock is right
-	talosAPI                              // its Talos API answers vipctl
-	etcdArguments                         // its etcd starts with its arguments
-	peerAddress                           // the other members of etcd know its address
-	peerLinks                             // its etcd reaches the others
-	largePackets                          // and large packets get through between them
-	localEtcd                             // its etcd takes part
-	localKubelet                          // its kubelet runs
-	localAPIServer                        // its kube-apiserver serves
-	linkUp                                // the link of the VIP is up
-	vipSubnet                             // the VIP is in a subnet of that link
-	readiness                             // Talos finds its services healthy
-	candidacy                             // it campaigns for the VIP
+	machine        components = 1 << iota // the node is powered on, has booted, and stays up
+	controlPlane                          // the node is configured as a control plane node
+	network                               // packets get through in both directions
+	correctTime                           // the clock is correct
+	talosAPI                              // the Talos API responds to vipctl
+	etcdArguments                         // etcd accepts its arguments
+	peerAddress                           // the other etcd members have the node's current address
+	peerLinks                             // etcd reaches its peers
+	largePackets                          // large packets get through between the peers
+	localEtcd                             // the etcd member participates in the cluster
+	localKubelet                          // the kubelet is running
+	localAPIServer                        // kube-apiserver is serving
+	linkUp                                // the VIP's interface is up
+	vipSubnet                             // the VIP is in a subnet of that interface
+	readiness                             // Talos considers the services healthy
+	candidacy                             // the node is in the VIP election
 	endOfNode
 )
 
-// The parts of a VIP.
+// The components of a VIP.
 const (
-	vipOwner = endOfNode << iota // one node has it
-	vipARP                       // neighbours send its packets to that node
+	vipOwner = endOfNode << iota // exactly one node owns the VIP
+	vipARP                       // neighbors send the VIP's packets to the owner
 	endOfVIP
 )
 
-// The parts of the entire cluster. It survives the loss of a node or two, so they are broken only by troubles of their own,
-// such as a lost majority.
+// The cluster-wide components. The cluster tolerates the loss of some nodes, so only cluster-wide symptoms,
+// such as a loss of quorum, break these components.
 const (
-	etcdData     = endOfVIP << iota // etcd was bootstrapped
-	votes                           // etcd's list has only members that can vote
-	learnerPlace                    // another node can join etcd: it takes one learner at a time
-	majority                        // etcd has one
-	leases                          // etcd grants them
-	hostNames                       // no two nodes have the same
-	timeServer                      // one answers
+	etcdData        = endOfVIP << iota // etcd was bootstrapped
+	votes                              // every listed voter is able to vote
+	learnerSlot                        // another node can join etcd, which allows one learner at a time
+	etcdQuorum                         // etcd has quorum
+	leases                             // etcd grants leases
+	uniqueHostnames                    // every node has a unique hostname
+	timeServer                         // a time server responds
 	endOfCluster
 )
 
-// All parts of each place.
+// The sets of all components in each scope.
 const (
 	allOfNode    = endOfNode - 1
 	allOfVIP     = endOfVIP - endOfNode
 	allOfCluster = endOfCluster - endOfVIP
 )
 
-// What several kinds of trouble need.
+// The dependencies that several symptom types share.
 const (
-	etcdNeeds      = machine | controlPlane | etcdArguments | etcdData // to run
-	memberNeeds    = etcdNeeds | network | peerLinks                   // to take part
+	etcdNeeds      = machine | controlPlane | etcdArguments | etcdData // to run etcd
+	memberNeeds    = etcdNeeds | network | peerLinks                   // to participate in etcd
 	followerNeeds  = memberNeeds | largePackets | peerAddress          // to follow a leader
-	majorityNeeds  = machine | controlPlane | talosAPI | peerLinks | peerAddress | localEtcd | votes | etcdData
-	apiServerNeeds = machine | controlPlane | network | localEtcd | localKubelet | majority | etcdData
-	candidateNeeds = machine | controlPlane | readiness | localEtcd | localKubelet | localAPIServer | linkUp | majority | leases | etcdData
-	ownerNeeds     = machine | candidacy | majority | leases | etcdData | hostNames
-	answerNeeds    = machine | network | localEtcd | localAPIServer | linkUp | vipSubnet | vipOwner | vipARP | majority | etcdData
+	quorumNeeds    = machine | controlPlane | talosAPI | peerLinks | peerAddress | localEtcd | votes | etcdData
+	apiServerNeeds = machine | controlPlane | network | localEtcd | localKubelet | etcdQuorum | etcdData
+	candidateNeeds = machine | controlPlane | readiness | localEtcd | localKubelet | localAPIServer | linkUp | etcdQuorum | leases | etcdData
+	ownerNeeds     = machine | candidacy | etcdQuorum | leases | etcdData | uniqueHostnames
+	responseNeeds  = machine | network | localEtcd | localAPIServer | linkUp | vipSubnet | vipOwner | vipARP | etcdQuorum | etcdData
 )
 
-// unmetNeeds is what must work for a node to meet the conditions that Talos misses, in its words, such as "services:
-// etcd not running, kubelet not running". If one of them depends on nothing that a check looks at, it has a cause of its own.
+// unmetNeeds returns the components that a node needs to meet its unmet Talos readiness conditions, such as
+// "services: etcd not running, kubelet not running". If a service that no check covers is failing, only a
+// fault of the machine can explain the conditions.
 func unmetNeeds(unmet []string) components {
-	if len(unmet) == 0 { // it does not say why
+	if len(unmet) == 0 { // the reason is unknown
 		return allOfNode
 	}
 	needs := machine
@@ -81,7 +82,7 @@ func unmetNeeds(unmet []string) components {
 			for service := range strings.SplitSeq(which, ", ") {
 				switch id, _, _ := strings.Cut(service, " "); id {
 				case "etcd":
-					needs |= localEtcd | majority | etcdData
+					needs |= localEtcd | etcdQuorum | etcdData
 				case "kubelet", "cri":
 					needs |= localKubelet
 				default:
@@ -89,7 +90,7 @@ func unmetNeeds(unmet []string) components {
 				}
 			}
 		case "nodeReady", "staticPods":
-			needs |= network | localEtcd | localKubelet | localAPIServer | majority | etcdData
+			needs |= network | localEtcd | localKubelet | localAPIServer | etcdQuorum | etcdData
 		}
 	}
 	return needs

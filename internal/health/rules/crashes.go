@@ -15,28 +15,28 @@ import (
 // Notes about nodes and etcd members that crashed or rebooted recently, and may do so again. The text
 // output of a note has only its summary and evidence, so the evidence includes any warning.
 var (
-	crashedOnce       = &symptomType{Check: NodesUp, Grade: Note}
+	crashedOnce       = &symptomType{Check: NodesUp, Severity: Note}
 	crashedRepeatedly = &symptomType{
-		Check: NodesUp, Grade: Note, supersedes: []*symptomType{wasDownUntilBoot},
+		Check: NodesUp, Severity: Note, supersedes: []*symptomType{wasDownUntilBoot},
 		blocks: blockRule{actions: allActions, certainty: Unknown},
 	}
 	crashedAfterBoot = &symptomType{
-		Check: NodesUp, Grade: Note, supersedes: []*symptomType{wasDownUntilBoot},
+		Check: NodesUp, Severity: Note, supersedes: []*symptomType{wasDownUntilBoot},
 		blocks: blockRule{actions: onlyUpgrade, certainty: Unknown},
 	}
-	followUpReboot     = &symptomType{Check: NodesUp, Grade: Note, blocks: blockRule{actions: allActions, certainty: Unknown}}
-	pastFollowUpReboot = &symptomType{Check: NodesUp, Grade: Note}
+	followUpReboot     = &symptomType{Check: NodesUp, Severity: Note, blocks: blockRule{actions: allActions, certainty: Unknown}}
+	pastFollowUpReboot = &symptomType{Check: NodesUp, Severity: Note}
 	shutDownTogether   = &symptomType{
-		Check: NodesUp, Grade: Note,
+		Check: NodesUp, Severity: Note,
 		supersedes: []*symptomType{crashedAfterBoot, crashedOnce, followUpReboot, pastFollowUpReboot},
 	}
 	// A node does not record when it crashed, so nodes that booted together may have gone down far apart.
 	bootedTogether = &symptomType{
-		Check: NodesUp, Grade: Note,
+		Check: NodesUp, Severity: Note,
 		supersedes: []*symptomType{crashedAfterBoot, crashedOnce, followUpReboot, pastFollowUpReboot},
 	}
 	etcdKeepsExiting = &symptomType{
-		Check: EtcdVoters, Grade: Note, needs: machine, supersedes: []*symptomType{etcdExited},
+		Check: EtcdVoters, Severity: Note, needs: machine, supersedes: []*symptomType{etcdExited},
 		blocks: blockRule{actions: allActions, certainty: Unknown},
 	}
 )
@@ -94,7 +94,7 @@ func checkFollowUpReboots(d *Diagnosis, found *Symptoms) {
 			}
 			symptom := followUpRebootSymptom(n, first, gap)
 			if ago < analysis.CrashLoopWindow {
-				found.report(d, symptom).blockOn(d.neededIfGone(n.Name))
+				found.report(d, symptom).blockOn(d.neededForQuorumWithout(n.Name))
 				continue
 			}
 			symptom.symptomType = pastFollowUpReboot
@@ -111,7 +111,7 @@ func checkCrashes(d *Diagnosis, found *Symptoms) {
 		return keepsCrashing || etcdExitsAgain
 	})
 	for _, n := range d.Snapshot.Each() {
-		needed := slices.DeleteFunc(d.neededIfGone(unstable...), func(name string) bool { return name == n.Name })
+		needed := slices.DeleteFunc(d.neededForQuorumWithout(unstable...), func(name string) bool { return name == n.Name })
 		reportCrash(d, found, n, needed)
 		// A stopped etcd member has its own symptom.
 		if ago, exitsAgain := d.Nodes.LastEtcdExit(n); exitsAgain && !analysis.IsEtcdStopped(n) {
@@ -179,8 +179,8 @@ func repeatedCrashOf(d *Diagnosis, n *cluster.Node) (crash repeatedCrash, isRepe
 	return repeatedCrash{}, false
 }
 
-// neededIfGone returns the nodes that etcd would need for quorum if the named nodes went down.
-func (d *Diagnosis) neededIfGone(names ...string) []string {
+// neededForQuorumWithout returns the nodes that etcd would need for quorum if the named nodes went down.
+func (d *Diagnosis) neededForQuorumWithout(names ...string) []string {
 	return d.Nodes.NamesOf(func(n *cluster.Node) bool {
 		others := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return name == n.Name })
 		return len(others) > 0 && d.Etcd.Quorum.Without(append(others, n.Name)...) != quorum.Won
@@ -194,7 +194,7 @@ func repeatedCrashSymptom(n *cluster.Node, crash repeatedCrash, needed []string)
 			Summary: summary,
 			Evidence: joinSentences([]string{
 				fmt.Sprintf("The last boot was %s ago.", roughlyInSeconds(crash.bootedAgo)),
-				keepNodesUp(needed, fmt.Sprintf("%s %s been up for %s", on.names(), on.plural("has", "have"), crash.probation)),
+				keepNodesUpWarning(needed, fmt.Sprintf("%s %s been up for %s", on.names(), on.plural("has", "have"), crash.probation)),
 			}),
 			Fix: fix(
 				advise("Check whether the node is low on memory:"),
@@ -225,7 +225,7 @@ func etcdKeepsExitingSymptom(n *cluster.Node, lastExitAgo time.Duration, needed 
 			Summary: summary,
 			Evidence: joinSentences([]string{
 				fmt.Sprintf("The last exit was %s ago.", roughlyInSeconds(lastExitAgo)),
-				keepNodesUp(needed, fmt.Sprintf("etcd on %s has run for ten minutes", on.names())),
+				keepNodesUpWarning(needed, fmt.Sprintf("etcd on %s has run for ten minutes", on.names())),
 			}),
 			Fix:         inspectEtcdExits(on),
 			BlockReason: fmt.Sprintf("%s, most recently %s ago; wait until it has run for ten minutes", summary, roughlyInSeconds(lastExitAgo)),
@@ -233,8 +233,8 @@ func etcdKeepsExitingSymptom(n *cluster.Node, lastExitAgo time.Duration, needed 
 	}}
 }
 
-// keepNodesUp warns against taking down the nodes that etcd needs. It returns "" if there are none.
-func keepNodesUp(needed []string, until string) string {
+// keepNodesUpWarning warns against taking down the nodes that etcd needs. It returns "" if there are none.
+func keepNodesUpWarning(needed []string, until string) string {
 	if len(needed) == 0 {
 		return ""
 	}

@@ -12,27 +12,27 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// Diagnosis is everything that is wrong in a snapshot, and what proves it. It never changes once it is made.
+// Diagnosis holds the analysis of a snapshot and the symptoms found in it. It is immutable.
 type Diagnosis struct {
 	Snapshot *cluster.Snapshot
-	Nodes    *analysis.Nodes // what the snapshot shows of each node by itself
+	Nodes    *analysis.Nodes // the analysis that does not depend on the etcd member list
 	Etcd     *analysis.Etcd
 	VIPs     []analysis.VIP // in the order of the snapshot
-	// Symptoms are found on the first call.
+	// Symptoms returns the symptoms. The rules run on the first call.
 	Symptoms func() Symptoms
 }
 
-// Grade says how bad something is, or whether something works.
-type Grade string
+// Status is the severity of a symptom, or the outcome of a check or prediction.
+type Status string
 
-// The grades.
+// The statuses.
 const (
-	Pass    Grade = "pass"
-	Skip    Grade = "skip" // does not apply
-	Note    Grade = "note" // worth knowing, but not wrong
-	Unknown Grade = "unknown"
-	Warn    Grade = "warn" // works, but needs fixing
-	Fail    Grade = "fail"
+	Pass    Status = "pass"
+	Skip    Status = "skip" // the check does not apply
+	Note    Status = "note" // informational
+	Unknown Status = "unknown"
+	Warn    Status = "warn" // the cluster works, but needs fixing
+	Fail    Status = "fail"
 )
 
 // Diagnose analyzes a snapshot. The rules run on the first call of Symptoms.

@@ -10,14 +10,14 @@ import (
 
 var (
 	storageFailure = &symptomType{
-		Check: KubeletRuns, alsoFails: EtcdVoters, Grade: Fail, breaks: allOfNode &^ network, impactMode: impactAndEffects,
+		Check: KubeletRuns, alsoFails: EtcdVoters, Severity: Fail, breaks: allOfNode &^ network, impactMode: impactAndEffects,
 		supersedes: []*symptomType{kernelDiskError},
 		blocks:     blockRule{actions: withBoot, certainty: Unknown},
 	}
 	// etcdStorageFailure is a storage failure that has not stopped the kubelet.
-	etcdStorageFailure = like(storageFailure, func(k *symptomType) { k.Check, k.alsoFails = EtcdVoters, "" })
+	etcdStorageFailure = variantOf(storageFailure, func(k *symptomType) { k.Check, k.alsoFails = EtcdVoters, "" })
 	// The disk in a kernel message may belong to a workload, so this symptom never explains or hides another one.
-	kernelDiskError = &symptomType{Check: NodesUp, Grade: Warn, blocks: blockRule{actions: withBoot, certainty: Unknown}}
+	kernelDiskError = &symptomType{Check: NodesUp, Severity: Warn, blocks: blockRule{actions: withBoot, certainty: Unknown}}
 )
 
 func checkDisks(d *Diagnosis, found *Symptoms) {

@@ -105,7 +105,7 @@ func handOverVIPs(d *Diagnosis, owner *cluster.Node) (steps []remedy.Step) {
 		if v.SoleOwner() != owner.Name || d.Etcd.Quorum.Without(owner.Name) != quorum.Won {
 			continue
 		}
-		if successorsServe, _ := d.MoveOf(v, owner.Name).Verdict(); successorsServe == Pass {
+		if successorsServe, _ := d.PredictMove(v, owner.Name).Verdict(); successorsServe == Pass {
 			steps = fix(steps, handOverVIP(d, v, owner))
 		}
 	}
@@ -118,7 +118,7 @@ func handOverVIP(d *Diagnosis, v *analysis.VIP, owner *cluster.Node) []remedy.St
 		restart := fix(advise("Restart the kubelet to move %s to another node:", v.Addr), talosctlOn(owner, "service kubelet restart"))
 		return remedy.Disrupt(remedy.Seen(), quorum.Won, restart...)
 	case Fail:
-		downtime := text.Seconds(d.OutageOf(v, owner.Name).Truncate(time.Second))
+		downtime := text.Seconds(d.MaxDowntime(v, owner.Name).Truncate(time.Second))
 		return fix(
 			advise("%s cannot release %s, because %s.", owner.Name, v.Addr, reason),
 			advise("Wait up to %s for its etcd lease to expire and another node to acquire the VIP. Until then, check etcd:", downtime),
@@ -129,8 +129,8 @@ func handOverVIP(d *Diagnosis, v *analysis.VIP, owner *cluster.Node) []remedy.St
 	}
 }
 
-// OutageOf returns the longest time for which a VIP is down if its owner goes down.
-func (d *Diagnosis) OutageOf(v *analysis.VIP, owner string) time.Duration {
+// MaxDowntime returns the longest time for which a VIP is down if its owner goes down.
+func (d *Diagnosis) MaxDowntime(v *analysis.VIP, owner string) time.Duration {
 	if canResign, _ := d.CanResign(owner); canResign != Pass {
 		return d.Nodes.TimingOf(v.Addr).Crash(d.Etcd.Leadership(owner)).Upper
 	}
@@ -139,7 +139,7 @@ func (d *Diagnosis) OutageOf(v *analysis.VIP, owner string) time.Duration {
 
 // CanResign reports whether a VIP owner can resign from the election in etcd, and the reason if it
 // cannot. Without a resignation, a released VIP is down until the owner's etcd lease expires.
-func (d *Diagnosis) CanResign(name string) (canResign Grade, reason string) {
+func (d *Diagnosis) CanResign(name string) (canResign Status, reason string) {
 	owner := d.Snapshot.Node(name)
 	if owner == nil || analysis.IsUnreachable(owner) {
 		return Fail, name + " is unreachable"
@@ -164,9 +164,9 @@ func (d *Diagnosis) CanResign(name string) (canResign Grade, reason string) {
 	return Pass, ""
 }
 
-// restore returns the steps for an etcd cluster that cannot regain quorum. They start with a backup
+// restoreSteps returns the steps for an etcd cluster that cannot regain quorum. They start with a backup
 // of the remaining data.
-func (d *Diagnosis) restore() []remedy.Step {
+func (d *Diagnosis) restoreSteps() []remedy.Step {
 	if mayRegainQuorum(d) {
 		return nil
 	}

@@ -10,8 +10,9 @@ import (
 )
 
 const (
-	// apart is how much later than another member an etcd member can log the same loss. etcd probes its peers every 30s.
-	apart = 30 * time.Second
+	// detectionSkew is how much later than another member an etcd member can log the same loss. etcd probes
+	// its peers every 30s.
+	detectionSkew = 30 * time.Second
 	// electionTime is longer than an election takes among members that can reach each other.
 	electionTime = 5 * time.Second
 	// momentary is longer than a stream reset or a leadership transfer takes.
@@ -49,7 +50,7 @@ func groupEpisodes(d *Diagnosis) (all []episode) {
 		if e.isMomentaryPeerLoss() || e.isTransfer(events) {
 			continue
 		}
-		if len(all) == 0 || !e.From.Before(all[len(all)-1].to.Add(apart)) {
+		if len(all) == 0 || !e.From.Before(all[len(all)-1].to.Add(detectionSkew)) {
 			all = append(all, episode{})
 		}
 		all[len(all)-1].add(e)
@@ -74,12 +75,12 @@ func (e pastEvent) isPeerLoss() bool { return e.What == cluster.PeerLost }
 
 // isMomentaryPeerLoss reports whether the event is a single failed probe or a stream reset. Neither shows an outage.
 func (e pastEvent) isMomentaryPeerLoss() bool {
-	return e.isPeerLoss() && e.Why == "" && e.lasted() < momentary
+	return e.isPeerLoss() && e.Why == "" && e.duration() < momentary
 }
 
 // isTransfer reports whether the event is part of a requested leadership transfer.
 func (e pastEvent) isTransfer(all []pastEvent) bool {
-	if e.What != cluster.LeaderLost || e.lasted() > electionTime {
+	if e.What != cluster.LeaderLost || e.duration() > electionTime {
 		return false
 	}
 	return slices.ContainsFunc(all, func(other pastEvent) bool {
@@ -92,7 +93,7 @@ func (e pastEvent) isTransfer(all []pastEvent) bool {
 		// Older snapshots lack Transferred. In a transfer the leader votes for its successor, so it is briefly leaderless
 		// together with its followers. A leader that was stalled or isolated finds out later. The comparison uses the
 		// nodes' own clocks, because the measured clock offsets can be wrong by a second.
-		leaderVoted := other.by == other.of && other.lasted() > 0 && other.lasted() < momentary
+		leaderVoted := other.by == other.of && other.duration() > 0 && other.duration() < momentary
 		return leaderVoted && other.loggedAt.Sub(e.loggedAt).Abs() < momentary/2
 	})
 }
@@ -138,7 +139,7 @@ func (e *episode) commonNodes(d *Diagnosis) []string {
 // leaderlessFor returns the nodes that had no leader for longer than the given duration.
 func (e *episode) leaderlessFor(duration time.Duration) (names []string) {
 	for _, event := range e.events {
-		if event.What == cluster.LeaderLost && event.lasted() > duration {
+		if event.What == cluster.LeaderLost && event.duration() > duration {
 			names = text.Add(names, event.by)
 		}
 	}
@@ -160,7 +161,7 @@ func (e *episode) lostSince(name string) (since time.Time, wasLost bool) {
 func (e *episode) withoutRestarts(d *Diagnosis) *episode {
 	rest := &episode{}
 	for _, event := range e.events {
-		isLongLeaderLoss := event.What == cluster.LeaderLost && event.lasted() > electionTime
+		isLongLeaderLoss := event.What == cluster.LeaderLost && event.duration() > electionTime
 		if isLongLeaderLoss || (event.of != "" && !mayHaveRestarted(d, event.of, e)) {
 			rest.add(event)
 		}
@@ -168,7 +169,7 @@ func (e *episode) withoutRestarts(d *Diagnosis) *episode {
 	return rest
 }
 
-func (e pastEvent) lasted() time.Duration { return e.To.Sub(e.From) }
+func (e pastEvent) duration() time.Duration { return e.To.Sub(e.From) }
 
 // bootedSince returns the nodes that booted between the given time and the end of the episode.
 func (e *episode) bootedSince(d *Diagnosis, at time.Time) []string {
@@ -180,7 +181,7 @@ func (e *episode) bootedSince(d *Diagnosis, at time.Time) []string {
 // quorumLoss returns the first leader loss of more than a minute, if all nodes that did not boot logged one. Otherwise
 // it returns nil.
 func (e *episode) quorumLoss(d *Diagnosis, booted []string) *pastEvent {
-	isLeaderless := func(e pastEvent) bool { return e.What == cluster.LeaderLost && e.lasted() > time.Minute }
+	isLeaderless := func(e pastEvent) bool { return e.What == cluster.LeaderLost && e.duration() > time.Minute }
 	leaderless := e.leaderlessFor(time.Minute)
 	hadLeader := func(n *cluster.Node) bool {
 		return !slices.Contains(booted, n.Name) && !slices.Contains(leaderless, n.Name)
@@ -199,7 +200,7 @@ func etcdExitsOf(d *Diagnosis, n *cluster.Node) (exits []cluster.Event) {
 	}
 	add := func(at time.Time, why string) {
 		at = d.Nodes.Clocks.ToLocal(n, at)
-		isSame := func(other cluster.Event) bool { return other.To.Sub(at).Abs() < apart }
+		isSame := func(other cluster.Event) bool { return other.To.Sub(at).Abs() < detectionSkew }
 		if d.Snapshot.TakenAt.Sub(at) < pastDay && (why != "" || !slices.ContainsFunc(exits, isSame)) {
 			exits = append(exits, cluster.Event{What: cluster.EtcdEnded, From: at, To: at, Of: why})
 		}

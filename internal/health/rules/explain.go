@@ -30,16 +30,16 @@ func (m message) oneLine() string {
 }
 
 // Summary returns the summary of a symptom. For a symptom that has ended, it starts with the time.
-func (d *Diagnosis) Summary(f *Symptom) string { return f.when() + d.messageOf(f).Summary }
+func (d *Diagnosis) Summary(f *Symptom) string { return f.timePrefix() + d.messageOf(f).Summary }
 
 // Evidence returns the observations behind a symptom, or "" if its summary has them all.
 func (d *Diagnosis) Evidence(f *Symptom) string { return d.messageOf(f).Evidence }
 
-// What returns the summary and the evidence of a symptom as one line.
-func (d *Diagnosis) What(f *Symptom) string { return f.when() + d.messageOf(f).oneLine() }
+// Describe returns the summary and the evidence of a symptom as one line.
+func (d *Diagnosis) Describe(f *Symptom) string { return f.timePrefix() + d.messageOf(f).oneLine() }
 
-// Do returns the text of the steps that fix a symptom, regardless of its cause and consequences.
-func (d *Diagnosis) Do(f *Symptom) (do []string) {
+// FixText returns the text of the steps that fix a symptom, regardless of its cause and consequences.
+func (d *Diagnosis) FixText(f *Symptom) (do []string) {
 	m := d.messageOf(f)
 	for _, step := range dropRepeatedSteps(fix(m.Fix, m.Fallback)) {
 		do = append(do, step.Text())
@@ -83,7 +83,7 @@ func (d *Diagnosis) Impact(cause *Symptom, checkImpact string) string {
 		}
 	}
 	impact := d.messageOf(cause).Impact
-	if impact == "" && cause.Grade != Note {
+	if impact == "" && cause.Severity != Note {
 		impact = checkImpact
 	}
 	switch {
@@ -106,7 +106,7 @@ func joinSentences(sentences []string) string {
 	return strings.Join(joined, " ")
 }
 
-// Explains are the other checks that fail because of a cause.
+// Explains returns the IDs of the other checks that fail because of this root cause.
 func (f *Symptom) Explains() []string {
 	others := []string{}
 	for _, symptom := range append(Symptoms{f}, f.consequences...) {
@@ -125,10 +125,10 @@ func DescribeMember(d *Diagnosis, m *analysis.Member) string {
 	if symptom == nil {
 		return ""
 	}
-	return d.What(symptom)
+	return d.Describe(symptom)
 }
 
 // DescribeNonMember returns the reason why a control plane node has no etcd member, as one line.
 func DescribeNonMember(d *Diagnosis, o analysis.NonMember) string {
-	return d.What(new(nonMemberSymptom(o)))
+	return d.Describe(new(nonMemberSymptom(o)))
 }

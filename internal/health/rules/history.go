@@ -13,20 +13,20 @@ import (
 // Notes about past events. Each note states what the nodes recorded. An inference is labeled as the likely cause, and
 // requires support from the logs of several nodes. The monitor shows only the summary, which must therefore be complete.
 var (
-	membersLostContact   = &symptomType{Check: EtcdPeers, Grade: Note}
-	pairLostContact      = &symptomType{Check: EtcdPeers, Grade: Note}
-	wasIsolated          = &symptomType{Check: EtcdPeers, Grade: Note}
-	wasStalled           = &symptomType{Check: EtcdPeers, Grade: Note}
-	hadCertificateErrors = &symptomType{Check: EtcdPeers, Grade: Note}
-	wasUnreachable       = &symptomType{Check: EtcdPeers, Grade: Note}
-	hadNoLeader          = &symptomType{Check: EtcdOneLeader, Grade: Note}
-	leaderReplaced       = &symptomType{Check: EtcdOneLeader, Grade: Note}
-	lostLeader           = &symptomType{Check: EtcdOneLeader, Grade: Note}
-	hadNoQuorum          = &symptomType{Check: EtcdQuorum, Grade: Note}
-	wasDownUntilBoot     = &symptomType{Check: NodesUp, Grade: Note, supersedes: []*symptomType{crashedOnce}}
-	apiServerRestarted   = &symptomType{Check: APIServerReady, Grade: Note}
-	hadNoSpace           = &symptomType{Check: EtcdAlarms, Grade: Note}
-	etcdExited           = &symptomType{Check: EtcdVoters, Grade: Note}
+	membersLostContact   = &symptomType{Check: EtcdPeers, Severity: Note}
+	pairLostContact      = &symptomType{Check: EtcdPeers, Severity: Note}
+	wasIsolated          = &symptomType{Check: EtcdPeers, Severity: Note}
+	wasStalled           = &symptomType{Check: EtcdPeers, Severity: Note}
+	hadCertificateErrors = &symptomType{Check: EtcdPeers, Severity: Note}
+	wasUnreachable       = &symptomType{Check: EtcdPeers, Severity: Note}
+	hadNoLeader          = &symptomType{Check: EtcdOneLeader, Severity: Note}
+	leaderReplaced       = &symptomType{Check: EtcdOneLeader, Severity: Note}
+	lostLeader           = &symptomType{Check: EtcdOneLeader, Severity: Note}
+	hadNoQuorum          = &symptomType{Check: EtcdQuorum, Severity: Note}
+	wasDownUntilBoot     = &symptomType{Check: NodesUp, Severity: Note, supersedes: []*symptomType{crashedOnce}}
+	apiServerRestarted   = &symptomType{Check: APIServerReady, Severity: Note}
+	hadNoSpace           = &symptomType{Check: EtcdAlarms, Severity: Note}
+	etcdExited           = &symptomType{Check: EtcdVoters, Severity: Note}
 )
 
 // pastDay is the age of the oldest events that doctor reports.
@@ -55,7 +55,7 @@ func reportEtcdExits(d *Diagnosis, found *Symptoms) {
 
 // reportPastSpaceAlarms reports NOSPACE alarms that have been disarmed.
 func reportPastSpaceAlarms(d *Diagnosis, found *Symptoms) {
-	if len(alarms(d)) > 0 {
+	if len(consolidatedAlarms(d)) > 0 {
 		return
 	}
 	for _, n := range d.Snapshot.Each() {
@@ -115,7 +115,7 @@ func reportEpisode(d *Diagnosis, found *Symptoms, e *episode) {
 			"etcd peer connections of %s failed certificate validation (likely cause: an expired certificate or a wrong clock)", common[0]))
 		return
 	}
-	if len(e.bootedSince(d, e.from.Add(-apart))) > 0 {
+	if len(e.bootedSince(d, e.from.Add(-detectionSkew))) > 0 {
 		reportReboots(d, found, e)
 		return
 	}
@@ -191,7 +191,7 @@ func reportReboots(d *Diagnosis, found *Symptoms, e *episode) {
 		if !wasLost || since.After(n.BootTime.Value) {
 			continue
 		}
-		if noQuorum != nil && since.After(noQuorum.From.Add(-apart)) { // the note about the quorum covers this node
+		if noQuorum != nil && since.After(noQuorum.From.Add(-detectionSkew)) { // the note about the quorum covers this node
 			continue
 		}
 		downtime := span{from: since, to: n.BootTime.Value}

@@ -17,7 +17,7 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
-// TestPast has what doctor says of trouble that is over. Etcd logs up to half a minute late that it misses a member, and at once that it
+// TestPastEvents has what doctor says of trouble that is over. Etcd logs up to half a minute late that it misses a member, and at once that it
 // has lost its leader. testdata/answers-past.txt has the words.
 func TestPast(t *testing.T) {
 	ids := []string{"", "a1", "a2", "a3"} // of the members on cp-1, cp-2 and cp-3; that on cp-1 leads
@@ -60,7 +60,7 @@ func TestPast(t *testing.T) {
 				n.BootTime, n.StaticPod.Value.StartedAt = cluster.Got(snap.TestTime.Add(-100*time.Hour)), began.Add(time.Duration(i)*s)
 			})
 		})), "note apiserver-ready [cp-1 cp-2 cp-3]"},
-		{"the kernel killed a kube-apiserver", snap.Healthy(3, snap.All(func(i int) snap.Change { return snap.Runs(i, "v1.14.0") }), snap.Killed(2), snap.Node(2, func(n *cluster.Node) {
+		{"the kernel killed a kube-apiserver", snap.Healthy(3, snap.All(func(i int) snap.Change { return snap.ReleaseOnMetal(i, "v1.14.0") }), snap.APIServerKilled(2), snap.Node(2, func(n *cluster.Node) {
 			n.BootTime, n.StaticPod.Value.StartedAt = cluster.Got(snap.TestTime.Add(-100*time.Hour)), began
 		})), "note apiserver-ready [cp-2]"},
 		{"one follower was too slow", snap.Healthy(3, event(2, cluster.LeaderLost, 1, 0, 1*s)), "note etcd-one-leader [cp-2]"},
@@ -69,10 +69,10 @@ func TestPast(t *testing.T) {
 		{"a disk was full", snap.Healthy(3, snap.Node(2, func(n *cluster.Node) {
 			n.Past = cluster.Got([]cluster.Event{{What: cluster.EtcdEnded, From: began, To: began, Of: "write 0.wal: no space left on device"}})
 		})), "note etcd-voters-healthy [cp-2]"},
-		{"etcd exited without a word", snap.Healthy(3, misses(1, 2, 0, 15*s), misses(3, 2, 0, 15*s), snap.EtcdEnds(2, 9*time.Hour)), "note etcd-voters-healthy [cp-2]"},
-		{"etcd exited without a word, twice within ten minutes", snap.Healthy(3, snap.EtcdEnds(2, 9*time.Minute, time.Minute)), "note etcd-voters-healthy [cp-2]"},
-		{"the kernel killed the etcd that led", snap.Healthy(3, snap.EtcdEnds(1, 9*time.Hour), event(2, cluster.LeaderLost, 1, 0, 1*s), event(3, cluster.LeaderLost, 1, 0, 1*s)), "note etcd-voters-healthy [cp-1]"},
-		{"the container runtime of one crashed", snap.Healthy(3, snap.EtcdEnds(2, 9*time.Hour), snap.Node(2, func(n *cluster.Node) {
+		{"etcd exited without a word", snap.Healthy(3, misses(1, 2, 0, 15*s), misses(3, 2, 0, 15*s), snap.EtcdExits(2, 9*time.Hour)), "note etcd-voters-healthy [cp-2]"},
+		{"etcd exited without a word, twice within ten minutes", snap.Healthy(3, snap.EtcdExits(2, 9*time.Minute, time.Minute)), "note etcd-voters-healthy [cp-2]"},
+		{"the kernel killed the etcd that led", snap.Healthy(3, snap.EtcdExits(1, 9*time.Hour), event(2, cluster.LeaderLost, 1, 0, 1*s), event(3, cluster.LeaderLost, 1, 0, 1*s)), "note etcd-voters-healthy [cp-1]"},
+		{"the container runtime of one crashed", snap.Healthy(3, snap.EtcdExits(2, 9*time.Hour), snap.Node(2, func(n *cluster.Node) {
 			n.BootTime, n.StaticPod.Value.StartedAt = cluster.Got(snap.TestTime.Add(-100*time.Hour)), began.Add(12*s)
 		})), "note etcd-voters-healthy [cp-2]"},
 		{"a kube-apiserver had no etcd, and restarted", snap.Healthy(3, event(1, cluster.LeaderLost, 1, 0, 60*s), event(2, cluster.LeaderLost, 1, 0, 60*s), event(3, cluster.LeaderLost, 1, 0, 60*s),
@@ -89,7 +89,7 @@ func TestPast(t *testing.T) {
 			})
 		})), ""},
 		{"the kernel killed etcd on all nodes, twice", snap.Healthy(3, misses(1, 2, 30*s, 300*s), misses(2, 3, 30*s, 300*s), misses(3, 1, 30*s, 300*s), snap.All(func(i int) snap.Change {
-			return snap.EtcdEnds(i, 9*time.Hour, 9*time.Hour-200*s)
+			return snap.EtcdExits(i, 9*time.Hour, 9*time.Hour-200*s)
 		})), "note etcd-voters-healthy [cp-1 cp-2 cp-3]"},
 		{"one was reset after an outage, and is another member now", snap.Healthy(3, misses(1, 2, 0, 1500*s), misses(3, 2, 0, 1500*s), snap.Node(2, func(n *cluster.Node) { n.BootTime = cluster.Got(began.Add(2400 * s)) }),
 			snap.Node(1, func(n *cluster.Node) { n.Past.Value[0].Of = "dead" }), snap.Node(3, func(n *cluster.Node) { n.Past.Value[0].Of = "dead" })), "note etcd-peers-connected [cp-2]"},
@@ -146,7 +146,7 @@ func TestWhyAt(t *testing.T) {
 	const s = time.Second
 	d := rules.Diagnose(snap.Healthy(3, event("cp-1", "", cluster.EtcdEnded, 0, 0), event("cp-2", "a1", cluster.LeaderLost, 80*s, 81*s), event("cp-3", "a1", cluster.LeaderLost, 80*s, 81*s)))
 	for after, want := range map[time.Duration]string{-time.Hour: "", 5 * s: "etcd on cp-1 exited", 85 * s: "etcd held an election after losing contact with its leader on cp-1"} {
-		if got := d.WhyAt(at.Add(after)); !strings.HasPrefix(got, want) || want == "" && got != "" {
+		if got := d.DescribeEventAt(at.Add(after)); !strings.HasPrefix(got, want) || want == "" && got != "" {
 			t.Errorf("%v later: %q; want %q", after, got, want)
 		}
 	}
@@ -164,7 +164,7 @@ func TestPastInSavedSnapshots(t *testing.T) {
 
 func TestKernelMessagesDoNotHideFailedServices(t *testing.T) {
 	logged := func(line string) *cluster.Snapshot {
-		return snap.Healthy(3, snap.KubeletSays(3, "Failed to pull image: not found"), snap.Node(3, func(n *cluster.Node) {
+		return snap.Healthy(3, snap.KubeletError(3, "Failed to pull image: not found"), snap.Node(3, func(n *cluster.Node) {
 			n.Logs = []cluster.LogLine{{Of: cluster.KernelLog, Line: line}}
 		}))
 	}

@@ -27,9 +27,9 @@ var hostnamesCheck = Check{
 }
 
 var (
-	duplicateHostname = &symptomType{Check: Hostnames, Grade: Fail, breaks: hostNames}
-	missingHostname   = &symptomType{Check: Hostnames, Grade: Fail, breaks: candidacy}
-	generatedHostname = &symptomType{Check: Hostnames, Grade: Warn, IsLatent: true}
+	duplicateHostname = &symptomType{Check: Hostnames, Severity: Fail, breaks: uniqueHostnames}
+	missingHostname   = &symptomType{Check: Hostnames, Severity: Fail, breaks: candidacy}
+	generatedHostname = &symptomType{Check: Hostnames, Severity: Warn, IsLatent: true}
 )
 
 // generatedHostnamePattern matches the hostnames that Talos derives from a node's identity or

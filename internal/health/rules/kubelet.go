@@ -41,14 +41,14 @@ var kubeletNotOnVIPCheck = Check{
 }
 
 var (
-	kubeletDown         = &symptomType{Check: KubeletRuns, Grade: Fail, breaks: localKubelet | candidacy, needs: machine}
-	kubeletBlocked      = &symptomType{Check: KubeletRuns, Grade: Fail, breaks: localKubelet | candidacy, needs: machine}
-	kubeletCrashLooping = &symptomType{Check: KubeletRuns, Grade: Fail, breaks: localKubelet | candidacy, needs: machine}
-	kubeletRestarting   = &symptomType{Check: KubeletRuns, Grade: Warn, breaks: localKubelet, needs: machine}
-	kubeletStaleIP      = &symptomType{Check: KubeletRuns, Grade: Fail, breaks: localKubelet, needs: machine | peerAddress}
-	kubeletOnVIP        = &symptomType{Check: KubeletNotOnVIP, Grade: Fail}
+	kubeletDown         = &symptomType{Check: KubeletRuns, Severity: Fail, breaks: localKubelet | candidacy, needs: machine}
+	kubeletBlocked      = &symptomType{Check: KubeletRuns, Severity: Fail, breaks: localKubelet | candidacy, needs: machine}
+	kubeletCrashLooping = &symptomType{Check: KubeletRuns, Severity: Fail, breaks: localKubelet | candidacy, needs: machine}
+	kubeletRestarting   = &symptomType{Check: KubeletRuns, Severity: Warn, breaks: localKubelet, needs: machine}
+	kubeletStaleIP      = &symptomType{Check: KubeletRuns, Severity: Fail, breaks: localKubelet, needs: machine | peerAddress}
+	kubeletOnVIP        = &symptomType{Check: KubeletNotOnVIP, Severity: Fail}
 	coreServicesDown    = &symptomType{
-		Check: KubeletRuns, alsoFails: EtcdVoters, Grade: Fail, breaks: allOfNode &^ network, needs: machine,
+		Check: KubeletRuns, alsoFails: EtcdVoters, Severity: Fail, breaks: allOfNode &^ network, needs: machine,
 		supersedes: []*symptomType{kubeletDown, kubeletBlocked, kubeletRestarting, kubeletCrashLooping},
 	}
 )

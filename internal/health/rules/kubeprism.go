@@ -8,9 +8,9 @@ import (
 )
 
 var (
-	kubePrismDisabled       = &symptomType{Check: VIPUsed, Grade: Note}
-	kubePrismWithoutPeers   = &symptomType{Check: VIPUsed, Grade: Note}
-	kubePrismPartlyDisabled = &symptomType{Check: VIPUsed, Grade: Warn}
+	kubePrismDisabled       = &symptomType{Check: VIPUsed, Severity: Note}
+	kubePrismWithoutPeers   = &symptomType{Check: VIPUsed, Severity: Note}
+	kubePrismPartlyDisabled = &symptomType{Check: VIPUsed, Severity: Warn}
 )
 
 // checkKubePrism checks that the kubelets can reach the Kubernetes API while the VIP is down.

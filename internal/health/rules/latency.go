@@ -12,19 +12,19 @@ import (
 
 // Nodes that work, but more slowly than the others.
 var (
-	slowEtcdDisk = &symptomType{Check: EtcdVoters, Grade: Warn, needs: memberNeeds | localEtcd, impactMode: impactAndEffects}
+	slowEtcdDisk = &symptomType{Check: EtcdVoters, Severity: Warn, needs: memberNeeds | localEtcd, impactMode: impactAndEffects}
 
 	// High latency supersedes packet loss, because it also leaves data unacknowledged.
 	highLatency = &symptomType{
-		Check: NodesAnswer, Grade: Warn, IsLatent: true, breaks: network, needs: machine, impactMode: impactAndEffects,
+		Check: NodesAnswer, Severity: Warn, IsLatent: true, breaks: network, needs: machine, impactMode: impactAndEffects,
 		supersedes: []*symptomType{nodePacketLoss},
 	}
 	highLatencyDelaysEtcd = &symptomType{
-		Check: NodesAnswer, Grade: Fail, breaks: network, needs: machine, impactMode: impactAndEffects,
+		Check: NodesAnswer, Severity: Fail, breaks: network, needs: machine, impactMode: impactAndEffects,
 		supersedes: []*symptomType{nodePacketLoss},
 	}
 
-	requestsTimeOut = &symptomType{Check: NodesAnswer, Grade: Warn, breaks: talosAPI, needs: machine | network, impactMode: impactAndEffects}
+	requestsTimeOut = &symptomType{Check: NodesAnswer, Severity: Warn, breaks: talosAPI, needs: machine | network, impactMode: impactAndEffects}
 )
 
 // checkNodeLatency reports slow disks, slow network paths and Talos API requests that time out.

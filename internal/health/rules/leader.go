@@ -23,16 +23,16 @@ var etcdOneLeaderCheck = Check{
 }
 
 var (
-	memberLeaderless = &symptomType{Check: EtcdOneLeader, Grade: Fail, breaks: localEtcd, needs: followerNeeds}
+	memberLeaderless = &symptomType{Check: EtcdOneLeader, Severity: Fail, breaks: localEtcd, needs: followerNeeds}
 	// leaderlessWithoutQuorum is a member that has no leader because etcd has lost quorum.
-	leaderlessWithoutQuorum = &symptomType{Check: EtcdOneLeader, Grade: Fail, needs: followerNeeds | majority}
-	leaderUnreachable       = &symptomType{Check: EtcdOneLeader, Grade: Fail, breaks: localEtcd, needs: followerNeeds}
-	severalLeaders          = &symptomType{Check: EtcdOneLeader, Grade: Fail, needs: majorityNeeds}
+	leaderlessWithoutQuorum = &symptomType{Check: EtcdOneLeader, Severity: Fail, needs: followerNeeds | etcdQuorum}
+	leaderUnreachable       = &symptomType{Check: EtcdOneLeader, Severity: Fail, breaks: localEtcd, needs: followerNeeds}
+	severalLeaders          = &symptomType{Check: EtcdOneLeader, Severity: Fail, needs: quorumNeeds}
 	memberInOldTerm         = &symptomType{
-		Check: EtcdOneLeader, Grade: Fail, breaks: localEtcd, needs: majorityNeeds | followerNeeds,
+		Check: EtcdOneLeader, Severity: Fail, breaks: localEtcd, needs: quorumNeeds | followerNeeds,
 		impactMode: impactAndEffects,
 	}
-	leaderElections = &symptomType{Check: EtcdVoters, Grade: Fail, breaks: votes, needs: memberNeeds | localEtcd}
+	leaderElections = &symptomType{Check: EtcdVoters, Severity: Fail, breaks: votes, needs: memberNeeds | localEtcd}
 )
 
 // checkLeaderAgreement reports members that follow different leaders or are in different Raft terms.

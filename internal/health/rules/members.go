@@ -47,17 +47,17 @@ var etcdLearnersCheck = Check{
 var blocksRejoin = blockRule{actions: onlyReset, certainty: Fail}
 
 var (
-	staleMember        = &symptomType{Check: EtcdOldMembers, Grade: Fail, breaks: votes}
+	staleMember        = &symptomType{Check: EtcdOldMembers, Severity: Fail, breaks: votes}
 	memberNeverStarted = &symptomType{
-		Check: EtcdLearners, Grade: Fail, breaks: votes | learnerPlace,
+		Check: EtcdLearners, Severity: Fail, breaks: votes | learnerSlot,
 		blocks: blocksRejoin, impactMode: impactAndEffects,
 	}
 	learnerCatchingUp = &symptomType{
-		Check: EtcdLearners, Grade: Warn, breaks: localEtcd | learnerPlace, needs: followerNeeds,
+		Check: EtcdLearners, Severity: Warn, breaks: localEtcd | learnerSlot, needs: followerNeeds,
 		blocks: blocksRejoin, impactMode: impactAndEffects,
 	}
-	learnerStuck       = graded(Fail, learnerCatchingUp)
-	learnerUnreachable = &symptomType{Check: EtcdLearners, Grade: Fail, breaks: localEtcd | learnerPlace, needs: followerNeeds | talosAPI}
+	learnerStuck       = withSeverity(Fail, learnerCatchingUp)
+	learnerUnreachable = &symptomType{Check: EtcdLearners, Severity: Fail, breaks: localEtcd | learnerSlot, needs: followerNeeds | talosAPI}
 )
 
 // checkStaleMembers reports members whose node has since joined etcd under a new member ID.

@@ -32,20 +32,20 @@ var etcdMembersAgreeCheck = Check{
 
 // nonMemberTypes are the symptom types of a control plane node without an etcd member, by its state.
 var nonMemberTypes = map[analysis.MemberState]*symptomType{
-	analysis.Removed:    {Check: EtcdMembersAgree, Grade: Fail, breaks: localEtcd, needs: etcdNeeds},
-	analysis.OwnCluster: {Check: EtcdMembersAgree, Grade: Fail, breaks: localEtcd, needs: etcdNeeds},
-	analysis.Copied:     {Check: EtcdMembersAgree, Grade: Fail, breaks: localEtcd, needs: etcdNeeds},
-	analysis.Left:       {Check: EtcdMembersAgree, Grade: Fail, breaks: localEtcd, needs: etcdNeeds},
-	analysis.Outside:    {Check: EtcdMembersAgree, Grade: Fail, breaks: localEtcd, needs: etcdNeeds},
-	analysis.Joining:    {Check: EtcdMembersAgree, Grade: Fail, breaks: localEtcd, needs: memberNeeds | majority | learnerPlace},
+	analysis.Removed:    {Check: EtcdMembersAgree, Severity: Fail, breaks: localEtcd, needs: etcdNeeds},
+	analysis.OwnCluster: {Check: EtcdMembersAgree, Severity: Fail, breaks: localEtcd, needs: etcdNeeds},
+	analysis.Copied:     {Check: EtcdMembersAgree, Severity: Fail, breaks: localEtcd, needs: etcdNeeds},
+	analysis.Left:       {Check: EtcdMembersAgree, Severity: Fail, breaks: localEtcd, needs: etcdNeeds},
+	analysis.Outside:    {Check: EtcdMembersAgree, Severity: Fail, breaks: localEtcd, needs: etcdNeeds},
+	analysis.Joining:    {Check: EtcdMembersAgree, Severity: Fail, breaks: localEtcd, needs: memberNeeds | etcdQuorum | learnerSlot},
 }
 
 var (
-	joinOverdue = &symptomType{Check: EtcdMembersAgree, Grade: Fail, breaks: localEtcd, needs: followerNeeds | majority | learnerPlace}
+	joinOverdue = &symptomType{Check: EtcdMembersAgree, Severity: Fail, breaks: localEtcd, needs: followerNeeds | etcdQuorum | learnerSlot}
 	// joiningDuringBoot also explains the node's other services, which do not run until it has booted.
-	joiningDuringBoot = like(nonMemberTypes[analysis.Joining], func(t *symptomType) { t.breaks = allOfNode })
-	zombieMembers     = &symptomType{Check: EtcdMembersAgree, Grade: Fail, breaks: votes, blocks: blockRule{actions: allActions, certainty: Fail}}
-	memberListsDiffer = &symptomType{Check: EtcdMembersAgree, Grade: Fail, needs: majorityNeeds}
+	joiningDuringBoot = variantOf(nonMemberTypes[analysis.Joining], func(t *symptomType) { t.breaks = allOfNode })
+	zombieMembers     = &symptomType{Check: EtcdMembersAgree, Severity: Fail, breaks: votes, blocks: blockRule{actions: allActions, certainty: Fail}}
+	memberListsDiffer = &symptomType{Check: EtcdMembersAgree, Severity: Fail, needs: quorumNeeds}
 )
 
 // checkNonMembers reports control plane nodes that have no etcd member. It skips unreachable nodes,

@@ -43,11 +43,11 @@ func (d *Diagnosis) canMerge(a, b *Symptom) bool {
 			return false
 		}
 	}
-	return a.mergeKey != "" || readTheSame(a, b, on)
+	return a.mergeKey != "" || haveSameText(a, b, on)
 }
 
-// readTheSame reports whether two symptoms have the same text in a scope, apart from their fixes.
-func readTheSame(a, b *Symptom, on scope) bool {
+// haveSameText reports whether two symptoms have the same text in a scope, apart from their fixes.
+func haveSameText(a, b *Symptom, on scope) bool {
 	x, y := a.describe(on), b.describe(on)
 	return x.Summary == y.Summary && x.Evidence == y.Evidence && x.Impact == y.Impact
 }

@@ -12,16 +12,16 @@ import (
 
 // Faults on the network path to a node.
 var (
-	nodePacketLoss       = &symptomType{Check: NodesAnswer, Grade: Fail, breaks: network | talosAPI, impactMode: impactAndEffects}
-	largePacketLoss      = &symptomType{Check: NodesAnswer, Grade: Fail, breaks: network | talosAPI, impactMode: impactAndEffects}
-	droppedConnections   = &symptomType{Check: NodesAnswer, Grade: Fail, breaks: network | talosAPI, impactMode: impactAndEffects}
-	stalledConnections   = &symptomType{Check: NodesAnswer, Grade: Warn, breaks: network | talosAPI, impactMode: impactAndEffects}
-	flappingConnectivity = &symptomType{Check: NodesAnswer, Grade: Fail, breaks: network | talosAPI | peerLinks, impactMode: impactAndEffects}
+	nodePacketLoss       = &symptomType{Check: NodesAnswer, Severity: Fail, breaks: network | talosAPI, impactMode: impactAndEffects}
+	largePacketLoss      = &symptomType{Check: NodesAnswer, Severity: Fail, breaks: network | talosAPI, impactMode: impactAndEffects}
+	droppedConnections   = &symptomType{Check: NodesAnswer, Severity: Fail, breaks: network | talosAPI, impactMode: impactAndEffects}
+	stalledConnections   = &symptomType{Check: NodesAnswer, Severity: Warn, breaks: network | talosAPI, impactMode: impactAndEffects}
+	flappingConnectivity = &symptomType{Check: NodesAnswer, Severity: Fail, breaks: network | talosAPI | peerLinks, impactMode: impactAndEffects}
 	sharedPacketLoss     = &symptomType{
-		Check: NodesAnswer, Grade: Fail, breaks: network | talosAPI, impactMode: impactAndEffects,
+		Check: NodesAnswer, Severity: Fail, breaks: network | talosAPI, impactMode: impactAndEffects,
 		supersedes: []*symptomType{nodePacketLoss},
 	}
-	reachedIndirectly = &symptomType{Check: NodesAnswer, Grade: Note}
+	reachedIndirectly = &symptomType{Check: NodesAnswer, Severity: Note}
 )
 
 // checkSharedPacketLoss reports packet loss that affects every node.

@@ -32,70 +32,70 @@ func examples() []example {
 	stage := func(i int, stage string, unmet ...string) snap.Change {
 		return snap.Stage(i, cluster.Stage{Stage: stage, Unmet: unmet})
 	}
-	refuses := snap.ServerOf(2, cluster.APIServer{Reason: cluster.Refused, Error: "connection refused"})
+	refuses := snap.NodeResponse(2, cluster.APIServer{Reason: cluster.Refused, Error: "connection refused"})
 	kubeletStops := snap.Node(3, func(n *cluster.Node) {
-		snap.Service1("kubelet", "Stopping", false)(n)
+		snap.SetService("kubelet", "Stopping", false)(n)
 		n.Services.Value[1].Since = snap.TestTime.Add(-47 * time.Minute)
 	})
 	return []example{
-		{rules.NodesAnswer, snap.Healthy(3, snap.Off(3), silent(3, cluster.NoConnection, "no connection within 5s"))},
-		{rules.NodesAnswer, snap.Healthy(3, snap.Off(3), silent(3, cluster.Refused, "connection refused"))},
-		{rules.NodesAnswer, snap.Healthy(3, snap.Off(3), silent(3, cluster.Maintenance, "the node is in maintenance mode"))},
-		{rules.NodesAnswer, snap.Healthy(3, snap.Mute(3))},
-		{rules.NodesAnswer, snap.Healthy(3, snap.StallsHere(3))},
-		{rules.NodesAnswer, snap.Healthy(3, snap.All(func(i int) snap.Change { return silent(i, cluster.NoConnection, "no connection within 5s") }), snap.Nobody)},
+		{rules.NodesAnswer, snap.Healthy(3, snap.PoweredOff(3), silent(3, cluster.NoConnection, "no connection within 5s"))},
+		{rules.NodesAnswer, snap.Healthy(3, snap.PoweredOff(3), silent(3, cluster.Refused, "connection refused"))},
+		{rules.NodesAnswer, snap.Healthy(3, snap.PoweredOff(3), silent(3, cluster.Maintenance, "the node is in maintenance mode"))},
+		{rules.NodesAnswer, snap.Healthy(3, snap.TalosAPIDown(3))},
+		{rules.NodesAnswer, snap.Healthy(3, snap.TalosAPITimesOutDirectly(3))},
+		{rules.NodesAnswer, snap.Healthy(3, snap.All(func(i int) snap.Change { return silent(i, cluster.NoConnection, "no connection within 5s") }), snap.VIPUnreachable)},
 		{rules.NodesUp, snap.Healthy(3, stage(3, "booting", "time: time is not synced"))},
 		{rules.NodesUp, snap.Healthy(3, stage(3, "rebooting"), kubeletStops)},
 		{rules.NodesReady, snap.Healthy(3, stage(2, "running", "nodeReady: cp-2 is not ready"), snap.Node(2, func(n *cluster.Node) { n.KubernetesReady = cluster.Got(false) }))},
-		{rules.NodesReady, snap.Healthy(3, snap.HeldBoot(3))},
-		{rules.VersionsAlike, snap.Healthy(3, snap.Runs(3, "v1.13.8"))},
-		{rules.Hostnames, snap.Healthy(3, snap.Named(3, "cp-1"))},
+		{rules.NodesReady, snap.Healthy(3, snap.BlockedBoot(3))},
+		{rules.VersionsAlike, snap.Healthy(3, snap.ReleaseOnMetal(3, "v1.13.8"))},
+		{rules.Hostnames, snap.Healthy(3, snap.Hostname(3, "cp-1"))},
 		{rules.ClocksAgree, snap.Healthy(3, snap.Clock(2, 90, 0))},
 		{rules.TimeServers, snap.Healthy(3, snap.All(snap.NoTimeServer("192.0.2.9")))},
 		{rules.Endpoints, snap.Healthy(3, snap.Endpoint(cluster.Endpoint{Name: "k8s.example", Addresses: []netip.Addr{snap.TestVIP}}))},
-		{rules.TalosconfigLasts, snap.Healthy(3, snap.Lasts(20))},
+		{rules.TalosconfigLasts, snap.Healthy(3, snap.TalosconfigExpiresIn(20))},
 
-		{rules.VIPConfigured, snap.Healthy(3, snap.Configured(3))},
-		{rules.VIPSegment, snap.Healthy(3, snap.All(snap.OnParent))},
-		{rules.VIPSegment, snap.Healthy(3, snap.TwoLinks(1), snap.Answering(snap.Hardware(1), snap.Hardware(11)))},
+		{rules.VIPConfigured, snap.Healthy(3, snap.ConfiguredVIPs(3))},
+		{rules.VIPSegment, snap.Healthy(3, snap.All(snap.VIPOnVLANParent))},
+		{rules.VIPSegment, snap.Healthy(3, snap.TwoLinks(1), snap.ARPReplies(snap.MAC(1), snap.MAC(11)))},
 		{rules.VIPLink, snap.Healthy(3, snap.Campaigns(2), snap.Link(2, "down"))},
 		{rules.VIPCampaigns, snap.Healthy(3, snap.Campaigns(3), snap.Node(3, func(n *cluster.Node) {
 			n.Links.Value[0].Name, n.Links.Value[0].Type, n.Addresses.Value[0].Link = "enp1s0", "ether", "enp1s0"
 		}))},
-		{rules.VIPRelease, snap.Healthy(1, snap.Runs(1, "v1.12.1"))},
-		{rules.VIPOneOwner, snap.Healthy(3, snap.Carries(2, "192.0.2.50/32", "eth0"))},
-		{rules.VIPSourcesAgree, snap.Healthy(3, snap.Answering(snap.Hardware(1), snap.Hardware(9)))},
-		{rules.VIPSourcesAgree, snap.Healthy(3, snap.Answering(snap.Hardware(2)))},
-		{rules.VIPAnswers, snap.Healthy(3, snap.Server(cluster.APIServer{Reason: cluster.NoConnection, Error: "no connection within 5s"}))},
-		{rules.VIPAnsweredByOwner, snap.Healthy(3, snap.Server(snap.APIServer(2, 200)))},
-		{rules.VIPUsed, snap.Healthy(3, snap.EndpointIs("192.0.2.2"))},
+		{rules.VIPRelease, snap.Healthy(1, snap.ReleaseOnMetal(1, "v1.12.1"))},
+		{rules.VIPOneOwner, snap.Healthy(3, snap.AddAddress(2, "192.0.2.50/32", "eth0"))},
+		{rules.VIPSourcesAgree, snap.Healthy(3, snap.ARPReplies(snap.MAC(1), snap.MAC(9)))},
+		{rules.VIPSourcesAgree, snap.Healthy(3, snap.ARPReplies(snap.MAC(2)))},
+		{rules.VIPAnswers, snap.Healthy(3, snap.VIPResponse(cluster.APIServer{Reason: cluster.NoConnection, Error: "no connection within 5s"}))},
+		{rules.VIPAnsweredByOwner, snap.Healthy(3, snap.VIPResponse(snap.APIServer(2, 200)))},
+		{rules.VIPUsed, snap.Healthy(3, snap.EndpointResolvesTo("192.0.2.2"))},
 		{rules.VIPUsed, snap.Healthy(3, snap.NoVIPs, snap.EndpointServer(404, "proxy.example"))},
-		{rules.VIPUsed, snap.Healthy(3, snap.All(snap.WantsLogin), snap.Kubeconfig("https://192.0.2.50:6443", cluster.Endpoint{ServerName: "192.0.2.50", ClientExpires: snap.TestTime.AddDate(0, 0, -1)}))},
+		{rules.VIPUsed, snap.Healthy(3, snap.All(snap.RequiresAuthentication), snap.Kubeconfig("https://192.0.2.50:6443", cluster.Endpoint{ServerName: "192.0.2.50", ClientExpires: snap.TestTime.AddDate(0, 0, -1)}))},
 		{rules.VIPAgents, snap.Healthy(3, snap.Agents(true, true, false))},
 
-		{rules.KubeletRuns, snap.Healthy(3, snap.KubeletSays(2, "Failed to pull image: not found"))},
-		{rules.APIServerReady, snap.Healthy(3, snap.ServerOf(2, snap.APIServer(2, 500)))},
+		{rules.KubeletRuns, snap.Healthy(3, snap.KubeletError(2, "Failed to pull image: not found"))},
+		{rules.APIServerReady, snap.Healthy(3, snap.NodeResponse(2, snap.APIServer(2, 500)))},
 		{rules.APIServerReady, snap.Healthy(3, refuses, snap.Pod(2, "Pending"))},
 		{rules.CertificateHasVIP, snap.Healthy(3, snap.OnVIP(func(v *cluster.VIP) { v.APIServer.Value.Certificate.Addresses = nil }))},
-		{rules.CertificateLasts, snap.Healthy(3, snap.Expires(2, 3*24*time.Hour))},
+		{rules.CertificateLasts, snap.Healthy(3, snap.CertificateExpiresIn(2, 3*24*time.Hour))},
 		{rules.KubeletNotOnVIP, snap.Healthy(3, snap.Node(2, func(n *cluster.Node) { n.NodeIPs.Value = []netip.Addr{snap.TestVIP} }))},
 
-		{rules.EtcdBootstrapped, snap.Healthy(3, snap.All(snap.Leaderless), snap.All(func(i int) snap.Change { return snap.Outsider(i, "Preparing") }), snap.Discovers(3), snap.Lets(), snap.Nobody)},
-		{rules.EtcdTakesArguments, snap.Healthy(3, snap.All(func(i int) snap.Change { return snap.Argument(i, "enable-v2") }), snap.All(func(i int) snap.Change { return snap.Runs(i, "v1.10.9") }))},
-		{rules.EtcdTakesArguments, snap.Healthy(3, snap.ArgumentIs("quota-backend-bytes", "8G"))},
+		{rules.EtcdBootstrapped, snap.Healthy(3, snap.All(snap.Leaderless), snap.All(func(i int) snap.Change { return snap.NonMember(i, "Preparing") }), snap.Discovers(3), snap.ReleaseVIP(), snap.VIPUnreachable)},
+		{rules.EtcdTakesArguments, snap.Healthy(3, snap.All(func(i int) snap.Change { return snap.EtcdArgument(i, "enable-v2") }), snap.All(func(i int) snap.Change { return snap.ReleaseOnMetal(i, "v1.10.9") }))},
+		{rules.EtcdTakesArguments, snap.Healthy(3, snap.EtcdArgumentOnAll("quota-backend-bytes", "8G"))},
 		{rules.EtcdOldMembers, snap.Healthy(3, snap.OldMember("192.0.2.33"))},
 		{rules.EtcdLearners, snap.Healthy(4, snap.LearnerStuck(4))},
-		{rules.EtcdLearners, snap.Healthy(3, snap.AllList(func(l []cluster.Member) []cluster.Member {
+		{rules.EtcdLearners, snap.Healthy(3, snap.AllMemberLists(func(l []cluster.Member) []cluster.Member {
 			return append(l, cluster.Member{ID: "91049bd8137166f5", Learner: true})
 		}))},
-		{rules.EtcdAlarms, snap.Healthy(3, snap.Database(2, 2048), snap.InUse(2, 900), snap.Alarm("a2", "NOSPACE"))},
-		{rules.EtcdAlarms, snap.Healthy(3, snap.Database(2, 1800), snap.InUse(2, 900))},
-		{rules.EtcdMembersAgree, snap.Healthy(3, snap.Outsider(3, "Waiting"), snap.EtcdSays(3, snap.WasRemoved))},
-		{rules.EtcdMembersAgree, snap.Healthy(3, snap.JoinsSince(3, 25*time.Minute))},
-		{rules.EtcdPlaces, snap.Healthy(3, snap.MovedTo("198.51.100.", 2))},
-		{rules.EtcdPeers, snap.Healthy(3, snap.Parted(2, 3))},
-		{rules.EtcdVoters, snap.Healthy(3, snap.EtcdStopped(2), snap.EtcdSays(2, "failed to commit tx: no space left on device"))},
-		{rules.EtcdVoters, snap.Healthy(3, snap.Takes(1, 0.01), snap.Takes(2, 2.3), snap.Takes(3, 0.01))},
+		{rules.EtcdAlarms, snap.Healthy(3, snap.DatabaseSize(2, 2048), snap.DatabaseInUse(2, 900), snap.Alarm("a2", "NOSPACE"))},
+		{rules.EtcdAlarms, snap.Healthy(3, snap.DatabaseSize(2, 1800), snap.DatabaseInUse(2, 900))},
+		{rules.EtcdMembersAgree, snap.Healthy(3, snap.NonMember(3, "Waiting"), snap.EtcdError(3, snap.WasRemoved))},
+		{rules.EtcdMembersAgree, snap.Healthy(3, snap.WaitingToJoin(3, 25*time.Minute))},
+		{rules.EtcdPlaces, snap.Healthy(3, snap.WrongPeerAddress("198.51.100.", 2))},
+		{rules.EtcdPeers, snap.Healthy(3, snap.Partitioned(2, 3))},
+		{rules.EtcdVoters, snap.Healthy(3, snap.EtcdStopped(2), snap.EtcdError(2, "failed to commit tx: no space left on device"))},
+		{rules.EtcdVoters, snap.Healthy(3, snap.EtcdResponseTime(1, 0.01), snap.EtcdResponseTime(2, 2.3), snap.EtcdResponseTime(3, 0.01))},
 		{rules.EtcdOdd, snap.Healthy(4)},
 		{rules.EtcdQuorum, snap.Healthy(3, snap.EtcdStopped(3))},
 		{rules.EtcdOneLeader, snap.Healthy(3, snap.Leaderless(3))},
@@ -174,13 +174,13 @@ func exampleRows(t *testing.T) map[string]string {
 	for _, e := range examples() {
 		check := rules.Checks[slices.IndexFunc(rules.Checks, func(c *rules.Check) bool { return c.ID == e.check })]
 		d := rules.Diagnose(e.s)
-		i := slices.IndexFunc(d.Symptoms(), func(f *rules.Symptom) bool { return f.Check == e.check && f.Grade != rules.Note })
+		i := slices.IndexFunc(d.Symptoms(), func(f *rules.Symptom) bool { return f.Check == e.check && f.Severity != rules.Note })
 		if i < 0 {
 			t.Errorf("%s does not fail in its example %d", e.check, strings.Count(rows[e.check], "\n")+1)
 			continue
 		}
 		symptom := d.Symptoms()[i]
-		rows[e.check] += fmt.Sprintf("\n%s | %s | - %s", d.What(symptom), d.Impact(symptom, check.Impact), fixCell(d, symptom))
+		rows[e.check] += fmt.Sprintf("\n%s | %s | - %s", d.Describe(symptom), d.Impact(symptom, check.Impact), fixCell(d, symptom))
 	}
 	return rows
 }

@@ -73,7 +73,7 @@ var breakages = []breakage{
 		n.EtcdTook = cluster.Got(1.9)
 	}},
 	{"no kubelet", rules.KubeletRuns, "kubelet", func(_ *cluster.Snapshot, n *cluster.Node) {
-		snap.Service1("kubelet", "Finished", false)(n)
+		snap.SetService("kubelet", "Finished", false)(n)
 		n.Stage.Value = cluster.Stage{Stage: "running", Unmet: append(n.Stage.Value.Unmet, "services: kubelet not running")}
 		n.StaticPod, n.Campaigns = snap.Missing[cluster.APIServerPod](cluster.Absent), cluster.Got([]string{})
 	}},
@@ -128,7 +128,7 @@ var breakages = []breakage{
 	}},
 	{"an old entry in this machine's neighbour table", rules.VIPSourcesAgree, "vip", func(s *cluster.Snapshot, n *cluster.Node) {
 		s.VIPs[0].APIServer = cluster.Got(cluster.APIServer{Reason: cluster.NoConnection, Error: "no route to host"})
-		s.VIPs[0].Neighbour = cluster.Got(cluster.Neighbour{HardwareAddr: snap.MacOf(n), State: "reachable", Link: "eth0"})
+		s.VIPs[0].Neighbour = cluster.Got(cluster.Neighbour{HardwareAddr: snap.MACOf(n), State: "reachable", Link: "eth0"})
 	}},
 	{"a static VIP", rules.VIPOneOwner, "vip", func(s *cluster.Snapshot, n *cluster.Node) {
 		own := netip.PrefixFrom(s.VIPs[0].Addr, 32)
@@ -147,7 +147,7 @@ var breakages = []breakage{
 
 func stopEtcd(n *cluster.Node) {
 	n.Etcd, n.Members, n.Alarms = snap.Missing[cluster.EtcdStatus](cluster.Refused), snap.Missing[[]cluster.Member](cluster.Refused), snap.Missing[[]cluster.Alarm](cluster.Refused)
-	snap.Service1("etcd", "Waiting", false)(n)
+	snap.SetService("etcd", "Waiting", false)(n)
 	n.APIServer.Value.Status, n.StaticPod.Value.Ready, n.Campaigns = 500, false, cluster.Got([]string{})
 }
 

@@ -62,21 +62,21 @@ var etcdNotOnVIPCheck = Check{
 const peerConnectionNeeds = machine | network | largePackets | peerAddress
 
 var (
-	wrongPeerAddress  = &symptomType{Check: EtcdPlaces, Grade: Fail, breaks: peerAddress}
-	sharedPeerAddress = &symptomType{Check: EtcdPlaces, Grade: Fail, breaks: peerAddress}
-	dhcpPeerAddress   = &symptomType{Check: EtcdPlaces, Grade: Note}
-	publicPeerAddress = &symptomType{Check: EtcdPlaces, Grade: Warn, needs: peerAddress}
+	wrongPeerAddress  = &symptomType{Check: EtcdPlaces, Severity: Fail, breaks: peerAddress}
+	sharedPeerAddress = &symptomType{Check: EtcdPlaces, Severity: Fail, breaks: peerAddress}
+	dhcpPeerAddress   = &symptomType{Check: EtcdPlaces, Severity: Note}
+	publicPeerAddress = &symptomType{Check: EtcdPlaces, Severity: Warn, needs: peerAddress}
 
-	peersPartitioned    = &symptomType{Check: EtcdPeers, Grade: Fail, breaks: peerLinks, needs: peerConnectionNeeds}
-	inboundPeersBlocked = &symptomType{Check: EtcdPeers, Grade: Warn, needs: peerConnectionNeeds}
+	peersPartitioned    = &symptomType{Check: EtcdPeers, Severity: Fail, breaks: peerLinks, needs: peerConnectionNeeds}
+	inboundPeersBlocked = &symptomType{Check: EtcdPeers, Severity: Warn, needs: peerConnectionNeeds}
 	allPeersPartitioned = &symptomType{
-		Check: EtcdPeers, Grade: Fail, breaks: peerLinks, needs: peerConnectionNeeds,
+		Check: EtcdPeers, Severity: Fail, breaks: peerLinks, needs: peerConnectionNeeds,
 		supersedes: []*symptomType{peersPartitioned}, impactMode: impactAndEffects,
 	}
-	allPeersRenumbered = &symptomType{Check: EtcdPeers, Grade: Fail, breaks: votes | peerAddress, impactMode: impactAndEffects}
-	peersUnreachable   = &symptomType{Check: EtcdPeers, Grade: Fail, breaks: votes}
+	allPeersRenumbered = &symptomType{Check: EtcdPeers, Severity: Fail, breaks: votes | peerAddress, impactMode: impactAndEffects}
+	peersUnreachable   = &symptomType{Check: EtcdPeers, Severity: Fail, breaks: votes}
 
-	etcdOnVIP = &symptomType{Check: EtcdNotOnVIP, Grade: Fail}
+	etcdOnVIP = &symptomType{Check: EtcdNotOnVIP, Severity: Fail}
 )
 
 // checkPeerAddresses reports members whose peer address is wrong or unreliable.

@@ -62,17 +62,17 @@ var etcdQuorumCheck = Check{
 }
 
 var (
-	quorumLost   = &symptomType{Check: EtcdQuorum, Grade: Fail, breaks: majority, needs: majorityNeeds}
-	quorumAtRisk = &symptomType{Check: EtcdQuorum, Grade: Fail, needs: majorityNeeds, blocks: blockRule{actions: allActions, certainty: Fail}}
+	quorumLost   = &symptomType{Check: EtcdQuorum, Severity: Fail, breaks: etcdQuorum, needs: quorumNeeds}
+	quorumAtRisk = &symptomType{Check: EtcdQuorum, Severity: Fail, needs: quorumNeeds, blocks: blockRule{actions: allActions, certainty: Fail}}
 	// quorumAtRiskIndirectly is quorumAtRisk for a reason that another check reports.
-	quorumAtRiskIndirectly = graded(Unknown, quorumAtRisk)
+	quorumAtRiskIndirectly = withSeverity(Unknown, quorumAtRisk)
 	quorumUncertain        = &symptomType{
-		Check: EtcdQuorum, Grade: Unknown, needs: majorityNeeds | talosAPI,
+		Check: EtcdQuorum, Severity: Unknown, needs: quorumNeeds | talosAPI,
 		blocks: blockRule{actions: allActions, certainty: Unknown},
 	}
-	singleNode = &symptomType{Check: EtcdQuorum, Grade: Note}
-	twoVoters  = &symptomType{Check: EtcdOdd, alsoFails: EtcdQuorum, Grade: Warn, supersedes: []*symptomType{quorumAtRisk, quorumAtRiskIndirectly}}
-	evenVoters = &symptomType{Check: EtcdOdd, Grade: Warn}
+	singleNode = &symptomType{Check: EtcdQuorum, Severity: Note}
+	twoVoters  = &symptomType{Check: EtcdOdd, alsoFails: EtcdQuorum, Severity: Warn, supersedes: []*symptomType{quorumAtRisk, quorumAtRiskIndirectly}}
+	evenVoters = &symptomType{Check: EtcdOdd, Severity: Warn}
 )
 
 var lookAtEtcd = command("vipctl etcd")
@@ -199,7 +199,7 @@ func describeQuorumLost(d *Diagnosis) func(scope) message {
 	if d.Etcd.Quorum.Shortfall() == 1 && len(recoverable) > 1 {
 		fallback = advise("Recovering either %s restores etcd quorum and the VIP.", text.Any(recoverable))
 	}
-	fallback = fix(fallback, d.restore())
+	fallback = fix(fallback, d.restoreSteps())
 	return func(on scope) message {
 		return message{
 			Summary:  "etcd has lost quorum",

@@ -65,7 +65,7 @@ func TestTalosSnapshotsMatchGoldenFile(t *testing.T) {
 }
 
 func TestUnauthorizedResponsePassesButIsNotCalledReady(t *testing.T) {
-	got := runDoctor(snap.Healthy(3, snap.All(snap.WantsLogin), snap.Server(snap.APIServer(1, 401))))
+	got := runDoctor(snap.Healthy(3, snap.All(snap.RequiresAuthentication), snap.VIPResponse(snap.APIServer(1, 401))))
 	if got.verdict != checks.Pass {
 		t.Errorf("verdict = %s (%s); want pass", got.verdict, summed(got.problems))
 	}
@@ -152,7 +152,7 @@ func TestTimeoutsOfSlowNodesAreOneProblem(t *testing.T) {
 
 // With a label selector, kubectl logs prints only the last 10 lines by default.
 func TestAgentAdviceReadsWholeLog(t *testing.T) {
-	s := snap.Healthy(3, snap.Agents(true, true, true), snap.AgentTrouble(2, "no credentials"))
+	s := snap.Healthy(3, snap.Agents(true, true, true), snap.AgentError(2, "no credentials"))
 	p := runDoctor(s).problem(t, rules.VIPAgents)
 	readsWholeLog := func(command string) bool {
 		return strings.Contains(command, " logs ") && strings.Contains(command, " --tail=-1")

@@ -32,18 +32,18 @@ var nodesReadyCheck = Check{
 
 // These symptoms are reported as causes only if no other check explains them.
 var (
-	nodeNotReady         = &symptomType{Check: NodesReady, Grade: Fail, breaks: readiness}
-	notReadyInKubernetes = &symptomType{Check: NodesReady, Grade: Fail, breaks: readiness}
-	nodeNotRegistered    = &symptomType{Check: NodesReady, Grade: Fail, breaks: readiness}
-	staticPodsNotReady   = &symptomType{Check: NodesReady, Grade: Fail, breaks: readiness}
-	nodeNotReadyYet      = &symptomType{Check: NodesReady, Grade: Warn, breaks: readiness}
-	notReadyOnlyInTalos  = &symptomType{Check: NodesReady, Grade: Warn, breaks: readiness}
+	nodeNotReady         = &symptomType{Check: NodesReady, Severity: Fail, breaks: readiness}
+	notReadyInKubernetes = &symptomType{Check: NodesReady, Severity: Fail, breaks: readiness}
+	nodeNotRegistered    = &symptomType{Check: NodesReady, Severity: Fail, breaks: readiness}
+	staticPodsNotReady   = &symptomType{Check: NodesReady, Severity: Fail, breaks: readiness}
+	nodeNotReadyYet      = &symptomType{Check: NodesReady, Severity: Warn, breaks: readiness}
+	notReadyOnlyInTalos  = &symptomType{Check: NodesReady, Severity: Warn, breaks: readiness}
 	bootIncomplete       = &symptomType{
-		Check: NodesReady, Grade: Fail, breaks: readiness,
+		Check: NodesReady, Severity: Fail, breaks: readiness,
 		blocks: blockRule{actions: allActions, certainty: Fail},
 	}
-	nodeCordoned   = &symptomType{Check: NodesReady, Grade: Note}
-	noDefaultRoute = &symptomType{Check: NodesReady, Grade: Note}
+	nodeCordoned   = &symptomType{Check: NodesReady, Severity: Note}
+	noDefaultRoute = &symptomType{Check: NodesReady, Severity: Note}
 )
 
 // checkNodeReadiness reports nodes that are cordoned, or that Talos reports as not ready.
@@ -59,7 +59,7 @@ func checkNodeReadiness(d *Diagnosis, found *Symptoms) {
 		symptom := found.report(d, Symptom{symptomType: notReady, nodes: []string{n.Name}, describe: describe})
 		symptom.unmet = unmetNeeds(n.Stage.Value.Unmet)
 		if notReady == bootIncomplete {
-			symptom.blockOn(d.neededIfGone(n.Name))
+			symptom.blockOn(d.neededForQuorumWithout(n.Name))
 		}
 	}
 }

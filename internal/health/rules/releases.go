@@ -49,20 +49,20 @@ var vipReleaseCheck = Check{
 }
 
 var (
-	releaseHasBugs = &symptomType{Check: VIPRelease, Grade: Warn}
-	mixedVersions  = &symptomType{Check: VersionsAlike, Grade: Warn}
+	releaseHasBugs = &symptomType{Check: VIPRelease, Severity: Warn}
+	mixedVersions  = &symptomType{Check: VersionsAlike, Severity: Warn}
 
 	// These two replace the types above while a node is unhealthy. An upgrade takes nodes down one at a
 	// time, and may be what broke the node.
-	releaseUpgradeDeferred = &symptomType{Check: VIPRelease, Grade: Note, blocks: blockRule{actions: onlyUpgrade, certainty: Fail}}
-	mixedVersionsDeferred  = &symptomType{Check: VersionsAlike, Grade: Warn, blocks: blockRule{actions: onlyUpgrade, certainty: Fail}}
+	releaseUpgradeDeferred = &symptomType{Check: VIPRelease, Severity: Note, blocks: blockRule{actions: onlyUpgrade, certainty: Fail}}
+	mixedVersionsDeferred  = &symptomType{Check: VersionsAlike, Severity: Warn, blocks: blockRule{actions: onlyUpgrade, certainty: Fail}}
 
 	upgradeRolledBack = &symptomType{
-		Check: VersionsAlike, Grade: Warn,
+		Check: VersionsAlike, Severity: Warn,
 		supersedes: []*symptomType{mixedVersions, releaseHasBugs},
 		blocks:     blockRule{actions: onlyUpgrade, certainty: Fail},
 	}
-	ipv6MoveUnannounced = &symptomType{Check: VIPRelease, Grade: Note}
+	ipv6MoveUnannounced = &symptomType{Check: VIPRelease, Severity: Note}
 )
 
 // upgradeObstacle is a problem that must be fixed before the healthy nodes are upgraded.
@@ -81,7 +81,7 @@ func checkReleases(d *Diagnosis, found *Symptoms) {
 		if obstacle == nil {
 			checkRolledBackUpgrades(d, found)
 		}
-		if versions := d.having(func(n *cluster.Node) string { return n.Version.Value.Tag }); len(versions) > 1 {
+		if versions := d.groupNodesBy(func(n *cluster.Node) string { return n.Version.Value.Tag }); len(versions) > 1 {
 			found.report(d, mixedVersionsSymptom(versions, obstacle)).blockOn(healthy)
 		}
 	}
@@ -110,7 +110,7 @@ func checkReleases(d *Diagnosis, found *Symptoms) {
 // firstUpgradeObstacle returns the first symptom that makes an upgrade unsafe, or nil.
 func firstUpgradeObstacle(d *Diagnosis, symptoms Symptoms) *upgradeObstacle {
 	for _, symptom := range symptoms {
-		isOutage := symptom.Grade == Fail && symptom.breaks&(allOfNode|allOfCluster) != 0
+		isOutage := symptom.Severity == Fail && symptom.breaks&(allOfNode|allOfCluster) != 0
 		if isOutage || symptom.symptomType == generatedHostname {
 			return &upgradeObstacle{summary: d.Summary(symptom), nodes: symptom.nodes}
 		}

@@ -18,11 +18,11 @@ func TestIPv6IsNotAnnounced(t *testing.T) {
 		want string
 	}{
 		{"IPv4", snap.Healthy(3), ""},
-		{"IPv6", snap.Healthy(3, snap.IsIPv6), note},
-		{"every kernel tells", snap.Healthy(3, snap.IsIPv6, snap.All(snap.TellsNeighbours)), ""},
-		{"two of three do", snap.Healthy(3, snap.IsIPv6, snap.TellsNeighbours(1), snap.TellsNeighbours(2)), note},
-		{"every one that answers does", snap.Healthy(3, snap.IsIPv6, snap.All(snap.TellsNeighbours), snap.Off(3)), ""},
-		{"a cloud moves it", snap.Healthy(1, snap.IsIPv6, snap.Node(1, func(n *cluster.Node) { n.Version.Value.Platform = "hcloud" })), ""},
+		{"IPv6", snap.Healthy(3, snap.IPv6VIP), note},
+		{"every kernel tells", snap.Healthy(3, snap.IPv6VIP, snap.All(snap.NDISCNotify)), ""},
+		{"two of three do", snap.Healthy(3, snap.IPv6VIP, snap.NDISCNotify(1), snap.NDISCNotify(2)), note},
+		{"every one that answers does", snap.Healthy(3, snap.IPv6VIP, snap.All(snap.NDISCNotify), snap.PoweredOff(3)), ""},
+		{"a cloud moves it", snap.Healthy(1, snap.IPv6VIP, snap.Node(1, func(n *cluster.Node) { n.Version.Value.Platform = "hcloud" })), ""},
 	} {
 		got := ""
 		for _, p := range problemsOf(tt.s) {
@@ -37,7 +37,7 @@ func TestIPv6IsNotAnnounced(t *testing.T) {
 }
 
 func TestTheReleaseToUpgradeToHasAllFixes(t *testing.T) {
-	got := problemsOf(snap.Healthy(1, snap.Runs(1, "v1.11.2")))[0].Do
+	got := problemsOf(snap.Healthy(1, snap.ReleaseOnMetal(1, "v1.11.2")))[0].Do
 	if want := "v1.12.11"; len(got) != 1 || !strings.Contains(got[0], want) {
 		t.Errorf("for Talos v1.11.2 doctor says to do %q; want %q", got, want)
 	}

@@ -10,24 +10,26 @@ import (
 	"github.com/vipctl/vipctl/pkg/vip"
 )
 
-// Requirement reports whether a check can be judged with what was collected: Pass means that it can, Skip that it does not
-// apply or was not asked for, Unknown that a fact is missing. For the latter two it says why, and on which nodes.
-type Requirement func(*Diagnosis) (status Grade, why string, nodes []string)
+// Requirement reports whether a check can be evaluated with the collected facts. The status is Pass if it
+// can, Skip if the check does not apply or its facts were not requested, and Unknown if a fact is missing.
+// Skip and Unknown come with a reason, and with the affected nodes if there are any.
+type Requirement func(*Diagnosis) (status Status, why string, nodes []string)
 
-func requireNothing(*Diagnosis) (Grade, string, []string) { return Pass, "", nil }
+func requireNothing(*Diagnosis) (Status, string, []string) { return Pass, "", nil }
 
-// requireFacts requires those facts of each control-plane node. One that does not respond is reported once, not once per
-// fact.
+// requireFacts requires the given facts from every control plane node. An unreachable node is reported once,
+// not once per fact.
 func requireFacts(facts ...fact) Requirement {
-	return func(d *Diagnosis) (Grade, string, []string) {
-		missing := map[Grade]*absences{Unknown: {}, Skip: {}}
+	return func(d *Diagnosis) (Status, string, []string) {
+		missing := map[Status]*missingFacts{Unknown: {}, Skip: {}}
 		for _, n := range d.Snapshot.Each() {
 			m := d.Etcd.MemberOn(n)
 			hasVoter := m != nil && !m.Learner
+			isNonVoter := len(d.Etcd.Members) > 0 && !hasVoter
 			for _, f := range facts {
-				reason, detail := f.reported(n)
+				reason, detail := f.status(n)
 				switch unknown := ": " + f.name + " unknown: " + detail; {
-				case reason == cluster.Known, f.ofVoters && len(d.Etcd.Members) > 0 && !hasVoter:
+				case reason == cluster.Known, f.votersOnly && isNonVoter:
 				case analysis.IsUnreachable(n):
 					missing[Unknown].add(n.Name, " is unreachable", " are unreachable")
 				case reason == cluster.NotAsked && n.Reachable.Known():
@@ -39,11 +41,11 @@ func requireFacts(facts ...fact) Requirement {
 				}
 			}
 		}
-		if whys, nodes := missing[Unknown].words(); len(whys) > 0 {
-			return Unknown, strings.Join(whys, "; "), nodes
+		if reasons, nodes := missing[Unknown].describe(); len(reasons) > 0 {
+			return Unknown, strings.Join(reasons, "; "), nodes
 		}
-		if whys, _ := missing[Skip].words(); len(whys) > 0 {
-			return Skip, strings.Join(whys, "; "), nil
+		if reasons, _ := missing[Skip].describe(); len(reasons) > 0 {
+			return Skip, strings.Join(reasons, "; "), nil
 		}
 		if len(d.Snapshot.Nodes) == 0 {
 			return Unknown, "no control plane nodes found", nil
@@ -52,33 +54,34 @@ func requireFacts(facts ...fact) Requirement {
 	}
 }
 
-// absences say why facts are missing, each for all nodes where that is so.
-type absences []*absence
+// missingFacts groups the nodes by the reason why a fact is missing.
+type missingFacts []*missingFactGroup
 
-type absence struct {
-	one, several string // what follows the name of one node, and the names of several
+type missingFactGroup struct {
+	one, several string // the text that follows one node name, and several node names
 	nodes        []string
 }
 
-func (all *absences) add(node, one, several string) {
-	i := slices.IndexFunc(*all, func(other *absence) bool { return other.one == one })
+func (all *missingFacts) add(node, one, several string) {
+	i := slices.IndexFunc(*all, func(other *missingFactGroup) bool { return other.one == one })
 	if i < 0 {
 		i = len(*all)
-		*all = append(*all, &absence{one: one, several: several})
+		*all = append(*all, &missingFactGroup{one: one, several: several})
 	}
 	(*all)[i].nodes = text.Add((*all)[i].nodes, node)
 }
 
-func (all *absences) words() (whys, nodes []string) {
+func (all *missingFacts) describe() (reasons, nodes []string) {
 	for _, a := range *all {
-		whys, nodes = append(whys, text.List(a.nodes)+text.Verb(a.nodes, a.one, a.several)), text.Add(nodes, a.nodes...)
+		reasons, nodes = append(reasons, text.List(a.nodes)+text.Verb(a.nodes, a.one, a.several)), text.Add(nodes, a.nodes...)
 	}
-	return whys, nodes
+	return reasons, nodes
 }
 
-// withDirectAccess is for a check of what this machine sees by itself. Through a proxy, it sees another network.
+// withDirectAccess skips a check that relies on probes from this machine if the nodes are behind a proxy,
+// because this machine is then on a different network.
 func withDirectAccess(rest Requirement) Requirement {
-	return func(d *Diagnosis) (Grade, string, []string) {
+	return func(d *Diagnosis) (Status, string, []string) {
 		if d.Snapshot.Forwarded {
 			return Skip, "the nodes are accessed through a proxy", nil
 		}
@@ -86,9 +89,9 @@ func withDirectAccess(rest Requirement) Requirement {
 	}
 }
 
-// withVIP is for a check that does not apply without a VIP.
+// withVIP skips a check if the cluster has no VIP.
 func withVIP(rest Requirement) Requirement {
-	return func(d *Diagnosis) (Grade, string, []string) {
+	return func(d *Diagnosis) (Status, string, []string) {
 		if len(d.VIPs) == 0 {
 			return Skip, "no VIP found", nil
 		}
@@ -96,9 +99,9 @@ func withVIP(rest Requirement) Requirement {
 	}
 }
 
-// withEtcdMembers is for a check of etcd's members. A control-plane node without a member has nothing to report.
+// withEtcdMembers requires the etcd member list in addition to the given requirement.
 func withEtcdMembers(rest Requirement) Requirement {
-	return func(d *Diagnosis) (Grade, string, []string) {
+	return func(d *Diagnosis) (Status, string, []string) {
 		switch {
 		case len(d.Etcd.Members) > 0:
 			return rest(d)
@@ -110,8 +113,8 @@ func withEtcdMembers(rest Requirement) Requirement {
 	}
 }
 
-// requireVIPInterfaces says whether each VIP has a link on every node.
-func requireVIPInterfaces(d *Diagnosis) (Grade, string, []string) {
+// requireVIPInterfaces requires that the interface of each VIP is known on every node.
+func requireVIPInterfaces(d *Diagnosis) (Status, string, []string) {
 	status, why, nodes := requireFacts(nodeAddresses, nodeInterfaces)(d)
 	for _, v := range d.VIPs {
 		for _, n := range d.Snapshot.Each() {
@@ -124,8 +127,8 @@ func requireVIPInterfaces(d *Diagnosis) (Grade, string, []string) {
 	return status, why, nodes
 }
 
-// requireSeveralVoters skips the check for a single node, which is fine as it is.
-func requireSeveralVoters(d *Diagnosis) (Grade, string, []string) {
+// requireSeveralVoters skips the check for a single-node cluster, and if etcd was not queried.
+func requireSeveralVoters(d *Diagnosis) (Status, string, []string) {
 	if len(d.Etcd.Quorum.Voters.Votes) == 1 && len(d.Snapshot.Nodes) == 1 {
 		return Skip, "the cluster has only one control plane node", nil
 	}
@@ -135,7 +138,7 @@ func requireSeveralVoters(d *Diagnosis) (Grade, string, []string) {
 	return Pass, "", nil
 }
 
-func requireAlarms(d *Diagnosis) (Grade, string, []string) {
+func requireAlarms(d *Diagnosis) (Status, string, []string) {
 	switch {
 	case d.Nodes.Count(analysis.ReportsAlarms) > 0:
 		return Pass, "", nil
@@ -148,13 +151,13 @@ func requireAlarms(d *Diagnosis) (Grade, string, []string) {
 	}
 }
 
-// AlarmsHidden is said if our role may not read etcd's alarms on any node.
+// AlarmsHidden is the message for a talosconfig role that may not read etcd alarms on any node.
 const AlarmsHidden = "cannot read etcd alarms without the os:operator role on Talos 1.10.0 and releases before 1.9.6"
 
-// requireClocks: Talos reports the time of a node only if a time server answers it, but its kube-apiserver always does if
-// it runs.
-func requireClocks(d *Diagnosis) (Grade, string, []string) {
-	status, why, nodes := requireFacts(fact{name: "clock", reported: func(n *cluster.Node) (cluster.Reason, string) {
+// requireClocks requires the time of every node. Talos reports the time only if the node reaches a time
+// server, and kube-apiserver only while it runs. The check is skipped if a reachable node has neither source.
+func requireClocks(d *Diagnosis) (Status, string, []string) {
+	status, why, nodes := requireFacts(fact{name: "clock", status: func(n *cluster.Node) (cluster.Reason, string) {
 		if analysis.ClockOf(n) != (cluster.Clock{}) {
 			return cluster.Known, ""
 		}
@@ -168,14 +171,14 @@ func requireClocks(d *Diagnosis) (Grade, string, []string) {
 	return status, why, nodes
 }
 
-func requireClientCertificate(d *Diagnosis) (Grade, string, []string) {
+func requireClientCertificate(d *Diagnosis) (Status, string, []string) {
 	if d.Snapshot.CredentialsExpire.IsZero() {
 		return Skip, "the talosconfig has no long-lived client certificate", nil
 	}
 	return Pass, "", nil
 }
 
-func requireEndpoints(d *Diagnosis) (Grade, string, []string) {
+func requireEndpoints(d *Diagnosis) (Status, string, []string) {
 	switch {
 	case d.Snapshot.Forwarded:
 		return Skip, "the talosconfig endpoint is a proxy", nil
@@ -186,8 +189,9 @@ func requireEndpoints(d *Diagnosis) (Grade, string, []string) {
 	}
 }
 
-// requireOtherSources skips the check if only the nodes themselves were asked: then there is nothing to compare.
-func requireOtherSources(d *Diagnosis) (Grade, string, []string) {
+// requireOtherSources skips the check if the nodes' address lists are the only source, because there is
+// nothing to compare them with.
+func requireOtherSources(d *Diagnosis) (Status, string, []string) {
 	status, why := Skip, "the nodes' address lists are the only available source"
 	for i := range d.VIPs {
 		v := &d.VIPs[i]
@@ -204,11 +208,11 @@ func requireOtherSources(d *Diagnosis) (Grade, string, []string) {
 	return status, why, nil
 }
 
-// requireVIPResponse reports whether each VIP was asked what answers there.
-func requireVIPResponse(d *Diagnosis) (Grade, string, []string) {
+// requireVIPResponse requires that the kube-apiserver on each VIP was probed.
+func requireVIPResponse(d *Diagnosis) (Status, string, []string) {
 	for _, v := range d.Snapshot.VIPs {
-		switch server, asked := v.APIServer.Get(); {
-		case !asked:
+		switch server, probed := v.APIServer.Get(); {
+		case !probed:
 			return Skip, v.Addr.String() + " was not probed", nil
 		case server.HandshakeOnly():
 			return Skip, v.Addr.String() + " presented a certificate, but its readiness was not checked", nil
@@ -219,8 +223,8 @@ func requireVIPResponse(d *Diagnosis) (Grade, string, []string) {
 	return Pass, "", nil
 }
 
-// requireVIPCertificate reports whether each VIP showed a certificate and its owner is known.
-func requireVIPCertificate(d *Diagnosis) (Grade, string, []string) {
+// requireVIPCertificate requires that each VIP presented a certificate and has a known owner.
+func requireVIPCertificate(d *Diagnosis) (Status, string, []string) {
 	for i, v := range d.Snapshot.VIPs {
 		server := v.APIServer.Value
 		switch {
@@ -235,8 +239,9 @@ func requireVIPCertificate(d *Diagnosis) (Grade, string, []string) {
 	return Pass, "", nil
 }
 
-// requireEndpointAddress skips the check if the endpoint is a name, which can lead anywhere.
-func requireEndpointAddress(d *Diagnosis) (Grade, string, []string) {
+// requireEndpointAddress skips the check if the cluster endpoint is a DNS name, which can resolve to any
+// address.
+func requireEndpointAddress(d *Diagnosis) (Status, string, []string) {
 	if analysis.HostOf(d.Nodes.ClientEndpoints.Configured()).IsValid() {
 		return Pass, "", nil
 	}
@@ -244,7 +249,7 @@ func requireEndpointAddress(d *Diagnosis) (Grade, string, []string) {
 }
 
 // requireAgents skips the check unless an agent is known to run.
-func requireAgents(d *Diagnosis) (Grade, string, []string) {
+func requireAgents(d *Diagnosis) (Status, string, []string) {
 	isStarting := func(n *cluster.Node) bool {
 		return n.Agent.Known() && !n.Agent.Value && !d.Nodes.LacksAgent(n)
 	}

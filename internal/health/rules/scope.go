@@ -45,7 +45,7 @@ func (s scope) firstAddress() []string {
 // otherAddress returns the address of a reachable node outside the scope, for a command that any
 // node can run. If there is no such node, it returns the address of the cluster's first node.
 func (s scope) otherAddress() []string {
-	if address := anyNode(s.d, s.nodes); address != "" {
+	if address := anyNodeAddress(s.d, s.nodes); address != "" {
 		return []string{address}
 	}
 	return nil
@@ -53,14 +53,14 @@ func (s scope) otherAddress() []string {
 
 // reachableAddresses returns the addresses of the cluster's reachable nodes, or of all nodes if
 // none is reachable.
-func (s scope) reachableAddresses() []string { return s.d.addressesOf(responding(s.d)) }
+func (s scope) reachableAddresses() []string { return s.d.addressesOf(reachableNodeNames(s.d)) }
 
 // vips returns the VIP of the scope, or lists all VIPs if it has none.
 func (s scope) vips() string {
 	if s.vip.IsValid() {
 		return s.vip.String()
 	}
-	return addrs(s.d)
+	return listVIPs(s.d)
 }
 
 // server returns the address and port of the kube-apiserver behind the VIP.
@@ -95,8 +95,8 @@ func (d *Diagnosis) labels(names []string) (labels []string) {
 	return labels
 }
 
-// responding returns the names of the reachable nodes, or of all nodes if none is reachable.
-func responding(d *Diagnosis) []string {
+// reachableNodeNames returns the names of the reachable nodes, or of all nodes if none is reachable.
+func reachableNodeNames(d *Diagnosis) []string {
 	if names := d.Nodes.NamesOf(analysis.Responds); names != nil {
 		return names
 	}
@@ -113,17 +113,18 @@ func (d *Diagnosis) addressesOf(names []string) (list []string) {
 	return list
 }
 
-// firstOf returns the address of the first named node, or "" if there is none.
-func firstOf(d *Diagnosis, names []string) string { return cmp.Or(d.addressesOf(names)...) }
+// firstAddressOf returns the address of the first named node, or "" if there is none.
+func firstAddressOf(d *Diagnosis, names []string) string { return cmp.Or(d.addressesOf(names)...) }
 
-// anyNode returns the address of a reachable node that is not excluded, or else that of the cluster's first node.
-func anyNode(d *Diagnosis, excluded []string) string {
+// anyNodeAddress returns the address of a reachable node that is not excluded, or else the address of the
+// cluster's first node.
+func anyNodeAddress(d *Diagnosis, excluded []string) string {
 	others := d.Nodes.NamesOf(func(n *cluster.Node) bool { return analysis.Responds(n) && !slices.Contains(excluded, n.Name) })
-	return cmp.Or(firstOf(d, others), firstOf(d, d.Nodes.Names()))
+	return cmp.Or(firstAddressOf(d, others), firstAddressOf(d, d.Nodes.Names()))
 }
 
-// addrs lists the addresses of all VIPs.
-func addrs(d *Diagnosis) string {
+// listVIPs lists the addresses of all VIPs.
+func listVIPs(d *Diagnosis) string {
 	var list []string
 	for _, v := range d.VIPs {
 		list = append(list, v.Addr.String())

@@ -9,7 +9,7 @@ import (
 	"github.com/vipctl/vipctl/internal/util/text"
 )
 
-// span is when something was.
+// span is a period of time.
 type span struct{ from, to time.Time }
 
 // reportPast adds a symptom that has ended. If the same symptom occurred before on the same nodes,
@@ -41,17 +41,19 @@ func isSamePastSymptom(d *Diagnosis, known, symptom *Symptom) bool {
 	if known.symptomType != symptom.symptomType || len(known.past) == 0 {
 		return false
 	}
-	return readTheSame(known, symptom, d.scopeOf(known))
+	return haveSameText(known, symptom, d.scopeOf(known))
 }
 
-// covers reports whether something was there at that time, or so shortly before that it can have caused what was then.
+// covers reports whether the time is within the span, or close enough that an event in the span can have
+// caused an outage at that time.
 func (s span) covers(at time.Time) bool {
-	const after = 2 * time.Minute // a lease may have had to expire
-	return at.After(s.from.Add(-apart)) && at.Before(s.to.Add(after))
+	const after = 2 * time.Minute // the outage can last until a lease expires
+	return at.After(s.from.Add(-detectionSkew)) && at.Before(s.to.Add(after))
 }
 
-// when is the time of a symptom that is over as people read it, such as "Wed 03:12 to 03:14: "; "" if it is not over.
-func (f *Symptom) when() string {
+// timePrefix formats the periods of a past symptom as a prefix for its summary, such as "Wed 03:12 to 03:14:
+// ". It returns "" for a current symptom.
+func (f *Symptom) timePrefix() string {
 	const listed, format = 3, "Mon 15:04"
 	if len(f.past) == 0 {
 		return ""
@@ -65,15 +67,15 @@ func (f *Symptom) when() string {
 		}
 		times = text.Add(times, from)
 	}
-	words := text.List(times)
+	formatted := text.List(times)
 	if len(times) > listed {
-		words = fmt.Sprintf("%s to %s, %d times", past[0].from.Local().Format(format), past[len(past)-1].to.Local().Format(format), len(past))
-		if longest := f.longest(); longest > 0 {
-			words += " for at most " + text.Roughly(longest.Round(time.Second)+time.Second)
+		formatted = fmt.Sprintf("%s to %s, %d times", past[0].from.Local().Format(format), past[len(past)-1].to.Local().Format(format), len(past))
+		if longest := f.longestPeriod(); longest > 0 {
+			formatted += " for at most " + text.Roughly(longest.Round(time.Second)+time.Second)
 		}
 	}
 	day := ""
-	return weekday.ReplaceAllStringFunc(words, func(next string) string {
+	return weekday.ReplaceAllStringFunc(formatted, func(next string) string {
 		if next == day {
 			return ""
 		}
@@ -82,8 +84,8 @@ func (f *Symptom) when() string {
 	}) + ": "
 }
 
-// longest is how long a symptom that is over was there at most, each time.
-func (f *Symptom) longest() (longest time.Duration) {
+// longestPeriod returns the duration of the longest occurrence of a past symptom.
+func (f *Symptom) longestPeriod() (longest time.Duration) {
 	for _, s := range f.past {
 		longest = max(longest, s.to.Sub(s.from))
 	}
@@ -92,9 +94,9 @@ func (f *Symptom) longest() (longest time.Duration) {
 
 var weekday = regexp.MustCompile(`[A-Z][a-z][a-z] `)
 
-// WhyAt says what happened to several nodes about that time, "" if nothing is known to have.
-func (d *Diagnosis) WhyAt(at time.Time) (why string) {
-	var last time.Time // of several, the one that had begun last
+// DescribeEventAt returns the summary of the past symptom that covers the given time, or "" if there is none.
+func (d *Diagnosis) DescribeEventAt(at time.Time) (why string) {
+	var last time.Time // if several symptoms match, the one that began last wins
 	for _, f := range d.Symptoms() {
 		for _, s := range f.past {
 			if s.covers(at) && s.from.After(last) {

@@ -31,10 +31,10 @@ var nodesUpCheck = Check{
 }
 
 var (
-	waitingForTimeSync = &symptomType{Check: NodesUp, Grade: Fail, breaks: allOfNode | timeServer, needs: network, impactMode: impactAndEffects}
-	waitingForNetwork  = &symptomType{Check: NodesUp, Grade: Fail, breaks: allOfNode, impactMode: impactAndEffects}
-	nodeGoingDown      = &symptomType{Check: NodesUp, Grade: Fail, breaks: allOfNode}
-	nodeStuckGoingDown = &symptomType{Check: NodesUp, Grade: Fail, breaks: allOfNode}
+	waitingForTimeSync = &symptomType{Check: NodesUp, Severity: Fail, breaks: allOfNode | timeServer, needs: network, impactMode: impactAndEffects}
+	waitingForNetwork  = &symptomType{Check: NodesUp, Severity: Fail, breaks: allOfNode, impactMode: impactAndEffects}
+	nodeGoingDown      = &symptomType{Check: NodesUp, Severity: Fail, breaks: allOfNode}
+	nodeStuckGoingDown = &symptomType{Check: NodesUp, Severity: Fail, breaks: allOfNode}
 )
 
 // The Talos machine stages in which a node is going down.
@@ -92,10 +92,10 @@ func (d *Diagnosis) IsInTransition(n *cluster.Node) bool {
 	return isWaiting || isGoingDown || d.Nodes.Boots.IsStarting(n)
 }
 
-// vipsReturnByThemselves reports whether all nodes booted within the last minutes, as after a power
+// willVIPsRecover reports whether all nodes booted within the last minutes, as after a power
 // outage, and nothing prevents etcd from granting a lease. The VIP is free once the etcd lease of
 // its previous owner has expired. etcd renews that lease when it starts.
-func (d *Diagnosis) vipsReturnByThemselves() bool {
+func (d *Diagnosis) willVIPsRecover() bool {
 	hasBooted := func(n *cluster.Node) bool { return d.Nodes.Boots.HasBootedWithin(maxVIPStartup, n) }
 	etcdKeepsExiting := func(n *cluster.Node) bool { return analysis.HasExitedUnexpectedly(analysis.Service(n, "etcd")) }
 	nodes := len(d.Snapshot.Nodes)

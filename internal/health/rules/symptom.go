@@ -13,8 +13,8 @@ type symptomType struct {
 	Check string
 	// alsoFails is the ID of a second check that it fails, if any.
 	alsoFails string
-	// Grade is Fail, Warn or Note, or Unknown if the symptom is only suspected.
-	Grade Grade
+	// Severity is Fail, Warn or Note, or Unknown if the symptom is only suspected.
+	Severity Status
 	// breaks are the components that the symptom puts out of service, and needs are the components
 	// whose failure could explain it. A type that needs nothing is always a root cause.
 	breaks, needs components
@@ -29,16 +29,16 @@ type symptomType struct {
 	supersedes []*symptomType
 }
 
-// like returns a new type that is a copy of base with the change applied.
-func like(base *symptomType, change func(*symptomType)) *symptomType {
+// variantOf returns a new type that is a copy of base with the change applied.
+func variantOf(base *symptomType, change func(*symptomType)) *symptomType {
 	variant := *base
 	change(&variant)
 	return &variant
 }
 
-// graded returns a new type that differs from base only in its grade.
-func graded(grade Grade, base *symptomType) *symptomType {
-	return like(base, func(variant *symptomType) { variant.Grade = grade })
+// withSeverity returns a new type that differs from base only in its severity.
+func withSeverity(severity Status, base *symptomType) *symptomType {
+	return variantOf(base, func(variant *symptomType) { variant.Severity = severity })
 }
 
 // impactMode selects the impact that a root cause shows if its consequences have effects.
@@ -92,13 +92,13 @@ func (f *Symptom) Affects(node string) bool {
 func (f *Symptom) Concerns(check string) bool { return f.Check == check || f.alsoFails == check }
 
 // IsDegradation reports whether the symptom breaks a component or could lead to a failure.
-func (f *Symptom) IsDegradation() bool { return f.breaks|f.needs != 0 || f.Grade == Fail }
+func (f *Symptom) IsDegradation() bool { return f.breaks|f.needs != 0 || f.Severity == Fail }
 
 // MissingFact returns the symptom of a check that cannot be evaluated, because the nodes did not
 // report a fact that it requires.
 func MissingFact(check string, nodes []string, reason, title string) *Symptom {
 	return &Symptom{
-		symptomType:   &symptomType{Check: check, Grade: Warn, breaks: talosAPI},
+		symptomType:   &symptomType{Check: check, Severity: Warn, breaks: talosAPI},
 		nodes:         nodes,
 		isMissingFact: true,
 		describe: func(scope) message {

@@ -46,16 +46,16 @@ var talosconfigLastsCheck = Check{
 }
 
 var (
-	talosconfigExpiring       = &symptomType{Check: TalosconfigLasts, Grade: Warn}
-	talosconfigExpired        = &symptomType{Check: TalosconfigLasts, Grade: Fail, needs: talosAPI}
-	talosconfigRejected       = &symptomType{Check: NodesAnswer, Grade: Fail, breaks: allOfNode, impactMode: impactAndEffects}
+	talosconfigExpiring       = &symptomType{Check: TalosconfigLasts, Severity: Warn}
+	talosconfigExpired        = &symptomType{Check: TalosconfigLasts, Severity: Fail, needs: talosAPI}
+	talosconfigRejected       = &symptomType{Check: NodesAnswer, Severity: Fail, breaks: allOfNode, impactMode: impactAndEffects}
 	talosconfigPartlyRejected = &symptomType{
-		Check: TalosconfigLasts, Grade: Warn,
+		Check: TalosconfigLasts, Severity: Warn,
 		blocks: blockRule{actions: onlyUpgrade, certainty: Fail},
 	}
 
-	talosEndpointIsVIP     = &symptomType{Check: Endpoints, Grade: Fail}
-	talosEndpointIsNotNode = &symptomType{Check: Endpoints, Grade: Warn}
+	talosEndpointIsVIP     = &symptomType{Check: Endpoints, Severity: Fail}
+	talosEndpointIsNotNode = &symptomType{Check: Endpoints, Severity: Warn}
 )
 
 // talosconfigRenewalMargin is how long before its expiry a talosconfig should be replaced. Only a

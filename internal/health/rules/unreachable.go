@@ -33,18 +33,18 @@ var nodesAnswerCheck = Check{
 }
 
 var (
-	nodeUnreachable        = &symptomType{Check: NodesAnswer, Grade: Fail, breaks: allOfNode}
+	nodeUnreachable        = &symptomType{Check: NodesAnswer, Severity: Fail, breaks: allOfNode}
 	nodeRefusesConnections = &symptomType{
-		Check: NodesAnswer, Grade: Fail, breaks: allOfNode,
+		Check: NodesAnswer, Severity: Fail, breaks: allOfNode,
 		blocks: blockRule{actions: onlyReset, certainty: Unknown},
 	}
 	// The etcd member of such a node prevents other nodes from joining etcd.
-	unreachableNodeBlocksJoin = &symptomType{Check: NodesAnswer, Grade: Fail, breaks: allOfNode | learnerPlace}
+	unreachableNodeBlocksJoin = &symptomType{Check: NodesAnswer, Severity: Fail, breaks: allOfNode | learnerSlot}
 
-	nodeHasForeignCA = &symptomType{Check: NodesAnswer, Grade: Fail, breaks: allOfNode, impactMode: impactAndEffects}
-	talosPortBlocked = &symptomType{Check: NodesAnswer, Grade: Fail, breaks: talosAPI, impactMode: impactAndEffects}
-	talosAPIDown     = &symptomType{Check: NodesAnswer, Grade: Fail, breaks: talosAPI, impactMode: impactAndEffects}
-	talosAPIHangs    = &symptomType{Check: NodesAnswer, Grade: Fail, breaks: talosAPI, impactMode: impactAndEffects}
+	nodeHasForeignCA = &symptomType{Check: NodesAnswer, Severity: Fail, breaks: allOfNode, impactMode: impactAndEffects}
+	talosPortBlocked = &symptomType{Check: NodesAnswer, Severity: Fail, breaks: talosAPI, impactMode: impactAndEffects}
+	talosAPIDown     = &symptomType{Check: NodesAnswer, Severity: Fail, breaks: talosAPI, impactMode: impactAndEffects}
+	talosAPIHangs    = &symptomType{Check: NodesAnswer, Severity: Fail, breaks: talosAPI, impactMode: impactAndEffects}
 )
 
 // maxTalosAPIStartup exceeds the time from a booting node's first refused connection to the start

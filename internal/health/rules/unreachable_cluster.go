@@ -8,7 +8,7 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-var clusterUnreachable = &symptomType{Check: NodesAnswer, Grade: Fail, breaks: allOfNode, impactMode: impactAndEffects}
+var clusterUnreachable = &symptomType{Check: NodesAnswer, Severity: Fail, breaks: allOfNode, impactMode: impactAndEffects}
 
 const unknownClusterImpact = "The state of the cluster is unknown. The cluster itself may be healthy."
 

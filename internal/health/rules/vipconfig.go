@@ -56,18 +56,18 @@ var vipLinkCheck = Check{
 }
 
 var (
-	noVIP               = &symptomType{Check: VIPConfigured, Grade: Fail}
-	routedEndpoint      = &symptomType{Check: VIPConfigured, Grade: Note}
-	vipNotConfigured    = &symptomType{Check: VIPConfigured, Grade: Fail, breaks: candidacy, needs: controlPlane}
-	mtuMismatch         = &symptomType{Check: VIPSegment, Grade: Warn}
-	mtuMismatchWithLoss = &symptomType{Check: VIPSegment, Grade: Fail, breaks: largePackets, impactMode: impactAndEffects}
-	notInVIPSubnet      = &symptomType{Check: VIPSegment, Grade: Fail, breaks: vipSubnet}
-	notInVIPSubnetIPv6  = &symptomType{Check: VIPSegment, Grade: Warn} // the prefix may come from a router advertisement alone
-	vipSubnetMismatch   = &symptomType{Check: VIPSegment, Grade: Fail, breaks: vipSubnet}
-	vipOnWrongLink      = &symptomType{Check: VIPSegment, Grade: Fail, breaks: vipSubnet}
-	multipleLinksReply  = &symptomType{Check: VIPSegment, Grade: Warn}
-	vipLinkDown         = &symptomType{Check: VIPLink, Grade: Fail, breaks: linkUp}
-	bondMemberDown      = &symptomType{Check: VIPLink, Grade: Warn}
+	noVIP               = &symptomType{Check: VIPConfigured, Severity: Fail}
+	routedEndpoint      = &symptomType{Check: VIPConfigured, Severity: Note}
+	vipNotConfigured    = &symptomType{Check: VIPConfigured, Severity: Fail, breaks: candidacy, needs: controlPlane}
+	mtuMismatch         = &symptomType{Check: VIPSegment, Severity: Warn}
+	mtuMismatchWithLoss = &symptomType{Check: VIPSegment, Severity: Fail, breaks: largePackets, impactMode: impactAndEffects}
+	notInVIPSubnet      = &symptomType{Check: VIPSegment, Severity: Fail, breaks: vipSubnet}
+	notInVIPSubnetIPv6  = &symptomType{Check: VIPSegment, Severity: Warn} // the prefix may come from a router advertisement alone
+	vipSubnetMismatch   = &symptomType{Check: VIPSegment, Severity: Fail, breaks: vipSubnet}
+	vipOnWrongLink      = &symptomType{Check: VIPSegment, Severity: Fail, breaks: vipSubnet}
+	multipleLinksReply  = &symptomType{Check: VIPSegment, Severity: Warn}
+	vipLinkDown         = &symptomType{Check: VIPLink, Severity: Fail, breaks: linkUp}
+	bondMemberDown      = &symptomType{Check: VIPLink, Severity: Warn}
 )
 
 // checkVIPConfig checks that every node has each VIP configured, is in its election, and is on its network.
@@ -215,7 +215,7 @@ func checkBondMembers(d *Diagnosis, found *Symptoms) {
 
 // checkMTUs compares the MTUs of the interfaces that carry the nodes' own addresses.
 func checkMTUs(d *Diagnosis, found *Symptoms) {
-	mtus := d.having(func(n *cluster.Node) string {
+	mtus := d.groupNodesBy(func(n *cluster.Node) string {
 		link, _ := n.Holds(n.Addr)
 		for _, l := range n.Links.Value {
 			if l.Name == link && l.MTU > 0 {

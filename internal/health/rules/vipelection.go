@@ -31,10 +31,10 @@ var vipCampaignsCheck = Check{
 }
 
 var (
-	notInElection    = &symptomType{Check: VIPCampaigns, Grade: Fail, breaks: candidacy, needs: machine | linkUp}
-	cloudRejectsVIP  = &symptomType{Check: VIPCampaigns, Grade: Fail, breaks: candidacy, needs: machine | linkUp}
-	electionPending  = &symptomType{Check: VIPCampaigns, Grade: Warn, breaks: candidacy, needs: candidateNeeds}
-	inFewerElections = &symptomType{Check: VIPCampaigns, Grade: Warn, breaks: candidacy, needs: candidateNeeds}
+	notInElection    = &symptomType{Check: VIPCampaigns, Severity: Fail, breaks: candidacy, needs: machine | linkUp}
+	cloudRejectsVIP  = &symptomType{Check: VIPCampaigns, Severity: Fail, breaks: candidacy, needs: machine | linkUp}
+	electionPending  = &symptomType{Check: VIPCampaigns, Severity: Warn, breaks: candidacy, needs: candidateNeeds}
+	inFewerElections = &symptomType{Check: VIPCampaigns, Severity: Warn, breaks: candidacy, needs: candidateNeeds}
 )
 
 // checkVIPCandidate checks that a node is in the VIP election.

@@ -11,10 +11,10 @@ import (
 
 var (
 	vipFlapping = &symptomType{
-		Check: VIPOneOwner, Grade: Warn, impactMode: impactAndEffects,
-		needs: machine | majority | leases | localEtcd | peerLinks | readiness,
+		Check: VIPOneOwner, Severity: Warn, impactMode: impactAndEffects,
+		needs: machine | etcdQuorum | leases | localEtcd | peerLinks | readiness,
 	}
-	highRaftTerm = &symptomType{Check: EtcdOneLeader, Grade: Note}
+	highRaftTerm = &symptomType{Check: EtcdOneLeader, Severity: Note}
 )
 
 const (

@@ -19,14 +19,14 @@ type Move struct {
 // one that cannot serve clients, and the choice cannot be influenced.
 type Successor struct {
 	Node   string
-	Serves Grade
+	Serves Status
 	// Why is a clause that follows the node's name and a comma, and states why the node may not
 	// serve. It is empty if Serves is Pass.
 	Why string
 }
 
-// MoveOf predicts where a VIP goes if the given nodes go down.
-func (d *Diagnosis) MoveOf(v *analysis.VIP, down ...string) Move {
+// PredictMove predicts where a VIP goes if the given nodes go down.
+func (d *Diagnosis) PredictMove(v *analysis.VIP, down ...string) Move {
 	move := Move{vip: v}
 	for _, n := range d.Snapshot.Each() {
 		if slices.Contains(down, n.Name) || !mayBeCandidate(d, n, v) {
@@ -61,7 +61,7 @@ func mayBeCandidate(d *Diagnosis, n *cluster.Node, v *analysis.VIP) bool {
 }
 
 // wouldServe reports whether the node would serve clients if it owned the VIP, and if not, why.
-func wouldServe(d *Diagnosis, n *cluster.Node, v *analysis.VIP) (Grade, string) {
+func wouldServe(d *Diagnosis, n *cluster.Node, v *analysis.VIP) (Status, string) {
 	switch api := d.ServerOf(n); {
 	case api.kind == apiEtcdFailing: // the node cannot win the election until its etcd member works again
 	case api.kind != nil:
@@ -75,7 +75,7 @@ func wouldServe(d *Diagnosis, n *cluster.Node, v *analysis.VIP) (Grade, string) 
 	var network Symptoms
 	checkVIPNetwork(d, &network, n, v.Addr)
 	for _, symptom := range network {
-		if symptom.Grade == Fail {
+		if symptom.Severity == Fail {
 			return Fail, "but " + d.Summary(symptom)
 		}
 	}
@@ -86,14 +86,14 @@ func wouldServe(d *Diagnosis, n *cluster.Node, v *analysis.VIP) (Grade, string) 
 }
 
 // Verdict reports whether every possible successor would serve clients, and if not, why.
-func (m Move) Verdict() (Grade, string) {
+func (m Move) Verdict() (Status, string) {
 	if len(m.To) == 0 {
 		return Fail, fmt.Sprintf("no other node can take over %s", m.vip.Addr)
 	}
-	for _, grade := range []Grade{Fail, Unknown} {
+	for _, status := range []Status{Fail, Unknown} {
 		for _, successor := range m.To {
-			if successor.Serves == grade {
-				return grade, fmt.Sprintf("%s may move to %s, %s", m.vip.Addr, successor.Node, successor.Why)
+			if successor.Serves == status {
+				return status, fmt.Sprintf("%s may move to %s, %s", m.vip.Addr, successor.Node, successor.Why)
 			}
 		}
 	}

@@ -32,13 +32,13 @@ var vipOneOwnerCheck = Check{
 }
 
 var (
-	multipleOwners        = &symptomType{Check: VIPOneOwner, Grade: Fail, breaks: vipOwner}
-	multipleElected       = &symptomType{Check: VIPOneOwner, Grade: Fail, breaks: vipOwner, needs: localEtcd | hostNames}
-	noOwner               = &symptomType{Check: VIPOneOwner, Grade: Fail, breaks: vipOwner, needs: ownerNeeds}
-	ownerUnknown          = &symptomType{Check: VIPOneOwner, Grade: Unknown, breaks: vipOwner, needs: ownerNeeds | talosAPI}
-	ownerDisputed         = &symptomType{Check: VIPOneOwner, Grade: Fail, needs: vipOwner | vipARP}
-	possibleSecondOwner   = &symptomType{Check: VIPOneOwner, Grade: Warn, needs: machine | talosAPI}
-	ownerCannotRenewLease = &symptomType{Check: VIPOneOwner, Grade: Warn, needs: majority}
+	multipleOwners        = &symptomType{Check: VIPOneOwner, Severity: Fail, breaks: vipOwner}
+	multipleElected       = &symptomType{Check: VIPOneOwner, Severity: Fail, breaks: vipOwner, needs: localEtcd | uniqueHostnames}
+	noOwner               = &symptomType{Check: VIPOneOwner, Severity: Fail, breaks: vipOwner, needs: ownerNeeds}
+	ownerUnknown          = &symptomType{Check: VIPOneOwner, Severity: Unknown, breaks: vipOwner, needs: ownerNeeds | talosAPI}
+	ownerDisputed         = &symptomType{Check: VIPOneOwner, Severity: Fail, needs: vipOwner | vipARP}
+	possibleSecondOwner   = &symptomType{Check: VIPOneOwner, Severity: Warn, needs: machine | talosAPI}
+	ownerCannotRenewLease = &symptomType{Check: VIPOneOwner, Severity: Warn, needs: etcdQuorum}
 )
 
 // checkVIPs checks the owner, the sources, the response and the certificate of each VIP, in that order.
@@ -279,10 +279,10 @@ func unownedVIPImpact(d *Diagnosis, v *analysis.VIP) string {
 
 // vipRecoveryOutlook states whether and when another node will acquire a VIP that is down.
 func vipRecoveryOutlook(d *Diagnosis, v *analysis.VIP) string {
-	if d.vipsReturnByThemselves() {
+	if d.willVIPsRecover() {
 		return "All nodes have just booted, and the VIP should come up automatically within a minute after etcd starts."
 	}
-	next := d.MoveOf(v, v.LastOwner)
+	next := d.PredictMove(v, v.LastOwner)
 	if len(next.To) == 0 {
 		return "No node is in the VIP election."
 	}

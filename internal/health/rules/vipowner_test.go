@@ -18,17 +18,17 @@ func TestUnownedVIPImpact(t *testing.T) {
 		s    *cluster.Snapshot
 		want string // a prefix
 	}{
-		{"its owner is off", snap.Healthy(3, snap.Off(1), snap.Nobody), "192.0.2.50 is down. Another node will take over within 65s."},
-		{"and the next owner may not serve", snap.Healthy(3, snap.Off(1), snap.Nobody, snap.ServerOf(2, dead)), "192.0.2.50 is down. 192.0.2.50 may move to cp-2, but "},
-		{"and no node waits for it", snap.Healthy(3, snap.Off(1), snap.Nobody, snap.Campaigns(2), snap.Campaigns(3)), "192.0.2.50 is down. No node is in the VIP election."},
-		{"all nodes have just booted, as after a power cut", snap.Healthy(3, snap.Lets(), snap.Nobody, snap.Campaigns(1), snap.Campaigns(2), snap.Campaigns(3), snap.BootedAll(90*time.Second)),
+		{"its owner is off", snap.Healthy(3, snap.PoweredOff(1), snap.VIPUnreachable), "192.0.2.50 is down. Another node will take over within 65s."},
+		{"and the next owner may not serve", snap.Healthy(3, snap.PoweredOff(1), snap.VIPUnreachable, snap.NodeResponse(2, dead)), "192.0.2.50 is down. 192.0.2.50 may move to cp-2, but "},
+		{"and no node waits for it", snap.Healthy(3, snap.PoweredOff(1), snap.VIPUnreachable, snap.Campaigns(2), snap.Campaigns(3)), "192.0.2.50 is down. No node is in the VIP election."},
+		{"all nodes have just booted, as after a power cut", snap.Healthy(3, snap.ReleaseVIP(), snap.VIPUnreachable, snap.Campaigns(1), snap.Campaigns(2), snap.Campaigns(3), snap.BootedAll(90*time.Second)),
 			"192.0.2.50 is down. All nodes have just booted"},
-		{"and two days later", snap.Healthy(3, snap.Lets(), snap.Nobody, snap.Campaigns(1), snap.Campaigns(2), snap.Campaigns(3), snap.BootedAll(48*time.Hour)), "192.0.2.50 is down. No node is in the VIP election."},
-		{"and so is another node", snap.Healthy(3, snap.Off(1), snap.Off(2), snap.Nobody, snap.Follows(3, "")), again},
-		{"its owner is silent, and runs", snap.Healthy(3, snap.Down(1, cluster.Silent), snap.Nobody, snap.TalksTo(1)), "192.0.2.50 is unreachable from this machine, but cp-1 may own the VIP."},
+		{"and two days later", snap.Healthy(3, snap.ReleaseVIP(), snap.VIPUnreachable, snap.Campaigns(1), snap.Campaigns(2), snap.Campaigns(3), snap.BootedAll(48*time.Hour)), "192.0.2.50 is down. No node is in the VIP election."},
+		{"and so is another node", snap.Healthy(3, snap.PoweredOff(1), snap.PoweredOff(2), snap.VIPUnreachable, snap.Follows(3, "")), again},
+		{"its owner is silent, and runs", snap.Healthy(3, snap.Down(1, cluster.Silent), snap.VIPUnreachable, snap.PeersConnectedTo(1)), "192.0.2.50 is unreachable from this machine, but cp-1 may own the VIP."},
 		{"its owner is silent, and the VIP answers", snap.Healthy(3, snap.Down(1, cluster.Silent)), ""},
-		{"its owner is silent, and the VIP was not asked", snap.Healthy(3, snap.Off(1), unasked), ""},
-		{"no node has it, and the VIP was not asked", snap.Healthy(3, snap.Lets(), unasked), "192.0.2.50 is down. If the VIP owner crashed, another node will take over within 65s."},
+		{"its owner is silent, and the VIP was not asked", snap.Healthy(3, snap.PoweredOff(1), unasked), ""},
+		{"no node has it, and the VIP was not asked", snap.Healthy(3, snap.ReleaseVIP(), unasked), "192.0.2.50 is down. If the VIP owner crashed, another node will take over within 65s."},
 	} {
 		d := Diagnose(tt.s)
 		if got := unownedVIPImpact(d, &d.VIPs[0]); !strings.HasPrefix(got, tt.want) || (got == "") != (tt.want == "") {
@@ -38,8 +38,8 @@ func TestUnownedVIPImpact(t *testing.T) {
 }
 
 func TestRecentBootDoesNotExplainOutageWhileEtcdCrashes(t *testing.T) {
-	booted := []snap.Change{snap.Lets(), snap.Nobody, snap.BootedAll(90 * time.Second)}
-	if !Diagnose(snap.Healthy(3, booted...)).vipsReturnByThemselves() {
+	booted := []snap.Change{snap.ReleaseVIP(), snap.VIPUnreachable, snap.BootedAll(90 * time.Second)}
+	if !Diagnose(snap.Healthy(3, booted...)).willVIPsRecover() {
 		t.Fatal("the VIP is not expected to return after all nodes booted")
 	}
 	crashing := snap.Node(1, func(n *cluster.Node) {
@@ -50,7 +50,7 @@ func TestRecentBootDoesNotExplainOutageWhileEtcdCrashes(t *testing.T) {
 			}
 		}
 	})
-	if Diagnose(snap.Healthy(3, append(booted, crashing)...)).vipsReturnByThemselves() {
+	if Diagnose(snap.Healthy(3, append(booted, crashing)...)).willVIPsRecover() {
 		t.Error("the outage is attributed to the boot, although etcd keeps exiting")
 	}
 }

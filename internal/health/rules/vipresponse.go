@@ -56,18 +56,18 @@ var certificateHasVIPCheck = Check{
 }
 
 var (
-	vipUnreachable        = &symptomType{Check: VIPAnswers, Grade: Fail, needs: answerNeeds, impactMode: impactAndEffects}
-	vipPossiblyFiltered   = graded(Unknown, vipUnreachable)
-	cloudIgnoresVIP       = &symptomType{Check: VIPAnswers, Grade: Fail, needs: answerNeeds, impactMode: impactAndEffects}
-	vipRoutedElsewhere    = &symptomType{Check: VIPAnswers, Grade: Fail, needs: machine | vipOwner}
-	vipLosesConnections   = &symptomType{Check: VIPAnswers, Grade: Fail, needs: answerNeeds, impactMode: impactAndEffects}
-	vipNotReady           = &symptomType{Check: VIPAnswers, Grade: Fail, needs: answerNeeds, impactMode: impactAndEffects}
-	vipCertificateExpired = &symptomType{Check: VIPAnswers, Grade: Fail, needs: answerNeeds}
-	vipOwnerEtcdFailing   = &symptomType{Check: VIPAnswers, Grade: Unknown, needs: answerNeeds | talosAPI}
-	vipPortClosed         = &symptomType{Check: VIPAnswers, Grade: Note}
-	unknownHostResponds   = &symptomType{Check: VIPAnsweredByOwner, Grade: Fail, needs: vipOwner | vipARP}
-	nonOwnerResponds      = &symptomType{Check: VIPAnsweredByOwner, Grade: Fail, needs: vipOwner | vipARP}
-	certificateLacksVIP   = &symptomType{Check: CertificateHasVIP, Grade: Fail}
+	vipUnreachable        = &symptomType{Check: VIPAnswers, Severity: Fail, needs: responseNeeds, impactMode: impactAndEffects}
+	vipPossiblyFiltered   = withSeverity(Unknown, vipUnreachable)
+	cloudIgnoresVIP       = &symptomType{Check: VIPAnswers, Severity: Fail, needs: responseNeeds, impactMode: impactAndEffects}
+	vipRoutedElsewhere    = &symptomType{Check: VIPAnswers, Severity: Fail, needs: machine | vipOwner}
+	vipLosesConnections   = &symptomType{Check: VIPAnswers, Severity: Fail, needs: responseNeeds, impactMode: impactAndEffects}
+	vipNotReady           = &symptomType{Check: VIPAnswers, Severity: Fail, needs: responseNeeds, impactMode: impactAndEffects}
+	vipCertificateExpired = &symptomType{Check: VIPAnswers, Severity: Fail, needs: responseNeeds}
+	vipOwnerEtcdFailing   = &symptomType{Check: VIPAnswers, Severity: Unknown, needs: responseNeeds | talosAPI}
+	vipPortClosed         = &symptomType{Check: VIPAnswers, Severity: Note}
+	unknownHostResponds   = &symptomType{Check: VIPAnsweredByOwner, Severity: Fail, needs: vipOwner | vipARP}
+	nonOwnerResponds      = &symptomType{Check: VIPAnsweredByOwner, Severity: Fail, needs: vipOwner | vipARP}
+	certificateLacksVIP   = &symptomType{Check: CertificateHasVIP, Severity: Fail}
 )
 
 // checkVIPResponse checks the kube-apiserver response on a VIP. Other rules check the owner's own address.
@@ -77,7 +77,7 @@ func checkVIPResponse(d *Diagnosis, found *Symptoms, v *analysis.VIP, facts *clu
 		return
 	}
 	symptom.vip = v.Addr
-	if symptom.Grade == Fail || symptom.symptomType == vipOwnerEtcdFailing {
+	if symptom.Severity == Fail || symptom.symptomType == vipOwnerEtcdFailing {
 		describe, workaround := symptom.describe, useOtherServer(workingServer(d, v.Addr))
 		symptom.describe = func(on scope) message {
 			m := describe(on)

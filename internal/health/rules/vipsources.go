@@ -30,11 +30,11 @@ var vipSourcesAgreeCheck = Check{
 }
 
 var (
-	sourcesDisagree = &symptomType{Check: VIPSourcesAgree, Grade: Fail, breaks: vipARP, needs: vipOwner | machine}
+	sourcesDisagree = &symptomType{Check: VIPSourcesAgree, Severity: Fail, breaks: vipARP, needs: vipOwner | machine}
 	// vipNetworkConflict is a disagreement that a failure of the named node does not explain.
-	vipNetworkConflict = &symptomType{Check: VIPSourcesAgree, Grade: Fail, breaks: vipARP}
-	unmanagedVIP       = &symptomType{Check: VIPSourcesAgree, Grade: Warn}
-	staleElectionKey   = &symptomType{Check: VIPSourcesAgree, Grade: Warn}
+	vipNetworkConflict = &symptomType{Check: VIPSourcesAgree, Severity: Fail, breaks: vipARP}
+	unmanagedVIP       = &symptomType{Check: VIPSourcesAgree, Severity: Warn}
+	staleElectionKey   = &symptomType{Check: VIPSourcesAgree, Severity: Warn}
 )
 
 // persistentFindings affect clients whichever node owns the VIP. That includes a static address,
@@ -44,7 +44,7 @@ var persistentFindings = []vip.Trouble{vip.ForeignHost, vip.StaticAddress, vip.P
 // checkVIPFindings reports the findings of a VIP that no other rule covers.
 func checkVIPFindings(d *Diagnosis, found *Symptoms, v *analysis.VIP) {
 	for _, finding := range v.Findings {
-		symptom := d.Against(v, finding)
+		symptom := d.SymptomOfFinding(v, finding)
 		if symptom.Check == VIPSourcesAgree || symptom.symptomType == ownerCannotRenewLease {
 			*found = append(*found, symptom) // findings are never merged
 		}
@@ -148,8 +148,8 @@ func whyVIPIsUnreachable(d *Diagnosis, facts *cluster.VIP, owner *cluster.Node) 
 	return ""
 }
 
-// Against returns the symptom that corresponds to a finding of a VIP.
-func (d *Diagnosis) Against(v *analysis.VIP, finding vip.Finding) *Symptom {
+// SymptomOfFinding returns the symptom that corresponds to a finding of a VIP.
+func (d *Diagnosis) SymptomOfFinding(v *analysis.VIP, finding vip.Finding) *Symptom {
 	switch finding.Kind {
 	case vip.OwnerNotServing:
 		n := d.Snapshot.Node(finding.Node)
@@ -257,7 +257,7 @@ func findVIPManagerPod() []remedy.Step {
 func fixAllFindings(d *Diagnosis, v *analysis.VIP) []remedy.Step {
 	var steps []remedy.Step
 	for _, finding := range v.Findings {
-		steps = append(steps, d.Steps(d.Against(v, finding))...)
+		steps = append(steps, d.Steps(d.SymptomOfFinding(v, finding))...)
 	}
 	return steps
 }
@@ -340,7 +340,7 @@ func fixMultipleOwners(on scope, v *analysis.VIP, facts *cluster.VIP) []remedy.S
 }
 
 func fixNoOwner(on scope) []remedy.Step {
-	if on.d.vipsReturnByThemselves() {
+	if on.d.willVIPsRecover() {
 		return fix(advise("Wait up to a minute after etcd has started, then check %s again:", on.vips()), command("vipctl owner"))
 	}
 	return fix(

@@ -31,28 +31,28 @@ var etcdVotersCheck = Check{
 }
 
 var (
-	memberWithoutNode = &symptomType{Check: EtcdVoters, Grade: Unknown, breaks: votes}
+	memberWithoutNode = &symptomType{Check: EtcdVoters, Severity: Unknown, breaks: votes}
 	// blocksJoining is a member without a node that keeps other nodes from joining. etcd rejects new
 	// members unless it reaches all voters (mayAddMember in v3.6.12 server/etcdserver/server.go).
-	blocksJoining   = &symptomType{Check: EtcdVoters, Grade: Fail, breaks: votes | learnerPlace}
-	memberGoingDown = &symptomType{Check: EtcdVoters, Grade: Fail, breaks: localEtcd, needs: machine}
-	memberFaulty    = &symptomType{Check: EtcdVoters, Grade: Fail, breaks: localEtcd, needs: memberNeeds | majority | leases}
-	memberLagging   = &symptomType{Check: EtcdVoters, Grade: Fail, breaks: localEtcd, needs: memberNeeds}
-	memberHung      = &symptomType{Check: EtcdVoters, Grade: Fail, breaks: localEtcd, needs: followerNeeds | majority}
-	raftLogStalled  = &symptomType{Check: EtcdVoters, Grade: Fail, needs: memberNeeds | localEtcd}
+	blocksJoining   = &symptomType{Check: EtcdVoters, Severity: Fail, breaks: votes | learnerSlot}
+	memberGoingDown = &symptomType{Check: EtcdVoters, Severity: Fail, breaks: localEtcd, needs: machine}
+	memberFaulty    = &symptomType{Check: EtcdVoters, Severity: Fail, breaks: localEtcd, needs: memberNeeds | etcdQuorum | leases}
+	memberLagging   = &symptomType{Check: EtcdVoters, Severity: Fail, breaks: localEtcd, needs: memberNeeds}
+	memberHung      = &symptomType{Check: EtcdVoters, Severity: Fail, breaks: localEtcd, needs: followerNeeds | etcdQuorum}
+	raftLogStalled  = &symptomType{Check: EtcdVoters, Severity: Fail, needs: memberNeeds | localEtcd}
 
-	memberSlow = &symptomType{Check: EtcdVoters, Grade: Warn, breaks: localEtcd, needs: memberNeeds}
+	memberSlow = &symptomType{Check: EtcdVoters, Severity: Warn, breaks: localEtcd, needs: memberNeeds}
 	// memberTooSlow is a member so slow that the kube-apiserver on its node is not ready.
-	memberTooSlow      = graded(Fail, memberSlow)
-	severalMembersSlow = graded(Fail, memberSlow)
+	memberTooSlow      = withSeverity(Fail, memberSlow)
+	severalMembersSlow = withSeverity(Fail, memberSlow)
 
-	memberStopped     = &symptomType{Check: EtcdVoters, Grade: Fail, breaks: localEtcd, needs: etcdNeeds}
-	memberStarting    = &symptomType{Check: EtcdVoters, Grade: Fail, breaks: allOfNode, needs: etcdNeeds}
-	memberUnhealthy   = &symptomType{Check: EtcdVoters, Grade: Fail, breaks: localEtcd, needs: followerNeeds | majority}
-	memberWithoutData = &symptomType{Check: EtcdVoters, Grade: Fail, breaks: localEtcd, needs: etcdNeeds}
-	memberOnWorker    = &symptomType{Check: EtcdVoters, Grade: Fail, breaks: controlPlane | localEtcd | localAPIServer | candidacy, needs: machine}
+	memberStopped     = &symptomType{Check: EtcdVoters, Severity: Fail, breaks: localEtcd, needs: etcdNeeds}
+	memberStarting    = &symptomType{Check: EtcdVoters, Severity: Fail, breaks: allOfNode, needs: etcdNeeds}
+	memberUnhealthy   = &symptomType{Check: EtcdVoters, Severity: Fail, breaks: localEtcd, needs: followerNeeds | etcdQuorum}
+	memberWithoutData = &symptomType{Check: EtcdVoters, Severity: Fail, breaks: localEtcd, needs: etcdNeeds}
+	memberOnWorker    = &symptomType{Check: EtcdVoters, Severity: Fail, breaks: controlPlane | localEtcd | localAPIServer | candidacy, needs: machine}
 	// memberNeedsQuorum is a wiped or removed member, which cannot rejoin or be replaced without quorum.
-	memberNeedsQuorum = &symptomType{Check: EtcdVoters, Grade: Fail, needs: followerNeeds | majority}
+	memberNeedsQuorum = &symptomType{Check: EtcdVoters, Severity: Fail, needs: followerNeeds | etcdQuorum}
 )
 
 // checkVoters reports members that are unhealthy or have no leader. See diagnoseVoter.
@@ -133,7 +133,7 @@ func diagnoseStoppedMember(d *Diagnosis, m *analysis.Member) *Symptom {
 	symptom.mergeKey = evidence
 	switch analysis.EtcdFailureCause(m.Node) {
 	case analysis.BadCertificate:
-		symptom.unmet = rightTime
+		symptom.unmet = correctTime
 	case analysis.NoAddress:
 		symptom.unmet = peerAddress
 	default:

@@ -11,9 +11,9 @@ import (
 
 // apiServers is the state of the kube-apiservers from the point of view of one node.
 type apiServers struct {
-	own          rules.Grade // whether the node's own kube-apiserver serves
-	hasReliable  bool        // another kube-apiserver may serve and is not crash-looping
-	crashLooping []string    // other nodes whose kube-apiserver may serve but keeps exiting
+	own          rules.Status // whether the node's own kube-apiserver serves
+	hasReliable  bool         // another kube-apiserver may serve and is not crash-looping
+	crashLooping []string     // other nodes whose kube-apiserver may serve but keeps exiting
 }
 
 func (p *Policy) apiServersWithout(node string) apiServers {

@@ -13,8 +13,8 @@ import (
 func (p *Policy) checkDirectPaths() []Blocker {
 	var blockers []Blocker
 	for _, symptom := range p.diagnosis.Symptoms() {
-		if symptom.Check == rules.Endpoints && symptom.Grade == rules.Fail { // an endpoint is the VIP
-			blockers = append(blockers, certain(rules.Endpoints, "%s", p.diagnosis.What(symptom)).withFix(p.diagnosis.Do(symptom)...))
+		if symptom.Check == rules.Endpoints && symptom.Severity == rules.Fail { // an endpoint is the VIP
+			blockers = append(blockers, certain(rules.Endpoints, "%s", p.diagnosis.Describe(symptom)).withFix(p.diagnosis.FixText(symptom)...))
 		}
 	}
 	for _, n := range p.snapshot.Each() {
@@ -33,7 +33,7 @@ func (p *Policy) checkElections(vips []netip.Addr) []Blocker {
 		v := &p.diagnosis.VIPs[i]
 		for _, f := range v.Findings {
 			if f.Kind == vip.GhostKey && slices.Contains(vips, v.Addr) {
-				fix := p.diagnosis.Do(p.diagnosis.Against(v, f))
+				fix := p.diagnosis.FixText(p.diagnosis.SymptomOfFinding(v, f))
 				blockers = append(blockers, certain(BlockerElection, "%s", f.Text).withFix(fix...))
 			}
 		}

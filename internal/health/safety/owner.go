@@ -42,7 +42,7 @@ func (p *Policy) checkHandover(v *analysis.VIP, node string) []Blocker {
 	if resigns == rules.Pass || isUnreachable {
 		return nil
 	}
-	within := text.Seconds(p.diagnosis.OutageOf(v, node).Truncate(time.Second))
+	within := text.Seconds(p.diagnosis.MaxDowntime(v, node).Truncate(time.Second))
 	return []Blocker{certain(BlockerOwner, "%s cannot release %s: %s. Wait up to %s for another node to acquire the VIP", node, v.Addr, why, within)}
 }
 

@@ -38,7 +38,7 @@ func (p *Policy) checkMove(v *analysis.VIP, node string) (*Move, []Blocker) {
 	if len(v.Owners) > 1 && slices.Contains(v.Owners, node) {
 		return p.checkSharedVIP(v, node)
 	}
-	next := p.diagnosis.MoveOf(v, node)
+	next := p.diagnosis.PredictMove(v, node)
 	served, why := next.Verdict()
 	isOwner := v.SoleOwner() == node || (len(v.Owners) == 0 && v.LastOwner == node)
 	if !isOwner {
@@ -69,7 +69,7 @@ func (p *Policy) checkMove(v *analysis.VIP, node string) (*Move, []Blocker) {
 		}
 	}
 	if len(blockers) == 0 && !analysis.IsInCloud(p.snapshot.Node(node)) {
-		moved.Seconds = new(p.diagnosis.OutageOf(v, node).Seconds())
+		moved.Seconds = new(p.diagnosis.MaxDowntime(v, node).Seconds())
 	}
 	return moved, blockers
 }

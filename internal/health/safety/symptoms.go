@@ -19,7 +19,7 @@ func (p *Policy) checkSymptoms(action Action, node string, etcd []Blocker) (curr
 		if symptom.Check == rules.EtcdQuorum && slices.ContainsFunc(etcd, covers) {
 			continue
 		}
-		if symptom.Grade == rules.Note {
+		if symptom.Severity == rules.Note {
 			recent = append(recent, b)
 		} else {
 			current = append(current, b)
@@ -33,7 +33,7 @@ func symptomBlockerID(symptom *rules.Symptom, action Action, node string) string
 	switch {
 	case !symptom.Blocks(Reboot.Name):
 		return action.Name
-	case symptom.Grade == rules.Note:
+	case symptom.Severity == rules.Note:
 		return BlockerStability
 	case symptom.Check == rules.EtcdAlarms, symptom.Check == rules.TimeServers:
 		return symptom.Check

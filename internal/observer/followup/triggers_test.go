@@ -32,11 +32,11 @@ func TestQueriesMatchProblems(t *testing.T) {
 		movedOnce bool
 	}{
 		{name: "a healthy cluster is asked nothing", s: snap.Healthy(3)},
-		{name: "a node that is off: etcd knows since when", s: snap.Healthy(3, snap.Off(2)), logs: []string{"cp-1 etcd"}},
-		{name: "a VIP that no node has loses every connection", s: snap.Healthy(3, snap.Off(1), tries(8)), logs: []string{"cp-2 etcd"}},
+		{name: "a node that is off: etcd knows since when", s: snap.Healthy(3, snap.PoweredOff(2)), logs: []string{"cp-1 etcd"}},
+		{name: "a VIP that no node has loses every connection", s: snap.Healthy(3, snap.PoweredOff(1), tries(8)), logs: []string{"cp-2 etcd"}},
 		{name: "a VIP that a node has loses some", s: snap.Healthy(3, tries(3)), paths: true},
 		{name: "a kubelet that exits", s: changed(failed("kubelet")), logs: []string{"cp-2 kubelet"}},
-		{name: "a slow etcd", s: snap.Healthy(3, snap.Takes(1, 0.01), snap.Takes(2, 2.5), snap.Takes(3, 0.01)), logs: []string{"cp-2 etcd"}, paths: true},
+		{name: "a slow etcd", s: snap.Healthy(3, snap.EtcdResponseTime(1, 0.01), snap.EtcdResponseTime(2, 2.5), snap.EtcdResponseTime(3, 0.01)), logs: []string{"cp-2 etcd"}, paths: true},
 		{name: "a node that is read by way of another", s: changed(func(n *cluster.Node) { n.Via, n.ViaCause = "10.5.0.2", cluster.Silent }), paths: true},
 		{name: "its connections have been repeated", s: changed(func(n *cluster.Node) {
 			n.Via, n.ViaCause, n.Tries = "10.5.0.2", cluster.Silent, []cluster.Tries{{Port: 50000, Tried: 8}}

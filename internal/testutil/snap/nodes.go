@@ -9,8 +9,8 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// HeldBoot is a node that booted 52 minutes ago, and has not ended its boot, because a service waits for a device.
-func HeldBoot(i int) Change {
+// BlockedBoot makes node i still be booting after 52 minutes, because a service is waiting for a device.
+func BlockedBoot(i int) Change {
 	return Node(i, func(n *cluster.Node) {
 		n.Stage.Value = cluster.Stage{Stage: "booting", Ready: true}
 		n.BootTime.Value = TestTime.Add(-52 * time.Minute)
@@ -18,70 +18,71 @@ func HeldBoot(i int) Change {
 	})
 }
 
-// NoMounts has a node's kubelet not start because the kernel refuses another mount.
-func NoMounts(i int) Change {
+// MountLimitReached makes node i's kubelet fail to start, because the kernel refuses another mount.
+func MountLimitReached(i int) Change {
 	return Node(i, func(n *cluster.Node) {
 		n.Services.Value = []cluster.Service{n.Services.Value[0], {ID: "kubelet", State: "Waiting",
 			Why: `Error running Containerd(kubelet), going to restart forever: failed to create task: "kubelet": failed to create shim task: error mounting "/var/mnt/a" to rootfs at "/var/mnt/a": mount src=/var/mnt/a, dst=/var/mnt/a, flags=MS_BIND: no space left on device`}}
 	})
 }
 
-// NotGiven is a node for whose kubelet Talos has no kube-apiserver.
-func NotGiven(i int) Change {
+// NoAPIServerDefinition removes the kube-apiserver pod definition from node i.
+func NoAPIServerDefinition(i int) Change {
 	return Node(i, func(n *cluster.Node) {
 		n.APIServer = cluster.Got(cluster.APIServer{Reason: cluster.Refused, Error: "connection refused"})
 		n.APIServerPort, n.StaticPod, n.KubernetesReady = Missing[uint16](cluster.Absent), Missing[cluster.APIServerPod](cluster.Absent), Missing[bool](cluster.Absent)
 	})
 }
 
-// WithDHCP has etcd use an address that a node has from DHCP, beside its fixed one.
+// WithDHCP gives node i a DHCP address in addition to its static address, and makes etcd use the DHCP address.
 func WithDHCP(i int) Change {
 	return func(s *cluster.Snapshot) {
 		addr := fmt.Sprintf("192.0.2.%d", 60+i)
-		Carries(i, addr+"/24", "eth0")(s)
-		Wanted(i, addr+"/24", "eth0", "operator")(s)
-		Wanted(i, NodeAddr(i).String()+"/24", "eth0", "platform")(s)
-		MovedTo("192.0.2.6", i)(s)
+		AddAddress(i, addr+"/24", "eth0")(s)
+		AddressSpec(i, addr+"/24", "eth0", "operator")(s)
+		AddressSpec(i, NodeAddr(i).String()+"/24", "eth0", "platform")(s)
+		WrongPeerAddress("192.0.2.6", i)(s)
 	}
 }
 
-// OnVPN has etcd and the kubelet of a node use the address that a VPN has given it.
+// OnVPN makes etcd and the kubelet on node i use a VPN address.
 func OnVPN(i int) Change {
 	return func(s *cluster.Snapshot) {
 		addr := fmt.Sprintf("100.64.0.%d", i)
-		Carries(i, addr+"/32", "tailscale0")(s)
+		AddAddress(i, addr+"/32", "tailscale0")(s)
 		s.Nodes[i-1].NodeIPs.Value = []netip.Addr{netip.MustParseAddr(addr)}
-		AllList(func(l []cluster.Member) []cluster.Member {
+		AllMemberLists(func(l []cluster.Member) []cluster.Member {
 			l[i-1].PeerURLs = []string{"https://" + addr + ":2380"}
 			return l
 		})(s)
 	}
 }
 
-// HangsTo has the etcd of a node open a connection to which nothing responds.
-func HangsTo(i int, to string) Change {
+// PendingConnectionTo adds a connection attempt without a response from node i's etcd to the address.
+func PendingConnectionTo(i int, to string) Change {
 	return Node(i, func(n *cluster.Node) {
 		n.Peers.Value = append(n.Peers.Value, cluster.Connection{Local: netip.AddrPortFrom(NodeAddr(i), 50001), Remote: netip.MustParseAddrPort(to), State: "SYN_SENT"})
 	})
 }
 
-// TwoLinks gives a node a second link in the network of the first.
+// TwoLinks gives node i a second interface in the same subnet.
 func TwoLinks(i int) Change {
 	return func(s *cluster.Snapshot) {
-		s.Nodes[i-1].Links.Value = append(s.Nodes[i-1].Links.Value, cluster.Link{Name: "eth1", State: "up", HardwareAddr: Hardware(i + 10)})
-		Carries(i, fmt.Sprintf("192.0.2.%d/24", i+100), "eth1")(s)
+		s.Nodes[i-1].Links.Value = append(s.Nodes[i-1].Links.Value, cluster.Link{Name: "eth1", State: "up", HardwareAddr: MAC(i + 10)})
+		AddAddress(i, fmt.Sprintf("192.0.2.%d/24", i+100), "eth1")(s)
 	}
 }
 
-// EndpointServer has the cluster's endpoint lead to a server that is neither a VIP nor a node's address.
+// EndpointServer points the cluster endpoint at a server that is neither a VIP nor a node.
 func EndpointServer(status int, name string) Change {
 	return func(s *cluster.Snapshot) {
-		EndpointIs("198.51.100.9")(s)
-		s.Kubeconfig, s.EndpointServer = s.ClusterEndpoint, cluster.Got(EndpointAnswer(status, name))
+		EndpointResolvesTo("198.51.100.9")(s)
+		s.Kubeconfig, s.EndpointServer = s.ClusterEndpoint, cluster.Got(EndpointResponse(status, name))
 	}
 }
 
-// Kubeconfig leads by that URL to the VIP, unless it has other addresses; the certificates of the kube-apiservers have the names that Talos gives them.
+// Kubeconfig adds a kubeconfig with the given URL, which resolves to the VIP unless at has addresses. It also gives
+// the kube-apiserver certificates the DNS names that Talos uses.
 func Kubeconfig(url string, at cluster.Endpoint) Change {
 	return func(s *cluster.Snapshot) {
 		if at.Name = url; at.Addresses == nil {
@@ -94,28 +95,29 @@ func Kubeconfig(url string, at cluster.Endpoint) Change {
 	}
 }
 
-// RefusesUs has a node that runs not take the talosconfig.
-func RefusesUs(i int) Change {
+// RejectsTalosconfig makes the running node i reject the talosconfig.
+func RejectsTalosconfig(i int) Change {
 	return Node(i, func(n *cluster.Node) {
 		*n = cluster.Node{Name: n.Name, Addr: n.Addr, APIServer: n.APIServer, Reachable: Missing[bool](cluster.WrongCertificate)}
 	})
 }
 
-// Lasts has the talosconfig expire in so many days.
-func Lasts(days int) Change {
+// TalosconfigExpiresIn makes the talosconfig expire in the given number of days.
+func TalosconfigExpiresIn(days int) Change {
 	return func(s *cluster.Snapshot) { s.CredentialsExpire = TestTime.AddDate(0, 0, days) }
 }
 
-// WantsLogin makes a kube-apiserver refuse requests without credentials.
-func WantsLogin(i int) Change { return ServerOf(i, APIServer(i, 401)) }
+// RequiresAuthentication makes node i's kube-apiserver reject anonymous requests.
+func RequiresAuthentication(i int) Change { return NodeResponse(i, APIServer(i, 401)) }
 
-// EndpointAnswer is an answer of a server whose certificate has that name.
-func EndpointAnswer(status int, name string) cluster.APIServer {
+// EndpointResponse returns the response of a server whose certificate has the given DNS name.
+func EndpointResponse(status int, name string) cluster.APIServer {
 	return cluster.APIServer{Answered: true, Status: status, Certificate: cluster.Certificate{Fingerprint: "other", DNSNames: []string{name}}}
 }
 
-// EndpointIs has the cluster's endpoint be a name with these addresses, which does not resolve if there are none.
-func EndpointIs(addrs ...string) Change {
+// EndpointResolvesTo makes the cluster endpoint a DNS name with the given addresses. Without addresses, the name does
+// not resolve.
+func EndpointResolvesTo(addrs ...string) Change {
 	const name = "https://k8s.example:6443"
 	return func(s *cluster.Snapshot) {
 		s.ClusterEndpoint = &cluster.Endpoint{Name: name}
@@ -131,14 +133,14 @@ func EndpointIs(addrs ...string) Change {
 	}
 }
 
-// KubeletSays has the last event of a node's kubelet say why it does not run.
-func KubeletSays(i int, why string) Change {
+// KubeletError makes node i's kubelet wait, with the given reason.
+func KubeletError(i int, why string) Change {
 	return Node(i, func(n *cluster.Node) {
 		n.Services.Value[1] = cluster.Service{ID: "kubelet", State: "Waiting", Why: why}
 	})
 }
 
-// AsOwner leaves of a snapshot what "vipctl owner" would have asked for: see talos.Elections.
+// AsOwner reduces a snapshot to the facts that "vipctl owner" collects (see talos.Elections).
 func AsOwner(s *cluster.Snapshot) *cluster.Snapshot {
 	for i := range s.Nodes {
 		n := &s.Nodes[i]
@@ -153,7 +155,7 @@ func AsOwner(s *cluster.Snapshot) *cluster.Snapshot {
 	return s
 }
 
-// AsEtcd leaves what "vipctl etcd" would have asked for: the Talos API alone.
+// AsEtcd reduces a snapshot to the facts that "vipctl etcd" collects, which all come from the Talos API.
 func AsEtcd(s *cluster.Snapshot) *cluster.Snapshot {
 	for i := range s.VIPs {
 		s.VIPs[i] = cluster.VIP{Addr: s.VIPs[i].Addr}
@@ -166,72 +168,73 @@ func AsEtcd(s *cluster.Snapshot) *cluster.Snapshot {
 	return s
 }
 
-// EndsOften has a node's kube-apiserver run now, and be killed for lack of memory every few minutes.
-func EndsOften(i int) Change {
+// RepeatedOOMKills makes node i's kube-apiserver run now, but be OOM-killed every few minutes.
+func RepeatedOOMKills(i int) Change {
 	return Node(i, func(n *cluster.Node) {
 		ended := cluster.ContainerEnd{Reason: "OOMKilled", ExitCode: 137, StartedAt: TestTime.Add(-3 * time.Minute), At: TestTime.Add(-2 * time.Minute)}
 		n.StaticPod.Value.Restarts, n.StaticPod.Value.Ended = 25, ended
 	})
 }
 
-// StallsHere is a node whose Talos API responds only through cp-1, although its kube-apiserver responds from here.
-func StallsHere(i int) Change {
+// TalosAPITimesOutDirectly makes node i's Talos API respond only through cp-1, while its kube-apiserver responds
+// directly.
+func TalosAPITimesOutDirectly(i int) Change {
 	return Node(i, func(n *cluster.Node) {
 		n.Via, n.ViaReason, n.ViaCause = "192.0.2.1", "request timed out", cluster.Silent
 	})
 }
 
-// Troubles are changes of one node, for clusters made by chance.
-var Troubles = map[string]func(i int) Change{
-	"off": Off, "does not speak": func(i int) Change { return Down(i, cluster.Silent) }, "etcd stopped": EtcdStopped, "leaderless": Leaderless,
+// Faults maps descriptions to single-node faults, for tests that combine faults.
+var Faults = map[string]func(i int) Change{
+	"off": PoweredOff, "does not speak": func(i int) Change { return Down(i, cluster.Silent) }, "etcd stopped": EtcdStopped, "leaderless": Leaderless,
 	"rebooting":               func(i int) Change { return Stage(i, cluster.Stage{Stage: "rebooting"}) },
 	"alarm":                   func(i int) Change { return Alarm(MemberID(i), "NOSPACE") },
-	"dead kube-apiserver":     func(i int) Change { return ServerOf(i, APIServer(i, 500)) },
+	"dead kube-apiserver":     func(i int) Change { return NodeResponse(i, APIServer(i, 500)) },
 	"does not campaign":       func(i int) Change { return Campaigns(i) },
-	"waits to join":           func(i int) Change { return Outsider(i, "Preparing") },
-	"was removed":             func(i int) Change { return Outsider(i, "Waiting") },
-	"has the VIP":             func(i int) Change { return Carries(i, "192.0.2.50/32", "eth0") },
-	"is looked for elsewhere": func(i int) Change { return MovedTo("198.51.100.", i) },
+	"waits to join":           func(i int) Change { return NonMember(i, "Preparing") },
+	"was removed":             func(i int) Change { return NonMember(i, "Waiting") },
+	"has the VIP":             func(i int) Change { return AddAddress(i, "192.0.2.50/32", "eth0") },
+	"is looked for elsewhere": func(i int) Change { return WrongPeerAddress("198.51.100.", i) },
 	"is read through another": Via,
 	"does not reach the next": func(i int) Change {
 		return func(s *cluster.Snapshot) {
 			if i < len(s.Nodes) {
-				Parted(i, i+1)(s)
+				Partitioned(i, i+1)(s)
 			}
 		}
 	},
-	"its kubelet does not run":    func(i int) Change { return KubeletIs(i, "Failed") },
+	"its kubelet does not run":    func(i int) Change { return KubeletState(i, "Failed") },
 	"crashes again and again":     func(i int) Change { return Crashed(i, 2, time.Minute) },
-	"its etcd ends all the time":  func(i int) Change { return EtcdEnds(i, 2*time.Minute, time.Minute) },
-	"an argument of etcd is gone": func(i int) Change { return Argument(i, "enable-v2") },
-	"only its Talos API is dead":  Mute,
+	"its etcd ends all the time":  func(i int) Change { return EtcdExits(i, 2*time.Minute, time.Minute) },
+	"an argument of etcd is gone": func(i int) Change { return EtcdArgument(i, "enable-v2") },
+	"only its Talos API is dead":  TalosAPIDown,
 	"follows itself":              func(i int) Change { return Follows(i, MemberID(i)) },
 	"stalls": func(i int) Change {
 		return func(s *cluster.Snapshot) {
 			for j := range s.Nodes {
-				Takes(j+1, max(0.01, s.Nodes[j].EtcdTook.Value))(s)
+				EtcdResponseTime(j+1, max(0.01, s.Nodes[j].EtcdTook.Value))(s)
 			}
-			Takes(i, 2)(s)
+			EtcdResponseTime(i, 2)(s)
 		}
 	},
 	"does not report whether it campaigns": func(i int) Change {
 		return Node(i, func(n *cluster.Node) { n.Campaigns = Missing[[]string](cluster.Silent) })
 	},
-	"its configuration has the VIP": func(i int) Change { return Wanted(i, "192.0.2.50/32", "eth0", "configuration") },
+	"its configuration has the VIP": func(i int) Change { return AddressSpec(i, "192.0.2.50/32", "eth0", "configuration") },
 	"peers not asked": func(i int) Change {
 		return Node(i, func(n *cluster.Node) { n.Peers = cluster.Fact[[]cluster.Connection]{} })
 	},
 }
 
-// Jumbo lets one node send larger packets than the others.
+// Jumbo gives cp-3 a larger MTU than the other nodes.
 func Jumbo(s *cluster.Snapshot) {
 	for i, size := range []uint32{1500, 1500, 9000} {
-		PacketsUpTo(i+1, size)(s)
+		MTU(i+1, size)(s)
 	}
 }
 
-// OwnersOnly leaves what vipctl owner asks for.
-func OwnersOnly(s *cluster.Snapshot) {
+// OwnershipFactsOnly keeps only the facts that are needed to determine the VIP owner.
+func OwnershipFactsOnly(s *cluster.Snapshot) {
 	s.VIPs[0].APIServer = cluster.Got(cluster.APIServer{Certificate: APIServer(1, 0).Certificate})
 	for i := range s.Nodes {
 		n := s.Nodes[i]
@@ -241,17 +244,17 @@ func OwnersOnly(s *cluster.Snapshot) {
 	}
 }
 
-// Forwarded has the nodes be reached through a proxy.
+// Forwarded marks the nodes as accessed through a proxy.
 func Forwarded(s *cluster.Snapshot) { s.Forwarded = true }
 
-// MacOf is the hardware address of a node's link.
-func MacOf(n *cluster.Node) string {
+// MACOf returns the MAC address of the node's eth0.
+func MACOf(n *cluster.Node) string {
 	i := slices.IndexFunc(n.Links.Value, func(l cluster.Link) bool { return l.Name == "eth0" })
 	return n.Links.Value[i].HardwareAddr
 }
 
-// Settle has the rest of the cluster do what it does after a fault: a VIP goes to a node that campaigns for it, and without
-// a majority no etcd has a leader and no kube-apiserver is ready.
+// Settle applies the cluster's reaction to a fault. The VIP moves to a node in the election. Without quorum, no
+// member has a leader and no kube-apiserver is ready.
 func Settle(s *cluster.Snapshot) {
 	runs := func(n cluster.Node) bool { return n.Etcd.Known() || n.APIServer.Value.Status == 200 }
 	lost := len(slices.DeleteFunc(slices.Clone(s.Nodes), runs)) > len(s.Nodes)/2
@@ -274,7 +277,7 @@ func Settle(s *cluster.Snapshot) {
 		if n == owner {
 			n.Addresses.Value = append(n.Addresses.Value, cluster.Address{Prefix: netip.PrefixFrom(v.Addr, 32), Link: "eth0"})
 			n.Layers.Value = append(slices.Clone(n.Layers.Value), cluster.Layered{Prefix: netip.PrefixFrom(v.Addr, 32), Link: "eth0", Layer: "operator"})
-			v.APIServer, v.ARP = n.APIServer, cluster.Got([]cluster.ARPReply{{HardwareAddr: MacOf(n)}})
+			v.APIServer, v.ARP = n.APIServer, cluster.Got([]cluster.ARPReply{{HardwareAddr: MACOf(n)}})
 		}
 	}
 }

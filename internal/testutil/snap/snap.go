@@ -12,13 +12,13 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// The VIP, and when the snapshots were taken.
+// The VIP and the time of the test snapshots.
 var (
 	TestVIP  = netip.MustParseAddr("192.0.2.50")
 	TestTime = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 )
 
-// Missing is a fact that could not be learned.
+// Missing returns a fact that is unknown for the given reason.
 func Missing[T any](reason cluster.Reason) cluster.Fact[T] {
 	return cluster.Fact[T]{Reason: reason, Detail: "because of " + string(reason)}
 }
@@ -37,11 +37,11 @@ func Load(t testing.TB, file string) *cluster.Snapshot {
 	return s
 }
 
-// Change is one thing that differs from a healthy cluster.
+// Change modifies a snapshot of a healthy cluster.
 type Change func(*cluster.Snapshot)
 
-// Healthy is a cluster of n nodes, cp-1 and so on, at 192.0.2.1 and so on, with the VIP on
-// cp-1, which also leads etcd.
+// Healthy returns a healthy cluster with the changes applied. Its n nodes are cp-1 at 192.0.2.1, cp-2 at 192.0.2.2,
+// and so on. cp-1 owns the VIP and is the etcd leader.
 func Healthy(n int, changes ...Change) *cluster.Snapshot {
 	s := &cluster.Snapshot{
 		APIVersion: cluster.APIVersion, Kind: cluster.Kind, TakenAt: TestTime, CredentialsExpire: TestTime.AddDate(1, 0, 0),
@@ -57,14 +57,14 @@ func Healthy(n int, changes ...Change) *cluster.Snapshot {
 	for i := 1; i <= n; i++ {
 		s.Nodes = append(s.Nodes, HealthyNode(i, members))
 	}
-	Carries(1, "192.0.2.50/32", "eth0")(s)
+	AddAddress(1, "192.0.2.50/32", "eth0")(s)
 	for _, c := range changes {
 		c(s)
 	}
 	return s
 }
 
-// HealthyNode is node i of a healthy cluster.
+// HealthyNode returns node i of a healthy cluster.
 func HealthyNode(i int, members []cluster.Member) cluster.Node {
 	return cluster.Node{
 		Name: NodeName(i), Addr: NodeAddr(i), Reachable: cluster.Got(true),
@@ -74,7 +74,7 @@ func HealthyNode(i int, members []cluster.Member) cluster.Node {
 		BootTime:  cluster.Got(TestTime.Add(-time.Hour)),
 		Kernel:    cluster.Got(cluster.Kernel{BootedAt: TestTime.Add(-time.Hour), Uptime: 3600}),
 		Addresses: cluster.Got([]cluster.Address{{Prefix: netip.PrefixFrom(NodeAddr(i), 24), Link: "eth0"}}),
-		Links:     cluster.Got([]cluster.Link{{Name: "eth0", State: "up", HardwareAddr: Hardware(i)}}),
+		Links:     cluster.Got([]cluster.Link{{Name: "eth0", State: "up", HardwareAddr: MAC(i)}}),
 		VIPs:      cluster.Got([]netip.Addr{TestVIP}),
 		NodeIPs:   cluster.Got([]netip.Addr{NodeAddr(i)}),
 		Services: cluster.Got([]cluster.Service{
@@ -94,7 +94,7 @@ func HealthyNode(i int, members []cluster.Member) cluster.Node {
 	}
 }
 
-// Connections are those of a node's etcd with all others, one each way.
+// Connections returns the peer connections of node i's etcd: one in each direction with every other member.
 func Connections(i int, members []cluster.Member) []cluster.Connection {
 	list := []cluster.Connection{}
 	for j := range members {
@@ -106,22 +106,23 @@ func Connections(i int, members []cluster.Member) []cluster.Connection {
 	return list
 }
 
-// Connection is one that node i opened to the etcd of node j.
+// Connection returns a connection from node i to node j's etcd.
 func Connection(i, j int, state string) cluster.Connection {
 	return cluster.Connection{Local: netip.AddrPortFrom(NodeAddr(i), 50000), Remote: netip.AddrPortFrom(NodeAddr(j), 2380), State: state}
 }
 
-// Parted has two members not reach each other: what was open stays open for a while, and new connections
+// Partitioned makes members i and j unable to reach each other. Existing connections stay open, and new connections
 // hang.
-func Parted(i, j int) Change {
+func Partitioned(i, j int) Change {
 	return func(s *cluster.Snapshot) {
-		Hangs(i, j, 6)(s)
-		Hangs(j, i, 6)(s)
+		PendingConnections(i, j, 6)(s)
+		PendingConnections(j, i, 6)(s)
 	}
 }
 
-// Hangs makes node i open that many connections to the etcd of node j, which are not answered and which j does not show.
-func Hangs(i, j, times int) Change {
+// PendingConnections adds connection attempts from node i to node j's etcd, which get no response and which node j
+// does not report.
+func PendingConnections(i, j, times int) Change {
 	return func(s *cluster.Snapshot) {
 		for k := range times {
 			c := Connection(i, j, "SYN_SENT")
@@ -131,15 +132,15 @@ func Hangs(i, j, times int) Change {
 	}
 }
 
-// ShutsOut has a node drop what the etcds of the others send to open a connection, in both looks.
-func ShutsOut(i int) Change {
+// BlocksInboundPeers makes node i drop new peer connections from the other members, in both snapshots.
+func BlocksInboundPeers(i int) Change {
 	drops := func(s *cluster.Snapshot) {
-		All(ConfirmedTo)(s)
+		All(AllAcknowledged)(s)
 		for j := range s.Nodes {
 			n := &s.Nodes[j]
 			isToHere := func(c cluster.Connection) bool { return c.Remote == netip.AddrPortFrom(NodeAddr(i), 2380) }
 			if n.Peers.Value = slices.DeleteFunc(n.Peers.Value, isToHere); j+1 != i {
-				Hangs(j+1, i, 2)(s)
+				PendingConnections(j+1, i, 2)(s)
 			}
 		}
 	}
@@ -149,8 +150,8 @@ func ShutsOut(i int) Change {
 	}
 }
 
-// ConfirmedTo has all that a node has sent to other etcds be confirmed.
-func ConfirmedTo(i int) Change {
+// AllAcknowledged marks all data that node i sent to its etcd peers as acknowledged.
+func AllAcknowledged(i int) Change {
 	return Node(i, func(n *cluster.Node) {
 		for i := range n.Peers.Value {
 			n.Peers.Value[i].Timer = "KEEPALIVE"
@@ -158,8 +159,8 @@ func ConfirmedTo(i int) Change {
 	})
 }
 
-// Unconfirmed has node i send data to the etcd of node j so many times again, on a connection that stays open.
-func Unconfirmed(i, j int, times uint64) Change {
+// Retransmitting sets the number of retransmissions on node i's open connection to node j's etcd.
+func Retransmitting(i, j int, times uint64) Change {
 	return func(s *cluster.Snapshot) {
 		for k := range s.Nodes[i-1].Peers.Value {
 			if c := &s.Nodes[i-1].Peers.Value[k]; *c == Connection(i, j, "ESTABLISHED") {
@@ -170,8 +171,8 @@ func Unconfirmed(i, j int, times uint64) Change {
 	}
 }
 
-// Closes has node i wait for node j to confirm the end of a connection, of which that has not heard.
-func Closes(i, j int) Change {
+// UnacknowledgedClose adds a connection that node i has closed and node j still reports as established.
+func UnacknowledgedClose(i, j int) Change {
 	return func(s *cluster.Snapshot) {
 		c := Connection(i, j, "FIN_WAIT1")
 		c.Local = netip.AddrPortFrom(c.Local.Addr(), 60000)
@@ -180,8 +181,8 @@ func Closes(i, j int) Change {
 	}
 }
 
-// Connects has node i open a connection to the etcd of node j.
-func Connects(i, j int) Change {
+// NewConnection adds an established connection from node i to node j's etcd.
+func NewConnection(i, j int) Change {
 	return func(s *cluster.Snapshot) {
 		c := Connection(i, j, "ESTABLISHED")
 		c.Local = netip.AddrPortFrom(c.Local.Addr(), 61000)
@@ -189,16 +190,16 @@ func Connects(i, j int) Change {
 	}
 }
 
-// Forgets has node i know nothing of the connections that are open on the other side, as after a reboot.
-func Forgets(i int) Change {
+// DropsClosingConnections removes node i's end of the connections from UnacknowledgedClose, as a reboot would.
+func DropsClosingConnections(i int) Change {
 	return func(s *cluster.Snapshot) {
 		s.Nodes[i-1].Peers.Value = slices.DeleteFunc(s.Nodes[i-1].Peers.Value, func(c cluster.Connection) bool { return c.Remote.Port() == 60000 })
 	}
 }
 
-// MovedTo has etcd look for members at other addresses than their nodes'.
-func MovedTo(addr string, which ...int) Change {
-	return AllList(func(l []cluster.Member) []cluster.Member {
+// WrongPeerAddress sets the peer address of the given members to addr followed by the node number.
+func WrongPeerAddress(addr string, which ...int) Change {
+	return AllMemberLists(func(l []cluster.Member) []cluster.Member {
 		for j := range l {
 			for _, i := range which {
 				if l[j].ID == MemberID(i) {
@@ -210,31 +211,31 @@ func MovedTo(addr string, which ...int) Change {
 	})
 }
 
-// APIServer is the answer of the kube-apiserver of node i.
+// APIServer returns a response from node i's kube-apiserver.
 func APIServer(i, status int) cluster.APIServer {
 	return cluster.APIServer{Answered: true, Status: status, Certificate: cluster.Certificate{
 		Fingerprint: fmt.Sprintf("f%d", i), Addresses: []netip.Addr{NodeAddr(i), TestVIP}, NotAfter: TestTime.AddDate(0, 10, 0),
 	}}
 }
 
-// NodeName is that of node i.
+// NodeName returns the name of node i.
 func NodeName(i int) string { return fmt.Sprintf("cp-%d", i) }
 
-// NodeAddr is that of node i.
+// NodeAddr returns the address of node i.
 func NodeAddr(i int) netip.Addr { return netip.AddrFrom4([4]byte{192, 0, 2, byte(i)}) }
 
-// MemberID is that of the member of etcd on node i.
+// MemberID returns the ID of node i's etcd member.
 func MemberID(i int) string { return fmt.Sprintf("a%d", i) }
 
-// Hardware is the hardware address of node i's link.
-func Hardware(i int) string { return fmt.Sprintf("02:00:00:00:00:%02x", i) }
+// MAC returns the MAC address of node i.
+func MAC(i int) string { return fmt.Sprintf("02:00:00:00:00:%02x", i) }
 
 // Node changes one node.
 func Node(i int, change func(*cluster.Node)) Change {
 	return func(s *cluster.Snapshot) { change(&s.Nodes[i-1]) }
 }
 
-// All makes a change on each node.
+// All applies a change to every node.
 func All(one func(i int) Change) Change {
 	return func(s *cluster.Snapshot) {
 		for i := range s.Nodes {
@@ -243,15 +244,15 @@ func All(one func(i int) Change) Change {
 	}
 }
 
-// Down is a node that is gone for that reason.
+// Down makes node i unreachable for the given reason.
 func Down(i int, reason cluster.Reason) Change {
 	return Node(i, func(n *cluster.Node) {
 		*n = cluster.Node{Name: n.Name, Addr: n.Addr, Reachable: Missing[bool](reason), APIServer: cluster.Got(cluster.APIServer{Reason: reason, Error: "no response"})}
 	})
 }
 
-// Off is a node without power: the others' etcds try to reach its own in vain.
-func Off(i int) Change {
+// PoweredOff makes node i unreachable, and the other members' connections to it hang.
+func PoweredOff(i int) Change {
 	return func(s *cluster.Snapshot) {
 		Down(i, cluster.NoConnection)(s)
 		for j := range s.Nodes {
@@ -264,19 +265,19 @@ func Off(i int) Change {
 	}
 }
 
-// Mute is a node whose Talos API alone is dead.
-func Mute(i int) Change {
+// TalosAPIDown makes node i refuse Talos API connections while its kube-apiserver keeps serving.
+func TalosAPIDown(i int) Change {
 	return func(s *cluster.Snapshot) {
 		Down(i, cluster.Refused)(s)
 		s.Nodes[i-1].APIServer = cluster.Got(APIServer(i, 200))
 	}
 }
 
-// KubeletIs puts a node's kubelet into that state.
-func KubeletIs(i int, state string) Change { return Node(i, Service1("kubelet", state, false)) }
+// KubeletState sets the state of node i's kubelet, and marks the kubelet unhealthy.
+func KubeletState(i int, state string) Change { return Node(i, SetService("kubelet", state, false)) }
 
-// Crashed is a node that booted 20 s ago after a crash. Its kube-apiserver has been started again so many times, and had
-// run for so long before.
+// Crashed makes node i boot 20s ago after a crash. restarts is the restart count of its kube-apiserver, and ran is
+// how long the previous container ran.
 func Crashed(i, restarts int, ran time.Duration) Change {
 	return Node(i, func(n *cluster.Node) {
 		boot := TestTime.Add(-20 * time.Second)
@@ -287,7 +288,7 @@ func Crashed(i, restarts int, ran time.Duration) Change {
 	})
 }
 
-// ShutDown has a node boot after it was shut down in good order.
+// ShutDown makes node i boot five minutes ago after a graceful shutdown.
 func ShutDown(i int) Change {
 	return Node(i, func(n *cluster.Node) {
 		boot := TestTime.Add(-5 * time.Minute)
@@ -296,10 +297,10 @@ func ShutDown(i int) Change {
 	})
 }
 
-// EtcdEnds has a node's etcd end by itself so long ago.
-func EtcdEnds(i int, ago ...time.Duration) Change {
+// EtcdExits records unexpected exits of node i's etcd at the given times before the snapshot.
+func EtcdExits(i int, ago ...time.Duration) Change {
 	return Node(i, func(n *cluster.Node) {
-		if len(n.Services.Value) == 0 { // another trouble keeps the node from telling them
+		if len(n.Services.Value) == 0 { // another fault has removed the service list
 			return
 		}
 		for _, d := range ago {
@@ -308,12 +309,13 @@ func EtcdEnds(i int, ago ...time.Duration) Change {
 	})
 }
 
-// Killed is a node whose kube-apiserver was ended by SIGKILL.
-func Killed(i int) Change {
+// APIServerKilled records that SIGKILL terminated node i's previous kube-apiserver.
+func APIServerKilled(i int) Change {
 	return Node(i, func(n *cluster.Node) { n.StaticPod.Value.Ended = cluster.ContainerEnd{Reason: "Error", ExitCode: 137} })
 }
 
-// NoTimeServer returns a node whose time servers do not answer, or that is configured without any.
+// NoTimeServer returns a change that makes a node's time servers unreachable. Without servers, it disables time
+// synchronization.
 func NoTimeServer(servers ...string) func(i int) Change {
 	return func(i int) Change {
 		return Node(i, func(n *cluster.Node) {
@@ -323,55 +325,56 @@ func NoTimeServer(servers ...string) func(i int) Change {
 	}
 }
 
-// Elsewhere is a node behind a router.
-func Elsewhere(i int) Change {
+// InOtherSubnet moves node i to a different subnet.
+func InOtherSubnet(i int) Change {
 	return Node(i, func(n *cluster.Node) {
 		n.Addresses = cluster.Got([]cluster.Address{{Prefix: netip.PrefixFrom(netip.AddrFrom4([4]byte{198, 51, 100, byte(i)}), 24), Link: "eth0"}})
 	})
 }
 
-// OnVIP changes what was seen of the VIP.
+// OnVIP changes the facts of the first VIP.
 func OnVIP(change func(*cluster.VIP)) Change { return func(s *cluster.Snapshot) { change(&s.VIPs[0]) } }
 
-// Server is what answers on the VIP.
-func Server(answer cluster.APIServer) Change {
+// VIPResponse sets the kube-apiserver response on the VIP.
+func VIPResponse(answer cluster.APIServer) Change {
 	return OnVIP(func(v *cluster.VIP) { v.APIServer = cluster.Got(answer) })
 }
 
-// ServerOf is what answers on a node's own address.
-func ServerOf(i int, answer cluster.APIServer) Change {
+// NodeResponse sets the kube-apiserver response on node i's own address.
+func NodeResponse(i int, answer cluster.APIServer) Change {
 	return Node(i, func(n *cluster.Node) { n.APIServer = cluster.Got(answer) })
 }
 
-// Carries puts an address on a node's link.
-func Carries(i int, prefix, link string) Change {
+// AddAddress adds an address to an interface of node i.
+func AddAddress(i int, prefix, link string) Change {
 	return Node(i, func(n *cluster.Node) {
 		n.Addresses = cluster.Got(append([]cluster.Address{{Prefix: netip.MustParsePrefix(prefix), Link: link}}, n.Addresses.Value...))
 	})
 }
 
-// OnlyCarries leaves a node that address alone.
-func OnlyCarries(i int, prefix, link string) Change {
+// OnlyAddress replaces all addresses of node i with one address.
+func OnlyAddress(i int, prefix, link string) Change {
 	return func(s *cluster.Snapshot) {
 		s.Nodes[i-1].Addresses.Value = nil
-		Carries(i, prefix, link)(s)
+		AddAddress(i, prefix, link)(s)
 	}
 }
 
-// Lets takes the VIP from cp-1.
-func Lets() Change { return OnlyCarries(1, "192.0.2.1/24", "eth0") }
+// ReleaseVIP removes the VIP from cp-1.
+func ReleaseVIP() Change { return OnlyAddress(1, "192.0.2.1/24", "eth0") }
 
-// Moved gives the VIP of cp-1 to another node.
-func Moved(i int) Change {
+// MoveVIP moves the VIP from cp-1 to node i.
+func MoveVIP(i int) Change {
 	return func(s *cluster.Snapshot) {
-		Lets()(s)
-		Carries(i, "192.0.2.50/32", "eth0")(s)
-		Server(APIServer(i, 200))(s)
+		ReleaseVIP()(s)
+		AddAddress(i, "192.0.2.50/32", "eth0")(s)
+		VIPResponse(APIServer(i, 200))(s)
 	}
 }
 
-// Wanted adds the layer of Talos that assigns the prefix on the node's link, none if layer is "".
-func Wanted(i int, prefix, link, layer string) Change {
+// AddressSpec adds an address spec with the given Talos configuration layer to node i. If layer is "", it only marks
+// the specs as known.
+func AddressSpec(i int, prefix, link, layer string) Change {
 	return Node(i, func(n *cluster.Node) {
 		n.Layers = cluster.Got(n.Layers.Value)
 		if layer != "" {
@@ -380,8 +383,8 @@ func Wanted(i int, prefix, link, layer string) Change {
 	})
 }
 
-// Answering are the hardware addresses that answer for the VIP on the segment.
-func Answering(hardware ...string) Change {
+// ARPReplies sets the MAC addresses that reply to ARP for the VIP.
+func ARPReplies(hardware ...string) Change {
 	return OnVIP(func(v *cluster.VIP) {
 		v.ARP = cluster.Got([]cluster.ARPReply{})
 		for _, hw := range hardware {
@@ -390,9 +393,9 @@ func Answering(hardware ...string) Change {
 	})
 }
 
-// Elects adds the queue as the next node's etcd tells it, at that revision. A candidate is
-// a host name; its lease has 41 of 60 s left.
-func Elects(revision int64, hosts ...string) Change {
+// Election adds the next node's view of the VIP election at the given revision. Each host is a candidate whose lease
+// has 41s of 60s left.
+func Election(revision int64, hosts ...string) Change {
 	return OnVIP(func(v *cluster.VIP) {
 		e := cluster.Election{Revision: revision, Candidates: []cluster.Candidate{}}
 		for i, host := range hosts {
@@ -402,48 +405,48 @@ func Elects(revision int64, hosts ...string) Change {
 	})
 }
 
-// Etcd changes what one member says of itself.
+// Etcd changes the status that member i reports.
 func Etcd(i int, change func(*cluster.EtcdStatus)) Change {
 	return Node(i, func(n *cluster.Node) { change(&n.Etcd.Value) })
 }
 
-// Follows has a member follow that leader.
+// Follows sets the leader that member i follows.
 func Follows(i int, leader string) Change {
 	return Etcd(i, func(e *cluster.EtcdStatus) { e.Leader = leader })
 }
 
-// Later gives a node its second sample, a second later.
-func Later(i int, change func(*cluster.EtcdStatus)) Change {
+// SecondSample adds a second etcd status sample of node i, taken one second later.
+func SecondSample(i int, change func(*cluster.EtcdStatus)) Change {
 	return func(s *cluster.Snapshot) {
 		s.EtcdLaterAfter = 1
-		said := s.Nodes[i-1].Etcd.Value
-		change(&said)
-		s.Nodes[i-1].EtcdLater = cluster.Got(said)
+		status := s.Nodes[i-1].Etcd.Value
+		change(&status)
+		s.Nodes[i-1].EtcdLater = cluster.Got(status)
 	}
 }
 
-// Grows adds entries to the log of a member.
-func Grows(by uint64) func(*cluster.EtcdStatus) {
+// AppendEntries returns a function that appends entries to a member's log.
+func AppendEntries(by uint64) func(*cluster.EtcdStatus) {
 	return func(e *cluster.EtcdStatus) { e.Index += by; e.AppliedIndex += by }
 }
 
-// EtcdStopped has Talos not run etcd on the node.
+// EtcdStopped stops etcd on node i.
 func EtcdStopped(i int) Change {
 	return Node(i, func(n *cluster.Node) {
 		n.Etcd, n.Members, n.Alarms = Missing[cluster.EtcdStatus](cluster.Refused), Missing[[]cluster.Member](cluster.Refused), Missing[[]cluster.Alarm](cluster.Refused)
-		Service1("etcd", "Waiting", false)(n)
+		SetService("etcd", "Waiting", false)(n)
 	})
 }
 
-// Hidden has our role not read the status of a node's etcd, nor its alarms, as os:reader in Talos v1.9.5.
-func Hidden(i int) Change {
+// EtcdStatusForbidden denies access to node i's etcd status and alarms, as for the role os:reader in Talos v1.9.5.
+func EtcdStatusForbidden(i int) Change {
 	return Node(i, func(n *cluster.Node) {
 		n.Etcd, n.Alarms = Missing[cluster.EtcdStatus](cluster.Unauthorized), Missing[[]cluster.Alarm](cluster.Unauthorized)
 	})
 }
 
-// Lists changes the members as one node lists them.
-func Lists(i int, change func([]cluster.Member) []cluster.Member) Change {
+// MemberList changes the member list that node i reports.
+func MemberList(i int, change func([]cluster.Member) []cluster.Member) Change {
 	return Node(i, func(n *cluster.Node) {
 		if n.Members.Known() {
 			n.Members.Value = change(n.Members.Value)
@@ -451,21 +454,21 @@ func Lists(i int, change func([]cluster.Member) []cluster.Member) Change {
 	})
 }
 
-// AllList changes the members as every node lists them.
-func AllList(edit func([]cluster.Member) []cluster.Member) Change {
-	return All(func(i int) Change { return Lists(i, edit) })
+// AllMemberLists changes the member list that every node reports.
+func AllMemberLists(edit func([]cluster.Member) []cluster.Member) Change {
+	return All(func(i int) Change { return MemberList(i, edit) })
 }
 
-// LastLearns makes the last member a learner.
-func LastLearns(l []cluster.Member) []cluster.Member {
+// LastIsLearner makes the last member a learner.
+func LastIsLearner(l []cluster.Member) []cluster.Member {
 	l[len(l)-1].Learner = true
 	return l
 }
 
-// WithoutLast leaves the last member out.
+// WithoutLast removes the last member.
 func WithoutLast(l []cluster.Member) []cluster.Member { return l[:len(l)-1] }
 
-// Discovers has cp-1 know so many control-plane nodes by discovery.
+// Discovers makes cp-1's discovery data list the given number of control plane nodes.
 func Discovers(nodes int) Change {
 	return Node(1, func(n *cluster.Node) {
 		n.Discovery = cluster.Got([]cluster.PeerAddress{{Hostname: "worker-1"}})
@@ -475,19 +478,19 @@ func Discovers(nodes int) Change {
 	})
 }
 
-// Argument gives a node's etcd an argument of its own.
-func Argument(i int, name string) Change {
+// EtcdArgument sets an etcd argument on node i only.
+func EtcdArgument(i int, name string) Change {
 	return Node(i, func(n *cluster.Node) {
 		n.EtcdConfig = cluster.Got(cluster.EtcdConfig{ExtraArgs: map[string]string{name: "1"}})
 	})
 }
 
-// Release has node i run a release of Talos.
+// Release sets the Talos release of node i.
 func Release(i int, tag string) Change {
 	return Node(i, func(n *cluster.Node) { n.Version = cluster.Got(cluster.Version{Tag: tag}) })
 }
 
-// Alarm has etcd report an alarm of a member, which every member knows of.
+// Alarm raises an alarm for a member, which every member reports.
 func Alarm(member, name string) Change {
 	list := []cluster.Alarm{{MemberID: member, Alarm: name}}
 	return All(func(i int) Change {

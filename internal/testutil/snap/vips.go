@@ -9,8 +9,8 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// TalksTo has the others' etcds be connected with that of a node.
-func TalksTo(i int) Change {
+// PeersConnectedTo adds established connections from the other members to node i's etcd.
+func PeersConnectedTo(i int) Change {
 	return func(s *cluster.Snapshot) {
 		for j := range s.Nodes {
 			if j+1 != i && s.Nodes[j].Peers.Known() {
@@ -20,7 +20,7 @@ func TalksTo(i int) Change {
 	}
 }
 
-// BootedAll has every node boot so long ago.
+// BootedAll sets the uptime of every node.
 func BootedAll(ago time.Duration) Change {
 	return func(s *cluster.Snapshot) {
 		for i := range s.Nodes {
@@ -29,7 +29,7 @@ func BootedAll(ago time.Duration) Change {
 	}
 }
 
-// Via has node i be read through another one.
+// Via marks node i as queried through cp-1.
 func Via(i int) Change {
 	return Node(i, func(n *cluster.Node) { n.Via, n.ViaReason = "192.0.2.1", "no response" })
 }
@@ -39,17 +39,17 @@ func Stage(i int, stage cluster.Stage) Change {
 	return Node(i, func(n *cluster.Node) { n.Stage = cluster.Got(stage) })
 }
 
-// Runs has node i run a release of Talos on a machine.
-func Runs(i int, tag string) Change {
+// ReleaseOnMetal sets the Talos release of node i, on the platform metal.
+func ReleaseOnMetal(i int, tag string) Change {
 	return Node(i, func(n *cluster.Node) { n.Version = cluster.Got(cluster.Version{Tag: tag, Platform: "metal"}) })
 }
 
-// Named gives node i a host name.
-func Named(i int, hostname string) Change {
+// Hostname sets the hostname of node i.
+func Hostname(i int, hostname string) Change {
 	return Node(i, func(n *cluster.Node) { n.Hostname = cluster.Got(hostname) })
 }
 
-// Clock puts a node's clock ahead of ours by so many seconds.
+// Clock sets the offset of node i's clock from this machine's clock, and its error, in seconds.
 func Clock(i int, ahead, err float64) Change {
 	return Node(i, func(n *cluster.Node) { n.Clock = cluster.Got(cluster.Clock{Ahead: ahead, Error: err}) })
 }
@@ -57,18 +57,18 @@ func Clock(i int, ahead, err float64) Change {
 // Endpoint replaces the first endpoint of the talosconfig.
 func Endpoint(e cluster.Endpoint) Change { return func(s *cluster.Snapshot) { s.Endpoints[0] = e } }
 
-// Pod has the pod of a node's kube-apiserver be in that phase, and not ready.
+// Pod sets the phase of node i's kube-apiserver pod, and marks the pod not ready.
 func Pod(i int, phase string) Change {
 	return Node(i, func(n *cluster.Node) { n.StaticPod = cluster.Got(cluster.APIServerPod{Phase: phase}) })
 }
 
-// NoPod has the pod of a node's kube-apiserver be unknown.
+// NoPod makes the status of node i's kube-apiserver pod unknown.
 func NoPod(i int, reason cluster.Reason) Change {
 	return Node(i, func(n *cluster.Node) { n.StaticPod = Missing[cluster.APIServerPod](reason) })
 }
 
-// Expires has the node's serving certificate end so long after testTime.
-func Expires(i int, after time.Duration) Change {
+// CertificateExpiresIn makes node i's serving certificate expire the given time after TestTime.
+func CertificateExpiresIn(i int, after time.Duration) Change {
 	return Node(i, func(n *cluster.Node) { n.APIServer.Value.Certificate.NotAfter = TestTime.Add(after) })
 }
 
@@ -77,17 +77,17 @@ func Candidate(i int, change func(*cluster.Candidate)) Change {
 	return OnVIP(func(v *cluster.VIP) { change(&v.Elections[0].Election.Value.Candidates[i-1]) })
 }
 
-// EndpointAt is the cluster's endpoint, as all nodes have it.
-func EndpointAt(url string) Change {
+// ClusterEndpoint sets the cluster endpoint on every node.
+func ClusterEndpoint(url string) Change {
 	return All(func(i int) Change { return Node(i, func(n *cluster.Node) { n.Endpoint = cluster.Got(url) }) })
 }
 
-// Configured are the VIPs that the node has configured.
-func Configured(i int, vips ...netip.Addr) Change {
+// ConfiguredVIPs sets the VIPs that node i has configured.
+func ConfiguredVIPs(i int, vips ...netip.Addr) Change {
 	return Node(i, func(n *cluster.Node) { n.VIPs = cluster.Got(vips) })
 }
 
-// SecondLinkDown has the second link of a node be down, and the node campaign on the first one only.
+// SecondLinkDown takes down node i's second interface, so that the node campaigns only on the first.
 func SecondLinkDown(i int) Change {
 	return func(s *cluster.Snapshot) {
 		s.Nodes[i-1].Links.Value[1].State = "down"
@@ -95,8 +95,8 @@ func SecondLinkDown(i int) Change {
 	}
 }
 
-// TellsNeighbours has node i tell its neighbours when an IPv6 address moves there.
-func TellsNeighbours(i int) Change {
+// NDISCNotify makes node i announce new IPv6 addresses to its neighbors.
+func NDISCNotify(i int) Change {
 	return Node(i, func(n *cluster.Node) { n.NDISCNotify = cluster.Got(true) })
 }
 
@@ -105,12 +105,12 @@ func Link(i int, state string) Change {
 	return Node(i, func(n *cluster.Node) { n.Links.Value[0].State = state })
 }
 
-// Campaigns leaves the node campaigning on those links.
+// Campaigns sets the interfaces on which node i campaigns.
 func Campaigns(i int, links ...string) Change {
 	return Node(i, func(n *cluster.Node) { n.Campaigns = cluster.Got(links) })
 }
 
-// Agents says whether an agent runs on cp-1, on cp-2, and so on.
+// Agents sets whether an agent runs on cp-1, cp-2, and so on.
 func Agents(runs ...bool) Change {
 	return func(s *cluster.Snapshot) {
 		for i := range runs {
@@ -119,17 +119,17 @@ func Agents(runs ...bool) Change {
 	}
 }
 
-// AgentTrouble has the agent on a node say why it is unable to move the VIPs.
-func AgentTrouble(i int, why string) Change {
+// AgentError sets the reason why node i's agent cannot move the VIPs.
+func AgentError(i int, why string) Change {
 	return Node(i, func(n *cluster.Node) { n.AgentTrouble = why })
 }
 
-// AtService has Kubernetes tell which Service has the VIP's address.
-func AtService(name string) Change {
+// ServiceWithVIP sets the Kubernetes Service that has the VIP's address.
+func ServiceWithVIP(name string) Change {
 	return OnVIP(func(v *cluster.VIP) { v.Service = cluster.Got(name) })
 }
 
-// TwoVIPs adds another one, 192.0.2.51, which is on cp-1 too.
+// TwoVIPs adds a second VIP, 192.0.2.51, which cp-1 also owns.
 func TwoVIPs(s *cluster.Snapshot) {
 	addr := NodeAddr(51)
 	s.VIPs = append(s.VIPs, cluster.VIP{Addr: addr, APIServer: s.VIPs[0].APIServer})
@@ -137,18 +137,18 @@ func TwoVIPs(s *cluster.Snapshot) {
 		server := &s.VIPs[i].APIServer.Value
 		server.Certificate.Addresses = append(slices.Clone(server.Certificate.Addresses), addr)
 	}
-	All(func(i int) Change { return Configured(i, TestVIP, addr) })(s)
-	Carries(1, "192.0.2.51/32", "eth0")(s)
+	All(func(i int) Change { return ConfiguredVIPs(i, TestVIP, addr) })(s)
+	AddAddress(1, "192.0.2.51/32", "eth0")(s)
 }
 
-// ByKubeVIP has another program than Talos put the VIP on cp-1.
+// ByKubeVIP makes a program other than Talos assign the VIP to cp-1.
 func ByKubeVIP(s *cluster.Snapshot) {
-	All(func(i int) Change { return Configured(i) })(s)
+	All(func(i int) Change { return ConfiguredVIPs(i) })(s)
 	All(func(i int) Change { return Campaigns(i) })(s)
-	Wanted(1, "", "", "")(s)
+	AddressSpec(1, "", "", "")(s)
 }
 
-// NoVIPs has no VIP be known.
+// NoVIPs removes all VIPs from the snapshot.
 func NoVIPs(s *cluster.Snapshot) { s.VIPs = nil }
 
 // VIPsOnTwoLinks adds a VIP on a second link of every node, 198.51.100.50, which is on cp-2.
@@ -156,16 +156,18 @@ func VIPsOnTwoLinks(s *cluster.Snapshot) {
 	addr := netip.MustParseAddr("198.51.100.50")
 	s.VIPs = append(s.VIPs, cluster.VIP{Addr: addr})
 	for i := range s.Nodes {
-		Carries(i+1, fmt.Sprintf("198.51.100.%d/24", i+1), "eth1")(s)
-		Configured(i+1, TestVIP, addr)(s)
+		AddAddress(i+1, fmt.Sprintf("198.51.100.%d/24", i+1), "eth1")(s)
+		ConfiguredVIPs(i+1, TestVIP, addr)(s)
 		Campaigns(i+1, "eth0", "eth1")(s)
-		s.Nodes[i].Links.Value = append(s.Nodes[i].Links.Value, cluster.Link{Name: "eth1", State: "up", HardwareAddr: Hardware(i + 11)})
+		s.Nodes[i].Links.Value = append(s.Nodes[i].Links.Value, cluster.Link{Name: "eth1", State: "up", HardwareAddr: MAC(i + 11)})
 	}
-	Carries(2, "198.51.100.50/32", "eth1")(s)
+	AddAddress(2, "198.51.100.50/32", "eth1")(s)
 }
 
-// IsIPv6 makes the VIP an IPv6 address.
-func IsIPv6(s *cluster.Snapshot) { s.VIPs[0].Addr = netip.MustParseAddr("2001:db8::50") }
+// IPv6VIP makes the VIP an IPv6 address.
+func IPv6VIP(s *cluster.Snapshot) { s.VIPs[0].Addr = netip.MustParseAddr("2001:db8::50") }
 
-// Nobody makes the VIP unanswered.
-func Nobody(s *cluster.Snapshot) { Server(cluster.APIServer{Error: "no route to host"})(s) }
+// VIPUnreachable makes the VIP unreachable.
+func VIPUnreachable(s *cluster.Snapshot) {
+	VIPResponse(cluster.APIServer{Error: "no route to host"})(s)
+}

@@ -57,7 +57,7 @@ func TestWhatComesAndGoes(t *testing.T) {
 		{"the VIP moved for an upgrade of each node", snap.Healthy(3, moved(50, 30, 9, 5, 1)), ""},
 		{"etcd is in its 309th term", snap.Healthy(3, term(309)), "note etcd-one-leader []"},
 		{"etcd waits for its disk", snap.Healthy(3, logged(2, "etcd", "14 times, taking up to 3.2s", 0)), "warn etcd-voters-healthy [cp-2]"},
-		{"a node is silent behind Omni", snap.Healthy(3, snap.Forwarded, snap.Off(2)), "fail nodes-answer [cp-2]"},
+		{"a node is silent behind Omni", snap.Healthy(3, snap.Forwarded, snap.PoweredOff(2)), "fail nodes-answer [cp-2]"},
 		{"the upgraded nodes refuse the talosconfig", snap.Healthy(3, snap.Node(2, func(n *cluster.Node) {
 			n.Via, n.ViaReason, n.ViaCause = "192.0.2.1", "it refuses our certificate", cluster.WrongCertificate
 		})), "warn talosconfig-lasts [cp-2]"},
@@ -72,14 +72,14 @@ func TestWhatComesAndGoes(t *testing.T) {
 		})), "note nodes-up [cp-2]"},
 		{"a node crashed 20 minutes after a boot", snap.Healthy(3, snap.Crashed(2, 1, 20*time.Minute)), "note nodes-up [cp-2]"},
 		{"a node crashed again 20 minutes after a boot", snap.Healthy(3, snap.Crashed(2, 2, 20*time.Minute)), "note nodes-up [cp-2]"},
-		{"this machine lets no connection out", snap.Healthy(3, snap.All(snap.Off), snap.All(func(i int) snap.Change {
+		{"this machine lets no connection out", snap.Healthy(3, snap.All(snap.PoweredOff), snap.All(func(i int) snap.Change {
 			return snap.Node(i, func(n *cluster.Node) {
-				n.Reachable.Detail, n.ARP = "no route to it", cluster.Got([]cluster.ARPReply{{HardwareAddr: snap.Hardware(i)}})
+				n.Reachable.Detail, n.ARP = "no route to it", cluster.Got([]cluster.ARPReply{{HardwareAddr: snap.MAC(i)}})
 			})
 		})), "fail nodes-answer [cp-1 cp-2 cp-3]"},
-		{"the same with the current text for no route", snap.Healthy(3, snap.All(snap.Off), snap.All(func(i int) snap.Change {
+		{"the same with the current text for no route", snap.Healthy(3, snap.All(snap.PoweredOff), snap.All(func(i int) snap.Change {
 			return snap.Node(i, func(n *cluster.Node) {
-				n.Reachable.Detail, n.ARP = cluster.DetailNoRoute, cluster.Got([]cluster.ARPReply{{HardwareAddr: snap.Hardware(i)}})
+				n.Reachable.Detail, n.ARP = cluster.DetailNoRoute, cluster.Got([]cluster.ARPReply{{HardwareAddr: snap.MAC(i)}})
 			})
 		})), "fail nodes-answer [cp-1 cp-2 cp-3]"},
 		{"a node is cordoned", snap.Healthy(3, snap.Node(2, func(n *cluster.Node) { n.Cordoned = cluster.Got(true) })), "note nodes-ready [cp-2]"},

@@ -72,9 +72,9 @@ func allSnapshots(t *testing.T) map[string]*cluster.Snapshot {
 			all[dir+"/"+filepath.Base(file)] = snap.Load(t, file)
 		}
 	}
-	for first, one := range snap.Troubles {
+	for first, one := range snap.Faults {
 		all[first] = snap.Healthy(3, one(2))
-		for second, other := range snap.Troubles {
+		for second, other := range snap.Faults {
 			all[first+"; "+second] = snap.Healthy(3, one(2), other(3))
 			all[first+"; "+second+"; both on one"] = snap.Healthy(3, one(2), other(2))
 		}
