@@ -8,7 +8,8 @@ import (
 	"testing"
 )
 
-// TestPackages counts the third-party packages in this program. docs/security.md has the number, for those who have to approve it.
+// TestPackages counts the third-party packages in the agent. docs/security.md states the number for security
+// reviewers.
 func TestPackages(t *testing.T) {
 	list := exec.CommandContext(t.Context(), "go", "list", "-deps", "-tags", "grpcnotrace", "-f", "{{with .Module}}{{.Path}}{{end}}", ".")
 	list.Env, list.Stderr = append(os.Environ(), "GOOS=linux"), os.Stderr

@@ -10,28 +10,29 @@ import (
 	"github.com/vipctl/vipctl/pkg/lab/truth"
 )
 
-// troubles are what can happen to nodes with agents. Each has how often the VIP can move: never away from an owner that serves
-// it. If the agents cannot announce a VIP, they move it once more when its former owner is back.
-var troubles = []struct {
+// agentScenarios lists faults for nodes with agents, each with the allowed numbers of VIP moves. The VIP must
+// never move away from an owner that is serving. If the agents cannot announce a VIP, they move it once more
+// when its former owner returns.
+var agentScenarios = []struct {
 	name    string
 	happens func(l *testLab, owner, leader, bystander string)
 	moves   []int
 }{
-	{"the owner is cut off for 5s", func(l *testLab, owner, _, _ string) { l.cutOff(5*time.Second, owner) }, []int{1, 2}},
-	{"the owner is cut off for 20s", func(l *testLab, owner, _, _ string) { l.cutOff(20*time.Second, owner) }, []int{1, 2}},
+	{"the owner is cut off for 5s", func(l *testLab, owner, _, _ string) { l.partitionFor(5*time.Second, owner) }, []int{1, 2}},
+	{"the owner is cut off for 20s", func(l *testLab, owner, _, _ string) { l.partitionFor(20*time.Second, owner) }, []int{1, 2}},
 	{"a follower cannot reach the owner", func(l *testLab, owner, _, bystander string) {
-		l.cutOff(5*time.Second, bystander, "--from", owner)
+		l.partitionFor(5*time.Second, bystander, "--from", owner)
 	}, []int{0}},
 	{"the owner has no kube-apiserver", func(l *testLab, owner, _, _ string) {
 		began := truth.Now()
 		l.fault("inject", "apiserver-kill", owner)
-		l.takenEarly(began)
+		l.waitForFastFailover(began)
 		l.fault("undo", "apiserver-kill", owner)
 	}, []int{1}},
 	{"the owner's kube-apiserver hangs", func(l *testLab, owner, _, _ string) {
 		began := truth.Now()
 		l.fault("inject", "apiserver-hang", owner)
-		l.takenEarly(began)
+		l.waitForFastFailover(began)
 		l.fault("undo", "apiserver-hang", owner)
 	}, []int{1}},
 	{"the owner's etcd hangs", func(l *testLab, owner, _, _ string) {
@@ -43,14 +44,14 @@ var troubles = []struct {
 	{"all nodes lose power", func(l *testLab, _, _, _ string) { l.powerCut("cp-1", "cp-2", "cp-3") }, []int{1}},
 }
 
-func (l *testLab) cutOff(long time.Duration, node string, flags ...string) {
+func (l *testLab) partitionFor(long time.Duration, node string, flags ...string) {
 	l.t.Helper()
 	l.fault("inject", append([]string{"partition", node}, flags...)...)
 	time.Sleep(long)
 	l.fault("undo", "partition", node)
 }
 
-// powerCut switches the nodes off, and on again, and waits until one has the VIP.
+// powerCut powers the nodes off and on again, and waits until the VIP has an owner.
 func (l *testLab) powerCut(nodes ...string) {
 	l.t.Helper()
 	began := truth.Now()
@@ -59,10 +60,10 @@ func (l *testLab) powerCut(nodes ...string) {
 			l.fault(verb, "power-off", node)
 		}
 	}
-	l.takenEarly(began)
+	l.waitForFastFailover(began)
 }
 
-func TestAgentsInTrouble(t *testing.T) {
+func TestAgentsUnderFaults(t *testing.T) {
 	for _, lab := range []struct {
 		name     string
 		flags    []string
@@ -74,16 +75,16 @@ func TestAgentsInTrouble(t *testing.T) {
 	} {
 		t.Run(lab.name, func(t *testing.T) {
 			l := newLab(t, lab.flags...)
-			for _, tt := range troubles {
+			for _, tt := range agentScenarios {
 				t.Run(tt.name, func(t *testing.T) {
-					l := l.in(t)
-					owner, leader, bystander := l.parts()
+					l := l.forSubtest(t)
+					owner, leader, bystander := l.roles()
 					began := truth.Now()
 					tt.happens(l, owner, leader, bystander)
 					if lab.announce {
-						l.staysOn(began, tt.moves[0])
+						l.waitForStableOwner(began, tt.moves[0])
 					} else {
-						l.staysOn(began, tt.moves...)
+						l.waitForStableOwner(began, tt.moves...)
 					}
 				})
 			}
@@ -91,26 +92,27 @@ func TestAgentsInTrouble(t *testing.T) {
 	}
 }
 
-// TestAgentsAndMonitors has two monitors do fast failover, too.
+// TestAgentsAndMonitors runs two monitors with fast failover in addition to the agents.
 func TestAgentsAndMonitors(t *testing.T) {
 	lab := newLab(t, "--agent")
-	lab.guard(t.TempDir())
-	lab.guard(t.TempDir())
-	for _, tt := range troubles {
-		if tt.name == "the owner's etcd hangs" { // then a monitor moves the VIP, because it can restart the owner's kubelet
+	lab.startFastFailover(t.TempDir())
+	lab.startFastFailover(t.TempDir())
+	for _, tt := range agentScenarios {
+		if tt.name == "the owner's etcd hangs" { // a monitor moves the VIP, because only a monitor can restart the owner's kubelet
 			continue
 		}
 		t.Run(tt.name, func(t *testing.T) {
-			l := lab.in(t)
-			owner, leader, bystander := l.parts()
+			l := lab.forSubtest(t)
+			owner, leader, bystander := l.roles()
 			began := truth.Now()
 			tt.happens(l, owner, leader, bystander)
-			l.staysOn(began, tt.moves...)
+			l.waitForStableOwner(began, tt.moves...)
 		})
 	}
 }
 
-// TestAgentsOfFiveNodes has the owner of a VIP and etcd's leader lose power at the same time. The owner can have both VIPs.
+// TestAgentsOfFiveNodes cuts power to a VIP owner and the etcd leader simultaneously. One node may own both
+// VIPs.
 func TestAgentsOfFiveNodes(t *testing.T) {
 	lab := newLab(t, "--agent", "--control-planes", "5", "--vip", "10.5.0.50,10.5.0.51")
 	dead := map[string]bool{}
@@ -135,11 +137,11 @@ func TestAgentsOfFiveNodes(t *testing.T) {
 	for node := range dead {
 		lab.fault("inject", "power-off", node)
 	}
-	if lab.untilTaken(began, lost); truth.Now()-began > beforeLeaseExpires {
+	if lab.waitForAcquisitions(began, lost); truth.Now()-began > beforeLeaseExpires {
 		t.Errorf("%d VIPs were taken after %v; want that long before the leases could expire", lost, truth.Now()-began)
 	}
 	for node := range dead {
 		lab.fault("undo", "power-off", node)
 	}
-	lab.staysOn(began, 0, 1)
+	lab.waitForStableOwner(began, 0, 1)
 }

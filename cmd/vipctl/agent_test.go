@@ -13,24 +13,24 @@ import (
 	"github.com/vipctl/vipctl/pkg/lab/truth"
 )
 
-// TestAgents reboots the VIP's owner, and then cuts the power of the next one.
+// TestAgents reboots the VIP owner and then cuts power to the next owner.
 func TestAgents(t *testing.T) {
 	t.Parallel()
 	lab := newLab(t, "--agent")
-	owner, _, _ := lab.parts()
+	owner, _, _ := lab.roles()
 	began := truth.Now()
-	if r := lab.on("roll", owner, "--yes"); r.code != 0 {
+	if r := lab.runVipctl("roll", owner, "--yes"); r.code != 0 {
 		t.Fatal(r)
 	}
-	next := lab.staysOn(began, 1)
+	next := lab.waitForStableOwner(began, 1)
 	if moves := lab.agentMoves(); len(moves) > 0 {
 		t.Errorf("agents have moved the VIP during a reboot: %v", moves)
 	}
 	began = truth.Now()
 	lab.fault("inject", "power-off", next)
-	last := lab.takenEarly(began)
+	last := lab.waitForFastFailover(began)
 	lab.fault("undo", "power-off", next)
-	lab.staysOn(began, 1)
+	lab.waitForStableOwner(began, 1)
 	if moves := lab.agentMoves(); len(moves) != 1 || moves[0].From != next || moves[0].To != last || moves[0].VIP.String() != "10.5.0.50" {
 		t.Errorf("agents have logged the moves %v; want one from %s to %s", moves, next, last)
 	}
@@ -57,17 +57,17 @@ func (l *testLab) agentMoves() (moves []agentlog.Move) {
 	return moves
 }
 
-// settled is for how long nothing must happen until a VIP stays where it is: an agent can move it once more after its former
-// owner is back.
-const settled = 10 * time.Second
+// stablePeriod is the time without events after which VIP ownership counts as stable. An agent can move a VIP
+// once more after its former owner returns.
+const stablePeriod = 10 * time.Second
 
-// staysOn waits until nothing has happened for a while, and returns the node that has the first VIP. Each VIP must have moved so
-// many times since then, or one of several numbers.
-func (l *testLab) staysOn(since time.Duration, times ...int) (owner string) {
+// waitForStableOwner waits until ownership is stable and returns the owner of the first VIP. The number of
+// moves of each VIP after since must be one of times.
+func (l *testLab) waitForStableOwner(since time.Duration, times ...int) (owner string) {
 	l.t.Helper()
 	happens := []truth.Kind{truth.AddressAdded, truth.FaultUndone, truth.LinkRestored, truth.Booted, truth.LeaderElected}
 	eventually(l.t, "the VIPs stay where they are", func() (result, bool) {
-		r, from := l.on("owner", "--timeout", "3s"), max(since, truth.Now()-settled)
+		r, from := l.runVipctl("owner", "--timeout", "3s"), max(since, truth.Now()-stablePeriod)
 		isCalm := !slices.ContainsFunc(l.events(), func(e truth.Event) bool { return e.At > from && slices.Contains(happens, e.Kind) })
 		return r, r.code == 0 && isCalm && from > since
 	})
@@ -76,11 +76,11 @@ func (l *testLab) staysOn(since time.Duration, times ...int) (owner string) {
 		l.t.Fatal(err)
 	}
 	for _, vip := range now.VIPs {
-		var takers []string // without a node's second link
+		var takers []string // ignores a node's second interface
 		events := l.events()
 		for _, e := range events {
 			isTaken := e.At > since && e.Kind == truth.AddressAdded && strings.HasPrefix(e.Detail, vip.Address+"/")
-			isMoment := slices.ContainsFunc(events, func(r truth.Event) bool { // as on the second link of an owner that was cut off
+			isMoment := slices.ContainsFunc(events, func(r truth.Event) bool { // as on the second interface of a partitioned owner
 				return r.Kind == truth.AddressRemoved && r.Node == e.Node && r.Detail == e.Detail && r.At > e.At && r.At < e.At+time.Second
 			})
 			if isTaken && !isMoment && (len(takers) == 0 || takers[len(takers)-1] != e.Node) {

@@ -15,8 +15,8 @@ import (
 	"time"
 )
 
-// TestAlerts has Prometheus scrape a monitor, and puts faults into the cluster. The rules are those that we
-// deliver, but for how long they wait.
+// TestAlerts injects faults while Prometheus scrapes a monitor. It uses the shipped alerting rules with
+// shorter durations.
 func TestAlerts(t *testing.T) {
 	if _, err := exec.LookPath("prometheus"); err != nil {
 		if os.Getenv("VIPCTL_LAB") == "required" {
@@ -26,7 +26,7 @@ func TestAlerts(t *testing.T) {
 	}
 	lab := newLab(t, "--lease-ttl", "7s")
 	watching := lab.start("", "monitor", "--look-every", "3s", "--listen", "127.0.0.1:9633")
-	watching.until("http://127.0.0.1:9633")
+	watching.waitForStderr("http://127.0.0.1:9633")
 	dir := t.TempDir()
 	rules, err := os.ReadFile("../../deploy/vipctl/files/alerts.yaml")
 	if err != nil {
@@ -48,14 +48,14 @@ scrape_configs:
 	}
 	scraping := start(t, "", "lab", "exec", "--name", lab.Name, "--", "prometheus", "--config.file="+dir+"/prometheus.yml",
 		"--storage.tsdb.path="+dir+"/data", "--web.listen-address=127.0.0.1:9090")
-	scraping.until("Server is ready to receive web requests")
+	scraping.waitForStderr("Server is ready to receive web requests")
 	if r := lab.sh("curl -s 127.0.0.1:9633/metrics | promtool check metrics"); r.code != 0 {
 		t.Errorf("promtool does not like the metrics\n%s", r)
 	}
-	lab.fires(nil)
+	lab.waitForAlert(nil)
 	tests := []struct {
 		name string
-		args []string // of the fault, OWNER and OTHER stand for nodes
+		args []string // the fault; OWNER and OTHER are placeholders for nodes
 		want string
 	}{
 		{"the owner's kube-apiserver is down", []string{"apiserver-kill", "OWNER"}, "VIPDown"},
@@ -70,32 +70,32 @@ scrape_configs:
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			lab := lab.in(t)
-			owner, _, other := lab.parts()
+			lab := lab.forSubtest(t)
+			owner, _, other := lab.roles()
 			args := slices.Clone(tt.args)
 			for i, a := range args {
 				args[i] = strings.NewReplacer("OWNER", owner, "OTHER", other).Replace(a)
 			}
 			lab.fault("inject", args...)
-			lab.fires(&tt.want)
+			lab.waitForAlert(&tt.want)
 			undo := args[:1]
 			if len(args) > 1 && !strings.HasPrefix(args[1], "-") {
 				undo = args[:2]
 			}
 			lab.fault("undo", undo...)
-			lab.fires(nil)
+			lab.waitForAlert(nil)
 		})
 	}
 	watching.signal(syscall.SIGINT)
-	lab.fires(new("VIPMonitorGone"))
+	lab.waitForAlert(new("VIPMonitorGone"))
 	scraping.signal(syscall.SIGTERM)
-	watching.end()
-	scraping.end()
+	watching.wait()
+	scraping.wait()
 }
 
-// fires waits until an alert fires and no other does, or with nil until none does. Those that only inform do not count,
-// unless one is wanted.
-func (l *testLab) fires(want *string) {
+// waitForAlert waits until want is the only firing alert, or until no alert fires if want is nil.
+// Informational alerts other than want are ignored.
+func (l *testLab) waitForAlert(want *string) {
 	l.t.Helper()
 	var firing []string
 	for end := time.Now().Add(2 * time.Minute); time.Now().Before(end); time.Sleep(time.Second) {
@@ -113,11 +113,11 @@ func (l *testLab) fires(want *string) {
 		}
 		firing = nil
 		for _, a := range doc.Data.Alerts {
-			if name := a.Labels["alertname"]; a.State == "firing" && (a.Labels["severity"] != "info" || want != nil && *want == name) {
+			if name := a.Labels["alertname"]; a.State == "firing" && (a.Labels["severity"] != "info" || (want != nil && *want == name)) {
 				firing = append(firing, name)
 			}
 		}
-		if want == nil && len(firing) == 0 || want != nil && slices.Equal(firing, []string{*want}) {
+		if (want == nil && len(firing) == 0) || (want != nil && slices.Equal(firing, []string{*want})) {
 			return
 		}
 	}

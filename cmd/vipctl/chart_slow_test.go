@@ -11,7 +11,8 @@ import (
 	"testing"
 )
 
-// TestChart has a real kube-apiserver take what the Helm chart makes, as it comes and then with all options.
+// TestChart applies the rendered Helm chart to a real kube-apiserver, with default values and with all
+// options.
 func TestChart(t *testing.T) {
 	apiserver := os.Getenv("VIPCTL_KUBE_APISERVER")
 	if apiserver == "" {
@@ -38,7 +39,7 @@ func TestChart(t *testing.T) {
 		{"with the values of an older chart", []string{"--set", "agent=null,monitor=null"}},
 		{"the agent alone", []string{"--set", "agent.enabled=true,monitor.enabled=false"}},
 		{"with all options", []string{
-			"--values", write(t, "all.yaml", strings.ReplaceAll(string(values), "enabled: false", "enabled: true")),
+			"--values", writeTempFile(t, "all.yaml", strings.ReplaceAll(string(values), "enabled: false", "enabled: true")),
 			"--set", "args={--vip=10.5.0.50},nodeSelector.disk=ssd,tolerations[0].operator=Exists,image.tag=v1.2.3",
 			"--set", "agent.networkCapabilities=true,agent.args={--listen=:9634}",
 			"--set", "notify.urls={ntfy://example.org/a,ntfy://example.org/b},notify.heartbeat=https://example.org/beat,drill.mode=forfeit",
@@ -47,16 +48,16 @@ func TestChart(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			helm(t, slices.Concat([]string{"lint", "--strict", "../../deploy/vipctl"}, tt.options)...)
-			lab.in(t).apply(write(t, "chart.yaml", helm(t, slices.Concat([]string{"template", "vipctl", "../../deploy/vipctl", "--namespace", "vipctl"}, tt.options)...)))
+			lab.forSubtest(t).apply(writeTempFile(t, "chart.yaml", helm(t, slices.Concat([]string{"template", "vipctl", "../../deploy/vipctl", "--namespace", "vipctl"}, tt.options)...)))
 		})
 	}
 	t.Run("Talos admits the agent", func(t *testing.T) {
-		lab := lab.in(t)
+		lab := lab.forSubtest(t)
 		for name, manifest := range map[string]string{
-			"deploy/agent.yaml": page(t, "deploy/agent.yaml"),
+			"deploy/agent.yaml": readRepoFile(t, "deploy/agent.yaml"),
 			"with capabilities": helm(t, "template", "../../deploy/vipctl", "--set", "agent.enabled=true,monitor.enabled=false,agent.networkCapabilities=true"),
 		} {
-			lab.apply(write(t, "agent.yaml", manifest))
+			lab.apply(writeTempFile(t, "agent.yaml", manifest))
 			r := lab.sh("kubectl -n kube-system get daemonset vipctl-agent -o json")
 			var set struct {
 				Spec struct {
@@ -74,7 +75,7 @@ func TestChart(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			create := "kubectl create --dry-run=server -f " + write(t, "pod.json", string(pod)) + " -n "
+			create := "kubectl create --dry-run=server -f " + writeTempFile(t, "pod.json", string(pod)) + " -n "
 			if r := lab.sh(create + "kube-system"); r.code != 0 || r.stderr != "" {
 				t.Errorf("%s: want its pod in kube-system without a warning\n%s", name, r)
 			}
@@ -84,7 +85,7 @@ func TestChart(t *testing.T) {
 		}
 	})
 	t.Run("each alert has all its texts", func(t *testing.T) {
-		r := lab.in(t).sh("kubectl -n vipctl get prometheusrule vipctl -o json")
+		r := lab.forSubtest(t).sh("kubectl -n vipctl get prometheusrule vipctl -o json")
 		var doc struct {
 			Spec struct {
 				Groups []struct {
@@ -108,7 +109,7 @@ func TestChart(t *testing.T) {
 		}
 	})
 	t.Run("a drill may have its Lease, and nothing else", func(t *testing.T) {
-		lab := lab.in(t)
+		lab := lab.forSubtest(t)
 		for what, want := range map[string]string{
 			"create leases": "yes", "get leases/vipctl-drill": "yes", "update leases/vipctl-drill": "yes", "delete leases/vipctl-drill": "yes",
 			"get leases/another": "no", "get secrets": "no",
@@ -121,8 +122,8 @@ func TestChart(t *testing.T) {
 	})
 }
 
-// apply fails the test unless the cluster takes every object of the file, knows each of its fields, and warns
-// of none.
+// apply fails the test unless the cluster accepts every object in the file without unknown fields or
+// warnings.
 func (l *testLab) apply(file string) {
 	l.t.Helper()
 	r := l.sh("kubectl apply --server-side --validate=strict -f " + file)

@@ -19,17 +19,17 @@ import (
 	"sigs.k8s.io/yaml"
 )
 
-// TestChartValues holds the chart's values to their schema, and the schema to finding mistakes.
+// TestChartValues checks that the schema accepts the chart's values and rejects invalid ones.
 func TestChartValues(t *testing.T) {
 	schema, err := jsonschema.NewCompiler().Compile("../../deploy/vipctl/values.schema.json")
 	if err != nil {
 		t.Fatal(err)
 	}
-	values := page(t, "deploy/vipctl/values.yaml")
+	values := readRepoFile(t, "deploy/vipctl/values.yaml")
 	for change, ok := range map[[2]string]bool{
 		{"", ""}:                                                  true,
 		{"mode: graceful", "mode: soft,force"}:                    true,
-		{"mode: graceful", "mode: hard"}:                          false, // which needs a power switch
+		{"mode: graceful", "mode: hard"}:                          false, // requires a power controller
 		{"enabled: false", "enabled: maybe"}:                      false,
 		{"heartbeat:", "hartbeat:"}:                               false,
 		{"fastFailover:\n  enabled: false", "fastFailover: true"}: false,
@@ -50,15 +50,16 @@ func TestChartValues(t *testing.T) {
 	}
 }
 
-// TestAgentOfChart holds the agent of the chart to deploy/agent.yaml, which people install without Helm.
-func TestAgentOfChart(t *testing.T) {
+// TestChartAgentMatchesManifest compares the agent in the chart with deploy/agent.yaml, which is installed
+// without Helm.
+func TestChartAgentMatchesManifest(t *testing.T) {
 	got := chartObject(t, "agent.yaml", "agent:\n  enabled: false", "agent:\n  enabled: true")
 	delete(got["metadata"].(map[string]any), "labels")
 	var want map[string]any
-	if err := yaml.UnmarshalStrict([]byte(page(t, "deploy/agent.yaml")), &want); err != nil {
+	if err := yaml.UnmarshalStrict([]byte(readRepoFile(t, "deploy/agent.yaml")), &want); err != nil {
 		t.Fatal(err)
 	}
-	agentContainer(t, want)["imagePullPolicy"] = "IfNotPresent" // which is what Kubernetes makes of none
+	agentContainer(t, want)["imagePullPolicy"] = "IfNotPresent" // the Kubernetes default
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("the chart installs another agent than deploy/agent.yaml\nchart: %v\nfile:  %v", got, want)
 	}
@@ -122,9 +123,9 @@ func TestChartAppliesImageValuesToAgent(t *testing.T) {
 	}
 }
 
-// TestAgentMayRead has a process read a file as the agent of the chart would read a certificate of etcd, with the user and the
-// capabilities that the container gets, and no way to more.
-func TestAgentMayRead(t *testing.T) {
+// TestAgentCanReadCertificates reads a file with the permissions of an etcd certificate, using only the user
+// and capabilities of the agent container.
+func TestAgentCanReadCertificates(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("only root can start a process as another user")
 	}
@@ -142,7 +143,7 @@ func TestAgentMayRead(t *testing.T) {
 	}
 	for _, tt := range []struct {
 		folder       string
-		owner        int // of its files on Talos
+		owner        int // the UID that owns the files on Talos
 		capabilities bool
 		want         string
 	}{
@@ -151,7 +152,7 @@ func TestAgentMayRead(t *testing.T) {
 		{"/system/secrets/kubernetes/kube-apiserver", 65534, false, none},
 		{"/system/secrets/kubernetes/kube-apiserver", 65534, true, some},
 	} {
-		if tt.capabilities && canGrant&both != both { // in a container without them
+		if tt.capabilities && canGrant&both != both { // this container lacks the capabilities
 			continue
 		}
 		dir := t.TempDir()
@@ -171,7 +172,7 @@ func TestAgentMayRead(t *testing.T) {
 		cmd := exec.CommandContext(t.Context(), "setpriv", fmt.Sprintf("--reuid=%v", pod["runAsUser"]), fmt.Sprintf("--regid=%v", pod["runAsGroup"]),
 			"--clear-groups", "--no-new-privs", "--inh-caps=-all", "--bounding-set="+bounds, "sh", "-c", "cat admin.key; grep CapEff /proc/self/status")
 		cmd.Dir = dir
-		if r := finish(t, cmd); r.stdout != tt.want {
+		if r := runCommand(t, cmd); r.stdout != tt.want {
 			t.Errorf("%s: want %q\n%s", tt.folder, tt.want, r)
 		}
 	}
@@ -187,12 +188,13 @@ func agentContainer(t *testing.T, daemonSet map[string]any) map[string]any {
 	return container
 }
 
-// chartObject renders a template of the chart that makes one object, after changes of the values: pairs of old and new text. It has
-// those functions of Helm that the template uses, so that this test needs no Helm.
+// chartObject renders a chart template that produces one object. changes holds pairs of old and new text to
+// replace in the values. The Helm functions that the template uses are reimplemented, so the test does not
+// require Helm.
 func chartObject(t *testing.T, name string, changes ...string) (object map[string]any) {
 	t.Helper()
 	var chart, values any
-	text := page(t, "deploy/vipctl/values.yaml")
+	text := readRepoFile(t, "deploy/vipctl/values.yaml")
 	for pair := range slices.Chunk(changes, 2) {
 		if !strings.Contains(text, pair[0]) {
 			t.Fatalf("values.yaml has no %q", pair[0])
@@ -202,7 +204,7 @@ func chartObject(t *testing.T, name string, changes ...string) (object map[strin
 	if err := yaml.Unmarshal([]byte(text), &values); err != nil {
 		t.Fatal(err)
 	}
-	if err := yaml.Unmarshal([]byte(page(t, "deploy/vipctl/Chart.yaml")), &chart); err != nil {
+	if err := yaml.Unmarshal([]byte(readRepoFile(t, "deploy/vipctl/Chart.yaml")), &chart); err != nil {
 		t.Fatal(err)
 	}
 	all := template.New("chart")
@@ -231,7 +233,7 @@ func chartObject(t *testing.T, name string, changes ...string) (object map[strin
 		"quote":    func(s string) string { return fmt.Sprintf("%q", s) },
 	})
 	for _, file := range []string{"_names.tpl", name} {
-		if _, err := all.New(file).Parse(page(t, "deploy/vipctl/templates/"+file)); err != nil {
+		if _, err := all.New(file).Parse(readRepoFile(t, "deploy/vipctl/templates/"+file)); err != nil {
 			t.Fatal(err)
 		}
 	}

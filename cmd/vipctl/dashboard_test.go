@@ -21,56 +21,56 @@ import (
 	"github.com/vipctl/vipctl/pkg/talos/talostest"
 )
 
-// TestDashboard cuts the power of the VIP's owner and reads the live screen meanwhile.
+// TestDashboard cuts power to the VIP owner and checks the dashboard during the failover.
 func TestDashboard(t *testing.T) {
 	t.Parallel()
 	lab := newLab(t, "--lease-ttl", "5s")
-	owner, _, _ := lab.parts()
+	owner, _, _ := lab.roles()
 	s := openScreen(t, 80, 24, command(t, "lab", "exec", "--name", lab.Name, "--", "vipctl", "dashboard"))
-	s.until("10.5.0.50  on " + owner)
-	s.until(`(?m)^OK `)
+	s.waitFor("10.5.0.50  on " + owner)
+	s.waitFor(`(?m)^OK `)
 	lab.fault("inject", "power-off", owner)
-	s.until(`10.5.0.50  DOWN for \d+s`)
-	s.until(owner + ` .* unreachable`)
-	s.until(`10.5.0.50  on cp-\d for \d+s`)
-	s.until(`outage at \S+ lasted \d`)
-	s.until(`  no: `)
+	s.waitFor(`10.5.0.50  DOWN for \d+s`)
+	s.waitFor(owner + ` .* unreachable`)
+	s.waitFor(`10.5.0.50  on cp-\d for \d+s`)
+	s.waitFor(`outage at \S+ lasted \d`)
+	s.waitFor(`  no: `)
 	for _, size := range [][2]int{{60, 12}, {200, 50}, {80, 24}} {
 		s.resize(size[0], size[1])
-		s.until(`10.5.0.50  on `)
-		s.until(fmt.Sprintf(`(?m)^%s.{%d,}quit *$`, lab.Name, size[0]-len(lab.Name)-5)) // it is as wide as the window
+		s.waitFor(`10.5.0.50  on `)
+		s.waitFor(fmt.Sprintf(`(?m)^%s.{%d,}quit *$`, lab.Name, size[0]-len(lab.Name)-5)) // the line fills the window
 		if shown := s.String(); strings.Count(shown, "10.5.0.50  on ") != 1 || strings.Count(shown, "SAFE TO REBOOT") != 1 {
 			t.Errorf("old lines are left at %v:\n%s", size, shown)
 		}
 	}
 	s.press("q")
-	s.isRestored()
+	s.assertRestored()
 }
 
-// TestDashboardRestoresTheTerminal ends the live screen in every way that there is.
+// TestDashboardRestoresTheTerminal checks the terminal state after each way of exiting the dashboard.
 func TestDashboardRestoresTheTerminal(t *testing.T) {
 	t.Parallel()
-	file := talostest.New(t).Talosconfig(time.Hour, "127.0.0.1:1") // where nothing listens
+	file := talostest.New(t).Talosconfig(time.Hour, "127.0.0.1:1") // nothing listens on this port
 	tests := []struct {
 		name string
 		end  func(*screen)
 	}{
 		{"q", func(s *screen) { s.press("q") }},
 		{"Ctrl-C", func(s *screen) { s.press("\x03") }},
-		{"the one that draws is killed", func(s *screen) { s.signal(s.drawing(), syscall.SIGKILL) }},
-		{"the one that draws crashes", func(s *screen) { s.signal(s.drawing(), syscall.SIGQUIT) }}, // as it does in a panic
+		{"the one that draws is killed", func(s *screen) { s.signal(s.rendererPID(), syscall.SIGKILL) }},
+		{"the one that draws crashes", func(s *screen) { s.signal(s.rendererPID(), syscall.SIGQUIT) }}, // like a panic
 		{"the one that was started is ended", func(s *screen) { s.signal(s.cmd.Process.Pid, syscall.SIGTERM) }},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
 			s := openScreen(t, 80, 24, command(t, "dashboard", "--talosconfig", file))
-			s.until("q quit")
+			s.waitFor("q quit")
 			if s.Mode()&vt10x.ModeAltScreen == 0 || s.CursorVisible() {
 				t.Error("the live screen is not on a screen of its own, without a cursor")
 			}
 			tt.end(s)
-			s.isRestored()
+			s.assertRestored()
 		})
 	}
 }
@@ -131,8 +131,8 @@ func (s *screen) settings() term.State {
 	return *settings
 }
 
-// until waits until the screen shows what the pattern matches.
-func (s *screen) until(pattern string) {
+// waitFor waits until the screen content matches pattern.
+func (s *screen) waitFor(pattern string) {
 	s.t.Helper()
 	want := regexp.MustCompile(pattern)
 	for end := time.Now().Add(30 * time.Second); !want.MatchString(s.String()); time.Sleep(20 * time.Millisecond) {
@@ -156,10 +156,11 @@ func (s *screen) signal(pid int, signal syscall.Signal) {
 	}
 }
 
-// drawing is the process that draws the screen: the only child of the one that was started.
-func (s *screen) drawing() int {
+// rendererPID returns the PID of the process that draws the screen, which is the only child of the started
+// process.
+func (s *screen) rendererPID() int {
 	s.t.Helper()
-	threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/children", s.cmd.Process.Pid)) // each lists those that it has started
+	threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/children", s.cmd.Process.Pid)) // each thread lists its own children
 	var children []byte
 	for _, thread := range threads {
 		its, _ := os.ReadFile(thread)
@@ -180,8 +181,8 @@ func (s *screen) resize(columns, rows int) {
 	}
 }
 
-// isRestored waits for the end of the program and looks at the terminal that it leaves.
-func (s *screen) isRestored() {
+// assertRestored waits for the program to exit and checks that it restored the terminal.
+func (s *screen) assertRestored() {
 	s.t.Helper()
 	_ = s.cmd.Wait()
 	if s.settings() != s.before {

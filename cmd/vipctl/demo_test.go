@@ -99,7 +99,7 @@ func TestDemoComparesThreeFailovers(t *testing.T) {
 	reserveDrillSlot(t)
 	const lease = 10 * time.Second
 	d := newDemo(t, "--lease-ttl", lease.String())
-	checkDemoOutput(t, finish(t, d.Cmd), lease)
+	checkDemoOutput(t, runCommand(t, d.Cmd), lease)
 	d.checkNothingIsLeft(t)
 }
 

@@ -15,8 +15,8 @@ import (
 	"github.com/vipctl/vipctl/pkg/lab/labtest"
 )
 
-// TestLabsAsPrinted runs each "vipctl lab run" of the documents as it is written there. Of what
-// is shown below it the last line must be printed: whether those before it are is a matter of chance.
+// TestLabsAsPrinted runs each "vipctl lab run" command in the documentation verbatim. Only the last line of
+// the documented output must appear, because the earlier lines vary between runs.
 func TestLabsAsPrinted(t *testing.T) {
 	labtest.NeedLab(t)
 	self, err := os.Executable()
@@ -38,9 +38,9 @@ func TestLabsAsPrinted(t *testing.T) {
 			shell := command(t, "-c", line)
 			shell.Path, shell.Args[0] = "/bin/sh", "sh"
 			shell.Env = append(shell.Env, "PATH="+bin+":"+os.Getenv("PATH"))
-			r := finish(t, shell)
-			shown, said := shape(p.output), shape(r.stdout+r.stderr)
-			if r.code != 0 || len(shown) > 0 && !slices.Contains(said, shown[len(shown)-1]) {
+			r := runCommand(t, shell)
+			shown, said := normalizeLines(p.output), normalizeLines(r.stdout+r.stderr)
+			if r.code != 0 || (len(shown) > 0 && !slices.Contains(said, shown[len(shown)-1])) {
 				t.Errorf("%s has %q, and below it %s\n%s", p.where, p.line, p.output, r)
 			}
 		}
@@ -56,7 +56,7 @@ func TestDemoAsDocumented(t *testing.T) {
 	const limit = 150 * time.Second
 	d := newDemo(t)
 	start := time.Now()
-	r := finish(t, d.Cmd)
+	r := runCommand(t, d.Cmd)
 	if elapsed := time.Since(start); elapsed > limit {
 		t.Errorf("the demo took %s; want at most %s", elapsed, limit)
 	}
@@ -66,15 +66,15 @@ func TestDemoAsDocumented(t *testing.T) {
 	// Only the commands and table headers are the same in every run. The other lines depend on which node leads etcd and
 	// on which probes failed.
 	stable := regexp.MustCompile(`^\$ vipctl (owner|etcd|doctor|failover-test .*--yes)$|^# |^[A-Z]+  [A-Z ]+$`)
-	firstBlock := fence.FindStringSubmatch(page(t, "README.md"))[2]
-	output := shape(r.stdout)
+	firstBlock := fence.FindStringSubmatch(readRepoFile(t, "README.md"))[2]
+	output := normalizeLines(r.stdout)
 	for source, lines := range map[string][]string{"README": strings.Split(firstBlock, "\n"), "picture": pictureRows(t)} {
 		lines = slices.DeleteFunc(lines, func(line string) bool { return !stable.MatchString(line) })
 		if len(lines) < 3 {
 			t.Errorf("the %s has only these commands and headers: %q", source, lines)
 		}
 		for _, line := range lines {
-			if !slices.Contains(output, shape(line)[0]) {
+			if !slices.Contains(output, normalizeLines(line)[0]) {
 				t.Errorf("the %s has %q, but the demo printed\n%s", source, line, r.stdout)
 			}
 		}
@@ -85,7 +85,7 @@ func TestDemoAsDocumented(t *testing.T) {
 func pictureRows(t *testing.T) (rows []string) {
 	t.Helper()
 	tag := regexp.MustCompile(`<.*?>`)
-	for _, row := range regexp.MustCompile(`(?m)^<text x.*$`).FindAllString(page(t, "docs/images/drill.svg"), -1) {
+	for _, row := range regexp.MustCompile(`(?m)^<text x.*$`).FindAllString(readRepoFile(t, "docs/images/drill.svg"), -1) {
 		rows = append(rows, html.UnescapeString(tag.ReplaceAllString(row, "")))
 	}
 	return rows

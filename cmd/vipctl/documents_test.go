@@ -20,9 +20,9 @@ import (
 	"github.com/vipctl/vipctl/pkg/commands"
 )
 
-// elsewhere says of the command lines of the documents that TestDocumentedCommands does not run, by how they
-// begin, which test does the same, or why none does.
-var elsewhere = []struct{ line, why string }{
+// skippedCommands lists the prefixes of documented commands that TestDocumentedCommands does not run, each
+// with the test that covers the command or the reason why none does.
+var skippedCommands = []struct{ line, why string }{
 	{"go install github.com/vipctl/vipctl/cmd/vipctl@", ".ci/run --slow installs the commit that it tests"},
 	{"go install ./cmd/vipctl", ".ci/run --slow installs the same package by its import path"},
 	{"go run ./cmd/vipctl lab demo", "TestDemoAsDocumented, without the compiler"},
@@ -55,16 +55,16 @@ var elsewhere = []struct{ line, why string }{
 	{"kubectl ", "needs a cluster with pods"},
 }
 
-// printed is a command line of a document, with the output that is shown below it.
-type printed struct{ where, line, output string }
+// documentedCommand is a command line in the documentation, with its documented output.
+type documentedCommand struct{ where, line, output string }
 
 var (
 	fence  = regexp.MustCompile("(?ms)^ *```([a-z]*)\n(.*?)^ *```$")
 	inline = regexp.MustCompile("`([^`]+)`")
 )
 
-// documents are the paths of the pages in the repository.
-func documents(t *testing.T) []string {
+// documentPaths returns the paths of the documentation pages in the repository.
+func documentPaths(t *testing.T) []string {
 	t.Helper()
 	pages, err := filepath.Glob("../../docs/*.md")
 	if err != nil || len(pages) == 0 {
@@ -76,60 +76,61 @@ func documents(t *testing.T) []string {
 	return append([]string{"README.md", "CONTRIBUTING.md", "pkg/lab/README.md", "hack/kube-apiserver/README.md"}, pages...)
 }
 
-// commandLines are those of all documents, block by block. A block without a language has nothing
-// but commands; where it begins with "$ ", their output as well. One of YAML has what CI runs.
-func commandLines(t *testing.T) (blocks [][]printed) {
+// commandLines returns the command lines in all documents, grouped by code block. A block without a language
+// contains only commands, plus their output if it starts with "$ ". A YAML block contains CI commands.
+func commandLines(t *testing.T) (blocks [][]documentedCommand) {
 	t.Helper()
-	for _, name := range documents(t) {
-		text := page(t, name)
+	for _, name := range documentPaths(t) {
+		text := readRepoFile(t, name)
 		for _, m := range fence.FindAllStringSubmatch(text, -1) {
-			var block []printed
+			var block []documentedCommand
 			switch language, code := m[1], m[2]; {
 			case language == "sh":
-				block = []printed{{name, code, ""}}
+				block = []documentedCommand{{name, code, ""}}
 			case language == "yaml":
 				for _, run := range regexp.MustCompile(`(?m)^[ -]*run: (.*)$`).FindAllStringSubmatch(code, -1) {
-					block = append(block, printed{name, run[1], ""})
+					block = append(block, documentedCommand{name, run[1], ""})
 				}
 			case language == "" && strings.HasPrefix(code, "$ "):
 				for _, example := range regexp.MustCompile(`(?m)^\$ `).Split(code, -1)[1:] {
 					line, output, _ := strings.Cut(example, "\n")
-					block = append(block, printed{name, line, output})
+					block = append(block, documentedCommand{name, line, output})
 				}
 			case language == "":
 				for line := range strings.Lines(code) {
 					line, _, _ = strings.Cut(line, " #")
-					block = append(block, printed{name, strings.TrimSpace(line), ""})
+					block = append(block, documentedCommand{name, strings.TrimSpace(line), ""})
 				}
 			}
 			blocks = append(blocks, block)
 		}
 		for _, m := range inline.FindAllStringSubmatch(fence.ReplaceAllString(text, ""), -1) {
-			if line := strings.Join(strings.Fields(m[1]), " "); strings.HasPrefix(line, "vipctl ") && !isName(line) {
-				blocks = append(blocks, []printed{{name, line, ""}})
+			if line := strings.Join(strings.Fields(m[1]), " "); strings.HasPrefix(line, "vipctl ") && !isCommandName(line) {
+				blocks = append(blocks, []documentedCommand{{name, line, ""}})
 			}
 		}
 	}
 	return blocks
 }
 
-// isName tells the name of a command, as in a sentence about it, from a command line.
-func isName(line string) bool {
+// isCommandName reports whether line is only the name of a command, as used in prose, instead of a full
+// command line.
+func isCommandName(line string) bool {
 	cmd, _, err := commands.Tree().Find(strings.Fields(line)[1:])
 	return err == nil && cmd.CommandPath() == line
 }
 
-// TestCommandsExist holds every call of vipctl in the documents and in help to the commands, flags
-// and arguments that there are.
+// TestCommandsExist checks that every vipctl invocation in the documentation and in help uses valid commands,
+// flags and arguments.
 func TestCommandsExist(t *testing.T) {
 	for _, block := range commandLines(t) {
 		for _, p := range block {
-			exists(t, p)
+			checkInvocations(t, p)
 		}
 	}
 	var help func(cmd *cobra.Command)
 	help = func(cmd *cobra.Command) {
-		exists(t, printed{cmd.CommandPath() + " --help", cmd.Example, ""})
+		checkInvocations(t, documentedCommand{cmd.CommandPath() + " --help", cmd.Example, ""})
 		for _, c := range cmd.Commands() {
 			help(c)
 		}
@@ -137,13 +138,13 @@ func TestCommandsExist(t *testing.T) {
 	help(commands.Tree())
 }
 
-// exists checks each call of vipctl in a command line, or in several.
-func exists(t *testing.T, p printed) {
+// checkInvocations validates each vipctl invocation in a documented command line.
+func checkInvocations(t *testing.T, p documentedCommand) {
 	t.Helper()
 	for _, part := range regexp.MustCompile(`[|&;<>()'"\n]`).Split(p.line, -1) {
 		words := strings.Fields(part)
 		for i, word := range words {
-			if path.Base(word) != "vipctl" || i > 0 && !slices.Contains([]string{"sudo", "run", "--"}, words[i-1]) {
+			if path.Base(word) != "vipctl" || (i > 0 && !slices.Contains([]string{"sudo", "run", "--"}, words[i-1])) {
 				continue
 			}
 			cmd, rest, err := commands.Tree().Find(words[i+1:])
@@ -160,9 +161,9 @@ func exists(t *testing.T, p printed) {
 	}
 }
 
-// TestDocumentedCommands runs the command lines of the documents, each block in a healthy lab. If the
-// document shows output, the command must print that, except for numbers and names of nodes. All other
-// commands must succeed. Both may take some seconds, because a fault takes its time.
+// TestDocumentedCommands runs each documented code block in a healthy lab. A command with documented output
+// must print that output, apart from numbers and node names. All other commands must succeed. Commands are
+// retried for a few seconds, because faults do not take effect immediately.
 func TestDocumentedCommands(t *testing.T) {
 	t.Parallel()
 	lab := newLab(t, "--lease-ttl", "5s")
@@ -170,7 +171,7 @@ func TestDocumentedCommands(t *testing.T) {
 	for name, source := range map[string]string{
 		"controlplane.yaml": "controlplane", "worker.yaml": "worker", "clusterconfig/cp-1.yaml": "controlplane", "talos/cp-1.yaml": "controlplane",
 	} {
-		file, text := filepath.Join(dir, name), strings.ReplaceAll(page(t, "pkg/lint/talos/"+source+"-1.14.yaml"), "192.0.2.1", "10.5.0.50")
+		file, text := filepath.Join(dir, name), strings.ReplaceAll(readRepoFile(t, "pkg/lint/talos/"+source+"-1.14.yaml"), "192.0.2.1", "10.5.0.50")
 		if err := errors.Join(os.MkdirAll(filepath.Dir(file), 0o700), os.WriteFile(file, []byte(text), 0o600)); err != nil {
 			t.Fatal(err)
 		}
@@ -183,23 +184,23 @@ func TestDocumentedCommands(t *testing.T) {
 	if r := lab.sh(at + "mkdir .talos .kube; cp $TALOSCONFIG .talos/config; cp $KUBECONFIG .kube/config; cp $TALOSCONFIG reader.yaml; echo 'machine: {}' >patch.yaml"); r.code != 0 {
 		t.Fatal(r)
 	}
-	unused, done := slices.Clone(elsewhere), map[string]bool{}
+	unused, done := slices.Clone(skippedCommands), map[string]bool{}
 	for _, block := range commandLines(t) {
 		broken := false
 		for _, p := range block {
-			i := slices.IndexFunc(elsewhere, func(e struct{ line, why string }) bool { return strings.HasPrefix(p.line, e.line) })
+			i := slices.IndexFunc(skippedCommands, func(e struct{ line, why string }) bool { return strings.HasPrefix(p.line, e.line) })
 			if i >= 0 {
 				unused[i].line = ""
 			}
-			// "vipctl power status [NODE]" is the form of a command.
-			if i >= 0 || done[p.line] && p.output == "" || regexp.MustCompile(`\b[A-Z]{2,}\b`).MatchString(p.line) {
+			// A line with a placeholder, such as "vipctl power status [NODE]", is a synopsis.
+			if i >= 0 || (done[p.line] && p.output == "") || regexp.MustCompile(`\b[A-Z]{2,}\b`).MatchString(p.line) {
 				continue
 			}
 			done[p.line] = true
 			broken = broken || strings.Contains(p.line, " fault inject ")
 			for end := time.Now().Add(30 * time.Second); ; time.Sleep(200 * time.Millisecond) {
 				r := lab.sh(at + p.line)
-				missing := p.missing(strings.ReplaceAll(r.stdout+r.stderr, lab.Name, "default"))
+				missing := p.missingLines(strings.ReplaceAll(r.stdout+r.stderr, lab.Name, "default"))
 				if len(missing) == 0 && (r.code == 0 || p.output != "") {
 					break
 				}
@@ -211,7 +212,7 @@ func TestDocumentedCommands(t *testing.T) {
 		}
 		if broken {
 			lab.fault("undo", "--all")
-			lab.until(0, "doctor")
+			lab.waitForExitCode(0, "doctor")
 		}
 	}
 	for _, e := range unused {
@@ -221,17 +222,17 @@ func TestDocumentedCommands(t *testing.T) {
 	}
 }
 
-// missing are the lines below a command that it did not print.
-func (p printed) missing(said string) []string {
-	lines := shape(said)
-	return slices.DeleteFunc(shape(p.output), func(want string) bool { return slices.Contains(lines, want) })
+// missingLines returns the documented output lines that the command did not print.
+func (p documentedCommand) missingLines(said string) []string {
+	lines := normalizeLines(said)
+	return slices.DeleteFunc(normalizeLines(p.output), func(want string) bool { return slices.Contains(lines, want) })
 }
 
-// TestLinksLeadSomewhere: to a file of the repository and, after a #, to a heading there. Of an
-// address in the web only the form is checked.
-func TestLinksLeadSomewhere(t *testing.T) {
-	for _, name := range documents(t) {
-		prose := inline.ReplaceAllString(fence.ReplaceAllString(page(t, name), ""), "")
+// TestLinksAreValid checks that relative links point to existing files and headings. Only the syntax of web
+// URLs is checked.
+func TestLinksAreValid(t *testing.T) {
+	for _, name := range documentPaths(t) {
+		prose := inline.ReplaceAllString(fence.ReplaceAllString(readRepoFile(t, name), ""), "")
 		for _, m := range regexp.MustCompile(`\]\(([^)]*)\)`).FindAllStringSubmatch(prose, -1) {
 			to, err := url.Parse(m[1])
 			switch {
@@ -248,7 +249,7 @@ func TestLinksLeadSomewhere(t *testing.T) {
 				}
 				if _, err := os.Stat(filepath.Join("..", "..", file)); err != nil {
 					t.Errorf("%s: %v", name, err)
-				} else if to.Fragment != "" && !slices.Contains(anchors(page(t, file)), to.Fragment) {
+				} else if to.Fragment != "" && !slices.Contains(anchors(readRepoFile(t, file)), to.Fragment) {
 					t.Errorf("%s links to %s, and %s has no such heading", name, m[1], file)
 				}
 			}
@@ -256,7 +257,7 @@ func TestLinksLeadSomewhere(t *testing.T) {
 	}
 }
 
-// anchors are the headings of a document as GitHub names them in links.
+// anchors returns the link anchors that GitHub generates for the headings of a document.
 func anchors(text string) (names []string) {
 	for _, m := range regexp.MustCompile(`(?m)^#+ (.*)$`).FindAllStringSubmatch(fence.ReplaceAllString(text, ""), -1) {
 		name := regexp.MustCompile(`[^\p{L}\p{N}_ -]`).ReplaceAllString(strings.ToLower(m[1]), "")

@@ -11,48 +11,48 @@ import (
 	"github.com/vipctl/vipctl/pkg/report"
 )
 
-// quick are the flags that keep a drill short, and patient are those of one that
-// measures nothing, and may run beside other labs: a busy machine is not to be
-// taken for an unsteady service.
+// quickFlags keep a drill short. tolerantFlags are for drills that measure nothing and may run next to other
+// labs, where CPU load must not be mistaken for an unstable service.
 var (
-	quick   = []string{"failover-test", "--yes", "-o", "json", "--baseline", "1s", "--settle", "2s"}
-	patient = slices.Clip(append(quick, "--interval", "100ms", "--probe-timeout", "500ms"))
+	quickFlags    = []string{"failover-test", "--yes", "-o", "json", "--baseline", "1s", "--settle", "2s"}
+	tolerantFlags = slices.Clip(append(quickFlags, "--interval", "100ms", "--probe-timeout", "500ms"))
 )
 
-// drills runs failover-test and holds its report to the schema and the truth.
-func (l *testLab) drills(code int, args ...string) report.DrillReport {
+// runDrills runs failover-test and validates its report against the schema and the lab's event log.
+func (l *testLab) runDrills(code int, args ...string) report.DrillReport {
 	l.t.Helper()
-	return l.judge(code, l.on(slices.Concat(quick, args)...))
+	return l.checkReport(code, l.runVipctl(slices.Concat(quickFlags, args)...))
 }
 
-// tries is drills for a run in which no fault is to be sent.
-func (l *testLab) tries(code int, args ...string) report.DrillReport {
+// runWithoutFault is like runDrills for a run that must not inject a fault.
+func (l *testLab) runWithoutFault(code int, args ...string) report.DrillReport {
 	l.t.Helper()
-	return l.judge(code, l.on(slices.Concat(patient, args)...))
+	return l.checkReport(code, l.runVipctl(slices.Concat(tolerantFlags, args)...))
 }
 
-// judge holds the report of a run to its schema, its exit code and the truth.
-func (l *testLab) judge(code int, r result) report.DrillReport {
+// checkReport validates the report of a run against its schema, the expected exit code and the lab's event
+// log.
+func (l *testLab) checkReport(code int, r result) report.DrillReport {
 	l.t.Helper()
-	r.keepsTo(l.t, "drillreport")
+	r.assertSchema(l.t, "drillreport")
 	var doc report.DrillReport
 	r.decode(l.t, &doc)
 	if r.code != code {
 		l.t.Errorf("exit code %d; want %d\n%s", r.code, code, r)
 	}
-	l.holdsToTruth(doc)
+	l.verifyAgainstEventLog(doc)
 	return doc
 }
 
 func TestDrillsMeasureTheTruth(t *testing.T) {
 	t.Parallel()
 	reserveDrillSlot(t)
-	lab := newLab(t, "--lease-ttl", "8s") // so that an owner that is gone is looked for twice
+	lab := newLab(t, "--lease-ttl", "8s") // long enough for two polls while the owner is down
 	_, before := lab.owner()
-	drilling := lab.start("", append(quick, "--mode", "graceful,hard")...)
-	answers := lab.ask(drilling.drained)
-	r := drilling.end()
-	doc := lab.judge(0, r)
+	drilling := lab.start("", append(quickFlags, "--mode", "graceful,hard")...)
+	answers := lab.pollOwner(drilling.drained)
+	r := drilling.wait()
+	doc := lab.checkReport(0, r)
 	if len(doc.Drills) != 2 || doc.Drills[0].Mode != "graceful" || doc.Drills[1].Mode != "hard" || doc.Result != "pass" {
 		t.Fatalf("want a graceful and a hard drill, passed\n%s", r)
 	}
@@ -63,13 +63,13 @@ func TestDrillsMeasureTheTruth(t *testing.T) {
 	if s := hard.Outage.Seconds; s == nil || *s < 3 || *s > 13 {
 		t.Errorf("hard: %s; want 3 to 13s", hard.Outage)
 	}
-	lab.neverWrong(answers)
+	lab.verifyOwnerSamples(answers)
 	for _, what := range []string{chaos.ElectionWon, chaos.AddressAdded, chaos.Announced, chaos.NeighbourMoved} {
 		if i := slices.IndexFunc(hard.Phases, func(p report.Phase) bool { return p.Name == what }); i < 0 || hard.Phases[i].Node != hard.NewOwner {
 			t.Errorf("the phases lack %q of %s: %+v, not watched: %+v", what, hard.NewOwner, hard.Phases, hard.Unwatched)
 		}
 	}
-	if again := start(t, drilling.state, "runs", "analyze", "last").end(); again.code != 0 || !strings.Contains(again.stdout, "match the report") {
+	if again := start(t, drilling.state, "runs", "analyze", "last").wait(); again.code != 0 || !strings.Contains(again.stdout, "match the report") {
 		t.Errorf("want the stored samples to tell the same\n%s", again)
 	}
 	_, after := lab.owner()
@@ -77,7 +77,7 @@ func TestDrillsMeasureTheTruth(t *testing.T) {
 		t.Errorf("owner before %s, after %s; the report has %s -> %s and %s -> %s", before.VIPs[0].Owner, after.VIPs[0].Owner,
 			graceful.OldOwner, graceful.NewOwner, hard.OldOwner, hard.NewOwner)
 	}
-	if saved := drilling.file("report.json"); saved != r.stdout {
+	if saved := drilling.readRunFile("report.json"); saved != r.stdout {
 		t.Errorf("report.json differs from stdout:\n%s\n%s", saved, r.stdout)
 	}
 }
@@ -86,7 +86,7 @@ func TestDrillsInRounds(t *testing.T) {
 	t.Parallel()
 	reserveDrillSlot(t)
 	lab := newLab(t, "--lease-ttl", "5s")
-	doc := lab.drills(0, "--mode", "graceful", "--rounds", "3", "--max-outage", "1s")
+	doc := lab.runDrills(0, "--mode", "graceful", "--rounds", "3", "--max-outage", "1s")
 	if len(doc.Drills) != 3 {
 		t.Fatalf("%d drills; want 3", len(doc.Drills))
 	}
@@ -95,20 +95,19 @@ func TestDrillsInRounds(t *testing.T) {
 			t.Errorf("drill %d is round %d, objective %v s; want its round, and 1s", i+1, d.Round, d.ObjectiveSeconds)
 		}
 	}
-	doc = lab.drills(3, "--mode", "hard", "--max-outage", "hard=2s,graceful=1h")
+	doc = lab.runDrills(3, "--mode", "hard", "--max-outage", "hard=2s,graceful=1h")
 	if len(doc.Drills) != 1 || doc.Drills[0].Result != "objectiveMissed" || doc.Result != "objectiveMissed" {
 		t.Errorf("an objective of 2s: %+v; want it missed", doc)
 	}
-	t.Run("an interrupt after the fault waits until all is whole", func(t *testing.T) { testInterruptOnce(t, lab.in(t)) })
+	t.Run("an interrupt after the fault waits until all is whole", func(t *testing.T) { testInterruptOnce(t, lab.forSubtest(t)) })
 }
 
-// A restart of the kubelet moves the VIP without a reboot. A forced reboot may take
-// effect late.
+// A kubelet restart moves the VIP without a reboot. A forced reboot may take effect late.
 func TestSoftAndForcedDrills(t *testing.T) {
 	t.Parallel()
 	reserveDrillSlot(t)
 	lab := newLab(t, "--lease-ttl", "5s", "--boot-time", "3s")
-	doc := lab.drills(0, "--mode", "soft,force", "--settle", "3s")
+	doc := lab.runDrills(0, "--mode", "soft,force", "--settle", "3s")
 	if len(doc.Drills) != 2 || doc.Drills[0].Mode != "soft" || doc.Drills[1].Mode != "force" || doc.Result != "pass" {
 		t.Errorf("%+v; want a restart of the kubelet and a forced reboot, passed", doc)
 	}

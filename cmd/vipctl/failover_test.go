@@ -12,11 +12,11 @@ import (
 	"github.com/vipctl/vipctl/pkg/report"
 )
 
-// TestFailover moves one of two VIPs by hand.
+// TestFailover moves one of two VIPs manually.
 func TestFailover(t *testing.T) {
 	t.Parallel()
 	lab := newLab(t, "--vip", "10.5.0.50", "--vip", "10.5.0.51")
-	lab.until(0, "owner")
+	lab.waitForExitCode(0, "owner")
 	answers := func(code int, says, line string) {
 		t.Helper()
 		if r := lab.sh(line); r.code != code || !strings.Contains(r.stdout+r.stderr, says) {
@@ -26,11 +26,11 @@ func TestFailover(t *testing.T) {
 	moves := func(flags string) (from, to string) {
 		t.Helper()
 		var doc report.FailoverReport
-		before := lab.queue("10.5.0.50")
+		before := lab.electionQueue("10.5.0.50")
 		r := lab.sh("vipctl failover --yes -o json --vip 10.5.0.50 " + flags)
-		r.keepsTo(t, "failoverreport")
+		r.assertSchema(t, "failoverreport")
 		r.decode(t, &doc)
-		if r.code != 0 || len(doc.Moves) != 1 || doc.Moves[0].From != before[0] || doc.Moves[0].To != before[1] || lab.queue("10.5.0.50")[0] != before[1] {
+		if r.code != 0 || len(doc.Moves) != 1 || doc.Moves[0].From != before[0] || doc.Moves[0].To != before[1] || lab.electionQueue("10.5.0.50")[0] != before[1] {
 			t.Fatalf("the election was %v; want one move to the next\n%s", before, r)
 		}
 		return before[0], before[1]
@@ -42,7 +42,7 @@ func TestFailover(t *testing.T) {
 		answers(4, "os:admin", "vipctl monitor --fast-failover --talosconfig $TALOSCONFIG-"+role)
 	}
 
-	for isFirst := true; isFirst || lab.queue("10.5.0.50")[0] == lab.queue("10.5.0.51")[0]; isFirst = false {
+	for isFirst := true; isFirst || lab.electionQueue("10.5.0.50")[0] == lab.electionQueue("10.5.0.51")[0]; isFirst = false {
 		moves("")
 	}
 	answers(2, "--vip 10.5.0.5", "vipctl failover --yes")
@@ -52,28 +52,28 @@ func TestFailover(t *testing.T) {
 	answers(4, "not confirmed", fmt.Sprintf(atATerminal, "no"))
 	answers(0, "10.5.0.50 moved from", fmt.Sprintf(atATerminal, "yes"))
 
-	next := lab.queue("10.5.0.50")[1]
-	lab.fault("inject", "port-security", next) // so that the VIP does not answer there
+	next := lab.electionQueue("10.5.0.50")[1]
+	lab.fault("inject", "port-security", next) // makes the VIP unreachable on that node
 	began := truth.Now()
 	moving := lab.start("", "failover", "--yes", "--vip", "10.5.0.50")
-	lab.untilTaken(began, 1)
+	lab.waitForAcquisitions(began, 1)
 	moving.signal(syscall.SIGINT)
-	if r := moving.end(); r.code != 130 || !strings.HasSuffix(r.stderr, "error: interrupted\n") {
+	if r := moving.wait(); r.code != 130 || !strings.HasSuffix(r.stderr, "error: interrupted\n") {
 		t.Errorf("want it interrupted\n%s", r)
 	}
 	lab.fault("undo", "port-security", next)
 
-	queue := lab.queue("10.5.0.50")
+	queue := lab.electionQueue("10.5.0.50")
 	lab.fault("inject", "apiserver-kill", queue[1])
 	answers(4, "next candidate, "+queue[1], "vipctl failover --yes --vip 10.5.0.50")
 	lab.fault("undo", "apiserver-kill", queue[1])
-	lab.until(0, "owner")
+	lab.waitForExitCode(0, "owner")
 
 	lab.fault("inject", "power-off", queue[2])
 	owner, _ := moves("")
 	lab.fault("inject", "power-off", owner)
-	eventually(t, "etcd to lose quorum", func() (result, bool) { // until it notices, that is unknown
-		r := lab.on("failover", "--yes", "--vip", "10.5.0.50")
+	eventually(t, "etcd to lose quorum", func() (result, bool) { // quorum is unknown until etcd detects the failure
+		r := lab.runVipctl("failover", "--yes", "--vip", "10.5.0.50")
 		if r.code != 4 || !strings.Contains(r.stderr, "quorum (not overridable)") {
 			t.Errorf("want the blocker quorum\n%s", r)
 		}
@@ -81,10 +81,10 @@ func TestFailover(t *testing.T) {
 	})
 }
 
-// queue are the nodes in the election of a VIP: its owner is first.
-func (l *testLab) queue(vip string) (nodes []string) {
+// electionQueue returns the nodes in the election for a VIP, starting with the owner.
+func (l *testLab) electionQueue(vip string) (nodes []string) {
 	l.t.Helper()
-	r := l.until(0, "owner", "--election", "-o", "json", "--vip", vip)
+	r := l.waitForExitCode(0, "owner", "--election", "-o", "json", "--vip", vip)
 	var doc ownership
 	r.decode(l.t, &doc)
 	for _, v := range doc.VIPs {

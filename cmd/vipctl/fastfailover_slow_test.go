@@ -9,17 +9,18 @@ import (
 	"github.com/vipctl/vipctl/pkg/lab/truth"
 )
 
-// TestFastFailoverWithoutEtcd has a monitor move the VIP while the etcd of its owner hangs, and after a power cut of all nodes.
+// TestFastFailoverWithoutEtcd checks that a monitor moves the VIP while the owner's etcd hangs, and after all
+// nodes lose power.
 func TestFastFailoverWithoutEtcd(t *testing.T) {
 	lab := newLab(t)
-	owner, _, _ := lab.parts()
-	lab.guard(t.TempDir())
+	owner, _, _ := lab.roles()
+	lab.startFastFailover(t.TempDir())
 
 	began := truth.Now()
 	lab.fault("inject", "slow-disk", owner, "--pause", "59s", "--every", "60s")
-	next := lab.takenEarly(began)
-	lab.untilWhole(next) // although the etcd of the last owner still hangs
-	lab.neverTwoOwners(began)
+	next := lab.waitForFastFailover(began)
+	lab.waitForRecovery(next) // the previous owner's etcd still hangs
+	lab.assertSingleOwner(began)
 	lab.fault("undo", "slow-disk", owner)
 
 	for _, verb := range []string{"inject", "undo"} {
@@ -28,16 +29,16 @@ func TestFastFailoverWithoutEtcd(t *testing.T) {
 			lab.fault(verb, "power-off", node)
 		}
 	}
-	lab.untilWhole(lab.takenEarly(began))
+	lab.waitForRecovery(lab.waitForFastFailover(began))
 }
 
-// TestFastFailoverAfterAGap cuts off a monitor's machine for a while. After that, the monitor must leave the VIP where it is,
-// but move it at once when its owner dies.
+// TestFastFailoverAfterAGap temporarily disconnects the monitor's host. Afterward, the monitor must not move
+// the VIP until the owner fails, and must then move it immediately.
 func TestFastFailoverAfterAGap(t *testing.T) {
 	lab := newLab(t)
-	owner, _, _ := lab.parts()
-	lab.guard(t.TempDir())
-	// As behind a router, nothing shows the kernel that the nodes are out of reach.
+	owner, _, _ := lab.roles()
+	lab.startFastFailover(t.TempDir())
+	// As behind a router, the kernel gets no indication that the nodes are unreachable.
 	if r := lab.sh(`ip neigh flush to 10.5.0.50 && ip neigh | awk '$1 != "10.5.0.50" {print "neigh replace", $1, "dev", $3, "lladdr", $5, "nud permanent"}' | ip -batch -`); r.code != 0 {
 		t.Fatal(r)
 	}
@@ -51,10 +52,10 @@ func TestFastFailoverAfterAGap(t *testing.T) {
 		lab.fault("undo", "partition", node)
 	}
 	time.Sleep(5 * time.Second)
-	if moved := lab.takers(began); len(moved) > 0 {
+	if moved := lab.acquirers(began); len(moved) > 0 {
 		t.Errorf("the VIP has moved to %v; want it on %s, which was never ill", moved, owner)
 	}
 	began = truth.Now()
 	lab.fault("inject", "power-off", owner)
-	lab.takenEarly(began)
+	lab.waitForFastFailover(began)
 }

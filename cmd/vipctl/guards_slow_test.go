@@ -10,13 +10,13 @@ import (
 	"time"
 )
 
-// TestGuards has every guard of a drill refuse one, by its name and with nothing touched.
+// TestGuards checks that each safety check refuses a drill, names itself and changes nothing.
 func TestGuards(t *testing.T) {
 	lab := newLab(t, "--lease-ttl", "2s")
-	swapped := write(t, "config.yaml", lab.sh(`sed 's/cp-1:/cp-9:/; s/cp-2:/cp-1:/; s/cp-9:/cp-2:/' "$VIPCTL_CONFIG"`).stdout)
+	swapped := writeTempFile(t, "config.yaml", lab.sh(`sed 's/cp-1:/cp-9:/; s/cp-2:/cp-1:/; s/cp-9:/cp-2:/' "$VIPCTL_CONFIG"`).stdout)
 	for _, tt := range []struct {
 		guard  string
-		faults string // parted by commas
+		faults string // comma-separated
 		flags  string
 		says   string
 	}{
@@ -37,22 +37,22 @@ func TestGuards(t *testing.T) {
 		{"", "", "--talosconfig $TALOSCONFIG-reader", "os:operator"},
 	} {
 		t.Run(tt.guard+" "+tt.says, func(t *testing.T) {
-			lab := lab.in(t)
-			lab.untilSound()
-			owner, leader, other := lab.parts()
-			if leader == owner { // any that is not the owner
+			lab := lab.forSubtest(t)
+			lab.waitForNoProblems()
+			owner, leader, other := lab.roles()
+			if leader == owner { // use any node other than the owner
 				leader = strings.Trim(strings.NewReplacer(owner, "", other, "").Replace("cp-1 cp-2 cp-3"), " ")
 			}
 			if tt.faults != "" {
-				defer func() { lab.fault("undo", "--all"); lab.untilSound() }()
+				defer func() { lab.fault("undo", "--all"); lab.waitForNoProblems() }()
 			}
 			for fault := range strings.SplitSeq(tt.faults, ",") {
 				if fault != "" {
 					lab.fault("inject", strings.Fields(strings.NewReplacer("NODE", other, "LEADER", leader).Replace(fault))...)
 				}
 			}
-			lab.leftAlone(owner, func() {
-				for range 20 { // a fault takes its time
+			lab.assertNodeUndisrupted(owner, func() {
+				for range 20 { // a fault does not take effect immediately
 					r := lab.sh("vipctl failover-test --yes --mode soft --dry-run " + tt.flags)
 					if r.code == 4 && strings.Contains(r.stderr, tt.guard) && strings.Contains(r.stderr, tt.says) {
 						r = lab.sh("vipctl failover-test --yes --mode soft " + tt.flags)
@@ -68,12 +68,12 @@ func TestGuards(t *testing.T) {
 	}
 }
 
-// TestOneDrillAtATime starts two drills at the same time, from two state directories, on one VIP
-// and on two: one of them must be refused, each time.
+// TestOneDrillAtATime starts two concurrent drills from different state directories, on the same VIP and on
+// different VIPs. In both cases, one drill must be refused.
 func TestOneDrillAtATime(t *testing.T) {
 	lab := newLab(t, "--lease-ttl", "2s", "--vip", "10.5.0.50,10.5.0.51")
 	drill := func(addr string) *run {
-		return lab.start("", append(slices.Clone(patient), "--mode", "soft", "--vip", addr, "--baseline", "10m")...)
+		return lab.start("", append(slices.Clone(tolerantFlags), "--mode", "soft", "--vip", addr, "--baseline", "10m")...)
 	}
 	for i := range 20 {
 		first, second := drill("10.5.0.50"), drill([]string{"10.5.0.50", "10.5.0.51"}[i%2])
@@ -84,12 +84,12 @@ func TestOneDrillAtATime(t *testing.T) {
 		case <-time.After(time.Minute):
 			t.Fatal("both drills go on")
 		}
-		if r := second.end(); r.code != 4 || !strings.Contains(r.stderr, "is running on this cluster") {
+		if r := second.wait(); r.code != 4 || !strings.Contains(r.stderr, "is running on this cluster") {
 			t.Errorf("want one of two refused\n%s", r)
 		}
-		first.until("Probing ")
+		first.waitForStderr("Probing ")
 		first.signal(syscall.SIGINT)
-		if r := first.end(); r.code != 130 {
+		if r := first.wait(); r.code != 130 {
 			t.Errorf("want the other to have gone on until it was interrupted\n%s", r)
 		}
 	}

@@ -14,11 +14,11 @@ import (
 	"github.com/vipctl/vipctl/pkg/vip"
 )
 
-// history runs "vipctl owner --history" and the arguments, and returns the moves of the VIP.
+// history runs "vipctl owner --history" with args and returns the moves of the VIP.
 func (l *testLab) history(args string) []vip.Move {
 	l.t.Helper()
 	r := l.sh("vipctl owner --history -o json " + args)
-	r.keepsTo(l.t, "ownershiphistory")
+	r.assertSchema(l.t, "ownershiphistory")
 	var doc report.OwnershipHistory
 	r.decode(l.t, &doc)
 	if r.code != 0 || len(doc.VIPs) != 1 {
@@ -27,20 +27,21 @@ func (l *testLab) history(args string) []vip.Move {
 	return doc.VIPs[0].Moves
 }
 
-// TestHistory moves the VIP by a restart of the owner's kubelet, and then cuts the power of
-// the new owner, which loses its log with it.
+// TestHistory moves the VIP by restarting the owner's kubelet. It then cuts power to the new owner, which
+// loses its log.
 func TestHistory(t *testing.T) {
 	t.Parallel()
 	lab := newLab(t, "--lease-ttl", "2s")
-	one, _, _ := lab.parts()
+	one, _, _ := lab.roles()
 	lab.fault("inject", "kubelet-stop", one)
-	two := lab.ownerAfter(one)
+	two := lab.waitForNewOwner(one)
 	lab.fault("undo", "kubelet-stop", one)
-	lab.untilWhole(two)
+	lab.waitForRecovery(two)
 	clock := probe.NewClock()
 	wall, mono := clock.Start, clock.Monotonic
-	// is says how far a time of the history is from the last event of that kind.
-	is := func(at time.Time, node string, kind truth.Kind) time.Duration {
+	// offsetFromEvent returns the distance between a time in the history and the lab's last event of the
+	// given kind.
+	offsetFromEvent := func(at time.Time, node string, kind truth.Kind) time.Duration {
 		events := lab.events()
 		for _, e := range slices.Backward(events) {
 			if e.Node == node && e.Kind == kind && strings.HasPrefix(e.Detail, "10.5.0.50/") {
@@ -50,12 +51,12 @@ func TestHistory(t *testing.T) {
 		t.Fatalf("%s of %s is not in the lab's log: %v", kind, node, events)
 		return 0
 	}
-	const near = 200 * time.Millisecond // a line is logged after what it tells of, on a busy machine
+	const near = 200 * time.Millisecond // on a busy machine, a log line can lag behind its event
 	moves := lab.history("")
 	if len(moves) != 2 || moves[0].To != one || moves[1].From != one || moves[1].To != two {
 		t.Fatalf("the moves are %+v; want those to %s and %s", moves, one, two)
 	}
-	if a, b := is(moves[0].At, one, truth.AddressAdded), is(moves[1].At, two, truth.AddressAdded); a > near || b > near {
+	if a, b := offsetFromEvent(moves[0].At, one, truth.AddressAdded), offsetFromEvent(moves[1].At, two, truth.AddressAdded); a > near || b > near {
 		t.Errorf("the moves are %+v; they are off by %v and %v", moves, a, b)
 	}
 	lost := moves[1].At
@@ -64,27 +65,27 @@ func TestHistory(t *testing.T) {
 	} else {
 		lost = lost.Add(-time.Duration(*gone * float64(time.Second)))
 	}
-	if off := is(lost, one, truth.AddressRemoved); off > near {
+	if off := offsetFromEvent(lost, one, truth.AddressRemoved); off > near {
 		t.Errorf("the move is %+v; %s let go %v before or after", moves[1], one, off)
 	}
 
 	lab.fault("inject", "power-off", two)
-	three := lab.ownerAfter(two)
-	lab.on("owner", "--history", "--timeout", "2s").shows(t, 0, "  "+two+"?  "+three+"  ") // its logs cannot be read now
+	three := lab.waitForNewOwner(two)
+	lab.runVipctl("owner", "--history", "--timeout", "2s").assertOutput(t, 0, "  "+two+"?  "+three+"  ") // its logs are now unreadable
 	lab.fault("undo", "power-off", two)
-	lab.untilWhole(three)
+	lab.waitForRecovery(three)
 	moves = lab.history("--talosconfig $TALOSCONFIG-reader")
 	if len(moves) != 3 || moves[0].To != one || moves[1].From != one || !slices.Equal(moves[1].PerhapsTo, []string{two}) || !slices.Equal(moves[2].PerhapsFrom, []string{two}) || moves[2].To != three {
 		t.Fatalf("the moves are %+v; want those to %s, perhaps to %s, and to %s", moves, one, two, three)
 	}
-	if a, b := is(moves[1].At, one, truth.AddressRemoved), is(moves[2].At, three, truth.AddressAdded); a > near || b > near {
+	if a, b := offsetFromEvent(moves[1].At, one, truth.AddressRemoved), offsetFromEvent(moves[2].At, three, truth.AddressAdded); a > near || b > near {
 		t.Errorf("the moves are %+v; they are off by %v and %v", moves[1:], a, b)
 	}
-	moves = lab.history("") // os:admin may read what was logged before the last boot
+	moves = lab.history("") // os:admin can read the logs of earlier boots
 	if len(moves) != 3 || moves[1].To != two || moves[2].From != two || moves[2].To != three {
 		t.Fatalf("the moves are %+v; want those to %s, %s and %s", moves, one, two, three)
 	}
-	const longest = 14 * time.Second // that a failover may take with this lease; who logs nothing for longer tells nothing of it
+	const longest = 14 * time.Second // the longest failover with this lease; a longer gap in a log gives no information
 	if sinceItsLog := moves[2].At.Sub(moves[1].At); moves[2].GoneAtMostSeconds == nil && sinceItsLog > longest {
 		return
 	}

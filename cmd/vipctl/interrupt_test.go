@@ -18,7 +18,7 @@ import (
 	"github.com/vipctl/vipctl/pkg/report"
 )
 
-// What an interrupted drill measured is held to the truth in TestDrillsInRounds.
+// TestDrillsInRounds verifies the measurements of an interrupted drill.
 func TestInterrupt(t *testing.T) {
 	t.Parallel()
 	reserveDrillSlot(t)
@@ -30,16 +30,16 @@ func TestInterrupt(t *testing.T) {
 		{"before the fault changes nothing", testInterruptBefore},
 		{"by kill -9 leaves what it takes to recover", testKilled},
 		{"of an earlier release can be recovered from", testKilledEarlier},
-		{"twice after the fault leaves at once", testInterruptTwice}, // last, for it leaves while a node boots
+		{"twice after the fault leaves at once", testInterruptTwice}, // must be last, because it exits while a node is booting
 	} {
-		t.Run(tt.name, func(t *testing.T) { tt.test(t, lab.in(t)) })
+		t.Run(tt.name, func(t *testing.T) { tt.test(t, lab.forSubtest(t)) })
 	}
 }
 
 // journal reads the journal of the run.
 func (r *run) journal() (events []chaos.Event) {
 	r.t.Helper()
-	for line := range strings.Lines(r.file("journal.ndjson")) {
+	for line := range strings.Lines(r.readRunFile("journal.ndjson")) {
 		var e chaos.Event
 		if err := json.Unmarshal([]byte(line), &e); err != nil {
 			r.t.Fatalf("journal line %q: %v", line, err)
@@ -49,124 +49,123 @@ func (r *run) journal() (events []chaos.Event) {
 	return events
 }
 
-// kinds are those of the events, in their order.
-func kinds(events []chaos.Event) (list []chaos.Kind) {
+// eventKinds returns the kinds of the events, in order.
+func eventKinds(events []chaos.Event) (list []chaos.Kind) {
 	for _, e := range events {
 		list = append(list, e.Kind)
 	}
 	return list
 }
 
-// saved is the report that the run left on the disk.
-func (r *run) saved() (doc report.DrillReport) {
+// savedReport returns the report that the run wrote to disk.
+func (r *run) savedReport() (doc report.DrillReport) {
 	r.t.Helper()
-	if err := json.Unmarshal([]byte(r.file("report.json")), &doc); err != nil {
+	if err := json.Unmarshal([]byte(r.readRunFile("report.json")), &doc); err != nil {
 		r.t.Fatal(err)
 	}
 	return doc
 }
 
 func testInterruptBefore(t *testing.T, lab *testLab) {
-	lab.untouched(func() {
-		r := lab.start("", append(patient, "--mode", "hard", "--baseline", "10m")...)
-		r.until("Probing ")
+	lab.assertUndisrupted(func() {
+		r := lab.start("", append(tolerantFlags, "--mode", "hard", "--baseline", "10m")...)
+		r.waitForStderr("Probing ")
 		r.signal(syscall.SIGINT)
-		doc := lab.judge(130, r.end())
-		if doc.Result != "interrupted" || r.saved().Result != "interrupted" || len(doc.Drills) != 1 || doc.Drills[0].FaultAt != nil {
+		doc := lab.checkReport(130, r.wait())
+		if doc.Result != "interrupted" || r.savedReport().Result != "interrupted" || len(doc.Drills) != 1 || doc.Drills[0].FaultAt != nil {
 			t.Errorf("%+v; want one drill, interrupted before the fault", doc)
 		}
-		if got := kinds(r.journal()); len(got) == 0 || slices.Contains(got, chaos.KindInjecting) {
+		if got := eventKinds(r.journal()); len(got) == 0 || slices.Contains(got, chaos.KindInjecting) {
 			t.Errorf("the journal has %v; want events, and none of a fault", got)
 		}
 	})
 }
 
 func testInterruptOnce(t *testing.T, lab *testLab) {
-	r := lab.start("", append(quick, "--mode", "graceful", "--rounds", "2")...)
-	r.until(" acquired 10.5.0.50")
+	r := lab.start("", append(quickFlags, "--mode", "graceful", "--rounds", "2")...)
+	r.waitForStderr(" acquired 10.5.0.50")
 	r.signal(syscall.SIGINT)
-	doc := lab.judge(130, r.end())
+	doc := lab.checkReport(130, r.wait())
 	if doc.Result != "interrupted" || len(doc.Drills) != 1 || doc.Drills[0].Result != "interrupted" || doc.Drills[0].Outage == nil {
 		t.Fatalf("%+v; want the first of two drills, measured and interrupted", doc)
 	}
 	got := r.journal()
-	if !slices.Contains(kinds(got), chaos.KindInterrupted) || got[len(got)-1].Phase != chaos.Recovered {
+	if !slices.Contains(eventKinds(got), chaos.KindInterrupted) || got[len(got)-1].Phase != chaos.Recovered {
 		t.Errorf("the journal has %+v; want an interrupt, and whole at the end", got)
 	}
-	if owner, _, _ := lab.parts(); owner != doc.Drills[0].NewOwner {
+	if owner, _, _ := lab.roles(); owner != doc.Drills[0].NewOwner {
 		t.Errorf("owner %s; want %s", owner, doc.Drills[0].NewOwner)
 	}
 }
 
 func testKilled(t *testing.T, lab *testLab) {
 	state, pidFile := t.TempDir(), filepath.Join(t.TempDir(), "pid")
-	line := "echo $$ >" + pidFile + "; exec vipctl " + strings.Join(append(patient, "--mode", "graceful"), " ")
+	line := "echo $$ >" + pidFile + "; exec vipctl " + strings.Join(append(tolerantFlags, "--mode", "graceful"), " ")
 	r := start(t, state, "lab", "exec", "--name", lab.Name, "--", "sh", "-c", line)
-	r.until("Rebooting ")
+	r.waitForStderr("Rebooting ")
 	if kill := lab.sh("kill -9 $(cat " + pidFile + ")"); kill.code != 0 {
 		t.Fatal(kill)
 	}
-	if ended := r.end(); ended.code != 128+9 {
+	if ended := r.wait(); ended.code != 128+9 {
 		t.Errorf("want the code of a killed command\n%s", ended)
 	}
-	got := kinds(r.journal())
+	got := eventKinds(r.journal())
 	if !slices.Contains(got, chaos.KindInjecting) || slices.Contains(got, chaos.KindRecovered) {
 		t.Errorf("the journal has %v; want the fault, and not its end", got)
 	}
-	if r := lab.start(state, "failover-test", "--mode", "graceful", "--dry-run", "--timeout", "2s").end(); strings.Contains(r.stderr, "running on this cluster") {
+	if r := lab.start(state, "failover-test", "--mode", "graceful", "--dry-run", "--timeout", "2s").wait(); strings.Contains(r.stderr, "running on this cluster") {
 		t.Errorf("the dead drill still has the Lease\n%s", r)
 	}
-	recovers(t, lab, state)
-	if again := lab.start(state, append(patient, "--mode", "graceful", "--dry-run")...).end(); again.code != 0 || strings.Contains(again.stderr, "vipctl recover") {
+	assertRecovers(t, lab, state)
+	if again := lab.start(state, append(tolerantFlags, "--mode", "graceful", "--dry-run")...).wait(); again.code != 0 || strings.Contains(again.stderr, "vipctl recover") {
 		t.Errorf("want that another drill could follow, without a warning\n%s", again)
 	}
 }
 
-// testKilledEarlier has the run of a vipctl that left only a journal when it was killed, and the node
-// off that it had switched off.
+// testKilledEarlier recovers the run of a killed vipctl that left only a journal and a powered-off node.
 func testKilledEarlier(t *testing.T, lab *testLab) {
 	const id = "01MAAGX1KK6VVT2FHTGN9Z7DDJ"
 	state := t.TempDir()
 	if err := os.CopyFS(filepath.Join(state, "vipctl", "runs", id), os.DirFS("../../pkg/commands/testdata/releases/17ecf4d16/runs/"+id)); err != nil {
 		t.Fatal(err)
 	}
-	if r := lab.start(state, "power", "off", "cp-3", "--yes").end(); r.code != 0 {
+	if r := lab.start(state, "power", "off", "cp-3", "--yes").wait(); r.code != 0 {
 		t.Fatal(r)
 	}
-	if r := lab.start(state, "failover-test", "--mode", "graceful", "--dry-run", "--timeout", "2s").end(); r.code != 4 || !strings.Contains(r.stderr, "vipctl recover "+id) {
+	if r := lab.start(state, "failover-test", "--mode", "graceful", "--dry-run", "--timeout", "2s").wait(); r.code != 4 || !strings.Contains(r.stderr, "vipctl recover "+id) {
 		t.Errorf("want a refusal that names the run\n%s", r)
 	}
-	recovers(t, lab, state)
+	assertRecovers(t, lab, state)
 }
 
-// recovers puts right what the last run left behind, which is named before and not after.
-func recovers(t *testing.T, lab *testLab, state string) {
+// assertRecovers runs recover, and checks that the unfinished run is reported before but not afterward.
+func assertRecovers(t *testing.T, lab *testLab, state string) {
 	t.Helper()
-	if r := lab.start(state, "doctor", "--timeout", "2s").end(); !strings.Contains(r.stderr, "vipctl recover") {
+	if r := lab.start(state, "doctor", "--timeout", "2s").wait(); !strings.Contains(r.stderr, "vipctl recover") {
 		t.Errorf("the doctor does not name the run that did not end well\n%s", r)
 	}
-	if r := lab.start(state, "recover", "--timeout", "2s").end(); r.code != 0 || !strings.HasSuffix(r.stderr, "Cluster recovered\n") {
+	if r := lab.start(state, "recover", "--timeout", "2s").wait(); r.code != 0 || !strings.HasSuffix(r.stderr, "Cluster recovered\n") {
 		t.Errorf("want the cluster whole\n%s", r)
 	}
-	if r := lab.start(state, "recover").end(); r.code != 0 || !strings.Contains(r.stderr, "No unfinished runs") {
+	if r := lab.start(state, "recover").wait(); r.code != 0 || !strings.Contains(r.stderr, "No unfinished runs") {
 		t.Errorf("want nothing left to do\n%s", r)
 	}
 }
 
 func testInterruptTwice(t *testing.T, lab *testLab) {
-	r := lab.start("", append(patient, "--mode", "hard")...)
-	r.until("10.5.0.50 is down")
+	r := lab.start("", append(tolerantFlags, "--mode", "hard")...)
+	r.waitForStderr("10.5.0.50 is down")
 	r.signal(syscall.SIGINT)
-	r.until("Ctrl-C again")
+	r.waitForStderr("Ctrl-C again")
 	time.Sleep(1100 * time.Millisecond) // two signals within a second count as one
 	second := time.Now()
 	r.signal(syscall.SIGINT)
-	ended := r.end()
-	if took := time.Since(second); took > 5*time.Second { // the lab is not whole for far longer
+	ended := r.wait()
+	if took := time.Since(second); took > 5*time.Second { // recovery of the lab takes much longer
 		t.Errorf("leaving at once took %v", took)
 	}
-	doc := lab.judge(5, ended)
-	if doc.Result != "notWhole" || r.saved().Result != "notWhole" || len(doc.Drills) != 1 {
+	doc := lab.checkReport(5, ended)
+	if doc.Result != "notWhole" || r.savedReport().Result != "notWhole" || len(doc.Drills) != 1 {
 		t.Fatalf("%+v; want one drill, not whole", doc)
 	}
 	target := doc.Drills[0].Target
@@ -175,27 +174,26 @@ func testInterruptTwice(t *testing.T, lab *testLab) {
 			t.Errorf("%q does not say that %s has no power", text, target)
 		}
 	}
-	recovers(t, lab, r.state)
+	assertRecovers(t, lab, r.state)
 }
 
-// A signal reaches the command of "lab run" once, and the lab waits for what
-// the command makes of it.
+// "lab run" forwards a signal to its command once, and waits for the command to exit.
 func TestLabRunPassesOneInterrupt(t *testing.T) {
 	t.Parallel()
 	labtest.NeedLab(t)
 	script := `n=0; trap 'n=$((n+1)); echo interrupted >&2' INT; trap 'exit $((40+n))' TERM; echo ready >&2; while :; do sleep 0.05; done`
 	r := start(t, "", "lab", "run", "--", "sh", "-c", script)
-	r.until("ready\n")
+	r.waitForStderr("ready\n")
 	r.signal(syscall.SIGINT)
-	r.until("interrupted\n")
+	r.waitForStderr("interrupted\n")
 	r.signal(syscall.SIGTERM)
-	if ended := r.end(); ended.code != 41 {
+	if ended := r.wait(); ended.code != 41 {
 		t.Errorf("one interrupt and SIGTERM; want exit code 41\n%s", ended)
 	}
 }
 
-// Nobody may ever write what --from is to read.
-func TestInterruptOfASnapshotThatDoesNotCome(t *testing.T) {
+// The input of --from may be a pipe that is never written to.
+func TestInterruptWhileReadingSnapshot(t *testing.T) {
 	t.Parallel()
 	pipe := filepath.Join(t.TempDir(), "snapshot")
 	if err := syscall.Mkfifo(pipe, 0o600); err != nil {
@@ -203,9 +201,9 @@ func TestInterruptOfASnapshotThatDoesNotCome(t *testing.T) {
 	}
 	for _, command := range []string{"owner", "etcd", "doctor"} {
 		r := start(t, "", command, "--from", pipe, "-o", "json")
-		writer := opened(t, pipe) // and says nothing
+		writer := openPipeWriter(t, pipe) // never writes
 		r.signal(syscall.SIGINT)
-		ended := r.end()
+		ended := r.wait()
 		_ = writer.Close()
 		var doc struct {
 			Kind, Error string
@@ -218,8 +216,8 @@ func TestInterruptOfASnapshotThatDoesNotCome(t *testing.T) {
 	}
 }
 
-// opened is the pipe, open for writing, once somebody reads it.
-func opened(t *testing.T, pipe string) *os.File {
+// openPipeWriter waits until the named pipe has a reader, and opens it for writing.
+func openPipeWriter(t *testing.T, pipe string) *os.File {
 	t.Helper()
 	for end := time.Now().Add(time.Minute); ; time.Sleep(5 * time.Millisecond) {
 		file, err := os.OpenFile(pipe, os.O_WRONLY|syscall.O_NONBLOCK, 0)

@@ -17,43 +17,44 @@ import (
 	"github.com/vipctl/vipctl/pkg/report"
 )
 
-// TestLab is the whole program on real nodes: one lab, and in it whatever a test of the
-// packages cannot show. What each command prints of which fault is tested with them.
+// TestLab runs end-to-end tests in one lab, for behavior that package tests cannot cover. The output of each
+// command for each fault is covered by package tests.
 func TestLab(t *testing.T) {
 	t.Parallel()
 	lab := newLab(t, "--lease-ttl", "5s")
-	owner, _, bystander := lab.parts()
-	t.Run("a healthy cluster", func(t *testing.T) { testHealthy(t, lab.in(t), owner) })
-	t.Run("a snapshot holds no secret", func(t *testing.T) { testNoSecret(t, lab.in(t)) })
+	owner, _, bystander := lab.roles()
+	t.Run("a healthy cluster", func(t *testing.T) { testHealthy(t, lab.forSubtest(t), owner) })
+	t.Run("a snapshot holds no secret", func(t *testing.T) { testNoSecret(t, lab.forSubtest(t)) })
 	t.Run("two owners", func(t *testing.T) {
-		lab := lab.in(t)
+		lab := lab.forSubtest(t)
 		lab.fault("inject", "leftover-vip", bystander)
 		both := []string{owner, bystander}
 		slices.Sort(both)
-		lab.on("owner").shows(t, 6, "10.5.0.50  "+strings.Join(both, ",")+"  -          Split brain")
+		lab.runVipctl("owner").assertOutput(t, 6, "10.5.0.50  "+strings.Join(both, ",")+"  -          Split brain")
 		lab.fault("undo", "leftover-vip", bystander)
-		lab.untilWhole(owner)
+		lab.waitForRecovery(owner)
 	})
-	t.Run("the VIP moves", func(t *testing.T) { testMove(t, lab.in(t), owner) })
-	t.Run("a node is off", func(t *testing.T) { // last, for it stays off
-		lab := lab.in(t)
-		_, _, down := lab.parts()
+	t.Run("the VIP moves", func(t *testing.T) { testMove(t, lab.forSubtest(t), owner) })
+	t.Run("a node is off", func(t *testing.T) { // must be last, because the node stays off
+		lab := lab.forSubtest(t)
+		_, _, down := lab.roles()
 		lab.fault("inject", "power-off", down)
-		lab.on("owner", "--timeout", "2s").shows(t, 0, "\n\nFAIL  "+down+" (10.5.0.")
-		lab.on("etcd", "--timeout", "2s").shows(t, 3, "2/3 healthy")
-		lab.on("doctor", "--timeout", "2s").shows(t, 3, "\n\nFAIL  "+down+" (10.5.0.")
+		lab.runVipctl("owner", "--timeout", "2s").assertOutput(t, 0, "\n\nFAIL  "+down+" (10.5.0.")
+		lab.runVipctl("etcd", "--timeout", "2s").assertOutput(t, 3, "2/3 healthy")
+		lab.runVipctl("doctor", "--timeout", "2s").assertOutput(t, 3, "\n\nFAIL  "+down+" (10.5.0.")
 	})
 }
 
-// TestLabStaysUp starts a lab that outlives the command. It does so in another lab, with which it ends in any case.
+// TestLabStaysUp starts a lab that outlives its command. The lab is nested in another lab, which guarantees
+// cleanup.
 func TestLabStaysUp(t *testing.T) {
 	t.Parallel()
 	lab := newLab(t, "--control-planes", "1")
 	name := lab.Name + "-stays"
-	lab.on("lab", "up", "--name", name, "--control-planes", "1", "-o", "json").shows(t, 0, `"ready": true`)
-	lab.on("lab", "exec", "--name", name, "--", "vipctl", "owner").shows(t, 0, "10.5.0.50  cp-1   eth0       Healthy")
-	lab.on("lab", "down", name).shows(t, 0, "")
-	lab.on("lab", "exec", "--name", name, "--", "true").shows(t, 1, "")
+	lab.runVipctl("lab", "up", "--name", name, "--control-planes", "1", "-o", "json").assertOutput(t, 0, `"ready": true`)
+	lab.runVipctl("lab", "exec", "--name", name, "--", "vipctl", "owner").assertOutput(t, 0, "10.5.0.50  cp-1   eth0       Healthy")
+	lab.runVipctl("lab", "down", name).assertOutput(t, 0, "")
+	lab.runVipctl("lab", "exec", "--name", name, "--", "true").assertOutput(t, 1, "")
 }
 
 func testHealthy(t *testing.T, lab *testLab, owner string) {
@@ -62,7 +63,7 @@ func testHealthy(t *testing.T, lab *testLab, owner string) {
 	var kinds []string
 	for _, w := range v.Witnesses {
 		kinds = append(kinds, w.Witness)
-		if w.Error != "" || w.Witness != "address" && w.Owner != owner {
+		if w.Error != "" || (w.Witness != "address" && w.Owner != owner) {
 			t.Errorf("%+v; want it to name %s", w, owner)
 		}
 	}
@@ -72,24 +73,24 @@ func testHealthy(t *testing.T, lab *testLab, owner string) {
 	if r.code != 0 || v.Election == nil || len(v.Election.Candidates) != 3 || v.Election.Candidates[0].Node != owner || v.Election.Predicted == nil {
 		t.Errorf("the election is %+v; want three candidates, %s the first, and a prediction\n%s", v.Election, owner, r)
 	}
-	lab.until(0, "doctor", "--fail-on", "warn")
-	lab.on("etcd").shows(t, 0, "3/3 healthy (quorum 2)")
-	for _, command := range []string{"owner", "etcd", "doctor"} { // a role that only reads suffices
+	lab.waitForExitCode(0, "doctor", "--fail-on", "warn")
+	lab.runVipctl("etcd").assertOutput(t, 0, "3/3 healthy (quorum 2)")
+	for _, command := range []string{"owner", "etcd", "doctor"} { // a read-only role is sufficient
 		if r := lab.sh("vipctl " + command + " --talosconfig $TALOSCONFIG-reader"); r.code != 0 {
 			t.Errorf("with the role os:reader: want exit code 0\n%s", r)
 		}
 	}
 }
 
-// testNoSecret looks for every key and token of the lab, as written and decoded.
+// testNoSecret searches a saved snapshot for every key and token of the lab, both encoded and decoded.
 func testNoSecret(t *testing.T, lab *testLab) {
 	path := filepath.Join(t.TempDir(), "snapshot.json")
-	live := lab.on("owner", "--election", "-o", "json", "--save", path)
+	live := lab.runVipctl("owner", "--election", "-o", "json", "--save", path)
 	data, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatalf("%v\n%s", err, live)
 	}
-	result{stdout: string(data)}.keepsTo(t, "snapshot")
+	result{stdout: string(data)}.assertSchema(t, "snapshot")
 	if again := vipctl(t, "owner", "--from", path, "-o", "json"); again.code != live.code || again.stdout != live.stdout { // outside the lab, without a talosconfig
 		t.Errorf("judged again: %s\nwant the same as\n%s", again, live)
 	}
@@ -100,13 +101,13 @@ func testNoSecret(t *testing.T, lab *testLab) {
 	}
 	for _, word := range append(words, "PRIVATE KEY") {
 		raw, err := base64.StdEncoding.DecodeString(word)
-		if strings.Contains(string(data), word) || err == nil && len(raw) > 15 && strings.Contains(string(data), string(raw)) {
+		if strings.Contains(string(data), word) || (err == nil && len(raw) > 15 && strings.Contains(string(data), string(raw))) {
 			t.Errorf("the snapshot holds %.12q..., which is a secret of the lab", word)
 		}
 	}
 }
 
-// testMove watches while the owner hands the VIP over.
+// testMove runs owner --watch during a failover.
 func testMove(t *testing.T, lab *testLab, owner string) {
 	watch := command(t, "lab", "exec", "--name", lab.Name, "--", "vipctl", "owner", "--watch", "-o", "json")
 	out, err := watch.StdoutPipe()
@@ -134,7 +135,7 @@ func testMove(t *testing.T, lab *testLab, owner string) {
 			t.Fatal(err)
 		}
 	}
-	_ = watch.Wait() // its exit code says it all
+	_ = watch.Wait() // the exit code is checked instead
 	lab.fault("undo", "kubelet-stop")
 	if code := watch.ProcessState.ExitCode(); code != 130 || len(owners) != 2 || owners[0] != owner {
 		t.Errorf("the watch ends with exit code %d, and told of the owners %v; want 130, and %s and another", code, owners, owner)
@@ -144,8 +145,8 @@ func testMove(t *testing.T, lab *testLab, owner string) {
 	}
 }
 
-// shape are the lines without what differs from one lab to the next.
-func shape(text string) (lines []string) {
+// normalizeLines returns the lines of text without the values that differ between labs.
+func normalizeLines(text string) (lines []string) {
 	for line := range strings.Lines(text) {
 		words := strings.Fields(line)
 		for i, w := range words {

@@ -21,8 +21,8 @@ import (
 	"github.com/vipctl/vipctl/pkg/lab/labtest"
 )
 
-// However "lab run" ends, nothing is left of its lab: no process, namespace,
-// mount, link, socket or file.
+// Regardless of how "lab run" exits, its lab leaves no process, namespace, mount, interface, socket or file
+// behind.
 func TestLabRunLeavesNothing(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct {
@@ -38,28 +38,28 @@ func TestLabRunLeavesNothing(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
 			labtest.NeedLab(t)
-			before := surroundings(t)
+			before := hostState(t)
 			name := fmt.Sprintf("leak-%d-%d", os.Getpid(), labs.Add(1))
-			client := start(t, "", slices.Concat([]string{"lab", "run", "--name", name, "--", "vipctl"}, patient, []string{"--mode", "graceful", "--baseline", "10m"})...)
-			client.until("Probing ")
-			lab := familyOf(client.cmd.Process.Pid)
-			if len(lab.started) < 12 || len(lab.spaces) < 20 || len(lab.supervisor) != 1 || len(lab.drill) != 1 || !socketOf(t, name) {
+			client := start(t, "", slices.Concat([]string{"lab", "run", "--name", name, "--", "vipctl"}, tolerantFlags, []string{"--mode", "graceful", "--baseline", "10m"})...)
+			client.waitForStderr("Probing ")
+			lab := processTreeOf(client.cmd.Process.Pid)
+			if len(lab.started) < 12 || len(lab.spaces) < 20 || len(lab.supervisor) != 1 || len(lab.drill) != 1 || !hasLabSocket(t, name) {
 				t.Fatalf("a running lab is %+v; want a client, a supervisor, a drill and nine processes of three nodes, in 20 namespaces", lab)
 			}
 			tt.end(t, client, lab.supervisor[0], lab.drill[0])
-			if ended := client.end(); ended.code != tt.code {
+			if ended := client.wait(); ended.code != tt.code {
 				t.Errorf("want exit code %d\n%s", tt.code, ended)
 			}
 			var left []string
 			for end := time.Now().Add(30 * time.Second); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
-				if left = lab.left(); len(left) == 0 && !socketOf(t, name) {
+				if left = lab.survivors(); len(left) == 0 && !hasLabSocket(t, name) {
 					break
 				}
 			}
-			if len(left) > 0 || socketOf(t, name) {
-				t.Errorf("left: processes %q, socket %v", left, socketOf(t, name))
+			if len(left) > 0 || hasLabSocket(t, name) {
+				t.Errorf("left: processes %q, socket %v", left, hasLabSocket(t, name))
 			}
-			if after := surroundings(t); after != before {
+			if after := hostState(t); after != before {
 				t.Errorf("mounts, links and files before:\n%s\nand after:\n%s", before, after)
 			}
 			if files, err := os.ReadDir(client.tmp); err != nil || len(files) > 0 {
@@ -69,7 +69,7 @@ func TestLabRunLeavesNothing(t *testing.T) {
 	}
 }
 
-// TestLabOfAnInterruptedTest: Ctrl-C ends a test binary without its cleanups.
+// Ctrl-C terminates a test binary without running its cleanups. Its lab must still stop.
 func TestLabOfAnInterruptedTest(t *testing.T) {
 	const holding = "VIPCTL_TEST_HOLDS_A_LAB"
 	if os.Getenv(holding) != "" {
@@ -79,26 +79,26 @@ func TestLabOfAnInterruptedTest(t *testing.T) {
 	t.Parallel()
 	labtest.NeedLab(t)
 	tests := exec.Command("/proc/self/exe", "-test.run=^"+t.Name()+"$")
-	tests.Env = append(os.Environ(), holding+"=1", "TMPDIR="+t.TempDir()) // which it cannot empty
+	tests.Env = append(os.Environ(), holding+"=1", "TMPDIR="+t.TempDir()) // the child cannot clean up its temporary files
 	out, noOut := tests.StdoutPipe()
 	if err := errors.Join(noOut, tests.Start()); err != nil {
 		t.Fatal(err)
 	}
 	name, _ := bufio.NewReader(out).ReadString('\n')
-	lab := familyOf(tests.Process.Pid)
-	if name = strings.TrimSpace(name); !socketOf(t, name) {
+	lab := processTreeOf(tests.Process.Pid)
+	if name = strings.TrimSpace(name); !hasLabSocket(t, name) {
 		t.Errorf("there is no lab %q", name)
 	}
 	kill(t, tests.Process.Pid, syscall.SIGINT)
 	_ = tests.Wait()
-	for end := time.Now().Add(30 * time.Second); socketOf(t, name) || len(lab.left()) > 0; time.Sleep(20 * time.Millisecond) {
+	for end := time.Now().Add(30 * time.Second); hasLabSocket(t, name) || len(lab.survivors()) > 0; time.Sleep(20 * time.Millisecond) {
 		if time.Now().After(end) {
-			t.Fatalf("left: processes %q, socket %v", lab.left(), socketOf(t, name))
+			t.Fatalf("left: processes %q, socket %v", lab.survivors(), hasLabSocket(t, name))
 		}
 	}
 }
 
-// kill signals one process, by its ID on the host.
+// kill sends a signal to the process with the given host PID.
 func kill(t *testing.T, pid int, s syscall.Signal) {
 	t.Helper()
 	if err := syscall.Kill(pid, s); err != nil {
@@ -106,16 +106,16 @@ func kill(t *testing.T, pid int, s syscall.Signal) {
 	}
 }
 
-// family is a client of "lab run" and all that it started.
-type family struct {
-	started    map[int]string // by PID: when it was started
+// processTree is a "lab run" client and all its descendants.
+type processTree struct {
+	started    map[int]string // start times by PID
 	supervisor []int          // the client's children
-	drill      []int          // those that run failover-test, but the client
+	drill      []int          // the descendants that run failover-test
 	spaces     map[string]bool
 }
 
-func familyOf(client int) family {
-	f := family{started: map[int]string{}, spaces: map[string]bool{}}
+func processTreeOf(client int) processTree {
+	f := processTree{started: map[int]string{}, spaces: map[string]bool{}}
 	children := map[int][]int{}
 	for _, pid := range processes() {
 		parent, _ := stat(pid)
@@ -123,7 +123,7 @@ func familyOf(client int) family {
 	}
 	f.supervisor = children[client]
 	pids := []int{client}
-	for i := 0; i < len(pids); i++ { // grows on the way
+	for i := 0; i < len(pids); i++ { // pids grows during the loop
 		pid := pids[i]
 		pids = append(pids, children[pid]...)
 		_, f.started[pid] = stat(pid)
@@ -138,10 +138,10 @@ func familyOf(client int) family {
 	return f
 }
 
-// left are those of the family that still run. The first process of every PID
-// namespace is among them, and when it ends the kernel ends the others in it.
-// The numbers of namespaces would tell nothing: other labs get them again.
-func (f family) left() (list []string) {
+// survivors returns the processes of the tree that are still running. The tree includes the init process of
+// every PID namespace, whose exit kills the rest of that namespace. Namespace IDs cannot be used instead,
+// because other labs reuse them.
+func (f processTree) survivors() (list []string) {
 	for pid, started := range f.started {
 		if _, now := stat(pid); started != "" && now == started {
 			list = append(list, fmt.Sprint(pid, commandLine(pid)))
@@ -160,11 +160,11 @@ func processes() (pids []int) {
 	return pids
 }
 
-// stat returns the parent of a process and the time when it was started, in
-// ticks since the boot; "" for one that is gone, or that nobody has reaped yet.
+// stat returns the parent PID of a process and its start time in ticks since boot. The start time is "" if
+// the process has exited or is a zombie.
 func stat(pid int) (parent int, started string) {
 	text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
-	fields := strings.Fields(string(text[bytes.LastIndexByte(text, ')')+1:])) // from the third on, see proc_pid_stat(5)
+	fields := strings.Fields(string(text[bytes.LastIndexByte(text, ')')+1:])) // fields 3 and later, see proc_pid_stat(5)
 	if len(fields) < 20 || fields[0] == "Z" {
 		return 0, ""
 	}
@@ -188,8 +188,8 @@ func namespaces(pid int) map[string]bool {
 	return spaces
 }
 
-// socketOf says whether the lab's abstract socket is there.
-func socketOf(t *testing.T, lab string) bool {
+// hasLabSocket reports whether the lab's abstract socket exists.
+func hasLabSocket(t *testing.T, lab string) bool {
 	t.Helper()
 	sockets, err := os.ReadFile("/proc/net/unix")
 	if err != nil {
@@ -198,9 +198,9 @@ func socketOf(t *testing.T, lab string) bool {
 	return strings.Contains(string(sockets), "-"+lab+"\n")
 }
 
-// surroundings are what a lab must leave as it was: the mounts and links of
-// this host, and the directories that a lab puts its files over.
-func surroundings(t *testing.T) string {
+// hostState describes the state that a lab must not change: the mounts and interfaces of the host, and the
+// directories that a lab mounts over.
+func hostState(t *testing.T) string {
 	t.Helper()
 	mounts, err := os.ReadFile("/proc/self/mountinfo")
 	if err != nil {

@@ -17,20 +17,19 @@ import (
 	"github.com/vipctl/vipctl/pkg/lab/labtest"
 )
 
-// parts are the programs that this test binary is, by the name under which it is started.
-var parts = map[string]func() int{"vipctl": commands.Main}
+// programs maps the names under which the test binary can be started to their entry points.
+var programs = map[string]func() int{"vipctl": commands.Main}
 
-// The tests run vipctl as its users do: started under that name, also by the lab, this test
-// binary is vipctl.
+// TestMain makes the test binary act as vipctl when a test or the lab starts it under that name.
 func TestMain(m *testing.M) {
-	if run := parts[filepath.Base(os.Args[0])]; run != nil {
+	if run := programs[filepath.Base(os.Args[0])]; run != nil {
 		os.Exit(run())
 	}
 	labtest.SideBySide()
 	os.Exit(m.Run())
 }
 
-// result is what a command printed, and its exit code.
+// result holds the output and exit code of a command.
 type result struct {
 	args           []string
 	stdout, stderr string
@@ -49,8 +48,8 @@ func (r result) decode(t *testing.T, to any) {
 	}
 }
 
-// keepsTo validates the JSON value on stdout against schemas/SCHEMA.json.
-func (r result) keepsTo(t *testing.T, schema string) {
+// assertSchema validates the JSON value on stdout against schemas/SCHEMA.json.
+func (r result) assertSchema(t *testing.T, schema string) {
 	t.Helper()
 	s, err := jsonschema.NewCompiler().Compile("../../schemas/" + schema + ".json")
 	if err != nil {
@@ -65,15 +64,15 @@ func (r result) keepsTo(t *testing.T, schema string) {
 	}
 }
 
-// shows fails the test unless the command exited with the code and printed the text to stdout.
-func (r result) shows(t *testing.T, code int, text string) {
+// assertOutput fails the test unless the command exited with code and its stdout contains text.
+func (r result) assertOutput(t *testing.T, code int, text string) {
 	t.Helper()
 	if r.code != code || !strings.Contains(r.stdout, text) {
 		t.Errorf("want exit code %d and %q\n%s", code, text, r)
 	}
 }
 
-// cleanEnv has a new home and state directory, and none of the user's settings.
+// cleanEnv returns an environment with new home and state directories, and without the user's settings.
 func cleanEnv(t *testing.T) []string {
 	t.Helper()
 	dir := t.TempDir()
@@ -82,7 +81,7 @@ func cleanEnv(t *testing.T) []string {
 		"TALOSCONFIG=", "TALOS_HOME=", "KUBECONFIG=", "VIPCTL_CONFIG=", "VIPCTL_LAB=")
 }
 
-// command returns "vipctl args...", not started.
+// command returns an unstarted "vipctl args..." command.
 func command(t *testing.T, args ...string) *exec.Cmd {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), "/proc/self/exe", args...)
@@ -94,11 +93,11 @@ func command(t *testing.T, args ...string) *exec.Cmd {
 // vipctl runs "vipctl args...".
 func vipctl(t *testing.T, args ...string) result {
 	t.Helper()
-	return finish(t, command(t, args...))
+	return runCommand(t, command(t, args...))
 }
 
-// finish runs the command.
-func finish(t *testing.T, cmd *exec.Cmd) result {
+// runCommand runs cmd to completion and returns its result.
+func runCommand(t *testing.T, cmd *exec.Cmd) result {
 	t.Helper()
 	var out, err bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &out, &err
@@ -110,8 +109,8 @@ func finish(t *testing.T, cmd *exec.Cmd) result {
 	return result{args: cmd.Args, stdout: out.String(), stderr: err.String(), code: cmd.ProcessState.ExitCode()}
 }
 
-// write creates a file in a directory of the test and returns its path.
-func write(t *testing.T, name, text string) string {
+// writeTempFile creates a file in a temporary directory and returns its path.
+func writeTempFile(t *testing.T, name, text string) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), name)
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {

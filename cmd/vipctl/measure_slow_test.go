@@ -16,7 +16,7 @@ import (
 	"github.com/vipctl/vipctl/pkg/report"
 )
 
-// rounds is how often the tests below do each drill.
+// rounds returns the number of times that the tests below run each drill.
 func rounds(updating int) int {
 	if *update {
 		return updating
@@ -24,30 +24,30 @@ func rounds(updating int) int {
 	return 1
 }
 
-// TestEveryMode does every mode, in two labs at once, which load this machine: seventy drills with
-// -update. Each true outage must lie within the bounds that are printed.
+// TestEveryMode runs every drill mode in two concurrent labs, which puts the machine under load. With
+// -update, it runs 70 drills. Each actual outage must be within the reported bounds.
 func TestEveryMode(t *testing.T) {
 	for n := range 2 {
 		t.Run(fmt.Sprint(n), func(t *testing.T) {
 			t.Parallel()
 			lab := newLab(t, "--lease-ttl", "5s")
 			for _, mode := range chaos.ModeNames() {
-				lab.passes(rounds(5), append(quick, "--mode", mode))
+				lab.runUntilPassed(rounds(5), append(quickFlags, "--mode", mode))
 			}
 		})
 	}
 }
 
-// passes does drills until so many have passed. Each is held to the truth. What this machine was
-// too busy to measure is done again.
-func (l *testLab) passes(rounds int, drill []string) (passed []report.Drill) {
+// runUntilPassed runs drills until the given number have passed, and verifies each against the lab's event
+// log. A drill that was inconclusive because of CPU load is repeated.
+func (l *testLab) runUntilPassed(rounds int, drill []string) (passed []report.Drill) {
 	l.t.Helper()
 	for tries := 0; len(passed) < rounds && tries < 5*rounds; tries++ {
-		l.untilSound()
-		r := l.on(append(drill, "--rounds", fmt.Sprint(rounds-len(passed)))...)
+		l.waitForNoProblems()
+		r := l.runVipctl(append(drill, "--rounds", fmt.Sprint(rounds-len(passed)))...)
 		var doc report.DrillReport
 		r.decode(l.t, &doc)
-		l.holdsToTruth(doc)
+		l.verifyAgainstEventLog(doc)
 		for _, d := range doc.Drills {
 			switch d.Result {
 			case chaos.ResultPass:
@@ -65,8 +65,8 @@ func (l *testLab) passes(rounds int, drill []string) (passed []report.Drill) {
 	return passed
 }
 
-// measured are the drills of docs/measurements.md, those that take long first.
-var measured = []struct {
+// measuredDrills lists the drills in docs/measurements.md, slowest first.
+var measuredDrills = []struct {
 	mode, leader string
 	rounds       int
 }{
@@ -75,19 +75,19 @@ var measured = []struct {
 	{"powercycle", "any", 3}, {"shutdown", "any", 3}, {"forfeit", "any", 3},
 }
 
-// TestFailoverTimes does drills with the lease that Talos has. docs/measurements.md has the table.
+// TestFailoverTimes runs drills with the default Talos lease. The results are in docs/measurements.md.
 func TestFailoverTimes(t *testing.T) {
 	var mu sync.Mutex
-	rows := make([]string, len(measured))
+	rows := make([]string, len(measuredDrills))
 	t.Run("drills", func(t *testing.T) {
-		for i, m := range measured {
+		for i, m := range measuredDrills {
 			t.Run(m.mode+" "+m.leader, func(t *testing.T) {
 				t.Parallel()
 				drill := []string{"failover-test", "--yes", "-o", "json", "--mode", m.mode, "--leader", m.leader}
-				if m.mode != "hard" && m.mode != "force" { // which leave nothing in the election
+				if m.mode != "hard" && m.mode != "force" { // the other modes leave no stale key in the election
 					drill = append(drill, "--cooldown", "1s")
 				}
-				row := rowOf(m.leader, newLab(t, "--lease-ttl", "60s").passes(rounds(m.rounds), drill))
+				row := summaryRow(m.leader, newLab(t, "--lease-ttl", "60s").runUntilPassed(rounds(m.rounds), drill))
 				mu.Lock()
 				defer mu.Unlock()
 				rows[i] = row
@@ -99,45 +99,45 @@ func TestFailoverTimes(t *testing.T) {
 	}
 }
 
-// length is that of an outage, or what it lasted at most where no probe saw it.
-type length struct {
+// downtime is the duration of an outage, or its upper bound if no probe failed.
+type downtime struct {
 	seconds float64
 	unseen  bool
 }
 
-func (l length) String() string {
+func (l downtime) String() string {
 	if l.unseen {
 		return fmt.Sprintf("< %.2f", math.Ceil(l.seconds*100)/100)
 	}
 	return fmt.Sprintf("%.2f", l.seconds)
 }
 
-func lengthOf(o *report.Outage) length {
+func downtimeOf(o *report.Outage) downtime {
 	if *o.Seconds == 0 {
-		return length{*o.UpperSeconds, true}
+		return downtime{*o.UpperSeconds, true}
 	}
-	return length{*o.Seconds, false}
+	return downtime{*o.Seconds, false}
 }
 
-// median is the one in the middle, the greater of two.
-func median(all []length) string {
+// median returns the middle value, or the greater of the two middle values.
+func median(all []downtime) string {
 	if len(all) == 0 {
 		return "-"
 	}
-	sorted := slices.SortedFunc(slices.Values(all), func(a, b length) int { return cmp.Compare(a.seconds, b.seconds) })
+	sorted := slices.SortedFunc(slices.Values(all), func(a, b downtime) int { return cmp.Compare(a.seconds, b.seconds) })
 	return sorted[len(sorted)/2].String() + "s"
 }
 
-// rowOf sums up drills of one mode.
-func rowOf(leader string, drills []report.Drill) string {
-	var all, open []length
+// summaryRow summarizes the drills of one mode as a table row.
+func summaryRow(leader string, drills []report.Drill) string {
+	var all, open []downtime
 	lower, upper := math.Inf(1), 0.0
 	for _, d := range drills {
 		lower, upper = min(lower, d.Predicted.LowerSeconds), max(upper, d.Predicted.UpperSeconds)
-		all = append(all, lengthOf(d.Outage))
+		all = append(all, downtimeOf(d.Outage))
 		for _, p := range d.Probes {
 			if p.Name == chaos.Reused && p.Outage != nil && p.Outage.Seconds != nil {
-				open = append(open, lengthOf(p.Outage))
+				open = append(open, downtimeOf(p.Outage))
 			}
 		}
 	}
@@ -149,12 +149,12 @@ func rowOf(leader string, drills []report.Drill) string {
 	if upper == 0 {
 		expected = "no time"
 	}
-	bySeconds := func(a, b length) int { return cmp.Compare(a.seconds, b.seconds) }
+	bySeconds := func(a, b downtime) int { return cmp.Compare(a.seconds, b.seconds) }
 	return fmt.Sprintf("| %s | %s | %s | %s | %s, %s | %s |\n", drills[0].Mode, role, expected, median(all),
 		slices.MinFunc(all, bySeconds), slices.MaxFunc(all, bySeconds), median(open))
 }
 
-// writeTable puts rows in the place of those that follow a rule of a document.
+// writeTable replaces the rows that follow the separator line rule in a Markdown table.
 func writeTable(t *testing.T, path, rule, rows string) {
 	t.Helper()
 	text, err := os.ReadFile(path)

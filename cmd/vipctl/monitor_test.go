@@ -18,33 +18,33 @@ import (
 	"github.com/vipctl/vipctl/pkg/report"
 )
 
-// TestMonitor cuts the power of the VIP's owner, and kills its successor's kube-apiserver, while a monitor
-// watches that knows of neither.
+// TestMonitor cuts power to the VIP owner and kills the kube-apiserver of its successor. The monitor must
+// detect both faults unaided.
 func TestMonitor(t *testing.T) {
 	t.Parallel()
 	lab := newLab(t, "--lease-ttl", "5s")
 	clock := probe.NewClock()
 	state := t.TempDir()
 	watching := start(t, state, "lab", "exec", "--name", lab.Name, "--", "sh", "-c", "exec vipctl monitor -o json --look-every 5s >&2")
-	watching.until(`"type":"watching"`)
-	owner, _, _ := lab.parts() // meanwhile the monitor connects to the nodes
+	watching.waitForStderr(`"type":"watching"`)
+	owner, _, _ := lab.roles() // gives the monitor time to connect to the nodes
 
 	lab.fault("inject", "power-off", owner)
-	next := lab.ownerAfter(owner)
-	watching.until(`"type":"outage"`)
+	next := lab.waitForNewOwner(owner)
+	watching.waitForStderr(`"type":"outage"`)
 	lab.fault("undo", "power-off", owner)
-	watching.until(`"cause":"crashed"`)
-	lab.untilWhole(next)
+	watching.waitForStderr(`"cause":"crashed"`)
+	lab.waitForRecovery(next)
 	lab.fault("inject", "apiserver-kill", next, "--once")
-	watching.until(`"cause":"notServing"`)
+	watching.waitForStderr(`"cause":"notServing"`)
 	watching.signal(syscall.SIGINT)
-	if r := watching.end(); r.code != 130 {
+	if r := watching.wait(); r.code != 130 {
 		t.Errorf("want exit code 130\n%s", r)
 	}
 
 	var doc report.MonitorReport
 	r := vipctl(t, "monitor", "report", "-o", "json", "--state", state+"/vipctl/monitor")
-	r.keepsTo(t, "monitorreport")
+	r.assertSchema(t, "monitorreport")
 	r.decode(t, &doc)
 	if len(doc.VIPs) != 1 || len(doc.VIPs[0].Outages) != 2 {
 		t.Fatalf("want two outages of one VIP\n%s", r)
@@ -72,36 +72,36 @@ func TestMonitor(t *testing.T) {
 	if began := clock.Start.Add(off - clock.Monotonic); crash.StartedAt.Sub(began).Abs() > 2*time.Second {
 		t.Errorf("it began at %v; the monitor says %v", began, crash.StartedAt)
 	}
-	for line := range strings.Lines(watching.said()) {
+	for line := range strings.Lines(watching.stderrText()) {
 		if strings.HasPrefix(line, "{") && !json.Valid([]byte(line)) {
 			t.Errorf("no JSON: %s", line)
 		}
 	}
 }
 
-// TestMonitorRestarts ends a monitor while the VIP is down, and starts the next one before and after the VIP is back.
-// Somebody who reads the messages hears of one outage each time.
+// TestMonitorRestarts stops a monitor while the VIP is down, and restarts it before or after the VIP
+// recovers. In both cases, the notifications must report a single outage.
 func TestMonitorRestarts(t *testing.T) {
 	t.Parallel()
 	lab := newLab(t, "--lease-ttl", "5s")
-	owner, _, _ := lab.parts()
+	owner, _, _ := lab.roles()
 	state := t.TempDir()
 	watch := func(until ...func(*run)) {
 		t.Helper()
-		// Nobody listens there, so all messages are kept.
+		// Nothing listens at this address, so all notifications stay queued.
 		watching := start(t, state, "lab", "exec", "--name", lab.Name, "--", "sh", "-c", "exec vipctl monitor -o json --notify generic+http://127.0.0.1:9/ >&2")
 		for _, wait := range until {
 			wait(watching)
 		}
 		watching.signal(syscall.SIGINT)
-		if r := watching.end(); r.code != 130 {
+		if r := watching.wait(); r.code != 130 {
 			t.Errorf("want exit code 130\n%s", r)
 		}
 	}
-	says := func(text string) func(*run) { return func(r *run) { r.until(text) } }
+	says := func(text string) func(*run) { return func(r *run) { r.waitForStderr(text) } }
 	messages := filepath.Join(state, "vipctl", "monitor", "messages.json")
-	// tells waits for the message that the VIP is gone, for the n-th time.
-	tells := func(n int) func(*run) {
+	// awaitDownNotification waits for the nth notification that the VIP is down.
+	awaitDownNotification := func(n int) func(*run) {
 		return func(*run) {
 			eventually(t, "a message that the VIP is gone", func() (string, bool) {
 				data, _ := os.ReadFile(messages)
@@ -109,7 +109,7 @@ func TestMonitorRestarts(t *testing.T) {
 			})
 		}
 	}
-	var injected [][2]time.Time // when the commands began and ended that did it
+	var injected [][2]time.Time // start and end times of the commands that injected the faults
 	fault := func(verb string) func(*run) {
 		return func(*run) {
 			began := time.Now()
@@ -120,11 +120,11 @@ func TestMonitorRestarts(t *testing.T) {
 		}
 	}
 
-	watch(says(`"type":"watching"`), fault("inject"), says(`"type":"down"`), tells(1))
+	watch(says(`"type":"watching"`), fault("inject"), says(`"type":"down"`), awaitDownNotification(1))
 	watch(says(`"type":"down"`), fault("undo"), says(`"type":"outage"`))
-	watch(says(`"type":"watching"`), fault("inject"), says(`"type":"down"`), tells(2))
+	watch(says(`"type":"watching"`), fault("inject"), says(`"type":"down"`), awaitDownNotification(2))
 	fault("undo")(nil)
-	lab.untilWhole(owner)
+	lab.waitForRecovery(owner)
 	watch(says(`"type":"outage"`))
 
 	data, err := os.ReadFile(messages)
@@ -135,7 +135,7 @@ func TestMonitorRestarts(t *testing.T) {
 	if got := strings.Join(texts, ", "); got != "has been unreachable, was down for at least, has been unreachable, was down for at least" {
 		t.Errorf("the messages say %q; want one of the beginning and one of the end, twice\n%s", got, data)
 	}
-	kept := recorded(t, filepath.Join(state, "vipctl", "monitor")).Outages
+	kept := monitorRecord(t, filepath.Join(state, "vipctl", "monitor")).Outages
 	if len(kept) != 2 {
 		t.Fatalf("%d outages are recorded; want 2: %+v", len(kept), kept)
 	}
@@ -147,8 +147,8 @@ func TestMonitorRestarts(t *testing.T) {
 	}
 }
 
-// recorded is what a monitor has recorded of the one VIP in its directory.
-func recorded(t *testing.T, state string) report.WatchedVIP {
+// monitorRecord returns the record of the only VIP in a monitor's state directory.
+func monitorRecord(t *testing.T, state string) report.WatchedVIP {
 	t.Helper()
 	var doc report.MonitorReport
 	r := vipctl(t, "monitor", "report", "-o", "json", "--state", state)

@@ -18,8 +18,8 @@ import (
 	"github.com/siderolabs/go-api-signature/pkg/serviceaccount"
 )
 
-// omni is a lab whose nodes are reached through a proxy only, which demands a
-// signature of every call, as Omni does; and a laptop elsewhere.
+// omni is a lab whose nodes are reachable from a remote laptop only through a proxy. Like Omni, the proxy
+// requires a signature on every call.
 type omni struct {
 	t       *testing.T
 	lab     *testLab
@@ -35,7 +35,7 @@ const theLabsVIP = "10.5.0.50"
 func newOmni(t *testing.T) *omni {
 	t.Helper()
 	o := &omni{t: t, lab: newLab(t, "--lease-ttl", "5s"), dir: t.TempDir(), account: newAccount(t), addrs: map[string]string{}}
-	o.lab.until(0, "owner")
+	o.lab.waitForExitCode(0, "owner")
 	_, doc := o.lab.owner()
 	o.owner = doc.VIPs[0].Owner
 	for _, n := range doc.Nodes {
@@ -49,7 +49,7 @@ func newOmni(t *testing.T) *omni {
 	return o
 }
 
-// newAccount is a service account of Omni's: a name and a PGP key.
+// newAccount returns an Omni service account, which consists of a name and a PGP key.
 func newAccount(t *testing.T) string {
 	t.Helper()
 	key, err := pgp.GenerateKey("ops", "", "ops@example.com", time.Hour)
@@ -63,8 +63,8 @@ func newAccount(t *testing.T) string {
 	return account
 }
 
-// configure writes the proxy's certificate, and a talosconfig as Omni gives it
-// out: one endpoint, one node, and no key.
+// configure writes the proxy's certificate and an Omni-style talosconfig with one endpoint, one node and no
+// key.
 func (o *omni) configure() {
 	o.t.Helper()
 	data, err := selfSigned("omni", "127.0.0.1")
@@ -139,7 +139,7 @@ func (o *omni) openProxy() {
 	}
 }
 
-// laptop is "vipctl args..." in a network of its own, where no node is.
+// laptop returns a "vipctl args..." command that runs in a network without nodes.
 func (o *omni) laptop(t *testing.T, env []string, args ...string) *exec.Cmd {
 	t.Helper()
 	cmd := command(t, args...)
@@ -157,32 +157,32 @@ func (o *omni) laptop(t *testing.T, env []string, args ...string) *exec.Cmd {
 	return cmd
 }
 
-// run runs it to its end.
+// run runs vipctl on the laptop to completion.
 func (o *omni) run(t *testing.T, env []string, args ...string) result {
 	t.Helper()
-	return finish(t, o.laptop(t, env, args...))
+	return runCommand(t, o.laptop(t, env, args...))
 }
 
-// strangers are another cluster of the same addresses, which is reached from the
-// laptop. Who has its VIP is not the node that has that of the lab.
-func (o *omni) strangers() string {
-	return strings.Join([]string{omniStrangers + "=" + theLabsVIP, o.addrs[o.others[0]], o.addrs[o.others[1]], o.addrs[o.owner]}, ",")
+// foreignCluster returns the setting for a second cluster with the same addresses on the laptop's network.
+// Its VIP owner differs from the lab's.
+func (o *omni) foreignCluster() string {
+	return strings.Join([]string{omniForeignHosts + "=" + theLabsVIP, o.addrs[o.others[0]], o.addrs[o.others[1]], o.addrs[o.owner]}, ",")
 }
 
-// Behind a proxy such as Omni every verdict is as right as it is beside the nodes, whoever
-// else has their addresses where the laptop is.
+// Verdicts behind a proxy such as Omni must match those on the node network, even if other hosts use the node
+// addresses on the laptop's network.
 func TestOmni(t *testing.T) {
 	t.Parallel()
 	o := newOmni(t)
 	for name, env := range map[string][]string{
 		"nobody is there":             nil,
-		"another cluster is there":    {o.strangers()},
-		"somebody there says no word": {o.strangers(), omniMute + "=yes"},
+		"another cluster is there":    {o.foreignCluster()},
+		"somebody there says no word": {o.foreignCluster(), omniMute + "=yes"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			o.run(t, env, "owner").shows(t, 0, theLabsVIP+"  "+o.owner+"   eth0 ")
-			o.run(t, env, "etcd").shows(t, 0, "3/3 healthy")
-			o.run(t, env, "doctor", "--fail-on", "warn").shows(t, 0, theLabsVIP+" on "+o.owner)
+			o.run(t, env, "owner").assertOutput(t, 0, theLabsVIP+"  "+o.owner+"   eth0 ")
+			o.run(t, env, "etcd").assertOutput(t, 0, "3/3 healthy")
+			o.run(t, env, "doctor", "--fail-on", "warn").assertOutput(t, 0, theLabsVIP+" on "+o.owner)
 		})
 	}
 	t.Run("whose signature is not known", func(t *testing.T) {
@@ -192,10 +192,10 @@ func TestOmni(t *testing.T) {
 		}
 	})
 	t.Run("the proxy knows no such cluster", func(t *testing.T) {
-		o.run(t, nil, "owner", "--cluster", "another").shows(t, 7, "no cluster is called")
+		o.run(t, nil, "owner", "--cluster", "another").assertOutput(t, 7, "no cluster is called")
 	})
 	t.Run("two nodes have the VIP", func(t *testing.T) {
-		o.lab.in(t).fault("inject", "leftover-vip", o.others[1])
-		o.run(t, []string{o.strangers()}, "owner").shows(t, 6, "Split brain")
+		o.lab.forSubtest(t).fault("inject", "leftover-vip", o.others[1])
+		o.run(t, []string{o.foreignCluster()}, "owner").assertOutput(t, 6, "Split brain")
 	})
 }

@@ -26,12 +26,12 @@ import (
 	"github.com/vipctl/vipctl/internal/monitor"
 )
 
-// talosService is the name under which this test binary is the Service by which pods reach the Talos API: it
-// leads each connection to the next of its arguments, whether or not that node is there.
+// talosService is the name under which the test binary emulates the Service through which pods reach the
+// Talos API. It forwards connections to its arguments in round-robin order, even to nodes that are down.
 const talosService = "talos-service"
 
 func init() {
-	parts[talosService] = func() int {
+	programs[talosService] = func() int {
 		l, err := net.Listen("tcp", "127.0.0.1:50000")
 		if err != nil {
 			fmt.Fprintln(os.Stderr, "error:", err)
@@ -46,13 +46,13 @@ func init() {
 	}
 }
 
-// pod is one of the chart: its container, and a directory in which Talos renews its credentials.
+// pod emulates a pod of the chart: its container, and a directory in which Talos renews its credentials.
 type pod struct {
 	*testLab
 	container container
-	authority *x509.PEMEncodedCertificateAndKey // of the Talos API
+	authority *x509.PEMEncodedCertificateAndKey // the Talos API CA
 	role      string
-	volumes   string // a directory with one for each volume
+	volumes   string // a directory with a subdirectory for each volume
 }
 
 type container struct {
@@ -64,10 +64,10 @@ type container struct {
 	} `yaml:"volumeMounts"`
 }
 
-// newPod is that of the first object of the kind.
+// newPod returns the pod of the first object of the given kind in the chart.
 func newPod(t *testing.T, lab *testLab, chart, kind, role string) *pod {
 	t.Helper()
-	cluster, err := secrets.LoadBundle(write(t, "secrets.yaml", lab.sh(`cat "$(dirname "$TALOSCONFIG")/secrets.yaml"`).stdout))
+	cluster, err := secrets.LoadBundle(writeTempFile(t, "secrets.yaml", lab.sh(`cat "$(dirname "$TALOSCONFIG")/secrets.yaml"`).stdout))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -109,7 +109,8 @@ func newPod(t *testing.T, lab *testLab, chart, kind, role string) *pod {
 	return p
 }
 
-// renew replaces the credentials as the kubelet does: the whole directory at once, by a link to it.
+// renew replaces the credentials as the kubelet does, by atomically switching a symbolic link to a new
+// directory.
 func (p *pod) renew(life time.Duration) {
 	p.t.Helper()
 	data, err := p.talosconfig(life)
@@ -134,7 +135,7 @@ func (p *pod) renew(life time.Duration) {
 	}
 }
 
-// talosconfig is as Talos makes it for a pod, but for how long it is valid.
+// talosconfig returns a talosconfig like the one that Talos creates for a pod, but with the given lifetime.
 func (p *pod) talosconfig(life time.Duration) ([]byte, error) {
 	ca, err := x509.NewCertificateAuthorityFromCertificateAndKey(p.authority)
 	if err != nil {
@@ -148,8 +149,8 @@ func (p *pod) talosconfig(life time.Duration) ([]byte, error) {
 	return clientconfig.NewConfig("default", []string{"talos.default"}, p.authority.Crt, x509.NewCertificateAndKeyFromKeyPair(pair)).Bytes()
 }
 
-// start starts vipctl in the pod: the root is read-only and holds no more than the image, the volumes, and the
-// libraries of this test binary.
+// start starts vipctl in the pod. The root file system is read-only and contains only the image, the volumes
+// and the libraries of the test binary.
 func (p *pod) start(args ...string) *run {
 	p.t.Helper()
 	root := p.t.TempDir()
@@ -170,56 +171,56 @@ mount --bind "$(command -v vipctl)" vipctl
 	return start(p.t, "", append([]string{"lab", "exec", "--name", p.Name, "--", "unshare", "--mount", "sh", "-c", script, "sh", root}, args...)...)
 }
 
-// says fails the test unless vipctl ends with the code in the pod, and says that.
-func (p *pod) says(code int, text string, args ...string) {
+// assertRun runs vipctl in the pod, and fails the test unless it exits with code and prints text.
+func (p *pod) assertRun(code int, text string, args ...string) {
 	p.t.Helper()
-	if r := p.start(args...).end(); r.code != code || !strings.Contains(r.stderr, text) {
+	if r := p.start(args...).wait(); r.code != code || !strings.Contains(r.stderr, text) {
 		p.t.Errorf("want exit code %d, and %q\n%s", code, text, r)
 	}
 }
 
-// serveTalos starts the Service, until the lab ends.
+// serveTalos runs the Service until the lab stops.
 func (l *testLab) serveTalos() {
 	l.t.Helper()
 	nodes := strings.Split(strings.TrimSpace(l.sh("echo $VIPCTL_LAB_NODES").stdout), ",")
-	start(l.t, "", append([]string{"lab", "exec", "--name", l.Name, "--", program(l.t, talosService)}, nodes...)...).until("ready")
+	start(l.t, "", append([]string{"lab", "exec", "--name", l.Name, "--", program(l.t, talosService)}, nodes...)...).waitForStderr("ready")
 }
 
-// TestPod runs the chart's monitor and its drill. The credentials of the monitor end and are replaced meanwhile,
-// and one of three connections leads to a node that is off.
+// TestPod runs the chart's monitor and drill. The monitor's credentials expire and are renewed during the
+// test, and one in three connections goes to a node that is powered off.
 func TestPod(t *testing.T) {
 	chart := helm(t, "template", "../../deploy/vipctl", "--set", "drill.enabled=true,args={--look-every=3s}")
 	lab := newLab(t, "--lease-ttl", "5s")
-	owner, _, _ := lab.parts()
+	owner, _, _ := lab.roles()
 	lab.serveTalos()
 	watcher, driller := newPod(t, lab, chart, "Deployment", "os:reader"), newPod(t, lab, chart, "CronJob", "os:operator")
 	const life = 15 * time.Second
 	watcher.renew(life)
 	end := time.Now().Add(life)
 	watching := watcher.start(watcher.container.Args...)
-	watching.until(`"type":"watching"`)
+	watching.waitForStderr(`"type":"watching"`)
 	watcher.renew(time.Hour)
 	time.Sleep(time.Until(end)) // from now on the first certificate is refused
 
 	lab.fault("inject", "power-off", owner)
-	next := lab.ownerAfter(owner)
-	watching.until(`"type":"outage"`)
+	next := lab.waitForNewOwner(owner)
+	watching.waitForStderr(`"type":"outage"`)
 	for range 3 {
-		watcher.says(0, "10.5.0.50  "+next, "owner")
-		watcher.says(3, "\n\nFAIL  "+owner+" (10.5.0.", "doctor")
+		watcher.assertRun(0, "10.5.0.50  "+next, "owner")
+		watcher.assertRun(3, "\n\nFAIL  "+owner+" (10.5.0.", "doctor")
 	}
 	lab.fault("undo", "power-off", owner)
-	watching.until(`"cause":"crashed"`)
-	lab.until(0, "doctor") // etcd has connected again
-	drill := driller.start(driller.container.Args...).end()
+	watching.waitForStderr(`"cause":"crashed"`)
+	lab.waitForExitCode(0, "doctor") // etcd has reconnected
+	drill := driller.start(driller.container.Args...).wait()
 	if drill.code != 0 || !strings.Contains(drill.stderr, next+" -> ") || strings.Contains(drill.stderr, "cannot acquire the Kubernetes Lease") {
 		t.Errorf("want a drill that moves the VIP from %s, and has the Lease\n%s", next, drill)
 	}
-	watching.until(`"cause":"rebooted"`)
+	watching.waitForStderr(`"cause":"rebooted"`)
 	watching.signal(syscall.SIGINT)
 
-	told := watching.end().stderr
-	var last []string // what it says last of each outage, and of anything else
+	told := watching.wait().stderr
+	var last []string // the last message about each outage, and all other messages
 	var id string
 	for line := range strings.Lines(told) {
 		var e monitor.Event
@@ -236,13 +237,13 @@ func TestPod(t *testing.T) {
 	}
 }
 
-// helm runs helm, and returns what it prints.
+// helm runs helm and returns its output.
 func helm(t *testing.T, args ...string) string {
 	t.Helper()
 	if _, err := exec.LookPath("helm"); err != nil && os.Getenv("VIPCTL_LAB") != "required" {
 		t.Skip(err)
 	}
-	r := finish(t, exec.CommandContext(t.Context(), "helm", args...))
+	r := runCommand(t, exec.CommandContext(t.Context(), "helm", args...))
 	if r.code != 0 {
 		t.Fatalf("it is helm, and no vipctl: %s", r)
 	}

@@ -9,13 +9,12 @@ import (
 	"github.com/vipctl/vipctl/pkg/lab/truth"
 )
 
-// TestPredictionComesTrue cuts the owner's power right after a look, and compares for how
-// long the VIP is gone with what was predicted: for an owner that leads etcd or follows,
-// whichever it is.
-func TestPredictionComesTrue(t *testing.T) {
+// TestDowntimeMatchesPrediction cuts power to the owner right after a prediction, and compares the downtime
+// with that prediction. The owner may be the etcd leader or a follower.
+func TestDowntimeMatchesPrediction(t *testing.T) {
 	lab := newLab(t, "--lease-ttl", "6s")
 	for range 2 {
-		lab.until(0, "doctor")
+		lab.waitForExitCode(0, "doctor")
 		before := truth.Now()
 		_, doc := lab.owner("--election")
 		after := truth.Now()
@@ -37,8 +36,8 @@ func TestPredictionComesTrue(t *testing.T) {
 				}
 			}
 		}
-		// An election renews the lease of an owner that leads etcd; that of any other runs
-		// since it was last kept alive, which may have been between the look and the cut.
+		// If the owner is the etcd leader, the leader election resets its lease. Otherwise the lease runs
+		// from the last keepalive, which may have been sent between the prediction and the power cut.
 		least, most := before+seconds(now.LowerSeconds), cut+seconds(now.UpperSeconds)
 		t.Logf("gone for %v; predicted %+v", taken-cut, now)
 		if taken < least-early || taken > most+late {

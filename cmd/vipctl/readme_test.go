@@ -14,8 +14,8 @@ import (
 	"testing"
 )
 
-// page reads a file of the repository.
-func page(t *testing.T, name string) string {
+// readRepoFile reads a file of the repository.
+func readRepoFile(t *testing.T, name string) string {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join("..", "..", name))
 	if err != nil {
@@ -29,7 +29,7 @@ func page(t *testing.T, name string) string {
 func measuredTimes(t *testing.T, prefix string, columns ...int) (shortest, longest float64) {
 	t.Helper()
 	var times []float64
-	for line := range strings.Lines(page(t, "docs/measurements.md")) {
+	for line := range strings.Lines(readRepoFile(t, "docs/measurements.md")) {
 		if !strings.HasPrefix(line, prefix) {
 			continue
 		}
@@ -50,7 +50,7 @@ func measuredTimes(t *testing.T, prefix string, columns ...int) (shortest, longe
 	return slices.Min(times), slices.Max(times)
 }
 
-// Both columns of the README's failover times are those of docs/measurements.md, rounded.
+// Both columns of the README's failover times must match the rounded values in docs/measurements.md.
 func TestREADMEMatchesMeasuredFailoverTimes(t *testing.T) {
 	const (
 		rangeColumn                   = 4    // in the table without fast failover
@@ -67,7 +67,7 @@ func TestREADMEMatchesMeasuredFailoverTimes(t *testing.T) {
 		fastShortest, fastLongest := measuredTimes(t, "| "+role.measurements+" |", shortestColumn, longestColumn)
 		rows = append(rows, fmt.Sprintf("as etcd %s | %.0f-%.0fs | %.1f-%.1fs |", role.readme, shortest, longest, fastShortest, fastLongest))
 	}
-	readme := page(t, "README.md")
+	readme := readRepoFile(t, "README.md")
 	for _, want := range rows {
 		if !strings.Contains(readme, want) {
 			t.Errorf("the README lacks %q", want)
@@ -77,15 +77,15 @@ func TestREADMEMatchesMeasuredFailoverTimes(t *testing.T) {
 
 // Aliases are not expanded in scripts, so commands that rely on one fail when pasted into "bash -c".
 func TestREADMEDefinesNoAlias(t *testing.T) {
-	if alias := regexp.MustCompile(`(?m)^(\$ )?alias .*`).FindString(page(t, "README.md")); alias != "" {
+	if alias := regexp.MustCompile(`(?m)^(\$ )?alias .*`).FindString(readRepoFile(t, "README.md")); alias != "" {
 		t.Errorf("the README has %q", alias)
 	}
 }
 
-// An older Go, such as a distribution has, may only say that go.mod is invalid.
-func TestREADMEHasTheVersionOfGo(t *testing.T) {
-	version := regexp.MustCompile(`(?m)^go (\d+\.\d+)`).FindStringSubmatch(page(t, "go.mod"))
-	if version == nil || !strings.Contains(page(t, "README.md"), "with Go "+version[1]+" or later") {
+// An older Go version, such as one from a distribution, may only report that go.mod is invalid.
+func TestREADMEStatesGoVersion(t *testing.T) {
+	version := regexp.MustCompile(`(?m)^go (\d+\.\d+)`).FindStringSubmatch(readRepoFile(t, "go.mod"))
+	if version == nil || !strings.Contains(readRepoFile(t, "README.md"), "with Go "+version[1]+" or later") {
 		t.Errorf("go.mod has %q, and the README does not", version)
 	}
 }
@@ -95,7 +95,7 @@ func TestREADMEHasEveryPage(t *testing.T) {
 	if err != nil || len(pages) == 0 {
 		t.Fatalf("%d pages, %v", len(pages), err)
 	}
-	readme := page(t, "README.md")
+	readme := readRepoFile(t, "README.md")
 	for _, path := range pages {
 		if row := "](docs/" + filepath.Base(path) + ") |"; !strings.Contains(readme, row) {
 			t.Errorf("its table has no row with %q", row)

@@ -11,15 +11,14 @@ import (
 	"github.com/vipctl/vipctl/pkg/lab/truth"
 )
 
-// untouched fails the test if, while f runs, a node of the lab is made to go
-// down or a process ends.
-func (l *testLab) untouched(f func()) {
+// assertUndisrupted fails the test if a lab node is taken down or a process is killed while f runs.
+func (l *testLab) assertUndisrupted(f func()) {
 	l.t.Helper()
-	l.leftAlone("", f)
+	l.assertNodeUndisrupted("", f)
 }
 
-// leftAlone is untouched for one node.
-func (l *testLab) leftAlone(node string, f func()) {
+// assertNodeUndisrupted is like assertUndisrupted for one node.
+func (l *testLab) assertNodeUndisrupted(node string, f func()) {
 	l.t.Helper()
 	from := truth.Now()
 	f()
@@ -42,9 +41,9 @@ func TestDrillIsRefused(t *testing.T) {
 		{"a power switch that refuses the password", testWrongPassword},
 		{"one drill at a time", testSecondDrill},
 		{"two holders of the VIP", testDrillOnSplitBrain},
-		{"another node is off", testDrillWithoutQuorum}, // last, for it starts an election
+		{"another node is off", testDrillWithoutQuorum}, // must be last, because it starts an election
 	} {
-		t.Run(tt.name, func(t *testing.T) { tt.test(t, lab.in(t)) })
+		t.Run(tt.name, func(t *testing.T) { tt.test(t, lab.forSubtest(t)) })
 	}
 }
 
@@ -52,24 +51,24 @@ func TestAcceptedAlarmDoesNotHideMissingSuccessor(t *testing.T) {
 	t.Parallel()
 	lab := newLab(t, "--lease-ttl", "5s", "--vip-nodes", "cp-1")
 	lab.fault("inject", "etcd-nospace", "cp-1")
-	lab.untouched(func() {
-		doc := lab.tries(4, "--mode", "graceful", "--dry-run")
+	lab.assertUndisrupted(func() {
+		doc := lab.runWithoutFault(4, "--mode", "graceful", "--dry-run")
 		if strings.Count(doc.Error, "etcd-alarms (overridable)") != 1 || !strings.Contains(doc.Error, "successor (overridable)") {
 			t.Errorf("error = %q; want the blockers etcd-alarms, once, and successor", doc.Error)
 		}
-		doc = lab.tries(4, "--mode", "graceful", "--dry-run", "--accept", "etcd-alarms")
+		doc = lab.runWithoutFault(4, "--mode", "graceful", "--dry-run", "--accept", "etcd-alarms")
 		if strings.Contains(doc.Error, "etcd-alarms") || !strings.Contains(doc.Error, "successor (overridable)") {
 			t.Errorf("error = %q; want only the blocker successor", doc.Error)
 		}
-		if r := lab.on("failover-test", "--mode", "graceful", "--dry-run"); !strings.Contains(r.stderr, "\n  successor (overridable): ") {
+		if r := lab.runVipctl("failover-test", "--mode", "graceful", "--dry-run"); !strings.Contains(r.stderr, "\n  successor (overridable): ") {
 			t.Errorf("want each blocker on its own line\n%s", r)
 		}
 	})
 }
 
 func testDryRun(t *testing.T, lab *testLab) {
-	lab.untouched(func() {
-		doc := lab.tries(0, "--mode", "hard", "--dry-run")
+	lab.assertUndisrupted(func() {
+		doc := lab.runWithoutFault(0, "--mode", "hard", "--dry-run")
 		if doc.Result != "pass" || len(doc.Drills) != 1 || doc.Drills[0].FaultAt != nil {
 			t.Errorf("%+v; want one drill without a fault", doc)
 		}
@@ -77,22 +76,22 @@ func testDryRun(t *testing.T, lab *testLab) {
 }
 
 func testOtherNodes(t *testing.T, lab *testLab) {
-	owner, _, other := lab.parts()
-	lab.untouched(func() {
-		if doc := lab.tries(4, "--mode", "graceful", "--nodes", other); !strings.Contains(doc.Error, owner) || !strings.Contains(doc.Error, "--nodes") {
+	owner, _, other := lab.roles()
+	lab.assertUndisrupted(func() {
+		if doc := lab.runWithoutFault(4, "--mode", "graceful", "--nodes", other); !strings.Contains(doc.Error, owner) || !strings.Contains(doc.Error, "--nodes") {
 			t.Errorf("%+v; want it refused for its target", doc)
 		}
-		lab.tries(0, "--mode", "graceful", "--dry-run", "--nodes", other+","+owner)
+		lab.runWithoutFault(0, "--mode", "graceful", "--dry-run", "--nodes", other+","+owner)
 	})
 }
 
 func testWrongPassword(t *testing.T, lab *testLab) {
-	password := write(t, "password", "wrong")
+	password := writeTempFile(t, "password", "wrong")
 	edited := lab.sh(`sed 's|passwordFile: .*|passwordFile: ` + password + `|' "$VIPCTL_CONFIG"`)
-	config := write(t, "config.yaml", edited.stdout)
-	lab.untouched(func() {
-		r := lab.on(append(patient, "--mode", "hard", "--config", config)...)
-		doc := lab.judge(4, r)
+	config := writeTempFile(t, "config.yaml", edited.stdout)
+	lab.assertUndisrupted(func() {
+		r := lab.runVipctl(append(tolerantFlags, "--mode", "hard", "--config", config)...)
+		doc := lab.checkReport(4, r)
 		if doc.Result != "refused" || len(doc.Drills) != 0 || !strings.Contains(doc.Hint, "password") || !strings.Contains(r.stderr, "username and password") {
 			t.Errorf("want it refused for its password\n%s", r)
 		}
@@ -101,40 +100,40 @@ func testWrongPassword(t *testing.T, lab *testLab) {
 
 func testSecondDrill(t *testing.T, lab *testLab) {
 	state := t.TempDir()
-	lab.untouched(func() {
-		first := lab.start(state, append(patient, "--mode", "graceful", "--baseline", "10m")...)
-		first.until("Probing ")
-		second := lab.start("", append(patient, "--mode", "graceful")...).end() // from another state directory
+	lab.assertUndisrupted(func() {
+		first := lab.start(state, append(tolerantFlags, "--mode", "graceful", "--baseline", "10m")...)
+		first.waitForStderr("Probing ")
+		second := lab.start("", append(tolerantFlags, "--mode", "graceful")...).wait() // from another state directory
 		if second.code != 4 || !strings.Contains(second.stderr, "is running on this cluster") {
 			t.Errorf("a second drill at the same time; want exit code 4\n%s", second)
 		}
-		if asked := lab.on("can-i", "reboot", "-o", "json"); asked.code != 3 || strings.Count(asked.stdout, `"id": "drill"`) != 3 {
+		if asked := lab.runVipctl("can-i", "reboot", "-o", "json"); asked.code != 3 || strings.Count(asked.stdout, `"id": "drill"`) != 3 {
 			t.Errorf("can-i during a drill; want no for each node\n%s", asked)
 		}
 		first.signal(syscall.SIGINT)
-		lab.judge(130, first.end())
-		if third := lab.start(state, append(patient, "--mode", "graceful", "--dry-run")...).end(); third.code != 0 {
+		lab.checkReport(130, first.wait())
+		if third := lab.start(state, append(tolerantFlags, "--mode", "graceful", "--dry-run")...).wait(); third.code != 0 {
 			t.Errorf("a drill after it; want exit code 0\n%s", third)
 		}
 	})
 }
 
 func testDrillOnSplitBrain(t *testing.T, lab *testLab) {
-	owner, _, other := lab.parts()
+	owner, _, other := lab.roles()
 	lab.fault("inject", "leftover-vip", other)
-	defer func() { lab.fault("undo", "leftover-vip"); lab.untilWhole(owner) }()
-	lab.untouched(func() {
-		if doc := lab.tries(6, "--mode", "graceful"); doc.Result != "splitBrain" || len(doc.Drills) != 0 {
+	defer func() { lab.fault("undo", "leftover-vip"); lab.waitForRecovery(owner) }()
+	lab.assertUndisrupted(func() {
+		if doc := lab.runWithoutFault(6, "--mode", "graceful"); doc.Result != "splitBrain" || len(doc.Drills) != 0 {
 			t.Errorf("%+v; want no drill", doc)
 		}
 	})
 }
 
 func testDrillWithoutQuorum(t *testing.T, lab *testLab) {
-	_, _, other := lab.parts()
+	_, _, other := lab.roles()
 	lab.fault("inject", "power-off", other)
-	lab.untouched(func() {
-		if doc := lab.tries(4, "--mode", "graceful", "--timeout", "2s"); doc.Result != "refused" || len(doc.Drills) != 0 {
+	lab.assertUndisrupted(func() {
+		if doc := lab.runWithoutFault(4, "--mode", "graceful", "--timeout", "2s"); doc.Result != "refused" || len(doc.Drills) != 0 {
 			t.Errorf("%+v; want no drill", doc)
 		}
 	})

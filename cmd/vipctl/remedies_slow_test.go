@@ -20,16 +20,16 @@ import (
 
 var update = flag.Bool("update", false, "rewrite docs/faults.md")
 
-// trouble is a fault of the lab, and what the doctor must make of it.
-type trouble struct {
-	fault string // NODE is a node that neither owns the VIP nor leads etcd, OWNER the owner
-	then  string // a command of talosctl that makes it felt; "" where none is needed
-	first string // the ID of the first problem, "" where nothing shows
-	why   string // nothing shows, or the printed commands do not mend it
-	says  string // ends what the page quotes of the first problem, if the rest differs from one time to the next
+// faultCase is a lab fault and the diagnosis that doctor must produce.
+type faultCase struct {
+	fault string // OWNER is the VIP owner, and NODE is a node that is neither the owner nor the etcd leader
+	then  string // an optional talosctl command that triggers the symptom
+	first string // the check ID of the first problem, or "" if the fault is undetectable
+	why   string // why the fault is undetectable, or why the suggested commands do not fix it
+	says  string // where to cut off the documented message, if the rest varies between runs
 }
 
-var allTroubles = []trouble{
+var faultCases = []faultCase{
 	{"power-off NODE", "", "nodes-answer", "switch it on", ""},
 	{"power-off OWNER", "", "nodes-answer", "switch it on", ""},
 	{"freeze NODE", "", "nodes-answer", "switch it off and on", ""},
@@ -75,11 +75,11 @@ var allTroubles = []trouble{
 	{"ghost NODE", "", "", "it shows in the election: vipctl owner --election", ""},
 }
 
-// memberID is an ID of etcd, as talosctl prints it.
+// memberID matches an etcd member ID as talosctl prints it.
 var memberID = regexp.MustCompile(`\b[0-9a-f]{16}\b`)
 
-// pairs are of faults that have nothing to do with each other, so that the doctor names both.
-var pairs = [][2]string{
+// faultPairs lists pairs of independent faults. Doctor must report both.
+var faultPairs = [][2]string{
 	{"power-off NODE", "port-security OWNER"}, {"power-off NODE", "foreign-host"}, {"power-off NODE", "apiserver-unready OWNER"}, {"power-off NODE", "clock-skew OWNER --offset 90s"},
 	{"freeze NODE", "node-ip-vip OWNER"}, {"partition NODE", "apiserver-hang OWNER"}, {"api-hang NODE", "port-security OWNER"}, {"api-foreign-cert NODE", "apiserver-unready OWNER"},
 	{"member-removed NODE", "clock-skew OWNER --offset 90s"}, {"member-removed NODE", "port-security OWNER"}, {"own-etcd NODE", "clock-skew OWNER --offset 90s"},
@@ -88,42 +88,41 @@ var pairs = [][2]string{
 	{"wrong-link NODE", "node-ip-vip OWNER"}, {"static-vip NODE", "apiserver-unready NODE"},
 }
 
-// TestRemedies does every fault of the lab that there is, and pairs of them. The doctor must name
-// what was done, and nothing else; and where it prints commands that mend it, they are sent to
-// the Talos API, and must. docs/faults.md has the table.
+// TestRemedies injects every lab fault, and pairs of faults. Doctor must report exactly the injected faults,
+// and any commands that it suggests must fix them through the Talos API. The results are in docs/faults.md.
 func TestRemedies(t *testing.T) {
 	var known struct{ Faults []struct{ Name string } }
 	vipctl(t, "lab", "fault", "list", "-o", "json").decode(t, &known)
 	for _, f := range known.Faults {
-		isHere := func(x trouble) bool { return strings.Fields(x.fault)[0] == f.Name }
-		if !slices.ContainsFunc(allTroubles, isHere) && f.Name != "agent-kill" { // these labs have no agents
+		isHere := func(x faultCase) bool { return strings.Fields(x.fault)[0] == f.Name }
+		if !slices.ContainsFunc(faultCases, isHere) && f.Name != "agent-kill" { // these labs have no agents
 			t.Errorf("the fault %s has no row", f.Name)
 		}
 	}
 	var mu sync.Mutex
-	said := make([]string, len(allTroubles))
+	said := make([]string, len(faultCases))
 	const labs = 3
 	t.Run("labs", func(t *testing.T) {
 		for n := range labs {
 			t.Run(fmt.Sprint(n), func(t *testing.T) {
 				t.Parallel()
 				lab, dir := newLab(t, "--lease-ttl", "2s"), withTalosctl(t)
-				for i := n; i < len(allTroubles); i += labs {
-					t.Run(allTroubles[i].fault, func(t *testing.T) {
-						problem := lab.in(t).mends(allTroubles[i], dir)
+				for i := n; i < len(faultCases); i += labs {
+					t.Run(faultCases[i].fault, func(t *testing.T) {
+						problem := lab.forSubtest(t).testRemedy(faultCases[i], dir)
 						mu.Lock()
 						defer mu.Unlock()
 						said[i] = problem
 					})
 				}
-				for i := n; i < len(pairs); i += labs {
-					t.Run(strings.Join(pairs[i][:], " and "), func(t *testing.T) { lab.in(t).tellsBoth(pairs[i]) })
+				for i := n; i < len(faultPairs); i += labs {
+					t.Run(strings.Join(faultPairs[i][:], " and "), func(t *testing.T) { lab.forSubtest(t).testFaultPair(faultPairs[i]) })
 				}
 			})
 		}
 	})
-	// Nodes are named in an order that depends on which one owns the VIP, and another one may still be connected with a node that
-	// shows a wrong certificate now.
+	// The order of node names depends on the VIP owner. A node may also still have an open connection to a
+	// node that now presents a wrong certificate.
 	alike := func(s string) string {
 		s = regexp.MustCompile(`\b(OWNER|OTHER)\b`).ReplaceAllString(s, "NODE")
 		return strings.ReplaceAll(s, "is healthy, but only reachable through NODE. The direct connection from this machine failed:", "is unreachable. The Talos API request failed:")
@@ -131,11 +130,11 @@ func TestRemedies(t *testing.T) {
 	text := faultsHead
 	for i, problem := range said {
 		isSame := func(other string) bool { return alike(other) == alike(problem) }
-		if slices.ContainsFunc(said[:i], isSame) { // it is in the row of the first
+		if slices.ContainsFunc(said[:i], isSame) { // covered by the row of the first occurrence
 			continue
 		}
 		var faults []string
-		for j, x := range allTroubles {
+		for j, x := range faultCases {
 			if isSame(said[j]) {
 				faults = append(faults, "`"+x.fault+"`")
 			}
@@ -167,10 +166,10 @@ where possible, repairs it with the commands that vipctl suggests.
 |---|---|
 `
 
-// looks is what the doctor says now.
-func (l *testLab) looks() (result, report.DoctorReport) {
+// runDoctor runs doctor and returns its result and report.
+func (l *testLab) runDoctor() (result, report.DoctorReport) {
 	l.t.Helper()
-	r := l.on("doctor", "-o", "json", "--timeout", "3s")
+	r := l.runVipctl("doctor", "-o", "json", "--timeout", "3s")
 	var doc report.DoctorReport
 	if err := json.Unmarshal([]byte(r.stdout), &doc); err != nil {
 		l.t.Fatalf("%v\n%s", err, r)
@@ -178,17 +177,17 @@ func (l *testLab) looks() (result, report.DoctorReport) {
 	return r, doc
 }
 
-// isWell says that there is nothing but notes.
-func isWell(doc report.DoctorReport) bool {
+// isHealthy reports whether the report contains only notes.
+func isHealthy(doc report.DoctorReport) bool {
 	return !slices.ContainsFunc(doc.Problems, func(p checks.Problem) bool { return p.Severity != string(checks.Note) })
 }
 
-// untilSound waits until the doctor finds nothing.
-func (l *testLab) untilSound() {
+// waitForNoProblems waits until doctor finds no problems.
+func (l *testLab) waitForNoProblems() {
 	l.t.Helper()
 	for end := time.Now().Add(time.Minute); ; time.Sleep(200 * time.Millisecond) {
-		r, doc := l.looks()
-		if isWell(doc) {
+		r, doc := l.runDoctor()
+		if isHealthy(doc) {
 			return
 		}
 		if time.Now().After(end) {
@@ -197,13 +196,13 @@ func (l *testLab) untilSound() {
 	}
 }
 
-// place fills in the nodes, and returns what writes them as they stood.
-func (l *testLab) place() (in, out *strings.Replacer) {
+// placeholders returns replacers from placeholders to node names and back.
+func (l *testLab) placeholders() (in, out *strings.Replacer) {
 	l.t.Helper()
-	owner, _, other := l.parts()
+	owner, _, other := l.roles()
 	var doc report.Ownership
-	l.on("owner", "-o", "json").decode(l.t, &doc)
-	// Nobody has the highest addresses, which begin like a node's.
+	l.runVipctl("owner", "-o", "json").decode(l.t, &doc)
+	// The highest addresses are unused, but share a prefix with a node address.
 	list := []string{"10.5.0.251", "ADDRESS", "10.5.0.252", "ADDRESS", "10.5.0.253", "ADDRESS", "10.5.0.254", "ADDRESS"}
 	third := ""
 	for _, n := range doc.Nodes {
@@ -216,30 +215,30 @@ func (l *testLab) place() (in, out *strings.Replacer) {
 	return strings.NewReplacer("NODE", other, "OWNER", owner, "OTHER", third), strings.NewReplacer(append([]string{"10.5.0.50", "VIP"}, list...)...)
 }
 
-// address is the node's own.
+// address returns the IP address of a node.
 func (l *testLab) address(node string) string {
 	l.t.Helper()
 	var doc report.Ownership
-	l.on("owner", "-o", "json").decode(l.t, &doc)
+	l.runVipctl("owner", "-o", "json").decode(l.t, &doc)
 	i := slices.IndexFunc(doc.Nodes, func(n report.Node) bool { return n.Node == node })
 	return doc.Nodes[i].Address
 }
 
-// mends injects the fault, looks at the first problem, does what it says, and waits until all is
-// well. It returns what the page says of the fault.
-func (l *testLab) mends(x trouble, dir string) string {
+// testRemedy injects the fault, applies the fix of the first problem, and waits until the cluster is healthy.
+// It returns the documentation of the fault.
+func (l *testLab) testRemedy(x faultCase, dir string) string {
 	l.t.Helper()
-	l.untilSound()
-	in, out := l.place()
+	l.waitForNoProblems()
+	in, out := l.placeholders()
 	l.fault("inject", strings.Fields(in.Replace(x.fault))...)
-	defer l.untilSound()
+	defer l.waitForNoProblems()
 	defer l.fault("undo", "--all")
 	if x.then != "" {
 		l.talosctl(dir, "-n "+l.address(in.Replace("NODE"))+" "+x.then)
 	}
 	if x.first == "" {
 		for range 3 {
-			if r, doc := l.looks(); !isWell(doc) {
+			if r, doc := l.runDoctor(); !isHealthy(doc) {
 				l.t.Errorf("%s; want no problem\n%s", doc.Problems[0].What, r)
 			}
 		}
@@ -268,12 +267,12 @@ func (l *testLab) mends(x trouble, dir string) string {
 		if sent == 0 {
 			l.t.Errorf("no command to send in %q", p.Do)
 		}
-		l.untilSound()
+		l.waitForNoProblems()
 	}
 	return fmt.Sprintf("%s ([%s](checks.md#%s))", memberID.ReplaceAllString(out.Replace(what), "ID"), x.first, x.first)
 }
 
-// talosctl sends a command of talosctl, as a person would paste it.
+// talosctl runs a talosctl command as a user would paste it.
 func (l *testLab) talosctl(dir, args string) {
 	l.t.Helper()
 	if r := l.sh(dir + "/talosctl " + args); r.code != 0 {
@@ -281,11 +280,11 @@ func (l *testLab) talosctl(dir, args string) {
 	}
 }
 
-// firstProblem waits until the doctor's first problem is one of those checks', and has the text.
+// firstProblem waits until the first problem that doctor reports has one of the check IDs and contains text.
 func (l *testLab) firstProblem(text string, ids ...string) checks.Problem {
 	l.t.Helper()
 	for end := time.Now().Add(40 * time.Second); ; time.Sleep(200 * time.Millisecond) {
-		r, doc := l.looks()
+		r, doc := l.runDoctor()
 		if len(doc.Problems) > 0 && slices.Contains(ids, doc.Problems[0].ID) && strings.Contains(doc.Problems[0].What+". "+doc.Problems[0].Evidence, text) {
 			return doc.Problems[0]
 		}
@@ -295,22 +294,22 @@ func (l *testLab) firstProblem(text string, ids ...string) checks.Problem {
 	}
 }
 
-// tellsBoth injects both faults, and waits until the doctor has a problem for each. Then it goes on to.
-func (l *testLab) tellsBoth(pair [2]string) {
+// testFaultPair injects both faults and waits until doctor consistently reports a problem for each.
+func (l *testLab) testFaultPair(pair [2]string) {
 	l.t.Helper()
-	l.untilSound()
-	in, _ := l.place()
+	l.waitForNoProblems()
+	in, _ := l.placeholders()
 	var ids []string
-	defer l.untilSound()
+	defer l.waitForNoProblems()
 	defer l.fault("undo", "--all")
 	for _, fault := range pair {
 		l.fault("inject", strings.Fields(in.Replace(fault))...)
-		i := slices.IndexFunc(allTroubles, func(x trouble) bool { return strings.Fields(x.fault)[0] == strings.Fields(fault)[0] })
-		ids = append(ids, allTroubles[i].first)
+		i := slices.IndexFunc(faultCases, func(x faultCase) bool { return strings.Fields(x.fault)[0] == strings.Fields(fault)[0] })
+		ids = append(ids, faultCases[i].first)
 	}
-	told := 0 // times in a row
+	told := 0 // consecutive matches
 	for end := time.Now().Add(40 * time.Second); told < 3; time.Sleep(200 * time.Millisecond) {
-		r, doc := l.looks()
+		r, doc := l.runDoctor()
 		isHidden := func(id string) bool {
 			return !slices.ContainsFunc(doc.Problems, func(p checks.Problem) bool { return p.ID == id })
 		}

@@ -14,11 +14,11 @@ import (
 	"github.com/vipctl/vipctl/pkg/report"
 )
 
-// TestEveryResult does drills that end in each way there is. With -update it keeps their reports for
-// the tests of pkg/report, which show them in every format.
+// TestEveryResult runs a drill for each possible result. With -update, it saves the reports for the tests of
+// pkg/report, which render them in every format.
 func TestEveryResult(t *testing.T) {
 	lab := newLab(t, "--lease-ttl", "5s", "--boot-time", "3s")
-	drill := func(args ...string) *run { return lab.start("", slices.Concat(quick, args)...) }
+	drill := func(args ...string) *run { return lab.start("", slices.Concat(quickFlags, args)...) }
 	for _, tt := range []struct {
 		name   string
 		result chaos.Result
@@ -28,37 +28,37 @@ func TestEveryResult(t *testing.T) {
 		{"pass", chaos.ResultPass, func() *run { return drill("--mode", "hard", "--max-outage", "20s") }, nil},
 		{"too-slow", chaos.ResultObjectiveMissed, func() *run { return drill("--mode", "hard", "--max-outage", "1s") }, nil},
 		{"lost-announcement", chaos.ResultPass, func() *run {
-			lab.fault("inject", "lose-garp") // the dead owner forwards nothing, as one that reboots does for a while
+			lab.fault("inject", "lose-garp") // unlike a rebooting owner, a powered-off owner forwards no packets
 			return drill("--mode", "hard")
 		}, func() { lab.fault("undo", "lose-garp") }},
 		{"inconclusive", chaos.ResultInconclusive, func() *run { return drill("--mode", "soft", "--max-outage", "10ms") }, nil},
 		{"interrupted", chaos.ResultInterrupted, func() *run {
 			r := drill("--mode", "graceful")
-			r.until(" acquired 10.5.0.50")
+			r.waitForStderr(" acquired 10.5.0.50")
 			r.signal(syscall.SIGINT)
 			return r
 		}, nil},
 		{"two-owners", chaos.ResultSplitBrain, func() *run {
 			r := drill("--mode", "hard", "--settle", "20s")
-			r.until("Waiting for the cluster")
-			owner, _, other := lab.parts()
+			r.waitForStderr("Waiting for the cluster")
+			owner, _, other := lab.roles()
 			lab.fault("inject", "leftover-vip", other)
-			r.until(chaos.ErrSplitBrain.Error())
+			r.waitForStderr(chaos.ErrSplitBrain.Error())
 			lab.fault("undo", "leftover-vip")
-			lab.untilWhole(owner)
+			lab.waitForRecovery(owner)
 			return r
 		}, nil},
 		{"not-whole", chaos.ResultNotRecovered, func() *run { return drill("--mode", "graceful", "--recovery-timeout", "1s") }, nil},
 		{"dry-run", chaos.ResultPass, func() *run { return drill("--mode", "hard", "--dry-run") }, nil},
 		{"refused", chaos.ResultRefused, func() *run {
-			_, _, other := lab.parts()
+			_, _, other := lab.roles()
 			lab.fault("inject", "power-off", other)
 			return drill("--mode", "graceful")
 		}, func() { lab.fault("undo", "--all") }},
 	} {
-		lab.untilSound()
+		lab.waitForNoProblems()
 		r := tt.do()
-		ended := r.end()
+		ended := r.wait()
 		var doc report.DrillReport
 		ended.decode(t, &doc)
 		if tt.undo != nil {

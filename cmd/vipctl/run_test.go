@@ -27,8 +27,7 @@ type run struct {
 	drained chan struct{}
 }
 
-// start starts "vipctl args..." with the state directory, or with one of its
-// own if that is "".
+// start starts "vipctl args..." with the given state directory, or with a new one if state is "".
 func start(t *testing.T, state string, args ...string) *run {
 	t.Helper()
 	return startWith(t, state, nil, args...)
@@ -72,18 +71,18 @@ func (l *testLab) start(state string, args ...string) *run {
 	return start(l.t, state, append([]string{"lab", "exec", "--name", l.Name, "--", "vipctl"}, args...)...)
 }
 
-// said is what stderr has by now.
-func (r *run) said() string {
+// stderrText returns the output on stderr so far.
+func (r *run) stderrText() string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.stderr.String()
 }
 
-// has says whether stderr has the text by now.
-func (r *run) has(text string) bool { return strings.Contains(r.said(), text) }
+// stderrContains reports whether the output on stderr so far contains text.
+func (r *run) stderrContains(text string) bool { return strings.Contains(r.stderrText(), text) }
 
-// until waits until stderr has the text.
-func (r *run) until(text string) {
+// waitForStderr waits until stderr contains text.
+func (r *run) waitForStderr(text string) {
 	r.t.Helper()
 	limit := time.After(time.Minute)
 	for {
@@ -96,7 +95,7 @@ func (r *run) until(text string) {
 		select {
 		case <-grown:
 		case <-r.drained:
-			r.t.Fatalf("it ended and never said %q\n%s", text, r.end())
+			r.t.Fatalf("it ended and never said %q\n%s", text, r.wait())
 		case <-limit:
 			r.t.Fatalf("a minute has passed and it has not said %q: %s", text, said)
 		}
@@ -110,15 +109,15 @@ func (r *run) signal(s os.Signal) {
 	}
 }
 
-// end waits for the end of the command.
-func (r *run) end() result {
+// wait waits for the command to exit and returns its result.
+func (r *run) wait() result {
 	<-r.drained
-	_ = r.cmd.Wait() // its exit code says it all
+	_ = r.cmd.Wait() // the exit code is returned instead
 	return result{args: r.cmd.Args, stdout: r.stdout.String(), stderr: r.stderr.String(), code: r.cmd.ProcessState.ExitCode()}
 }
 
-// file reads a file of the only run that the state directory has seen.
-func (r *run) file(name string) string {
+// readRunFile reads a file of the only run in the state directory.
+func (r *run) readRunFile(name string) string {
 	r.t.Helper()
 	paths, err := filepath.Glob(filepath.Join(r.state, "vipctl", "runs", "*", name))
 	if err != nil || len(paths) != 1 {

@@ -19,23 +19,24 @@ import (
 	"github.com/vipctl/vipctl/pkg/report"
 )
 
-// mishap is something that happens to a drill.
+// mishap is a failure that happens during a drill.
 type mishap struct {
 	mode string
 	what string
-	// line is the shell line that runs the drill, DRILL; "" is the drill by itself.
+	// line is the shell command that runs the drill, with DRILL as a placeholder. If line is empty, the drill
+	// runs directly.
 	line string
-	// at is when it happens, counted from the fault. Before 0 the drill still probes the VIP.
+	// at is the time of the mishap relative to the fault. A negative time falls in the baseline phase.
 	at time.Duration
-	// do makes it happen, and undoes it where that is needed.
-	do func(*testing.T, *accident)
-	// byHand says that vipctl recover may be needed.
+	// do causes the mishap, and undoes it if necessary.
+	do func(*testing.T, *drillProcess)
+	// byHand is true if vipctl recover may be required.
 	byHand bool
-	// late says that the BMC takes cutLate to cut the power.
+	// late is true if the BMC delays the power-off by powerOffDelay.
 	late bool
 }
 
-// group is the row of pkg/lab/README.md that counts it.
+// group returns the row of the table in pkg/lab/README.md that counts the mishap.
 func (m mishap) group() string {
 	if strings.HasPrefix(m.what, "a signal ") {
 		return m.what
@@ -43,33 +44,33 @@ func (m mishap) group() string {
 	return "another mishap"
 }
 
-// accident is a drill to which a mishap happens.
-type accident struct {
-	lab   *testLab
-	run   *run
-	pid   string    // the file with the drill's process ID
-	typed io.Writer // what is typed at its terminal
-	ails  string    // the file that has the BMCs ail
-	state string    // the drill's XDG_STATE_HOME
+// drillProcess is a running drill that a mishap acts on.
+type drillProcess struct {
+	lab         *testLab
+	run         *run
+	pid         string    // the file with the drill's process ID
+	typed       io.Writer // the input of its terminal
+	bmcModeFile string    // the file that selects the failure mode of the BMCs
+	state       string    // the drill's XDG_STATE_HOME
 }
 
-// signal sends a signal to the drill, to its guardian, or to both: the words of a shell line.
-func (a *accident) signal(name, victims string) {
+// signal sends a signal to victims, which is a shell word list of $drill, $guardian or both.
+func (a *drillProcess) signal(name, victims string) {
 	a.lab.sh("drill=$(cat " + a.pid + "); guardian=$(cat /proc/$drill/task/*/children 2>/dev/null); kill -" + name + " " + victims + " 2>/dev/null")
 }
 
 // press types a key at the drill's terminal.
-func (a *accident) press(t *testing.T, key string) {
+func (a *drillProcess) press(t *testing.T, key string) {
 	if _, err := io.WriteString(a.typed, key); err != nil {
 		t.Error(err)
 	}
 }
 
-// atATerminal runs the drill at a terminal of its own, and fed with what is typed.
+// atATerminal runs the drill in its own terminal, which receives the typed input.
 const atATerminal = `script -qefc 'DRILL' /dev/null`
 
-// deaths draws when which process gets which signal.
-func deaths(seed uint64) (list []mishap) {
+// randomSignals returns mishaps that send a random signal to the drill's processes at various times.
+func randomSignals(seed uint64) (list []mishap) {
 	draw := rand.New(rand.NewPCG(seed, 0))
 	names := map[string]string{"$drill": "vipctl", "$guardian": "the process that stands by", "$drill $guardian": "both"}
 	for _, mode := range chaos.ModeNames() {
@@ -91,7 +92,7 @@ func deaths(seed uint64) (list []mishap) {
 			at := time.Duration(float64(i)/float64(points)*9000-500) * time.Millisecond // from before the fault until the node is back
 			list = append(list, mishap{
 				mode: mode, what: "a signal ends or stops " + names[victims], at: at, byHand: victims == "$drill $guardian" && (name == "KILL" || name == "SEGV"),
-				do: func(t *testing.T, a *accident) {
+				do: func(t *testing.T, a *drillProcess) {
 					t.Logf("SIG%s to %s %v after the fault", name, victims, at)
 					a.signal(name, victims)
 				},
@@ -101,39 +102,40 @@ func deaths(seed uint64) (list []mishap) {
 	return list
 }
 
-// everyday are mishaps that need no ill will.
-var everyday = []mishap{
-	{what: "the terminal is closed", line: atATerminal, do: func(_ *testing.T, a *accident) { a.lab.sh("kill -9 $(cut -d' ' -f4 /proc/$(cat " + a.pid + ")/stat)") }},
-	{what: "Ctrl-C", line: atATerminal, do: func(t *testing.T, a *accident) { a.press(t, "\x03") }},
-	{what: "Ctrl-S: the terminal takes no more output", line: atATerminal, do: func(t *testing.T, a *accident) { a.press(t, "\x13") }},
-	{what: "Ctrl-Z", line: atATerminal, do: func(t *testing.T, a *accident) { a.press(t, "\x1a") }},
+// commonMishaps lists the mishaps that occur in normal operation.
+var commonMishaps = []mishap{
+	{what: "the terminal is closed", line: atATerminal, do: func(_ *testing.T, a *drillProcess) {
+		a.lab.sh("kill -9 $(cut -d' ' -f4 /proc/$(cat " + a.pid + ")/stat)")
+	}},
+	{what: "Ctrl-C", line: atATerminal, do: func(t *testing.T, a *drillProcess) { a.press(t, "\x03") }},
+	{what: "Ctrl-S: the terminal takes no more output", line: atATerminal, do: func(t *testing.T, a *drillProcess) { a.press(t, "\x13") }},
+	{what: "Ctrl-Z", line: atATerminal, do: func(t *testing.T, a *drillProcess) { a.press(t, "\x1a") }},
 	{what: "`\\| tee log`, and Ctrl-C", line: "timeout -s INT 5 sh -c 'DRILL 2>&1 | tee /dev/stderr'"},
 	{what: "`\\| head -1`", line: "{ DRILL; } 2>&1 | head -1 >&2"},
 	{what: "`timeout 5`", line: "timeout 5 DRILL"},
-	{what: "it gets no more memory", do: func(_ *testing.T, a *accident) { a.lab.sh("prlimit --as=1 --pid $(cat " + a.pid + ")") }},
-	{what: "its state directory is deleted", do: func(t *testing.T, a *accident) {
+	{what: "it gets no more memory", do: func(_ *testing.T, a *drillProcess) { a.lab.sh("prlimit --as=1 --pid $(cat " + a.pid + ")") }},
+	{what: "its state directory is deleted", do: func(t *testing.T, a *drillProcess) {
 		if err := os.RemoveAll(a.state); err != nil {
 			t.Error(err)
 		}
 	}},
-	{what: "the network of its machine is gone for 15s", do: func(_ *testing.T, a *accident) {
+	{what: "the network of its machine is gone for 15s", do: func(_ *testing.T, a *drillProcess) {
 		a.lab.sh("link=$(ip -o route show 10.5.0.0/24 | sed 's/.*dev //; s/ .*//'); ip link set $link down; sleep 15; ip link set $link up")
 	}},
 }
 
-// TestWholeWhateverHappens ends, stops and hinders vipctl and the process that stands by in the
-// middle of drills. The node must have power and the cluster be whole within a minute after
-// that; only where both were ended may it take vipctl recover. pkg/lab/README.md has the table, of
-// many more drills than are done without -update.
+// TestWholeWhateverHappens kills, stops and obstructs vipctl and its power restorer during drills. Within a
+// minute, the node must be powered on and the cluster must be healthy. vipctl recover may be required only if
+// both processes were killed. The table in pkg/lab/README.md comes from -update, which runs more drills.
 func TestWholeWhateverHappens(t *testing.T) {
 	seed := uint64(time.Now().UnixNano())
 	t.Logf("seed %d", seed)
-	all := deaths(seed)
-	for _, m := range everyday {
+	all := randomSignals(seed)
+	for _, m := range commonMishaps {
 		m.mode = "hard"
 		all = append(all, m)
 	}
-	for _, m := range slices.Concat(ailingBMC, lateCuts) {
+	for _, m := range slices.Concat(bmcMishaps, delayedPowerOffs) {
 		m.mode = "hard"
 		all = append(all, m)
 	}
@@ -145,12 +147,12 @@ func TestWholeWhateverHappens(t *testing.T) {
 			t.Run(fmt.Sprint(n), func(t *testing.T) {
 				t.Parallel()
 				lab := newLab(t, "--lease-ttl", "2s")
-				config, ails := lab.ailingBMCs()
+				config, ails := lab.startFaultyBMCs()
 				state := t.TempDir()
 				for i := n; i < len(all); i += labs {
 					m := all[i]
 					t.Run(m.mode+" and "+m.what, func(t *testing.T) {
-						took := lab.in(t).survives(m, state, config, ails)
+						took := lab.forSubtest(t).runWithMishap(m, state, config, ails)
 						mu.Lock()
 						defer mu.Unlock()
 						rows[m.group()] = append(rows[m.group()], took)
@@ -172,13 +174,12 @@ func TestWholeWhateverHappens(t *testing.T) {
 	writeTable(t, "../../pkg/lab/README.md", "recovered within |\n|---|---|---|\n", table.String())
 }
 
-// survives does a drill to which the mishap happens, and returns how long after that all was
-// well.
-func (l *testLab) survives(m mishap, state, config, ails string) time.Duration {
+// runWithMishap runs a drill during which m happens, and returns the time from the mishap until recovery.
+func (l *testLab) runWithMishap(m mishap, state, config, ails string) time.Duration {
 	l.t.Helper()
-	l.untilSound()
+	l.waitForNoProblems()
 	pid := filepath.Join(l.t.TempDir(), "pid")
-	drill := write(l.t, "drill", "echo $$ >"+pid+"\n"+
+	drill := writeTempFile(l.t, "drill", "echo $$ >"+pid+"\n"+
 		"exec vipctl failover-test --yes --config "+config+
 		" --baseline 1s --settle 1s --interval 100ms --probe-timeout 500ms --mode "+m.mode+"\n")
 	line := strings.ReplaceAll(cmp.Or(m.line, "DRILL"), "DRILL", "sh "+drill)
@@ -188,7 +189,7 @@ func (l *testLab) survives(m mishap, state, config, ails string) time.Duration {
 	}
 	defer typed.Close()
 	defer keys.Close()
-	a := &accident{lab: l, pid: pid, typed: typed, ails: ails, state: state}
+	a := &drillProcess{lab: l, pid: pid, typed: typed, bmcModeFile: ails, state: state}
 	if m.late {
 		if err := os.WriteFile(ails, []byte("late"), 0o600); err != nil {
 			l.t.Fatal(err)
@@ -198,44 +199,44 @@ func (l *testLab) survives(m mishap, state, config, ails string) time.Duration {
 	journals := filepath.Join(state, "vipctl", "runs", "*", "journal.ndjson")
 	before := glob(journals)
 	a.run = startWith(l.t, state, keys, "lab", "exec", "--name", l.Name, "--", "sh", "-c", line+" >&2")
-	a.begins(l.t, journals, before, m.at < 0)
+	a.waitForStart(l.t, journals, before, m.at < 0)
 	time.Sleep(max(0, m.at))
 	if m.do != nil {
 		m.do(l.t, a)
 	}
-	if m.late { // until the cut has come, all looks well
-		time.Sleep(cutLate - m.at)
+	if m.late { // the cluster appears healthy until the delayed power-off
+		time.Sleep(powerOffDelay - m.at)
 	}
 	from := time.Now()
 	recovered := false
 	for good := 0; good < 2; time.Sleep(300 * time.Millisecond) {
-		off := l.withoutPower()
-		_, doc := l.looks()
-		switch well := off == "" && isWell(doc); {
+		off := l.poweredOffNodes()
+		_, doc := l.runDoctor()
+		switch well := off == "" && isHealthy(doc); {
 		case well:
 			good++
 		case time.Since(from) > time.Minute:
-			l.t.Fatalf("not whole after a minute: %q has no power\n%s", off, a.run.said())
+			l.t.Fatalf("not whole after a minute: %q has no power\n%s", off, a.run.stderrText())
 		default:
 			good = 0
 		}
 		if m.byHand && off != "" && !recovered && time.Since(from) > 3*time.Second {
 			recovered = true
-			if r := l.start(state, "recover").end(); r.code != 0 {
+			if r := l.start(state, "recover").wait(); r.code != 0 {
 				l.t.Errorf("after both were killed\n%s", r)
 			}
 		}
 	}
 	took := time.Since(from)
-	a.signal("KILL", "$drill $guardian") // what was stopped
+	a.signal("KILL", "$drill $guardian") // clean up stopped processes
 	_ = typed.Close()
 	l.t.Logf("whole after %.1fs, vipctl recover: %v", took.Seconds(), recovered)
 	return took
 }
 
-// begins waits until the fault is about to be sent, or the VIP is probed. It reads that in a new
-// journal, for the drill's output may be gone.
-func (a *accident) begins(t *testing.T, journals string, before []string, early bool) {
+// waitForStart waits until the fault is about to be injected or, if early is set, until the baseline phase
+// starts. It reads the new journal, because the drill's output may be closed.
+func (a *drillProcess) waitForStart(t *testing.T, journals string, before []string, early bool) {
 	t.Helper()
 	for end := time.Now().Add(time.Minute); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
 		for _, path := range glob(journals) {
@@ -245,7 +246,7 @@ func (a *accident) begins(t *testing.T, journals string, before []string, early 
 			}
 		}
 	}
-	t.Fatalf("no fault after a minute: %s", a.run.said())
+	t.Fatalf("no fault after a minute: %s", a.run.stderrText())
 }
 
 func glob(pattern string) []string {
@@ -253,11 +254,11 @@ func glob(pattern string) []string {
 	return found
 }
 
-// withoutPower names the nodes that are off.
-func (l *testLab) withoutPower() string {
+// poweredOffNodes returns the names of the nodes that are powered off.
+func (l *testLab) poweredOffNodes() string {
 	l.t.Helper()
 	var doc report.PowerStateList
-	l.on("power", "status", "-o", "json").decode(l.t, &doc)
+	l.runVipctl("power", "status", "-o", "json").decode(l.t, &doc)
 	var off []string
 	for _, n := range doc.Items {
 		if n.Power != "on" {

@@ -12,13 +12,13 @@ import (
 	"time"
 )
 
-// shapes are the healthy clusters that there are, each value once, and mixtures of them.
+// shapes lists healthy cluster configurations that cover each option value once, plus some combinations.
 var shapes = []string{
 	"--control-planes 1", "--control-planes 2", "--control-planes 3", "--control-planes 5",
 	"--config-style legacy", "--config-style documents",
 	"--vip fd10:5::50", "--vip 10.5.0.50,fd10:5::50", "--vlan 100 --vip 10.6.0.50", "--vip 10.5.0.50,10.5.0.51",
 	"--talos-version v1.8.4", "--talos-version v1.9.5", "--talos-version v1.10.8", "--talos-version v1.11.6", "--talos-version v1.12.11", "--talos-version v1.13.9",
-	"--talos-version v1.16.0-alpha.0", // newer than vipctl knows
+	"--talos-version v1.16.0-alpha.0", // newer than any version that vipctl supports
 	"--control-planes 1 --vip fd10:5::50 --config-style legacy",
 	"--control-planes 5 --vlan 100 --vip 10.5.0.50,10.6.0.50 --talos-version v1.12.11",
 	"--control-planes 2 --talos-version v1.10.8 --vlan 9 --vip 10.5.0.50,10.6.0.50",
@@ -31,8 +31,7 @@ var (
 	figure   = regexp.MustCompile(`\d+(\.\d+)? (ms|s)\b`)
 )
 
-// TestShapes asks the doctor about each healthy cluster: it says only what the shape deserves.
-// testdata/shapes.txt has what it says.
+// TestShapes runs doctor on each healthy configuration and compares the output with testdata/shapes.txt.
 func TestShapes(t *testing.T) {
 	says := make([]string, len(shapes))
 	t.Run("labs", func(t *testing.T) {
@@ -40,11 +39,11 @@ func TestShapes(t *testing.T) {
 			t.Run(shape, func(t *testing.T) {
 				t.Parallel()
 				lab := newLab(t, append([]string{"--lease-ttl", "5s"}, strings.Fields(shape)...)...)
-				lab.until(0, "doctor")
+				lab.waitForExitCode(0, "doctor")
 				text := ""
-				// A node that has just come up is not quite well: what is said twice running holds.
+				// A node that has just booted can have transient problems, so wait for two identical results.
 				for end := time.Now().Add(30 * time.Second); time.Now().Before(end); time.Sleep(time.Second) {
-					r := lab.on("doctor")
+					r := lab.runVipctl("doctor")
 					now := figure.ReplaceAllString(nodeName.ReplaceAllString(r.stdout, "cp-N"), "N $2")
 					if r.code == 0 && now == text {
 						break

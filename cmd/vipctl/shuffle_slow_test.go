@@ -16,8 +16,8 @@ import (
 
 var seed = flag.Uint64("seed", uint64(time.Now().Unix()), "which faults TestShuffledFaults makes") //nolint:gosec // a number of seconds
 
-// restless are faults that come and go, or make things slow: they need more than one look.
-var restless = []trouble{
+// intermittentFaults lists the faults that flap or add latency. Detecting them takes more than one poll.
+var intermittentFaults = []faultCase{
 	{fault: "loss NODE --percent 40", first: "nodes-answer"},
 	{fault: "delay NODE --delay 200ms", first: "nodes-answer"},
 	{fault: "partition NODE", first: "nodes-answer", then: "on and off"},
@@ -26,21 +26,21 @@ var restless = []trouble{
 	{fault: "api-refuse NODE", first: "nodes-answer", then: "on and off"},
 }
 
-// TestShuffledFaults makes one or two faults at random, some of which come and go. The doctor is not told which: it must name each,
-// and the commands that it prints must repair what they can.
+// TestShuffledFaults injects one or two random faults, some of them intermittent. Doctor must identify each
+// fault, and its suggested commands must fix the faults that commands can fix.
 func TestShuffledFaults(t *testing.T) {
 	const rounds = 12
 	t.Logf("-seed %d makes the same faults", *seed)
 	random := rand.New(rand.NewPCG(*seed, 0)) //nolint:gosec // only to choose
 	lab, dir := newLab(t, "--lease-ttl", "2s"), withTalosctl(t)
-	shown := slices.DeleteFunc(slices.Concat(allTroubles, restless), func(x trouble) bool {
+	shown := slices.DeleteFunc(slices.Concat(faultCases, intermittentFaults), func(x faultCase) bool {
 		isReboot := x.then == "reboot" || slices.Contains([]string{"wrong-link", "maintenance"}, strings.Fields(x.fault)[0])
-		return x.first == "" || isReboot // which cannot be undone at once
+		return x.first == "" || isReboot // a reboot cannot be undone immediately
 	})
 	for range rounds {
-		chosen := []trouble{shown[random.IntN(len(shown))]}
+		chosen := []faultCase{shown[random.IntN(len(shown))]}
 		if other := shown[random.IntN(len(shown))]; random.IntN(2) == 0 && other.first != chosen[0].first && !strings.Contains(other.fault+chosen[0].fault, "port-security") {
-			if !strings.Contains(chosen[0].fault, "OWNER") { // so that they are on two nodes
+			if !strings.Contains(chosen[0].fault, "OWNER") { // put the two faults on different nodes
 				other.fault = strings.Replace(other.fault, "NODE", "OWNER", 1)
 			} else {
 				other.fault = strings.Replace(other.fault, "OWNER", "NODE", 1)
@@ -49,24 +49,25 @@ func TestShuffledFaults(t *testing.T) {
 		}
 		var names []string
 		for i, x := range chosen {
-			if strings.HasPrefix(x.fault, "duplicate-hostname") { // the second fault can silence a node, and then its name is not known
+			if strings.HasPrefix(x.fault, "duplicate-hostname") { // the second fault can make a node unreachable, which hides its hostname
 				chosen[i].fault += " --as OTHER"
 				x = chosen[i]
 			}
 			names = append(names, strings.TrimSpace(x.fault+" "+x.then))
 		}
-		if !t.Run(strings.Join(names, " and "), func(t *testing.T) { lab.in(t).isFound(chosen, dir) }) {
+		if !t.Run(strings.Join(names, " and "), func(t *testing.T) { lab.forSubtest(t).diagnoseAndFix(chosen, dir) }) {
 			lab, dir = newLab(t, "--lease-ttl", "2s"), withTalosctl(t)
 		}
 	}
 }
 
-// isFound makes the faults, waits until the doctor has named each, does what it says, and waits until all is well.
-func (l *testLab) isFound(faults []trouble, dir string) {
+// diagnoseAndFix injects the faults, waits until doctor reports each, applies the fixes, and waits until the
+// cluster is healthy.
+func (l *testLab) diagnoseAndFix(faults []faultCase, dir string) {
 	l.t.Helper()
-	l.untilSound()
-	in, _ := l.place()
-	defer l.untilSound()
+	l.waitForNoProblems()
+	in, _ := l.placeholders()
+	defer l.waitForNoProblems()
 	defer l.fault("undo", "--all")
 	var unnamed []string
 	for _, x := range faults {
@@ -76,7 +77,7 @@ func (l *testLab) isFound(faults []trouble, dir string) {
 	var doc report.DoctorReport
 	for end, isOn := time.Now().Add(time.Minute), true; len(unnamed) > 0; isOn = !isOn {
 		var r result
-		r, doc = l.looks()
+		r, doc = l.runDoctor()
 		unnamed = slices.DeleteFunc(unnamed, func(id string) bool {
 			return slices.ContainsFunc(doc.Problems, func(p checks.Problem) bool { return p.ID == id || slices.Contains(p.Explains, id) })
 		})
@@ -94,13 +95,13 @@ func (l *testLab) isFound(faults []trouble, dir string) {
 			l.fault(verb, words...)
 		}
 	}
-	if len(faults) > 1 || faults[0].why != "" || slices.ContainsFunc(restless, func(x trouble) bool { return x.fault == faults[0].fault }) {
-		return // a person has to repair it
+	if len(faults) > 1 || faults[0].why != "" || slices.ContainsFunc(intermittentFaults, func(x faultCase) bool { return x.fault == faults[0].fault }) {
+		return // requires manual repair
 	}
 	for _, line := range doc.Problems[0].Do {
 		if args, ok := strings.CutPrefix(line, "talosctl "); ok {
 			l.talosctl(dir, args)
 		}
 	}
-	l.untilSound()
+	l.waitForNoProblems()
 }

@@ -17,10 +17,10 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// The test binary is a small talosctl, too: it makes the API calls of the commands that the
-// doctor prints, with the flags of the stock one.
+// The test binary can also act as a minimal talosctl. It accepts the real flags and makes the API calls of
+// the commands that doctor suggests.
 func init() {
-	parts["talosctl"] = func() int {
+	programs["talosctl"] = func() int {
 		if err := talosctl(os.Args[1:]); err != nil {
 			fmt.Fprintln(os.Stderr, "error:", err)
 			return 1
@@ -68,13 +68,13 @@ func talosctl(args []string) error {
 	case "etcd remove-member":
 		id, _ := strconv.ParseUint(words[2], 16, 64)
 		return c.EtcdRemoveMemberByID(ctx, &machineapi.EtcdRemoveMemberByIDRequest{MemberId: id})
-	default: // it only looks
+	default: // a read-only command
 		return nil
 	}
 	return err
 }
 
-// withTalosctl returns a directory that has a talosctl.
+// withTalosctl returns a directory that contains the fake talosctl.
 func withTalosctl(t *testing.T) string {
 	t.Helper()
 	self, err := os.Executable()

@@ -42,8 +42,8 @@ func reserveDrillSlot(t *testing.T) {
 	t.Cleanup(func() { <-drillSlots })
 }
 
-// newLab starts a lab with the flags of "vipctl lab run". It ends with this process, however that ends,
-// because its command reads a pipe of this process.
+// newLab starts a lab with the flags of "vipctl lab run". The lab's command reads a pipe from this process,
+// so the lab stops however this process exits.
 func newLab(t *testing.T, flags ...string) *testLab {
 	t.Helper()
 	labtest.NeedLab(t)
@@ -71,10 +71,10 @@ func newLab(t *testing.T, flags ...string) *testLab {
 	return l
 }
 
-// in returns the lab for a subtest.
-func (l *testLab) in(t *testing.T) *testLab { return &testLab{t: t, Lab: l.Lab} }
+// forSubtest returns a handle to the lab that reports failures to t.
+func (l *testLab) forSubtest(t *testing.T) *testLab { return &testLab{t: t, Lab: l.Lab} }
 
-// run runs a command on the lab's workstation, as "vipctl lab exec" does, but without starting that.
+// run runs a command on the lab's workstation, like "vipctl lab exec" but without the extra process.
 func (l *testLab) run(args ...string) result {
 	l.t.Helper()
 	null, noNull := os.Open(os.DevNull)
@@ -98,13 +98,13 @@ func (l *testLab) run(args ...string) result {
 	return result{args: args, stdout: read(out), stderr: read(stderr), code: code}
 }
 
-// on runs "vipctl args..." on the workstation.
-func (l *testLab) on(args ...string) result {
+// runVipctl runs "vipctl args..." on the workstation.
+func (l *testLab) runVipctl(args ...string) result {
 	l.t.Helper()
 	return l.run(append([]string{"vipctl"}, args...)...)
 }
 
-// sh runs a line of shell on the workstation.
+// sh runs a shell command on the workstation.
 func (l *testLab) sh(line string) result {
 	l.t.Helper()
 	return l.run("sh", "-c", line)
@@ -120,7 +120,7 @@ func (l *testLab) fault(verb string, args ...string) {
 	}
 }
 
-// events returns what happened in the lab, by time.
+// events returns the lab's event log in chronological order.
 func (l *testLab) events() (all []truth.Event) {
 	l.t.Helper()
 	if err := l.Events(l.t.Context(), false, func(e truth.Event) error { all = append(all, e); return nil }); err != nil {
@@ -129,7 +129,7 @@ func (l *testLab) events() (all []truth.Event) {
 	return all
 }
 
-// ownership is what scripts read of an Ownership.
+// ownership holds the fields of report.Ownership that scripts read.
 type ownership struct {
 	VIPs []struct {
 		VIP, Verdict, Owner, Reason string
@@ -151,8 +151,8 @@ type witness struct{ Witness, From, Owner, Error string }
 // owner runs "vipctl owner -o json args...".
 func (l *testLab) owner(args ...string) (result, ownership) {
 	l.t.Helper()
-	r := l.on(append([]string{"owner", "-o", "json"}, args...)...)
-	r.keepsTo(l.t, "ownership")
+	r := l.runVipctl(append([]string{"owner", "-o", "json"}, args...)...)
+	r.assertSchema(l.t, "ownership")
 	var doc ownership
 	r.decode(l.t, &doc)
 	if len(doc.VIPs) != 1 {
@@ -161,8 +161,7 @@ func (l *testLab) owner(args ...string) (result, ownership) {
 	return r, doc
 }
 
-// eventually checks until the check succeeds, and fails the test after a minute. The check also returns
-// what it saw.
+// eventually repeats check until it succeeds, and returns its last value. It fails the test after a minute.
 func eventually[T any](t *testing.T, want string, check func() (T, bool)) T {
 	t.Helper()
 	for end := time.Now().Add(time.Minute); ; time.Sleep(100 * time.Millisecond) {
@@ -176,17 +175,17 @@ func eventually[T any](t *testing.T, want string, check func() (T, bool)) T {
 	}
 }
 
-// until runs "vipctl args..." until it exits with the code: an election may be under way.
-func (l *testLab) until(code int, args ...string) result {
+// waitForExitCode repeats "vipctl args..." until it exits with code, because an election may be in progress.
+func (l *testLab) waitForExitCode(code int, args ...string) result {
 	l.t.Helper()
 	return eventually(l.t, fmt.Sprintf("exit code %d", code), func() (result, bool) {
-		r := l.on(args...)
+		r := l.runVipctl(args...)
 		return r, r.code == code
 	})
 }
 
-// untilWhole waits until every node answers and the owner has the VIP.
-func (l *testLab) untilWhole(owner string) {
+// waitForRecovery waits until every node is reachable and owner owns the VIP.
+func (l *testLab) waitForRecovery(owner string) {
 	l.t.Helper()
 	eventually(l.t, "every node to answer, and "+owner+" to have the VIP", func() (result, bool) {
 		r, doc := l.owner("--timeout", "2s")
@@ -195,8 +194,8 @@ func (l *testLab) untilWhole(owner string) {
 	})
 }
 
-// ownerAfter waits until another node has the VIP, and returns its name.
-func (l *testLab) ownerAfter(old string) string {
+// waitForNewOwner waits until a node other than old owns the VIP, and returns its name.
+func (l *testLab) waitForNewOwner(old string) string {
 	l.t.Helper()
 	return eventually(l.t, "another owner than "+old, func() (string, bool) {
 		_, doc := l.owner("--timeout", "2s")
@@ -205,14 +204,14 @@ func (l *testLab) ownerAfter(old string) string {
 	})
 }
 
-// parts returns the VIP's owner, etcd's leader, and a node that is neither: its loss starts no
+// roles returns the VIP owner, the etcd leader, and a node that is neither and can fail without causing an
 // election.
-func (l *testLab) parts() (owner, leader, bystander string) {
+func (l *testLab) roles() (owner, leader, bystander string) {
 	l.t.Helper()
-	l.until(0, "owner")
+	l.waitForExitCode(0, "owner")
 	_, doc := l.owner()
 	var etcd struct{ Leader string }
-	l.on("etcd", "-o", "json").decode(l.t, &etcd)
+	l.runVipctl("etcd", "-o", "json").decode(l.t, &etcd)
 	for _, n := range doc.Nodes {
 		if n.Node != doc.VIPs[0].Owner && n.Node != etcd.Leader {
 			return doc.VIPs[0].Owner, etcd.Leader, n.Node

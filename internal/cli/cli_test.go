@@ -47,8 +47,8 @@ func TestWrappedErrorsCanStillBeFound(t *testing.T) {
 	}
 }
 
-// TestWorst goes through every pair: the order is 5, 6, 130, 4, 7, 3, and a
-// good drill never hides a bad one.
+// TestWorst checks every pair of exit codes. The order is 5, 6, 130, 4, 7, 3, and a successful drill never
+// hides a failed one.
 func TestWorst(t *testing.T) {
 	order := []cli.ExitCode{5, 6, 130, 4, 7, 3, 1, 2, 0}
 	for i, worse := range order {
@@ -94,14 +94,14 @@ func TestReport(t *testing.T) {
 	}
 }
 
-// foreign is an error of a package that cannot import cli.
+// foreign is an error from a package that cannot import cli.
 type foreign struct{}
 
 func (foreign) Error() string { return "no switch" }
 func (foreign) Hint() string  { return "add one" }
 
-// TestExitCodesAreDocumented compares the table in docs/cli.md with the one in
-// the code: same codes, same words, same order.
+// TestExitCodesAreDocumented checks that the documented exit codes match ExitCodes in number, meaning and
+// order.
 func TestExitCodesAreDocumented(t *testing.T) {
 	doc, err := os.ReadFile("../../docs/cli.md")
 	if err != nil {
@@ -117,7 +117,7 @@ func TestExitCodesAreDocumented(t *testing.T) {
 	}
 }
 
-func TestErrorsAreNoCommandsToATerminal(t *testing.T) {
+func TestErrorsEscapeControlCharacters(t *testing.T) {
 	var out strings.Builder
 	(&cli.Streams{Err: &out}).Errorf("node %s:\n\tgone", "\x1b[2Jcp-1\u009b\xff")
 	if got, want := out.String(), "node \uFFFD[2Jcp-1\uFFFD\uFFFD:\\n\tgone\n"; got != want {

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// A reader that stops reading does not block the process, and gets everything later.
+// A stalled reader does not block the process, and later receives all output.
 func TestDetach(t *testing.T) {
 	r, w := io.Pipe()
 	s := &Streams{Err: w}
@@ -44,7 +44,7 @@ func TestWriteDuringFlush(t *testing.T) {
 	}
 }
 
-func TestDetachFromAReaderWhoHasGone(t *testing.T) {
+func TestDetachWithClosedReader(t *testing.T) {
 	r, w := io.Pipe()
 	s := &Streams{Err: w}
 	flush := s.Detach()

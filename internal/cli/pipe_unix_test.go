@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-func TestAbandoned(t *testing.T) {
+func TestIsOutputClosed(t *testing.T) {
 	r, w, err := os.Pipe()
 	if err != nil {
 		t.Fatal(err)

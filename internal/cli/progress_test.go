@@ -28,7 +28,7 @@ func (t *terminal) Write(p []byte) (int, error) {
 }
 
 // The line appears within two seconds, and is removed completely.
-func TestWaitingIsSeen(t *testing.T) {
+func TestShowWaitingDrawsAndClearsStatus(t *testing.T) {
 	screen := &terminal{written: make(chan struct{}, 1)}
 	s := &Streams{Err: screen}
 	stop := s.Waiting("asking")
@@ -51,7 +51,7 @@ func TestWaitingIsSeen(t *testing.T) {
 	}
 }
 
-func TestStatusAndPromptAreNoCommandsToATerminal(t *testing.T) {
+func TestStatusAndPromptEscapeControlCharacters(t *testing.T) {
 	screen := &terminal{}
 	s := &Streams{Err: screen}
 	s.Status("waiting for \x1b[2Jcp-1")

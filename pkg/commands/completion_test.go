@@ -13,7 +13,7 @@ import (
 	"github.com/vipctl/vipctl/pkg/talos/talostest"
 )
 
-// completionFiles are the files that packages install, by shell.
+// completionFiles maps each shell to the completion script that packages install.
 var completionFiles = map[string]string{
 	"bash":       "vipctl.bash",
 	"zsh":        "_vipctl",
@@ -21,7 +21,7 @@ var completionFiles = map[string]string{
 	"powershell": "vipctl.ps1",
 }
 
-func TestCompletionsAreFresh(t *testing.T) {
+func TestCompletionsAreUpToDate(t *testing.T) {
 	for _, shell := range shellNames {
 		out, _, code := vipctl(t, "completion "+shell)
 		path := filepath.Join("..", "..", "completions", completionFiles[shell])
@@ -32,7 +32,7 @@ func TestCompletionsAreFresh(t *testing.T) {
 	}
 }
 
-// TestBashCompletionNeedsNoPackage: minimal systems and Macs have bash without the package bash-completion.
+// Minimal systems and macOS have bash without the bash-completion package.
 func TestBashCompletionNeedsNoPackage(t *testing.T) {
 	if _, err := exec.LookPath("bash"); err != nil {
 		t.Skip(err)
@@ -86,13 +86,13 @@ func TestFishCompletesAfterEqualsSign(t *testing.T) {
 	}
 }
 
-// TestCompletion asks as the shells do. In a list the word after the last comma is completed,
-// and what is there already is not offered again.
+// TestCompletion requests completions as a shell does. In a list, the word after the last comma is completed,
+// and words already in the list are omitted.
 func TestCompletion(t *testing.T) {
 	contexts := factorytest.Write(t, "talosconfig", "context: b\ncontexts:\n  a: {endpoints: [127.0.0.1]}\n  b: {endpoints: [127.0.0.1]}\n")
 	for _, tt := range []struct {
 		line string // the last word is completed
-		want string // some of the words offered, with their descriptions
+		want string // a subset of the completions, with their descriptions
 		not  string
 	}{
 		{"ow", "owner\t", "etcd"},
@@ -134,8 +134,8 @@ func TestCompletion(t *testing.T) {
 	}
 }
 
-// TestCompletionOfASilentCluster gives up within a second.
-func TestCompletionOfASilentCluster(t *testing.T) {
+// Completion gives up on an unreachable cluster within a second.
+func TestCompletionOfUnreachableCluster(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := newHarness(t)
 		for _, n := range h.Cluster() {

@@ -31,16 +31,16 @@ func contextsFile(t *testing.T, names ...string) string {
 	return factorytest.Write(t, "talosconfig", text)
 }
 
-// TestSeveralContexts asks the contexts a, b and c with a question that is answered at once:
-// by an error, an exit code, or well.
+// TestSeveralContexts runs a fake query against the contexts a, b and c. Each query immediately returns an
+// error, an exit code or success.
 func TestSeveralContexts(t *testing.T) {
 	dead := errors.New("no Talos node answers")
 	path := contextsFile(t, "c", "b", "a")
 	for _, tt := range []struct {
 		name    string
-		asked   string // as --context has it, "" for --all-contexts
+		asked   string // the value of --context, or "" for --all-contexts
 		answers map[string]any
-		want    string // the contexts in order, "!" behind one that failed
+		want    string // the contexts in order, with "!" after each failed one
 		code    cli.ExitCode
 	}{
 		{"all of the file are sorted", "", nil, "a b c", 0},
@@ -89,8 +89,9 @@ func TestSeveralContexts(t *testing.T) {
 	}
 }
 
-// If no Talos node answers, people read what else was seen, but programs get the error alone. The exit code is 1 for both.
-func TestAnswerWithoutATalosNode(t *testing.T) {
+// If every Talos node is unreachable, table output includes the partial results, but JSON output contains
+// only the error. The exit code is 1 in both cases.
+func TestQueryWithAllNodesUnreachable(t *testing.T) {
 	for format, want := range map[string]string{report.Table: "CLUSTER", report.JSON: ""} {
 		h := newHarness(t)
 		h.F.Flags.Output, h.F.Flags.Timeout = format, time.Second
@@ -103,7 +104,7 @@ func TestAnswerWithoutATalosNode(t *testing.T) {
 	}
 }
 
-func TestContextsThatCannotBeAskedTogether(t *testing.T) {
+func TestInvalidContextCombinations(t *testing.T) {
 	path := contextsFile(t, "a", "b", "c")
 	for _, tt := range []struct{ args, err, hint string }{
 		{"owner --context a,bb", `has no context "bb"`, "did you mean --context b?"},
@@ -120,8 +121,8 @@ func TestContextsThatCannotBeAskedTogether(t *testing.T) {
 	}
 }
 
-// TestListsOfDeadContexts checks the documents themselves. A single context is not a list.
-func TestListsOfDeadContexts(t *testing.T) {
+// TestListsOfUnreachableContexts checks the printed documents. A single context does not produce a list.
+func TestListsOfUnreachableContexts(t *testing.T) {
 	path := contextsFile(t, "b", "a")
 	for command, kind := range map[string]string{"owner": "OwnershipList", "etcd": "EtcdReportList", "doctor": "DoctorReportList"} {
 		stdout, _, code := vipctl(t, command+" --all-contexts -o json --timeout 2s --talosconfig "+path)
@@ -151,7 +152,7 @@ func TestListsOfDeadContexts(t *testing.T) {
 	}
 }
 
-// TestContextsAreBounded counts how many are asked at once. None is after Ctrl-C.
+// TestContextsAreBounded checks the limit on concurrent queries, and that no query starts after Ctrl-C.
 func TestContextsAreBounded(t *testing.T) {
 	names := make([]string, 2*factory.MaxParallel)
 	for i := range names {
@@ -182,13 +183,13 @@ func TestContextsAreBounded(t *testing.T) {
 		t.Error("a context was asked after Ctrl-C")
 		return nil, 0, nil
 	}); !errors.Is(err, context.Canceled) {
-		t.Errorf("askEach(cancelled) = %v; want that it was cancelled", err)
+		t.Errorf("queryContexts() = %v, want context.Canceled", err)
 	}
 }
 
-// TestOneOfSeveralContextsTakesNothingOfAnother: a VIP and a kubeconfig from a file or the environment belong to one
-// cluster.
-func TestOneOfSeveralContextsTakesNothingOfAnother(t *testing.T) {
+// A VIP or kubeconfig from a file or the environment applies to one cluster, so multi-context queries must
+// ignore it.
+func TestContextsAreIsolated(t *testing.T) {
 	h := newHarness(t)
 	h.F.Flags.AllContexts, h.F.Flags.Talosconfig, h.F.Flags.Timeout = true, contextsFile(t, "a", "b"), time.Second
 	theirs := &config.Config{VIPs: []netip.Addr{netip.MustParseAddr("10.5.0.50")}}

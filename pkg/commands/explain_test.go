@@ -27,7 +27,7 @@ func TestExplainIsPlainText(t *testing.T) {
 	}
 }
 
-// Each step has a line of its own. On a terminal, its text stands beside its number.
+// Each step starts on a new line. On a terminal, continuation lines are aligned after the step number.
 func TestExplainGivesEachStepALine(t *testing.T) {
 	var wide, narrow strings.Builder
 	for width, out := range map[int]*strings.Builder{0: &wide, 40: &narrow} {

@@ -16,12 +16,12 @@ import (
 	"github.com/vipctl/vipctl/pkg/talos/talostest"
 )
 
-// operatorLine is what the VIP operator logs at a time of 2023-11-15.
+// operatorLine returns a log line of the VIP operator at the given time on 2023-11-15.
 func operatorLine(at, message string) string {
 	return "2023-11-15T" + at + "Z INFO " + message + ` {"component": "controller-runtime", "controller": "network.OperatorSpecController", "operator": "vip", "link": "eth0", "ip": "` + factorytest.TheVIP + "\"}\n"
 }
 
-// TestHistory is on a cluster behind a proxy, in which the VIP has gone from cp-2 to cp-1.
+// TestHistory uses a cluster behind a proxy in which the VIP has moved from cp-2 to cp-1.
 func TestHistory(t *testing.T) {
 	zone := time.Local
 	time.Local = time.UTC

@@ -22,8 +22,8 @@ import (
 // lintCases are mistakes from real files.
 const lintCases = "../lint/testdata/cases/"
 
-// whole is a control plane's configuration as talosctl gen config makes it, secrets and all.
-func whole(t *testing.T, kind machine.Type) string {
+// generateConfig returns a complete machine configuration with secrets, as talosctl gen config creates it.
+func generateConfig(t *testing.T, kind machine.Type) string {
 	t.Helper()
 	input, err := generate.NewInput("lab", "https://10.5.0.50:6443", "1.36.3", generate.WithInstallDisk("/dev/sda"))
 	if err != nil {
@@ -41,7 +41,7 @@ func whole(t *testing.T, kind machine.Type) string {
 }
 
 func TestLint(t *testing.T) {
-	good := factorytest.Write(t, "controlplane.yaml", whole(t, machine.TypeControlPlane))
+	good := factorytest.Write(t, "controlplane.yaml", generateConfig(t, machine.TypeControlPlane))
 	patch := factorytest.Write(t, "vip.yaml", "apiVersion: v1alpha1\nkind: Layer2VIPConfig\nname: 10.5.0.50\nlink: eth0\n")
 	broken, kubernetes, empty := factorytest.Write(t, "broken.yaml", "machine: [\n"), factorytest.Write(t, "service.yaml", "apiVersion: v1\nkind: Service\n"), factorytest.Write(t, "empty.yaml", "")
 	for _, tt := range []struct {
@@ -99,9 +99,8 @@ func TestLint(t *testing.T) {
 	}
 }
 
-// TestSnippets: the patch that lint suggests is accepted by Talos, and lint finds nothing wrong with it.
-// TestLintSkipsWhatCannotBeRead: the lock of an editor is a symbolic link without a target.
-func TestLintSkipsWhatCannotBeRead(t *testing.T) {
+// An editor's lock file is a dangling symbolic link.
+func TestLintSkipsUnreadableFiles(t *testing.T) {
 	vip := factorytest.Write(t, "vip.yaml", "apiVersion: v1alpha1\nkind: Layer2VIPConfig\nname: 10.5.0.50\nlink: eth0\n")
 	alone, _, _ := vipctl(t, "lint "+vip)
 	dir := filepath.Dir(vip)
@@ -117,11 +116,12 @@ func TestLintSkipsWhatCannotBeRead(t *testing.T) {
 	}
 }
 
+// Talos must accept the patch that lint generates, and lint must find no problems in that patch.
 func TestSnippets(t *testing.T) {
-	base := whole(t, machine.TypeControlPlane)
+	base := generateConfig(t, machine.TypeControlPlane)
 	for _, tt := range []struct {
 		flags string
-		vips  []string // each with its link
+		vips  []string // each with its interface
 	}{
 		{"--vip 10.5.0.50 --link eth0", []string{"10.5.0.50 eth0"}},
 		{"--vip 10.5.0.50,fd00::50 --link bond0.7", []string{"10.5.0.50 bond0.7", "fd00::50 bond0.7"}},
@@ -176,14 +176,14 @@ func TestSnippets(t *testing.T) {
 	}
 }
 
-// metal is a machine on which Talos must be installed. That has the strictest validation.
+// metal is a runtime mode that requires installation, which has the strictest validation.
 type metal struct{}
 
 func (metal) String() string        { return "metal" }
 func (metal) RequiresInstall() bool { return true }
 func (metal) InContainer() bool     { return false }
 
-// TestSARIFExplainsRules: GitHub shows these beside a finding.
+// GitHub shows the rule descriptions next to each finding.
 func TestSARIFExplainsRules(t *testing.T) {
 	out, _, _ := vipctl(t, "lint -o sarif "+factorytest.Write(t, "a.yaml", "machine: {type: controlplane}\n"))
 	var log struct {
@@ -212,12 +212,12 @@ func TestSARIFExplainsRules(t *testing.T) {
 	}
 }
 
-// TestLintTellsNoSecret: no format shows a secret, whatever is wrong with a configuration.
-func TestLintTellsNoSecret(t *testing.T) {
+// No output format may reveal a secret, regardless of the errors in a configuration.
+func TestLintRevealsNoSecrets(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes several seconds")
 	}
-	text := whole(t, machine.TypeControlPlane)
+	text := generateConfig(t, machine.TypeControlPlane)
 	cfg, err := configloader.NewFromBytes([]byte(text))
 	if err != nil {
 		t.Fatal(err)
@@ -238,7 +238,7 @@ func TestLintTellsNoSecret(t *testing.T) {
 				t.Errorf("with %q for %q, lint -o %s = exit code %d, %s; want a finding", change.new, change.old, format, code, out)
 			}
 			for _, secret := range secrets {
-				for part := range slices.Chunk([]byte(secret), 7) { // the YAML library quotes that much
+				for part := range slices.Chunk([]byte(secret), 7) { // the YAML library quotes up to 7 characters
 					if len(part) == 7 && strings.Contains(out+stderr, string(part)) {
 						t.Errorf("with %q for %q, lint -o %s tells a secret: %s%s", change.new, change.old, format, out, stderr)
 					}
@@ -248,7 +248,7 @@ func TestLintTellsNoSecret(t *testing.T) {
 	}
 }
 
-// TestLintOfALargeFile does not take long.
+// Linting a large file must finish quickly.
 func TestLintOfALargeFile(t *testing.T) {
 	data, err := os.ReadFile(lintCases + "etcd-election-timeout/cp-1.yaml")
 	if err != nil {

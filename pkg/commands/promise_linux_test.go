@@ -13,13 +13,13 @@ import (
 	"testing"
 )
 
-// A release is recorded in a checkout of it, with go test ./pkg/commands -run Promise -record v0.1.0.
-// testdata/releases/v0.1.0/snapshots has what its commands saved on a lab.
+// To record a release, check it out and run go test ./pkg/commands -run Promise -record v0.1.0. The directory
+// testdata/releases/v0.1.0/snapshots holds the snapshots that its commands saved in a lab.
 var record = flag.String("record", "", "write what this version offers, and answers, as the release of that name")
 
-// keep says what to do about a thing that a release offers and this version does not, by the first
-// word of its name.
-var keep = map[string]string{
+// compatibilityAdvice explains how to restore an element that a release provides and this version does not.
+// The key is the first word of the element's name.
+var compatibilityAdvice = map[string]string{
 	"command":   "keep it as a hidden alias (Hidden: true)",
 	"alias":     "keep it in Aliases",
 	"flag":      "keep it as a hidden alias (MarkHidden)",
@@ -30,9 +30,9 @@ var keep = map[string]string{
 	"variable":  "keep reading it",
 }
 
-// corrected are the differences that are right, each with its reason. Two more show on clusters only:
-// the IDs of etcd's members have their leading zeros, and the exit code of owner is 3 where the VIP
-// does not answer, though a node has it.
+// corrected lists the intentional differences, each with its reason. Two more appear only on live clusters:
+// etcd member IDs keep their leading zeros, and owner exits with 3 if the VIP has an owner but is
+// unreachable.
 var corrected = map[string]string{
 	"flag --talos-version of vipctl lab run":      "it follows the releases of Talos",
 	"flag --talos-version of vipctl lab up":       "it follows the releases of Talos",
@@ -45,17 +45,17 @@ var corrected = map[string]string{
 	"apiserver-certificate": "it is about the certificate on the VIP, whatever a node that is off has",
 }
 
-// TestPromise holds this version to all that released ones offer, for whoever wrote a script or a unit
-// file for them upgrades without reading anything. What is new is fine.
+// TestPromise checks that this version provides the interface of every release, so that scripts and unit
+// files survive an upgrade. Additions are allowed.
 func TestPromise(t *testing.T) {
 	if os.Getenv(reading) != "" {
 		readEnvironment(t)
 		return
 	}
 	if *record != "" {
-		save(t, releases+*record+"/offers.txt", offered(t, false).String())
+		save(t, releases+*record+"/offers.txt", currentSurface(t, false).String())
 	}
-	now, told := offered(t, true), []string{}
+	now, told := currentSurface(t, true), []string{}
 	for _, file := range released(t, "offers.txt") {
 		data, err := os.ReadFile(file)
 		if err != nil {
@@ -64,13 +64,13 @@ func TestPromise(t *testing.T) {
 		for line := range strings.Lines(string(data)) {
 			name, was, _ := strings.Cut(strings.TrimSpace(line), " = ")
 			is, there := now[name]
-			isForPeople := strings.HasPrefix(name, "exit code ") // scripts know the number, and TestExitCodes what it means
-			if there && (isForPeople || is == was || strings.HasPrefix(is, was+", ")) || corrected[name] != "" || partOf(name, told) || takes(t, name) {
+			isForPeople := strings.HasPrefix(name, "exit code ") // scripts rely on the number, and TestExitCodes covers its meaning
+			if (there && (isForPeople || is == was || strings.HasPrefix(is, was+", "))) || corrected[name] != "" || isPartOf(name, told) || acceptsValue(t, name) {
 				continue
 			}
 			told = append(told, name)
 			kind, _, _ := strings.Cut(name, " ")
-			change, do := "is gone", keep[kind]
+			change, do := "is gone", compatibilityAdvice[kind]
 			if there {
 				change, do = fmt.Sprintf("is %q, and was %q", is, was), "leave it so, and give what is new a name of its own"
 			}
@@ -79,13 +79,14 @@ func TestPromise(t *testing.T) {
 	}
 }
 
-// TestPromiseOfAnswers asks about the snapshots of each release as it did itself.
+// TestPromiseOfAnswers evaluates the snapshots of each release and compares the results with those of that
+// release.
 func TestPromiseOfAnswers(t *testing.T) {
 	for _, snapshot := range released(t, "snapshots/*.json") {
 		release, name := filepath.Dir(filepath.Dir(snapshot)), strings.TrimSuffix(filepath.Base(snapshot), ".json")
 		for _, command := range []string{"owner", "etcd", "doctor"} {
 			if !strings.HasPrefix(name, "doctor") && !strings.HasPrefix(name, command) {
-				continue // it lacks what the command asks for
+				continue // the snapshot lacks the data that the command needs
 			}
 			answer, _, _ := vipctl(t, command+" -o json --from "+snapshot)
 			file := release + "/answers/" + name + "." + command + ".json"
@@ -101,16 +102,16 @@ func TestPromiseOfAnswers(t *testing.T) {
 				t.Fatal(err)
 			}
 			isCorrected := corrected[strings.TrimPrefix(file, releases)] != ""
-			if lack := lacks(was, is, "the document"); lack != "" && !isCorrected {
-				t.Errorf("vipctl %s -o json --from %s: %s; scripts use it: %s", command, snapshot, lack, keep["field"])
+			if lack := findRegression(was, is, "the document"); lack != "" && !isCorrected {
+				t.Errorf("vipctl %s -o json --from %s: %s; scripts use it: %s", command, snapshot, lack, compatibilityAdvice["field"])
 			}
 		}
 	}
 }
 
-// lacks says what a value has not that it had, "" where there is nothing. Sentences and links are for people,
-// and may be others. A list may have more items, in another order.
-func lacks(was, is any, what string) string {
+// findRegression describes the first part of was that is missing from is, or returns "". Messages and links
+// may change. A list may gain items or change its order.
+func findRegression(was, is any, what string) string {
 	switch was := was.(type) {
 	case map[string]any:
 		now, _ := is.(map[string]any)
@@ -118,7 +119,7 @@ func lacks(was, is any, what string) string {
 			if _, there := now[key]; !there {
 				return what + " has no " + key
 			}
-			if lack := lacks(was[key], now[key], key); lack != "" {
+			if lack := findRegression(was[key], now[key], key); lack != "" {
 				return lack
 			}
 		}
@@ -131,7 +132,7 @@ func lacks(was, is any, what string) string {
 				id = fmt.Sprint(fields["id"])
 			}
 			excused := corrected[id] + corrected[what]
-			if excused == "" && !slices.ContainsFunc(now, func(other any) bool { return lacks(item, other, "") == "" }) {
+			if excused == "" && !slices.ContainsFunc(now, func(other any) bool { return findRegression(item, other, "") == "" }) {
 				return fmt.Sprintf("%s has no item like %v", what, item)
 			}
 		}
@@ -163,9 +164,9 @@ func save(t *testing.T, path, text string) {
 	}
 }
 
-// partOf says whether a thing is one of those, or belongs to one: a flag to its command, a field to the
-// one that it is in.
-func partOf(name string, those []string) bool {
+// isPartOf reports whether name is one of the elements or belongs to one, as a flag belongs to its command or
+// a field to its parent.
+func isPartOf(name string, those []string) bool {
 	return slices.ContainsFunc(those, func(whole string) bool {
 		_, whole, _ = strings.Cut(whole, " ")
 		_, after, found := strings.Cut(name+" ", " "+whole)

@@ -15,14 +15,15 @@ import (
 	"github.com/vipctl/vipctl/pkg/report"
 )
 
-// releases has what each release wrote on a lab of three nodes: the snapshots of each command, and
-// three runs, of which the first passed, the second was interrupted, and the last was killed after it
-// had cut the power of cp-3. Since 816656b it has the record of a monitor as well, which was killed once and
-// started again, and since c835e09 a roll, which was killed while cp-2 rebooted. The monitor of 9004fa46 had
-// fast failover on.
+// releases holds the files that each release wrote in a three-node lab: the snapshots of each command, and
+// three runs. The first run passed, the second was interrupted, and the third was killed after it had cut
+// power to cp-3.
+//
+// Since 816656b, there are also the records of a monitor that was killed once and restarted. Since c835e09,
+// there is a roll that was killed while cp-2 rebooted. The monitor of 9004fa46 had fast failover enabled.
 const releases = "testdata/releases/"
 
-// TestReleasedSnapshots judges what each release saved by every command.
+// TestReleasedSnapshots evaluates the snapshots of each release with every command.
 func TestReleasedSnapshots(t *testing.T) {
 	for _, release := range []string{"17ecf4d16", "97fb248", "816656b", "c835e09", "9004fa46"} {
 		for _, tt := range []struct {
@@ -36,7 +37,7 @@ func TestReleasedSnapshots(t *testing.T) {
 			{"doctor-one-node-off", "etcd", 3, "2/3 healthy"},
 			{"doctor-one-node-off", "doctor", 3, "[nodes-answer]"},
 			{"owner", "owner", 0, "  Healthy"},
-			{"owner", "etcd", map[string]cli.ExitCode{"17ecf4d16": 7, "9004fa46": 3}[release], "/3 healthy (quorum 2)"}, // the first did not ask for it, and the last did not wait for cp-2
+			{"owner", "etcd", map[string]cli.ExitCode{"17ecf4d16": 7, "9004fa46": 3}[release], "/3 healthy (quorum 2)"}, // the first release did not collect etcd data, and the other did not wait for cp-2
 			{"owner", "doctor", 0, "10.5.0.50 on cp-"},
 			{"owner-election", "owner", 0, "Election for 10.5.0.50: cp-"},
 			{"etcd", "owner", 0, "10.5.0.50  cp-"},
@@ -53,11 +54,11 @@ func TestReleasedSnapshots(t *testing.T) {
 	}
 }
 
-// TestReleasedRuns opens what each release kept of its drills by every command that reads runs.
+// TestReleasedRuns opens the run directories of each release with every command that reads runs.
 func TestReleasedRuns(t *testing.T) {
 	defer func(home string) { xdg.StateHome = home }(xdg.StateHome)
 	for _, tt := range []struct{ release, analyze string }{
-		{"17ecf4d16", "--probe-timeout"}, // its reports do not tell how it probed
+		{"17ecf4d16", "--probe-timeout"}, // its reports omit the probe settings
 		{"97fb248", "RECALCULATED"},
 		{"816656b", "RECALCULATED"},
 		{"c835e09", "match the report"},
@@ -95,7 +96,7 @@ func TestReleasedRuns(t *testing.T) {
 			for _, step := range []struct {
 				line string
 				code cli.ExitCode
-				want string // "" is nothing
+				want string // "" means no output
 			}{
 				{"recover --forget", 2, "vipctl runs list"},
 				{"recover " + killed + " --talosconfig /nowhere", 2, "$ vipctl recover " + killed + " --forget\n"},
@@ -104,7 +105,7 @@ func TestReleasedRuns(t *testing.T) {
 				{"runs list", 0, ""},
 			} {
 				_, errs, code := vipctl(t, step.line)
-				if code != step.code || !strings.Contains(errs, step.want) || step.want == "" && errs != "" {
+				if code != step.code || !strings.Contains(errs, step.want) || (step.want == "" && errs != "") {
 					t.Errorf("vipctl %s = %d\n%s\nwant %d and %q", step.line, code, errs, step.code, step.want)
 				}
 			}
@@ -112,7 +113,7 @@ func TestReleasedRuns(t *testing.T) {
 	}
 }
 
-// TestReleasedMonitor opens what the monitor of each release has recorded.
+// TestReleasedMonitor opens the monitor records of each release.
 func TestReleasedMonitor(t *testing.T) {
 	for release, want := range map[string]string{
 		"816656b": "84.2% of 81.010s: cp-3 to cp-1 rebooted 0.031s, cp-1 to cp-2 crashed 6.184s, cp-2 to cp-3 rebooted 0.009s, cp-3 to cp-1 silent 6.583s, ",

@@ -33,10 +33,10 @@ func walk(cmd *cobra.Command, visit func(*cobra.Command)) {
 	}
 }
 
-func TestEveryCommandExplainsItself(t *testing.T) {
+func TestEveryCommandHasHelp(t *testing.T) {
 	walk(newRootCommand(newHarness(t).F), func(cmd *cobra.Command) {
 		if cmd.Name() == "help" {
-			return // cobra's own
+			return // a built-in cobra command
 		}
 		if cmd.Short == "" || !unicode.IsUpper([]rune(cmd.Short)[0]) || strings.HasSuffix(cmd.Short, ".") {
 			t.Errorf("%s: Short = %q; want a capital at the start and no full stop", cmd.CommandPath(), cmd.Short)
@@ -113,8 +113,8 @@ func TestTyposNeverSuggestDisruptiveCommands(t *testing.T) {
 	})
 }
 
-// TestBadInput: an error that names the thing, a hint, and nothing on stdout but one JSON
-// value where that was asked for.
+// Bad input must produce a specific error and a hint. Stdout must be empty, or contain one JSON value if JSON
+// was requested.
 func TestBadInput(t *testing.T) {
 	w := talostest.New(t)
 	good, expired, lonely := w.Talosconfig(time.Hour, "127.0.0.1:1"), w.Talosconfig(-time.Minute, "127.0.0.1:1"), w.Talosconfig(time.Hour)
@@ -221,13 +221,13 @@ func TestBadInput(t *testing.T) {
 	if _, stderr, code := vipctl(t, "owner -o jsn"); code != 2 || !strings.Contains(stderr, "hint: did you mean json?") {
 		t.Errorf("vipctl owner -o jsn = exit code %d, %q; want 2, and json", code, stderr)
 	}
-	if made, err := os.ReadDir(os.Getenv("HOME")); err != nil || len(made) > 0 { // talosctl writes a talosconfig where there is none
+	if made, err := os.ReadDir(os.Getenv("HOME")); err != nil || len(made) > 0 { // unlike talosctl, vipctl must not create a missing talosconfig
 		t.Errorf("the home directory has %v, %v; want nothing", made, err)
 	}
 }
 
-// TestHintAtLab: on the host beside a running lab there is not a talosconfig, and the lab has one.
-func TestHintAtLab(t *testing.T) {
+// If the host has no talosconfig but a lab is running, the hint points to the lab.
+func TestHintPointsToRunningLab(t *testing.T) {
 	h := newHarness(t)
 	h.F.LabExec = func() string { return "vipctl lab exec --" }
 	if code := h.Run("doctor", "--all"); code != 2 || !strings.HasSuffix(h.Err.String(), "\n  $ vipctl lab exec -- vipctl doctor --all\n") {
@@ -235,8 +235,8 @@ func TestHintAtLab(t *testing.T) {
 	}
 }
 
-// TestAVIPIsTakenInAnyForm: an address can be written in several ways, and nodes use only one.
-func TestAVIPIsTakenInAnyForm(t *testing.T) {
+// An address has several notations, but nodes report only one.
+func TestVIPFlagAcceptsAnyNotation(t *testing.T) {
 	for typed, want := range map[string]string{
 		"10.5.0.50": "10.5.0.50", "::ffff:10.5.0.50": "10.5.0.50", "fd00:0::50": "fd00::50", "fe80::50%eth0": "fe80::50",
 	} {
@@ -259,7 +259,7 @@ func TestVersion(t *testing.T) {
 	}
 }
 
-// TestExitCodesTopic: the help page has every code.
+// The help page must list every exit code.
 func TestExitCodesTopic(t *testing.T) {
 	out, _, _ := vipctl(t, "help exit-codes")
 	for _, c := range cli.ExitCodes {
@@ -276,16 +276,16 @@ func newHarness(t *testing.T) *factorytest.Harness {
 	return factorytest.New(t, newRootCommand)
 }
 
-// vipctl runs a command line, which is split at spaces, in a harness of its own.
+// vipctl splits line at spaces and runs it in a new harness.
 func vipctl(t *testing.T, line string) (stdout, stderr string, code cli.ExitCode) {
 	t.Helper()
 	return newHarness(t).RunLine(line)
 }
 
-// snapshots are clusters in a lab, each with the fault in its name.
+// snapshots is the directory of lab snapshots, each named after its fault.
 const snapshots = "../checks/testdata/snapshots/"
 
-// A person can pass a file with a password where another file belongs.
+// A user can pass a file that contains a password by mistake.
 func TestErrorsQuoteNoSecret(t *testing.T) {
 	for _, held := range []string{
 		"hunter2\n", "*hunter2\n", "!hunter2", "!!int hunter2", "- hunter2", "[hunter2, x]\n", "password: *hunter2\n", "hunter2”x\n",
@@ -306,7 +306,7 @@ func TestErrorsQuoteNoSecret(t *testing.T) {
 		} {
 			stdout, stderr, code := vipctl(t, line)
 			said := strings.ReplaceAll(stdout+stderr, path, "")
-			if strings.Contains(said, "hunter2") || strings.Contains(said, "'h'") || code == 0 && !strings.HasPrefix(line, "lint") {
+			if strings.Contains(said, "hunter2") || strings.Contains(said, "'h'") || (code == 0 && !strings.HasPrefix(line, "lint")) {
 				t.Errorf("vipctl %s = %d\n%s\nof a file with %q; want an error without hunter2", line, code, said, held)
 			}
 		}

@@ -29,8 +29,8 @@ import (
 	"github.com/vipctl/vipctl/pkg/talos/talostest"
 )
 
-// TestExitCodes judges saved snapshots: what a command prints first, and its exit code. The
-// same comes of a snapshot on stdin.
+// TestExitCodes checks the first output and the exit code of commands on saved snapshots, read from a file
+// and from stdin.
 func TestExitCodes(t *testing.T) {
 	for _, tt := range []struct {
 		snapshot, args string
@@ -93,8 +93,8 @@ func TestExitCodes(t *testing.T) {
 	}
 }
 
-// edited is the healthy snapshot, changed, in a file.
-func edited(t *testing.T, edit func(*cluster.Snapshot)) string {
+// editedSnapshot applies edit to the healthy snapshot and returns the path of the result.
+func editedSnapshot(t *testing.T, edit func(*cluster.Snapshot)) string {
 	t.Helper()
 	data, err := os.ReadFile(snapshots + "healthy.json")
 	if err != nil {
@@ -112,7 +112,7 @@ func edited(t *testing.T, edit func(*cluster.Snapshot)) string {
 	return path
 }
 
-// TestOwnersOfSeveralVIPs: the worst counts. A node that does not report which VIPs it has can have one.
+// The most severe verdict determines the exit code. A node with an unknown VIP configuration may have a VIP.
 func TestOwnersOfSeveralVIPs(t *testing.T) {
 	nobodys := cluster.VIP{Addr: netip.MustParseAddr("10.5.0.51")}
 	for _, tt := range []struct {
@@ -128,15 +128,15 @@ func TestOwnersOfSeveralVIPs(t *testing.T) {
 			s.VIPs, s.Nodes[1].VIPs = nil, cluster.Fact[[]netip.Addr]{Reason: cluster.Unsupported, Detail: "not supported by this Talos version"}
 		}, 7},
 	} {
-		if stdout, stderr, code := vipctl(t, tt.args+" --from "+edited(t, tt.edit)); code != tt.code {
+		if stdout, stderr, code := vipctl(t, tt.args+" --from "+editedSnapshot(t, tt.edit)); code != tt.code {
 			t.Errorf("%s: vipctl %s = exit code %d; want %d\n%s%s", tt.name, tt.args, code, tt.code, stdout, stderr)
 		}
 	}
 }
 
-// TestEndpointsThatAreNoNode: a talosconfig that names the VIP works as long as the VIP does.
-func TestEndpointsThatAreNoNode(t *testing.T) {
-	path := edited(t, func(s *cluster.Snapshot) {
+// A talosconfig whose endpoint is the VIP works only while the VIP is up.
+func TestWarnsAboutNonNodeEndpoints(t *testing.T) {
+	path := editedSnapshot(t, func(s *cluster.Snapshot) {
 		s.Endpoints = []cluster.Endpoint{{Name: "10.5.0.2"}, {Name: "vip.example", Addresses: []netip.Addr{s.VIPs[0].Addr}}, {Name: "10.5.0.99", Error: "connection refused"}}
 	})
 	want := regexp.MustCompile(`^warning: .* vip\.example .*\nwarning: .* 10\.5\.0\.99 .*connection refused\nhint: .*\n  \$ talosctl --context healthy config endpoint .*\n$`)
@@ -147,8 +147,8 @@ func TestEndpointsThatAreNoNode(t *testing.T) {
 	}
 }
 
-// TestSavedAndReadAgain looks at a cluster, saves the snapshot, and judges it again.
-func TestSavedAndReadAgain(t *testing.T) {
+// TestSnapshotRoundTrip queries a cluster, saves the snapshot, and evaluates the saved file.
+func TestSnapshotRoundTrip(t *testing.T) {
 	settings := factorytest.Write(t, "config.yaml", "apiVersion: vipctl.dev/v1alpha1\nleaseTTL: 6s\n")
 	for _, command := range []string{"owner", "etcd", "doctor --only vip-one-owner"} {
 		synctest.Test(t, func(t *testing.T) {
@@ -160,7 +160,7 @@ func TestSavedAndReadAgain(t *testing.T) {
 			if data, err := os.ReadFile(path); err != nil || !strings.Contains(string(data), `"leaseTTLSeconds": 6`) {
 				t.Errorf("vipctl %s kept %s, %v; want the lease of the configuration file, by which a failover is predicted", command, data, err)
 			}
-			if info, err := os.Stat(path); err != nil || runtime.GOOS != "windows" && info.Mode().Perm() != 0o600 {
+			if info, err := os.Stat(path); err != nil || (runtime.GOOS != "windows" && info.Mode().Perm() != 0o600) {
 				t.Fatalf("the snapshot = %v, %v; want a file of mode 0600\n%s", info, err, h.Err)
 			}
 			again := newHarness(t)
@@ -178,15 +178,15 @@ func TestSavedAndReadAgain(t *testing.T) {
 	}
 }
 
-// TestALookAtACluster finds the owner without a saved snapshot.
-func TestALookAtACluster(t *testing.T) {
+// TestOwnerOfLiveCluster finds the owner without a saved snapshot.
+func TestOwnerOfLiveCluster(t *testing.T) {
 	for _, tt := range []struct {
 		name  string
 		edit  func(nodes []*talostest.Node)
 		args  string
 		code  cli.ExitCode
 		says  string
-		looks time.Duration // a second one comes after two seconds
+		looks time.Duration // a second poll starts after two seconds
 	}{
 		{"the first node has it", func([]*talostest.Node) {}, "owner", 0, "10.5.0.50  cp-1   eth0 ", 0},
 		{"a VIP that no node has configured", func([]*talostest.Node) {}, "owner --vip 10.5.0.77", 2, "error: no node has the VIP 10.5.0.77 configured\nhint: configured VIPs: 10.5.0.50\n", 0},
@@ -205,7 +205,7 @@ func TestALookAtACluster(t *testing.T) {
 				tt.edit(h.Cluster())
 				begun := time.Now()
 				code := h.Run(strings.Fields(tt.args)...)
-				if said := h.Out.String() + h.Err.String(); code != tt.code || !strings.Contains(said, tt.says) || code == 2 && strings.Contains(said, "cp-1") {
+				if said := h.Out.String() + h.Err.String(); code != tt.code || !strings.Contains(said, tt.says) || (code == 2 && strings.Contains(said, "cp-1")) {
 					t.Errorf("vipctl %s = exit code %d, %s; want %d, %q", tt.args, code, said, tt.code, tt.says)
 				}
 				if took := time.Since(begun).Round(time.Second); took != tt.looks {
@@ -216,12 +216,12 @@ func TestALookAtACluster(t *testing.T) {
 	}
 }
 
-// endless is a file without an end, such as /dev/zero.
+// endless is a reader that never returns EOF, like /dev/zero.
 type endless struct{}
 
 func (endless) Read(p []byte) (int, error) { return len(p), nil }
 
-func TestASnapshotHasAnEnd(t *testing.T) {
+func TestSnapshotSizeIsLimited(t *testing.T) {
 	h := newHarness(t)
 	h.F.Streams.In = endless{}
 	if code := h.Run("owner", "--from", "-"); code != 2 || !strings.Contains(h.Err.String(), "error: --from: stdin is too large") {
@@ -229,7 +229,7 @@ func TestASnapshotHasAnEnd(t *testing.T) {
 	}
 }
 
-func TestASnapshotReplacesNoDevice(t *testing.T) {
+func TestSaveDoesNotReplaceDevice(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "null")
 	if err := os.Symlink(os.DevNull, path); err != nil {
 		t.Skip(err)
@@ -242,7 +242,7 @@ func TestASnapshotReplacesNoDevice(t *testing.T) {
 	}
 }
 
-// TestWaitingForASnapshotCanBeInterrupted: perhaps nothing is ever written to a pipe.
+// A pipe may never be written to.
 func TestWaitingForASnapshotCanBeInterrupted(t *testing.T) {
 	h := newHarness(t)
 	never, writer := io.Pipe()
@@ -258,9 +258,9 @@ func TestWaitingForASnapshotCanBeInterrupted(t *testing.T) {
 	}
 }
 
-// TestFlagsThatAskDoNotGoWithASnapshot: every flag of a command either says what to show, or whom to ask and how. To ignore
-// one of the latter would mislead. Flags for a single cluster do not work with several.
-func TestFlagsThatAskDoNotGoWithASnapshot(t *testing.T) {
+// Every flag either controls the output or controls queries to the cluster. --from must reject the latter,
+// because ignoring them would mislead the user. Single-cluster flags must be rejected with several contexts.
+func TestFromRejectsLiveOnlyFlags(t *testing.T) {
 	shows := strings.Fields("from help output nodes save no-color config without only skip category fail-on all")
 	ofEach := strings.Fields("all-contexts context talosconfig siderov1-keys-dir timeout output help election history only skip category fail-on without no-color config all wait")
 	h := newHarness(t)
@@ -268,7 +268,7 @@ func TestFlagsThatAskDoNotGoWithASnapshot(t *testing.T) {
 		if !slices.Contains([]string{"owner", "etcd", "doctor"}, cmd.Name()) {
 			continue
 		}
-		cmd.InheritedFlags() // merges those of the root
+		cmd.InheritedFlags() // merges the flags of the root command
 		cmd.Flags().VisitAll(func(flag *pflag.Flag) {
 			flag.Changed = true
 			defer func() { flag.Changed = false }()
@@ -284,8 +284,8 @@ func TestFlagsThatAskDoNotGoWithASnapshot(t *testing.T) {
 	}
 }
 
-// TestFilesOfWindows: its editors put a byte-order mark first, and PowerShell writes UTF-16.
-func TestFilesOfWindows(t *testing.T) {
+// Windows editors add a byte order mark, and PowerShell writes UTF-16.
+func TestWindowsEncodings(t *testing.T) {
 	read := func(path string) string {
 		data, err := os.ReadFile(path)
 		if err != nil {
@@ -318,7 +318,7 @@ func TestFilesOfWindows(t *testing.T) {
 	}
 }
 
-// TestInterruptEndsAnyRead: nothing is ever written to the pipe.
+// Ctrl-C must end a read from a pipe that is never written to.
 func TestInterruptEndsAnyRead(t *testing.T) {
 	silent, writer, err := os.Pipe()
 	if err != nil {
@@ -326,7 +326,7 @@ func TestInterruptEndsAnyRead(t *testing.T) {
 	}
 	defer func() { _, _ = silent.Close(), writer.Close() }()
 	path := fmt.Sprintf("/dev/fd/%d", silent.Fd())
-	dir := t.TempDir() // of a monitor, and of a run
+	dir := t.TempDir() // serves as the monitor directory and the run directory
 	for _, name := range []string{"events.jsonl", "report.json"} {
 		if err := os.Symlink(path, filepath.Join(dir, name)); err != nil {
 			t.Fatal(err)
@@ -348,7 +348,7 @@ func TestInterruptEndsAnyRead(t *testing.T) {
 	}
 }
 
-func TestWaitingSaysAThingOnce(t *testing.T) {
+func TestWaitPrintsEachReasonOnce(t *testing.T) {
 	h, said := newHarness(t), ""
 	for _, why := range []string{"a", "a", "b"} {
 		ctx, cancel := context.WithCancel(t.Context())
@@ -367,7 +367,7 @@ func TestDoctorWarnsOfUnfinishedRuns(t *testing.T) {
 	if err := errors.Join(err, run.KeepUndo(struct{}{}), run.Close()); err != nil {
 		t.Fatal(err)
 	}
-	// It warns before it looks.
+	// The warning precedes the query.
 	if _, stderr, code := vipctl(t, "doctor --talosconfig /none"); code != cli.ExitUsage || !strings.Contains(stderr, "vipctl recover "+run.ID) {
 		t.Errorf("vipctl doctor = %d\n%s\nwant 2, and that the run did not end well", code, stderr)
 	}

@@ -22,7 +22,7 @@ import (
 	"github.com/vipctl/vipctl/pkg/talos/talostest"
 )
 
-// watch runs "vipctl owner --watch args..." until end is called, as Ctrl-C does.
+// watch runs "vipctl owner --watch args...". Calling end interrupts the command like Ctrl-C.
 func watch(t *testing.T, h *factorytest.Harness, args ...string) (end func() cli.ExitCode) {
 	ctx, cancel := context.WithCancel(t.Context())
 	code := make(chan cli.ExitCode, 1)
@@ -115,7 +115,7 @@ func TestWatchInJSON(t *testing.T) {
 	})
 }
 
-// TestWatchWithoutAReader: a watch ends well if its reader has gone, such as head(1), even while nothing changes.
+// A watch exits successfully when its reader, such as head(1), exits, even if the cluster does not change.
 func TestWatchWithoutAReader(t *testing.T) {
 	r, w, err := os.Pipe()
 	if err != nil {
@@ -136,8 +136,8 @@ func TestWatchWithoutAReader(t *testing.T) {
 	}
 }
 
-// TestWatchOfNobody ends with the reason.
-func TestWatchOfNobody(t *testing.T) {
+// A watch of an unreachable cluster exits with an error.
+func TestWatchOfUnreachableCluster(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := newHarness(t)
 		for _, n := range h.Cluster() {
@@ -149,7 +149,7 @@ func TestWatchOfNobody(t *testing.T) {
 	})
 }
 
-// TestWatchWithoutAVIP says why there is nothing to see.
+// A watch of a cluster without a VIP prints a warning.
 func TestWatchWithoutAVIP(t *testing.T) {
 	state := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
@@ -159,7 +159,7 @@ func TestWatchWithoutAVIP(t *testing.T) {
 				n.Lose(factorytest.TheVIP)
 				n.Configure()
 			}
-			ctx := endingAfter(t, time.Minute)
+			ctx := cancelAfter(t, time.Minute)
 			if code := h.RunUntil(ctx, command...); code != 130 || strings.Count(h.Err.String(), "no VIP found yet") != 1 {
 				t.Errorf("%s = exit code %d, stderr %q; want 130, and once that there is no VIP", command, code, h.Err)
 			}
@@ -167,8 +167,8 @@ func TestWatchWithoutAVIP(t *testing.T) {
 	})
 }
 
-// TestWatchAsksTheVIP: it can fall silent while its owner stays.
-func TestWatchAsksTheVIP(t *testing.T) {
+// The VIP can become unreachable without an owner change.
+func TestWatchProbesTheVIP(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := newHarness(t)
 		h.Cluster()
@@ -197,13 +197,13 @@ func TestWatchAsksTheVIP(t *testing.T) {
 		if w.Probe != nil {
 			t.Error("the VIP is asked through a proxy; want nobody asked")
 		}
-		w.Probe = func(context.Context, netip.Addr) string { // silent once at 10 s, and from 20 s to 32 s
-			if at := time.Since(begun); at == 10*time.Second || at >= 20*time.Second && at < 32*time.Second {
+		w.Probe = func(context.Context, netip.Addr) string { // fails once at 10s, and from 20s to 32s
+			if at := time.Since(begun); at == 10*time.Second || (at >= 20*time.Second && at < 32*time.Second) {
 				return "connection refused"
 			}
 			return ""
 		}
-		ctx := endingAfter(t, time.Minute)
+		ctx := cancelAfter(t, time.Minute)
 		_ = w.Run(ctx, first)
 		want := []string{"0s look 10.5.0.50", "22s silent 10.5.0.50 heardAt=18s error=connection refused", "32s answers 10.5.0.50 since=14"}
 		if !slices.Equal(got, want) {
@@ -212,8 +212,9 @@ func TestWatchAsksTheVIP(t *testing.T) {
 	})
 }
 
-// endingAfter is a context that is cancelled after a while, as by Ctrl-C. Unlike a deadline, the nodes do not learn of that before.
-func endingAfter(t *testing.T, d time.Duration) context.Context {
+// cancelAfter returns a context that is canceled after d, as if by Ctrl-C. Unlike a deadline, the
+// cancellation is not announced to the nodes in advance.
+func cancelAfter(t *testing.T, d time.Duration) context.Context {
 	ctx, cancel := context.WithCancel(t.Context())
 	time.AfterFunc(d, cancel)
 	return ctx

@@ -10,7 +10,7 @@ import (
 	"github.com/vipctl/vipctl/internal/testutil/browsertest"
 )
 
-// TestPageInABrowser opens the page of five rounds from disk in Chromium, which has no network.
+// TestPageInABrowser opens the report of five rounds from disk in Chromium, without network access.
 func TestPageInABrowser(t *testing.T) {
 	browsertest.Required(t)
 	doc := everyResult(t)["pass"]
@@ -19,7 +19,7 @@ func TestPageInABrowser(t *testing.T) {
 		d.Round = round
 		doc.Drills = append(doc.Drills, d)
 	}
-	page := printed(t, Style{}, HTML, doc)
+	page := render(t, Style{}, HTML, doc)
 	if len(page) > 500_000 {
 		t.Errorf("the page has %d bytes; want 500,000 at most", len(page))
 	}
@@ -35,7 +35,7 @@ func TestPageInABrowser(t *testing.T) {
 			}
 		}
 	}
-	// On a phone what is wide is scrolled by itself, and the page stays as wide as the screen.
+	// On a phone, wide elements scroll individually and the page fits the screen.
 	if over := browsertest.TooWide(t, page, 390); over != "0" {
 		t.Errorf("on a screen of 390 pixels the page is too wide by %s", over)
 	}

@@ -8,7 +8,7 @@ import (
 	"github.com/vipctl/vipctl/pkg/outage"
 )
 
-// Two runs that measured nothing do not say that a failover takes as long as before.
+// Two runs without measurements must not be reported as unchanged.
 func TestNothingMeasuredIsUnclear(t *testing.T) {
 	if c := NewComparison(&DrillReport{}, &DrillReport{}); !c.Unclear() {
 		t.Errorf("%+v is clear", c)
@@ -16,7 +16,7 @@ func TestNothingMeasuredIsUnclear(t *testing.T) {
 }
 
 // An outage that failed no probe can have been longer than one that did.
-func TestRoundsOfWhichSomeFailedNoProbe(t *testing.T) {
+func TestRoundsWithoutFailedProbes(t *testing.T) {
 	none := func(upper float64) Drill {
 		return Drill{Mode: "hard", Outage: &Outage{State: string(outage.None), Seconds: new(0.0), UpperSeconds: &upper}}
 	}
@@ -29,7 +29,7 @@ func TestRoundsOfWhichSomeFailedNoProbe(t *testing.T) {
 	}
 }
 
-// rounds are drills of one mode that were gone for so many seconds, each within a tenth.
+// rounds returns a report of drills in one mode with the given downtimes, each with a margin of 0.1s.
 func rounds(seconds ...float64) *DrillReport {
 	r := &DrillReport{}
 	for _, s := range seconds {
@@ -42,7 +42,7 @@ func rounds(seconds ...float64) *DrillReport {
 func TestMedian(t *testing.T) {
 	for _, tt := range []struct {
 		rounds  *DrillReport
-		summary string // the beginning
+		summary string // the expected prefix
 		median  string
 	}{
 		{rounds(4.64, 7.48), "hard: 2 rounds, min 4.6s, max 7.5s", "6.1s ±0.2s"},

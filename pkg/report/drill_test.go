@@ -90,7 +90,7 @@ func TestSingleDrill(t *testing.T) {
 		if row := r.resultGrid().Rows[0]; row[len(row)-1] != tt.verdict {
 			t.Errorf("%s: row = %q; want the result %s", tt.name, row, tt.verdict)
 		}
-		out.WriteString("# " + tt.name + "\n" + printed(t, Style{Width: 80}, Table, r) + "\n")
+		out.WriteString("# " + tt.name + "\n" + render(t, Style{Width: 80}, Table, r) + "\n")
 	}
 	golden.Compare(t, "testdata/single-drill.txt", out.String())
 }
@@ -117,7 +117,7 @@ func TestAPIOutages(t *testing.T) {
 			t.Fatalf("%s: lines = %q; want %q", tt.name, lines, tt.want)
 		}
 		for _, want := range tt.want {
-			if got := printed(t, Style{}, Table, r); !strings.Contains(got, want) {
+			if got := render(t, Style{}, Table, r); !strings.Contains(got, want) {
 				t.Errorf("%s: the report lacks %q:\n%s", tt.name, want, got)
 			}
 		}

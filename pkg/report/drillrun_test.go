@@ -14,18 +14,18 @@ import (
 
 func TestDrillReport(t *testing.T) {
 	run := someRun()
-	if err := check(t, "drillreport", run); err != nil {
+	if err := validateSchema(t, "drillreport", run); err != nil {
 		t.Error(err)
 	}
 	run.Drills = nil
-	if err := check(t, "drillreport", run); err == nil {
+	if err := validateSchema(t, "drillreport", run); err == nil {
 		t.Error("the schema takes null for a list of drills")
 	}
 	run = someRun()
-	golden.Compare(t, "testdata/drill.txt", "$ vipctl failover-test\n"+printed(t, Style{Width: 80}, Table, run)+"\n$ vipctl failover-test -o wide\n"+printed(t, Style{Width: 80}, Wide, run))
+	golden.Compare(t, "testdata/drill.txt", "$ vipctl failover-test\n"+render(t, Style{Width: 80}, Table, run)+"\n$ vipctl failover-test -o wide\n"+render(t, Style{Width: 80}, Wide, run))
 }
 
-// someRun is a run of three drills: one good, one open, one refused.
+// someRun returns a run of three drills: one that passed, one with an open outage, and one that was refused.
 func someRun() *DrillReport {
 	r := NewDrillReport("192.0.2.50", "01JNABCDEF", "/state/vipctl/runs/01JNABCDEF", false,
 		Anchor{Wall: someTime, MonotonicNanoseconds: 1_000_000_000})
@@ -43,7 +43,7 @@ func someRun() *DrillReport {
 	return r
 }
 
-// someOutcome is a good drill, with an interruption later on.
+// someOutcome returns a passed drill with a later interruption.
 func someOutcome() chaos.Outcome {
 	m := someMeasurement(5 * time.Second)
 	m.Later = []outage.Window{{Start: 17 * time.Second, End: 17300 * time.Millisecond, Value: 300 * time.Millisecond, Upper: 320 * time.Millisecond, Lost: 5}}

@@ -13,8 +13,8 @@ import (
 	"github.com/vipctl/vipctl/pkg/vip"
 )
 
-// someEvents are a watch of a handover, of a node that is lost and seen again, and of two
-// that hold the address.
+// someEvents returns the events of a failover, of a node that becomes unreachable and recovers, and of a
+// split brain.
 func someEvents(t *testing.T) []OwnershipEvent {
 	t.Helper()
 	const addr = "10.5.0.50"
@@ -30,7 +30,7 @@ func someEvents(t *testing.T) []OwnershipEvent {
 	never.Error = "connection refused"
 	joined := NewNodeEvent(EventJoined, at(7000), "cp-4", 0)
 	joined.Address = "10.5.0.5"
-	return append(NewLook(ownershipOf(saved(t, "healthy"))),
+	return append(NewLook(ownershipOf(loadSnapshot(t, "healthy"))),
 		NewSighted(at(0), addr, owned("cp-1")),
 		NewChange(addr, vip.Change{At: at(1000), Before: owned("cp-1"), After: nobody}),
 		NewChange(addr, vip.Change{At: at(1012), Before: nobody, After: owned("cp-2"), Lasted: 12 * time.Millisecond}),
@@ -46,7 +46,7 @@ func someEvents(t *testing.T) []OwnershipEvent {
 	)
 }
 
-// TestEvents prints a watch for people, and then for programs.
+// TestEvents checks the events of a watch in human-readable and machine-readable formats.
 func TestEvents(t *testing.T) {
 	var screen, lines, documents bytes.Buffer
 	zone := time.Local
@@ -71,10 +71,10 @@ func TestEvents(t *testing.T) {
 		if err := json.Unmarshal([]byte(line), &e); err != nil || e.Type != events[i].Type || e.Kind != KindEvent {
 			t.Errorf("line %d: %s: %v; want the event %s", i, line, err, events[i].Type)
 		}
-		if err := check(t, "ownershipevent", events[i]); err != nil {
+		if err := validateSchema(t, "ownershipevent", events[i]); err != nil {
 			t.Errorf("%s: %v", line, err)
 		}
-		if i > 0 { // the first has the whole look
+		if i > 0 { // the first event contains the full state
 			all += line + "\n"
 		}
 	}
@@ -91,9 +91,9 @@ func TestEvents(t *testing.T) {
 	}
 }
 
-// TestFirstLook: each VIP has an event of its own, with what was seen of it alone.
-func TestFirstLook(t *testing.T) {
-	doc := ownershipOf(saved(t, "healthy"))
+// Each VIP gets an initial event that contains only its own state.
+func TestInitialEvents(t *testing.T) {
+	doc := ownershipOf(loadSnapshot(t, "healthy"))
 	doc.VIPs = append(doc.VIPs, doc.VIPs[0])
 	doc.VIPs[1].Owner = "cp-9"
 	got := NewLook(doc)

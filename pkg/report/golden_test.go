@@ -15,11 +15,11 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// snapshots are clusters in a lab, each with the fault in its name.
+// snapshots is the directory of lab snapshots, each named after its fault.
 const snapshots = "../checks/testdata/snapshots/"
 
-// saved is the snapshot of that name.
-func saved(t *testing.T, name string) *cluster.Snapshot {
+// loadSnapshot loads the named snapshot.
+func loadSnapshot(t *testing.T, name string) *cluster.Snapshot {
 	t.Helper()
 	data, err := os.ReadFile(snapshots + name + ".json")
 	if err != nil {
@@ -32,8 +32,8 @@ func saved(t *testing.T, name string) *cluster.Snapshot {
 	return snap
 }
 
-// everySnapshot are the names of all of them.
-func everySnapshot(t *testing.T) (names []string) {
+// snapshotNames returns the names of all snapshots.
+func snapshotNames(t *testing.T) (names []string) {
 	t.Helper()
 	files, err := filepath.Glob(snapshots + "*.json")
 	if err != nil || len(files) < 20 {
@@ -52,7 +52,7 @@ func doctorOf(s *cluster.Snapshot) *DoctorReport {
 	return NewDoctor(a, a.Run(checks.All()), false)
 }
 
-// etcdWithout is the report on etcd, with what follows if those nodes are lost.
+// etcdWithout returns the etcd report with the effect of losing the named nodes.
 func etcdWithout(t *testing.T, s *cluster.Snapshot, names ...string) *EtcdReport {
 	t.Helper()
 	a := checks.Assess(s)
@@ -64,16 +64,16 @@ func etcdWithout(t *testing.T, s *cluster.Snapshot, names ...string) *EtcdReport
 	return doc
 }
 
-// candidate is a key in the queue, with what is left of a lease of 60 s.
+// candidate returns an election key with the given time left on a 60s lease.
 func candidate(host, lease string, left float64) cluster.Candidate {
 	return cluster.Candidate{Hostname: host, Lease: lease, TTL: cluster.Got(60.0), Remaining: cluster.Got(left)}
 }
 
-// queued is the healthy cluster with that queue, as the etcd of cp-1 reports it. cp-3 has the VIP, cp-1 leads etcd, and the
-// etcd of cp-2 does not answer.
-func queued(t *testing.T, queue ...cluster.Candidate) *cluster.Snapshot {
+// snapshotWithQueue returns the healthy cluster with the given election queue, as reported by etcd on cp-1.
+// cp-3 owns the VIP, cp-1 is the etcd leader, and etcd on cp-2 is unreachable.
+func snapshotWithQueue(t *testing.T, queue ...cluster.Candidate) *cluster.Snapshot {
 	t.Helper()
-	s := saved(t, "healthy")
+	s := loadSnapshot(t, "healthy")
 	s.VIPs[0].Elections = []cluster.ElectionView{
 		{Node: "cp-1", Election: cluster.Got(cluster.Election{Revision: 42, Candidates: queue})},
 		{Node: "cp-2", Election: cluster.Fact[cluster.Election]{Reason: cluster.Silent, Detail: "no answer from 10.5.0.3:2379 within 5s"}},
@@ -85,8 +85,8 @@ func someQueue() []cluster.Candidate {
 	return []cluster.Candidate{candidate("cp-3", "a3", 41), candidate("cp-1", "a1", 52), candidate("cp-2", "a2", 47)}
 }
 
-// printed is the document as it is printed.
-func printed(t *testing.T, s Style, format string, doc any) string {
+// render returns the printed form of a document.
+func render(t *testing.T, s Style, format string, doc any) string {
 	t.Helper()
 	var out bytes.Buffer
 	if err := s.Write(&out, format, doc); err != nil {
@@ -95,7 +95,7 @@ func printed(t *testing.T, s Style, format string, doc any) string {
 	return out.String()
 }
 
-// screen is a document under the command that prints it.
+// screen is a document and the command that prints it.
 type screen struct {
 	command string
 	style   Style
@@ -103,20 +103,20 @@ type screen struct {
 	doc     Tabular
 }
 
-// TestScreens shows what people read, in testdata: each document on a terminal of 80
-// columns, where the command has no "| cat" behind it.
+// TestScreens compares the table output of each document with testdata. The terminal has 80 columns unless
+// the command ends in "| cat".
 func TestScreens(t *testing.T) {
 	terminal, pipe := Style{Width: 80}, Style{}
 	var owner, etcd, doctor []screen
 	for _, name := range []string{"healthy", "power-off-owner", "api-hang-owner", "leftover-vip-other", "foreign-host", "port-security-owner", "apiserver-kill-owner"} {
-		owner = append(owner, screen{"owner --from " + name, terminal, Table, ownershipOf(saved(t, name))})
-		doctor = append(doctor, screen{"doctor --from " + name, terminal, Table, doctorOf(saved(t, name))})
+		owner = append(owner, screen{"owner --from " + name, terminal, Table, ownershipOf(loadSnapshot(t, name))})
+		doctor = append(doctor, screen{"doctor --from " + name, terminal, Table, doctorOf(loadSnapshot(t, name))})
 	}
-	nobody := saved(t, "healthy")
+	nobody := loadSnapshot(t, "healthy")
 	nobody.Nodes[2].Addresses.Value = nil
-	none := saved(t, "healthy")
+	none := loadSnapshot(t, "healthy")
 	none.VIPs = nil
-	relayed := saved(t, "healthy")
+	relayed := loadSnapshot(t, "healthy")
 	relayed.Nodes[1].Via, relayed.Nodes[1].ViaReason = "10.5.0.2", "no answer from 10.5.0.3:50000 within 1.7s"
 	stale := append([]cluster.Candidate{candidate("cp-3", "a3", 41), candidate("cp-9", "a9", 58)}, someQueue()[1:]...)
 	keyless := someQueue()
@@ -125,31 +125,31 @@ func TestScreens(t *testing.T) {
 		screen{"owner --from no-owner", terminal, Table, ownershipOf(nobody)},
 		screen{"owner --from no-vip", terminal, Table, ownershipOf(none)},
 		screen{"owner --from read-through-another", terminal, Table, ownershipOf(relayed)},
-		screen{"owner --from power-off-owner | cat", pipe, Table, ownershipOf(saved(t, "power-off-owner"))},
-		screen{"owner -o wide --from foreign-host", terminal, Wide, ownershipOf(saved(t, "foreign-host"))},
-		screen{"owner --from election", terminal, Table, ownershipOf(queued(t, someQueue()...))},
-		screen{"owner --from ghost-key", terminal, Table, ownershipOf(queued(t, stale...))},
-		screen{"owner --from lease-ended", terminal, Table, ownershipOf(queued(t, keyless...))},
-		screen{"owner --from nobody-waits", terminal, Table, ownershipOf(queued(t, someQueue()[0]))},
-		screen{"owner -o wide --from no-queue", terminal, Wide, ownershipOf(queued(t))},
+		screen{"owner --from power-off-owner | cat", pipe, Table, ownershipOf(loadSnapshot(t, "power-off-owner"))},
+		screen{"owner -o wide --from foreign-host", terminal, Wide, ownershipOf(loadSnapshot(t, "foreign-host"))},
+		screen{"owner --from election", terminal, Table, ownershipOf(snapshotWithQueue(t, someQueue()...))},
+		screen{"owner --from ghost-key", terminal, Table, ownershipOf(snapshotWithQueue(t, stale...))},
+		screen{"owner --from lease-ended", terminal, Table, ownershipOf(snapshotWithQueue(t, keyless...))},
+		screen{"owner --from nobody-waits", terminal, Table, ownershipOf(snapshotWithQueue(t, someQueue()[0]))},
+		screen{"owner -o wide --from no-queue", terminal, Wide, ownershipOf(snapshotWithQueue(t))},
 	)
 	for _, name := range []string{"healthy", "power-off-owner", "etcd-kill-other", "learner-owner", "member-removed-owner", "etcd-nospace-owner"} {
-		etcd = append(etcd, screen{"etcd --from " + name, terminal, Table, etcdOf(saved(t, name))})
+		etcd = append(etcd, screen{"etcd --from " + name, terminal, Table, etcdOf(loadSnapshot(t, name))})
 	}
 	etcd = append(etcd,
-		screen{"etcd --from power-off-owner | cat", pipe, Table, etcdOf(saved(t, "power-off-owner"))},
-		screen{"etcd -o wide --from healthy | cat", pipe, Wide, etcdOf(saved(t, "healthy"))},
-		screen{"etcd -o wide --from two-etcd-clusters | cat", pipe, Wide, etcdOf(saved(t, "two-etcd-clusters"))},
+		screen{"etcd --from power-off-owner | cat", pipe, Table, etcdOf(loadSnapshot(t, "power-off-owner"))},
+		screen{"etcd -o wide --from healthy | cat", pipe, Wide, etcdOf(loadSnapshot(t, "healthy"))},
+		screen{"etcd -o wide --from two-etcd-clusters | cat", pipe, Wide, etcdOf(loadSnapshot(t, "two-etcd-clusters"))},
 		screen{"etcd --from nobody-was-asked", terminal, Table, etcdOf(&cluster.Snapshot{Nodes: []cluster.Node{{Name: "cp-1"}}})},
-		screen{"etcd --without cp-1 --from healthy", terminal, Table, etcdWithout(t, saved(t, "healthy"), "cp-1")},
-		screen{"etcd --without cp-3 --from healthy", terminal, Table, etcdWithout(t, saved(t, "healthy"), "cp-3")},
-		screen{"etcd --without cp-1,cp-3 --from healthy", terminal, Table, etcdWithout(t, saved(t, "healthy"), "cp-1", "cp-3")},
-		screen{"etcd --without cp-1 --from power-off-owner", terminal, Table, etcdWithout(t, saved(t, "power-off-owner"), "cp-1")},
-		screen{"etcd --without cp-1,cp-3 --from two-of-three-gone", terminal, Table, etcdWithout(t, saved(t, "two-of-three-gone"), "cp-1", "cp-3")},
+		screen{"etcd --without cp-1 --from healthy", terminal, Table, etcdWithout(t, loadSnapshot(t, "healthy"), "cp-1")},
+		screen{"etcd --without cp-3 --from healthy", terminal, Table, etcdWithout(t, loadSnapshot(t, "healthy"), "cp-3")},
+		screen{"etcd --without cp-1,cp-3 --from healthy", terminal, Table, etcdWithout(t, loadSnapshot(t, "healthy"), "cp-1", "cp-3")},
+		screen{"etcd --without cp-1 --from power-off-owner", terminal, Table, etcdWithout(t, loadSnapshot(t, "power-off-owner"), "cp-1")},
+		screen{"etcd --without cp-1,cp-3 --from two-of-three-gone", terminal, Table, etcdWithout(t, loadSnapshot(t, "two-of-three-gone"), "cp-1", "cp-3")},
 	)
-	all := doctorOf(saved(t, "apiserver-kill-owner"))
+	all := doctorOf(loadSnapshot(t, "apiserver-kill-owner"))
 	all.all = true
-	a := checks.Assess(saved(t, "healthy"))
+	a := checks.Assess(loadSnapshot(t, "healthy"))
 	only, err := checks.Choose(checks.Choice{Only: []string{"etcd-quorum"}})
 	if err != nil {
 		t.Fatal(err)
@@ -157,12 +157,12 @@ func TestScreens(t *testing.T) {
 	doctor = append(doctor,
 		screen{"doctor --only etcd-quorum --from healthy", terminal, Table, NewDoctor(a, a.Run(only), false)},
 		screen{"doctor --all --from apiserver-kill-owner", terminal, Table, all},
-		screen{"doctor --from power-off-owner | cat", pipe, Table, doctorOf(saved(t, "power-off-owner"))},
+		screen{"doctor --from power-off-owner | cat", pipe, Table, doctorOf(loadSnapshot(t, "power-off-owner"))},
 	)
 	for name, screens := range map[string][]screen{"owner": owner, "etcd": etcd, "doctor": doctor} {
 		var out bytes.Buffer
 		for _, s := range screens {
-			out.WriteString("$ vipctl " + s.command + "\n" + printed(t, s.style, s.format, s.doc) + "\n")
+			out.WriteString("$ vipctl " + s.command + "\n" + render(t, s.style, s.format, s.doc) + "\n")
 		}
 		golden.Compare(t, "testdata/"+name+".txt", out.String())
 	}
@@ -173,7 +173,7 @@ func TestPermissionAndStatusScreens(t *testing.T) {
 	var out strings.Builder
 	var clusters []ClusterStatus
 	for _, name := range []string{"healthy", "power-off-owner", "etcd-kill-other"} {
-		a := checks.Assess(saved(t, name))
+		a := checks.Assess(loadSnapshot(t, name))
 		clusters = append(clusters, NewClusterStatus(name, a, a.Problems(a.Run(checks.All()))))
 		for _, node := range [][]string{nil, {"cp-1"}} {
 			doc, err := NewPermissions(a, checks.Reboot, node...)
@@ -181,17 +181,17 @@ func TestPermissionAndStatusScreens(t *testing.T) {
 				t.Fatal(err)
 			}
 			command := strings.Join(append([]string{"$ vipctl can-i --from", name, "reboot"}, node...), " ")
-			out.WriteString(command + "\n" + printed(t, terminal, Table, doc) + "\n")
+			out.WriteString(command + "\n" + render(t, terminal, Table, doc) + "\n")
 		}
 	}
 	golden.Compare(t, "testdata/can-i.txt", out.String())
-	golden.Compare(t, "testdata/status.txt", printed(t, terminal, Table, NewStatus(clusters)))
+	golden.Compare(t, "testdata/status.txt", render(t, terminal, Table, NewStatus(clusters)))
 }
 
 func TestDegradedRowsAreNotOK(t *testing.T) {
 	fraction := regexp.MustCompile(`^(\d+)/(\d+) `)
-	for _, name := range everySnapshot(t) {
-		for _, line := range doctorOf(saved(t, name)).summary {
+	for _, name := range snapshotNames(t) {
+		for _, line := range doctorOf(loadSnapshot(t, name)).summary {
 			if counts := fraction.FindStringSubmatch(line.Text); counts != nil && counts[1] != counts[2] && line.Status == checks.Pass {
 				t.Errorf("%s: %+v; want another status", name, line)
 			}
@@ -199,37 +199,37 @@ func TestDegradedRowsAreNotOK(t *testing.T) {
 	}
 }
 
-// TestTheDoctorIsBrief: whoever is called at night needs one screen, and not a list.
-func TestTheDoctorIsBrief(t *testing.T) {
+// The output of doctor must fit on one screen, for the engineer on call.
+func TestDoctorFitsOneScreen(t *testing.T) {
 	for name, limit := range map[string]int{
 		"power-off-owner": 15, "power-off-other": 15, "talos-cp-3-just-off": 15, "api-hang-owner": 15, "partition-owner": 15, "maintenance-owner": 15,
 		"talos-two-of-three-off": 20, "talos-two-of-three-off-for-a-minute": 20,
 	} {
-		if got := printed(t, Style{Width: 80}, Table, doctorOf(saved(t, name))); strings.Count(got, "\n") > limit {
+		if got := render(t, Style{Width: 80}, Table, doctorOf(loadSnapshot(t, name))); strings.Count(got, "\n") > limit {
 			t.Errorf("%s: %d lines; want %d at most:\n%s", name, strings.Count(got, "\n"), limit, got)
 		}
 	}
 }
 
-// TestNothingIsWiderThanTheTerminal, except a command, which must be pasted, and a single word. The words are the same on
-// any terminal, in a pipe, and in colour.
+// Only a command, which must stay pasteable, or a single word may exceed the terminal width. The words must
+// be the same on any terminal, in a pipe and in color.
 func TestNothingIsWiderThanTheTerminal(t *testing.T) {
-	for _, name := range everySnapshot(t) {
-		s := saved(t, name)
+	for _, name := range snapshotNames(t) {
+		s := loadSnapshot(t, name)
 		for _, doc := range []Tabular{ownershipOf(s), etcdOf(s), doctorOf(s)} {
-			piped := printed(t, Style{}, Table, doc)
-			narrow := printed(t, Style{Width: 80}, Table, doc)
+			piped := render(t, Style{}, Table, doc)
+			narrow := render(t, Style{Width: 80}, Table, doc)
 			for line := range strings.Lines(narrow) {
 				line = strings.TrimSuffix(line, "\n")
 				command := strings.Contains(line, "  "+prompt)
-				if len(line) > 80 && !command || strings.HasSuffix(line, " ") {
+				if (len(line) > 80 && !command) || strings.HasSuffix(line, " ") {
 					t.Errorf("%s, %T: the line %q has %d columns; want 80 at most, and no space at its end", name, doc, line, len(line))
 				}
 			}
 			if got, want := sortedWords(narrow), sortedWords(piped); !slices.Equal(got, want) {
 				t.Errorf("%s, %T on 80 columns:\n%s\nwant the words of\n%s", name, doc, narrow, piped)
 			}
-			if got := unpainted(printed(t, Style{Width: 80, Color: true}, Table, doc)); got != narrow {
+			if got := stripColor(render(t, Style{Width: 80, Color: true}, Table, doc)); got != narrow {
 				t.Errorf("%s, %T in colour:\n%s\nwant the text\n%s", name, doc, got, narrow)
 			}
 		}
@@ -238,8 +238,8 @@ func TestNothingIsWiderThanTheTerminal(t *testing.T) {
 
 func sortedWords(s string) []string { return slices.Sorted(strings.FieldsSeq(s)) }
 
-// unpainted removes the escape sequences of colour: ESC [ ... m.
-func unpainted(s string) string {
+// stripColor removes the color escape sequences (ESC [ ... m).
+func stripColor(s string) string {
 	var out strings.Builder
 	for {
 		before, rest, found := strings.Cut(s, "\x1b[")

@@ -19,14 +19,14 @@ func historyOf(s *cluster.Snapshot, logs ...vip.Log) *OwnershipHistory {
 
 var talosVIP = netip.MustParseAddr("10.5.0.50")
 
-// at is a time in March, by the day, the hour and the second.
+// at returns a time in March with the given day, hour and second.
 func at(day, hour int, second float64) time.Time {
 	return time.Date(2026, 3, day, hour, 0, 0, int(second*1e9), time.UTC)
 }
 
 func turn(took bool, at time.Time) vip.Turn { return vip.Turn{VIP: talosVIP, At: at, Took: took} }
 
-// someLogs are those of cp-1, cp-2 and cp-3 after cp-2 has crashed, and come back.
+// someLogs returns the logs of cp-1, cp-2 and cp-3 after cp-2 has crashed and recovered.
 func someLogs() []vip.Log {
 	cutOff := turn(false, at(5, 4, 0.8))
 	cutOff.SessionLost, cutOff.Fault = true, "e1000e eno1: Detected Hardware Unit Hang"
@@ -78,23 +78,23 @@ func TestHistoryScreens(t *testing.T) {
 	nightly := someLogs()
 	nightly[1].Since = nightly[0].Since
 	nightly[0].Turns, nightly[2].Turns = []vip.Turn{turn(true, at(1, 9, 0))}, nil
-	for night := range 3 { // they take turns, a little later each time
+	for night := range 3 { // the owner alternates, slightly later each night
 		from, to := &nightly[night%2*2], &nightly[2-night%2*2]
 		from.Turns = append(from.Turns, turn(false, at(2+night, 2, float64(60*night))))
 		to.Turns = append(to.Turns, turn(true, at(2+night, 2, float64(60*night+2))))
 	}
 	var out bytes.Buffer
 	for _, s := range []screen{
-		{"owner --history", Style{Width: 80}, Table, historyOf(saved(t, "healthy"), someLogs()...)},
-		{"owner --history # os:admin may read the log of the boot before", Style{Width: 80}, Table, historyOf(saved(t, "healthy"), crashed...)},
-		{"owner --history # two had it", Style{Width: 80}, Table, historyOf(saved(t, "healthy"), two...)},
-		{"owner --history # no move", Style{Width: 80}, Table, historyOf(saved(t, "healthy"), quiet...)},
-		{"owner --history # every night", Style{Width: 80}, Table, historyOf(saved(t, "healthy"), nightly...)},
-		{"owner --history # one log cannot be read", Style{Width: 80}, Table, historyOf(saved(t, "healthy"), silent...)},
-		{"owner --history # no log can be read", Style{Width: 80}, Table, historyOf(saved(t, "healthy"), unread...)},
-		{"owner --history -o wide | cat", Style{}, Wide, historyOf(saved(t, "healthy"), someLogs()...)},
+		{"owner --history", Style{Width: 80}, Table, historyOf(loadSnapshot(t, "healthy"), someLogs()...)},
+		{"owner --history # os:admin may read the log of the boot before", Style{Width: 80}, Table, historyOf(loadSnapshot(t, "healthy"), crashed...)},
+		{"owner --history # two had it", Style{Width: 80}, Table, historyOf(loadSnapshot(t, "healthy"), two...)},
+		{"owner --history # no move", Style{Width: 80}, Table, historyOf(loadSnapshot(t, "healthy"), quiet...)},
+		{"owner --history # every night", Style{Width: 80}, Table, historyOf(loadSnapshot(t, "healthy"), nightly...)},
+		{"owner --history # one log cannot be read", Style{Width: 80}, Table, historyOf(loadSnapshot(t, "healthy"), silent...)},
+		{"owner --history # no log can be read", Style{Width: 80}, Table, historyOf(loadSnapshot(t, "healthy"), unread...)},
+		{"owner --history -o wide | cat", Style{}, Wide, historyOf(loadSnapshot(t, "healthy"), someLogs()...)},
 	} {
-		out.WriteString("$ vipctl " + s.command + "\n" + printed(t, s.style, s.format, s.doc) + "\n")
+		out.WriteString("$ vipctl " + s.command + "\n" + render(t, s.style, s.format, s.doc) + "\n")
 	}
 	golden.Compare(t, "testdata/history.txt", out.String())
 }

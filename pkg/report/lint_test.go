@@ -35,11 +35,11 @@ func TestLint(t *testing.T) {
 	twice := lint.Result{Findings: repeated.Findings[:2], Judged: repeated.Judged[:2]}
 	var screens []string
 	for _, doc := range []*LintReport{someFindings, NewLint(&twice), NewLint(&repeated), NewLint(&lint.Result{Judged: []string{"a"}})} {
-		screens = append(screens, printed(t, Style{}, Table, doc))
+		screens = append(screens, render(t, Style{}, Table, doc))
 	}
 	golden.Compare(t, "testdata/lint.txt", strings.Join(screens, "-----\n"))
 	for name, doc := range map[string]*LintReport{"findings": someFindings, "nothing": NewLint(&lint.Result{})} {
-		if err := check(t, "lintreport", doc); err != nil {
+		if err := validateSchema(t, "lintreport", doc); err != nil {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
@@ -52,7 +52,7 @@ func TestLintDoesNotWrapYAMLOrCommands(t *testing.T) {
 		{File: "a", ID: lint.Syntax, Instead: command},
 		{File: "b", ID: "vip-alike", Instead: "interface: eth0\n" + yaml},
 	}})
-	got := printed(t, Style{Width: 40}, Table, doc)
+	got := render(t, Style{Width: 40}, Table, doc)
 	for _, line := range []string{"$ " + command, yaml} {
 		if !strings.Contains(got, "\n    "+line+"\n") {
 			t.Errorf("output lacks the line %q:\n%s", line, got)
@@ -79,7 +79,7 @@ func TestSARIF(t *testing.T) {
 			}
 		}
 	}
-	if err := json.Unmarshal([]byte(printed(t, Style{}, SARIF, someFindings)), &log); err != nil {
+	if err := json.Unmarshal([]byte(render(t, Style{}, SARIF, someFindings)), &log); err != nil {
 		t.Fatal(err)
 	}
 	run := log.Runs[0]
@@ -97,11 +97,11 @@ func TestSARIF(t *testing.T) {
 	}
 }
 
-// TestJUnit counts: each check is a case, and each cause that is more than a warning is a failure.
+// Each check is a test case, and each root cause that is more severe than a warning is a failure.
 func TestJUnit(t *testing.T) {
 	read := func(doc any) (all junit.Testsuites) {
 		t.Helper()
-		if err := xml.Unmarshal([]byte(printed(t, Style{}, JUnit, doc)), &all); err != nil {
+		if err := xml.Unmarshal([]byte(render(t, Style{}, JUnit, doc)), &all); err != nil {
 			t.Fatal(err)
 		}
 		for _, suite := range all.Suites {
@@ -117,8 +117,8 @@ func TestJUnit(t *testing.T) {
 		}
 		return all
 	}
-	for _, name := range everySnapshot(t) {
-		doc := doctorOf(saved(t, name))
+	for _, name := range snapshotNames(t) {
+		doc := doctorOf(loadSnapshot(t, name))
 		causes := make(map[string]bool)
 		for _, p := range doc.Problems {
 			if p.Severity == string(checks.Fail) {
@@ -136,15 +136,15 @@ func TestJUnit(t *testing.T) {
 	if got := read(inPatch); got.Failures != 1 || len(got.Suites) != 2 || got.Suites[1].Name != "patch.yaml" {
 		t.Errorf("an error in a patch makes %d failures in %d suites; want one, in a suite of its own", got.Failures, len(got.Suites))
 	}
-	lab, dead := doctorOf(saved(t, "healthy")), NewError("no Talos node answered", "", 1)
+	lab, dead := doctorOf(loadSnapshot(t, "healthy")), NewError("no Talos node answered", "", 1)
 	lab.Context, dead.Context = "lab", "dead"
 	if got := read(NewList(KindDoctor, []Item[DoctorReport]{{Failure: dead}, {Document: lab}})); got.Errors != 1 || got.Suites[0].Name != "dead" || got.Suites[1].Name != "lab: talos" {
 		t.Errorf("two clusters are %+v; want an error for the first, and the checks of the second", got)
 	}
 }
 
-// TestFormatsThatADocumentLacks names those that it has.
-func TestFormatsThatADocumentLacks(t *testing.T) {
+// The error for an unsupported format lists the supported formats.
+func TestUnsupportedFormats(t *testing.T) {
 	for _, tt := range []struct {
 		doc          any
 		format, hint string

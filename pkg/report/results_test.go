@@ -13,8 +13,8 @@ import (
 	"github.com/vipctl/vipctl/pkg/chaos"
 )
 
-// everyResult has reports of drills in the lab: one for each way in which a drill can end. TestEveryResult of cmd/vipctl
-// makes them.
+// everyResult returns a lab report for each possible drill result. TestEveryResult in cmd/vipctl generates
+// them.
 func everyResult(t *testing.T) map[string]*DrillReport {
 	t.Helper()
 	paths, err := filepath.Glob("testdata/results/*.json")
@@ -31,7 +31,7 @@ func everyResult(t *testing.T) map[string]*DrillReport {
 		if err := json.Unmarshal(data, doc); err != nil {
 			t.Fatal(err)
 		}
-		if again := printed(t, Style{}, JSON, doc); again != string(data) {
+		if again := render(t, Style{}, JSON, doc); again != string(data) {
 			t.Errorf("%s changes when it is read and written:\n%s", path, again)
 		}
 		all[strings.TrimSuffix(filepath.Base(path), ".json")] = doc
@@ -39,21 +39,21 @@ func everyResult(t *testing.T) map[string]*DrillReport {
 	return all
 }
 
-// TestEveryResult shows each result in every format. All must say the same.
+// TestEveryResult renders each result in every format. All formats must contain the same facts.
 func TestEveryResult(t *testing.T) {
 	for name, doc := range everyResult(t) {
 		var out bytes.Buffer
 		for _, format := range []string{Table, Wide, Markdown, JUnit, YAML} {
-			fmt.Fprintf(&out, "$ vipctl runs show %s -o %s\n%s\n", name, format, printed(t, Style{Width: 80}, format, doc))
+			fmt.Fprintf(&out, "$ vipctl runs show %s -o %s\n%s\n", name, format, render(t, Style{Width: 80}, format, doc))
 		}
 		golden.Compare(t, "testdata/results/"+name+".txt", out.String())
-		page := printed(t, Style{}, HTML, doc)
+		page := render(t, Style{}, HTML, doc)
 		golden.Compare(t, "testdata/results/"+name+".html", page)
 		if strings.Count(page, "<svg ") != strings.Count(page, `<svg viewBox="0 0 `) {
 			t.Errorf("%s: a chart has no valid viewBox, so browsers would crop it", name)
 		}
 
-		want := []string{doc.Error, doc.Hint} // and of each drill where the VIP went, for how long, and why
+		want := []string{doc.Error, doc.Hint} // plus each drill's new owner, downtime and cause
 		for _, d := range doc.Drills {
 			want = append(want, d.NewOwner, strings.TrimPrefix(d.Error, resultLabel(d.Result)+" "), d.Hint, d.Cause)
 			if d.Outage != nil && d.Outage.Seconds != nil {
@@ -65,9 +65,9 @@ func TestEveryResult(t *testing.T) {
 			}
 		}
 		for _, format := range []string{Table, Wide, Markdown, JUnit, HTML} {
-			got := printed(t, Style{}, format, doc)
+			got := render(t, Style{}, format, doc)
 			for _, part := range want {
-				if !strings.Contains(plain(got), plain(part)) {
+				if !strings.Contains(unescape(got), unescape(part)) {
 					t.Errorf("%s, %s does not say %q:\n%s", name, format, part, got)
 				}
 			}
@@ -75,7 +75,7 @@ func TestEveryResult(t *testing.T) {
 	}
 }
 
-// plain drops what a format adds to a text so that it is shown as it is.
-func plain(s string) string {
+// unescape removes the escaping that a format adds to text.
+func unescape(s string) string {
 	return strings.NewReplacer(`\`, "", "&#34;", `"`, "&#39;", "'", "&#43;", "+", "&gt;", ">", "&lt;", "<").Replace(s)
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/vipctl/vipctl/pkg/outage"
 )
 
-// someRoll is one that stopped: the VIP moved once, and the command failed on the third node.
+// someRoll returns a stopped roll in which the VIP moved once and the command failed on the third node.
 func someRoll() *DrillReport {
 	r := NewDrillReport("192.0.2.50", "01JNABCDEF", "", false, Anchor{Wall: someTime})
 	r.Roll, r.Result = &Roll{Done: []string{"cp-1", "cp-2"}, Left: []string{"cp-3"}}, chaos.ResultStopped
@@ -28,7 +28,7 @@ func someRoll() *DrillReport {
 
 func TestRollReport(t *testing.T) {
 	r := someRoll()
-	if err := check(t, "drillreport", r); err != nil {
+	if err := validateSchema(t, "drillreport", r); err != nil {
 		t.Error(err)
 	}
 	var screens strings.Builder
@@ -37,7 +37,7 @@ func TestRollReport(t *testing.T) {
 		until.Drills = r.Drills[:done]
 		screens.WriteString(until.Back() + "\n")
 	}
-	golden.Compare(t, "testdata/roll.txt", screens.String()+"\n"+printed(t, Style{Width: 80}, Table, r))
+	golden.Compare(t, "testdata/roll.txt", screens.String()+"\n"+render(t, Style{Width: 80}, Table, r))
 	slow := *r
 	slow.Drills = slices.Clone(r.Drills[:1])
 	unready := &Outage{State: string(outage.Closed), Windows: []Window{{ToAtSeconds: new(23.1)}}}
@@ -46,7 +46,7 @@ func TestRollReport(t *testing.T) {
 		t.Errorf("Back = %q; want the downtime of the Kubernetes API", got)
 	}
 	for _, format := range []string{Table, Wide, Markdown, JUnit, HTML} {
-		if out := printed(t, Style{}, format, r); strings.Contains(strings.ToLower(out), "drill") {
+		if out := render(t, Style{}, format, r); strings.Contains(strings.ToLower(out), "drill") {
 			t.Errorf("-o %s calls the roll a drill:\n%s", format, out)
 		}
 	}
@@ -54,7 +54,7 @@ func TestRollReport(t *testing.T) {
 		JUnit: {`name="cp-3" classname="vipctl.roll"`, `<failure message="stopped: cp-1 does not answer`},
 		HTML:  {"<h1>STOPPED: 2 of 3"}, Markdown: {"| cp-1 | 72s |", "\n    $ vipctl roll --continue\n"}, JSON: {`"left": [`, `"result": "stopped"`}, Wide: {"reboot cp-1"},
 	} {
-		out := printed(t, Style{}, format, r)
+		out := render(t, Style{}, format, r)
 		for _, text := range want {
 			if !strings.Contains(out, text) {
 				t.Errorf("-o %s lacks %q:\n%s", format, text, out)
@@ -68,19 +68,19 @@ func TestRollReport(t *testing.T) {
 	if list.Add(r.RunID, someTime, false, r); list.Items[0].Drills[0].Mode != "roll" {
 		t.Errorf("the list of runs calls a roll %q", list.Items[0].Drills[0].Mode)
 	}
-	if rows := printed(t, Style{}, Table, list); strings.Count(rows, r.RunID) != 1 || strings.Contains(rows, "PASS") || !strings.Contains(rows, "STOPPED") {
+	if rows := render(t, Style{}, Table, list); strings.Count(rows, r.RunID) != 1 || strings.Contains(rows, "PASS") || !strings.Contains(rows, "STOPPED") {
 		t.Errorf("the list of runs has\n%s\nwant one line for the roll, which stopped", rows)
 	}
 }
 
-// TestDryRoll: there is nothing to report of nodes that nobody touched, only the order.
-func TestDryRoll(t *testing.T) {
+// A dry run disrupts no nodes, so the report shows only their order.
+func TestRollDryRun(t *testing.T) {
 	r := NewDrillReport("192.0.2.50", "01JNABCDEF", "", true, Anchor{Wall: someTime})
 	r.Roll, r.Result = &Roll{Done: []string{}, Left: []string{"cp-2", "cp-1"}}, chaos.ResultPass
 	for _, name := range r.Roll.Left {
 		r.Add(chaos.Outcome{Mode: mode("graceful"), Target: name, Phase: chaos.Aborted, Result: chaos.ResultPass})
 	}
-	if got := printed(t, Style{}, Table, r); strings.Count(got, "\n") != 1 || !strings.Contains(got, "cp-2, cp-1") {
+	if got := render(t, Style{}, Table, r); strings.Count(got, "\n") != 1 || !strings.Contains(got, "cp-2, cp-1") {
 		t.Errorf("a dry roll prints %q; want one line with the order", got)
 	}
 }

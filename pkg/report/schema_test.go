@@ -22,8 +22,8 @@ import (
 
 const schemaDir = "../../schemas/"
 
-// kinds are the types that have a schema, by the name of its file. Only the configuration
-// is closed to unknown keys: documents may gain fields.
+// kinds lists the types that have a schema, with the name of the schema file. Only the configuration rejects
+// unknown keys, because documents may gain fields.
 var kinds = map[string]struct {
 	of   any
 	kind string
@@ -58,7 +58,7 @@ var kinds = map[string]struct {
 	"monitorreport":        {MonitorReport{}, KindMonitorReport},
 }
 
-func TestSchemasAreFresh(t *testing.T) {
+func TestSchemasAreUpToDate(t *testing.T) {
 	var want []string
 	for name, k := range kinds {
 		want = append(want, name+".json")
@@ -80,7 +80,7 @@ func TestSchemasAreFresh(t *testing.T) {
 }
 
 func schemaOf(name string, v any, kind string) *generate.Schema {
-	r := &generate.Reflector{ExpandedStruct: true, AllowAdditionalProperties: name != "config", Mapper: mapType, Anonymous: true, Namer: nameOf}
+	r := &generate.Reflector{ExpandedStruct: true, AllowAdditionalProperties: name != "config", Mapper: mapType, Anonymous: true, Namer: schemaName}
 	s := r.Reflect(v)
 	s.ID = generate.ID("https://github.com/vipctl/vipctl/blob/main/schemas/" + name + ".json")
 	fix := func(property, value string) {
@@ -91,22 +91,22 @@ func schemaOf(name string, v any, kind string) *generate.Schema {
 	fix("apiVersion", APIVersion)
 	fix("kind", kind)
 	for p := s.Properties.Oldest(); p != nil; p = p.Next() {
-		if p.Value.Ref == "#/$defs/"+reflect.TypeOf(v).Name() { // the document itself, which is no definition
+		if p.Value.Ref == "#/$defs/"+reflect.TypeOf(v).Name() { // a reference to the root document, which is not in $defs
 			p.Value.Ref = "#"
 		}
 	}
 	return s
 }
 
-// nameOf keeps vip.Ownership, a word, apart from the document Ownership.
-func nameOf(t reflect.Type) string {
+// schemaName distinguishes the string type vip.Ownership from the document Ownership.
+func schemaName(t reflect.Type) string {
 	if t.Kind() == reflect.String {
 		return t.String()
 	}
 	return t.Name()
 }
 
-// mapType knows the types that write themselves.
+// mapType returns the schemas of the types that have custom JSON encodings.
 func mapType(t reflect.Type) *generate.Schema {
 	switch {
 	case t == reflect.TypeFor[cluster.Times]():
@@ -130,7 +130,7 @@ func inner(t reflect.Type) *generate.Schema {
 	return s
 }
 
-// factSchema is null if nobody asked, else a value, or why there is none.
+// factSchema returns the schema of a Fact: null if it was not collected, and otherwise a value or an error.
 func factSchema(t reflect.Type) *generate.Schema {
 	value, _ := t.FieldByName("Value")
 	either := func(name string, s *generate.Schema) *generate.Schema {
@@ -143,7 +143,7 @@ func factSchema(t reflect.Type) *generate.Schema {
 	}}
 }
 
-// itemSchema is a document, or the error of a context.
+// itemSchema returns the schema of a list item, which is a document or the error of a context.
 func itemSchema(t reflect.Type) *generate.Schema {
 	either := &generate.Schema{}
 	for _, name := range []string{"Document", "Failure"} {
@@ -162,23 +162,23 @@ func itemSchema(t reflect.Type) *generate.Schema {
 	return either
 }
 
-// TestDocumentsKeepToTheirSchemas takes every snapshot of the lab, what each command says of
-// it, and what else there is. Those of events are checked with the events.
-func TestDocumentsKeepToTheirSchemas(t *testing.T) {
+// TestDocumentsMatchTheirSchemas validates every lab snapshot, the output of each command for that snapshot,
+// and the remaining documents. Events are validated in their own tests.
+func TestDocumentsMatchTheirSchemas(t *testing.T) {
 	keeps := func(name, schema string, doc any) {
 		t.Helper()
-		if err := check(t, schema, doc); err != nil {
+		if err := validateSchema(t, schema, doc); err != nil {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	for _, name := range everySnapshot(t) {
-		s := saved(t, name)
+	for _, name := range snapshotNames(t) {
+		s := loadSnapshot(t, name)
 		keeps(name, "snapshot", s)
 		keeps(name, "ownership", ownershipOf(s))
 		keeps(name, "etcdreport", etcdOf(s))
 		keeps(name, "doctorreport", doctorOf(s))
 	}
-	s, dead := queued(t, someQueue()...), NewError("no Talos node answered", "", 1)
+	s, dead := snapshotWithQueue(t, someQueue()...), NewError("no Talos node answered", "", 1)
 	dead.Context = "dead"
 	keeps("an election", "snapshot", s)
 	keeps("an election", "ownership", ownershipOf(s))
@@ -202,8 +202,8 @@ func TestDocumentsKeepToTheirSchemas(t *testing.T) {
 	})
 }
 
-func TestSchemasRefuse(t *testing.T) {
-	healthy := saved(t, "healthy")
+func TestSchemasRejectInvalidDocuments(t *testing.T) {
+	healthy := loadSnapshot(t, "healthy")
 	badVerdict, nullNodes := doctorOf(healthy), ownershipOf(healthy)
 	badVerdict.Verdict, nullNodes.Nodes = "unknown", nil
 	for _, tt := range []struct {
@@ -218,7 +218,7 @@ func TestSchemasRefuse(t *testing.T) {
 		{"a missing field", "error", map[string]any{"apiVersion": APIVersion, "kind": KindError, "error": "x"}},
 		{"an unknown key in the configuration", "config", map[string]any{"apiVersion": APIVersion, "vip": "x"}},
 	} {
-		if err := check(t, tt.schema, tt.v); err == nil {
+		if err := validateSchema(t, tt.schema, tt.v); err == nil {
 			t.Errorf("%s: the schema %s takes it", tt.name, tt.schema)
 		}
 	}
@@ -226,8 +226,8 @@ func TestSchemasRefuse(t *testing.T) {
 
 var compiled = map[string]*validate.Schema{}
 
-// check validates v, as JSON, by the schema that lies in schemas/.
-func check(t *testing.T, name string, v any) error {
+// validateSchema validates the JSON encoding of v against the named schema in schemas/.
+func validateSchema(t *testing.T, name string, v any) error {
 	t.Helper()
 	if compiled[name] == nil {
 		schema, err := validate.NewCompiler().Compile(schemaDir + name + ".json")

@@ -9,11 +9,11 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// status says on which nodes an agent runs, and nothing about agents if that is unknown.
+// The status lists the nodes that run an agent, and omits the column if that is unknown.
 func TestStatusOfAgents(t *testing.T) {
 	for _, tt := range []struct {
 		name   string
-		agents []bool // of each node, none if unknown
+		agents []bool // per node; empty if unknown
 		want   string // the columns after ETCD
 	}{
 		{"unknown", nil, "PROBLEM|"},
@@ -21,7 +21,7 @@ func TestStatusOfAgents(t *testing.T) {
 		{"one is missing", []bool{true, false, true}, "AGENTS,PROBLEM|cp-1,cp-3,[vip-agents]"},
 		{"all", []bool{true, true, true}, "AGENTS,PROBLEM|all,"},
 	} {
-		snap := saved(t, "healthy")
+		snap := loadSnapshot(t, "healthy")
 		for i, runs := range tt.agents {
 			snap.Nodes[i].Agent, snap.Nodes[i].BootTime = cluster.Got(runs), cluster.Got(snap.TakenAt.Add(-time.Hour))
 		}

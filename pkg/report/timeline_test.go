@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// With Talos's lease of 60 s, a node has booted again long before another gets the VIP that it lost.
+// With the 60s lease of Talos, the old owner boots again long before another node acquires the VIP.
 func TestTimelineOfAnOwnerThatBootsEarly(t *testing.T) {
 	d := everyResult(t)["pass"].Drills[0]
 	for _, p := range d.Probes {
@@ -24,8 +24,8 @@ func TestTimelineOfAnOwnerThatBootsEarly(t *testing.T) {
 	}
 }
 
-// The page mentions a node that boots long after the failover, and draws that as well.
-func TestDrawingsReachToTheLastEvent(t *testing.T) {
+// The drawings must include a node that boots long after the failover, because the page lists that event.
+func TestDrawingsIncludeLastEvent(t *testing.T) {
 	for name, doc := range everyResult(t) {
 		for _, d := range doc.Drills {
 			all := newDrawings(d)

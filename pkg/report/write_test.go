@@ -64,7 +64,7 @@ func TestTables(t *testing.T) {
 		{"a cell is one line, whatever is in it", Grid{Rows: [][]string{{"a\n b", "c\td"}}}, Style{}, "a b  c d\n"},
 		{"a verdict is painted, and no other word", Grid{Rows: [][]string{{"FAIL: two", "no ok", "ok"}}}, Style{Color: true}, "\x1b[31mFAIL:\x1b[0m two  no ok  \x1b[32mok\x1b[0m\n"},
 	} {
-		if got := printed(t, tt.style, Table, table{tt.grid}); got != tt.want {
+		if got := render(t, tt.style, Table, table{tt.grid}); got != tt.want {
 			t.Errorf("%s:\n%q\nwant\n%q", tt.name, got, tt.want)
 		}
 	}
@@ -80,7 +80,7 @@ func TestNodesCannotMoveTheCursor(t *testing.T) {
 		if err := (Style{}).WriteLine(&line, format, event); err != nil {
 			t.Fatal(err)
 		}
-		for _, got := range []string{printed(t, Style{}, format, table{grid}), line.String()} {
+		for _, got := range []string{render(t, Style{}, format, table{grid}), line.String()} {
 			if strings.ContainsAny(got, "\x1b\a\u009b\x7f\u202e\U000e0001") || !strings.Contains(got, "end") {
 				t.Errorf("as %s: %q; want no control characters", format, got)
 			}
@@ -91,15 +91,15 @@ func TestNodesCannotMoveTheCursor(t *testing.T) {
 func TestFormats(t *testing.T) {
 	doc := NewVersion("v0.1.0", "<abc>", "", "go1.26", "linux/amd64")
 	want := "{\n  \"apiVersion\": \"vipctl.dev/v1alpha1\",\n  \"kind\": \"VersionReport\",\n  \"version\": \"v0.1.0\",\n  \"commit\": \"<abc>\",\n  \"go\": \"go1.26\",\n  \"platform\": \"linux/amd64\"\n}\n"
-	if got := printed(t, Style{}, JSON, doc); got != want {
+	if got := render(t, Style{}, JSON, doc); got != want {
 		t.Errorf("as JSON:\n%s\nwant\n%s", got, want)
 	}
 	want = "apiVersion: vipctl.dev/v1alpha1\ncommit: <abc>\ngo: go1.26\nkind: VersionReport\nplatform: linux/amd64\nversion: v0.1.0\n"
-	if got := printed(t, Style{}, YAML, doc); got != want {
+	if got := render(t, Style{}, YAML, doc); got != want {
 		t.Errorf("as YAML:\n%s\nwant\n%s", got, want)
 	}
 	want = "version   v0.1.0\ncommit    <abc>\ndate      -\ngo        go1.26\nplatform  linux/amd64\n"
-	if got := printed(t, Style{}, Table, doc); got != want {
+	if got := render(t, Style{}, Table, doc); got != want {
 		t.Errorf("as a table:\n%s\nwant\n%s", got, want)
 	}
 	var out bytes.Buffer
@@ -118,9 +118,9 @@ func TestFormats(t *testing.T) {
 	}
 }
 
-// TestLists: what each context shows is below its name, and an error has its hint.
+// Each result appears under its context name, and an error includes its hint.
 func TestLists(t *testing.T) {
-	lab, dead := saved(t, "healthy"), NewError("no Talos node answered", "check --endpoints", 1)
+	lab, dead := loadSnapshot(t, "healthy"), NewError("no Talos node answered", "check --endpoints", 1)
 	lab.Context, dead.Context = "lab", "dead"
 	bare := *dead
 	bare.Hint = ""
@@ -130,24 +130,24 @@ func TestLists(t *testing.T) {
 
 lab:
 
-` + printed(t, Style{}, Table, ownershipOf(lab)) + `
+` + render(t, Style{}, Table, ownershipOf(lab)) + `
 dead: error: no Talos node answered
 `
-	if got := printed(t, Style{}, Table, list); got != want {
+	if got := render(t, Style{}, Table, list); got != want {
 		t.Errorf("the table is\n%s\nwant\n%s", got, want)
 	}
 	var back struct {
 		Kind  string
 		Items []struct{ Kind, Context, Error string }
 	}
-	data, err := yaml.YAMLToJSON([]byte(printed(t, Style{}, YAML, list)))
+	data, err := yaml.YAMLToJSON([]byte(render(t, Style{}, YAML, list)))
 	if err == nil {
 		err = json.Unmarshal(data, &back)
 	}
 	if err != nil || back.Kind != "OwnershipList" || len(back.Items) != 3 || back.Items[0].Error != dead.Error || back.Items[1].Kind != KindOwnership || back.Items[1].Context != "lab" {
 		t.Errorf("the YAML reads as %+v, %v; want the error of dead, and the document of lab", back, err)
 	}
-	if got := printed(t, Style{}, JSON, NewList[Ownership](KindOwnership, nil)); !strings.Contains(got, `"items": []`) {
+	if got := render(t, Style{}, JSON, NewList[Ownership](KindOwnership, nil)); !strings.Contains(got, `"items": []`) {
 		t.Errorf("a list of nothing is %s; want an empty list", got)
 	}
 }

@@ -2,7 +2,7 @@ package factory
 
 import "testing"
 
-func TestHintForOne(t *testing.T) {
+func TestAnnotateSingleContextFlags(t *testing.T) {
 	for hint, want := range map[string]string{
 		"":               "",
 		"sign in anew":   "sign in anew",

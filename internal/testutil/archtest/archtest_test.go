@@ -21,8 +21,8 @@ const (
 	module = "github.com/vipctl/vipctl/"
 )
 
-// below has the layers that each layer can import.
-var below = map[string][]string{
+// allowedLayers maps each layer to the layers that it may import.
+var allowedLayers = map[string][]string{
 	"domain":    {"domain"},
 	"adapter":   {"domain", "leaf"},
 	"engine":    {"domain", "leaf"},
@@ -35,19 +35,20 @@ var below = map[string][]string{
 	"leaf":      {"domain"},
 }
 
-// pure are the external packages that the domain and the engines can import.
-var pure = strings.Fields(`bytes cmp context embed encoding/base64 encoding/binary encoding/hex encoding/json errors fmt io iter maps math math/bits
+// purePackages lists the external packages that the domain and engine layers may import.
+var purePackages = strings.Fields(`bytes cmp context embed encoding/base64 encoding/binary encoding/hex encoding/json errors fmt io iter maps math math/bits
 	net/netip net/url path reflect regexp slices sort strconv strings sync sync/atomic time unicode unicode/utf16 unicode/utf8
 	github.com/agnivade/levenshtein github.com/bmatcuk/doublestar/v4 github.com/mitchellh/go-wordwrap
 	github.com/blang/semver/v4 go.yaml.in/yaml/v4 golang.org/x/sync/errgroup
 	github.com/siderolabs/talos/pkg/machinery/config/configloader
 	github.com/siderolabs/talos/pkg/machinery/config/validation`)
 
-// clock are the functions that the domain cannot call, because it gets the time as an argument.
-var clock = strings.Fields("Now Since Until Sleep After AfterFunc NewTimer NewTicker Tick")
+// clockFunctions lists the functions that the domain layer must not call, because it receives the time as an
+// argument.
+var clockFunctions = strings.Fields("Now Since Until Sleep After AfterFunc NewTimer NewTicker Tick")
 
-// worlds are the client libraries, and the packages that can import them.
-var worlds = map[string]string{
+// clientLibraries maps each client library to the packages that may import it.
+var clientLibraries = map[string]string{
 	"github.com/siderolabs/talos/":     "pkg/talos pkg/lint pkg/lab", // pkg/lint reads machine configurations
 	"github.com/cosi-project/runtime/": "pkg/talos pkg/lab",
 	"go.etcd.io/etcd/":                 "pkg/etcd pkg/lab",
@@ -63,16 +64,16 @@ var worlds = map[string]string{
 	"github.com/mitchellh/go-wordwrap": "internal/util/wrap",
 }
 
-// row is the row of a package in the table.
+// row holds the import rules of one package.
 type row struct {
 	layer   string
-	imports []string // "pkg/lab/..." stands for all below pkg/lab
+	imports []string // "pkg/lab/..." matches all packages under pkg/lab
 }
 
 var packageLine = regexp.MustCompile(`(?m)^([^#\s]+) \((\w+)\): (.+)$`)
 
-// table reads the layer and the allowed imports of each package from testdata/imports.txt.
-func table(t *testing.T) map[string]row {
+// readImportTable reads the layer and the allowed imports of each package from testdata/imports.txt.
+func readImportTable(t *testing.T) map[string]row {
 	t.Helper()
 	text, err := os.ReadFile("testdata/imports.txt")
 	if err != nil {
@@ -95,29 +96,29 @@ func table(t *testing.T) map[string]row {
 	return rows
 }
 
-func TestTablePointsDown(t *testing.T) {
-	rows := table(t)
+func TestImportTableRespectsLayers(t *testing.T) {
+	rows := readImportTable(t)
 	for name, r := range rows {
-		if below[r.layer] == nil {
+		if allowedLayers[r.layer] == nil {
 			t.Errorf("%s is in the layer %q, which does not exist", name, r.layer)
 		}
 		for _, to := range r.imports {
 			target, ok := rows[strings.TrimSuffix(to, "/...")]
-			if !ok || !slices.Contains(below[r.layer], target.layer) {
+			if !ok || !slices.Contains(allowedLayers[r.layer], target.layer) {
 				t.Errorf("%s (%s) may not import %s (%s)", name, r.layer, to, target.layer)
 			}
 		}
 	}
 }
 
-func TestCodeKeepsToTheTable(t *testing.T) {
-	rows := table(t)
+func TestImportsMatchTable(t *testing.T) {
+	rows := readImportTable(t)
 	seen := make(map[string]bool)
 	err := fs.WalkDir(os.DirFS(root), ".", func(name string, d fs.DirEntry, err error) error {
 		switch {
 		case err != nil:
 			return err
-		case d.IsDir() && (d.Name() == "testdata" || len(name) > 1 && name[0] == '.' || isModule(name)):
+		case d.IsDir() && (d.Name() == "testdata" || (len(name) > 1 && name[0] == '.') || isModule(name)):
 			return fs.SkipDir
 		case path.Ext(name) != ".go":
 			return nil
@@ -127,7 +128,7 @@ func TestCodeKeepsToTheTable(t *testing.T) {
 			return err
 		}
 		seen[path.Dir(name)] = true
-		for _, complaint := range judge(t, rows, name, string(source)) {
+		for _, complaint := range findViolations(t, rows, name, string(source)) {
 			t.Errorf("%s: %s", name, complaint)
 		}
 		return nil
@@ -142,15 +143,15 @@ func TestCodeKeepsToTheTable(t *testing.T) {
 	}
 }
 
-// isModule says that a directory is a module of its own, which this one does not contain.
+// isModule reports whether dir is a separate Go module.
 func isModule(dir string) bool {
 	_, err := os.Stat(path.Join(root, dir, "go.mod"))
 	return err == nil && dir != "."
 }
 
-// judge returns every way in which a file departs from the table and the rules. Every file
-// counts, also one that only another operating system compiles.
-func judge(t *testing.T, rows map[string]row, name, source string) (complaints []string) {
+// findViolations returns the violations of the import table and the layer rules in a file. Build constraints
+// are ignored, so files for other operating systems are also checked.
+func findViolations(t *testing.T, rows map[string]row, name, source string) (complaints []string) {
 	t.Helper()
 	file, err := parser.ParseFile(token.NewFileSet(), name, source, parser.SkipObjectResolution)
 	if err != nil {
@@ -168,13 +169,13 @@ func judge(t *testing.T, rows map[string]row, name, source string) (complaints [
 		switch {
 		case isOurs && inLab(dir) != inLab(ours) && dir != "pkg/commands/labcmd" && home.layer != "tool" && (!test || home.layer != "main"):
 			complain("imports %s: only pkg/commands/labcmd knows both vipctl and the lab", ours)
-		case test: // may look anywhere else
-		case isOurs && !allowed(home.imports, ours):
+		case test: // tests may import any other package
+		case isOurs && !isImportAllowed(home.imports, ours):
 			complain("imports %s, which internal/testutil/archtest/testdata/imports.txt does not allow", ours)
-		case !isOurs && (home.layer == "domain" || home.layer == "engine") && !slices.Contains(pure, imported):
+		case !isOurs && (home.layer == "domain" || home.layer == "engine") && !slices.Contains(purePackages, imported):
 			complain("imports %s: a package of the layer %s does no I/O", imported, home.layer)
 		}
-		for library, who := range worlds {
+		for library, who := range clientLibraries {
 			if !test && strings.HasPrefix(imported, library) && home.layer != "tool" &&
 				!slices.ContainsFunc(strings.Fields(who), func(w string) bool { return dir == w || strings.HasPrefix(dir, w+"/") }) {
 				complain("imports %s, which is for %s", imported, who)
@@ -183,7 +184,7 @@ func judge(t *testing.T, rows map[string]row, name, source string) (complaints [
 	}
 	if home.layer == "domain" && !test {
 		ast.Inspect(file, func(n ast.Node) bool {
-			if s, ok := n.(*ast.SelectorExpr); ok && slices.Contains(clock, s.Sel.Name) && fmt.Sprint(s.X) == "time" {
+			if s, ok := n.(*ast.SelectorExpr); ok && slices.Contains(clockFunctions, s.Sel.Name) && fmt.Sprint(s.X) == "time" {
 				complain("calls time.%s: the domain is told the time", s.Sel.Name)
 			}
 			return true
@@ -194,15 +195,15 @@ func judge(t *testing.T, rows map[string]row, name, source string) (complaints [
 
 func inLab(dir string) bool { return dir == "pkg/lab" || strings.HasPrefix(dir, "pkg/lab/") }
 
-func allowed(imports []string, name string) bool {
+func isImportAllowed(imports []string, name string) bool {
 	return slices.ContainsFunc(imports, func(i string) bool {
 		dir, all := strings.CutSuffix(i, "...")
-		return i == name || all && strings.HasPrefix(name, dir)
+		return i == name || (all && strings.HasPrefix(name, dir))
 	})
 }
 
-func TestJudge(t *testing.T) {
-	rows := table(t)
+func TestFindViolations(t *testing.T) {
+	rows := readImportTable(t)
 	for name, tt := range map[string]struct{ file, imports, want string }{
 		"what the row allows":                   {"pkg/checks/x.go", `"` + module + `pkg/vip"`, ""},
 		"an engine that imports an adapter":     {"pkg/checks/x.go", `"` + module + `pkg/talos"`, "does not allow"},
@@ -214,20 +215,20 @@ func TestJudge(t *testing.T) {
 		"a package without a row":               {"pkg/new/x.go", `"fmt"`, "no row"},
 		"the domain that reads the clock":       {"pkg/vip/x.go", `"time"`, "is told the time"},
 	} {
-		got := strings.Join(judge(t, rows, tt.file, "package x\nimport "+tt.imports+"\nvar _ = time.Now()"), "; ")
+		got := strings.Join(findViolations(t, rows, tt.file, "package x\nimport "+tt.imports+"\nvar _ = time.Now()"), "; ")
 		if (tt.want == "") != (got == "") || !strings.Contains(got, tt.want) {
 			t.Errorf("%s: judge() = %q; want %q", name, got, tt.want)
 		}
 	}
 }
 
-// named finds the paths of this repository that a document names.
-var named = regexp.MustCompile("(?:`|src: )((?:[.]ci|cmd|completions|docs|hack|internal|pkg|schemas)/[\\w./-]*)")
+// repoPathPattern matches the repository paths that a document mentions.
+var repoPathPattern = regexp.MustCompile("(?:`|src: )((?:[.]ci|cmd|completions|docs|hack|internal|pkg|schemas)/[\\w./-]*)")
 
-// talos are paths of Talos's own repository, which documents cite.
-var talos = regexp.MustCompile("^(internal/app|pkg/machinery|cmd/talosctl)/")
+// talosPaths lists the paths in the Talos repository that documents cite.
+var talosPaths = regexp.MustCompile("^(internal/app|pkg/machinery|cmd/talosctl)/")
 
-func TestDocumentsNameWhatExists(t *testing.T) {
+func TestDocumentedPathsExist(t *testing.T) {
 	documents, err := fs.Glob(os.DirFS(root), "docs/*.md")
 	if err != nil {
 		t.Fatal(err)
@@ -237,8 +238,8 @@ func TestDocumentsNameWhatExists(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		for _, m := range named.FindAllStringSubmatch(string(text), -1) {
-			if talos.MatchString(m[1]) {
+		for _, m := range repoPathPattern.FindAllStringSubmatch(string(text), -1) {
+			if talosPaths.MatchString(m[1]) {
 				continue
 			}
 			if _, err := os.Stat(path.Join(root, strings.TrimSuffix(m[1], "/..."))); err != nil {

@@ -33,7 +33,7 @@ func TestExportedAPIIsCompatible(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	current := exported(t)
+	current := exportedAPI(t)
 	recorded := strings.Split(strings.TrimSpace(string(data)), "\n")
 	if *update {
 		recorded = slices.Compact(slices.Sorted(slices.Values(slices.Concat(recorded, current))))
@@ -62,7 +62,7 @@ Run "go test ./internal/testutil/archtest -update" to record it.`, strings.Join(
 
 // compareAPI returns the recorded lines that no longer hold, and the current lines that are not recorded.
 func compareAPI(recorded, current []string) (broken, unrecorded []string) {
-	withNewNames := renamed(current)
+	withNewNames := newAliasResolver(current)
 	for _, line := range recorded {
 		if !slices.Contains(current, line) && !slices.Contains(current, withNewNames(line)) {
 			broken = append(broken, line)
@@ -89,7 +89,7 @@ func TestLostComparabilityIsDetected(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		return api(pkg)
+		return packageAPI(pkg)
 	}
 	const isComparable = "type Member struct, comparable with =="
 	added := apiOf("type Member struct{ ID int }")
@@ -107,9 +107,9 @@ func TestLostComparabilityIsDetected(t *testing.T) {
 	}
 }
 
-// renamed returns a function that writes a line with the new names of types, where an alias keeps the
-// old one.
-func renamed(exported []string) func(line string) string {
+// newAliasResolver returns a function that rewrites the type aliases in an API line to the current type
+// names.
+func newAliasResolver(exported []string) func(line string) string {
 	alias := regexp.MustCompile(`^(pkg/.*): type (\w+) = (\w+\.)(\w+)$`)
 	type name struct {
 		declared, receiver, used *regexp.Regexp
@@ -138,8 +138,8 @@ func renamed(exported []string) func(line string) string {
 	}
 }
 
-// exported lists what can be used of the packages under pkg/, on Linux, where all of them are whole.
-func exported(t *testing.T) (lines []string) {
+// exportedAPI lists the exported API of the packages under pkg/ on Linux, where every file is compiled.
+func exportedAPI(t *testing.T) (lines []string) {
 	t.Helper()
 	list := exec.Command("go", "list", "-export", "-deps", "-f", "{{.ImportPath}} {{.Export}}", "./pkg/...")
 	list.Dir, list.Env, list.Stderr = root, append(os.Environ(), "GOOS=linux"), os.Stderr
@@ -158,14 +158,14 @@ func exported(t *testing.T) (lines []string) {
 		if !ours || !strings.HasPrefix(dir, "pkg/") || strings.HasPrefix(dir, "pkg/lab/") || dir == "pkg/talos/talostest" {
 			continue
 		}
-		if _, err := os.ReadDir(path.Join(root, dir)); err != nil { // go test notes what a test reads, and else takes an old result
+		if _, err := os.ReadDir(path.Join(root, dir)); err != nil { // reading the directory invalidates the test cache when files change
 			t.Fatal(err)
 		}
 		pkg, err := from.Import(name)
 		if err != nil {
 			t.Fatal(err)
 		}
-		for _, line := range api(pkg) {
+		for _, line := range packageAPI(pkg) {
 			lines = append(lines, dir+": "+line)
 		}
 	}
@@ -204,7 +204,7 @@ func exposedInternalTypes(t *testing.T, public []string, compiled map[string]str
 			if object == nil { // a public package has the same name
 				continue
 			}
-			for _, line := range members(typeName, types.Unalias(object.Type()).(*types.Named)) {
+			for _, line := range typeMembers(typeName, types.Unalias(object.Type()).(*types.Named)) {
 				all = append(all, "internal/"+pkgName+": "+line)
 			}
 		}
@@ -212,8 +212,8 @@ func exposedInternalTypes(t *testing.T, public []string, compiled map[string]str
 	return all[len(public):]
 }
 
-// api says in one line each what a package exports.
-func api(pkg *types.Package) (lines []string) {
+// packageAPI returns one line for each export of a package.
+func packageAPI(pkg *types.Package) (lines []string) {
 	add := func(format string, args ...any) { lines = append(lines, fmt.Sprintf(format, args...)) }
 	for _, name := range pkg.Scope().Names() {
 		object := pkg.Scope().Lookup(name)
@@ -222,29 +222,29 @@ func api(pkg *types.Package) (lines []string) {
 		}
 		switch o := object.(type) {
 		case *types.Const:
-			add("const %s %s = %s", name, plain(o.Type()), o.Val().ExactString())
+			add("const %s %s = %s", name, formatType(o.Type()), o.Val().ExactString())
 		case *types.Var:
-			add("var %s %s", name, plain(o.Type()))
+			add("var %s %s", name, formatType(o.Type()))
 		case *types.Func:
 			add("func %s%s", name, signature(o))
 		case *types.TypeName:
 			if o.IsAlias() {
-				add("type %s = %s", name, plain(types.Unalias(o.Type())))
+				add("type %s = %s", name, formatType(types.Unalias(o.Type())))
 				continue
 			}
-			lines = append(lines, members(name, o.Type().(*types.Named))...)
+			lines = append(lines, typeMembers(name, o.Type().(*types.Named))...)
 		}
 	}
 	return lines
 }
 
-// members says what a type is, and what can be selected of it. An interface is one line, for
-// whoever implements it needs all its methods.
-func members(name string, t *types.Named) (lines []string) {
+// typeMembers lists the definition, fields and methods of a type. An interface is a single line, because
+// adding a method breaks its implementations.
+func typeMembers(name string, t *types.Named) (lines []string) {
 	switch u := t.Underlying().(type) {
 	case *types.Struct:
 		lines = append(lines, "type "+name+typeParameters(t.TypeParams())+" struct")
-		if hasEqual(t) {
+		if isComparable(t) {
 			lines = append(lines, "type "+name+" struct, comparable with ==")
 		}
 		for f := range u.Fields() {
@@ -253,7 +253,7 @@ func members(name string, t *types.Named) (lines []string) {
 				field = "embedded"
 			}
 			if f.Exported() {
-				lines = append(lines, fmt.Sprintf("type %s struct, %s %s", name, field, plain(f.Type())))
+				lines = append(lines, fmt.Sprintf("type %s struct, %s %s", name, field, formatType(f.Type())))
 			}
 		}
 	case *types.Interface:
@@ -263,7 +263,7 @@ func members(name string, t *types.Named) (lines []string) {
 		}
 		return []string{"type " + name + " interface { " + strings.Join(methods, "; ") + " }"}
 	default:
-		lines = append(lines, "type "+name+" "+plain(u))
+		lines = append(lines, "type "+name+" "+formatType(u))
 	}
 	of := types.NewMethodSet(t)
 	for m := range types.NewMethodSet(types.NewPointer(t)).Methods() {
@@ -278,8 +278,9 @@ func members(name string, t *types.Named) (lines []string) {
 	return lines
 }
 
-// hasEqual reports whether == compiles for a type; for a generic one, with type arguments that can be compared.
-func hasEqual(t *types.Named) bool {
+// isComparable reports whether == compiles for a type. A generic type is instantiated with comparable type
+// arguments.
+func isComparable(t *types.Named) bool {
 	arguments := slices.Repeat([]types.Type{types.Typ[types.Int]}, t.TypeParams().Len())
 	if len(arguments) == 0 {
 		return types.Comparable(t)
@@ -291,13 +292,13 @@ func hasEqual(t *types.Named) bool {
 func signature(f *types.Func) string {
 	s := f.Signature()
 	bare := types.NewSignatureType(nil, nil, nil, s.Params(), s.Results(), s.Variadic())
-	return typeParameters(s.TypeParams()) + strings.TrimPrefix(plain(bare), "func")
+	return typeParameters(s.TypeParams()) + strings.TrimPrefix(formatType(bare), "func")
 }
 
 func typeParameters(list *types.TypeParamList) string {
 	var names []string
 	for p := range list.TypeParams() {
-		names = append(names, p.String()+" "+plain(p.Constraint()))
+		names = append(names, p.String()+" "+formatType(p.Constraint()))
 	}
 	if names == nil {
 		return ""
@@ -305,8 +306,8 @@ func typeParameters(list *types.TypeParamList) string {
 	return "[" + strings.Join(names, ", ") + "]"
 }
 
-// plain writes a type without the names of parameters, which can change.
-func plain(t types.Type) string {
+// formatType formats a type without parameter names, which are free to change.
+func formatType(t types.Type) string {
 	text := types.TypeString(t, (*types.Package).Name)
 	expr, err := parser.ParseExpr(text)
 	if err != nil {
@@ -315,7 +316,7 @@ func plain(t types.Type) string {
 	ast.Inspect(expr, func(n ast.Node) bool {
 		if f, ok := n.(*ast.FuncType); ok {
 			for _, list := range []*ast.FieldList{f.Params, f.Results} {
-				for i := range list.NumFields() { // none when there is no list
+				for i := range list.NumFields() { // zero for a nil list
 					list.List[i].Names = nil
 				}
 			}

@@ -11,8 +11,8 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
-// TestJobsHaveGo: GitHub's runners have go in their PATH only with Ubuntu and Windows.
-func TestJobsHaveGo(t *testing.T) {
+// GitHub runners have go in their PATH only on Ubuntu and Windows.
+func TestJobsInstallGo(t *testing.T) {
 	files, err := filepath.Glob(path.Join(root, ".github/workflows/*.yaml"))
 	if err != nil || len(files) == 0 {
 		t.Fatalf("workflows: %v, %v", files, err)
@@ -44,8 +44,8 @@ func TestJobsHaveGo(t *testing.T) {
 	}
 }
 
-// TestReleaseNotesBeginWithWhatMatters: GitHub cuts them off after 125,000 characters, which a list of commits can exceed.
-func TestReleaseNotesBeginWithWhatMatters(t *testing.T) {
+// GitHub truncates release notes after 125,000 characters, which a list of commits can exceed.
+func TestReleaseNotesSurviveTruncation(t *testing.T) {
 	data, err := os.ReadFile(path.Join(root, ".goreleaser.yaml"))
 	if err != nil {
 		t.Fatal(err)

@@ -9,8 +9,8 @@ import (
 	"github.com/vipctl/vipctl/pkg/lab"
 )
 
-// offers returns the completions that a shell would get for the last of the words.
-func offers(t *testing.T, words ...string) (list []string, files bool) {
+// completions returns the shell completions for the last of words.
+func completions(t *testing.T, words ...string) (list []string, files bool) {
 	t.Helper()
 	out, err := run(append([]string{"__complete", "lab"}, words...)...)
 	lines := strings.Split(out, "\n")
@@ -56,7 +56,7 @@ func TestCompletionWithoutALab(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			words := append([]string{"--name", none}, strings.Split(row.words, " ")...)
-			if got, files := offers(t, words...); !slices.Equal(got, row.want) || files != row.files {
+			if got, files := completions(t, words...); !slices.Equal(got, row.want) || files != row.files {
 				t.Errorf("completing %q = %q, files %v; want %q, files %v", row.words, got, files, row.want, row.files)
 			}
 		})
@@ -65,7 +65,7 @@ func TestCompletionWithoutALab(t *testing.T) {
 
 // Labs must support each version that is offered.
 func TestCompletedVersions(t *testing.T) {
-	list, _ := offers(t, "up", "--talos-version", "")
+	list, _ := completions(t, "up", "--talos-version", "")
 	for _, v := range list {
 		spec := lab.Spec{TalosVersion: v}.Default()
 		if err := spec.Validate(); err != nil {

@@ -31,7 +31,7 @@ func run(args ...string) (string, error) {
 	return out.String(), err
 }
 
-func TestWrongUsage(t *testing.T) {
+func TestUsageErrors(t *testing.T) {
 	for name, row := range map[string]struct{ args, want string }{
 		"no command to run":              {"lab run", "lab run expects a command to run"},
 		"nothing to execute":             {"lab exec --name x", "lab exec expects a command to run"},
@@ -90,7 +90,7 @@ func TestWrongUsage(t *testing.T) {
 	}
 }
 
-func TestFaultThatWasMeant(t *testing.T) {
+func TestMisspelledFaultIsSuggested(t *testing.T) {
 	for _, args := range []string{"lab fault inject powr-off cp-1", "lab fault undo powr-off"} {
 		if _, err := run(strings.Fields(args)...); cli.CodeOf(err) != cli.ExitUsage || cli.HintOf(err) != "did you mean power-off?" {
 			t.Errorf("vipctl %s = %v (hint %q); want power-off", args, err, cli.HintOf(err))
@@ -98,8 +98,8 @@ func TestFaultThatWasMeant(t *testing.T) {
 	}
 }
 
-// Only scripts use these; for people there are better commands.
-func TestNotInHelp(t *testing.T) {
+// These commands and flags are meant for scripts, so help omits them.
+func TestHelpOmitsScriptOnlyCommands(t *testing.T) {
 	for args, hidden := range map[string]string{"lab": `(?m)^  power `, "lab list": `--output`} {
 		out, err := run(append(strings.Fields(args), "--help")...)
 		if err != nil || !strings.Contains(out, "Usage:") || regexp.MustCompile(hidden).MatchString(out) {

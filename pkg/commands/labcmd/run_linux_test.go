@@ -10,7 +10,7 @@ import (
 	"github.com/vipctl/vipctl/internal/cli"
 )
 
-func TestUntilSignal(t *testing.T) {
+func TestRunUntilSignal(t *testing.T) {
 	failed := errors.New("failed")
 	wait := func(ctx context.Context) error { <-ctx.Done(); return ctx.Err() }
 	for name, row := range map[string]struct {
@@ -39,7 +39,7 @@ func TestUntilSignal(t *testing.T) {
 }
 
 // A signal that arrives after f belongs to the command, and must not be lost.
-func TestUntilSignalLeavesLaterSignals(t *testing.T) {
+func TestRunUntilSignalKeepsLaterSignals(t *testing.T) {
 	signals := make(chan os.Signal, 8)
 	if err := runUntilSignal(t.Context(), signals, func(context.Context) error { return nil }); err != nil {
 		t.Fatal(err)

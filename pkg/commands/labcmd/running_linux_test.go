@@ -37,7 +37,7 @@ func TestCommandsOnARunningLab(t *testing.T) {
 	t.Cleanup(func() { _ = l.Down(context.Background()) })
 	completed := func(typed string, want ...string) {
 		t.Helper()
-		if got, files := offers(t, append([]string{"--name", name}, strings.Split(typed, " ")...)...); !slices.Equal(got, want) || files {
+		if got, files := completions(t, append([]string{"--name", name}, strings.Split(typed, " ")...)...); !slices.Equal(got, want) || files {
 			t.Errorf("completing %q = %q, files %v; want %q", typed, got, files, want)
 		}
 	}
@@ -79,7 +79,7 @@ func TestCommandsOnARunningLab(t *testing.T) {
 		{"fault undo --all", cli.ExitOK, ``},
 		{"power warm cp-1", cli.ExitUsage, `"warm"`},
 		{"power on cp-7", cli.ExitUsage, `"cp-7"`},
-		{"power on owner", cli.ExitOK, `^$`}, // as it is
+		{"power on owner", cli.ExitOK, `^$`}, // already powered on
 		{"fault inject power-off owner", cli.ExitOK, `power-off.* cp-1`},
 		{"fault list -o json", cli.ExitOK, `"active": \[\n    {\n      "fault": "power-off",\n      "node": "cp-1",\n      "asOwner": true\n    }\n  \]`},
 		{"fault undo power-off owner", cli.ExitOK, `^$`}, // the VIP has no owner
@@ -121,7 +121,7 @@ type row struct {
 	want string // a pattern in the output, which includes the error
 }
 
-// expect runs the commands on the lab, one after the other.
+// expect runs the commands against the lab in order.
 func expect(t *testing.T, name string, rows []row) {
 	t.Helper()
 	for _, row := range rows {

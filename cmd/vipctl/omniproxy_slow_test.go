@@ -42,29 +42,28 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// The names under which this test binary is a part of the way from an operator's
-// laptop to a cluster behind a proxy such as Omni.
+// Under these names, the test binary emulates the path from an operator's laptop to a cluster behind a proxy
+// such as Omni.
 const (
-	// omniProxy is the proxy: it runs on the lab's workstation, and listens on a
-	// Unix socket, which is reached from other network namespaces as well.
+	// omniProxy runs on the lab's workstation. It listens on a Unix socket, which is reachable from other
+	// network namespaces.
 	omniProxy = "omni-proxy"
-	// omniLaptop is the laptop: it runs in a network namespace of its own, from
-	// which nothing but the proxy is reached, and runs vipctl there.
+	// omniLaptop runs vipctl in a separate network namespace from which only the proxy is reachable.
 	omniLaptop = "omni-laptop"
 )
 
-// What both are told by the environment.
+// Environment variables that configure the proxy and the laptop.
 const (
-	omniSocket    = "OMNI_SOCKET"
-	omniTLS       = "OMNI_TLS"       // the proxy's certificate and key, a file
-	omniTrusted   = "OMNI_TRUSTED"   // the service account whose signature the proxy demands
-	omniStrangers = "OMNI_STRANGERS" // addresses that another network has, where the laptop is
-	omniMute      = "OMNI_MUTE"      // those take connections and say nothing
+	omniSocket       = "OMNI_SOCKET"
+	omniTLS          = "OMNI_TLS"       // the file with the proxy's certificate and key
+	omniTrusted      = "OMNI_TRUSTED"   // the service account whose signature the proxy requires
+	omniForeignHosts = "OMNI_STRANGERS" // addresses that other hosts use on the laptop's network
+	omniMute         = "OMNI_MUTE"      // makes those hosts accept connections without responding
 )
 
 func init() {
 	for name, run := range map[string]func() (int, error){omniProxy: runProxy, omniLaptop: runLaptop} {
-		parts[name] = func() int {
+		programs[name] = func() int {
 			code, err := run()
 			if err != nil {
 				fmt.Fprintf(os.Stderr, "%s: %v\n", name, err)
@@ -75,8 +74,7 @@ func init() {
 	}
 }
 
-// router is the proxy: it passes a call on to the node that it names, with the
-// lab's own credentials, if it is signed by whom it trusts.
+// router forwards each call with a trusted signature to the requested node, using the lab's credentials.
 type router struct {
 	trusted *serviceaccount.ServiceAccount
 	tls     *tls.Config
@@ -110,7 +108,7 @@ func runProxy() (int, error) {
 	).Serve(l)
 }
 
-// labCredentials are those of the workstation's talosconfig.
+// labCredentials returns the TLS credentials in the workstation's talosconfig.
 func labCredentials() (*tls.Config, error) {
 	file, err := clientconfig.Open(os.Getenv("TALOSCONFIG"))
 	if err != nil {
@@ -171,14 +169,14 @@ func (r *router) dial(node string) (*grpc.ClientConn, error) {
 	return conn, err
 }
 
-// runLaptop makes the laptop's network and runs vipctl with its own arguments.
+// runLaptop sets up the laptop's network and runs vipctl with the arguments of this process.
 func runLaptop() (int, error) {
-	runtime.LockOSThread() // vipctl ends with this thread
-	strangers := strings.FieldsFunc(os.Getenv(omniStrangers), func(r rune) bool { return r == ',' })
-	if err := network(strangers); err != nil {
+	runtime.LockOSThread() // vipctl is killed when this thread exits
+	strangers := strings.FieldsFunc(os.Getenv(omniForeignHosts), func(r rune) bool { return r == ',' })
+	if err := setUpNetwork(strangers); err != nil {
 		return 0, err
 	}
-	answering, err := beStrangers(strangers)
+	answering, err := serveForeignCluster(strangers)
 	if err != nil {
 		return 0, err
 	}
@@ -206,12 +204,12 @@ func runLaptop() (int, error) {
 			_ = cmd.Process.Signal(s)
 		}
 	}()
-	_ = cmd.Wait() // its exit code says it all
+	_ = cmd.Wait() // the exit code is returned instead
 	return cmd.ProcessState.ExitCode(), nil
 }
 
-// network sets the loopback device up, and gives it the strangers' addresses.
-func network(strangers []string) error {
+// setUpNetwork brings up the loopback interface and assigns the addresses of the foreign hosts.
+func setUpNetwork(strangers []string) error {
 	lo, err := netlink.LinkByName("lo")
 	if err != nil {
 		return err
@@ -237,10 +235,9 @@ func network(strangers []string) error {
 	return netlink.LinkSetUp(lo)
 }
 
-// beStrangers has another cluster answer at the addresses: its kube-apiservers
-// are not ready, and that at the second address answers at the first as well,
-// which is its VIP.
-func beStrangers(addrs []string) (answering []net.Listener, err error) {
+// serveForeignCluster emulates another cluster at addrs, with kube-apiservers that are not ready. The first
+// address is its VIP, which the host at the second address owns.
+func serveForeignCluster(addrs []string) (answering []net.Listener, err error) {
 	var cert tls.Certificate
 	for i := len(addrs) - 1; i >= 0; i-- {
 		if i > 0 {
@@ -274,7 +271,7 @@ func serve(l net.Listener, cert tls.Certificate) {
 	}()
 }
 
-// relay leads every connection to where dial does, which may take its time.
+// relay forwards every accepted connection to one opened by dial, which may block.
 func relay(l net.Listener, dial func() (net.Conn, error)) {
 	for {
 		near, err := l.Accept()
@@ -297,8 +294,7 @@ func relay(l net.Listener, dial func() (net.Conn, error)) {
 	}
 }
 
-// selfSigned returns a certificate for the name and the address, and its key, as
-// PEM.
+// selfSigned returns a PEM-encoded certificate and key for name and addr.
 func selfSigned(name, addr string) ([]byte, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {

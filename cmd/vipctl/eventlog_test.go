@@ -12,16 +12,16 @@ import (
 	"github.com/vipctl/vipctl/pkg/report"
 )
 
-// The lab's log and a busy machine may be this much off.
+// These tolerances cover the imprecision of the lab's event log on a busy machine.
 const (
 	early = 200 * time.Millisecond
 	late  = 1500 * time.Millisecond
 )
 
-// holdsToTruth compares the drills of a report with the lab's log, except those without a fault or
-// without a recovery. The outage lasts from the loss of the address until the new owner first accepts a
-// connection, and must be within the reported bounds.
-func (l *testLab) holdsToTruth(doc report.DrillReport) {
+// verifyAgainstEventLog compares the drills of a report with the lab's event log, except drills without a
+// fault or a recovery. The actual outage lasts from the loss of the address until the new owner first accepts
+// a connection. It must be within the reported bounds.
+func (l *testLab) verifyAgainstEventLog(doc report.DrillReport) {
 	l.t.Helper()
 	events := l.events()
 	until := time.Duration(doc.Anchor.MonotonicNanoseconds) + doc.FinishedAt.Sub(doc.Anchor.Wall)
@@ -29,7 +29,7 @@ func (l *testLab) holdsToTruth(doc report.DrillReport) {
 		switch {
 		case d.FaultAt == nil, d.Result == "notWhole", d.Mode == "forfeit": // forfeit moves no VIP
 			continue
-		case d.Outage != nil && d.Outage.State == "inconclusive": // it says nothing that could be wrong
+		case d.Outage != nil && d.Outage.State == "inconclusive": // an inconclusive result cannot be wrong
 			until = time.Duration(d.FaultAt.MonotonicNanoseconds)
 			continue
 		}
@@ -59,15 +59,15 @@ func (l *testLab) holdsToTruth(doc report.DrillReport) {
 	}
 }
 
-// trueOutage returns when the owner lost the VIP, who had it next, and when that node first answered.
-// That can be before the log has its address: AddressAdded is recorded after the kernel has added the
-// address, and by then other hosts may have asked for it.
+// trueOutage returns the event in which the owner lost the VIP, the time of the first response from the next
+// owner, and that node. The response can precede AddressAdded, which is recorded only after the kernel has
+// added the address.
 func trueOutage(events []truth.Event, mode, owner, vip string, fault, until time.Duration) (lost truth.Event, back time.Duration, by string) {
 	loss := truth.AddressRemoved
 	if mode == "hard" {
 		loss = truth.LinkCut
 	}
-	answers := map[string]time.Duration{} // the first of each node, since it last gave the address up
+	answers := map[string]time.Duration{} // each node's first response since it last released the address
 	for _, e := range events {
 		about := strings.TrimSuffix(e.Detail, "/32") == vip
 		switch {
@@ -75,7 +75,7 @@ func trueOutage(events []truth.Event, mode, owner, vip string, fault, until time
 		case lost.At == 0 && e.Node == owner && e.Kind == loss:
 			lost = e
 		case lost.At == 0 || e.Node == owner || !about:
-		case e.Kind == truth.AddressAdded: // the last one: a node that had it only for a moment does not count
+		case e.Kind == truth.AddressAdded: // use the last one, to ignore a node that owned the VIP only briefly
 			by = e.Node
 		case e.Kind == truth.AddressRemoved:
 			delete(answers, e.Node)
@@ -118,15 +118,15 @@ func TestTrueOutage(t *testing.T) {
 	}
 }
 
-// answer is a verdict of vipctl owner, and when it was asked for and given.
-type answer struct {
+// ownerSample is a verdict of vipctl owner, with the start and end time of the command.
+type ownerSample struct {
 	from, to time.Duration
 	verdict  string
 	owners   []string
 }
 
-// ask asks for the owner again and again until done is closed.
-func (l *testLab) ask(done <-chan struct{}) (answers []answer) {
+// pollOwner runs vipctl owner repeatedly until done is closed.
+func (l *testLab) pollOwner(done <-chan struct{}) (answers []ownerSample) {
 	for {
 		select {
 		case <-done:
@@ -136,20 +136,20 @@ func (l *testLab) ask(done <-chan struct{}) (answers []answer) {
 		from := truth.Now()
 		_, doc := l.owner("--timeout", "1500ms")
 		v := doc.VIPs[0]
-		answers = append(answers, answer{from: from, to: truth.Now(), verdict: v.Verdict, owners: v.Owners})
+		answers = append(answers, ownerSample{from: from, to: truth.Now(), verdict: v.Verdict, owners: v.Owners})
 	}
 }
 
-// neverWrong holds verdicts to the truth: whoever is named held the address at
-// some time while the question was asked, and nobody saw a split brain.
-func (l *testLab) neverWrong(answers []answer) {
+// verifyOwnerSamples checks that each reported owner had the address at some time during the command, and
+// that no split brain was reported.
+func (l *testLab) verifyOwnerSamples(answers []ownerSample) {
 	l.t.Helper()
 	events, seen := l.events(), map[string]int{}
 	for _, a := range answers {
 		seen[a.verdict]++
 		switch a.verdict {
 		case "owned":
-			if len(a.owners) != 1 || !held(events, a.owners[0], a) {
+			if len(a.owners) != 1 || !ownedDuring(events, a.owners[0], a) {
 				l.t.Errorf("owned by %v between %v and %v, who did not have it then: %v", a.owners, a.from, a.to, events)
 			}
 		case "unowned", "unknown":
@@ -163,9 +163,9 @@ func (l *testLab) neverWrong(answers []answer) {
 	}
 }
 
-// held says whether the node had the address at some time of the answer. It got
-// it between its election and the line of the log that says so.
-func held(events []truth.Event, node string, a answer) bool {
+// ownedDuring reports whether the node had the address at any time during the sample. The node acquired the
+// address between its election and the corresponding log entry.
+func ownedDuring(events []truth.Event, node string, a ownerSample) bool {
 	has := false
 	for _, e := range events {
 		if e.Node != node {

@@ -64,7 +64,7 @@ func (l routineLab) bootstrap() {
 	file := l.stateDir + "/snapshot.json"
 	eventually(l.t, "all nodes to be up for "+minUptime.String(), func() (result, bool) {
 		time.Sleep(time.Second) // a check of the whole cluster is expensive
-		r := l.on("doctor", "--save", file)
+		r := l.runVipctl("doctor", "--save", file)
 		var snapshot cluster.Snapshot
 		l.run("cat", file).decode(l.t, &snapshot)
 		justBooted := func(n cluster.Node) bool { return n.Kernel.Value.Uptime < minUptime.Seconds() }
@@ -74,10 +74,10 @@ func (l routineLab) bootstrap() {
 }
 
 func (l routineLab) transferLeadership() {
-	_, leader, _ := l.parts()
+	_, leader, _ := l.roles()
 	l.talosctl(l.talosctlDir, "-n "+l.address(leader)+" etcd forfeit-leadership")
 	eventually(l.t, "another leader than "+leader, func() (string, bool) {
-		_, current, _ := l.parts()
+		_, current, _ := l.roles()
 		return current, current != "" && current != leader
 	})
 }
@@ -93,18 +93,18 @@ func (l routineLab) replaceAgents() {
 	for _, node := range []string{"cp-1", "cp-2", "cp-3"} {
 		l.fault("inject", "agent-kill", node)
 		l.fault("undo", "agent-kill", node)
-		l.untilSound()
+		l.waitForNoProblems()
 	}
 }
 
 // rejoinAsNewMember removes the leader gracefully and wipes it, so that it is added to etcd as a new node.
 func (l routineLab) rejoinAsNewMember() {
-	_, leader, _ := l.parts()
+	_, leader, _ := l.roles()
 	l.restart(leader, "reset --system-labels-to-wipe EPHEMERAL --reboot")
 }
 
 func (l routineLab) rebootLeader() {
-	_, leader, _ := l.parts()
+	_, leader, _ := l.roles()
 	l.restart(leader, "reboot")
 }
 

@@ -7,7 +7,8 @@ import (
 	"testing"
 )
 
-// monitorHelpers are what the lines of TestMonitorBlames can call. $monitor is the process.
+// monitorHelpers defines the shell functions for TestMonitorIdentifiesCauses. $monitor is the PID of the
+// monitor.
 const monitorHelpers = `
 	set -eu
 	fault() { vipctl lab fault "$@" >/dev/null; }
@@ -22,13 +23,14 @@ const monitorHelpers = `
 	inside="nsenter --net=$(grep -lz "nodes/$first/config.jso[n]" /proc/[0-9]*/cmdline | head -n 1 | sed s/cmdline/ns\\/net/)"
 `
 
-// TestMonitorBlames has a monitor watch what operators ran into, and compares what it records.
-func TestMonitorBlames(t *testing.T) {
+// TestMonitorIdentifiesCauses reproduces incidents that operators have reported, and checks the causes that a
+// monitor records.
+func TestMonitorIdentifiesCauses(t *testing.T) {
 	lab := newLab(t, "--lease-ttl", "5s")
 	for _, tt := range []struct {
 		name, script string
-		causes       string // of the outages
-		says         string // what the monitor must say besides
+		causes       string // the expected causes of the outages
+		says         string // additional expected output
 		answered     [2]float64
 	}{
 		{"the kube-apiserver is killed again and again", `run
@@ -75,15 +77,15 @@ func TestMonitorBlames(t *testing.T) {
 			until_recorded "$known" 1; sleep 10`, "unknown", "cp-1, cp-2 and cp-3 booted at about the same time, each after a crash or power loss", [2]float64{0.1, 0.99}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			lab := lab.in(t)
-			owner, _, _ := lab.parts()
-			lab.untilWhole(owner)
+			lab := lab.forSubtest(t)
+			owner, _, _ := lab.roles()
+			lab.waitForRecovery(owner)
 			state := t.TempDir()
 			r := vipctl(t, "lab", "exec", "--name", lab.Name, "--", "timeout", "100", "bash", "-c", monitorHelpers+tt.script+"\nkill -INT $monitor; wait $monitor || [ $? = 130 ]", state)
 			if says := strings.ReplaceAll(tt.says, "OWNER", owner); r.code != 0 || !strings.Contains(r.stderr, says) {
 				t.Errorf("want exit code 0, and %q\n%s", says, r)
 			}
-			kept, causes := recorded(t, state), ""
+			kept, causes := monitorRecord(t, state), ""
 			for _, o := range kept.Outages {
 				causes = strings.TrimSpace(causes + " " + string(o.Cause))
 			}
@@ -102,15 +104,15 @@ func TestMonitorBlames(t *testing.T) {
 	}
 }
 
-// TestMonitorBeforeBootstrap: a cluster that was never bootstrapped has no outage.
+// A cluster that was never bootstrapped has no outage.
 func TestMonitorBeforeBootstrap(t *testing.T) {
 	lab := newLab(t, "--no-bootstrap")
 	watching := start(t, "", "lab", "exec", "--name", lab.Name, "--", "sh", "-c", "exec vipctl monitor --look-every 2s >&2")
 	if r := lab.sh("sleep 12; PATH=" + withTalosctl(t) + ":$PATH talosctl -n 10.5.0.2 bootstrap"); r.code != 0 {
 		t.Fatal(r)
 	}
-	watching.until("Watching 10.5.0.50")
-	if said := watching.said(); strings.Contains(said, " down ") {
+	watching.waitForStderr("Watching 10.5.0.50")
+	if said := watching.stderrText(); strings.Contains(said, " down ") {
 		t.Errorf("it reports an outage before there was a VIP\n%s", said)
 	}
 }

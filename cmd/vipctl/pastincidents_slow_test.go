@@ -10,18 +10,20 @@ import (
 	"time"
 )
 
-// past is trouble that is over, and what doctor says of it a minute later. OWNER has the VIP, LEADER leads etcd, NODE does neither.
-type past struct {
+// pastIncident is a resolved fault and the note that doctor prints a minute later. OWNER is the VIP owner,
+// LEADER is the etcd leader, and NODE is neither.
+type pastIncident struct {
 	name  string
-	steps []string // see does
-	note  string   // a regular expression for its beginning, without the time
-	waits bool     // can-i does not let LEADER be upgraded yet
+	steps []string // see runStep
+	note  string   // a regular expression for the start of the note, without the time
+	waits bool     // whether can-i still withholds permission to upgrade LEADER
 }
 
-// settle is longer than doctor mistrusts what a node logs of others after its own boot.
+// settle is longer than the period after a boot in which doctor ignores a node's log entries about other
+// nodes.
 const settle = "wait 65s"
 
-var allPast = []past{
+var allPast = []pastIncident{
 	{"all were rebooted by one command", []string{"reboot NODE OWNER LEADER"}, "ALL shut down at about the same time", false},
 	{"all lost power", []string{"power-off NODE", "power-off OWNER", "power-off LEADER", "wait 5s", "undo --all"},
 		"ALL booted at about the same time", false},
@@ -40,52 +42,54 @@ var allPast = []past{
 	{"a certificate had expired", []string{settle, "etcd-kill NODE --expired-cert", "wait 45s", "undo --all"}, "etcd peer connections of NODE failed certificate validation", false},
 }
 
-// TestPast makes trouble, ends it, and waits a minute. Doctor must say that all is well, what happened, and nothing else. With -artifacts
-// the snapshots remain.
-func TestPast(t *testing.T) {
+// TestPastIncidents injects and undoes faults, and then waits a minute. Doctor must report only a note about
+// the incident. With -artifacts, the snapshots are kept.
+func TestPastIncidents(t *testing.T) {
 	for _, x := range allPast {
 		t.Run(x.name, func(t *testing.T) {
 			t.Parallel()
 			l, dir := newLab(t, "--boot-time", "3s", "--lease-ttl", "5s"), withTalosctl(t)
-			in, out := l.partsApart(dir)
+			in, out := l.separateRoles(dir)
 			for _, step := range x.steps {
-				l.does(strings.Fields(in.Replace(step)), dir)
+				l.runStep(strings.Fields(in.Replace(step)), dir)
 			}
-			l.untilSound()
+			l.waitForNoProblems()
 			time.Sleep(time.Minute)
 
-			r := l.on("doctor", "--save", filepath.Join(t.ArtifactDir(), "snapshot.json"))
+			r := l.runVipctl("doctor", "--save", filepath.Join(t.ArtifactDir(), "snapshot.json"))
 			isNoted := regexp.MustCompile(`^NOTE  (\w{3} \d\d:\d\d( to \d\d:\d\d)?: )?` + x.note + `[^\n]*\n(  [^\n]*\n)*\nNo problems found[^\n]*\n$`).MatchString
 			if _, afterSummary, _ := strings.Cut(out.Replace(r.stdout), "\n\n"); !isNoted(afterSummary) {
 				t.Errorf("want only the note %q\n%s", x.note, r)
 			}
-			if r := l.on("can-i", "upgrade", in.Replace("LEADER")); x.waits != strings.HasPrefix(r.stdout, "cannot tell\n") || !x.waits && r.code != 0 {
+			if r := l.runVipctl("can-i", "upgrade", in.Replace("LEADER")); x.waits != strings.HasPrefix(r.stdout, "cannot tell\n") || (!x.waits && r.code != 0) {
 				t.Errorf("has to wait: %v\n%s", x.waits, r)
 			}
 		})
 	}
 }
 
-// partsApart moves the VIP if its owner leads etcd, and returns what fills in the nodes, and what takes their names out.
-func (l *testLab) partsApart(dir string) (in, out *strings.Replacer) {
+// separateRoles moves the VIP if its owner is the etcd leader. It returns replacers from placeholders to node
+// names and back.
+func (l *testLab) separateRoles(dir string) (in, out *strings.Replacer) {
 	l.t.Helper()
-	owner, leader, other := l.parts()
+	owner, leader, other := l.roles()
 	if owner == leader {
 		l.talosctl(dir, "-n "+l.address(owner)+" service kubelet restart")
-		l.ownerAfter(owner)
-		l.untilSound()
-		owner, leader, other = l.parts()
+		l.waitForNewOwner(owner)
+		l.waitForNoProblems()
+		owner, leader, other = l.roles()
 	}
 	return strings.NewReplacer("OWNER", owner, "LEADER", leader, "NODE", other),
 		strings.NewReplacer("cp-1, cp-2 and cp-3", "ALL", owner, "OWNER", leader, "LEADER", other, "NODE")
 }
 
-// does does a step: "reboot" with nodes, "wait" with a duration, "sound" to wait until all is well, "undo" with a fault, or a fault.
-func (l *testLab) does(step []string, dir string) {
+// runStep runs one step: "reboot" with nodes, "wait" with a duration, "sound" to wait until the cluster is
+// healthy, "undo" with a fault, or a fault to inject.
+func (l *testLab) runStep(step []string, dir string) {
 	l.t.Helper()
 	switch step[0] {
 	case "reboot":
-		var addresses []string // while all nodes respond
+		var addresses []string // resolved while all nodes are reachable
 		for _, node := range step[1:] {
 			addresses = append(addresses, l.address(node))
 		}
@@ -99,7 +103,7 @@ func (l *testLab) does(step []string, dir string) {
 		}
 		time.Sleep(pause)
 	case "sound":
-		l.untilSound()
+		l.waitForNoProblems()
 	case "undo":
 		l.fault("undo", step[1:]...)
 	default:

@@ -13,12 +13,12 @@ import (
 	"github.com/vipctl/vipctl/pkg/report"
 )
 
-// TestMonitorIsKilled ends a monitor 50 times with SIGKILL, at moments drawn at random, while the owner's
-// kube-apiserver dies again and again. What was recorded stays, nothing is invented, and the time without a
-// monitor is none in which the VIP was watched.
+// TestMonitorIsKilled sends SIGKILL to a monitor 50 times at random moments, while the owner's kube-apiserver
+// crashes repeatedly. No record may be lost or invented, and time without a monitor must not count as
+// monitored.
 func TestMonitorIsKilled(t *testing.T) {
 	lab := newLab(t, "--lease-ttl", "5s")
-	owner, _, _ := lab.parts()
+	owner, _, _ := lab.roles()
 	state, began := t.TempDir(), time.Now()
 	killed := start(t, state, "lab", "exec", "--name", lab.Name, "--", "bash", "-c", `
 		for _ in $(seq 50); do
@@ -28,20 +28,20 @@ func TestMonitorIsKilled(t *testing.T) {
 			wait $monitor
 			sleep 0.2
 		done >&2`)
-	killed.until("Watching 10.5.0.50")
+	killed.waitForStderr("Watching 10.5.0.50")
 
 	var kept report.WatchedVIP
-	outages, away := 0, 50*200*time.Millisecond // at least, without a monitor
+	outages, away := 0, 50*200*time.Millisecond // the minimum time without a monitor
 	for running := true; running; {
-		lab.restartsAPIServer(owner)
+		lab.restartAPIServer(owner)
 		outages++
-		time.Sleep(monitor.Settle + 2*time.Second) // two that follow sooner are one
+		time.Sleep(monitor.Settle + 2*time.Second) // outages that are closer together are merged
 		select {
 		case <-killed.drained:
 			running = false
 		default:
 		}
-		now := recorded(t, filepath.Join(state, "vipctl", "monitor"))
+		now := monitorRecord(t, filepath.Join(state, "vipctl", "monitor"))
 		for _, e := range kept.Outages {
 			if !slices.ContainsFunc(now.Outages, func(o monitor.Event) bool { return o.ID == e.ID }) {
 				t.Fatalf("it has forgotten %+v\nand has %+v", e, now.Outages)
@@ -49,7 +49,7 @@ func TestMonitorIsKilled(t *testing.T) {
 		}
 		kept = now
 	}
-	if r := killed.end(); r.code != 0 {
+	if r := killed.wait(); r.code != 0 {
 		t.Error(r)
 	}
 	if len(kept.Outages) == 0 || len(kept.Outages) > outages {
@@ -61,10 +61,10 @@ func TestMonitorIsKilled(t *testing.T) {
 	t.Logf("%d of %d outages were recorded", len(kept.Outages), outages)
 }
 
-// TestMonitorOnAFullDisk has the disk full while the VIP is gone, again and again.
+// TestMonitorOnAFullDisk causes repeated outages while the disk is full.
 func TestMonitorOnAFullDisk(t *testing.T) {
 	lab := newLab(t, "--lease-ttl", "5s")
-	owner, _, _ := lab.parts()
+	owner, _, _ := lab.roles()
 	dir := t.TempDir()
 	watching := start(t, "", "lab", "exec", "--name", lab.Name, "--", "sh", "-ec", `
 		mkdir "$0/disk"
@@ -84,28 +84,28 @@ func TestMonitorOnAFullDisk(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	watching.until("Watching 10.5.0.50")
+	watching.waitForStderr("Watching 10.5.0.50")
 	say("fill")
 	outages := 0
 	for isFull := false; !isFull; outages++ {
-		lab.restartsAPIServer(owner)
-		isFull = watching.has("failed to save monitor records")
+		lab.restartAPIServer(owner)
+		isFull = watching.stderrContains("failed to save monitor records")
 	}
 	say("free")
-	watching.until("saved again")
+	watching.waitForStderr("saved again")
 	say("end")
-	if r := watching.end(); r.code != 0 {
+	if r := watching.wait(); r.code != 0 {
 		t.Fatal(r)
 	}
-	if kept := recorded(t, filepath.Join(dir, "state")); len(kept.Outages) != outages {
+	if kept := monitorRecord(t, filepath.Join(dir, "state")); len(kept.Outages) != outages {
 		t.Errorf("%d outages are recorded, of %d: %+v", len(kept.Outages), outages, kept.Outages)
 	}
 }
 
-// restartsAPIServer kills the kube-apiserver of the VIP's owner, and waits until it serves again.
-func (l *testLab) restartsAPIServer(owner string) {
+// restartAPIServer kills the kube-apiserver of the VIP owner and waits until it is serving again.
+func (l *testLab) restartAPIServer(owner string) {
 	l.t.Helper()
 	l.fault("inject", "apiserver-kill", owner, "--once")
-	l.untilWhole(owner)
+	l.waitForRecovery(owner)
 	l.fault("undo", "apiserver-kill", owner)
 }

@@ -20,15 +20,16 @@ import (
 	"github.com/vipctl/vipctl/pkg/power"
 )
 
-// offers is what a version of vipctl has for scripts: the name of each thing, and what scripts
-// know of it.
-type offers map[string]string
+// cliSurface is the interface that a vipctl version provides to scripts. It maps the name of each element to
+// the properties that scripts rely on.
+type cliSurface map[string]string
 
-// offered is what this version has. What is hidden works as well, but no release offers it.
-func offered(t *testing.T, hidden bool) offers {
+// currentSurface returns the interface of this version. Hidden commands and flags still work, but are not
+// recorded for a release.
+func currentSurface(t *testing.T, hidden bool) cliSurface {
 	t.Helper()
-	all := offers{}
-	all.command(t, newRootCommand(newHarness(t).F), hidden)
+	all := cliSurface{}
+	all.addCommand(t, newRootCommand(newHarness(t).F), hidden)
 	for _, c := range cli.ExitCodes {
 		all[fmt.Sprintf("exit code %d", c.Code)] = c.Meaning
 	}
@@ -48,14 +49,14 @@ func offered(t *testing.T, hidden bool) offers {
 		if err != nil {
 			t.Fatal(err)
 		}
-		all.schema(strings.TrimSuffix(filepath.Base(file), ".json"), schema, "")
+		all.addSchema(strings.TrimSuffix(filepath.Base(file), ".json"), schema, "")
 	}
-	all.environment(t)
+	all.addEnvironment(t)
 	return all
 }
 
-// command adds a command, its flags, the words that they take, and the commands below it.
-func (o offers) command(t *testing.T, cmd *cobra.Command, hidden bool) {
+// addCommand adds a command, its flags, their accepted values, and its subcommands.
+func (o cliSurface) addCommand(t *testing.T, cmd *cobra.Command, hidden bool) {
 	t.Helper()
 	if cmd.Hidden && !hidden {
 		return
@@ -66,35 +67,36 @@ func (o offers) command(t *testing.T, cmd *cobra.Command, hidden bool) {
 		o["alias "+alias+" of "+path] = ""
 	}
 	if choices[path] {
-		o.choices(t, path, "")
+		o.addChoices(t, path, "")
 	}
-	cmd.InheritedFlags() // tells cmd.Flags of them
+	cmd.InheritedFlags() // merges the inherited flags into cmd.Flags
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
-		if f.Hidden && !hidden || f.Name == "output" && strings.HasPrefix(path, "vipctl lab") && cmd.InheritedFlags().Lookup(f.Name) != nil {
-			return // of the lab's commands those without an -o of their own refuse it
+		isRejectedOutput := f.Name == "output" && strings.HasPrefix(path, "vipctl lab") && cmd.InheritedFlags().Lookup(f.Name) != nil
+		if (f.Hidden && !hidden) || isRejectedOutput {
+			return // lab commands without their own -o reject the inherited flag
 		}
 		o["flag --"+f.Name+" of "+path] = strings.TrimSpace(f.Value.Type() + " " + f.DefValue)
 		if f.Shorthand != "" {
 			o["shorthand -"+f.Shorthand+" of "+path] = "--" + f.Name
 		}
 		if choices[f.Name] {
-			o.choices(t, path, "--"+f.Name)
+			o.addChoices(t, path, "--"+f.Name)
 		}
 	})
 	for _, sub := range cmd.Commands() {
-		o.command(t, sub, hidden)
+		o.addCommand(t, sub, hidden)
 	}
 }
 
-// choices are the commands and flags that take a word from a list of vipctl's own.
+// choices lists the commands and flags that accept a value from a fixed list.
 var choices = map[string]bool{
 	"vipctl can-i": true, "vipctl completion": true, "vipctl lab fault inject": true, "vipctl lab power": true,
 	"accept": true, "after": true, "category": true, "config-style": true, "direction": true, "fail-on": true,
 	"leader": true, "mode": true, "only": true, "output": true, "skip": true,
 }
 
-// choices adds the words that completion offers for a flag, or for the command itself.
-func (o offers) choices(t *testing.T, path, flag string) {
+// addChoices adds the shell completions of a flag, or of the command itself.
+func (o cliSurface) addChoices(t *testing.T, path, flag string) {
 	t.Helper()
 	h, of := newHarness(t), path
 	args := append([]string{"__complete"}, strings.Fields(path)[1:]...)
@@ -104,14 +106,14 @@ func (o offers) choices(t *testing.T, path, flag string) {
 	h.Run(append(args, "")...)
 	for line := range strings.Lines(h.Out.String()) {
 		word, _, _ := strings.Cut(strings.TrimSpace(line), "\t")
-		if !strings.HasPrefix(word, ":") { // which is for the shell
+		if !strings.HasPrefix(word, ":") { // a line with ":" is the completion directive
 			o["value "+word+" of "+of] = ""
 		}
 	}
 }
 
-// takes reports whether a word works that completion does not offer, by using it.
-func takes(t *testing.T, value string) bool {
+// acceptsValue runs a command to check whether it accepts a value that completion does not suggest.
+func acceptsValue(t *testing.T, value string) bool {
 	t.Helper()
 	for of, line := range map[string]string{
 		" of --only of vipctl doctor": "doctor --from " + snapshots + "healthy.json --only %s",
@@ -126,9 +128,9 @@ func takes(t *testing.T, value string) bool {
 	return false
 }
 
-// schema adds the value at path, which s describes, and those in it. above are the schemas that
-// it is part of.
-func (o offers) schema(path string, s *validate.Schema, note string, above ...*validate.Schema) {
+// addSchema adds the value at path, which s describes, and its nested values. above holds the enclosing
+// schemas.
+func (o cliSurface) addSchema(path string, s *validate.Schema, note string, above ...*validate.Schema) {
 	for s.Ref != nil {
 		s = s.Ref
 	}
@@ -144,22 +146,22 @@ func (o offers) schema(path string, s *validate.Schema, note string, above ...*v
 	}
 	slices.Sort(types)
 	what, known := "field "+path, strings.Join(slices.Compact(types), " or ")+note
-	if was, twice := o[what]; twice { // in several kinds of item, and not always in each
+	if was, twice := o[what]; twice { // the field occurs in several item kinds, and is optional in some
 		known = min(known, was)
 	}
 	o[what] = known
-	if slices.Contains(above, s) { // a snapshot has an earlier one
+	if slices.Contains(above, s) { // recursion: a snapshot contains an earlier snapshot
 		return
 	}
 	above = append(above, s)
 	for _, s := range either {
-		o.parts(path, s, above)
+		o.addSchemaMembers(path, s, above)
 	}
 }
 
-// parts adds what is in the value at path: its words, fields and items. A field of a document
-// that is always there stays so, and a key of the configuration that may be left out.
-func (o offers) parts(path string, s *validate.Schema, above []*validate.Schema) {
+// addSchemaMembers adds the enum values, fields and items of the value at path. A required field of a
+// document must stay required, and an optional configuration key must stay optional.
+func (o cliSurface) addSchemaMembers(path string, s *validate.Schema, above []*validate.Schema) {
 	if s.Const != nil {
 		o[fmt.Sprintf("value %v of %s", *s.Const, path)] = ""
 	}
@@ -176,19 +178,19 @@ func (o offers) parts(path string, s *validate.Schema, above []*validate.Schema)
 		case !config && required:
 			note = ", always"
 		}
-		o.schema(path+"."+key, value, note, above...)
+		o.addSchema(path+"."+key, value, note, above...)
 	}
 	if s.Items2020 != nil {
-		o.schema(path+"[]", s.Items2020, "", above...)
+		o.addSchema(path+"[]", s.Items2020, "", above...)
 	}
 	if values, ok := s.AdditionalProperties.(*validate.Schema); ok {
-		o.schema(path+".*", values, "", above...)
+		o.addSchema(path+".*", values, "", above...)
 	}
 }
 
-// environment adds the variables that this version reads, by the log that test binaries write of
-// what they read. For that the running test is started again, as a process of its own.
-func (o offers) environment(t *testing.T) {
+// addEnvironment adds the environment variables that this version reads. It reruns the current test in a
+// subprocess and parses the test log, which records every variable that is read.
+func (o cliSurface) addEnvironment(t *testing.T) {
 	t.Helper()
 	dir := t.TempDir()
 	log := filepath.Join(dir, "log")
@@ -217,10 +219,10 @@ func (o offers) environment(t *testing.T) {
 	read("XDG_STATE_HOME", "/state/vipctl/runs")
 }
 
-// reading is set in the process whose reads are logged.
+// reading is set in the subprocess whose reads are logged.
 const reading = "VIPCTL_TEST_READING"
 
-// readEnvironment runs what reads every variable. Nobody answers.
+// readEnvironment runs commands that together read every variable. The cluster is unreachable.
 func readEnvironment(t *testing.T) {
 	t.Helper()
 	const config = "context: a\ncontexts:\n  a: {endpoints: ['127.0.0.1:1'], nodes: [127.0.0.1]}\n" +
@@ -232,8 +234,8 @@ func readEnvironment(t *testing.T) {
 	}
 }
 
-// String has a line for each thing.
-func (o offers) String() string {
+// String returns one line for each element.
+func (o cliSurface) String() string {
 	var text strings.Builder
 	for _, name := range slices.Sorted(maps.Keys(o)) {
 		text.WriteString(strings.TrimSuffix(name+" = "+o[name], " = ") + "\n")

@@ -1,0 +1,120 @@
+//go:build linux && slow
+
+package main
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+)
+
+// The test binary can also act as a faulty proxy in front of a lab BMC. A file selects the failure mode.
+func init() {
+	programs["ailing-bmc"] = func() int {
+		failed := make(chan error)
+		for _, pair := range os.Args[2:] {
+			port, to, _ := strings.Cut(pair, "=")
+			go func() { failed <- http.ListenAndServe("127.0.0.1:"+port, faultyBMCHandler(os.Args[1], to)) }()
+		}
+		fmt.Fprintln(os.Stderr, "error:", <-failed)
+		return 1
+	}
+}
+
+// faultyBMCHandler forwards requests to a BMC unless the file selects a failure mode.
+func faultyBMCHandler(file, to string) http.Handler {
+	target, err := url.Parse(to)
+	if err != nil {
+		panic(err)
+	}
+	proxy := httputil.NewSingleHostReverseProxy(target)
+	proxy.ModifyResponse = func(r *http.Response) error {
+		if word, _ := os.ReadFile(file); string(word) != "lies" {
+			return nil
+		}
+		body, err := io.ReadAll(r.Body)
+		body = bytes.ReplaceAll(body, []byte(`"PowerState":"Off"`), []byte(`"PowerState":"On"`))
+		r.Body, r.ContentLength = io.NopCloser(bytes.NewReader(body)), int64(len(body))
+		r.Header.Set("Content-Length", fmt.Sprint(len(body)))
+		return err
+	}
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch word, _ := os.ReadFile(file); {
+		case string(word) == "hangs":
+			<-r.Context().Done()
+		case string(word) == "refuses":
+			http.Error(w, "busy", http.StatusServiceUnavailable)
+		case string(word) == "loses" && r.Method == http.MethodPost: // accept the request and do nothing
+			w.WriteHeader(http.StatusNoContent)
+		case string(word) == "late" && r.Method == http.MethodPost: // accept the request and power off later
+			later := r.Clone(context.WithoutCancel(r.Context()))
+			body, _ := io.ReadAll(r.Body)
+			later.Body = io.NopCloser(bytes.NewReader(body))
+			if !bytes.Contains(body, []byte("ForceOff")) {
+				proxy.ServeHTTP(w, later)
+				return
+			}
+			time.AfterFunc(powerOffDelay, func() { proxy.ServeHTTP(httptest.NewRecorder(), later) })
+			w.WriteHeader(http.StatusNoContent)
+		default:
+			proxy.ServeHTTP(w, r)
+		}
+	})
+}
+
+// failBMCs returns a mishap action that makes the BMCs fail in the given mode for 15s.
+func failBMCs(word string) func(*testing.T, *drillProcess) {
+	return func(t *testing.T, a *drillProcess) {
+		if err := os.WriteFile(a.bmcModeFile, []byte(word), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(15 * time.Second)
+		_ = os.Remove(a.bmcModeFile)
+	}
+}
+
+// powerOffDelay is the time that a slow BMC takes to power off a node.
+const powerOffDelay = 25 * time.Second
+
+// delayedPowerOffs lists the drills whose BMC delays the power-off.
+var delayedPowerOffs = []mishap{
+	{what: "the power is cut 25s late", late: true},
+	{what: "the power is cut 25s late, after Ctrl-C", late: true, line: atATerminal, at: 3 * time.Second, do: func(t *testing.T, a *drillProcess) { a.press(t, "\x03") }},
+	{what: "the power is cut 25s late, after vipctl was killed", late: true, at: 3 * time.Second, do: func(_ *testing.T, a *drillProcess) { a.signal("KILL", "$drill") }},
+	{what: "the power is cut 25s late, and the process that stands by was killed", late: true, at: 3 * time.Second, do: func(_ *testing.T, a *drillProcess) { a.signal("KILL", "$guardian") }},
+}
+
+// bmcMishaps lists power controller failures that start once the node is off.
+var bmcMishaps = []mishap{
+	{what: "the BMC hangs for 15s", at: time.Second, do: failBMCs("hangs")},
+	{what: "the BMC refuses for 15s", at: time.Second, do: failBMCs("refuses")},
+	{what: "the BMC accepts requests for 15s, and does nothing", at: time.Second, do: failBMCs("loses")},
+	{what: "the BMC says for 15s that the node is on", at: time.Second, do: failBMCs("lies")},
+}
+
+// startFaultyBMCs starts a proxy in front of each lab BMC. It returns a configuration file that uses the
+// proxies, and the file that selects their failure mode.
+func (l *testLab) startFaultyBMCs() (config, file string) {
+	l.t.Helper()
+	text := l.sh(`cat "$VIPCTL_CONFIG"`).stdout
+	file = filepath.Join(l.t.TempDir(), "ails")
+	args := []string{"lab", "exec", "--name", l.Name, "--", program(l.t, "ailing-bmc"), file}
+	for i, line := range strings.Split(text, "url: ")[1:] {
+		at := strings.Fields(line)[0]
+		port := fmt.Sprint(9001 + i)
+		args = append(args, port+"="+at)
+		text = strings.Replace(text, "url: "+at, "url: http://127.0.0.1:"+port, 1)
+	}
+	start(l.t, "", args...) // exits with the lab
+	return writeTempFile(l.t, "config.yaml", text), file
+}
