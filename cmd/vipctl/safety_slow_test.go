@@ -124,10 +124,10 @@ var commonMishaps = []mishap{
 	}},
 }
 
-// TestWholeWhateverHappens kills, stops and obstructs vipctl and its power restorer during drills. Within a
+// TestDrillAlwaysRecovers kills, stops and obstructs vipctl and its power restorer during drills. Within a
 // minute, the node must be powered on and the cluster must be healthy. vipctl recover may be required only if
 // both processes were killed. The table in pkg/lab/README.md comes from -update, which runs more drills.
-func TestWholeWhateverHappens(t *testing.T) {
+func TestDrillAlwaysRecovers(t *testing.T) {
 	seed := uint64(time.Now().UnixNano())
 	t.Logf("seed %d", seed)
 	all := randomSignals(seed)

@@ -23,7 +23,7 @@ func TestCodeOf(t *testing.T) {
 		{"any error", io.ErrUnexpectedEOF, cli.ExitFailed},
 		{"a usage error", cli.Usagef("unknown mode %q", "soft-ish"), cli.ExitUsage},
 		{"a usage error with a hint, wrapped", fmt.Errorf("config: %w", cli.WithHint(cli.Usagef("bad key"), "see docs")), cli.ExitUsage},
-		{"a bare code", cli.Exit(cli.ExitBad), cli.ExitBad},
+		{"a bare code", cli.Exit(cli.ExitProblemFound), cli.ExitProblemFound},
 		{"a code around an error", &cli.CodeError{Code: cli.ExitRefused, Err: io.EOF}, cli.ExitRefused},
 		{"a code around a usage error: the code counts", &cli.CodeError{Code: cli.ExitRefused, Err: cli.Usagef("x")}, cli.ExitRefused},
 		{"the good code is no error", cli.Exit(cli.ExitOK), cli.ExitOK},
@@ -39,7 +39,7 @@ func TestWrappedErrorsCanStillBeFound(t *testing.T) {
 	for _, err := range []error{
 		cli.Usagef("reading: %w", io.EOF),
 		cli.WithHint(io.EOF, "try again"),
-		&cli.CodeError{Code: cli.ExitBad, Err: io.EOF},
+		&cli.CodeError{Code: cli.ExitProblemFound, Err: io.EOF},
 	} {
 		if !errors.Is(err, io.EOF) {
 			t.Errorf("errors.Is(%#v, io.EOF) = false; want true", err)
@@ -73,10 +73,10 @@ func TestReport(t *testing.T) {
 		want string
 	}{
 		{"nothing to say", nil, ""},
-		{"a bare code has been explained already", cli.Exit(cli.ExitBad), ""},
+		{"a bare code has been explained already", cli.Exit(cli.ExitProblemFound), ""},
 		{"an error", errors.New("node cp-1: no answer"), "error: node cp-1: no answer\n"},
 		{"a code around an error", &cli.CodeError{Code: cli.ExitRefused, Err: errors.New("etcd has 2 of 3 voters")}, "error: etcd has 2 of 3 voters\n"},
-		{"a wrapped bare code has words of its own", fmt.Errorf("round 2: %w", cli.Exit(cli.ExitBad)), "error: round 2: exit code 3\n"},
+		{"a wrapped bare code has words of its own", fmt.Errorf("round 2: %w", cli.Exit(cli.ExitProblemFound)), "error: round 2: exit code 3\n"},
 		{"a hint", cli.WithHint(errors.New("no nodes"), "use %s", "--nodes"), "error: no nodes\nhint: use --nodes\n"},
 		{"the outermost of two hints", cli.WithHint(cli.WithHint(errors.New("no nodes"), "inner"), "outer"), "error: no nodes\nhint: outer\n"},
 		{"the hint of a foreign type, wrapped", fmt.Errorf("drill: %w", foreign{}), "error: drill: no switch\nhint: add one\n"},

@@ -13,9 +13,9 @@ const (
 	ExitOK           ExitCode = 0   // success
 	ExitFailed       ExitCode = 1   // the command failed
 	ExitUsage        ExitCode = 2   // invalid usage or configuration
-	ExitBad          ExitCode = 3   // the command found a problem
+	ExitProblemFound ExitCode = 3   // the command found a problem
 	ExitRefused      ExitCode = 4   // refused by a safety check, with no changes made
-	ExitNotWhole     ExitCode = 5   // a fault was injected and the cluster has not recovered
+	ExitNotRecovered ExitCode = 5   // a fault was injected and the cluster has not recovered
 	ExitSplitBrain   ExitCode = 6   // the VIP has more than one owner
 	ExitInconclusive ExitCode = 7   // inconclusive result
 	ExitInterrupted  ExitCode = 130 // interrupted, with all faults reverted
@@ -29,9 +29,9 @@ var ExitCodes = []struct {
 	{ExitOK, "Success"},
 	{ExitFailed, "Error, such as a failed connection or rejected credentials"},
 	{ExitUsage, "Invalid usage or configuration"},
-	{ExitBad, "Problem found, such as a failed check, a VIP without an owner or a missed objective"},
+	{ExitProblemFound, "Problem found, such as a failed check, a VIP without an owner or a missed objective"},
 	{ExitRefused, "Refused by a safety check, with no changes made"},
-	{ExitNotWhole, "The cluster did not recover from an injected fault and needs manual attention"},
+	{ExitNotRecovered, "The cluster did not recover from an injected fault and needs manual attention"},
 	{ExitSplitBrain, "Split brain: more than one node owns the VIP"},
 	{ExitInconclusive, "Inconclusive result"},
 	{ExitInterrupted, "Interrupted (any injected faults were reverted)"},
@@ -39,8 +39,8 @@ var ExitCodes = []struct {
 
 // codesBySeverity lists the exit codes from most to least severe.
 var codesBySeverity = []ExitCode{
-	ExitNotWhole, ExitSplitBrain, ExitInterrupted, ExitRefused,
-	ExitInconclusive, ExitBad, ExitFailed, ExitUsage, ExitOK,
+	ExitNotRecovered, ExitSplitBrain, ExitInterrupted, ExitRefused,
+	ExitInconclusive, ExitProblemFound, ExitFailed, ExitUsage, ExitOK,
 }
 
 // Worst returns the most severe of codes, or ExitOK if there are none. The order from most to least severe is

@@ -2,5 +2,5 @@
 
 package cli
 
-// IsOutputClosed always returns false, because this platform cannot detect that the reader of Out has exited.
+// Abandoned always returns false, because this platform cannot detect that the reader of Out has exited.
 func (s *Streams) Abandoned() bool { return false }

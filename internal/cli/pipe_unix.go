@@ -8,7 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// IsOutputClosed reports whether Out is a pipe whose reader has closed it, as head(1) does after its last
+// Abandoned reports whether Out is a pipe whose reader has closed it, as head(1) does after its last
 // line. The next write would return EPIPE.
 //
 // For a pipe without readers, poll(2) returns POLLERR on Linux. On macOS and the BSDs it returns POLLHUP, but

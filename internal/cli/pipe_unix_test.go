@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-func TestIsOutputClosed(t *testing.T) {
+func TestAbandonedDetectsClosedPipe(t *testing.T) {
 	r, w, err := os.Pipe()
 	if err != nil {
 		t.Fatal(err)

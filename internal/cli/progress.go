@@ -6,11 +6,11 @@ import (
 	"time"
 )
 
-// ShowWaiting shows message and the elapsed time in the status line, starting after one second. Other output
+// Waiting shows message and the elapsed time in the status line, starting after one second. Other output
 // to Err appears above the status line. Call stop before writing to Out or prompting the user.
 func (s *Streams) Waiting(message string) (stop func()) { return s.Clock(time.Now(), message+" ", "") }
 
-// ShowElapsed shows the time elapsed from since in the status line, between the texts before and after. The
+// Clock shows the time elapsed from since in the status line, between the texts before and after. The
 // line is updated every second until stop is called.
 func (s *Streams) Clock(since time.Time, before, after string) (stop func()) {
 	if terminalWidth(s.Err) == 0 {

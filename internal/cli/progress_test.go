@@ -28,7 +28,7 @@ func (t *terminal) Write(p []byte) (int, error) {
 }
 
 // The line appears within two seconds, and is removed completely.
-func TestShowWaitingDrawsAndClearsStatus(t *testing.T) {
+func TestWaitingDrawsAndClearsStatus(t *testing.T) {
 	screen := &terminal{written: make(chan struct{}, 1)}
 	s := &Streams{Err: screen}
 	stop := s.Waiting("asking")

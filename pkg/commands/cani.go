@@ -44,7 +44,7 @@ the VIP owner last. To reboot or upgrade them in that order, use "vipctl roll".`
 					offers = append(offers, a.Name+"\t"+a.Does)
 				}
 			case 1:
-				offers = f.NodeNames(cmd)
+				offers = f.CompleteNodeNames(cmd)
 			}
 			return offers, cobra.ShellCompDirectiveNoFileComp
 		},
@@ -92,7 +92,7 @@ func runCanI(ctx context.Context, f *factory.Factory, snapshot *snapshotFlags, a
 			codes     []cli.ExitCode
 		)
 		for _, p := range doc.Items {
-			codes = append(codes, map[string]cli.ExitCode{checks.Yes: cli.ExitOK, checks.No: cli.ExitBad, checks.CannotSay: cli.ExitInconclusive}[p.Answer])
+			codes = append(codes, map[string]cli.ExitCode{checks.Yes: cli.ExitOK, checks.No: cli.ExitProblemFound, checks.CannotSay: cli.ExitInconclusive}[p.Answer])
 			n := assessment.Snapshot.Node(p.Node)                    // nil if the node is only an etcd member
 			if action.Name == "upgrade" && n != nil && live != nil { // live is nil with --from
 				names, err := live.Kube.Blocking(ctx, observer.APIServers(assessment.Snapshot), n.InKubernetes())

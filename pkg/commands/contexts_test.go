@@ -46,7 +46,7 @@ func TestSeveralContexts(t *testing.T) {
 		{"all of the file are sorted", "", nil, "a b c", 0},
 		{"named ones are in the order asked, each once", "c,a,c", nil, "c a", 0},
 		{"one that is dead is an item, and counts", "", map[string]any{"b": dead}, "a b! c", 1},
-		{"a bad verdict outweighs one that is dead", "", map[string]any{"b": dead, "a": cli.ExitBad}, "a b! c", 3},
+		{"a bad verdict outweighs one that is dead", "", map[string]any{"b": dead, "a": cli.ExitProblemFound}, "a b! c", 3},
 		{"a split brain outweighs all", "", map[string]any{"a": cli.ExitInconclusive, "b": dead, "c": cli.ExitSplitBrain}, "a b! c", 6},
 		{"wrong configuration of one is no wrong usage of all", "", map[string]any{"b": cli.Usagef("no endpoints")}, "a b! c", 1},
 	} {
@@ -96,7 +96,7 @@ func TestQueryWithAllNodesUnreachable(t *testing.T) {
 		h := newHarness(t)
 		h.F.Flags.Output, h.F.Flags.Timeout = format, time.Second
 		err := runQuery(t.Context(), h.F, report.KindStatus, func(context.Context, *factory.Factory) (*report.StatusReport, cli.ExitCode, error) {
-			return report.NewStatus([]report.ClusterStatus{{Context: "lab"}}), cli.ExitBad, cli.WithHint(&collect.NobodyError{}, "try again")
+			return report.NewStatus([]report.ClusterStatus{{Context: "lab"}}), cli.ExitProblemFound, cli.WithHint(&collect.NobodyError{}, "try again")
 		})
 		if got, _, _ := strings.Cut(h.Out.String(), " "); got != want || cli.CodeOf(err) != cli.ExitFailed {
 			t.Errorf("as %s: %q, %v; want %q and exit code 1", format, h.Out, err, want)

@@ -130,11 +130,11 @@ func (opts *doctorOptions) run(ctx context.Context, f *factory.Factory) (*report
 		if assessment == nil {
 			return nil, 0, err
 		}
-		results := factory.Suppressed(settings, assessment.Run(opts.selected))
+		results := factory.ApplySuppressions(settings, assessment.Run(opts.selected))
 		doc := report.NewDoctor(assessment, results, opts.All)
 		code := cli.ExitOK
 		if doc.Verdict == checks.Fail || (doc.Verdict == checks.Warn && opts.FailOn == "warn") {
-			code = cli.ExitBad
+			code = cli.ExitProblemFound
 		}
 		if doc.Verdict == checks.Fail && slices.ContainsFunc(assessment.VIPs, func(v checks.VIP) bool { return v.Verdict == vip.SplitBrain }) {
 			code = cli.ExitSplitBrain

@@ -47,12 +47,12 @@ is 3 if etcd would lose quorum, and 7 if the result is unknown.`,
 			if err := snapshot.validate(cmd); err != nil {
 				return err
 			}
-			if err := factory.RefuseEmpty(cmd.Flags(), "without"); err != nil {
+			if err := factory.RejectEmpty(cmd.Flags(), "without"); err != nil {
 				return err
 			}
 			return runQuery(cmd.Context(), f, report.KindEtcd, func(ctx context.Context, f *factory.Factory) (*report.EtcdReport, cli.ExitCode, error) {
 				// Scripts read the raft field of the document, which compares two samples.
-				needsRaft := !f.ForPeople() || snapshot.Save != ""
+				needsRaft := !f.IsTableOutput() || snapshot.Save != ""
 				query := observer.CollectOptions{Facts: talos.Agents, NodesOnly: true, EtcdResampleDelay: etcdResampleDelay, ResampleOnlyIfNeeded: !needsRaft}
 				assessment, _, err := snapshot.collectOrLoad(ctx, f, query)
 				if assessment == nil {
@@ -73,7 +73,7 @@ is 3 if etcd would lose quorum, and 7 if the result is unknown.`,
 	}
 	snapshot.bind(cmd)
 	cmd.Flags().StringSliceVar(&without, "without", nil, "check whether etcd would keep quorum if these nodes or etcd members were down")
-	_ = cmd.RegisterFlagCompletionFunc("without", cobrautil.CompleteList(f.NodeNames))
+	_ = cmd.RegisterFlagCompletionFunc("without", cobrautil.CompleteList(f.CompleteNodeNames))
 	return cmd
 }
 
@@ -81,12 +81,12 @@ is 3 if etcd would lose quorum, and 7 if the result is unknown.`,
 // over the current health of etcd.
 func etcdExitCode(doc *report.EtcdReport) cli.ExitCode {
 	if doc.Without != nil && doc.Without.Quorum == checks.Fail {
-		return cli.ExitBad
+		return cli.ExitProblemFound
 	}
 	if doc.Without != nil && doc.Without.Quorum == checks.Unknown {
 		return cli.ExitInconclusive
 	}
 	return map[string]cli.ExitCode{
-		checks.EtcdHealthy: cli.ExitOK, checks.EtcdDegraded: cli.ExitBad, checks.EtcdNoQuorum: cli.ExitBad, checks.EtcdUnknown: cli.ExitInconclusive,
+		checks.EtcdHealthy: cli.ExitOK, checks.EtcdDegraded: cli.ExitProblemFound, checks.EtcdNoQuorum: cli.ExitProblemFound, checks.EtcdUnknown: cli.ExitInconclusive,
 	}[doc.Verdict]
 }

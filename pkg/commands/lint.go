@@ -61,7 +61,7 @@ See docs/lint.md for a description of each rule.`,
   vipctl lint controlplane.yaml --config-patch @patch.yaml
   vipctl lint --vip 10.5.0.50 --link eth0 > patch.yaml`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := factory.RefuseEmpty(cmd.Flags(), "vip", "link", "config-patch", "config-patch-control-plane", "config-patch-worker"); err != nil {
+			if err := factory.RejectEmpty(cmd.Flags(), "vip", "link", "config-patch", "config-patch-control-plane", "config-patch-worker"); err != nil {
 				return err
 			}
 			snippet := cmd.Flags().Changed("vip") || cmd.Flags().Changed("link")
@@ -149,7 +149,7 @@ func (opts *lintOptions) run(f *factory.Factory, args []string) error {
 	case hasSyntaxError:
 		return cli.Exit(cli.ExitUsage)
 	case has(func(found lint.Finding) bool { return found.Severity == lint.Error }):
-		return cli.Exit(cli.ExitBad)
+		return cli.Exit(cli.ExitProblemFound)
 	}
 	return nil
 }

@@ -131,7 +131,7 @@ func queryOwnerHistory(ctx context.Context, f *factory.Factory) (*report.Ownersh
 	}
 	assessment, err := o.CollectAndConfirm(ctx)
 	if err == nil {
-		err = f.Flags.FindNodes(ctx, assessment.Snapshot, false)
+		err = f.Flags.ResolveNodes(ctx, assessment.Snapshot, false)
 	}
 	if err != nil {
 		return nil, 0, err
@@ -229,11 +229,11 @@ func ownerExitCode(a *checks.Assessment) cli.ExitCode {
 	codes := []cli.ExitCode{}
 	for _, v := range a.VIPs {
 		code := map[vip.Ownership]cli.ExitCode{
-			vip.Owned: cli.ExitOK, vip.Unowned: cli.ExitBad, vip.Disputed: cli.ExitBad,
+			vip.Owned: cli.ExitOK, vip.Unowned: cli.ExitProblemFound, vip.Disputed: cli.ExitProblemFound,
 			vip.SplitBrain: cli.ExitSplitBrain, vip.Unknown: cli.ExitInconclusive,
 		}[v.Verdict]
 		if code == cli.ExitOK && v.IsDown() {
-			code = cli.ExitBad
+			code = cli.ExitProblemFound
 		}
 		codes = append(codes, code)
 	}
@@ -243,6 +243,6 @@ func ownerExitCode(a *checks.Assessment) cli.ExitCode {
 	case slices.ContainsFunc(a.Snapshot.Nodes, func(n cluster.Node) bool { return !n.VIPs.Known() }):
 		return cli.ExitInconclusive
 	default:
-		return cli.ExitBad
+		return cli.ExitProblemFound
 	}
 }

@@ -49,7 +49,7 @@ type queryFunc[D any] func(context.Context, *factory.Factory) (*D, cli.ExitCode,
 // exit code 1.
 func shouldPrintOnlyError(f *factory.Factory, err error) bool {
 	_, allUnreachable := errors.AsType[*collect.NobodyError](err)
-	return allUnreachable && !f.ForPeople()
+	return allUnreachable && !f.IsTableOutput()
 }
 
 // queryContexts queries the selected contexts in parallel. It returns the results in context order and the
@@ -71,7 +71,7 @@ func queryContexts[D any](ctx context.Context, f *factory.Factory, query queryFu
 			doc, code, err := query(ctx, open(name))
 			if err != nil {
 				code = cli.ExitFailed
-				items[i].Failure = report.NewError(err.Error(), factory.HintForOne(cli.HintOf(err)), int(cli.CodeOf(err)))
+				items[i].Failure = report.NewError(err.Error(), factory.AnnotateSingleContextFlags(cli.HintOf(err)), int(cli.CodeOf(err)))
 				items[i].Failure.Context = name
 			} else {
 				items[i].Document = doc

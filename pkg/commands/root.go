@@ -63,7 +63,7 @@ without a cluster, use "vipctl lab" on any Linux machine.`,
 		},
 	}
 	root.Flags().BoolVar(&showVersion, "version", false, "print the vipctl version")
-	f.Root(root, allCommands(f)...)
+	f.ConfigureRoot(root, allCommands(f)...)
 	groupCommands(root)
 	for _, path := range disruptiveCommands {
 		if cmd, rest, err := root.Find(strings.Fields(path)); err == nil && len(rest) == 0 { // lab has subcommands only on Linux
@@ -91,12 +91,12 @@ func allCommands(f *factory.Factory) []*cobra.Command {
 	canI := newCanICommand(f)
 	canI.SuggestFor = append(canI.SuggestFor, "reboot", "upgrade")
 	all := slices.Concat([]*cobra.Command{
-		f.Printing(&report.StatusReport{}, f.OnClusters(newStatusCommand(f))),
-		f.OnClusters(newOwnerCommand(f)),
-		f.OnClusters(newEtcdCommand(f)),
-		f.Printing(&report.DoctorReport{}, f.OnClusters(newDoctorCommand(f))),
-		f.Printing(&report.Permissions{}, f.OnCluster(canI)),
-		f.Printing(&report.LintReport{}, f.Reading(newLintCommand(f))),
+		f.WithOutputFormats(&report.StatusReport{}, f.WithMultiClusterFlags(newStatusCommand(f))),
+		f.WithMultiClusterFlags(newOwnerCommand(f)),
+		f.WithMultiClusterFlags(newEtcdCommand(f)),
+		f.WithOutputFormats(&report.DoctorReport{}, f.WithMultiClusterFlags(newDoctorCommand(f))),
+		f.WithOutputFormats(&report.Permissions{}, f.WithClusterFlags(canI)),
+		f.WithOutputFormats(&report.LintReport{}, f.MakeInterruptible(newLintCommand(f))),
 	}, monitorcmd.New(f, showStatus), drillcmd.New(f), []*cobra.Command{
 		labcmd.New(f.Streams),
 		newCompletionCommand(f),

@@ -85,7 +85,7 @@ func (s *snapshotFlags) collectOrLoad(ctx context.Context, f *factory.Factory, q
 	if assessment == nil {
 		return nil, nil, err
 	}
-	if err := f.Flags.FindNodes(ctx, assessment.Snapshot, s.From != ""); err != nil {
+	if err := f.Flags.ResolveNodes(ctx, assessment.Snapshot, s.From != ""); err != nil {
 		return nil, nil, err
 	}
 	if s.Save != "" {

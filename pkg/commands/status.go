@@ -69,7 +69,7 @@ func showStatus(ctx context.Context, f *factory.Factory) error {
 		case failed[i] != nil:
 			code = cli.Worst(code, cli.ExitFailed)
 		case clusters[i].Verdict == checks.Fail:
-			code = cli.Worst(code, cli.ExitBad)
+			code = cli.Worst(code, cli.ExitProblemFound)
 		}
 	}
 	stop()
@@ -94,7 +94,7 @@ func queryStatus(ctx context.Context, f *factory.Factory, name string) (report.C
 	if assessment == nil {
 		return report.UnseenCluster(name, err), err
 	}
-	row := report.NewClusterStatus(cmp.Or(name, o.Talosconfig.Context), assessment, assessment.Problems(factory.Suppressed(o.Settings, assessment.Run(checks.All()))))
+	row := report.NewClusterStatus(cmp.Or(name, o.Talosconfig.Context), assessment, assessment.Problems(factory.ApplySuppressions(o.Settings, assessment.Run(checks.All()))))
 	if err != nil { // every Talos node is unreachable, so most facts are unknown
 		row.Verdict = checks.Unknown
 	}

@@ -24,11 +24,11 @@ func watchOwner(ctx context.Context, f *factory.Factory) error {
 	if err != nil {
 		return err
 	}
-	reading, end := factory.WhileRead(ctx, f.Streams)
+	reading, end := factory.CancelOnClosedOutput(ctx, f.Streams)
 	defer end()
 	first, err := o.CollectAndConfirm(reading)
 	if err == nil {
-		err = f.Flags.FindNodes(reading, first.Snapshot, false)
+		err = f.Flags.ResolveNodes(reading, first.Snapshot, false)
 	}
 	if err == nil {
 		if len(first.VIPs) == 0 {
@@ -53,7 +53,7 @@ func watchOwner(ctx context.Context, f *factory.Factory) error {
 
 // eventWriter returns a function that prints an event as a table row, or as a document in a machine-readable format.
 func newEventWriter(f *factory.Factory, format string, first *checks.Assessment) func(report.OwnershipEvent) error {
-	if !f.ForPeople() {
+	if !f.IsTableOutput() {
 		return func(e report.OwnershipEvent) error { return f.Style().WriteLine(f.Streams.Out, format, e) }
 	}
 	table := report.NewEventTable(f.Style(), report.NewOwnership(first), format == report.Wide)

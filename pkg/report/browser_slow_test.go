@@ -36,7 +36,7 @@ func TestPageInABrowser(t *testing.T) {
 		}
 	}
 	// On a phone, wide elements scroll individually and the page fits the screen.
-	if over := browsertest.TooWide(t, page, 390); over != "0" {
+	if over := browsertest.HorizontalOverflow(t, page, 390); over != "0" {
 		t.Errorf("on a screen of 390 pixels the page is too wide by %s", over)
 	}
 }

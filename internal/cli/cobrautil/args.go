@@ -35,9 +35,9 @@ func Args(minArgs, maxArgs int, expected, example string) cobra.PositionalArgs {
 	}
 }
 
-// KnownCommand rejects an unknown subcommand and suggests similar ones. If a similar command is disruptive, it suggests
+// RejectUnknownCommand rejects an unknown subcommand and suggests similar ones. If a similar command is disruptive, it suggests
 // none: the disruptive command must not be run by mistake, and the others are unlikely to be what the user meant.
-func KnownCommand(cmd *cobra.Command, args []string) error {
+func RejectUnknownCommand(cmd *cobra.Command, args []string) error {
 	if len(args) == 0 {
 		return nil
 	}
@@ -54,7 +54,7 @@ func KnownCommand(cmd *cobra.Command, args []string) error {
 
 const disruptiveAnnotation = "vipctl.dev/disruptive"
 
-// MarkDisruptive prevents KnownCommand from suggesting cmd. A command with a --yes flag is disruptive without the mark.
+// MarkDisruptive prevents RejectUnknownCommand from suggesting cmd. A command with a --yes flag is disruptive without the mark.
 func MarkDisruptive(cmd *cobra.Command) {
 	if cmd.Annotations == nil {
 		cmd.Annotations = map[string]string{}
@@ -66,8 +66,8 @@ func isDisruptive(cmd *cobra.Command) bool {
 	return cmd.Annotations[disruptiveAnnotation] != "" || cmd.Flag("yes") != nil
 }
 
-// CompletionLimit is the timeout for cluster queries during shell completion.
-const CompletionLimit = time.Second
+// CompletionTimeout is the timeout for cluster queries during shell completion.
+const CompletionTimeout = time.Second
 
 // CompleteWord returns a completion function for a flag that takes one of words.
 func CompleteWord(words ...string) cobra.CompletionFunc {

@@ -79,7 +79,7 @@ func (n *prefixWriter) Write(p []byte) (int, error) {
 var singleClusterFlags = []string{"nodes", "endpoints", "cluster", "vip", "kubeconfig", "save", "from", "watch"}
 
 // AnnotateSingleContextFlags appends a note to hint if hint mentions flags that require a single context.
-func HintForOne(hint string) string {
+func AnnotateSingleContextFlags(hint string) string {
 	var named []string
 	for _, name := range singleClusterFlags {
 		if strings.Contains(hint, "--"+name) {

@@ -9,7 +9,7 @@ func TestAnnotateSingleContextFlags(t *testing.T) {
 		"see --timeout":  "see --timeout",
 		"try --vip ADDR": "try --vip ADDR (select a single --context to use --vip)",
 	} {
-		if got := HintForOne(hint); got != want {
+		if got := AnnotateSingleContextFlags(hint); got != want {
 			t.Errorf("hintForOne(%q) = %q; want %q", hint, got, want)
 		}
 	}

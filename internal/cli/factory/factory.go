@@ -94,7 +94,7 @@ func Interruptible[T any](stop <-chan struct{}, do func() (T, error)) (result T,
 
 // MakeInterruptible makes cmd return immediately on Ctrl-C, even if it is blocked. Use it only for commands
 // that change nothing.
-func (f *Factory) Reading(cmd *cobra.Command) *cobra.Command {
+func (f *Factory) MakeInterruptible(cmd *cobra.Command) *cobra.Command {
 	run := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		_, err := Interruptible(f.Interrupts.First, func() (any, error) { return nil, run(cmd, args) })
@@ -148,6 +148,6 @@ func (f *Factory) Style() report.Style {
 func (f *Factory) Write(doc any) error { return f.Style().Write(f.Streams.Out, f.Flags.Output, doc) }
 
 // IsTableOutput reports whether the output format is table or wide.
-func (f *Factory) ForPeople() bool {
+func (f *Factory) IsTableOutput() bool {
 	return f.Flags.Output == report.Table || f.Flags.Output == report.Wide
 }

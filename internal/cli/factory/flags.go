@@ -46,7 +46,7 @@ func (g *Flags) bindOutput(cmd *cobra.Command) {
 
 // WithOutputFormats makes cmd reject an output format that doc does not support before the command runs. If
 // doc supports additional formats, the help of cmd lists them.
-func (f *Factory) Printing(doc any, cmd *cobra.Command) *cobra.Command {
+func (f *Factory) WithOutputFormats(doc any, cmd *cobra.Command) *cobra.Command {
 	if len(report.Formats(doc)) > len(report.Formats(nil)) {
 		f.Flags.bindFormat(cmd, cmd.Flags(), doc)
 	}
@@ -107,7 +107,7 @@ func (g *Flags) ParseVIPs() ([]netip.Addr, error) {
 // ResolveNodes checks that each entry in --nodes is a control plane node, and replaces DNS names and
 // secondary addresses with the node name. DNS is not used for a saved snapshot. Behind a proxy, ResolveNodes
 // does nothing, because the proxy has already resolved the names.
-func (g *Flags) FindNodes(ctx context.Context, snap *cluster.Snapshot, saved bool) error {
+func (g *Flags) ResolveNodes(ctx context.Context, snap *cluster.Snapshot, saved bool) error {
 	if snap.Forwarded {
 		return nil
 	}
@@ -156,7 +156,7 @@ func (f *Factory) Format(doc any) (string, error) {
 
 // RejectEmpty returns a usage error if one of the named flags is set to an empty value, for example by an
 // unset shell variable. The command would otherwise silently use the default.
-func RefuseEmpty(fs *pflag.FlagSet, names ...string) error {
+func RejectEmpty(fs *pflag.FlagSet, names ...string) error {
 	for _, name := range names {
 		flag := fs.Lookup(name)
 		if flag == nil || !flag.Changed {
@@ -202,10 +202,10 @@ func (g *Flags) singleContext() (talos.Options, error) {
 
 // WithClusterFlags adds the flags that select one cluster. Help lists them after the flags of the command
 // itself.
-func (f *Factory) OnCluster(cmd *cobra.Command) *cobra.Command {
+func (f *Factory) WithClusterFlags(cmd *cobra.Command) *cobra.Command {
 	var own []string
 	cmd.Flags().VisitAll(func(flag *pflag.Flag) { own = append(own, flag.Name) })
-	UsedMost(cmd, own...)
+	ListFlagsFirst(cmd, own...)
 	f.Flags.bindCluster(cmd.Flags())
 	if cmd.ValidArgsFunction == nil {
 		cmd.ValidArgsFunction = cobra.NoFileCompletions
@@ -231,8 +231,8 @@ func (f *Factory) OnCluster(cmd *cobra.Command) *cobra.Command {
 }
 
 // WithMultiClusterFlags adds the flags that select one or more clusters.
-func (f *Factory) OnClusters(cmd *cobra.Command) *cobra.Command {
-	f.OnCluster(cmd)
+func (f *Factory) WithMultiClusterFlags(cmd *cobra.Command) *cobra.Command {
+	f.WithClusterFlags(cmd)
 	f.Flags.bindContexts(cmd.Flags())
 	cmd.PreRunE = withVIPCheck(f.Flags.CheckContexts)
 	return cmd
@@ -241,7 +241,7 @@ func (f *Factory) OnClusters(cmd *cobra.Command) *cobra.Command {
 // withVIPCheck returns a PreRunE function that runs check and rejects an empty --vip.
 func withVIPCheck(check func(*cobra.Command) error) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, _ []string) error {
-		return cmp.Or(RefuseEmpty(cmd.Flags(), "vip"), check(cmd))
+		return cmp.Or(RejectEmpty(cmd.Flags(), "vip"), check(cmd))
 	}
 }
 
@@ -263,9 +263,9 @@ func ParseAge(flag, value string) (time.Duration, error) {
 // assessment. The function returns no completions if the query fails or times out.
 func (f *Factory) completeFromCluster(words func(*checks.Assessment) []string) func(*cobra.Command) []string {
 	return func(cmd *cobra.Command) []string {
-		ctx, cancel := context.WithTimeout(cmd.Context(), cobrautil.CompletionLimit)
+		ctx, cancel := context.WithTimeout(cmd.Context(), cobrautil.CompletionTimeout)
 		defer cancel()
-		f.Flags.Timeout = min(f.Flags.Timeout, cobrautil.CompletionLimit)
+		f.Flags.Timeout = min(f.Flags.Timeout, cobrautil.CompletionTimeout)
 		assessment, err := f.Collect(ctx, observer.CollectOptions{Facts: talos.Ownership, NodesOnly: true})
 		if err != nil {
 			return nil
@@ -275,7 +275,7 @@ func (f *Factory) completeFromCluster(words func(*checks.Assessment) []string) f
 }
 
 // CompleteNodeNames returns the node names of the cluster as shell completions.
-func (f *Factory) NodeNames(cmd *cobra.Command) []string {
+func (f *Factory) CompleteNodeNames(cmd *cobra.Command) []string {
 	return f.completeFromCluster(func(a *checks.Assessment) (words []string) {
 		for _, n := range a.Snapshot.Nodes {
 			words = append(words, n.Name+"\t"+n.At())

@@ -31,7 +31,7 @@ func wrapHelp(root *cobra.Command) {
 
 // ListFlagsFirst lists the named flags first in the help of cmd. The other flags follow under "Additional
 // Flags".
-func UsedMost(cmd *cobra.Command, names ...string) {
+func ListFlagsFirst(cmd *cobra.Command, names ...string) {
 	cmd.SetUsageFunc(func(shown *cobra.Command) error {
 		if shown != cmd || len(names) == 0 { // a subcommand inherits this function
 			return cmd.Root().UsageFunc()(shown)

@@ -38,8 +38,8 @@ func (f *Factory) Collect(ctx context.Context, opts observer.CollectOptions) (*c
 	return o.Collect(ctx)
 }
 
-// Suppressed marks the results that the configuration file suppresses, and returns all results.
-func Suppressed(settings *config.Config, results []checks.Result) []checks.Result {
+// ApplySuppressions marks the results that the configuration file suppresses, and returns all results.
+func ApplySuppressions(settings *config.Config, results []checks.Result) []checks.Result {
 	for _, s := range settings.Suppress {
 		if s.Holds(time.Now()) {
 			checks.Suppress(results, s.Check, fmt.Sprintf("%s; until %s", s.Reason, s.Until))

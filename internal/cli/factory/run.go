@@ -24,10 +24,10 @@ import (
 )
 
 // ConfigureRoot adds the subcommands to root, and sets up its streams, output flags, error handling and help.
-func (f *Factory) Root(root *cobra.Command, commands ...*cobra.Command) *cobra.Command {
+func (f *Factory) ConfigureRoot(root *cobra.Command, commands ...*cobra.Command) *cobra.Command {
 	root.SilenceErrors, root.SilenceUsage = true, true
 	root.SuggestionsMinimumDistance = 2
-	root.Args = cobrautil.KnownCommand
+	root.Args = cobrautil.RejectUnknownCommand
 	root.SetIn(f.Streams.In)
 	root.SetOut(f.Streams.Out)
 	root.SetErr(f.Streams.Err)
@@ -72,9 +72,9 @@ func rejectUnknownTopics(root, help *cobra.Command) {
 		found, rest, err := root.Find(args)
 		switch {
 		case err != nil || found == root:
-			return cobrautil.KnownCommand(root, args)
+			return cobrautil.RejectUnknownCommand(root, args)
 		case found.HasSubCommands():
-			return cobrautil.KnownCommand(found, rest)
+			return cobrautil.RejectUnknownCommand(found, rest)
 		}
 		return nil
 	}
@@ -181,7 +181,7 @@ func CatchInterrupts(parent context.Context) (context.Context, *Interrupts) {
 // CancelOnClosedOutput returns a context that is canceled within a second after the reader of stdout exits.
 // Otherwise the closed pipe would only be detected by the next write, which can take days on a stable
 // cluster.
-func WhileRead(ctx context.Context, streams *cli.Streams) (context.Context, context.CancelFunc) {
+func CancelOnClosedOutput(ctx context.Context, streams *cli.Streams) (context.Context, context.CancelFunc) {
 	ctx, end := context.WithCancel(ctx)
 	go func() {
 		defer end()

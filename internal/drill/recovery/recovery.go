@@ -105,7 +105,7 @@ func (r Recoverer) recoverPowerCycle(ctx context.Context, run *runs.Run, u runst
 	case ctx.Err() != nil:
 		return ctx.Err()
 	case err != nil:
-		return &cli.CodeError{Code: cli.ExitNotWhole, Err: fmt.Errorf("%s may still be powered off: %w", u.Target, err)}
+		return &cli.CodeError{Code: cli.ExitNotRecovered, Err: fmt.Errorf("%s may still be powered off: %w", u.Target, err)}
 	}
 	r.Streams.Errorf("%s is powered on", u.Target)
 	return u.MarkUndone(run)
@@ -154,7 +154,7 @@ func (r Recoverer) recoverDrill(ctx context.Context, env *drillenv.Env, run *run
 			return ctx.Err()
 		case waiting.Err() != nil:
 			err := fmt.Errorf("the cluster did not recover within %s: %w", text.Setting(r.Timeout), cmp.Or(reported, pending))
-			return &cli.CodeError{Code: cli.ExitNotWhole, Err: err}
+			return &cli.CodeError{Code: cli.ExitNotRecovered, Err: err}
 		case reported == nil || pending.Error() != reported.Error():
 			reported = pending
 			r.Streams.Errorf("Waiting for recovery: %v", reported)

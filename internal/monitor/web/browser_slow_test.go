@@ -29,7 +29,7 @@ func TestPageInABrowser(t *testing.T) {
 	}
 	page = strings.ReplaceAll(page, "overflow-x: auto", "") // what only scrolling shows is too wide as well
 	for _, width := range []int{390, 1280} {
-		if over := browsertest.TooWide(t, page, width); over != "0" {
+		if over := browsertest.HorizontalOverflow(t, page, width); over != "0" {
 			t.Errorf("on a screen of %d pixels the page is too wide by %s", width, over)
 		}
 	}

@@ -88,7 +88,7 @@ func PlainText(page string) string {
 
 // HorizontalOverflow returns the number of pixels by which page exceeds a viewport of the given width, or "0"
 // if the page fits.
-func TooWide(t *testing.T, page string, width int) string {
+func HorizontalOverflow(t *testing.T, page string, width int) string {
 	t.Helper()
 	shown, _, _ := Open(t, fmt.Sprintf(`<iframe width="%d" height="800" srcdoc="%s"></iframe><script>
 onload = () => { const root = document.querySelector("iframe").contentDocument.documentElement; document.title = root.scrollWidth - root.clientWidth }</script>`, width, html.EscapeString(page)))

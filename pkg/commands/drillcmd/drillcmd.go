@@ -11,17 +11,17 @@ import (
 
 // New returns the commands of this package.
 func New(f *factory.Factory) []*cobra.Command {
-	drill := f.OnCluster(newFailoverTestCommand(f, nil))
-	factory.UsedMost(drill, "mode", "dry-run", "yes", "target", "rounds", "max-outage")
+	drill := f.WithClusterFlags(newFailoverTestCommand(f, nil))
+	factory.ListFlagsFirst(drill, "mode", "dry-run", "yes", "target", "rounds", "max-outage")
 	return []*cobra.Command{
-		f.Printing(&report.FailoverReport{}, f.OnCluster(newFailoverCommand(f))),
-		f.Printing(&report.DrillReport{}, drill),
-		f.Printing(&report.DrillReport{}, f.OnCluster(newRollCommand(f))),
-		f.OnCluster(newRecoverCommand(f)),
+		f.WithOutputFormats(&report.FailoverReport{}, f.WithClusterFlags(newFailoverCommand(f))),
+		f.WithOutputFormats(&report.DrillReport{}, drill),
+		f.WithOutputFormats(&report.DrillReport{}, f.WithClusterFlags(newRollCommand(f))),
+		f.WithClusterFlags(newRecoverCommand(f)),
 		newAgentCommand(f),
 		newRestorerCommand(f),
 		newPowerCommand(f),
 		newRunsCommand(f),
-		f.Printing(&report.Selftest{}, newSelftestCommand(f)),
+		f.WithOutputFormats(&report.Selftest{}, newSelftestCommand(f)),
 	}
 }

@@ -16,13 +16,13 @@ import (
 // exitCodes maps each drill result to its exit code.
 var exitCodes = map[chaos.Result]cli.ExitCode{
 	chaos.ResultPass:            cli.ExitOK,
-	chaos.ResultObjectiveMissed: cli.ExitBad,
-	chaos.ResultStopped:         cli.ExitBad,
+	chaos.ResultObjectiveMissed: cli.ExitProblemFound,
+	chaos.ResultStopped:         cli.ExitProblemFound,
 	chaos.ResultInconclusive:    cli.ExitInconclusive,
 	chaos.ResultRefused:         cli.ExitRefused,
 	chaos.ResultInterrupted:     cli.ExitInterrupted,
 	chaos.ResultSplitBrain:      cli.ExitSplitBrain,
-	chaos.ResultNotRecovered:    cli.ExitNotWhole,
+	chaos.ResultNotRecovered:    cli.ExitNotRecovered,
 }
 
 // exitStatus is the result and exit code of a drill, or of a run that ended early.
@@ -98,7 +98,7 @@ func finishDrills(f *factory.Factory, run *runs.Run, doc *report.DrillReport, er
 		failed = runstate.SaveError(failed)
 		worst.code = cli.Worst(worst.code, cli.ExitFailed)
 	}
-	forPeople := f.ForPeople()
+	forPeople := f.IsTableOutput()
 	if forPeople && len(doc.Drills) == 0 && err != nil {
 		return &cli.CodeError{Code: worst.code, Err: errors.Join(err, failed)}
 	}

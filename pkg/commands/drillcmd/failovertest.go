@@ -74,7 +74,7 @@ See docs/drills.md for the other safeguards.`,
   vipctl failover-test --mode hard --rounds 3 --max-outage 65s`,
 		Args: cobrautil.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := cmp.Or(opts.complete(), factory.RefuseEmpty(cmd.Flags(), nonEmptyFlags...)); err != nil {
+			if err := cmp.Or(opts.complete(), factory.RejectEmpty(cmd.Flags(), nonEmptyFlags...)); err != nil {
 				return err
 			}
 			if runF != nil {
@@ -100,7 +100,7 @@ See docs/drills.md for the other safeguards.`,
 	fs.DurationVar(&opts.Cooldown, "cooldown", 0, "minimum time between faults (default: the TTL of the VIP owner's etcd lease)")
 	fs.StringSliceVar(&opts.Accept, "accept", nil, "IDs of the blockers to override, as listed in a refusal")
 	_ = cmd.RegisterFlagCompletionFunc("mode", cobrautil.CompleteList(modeCompletions))
-	_ = cmd.RegisterFlagCompletionFunc("target", cobrautil.CompleteList(f.NodeNames))
+	_ = cmd.RegisterFlagCompletionFunc("target", cobrautil.CompleteList(f.CompleteNodeNames))
 	_ = cmd.RegisterFlagCompletionFunc("leader", cobrautil.CompleteWord(chaos.LeaderOwner, chaos.LeaderOther, anyLeader))
 	_ = cmd.RegisterFlagCompletionFunc("accept", cobrautil.CompleteList(func(*cobra.Command) []string { return checks.Acceptable() }))
 	return cmd

@@ -32,7 +32,7 @@ func parseFailover(t *testing.T, args string) *failoverOptions {
 		got = o
 		return nil
 	})
-	root := h.F.Root(&cobra.Command{Use: "vipctl"}, h.F.OnCluster(cmd))
+	root := h.F.ConfigureRoot(&cobra.Command{Use: "vipctl"}, h.F.WithClusterFlags(cmd))
 	root.SetArgs(append([]string{cmd.Name()}, strings.Fields(args)...))
 	if err := root.ExecuteContext(t.Context()); err == nil && got == nil {
 		t.Fatalf("failover-test %s did not run", args)
@@ -112,7 +112,7 @@ func TestUnrecoveredDrillIsReportedOnce(t *testing.T) {
 		doc.Drills = append(doc.Drills, report.Drill{Mode: "hard", Result: chaos.ResultNotRecovered, Error: "cp-1 does not answer", Hint: "look at its console"})
 		err = finishDrills(h.F, run, doc, nil)
 		told := strings.Contains(h.Err.String(), "cp-1 does not answer")
-		if cli.CodeOf(err) != cli.ExitNotWhole || told == isTerminal {
+		if cli.CodeOf(err) != cli.ExitNotRecovered || told == isTerminal {
 			t.Errorf("where stdout is a terminal (%t) the error is %v, and stderr has %q", isTerminal, err, h.Err)
 		}
 		if isTerminal && !strings.Contains(screen.String(), "cp-1 does not answer") {

@@ -26,7 +26,7 @@ func TestMain(m *testing.M) {
 
 // root is vipctl with only the commands of this package.
 func root(f *factory.Factory) *cobra.Command {
-	return f.Root(&cobra.Command{Use: "vipctl"}, New(f)...)
+	return f.ConfigureRoot(&cobra.Command{Use: "vipctl"}, New(f)...)
 }
 
 func newHarness(t *testing.T) *factorytest.Harness {

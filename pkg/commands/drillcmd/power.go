@@ -34,12 +34,12 @@ a controller before a drill.`,
   vipctl power test cp-1
   vipctl power cycle cp-1`,
 		SuggestionsMinimumDistance: 2,
-		Args:                       cobrautil.KnownCommand,
+		Args:                       cobrautil.RejectUnknownCommand,
 		RunE:                       func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	cmd.AddCommand(f.Printing(&report.PowerTest{}, newPowerTestCommand(f)))
+	cmd.AddCommand(f.WithOutputFormats(&report.PowerTest{}, newPowerTestCommand(f)))
 	for _, command := range []func(*factory.Factory) *cobra.Command{newPowerStatusCommand, newPowerOnCommand, newPowerOffCommand, newPowerCycleCommand} {
-		cmd.AddCommand(f.Printing(&report.PowerStates{}, command(f)))
+		cmd.AddCommand(f.WithOutputFormats(&report.PowerStates{}, command(f)))
 	}
 	for _, command := range cmd.Commands() {
 		command.ValidArgsFunction = cobrautil.CompleteArgs(1, func(*cobra.Command) []string {
@@ -165,7 +165,7 @@ func nodesWithPower(cfg *config.Config) []string {
 }
 
 func newPowerTestCommand(f *factory.Factory) *cobra.Command {
-	return f.OnCluster(&cobra.Command{
+	return f.WithClusterFlags(&cobra.Command{
 		Use:   "test NODE",
 		Short: "Check that a node's power controller is safe to use in a drill",
 		Long: `test checks a node's power controller without changing the power state:
@@ -211,7 +211,7 @@ and add "verified: true" to the controller in the config file.`,
 				doc.Verdict, doc.Reason = powerctl.Fail, powerctl.UnreliableStatus
 			}
 			stop()
-			return cmp.Or(f.Write(doc), cli.Exit(map[string]cli.ExitCode{powerctl.Pass: cli.ExitOK, powerctl.Fail: cli.ExitBad, powerctl.Unknown: cli.ExitInconclusive}[doc.Verdict]))
+			return cmp.Or(f.Write(doc), cli.Exit(map[string]cli.ExitCode{powerctl.Pass: cli.ExitOK, powerctl.Fail: cli.ExitProblemFound, powerctl.Unknown: cli.ExitInconclusive}[doc.Verdict]))
 		},
 	})
 }

@@ -167,8 +167,8 @@ func TestPowerTestRejectsUnreliableStatusCommand(t *testing.T) {
 	h := newHarness(t)
 	h.Cluster()
 	t.Setenv("VIPCTL_CONFIG", config)
-	if code, want := h.Run("power", "test", "cp-1"), "FAIL: "+powerctl.UnreliableStatus; code != cli.ExitBad || !strings.Contains(h.Out.String(), want) {
-		t.Errorf("vipctl power test = %d\n%s\n%s\nwant %d and %q", code, h.Out, h.Err, cli.ExitBad, want)
+	if code, want := h.Run("power", "test", "cp-1"), "FAIL: "+powerctl.UnreliableStatus; code != cli.ExitProblemFound || !strings.Contains(h.Out.String(), want) {
+		t.Errorf("vipctl power test = %d\n%s\n%s\nwant %d and %q", code, h.Out, h.Err, cli.ExitProblemFound, want)
 	}
 }
 
@@ -190,8 +190,8 @@ func TestPowerTestWithoutPowerState(t *testing.T) {
 	h := newHarness(t)
 	h.Cluster()
 	t.Setenv("VIPCTL_CONFIG", config)
-	if code, want := h.Run("power", "test", "cp-1"), "FAIL: "; code != cli.ExitBad || !strings.Contains(h.Out.String(), want) {
-		t.Errorf("vipctl power test = %d\n%s\n%s\nwant %d and %q", code, h.Out, h.Err, cli.ExitBad, want)
+	if code, want := h.Run("power", "test", "cp-1"), "FAIL: "; code != cli.ExitProblemFound || !strings.Contains(h.Out.String(), want) {
+		t.Errorf("vipctl power test = %d\n%s\n%s\nwant %d and %q", code, h.Out, h.Err, cli.ExitProblemFound, want)
 	}
 }
 

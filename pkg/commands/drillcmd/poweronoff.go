@@ -87,7 +87,7 @@ func newPowerCutCommand(f *factory.Factory, cmd *cobra.Command, consequence stri
 		yes    bool
 		accept []string
 	)
-	f.OnCluster(cmd)
+	f.WithClusterFlags(cmd)
 	cmd.Args = cobrautil.Args(1, 1, "one node", "cp-1")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if !yes && !f.Streams.Interactive {

@@ -57,10 +57,10 @@ See docs/roll.md for more examples.`,
 
   # Resume a stopped roll
   vipctl roll --continue`,
-		ValidArgsFunction: cobrautil.CompleteArgs(5, f.NodeNames),
+		ValidArgsFunction: cobrautil.CompleteArgs(5, f.CompleteNodeNames),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			_, err := f.Format(&report.DrillReport{})
-			if err := cmp.Or(opts.complete(args, cmd.ArgsLenAtDash()), factory.RefuseEmpty(cmd.Flags(), nonEmptyFlags...), err); err != nil {
+			if err := cmp.Or(opts.complete(args, cmd.ArgsLenAtDash()), factory.RejectEmpty(cmd.Flags(), nonEmptyFlags...), err); err != nil {
 				return err
 			}
 			return opts.run(cmd.Context(), f)

@@ -32,15 +32,15 @@ it lists them. RUN is a run ID, the path of a run directory, or "last".`,
   vipctl runs show last -o markdown
   vipctl runs compare 01KTE2TTB1M9WZKXWGD4FDF6VN last`,
 		SuggestionsMinimumDistance: 2,
-		Args:                       cobrautil.KnownCommand,
+		Args:                       cobrautil.RejectUnknownCommand,
 		RunE:                       func(*cobra.Command, []string) error { return listRuns(f) },
 	}
-	f.Printing(&report.RunList{}, f.Reading(cmd))
+	f.WithOutputFormats(&report.RunList{}, f.MakeInterruptible(cmd))
 	cmd.AddCommand(
-		f.Printing(&report.RunList{}, f.Reading(newRunsListCommand(f))),
-		f.Printing(&report.DrillReport{}, f.Reading(newRunsShowCommand(f))),
-		f.Printing(&report.Comparison{}, f.Reading(newRunsCompareCommand(f))),
-		f.Printing(&report.Analysis{}, f.Reading(newRunsAnalyzeCommand(f))),
+		f.WithOutputFormats(&report.RunList{}, f.MakeInterruptible(newRunsListCommand(f))),
+		f.WithOutputFormats(&report.DrillReport{}, f.MakeInterruptible(newRunsShowCommand(f))),
+		f.WithOutputFormats(&report.Comparison{}, f.MakeInterruptible(newRunsCompareCommand(f))),
+		f.WithOutputFormats(&report.Analysis{}, f.MakeInterruptible(newRunsAnalyzeCommand(f))),
 		newRunsPruneCommand(f),
 	)
 	return cmd
@@ -160,7 +160,7 @@ any differences from the original report. The run is not modified.`,
 			case a.Unknown != "":
 				return cli.Exit(cli.ExitInconclusive)
 			case len(a.Differences) > 0:
-				return cli.Exit(cli.ExitBad)
+				return cli.Exit(cli.ExitProblemFound)
 			}
 			return nil
 		},
@@ -222,7 +222,7 @@ more rounds, compare evaluates the median.`,
 			}
 			switch {
 			case maxRegression != "" && c.WorseBy(percent):
-				return cli.Exit(cli.ExitBad)
+				return cli.Exit(cli.ExitProblemFound)
 			case maxRegression != "" && c.Unclear():
 				return cli.Exit(cli.ExitInconclusive)
 			default:

@@ -121,7 +121,7 @@ func TestRecoverAPowerCycle(t *testing.T) {
 		wait string // it ends sooner where all is well
 	}{
 		"cp-2": {0, "cp-2", "on cp-2", "1m"},
-		"cp-3": {cli.ExitNotWhole, "error: cp-3 ", "", "2s"}, // its switch is broken
+		"cp-3": {cli.ExitNotRecovered, "error: cp-3 ", "", "2s"}, // its switch is broken
 	} {
 		_, _, done := cut(t, node)
 		h := newHarness(t)

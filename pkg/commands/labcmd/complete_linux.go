@@ -16,7 +16,7 @@ import (
 // completionStatus returns the lab status for shell completion. The status is empty if the lab is
 // unreachable.
 func (s *session) completionStatus(cmd *cobra.Command) lab.Status {
-	ctx, cancel := context.WithTimeout(cmd.Context(), cobrautil.CompletionLimit)
+	ctx, cancel := context.WithTimeout(cmd.Context(), cobrautil.CompletionTimeout)
 	defer cancel()
 	st, _ := s.lab().Status(ctx)
 	return st
@@ -54,7 +54,7 @@ func (s *session) completeInject(cmd *cobra.Command, args []string, _ string) (o
 
 // completeUndo completes the name of an active fault, and then a node on which that fault is active.
 func (s *session) completeUndo(cmd *cobra.Command, args []string, _ string) (offers []string, _ cobra.ShellCompDirective) {
-	ctx, cancel := context.WithTimeout(cmd.Context(), cobrautil.CompletionLimit)
+	ctx, cancel := context.WithTimeout(cmd.Context(), cobrautil.CompletionTimeout)
 	defer cancel()
 	active, _ := s.lab().Faults(ctx) // empty if the lab is unreachable
 	for _, a := range active {

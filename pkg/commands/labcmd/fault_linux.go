@@ -24,7 +24,7 @@ func newFaultCommand(s *session) *cobra.Command {
 		Example: `  vipctl lab fault list
   vipctl lab fault inject power-off cp-2
   vipctl lab fault undo power-off cp-2`,
-		Args: cobrautil.KnownCommand,
+		Args: cobrautil.RejectUnknownCommand,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 
 		SuggestionsMinimumDistance: 2,

@@ -48,7 +48,7 @@ func New(streams *cli.Streams) *cobra.Command {
   vipctl lab up
   vipctl lab exec -- vipctl doctor
   vipctl lab down`,
-		Args: cobrautil.KnownCommand,
+		Args: cobrautil.RejectUnknownCommand,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 
 		SuggestionsMinimumDistance: 2,

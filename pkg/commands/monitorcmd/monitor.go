@@ -53,8 +53,8 @@ type monitorOptions struct {
 // when it cannot run interactively.
 func New(f *factory.Factory, status func(context.Context, *factory.Factory) error) []*cobra.Command {
 	return []*cobra.Command{
-		f.Printing(&report.StatusReport{}, f.OnClusters(newDashboardCommand(f, status))),
-		f.OnClusters(newMonitorCommand(f)),
+		f.WithOutputFormats(&report.StatusReport{}, f.WithMultiClusterFlags(newDashboardCommand(f, status))),
+		f.WithMultiClusterFlags(newMonitorCommand(f)),
 	}
 }
 
@@ -116,7 +116,7 @@ Credentials are reloaded when their file changes.`,
 	cmd.Flags().BoolVar(&opts.FastFailover, "fast-failover", false, "move the VIP when its owner is unreachable or stops serving the Kubernetes API (requires the os:admin role)")
 	cmd.Flags().StringVar(&opts.ClusterName, "cluster-name", "", "cluster name to use in notifications, metrics and records (default: the talosconfig context name, or \"default\" when running in a pod)")
 	opts.Notify.register(cmd.Flags())
-	cmd.AddCommand(f.Printing(&report.MonitorReport{}, f.Reading(newMonitorReportCommand(f, opts))))
+	cmd.AddCommand(f.WithOutputFormats(&report.MonitorReport{}, f.MakeInterruptible(newMonitorReportCommand(f, opts))))
 	return cmd
 }
 
@@ -297,7 +297,7 @@ func pollCluster(ctx context.Context, f *factory.Factory, facts talos.Facts) (wa
 	return watch.Observation{
 		TLS: config, Authenticated: authenticated,
 		Assessment: assessment, Nodes: o.Talos, Credentials: o.Talosconfig.Fingerprint(), Expires: o.Talosconfig.Expires(),
-		Results: factory.Suppressed(o.Settings, assessment.Run(checks.All())), MayReboot: mayReboot,
+		Results: factory.ApplySuppressions(o.Settings, assessment.Run(checks.All())), MayReboot: mayReboot,
 	}, err
 }
 

@@ -199,6 +199,6 @@ func TestMain(m *testing.M) { factorytest.Main(m) }
 func newHarness(t *testing.T) *factorytest.Harness {
 	t.Helper()
 	return factorytest.New(t, func(f *factory.Factory) *cobra.Command {
-		return f.Root(&cobra.Command{Use: "vipctl"}, New(f, nil)...)
+		return f.ConfigureRoot(&cobra.Command{Use: "vipctl"}, New(f, nil)...)
 	})
 }

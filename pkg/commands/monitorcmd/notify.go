@@ -38,7 +38,7 @@ func (o *notifyOptions) register(fs *pflag.FlagSet) {
 
 // complete parses all URLs, so that errors are reported before the monitor starts.
 func (o *notifyOptions) complete(fs *pflag.FlagSet) error {
-	if err := factory.RefuseEmpty(fs, "notify", "notify-file", "heartbeat"); err != nil {
+	if err := factory.RejectEmpty(fs, "notify", "notify-file", "heartbeat"); err != nil {
 		return err
 	}
 	if o.After < 0 {

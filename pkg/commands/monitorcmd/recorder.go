@@ -29,7 +29,7 @@ func watchAll(ctx context.Context, clusters []watch.Cluster, rec *recorder, list
 	if len(clusters) < 10 { // with so little garbage, more frequent collection is cheap and saves 10% of memory
 		debug.SetGCPercent(20)
 	}
-	reading, stop := factory.WhileRead(ctx, rec.streams)
+	reading, stop := factory.CancelOnClosedOutput(ctx, rec.streams)
 	defer stop()
 	watching, end := context.WithCancelCause(reading)
 	defer end(nil)
