@@ -51,7 +51,7 @@ func watchOwner(ctx context.Context, f *factory.Factory) error {
 	}
 }
 
-// eventWriter returns a function that prints an event as a table row, or as a document in a machine-readable format.
+// newEventWriter returns a function that prints an event as a table row, or as a document in a machine-readable format.
 func newEventWriter(f *factory.Factory, format string, first *checks.Assessment) func(report.OwnershipEvent) error {
 	if !f.IsTableOutput() {
 		return func(e report.OwnershipEvent) error { return f.Style().WriteLine(f.Streams.Out, format, e) }
