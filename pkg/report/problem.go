@@ -7,19 +7,12 @@ import (
 	"github.com/vipctl/vipctl/pkg/checks"
 )
 
-// problemGrids renders a block for each problem, followed by the notes.
-func problemGrids(list []checks.Problem) []Grid {
-	var grids []Grid
-	var notes Grid
+// problemGrids renders a block for each problem.
+func problemGrids(list []checks.Problem) (grids []Grid) {
 	for _, p := range list {
-		if p.Severity == string(checks.Note) {
-			notes.Footer = append(notes.Footer, problemHeadline(p))
-			notes.Footer = append(notes.Footer, renderSection("Evidence", p.Evidence)...)
-			continue
-		}
 		grids = append(grids, problemGrid(p))
 	}
-	return append(grids, notes)
+	return grids
 }
 
 // problemGrid renders the summary and check ID of a problem, then its evidence, impact and fix.
