@@ -25,23 +25,25 @@ import (
 	"github.com/vipctl/vipctl/pkg/probe"
 )
 
-// outageLengths has the lengths of the outages that the bench makes.
+// outageLengths lists the durations of the simulated outages.
 var outageLengths = []time.Duration{50 * time.Millisecond, 200 * time.Millisecond, time.Second, 3 * time.Second, 12 * time.Second}
 
-// How vipctl probes by default, and the largest error that it can have: an interval and 5 ms.
+// The default probe settings of vipctl, and the largest acceptable measurement error, which is one probe
+// interval plus 5ms.
 var (
 	defaultPacer = probe.Pacer{Interval: 20 * time.Millisecond, Timeout: 200 * time.Millisecond}
-	worstError   = defaultPacer.Interval + 5*time.Millisecond
+	maxError     = defaultPacer.Interval + 5*time.Millisecond
 )
 
-// tool is a way to measure an outage. It probes until ctx ends, and returns how long the port was gone
-// according to the tool.
+// tool is a method of measuring an outage. measure probes until ctx is canceled and returns the measured
+// downtime.
 type tool struct {
 	name    string
 	measure func(ctx context.Context, at netip.AddrPort) time.Duration
 }
 
-// tools are the common ways to measure an outage. For all of them, a successful connection is a good answer.
+// tools lists common methods to compare with vipctl. All of them count an established connection as a
+// success.
 var tools = []tool{
 	{"`curl -m 1` in a loop, with a second's pause", func(ctx context.Context, at netip.AddrPort) time.Duration {
 		return probeInLoop(ctx, at, time.Second, func(time.Duration) time.Duration { return time.Second })
@@ -62,8 +64,8 @@ var tools = []tool{
 	}},
 }
 
-// probeInLoop sends one probe after the other, like a loop in a shell, and returns the time from the first failure
-// to the next success.
+// probeInLoop probes sequentially, like a shell loop, and returns the time from the first failure to the next
+// success.
 func probeInLoop(ctx context.Context, at netip.AddrPort, timeout time.Duration, pause func(took time.Duration) time.Duration) time.Duration {
 	var down, length time.Duration
 	clock := probe.NewClock()
@@ -88,14 +90,15 @@ func probeInLoop(ctx context.Context, at netip.AddrPort, timeout time.Duration, 
 	return length
 }
 
-// trial is one outage with all its measurements.
+// trial holds the actual and the measured durations of one outage.
 type trial struct {
 	truth  time.Duration
 	vipctl outage.Measurement
-	by     []time.Duration // by tools
+	by     []time.Duration // indexed like tools
 }
 
-// benchAccuracy makes outages of known length on loopback, and prints the errors of each tool as Markdown.
+// benchAccuracy simulates outages of known duration on loopback and prints each tool's measurement error as
+// Markdown.
 func benchAccuracy(ctx context.Context, args []string, out io.Writer) error {
 	flags := flag.NewFlagSet("bench accuracy", flag.ContinueOnError)
 	n := flags.Int("n", 30, "how many outages of each length")
@@ -118,7 +121,7 @@ func benchAccuracy(ctx context.Context, args []string, out io.Writer) error {
 			free <- struct{}{}
 			running.Go(func() {
 				defer func() { <-free }()
-				trial, err := try(ctx, length)
+				trial, err := runTrial(ctx, length)
 				mu.Lock()
 				defer mu.Unlock()
 				trials[i], failed = append(trials[i], trial), errors.Join(failed, err)
@@ -137,8 +140,8 @@ func benchAccuracy(ctx context.Context, args []string, out io.Writer) error {
 	return nil
 }
 
-// try makes one outage on a new port.
-func try(ctx context.Context, length time.Duration) (trial, error) {
+// runTrial simulates one outage on a new port and measures it with vipctl and all tools.
+func runTrial(ctx context.Context, length time.Duration) (trial, error) {
 	var plain net.ListenConfig
 	plain.SetMultipathTCP(false) // MPTCP does not support filters
 	l, err := plain.Listen(ctx, "tcp", "127.0.0.1:0")
@@ -159,37 +162,37 @@ func try(ctx context.Context, length time.Duration) (trial, error) {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	var (
-		asking  sync.WaitGroup
+		probing sync.WaitGroup
 		samples probe.Recorder
 		clock   = probe.NewClock()
 		one     = trial{by: make([]time.Duration, len(tools))}
 	)
-	asking.Go(func() { probe.Run(ctx, clock, defaultPacer, probe.TCP{Addr: at}, samples.Add) })
+	probing.Go(func() { probe.Run(ctx, clock, defaultPacer, probe.TCP{Addr: at}, samples.Add) })
 	for i, t := range tools {
-		asking.Go(func() { one.by[i] = t.measure(ctx, at) })
+		probing.Go(func() { one.by[i] = t.measure(ctx, at) })
 	}
-	_ = pause.For(ctx, time.Second+rand.N(2*time.Second)) // so that it begins at a random moment between two probes
-	from, err := silence(l, true)
+	_ = pause.For(ctx, time.Second+rand.N(2*time.Second)) // start the outage at a random point between two probes
+	from, err := setDropFilter(l, true)
 	if err != nil {
 		return one, err
 	}
 	_ = pause.For(ctx, length)
-	to, err := silence(l, false)
+	to, err := setDropFilter(l, false)
 	if err != nil {
 		return one, err
 	}
-	_ = pause.For(ctx, 6*time.Second) // until the slowest tool has sent another probe
+	_ = pause.For(ctx, 6*time.Second) // let the slowest tool send another probe
 	stop()
-	asking.Wait()
+	probing.Wait()
 	one.truth = to.Sub(from)
 	fault := from.Sub(clock.Start)
 	one.vipctl = outage.Measure(samples.Samples(0), outage.Config{Fault: fault, Settle: time.Second, Interval: defaultPacer.Interval, Timeout: defaultPacer.Timeout})
 	return one, nil
 }
 
-// silence makes the kernel drop all packets to the port, as if its address were gone, or ends that. It returns
-// the time at which it did so.
-func silence(l net.Listener, on bool) (at time.Time, err error) {
+// setDropFilter attaches or detaches a socket filter that drops all packets to the listener, as if its
+// address were unreachable. It returns the time of the change.
+func setDropFilter(l net.Listener, on bool) (at time.Time, err error) {
 	raw, err := l.(*net.TCPListener).SyscallConn()
 	if err != nil {
 		return at, err
@@ -210,30 +213,30 @@ func silence(l net.Listener, on bool) (at time.Time, err error) {
 // printTrials prints a row for vipctl, and one for each tool.
 func printTrials(out io.Writer, length time.Duration, trials []trial) {
 	within := 0
-	said := make([][]time.Duration, 1+len(tools))
+	reported := make([][]time.Duration, 1+len(tools))
 	errs := make([][]time.Duration, 1+len(tools))
 	for _, t := range trials {
 		if t.vipctl.Outage.Lower <= t.truth && t.truth <= t.vipctl.Outage.Upper {
 			within++
 		}
 		for i, value := range append([]time.Duration{t.vipctl.Outage.Value}, t.by...) {
-			said[i], errs[i] = append(said[i], value), append(errs[i], (value-t.truth).Abs())
+			reported[i], errs[i] = append(reported[i], value), append(errs[i], (value-t.truth).Abs())
 		}
 	}
-	for i := range said {
-		slices.Sort(said[i])
+	for i := range reported {
+		slices.Sort(reported[i])
 		slices.Sort(errs[i])
 		name, bounds := "vipctl", fmt.Sprintf("%d of %d", within, len(trials))
 		if i > 0 {
 			name, bounds = tools[i-1].name, "it has none"
 		}
 		most := errs[i][int(math.Ceil(0.95*float64(len(errs[i]))))-1]
-		text := figureOf(most)
-		if i == 0 && most > worstError {
+		text := formatSeconds(most)
+		if i == 0 && most > maxError {
 			text += ", which is too much"
 		}
-		fmt.Fprintln(out, "| "+strings.Join([]string{figureOf(length), name, figureOf(said[i][0]) + " - " + figureOf(said[i][len(said[i])-1]), text, bounds}, " | ")+" |")
+		fmt.Fprintln(out, "| "+strings.Join([]string{formatSeconds(length), name, formatSeconds(reported[i][0]) + " - " + formatSeconds(reported[i][len(reported[i])-1]), text, bounds}, " | ")+" |")
 	}
 }
 
-func figureOf(d time.Duration) string { return fmt.Sprintf("%.3f s", d.Seconds()) }
+func formatSeconds(d time.Duration) string { return fmt.Sprintf("%.3f s", d.Seconds()) }

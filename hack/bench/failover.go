@@ -26,48 +26,49 @@ import (
 	"github.com/vipctl/vipctl/pkg/probe"
 )
 
-// goalFailoverCPU is the CPU time that a monitor with fast failover, or three agents, can take while nothing happens, in
-// percent of a core.
+// goalFailoverCPU is the idle CPU budget for a monitor with fast failover, or for three agents, in percent of
+// a core.
 const goalFailoverCPU = 2
 
-// goals are for half of the power cuts and for 19 of 20, in seconds, of an owner that leads etcd and of one that follows.
+// goals holds the median and 95th percentile failover goals in seconds, for an owner that is the etcd leader
+// and for an owner that is a follower.
 type goals struct{ leads, follows [2]float64 }
 
-// fastGoals are the goals of what does fast failover.
+// fastGoals maps each fast failover component to its goals.
 var fastGoals = map[string]goals{
 	"agents":  {leads: [2]float64{1.3, 2}, follows: [2]float64{0.5, 0.7}},
 	"monitor": {leads: [2]float64{1.3, 2.5}, follows: [2]float64{0.8, 1.5}},
 }
 
-// crash is a kind of power cut of the VIP's owner, with the length of each outage.
+// crash is a power cut scenario for the VIP owner, with the measured downtimes.
 type crash struct {
-	leads, fast bool // whether the owner is etcd's leader, and whether there is fast failover
+	leads, fast bool // whether the owner is the etcd leader, and whether fast failover is enabled
 	rounds      int
 	goal        [2]float64 // see goals; 0 means none
-	withoutVIP  []float64
+	downtimes   []float64
 }
 
 func (c crash) String() string {
 	return map[bool]string{true: "leads", false: "follows"}[c.leads] + " | " + map[bool]string{true: "on", false: "off"}[c.fast]
 }
 
-// benchFailover cuts the power of the VIP's owner repeatedly, with and without fast failover, and prints for
-// how long the VIP was gone, as Markdown. If it is interrupted, it prints the results so far.
+// benchFailover repeatedly cuts the power of the VIP owner, with and without fast failover, and prints the
+// downtimes as Markdown. If it is interrupted, it prints the partial results.
 func benchFailover(ctx context.Context, args []string, out io.Writer) error {
-	if len(args) > 1 && args[0] == inside {
-		return connect(ctx, args[1])
+	if len(args) > 1 && args[0] == workstationFlag {
+		return probeVIP(ctx, args[1])
 	}
 	flags := flag.NewFlagSet("bench failover", flag.ContinueOnError)
 	fast := flags.Int("fast", 20, "how many power cuts with fast failover, of an owner that is etcd's leader and of one that is a follower")
 	alone := flags.Int("alone", 3, "the same without fast failover; each takes more than a minute")
 	by := flags.String("by", "agents", "what does fast failover: agents on the nodes, or a monitor")
 	owner := flags.String("owner", "leads,follows", "the owner's role in etcd")
-	calm := flags.Duration("calm", time.Minute, "for how long to measure the CPU time of fast failover, before the power cuts")
+	idleTime := flags.Duration("calm", time.Minute, "for how long to measure the CPU time of fast failover, before the power cuts")
 	vipctl := flags.String("vipctl", "", "the binary to measure (default: built from this tree)")
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
-	if *fast < 0 || *alone < 0 || *calm <= 0 {
+	if *fast < 0 || *alone < 0 || *idleTime <= 0 {
 		return errors.New("-fast and -alone must not be negative, and -calm above 0")
 	}
 	goal, ok := fastGoals[*by]
@@ -84,12 +85,12 @@ func benchFailover(ctx context.Context, args []string, out io.Writer) error {
 	if len(all) == 0 {
 		return errors.New("-owner must be leads, follows or both, and -fast or -alone above 0")
 	}
-	before := thisMachine()
-	cpu, err := crashOwners(ctx, *vipctl, *by, all, *calm)
+	before := describeMachine()
+	cpu, err := crashOwners(ctx, *vipctl, *by, all, *idleTime)
 	fmt.Fprintf(out, "%s\n\n| the owner, in etcd | fast failover | power cuts | shortest | median | 95 %% | longest (s) | goal |\n|---|---|---|---|---|---|---|---|\n", before)
 	for _, c := range all {
-		if len(c.withoutVIP) > 0 {
-			fmt.Fprintln(out, c.row())
+		if len(c.downtimes) > 0 {
+			fmt.Fprintln(out, c.renderRow())
 		}
 	}
 	if cpu > 0 {
@@ -98,10 +99,10 @@ func benchFailover(ctx context.Context, args []string, out io.Writer) error {
 	return err
 }
 
-// row returns the crash's row of the table.
-func (c crash) row() string {
-	f := newFigure("", "s", 0, c.withoutVIP...)
-	sorted := slices.Sorted(slices.Values(c.withoutVIP))
+// renderRow returns the scenario's row of the Markdown table.
+func (c crash) renderRow() string {
+	f := newFigure("", "s", 0, c.downtimes...)
+	sorted := slices.Sorted(slices.Values(c.downtimes))
 	most := sorted[int(math.Ceil(0.95*float64(len(sorted))))-1]
 	goal := "-"
 	if half, almostAll := c.goal[0], c.goal[1]; half > 0 {
@@ -114,8 +115,8 @@ func (c crash) row() string {
 	return fmt.Sprintf("| %s | %d | %.2f | %.2f | %.2f | %.2f | %s |", c, len(sorted), f.Min, f.Median, most, f.Max, goal)
 }
 
-// crashOwners does all power cuts, and returns the CPU time of fast failover while nothing happens, in percent of a core.
-func crashOwners(ctx context.Context, vipctl, by string, all []crash, calm time.Duration) (cpu float64, err error) {
+// crashOwners runs all scenarios and returns the idle CPU usage of fast failover, in percent of a core.
+func crashOwners(ctx context.Context, vipctl, by string, all []crash, idleTime time.Duration) (cpu float64, err error) {
 	dir, err := os.MkdirTemp("", "vipctl-bench-")
 	if err != nil {
 		return 0, err
@@ -123,23 +124,23 @@ func crashOwners(ctx context.Context, vipctl, by string, all []crash, calm time.
 	defer func() { _ = os.RemoveAll(dir) }()
 	if vipctl == "" {
 		vipctl = filepath.Join(dir, "vipctl")
-		if err := build(ctx, vipctl); err != nil {
+		if err := buildVipctl(ctx, vipctl); err != nil {
 			return 0, err
 		}
 	}
 	if all[0].fast {
-		if cpu, err = crashFast(ctx, vipctl, dir, by, all, calm); err != nil {
+		if cpu, err = crashWithFastFailover(ctx, vipctl, dir, by, all, idleTime); err != nil {
 			return cpu, err
 		}
 	}
 	if all[len(all)-1].fast {
 		return cpu, nil
 	}
-	return cpu, withLab(ctx, vipctl, dir, "", func(l *failover.Lab) error { return crashEach(ctx, l, all, false) })
+	return cpu, withLab(ctx, vipctl, dir, "", func(l *failover.Lab) error { return runCrashRounds(ctx, l, all, false) })
 }
 
-// crashFast does the power cuts with fast failover.
-func crashFast(ctx context.Context, vipctl, dir, by string, all []crash, calm time.Duration) (cpu float64, err error) {
+// crashWithFastFailover measures the idle CPU usage of fast failover and runs the scenarios that enable it.
+func crashWithFastFailover(ctx context.Context, vipctl, dir, by string, all []crash, idleTime time.Duration) (cpu float64, err error) {
 	agent, mark := vipctl, "\x00agent\x00"
 	if by == "monitor" {
 		agent, mark = "", "\x00--fast-failover\x00"
@@ -152,15 +153,15 @@ func crashFast(ctx context.Context, vipctl, dir, by string, all []crash, calm ti
 			}
 			defer end()
 		}
-		if cpu, err = cpuOf(ctx, mark, calm); err != nil {
+		if cpu, err = measureCPU(ctx, mark, idleTime); err != nil {
 			return err
 		}
-		return crashEach(ctx, l, all, true)
+		return runCrashRounds(ctx, l, all, true)
 	})
 	return cpu, err
 }
 
-// withLab runs do in a new lab, whose nodes have the agent of that vipctl unless it is "".
+// withLab calls do with a new lab. If agent is not "", the nodes run that binary as their agent.
 func withLab(ctx context.Context, vipctl, dir, agent string, do func(*failover.Lab) error) (err error) {
 	spec := lab.Spec{Name: fmt.Sprintf("bench-%d", os.Getpid()), Agent: agent}.Default()
 	up, err := lab.Up(ctx, spec, lab.Options{Bound: true})
@@ -171,10 +172,11 @@ func withLab(ctx context.Context, vipctl, dir, agent string, do func(*failover.L
 	return do(&failover.Lab{Lab: up, Program: vipctl, Dir: dir})
 }
 
-// cpuOf returns the CPU time of the processes whose command line has the mark, in percent of a core.
-func cpuOf(ctx context.Context, mark string, calm time.Duration) (percent float64, err error) {
+// measureCPU returns the CPU usage of the child processes whose command line contains mark, in percent of a
+// core.
+func measureCPU(ctx context.Context, mark string, idleTime time.Duration) (percent float64, err error) {
 	usage := func() (sum time.Duration, err error) {
-		below, err := procfs.Below(os.Getpid())
+		below, err := procfs.Descendants(os.Getpid())
 		for _, p := range below {
 			if args, err := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", p.PID)); err == nil && strings.Contains(string(args), mark) {
 				sum += p.CPU
@@ -182,23 +184,23 @@ func cpuOf(ctx context.Context, mark string, calm time.Duration) (percent float6
 		}
 		return sum, err
 	}
-	if err := pause.For(ctx, 10*time.Second); err != nil { // the start takes more
+	if err := pause.For(ctx, 10*time.Second); err != nil { // skip the higher load during startup
 		return 0, err
 	}
 	before, err := usage()
 	if err != nil {
 		return 0, err
 	}
-	if err := pause.For(ctx, calm); err != nil {
+	if err := pause.For(ctx, idleTime); err != nil {
 		return 0, err
 	}
 	after, err := usage()
-	return 100 * (after - before).Seconds() / calm.Seconds(), err
+	return 100 * (after - before).Seconds() / idleTime.Seconds(), err
 }
 
-// crashEach does the power cuts with or without fast failover. It alternates between owners that are etcd's
-// leader and a follower.
-func crashEach(ctx context.Context, l *failover.Lab, all []crash, fast bool) error {
+// runCrashRounds runs the scenarios that match fast. It alternates between an owner that is the etcd leader
+// and an owner that is a follower.
+func runCrashRounds(ctx context.Context, l *failover.Lab, all []crash, fast bool) error {
 	for round := 0; ; round++ {
 		isDone := true
 		for i := range all {
@@ -207,12 +209,12 @@ func crashEach(ctx context.Context, l *failover.Lab, all []crash, fast bool) err
 				continue
 			}
 			isDone = false
-			gone, err := crashOwner(ctx, l, *c)
+			downtime, err := crashOwner(ctx, l, *c)
 			if err != nil {
 				return fmt.Errorf("%s, power cut %d: %w", c, round+1, err)
 			}
-			c.withoutVIP = append(c.withoutVIP, gone.Seconds())
-			fmt.Fprintf(os.Stderr, "%s | %d of %d | %.2f s\n", c, round+1, c.rounds, gone.Seconds())
+			c.downtimes = append(c.downtimes, downtime.Seconds())
+			fmt.Fprintf(os.Stderr, "%s | %d of %d | %.2f s\n", c, round+1, c.rounds, downtime.Seconds())
 		}
 		if isDone {
 			return nil
@@ -220,30 +222,30 @@ func crashEach(ctx context.Context, l *failover.Lab, all []crash, fast bool) err
 	}
 }
 
-// crashOwner cuts the power of the VIP's owner, and switches it on again once another node has the VIP. It
-// returns the time without the VIP.
-func crashOwner(ctx context.Context, l *failover.Lab, c crash) (gone time.Duration, err error) {
+// crashOwner cuts the power of the VIP owner and restores it after another node has acquired the VIP. It
+// returns the downtime.
+func crashOwner(ctx context.Context, l *failover.Lab, c crash) (downtime time.Duration, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 6*time.Minute)
 	defer cancel()
 	if _, err := l.Arrange(ctx, c.leads); err != nil {
 		return 0, err
 	}
-	calmFor := 5*time.Second + rand.N(time.Second) // until the monitor is connected to every etcd
+	settleTime := 5*time.Second + rand.N(time.Second) // let the monitor connect to every etcd member
 	if !c.fast {
-		calmFor = 5*time.Second + rand.N(20*time.Second) // a lease is renewed every 20 s
+		settleTime = 5*time.Second + rand.N(20*time.Second) // randomize the phase of the 20s lease renewal
 	}
-	if err := pause.For(ctx, calmFor); err != nil {
+	if err := pause.For(ctx, settleTime); err != nil {
 		return 0, err
 	}
-	roles, err := l.Arrange(ctx, c.leads) // etcd can have elected another leader
+	roles, err := l.Arrange(ctx, c.leads) // etcd may have elected another leader
 	if err != nil {
 		return 0, err
 	}
 	connecting, stop := context.WithCancel(ctx)
 	defer stop()
-	go func() { // the log has an answer only if there is a client
+	go func() { // the lab logs that a node answered only if a client connects
 		self, _ := os.Executable()
-		_, _ = l.Exec(connecting, lab.Command{Args: []string{self, "failover", inside, lab.DefaultVIP.String()}, Env: os.Environ(), Dir: "/", Stdin: os.Stdin, Stdout: os.Stderr, Stderr: os.Stderr})
+		_, _ = l.Exec(connecting, lab.Command{Args: []string{self, "failover", workstationFlag, lab.DefaultVIP.String()}, Env: os.Environ(), Dir: "/", Stdin: os.Stdin, Stdout: os.Stderr, Stderr: os.Stderr})
 	}()
 	if err := pause.For(ctx, time.Second); err != nil {
 		return 0, err
@@ -261,7 +263,7 @@ func crashOwner(ctx context.Context, l *failover.Lab, c crash) (gone time.Durati
 		case e.Kind == truth.LinkCut && e.Node == roles.Owner:
 			cut = e.At
 		case e.Kind == truth.Answered && e.Node != roles.Owner && cut > 0:
-			gone = e.At - cut
+			downtime = e.At - cut
 			return answered
 		}
 		return nil
@@ -269,11 +271,11 @@ func crashOwner(ctx context.Context, l *failover.Lab, c crash) (gone time.Durati
 	if !errors.Is(err, answered) {
 		return 0, fmt.Errorf("no other node has answered: %w", errors.Join(ctx.Err(), err))
 	}
-	return gone, l.Undo(ctx, power)
+	return downtime, l.Undo(ctx, power)
 }
 
-// connect runs on the workstation, and repeatedly connects to the VIP until it is killed.
-func connect(ctx context.Context, vip string) error {
+// probeVIP runs on the workstation and connects to the VIP repeatedly until the process is killed.
+func probeVIP(ctx context.Context, vip string) error {
 	addr, err := netip.ParseAddr(vip)
 	if err != nil {
 		return err

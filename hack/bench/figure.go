@@ -10,20 +10,20 @@ import (
 	"text/tabwriter"
 )
 
-// figure has the measured values of one quantity.
+// figure holds the measurements of one quantity and their statistics.
 type figure struct {
 	What   string    `json:"what"`
 	Unit   string    `json:"unit"`
-	Values []float64 `json:"values"` // in the order of their measurement
+	Values []float64 `json:"values"` // in measurement order
 	Min    float64   `json:"min"`
 	Median float64   `json:"median"`
 	Max    float64   `json:"max"`
-	// Goal is the limit that the median must stay below; 0 means none.
+	// Goal is the exclusive upper limit for the median. Zero means no goal.
 	Goal float64 `json:"goal,omitempty"`
 	Met  *bool   `json:"met,omitempty"`
 }
 
-// newFigure needs at least one value.
+// newFigure computes the statistics of values, which must not be empty.
 func newFigure(what, unit string, goal float64, values ...float64) figure {
 	sorted := slices.Sorted(slices.Values(values))
 	n := len(sorted)
@@ -35,14 +35,14 @@ func newFigure(what, unit string, goal float64, values ...float64) figure {
 	return f
 }
 
-// report is a bench's result.
+// report is the result of a benchmark.
 type report struct {
 	Bench   string   `json:"bench"`
 	Machine machine  `json:"machine"`
 	Figures []figure `json:"figures"`
 }
 
-// write prints the report as a table or, with format json, as JSON.
+// write prints the report as JSON if format is "json", and as a table otherwise.
 func (r report) write(out io.Writer, format string) error {
 	if format == "json" {
 		enc := json.NewEncoder(out)
@@ -53,12 +53,12 @@ func (r report) write(out io.Writer, format string) error {
 	t := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(t, "WHAT\tN\tMIN\tMEDIAN\tMAX\tUNIT\tGOAL")
 	for _, f := range r.Figures {
-		fmt.Fprintf(t, "%s\t%d\t%.4g\t%.4g\t%.4g\t%s\t%s\n", f.What, len(f.Values), f.Min, f.Median, f.Max, f.Unit, f.goal())
+		fmt.Fprintf(t, "%s\t%d\t%.4g\t%.4g\t%.4g\t%s\t%s\n", f.What, len(f.Values), f.Min, f.Median, f.Max, f.Unit, f.formatGoal())
 	}
 	return t.Flush()
 }
 
-func (f figure) goal() string {
+func (f figure) formatGoal() string {
 	switch {
 	case f.Met == nil:
 		return "-"

@@ -22,8 +22,8 @@ func TestFigures(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			first := tt.values[0]
 			f := newFigure("x", "s", 3, tt.values...)
-			if f.Min != tt.min || f.Median != tt.median || f.Max != tt.max || f.goal() != tt.goal {
-				t.Errorf("newFigure(%v) = %+v, goal %q; want %v, %v, %v, %q", tt.values, f, f.goal(), tt.min, tt.median, tt.max, tt.goal)
+			if f.Min != tt.min || f.Median != tt.median || f.Max != tt.max || f.formatGoal() != tt.goal {
+				t.Errorf("newFigure(%v) = %+v, goal %q; want %v, %v, %v, %q", tt.values, f, f.formatGoal(), tt.min, tt.median, tt.max, tt.goal)
 			}
 			if f.Values[0] != first {
 				t.Errorf("values = %v; want them in their original order", f.Values)
@@ -38,8 +38,8 @@ func TestFigures(t *testing.T) {
 
 func TestRatiosCompareSameRounds(t *testing.T) {
 	took := map[string][]float64{"old owner": {100, 400, 100}, "new owner": {50, 100, 60}}
-	f := ratios(took, "new", "old", " owner")
-	if f.Min != 0.25 || f.Median != 0.5 || f.Max != 0.6 || f.goal() != "< 1: met" {
-		t.Errorf("ratios = %+v, %s; want 0.25, 0.5 and 0.6, and the goal met", f, f.goal())
+	f := compareBinaries(took, "new", "old", " owner")
+	if f.Min != 0.25 || f.Median != 0.5 || f.Max != 0.6 || f.formatGoal() != "< 1: met" {
+		t.Errorf("ratios = %+v, %s; want 0.25, 0.5 and 0.6, and the goal met", f, f.formatGoal())
 	}
 }

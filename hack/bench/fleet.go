@@ -27,11 +27,11 @@ import (
 	"github.com/vipctl/vipctl/pkg/lab/netns"
 )
 
-// The limits for "vipctl owner --all-contexts" on two cores, which it shares with the fleet.
+// The goals for "vipctl owner --all-contexts" on two cores, which are shared with the simulated fleet.
 const (
 	goalFleetWall  = 5.0   // seconds, for 1,000 nodes
 	goalFleetRSS   = 250.0 // MiB
-	goalFleetRatio = 1.3   // between the times per node in the largest and the smallest fleet
+	goalFleetRatio = 1.3   // time per node in the largest fleet relative to the smallest fleet
 )
 
 // fleetOptions are the flags of "bench fleet".
@@ -43,7 +43,7 @@ type fleetOptions struct {
 	inside bool
 }
 
-func parseFleet(args []string) (o fleetOptions, err error) {
+func parseFleetFlags(args []string) (o fleetOptions, err error) {
 	flags := flag.NewFlagSet("bench fleet", flag.ContinueOnError)
 	sizes := flags.String("nodes", "100,1000", "sizes of the fleets, in nodes; a cluster has three")
 	flags.IntVar(&o.rounds, "rounds", 5, "how often to measure each fleet")
@@ -63,21 +63,21 @@ func parseFleet(args []string) (o fleetOptions, err error) {
 		}
 		o.sizes = append(o.sizes, n)
 	}
-	if o.rounds < 1 || o.format != "table" && o.format != "json" {
+	if o.rounds < 1 || (o.format != "table" && o.format != "json") {
 		return o, errors.New("-rounds must be above 0, and -o table or json")
 	}
 	return o, nil
 }
 
-// benchFleet measures how long vipctl takes to find the owners of a fleet's VIPs. It runs in its own network
-// namespace, in which all addresses are on the loopback link.
+// benchFleet measures how long vipctl takes to find the VIP owners in a fleet. It runs in its own network
+// namespace, where all fleet addresses are on the loopback interface.
 func benchFleet(ctx context.Context, args []string, out io.Writer) error {
-	o, err := parseFleet(args)
+	o, err := parseFleetFlags(args)
 	if err != nil {
 		return err
 	}
 	if !o.inside {
-		return inNamespace(ctx, append([]string{"fleet", "-inside"}, args...), out)
+		return reexecInNamespace(ctx, append([]string{"fleet", "-inside"}, args...), out)
 	}
 	if err := netns.Configure("lo", fleet.Prefix); err != nil {
 		return err
@@ -89,11 +89,11 @@ func benchFleet(ctx context.Context, args []string, out io.Writer) error {
 	defer func() { _ = os.RemoveAll(dir) }()
 	if o.vipctl == "" {
 		o.vipctl = filepath.Join(dir, "vipctl")
-		if err := build(ctx, o.vipctl); err != nil {
+		if err := buildVipctl(ctx, o.vipctl); err != nil {
 			return err
 		}
 	}
-	r := report{Bench: fmt.Sprintf("owner --all-contexts, %d rounds", o.rounds), Machine: thisMachine()}
+	r := report{Bench: fmt.Sprintf("owner --all-contexts, %d rounds", o.rounds), Machine: describeMachine()}
 	var all []fleetTimes
 	for _, nodes := range o.sizes {
 		times, err := measureFleet(ctx, o, dir, nodes)
@@ -106,9 +106,9 @@ func benchFleet(ctx context.Context, args []string, out io.Writer) error {
 	return r.write(out, o.format)
 }
 
-// inNamespace runs this binary again in a new network namespace and, unless this user is root, in a new user
+// reexecInNamespace runs this binary in a new network namespace. For a non-root user, it also creates a user
 // namespace.
-func inNamespace(ctx context.Context, args []string, out io.Writer) error {
+func reexecInNamespace(ctx context.Context, args []string, out io.Writer) error {
 	cmd := exec.CommandContext(ctx, "/proc/self/exe", args...)
 	cmd.Stdout, cmd.Stderr = out, os.Stderr
 	cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: unix.CLONE_NEWNET, Pdeathsig: unix.SIGTERM}
@@ -122,8 +122,8 @@ func inNamespace(ctx context.Context, args []string, out io.Writer) error {
 	return cmd.Run()
 }
 
-// measureFleet measures one fleet. A separate process serves the fleet, because until vipctl is executed, it
-// has a copy of this process's memory, which would count as vipctl's.
+// measureFleet benchmarks one fleet size. A separate process serves the fleet, because a forked child
+// inherits this process's memory until exec, which would inflate the peak RSS of vipctl.
 func measureFleet(ctx context.Context, o fleetOptions, dir string, nodes int) (times fleetTimes, err error) {
 	times.nodes = nodes
 	clusters, err := fleet.Plan(nodes)
@@ -140,8 +140,8 @@ func measureFleet(ctx context.Context, o fleetOptions, dir string, nodes int) (t
 		cmd := exec.CommandContext(ctx, o.vipctl, "owner", "--all-contexts", "-o", "json", "--talosconfig", config)
 		var answer bytes.Buffer
 		cmd.Stdout, cmd.Stderr = &answer, os.Stderr
-		// Not dir itself, because vipctl looks there for a directory called vipctl, which is the name of the
-		// binary.
+		// XDG_CONFIG_HOME must not be dir, because the vipctl binary there has the name of the configuration
+		// directory.
 		cmd.Env = append(os.Environ(), "KUBECONFIG=", "VIPCTL_CONFIG=", "XDG_CONFIG_HOME="+filepath.Join(dir, "config"))
 		before := served()
 		begin := time.Now()
@@ -149,7 +149,7 @@ func measureFleet(ctx context.Context, o fleetOptions, dir string, nodes int) (t
 			return times, fmt.Errorf("vipctl: %w", err)
 		}
 		wall := time.Since(begin)
-		right, err := rightOwners(answer.Bytes(), clusters)
+		right, err := countCorrectOwners(answer.Bytes(), clusters)
 		if err != nil {
 			return times, err
 		}
@@ -167,7 +167,8 @@ func measureFleet(ctx context.Context, o fleetOptions, dir string, nodes int) (t
 	return times, nil
 }
 
-// startFleet starts "bench serve-fleet" and returns once it is ready. served returns its CPU time so far.
+// startFleet starts "bench serve-fleet" and waits until it is ready. served returns the CPU time that the
+// server has used.
 func startFleet(ctx context.Context, nodes int, config string) (served func() time.Duration, stop func() error, err error) {
 	cmd := exec.CommandContext(ctx, "/proc/self/exe", "serve-fleet", strconv.Itoa(nodes), config)
 	cmd.Stderr = os.Stderr
@@ -188,14 +189,14 @@ func startFleet(ctx context.Context, nodes int, config string) (served func() ti
 		return nil, nil, errors.Join(errors.New("the fleet did not start"), err, stop())
 	}
 	return func() time.Duration {
-		below, _ := procfs.Below(os.Getpid()) // an ended process has no CPU time
+		below, _ := procfs.Descendants(os.Getpid()) // an exited process counts as zero
 		return procfs.CPU(slices.DeleteFunc(below, func(p procfs.Process) bool { return p.PID != cmd.Process.Pid }))
 	}, stop, nil
 }
 
 const ready = "ready\n"
 
-// serveFleet serves a fleet until its stdin ends.
+// serveFleet serves a fleet until stdin is closed.
 func serveFleet(_ context.Context, args []string, out io.Writer) error {
 	if len(args) != 2 {
 		return errors.New("usage: bench serve-fleet NODES TALOSCONFIG (bench fleet runs it)")
@@ -227,8 +228,8 @@ func serveFleet(_ context.Context, args []string, out io.Writer) error {
 	return err
 }
 
-// rightOwners counts the clusters in an OwnershipList that have the right owner for the VIP.
-func rightOwners(list []byte, clusters []fleet.Cluster) (right int, err error) {
+// countCorrectOwners returns the number of clusters for which an OwnershipList reports the correct VIP owner.
+func countCorrectOwners(list []byte, clusters []fleet.Cluster) (right int, err error) {
 	var doc struct {
 		Items []struct {
 			Context string

@@ -23,14 +23,14 @@ func TestFleetFlags(t *testing.T) {
 		"no rounds":         {[]string{"-rounds", "0"}, nil},
 		"an unknown format": {[]string{"-o", "xml"}, nil},
 	} {
-		o, err := parseFleet(tt.args)
+		o, err := parseFleetFlags(tt.args)
 		if (err != nil) != (tt.sizes == nil) || err == nil && !slices.Equal(o.sizes, tt.sizes) {
 			t.Errorf("%s: parseFleet(%q) = %v, %v; want %v", name, tt.args, o.sizes, err, tt.sizes)
 		}
 	}
 }
 
-func TestRightOwners(t *testing.T) {
+func TestCountCorrectOwners(t *testing.T) {
 	clusters, err := fleet.Plan(9)
 	if err != nil {
 		t.Fatal(err)
@@ -62,7 +62,7 @@ func TestRightOwners(t *testing.T) {
 		"in wrong order": {func(i []item) []item { i[0], i[1] = i[1], i[0]; return i }, -1},
 		"no items":       {func([]item) []item { return nil }, -1},
 	} {
-		right, err := rightOwners(list(tt.edit), clusters)
+		right, err := countCorrectOwners(list(tt.edit), clusters)
 		if (err != nil) != (tt.right < 0) || err == nil && right != tt.right {
 			t.Errorf("%s: rightOwners() = %d, %v; want %d", name, right, err, tt.right)
 		}
@@ -93,8 +93,8 @@ func TestFleetFigures(t *testing.T) {
 		"CPU time per node, 1000 to 100 nodes":             {0.9, "-"},
 	} {
 		f := got[what]
-		if diff := f.Median - want.median; diff > 1e-9 || diff < -1e-9 || len(f.Values) == 0 || f.goal() != want.goal {
-			t.Errorf("%s = %v, goal %q; want %v, %q", what, f.Median, f.goal(), want.median, want.goal)
+		if diff := f.Median - want.median; diff > 1e-9 || diff < -1e-9 || len(f.Values) == 0 || f.formatGoal() != want.goal {
+			t.Errorf("%s = %v, goal %q; want %v, %q", what, f.Median, f.formatGoal(), want.median, want.goal)
 		}
 	}
 }

@@ -7,19 +7,19 @@ import (
 	"time"
 )
 
-// fleetTimes has the measurements of all rounds with one fleet.
+// fleetTimes holds the measurements of all rounds for one fleet size.
 type fleetTimes struct {
 	nodes             int
-	wall, cpu, served []float64 // s; served is the fleet's own CPU time
+	wall, cpu, served []float64 // seconds; served is the CPU time of the fleet server
 	rss               []float64 // MiB
-	right             []float64 // clusters
+	correct           []float64 // clusters with the correct owner
 }
 
-// add adds the measurements of one round. The memory is in KiB, as in getrusage(2).
+// add appends the measurements of one round. rss is in KiB, as in getrusage(2).
 func (t *fleetTimes) add(wall, cpu, served time.Duration, rss int64, right int) {
 	t.wall, t.cpu = append(t.wall, wall.Seconds()), append(t.cpu, cpu.Seconds())
 	t.served = append(t.served, served.Seconds())
-	t.rss, t.right = append(t.rss, float64(rss)/1024), append(t.right, float64(right))
+	t.rss, t.correct = append(t.rss, float64(rss)/1024), append(t.correct, float64(right))
 }
 
 // perNode converts seconds to milliseconds per node.
@@ -31,8 +31,8 @@ func (t *fleetTimes) perNode(seconds []float64) []float64 {
 	return ms
 }
 
-// fleetFigures returns the figures of each fleet, and the ratio between the times per node of the last and the
-// first fleet.
+// fleetFigures returns the figures for each fleet size, and the ratios of the per-node times of the last
+// fleet to the first fleet.
 func fleetFigures(all []fleetTimes) []figure {
 	var figures []figure
 	for _, t := range all {
@@ -47,7 +47,7 @@ func fleetFigures(all []fleetTimes) []figure {
 			newFigure(name+"vipctl's CPU time per node", "ms", 0, t.perNode(t.cpu)...),
 			newFigure(name+"the fleet's CPU time per node", "ms", 0, t.perNode(t.served)...),
 			newFigure(name+"vipctl's peak memory (RSS)", "MiB", rss, t.rss...),
-			newFigure(fmt.Sprintf("%sVIPs owned by the right node, of %d", name, t.nodes/3), "VIPs", 0, t.right...),
+			newFigure(fmt.Sprintf("%sVIPs owned by the right node, of %d", name, t.nodes/3), "VIPs", 0, t.correct...),
 		)
 	}
 	if len(all) > 1 {

@@ -11,16 +11,16 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// machine describes the machine on which the figures were measured.
+// machine describes the host that ran the benchmark.
 type machine struct {
 	CPUs   int    `json:"cpus"`
 	Kernel string `json:"kernel"`
 	Go     string `json:"go"`
-	// Load is the average number of runnable processes in the previous minute.
+	// Load is the one-minute load average.
 	Load string `json:"load"`
 }
 
-func thisMachine() machine {
+func describeMachine() machine {
 	m := machine{CPUs: runtime.NumCPU(), Go: runtime.Version()}
 	var name unix.Utsname
 	if unix.Uname(&name) == nil {

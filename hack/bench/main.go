@@ -1,7 +1,7 @@
 //go:build linux
 
-// Command bench measures the lab and vipctl, and compares the figures with their goals. Each subcommand
-// measures one thing and prints it as a table or as JSON. It exits with 0 even if a goal is missed.
+// Command bench benchmarks the lab and vipctl and compares the results with their goals. Each subcommand runs
+// one benchmark and prints a table or JSON. A missed goal does not affect the exit status.
 package main
 
 import (
@@ -22,7 +22,7 @@ import (
 	"github.com/vipctl/vipctl/pkg/lab/process"
 )
 
-// benches are the subcommands.
+// benches maps subcommand names to their implementations.
 var benches = map[string]func(ctx context.Context, args []string, out io.Writer) error{
 	"accuracy":    benchAccuracy,
 	"probers":     benchProbers,
@@ -31,12 +31,12 @@ var benches = map[string]func(ctx context.Context, args []string, out io.Writer)
 	"failover":    benchFailover,
 	"fleet":       benchFleet,
 	"monitor":     benchMonitor,
-	"serve-fleet": serveFleet, // runs the fleet that "bench fleet" measures
+	"serve-fleet": serveFleet, // serves the fleet that "bench fleet" measures
 }
 
 func main() {
 	if len(os.Args) > 2 && os.Args[1] == process.Command {
-		os.Exit(lab.RunProcess(os.Args[2], os.Args[3:])) // the lab runs its processes with this binary
+		os.Exit(lab.RunProcess(os.Args[2], os.Args[3:])) // the lab re-executes this binary for its processes
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), unix.SIGINT, unix.SIGTERM)
 	code := run(ctx, os.Args[1:])

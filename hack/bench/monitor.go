@@ -23,11 +23,12 @@ import (
 	"github.com/vipctl/vipctl/pkg/lab/netns"
 )
 
-// The limits for "vipctl monitor": CPU time in percent of a core, and memory.
+// monitorGoals maps a node count to the goals for "vipctl monitor": CPU usage in percent of a core, and
+// memory in MiB.
 var monitorGoals = map[int]struct{ percent, mib float64 }{3: {1, 60}, 1000: {25, 400}}
 
-// benchMonitor measures the CPU time and memory of a monitor that watches fleets in which nothing happens. It
-// runs in its own network namespace.
+// benchMonitor measures the CPU and memory usage of a monitor that watches an idle fleet. It runs in its own
+// network namespace.
 func benchMonitor(ctx context.Context, args []string, out io.Writer) error {
 	flags := flag.NewFlagSet("bench monitor", flag.ContinueOnError)
 	sizes := flags.String("nodes", "3,1000", "sizes of the fleets, in nodes; a cluster has three")
@@ -40,7 +41,7 @@ func benchMonitor(ctx context.Context, args []string, out io.Writer) error {
 		return err
 	}
 	if !*inside {
-		return inNamespace(ctx, append([]string{"monitor", "-inside"}, args...), out)
+		return reexecInNamespace(ctx, append([]string{"monitor", "-inside"}, args...), out)
 	}
 	if err := netns.Configure("lo", fleet.Prefix); err != nil {
 		return err
@@ -52,11 +53,11 @@ func benchMonitor(ctx context.Context, args []string, out io.Writer) error {
 	defer func() { _ = os.RemoveAll(dir) }()
 	if *vipctl == "" {
 		*vipctl = filepath.Join(dir, "vipctl")
-		if err := build(ctx, *vipctl); err != nil {
+		if err := buildVipctl(ctx, *vipctl); err != nil {
 			return err
 		}
 	}
-	r := report{Bench: fmt.Sprintf("monitor --all-contexts, for %v", *lasting), Machine: thisMachine()}
+	r := report{Bench: fmt.Sprintf("monitor --all-contexts, for %v", *lasting), Machine: describeMachine()}
 	for s := range strings.SplitSeq(*sizes, ",") {
 		nodes, err := strconv.Atoi(s)
 		if err != nil {
@@ -74,7 +75,8 @@ func benchMonitor(ctx context.Context, args []string, out io.Writer) error {
 	return r.write(out, *format)
 }
 
-// measureMonitor returns the CPU time of a fleet's monitor, in percent of a core, and its memory in MiB.
+// measureMonitor returns the monitor's CPU usage in percent of a core and its memory in MiB, for one fleet
+// size.
 func measureMonitor(ctx context.Context, vipctl, dir string, nodes int, settle, lasting time.Duration) (percent, mib float64, err error) {
 	config := filepath.Join(dir, fmt.Sprintf("talosconfig-%d", nodes))
 	_, stop, err := startFleet(ctx, nodes, config)
@@ -91,10 +93,10 @@ func measureMonitor(ctx context.Context, vipctl, dir string, nodes int, settle, 
 	}
 	defer func() {
 		_ = cmd.Process.Signal(unix.SIGINT)
-		_ = cmd.Wait() // its exit code is that of an interrupt
+		_ = cmd.Wait() // the exit status only reflects the interrupt
 	}()
 	usage := func() (procfs.Process, error) {
-		below, err := procfs.Below(os.Getpid())
+		below, err := procfs.Descendants(os.Getpid())
 		for _, p := range below {
 			if p.PID == cmd.Process.Pid {
 				return p, err

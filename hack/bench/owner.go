@@ -19,32 +19,33 @@ import (
 	"github.com/vipctl/vipctl/pkg/lab"
 )
 
-// timedCommands has the commands to measure, with the limits for their medians in milliseconds. The command version
-// shows how long the start of the program takes. If several binaries are compared, no command must take longer
-// than with the first.
+// timedCommands lists the commands to measure, with the goals for their medians in milliseconds. The version
+// command measures process startup. When binaries are compared, no command may be slower than with the first
+// binary.
 var timedCommands = []struct {
 	command string
 	goal    float64
 }{{"owner", 150}, {"doctor", 400}, {"version", 30}}
 
-// inside is the hidden argument for the part of a bench that runs on the lab's workstation.
-const inside = "-on-the-workstation"
+// workstationFlag is the hidden argument that runs the part of a benchmark that belongs on the lab's
+// workstation.
+const workstationFlag = "-on-the-workstation"
 
-// benchOwner times commands in a lab, from their start to their exit. Each round measures all binaries, so that
-// other load on the machine affects them equally.
+// benchOwner measures the wall time of commands in a lab. Each round runs all binaries, so that background
+// load affects them equally.
 func benchOwner(ctx context.Context, args []string, out io.Writer) error {
 	flags := flag.NewFlagSet("bench owner", flag.ContinueOnError)
 	n := flags.Int("n", 30, "how many rounds")
 	nodes := flags.Int("control-planes", 3, "nodes")
 	named := flags.String("vipctl", "", "the binaries to measure, separated by commas; the others are compared with the first (default: built from this tree)")
 	format := flags.String("o", "table", "table or json")
-	if len(args) > 0 && args[0] == inside {
-		return ownerRounds(ctx, args[1:], out)
+	if len(args) > 0 && args[0] == workstationFlag {
+		return runOwnerRounds(ctx, args[1:], out)
 	}
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
-	if *n < 1 || *format != "table" && *format != "json" {
+	if *n < 1 || (*format != "table" && *format != "json") {
 		return errors.New("-n must be above 0, and -o table or json")
 	}
 	binaries := strings.Split(*named, ",")
@@ -55,15 +56,15 @@ func benchOwner(ctx context.Context, args []string, out io.Writer) error {
 		}
 		defer func() { _ = os.RemoveAll(dir) }()
 		binaries = []string{filepath.Join(dir, "vipctl")}
-		if err := build(ctx, binaries[0]); err != nil {
+		if err := buildVipctl(ctx, binaries[0]); err != nil {
 			return err
 		}
 	}
-	took, err := inLab(ctx, lab.Spec{ControlPlanes: *nodes}, "owner", append([]string{strconv.Itoa(*n)}, binaries...)...)
+	took, err := runOnWorkstation(ctx, lab.Spec{ControlPlanes: *nodes}, "owner", append([]string{strconv.Itoa(*n)}, binaries...)...)
 	if err != nil {
 		return err
 	}
-	r := report{Bench: fmt.Sprintf("owner of %d control planes", *nodes), Machine: thisMachine()}
+	r := report{Bench: fmt.Sprintf("owner of %d control planes", *nodes), Machine: describeMachine()}
 	for _, binary := range binaries {
 		for _, c := range timedCommands {
 			r.Figures = append(r.Figures, newFigure(binary+" "+c.command, "ms", c.goal, took[binary+" "+c.command]...))
@@ -71,14 +72,14 @@ func benchOwner(ctx context.Context, args []string, out io.Writer) error {
 	}
 	for _, binary := range binaries[1:] {
 		for _, c := range timedCommands {
-			r.Figures = append(r.Figures, ratios(took, binary, binaries[0], " "+c.command))
+			r.Figures = append(r.Figures, compareBinaries(took, binary, binaries[0], " "+c.command))
 		}
 	}
 	return r.write(out, *format)
 }
 
-// ratios compares a binary with the first, round by round.
-func ratios(took map[string][]float64, binary, first, command string) figure {
+// compareBinaries returns the per-round ratios of a binary's run time to the first binary's run time.
+func compareBinaries(took map[string][]float64, binary, first, command string) figure {
 	var values []float64
 	for i, ms := range took[binary+command] {
 		values = append(values, ms/took[first+command][i])
@@ -86,8 +87,8 @@ func ratios(took map[string][]float64, binary, first, command string) figure {
 	return newFigure(binary+command, "of "+first, 1, values...)
 }
 
-// build builds vipctl from this tree.
-func build(ctx context.Context, binary string) error {
+// buildVipctl builds vipctl from the working tree.
+func buildVipctl(ctx context.Context, binary string) error {
 	text, err := exec.CommandContext(ctx, "go", "build", "-o", binary, "github.com/vipctl/vipctl/cmd/vipctl").CombinedOutput()
 	if err != nil {
 		return fmt.Errorf("building vipctl: %w\n%s", err, text)
@@ -95,9 +96,9 @@ func build(ctx context.Context, binary string) error {
 	return nil
 }
 
-// inLab starts a lab and runs the other part of a bench on its workstation. It returns the measured values, by
+// runOnWorkstation starts a lab and runs the workstation part of a benchmark. It returns the measurements by
 // name.
-func inLab(ctx context.Context, spec lab.Spec, bench string, args ...string) (took map[string][]float64, err error) {
+func runOnWorkstation(ctx context.Context, spec lab.Spec, bench string, args ...string) (took map[string][]float64, err error) {
 	spec.Name = fmt.Sprintf("bench-%d", os.Getpid())
 	l, err := lab.Up(ctx, spec.Default(), lab.Options{Bound: true})
 	if err != nil {
@@ -114,7 +115,7 @@ func inLab(ctx context.Context, spec lab.Spec, bench string, args ...string) (to
 	}
 	defer func() { _, _ = results.Close(), os.Remove(results.Name()) }()
 	code, err := l.Exec(ctx, lab.Command{
-		Args: append([]string{self, bench, inside}, args...), Env: os.Environ(), Dir: "/",
+		Args: append([]string{self, bench, workstationFlag}, args...), Env: os.Environ(), Dir: "/",
 		Stdin: os.Stdin, Stdout: results, Stderr: os.Stderr,
 	})
 	if err != nil {
@@ -129,8 +130,8 @@ func inLab(ctx context.Context, spec lab.Spec, bench string, args ...string) (to
 	return took, json.NewDecoder(results).Decode(&took)
 }
 
-// ownerRounds runs on the workstation. args are the number of rounds, and the binaries.
-func ownerRounds(ctx context.Context, args []string, out io.Writer) error {
+// runOwnerRounds runs on the workstation. args are the number of rounds followed by the binaries.
+func runOwnerRounds(ctx context.Context, args []string, out io.Writer) error {
 	n, err := strconv.Atoi(args[0])
 	if err != nil {
 		return err

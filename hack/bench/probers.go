@@ -21,18 +21,17 @@ import (
 	"github.com/vipctl/vipctl/pkg/lab"
 )
 
-// The limits for all probers of a drill together.
+// The goals for all probers of a drill combined.
 const (
 	goalProbersCPU    = 10 // % of a core
 	goalProbersMemory = 50 // MiB
 )
 
-// benchProbers measures the probers of "vipctl failover-test" in a lab. Their CPU time is the difference
-// between dry runs that probe for different times. Their memory is measured in power cuts after which the node
-// boots for different times.
+// benchProbers measures the probers of "vipctl failover-test" in a lab. CPU usage is the difference between
+// two dry runs of different length. Memory is measured in hard failover drills with different boot times.
 func benchProbers(ctx context.Context, args []string, out io.Writer) error {
-	if len(args) > 0 && args[0] == inside {
-		return proberRounds(ctx, args[1], args[2:], out)
+	if len(args) > 0 && args[0] == workstationFlag {
+		return runProberRounds(ctx, args[1], args[2:], out)
 	}
 	flags := flag.NewFlagSet("bench probers", flag.ContinueOnError)
 	long := flags.Duration("long", 10*time.Minute, "how long the node boots in the longest drill")
@@ -40,7 +39,7 @@ func benchProbers(ctx context.Context, args []string, out io.Writer) error {
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
-	if *long <= time.Minute || *format != "table" && *format != "json" {
+	if *long <= time.Minute || (*format != "table" && *format != "json") {
 		return errors.New("-long must be above 1m, and -o table or json")
 	}
 	dir, err := os.MkdirTemp("", "vipctl-bench-")
@@ -48,12 +47,12 @@ func benchProbers(ctx context.Context, args []string, out io.Writer) error {
 		return err
 	}
 	defer func() { _ = os.RemoveAll(dir) }()
-	if err := build(ctx, filepath.Join(dir, "vipctl")); err != nil {
+	if err := buildVipctl(ctx, filepath.Join(dir, "vipctl")); err != nil {
 		return err
 	}
 	booting := func(boot time.Duration, commands ...string) (map[string][]float64, error) {
 		spec := lab.Spec{ControlPlanes: 3, BootTime: boot, LeaseTTL: 5 * time.Second}
-		return inLab(ctx, spec, "probers", append([]string{dir}, commands...)...)
+		return runOnWorkstation(ctx, spec, "probers", append([]string{dir}, commands...)...)
 	}
 	const dryRun, drill = "failover-test --mode hard --dry-run --baseline ", "failover-test --mode hard --yes"
 	short, err := booting(time.Minute, dryRun+"1s", dryRun+"61s", drill)
@@ -64,18 +63,18 @@ func benchProbers(ctx context.Context, args []string, out io.Writer) error {
 	if err != nil {
 		return err
 	}
-	return report{Bench: "probers of a drill on 3 control planes", Machine: thisMachine(), Figures: []figure{
+	return report{Bench: "probers of a drill on 3 control planes", Machine: describeMachine(), Figures: []figure{
 		newFigure("CPU time, over a minute", "% of a core", goalProbersCPU, 100*(short[dryRun+"61s"][0]-short[dryRun+"1s"][0])/60),
 		newFigure("memory if the node boots for 1m0s", "MiB", goalProbersMemory, short[drill][1]),
 		newFigure("memory if the node boots for "+long.String(), "MiB", goalProbersMemory, most[drill][1]),
 		newFigure("live data at the end, after 1m0s", "MiB", 0, short[drill][2]),
-		newFigure("live data at the end, after "+long.String(), "MiB", short[drill][2]+1, most[drill][2]), // whole MiB
+		newFigure("live data at the end, after "+long.String(), "MiB", short[drill][2]+1, most[drill][2]), // the GC trace reports whole MiB
 	}}.write(out, *format)
 }
 
-// proberRounds runs on the workstation, with the program and its state in dir. For each command of vipctl it
-// prints the CPU time in seconds, the peak memory in MiB, and how much of it was live data at the end.
-func proberRounds(ctx context.Context, dir string, commands []string, out io.Writer) error {
+// runProberRounds runs on the workstation. dir contains the vipctl binary and its state. For each command, it
+// prints the CPU time in seconds, the peak memory in MiB, and the final live heap in MiB.
+func runProberRounds(ctx context.Context, dir string, commands []string, out io.Writer) error {
 	took := map[string][]float64{}
 	for _, command := range commands {
 		fmt.Fprintln(os.Stderr, "vipctl", command)
@@ -88,23 +87,23 @@ func proberRounds(ctx context.Context, dir string, commands []string, out io.Wri
 		}
 		ended := make(chan error, 1)
 		go func() { ended <- cmd.Wait() }()
-		most, err := peakMemory(cmd.Process.Pid, ended)
-		if err != nil && (!strings.Contains(command, "--dry-run") || !strings.Contains(text.String(), "probes failed before the fault")) { // this does not change the figures
+		most, err := measurePeakMemory(cmd.Process.Pid, ended)
+		if err != nil && (!strings.Contains(command, "--dry-run") || !strings.Contains(text.String(), "probes failed before the fault")) { // failed baseline probes in a dry run do not affect the figures
 			return fmt.Errorf("%w\n%s", err, text.String())
 		}
-		took[command] = []float64{(cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()).Seconds(), most, liveData(text.String())}
+		took[command] = []float64{(cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()).Seconds(), most, parseLiveHeap(text.String())}
 	}
 	return json.NewEncoder(out).Encode(took)
 }
 
-// heapLeft finds the size of the live data after each collection in the trace of Go's garbage collector, in
-// MiB.
-var heapLeft = regexp.MustCompile(`(?m)^gc .*->(\d+) MB, `)
+// liveHeapPattern extracts the live heap size in MiB from each line of a Go GC trace.
+var liveHeapPattern = regexp.MustCompile(`(?m)^gc .*->(\d+) MB, `)
 
-// liveData returns the smallest live data after the last ten collections. A single collection overestimates it:
-// new data counts as live, and data that becomes garbage meanwhile stays until the next collection.
-func liveData(trace string) float64 {
-	all := heapLeft.FindAllStringSubmatch(trace, -1)
+// parseLiveHeap returns the smallest live heap size of the last ten collections. A single collection
+// overestimates the size, because objects that are allocated or become garbage during the collection count as
+// live.
+func parseLiveHeap(trace string) float64 {
+	all := liveHeapPattern.FindAllStringSubmatch(trace, -1)
 	if len(all) == 0 {
 		return 0
 	}
@@ -116,16 +115,16 @@ func liveData(trace string) float64 {
 	return least
 }
 
-// peakMemory watches a process until it ends, and returns its peak memory for data, in MiB. It does not count
-// pages of the program's file, because processes share them and the kernel can drop them at any time.
-func peakMemory(pid int, ended <-chan error) (most float64, err error) {
+// measurePeakMemory polls a process until it exits and returns its peak anonymous RSS in MiB. File-backed
+// pages are excluded, because they are shared and the kernel can reclaim them at any time.
+func measurePeakMemory(pid int, ended <-chan error) (most float64, err error) {
 	for {
 		select {
 		case err := <-ended:
 			return most, err
 		case <-time.After(50 * time.Millisecond):
 		}
-		status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid)) // it can have ended in the meantime
+		status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid)) // the process may have exited
 		_, size, _ := strings.Cut(string(status), "RssAnon:")
 		var kilobytes float64
 		_, _ = fmt.Sscan(size, &kilobytes)

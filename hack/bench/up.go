@@ -17,21 +17,21 @@ import (
 	"github.com/vipctl/vipctl/pkg/lab/truth"
 )
 
-// The limits for the lab on two cores.
+// The goals for the lab on two cores.
 const (
 	goalOwned = 3.0   // seconds
 	goalPSS   = 250.0 // MiB
 	goalCPU   = 10.0  // % of a core
 )
 
-// start is one start of a lab.
-type start struct {
-	owned, whole float64 // seconds from the start
-	pss          float64 // MiB
-	cpu          float64 // % of a core
+// labSample holds the measurements of one lab run.
+type labSample struct {
+	owned, booted float64 // seconds until the VIP is owned and until all nodes have booted
+	pss           float64 // MiB
+	cpu           float64 // % of a core
 }
 
-// benchUp starts labs one after the other.
+// benchUp measures the startup time of several labs in sequence, and the idle resource usage of the last lab.
 func benchUp(ctx context.Context, args []string, out io.Writer) error {
 	flags := flag.NewFlagSet("bench up", flag.ContinueOnError)
 	n := flags.Int("n", 10, "how many starts")
@@ -42,47 +42,47 @@ func benchUp(ctx context.Context, args []string, out io.Writer) error {
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
-	if *n < 1 || *idle <= 0 || *format != "table" && *format != "json" {
+	if *n < 1 || *idle <= 0 || (*format != "table" && *format != "json") {
 		return errors.New("-n and -idle must be above 0, and -o table or json")
 	}
-	r := report{Bench: fmt.Sprintf("up of %d control planes", *nodes), Machine: thisMachine()}
+	r := report{Bench: fmt.Sprintf("up of %d control planes", *nodes), Machine: describeMachine()}
 	spec := lab.Spec{Name: fmt.Sprintf("bench-%d", os.Getpid()), ControlPlanes: *nodes}.Default()
-	var owned, whole []float64
-	var resting start
+	var owned, booted []float64
+	var resting labSample
 	for i := range *n {
-		rest := func() (start, error) { return start{}, nil }
+		rest := func() (labSample, error) { return labSample{}, nil }
 		if i == *n-1 {
-			rest = func() (start, error) { return atRest(ctx, *settle, *idle) }
+			rest = func() (labSample, error) { return measureIdle(ctx, *settle, *idle) }
 		}
-		s, err := startOnce(ctx, spec, rest)
+		s, err := measureStartup(ctx, spec, rest)
 		if err != nil {
 			return fmt.Errorf("start %d: %w", i+1, err)
 		}
-		fmt.Fprintf(os.Stderr, "start %d: VIP held after %.2f s, all booted after %.2f s\n", i+1, s.owned, s.whole)
-		owned, whole, resting = append(owned, s.owned), append(whole, s.whole), s
+		fmt.Fprintf(os.Stderr, "start %d: VIP held after %.2f s, all booted after %.2f s\n", i+1, s.owned, s.booted)
+		owned, booted, resting = append(owned, s.owned), append(booted, s.booted), s
 	}
 	r.Figures = []figure{
 		newFigure("start until the VIP is held", "s", goalOwned, owned...),
-		newFigure("start until all nodes have booted", "s", 0, whole...),
+		newFigure("start until all nodes have booted", "s", 0, booted...),
 		newFigure("memory of all processes (PSS)", "MiB", goalPSS, resting.pss),
 		newFigure(fmt.Sprintf("idle CPU time over %v", *idle), "% of a core", goalCPU, resting.cpu),
 	}
 	return r.write(out, *format)
 }
 
-// startOnce starts a lab, calls rest to measure it, and takes it down.
-func startOnce(ctx context.Context, spec lab.Spec, rest func() (start, error)) (s start, err error) {
+// measureStartup starts a lab, calls rest to measure the idle lab, and stops the lab.
+func measureStartup(ctx context.Context, spec lab.Spec, rest func() (labSample, error)) (s labSample, err error) {
 	begin := truth.Now()
 	l, err := lab.Up(ctx, spec, lab.Options{Bound: true})
 	if err != nil {
 		return s, err
 	}
-	whole := (truth.Now() - begin).Seconds()
+	booted := (truth.Now() - begin).Seconds()
 	defer func() { err = errors.Join(err, l.Down(context.WithoutCancel(ctx))) }()
 	if s, err = rest(); err != nil {
 		return s, err
 	}
-	s.whole = whole
+	s.booted = booted
 	err = l.Events(ctx, false, func(e truth.Event) error {
 		if e.Kind == truth.AddressAdded && s.owned == 0 {
 			s.owned = (e.At - begin).Seconds()
@@ -95,12 +95,13 @@ func startOnce(ctx context.Context, spec lab.Spec, rest func() (start, error)) (
 	return s, err
 }
 
-// atRest measures the idle lab. This process has no other child processes.
-func atRest(ctx context.Context, settle, idle time.Duration) (s start, err error) {
+// measureIdle measures the CPU and memory usage of the idle lab. It assumes that all child processes belong
+// to the lab.
+func measureIdle(ctx context.Context, settle, idle time.Duration) (s labSample, err error) {
 	if err := pause.For(ctx, settle); err != nil {
 		return s, err
 	}
-	before, err := procfs.Below(os.Getpid())
+	before, err := procfs.Descendants(os.Getpid())
 	if err != nil {
 		return s, err
 	}
@@ -108,7 +109,7 @@ func atRest(ctx context.Context, settle, idle time.Duration) (s start, err error
 	if err := pause.For(ctx, idle); err != nil {
 		return s, err
 	}
-	after, err := procfs.Below(os.Getpid())
+	after, err := procfs.Descendants(os.Getpid())
 	if err != nil {
 		return s, err
 	}

@@ -1,7 +1,7 @@
 //go:build linux
 
-// Package failover prepares a lab for measuring failovers. It finds the VIP's owner and etcd's leader, moves
-// the VIP to the wanted node, and starts monitors with fast failover.
+// Package failover prepares a lab for failover measurements. It finds the VIP owner and the etcd leader,
+// moves the VIP to a node with the required role, and starts monitors with fast failover.
 package failover
 
 import (
@@ -22,21 +22,22 @@ import (
 	"github.com/vipctl/vipctl/pkg/lab/truth"
 )
 
-// Lab is a lab, and the vipctl to run on its workstation. Only the lab's first VIP counts.
+// Lab wraps a lab with the vipctl binary to run on its workstation. Its methods consider only the lab's first
+// VIP.
 type Lab struct {
 	*lab.Lab
-	Program string // vipctl
+	Program string // path of the vipctl binary
 	Dir     string // an existing directory for vipctl's files
 }
 
-// Roles are the roles of the nodes.
+// Roles describes the VIP and etcd roles of the nodes.
 type Roles struct {
-	Owner  string   // the node that has the VIP; "" if none or several have it
-	Leader string   // etcd's leader
-	Queue  []string // the nodes in the election: the owner, then the next one
+	Owner  string   // the VIP owner; "" unless there is exactly one
+	Leader string   // the etcd leader
+	Queue  []string // the election candidates in order, starting with the owner
 }
 
-// Roles reads the nodes' roles from the lab's log.
+// Roles returns the current roles, based on the lab's status and event log.
 func (l *Lab) Roles(ctx context.Context) (r Roles, err error) {
 	st, err := l.Status(ctx)
 	if err != nil {
@@ -48,7 +49,7 @@ func (l *Lab) Roles(ctx context.Context) (r Roles, err error) {
 	log, err := l.Log(ctx)
 	nodes, keys := Candidates{}, []string{}
 	for _, e := range log {
-		nodes.Follow(e)
+		nodes.Observe(e)
 		switch e.Kind {
 		case truth.LeaderElected:
 			r.Leader = e.Node
@@ -59,12 +60,12 @@ func (l *Lab) Roles(ctx context.Context) (r Roles, err error) {
 		}
 	}
 	for _, key := range keys {
-		r.Queue = append(r.Queue, nodes.Of(key))
+		r.Queue = append(r.Queue, nodes.NodeForKey(key))
 	}
 	return r, err
 }
 
-// Log returns the events of the lab's log, without the elections of other VIPs than the first.
+// Log returns the lab's events, excluding the election events of all VIPs but the first.
 func (l *Lab) Log(ctx context.Context) (all []truth.Event, err error) {
 	st, err := l.Status(ctx)
 	if err != nil {
@@ -80,27 +81,27 @@ func (l *Lab) Log(ctx context.Context) (all []truth.Event, err error) {
 	return all, err
 }
 
-// Candidates are the nodes that campaign for a VIP, by their lease. The key of a candidate only has its host name, which can
-// change.
+// Candidates maps lease IDs to the nodes that campaign for a VIP. The lease identifies a node reliably,
+// whereas the hostname in an election key can change.
 type Candidates map[string]string
 
-// Follow takes in an event of the lab's log.
-func (c Candidates) Follow(e truth.Event) {
+// Observe updates the map with a lab event.
+func (c Candidates) Observe(e truth.Event) {
 	if e.Kind == truth.LeaseGranted {
 		c[e.Detail] = e.Node
 	}
 }
 
-// Of returns the node with that key, which is followed by its host name in brackets. A key without a campaign, as the fault ghost
-// leaves it, belongs to the node with that name.
-func (c Candidates) Of(key string) string {
+// NodeForKey returns the node that an election key belongs to. The key has the form "KEY (HOSTNAME)". A stale
+// key from the ghost fault has no known lease and is attributed by its hostname.
+func (c Candidates) NodeForKey(key string) string {
 	key, host, _ := strings.Cut(key, " (")
 	return cmp.Or(c[path.Base(key)], strings.TrimSuffix(host, ")"))
 }
 
-// Arrange waits until every node is in the election, at most once for each link with the VIP, and the owner is etcd's
-// leader or, if leads is false, a follower. To get there, it moves the VIP instead of etcd's leadership, because a new leader renews every
-// lease.
+// Arrange waits until every node is in the election, with at most one key per VIP interface, and the owner
+// has the required etcd role. The role is leader if leads is true and follower otherwise. Arrange moves the
+// VIP rather than the etcd leadership, because a new leader renews every lease.
 func (l *Lab) Arrange(ctx context.Context, leads bool) (r Roles, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Minute)
 	defer cancel()
@@ -121,7 +122,7 @@ func (l *Lab) Arrange(ctx context.Context, leads bool) (r Roles, err error) {
 		case isComplete && (r.Owner == r.Leader) == leads:
 			return r, nil
 		case isComplete:
-			refused = l.run(ctx, "failover", "--yes", "--vip", st.VIPs[0].Address) // until the next node serves the Kubernetes API
+			refused = l.run(ctx, "failover", "--yes", "--vip", st.VIPs[0].Address) // refused until the next node serves the Kubernetes API
 		}
 		if err := pause.For(ctx, 500*time.Millisecond); err != nil {
 			return r, fmt.Errorf("the cluster has not recovered, it has %+v: %w", r, errors.Join(err, refused))
@@ -129,8 +130,9 @@ func (l *Lab) Arrange(ctx context.Context, leads bool) (r Roles, err error) {
 	}
 }
 
-// Monitor starts "vipctl monitor --fast-failover" and returns once it watches the VIP. The name distinguishes
-// several monitors. It runs until ctx ends or end is called, and prints to the file NAME.log in Dir.
+// Monitor starts "vipctl monitor --fast-failover" and returns once the monitor is watching the VIP. The
+// monitor runs until ctx is canceled or end is called. It logs to NAME.log in Dir, so each monitor needs a
+// unique name.
 func (l *Lab) Monitor(ctx context.Context, name string) (end func(), err error) {
 	log, err := os.Create(filepath.Join(l.Dir, name+".log"))
 	if err != nil {
@@ -145,20 +147,20 @@ func (l *Lab) Monitor(ctx context.Context, name string) (end func(), err error) 
 	}()
 	end = func() { cancel(); <-ended }
 	for {
-		said, err := os.ReadFile(log.Name())
-		if err == nil && bytes.Contains(said, []byte("watching")) {
+		output, err := os.ReadFile(log.Name())
+		if err == nil && bytes.Contains(output, []byte("watching")) {
 			return end, nil
 		}
 		select {
 		case <-ended:
 			cancel()
-			return nil, fmt.Errorf("the monitor has ended: %s", said)
+			return nil, fmt.Errorf("the monitor has ended: %s", output)
 		case <-time.After(100 * time.Millisecond):
 		}
 	}
 }
 
-// run runs vipctl, and returns what it printed if it failed.
+// run runs vipctl on the workstation. If the command fails, the error includes its output.
 func (l *Lab) run(ctx context.Context, args ...string) error {
 	log, err := os.Create(filepath.Join(l.Dir, args[0]+".log"))
 	if err != nil {
@@ -169,8 +171,8 @@ func (l *Lab) run(ctx context.Context, args ...string) error {
 	if err != nil || code == 0 {
 		return err
 	}
-	said, err := os.ReadFile(log.Name())
-	return errors.Join(fmt.Errorf("vipctl %s ended with exit code %d: %s", args[0], code, said), err)
+	output, err := os.ReadFile(log.Name())
+	return errors.Join(fmt.Errorf("vipctl %s ended with exit code %d: %s", args[0], code, output), err)
 }
 
 func (l *Lab) command(output *os.File, args ...string) lab.Command {

@@ -1,12 +1,13 @@
-// Command image builds a container image with a program and the web's root certificates, for each platform for
-// which it gets a binary. It needs neither a daemon nor a base image:
+// Command image builds a container image from one binary per platform and the public root certificates. It
+// needs neither a container daemon nor a base image:
 //
 //	go run . -tag ghcr.io/vipctl/vipctl:v1.2.3 -out vipctl.tar linux/amd64=../../dist/vipctl
 //
-// With -push the image goes to the registry of its tag, with the credentials of docker login. With -manifest it
-// prints that Kubernetes manifest with this image, by its digest. With -bare the image has nothing but the program.
+// -push uploads the image to the registry in its tag, using the credentials from docker login. -manifest
+// prints the given Kubernetes manifest with the image pinned by digest. -bare omits everything but the
+// binary.
 //
-// It is a separate module, so that vipctl does not get its dependencies.
+// The command is a separate module to keep its dependencies out of vipctl.
 package main
 
 import (
@@ -33,7 +34,7 @@ import (
 	"golang.org/x/crypto/x509roots/fallback/bundle"
 )
 
-// user is the usual ID of the user "nonroot" in distroless images.
+// user is the UID and GID of the "nonroot" user in distroless images.
 const user = "65532:65532"
 
 func main() {
@@ -54,7 +55,7 @@ func main() {
 	}
 }
 
-// run returns the name of the image, with its digest.
+// run builds the image, writes or pushes it, and returns its reference with the digest.
 func run(tag, out, version string, push, bare bool, binaries []string) (string, error) {
 	ref, err := name.NewTag(tag, name.StrictValidation)
 	if err != nil {
@@ -93,7 +94,7 @@ func run(tag, out, version string, push, bare bool, binaries []string) (string, 
 	return ref.Name() + "@" + digest.String(), err
 }
 
-// pin prints a manifest that has one image with another one in its place.
+// pin prints a manifest with its only image reference replaced by image.
 func pin(w io.Writer, manifest, image string) error {
 	text, err := os.ReadFile(manifest)
 	if err != nil {
@@ -107,7 +108,7 @@ func pin(w io.Writer, manifest, image string) error {
 	return err
 }
 
-// build builds the image for one platform. The same binary always results in the same image.
+// build builds the image for one platform. The build is reproducible.
 func build(path, version string, bare bool, on v1.Platform) (v1.Image, error) {
 	binary, err := os.ReadFile(path)
 	if err != nil {
@@ -122,7 +123,7 @@ func build(path, version string, bare bool, on v1.Platform) (v1.Image, error) {
 	if !bare {
 		all = append(all,
 			file{tar.Header{Name: "tmp/", Typeflag: tar.TypeDir, Mode: 0o1777}, nil},
-			file{tar.Header{Name: "etc/ssl/certs/ca-certificates.crt", Mode: 0o644}, roots()}, // to send notifications
+			file{tar.Header{Name: "etc/ssl/certs/ca-certificates.crt", Mode: 0o644}, roots()}, // needed to send notifications over HTTPS
 		)
 		settings.WorkingDir, settings.Env = "/tmp", []string{"HOME=/tmp"}
 	}
@@ -164,7 +165,7 @@ func build(path, version string, bare bool, on v1.Platform) (v1.Image, error) {
 	return mutate.ConfigFile(image, config)
 }
 
-// roots returns the certificates of the CAs that Mozilla trusts without constraints, as PEM.
+// roots returns the PEM-encoded root certificates that Mozilla trusts without constraints.
 func roots() (all []byte) {
 	for root := range bundle.Roots() {
 		if root.Constraint == nil {

@@ -19,8 +19,8 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/remote"
 )
 
-// TestTypes pushes an image to a local registry and checks its media types. Podman and CRI-O refuse an image if
-// some of them are Docker's.
+// TestTypes pushes an image to a local registry and checks its media types. Podman and CRI-O reject an image
+// that mixes OCI and Docker media types.
 func TestTypes(t *testing.T) {
 	t.Setenv("DOCKER_CONFIG", t.TempDir())
 	server := httptest.NewServer(registry.New(registry.Logger(log.New(io.Discard, "", 0))))
@@ -76,7 +76,7 @@ func TestTypes(t *testing.T) {
 	}
 }
 
-// rootsIn counts the certificates in the file in which Go looks for them.
+// rootsIn counts the certificates in the image's CA bundle, at the path where Go expects it.
 func rootsIn(t *testing.T, image v1.Image) int {
 	t.Helper()
 	files := tar.NewReader(mutate.Extract(image))
@@ -95,7 +95,7 @@ func rootsIn(t *testing.T, image v1.Image) int {
 	}
 }
 
-// expect compares the media types of a manifest, in their order, with those of OCI.
+// expect checks that a manifest has the given OCI media types, in order.
 func expect(t *testing.T, manifest []byte, want ...string) {
 	t.Helper()
 	var got []string
@@ -112,7 +112,7 @@ func expect(t *testing.T, manifest []byte, want ...string) {
 	}
 }
 
-// TestBare builds the image of the agent, which has nothing but the program.
+// TestBare builds the agent image, which must contain only the binary.
 func TestBare(t *testing.T) {
 	binary := filepath.Join(t.TempDir(), "vipctl-agent")
 	if err := os.WriteFile(binary, []byte("a program"), 0o700); err != nil {

@@ -1,9 +1,9 @@
-// Command kube-apiserver is Kubernetes' own API server, unchanged, for labs with --kube-apiserver.
+// Command kube-apiserver is the unmodified Kubernetes API server, for labs started with --kube-apiserver.
 package main
 
 import (
 	"os"
-	_ "time/tzdata" // the lab's nodes can lack time zone files
+	_ "time/tzdata" // lab nodes may lack time zone files
 
 	"k8s.io/component-base/cli"
 	"k8s.io/kubernetes/cmd/kube-apiserver/app"

@@ -10,15 +10,16 @@ import (
 
 // Sizes in pixels. In most terminal fonts the width of a character is 0.6 times its height.
 const (
-	fontSize  = 14
-	rowHeight = 18
-	margin    = 14
-	bar       = 32 // the height of the bar with the title
-	width     = columns*fontSize*6/10 + 2*margin
+	fontSize       = 14
+	rowHeight      = 18
+	margin         = 14
+	titleBarHeight = 32 // height of the title bar
+	width          = columns*fontSize*6/10 + 2*margin
 )
 
-// head has GitHub's colours for code, in light and dark mode.
-const head = `<svg xmlns="http://www.w3.org/2000/svg" width="%[1]d" height="%[2]d" viewBox="0 0 %[1]d %[2]d" role="img" xml:space="preserve">
+// svgHeader is the format string for the start of the image. It uses GitHub's code colors for light and dark
+// mode.
+const svgHeader = `<svg xmlns="http://www.w3.org/2000/svg" width="%[1]d" height="%[2]d" viewBox="0 0 %[1]d %[2]d" role="img" xml:space="preserve">
 <title>%[3]s</title>
 <style>
 rect, path { fill: #f6f8fa; stroke: #d1d9e0 }
@@ -36,32 +37,32 @@ text { fill: #f0f6fc }
 <text class="title" x="%[8]d" y="21">%[3]s</text>
 `
 
-// draw returns an SVG file with the rows. They are text, not shapes, so they can be searched, copied and read
-// aloud.
-func draw(title string, rows [][]cell) string {
-	height := bar + len(rows)*rowHeight + 2*margin
+// renderSVG returns an SVG image of the rows. It uses text elements rather than shapes, so that the content
+// can be searched, copied and read by screen readers.
+func renderSVG(title string, rows [][]cell) string {
+	height := titleBarHeight + len(rows)*rowHeight + 2*margin
 	var b strings.Builder
-	fmt.Fprintf(&b, head, width, height, html.EscapeString(title), fontSize, width-1, height-1, bar, margin)
+	fmt.Fprintf(&b, svgHeader, width, height, html.EscapeString(title), fontSize, width-1, height-1, titleBarHeight, margin)
 	for i, row := range rows {
 		if len(row) > 0 {
-			fmt.Fprintf(&b, "<text x=\"%d\" y=\"%d\">%s</text>\n", margin, bar+margin+i*rowHeight+fontSize-1, spans(row))
+			fmt.Fprintf(&b, "<text x=\"%d\" y=\"%d\">%s</text>\n", margin, titleBarHeight+margin+i*rowHeight+fontSize-1, renderRow(row))
 		}
 	}
 	b.WriteString("</svg>\n")
 	return b.String()
 }
 
-// spans returns the text of a row, with a tspan around each coloured part.
-func spans(row []cell) string {
+// renderRow returns the escaped text of a row, with a tspan around each colored run.
+func renderRow(row []cell) string {
 	var b strings.Builder
 	for len(row) > 0 {
-		colour, text := row[0].colour, ""
-		for len(row) > 0 && row[0].colour == colour {
+		color, text := row[0].color, ""
+		for len(row) > 0 && row[0].color == color {
 			text += string(row[0].char)
 			row = row[1:]
 		}
-		if text = html.EscapeString(text); colour != "" {
-			text = fmt.Sprintf(`<tspan class="c%s">%s</tspan>`, colour, text)
+		if text = html.EscapeString(text); color != "" {
+			text = fmt.Sprintf(`<tspan class="c%s">%s</tspan>`, color, text)
 		}
 		b.WriteString(text)
 	}

@@ -18,7 +18,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// columns is the terminal width that all of vipctl's output fits.
+// columns is the terminal width. All vipctl output fits in this width.
 const columns = 80
 
 const title = "vipctl lab demo"
@@ -39,11 +39,11 @@ func run(out io.Writer) error {
 	if err != nil {
 		return err
 	}
-	rows, err := screen(step)
+	rows, err := emulateTerminal(step)
 	if err != nil {
 		return err
 	}
-	_, err = io.WriteString(out, draw(title, rows))
+	_, err = io.WriteString(out, renderSVG(title, rows))
 	return err
 }
 
@@ -56,7 +56,7 @@ func lastStep(output string) (string, error) {
 	return output[i+1:], nil
 }
 
-// record runs the command on a new terminal, and returns its output.
+// record runs the command in a new pseudoterminal and returns its output.
 func record(cmd *exec.Cmd) (string, error) {
 	terminal, end, err := openTerminal()
 	if err != nil {
@@ -72,13 +72,13 @@ func record(cmd *exec.Cmd) (string, error) {
 	}
 	var output bytes.Buffer
 	_, readErr := io.Copy(&output, terminal)
-	if errors.Is(readErr, unix.EIO) { // Linux returns this once the other end is closed
+	if errors.Is(readErr, unix.EIO) { // Linux returns EIO after the command's end is closed
 		readErr = nil
 	}
 	return output.String(), errors.Join(cmd.Wait(), readErr)
 }
 
-// openTerminal returns both ends of a new terminal. The second end is for a command.
+// openTerminal returns both ends of a new pseudoterminal. The second end is for the command.
 func openTerminal() (terminal, end *os.File, err error) {
 	terminal, err = os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY, 0)
 	if err != nil {

@@ -12,23 +12,23 @@ import (
 	"testing"
 )
 
-func TestScreen(t *testing.T) {
+func TestEmulateTerminal(t *testing.T) {
 	for _, tt := range []struct{ name, text, want string }{
 		{"rows", "a\r\n\r\nb <c>\r\n", "a||b &lt;c&gt;"},
 		{"a row that is overwritten", "abc\rx", "xbc"},
 		{"a row that is erased", "down ... 1 s\r\x1b[Kup\r\n", "up"},
 		{"a colour", "1 \x1b[32mpass\x1b[0m!", `1 <tspan class="c32">pass</tspan>!`},
 	} {
-		rows, err := screen(tt.text)
+		rows, err := emulateTerminal(tt.text)
 		var got []string
 		for _, row := range rows {
-			got = append(got, spans(row))
+			got = append(got, renderRow(row))
 		}
 		if all := strings.Join(got, "|"); err != nil || all != tt.want {
 			t.Errorf("%s: screen(%q) = %s, %v; want %s", tt.name, tt.text, all, err, tt.want)
 		}
 	}
-	if _, err := screen("\x1b[2J"); err == nil {
+	if _, err := emulateTerminal("\x1b[2J"); err == nil {
 		t.Error("an unknown control sequence is not an error")
 	}
 }
@@ -53,7 +53,7 @@ func TestRecord(t *testing.T) {
 	}
 }
 
-// GitHub shows the picture only if it does not load other files.
+// GitHub renders the picture only if it references no external files.
 func TestPictureStandsAlone(t *testing.T) {
 	text, err := os.ReadFile("../../docs/images/drill.svg")
 	if err != nil {

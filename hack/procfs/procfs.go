@@ -22,18 +22,18 @@ import (
 // that Go supports.
 const userHZ = 100
 
-// Process is the state of a process at one moment.
+// Process is a snapshot of a process.
 type Process struct {
 	PID    int
 	Parent int
 	State  byte          // as in proc_pid_stat(5); Z is a zombie
-	CPU    time.Duration // user and system time, without that of its children
-	// Started is the start time, in clock ticks since boot. It distinguishes processes that had the same PID.
+	CPU    time.Duration // user and system time, excluding children
+	// Started is the start time in clock ticks since boot. It distinguishes processes that reuse a PID.
 	Started uint64
 }
 
-// Below returns all descendants of the process with that PID.
-func Below(pid int) ([]Process, error) {
+// Descendants returns all descendants of the process with the given PID.
+func Descendants(pid int) ([]Process, error) {
 	paths, err := filepath.Glob("/proc/[0-9]*/stat")
 	if err != nil {
 		return nil, err
@@ -42,9 +42,9 @@ func Below(pid int) ([]Process, error) {
 	for _, path := range paths {
 		stat, err := os.ReadFile(path)
 		if err != nil {
-			continue // it has ended
+			continue // the process has exited
 		}
-		p, err := parse(string(stat))
+		p, err := parseStat(string(stat))
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", path, err)
 		}
@@ -57,8 +57,9 @@ func Below(pid int) ([]Process, error) {
 	return all, nil
 }
 
-// parse reads a line of /proc/PID/stat. The name is in parentheses, and can contain parentheses itself.
-func parse(stat string) (p Process, err error) {
+// parseStat parses the content of /proc/PID/stat. The command name is in parentheses and may itself contain
+// parentheses.
+func parseStat(stat string) (p Process, err error) {
 	end := strings.LastIndexByte(stat, ')')
 	pid, _, _ := strings.Cut(stat, " ")
 	fields := strings.Fields(stat[end+1:])
@@ -86,8 +87,8 @@ func CPU(list []Process) (sum time.Duration) {
 	return sum
 }
 
-// PSS returns the total memory of the processes, in bytes: their proportional set size, in which each of n
-// processes that share a page counts 1/n of it. A process that has ended has no memory.
+// PSS returns the total proportional set size of the processes in bytes. A page that n processes share counts
+// 1/n toward each of them. Exited processes are skipped.
 func PSS(list []Process) (sum uint64, err error) {
 	for _, p := range list {
 		path := fmt.Sprintf("/proc/%d/smaps_rollup", p.PID)
@@ -98,7 +99,7 @@ func PSS(list []Process) (sum uint64, err error) {
 		if err != nil {
 			return 0, err
 		}
-		kib, err := pss(text)
+		kib, err := parsePSS(text)
 		if err != nil {
 			return 0, fmt.Errorf("%s: %w", path, err)
 		}
@@ -107,8 +108,8 @@ func PSS(list []Process) (sum uint64, err error) {
 	return sum, nil
 }
 
-// pss returns the number in the line "Pss: 123 kB".
-func pss(rollup []byte) (uint64, error) {
+// parsePSS returns the value in KiB from the "Pss:" line of smaps_rollup.
+func parsePSS(rollup []byte) (uint64, error) {
 	for lines := bufio.NewScanner(bytes.NewReader(rollup)); lines.Scan(); {
 		if f := strings.Fields(lines.Text()); len(f) == 3 && f[0] == "Pss:" {
 			return strconv.ParseUint(f[1], 10, 64)

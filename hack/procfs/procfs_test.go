@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-func TestBelowFindsChildrenOfChildren(t *testing.T) {
+func TestDescendantsIncludesGrandchildren(t *testing.T) {
 	r, w, err := os.Pipe()
 	if err != nil {
 		t.Fatal(err)
@@ -30,7 +30,7 @@ func TestBelowFindsChildrenOfChildren(t *testing.T) {
 	if _, err := out.Read(make([]byte, 6)); err != nil {
 		t.Fatal(err)
 	}
-	all, err := Below(os.Getpid())
+	all, err := Descendants(os.Getpid())
 	if err != nil || len(all) != 2 || all[0].PID != cmd.Process.Pid || all[1].Parent != all[0].PID {
 		t.Fatalf("Below(this) = %+v, %v; want the shell and its child", all, err)
 	}
@@ -49,17 +49,17 @@ func TestBelowFindsChildrenOfChildren(t *testing.T) {
 func TestParseStates(t *testing.T) {
 	const line = "17 (a) b (c) Z 4 17 17 0 -1 4194560 1 0 0 0 150 50 9 9 20 0 1 0 4711 0 0"
 	want := Process{PID: 17, Parent: 4, State: 'Z', CPU: 2 * time.Second, Started: 4711}
-	if got, err := parse(line); err != nil || got != want {
+	if got, err := parseStat(line); err != nil || got != want {
 		t.Errorf("parse(%q) = %+v, %v; want %+v", line, got, err, want)
 	}
 	for _, bad := range []string{"", "17 (a", "17 (a) Z 4", "x (a) Z 4 17 17 0 -1 4194560 1 0 0 0 150 50 9 9 20 0 1 0 4711"} {
-		if got, err := parse(bad); err == nil {
+		if got, err := parseStat(bad); err == nil {
 			t.Errorf("parse(%q) = %+v; want an error", bad, got)
 		}
 	}
 }
 
-func TestEndedProcessesHaveNoMemory(t *testing.T) {
+func TestExitedProcessesHaveNoMemory(t *testing.T) {
 	cmd := exec.Command("true")
 	if err := cmd.Run(); err != nil {
 		t.Fatal(err)
@@ -68,7 +68,7 @@ func TestEndedProcessesHaveNoMemory(t *testing.T) {
 	if sum, err := PSS([]Process{gone}); err != nil || sum != 0 {
 		t.Errorf("PSS() of an ended process = %d, %v; want 0", sum, err)
 	}
-	all, err := Below(os.Getpid())
+	all, err := Descendants(os.Getpid())
 	if err != nil || slices.ContainsFunc(all, func(p Process) bool { return p.PID == gone.PID }) {
 		t.Errorf("Below(this) = %v, %v; want no ended processes", all, err)
 	}

@@ -22,14 +22,14 @@ import (
 	"github.com/vipctl/vipctl/pkg/lab/truth"
 )
 
-// actions are those of can-i. The last one changes the cluster for good.
+// actions lists the can-i actions. remove comes last because it changes the cluster permanently.
 var actions = []string{"reboot", "shutdown", "upgrade", "reset", "remove"}
 
-// soakCanI injects faults, asks "vipctl can-i" about every action on every node, and does what it allows: each action to one of
-// the nodes with a yes. Then it checks that the yes was kept.
-func soakCanI(ctx context.Context, args []string) (code int) { //nolint:gocyclo // it reads from top to bottom
-	if len(args) > 0 && inLab[args[0]] != nil {
-		return runInLab(ctx, inLab[args[0]], args[1:])
+// soakCanI injects faults and runs "vipctl can-i" for every action and node. It performs each allowed action
+// on one of the approved nodes and verifies the predicted outcome.
+func soakCanI(ctx context.Context, args []string) (code int) { //nolint:gocyclo // a linear sequence of setup steps
+	if len(args) > 0 && workstationCommands[args[0]] != nil {
+		return runWorkstationCommand(ctx, workstationCommands[args[0]], args[1:])
 	}
 	flags := flag.NewFlagSet("soak can-i", flag.ContinueOnError)
 	only := flags.String("faults", "", "the faults, separated by commas (default: all)")
@@ -40,15 +40,15 @@ func soakCanI(ctx context.Context, args []string) (code int) { //nolint:gocyclo 
 	if flags.Parse(args) != nil {
 		return 2
 	}
-	names := slices.DeleteFunc(faults(*only), func(name string) bool { return name == "agent-kill" }) // these labs have no agents
-	if len(names) == 0 || *pairs > 0 && len(names) < 2 {
+	names := slices.DeleteFunc(selectFaults(*only), func(name string) bool { return name == "agent-kill" }) // these labs have no agents
+	if len(names) == 0 || (*pairs > 0 && len(names) < 2) {
 		fmt.Fprintln(os.Stderr, "error: -faults must name a fault, and two of them for -pairs")
 		return 2
 	}
 	dir, err := os.MkdirTemp("", "vipctl-soak")
 	if err == nil {
 		defer func() { _ = os.RemoveAll(dir) }()
-		*program, err = built(ctx, *program, dir)
+		*program, err = ensureBinary(ctx, *program, dir)
 	}
 	if err == nil && *save != "" {
 		err = os.MkdirAll(*save, 0o755)
@@ -57,17 +57,17 @@ func soakCanI(ctx context.Context, args []string) (code int) { //nolint:gocyclo 
 		fmt.Fprintln(os.Stderr, "error:", err)
 		return 1
 	}
-	dice, sum := rand.New(rand.NewPCG(*seed, 0)), promises{}
+	rng, sum := rand.New(rand.NewPCG(*seed, 0)), canISummary{}
 	fmt.Printf("seed %d\n", *seed)
 	for i := 0; i < cmp.Or(*pairs, len(names)) && ctx.Err() == nil; i++ {
 		chosen := []string{names[i%len(names)]}
 		if *pairs > 0 {
-			order := dice.Perm(len(names))
+			order := rng.Perm(len(names))
 			chosen = []string{names[order[0]], names[order[1]]}
 		}
-		t := trial{program: *program, dir: dir, save: *save, dice: dice, sum: &sum}
+		t := trial{program: *program, dir: dir, save: *save, rng: rng, sum: &sum}
 		for _, name := range chosen {
-			t.faults = append(t.faults, faultOn(name, fmt.Sprintf("cp-%d", 1+dice.IntN(3))))
+			t.faults = append(t.faults, newFaultRequest(name, fmt.Sprintf("cp-%d", 1+rng.IntN(3))))
 		}
 		fmt.Printf("%3d  %s\n", i+1, t)
 		if err := t.run(ctx); err != nil {
@@ -76,14 +76,15 @@ func soakCanI(ctx context.Context, args []string) (code int) { //nolint:gocyclo 
 		}
 	}
 	fmt.Println(sum)
-	if len(sum.broken) > 0 || sum.unfinished > 0 || ctx.Err() != nil {
+	if len(sum.violations) > 0 || sum.unfinished > 0 || ctx.Err() != nil {
 		return 1
 	}
 	return 0
 }
 
-// faultOn is the fault on a node, with arguments that make it last.
-func faultOn(name, node string) lab.FaultRequest {
+// newFaultRequest returns a request for the named fault on a node, with arguments that make the fault
+// persist.
+func newFaultRequest(name, node string) lab.FaultRequest {
 	r := lab.FaultRequest{Fault: name, Node: node}
 	switch name {
 	case "clock-skew":
@@ -96,27 +97,27 @@ func faultOn(name, node string) lab.FaultRequest {
 	return r
 }
 
-// promises counts what can-i answered, and what became of it.
-type promises struct {
-	answers                             map[string]int // for each node and action
-	done, kept, notPossible, unfinished int
-	broken                              []string
+// canISummary counts the can-i answers and the outcomes of the performed actions.
+type canISummary struct {
+	answers                                      map[string]int // count by answer, over all nodes and actions
+	performed, verified, notPossible, unfinished int
+	violations                                   []string
 }
 
-func (p promises) String() string {
-	s := fmt.Sprintf("answers: %v; %d yes carried out, %d kept, %d not possible; %d rounds not finished", p.answers, p.done, p.kept, p.notPossible, p.unfinished)
-	for _, b := range p.broken {
+func (p canISummary) String() string {
+	s := fmt.Sprintf("answers: %v; %d yes carried out, %d kept, %d not possible; %d rounds not finished", p.answers, p.performed, p.verified, p.notPossible, p.unfinished)
+	for _, b := range p.violations {
 		s += "\nbroken: " + b
 	}
 	return s
 }
 
-// trial is one combination of faults.
+// trial tests all actions under one combination of faults.
 type trial struct {
 	faults             []lab.FaultRequest
 	program, dir, save string
-	dice               *rand.Rand
-	sum                *promises
+	rng                *rand.Rand
+	sum                *canISummary
 
 	lab   *lab.Lab
 	watch *watch
@@ -130,10 +131,10 @@ func (t trial) String() string {
 	return strings.Join(all, " and ")
 }
 
-// run tries every action. After one that went wrong, the others are tried in a new lab.
+// run tests every action. If an action leaves the lab unusable, the remaining actions run in a new lab.
 func (t *trial) run(ctx context.Context) error {
 	for left := slices.Clone(actions); len(left) > 0; {
-		done, err := t.inOneLab(ctx, left)
+		done, err := t.runInNewLab(ctx, left)
 		if err != nil {
 			return err
 		}
@@ -142,8 +143,9 @@ func (t *trial) run(ctx context.Context) error {
 	return nil
 }
 
-// inOneLab tries the actions one after the other until one goes wrong, and returns how many it has tried.
-func (t *trial) inOneLab(ctx context.Context, actions []string) (done int, err error) {
+// runInNewLab starts a lab and tests the actions in order until the lab becomes unusable. It returns the
+// number of actions consumed.
+func (t *trial) runInNewLab(ctx context.Context, actions []string) (done int, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Minute)
 	defer cancel()
 	spec := lab.Spec{Name: fmt.Sprintf("soak-%d", os.Getpid()), LeaseTTL: 5 * time.Second, BootTime: 2 * time.Second}.Default()
@@ -154,22 +156,23 @@ func (t *trial) inOneLab(ctx context.Context, actions []string) (done int, err e
 	if t.watch, err = startWatch(ctx, t.lab); err != nil {
 		return 0, err
 	}
-	defer t.watch.end()
-	if err := t.watch.await(ctx, t.watch.subjects, time.Minute); err != nil {
+	defer t.watch.stop()
+	if err := t.watch.awaitHealthy(ctx, t.watch.targets, time.Minute); err != nil {
 		return 0, err
 	}
 	for i, action := range actions {
 		if err := t.inject(ctx); err != nil {
 			return len(actions), err
 		}
-		if isWell, err := t.try(ctx, action); !isWell || err != nil {
+		if isUsable, err := t.testAction(ctx, action); !isUsable || err != nil {
 			return i + 1, err
 		}
 	}
 	return len(actions), nil
 }
 
-// inject injects the faults that are not active, because an action can end them. An operator does not ask in the instant of a fault.
+// inject injects the faults that are not active, because a previous action may have cleared them. It then
+// waits briefly, because an operator would not run can-i at the instant of a fault.
 func (t *trial) inject(ctx context.Context) error {
 	const settle = 5 * time.Second
 	active, err := t.lab.Faults(ctx)
@@ -191,33 +194,34 @@ func (t *trial) inject(ctx context.Context) error {
 	return pause.For(ctx, settle)
 }
 
-// permission is what is needed of an answer of can-i.
+// permission holds the fields of a can-i result that the test uses.
 type permission struct {
 	Action, Node, Address, Answer, Reason string
 	VIPs                                  []struct{ Seconds float64 }
 
-	host string // the lab's name of the node, which can have another host name
+	host string // the node's name in the lab, which may differ from its hostname
 }
 
-// within is the longest outage of a VIP that the answer names.
-func (p permission) within() (longest time.Duration) {
+// maxDowntime returns the longest VIP downtime that the result predicts.
+func (p permission) maxDowntime() (longest time.Duration) {
 	for _, v := range p.VIPs {
 		longest = max(longest, time.Duration(v.Seconds*float64(time.Second)))
 	}
 	return longest
 }
 
-// try asks about the action, and does it to one of the nodes with a yes. It reports whether the lab can be used for the next one.
-func (t *trial) try(ctx context.Context, action string) (isWell bool, err error) {
+// testAction runs can-i for the action and performs the action on a random approved node. It reports whether
+// the lab is usable for the next action.
+func (t *trial) testAction(ctx context.Context, action string) (isUsable bool, err error) {
 	snapshot := filepath.Join(t.dir, "snapshot.json")
 	_ = os.Remove(snapshot)
-	said, err := t.output(ctx, t.program, "can-i", action, "-o", "json", "--save", snapshot)
+	output, err := t.captureOutput(ctx, t.program, "can-i", action, "-o", "json", "--save", snapshot)
 	if err != nil {
 		return false, err
 	}
 	var doc struct{ Items []permission }
-	if err := json.Unmarshal(said, &doc); err != nil || len(doc.Items) == 0 {
-		return false, fmt.Errorf("can-i %s: %w: %s", action, err, said)
+	if err := json.Unmarshal(output, &doc); err != nil || len(doc.Items) == 0 {
+		return false, fmt.Errorf("can-i %s: %w: %s", action, err, output)
 	}
 	if t.sum.answers == nil {
 		t.sum.answers = map[string]int{}
@@ -233,37 +237,38 @@ func (t *trial) try(ctx context.Context, action string) (isWell bool, err error)
 		fmt.Printf("     %-8s %s: %s\n", action, doc.Items[0].Answer, doc.Items[0].Reason)
 		return true, nil
 	}
-	warned, err := t.output(ctx, t.program, "doctor", "--from", snapshot, "-o", "json")
+	warned, err := t.captureOutput(ctx, t.program, "doctor", "--from", snapshot, "-o", "json")
 	if err != nil {
 		return false, err
 	}
 	for _, p := range allowed {
-		if w := warning(string(warned), p); w != "" {
-			t.broken(ctx, p, snapshot, "doctor says: "+w, truth.Now())
+		if w := findDoctorWarning(string(warned), p); w != "" {
+			t.recordViolation(ctx, p, snapshot, "doctor says: "+w, truth.Now())
 		}
 	}
-	p, begin := allowed[t.dice.IntN(len(allowed))], truth.Now()
-	if p.host, err = t.hostOf(ctx, p); err != nil {
+	p, begin := allowed[t.rng.IntN(len(allowed))], truth.Now()
+	if p.host, err = t.lookupLabName(ctx, p); err != nil {
 		return false, err
 	}
-	result, isWhole, err := t.carryOut(ctx, p)
+	result, isRecovered, err := t.performAndVerify(ctx, p)
 	if errors.Is(err, errNotPossible) {
 		t.sum.notPossible++
 		fmt.Printf("     %-8s %s: %s; not possible\n", action, p.Node, p.Reason)
 		return true, nil
 	}
-	t.sum.done++
+	t.sum.performed++
 	if err != nil && ctx.Err() == nil {
-		t.broken(ctx, p, snapshot, err.Error(), begin)
+		t.recordViolation(ctx, p, snapshot, err.Error(), begin)
 		return false, nil
 	}
-	t.sum.kept++
+	t.sum.verified++
 	fmt.Printf("     %-8s %s: %s; kept, %s\n", action, p.Node, p.Reason, result)
-	return isWhole, ctx.Err()
+	return isRecovered, ctx.Err()
 }
 
-// hostOf returns the lab's name of the node, or the answer's if only etcd knows it.
-func (t *trial) hostOf(ctx context.Context, p permission) (string, error) {
+// lookupLabName returns the node's name in the lab. For a node that exists only as an etcd member, it returns
+// the name from the can-i result.
+func (t *trial) lookupLabName(ctx context.Context, p permission) (string, error) {
 	st, err := t.lab.Status(ctx)
 	for _, n := range st.Nodes {
 		if n.Address == p.Address {
@@ -273,38 +278,40 @@ func (t *trial) hostOf(ctx context.Context, p permission) (string, error) {
 	return p.Node, err
 }
 
-// broken notes that a yes was wrong, and saves its snapshot and what has happened in the lab since the action.
-func (t *trial) broken(ctx context.Context, p permission, snapshot, why string, since time.Duration) {
-	text := fmt.Sprintf("%s: can-i %s %s: yes, %s (VIP gone for at most %.1f s); %s", t, p.Action, p.Node, p.Reason, p.within().Seconds(), why)
+// recordViolation records that can-i wrongly allowed an action. With -save, it also saves the snapshot and
+// the lab events since the action.
+func (t *trial) recordViolation(ctx context.Context, p permission, snapshot, why string, since time.Duration) {
+	text := fmt.Sprintf("%s: can-i %s %s: yes, %s (VIP gone for at most %.1f s); %s", t, p.Action, p.Node, p.Reason, p.maxDowntime().Seconds(), why)
 	fmt.Printf("     BROKEN   %s\n", text)
-	t.sum.broken = append(t.sum.broken, text)
+	t.sum.violations = append(t.sum.violations, text)
 	if t.save == "" {
 		return
 	}
-	story := text + "\n"
+	timeline := text + "\n"
 	err := t.lab.Events(ctx, false, func(e truth.Event) error {
 		if e.At >= since && e.Kind != truth.LeaseKeptAlive {
-			story += fmt.Sprintf("%8.3f s  %s %s %s\n", (e.At - since).Seconds(), e.Node, e.Kind, e.Detail)
+			timeline += fmt.Sprintf("%8.3f s  %s %s %s\n", (e.At - since).Seconds(), e.Node, e.Kind, e.Detail)
 		}
 		return nil
 	})
 	name := strings.ReplaceAll(fmt.Sprintf("%s %s %s", t, p.Action, p.Node), " ", "-")
 	data, noSnapshot := os.ReadFile(snapshot)
-	if err := errors.Join(err, noSnapshot, os.WriteFile(filepath.Join(t.save, name+".json"), data, 0o644), os.WriteFile(filepath.Join(t.save, name+".txt"), []byte(story), 0o644)); err != nil {
+	if err := errors.Join(err, noSnapshot, os.WriteFile(filepath.Join(t.save, name+".json"), data, 0o644), os.WriteFile(filepath.Join(t.save, name+".txt"), []byte(timeline), 0o644)); err != nil {
 		fmt.Fprintln(os.Stderr, "error:", err)
 	}
 }
 
-// warnings are the words with which doctor warns of actions, followed by the nodes.
-var warnings = map[string]*regexp.Regexp{
+// doctorWarnings maps a space-separated list of actions to the pattern of the doctor messages that warn
+// against them.
+var doctorWarnings = map[string]*regexp.Regexp{
 	"reboot shutdown upgrade reset": regexp.MustCompile(`(?i)do not reboot (.+?) now|leave (.+?) up until`),
 	"reset":                         regexp.MustCompile(`(?i)do not reset (\S+?(?:(?:, | and )\S+?)*)[:;,.](?:\s|$)`),
 }
 
-// warning returns what doctor says against the action on that node, or "".
-func warning(said string, p permission) string {
-	for actions, words := range warnings {
-		for _, m := range words.FindAllString(said, -1) {
+// findDoctorWarning returns the doctor message that warns against the action on the node, or "".
+func findDoctorWarning(output string, p permission) string {
+	for actions, pattern := range doctorWarnings {
+		for _, m := range pattern.FindAllString(output, -1) {
 			if slices.Contains(strings.Fields(actions), p.Action) && regexp.MustCompile(`\b`+regexp.QuoteMeta(p.Node)+`\b`).MatchString(m) {
 				return m
 			}
@@ -313,19 +320,20 @@ func warning(said string, p permission) string {
 	return ""
 }
 
-// output runs a command on the lab's workstation and returns its standard output, whatever its exit code.
-func (t *trial) output(ctx context.Context, args ...string) ([]byte, error) {
-	nothing, err := os.OpenFile(os.DevNull, os.O_RDWR, 0)
+// captureOutput runs a command on the lab's workstation and returns its standard output, regardless of the
+// exit code.
+func (t *trial) captureOutput(ctx context.Context, args ...string) ([]byte, error) {
+	devNull, err := os.OpenFile(os.DevNull, os.O_RDWR, 0)
 	if err != nil {
 		return nil, err
 	}
-	defer func() { _ = nothing.Close() }()
+	defer func() { _ = devNull.Close() }()
 	out, err := os.Create(filepath.Join(t.dir, "out"))
 	if err != nil {
 		return nil, err
 	}
 	defer func() { _ = out.Close() }()
-	if _, err := t.lab.Exec(ctx, lab.Command{Args: args, Env: os.Environ(), Dir: "/", Stdin: nothing, Stdout: out, Stderr: nothing}); err != nil {
+	if _, err := t.lab.Exec(ctx, lab.Command{Args: args, Env: os.Environ(), Dir: "/", Stdin: devNull, Stdout: out, Stderr: devNull}); err != nil {
 		return nil, err
 	}
 	return os.ReadFile(out.Name())

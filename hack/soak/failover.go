@@ -21,38 +21,40 @@ import (
 	"github.com/vipctl/vipctl/pkg/lab"
 )
 
-// harmless are faults that affect neither the VIP nor fast failover. Faults of the Talos API are also harmless.
-var harmless = strings.Fields("agent-kill clock-skew etcd-peer-address etcd-peer-vip learner no-time-server node-ip-vip")
+// harmlessFaults affect neither the VIP nor fast failover. The same is true of the api-* faults, which are
+// filtered by prefix.
+var harmlessFaults = strings.Fields("agent-kill clock-skew etcd-peer-address etcd-peer-vip learner no-time-server node-ip-vip")
 
-// soakFailover injects the same random fault into two labs with Talos's standard lease, one of which has fast failover, and compares how long clients were without the Kubernetes API.
+// soakFailover injects the same random fault into two labs with the default Talos lease, one with fast
+// failover and one without. It compares the Kubernetes API downtime of the two labs.
 func soakFailover(ctx context.Context, args []string) (code int) {
-	if len(args) > 3 && args[0] == asking {
-		return askReadyz(ctx, args[1], args[2], args[3:])
+	if len(args) > 3 && args[0] == clientFlag {
+		return probeReadyz(ctx, args[1], args[2], args[3:])
 	}
 	flags := flag.NewFlagSet("soak failover", flag.ContinueOnError)
 	rounds := flags.Int("rounds", 20, "how many rounds; one takes up to 3 minutes")
 	seed := flags.Uint64("seed", uint64(time.Now().UnixNano()), "seed of the first round's random choices; it increases by 1 for each round")
 	only := flags.String("faults", "", "the faults to choose from, separated by commas (default: all that can affect the VIP)")
-	by := flags.String("by", "", "what does fast failover: "+strings.Join(slices.Sorted(maps.Keys(movers)), ", ")+" (default: chosen at random)")
+	by := flags.String("by", "", "what does fast failover: "+strings.Join(slices.Sorted(maps.Keys(failoverSetups)), ", ")+" (default: chosen at random)")
 	program := flags.String("vipctl", "", "the vipctl to run (default: built from this tree)")
 	if flags.Parse(args) != nil {
 		return 2
 	}
-	names := slices.DeleteFunc(faults(*only), func(name string) bool {
-		return *only == "" && (strings.HasPrefix(name, "api-") || slices.Contains(harmless, name))
+	names := slices.DeleteFunc(selectFaults(*only), func(name string) bool {
+		return *only == "" && (strings.HasPrefix(name, "api-") || slices.Contains(harmlessFaults, name))
 	})
 	if *rounds < 1 || len(names) == 0 {
 		fmt.Fprintln(os.Stderr, "error: -rounds must be above 0, and -faults must name a fault")
 		return 2
 	}
-	if _, ok := movers[*by]; !ok && *by != "" {
+	if _, ok := failoverSetups[*by]; !ok && *by != "" {
 		fmt.Fprintf(os.Stderr, "error: -by: there is no %q\n", *by)
 		return 2
 	}
 	dir, err := os.MkdirTemp("", "vipctl-soak")
 	if err == nil {
 		defer func() { _ = os.RemoveAll(dir) }()
-		*program, err = built(ctx, *program, dir)
+		*program, err = ensureBinary(ctx, *program, dir)
 	}
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "error:", err)
@@ -67,7 +69,7 @@ func soakFailover(ctx context.Context, args []string) (code int) {
 		if ctx.Err() != nil {
 			break
 		}
-		done, with, without = done+1, with+fast.gone, without+alone.gone
+		done, with, without = done+1, with+fast.downtime, without+alone.downtime
 		fmt.Printf("%3d  seed %d  %s  with %s %s, without %s", i+1, *seed+i, m, m.by, fast, alone)
 		if err != nil {
 			failed++
@@ -82,47 +84,49 @@ func soakFailover(ctx context.Context, args []string) (code int) {
 	return 0
 }
 
-// mover is what does fast failover.
-type mover struct {
+// failoverSetup selects the components that perform fast failover.
+type failoverSetup struct {
 	agents   bool
 	monitors int
 }
 
-var movers = map[string]mover{"agents": {agents: true}, "monitors": {monitors: 2}, "both": {agents: true, monitors: 2}}
+var failoverSetups = map[string]failoverSetup{"agents": {agents: true}, "monitors": {monitors: 2}, "both": {agents: true, monitors: 2}}
 
-// cluster is a kind of cluster that faults are injected in.
-type cluster struct {
-	name string
-	set  func(*lab.Spec)
-	// first is a fault that every node has all the time, and settle how long that takes to matter. Such clusters are only for cases.
+// clusterVariant is a cluster configuration to inject faults into.
+type clusterVariant struct {
+	name      string
+	configure func(*lab.Spec)
+	// first is a fault that stays active on every node, and settle is how long that fault needs to take
+	// effect. Variants with such a fault are used only in regressionCases.
 	first  lab.FaultRequest
 	settle time.Duration
 }
 
-var clusters = []cluster{
-	{name: "", set: func(*lab.Spec) {}},
-	{name: "two network cards", set: func(s *lab.Spec) { s.NetworkCards = 2 }},
-	{name: "Hetzner Cloud", set: func(s *lab.Spec) { s.HCloudCall = 800 * time.Millisecond }},
-	{name: "Talos v1.13", set: func(s *lab.Spec) { s.TalosVersion = "v1.13.9" }}, // refuses anonymous requests for /readyz
-	{name: "Talos's timing and traffic", set: func(s *lab.Spec) { s.TalosTiming, s.VIPTraffic = true, true }},
-	{name: "another API port", set: func(s *lab.Spec) { s.APIServerPort = 7443 }},
-	{name: "etcd at ::1", set: func(s *lab.Spec) {
+var clusterVariants = []clusterVariant{
+	{name: "", configure: func(*lab.Spec) {}},
+	{name: "two network cards", configure: func(s *lab.Spec) { s.NetworkCards = 2 }},
+	{name: "Hetzner Cloud", configure: func(s *lab.Spec) { s.HCloudCall = 800 * time.Millisecond }},
+	{name: "Talos v1.13", configure: func(s *lab.Spec) { s.TalosVersion = "v1.13.9" }}, // rejects anonymous requests for /readyz
+	{name: "Talos's timing and traffic", configure: func(s *lab.Spec) { s.TalosTiming, s.VIPTraffic = true, true }},
+	{name: "another API port", configure: func(s *lab.Spec) { s.APIServerPort = 7443 }},
+	{name: "etcd at ::1", configure: func(s *lab.Spec) {
 		s.TalosVersion, s.EtcdListenSubnets, s.VIPs = "v1.12.1", true, append(s.VIPs, netip.MustParseAddr("fd10:5::50"))
 	}},
-	{name: "new host names", set: func(*lab.Spec) {}, first: lab.FaultRequest{Fault: "rename"}},
+	{name: "new host names", configure: func(*lab.Spec) {}, first: lab.FaultRequest{Fault: "rename"}},
 	{
-		name: "a second VIP that is silent for good", set: func(s *lab.Spec) { s.VIPs = append(s.VIPs, silentVIP) },
-		first: lab.FaultRequest{Fault: "port-security", Args: map[string]string{"vip": silentVIP.String()}}, settle: 65 * time.Second,
+		name: "a second VIP that is silent for good", configure: func(s *lab.Spec) { s.VIPs = append(s.VIPs, unreachableVIP) },
+		first: lab.FaultRequest{Fault: "port-security", Args: map[string]string{"vip": unreachableVIP.String()}}, settle: 65 * time.Second,
 	},
 }
 
-var silentVIP = netip.MustParseAddr("10.5.0.51")
+var unreachableVIP = netip.MustParseAddr("10.5.0.51")
 
-// inARow is how many rounds in a row have each of the cases once. The others are random.
-const inARow = 20
+// caseCycleLength is the number of consecutive rounds in which each regression case runs once. The other
+// rounds are random.
+const caseCycleLength = 20
 
-// cases are faults after which agents once did nothing, or too much.
-var cases = []scenario{
+// regressionCases are scenarios in which agents are prone to miss a failure or to revoke a lease needlessly.
+var regressionCases = []scenario{
 	{cluster: "two network cards", fault: "partition", owns: true, hold: time.Second, by: "agents"},
 	{cluster: "two network cards", fault: "partition", owns: true, hold: 5 * time.Second, by: "agents"},
 	{cluster: "two network cards", fault: "partition", owns: true, hold: 70 * time.Second, by: "agents"},
@@ -132,55 +136,56 @@ var cases = []scenario{
 	{cluster: "a second VIP that is silent for good", fault: "power-off", owns: true, hold: 5 * time.Second, by: "agents"},
 	{fault: "power-off", args: map[string]string{"clock": "-1h"}, owns: true, hold: 5 * time.Second, by: "agents"},
 	{first: "new-address", fault: "power-off", owns: true, hold: 5 * time.Second, by: "agents"},
-	// Its next kube-apiserver never becomes ready, and answers 401 to whoever asks without a certificate.
+	// The restarted kube-apiserver never becomes ready, and returns 401 to clients without a certificate.
 	{cluster: "Talos v1.13", first: "apiserver-unready", fault: "apiserver-kill", args: map[string]string{"once": "true"}, owns: true, hold: 40 * time.Second, by: "agents"},
 }
 
-// scenario is a fault on a node that is chosen by its roles.
+// scenario is a fault on a node that is selected by its VIP and etcd roles.
 type scenario struct {
-	cluster     string // the name of one of the clusters
-	first       string // a fault that the node already has, "" if none
+	cluster     string // the name of an entry in clusterVariants
+	first       string // a fault that is injected on the node beforehand; "" if none
 	fault       string
 	args        map[string]string
-	owns, leads bool // whether the node has the VIP, and whether it is etcd's leader
+	owns, leads bool // whether the node is the VIP owner, and whether it is the etcd leader
 	hold        time.Duration
-	by          string // the name of a mover
+	by          string // a key of failoverSetups
 }
 
-// newScenario returns the scenario with that seed: with hasCases it can be one of the cases, else it has one of the named faults.
+// newScenario returns the scenario for a seed. If hasCases is true, the scenario may be a regression case.
+// Otherwise it uses one of the named faults.
 func newScenario(names []string, seed uint64, hasCases bool) scenario {
-	if i := seed % inARow; hasCases && i < uint64(len(cases)) {
-		return cases[i]
+	if i := seed % caseCycleLength; hasCases && i < uint64(len(regressionCases)) {
+		return regressionCases[i]
 	}
-	dice := rand.New(rand.NewPCG(seed, 0))
+	rng := rand.New(rand.NewPCG(seed, 0))
 	m := scenario{
-		fault: names[dice.IntN(len(names))], owns: dice.IntN(2) == 0, leads: dice.IntN(2) == 0,
-		hold: []time.Duration{3 * time.Second, 10 * time.Second, 30 * time.Second}[dice.IntN(3)],
+		fault: names[rng.IntN(len(names))], owns: rng.IntN(2) == 0, leads: rng.IntN(2) == 0,
+		hold: []time.Duration{3 * time.Second, 10 * time.Second, 30 * time.Second}[rng.IntN(3)],
 	}
-	if m.fault == "partition" && dice.IntN(4) == 0 {
+	if m.fault == "partition" && rng.IntN(4) == 0 {
 		m.args = map[string]string{lab.FlagFrom: workstation}
 	}
-	usual := slices.DeleteFunc(slices.Clone(clusters), func(c cluster) bool { return c.first.Fault != "" })
-	m.cluster = usual[dice.IntN(len(usual))].name
-	m.by = slices.Sorted(maps.Keys(movers))[dice.IntN(len(movers))]
+	usual := slices.DeleteFunc(slices.Clone(clusterVariants), func(c clusterVariant) bool { return c.first.Fault != "" })
+	m.cluster = usual[rng.IntN(len(usual))].name
+	m.by = slices.Sorted(maps.Keys(failoverSetups))[rng.IntN(len(failoverSetups))]
 	return m
 }
 
-// kind returns the scenario's kind of cluster.
-func (m scenario) kind() cluster {
-	return clusters[slices.IndexFunc(clusters, func(c cluster) bool { return c.name == m.cluster })]
+// variant returns the scenario's cluster variant.
+func (m scenario) variant() clusterVariant {
+	return clusterVariants[slices.IndexFunc(clusterVariants, func(c clusterVariant) bool { return c.name == m.cluster })]
 }
 
-// spec describes the scenario's cluster with that kind of fast failover.
-func (m scenario) spec(by mover, program string) lab.Spec {
+// spec returns the lab spec for the scenario's cluster with the given fast failover setup.
+func (m scenario) spec(by failoverSetup, program string) lab.Spec {
 	s := lab.Spec{Name: fmt.Sprintf("soak-%d-alone", os.Getpid())}.Default()
-	if by != (mover{}) {
+	if by != (failoverSetup{}) {
 		s.Name = fmt.Sprintf("soak-%d-fast", os.Getpid())
 	}
 	if by.agents {
 		s.Agent = program
 	}
-	m.kind().set(&s)
+	m.variant().configure(&s)
 	return s
 }
 
@@ -195,11 +200,11 @@ func (m scenario) String() string {
 	return fmt.Sprintf("%s for %v, on a node that %s and %s", s, m.hold, map[bool]string{true: "has the VIP", false: "waits for it"}[m.owns], map[bool]string{true: "leads etcd", false: "follows"}[m.leads])
 }
 
-// requests returns the requests to inject the fault on a node with the scenario's roles, and before that the one that the node
-// already has.
-func (m scenario) requests(r failover.Roles) (first, fault lab.FaultRequest) {
+// faultRequests returns the requests for the preliminary fault and the main fault, both on a node with the
+// scenario's roles.
+func (m scenario) faultRequests(r failover.Roles) (first, fault lab.FaultRequest) {
 	fault = lab.FaultRequest{Fault: m.fault, Args: m.args}
-	if m.fault == "foreign-host" { // which does not affect a node
+	if m.fault == "foreign-host" { // this fault does not target a node
 		return first, fault
 	}
 	i := slices.IndexFunc(r.Queue, func(node string) bool { return (node == r.Owner) == m.owns && (node == r.Leader) == m.leads })
@@ -207,14 +212,14 @@ func (m scenario) requests(r failover.Roles) (first, fault lab.FaultRequest) {
 	return lab.FaultRequest{Fault: m.first, Node: fault.Node}, fault
 }
 
-// compare injects the fault in both labs at the same time, and returns an error if fast failover did something
-// wrong.
+// compare runs the scenario with and without fast failover concurrently. It returns an error if fast failover
+// misbehaved.
 func (m scenario) compare(ctx context.Context, program, dir string) (fast, alone outcome, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 8*time.Minute)
 	defer cancel()
 	var (
 		running   sync.WaitGroup
-		ready     sync.WaitGroup // so that no lab starts while another is measured
+		ready     sync.WaitGroup // keeps one lab's startup from disturbing the other's measurement
 		errs      [2]error
 		isStarted [2]func()
 	)
@@ -222,42 +227,43 @@ func (m scenario) compare(ctx context.Context, program, dir string) (fast, alone
 	for i := range isStarted {
 		isStarted[i] = sync.OnceFunc(ready.Done)
 	}
-	do := func(i int, s *outcome, by mover) {
+	do := func(i int, s *outcome, by failoverSetup) {
 		defer isStarted[i]()
-		*s, errs[i] = m.play(ctx, program, dir, by, func() { isStarted[i](); ready.Wait() })
+		*s, errs[i] = m.run(ctx, program, dir, by, func() { isStarted[i](); ready.Wait() })
 	}
-	running.Go(func() { do(0, &fast, movers[m.by]) })
-	running.Go(func() { do(1, &alone, mover{}) })
+	running.Go(func() { do(0, &fast, failoverSetups[m.by]) })
+	running.Go(func() { do(1, &alone, failoverSetup{}) })
 	running.Wait()
 	if err := errors.Join(errs[:]...); err != nil {
 		return fast, alone, err
 	}
-	if err := m.judge(fast, alone); err != nil {
-		return fast, alone, fmt.Errorf("%w\n%s", err, fast.said)
+	if err := m.evaluate(fast, alone); err != nil {
+		return fast, alone, fmt.Errorf("%w\n%s", err, fast.log)
 	}
 	return fast, alone, nil
 }
 
-// judge returns an error if fast failover did something wrong.
-func (m scenario) judge(fast, alone outcome) (wrong error) {
-	if len(fast.revoked) > 0 && fast.gone > alone.gone+time.Second { // smaller differences are chance, because etcd needs 1 to 2 s for a new leader
+// evaluate compares the outcomes with and without fast failover, and returns an error if fast failover
+// misbehaved.
+func (m scenario) evaluate(fast, alone outcome) (wrong error) {
+	if len(fast.revoked) > 0 && fast.downtime > alone.downtime+time.Second { // smaller differences are noise, because an etcd leader election takes 1-2s
 		wrong = errors.Join(wrong, errors.New("clients were without the API for longer"))
 	}
 	moves := max(len(alone.owners), 2)
-	if fast.movesAgain || m.fault != "partition" { // other faults can end a lease by themselves
+	if fast.movesAgain || m.fault != "partition" { // other faults can end a lease on their own
 		moves++
 	}
 	if len(fast.owners) > moves {
 		wrong = errors.Join(wrong, errors.New("the VIP went back and forth"))
 	}
-	// A node that was cut off and is back has the VIP until it notices that it has lost. A neighbour that has heard it ignores the new
-	// owner for a second.
+	// After a partition heals, the former owner keeps the VIP until it detects that its lease is lost. A
+	// neighbor that has received ARP from the former owner ignores the new owner for one second.
 	const again = 1500 * time.Millisecond
-	if len(fast.revoked) > 0 && fast.again > alone.again+again {
-		wrong = errors.Join(wrong, fmt.Errorf("clients were without the API again for %.1f s", fast.again.Seconds()))
+	if len(fast.revoked) > 0 && fast.relapse > alone.relapse+again {
+		wrong = errors.Join(wrong, fmt.Errorf("clients were without the API again for %.1f s", fast.relapse.Seconds()))
 	}
-	if fast.robbed != "" && len(alone.revoked) == 0 { // else the fault itself ended the lease, as ghost does
-		wrong = errors.Join(wrong, fmt.Errorf("%s lost the VIP although it served the API", fast.robbed))
+	if fast.wronglyRevoked != "" && len(alone.revoked) == 0 { // otherwise the fault itself ended the lease, as the ghost fault does
+		wrong = errors.Join(wrong, fmt.Errorf("%s lost the VIP although it served the API", fast.wronglyRevoked))
 	}
 	return wrong
 }

@@ -14,18 +14,18 @@ import (
 	"github.com/vipctl/vipctl/pkg/outage"
 )
 
-func TestJudgeFailover(t *testing.T) {
+func TestEvaluateFailoverOutcome(t *testing.T) {
 	const fault = time.Minute
 	after := func(node string, kind truth.Kind, detail string) truth.Event {
 		return truth.Event{At: fault + time.Second, Node: node, Kind: kind, Detail: detail}
 	}
 	taken := []truth.Event{after("cp-2", truth.KeyDeleted, "vip/a1 (cp-1)"), after("cp-2", truth.Elected, "vip/b1")}
 	for _, tt := range []struct {
-		name   string
-		events []truth.Event // with fast failover
-		gone   time.Duration // with fast failover; 3 s without it
-		served bool          // whether the owner served the API
-		wrong  string
+		name     string
+		events   []truth.Event // with fast failover
+		downtime time.Duration // with fast failover; 3 s without it
+		served   bool          // whether the owner served the API
+		wrong    string
 	}{
 		{"nothing happened", nil, 0, true, ""},
 		{"the VIP moved away from a dead node", taken, time.Second, false, ""},
@@ -38,9 +38,9 @@ func TestJudgeFailover(t *testing.T) {
 		{"the VIP moved three times", append(taken, after("cp-3", truth.Elected, "vip/c1"), after("cp-2", truth.Elected, "vip/b2")), 0, false, "back and forth"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			fast, alone := outcome{gone: tt.gone, owners: []string{"cp-1"}}, outcome{gone: 3 * time.Second, owners: []string{"cp-1"}}
-			fast.follow(tt.events, fault, func(string, time.Duration) bool { return tt.served })
-			err := scenario{}.judge(fast, alone)
+			fast, alone := outcome{downtime: tt.downtime, owners: []string{"cp-1"}}, outcome{downtime: 3 * time.Second, owners: []string{"cp-1"}}
+			fast.analyzeEvents(tt.events, fault, func(string, time.Duration) bool { return tt.served })
+			err := scenario{}.evaluate(fast, alone)
 			if (err == nil) != (tt.wrong == "") || err != nil && !strings.Contains(err.Error(), tt.wrong) {
 				t.Errorf("judge(%v, %v) = %v; want %q", fast, alone, err, tt.wrong)
 			}
@@ -49,33 +49,33 @@ func TestJudgeFailover(t *testing.T) {
 	again := append(slices.Clone(taken), after("cp-3", truth.KeyDeleted, "vip/b1 (cp-2)"), after("cp-3", truth.Elected, "vip/c1"))
 	for movesAgain, want := range map[bool]string{true: "", false: "cp-2"} {
 		fast := outcome{owners: []string{"cp-1"}, movesAgain: movesAgain}
-		fast.follow(again, fault, func(node string, _ time.Duration) bool { return node != "cp-1" })
-		if fast.robbed != want {
-			t.Errorf("the next owner lost the VIP, too, although it served the API (by monitors: %t): %q was robbed; want %q", movesAgain, fast.robbed, want)
+		fast.analyzeEvents(again, fault, func(node string, _ time.Duration) bool { return node != "cp-1" })
+		if fast.wronglyRevoked != want {
+			t.Errorf("the next owner lost the VIP, too, although it served the API (by monitors: %t): %q was robbed; want %q", movesAgain, fast.wronglyRevoked, want)
 		}
 	}
 	for again, want := range map[time.Duration]bool{time.Second: false, 2 * time.Second: true} {
-		err := scenario{}.judge(outcome{revoked: []string{"cp-1"}, again: again}, outcome{gone: time.Minute})
+		err := scenario{}.evaluate(outcome{revoked: []string{"cp-1"}, relapse: again}, outcome{downtime: time.Minute})
 		if got := err != nil && strings.Contains(err.Error(), "again for"); got != want {
 			t.Errorf("after a cut, clients were without the API again for %v: %v; want a complaint: %t", again, err, want)
 		}
 	}
 	moved := outcome{revoked: []string{"cp-1"}, owners: []string{"cp-1", "cp-2", "cp-3"}}
-	if err := (scenario{fault: "partition"}).judge(moved, outcome{gone: time.Minute, owners: []string{"cp-1", "cp-2"}}); err == nil {
+	if err := (scenario{fault: "partition"}).evaluate(moved, outcome{downtime: time.Minute, owners: []string{"cp-1", "cp-2"}}); err == nil {
 		t.Error("after a cut, agents moved the VIP twice, and that is fine; want a complaint")
 	}
-	robbed, same := outcome{robbed: "cp-1", revoked: []string{"cp-1"}, owners: []string{"cp-1"}}, outcome{revoked: []string{"cp-1"}, owners: []string{"cp-1"}}
-	if err := (scenario{}).judge(robbed, same); err != nil {
+	robbed, same := outcome{wronglyRevoked: "cp-1", revoked: []string{"cp-1"}, owners: []string{"cp-1"}}, outcome{revoked: []string{"cp-1"}, owners: []string{"cp-1"}}
+	if err := (scenario{}).evaluate(robbed, same); err != nil {
 		t.Errorf("the fault itself ends the lease, with fast failover and without: %v; want no complaint", err)
 	}
 }
 
-func TestCases(t *testing.T) {
-	for _, m := range cases {
-		if err := m.spec(movers[m.by], "/vipctl").Validate(); err != nil {
+func TestRegressionCases(t *testing.T) {
+	for _, m := range regressionCases {
+		if err := m.spec(failoverSetups[m.by], "/vipctl").Validate(); err != nil {
 			t.Errorf("%s: %v", m, err)
 		}
-		first, fault := m.requests(failover.Roles{Owner: "cp-1", Leader: "cp-2", Queue: []string{"cp-1", "cp-2", "cp-3"}})
+		first, fault := m.faultRequests(failover.Roles{Owner: "cp-1", Leader: "cp-2", Queue: []string{"cp-1", "cp-2", "cp-3"}})
 		for _, f := range []lab.FaultRequest{first, fault} {
 			if err := lab.CheckFault(f); err != nil && f.Fault != "" {
 				t.Errorf("%s: %v", m, err)
@@ -84,7 +84,7 @@ func TestCases(t *testing.T) {
 	}
 }
 
-func TestAgain(t *testing.T) {
+func TestRelapseSince(t *testing.T) {
 	c := &clients{}
 	for i, answered := range []string{"xxx-----xx-----------", "xxx-xxx--------------", "---------------------", "------xxx------x-x---"} {
 		c.replies = nil
@@ -93,9 +93,9 @@ func TestAgain(t *testing.T) {
 			if r == 'x' {
 				result = outage.Timeout
 			}
-			c.replies = append(c.replies, reply{From: workstation, At: time.Second + time.Duration(at)*clientEvery, Result: result})
+			c.replies = append(c.replies, reply{From: workstation, At: time.Second + time.Duration(at)*vipProbeInterval, Result: result})
 		}
-		if got, want := c.again(0), time.Duration([]int{2, 0, 0, 2}[i])*clientEvery; got != want {
+		if got, want := c.relapseSince(0), time.Duration([]int{2, 0, 0, 2}[i])*vipProbeInterval; got != want {
 			t.Errorf("again() for %s = %v; want %v", answered, got, want)
 		}
 	}

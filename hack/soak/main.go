@@ -1,14 +1,16 @@
 //go:build linux
 
-// Command soak runs many rounds with random faults. Each round starts a lab, injects a fault on a random node,
-// undoes it, takes the lab down, and checks that nothing is left. It prints a line for each round, and exits
-// with 1 if one failed.
+// Command soak runs long randomized tests against labs. By default, each round starts a lab, injects a fault
+// on a random node, undoes the fault, stops the lab, and checks for leaked resources. It prints one line per
+// round and exits with status 1 if any round fails.
 //
-// "soak owner" instead runs "vipctl owner" many times in a lab with a bad network, and exits with 1 if an
-// answer was wrong. "soak monitor" lets "vipctl monitor" record outages, and compares them with the lab's event
-// log. "soak failover" injects the same faults in a lab with fast failover and in one without, in clusters of several
-// kinds. "soak roll" interrupts "vipctl roll". "soak can-i" does what "vipctl can-i" allows while something is wrong, and checks that
-// etcd, the VIP and the node survive it.
+// The subcommands run other tests:
+//
+//   - owner runs "vipctl owner" repeatedly on an impaired network and verifies each result.
+//   - monitor causes outages and compares the records of "vipctl monitor" with the lab's event log.
+//   - failover injects the same faults into labs with and without fast failover, in several cluster variants.
+//   - roll interrupts "vipctl roll" and resumes it.
+//   - can-i performs the actions that "vipctl can-i" allows during a fault, and checks that etcd, the VIP and the node recover.
 package main
 
 import (
@@ -30,7 +32,7 @@ import (
 
 func main() {
 	if len(os.Args) > 2 && os.Args[1] == process.Command {
-		os.Exit(lab.RunProcess(os.Args[2], os.Args[3:])) // the lab runs its processes with this binary
+		os.Exit(lab.RunProcess(os.Args[2], os.Args[3:])) // the lab re-executes this binary for its processes
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), unix.SIGINT, unix.SIGTERM)
 	var code int
@@ -38,27 +40,27 @@ func main() {
 	case len(os.Args) > 1 && commands[os.Args[1]] != nil:
 		code = commands[os.Args[1]](ctx, os.Args[2:])
 	default:
-		code = run(ctx)
+		code = soakFaults(ctx)
 	}
 	stop()
 	os.Exit(code)
 }
 
-func run(ctx context.Context) (code int) {
+func soakFaults(ctx context.Context) (code int) {
 	rounds := flag.Int("rounds", 100, "how many rounds")
 	seed := flag.Uint64("seed", uint64(time.Now().UnixNano()), "seed of the random choices; the same seed repeats them")
 	deadline := flag.Duration("deadline", 2*time.Minute, "time limit for a round")
 	hold := flag.Duration("hold", 5*time.Second, "how long a fault can last; the lease is 2 s")
 	only := flag.String("faults", "", "the faults to choose from, separated by commas (default: all)")
 	flag.Parse()
-	names := faults(*only)
+	names := selectFaults(*only)
 	if *rounds < 1 || len(names) == 0 || *hold <= 0 {
 		fmt.Fprintln(os.Stderr, "error: -rounds and -hold must be above 0, and -faults must name a fault")
 		return 2
 	}
 	fmt.Printf("%d rounds, %d faults, seed %d\n", *rounds, len(names), *seed)
-	dice := rand.New(rand.NewPCG(*seed, 0))
-	base, err := currentState("")
+	rng := rand.New(rand.NewPCG(*seed, 0))
+	base, err := readHostState("")
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "error:", err)
 		return 1
@@ -66,10 +68,10 @@ func run(ctx context.Context) (code int) {
 	begin, sum := time.Now(), summary{}
 	for i := 1; i <= *rounds && ctx.Err() == nil; i++ {
 		r := round{
-			name: fmt.Sprintf("soak-%d-%d", os.Getpid(), i), fault: names[dice.IntN(len(names))],
-			node: fmt.Sprintf("cp-%d", 1+dice.IntN(3)), hold: time.Duration(dice.Int64N(int64(*hold))),
+			name: fmt.Sprintf("soak-%d-%d", os.Getpid(), i), fault: names[rng.IntN(len(names))],
+			node: fmt.Sprintf("cp-%d", 1+rng.IntN(3)), hold: time.Duration(rng.Int64N(int64(*hold))),
 		}
-		watchdog := time.AfterFunc(*deadline+time.Minute, hung)
+		watchdog := time.AfterFunc(*deadline+time.Minute, abortHungRound)
 		within, cancel := context.WithTimeout(ctx, *deadline)
 		r.run(within)
 		cancel()
@@ -85,8 +87,9 @@ func run(ctx context.Context) (code int) {
 	return 0
 }
 
-// faults returns the names to choose from.
-func faults(only string) (names []string) {
+// selectFaults returns the names of the lab faults in the comma-separated list only, or all names if the list
+// is empty.
+func selectFaults(only string) (names []string) {
 	for _, f := range lab.Faults() {
 		if only == "" || strings.Contains(","+only+",", ","+f.Name+",") {
 			names = append(names, f.Name)
@@ -95,14 +98,15 @@ func faults(only string) (names []string) {
 	return names
 }
 
-// hung ends this process, and with it the lab, if a round is still running after its deadline.
-func hung() {
+// abortHungRound dumps all goroutines and exits, which also stops the lab. It is called if a round overruns
+// its deadline.
+func abortHungRound() {
 	fmt.Fprintln(os.Stderr, "error: the round hangs; these are the goroutines:")
 	_ = pprof.Lookup("goroutine").WriteTo(os.Stderr, 1)
 	os.Exit(1)
 }
 
-// summary counts rounds.
+// summary aggregates the results of all rounds.
 type summary struct {
 	rounds, failed, refused int
 	slowest                 time.Duration
@@ -116,7 +120,7 @@ func (s *summary) add(r round) {
 	if r.refused != "" {
 		s.refused++
 	}
-	s.slowest = max(s.slowest, r.took())
+	s.slowest = max(s.slowest, r.duration())
 }
 
 func (s summary) String() string {

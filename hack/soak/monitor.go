@@ -21,8 +21,9 @@ import (
 	"github.com/vipctl/vipctl/pkg/lab/truth"
 )
 
-// soakMonitor makes outages while "vipctl monitor" is running, and compares the recorded outages with the lab's
-// event log. Then the monitor must not record any for a while, on a bad network that is cut repeatedly.
+// soakMonitor causes outages while "vipctl monitor" runs, and compares the recorded outages with the lab's
+// event log. In a final phase, the monitor must record no outages although its network is impaired and
+// repeatedly disconnected.
 func soakMonitor(ctx context.Context, args []string) (code int) {
 	flags := flag.NewFlagSet("soak monitor", flag.ContinueOnError)
 	outages := flags.Int("outages", 100, "how many outages")
@@ -33,69 +34,70 @@ func soakMonitor(ctx context.Context, args []string) (code int) {
 		return 2
 	}
 	fmt.Printf("%d outages, then %v without, seed %d\n", *outages, *quiet, *seed)
-	if err := monitored(ctx, *program, *outages, *quiet, rand.New(rand.NewPCG(*seed, 0))); err != nil {
+	if err := runMonitorSoak(ctx, *program, *outages, *quiet, rand.New(rand.NewPCG(*seed, 0))); err != nil {
 		fmt.Fprintln(os.Stderr, "error:", err)
 		return 1
 	}
 	return 0
 }
 
-func monitored(ctx context.Context, program string, outages int, quiet time.Duration, dice *rand.Rand) error {
-	s, end, err := newMonitorSoak(ctx, program, 3, dice)
+func runMonitorSoak(ctx context.Context, program string, outages int, quiet time.Duration, rng *rand.Rand) error {
+	s, end, err := newMonitorSoak(ctx, program, 3, rng)
 	if err != nil {
 		return err
 	}
 	defer end()
 	watching := make(chan error, 1)
-	go func() { // exec, so that the PID is that of the monitor itself
+	go func() { // exec keeps the PID, so the file contains the monitor's PID
 		_, err := s.run(ctx, "sh", "-c", `echo $$ >"$0/pid"; exec "$1" monitor --look-every 10s --state "$0/state" >"$0/out" 2>&1`, s.dir, s.program)
 		watching <- err
 	}()
 	if err := pause.For(ctx, 15*time.Second); err != nil {
 		return err
 	}
-	var made []madeOutage
+	var made []injectedOutage
 	for i := 1; i <= outages; i++ {
-		m, err := s.outage(ctx)
+		m, err := s.injectOutage(ctx)
 		if err != nil {
 			return fmt.Errorf("outage %d: %w", i, err)
 		}
 		made = append(made, m)
 		fmt.Printf("%3d  %s\n", i, m)
 	}
-	if err := pause.For(ctx, 30*time.Second); err != nil { // the monitor can find the causes later
+	if err := pause.For(ctx, 30*time.Second); err != nil { // the monitor may determine causes after a delay
 		return err
 	}
-	calm := time.Now()
-	if err := s.disturb(ctx, quiet); err != nil {
+	quietStart := time.Now()
+	if err := s.disruptMonitor(ctx, quiet); err != nil {
 		return err
 	}
-	recorded, err := s.recorded(ctx)
+	recorded, err := s.readRecordedOutages(ctx)
 	if err != nil {
 		return err
 	}
 	if err := s.signal(ctx, "INT"); err != nil {
 		return err
 	}
-	return errors.Join(<-watching, compare(made, recorded, calm))
+	return errors.Join(<-watching, compareOutages(made, recorded, quietStart))
 }
 
 type monitorSoak struct {
-	lab          *lab.Lab
-	program, dir string
-	dice         *rand.Rand
-	left         []string // the kinds of outages that are still to be made before one is repeated
+	lab            *lab.Lab
+	program, dir   string
+	rng            *rand.Rand
+	remainingKinds []string // outage kinds not yet used in the current cycle
 }
 
-// newMonitorSoak starts a lab with short times. If program is "", it is built from this tree.
-func newMonitorSoak(ctx context.Context, program string, nodes int, dice *rand.Rand) (s *monitorSoak, end func(), err error) {
-	s = &monitorSoak{dice: dice}
+// newMonitorSoak starts a lab with a short lease and boot time. If program is "", it builds vipctl from the
+// working tree.
+func newMonitorSoak(ctx context.Context, program string, nodes int, rng *rand.Rand) (s *monitorSoak, end func(), err error) {
+	s = &monitorSoak{rng: rng}
 	if s.dir, err = os.MkdirTemp("", "vipctl-soak"); err != nil {
 		return nil, nil, err
 	}
 	spec := lab.Spec{Name: fmt.Sprintf("soak-%d", os.Getpid()), LeaseTTL: 5 * time.Second, ControlPlanes: nodes}.Default()
 	spec.BootTime = time.Second
-	if s.program, err = built(ctx, program, s.dir); err == nil {
+	if s.program, err = ensureBinary(ctx, program, s.dir); err == nil {
 		s.lab, err = lab.Up(ctx, spec, lab.Options{Bound: true})
 	}
 	if err != nil {
@@ -109,59 +111,60 @@ func newMonitorSoak(ctx context.Context, program string, nodes int, dice *rand.R
 
 // run runs a command on the lab's workstation.
 func (s *monitorSoak) run(ctx context.Context, args ...string) (code int, err error) {
-	nothing, err := os.OpenFile(os.DevNull, os.O_RDWR, 0)
+	devNull, err := os.OpenFile(os.DevNull, os.O_RDWR, 0)
 	if err != nil {
 		return 0, err
 	}
-	defer func() { _ = nothing.Close() }()
-	return s.lab.Exec(ctx, lab.Command{Args: args, Env: append(os.Environ(), "XDG_STATE_HOME="+s.dir+"/drills"), Dir: "/", Stdin: nothing, Stdout: nothing, Stderr: os.Stderr})
+	defer func() { _ = devNull.Close() }()
+	return s.lab.Exec(ctx, lab.Command{Args: args, Env: append(os.Environ(), "XDG_STATE_HOME="+s.dir+"/drills"), Dir: "/", Stdin: devNull, Stdout: devNull, Stderr: os.Stderr})
 }
 
-// signal sends the monitor a signal. It does so on the workstation, because the PID is valid only there.
+// signal sends a signal to the monitor. It runs kill on the workstation, because the PID is only valid in
+// that namespace.
 func (s *monitorSoak) signal(ctx context.Context, name string) error {
 	_, err := s.run(ctx, "sh", "-c", `kill -"$0" "$(cat "$1/pid")"`, name, s.dir)
 	return err
 }
 
-// madeOutage is an outage that the soak made, according to the lab's log.
-type madeOutage struct {
+// injectedOutage is an outage that the test caused, with times from the lab's event log.
+type injectedOutage struct {
 	kind, from, to string
 	lost, back     time.Time
-	injected       time.Time // time of the kill, because the lab records a killed process only when it is reaped
+	injected       time.Time // when the process was killed; the lab logs the exit only after reaping the process
 }
 
-func (m madeOutage) String() string {
+func (m injectedOutage) String() string {
 	return fmt.Sprintf("%-10s %s -> %s  %6.3f s", m.kind, m.from, m.to, m.back.Sub(m.lost).Seconds())
 }
 
-// within reports whether the outage was as long as recorded.
-func (m madeOutage) within(r recordedOutage) bool {
-	least := m.back.Sub(m.lost).Seconds()
-	most := least
+// matchesDuration reports whether the actual duration of the outage is within the recorded bounds.
+func (m injectedOutage) matchesDuration(r recordedOutage) bool {
+	shortest := m.back.Sub(m.lost).Seconds()
+	longest := shortest
 	if !m.injected.IsZero() {
-		most = m.back.Sub(m.injected).Seconds()
+		longest = m.back.Sub(m.injected).Seconds()
 	}
-	return m.kind == "foreign-host" || r.LowerSeconds <= most && least <= r.UpperSeconds
+	return m.kind == "foreign-host" || (r.LowerSeconds <= longest && shortest <= r.UpperSeconds)
 }
 
-// halfLost is an outage in which half of the connections fail, depending on their ports. It is not one of the
-// lab's faults.
+// halfLost is an outage kind in which half of the connections fail, depending on their source port. It is not
+// a lab fault.
 const halfLost = "half-lost"
 
-// causes has the causes that the monitor can record for each kind of outage.
-var causes = map[string][]string{
+// expectedCauses maps each outage kind to the causes that the monitor may record for it.
+var expectedCauses = map[string][]string{
 	"power-off": {"crashed"}, "partition": {"cutOff", "sessionLost"}, "apiserver-kill": {"notServing"}, "reboot": {"rebooted"},
 	"apiserver-hang": {"notServing"}, "foreign-host": {"foreignHost"}, halfLost: {"losses"},
 }
 
-// outage makes an outage at a random time, and waits until the lab has recovered.
-func (s *monitorSoak) outage(ctx context.Context) (m madeOutage, err error) {
-	if len(s.left) == 0 {
-		s.left = slices.Sorted(maps.Keys(causes))
-		s.dice.Shuffle(len(s.left), func(i, j int) { s.left[i], s.left[j] = s.left[j], s.left[i] })
+// injectOutage causes an outage after a random delay and waits until the lab has recovered.
+func (s *monitorSoak) injectOutage(ctx context.Context) (m injectedOutage, err error) {
+	if len(s.remainingKinds) == 0 {
+		s.remainingKinds = slices.Sorted(maps.Keys(expectedCauses))
+		s.rng.Shuffle(len(s.remainingKinds), func(i, j int) { s.remainingKinds[i], s.remainingKinds[j] = s.remainingKinds[j], s.remainingKinds[i] })
 	}
-	m.kind, s.left = s.left[0], s.left[1:]
-	if err := pause.For(ctx, 5*time.Second+time.Duration(s.dice.Int64N(int64(3*time.Second)))); err != nil {
+	m.kind, s.remainingKinds = s.remainingKinds[0], s.remainingKinds[1:]
+	if err := pause.For(ctx, 5*time.Second+time.Duration(s.rng.Int64N(int64(3*time.Second)))); err != nil {
 		return m, err
 	}
 	st, err := s.lab.Status(ctx)
@@ -172,7 +175,7 @@ func (s *monitorSoak) outage(ctx context.Context) (m madeOutage, err error) {
 	since := truth.Now()
 	if m.kind == halfLost {
 		m.to, m.lost = m.from, time.Now()
-		err := s.loseHalf(ctx, m.from)
+		err := s.dropHalfOfConnections(ctx, m.from)
 		m.back = time.Now()
 		return m, err
 	}
@@ -188,9 +191,9 @@ func (s *monitorSoak) outage(ctx context.Context) (m madeOutage, err error) {
 		if err := s.lab.Inject(ctx, fault); err != nil {
 			return m, err
 		}
-		hold := 12*time.Second + time.Duration(s.dice.Int64N(int64(8*time.Second)))
+		hold := 12*time.Second + time.Duration(s.rng.Int64N(int64(8*time.Second)))
 		if m.kind == "apiserver-kill" {
-			hold = time.Second + time.Duration(s.dice.Int64N(int64(7*time.Second)))
+			hold = time.Second + time.Duration(s.rng.Int64N(int64(7*time.Second)))
 		}
 		if err := pause.For(ctx, hold); err != nil {
 			return m, err
@@ -205,17 +208,18 @@ func (s *monitorSoak) outage(ctx context.Context) (m madeOutage, err error) {
 		return m, err
 	}
 	settle := 3 * time.Second
-	if m.kind == "foreign-host" { // this machine's kernel keeps the foreign host's hardware address for a while
+	if m.kind == "foreign-host" { // the neighbor cache keeps the foreign host's MAC address for a while
 		settle = 20 * time.Second
 	}
 	if err := pause.For(ctx, settle); err != nil {
 		return m, err
 	}
-	return m, s.truth(ctx, &m, since)
+	return m, s.readGroundTruth(ctx, &m, since)
 }
 
-// loseHalf drops a node's kube-apiserver's replies to half of the ports for a while: to eight of each 16 ports.
-func (s *monitorSoak) loseHalf(ctx context.Context, node string) error {
+// dropHalfOfConnections drops the replies of a node's kube-apiserver to 8 of every 16 client ports for 15
+// seconds.
+func (s *monitorSoak) dropHalfOfConnections(ctx context.Context, node string) error {
 	code, err := s.run(ctx, "bash", "-ec", `
 		net=$(grep -lz "nodes/$0/config.jso[n]" /proc/[0-9]*/cmdline | head -n 1 | sed s/cmdline/ns\\/net/)
 		{	echo "rule add pref 40000 lookup main" # so that other traffic is as fast as before
@@ -233,8 +237,8 @@ func (s *monitorSoak) loseHalf(ctx context.Context, node string) error {
 	return err
 }
 
-// truth reads from the lab's log when the VIP was lost, and when it answered again.
-func (s *monitorSoak) truth(ctx context.Context, m *madeOutage, since time.Duration) error { //nolint:gocyclo // one case for each fault
+// readGroundTruth fills in m with the times at which the VIP went down and recovered, according to the lab's event log.
+func (s *monitorSoak) readGroundTruth(ctx context.Context, m *injectedOutage, since time.Duration) error { //nolint:gocyclo // one case per fault
 	wall := func(at time.Duration) time.Time { return time.Now().Add(at - truth.Now()) }
 	lostBy := map[string]truth.Kind{"power-off": truth.PowerOff, "partition": truth.FaultInjected, "reboot": truth.AddressRemoved, "apiserver-kill": truth.ProcessKilled, "apiserver-hang": truth.FaultInjected, "foreign-host": truth.FaultInjected}[m.kind]
 	err := s.lab.Events(ctx, false, func(e truth.Event) error {
@@ -262,21 +266,21 @@ func (s *monitorSoak) truth(ctx context.Context, m *madeOutage, since time.Durat
 	return err
 }
 
-// disturb makes the network bad, and repeatedly cuts the workstation's network or stops the monitor for a
-// while.
-func (s *monitorSoak) disturb(ctx context.Context, quiet time.Duration) error {
+// disruptMonitor impairs the network for the duration quiet. During that time, it repeatedly disconnects the
+// workstation or pauses the monitor.
+func (s *monitorSoak) disruptMonitor(ctx context.Context, quiet time.Duration) error {
 	if quiet == 0 {
 		return nil
 	}
-	if err := impair(ctx, s.lab, 20*time.Millisecond, 2); err != nil {
+	if err := impairNetwork(ctx, s.lab, 20*time.Millisecond, 2); err != nil {
 		return err
 	}
 	for end := time.Now().Add(quiet); time.Now().Before(end); {
-		if err := pause.For(ctx, time.Duration(s.dice.Int64N(int64(30*time.Second)))); err != nil {
+		if err := pause.For(ctx, time.Duration(s.rng.Int64N(int64(30*time.Second)))); err != nil {
 			return err
 		}
-		lasting := time.Duration(s.dice.Int64N(int64(6 * time.Second)))
-		cut := s.dice.IntN(2) == 0
+		lasting := time.Duration(s.rng.Int64N(int64(6 * time.Second)))
+		cut := s.rng.IntN(2) == 0
 		fmt.Printf("%s  %s for %.1f s\n", time.Now().UTC().Format(time.TimeOnly), map[bool]string{true: "its network is cut", false: "the monitor is stopped"}[cut], lasting.Seconds())
 		if cut {
 			if _, err := s.run(ctx, "sh", "-c", `link=$(ip -o -4 addr show to 10.5.0.1 | cut -d" " -f2); ip link set "$link" down; sleep "$0"; ip link set "$link" up`, fmt.Sprint(lasting.Seconds())); err != nil {
@@ -306,7 +310,7 @@ func (r recordedOutage) end() time.Time {
 	return r.StartedAt.Add(time.Duration(r.Seconds * float64(time.Second)))
 }
 
-func (s *monitorSoak) recorded(ctx context.Context) ([]recordedOutage, error) {
+func (s *monitorSoak) readRecordedOutages(ctx context.Context) ([]recordedOutage, error) {
 	path := filepath.Join(s.dir, "report.json")
 	if code, err := s.run(ctx, "sh", "-c", `"$0" monitor report --since 1000d -o json --state "$1/state" >"$2"`, s.program, s.dir, path); err != nil || code != 0 {
 		return nil, fmt.Errorf("monitor report ended with exit code %d: %w", code, err)
@@ -322,14 +326,14 @@ func (s *monitorSoak) recorded(ctx context.Context) ([]recordedOutage, error) {
 		return nil, fmt.Errorf("the report is %s: %w", data, err)
 	}
 	for _, l := range doc.VIPs[0].Losses {
-		l.Cause, l.UpperSeconds = "losses", l.Seconds+60 // they cover a minute, and their length is not measured
+		l.Cause, l.UpperSeconds = "losses", l.Seconds+60 // a loss record covers one minute and has no measured duration
 		doc.VIPs[0].Outages = append(doc.VIPs[0].Outages, l)
 	}
 	return doc.VIPs[0].Outages, nil
 }
 
-// compare returns an error that lists everything that was recorded wrongly.
-func compare(made []madeOutage, recorded []recordedOutage, calm time.Time) error {
+// compareOutages returns an error that lists every mismatch between the injected and the recorded outages.
+func compareOutages(made []injectedOutage, recorded []recordedOutage, quietStart time.Time) error {
 	const near = 2 * time.Second
 	var wrong []string
 	complain := func(format string, args ...any) { wrong = append(wrong, fmt.Sprintf(format, args...)) }
@@ -344,13 +348,13 @@ func compare(made []madeOutage, recorded []recordedOutage, calm time.Time) error
 		}
 		r := recorded[at]
 		recorded = slices.Delete(recorded, at, at+1)
-		if m.kind == "foreign-host" { // for a while each neighbour uses either the owner or the foreign host
+		if m.kind == "foreign-host" { // for a while, each neighbor may use either the owner or the foreign host
 			recorded = slices.DeleteFunc(recorded, func(r recordedOutage) bool {
 				return r.Cause == "foreignHost" && r.StartedAt.After(m.lost.Add(-near)) && r.StartedAt.Before(m.back.Add(5*near))
 			})
 		}
 		known++
-		if m.within(r) {
+		if m.matchesDuration(r) {
 			bounded++
 		} else {
 			complain("%d, %s: recorded as %.3f to %.3f s", i+1, m, r.LowerSeconds, r.UpperSeconds)
@@ -360,7 +364,7 @@ func compare(made []madeOutage, recorded []recordedOutage, calm time.Time) error
 		} else {
 			complain("%d, %s: recorded as from %s to %s", i+1, m, r.OldOwner, r.NewOwner)
 		}
-		if slices.Contains(causes[m.kind], r.Cause) {
+		if slices.Contains(expectedCauses[m.kind], r.Cause) {
 			caused++
 		} else {
 			complain("%d, %s: recorded as %s, %s", i+1, m, r.Cause, r.Reason)
@@ -368,9 +372,9 @@ func compare(made []madeOutage, recorded []recordedOutage, calm time.Time) error
 	}
 	for _, r := range recorded {
 		when := "in addition to the others"
-		if r.StartedAt.After(calm) {
+		if r.StartedAt.After(quietStart) {
 			when = "while there was none"
-			if r.Cause == "losses" && 10*r.Lost < r.Connections { // 2 % of the packets are lost in each direction
+			if r.Cause == "losses" && 10*r.Lost < r.Connections { // the impaired network drops 2% of packets in each direction
 				continue
 			}
 		}

@@ -31,46 +31,47 @@ import (
 )
 
 const (
-	// asking is the hidden argument for running as a client in the lab.
-	asking = "-asking"
-	// workstation is the host of the VIP's client. Other clients are on the nodes.
+	// clientFlag is the hidden argument that runs this program as a client in the lab.
+	clientFlag = "-asking"
+	// workstation is the host of the VIP client. The other clients run on the nodes.
 	workstation = "workstation"
-	// clientEvery is how often the VIP's client sends a request, and nodeEvery how often a node sends one to
-	// another.
-	clientEvery, nodeEvery = 100 * time.Millisecond, 500 * time.Millisecond
+	// vipProbeInterval is the interval between requests to the VIP. nodeProbeInterval is the interval between
+	// requests from one node to another.
+	vipProbeInterval, nodeProbeInterval = 100 * time.Millisecond, 500 * time.Millisecond
 )
 
-// outcome has the consequences of a fault in a lab.
+// outcome describes the effects of a fault in one lab.
 type outcome struct {
-	refused string        // why the lab could not inject the fault
-	gone    time.Duration // for how long clients were without the Kubernetes API
-	// again is how much of that came after the API was back, only after a cut: other faults come and go by themselves.
-	again   time.Duration
-	owners  []string // the nodes that had the VIP, in this order
-	revoked []string // the nodes that lost it because a monitor or an agent revoked their lease
-	// robbed is an owner that lost the VIP to a monitor or an agent although it served /readyz to another node
-	// before and after. Its kube-apiserver serves /readyz only if its etcd is in contact with the leader.
-	robbed string
-	// movesAgain says that the VIP can move once more, so that every client notices its new owner: monitors do that, while agents
-	// have it announced.
+	refused  string        // why the lab could not inject the fault
+	downtime time.Duration // how long the Kubernetes API was unavailable to clients
+	// relapse is the part of downtime that occurred after the API had first recovered. It is measured only
+	// for partitions, because other faults can be intermittent.
+	relapse time.Duration
+	owners  []string // the successive VIP owners
+	revoked []string // the owners whose lease a monitor or an agent revoked
+	// wronglyRevoked is an owner whose lease was revoked although it served /readyz to another node before
+	// and after. A kube-apiserver serves /readyz only while its etcd member can reach the leader.
+	wronglyRevoked string
+	// movesAgain is true if the VIP may move a second time so that all clients learn the new owner. Monitors
+	// do this, whereas agents announce the VIP instead.
 	movesAgain bool
-	said       string // what happened, and the output of the monitors and agents
+	log        string // the event timeline and the output of the monitors and agents
 }
 
 func (s outcome) String() string {
 	if s.refused != "" {
 		return "refused: " + s.refused
 	}
-	text := fmt.Sprintf("%.1f s (%s", s.gone.Seconds(), strings.Join(s.owners, " > "))
+	text := fmt.Sprintf("%.1f s (%s", s.downtime.Seconds(), strings.Join(s.owners, " > "))
 	if len(s.revoked) > 0 {
 		text += "; revoked the lease of " + strings.Join(s.revoked, ", ")
 	}
 	return text + ")"
 }
 
-// play starts a lab with that kind of fast failover, and injects the fault once start has returned.
-func (m scenario) play(ctx context.Context, program, dir string, by mover, start func()) (s outcome, err error) {
-	spec, kind := m.spec(by, program), m.kind()
+// run starts a lab with the given fast failover setup, and injects the fault after start returns.
+func (m scenario) run(ctx context.Context, program, dir string, by failoverSetup, start func()) (s outcome, err error) {
+	spec, kind := m.spec(by, program), m.variant()
 	up, err := lab.Up(ctx, spec, lab.Options{Bound: true})
 	if err != nil {
 		return s, err
@@ -97,23 +98,23 @@ func (m scenario) play(ctx context.Context, program, dir string, by mover, start
 	if err != nil {
 		return s, err
 	}
-	defer clients.end()
-	if err := pause.For(ctx, max(settled, kind.settle)); err != nil {
+	defer clients.stop()
+	if err := pause.For(ctx, max(settleTime, kind.settle)); err != nil {
 		return s, err
 	}
 	start()
 	return m.measure(ctx, l, clients, by)
 }
 
-// measure injects the fault, and returns its consequences once it has ended.
-func (m scenario) measure(ctx context.Context, l *failover.Lab, clients *clients, by mover) (s outcome, err error) {
+// measure injects the fault, undoes it, and returns the outcome after the lab has recovered.
+func (m scenario) measure(ctx context.Context, l *failover.Lab, clients *clients, by failoverSetup) (s outcome, err error) {
 	roles, err := l.Arrange(ctx, m.owns == m.leads)
 	if err != nil {
 		return s, err
 	}
-	first, fault := m.requests(roles)
+	first, fault := m.faultRequests(roles)
 	if first.Fault != "" {
-		if err := errors.Join(l.Inject(ctx, first), pause.For(ctx, settled)); err != nil {
+		if err := errors.Join(l.Inject(ctx, first), pause.For(ctx, settleTime)); err != nil {
 			return s, err
 		}
 	}
@@ -129,20 +130,21 @@ func (m scenario) measure(ctx context.Context, l *failover.Lab, clients *clients
 		return s, err
 	}
 	events, err := l.Log(ctx)
-	s.gone, s.owners, s.movesAgain = clients.without(begin), []string{roles.Owner}, by.monitors > 0
+	s.downtime, s.owners, s.movesAgain = clients.downtimeSince(begin), []string{roles.Owner}, by.monitors > 0
 	if m.fault == "partition" {
-		s.again = clients.again(begin)
+		s.relapse = clients.relapseSince(begin)
 	}
-	s.follow(events, begin, clients.served)
-	s.said = clients.story(events, begin) + monitorsSaid(l.Dir, by.monitors) + agentsSaid(ctx, l, slices.Sorted(maps.Keys(clients.addrs)))
+	s.analyzeEvents(events, begin, clients.wasServing)
+	s.log = clients.renderTimeline(events, begin) + readMonitorLogs(l.Dir, by.monitors) + readAgentLogs(ctx, l, slices.Sorted(maps.Keys(clients.addrs)))
 	return s, err
 }
 
-// settled is how long monitors take to connect to every etcd, and both they and agents to notice a change.
-const settled = 5 * time.Second
+// settleTime is how long monitors need to connect to every etcd member, and how long monitors and agents need
+// to detect a change.
+const settleTime = 5 * time.Second
 
-// prepare injects the fault that the nodes of such a cluster have all the time.
-func (c cluster) prepare(ctx context.Context, l *lab.Lab) error {
+// prepare injects the variant's permanent fault on every node.
+func (c clusterVariant) prepare(ctx context.Context, l *lab.Lab) error {
 	st, err := l.Status(ctx)
 	if err != nil || c.first.Fault == "" {
 		return err
@@ -155,26 +157,26 @@ func (c cluster) prepare(ctx context.Context, l *lab.Lab) error {
 	return err
 }
 
-// endFault undoes the fault after its time, and waits until all nodes are ready again.
+// endFault undoes the fault after m.hold and waits until all nodes are ready again.
 func (m scenario) endFault(ctx context.Context, l *failover.Lab, fault lab.FaultRequest) error {
 	if err := pause.For(ctx, m.hold); err != nil {
 		return err
 	}
-	keeps := m.kind().first.Fault
+	permanentFault := m.variant().first.Fault
 	undo := lab.FaultRequest{All: true}
-	if keeps != "" {
+	if permanentFault != "" {
 		undo = lab.FaultRequest{Fault: fault.Fault, Node: fault.Node}
 	}
 	for err := l.Undo(ctx, undo); err != nil; err = l.Undo(ctx, undo) {
-		if pause.For(ctx, time.Second) != nil { // a node can be rebooting
+		if pause.For(ctx, time.Second) != nil { // retry, because a node may be rebooting
 			return fmt.Errorf("undo: %w", err)
 		}
 	}
-	return (&round{keeps: keeps}).awaitReady(ctx, l.Lab)
+	return (&round{permanentFault: permanentFault}).awaitReady(ctx, l.Lab)
 }
 
-// agentsSaid returns the output of the nodes' agents.
-func agentsSaid(ctx context.Context, l *failover.Lab, nodes []string) (all string) {
+// readAgentLogs returns the agent output from the consoles of the nodes.
+func readAgentLogs(ctx context.Context, l *failover.Lab, nodes []string) (all string) {
 	var console strings.Builder
 	for _, n := range nodes {
 		if err := l.Logs(ctx, n, &console); err != nil {
@@ -182,29 +184,29 @@ func agentsSaid(ctx context.Context, l *failover.Lab, nodes []string) (all strin
 		}
 	}
 	for line := range strings.Lines(console.String()) {
-		if ofAgent.MatchString(line) {
+		if agentLinePattern.MatchString(line) {
 			all += line
 		}
 	}
 	return all
 }
 
-// ofAgent matches the lines of an agent in a node's console, which begin with the time.
-var ofAgent = regexp.MustCompile(`^20\S+Z `)
+// agentLinePattern matches agent lines in a node's console, which start with a timestamp.
+var agentLinePattern = regexp.MustCompile(`^20\S+Z `)
 
-// monitorsSaid returns the output of the monitors.
-func monitorsSaid(dir string, monitors int) (all string) {
+// readMonitorLogs returns the output of the monitors.
+func readMonitorLogs(dir string, monitors int) (all string) {
 	for i := range monitors {
-		said, _ := os.ReadFile(filepath.Join(dir, fmt.Sprintf("monitor-%d.log", i+1)))
-		all += string(said)
+		output, _ := os.ReadFile(filepath.Join(dir, fmt.Sprintf("monitor-%d.log", i+1)))
+		all += string(output)
 	}
 	return all
 }
 
-// follow evaluates the events of the lab's log since the fault. served reports whether a node served others at
-// that time.
-func (s *outcome) follow(events []truth.Event, fault time.Duration, served func(node string, at time.Duration) bool) {
-	ended := map[string]bool{} // leases that expired or were released; a candidate's key ends in its lease's ID
+// analyzeEvents derives the owners and revoked leases from the lab events after the fault. served reports
+// whether a node was serving other nodes at a given time.
+func (s *outcome) analyzeEvents(events []truth.Event, fault time.Duration, served func(node string, at time.Duration) bool) {
+	ended := map[string]bool{} // leases that expired or were released; an election key ends with its lease ID
 	for _, e := range events {
 		switch e.Kind {
 		case truth.LeaseExpired, truth.LeaseRevoked, truth.Resigned:
@@ -213,24 +215,24 @@ func (s *outcome) follow(events []truth.Event, fault time.Duration, served func(
 	}
 	nodes, deleted, wasServing := failover.Candidates{}, map[string]bool{}, false
 	for _, e := range events {
-		nodes.Follow(e)
+		nodes.Observe(e)
 	}
 	for _, e := range events {
 		owner := s.owners[len(s.owners)-1]
 		switch {
 		case e.At < fault:
-		case e.Kind == truth.Elected && deleted[e.Detail]: // a node that was cut off does not know yet that it has lost
-		case e.Kind == truth.Elected && e.Node == owner: // for its other link
+		case e.Kind == truth.Elected && deleted[e.Detail]: // a partitioned node has not yet detected that its key was deleted
+		case e.Kind == truth.Elected && e.Node == owner: // the owner's second interface was elected
 			wasServing = false
 		case e.Kind == truth.Elected:
-			if wasServing && s.robbed == "" {
-				s.robbed = owner
+			if wasServing && s.wronglyRevoked == "" {
+				s.wronglyRevoked = owner
 			}
 			s.owners, wasServing = append(s.owners, e.Node), false
 		case e.Kind == truth.KeyDeleted:
 			key, _, _ := strings.Cut(e.Detail, " ")
 			deleted[key] = true
-			if nodes.Of(e.Detail) != owner || ended[path.Base(key)] {
+			if nodes.NodeForKey(e.Detail) != owner || ended[path.Base(key)] {
 				continue
 			}
 			wasServing = served(owner, e.At) && (len(s.owners) == 1 || !s.movesAgain)
@@ -241,18 +243,18 @@ func (s *outcome) follow(events []truth.Event, fault time.Duration, served func(
 
 // reply is the result of a request for /readyz.
 type reply struct {
-	From, To string // the host that sent the request, and the address that it went to
+	From, To string // the sending host and the destination address
 	At       time.Duration
 	Result   outage.Result
 }
 
 func (r reply) ok() bool { return r.Result == outage.OK }
 
-// clients has a client on the workstation, which sends requests to the VIP, and one on each node, which sends
-// requests to the other nodes.
+// clients collects the probe results of a client on the workstation, which probes the VIP, and of a client on
+// each node, which probes the other nodes.
 type clients struct {
-	addrs map[string]string // of the nodes' kube-apiservers, by node
-	end   func()
+	addrs map[string]string // kube-apiserver address by node name
+	stop  func()
 
 	mu      sync.Mutex // guards replies
 	replies []reply
@@ -273,23 +275,23 @@ func startClients(ctx context.Context, l *lab.Lab, port uint16) (*clients, error
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	var running sync.WaitGroup
-	ask := func(args ...string) {
+	startClient := func(args ...string) {
 		running.Go(func() {
 			_, _ = l.Exec(ctx, lab.Command{Args: args, Env: os.Environ(), Dir: "/", Stdin: os.Stdin, Stdout: w, Stderr: os.Stderr})
 		})
 	}
 	c := &clients{addrs: map[string]string{}}
 	api := func(addr string) string { return netip.AddrPortFrom(netip.MustParseAddr(addr), port).String() }
-	ask(self, "failover", asking, workstation, clientEvery.String(), api(st.VIPs[0].Address))
+	startClient(self, "failover", clientFlag, workstation, vipProbeInterval.String(), api(st.VIPs[0].Address))
 	for _, n := range st.Nodes {
 		c.addrs[n.Name] = api(n.Address)
-		args := []string{"nsenter", fmt.Sprintf("--net=/proc/%d/ns/net", n.PID), self, "failover", asking, n.Name, nodeEvery.String()}
+		args := []string{"nsenter", fmt.Sprintf("--net=/proc/%d/ns/net", n.PID), self, "failover", clientFlag, n.Name, nodeProbeInterval.String()}
 		for _, other := range st.Nodes {
 			if other.Name != n.Name {
 				args = append(args, api(other.Address))
 			}
 		}
-		ask(args...)
+		startClient(args...)
 	}
 	read := make(chan struct{})
 	go func() {
@@ -304,7 +306,7 @@ func startClients(ctx context.Context, l *lab.Lab, port uint16) (*clients, error
 			c.mu.Unlock()
 		}
 	}()
-	c.end = func() {
+	c.stop = func() {
 		cancel()
 		running.Wait()
 		_ = w.Close()
@@ -314,8 +316,8 @@ func startClients(ctx context.Context, l *lab.Lab, port uint16) (*clients, error
 	return c, nil
 }
 
-// chosen returns the replies for which is returns true, in the order of their requests.
-func (c *clients) chosen(is func(reply) bool) (list []reply) {
+// filterReplies returns the replies that satisfy the predicate, ordered by request time.
+func (c *clients) filterReplies(is func(reply) bool) (list []reply) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, r := range c.replies {
@@ -327,31 +329,31 @@ func (c *clients) chosen(is func(reply) bool) (list []reply) {
 	return list
 }
 
-// without returns for how long new requests to the VIP have failed since then.
-func (c *clients) without(since time.Duration) time.Duration {
-	failed := c.chosen(func(r reply) bool { return r.From == workstation && r.At >= since && !r.ok() })
-	return time.Duration(len(failed)) * clientEvery
+// downtimeSince returns the total time for which requests to the VIP failed after since.
+func (c *clients) downtimeSince(since time.Duration) time.Duration {
+	failed := c.filterReplies(func(r reply) bool { return r.From == workstation && r.At >= since && !r.ok() })
+	return time.Duration(len(failed)) * vipProbeInterval
 }
 
-// again returns for how long of that the VIP had already been served for half a second.
-func (c *clients) again(since time.Duration) (gone time.Duration) {
+// relapseSince returns the downtime after since that followed a recovery of at least half a second.
+func (c *clients) relapseSince(since time.Duration) (downtime time.Duration) {
 	var last time.Duration
-	for _, r := range c.chosen(func(r reply) bool { return r.From == workstation && r.At >= since && !r.ok() }) {
-		if gone > 0 || last > 0 && r.At-last > 500*time.Millisecond {
-			gone += clientEvery
+	for _, r := range c.filterReplies(func(r reply) bool { return r.From == workstation && r.At >= since && !r.ok() }) {
+		if downtime > 0 || (last > 0 && r.At-last > 500*time.Millisecond) {
+			downtime += vipProbeInterval
 		}
 		last = r.At
 	}
-	return gone
+	return downtime
 }
 
-// story lists what happened to the VIP since the fault, and the client's requests that failed.
-func (c *clients) story(events []truth.Event, fault time.Duration) string {
+// renderTimeline lists the VIP events and the failed VIP requests after the fault.
+func (c *clients) renderTimeline(events []truth.Event, fault time.Duration) string {
 	told := []truth.Kind{
 		truth.Elected, truth.KeyDeleted, truth.AddressAdded, truth.AddressRemoved, truth.ARPSent, truth.LeaderElected, truth.FaultInjected, truth.FaultUndone,
 	}
 	events = slices.DeleteFunc(slices.Clone(events), func(e truth.Event) bool { return e.At < fault || !slices.Contains(told, e.Kind) })
-	for _, r := range c.chosen(func(r reply) bool { return r.From == workstation && r.At >= fault && !r.ok() }) {
+	for _, r := range c.filterReplies(func(r reply) bool { return r.From == workstation && r.At >= fault && !r.ok() }) {
 		events = append(events, truth.Event{At: r.At, Node: r.From, Kind: truth.Kind(r.Result)})
 	}
 	slices.SortStableFunc(events, func(a, b truth.Event) int { return cmp.Compare(a.At, b.At) })
@@ -362,10 +364,10 @@ func (c *clients) story(events []truth.Event, fault time.Duration) string {
 	return lines.String()
 }
 
-// awaitServed waits until every request to the VIP has been answered for some seconds.
+// awaitServed waits until all requests to the VIP have succeeded for five seconds.
 func (c *clients) awaitServed(ctx context.Context) error {
 	const long = 5 * time.Second
-	for begin := truth.Now(); truth.Now() < begin+long || c.without(truth.Now()-long) > 0; {
+	for begin := truth.Now(); truth.Now() < begin+long || c.downtimeSince(truth.Now()-long) > 0; {
 		if err := pause.For(ctx, 200*time.Millisecond); err != nil {
 			return fmt.Errorf("the Kubernetes API has not come back: %w", err)
 		}
@@ -373,16 +375,17 @@ func (c *clients) awaitServed(ctx context.Context) error {
 	return nil
 }
 
-// served reports whether a node answered others directly before and after that time.
-func (c *clients) served(node string, at time.Duration) bool {
-	all := c.chosen(func(r reply) bool { return r.To == c.addrs[node] })
+// wasServing reports whether a node served the requests from other nodes immediately before and after the
+// given time.
+func (c *clients) wasServing(node string, at time.Duration) bool {
+	all := c.filterReplies(func(r reply) bool { return r.To == c.addrs[node] })
 	i := slices.IndexFunc(all, func(r reply) bool { return r.At >= at })
 	return i > 0 && all[i-1].ok() && all[i].ok()
 }
 
-// askReadyz runs in the lab. It repeatedly requests /readyz from each address, and writes the replies to
+// probeReadyz runs in the lab. It repeatedly requests /readyz from each address and writes the replies to
 // stdout.
-func askReadyz(ctx context.Context, from, every string, addrs []string) (code int) {
+func probeReadyz(ctx context.Context, from, every string, addrs []string) (code int) {
 	var config *tls.Config
 	interval, err := time.ParseDuration(every)
 	if err == nil {

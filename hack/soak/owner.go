@@ -20,37 +20,37 @@ import (
 	"github.com/vipctl/vipctl/pkg/lab/truth"
 )
 
-// soakOwner runs "vipctl owner" many times in a healthy lab whose network delays and loses frames, and compares
-// every answer with the lab's event log.
+// soakOwner runs "vipctl owner" repeatedly in a healthy lab whose network delays and drops frames. It
+// compares every result with the lab's event log.
 func soakOwner(ctx context.Context, args []string) (code int) {
 	flags := flag.NewFlagSet("soak owner", flag.ContinueOnError)
 	runs := flags.Int("runs", 1000, "how often vipctl owner is run")
-	beside := flags.Int("beside", 4, "how many to run at the same time")
+	concurrency := flags.Int("beside", 4, "how many to run at the same time")
 	delay := flags.Duration("delay", 20*time.Millisecond, "delay of each node's frames, in each direction")
 	loss := flags.Float64("loss", 2, "loss of each node's frames, in percent")
 	program := flags.String("vipctl", "", "the vipctl to run (default: built from this tree)")
 	if flags.Parse(args) != nil {
 		return 2
 	}
-	if *runs < 1 || *beside < 1 || *delay < 0 || *loss < 0 || *loss > 100 {
+	if *runs < 1 || *concurrency < 1 || *delay < 0 || *loss < 0 || *loss > 100 {
 		fmt.Fprintln(os.Stderr, "error: -runs and -beside must be above 0, -delay and -loss valid")
 		return 2
 	}
-	if err := runOwners(ctx, *program, *runs, *beside, *delay, *loss); err != nil {
+	if err := runOwnerSoak(ctx, *program, *runs, *concurrency, *delay, *loss); err != nil {
 		fmt.Fprintln(os.Stderr, "error:", err)
 		return 1
 	}
 	return 0
 }
 
-// runOwners starts the lab, runs vipctl, and returns an error if an answer was wrong.
-func runOwners(ctx context.Context, program string, runs, beside int, delay time.Duration, loss float64) error {
+// runOwnerSoak starts the lab and runs vipctl. It returns an error if a result is wrong or missing.
+func runOwnerSoak(ctx context.Context, program string, runs, concurrency int, delay time.Duration, loss float64) error {
 	dir, err := os.MkdirTemp("", "vipctl-soak")
 	if err != nil {
 		return err
 	}
 	defer func() { _ = os.RemoveAll(dir) }()
-	if program, err = built(ctx, program, dir); err != nil {
+	if program, err = ensureBinary(ctx, program, dir); err != nil {
 		return err
 	}
 	l, err := lab.Up(ctx, lab.Spec{Name: fmt.Sprintf("soak-owner-%d", os.Getpid())}.Default(), lab.Options{Bound: true})
@@ -58,26 +58,26 @@ func runOwners(ctx context.Context, program string, runs, beside int, delay time
 		return err
 	}
 	defer func() { _ = l.Down(context.WithoutCancel(ctx)) }()
-	if err := impair(ctx, l, delay, loss); err != nil {
+	if err := impairNetwork(ctx, l, delay, loss); err != nil {
 		return err
 	}
 	begin := time.Now()
-	answers := ask(ctx, l, program, runs, beside)
+	results := collectOwnerResults(ctx, l, program, runs, concurrency)
 	took := time.Since(begin)
-	var holding []hold
-	if err := l.Events(ctx, false, func(e truth.Event) error { holding = follow(holding, e); return nil }); err != nil {
+	var periods []ownership
+	if err := l.Events(ctx, false, func(e truth.Event) error { periods = updateOwnerships(periods, e); return nil }); err != nil {
 		return err
 	}
-	t := judge(answers, holding)
-	fmt.Printf("%d runs at %v delay and %g %% loss, %d at once, in %v: %s\n", len(answers), delay, loss, beside, took.Round(time.Second), t)
-	if len(answers) < runs || len(t.wrong) > 0 {
-		return fmt.Errorf("%d of %d runs answered, %d of them wrongly", len(answers), runs, len(t.wrong))
+	t := evaluateResults(results, periods)
+	fmt.Printf("%d runs at %v delay and %g %% loss, %d at once, in %v: %s\n", len(results), delay, loss, concurrency, took.Round(time.Second), t)
+	if len(results) < runs || len(t.wrong) > 0 {
+		return fmt.Errorf("%d of %d runs answered, %d of them wrongly", len(results), runs, len(t.wrong))
 	}
 	return nil
 }
 
-// built returns the program or, if it is "", one that it builds in the directory.
-func built(ctx context.Context, program, dir string) (string, error) {
+// ensureBinary returns program if it is set. Otherwise it builds vipctl in dir and returns the path.
+func ensureBinary(ctx context.Context, program, dir string) (string, error) {
 	if program != "" {
 		return program, nil
 	}
@@ -88,8 +88,8 @@ func built(ctx context.Context, program, dir string) (string, error) {
 	return program, nil
 }
 
-// impair delays and loses frames of all nodes.
-func impair(ctx context.Context, l *lab.Lab, delay time.Duration, loss float64) error {
+// impairNetwork adds delay and frame loss to all nodes.
+func impairNetwork(ctx context.Context, l *lab.Lab, delay time.Duration, loss float64) error {
 	st, err := l.Status(ctx)
 	if err != nil {
 		return err
@@ -107,8 +107,8 @@ func impair(ctx context.Context, l *lab.Lab, delay time.Duration, loss float64) 
 	return nil
 }
 
-// answer is the result of one run.
-type answer struct {
+// ownerResult is the result of one run of "vipctl owner".
+type ownerResult struct {
 	from, to time.Duration // on the clock of the lab's event log
 	code     int
 	verdict  string
@@ -116,15 +116,15 @@ type answer struct {
 	text     string // the entire output
 }
 
-// ask runs vipctl on the lab's workstation, several at the same time. Runs that could not be started have no
-// answer.
-func ask(ctx context.Context, l *lab.Lab, program string, runs, beside int) (answers []answer) {
+// collectOwnerResults runs "vipctl owner" concurrently on the lab's workstation. Runs that fail to start have
+// no result.
+func collectOwnerResults(ctx context.Context, l *lab.Lab, program string, runs, concurrency int) (results []ownerResult) {
 	var (
 		mu   sync.Mutex // guards answers
 		wg   sync.WaitGroup
 		next = make(chan struct{})
 	)
-	for range beside {
+	for range concurrency {
 		wg.Go(func() {
 			for range next {
 				a, err := runOwner(ctx, l, program)
@@ -133,7 +133,7 @@ func ask(ctx context.Context, l *lab.Lab, program string, runs, beside int) (ans
 					continue
 				}
 				mu.Lock()
-				answers = append(answers, a)
+				results = append(results, a)
 				mu.Unlock()
 			}
 		})
@@ -143,28 +143,28 @@ func ask(ctx context.Context, l *lab.Lab, program string, runs, beside int) (ans
 	}
 	close(next)
 	wg.Wait()
-	return answers
+	return results
 }
 
-func runOwner(ctx context.Context, l *lab.Lab, program string) (a answer, err error) {
-	nothing, err := os.Open(os.DevNull)
+func runOwner(ctx context.Context, l *lab.Lab, program string) (a ownerResult, err error) {
+	devNull, err := os.Open(os.DevNull)
 	if err != nil {
 		return a, err
 	}
-	defer func() { _ = nothing.Close() }()
+	defer func() { _ = devNull.Close() }()
 	r, w, err := os.Pipe()
 	if err != nil {
 		return a, err
 	}
 	read := make(chan []byte)
 	go func() {
-		data, _ := io.ReadAll(r) // data before an error is not valid JSON, which is handled below
+		data, _ := io.ReadAll(r) // a read error leaves invalid JSON, which is handled below
 		_ = r.Close()
 		read <- data
 	}()
 	a.from = truth.Now()
 	a.code, err = l.Exec(ctx, lab.Command{
-		Args: []string{program, "owner", "-o", "json"}, Env: os.Environ(), Dir: "/", Stdin: nothing, Stdout: w, Stderr: os.Stderr,
+		Args: []string{program, "owner", "-o", "json"}, Env: os.Environ(), Dir: "/", Stdin: devNull, Stdout: w, Stderr: os.Stderr,
 	})
 	a.to = truth.Now()
 	_ = w.Close()
@@ -187,18 +187,18 @@ func runOwner(ctx context.Context, l *lab.Lab, program string) (a answer, err er
 	return a, nil
 }
 
-// hold is a period in which a node had the VIP.
-type hold struct {
+// ownership is a period during which a node owned the VIP.
+type ownership struct {
 	node     string
-	from, to time.Duration // to is 0 while it lasts
+	from, to time.Duration // to is 0 while the period is open
 }
 
-// follow updates the list with one event of the log. An owner counts from its election on, because
-// address-added is recorded late.
-func follow(list []hold, e truth.Event) []hold {
+// updateOwnerships applies one lab event to the list. A period starts at the election, because the
+// address-added event is logged late.
+func updateOwnerships(list []ownership, e truth.Event) []ownership {
 	switch e.Kind {
 	case truth.Elected:
-		return append(list, hold{node: e.Node, from: e.At})
+		return append(list, ownership{node: e.Node, from: e.At})
 	case truth.AddressRemoved, truth.LinkCut, truth.PowerOff:
 		for i := range list {
 			if list[i].node == e.Node && list[i].to == 0 {
@@ -209,11 +209,11 @@ func follow(list []hold, e truth.Event) []hold {
 	return list
 }
 
-// tally counts the answers by verdict.
+// tally counts the results by verdict.
 type tally struct {
 	verdicts map[string]int
-	wrong    []answer
-	took     []time.Duration // in order
+	wrong    []ownerResult
+	took     []time.Duration // sorted
 }
 
 func (t tally) String() string {
@@ -228,15 +228,16 @@ func (t tally) String() string {
 	return s.String()
 }
 
-// judge compares the answers with the event log. One node has the VIP at a time, and the VIP moves if the bad
-// network makes the owner lose its lease. So the named node must have had the VIP at some time during the run.
-// "unowned" is wrong if one node had it all the time, and "unknown" is never wrong. Any other verdict is wrong.
-func judge(answers []answer, holding []hold) tally {
+// evaluateResults compares the results with the ownership periods from the event log. The VIP can move if the
+// impaired network makes the owner lose its lease, so a reported owner only needs to have owned the VIP at
+// some time during the run. "unowned" is wrong if one node owned the VIP throughout the run. "unknown" is
+// always accepted, and any other verdict is wrong.
+func evaluateResults(results []ownerResult, periods []ownership) tally {
 	t := tally{verdicts: map[string]int{}}
-	for _, a := range answers {
+	for _, a := range results {
 		t.verdicts[a.verdict]++
 		t.took = append(t.took, a.to-a.from)
-		if !right(a, holding) {
+		if !isCorrectResult(a, periods) {
 			t.wrong = append(t.wrong, a)
 		}
 	}
@@ -244,15 +245,15 @@ func judge(answers []answer, holding []hold) tally {
 	return t
 }
 
-func right(a answer, holding []hold) bool {
-	during := func(h hold) bool { return h.from <= a.to && (h.to == 0 || h.to >= a.from) }
-	all := func(h hold) bool { return h.from <= a.from && (h.to == 0 || h.to >= a.to) }
+func isCorrectResult(a ownerResult, periods []ownership) bool {
+	during := func(h ownership) bool { return h.from <= a.to && (h.to == 0 || h.to >= a.from) }
+	all := func(h ownership) bool { return h.from <= a.from && (h.to == 0 || h.to >= a.to) }
 	switch a.verdict {
 	case "owned":
 		return a.code == 0 && len(a.owners) == 1 &&
-			slices.ContainsFunc(holding, func(h hold) bool { return h.node == a.owners[0] && during(h) })
+			slices.ContainsFunc(periods, func(h ownership) bool { return h.node == a.owners[0] && during(h) })
 	case "unowned":
-		return !slices.ContainsFunc(holding, all)
+		return !slices.ContainsFunc(periods, all)
 	case "unknown":
 		return true
 	default:

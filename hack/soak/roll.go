@@ -18,9 +18,8 @@ import (
 	"github.com/vipctl/vipctl/pkg/lab/truth"
 )
 
-// soakRoll kills "vipctl roll" at random moments, or injects a fault once the first node has rebooted. Then it
-// continues the roll, and checks in the lab's log that each node rebooted once, and none while the etcd of
-// another was down.
+// soakRoll kills "vipctl roll" at a random time, or injects a fault after the first node has rebooted. It
+// then resumes the roll and verifies the reboots against the lab's event log.
 func soakRoll(ctx context.Context, args []string) (code int) {
 	flags := flag.NewFlagSet("soak roll", flag.ContinueOnError)
 	kills := flags.Int("kills", 5, "how many rolls to kill")
@@ -33,13 +32,13 @@ func soakRoll(ctx context.Context, args []string) (code int) {
 	}
 	incidents := slices.Repeat([]string{"kill"}, *kills)
 	if *only != "" {
-		incidents = append(incidents, faults(strings.TrimPrefix(*only, "all"))...)
+		incidents = append(incidents, selectFaults(strings.TrimPrefix(*only, "all"))...)
 	}
 	fmt.Printf("%d rolls, seed %d\n", len(incidents), *seed)
-	dice, failed := rand.New(rand.NewPCG(*seed, 0)), 0
+	rng, failed := rand.New(rand.NewPCG(*seed, 0)), 0
 	for i, incident := range incidents {
-		said, err := rollOnce(ctx, *program, *nodes, incident, dice)
-		fmt.Printf("%3d  %-20s %s  %v\n", i+1, incident, said, err)
+		output, err := rollOnce(ctx, *program, *nodes, incident, rng)
+		fmt.Printf("%3d  %-20s %s  %v\n", i+1, incident, output, err)
 		if err != nil {
 			failed++
 		}
@@ -51,11 +50,11 @@ func soakRoll(ctx context.Context, args []string) (code int) {
 	return min(failed, 1)
 }
 
-// rollOnce does one roll in a new lab, and describes its course.
-func rollOnce(ctx context.Context, program string, nodes int, incident string, dice *rand.Rand) (said string, err error) {
+// rollOnce runs one roll in a new lab and returns a summary of the incident and the exit codes.
+func rollOnce(ctx context.Context, program string, nodes int, incident string, rng *rand.Rand) (output string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Minute)
 	defer cancel()
-	s, end, err := newMonitorSoak(ctx, program, nodes, dice)
+	s, end, err := newMonitorSoak(ctx, program, nodes, rng)
 	if err != nil {
 		return "", err
 	}
@@ -66,45 +65,45 @@ func rollOnce(ctx context.Context, program string, nodes int, incident string, d
 	ended := make(chan int, 1)
 	go func() { code, _ := roll("--all"); ended <- code }()
 	if incident == "kill" {
-		at := time.Duration(dice.Int64N(int64(nodes) * int64(22*time.Second)))
-		said = fmt.Sprintf("after %4.1f s", at.Seconds())
+		at := time.Duration(rng.Int64N(int64(nodes) * int64(22*time.Second)))
+		output = fmt.Sprintf("after %4.1f s", at.Seconds())
 		err = errors.Join(pause.For(ctx, at), s.signal(ctx, "KILL"))
 	} else {
-		node := fmt.Sprintf("cp-%d", 1+dice.IntN(nodes))
-		said, err = "on "+node, s.breakAfterFirst(ctx, incident, node)
+		node := fmt.Sprintf("cp-%d", 1+rng.IntN(nodes))
+		output, err = "on "+node, s.injectAfterFirstReboot(ctx, incident, node)
 	}
 	if err != nil {
-		return said, err
+		return output, err
 	}
 	code := <-ended
-	said += fmt.Sprintf(", exit codes %d", code)
+	output += fmt.Sprintf(", exit codes %d", code)
 	for code != 0 && ctx.Err() == nil {
-		if s.lab.Undo(ctx, lab.FaultRequest{All: true}) != nil && pause.For(ctx, time.Second) == nil { // a node can be rebooting
+		if s.lab.Undo(ctx, lab.FaultRequest{All: true}) != nil && pause.For(ctx, time.Second) == nil { // retry, because a node may be rebooting
 			continue
 		}
 		if code, err = roll("--continue"); code == 2 { // the roll was killed before it began
 			code, err = roll("--all")
 		}
-		if said += fmt.Sprintf(" %d", code); err != nil {
-			return said, err
+		if output += fmt.Sprintf(" %d", code); err != nil {
+			return output, err
 		}
 	}
-	if err = errors.Join(ctx.Err(), rolledWell(ctx, s.lab, nodes, incident)); err != nil {
+	if err = errors.Join(ctx.Err(), verifyReboots(ctx, s.lab, nodes, incident)); err != nil {
 		out, _ := os.ReadFile(s.dir + "/out")
 		err = fmt.Errorf("%w\n%s", err, out)
 	}
-	return said, err
+	return output, err
 }
 
-// breakAfterFirst injects the fault once the first node is done. If this fails on the node, it injects the
-// fault without a node.
-func (s *monitorSoak) breakAfterFirst(ctx context.Context, fault, node string) error {
+// injectAfterFirstReboot injects the fault after the first node is back. If the fault cannot be injected on
+// the given node, it retries without a node.
+func (s *monitorSoak) injectAfterFirstReboot(ctx context.Context, fault, node string) error {
 	for out := ""; !strings.Contains(out, "is back after"); {
 		if err := pause.For(ctx, 100*time.Millisecond); err != nil {
 			return fmt.Errorf("%w: no node is done\n%s", err, out)
 		}
-		said, _ := os.ReadFile(s.dir + "/out")
-		out = string(said)
+		output, _ := os.ReadFile(s.dir + "/out")
+		out = string(output)
 	}
 	r := lab.FaultRequest{Fault: fault, Node: node}
 	if fault == "clock-skew" {
@@ -117,8 +116,9 @@ func (s *monitorSoak) breakAfterFirst(ctx context.Context, fault, node string) e
 	return s.lab.Inject(ctx, r)
 }
 
-// rolledWell checks in the lab's log that each node rebooted once, and none while the etcd of another was down.
-func rolledWell(ctx context.Context, l *lab.Lab, nodes int, incident string) (wrong error) {
+// verifyReboots checks in the lab's event log that each node rebooted exactly once, and never while another
+// node's etcd member was down.
+func verifyReboots(ctx context.Context, l *lab.Lab, nodes int, incident string) (wrong error) {
 	reboots, down := map[string]int{}, map[string]bool{}
 	err := l.Events(ctx, false, func(e truth.Event) error {
 		switch {

@@ -14,26 +14,26 @@ import (
 	"github.com/vipctl/vipctl/pkg/lab"
 )
 
-// round is one lab from its start to its end, with one fault.
+// round is one lab run with one injected fault.
 type round struct {
 	name, fault, node string
 	hold              time.Duration // how long the fault lasts
-	keeps             string        // another fault that the nodes have all the time, "" if none
+	permanentFault    string        // a fault that stays active on all nodes; "" if none
 
-	refused                string // why the lab could not inject the fault
-	up, broken, mend, down time.Duration
-	problems               []string
+	refused                     string // why the lab could not inject the fault
+	up, faulted, recovery, down time.Duration
+	problems                    []string
 }
 
 func (r *round) fail(format string, args ...any) {
 	r.problems = append(r.problems, fmt.Sprintf(format, args...))
 }
 
-func (r round) took() time.Duration { return r.up + r.broken + r.mend + r.down }
+func (r round) duration() time.Duration { return r.up + r.faulted + r.recovery + r.down }
 
 func (r round) String() string {
 	s := fmt.Sprintf("%-18s %-5s up %4.1f s, fault %4.1f s, ready again %4.1f s, down %4.2f s",
-		r.fault, r.node, r.up.Seconds(), r.broken.Seconds(), r.mend.Seconds(), r.down.Seconds())
+		r.fault, r.node, r.up.Seconds(), r.faulted.Seconds(), r.recovery.Seconds(), r.down.Seconds())
 	if r.refused != "" {
 		s += "  refused: " + r.refused
 	}
@@ -43,7 +43,7 @@ func (r round) String() string {
 	return s + "  ok"
 }
 
-// run starts the lab, injects and undoes the fault, and takes the lab down.
+// run starts the lab, injects and undoes the fault, and stops the lab.
 func (r *round) run(ctx context.Context) {
 	spec := lab.Spec{Name: r.name, LeaseTTL: 2 * time.Second}.Default()
 	spec.BootTime = 200 * time.Millisecond
@@ -64,31 +64,30 @@ func (r *round) run(ctx context.Context) {
 	r.down = time.Since(begin)
 }
 
-// injectAndUndo injects the fault, undoes it after a while, and waits until the lab is
-// ready again.
+// injectAndUndo injects the fault, undoes it after r.hold, and waits until the lab is ready again.
 func (r *round) injectAndUndo(ctx context.Context, l *lab.Lab) error {
 	begin := time.Now()
 	if err := r.inject(ctx, l); err != nil {
 		if ctx.Err() != nil {
 			return fmt.Errorf("inject: %w", err)
 		}
-		r.refused = err.Error() // it can need a flag or another node
+		r.refused = err.Error() // the fault may require a flag or a different node
 		return nil
 	}
 	if err := pause.For(ctx, r.hold); err != nil {
 		return err
 	}
-	r.broken = time.Since(begin)
+	r.faulted = time.Since(begin)
 	begin = time.Now()
 	if err := l.Undo(ctx, lab.FaultRequest{Fault: r.fault}); err != nil {
 		return fmt.Errorf("undo: %w", err)
 	}
 	err := r.awaitReady(ctx, l)
-	r.mend = time.Since(begin)
+	r.recovery = time.Since(begin)
 	return err
 }
 
-// inject injects the fault on the round's node or, if that fails, on the owner.
+// inject injects the fault on the round's node. If that fails, it tries the VIP owner.
 func (r *round) inject(ctx context.Context, l *lab.Lab) error {
 	err := l.Inject(ctx, lab.FaultRequest{Fault: r.fault, Node: r.node})
 	if err == nil || ctx.Err() != nil {
@@ -101,15 +100,15 @@ func (r *round) inject(ctx context.Context, l *lab.Lab) error {
 	return err
 }
 
-// awaitReady waits until all nodes are on, no fault is active that must end, and each
-// VIP is held by one node.
+// awaitReady waits until all nodes are powered on, only the permanent fault is active, and each VIP has
+// exactly one owner.
 func (r *round) awaitReady(ctx context.Context, l *lab.Lab) error {
 	for {
 		st, err := l.Status(ctx)
 		if err != nil {
 			return fmt.Errorf("status: %w", err)
 		}
-		reason := missing(st, r.keeps)
+		reason := notReadyReason(st, r.permanentFault)
 		if reason == "" {
 			return nil
 		}
@@ -119,13 +118,13 @@ func (r *round) awaitReady(ctx context.Context, l *lab.Lab) error {
 	}
 }
 
-// missing returns why the lab is not ready, or "". The nodes can have the fault keeps.
-func missing(st lab.Status, keeps string) string {
+// notReadyReason returns why the lab is not ready, or "" if it is ready. The permanent fault is ignored.
+func notReadyReason(st lab.Status, permanentFault string) string {
 	for _, n := range st.Nodes {
 		if n.Power != lab.PowerOn {
 			return fmt.Sprintf("%s is %s", n.Name, n.Power)
 		}
-		if slices.ContainsFunc(n.Faults, func(f string) bool { name, _, _ := strings.Cut(f, " "); return name != keeps }) {
+		if slices.ContainsFunc(n.Faults, func(f string) bool { name, _, _ := strings.Cut(f, " "); return name != permanentFault }) {
 			return fmt.Sprintf("%s has %v", n.Name, n.Faults)
 		}
 	}

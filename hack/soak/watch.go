@@ -23,35 +23,36 @@ import (
 	"github.com/vipctl/vipctl/pkg/probe"
 )
 
-// What is watched: the VIP, and by the name of each node its kube-apiserver and its member of etcd.
+// The names of the probe targets: the VIP, and prefixes for each node's kube-apiserver and etcd member.
 const (
-	theVIP   = "VIP"
-	serverOf = "kube-apiserver on "
-	etcdOf   = "etcd on "
+	vipTarget       = "VIP"
+	apiServerPrefix = "kube-apiserver on "
+	etcdPrefix      = "etcd on "
 )
 
-// success is a request that something has answered correctly.
+// success records a successful probe.
 type success struct {
 	What string
-	At   time.Duration // when it was sent
-	// Cluster and Voters are the ID of the member's cluster and the number of its voting members.
+	At   time.Duration // when the request was sent
+	// Cluster is the cluster ID that an etcd member reported, and Voters is its number of voting members.
 	Cluster uint64
 	Voters  int
 }
 
-// watch asks everything in a lab all the time, from the workstation.
+// watch continuously probes all targets in a lab from the workstation.
 type watch struct {
-	subjects []string
-	end      func()
+	targets []string
+	stop    func()
 
 	mu  sync.Mutex // guards all
 	all []success
 }
 
 const (
-	watchEvery = 200 * time.Millisecond
-	// answersWithin is how long a request can take: on a slow network, etcd needs more than a second without its fastest member.
-	answersWithin = 2 * time.Second
+	watchInterval = 200 * time.Millisecond
+	// probeTimeout limits each request. On a slow network, etcd can need more than a second when its fastest
+	// member is down.
+	probeTimeout = 2 * time.Second
 )
 
 func startWatch(ctx context.Context, l *lab.Lab) (*watch, error) {
@@ -67,10 +68,10 @@ func startWatch(ctx context.Context, l *lab.Lab) (*watch, error) {
 	if err != nil {
 		return nil, err
 	}
-	w := &watch{subjects: []string{theVIP}}
+	w := &watch{targets: []string{vipTarget}}
 	args := []string{self, "can-i", "-watch", st.VIPs[0].Address}
 	for _, n := range st.Nodes {
-		w.subjects = append(w.subjects, serverOf+n.Name, etcdOf+n.Name)
+		w.targets = append(w.targets, apiServerPrefix+n.Name, etcdPrefix+n.Name)
 		args = append(args, n.Name+"="+n.Address)
 	}
 	ctx, cancel := context.WithCancel(ctx)
@@ -90,7 +91,7 @@ func startWatch(ctx context.Context, l *lab.Lab) (*watch, error) {
 			w.mu.Unlock()
 		}
 	})
-	w.end = func() {
+	w.stop = func() {
 		cancel()
 		running.Wait()
 		_ = r.Close()
@@ -98,8 +99,9 @@ func startWatch(ctx context.Context, l *lab.Lab) (*watch, error) {
 	return w, nil
 }
 
-// of returns the successes of the subjects since then, in order. Members of etcd count only if they are in the cluster of most.
-func (w *watch) of(since time.Duration, subjects ...string) (list []success) {
+// successesSince returns the successful probes of the targets after since, ordered by time. It ignores etcd
+// members whose cluster ID differs from the most common ID.
+func (w *watch) successesSince(since time.Duration, targets ...string) (list []success) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	clusters, most := map[uint64]int{}, uint64(0)
@@ -112,7 +114,7 @@ func (w *watch) of(since time.Duration, subjects ...string) (list []success) {
 		}
 	}
 	for _, s := range w.all {
-		if s.At >= since && slices.Contains(subjects, s.What) && (s.Cluster == 0 || s.Cluster == most) {
+		if s.At >= since && slices.Contains(targets, s.What) && (s.Cluster == 0 || s.Cluster == most) {
 			list = append(list, s)
 		}
 	}
@@ -120,39 +122,39 @@ func (w *watch) of(since time.Duration, subjects ...string) (list []success) {
 	return list
 }
 
-// gone is the longest time since then in which none of the subjects worked.
-func (w *watch) gone(since time.Duration, subjects ...string) (longest time.Duration) {
+// longestDowntime returns the longest period after since in which no probe of any of the targets succeeded.
+func (w *watch) longestDowntime(since time.Duration, targets ...string) (longest time.Duration) {
 	last := since
-	for _, s := range append(w.of(since, subjects...), success{At: truth.Now() - answersWithin}) { // newer requests can be under way
+	for _, s := range append(w.successesSince(since, targets...), success{At: truth.Now() - probeTimeout}) { // newer requests may still be in flight
 		longest, last = max(longest, s.At-last), s.At
 	}
 	return longest
 }
 
-// working returns the subjects that have worked for a few seconds.
-func (w *watch) working(now time.Duration) []string {
-	return slices.DeleteFunc(slices.Clone(w.subjects), func(s string) bool { return w.gone(now-answersWithin-interruption, s) > time.Second })
+// healthyTargets returns the targets that have responded consistently for the last few seconds.
+func (w *watch) healthyTargets(now time.Duration) []string {
+	return slices.DeleteFunc(slices.Clone(w.targets), func(s string) bool { return w.longestDowntime(now-probeTimeout-toleratedDowntime, s) > time.Second })
 }
 
-// await waits until all of the subjects work.
-func (w *watch) await(ctx context.Context, subjects []string, limit time.Duration) error {
+// awaitHealthy waits until all given targets are healthy.
+func (w *watch) awaitHealthy(ctx context.Context, targets []string, limit time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	for {
-		works := w.working(truth.Now())
-		missing := slices.DeleteFunc(slices.Clone(subjects), func(s string) bool { return slices.Contains(works, s) })
+		works := w.healthyTargets(truth.Now())
+		missing := slices.DeleteFunc(slices.Clone(targets), func(s string) bool { return slices.Contains(works, s) })
 		if len(missing) == 0 {
 			return nil
 		}
-		if pause.For(ctx, watchEvery) != nil {
+		if pause.For(ctx, watchInterval) != nil {
 			return fmt.Errorf("not back after %v: %s", limit, strings.Join(missing, ", "))
 		}
 	}
 }
 
-// voters returns the different numbers of voting members that etcd has had since then.
-func (w *watch) voters(since time.Duration) (counts []int) {
-	for _, s := range w.of(since, w.subjects...) {
+// voterCounts returns the distinct numbers of voting members that etcd reported after since.
+func (w *watch) voterCounts(since time.Duration) (counts []int) {
+	for _, s := range w.successesSince(since, w.targets...) {
 		if s.Voters > 0 && !slices.Contains(counts, s.Voters) {
 			counts = append(counts, s.Voters)
 		}
@@ -160,7 +162,7 @@ func (w *watch) voters(since time.Duration) (counts []int) {
 	return counts
 }
 
-// watchInLab runs on the workstation. It writes every success to stdout.
+// watchInLab runs on the workstation. It probes all targets and writes each success to stdout.
 func watchInLab(ctx context.Context, args []string) error {
 	config, err := pki.ClientTLS(os.Getenv("KUBECONFIG"))
 	if err != nil {
@@ -189,16 +191,16 @@ func watchInLab(ctx context.Context, args []string) error {
 		defer mu.Unlock()
 		_ = out.Encode(s)
 	}
-	askAPI := func(what, addr string) {
+	probeAPI := func(what, addr string) {
 		begin, clock := truth.Now(), probe.NewClock()
 		api := probe.API{Addr: netip.AddrPortFrom(netip.MustParseAddr(addr), 6443), TLS: config, Authenticated: true}
-		probe.Run(ctx, clock, probe.Pacer{Interval: watchEvery, Timeout: answersWithin}, api, func(s outage.Sample) {
+		probe.Run(ctx, clock, probe.Pacer{Interval: watchInterval, Timeout: probeTimeout}, api, func(s outage.Sample) {
 			if s.Result == outage.OK {
 				write(success{What: what, At: begin + s.Sent})
 			}
 		})
 	}
-	running.Go(func() { askAPI(theVIP, args[0]) })
+	running.Go(func() { probeAPI(vipTarget, args[0]) })
 	for _, arg := range args[1:] {
 		name, addr, _ := strings.Cut(arg, "=")
 		client, err := etcd.Client(files, etcd.ClientURL(netip.MustParseAddr(addr)))
@@ -206,17 +208,17 @@ func watchInLab(ctx context.Context, args []string) error {
 			return err
 		}
 		defer func() { _ = client.Close() }()
-		running.Go(func() { askAPI(serverOf+name, addr) })
+		running.Go(func() { probeAPI(apiServerPrefix+name, addr) })
 		running.Go(func() {
-			for pause.For(ctx, watchEvery) == nil {
+			for pause.For(ctx, watchInterval) == nil {
 				at := truth.Now()
-				within, cancel := context.WithTimeout(ctx, answersWithin)
-				list, err := client.MemberList(within) // fails if the member is a learner, lacks data or has no majority
+				within, cancel := context.WithTimeout(ctx, probeTimeout)
+				list, err := client.MemberList(within) // fails if the member is a learner, is missing data or has no quorum
 				cancel()
 				if err != nil {
 					continue
 				}
-				s := success{What: etcdOf + name, At: at, Cluster: list.Header.GetClusterId()}
+				s := success{What: etcdPrefix + name, At: at, Cluster: list.Header.GetClusterId()}
 				for _, m := range list.Members {
 					if !m.IsLearner {
 						s.Voters++

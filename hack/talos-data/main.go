@@ -1,9 +1,10 @@
-// Command talos-data writes what pkg/lint must know of Talos, as Talos's own code says it. For a new release:
+// Command talos-data generates the Talos schema data and default configurations for pkg/lint from the Talos
+// machinery module. To add a release, run:
 //
 //	go get github.com/siderolabs/talos/pkg/machinery@v1.15.0 && go mod tidy && go run .
 //
-// It is a separate module, because pkg/machinery of Talos v1.14 requires module versions that are unavailable. It
-// builds only with replace, but a program whose module has replace cannot be installed with go install.
+// The command is a separate module because pkg/machinery of Talos v1.14 requires unavailable module versions.
+// It builds only with replace directives, which would prevent installing vipctl with go install.
 package main
 
 import (
@@ -42,7 +43,7 @@ func main() {
 	}
 }
 
-// data returns the files for pkg/lint by name.
+// data returns the contents of the generated files, keyed by file name.
 func data() (map[string][]byte, error) {
 	var newest int
 	if _, err := fmt.Sscanf(gendata.VersionTag, "v1.%d.", &newest); err != nil {
@@ -64,10 +65,10 @@ func data() (map[string][]byte, error) {
 	}
 	var known struct {
 		Talos   string            `json:"talos"`
-		Kinds   map[string]int    `json:"kinds"` // with the release of Talos 1 that added them
-		Keys    map[string]string `json:"keys"`  // of the documents that older releases have as well
+		Kinds   map[string]int    `json:"kinds"` // the Talos 1.x minor version that added each kind
+		Keys    map[string]string `json:"keys"`  // only for kinds that also exist in older releases
 		Refused map[string]string `json:"refused"`
-		Values  map[string]string `json:"values"` // by their Go type, such as block.FilesystemType
+		Values  map[string]string `json:"values"` // enum values by Go type, such as block.FilesystemType
 	}
 	text, err := os.ReadFile(filepath.Join(dir, documents))
 	if err != nil {
@@ -84,7 +85,7 @@ func data() (map[string][]byte, error) {
 			known.Keys[kind] = strings.Join(keys(reflect.TypeOf(document), "", known.Values), " ")
 		}
 	}
-	delete(known.Kinds, "v1alpha1") // the document without a kind
+	delete(known.Kinds, "v1alpha1") // the legacy document, which has no kind
 	known.Refused, err = refused(files[fmt.Sprintf("%s-1.%d.yaml", machine.TypeControlPlane, newest)])
 	if err != nil {
 		return nil, err
@@ -94,7 +95,7 @@ func data() (map[string][]byte, error) {
 	return files, err
 }
 
-// genConfig returns what talosctl gen config writes for a release, without secrets.
+// genConfig returns the output of talosctl gen config for a release, with placeholders for the secrets.
 func genConfig(release int, kind machine.Type) ([]byte, error) {
 	const secret = "<secret>"
 	pair := &x509.PEMEncodedCertificateAndKey{Crt: []byte(secret), Key: []byte(secret)}

@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// TestData checks that pkg/lint has what this Talos says.
+// TestData checks that the generated files in pkg/lint are up to date.
 func TestData(t *testing.T) {
 	want, err := data()
 	if err != nil {

@@ -18,7 +18,8 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
-// kinds returns the kinds of all documents. Talos's JSON schema, which is public, omits some.
+// kinds returns all registered document kinds. It links to an internal function because the public JSON
+// schema omits some kinds.
 //
 //go:linkname kinds github.com/siderolabs/talos/pkg/machinery/config/internal/registry.Kinds
 func kinds() []string
@@ -26,8 +27,8 @@ func kinds() []string
 //go:linkname newDocument github.com/siderolabs/talos/pkg/machinery/config/internal/registry.New
 func newDocument(kind, version string) (config.Document, error)
 
-// keys returns the paths of the keys in a document of type t, such as addresses[].address. It adds the names of what they can be to
-// values, if these have numbers.
+// keys returns the key paths in a document of type t, such as addresses[].address. It also records the value
+// names of each integer enum type in values.
 func keys(t reflect.Type, path string, values map[string]string) (list []string) {
 	for ; t.Kind() == reflect.Pointer || t.Kind() == reflect.Slice; t = t.Elem() {
 		if t.Kind() == reflect.Slice {
@@ -49,7 +50,7 @@ func keys(t reflect.Type, path string, values map[string]string) (list []string)
 	return list
 }
 
-// namesOf returns the names of the numbers that a type has, none if it has no such names.
+// namesOf returns the value names of an integer enum type, or nil for any other type.
 func namesOf(t reflect.Type) (names []string) {
 	v := reflect.New(t).Elem()
 	if _, hasNames := v.Interface().(fmt.Stringer); !hasNames || !v.CanInt() && !v.CanUint() || t.String() == "time.Duration" {
@@ -69,7 +70,7 @@ func namesOf(t reflect.Type) (names []string) {
 	return names
 }
 
-// values has examples by the kind of their Go type. Talos takes the first as if there was none, in most cases.
+// values lists sample values for each kind of Go type. Talos treats the first sample as unset in most cases.
 var values = map[reflect.Kind][]string{
 	reflect.Bool:   {"false", "true"},
 	reflect.Int:    {"0", "1", "1s"},
@@ -79,14 +80,15 @@ var values = map[reflect.Kind][]string{
 	reflect.String: {"''", "a"},
 }
 
-// search tries each key of the document without a kind next to each other document.
+// search finds conflicts by validating each key of the legacy document together with each other document.
 type search struct {
 	documents map[string]container.V1Alpha1ConflictValidator
-	refused   map[string]string // the documents by the path of the key
+	refused   map[string]string // conflicting documents by key path
 }
 
-// refused returns which keys Talos refuses next to which documents. "if set" means that it accepts false, 0 or nothing,
-// and ResolverConfig.hostDNS a document with that key.
+// refused maps each legacy key to the documents that Talos rejects in combination with that key. The suffix
+// "if set" means that a false, zero or empty value is allowed. An entry such as ResolverConfig.hostDNS means
+// a document that has the given key.
 func refused(generated []byte) (map[string]string, error) {
 	s := search{make(map[string]container.V1Alpha1ConflictValidator), make(map[string]string)}
 	for _, kind := range kinds() {
@@ -109,11 +111,11 @@ func refused(generated []byte) (map[string]string, error) {
 	return s.refused, nil
 }
 
-// add adds a document, if it refuses anything.
+// add registers a document if its type validates conflicts with the legacy document.
 func (s *search) add(name string, document map[string]any) {
 	text, _ := yaml.Marshal(document)
 	config, err := configloader.NewFromBytes(text)
-	if err != nil { // a document that needs more
+	if err != nil { // the document requires more keys
 		return
 	}
 	if d, ok := config.Documents()[0].(container.V1Alpha1ConflictValidator); ok {
@@ -121,7 +123,8 @@ func (s *search) add(name string, document map[string]any) {
 	}
 }
 
-// try tries the key at a path, and those below it next to documents that have not refused it yet.
+// try tests the key at path and, recursively, its child keys. It skips the documents in refusing, which
+// already conflict with a parent key.
 func (s *search) try(t reflect.Type, path, refusing []string) {
 	for t.Kind() == reflect.Pointer {
 		t = t.Elem()
@@ -157,7 +160,7 @@ func kindOf(t reflect.Type) reflect.Kind {
 	return t.Kind()
 }
 
-// refusing returns the documents that refuse a value, except for those that are known to.
+// refusing returns the documents that conflict with the value at path, excluding those in known.
 func (s *search) refusing(path []string, value string, known []string) (list []string) {
 	config := map[string]any{"machine": map[string]any{"type": "controlplane"}, "cluster": map[string]any{}}
 	var at any
@@ -172,7 +175,7 @@ func (s *search) refusing(path []string, value string, known []string) (list []s
 	}
 	text, _ := yaml.Marshal(config)
 	loaded, err := configloader.NewFromBytes(text)
-	if err != nil { // not a value of this key
+	if err != nil { // the value is not valid for this key
 		return nil
 	}
 	for name, d := range s.documents {

@@ -13,27 +13,27 @@ import (
 	"github.com/vipctl/vipctl/hack/procfs"
 )
 
-// state has the parts of the host's state that a lab must not change. A namespace exists as long as a process,
-// an open file or a mount uses it, so all three are here.
-type state struct {
+// hostState holds the host resources that a lab must not leak. A namespace exists as long as a process, an
+// open file or a mount references it, so all three are tracked.
+type hostState struct {
 	processes  []string // descendants of this process, including zombies
-	files      []string // open files of this process, of the kinds that a lab uses
+	files      []string // files that this process has open
 	mounts     string
-	links      []string // of this network namespace
+	links      []string // interfaces in this network namespace
 	sockets    []string // the lab's abstract Unix sockets
 	goroutines int
 }
 
-// currentState returns the current state. name is the lab's name, or "" before the first lab.
-func currentState(name string) (w state, err error) {
-	all, err := procfs.Below(os.Getpid())
+// readHostState returns the current host state. name is the lab's name, or "" before the first lab.
+func readHostState(name string) (w hostState, err error) {
+	all, err := procfs.Descendants(os.Getpid())
 	if err != nil {
 		return w, err
 	}
 	for _, p := range all {
 		w.processes = append(w.processes, fmt.Sprintf("process %d (%c)", p.PID, p.State))
 	}
-	if w.files, err = openFiles(); err != nil {
+	if w.files, err = listOpenFiles(); err != nil {
 		return w, err
 	}
 	mounts, err := os.ReadFile("/proc/self/mountinfo")
@@ -61,9 +61,9 @@ func currentState(name string) (w state, err error) {
 	return w, nil
 }
 
-// openFiles returns the files that this process has open. It omits those that Go's runtime opens when it needs
-// them: its poller and the poller's timers.
-func openFiles() (list []string, err error) {
+// listOpenFiles returns the files that this process has open. It omits the poller and timer descriptors,
+// which the Go runtime opens lazily.
+func listOpenFiles() (list []string, err error) {
 	fds, err := os.ReadDir("/proc/self/fd")
 	if err != nil {
 		return nil, err
@@ -77,12 +77,12 @@ func openFiles() (list []string, err error) {
 	return list, nil
 }
 
-// checkLeftovers fails the round if something of it is still there after 3 s.
-func (r *round) checkLeftovers(base state) {
+// checkLeftovers fails the round if any of its resources still exist after 3 seconds.
+func (r *round) checkLeftovers(base hostState) {
 	var found []string
 	for end := time.Now().Add(3 * time.Second); ; time.Sleep(10 * time.Millisecond) {
-		runtime.GC() // closes files without references
-		now, err := currentState(r.name)
+		runtime.GC() // finalizers close unreferenced files
+		now, err := readHostState(r.name)
 		if err != nil {
 			r.fail("looking for leftovers: %v", err)
 			return
@@ -97,23 +97,23 @@ func (r *round) checkLeftovers(base state) {
 	r.fail("left behind: %s", strings.Join(found, ", "))
 }
 
-// leftovers returns everything that base did not have.
-func (w state) leftovers(base state) (found []string) {
-	found = append(found, more(w.processes, base.processes)...)
-	found = append(found, more(w.files, base.files)...)
-	found = append(found, more(w.links, base.links)...)
+// leftovers describes the resources in w that are not in base.
+func (w hostState) leftovers(base hostState) (found []string) {
+	found = append(found, subtract(w.processes, base.processes)...)
+	found = append(found, subtract(w.files, base.files)...)
+	found = append(found, subtract(w.links, base.links)...)
 	found = append(found, w.sockets...)
 	if w.mounts != base.mounts {
 		found = append(found, "other mounts than before")
 	}
-	if w.goroutines > base.goroutines+1 { // the goroutine for signals can start later
+	if w.goroutines > base.goroutines+1 { // the signal handling goroutine may start late
 		found = append(found, fmt.Sprintf("%d goroutines (%d before)", w.goroutines, base.goroutines))
 	}
 	return found
 }
 
-// more returns the elements of list that are not in base.
-func more(list, base []string) (found []string) {
+// subtract returns the elements of list that are not in base.
+func subtract(list, base []string) (found []string) {
 	for _, s := range list {
 		if !slices.Contains(base, s) {
 			found = append(found, s)

@@ -15,7 +15,7 @@ import (
 )
 
 func TestLeftovers(t *testing.T) {
-	base, err := currentState("")
+	base, err := readHostState("")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -57,7 +57,7 @@ func TestLeftovers(t *testing.T) {
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
 			tt.leave(t)
-			now, err := currentState("soaktest")
+			now, err := readHostState("soaktest")
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -74,7 +74,7 @@ func TestLeftovers(t *testing.T) {
 	}
 }
 
-func TestMissing(t *testing.T) {
+func TestNotReadyReason(t *testing.T) {
 	whole := func() lab.Status {
 		return lab.Status{
 			Nodes: []lab.NodeStatus{{Name: "cp-1", Power: lab.PowerOn}, {Name: "cp-2", Power: lab.PowerOn}},
@@ -94,7 +94,7 @@ func TestMissing(t *testing.T) {
 	for name, tt := range tests {
 		st := whole()
 		tt.change(&st)
-		if got := missing(st, ""); got != tt.want {
+		if got := notReadyReason(st, ""); got != tt.want {
 			t.Errorf("missing(%s) = %q; want %q", name, got, tt.want)
 		}
 	}
