@@ -25,25 +25,25 @@ import (
 )
 
 const (
-	// kubeTimeout limits a request to Kubernetes (Kubernetes v1.36 pkg/kubelet: 10 s, a quarter of a lease's
-	// duration).
+	// kubeTimeout is the timeout for a Kubernetes API request. The kubelet uses 10s, a quarter of the node
+	// lease duration (Kubernetes v1.36 pkg/kubelet).
 	kubeTimeout = 10 * time.Second
 	// kubeDialTimeout limits how long one server can take to accept a connection.
 	kubeDialTimeout = time.Second
 )
 
-// kubeClient is a small client of the Kubernetes API.
+// kubeClient is a minimal Kubernetes API client.
 //
-// As on Talos it reaches the API through KubePrism, which uses all control planes in turn. Without KubePrism it
-// uses the node's own kube-apiserver or, on a worker, the cluster's endpoint.
+// It emulates KubePrism by connecting to the control plane nodes in round-robin order. Without KubePrism, it
+// connects to the local kube-apiserver or, on a worker, to the cluster endpoint.
 type kubeClient struct {
 	servers []string // HOST:PORT
 	next    atomic.Uint32
 	http    func() (*http.Client, error)
 }
 
-// newKubeClient returns a client that reads its certificate when it first needs it. It uses HTTP/1.1, so that a
-// request that times out closes its connection and the next request uses another server.
+// newKubeClient returns a client that loads its certificate on first use. The client uses HTTP/1.1, so that a
+// timed-out request closes its connection and the next request goes to another server.
 func newKubeClient(servers []string, config func() (*tls.Config, error)) *kubeClient {
 	c := &kubeClient{servers: servers}
 	c.http = sync.OnceValues(func() (*http.Client, error) {
@@ -51,13 +51,13 @@ func newKubeClient(servers []string, config func() (*tls.Config, error)) *kubeCl
 		if err != nil {
 			return nil, err
 		}
-		config.ServerName = "localhost" // every kube-apiserver's certificate has it
+		config.ServerName = "localhost" // included in every kube-apiserver certificate
 		return &http.Client{Transport: &http.Transport{TLSClientConfig: config, DialContext: c.dial}, Timeout: kubeTimeout}, nil
 	})
 	return c
 }
 
-// kubeServers returns the servers at which the node's kubelet reaches the Kubernetes API.
+// kubeServers returns the addresses of the API servers that the node's kubelet connects to.
 func kubeServers(cfg node.Config) (servers []string) {
 	hosts := cfg.ControlPlanes()
 	switch {
@@ -86,7 +86,8 @@ func (c *kubeClient) dial(ctx context.Context, network, _ string) (net.Conn, err
 	return nil, errs
 }
 
-// do sends a request. An error of the server is an *apierrors.StatusError.
+// do sends a JSON request and decodes the response. A Kubernetes Status error is returned as an
+// *apierrors.StatusError.
 func (c *kubeClient) do(ctx context.Context, method, path string, send, into any) error {
 	client, err := c.http()
 	if err != nil {

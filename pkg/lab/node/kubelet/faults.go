@@ -18,14 +18,15 @@ func (k *Kubelet) Faults() map[string]node.Fault {
 		"apiserver-absent":  node.Toggle(k.removeAPIServer),
 		"apiserver-hang":    node.Toggle(k.hangAPIServer),
 		"apiserver-kill":    node.Either(k.killAPIServer),
-		"apiserver-unready": node.Either(k.makeUnready),
-		"kubelet-stop":      node.Toggle(k.crash).ForWorkers(),
+		"apiserver-unready": node.Either(k.setAPIServerUnready),
+		"kubelet-stop":      node.Toggle(k.setCrashed).ForWorkers(),
 		"node-ip-vip":       node.Either(k.useVIPAsNodeIP).ForWorkers(),
 	}
 }
 
-// kill kills a pod's process and keeps it down, or lets the kubelet start it again after containerRestartDelay.
-func kill(u *services.Unit, on bool, args node.FaultArgs) error {
+// setKilled kills a pod's process and keeps it down until the fault is undone. With the once flag, the
+// process restarts after containerRestartDelay.
+func setKilled(u *services.Unit, on bool, args node.FaultArgs) error {
 	if on {
 		u.Kill(!args.Flag("once"))
 	} else {
@@ -36,40 +37,42 @@ func kill(u *services.Unit, on bool, args node.FaultArgs) error {
 
 func (k *Kubelet) killAPIServer(on bool, args node.FaultArgs) error {
 	if on {
-		k.lacksMemory.Store(args.Flag("memory"))
+		k.oomKilled.Store(args.Flag("memory"))
 	}
-	return kill(k.APIServer, on, args)
+	return setKilled(k.APIServer, on, args)
 }
 
 func (k *Kubelet) killAgent(on bool, args node.FaultArgs) error {
 	if on && k.Config.Agent == "" {
 		return errors.New("this fault requires a lab started with --agent")
 	}
-	return kill(k.agent, on, args)
+	return setKilled(k.agent, on, args)
 }
 
-// hangInterval is how often a hanging kube-apiserver is stopped again: it can have been restarted, and undoing
-// the fault freeze continues every process.
+// hangInterval is how often SIGSTOP is resent to a hanging kube-apiserver. The process may have been
+// restarted, or resumed by undoing the freeze fault.
 const hangInterval = 500 * time.Millisecond
 
-// hangAPIServer stops the kube-apiserver; the kernel still accepts connections.
+// hangAPIServer pauses or resumes the kube-apiserver. The kernel keeps accepting connections for the paused
+// process.
 func (k *Kubelet) hangAPIServer(on bool) {
 	if !on {
 		k.APIServer.Steady()
 		return
 	}
-	_ = k.APIServer.Signal(syscall.SIGSTOP) // if it is not running, it is stopped later
+	_ = k.APIServer.Signal(syscall.SIGSTOP) // if the process is not running, Stutter stops it later
 	k.APIServer.Stutter(hangInterval, hangInterval)
 }
 
-// unreadyFile is the file on the node's disk that makes its kube-apiserver not ready, also after a reboot.
-func (k *Kubelet) unreadyFile() string { return k.Config.Path("apiserver-unready") }
+// unreadyMarkerPath returns the path of the marker file that keeps the kube-apiserver unready, even across
+// reboots.
+func (k *Kubelet) unreadyMarkerPath() string { return k.Config.Path("apiserver-unready") }
 
-func (k *Kubelet) makeUnready(on bool, _ node.FaultArgs) error {
+func (k *Kubelet) setAPIServerUnready(on bool, _ node.FaultArgs) error {
 	if k.Config.KubeAPIServer != "" {
 		return errors.New("this fault is not supported with a real kube-apiserver (--kube-apiserver)")
 	}
-	return node.SetFile(k.unreadyFile(), on)
+	return node.SetFile(k.unreadyMarkerPath(), on)
 }
 
 // useVIPAsNodeIP makes the kubelet use the VIP as the node's address. Talos would restart the kubelet for that.

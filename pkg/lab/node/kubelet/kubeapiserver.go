@@ -25,25 +25,25 @@ import (
 	"github.com/vipctl/vipctl/pkg/lab/truth"
 )
 
-// listenPoll is how often the lab checks whether a real kube-apiserver has started to listen. The stand-in
-// reports this itself.
-const listenPoll = 20 * time.Millisecond
+// listenPollInterval is how often the lab checks whether a real kube-apiserver is listening. The emulated
+// kube-apiserver records that event itself.
+const listenPollInterval = 20 * time.Millisecond
 
-// apiserverCommand returns the command of the stand-in for a kube-apiserver, or of a real one.
+// apiserverCommand returns the command that runs the real or the emulated kube-apiserver.
 func (k *Kubelet) apiserverCommand() (*exec.Cmd, error) {
 	if k.Config.KubeAPIServer != "" {
-		return kubeAPIServer(k.Config, k.files)
+		return realAPIServerCommand(k.Config, k.files)
 	}
 	return apiserver.Command(apiserver.Config{
 		Node: k.Config.Name, Files: k.files.APIServer, Etcd: k.files.Etcd, KubernetesVersion: k.Config.KubernetesVersion,
 		Advertise: k.Config.APIServer(), EtcdEndpoint: etcd.ClientURL(k.Config.EtcdLocal()),
-		UnreadyFile: k.unreadyFile(), OpenHealth: k.Config.Has(node.OpenHealth),
+		UnreadyFile: k.unreadyMarkerPath(), OpenHealth: k.Config.Has(node.OpenHealth),
 	}, k.Config.Path("apiserver.json"))
 }
 
-// kubeAPIServer returns the command that runs a real kube-apiserver, not yet started.
-func kubeAPIServer(cfg node.Config, s pki.NodeFiles) (*exec.Cmd, error) {
-	admission, err := writeAdmission(cfg, s.Cluster)
+// realAPIServerCommand returns the command that runs a real kube-apiserver.
+func realAPIServerCommand(cfg node.Config, s pki.NodeFiles) (*exec.Cmd, error) {
+	admission, err := writeAdmissionConfig(cfg, s.Cluster)
 	if err != nil {
 		return nil, err
 	}
@@ -57,8 +57,9 @@ func kubeAPIServer(cfg node.Config, s pki.NodeFiles) (*exec.Cmd, error) {
 	return exec.Command(cfg.KubeAPIServer, args...), nil
 }
 
-// writeAdmission writes the rules by which a cluster of Talos admits pods, as its machine configuration has them.
-func writeAdmission(cfg node.Config, cluster *pki.Cluster) (path string, err error) {
+// writeAdmissionConfig writes the admission control configuration from the node's machine configuration to a
+// file, and returns the path.
+func writeAdmissionConfig(cfg node.Config, cluster *pki.Cluster) (path string, err error) {
 	talos, err := node.MachineConfig(cfg, cluster.Bundle())
 	if err != nil {
 		return "", err
@@ -77,8 +78,8 @@ func writeAdmission(cfg node.Config, cluster *pki.Cluster) (path string, err err
 	return path, os.WriteFile(path, data, 0o600)
 }
 
-// recordListening returns the functions to call at each start and exit of a real kube-apiserver, which record
-// when it starts to listen.
+// recordListening returns start and exit hooks for a real kube-apiserver. The hooks record an event when the
+// server starts listening.
 func recordListening(ctx context.Context, cfg node.Config, rec truth.Recorder) (up func(), down func(wanted bool)) {
 	var stop context.CancelFunc
 	up = func() {
@@ -91,8 +92,8 @@ func recordListening(ctx context.Context, cfg node.Config, rec truth.Recorder) (
 
 func awaitListening(ctx context.Context, cfg node.Config, rec truth.Recorder) {
 	addr := cfg.APIServer().String()
-	for background.Pause(ctx, listenPoll) {
-		conn, err := net.DialTimeout("tcp", addr, listenPoll)
+	for background.Pause(ctx, listenPollInterval) {
+		conn, err := net.DialTimeout("tcp", addr, listenPollInterval)
 		if err == nil {
 			_ = conn.Close()
 			rec.Record(truth.Event{Kind: truth.Listening, Detail: addr})
@@ -101,7 +102,7 @@ func awaitListening(ctx context.Context, cfg node.Config, rec truth.Recorder) {
 	}
 }
 
-// readinessProbe returns the kubelet's probe of the kube-apiserver.
+// readinessProbe returns a function that probes the kube-apiserver's /readyz endpoint.
 func readinessProbe(cfg node.Config, files pki.APIServerFiles) func(context.Context) error {
 	url := "https://" + cfg.APIServer().String() + "/readyz"
 	client := sync.OnceValues(func() (*http.Client, error) {
@@ -129,11 +130,11 @@ func readinessProbe(cfg node.Config, files pki.APIServerFiles) func(context.Cont
 	}
 }
 
-// etcdUser is the user that has etcd's certificates on Talos.
+// etcdUser is the UID that owns the etcd certificates on Talos.
 const etcdUser = 60
 
-// agentCommand returns the command of vipctl's agent. The agent is the user that has etcd's certificates, without any
-// capability on the node, unless it is to have all rights.
+// agentCommand returns the command that runs the vipctl agent. Unless AgentCapabilities is set, the agent
+// runs as etcdUser without any capabilities on the node.
 func (k *Kubelet) agentCommand() *exec.Cmd {
 	cmd := exec.Command(k.Config.Agent, "agent", "--certificates", k.Config.Path("pki", "etcd"))
 	cmd.Args[0] = "vipctl"

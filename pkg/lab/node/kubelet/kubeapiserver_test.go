@@ -29,7 +29,7 @@ func TestRecordListening(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = ln.Close() })
-	if err := ln.(*net.TCPListener).SetDeadline(time.Now().Add(10 * listenPoll)); err != nil {
+	if err := ln.(*net.TCPListener).SetDeadline(time.Now().Add(10 * listenPollInterval)); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := ln.Accept(); err == nil {

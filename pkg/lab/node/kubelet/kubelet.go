@@ -1,6 +1,7 @@
 //go:build linux
 
-// Package kubelet is a node's kubelet: it runs the kube-apiserver and vipctl's agent, and reports to Kubernetes.
+// Package kubelet emulates a node's kubelet. It runs the kube-apiserver and the vipctl agent, and reports the
+// node's status to Kubernetes.
 package kubelet
 
 import (
@@ -23,42 +24,42 @@ import (
 const staticPodOwner = "k8s.KubeletStaticPodController"
 
 const (
-	// containerRestartDelay is about when a kubelet starts a container that exited by itself again.
+	// containerRestartDelay approximates how long a kubelet waits before restarting a container that has
+	// exited.
 	containerRestartDelay = time.Second
 	// kubeletRestartTime is how long a restart of the kubelet takes.
 	kubeletRestartTime = 500 * time.Millisecond
-	// How often the kubelet probes the kube-apiserver: until it is ready, and afterwards.
+	// The intervals between kube-apiserver probes while the server is unready and while it is ready.
 	probeUntilReady = 50 * time.Millisecond
 	probePeriod     = time.Second
-	// How often Talos reads the status of static pods from the kubelet (v1.13.9
-	// internal/app/machined/pkg/controllers/k8s/kubelet_static_pod.go), and how often the lab does so without
-	// Talos's timing.
+	// The intervals at which static pod statuses are refreshed, on Talos (v1.13.9
+	// internal/app/machined/pkg/controllers/k8s/kubelet_static_pod.go) and in a lab without TalosTiming.
 	talosPodRefresh = 15 * time.Second
 	labPodRefresh   = time.Second
 )
 
-// Kubelet is the node's kubelet as Talos shows it: a service, the lifecycle on
-// which VIP operators put their finalizers, and the status of static pods.
+// Kubelet emulates the parts of the kubelet that are visible in Talos: the service, the static pod statuses,
+// and the KubeletLifecycle resource to which VIP operators add finalizers.
 type Kubelet struct {
 	*services.Runtime
 	bootID string
 	files  pki.NodeFiles
 	etcd   *services.Unit
-	// APIServer and agent are the processes of its pods.
+	// APIServer and agent run the processes of the node's pods.
 	APIServer, agent *services.Unit
-	// APIServerReady requests /readyz from the node's own kube-apiserver. Tests replace it.
+	// APIServerReady queries /readyz on the local kube-apiserver. Tests replace it.
 	APIServerReady func(context.Context) error
-	// kubernetes is a client of the Kubernetes API, or nil if there is none.
+	// kubernetes is the Kubernetes API client. It is nil until Connect is called.
 	kubernetes *kubeClient
 
-	PodRefresh  time.Duration              // how often it publishes the status of its pods; shorter in tests
-	vipAsNodeIP atomic.Pointer[netip.Addr] // the VIP that it uses as the node's address; nil: none
+	PodRefresh  time.Duration              // interval between pod status updates; shorter in tests
+	vipAsNodeIP atomic.Pointer[netip.Addr] // the VIP that is used as the node IP, or nil
 	ready       atomic.Bool                // result of the last probe of the kube-apiserver
-	lacksMemory atomic.Bool                // the kernel killed the kube-apiserver for lack of memory
+	oomKilled   atomic.Bool                // the next kube-apiserver exit is reported as an OOM kill
 
-	mu      sync.Mutex // guards what follows
+	mu      sync.Mutex // guards the following fields
 	running bool
-	down    bool               // a fault keeps it down
+	down    bool               // a fault prevents the kubelet from starting
 	absent  bool               // a fault removed the kube-apiserver's static pod
 	cancel  context.CancelFunc // stops the tasks of a running kubelet
 }
@@ -70,28 +71,28 @@ func New(r *services.Runtime, bootID string, etcd *services.Unit) *Kubelet {
 		k.PodRefresh = talosPodRefresh
 	}
 	k.APIServer = r.NewUnit("apiserver", containerRestartDelay, func(nth int) (services.Proc, error) {
-		if err := k.containerStarted(time.Now()); err != nil {
+		if err := k.recordContainerStart(time.Now()); err != nil {
 			return nil, err
 		}
 		cmd, err := k.apiserverCommand()
 		if err != nil {
 			return nil, err
 		}
-		return k.Launch(cmd, k.Journal.Logs.Container(k.apiserverPod().display(nth)))
+		return k.Launch(cmd, k.Journal.Logs.Container(k.apiserverPod().displayName(nth)))
 	})
 	k.agent = r.NewUnit("agent", containerRestartDelay, func(nth int) (services.Proc, error) {
-		return k.Launch(k.agentCommand(), k.Journal.Logs.Container(k.agentPod().display(nth)))
+		return k.Launch(k.agentCommand(), k.Journal.Logs.Container(k.agentPod().displayName(nth)))
 	})
 	return k
 }
 
-// Connect gives the kubelet the node's certificates, with which it reports to Kubernetes.
+// Connect provides the certificates that the kubelet uses to connect to Kubernetes.
 func (k *Kubelet) Connect(files pki.NodeFiles) {
 	k.files, k.APIServerReady = files, readinessProbe(k.Config, files.APIServer)
 	k.kubernetes = newKubeClient(kubeServers(k.Config), files.Cluster.KubernetesClientTLS)
 }
 
-// Run runs the processes of the kubelet's pods, and publishes the status of the pods, until the context ends.
+// Run runs the pods' processes and publishes the pod statuses until ctx is done.
 func (k *Kubelet) Run(ctx context.Context) {
 	if k.Config.KubeAPIServer != "" {
 		k.APIServer.Up, k.APIServer.Down = recordListening(ctx, k.Config, k.Truth)
@@ -115,7 +116,7 @@ func (k *Kubelet) Start() {
 	}
 	k.Services.Set("kubelet", machineapi.ServiceStateEvent_PREPARING, "Running pre state", services.Unknown)
 	if k.down {
-		k.showCrash()
+		k.reportCrash()
 		return
 	}
 	err := k.State.Create(context.Background(), k8s.NewKubeletLifecycle(k8s.NamespaceName, k8s.KubeletLifecycleID))
@@ -132,10 +133,11 @@ func (k *Kubelet) Start() {
 		return
 	}
 	k.startAPIServer()
-	go k.probe(ctx)
+	go k.probeAPIServer(ctx)
 }
 
-// EtcdStarted starts the kube-apiserver. As on Talos, its static pod waits for etcd.
+// EtcdStarted notifies the kubelet that etcd has started. As on Talos, the kube-apiserver static pod starts
+// only after etcd.
 func (k *Kubelet) EtcdStarted() {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -149,7 +151,8 @@ func (k *Kubelet) startAPIServer() {
 	}
 }
 
-// startAgent starts vipctl's agent. Its pod is one of a DaemonSet: a kubelet learns about it from the Kubernetes API.
+// startAgent starts the vipctl agent. The agent is a DaemonSet pod, so it can start only after the kubelet
+// has reached the Kubernetes API.
 func (k *Kubelet) startAgent() {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -158,20 +161,21 @@ func (k *Kubelet) startAgent() {
 	}
 }
 
-// Stop stops the kubelet. The status of its static pods is removed at once, which
-// makes the owner of a VIP release it.
+// Stop stops the kubelet. The static pod statuses are removed immediately, which makes a VIP owner release
+// the VIP.
 func (k *Kubelet) Stop() {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if k.running {
 		k.Services.Set("kubelet", machineapi.ServiceStateEvent_STOPPING, "Sending SIGTERM to task kubelet", services.Unknown)
-		k.end()
+		k.stopTasks()
 		k.Services.Set("kubelet", machineapi.ServiceStateEvent_FINISHED, "Service finished successfully", services.Unknown)
 	}
 }
 
-// end stops the kubelet's tasks. The caller holds mu.
-func (k *Kubelet) end() {
+// stopTasks stops the kubelet's background tasks and removes the static pod statuses. The caller must hold
+// mu.
+func (k *Kubelet) stopTasks() {
 	k.running = false
 	k.cancel()
 	for _, name := range resources.ControlPlanePods {
@@ -179,7 +183,7 @@ func (k *Kubelet) end() {
 	}
 }
 
-// Restart stops the kubelet and starts it again, unless the machine starts to shut down meanwhile.
+// Restart stops the kubelet and starts it again, unless the machine has begun to shut down.
 func (k *Kubelet) Restart() {
 	k.Stop()
 	time.Sleep(kubeletRestartTime)
@@ -188,9 +192,9 @@ func (k *Kubelet) Restart() {
 	}
 }
 
-// probe probes the kube-apiserver until the context ends. Talos learns the node's
-// status from Kubernetes once the kube-apiserver is ready.
-func (k *Kubelet) probe(ctx context.Context) {
+// probeAPIServer probes the kube-apiserver until ctx is done. Once the server is ready, it publishes the node
+// status, which Talos reads from Kubernetes.
+func (k *Kubelet) probeAPIServer(ctx context.Context) {
 	for wait := time.Duration(0); background.Pause(ctx, wait); {
 		attempt, cancel := context.WithTimeout(ctx, time.Second)
 		err := k.APIServerReady(attempt)
@@ -207,8 +211,8 @@ func (k *Kubelet) probe(ctx context.Context) {
 	}
 }
 
-// refreshPods publishes the status of the static pods periodically, until the context ends. So the status is
-// missing for up to a period after the kubelet has started, and changes appear up to a period late.
+// refreshPods publishes the static pod statuses periodically until ctx is done. The statuses are therefore
+// missing for up to one interval after the kubelet starts, and can lag by one interval.
 func (k *Kubelet) refreshPods(ctx context.Context) {
 	for background.Pause(ctx, k.PodRefresh) {
 		k.mu.Lock()
@@ -223,7 +227,7 @@ func (k *Kubelet) refreshPods(ctx context.Context) {
 	}
 }
 
-// StaticPodStatus returns the status of a static pod, empty.
+// StaticPodStatus returns an empty status resource for the named static pod.
 func (k *Kubelet) StaticPodStatus(name string) *k8s.StaticPodStatus {
 	return k8s.NewStaticPodStatus(k8s.NamespaceName, "kube-system/"+name+"-"+k.Config.Name)
 }
@@ -253,7 +257,7 @@ func (k *Kubelet) podStatus(container string, ready bool) map[string]any {
 	}
 }
 
-// publishNodeStatus publishes the node's status in Kubernetes. It remains when the kubelet stops.
+// publishNodeStatus publishes the NodeStatus resource, which persists after the kubelet stops.
 func (k *Kubelet) publishNodeStatus() {
 	if ptr := k8s.NewNodeStatus(k8s.NamespaceName, k.Config.Name); !resources.Exists(k.State, ptr.Metadata()) {
 		resources.Set(k.State, "k8s.NodeStatusController", ptr, k8s.NodeStatusSpec{Nodename: k.Config.Name, NodeReady: true})
@@ -266,19 +270,20 @@ func (k *Kubelet) ShutDown(ctx context.Context) {
 	k.Stop()
 	k.agent.Stop()
 	k.APIServer.Stop()
-	if err := k.containerStopped(time.Now()); err != nil {
+	if err := k.recordContainerStop(time.Now()); err != nil {
 		k.Log.Printf("failed to record that the kube-apiserver was stopped: %v", err)
 	}
 }
 
-// crash makes the kubelet crash and keeps it down, or lets it start. Its lifecycle and its pods remain, but the
-// status of the pods is removed. So the owner of a VIP releases it, but can be elected again.
-func (k *Kubelet) crash(on bool) {
+// setCrashed crashes the kubelet and keeps it down, or lets it start again. A crash removes the pod statuses
+// but leaves the KubeletLifecycle and the pods intact. A VIP owner therefore releases the VIP, but can be
+// elected again.
+func (k *Kubelet) setCrashed(on bool) {
 	k.mu.Lock()
 	k.down = on
 	if on && k.running {
-		k.showCrash()
-		k.end()
+		k.reportCrash()
+		k.stopTasks()
 	}
 	k.mu.Unlock()
 	if !on && !k.GoingDown() {
@@ -286,7 +291,7 @@ func (k *Kubelet) crash(on bool) {
 	}
 }
 
-func (k *Kubelet) showCrash() {
+func (k *Kubelet) reportCrash() {
 	k.Services.Set("kubelet", machineapi.ServiceStateEvent_WAITING,
 		"Error running Containerd(kubelet), going to restart forever: task \"kubelet\" failed: exit code 1", services.Unknown)
 }

@@ -18,7 +18,7 @@ import (
 	"github.com/vipctl/vipctl/pkg/lab/node/services"
 )
 
-// podProcess is a process of the lab that is the only container of a pod.
+// podProcess is a lab process that is presented as the only container of a pod.
 type podProcess struct {
 	name, container, image string
 	unit                   *services.Unit
@@ -32,7 +32,7 @@ func (k *Kubelet) apiserverPod() podProcess {
 	}
 }
 
-// agentPod is the pod of vipctl's DaemonSet. It keeps its name when the node reboots.
+// agentPod returns the pod of the vipctl agent DaemonSet. The pod's name is stable across reboots.
 func (k *Kubelet) agentPod() podProcess {
 	sum := sha256.Sum256([]byte(k.Config.NodeID()))
 	return podProcess{
@@ -41,25 +41,28 @@ func (k *Kubelet) agentPod() podProcess {
 	}
 }
 
-// id returns the ID of the container that was started as the nth in this boot.
-func (p podProcess) id(n int) string {
+// containerID returns the ID of the nth container that was started in this boot.
+func (p podProcess) containerID(n int) string {
 	sum := sha256.Sum256(fmt.Appendf(nil, "%s %s %d", p.boot, p.name, n))
 	return hex.EncodeToString(sum[:])
 }
 
-// display returns the name of the nth container in the Talos API, which has the first digits of the ID.
-func (p podProcess) display(n int) string { return p.name + ":" + p.container + ":" + p.id(n)[:12] }
+// displayName returns the name of the nth container in the Talos API, which ends with a prefix of the
+// container ID.
+func (p podProcess) displayName(n int) string {
+	return p.name + ":" + p.container + ":" + p.containerID(n)[:12]
+}
 
-// containers returns what containerd lists of the pod: its sandbox, the container before the last, which the kubelet keeps,
-// and the last.
+// containers returns the pod's entries in containerd: the sandbox, the previous container, which the kubelet
+// retains, and the current container.
 func (p podProcess) containers() (all []*machineapi.ContainerInfo) {
 	last, running, pid := p.unit.Last()
 	if last == 0 {
 		return nil
 	}
-	all = append(all, &machineapi.ContainerInfo{Id: p.name, Name: p.name, PodId: p.name, InternalId: p.id(0), Image: "registry.k8s.io/pause:3.10", Status: "SANDBOX_READY"})
+	all = append(all, &machineapi.ContainerInfo{Id: p.name, Name: p.name, PodId: p.name, InternalId: p.containerID(0), Image: "registry.k8s.io/pause:3.10", Status: "SANDBOX_READY"})
 	for n := max(1, last-1); n <= last; n++ {
-		c := &machineapi.ContainerInfo{Id: p.display(n), Name: p.container, PodId: p.name, InternalId: p.id(n), Image: p.image, Status: "CONTAINER_EXITED"}
+		c := &machineapi.ContainerInfo{Id: p.displayName(n), Name: p.container, PodId: p.name, InternalId: p.containerID(n), Image: p.image, Status: "CONTAINER_EXITED"}
 		if n == last && running {
 			c.Status, c.Pid = "CONTAINER_RUNNING", uint32(pid)
 		}
@@ -73,20 +76,21 @@ func (k *Kubelet) Containers() []*machineapi.ContainerInfo {
 	return append(k.apiserverPod().containers(), k.agentPod().containers()...)
 }
 
-// podContainer is what containerd keeps on the node's disk about the kube-apiserver's container. Talos shows
-// how the container ended the last time, which distinguishes a crash of the node from an orderly reboot.
+// podContainer is the state of the kube-apiserver container that containerd persists on the node's disk.
+// Talos exposes the container's last termination state, which distinguishes a node crash from a graceful
+// reboot.
 type podContainer struct {
-	Boot      string    // in which the container was started
-	StartedAt time.Time // the last time
-	StoppedAt time.Time // when the machine stopped it in an orderly way; zero if it did not
+	Boot      string    // ID of the boot in which the container was started
+	StartedAt time.Time // time of the most recent start
+	StoppedAt time.Time // time of the graceful stop, if any
 	Restarts  int
-	Before    map[string]any `json:",omitempty"` // how it ended the last time, in the format of Kubernetes
+	Before    map[string]any `json:",omitempty"` // last termination state, in the Kubernetes format
 }
 
-// ContainerFile is the file on the node's disk with the podContainer.
+// ContainerFile returns the path of the file that stores the kube-apiserver container's state.
 func (k *Kubelet) ContainerFile() string { return k.Config.Path("apiserver-container.json") }
 
-// readContainer returns the zero value if there was none.
+// readContainer reads the container's state. It returns the zero value if the container has never run.
 func (k *Kubelet) readContainer() (c podContainer, err error) {
 	data, err := os.ReadFile(k.ContainerFile())
 	if errors.Is(err, fs.ErrNotExist) {
@@ -106,34 +110,34 @@ func (k *Kubelet) writeContainer(c podContainer) error {
 	return os.WriteFile(k.ContainerFile(), data, 0o600)
 }
 
-// containerStarted records that the container is running. If the node crashed, containerd does not know how the
-// container ended: at its next start it finds the container gone, and records the exit code 255 and the reason
-// Unknown (v2.1 internal/cri/server/restart.go).
-func (k *Kubelet) containerStarted(now time.Time) error {
-	was, err := k.readContainer()
+// recordContainerStart records that the container is running, along with how the previous container
+// terminated. After a node crash, containerd cannot determine the cause and records exit code 255 with the
+// reason Unknown (v2.1 internal/cri/server/restart.go).
+func (k *Kubelet) recordContainerStart(now time.Time) error {
+	previous, err := k.readContainer()
 	if err != nil {
 		return err
 	}
-	is := podContainer{Boot: k.bootID, StartedAt: now}
-	if !was.StartedAt.IsZero() {
+	current := podContainer{Boot: k.bootID, StartedAt: now}
+	if !previous.StartedAt.IsZero() {
 		code, reason, ended := 255, "Unknown", now
 		switch {
-		case !was.StoppedAt.IsZero():
-			code, reason, ended = 0, "Completed", was.StoppedAt
-		case was.Boot == k.bootID:
+		case !previous.StoppedAt.IsZero():
+			code, reason, ended = 0, "Completed", previous.StoppedAt
+		case previous.Boot == k.bootID:
 			code, reason = 137, "Error"
-			if k.lacksMemory.Swap(false) {
+			if k.oomKilled.Swap(false) {
 				reason = "OOMKilled"
 			}
 		}
-		is.Restarts = was.Restarts + 1
-		is.Before = map[string]any{"exitCode": code, "reason": reason, "startedAt": was.StartedAt.UTC().Format(time.RFC3339), "finishedAt": ended.UTC().Format(time.RFC3339)}
+		current.Restarts = previous.Restarts + 1
+		current.Before = map[string]any{"exitCode": code, "reason": reason, "startedAt": previous.StartedAt.UTC().Format(time.RFC3339), "finishedAt": ended.UTC().Format(time.RFC3339)}
 	}
-	return k.writeContainer(is)
+	return k.writeContainer(current)
 }
 
-// containerStopped records that the machine has stopped the container.
-func (k *Kubelet) containerStopped(now time.Time) error {
+// recordContainerStop records that the container was stopped gracefully.
+func (k *Kubelet) recordContainerStop(now time.Time) error {
 	c, err := k.readContainer()
 	if err != nil || c.StartedAt.IsZero() {
 		return err

@@ -20,12 +20,12 @@ func TestHowTheContainerEnded(t *testing.T) {
 		want     any
 	}{
 		{"the node crashed", func(k *Kubelet) error { k.bootID = "another"; return nil }, "Unknown"},
-		{"the node was rebooted", func(k *Kubelet) error { k.bootID = "another"; return k.containerStopped(at) }, "Completed"},
+		{"the node was rebooted", func(k *Kubelet) error { k.bootID = "another"; return k.recordContainerStop(at) }, "Completed"},
 		{"the process was killed", func(*Kubelet) error { return nil }, "Error"},
-		{"the kernel killed it for lack of memory", func(k *Kubelet) error { k.lacksMemory.Store(true); return nil }, "OOMKilled"},
+		{"the kernel killed it for lack of memory", func(k *Kubelet) error { k.oomKilled.Store(true); return nil }, "OOMKilled"},
 	} {
 		k := New(&services.Runtime{Config: node.Config{Dir: t.TempDir()}}, "one", nil)
-		for _, err := range []error{k.containerStarted(at), tt.meantime(k), k.containerStarted(at.Add(time.Minute))} {
+		for _, err := range []error{k.recordContainerStart(at), tt.meantime(k), k.recordContainerStart(at.Add(time.Minute))} {
 			if err != nil {
 				t.Fatal(err)
 			}

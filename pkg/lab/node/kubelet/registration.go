@@ -39,16 +39,16 @@ const (
 	controlPlaneLabel = "node-role.kubernetes.io/control-plane"
 )
 
-// registration is what the node's kubelet has reported to Kubernetes.
+// registration tracks the state that the kubelet has reported to Kubernetes.
 type registration struct {
 	k       *Kubelet
 	renewed time.Time       // when the node was last reported and its lease renewed
-	address netip.Addr      // of the node
-	pods    map[string]bool // whether a static pod is ready
+	address netip.Addr      // last reported node IP
+	pods    map[string]bool // last reported readiness, by static pod
 }
 
-// register reports the node, its lease and its static pods until the context ends. From the lease Kubernetes
-// notices that a kubelet has stopped.
+// register reports the node and its static pods to Kubernetes, and renews the node lease, until ctx is done.
+// Kubernetes uses the lease to detect a stopped kubelet.
 func (k *Kubelet) register(ctx context.Context) {
 	if k.kubernetes == nil {
 		return
@@ -69,7 +69,7 @@ func (k *Kubelet) register(ctx context.Context) {
 	}
 }
 
-// report reports everything that has changed or is due again.
+// report sends the updates that have changed or are due for renewal.
 func (r *registration) report(ctx context.Context) error {
 	if address := r.k.nodeIP(); time.Since(r.renewed) >= leaseRenewEvery || r.address != address {
 		if err := errors.Join(r.k.reportNode(ctx, address), r.k.renewLease(ctx)); err != nil {
@@ -93,7 +93,7 @@ func (r *registration) report(ctx context.Context) error {
 	return nil
 }
 
-// apply creates the object, or changes it. An object and its status need separate requests.
+// apply creates or updates an object. The status subresource is updated in a separate request.
 func apply[T any, P interface {
 	*T
 	metav1.Object
@@ -116,7 +116,7 @@ func apply[T any, P interface {
 	return c.do(ctx, http.MethodPut, path+"/status", &updated, nil)
 }
 
-// reportNode reports the node as ready, and as schedulable if its last shutdown had cordoned it.
+// reportNode reports the node as ready. It also uncordons the node if a previous shutdown cordoned it.
 func (k *Kubelet) reportNode(ctx context.Context, address netip.Addr) error {
 	return apply(ctx, k.kubernetes, nodesPath, k.Config.Name, func(n *corev1.Node) {
 		if n.Labels == nil {
@@ -144,7 +144,7 @@ func (k *Kubelet) reportNode(ctx context.Context, address netip.Addr) error {
 	})
 }
 
-// setReady sets the node's condition Ready.
+// setReady sets the node's Ready condition.
 func setReady(n *corev1.Node, status corev1.ConditionStatus, reason, message string) {
 	now := metav1.Now()
 	ready := corev1.NodeCondition{Type: corev1.NodeReady, Status: status, Reason: reason, Message: message, LastHeartbeatTime: now, LastTransitionTime: now}
@@ -193,16 +193,16 @@ func (k *Kubelet) reportPod(ctx context.Context, name string, ready bool) error 
 	})
 }
 
-// When a machine shuts down, cordoning the node can take cordonTimeout (Talos v1.13.9
-// v1alpha1_sequencer_tasks.go), and the kubelet's last report can take lastReport.
+// During a shutdown, cordonTimeout limits cordoning the node (Talos v1.13.9 v1alpha1_sequencer_tasks.go), and
+// finalReportTimeout limits the kubelet's final status update.
 const (
-	cordonTimeout = time.Minute
-	lastReport    = time.Second
+	cordonTimeout      = time.Minute
+	finalReportTimeout = time.Second
 )
 
 // Cordon marks the node as unschedulable. If that fails, the shutdown continues.
 func (k *Kubelet) Cordon(ctx context.Context) {
-	k.changeNode(ctx, cordonTimeout, func(n *corev1.Node) {
+	k.updateNode(ctx, cordonTimeout, func(n *corev1.Node) {
 		if n.Annotations == nil {
 			n.Annotations = map[string]string{}
 		}
@@ -212,13 +212,13 @@ func (k *Kubelet) Cordon(ctx context.Context) {
 
 // reportShutdown reports the node as not ready (Kubernetes v1.36 pkg/kubelet/nodestatus/setters.go).
 func (k *Kubelet) reportShutdown(ctx context.Context) {
-	k.changeNode(ctx, lastReport, func(n *corev1.Node) {
+	k.updateNode(ctx, finalReportTimeout, func(n *corev1.Node) {
 		setReady(n, corev1.ConditionFalse, "KubeletNotReady", "node is shutting down")
 	})
 }
 
-// changeNode changes the Node object, if there is one. It retries until the timeout.
-func (k *Kubelet) changeNode(ctx context.Context, timeout time.Duration, change func(*corev1.Node)) {
+// updateNode updates the Node object if the node has registered. It retries until the timeout expires.
+func (k *Kubelet) updateNode(ctx context.Context, timeout time.Duration, change func(*corev1.Node)) {
 	if k.kubernetes == nil || !resources.Exists(k.State, k8s.NewNodeStatus(k8s.NamespaceName, k.Config.Name).Metadata()) {
 		return
 	}
@@ -228,14 +228,15 @@ func (k *Kubelet) changeNode(ctx context.Context, timeout time.Duration, change 
 	}
 }
 
-// Times of Kubernetes' node lifecycle controller (v1.36 pkg/controller/nodelifecycle/config/v1alpha1/defaults.go).
+// Defaults of the Kubernetes node lifecycle controller (v1.36
+// pkg/controller/nodelifecycle/config/v1alpha1/defaults.go).
 const (
 	nodeMonitorPeriod      = 5 * time.Second
 	nodeMonitorGracePeriod = 50 * time.Second
 )
 
-// monitorNodes replaces the part of kube-controller-manager that clients of a control plane notice: a node
-// whose lease is no longer renewed becomes NotReady. Every control plane does this, according to its own clock.
+// monitorNodes emulates the node lifecycle controller of kube-controller-manager. It marks a node as NotReady
+// when the node stops renewing its lease. Every control plane node runs this loop with its own clock.
 func (c *kubeClient) monitorNodes(ctx context.Context) {
 	type renewal struct {
 		at   metav1.MicroTime
@@ -245,12 +246,12 @@ func (c *kubeClient) monitorNodes(ctx context.Context) {
 	for background.Pause(ctx, nodeMonitorPeriod) {
 		var leases coordinationv1.LeaseList
 		if c.do(ctx, http.MethodGet, leasesPath, nil, &leases) != nil {
-			clear(last) // the kube-apiserver may be at fault instead of the nodes
+			clear(last) // the kube-apiserver may have failed rather than the nodes
 			continue
 		}
 		for _, lease := range leases.Items {
 			known, renewed := last[lease.Name], lease.Spec.RenewTime
-			if renewed == nil || known.at.Equal(renewed) && time.Since(known.seen) <= nodeMonitorGracePeriod {
+			if renewed == nil || (known.at.Equal(renewed) && time.Since(known.seen) <= nodeMonitorGracePeriod) {
 				continue
 			}
 			if known.at.Equal(renewed) && apply(ctx, c, nodesPath, lease.Name, func(n *corev1.Node) {

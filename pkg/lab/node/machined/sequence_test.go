@@ -79,11 +79,11 @@ func TestOperatorsCannotResignWhileEtcdIsUnreachable(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
 	defer cancel()
 	if m.blockIfEtcdUnreachable(ctx); ctx.Err() != nil {
-		t.Error("awaitEtcd() waited although etcd is reachable")
+		t.Error("blockIfEtcdUnreachable() waited although etcd is reachable")
 	}
 	m.etcdUnreachable.Store(true)
 	if m.blockIfEtcdUnreachable(ctx); ctx.Err() == nil {
-		t.Error("awaitEtcd() did not wait although etcd is unreachable")
+		t.Error("blockIfEtcdUnreachable() did not wait although etcd is unreachable")
 	}
 }
 

@@ -20,14 +20,14 @@ import (
 	"github.com/vipctl/vipctl/pkg/lab/node"
 )
 
-// By default slow-disk stops etcd for as long as a write to a busy hard disk can take. This is too short to
-// cause an election.
+// By default, the slow-disk fault pauses etcd for about as long as a write to a busy hard disk takes. The
+// pause is too short to trigger a leader election.
 const (
 	slowDiskPause    = 200 * time.Millisecond
 	slowDiskInterval = time.Second
 )
 
-// Faults returns the faults of the node's etcd, by name.
+// Faults returns the node's etcd faults by name.
 func (e *Member) Faults() map[string]node.Fault {
 	return map[string]node.Fault{
 		"etcd-kill": {
@@ -40,22 +40,23 @@ func (e *Member) Faults() map[string]node.Fault {
 				return e.Process.AwaitRunning(ctx)
 			},
 		},
-		"etcd-nospace":      {Inject: e.noSpace(true), Undo: e.noSpace(false)},
-		"etcd-peer-address": {Inject: e.misplacePeer, Undo: func(ctx context.Context, _ node.FaultArgs) error { return e.misplace(ctx, nil) }},
+		"etcd-nospace":      {Inject: e.setNoSpaceAlarm(true), Undo: e.setNoSpaceAlarm(false)},
+		"etcd-peer-address": {Inject: e.injectWrongPeerAddress, Undo: func(ctx context.Context, _ node.FaultArgs) error { return e.overridePeerAddress(ctx, nil) }},
 		"etcd-peer-vip":     {Inject: e.advertiseVIP, Undo: e.stopAdvertisingVIP},
 		"learner":           {Inject: e.addLearner, Undo: e.removeLearner},
-		"learner-stuck":     {Inject: e.replace(e.startStalled), Undo: e.rejoin},
+		"learner-stuck":     {Inject: e.replaceMember(e.startStalled), Undo: e.rejoin},
 		"member-removed":    {Inject: func(ctx context.Context, _ node.FaultArgs) error { return e.Leave(ctx) }, Undo: e.rejoin},
-		"own-etcd":          {Inject: e.replace(e.startAlone), Undo: e.rejoin},
+		"own-etcd":          {Inject: e.replaceMember(e.startAlone), Undo: e.rejoin},
 		"slow-disk":         {Inject: e.slowDisk, Undo: func(context.Context, node.FaultArgs) error { e.Process.Steady(); return nil }},
 	}
 }
 
-// kill kills etcd. If its disk is to be full, etcd first logs what it does when it ends by itself for that reason. For an expired
-// certificate it is only restarted, because existing connections survive that.
+// kill implements the etcd-kill fault. With disk-full, the etcd log first gets the fatal error that etcd
+// prints when its disk is full. With expired-cert, etcd is restarted with an expired peer certificate. The
+// restart is necessary because existing connections are not affected by a certificate change.
 func (e *Member) kill(ctx context.Context, args node.FaultArgs) error {
 	if args.Flag("expired-cert") {
-		if err := errors.Join(e.awaitBegun(ctx), e.RenewPeer(-24*time.Hour)); err != nil {
+		if err := errors.Join(e.awaitFirstStart(ctx), e.RenewPeer(-24*time.Hour)); err != nil {
 			return err
 		}
 		e.Stop()
@@ -65,32 +66,32 @@ func (e *Member) kill(ctx context.Context, args node.FaultArgs) error {
 	e.exitCode.Store(137)
 	if args.Flag("disk-full") {
 		e.exitCode.Store(1)
-		e.logs("fatal", "etcdserver/raft.go:257", `"msg":"failed to save Raft hard state and entries",`+
+		e.writeLog("fatal", "etcdserver/raft.go:257", `"msg":"failed to save Raft hard state and entries",`+
 			`"error":"write /var/lib/etcd/member/wal/0000000000000001-0000000000002a4f.wal: no space left on device"`)
 	}
 	e.Process.Kill(args.Flag("hold"))
 	return nil
 }
 
-// logs writes a line to etcd's log, as etcd v3.7.4 does.
-func (e *Member) logs(level, caller, fields string) {
+// writeLog writes a line to the etcd log in the format of etcd v3.7.4.
+func (e *Member) writeLog(level, caller, fields string) {
 	at := time.Now().UTC().Format("2006-01-02T15:04:05.000000Z0700")
 	_, _ = fmt.Fprintf(e.Journal.Logs.Service("etcd"), `{"level":%q,"ts":%q,"caller":%q,%s}`+"\n", level, at, caller, fields)
 }
 
-// noSpace raises the alarm of a member without disk space, or disarms it. While the alarm is raised, etcd
-// refuses every write to the cluster.
-func (e *Member) noSpace(on bool) func(context.Context, node.FaultArgs) error {
+// setNoSpaceAlarm returns a function that raises or disarms the member's NOSPACE alarm. While the alarm is
+// active, etcd rejects all writes to the cluster.
+func (e *Member) setNoSpaceAlarm(on bool) func(context.Context, node.FaultArgs) error {
 	action := etcdserverpb.AlarmRequest_DEACTIVATE
 	if on {
 		action = etcdserverpb.AlarmRequest_ACTIVATE
 	}
 	return func(ctx context.Context, _ node.FaultArgs) error {
 		if on {
-			e.logs("warn", "etcdserver/server.go:1987", `"msg":"message exceeded backend quota; raising alarm","quota-size-bytes":2147483648,"quota-size":"2.1 GB","error":"etcdserver: no space"`)
+			e.writeLog("warn", "etcdserver/server.go:1987", `"msg":"message exceeded backend quota; raising alarm","quota-size-bytes":2147483648,"quota-size":"2.1 GB","error":"etcdserver: no space"`)
 		}
-		return e.withMembers(true, func(client *clientv3.Client) error {
-			member, err := e.own(ctx, client)
+		return e.withClient(true, func(client *clientv3.Client) error {
+			member, err := e.findLocalMember(ctx, client)
 			if err != nil {
 				return err
 			}
@@ -102,10 +103,10 @@ func (e *Member) noSpace(on bool) func(context.Context, node.FaultArgs) error {
 	}
 }
 
-// addLearner adds a learner that is never started, like a join that was not completed.
-// etcd refuses a second one, and any while a member is unhealthy.
+// addLearner adds a learner that never starts, which simulates an incomplete join. etcd rejects the request
+// if a learner already exists or a member is unhealthy.
 func (e *Member) addLearner(ctx context.Context, _ node.FaultArgs) error {
-	return e.withMembers(true, func(client *clientv3.Client) error {
+	return e.withClient(true, func(client *clientv3.Client) error {
 		return retry(ctx, func() error {
 			_, err := client.MemberAddAsLearner(ctx, []string{e.learnerURL()})
 			return err
@@ -114,14 +115,14 @@ func (e *Member) addLearner(ctx context.Context, _ node.FaultArgs) error {
 }
 
 func (e *Member) removeLearner(ctx context.Context, _ node.FaultArgs) error {
-	return e.withMembers(true, func(client *clientv3.Client) error {
+	return e.withClient(true, func(client *clientv3.Client) error {
 		return removeMember(ctx, client, func(m *etcdserverpb.Member) bool { return slices.Contains(m.PeerURLs, e.learnerURL()) })
 	})
 }
 
 func (e *Member) learnerURL() string { return labetcd.PeerURL(e.unusedAddr(0)) }
 
-// unusedAddr returns the nth unused address of the node's network, counted down from the highest.
+// unusedAddr returns the nth unused address in the node's subnet, counting down from the highest address.
 func (e *Member) unusedAddr(n int) netip.Addr {
 	p := e.Config.Addr
 	b := p.Masked().Addr().AsSlice()
@@ -138,41 +139,43 @@ func (e *Member) unusedAddr(n int) netip.Addr {
 	return last
 }
 
-// Leave removes the node's member, like `talosctl etcd remove-member` on another node: etcd exits, and exits again
-// whenever Talos restarts it. The other members refuse the removal if it would cost them the quorum.
+// Leave removes the node's etcd member, like running `talosctl etcd remove-member` on another node. etcd then
+// exits, and exits again after every restart. The other members reject the removal if they would lose quorum.
 func (e *Member) Leave(ctx context.Context) error {
-	return e.withMembers(false, func(client *clientv3.Client) error { return removeMember(ctx, client, e.isOwn) })
+	return e.withClient(false, func(client *clientv3.Client) error { return removeMember(ctx, client, e.isLocalMember) })
 }
 
-// rejoin deletes the data of the node's etcd and starts it. It then joins the other members, as after a reset.
+// rejoin wipes the node's etcd data and restarts etcd, which then joins the other members as it would after a
+// reset.
 func (e *Member) rejoin(ctx context.Context, _ node.FaultArgs) error {
-	return e.restartEmpty(ctx, e.Start)
+	return e.wipeAndRestart(ctx, e.Start)
 }
 
-// replace removes the node's member and its data, then calls start, which starts etcd again.
-func (e *Member) replace(start func()) func(context.Context, node.FaultArgs) error {
+// replaceMember returns a function that removes the node's etcd member, wipes its data, and calls start to
+// restart etcd.
+func (e *Member) replaceMember(start func()) func(context.Context, node.FaultArgs) error {
 	return func(ctx context.Context, _ node.FaultArgs) error {
 		if err := e.Leave(ctx); err != nil {
 			return err
 		}
-		return e.restartEmpty(ctx, start)
+		return e.wipeAndRestart(ctx, start)
 	}
 }
 
-// startStalled starts an etcd that joins the cluster but then gets nothing more from the leader.
+// startStalled starts etcd as a learner that joins the cluster but never receives entries from the leader.
 func (e *Member) startStalled() {
-	if err := node.SetFile(stalledFile(e.Config.Dir), true); err != nil {
+	if err := node.SetFile(stalledMarkerPath(e.Config.Dir), true); err != nil {
 		e.Log.Printf("stall etcd: %v", err)
 	}
 	e.Start()
 }
 
-// restartEmpty stops etcd, deletes its data, and calls start, which starts etcd again.
-func (e *Member) restartEmpty(ctx context.Context, start func()) error {
-	if err := e.awaitBegun(ctx); err != nil {
+// wipeAndRestart stops etcd, wipes its data, and calls start to restart etcd.
+func (e *Member) wipeAndRestart(ctx context.Context, start func()) error {
+	if err := e.awaitFirstStart(ctx); err != nil {
 		return err
 	}
-	e.Process.Kill(false) // its data is deleted anyway, and an orderly stop waits up to 7 s for clients
+	e.Process.Kill(false) // a graceful stop would wait up to 7s for clients, and the data is wiped anyway
 	e.Stop()
 	if err := EmptyEtcd(e.Config.Dir); err != nil {
 		return err
@@ -181,36 +184,36 @@ func (e *Member) restartEmpty(ctx context.Context, start func()) error {
 	return nil
 }
 
-// awaitBegun waits until the boot sequence has started etcd. Otherwise the boot sequence could start etcd
-// while a fault changes it.
-func (e *Member) awaitBegun(ctx context.Context) error {
+// awaitFirstStart waits until the boot sequence has started etcd. This prevents the boot sequence from
+// starting etcd while a fault is modifying the member.
+func (e *Member) awaitFirstStart(ctx context.Context) error {
 	for !e.GoingDown() {
-		if e.joining.hasBegun() {
+		if e.joining.hasStarted() {
 			return nil
 		}
-		if !background.Pause(ctx, retryPause) {
+		if !background.Pause(ctx, retryInterval) {
 			break
 		}
 	}
 	return errors.New("etcd did not start on the node")
 }
 
-// misplacePeer makes etcd look for the node's member at an address that no node has, as after a DHCP address
-// has changed. The member can still connect to members with correct addresses. etcd is restarted, because
-// existing connections survive the change.
-func (e *Member) misplacePeer(ctx context.Context, args node.FaultArgs) error {
+// injectWrongPeerAddress sets the member's peer URL to an address that no node has, which simulates a DHCP
+// address change. The member can still connect to the other members. etcd is restarted because existing
+// connections are not affected by the change.
+func (e *Member) injectWrongPeerAddress(ctx context.Context, args node.FaultArgs) error {
 	self := slices.IndexFunc(e.Config.Peers, func(p node.Peer) bool { return p.Name == e.Config.Name })
-	addr := e.unusedAddr(1 + self) // etcd allows an address for only one member
+	addr := e.unusedAddr(1 + self) // each member needs a unique peer URL
 	if text, ok := args["address"]; ok {
 		var err error
 		if addr, err = netip.ParseAddr(text); err != nil {
 			return err
 		}
 	}
-	if err := e.awaitBegun(ctx); err != nil {
+	if err := e.awaitFirstStart(ctx); err != nil {
 		return err
 	}
-	if err := e.misplace(ctx, &addr); err != nil {
+	if err := e.overridePeerAddress(ctx, &addr); err != nil {
 		return err
 	}
 	e.Stop()
@@ -218,7 +221,8 @@ func (e *Member) misplacePeer(ctx context.Context, args node.FaultArgs) error {
 	return nil
 }
 
-// slowDisk imitates a slow disk by stopping etcd. Unlike a real slow disk, this also delays answers from memory.
+// slowDisk simulates a slow disk by pausing etcd periodically. Unlike a real slow disk, the pauses also delay
+// responses that are served from memory.
 func (e *Member) slowDisk(_ context.Context, args node.FaultArgs) error {
 	length, interval := args.Duration("pause", slowDiskPause), args.Duration("every", slowDiskInterval)
 	if length >= interval {
@@ -228,36 +232,36 @@ func (e *Member) slowDisk(_ context.Context, args node.FaultArgs) error {
 	return nil
 }
 
-// advertiseVIP adds the VIP to the peer URLs of the node's member, as Talos did when it mistook the VIP for an
-// address of the node. The member's own URL remains, so the cluster stays healthy. etcd allows the URL for only
-// one member.
+// advertiseVIP adds the VIP to the member's peer URLs, as Talos did when it mistook the VIP for a node
+// address. The original URL remains, so the cluster stays healthy. Only one member can advertise the VIP,
+// because etcd requires unique peer URLs.
 func (e *Member) advertiseVIP(ctx context.Context, args node.FaultArgs) error {
 	vip, err := e.Config.FaultVIP(args)
 	if err != nil {
 		return err
 	}
-	if err := os.WriteFile(e.peerVIPFile(), []byte(vip.String()), 0o600); err != nil {
+	if err := os.WriteFile(e.peerVIPPath(), []byte(vip.String()), 0o600); err != nil {
 		return err
 	}
 	if err := e.updatePeerURLs(ctx); err != nil {
-		return errors.Join(err, os.Remove(e.peerVIPFile()))
+		return errors.Join(err, os.Remove(e.peerVIPPath()))
 	}
 	return nil
 }
 
 func (e *Member) stopAdvertisingVIP(ctx context.Context, _ node.FaultArgs) error {
-	if err := os.Remove(e.peerVIPFile()); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := os.Remove(e.peerVIPPath()); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	return e.updatePeerURLs(ctx)
 }
 
-// misplace makes etcd look for the node's member at a wrong address, or at its own if addr is nil.
-func (e *Member) misplace(ctx context.Context, addr *netip.Addr) error {
-	e.misplaced.Store(addr)
+// overridePeerAddress sets the member's peer URL to addr. A nil addr restores the correct address.
+func (e *Member) overridePeerAddress(ctx context.Context, addr *netip.Addr) error {
+	e.peerOverride.Store(addr)
 	err := e.updatePeerURLs(ctx)
 	if err != nil {
-		e.misplaced.Store(nil)
+		e.peerOverride.Store(nil)
 	}
 	return err
 }

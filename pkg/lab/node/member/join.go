@@ -27,62 +27,64 @@ import (
 	"github.com/vipctl/vipctl/pkg/lab/node"
 )
 
-// An etcd without data joins the cluster of the other control planes or, after "talosctl bootstrap", starts a
-// cluster of its own (Talos v1.13.9 internal/app/machined/pkg/system/services/etcd.go). The members of a new
-// lab do neither: they start one cluster together, which is faster. Such members have no data directory yet,
-// whereas a node that is to join a cluster has an empty one.
+// On Talos, an etcd member without data either joins the existing cluster or, after "talosctl bootstrap",
+// starts a new cluster (Talos v1.13.9 internal/app/machined/pkg/system/services/etcd.go). To start faster,
+// the members of a new lab form a static cluster together instead. The data directory distinguishes the two
+// cases: it is missing in a new lab, and empty on a node that must join.
 
-// EmptyEtcd deletes etcd's data on a node's disk, so that etcd joins a cluster when it starts.
+// EmptyEtcd wipes the etcd data on a node's disk, so that etcd joins a cluster at its next start.
 func EmptyEtcd(disk string) error {
 	dir := filepath.Join(disk, "etcd")
-	return errors.Join(os.RemoveAll(dir), node.SetFile(stalledFile(disk), false), os.Mkdir(dir, 0o700))
+	return errors.Join(os.RemoveAll(dir), node.SetFile(stalledMarkerPath(disk), false), os.Mkdir(dir, 0o700))
 }
 
-// stalledFile is the file on a node's disk that keeps its etcd a learner that gets no entries from the leader.
-func stalledFile(disk string) string { return filepath.Join(disk, "etcd-stalled") }
+// stalledMarkerPath returns the path of the marker file that keeps the node's etcd member a learner that
+// receives no entries from the leader.
+func stalledMarkerPath(disk string) string { return filepath.Join(disk, "etcd-stalled") }
 
-// withoutCluster reports whether etcd has no data and is to join a cluster.
-func (e *Member) withoutCluster() bool {
+// needsCluster reports whether the etcd data directory is empty, which means that etcd must join or bootstrap
+// a cluster.
+func (e *Member) needsCluster() bool {
 	entries, err := os.ReadDir(e.Config.Path("etcd"))
 	return err == nil && len(entries) == 0
 }
 
-// joining is the attempt of an etcd without data to join a cluster.
-type joining struct {
-	mu    sync.Mutex // guards what follows
-	begun bool       // Start was called in this boot
-	end   func()     // ends the attempt; nil if there is none
+// joinState tracks the background attempt to join an etcd cluster.
+type joinState struct {
+	mu      sync.Mutex // guards the following fields
+	started bool       // Start was called in this boot
+	cancel  func()     // cancels the attempt; nil if no attempt is running
 }
 
-func (j *joining) hasBegun() bool {
+func (j *joinState) hasStarted() bool {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	return j.begun
+	return j.started
 }
 
-// stop ends the attempt, if there is one.
-func (j *joining) stop() {
+// stop cancels the join attempt, if one is running.
+func (j *joinState) stop() {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	if j.end != nil {
-		j.end()
-		j.end = nil
+	if j.cancel != nil {
+		j.cancel()
+		j.cancel = nil
 	}
 }
 
-// joinPause is the time between two attempts to join.
-const joinPause = time.Second
+// joinRetryInterval is the delay between attempts to join the cluster.
+const joinRetryInterval = time.Second
 
-// startJoining adds the node to the cluster, and then starts etcd. It does not wait for that.
+// startJoining adds the node to the etcd cluster in the background, and starts etcd once that succeeds.
 func (e *Member) startJoining() {
-	e.joining.end = background.Start(func(ctx context.Context) {
+	e.joining.cancel = background.Start(func(ctx context.Context) {
 		for {
 			members, err := e.addMember(ctx)
 			if err == nil {
 				e.startMember(members)
 				return
 			}
-			if !background.Pause(ctx, joinPause) {
+			if !background.Pause(ctx, joinRetryInterval) {
 				return
 			}
 			e.Journal.Printf("failed to build initial etcd cluster: %v", err)
@@ -90,14 +92,14 @@ func (e *Member) startJoining() {
 	})
 }
 
-// startMember starts an etcd without data as a member of the cluster. If it is the only member, the cluster is
-// a new one.
+// startMember starts an empty etcd member with the given initial cluster. A list with a single member
+// bootstraps a new cluster.
 func (e *Member) startMember(cluster []labetcd.Peer) {
 	e.cluster.Store(&cluster)
 	e.Process.Want()
 }
 
-// startAlone starts an etcd without data as a cluster of its own.
+// startAlone starts an empty etcd member as a new single-member cluster.
 func (e *Member) startAlone() {
 	e.startMember([]labetcd.Peer{{Name: e.Config.Name, Addr: e.Config.Addr.Addr()}})
 }
@@ -105,9 +107,9 @@ func (e *Member) startAlone() {
 // Bootstrap starts a new cluster, as "talosctl bootstrap" does.
 func (e *Member) Bootstrap() error {
 	switch {
-	case !e.joining.hasBegun():
+	case !e.joining.hasStarted():
 		return status.Error(codes.FailedPrecondition, "time is not in sync yet")
-	case !e.withoutCluster():
+	case !e.needsCluster():
 		return status.Error(codes.AlreadyExists, "etcd data directory is not empty")
 	}
 	e.joining.stop()
@@ -115,11 +117,11 @@ func (e *Member) Bootstrap() error {
 	return nil
 }
 
-// joinTimeout limits an attempt to join.
+// joinTimeout is the timeout for a single attempt to join the cluster.
 const joinTimeout = 5 * time.Second
 
-// addMember adds the node to the cluster of the others, as a learner, and returns all members. It first removes
-// an old member with the node's name.
+// addMember adds the node to the etcd cluster as a learner and returns all members. Any previous member of
+// this node is removed first.
 func (e *Member) addMember(ctx context.Context) ([]labetcd.Peer, error) {
 	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
 	defer cancel()
@@ -128,7 +130,7 @@ func (e *Member) addMember(ctx context.Context) ([]labetcd.Peer, error) {
 		return nil, err
 	}
 	defer func() { _ = client.Close() }()
-	if err := removeMember(ctx, client, e.isOwn); err != nil {
+	if err := removeMember(ctx, client, e.isLocalMember); err != nil {
 		return nil, fmt.Errorf("failed to remove the old etcd member: %w", err)
 	}
 	added, err := client.MemberAddAsLearner(ctx, []string{e.peerURL()})
@@ -138,8 +140,8 @@ func (e *Member) addMember(ctx context.Context) ([]labetcd.Peer, error) {
 	return e.initialCluster(added.Members)
 }
 
-// initialCluster converts the members to the list that a joining member needs. A member that has never started
-// has no name, so its ID is used.
+// initialCluster converts a member list to the initial cluster setting for a joining member. A member that
+// has never started has no name, so its ID is used instead.
 func (e *Member) initialCluster(members []*etcdserverpb.Member) ([]labetcd.Peer, error) {
 	var peers []labetcd.Peer
 	for _, member := range members {
@@ -153,7 +155,7 @@ func (e *Member) initialCluster(members []*etcdserverpb.Member) ([]labetcd.Peer,
 				return nil, fmt.Errorf("peer URL %s: %w", peer, err)
 			}
 			name := cmp.Or(member.Name, strconv.FormatUint(member.ID, 16))
-			if e.isOwn(member) {
+			if e.isLocalMember(member) {
 				name = e.Config.Name
 			}
 			peers = append(peers, labetcd.Peer{Name: name, Addr: at.Addr(), Port: at.Port()})
@@ -162,10 +164,10 @@ func (e *Member) initialCluster(members []*etcdserverpb.Member) ([]labetcd.Peer,
 	return peers, nil
 }
 
-// promote makes the node's member, which is a learner, a voter once it has caught up.
+// promote promotes the node's learner to a voting member once the learner has caught up.
 func (e *Member) promote(ctx context.Context) error {
-	return e.withMembers(false, func(client *clientv3.Client) error {
-		member, err := e.own(ctx, client)
+	return e.withClient(false, func(client *clientv3.Client) error {
+		member, err := e.findLocalMember(ctx, client)
 		if err != nil {
 			return err
 		}
@@ -176,8 +178,8 @@ func (e *Member) promote(ctx context.Context) error {
 	})
 }
 
-// Client returns a client of the etcd members on all control planes, or on the others only. Each call creates
-// a new client, so that it does not depend on an old connection to a node that is gone.
+// Client returns a client for the etcd members on all control plane nodes. If own is false, the local member
+// is excluded. Each call creates a new client to avoid reusing a stale connection to a node that is down.
 func (e *Member) Client(own bool) (*clientv3.Client, error) {
 	var urls []string
 	for _, p := range e.Config.Peers {
@@ -191,8 +193,8 @@ func (e *Member) Client(own bool) (*clientv3.Client, error) {
 	return labetcd.Client(e.files, urls...)
 }
 
-// withMembers calls do with a client as Client returns it.
-func (e *Member) withMembers(own bool, do func(*clientv3.Client) error) error {
+// withClient calls do with a new client (see Client) and closes the client afterward.
+func (e *Member) withClient(own bool, do func(*clientv3.Client) error) error {
 	client, err := e.Client(own)
 	if err != nil {
 		return err
@@ -201,41 +203,41 @@ func (e *Member) withMembers(own bool, do func(*clientv3.Client) error) error {
 	return do(client)
 }
 
-// peerURL returns the URL at which the other members reach the node's.
+// peerURL returns the peer URL of the local etcd member.
 func (e *Member) peerURL() string { return labetcd.PeerURL(e.Config.Addr.Addr()) }
 
-// isOwn reports whether this is the node's member, by its name or by its address, because a member that has not
-// started yet has no name.
-func (e *Member) isOwn(member *etcdserverpb.Member) bool {
+// isLocalMember reports whether member is the node's etcd member. It matches by name or by peer URL, because
+// a member that has not started yet has no name.
+func (e *Member) isLocalMember(member *etcdserverpb.Member) bool {
 	return member.Name == e.Config.Name || slices.Contains(member.PeerURLs, e.peerURL())
 }
 
-// own returns the node's member.
-func (e *Member) own(ctx context.Context, client *clientv3.Client) (*etcdserverpb.Member, error) {
-	member, err := findMember(ctx, client, e.isOwn)
+// findLocalMember returns the node's etcd member, or an error if the node is not a member.
+func (e *Member) findLocalMember(ctx context.Context, client *clientv3.Client) (*etcdserverpb.Member, error) {
+	member, err := findMember(ctx, client, e.isLocalMember)
 	if err == nil && member == nil {
 		err = errors.New("the node is not a member of the etcd cluster")
 	}
 	return member, err
 }
 
-// findMember returns the first member that fits, or nil if there is none.
-func findMember(ctx context.Context, client *clientv3.Client, fits func(*etcdserverpb.Member) bool) (*etcdserverpb.Member, error) {
+// findMember returns the first matching member, or nil if no member matches.
+func findMember(ctx context.Context, client *clientv3.Client, matches func(*etcdserverpb.Member) bool) (*etcdserverpb.Member, error) {
 	list, err := client.MemberList(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("failed to list etcd members: %w", err)
 	}
-	i := slices.IndexFunc(list.Members, fits)
+	i := slices.IndexFunc(list.Members, matches)
 	if i < 0 {
 		return nil, nil
 	}
 	return list.Members[i], nil
 }
 
-// removeMember removes the first member that fits, if there is one.
-func removeMember(ctx context.Context, client *clientv3.Client, fits func(*etcdserverpb.Member) bool) error {
+// removeMember removes the first matching member, if any.
+func removeMember(ctx context.Context, client *clientv3.Client, matches func(*etcdserverpb.Member) bool) error {
 	return retry(ctx, func() error {
-		member, err := findMember(ctx, client, fits)
+		member, err := findMember(ctx, client, matches)
 		if err != nil || member == nil {
 			return err
 		}
@@ -244,12 +246,12 @@ func removeMember(ctx context.Context, client *clientv3.Client, fits func(*etcds
 	})
 }
 
-// retryPause is the time between two attempts of a request that etcd refuses temporarily.
-const retryPause = 200 * time.Millisecond
+// retryInterval is the delay before retrying a request after a transient etcd error.
+const retryInterval = 200 * time.Millisecond
 
-// retry repeats do while etcd refuses it temporarily, and returns the last error. Reasons for that: a member
-// counts as healthy only 5 s after it connected, a learner can be promoted only after it has caught up, and an
-// election can be under way.
+// retry calls do until it returns something other than a transient etcd error or ctx is done, and returns the
+// last result. Transient errors occur because a member counts as healthy only 5s after connecting, because a
+// learner must catch up before promotion, and during leader elections.
 func retry(ctx context.Context, do func() error) error {
 	temporary := []error{
 		rpctypes.ErrUnhealthy, rpctypes.ErrMemberNotEnoughStarted, rpctypes.ErrMemberLearnerNotReady,
@@ -257,7 +259,7 @@ func retry(ctx context.Context, do func() error) error {
 	}
 	for {
 		err := do()
-		if !slices.ContainsFunc(temporary, func(t error) bool { return errors.Is(err, t) }) || !background.Pause(ctx, retryPause) {
+		if !slices.ContainsFunc(temporary, func(t error) bool { return errors.Is(err, t) }) || !background.Pause(ctx, retryInterval) {
 			return err
 		}
 	}

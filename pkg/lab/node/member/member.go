@@ -1,6 +1,7 @@
 //go:build linux
 
-// Package member is a node's member of the etcd cluster: it joins, is checked, and has faults.
+// Package member manages a node's etcd member. It joins the cluster, runs health checks and injects etcd
+// faults.
 package member
 
 import (
@@ -27,12 +28,12 @@ import (
 	"github.com/vipctl/vipctl/pkg/lab/pki"
 )
 
-// etcdRestartDelay is when Talos starts a service that exited by itself again (v1.13.9
+// etcdRestartDelay is how long Talos waits before restarting a service that exited unexpectedly (v1.13.9
 // internal/app/machined/pkg/system/runner/restart).
 const etcdRestartDelay = 5 * time.Second
 
-// The timing of etcd's health check on Talos (v1.13.9 internal/app/machined/pkg/system/services/etcd.go) and in the
-// lab without Talos's timing.
+// Timing of the etcd health check. The talos values match Talos (v1.13.9
+// internal/app/machined/pkg/system/services/etcd.go). The lab values apply unless TalosTiming is set.
 const (
 	healthTimeout    = 15 * time.Second
 	talosHealthFirst = 5 * time.Second
@@ -41,32 +42,32 @@ const (
 	labHealthEvery   = 5 * time.Second
 )
 
-// Member is the node's member of the etcd cluster.
+// Member manages the node's etcd member.
 type Member struct {
 	*services.Runtime
 	Process *services.Unit
 	Parts   Parts
 	files   pki.EtcdFiles
 	Started func() // called after each start of etcd
-	// RenewPeer gives etcd another certificate for its peers; it has expired if the duration is negative.
+	// RenewPeer issues a new etcd peer certificate. A negative ttl yields an expired certificate.
 	RenewPeer func(ttl time.Duration) error
 
-	joining   joining
-	cluster   atomic.Pointer[[]labetcd.Peer] // the cluster in which an etcd without data starts; nil: all control planes
-	misplaced atomic.Pointer[netip.Addr]     // the wrong address at which etcd's members look for the node's; nil: none
-	moved     atomic.Pointer[netip.Addr]     // the node's address if it has changed since it booted, else nil
-	exitCode  atomic.Int32                   // with which a fault ends etcd; 0: none does
+	joining      joinState
+	cluster      atomic.Pointer[[]labetcd.Peer] // initial cluster for an empty member; nil means all control plane nodes
+	peerOverride atomic.Pointer[netip.Addr]     // wrong peer address set by a fault, or nil
+	moved        atomic.Pointer[netip.Addr]     // the node's new address if it has changed since boot, or nil
+	exitCode     atomic.Int32                   // exit code to report when a fault kills etcd, or 0
 }
 
-// Parts are the functions that tests replace.
+// Parts holds the functions that tests replace with fakes.
 type Parts struct {
 	// Health checks etcd with a linearizable read, and returns the member's ID.
 	Health func(context.Context) (memberID uint64, err error)
-	// Advertise updates the address of the node's member in etcd if it differs.
+	// Advertise updates the member's peer URLs in etcd if they are outdated.
 	Advertise func(context.Context) error
 }
 
-// New returns a member that does not run yet.
+// New returns a Member that has not been started.
 func New(r *services.Runtime) *Member {
 	e := &Member{Runtime: r}
 	e.Process = r.NewUnit("etcd", etcdRestartDelay, func(int) (services.Proc, error) {
@@ -76,11 +77,11 @@ func New(r *services.Runtime) *Member {
 		}
 		return e.Launch(cmd, e.Journal.Logs.Service("etcd"))
 	})
-	e.supervise()
+	e.trackServiceState()
 	return e
 }
 
-// Connect gives the member its certificates, and a client of the node's own etcd.
+// Connect provides the member's certificates and a client for the local etcd member.
 func (e *Member) Connect(files pki.EtcdFiles, own *clientv3.Client) {
 	e.files = files
 	e.Parts = Parts{
@@ -98,7 +99,7 @@ func (e *Member) Connect(files pki.EtcdFiles, own *clientv3.Client) {
 func (e *Member) config() labetcd.Config {
 	cfg := labetcd.Config{
 		Name: e.Config.Name, Dir: e.Config.Path("etcd"), Addr: e.Config.Addr.Addr(), Listen: e.Config.EtcdListen(), Files: e.files,
-		Args: e.Config.EtcdArgs, Clock: e.Config.Clock, Stalled: node.HasFile(stalledFile(e.Config.Dir)),
+		Args: e.Config.EtcdArgs, Clock: e.Config.Clock, Stalled: node.HasFile(stalledMarkerPath(e.Config.Dir)),
 	}
 	if cluster := e.cluster.Load(); cluster != nil {
 		cfg.Peers, cfg.Join = *cluster, len(*cluster) > 1
@@ -110,19 +111,20 @@ func (e *Member) config() labetcd.Config {
 	return cfg
 }
 
-// supervise keeps the state of the service etcd up to date with its process.
-func (e *Member) supervise() {
+// trackServiceState installs the process hooks that update the state of the etcd service and run its health
+// check.
+func (e *Member) trackServiceState() {
 	var mu sync.Mutex
 	stopHealth := func() {}
 	e.Process.Up = func() {
 		e.Started()
 		health := services.Unknown
 		if starts, _, _ := e.Process.Last(); e.Config.TalosTiming && starts > 1 {
-			health = services.Bad // Talos keeps "not running" until the next good check
+			health = services.Bad // Talos reports "not running" until the next successful check
 		}
 		e.Services.Set("etcd", machineapi.ServiceStateEvent_RUNNING, "Started task etcd", health)
 		mu.Lock()
-		stopHealth = background.Start(e.checkHealth)
+		stopHealth = background.Start(e.runHealthChecks)
 		mu.Unlock()
 	}
 	e.Process.Down = func(wanted bool) {
@@ -141,42 +143,43 @@ func (e *Member) supervise() {
 	}
 }
 
-// peerVIPFile is the file on the node's disk with the VIP that the node's etcd advertises.
-func (e *Member) peerVIPFile() string { return e.Config.Path("etcd-peer-vip") }
+// peerVIPPath returns the path of the file that stores the VIP advertised by the etcd-peer-vip fault.
+func (e *Member) peerVIPPath() string { return e.Config.Path("etcd-peer-vip") }
 
-// Advertised returns the addresses that the node's etcd advertises to its peers: its own and, with the fault
-// etcd-peer-vip, a VIP.
+// Advertised returns the addresses that the member advertises to its peers. These are the node's address and,
+// while the etcd-peer-vip fault is active, a VIP.
 func (e *Member) Advertised() []netip.Addr {
 	addrs := []netip.Addr{e.Config.Addr.Addr()}
 	if moved := e.moved.Load(); moved != nil {
 		addrs[0] = *moved
 	}
-	text, _ := os.ReadFile(e.peerVIPFile()) // usually there is none
+	text, _ := os.ReadFile(e.peerVIPPath()) // the file usually does not exist
 	if vip, err := netip.ParseAddr(string(text)); err == nil {
 		addrs = append(addrs, vip)
 	}
 	return addrs
 }
 
-// Move tells the other members that the node has another address, nil for that of its configuration.
+// Move updates the member's peer URLs after the node's address has changed. A nil addr restores the
+// configured address.
 func (e *Member) Move(ctx context.Context, addr *netip.Addr) error {
 	e.moved.Store(addr)
 	return e.updatePeerURLs(ctx)
 }
 
 func (e *Member) updatePeerURLs(ctx context.Context) error {
-	err := e.withMembers(true, func(client *clientv3.Client) error { return e.advertise(ctx, client) })
+	err := e.withClient(true, func(client *clientv3.Client) error { return e.advertise(ctx, client) })
 	if err == nil {
 		e.State.ChangeEtcdSpec(func(s *etcd.SpecSpec) { s.AdvertisedAddresses = e.Advertised() })
 	}
 	return err
 }
 
-// advertise updates the peer URLs of the node's member in etcd if they differ. Talos does so whenever etcd has
-// become healthy (v1.13.9 internal/app/machined/pkg/controllers/etcd/advertised_peer.go).
+// advertise updates the member's peer URLs in etcd if they are outdated. Talos does this whenever etcd
+// becomes healthy (v1.13.9 internal/app/machined/pkg/controllers/etcd/advertised_peer.go).
 func (e *Member) advertise(ctx context.Context, client *clientv3.Client) error {
 	addrs := e.Advertised()
-	if wrong := e.misplaced.Load(); wrong != nil {
+	if wrong := e.peerOverride.Load(); wrong != nil {
 		addrs = []netip.Addr{*wrong}
 	}
 	var urls []string
@@ -184,7 +187,7 @@ func (e *Member) advertise(ctx context.Context, client *clientv3.Client) error {
 		urls = append(urls, labetcd.PeerURL(a))
 	}
 	slices.Sort(urls) // as etcd returns them
-	member, err := e.own(ctx, client)
+	member, err := e.findLocalMember(ctx, client)
 	if err != nil || slices.Equal(member.PeerURLs, urls) {
 		return err
 	}
@@ -198,37 +201,38 @@ func (e *Member) advertise(ctx context.Context, client *clientv3.Client) error {
 	return nil
 }
 
-// Start starts etcd. If etcd has no cluster yet, it first joins the cluster of the other nodes.
+// Start starts etcd. If the data directory is empty, the member joins the cluster first.
 func (e *Member) Start() {
 	e.Services.Set("etcd", machineapi.ServiceStateEvent_PREPARING, "Running pre state", services.Unknown)
 	e.joining.mu.Lock()
 	defer e.joining.mu.Unlock()
-	e.joining.begun = true
-	if e.withoutCluster() {
+	e.joining.started = true
+	if e.needsCluster() {
 		e.startJoining()
 	} else {
 		e.Process.Want()
 	}
 }
 
-// Stop stops etcd, if there is one.
+// Stop stops etcd and cancels any attempt to join a cluster.
 func (e *Member) Stop() {
 	e.ShowStopping()
 	e.joining.stop()
 	e.Process.Stop()
 }
 
-// ShowStopping removes the resource of the service etcd, which makes the VIP operators resign.
+// ShowStopping marks the etcd service as stopping. This removes the service's resource, which makes the VIP
+// operators resign.
 func (e *Member) ShowStopping() {
-	there := func(info *machineapi.ServiceInfo) bool { return info != nil }
-	e.Services.SetIf(there, "etcd", machineapi.ServiceStateEvent_STOPPING, "Sending SIGTERM to task etcd", services.Unknown)
+	exists := func(info *machineapi.ServiceInfo) bool { return info != nil }
+	e.Services.SetIf(exists, "etcd", machineapi.ServiceStateEvent_STOPPING, "Sending SIGTERM to task etcd", services.Unknown)
 }
 
-// errLearner is a learner's answer to most requests.
+// errLearner is the error that a learner returns for most requests.
 var errLearner = rpctypes.Error(rpctypes.ErrGRPCNotSupportedForLearner)
 
-// checkHealth checks the health of a running etcd until the context ends.
-func (e *Member) checkHealth(ctx context.Context) {
+// runHealthChecks checks the health of the running etcd member periodically until ctx is done.
+func (e *Member) runHealthChecks(ctx context.Context) {
 	first, untilUp, every := time.Duration(0), labHealthUntilUp, labHealthEvery
 	if e.Config.TalosTiming {
 		first, untilUp, every = talosHealthFirst, talosHealthEvery, talosHealthEvery
@@ -246,8 +250,8 @@ func (e *Member) checkHealth(ctx context.Context) {
 			return
 		case err != nil:
 			e.Services.Health("etcd", services.Bad, err.Error())
-			if errors.Is(err, errLearner) && !node.HasFile(stalledFile(e.Config.Dir)) {
-				_ = e.promote(ctx) // or the next check does it
+			if errors.Is(err, errLearner) && !node.HasFile(stalledMarkerPath(e.Config.Dir)) {
+				_ = e.promote(ctx) // on failure, the next check retries
 			}
 		default:
 			if !everUp {

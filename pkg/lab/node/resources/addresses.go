@@ -19,22 +19,23 @@ import (
 	"github.com/vipctl/vipctl/pkg/lab/talosapi"
 )
 
-// addressEventInterval is how often Talos sends an event with its addresses, besides the events after a change.
+// addressEventInterval is how often Talos sends an address event even if the addresses have not changed.
 const addressEventInterval = 10 * time.Minute
 
-// Addresses publishes the node's addresses for other parts of Talos.
+// Addresses publishes the node's addresses as Talos resources and events.
 type Addresses struct {
 	State  *Store
 	Events *talosapi.EventLog
-	// Grown is called with all addresses since the boot when the node has a new one.
+	// Grown is called when the node gains a new address. It receives every address that the node has had
+	// since boot.
 	Grown func([]netip.Addr)
 
-	mu           sync.Mutex // guards what follows
+	mu           sync.Mutex // guards the following fields
 	current      []netip.Prefix
-	accumulative []netip.Prefix // since the node booted
+	accumulative []netip.Prefix // every address since boot
 }
 
-// set updates the addresses to those of the links that are up.
+// set publishes the node's current addresses, given the addresses of all interfaces that are up.
 func (a *Addresses) set(all []netip.Prefix) {
 	current := slices.DeleteFunc(slices.Clone(all), func(p netip.Prefix) bool { return p.Addr().IsLoopback() || p.Addr().IsLinkLocalUnicast() })
 	sortAddresses(current)
@@ -76,8 +77,8 @@ func (a *Addresses) publish(id string, list []netip.Prefix) {
 	Set(a.State, "network.NodeAddressController", network.NewNodeAddress(network.NamespaceName, id), network.NodeAddressSpec{Addresses: list})
 }
 
-// sortAddresses sorts by number, as Talos does by default. So a VIP that is lower than the node's own address
-// comes first.
+// sortAddresses sorts numerically, which is the Talos default. A VIP that is lower than the node's own
+// address therefore sorts first.
 func sortAddresses(list []netip.Prefix) {
 	slices.SortFunc(list, func(x, y netip.Prefix) int {
 		return cmp.Or(x.Addr().Compare(y.Addr()), cmp.Compare(x.Bits(), y.Bits()))
@@ -117,8 +118,8 @@ func (a *Addresses) Has(ip netip.Addr) bool {
 	return ip.IsLoopback() || ip == a.State.Config.Addr.Addr() || slices.Contains(addrsOf(a.current), ip)
 }
 
-// publishMember publishes a node of the cluster, as the discovery service would report it. The addresses of a
-// VIP's owner include the VIP.
+// publishMember publishes a cluster member as the discovery service would report it. The addresses of a VIP
+// owner include the VIP.
 func (s *Store) publishMember(p node.Peer, addrs []netip.Addr) {
 	if s.Maintenance {
 		return // the node does not belong to a cluster yet

@@ -26,11 +26,11 @@ import (
 	"github.com/vipctl/vipctl/pkg/lab/talosapi"
 )
 
-// discoveryRetry is the pause before the next attempt to reach a node that did not answer.
+// discoveryRetry is the delay before reconnecting to an unreachable node.
 const discoveryRetry = 2 * time.Second
 
-// Discover replaces Talos's discovery service: each node gets the addresses of the others from their Talos
-// APIs. Like the service, it keeps the last known addresses of a node that does not answer.
+// Discover emulates the Talos discovery service by watching the other nodes' addresses through their Talos
+// APIs. Like the real service, it keeps the last known addresses of an unreachable node.
 func (s *Store) Discover(ctx context.Context, tls *tls.Config) {
 	var wg sync.WaitGroup
 	for _, p := range slices.Concat(s.Config.Peers, s.Config.Workers) {
@@ -48,10 +48,10 @@ func (s *Store) followPeer(ctx context.Context, tls *tls.Config, p node.Peer) {
 	}
 }
 
-// watchPeer follows the peer's addresses until the connection fails.
+// watchPeer watches and publishes the peer's addresses until the connection fails.
 func (s *Store) watchPeer(ctx context.Context, tls *tls.Config, p node.Peer) error {
 	conn, err := grpc.NewClient("passthrough:///"+net.JoinHostPort(p.Addr.String(), strconv.Itoa(talosapi.Port)),
-		grpc.WithTransportCredentials(credentials.NewTLS(tls)), grpc.WithContextDialer(dialAlive))
+		grpc.WithTransportCredentials(credentials.NewTLS(tls)), grpc.WithContextDialer(dialWithKeepAlive))
 	if err != nil {
 		return err
 	}
@@ -84,9 +84,9 @@ func (s *Store) watchPeer(ctx context.Context, tls *tls.Config, p node.Peer) err
 	}
 }
 
-// dialAlive connects with TCP keep-alives: the connection to a node without power then fails within 15 s.
-// gRPC's own keep-alives cannot be used, because Talos refuses them.
-func dialAlive(ctx context.Context, addr string) (net.Conn, error) {
+// dialWithKeepAlive connects with TCP keepalives, so that a connection to a powered-off node fails within
+// 15s. gRPC keepalives cannot be used, because Talos rejects them.
+func dialWithKeepAlive(ctx context.Context, addr string) (net.Conn, error) {
 	d := net.Dialer{KeepAliveConfig: net.KeepAliveConfig{Enable: true, Idle: 5 * time.Second, Interval: 5 * time.Second, Count: 2}}
 	return d.DialContext(ctx, "tcp", addr)
 }

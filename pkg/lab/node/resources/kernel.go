@@ -24,8 +24,8 @@ const (
 	routeStatusOwner   = "network.RouteStatusController"
 )
 
-// FollowKernel publishes the links, addresses and routes of the machine's network namespace, and their changes, until
-// the context ends. After each change it reads everything again, so that a lost message has no lasting effect.
+// FollowKernel publishes the links, addresses and routes of the machine's network namespace until ctx is
+// done. It rereads the full state after each change, so that a lost netlink message has no lasting effect.
 func (a *Addresses) FollowKernel(ctx context.Context) error {
 	changed := make(chan struct{}, 1)
 	notify := func() {
@@ -50,7 +50,7 @@ func (a *Addresses) FollowKernel(ctx context.Context) error {
 	go notifyEach(addrs, notify)
 	go notifyEach(routes, notify)
 	for {
-		if err := a.readKernel(); err != nil {
+		if err := a.publishKernelState(); err != nil {
 			a.State.Log.Printf("failed to read links, addresses and routes: %v", err)
 		}
 		select {
@@ -67,8 +67,8 @@ func notifyEach[T any](updates <-chan T, notify func()) {
 	}
 }
 
-// readKernel publishes the current links, addresses and routes.
-func (a *Addresses) readKernel() error {
+// publishKernelState publishes the current links, addresses and routes.
+func (a *Addresses) publishKernelState() error {
 	links, err := netlink.LinkList()
 	if err != nil {
 		return err
@@ -96,14 +96,14 @@ func (a *Addresses) readKernel() error {
 			Set(a.State, addressStatusOwner, network.NewAddressStatus(network.NamespaceName, id), addressStatus(addr, prefix, name))
 		}
 	}
-	a.State.dropOthers(network.LinkStatusType, linkStatusOwner, keep)
-	a.State.dropOthers(network.AddressStatusType, addressStatusOwner, keep)
+	a.State.pruneResources(network.LinkStatusType, linkStatusOwner, keep)
+	a.State.pruneResources(network.AddressStatusType, addressStatusOwner, keep)
 	a.set(usable)
-	return a.State.readRoutes(links)
+	return a.State.publishRoutes(links)
 }
 
-// readRoutes publishes the routes of every table.
-func (s *Store) readRoutes(links []netlink.Link) error {
+// publishRoutes publishes the routes of every table.
+func (s *Store) publishRoutes(links []netlink.Link) error {
 	all, err := netlink.RouteListFiltered(unix.AF_UNSPEC, &netlink.Route{Table: unix.RT_TABLE_UNSPEC}, netlink.RT_FILTER_TABLE)
 	if err != nil {
 		return err
@@ -115,12 +115,12 @@ func (s *Store) readRoutes(links []netlink.Link) error {
 		keep[id] = true
 		Set(s, routeStatusOwner, network.NewRouteStatus(network.NamespaceName, id), spec)
 	}
-	s.dropOthers(network.RouteStatusType, routeStatusOwner, keep)
+	s.pruneResources(network.RouteStatusType, routeStatusOwner, keep)
 	return nil
 }
 
-// dropOthers removes the resources of a type that are not to be kept.
-func (s *Store) dropOthers(typ resource.Type, owner string, keep map[resource.ID]bool) {
+// pruneResources removes the resources of a type whose IDs are not in keep.
+func (s *Store) pruneResources(typ resource.Type, owner string, keep map[resource.ID]bool) {
 	list, err := s.List(context.Background(), resource.NewMetadata(network.NamespaceName, typ, "", resource.VersionUndefined))
 	if err != nil {
 		s.Log.Printf("list %s: %v", typ, err)
@@ -133,10 +133,10 @@ func (s *Store) dropOthers(typ resource.Type, owner string, keep map[resource.ID
 	}
 }
 
-// addressStatus returns a kernel address as Talos shows it.
+// addressStatus converts a kernel address to its Talos representation.
 func addressStatus(a netlink.Addr, prefix netip.Prefix, link string) network.AddressStatusSpec {
 	spec := network.AddressStatusSpec{
-		Address: prefix, LinkIndex: uint32(a.LinkIndex), LinkName: link, Family: family(prefix.Addr()),
+		Address: prefix, LinkIndex: uint32(a.LinkIndex), LinkName: link, Family: addressFamily(prefix.Addr()),
 		Scope: nethelpers.Scope(a.Scope), Flags: nethelpers.AddressFlags(a.Flags), Broadcast: toAddr(a.Broadcast),
 	}
 	if prefix.Addr().Is4() {
@@ -145,8 +145,8 @@ func addressStatus(a netlink.Addr, prefix netip.Prefix, link string) network.Add
 	return spec
 }
 
-// linkStatus returns a kernel link as Talos shows it. The machine's links are actually veths. They are shown as physical
-// ones, without a kind, or as a VLAN on the machine's main link.
+// linkStatus converts a kernel link to its Talos representation. The machine's interfaces are veth devices,
+// but are reported as physical interfaces without a kind, or as VLANs on the primary interface.
 func (s *Store) linkStatus(l netlink.Link, links []netlink.Link) network.LinkStatusSpec {
 	a := l.Attrs()
 	spec := network.LinkStatusSpec{
@@ -172,7 +172,8 @@ func (s *Store) linkStatus(l netlink.Link, links []netlink.Link) network.LinkSta
 	return spec
 }
 
-// routeStatus returns a kernel route as Talos shows it: a default route without a destination.
+// routeStatus converts a kernel route to its Talos representation, in which a default route has no
+// destination.
 func routeStatus(r netlink.Route, links []netlink.Link) network.RouteStatusSpec {
 	spec := network.RouteStatusSpec{
 		Family: nethelpers.Family(r.Family), Source: toAddr(r.Src), Gateway: toAddr(r.Gw), OutLinkIndex: uint32(r.LinkIndex),

@@ -1,6 +1,7 @@
 //go:build linux
 
-// Package resources publishes what Talos's controllers on a node publish: the results of its configuration, and its network.
+// Package resources publishes the resources that Talos controllers derive from a node's configuration and
+// network state.
 package resources
 
 import (
@@ -35,16 +36,16 @@ import (
 	"github.com/vipctl/vipctl/pkg/lab/talosapi"
 )
 
-// Store has the resources that the node publishes in its Talos API.
+// Store holds the resources that the node exposes through its Talos API.
 type Store struct {
 	state.State
 	Config node.Config
 	Log    *log.Logger
-	// Maintenance means that the node has no configuration.
+	// Maintenance is true if the node has no machine configuration.
 	Maintenance bool
 }
 
-// Put creates or changes a resource of the owner (a Talos controller).
+// Put creates or updates a resource. The owner is the name of a Talos controller.
 func Put[T resource.Resource](s *Store, owner string, r T, fill func(T)) {
 	err := safe.StateModify(context.Background(), s, r, func(r T) error {
 		fill(r)
@@ -55,7 +56,7 @@ func Put[T resource.Resource](s *Store, owner string, r T, fill func(T)) {
 	}
 }
 
-// Set publishes a resource of the owner with this spec.
+// Set creates or updates a resource with the given owner and spec.
 func Set[S any, R interface {
 	resource.Resource
 	TypedSpec() *S
@@ -63,7 +64,7 @@ func Set[S any, R interface {
 	Put(s, owner, r, func(r R) { *r.TypedSpec() = spec })
 }
 
-// Drop removes a resource of the owner, if it exists.
+// Drop removes a resource with the given owner, if the resource exists.
 func Drop(s *Store, owner string, ptr resource.Pointer) {
 	err := s.Destroy(context.Background(), ptr, state.WithDestroyOwner(owner))
 	if err != nil && !state.IsNotFoundError(err) {
@@ -101,13 +102,14 @@ func (s *Store) PublishTime(synced bool) {
 	Set(s, "time.SyncController", time.NewStatus(), time.StatusSpec{Synced: synced})
 }
 
-// PublishHostname publishes the node's host name.
+// PublishHostname publishes the node's hostname.
 func (s *Store) PublishHostname(name string) {
 	Set(s, "network.HostnameSpecController", network.NewHostnameStatus(network.NamespaceName, network.HostnameID),
 		network.HostnameStatusSpec{Hostname: name})
 }
 
-// PublishConfigured publishes the resources that result from the node's configuration. etcd advertises the addresses.
+// PublishConfigured publishes the resources that are derived from the machine configuration. advertised lists
+// the addresses that etcd advertises to its peers.
 func (s *Store) PublishConfigured(advertised []netip.Addr) {
 	Set(s, "k8s.NodenameController", k8s.NewNodename(k8s.NamespaceName, k8s.NodenameID), k8s.NodenameSpec{Nodename: s.Config.Name})
 	Set(s, "cluster.NodeIdentityController", cluster.NewIdentity(cluster.NamespaceName, cluster.LocalIdentity),
@@ -145,8 +147,8 @@ func (s *Store) publishVIPs() {
 
 const etcdImage = "registry.k8s.io/etcd:v3.6.12"
 
-// publishEtcd publishes etcd's configuration. It shows every reader which VIPs are configured on the node,
-// because etcd must not advertise them.
+// publishEtcd publishes the etcd configuration. The configuration lists the node's VIPs as addresses that
+// etcd must not advertise, which makes the VIPs visible to os:reader clients.
 func (s *Store) publishEtcd(advertised []netip.Addr) {
 	args := map[string]etcd.ArgValues{}
 	for name, value := range s.Config.EtcdArgs {
@@ -165,14 +167,15 @@ func (s *Store) publishEtcd(advertised []netip.Addr) {
 	})
 }
 
-// ChangeEtcdSpec changes etcd's spec, if the node has an etcd.
+// ChangeEtcdSpec updates the etcd spec resource. It does nothing on a worker.
 func (s *Store) ChangeEtcdSpec(change func(*etcd.SpecSpec)) {
 	if !s.Config.Worker {
 		Put(s, etcdSpecOwner, etcd.NewSpec(etcd.NamespaceName, etcd.SpecID), func(r *etcd.Spec) { change(r.TypedSpec()) })
 	}
 }
 
-// ControlPlanePods are the static pods of a control plane. Only the first has a process in the lab.
+// ControlPlanePods lists the static pods of a control plane node. Only kube-apiserver has a process in the
+// lab.
 var ControlPlanePods = []string{k8s.APIServerID, k8s.ControllerManagerID, k8s.SchedulerID}
 
 // staticPod returns the manifest of a static pod.
@@ -193,8 +196,8 @@ func (s *Store) staticPod(name string) map[string]any {
 	}
 }
 
-// APIServerArgs are the arguments of the kube-apiserver that clients of Talos can see in its static
-// pod (Talos v1.13.9 internal/app/machined/pkg/controllers/k8s/control_plane_static_pod.go).
+// APIServerArgs returns the kube-apiserver arguments that Talos clients can see in the static pod (Talos
+// v1.13.9 internal/app/machined/pkg/controllers/k8s/control_plane_static_pod.go).
 func APIServerArgs(cfg node.Config, advertise string) []string {
 	all := netip.IPv6Unspecified()
 	if cfg.Addr.Addr().Is4() {
@@ -207,8 +210,8 @@ func APIServerArgs(cfg node.Config, advertise string) []string {
 	}
 }
 
-// ForwardIPv4 makes the node forward packets, as Talos does: a former owner of a
-// VIP then forwards what neighbours still send to it.
+// ForwardIPv4 enables IPv4 forwarding, as Talos does. A former VIP owner therefore forwards the VIP traffic
+// that neighbors still send to it.
 func (s *Store) ForwardIPv4() error {
 	const key = "proc.sys.net.ipv4.ip_forward"
 	if err := os.WriteFile("/"+strings.ReplaceAll(key, ".", "/"), []byte("1"), 0); err != nil {
@@ -219,8 +222,8 @@ func (s *Store) ForwardIPv4() error {
 	return nil
 }
 
-// PublishMachineConfig publishes the machine configuration and, unless it turns
-// KubePrism off, the servers that KubePrism uses.
+// PublishMachineConfig publishes the machine configuration and the KubePrism endpoints. It also publishes the
+// KubePrism configuration and status if KubePrism is enabled.
 func (s *Store) PublishMachineConfig(cfg talosconfig.Provider) {
 	for _, id := range []string{config.ActiveID, config.PersistentID} {
 		Put(s, "", config.NewMachineConfigWithID(cfg, id), func(*config.MachineConfig) {})
@@ -241,8 +244,8 @@ func (s *Store) PublishMachineConfig(cfg talosconfig.Provider) {
 		k8s.KubePrismStatusesSpec{Host: fmt.Sprintf("127.0.0.1:%d", constants.DefaultKubePrismPort), Healthy: true})
 }
 
-// PublishSecrets publishes the certificates of the node's etcd and kube-apiserver. With them an administrator can read the
-// elections, and ask every kube-apiserver.
+// PublishSecrets publishes the node's etcd and kube-apiserver certificates. An administrator can use them to
+// read the VIP elections and to query every kube-apiserver.
 func (s *Store) PublishSecrets(node pki.NodeFiles) error {
 	Set(s, "secrets.RootEtcdController", secrets.NewEtcdRoot(secrets.EtcdRootID), secrets.EtcdRootSpec{EtcdCA: node.Cluster.Bundle().Certs.Etcd})
 	files, server := node.Etcd, node.APIServer
@@ -270,8 +273,8 @@ const etcdSpecOwner = "etcd.SpecController"
 // OperatorSpecOwner is the controller that runs the VIP operators.
 const OperatorSpecOwner = "network.OperatorSpecController"
 
-// addressSpecs returns an address's two specs: the one of its configuration layer, and the one that results
-// from merging all layers.
+// addressSpecs returns the two spec resources for an address: the spec in its configuration layer and the
+// merged spec.
 func addressSpecs(link string, address netip.Prefix, layer network.ConfigLayer) (layered, merged *network.AddressSpec, owner string) {
 	id := network.AddressID(link, address)
 	merged = network.NewAddressSpec(network.NamespaceName, id)
@@ -283,25 +286,26 @@ func addressSpecs(link string, address netip.Prefix, layer network.ConfigLayer) 
 
 const addressMergeOwner = "AddressMergeControllers.net.talos.dev"
 
-// PublishAddressSpec publishes that the layer of the configuration adds the address to the link.
+// PublishAddressSpec publishes the specs that assign an address to an interface in the given configuration
+// layer.
 func (s *Store) PublishAddressSpec(link string, address netip.Prefix, layer network.ConfigLayer) {
 	layered, merged, owner := addressSpecs(link, address, layer)
 	spec := network.AddressSpecSpec{
-		Address: address, LinkName: link, Family: family(address.Addr()), Scope: nethelpers.ScopeGlobal,
+		Address: address, LinkName: link, Family: addressFamily(address.Addr()), Scope: nethelpers.ScopeGlobal,
 		Flags: nethelpers.AddressFlags(nethelpers.AddressPermanent), AnnounceWithARP: layer == network.ConfigOperator && s.Config.HCloudCall == 0, ConfigLayer: layer,
 	}
 	Set(s, owner, layered, spec)
 	Set(s, addressMergeOwner, merged, spec)
 }
 
-// DropAddressSpec removes what publishAddressSpec has published.
+// DropAddressSpec removes the specs that PublishAddressSpec published.
 func (s *Store) DropAddressSpec(link string, address netip.Prefix, layer network.ConfigLayer) {
 	layered, merged, owner := addressSpecs(link, address, layer)
 	Drop(s, owner, layered.Metadata())
 	Drop(s, addressMergeOwner, merged.Metadata())
 }
 
-func family(a netip.Addr) nethelpers.Family {
+func addressFamily(a netip.Addr) nethelpers.Family {
 	if a.Is4() {
 		return nethelpers.FamilyInet4
 	}

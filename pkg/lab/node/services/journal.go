@@ -20,47 +20,48 @@ import (
 	"github.com/vipctl/vipctl/pkg/lab/talosapi"
 )
 
-// Journal writes the logs of the machine's parts, with the messages and format of Talos v1.13.9 (pkg/logging,
-// internal/app/machined/pkg/runtime/v1alpha2).
+// Journal writes the logs of the machine's components, using the messages and format of Talos v1.13.9
+// (pkg/logging, internal/app/machined/pkg/runtime/v1alpha2).
 type Journal struct {
 	Logs    *talosapi.Logs
-	console io.Writer // also gets the lines of the kernel's log
-	disk    io.Writer // also gets the controllers' log
+	console io.Writer // receives a copy of the kernel log
+	disk    io.Writer // receives a copy of the controller log
 	Sync    func()    // flushes the lines that disk has buffered
 }
 
-// talosLogEvery is how often Talos writes the logs of its controllers to the disk (measured with its main
-// branch of August 2026): a node that crashes before that loses the last lines.
-const talosLogEvery = 15 * time.Second
+// talosLogFlushInterval is how often Talos flushes the controller log to disk, as measured on its main branch
+// in August 2026. A node that crashes loses the lines since the last flush.
+const talosLogFlushInterval = 15 * time.Second
 
-// lateWriter buffers lines for a while before it writes them.
-type lateWriter struct {
+// delayedWriter buffers lines and writes them after a delay.
+type delayedWriter struct {
 	to    io.Writer
-	every time.Duration
+	delay time.Duration
 
-	mu   sync.Mutex // guards kept
-	kept []byte
+	mu     sync.Mutex // guards buffer
+	buffer []byte
 }
 
-// Write buffers the line. The first line in the buffer starts the timer that writes them all.
-func (w *lateWriter) Write(line []byte) (int, error) {
+// Write buffers the line. The first buffered line starts the flush timer.
+func (w *delayedWriter) Write(line []byte) (int, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if len(w.kept) == 0 {
-		time.AfterFunc(w.every, w.flush)
+	if len(w.buffer) == 0 {
+		time.AfterFunc(w.delay, w.flush)
 	}
-	w.kept = append(w.kept, line...)
+	w.buffer = append(w.buffer, line...)
 	return len(line), nil
 }
 
-func (w *lateWriter) flush() {
+func (w *delayedWriter) flush() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	_, _ = w.to.Write(w.kept)
-	w.kept = nil
+	_, _ = w.to.Write(w.buffer)
+	w.buffer = nil
 }
 
-// NewJournal starts the logs of a boot. The log of the controllers is on the node's disk and continues.
+// NewJournal creates the logs for a new boot. On releases that persist the controller log, it appends to the
+// existing file.
 func NewJournal(cfg node.Config, console io.Writer) (*Journal, error) {
 	j := &Journal{Logs: talosapi.NewLogs(), console: console, disk: io.Discard, Sync: func() {}}
 	if cfg.Has(node.KeepsLogs) {
@@ -70,7 +71,7 @@ func NewJournal(cfg node.Config, console io.Writer) (*Journal, error) {
 			return nil, err
 		}
 		if j.disk = file; cfg.TalosTiming {
-			late := &lateWriter{to: file, every: talosLogEvery}
+			late := &delayedWriter{to: file, delay: talosLogFlushInterval}
 			j.disk, j.Sync = late, late.flush
 		}
 	}
@@ -78,7 +79,7 @@ func NewJournal(cfg node.Config, console io.Writer) (*Journal, error) {
 	return j, nil
 }
 
-// Printf is machined's logger. It writes to its own log and to the kernel's.
+// Printf logs a machined message to both the machined log and the kernel log.
 func (j *Journal) Printf(format string, args ...any) {
 	line := "[talos] " + strings.TrimSpace(fmt.Sprintf(format, args...))
 	j.Logs.Kernel(line)
@@ -91,18 +92,19 @@ func (j *Journal) Controller(name string) *slog.Logger {
 	return slog.New(controllerHandler{j: j}).With("component", "controller-runtime", "controller", name)
 }
 
-// controllerHandler writes to the log controller-runtime and, except for debug messages, to machined's log.
+// controllerHandler is a slog.Handler that writes to the controller-runtime log. Messages above the debug
+// level also go to the machined log.
 type controllerHandler struct {
 	j      *Journal
 	fields string // "component": "controller-runtime", ...
 }
 
-// Enabled returns true.
+// Enabled reports true for every level.
 func (h controllerHandler) Enabled(context.Context, slog.Level) bool { return true }
 
 // Handle writes the message and its fields.
 func (h controllerHandler) Handle(_ context.Context, r slog.Record) error {
-	r.Attrs(func(a slog.Attr) bool { h.fields += field(a); return true })
+	r.Attrs(func(a slog.Attr) bool { h.fields += formatField(a); return true })
 	text := fmt.Sprintf("%s {%s}", r.Message, strings.TrimSuffix(h.fields, ", "))
 	_, err := fmt.Fprintf(io.MultiWriter(h.j.Logs.Service("controller-runtime"), h.j.disk), "%s \x1b[34m%s\x1b[0m %s\n", r.Time.UTC().Format(time.RFC3339Nano), r.Level, text)
 	if r.Level >= slog.LevelInfo {
@@ -111,10 +113,10 @@ func (h controllerHandler) Handle(_ context.Context, r slog.Record) error {
 	return err
 }
 
-// WithAttrs returns the handler with more fields.
+// WithAttrs returns a copy of the handler with additional fields.
 func (h controllerHandler) WithAttrs(attrs []slog.Attr) slog.Handler {
 	for _, a := range attrs {
-		h.fields += field(a)
+		h.fields += formatField(a)
 	}
 	return h
 }
@@ -122,11 +124,11 @@ func (h controllerHandler) WithAttrs(attrs []slog.Attr) slog.Handler {
 // WithGroup returns the handler itself: no controller uses groups.
 func (h controllerHandler) WithGroup(string) slog.Handler { return h }
 
-func field(a slog.Attr) string { return fmt.Sprintf("%q: %q, ", a.Key, a.Value.String()) }
+func formatField(a slog.Attr) string { return fmt.Sprintf("%q: %q, ", a.Key, a.Value.String()) }
 
-// process returns a file that a process can write its log to. The caller closes the file once the process has
-// started. The lines also go to the console.
-func (j *Journal) process(to io.Writer) (*os.File, error) {
+// newLogPipe returns a pipe for a process's output. Each line is copied to the given writer and to the
+// console. The caller must close the file after starting the process.
+func (j *Journal) newLogPipe(to io.Writer) (*os.File, error) {
 	r, w, err := os.Pipe()
 	if err != nil {
 		return nil, err
@@ -149,7 +151,7 @@ func (j *Journal) process(to io.Writer) (*os.File, error) {
 
 // Start starts a process that writes to the log and inherits the extra file.
 func (j *Journal) Start(cmd *exec.Cmd, log io.Writer, extra *os.File) (Proc, error) {
-	out, err := j.process(log)
+	out, err := j.newLogPipe(log)
 	if err != nil {
 		return nil, err
 	}
@@ -162,7 +164,7 @@ func (j *Journal) Start(cmd *exec.Cmd, log io.Writer, extra *os.File) (Proc, err
 	c := child{cmd.Process, make(chan struct{})}
 	go func() {
 		defer close(c.done)
-		_ = cmd.Wait() // its log shows how it ended
+		_ = cmd.Wait() // the process's log shows why it exited
 	}()
 	return c, nil
 }

@@ -1,6 +1,6 @@
 //go:build linux
 
-// Package services has a node's system services, with their processes, logs and health.
+// Package services manages a node's system services, including their processes, logs and health.
 package services
 
 import (
@@ -17,10 +17,11 @@ import (
 
 const serviceOwner = "v1alpha1.ServiceController"
 
-// serviceEventsKept is how many of a service's events ServiceList returns.
-const serviceEventsKept = 16
+// maxServiceEvents is the number of events per service that ServiceList returns.
+const maxServiceEvents = 16
 
-// Services are the node's system services as Talos reports them: in ServiceList, as resources (only while they run) and as events.
+// Services tracks the state of the node's system services. Like Talos, it exposes the state through
+// ServiceList, events, and a resource for each running service.
 type Services struct {
 	state   *resources.Store
 	events  *talosapi.EventLog
@@ -32,7 +33,7 @@ type Services struct {
 	info map[string]*machineapi.ServiceInfo
 }
 
-// New returns the services of a node, and its status, which depends on them.
+// New returns a node's services and the machine status that is derived from them.
 func New(st *resources.Store, events *talosapi.EventLog, clock *talosapi.Clock, journal *Journal) (*Services, *Status) {
 	s := &Services{state: st, events: events, clock: clock, journal: journal, info: map[string]*machineapi.ServiceInfo{}}
 	status := &Status{state: st, events: events, services: s}
@@ -50,7 +51,7 @@ const (
 	Bad
 )
 
-// The states of a service, as events and ServiceList name them.
+// serviceStates maps service actions to the state names used in events and ServiceList.
 var serviceStates = map[machineapi.ServiceStateEvent_Action]string{
 	machineapi.ServiceStateEvent_PREPARING: "Preparing",
 	machineapi.ServiceStateEvent_STARTING:  "Starting",
@@ -61,14 +62,15 @@ var serviceStates = map[machineapi.ServiceStateEvent_Action]string{
 	machineapi.ServiceStateEvent_FAILED:    "Failed",
 }
 
-// Set moves a service to a state.
+// Set changes the state of a service.
 func (s *Services) Set(id string, action machineapi.ServiceStateEvent_Action, msg string, health Health) {
-	s.SetIf(always, id, action, msg, health)
+	s.SetIf(anyService, id, action, msg, health)
 }
 
-func always(*machineapi.ServiceInfo) bool { return true }
+func anyService(*machineapi.ServiceInfo) bool { return true }
 
-// SetIf moves a service to a state if it meets the condition, which gets nil for an unknown service.
+// SetIf changes the state of a service if the condition returns true. The condition receives nil for an
+// unknown service.
 func (s *Services) SetIf(when func(*machineapi.ServiceInfo) bool, id string, action machineapi.ServiceStateEvent_Action, msg string, health Health) {
 	s.mu.Lock()
 	if !when(s.info[id]) {
@@ -88,7 +90,7 @@ func (s *Services) SetIf(when func(*machineapi.ServiceInfo) bool, id string, act
 		info.Health.LastMessage = msg
 	}
 	info.Events.Events = append(info.Events.Events, &machineapi.ServiceEvent{Msg: msg, State: info.State, Ts: now})
-	info.Events.Events = info.Events.Events[max(0, len(info.Events.Events)-serviceEventsKept):]
+	info.Events.Events = info.Events.Events[max(0, len(info.Events.Events)-maxServiceEvents):]
 	s.publish(id, action == machineapi.ServiceStateEvent_RUNNING, health)
 	s.journal.Printf("service[%s](%s): %s", id, info.State, msg)
 	event := &machineapi.ServiceStateEvent{Service: id, Action: action, Message: msg, Health: proto.CloneOf(info.Health)}
@@ -109,16 +111,16 @@ func (s *Services) publish(id string, running bool, health Health) {
 // Health sets the result of a service's health check. It ignores the result if the service is no longer running.
 func (s *Services) Health(id string, health Health, msg string) {
 	changes := func(info *machineapi.ServiceInfo) bool {
-		return runs(info) && (info.GetHealth().GetUnknown() != (health == Unknown) || info.GetHealth().GetHealthy() != (health == Good))
+		return isRunning(info) && (info.GetHealth().GetUnknown() != (health == Unknown) || info.GetHealth().GetHealthy() != (health == Good))
 	}
 	s.SetIf(changes, id, machineapi.ServiceStateEvent_RUNNING, msg, health)
 }
 
-func runs(info *machineapi.ServiceInfo) bool {
+func isRunning(info *machineapi.ServiceInfo) bool {
 	return info.GetState() == serviceStates[machineapi.ServiceStateEvent_RUNNING]
 }
 
-// Start marks a service as running. Such services have no process in the lab.
+// Start marks a service as running. It is used for services that have no process in the lab.
 func (s *Services) Start(id string) {
 	s.Set(id, machineapi.ServiceStateEvent_PREPARING, "Running pre state", Unknown)
 	s.Set(id, machineapi.ServiceStateEvent_RUNNING, "Started task "+id, Good)
@@ -127,7 +129,7 @@ func (s *Services) Start(id string) {
 // Stop marks a running service as finished.
 func (s *Services) Stop(id string) {
 	ran := false
-	s.SetIf(func(info *machineapi.ServiceInfo) bool { ran = runs(info); return ran },
+	s.SetIf(func(info *machineapi.ServiceInfo) bool { ran = isRunning(info); return ran },
 		id, machineapi.ServiceStateEvent_STOPPING, "Sending SIGTERM to "+id, Unknown)
 	if ran {
 		s.Set(id, machineapi.ServiceStateEvent_FINISHED, "Service finished successfully", Unknown)
@@ -145,8 +147,8 @@ func (s *Services) List() []*machineapi.ServiceInfo {
 	return list
 }
 
-// unmet returns which services keep the machine from being ready, and why.
-func (s *Services) unmet() []string {
+// unmetConditions returns a message for each required service that is not running or not healthy.
+func (s *Services) unmetConditions() []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var unmet []string
@@ -156,7 +158,7 @@ func (s *Services) unmet() []string {
 	}
 	for _, id := range required {
 		switch info := s.info[id]; {
-		case !runs(info):
+		case !isRunning(info):
 			unmet = append(unmet, id+" not running")
 		case !info.Health.GetUnknown() && !info.Health.GetHealthy():
 			unmet = append(unmet, id+" not healthy")

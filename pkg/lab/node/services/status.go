@@ -21,18 +21,18 @@ import (
 	"github.com/vipctl/vipctl/pkg/lab/talosapi"
 )
 
-// Status publishes the machine's stage, and whether it is ready.
+// Status publishes the machine's stage and readiness.
 type Status struct {
 	state    *resources.Store
 	events   *talosapi.EventLog
 	services *Services
 
-	mu    sync.Mutex // guards what follows
+	mu    sync.Mutex // guards the following fields
 	stage runtime.MachineStage
 	last  runtime.MachineStatusSpec
 }
 
-// stageEvents are the stages as events name them.
+// stageEvents maps machine stages to their values in events.
 var stageEvents = map[runtime.MachineStage]machineapi.MachineStatusEvent_MachineStage{
 	runtime.MachineStageBooting:      machineapi.MachineStatusEvent_BOOTING,
 	runtime.MachineStageMaintenance:  machineapi.MachineStatusEvent_MAINTENANCE,
@@ -60,8 +60,8 @@ func (s *Status) Update() {
 		spec.Status.UnmetConditions = s.unmetConditions()
 	}
 	spec.Status.Ready = len(spec.Status.UnmetConditions) == 0
-	if spec.Stage == runtime.MachineStageUnknown ||
-		spec.Stage == s.last.Stage && slices.Equal(spec.Status.UnmetConditions, s.last.Status.UnmetConditions) {
+	unchanged := spec.Stage == s.last.Stage && slices.Equal(spec.Status.UnmetConditions, s.last.Status.UnmetConditions)
+	if spec.Stage == runtime.MachineStageUnknown || unchanged {
 		return
 	}
 	s.last = spec
@@ -74,7 +74,7 @@ func (s *Status) Update() {
 	s.events.Publish(&machineapi.MachineStatusEvent{Stage: stageEvents[spec.Stage], Status: status}, "")
 }
 
-// Follow updates the status when a resource that it depends on changes, until the context ends.
+// Follow updates the status whenever a static pod status or the node status changes, until ctx is done.
 func (s *Status) Follow(ctx context.Context) {
 	events := make(chan state.Event, 16)
 	for _, typ := range []resource.Type{k8s.StaticPodStatusType, k8s.NodeStatusType} {
@@ -92,8 +92,9 @@ func (s *Status) Follow(ctx context.Context) {
 	}
 }
 
-// unmetConditions returns why the machine is not ready, in the order of Talos's checks (v1.13.9
-// internal/app/machined/pkg/controllers/runtime/machine_status.go). The network is always ready here.
+// unmetConditions returns the reasons why the machine is not ready, in the same order as Talos (v1.13.9
+// internal/app/machined/pkg/controllers/runtime/machine_status.go). The network condition is always met in
+// the lab.
 func (s *Status) unmetConditions() []runtime.UnmetCondition {
 	var unmet []runtime.UnmetCondition
 	add := func(name, reason string) {
@@ -105,7 +106,7 @@ func (s *Status) unmetConditions() []runtime.UnmetCondition {
 	if err == nil && !clock.TypedSpec().Synced {
 		add("time", "time is not synced")
 	}
-	add("services", strings.Join(s.services.unmet(), ", "))
+	add("services", strings.Join(s.services.unmetConditions(), ", "))
 	add("staticPods", strings.Join(s.podsNotReady(), ", "))
 	if !resources.Exists(s.state, k8s.NewNodeStatus(k8s.NamespaceName, s.state.Config.Name).Metadata()) {
 		add("nodeReady", fmt.Sprintf("node %q status is not available yet", s.state.Config.Name))
@@ -113,8 +114,8 @@ func (s *Status) unmetConditions() []runtime.UnmetCondition {
 	return unmet
 }
 
-// podsNotReady returns why pods are not ready. While the kubelet is stopped, no pod has a status, so there are
-// no reasons.
+// podsNotReady returns a message for each static pod that is not ready. The result is empty while the kubelet
+// is stopped, because no pod has a status.
 func (s *Status) podsNotReady() (reasons []string) {
 	pods, err := safe.StateListAll[*k8s.StaticPodStatus](context.Background(), s.state)
 	if err != nil {
@@ -128,7 +129,7 @@ func (s *Status) podsNotReady() (reasons []string) {
 	return reasons
 }
 
-// PodReady reports whether the pod has the condition Ready.
+// PodReady reports whether the pod's Ready condition is true.
 func PodReady(pod *k8s.StaticPodStatus) bool {
 	conditions, _ := pod.TypedSpec().PodStatus["conditions"].([]any)
 	return slices.ContainsFunc(conditions, func(c any) bool {

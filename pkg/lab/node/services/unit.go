@@ -38,11 +38,11 @@ type child struct {
 // Done is closed when the process has exited.
 func (c child) Done() <-chan struct{} { return c.done }
 
-// Runtime is what the parts of a node that run processes share.
+// Runtime holds the dependencies that a node's components share.
 type Runtime struct {
 	Config   node.Config
 	Truth    truth.Recorder
-	Log      *log.Logger // for errors of the lab, which only the console shows
+	Log      *log.Logger // for the lab's own errors, which appear only on the console
 	State    *resources.Store
 	Services *Services
 	Journal  *Journal
@@ -52,27 +52,27 @@ type Runtime struct {
 	GoingDown func() bool
 }
 
-// Unit keeps a process of the node running while it is wanted.
+// Unit supervises a node process and restarts it whenever it should be running.
 type Unit struct {
 	name  string
-	start func(n int) (Proc, error) // for the nth time
-	delay time.Duration             // before a process that exited by itself is started again
+	start func(n int) (Proc, error) // starts the process for the nth time
+	delay time.Duration             // restart delay after an unexpected exit
 	truth truth.Recorder
 	log   *log.Logger
 	Up    func()            // called after each start
-	Down  func(wanted bool) // called after each exit; wanted: the process will be started again
+	Down  func(wanted bool) // called after each exit; wanted is true if the process will be restarted
 
-	Steady func() // ends Stutter
+	Steady func() // stops the pauses that Stutter started
 
-	mu      sync.Mutex // guards what follows
+	mu      sync.Mutex // guards the following fields
 	wanted  bool
-	held    bool // a fault keeps it down
+	held    bool // a fault prevents the process from starting
 	running Proc
-	starts  int           // so far
+	starts  int           // number of starts in this boot
 	changed chan struct{} // closed and replaced at each change
 }
 
-// NewUnit returns a unit that waits for the delay before it starts a process again that exited by itself.
+// NewUnit returns a Unit that restarts its process after the given delay if the process exits unexpectedly.
 func (r *Runtime) NewUnit(name string, delay time.Duration, start func(n int) (Proc, error)) *Unit {
 	return &Unit{
 		name: name, start: start, delay: delay, truth: r.Truth, log: r.Log,
@@ -80,7 +80,7 @@ func (r *Runtime) NewUnit(name string, delay time.Duration, start func(n int) (P
 	}
 }
 
-// await waits until the condition holds, and returns false if the context ends first.
+// await waits until the condition is true. It returns false if ctx is done first.
 func (u *Unit) await(ctx context.Context, condition func() bool) bool {
 	for ctx.Err() == nil {
 		u.mu.Lock()
@@ -102,14 +102,15 @@ func (u *Unit) awaitWanted(ctx context.Context) bool {
 	return u.await(ctx, func() bool { return u.wanted && !u.held })
 }
 
-// IsWanted reports whether the process should run, even if a fault keeps it down.
+// IsWanted reports whether the process should be running, even if a fault is keeping it down.
 func (u *Unit) IsWanted() bool {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	return u.wanted
 }
 
-// Last returns how often the process was started, whether it is running, and its ID if it is a real one.
+// Last returns the number of starts, whether the process is running, and its PID. The PID is 0 for a fake
+// process.
 func (u *Unit) Last() (starts int, running bool, pid int) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -127,11 +128,12 @@ func (u *Unit) AwaitRunning(ctx context.Context) error {
 	return nil
 }
 
-// Run starts the process whenever it is wanted, until the context ends. A process that is running then keeps running.
+// Run starts and restarts the process as needed until ctx is done. It does not stop a running process when it
+// returns.
 func (u *Unit) Run(ctx context.Context) {
 	for u.awaitWanted(ctx) {
-		if u.once(ctx) {
-			// Wait for the delay, or until it is not wanted.
+		if u.runOnce(ctx) {
+			// Wait for the restart delay, unless the unit is stopped or held first.
 			delay, cancel := context.WithTimeout(ctx, u.delay)
 			u.await(delay, func() bool { return !u.wanted || u.held })
 			cancel()
@@ -139,11 +141,11 @@ func (u *Unit) Run(ctx context.Context) {
 	}
 }
 
-// once runs the process once and reports whether it is still wanted.
-func (u *Unit) once(ctx context.Context) (again bool) {
+// runOnce starts the process, waits for it to exit, and reports whether it should be restarted.
+func (u *Unit) runOnce(ctx context.Context) (again bool) {
 	p, err := u.launch()
 	if err != nil {
-		u.log.Printf("%s: %v", u.name, err) // and try again
+		u.log.Printf("%s: %v", u.name, err) // Run retries after the delay
 		return true
 	}
 	if p == nil {
@@ -156,15 +158,15 @@ func (u *Unit) once(ctx context.Context) (again bool) {
 		return false
 	}
 	var wanted bool
-	u.change(func() { u.running, wanted = nil, u.wanted })
+	u.update(func() { u.running, wanted = nil, u.wanted })
 	u.truth.Record(truth.Event{Kind: truth.ProcessKilled, Detail: u.name})
 	u.Down(wanted)
 	return wanted
 }
 
-// launch starts the process unless it is not wanted any more.
+// launch starts the process. It returns a nil Proc if the unit has been stopped or held.
 func (u *Unit) launch() (p Proc, err error) {
-	u.change(func() {
+	u.update(func() {
 		if !u.wanted || u.held {
 			return
 		}
@@ -176,8 +178,8 @@ func (u *Unit) launch() (p Proc, err error) {
 	return p, err
 }
 
-// change changes the unit and wakes the goroutines that wait for a change.
-func (u *Unit) change(do func()) {
+// update calls do with the lock held and wakes the goroutines that are waiting for a state change.
+func (u *Unit) update(do func()) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	do()
@@ -185,20 +187,20 @@ func (u *Unit) change(do func()) {
 	u.changed = make(chan struct{})
 }
 
-// Want makes the process run from now on.
-func (u *Unit) Want() { u.change(func() { u.wanted = true }) }
+// Want marks the process as one that should be running. Run then starts the process.
+func (u *Unit) Want() { u.update(func() { u.wanted = true }) }
 
-// Hold kills the process and keeps it down, or lets it start again.
+// Hold kills the process and keeps it down if on is true. Otherwise, it allows the process to start again.
 func (u *Unit) Hold(on bool) {
-	u.change(func() {
+	u.update(func() {
 		u.held = on
 		if on && u.running != nil {
-			_ = u.running.Signal(syscall.SIGKILL) // it can have exited in the meantime
+			_ = u.running.Signal(syscall.SIGKILL) // the process may have already exited
 		}
 	})
 }
 
-// Kill kills the process. It is started again after the delay, unless hold keeps it down.
+// Kill kills the process. The process is restarted after the delay unless hold is true.
 func (u *Unit) Kill(hold bool) {
 	if hold {
 		u.Hold(true)
@@ -217,16 +219,16 @@ func (u *Unit) Signal(sig syscall.Signal) error {
 	return u.running.Signal(sig)
 }
 
-// Stop ends the process by SIGTERM, or by SIGKILL after KillAfter, and waits for its exit. It is not started again
-// until it is wanted.
+// Stop sends SIGTERM, followed by SIGKILL after KillAfter, and waits for the process to exit. The process is
+// not restarted until Want is called.
 func (u *Unit) Stop() {
 	var p Proc
-	u.change(func() { u.wanted, p = false, u.running })
+	u.update(func() { u.wanted, p = false, u.running })
 	if p == nil {
 		return
 	}
-	_ = p.Signal(syscall.SIGTERM) // it can have exited in the meantime
-	_ = p.Signal(syscall.SIGCONT) // a stopped process does not exit
+	_ = p.Signal(syscall.SIGTERM) // the process may have already exited
+	_ = p.Signal(syscall.SIGCONT) // a paused process cannot handle SIGTERM
 	select {
 	case <-p.Done():
 		return
@@ -236,7 +238,8 @@ func (u *Unit) Stop() {
 	<-p.Done()
 }
 
-// Stutter stops the process for that length in each interval, until Steady is called. It can be down meanwhile.
+// Stutter pauses the process for the given length once per interval, until Steady is called. The process does
+// not have to be running.
 func (u *Unit) Stutter(length, interval time.Duration) {
 	u.Steady = background.Start(func(ctx context.Context) {
 		defer func() { _ = u.Signal(syscall.SIGCONT) }()
