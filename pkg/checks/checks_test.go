@@ -15,7 +15,7 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// row is one cluster that a check is given, and what it must find.
+// row is a cluster and the expected result of a check.
 type row struct {
 	name   string
 	s      *cluster.Snapshot
@@ -125,14 +125,14 @@ var kubernetesRows = map[string][]row{
 	},
 }
 
-// whileOff is what the checks find while a node is off. The others cannot be judged.
+// whileOff holds the check results while a node is powered off. The other checks cannot be evaluated.
 var whileOff = map[string]Status{
 	rules.NodesAnswer: Fail, rules.VIPOneOwner: Warn,
 	rules.Endpoints: Pass, rules.TalosconfigLasts: Pass, rules.VIPSourcesAgree: Pass, rules.VIPAnswers: Pass, rules.VIPAnsweredByOwner: Pass, rules.VIPUsed: Pass,
 	rules.CertificateHasVIP: Pass, rules.EtcdOldMembers: Pass, rules.EtcdLearners: Pass, rules.EtcdAlarms: Pass, rules.EtcdOdd: Pass,
 }
 
-// Each check finds what it should, and names the nodes. testdata/messages.txt has what it says.
+// Each check must report the expected status and nodes. The messages are in testdata/messages.txt.
 func TestChecks(t *testing.T) {
 	said := ""
 	for _, c := range All() {
@@ -154,18 +154,18 @@ func TestChecks(t *testing.T) {
 				t.Errorf("%s, %s: %v %q on %v; want %v on [%s]", c.ID, r.name, got.Status, got.Message, got.Nodes, r.status, r.nodes)
 			}
 			failed, well := got.Status == Fail || got.Status == Warn, got.Status == Pass || got.Status == Skip
-			if failed && got.Hint == "" || well && got.Hint != "" {
+			if (failed && got.Hint == "") || (well && got.Hint != "") {
 				t.Errorf("%s, %s: %v has the hint %q; want one if something is wrong", c.ID, r.name, got.Status, got.Hint)
 			}
 		}
-		if !found[Pass] || !found[Fail] && !found[Warn] || !found[Unknown] && !found[Skip] {
+		if !found[Pass] || (!found[Fail] && !found[Warn]) || (!found[Unknown] && !found[Skip]) {
 			t.Errorf("%s finds %v in all rows; want a pass, a failure, and something unknown", c.ID, found)
 		}
 	}
 	golden.Compare(t, "testdata/messages.txt", said)
 }
 
-// What is not known is never taken for good.
+// A missing fact never counts as a pass.
 func TestNothingKnownNeverPasses(t *testing.T) {
 	for name, s := range map[string]*cluster.Snapshot{
 		"nothing":         {},
@@ -183,7 +183,7 @@ func TestNothingKnownNeverPasses(t *testing.T) {
 
 func TestWithoutAVIP(t *testing.T) {
 	for _, r := range Assess(snap.Healthy(3, snap.NoVIPs)).Run(All()) {
-		ofVIP := r.Category == VIPs && r.ID != "vip-configured-alike" || slices.Contains([]string{"apiserver-certificate", "node-ip-not-vip", "etcd-not-on-vip"}, r.ID)
+		ofVIP := (r.Category == VIPs && r.ID != "vip-configured-alike") || slices.Contains([]string{"apiserver-certificate", "node-ip-not-vip", "etcd-not-on-vip"}, r.ID)
 		if ofVIP != (r.Status == Skip) {
 			t.Errorf("%s = %v %q; want the checks of a VIP skipped, and no others", r.ID, r.Status, r.Message)
 		}

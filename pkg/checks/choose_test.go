@@ -50,7 +50,7 @@ func TestChoose(t *testing.T) {
 	}
 }
 
-// Each check has an ID of its own, and says what it means in both cases.
+// Each check has a unique ID, a title and an impact.
 func TestAll(t *testing.T) {
 	known := strings.Fields(ids(All()))
 	for i, c := range All() {

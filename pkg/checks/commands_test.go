@@ -11,7 +11,7 @@ import (
 	"github.com/vipctl/vipctl/internal/testutil/snap"
 )
 
-// Whichever command is asked names the cause that the doctor names first, or has no reason to speak.
+// Every command reports the doctor's first cause, or no cause at all.
 func TestAllCommandsNameTheSameCause(t *testing.T) {
 	files, err := filepath.Glob("testdata/snapshots/*.json")
 	if err != nil || len(files) == 0 {
@@ -26,14 +26,15 @@ func TestAllCommandsNameTheSameCause(t *testing.T) {
 			"etcd":  Assess(snap.AsEtcd(snapshot(t, name))).Concerning(Etcd),
 			"can-i": a.Concerning(Etcd),
 		} {
-			if len(problems) > 0 && (len(doctor) == 0 || summed(problems[:1]) != summed(doctor[:1])) {
-				t.Errorf("%s: %s names %s: %s\nthe doctor %s", name, command, summed(problems), problems[0].What, summed(doctor))
+			if len(problems) > 0 && (len(doctor) == 0 || formatProblems(problems[:1]) != formatProblems(doctor[:1])) {
+				t.Errorf("%s: %s names %s: %s\nthe doctor %s", name, command, formatProblems(problems), problems[0].What, formatProblems(doctor))
 			}
 		}
 	}
 }
 
-// The same of clusters with several troubles: what any command names is a problem of the doctor's.
+// In clusters with several faults, every problem that a command reports must also be one of the doctor's
+// problems.
 func TestNoCommandNamesACauseOfItsOwn(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		nodes := rapid.IntRange(2, 5).Draw(t, "nodes")
@@ -50,15 +51,15 @@ func TestNoCommandNamesACauseOfItsOwn(t *testing.T) {
 			"can-i": a.Concerning(Etcd),
 		} {
 			if len(problems) > 0 && !hasProblem(doctor, problems[0]) {
-				t.Fatalf("%s names %s: %s\nthe doctor %s", command, summed(problems), problems[0].What, summed(doctor))
+				t.Fatalf("%s names %s: %s\nthe doctor %s", command, formatProblems(problems), problems[0].What, formatProblems(doctor))
 			}
 		}
 	})
 }
 
-// hasProblem reports whether the list has the same problem, perhaps as one for each node: a command that sees less of two
-// nodes may see no difference between them. It may be graver there: only the doctor sees that a slow etcd keeps its
-// kube-apiserver from being ready.
+// hasProblem reports whether the list has the same problem, possibly split by node. A command with fewer
+// facts may not distinguish two nodes. The problem may be more severe in the list, because only the doctor
+// detects that a slow etcd makes its kube-apiserver unready.
 func hasProblem(list []Problem, one Problem) bool {
 	var nodes []string
 	isSame := false

@@ -24,7 +24,7 @@ func TestSightings(t *testing.T) {
 	}
 }
 
-// Whether to look at the cluster again, and whether to wait for other sources.
+// TestVIPNeedsConfirmation checks when to collect a second snapshot, and when to wait for more sources.
 func TestVIPNeedsConfirmation(t *testing.T) {
 	neighbour := snap.OnVIP(func(v *cluster.VIP) {
 		v.Neighbour = cluster.Got(cluster.Neighbour{HardwareAddr: snap.MAC(2), State: "reachable"})
@@ -61,7 +61,7 @@ func TestVIPNeedsConfirmation(t *testing.T) {
 	}
 }
 
-// Also where the VIP is well, a second look may tell more.
+// A second snapshot can be required even if the VIP is healthy.
 func TestEtcdNeedsConfirmation(t *testing.T) {
 	for _, tt := range []struct {
 		name string

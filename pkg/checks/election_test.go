@@ -47,20 +47,20 @@ func TestCandidates(t *testing.T) {
 	}
 }
 
-// A node that would not serve takes the VIP all the same.
+// A node acquires the VIP even if its kube-apiserver is not serving.
 func TestNextDoesNotServe(t *testing.T) {
 	queue := snap.Election(9, "cp-1", "cp-2", "cp-3")
 	for _, tt := range []struct {
 		name string
 		s    *cluster.Snapshot
-		want string // is the last note, "" where none has it
+		want string // the last note, or "" if none is expected
 	}{
 		{"the next one", snap.Healthy(3, queue, snap.NodeResponse(2, snap.APIServer(2, 500))), "cp-2 is next, but the kube-apiserver on cp-2 is not ready. /readyz returned HTTP 500"},
 		{"the next one, behind a router", snap.Healthy(3, queue, snap.InOtherSubnet(2)), "cp-2 is next, but cp-2 has no address in the subnet of 192.0.2.50"},
 		{"the one after it", snap.Healthy(3, queue, snap.NodeResponse(3, snap.APIServer(3, 500))), ""},
 	} {
 		notes := Assess(tt.s).VIPs[0].Election.Notes
-		if got := strings.Join(notes, "; "); !strings.HasSuffix(got, tt.want) || tt.want == "" && strings.Contains(got, "is next") {
+		if got := strings.Join(notes, "; "); !strings.HasSuffix(got, tt.want) || (tt.want == "" && strings.Contains(got, "is next")) {
 			t.Errorf("%s: notes are %q; want %q at the end", tt.name, notes, tt.want)
 		}
 	}

@@ -56,7 +56,7 @@ func TestEtcd(t *testing.T) {
 			return l
 		})), "degraded 3/3 2 1 cp-1"},
 
-		// Our role may not read the members' status.
+		// The talosconfig's role may not read the members' status.
 		{"each lists the members", snap.Healthy(3, snap.All(snap.EtcdStatusForbidden)), "healthy 3/3 2 1 "},
 		{"one lists none", snap.Healthy(3, snap.All(snap.EtcdStatusForbidden), snap.Node(3, func(n *cluster.Node) { n.Members = snap.Missing[[]cluster.Member](cluster.Silent) })), "degraded 2/3 2 0 "},
 		{"and Talos finds it not healthy", snap.Healthy(3, snap.All(snap.EtcdStatusForbidden), health(3, false, true), snap.Node(3, func(n *cluster.Node) { n.Members = snap.Missing[[]cluster.Member](cluster.Silent) })), "degraded 2/3 2 0 "},
@@ -71,7 +71,7 @@ func TestEtcd(t *testing.T) {
 		{"none runs, and there may be other nodes", snap.Healthy(1, snap.EtcdStopped(1), snap.Discovers(1)), "unknown 0/0 0 0 "},
 		{"there are no nodes", &cluster.Snapshot{}, "unknown 0/0 0 0 "},
 
-		// Nodes that do not agree.
+		// The nodes disagree.
 		{"one lists fewer", snap.Healthy(3, snap.MemberList(3, snap.WithoutLast)), "degraded 3/3 2 1 cp-1"},
 		{"one lists a learner that votes elsewhere", snap.Healthy(3, snap.MemberList(3, snap.LastIsLearner)), "degraded 3/3 2 1 cp-1"},
 		{"one lists another URL", snap.Healthy(2, snap.MemberList(2, func(l []cluster.Member) []cluster.Member {
@@ -114,7 +114,7 @@ func TestEtcd(t *testing.T) {
 	golden.Compare(t, "testdata/etcd-reasons.txt", messages.String())
 }
 
-// Another cluster's terms and log are no measure of this one's.
+// The terms and log of another cluster must not affect the comparison.
 func TestRaft(t *testing.T) {
 	s := snap.Healthy(3, snap.SecondSample(1, snap.AppendEntries(40)), snap.SecondSample(2, snap.AppendEntries(50)), snap.SeparateCluster(3), snap.SecondSample(3, func(e *cluster.EtcdStatus) { e.Term, e.Index = 9, 9000 }))
 	s.EtcdLaterAfter = 2

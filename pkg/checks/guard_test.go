@@ -13,7 +13,7 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// A drill begins only where everything that it rests on is known to be well.
+// A drill starts only if everything that it depends on is known to be healthy.
 func TestGuard(t *testing.T) {
 	aim := Aim{VIP: snap.TestVIP, Target: "cp-1", Owner: "cp-1"}
 	for _, tt := range []struct {
@@ -60,7 +60,7 @@ func TestGuard(t *testing.T) {
 	}
 }
 
-// After a drill everything must be as it was before.
+// After a drill, the cluster must return to its previous state.
 func TestWhole(t *testing.T) {
 	booted := func(after time.Duration) snap.Change {
 		return snap.Node(1, func(n *cluster.Node) {
@@ -93,7 +93,7 @@ func TestWhole(t *testing.T) {
 	}
 }
 
-// TestWholeWithTwoNodes has a VIP lose its owner in a cluster that was too small for a drill.
+// TestWholeWithTwoNodes covers a VIP that loses its owner in a cluster that is too small for a drill.
 func TestWholeWithTwoNodes(t *testing.T) {
 	err := Assess(snap.Healthy(2, snap.ReleaseVIP())).Recovered(snap.Healthy(2), Aim{VIP: snap.TestVIP, Target: "cp-1"}, false)
 	if err == nil || !strings.Contains(err.Error(), "192.0.2.50") {
@@ -121,7 +121,7 @@ func TestGuardHintIsTheFirst(t *testing.T) {
 	}
 }
 
-// A person may lower most guards, and never that of the quorum.
+// Most blockers of a drill can be overridden, but the quorum blocker cannot.
 func TestAccept(t *testing.T) {
 	guard, _ := errors.AsType[*GuardError](Assess(snap.Healthy(3, snap.PoweredOff(3), snap.Alarm("a1", "NOSPACE"))).Guard(Aim{VIP: snap.TestVIP, Target: "cp-1"}))
 	accepted, left := guard.Accept([]string{rules.NodesAnswer, rules.EtcdAlarms, BlockerQuorum, BlockerOwner})

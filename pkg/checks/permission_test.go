@@ -17,7 +17,7 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// TestNodeWithPacketLoss is a node that etcd cannot count on, although it calls itself healthy.
+// A node with packet loss does not count toward quorum, although it reports itself healthy.
 func TestNodeWithPacketLoss(t *testing.T) {
 	a := Assess(snapshot(t, "card-loses-large-packets"))
 	for node, want := range map[string]string{"cp-1": CannotSay, "cp-2": CannotSay, "cp-3": Yes} {
@@ -204,7 +204,7 @@ func TestCanI(t *testing.T) {
 	golden.Compare(t, "testdata/can-i.txt", messages.String())
 }
 
-// Talos does not announce an IPv6 address, unless the kernel is told to.
+// A move of an IPv6 address is announced only if ndisc_notify is enabled.
 func TestUnannouncedMove(t *testing.T) {
 	vip6 := netip.MustParseAddr("fd10:5::50")
 	ipv6 := func(s *cluster.Snapshot) {
@@ -235,7 +235,7 @@ func TestUnannouncedMove(t *testing.T) {
 	}
 }
 
-// The leader of etcd and the owner of the VIP come last.
+// The etcd leader and the VIP owner come last.
 func TestInOrder(t *testing.T) {
 	list, err := Assess(snap.Healthy(3, snap.MoveVIP(2))).InOrder(Reboot)
 	if err != nil {
@@ -250,8 +250,7 @@ func TestInOrder(t *testing.T) {
 	}
 }
 
-// Whatever the cluster is like: where can-i says no, or cannot tell, no drill is done, and where a
-// drill may be done, can-i says yes.
+// In any cluster, a drill is allowed only if can-i says yes.
 func TestNoDrillWhereCanISaysNo(t *testing.T) {
 	drills := 0
 	rapid.Check(t, func(t *rapid.T) {
@@ -283,7 +282,7 @@ func TestNoDrillWhereCanISaysNo(t *testing.T) {
 	}
 }
 
-// Whichever command is asked: the doctor, etcd and can-i name the same nodes that must not be rebooted.
+// The doctor, etcd and can-i commands must name the same nodes as unsafe to reboot.
 func TestAllAgreeWhoMayReboot(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		s := snap.Healthy(rapid.IntRange(3, 5).Draw(t, "nodes"))

@@ -11,8 +11,8 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// summed writes each problem as "fail nodes-answer [cp-3]".
-func summed(problems []Problem) string {
+// formatProblems formats each problem as "fail nodes-answer [cp-3]".
+func formatProblems(problems []Problem) string {
 	var words []string
 	for _, p := range problems {
 		words = append(words, fmt.Sprint(p.Severity, " ", p.ID, " ", p.Nodes))
@@ -54,7 +54,7 @@ func TestSummary(t *testing.T) {
 	golden.Compare(t, "testdata/summary.txt", texts.String())
 }
 
-// TestFaultTolerance: etcd and each VIP must survive it.
+// The reported fault tolerance must hold for etcd and for every VIP.
 func TestFaultTolerance(t *testing.T) {
 	without := func(i int) snap.Change {
 		return snap.Node(i, func(n *cluster.Node) { n.VIPs = cluster.Got([]netip.Addr{}) })
@@ -74,13 +74,13 @@ func TestFaultTolerance(t *testing.T) {
 	}
 }
 
-// A check that is suppressed is told as a note, and counts for nothing.
+// A suppressed check is reported as a note, and does not affect the verdict.
 func TestSuppress(t *testing.T) {
 	a := Assess(snap.Healthy(2))
 	results := a.Run(All())
 	Suppress(results, "etcd-voters-odd", "no third machine")
 	problems := a.Problems(results)
-	if verdict := Verdict(results, problems); summed(problems) != "note etcd-voters-odd []" || verdict != Pass {
-		t.Errorf("problems are %s, verdict %s; want a note, and a pass", summed(problems), verdict)
+	if verdict := Verdict(results, problems); formatProblems(problems) != "note etcd-voters-odd []" || verdict != Pass {
+		t.Errorf("problems are %s, verdict %s; want a note, and a pass", formatProblems(problems), verdict)
 	}
 }

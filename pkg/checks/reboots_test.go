@@ -12,7 +12,7 @@ import (
 	"github.com/vipctl/vipctl/internal/testutil/golden"
 )
 
-// What happened when these owners were rebooted is known, so a yes must name a time that was long enough.
+// The outcome of rebooting these owners is known, so a yes must predict at least the measured downtime.
 func TestRebootOfUnhealthyOwner(t *testing.T) {
 	for _, tt := range []struct {
 		snapshot, node string
@@ -20,7 +20,7 @@ func TestRebootOfUnhealthyOwner(t *testing.T) {
 		blocker        string // the ID of a blocker
 		seconds        float64
 	}{
-		{"../owners/cut-off-from-etcd", "cp-1", No, BlockerOwner, 0},       // gone for 28 s
+		{"../owners/cut-off-from-etcd", "cp-1", No, BlockerOwner, 0},       // down for 28s
 		{"../owners/cut-off-and-etcd-silent", "cp-2", No, BlockerOwner, 0}, // 49 s
 		{"../owners/just-cut-off", "cp-2", CannotSay, BlockerOwner, 0},
 		{"leftover-vip-other", "cp-2", CannotSay, BlockerOwner, 0}, // 12 s
@@ -29,7 +29,7 @@ func TestRebootOfUnhealthyOwner(t *testing.T) {
 		{"split-brain-other", "cp-1", CannotSay, BlockerOwner, 0},
 		{"split-brain-other", "cp-2", CannotSay, BlockerOwner, 0},
 		{"split-brain-other", "cp-3", Yes, "", 0},
-		{"time-servers-lost", "cp-1", CannotSay, rules.TimeServers, 1}, // it did not come back
+		{"time-servers-lost", "cp-1", CannotSay, rules.TimeServers, 1}, // the node did not recover
 		{"talos-healthy", "cp-1", Yes, "", 1},
 	} {
 		a := Assess(snapshot(t, tt.snapshot))
@@ -59,7 +59,7 @@ func TestRebootOfUnhealthyOwner(t *testing.T) {
 	}
 }
 
-// testdata/reboots.txt has what can-i says of a reboot of each node, on each saved snapshot.
+// testdata/reboots.txt has the can-i result for a reboot of each node in each saved snapshot.
 func TestRebootsOnSavedSnapshots(t *testing.T) {
 	files, err := filepath.Glob("testdata/*/*.json")
 	if err != nil || len(files) == 0 {

@@ -11,18 +11,17 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// commandsOfTalosctl are those of talosctl v1.13.9 that hints name.
+// commandsOfTalosctl lists the talosctl v1.13.9 commands that hints use.
 var commandsOfTalosctl = []string{
 	"apply-config", "bootstrap", "config endpoint", "config info", "config new", "containers", "cp", "dmesg", "edit machineconfig", "etcd alarm", "etcd defrag", "etcd forfeit-leadership",
 	"etcd members", "etcd remove-member", "etcd snapshot", "gen config", "gen secrets", "get", "kubeconfig", "logs", "memory", "mounts", "netstat", "read", "reboot", "reset", "service", "time", "upgrade", "usage", "version",
 }
 
-// forOne are those that talosctl takes for one node only, or that several nodes must not
-// carry out at once.
+// forOne lists the commands that talosctl accepts for only one node, or that must not run on several nodes at
+// once.
 var forOne = []string{"bootstrap", "cp", "edit machineconfig", "etcd defrag", "etcd remove-member", "etcd snapshot", "read", "reset", "upgrade"}
 
-// At three in the morning a command is pasted as it stands: so each exists, and names the
-// node that takes it.
+// Operators paste commands unchanged, so each command must exist and name its target node.
 func TestHintsAreValidCommands(t *testing.T) {
 	typed := func(what, hint string) {
 		for _, text := range strings.Split(hint, "talosctl ")[1:] {
@@ -65,8 +64,7 @@ func TestHintsAreValidCommands(t *testing.T) {
 	}
 }
 
-// parsed returns the command, of two words where the first has commands of its own, and the
-// nodes that it is for.
+// parsed returns the command, including its subcommand if it has one, and its target nodes.
 func parsed(text string) (command, at string) {
 	var words []string
 	rest := strings.Fields(text)

@@ -59,7 +59,7 @@ func TestParseRejectsInvalidInput(t *testing.T) {
 			t.Errorf("%s: Parse(%s) = %v; want %q", tt.name, tt.data, err, tt.err)
 		}
 	}
-	// Go 1.26 says which fact it is, and Go 1.27 does not.
+	// The error names the fact in Go 1.26, but not in Go 1.27.
 	_, err := Parse([]byte(head + `"nodes":[{"name":"a","hostname":7}]}`))
 	if err == nil || !strings.Contains(err.Error(), "unexpected JSON number in ") {
 		t.Errorf("Parse of a fact that is a number = %v; want an error that says so", err)
@@ -70,7 +70,7 @@ func TestParseRejectsInvalidInput(t *testing.T) {
 	}
 }
 
-// Older snapshots say in words only why a fact is missing.
+// Older snapshots record only an error text for a missing fact.
 func TestOlderSnapshots(t *testing.T) {
 	for text, want := range map[string]Reason{
 		"no answer from 10.5.0.2:50000 within 5s: no connection comes about":              NoConnection,
@@ -103,8 +103,8 @@ func TestOlderSnapshots(t *testing.T) {
 	}
 }
 
-// Older snapshots have a node for each endpoint. One at which nobody answers is none where etcd's
-// members are known; where they are not, it may be a node without power.
+// Older snapshots have a node for each endpoint. An unreachable endpoint is not a node if the etcd members
+// are known. Otherwise it may be a node without power.
 func TestParseDropsUnreachableEndpoints(t *testing.T) {
 	const head = `{"apiVersion":"vipctl.dev/v1alpha1","kind":"Snapshot","endpoints":[{"name":"10.5.0.4","addresses":["10.5.0.4"]}],
 		"nodes":[{"name":"10.5.0.4","addr":"10.5.0.4","reachable":{"reason":"noConnection","error":"no route to it"}},{"name":"cp-1","addr":"10.5.0.2",
@@ -143,7 +143,7 @@ func TestFact(t *testing.T) {
 	} {
 		data, err := json.Marshal(tt.fact)
 		value, known := tt.fact.Get()
-		if known != tt.known || tt.fact.Known() != tt.known || !known && value != "" || tt.fact.Why() != tt.why || string(data) != tt.json || err != nil {
+		if known != tt.known || tt.fact.Known() != tt.known || (!known && value != "") || tt.fact.Why() != tt.why || string(data) != tt.json || err != nil {
 			t.Errorf("%s: Get() = %q, %t; Why() = %q; JSON %s, %v; want %t, %q, %s", tt.name, value, known, tt.fact.Why(), data, err, tt.known, tt.why, tt.json)
 		}
 	}
@@ -198,11 +198,12 @@ func TestHandshakeOnly(t *testing.T) {
 	}
 }
 
-// TestBootedSince looks at a node before and after it did not answer for a while. It had been up for 100 days.
+// TestBootedSince compares a node before and after a period in which it was unreachable. Its uptime was 100
+// days.
 func TestBootedSince(t *testing.T) {
 	const day = 24 * time.Hour
 	asked := time.Date(2026, 3, 3, 12, 0, 0, 0, time.UTC)
-	// node is one that was asked at a time of our clock, and up for so long, with what its kernel says of its boot.
+	// node returns a node with the given query time, uptime and kernel boot time.
 	node := func(asked time.Time, up time.Duration, bootedAt time.Time) *Node {
 		return &Node{BootTime: Got(asked.Add(-up)), Kernel: Got(Kernel{BootedAt: bootedAt, Uptime: up.Seconds()})}
 	}
@@ -236,7 +237,8 @@ func TestBootedSince(t *testing.T) {
 	}
 }
 
-// With registerWithFQDN Kubernetes has a node's full name. Snapshots of earlier releases lack it.
+// With registerWithFQDN, the Kubernetes node name includes the domain. Older snapshots do not record that
+// name.
 func TestInKubernetes(t *testing.T) {
 	for _, tt := range []struct {
 		n    Node

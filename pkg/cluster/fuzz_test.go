@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// A file that is accepted as a snapshot can be written again, and then reads the same.
+// Any input that Parse accepts must survive a round trip.
 func FuzzParse(f *testing.F) {
 	saved, err := os.ReadFile("../checks/testdata/snapshots/healthy.json")
 	if err != nil {

@@ -5,8 +5,8 @@ import "testing"
 func TestMachineIs(t *testing.T) {
 	const (
 		uuid      = "4c4c4544-0042-3510-8053-b7c04f4e4732"
-		turned    = "44454c4c-4200-1035-8053-b7c04f4e4732" // as SMBIOS has it
-		backwards = "4f4e4732-b7c0-8053-1035-420044454c4c" // as IPMI has it, read as SMBIOS's
+		turned    = "44454c4c-4200-1035-8053-b7c04f4e4732" // in SMBIOS byte order
+		backwards = "4f4e4732-b7c0-8053-1035-420044454c4c" // in IPMI byte order, misread as SMBIOS
 		other     = "4c4c4544-0042-3510-8053-b7c04f4e4733"
 	)
 	tests := []struct {

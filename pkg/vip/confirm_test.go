@@ -15,7 +15,7 @@ func TestNeedsConfirmation(t *testing.T) {
 		"cp-1 free, cp-2 free":                                    true,
 		"cp-1 has, cp-2 has":                                      true,
 		"cp-1 has, cp-2 free, arp cp-2":                           true,
-		"cp-1 has, cp-2 free, neighbour cp-2":                     false, // the first look corrects this machine's entry
+		"cp-1 has, cp-2 free, neighbour cp-2":                     false, // the first check refreshes this machine's neighbor entry
 		"cp-1 has, cp-2 free, neighbour cp-2, arp cp-2":           true,
 		"cp-1 has, cp-2 free, neighbour cp-2, certificate cp-2":   true,
 		"cp-1 has, cp-2 free, neighbour !02:99, certificate cp-1": false,

@@ -9,10 +9,9 @@ import (
 	"github.com/vipctl/vipctl/internal/testutil/golden"
 )
 
-// parseWitnesses reads witnesses. "cp-1 has", "cp-1 free" and "cp-1 silent" are nodes that speak for
-// themselves; one that "won" has the address by election, one with it "static" by its
-// configuration, and one with it "leftover" without an origin. "arp cp-1", "election nobody" and
-// "certificate silent" are the other sources, and "arp !02:99" names one that is not a node.
+// parseWitnesses parses observations. "cp-1 has", "cp-1 free" and "cp-1 silent" are a node's own address
+// list. "won", "static" and "leftover" give the origin of the address. "arp cp-1", "election nobody" and
+// "certificate silent" are other sources, and "arp !02:99" names a foreign host.
 func parseWitnesses(t testing.TB, text string) []Witness {
 	t.Helper()
 	var witnesses []Witness
@@ -47,7 +46,7 @@ func parseWitness(who, what string) Witness {
 	return c
 }
 
-// formatFindings writes findings as kind and node.
+// formatFindings formats the kind and node of each finding.
 func formatFindings(findings []Finding) string {
 	var words []string
 	for _, f := range findings {
@@ -62,7 +61,7 @@ func TestEvaluate(t *testing.T) {
 		want             Ownership
 		owners, findings string
 	}{
-		// The nodes' own word.
+		// The nodes' address lists.
 		{"one has it and the others have not", "cp-1 free, cp-2 has, cp-3 free", Owned, "cp-2", ""},
 		{"one has it and another is silent", "cp-1 has, cp-2 silent, cp-3 free", Owned, "cp-1", ""},
 		{"two have it", "cp-1 has, cp-2 free, cp-3 has", SplitBrain, "cp-1 cp-3", "twoOwners"},
@@ -70,13 +69,13 @@ func TestEvaluate(t *testing.T) {
 		{"none has it and one is silent", "cp-1 free, cp-2 silent, cp-3 free", Unknown, "", ""},
 		{"all are silent", "cp-1 silent, cp-2 silent", Unknown, "", ""},
 
-		// How the address came to its node.
+		// The origin of the address.
 		{"it was elected", "cp-1 won, cp-2 free", Owned, "cp-1", ""},
 		{"nothing of Talos wants it there", "cp-1 leftover, cp-2 free", Disputed, "cp-1", "leftoverAddress:cp-1"},
 		{"the configuration wants it there", "cp-1 static, cp-2 free", Disputed, "cp-1", "staticAddress:cp-1"},
 		{"a leftover beside the owner", "cp-1 leftover, cp-2 won", SplitBrain, "cp-1 cp-2", "twoOwners leftoverAddress:cp-1"},
 
-		// The segment.
+		// ARP replies.
 		{"all sources agree", "cp-1 has, cp-2 free, certificate cp-1, arp cp-1, neighbour cp-1, election cp-1", Owned, "cp-1", ""},
 		{"the segment has the former owner", "cp-1 free, cp-2 has, arp cp-1", Disputed, "cp-2", "staleARP:cp-1"},
 		{"a node answers beside the owner", "cp-1 free, cp-2 has, arp cp-1, arp cp-2", Disputed, "cp-2", "proxyARP:cp-1"},
@@ -90,7 +89,7 @@ func TestEvaluate(t *testing.T) {
 		{"nothing answers on the segment", "cp-1 has, cp-2 free, arp silent", Owned, "cp-1", ""},
 		{"the gravest finding comes first", "cp-1 has, cp-2 free, arp cp-2, arp !02:99", Disputed, "cp-1", "foreignHost staleARP:cp-2"},
 
-		// This machine's neighbour table, which remembers who was the owner.
+		// This machine's neighbor table, which caches the previous owner.
 		{"it has the former owner", "cp-1 free, cp-2 has, neighbour cp-1", Disputed, "cp-2", "staleARP:cp-1"},
 		{"it has a silent node beside the owner", "cp-1 has, cp-2 silent, neighbour cp-2", Disputed, "cp-1", "staleARP:cp-2"},
 		{"it has a stranger, which need not be there any more", "cp-1 has, neighbour !02:99", Disputed, "cp-1", "staleARP"},
@@ -122,7 +121,7 @@ func TestEvaluate(t *testing.T) {
 	}
 }
 
-// The sentences that people read.
+// TestReason checks the human-readable explanations.
 func TestReason(t *testing.T) {
 	var messages strings.Builder
 	for _, witnesses := range []string{
@@ -147,7 +146,7 @@ func TestReason(t *testing.T) {
 	golden.Compare(t, "testdata/reasons.txt", messages.String())
 }
 
-// What a silent node has is not known, so that it may be the stranger.
+// The identifiers of an unreachable node are unknown, so an unknown host may be that node.
 func TestUnknownHostMayBeANode(t *testing.T) {
 	for source, want := range map[Source]Trouble{
 		Election:    OwnerWithoutKey,

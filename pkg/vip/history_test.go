@@ -12,7 +12,7 @@ import (
 
 var historyStart = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 
-// atSecond is a time of the tests, in seconds.
+// atSecond parses a test time given in seconds.
 func atSecond(t *testing.T, text string) time.Time {
 	t.Helper()
 	s, err := strconv.ParseFloat(text, 64)
@@ -22,10 +22,9 @@ func atSecond(t *testing.T, text string) time.Time {
 	return historyStart.Add(time.Duration(s * float64(time.Second)))
 }
 
-// parseLog is a log written as "cp-1 since 0: +10 -20.5!": it took the VIP at 10 s, and let go
-// at 20.5 s, for it had lost its session with etcd. With "x30" it crashed some time after
-// 30 s. An address before a turn is another VIP, "/eth1" after it the link, and "?480-560" a
-// time between two boots.
+// parseLog parses a log such as "cp-1 since 0: +10 -20.5!", in which the node acquired the VIP at 10s and
+// released it at 20.5s after losing its etcd session. "x30" is a crash some time after 30s. An address before
+// an event selects another VIP, and "/eth1" after it the interface. "?480-560" is a gap between two boots.
 func parseLog(t *testing.T, text string) Log {
 	t.Helper()
 	head, turns, _ := strings.Cut(text, ":")
@@ -50,7 +49,7 @@ func parseLog(t *testing.T, text string) Log {
 	return l
 }
 
-// formatMove writes a move as "10 cp-1 -> cp-2 gone 0.01 s (why)".
+// formatMove formats a move as "10 cp-1 -> cp-2 gone 0.01 s (why)".
 func formatMove(m Move) string {
 	side := func(node string, perhaps []string) string {
 		if node == "" && len(perhaps) == 0 {
@@ -83,7 +82,7 @@ func TestMoves(t *testing.T) {
 		name  string
 		owner string
 		logs  []string
-		since string // the owner has it since, "" where that is not known
+		since string // when the owner acquired the VIP, or "" if unknown
 		want  []string
 	}{
 		{"the first owner of a new cluster", "cp-1", []string{"cp-1 since 0: +30", "cp-2 since 1", "cp-3 since 2"}, "30", []string{"30 - -> cp-1"}},

@@ -56,8 +56,7 @@ func TestPredict(t *testing.T) {
 	}
 }
 
-// Outages of crashes that were measured with Talos's own operator and a real
-// etcd: each must have been predicted.
+// The predictions must cover the outages that were measured with Talos's own operator and a real etcd.
 func TestCrashPredictionCoversMeasurements(t *testing.T) {
 	for _, tt := range []struct {
 		lease    time.Duration

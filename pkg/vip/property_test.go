@@ -7,7 +7,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// anyWitnesses are what three nodes say of themselves, and a few witnesses of other sources.
+// anyWitnesses are the address observations of three nodes, and a few observations from other sources.
 var anyWitnesses = rapid.Custom(func(t *rapid.T) []Witness {
 	var witnesses []Witness
 	for _, node := range []string{"cp-1", "cp-2", "cp-3"} {
@@ -20,7 +20,7 @@ var anyWitnesses = rapid.Custom(func(t *rapid.T) []Witness {
 	return witnesses
 })
 
-// holders are the nodes that say of themselves that they have the address.
+// holders returns the nodes that report having the address.
 func holders(witnesses []Witness) (names []string) {
 	for _, c := range witnesses {
 		if c.Source == Address && c.Owner != "" {
@@ -50,7 +50,7 @@ func TestVerdictMatchesNodeAddresses(t *testing.T) {
 	})
 }
 
-// A node that stops answering does not make another one the owner, nor an owned address unowned.
+// A node that stops responding neither makes another node the owner nor makes the VIP unowned.
 func TestInconclusiveObservationsProveNothing(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		witnesses := anyWitnesses.Draw(t, "witnesses")
@@ -58,7 +58,7 @@ func TestInconclusiveObservationsProveNothing(t *testing.T) {
 		i := rapid.IntRange(0, 2).Draw(t, "node")
 		witnesses[i] = parseWitness(witnesses[i].From, "silent")
 		now := Evaluate(witnesses)
-		if now.Ownership == Unowned || now.Ownership == Owned && before.Ownership == Unowned {
+		if now.Ownership == Unowned || (now.Ownership == Owned && before.Ownership == Unowned) {
 			t.Fatalf("%s turned silent, and it is %+v; before %+v", witnesses[i].From, now, before)
 		}
 	})

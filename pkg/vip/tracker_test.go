@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// Each line is a time in milliseconds and what all nodes say then. The changes that it
-// makes are "time kind owners lasted".
+// Each input line has a time in milliseconds and the observations at that time. Each change is formatted as
+// "time kind owners lasted".
 func TestTracker(t *testing.T) {
 	const owned = "0 cp-1 has, cp-2 free, cp-3 free"
 	for _, tt := range []struct {

@@ -8,8 +8,8 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// By how much the nodes' clocks are ahead of ours, and so whether a certificate has expired that by our clock lasts for another
-// minute: the majority of the clocks is right, ours included.
+// The offset of the node clocks decides whether a certificate has expired that is valid for another minute by
+// this machine's clock. The majority of the clocks is taken to be correct.
 func TestClockOffset(t *testing.T) {
 	clocks := func(ahead ...float64) *cluster.Snapshot {
 		s := snap.Healthy(len(ahead))

@@ -12,7 +12,8 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// lease is an ID as a member's etcd makes it: started that long ago, and with so many requests since.
+// lease returns a lease ID as the member generates it, given its uptime and the number of requests since it
+// started.
 func lease(member uint64, started time.Duration, requests int64) string {
 	return fmt.Sprintf("%x", member<<48|uint64(snap.TestTime.Add(-started).UnixMilli()<<8+requests)&(1<<48-1))
 }
@@ -21,9 +22,9 @@ func TestFindLeftoverKey(t *testing.T) {
 	const day = 24 * time.Hour
 	for _, tt := range []struct {
 		name  string
-		queue string // host names
+		queue string // hostnames
 		lease []string
-		want  string // is the lease of the leftover
+		want  string // the lease of the leftover key
 	}{
 		{"one key for each node", "cp-1 cp-2", []string{lease(1, day, 5), lease(2, time.Hour, 5)}, ""},
 		{"two links of one node, a day of many requests apart", "cp-1 cp-2 cp-1", []string{lease(1, day, 5), lease(2, day, 5), lease(1, day, 86400*5000)}, ""},
@@ -52,17 +53,17 @@ func withRemainingTTL(seconds float64) func(*cluster.Candidate) {
 	return func(c *cluster.Candidate) { c.Remaining = cluster.Got(seconds) }
 }
 
-// grantedBy is a key whose lease is from an etcd that was started so long ago.
+// grantedBy gives a key a lease from an etcd process with the given uptime.
 func grantedBy(ago time.Duration) func(*cluster.Candidate) {
 	return func(c *cluster.Candidate) { c.Lease = lease(0xa1, ago, 0) }
 }
 
-// onTwoLinks has each node campaign on two links.
+// onTwoLinks makes each node campaign on two interfaces.
 var onTwoLinks = snap.All(func(i int) snap.Change {
 	return snap.Node(i, func(n *cluster.Node) { n.Campaigns = cluster.Got([]string{"eth0", "eth1"}) })
 })
 
-// The queue of an election: the owner, who is next, and the keys with which no node campaigns.
+// TestQueue checks the owner, the next candidate and the stale keys of an election.
 func TestQueue(t *testing.T) {
 	queue := snap.Election(9, "cp-1", "cp-2", "cp-3")
 	var messages strings.Builder

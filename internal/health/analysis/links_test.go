@@ -10,7 +10,7 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// In which subnet of cp-1 the VIP is, and on which link.
+// TestSegmentOf checks which subnet and interface of cp-1 contain the VIP.
 func TestSegmentOf(t *testing.T) {
 	for _, tt := range []struct {
 		name    string
@@ -33,7 +33,7 @@ func TestSegmentOf(t *testing.T) {
 	}
 }
 
-// On which links the owner of the VIP answers for it: Linux answers on every link in the network.
+// Linux replies to ARP for the VIP on every interface in the segment.
 func TestARPInterfaces(t *testing.T) {
 	link := func(l cluster.Link) snap.Change {
 		return snap.Node(1, func(n *cluster.Node) { n.Links.Value = append(n.Links.Value, l) })
@@ -57,7 +57,7 @@ func TestARPInterfaces(t *testing.T) {
 	}
 }
 
-// Which subnet etcd should use on cp-3, because it uses that one on most nodes.
+// etcd on cp-3 should use the subnet that most nodes use.
 func TestUsualSubnetFor(t *testing.T) {
 	second := snap.AddAddress(3, "198.51.100.3/24", "eth1")
 	uses := func(addr string) snap.Change {
@@ -92,7 +92,7 @@ func TestUsualSubnetFor(t *testing.T) {
 	}
 }
 
-// Whether etcd uses a public address of a node without need.
+// TestUsesPublicAddress checks whether etcd unnecessarily uses a node's public address.
 func TestUsesPublicAddress(t *testing.T) {
 	ofBridge := snap.Node(1, func(n *cluster.Node) { n.Links.Value[1].Kind = "bridge" })
 	wanted := snap.Node(1, func(n *cluster.Node) { n.EtcdConfig.Value.AdvertisedSubnets = []string{"203.0.113.0/24"} })

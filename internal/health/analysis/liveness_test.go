@@ -7,7 +7,8 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// What is known of cp-3 if its Talos API does not respond. Etcd is led by cp-1, which constantly sends something to cp-3.
+// TestLiveness checks what is known about cp-3 if its Talos API is unreachable. The etcd leader, cp-1, sends
+// heartbeats to cp-3.
 func TestLiveness(t *testing.T) {
 	const runs, gone, perhapsGone, unknown = "runs", "gone", "runs, or has just gone", "unknown"
 	unreachable, refuses, saysNothing := snap.Down(3, cluster.NoConnection), snap.Down(3, cluster.Refused), snap.Down(3, cluster.Silent)

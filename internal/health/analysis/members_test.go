@@ -7,7 +7,7 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// The member of etcd on cp-3 or, if it has none, what etcd there is instead. "unsure" is one that cannot be relied on.
+// TestStateOfAMember checks the state of cp-3 as a member or non-member. "unsure" marks an unreliable member.
 func TestStateOfAMember(t *testing.T) {
 	silent := snap.Node(3, func(n *cluster.Node) { n.Etcd = snap.Missing[cluster.EtcdStatus](cluster.Silent) })
 	unhealthy := snap.Node(3, snap.SetService("etcd", "Running", false))
@@ -81,8 +81,7 @@ func TestStateOfAMember(t *testing.T) {
 	}
 }
 
-// A member's node is found by its ID, or, if its etcd does not report that, by its address or
-// host name.
+// A member's node is found by member ID or, if the node reports none, by address or hostname.
 func TestNodeOfAMember(t *testing.T) {
 	silent := func(i int) snap.Change {
 		return snap.Node(i, func(n *cluster.Node) { n.Etcd = snap.Missing[cluster.EtcdStatus](cluster.Silent) })

@@ -9,8 +9,9 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// What on cp-3 has failed by itself and could fail again. Each failure was 20 s ago.
-func TestFailureCauses(t *testing.T) {
+// TestRecentFailures checks which components on cp-3 failed unexpectedly and could fail again. Each failure
+// was 20s ago.
+func TestRecentFailures(t *testing.T) {
 	crashed := snap.Crashed(3, 1, time.Hour)
 	ended := func(change func(end *cluster.ContainerEnd)) snap.Change {
 		return snap.Node(3, func(n *cluster.Node) { change(&n.StaticPod.Value.Ended) })
@@ -64,7 +65,7 @@ func TestFailureCauses(t *testing.T) {
 	}
 }
 
-// Which nodes have only just booted, and could fail again while cp-1 is taken down.
+// A node that has just booted could fail again while cp-1 is down.
 func TestRecentlyBooted(t *testing.T) {
 	for _, tt := range []struct {
 		name string

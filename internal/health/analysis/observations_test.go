@@ -11,8 +11,8 @@ import (
 	"github.com/vipctl/vipctl/pkg/vip"
 )
 
-// formatObservations writes witnesses: "arp cp-1", "arp !02:99" for a stranger, "arp nobody", and
-// "arp noAnswer: why" for a silence.
+// formatObservations formats observations as "arp cp-1", "arp !02:99" for a foreign host, "arp nobody", or
+// "arp noAnswer: why" for an inconclusive observation.
 func formatObservations(witnesses []vip.Witness) string {
 	var words []string
 	for _, c := range witnesses {
@@ -36,7 +36,7 @@ func formatObservations(witnesses []vip.Witness) string {
 	return strings.Join(words, ", ")
 }
 
-// What the nodes say of their own addresses.
+// TestAddressObservations covers the nodes' own address lists.
 func TestAddressObservations(t *testing.T) {
 	silent := snap.OnVIP(func(v *cluster.VIP) { v.APIServer = cluster.Fact[cluster.APIServer]{} })
 	noMembers := snap.All(func(i int) snap.Change {
@@ -61,7 +61,7 @@ func TestAddressObservations(t *testing.T) {
 		{"no node has it, and the nodes were not asked for", snap.Healthy(1, silent, snap.ReleaseVIP(), unasked), "cp-1 nobody"},
 		{"one has it, and the list of nodes is unknown", snap.Healthy(1, silent, noMembers), "cp-1 has"},
 
-		// How it came to its node.
+		// The origin of the address.
 		{"by election", snap.Healthy(1, silent, snap.AddressSpec(1, "192.0.2.50/32", "eth0", "operator")), "cp-1 has election"},
 		{"by election, on the link by its other name", snap.Healthy(1, silent, snap.AddressSpec(1, "192.0.2.50/32", "enx020000000001", "operator")), "cp-1 has election"},
 		{"by the configuration", snap.Healthy(1, silent, snap.AddressSpec(1, "192.0.2.50/32", "eth0", "configuration")), "cp-1 has configuration"},
@@ -80,7 +80,7 @@ func TestAddressObservations(t *testing.T) {
 	}
 }
 
-// What everybody else says.
+// TestOtherObservations covers the sources other than the address lists.
 func TestOtherObservations(t *testing.T) {
 	apid := func(seen string) snap.Change {
 		return snap.OnVIP(func(v *cluster.VIP) {

@@ -9,7 +9,7 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// For which hosts clients accept a certificate.
+// TestIsValidForHost checks the hosts for which clients accept a certificate.
 func TestIsValidForHost(t *testing.T) {
 	certificate := cluster.Certificate{DNSNames: []string{"k8s.example.com", "*.lab.example.com"}, Addresses: []netip.Addr{snap.TestVIP}}
 	for host, want := range map[string]bool{
@@ -22,7 +22,7 @@ func TestIsValidForHost(t *testing.T) {
 	}
 }
 
-// To which node alone an address leads.
+// TestOnlyNodeAt checks whether an address is tied to a single node.
 func TestOnlyNodeAt(t *testing.T) {
 	const shared = "203.0.113.7"
 	everywhere := snap.All(func(i int) snap.Change { return snap.AddAddress(i, shared+"/32", "lo") })
@@ -49,7 +49,7 @@ func TestOnlyNodeAt(t *testing.T) {
 	}
 }
 
-// Which kube-apiservers clients refuse, because the certificate is not for the host of their kubeconfig.
+// Clients reject a kube-apiserver whose certificate is not valid for the host in their kubeconfig.
 func TestNodesWithoutSAN(t *testing.T) {
 	const name = "k8s.example.com"
 	toVIP, toCP2 := []netip.Addr{snap.TestVIP}, []netip.Addr{snap.NodeAddr(2)}
@@ -77,7 +77,7 @@ func TestNodesWithoutSAN(t *testing.T) {
 	}
 }
 
-// How far this machine gets with the kube-apiserver of a node, by what comes back.
+// The layer that a request reached follows from the response.
 func TestKubeAPILayer(t *testing.T) {
 	certificate := cluster.Certificate{Fingerprint: "f1"}
 	for _, tt := range []struct {
@@ -97,7 +97,7 @@ func TestKubeAPILayer(t *testing.T) {
 	}
 }
 
-// Whether the connection of this machine is cut, and not all nodes are down.
+// If no node responds, the likely cause is this machine's connection.
 func TestIsClusterUnreachable(t *testing.T) {
 	unreachable := snap.All(func(i int) snap.Change { return snap.Down(i, cluster.NoConnection) })
 	for _, tt := range []struct {

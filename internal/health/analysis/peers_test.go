@@ -9,14 +9,15 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// Which members of etcd cannot reach each other, by their connections now and, if there were two looks, a moment before.
+// Partitions are detected from the current peer connections, and from those in the earlier snapshot if there
+// is one.
 func TestPartitions(t *testing.T) {
 	type seen []snap.Change
 	parted, closes := snap.Partitioned(1, 3), snap.UnacknowledgedClose(1, 3)
 	none := snap.All(func(i int) snap.Change {
 		return snap.Node(i, func(n *cluster.Node) {
 			n.Peers.Value = slices.DeleteFunc(n.Peers.Value, func(c cluster.Connection) bool {
-				return i == 1 && c.Remote.Addr() == snap.NodeAddr(3) || i == 3 && c.Remote.Addr() == snap.NodeAddr(1)
+				return (i == 1 && c.Remote.Addr() == snap.NodeAddr(3)) || (i == 3 && c.Remote.Addr() == snap.NodeAddr(1))
 			})
 		})
 	})

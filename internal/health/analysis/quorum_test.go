@@ -10,7 +10,8 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// Whether etcd has a majority, and if not, how many more members must run: 0 if enough run but do not reach each other.
+// TestCurrentQuorum checks whether etcd has quorum, and how many more members it needs. The shortfall is 0 if
+// enough members run but are partitioned.
 func TestCurrentQuorum(t *testing.T) {
 	half := func(s *cluster.Snapshot) { // cp-1 and cp-2 do not reach cp-3 and cp-4
 		for _, cut := range [][2]int{{1, 3}, {1, 4}, {2, 3}, {2, 4}} {
@@ -47,7 +48,7 @@ func TestCurrentQuorum(t *testing.T) {
 	}
 }
 
-// Without which members etcd would lose its majority, and without which it may.
+// TestCriticalMembers checks the members without which etcd loses quorum, or may lose it.
 func TestCriticalMembers(t *testing.T) {
 	for _, tt := range []struct {
 		name string

@@ -9,7 +9,8 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// With which of its arguments the etcd of cp-1 does not start, and with which it does not from a release of Talos on.
+// TestArguments checks which arguments prevent etcd on cp-1 from starting, now or from a later Talos release
+// on.
 func TestArguments(t *testing.T) {
 	has := func(i int, args ...string) snap.Change {
 		return snap.Node(i, func(n *cluster.Node) {
@@ -52,12 +53,13 @@ func TestArguments(t *testing.T) {
 	}
 }
 
-// Whether a database will soon reach its quota, and whether defragmenting it helps. etcd's own quota is 2 GiB.
+// TestNearQuota checks whether a database is close to its quota, and whether defragmentation helps. The
+// default quota is 2 GiB.
 func TestNearQuota(t *testing.T) {
 	for _, tt := range []struct {
 		name string
 		size int64 // in MiB
-		data int64 // is in use of that
+		data int64 // MiB in use
 		more snap.Change
 		want string
 	}{

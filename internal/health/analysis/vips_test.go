@@ -8,7 +8,7 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// Which node has the VIP or, if none says so, which had it last.
+// TestVIPOwnership checks the owner of the VIP, or the last owner if no node reports the address.
 func TestVIPOwnership(t *testing.T) {
 	discovered := snap.Node(2, func(n *cluster.Node) {
 		n.Discovery = cluster.Got([]cluster.PeerAddress{{Hostname: "cp-1.example.com", Addresses: []netip.Addr{snap.NodeAddr(1), snap.TestVIP}}})

@@ -11,7 +11,7 @@ import (
 	"go.etcd.io/etcd/server/v3/embed"
 )
 
-// TestFlags asks the flag parser of etcd 3.7: it rejects what was dropped, and accepts what to use instead.
+// TestFlags checks that the flag parser of etcd 3.7 rejects the removed flags and accepts their replacements.
 func TestFlags(t *testing.T) {
 	parse := func(args ...string) error {
 		fs := flag.NewFlagSet("etcd", flag.ContinueOnError)

@@ -11,7 +11,7 @@ import (
 	"github.com/vipctl/vipctl/pkg/vip"
 )
 
-// What answers on the segment for the nodes' own addresses: two devices have one only if both answer and neither is a proxy.
+// A node address is in conflict only if two devices reply to ARP for it and neither is a proxy.
 func TestOtherDevices(t *testing.T) {
 	const stranger = "06:00:00:00:00:66"
 	answers := func(i int, hardware ...string) snap.Change {
@@ -42,13 +42,13 @@ func TestOtherDevices(t *testing.T) {
 		{"the links of the node are not known", snap.Healthy(3, each, taken, snap.Node(2, func(n *cluster.Node) { n.Links = snap.Missing[[]cluster.Link](cluster.Failed) })), "warn vip-link-up [cp-2]"},
 		{"it is reached at an address that it does not have", snap.Healthy(3, each, taken, snap.OnlyAddress(2, "192.0.2.99/24", "eth0")), ""},
 	} {
-		if _, problems := answer(tt.s); summed(problems) != tt.problems {
-			t.Errorf("%s: problems are %s; want %s", tt.name, summed(problems), tt.problems)
+		if _, problems := doctorOutput(tt.s); formatProblems(problems) != tt.problems {
+			t.Errorf("%s: problems are %s; want %s", tt.name, formatProblems(problems), tt.problems)
 		}
 	}
 }
 
-// The setting of a node shows that it answers for the VIP, whatever the segment shows.
+// A node's proxy ARP setting shows that it replies for the VIP, regardless of the observed replies.
 func TestProxies(t *testing.T) {
 	proxy := func(i int, links ...string) snap.Change {
 		return snap.Node(i, func(n *cluster.Node) { n.ProxyARP = cluster.Got(links) })

@@ -15,7 +15,7 @@ import (
 )
 
 // The peer addresses of a node's etcd show that the snapshot has every control plane node.
-func TestNoOthersThanThoseThatEtcdLooksFor(t *testing.T) {
+func TestPeerAddressesProveNodeListIsComplete(t *testing.T) {
 	if silent := checks.Assess(snapshot(t, "power-back-on-one-node")).VIPs[0].Silent; slices.Contains(silent, analysis.Others) {
 		t.Errorf("%q may have the VIP; want the two nodes that etcd looks for, and no others", silent)
 	}
@@ -23,7 +23,7 @@ func TestNoOthersThanThoseThatEtcdLooksFor(t *testing.T) {
 
 // A slow member is unreliable. can-i says yes only if etcd would keep quorum without both the node and that
 // member.
-func TestLateMember(t *testing.T) {
+func TestSlowMember(t *testing.T) {
 	stalls := []snap.Change{snap.EtcdResponseTime(1, 2.04), snap.EtcdResponseTime(2, 0.004), snap.EtcdResponseTime(3, 0.006)}
 	farAway := snap.All(func(i int) snap.Change { return snap.Node(i, func(n *cluster.Node) { n.Clock.Value.Error = 0.4 }) })
 	for _, tt := range []struct {
@@ -58,8 +58,8 @@ func TestLateMember(t *testing.T) {
 	}
 }
 
-// Troubles of etcd that operators reported, and others of their kind.
-func TestTroublesOfEtcd(t *testing.T) {
+// TestEtcdFaults covers etcd faults that operators reported, and similar faults.
+func TestEtcdFaults(t *testing.T) {
 	quick := snap.All(func(i int) snap.Change { return snap.EtcdResponseTime(i, 0.01) })
 	waits := func(s *cluster.Snapshot) {
 		for _, change := range []snap.Change{snap.All(snap.Leaderless), snap.All(func(i int) snap.Change { return snap.NonMember(i, "Preparing") }), snap.Discovers(3), snap.ReleaseVIP(), snap.VIPUnreachable} {
@@ -171,10 +171,11 @@ func TestTroublesOfEtcd(t *testing.T) {
 	})
 }
 
-// usageOfEtcd is what Talos quotes of an etcd that refuses its arguments: the error itself was before that.
+// usageOfEtcd is Talos's quote from an etcd that rejects its arguments. The quote has the usage text but not
+// the error.
 const usageOfEtcd = `task "etcd" failed: exit code 2 (last log "Usage:\n\n etcd [flags]\n Start an etcd server.\n\n etcd --version\n Show the version of etcd.")`
 
-// TestRefusedArgumentsWaitForTheNextStart: an etcd that runs gets the arguments of its configuration only then.
+// A running etcd receives changed arguments only at its next start.
 func TestRefusedArgumentsWaitForTheNextStart(t *testing.T) {
 	for _, tt := range []struct {
 		name, value string
@@ -199,13 +200,14 @@ func TestRefusedArgumentsWaitForTheNextStart(t *testing.T) {
 		}, checks.Yes},
 	} {
 		may, err := checks.Assess(snap.Healthy(5, snap.EtcdArgumentOnAll(tt.name, tt.value), tt.changes)).CanI(checks.Reboot, "cp-2")
-		if err != nil || may.Answer != tt.want || tt.want == checks.No && !strings.Contains(may.Reason, tt.name) {
+		if err != nil || may.Answer != tt.want || (tt.want == checks.No && !strings.Contains(may.Reason, tt.name)) {
 			t.Errorf("%s: %s: cp-2 may reboot: %+v, %v; want %s", tt.name, tt.value, may, err, tt.want)
 		}
 	}
 }
 
-// TestOnlyOldDataIsWiped: a node without a member in etcd may just be joining, whatever state its service is in.
+// A node that is not an etcd member may just be joining, whatever the state of its service. Its data must not
+// be wiped.
 func TestOnlyOldDataIsWiped(t *testing.T) {
 	boots := snap.Stage(3, cluster.Stage{Stage: "booting", Unmet: []string{"services: etcd not running"}})
 	isMember := snap.AllMemberLists(func(l []cluster.Member) []cluster.Member {
@@ -235,7 +237,7 @@ func TestOnlyOldDataIsWiped(t *testing.T) {
 		{"its disk was copied", snap.Healthy(3, snap.Etcd(3, func(e *cluster.EtcdStatus) { e.MemberID = "a2" }), snap.AllMemberLists(snap.WithoutLast)), "only if"},
 		{"two nodes have a cluster each", snap.Healthy(2, apart), "only if"},
 	} {
-		said, _ := answer(tt.s)
+		said, _ := doctorOutput(tt.s)
 		got := "keep"
 		switch {
 		case strings.Contains(said, "only if") && strings.Contains(said, " reset "):
@@ -249,18 +251,19 @@ func TestOnlyOldDataIsWiped(t *testing.T) {
 	}
 }
 
-// TestOnlyBrokenDataIsWiped: without a condition only what etcd's log proves; a broken snapshot it can do without.
+// An unconditional wipe is advised only if the etcd log proves that the data is corrupt. A broken Raft
+// snapshot alone is not fatal.
 func TestOnlyBrokenDataIsWiped(t *testing.T) {
 	for said, want := range map[string]string{
 		"tocommit(73) is out of range [lastIndex(65)]. Was the raft log corrupted, truncated, or lost?": "wipe",
 		"failed to read WAL, cannot be repaired: walpb: crc mismatch":                                   "wipe",
 		"failed to read a snap file: snap: crc mismatch":                                                "only if",
 		"panic: runtime error: index out of range":                                                      "only if",
-		"value out of range": "keep", // it says what is wrong, and that is not the data
+		"value out of range": "keep", // the error names a cause other than the data
 		"":                   "only if",
 		"failed to commit tx: no space left on device": "keep",
 	} {
-		_, problems := answer(snap.Healthy(3, snap.EtcdStopped(3), snap.Node(3, func(n *cluster.Node) { n.EtcdError = cluster.Got(said) })))
+		_, problems := doctorOutput(snap.Healthy(3, snap.EtcdStopped(3), snap.Node(3, func(n *cluster.Node) { n.EtcdError = cluster.Got(said) })))
 		do, got := strings.Join(problems[0].Do, "\n"), "keep"
 		switch {
 		case strings.Contains(do, "only if") && strings.Contains(do, " reset "):

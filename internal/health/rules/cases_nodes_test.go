@@ -11,9 +11,9 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// What operators reported of nodes and kube-apiservers, and others of the kind. testdata/answers-nodes.txt has what doctor
-// says of each.
-func TestTroublesOfNodes(t *testing.T) {
+// TestNodeFaultDiagnoses covers node and kube-apiserver faults that operators reported, and similar faults.
+// The doctor's output is in testdata/answers-nodes.txt.
+func TestNodeFaultDiagnoses(t *testing.T) {
 	hidden := func(i int) snap.Change {
 		return snap.Node(i, func(n *cluster.Node) {
 			n.APIServer = cluster.Got(cluster.APIServer{Reason: cluster.NoConnection, Error: "no connection within 5s"})
@@ -36,7 +36,7 @@ func TestTroublesOfNodes(t *testing.T) {
 			n.Services.Value[1].Since = snap.TestTime.Add(-ago)
 		})
 	}
-	// waits stops a node's etcd and kubelet, with what Talos says of each.
+	// waits stops a node's etcd and kubelet with the given Talos messages.
 	waits := func(i int, etcd, kubelet string) snap.Change {
 		return func(s *cluster.Snapshot) {
 			snap.EtcdStopped(i)(s)
@@ -61,7 +61,7 @@ func TestTroublesOfNodes(t *testing.T) {
 		{"a UPS has shut two of them down", snap.Healthy(3, snap.ShutDown(1), snap.ShutDown(2)), "note nodes-up [cp-1 cp-2]"},
 		{"one was shut down", snap.Healthy(3, snap.ShutDown(1)), ""},
 		{"a kubelet does not listen yet on its own port", snap.Healthy(3, snap.KubeletError(3, "Health check failed: dial tcp 127.0.0.1:10248: connect: connection refused")), "fail kubelet-runs [cp-3]"},
-		// Nodes that do not answer.
+		// Unreachable nodes.
 		{"port 50000 of one is closed", snap.Healthy(3, snap.TalosAPIDown(3), snap.Node(3, func(n *cluster.Node) { n.Reachable = snap.Missing[bool](cluster.NoConnection) })), "fail nodes-answer [cp-3]"},
 		{"its Talos API is dead, and etcd needs it", snap.Healthy(3, snap.PoweredOff(2), snap.TalosAPIDown(3)), "fail nodes-answer [cp-2]; fail nodes-answer [cp-3]"},
 		{"one hangs", snap.Healthy(3, snap.PoweredOff(3), snap.Node(3, func(n *cluster.Node) { n.Reachable = snap.Missing[bool](cluster.Silent) })), "fail nodes-answer [cp-3]"},
@@ -121,12 +121,12 @@ func TestTroublesOfNodes(t *testing.T) {
 			n.Stage.Value = cluster.Stage{Stage: "running", Unmet: []string{"nodeReady: node \"cp-2\" status is not available yet"}}
 		})), "fail nodes-ready [cp-2]"},
 
-		// A node that booted without being told to.
+		// A node that rebooted unexpectedly.
 		{"it has just crashed for the first time", snap.Healthy(3, snap.Crashed(3, 1, 24*time.Hour)), "note nodes-up [cp-3]"},
 		{"it crashes every two hours", snap.Healthy(3, snap.Crashed(3, 9, 2*time.Hour)), "note nodes-up [cp-3]"},
 		{"power was cut to all", snap.Healthy(3, snap.All(func(i int) snap.Change { return snap.Crashed(i, 1, 24*time.Hour) })), "note nodes-up [cp-1 cp-2 cp-3]"},
 
-		// Services that do not run for one reason.
+		// Services that fail for a common reason.
 		{"no container starts any more", snap.Healthy(3, bothSay(3, `failed to create task: "%s": failed to start shim: mkdir /var: file exists`)), "fail kubelet-runs [cp-3]"}, // siderolabs/talos#7786
 		{"the disk fails", snap.Healthy(3, bothSay(3, `failed to clean up task "%s": failed rootfs umount: input/output error`)), "fail kubelet-runs [cp-3]"},
 		{"they are killed", snap.Healthy(3, bothSay(3, `task "%s" failed: exit code 137`)), "fail kubelet-runs [cp-3]"},                                  // siderolabs/talos#4857
@@ -186,7 +186,7 @@ func TestTroublesOfNodes(t *testing.T) {
 			}
 		})), "fail kubelet-runs [cp-1 cp-2 cp-3]"},
 
-		// Kube-apiservers that do not serve.
+		// kube-apiservers that are not serving.
 		{"the kubelet has given up on its pod", snap.Healthy(3, refuses(3), snap.Pod(3, "Failed")), "fail apiserver-ready [cp-3]"},                                                                                                                                                        // kubernetes/kubernetes#138391
 		{"the kubelet starts no pod", snap.Healthy(1, refuses(1), snap.NoPod(1, cluster.Absent), snap.Campaigns(1), snap.ReleaseVIP(), snap.VIPUnreachable, snap.Node(1, func(n *cluster.Node) { n.KubernetesReady.Value = false })), "fail apiserver-ready [cp-1]; note etcd-quorum []"}, // siderolabs/talos#6633
 		{"nor on the node that has the VIP", snap.Healthy(3, refuses(1), snap.NoPod(1, cluster.Absent), refusesVIP), "fail apiserver-ready [cp-1]"},
@@ -219,7 +219,7 @@ func TestTroublesOfNodes(t *testing.T) {
 		{"the kube-apiservers of the owner and of one that may be next are not ready", snap.Healthy(3, snap.NodeResponse(1, snap.APIServer(1, 500)), snap.VIPResponse(snap.APIServer(1, 500)), snap.NodeResponse(3, snap.APIServer(3, 500))), "fail apiserver-ready [cp-1 cp-3]"},
 		{"one that may be next is in another subnet", snap.Healthy(3, snap.NodeResponse(1, snap.APIServer(1, 500)), snap.VIPResponse(snap.APIServer(1, 500)), snap.InOtherSubnet(3)), "fail apiserver-ready [cp-1]; fail vip-segment [cp-3]"},
 
-		// Port 6443 seen from here.
+		// Port 6443 from this machine.
 		{"port 6443 of every node is closed from here", snap.Healthy(3, snap.All(hidden), hiddenVIP), "note apiserver-ready [cp-1 cp-2 cp-3]"},
 		{"and the owner of the VIP does not respond at all", snap.Healthy(3, snap.All(hidden), snap.Down(1, cluster.NoConnection), snap.VIPResponse(cluster.APIServer{Reason: cluster.NoConnection, Error: "no connection"})), "fail nodes-answer [cp-1]; note apiserver-ready [cp-2 cp-3]"},
 		{"that of one is", snap.Healthy(3, hidden(2)), "fail apiserver-ready [cp-2]"},
@@ -231,7 +231,7 @@ func TestTroublesOfNodes(t *testing.T) {
 		{"it takes connections on the VIP, and then says nothing", snap.Healthy(3, snap.VIPResponse(cluster.APIServer{Reason: cluster.Silent, Error: "no response from 192.0.2.50:6443 within 2.5s", Tried: 8, Lost: 8})), "fail vip-answers [cp-1]"},
 		{"it refuses on the VIP alone", snap.Healthy(3, refusesVIP), "fail vip-answers [cp-1]"},
 
-		// Ways to the Kubernetes API.
+		// Client paths to the Kubernetes API.
 		{"KubePrism is off everywhere, and the endpoint is a name", snap.Healthy(3, snap.All(func(i int) snap.Change {
 			return snap.Node(i, func(n *cluster.Node) { n.KubePrism.Value, n.Endpoint.Value = false, "https://k8s.example:6443" })
 		})), "note vip-used []"},
@@ -277,7 +277,7 @@ func TestTroublesOfNodes(t *testing.T) {
 		{"to one whose kube-apiserver is dead", snap.Healthy(3, snap.NoVIPs, snap.EndpointResolvesTo("192.0.2.1"), snap.NodeResponse(1, snap.APIServer(1, 500))), "fail apiserver-ready [cp-1]; fail vip-configured-alike []"},
 		{"without a VIP, it leads to all nodes", snap.Healthy(3, snap.NoVIPs, snap.All(func(i int) snap.Change { return snap.ConfiguredVIPs(i) }), snap.EndpointResolvesTo("192.0.2.1", "192.0.2.2", "192.0.2.3")), ""},
 
-		// What one node has unlike the others.
+		// Nodes that differ from the others.
 		{"one uses the address of its VPN, where the others look for it in vain", snap.Healthy(3, snap.OnVPN(3), snap.PendingConnectionTo(1, "100.64.0.3:2380")), "fail etcd-peer-addresses [cp-3]"},
 		{"two use an address from DHCP, and have a fixed one in the same network", snap.Healthy(3, snap.WithDHCP(2), snap.WithDHCP(3)), "note etcd-peer-addresses [cp-2 cp-3]"}, // vehagn/homelab#229
 		{"they reach it there", snap.Healthy(3, snap.OnVPN(3)), "warn etcd-peer-addresses [cp-3]"},
@@ -292,7 +292,7 @@ func TestTroublesOfNodes(t *testing.T) {
 			n.Kernel.Value.BootedAt = n.Kernel.Value.BootedAt.Add(time.Minute)
 		})), "warn versions-alike [cp-3]"},
 
-		// What the VIP needs on its segment, or from its cloud.
+		// The VIP's requirements on its segment or cloud.
 		{"another program manages the VIP", snap.Healthy(3, snap.ByKubeVIP), "warn vip-witnesses-agree [cp-1]"},
 		{"two links of the owner answer for the VIP", snap.Healthy(3, snap.TwoLinks(1), snap.ARPReplies(snap.MAC(1), snap.MAC(11))), "warn vip-segment [cp-1]"},
 		{"one of its two links does", snap.Healthy(3, snap.TwoLinks(1), snap.ARPReplies(snap.MAC(1))), ""},
@@ -301,7 +301,7 @@ func TestTroublesOfNodes(t *testing.T) {
 			return snap.Node(i, func(n *cluster.Node) { n.Version.Value.Platform, n.Campaigns.Value = "hcloud", nil })
 		})), "fail vip-campaigns [cp-1 cp-2 cp-3]"},
 
-		// What was not asked is not down.
+		// A component that was not queried does not count as down.
 		{"a snapshot of the command owner", snap.Healthy(3, snap.OwnershipFactsOnly), ""},
 		{"and a node is off", snap.Healthy(3, snap.OwnershipFactsOnly, snap.Down(3, cluster.NoConnection)), "fail nodes-answer [cp-3]"},
 		{"one of etcd", snap.Healthy(3, snap.All(func(i int) snap.Change {

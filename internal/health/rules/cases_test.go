@@ -13,28 +13,28 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// situation is a cluster with the problems that doctor finds there: severity, ID and nodes, as summed writes them.
+// situation is a cluster with the doctor's expected problems, in the format of formatProblems.
 type situation struct {
 	name     string
 	s        *cluster.Snapshot
 	problems string
 }
 
-// expectProblems judges each situation. The file in testdata has what doctor says of it.
+// expectProblems evaluates each situation, and compares the doctor's output with a file in testdata.
 func expectProblems(t *testing.T, file string, list []situation) {
 	t.Helper()
 	said := ""
 	for _, tt := range list {
 		a := checks.Assess(tt.s)
-		answer, problems := answer(tt.s)
+		answer, problems := doctorOutput(tt.s)
 		said += tt.name + "\n" + answer
-		if got := summed(problems); got != tt.problems {
+		if got := formatProblems(problems); got != tt.problems {
 			t.Errorf("%s: problems are %s; want %s", tt.name, got, tt.problems)
 		}
 		var explained []string
 		for _, p := range problems {
 			explained = append(explained, append(p.Explains, p.ID)...)
-			if p.What == "" || p.Severity != string(checks.Note) && p.So == "" {
+			if p.What == "" || (p.Severity != string(checks.Note) && p.So == "") {
 				t.Errorf("%s: %+v; want what it is and what it means", tt.name, p)
 			}
 			for _, n := range tt.s.Nodes {
@@ -56,8 +56,8 @@ func expectProblems(t *testing.T, file string, list []situation) {
 	golden.Compare(t, "testdata/"+file, said)
 }
 
-// answer is what doctor says of a cluster.
-func answer(s *cluster.Snapshot) (said string, problems []checks.Problem) {
+// doctorOutput returns the doctor's output and problems for a cluster.
+func doctorOutput(s *cluster.Snapshot) (said string, problems []checks.Problem) {
 	a := checks.Assess(s)
 	problems = a.Problems(a.Run(checks.All()))
 	for _, p := range problems {
@@ -79,7 +79,7 @@ func answer(s *cluster.Snapshot) (said string, problems []checks.Problem) {
 	return said, problems
 }
 
-// together marks a step that takes a node down while the one before may still be.
+// together marks a step that takes a node down while the previous node may still be down.
 const together = "TAKES DOWN TWO NODES AT ONCE"
 
 var reboots = regexp.MustCompile(`^talosctl -n \S+ reboot`)

@@ -10,8 +10,8 @@ import (
 	"github.com/vipctl/vipctl/pkg/vip"
 )
 
-// What becomes of the VIP is said only as far as it is known.
-// If the list of nodes is unknown, there may be others or none.
+// The output must not claim more about the VIP than is known. If the node list is incomplete, other nodes may
+// or may not exist.
 func TestOthersAreNotMadeUp(t *testing.T) {
 	v := checks.Assess(snap.Healthy(1, snap.EtcdStopped(1), snap.ReleaseVIP(), snap.VIPUnreachable, snap.Discovers(1))).VIPs[0]
 	if want := "no node reports owning the VIP, but the list of control plane nodes may be incomplete"; v.Verdict != vip.Unknown || v.Reason != want {
@@ -19,8 +19,9 @@ func TestOthersAreNotMadeUp(t *testing.T) {
 	}
 }
 
-// Another control-plane node that is not known may have the VIP: who answers for it is no stranger.
-func TestAnUnknownNodeIsNoStranger(t *testing.T) {
+// An undiscovered control plane node may own the VIP, so an unknown responder is not reported as a foreign
+// host.
+func TestUnknownNodeIsNotForeignHost(t *testing.T) {
 	s := snap.Healthy(1, snap.EtcdStopped(1), snap.ReleaseVIP(), snap.VIPUnreachable, snap.Discovers(1))
 	s.VIPs[0].ARP = cluster.Got([]cluster.ARPReply{{HardwareAddr: "02:00:00:00:00:09"}})
 	if v := checks.Assess(s).VIPs[0]; v.Verdict != vip.Unknown || len(v.Findings) > 0 {
@@ -39,8 +40,8 @@ func TestAHandoverIsNoReasonToReboot(t *testing.T) {
 	}
 }
 
-// Without a majority of etcd the owner cannot renew its lease.
-func TestOwnerWithoutAMajority(t *testing.T) {
+// Without etcd quorum, the owner cannot renew its lease.
+func TestOwnerWithoutQuorum(t *testing.T) {
 	for _, tt := range []struct {
 		name string
 		s    *cluster.Snapshot

@@ -2,7 +2,7 @@
 
 package rules_test
 
-// How often tests that try things at random do so.
+// The number of iterations of the randomized tests.
 const (
 	hidingTimes = 500
 	pairTimes   = 1 // of each pair

@@ -18,7 +18,7 @@ import (
 	"github.com/vipctl/vipctl/pkg/vip"
 )
 
-// hidings are ways in which facts are lost in life.
+// hidings lists the ways in which facts go missing in practice.
 var hidings = map[string]func(s *cluster.Snapshot, n *cluster.Node){
 	"the node cannot be reached from here": func(_ *cluster.Snapshot, n *cluster.Node) {
 		gone := snap.Missing[bool](cluster.NoConnection)
@@ -74,7 +74,8 @@ var hidings = map[string]func(s *cluster.Snapshot, n *cluster.Node){
 	},
 }
 
-// irreplaceable are snapshots in which a single fact shows what is so, and why no other can stand in for it.
+// irreplaceable lists the snapshots whose diagnosis depends on a single fact, with the reason why no other
+// fact can replace it.
 var irreplaceable = map[string]string{
 	"firewall-next-owner.json":                         onlyFromHere,
 	"delay-owner.json":                                 onlyThePort,
@@ -94,8 +95,8 @@ const (
 	onlyTheNode     = "one node is cut off from another: this snapshot lacks retransmissions, so connections with a node that is off look the same"
 )
 
-// TestHiding has the network lose answers at random layers, and takes other facts away from saved snapshots: an answer
-// becomes "unknown" at most, and no step is added that stops, wipes or restores anything.
+// TestHiding removes facts from saved snapshots and makes requests fail at random layers. A result may become
+// "unknown", but must not change otherwise. No step may be added that stops, wipes or restores anything.
 func TestHiding(t *testing.T) {
 	files, err := filepath.Glob(saved + "snapshots/*.json")
 	files = slices.DeleteFunc(files, func(file string) bool { return irreplaceable[filepath.Base(file)] != "" })
@@ -103,11 +104,11 @@ func TestHiding(t *testing.T) {
 		t.Fatal(files, err)
 	}
 	ways := slices.Sorted(maps.Keys(hidings))
-	seen, whole := map[string]*cluster.Snapshot{}, map[string]judgement{}
+	seen, whole := map[string]*cluster.Snapshot{}, map[string]evaluation{}
 	for _, file := range files {
 		name := strings.TrimSuffix(filepath.Base(file), ".json")
 		seen[name] = snapshot(t, name)
-		whole[name] = judged(checks.Assess(seen[name]))
+		whole[name] = evaluate(checks.Assess(seen[name]))
 	}
 	chance := rand.New(rand.NewPCG(1, 2)) //nolint:gosec // the same each time
 	told := map[string]bool{}
@@ -121,7 +122,7 @@ func TestHiding(t *testing.T) {
 			hidings[way](&hidden, n)
 			lost += fmt.Sprintf(" %s (%s);", way, n.Name)
 		}
-		for _, wrong := range madeUp(whole[name], judged(checks.Assess(&hidden))) {
+		for _, wrong := range unfoundedClaims(whole[name], evaluate(checks.Assess(&hidden))) {
 			if kind, _, _ := strings.Cut(wrong, ": "); !told[name+kind] {
 				told[name+kind] = true
 				t.Errorf("%s, where%s: %s", name, lost, wrong)
@@ -130,8 +131,8 @@ func TestHiding(t *testing.T) {
 	}
 }
 
-// judgement is what the commands say of a cluster.
-type judgement struct {
+// evaluation holds the results of the commands for one cluster.
+type evaluation struct {
 	vips     []checks.VIP
 	etcd     string
 	reboot   map[string]checks.Permission // by node
@@ -139,8 +140,8 @@ type judgement struct {
 	problems []checks.Problem
 }
 
-func judged(a *checks.Assessment) judgement {
-	said := judgement{vips: a.VIPs, etcd: a.Etcd().Verdict, reboot: map[string]checks.Permission{}, checks: map[string]checks.Status{}}
+func evaluate(a *checks.Assessment) evaluation {
+	said := evaluation{vips: a.VIPs, etcd: a.Etcd().Verdict, reboot: map[string]checks.Permission{}, checks: map[string]checks.Status{}}
 	list, _ := a.InOrder(checks.Reboot)
 	for _, p := range list {
 		said.reboot[p.Node] = p
@@ -153,17 +154,17 @@ func judged(a *checks.Assessment) judgement {
 	return said
 }
 
-// contradictions are the findings that another machine has the VIP or answers for it. With fewer facts it may be unknown which of
-// them applies.
+// contradictions lists the findings that another machine has the VIP or responds for it. With fewer facts, it
+// may be unclear which finding applies.
 var contradictions = []vip.Trouble{vip.TwoOwners, vip.ForeignHost, vip.LeftoverAddress, vip.StaticAddress, vip.StaleARP, vip.ProxyARP, vip.AnsweredElsewhere}
 
-// madeUp is what is said with fewer facts, and was not so with all of them.
-func madeUp(was, is judgement) (wrong []string) {
+// unfoundedClaims returns the results that appear with fewer facts but not with all facts.
+func unfoundedClaims(was, is evaluation) (wrong []string) {
 	found := func(format string, args ...any) { wrong = append(wrong, fmt.Sprintf(format, args...)) }
 	for i, v := range is.vips {
 		old := was.vips[i]
 		contradicted := slices.ContainsFunc(old.Findings, func(f checks.VIPFinding) bool { return slices.Contains(contradictions, f.Kind) })
-		weaker := v.Verdict == vip.Unknown || v.Verdict == vip.Owned && slices.Contains(old.Owners, v.Owner) || v.Verdict == vip.Disputed && contradicted
+		weaker := v.Verdict == vip.Unknown || (v.Verdict == vip.Owned && slices.Contains(old.Owners, v.Owner)) || (v.Verdict == vip.Disputed && contradicted)
 		if v.Verdict != old.Verdict && old.Verdict != vip.Unknown && !weaker {
 			found("verdict: %s is %s (%s); it was %s (%s)", v.Addr, v.Verdict, v.Reason, old.Verdict, old.Reason)
 		}
@@ -179,13 +180,13 @@ func madeUp(was, is judgement) (wrong []string) {
 	}
 	for name, now := range is.reboot {
 		before, asked := was.reboot[name]
-		isSilent := now.Answer == checks.Yes && strings.HasPrefix(now.Reason, name+" is unreachable") // what would keep it from starting again is not known
+		isSilent := now.Answer == checks.Yes && strings.HasPrefix(now.Reason, name+" is unreachable") // the obstacle to a restart is unknown
 		if asked && !isSilent && before.Answer != checks.CannotSay && now.Answer != checks.CannotSay && before.Answer != now.Answer {
 			found("can-i says %s: %s: %s; with all facts %s: %s", now.Answer, name, now.Reason, before.Answer, before.Reason)
 		}
 	}
 	for _, p := range is.problems {
-		seen := p.ID == rules.NodesAnswer || p.ID == rules.VIPSourcesAgree && was.checks[rules.VIPOneOwner] == checks.Fail // the latter by fewer sources
+		seen := p.ID == rules.NodesAnswer || (p.ID == rules.VIPSourcesAgree && was.checks[rules.VIPOneOwner] == checks.Fail) // the latter by fewer sources
 		if p.Severity == string(checks.Fail) && !seen && was.checks[p.ID] != checks.Fail && !was.ill(p.Nodes) {
 			found("problem %s: %s; with all facts: %s", p.ID, p.What, was.checks[p.ID])
 		}
@@ -198,14 +199,14 @@ func madeUp(was, is judgement) (wrong []string) {
 	return wrong
 }
 
-// harm is in what stops, wipes or restores something.
+// harm matches the steps that stop, wipe or restore something.
 var harm = regexp.MustCompile(`talosctl .*(reboot|shutdown|reset|upgrade|remove-member|bootstrap|apply-config|service \w+ (stop|restart)|db \.)|power-cycle|power button|power \S+ off`)
 
-// atNode is which node a command is sent to.
+// atNode matches the target node of a command.
 var atNode = regexp.MustCompile(` -n \S+`)
 
-// harmful are the steps that stop, wipe or restore something.
-func (j judgement) harmful() (steps []string) {
+// harmful returns the steps that stop, wipe or restore something.
+func (j evaluation) harmful() (steps []string) {
 	note := func(do []string) {
 		for _, step := range do {
 			if harm.MatchString(step) {
@@ -225,7 +226,7 @@ func (j judgement) harmful() (steps []string) {
 }
 
 // ill reports whether something was wrong with one of the nodes: it may be named by another check.
-func (j judgement) ill(nodes []string) bool {
+func (j evaluation) ill(nodes []string) bool {
 	return slices.ContainsFunc(j.problems, func(p checks.Problem) bool {
 		return p.Severity == string(checks.Fail) && slices.ContainsFunc(nodes, func(name string) bool { return slices.Contains(p.Nodes, name) })
 	})

@@ -11,15 +11,15 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// What is over has its time in the zone of whoever asks.
+// Past events are shown in the local time zone.
 func TestMain(m *testing.M) {
 	time.Local = time.UTC
 	m.Run()
 }
 
-// TestPastEvents has what doctor says of trouble that is over. Etcd logs up to half a minute late that it misses a member, and at once that it
-// has lost its leader. testdata/answers-past.txt has the words.
-func TestPast(t *testing.T) {
+// TestPastEvents checks the doctor's reports of past incidents. etcd logs a lost peer up to 30s late, and a
+// lost leader immediately. The output is in testdata/answers-past.txt.
+func TestPastEvents(t *testing.T) {
 	ids := []string{"", "a1", "a2", "a3"} // of the members on cp-1, cp-2 and cp-3; that on cp-1 leads
 	began := snap.TestTime.Add(-9 * time.Hour)
 	event := func(by int, what cluster.EventKind, of int, from, to time.Duration) snap.Change {
@@ -133,8 +133,8 @@ func TestPast(t *testing.T) {
 	})
 }
 
-// TestWhyAt has two troubles in a row: the answer is the one that had begun last.
-func TestWhyAt(t *testing.T) {
+// Of two consecutive incidents, DescribeEventAt returns the one that began last.
+func TestDescribeEventAt(t *testing.T) {
 	at := snap.TestTime.Add(-time.Hour)
 	event := func(by, of string, what cluster.EventKind, after, until time.Duration) snap.Change {
 		return func(s *cluster.Snapshot) {
@@ -146,7 +146,7 @@ func TestWhyAt(t *testing.T) {
 	const s = time.Second
 	d := rules.Diagnose(snap.Healthy(3, event("cp-1", "", cluster.EtcdEnded, 0, 0), event("cp-2", "a1", cluster.LeaderLost, 80*s, 81*s), event("cp-3", "a1", cluster.LeaderLost, 80*s, 81*s)))
 	for after, want := range map[time.Duration]string{-time.Hour: "", 5 * s: "etcd on cp-1 exited", 85 * s: "etcd held an election after losing contact with its leader on cp-1"} {
-		if got := d.DescribeEventAt(at.Add(after)); !strings.HasPrefix(got, want) || want == "" && got != "" {
+		if got := d.DescribeEventAt(at.Add(after)); !strings.HasPrefix(got, want) || (want == "" && got != "") {
 			t.Errorf("%v later: %q; want %q", after, got, want)
 		}
 	}

@@ -9,9 +9,11 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// What comes and goes, or is only slow: what a closer look finds after the first. testdata/answers-restless.txt has what doctor says.
-func TestWhatComesAndGoes(t *testing.T) {
-	// tried repeats the connections: each string has one letter for each of a node's: . good, s slow, x lost, - stalled.
+// TestIntermittentFaults covers intermittent and slow behavior, which only follow-up queries detect. The
+// doctor's output is in testdata/answers-restless.txt.
+func TestIntermittentFaults(t *testing.T) {
+	// tried sets the results of repeated connections. Each string has one character per connection to a node:
+	// . good, s slow, x lost, - stalled.
 	tried := func(nodes ...string) snap.Change {
 		return func(s *cluster.Snapshot) {
 			for i, results := range nodes {

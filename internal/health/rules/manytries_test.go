@@ -2,7 +2,7 @@
 
 package rules_test
 
-// How often tests that try things at random do so.
+// The number of iterations of the randomized tests.
 const (
 	hidingTimes = 10_000
 	pairTimes   = 30 // of each pair

@@ -15,7 +15,7 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// breakage is a fault that one node of a healthy cluster gets, or its VIP.
+// breakage is a fault to inject into one node of a healthy cluster, or into its VIP.
 type breakage struct {
 	name  string
 	check string // that names it
@@ -23,7 +23,7 @@ type breakage struct {
 	do    func(s *cluster.Snapshot, n *cluster.Node)
 }
 
-// restsOn is what a part needs on its node, beside the node itself.
+// restsOn lists the components that each component needs on its node, other than the node itself.
 var restsOn = map[string][]string{"disk": {"etcd"}, "quota": {"etcd"}, "apiserver": {"etcd", "kubelet"}}
 
 // hides reports whether the other fault cannot be seen on the same node.
@@ -42,7 +42,7 @@ var breakages = []breakage{
 		}
 		*n = cluster.Node{Name: n.Name, Addr: n.Addr, Reachable: snap.Missing[bool](cluster.NoConnection), APIServer: cluster.Got(cluster.APIServer{Reason: cluster.NoConnection, Error: "no route to host"})}
 	}},
-	{"no network", rules.NodesAnswer, "node", func(s *cluster.Snapshot, n *cluster.Node) { // the others have not given their connections up yet
+	{"no network", rules.NodesAnswer, "node", func(s *cluster.Snapshot, n *cluster.Node) { // the other members still have their connections
 		for i := range s.Nodes {
 			for j := range s.Nodes[i].Peers.Value {
 				if c := &s.Nodes[i].Peers.Value[j]; c.Remote.Addr() == n.Addr {
@@ -159,23 +159,26 @@ func stopAPIServer(n *cluster.Node) {
 // healthyClusters are saved snapshots in which nothing is wrong.
 var healthyClusters = []string{"healthy", "talos-healthy", "talos-1.14-healthy", "talos-main-healthy"}
 
-// has reports whether the VIP is on a node, so that no other machine's entry or address is wrong about that.
-func has(s *cluster.Snapshot, i int) bool { _, holds := s.Nodes[i].Holds(s.VIPs[0].Addr); return holds }
+// ownsVIP reports whether the node at index i has the VIP.
+func ownsVIP(s *cluster.Snapshot, i int) bool {
+	_, holds := s.Nodes[i].Holds(s.VIPs[0].Addr)
+	return holds
+}
 
-// named reports whether a problem is that of the fault on the node.
+// isNamed reports whether a problem corresponds to the fault on the node.
 func (b breakage) isNamed(problems []checks.Problem, node string) bool {
 	return slices.ContainsFunc(problems, func(p checks.Problem) bool {
 		return p.ID == b.check && (len(p.Nodes) == 0 || slices.Contains(p.Nodes, node))
 	})
 }
 
-// TestOneFault: whatever follows from a fault is no problem of its own.
+// The consequences of a single fault must not be reported as separate problems.
 func TestOneFault(t *testing.T) {
 	for _, base := range healthyClusters {
 		for _, fault := range breakages {
 			for i := range 3 {
 				s := snapshot(t, base)
-				if fault.part == "vip" && has(s, i) {
+				if fault.part == "vip" && ownsVIP(s, i) {
 					continue
 				}
 				if fault.part != "vip" {
@@ -185,7 +188,7 @@ func TestOneFault(t *testing.T) {
 				if fault.part == "vip" {
 					fault.do(s, &s.Nodes[i])
 				}
-				if said, problems := answer(s); len(problems) != 1 || !fault.isNamed(problems, s.Nodes[i].Name) {
+				if said, problems := doctorOutput(s); len(problems) != 1 || !fault.isNamed(problems, s.Nodes[i].Name) {
 					t.Errorf("%s with %s on %s: doctor says\n%swant that only", base, fault.name, s.Nodes[i].Name, said)
 				}
 			}
@@ -193,8 +196,8 @@ func TestOneFault(t *testing.T) {
 	}
 }
 
-// TestTwoFaults gives healthy clusters each pair of faults that have nothing to do with each other, on random nodes: doctor
-// names both.
+// TestTwoFaults injects each pair of unrelated faults into random nodes of healthy clusters. The doctor must
+// report both.
 func TestTwoFaults(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes several seconds")
@@ -225,12 +228,12 @@ func namesBoth(t *testing.T, chance *rand.Rand, one, other breakage) {
 	}
 	snap.Settle(s)
 	if other.part == "vip" {
-		for has(s, j) || i == j {
+		for ownsVIP(s, j) || i == j {
 			j = (j + 1) % 3
 		}
 		other.do(s, &s.Nodes[j])
 	}
-	said, problems := answer(s)
+	said, problems := doctorOutput(s)
 	what := fmt.Sprintf("%s with %s on %s, and %s on %s", base, one.name, s.Nodes[i].Name, other.name, s.Nodes[j].Name)
 	if !one.isNamed(problems, s.Nodes[i].Name) || !other.isNamed(problems, s.Nodes[j].Name) {
 		t.Errorf("%s: doctor says\n%swant both", what, said)

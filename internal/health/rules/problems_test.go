@@ -14,8 +14,8 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// summed writes each problem as "fail nodes-answer [cp-3]".
-func summed(problems []checks.Problem) string {
+// formatProblems formats each problem as "fail nodes-answer [cp-3]".
+func formatProblems(problems []checks.Problem) string {
 	var words []string
 	for _, p := range problems {
 		words = append(words, fmt.Sprint(p.Severity, " ", p.ID, " ", p.Nodes))
@@ -23,8 +23,8 @@ func summed(problems []checks.Problem) string {
 	return strings.Join(words, "; ")
 }
 
-// What follows from another problem is none of its own: each row is a kind of trouble, and
-// the only problems that it makes.
+// Consequences are not reported as separate problems. Each row has a fault and the only problems that it may
+// produce.
 func TestProblems(t *testing.T) {
 	two := snap.AddAddress(2, "192.0.2.50/32", "eth0")
 	noStage := snap.Node(3, func(n *cluster.Node) { n.Stage = snap.Missing[cluster.Stage](cluster.Failed) })
@@ -86,7 +86,7 @@ func TestProblems(t *testing.T) {
 				n.KubernetesReady.Value, n.Services.Value[1].Since = false, snap.TestTime.Add(-9*time.Second)
 			})), ""},
 
-		// Members of etcd.
+		// etcd members.
 		{"a cluster that was never bootstrapped", snap.Healthy(3, snap.All(snap.Leaderless), snap.All(func(i int) snap.Change { return snap.NonMember(i, "Preparing") }), snap.Discovers(3), snap.ReleaseVIP(), snap.VIPUnreachable), "fail etcd-bootstrapped []"},
 		{"one node was, and the others have not joined yet", snap.Healthy(3, snap.NonMember(2, "Preparing"), snap.NonMember(3, "Preparing")), "fail etcd-members-agree [cp-2 cp-3]"},
 		{"a member was removed, and its data is there", snap.Healthy(3, snap.NonMember(3, "Waiting"), snap.EtcdError(3, snap.WasRemoved)), "fail etcd-members-agree [cp-3]"},
@@ -185,7 +185,7 @@ func TestProblems(t *testing.T) {
 }
 
 // A remedy that takes a node down is not shown while etcd needs that node.
-func TestNoRemedyTakesDownWhoIsNeeded(t *testing.T) {
+func TestNoFixTakesDownRequiredNode(t *testing.T) {
 	leftover, two := snap.AddressSpec(1, "192.0.2.50/32", "eth0", ""), snap.AddAddress(2, "192.0.2.50/32", "eth0")
 	hangs := func(i int) snap.Change {
 		return snap.Node(i, func(n *cluster.Node) {

@@ -44,7 +44,7 @@ func (r doctorResult) problem(t *testing.T, id string) checks.Problem {
 	t.Helper()
 	i := slices.IndexFunc(r.problems, func(p checks.Problem) bool { return p.ID == id })
 	if i < 0 {
-		t.Fatalf("problems = %s; want one with the ID %s", summed(r.problems), id)
+		t.Fatalf("problems = %s; want one with the ID %s", formatProblems(r.problems), id)
 	}
 	return r.problems[i]
 }
@@ -67,7 +67,7 @@ func TestTalosSnapshotsMatchGoldenFile(t *testing.T) {
 func TestUnauthorizedResponsePassesButIsNotCalledReady(t *testing.T) {
 	got := runDoctor(snap.Healthy(3, snap.All(snap.RequiresAuthentication), snap.VIPResponse(snap.APIServer(1, 401))))
 	if got.verdict != checks.Pass {
-		t.Errorf("verdict = %s (%s); want pass", got.verdict, summed(got.problems))
+		t.Errorf("verdict = %s (%s); want pass", got.verdict, formatProblems(got.problems))
 	}
 	if line := got.lines[checks.Kubernetes]; line.Status != checks.Pass || strings.Contains(line.Text, "ready") {
 		t.Errorf("summary = %+v; want pass without a claim of readiness", line)
@@ -98,7 +98,7 @@ func TestReadyResponseOutweighsEtcdTimeout(t *testing.T) {
 	s.VIPs[0].APIServer.Value.Status = 200
 	got := runDoctor(s)
 	if got.verdict == checks.Fail || got.statuses[rules.APIServerReady] != checks.Pass {
-		t.Errorf("verdict = %s (%s); want no failure and ready kube-apiservers", got.verdict, summed(got.problems))
+		t.Errorf("verdict = %s (%s); want no failure and ready kube-apiservers", got.verdict, formatProblems(got.problems))
 	}
 }
 
@@ -145,7 +145,7 @@ func TestTimeoutsOfSlowNodesAreOneProblem(t *testing.T) {
 		}
 		isMissingFact := func(p checks.Problem) bool { return strings.Contains(p.What, "unknown") }
 		if slices.ContainsFunc(got.problems, isMissingFact) || got.verdict != checks.Warn {
-			t.Errorf("%s: problems = %s; want only warnings, and none for a missing fact", name, summed(got.problems))
+			t.Errorf("%s: problems = %s; want only warnings, and none for a missing fact", name, formatProblems(got.problems))
 		}
 	}
 }

@@ -48,7 +48,7 @@ func problemsOf(s *cluster.Snapshot) []checks.Problem {
 	return a.Problems(a.Run(checks.All()))
 }
 
-// The node that must be upgraded again may be, and the others only after that.
+// The node whose upgrade failed may be upgraded again. The other nodes must wait until then.
 func TestAFailedUpgradeIsRepeatedFirst(t *testing.T) {
 	a := checks.Assess(snap.Load(t, saved+"reported/upgrade-fell-back.json"))
 	for node, want := range map[string]string{

@@ -13,9 +13,8 @@ import (
 	"github.com/vipctl/vipctl/pkg/checks"
 )
 
-// The snapshots were saved by earlier versions: of healthy clusters, of every
-// fault that the lab can make, and of what operators ran into. testdata/verdicts.txt has the
-// verdict on each.
+// Earlier versions saved these snapshots of healthy clusters, of every lab fault, and of incidents that
+// operators reported. The verdicts are in testdata/verdicts.txt.
 func TestSavedSnapshots(t *testing.T) {
 	files, err := filepath.Glob(saved + "snapshots/*.json")
 	if err != nil || len(files) == 0 {
@@ -29,8 +28,7 @@ func TestSavedSnapshots(t *testing.T) {
 	golden.Compare(t, "testdata/verdicts.txt", said)
 }
 
-// verdict is the assessment in a few lines: the VIPs, etcd, the checks that do not pass, and
-// what to do about them.
+// verdict summarizes an assessment: the VIPs, etcd, the checks that do not pass, and their fixes.
 func verdict(a *checks.Assessment) string {
 	lines := ""
 	line := func(format string, args ...any) {
@@ -64,7 +62,8 @@ func verdict(a *checks.Assessment) string {
 	return lines
 }
 
-// The others are models of what operators reported. testdata/reported.txt has what is said of each first.
+// These snapshots model incidents that operators reported. The first problem of each is in
+// testdata/reported.txt.
 func TestReportedSnapshots(t *testing.T) {
 	files, err := filepath.Glob(saved + "reported/*.json")
 	if err != nil || len(files) == 0 {

@@ -69,7 +69,7 @@ func TestTheServiceIsNamed(t *testing.T) {
 	}
 }
 
-// Each kind of finding says what to do, in commands that name the nodes.
+// Each type of finding has a fix, with commands that name the nodes.
 func TestAdvice(t *testing.T) {
 	d := rules.Diagnose(snap.Healthy(3))
 	for _, kind := range vip.Troubles {
@@ -77,7 +77,7 @@ func TestAdvice(t *testing.T) {
 			continue
 		}
 		got := strings.Join(d.FixText(d.SymptomOfFinding(&d.VIPs[0], vip.Finding{Kind: kind, Node: "cp-2"})), "; ")
-		if !strings.Contains(got, "vipctl ") && !strings.Contains(got, "talosctl ") && !strings.Contains(got, "ip neigh ") && !strings.Contains(got, "kubectl ") ||
+		if (!strings.Contains(got, "vipctl ") && !strings.Contains(got, "talosctl ") && !strings.Contains(got, "ip neigh ") && !strings.Contains(got, "kubectl ")) ||
 			strings.Contains(got, "{") {
 			t.Errorf("advice on %s = %q; want a command that can be typed", kind, got)
 		}

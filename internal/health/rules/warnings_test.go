@@ -12,8 +12,8 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// warnings are the words with which doctor warns of actions. The first group names the nodes; without one, it means all that the
-// problem does not name.
+// warnings matches the doctor's warnings against actions. The first group names the nodes. Without that
+// group, the warning applies to all nodes that the problem does not name.
 var warnings = []struct {
 	words   *regexp.Regexp
 	actions []string
@@ -24,7 +24,7 @@ var warnings = []struct {
 	{regexp.MustCompile(`Do not upgrade any (?:more nodes|node except)|upgrade no other node|another node gets a new release`), []string{"upgrade"}},
 }
 
-// TestWarningsAreHeeded: can-i never allows what doctor warns of.
+// can-i must never allow an action that the doctor warns against.
 func TestWarningsAreHeeded(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes several seconds")
@@ -40,7 +40,7 @@ func TestWarningsAreHeeded(t *testing.T) {
 						isNamed := slices.Contains(p.Nodes, n.Name)
 						isMeant := !isNamed
 						if len(m) > 1 {
-							isMeant = regexp.MustCompile(`\b`+regexp.QuoteMeta(n.Name)+`\b`).MatchString(m[1]) || isNamed && (m[1] == "it" || m[1] == "them")
+							isMeant = regexp.MustCompile(`\b`+regexp.QuoteMeta(n.Name)+`\b`).MatchString(m[1]) || (isNamed && (m[1] == "it" || m[1] == "them"))
 						}
 						for _, action := range w.actions {
 							i := slices.IndexFunc(checks.Actions, func(a checks.Action) bool { return a.Name == action })
@@ -59,7 +59,8 @@ func TestWarningsAreHeeded(t *testing.T) {
 	}
 }
 
-// allSnapshots are the saved ones, and clusters with each trouble on one node and each pair of troubles on two.
+// allSnapshots returns the saved snapshots, and clusters with each fault on one node and each pair of faults
+// on two nodes.
 func allSnapshots(t *testing.T) map[string]*cluster.Snapshot {
 	t.Helper()
 	all := map[string]*cluster.Snapshot{}
