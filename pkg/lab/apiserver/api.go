@@ -28,18 +28,18 @@ import (
 )
 
 const (
-	// requestTime limits every request except watches (Kubernetes v1.36: requestTimeoutUpperBound of mutating
-	// requests).
-	requestTime = 34 * time.Second
-	// maxBody is the largest object (Kubernetes v1.36: MaxRequestBodyBytes).
+	// requestTimeout applies to every request except watches (Kubernetes v1.36: requestTimeoutUpperBound for
+	// mutating requests).
+	requestTimeout = 34 * time.Second
+	// maxBody is the maximum size of a request body (Kubernetes v1.36: MaxRequestBodyBytes).
 	maxBody = 3 << 20
 )
 
-// api serves the objects.
+// api serves the REST endpoints for Kubernetes objects.
 type api struct {
 	store    *store
 	protobuf runtime.Decoder // kubectl sends new objects in this format
-	ending   <-chan struct{} // closed when the server should stop, which ends watches
+	shutdown <-chan struct{} // closed on shutdown, which ends all watches
 }
 
 func newAPI(client *clientv3.Client, ending <-chan struct{}) *api {
@@ -47,7 +47,7 @@ func newAPI(client *clientv3.Client, ending <-chan struct{}) *api {
 	for _, k := range kinds() {
 		scheme.AddKnownTypeWithName(k.GroupVersionKind, k.empty)
 	}
-	return &api{store: &store{client}, protobuf: protobuf.NewSerializer(scheme, scheme), ending: ending}
+	return &api{store: &store{client}, protobuf: protobuf.NewSerializer(scheme, scheme), shutdown: ending}
 }
 
 // request is a client's request for objects of one kind.
@@ -62,7 +62,7 @@ type request struct {
 // register adds the routes for the objects of each kind.
 func (a *api) register(mux *http.ServeMux) {
 	for _, k := range kinds() {
-		all := urlOf(k.GroupVersion())
+		all := groupVersionPath(k.GroupVersion())
 		in := all + "/" + k.plural
 		if k.namespaced {
 			mux.Handle("GET "+in, a.handler(k, a.list))
@@ -74,7 +74,7 @@ func (a *api) register(mux *http.ServeMux) {
 		mux.Handle("DELETE "+in+"/{name}", a.handler(k, a.delete))
 		for _, verb := range []string{"PUT ", "PATCH "} {
 			mux.Handle(verb+in+"/{name}", a.handler(k, a.update))
-			// A client that reports a status sends the entire object, so this needs no special treatment.
+			// Status updates contain the entire object, so they need no special handling.
 			mux.Handle(verb+in+"/{name}/status", a.handler(k, a.update))
 		}
 	}
@@ -86,7 +86,7 @@ func (a *api) register(mux *http.ServeMux) {
 	})
 }
 
-// handler parses the request and calls f to answer it. If f returns an error, handler sends that to the client.
+// handler returns an HTTP handler that parses the request and calls f. An error from f is sent to the client.
 func (a *api) handler(k *kind, f func(http.ResponseWriter, *request) error) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		q := &request{Request: r, kind: k, namespace: r.PathValue("namespace"), name: r.PathValue("name")}
@@ -101,8 +101,8 @@ func (a *api) handler(k *kind, f func(http.ResponseWriter, *request) error) http
 			writeError(w, apierrors.NewBadRequest(err.Error()))
 			return
 		}
-		if !q.watches() {
-			ctx, cancel := context.WithTimeout(r.Context(), requestTime)
+		if !q.isWatch() {
+			ctx, cancel := context.WithTimeout(r.Context(), requestTimeout)
 			defer cancel()
 			q.Request = r.WithContext(ctx)
 		}
@@ -112,26 +112,26 @@ func (a *api) handler(k *kind, f func(http.ResponseWriter, *request) error) http
 	})
 }
 
-func (q *request) watches() bool {
+func (q *request) isWatch() bool {
 	on, _ := strconv.ParseBool(q.URL.Query().Get("watch"))
 	return on
 }
 
 // matches reports whether the object matches the selectors.
 func (q *request) matches(o *object) bool {
-	return q.labels.Matches(labels.Set(o.GetLabels())) && q.fields.Matches(fieldsOf{o})
+	return q.labels.Matches(labels.Set(o.GetLabels())) && q.fields.Matches(objectFields{o})
 }
 
 func (a *api) get(w http.ResponseWriter, q *request) error {
 	o, err := a.store.get(q.Context(), q.kind, q.namespace, q.name)
 	if err == nil {
-		writeJSON(w, http.StatusOK, q.shown(o))
+		writeJSON(w, http.StatusOK, q.render(o))
 	}
 	return err
 }
 
 func (a *api) list(w http.ResponseWriter, q *request) error {
-	if q.watches() {
+	if q.isWatch() {
 		return a.watch(w, q)
 	}
 	all, revision, err := a.store.list(q.Context(), q)
@@ -140,7 +140,7 @@ func (a *api) list(w http.ResponseWriter, q *request) error {
 	}
 	version := strconv.FormatInt(revision, 10)
 	if q.wantsTable() {
-		writeJSON(w, http.StatusOK, q.kind.table.of(all, version))
+		writeJSON(w, http.StatusOK, q.kind.table.build(all, version))
 		return nil
 	}
 	writeJSON(w, http.StatusOK, map[string]any{
@@ -151,7 +151,7 @@ func (a *api) list(w http.ResponseWriter, q *request) error {
 }
 
 func (a *api) create(w http.ResponseWriter, q *request) error {
-	body, err := q.body()
+	body, err := q.readBody()
 	if err != nil {
 		return err
 	}
@@ -165,13 +165,13 @@ func (a *api) create(w http.ResponseWriter, q *request) error {
 	if err := a.store.create(q.Context(), q.kind, o); err != nil {
 		return err
 	}
-	writeJSON(w, http.StatusCreated, q.shown(o))
+	writeJSON(w, http.StatusCreated, q.render(o))
 	return nil
 }
 
 // update replaces or patches an object, or its status.
 func (a *api) update(w http.ResponseWriter, q *request) error {
-	body, err := q.body()
+	body, err := q.readBody()
 	if err != nil {
 		return err
 	}
@@ -179,7 +179,7 @@ func (a *api) update(w http.ResponseWriter, q *request) error {
 		if q.Method != http.MethodPatch {
 			return a.decode(q, q.Header.Get("Content-Type"), body)
 		}
-		data, err := patched(q, old, body)
+		data, err := applyPatch(q, old, body)
 		if err != nil {
 			return nil, err
 		}
@@ -188,7 +188,7 @@ func (a *api) update(w http.ResponseWriter, q *request) error {
 	if err != nil {
 		return err
 	}
-	writeJSON(w, http.StatusOK, q.shown(o))
+	writeJSON(w, http.StatusOK, q.render(o))
 	return nil
 }
 
@@ -200,7 +200,7 @@ func (a *api) delete(w http.ResponseWriter, q *request) error {
 	return nil
 }
 
-func (q *request) body() ([]byte, error) {
+func (q *request) readBody() ([]byte, error) {
 	body, err := io.ReadAll(http.MaxBytesReader(nil, q.Body, maxBody))
 	if err != nil {
 		return nil, apierrors.NewBadRequest(err.Error())
@@ -231,8 +231,8 @@ func (a *api) decode(q *request, media string, body []byte) (*object, error) {
 	return o, nil
 }
 
-// patched applies a patch to the object, and returns the result as JSON.
-func patched(q *request, old *object, patch []byte) ([]byte, error) {
+// applyPatch applies a patch to the object and returns the result as JSON.
+func applyPatch(q *request, old *object, patch []byte) ([]byte, error) {
 	data, err := json.Marshal(old)
 	if err != nil {
 		return nil, err
@@ -252,16 +252,16 @@ func patched(q *request, old *object, patch []byte) ([]byte, error) {
 	return data, nil
 }
 
-// wantsTable reports whether the client asks for a table and the kind has one. Such clients also accept the
-// object itself.
+// wantsTable reports whether the client requested a table and the kind supports one. Clients that request a
+// table also accept the plain object.
 func (q *request) wantsTable() bool {
 	return q.kind.table != nil && strings.Contains(q.Header.Get("Accept"), "as=Table;v=v1;g=meta.k8s.io")
 }
 
-// shown returns an object in the format that the client asks for.
-func (q *request) shown(o *object) any {
+// render converts an object to the format that the client requested.
+func (q *request) render(o *object) any {
 	if q.wantsTable() {
-		return q.kind.table.of([]*object{o}, o.GetResourceVersion())
+		return q.kind.table.build([]*object{o}, o.GetResourceVersion())
 	}
 	return o
 }
@@ -269,12 +269,12 @@ func (q *request) shown(o *object) any {
 func statusType() metav1.TypeMeta { return metav1.TypeMeta{Kind: "Status", APIVersion: "v1"} }
 
 func writeError(w http.ResponseWriter, err error) {
-	status := statusOf(err)
+	status := toStatus(err)
 	writeJSON(w, int(status.Code), status)
 }
 
-// statusOf converts an error to the format for clients.
-func statusOf(err error) *metav1.Status {
+// toStatus converts an error to a Kubernetes Status.
+func toStatus(err error) *metav1.Status {
 	known, ok := errors.AsType[*apierrors.StatusError](err)
 	switch {
 	case ok:
@@ -291,5 +291,5 @@ func statusOf(err error) *metav1.Status {
 func writeJSON(w http.ResponseWriter, code int, v any) {
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(code)
-	_ = json.NewEncoder(w).Encode(v) // if this fails, the client has hung up
+	_ = json.NewEncoder(w).Encode(v) // fails only if the client has disconnected
 }

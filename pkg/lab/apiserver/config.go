@@ -1,12 +1,12 @@
 //go:build linux
 
-// Package apiserver is a small stand-in for a node's kube-apiserver: HTTPS with the node's own
-// certificate. It keeps its objects in the node's own etcd, and is healthy only if that is. Clients with a
-// certificate of the Kubernetes CA can do everything; all others get 401, because Talos turns anonymous access
-// off.
+// Package apiserver implements a minimal emulation of a node's kube-apiserver. It serves HTTPS with the
+// node's certificate, stores objects in the local etcd member, and is healthy only if that member is healthy.
+// Clients with a certificate from the Kubernetes CA have full access. All other clients get HTTP 401, because
+// Talos disables anonymous access.
 //
-// It serves nodes, pods, config maps, leases and a few more kinds, in the way that kubectl and client-go need.
-// It has no admission, defaults, server-side apply, dry run or finalizers.
+// The server supports nodes, pods, config maps, leases and a few other kinds, to the extent that kubectl and
+// client-go require. It does not implement admission, defaulting, server-side apply, dry runs or finalizers.
 //
 // Its exported names may change at any time.
 package apiserver
@@ -28,19 +28,21 @@ type Config struct {
 	Etcd  pki.EtcdFiles      `json:"etcd"`
 	// KubernetesVersion is the version that /version reports: "v1.36.3".
 	KubernetesVersion string `json:"kubernetesVersion"`
-	// Advertise is the address and the port at which others reach it. Listen defaults to that port of all addresses.
+	// Advertise is the address and port that the server advertises. Listen defaults to the same port on all
+	// addresses.
 	Advertise netip.AddrPort `json:"advertise"`
 	Listen    string         `json:"listen,omitempty"`
 	// EtcdEndpoint is the URL of the node's own etcd.
 	EtcdEndpoint string `json:"etcdEndpoint"`
-	// UnreadyFile makes /readyz fail while a file with that name exists. Everything else is still served.
+	// UnreadyFile is the path of a marker file. While the file exists, /readyz fails and all other requests
+	// are served normally.
 	UnreadyFile string `json:"unreadyFile,omitempty"`
-	// OpenHealth makes /livez, /readyz and /healthz also answer clients without a certificate.
+	// OpenHealth serves /livez, /readyz and /healthz without authentication.
 	OpenHealth bool `json:"openHealth,omitempty"`
 }
 
-// Command writes cfg to configPath and returns the command, not yet started,
-// that runs the API server as a child. The caller sets ExtraFiles.
+// Command writes cfg to configPath and returns a command that runs the API server as a child process. The
+// caller must set ExtraFiles and start the command.
 func Command(cfg Config, configPath string) (*exec.Cmd, error) {
 	return process.Configured(process.APIServer, configPath, cfg)
 }

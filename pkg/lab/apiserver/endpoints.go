@@ -20,11 +20,12 @@ import (
 )
 
 const (
-	// endpointEvery is how often a kube-apiserver renews its entry among the endpoints of the service kubernetes, and
-	// endpointTTL the entry's lease in seconds (Kubernetes v1.36 pkg/controlplane/instance.go).
-	endpointEvery = 10 * time.Second
-	endpointTTL   = 15
-	// endpointPoll is how often it checks whether it is ready, before its first entry.
+	// endpointRenewInterval is how often a kube-apiserver renews its endpoint of the kubernetes service.
+	// endpointTTL is the TTL of the endpoint's lease in seconds (Kubernetes v1.36
+	// pkg/controlplane/instance.go).
+	endpointRenewInterval = 10 * time.Second
+	endpointTTL           = 15
+	// endpointPoll is how often the server checks its readiness before it first registers its endpoint.
 	endpointPoll = 100 * time.Millisecond
 
 	masterLeases = "/registry/masterleases/"
@@ -32,38 +33,38 @@ const (
 	serviceSlice = "/registry/endpointslices/default/" + serviceName
 )
 
-// endpoints keeps the server's entry among the endpoints of the service kubernetes, which others read in etcd: which
-// kube-apiservers there are, and their port.
-type endpoints struct {
+// endpointReconciler maintains this server's endpoint of the kubernetes service. Clients read the endpoints
+// from etcd to discover the kube-apiservers and their port.
+type endpointReconciler struct {
 	etcd *clientv3.Client
 	own  netip.AddrPort
 }
 
-func (e endpoints) key() string { return masterLeases + e.own.Addr().String() }
+func (e endpointReconciler) key() string { return masterLeases + e.own.Addr().String() }
 
-// keep removes what is left of the server's last run and adds the entry once the server is ready. From then on it
-// renews the entry until ctx ends, ready or not, as a real one does (Kubernetes v1.36
-// pkg/controlplane/controller/kubernetesservice/controller.go).
-func (e endpoints) keep(ctx context.Context, ready func(context.Context) bool) {
+// run removes the endpoint from the server's previous run and registers the endpoint once the server is
+// ready. Like a real kube-apiserver, it then renews the endpoint regardless of readiness until ctx is done
+// (Kubernetes v1.36 pkg/controlplane/controller/kubernetesservice/controller.go).
+func (e endpointReconciler) run(ctx context.Context, ready func(context.Context) bool) {
 	for e.remove(ctx) != nil && background.Pause(ctx, endpointPoll) {
 	}
 	for !ready(ctx) && background.Pause(ctx, endpointPoll) {
 	}
-	for wait := time.Duration(0); background.Pause(ctx, wait); wait = endpointEvery {
-		_ = e.renew(ctx) // the next one is in time, too, unless etcd fails for longer
+	for wait := time.Duration(0); background.Pause(ctx, wait); wait = endpointRenewInterval {
+		_ = e.renew(ctx) // errors are retried at the next interval
 	}
 }
 
-// renew writes the entry with a new lease.
-func (e endpoints) renew(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, endpointEvery)
+// renew writes the endpoint with a new lease.
+func (e endpointReconciler) renew(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, endpointRenewInterval)
 	defer cancel()
 	lease, err := e.etcd.Grant(ctx, endpointTTL)
 	if err != nil {
 		return err
 	}
 	//nolint:staticcheck // a kube-apiserver still stores its lease like this
-	value, err := encode(&corev1.Endpoints{
+	value, err := encodeProtobuf(&corev1.Endpoints{
 		TypeMeta: metav1.TypeMeta{APIVersion: "v1", Kind: "Endpoints"},
 		Subsets:  []corev1.EndpointSubset{{Addresses: []corev1.EndpointAddress{{IP: e.own.Addr().String()}}}},
 	})
@@ -76,15 +77,16 @@ func (e endpoints) renew(ctx context.Context) error {
 	return e.publish(ctx)
 }
 
-// withdraw is remove for a server that stops: it does not wait long for an etcd that has stopped, too.
-func (e endpoints) withdraw(ctx context.Context) error {
+// withdraw removes the endpoint during shutdown. It uses a short timeout, because etcd may have stopped as
+// well.
+func (e endpointReconciler) withdraw(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, endpointPoll)
 	defer cancel()
 	return e.remove(ctx)
 }
 
-// remove deletes the entry, if there is one.
-func (e endpoints) remove(ctx context.Context) error {
+// remove deletes the endpoint, if it exists.
+func (e endpointReconciler) remove(ctx context.Context) error {
 	resp, err := e.etcd.Delete(ctx, e.key())
 	if err != nil || resp.Deleted == 0 {
 		return err
@@ -92,8 +94,8 @@ func (e endpoints) remove(ctx context.Context) error {
 	return e.publish(ctx)
 }
 
-// publish updates the service's EndpointSlice, which has the addresses of all entries.
-func (e endpoints) publish(ctx context.Context) error {
+// publish updates the service's EndpointSlice with the addresses of all registered servers.
+func (e endpointReconciler) publish(ctx context.Context) error {
 	entries, err := e.etcd.Get(ctx, masterLeases, clientv3.WithPrefix(), clientv3.WithKeysOnly())
 	if err != nil {
 		return err
@@ -114,18 +116,18 @@ func (e endpoints) publish(ctx context.Context) error {
 			Addresses: []string{path.Base(string(entry.Key))}, Conditions: discoveryv1.EndpointConditions{Ready: new(true)},
 		})
 	}
-	value, err := encode(slice)
+	value, err := encodeProtobuf(slice)
 	if err != nil {
 		return err
 	}
-	// Only a change is written.
+	// Write the slice only if it has changed.
 	_, err = e.etcd.Txn(ctx).If(clientv3.Compare(clientv3.Value(serviceSlice), "=", value)).Else(clientv3.OpPut(serviceSlice, value)).Commit()
 	return err
 }
 
-// encode returns the object as a kube-apiserver stores it. Unlike the other objects of this server, these are also read
-// in etcd itself.
-func encode(o runtime.Object) (string, error) {
+// encodeProtobuf encodes the object in the storage format of a real kube-apiserver. The endpoint objects need
+// this format because clients read them directly from etcd.
+func encodeProtobuf(o runtime.Object) (string, error) {
 	var value bytes.Buffer
 	err := protobuf.NewSerializer(nil, nil).Encode(o, &value)
 	return value.String(), err

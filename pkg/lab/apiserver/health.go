@@ -15,27 +15,27 @@ import (
 )
 
 const (
-	// etcdTimeout is how long etcd has to answer (kube-apiserver's default for --etcd-readycheck-timeout and
-	// --etcd-healthcheck-timeout).
+	// etcdTimeout is the timeout for the etcd check (the kube-apiserver default for --etcd-readycheck-timeout
+	// and --etcd-healthcheck-timeout).
 	etcdTimeout = 2 * time.Second
 	// healthKey is the key that kube-apiserver reads.
 	healthKey = "/registry/health"
 )
 
-// health answers /livez, /readyz and /healthz.
+// health serves /livez, /readyz and /healthz.
 type health struct {
 	etcd        *clientv3.Client
 	unreadyFile string // makes readyz fail while it exists; "" means none
 }
 
-// check is one line of a report. Its name is kube-apiserver's.
+// check is the result of a single health check. Check names match the real kube-apiserver.
 type check struct {
 	name   string
 	passed bool
 }
 
-// checks runs the checks of a report. The read from etcd is linearizable, so it needs a quorum.
-func (h *health) checks(ctx context.Context, report string) []check {
+// runChecks runs the checks for a health endpoint. The etcd read is linearizable, so it requires quorum.
+func (h *health) runChecks(ctx context.Context, report string) []check {
 	ctx, cancel := context.WithTimeout(ctx, etcdTimeout)
 	defer cancel()
 	_, err := h.etcd.Get(ctx, healthKey)
@@ -48,17 +48,18 @@ func (h *health) checks(ctx context.Context, report string) []check {
 }
 
 // ready reports whether every check of /readyz passes.
-func (h *health) ready(ctx context.Context) bool {
-	return !slices.ContainsFunc(h.checks(ctx, "readyz"), func(c check) bool { return !c.passed })
+func (h *health) isReady(ctx context.Context) bool {
+	return !slices.ContainsFunc(h.runChecks(ctx, "readyz"), func(c check) bool { return !c.passed })
 }
 
-// answer answers like kube-apiserver: with "ok", or with a line for each check if the request has ?verbose. If
-// a check failed, it answers 500 and the lines.
-func (h *health) answer(report string) http.HandlerFunc {
+// handler returns the handler for a health endpoint. Like kube-apiserver, it responds with "ok", or with one
+// line per check if the request has ?verbose. If a check fails, it responds with HTTP 500 and one line per
+// check.
+func (h *health) handler(report string) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		var lines strings.Builder
 		verdict := "passed"
-		for _, c := range h.checks(r.Context(), report) {
+		for _, c := range h.runChecks(r.Context(), report) {
 			if c.passed {
 				fmt.Fprintf(&lines, "[+]%s ok\n", c.name)
 			} else {

@@ -17,15 +17,16 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 )
 
-// kind is a kind of object that the API server keeps.
+// kind describes a type of object that the API server stores.
 type kind struct {
 	schema.GroupVersionKind
 	plural     string
 	short      string
 	namespaced bool
-	// empty is an object of the kind. Its Go type determines how to read protobuf and how to merge lists.
+	// empty is a zero object of the kind. Its Go type determines how protobuf is decoded and how lists are
+	// merged.
 	empty runtime.Object
-	// table has the columns for the objects. If it is nil, clients choose them.
+	// table defines the columns for table output. If it is nil, clients choose the columns.
 	table *table
 }
 
@@ -55,25 +56,25 @@ func (k *kind) groupResource() schema.GroupResource {
 	return schema.GroupResource{Group: k.Group, Resource: k.plural}
 }
 
-// urlOf returns the path of the kinds of a group and version.
-func urlOf(gv schema.GroupVersion) string {
+// groupVersionPath returns the URL path of an API group version.
+func groupVersionPath(gv schema.GroupVersion) string {
 	if gv.Group == "" {
 		return "/api/" + gv.Version
 	}
 	return path.Join("/apis", gv.Group, gv.Version)
 }
 
-// discovery serves the documents from which clients learn what kinds there are.
-func discovery(mux *http.ServeMux) {
+// registerDiscovery registers the discovery and OpenAPI endpoints.
+func registerDiscovery(mux *http.ServeMux) {
 	groups := &metav1.APIGroupList{TypeMeta: metav1.TypeMeta{Kind: "APIGroupList", APIVersion: "v1"}, Groups: []metav1.APIGroup{}}
 	lists, openAPI := map[schema.GroupVersion]*metav1.APIResourceList{}, map[string]any{}
 	for _, k := range kinds() {
 		gv := k.GroupVersion()
 		if lists[gv] == nil {
 			lists[gv] = &metav1.APIResourceList{TypeMeta: metav1.TypeMeta{Kind: "APIResourceList", APIVersion: "v1"}, GroupVersion: gv.String()}
-			answer(mux, urlOf(gv), lists[gv])
-			answer(mux, "/openapi/v3"+urlOf(gv), openAPIOf(gv))
-			openAPI[strings.TrimPrefix(urlOf(gv), "/")] = map[string]string{"serverRelativeURL": "/openapi/v3" + urlOf(gv)}
+			handleStatic(mux, groupVersionPath(gv), lists[gv])
+			handleStatic(mux, "/openapi/v3"+groupVersionPath(gv), newOpenAPIDocument(gv))
+			openAPI[strings.TrimPrefix(groupVersionPath(gv), "/")] = map[string]string{"serverRelativeURL": "/openapi/v3" + groupVersionPath(gv)}
 			if gv.Group != "" {
 				version := metav1.GroupVersionForDiscovery{GroupVersion: gv.String(), Version: gv.Version}
 				groups.Groups = append(groups.Groups, metav1.APIGroup{
@@ -90,18 +91,19 @@ func discovery(mux *http.ServeMux) {
 			Verbs: []string{"create", "delete", "get", "list", "patch", "update", "watch"}, ShortNames: slices.DeleteFunc([]string{k.short}, func(s string) bool { return s == "" }),
 		})
 	}
-	answer(mux, "/api", &metav1.APIVersions{TypeMeta: metav1.TypeMeta{Kind: "APIVersions"}, Versions: []string{"v1"}})
-	answer(mux, "/apis", groups)
-	answer(mux, "/openapi/v3", map[string]any{"paths": openAPI})
+	handleStatic(mux, "/api", &metav1.APIVersions{TypeMeta: metav1.TypeMeta{Kind: "APIVersions"}, Versions: []string{"v1"}})
+	handleStatic(mux, "/apis", groups)
+	handleStatic(mux, "/openapi/v3", map[string]any{"paths": openAPI})
 }
 
-// openAPIOf returns a minimal document: each kind can be patched, and the server validates fields. Without
-// that, "kubectl apply" would need a schema to validate them itself.
-func openAPIOf(gv schema.GroupVersion) any {
+// newOpenAPIDocument returns a minimal OpenAPI document, which declares that each kind can be patched and
+// that the server validates fields. Otherwise, "kubectl apply" would need a full schema for client-side
+// validation.
+func newOpenAPIDocument(gv schema.GroupVersion) any {
 	paths := map[string]any{}
 	for _, k := range kinds() {
 		if k.GroupVersion() == gv {
-			paths[urlOf(gv)+"/"+k.plural+"/{name}"] = map[string]any{"patch": map[string]any{
+			paths[groupVersionPath(gv)+"/"+k.plural+"/{name}"] = map[string]any{"patch": map[string]any{
 				"parameters":                      []any{map[string]any{"name": "fieldValidation", "in": "query", "schema": map[string]any{"type": "string"}}},
 				"responses":                       map[string]any{"200": map[string]any{"description": "OK"}},
 				"x-kubernetes-group-version-kind": map[string]any{"group": k.Group, "version": k.Version, "kind": k.Kind},
@@ -111,7 +113,7 @@ func openAPIOf(gv schema.GroupVersion) any {
 	return map[string]any{"openapi": "3.0.0", "info": map[string]any{"title": "Kubernetes", "version": "unversioned"}, "paths": paths}
 }
 
-// answer makes a path always answer GET with the same value.
-func answer(mux *http.ServeMux, path string, v any) {
+// handleStatic registers a GET handler that always responds with v as JSON.
+func handleStatic(mux *http.ServeMux, path string, v any) {
 	mux.HandleFunc("GET "+path, func(w http.ResponseWriter, _ *http.Request) { writeJSON(w, http.StatusOK, v) })
 }

@@ -27,17 +27,17 @@ import (
 	"github.com/vipctl/vipctl/pkg/lab/truth"
 )
 
-// stopTimeout is how long running requests can continue after SIGTERM. Watches end at once.
+// stopTimeout is how long in-flight requests can continue after SIGTERM. Watches end immediately.
 const stopTimeout = 500 * time.Millisecond
 
-// Main is the child process of Command. It returns the exit code: 0 after a
+// Main is the entry point of the process that Command starts. It returns the exit code, which is 0 after a
 // graceful stop by SIGTERM.
 func Main(configPath string) int {
 	cfg, err := process.ReadConfig[Config](process.APIServer, configPath)
 	if err != nil {
-		return fail(err)
+		return logFatal(err)
 	}
-	// The terminal's Ctrl-C is for the command that runs in the lab.
+	// Ctrl-C in the terminal is meant for the user's command, not for lab processes.
 	signal.Ignore(syscall.SIGINT)
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
 	defer stop()
@@ -45,12 +45,12 @@ func Main(configPath string) int {
 	defer func() { _ = events.Close() }()
 	fmt.Fprintf(os.Stderr, "%s       1 server.go:1] the lab's stand-in for kube-apiserver serves on %s\n", time.Now().UTC().Format("I0102 15:04:05.000000"), cfg.listen())
 	if err := Serve(ctx, cfg, truth.NewWriter(cfg.Node, events)); err != nil {
-		return fail(err)
+		return logFatal(err)
 	}
 	return 0
 }
 
-func fail(err error) int {
+func logFatal(err error) int {
 	fmt.Fprintln(os.Stderr, "apiserver:", err)
 	return 1
 }
@@ -77,20 +77,20 @@ func Serve(ctx context.Context, cfg Config, events truth.Recorder) error {
 	open := http.NewServeMux() // without authentication
 	state := &health{etcd: client, unreadyFile: cfg.UnreadyFile}
 	for _, report := range []string{"livez", "readyz", "healthz"} {
-		answer := state.answer(report)
-		mux.HandleFunc("GET /"+report, answer)
+		handler := state.handler(report)
+		mux.HandleFunc("GET /"+report, handler)
 		if cfg.OpenHealth {
-			open.HandleFunc("GET /"+report, answer)
+			open.HandleFunc("GET /"+report, handler)
 		}
 	}
-	open.Handle("/", authenticated(authorities, mux))
-	answer(mux, "/version", versionInfo(cfg.KubernetesVersion))
-	discovery(mux)
+	open.Handle("/", requireClientCert(authorities, mux))
+	handleStatic(mux, "/version", versionInfo(cfg.KubernetesVersion))
+	registerDiscovery(mux)
 	api := newAPI(client, ctx.Done())
 	api.register(mux)
 	go api.store.createNamespaces(ctx)
-	entry := endpoints{client, cfg.Advertise}
-	stopRenewing := background.Start(func(ctx context.Context) { entry.keep(ctx, state.ready) })
+	entry := endpointReconciler{client, cfg.Advertise}
+	stopRenewing := background.Start(func(ctx context.Context) { entry.run(ctx, state.isReady) })
 	defer stopRenewing()
 	server := &http.Server{
 		Handler:           open,
@@ -99,7 +99,7 @@ func Serve(ctx context.Context, cfg Config, events truth.Recorder) error {
 		TLSConfig: &tls.Config{
 			MinVersion:   tls.VersionTLS12,
 			Certificates: []tls.Certificate{cert},
-			// A certificate that does not verify makes a request anonymous, but does not end the handshake.
+			// An invalid client certificate makes the request anonymous instead of failing the handshake.
 			ClientAuth: tls.RequestClientCert,
 			ClientCAs:  authorities,
 		},
@@ -114,7 +114,7 @@ func Serve(ctx context.Context, cfg Config, events truth.Recorder) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopTimeout)
 	defer cancel()
 	stopRenewing()
-	_ = entry.withdraw(ctx) // otherwise it ends with its lease
+	_ = entry.withdraw(ctx) // on failure, the endpoint expires with its lease
 	if err := server.Shutdown(ctx); errors.Is(err, context.DeadlineExceeded) {
 		return server.Close()
 	}
@@ -131,10 +131,10 @@ func versionInfo(version string) map[string]string {
 	}
 }
 
-// authenticated answers 401 to clients without a certificate of the CAs.
-func authenticated(authorities *x509.CertPool, next http.Handler) http.Handler {
+// requireClientCert responds with HTTP 401 to clients without a certificate from one of the CAs.
+func requireClientCert(authorities *x509.CertPool, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if !trusted(authorities, r.TLS.PeerCertificates) {
+		if !isTrusted(authorities, r.TLS.PeerCertificates) {
 			writeError(w, apierrors.NewUnauthorized("Unauthorized"))
 			return
 		}
@@ -142,7 +142,7 @@ func authenticated(authorities *x509.CertPool, next http.Handler) http.Handler {
 	})
 }
 
-func trusted(authorities *x509.CertPool, chain []*x509.Certificate) bool {
+func isTrusted(authorities *x509.CertPool, chain []*x509.Certificate) bool {
 	if len(chain) == 0 {
 		return false
 	}

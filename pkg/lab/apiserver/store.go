@@ -24,14 +24,14 @@ import (
 // object is a Kubernetes object of any kind.
 type object = unstructured.Unstructured
 
-// fieldsOf lets field selectors such as "status.phase" read an object.
-type fieldsOf struct{ *object }
+// objectFields adapts an object for field selectors such as "status.phase".
+type objectFields struct{ *object }
 
 // Has reports whether the object has the field.
-func (f fieldsOf) Has(field string) bool { return f.Get(field) != "" }
+func (f objectFields) Has(field string) bool { return f.Get(field) != "" }
 
 // Get returns the field's value as text.
-func (f fieldsOf) Get(field string) string {
+func (f objectFields) Get(field string) string {
 	value, found, _ := unstructured.NestedFieldNoCopy(f.Object, strings.Split(field, ".")...)
 	if !found {
 		return ""
@@ -39,12 +39,12 @@ func (f fieldsOf) Get(field string) string {
 	return fmt.Sprint(value)
 }
 
-// store keeps objects in the node's etcd as kube-apiserver does: an object's
-// resource version is the revision that wrote it, a list's that of the read.
+// store stores objects in etcd. As in kube-apiserver, an object's resource version is its modification
+// revision, and a list's resource version is the revision of the read.
 type store struct{ *clientv3.Client }
 
-// key returns the key of an object in etcd. Without a name it is the prefix of all objects in the namespace,
-// and without a namespace that of all objects of the kind.
+// key returns an object's etcd key. With an empty name, it returns the prefix for the namespace. With an
+// empty namespace as well, it returns the prefix for the kind.
 func (k *kind) key(namespace, name string) string {
 	return path.Join("/registry", k.Group, k.plural, namespace) + "/" + name
 }
@@ -69,7 +69,7 @@ func (s *store) get(ctx context.Context, k *kind, namespace, name string) (*obje
 	return decode(resp.Kvs[0])
 }
 
-// list returns the objects that the request asks for, and the revision of the read.
+// list returns the objects that match the request, and the revision of the read.
 func (s *store) list(ctx context.Context, q *request) (all []*object, revision int64, err error) {
 	resp, err := s.Get(ctx, q.kind.key(q.namespace, ""), clientv3.WithPrefix())
 	if err != nil {
@@ -87,7 +87,7 @@ func (s *store) list(ctx context.Context, q *request) (all []*object, revision i
 	return all, resp.Header.Revision, nil
 }
 
-// createNamespaces creates the namespaces that every cluster has, as soon as etcd answers.
+// createNamespaces creates the default namespaces, retrying until etcd is available.
 func (s *store) createNamespaces(ctx context.Context) {
 	for _, name := range []string{metav1.NamespaceDefault, metav1.NamespaceSystem, metav1.NamespacePublic, corev1.NamespaceNodeLease} {
 		o := &object{Object: map[string]any{"status": map[string]any{"phase": string(corev1.NamespaceActive)}}}
@@ -110,8 +110,8 @@ func (s *store) create(ctx context.Context, k *kind, o *object) error {
 	return err
 }
 
-// put writes the object if its key still has that version, and reports whether it had. The version "0" means
-// that the key does not exist.
+// put writes the object if its key is still at the given version, and reports whether the write happened.
+// Version "0" requires that the key does not exist.
 func (s *store) put(ctx context.Context, k *kind, o *object, version string) (bool, error) {
 	o.SetResourceVersion("")
 	value, err := o.MarshalJSON()
@@ -119,7 +119,7 @@ func (s *store) put(ctx context.Context, k *kind, o *object, version string) (bo
 		return false, err
 	}
 	key := k.key(o.GetNamespace(), o.GetName())
-	resp, err := s.Txn(ctx).If(unchanged(key, version)).Then(clientv3.OpPut(key, string(value))).Commit()
+	resp, err := s.Txn(ctx).If(compareModRevision(key, version)).Then(clientv3.OpPut(key, string(value))).Commit()
 	if err != nil {
 		return false, err
 	}
@@ -127,13 +127,13 @@ func (s *store) put(ctx context.Context, k *kind, o *object, version string) (bo
 	return resp.Succeeded, nil
 }
 
-func unchanged(key, version string) clientv3.Cmp {
-	revision, _ := strconv.ParseInt(version, 10, 64) // decode wrote it
+func compareModRevision(key, version string) clientv3.Cmp {
+	revision, _ := strconv.ParseInt(version, 10, 64) // always valid, because decode formatted it
 	return clientv3.Compare(clientv3.ModRevision(key), "=", revision)
 }
 
-// update replaces an object by the result of change. If the result has a resource version, it must be the
-// current one. If it has none and another client has written the object meanwhile, change is called again.
+// update replaces an object with the result of change. If the result has a resource version, that version
+// must be current. Otherwise, update calls change again after a concurrent write.
 func (s *store) update(ctx context.Context, k *kind, namespace, name string, change func(old *object) (*object, error)) (*object, error) {
 	for {
 		old, err := s.get(ctx, k, namespace, name)

@@ -13,10 +13,10 @@ import (
 	utiljson "k8s.io/apimachinery/pkg/util/json"
 )
 
-// What a strategic merge patch can have besides fields.
+// Directives in a strategic merge patch.
 const (
 	patchDirective  = "$patch"      // delete or replace
-	retainKeys      = "$retainKeys" // only these remain
+	retainKeys      = "$retainKeys" // all other fields are removed
 	deleteFromList  = "$deleteFromPrimitiveList/"
 	setElementOrder = "$setElementOrder/"
 )
@@ -38,7 +38,7 @@ func strategicMerge(data, patch []byte, kind any) ([]byte, error) {
 	return json.Marshal(merged)
 }
 
-// mergeObject applies the patch to old, which it changes. The Go type determines how lists are merged.
+// mergeObject applies the patch to old in place. The Go type t determines how lists are merged.
 func mergeObject(old, patch map[string]any, t reflect.Type) (map[string]any, error) {
 	switch directive := patch[patchDirective]; directive {
 	case nil:
@@ -53,12 +53,12 @@ func mergeObject(old, patch map[string]any, t reflect.Type) (map[string]any, err
 	if old == nil {
 		old = make(map[string]any)
 	}
-	shorten(old, patch)
+	applyDeletions(old, patch)
 	for name, value := range patch {
 		if strings.HasPrefix(name, "$") {
 			continue
 		}
-		f, err := fieldOf(t, name)
+		f, err := lookupField(t, name)
 		if err != nil {
 			return nil, err
 		}
@@ -70,7 +70,7 @@ func mergeObject(old, patch map[string]any, t reflect.Type) (map[string]any, err
 	}
 	for name, order := range patch {
 		if list, ok := strings.CutPrefix(name, setElementOrder); ok {
-			f, err := fieldOf(t, list)
+			f, err := lookupField(t, list)
 			if err != nil {
 				return nil, err
 			}
@@ -80,17 +80,17 @@ func mergeObject(old, patch map[string]any, t reflect.Type) (map[string]any, err
 	return old, nil
 }
 
-// shorten removes the list elements that the patch names in deleteFromList, and the fields that it does not
-// name in retainKeys.
-func shorten(old, patch map[string]any) {
+// applyDeletions removes the list elements that the patch lists in deleteFromList, and the fields that are
+// not in retainKeys.
+func applyDeletions(old, patch map[string]any) {
 	if keep, ok := patch[retainKeys].([]any); ok {
-		maps.DeleteFunc(old, func(name string, _ any) bool { return !has(keep, name) })
+		maps.DeleteFunc(old, func(name string, _ any) bool { return !containsValue(keep, name) })
 	}
 	for name, value := range patch {
 		list, ok := strings.CutPrefix(name, deleteFromList)
 		if was, isList := old[list].([]any); ok && isList {
-			gone, _ := value.([]any)
-			old[list] = slices.DeleteFunc(was, func(e any) bool { return has(gone, e) })
+			removed, _ := value.([]any)
+			old[list] = slices.DeleteFunc(was, func(e any) bool { return containsValue(removed, e) })
 		}
 	}
 }
@@ -113,22 +113,22 @@ func (f field) merge(old, patch any) (any, error) {
 	return patch, nil
 }
 
-// sort puts a list in that order. Elements that the order does not name come last.
+// sort sorts a list according to order. Elements that are not in order go last.
 func (f field) sort(list, order any) {
 	elements, _ := list.([]any)
 	places, _ := order.([]any)
-	slices.SortStableFunc(elements, func(a, b any) int { return f.place(places, a) - f.place(places, b) })
+	slices.SortStableFunc(elements, func(a, b any) int { return f.indexOf(places, a) - f.indexOf(places, b) })
 }
 
-// mergeList changes the elements whose key is also in the patch, and adds the patch's other elements at the
-// end. mergeObject then sorts the list by setElementOrder.
+// mergeList merges the patch's elements into the elements with the same key, and appends the remaining
+// elements. mergeObject sorts the list by setElementOrder afterward.
 func mergeList(old, patch []any, f field) ([]any, error) {
 	if slices.ContainsFunc(patch, func(e any) bool { m, _ := e.(map[string]any); return m[patchDirective] == "replace" }) {
 		old = nil
 	}
 	for _, e := range patch {
 		change, isObject := e.(map[string]any)
-		i := f.place(old, e)
+		i := f.indexOf(old, e)
 		switch {
 		case !isObject && i == len(old):
 			old = append(old, e)
@@ -154,13 +154,13 @@ func mergeList(old, patch []any, f field) ([]any, error) {
 
 // field is a field of an object, with the merge strategy from its struct tags.
 type field struct {
-	reflect.Type        // of an element, if the field is a list
+	reflect.Type        // the element type if the field is a list
 	merged       bool   // a list whose elements are merged instead of replaced
 	replaced     bool   // an object that is replaced instead of merged
 	key          string // identifies the elements of a list; "" if they are plain values
 }
 
-func fieldOf(t reflect.Type, name string) (field, error) {
+func lookupField(t reflect.Type, name string) (field, error) {
 	if t.Kind() == reflect.Pointer {
 		t = t.Elem()
 	}
@@ -183,8 +183,8 @@ func fieldOf(t reflect.Type, name string) (field, error) {
 	return field{}, fmt.Errorf("%s has no field %q", t.Name(), name)
 }
 
-// place returns the index of that element in the list, or the list's length.
-func (f field) place(list []any, e any) int {
+// indexOf returns the index of e in the list, or len(list) if e is not present.
+func (f field) indexOf(list []any, e any) int {
 	i := slices.IndexFunc(list, func(other any) bool { return reflect.DeepEqual(f.id(other), f.id(e)) })
 	if i < 0 {
 		return len(list)
@@ -199,6 +199,6 @@ func (f field) id(e any) any {
 	return e
 }
 
-func has(list []any, e any) bool {
+func containsValue(list []any, e any) bool {
 	return slices.ContainsFunc(list, func(other any) bool { return reflect.DeepEqual(other, e) })
 }

@@ -15,8 +15,8 @@ import (
 	"k8s.io/apimachinery/pkg/util/duration"
 )
 
-// table makes the rows that "kubectl get" prints, with kube-apiserver's columns
-// (Kubernetes v1.36 pkg/printers/internalversion/printers.go).
+// table produces the rows that "kubectl get" prints, with the same columns as kube-apiserver (Kubernetes
+// v1.36 pkg/printers/internalversion/printers.go).
 type table struct {
 	columns []metav1.TableColumnDefinition
 	cells   func(*object) []any
@@ -44,8 +44,8 @@ func newTable[T any](columns string, cells func(*T) []any) *table {
 	return t
 }
 
-// of returns the table of objects that were read at that version.
-func (t *table) of(objects []*object, version string) *metav1.Table {
+// build returns a Table of the objects with the given resource version.
+func (t *table) build(objects []*object, version string) *metav1.Table {
 	all := &metav1.Table{
 		TypeMeta: metav1.TypeMeta{Kind: "Table", APIVersion: metav1.SchemeGroupVersion.String()},
 		ListMeta: metav1.ListMeta{ResourceVersion: version}, ColumnDefinitions: t.columns, Rows: []metav1.TableRow{},

@@ -16,83 +16,83 @@ import (
 	"k8s.io/apimachinery/pkg/watch"
 )
 
-// watchTime is the duration of a watch if the client does not specify one (Kubernetes v1.36: at least
-// --min-request-timeout).
-const watchTime = 30 * time.Minute
+// defaultWatchTimeout is the duration of a watch if the client does not specify a timeout (Kubernetes v1.36:
+// at least --min-request-timeout).
+const defaultWatchTimeout = 30 * time.Minute
 
-// watching is one client's watch.
-type watching struct {
+// watchStream streams watch events to a client.
+type watchStream struct {
 	*request
 	out   *json.Encoder
 	flush func() error
 }
 
-// watch sends the changes of the objects, one JSON value per line, until the client hangs up, the time is over
-// or the server stops.
+// watch streams object changes as JSON lines until the client disconnects, the timeout expires or the server
+// stops.
 func (a *api) watch(w http.ResponseWriter, q *request) error {
 	query := q.URL.Query()
 	if query.Get("sendInitialEvents") == "true" {
 		return apierrors.NewBadRequest("sendInitialEvents is not supported") // client-go then lists first
 	}
-	timeout := watchTime
+	timeout := defaultWatchTimeout
 	if seconds, err := strconv.Atoi(query.Get("timeoutSeconds")); err == nil && seconds > 0 {
 		timeout = time.Duration(seconds) * time.Second
 	}
-	// If the member has no leader, it ends the watch, and the client tries another node.
+	// The etcd member ends the watch if it has no leader, which makes the client try another node.
 	ctx, cancel := context.WithTimeout(clientv3.WithRequireLeader(q.Context()), timeout)
 	defer cancel()
 
 	revision, _ := strconv.ParseInt(query.Get("resourceVersion"), 10, 64)
 	var present []*object
-	if revision == 0 { // existing objects come first, as if they were new
+	if revision == 0 { // send the existing objects first, as Added events
 		var err error
 		if present, revision, err = a.store.list(ctx, q); err != nil {
 			return err
 		}
 	}
 	w.Header().Set("Content-Type", "application/json")
-	s := &watching{request: q, out: json.NewEncoder(w), flush: http.NewResponseController(w).Flush}
+	s := &watchStream{request: q, out: json.NewEncoder(w), flush: http.NewResponseController(w).Flush}
 	open := s.flush() == nil // the client waits for the header
 	for _, o := range present {
-		open = open && s.write(watch.Added, s.shown(o))
+		open = open && s.write(watch.Added, s.render(o))
 	}
 	changes := a.store.Watch(ctx, q.kind.key(q.namespace, ""), clientv3.WithPrefix(), clientv3.WithRev(revision+1), clientv3.WithPrevKV())
 	for open {
 		select {
-		case <-a.ending:
+		case <-a.shutdown:
 			return nil
 		case resp, more := <-changes:
-			open = more && s.pass(resp)
+			open = more && s.sendEvents(resp)
 		}
 	}
 	return nil
 }
 
-// pass sends the events of one answer from etcd, and reports whether the watch continues.
-func (s *watching) pass(resp clientv3.WatchResponse) bool {
+// sendEvents sends the events in an etcd watch response, and reports whether the watch should continue.
+func (s *watchStream) sendEvents(resp clientv3.WatchResponse) bool {
 	if err := resp.Err(); err != nil {
 		if errors.Is(err, rpctypes.ErrCompacted) {
 			err = apierrors.NewResourceExpired("too old resource version")
 		}
-		s.write(watch.Error, statusOf(err))
+		s.write(watch.Error, toStatus(err))
 		return false
 	}
 	for _, event := range resp.Events {
-		kind, o, err := s.change(event)
+		kind, o, err := s.convertEvent(event)
 		if err != nil {
-			s.write(watch.Error, statusOf(err))
+			s.write(watch.Error, toStatus(err))
 			return false
 		}
-		if o != nil && !s.write(kind, s.shown(o)) {
+		if o != nil && !s.write(kind, s.render(o)) {
 			return false
 		}
 	}
 	return true
 }
 
-// change returns an event for a client that only sees the objects that its selectors match. The object is nil
-// if the client does not see the change.
-func (s *watching) change(event *clientv3.Event) (kind watch.EventType, o *object, err error) {
+// convertEvent converts an etcd event to a watch event, taking the client's selectors into account. The
+// object is nil if the change is not visible to the client.
+func (s *watchStream) convertEvent(event *clientv3.Event) (kind watch.EventType, o *object, err error) {
 	var before, after *object
 	if event.PrevKv != nil {
 		if before, err = decode(event.PrevKv); err != nil {
@@ -119,6 +119,6 @@ func (s *watching) change(event *clientv3.Event) (kind watch.EventType, o *objec
 }
 
 // write sends an event, and reports whether the client is still connected.
-func (s *watching) write(kind watch.EventType, v any) bool {
+func (s *watchStream) write(kind watch.EventType, v any) bool {
 	return s.out.Encode(map[string]any{"type": kind, "object": v}) == nil && s.flush() == nil
 }

@@ -1,4 +1,4 @@
-// Package background runs the lab's tasks that wait for something.
+// Package background provides helpers for the lab's cancelable background tasks.
 package background
 
 import (
@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// Start runs a task in the background. The returned function ends it and waits for that.
+// Start runs a task in the background. The returned function cancels the task and waits for it to return.
 func Start(run func(context.Context)) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})
@@ -14,7 +14,7 @@ func Start(run func(context.Context)) (stop func()) {
 	return func() { cancel(); <-done }
 }
 
-// Pause waits for d and reports whether the context has not ended.
+// Pause waits for d. It returns false if ctx is done first.
 func Pause(ctx context.Context, d time.Duration) bool {
 	if d <= 0 {
 		return ctx.Err() == nil

@@ -1,6 +1,5 @@
-// Package bmc is the Redfish service of one emulated machine: enough of DMTF
-// DSP0266 for a client to find the only system, read its power state and
-// reset it.
+// Package bmc implements the Redfish service of an emulated machine. It supports the subset of DMTF DSP0266
+// that a client needs to find the system, read its power state and reset it.
 //
 // Its exported names may change at any time.
 package bmc
@@ -14,16 +13,16 @@ import (
 	"slices"
 )
 
-// ResetType is an action on a machine's power, with Redfish's name.
+// ResetType is a Redfish power action.
 type ResetType string
 
-// The resets that a BMC of the lab supports (Redfish ComputerSystem.Reset).
+// The supported reset types (Redfish ComputerSystem.Reset).
 const (
 	On               ResetType = "On"
 	ForceOff         ResetType = "ForceOff"         // cuts the power
 	GracefulShutdown ResetType = "GracefulShutdown" // presses the power button
-	ForceRestart     ResetType = "ForceRestart"     // cuts the power, then switches it on again
-	PowerCycle       ResetType = "PowerCycle"       // cuts the power, then switches it on again
+	ForceRestart     ResetType = "ForceRestart"     // powers the machine off and on again
+	PowerCycle       ResetType = "PowerCycle"       // powers the machine off and on again
 )
 
 var resetTypes = []ResetType{On, ForceOff, GracefulShutdown, ForceRestart, PowerCycle}
@@ -32,11 +31,11 @@ var resetTypes = []ResetType{On, ForceOff, GracefulShutdown, ForceRestart, Power
 type Machine interface {
 	// Power reports whether the machine's power is on.
 	Power() bool
-	// Reset performs the reset. It is not an error if there is nothing to do.
+	// Reset performs a power action. It returns nil if the machine is already in the requested state.
 	Reset(ctx context.Context, kind ResetType) error
 }
 
-// System identifies a BMC's machine: its host name, and the UUID and serial number in its firmware.
+// System identifies a BMC's machine by its hostname and its firmware UUID and serial number.
 type System struct{ Name, UUID, Serial string }
 
 // SystemID is the ID of a BMC's only system.
@@ -50,8 +49,8 @@ const (
 	resetPath   = systemPath + "/Actions/ComputerSystem.Reset"
 )
 
-// BMC is the HTTP handler of a Redfish service. All resources except the root require the user's name and
-// password (basic authentication).
+// BMC is the HTTP handler of a Redfish service. All resources except the service root require basic
+// authentication.
 type BMC struct {
 	about    System
 	machine  Machine
@@ -63,44 +62,44 @@ type BMC struct {
 // New returns the Redfish service of a machine.
 func New(about System, m Machine, user, password string) *BMC {
 	b := &BMC{about: about, machine: m, user: user, password: password, mux: http.NewServeMux()}
-	b.mux.HandleFunc("GET /redfish/v1/{$}", b.root)
-	b.mux.HandleFunc("GET /redfish/v1", b.root)
-	b.mux.HandleFunc("GET "+systemsPath, b.authenticated(b.systems))
-	b.mux.HandleFunc("GET "+systemPath, b.authenticated(b.system))
-	b.mux.HandleFunc("POST "+resetPath, b.authenticated(b.reset))
+	b.mux.HandleFunc("GET /redfish/v1/{$}", b.handleRoot)
+	b.mux.HandleFunc("GET /redfish/v1", b.handleRoot)
+	b.mux.HandleFunc("GET "+systemsPath, b.requireAuth(b.handleSystems))
+	b.mux.HandleFunc("GET "+systemPath, b.requireAuth(b.handleSystem))
+	b.mux.HandleFunc("POST "+resetPath, b.requireAuth(b.handleReset))
 	b.mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
-		fail(w, http.StatusNotFound, "ResourceMissingAtURI", "there is no resource at "+r.URL.Path)
+		writeError(w, http.StatusNotFound, "ResourceMissingAtURI", "there is no resource at "+r.URL.Path)
 	})
 	return b
 }
 
-// ServeHTTP answers a request.
+// ServeHTTP handles a Redfish request.
 func (b *BMC) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("OData-Version", "4.0")
 	b.mux.ServeHTTP(w, r)
 }
 
-func (b *BMC) root(w http.ResponseWriter, _ *http.Request) {
-	reply(w, http.StatusOK, object{
+func (b *BMC) handleRoot(w http.ResponseWriter, _ *http.Request) {
+	writeJSON(w, http.StatusOK, object{
 		"@odata.id": rootPath, "@odata.type": "#ServiceRoot.v1_15_0.ServiceRoot",
 		"Id": "RootService", "Name": "BMC of " + b.about.Name, "RedfishVersion": "1.17.0",
 		"Systems": object{"@odata.id": systemsPath},
 	})
 }
 
-func (b *BMC) systems(w http.ResponseWriter, _ *http.Request) {
-	reply(w, http.StatusOK, object{
+func (b *BMC) handleSystems(w http.ResponseWriter, _ *http.Request) {
+	writeJSON(w, http.StatusOK, object{
 		"@odata.id": systemsPath, "@odata.type": "#ComputerSystemCollection.ComputerSystemCollection",
 		"Name": "ComputerSystem Collection", "Members@odata.count": 1, "Members": []object{{"@odata.id": systemPath}},
 	})
 }
 
-func (b *BMC) system(w http.ResponseWriter, _ *http.Request) {
+func (b *BMC) handleSystem(w http.ResponseWriter, _ *http.Request) {
 	power := "Off"
 	if b.machine.Power() {
 		power = "On"
 	}
-	reply(w, http.StatusOK, object{
+	writeJSON(w, http.StatusOK, object{
 		"@odata.id": systemPath, "@odata.type": "#ComputerSystem.v1_20_0.ComputerSystem",
 		"Id": SystemID, "Name": b.about.Name, "HostName": b.about.Name, "SystemType": "Physical",
 		"Manufacturer": "vipctl", "Model": "lab", "UUID": b.about.UUID, "SerialNumber": b.about.Serial,
@@ -112,30 +111,30 @@ func (b *BMC) system(w http.ResponseWriter, _ *http.Request) {
 	})
 }
 
-func (b *BMC) reset(w http.ResponseWriter, r *http.Request) {
+func (b *BMC) handleReset(w http.ResponseWriter, r *http.Request) {
 	var body struct{ ResetType ResetType }
 	if err := json.NewDecoder(io.LimitReader(r.Body, 1<<16)).Decode(&body); err != nil {
-		fail(w, http.StatusBadRequest, "MalformedJSON", "the request body is not JSON: "+err.Error())
+		writeError(w, http.StatusBadRequest, "MalformedJSON", "the request body is not JSON: "+err.Error())
 		return
 	}
 	if !slices.Contains(resetTypes, body.ResetType) {
-		fail(w, http.StatusBadRequest, "ActionParameterNotSupported", "ResetType "+string(body.ResetType)+" is not supported")
+		writeError(w, http.StatusBadRequest, "ActionParameterNotSupported", "ResetType "+string(body.ResetType)+" is not supported")
 		return
 	}
-	// A reset that has begun is completed, even if the request is canceled.
+	// Complete the reset even if the client cancels the request.
 	if err := b.machine.Reset(context.WithoutCancel(r.Context()), body.ResetType); err != nil {
-		fail(w, http.StatusInternalServerError, "InternalError", err.Error())
+		writeError(w, http.StatusInternalServerError, "InternalError", err.Error())
 		return
 	}
 	w.WriteHeader(http.StatusNoContent)
 }
 
-func (b *BMC) authenticated(h http.HandlerFunc) http.HandlerFunc {
+func (b *BMC) requireAuth(h http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		user, password, ok := r.BasicAuth()
 		if !ok || user != b.user || subtle.ConstantTimeCompare([]byte(password), []byte(b.password)) != 1 {
 			w.Header().Set("WWW-Authenticate", `Basic realm="Redfish"`)
-			fail(w, http.StatusUnauthorized, "NoValidSession", "there is no valid session or credential")
+			writeError(w, http.StatusUnauthorized, "NoValidSession", "there is no valid session or credential")
 			return
 		}
 		h(w, r)
@@ -145,15 +144,15 @@ func (b *BMC) authenticated(h http.HandlerFunc) http.HandlerFunc {
 // object is a Redfish resource, or a part of one.
 type object map[string]any
 
-func reply(w http.ResponseWriter, code int, body object) {
+func writeJSON(w http.ResponseWriter, code int, body object) {
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(code)
-	_ = json.NewEncoder(w).Encode(body) // the client can be gone
+	_ = json.NewEncoder(w).Encode(body) // fails only if the client has disconnected
 }
 
-// fail answers with Redfish's error object (DSP0266, "Error responses").
-func fail(w http.ResponseWriter, code int, id, message string) {
-	reply(w, code, object{"error": object{
+// writeError writes a Redfish error response (DSP0266, "Error responses").
+func writeError(w http.ResponseWriter, code int, id, message string) {
+	writeJSON(w, code, object{"error": object{
 		"code": "Base.1.18." + id, "message": message,
 		"@Message.ExtendedInfo": []object{{"MessageId": "Base.1.18." + id, "Message": message}},
 	}})

@@ -5,16 +5,16 @@ import (
 	"strconv"
 )
 
-// Etcd's defaults, in milliseconds, and the largest value that it accepts.
+// The etcd defaults and the maximum election timeout, in milliseconds.
 const (
 	defaultHeartbeat = 100
 	defaultElection  = 1000
 	maxElection      = 50000
 )
 
-// Times returns etcd's heartbeat interval and election timeout, in milliseconds, from the arguments
-// heartbeat-interval and election-timeout or etcd's defaults. It returns an error for other arguments, and for
-// values with which etcd would not start.
+// Times parses the heartbeat-interval and election-timeout arguments and returns their values in
+// milliseconds. A missing argument gets the etcd default. Times returns an error for any other argument, and
+// for values that etcd would reject.
 func Times(args map[string]string) (heartbeat, election uint, err error) {
 	heartbeat, election = defaultHeartbeat, defaultElection
 	places := map[string]*uint{"heartbeat-interval": &heartbeat, "election-timeout": &election}

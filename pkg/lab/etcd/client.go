@@ -14,8 +14,9 @@ import (
 	"github.com/vipctl/vipctl/pkg/lab/pki"
 )
 
-// Client returns a client of the members at endpoints ("https://HOST:PORT"). It connects in the background: calls wait for the
-// connection until their context ends. It retries at least once a second, because a node of the lab boots within a few seconds.
+// Client returns a client for the etcd members at the endpoints, which have the form "https://HOST:PORT". The
+// client connects in the background, and calls block until it is connected or their context is done. It
+// retries about once a second, because lab nodes boot within a few seconds.
 func Client(files pki.EtcdFiles, endpoints ...string) (*clientv3.Client, error) {
 	tls, err := files.ClientTLS()
 	if err != nil {

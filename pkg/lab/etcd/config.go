@@ -26,27 +26,26 @@ const (
 
 // Config is the configuration of one member of an etcd cluster.
 type Config struct {
-	Name string `json:"name"` // the host name, which is also the member's name on Talos
-	// Dir is the data directory. A member that has data there ignores Peers.
+	Name string `json:"name"` // member name, which is the hostname on Talos
+	// Dir is the data directory. A member with existing data ignores Peers.
 	Dir  string     `json:"dir"`
-	Addr netip.Addr `json:"addr"` // for the other members, and for clients on other nodes
-	// Listen are the addresses at which it listens: by default Addr. Loopback addresses are only for clients.
+	Addr netip.Addr `json:"addr"` // address advertised to peers and remote clients
+	// Listen lists the addresses to listen on. The default is Addr. Loopback addresses serve only clients.
 	Listen []netip.Addr  `json:"listen,omitempty"`
 	Peers  []Peer        `json:"peers"` // the initial cluster, this member included
 	Files  pki.EtcdFiles `json:"files"`
-	// ClientPort and PeerPort default to etcd's own. They let several members
-	// share an address.
+	// ClientPort and PeerPort default to the standard etcd ports. Setting them lets several members share an
+	// address.
 	ClientPort uint16 `json:"clientPort,omitempty"`
 	PeerPort   uint16 `json:"peerPort,omitempty"`
 	// Join makes a member without data join a running cluster, to which it has already been added.
 	Join bool `json:"join,omitempty"`
-	// Stalled makes the member drop everything that other members send, once it is ready, so that its log does
-	// not advance.
+	// Stalled makes the member drop all peer messages once it is ready, so that its log does not advance.
 	Stalled bool `json:"stalled,omitempty"`
-	// Clock is how far the node's clock is ahead when the member starts, or behind if it is negative. The IDs of its leases show
-	// that.
+	// Clock is the node's clock offset when the member starts. The offset is visible in lease IDs, which
+	// encode the member's start time.
 	Clock time.Duration `json:"clock,omitempty"`
-	// Args are additional arguments of etcd, by name. See Times.
+	// Args holds extra etcd arguments by name. See Times.
 	Args map[string]string `json:"args,omitempty"`
 }
 
@@ -57,8 +56,8 @@ type Peer struct {
 	Port uint16     `json:"port,omitempty"` // 0 means PeerPort
 }
 
-// Command writes cfg to configPath and returns the command, not yet started,
-// that runs the member as a child. The caller sets ExtraFiles.
+// Command writes cfg to configPath and returns a command that runs the member as a child process. The caller
+// must set ExtraFiles and start the command.
 func Command(cfg Config, configPath string) (*exec.Cmd, error) {
 	return process.Configured(process.Etcd, configPath, cfg)
 }

@@ -20,25 +20,24 @@ import (
 	"github.com/vipctl/vipctl/pkg/lab/truth"
 )
 
-// electionPrefix begins the keys of every VIP's candidates (Talos v1.13.9
-// network/operator/vip.go).
+// electionPrefix is the common prefix of all VIP election keys (Talos v1.13.9 network/operator/vip.go).
 const electionPrefix = "talos:v1:vip:election:"
 
 // leaseInterval is how often the leader checks leases that have less than a second left.
 const leaseInterval = 200 * time.Millisecond
 
-// electionRecorder records the events of elections that a member notices: changes of the candidates' keys and,
-// while the member is the leader, leases that expire.
+// electionRecorder records the VIP election events that an etcd member observes. These are changes to
+// election keys and, while the member is the leader, lease expirations.
 //
-// Etcd does not report why it revoked a lease: because a client asked for it, or because the lease expired. So
-// the leader keeps track of whether each lease has less than a second left.
+// etcd does not report whether a lease expired or was revoked by a client. To distinguish the two, the leader
+// tracks whether each lease has less than a second left.
 type electionRecorder struct {
 	truth  truth.Recorder
 	server *etcdserver.EtcdServer
 
-	mu         sync.Mutex           // guards what follows
-	candidates map[string]candidate // by key
-	leases     map[int64]*leaseTime // of candidates, by ID
+	mu         sync.Mutex            // guards the following fields
+	candidates map[string]candidate  // by key
+	leases     map[int64]*leaseState // the candidates' leases, by ID
 }
 
 type candidate struct {
@@ -46,16 +45,16 @@ type candidate struct {
 	lease    int64
 }
 
-// leaseTime is the state of a lease when the leader last checked it.
-type leaseTime struct {
+// leaseState is the state of a lease at the leader's last check.
+type leaseState struct {
 	ending bool      // less than a second was left
 	next   time.Time // when to check again
 }
 
-// recordElections records events until ctx ends. Before the caller closes the server, it must call stop, which
-// waits until the recording has ended.
+// recordElections records election events until ctx is done. The caller must call stop before closing the
+// server. stop waits until recording has finished.
 func recordElections(ctx context.Context, server *etcdserver.EtcdServer, rec truth.Recorder) (stop func(), err error) {
-	r := &electionRecorder{truth: rec, server: server, candidates: map[string]candidate{}, leases: map[int64]*leaseTime{}}
+	r := &electionRecorder{truth: rec, server: server, candidates: map[string]candidate{}, leases: map[int64]*leaseState{}}
 	end := []byte(clientv3.GetPrefixRangeEnd(electionPrefix))
 	stream := server.KV().NewWatchStream()
 	_, err = stream.Watch(ctx, clientv3.AutoWatchID, []byte(electionPrefix), end, 0)
@@ -63,7 +62,7 @@ func recordElections(ctx context.Context, server *etcdserver.EtcdServer, rec tru
 		var known *mvcc.RangeResult
 		if known, err = server.KV().Range(ctx, []byte(electionPrefix), end, mvcc.RangeOptions{}); err == nil {
 			for _, kv := range known.KVs {
-				r.update(kv)
+				r.trackKey(kv)
 			}
 		}
 	}
@@ -73,20 +72,20 @@ func recordElections(ctx context.Context, server *etcdserver.EtcdServer, rec tru
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
-	wg.Go(func() { r.followKeys(ctx, stream) })
-	wg.Go(func() { r.followLeases(ctx) }) // separate from the keys, because checking leases would delay their times
-	wg.Go(func() { r.followLeader(ctx) })
+	wg.Go(func() { r.watchKeys(ctx, stream) })
+	wg.Go(func() { r.pollLeases(ctx) }) // separate goroutine, so that lease checks do not delay the key timestamps
+	wg.Go(func() { r.watchLeader(ctx) })
 	return func() { cancel(); wg.Wait(); stream.Close() }, nil
 }
 
-func (r *electionRecorder) leads() bool { return r.server.Leader() == r.server.MemberID() }
+func (r *electionRecorder) isLeader() bool { return r.server.Leader() == r.server.MemberID() }
 
-// followLeader records each time that the member becomes the leader. A new leader gives every lease its full
-// time again, which delays a failover.
-func (r *electionRecorder) followLeader(ctx context.Context) {
+// watchLeader records an event each time the member becomes the leader. A new leader resets the TTL of every
+// lease, which delays failover.
+func (r *electionRecorder) watchLeader(ctx context.Context) {
 	for led := false; ; {
 		changed := r.server.LeaderChangedNotify()
-		leads := r.leads()
+		leads := r.isLeader()
 		if leads && !led {
 			r.truth.Record(truth.Event{Kind: truth.LeaderElected})
 		}
@@ -99,9 +98,9 @@ func (r *electionRecorder) followLeader(ctx context.Context) {
 	}
 }
 
-// followKeys records changes of the candidates' keys. Every member does so, and the truth log keeps only the
-// first of identical events. So no change is missed when the leader changes.
-func (r *electionRecorder) followKeys(ctx context.Context, stream mvcc.WatchStream) {
+// watchKeys records changes to the election keys. Every member records each change and the truth log
+// deduplicates the events, so no change is missed during a leader change.
+func (r *electionRecorder) watchKeys(ctx context.Context, stream mvcc.WatchStream) {
 	for {
 		select {
 		case <-ctx.Done():
@@ -109,7 +108,7 @@ func (r *electionRecorder) followKeys(ctx context.Context, stream mvcc.WatchStre
 		case response := <-stream.Chan():
 			at := truth.Now()
 			for _, e := range response.Events {
-				kind, c := truth.KeyWritten, r.update(e.Kv)
+				kind, c := truth.KeyWritten, r.trackKey(e.Kv)
 				if e.Type == mvccpb.DELETE {
 					kind = truth.KeyDeleted
 					r.checkLease(ctx, at, c.lease)
@@ -123,9 +122,9 @@ func (r *electionRecorder) followKeys(ctx context.Context, stream mvcc.WatchStre
 	}
 }
 
-// update records that a candidate's key was written or deleted, and returns the candidate. Its lease can exist
-// for longer than the key.
-func (r *electionRecorder) update(kv *mvccpb.KeyValue) candidate {
+// trackKey updates the candidate list after a key was written or deleted, and returns the key's candidate.
+// The candidate's lease can outlive the key.
+func (r *electionRecorder) trackKey(kv *mvccpb.KeyValue) candidate {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	key := string(kv.Key)
@@ -137,13 +136,13 @@ func (r *electionRecorder) update(kv *mvccpb.KeyValue) candidate {
 	c := candidate{string(kv.Value), kv.Lease}
 	r.candidates[key] = c
 	if c.lease != 0 && r.leases[c.lease] == nil {
-		r.leases[c.lease] = &leaseTime{}
+		r.leases[c.lease] = &leaseState{}
 	}
 	return c
 }
 
-// followLeases checks the candidates' leases while the member leads.
-func (r *electionRecorder) followLeases(ctx context.Context) {
+// pollLeases checks the candidates' leases periodically while the member is the leader.
+func (r *electionRecorder) pollLeases(ctx context.Context) {
 	ticker := time.NewTicker(leaseInterval)
 	defer ticker.Stop()
 	for {
@@ -158,15 +157,15 @@ func (r *electionRecorder) followLeases(ctx context.Context) {
 	}
 }
 
-// dueLeases returns the leases that the leader must check now. If the member is not the leader, it resets what
-// is known of them, because the next leader renews all leases.
+// dueLeases returns the leases that are due for a check. If the member is not the leader, it resets their
+// tracked state instead, because the next leader renews all leases.
 func (r *electionRecorder) dueLeases() (ids []int64) {
-	leads := r.leads()
+	leads := r.isLeader()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for id, l := range r.leases {
 		if !leads {
-			*l = leaseTime{}
+			*l = leaseState{}
 		} else if !time.Now().Before(l.next) {
 			ids = append(ids, id)
 		}
@@ -174,10 +173,10 @@ func (r *electionRecorder) dueLeases() (ids []int64) {
 	return ids
 }
 
-// checkLease checks a lease if the member is the leader. If the lease no longer exists and had no time left
-// before, it records that the lease expired.
+// checkLease updates the tracked state of a lease if the member is the leader. It records an expiration if
+// the lease no longer exists and had less than a second left at the previous check.
 func (r *electionRecorder) checkLease(ctx context.Context, at time.Duration, id int64) {
-	if !r.leads() {
+	if !r.isLeader() {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
@@ -195,12 +194,13 @@ func (r *electionRecorder) checkLease(ctx context.Context, at time.Duration, id 
 			r.truth.Record(truth.Event{At: at, Kind: truth.LeaseExpired, Detail: name, Once: string(truth.LeaseExpired) + " " + name})
 		}
 	case err == nil:
-		l.ending = left.TTL <= 0 // without the fraction of the last second
+		l.ending = left.TTL <= 0 // TTL is truncated to whole seconds
 		l.next = time.Now().Add(time.Duration(left.TTL)*time.Second - leaseInterval)
 	}
 }
 
-// recordKeepAlives records the keep-alives of the member's own clients when it answers them.
+// recordKeepAlives returns a server option that records an event for each keep-alive response that the member
+// sends.
 func recordKeepAlives(rec truth.Recorder) grpc.ServerOption {
 	return grpc.ChainStreamInterceptor(func(srv any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
 		if info.FullMethod == "/etcdserverpb.Lease/LeaseKeepAlive" {
@@ -215,7 +215,7 @@ type keepAliveStream struct {
 	truth truth.Recorder
 }
 
-// SendMsg sends a reply.
+// SendMsg sends a response and records an event if the response confirms a keep-alive.
 func (s keepAliveStream) SendMsg(m any) error {
 	if r, ok := m.(*pb.LeaseKeepAliveResponse); ok && r.TTL > 0 { // 0: the lease does not exist
 		s.truth.Record(truth.Event{Kind: truth.LeaseKeptAlive, Detail: fmt.Sprintf("%x", r.ID)})

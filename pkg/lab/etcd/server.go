@@ -29,19 +29,19 @@ import (
 	"github.com/vipctl/vipctl/pkg/lab/truth"
 )
 
-// segmentBytes is the size of a file of the write-ahead log. etcd allocates two in advance;
-// with the default of 64 MB a node's disk, which is in memory, would take 123 MB.
+// segmentBytes is the size of a write-ahead log segment. etcd preallocates two segments, so the default of 64
+// MB would use 123 MB of a node's in-memory disk.
 const segmentBytes = 4 << 20
 
-// Main is the child process of Command. It returns the exit code: 0 after a graceful stop by SIGTERM. It
-// records truth.EtcdReady once the member answers linearizable reads, which require a quorum, and the events of
-// elections.
+// Main is the entry point of the process that Command starts. It returns the exit code, which is 0 after a
+// graceful stop by SIGTERM. It records VIP election events, and truth.EtcdReady once the member serves
+// linearizable reads, which requires quorum.
 func Main(configPath string) int {
 	cfg, err := process.ReadConfig[Config](process.Etcd, configPath)
 	if err != nil {
-		return fail(err)
+		return logFatal(err)
 	}
-	// The terminal's Ctrl-C is for the command that runs in the lab.
+	// Ctrl-C in the terminal is meant for the user's command, not for lab processes.
 	signal.Ignore(syscall.SIGINT)
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
 	defer stop()
@@ -51,22 +51,24 @@ func Main(configPath string) int {
 	events := truth.NewWriter(cfg.Name, log)
 	err = Serve(ctx, cfg, events, func() { events.Record(truth.Event{Kind: truth.EtcdReady}) })
 	if err != nil {
-		return fail(err)
+		return logFatal(err)
 	}
 	return 0
 }
 
-// fail logs the error in the same way as the etcd program does when it cannot start.
-func fail(err error) int {
+// logFatal logs the error in the format that etcd uses for startup failures, and returns the exit code.
+func logFatal(err error) int {
 	line, _ := json.Marshal(map[string]string{"level": "fatal", "ts": time.Now().UTC().Format(time.RFC3339Nano), "msg": "etcd failed", "error": err.Error()})
 	fmt.Fprintln(os.Stderr, string(line))
 	return 1
 }
 
-// Serve runs the member in this process until ctx ends. Then it stops the member gracefully, which first
-// transfers the leadership. It returns an error if the member stops by itself, because it was removed from the
-// cluster. ready, if not nil, is called when the member answers linearizable reads. rec, if not nil, gets the
-// events of elections.
+// Serve runs the member in this process until ctx is done. It then stops the member gracefully, transferring
+// leadership first. Serve returns an error if the member stops unexpectedly, for example because it was
+// removed from the cluster.
+//
+// If ready is not nil, it is called when the member serves linearizable reads. If rec is not nil, it receives
+// the VIP election events.
 func Serve(ctx context.Context, cfg Config, rec truth.Recorder, ready func()) error {
 	embedded := embedConfig(cfg)
 	var err error
@@ -76,7 +78,7 @@ func Serve(ctx context.Context, cfg Config, rec truth.Recorder, ready func()) er
 	if rec != nil {
 		embedded.GRPCAdditionalServerOptions = append(embedded.GRPCAdditionalServerOptions, recordKeepAlives(rec))
 	}
-	started := make(chan uint64, 1) // gets the member's ID
+	started := make(chan uint64, 1) // receives the member's ID
 	if cfg.Clock != 0 {
 		embedded.GRPCAdditionalServerOptions = append(embedded.GRPCAdditionalServerOptions, setLeaseClock(cfg.Clock, started))
 	}
@@ -94,9 +96,9 @@ func Serve(ctx context.Context, cfg Config, rec truth.Recorder, ready func()) er
 			return fmt.Errorf("member %s: %w", cfg.Name, err)
 		}
 	}
-	go announceReady(ctx, server, ready)
+	go notifyWhenReady(ctx, server, ready)
 	if cfg.Stalled {
-		go stall(server.Server)
+		go dropPeerMessages(server.Server)
 	}
 	select {
 	case <-ctx.Done():
@@ -114,7 +116,8 @@ func Serve(ctx context.Context, cfg Config, rec truth.Recorder, ready func()) er
 	}
 }
 
-// setLeaseClock gives new leases the IDs that they would have if the member had started with its clock that far ahead.
+// setLeaseClock returns a server option that generates lease IDs as if the member's clock had been offset
+// when the member started.
 func setLeaseClock(offset time.Duration, started <-chan uint64) grpc.ServerOption {
 	ids := sync.OnceValue(func() *idutil.Generator {
 		return idutil.NewGenerator(uint16(<-started), time.Now().Add(offset)) //nolint:gosec // as in etcd
@@ -127,9 +130,9 @@ func setLeaseClock(offset time.Duration, started <-chan uint64) grpc.ServerOptio
 	})
 }
 
-// stall makes the member drop everything that other members send, once it is ready. It then keeps its last
-// state, including who the leader is.
-func stall(server *etcdserver.EtcdServer) {
+// dropPeerMessages makes the member drop all peer messages once it is ready. The member then keeps reporting
+// its last known state, including the leader.
+func dropPeerMessages(server *etcdserver.EtcdServer) {
 	select {
 	case <-server.StopNotify():
 	case <-server.ReadyNotify():
@@ -141,7 +144,7 @@ func stall(server *etcdserver.EtcdServer) {
 	}
 }
 
-func announceReady(ctx context.Context, server *embed.Etcd, ready func()) {
+func notifyWhenReady(ctx context.Context, server *embed.Etcd, ready func()) {
 	if ready == nil {
 		return
 	}
@@ -187,7 +190,7 @@ func embedConfig(cfg Config) *embed.Config {
 	e.PeerTLSInfo = transport.TLSInfo{
 		CertFile: files.PeerCert, KeyFile: files.PeerKey, TrustedCAFile: files.CA, ClientCertAuth: true,
 	}
-	// An embedded server lacks this default. With zero it would log a warning for every request.
+	// An embedded server does not set this default. A zero value would log a warning for every request.
 	e.WarningUnaryRequestDuration = embed.DefaultWarningUnaryRequestDuration
 	e.LogLevel, e.LogFormat, e.LogOutputs = "info", "json", []string{embed.StdErrLogOutput}
 	return e

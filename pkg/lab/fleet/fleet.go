@@ -1,6 +1,6 @@
-// Package fleet serves the APIs of many control planes in one process, to measure a client with them. It has
-// the Talos API with a few fixed answers, and a kube-apiserver that only has a certificate and is ready. There
-// is no etcd and no election, and all nodes are healthy.
+// Package fleet serves the APIs of many clusters from a single process, for benchmarking clients. Each node
+// has a Talos API with a few fixed responses, and a kube-apiserver that only presents a certificate and
+// reports ready. There is no etcd or election, and all nodes are healthy.
 //
 // Its exported names may change at any time.
 package fleet
@@ -18,31 +18,31 @@ import (
 // TalosVersion is the version that every node reports.
 const TalosVersion = "v1.13.9"
 
-// Prefix has the addresses of every fleet. A network namespace with Prefix on its
-// loopback can serve a fleet.
+// Prefix contains all fleet addresses. To serve a fleet, a network namespace needs Prefix on its loopback
+// interface.
 var Prefix = netip.MustParsePrefix("10.255.255.254/8")
 
-// maxClusters is how many clusters have addresses in Prefix.
+// maxClusters is the number of clusters that fit in Prefix.
 const maxClusters = 255 * 256
 
-// Cluster is one control plane.
+// Cluster describes the control plane of a cluster in the fleet.
 type Cluster struct {
 	// Name is also the name of the cluster's context: "cluster-0001".
 	Name string
 	// Nodes are called "cluster-0001-cp-1" and so on.
 	Nodes []Node
-	// VIP is held by the node with the index Owner.
+	// VIP is owned by the node at index Owner.
 	VIP   netip.Addr
 	Owner int
 }
 
-// Node is one control-plane node.
+// Node is a control plane node.
 type Node struct {
 	Name string
 	Addr netip.Addr
 }
 
-// Plan divides nodes into clusters of three. If one or two nodes are left over, the first clusters get them.
+// Plan divides nodes into clusters of three. Any remaining nodes are added to the first clusters.
 func Plan(nodes int) ([]Cluster, error) {
 	if nodes < 3 || nodes/3 > maxClusters {
 		return nil, fmt.Errorf("a fleet must have between %d and %d nodes, got %d", 3, 3*maxClusters+2, nodes)
@@ -66,7 +66,7 @@ func Plan(nodes int) ([]Cluster, error) {
 
 // Fleet serves the APIs of clusters until Close.
 type Fleet struct {
-	nodes       []*apis
+	nodes       []*nodeServers
 	talosconfig *clientconfig.Config
 }
 
@@ -109,7 +109,7 @@ func (f *Fleet) serve(c *Cluster) error {
 	return nil
 }
 
-// Talosconfig returns a talosconfig with a context of each cluster, for readers.
+// Talosconfig returns a talosconfig with an os:reader context for each cluster.
 func (f *Fleet) Talosconfig() ([]byte, error) { return f.talosconfig.Bytes() }
 
 // Close stops all servers.

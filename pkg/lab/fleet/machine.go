@@ -8,7 +8,7 @@ import (
 	"google.golang.org/protobuf/types/known/emptypb"
 )
 
-// machineService answers vipctl's requests to one node.
+// machineService implements the MachineService methods that vipctl calls, with fixed responses.
 type machineService struct {
 	machine.UnimplementedMachineServiceServer
 	cluster *Cluster

@@ -20,14 +20,14 @@ import (
 	"github.com/vipctl/vipctl/pkg/lab/pki"
 )
 
-// apis has one node's APIs. The owner's APIs are also served on the VIP.
-type apis struct {
+// nodeServers holds a node's API servers. The VIP owner's servers also listen on the VIP.
+type nodeServers struct {
 	talos *grpc.Server
 	kube  *http.Server
 }
 
 // serveNode serves the APIs of the node at index i.
-func serveNode(secrets *pki.Cluster, c *Cluster, i int) (*apis, error) {
+func serveNode(secrets *pki.Cluster, c *Cluster, i int) (*nodeServers, error) {
 	n := c.Nodes[i]
 	ips := []netip.Addr{n.Addr, c.VIP}
 	identity, err := secrets.TalosServerTLS(n.Name, ips)
@@ -42,7 +42,7 @@ func serveNode(secrets *pki.Cluster, c *Cluster, i int) (*apis, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &apis{talos: grpc.NewServer(grpc.Creds(credentials.NewTLS(identity))), kube: newAPIServer(serving)}
+	s := &nodeServers{talos: grpc.NewServer(grpc.Creds(credentials.NewTLS(identity))), kube: newAPIServer(serving)}
 	machine.RegisterMachineServiceServer(s.talos, &machineService{cluster: c, node: i, boot: uint64(time.Now().Unix())})
 	cosiv1alpha1.RegisterStateServer(s.talos, server.NewState(resources))
 	addrs := ips[:1]
@@ -59,7 +59,7 @@ func serveNode(secrets *pki.Cluster, c *Cluster, i int) (*apis, error) {
 }
 
 // listen serves both APIs on the address.
-func (s *apis) listen(addr netip.Addr) error {
+func (s *nodeServers) listen(addr netip.Addr) error {
 	apid, err := net.Listen("tcp", net.JoinHostPort(addr.String(), strconv.Itoa(constants.ApidPort)))
 	if err != nil {
 		return err
@@ -73,12 +73,12 @@ func (s *apis) listen(addr netip.Addr) error {
 	return nil
 }
 
-func (s *apis) close() {
+func (s *nodeServers) close() {
 	s.talos.Stop()
 	_ = s.kube.Close()
 }
 
-// newAPIServer returns a kube-apiserver that does nothing except having a certificate and being ready.
+// newAPIServer returns a minimal kube-apiserver that presents the certificate and serves only /readyz.
 func newAPIServer(cert tls.Certificate) *http.Server {
 	return &http.Server{
 		TLSConfig:         &tls.Config{Certificates: []tls.Certificate{cert}, ClientAuth: tls.RequestClientCert, MinVersion: tls.VersionTLS12},

@@ -20,12 +20,12 @@ import (
 
 // newState returns the resources that the node at index i publishes.
 func newState(c *Cluster, i int) (state.State, error) {
-	all := []resource.Resource{address("lo", "127.0.0.1/8"), address("eth0", c.Nodes[i].Addr.String()+"/24")}
+	all := []resource.Resource{newAddressStatus("lo", "127.0.0.1/8"), newAddressStatus("eth0", c.Nodes[i].Addr.String()+"/24")}
 	if c.Owner == i {
-		all = append(all, address("eth0", c.VIP.String()+"/32"),
-			spec(c.VIP), finalized(k8s.NewKubeletLifecycle(k8s.NamespaceName, k8s.KubeletLifecycleID), "vip/"+c.VIP.String()))
+		all = append(all, newAddressStatus("eth0", c.VIP.String()+"/32"),
+			newVIPAddressSpec(c.VIP), withFinalizer(k8s.NewKubeletLifecycle(k8s.NamespaceName, k8s.KubeletLifecycleID), "vip/"+c.VIP.String()))
 	}
-	all = append(all, aboutMachine(c, i)...)
+	all = append(all, singletonResources(c, i)...)
 	for _, n := range c.Nodes {
 		m := cluster.NewMember(cluster.NamespaceName, n.Name)
 		m.TypedSpec().Hostname, m.TypedSpec().MachineType = n.Name, machinetype.TypeControlPlane
@@ -44,8 +44,8 @@ func newState(c *Cluster, i int) (state.State, error) {
 	return st, nil
 }
 
-// aboutMachine returns the resources that exist once on each node.
-func aboutMachine(c *Cluster, i int) []resource.Resource {
+// singletonResources returns the resources that exist exactly once on each node.
+func singletonResources(c *Cluster, i int) []resource.Resource {
 	n := c.Nodes[i]
 	typ := config.NewMachineType()
 	typ.SetMachineType(machinetype.TypeControlPlane)
@@ -67,23 +67,23 @@ func aboutMachine(c *Cluster, i int) []resource.Resource {
 	return []resource.Resource{typ, stage, nodeIP, vips, advertised, local, link, pod}
 }
 
-func address(link, prefix string) resource.Resource {
+func newAddressStatus(link, prefix string) resource.Resource {
 	r := network.NewAddressStatus(network.NamespaceName, link+"/"+prefix)
 	r.TypedSpec().Address = netip.MustParsePrefix(prefix)
 	r.TypedSpec().LinkName = link
 	return r
 }
 
-// spec returns the address that the VIP operator configures on the owner (Talos v1.13.9
+// newVIPAddressSpec returns the address spec that the VIP operator creates on the owner (Talos v1.13.9
 // internal/app/machined/pkg/controllers/network/operator/vip.go).
-func spec(vip netip.Addr) resource.Resource {
+func newVIPAddressSpec(vip netip.Addr) resource.Resource {
 	prefix := netip.PrefixFrom(vip, vip.BitLen())
 	r := network.NewAddressSpec(network.NamespaceName, network.LayeredID(network.ConfigOperator, network.AddressID("eth0", prefix)))
 	r.TypedSpec().Address, r.TypedSpec().LinkName, r.TypedSpec().ConfigLayer = prefix, "eth0", network.ConfigOperator
 	return r
 }
 
-func finalized(r resource.Resource, finalizer resource.Finalizer) resource.Resource {
+func withFinalizer(r resource.Resource, finalizer resource.Finalizer) resource.Resource {
 	r.Metadata().Finalizers().Add(finalizer)
 	return r
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/vipctl/vipctl/pkg/lab/truth"
 )
 
-// Faults of a port can be set before the port is attached, and remain when it is attached again, just as a bad
-// cable stays bad when its host reboots.
+// Port faults can be set before the port is attached, and persist when the port is reattached, just as a
+// faulty cable stays faulty when its host reboots.
 
 // cable is the connection between a host and its port.
 type cable struct {
@@ -20,8 +20,8 @@ type cable struct {
 	unplugged bool    // guarded by the switch's mu
 }
 
-// cable returns the cable of the ports with that name. The caller holds mu for writing.
-func (s *Switch) cable(port string) *cable {
+// cableFor returns the cable for the named port, creating it if needed. The caller must hold mu for writing.
+func (s *Switch) cableFor(port string) *cable {
 	c := s.cables[port]
 	if c == nil {
 		c = &cable{}
@@ -44,75 +44,75 @@ func (s *Switch) Heal(from, to string) {
 	delete(s.partitions, direction{from, to})
 }
 
-// Impair delays or loses frames in one direction of a port's cable. It replaces the previous impairment. Frames
-// that are already delayed are still delivered.
+// Impair sets the delay and loss for one direction of a port's cable, replacing any previous impairment.
+// Frames that are already queued are still delivered.
 func (s *Switch) Impair(port string, way Way, i Impairment) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.cable(port).lines[way].impair(i)
+	s.cableFor(port).lines[way].impair(i)
 }
 
-// LoseARP drops the gratuitous ARPs for the addresses that come in through the port, or through any port if it
-// is "", and records each as truth.ARPLost. Without addresses it stops dropping them.
+// LoseARP drops gratuitous ARP packets for addrs that arrive on the port, and records each as truth.ARPLost.
+// An empty port name matches every port. Calling LoseARP without addresses removes the filter.
 func (s *Switch) LoseARP(port string, addrs ...netip.Addr) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.lostARP[port] = addrs
 }
 
-// losesARP reports whether a frame that came in through the port is a gratuitous ARP that must be dropped. The
-// caller holds mu.
-func (s *Switch) losesARP(port string, frame []byte) (netip.Addr, bool) {
+// dropsGratuitousARP reports whether a frame that arrived on the port is a gratuitous ARP that must be
+// dropped. The caller must hold mu.
+func (s *Switch) dropsGratuitousARP(port string, frame []byte) (netip.Addr, bool) {
 	if len(s.lostARP) == 0 {
 		return netip.Addr{}, false
 	}
-	addr, ok := announced(frame)
+	addr, ok := parseGratuitousARP(frame)
 	return addr, ok && (slices.Contains(s.lostARP[port], addr) || slices.Contains(s.lostARP[""], addr))
 }
 
-// Refuse drops the frames that come in through the port from one of the addresses, as port security does.
-// Without addresses it stops dropping them.
+// Refuse emulates port security by dropping the frames that arrive on the port with one of addrs as their
+// source. Calling Refuse without addresses removes the filter.
 func (s *Switch) Refuse(port string, addrs ...netip.Addr) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.refused[port] = addrs
 }
 
-// refuses reports whether a frame that came in through the port must be refused. The caller holds mu.
-func (s *Switch) refuses(port string, frame []byte) bool {
+// violatesPortSecurity reports whether a frame that arrived on the port has a refused source address. The
+// caller must hold mu.
+func (s *Switch) violatesPortSecurity(port string, frame []byte) bool {
 	if len(s.refused) == 0 {
 		return false
 	}
-	sender, advertised := sources(frame)
+	sender, advertised := parseSourceAddrs(frame)
 	return slices.Contains(s.refused[port], sender) || slices.Contains(s.refused[port], advertised)
 }
 
-// Unplug pulls the cable out of every port with that name: the host's links lose their carrier. It must be called
-// in the namespace in which the ports were attached.
+// Unplug disconnects every port with the given name, so that the host's interfaces lose carrier. It must be
+// called in the namespace in which the ports were attached.
 func (s *Switch) Unplug(port string) error {
 	s.mu.Lock()
-	s.cable(port).unplugged = true
+	s.cableFor(port).unplugged = true
 	links := s.linksOf(port)
 	for _, link := range links {
-		s.ports[link].silences++
+		s.ports[link].disconnects++
 	}
 	s.mu.Unlock()
 	s.truth.Record(truth.Event{Node: port, Kind: truth.LinkCut, Detail: "unplugged"})
-	return each(links, netns.SetDown)
+	return forEachLink(links, netns.SetDown)
 }
 
-// Plug undoes Unplug, and must be called in the same namespace: the host's link
-// gets its carrier back.
+// Plug undoes Unplug and restores carrier. It must be called in the same namespace as Unplug.
 func (s *Switch) Plug(port string) error {
 	s.mu.Lock()
-	s.cable(port).unplugged = false
+	s.cableFor(port).unplugged = false
 	links := s.linksOf(port)
 	s.mu.Unlock()
 	s.truth.Record(truth.Event{Node: port, Kind: truth.LinkRestored, Detail: "plugged in"})
-	return each(links, netns.SetUp)
+	return forEachLink(links, netns.SetUp)
 }
 
-// linksOf returns the links of the ports with that name. The caller holds mu.
+// linksOf returns the interfaces of the ports with the given name. The caller must hold mu.
 func (s *Switch) linksOf(port string) (links []string) {
 	for link, p := range s.ports {
 		if p.name == port {
@@ -122,7 +122,7 @@ func (s *Switch) linksOf(port string) (links []string) {
 	return links
 }
 
-func each(links []string, do func(string) error) error {
+func forEachLink(links []string, do func(string) error) error {
 	var errs []error
 	for _, link := range links {
 		errs = append(errs, do(link))
@@ -130,34 +130,34 @@ func each(links []string, do func(string) error) error {
 	return errors.Join(errs...)
 }
 
-// delay holds a frame on the line. The frame is lost if one of its ports is silenced meanwhile. to is nil if
-// the frame has not been distributed yet. The caller holds mu.
+// delay queues a frame on the line. The frame is dropped if its source or destination port is disconnected
+// before delivery. to is nil if the destination has not been determined yet. The caller must hold mu.
 func (s *Switch) delay(l *line, wait time.Duration, from, to *Port, frame []byte) {
 	frame = bytes.Clone(frame)
-	sent, expected := from.silences, uint64(0)
+	sent, expected := from.disconnects, uint64(0)
 	if to != nil {
-		expected = to.silences
+		expected = to.disconnects
 	}
-	l.hold(wait, func() {
+	l.enqueue(wait, func() {
 		s.mu.RLock()
 		defer s.mu.RUnlock()
 		switch {
-		case !s.attached(from) || from.silences != sent:
+		case !s.isActive(from) || from.disconnects != sent:
 		case to == nil:
 			s.distribute(from, frame)
-		case s.attached(to) && to.silences == expected && s.connects(from, to):
+		case s.isActive(to) && to.disconnects == expected && s.canForward(from, to):
 			to.send(frame)
 		}
 	})
 }
 
-// attached reports whether the port is attached and not silenced. The caller holds mu.
-func (s *Switch) attached(p *Port) bool {
+// isActive reports whether the port is attached and neither cut nor unplugged. The caller must hold mu.
+func (s *Switch) isActive(p *Port) bool {
 	return s.ports[p.link] == p && !p.cut && !p.cable.unplugged
 }
 
-// connects reports whether frames pass from one port to the other, if both are attached. The caller holds mu.
-func (s *Switch) connects(from, to *Port) bool {
+// canForward reports whether the two ports are distinct and not partitioned. The caller must hold mu.
+func (s *Switch) canForward(from, to *Port) bool {
 	_, partitioned := s.partitions[direction{from.name, to.name}]
 	return !partitioned && from != to
 }

@@ -6,8 +6,8 @@ import (
 	"net/netip"
 )
 
-// Sizes and numbers of an Ethernet frame (IEEE 802.3), of IPv4 (RFC 791),
-// IPv6 (RFC 8200) and TCP (RFC 9293).
+// Header sizes and protocol constants for Ethernet (IEEE 802.3), IPv4 (RFC 791), IPv6 (RFC 8200) and TCP (RFC
+// 9293).
 const (
 	headerLen = 14
 
@@ -18,32 +18,33 @@ const (
 	protocolTCP    = 6
 	protocolICMPv6 = 58
 
-	neighbourAdvertisement = 136
+	neighborAdvertisement = 136
 
 	flagSYN = 0x02
 	flagRST = 0x04
 	flagACK = 0x10
 )
 
-// MAC is a hardware address that can be compared.
+// MAC is a MAC address. Unlike net.HardwareAddr, it is comparable.
 type MAC [6]byte
 
 func (m MAC) String() string { return net.HardwareAddr(m[:]).String() }
 
-// group reports whether this is a group address, which is for several hosts, as broadcast is.
-func (m MAC) group() bool { return m[0]&1 != 0 }
+// isMulticast reports whether m is a multicast or broadcast address.
+func (m MAC) isMulticast() bool { return m[0]&1 != 0 }
 
-// ends returns the destination and the source of a frame, which must have at least headerLen bytes.
-func ends(frame []byte) (dst, src MAC) {
+// parseMACs returns a frame's destination and source MAC addresses. The frame must have at least headerLen
+// bytes.
+func parseMACs(frame []byte) (dst, src MAC) {
 	return MAC(frame[0:6]), MAC(frame[6:12])
 }
 
-// announced returns the address that a gratuitous ARP (RFC 826, RFC 5227) announces. In such a request or reply
-// the sender and the target have the same address.
+// parseGratuitousARP returns the address that a gratuitous ARP announces (RFC 826, RFC 5227). A gratuitous
+// ARP is a request or reply whose sender and target IP addresses are equal.
 //
 //	 0         14       16      18    20   22    28          32    38
 //	| Ethernet | hwtype | proto | 6 4 | op | MAC | sender IP | MAC | target IP
-func announced(frame []byte) (addr netip.Addr, ok bool) {
+func parseGratuitousARP(frame []byte) (addr netip.Addr, ok bool) {
 	const arpLen = 28
 	if len(frame) < headerLen+arpLen || binary.BigEndian.Uint16(frame[12:14]) != typeARP {
 		return addr, false
@@ -56,12 +57,12 @@ func announced(frame []byte) (addr netip.Addr, ok bool) {
 	return netip.AddrFrom4(sender), sender == target && sender != [4]byte{}
 }
 
-// synAck returns the sender of a frame that accepts a TCP connection: with SYN and ACK but not RST. It supports
-// IPv4, and IPv6 without extension headers.
+// parseSYNACK returns the sender of a TCP segment that accepts a connection, which has SYN and ACK set and
+// RST clear. It supports IPv4, and IPv6 without extension headers.
 //
 //	 0        12    14                  14+20 (or +40)
 //	| dst src | type | IP header, options | source port 2 | ... | flags at 13 |
-func synAck(frame []byte) (from netip.AddrPort, ok bool) {
+func parseSYNACK(frame []byte) (from netip.AddrPort, ok bool) {
 	if len(frame) < headerLen {
 		return from, false
 	}
@@ -72,9 +73,9 @@ func synAck(frame []byte) (from netip.AddrPort, ok bool) {
 	)
 	switch binary.BigEndian.Uint16(frame[12:14]) {
 	case typeIPv4:
-		addr, tcp = ipv4(packet)
+		addr, tcp = parseIPv4TCP(packet)
 	case typeIPv6:
-		addr, tcp = ipv6(packet)
+		addr, tcp = parseIPv6TCP(packet)
 	}
 	if len(tcp) < 14 {
 		return from, false
@@ -85,9 +86,9 @@ func synAck(frame []byte) (from netip.AddrPort, ok bool) {
 	return netip.AddrPortFrom(addr, binary.BigEndian.Uint16(tcp)), true
 }
 
-// ipv4 returns the source and the TCP segment of a packet, or nothing if it is not TCP or not the first
-// fragment.
-func ipv4(p []byte) (netip.Addr, []byte) {
+// parseIPv4TCP returns an IPv4 packet's source address and TCP segment. It returns zero values if the packet
+// is not TCP or is not the first fragment.
+func parseIPv4TCP(p []byte) (netip.Addr, []byte) {
 	if len(p) < 20 || p[0]>>4 != 4 || p[9] != protocolTCP || binary.BigEndian.Uint16(p[6:])&0x1fff != 0 {
 		return netip.Addr{}, nil
 	}
@@ -98,20 +99,20 @@ func ipv4(p []byte) (netip.Addr, []byte) {
 	return netip.AddrFrom4([4]byte(p[12:16])), p[length:]
 }
 
-func ipv6(p []byte) (netip.Addr, []byte) {
+func parseIPv6TCP(p []byte) (netip.Addr, []byte) {
 	if len(p) < 40 || p[0]>>4 != 6 || p[6] != protocolTCP {
 		return netip.Addr{}, nil
 	}
 	return netip.AddrFrom16([16]byte(p[8:24])), p[40:]
 }
 
-// sources returns the addresses that a frame claims to be from: the sender of a packet or of an ARP message,
-// and the target of a neighbour advertisement (RFC 4861), which can differ from the sender. Each can be the
-// zero Addr.
+// parseSourceAddrs returns the IP addresses that a frame claims. sender is the source of an IP packet or ARP
+// message. advertised is the target of a neighbor advertisement (RFC 4861), which can differ from the sender.
+// Either can be the zero Addr.
 //
 //	 0         14           14+40  +4      +8
 //	| Ethernet | IPv6 header | type | flags | target |
-func sources(frame []byte) (sender, advertised netip.Addr) {
+func parseSourceAddrs(frame []byte) (sender, advertised netip.Addr) {
 	if len(frame) < headerLen {
 		return sender, advertised
 	}
@@ -130,7 +131,7 @@ func sources(frame []byte) (sender, advertised netip.Addr) {
 			break
 		}
 		sender = netip.AddrFrom16([16]byte(p[8:24]))
-		if len(p) >= 40+24 && p[6] == protocolICMPv6 && p[40] == neighbourAdvertisement {
+		if len(p) >= 40+24 && p[6] == protocolICMPv6 && p[40] == neighborAdvertisement {
 			advertised = netip.AddrFrom16([16]byte(p[48:64]))
 		}
 	}

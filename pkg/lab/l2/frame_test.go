@@ -32,7 +32,7 @@ func TestSources(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			var got []string
-			from, alike := sources(row.frame)
+			from, alike := parseSourceAddrs(row.frame)
 			for _, a := range []netip.Addr{from, alike} {
 				if a.IsValid() {
 					got = append(got, a.String())

@@ -7,93 +7,95 @@ import (
 	"time"
 )
 
-// Way is a direction of a cable, from the point of view of its host.
+// Way is a traffic direction relative to a host.
 type Way int
 
-// The ways.
+// Traffic directions.
 const (
-	In  Way = iota // towards the host
+	In  Way = iota // toward the host
 	Out            // from the host
 )
 
 // Impairment describes the delay and loss in one direction of a cable. The zero value is a perfect cable.
 type Impairment struct {
-	// Delay is added to every frame, and a random time up to Jitter as well. Frames keep their order, so a late
-	// one delays those behind it.
+	// Delay is added to every frame, plus a random delay of up to Jitter. Frames are never reordered, so a
+	// delayed frame also delays the frames behind it.
 	Delay, Jitter time.Duration
-	// Loss is the share of frames that are lost, from 0 to 1.
+	// Loss is the fraction of frames to drop, from 0 to 1.
 	Loss float64
 	// Seed makes the sequence of losses and of jitter reproducible.
 	Seed uint64
 }
 
-func (i Impairment) none() bool { return i.Delay <= 0 && i.Jitter <= 0 && i.Loss <= 0 }
+func (i Impairment) isZero() bool { return i.Delay <= 0 && i.Jitter <= 0 && i.Loss <= 0 }
 
-// maxQueue limits the frames that wait on one line. Further frames are lost.
+// maxQueue limits the number of delayed frames per line. Additional frames are dropped.
 const maxQueue = 10_000
 
 // line is one direction of a cable.
 type line struct {
-	// impaired is false if frames can pass without checking the other fields.
+	// impaired is false if frames can be forwarded immediately, without taking the lock.
 	impaired atomic.Bool
 
-	mu    sync.Mutex // guards following
-	what  Impairment
-	rand  *rand.Rand
-	queue []delayed // in the order in which they are due
+	mu         sync.Mutex // guards the following fields
+	impairment Impairment
+	rand       *rand.Rand
+	queue      []delayedFrame // in delivery order
 }
 
-// delayed is a frame on its way.
-type delayed struct {
+// delayedFrame is a frame that is queued for later delivery.
+type delayedFrame struct {
 	due     time.Time
 	deliver func()
 }
 
-// fate is what happens to a frame at the beginning of a line.
-type fate int
+// frameAction specifies whether a frame is forwarded, delayed or dropped.
+type frameAction int
 
 const (
-	passes fate = iota
-	waits
-	isLost
+	actionForward frameAction = iota
+	actionDelay
+	actionDrop
 )
 
 func (l *line) impair(i Impairment) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.what, l.rand = i, rand.New(rand.NewPCG(i.Seed, 0))
-	l.impaired.Store(!i.none() || len(l.queue) > 0)
+	l.impairment, l.rand = i, rand.New(rand.NewPCG(i.Seed, 0))
+	l.impaired.Store(!i.isZero() || len(l.queue) > 0)
 }
 
-// admit decides the fate of a frame that arrives now. If it waits, the caller must pass it to hold.
-func (l *line) admit() (wait time.Duration, f fate) {
+// admit decides whether an arriving frame is forwarded, delayed or dropped. The caller must pass a delayed
+// frame to enqueue.
+func (l *line) admit() (wait time.Duration, f frameAction) {
 	if !l.impaired.Load() {
-		return 0, passes
+		return 0, actionForward
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.what.Loss > 0 && l.rand.Float64() < l.what.Loss || len(l.queue) >= maxQueue {
-		return 0, isLost
+	lost := l.impairment.Loss > 0 && l.rand.Float64() < l.impairment.Loss
+	if lost || len(l.queue) >= maxQueue {
+		return 0, actionDrop
 	}
-	wait = max(0, l.what.Delay)
-	if l.what.Jitter > 0 {
-		wait += time.Duration(l.rand.Int64N(int64(l.what.Jitter) + 1))
+	wait = max(0, l.impairment.Delay)
+	if l.impairment.Jitter > 0 {
+		wait += time.Duration(l.rand.Int64N(int64(l.impairment.Jitter) + 1))
 	}
 	if wait == 0 && len(l.queue) == 0 {
-		return 0, passes
+		return 0, actionForward
 	}
-	return wait, waits
+	return wait, actionDelay
 }
 
-// hold delivers a frame after the wait, but not before earlier frames.
-func (l *line) hold(wait time.Duration, deliver func()) {
+// enqueue schedules a frame for delivery after wait, but not before the frames that are already queued.
+func (l *line) enqueue(wait time.Duration, deliver func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	due := time.Now().Add(wait)
 	if n := len(l.queue); n > 0 && due.Before(l.queue[n-1].due) {
 		due = l.queue[n-1].due
 	}
-	l.queue = append(l.queue, delayed{due, deliver})
+	l.queue = append(l.queue, delayedFrame{due, deliver})
 	if len(l.queue) == 1 {
 		go l.run()
 	}
@@ -109,16 +111,16 @@ func (l *line) run() {
 
 // next returns the first frame in the queue, or nil if there is none. If delivered is true, it first removes
 // the frame that was delivered.
-func (l *line) next(delivered bool) *delayed {
+func (l *line) next(delivered bool) *delayedFrame {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if delivered {
-		l.queue[0] = delayed{} // lets the garbage collector free the frame
+		l.queue[0] = delayedFrame{} // lets the garbage collector free the frame
 		l.queue = l.queue[1:]
 	}
 	if len(l.queue) == 0 {
 		l.queue = nil
-		l.impaired.Store(!l.what.none())
+		l.impaired.Store(!l.impairment.isZero())
 		return nil
 	}
 	return &l.queue[0]

@@ -13,7 +13,7 @@ func TestLineLosesSameFrames(t *testing.T) {
 		var l line
 		l.impair(i)
 		for n := range 1000 {
-			if _, f := l.admit(); f == isLost {
+			if _, f := l.admit(); f == actionDrop {
 				which = append(which, n)
 			}
 		}
@@ -47,12 +47,12 @@ func TestLineKeepsFramesInOrder(t *testing.T) {
 	)
 	add := func(n int) {
 		wait, f := l.admit()
-		if f != waits {
+		if f != actionDelay {
 			t.Fatalf("admit(frame %d) = %v, %v; want it to wait", n, wait, f)
 		}
 		wg.Add(1)
 		want = append(want, n)
-		l.hold(wait, func() {
+		l.enqueue(wait, func() {
 			defer wg.Done()
 			mu.Lock()
 			defer mu.Unlock()
@@ -80,8 +80,8 @@ func TestLineKeepsFramesInOrder(t *testing.T) {
 func TestLineHasLimit(t *testing.T) {
 	var l line
 	l.impair(Impairment{Delay: time.Hour})
-	l.queue = make([]delayed, maxQueue)
-	if _, f := l.admit(); f != isLost {
+	l.queue = make([]delayedFrame, maxQueue)
+	if _, f := l.admit(); f != actionDrop {
 		t.Errorf("admit() on a full line = %v; want isLost", f)
 	}
 }
@@ -107,7 +107,7 @@ func TestAnnounced(t *testing.T) {
 		"of another protocol":         {frame(t, "ffffffffffff0200000000320806000186dd0604", "0001", mac, vip, mac, vip), netip.Addr{}},
 		"TCP":                         {frame(t, ethernet4, ipv4Head, tcpHead, "12", tcpTail), netip.Addr{}},
 	} {
-		if got, ok := announced(row.frame); ok != row.want.IsValid() || ok && got != row.want {
+		if got, ok := parseGratuitousARP(row.frame); ok != row.want.IsValid() || ok && got != row.want {
 			t.Errorf("announced(%s) = %v, %v; want %v", name, got, ok, row.want)
 		}
 	}

@@ -12,13 +12,13 @@ import (
 )
 
 const (
-	// maxFrame is larger than any frame on a link whose receive offload is off.
+	// maxFrame is larger than any frame on an interface with receive offload disabled.
 	maxFrame = 1 << 16
 	// bufferSize is the size of the kernel's buffer for frames that have not been read yet.
 	bufferSize = 4 << 20
 )
 
-// Port is one end of a cable in a Switch.
+// Port is a switch port that is attached to a host's interface.
 type Port struct {
 	name  string
 	link  string
@@ -29,11 +29,11 @@ type Port struct {
 	done  chan struct{}
 
 	// Guarded by sw.mu.
-	cut      bool
-	silences uint64 // how often the port was cut or unplugged
+	cut         bool
+	disconnects uint64 // number of times the port was cut or unplugged
 }
 
-// listen opens a packet socket for every frame that the link receives.
+// listen opens a packet socket that receives every frame on the interface.
 func listen(link string) (*packet.Conn, error) {
 	ifi, err := net.InterfaceByName(link)
 	if err != nil {
@@ -43,15 +43,15 @@ func listen(link string) (*packet.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := prepare(conn); err != nil {
+	if err := configureSocket(conn); err != nil {
 		_ = conn.Close()
 		return nil, err
 	}
 	return conn, nil
 }
 
-// prepare makes the socket ignore its own frames, and receive frames for other hosts.
-func prepare(conn *packet.Conn) error {
+// configureSocket makes the socket ignore outgoing frames and enables promiscuous mode.
+func configureSocket(conn *packet.Conn) error {
 	raw, err := conn.SyscallConn()
 	if err != nil {
 		return err
@@ -59,8 +59,8 @@ func prepare(conn *packet.Conn) error {
 	var opt error
 	if err := raw.Control(func(fd uintptr) {
 		opt = unix.SetsockoptInt(int(fd), unix.SOL_PACKET, unix.PACKET_IGNORE_OUTGOING, 1)
-		// A gratuitous ARP is sent once: it must not be lost while this process waits for a CPU. Only root can
-		// exceed net.core.rmem_max.
+		// A gratuitous ARP is sent only once, so the buffer must not overflow while this process waits for a
+		// CPU. Only root can exceed net.core.rmem_max.
 		if unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, bufferSize) != nil {
 			_ = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_RCVBUF, bufferSize)
 		}
@@ -73,11 +73,10 @@ func prepare(conn *packet.Conn) error {
 	return conn.SetPromiscuous(true)
 }
 
-// Cut makes the port silent in both directions. When it returns, no frame is
-// on its way to or from the port.
+// Cut blocks all traffic on the port. When Cut returns, no frame is in flight to or from the port.
 func (p *Port) Cut() { p.setCut(true) }
 
-// Restore lets frames pass again after Cut.
+// Restore undoes Cut.
 func (p *Port) Restore() { p.setCut(false) }
 
 func (p *Port) setCut(cut bool) {
@@ -85,7 +84,7 @@ func (p *Port) setCut(cut bool) {
 	defer p.sw.mu.Unlock()
 	p.cut = cut
 	if cut {
-		p.silences++
+		p.disconnects++
 	}
 }
 
@@ -96,7 +95,7 @@ func (p *Port) Close() error {
 	return err
 }
 
-// receive reads frames until the socket is closed or the link is gone.
+// receive reads and forwards frames until the socket is closed or the interface is deleted.
 func (p *Port) receive() {
 	defer close(p.done)
 	defer p.sw.detach(p)
@@ -122,7 +121,7 @@ func (p *Port) read(buf []byte) (n int, err error) {
 	return max(n, 0), cmp.Or(err, wait)
 }
 
-// send writes a frame without waiting: like any switch, this one drops frames that a port cannot take.
+// send writes a frame without blocking. Like a real switch, it drops the frame if the port is congested.
 func (p *Port) send(frame []byte) {
 	_ = p.raw.Write(func(fd uintptr) bool {
 		_, _ = unix.Write(int(fd), frame)

@@ -49,7 +49,7 @@ func TestSynAck(t *testing.T) {
 		"an IPv6 type without a header": {frame(t, ethernet6, "60"), netip.AddrPort{}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			got, ok := synAck(row.frame)
+			got, ok := parseSYNACK(row.frame)
 			if ok != row.want.IsValid() || ok && got != row.want {
 				t.Errorf("synAck(%x) = %v, %v; want %v", row.frame, got, ok, row.want)
 			}
@@ -67,11 +67,11 @@ func FuzzSynAck(f *testing.F) {
 	}
 	f.Add(whole)
 	f.Fuzz(func(t *testing.T, b []byte) {
-		from, ok := synAck(b)
+		from, ok := parseSYNACK(b)
 		if ok && (!from.Addr().IsValid() || len(b) < headerLen+20+14) {
 			t.Errorf("synAck(%x) = %v; want nothing for such a short frame", b, from)
 		}
-		if addr, ok := announced(b); ok && len(b) < headerLen+28 {
+		if addr, ok := parseGratuitousARP(b); ok && len(b) < headerLen+28 {
 			t.Errorf("announced(%x) = %v; want nothing for such a short frame", b, addr)
 		}
 	})
@@ -79,7 +79,7 @@ func FuzzSynAck(f *testing.F) {
 
 func TestFirstAnswer(t *testing.T) {
 	vip, other := netip.MustParseAddrPort("10.5.0.50:6443"), netip.MustParseAddrPort("10.5.0.50:443")
-	a := newAnswers([]netip.AddrPort{vip})
+	a := newResponderTracker([]netip.AddrPort{vip})
 	for _, step := range []struct {
 		forget, port string
 		from         netip.AddrPort
@@ -96,7 +96,7 @@ func TestFirstAnswer(t *testing.T) {
 		if step.forget != "" {
 			a.forget(step.forget)
 		}
-		if got := a.first(step.from, step.port); got != step.want {
+		if got := a.observe(step.from, step.port); got != step.want {
 			t.Errorf("after forget(%q), first(%s, %s) = %v; want %v", step.forget, step.from, step.port, got, step.want)
 		}
 	}

@@ -1,5 +1,6 @@
-// Package l2 is a learning Ethernet switch in user space. It can cut ports, separate pairs of them, and delay
-// or lose frames without kernel modules. It also records when a watched address first answers.
+// Package l2 implements a learning Ethernet switch in user space. The switch can disconnect and partition
+// ports, and delay or drop frames, without any kernel modules. It also records when a watched address first
+// accepts a connection.
 //
 // Its exported names may change at any time.
 package l2
@@ -16,42 +17,42 @@ import (
 
 // Switch forwards frames between its ports. It is safe for concurrent use.
 //
-// A frame is handled with mu locked for reading until it has been written to its last port. Cut and Partition
-// lock mu for writing, so when they return, no frame is on its way any more. While a frame is delayed, mu is
-// released; the frame is checked again when it is due.
+// Forwarding holds a read lock on mu until the frame has been written to every destination port. Cut and
+// Partition take the write lock, so no frame is in flight when they return. The lock is not held while a
+// frame is delayed, so a delayed frame is checked again on delivery.
 type Switch struct {
-	truth   truth.Recorder
-	answers *answers
+	truth      truth.Recorder
+	responders *responderTracker
 
-	mu         sync.RWMutex     // guards following
-	ports      map[string]*Port // by link: a host can have several
+	mu         sync.RWMutex     // guards the following fields
+	ports      map[string]*Port // by interface name; a host can have several ports
 	partitions map[direction]struct{}
-	cables     map[string]*cable // by port's name
-	// lostARP has the addresses whose gratuitous ARPs are dropped, by port; "" means all ports.
+	cables     map[string]*cable // by port name
+	// lostARP holds the addresses whose gratuitous ARP packets are dropped, by port. The key "" applies to
+	// all ports.
 	lostARP map[string][]netip.Addr
 	refused map[string][]netip.Addr // see Refuse, by port
 
 	learned sync.Map // MAC -> *Port
 }
 
-// direction is one direction between two ports. It has their names, because it can outlive the ports
-// themselves.
+// direction is one direction of the traffic between two ports. It refers to the ports by name, because a
+// partition can outlive them.
 type direction struct{ from, to string }
 
-// New returns a switch without ports. The first answer (SYN-ACK) of each of
-// the watched addresses is recorded as truth.Answered, again whenever another
-// port answers and after Forget.
+// New returns a switch without ports. The switch records the first SYN-ACK from each watched address as
+// truth.Answered. It records another event when a different port responds, or after Forget.
 func New(recorder truth.Recorder, watch ...netip.AddrPort) *Switch {
 	return &Switch{
-		truth: recorder, answers: newAnswers(watch),
+		truth: recorder, responders: newResponderTracker(watch),
 		ports: make(map[string]*Port), partitions: make(map[direction]struct{}),
 		cables: make(map[string]*cable), lostARP: make(map[string][]netip.Addr), refused: make(map[string][]netip.Addr),
 	}
 }
 
-// Attach makes a port of the link, which must be up and in the namespace of
-// the calling thread. Frames flow until the port is closed or its link is gone.
-// All ports with the same name belong to one host, and have the same faults.
+// Attach connects an interface to a new port. The interface must be up and in the calling thread's namespace.
+// The port forwards frames until it is closed or the interface is deleted. Ports with the same name belong to
+// one host and share their faults.
 func (s *Switch) Attach(name, link string) (*Port, error) {
 	conn, err := listen(link)
 	if err != nil {
@@ -69,7 +70,7 @@ func (s *Switch) Attach(name, link string) (*Port, error) {
 		_ = conn.Close()
 		return nil, fmt.Errorf("failed to attach %s: interface %s is already connected to a switch port", name, link)
 	}
-	s.ports[link], p.cable = p, s.cable(name)
+	s.ports[link], p.cable = p, s.cableFor(name)
 	unplugged := p.cable.unplugged
 	s.mu.Unlock()
 	go p.receive()
@@ -81,63 +82,63 @@ func (s *Switch) Attach(name, link string) (*Port, error) {
 	return p, nil
 }
 
-// Forget makes the switch record the next answer through the port again, for example after its host has lost
-// the watched address.
-func (s *Switch) Forget(port string) { s.answers.forget(port) }
+// Forget makes the switch record the port's next response as a first response, for example after the host has
+// released the watched address.
+func (s *Switch) Forget(port string) { s.responders.forget(port) }
 
-// forward handles a frame that came in through p.
+// forward applies the ingress faults to a frame that arrived on p, and then distributes the frame.
 func (s *Switch) forward(p *Port, frame []byte) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	if len(frame) < headerLen || !s.attached(p) {
+	if len(frame) < headerLen || !s.isActive(p) {
 		return
 	}
-	if addr, lost := s.losesARP(p.name, frame); lost {
+	if addr, lost := s.dropsGratuitousARP(p.name, frame); lost {
 		s.truth.Record(truth.Event{Node: p.name, Kind: truth.ARPLost, Detail: addr.String()})
 		return
 	}
-	if s.refuses(p.name, frame) {
+	if s.violatesPortSecurity(p.name, frame) {
 		return
 	}
 	line := &p.cable.lines[Out]
-	switch wait, fate := line.admit(); fate {
-	case passes:
+	switch wait, action := line.admit(); action {
+	case actionForward:
 		s.distribute(p, frame)
-	case waits:
+	case actionDelay:
 		s.delay(line, wait, p, nil, frame)
 	}
 }
 
-// distribute sends a frame from p to its destination's port or, if that is unknown, to all ports. The caller
-// holds mu.
+// distribute sends a frame from p to the destination's port, or floods it to all ports if the destination is
+// unknown. The caller must hold mu.
 func (s *Switch) distribute(p *Port, frame []byte) {
-	dst, src := ends(frame)
-	if known, _ := s.learned.Load(src); known != p && !src.group() {
+	dst, src := parseMACs(frame)
+	if known, _ := s.learned.Load(src); known != p && !src.isMulticast() {
 		s.learned.Store(src, p)
 	}
-	// Record this before forwarding the frame, so that no client receives the answer earlier.
-	if from, ok := synAck(frame); ok && s.answers.first(from, p.name) {
+	// Record the event before forwarding, so that it precedes the client's receipt of the response.
+	if from, ok := parseSYNACK(frame); ok && s.responders.observe(from, p.name) {
 		s.truth.Record(truth.Event{Node: p.name, Kind: truth.Answered, Detail: from.Addr().String()})
 	}
-	if to, ok := s.learned.Load(dst); ok && !dst.group() {
-		s.pass(p, to.(*Port), frame)
+	if to, ok := s.learned.Load(dst); ok && !dst.isMulticast() {
+		s.deliver(p, to.(*Port), frame)
 		return
 	}
 	for _, to := range s.ports {
-		s.pass(p, to, frame)
+		s.deliver(p, to, frame)
 	}
 }
 
-// pass writes the frame to a port, unless a fault prevents that. The caller holds mu.
-func (s *Switch) pass(from, to *Port, frame []byte) {
-	if !s.attached(to) || !s.connects(from, to) {
+// deliver writes the frame to a port, subject to partitions and impairments. The caller must hold mu.
+func (s *Switch) deliver(from, to *Port, frame []byte) {
+	if !s.isActive(to) || !s.canForward(from, to) {
 		return
 	}
 	line := &to.cable.lines[In]
-	switch wait, fate := line.admit(); fate {
-	case passes:
+	switch wait, action := line.admit(); action {
+	case actionForward:
 		to.send(frame)
-	case waits:
+	case actionDelay:
 		s.delay(line, wait, from, to, frame)
 	}
 }

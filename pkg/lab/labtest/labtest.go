@@ -1,5 +1,5 @@
-// Package labtest has helpers for tests with labs: for running them in parallel and in namespaces, and for
-// finding free ports.
+// Package labtest provides helpers for lab tests. They run tests in parallel or in network namespaces, and
+// find free ports.
 //
 // Its exported names may change at any time.
 package labtest
@@ -23,7 +23,7 @@ func Unavailable(t testing.TB, err error) {
 	t.Skipf("the lab cannot run here: %v", err)
 }
 
-// FreePort returns a TCP port of 127.0.0.1 that was free a moment ago.
+// FreePort returns a TCP port on 127.0.0.1 that was free at the time of the call.
 func FreePort(t testing.TB) uint16 {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -34,8 +34,8 @@ func FreePort(t testing.TB) uint16 {
 	return l.Addr().(*net.TCPAddr).AddrPort().Port()
 }
 
-// SideBySide lets some tests run in parallel even with few CPUs, because tests with labs mostly wait. It has no
-// effect if -parallel is given.
+// SideBySide raises the test parallelism on hosts with few CPUs, because lab tests mostly wait. It has no
+// effect if -parallel is specified.
 func SideBySide() {
 	const enough = 4
 	flag.Parse()

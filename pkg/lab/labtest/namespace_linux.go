@@ -11,17 +11,17 @@ import (
 	"testing"
 )
 
-// inside is set in the environment of a test binary that runs in its own namespace.
-const inside = "VIPCTL_TEST_INSIDE"
+// inNamespaceEnv is the environment variable that marks a test binary as running in its own namespace.
+const inNamespaceEnv = "VIPCTL_TEST_INSIDE"
 
-// Main is a TestMain. It runs the tests of a package in a separate network namespace, which does not require
-// root, and returns the exit code. If no namespace can be created, the tests run without one, and must check
-// that themselves.
+// Main runs a package's tests in a separate network namespace and returns the exit code for TestMain. It does
+// not require root. If the namespace cannot be created, the tests run in the current namespace and must
+// detect that themselves.
 func Main(m *testing.M) int {
-	if os.Getenv(inside) != "" {
+	if os.Getenv(inNamespaceEnv) != "" {
 		return m.Run()
 	}
-	cmd := isolated("/proc/self/exe", os.Args[1:]...)
+	cmd := isolatedCommand("/proc/self/exe", os.Args[1:]...)
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, os.Stdout, os.Stderr
 	if err := cmd.Start(); err != nil {
 		return m.Run()
@@ -37,15 +37,15 @@ func Main(m *testing.M) int {
 	return 0
 }
 
-// InNamespace runs f in a separate network namespace, for packages whose other tests must not run in one. It
-// starts the test again in a new process, so f must not depend on anything that the test did before.
+// InNamespace runs f in a separate network namespace, for packages whose other tests must stay in the current
+// namespace. It reruns the test in a new process, so f must not depend on state from earlier in the test.
 func InNamespace(t *testing.T, f func(*testing.T)) {
 	t.Helper()
-	if os.Getenv(inside) != "" {
+	if os.Getenv(inNamespaceEnv) != "" {
 		f(t)
 		return
 	}
-	out, err := isolated("/proc/self/exe", "-test.run=^"+regexp.QuoteMeta(t.Name())+"$", "-test.v").CombinedOutput()
+	out, err := isolatedCommand("/proc/self/exe", "-test.run=^"+regexp.QuoteMeta(t.Name())+"$", "-test.v").CombinedOutput()
 	if _, ran := errors.AsType[*exec.ExitError](err); err != nil && !ran {
 		Unavailable(t, fmt.Errorf("failed to create a network namespace: %w", err))
 	}
@@ -60,16 +60,16 @@ func NeedLab(t testing.TB) {
 	if testing.Short() {
 		t.Skip("skipping lab test in short mode")
 	}
-	if err := isolated("/bin/true").Run(); err != nil {
+	if err := isolatedCommand("/bin/true").Run(); err != nil {
 		Unavailable(t, fmt.Errorf("failed to create a network namespace: %w", err))
 	}
 }
 
-// isolated returns a command that runs in a new network namespace and, if needed, as root of a new user
-// namespace.
-func isolated(name string, args ...string) *exec.Cmd {
+// isolatedCommand returns a command that runs in a new network namespace. Without root, the command also runs
+// as root in a new user namespace.
+func isolatedCommand(name string, args ...string) *exec.Cmd {
 	cmd := exec.Command(name, args...)
-	cmd.Env = append(os.Environ(), inside+"=yes")
+	cmd.Env = append(os.Environ(), inNamespaceEnv+"=yes")
 	cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET}
 	if os.Geteuid() != 0 {
 		cmd.SysProcAttr.Cloneflags |= syscall.CLONE_NEWUSER

@@ -11,24 +11,24 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Cable is a pair of virtual Ethernet links: one end is in the caller's namespace, the other in PeerNS or, if
-// that is nil, in the namespace of the process PeerPID.
+// Cable describes a veth pair. One end is in the caller's namespace. The peer is in PeerNS or, if PeerNS is
+// nil, in the namespace of the process PeerPID.
 type Cable struct {
-	Name    string           // this end; at most 15 characters
-	PeerNS  *Namespace       // the namespace of the other end
-	PeerPID int              // or a process in that namespace
-	Peer    string           // the other end's name there
-	PeerMAC net.HardwareAddr // its hardware address
+	Name    string           // name of the local end; at most 15 characters
+	PeerNS  *Namespace       // the peer's namespace
+	PeerPID int              // a process in the peer's namespace
+	Peer    string           // the peer's name
+	PeerMAC net.HardwareAddr // the peer's MAC address
 }
 
-// Plug creates the cable and sets this end up. The other end stays down until its owner configures it. Plug
-// turns off all offloads on both ends, so that every frame has its final checksums and fits the MTU. A switch
-// in user space relies on that.
+// Plug creates the veth pair and brings up the local end. The peer stays down until it is configured. Plug
+// disables all offloads on both ends, because a userspace switch requires every frame to have valid checksums
+// and to fit the MTU.
 func Plug(c Cable) error {
 	peer := c.PeerNS
 	if peer == nil {
 		var err error
-		if peer, err = ofProcess(c.PeerPID); err != nil {
+		if peer, err = openByPID(c.PeerPID); err != nil {
 			return err
 		}
 		defer func() { _ = peer.Close() }()
@@ -41,20 +41,20 @@ func Plug(c Cable) error {
 	if err := netlink.LinkAdd(veth); err != nil {
 		return fmt.Errorf("failed to create veth pair %s: %w", c.Name, err)
 	}
-	if err := offloadsOff(c.Name); err != nil {
+	if err := disableOffloads(c.Name); err != nil {
 		return err
 	}
-	if err := peer.Do(func() error { return offloadsOff(c.Peer) }); err != nil {
+	if err := peer.Do(func() error { return disableOffloads(c.Peer) }); err != nil {
 		return err
 	}
 	return SetUp(c.Name)
 }
 
-// Unplug removes the link with that name, and with it the cable. It is not an error if the link is already
-// gone, for example together with its peer's namespace.
+// Unplug deletes the named interface and its veth peer. It returns nil if the interface no longer exists, for
+// example because the peer's namespace was deleted.
 func Unplug(name string) error {
 	link, err := netlink.LinkByName(name)
-	if gone := (netlink.LinkNotFoundError{}); errors.As(err, &gone) {
+	if notFound := (netlink.LinkNotFoundError{}); errors.As(err, &notFound) {
 		return nil
 	}
 	if err != nil {
@@ -66,7 +66,7 @@ func Unplug(name string) error {
 	return nil
 }
 
-// SetUp sets the link with that name up.
+// SetUp brings up the named interface.
 func SetUp(name string) error {
 	link, err := netlink.LinkByName(name)
 	if err != nil {
@@ -78,7 +78,7 @@ func SetUp(name string) error {
 	return nil
 }
 
-// SetDown sets the link with that name down, so that its peer has no carrier.
+// SetDown brings down the named interface, so that its peer loses carrier.
 func SetDown(name string) error {
 	link, err := netlink.LinkByName(name)
 	if err != nil {
@@ -90,8 +90,8 @@ func SetDown(name string) error {
 	return nil
 }
 
-// Address returns the address for netlink, which adds the broadcast address of an IPv4 subnet, and
-// none for a /32, as Talos does. An IPv6 address works at once, without duplicate address detection.
+// Address converts a prefix to a netlink address. As on Talos, an IPv4 subnet gets a broadcast address and a
+// /32 does not. Duplicate address detection is disabled, so that an IPv6 address is usable immediately.
 func Address(p netip.Prefix) *netlink.Addr {
 	a := &netlink.Addr{IPNet: &net.IPNet{IP: p.Addr().AsSlice(), Mask: net.CIDRMask(p.Bits(), p.Addr().BitLen())}}
 	if p.Addr().Is6() {
@@ -100,7 +100,7 @@ func Address(p netip.Prefix) *netlink.Addr {
 	return a
 }
 
-// Configure adds the addresses to the link with that name and sets it up.
+// Configure adds the addresses to the named interface and brings it up.
 func Configure(name string, addrs ...netip.Prefix) error {
 	link, err := netlink.LinkByName(name)
 	if err != nil {
@@ -114,14 +114,14 @@ func Configure(name string, addrs ...netip.Prefix) error {
 	return SetUp(name)
 }
 
-// offloads are the ethtool commands (linux/ethtool.h) of the offloads to switch off.
-// A kernel that lacks one answers EOPNOTSUPP.
+// offloads lists the ethtool commands (linux/ethtool.h) that disable offloads. The kernel returns EOPNOTSUPP
+// for an unsupported offload.
 var offloads = []uint32{
 	unix.ETHTOOL_SRXCSUM, unix.ETHTOOL_STXCSUM, unix.ETHTOOL_SSG,
 	unix.ETHTOOL_STSO, unix.ETHTOOL_SGSO, unix.ETHTOOL_SGRO,
 }
 
-func offloadsOff(name string) error {
+func disableOffloads(name string) error {
 	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
 		return fmt.Errorf("failed to open an ethtool socket: %w", err)
@@ -136,8 +136,8 @@ func offloadsOff(name string) error {
 	return nil
 }
 
-// ethtool sets one value: struct ethtool_value {u32 cmd; u32 data} of
-// linux/ethtool.h, behind struct ifreq.
+// ethtool runs an ethtool command that sets a single value. It passes a struct ethtool_value {u32 cmd; u32
+// data} (linux/ethtool.h) through a struct ifreq.
 func ethtool(fd int, name string, cmd, data uint32) error {
 	value := struct{ cmd, data uint32 }{cmd, data}
 	ifr, err := unix.NewIfreq(name)

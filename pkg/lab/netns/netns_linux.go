@@ -14,18 +14,18 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Namespace is an open network namespace, until Close.
+// Namespace is a handle to a network namespace. It keeps the namespace alive until Close.
 type Namespace struct{ file *os.File }
 
-// New makes an empty network namespace with its loopback up.
+// New creates an empty network namespace and brings up its loopback interface.
 func New() (*Namespace, error) {
 	var ns *Namespace
-	err := onThread(func() error {
+	err := runOnDedicatedThread(func() error {
 		if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
 			return fmt.Errorf("failed to create a network namespace: %w", err)
 		}
 		var err error
-		if ns, err = current(); err != nil {
+		if ns, err = openCurrent(); err != nil {
 			return err
 		}
 		return SetUp("lo")
@@ -36,13 +36,13 @@ func New() (*Namespace, error) {
 	return ns, nil
 }
 
-// current opens the namespace of the calling thread.
-func current() (*Namespace, error) {
+// openCurrent opens the calling thread's network namespace.
+func openCurrent() (*Namespace, error) {
 	return open(fmt.Sprintf("/proc/self/task/%d/ns/net", unix.Gettid()))
 }
 
-// ofProcess opens the namespace of the process.
-func ofProcess(pid int) (*Namespace, error) {
+// openByPID opens the network namespace of a process.
+func openByPID(pid int) (*Namespace, error) {
 	return open(fmt.Sprintf("/proc/%d/ns/net", pid))
 }
 
@@ -57,7 +57,7 @@ func open(path string) (*Namespace, error) {
 // Do runs f on a thread in the namespace. Sockets that f opens and processes that it starts belong to the
 // namespace. Goroutines that f starts do not run in the namespace.
 func (n *Namespace) Do(f func() error) error {
-	return onThread(func() error {
+	return runOnDedicatedThread(func() error {
 		if err := unix.Setns(int(n.file.Fd()), unix.CLONE_NEWNET); err != nil {
 			return fmt.Errorf("failed to enter a network namespace: %w", err)
 		}
@@ -68,9 +68,9 @@ func (n *Namespace) Do(f func() error) error {
 // Close closes the namespace's file.
 func (n *Namespace) Close() error { return n.file.Close() }
 
-// onThread runs f on a separate thread. The goroutine stays locked to the thread and ends it, so that no other
-// goroutine ever runs in the wrong namespace.
-func onThread(f func() error) error {
+// runOnDedicatedThread runs f on a separate OS thread. The thread is never unlocked, so it exits with the
+// goroutine, and no other goroutine can run in the wrong namespace.
+func runOnDedicatedThread(f func() error) error {
 	done := make(chan error, 1)
 	go func() {
 		runtime.LockOSThread()

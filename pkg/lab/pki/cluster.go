@@ -16,13 +16,13 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
-// Cluster has a cluster's secrets: the CAs and their keys.
+// Cluster holds a cluster's secrets, including the CAs and their keys.
 type Cluster struct {
 	bundle *secrets.Bundle
 }
 
-// New creates the secrets of a new cluster as that version of Talos ("v1.13.9") does. The CAs are valid for ten
-// years from now.
+// New generates the secrets for a new cluster with the given Talos version, such as "v1.13.9". The CAs are
+// valid for ten years from now.
 func New(talosVersion string, now time.Time) (*Cluster, error) {
 	contract, err := config.ParseContractFromVersion(talosVersion)
 	if err != nil {
@@ -50,7 +50,7 @@ func (c *Cluster) WriteFile(path string) error {
 	return os.WriteFile(path, data, 0o600)
 }
 
-// ReadFile reads a file of WriteFile. It returns an error if secrets are missing.
+// ReadFile reads a file that WriteFile wrote. It returns an error if any secret is missing.
 func ReadFile(path string) (*Cluster, error) {
 	bundle, err := secrets.LoadBundle(path)
 	if err != nil {
@@ -62,6 +62,6 @@ func ReadFile(path string) (*Cluster, error) {
 	return &Cluster{bundle: bundle}, nil
 }
 
-// Bundle returns the secrets for Talos's generator of machine configurations. The caller must not
-// change them.
+// Bundle returns the secrets bundle for the Talos machine configuration generator. The caller must not modify
+// it.
 func (c *Cluster) Bundle() *secrets.Bundle { return c.bundle }

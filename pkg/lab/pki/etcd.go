@@ -7,10 +7,11 @@ import (
 	"time"
 )
 
-// EtcdFiles has the paths of the PEM files of a node's etcd, which have Talos's names. One CA signs all of them.
+// EtcdFiles holds the paths of a node's etcd PEM files. The file names match Talos, and a single CA signs all
+// certificates.
 type EtcdFiles struct {
 	CA         string `json:"ca"`
-	Cert       string `json:"cert"` // of the client port
+	Cert       string `json:"cert"` // serving certificate for the client port
 	Key        string `json:"key"`
 	PeerCert   string `json:"peerCert"` // both ends of a peer connection
 	PeerKey    string `json:"peerKey"`
@@ -18,14 +19,14 @@ type EtcdFiles struct {
 	ClientKey  string `json:"clientKey"`
 }
 
-// EtcdFiles issues a node's etcd certificates and writes them to dir, which it creates if needed. ips are the
-// node's own addresses: a member refuses peers whose certificate does not name the address that they connect
-// from.
+// EtcdFiles issues a node's etcd certificates and writes them to dir, creating it if needed. ips must list
+// the node's addresses, because an etcd member rejects a peer whose certificate does not include the peer's
+// source address.
 func (c *Cluster) EtcdFiles(dir, hostname string, ips []netip.Addr) (EtcdFiles, error) {
 	authority := c.bundle.Certs.Etcd
-	hosts, addrs := local(hostname, ips)
-	// The server certificate is for clients as well: etcd's own gateway
-	// connects to the client port with it.
+	hosts, addrs := nodeSANs(hostname, ips)
+	// The server certificate also allows client authentication, because etcd's gRPC gateway uses it to
+	// connect to the client port.
 	server, err := issue(authority, leaf{commonName: hostname, hosts: hosts, ips: addrs, usage: bothAuth, ttl: year})
 	if err != nil {
 		return EtcdFiles{}, err
@@ -34,7 +35,7 @@ func (c *Cluster) EtcdFiles(dir, hostname string, ips []netip.Addr) (EtcdFiles, 
 	if err != nil {
 		return EtcdFiles{}, err
 	}
-	// It has no names, because a client can have any address.
+	// The client certificate has no SANs, because a client can connect from any address.
 	client, err := issue(authority, leaf{commonName: "talos", usage: clientAuth, ttl: year})
 	if err != nil {
 		return EtcdFiles{}, err
@@ -47,9 +48,10 @@ func (c *Cluster) EtcdFiles(dir, hostname string, ips []netip.Addr) (EtcdFiles, 
 	return files, d.err
 }
 
-// RenewPeer issues another certificate for the connections with other members. With a negative ttl it expired that long ago.
+// RenewPeer issues a new etcd peer certificate and overwrites the files. A negative ttl yields a certificate
+// that expired that long ago.
 func (c *Cluster) RenewPeer(files EtcdFiles, hostname string, ips []netip.Addr, ttl time.Duration) error {
-	hosts, addrs := local(hostname, ips)
+	hosts, addrs := nodeSANs(hostname, ips)
 	peer, err := issue(c.bundle.Certs.Etcd, leaf{commonName: hostname, hosts: hosts, ips: addrs, usage: bothAuth, ttl: ttl})
 	if err != nil {
 		return err
@@ -59,7 +61,7 @@ func (c *Cluster) RenewPeer(files EtcdFiles, hostname string, ips []netip.Addr, 
 	return d.err
 }
 
-// ClientTLS reads the files of a client.
+// ClientTLS loads the TLS configuration for an etcd client.
 func (f EtcdFiles) ClientTLS() (*tls.Config, error) {
-	return clientTLS(f.CA, f.ClientCert, f.ClientKey)
+	return loadClientTLS(f.CA, f.ClientCert, f.ClientKey)
 }

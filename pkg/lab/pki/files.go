@@ -9,7 +9,7 @@ import (
 	talosx509 "github.com/siderolabs/crypto/x509"
 )
 
-// directory writes files that only their owner can read, and keeps the first error.
+// directory writes owner-only files to a directory and remembers the first error.
 type directory struct {
 	path string
 	err  error
@@ -30,7 +30,7 @@ func (d *directory) writePair(name string, pair *talosx509.KeyPair) (cert, key s
 	return d.write(name+".crt", pair.CrtPEM), d.write(name+".key", pair.KeyPEM)
 }
 
-func clientTLS(ca, cert, key string) (*tls.Config, error) {
+func loadClientTLS(ca, cert, key string) (*tls.Config, error) {
 	pair, err := tls.LoadX509KeyPair(cert, key)
 	if err != nil {
 		return nil, err
@@ -39,7 +39,7 @@ func clientTLS(ca, cert, key string) (*tls.Config, error) {
 	if err != nil {
 		return nil, err
 	}
-	roots, err := pool(pem)
+	roots, err := newCertPool(pem)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", ca, err)
 	}

@@ -11,11 +11,10 @@ import (
 	talosx509 "github.com/siderolabs/crypto/x509"
 )
 
-// year is how long the nodes' own certificates are valid (Kubernetes' and
-// Talos's default for theirs).
+// year is the lifetime of node certificates, which is the default in both Kubernetes and Talos.
 const year = 365 * 24 * time.Hour
 
-// leaf is a certificate to be issued.
+// leaf describes a leaf certificate to issue.
 type leaf struct {
 	commonName    string
 	organizations []string
@@ -32,8 +31,8 @@ var (
 	bothAuth   = []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth}
 )
 
-// issue creates a key and a certificate for it that the CA signs. With a negative ttl the certificate was valid
-// for an hour and expired that long ago.
+// issue generates a key and a certificate signed by the CA. A negative ttl yields a certificate that was
+// valid for an hour and expired that long ago.
 func issue(authority *talosx509.PEMEncodedCertificateAndKey, l leaf) (*talosx509.KeyPair, error) {
 	ca, err := talosx509.NewCertificateAuthorityFromCertificateAndKey(authority)
 	if err != nil {
@@ -67,14 +66,15 @@ func netIPs(addrs []netip.Addr) []net.IP {
 	return ips
 }
 
-// local returns a node's names and addresses: the given ones, localhost and the loopback addresses.
-func local(hostname string, ips []netip.Addr) ([]string, []netip.Addr) {
+// nodeSANs returns a node's subject alternative names: the hostname and ips, plus localhost and the loopback
+// addresses.
+func nodeSANs(hostname string, ips []netip.Addr) ([]string, []netip.Addr) {
 	hosts := []string{hostname, "localhost"}
 	addrs := []netip.Addr{netip.AddrFrom4([4]byte{127, 0, 0, 1}), netip.IPv6Loopback()}
 	return hosts, append(addrs, ips...)
 }
 
-func pool(pem []byte) (*x509.CertPool, error) {
+func newCertPool(pem []byte) (*x509.CertPool, error) {
 	roots := x509.NewCertPool()
 	if !roots.AppendCertsFromPEM(pem) {
 		return nil, errors.New("the CA PEM data contains no certificate")

@@ -16,18 +16,18 @@ import (
 // masters is the group with all permissions (Kubernetes RBAC).
 const masters = "system:masters"
 
-// NodeFiles are the certificates and keys of a node of the cluster.
+// NodeFiles holds a node's certificates and keys.
 type NodeFiles struct {
 	Cluster   *Cluster
 	Etcd      EtcdFiles
 	APIServer APIServerFiles
-	// ServiceAccount is the file with the key that a real kube-apiserver signs tokens with.
+	// ServiceAccount is the path of the key that a real kube-apiserver uses to sign service account tokens.
 	ServiceAccount string
 }
 
-// APIServerFiles has the paths of the PEM files of a node's kube-apiserver.
+// APIServerFiles holds the paths of a node's kube-apiserver PEM files.
 type APIServerFiles struct {
-	CA         string `json:"ca"` // of its clients, and of its own certificate
+	CA         string `json:"ca"` // signs both the serving and the client certificates
 	Cert       string `json:"cert"`
 	Key        string `json:"key"`
 	ClientCert string `json:"clientCert"` // for probes by the node itself, group system:masters
@@ -66,7 +66,7 @@ func (c *Cluster) APIServerCertificate(hostname string, ips []netip.Addr) (tls.C
 }
 
 func (c *Cluster) issueAPIServer(hostname string, ips []netip.Addr) (*talosx509.KeyPair, error) {
-	hosts, addrs := local(hostname, ips)
+	hosts, addrs := nodeSANs(hostname, ips)
 	hosts = append(hosts, "kubernetes", "kubernetes.default", "kubernetes.default.svc")
 	return issue(c.bundle.Certs.K8s, leaf{
 		commonName: "kube-apiserver", organizations: []string{"kube-master"},
@@ -81,7 +81,7 @@ func (c *Cluster) KubernetesClientTLS() (*tls.Config, error) {
 	if err != nil {
 		return nil, err
 	}
-	roots, err := pool(c.bundle.Certs.K8s.Crt)
+	roots, err := newCertPool(c.bundle.Certs.K8s.Crt)
 	return &tls.Config{MinVersion: tls.VersionTLS12, Certificates: []tls.Certificate{*pair.Certificate}, RootCAs: roots}, err
 }
 
@@ -93,7 +93,7 @@ func (c *Cluster) ServiceAccountFile(dir string) (string, error) {
 	return path, d.err
 }
 
-// ServerTLS reads the serving certificate and the CAs for clients.
+// ServerTLS loads the serving certificate and the client CA pool.
 func (f APIServerFiles) ServerTLS() (tls.Certificate, *x509.CertPool, error) {
 	cert, err := tls.LoadX509KeyPair(f.Cert, f.Key)
 	if err != nil {
@@ -103,16 +103,16 @@ func (f APIServerFiles) ServerTLS() (tls.Certificate, *x509.CertPool, error) {
 	if err != nil {
 		return tls.Certificate{}, nil, err
 	}
-	clients, err := pool(ca)
+	clients, err := newCertPool(ca)
 	if err != nil {
 		return tls.Certificate{}, nil, fmt.Errorf("%s: %w", f.CA, err)
 	}
 	return cert, clients, nil
 }
 
-// ClientTLS reads the files of the node's own probes.
+// ClientTLS loads the TLS configuration that the node uses to probe its kube-apiserver.
 func (f APIServerFiles) ClientTLS() (*tls.Config, error) {
-	return clientTLS(f.CA, f.ClientCert, f.ClientKey)
+	return loadClientTLS(f.CA, f.ClientCert, f.ClientKey)
 }
 
 // Kubeconfig returns a kubeconfig file for an administrator (group
@@ -138,7 +138,7 @@ func (c *Cluster) Kubeconfig(cluster, server string) ([]byte, error) {
 	})
 }
 
-// ClientTLS returns the client certificate in a kubeconfig file.
+// ClientTLS loads the client TLS configuration from a kubeconfig file.
 func ClientTLS(kubeconfig string) (*tls.Config, error) {
 	config, err := clientcmd.BuildConfigFromFlags("", kubeconfig)
 	if err != nil {

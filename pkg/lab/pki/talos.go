@@ -14,9 +14,9 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/role"
 )
 
-// Talosconfig returns a talosconfig file with one context, which is also the current one. The role is one of
-// Talos's ("os:admin", "os:operator", "os:reader", ...); its certificate is valid for ttl from now. With a
-// negative ttl it expired that long ago. nodes can be empty.
+// Talosconfig returns a talosconfig with a single context for a Talos role such as "os:admin" or "os:reader".
+// The client certificate is valid for ttl. A negative ttl yields a certificate that expired that long ago.
+// nodes can be empty.
 func (c *Cluster) Talosconfig(context string, endpoints, nodes []string, roleName string, ttl time.Duration) ([]byte, error) {
 	roles, unknown := role.Parse([]string{roleName})
 	if len(unknown) > 0 || roleName == "" {
@@ -31,22 +31,23 @@ func (c *Cluster) Talosconfig(context string, endpoints, nodes []string, roleNam
 	return cfg.Bytes()
 }
 
-// forPods are the names under which pods reach the Talos API. Talos adds them if the machine configuration
-// allows pods to use the API.
-var forPods = []string{
+// inClusterNames are the DNS names that pods use to reach the Talos API. Talos adds them to its certificate
+// if the machine configuration allows API access from pods.
+var inClusterNames = []string{
 	constants.KubernetesTalosAPIServiceName,
 	constants.KubernetesTalosAPIServiceName + "." + constants.KubernetesTalosAPIServiceNamespace,
 }
 
-// TalosServerTLS returns the TLS configuration of a node's Talos API: TLS 1.3, with a new
-// certificate for the host name, localhost, the names for pods, and ips. Clients need a certificate of the Talos
-// authority that is for client authentication only. Its Organization has their roles.
+// TalosServerTLS returns the TLS 1.3 configuration for a node's Talos API. The new certificate is valid for
+// the hostname, localhost, the in-cluster DNS names and ips. Clients must present a certificate from the
+// Talos CA that allows only client authentication. The certificate's Organization field lists the client's
+// roles.
 func (c *Cluster) TalosServerTLS(hostname string, ips []netip.Addr) (*tls.Config, error) {
 	cert, err := c.TalosServerCertificate(hostname, ips, year)
 	if err != nil {
 		return nil, err
 	}
-	clients, err := pool(c.bundle.Certs.OS.Crt)
+	clients, err := newCertPool(c.bundle.Certs.OS.Crt)
 	if err != nil {
 		return nil, err
 	}
@@ -55,15 +56,15 @@ func (c *Cluster) TalosServerTLS(hostname string, ips []netip.Addr) (*tls.Config
 		Certificates:     []tls.Certificate{cert},
 		ClientAuth:       tls.RequireAndVerifyClientCert,
 		ClientCAs:        clients,
-		VerifyConnection: onlyClientAuth,
+		VerifyConnection: verifyClientAuthOnly,
 	}, nil
 }
 
-// errNotOnlyClientAuth is the error with which Talos v1.12 and later refuses a client certificate that is also
-// for servers.
+// errNotOnlyClientAuth is the error that Talos v1.12 and later returns for a client certificate that also
+// allows server authentication.
 var errNotOnlyClientAuth = errors.New("client certificate must have the extended key usage clientAuth and no other")
 
-func onlyClientAuth(state tls.ConnectionState) error {
+func verifyClientAuthOnly(state tls.ConnectionState) error {
 	cert := state.PeerCertificates[0] // ClientAuth requires one
 	if !slices.Equal(cert.ExtKeyUsage, clientAuth) || len(cert.UnknownExtKeyUsage) > 0 {
 		return errNotOnlyClientAuth
@@ -80,20 +81,20 @@ func (c *Cluster) TalosProxyTLS() (*tls.Config, error) {
 	if err != nil {
 		return nil, err
 	}
-	roots, err := pool(c.bundle.Certs.OS.Crt)
+	roots, err := newCertPool(c.bundle.Certs.OS.Crt)
 	if err != nil {
 		return nil, err
 	}
 	return &tls.Config{MinVersion: tls.VersionTLS13, Certificates: []tls.Certificate{*pair.Certificate}, RootCAs: roots}, nil
 }
 
-// TalosServerCertificate returns a certificate of the Talos CA for a node's Talos API, valid for ttl from now.
-// With a negative ttl it expired that long ago. Without a host name it does not name any node.
+// TalosServerCertificate issues a Talos API serving certificate that is valid for ttl. A negative ttl yields
+// a certificate that expired that long ago. An empty hostname yields a certificate that matches no node.
 func (c *Cluster) TalosServerCertificate(hostname string, ips []netip.Addr, ttl time.Duration) (tls.Certificate, error) {
 	l := leaf{commonName: hostname, usage: serverAuth, ttl: ttl}
 	if hostname != "" {
-		l.hosts, l.ips = local(hostname, ips)
-		l.hosts = append(l.hosts, forPods...)
+		l.hosts, l.ips = nodeSANs(hostname, ips)
+		l.hosts = append(l.hosts, inClusterNames...)
 	} else {
 		l.hosts = []string{"nobody.invalid"}
 	}
@@ -104,15 +105,15 @@ func (c *Cluster) TalosServerCertificate(hostname string, ips []netip.Addr, ttl 
 	return *pair.Certificate, nil
 }
 
-// MaintenanceTLS returns the TLS configuration of the Talos API of a node without a configuration: its
-// certificate is signed by a new CA, and clients do not need one (Talos v1.13.9
+// MaintenanceTLS returns the TLS configuration for the Talos API in maintenance mode. A throwaway CA signs
+// the certificate, and clients do not need a certificate (Talos v1.13.9
 // internal/app/machined/pkg/controllers/secrets/{maintenance_root,api}.go).
 func MaintenanceTLS(hostname string, ips []netip.Addr) (*tls.Config, error) {
 	ca, err := talosx509.NewSelfSignedCertificateAuthority()
 	if err != nil {
 		return nil, err
 	}
-	hosts, addrs := local(hostname, ips)
+	hosts, addrs := nodeSANs(hostname, ips)
 	pair, err := issue(talosx509.NewCertificateAndKeyFromCertificateAuthority(ca),
 		leaf{commonName: constants.MaintenanceServiceCommonName, hosts: hosts, ips: addrs, usage: serverAuth, ttl: year})
 	if err != nil {

@@ -7,7 +7,7 @@ import (
 	"os/exec"
 )
 
-// WriteConfig writes the configuration of a process with that role. Only this user can read the file.
+// WriteConfig writes the configuration for a process role as JSON. Only the current user can read the file.
 func WriteConfig(role, path string, cfg any) error {
 	data, err := json.MarshalIndent(cfg, "", "  ")
 	if err == nil {
@@ -19,7 +19,7 @@ func WriteConfig(role, path string, cfg any) error {
 	return nil
 }
 
-// Configured writes cfg to path and returns the command that runs this binary in that role with this
+// Configured writes cfg to path and returns a command that runs this binary in the given role with that
 // configuration.
 func Configured(role, path string, cfg any) (*exec.Cmd, error) {
 	if err := WriteConfig(role, path, cfg); err != nil {
@@ -28,7 +28,7 @@ func Configured(role, path string, cfg any) (*exec.Cmd, error) {
 	return Self(role, path), nil
 }
 
-// ReadConfig reads a file of WriteConfig, in the process with that role.
+// ReadConfig reads a configuration that WriteConfig wrote. The role is used only in error messages.
 func ReadConfig[T any](role, path string) (T, error) {
 	var cfg T
 	data, err := os.ReadFile(path)

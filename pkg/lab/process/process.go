@@ -9,19 +9,18 @@ import (
 	"os/exec"
 )
 
-// Command is the hidden command under which the binary starts itself:
-// "vipctl lab-process ROLE [ARG...]".
+// Command is the hidden subcommand that the binary uses to start itself: "vipctl lab-process ROLE [ARG...]".
 const Command = "lab-process"
 
-// The roles.
+// Process roles.
 const (
 	Supervisor = "supervisor" // PID 1 of the lab
 	Machine    = "machine"    // PID 1 of a node
 	Etcd       = "etcd"       // a node's etcd server
-	APIServer  = "apiserver"  // a node's kube-apiserver stand-in
+	APIServer  = "apiserver"  // a node's emulated kube-apiserver
 )
 
-// Files that a process of the lab inherits.
+// File descriptors that lab processes inherit.
 const (
 	TruthFD   = 3 // write end of the event log; every process below the supervisor
 	ControlFD = 4 // socket to the supervisor; machines only

@@ -14,21 +14,21 @@ import (
 )
 
 const (
-	// HoldBack is how long a Log waits before it assigns a number to an event, so that events of slower
-	// processes are sorted in. Events that arrive even later are marked as Late.
+	// HoldBack is how long a Log waits before assigning an event's sequence number, so that events from
+	// slower processes can be inserted in order. Events that arrive after that are marked as Late.
 	HoldBack = 100 * time.Millisecond
-	// maxEvents limits the events of a Log. It drops the oldest ones first.
+	// maxEvents is the maximum number of events in a Log. The oldest events are dropped first.
 	maxEvents = 100_000
 )
 
 // Log is a Recorder that keeps events in order. The zero value is ready for use.
 type Log struct {
-	mu       sync.Mutex    // guards following
-	waiting  []Event       // newer than HoldBack, by time
-	settled  []Event       // by number
-	seq      uint64        // of the last in settled
-	last     time.Duration // the latest time in settled
-	late     bool          // settled is not in the order of time
+	mu       sync.Mutex    // guards the following fields
+	waiting  []Event       // events newer than HoldBack, in timestamp order
+	settled  []Event       // events with sequence numbers, in sequence order
+	seq      uint64        // sequence number of the last settled event
+	last     time.Duration // latest timestamp of any settled event
+	late     bool          // settled is not in timestamp order
 	once     map[string]struct{}
 	timer    *time.Timer   // calls settle
 	more     chan struct{} // closed when settled grows; nil if no Follow is waiting
@@ -42,7 +42,7 @@ func (l *Log) Record(e Event) {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.recorded(e.Once) {
+	if l.isDuplicate(e.Once) {
 		return
 	}
 	i := len(l.waiting)
@@ -53,11 +53,12 @@ func (l *Log) Record(e Event) {
 	if l.onRecord != nil {
 		l.onRecord(e)
 	}
-	l.arm()
+	l.scheduleSettle()
 }
 
-// recorded reports whether an event with that name has already been recorded. The caller holds mu.
-func (l *Log) recorded(once string) bool {
+// isDuplicate reports whether an event with the given Once key has already been recorded, and remembers the
+// key. The caller must hold mu.
+func (l *Log) isDuplicate(once string) bool {
 	if once == "" {
 		return false
 	}
@@ -71,8 +72,8 @@ func (l *Log) recorded(once string) bool {
 	return false
 }
 
-// arm sets the timer for the oldest waiting event. The caller holds mu.
-func (l *Log) arm() {
+// scheduleSettle sets the timer for the oldest waiting event. The caller must hold mu.
+func (l *Log) scheduleSettle() {
 	if len(l.waiting) == 0 {
 		return
 	}
@@ -83,7 +84,7 @@ func (l *Log) arm() {
 	l.timer.Reset(due)
 }
 
-// settle assigns numbers to the events that have waited long enough.
+// settle assigns sequence numbers to the events that are older than HoldBack.
 func (l *Log) settle() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -104,10 +105,10 @@ func (l *Log) settle() {
 		close(l.more)
 		l.more = nil
 	}
-	l.arm()
+	l.scheduleSettle()
 }
 
-// ReadLines records the events that Writers wrote to r, until its end. It ignores lines that are not events.
+// ReadLines records the events that Writers wrote to r, until EOF. It ignores lines that are not events.
 func (l *Log) ReadLines(r io.Reader) {
 	lines := bufio.NewScanner(r)
 	for lines.Scan() {
@@ -118,20 +119,21 @@ func (l *Log) ReadLines(r io.Reader) {
 	}
 }
 
-// Events immediately returns a copy of all events, in the order of their times. The newest ones have no number
-// yet, and other events can still come between them.
+// Events returns a copy of all events in timestamp order, without waiting. The newest events have no sequence
+// number yet, and other events can still be inserted between them.
 func (l *Log) Events() []Event {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	all := slices.Concat(l.settled, l.waiting)
-	if l.late || len(l.settled) > 0 && len(l.waiting) > 0 && l.waiting[0].At < l.last {
+	overlaps := len(l.settled) > 0 && len(l.waiting) > 0 && l.waiting[0].At < l.last
+	if l.late || overlaps {
 		slices.SortStableFunc(all, func(a, b Event) int { return cmp.Compare(a.At, b.At) })
 	}
 	return all
 }
 
-// Settled returns a copy of all events that happened before the call, in the order of their time and with their
-// numbers. To get them all, it waits for HoldBack or until ctx ends.
+// Settled returns a copy of all events that occurred before the call, in timestamp order and with sequence
+// numbers. It first waits for HoldBack, or until ctx is done.
 func (l *Log) Settled(ctx context.Context) []Event {
 	timer := time.NewTimer(HoldBack)
 	defer timer.Stop()
@@ -143,11 +145,12 @@ func (l *Log) Settled(ctx context.Context) []Event {
 	return slices.DeleteFunc(l.Events(), func(e Event) bool { return e.Seq == 0 })
 }
 
-// Follow calls f with all events so far and then with new ones, in the order of their numbers and each HoldBack
-// after it happened. It returns nil when ctx ends, or the error of f. A slow f does not delay other callers.
+// Follow calls f for each past and future event in sequence order. Each event is delivered at least HoldBack
+// after it occurred. Follow returns nil when ctx is done, or the first error from f. A slow f does not delay
+// other callers.
 func (l *Log) Follow(ctx context.Context, f func(Event) error) error {
 	for from := uint64(0); ; {
-		news, more := l.after(from)
+		news, more := l.eventsAfter(from)
 		for _, e := range news {
 			if err := f(e); err != nil {
 				return err
@@ -165,9 +168,9 @@ func (l *Log) Follow(ctx context.Context, f func(Event) error) error {
 	}
 }
 
-// after returns the events with numbers above seq or, if there are none, a channel that is closed when there
-// are.
-func (l *Log) after(seq uint64) ([]Event, <-chan struct{}) {
+// eventsAfter returns the events with sequence numbers greater than seq. If there are none, it returns a
+// channel that is closed when more events are available.
+func (l *Log) eventsAfter(seq uint64) ([]Event, <-chan struct{}) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.seq > seq {
@@ -179,8 +182,8 @@ func (l *Log) after(seq uint64) ([]Event, <-chan struct{}) {
 	return nil, l.more
 }
 
-// OnRecord makes the Log call f with each event when it is recorded, so in no particular order. f must neither
-// use the Log nor block.
+// OnRecord registers f to be called for each event as soon as it is recorded, in no particular order. f must
+// not block or call the Log.
 func (l *Log) OnRecord(f func(Event)) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

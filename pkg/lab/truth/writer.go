@@ -13,22 +13,22 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// lineLimit is PIPE_BUF (pipe(7)): if many processes share a pipe, lines of up to that many bytes are never
-// interleaved.
+// lineLimit is PIPE_BUF (see pipe(7)). Writes up to this size are atomic, so lines from different processes
+// are never interleaved.
 const lineLimit = 4096
 
-// Writer is a Recorder that writes each event as one line of JSON. It never waits for the reader: events that
-// do not fit in the pipe are dropped. Once there is room again, an event (EventsDropped) has their number.
+// Writer is a Recorder that writes each event as a line of JSON. It never blocks, and drops events if the
+// pipe is full. When the pipe has room again, an EventsDropped event reports the number of dropped events.
 type Writer struct {
 	node string
 
-	mu      sync.Mutex // guards following, and keeps the lines of this process in order
+	mu      sync.Mutex // guards the following fields and keeps this process's lines in order
 	fd      int
 	dropped int
 }
 
-// NewWriter returns a Writer to a pipe; node is the default of Event.Node. The Writer opens the pipe again,
-// because O_NONBLOCK belongs to the open file, which all processes of the lab have inherited.
+// NewWriter returns a Writer for a pipe. node is the default for Event.Node. The pipe is reopened because
+// O_NONBLOCK applies to the open file description, which all lab processes share.
 func NewWriter(node string, pipe *os.File) *Writer {
 	fd, err := unix.Open(fmt.Sprintf("/proc/self/fd/%d", pipe.Fd()), unix.O_WRONLY|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
 	if err != nil {
@@ -37,7 +37,7 @@ func NewWriter(node string, pipe *os.File) *Writer {
 	return &Writer{node: node, fd: fd}
 }
 
-// Record writes the event; At defaults to Now. It ignores errors of the log.
+// Record writes the event. If At is zero, it is set to Now. Write errors are not reported.
 func (l *Writer) Record(e Event) {
 	if e.At == 0 {
 		e.At = Now()
@@ -57,7 +57,7 @@ func (l *Writer) Record(e Event) {
 	}
 }
 
-// write reports whether the event was written. The caller holds mu.
+// write writes the event and reports whether it succeeded. The caller must hold mu.
 func (l *Writer) write(e Event) bool {
 	if e.Node == "" {
 		e.Node = l.node
@@ -68,7 +68,7 @@ func (l *Writer) write(e Event) bool {
 		line, err = json.Marshal(e)
 	}
 	if err != nil {
-		return false // cannot happen: an Event can always be marshalled
+		return false // unreachable, because an Event can always be marshaled
 	}
 	for line = append(line, '\n'); ; {
 		if _, err := unix.Write(l.fd, line); !errors.Is(err, unix.EINTR) {
@@ -77,7 +77,7 @@ func (l *Writer) write(e Event) bool {
 	}
 }
 
-// Close closes the pipe. After that, nothing can be recorded any more.
+// Close closes the pipe. Later events are discarded.
 func (l *Writer) Close() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
