@@ -95,7 +95,7 @@ func TestActiveFaultString(t *testing.T) {
 	}
 }
 
-func TestPartitioned(t *testing.T) {
+func TestPartitionedPairs(t *testing.T) {
 	hosts := []string{"cp-1", "cp-2", workstationName}
 	partition := func(from, direction string) ActiveFault {
 		return ActiveFault{Fault: "partition", Node: "cp-1", Args: map[string]string{"direction": direction, "from": from}}
@@ -111,12 +111,12 @@ func TestPartitioned(t *testing.T) {
 		"from itself":                   {partition("cp-1", "in"), nil},
 	} {
 		if got, err := partitionedPairs(row.fault, hosts); !slices.Equal(got, row.want) || (err != nil) != (row.want == nil) {
-			t.Errorf("partitioned(%s) = %v, %v; want %v", name, got, err, row.want)
+			t.Errorf("partitionedPairs(%s) = %v, %v; want %v", name, got, err, row.want)
 		}
 	}
 }
 
-func TestImpairment(t *testing.T) {
+func TestCombinedImpairment(t *testing.T) {
 	active := []ActiveFault{
 		{Fault: "delay", Node: "cp-1", Args: map[string]string{"delay": "20ms", "jitter": "5ms", "direction": "in"}},
 		{Fault: "loss", Node: "cp-1"},
@@ -133,7 +133,7 @@ func TestImpairment(t *testing.T) {
 		{"cp-3", l2.In, l2.Impairment{}},
 	} {
 		if got, err := combinedImpairment(active, row.node, row.way); err != nil || got != row.want {
-			t.Errorf("impairment(%s, %v) = %+v, %v; want %+v", row.node, row.way, got, err, row.want)
+			t.Errorf("combinedImpairment(%s, %v) = %+v, %v; want %+v", row.node, row.way, got, err, row.want)
 		}
 	}
 }
@@ -195,7 +195,7 @@ func TestEveryFaultHasATest(t *testing.T) {
 	}
 	named := make(map[string]bool)
 	for _, path := range tests {
-		if path == "fault_linux_test.go" || path == "pure_linux_test.go" { // they inject no faults into a lab
+		if path == "fault_linux_test.go" || path == "unit_linux_test.go" { // they inject no faults into a lab
 			continue
 		}
 		file, err := parser.ParseFile(token.NewFileSet(), path, nil, parser.SkipObjectResolution)

@@ -11,8 +11,8 @@ import (
 	"github.com/vipctl/vipctl/pkg/lab/truth"
 )
 
-// TestGracefulMoves reboots the owner, or restarts its kubelet, seven times.
-func TestGracefulMoves(t *testing.T) {
+// TestGracefulFailovers reboots the owner, or restarts its kubelet, seven times.
+func TestGracefulFailovers(t *testing.T) {
 	l := startAlone(t)
 	r := reach{t, l}
 	owner := soleHolder(t, l)

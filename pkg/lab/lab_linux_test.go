@@ -373,7 +373,7 @@ func TestClientKilledWhileTheLabComesUp(t *testing.T) {
 	eventually(t, "no process of the lab is left", func() bool { return len(tr.left()) == 0 })
 }
 
-func TestUpRefuses(t *testing.T) {
+func TestUpReportsStartupErrors(t *testing.T) {
 	l := shared(t)
 	_, err := Up(t.Context(), testSpec(l.Name), Options{})
 	if err == nil || !strings.Contains(err.Error(), "already running") || hintOf(err) == "" {

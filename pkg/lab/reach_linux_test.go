@@ -159,7 +159,7 @@ func (r reach) https() *http.Client {
 	}}
 }
 
-func TestReach(t *testing.T) {
+func TestLabServicesAreReachable(t *testing.T) {
 	l := shared(t)
 	r := reach{t, l}
 	for i, role := range []string{"admin", "operator", "reader"} {

@@ -26,8 +26,8 @@ func TestRepairs(t *testing.T) {
 	})
 }
 
-// TestRepairsOfNodes does the same with faults of single nodes.
-func TestRepairsOfNodes(t *testing.T) {
+// TestRepairsOfNodeFaults does the same with faults of single nodes.
+func TestRepairsOfNodeFaults(t *testing.T) {
 	repair(t, func(*Spec) {}, []repairs{
 		{"a reset ends a node's own etcd cluster", (*watcher).leavesOwnEtcd},
 		{"a reboot corrects a peer address", (*watcher).correctsPeer},

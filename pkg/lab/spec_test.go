@@ -101,7 +101,7 @@ func TestSpecValidate(t *testing.T) {
 	}
 }
 
-func TestHardwareAddressesAreLocalAndDiffer(t *testing.T) {
+func TestMACAddressesAreLocalAndUnique(t *testing.T) {
 	seen := make(map[string]bool)
 	for _, seed := range []uint32{0, 1, 0xffffffff} {
 		for _, p := range (Spec{ControlPlanes: 5, Workers: 5, NetworkCards: 2, Seed: seed}).nodeLayouts() {
@@ -118,7 +118,7 @@ func TestHardwareAddressesAreLocalAndDiffer(t *testing.T) {
 	}
 }
 
-func TestPlaces(t *testing.T) {
+func TestNodeLayouts(t *testing.T) {
 	dual := []netip.Addr{DefaultVIP, netip.MustParseAddr("fd10:5::50")}
 	for name, row := range map[string]struct {
 		spec Spec
@@ -148,7 +148,7 @@ func TestPlaces(t *testing.T) {
 			got := row.spec.Default().nodeLayouts()
 			for i, want := range row.want {
 				if line := placeLine(got[i]); want != "" && line != want {
-					t.Errorf("places()[%d] = %s; want %s", i, line, want)
+					t.Errorf("nodeLayouts()[%d] = %s; want %s", i, line, want)
 				}
 			}
 		})
@@ -197,7 +197,7 @@ func TestEligibleNodes(t *testing.T) {
 			}
 			able, note := strings.Join(spec.eligibleNodes(row.vip), " "), spec.vipNote(row.vip)
 			if able != row.able || !strings.Contains(note, row.note) || (note == "") != (row.note == "") {
-				t.Errorf("eligible(%v) = %s, note %q; want %s, %q", row.vip, able, note, row.able, row.note)
+				t.Errorf("eligibleNodes(%v) = %s, note %q; want %s, %q", row.vip, able, note, row.able, row.note)
 			}
 		})
 	}

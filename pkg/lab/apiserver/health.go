@@ -47,7 +47,7 @@ func (h *health) runChecks(ctx context.Context, report string) []check {
 	return checks
 }
 
-// ready reports whether every check of /readyz passes.
+// isReady reports whether every check of /readyz passes.
 func (h *health) isReady(ctx context.Context) bool {
 	return !slices.ContainsFunc(h.runChecks(ctx, "readyz"), func(c check) bool { return !c.passed })
 }

@@ -55,7 +55,7 @@ func logFatal(err error) int {
 	return 1
 }
 
-// Serve runs the API server in this process until ctx ends. It records
+// Serve runs the API server in this process until ctx is done. It records
 // truth.Listening.
 func Serve(ctx context.Context, cfg Config, events truth.Recorder) error {
 	cert, authorities, err := cfg.Files.ServerTLS()

@@ -75,7 +75,7 @@ func onlySystem(t *testing.T, client *gofish.APIClient) *schemas.ComputerSystem 
 	return systems[0]
 }
 
-func TestRefusals(t *testing.T) {
+func TestBMCRejectsInvalidRequests(t *testing.T) {
 	m := &machine{on: true}
 	server := httptest.NewServer(New(System{Name: "cp-1", UUID: "u", Serial: "s"}, m, "admin", "secret"))
 	t.Cleanup(server.Close)

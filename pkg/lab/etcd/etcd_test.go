@@ -206,7 +206,7 @@ func wantKey(ctx context.Context, t *testing.T, m *member, want string) {
 	}
 }
 
-func TestMemberRefusesStrangersAndUsesLittleDisk(t *testing.T) {
+func TestMemberRejectsUnknownClientsAndUsesLittleDisk(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes several seconds")
 	}
@@ -255,7 +255,7 @@ func TestMainReportsMissingConfiguration(t *testing.T) {
 	}
 }
 
-func TestLeasesShowTheClock(t *testing.T) {
+func TestLeaseIDsReflectClockOffset(t *testing.T) {
 	m := newMembers(t, 1)[0]
 	m.Clock = -time.Hour
 	m.start(t)

@@ -51,7 +51,7 @@ func loopback(name string, net byte) fleet.Cluster {
 	return fleet.Cluster{Name: name, VIP: addr(50), Owner: 1, Nodes: []fleet.Node{{name + "-cp-1", addr(2)}, {name + "-cp-2", addr(3)}, {name + "-cp-3", addr(4)}}}
 }
 
-func TestFleetAnswersLikeTalos(t *testing.T) {
+func TestFleetRespondsLikeTalos(t *testing.T) {
 	clusters := []fleet.Cluster{loopback("a", 1), loopback("b", 2)}
 	f, err := fleet.Serve(clusters)
 	if err != nil {

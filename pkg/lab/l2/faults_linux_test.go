@@ -153,7 +153,7 @@ func TestImpairKeepsOrderAndLosesFrames(t *testing.T) {
 	}
 }
 
-func TestSilenceDropsDelayedFrames(t *testing.T) {
+func TestDisconnectDropsDelayedFrames(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes several seconds")
 	}

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestSources(t *testing.T) {
+func TestParseSourceAddrs(t *testing.T) {
 	ethernet6 := strings.TrimSuffix(ethernet4, "0800") + "86dd"
 	arpHead := strings.TrimSuffix(ethernet4, "0800") + "0806" + "0001080006040002" + "020000000032"
 	arpTail := "020000000001" + "0a050001"
@@ -39,7 +39,7 @@ func TestSources(t *testing.T) {
 				}
 			}
 			if text := strings.Join(got, " "); text != row.want {
-				t.Errorf("sources(%x) = %q; want %q", row.frame, text, row.want)
+				t.Errorf("parseSourceAddrs(%x) = %q; want %q", row.frame, text, row.want)
 			}
 		})
 	}

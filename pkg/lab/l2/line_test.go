@@ -82,11 +82,11 @@ func TestLineHasLimit(t *testing.T) {
 	l.impair(Impairment{Delay: time.Hour})
 	l.queue = make([]delayedFrame, maxQueue)
 	if _, f := l.admit(); f != actionDrop {
-		t.Errorf("admit() on a full line = %v; want isLost", f)
+		t.Errorf("admit() on a full line = %v; want actionDrop", f)
 	}
 }
 
-func TestAnnounced(t *testing.T) {
+func TestParseGratuitousARP(t *testing.T) {
 	const (
 		head  = "ffffffffffff" + "020000000032" + "0806" + "0001" + "0800" + "0604"
 		mac   = "020000000032"
@@ -108,7 +108,7 @@ func TestAnnounced(t *testing.T) {
 		"TCP":                         {frame(t, ethernet4, ipv4Head, tcpHead, "12", tcpTail), netip.Addr{}},
 	} {
 		if got, ok := parseGratuitousARP(row.frame); ok != row.want.IsValid() || ok && got != row.want {
-			t.Errorf("announced(%s) = %v, %v; want %v", name, got, ok, row.want)
+			t.Errorf("parseGratuitousARP(%s) = %v, %v; want %v", name, got, ok, row.want)
 		}
 	}
 }

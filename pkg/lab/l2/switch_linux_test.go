@@ -221,7 +221,7 @@ func TestSwitchForwardsMegabyte(t *testing.T) {
 	}
 }
 
-func TestSwitchRecordsFirstAnswers(t *testing.T) {
+func TestSwitchRecordsFirstResponses(t *testing.T) {
 	s := newSegment(t)
 	give := func(host string) {
 		s.must(s.hosts[host].Do(func() error {

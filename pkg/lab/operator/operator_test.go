@@ -274,7 +274,7 @@ func TestNodeResignsFromPreviousElection(t *testing.T) {
 	}
 }
 
-func TestCandidateStaysIfOnlyOwnersMustGiveUp(t *testing.T) {
+func TestCandidateStaysIfOnlyOwnersMustResign(t *testing.T) {
 	t.Parallel()
 	s, w := startEtcd(t), newWire(t)
 	client := s.client(t)
@@ -295,7 +295,7 @@ func TestCandidateStaysIfOnlyOwnersMustGiveUp(t *testing.T) {
 	}
 }
 
-func TestStoppedCandidateOfOldTalosLeavesGhost(t *testing.T) {
+func TestStoppedCandidateOfOldTalosLeavesStaleKey(t *testing.T) {
 	for name, row := range map[string]struct {
 		leaves bool
 		queue  int64 // keys after the candidate has stopped

@@ -35,7 +35,7 @@ type APIServerFiles struct {
 }
 
 // APIServerFiles issues a node's kube-apiserver certificates and writes them to dir, which it creates if
-// needed. The serving certificate has the host name, kubernetes, kubernetes.default, kubernetes.default.svc,
+// needed. The serving certificate has the hostname, kubernetes, kubernetes.default, kubernetes.default.svc,
 // localhost, the loopback addresses and ips.
 func (c *Cluster) APIServerFiles(dir, hostname string, ips []netip.Addr) (APIServerFiles, error) {
 	authority := c.bundle.Certs.K8s

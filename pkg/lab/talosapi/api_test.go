@@ -130,7 +130,7 @@ func (c *fleet) client(addr, role string) *client.Client {
 	return cl
 }
 
-func TestReplies(t *testing.T) {
+func TestMachineServiceResponses(t *testing.T) {
 	c := newFleet(t, "127.0.0.1")
 	cl := c.client("127.0.0.1", "os:admin")
 	version, err := cl.Version(t.Context())

@@ -178,7 +178,7 @@ func sendGarbage(conn net.Conn) {
 	}
 }
 
-// credentials returns the server's TLS credentials with the faults applied.
+// serverCredentials returns the server's TLS credentials with the faults applied.
 func (f *Faults) serverCredentials(cfg *tls.Config) credentials.TransportCredentials {
 	own := cfg.Clone()
 	cfg = cfg.Clone()

@@ -212,7 +212,7 @@ func TestReset(t *testing.T) {
 	}
 }
 
-func TestOversizeAnswerIsComplete(t *testing.T) {
+func TestOversizeResponseIsComplete(t *testing.T) {
 	c, faults := newFaulty(t, nil)
 	faults.Oversize(true)
 	v, err := c.client("127.0.0.1", "os:reader").Version(t.Context(), grpc.MaxCallRecvMsgSize(64<<20))
@@ -293,7 +293,7 @@ func TestMaintenanceMode(t *testing.T) {
 	}
 }
 
-func TestOversizeAnswersNeedLittleMemory(t *testing.T) {
+func TestOversizeResponsesNeedLittleMemory(t *testing.T) {
 	var faults Faults
 	faults.Oversize(true)
 	c := faults.wrapCodec(proxy.Codec())

@@ -17,8 +17,8 @@ import (
 	"google.golang.org/grpc/codes"
 )
 
-// What doctor advises to find out what fills a node, and to save the data of etcd.
-func TestUsageOfANode(t *testing.T) {
+// doctor recommends these calls for inspecting resource usage and backing up the etcd data.
+func TestNodeResourceUsage(t *testing.T) {
 	const addr = "127.0.0.1"
 	fleet := newFleet(t, addr)
 	dir := fleet.nodes[addr].dir

@@ -63,7 +63,7 @@ func (f *falling) pass(server string) {
 	}
 }
 
-func TestKubeClientLeavesSilentConnection(t *testing.T) {
+func TestKubeClientAbandonsUnresponsiveConnection(t *testing.T) {
 	server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "{}") }))
 	server.EnableHTTP2 = true
 	server.StartTLS()

@@ -12,7 +12,7 @@ import (
 	"github.com/vipctl/vipctl/pkg/lab/node/services"
 )
 
-func TestHowTheContainerEnded(t *testing.T) {
+func TestContainerTerminationState(t *testing.T) {
 	at := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 	for _, tt := range []struct {
 		name     string

@@ -50,7 +50,7 @@ func setPod(s *resources.Store, ready string) {
 	}
 }
 
-func TestGateMakesOperatorsGiveUp(t *testing.T) {
+func TestGateMakesOperatorsWithdraw(t *testing.T) {
 	tests := []struct {
 		when             string
 		what             func(*resources.Store)

@@ -100,7 +100,7 @@ func TestKubeletRestartReleasesVIPOnly(t *testing.T) {
 	}
 }
 
-func TestProcessesThatEndByThemselves(t *testing.T) {
+func TestExitedProcessesAreRestarted(t *testing.T) {
 	m, d, _ := newFake(t, nil)
 	eventually(t, "a booted machine with the VIP", func() bool { return d.has("booted ") && d.has("vip taken") })
 	m.kubelet.APIServer.Hold(true)

@@ -102,7 +102,7 @@ func (a *Addresses) sendEvent() {
 	a.Events.Publish(e, "")
 }
 
-// sendEvents sends the event periodically until the context ends.
+// sendEvents sends the event periodically until ctx is done.
 func (a *Addresses) sendEvents(ctx context.Context) {
 	for background.Pause(ctx, addressEventInterval) {
 		a.mu.Lock()

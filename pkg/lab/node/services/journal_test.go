@@ -13,7 +13,7 @@ import (
 )
 
 // With Talos's timing, the disk lacks the last seconds of the log of a node that loses power.
-func TestLogOnDiskIsLate(t *testing.T) {
+func TestDiskLogIsDelayedWithTalosTiming(t *testing.T) {
 	for _, isLate := range []bool{false, true} {
 		cfg := node.Config{Dir: t.TempDir(), TalosVersion: "v1.14.1", TalosTiming: isLate}
 		j, err := NewJournal(cfg, io.Discard)

@@ -30,9 +30,9 @@ import (
 
 const vip6 = "fd10:5::50"
 
-// TestTroubles checks that common problems with a VIP are visible to clients. It uses one lab without
+// TestMisconfigurationsAreVisibleToClients checks that common problems with a VIP are visible to clients. It uses one lab without
 // KubePrism, whose VIPs are configured on two of three control planes, by an alternative name of the link.
-func TestTroubles(t *testing.T) {
+func TestMisconfigurationsAreVisibleToClients(t *testing.T) {
 	if _, err := os.Stat("/proc/net/if_inet6"); err != nil {
 		t.Skip("this kernel has no IPv6")
 	}

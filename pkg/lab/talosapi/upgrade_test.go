@@ -12,8 +12,8 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 )
 
-// What vipctl advises can be tried in a lab, which says what it does instead.
-func TestChangesOfANode(t *testing.T) {
+// A lab node accepts the commands that vipctl recommends and reports what it does instead.
+func TestUpgradeAndConfigChangesAreSimulated(t *testing.T) {
 	const addr = "127.0.0.1"
 	admin := newFleet(t, addr).client(addr, "os:admin")
 

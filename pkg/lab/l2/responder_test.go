@@ -24,7 +24,7 @@ func frame(t *testing.T, parts ...string) []byte {
 	return b
 }
 
-func TestSynAck(t *testing.T) {
+func TestParseSYNACK(t *testing.T) {
 	vip := netip.MustParseAddrPort("10.5.0.50:6443")
 	ethernet6 := strings.TrimSuffix(ethernet4, "0800") + "86dd"
 	ipv6Head := "60000000" + "0014" + "06" + "40" + "fd000000000000000000000000000050" + "fd000000000000000000000000000001"
@@ -51,7 +51,7 @@ func TestSynAck(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			got, ok := parseSYNACK(row.frame)
 			if ok != row.want.IsValid() || ok && got != row.want {
-				t.Errorf("synAck(%x) = %v, %v; want %v", row.frame, got, ok, row.want)
+				t.Errorf("parseSYNACK(%x) = %v, %v; want %v", row.frame, got, ok, row.want)
 			}
 		})
 	}
@@ -69,15 +69,15 @@ func FuzzSynAck(f *testing.F) {
 	f.Fuzz(func(t *testing.T, b []byte) {
 		from, ok := parseSYNACK(b)
 		if ok && (!from.Addr().IsValid() || len(b) < headerLen+20+14) {
-			t.Errorf("synAck(%x) = %v; want nothing for such a short frame", b, from)
+			t.Errorf("parseSYNACK(%x) = %v; want nothing for such a short frame", b, from)
 		}
 		if addr, ok := parseGratuitousARP(b); ok && len(b) < headerLen+28 {
-			t.Errorf("announced(%x) = %v; want nothing for such a short frame", b, addr)
+			t.Errorf("parseGratuitousARP(%x) = %v; want nothing for such a short frame", b, addr)
 		}
 	})
 }
 
-func TestFirstAnswer(t *testing.T) {
+func TestResponderTrackerDetectsFirstResponse(t *testing.T) {
 	vip, other := netip.MustParseAddrPort("10.5.0.50:6443"), netip.MustParseAddrPort("10.5.0.50:443")
 	a := newResponderTracker([]netip.AddrPort{vip})
 	for _, step := range []struct {

@@ -15,7 +15,7 @@ import (
 	"github.com/vipctl/vipctl/pkg/lab/truth"
 )
 
-func TestHolders(t *testing.T) {
+func TestVIPOwners(t *testing.T) {
 	vip := netip.MustParseAddr("10.5.0.50")
 	event := func(words string) truth.Event {
 		f := strings.Fields(words + " 10.5.0.50/32")
@@ -40,7 +40,7 @@ func TestHolders(t *testing.T) {
 				events = append(events, event(e))
 			}
 			if got := vipOwners(events, vip); !slices.Equal(got, row.want) {
-				t.Errorf("holders(%v) = %v; want %v", row.events, got, row.want)
+				t.Errorf("vipOwners(%v) = %v; want %v", row.events, got, row.want)
 			}
 		})
 	}
@@ -75,7 +75,7 @@ func TestReadiness(t *testing.T) {
 	}
 }
 
-func TestExplain(t *testing.T) {
+func TestExplainNamespaceError(t *testing.T) {
 	refused := fmt.Errorf("making the lab's namespaces: %w", unix.EPERM)
 	for name, row := range map[string]struct {
 		sysctl map[string]string
@@ -100,10 +100,10 @@ func TestExplain(t *testing.T) {
 				hint = h.Hint()
 			}
 			if !errors.Is(err, row.err) || !strings.Contains(hint, row.want) || (row.want == "") != (hint == "") {
-				t.Errorf("explain(%v) has hint %q; want %q in it", row.err, hint, row.want)
+				t.Errorf("explainNamespaceError(%v) has hint %q; want %q in it", row.err, hint, row.want)
 			}
 			if strings.Contains(err.Error(), unix.ENOSPC.Error()) {
-				t.Errorf("explain(%v) = %q; want no mention of disk space", row.err, err)
+				t.Errorf("explainNamespaceError(%v) = %q; want no mention of disk space", row.err, err)
 			}
 		})
 	}
