@@ -110,13 +110,7 @@ func DetermineCause(g Downtime, moved bool, o Owner) (Cause, string) { //nolint:
 	case o.Booted || o.Stage == "rebooting":
 		return Rebooted, o.Name + " rebooted"
 	case o.NotServing && (keptVIP || movedByOtherMonitor):
-		symptom := "was not serving requests"
-		if g.Refused {
-			symptom = "refused connections"
-		} else if g.RequestsFailed {
-			symptom = "accepted connections but did not respond"
-		}
-		return NotServing, "kube-apiserver on " + o.Name + " " + symptom
+		return NotServing, "kube-apiserver on " + o.Name + " " + describeServerFailure(g)
 	case o.ReleasedVIP && (o.Stage == "shutting down" || !o.Reachable):
 		return ShutDown, o.Name + " was shut down or is rebooting"
 	case !o.Reachable:
@@ -139,6 +133,18 @@ func DetermineCause(g Downtime, moved bool, o Owner) (Cause, string) { //nolint:
 		return NotAnnounced, o.Name + " owned the VIP but was reachable only on its own IP address"
 	default:
 		return Unknown, "the cause is unknown"
+	}
+}
+
+// describeServerFailure returns how the kube-apiserver failed during the downtime, as a predicate.
+func describeServerFailure(downtime Downtime) string {
+	switch {
+	case downtime.Refused:
+		return "refused connections"
+	case downtime.RequestsFailed:
+		return "accepted connections but did not respond"
+	default:
+		return "was not serving requests"
 	}
 }
 

@@ -84,7 +84,7 @@ func reportPastAPIServerRestarts(d *Diagnosis, found *Symptoms) {
 			return slices.ContainsFunc(f.past, func(s span) bool { return s.covers(at) })
 		})
 		if together[0] == n.Name && !isExplained {
-			found.reportPast(d, instant(at), apiServerRestartSymptom(together, int(n.StaticPod.Value.Ended.ExitCode)))
+			found.reportPast(d, instant(at), apiServerRestartSymptom(together, n.StaticPod.Value.Ended.ExitCode))
 		}
 	}
 }

@@ -75,8 +75,6 @@ var (
 	evenVoters = &symptomType{Check: EtcdOdd, Severity: Warn}
 )
 
-var lookAtEtcd = command("vipctl etcd")
-
 // checkVoterCount reports an even number of voters, unless a membership change is pending.
 func checkVoterCount(d *Diagnosis, found *Symptoms) {
 	isTransient := func(m *analysis.Member) bool { return m.Learner || m.State == analysis.Replaced }
