@@ -213,9 +213,9 @@ func (ctl *Controller) Decide(s Observation) Decision {
 	isHealthy := !isDown && !isNotServing
 	switch {
 	case !quorum.IsMajority(reached, len(s.Nodes)):
-		return noActionWithReason(isHealthy, "only %d of %d control plane nodes are reachable from this host", reached, len(s.Nodes))
+		return noActionQuietIfHealthy(isHealthy, "only %d of %d control plane nodes are reachable from this host", reached, len(s.Nodes))
 	case len(s.Queue) == 0:
-		return noActionWithReason(isHealthy, "etcd has no quorum or has not elected a leader yet")
+		return noActionQuietIfHealthy(isHealthy, "etcd has no quorum or has not elected a leader yet")
 	}
 	if old := analysis.FindLeftoverKey(s.Queue, s.Time); old != nil {
 		return Decision{Lease: old.Lease, Host: old.Hostname, Fault: LeftoverLease, Reason: old.Hostname + " held a stale etcd lease from before its last boot"}
@@ -233,11 +233,11 @@ func (ctl *Controller) Decide(s Observation) Decision {
 	case !s.isAnyReady(standbys(s.Queue)):
 		return noAction("no standby node is serving the Kubernetes API")
 	case isDown && isFailing(owner.TCP):
-		return replaceUnreachable(s, owner)
+		return decideForUnreachableOwner(s, owner)
 	case isDown && owner.Status.At > ctl.ownerSince && !owner.Status.HasVIP:
-		return ctl.replaceUnassigned(s, owner)
+		return ctl.decideForOwnerWithoutAddress(s, owner)
 	default:
-		return ctl.replaceNotServing(s, owner, isDown)
+		return ctl.decideForNotServingOwner(s, owner, isDown)
 	}
 }
 
@@ -259,9 +259,9 @@ func (ctl *Controller) trackOwner(s Observation) {
 	ctl.owner, ctl.ownerSince = s.Queue[0], s.Now
 }
 
-// replaceUnreachable moves the VIP away from an owner that is down or partitioned, once the failure is
-// confirmed.
-func replaceUnreachable(s Observation, owner *Node) Decision {
+// decideForUnreachableOwner decides whether to move the VIP away from an owner that is down or partitioned.
+// The failure must be confirmed first.
+func decideForUnreachableOwner(s Observation, owner *Node) Decision {
 	since := owner.TCP.FailingSince
 	switch {
 	case owner.Indirect.LastSuccess >= since && owner.Indirect.FailingFor() < failureThreshold: // an owner that responded to an indirect probe can still fail later
@@ -269,11 +269,12 @@ func replaceUnreachable(s Observation, owner *Node) Decision {
 	case owner.Indirect.LastFailure < since && !owner.TrustLocalProbes:
 		return noAction("no other node has confirmed yet that %s is unreachable", owner.Name)
 	}
-	return s.revoke(Unreachable, "%s was unreachable", owner.Name)
+	return s.revocationDecision(Unreachable, "%s was unreachable", owner.Name)
 }
 
-// replaceNotServing moves the VIP away from an owner that is reachable but does not serve the Kubernetes API.
-func (ctl *Controller) replaceNotServing(s Observation, owner *Node, isDown bool) Decision {
+// decideForNotServingOwner decides whether to move the VIP away from an owner that is reachable but does not
+// serve the Kubernetes API.
+func (ctl *Controller) decideForNotServingOwner(s Observation, owner *Node, isDown bool) Decision {
 	lease, p := s.Queue[0].Lease, ctl.historyOf(owner.Name)
 	hasReleased := isDown || s.Now-p.restartedAt >= releaseTimeout
 	if owner.Etcd.FailingFor() >= notServingThreshold/2 { // an occasional failure does not count
@@ -288,7 +289,7 @@ func (ctl *Controller) replaceNotServing(s Observation, owner *Node, isDown bool
 	case hasJustRecovered && p.restartedLease != lease:
 		return noAction("etcd on %s has just recovered, and kube-apiserver may need a few more seconds", owner.Name)
 	case owner.Etcd.IsUp(), p.restartedLease == lease && hasReleased:
-		return s.revoke(NotServing, "%s was not serving the Kubernetes API", owner.Name)
+		return s.revocationDecision(NotServing, "%s was not serving the Kubernetes API", owner.Name)
 	case p.restartedLease == lease:
 		return noAction("%s has not released the VIP yet", owner.Name)
 	case owner.Etcd.FailingFor() < notServingThreshold:
@@ -302,15 +303,16 @@ func (ctl *Controller) replaceNotServing(s Observation, owner *Node, isDown bool
 	return Decision{Host: owner.Name, Restart: true, Fault: NotServing, Reason: owner.Name + " was not serving the Kubernetes API, and its etcd member was unresponsive"}
 }
 
-// replaceUnassigned moves the VIP away from a node that has won the election but has not added the address.
-func (ctl *Controller) replaceUnassigned(s Observation, owner *Node) Decision {
+// decideForOwnerWithoutAddress decides whether to move the VIP away from a node that has won the election but
+// has not added the address.
+func (ctl *Controller) decideForOwnerWithoutAddress(s Observation, owner *Node) Decision {
 	switch {
 	case analysis.EtcdUptimeFromLease(s.Queue[0].Lease, owner.Status.Booted) > 0:
-		return s.revoke(LeftoverLease, "%s held a stale etcd lease from before its last boot", owner.Name)
+		return s.revocationDecision(LeftoverLease, "%s held a stale etcd lease from before its last boot", owner.Name)
 	case s.Now-ctl.ownerSince < acquireTimeout:
 		return noAction("%s won the VIP election but has not acquired the VIP yet", owner.Name)
 	}
-	return s.revoke(LeftoverLease, "%s won the VIP election but did not acquire the VIP", owner.Name)
+	return s.revocationDecision(LeftoverLease, "%s won the VIP election but did not acquire the VIP", owner.Name)
 }
 
 // handleFormerOwner handles a node that lost the VIP during a network partition and has reconnected.
@@ -338,7 +340,7 @@ func (ctl *Controller) handleFormerOwner(s Observation) Decision {
 		case n.Status.HasVIP:
 		case hasAnotherInterface, len(next) > 0 && s.isAnyReady(next[:1]):
 			p.unreachableAt = 0
-			return s.revoke(StaleNeighbors, "the VIP had to be announced again after former owner %s reconnected with the VIP still assigned", n.Name)
+			return s.revocationDecision(StaleNeighbors, "the VIP had to be announced again after former owner %s reconnected with the VIP still assigned", n.Name)
 		}
 	}
 	return Decision{}
@@ -395,8 +397,8 @@ func (s *Observation) isAnyReady(waiting []cluster.Candidate) bool {
 	})
 }
 
-// revoke returns a decision to revoke the owner's lease.
-func (s *Observation) revoke(fault Fault, format string, args ...any) Decision {
+// revocationDecision returns a decision to revoke the owner's lease.
+func (s *Observation) revocationDecision(fault Fault, format string, args ...any) Decision {
 	return Decision{Lease: s.Queue[0].Lease, Host: s.Queue[0].Hostname, Fault: fault, Reason: fmt.Sprintf(format, args...)}
 }
 
@@ -405,8 +407,8 @@ func noAction(format string, args ...any) Decision {
 	return Decision{Reason: fmt.Sprintf(format, args...)}
 }
 
-// noActionWithReason is like noAction, but omits the reason if the VIP is healthy.
-func noActionWithReason(isHealthy bool, format string, args ...any) Decision {
+// noActionQuietIfHealthy is like noAction, but omits the reason if the VIP is healthy.
+func noActionQuietIfHealthy(isHealthy bool, format string, args ...any) Decision {
 	if isHealthy {
 		return Decision{}
 	}

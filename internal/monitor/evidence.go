@@ -88,7 +88,7 @@ func (e Evidence) Outages() []Downtime {
 		}
 	}
 	if len(all) == 0 {
-		return e.unnoticedMoves()
+		return e.movesWithoutFailedProbes()
 	}
 	slices.SortFunc(all, func(a, b Downtime) int { return cmp.Compare(a.Start, b.Start) })
 	for i, g := range all {
@@ -98,7 +98,7 @@ func (e Evidence) Outages() []Downtime {
 		}
 		all[i].From, all[i].To, e.Changes = matchChanges(g, until, e.Changes)
 	}
-	for _, g := range e.unnoticedMoves() { // moves before, between and after the outages
+	for _, g := range e.movesWithoutFailedProbes() { // moves before, between and after the outages
 		i, _ := slices.BinarySearchFunc(all, g.Start+1, func(a Downtime, at time.Duration) int { return cmp.Compare(a.Start, at) })
 		// A crashed owner reports no release. The new owner from the preceding outage may also report its
 		// acquisition late, which is not another move.
@@ -159,8 +159,8 @@ func (e Evidence) CountLosses(since time.Duration) (lost, total int) {
 	return lost, total
 }
 
-// HasRecovered reports whether the VIP has responded without interruption for the duration steady since the
-// time after.
+// HasRecovered reports whether the VIP has responded without interruption for at least steady. Only probes
+// later than after count.
 func (e Evidence) HasRecovered(after, steady, now time.Duration) bool {
 	return outage.Lasting(e.conclusiveSamples(), after, steady, now)
 }
@@ -358,9 +358,9 @@ func newDowntime(samples []outage.Sample, w outage.Window) Downtime {
 	return Downtime{Window: w, Refused: 2*refused > lost, RequestsFailed: 2*accepted > lost}
 }
 
-// unnoticedMoves returns the moves during which no probe failed. The downtime of such a move is at most the
+// movesWithoutFailedProbes returns the moves during which no probe failed. The downtime of such a move is at most the
 // time from the previous owner's release to the new owner's first response.
-func (e Evidence) unnoticedMoves() (moves []Downtime) {
+func (e Evidence) movesWithoutFailedProbes() (moves []Downtime) {
 	for i, t := range e.Changes {
 		if !t.Acquired {
 			continue

@@ -96,9 +96,9 @@ func (r Record) Between(from, to time.Time) Record {
 	gaps := part.mergedGaps()
 	part.Watched = part.To.Sub(part.From) - overlap(gaps, part.From, part.To)
 	for _, o := range r.Outages {
-		if !o.StartedAt.After(part.To) && !o.endOr(r.To).Before(part.From) {
+		if !o.StartedAt.After(part.To) && !o.endTimeOrNow(r.To).Before(part.From) {
 			part.Outages = append(part.Outages, o)
-			began, ended := latest(*o.StartedAt, part.From), earliest(o.endOr(r.To), part.To)
+			began, ended := latest(*o.StartedAt, part.From), earliest(o.endTimeOrNow(r.To), part.To)
 			part.Gone += max(0, ended.Sub(began)-overlap(gaps, began, ended))
 		}
 	}
@@ -120,9 +120,9 @@ func (r Record) mergedGaps() (merged []timeRange) {
 	for _, g := range gaps {
 		last := len(merged) - 1
 		if last >= 0 && !g.StartedAt.After(merged[last].to) {
-			merged[last].to = latest(merged[last].to, g.endOr(r.To))
+			merged[last].to = latest(merged[last].to, g.endTimeOrNow(r.To))
 		} else {
-			merged = append(merged, timeRange{*g.StartedAt, g.endOr(r.To)})
+			merged = append(merged, timeRange{*g.StartedAt, g.endTimeOrNow(r.To)})
 		}
 	}
 	return merged
@@ -162,7 +162,7 @@ func (r Record) Moves() (n int) {
 
 // Longest returns the longest outage, which may still be in progress. ok is false if there was no outage.
 func (r Record) Longest() (longest Event, ok bool) {
-	lasted := func(o Event) time.Duration { return o.endOr(r.To).Sub(*o.StartedAt) }
+	lasted := func(o Event) time.Duration { return o.endTimeOrNow(r.To).Sub(*o.StartedAt) }
 	for _, o := range r.Outages {
 		if !ok || lasted(o) > lasted(longest) {
 			longest, ok = o, true
@@ -171,8 +171,8 @@ func (r Record) Longest() (longest Event, ok bool) {
 	return longest, ok
 }
 
-// endOr returns when the event ended, or now if it is still in progress.
-func (e Event) endOr(now time.Time) time.Time {
+// endTimeOrNow returns when the event ended, or now if it is still in progress.
+func (e Event) endTimeOrNow(now time.Time) time.Time {
 	if end := e.EndedAt(); !end.IsZero() {
 		return end
 	}

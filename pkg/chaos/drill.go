@@ -124,7 +124,7 @@ func (d Drill) Run(ctx context.Context) Outcome {
 		r.endBeforeFault(ctx, err)
 	} else {
 		// Injected, Observing, Recovering, Verifying: the fault is undone unless the drill is abandoned.
-		undoCtx, leave := r.untilAbandoned(ctx)
+		undoCtx, leave := r.contextUntilAbandoned(ctx)
 		defer leave()
 		defer r.undoAfterPanic(undoCtx)
 		if r.inject(ctx, undoCtx) {
@@ -143,8 +143,8 @@ func (d Drill) Run(ctx context.Context) Outcome {
 	return r.out
 }
 
-// untilAbandoned returns a context that outlives ctx and is canceled when the drill is abandoned.
-func (r *run) untilAbandoned(ctx context.Context) (context.Context, context.CancelFunc) {
+// contextUntilAbandoned returns a context that outlives ctx and is canceled when the drill is abandoned.
+func (r *run) contextUntilAbandoned(ctx context.Context) (context.Context, context.CancelFunc) {
 	undoCtx, leave := context.WithCancel(context.WithoutCancel(ctx))
 	go func() {
 		select {

@@ -108,9 +108,9 @@ func (r *run) isVIPRestored() bool {
 	return r.isStableFor(steady, r.out.AckAt)
 }
 
-// isStableFor reports whether all probes of the VIP have succeeded for the duration steady, counting from
-// since at the earliest. A failure is detected only after the probe timeout, so the required period is
-// extended by one timeout and one interval.
+// isStableFor reports whether all probes of the VIP have succeeded for at least steady. Probes earlier than
+// since do not count. A failure is detected only after the probe timeout, so the required period is extended
+// by one timeout and one interval.
 func (r *run) isStableFor(steady, since time.Duration) bool {
 	return outage.Lasting(r.recentSamples(), since, steady+r.Timeout+r.Interval, r.now())
 }

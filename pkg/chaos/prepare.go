@@ -117,7 +117,7 @@ func (r *run) transferLeadership(ctx context.Context, to string) error {
 	return r.record(KindArranged, "Transferred etcd leadership to "+to)
 }
 
-// makeFault prepares the fault for the target, without injecting it.
+// prepareFault creates the fault for the target, without injecting it.
 func (r *run) prepareFault(ctx context.Context) (err error) {
 	if err := r.enterPhase(Guarded, ""); err != nil {
 		return err

@@ -125,7 +125,7 @@ func (opts *lintOptions) run(f *factory.Factory, args []string) error {
 		return err
 	}
 	result := lint.LintFor(opts.Talos, files, patches, readFile)
-	reportSkipped(f.Streams, result.Left)
+	warnAboutSkippedFiles(f.Streams, result.Left)
 	if len(result.Judged) == 0 {
 		return cli.WithHint(cli.Usagef("no readable Talos configuration found in %s", strings.Join(args, ", ")), "pass a machine configuration, such as controlplane.yaml")
 	}
@@ -154,9 +154,9 @@ func (opts *lintOptions) run(f *factory.Factory, args []string) error {
 	return nil
 }
 
-// reportSkipped warns about the files that were not checked. Files with the same reason share one warning, and
+// warnAboutSkippedFiles warns about the files that were not checked. Files with the same reason share one warning, and
 // unrelated files in a directory are only counted.
-func reportSkipped(streams *cli.Streams, skipped []lint.Left) {
+func warnAboutSkippedFiles(streams *cli.Streams, skipped []lint.Left) {
 	var unrelated, keys []string
 	groups := make(map[string][]lint.Left)
 	for _, file := range skipped {

@@ -25,7 +25,7 @@ func Main() int {
 
 	f := newFactory(interrupts)
 	root := newRootCommand(f)
-	if strings.HasPrefix(filepath.Base(os.Args[0]), "kubectl-") { // as krew installs it
+	if strings.HasPrefix(filepath.Base(os.Args[0]), "kubectl-") { // krew installs the binary as a kubectl plugin
 		root.Annotations = map[string]string{cobra.CommandDisplayNameAnnotation: "kubectl vip"}
 	}
 	return int(f.Execute(ctx, root, os.Args[1:]))

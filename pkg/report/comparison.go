@@ -50,7 +50,7 @@ func NewComparison(before, after *DrillReport) *Comparison {
 		case len(outagesBefore) == 0 || len(outagesAfter) == 0:
 			c.Missing = append(c.Missing, mode)
 		default:
-			typicalBefore, typicalAfter := before.typical(mode), after.typical(mode)
+			typicalBefore, typicalAfter := before.estimateTypicalDowntime(mode), after.estimateTypicalDowntime(mode)
 			c.Modes = append(c.Modes, ModeChange{
 				Mode:   mode,
 				Before: newTypical(typicalBefore, outagesBefore),
@@ -90,7 +90,7 @@ func (c *Comparison) Grids(wide bool) []Grid {
 		return []Grid{{Title: "Nothing to compare: no drill mode was measured in both runs."}}
 	}
 	if !wide {
-		g = g.without("BOUNDS BEFORE", "BOUNDS AFTER")
+		g = g.withoutColumns("BOUNDS BEFORE", "BOUNDS AFTER")
 		g.Footer = append(g.Footer, "Downtimes are medians. CHANGE is based on their lower and upper bounds (-o wide).")
 	}
 	for _, mode := range c.Missing {
@@ -140,8 +140,8 @@ func median(sorted []*Outage) *Outage {
 	}
 }
 
-// typical estimates the downtime of future failovers in a mode from the measured rounds.
-func (r *DrillReport) typical(mode string) outage.Typical {
+// estimateTypicalDowntime estimates the downtime of future failovers in a mode from the measured rounds.
+func (r *DrillReport) estimateTypicalDowntime(mode string) outage.Typical {
 	var rounds []outage.Bounds
 	var expected outage.Bounds
 	for _, d := range r.Drills {

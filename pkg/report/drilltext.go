@@ -90,7 +90,7 @@ func (r *DrillReport) resultGrid() Grid {
 		g.Rows = append(g.Rows, []string{strconv.Itoa(i + 1), d.Mode, failover, downtime, formatPrediction(d.Predicted), formatResult(d.Result, r.DryRun)})
 	}
 	if len(r.Drills) == 1 {
-		return g.without("DRILL")
+		return g.withoutColumns("DRILL")
 	}
 	return g
 }
@@ -158,7 +158,7 @@ func (r *DrillReport) roundStatistics() (lines []string) {
 		if undetected, highest := maxUpperBounds(all); *all[n-1].Seconds <= undetected {
 			line = fmt.Sprintf("%s: %d rounds, each %s", mode, n, formatUpperBound(highest))
 		}
-		if typical := r.typical(mode); n >= outage.EnoughRounds {
+		if typical := r.estimateTypicalDowntime(mode); n >= outage.EnoughRounds {
 			line += fmt.Sprintf(" (95%% confidence interval of the median: %s)", newTypical(typical, all))
 		}
 		lines = append(lines, line)

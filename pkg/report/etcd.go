@@ -25,7 +25,7 @@ func (e *EtcdReport) Grids(wide bool) []Grid {
 			notes.Footer = append(notes.Footer, renderSection("Fix", withPrompt(n.Hint))...)
 		}
 	}
-	return slices.Concat([]Grid{e.overviewGrid(), lossGrid(e.Without), e.memberGrid(wide), views}, problemGrids(e.Problems), []Grid{notes})
+	return slices.Concat([]Grid{e.overviewGrid(), memberLossGrid(e.Without), e.memberGrid(wide), views}, problemGrids(e.Problems), []Grid{notes})
 }
 
 // withPrompt marks a hint that is a command.
@@ -78,9 +78,9 @@ func (e *EtcdReport) memberGrid(wide bool) Grid {
 		return g
 	}
 	if !hasErrors {
-		g = g.without("ERROR")
+		g = g.withoutColumns("ERROR")
 	}
-	return g.without("ID", "NODE", "TALOS", "TERM", "INDEX", "LAG", "BEHIND", "READ VIA")
+	return g.withoutColumns("ID", "NODE", "TALOS", "TERM", "INDEX", "LAG", "BEHIND", "READ VIA")
 }
 
 // memberRole returns the raft role, or "" for a voting member that reported no status or no leader.
@@ -97,8 +97,8 @@ func memberRole(m checks.EtcdMember) string {
 	}
 }
 
-// lossGrid renders the result of --without. It is empty if loss is nil.
-func lossGrid(loss *checks.EtcdLoss) Grid {
+// memberLossGrid renders the result of --without. It is empty if loss is nil.
+func memberLossGrid(loss *checks.EtcdLoss) Grid {
 	if loss == nil {
 		return Grid{}
 	}

@@ -37,8 +37,8 @@ type Grid struct {
 
 func (g Grid) isEmpty() bool { return g.Title == "" && len(g.Rows)+len(g.Footer)+len(g.Drawing) == 0 }
 
-// without returns a copy of g without the named columns.
-func (g Grid) without(names ...string) Grid {
+// withoutColumns returns a copy of g without the named columns.
+func (g Grid) withoutColumns(names ...string) Grid {
 	keep := func(cells []string) (kept []string) {
 		for i, cell := range cells {
 			if !slices.Contains(names, g.Header[i]) {
@@ -185,7 +185,7 @@ func (s Style) renderWithPrefix(prefix, message string) string {
 	return prefix + wrap.Text(message, s.Width, lipgloss.Width(prefix))
 }
 
-// prompt precedes a command to paste.
+// prompt is the shell prompt that marks a line as a command that the user can paste.
 const prompt = "$ "
 
 // A label is a severity at the start of a line, or an indented word such as "Impact", followed by two or more spaces.

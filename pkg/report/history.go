@@ -115,14 +115,14 @@ func (v *VIPHistory) moveGrid() Grid {
 		g.Footer = []string{fmt.Sprintf("%d of %d VIP owner changes happened shortly after %s. Check for a scheduled job, such as a backup.", n, len(v.Moves), from)}
 	}
 	if !slices.ContainsFunc(v.Moves, func(m vip.Move) bool { return m.Reason != "" }) {
-		return g.without("REASON")
+		return g.withoutColumns("REASON")
 	}
 	return g
 }
 
-// recurringTime finds a time of day, such as "03:00", that at least two thirds of the moves follow within 15
-// minutes, on at least three days. It returns the number of those moves, or 0 if there is no such time. A
-// nightly job can prevent the owner from renewing its lease.
+// recurringTime finds a recurring time of day, such as "03:00". At least two thirds of the moves, on at least
+// three days, must fall in the 15 minutes after that time. It returns the number of those moves, or 0 if
+// there is no such time. The cause can be a nightly job that prevents the owner from renewing its lease.
 func (v *VIPHistory) recurringTime() (count int, from string) {
 	const window, day = 15 * time.Minute, 24 * time.Hour
 	sinceMidnight := func(m vip.Move) time.Duration {

@@ -56,7 +56,7 @@ func (o *Ownership) nodeGrid(wide bool) Grid {
 	if wide {
 		return g
 	}
-	return g.without("VERSION", "STAGE", "READ VIA")
+	return g.withoutColumns("VERSION", "STAGE", "READ VIA")
 }
 
 // status describes the node's Talos API, which is all that the owner command queries on every node.

@@ -131,7 +131,7 @@ func answersGrid(permissions []checks.Permission) Grid {
 		}
 	}
 	if !hasBlockers {
-		return g.without("BLOCKER")
+		return g.withoutColumns("BLOCKER")
 	}
 	return g
 }

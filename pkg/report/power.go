@@ -60,7 +60,7 @@ func (p *PowerStates) Grids(wide bool) []Grid {
 		g.Rows = append(g.Rows, []string{one.Node, one.Driver, one.Machine.UUID, one.Machine.Serial, one.Machine.Name, state})
 	}
 	if !wide {
-		g = g.without("UUID", "SERIAL", "MACHINE")
+		g = g.withoutColumns("UUID", "SERIAL", "MACHINE")
 	}
 	return []Grid{g}
 }

@@ -100,7 +100,7 @@ func (l *RunList) Grids(wide bool) []Grid {
 		return []Grid{{Title: "No runs found. Use \"vipctl failover-test\" to run a drill."}}
 	}
 	if !wide {
-		g = g.without("CONTEXT", "FROM", "TO", "EXPECTED")
+		g = g.withoutColumns("CONTEXT", "FROM", "TO", "EXPECTED")
 	}
 	return []Grid{g}
 }

@@ -43,8 +43,8 @@ type Env struct {
 	// UnverifiedNodes are the nodes whose power controller reports no machine identity.
 	UnverifiedNodes []string
 
-	// namedNodes is the value of --nodes. That flag does not select the target, but a user may expect it to, so a
-	// target that it omits is refused.
+	// namedNodes is the value of --nodes. The flag does not select the target, but users may expect that, so
+	// a drill is refused if its target is not in this list.
 	namedNodes       []string
 	powerControllers map[string]*chaos.TrackedSwitch // the open power controllers, by node
 }

@@ -61,16 +61,16 @@ func (w *watcher) start(ctx context.Context) chaos.Observation {
 	}
 	w.keepWatching(ctx, chaos.WatchOpen, func() error {
 		opened := false
-		err := reused.Watch(ctx, func() { opened = true; w.add(chaos.WatchOpen, "", w.Clock.Now()) })
+		err := reused.Watch(ctx, func() { opened = true; w.recordEvent(chaos.WatchOpen, "", w.Clock.Now()) })
 		if opened && ctx.Err() == nil {
-			w.add(chaos.WatchEnded, "", w.Clock.Now())
+			w.recordEvent(chaos.WatchEnded, "", w.Clock.Now())
 		}
 		return err
 	})
 	for _, n := range w.nodes {
 		at := w.Kube.At(n.Addr)
 		startProber("tcp "+n.Name, n.Name, at, probe.TCP{Addr: at})
-		w.running.Go(func() { // to learn which certificate is this node's
+		w.running.Go(func() { // identifies the certificate that this node serves
 			pacer := probe.Pacer{Interval: time.Second, Timeout: w.Timeout}
 			probe.Run(ctx, w.Clock, pacer, probe.HTTPS{Addr: at, Hosts: &hosts, Node: n.Name}, func(outage.Sample) {})
 		})
@@ -78,7 +78,7 @@ func (w *watcher) start(ctx context.Context) chaos.Observation {
 	}
 	w.watchElection(ctx)
 	return chaos.Observation{
-		Probers: probers, Wait: func() { w.running.Wait(); reused.Close() }, Unwatched: w.unwatched,
+		Probers: probers, Wait: func() { w.running.Wait(); reused.Close() }, Unwatched: w.unobservedEvents,
 		Moments: func() []chaos.Moment {
 			w.mu.Lock()
 			defer w.mu.Unlock()
@@ -96,9 +96,9 @@ func (w *watcher) watchAddress(ctx context.Context, n cluster.Node) {
 		if !gap && c.Holds(w.VIP) != holds {
 			holds = !holds
 			if holds {
-				w.add(chaos.AddressAdded, n.Name, c.At.Sub(w.Clock.Start))
+				w.recordEvent(chaos.AddressAdded, n.Name, c.At.Sub(w.Clock.Start))
 			} else if !wasGap { // after a gap, the time is unknown
-				w.add(chaos.AddressGone, n.Name, c.At.Sub(w.Clock.Start))
+				w.recordEvent(chaos.AddressGone, n.Name, c.At.Sub(w.Clock.Start))
 			}
 		}
 		wasGap = gap
@@ -109,7 +109,7 @@ func (w *watcher) watchAddress(ctx context.Context, n cluster.Node) {
 // other nodes and this host.
 func (w *watcher) watchElection(ctx context.Context) {
 	others := slices.DeleteFunc(slices.Clone(w.nodes), func(n cluster.Node) bool { return n.Name == w.target })
-	source := w.nodes[0] // the target if it is the only node
+	source := w.nodes[0] // the source is the target only if the cluster has no other node
 	if len(others) > 0 {
 		source = others[len(others)-1]
 	}
@@ -121,12 +121,12 @@ func (w *watcher) watchElection(ctx context.Context) {
 	}
 	w.keepWatching(ctx, chaos.LeadsEtcd, func() error {
 		return w.Talos.Leaders(ctx, source, func(member string) {
-			w.addChange(chaos.LeadsEtcd, nameOf(func(n cluster.Node) bool { return n.Etcd.Value.MemberID == member }))
+			w.recordEventIfChanged(chaos.LeadsEtcd, nameOf(func(n cluster.Node) bool { return n.Etcd.Value.MemberID == member }))
 		})
 	})
 	w.keepWatching(ctx, chaos.ElectionWon, func() error {
 		return w.Etcd().Winners(ctx, source.Addr, w.VIP, func(hostname string) {
-			w.addChange(chaos.ElectionWon, nameOf(func(n cluster.Node) bool { return n.Hostname.Value == hostname }))
+			w.recordEventIfChanged(chaos.ElectionWon, nameOf(func(n cluster.Node) bool { return n.Hostname.Value == hostname }))
 		})
 	})
 	for _, n := range others {
@@ -136,12 +136,12 @@ func (w *watcher) watchElection(ctx context.Context) {
 				if sender == n.Name { // a node seeing its own ARP does not prove that other nodes receive it
 					sender = ""
 				}
-				w.addChange(chaos.Announced, sender)
+				w.recordEventIfChanged(chaos.Announced, sender)
 			})
 		})
 	}
 	w.keepWatching(ctx, chaos.NeighbourMoved, func() error {
-		return arp.New(arp.Options{}).Moves(ctx, w.VIP, func(hw net.HardwareAddr) { w.addChange(chaos.NeighbourMoved, nodeWithMAC(hw, w.nodes)) })
+		return arp.New(arp.Options{}).Moves(ctx, w.VIP, func(hw net.HardwareAddr) { w.recordEventIfChanged(chaos.NeighbourMoved, nodeWithMAC(hw, w.nodes)) })
 	})
 }
 
@@ -174,17 +174,17 @@ func isPermanentError(err error) bool {
 	return ok && (refused.Status == http.StatusUnauthorized || refused.Status == http.StatusForbidden)
 }
 
-// add records an event.
-func (w *watcher) add(what, node string, at time.Duration) {
+// recordEvent records an event.
+func (w *watcher) recordEvent(what, node string, at time.Duration) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.watched[what] = true
 	w.moments = append(w.moments, chaos.Moment{What: what, Node: node, At: at})
 }
 
-// addChange records an event now, unless the previous event of that name was for the same node. If node is "", it
-// records only that the event is observable.
-func (w *watcher) addChange(what, node string) {
+// recordEventIfChanged records an event now, unless the previous event of that name was for the same node. If
+// node is "", it records only that the event is observable.
+func (w *watcher) recordEventIfChanged(what, node string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.watched[what] = true
@@ -199,8 +199,8 @@ func (w *watcher) addChange(what, node string) {
 	}
 }
 
-// unwatched returns the events that could not be observed, with the reason for each.
-func (w *watcher) unwatched() map[string]string {
+// unobservedEvents returns the events that could not be observed, with the reason for each.
+func (w *watcher) unobservedEvents() map[string]string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	why := map[string]string{}

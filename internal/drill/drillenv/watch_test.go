@@ -47,9 +47,9 @@ func TestKeepWatching(t *testing.T) {
 			return errors.New("no answer")
 		})
 		w.keepWatching(ctx, chaos.Announced, func() error {
-			w.addChange(chaos.Announced, "") // it can see them
-			w.addChange(chaos.Announced, "cp-2")
-			w.addChange(chaos.Announced, "cp-2")
+			w.recordEventIfChanged(chaos.Announced, "") // marks the event as observable
+			w.recordEventIfChanged(chaos.Announced, "cp-2")
+			w.recordEventIfChanged(chaos.Announced, "cp-2")
 			<-ctx.Done()
 			return ctx.Err()
 		})
@@ -57,8 +57,8 @@ func TestKeepWatching(t *testing.T) {
 		if refused != 1 || silent != 10 {
 			t.Errorf("who refuses was asked %d times, who is silent %d times; want once, and every second", refused, silent)
 		}
-		if want := map[string]string{chaos.ElectionWon: "not authorized", chaos.LeadsEtcd: "no answer"}; !maps.Equal(w.unwatched(), want) {
-			t.Errorf("unwatched: %v; want %v", w.unwatched(), want)
+		if want := map[string]string{chaos.ElectionWon: "not authorized", chaos.LeadsEtcd: "no answer"}; !maps.Equal(w.unobservedEvents(), want) {
+			t.Errorf("unwatched: %v; want %v", w.unobservedEvents(), want)
 		}
 		if want := []chaos.Moment{{What: chaos.Announced, Node: "cp-2"}}; !slices.Equal(w.moments, want) {
 			t.Errorf("moments: %v; want %v", w.moments, want)

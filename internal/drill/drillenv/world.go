@@ -44,7 +44,7 @@ func (e *Env) World(r Recorder) chaos.World {
 		},
 		Talos: func(n cluster.Node) chaos.TalosAPI { return talosNode{api: e.Talos.Node(n)} },
 		StandBy: func(ctx context.Context, drill chaos.Drill, before chaos.State, target cluster.Node) (func(), error) {
-			return e.protect(ctx, r.Run, drill.Mode, before.Snapshot, target.Name)
+			return e.armFaultRecovery(ctx, r.Run, drill.Mode, before.Snapshot, target.Name)
 		},
 		Observe: func(ctx context.Context, before chaos.State, target string) chaos.Observation {
 			return (&watcher{Env: e, nodes: before.Snapshot.Nodes, target: target, onSample: r.OnSample}).start(ctx)
@@ -70,9 +70,9 @@ func (e *Env) moveLeader(ctx context.Context, now chaos.State, to string) error 
 	return nil
 }
 
-// protect arranges for the fault to be undone if this process dies or hangs. As the last step before the fault, it
-// verifies that the cluster is still locked. Call release once the cluster has recovered.
-func (e *Env) protect(ctx context.Context, run *runs.Run, mode chaos.Mode, before *cluster.Snapshot, target string) (release func(), err error) {
+// armFaultRecovery arranges for the fault to be undone if this process dies or hangs. As the last step before
+// the fault, it verifies that the cluster is still locked. Call release once the cluster has recovered.
+func (e *Env) armFaultRecovery(ctx context.Context, run *runs.Run, mode chaos.Mode, before *cluster.Snapshot, target string) (release func(), err error) {
 	u := runstate.Undo{
 		Start:       e.Clock.Start,
 		Holder:      clusterlock.Holder(),

@@ -53,7 +53,7 @@ func awaitPendingCut(ctx context.Context, streams *cli.Streams, run *runs.Run, u
 	waiting, cancel := context.WithCancel(ctx)
 	go func() {
 		for waiting.Err() == nil {
-			if runstate.IsUndone(run) { // by its power restorer
+			if runstate.IsUndone(run) { // the run's power restorer has already undone the fault
 				cancel()
 			}
 			time.Sleep(time.Second)

@@ -19,7 +19,7 @@ import (
 // Call finish when this process is done with the fault. If the cluster has recovered, the child only waits for a delayed
 // power cut. Otherwise, the child takes over restoring power.
 func Protect(ctx context.Context, u runstate.Undo, run *runs.Run, tracked *chaos.TrackedSwitch, secrets []string) (finish func(recovered bool), err error) {
-	settled := u // the record once the cluster has recovered, or if the fault is never injected
+	settled := u // the undo record to use once the cluster has recovered, or if the fault is never injected
 	settled.Recovered = true
 	var child *heartbeat
 	if err = run.KeepUndo(u); err != nil {

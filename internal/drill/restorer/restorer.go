@@ -34,7 +34,7 @@ const readyLine = "ready"
 // other process can read the password.
 type PowerRestorer struct {
 	Undo     runstate.Undo `json:"undo"`
-	Password string        `json:"password"` // of the power controller
+	Password string        `json:"password"` // the password of the power controller
 	RunDir   string        `json:"run"`
 }
 

@@ -12,12 +12,12 @@ import (
 
 // Progress is the state of a roll, from which "vipctl roll --continue" resumes.
 type Progress struct {
-	report.Roll          // Left starts with the next node
+	report.Roll          // the first entry of Roll.Left is the next node to process
 	Cluster     string   `json:"cluster"`           // the cluster ID
-	Command     []string `json:"command,omitempty"` // replaces the reboot
+	Command     []string `json:"command,omitempty"` // the command that runs for each node instead of a reboot
 	NoReboot    bool     `json:"noReboot,omitempty"`
-	// Current is the node in progress, as it was before the fault. If it has booted since, it is done. Current is nil
-	// between nodes, and until Command has succeeded.
+	// Current is the state of the node in progress, recorded before the fault. The node counts as done if it
+	// has booted since then. Current is nil between nodes, and until Command has succeeded.
 	Current *cluster.Node `json:"current,omitempty"`
 	// LongestTurn is the number of seconds that the slowest node took, or 0 until the first node has finished.
 	LongestTurn float64 `json:"longestTurnSeconds,omitempty"`

@@ -21,7 +21,7 @@ const PowerCycleMode = "power cycle"
 // Undo holds everything that is needed to undo a fault. It stays in the run directory until the fault is undone. The
 // power restorer reads it, and so does "vipctl recover", possibly on another host.
 type Undo struct {
-	Start time.Time `json:"start"` // of the run
+	Start time.Time `json:"start"` // the start time of the run
 	// Holder is the holder of the drill's Kubernetes Lease.
 	Holder string     `json:"holder"`
 	Mode   string     `json:"mode"`

@@ -93,7 +93,7 @@ func (a *Agent) Run(ctx context.Context) {
 		now := a.clock.Now()
 		a.probeHosts(ctx, now)
 		a.probeReadiness(ctx, now)
-		if !a.isPolling && (a.isUrgent(now) || a.awaitsFormerOwner(now) || now-a.polledAt >= pollInterval) {
+		if !a.isPolling && (a.isUrgent(now) || a.isWaitingForFormerOwner(now) || now-a.polledAt >= pollInterval) {
 			a.isPolling, a.polledAt = true, now
 			go a.reconcile(ctx)
 		}
@@ -145,7 +145,7 @@ func (a *Agent) isIdle() bool {
 	defer a.mu.Unlock()
 	now := a.clock.Now()
 	hasOutage := slices.ContainsFunc(a.listVIPs(), func(v *vip) bool { return v.isUnresponsive() && !v.isInLongOutage(now) })
-	return !hasOutage && !a.isUrgent(now) && !a.awaitsFormerOwner(now)
+	return !hasOutage && !a.isUrgent(now) && !a.isWaitingForFormerOwner(now)
 }
 
 // isUrgent reports whether a VIP became unresponsive or started to move within urgentPeriod.
@@ -182,8 +182,8 @@ func (a *Agent) reconcile(ctx context.Context) {
 	a.updateReadiness(err, unreadyThreshold)
 	a.mu.Unlock()
 	for addr, queue := range queues {
-		if decision := a.decide(addr, queue); decision.Lease != "" {
-			a.revoke(ctx, addr, queue, decision)
+		if decision := a.decideAction(addr, queue); decision.Lease != "" {
+			a.revokeLeases(ctx, addr, queue, decision)
 		}
 	}
 }
@@ -214,8 +214,9 @@ func (a *Agent) pruneVIPs(queues map[netip.Addr][]cluster.Candidate) {
 	})
 }
 
-// decide records the election of a VIP and returns the action that this agent must take.
-func (a *Agent) decide(addr netip.Addr, queue []cluster.Candidate) failover.Decision {
+// decideAction stores the current election queue of a VIP and returns the failover action that this agent
+// must take.
+func (a *Agent) decideAction(addr netip.Addr, queue []cluster.Candidate) failover.Decision {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	now := a.clock.Now()
@@ -267,8 +268,8 @@ func (a *Agent) observe(v *vip) (observation failover.Observation, own string) {
 	return observation, own
 }
 
-// revoke revokes the leases of a decision and records the start of the move.
-func (a *Agent) revoke(ctx context.Context, addr netip.Addr, queue []cluster.Candidate, decision failover.Decision) {
+// revokeLeases revokes the leases of a decision and records the start of the move.
+func (a *Agent) revokeLeases(ctx context.Context, addr netip.Addr, queue []cluster.Candidate, decision failover.Decision) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), etcdTimeout)
 	defer cancel()
 	began := a.clock.Now()

@@ -36,7 +36,7 @@ func newLeaderAgent(t *testing.T) *Agent {
 		n.observed.Etcd.Add(now, true)
 		a.nodes[id] = n
 	}
-	a.decide(address, newQueue("cp-1 cp-2 cp-3"))
+	a.decideAction(address, newQueue("cp-1 cp-2 cp-3"))
 	return a
 }
 
@@ -96,7 +96,7 @@ func TestDecideWhichNodeLosesItsLease(t *testing.T) {
 				n.lastSuccess = a.clock.Now()
 			}
 			tt.change(a, a.vips[address])
-			if step := a.decide(address, a.vips[address].queue); (step.Lease != "") != (tt.want != "") || (step.Lease != "" && step.Host != tt.want) {
+			if step := a.decideAction(address, a.vips[address].queue); (step.Lease != "") != (tt.want != "") || (step.Lease != "" && step.Host != tt.want) {
 				t.Errorf("it does %+v; want that %q loses the VIP", step, tt.want)
 			}
 		})
@@ -106,14 +106,14 @@ func TestDecideWhichNodeLosesItsLease(t *testing.T) {
 // The previous owner rejoins the election, which it does only after removing the address.
 func TestInferStatusOfRejoinedOwner(t *testing.T) {
 	a := newLeaderAgent(t)
-	a.decide(address, newQueue("cp-1 cp-2 cp-3")[1:])
+	a.decideAction(address, newQueue("cp-1 cp-2 cp-3")[1:])
 	v := a.vips[address]
 	if r := v.inferStatus("cp-1", 1); r != (failover.NodeStatus{}) {
 		t.Errorf("cp-1 is said to have let go: %+v; want nothing, because it has not joined", r)
 	}
 	back := newQueue("cp-1")[0]
 	back.CreateRevision = 9
-	a.decide(address, append(v.queue, back))
+	a.decideAction(address, append(v.queue, back))
 	if r := v.inferStatus("cp-1", 1); r != (failover.NodeStatus{At: 1, Uptime: 1}) {
 		t.Errorf("cp-1 says %+v; want that it has let go, and that it had not been restarted", r)
 	}
@@ -121,7 +121,7 @@ func TestInferStatusOfRejoinedOwner(t *testing.T) {
 		t.Errorf("cp-3 says %+v; want nothing, because it never left", r)
 	}
 	back.Lease = "10000000ffff1" // as if its clock had been set back
-	a.decide(address, append(newQueue("cp-1 cp-2 cp-3")[1:], back))
+	a.decideAction(address, append(newQueue("cp-1 cp-2 cp-3")[1:], back))
 	if r := v.inferStatus("cp-1", 1); r != (failover.NodeStatus{At: 1}) {
 		t.Errorf("cp-1 says %+v; want that it has booted", r)
 	}
@@ -131,12 +131,12 @@ func TestInferStatusOfRejoinedOwner(t *testing.T) {
 func TestWinOnAnotherInterfaceIsNotAMove(t *testing.T) {
 	a := newLeaderAgent(t)
 	queue := newQueue("cp-1 cp-1 cp-2")
-	a.decide(address, queue)
+	a.decideAction(address, queue)
 	v := a.vips[address]
 	wonAt := v.wonAt
 	again := queue[0]
 	again.CreateRevision = 9
-	a.decide(address, []cluster.Candidate{queue[1], queue[2], again})
+	a.decideAction(address, []cluster.Candidate{queue[1], queue[2], again})
 	if r := v.inferStatus("cp-1", 1); r.At != 0 || v.wonAt != wonAt || v.previous.Hostname != "" {
 		t.Errorf("the VIP is said to have moved: %+v, last on %q", r, v.previous.Hostname)
 	}
@@ -191,8 +191,8 @@ func TestOnlyLeaderLogsWhyVIPIsNotMoved(t *testing.T) {
 		v := a.vips[address]
 		a.markUnresponsive(&v.host, 2*time.Second)
 		a.unresponsiveSince = v.pendingSince
-		a.decide(address, v.queue)
-		a.decide(address, v.queue)
+		a.decideAction(address, v.queue)
+		a.decideAction(address, v.queue)
 		if logged != want {
 			t.Errorf("while cp-%d leads etcd, the agent on cp-2 logs %d times why the VIP is not moved; want %d", leader, logged, want)
 		}
@@ -214,7 +214,7 @@ func TestAnnouncesWhileFormerOwnerMayHaveVIP(t *testing.T) {
 		{"another node has won", func(a *Agent, _ *vip, _ time.Duration) { a.leadership.Member = 3 }, 0},
 	} {
 		a := newLeaderAgent(t)
-		a.decide(address, newQueue("cp-1 cp-2 cp-3")[1:])
+		a.decideAction(address, newQueue("cp-1 cp-2 cp-3")[1:])
 		tt.change(a, a.vips[address], a.clock.Now())
 		if got := a.contestedVIPs(); len(got) != tt.want {
 			t.Errorf("%s: cp-2 announces %v; want %d VIPs", tt.name, got, tt.want)

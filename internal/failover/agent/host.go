@@ -89,9 +89,9 @@ func (a *Agent) probeHosts(ctx context.Context, now time.Duration) {
 	a.resetAfterPartition(now, isIsolated)
 }
 
-// awaitsFormerOwner reports whether a node that lost a VIP while it was down has just reconnected and has not
+// isWaitingForFormerOwner reports whether a node that lost a VIP while it was down has just reconnected and has not
 // yet rejoined the election. Until the node detects the loss, it may announce the address.
-func (a *Agent) awaitsFormerOwner(now time.Duration) bool {
+func (a *Agent) isWaitingForFormerOwner(now time.Duration) bool {
 	own := a.nodes[a.leadership.Member]
 	return slices.ContainsFunc(a.listVIPs(), func(v *vip) bool {
 		last, isMine := a.nodeByName(v.previous.Hostname), own != nil && v.isOwnedBy(own.observed.Name)

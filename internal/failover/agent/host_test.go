@@ -107,7 +107,7 @@ func TestIdleUnlessOutageIsRecent(t *testing.T) {
 		a := newLeaderAgent(t)
 		addr := address
 		for _, since := range tt.silent {
-			a.decide(addr, newQueue("cp-1 cp-2 cp-3"))
+			a.decideAction(addr, newQueue("cp-1 cp-2 cp-3"))
 			a.markUnresponsive(&a.vips[addr].host, since)
 			addr = addr.Next()
 		}

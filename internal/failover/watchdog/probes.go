@@ -175,7 +175,7 @@ func (w *Watchdog) probeIndirectly(ctx context.Context, v *vip) {
 	}
 	go func() {
 		defer cancel()
-		isReached, isKnown := awaitIndirect(ctx, reached, timeouts)
+		isReached, isKnown := awaitIndirectProbes(ctx, reached, timeouts)
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		if owner.isProbingIndirectly = false; isKnown {
@@ -184,9 +184,9 @@ func (w *Watchdog) probeIndirectly(ctx context.Context, v *vip) {
 	}()
 }
 
-// awaitIndirect waits until an indirect probe succeeds or the shortest timeout received from timeouts
+// awaitIndirectProbes waits until an indirect probe succeeds or the shortest timeout received from timeouts
 // expires. If ctx is canceled first, the result is unknown.
-func awaitIndirect(ctx context.Context, reached <-chan bool, timeouts <-chan time.Duration) (isReached, isKnown bool) {
+func awaitIndirectProbes(ctx context.Context, reached <-chan bool, timeouts <-chan time.Duration) (isReached, isKnown bool) {
 	var expired <-chan time.Time
 	for shortest := indirectTimeout; ; {
 		select {

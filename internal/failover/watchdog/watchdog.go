@@ -89,8 +89,8 @@ type vip struct {
 	controller failover.Controller
 	stop       context.CancelFunc // stops the probes
 	queue      []cluster.Candidate
-	readAt     time.Duration          // start of the read that returned queue
-	revoked    map[string]*revocation // by lease
+	readAt     time.Duration          // when the request that returned queue started
+	revoked    map[string]*revocation // keyed by lease ID
 	reason     string                 // why the VIP is not being moved although it is down
 }
 
@@ -143,7 +143,7 @@ func (w *Watchdog) Run(ctx context.Context) {
 				w.probeIndirectly(ctx, v)
 			}
 			w.queryPresence(ctx, v, isFailing)
-			for _, n := range w.selectReaders(isFailing || v.probes.Ready.FailingSince > 0) {
+			for _, n := range w.selectNodesToQuery(isFailing || v.probes.Ready.FailingSince > 0) {
 				go w.reconcile(ctx, v, n, n.etcd)
 			}
 		}
@@ -157,9 +157,9 @@ func (w *Watchdog) Run(ctx context.Context) {
 	}
 }
 
-// selectReaders returns the nodes from which to read the election: all reachable nodes if all is true, and
+// selectNodesToQuery returns the nodes from which to read the election: all reachable nodes if all is true, and
 // otherwise a random reachable node.
-func (w *Watchdog) selectReaders(all bool) (list []*node) {
+func (w *Watchdog) selectNodesToQuery(all bool) (list []*node) {
 	for _, n := range w.nodes {
 		if n.etcd != nil && n.observed.TCP.IsUp() {
 			list = append(list, n)
@@ -180,7 +180,7 @@ func (w *Watchdog) reconcile(ctx context.Context, v *vip, n *node, conn *etcd.Co
 	if err == nil {
 		w.reportRevocations(v, queue)
 	}
-	decision := w.decide(v, n, began, queue, err)
+	decision := w.decideAction(v, n, began, queue, err)
 	switch {
 	case decision.Restart:
 		w.report(Action{Decision: decision, VIP: v.addr, At: time.Now(), Err: w.restartKubelet(context.WithoutCancel(ctx), decision.Host)})
@@ -223,8 +223,9 @@ func (w *Watchdog) reportRevocations(v *vip, queue []cluster.Candidate) {
 	}
 }
 
-// decide records the result of reading the election from a node and returns the controller's decision.
-func (w *Watchdog) decide(v *vip, from *node, began time.Duration, queue []cluster.Candidate, err error) failover.Decision {
+// decideAction stores the election queue that was read from a node and returns the controller's failover
+// decision.
+func (w *Watchdog) decideAction(v *vip, from *node, began time.Duration, queue []cluster.Candidate, err error) failover.Decision {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	from.observed.Etcd.Add(began, err == nil)

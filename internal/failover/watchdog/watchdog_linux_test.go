@@ -436,7 +436,7 @@ func TestOldErrorIsNotReported(t *testing.T) {
 	w := New(clock, func(Action) {}, func(netip.Addr, outage.Sample) {})
 	v, old := &vip{}, errors.New("the credentials are wrong")
 	w.vips[v.addr], w.lastErr = v, old
-	w.decide(v, &node{}, clock.Now()-time.Minute, []cluster.Candidate{{Hostname: "cp-1", Lease: "1"}}, nil)
+	w.decideAction(v, &node{}, clock.Now()-time.Minute, []cluster.Candidate{{Hostname: "cp-1", Lease: "1"}}, nil)
 	if err := w.Err(); err == nil || errors.Is(err, old) {
 		t.Errorf("Trouble() = %v; want that no node answers", err)
 	}

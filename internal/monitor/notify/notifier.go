@@ -140,7 +140,7 @@ func (n *Notifier) Notify(e monitor.Event) {
 			n.state.Begun = slices.Delete(n.state.Begun, begun, begun+1)
 			n.enqueue(e, e.Message())
 		} else if isLong || e.OwnerFailed() {
-			n.enqueueFirst(e)
+			n.enqueueInitialMessage(e)
 		}
 	}
 }
@@ -175,13 +175,13 @@ func (n *Notifier) notifyDown(e monitor.Event) {
 	default:
 		delete(n.delayed, e.ID)
 		n.state.Begun = append(n.state.Begun, e.ID)
-		n.enqueueFirst(e)
+		n.enqueueInitialMessage(e)
 	}
 }
 
-// enqueueFirst queues the first message about an outage. When the VIP reaches flapThreshold, the message
+// enqueueInitialMessage queues the first message about an outage. When the VIP reaches flapThreshold, the message
 // announces that further notifications are paused.
-func (n *Notifier) enqueueFirst(e monitor.Event) {
+func (n *Notifier) enqueueInitialMessage(e monitor.Event) {
 	r := n.state.Streaks[streakKey(e)]
 	r.Sent++
 	n.state.Streaks[streakKey(e)] = r
@@ -251,7 +251,7 @@ func (n *Notifier) deliver(s *Service) {
 			if failed {
 				n.Warn("Notifications to %s are being delivered again", s.Name)
 			}
-			n.replaceFirst(s.Name)
+			n.replaceOldestMessage(s.Name)
 			pause, failed = initialBackoff, false
 			continue
 		}
@@ -261,12 +261,12 @@ func (n *Notifier) deliver(s *Service) {
 		if why.unconfirmed && !giveUp {
 			wait = max(wait, unconfirmedBackoffs[m.Unconfirmed])
 			m.Unconfirmed++
-			n.replaceFirst(s.Name, m)
+			n.replaceOldestMessage(s.Name, m)
 		}
 		switch {
 		case giveUp:
 			n.Warn("warning: gave up sending %q to %s: %s", m.Text, s.Name, why)
-			n.replaceFirst(s.Name)
+			n.replaceOldestMessage(s.Name)
 			pause, failed = initialBackoff, true
 			continue
 		case !failed:
@@ -291,8 +291,8 @@ func (n *Notifier) peek(name string) (m message, ok bool) {
 	return m, false
 }
 
-// replaceFirst replaces the oldest queued message of a service, or removes it if no replacement is given.
-func (n *Notifier) replaceFirst(name string, by ...message) {
+// replaceOldestMessage replaces the oldest queued message of a service, or removes it if no replacement is given.
+func (n *Notifier) replaceOldestMessage(name string, by ...message) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.state.Waiting[name] = slices.Replace(n.state.Waiting[name], 0, 1, by...)

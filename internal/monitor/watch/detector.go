@@ -38,8 +38,8 @@ type outageDetector struct {
 type suspectedOutage struct {
 	id    string // the ID of the resulting events
 	since time.Duration
-	// noticed is when this monitor detected the outage. It is later than since if a previous monitor detected
-	// the outage first.
+	// noticed is when this monitor detected the outage. If a previous monitor detected the outage first,
+	// noticed is later than the since field.
 	noticed time.Duration
 	owner   string // the VIP owner at the start of the outage
 	// before holds the last known state of each node at the start of the outage.
@@ -53,7 +53,7 @@ type suspectedOutage struct {
 	// isConfirmed is true if the probes prove that the VIP is down. downSince can precede the start of this monitor.
 	isConfirmed bool
 	downSince   time.Duration
-	// isResponding is true if the latest probes succeeded, but not yet for long enough.
+	// isResponding is true if the latest probes succeeded, but the VIP is not yet confirmed as recovered.
 	isResponding bool
 	// notRevoked is why fast failover has not moved the VIP.
 	notRevoked string
@@ -103,7 +103,7 @@ func (od *outageDetector) handleSample(p probeResult) {
 			v.suspect.compactAt = 2*len(v.samples) + minCompactSamples
 		}
 	case hasFailed:
-		od.openSuspect(v, p.sample.Sent)
+		od.openSuspectedOutage(v, p.sample.Sent)
 	default:
 		isRecent := func(s outage.Sample) bool { return p.sample.Sent-s.Sent < idleRetention }
 		v.samples = slices.Delete(v.samples, 0, max(0, slices.IndexFunc(v.samples, isRecent)))
@@ -113,20 +113,20 @@ func (od *outageDetector) handleSample(p probeResult) {
 	}
 }
 
-// openSuspect opens a suspected outage, which speeds up the probes of the VIP and starts probes of the nodes.
-func (od *outageDetector) openSuspect(v *watchedVIP, since time.Duration) {
+// openSuspectedOutage opens a suspected outage, which speeds up the probes of the VIP and starts probes of the nodes.
+func (od *outageDetector) openSuspectedOutage(v *watchedVIP, since time.Duration) {
 	od.suspectCount.Add(1)
 	v.suspect = &suspectedOutage{id: ulid.Make().String(), since: since, noticed: since, owner: v.owner, before: maps.Clone(od.view.lastReachable), compactAt: minCompactSamples, counted: true}
-	od.planner.updatePath()
+	od.planner.updateConnectivityTracking()
 	od.adjustProbeRate(v)
 }
 
-func (od *outageDetector) closeSuspect(v *watchedVIP) {
-	od.removeFromCount(v.suspect)
+func (od *outageDetector) closeSuspectedOutage(v *watchedVIP) {
+	od.decrementSuspectCount(v.suspect)
 	v.suspect = nil
 }
 
-func (od *outageDetector) removeFromCount(d *suspectedOutage) {
+func (od *outageDetector) decrementSuspectCount(d *suspectedOutage) {
 	if d.counted {
 		od.suspectCount.Add(-1)
 		d.counted = false
@@ -152,7 +152,7 @@ func (od *outageDetector) evaluate(v *watchedVIP) {
 		return
 	}
 	if od.clock.now-v.suspect.since > suspectWindow {
-		od.removeFromCount(v.suspect)
+		od.decrementSuspectCount(v.suspect)
 	}
 	if !od.hasRecovered(v) && !od.isInconclusive(v) && len(v.samples) < maxSamples {
 		if od.notRevoked != nil {
@@ -164,7 +164,7 @@ func (od *outageDetector) evaluate(v *watchedVIP) {
 		return
 	}
 	d, e := v.suspect, od.evidence(v)
-	od.closeSuspect(v)
+	od.closeSuspectedOutage(v)
 	v.samples = e.LastSamples(samplesAfterOutage)
 	outages := slices.DeleteFunc(e.Outages(), func(g monitor.Downtime) bool { return g.Open }) // open outages carry over to the next suspected outage
 	for _, downtime := range outages {
@@ -252,7 +252,7 @@ func (od *outageDetector) reportDown(v *watchedVIP) {
 		since, e.Cause, e.Reason = downtime.Start, monitor.Silent, "the owner, "+owner.name+", is unreachable"
 	default:
 		since = downtime.Start
-		if o := od.explainer.ownerDuring(v.suspect, downtime); o.Found != "" || o.NotServing { // other causes can be determined only after the outage
+		if o := od.explainer.ownerStateDuringOutage(v.suspect, downtime); o.Found != "" || o.NotServing { // other causes can be determined only after the outage
 			e.Cause, e.Reason = monitor.DetermineCause(downtime, false, o)
 		}
 	}

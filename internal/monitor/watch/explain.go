@@ -40,7 +40,8 @@ type explanation struct {
 	// onlyIfRebooted is true if the period counts as an outage only if the previous owner turns out to have
 	// rebooted.
 	onlyIfRebooted bool
-	// created, began and ended have monotonic clock readings, like all times that they are compared with.
+	// created, began and ended include monotonic clock readings, so that clock adjustments do not affect
+	// comparisons.
 	created, began, ended time.Time
 	reported              bool
 	// settled is when the cause became final, or zero. The reason can still change.
@@ -50,7 +51,7 @@ type explanation struct {
 // newExplanation creates the event for an outage, without a cause.
 func (ex *explainer) newExplanation(v *watchedVIP, d *suspectedOutage, downtime monitor.Downtime) *explanation {
 	owner := d.owner
-	x := &explanation{downtime: downtime, before: d.before[owner], observed: ex.ownerDuring(d, downtime), created: ex.clock.wall}
+	x := &explanation{downtime: downtime, before: d.before[owner], observed: ex.ownerStateDuringOutage(d, downtime), created: ex.clock.wall}
 	x.began, x.ended = ex.clock.wall.Add(downtime.Start-ex.clock.now), ex.clock.wall.Add(downtime.End-ex.clock.now)
 	x.Event = monitor.Event{
 		ID: d.id, Type: monitor.Outage, VIP: v.addr.String(), StartedAt: new(ex.clock.toWallTime(downtime.Start)),
@@ -90,7 +91,7 @@ func (ex *explainer) explain(began time.Time) {
 			return false
 		}
 		ex.applyAgentLog(x)
-		owner := ex.ownerNow(x)
+		owner := ex.previousOwnerState(x)
 		if x.onlyIfRebooted && !owner.Booted {
 			return owner.Reachable || ex.clock.wall.Sub(x.ended) > monitor.Silent.LearnsFor()
 		}
@@ -125,7 +126,7 @@ func (ex *explainer) applyAgentLog(x *explanation) {
 		x.StartedAt, x.Seconds = new(m.At.Add(-m.Gone)), new(m.Gone.Seconds())
 		x.LowerSeconds, x.UpperSeconds = new(max(0, m.Gone-agentInterval).Seconds()), new((m.Gone + agentInterval).Seconds())
 		if n := ex.view.nodes[x.OldOwner]; n != nil { // the probes detected the move later, when the node was already unreachable
-			x.observed.Watched = n.watchedAt(*x.StartedAt)
+			x.observed.Watched = n.wasWatchedAt(*x.StartedAt)
 		}
 	}
 }
@@ -194,8 +195,8 @@ func (ex *explainer) foreignHost(x *explanation) (f finding, found bool) {
 	return f, f.cause != "" && (x.downtime.Start-f.at).Abs() < neighborTimeout
 }
 
-// unexplainedOwners returns the nodes whose logs can show the cause.
-func (ex *explainer) unexplainedOwners() (names []string) {
+// ownersOfUnexplainedOutages returns the nodes whose logs can show the cause.
+func (ex *explainer) ownersOfUnexplainedOutages() (names []string) {
 	for _, x := range ex.unexplained {
 		names = append(names, x.OldOwner)
 	}
@@ -207,14 +208,14 @@ func (ex *explainer) needsAgentLogs() bool {
 	return slices.ContainsFunc(ex.unexplained, func(x *explanation) bool { return !x.reported && x.Moved() })
 }
 
-// ownerDuring returns the observations of the VIP owner during the outage.
-func (ex *explainer) ownerDuring(d *suspectedOutage, downtime monitor.Downtime) monitor.Owner {
+// ownerStateDuringOutage returns the observations of the VIP owner during the outage.
+func (ex *explainer) ownerStateDuringOutage(d *suspectedOutage, downtime monitor.Downtime) monitor.Owner {
 	o := monitor.Owner{
 		Name: d.owner, ReleasedVIP: downtime.From != "" && downtime.From == d.owner && !d.resumed(), Reachable: true,
 		ReachedByPeers: d.reachedByPeers, NodesReachable: downtime.Lower > 0, NotServing: ex.planner.path != nil && downtime.APIServerFailed(ex.planner.path.served[d.owner]),
 	}
 	if n := ex.view.nodes[d.owner]; n != nil {
-		o.Watched = !d.resumed() && n.watchedAt(ex.clock.wall.Add(downtime.Start-ex.clock.now))
+		o.Watched = !d.resumed() && n.wasWatchedAt(ex.clock.wall.Add(downtime.Start-ex.clock.now))
 	}
 	for _, f := range d.findings {
 		if f.at >= downtime.Start && (f.at <= downtime.End || f.cause == monitor.ForeignHost) { // a foreign host can respond intermittently
@@ -224,8 +225,8 @@ func (ex *explainer) ownerDuring(d *suspectedOutage, downtime monitor.Downtime) 
 	return o
 }
 
-// ownerNow returns the state of the previous owner, from the last poll and its address watch.
-func (ex *explainer) ownerNow(x *explanation) monitor.Owner {
+// previousOwnerState returns the state of the previous owner, from the last poll and its address watch.
+func (ex *explainer) previousOwnerState(x *explanation) monitor.Owner {
 	o, now := x.observed, ex.view.last.Snapshot.Node(x.OldOwner)
 	if v := ex.view.vipOf(x); v != nil && !x.reported && o.Found == "" && v.found.cause == monitor.ForeignHost { // the foreign host is still present
 		o.Found, o.FoundReason = v.found.cause, v.found.reason
@@ -243,7 +244,7 @@ func (ex *explainer) ownerNow(x *explanation) monitor.Owner {
 		o.Booted = false
 	}
 	if n := ex.view.nodes[x.OldOwner]; n != nil {
-		o.WasUnreachable = n.unreachableBetween(x.began, x.ended.Add(monitor.SameCauseWindow))
+		o.WasUnreachable = n.wasUnreachableBetween(x.began, x.ended.Add(monitor.SameCauseWindow))
 	}
 	o.SessionLost, o.Replaced = ex.releaseReasonFromLog(x)
 	return o

@@ -35,13 +35,14 @@ type watchedNode struct {
 	lostAt, reconnectedAt time.Time
 }
 
-// watchedAt reports whether the node's address watch was connected at the given time, based on its last disconnection.
-func (n *watchedNode) watchedAt(at time.Time) bool {
+// wasWatchedAt reports whether the node's address watch was connected at the given time, based on its last
+// disconnection.
+func (n *watchedNode) wasWatchedAt(at time.Time) bool {
 	return at.Before(n.lostAt) || (n.last.Gap == nil && !at.Before(n.reconnectedAt))
 }
 
-// unreachableBetween reports whether the node was unreachable at any point between two times.
-func (n *watchedNode) unreachableBetween(from, to time.Time) bool {
+// wasUnreachableBetween reports whether the node was unreachable at any point between two times.
+func (n *watchedNode) wasUnreachableBetween(from, to time.Time) bool {
 	return !n.lostAt.IsZero() && n.lostAt.Before(to) && (n.last.Gap != nil || n.reconnectedAt.After(from))
 }
 
@@ -89,7 +90,7 @@ func (ot *ownerTracker) updateHolder(v *watchedVIP, n *watchedNode, wasReachable
 		case wasReachable:
 			ot.recordChange(v, monitor.OwnershipChange{Node: n.name, At: at})
 		case n == old && v.suspect == nil: // the owner crashed, or released the VIP while it was unreachable
-			ot.detector.openSuspect(v, at)
+			ot.detector.openSuspectedOutage(v, at)
 			ot.schedule.pollNow()
 		}
 	}
@@ -127,7 +128,7 @@ func (ot *ownerTracker) updateOwner(v *watchedVIP) {
 // recordChange records that a node acquired or released the VIP.
 func (ot *ownerTracker) recordChange(v *watchedVIP, change monitor.OwnershipChange) {
 	if v.suspect == nil {
-		ot.detector.openSuspect(v, change.At)
+		ot.detector.openSuspectedOutage(v, change.At)
 	}
 	i, _ := slices.BinarySearchFunc(v.suspect.changes, change.At+1, func(t monitor.OwnershipChange, at time.Duration) int { return cmp.Compare(t.At, at) })
 	v.suspect.changes = slices.Insert(v.suspect.changes, i, change) // reports can arrive out of order

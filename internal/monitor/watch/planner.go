@@ -46,9 +46,9 @@ func (p *networkPath) add(s probeResult) {
 	}
 }
 
-// updatePath starts or stops tracking the connectivity to the nodes, depending on whether a probed VIP has a suspected
-// outage.
-func (pp *probePlanner) updatePath() {
+// updateConnectivityTracking starts or stops tracking the connectivity to the nodes, depending on whether a
+// probed VIP has a suspected outage.
+func (pp *probePlanner) updateConnectivityTracking() {
 	hasSuspect := false
 	for _, v := range pp.view.vips {
 		hasSuspect = hasSuspect || (v.suspect != nil && v.isProbed)

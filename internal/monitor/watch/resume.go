@@ -20,7 +20,7 @@ func (vr *vipRegistry) resume(v *watchedVIP) {
 		return
 	}
 	since := vr.clock.toProbeTime(*unfinished.StartedAt)
-	vr.detector.openSuspect(v, since)
+	vr.detector.openSuspectedOutage(v, since)
 	v.suspect.id, v.suspect.owner, v.suspect.before, v.suspect.noticed = unfinished.ID, unfinished.OldOwner, nil, vr.clock.now
 	if v.isProbed && unfinished.Type == monitor.Outage {
 		v.samples = monitor.SyntheticFailures(since, since+unfinished.EndedAt().Sub(*unfinished.StartedAt))

@@ -47,7 +47,7 @@ type (
 	// pollResult is the result of a poll.
 	pollResult struct {
 		Observation
-		logs  map[string]vip.Log // the logs of the nodes that unexplainedOwners returned
+		logs  map[string]vip.Log // the logs of the nodes that ownersOfUnexplainedOutages returned
 		moves []agentlog.Move    // read if an outage had no cause yet
 		err   error
 		began time.Time
@@ -125,7 +125,7 @@ func (t *tracker) handle(now time.Duration, wall time.Time, input any) []monitor
 			t.detector.evaluate(v)
 			t.lossCounter.endLosses(v)
 		}
-		t.planner.updatePath()
+		t.planner.updateConnectivityTracking()
 	}
 	return t.log.records
 }

@@ -54,7 +54,7 @@ type watchedVIP struct {
 	// losses counts the recent connection failures outside of outages. It is nil if there are none.
 	losses *losses
 	lost   int // the total since monitoring began
-	// revoked holds the last ten actions of fast failover.
+	// revoked holds the last ten lease revocations and kubelet restarts that fast failover performed.
 	revoked []watchdog.Action
 	// lastCert is the certificate of the host that responded last.
 	lastCert string
@@ -167,7 +167,7 @@ func (vr *vipRegistry) setUntestable(v *watchedVIP, why string) {
 	id, since := ulid.Make().String(), vr.clock.now
 	if v.suspect != nil {
 		id, since = v.suspect.id, v.suspect.since
-		vr.detector.closeSuspect(v)
+		vr.detector.closeSuspectedOutage(v)
 	}
 	v.gap = monitor.Event{ID: id, Type: monitor.Gap, VIP: v.addr.String(), StartedAt: new(vr.clock.toWallTime(since)), Reason: why}
 	vr.log.record(v.gap)
@@ -176,7 +176,7 @@ func (vr *vipRegistry) setUntestable(v *watchedVIP, why string) {
 // removeVIP stops tracking a VIP that is no longer configured on any node.
 func (vr *vipRegistry) removeVIP(v *watchedVIP) {
 	if d := v.suspect; d != nil {
-		vr.detector.closeSuspect(v)
+		vr.detector.closeSuspectedOutage(v)
 		if d.down {
 			lasted := (vr.clock.now - d.since).Seconds()
 			vr.log.record(monitor.Event{

@@ -250,7 +250,7 @@ func (w *Watch) discover(ctx context.Context) any {
 func (w *Watch) beginPoll() eventloop.Collection {
 	began := time.Now()
 	w.tracker.schedule.nextPoll = began.Add(w.PollInterval)
-	owners, needsAgentLogs, facts := w.tracker.explainer.unexplainedOwners(), w.tracker.explainer.needsAgentLogs(), talos.Agents
+	owners, needsAgentLogs, facts := w.tracker.explainer.ownersOfUnexplainedOutages(), w.tracker.explainer.needsAgentLogs(), talos.Agents
 	if w.tracker.explainer.shouldRepoll() {
 		facts = talos.Past
 	}

@@ -35,7 +35,7 @@ To install the agent, run:
 		Args: cobrautil.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if options.Ready {
-				return printReady(cmd, f)
+				return printAgentReadiness(cmd, f)
 			}
 			if err := agentd.Run(cmd.Context(), options, f.Streams.Errorf); err != nil {
 				return &cli.UsageError{Err: err}
@@ -47,7 +47,7 @@ To install the agent, run:
 	return cmd
 }
 
-func printReady(cmd *cobra.Command, f *factory.Factory) error {
+func printAgentReadiness(cmd *cobra.Command, f *factory.Factory) error {
 	sentence, isReady := agentd.Ready(cmd.Context())
 	if _, err := fmt.Fprintln(f.Streams.Out, text.Printable(sentence)); err != nil || isReady {
 		return err

@@ -64,7 +64,7 @@ To measure the downtime of a reboot or crash, use "vipctl failover-test".`,
 // suggestFailoverTest is the hint for a command line that confuses failover with failover-test.
 const suggestFailoverTest = `did you mean "vipctl failover-test"?`
 
-// failoverArgs rejects all arguments, and suggests failover-test for "failover test".
+// validateFailoverArgs rejects all arguments, and suggests failover-test for "failover test".
 func validateFailoverArgs(cmd *cobra.Command, args []string) error {
 	if len(args) > 0 && args[0] == "test" {
 		return cli.WithHint(cli.Usagef("unknown command %q for %q", args[0], cmd.CommandPath()), suggestFailoverTest)
@@ -312,7 +312,7 @@ func (m *vipMove) nextOwner(ctx context.Context) string {
 // release makes the current owner release the VIP, by revoking its leases or restarting its kubelet.
 func (m *vipMove) release(ctx context.Context) error {
 	ownerResponds := m.owner != nil && m.owner.Reachable.Known()
-	if len(m.leases) > 0 && ownerResponds && m.revokeThrough(ctx, *m.owner) == nil {
+	if len(m.leases) > 0 && ownerResponds && m.revokeLeasesViaNode(ctx, *m.owner) == nil {
 		return nil
 	}
 	// If the owner's etcd member hangs, the owner does not notice that its lease was revoked. Without a
@@ -324,15 +324,15 @@ func (m *vipMove) release(ctx context.Context) error {
 	}
 	err := errors.New("no other node is reachable")
 	for _, n := range m.others {
-		if err = m.revokeThrough(ctx, n); err == nil {
+		if err = m.revokeLeasesViaNode(ctx, n); err == nil {
 			return nil
 		}
 	}
 	return err
 }
 
-// revokeThrough revokes the owner's leases through the etcd member on the given node.
-func (m *vipMove) revokeThrough(ctx context.Context, through cluster.Node) error {
+// revokeLeasesViaNode revokes the owner's leases through the etcd member on the given node.
+func (m *vipMove) revokeLeasesViaNode(ctx context.Context, through cluster.Node) error {
 	ctx, cancel := context.WithTimeout(ctx, m.Talosconfig.Timeout)
 	defer cancel()
 	conn, err := m.Etcd().Open(ctx, through.Addr)

@@ -138,7 +138,7 @@ func (o *failoverOptions) complete() error {
 			return cli.WithHint(cli.Usagef("--%s: %s is too short", d.flag, text.Setting(d.value)), "the minimum is %s", text.Setting(d.least))
 		}
 	}
-	if err := checkAccept(o.Accept, checks.Acceptable()); err != nil {
+	if err := validateAcceptFlag(o.Accept, checks.Acceptable()); err != nil {
 		return err
 	}
 	switch o.Leader {
@@ -166,8 +166,8 @@ func (o *failoverOptions) complete() error {
 	return nil
 }
 
-// checkAccept rejects IDs that --accept cannot override.
-func checkAccept(names, acceptable []string) error {
+// validateAcceptFlag rejects IDs that --accept cannot override.
+func validateAcceptFlag(names, acceptable []string) error {
 	for _, name := range names {
 		if !slices.Contains(acceptable, name) {
 			return cli.WithHint(cli.Usagef("--accept: %q is not an overridable blocker", name), "valid values are %s", strings.Join(acceptable, ", "))

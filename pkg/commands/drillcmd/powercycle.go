@@ -35,7 +35,7 @@ func cyclePower(ctx context.Context, f *factory.Factory, sw *powerController, be
 	}
 	back, cancel := context.WithTimeout(context.WithoutCancel(ctx), powerOnTimeout)
 	defer cancel()
-	go func() { // the second Ctrl-C
+	go func() { // waits for the second Ctrl-C
 		select {
 		case <-f.Interrupts.Abandon:
 			cancel()

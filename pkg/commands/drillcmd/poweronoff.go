@@ -93,7 +93,7 @@ func newPowerCutCommand(f *factory.Factory, cmd *cobra.Command, consequence stri
 		if !yes && !f.Streams.Interactive {
 			return cli.WithHint(cli.Usagef("--yes is required when not running interactively"), "add --yes to cut power without a prompt")
 		}
-		if err := checkAccept(accept, []string{checks.BlockerDrill}); err != nil {
+		if err := validateAcceptFlag(accept, []string{checks.BlockerDrill}); err != nil {
 			return err
 		}
 		sw, err := openController(f, args[0])
@@ -113,7 +113,7 @@ func newPowerCutCommand(f *factory.Factory, cmd *cobra.Command, consequence stri
 			}
 		}
 		if len(accept) == 0 { // lock only after the prompt, because the Lease could be lost while waiting for input
-			unlock, err := lockForCut(cmd.Context(), f, snapshot, sw.node)
+			unlock, err := lockClusterForPowerCut(cmd.Context(), f, snapshot, sw.node)
 			if err != nil {
 				return err
 			}
@@ -135,8 +135,8 @@ func newPowerCutCommand(f *factory.Factory, cmd *cobra.Command, consequence stri
 	return cmd
 }
 
-// lockForCut locks the cluster for a power cut. If the cluster is unreachable, nothing is locked.
-func lockForCut(ctx context.Context, f *factory.Factory, snapshot *cluster.Snapshot, node string) (unlock func(), err error) {
+// lockClusterForPowerCut locks the cluster for a power cut. If the cluster is unreachable, nothing is locked.
+func lockClusterForPowerCut(ctx context.Context, f *factory.Factory, snapshot *cluster.Snapshot, node string) (unlock func(), err error) {
 	if runstate.ClusterID(snapshot) == "" {
 		return func() {}, nil
 	}

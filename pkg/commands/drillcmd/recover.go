@@ -60,7 +60,7 @@ stop the warnings about it. The run is not deleted.`,
 				}
 			}
 			if len(args) == 0 {
-				return recoverWithoutRun(cmd.Context(), f)
+				return reportPoweredOffNodes(cmd.Context(), f)
 			}
 			id := args[len(args)-1]
 			run, err := runs.Open(id)
@@ -94,15 +94,16 @@ func newRecoverer(f *factory.Factory, timeout time.Duration) recovery.Recoverer 
 		Streams: f.Streams,
 		Timeout: timeout,
 		NewEnv: func(u runstate.Undo) (*drillenv.Env, error) {
-			useRunFiles(&f.Flags, u)
+			applyRunConfigDefaults(&f.Flags, u)
 			return newEnv(f)
 		},
 	}
 }
 
-// useRunFiles defaults the talosconfig, context and config file to the values that the run used, unless flags
-// override them. Files that do not exist are skipped, because the run may come from another host.
-func useRunFiles(g *factory.Flags, u runstate.Undo) {
+// applyRunConfigDefaults defaults the talosconfig, context and config file to the values that the run used,
+// unless flags override them. Files that do not exist are skipped, because the run may come from another
+// host.
+func applyRunConfigDefaults(g *factory.Flags, u runstate.Undo) {
 	exists := func(path string) bool { _, err := os.Stat(path); return path != "" && err == nil }
 	if g.Talosconfig == "" && exists(u.Talosconfig) {
 		g.Talosconfig = u.Talosconfig
@@ -115,8 +116,8 @@ func useRunFiles(g *factory.Flags, u runstate.Undo) {
 	}
 }
 
-// recoverWithoutRun queries the configured power controllers and reports the nodes that are powered off.
-func recoverWithoutRun(ctx context.Context, f *factory.Factory) error {
+// reportPoweredOffNodes queries the configured power controllers and reports the nodes that are powered off.
+func reportPoweredOffNodes(ctx context.Context, f *factory.Factory) error {
 	settings, err := f.Config()
 	if err != nil {
 		return err

@@ -79,7 +79,8 @@ See docs/roll.md for more examples.`,
 	return cmd
 }
 
-// rollAcceptable returns the IDs that --accept takes. Quorum is overridable only with one or two control plane nodes.
+// rollOverridableBlockers returns the blocker IDs that --accept takes. Quorum is overridable only with one or
+// two control plane nodes.
 func rollOverridableBlockers() []string { return append(checks.Acceptable(), checks.BlockerQuorum) }
 
 // complete validates the flags and arguments. args[dash:] is the command, and dash is -1 if there is no
@@ -119,5 +120,5 @@ func (o *rollOptions) complete(args []string, dash int) error {
 		o.runIDs, o.Left = o.Left, nil
 	}
 	o.Recovery = o.NodeTimeout + 10*time.Second // if the cluster has recovered, rollStep.checkRecovered must time out first
-	return checkAccept(o.Accept, rollOverridableBlockers())
+	return validateAcceptFlag(o.Accept, rollOverridableBlockers())
 }

@@ -78,7 +78,7 @@ The labs and their run records are removed on exit, including after Ctrl-C.`,
 	cmd.Flags().DurationVar(&spec.LeaseTTL, "lease-ttl", spec.LeaseTTL, leaseTTLUsage)
 	completeFlags(cmd, nil)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		spec.Name = runName(cmd, *s.name)
+		spec.Name = temporaryLabName(cmd, *s.name)
 		if err := spec.Validate(); err != nil {
 			return cli.WithHint(&cli.UsageError{Err: err}, "run `vipctl lab demo --help` for the valid values")
 		}

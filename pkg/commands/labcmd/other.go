@@ -19,7 +19,7 @@ func New(*cli.Streams) *cobra.Command {
 		Short:              "Run an emulated control plane on this host (Linux only)",
 		Example:            "  vipctl lab demo",
 		DisableFlagParsing: true,
-		RunE:               needsLinux,
+		RunE:               reportLinuxRequired,
 	}
 }
 
@@ -28,10 +28,10 @@ func Exec() string { return "" }
 
 // NewProcess returns the hidden command that runs one process of the lab.
 func NewProcess() *cobra.Command {
-	return &cobra.Command{Use: "lab-process ROLE ARG", Short: "Run an internal lab process", Hidden: true, DisableFlagParsing: true, RunE: needsLinux}
+	return &cobra.Command{Use: "lab-process ROLE ARG", Short: "Run an internal lab process", Hidden: true, DisableFlagParsing: true, RunE: reportLinuxRequired}
 }
 
-func needsLinux(*cobra.Command, []string) error {
+func reportLinuxRequired(*cobra.Command, []string) error {
 	return cli.WithHint(fmt.Errorf("the lab requires Linux and cannot run on %s", runtime.GOOS),
 		"run vipctl in a Linux virtual machine or a privileged Linux container")
 }

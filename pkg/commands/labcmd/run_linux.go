@@ -34,7 +34,7 @@ vipctl exits with the exit code of COMMAND.`,
 	cmd.Flags().SetInterspersed(false) // arguments after the command's name belong to the command
 	flags := addSpecFlags(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		spec, err := flags.toSpec(runName(cmd, *s.name))
+		spec, err := flags.toSpec(temporaryLabName(cmd, *s.name))
 		if err != nil {
 			return err
 		}
@@ -43,10 +43,10 @@ vipctl exits with the exit code of COMMAND.`,
 	return cmd
 }
 
-// runName returns the value of --name if the flag is set, and otherwise a random name, so that several
+// temporaryLabName returns the value of --name if the flag is set, and otherwise a random name, so that several
 // temporary labs can run concurrently. The PID is not unique enough, because processes in different
 // containers can share a PID.
-func runName(cmd *cobra.Command, name string) string {
+func temporaryLabName(cmd *cobra.Command, name string) string {
 	if cmd.Flags().Changed("name") {
 		return name
 	}

@@ -172,7 +172,7 @@ func runMonitor(ctx context.Context, f *factory.Factory, opts *monitorOptions) e
 		return cli.WithHint(cli.Usagef("--look-every must not be negative, got %s", text.Setting(opts.PollInterval)), "use an interval such as --look-every 1m")
 	}
 	if opts.Exec != "" {
-		if _, err := exec.LookPath("sh"); err != nil { // as in the container image
+		if _, err := exec.LookPath("sh"); err != nil { // the container image has no shell
 			return cli.WithHint(cli.Usagef("--exec requires a shell, but sh was not found in PATH"), "use --notify URL, which does not require a shell")
 		}
 	}
@@ -226,7 +226,7 @@ func selectClusters(f *factory.Factory, pollInterval time.Duration, fastFailover
 	open := func(string) *factory.Factory { return f }
 	if f.Flags.SeveralContexts() {
 		var err error
-		if names, open, err = reloadingContexts(f); err != nil {
+		if names, open, err = contextsWithReload(f); err != nil {
 			return nil, err
 		}
 	} else {
@@ -321,9 +321,9 @@ func discoverCluster(ctx context.Context, f *factory.Factory) (watch.Observation
 	return watch.Observation{TLS: config, Assessment: assessment, Nodes: o.Talos, Credentials: quick.Fingerprint(), Expires: quick.Expires()}, err
 }
 
-// reloadingContexts is like Factory.Contexts, but reloads the talosconfig whenever the file changes. If a
+// contextsWithReload is like Factory.Contexts, but reloads the talosconfig whenever the file changes. If a
 // reload fails, for example because the file is partially written, the previous contents stay in use.
-func reloadingContexts(f *factory.Factory) (names []string, open func(name string) *factory.Factory, err error) {
+func contextsWithReload(f *factory.Factory) (names []string, open func(name string) *factory.Factory, err error) {
 	names, factoryFor, err := f.Contexts()
 	if err != nil {
 		return nil, nil, err
