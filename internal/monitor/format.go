@@ -106,7 +106,7 @@ func (e Event) displayReason() string {
 }
 
 func (e Event) agentDowntime() string {
-	return text.Waited(secondsToDuration(*e.MovedByAgentAfterSeconds))
+	return text.TimeoutDuration(secondsToDuration(*e.MovedByAgentAfterSeconds))
 }
 
 // ByAgent describes how fast an agent moved the VIP. It returns "" if no agent is known to have moved it.
@@ -172,7 +172,7 @@ func (e Event) LengthBy(now time.Time) string {
 		return "under " + text.Seconds(secondsToDuration(*e.UpperSeconds))
 	}
 	lower, upper := secondsToDuration(*e.LowerSeconds), secondsToDuration(*e.UpperSeconds)
-	if text.Figure(lower) == text.Figure(upper) {
+	if text.SecondsWithoutUnit(lower) == text.SecondsWithoutUnit(upper) {
 		return e.lengthWithoutBounds()
 	}
 	return fmt.Sprintf("%s (%s)", e.lengthWithoutBounds(), text.Range(lower, upper))

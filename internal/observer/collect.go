@@ -25,13 +25,14 @@ type CollectOptions struct {
 	NodesOnly bool
 	// Queue reads the VIP election from etcd, which requires the os:admin role.
 	Queue bool
-	// QueueIfAdmin is like Queue, but applies only if the talosconfig has that role. The election reveals stale keys, which
-	// delay the next owner.
+	// QueueIfAdmin is like Queue, but applies only if the talosconfig has the os:admin role. The election
+	// reveals stale keys, which delay the next owner.
 	QueueIfAdmin bool
-	// StopEarly ends the collection as soon as the sources agree that the VIPs are healthy. Facts beyond talos.Ownership
-	// are read only if they do not.
+	// StopEarly ends the collection as soon as the sources agree that the VIPs are healthy. Facts beyond
+	// talos.Ownership are read only if the collection continues.
 	StopEarly bool
-	// AllowUnreachable returns an assessment of the other sources along with the error if no Talos node is reachable.
+	// AllowUnreachable applies if no Talos node is reachable. Collect then returns an assessment of the other
+	// sources along with the error.
 	AllowUnreachable bool
 	// EtcdResampleDelay is the delay before the second sample of each etcd member's status. Zero disables that sample.
 	EtcdResampleDelay time.Duration
@@ -63,7 +64,7 @@ func (o *Observer) Collect(ctx context.Context) (*checks.Assessment, error) {
 		if !o.NodesOnly {
 			o.Kube.AskEndpoint(ctx, snap)
 		}
-		markDrilled(snap)
+		markNodesRebootedByDrill(snap)
 	}
 	snap.LeaseTTL = time.Duration(o.Settings.LeaseTTL).Seconds() // a saved snapshot must yield the same predictions
 	for _, named := range o.NamedVIPs {
@@ -72,7 +73,7 @@ func (o *Observer) Collect(ctx context.Context) (*checks.Assessment, error) {
 		}
 	}
 	assessment := checks.Assess(snap)
-	if o.findServices(ctx, assessment) {
+	if o.findConflictingServices(ctx, assessment) {
 		assessment = checks.Assess(snap)
 	}
 	return assessment, unreachable

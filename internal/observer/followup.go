@@ -23,9 +23,9 @@ func (o *Observer) followUp(ctx context.Context, assessment *checks.Assessment) 
 	return checks.Assess(assessment.Snapshot)
 }
 
-// findServices checks whether a VIP that a foreign host claims is the address of a Kubernetes Service, which a load
+// findConflictingServices checks whether a VIP that a foreign host claims is the address of a Kubernetes Service, which a load
 // balancer in the cluster would announce. It reports whether it queried Kubernetes.
-func (o *Observer) findServices(ctx context.Context, assessment *checks.Assessment) (queried bool) {
+func (o *Observer) findConflictingServices(ctx context.Context, assessment *checks.Assessment) (queried bool) {
 	for i, v := range assessment.VIPs {
 		if slices.ContainsFunc(v.Findings, func(f checks.VIPFinding) bool { return f.Kind == vip.ForeignHost }) {
 			assessment.Snapshot.VIPs[i].Service = o.Kube.ServiceAt(ctx, APIServers(assessment.Snapshot), v.Addr)
@@ -35,8 +35,8 @@ func (o *Observer) findServices(ctx context.Context, assessment *checks.Assessme
 	return queried
 }
 
-// markDrilled marks the nodes whose last boot was caused by a drill.
-func markDrilled(snap *cluster.Snapshot) {
+// markNodesRebootedByDrill marks the nodes whose last boot was caused by a drill.
+func markNodesRebootedByDrill(snap *cluster.Snapshot) {
 	for i := range snap.Nodes {
 		if n := &snap.Nodes[i]; n.StaticPod.Value.Ended.Reason != "" && n.BootTime.Known() {
 			n.Drilled = runs.Disturbed(n.Cluster.Value, n.Name, n.BootTime.Value)

@@ -20,8 +20,8 @@ type Observer struct {
 	Talosconfig *talos.Config
 	Talos       *talos.Client
 	Kube        *kube.Client
-	NamedVIPs   []netip.Addr // from --vip
-	knownVIPs   []netip.Addr // queried even if no node reports them
+	NamedVIPs   []netip.Addr // the VIPs specified with --vip
+	knownVIPs   []netip.Addr // VIPs to query even if no node reports them
 }
 
 // Config describes the cluster to observe.

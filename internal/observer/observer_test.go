@@ -17,7 +17,7 @@ func TestFindServices(t *testing.T) {
 		t.Fatal(err)
 	}
 	for name, want := range map[string]bool{"healthy": false, "power-off-owner": false, "foreign-host": true} {
-		if got := (&Observer{Kube: client}).findServices(t.Context(), checks.Assess(saved(t, name))); got != want {
+		if got := (&Observer{Kube: client}).findConflictingServices(t.Context(), checks.Assess(saved(t, name))); got != want {
 			t.Errorf("%s: findServices = %t; want %t", name, got, want)
 		}
 	}

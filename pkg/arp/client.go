@@ -61,7 +61,7 @@ func (c *Client) Source(ctx context.Context, about cluster.Subject) func(*cluste
 			}
 		}
 	}
-	replies := cluster.See(c.whoHas(ctx, about.Addr, neighbor.Value))
+	replies := cluster.See(c.queryMACs(ctx, about.Addr, neighbor.Value))
 	if slices.ContainsFunc(replies.Value, func(r cluster.ARPReply) bool { return r.Announced }) { // the address moved after the entry was read
 		neighbor = cluster.See(c.Neighbour(about.Addr))
 	}
@@ -94,13 +94,14 @@ func (c *Client) Nodes(ctx context.Context, about cluster.Subject) func(*cluster
 // If ctx is done, WhoHas returns the replies received so far. The error is a *cluster.MissingError with the
 // reason Unsupported if the address is not on a local segment, or Unauthorized without CAP_NET_RAW.
 func (c *Client) WhoHas(ctx context.Context, addr netip.Addr) ([]cluster.ARPReply, error) {
-	return c.whoHas(ctx, addr, cluster.Neighbour{})
+	return c.queryMACs(ctx, addr, cluster.Neighbour{})
 }
 
-// whoHas is like WhoHas, but also sends a unicast request to the MAC address in the neighbor table. This
-// distinguishes proxy ARP from a former owner, which does not reply. A proxy ARP host delays its reply to a
-// broadcast by up to 0.8s, but replies to a unicast request immediately (proxy_delay in arp(7)).
-func (c *Client) whoHas(ctx context.Context, addr netip.Addr, entry cluster.Neighbour) ([]cluster.ARPReply, error) {
+// queryMACs is like WhoHas, but also sends a unicast request to the MAC address in the neighbor table. The
+// unicast request distinguishes proxy ARP from a former owner, which does not reply. A proxy ARP host delays
+// its reply to a broadcast by up to 0.8s, but replies to a unicast request immediately (proxy_delay in
+// arp(7)).
+func (c *Client) queryMACs(ctx context.Context, addr netip.Addr, entry cluster.Neighbour) ([]cluster.ARPReply, error) {
 	addr = addr.Unmap()
 	link, err := findInterface(addr)
 	if err != nil {

@@ -131,7 +131,7 @@ func (o Outcome) describeLateDiscovery() string {
 		return ""
 	}
 	delay := fmt.Sprintf("%s acquired the VIP after %s, but this host reached the VIP only %s later.",
-		o.NewOwner, text.Waited(added-o.FaultAt), text.Waited(found-added))
+		o.NewOwner, text.TimeoutDuration(added-o.FaultAt), text.TimeoutDuration(found-added))
 	if _, isUnwatched := o.Unwatched[Announced]; isUnwatched {
 		return delay
 	}

@@ -18,8 +18,8 @@ const retransmitThreshold = 3
 
 // abandonLostNodes stops waiting for nodes that are evidently down. A node is abandoned if its direct call
 // has failed or is still pending after synRetryWait, and all other nodes have lost their connections to its
-// etcd member. If only some have, a forwarded call must also be late. A node that is merely slow, busy or
-// distant still acknowledges the packets of its peers.
+// etcd member. If only some nodes have lost their connections, a forwarded call must also be late. A node
+// that is merely slow, busy or distant still acknowledges the packets of its peers.
 func (c *collector) abandonLostNodes(ctx context.Context) {
 	for _, n := range c.nodes {
 		hasNoResponse := n.direct.failed() || (n.direct.pending() && n.direct.synRetried)
@@ -63,7 +63,7 @@ func (c *collector) watchPeers(ctx context.Context) {
 }
 
 // abandonUnownedVIPs stops waiting for each VIP that no node owns, once synRetryWait has elapsed. It must be
-// called only after nodesDone returns true.
+// called only after canStopWaitingForNodes returns true.
 func (c *collector) abandonUnownedVIPs() {
 	for _, s := range c.subjects {
 		mayOwn := func(n *node) bool {
@@ -77,9 +77,9 @@ func (c *collector) abandonUnownedVIPs() {
 	}
 }
 
-// peersLostContact reports whether some or all of the nodes that are connected to the etcd member on n
-// receive no acknowledgments from it. Both results are false until all other nodes have responded. An idle
-// connection is no evidence of health, because it stays open after the node fails.
+// peersLostContact reports whether some or all peers of the etcd member on n have stopped receiving TCP
+// acknowledgments from that member. Only connected peers count. Both results are false until all other nodes
+// have responded. An idle connection is no evidence of health, because it stays open after the node fails.
 func (c *collector) peersLostContact(n *node) (some, all bool) {
 	all = true
 	for _, other := range c.nodes {

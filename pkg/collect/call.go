@@ -12,16 +12,16 @@ import (
 type call struct {
 	way     talos.Way
 	addr    netip.Addr // the target address, or the zero value if the target is a hostname
-	node    *node      // the node that the call reaches; nil if that is unknown or a worker
+	node    *node      // the node that the call reaches; nil for an unknown node or a worker
 	reading talos.Reading
 	late    bool // a tenth of the timeout has elapsed
 	overdue bool // a third of the timeout has elapsed
 
 	synRetried bool // synRetryWait has elapsed
-	abandoned  bool // no longer awaited; see abandonLostNodes
+	abandoned  bool // the collector has stopped waiting for the call; see abandonLostNodes
 
 	isWatched bool                 // the node's etcd peer connections are being polled
-	peers     []cluster.Connection // the latest result of that polling
+	peers     []cluster.Connection // the latest sample of the node's etcd peer connections
 }
 
 func (c *call) responded() bool { return c != nil && c.reading.Node.Reachable.Known() }
@@ -43,8 +43,8 @@ func (c *call) failure() cluster.Fact[bool] {
 	return c.reading.Node.Reachable
 }
 
-// furthest returns the call that has made more progress. It returns a in a tie.
-func furthest(a, b *call) *call {
+// mostAdvancedCall returns the call that has made more progress. In a tie, it returns the first argument.
+func mostAdvancedCall(a, b *call) *call {
 	switch {
 	case a == nil:
 		return b

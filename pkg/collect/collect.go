@@ -74,7 +74,7 @@ func Collect(ctx context.Context, client *talos.Client, cfg *talos.Config, opts 
 		c.retryEndpoints(timeoutCtx)
 		c.queryNodes(timeoutCtx)
 		c.querySources(sourceCtx)
-		if c.nodesDone() {
+		if c.canStopWaitingForNodes() {
 			isEnough := opts.Enough != nil && opts.Enough(c.snapshot())
 			switch {
 			case c.pendingSources == 0 && (isEnough || !c.hasDeferredFacts()):
@@ -87,7 +87,7 @@ func Collect(ctx context.Context, client *talos.Client, cfg *talos.Config, opts 
 				c.abandonUnownedVIPs()
 			}
 		}
-		c.receive()
+		c.applyNextResult()
 	}
 }
 
@@ -105,8 +105,8 @@ func (c *collector) hasDeferredFacts() bool {
 	return slices.ContainsFunc(c.calls, func(call *call) bool { return call.responded() && call.reading.Held })
 }
 
-// nodesDone reports whether the collection can stop waiting for the nodes.
-func (c *collector) nodesDone() bool {
+// canStopWaitingForNodes reports whether the collection can stop waiting for the nodes.
+func (c *collector) canStopWaitingForNodes() bool {
 	if c.deferredRequested && c.hasDeferredFacts() {
 		return false
 	}

@@ -30,7 +30,7 @@ type collector struct {
 
 	fromNodes   chan callResult
 	fromPeers   chan peerUpdate
-	fromTimers  chan *bool // a flag of a call or subject to set when its timer fires
+	fromTimers  chan *bool // receives the flag of a call or subject whose timer has fired, so that the flag can be set
 	fromDNS     chan dnsResult
 	fromSources chan func(*cluster.Snapshot)
 	finished    chan struct{} // closed when Collect returns and stops receiving
@@ -62,8 +62,8 @@ type dnsResult struct {
 	addrs    []netip.Addr
 }
 
-// receive waits for one result or timer, and applies it to the collector's state.
-func (c *collector) receive() {
+// applyNextResult waits for one result or timer, and applies it to the collector's state.
+func (c *collector) applyNextResult() {
 	select {
 	case a := <-c.fromNodes:
 		a.call.reading = a.reading

@@ -13,7 +13,8 @@ type node struct {
 	identity
 	addr netip.Addr // the address to query, or the zero value if none is known
 
-	// For each kind of route, the call that has made the most progress, or nil.
+	// Each field below holds the most advanced call over one kind of route, or nil if that route was not
+	// tried.
 	direct    *call // to one of the node's own addresses, or through the proxy
 	forwarded *call // through an endpoint that forwards to the node
 	indirect  *call // to a VIP or load balancer that routes to the node
@@ -63,7 +64,7 @@ func (n *node) best() *call {
 	if n.direct.responded() {
 		return n.direct
 	}
-	return furthest(n.forwarded, n.indirect)
+	return mostAdvancedCall(n.forwarded, n.indirect)
 }
 
 // addCall records a call that has reached the node or is addressed to it.
@@ -72,11 +73,11 @@ func (n *node) addCall(call *call) {
 	throughProxy := call.way.Addr == ""
 	switch {
 	case atOwnAddress || throughProxy:
-		n.direct = furthest(n.direct, call)
+		n.direct = mostAdvancedCall(n.direct, call)
 		n.addr = cmp.Or(n.direct.addr, n.addr)
 	case call.way.Node != "":
-		n.forwarded = furthest(n.forwarded, call)
+		n.forwarded = mostAdvancedCall(n.forwarded, call)
 	default:
-		n.indirect = furthest(n.indirect, call)
+		n.indirect = mostAdvancedCall(n.indirect, call)
 	}
 }

@@ -21,7 +21,7 @@ type endpoint struct {
 // best returns the call that has made the most progress, or nil if the endpoint has no calls.
 func (e *endpoint) best() (best *call) {
 	for _, call := range e.calls {
-		best = furthest(best, call)
+		best = mostAdvancedCall(best, call)
 	}
 	return best
 }

@@ -69,7 +69,7 @@ type Names struct {
 
 // Node holds the settings of one node.
 type Node struct {
-	// Power is the node's power controller, or nil.
+	// Power configures the node's power controller. It is nil if the node has no power controller.
 	Power *Power `json:"power,omitempty" yaml:"power,omitempty"`
 }
 
@@ -104,7 +104,7 @@ type Error struct {
 	File   string
 	Line   int // starts at 1; 0 if unknown
 	Reason string
-	Remedy string // returned by Hint; may be empty
+	Remedy string // the suggested fix, which Hint returns; may be ""
 }
 
 func (e *Error) Error() string {
@@ -235,7 +235,7 @@ func (c *Config) validate(known Names) *validationError {
 		switch {
 		case !slices.Contains(known.Checks(), s.Check):
 			remedy := `run "vipctl doctor --all" to list the check IDs`
-			if near := typo.Meant(s.Check, known.Checks()); near != "" {
+			if near := typo.Closest(s.Check, known.Checks()); near != "" {
 				remedy = "did you mean " + near + "?"
 			}
 			return invalid([]string{"suppress"}, remedy, "unknown check ID %q under suppress", s.Check)
@@ -289,7 +289,7 @@ func decodeError(file string, data []byte, err error) *Error {
 		reason := first.Err.Error()
 		if m := unknownField.FindStringSubmatch(reason); m != nil {
 			reason = fmt.Sprintf("unknown key %q", m[1])
-			if near := typo.Meant(m[1], yamlKeys(m[2])); near != "" {
+			if near := typo.Closest(m[1], yamlKeys(m[2])); near != "" {
 				remedy = "did you mean " + near + "? For valid keys, see " + schemaURL
 			}
 		} else if !strings.HasPrefix(reason, "mapping key") { // keep the library's message for a duplicate key

@@ -187,9 +187,9 @@ func classifyError(ctx context.Context, err error, started time.Time) error {
 		return err
 	}
 	if ctx.Err() != nil || status.Code(err) == codes.DeadlineExceeded {
-		return &cluster.MissingError{Reason: cluster.Silent, Detail: fmt.Sprintf("etcd did not respond within %s", text.Waited(time.Since(started)))}
+		return &cluster.MissingError{Reason: cluster.Silent, Detail: fmt.Sprintf("etcd did not respond within %s", text.TimeoutDuration(time.Since(started)))}
 	}
-	text := neterror.Plain(status.Convert(err).Message())
+	text := neterror.NormalizeMessage(status.Convert(err).Message())
 	for _, w := range knownErrors {
 		if strings.Contains(text, w.substring) {
 			return &cluster.MissingError{Reason: w.reason, Detail: "etcd: " + w.detail}

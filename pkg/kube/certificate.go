@@ -51,7 +51,7 @@ func (c *Client) Certificate(ctx context.Context, at netip.AddrPort) (cluster.Ce
 	switch {
 	case err == nil:
 		_ = conn.Close()
-	case !certRequested || certificate == nil: // otherwise the server aborted only because the client sent no certificate
+	case !certRequested || certificate == nil: // a handshake that failed only for lack of a client certificate is not an error
 		return cluster.Certificate{}, classifyError(ctx, at, started, err)
 	}
 	return describeCertificate(certificate), nil
@@ -63,14 +63,14 @@ func classifyError(ctx context.Context, at netip.AddrPort, started time.Time, er
 	if op, ok := errors.AsType[*net.OpError](err); ok && op.Err != nil {
 		cause, connected = op.Err, op.Op != "dial"
 	}
-	missing := &cluster.MissingError{Reason: cluster.Failed, Detail: strings.TrimPrefix(text.OneLine(neterror.Plain(cause.Error())), "connect: ")}
+	missing := &cluster.MissingError{Reason: cluster.Failed, Detail: strings.TrimPrefix(text.OneLine(neterror.NormalizeMessage(cause.Error())), "connect: ")}
 	timeout, isNet := errors.AsType[net.Error](err)
 	timedOut := ctx.Err() != nil || (isNet && timeout.Timeout()) || neterror.Is(err, syscall.ETIMEDOUT)
 	switch {
 	case timedOut && connected:
-		missing.Reason, missing.Detail = cluster.Silent, fmt.Sprintf("no response from %s within %s", at, text.Waited(time.Since(started)))
+		missing.Reason, missing.Detail = cluster.Silent, fmt.Sprintf("no response from %s within %s", at, text.TimeoutDuration(time.Since(started)))
 	case timedOut: // a firewall may have dropped the packets, so the server's state is unknown
-		missing.Reason, missing.Detail = cluster.NoConnection, fmt.Sprintf("connection to %s timed out after %s", at, text.Waited(time.Since(started)))
+		missing.Reason, missing.Detail = cluster.NoConnection, fmt.Sprintf("connection to %s timed out after %s", at, text.TimeoutDuration(time.Since(started)))
 	case neterror.Is(err, syscall.ECONNREFUSED, syscall.ECONNRESET, syscall.ECONNABORTED):
 		missing.Reason = cluster.Refused
 	case neterror.Is(err, syscall.EHOSTUNREACH, syscall.ENETUNREACH):

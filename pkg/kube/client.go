@@ -35,12 +35,12 @@ type Client struct {
 	cfg       *Config
 	timeout   time.Duration
 	port      uint16    // the default for addresses that are not in ports
-	ports     *sync.Map // netip.Addr to uint16
+	ports     *sync.Map // the detected kube-apiserver port (uint16) of each address (netip.Addr)
 	talosPort uint16
 }
 
-// At returns the address and port of the kube-apiserver on a node address or VIP. The port is the one that
-// Source last detected, or the default.
+// At returns the address and port of the kube-apiserver on a node address or VIP. It uses the port that
+// Source last detected, or else the default port.
 func (c *Client) At(addr netip.Addr) netip.AddrPort {
 	if port, ok := c.ports.Load(addr); ok {
 		return netip.AddrPortFrom(addr, port.(uint16))
@@ -225,7 +225,7 @@ func (c *Client) queryServer(ctx context.Context, at netip.AddrPort, readyz, isV
 		return c.Look(ctx, at)
 	}
 	lost := make(chan int, 1)
-	go func() { lost <- countLost(ctx, at) }()
+	go func() { lost <- countLostConnections(ctx, at) }()
 	server = c.Look(ctx, at)
 	server.Tried, server.Lost = connections, <-lost
 	return server

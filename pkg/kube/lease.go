@@ -107,7 +107,7 @@ func (c *Client) HoldLease(ctx context.Context, nodes []netip.Addr, holder strin
 func (l *Lease) Renew(ctx context.Context) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.tryServers(ctx, func(server leaseServer) error { return l.write(ctx, server) })
+	return l.tryServers(ctx, func(server leaseServer) error { return l.acquireOrRenew(ctx, server) })
 }
 
 // Release stops the renewals and deletes the Lease. If the deletion fails, the Lease expires later.
@@ -124,7 +124,7 @@ func (c *Client) CheckLease(ctx context.Context, nodes []netip.Addr) error {
 		return err
 	}
 	return l.tryServers(ctx, func(server leaseServer) error {
-		_, err := l.read(ctx, server)
+		_, err := l.getWritable(ctx, server)
 		return err
 	})
 }
@@ -182,10 +182,11 @@ func (l *Lease) owns(spec coordination.LeaseSpec) bool {
 	return l.since.IsZero() || (spec.AcquireTime != nil && spec.AcquireTime.Time.Equal(l.since))
 }
 
-// read returns the Lease object if this drill may write it: the drill's own, an expired one, or a new one if
-// none exists. If another drill holds the Lease, the error is a *HeldError. read never caches, because the
-// response to an earlier write may have been lost.
-func (l *Lease) read(ctx context.Context, server leaseServer) (*coordination.Lease, error) {
+// getWritable returns the Lease object if this drill may write it, because the object belongs to this drill
+// or has expired. If no Lease exists, getWritable returns a new object. If another drill holds the Lease, the
+// error is a *HeldError. The object is never cached, because the response to an earlier write may have been
+// lost.
+func (l *Lease) getWritable(ctx context.Context, server leaseServer) (*coordination.Lease, error) {
 	lease, err := server.get(ctx)
 	if apierrors.IsNotFound(err) {
 		return &coordination.Lease{ObjectMeta: meta.ObjectMeta{Name: leaseName, Namespace: leaseNamespace}}, nil
@@ -212,11 +213,11 @@ func (l *Lease) read(ctx context.Context, server leaseServer) (*coordination.Lea
 
 const unknownHolder = "another user"
 
-// write acquires or renews the Lease. If two drills race, the kube-apiserver accepts one write, and the loser
-// reads the holder on its retry.
-func (l *Lease) write(ctx context.Context, server leaseServer) error {
+// acquireOrRenew writes the Lease with this drill as its holder. If two drills race, the kube-apiserver
+// accepts one write, and the loser reads the holder on its retry.
+func (l *Lease) acquireOrRenew(ctx context.Context, server leaseServer) error {
 	for range 3 {
-		lease, err := l.read(ctx, server)
+		lease, err := l.getWritable(ctx, server)
 		if err != nil {
 			return err
 		}
@@ -317,7 +318,7 @@ func (c *Client) nodeConfigs(nodes []netip.Addr) (configs []*rest.Config, err er
 // tryServers calls do with each server until it succeeds or fails permanently.
 func (l *Lease) tryServers(ctx context.Context, do func(leaseServer) error) (err error) {
 	for _, server := range l.servers {
-		if err = do(server); err == nil || isPermanent(err) || ctx.Err() != nil {
+		if err = do(server); err == nil || isPermanentError(err) || ctx.Err() != nil {
 			break
 		}
 	}
@@ -327,9 +328,9 @@ func (l *Lease) tryServers(ctx context.Context, do func(leaseServer) error) (err
 	return err
 }
 
-// isPermanent reports whether every kube-apiserver would return the same error. Other errors, such as those
+// isPermanentError reports whether every kube-apiserver would return the same error. Other errors, such as those
 // from an unhealthy etcd member, are worth retrying on another server.
-func isPermanent(err error) bool {
+func isPermanentError(err error) bool {
 	_, held := errors.AsType[*HeldError](err)
 	isRefused := apierrors.IsForbidden(err) || apierrors.IsUnauthorized(err)
 	return held || isRefused || apierrors.IsNotFound(err) || apierrors.IsConflict(err)

@@ -47,7 +47,7 @@ func (c *Client) list(ctx context.Context, nodes []netip.Addr, version schema.Gr
 			return invalid
 		}
 		err = server.Get().Resource(resource).Param("resourceVersion", "0").Param("fieldSelector", fields).Do(ctx).Into(into)
-		if err == nil || isPermanent(err) || ctx.Err() != nil {
+		if err == nil || isPermanentError(err) || ctx.Err() != nil {
 			break
 		}
 	}

@@ -34,16 +34,17 @@ func dialFromRange(ctx context.Context, at netip.AddrPort, part int) (net.Conn, 
 	return dialer.DialContext(ctx, "tcp", at.String())
 }
 
-// isLost reports whether a dial error means that the connection did not reach the host. A refused connection did.
-func isLost(err error) bool {
+// isConnectionLost reports whether a dial error means that the connection did not reach the host. A refused
+// connection has reached the host.
+func isConnectionLost(err error) bool {
 	if errors.Is(err, context.DeadlineExceeded) || errors.Is(err, os.ErrDeadlineExceeded) {
 		return true
 	}
 	return neterror.Is(err, syscall.ETIMEDOUT, syscall.EHOSTUNREACH, syscall.EHOSTDOWN, syscall.ENETUNREACH)
 }
 
-// countLost opens several connections at once, and counts the connections that do not reach the host.
-func countLost(ctx context.Context, at netip.AddrPort) (lost int) {
+// countLostConnections opens several connections at once, and counts the connections that do not reach the host.
+func countLostConnections(ctx context.Context, at netip.AddrPort) (lost int) {
 	results := make(chan bool, connections)
 	for part := range connections {
 		go func() {
@@ -53,7 +54,7 @@ func countLost(ctx context.Context, at netip.AddrPort) (lost int) {
 				results <- false
 				return
 			}
-			results <- isLost(err) || errors.Is(context.Cause(ctx), context.DeadlineExceeded)
+			results <- isConnectionLost(err) || errors.Is(context.Cause(ctx), context.DeadlineExceeded)
 		}()
 	}
 	for range connections {
@@ -94,7 +95,7 @@ func (c *Client) Try(ctx context.Context, at netip.AddrPort) cluster.Tries {
 				}
 			case err == nil:
 				tries.Stalled++
-			case isLost(err):
+			case isConnectionLost(err):
 				tries.Lost++
 			}
 		})

@@ -131,7 +131,7 @@ func checkVIPLinkHasAddress(m *machine, v *virtualIP, report reportFunc) {
 		cause += " (the node's address is on " + other.String() + ")"
 		fix = v.suggestMoveTo(other)
 	}
-	m.reportMissing(report, v.linkAt, fix, fmt.Sprintf("%s has a VIP but no IPv4 address, because %s", v.link, cause))
+	m.reportMissingSetting(report, v.linkAt, fix, fmt.Sprintf("%s has a VIP but no IPv4 address, because %s", v.link, cause))
 }
 
 // checkGateways reports IPv4 gateways that are unreachable from their link. IPv6 gateways are skipped,

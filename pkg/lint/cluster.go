@@ -232,7 +232,7 @@ func (m *machine) isVersionOf(o *machine) bool {
 	}
 	mine, others := m.knownAddresses(), o.knownAddresses()
 	if len(mine) == 0 || len(others) == 0 {
-		return !similarNames && !m.isPatch && (m.location != o.location || m.hasNumberedFileName() != o.hasNumberedFileName()) // such as controlplane.yaml and cp-1.yaml
+		return !similarNames && !m.isPatch && (m.location != o.location || m.hasNumberedFileName() != o.hasNumberedFileName()) // for example, controlplane.yaml and cp-1.yaml
 	}
 	return (m.generatorFile == "" || m.generatorFile != o.generatorFile) && haveCommonAddress(mine, others)
 }

@@ -87,9 +87,10 @@ func (m *machine) findDivergentVIP(addr netip.Addr, others []*machine) *virtualI
 	return nil
 }
 
-// suggestAddingVIP returns the position and the YAML for adding a missing VIP to m, in the style of the
-// machine like. It uses the link in the VIP's subnet, or else the link that like uses. The YAML is "" if that
-// link is only known by an alias or selector.
+// suggestAddingVIP returns the position and the YAML for adding a missing VIP to m. The argument like is a
+// machine that has the VIP, and determines the style of the YAML. The VIP is placed on the link in its
+// subnet, or else on the same link as on that machine. The YAML is "" if the link is only known by an alias
+// or selector.
 func (m *machine) suggestAddingVIP(addr netip.Addr, like *machine) (at *tree.Node, fix string) {
 	has := like.findVIP(addr)
 	own := find(m.links, func(l *link) bool { return l.subnetContaining(addr).IsValid() })
@@ -316,8 +317,9 @@ func checkVLANSubnets(c *cluster, report reportFunc) {
 	}
 }
 
-// findConflictingConsensus returns the value that at least two other machines unanimously have for a's key.
-// It returns "" if there is no such value or if a's machine has the same value.
+// findConflictingConsensus returns the value on which the other machines agree for the key of a. At least two
+// other machines must have the key. The result is "" if there is no consensus, or if a's machine has the same
+// value.
 func (a vlanAddress) findConflictingConsensus(all []vlanAddress, key, value func(vlanAddress) string) string {
 	var here, there, machines []string
 	for _, other := range all {

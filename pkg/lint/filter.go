@@ -23,19 +23,19 @@ func (g *fileGroup) filterDocuments(documents []*tree.Node, lenient bool) (list 
 		key := []string{"apiVersion"}
 		switch {
 		case kind.Exists() && !version.Exists():
-			g.reject(d, "apiVersion: v1alpha1", "the document has no apiVersion")
+			g.recordRejection(d, "apiVersion: v1alpha1", "the document has no apiVersion")
 			d = d.With(key, d, tree.Scalar(d, "v1alpha1"), true)
 		case slices.Contains(knownKinds, kind.Text()) && version.Text() != "v1alpha1" && !version.HasPlaceholder():
-			g.reject(version, "v1alpha1", "unsupported apiVersion for %s", kind.Text())
+			g.recordRejection(version, "v1alpha1", "unsupported apiVersion for %s", kind.Text())
 			d = d.With(key, d, tree.Scalar(version, "v1alpha1"), true)
 		}
 		schema := lookupSchema(d)
 		switch {
 		case d.Kind != yaml.MappingNode:
-			g.reject(d, "", "a machine configuration must be a YAML mapping")
+			g.recordRejection(d, "", "a machine configuration must be a YAML mapping")
 			lost = true
 		case kind.Text() == "" && version.Exists():
-			g.reject(d, "", "the document has no kind")
+			g.recordRejection(d, "", "the document has no kind")
 			lost = true
 		case schema == nil && (slices.Contains(knownKinds, kind.Text()) || kind.HasPlaceholder()):
 			list = append(list, d)
@@ -55,8 +55,8 @@ func (g *fileGroup) filterDocuments(documents []*tree.Node, lenient bool) (list 
 }
 
 func (g *fileGroup) reportUnknownKind(kind *tree.Node) {
-	if known := typo.Meant(kind.Text(), knownKinds); known != "" {
-		g.reject(kind, "kind: "+known, "unknown Talos document kind %s", kind.Text())
+	if known := typo.Closest(kind.Text(), knownKinds); known != "" {
+		g.recordRejection(kind, "kind: "+known, "unknown Talos document kind %s", kind.Text())
 		return
 	}
 	g.report(Invalid, kind, Note, "", "document kind %s is either misspelled or newer than this version of vipctl", kind.Text())
@@ -65,7 +65,7 @@ func (g *fileGroup) reportUnknownKind(kind *tree.Node) {
 // filter removes the values that Talos would reject from a document, so that one error does not hide other
 // errors.
 type filter struct {
-	g        *fileGroup // nil disables reporting
+	g        *fileGroup // receives the errors; nil disables reporting
 	lenient  bool
 	document *tree.Node
 	schema   reflect.Type
@@ -84,14 +84,14 @@ func (f *filter) countRejection(path string) bool {
 	f.rejected++
 	f.lost = f.lost || documentCategories[f.document.Get("kind").Text()] != "" || linkPathPattern().MatchString(path)
 	if f.g != nil && f.rejected == maxRejections {
-		f.g.reject(f.document, "", "too many errors in this document (showing the first %d)", maxRejections-1)
+		f.g.recordRejection(f.document, "", "too many errors in this document (showing the first %d)", maxRejections-1)
 	}
 	return f.g != nil && f.rejected < maxRejections
 }
 
 func (f *filter) reject(at *tree.Node, path, fix, message string, values ...any) {
 	if f.countRejection(path) {
-		f.g.reject(at, fix, message, values...)
+		f.g.recordRejection(at, fix, message, values...)
 	}
 }
 
@@ -213,7 +213,7 @@ func (f *filter) reportUnknownKey(t reflect.Type, in, key, value *tree.Node, pat
 	if slices.Contains(strings.Fields(latestSchema.Keys[kind.Text()]), path) { // valid in a Talos release newer than the loader
 		return
 	}
-	fix, message := typo.Meant(key.Value, listKeys(t)), "unknown key "+path
+	fix, message := typo.Closest(key.Value, listKeys(t)), "unknown key "+path
 	switch {
 	case fix != "" || strings.HasSuffix(parentPath(path), ".vip."):
 	case isDocument && parentPath(path) == "":

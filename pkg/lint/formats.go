@@ -97,7 +97,7 @@ func isTalosDocument(d *tree.Node, discovered bool) bool { //nolint:gocyclo // o
 		})
 	}
 	if kind := d.Get("kind"); kind.Exists() {
-		isKind := slices.Contains(knownKinds, kind.Text()) || kind.HasPlaceholder() || typo.Meant(kind.Text(), knownKinds) != ""
+		isKind := slices.Contains(knownKinds, kind.Text()) || kind.HasPlaceholder() || typo.Closest(kind.Text(), knownKinds) != ""
 		version := d.Get("apiVersion").Text()
 		return (isKind && slices.Contains([]string{"", "v1alpha1"}, version)) || (!discovered && version == "v1alpha1")
 	}
@@ -120,7 +120,7 @@ func isTalosDocument(d *tree.Node, discovered bool) bool { //nolint:gocyclo // o
 			switch {
 			case misplaced || lookupKeyType(schema, below.Value) != nil:
 				known++
-			case typo.Meant(below.Value, listKeys(schema)) == "": // a misspelled Talos key does not count as foreign
+			case typo.Closest(below.Value, listKeys(schema)) == "": // a misspelled Talos key does not count as foreign
 				others++
 			}
 		}

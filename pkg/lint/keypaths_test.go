@@ -17,7 +17,7 @@ func TestSuggestsCorrectKeyName(t *testing.T) {
 		{"", "machine.network.interfaces[]", "colour", ""},
 		{"", "machine", "interfaxe", ""},
 	} {
-		if got := typo.Meant(tt.key, listKeys(lookupPathType(lookupSchema(schemas[tt.kind]), tt.place))); got != tt.want {
+		if got := typo.Closest(tt.key, listKeys(lookupPathType(lookupSchema(schemas[tt.kind]), tt.place))); got != tt.want {
 			t.Errorf("%s %s.%s: got %q, want %q", tt.kind, tt.place, tt.key, got, tt.want)
 		}
 	}

@@ -120,7 +120,7 @@ func (l *link) subnetContaining(addr netip.Addr) netip.Prefix {
 	return netip.Prefix{}
 }
 
-// subnets returns the subnets of the link in the address family of addr.
+// subnetsInFamily returns the subnets of the link in the address family of addr.
 func (l *link) subnetsInFamily(addr netip.Addr) (list []string) {
 	var last netip.Prefix // skips repeats cheaply, since most addresses share a subnet
 	for _, part := range l.equivalents {

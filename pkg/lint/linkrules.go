@@ -52,7 +52,7 @@ func checkLinkReferences(c *cluster, m *machine, report reportFunc) {
 		if name == "" || isDefined || isReported || nicNamePattern().MatchString(name) {
 			continue
 		}
-		suggestion := typo.Meant(name, defined)
+		suggestion := typo.Closest(name, defined)
 		if i := slices.IndexFunc(defined, func(other string) bool { return digitStripper.Replace(other) == digitStripper.Replace(name) }); i >= 0 {
 			suggestion = defined[i]
 		}

@@ -56,7 +56,7 @@ type Left struct {
 	// Why is the reason for skipping the file, in the form "REASON: COMMAND". The command makes the file
 	// readable. Why is "" if the file is unrelated to Talos.
 	Why string
-	// Found is copied from the File.
+	// Found is true if the file was discovered in a directory rather than named by the user.
 	Found bool
 }
 
@@ -152,8 +152,8 @@ func (g *fileGroup) report(id string, at *tree.Node, severity Severity, fix, mes
 	g.findings = append(g.findings, newFinding(id, at, severity, fix, message, values))
 }
 
-// reject records an error that Talos or a generator would report.
-func (g *fileGroup) reject(at *tree.Node, fix, message string, values ...any) {
+// recordRejection records an error that Talos or a generator would report.
+func (g *fileGroup) recordRejection(at *tree.Node, fix, message string, values ...any) {
 	g.rejections = append(g.rejections, newFinding(Invalid, at, Error, fix, message, values))
 }
 

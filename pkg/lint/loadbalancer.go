@@ -9,7 +9,7 @@ import (
 )
 
 // proximity returns the number of leading directories that a node's file shares with the cluster's location.
-func (c *cluster) proximity(at *tree.Node) int {
+func (c *cluster) countSharedDirectories(at *tree.Node) int {
 	return countCommonSegments(path.Dir(path.Clean(at.File)), c.location(), "/")
 }
 
@@ -29,13 +29,15 @@ func checkServiceConflicts(g *fileGroup, report reportFunc) {
 	}
 	for _, c := range g.clusters {
 		hasNearerPool := func(a services.Addresses) bool {
-			return slices.ContainsFunc(assigned, func(b services.Addresses) bool { return b.Pool != "" && c.proximity(b.At) > c.proximity(a.At) })
+			return slices.ContainsFunc(assigned, func(b services.Addresses) bool {
+				return b.Pool != "" && c.countSharedDirectories(b.At) > c.countSharedDirectories(a.At)
+			})
 		}
 		for _, vip := range c.vips {
 			for _, a := range assigned {
 				mayBelongTo := func(other *cluster) bool {
 					isCluster := len(other.vips)+len(other.controlPlanes) > 0 // false for a group of patches only
-					return isCluster && !slices.Contains(other.vips, vip) && other.proximity(a.At) >= c.proximity(a.At)
+					return isCluster && !slices.Contains(other.vips, vip) && other.countSharedDirectories(a.At) >= c.countSharedDirectories(a.At)
 				}
 				switch {
 				case !a.Contains(vip) || slices.ContainsFunc(g.clusters, mayBelongTo):

@@ -103,13 +103,13 @@ func readMachine(at *tree.Node, documents []*tree.Node) *machine {
 		m.name, m.isPerNode = name, true
 	}
 	m.isPatch = m.typeAt.KnownText() == ""
-	m.inferType()
+	m.inferMachineType()
 	return m
 }
 
-// inferType infers the machine type of a single-node patch from its directory name, file name and hostname. A
+// inferMachineType infers the machine type of a single-node patch from its directory name, file name and hostname. A
 // patch with a VIP is assumed to be for a control plane node unless a name suggests a worker.
-func (m *machine) inferType() {
+func (m *machine) inferMachineType() {
 	if m.isPatch && m.isPerNode {
 		at := m.at
 		names := path.Join(path.Base(path.Dir(at.File)), path.Base(at.File), m.name)
@@ -297,9 +297,9 @@ func (m *machine) addToolAddresses(at *tree.Node) {
 // unlessSetElsewhere qualifies a finding about a setting that is missing from a partial configuration.
 const unlessSetElsewhere = " (ignore this if another file or patch adds the setting)"
 
-// reportMissing reports a missing setting. The finding is an error for a complete configuration. Otherwise it
+// reportMissingSetting reports a missing setting. The finding is an error for a complete configuration. Otherwise it
 // is a warning, because another file may supply the setting.
-func (m *machine) reportMissing(report reportFunc, at *tree.Node, fix, message string) {
+func (m *machine) reportMissingSetting(report reportFunc, at *tree.Node, fix, message string) {
 	severity := Error
 	if !m.complete {
 		severity, message = Warning, message+unlessSetElsewhere
@@ -327,7 +327,7 @@ func (m *machine) exhaustiveAddresses() []address {
 	return m.knownAddresses()
 }
 
-// vip returns the machine's VIP with this address, or nil.
+// findVIP returns the machine's VIP with this address, or nil.
 func (m *machine) findVIP(addr netip.Addr) *virtualIP {
 	return find(m.vips, func(v *virtualIP) bool { return v.addr == addr && addr.IsValid() })
 }

@@ -40,7 +40,7 @@ func checkEtcdConfigured(c *cluster, m *machine, report reportFunc) {
 	}
 	for _, v := range m.vips {
 		if !v.cloud {
-			m.reportMissing(report, v.at, "", m.name+" cannot acquire the VIP because the node does not run etcd")
+			m.reportMissingSetting(report, v.at, "", m.name+" cannot acquire the VIP because the node does not run etcd")
 		}
 	}
 }

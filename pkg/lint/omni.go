@@ -11,7 +11,7 @@ import (
 
 func isOmni(s *source) bool {
 	return slices.ContainsFunc(s.documents, func(d *tree.Node) bool {
-		return slices.Contains(omniKinds, typo.Meant(d.Get("kind").Text(), omniKinds[1:3])) && !d.Get("apiVersion").Exists()
+		return slices.Contains(omniKinds, typo.Closest(d.Get("kind").Text(), omniKinds[1:3])) && !d.Get("apiVersion").Exists()
 	})
 }
 
@@ -30,8 +30,8 @@ func (g *fileGroup) readOmni(s *source) {
 	own := map[string]*tree.Node{}
 	for _, d := range s.documents {
 		if kind := d.Get("kind"); kind.Exists() && !slices.Contains(omniKinds, kind.Text()) {
-			suggestion := typo.Meant(kind.Text(), omniKinds)
-			g.reject(kind, suggestion, "unknown Omni document kind %s", kind.Text())
+			suggestion := typo.Closest(kind.Text(), omniKinds)
+			g.recordRejection(kind, suggestion, "unknown Omni document kind %s", kind.Text())
 			kind.Value = cmp.Or(suggestion, kind.Value)
 		}
 		switch d.Get("kind").Text() {
@@ -76,17 +76,17 @@ func (g *fileGroup) checkMachineSets(documents []*tree.Node) {
 			continue
 		}
 		for _, key := range d.Keys {
-			if suggestion := typo.Meant(key.Value, machineSetKeys); suggestion != "" && !slices.Contains(machineSetKeys, key.Value) {
-				g.reject(key, suggestion, "unknown key %s in an Omni machine set", key.Value)
+			if suggestion := typo.Closest(key.Value, machineSetKeys); suggestion != "" && !slices.Contains(machineSetKeys, key.Value) {
+				g.recordRejection(key, suggestion, "unknown key %s in an Omni machine set", key.Value)
 			}
 		}
 		if kind == "Workers" && names[name] {
-			g.reject(d, "", "duplicate Workers name: Omni requires a unique name for each machine set")
+			g.recordRejection(d, "", "duplicate Workers name: Omni requires a unique name for each machine set")
 		}
 		names[name] = kind == "Workers"
 		for _, at := range d.Get("machines").Items() {
 			if first := sets[at.KnownText()]; first != nil && at.KnownText() != "" {
-				g.reject(at, "", "duplicate machine (first listed on line %d): an Omni machine can belong to only one machine set", first.Line)
+				g.recordRejection(at, "", "duplicate machine (first listed on line %d): an Omni machine can belong to only one machine set", first.Line)
 			}
 			sets[at.Text()] = at
 		}

@@ -86,7 +86,7 @@ func (g *fileGroup) loadPatchFile(at *tree.Node, name string) *patch {
 	default:
 		text := err.Error()
 		reason := strings.TrimSpace(text[strings.LastIndex(text, ": ")+1:]) // strip the path from the error message
-		g.reject(at, "", "cannot read patch %s: %s", name, reason)
+		g.recordRejection(at, "", "cannot read patch %s: %s", name, reason)
 	}
 	return &patch{at: at, missing: true}
 }
@@ -129,7 +129,7 @@ func (g *fileGroup) mergeDocument(t tool, documents []*tree.Node, change *tree.N
 	deleted := change.IsDeleteDirective()
 	missing := func(at *tree.Node) {
 		if !t.keepsOriginalLayout { // otherwise, an older Talos release may have generated the entry
-			g.reject(at, "", "the patch deletes an entry that does not exist in the configuration")
+			g.recordRejection(at, "", "the patch deletes an entry that does not exist in the configuration")
 		}
 	}
 	switch {
@@ -155,7 +155,7 @@ var operationNames = []string{"add", "replace", "remove", "move", "copy", "test"
 // parent keys are created instead of reported.
 func (g *fileGroup) applyJSONPatch(documents []*tree.Node, p *patch, isComplete bool) (_ []*tree.Node, lost bool) {
 	if isComplete && len(documents) > 1 {
-		g.reject(p.at, "Rewrite the patch as a strategic merge patch, without op and path.",
+		g.recordRejection(p.at, "Rewrite the patch as a strategic merge patch, without op and path.",
 			"JSON patches cannot be applied to multi-document configurations, which are the default since Talos 1.12")
 		isComplete = false
 	}
@@ -192,7 +192,7 @@ func (g *fileGroup) applyOperation(root, op *tree.Node, isComplete bool) *tree.N
 	}
 	switch {
 	case !isPointer || (isComplete && !isAllowed):
-		g.reject(op, "", "cannot apply the JSON patch because path %s does not exist", path.Text())
+		g.recordRejection(op, "", "cannot apply the JSON patch because path %s does not exist", path.Text())
 		return root
 	case name == "remove":
 		return root.With(keys, path, nil, true)
@@ -212,7 +212,7 @@ func (g *fileGroup) resolveOperationName(op *tree.Node) string {
 	if name == "" || slices.Contains(operationNames, name) || at.HasPlaceholder() {
 		return name
 	}
-	suggestion := typo.Meant(name, operationNames)
-	g.reject(at, suggestion, "unknown JSON patch operation %s (must be one of %s)", name, strings.Join(operationNames, ", "))
+	suggestion := typo.Closest(name, operationNames)
+	g.recordRejection(at, suggestion, "unknown JSON patch operation %s (must be one of %s)", name, strings.Join(operationNames, ", "))
 	return cmp.Or(suggestion, name)
 }

@@ -180,7 +180,7 @@ func (g *fileGroup) checkUpgrade(s *source) {
 	for _, m := range next.machines {
 		checkRelease(nil, m, func(at *tree.Node, severity Severity, _, _ string, _ ...any) {
 			if severity == Error {
-				next.reject(at, "", "")
+				next.recordRejection(at, "", "")
 			}
 		})
 	}

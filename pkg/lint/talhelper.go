@@ -117,7 +117,7 @@ var (
 // the key in n. An unknown key is allowed if its value defines a YAML anchor.
 func (g *fileGroup) checkTalhelperKeys(n *tree.Node, known ...string) {
 	for i, at := range n.Or(tree.Null).Keys {
-		key, value, severity, suggestion := at.Value, n.Children[i], Note, typo.Meant(at.Value, known)
+		key, value, severity, suggestion := at.Value, n.Children[i], Note, typo.Closest(at.Value, known)
 		if slices.Contains(known, key) || (suggestion == "" && value.Anchored) {
 			continue
 		}

@@ -17,7 +17,7 @@ func (g *fileGroup) readTopf(s *source) {
 	hosts := map[string]bool{}
 	for _, n := range d.Get("nodes").Items() {
 		if at := n.Get("host"); hosts[at.KnownText()] {
-			g.reject(at, "", "host %s is listed more than once under nodes", at.Text())
+			g.recordRejection(at, "", "host %s is listed more than once under nodes", at.Text())
 		} else if at.KnownText() != "" {
 			hosts[at.Text()] = true
 		}
@@ -26,7 +26,7 @@ func (g *fileGroup) readTopf(s *source) {
 		case at.Text() == "control-plane":
 			kind, role = "controlplane", "control-plane"
 		case at.Exists() && at.Text() != worker && !at.HasPlaceholder():
-			g.reject(at, "", "unknown topf role %s (must be control-plane or worker)", at.Text())
+			g.recordRejection(at, "", "unknown topf role %s (must be control-plane or worker)", at.Text())
 		}
 		version := cmp.Or(g.targetVersion, n.Get("talosVersion").Or(d.Get("talosVersion")).Text())
 		var patches []*patch

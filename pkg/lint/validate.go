@@ -25,13 +25,13 @@ func (genericRuntimeMode) InContainer() bool     { return false }
 func (g *fileGroup) validate(m *machine) {
 	defer func() {
 		if p := recover(); p != nil { // Talos validation can panic on empty values that the loader accepts
-			g.reject(m.at, "", "Talos cannot validate this configuration, probably because a required value is empty")
+			g.recordRejection(m.at, "", "Talos cannot validate this configuration, probably because a required value is empty")
 		}
 	}()
 	if g.reportDuplicateDocuments(m) {
 		return
 	}
-	documents := slices.DeleteFunc(slices.Clone(m.documents), func(d *tree.Node) bool { return lookupSchema(d) == nil || onlyDeletes(d) })
+	documents := slices.DeleteFunc(slices.Clone(m.documents), func(d *tree.Node) bool { return lookupSchema(d) == nil || hasOnlyDeleteDirectives(d) })
 	if len(documents) == 0 {
 		return
 	}
@@ -55,7 +55,7 @@ func (g *fileGroup) validate(m *machine) {
 			if strings.Contains(line, "hostname") && m.hostname.Exists() {
 				at, fix = m.hostname, m.renderHostnameDocument()
 			}
-			g.reject(at, fix, "%s", redactSecrets(line, documents))
+			g.recordRejection(at, fix, "%s", redactSecrets(line, documents))
 		}
 	}
 }
@@ -66,15 +66,15 @@ func (m *machine) renderHostnameDocument() string {
 	return "apiVersion: v1alpha1\nkind: HostnameConfig\nhostname: " + m.hostname.Text() + "\nauto: off"
 }
 
-// onlyDeletes reports whether a document contains nothing but delete directives. Talos drops such a document.
-func onlyDeletes(d *tree.Node) bool { return len(tree.WithoutDeletes(d).Scalars()) == 0 }
+// hasOnlyDeleteDirectives reports whether a document contains nothing but delete directives. Talos drops such a document.
+func hasOnlyDeleteDirectives(d *tree.Node) bool { return len(tree.WithoutDeletes(d).Scalars()) == 0 }
 
 // reportDuplicateDocuments reports documents with the same kind and name, and returns true if there are any. Talos 1.14
 // and later accept duplicates in a patch.
 func (g *fileGroup) reportDuplicateDocuments(m *machine) (hasDuplicates bool) {
 	first := make(map[string]*tree.Node)
 	for _, d := range m.documents {
-		if onlyDeletes(d) {
+		if hasOnlyDeleteDirectives(d) {
 			continue
 		}
 		name := strings.TrimSpace(d.Get("kind").Text() + " " + d.Get("name").Text())
@@ -87,7 +87,7 @@ func (g *fileGroup) reportDuplicateDocuments(m *machine) (hasDuplicates bool) {
 			if m.isPatch {
 				g.report(Invalid, d, Warning, "", "%s. Duplicate documents in a patch require Talos 1.14 or later", message)
 			} else {
-				g.reject(d, "", "%s", message)
+				g.recordRejection(d, "", "%s", message)
 			}
 			continue
 		}

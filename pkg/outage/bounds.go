@@ -82,8 +82,8 @@ func (e sampleIndex) lastGoodBefore(t time.Duration) (Sample, bool) {
 	return Sample{}, false
 }
 
-// window returns the outage that spans the given failed samples. failed must not be empty.
-func (e sampleIndex) window(failed []Sample) Window {
+// outageWindow returns the outage that spans the given failed samples. failed must not be empty.
+func (e sampleIndex) outageWindow(failed []Sample) Window {
 	first, last := failed[0], failed[len(failed)-1]
 	ended := first.Done
 	for _, s := range failed {
@@ -107,9 +107,9 @@ func (e sampleIndex) window(failed []Sample) Window {
 	return w
 }
 
-// longestPossibleOutage returns the length of the longest outage that is consistent with the good samples,
-// began at or before began, and ended after lasted. An outage is consistent if it contains no good sample
-// entirely.
+// longestPossibleOutage returns the length of the longest outage that is consistent with the good samples.
+// The argument began is the latest time at which the outage can have started, and lasted is a time at which
+// the outage had not yet ended. An outage is consistent if it contains no good sample entirely.
 //
 // For an outage [b, e), consider the last good sample sent at or before b. Every later good sample was sent
 // after b and must therefore have completed at or after e. Hence e - b is at most the earliest Done of the
@@ -122,14 +122,14 @@ func (e sampleIndex) longestPossibleOutage(began, lasted time.Duration) time.Dur
 	var longest time.Duration
 	i := sort.Search(len(e.earliestDone), func(i int) bool { return e.earliestDone[i] > lasted })
 	for i = max(i, 1); i < len(e.good) && e.good[i-1].Sent <= began; i++ {
-		longest = max(longest, e.gap(i))
+		longest = max(longest, e.gapBefore(i))
 	}
 	return longest
 }
 
-// gap returns the length of the longest outage that fits between good[i-1] and good[i] without failing a
-// sample. It returns 0 if Thin dropped samples between the two, because Thin always retains a wider gap.
-func (e sampleIndex) gap(i int) time.Duration {
+// gapBefore returns the length of the longest outage that fits between good[i-1] and good[i] without failing
+// a sample. It returns 0 if Thin dropped samples between the two, because Thin always retains a wider gap.
+func (e sampleIndex) gapBefore(i int) time.Duration {
 	if e.good[i].Skipped > 0 {
 		return 0
 	}

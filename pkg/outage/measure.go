@@ -60,9 +60,10 @@ type Window struct {
 // Measurement is the result of evaluating one prober's samples for one fault.
 type Measurement struct {
 	State State
-	// Outage extends from a failed sample after the fault until the service has been up for Apart. If there
-	// are several outages, Outage is the last one that began before the address moved, or else the first. If
-	// no sample failed, only Upper is set.
+	// Outage is the outage attributed to the fault. It starts at a failed sample after the fault, and ends
+	// once the service has been up for the duration Apart. If there are several outages, Outage is the last
+	// outage that began before the address moved, or else the first outage. If no sample failed, only Upper
+	// is set.
 	Outage Window
 	// Windows lists the periods of failure within Outage, which are separated by good samples. Flapping is
 	// set if there is more than one period.
@@ -114,16 +115,16 @@ func Measure(samples []Sample, cfg Config) Measurement {
 	outages := e.groupOutages(periods, min(Apart, cfg.Settle))
 	failover := cfg.failoverIndex(outages)
 	for _, period := range outages[failover] {
-		m.Windows = append(m.Windows, e.window(period))
+		m.Windows = append(m.Windows, e.outageWindow(period))
 	}
 	lost := slices.Concat(outages[failover]...)
-	m.Outage = e.window(lost)
+	m.Outage = e.outageWindow(lost)
 	m.Flapping = len(m.Windows) > 1
 	m.Partial = e.isPartial(lost, samples, cfg.Interval)
 	for _, other := range slices.Delete(outages, failover, failover+1) {
-		m.Later = append(m.Later, e.window(slices.Concat(other...)))
+		m.Later = append(m.Later, e.outageWindow(slices.Concat(other...)))
 	}
-	m.State = e.classify(m, cfg.Settle)
+	m.State = e.measurementState(m, cfg.Settle)
 	return m
 }
 
@@ -181,8 +182,8 @@ func (e sampleIndex) uptimeBetween(before, next []Sample) time.Duration {
 	return good.Done - back
 }
 
-// classify returns the State of a measurement that has failed samples.
-func (e sampleIndex) classify(m Measurement, settle time.Duration) State {
+// measurementState returns the State of a measurement that has failed samples.
+func (e sampleIndex) measurementState(m Measurement, settle time.Duration) State {
 	last := m.Outage
 	if n := len(m.Later); n > 0 && m.Later[n-1].End > last.End {
 		last = m.Later[n-1]

@@ -62,8 +62,8 @@ func Thin(samples []Sample, until time.Duration, cfg Config) []Sample {
 func (e sampleIndex) widestGap(fault, until time.Duration) (before, after time.Duration) {
 	var gap time.Duration
 	for i := 1; i < len(e.good) && e.good[i].Sent < until; i++ {
-		if e.earliestDone[i] > fault && e.gap(i) > gap {
-			before, after, gap = e.good[i-1].Sent, e.good[i].Sent, e.gap(i)
+		if e.earliestDone[i] > fault && e.gapBefore(i) > gap {
+			before, after, gap = e.good[i-1].Sent, e.good[i].Sent, e.gapBefore(i)
 		}
 	}
 	return before, after

@@ -45,7 +45,8 @@ func newHTTPClient(s Settings) (*http.Client, error) {
 	}, nil
 }
 
-// cipherSuites returns Go's defaults, and those with RSA key exchange, because old BMCs support no others.
+// cipherSuites returns Go's default cipher suites plus the suites with RSA key exchange, because old BMCs
+// support only RSA key exchange.
 func cipherSuites() (ids []uint16) {
 	for _, suite := range tls.CipherSuites() {
 		ids = append(ids, suite.ID)

@@ -100,7 +100,7 @@ func (d *device) Set(ctx context.Context, on bool) error {
 		doing = opPowerOn
 	}
 	for start := time.Now(); ; {
-		maybeDone, err := d.trySet(ctx, on)
+		maybeDone, err := d.trySetPower(ctx, on)
 		if err == nil {
 			return nil
 		}
@@ -112,9 +112,9 @@ func (d *device) Set(ctx context.Context, on bool) error {
 	}
 }
 
-// trySet sends one power request, unless the machine is already in the requested state. maybeDone reports
+// trySetPower sends one power request, unless the machine is already in the requested state. maybeDone reports
 // whether the request may have taken effect despite the error.
-func (d *device) trySet(ctx context.Context, on bool) (maybeDone bool, err error) {
+func (d *device) trySetPower(ctx context.Context, on bool) (maybeDone bool, err error) {
 	s, now, err := d.connectAndRead(ctx)
 	if err != nil {
 		return false, err

@@ -42,7 +42,7 @@ func openRedfish(ctx context.Context, s Settings, password string) (session, err
 		}
 		code := httpStatusOf(failed)
 		hasSessions := failed == nil || (code != 0 && code != http.StatusUnauthorized)
-		if hasSessions { // otherwise the first error is more informative
+		if hasSessions { // without session support, the basic authentication error is more informative
 			r, err = again, failed
 		}
 	}
@@ -216,11 +216,11 @@ func classifyRedfishError(err error) error {
 	case http.StatusForbidden:
 		hint = "grant the BMC user the ConfigureComponents privilege (on PiKVM, check the password instead)"
 	}
-	wait := code == http.StatusConflict // PiKVM, while it is holding the power button
+	wait := code == http.StatusConflict // PiKVM returns this status while it holds the power button
 	var texts []string
 	for _, info := range reply.ExtendedInfos {
 		texts = append(texts, cmp.Or(info.Message, strings.Join(append([]string{info.MessageID}, info.MessageArgs...), " ")))
-		wait = wait || strings.HasSuffix(info.MessageID, ".InvalidOperationForSystemState") // iLO, shortly after another power change
+		wait = wait || strings.HasSuffix(info.MessageID, ".InvalidOperationForSystemState") // iLO returns this message shortly after another power change
 	}
 	if len(texts) == 0 {
 		texts = []string{reply.Message}

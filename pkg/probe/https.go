@@ -44,7 +44,7 @@ type HTTPS struct {
 func (p HTTPS) Probe(ctx context.Context) (outage.Result, string) {
 	conn, err := dialTLS(ctx, p.Addr, p.TLS)
 	if err != nil {
-		return classify(err), ""
+		return classifyProbeError(err), ""
 	}
 	defer conn.close()
 	if p.Node != "" {
@@ -75,7 +75,7 @@ func (p API) Probe(ctx context.Context) (result outage.Result, certificate strin
 		defer conn.close()
 		result, certificate = conn.checkReadyz(p.Authenticated), hex.EncodeToString(conn.certificate[:])
 	} else {
-		result = classify(err)
+		result = classifyProbeError(err)
 	}
 	if result == outage.Timeout && conn != nil {
 		result = outage.Silent
@@ -113,11 +113,11 @@ func dialTLS(ctx context.Context, at netip.AddrPort, config *tls.Config) (*tlsCo
 // checkReadyz requests /readyz and classifies the response.
 func (c *tlsConn) checkReadyz(authenticated bool) outage.Result {
 	if _, err := fmt.Fprintf(c, "GET /readyz HTTP/1.1\r\nHost: %s\r\nUser-Agent: vipctl\r\nConnection: close\r\n\r\n", c.RemoteAddr()); err != nil {
-		return classify(err)
+		return classifyProbeError(err)
 	}
 	resp, err := http.ReadResponse(bufio.NewReader(c), nil)
 	if err != nil {
-		return classify(err)
+		return classifyProbeError(err)
 	}
 	_ = resp.Body.Close()
 	denied := resp.StatusCode == http.StatusUnauthorized || resp.StatusCode == http.StatusForbidden

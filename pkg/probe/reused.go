@@ -47,7 +47,7 @@ func NewReused(addr netip.AddrPort, config *tls.Config) *Reused {
 func (p *Reused) Probe(ctx context.Context) (outage.Result, string) {
 	resp, err := p.get(ctx, "/readyz")
 	if err != nil {
-		return classify(err), ""
+		return classifyProbeError(err), ""
 	}
 	_, _ = io.Copy(io.Discard, resp.Body)
 	_ = resp.Body.Close()

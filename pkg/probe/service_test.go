@@ -260,7 +260,7 @@ func TestClassify(t *testing.T) {
 		{connect(syscall.EMFILE), ""},
 		{connect(syscall.EADDRNOTAVAIL), ""},
 	} {
-		if got := classify(tt.err); got != tt.want {
+		if got := classifyProbeError(tt.err); got != tt.want {
 			t.Errorf("classify(%v) = %v; want %v", tt.err, got, tt.want)
 		}
 	}

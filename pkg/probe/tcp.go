@@ -23,7 +23,7 @@ type TCP struct {
 func (p TCP) Probe(ctx context.Context) (outage.Result, string) {
 	conn, err := dial(ctx, p.Addr)
 	if err != nil {
-		return classify(err), ""
+		return classifyProbeError(err), ""
 	}
 	_ = conn.Close() // no data was sent, so none can be lost
 	return outage.OK, ""
@@ -46,8 +46,8 @@ func dial(ctx context.Context, addr netip.AddrPort) (net.Conn, error) {
 // localResourceErrors indicate that this host ran out of a resource and did not send the probe.
 var localResourceErrors = []syscall.Errno{syscall.EMFILE, syscall.ENFILE, syscall.EADDRNOTAVAIL, syscall.ENOBUFS, syscall.ENOMEM}
 
-// classify maps a connection error to a probe result.
-func classify(err error) outage.Result {
+// classifyProbeError maps a connection error to a probe result.
+func classifyProbeError(err error) outage.Result {
 	var timeout net.Error
 	switch {
 	case err == nil:

@@ -333,20 +333,20 @@ func (d Drill) clientGrid() Grid {
 func (d Drill) watchDowntime() string {
 	noticed := 0.0
 	for _, p := range d.Phases {
-		at := text.Waited(toDuration(p.AtSeconds))
+		at := text.TimeoutDuration(toDuration(p.AtSeconds))
 		switch {
 		case p.Name == chaos.WatchEnded && noticed == 0:
 			noticed = p.AtSeconds
 		case p.Name == chaos.WatchOpen && noticed > 0 && p.AtSeconds-noticed < 1:
 			return at
 		case p.Name == chaos.WatchOpen && noticed > 0:
-			return at + " (disconnect detected after " + text.Waited(toDuration(noticed)) + ")"
+			return at + " (disconnect detected after " + text.TimeoutDuration(toDuration(noticed)) + ")"
 		}
 	}
 	if noticed == 0 {
 		return "no disconnect detected"
 	}
-	return "not reopened (disconnect detected after " + text.Waited(toDuration(noticed)) + ")"
+	return "not reopened (disconnect detected after " + text.TimeoutDuration(toDuration(noticed)) + ")"
 }
 
 // remarks returns the failures and notes of a drill, most severe first. Each line starts with prefix.

@@ -40,7 +40,7 @@ func (c *Client) Announcements(ctx context.Context, n cluster.Node, addr netip.A
 	})
 	if err == nil {
 		defer func() { _ = packets.Close() }()
-		err = readSenders(packets, report)
+		err = readARPSenders(packets, report)
 	}
 	return conn.classifyError(err)
 }
@@ -71,9 +71,9 @@ func gratuitousARPFilter(addr netip.Addr) (filter []*machineapi.BPFInstruction) 
 	return filter
 }
 
-// readSenders reads a pcap stream of ARP frames, and calls report with each sender's MAC address. It passes
+// readARPSenders reads a pcap stream of ARP frames, and calls report with each sender's MAC address. It passes
 // nil after the file header. It assumes little-endian byte order, which all Talos platforms use.
-func readSenders(file io.Reader, report func(net.HardwareAddr)) error {
+func readARPSenders(file io.Reader, report func(net.HardwareAddr)) error {
 	const fileHead, frameHead, lengthAt = 24, 16, 8
 	if _, err := io.CopyN(io.Discard, file, fileHead); err != nil {
 		return err

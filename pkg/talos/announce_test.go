@@ -95,7 +95,7 @@ func TestAnnouncements(t *testing.T) {
 }
 
 func TestTruncatedCapture(t *testing.T) {
-	if err := readSenders(io.LimitReader(zeros{}, 30), func(net.HardwareAddr) {}); !errors.Is(err, io.ErrUnexpectedEOF) {
+	if err := readARPSenders(io.LimitReader(zeros{}, 30), func(net.HardwareAddr) {}); !errors.Is(err, io.ErrUnexpectedEOF) {
 		t.Errorf("readSenders of half a frame: %v; want that it ends too early", err)
 	}
 }

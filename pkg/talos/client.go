@@ -42,7 +42,7 @@ type Client struct {
 func New(cfg *Config) (*Client, error) {
 	c := &Client{cfg: cfg}
 	var err error // report invalid credentials once here, rather than for each node
-	if c.tls, err = cfg.tls(); err != nil {
+	if c.tls, err = cfg.tlsConfig(); err != nil {
 		return nil, &FileError{Path: cfg.Path, Err: err}
 	}
 	return c, nil
@@ -80,7 +80,7 @@ func (c *Client) routeTo(n cluster.Node) (Way, error) {
 type connection struct {
 	*talosclient.Client
 	timeout       time.Duration // limits the wait for each chunk of a log
-	dialed        atomic.Value  // string: the last address dialed, always with a port
+	dialed        atomic.Value  // the last address dialed, as a string that includes the port
 	accepted      atomic.Bool   // whether the last dial established a TCP connection
 	resolving     atomic.Bool   // whether the DNS lookup of the endpoint is pending or has failed
 	firstResponse atomic.Int64  // time of the node's first response, in Unix nanoseconds, or 0
@@ -177,9 +177,9 @@ func (c *connection) waitReady(ctx context.Context) error {
 	}
 }
 
-// tls returns the TLS configuration for all connections. It returns nil if the context uses basic or SideroV1
-// (Omni) authentication, which the Talos client library handles.
-func (c *Config) tls() (*tls.Config, error) {
+// tlsConfig returns the TLS configuration for all connections. It returns nil if the context uses basic or
+// SideroV1 (Omni) authentication, which the Talos client library handles.
+func (c *Config) tlsConfig() (*tls.Config, error) {
 	selected := c.file.Contexts[c.Context]
 	if selected.Auth.Basic != nil || selected.Auth.SideroV1 != nil {
 		return nil, nil

@@ -67,7 +67,7 @@ func (e *ContextError) Error() string {
 
 // Hint suggests a context with a similar name, or lists all contexts.
 func (e *ContextError) Hint() string {
-	if near := typo.Meant(e.Context, e.Known); near != "" {
+	if near := typo.Closest(e.Context, e.Known); near != "" {
 		return "did you mean --context " + text.ShellQuote(near) + "?"
 	}
 	return "set --context to one of: " + strings.Join(e.Known, ", ")

@@ -72,7 +72,7 @@ func (c *connection) classifyError(err error) error {
 		message = text.OneLine(s.Message())
 	}
 	switch code := status.Code(err); {
-	case state.IsNotFoundError(err) && !strings.Contains(message, "doesn't exist"): // from a proxy that does not have the cluster
+	case state.IsNotFoundError(err) && !strings.Contains(message, "doesn't exist"): // a proxy that does not have the cluster also returns NotFound, with "doesn't exist"
 		return newMissingError(cluster.Absent, message)
 	case state.IsNotFoundError(err):
 		return newMissingError(cluster.Absent, "the Talos resource does not exist on the node yet")
@@ -100,7 +100,7 @@ func (e *connectError) Unwrap() error { return e.error }
 // classifyConnectError derives the reason for a failed connection from the error text and the state of the
 // dial.
 func (c *connection) classifyConnectError(text string) error {
-	text = neterror.Plain(text)
+	text = neterror.NormalizeMessage(text)
 	if _, names, ok := strings.Cut(text, "certificate is valid for "); ok {
 		names, _, _ = strings.Cut(strings.Trim(names, "\""), ", not ")
 		return newMissingError(cluster.WrongName, "server certificate is valid for "+names+", not for this address")

@@ -49,13 +49,13 @@ func readEtcdError(ctx context.Context, c *connection) (string, error) {
 	if isRunning && !isUnhealthy {
 		return "", &cluster.MissingError{Reason: cluster.NotAsked}
 	}
-	log, err := readEtcdLog(ctx, c, etcdLogLines) // there is no log before its first start
-	fatal, failed := lastErrors(log)
+	log, err := readEtcdLog(ctx, c, etcdLogLines) // etcd has no log before its first start
+	fatal, failed := findLastEtcdErrors(log)
 	if fatal == "" && bytes.Contains(log, []byte("\ngoroutine ")) {
 		log, err = readEtcdLog(ctx, c, etcdTraceLines)
-		fatal, failed = lastErrors(log)
+		fatal, failed = findLastEtcdErrors(log)
 	}
-	if events := service.GetEvents().GetEvents(); !isRunning && len(events) > 0 { // oldest first
+	if events := service.GetEvents().GetEvents(); !isRunning && len(events) > 0 { // the events are sorted oldest first
 		message := events[len(events)-1].GetMsg()
 		if _, why, ok := strings.Cut(message, "going to restart forever: "); ok {
 			message = why
@@ -82,9 +82,9 @@ func readEtcdLog(ctx context.Context, c *connection, lines int32) ([]byte, error
 	return io.ReadAll(reader)
 }
 
-// lastErrors returns the fatal message and the last error message in an etcd log. Either can be "". Errors
+// findLastEtcdErrors returns the fatal message and the last error message in an etcd log. Either can be "". Errors
 // from before etcd last became ready are ignored.
-func lastErrors(log []byte) (fatal, failed string) {
+func findLastEtcdErrors(log []byte) (fatal, failed string) {
 	if line, isFatal := logline.ExitReason(string(log)); isFatal {
 		fatal = line
 	}

@@ -96,7 +96,7 @@ func configuredVIPs(r *etcd.Config) []netip.Addr {
 	for _, s := range r.TypedSpec().AdvertiseExcludeSubnets {
 		if addr, err := netip.ParseAddr(s); err == nil {
 			vips = append(vips, addr.Unmap())
-		} else if p, err := netip.ParsePrefix(s); err == nil && p.IsSingleIP() { // a wider one is not a VIP
+		} else if p, err := netip.ParsePrefix(s); err == nil && p.IsSingleIP() { // a wider prefix is not a VIP
 			vips = append(vips, p.Addr().Unmap())
 		}
 	}
@@ -153,8 +153,8 @@ func readEtcdConfig(ctx context.Context, c *connection) (cluster.EtcdConfig, err
 	return config, err
 }
 
-// readPeers reads the node's TCP connections to and from the etcd peer port.
-func readPeers(ctx context.Context, c *connection) ([]cluster.Connection, error) {
+// readPeerConnections reads the node's TCP connections to and from the etcd peer port.
+func readPeerConnections(ctx context.Context, c *connection) ([]cluster.Connection, error) {
 	m, err := firstMessage(c.Netstat(ctx, &machineapi.NetstatRequest{
 		Filter:  machineapi.NetstatRequest_CONNECTED,
 		Feature: &machineapi.NetstatRequest_Feature{},
@@ -281,9 +281,9 @@ func readBootID(ctx context.Context, c *connection) (string, error) {
 	return spec.BootID, err
 }
 
-// readKernel reads the boot time and the uptime. No Talos API call returns the uptime, so it is computed as
+// readBootTimeAndUptime reads the boot time and the uptime. No Talos API call returns the uptime, so it is computed as
 // the total CPU time divided by the number of CPUs (proc_stat(5)).
-func readKernel(ctx context.Context, c *connection) (cluster.Kernel, error) {
+func readBootTimeAndUptime(ctx context.Context, c *connection) (cluster.Kernel, error) {
 	stat, err := firstMessage(talosclient.FilterMessages(c.MachineClient.SystemStat(ctx, &emptypb.Empty{})))
 	if err != nil {
 		return cluster.Kernel{}, err
@@ -366,7 +366,7 @@ func readMembers(ctx context.Context, c *connection) ([]cluster.Member, error) {
 	return out, err
 }
 
-func readEtcd(ctx context.Context, c *connection) (cluster.EtcdStatus, error) {
+func readEtcdStatus(ctx context.Context, c *connection) (cluster.EtcdStatus, error) {
 	m, err := firstMessage(c.EtcdStatus(ctx))
 	s := m.GetMemberStatus()
 	if err != nil || s == nil {
@@ -402,10 +402,10 @@ func readAlarms(ctx context.Context, c *connection) ([]cluster.Alarm, error) {
 	return out, err
 }
 
-// readCampaigns returns the interfaces on which the node owns a VIP or is in its election. For each, the VIP
+// readElectionInterfaces returns the interfaces on which the node owns a VIP or is in its election. For each, the VIP
 // operator keeps the finalizer "vip/LINK" on the kubelet lifecycle resource (Talos v1.13.9,
 // internal/app/machined/pkg/controllers/network/operator/vip.go).
-func readCampaigns(ctx context.Context, c *connection) ([]string, error) {
+func readElectionInterfaces(ctx context.Context, c *connection) ([]string, error) {
 	links := []string{}
 	r, err := safe.StateGet[*k8s.KubeletLifecycle](ctx, c.COSI, k8s.NewKubeletLifecycle(k8s.NamespaceName, k8s.KubeletLifecycleID).Metadata())
 	switch {
@@ -498,7 +498,7 @@ func readLinks(ctx context.Context, c *connection) ([]cluster.Link, error) {
 	for _, l := range list {
 		names[l.TypedSpec().Index] = l.Metadata().ID()
 	}
-	names[0] = "" // no master
+	names[0] = "" // index 0 means that a link has no master
 	var links []cluster.Link
 	for _, l := range list {
 		spec := l.TypedSpec()

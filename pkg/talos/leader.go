@@ -22,7 +22,7 @@ func (c *Client) Leaders(ctx context.Context, n cluster.Node, report func(member
 	defer func() { _ = conn.Close() }()
 	for last := ""; ctx.Err() == nil; _ = pause.For(ctx, leaderPollInterval) {
 		queryCtx, cancel := context.WithTimeout(ctx, c.cfg.Timeout)
-		status, err := readEtcd(queryCtx, conn)
+		status, err := readEtcdStatus(queryCtx, conn)
 		cancel()
 		if err != nil {
 			return conn.classifyError(err)

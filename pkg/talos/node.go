@@ -124,7 +124,7 @@ func (c *Client) connectToNode(ctx context.Context, n cluster.Node) (*connection
 	if err != nil {
 		return nil, ctx, err
 	}
-	queryCtx, cancel := context.WithTimeout(ctx, c.cfg.Timeout/2) // open used the other half
+	queryCtx, cancel := context.WithTimeout(ctx, c.cfg.Timeout/2) // opening the connection may have used the other half of the timeout
 	defer cancel()
 	id, err := readID(queryCtx, conn)
 	err = conn.classifyError(err)

@@ -21,8 +21,8 @@ const pastLines = 3000
 // raftLeaderMessage matches the raft messages about a lost or new leader (node.go of go.etcd.io/raft v3.7.0).
 var raftLeaderMessage = regexp.MustCompile(`^raft\.node: \w+ (lost leader|elected leader|changed leader from) (\w+)`)
 
-// readPast returns the past events in the node's etcd log since the node booted.
-func readPast(ctx context.Context, c *connection) ([]cluster.Event, error) {
+// readPastEvents returns the past events in the node's etcd log since the node booted.
+func readPastEvents(ctx context.Context, c *connection) ([]cluster.Event, error) {
 	log, err := readEtcdLog(ctx, c, pastLines)
 	if err == nil && len(log) == 0 { // a forwarding node returns an empty log if the target is down
 		err = newMissingError(cluster.Silent, "the node returned no log")
@@ -136,12 +136,12 @@ func (p *pastParser) trackPeer(at time.Time, entry etcdLogEntry) {
 		peer.starting, peer.disconnectedAt = true, time.Time{}
 	case message == "peer became active", strings.HasPrefix(message, "established TCP streaming"):
 		if !peer.disconnectedAt.IsZero() && at.Sub(peer.disconnectedAt) >= minDisconnect {
-			p.recordLoss(id, at, "")
+			p.recordPeerOutage(id, at, "")
 		}
 		peer.starting, peer.disconnectedAt = false, time.Time{}
 	case peer.starting && expiredCertError(entry.Error) == "":
 	case message == "prober detected unhealthy status":
-		p.recordLoss(id, at, expiredCertError(entry.Error))
+		p.recordPeerOutage(id, at, expiredCertError(entry.Error))
 	case strings.HasPrefix(message, "peer became inactive"), strings.HasPrefix(message, "lost TCP streaming"):
 		if peer.disconnectedAt.IsZero() {
 			peer.disconnectedAt = at
@@ -149,8 +149,8 @@ func (p *pastParser) trackPeer(at time.Time, entry etcdLogEntry) {
 	}
 }
 
-// recordLoss records that a peer was unreachable until the given time. It extends the last event of the same outage.
-func (p *pastParser) recordLoss(id string, until time.Time, why string) {
+// recordPeerOutage records that a peer was unreachable until the given time. It extends the last event of the same outage.
+func (p *pastParser) recordPeerOutage(id string, until time.Time, why string) {
 	peer, from := p.peers[id], until
 	if !peer.disconnectedAt.IsZero() {
 		from = peer.disconnectedAt
@@ -165,8 +165,8 @@ func (p *pastParser) recordLoss(id string, until time.Time, why string) {
 	p.events = append(p.events, cluster.Event{What: cluster.PeerLost, From: from, To: until, Of: id, Why: why})
 }
 
-// expiredCertError returns err if that message reports an expired certificate, and "" otherwise. A wrong
-// clock causes the same message.
+// expiredCertError returns the error message err if it reports an expired certificate, and "" otherwise. A
+// wrong clock causes the same message.
 func expiredCertError(err string) string {
 	if strings.Contains(err, "certificate") && strings.Contains(err, "expired") {
 		return err

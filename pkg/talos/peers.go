@@ -22,7 +22,7 @@ func (c *Client) WatchPeers(ctx context.Context, way Way, report func([]cluster.
 	}
 	defer func() { _ = conn.Close() }()
 	for ; ctx.Err() == nil; _ = pause.For(ctx, peerPollInterval) {
-		peers, err := readPeers(ctx, conn)
+		peers, err := readPeerConnections(ctx, conn)
 		if err != nil {
 			return conn.classifyError(err)
 		}

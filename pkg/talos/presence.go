@@ -8,7 +8,8 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/resources/network"
 )
 
-// Presence holds a node's addresses and boot time, which show its state after it becomes reachable again.
+// Presence holds a node's addresses and boot time. It describes the state of a node that has become reachable
+// again.
 type Presence struct {
 	Addresses []netip.Addr
 	Uptime    time.Duration // accurate to a few percent
@@ -22,7 +23,7 @@ func (c *Client) Presence(ctx context.Context, node netip.Addr) (p Presence, err
 		return p, err
 	}
 	defer func() { _ = conn.Close() }()
-	kernel, err := readKernel(ctx, conn)
+	kernel, err := readBootTimeAndUptime(ctx, conn)
 	if err == nil {
 		p.Uptime, p.Booted = time.Duration(kernel.Uptime*float64(time.Second)), kernel.BootedAt
 		p.Addresses, err = listResources(network.NamespaceName, network.AddressStatusType, func(r *network.AddressStatus) netip.Addr { return r.TypedSpec().Address.Addr() })(ctx, conn)
@@ -30,9 +31,9 @@ func (c *Client) Presence(ctx context.Context, node netip.Addr) (p Presence, err
 	return p, conn.classifyError(err)
 }
 
-// AnswersThrough reports whether the Talos API of node responds to a request that via forwards. If both
-// addresses are equal, the request is direct. A false result means only that the request did not succeed
-// before ctx was done.
+// AnswersThrough reports whether a node's Talos API responds to a request that is forwarded by the node at
+// address via. If both addresses are equal, the request is direct. A false result means only that the request
+// did not succeed before ctx was done.
 func (c *Client) AnswersThrough(ctx context.Context, via, node netip.Addr) bool {
 	way := Direct(via)
 	if node != via {

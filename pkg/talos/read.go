@@ -40,7 +40,7 @@ const (
 // include Everything or Past.
 const Forecast Facts = -1
 
-// includes reports whether f selects the queries of the set in.
+// includes reports whether f selects all queries of the given set of facts.
 func (f Facts) includes(in Facts) bool {
 	if f == Forecast {
 		return in <= Elections || in == Agents
@@ -101,7 +101,7 @@ func etcdQuery[T any](in Facts, field func(*cluster.Node) *cluster.Fact[T], read
 
 // bootQuery returns a query that reads the kernel's uptime and derives the boot time on the local clock.
 func bootQuery() query {
-	q := factQuery(Everything, Described, func(n *cluster.Node) *cluster.Fact[cluster.Kernel] { return &n.Kernel }, readKernel)
+	q := factQuery(Everything, Described, func(n *cluster.Node) *cluster.Fact[cluster.Kernel] { return &n.Kernel }, readBootTimeAndUptime)
 	run := q.run
 	q.run = func(ctx context.Context, c *connection) (func(*cluster.Node), error) {
 		store, err := run(ctx, c)
@@ -148,12 +148,12 @@ var queries = []query{
 	factQuery(Ownership, Described, func(n *cluster.Node) *cluster.Fact[cluster.Version] { return &n.Version }, readVersion),
 	factQuery(Ownership, Described, func(n *cluster.Node) *cluster.Fact[cluster.Stage] { return &n.Stage },
 		getResource(runtime.NamespaceName, runtime.MachineStatusType, runtime.MachineStatusID, describeStage)),
-	factQuery(Ownership, Described, func(n *cluster.Node) *cluster.Fact[[]string] { return &n.Campaigns }, readCampaigns),
+	factQuery(Ownership, Described, func(n *cluster.Node) *cluster.Fact[[]string] { return &n.Campaigns }, readElectionInterfaces),
 	etcdQuery(Ownership, func(n *cluster.Node) *cluster.Fact[[]cluster.Member] { return &n.Members }, readMembers),
-	etcdQuery(Ownership, func(n *cluster.Node) *cluster.Fact[cluster.EtcdStatus] { return &n.Etcd }, readEtcd),
+	etcdQuery(Ownership, func(n *cluster.Node) *cluster.Fact[cluster.EtcdStatus] { return &n.Etcd }, readEtcdStatus),
 	factQuery(Elections, Complete, func(n *cluster.Node) *cluster.Fact[string] { return &n.EtcdError }, readEtcdError),
 	factQuery(Elections, Described, func(n *cluster.Node) *cluster.Fact[cluster.EtcdConfig] { return &n.EtcdConfig }, readEtcdConfig),
-	factQuery(Elections, Complete, func(n *cluster.Node) *cluster.Fact[[]cluster.Connection] { return &n.Peers }, readPeers),
+	factQuery(Elections, Complete, func(n *cluster.Node) *cluster.Fact[[]cluster.Connection] { return &n.Peers }, readPeerConnections),
 	factQuery(Elections, Described, func(n *cluster.Node) *cluster.Fact[bool] { return &n.KubernetesReady },
 		nodeStatusFlag(func(r *k8s.NodeStatus) bool { return r.TypedSpec().NodeReady })),
 	factQuery(Everything, Described, func(n *cluster.Node) *cluster.Fact[bool] { return &n.Cordoned },
@@ -192,5 +192,5 @@ var queries = []query{
 	etcdQuery(Everything, func(n *cluster.Node) *cluster.Fact[[]cluster.Alarm] { return &n.Alarms }, readAlarms),
 	factQuery(Everything, Complete, func(n *cluster.Node) *cluster.Fact[cluster.Clock] { return &n.Clock }, readClock),
 	agentQuery(),
-	factQuery(Past, Complete, func(n *cluster.Node) *cluster.Fact[[]cluster.Event] { return &n.Past }, readPast),
+	factQuery(Past, Complete, func(n *cluster.Node) *cluster.Fact[[]cluster.Event] { return &n.Past }, readPastEvents),
 }

@@ -13,8 +13,8 @@ type Step int
 
 // The steps, in order.
 const (
-	Identified Step = iota + 1 // the node's identity and addresses, and the nodes and VIPs that it reports
-	Described                  // all facts except the slow ones, such as those from etcd or a time server
+	Identified Step = iota + 1 // the node has reported its identity, its addresses, the other nodes and the VIPs
+	Described                  // all facts have been read, except slow facts such as those from etcd or a time server
 	Complete                   // every fact has a value or an error
 )
 
@@ -88,7 +88,7 @@ func (c *Client) ReadInTurn(ctx context.Context, way Way, want Facts, rest <-cha
 type reader struct {
 	ctx         context.Context //nolint:containedctx // carries the node to forward to
 	conn        *connection
-	deferred    []query // not started yet
+	deferred    []query // the queries that have not been started yet
 	pending     map[Step]int
 	results     chan queryResult
 	reading     Reading

@@ -22,5 +22,5 @@ func (c *Client) ResampleEtcd(ctx context.Context, n *cluster.Node) {
 
 // laterEtcdStatusQuery returns the query for the second sample of an etcd member's status.
 func laterEtcdStatusQuery() query {
-	return etcdQuery(Elections, func(n *cluster.Node) *cluster.Fact[cluster.EtcdStatus] { return &n.EtcdLater }, readEtcd)
+	return etcdQuery(Elections, func(n *cluster.Node) *cluster.Fact[cluster.EtcdStatus] { return &n.EtcdLater }, readEtcdStatus)
 }

@@ -61,13 +61,13 @@ func (c *Client) readVIPLog(ctx context.Context, n cluster.Node) (vip.Log, error
 	defer func() { _ = conn.Close() }()
 	queryCtx, cancel := context.WithTimeout(ctx, c.cfg.Timeout)
 	defer cancel()
-	stat, err := readKernel(queryCtx, conn)
+	stat, err := readBootTimeAndUptime(queryCtx, conn)
 	if err != nil {
 		return vip.Log{}, conn.classifyError(err)
 	}
 	boot := stat.BootedAt
 	var log, kernel vipLogParser
-	err = conn.readLog(ctx, log.add, func(ctx context.Context) (logStream, error) {
+	err = conn.readLog(ctx, log.parseLine, func(ctx context.Context) (logStream, error) {
 		return conn.Logs(ctx, constants.SystemContainerdNamespace, common.ContainerDriver_CONTAINERD, "controller-runtime", false, -1)
 	})
 	if err != nil {
@@ -84,7 +84,7 @@ func (c *Client) readVIPLog(ctx context.Context, n cluster.Node) (vip.Log, error
 	if !isComplete || slices.ContainsFunc(log.Turns, isRelease) {
 		var dmesg bytes.Buffer
 		err = conn.readLog(ctx, func(line []byte) {
-			kernel.add(line)
+			kernel.parseLine(line)
 			dmesg.Write(line)
 			dmesg.WriteByte('\n')
 		}, func(ctx context.Context) (logStream, error) { return conn.Dmesg(ctx, false, false) })
@@ -107,19 +107,19 @@ type logStream = grpc.ServerStreamingClient[common.Data]
 func (c *connection) readEarlierBoots(ctx context.Context) vip.Log {
 	var log vipLogParser
 	for _, path := range []string{logFile + ".1", logFile} {
-		err := c.readLog(ctx, log.add, func(ctx context.Context) (logStream, error) {
+		err := c.readLog(ctx, log.parseLine, func(ctx context.Context) (logStream, error) {
 			return c.MachineClient.Read(ctx, &machineapi.ReadRequest{Path: path})
 		})
 		if err != nil {
 			log = vipLogParser{} // discard older data, which would leave a gap
 		}
 	}
-	log.endBoot(log.last)
-	log.Gaps = append(log.Gaps, vip.Gap{From: log.last}) // until the newer log begins
+	log.recordBootEnd(log.last)
+	log.Gaps = append(log.Gaps, vip.Gap{From: log.last}) // the gap lasts until the newer log begins
 	return log.Log
 }
 
-// mergeLogs prepends to newer the part of older that precedes it.
+// mergeLogs returns the newer log, extended with the part of the older log that precedes it.
 func mergeLogs(older, newer vip.Log) vip.Log {
 	if older.Since.IsZero() || !older.Since.Before(newer.Since) {
 		return newer
@@ -209,8 +209,8 @@ const (
 
 var vipMessages = []string{msgAcquired, msgReleased, msgSessionClosed, msgNewLeader, msgStarting}
 
-// add parses the next line.
-func (t *vipLogParser) add(line []byte) {
+// parseLine parses the next line of the log.
+func (t *vipLogParser) parseLine(line []byte) {
 	at, ok := parseTimestamp(line)
 	if !ok {
 		return
@@ -244,7 +244,7 @@ func (t *vipLogParser) add(line []byte) {
 	}
 	switch message := vipMessages[known]; message {
 	case msgStarting: // other controllers of this boot have already logged
-		t.endBoot(t.pause.From)
+		t.recordBootEnd(t.pause.From)
 		t.addGap(t.pause)
 	case msgSessionClosed:
 		t.sessionClosedAt = at
@@ -255,13 +255,13 @@ func (t *vipLogParser) add(line []byte) {
 			released := message == msgReleased
 			sessionLost := released && at.Sub(t.sessionClosedAt).Abs() < maxReleaseDelay
 			replaced := released && !sessionLost && at.Sub(t.electionLostAt).Abs() < maxReleaseDelay
-			t.record(vip.Turn{VIP: by.IP.Unmap(), Link: by.Link, At: at, Took: !released, SessionLost: sessionLost, Replaced: replaced})
+			t.recordOwnershipChange(vip.Turn{VIP: by.IP.Unmap(), Link: by.Link, At: at, Took: !released, SessionLost: sessionLost, Replaced: replaced})
 		}
 	}
 }
 
-// record appends an ownership change and updates the set of owned VIPs.
-func (t *vipLogParser) record(turn vip.Turn) {
+// recordOwnershipChange appends an ownership change and updates the set of owned VIPs.
+func (t *vipLogParser) recordOwnershipChange(turn vip.Turn) {
 	if t.owned == nil {
 		t.owned = map[vipOnLink]bool{}
 	}
@@ -277,15 +277,15 @@ func (t *vipLogParser) addGap(gap vip.Gap) {
 	}
 }
 
-// endBoot records that a boot ended at the given time. Each VIP that the node still owned is recorded as lost
+// recordBootEnd records that a boot ended at the given time. Each VIP that the node still owned is recorded as lost
 // in a crash.
-func (t *vipLogParser) endBoot(at time.Time) {
+func (t *vipLogParser) recordBootEnd(at time.Time) {
 	if n := len(t.Turns); n > 0 && at.Before(t.Turns[n-1].At) { // no reboot was detected since the last ownership change
 		at = t.Turns[n-1].At
 	}
 	for on, has := range t.owned {
 		if has {
-			t.record(vip.Turn{VIP: on.addr, Link: on.link, At: at, Crashed: true})
+			t.recordOwnershipChange(vip.Turn{VIP: on.addr, Link: on.link, At: at, Crashed: true})
 		}
 	}
 }

@@ -205,10 +205,10 @@ func TestMovesAfterCrashes(t *testing.T) {
 	}
 	var crashed, other vipLogParser
 	for line := range strings.Lines(string(file)) {
-		crashed.add([]byte(line))
+		crashed.parseLine([]byte(line))
 	}
 	for _, line := range []string{"18:30:33Z DEBUG controller starting", "18:48:27.2Z INFO enabled shared IP", "18:49:55.65Z INFO removing shared IP", "18:52:12.7Z INFO enabled shared IP"} {
-		other.add([]byte("2026-12-20T" + line + ` {"controller": "network.OperatorSpecController", "ip": "10.7.0.50"}`))
+		other.parseLine([]byte("2026-12-20T" + line + ` {"controller": "network.OperatorSpecController", "ip": "10.7.0.50"}`))
 	}
 	crashed.Node, other.Node = "cp-3", "cp-2"
 	got := ""
@@ -235,7 +235,7 @@ func FuzzLog(f *testing.F) {
 	f.Fuzz(func(t *testing.T, text []byte) {
 		var log vipLogParser
 		for line := range strings.Lines(string(text)) {
-			log.add([]byte(line))
+			log.parseLine([]byte(line))
 		}
 		for _, turn := range log.Turns {
 			if !turn.VIP.IsValid() || turn.At.Before(log.Since) || turn.Took && turn.SessionLost {

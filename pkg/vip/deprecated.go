@@ -29,12 +29,12 @@ func Seconds(d time.Duration) string { return text.Seconds(d) }
 // Waited formats the duration of an unsuccessful wait, in tenths of a second.
 //
 // Deprecated: this text helper is unrelated to VIPs.
-func Waited(d time.Duration) string { return text.Waited(d) }
+func Waited(d time.Duration) string { return text.TimeoutDuration(d) }
 
 // Figure formats a duration in seconds, without the unit.
 //
 // Deprecated: this text helper is unrelated to VIPs.
-func Figure(d time.Duration) string { return text.Figure(d) }
+func Figure(d time.Duration) string { return text.SecondsWithoutUnit(d) }
 
 // Claim is an alias for Witness.
 //

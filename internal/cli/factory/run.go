@@ -56,7 +56,7 @@ func flagHint(cmd *cobra.Command, err error) string {
 				names = append(names, flag.Name)
 			}
 		})
-		if near := typo.Meant(unknown.GetSpecifiedName(), names); near != "" {
+		if near := typo.Closest(unknown.GetSpecifiedName(), names); near != "" {
 			return "did you mean --" + near + "?"
 		}
 	}

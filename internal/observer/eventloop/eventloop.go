@@ -28,7 +28,7 @@ type Handler interface {
 // Collection queries the cluster, and returns the input for the handler.
 type Collection func(context.Context) any
 
-// Tick is the input when only time has passed.
+// Tick is the input that the handler receives at the time returned by NextTick.
 type Tick struct{}
 
 // AddressChange is the input when the addresses of a watched node change or become unknown.

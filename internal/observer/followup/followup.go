@@ -76,7 +76,7 @@ func (c *collector) readLog(ctx context.Context, log nodeLog, node cluster.Node)
 	case cluster.KernelLog:
 		nodeTime := c.snap.TakenAt.Add(analysis.Seconds(analysis.ClockOf(&node).Ahead))
 		line.Line, line.Times = logline.KernelFault(content, nodeTime.Add(-maxKernelMessageAge))
-	case "etcd": // etcd is running; otherwise the collection would have read its log
+	case "etcd": // the collection has already read the log of a stopped etcd, so this etcd is running
 		line.Line = logline.DescribeSlowDisk(content)
 		c.recordLostPeers(node, content)
 	default:

@@ -62,8 +62,8 @@ func failingContainers(d *rules.Diagnosis, n *cluster.Node) (logs []string) {
 	return logs
 }
 
-// etcdAndKernelLogs selects the log of a running etcd if that could show slow disk writes or when a peer was
-// lost. It selects the kernel log if the machine itself may be at fault.
+// etcdAndKernelLogs selects the log of a running etcd if the log could show slow disk writes or the time at
+// which a peer was lost. It selects the kernel log if the machine itself may be at fault.
 func etcdAndKernelLogs(d *rules.Diagnosis, n *cluster.Node) (logs []string) {
 	isLostMember := func(n *cluster.Node) bool { return analysis.IsUnreachable(n) && d.Etcd.MemberOn(n) != nil }
 	if isSlow := n.EtcdTook.Value > slowEtcdSeconds; !analysis.IsEtcdStopped(n) && (isSlow || d.Nodes.Count(isLostMember) > 0) {

@@ -41,28 +41,28 @@ func (n *watchedNode) update(c talos.AddressChange) []report.OwnershipEvent {
 	}
 	n.reportedUnreachable = isUnreachable
 	if isUnreachable {
-		e := n.event(report.EventGap, c.At)
+		e := n.newEvent(report.EventGap, c.At)
 		e.Error = c.Gap.Error()
 		if !c.LastAnswer.IsZero() {
 			e.HeardAt, e.SinceSeconds = &c.LastAnswer, new(c.At.Sub(c.LastAnswer).Seconds())
 		}
 		return []report.OwnershipEvent{e}
 	}
-	e := n.event(report.EventSeen, c.At)
+	e := n.newEvent(report.EventSeen, c.At)
 	if !previous.LastAnswer.IsZero() {
 		e.SinceSeconds = new(c.At.Sub(previous.LastAnswer).Seconds())
 	}
 	return []report.OwnershipEvent{e}
 }
 
-func (n *watchedNode) event(kind string, at time.Time) report.OwnershipEvent {
+func (n *watchedNode) newEvent(kind string, at time.Time) report.OwnershipEvent {
 	e := report.NewNodeEvent(kind, at, n.Name, 0)
 	e.Address = n.At()
 	return e
 }
 
-// witness returns the node's evidence about the owner of a VIP.
-func (n *watchedNode) witness(addr netip.Addr) vip.Witness {
+// ownershipEvidence returns the node's evidence about the owner of a VIP.
+func (n *watchedNode) ownershipEvidence(addr netip.Addr) vip.Witness {
 	witness := vip.Witness{Source: vip.Address, From: n.Name}
 	switch {
 	case n.last.Gap != nil:
@@ -85,7 +85,7 @@ func (w *Watch) syncNodes(ctx context.Context, snap *cluster.Snapshot, at time.T
 		if known := w.nodes[n.Name]; known != nil {
 			node.last.LastAnswer, node.reportedUnreachable = known.last.LastAnswer, known.reportedUnreachable
 		} else if !isInitial {
-			events = append(events, node.event(report.EventJoined, at))
+			events = append(events, node.newEvent(report.EventJoined, at))
 		}
 		w.nodes[n.Name] = node
 	}
@@ -94,7 +94,7 @@ func (w *Watch) syncNodes(ctx context.Context, snap *cluster.Snapshot, at time.T
 	for name, n := range w.nodes {
 		if hasMemberList && n.reportedUnreachable && snap.Node(name) == nil {
 			delete(w.nodes, name)
-			events = append(events, n.event(report.EventLeft, at))
+			events = append(events, n.newEvent(report.EventLeft, at))
 		}
 	}
 	w.loop.RetainNodes(func(name string) bool { return w.nodes[name] != nil })

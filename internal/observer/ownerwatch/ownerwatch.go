@@ -68,7 +68,7 @@ func (w *Watch) Run(ctx context.Context, initial *checks.Assessment) error {
 	for _, v := range initial.VIPs {
 		w.addVIP(ctx, v.Addr)
 	}
-	w.syncNodes(ctx, initial.Snapshot, time.Now()) // its events would repeat the initial state
+	w.syncNodes(ctx, initial.Snapshot, time.Now()) // discard the events, which would repeat the initial state
 	if err := w.emit(report.NewLook(report.NewOwnership(initial))); err != nil {
 		return err
 	}
@@ -86,7 +86,7 @@ func (w *Watch) Handle(ctx context.Context, input any) error {
 		events = w.nodes[input.Node].update(input.AddressChange)
 		events = append(events, w.evaluate(input.At)...)
 	case discovery:
-		if input.err == nil { // otherwise keep watching the known nodes
+		if input.err == nil { // after a failed discovery, keep watching the known nodes
 			events = w.syncNodes(ctx, input.assessment.Snapshot, time.Now())
 		}
 	case report.OwnershipEvent:
@@ -167,7 +167,7 @@ func (w *Watch) evaluate(at time.Time) []report.OwnershipEvent {
 	for addr, tracker := range w.vips {
 		var witnesses []vip.Witness
 		for _, name := range slices.Sorted(maps.Keys(w.nodes)) {
-			witnesses = append(witnesses, w.nodes[name].witness(addr))
+			witnesses = append(witnesses, w.nodes[name].ownershipEvidence(addr))
 		}
 		switch change := tracker.Next(at, witnesses); {
 		case change == nil:

@@ -26,11 +26,11 @@ func init() {
 // unreachable value.
 func delayFirstCollection() {
 	usual := debug.SetGCPercent(startupPercent)
-	runtime.AddCleanup(new([16]byte), restorePercent, usual)
+	runtime.AddCleanup(new([16]byte), restoreGCPercent, usual)
 }
 
-// restorePercent restores the previous GC percentage, unless a command has set its own.
-func restorePercent(usual int) {
+// restoreGCPercent restores the previous GC percentage, unless a command has set its own.
+func restoreGCPercent(usual int) {
 	if chosen := debug.SetGCPercent(usual); chosen != startupPercent {
 		debug.SetGCPercent(chosen)
 	}

@@ -30,7 +30,7 @@ func TestFirstCollectionRestoresPercent(t *testing.T) {
 
 func TestExplicitPercentIsKept(t *testing.T) {
 	defer debug.SetGCPercent(debug.SetGCPercent(20))
-	restorePercent(100)
+	restoreGCPercent(100)
 	if got := percent(); got != 20 {
 		t.Errorf("a command chose 20 %%, and the end of the start made it %d %%", got)
 	}

@@ -59,5 +59,5 @@ func matchesOnOS(system string, err error, targets []syscall.Errno) bool {
 	return false
 }
 
-// Plain replaces the Windows wording of a connection error in text with the Linux wording.
-func Plain(text string) string { return windowsMessages.Replace(text) }
+// NormalizeMessage replaces the Windows wording of a connection error in text with the Linux wording.
+func NormalizeMessage(text string) string { return windowsMessages.Replace(text) }

@@ -49,7 +49,7 @@ func TestRefusedConnection(t *testing.T) {
 	if !Is(err, syscall.ECONNREFUSED) || Is(err, syscall.ECONNRESET, syscall.ETIMEDOUT) {
 		t.Errorf("%v is not known as a refused connection", err)
 	}
-	if got := Plain(fmt.Sprint(err)); !strings.HasSuffix(got, ": connect: connection refused") {
+	if got := NormalizeMessage(fmt.Sprint(err)); !strings.HasSuffix(got, ": connect: connection refused") {
 		t.Errorf("%v is called %q", err, got)
 	}
 }
@@ -59,7 +59,7 @@ func TestPlain(t *testing.T) {
 		"dial tcp 10.5.0.2:50000: connectex: No connection could be made because the target machine actively refused it.": "dial tcp 10.5.0.2:50000: connect: connection refused",
 		"dial tcp 10.5.0.2:50000: connect: connection refused":                                                            "dial tcp 10.5.0.2:50000: connect: connection refused",
 	} {
-		if got := Plain(text); got != want {
+		if got := NormalizeMessage(text); got != want {
 			t.Errorf("%q is %q; want %q", text, got, want)
 		}
 	}

@@ -19,7 +19,7 @@ type Problem struct {
 	Instead      string // the correction, as a sentence or a command; "" if unknown
 }
 
-// UnicodeSpace is the reason for a character that looks like a space, but that YAML does not treat as one.
+// UnicodeSpace is the Problem.Reason for a character that resembles a space but is not white space in YAML.
 const UnicodeSpace = "unexpected Unicode space character, such as a non-breaking space"
 
 // rawOutput is the only correction that is a command instead of a sentence.

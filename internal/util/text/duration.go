@@ -9,24 +9,26 @@ import (
 
 // Seconds formats a measured or predicted duration: "0.012s", "0.42s", "52.4s", "184s". A positive
 // duration is never printed as "0s".
-func Seconds(d time.Duration) string { return Figure(d) + "s" }
+func Seconds(d time.Duration) string { return SecondsWithoutUnit(d) + "s" }
 
 // Range formats a range of durations: "2.8-5.5s".
-func Range(lower, upper time.Duration) string { return Figure(lower) + "-" + Seconds(upper) }
+func Range(lower, upper time.Duration) string {
+	return SecondsWithoutUnit(lower) + "-" + Seconds(upper)
+}
 
-// Waited formats how long a request waited before it timed out. It rounds to tenths of a second, so
+// TimeoutDuration formats how long a request waited before it timed out. It rounds to tenths of a second, so
 // that the same timeout reads the same for every node.
-func Waited(d time.Duration) string {
+func TimeoutDuration(d time.Duration) string {
 	if tenth := 100 * time.Millisecond; d >= tenth {
 		d = d.Round(tenth)
 	}
 	return Seconds(d)
 }
 
-// Figure is like Seconds, but omits the unit.
-func Figure(d time.Duration) string {
+// SecondsWithoutUnit is like Seconds, but omits the unit.
+func SecondsWithoutUnit(d time.Duration) string {
 	if d < 0 {
-		return "-" + Figure(-d)
+		return "-" + SecondsWithoutUnit(-d)
 	}
 	if d > 0 {
 		d = max(d.Round(Precision(d)), time.Millisecond)

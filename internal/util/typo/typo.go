@@ -9,30 +9,30 @@ import (
 
 // Hint suggests the closest known word, or lists all known words.
 func Hint(word string, known []string) string {
-	if near := Meant(word, known); near != "" {
+	if near := Closest(word, known); near != "" {
 		return "did you mean " + near + "?"
 	}
 	return "expected one of " + strings.Join(known, ", ")
 }
 
-// Meant returns the known word that is closest to word, or "" if none is close. The maximum edit distance is
+// Closest returns the known word that is closest to word, or "" if none is close. The maximum edit distance is
 // one, or two for a word of more than four letters. Words with different digits never match: cp-9 is not a
 // misspelling of cp-1.
-func Meant(word string, known []string) (near string) {
+func Closest(word string, known []string) (near string) {
 	limit := 2
 	if len(word) > 4 {
 		limit = 3
 	}
 	for _, k := range known {
 		d := levenshtein.ComputeDistance(strings.ToLower(word), strings.ToLower(k))
-		if d < limit && d < len(word) && digits(word) == digits(k) {
+		if d < limit && d < len(word) && extractDigits(word) == extractDigits(k) {
 			near, limit = k, d
 		}
 	}
 	return near
 }
 
-func digits(word string) string {
+func extractDigits(word string) string {
 	return strings.Map(func(r rune) rune {
 		if r < '0' || r > '9' {
 			return -1

@@ -10,7 +10,7 @@ func TestMeant(t *testing.T) {
 		"cp-9": "", // and not cp-1
 		"xml":  "", "": "", "x": "", "frobnicate": "",
 	} {
-		if got := Meant(word, known); got != want {
+		if got := Closest(word, known); got != want {
 			t.Errorf("Meant(%q) = %q; want %q", word, got, want)
 		}
 	}

@@ -52,7 +52,7 @@ func Read(path string, limit int64) ([]byte, error) {
 	defer func() { _ = file.Close() }()
 	data, err := io.ReadAll(io.LimitReader(file, limit+1))
 	if err == nil && int64(len(data)) > limit {
-		err = &fs.PathError{Op: "read", Path: path, Err: tooLarge(limit)}
+		err = &fs.PathError{Op: "read", Path: path, Err: newTooLargeError(limit)}
 	}
 	return data, err
 }
@@ -69,7 +69,7 @@ func Check(path string, limit int64) error {
 	case !info.Mode().IsRegular():
 		err = errors.New("not a regular file")
 	case info.Size() > limit:
-		err = tooLarge(limit)
+		err = newTooLargeError(limit)
 	}
 	if err != nil {
 		err = &fs.PathError{Op: "read", Path: path, Err: err}
@@ -77,4 +77,4 @@ func Check(path string, limit int64) error {
 	return err
 }
 
-func tooLarge(limit int64) error { return fmt.Errorf("file is larger than %d MiB", limit>>20) }
+func newTooLargeError(limit int64) error { return fmt.Errorf("file is larger than %d MiB", limit>>20) }

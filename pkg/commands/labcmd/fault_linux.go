@@ -117,7 +117,7 @@ func withFaultSuggestion(name string, err error) error {
 	for _, f := range lab.Faults() {
 		names = append(names, f.Name)
 	}
-	if near := typo.Meant(name, names); near != "" && near != name {
+	if near := typo.Closest(name, names); near != "" && near != name {
 		return cli.WithHint(err, "did you mean %s?", near)
 	}
 	return err

@@ -67,7 +67,7 @@ func (n *Node) EtcdStatus(context.Context, *emptypb.Empty) (*machineapi.EtcdStat
 	return &machineapi.EtcdStatusResponse{Messages: []*machineapi.EtcdStatus{{MemberStatus: n.status}}}, nil
 }
 
-// EtcdAlarmList returns one alarm, and a member without one.
+// EtcdAlarmList returns one member with an alarm and one member without an alarm.
 func (n *Node) EtcdAlarmList(context.Context, *emptypb.Empty) (*machineapi.EtcdAlarmListResponse, error) {
 	return &machineapi.EtcdAlarmListResponse{Messages: []*machineapi.EtcdAlarm{{MemberAlarms: []*machineapi.EtcdMemberAlarm{
 		{MemberId: 0xa2, Alarm: machineapi.EtcdMemberAlarm_NOSPACE}, {MemberId: 0xa1, Alarm: machineapi.EtcdMemberAlarm_NONE},
@@ -148,7 +148,7 @@ func (n *Node) sendTail(call, id string, tail int, stream grpc.ServerStreamingSe
 	if lines := strings.SplitAfter(text, "\n"); tail >= 0 && len(lines) > tail {
 		text = strings.Join(lines[len(lines)-tail:], "")
 	}
-	const piece = 100 // bytes, regardless of lines
+	const piece = 100 // the chunk size in bytes; a chunk can end in the middle of a line
 	for part := range slices.Chunk([]byte(text), piece) {
 		if err := n.runGate(stream.Context(), call); err != nil {
 			return err

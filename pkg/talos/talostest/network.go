@@ -122,7 +122,7 @@ func (w *Network) Put(addr string, to func(context.Context) (net.Conn, error)) {
 	w.ports[addr] = to
 }
 
-// Lead routes connections for addr to the current listener at to.
+// Lead routes connections for addr to the listener that is currently at the target address.
 func (w *Network) Lead(addr, to string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

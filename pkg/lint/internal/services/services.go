@@ -47,7 +47,7 @@ func Find(d *tree.Node) []Addresses {
 			return readKubeVIPPools(d.Get("data"))
 		}
 	}
-	return findRequested(d)
+	return findRequestedAddresses(d)
 }
 
 // readAddresses reads a single value, a YAML list or a comma-separated list of addresses.
@@ -84,8 +84,8 @@ func readKubeVIPPools(data *tree.Node) (list []Addresses) {
 	return list
 }
 
-// findRequested returns the addresses that Services request explicitly.
-func findRequested(d *tree.Node) (list []Addresses) {
+// findRequestedAddresses returns the addresses that Services request explicitly.
+func findRequestedAddresses(d *tree.Node) (list []Addresses) {
 	d.Walk(func(n *tree.Node) {
 		for key, value := range n.Pairs() {
 			if key != nil && slices.Contains(requestKeys, key.Value) {
