@@ -72,7 +72,7 @@ func (c *connection) classifyError(err error) error {
 		message = text.OneLine(s.Message())
 	}
 	switch code := status.Code(err); {
-	case state.IsNotFoundError(err) && !strings.Contains(message, "doesn't exist"): // a proxy that does not have the cluster also returns NotFound, with "doesn't exist"
+	case state.IsNotFoundError(err) && !strings.Contains(message, "doesn't exist"): // this error comes from a proxy that does not have the cluster
 		return newMissingError(cluster.Absent, message)
 	case state.IsNotFoundError(err):
 		return newMissingError(cluster.Absent, "the Talos resource does not exist on the node yet")
