@@ -28,7 +28,7 @@ type Assessment struct {
 // Assess evaluates a snapshot. The result depends only on the snapshot.
 func Assess(s *cluster.Snapshot) *Assessment {
 	a := &Assessment{Snapshot: s, VIPs: []VIP{}, diagnosis: rules.Diagnose(s)}
-	a.policy = safety.NewPolicy(a.diagnosis, a.runForPolicy)
+	a.policy = safety.NewPolicy(a.diagnosis, a.runChecksForPolicy)
 	a.Etcd = sync.OnceValue(func() *EtcdState { return newEtcd(a) })
 	for i := range a.diagnosis.VIPs {
 		a.VIPs = append(a.VIPs, newVIP(a, &a.diagnosis.VIPs[i]))

@@ -43,8 +43,8 @@ func Acceptable() []string { return safety.Acceptable() }
 // Override splits blockers into the overridable blockers whose ID is in accept, and the remaining blockers. For
 // compatibility, BlockerSuccessor also accepts BlockerReturn if no blocker has the ID BlockerSuccessor.
 func Override(blockers []Blocker, accept []string) (accepted, remaining []Blocker) {
-	overridden, left := safety.Override(toPolicy(blockers), accept)
-	return fromPolicy(overridden), fromPolicy(left)
+	overridden, left := safety.Override(toSafetyBlockers(blockers), accept)
+	return fromSafetyBlockers(overridden), fromSafetyBlockers(left)
 }
 
 // BlockedError is the refusal of an action.
@@ -91,7 +91,7 @@ func (e *BlockedError) Hint() string {
 	return ""
 }
 
-func fromPolicy(blockers []safety.Blocker) []Blocker {
+func fromSafetyBlockers(blockers []safety.Blocker) []Blocker {
 	var converted []Blocker
 	for _, b := range blockers {
 		converted = append(converted, Blocker{
@@ -101,7 +101,7 @@ func fromPolicy(blockers []safety.Blocker) []Blocker {
 	return converted
 }
 
-func toPolicy(blockers []Blocker) []safety.Blocker {
+func toSafetyBlockers(blockers []Blocker) []safety.Blocker {
 	var converted []safety.Blocker
 	for _, b := range blockers {
 		converted = append(converted, safety.Blocker{

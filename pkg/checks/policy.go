@@ -44,7 +44,7 @@ type Request struct {
 // Blockers returns every reason why the request is unsafe now, certain blockers first. Overrides are not an input, but
 // a filter on the result (see Override). The rules are in internal/health/safety.
 func (a *Assessment) Blockers(r Request) []Blocker {
-	return fromPolicy(a.policy.Blockers(safety.Request{
+	return fromSafetyBlockers(a.policy.Blockers(safety.Request{
 		Action:    safety.Action(r.Action),
 		Procedure: safety.Procedure(r.Procedure),
 		Node:      r.Node,
@@ -55,8 +55,8 @@ func (a *Assessment) Blockers(r Request) []Blocker {
 	}))
 }
 
-// runForPolicy implements safety.Doctor.
-func (a *Assessment) runForPolicy(ids ...string) (results []safety.CheckResult, problems []safety.Problem) {
+// runChecksForPolicy implements safety.Doctor.
+func (a *Assessment) runChecksForPolicy(ids ...string) (results []safety.CheckResult, problems []safety.Problem) {
 	ran := a.Run(slices.DeleteFunc(All(), func(c Check) bool { return !slices.Contains(ids, c.ID) }))
 	for _, r := range ran {
 		result := safety.CheckResult{ID: r.ID, IsUnknown: r.isMissingFact}

@@ -21,7 +21,7 @@ type Aim struct {
 // VIP, and etcd has the same members as before. If reboots is true, the target must also have rebooted. Otherwise
 // Recovered returns the first unmet condition as a *GuardError.
 func (a *Assessment) Recovered(before *cluster.Snapshot, aim Aim, reboots bool) error {
-	unmet := fromPolicy(a.policy.CheckRecovery(before, aim.VIP, aim.Target, reboots))
+	unmet := fromSafetyBlockers(a.policy.CheckRecovery(before, aim.VIP, aim.Target, reboots))
 	_, remaining := Override(unmet, aim.Accept)
 	if len(remaining) == 0 {
 		return nil

@@ -43,7 +43,7 @@ func (a *Assessment) Summary(results []Result) []Line {
 		if lines[i].Status == Pass {
 			lines[i].Status = observedStatus(a, lines[i].Category, results)
 		}
-		lines[i].Text += hiddenCause(a, lines[i], results)
+		lines[i].Text += degradationSuffix(a, lines[i], results)
 	}
 	i := slices.IndexFunc(lines, func(l Line) bool { return l.Category == VIPs && l.Status == Pass })
 	if i >= 0 && !slices.ContainsFunc(lines, func(l Line) bool { return l.Status == Fail }) {
@@ -54,11 +54,11 @@ func (a *Assessment) Summary(results []Result) []Line {
 			lines[i].Text += " (any one node can fail)"
 		}
 	}
-	return addFailover(a, lines, results)
+	return appendFastFailoverLine(a, lines, results)
 }
 
-// hiddenCause returns a suffix for a degraded line whose text would otherwise read like that of a healthy cluster.
-func hiddenCause(a *Assessment, line Line, results []Result) string {
+// degradationSuffix returns a suffix for a degraded line whose text would otherwise read like that of a healthy cluster.
+func degradationSuffix(a *Assessment, line Line, results []Result) string {
 	if line.Status != Fail && line.Status != Warn {
 		return ""
 	}
@@ -79,8 +79,8 @@ func hiddenCause(a *Assessment, line Line, results []Result) string {
 	return ", but " + results[i].ID + " did not pass"
 }
 
-// addFailover appends the line for fast failover, unless the state of the agents is unknown.
-func addFailover(a *Assessment, lines []Line, results []Result) []Line {
+// appendFastFailoverLine appends the line for fast failover, unless the state of the agents is unknown.
+func appendFastFailoverLine(a *Assessment, lines []Line, results []Result) []Line {
 	i := slices.IndexFunc(results, func(r Result) bool { return r.ID == rules.VIPAgents && r.Suppressed == "" })
 	if i < 0 || a.Agents() == nil {
 		return lines
@@ -159,7 +159,7 @@ func vipsStatus(a *Assessment) Status {
 }
 
 func serversStatus(a *Assessment) Status {
-	if !a.checkedServers() {
+	if !a.hasAPIServerFacts() {
 		return Skip
 	}
 	status := Pass
@@ -262,15 +262,15 @@ func (a *Assessment) vipsLine() string {
 	return strings.Join(parts, "; ")
 }
 
-// checkedServers reports whether the snapshot contains the state of any kube-apiserver.
-func (a *Assessment) checkedServers() bool {
+// hasAPIServerFacts reports whether the snapshot contains the state of any kube-apiserver.
+func (a *Assessment) hasAPIServerFacts() bool {
 	return slices.ContainsFunc(a.Snapshot.Each(), func(n *cluster.Node) bool {
 		return n.StaticPod.Reason != cluster.NotAsked || (analysis.IsUnreachable(n) && n.APIServer.Known())
 	})
 }
 
 func (a *Assessment) serversLine() string {
-	if !a.checkedServers() {
+	if !a.hasAPIServerFacts() {
 		return "not checked"
 	}
 	passes := func(n *cluster.Node) bool { return a.diagnosis.ServerOf(n).Serves == rules.Pass }

@@ -26,11 +26,11 @@ const (
 	Failed           Reason = "failed"           // any other error
 )
 
-// Details that distinguish failures with the same Reason. Snapshots store them and the diagnosis compares them, so the
-// previous text must still be recognized if one changes.
+// Detail texts that distinguish failures with the same Reason. Snapshots store these texts and the checks
+// compare them. If a text changes, the previous text must still be recognized.
 const (
-	DetailNoRoute             = "no route to host"                // with NoConnection
-	DetailCertificateRejected = "client certificate was rejected" // with WrongCertificate
+	DetailNoRoute             = "no route to host"                // used with the reason NoConnection
+	DetailCertificateRejected = "client certificate was rejected" // used with the reason WrongCertificate
 )
 
 // Fact is a collected value, or the reason why the value is unknown. The zero value is a fact that was not
@@ -105,7 +105,7 @@ func (f Fact[T]) MarshalJSON() ([]byte, error) {
 // error but no reason.
 func (f *Fact[T]) UnmarshalJSON(data []byte) error {
 	var j struct {
-		Value  json.RawMessage // null is a value: an empty list
+		Value  json.RawMessage // a JSON null is a known value: an empty list
 		Reason Reason
 		Error  string
 	}

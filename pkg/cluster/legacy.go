@@ -44,9 +44,9 @@ func legacyReason(text string) Reason {
 	return Failed
 }
 
-// dropEndpoints removes the nodes that are only unreachable endpoints, because release 17ecf4d16 recorded a
+// dropEndpointOnlyNodes removes the nodes that are only unreachable endpoints, because release 17ecf4d16 recorded a
 // node for each endpoint. If the etcd members are unknown, such an entry may be a real node and is kept.
-func (s *Snapshot) dropEndpoints() {
+func (s *Snapshot) dropEndpointOnlyNodes() {
 	named := map[string]bool{} // addresses and hostnames
 	listed := false
 	for _, n := range s.Nodes {

@@ -50,7 +50,7 @@ func Parse(data []byte) (*Snapshot, error) {
 		if err := s.checkNames(); err != nil {
 			return nil, err
 		}
-		s.dropEndpoints()
+		s.dropEndpointOnlyNodes()
 		for i := range s.VIPs {
 			s.VIPs[i].APIServer.Value.fillReason()
 		}

@@ -218,21 +218,21 @@ type Node struct {
 	Type     Fact[string]    `json:"type"`    // controlplane, worker, init
 	Version  Fact[Version]   `json:"version"`
 	Stage    Fact[Stage]     `json:"stage"`
-	BootTime Fact[time.Time] `json:"bootTime"` // by this machine's clock: the response time minus the uptime
+	BootTime Fact[time.Time] `json:"bootTime"` // the response time minus the uptime, by this machine's clock
 	Kernel   Fact[Kernel]    `json:"kernel,omitzero"`
 	// Drilled is true if vipctl on this machine caused the node's last boot, so that signs of a crash are
 	// expected.
 	Drilled   bool                `json:"drilled,omitempty"`
-	BootID    Fact[string]        `json:"bootID"` // the kernel's, new with each boot; from Talos 1.14 on
+	BootID    Fact[string]        `json:"bootID"` // the kernel's boot ID, which changes with each boot; requires Talos 1.14 or later
 	Addresses Fact[[]Address]     `json:"addresses"`
 	Links     Fact[[]Link]        `json:"links"`
-	VIPs      Fact[[]netip.Addr]  `json:"vips"`    // configured here: EtcdConfig.advertiseExcludeSubnets
-	NodeIPs   Fact[[]netip.Addr]  `json:"nodeIPs"` // what the kubelet uses
+	VIPs      Fact[[]netip.Addr]  `json:"vips"`    // the VIPs configured on this node, from EtcdConfig.advertiseExcludeSubnets
+	NodeIPs   Fact[[]netip.Addr]  `json:"nodeIPs"` // the node IP addresses that the kubelet uses
 	Services  Fact[[]Service]     `json:"services"`
 	Members   Fact[[]Member]      `json:"members"` // etcd's members as this node lists them
 	Etcd      Fact[EtcdStatus]    `json:"etcd"`
 	Alarms    Fact[[]Alarm]       `json:"alarms"`
-	Advertise Fact[[]netip.Addr]  `json:"advertise"` // EtcdSpec.advertisedAddresses
+	Advertise Fact[[]netip.Addr]  `json:"advertise"` // the addresses that etcd advertises, from EtcdSpec.advertisedAddresses
 	APIServer Fact[APIServer]     `json:"apiServer"` // the response from APIServerPort at Addr
 	StaticPod Fact[APIServerPod]  `json:"staticPod"` // the kube-apiserver pod as the kubelet reports it
 	Discovery Fact[[]PeerAddress] `json:"discovery"` // the cluster's members as this node's discovery lists them
@@ -263,16 +263,16 @@ type Node struct {
 	// is set.
 	KubernetesName Fact[string] `json:"kubernetesName,omitzero"`
 
-	Layers    Fact[[]Layered]  `json:"layers"`    // AddressSpecs: the configuration layer that requests each address
+	Layers    Fact[[]Layered]  `json:"layers"`    // the configuration layer that requests each address, from the AddressSpec resources
 	Campaigns Fact[[]string]   `json:"campaigns"` // interfaces that campaign for or own a VIP: the "vip/" finalizers of KubeletLifecycle
-	EtcdLater Fact[EtcdStatus] `json:"etcdLater"` // a second sample, Snapshot.EtcdLaterAfter later
+	EtcdLater Fact[EtcdStatus] `json:"etcdLater"` // a second etcd status sample, taken Snapshot.EtcdLaterAfter after the first
 	// EtcdTook is the longest response time of the node's etcd in seconds, counted from the node's own
 	// response. The member list request waits for the node's disk.
 	EtcdTook Fact[float64] `json:"etcdTookSeconds"`
 	// EtcdError is the reason why etcd is stopped or unhealthy, from the etcd log or else from Talos. It is
 	// "" if neither gives a reason. It is collected only if Talos reports etcd as stopped or unhealthy.
 	EtcdError Fact[string]      `json:"etcdError,omitzero"`
-	Clock     Fact[Clock]       `json:"clock"` // known only if the node reaches a time server
+	Clock     Fact[Clock]       `json:"clock"` // the offset of the node's clock; known only if the node reaches a time server
 	TimeSync  Fact[TimeSync]    `json:"timeSync"`
 	Apid      Fact[Certificate] `json:"apid"` // the certificate on port 50000 of Addr; collected if APIServer has no certificate
 	// Machine is the hardware identity that the node's firmware reports.
@@ -445,9 +445,9 @@ type TimeSync struct {
 
 // Version is the Talos version and platform of a node.
 type Version struct {
-	Tag      string `json:"tag"`      // v1.13.9
-	Platform string `json:"platform"` // metal, hcloud, ...
-	Mode     string `json:"mode"`     // metal, cloud, container
+	Tag      string `json:"tag"`      // the release, such as v1.13.9
+	Platform string `json:"platform"` // the platform, such as metal or hcloud
+	Mode     string `json:"mode"`     // the platform mode: metal, cloud or container
 }
 
 // Stage is the machine's stage: booting, running, rebooting, ...
@@ -522,7 +522,7 @@ type EtcdStatus struct {
 	DBInUse      int64    `json:"dbInUseBytes"`
 	Learner      bool     `json:"learner"`
 	Version      string   `json:"version,omitempty"`
-	Errors       []string `json:"errors,omitempty"` // without alarms
+	Errors       []string `json:"errors,omitempty"` // the errors that the member reports, excluding alarms
 	// Alarms lists the alarms of all members, as known to this member. Unlike the alarm list, the status can
 	// be read without quorum.
 	Alarms []Alarm `json:"alarms,omitempty"`
@@ -531,7 +531,7 @@ type EtcdStatus struct {
 // Alarm is an etcd alarm. It stays active until it is disarmed.
 type Alarm struct {
 	MemberID string `json:"memberID"`
-	Alarm    string `json:"alarm"` // NOSPACE, CORRUPT
+	Alarm    string `json:"alarm"` // the alarm type, such as NOSPACE or CORRUPT
 }
 
 // APIServer is the result of probing a kube-apiserver port.

@@ -7,7 +7,7 @@ import (
 )
 
 // Times is a list of times that, unlike a slice, is comparable with ==. It is encoded as a JSON array.
-type Times string // in RFC 3339, each followed by a space
+type Times string // RFC 3339 timestamps, each followed by a space
 
 // TimesOf returns the list of the given times.
 func TimesOf(times ...time.Time) (t Times) {

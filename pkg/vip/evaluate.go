@@ -79,8 +79,8 @@ func classifyNodes(witnesses []Witness) (holders, free, silent []string) {
 	return holders, free, silent
 }
 
-// describeOtherSources lists the node that each source other than the address lists names. It is used when no
-// node reports the address.
+// describeOtherSources describes which owner each source reports, excluding the nodes' address lists. It is
+// used when no node reports having the VIP.
 func describeOtherSources(witnesses []Witness) string {
 	var words []string
 	for _, w := range witnesses {
@@ -151,8 +151,8 @@ func findContradictions(witnesses []Witness, owners, silent []string) []Finding 
 	return slices.Compact(found)
 }
 
-// describeForeignHost describes whether an unknown identifier may belong to a node that did not report its
-// own.
+// describeForeignHost returns a clause about an unrecognized identifier. The clause names the nodes that the
+// identifier may belong to, or states that it belongs to no control plane node.
 func describeForeignHost(w Witness) string {
 	if len(w.Perhaps) > 0 {
 		return "may belong to " + strings.Join(w.Perhaps, " or ")

@@ -154,7 +154,7 @@ func nodesWithoutLog(logs []Log, after time.Time) (nodes []string) {
 // its log may have restarted before its lease expired.
 func firstMove(t tenure, logs []Log, lease time.Duration) Move {
 	if t.agentMove != nil {
-		return t.movedByAgent(tenure{node: t.agentMove.From, endUnknown: true})
+		return t.moveCausedByAgent(tenure{node: t.agentMove.From, endUnknown: true})
 	}
 	others := slices.DeleteFunc(slices.Clone(logs), func(l Log) bool { return l.Node == t.node })
 	before := nodesWithoutLog(others, t.began.Add(-longestFailover(lease)))
@@ -169,10 +169,10 @@ func firstMove(t tenure, logs []Log, lease time.Duration) Move {
 func movesBetween(a, b tenure, logs []Log, lease time.Duration) []Move {
 	if agent := b.agentMove; agent != nil {
 		if agent.From == a.node {
-			return []Move{b.movedByAgent(a)}
+			return []Move{b.moveCausedByAgent(a)}
 		}
 		if !isLogged(agent.From, b.began, logs) {
-			return []Move{a.moveToUnknown([]string{agent.From}), b.movedByAgent(tenure{node: agent.From, endUnknown: true})}
+			return []Move{a.moveToUnknown([]string{agent.From}), b.moveCausedByAgent(tenure{node: agent.From, endUnknown: true})}
 		}
 	}
 	if a.endUnknown {
@@ -192,7 +192,7 @@ func movesBetween(a, b tenure, logs []Log, lease time.Duration) []Move {
 	}
 	overlap := b.overlap(a)
 	m.OverlapSeconds = new(overlap.Seconds())
-	if a.release.SessionLost { // b could only be elected once the lease had expired
+	if a.release.SessionLost { // the next owner could only be elected after the lease had expired
 		m.GoneAtMostSeconds = new(lease.Seconds())
 	}
 	if overlap >= Handover {
@@ -212,9 +212,9 @@ func movesAfterUnknownEnd(a, b tenure) []Move {
 	return []Move{a.moveToUnknown([]string{b.node})}
 }
 
-// movedByAgent returns the move that began the tenure, with the reason that the agent logged. The agent's measurement
+// moveCausedByAgent returns the move that began the tenure, with the reason that the agent logged. The agent's measurement
 // bounds the downtime unless the nodes' logs show the time between release and acquisition.
-func (t tenure) movedByAgent(previous tenure) Move {
+func (t tenure) moveCausedByAgent(previous tenure) Move {
 	m := Move{
 		At:     t.began,
 		From:   previous.node,

@@ -97,7 +97,7 @@ func (t Timing) Handover() Prediction {
 // down themselves.
 func (t Timing) Crash(owner Leadership) Prediction {
 	if t.Agents {
-		return t.withNeighborDelay(t.crashWithAgents(owner))
+		return t.withNeighborDelay(t.predictCrashWithAgents(owner))
 	}
 	lease := t.effective().Lease
 	follower := Prediction{
@@ -105,7 +105,7 @@ func (t Timing) Crash(owner Leadership) Prediction {
 		Upper: lease + LeaseScan,
 		Basis: fmt.Sprintf("failover waits for the VIP owner's etcd lease to expire (TTL %s, renewed every %s)", text.Seconds(lease), text.Seconds(lease/KeepAlivesPerLease)),
 	}
-	return t.withNeighborDelay(selectPrediction(owner, follower, t.leaderCrash(),
+	return t.withNeighborDelay(selectPrediction(owner, follower, t.predictLeaderCrash(),
 		fmt.Sprintf("failover waits for the %s etcd lease to expire, and takes longer if the VIP owner is also the etcd leader", text.Seconds(lease))))
 }
 
@@ -140,15 +140,15 @@ func (t Timing) CrashNow(remaining time.Duration, staleLeases []time.Duration, o
 		Upper: last + TTLGrain + LeaseScan,
 		Basis: fmt.Sprintf("the VIP owner's etcd lease expires in %s (TTL %s)", text.Seconds(max(0, remaining)), text.Seconds(lease)) + behind,
 	}
-	leader := t.leaderCrash()
+	leader := t.predictLeaderCrash()
 	leader.Basis += behind
 	return t.withNeighborDelay(selectPrediction(owner, follower, leader,
 		fmt.Sprintf("the VIP owner's etcd lease expires in %s, or restarts at %s if the VIP owner is also the etcd leader", text.Seconds(max(0, remaining)), text.Seconds(lease))+behind))
 }
 
-// crashWithAgents predicts the downtime if an agent revokes the owner's lease. If the owner was the etcd
+// predictCrashWithAgents predicts the downtime if an agent revokes the owner's lease. If the owner was the etcd
 // leader, a new leader must be elected first (see Crash).
-func (t Timing) crashWithAgents(owner Leadership) Prediction {
+func (t Timing) predictCrashWithAgents(owner Leadership) Prediction {
 	t = t.effective()
 	const basis = "an agent revokes the VIP owner's etcd lease"
 	follower := Prediction{Upper: AgentMoves, Basis: basis}
@@ -160,8 +160,8 @@ func (t Timing) crashWithAgents(owner Leadership) Prediction {
 	return selectPrediction(owner, follower, leader, basis+", which takes longer if the VIP owner is also the etcd leader")
 }
 
-// leaderCrash predicts the downtime if the crashed owner was the etcd leader.
-func (t Timing) leaderCrash() Prediction {
+// predictLeaderCrash predicts the downtime if the crashed owner was the etcd leader.
+func (t Timing) predictLeaderCrash() Prediction {
 	t = t.effective()
 	renewed := t.Lease + t.Election
 	return Prediction{

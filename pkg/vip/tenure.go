@@ -10,9 +10,9 @@ import (
 type tenure struct {
 	node           string
 	began, ended   time.Time
-	beganBeforeLog bool       // the node already owned the VIP when its log began, at began
-	isCurrent      bool       // the node still owns the VIP, and ended is the end of the history
-	endUnknown     bool       // only an agent's log shows the tenure, and ended equals began
+	beganBeforeLog bool       // the node already owned the VIP when its log began; began is then the start of the log
+	isCurrent      bool       // the node still owns the VIP; ended is then the end of the history
+	endUnknown     bool       // only an agent's log shows the tenure; ended then equals began
 	isOnOtherLink  bool       // the node's previous tenure ended on a different link
 	release        Turn       // the event that ended the tenure
 	agentMove      *AgentMove // the move that began the tenure, if an agent caused it
@@ -42,7 +42,7 @@ func allTenures(addr netip.Addr, logs []Log, now time.Time) []tenure {
 // tenures returns the periods in which the node owned the VIP on at least one link.
 func (l *Log) tenures(addr netip.Addr, now time.Time) (all []tenure) {
 	turns := slices.DeleteFunc(slices.Clone(l.Turns), func(t Turn) bool { return t.VIP != addr })
-	for i := len(turns) - 2; i >= 0; i-- { // a clock that was set back was wrong before the correction
+	for i := len(turns) - 2; i >= 0; i-- { // if the clock was set back, the timestamps before the correction were wrong
 		if turns[i].At.After(turns[i+1].At) {
 			turns[i].At = turns[i+1].At
 		}
@@ -91,8 +91,8 @@ func (t tenure) isTransient() bool {
 	return t.isOnOtherLink && t.ended.Sub(t.began) < Handover
 }
 
-// addAgentMove attaches an agent's move to the one tenure that it began. It adds that tenure if the new owner's log does
-// not cover the move.
+// addAgentMove records an agent's move on the tenure that the move began. If the new owner's log does not
+// cover the move, addAgentMove creates that tenure.
 func addAgentMove(all []tenure, move AgentMove, logs []Log) []tenure {
 	ownerHasLog := isLogged(move.To, move.At, logs)
 	tolerance := maxClockSkew
@@ -116,8 +116,8 @@ func addAgentMove(all []tenure, move AgentMove, logs []Log) []tenure {
 	return append(all, tenure{node: move.To, began: move.At, ended: move.At, endUnknown: true, agentMove: &move})
 }
 
-// predecessor returns the tenure from which the VIP moved to next. That is the latest of the earlier tenures, unless
-// that one was already over while another node still owned the VIP.
+// predecessor returns the tenure from which the VIP moved to next. The result is the latest earlier tenure,
+// unless that tenure ended while another node still owned the VIP.
 func predecessor(earlier []tenure, next tenure) tenure {
 	latest := earlier[len(earlier)-1]
 	if latest.endUnknown || latest.release.Crashed || next.began.Sub(latest.ended) <= Handover {

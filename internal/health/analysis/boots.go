@@ -53,9 +53,9 @@ func StoppingSince(n *cluster.Node) (since time.Time, stuckService string) {
 // booted may be about to fail again.
 const justBootedLimit = time.Minute
 
-// RecentlyBooted returns the nodes, other than the given node, that booted within the last minute. It returns nil if
+// RecentlyBootedNodes returns the nodes, other than the given node, that booted within the last minute. It returns nil if
 // all of them did.
-func (b *Boots) RecentlyBooted(except string) []string {
+func (b *Boots) RecentlyBootedNodes(except string) []string {
 	names := b.cluster.NamesOf(func(n *cluster.Node) bool { return n.Name != except && b.HasBootedWithin(justBootedLimit, n) })
 	if len(names) >= len(b.cluster.nodes)-1 {
 		return nil
@@ -75,19 +75,19 @@ func (b *Boots) HasBootedWithin(limit time.Duration, n *cluster.Node) bool {
 	return known && b.cluster.TakenAt.Sub(booted) < limit
 }
 
-// HasCrashed returns the node's uptime, and whether its last boot followed a crash or power loss. The container runtime
+// LastCrash returns the node's uptime, and whether its last boot followed a crash or power loss. The container runtime
 // then finds that containers have disappeared. A graceful reboot stops the containers first, and an upgrade removes
 // them.
-func (b *Boots) HasCrashed(n *cluster.Node) (ago time.Duration, crashed bool) {
+func (b *Boots) LastCrash(n *cluster.Node) (ago time.Duration, crashed bool) {
 	last := n.StaticPod.Value.Ended
 	booted, known := n.BootTime.Get()
 	ago = b.cluster.TakenAt.Sub(booted)
 	return ago, known && last.Reason == "Unknown" && !last.At.Before(n.Kernel.Value.BootedAt) && !n.Drilled
 }
 
-// WasShutDown reports whether the node shut down gracefully before its last boot, and how long ago. Reboots by drills
+// LastGracefulShutdown reports whether the node shut down gracefully before its last boot, and how long ago. Reboots by drills
 // and rolls do not count.
-func (b *Boots) WasShutDown(n *cluster.Node) (ago time.Duration, ordered bool) {
+func (b *Boots) LastGracefulShutdown(n *cluster.Node) (ago time.Duration, ordered bool) {
 	last, booted := n.StaticPod.Value.Ended, n.Kernel.Value.BootedAt
 	return b.cluster.Clocks.Since(n, last.At), last.Reason == "Completed" && !booted.IsZero() && last.At.Before(booted) && !n.Drilled
 }

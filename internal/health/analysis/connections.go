@@ -93,10 +93,10 @@ func (p pair) hasStalled() bool {
 	})
 }
 
-// hasWaitedSince reports whether a connection attempt or a close has been unacknowledged since the earlier snapshot.
+// hasUnacknowledgedSince reports whether a connection attempt or a close has been unacknowledged since the earlier snapshot.
 // Callers count a close only while new connections fail, because a close can linger for two minutes after the network
 // has recovered. A node that has rebooted no longer has the connection.
-func (p pair) hasWaitedSince(before pair) bool {
+func (p pair) hasUnacknowledgedSince(before pair) bool {
 	attempts, ends, open := before.connections(isOpening), before.connections(isClosing), p.connections(isAlive)
 	return slices.ContainsFunc(p.connections(isOpening), func(c cluster.Connection) bool { return slices.Contains(attempts, c) }) ||
 		slices.ContainsFunc(p.connections(isClosing), func(c cluster.Connection) bool {
@@ -118,7 +118,8 @@ func otherEnd(c cluster.Connection) cluster.Connection {
 	return cluster.Connection{Local: c.Remote, Remote: c.Local, State: "ESTABLISHED"}
 }
 
-// connections returns the connections between the two members that match the predicate, as reported by either node.
+// connections returns the connections between the two members that match the predicate, as reported by either
+// node.
 func (p pair) connections(is func(cluster.Connection) bool) []cluster.Connection {
 	from, to := p.nodes()
 	return slices.Concat(connectionsOf(from, to, is), connectionsOf(to, from, is))
@@ -129,7 +130,7 @@ func connectionsOf(n, other *cluster.Node, is func(cluster.Connection) bool) (li
 	for _, c := range n.Peers.Value {
 		forPeers := c.Remote.Port() == PeerPort || c.Local.Port() == PeerPort
 		if forPeers && is(c) && HasAddress(other, c.Remote.Addr()) {
-			list = append(list, cluster.Connection{Local: c.Local, Remote: c.Remote, State: c.State}) // without the timer, so that both ends can be compared
+			list = append(list, cluster.Connection{Local: c.Local, Remote: c.Remote, State: c.State}) // The timer is omitted, so that both ends of a connection can be compared.
 		}
 	}
 	return list

@@ -20,7 +20,7 @@ const (
 	NoResponse                // no packet came back, not even a refusal
 	HostReached               // connection refused: the machine is up, but nothing listens on the port
 	PortOpen                  // connected, but at most a few bytes were received
-	CertificateReceived       // a certificate, which is the first large packet, was received
+	CertificateReceived       // the TLS certificate arrived, so large packets get through
 	Responded                 // the server responded
 )
 

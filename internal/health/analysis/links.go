@@ -8,8 +8,8 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// UsualSubnetFor returns the subnet from which most nodes use an address, if the given node has an address there but
-// uses another. Otherwise it returns the zero value.
+// UsualSubnetFor returns the subnet that most nodes use, if the node has an address in that subnet but uses a
+// different subnet. Otherwise it returns the zero value. used maps each node to the address in use.
 func (s *Nodes) UsualSubnetFor(n *cluster.Node, used map[*cluster.Node]netip.Addr) (usual netip.Prefix) {
 	nodes, has := map[netip.Prefix]int{}, map[netip.Prefix]bool{}
 	for _, node := range s.nodes {
@@ -119,8 +119,8 @@ func HasAddressInSubnet(n *cluster.Node, link string, subnet netip.Prefix, vip n
 	})
 }
 
-// SegmentOf returns the node's most specific connected subnet that contains the address, and the subnet's
-// interface. It ignores the prefix with which the address itself is assigned.
+// SegmentOf returns the node's most specific connected subnet that contains addr, and the subnet's interface.
+// If the node has addr itself, that assignment (such as the /32 of a VIP) does not count as a subnet.
 func SegmentOf(n *cluster.Node, addr netip.Addr) (segment netip.Prefix, link string) {
 	for _, own := range n.Addresses.Value {
 		isSubnet := !own.Prefix.IsSingleIP() && own.Prefix.Addr() != addr && own.Prefix.Contains(addr)

@@ -71,14 +71,14 @@ func (s *Etcd) nodeOf(m cluster.Member) *cluster.Node {
 	original := First(s.nodes, func(n *cluster.Node) bool {
 		return n.LatestEtcd().Known() && n.LatestEtcd().Value.MemberID == m.ID && isListedAs(n)
 	})
-	if reporter := cmp.Or(original, s.nodeReporting(m.ID)); reporter != nil {
+	if reporter := cmp.Or(original, s.nodeWithMemberID(m.ID)); reporter != nil {
 		return reporter
 	}
 	return First(s.nodes, func(n *cluster.Node) bool { return !n.LatestEtcd().Known() && isListedAs(n) })
 }
 
-// nodeReporting returns the node whose etcd reports the member ID, or nil.
-func (s *Nodes) nodeReporting(id string) *cluster.Node {
+// nodeWithMemberID returns the node whose etcd reports the member ID, or nil.
+func (s *Nodes) nodeWithMemberID(id string) *cluster.Node {
 	return First(s.nodes, func(n *cluster.Node) bool { return n.LatestEtcd().Known() && n.LatestEtcd().Value.MemberID == id })
 }
 
@@ -86,7 +86,7 @@ func (s *Nodes) nodeReporting(id string) *cluster.Node {
 // belonged to that node if both members have the same hostname, or if the old member has the node's address
 // and no node has its hostname.
 func (s *Etcd) replacedBy(m cluster.Member) *cluster.Node {
-	if m.Hostname == "" || s.nodeReporting(m.ID) != nil {
+	if m.Hostname == "" || s.nodeWithMemberID(m.ID) != nil {
 		return nil
 	}
 	named := slices.ContainsFunc(s.nodes, func(n *cluster.Node) bool { return n.Name == m.Hostname || n.Hostname.Value == m.Hostname })
@@ -152,7 +152,7 @@ func (s *Etcd) ResurrectedMembers(n *cluster.Node) (members []cluster.Member) {
 	if isNonMember || !n.LatestEtcd().Known() {
 		return nil
 	}
-	return slices.DeleteFunc(slices.Clone(n.Members.Value), func(m cluster.Member) bool { return s.Member(m.ID) != nil || s.nodeReporting(m.ID) != nil })
+	return slices.DeleteFunc(slices.Clone(n.Members.Value), func(m cluster.Member) bool { return s.Member(m.ID) != nil || s.nodeWithMemberID(m.ID) != nil })
 }
 
 // Difference is a disagreement between the member lists of the nodes.

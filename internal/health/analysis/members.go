@@ -241,7 +241,7 @@ func (s *Nodes) hasLeader() bool {
 // enough, because a disk can stall intermittently.
 func (s *Etcd) SlowResponseTime(n *cluster.Node) float64 {
 	timedOut := n.Members.Reason == cluster.Silent || n.Alarms.Reason == cluster.Silent // both requests go through the leader
-	waitsForLeader := timedOut && s.nodeReporting(n.LatestEtcd().Value.Leader) == nil
+	waitsForLeader := timedOut && s.nodeWithMemberID(n.LatestEtcd().Value.Leader) == nil
 	if waitsForLeader {
 		return 0
 	}
@@ -297,7 +297,7 @@ func (s *Etcd) findMembers() {
 			m.State, m.Detail = s.stateOf(m.Node)
 			if m.Learner && m.State != Unknown && m.State != Stopped {
 				m.State = Learning
-				before, known := s.etcdBefore(m.Node).Get()
+				before, known := s.earlierEtcdStatus(m.Node).Get()
 				if known && before.Index == m.Status().Index {
 					m.State = Stuck
 				}

@@ -56,7 +56,7 @@ func TestRecentFailures(t *testing.T) {
 				}
 			}
 		}
-		note("node")(s.Boots.HasCrashed(n))
+		note("node")(s.Boots.LastCrash(n))
 		note("etcd")(s.LastEtcdExit(n))
 		note("kube-apiserver")(s.APIServers.LastRestart(n))
 		if got != tt.want {
@@ -82,7 +82,7 @@ func TestRecentlyBooted(t *testing.T) {
 		for i, ago := range tt.ago {
 			s.Nodes[i].BootTime = cluster.Got(snap.TestTime.Add(-ago))
 		}
-		if got := strings.Join(Of(s).Boots.RecentlyBooted("cp-1"), " "); got != tt.want {
+		if got := strings.Join(Of(s).Boots.RecentlyBootedNodes("cp-1"), " "); got != tt.want {
 			t.Errorf("%s: %q; want %q", tt.name, got, tt.want)
 		}
 	}

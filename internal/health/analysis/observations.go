@@ -35,7 +35,7 @@ func Observations(s *cluster.Snapshot, v *cluster.VIP) []vip.Witness {
 			Error: "cannot list the other control plane nodes from etcd or cluster discovery"})
 	}
 	observations = slices.Concat(observations, observeCertificate(s, v), observeMACAddresses(s, v))
-	if names, link := OnServiceLink(s, v.Addr); len(names) > 0 {
+	if names, link := NodesWithServiceAddress(s, v.Addr); len(names) > 0 {
 		ignoreServiceLinks(s, v.Addr, link, observations)
 	}
 	if len(v.Elections) > 0 {
@@ -61,9 +61,9 @@ func ignoreServiceLinks(s *cluster.Snapshot, addr netip.Addr, link string, obser
 	}
 }
 
-// OnServiceLink returns the nodes on which Kubernetes has assigned the address for a Service, and the
+// NodesWithServiceAddress returns the nodes on which Kubernetes has assigned the address for a Service, and the
 // interface name.
-func OnServiceLink(s *cluster.Snapshot, addr netip.Addr) (names []string, link string) {
+func NodesWithServiceAddress(s *cluster.Snapshot, addr netip.Addr) (names []string, link string) {
 	for _, n := range s.Nodes {
 		for _, a := range n.Addresses.Value {
 			if a.Prefix.Addr() == addr && cluster.IsServiceLink(a.Link) {
@@ -229,10 +229,11 @@ func electedHostname(e cluster.Election) string {
 	return e.Candidates[0].Hostname
 }
 
-// identifyHost completes an observation with the node that an identifier, such as a MAC address, belongs to.
-// The function of returns a node's own identifier, or "" if it is unknown. An identifier that no node has
-// belongs to a foreign host. If the identifier may belong to a node that did not report its own, the
-// observation is ambiguous, unless another node owns the VIP. In that case two machines have the VIP.
+// identifyHost completes an observation with the node that owns the identifier seen, such as a MAC address.
+// The callback returns a node's own identifier, or "" if it is unknown.
+//
+// An identifier that no node has belongs to a foreign host. If some node did not report its identifier, the
+// observation is ambiguous, unless a different node owns the VIP. In that case two machines have the VIP.
 func identifyHost(s *cluster.Snapshot, v *cluster.VIP, w vip.Witness, seen string, of func(*cluster.Node) string) vip.Witness {
 	var having, unsure []string
 	elsewhere := false // a node with a different identifier owns the VIP

@@ -63,8 +63,9 @@ func LosesPackets(n *cluster.Node) bool {
 	return lost >= PacketLossThreshold && (lost < tried || failedAtBothStages)
 }
 
-// connectionAttempts sums the connection attempts that reflect the path to a node. If all attempts fail on one port and succeed on
-// another, the failures are left out, because their cause is a hung process or a firewall.
+// connectionAttempts sums the connection attempts to a node's ports. If all attempts fail on one port and
+// succeed on another, the failures are excluded, because they indicate a hung process or a firewall rather
+// than packet loss.
 func connectionAttempts(n *cluster.Node) (all cluster.Tries) {
 	isGood := func(t cluster.Tries) bool { return t.Lost+t.Stalled == 0 }
 	for _, t := range n.Tries {
@@ -75,8 +76,8 @@ func connectionAttempts(n *cluster.Node) (all cluster.Tries) {
 	return all
 }
 
-// DropsNewConnections reports whether a node mostly loses the small first packet of a connection, which means that it drops new
-// connections.
+// DropsNewConnections reports whether most failed connections to a node failed in the TCP handshake, rather
+// than later when large packets are sent.
 func DropsNewConnections(n *cluster.Node) bool {
 	return LosesPackets(n) && connectionAttempts(n).Lost > connectionAttempts(n).Stalled
 }
@@ -131,10 +132,12 @@ func RejectsClientCertificate(n *cluster.Node) bool {
 	return n.ViaCause == cluster.WrongCertificate && isRejected
 }
 
-// HasPacketLoss reports whether packets between this machine and the node are lost. Repeated connection attempts
-// decide, if there are any. Otherwise the sign, in either snapshot, is that the node's Talos API timed out from this
-// machine, while other nodes reached that API and this machine reached the node's kube-apiserver. That sign does not
-// count if several nodes show it, because a firewall may restrict their Talos API.
+// HasPacketLoss reports whether packets between this machine and the node are lost. It uses the results of
+// repeated connection attempts if there are any.
+//
+// Otherwise it infers packet loss if, in either snapshot, the node's Talos API timed out from this machine
+// while other nodes reached that API and this machine reached the node's kube-apiserver. If that is true of
+// several nodes, the result is false, because a firewall may restrict the Talos API.
 func (p *NetworkPaths) HasPacketLoss(n *cluster.Node) bool {
 	if n.Tries != nil { // direct evidence
 		return LosesPackets(n) && p.cluster.Count(LosesPackets) < len(p.cluster.nodes)

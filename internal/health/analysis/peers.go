@@ -15,7 +15,8 @@ type PeerConnections struct {
 	Partitioned [][2]*Member
 	// Unverified are the pairs of members whose connectivity is unknown.
 	Unverified [][2]*Member
-	// Filtered are one-way failures: the nodes in Here cannot open connections to etcd on the node in There.
+	// Filtered lists one-way connection failures. In each Partition, the nodes in the field Here cannot open
+	// connections to etcd on the node in the field There.
 	Filtered []Partition
 
 	etcd *Etcd
@@ -121,7 +122,7 @@ func (pc *PeerConnections) isPartitioned(a, b *Member) bool {
 		return false
 	}
 	attemptsFail := len(now.connections(isOpening))+len(before.connections(isOpening)) > 0
-	isWaiting := now.hasStalled() || (attemptsFail && now.hasWaitedSince(before))
+	isWaiting := now.hasStalled() || (attemptsFail && now.hasUnacknowledgedSince(before))
 	bothAgree := now.appearsPartitioned() && before.appearsPartitioned()
 	return bothAgree || (isWaiting && !now.haveConnectedSince(before))
 }
@@ -165,9 +166,9 @@ func (pc *PeerConnections) closesConnections(n *cluster.Node) bool {
 	return slices.ContainsFunc(pc.etcd.nodes, func(other *cluster.Node) bool { return len(connectionsOf(other, n, isEnded)) > 0 })
 }
 
-// StalledWith returns the nodes whose peer connections with the given node have had several retransmissions.
+// StalledPeers returns the nodes whose peer connections with the given node have had several retransmissions.
 // Unreachable nodes are left out, because they may be the cause themselves.
-func (pc *PeerConnections) StalledWith(n *cluster.Node) []string {
+func (pc *PeerConnections) StalledPeers(n *cluster.Node) []string {
 	waitsLong := func(c cluster.Connection) bool { return c.Timer == "ON" && c.Retransmits >= manyRetransmits }
 	return pc.etcd.NamesOf(func(other *cluster.Node) bool {
 		return other != n && !IsUnreachable(other) && len(connectionsOf(other, n, waitsLong))+len(connectionsOf(n, other, waitsLong)) > 0
@@ -183,9 +184,9 @@ func timesOutDirectly(n *cluster.Node) bool {
 	return n.Via != "" && isLate && isOpen
 }
 
-// AllWaitingFor returns the other nodes if each has unacknowledged data for the given node and for no other node.
+// PeersWaitingOnlyFor returns the other nodes if each has unacknowledged data for the given node and for no other node.
 // Otherwise it returns nil.
-func (pc *PeerConnections) AllWaitingFor(n *cluster.Node) (names []string) {
+func (pc *PeerConnections) PeersWaitingOnlyFor(n *cluster.Node) (names []string) {
 	waits := func(c cluster.Connection) bool { return c.State == "ESTABLISHED" && c.Timer == "ON" }
 	for _, other := range pc.etcd.nodes {
 		if other == n {
@@ -232,10 +233,10 @@ func peerAddresses(n *cluster.Node) (addrs []netip.Addr) {
 	return addrs
 }
 
-// unreachableFrom returns the peer addresses that the node's etcd fails to connect to and that no node has. haveMoved
+// unreachablePeerAddresses returns the peer addresses that the node's etcd fails to connect to and that no node has. haveMoved
 // is true if etcd makes no attempt to connect to some reachable node, which means that the nodes have new addresses.
 // Otherwise the members are still at those addresses, but are down.
-func (pc *PeerConnections) unreachableFrom(n *cluster.Node) (addrs []netip.Addr, haveMoved bool) {
+func (pc *PeerConnections) unreachablePeerAddresses(n *cluster.Node) (addrs []netip.Addr, haveMoved bool) {
 	for _, addr := range peerAddresses(n) {
 		isKnown := slices.ContainsFunc(pc.etcd.nodes, func(other *cluster.Node) bool { return HasAddress(other, addr) || !other.Addresses.Known() })
 		hangs := slices.ContainsFunc(n.Peers.Value, func(c cluster.Connection) bool { return c.Remote.Addr() == addr && c.State == "SYN_SENT" })
@@ -318,7 +319,7 @@ func (pc *PeerConnections) isPartitionedFromLeader(m *Member) bool {
 // addresses are former addresses of running nodes, and the lost addresses are all others.
 func (pc *PeerConnections) UnreachableAddresses() (moved, lost []string) {
 	for _, n := range pc.etcd.nodes {
-		addrs, haveMoved := pc.unreachableFrom(n)
+		addrs, haveMoved := pc.unreachablePeerAddresses(n)
 		for _, addr := range addrs {
 			if haveMoved {
 				moved = text.Add(moved, addr.String())

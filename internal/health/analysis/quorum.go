@@ -145,7 +145,7 @@ func (q *Quorum) Current() quorum.VoteResult {
 	// Listing the members requires quorum.
 	hasListed := func(n *cluster.Node) bool { return n.Members.Known() && n.LatestEtcd().Value.Leader != "" }
 	voters := q.countVotes(quorum.Pending)
-	voters.Unverified = nil // members that follow a leader reach it
+	voters.Unverified = nil // a member that follows a leader can reach that leader
 	if answer := voters.Without(); answer != quorum.Lost || !slices.ContainsFunc(etcd.nodes, hasListed) {
 		return answer
 	}
@@ -158,7 +158,8 @@ func (q *Quorum) Without(names ...string) quorum.VoteResult {
 	return q.Voters.Without(q.memberIDs(names)...)
 }
 
-// Remaining returns how many members can follow one leader without the given nodes or members: at least, and at most.
+// Remaining returns the minimum and maximum number of members that can follow one leader if the given nodes
+// or members are down.
 func (q *Quorum) Remaining(names ...string) (certain, most int) {
 	return q.Voters.Remaining(q.memberIDs(names)...)
 }

@@ -25,11 +25,11 @@ type Samples struct {
 // Elections returns an upper bound for the number of leader elections between the samples. Each election
 // starts a new term.
 func (s Samples) Elections() int {
-	return int(s.TermAfter - min(s.TermBefore, s.TermAfter)) //nolint:gosec // few
+	return int(s.TermAfter - min(s.TermBefore, s.TermAfter)) //nolint:gosec // the number of elections is small
 }
 
-// etcdBefore returns the earlier sample of the node's etcd status, if the node was queried twice.
-func (s *Nodes) etcdBefore(n *cluster.Node) cluster.Fact[cluster.EtcdStatus] {
+// earlierEtcdStatus returns the earlier sample of the node's etcd status, if the node was queried twice.
+func (s *Nodes) earlierEtcdStatus(n *cluster.Node) cluster.Fact[cluster.EtcdStatus] {
 	if n.EtcdLater.Reason != cluster.NotAsked {
 		return n.Etcd
 	}
@@ -52,7 +52,7 @@ func (s *Etcd) compareSamples() {
 	var leadersBefore, leadersAfter []string
 	var both []*cluster.Node
 	for _, n := range s.nodes {
-		before, knownBefore := s.etcdBefore(n).Get()
+		before, knownBefore := s.earlierEtcdStatus(n).Get()
 		after, knownAfter := n.LatestEtcd().Get()
 		isForeign := len(s.listed) > 0 && !containsMember(s.listed, after.MemberID)
 		if !knownBefore || !knownAfter || isForeign {
@@ -78,7 +78,7 @@ func (s *Etcd) compareSamples() {
 	for _, n := range both {
 		switch after := n.LatestEtcd().Value.Index; {
 		case after >= then:
-		case after == s.etcdBefore(n).Value.Index:
+		case after == s.earlierEtcdStatus(n).Value.Index:
 			r.Stalled = append(r.Stalled, n.Name)
 		default:
 			r.Lagging = append(r.Lagging, n.Name)

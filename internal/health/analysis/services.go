@@ -35,7 +35,7 @@ const (
 	PortInUse          FailureCause = "portTaken"   // another process is using the port
 	WrongTime          FailureCause = "wrongTime"   // a certificate has expired or is not yet valid
 	InvalidArgument    FailureCause = "arguments"   // an argument or setting is rejected
-	UsageOnly          FailureCause = "usage"       // like InvalidArgument, but only the usage text is left of the error
+	UsageOnly          FailureCause = "usage"       // an argument is rejected, but the log shows only the usage text
 	Outdated           FailureCause = "outdated"    // the member's etcd version is older than the cluster's
 	TooManyLearners    FailureCause = "learners"    // the data has more learners than etcd allows
 	DataCorrupt        FailureCause = "dataBroken"  // etcd cannot start with its data; a broken Raft snapshot alone is not fatal
@@ -157,8 +157,8 @@ var errorNoise = regexp.MustCompile(strings.Join([]string{
 }, "|"))
 
 // ShortenError removes the unhelpful parts of an error message. It prefers a program's last log line to its
-// exit status. Of a long chain of wrapped errors, it keeps the first, which names the operation, and the last
-// ones, which name the cause.
+// exit status. A long chain of wrapped errors is reduced to the outermost error, which names the operation,
+// and the innermost errors, which name the cause.
 func ShortenError(why string) string {
 	const longError = 200 // bytes
 	why = errorNoise.ReplaceAllString(strings.NewReplacer(`\n`, " ", "\n", " ", `\`, "").Replace(why), "${before}")
@@ -181,12 +181,12 @@ const healthDelay = 45 * time.Second
 // is healthy by now.
 func (s *Etcd) IsHealthStale(n *cluster.Node) bool {
 	since := Service(n, "etcd").Since
-	return s.HasHealthyMember(n) && !since.IsZero() && s.Clocks.Since(n, since) < healthDelay && OnlyUnmetConditions(n, "services: etcd")
+	return s.HasHealthyMember(n) && !since.IsZero() && s.Clocks.Since(n, since) < healthDelay && HasOnlyUnmetConditions(n, "services: etcd")
 }
 
-// OnlyUnmetConditions reports whether the node has unmet readiness conditions, and each contains one of the
+// HasOnlyUnmetConditions reports whether the node has unmet readiness conditions, and each contains one of the
 // substrings.
-func OnlyUnmetConditions(n *cluster.Node, words ...string) bool {
+func HasOnlyUnmetConditions(n *cluster.Node, words ...string) bool {
 	isOther := func(unmet string) bool {
 		return !slices.ContainsFunc(words, func(word string) bool { return strings.Contains(unmet, word) })
 	}
@@ -197,7 +197,7 @@ func OnlyUnmetConditions(n *cluster.Node, words ...string) bool {
 // kubelet run without a default route (services/etcd.go and services/kubelet.go in v1.14.1
 // internal/app/machined/pkg/system).
 func LacksOnlyRoute(n *cluster.Node) bool {
-	return OnlyUnmetConditions(n, "waiting on: connectivity") && (Service(n, "etcd").State == "Running" || Service(n, "kubelet").State == "Running")
+	return HasOnlyUnmetConditions(n, "waiting on: connectivity") && (Service(n, "etcd").State == "Running" || Service(n, "kubelet").State == "Running")
 }
 
 // IsReady reports whether Talos considers the node ready, or would if the node had a default route.

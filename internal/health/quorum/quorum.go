@@ -35,7 +35,8 @@ func (v Voters) Majority() int {
 	return Size(len(v.Votes))
 }
 
-// Remaining returns how many voters can follow one leader while the given voters are down: at least, and at most.
+// Remaining returns the minimum and maximum number of voters that can follow one leader while the given
+// voters are down.
 func (v Voters) Remaining(down ...string) (certain, most int) {
 	for leader, leads := range v.Votes {
 		if leads == Lost || slices.Contains(down, leader) {

@@ -39,7 +39,8 @@ func (s Step) Text() string { return s.text }
 // IsCommand reports whether the text can be pasted into a shell.
 func (s Step) IsCommand() bool { return s.isCommand }
 
-// Proof is the reason why no milder step helps. The zero value proves nothing.
+// Proof is the justification for a disruptive step: the reason why no less disruptive step would help. The
+// zero value justifies no step.
 type Proof struct {
 	isSeen    bool
 	condition string

@@ -110,7 +110,7 @@ func nodeAddressTakenSymptom(n *cluster.Node, peers, addresses []string) Symptom
 				advise("Find and stop the workload that adds the %s, such as kube-vip or another Service load balancer:", noun),
 				command("kubectl get pods -A -o wide"),
 				advise("Do not bootstrap, recover or reset any node."),
-				on.d.dropAddresses(n),
+				on.d.dropAddressesSteps(n),
 			),
 		}
 	}}

@@ -72,7 +72,7 @@ func describeAgentMissing(on scope) message {
 		Evidence: "Other control plane nodes run an agent.",
 		Impact: fmt.Sprintf("While %s is the etcd leader, the VIP will be down for up to %s if another node owns the VIP and crashes.",
 			on.plural(on.names(), "one of these nodes"), vipLeaseTTL(on.d)),
-		Fix: inspectAgentPods(),
+		Fix: inspectAgentPodsSteps(),
 	}
 }
 
@@ -85,13 +85,13 @@ func agentMissingOnLeaderSymptom(withoutAgent []string, leader, owner string) Sy
 				Summary:  fmt.Sprintf("the etcd leader %s has no fast failover agent", leader),
 				Evidence: fmt.Sprintf("No agent runs on %s. Only the agent on the etcd leader's node moves the VIP.", on.names()),
 				Impact:   fmt.Sprintf("If the VIP owner %s crashes, the VIP will be down for up to %s.", owner, vipLeaseTTL(on.d)),
-				Fix:      inspectAgentPods(),
+				Fix:      inspectAgentPodsSteps(),
 			}
 		},
 	}
 }
 
-func inspectAgentPods() []remedy.Step {
+func inspectAgentPodsSteps() []remedy.Step {
 	return fix(
 		advise("Find out why the agent pod is not running:"),
 		command("kubectl -n kube-system get pods -o wide -l app=vipctl-agent"),

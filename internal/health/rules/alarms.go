@@ -50,7 +50,7 @@ func checkEtcdAlarms(d *Diagnosis, found *Symptoms) {
 			nodes = []string{m.Node.Name}
 		}
 		mayBeUp := d.Nodes.NamesOf(func(n *cluster.Node) bool { return !d.Etcd.Liveness.IsDown(n) })
-		found.report(d, Symptom{symptomType: alarmActive, nodes: nodes, describe: describeAlarm(d, alarm)}).blockOn(mayBeUp)
+		found.report(d, Symptom{symptomType: alarmActive, nodes: nodes, describe: describeAlarm(d, alarm)}).setBlockedNodes(mayBeUp)
 	}
 }
 
@@ -84,22 +84,22 @@ func describeAlarm(d *Diagnosis, alarm cluster.Alarm) func(scope) message {
 	return func(on scope) message {
 		m := message{
 			Summary:     fmt.Sprintf("%s raised a %s alarm", source, alarm.Alarm),
-			Impact:      joinSentences(append([]string{"etcd grants no new leases."}, remainingFailovers(d, alarm)...)),
+			Impact:      joinSentences(append([]string{"etcd grants no new leases."}, describeRemainingFailovers(d, alarm)...)),
 			BlockReason: fmt.Sprintf("etcd grants no new leases during a %s alarm, so the node could not rejoin the VIP election", alarm.Alarm),
 		}
 		if analysis.IsCorrupt(alarm) {
-			m.Fix = clearCorruptAlarm(d, on, alarm)
+			m.Fix = corruptAlarmFix(d, on, alarm)
 		} else {
-			m.Fix = clearSpaceAlarm(d, on)
+			m.Fix = spaceAlarmFix(d, on)
 		}
 		return m
 	}
 }
 
-// remainingFailovers returns a sentence for each owned VIP that states how often it can still fail
+// describeRemainingFailovers returns a sentence for each owned VIP that states how often it can still fail
 // over: once for each node that already has a lease. During a CORRUPT alarm, etcd also refuses to
 // revoke leases, so the VIP stays with its owner (v3.6.12 server/etcdserver/apply/corrupt.go).
-func remainingFailovers(d *Diagnosis, alarm cluster.Alarm) (sentences []string) {
+func describeRemainingFailovers(d *Diagnosis, alarm cluster.Alarm) (sentences []string) {
 	for _, v := range d.VIPs {
 		if len(v.Owners) == 0 {
 			continue
@@ -117,12 +117,12 @@ func remainingFailovers(d *Diagnosis, alarm cluster.Alarm) (sentences []string) 
 	return sentences
 }
 
-// clearCorruptAlarm returns steps that replace the divergent data and then disarm the alarm, which
+// corruptAlarmFix returns steps that replace the divergent data and then disarm the alarm, which
 // never clears automatically. They start with an etcd snapshot, because the other members' data may
 // be damaged too.
-func clearCorruptAlarm(d *Diagnosis, on scope, alarm cluster.Alarm) []remedy.Step {
+func corruptAlarmFix(d *Diagnosis, on scope, alarm cluster.Alarm) []remedy.Step {
 	if alarm.MemberID == "" {
-		return clearUnattributedCorruptAlarm(on)
+		return unattributedCorruptAlarmFix(on)
 	}
 	backUp := fix(advise("Take an etcd snapshot first:"), talosctl(on.otherAddress(), "etcd snapshot etcd.db"))
 	disarm := talosctl(on.otherAddress(), "etcd alarm disarm")
@@ -131,7 +131,7 @@ func clearCorruptAlarm(d *Diagnosis, on scope, alarm cluster.Alarm) []remedy.Ste
 	if m == nil || m.Node == nil {
 		return fix(backUp, advise("After the corrupt member has been removed or resynchronized, disarm the alarm:"), disarm)
 	}
-	rejoin := d.rejoin(m.Node, remedy.Seen())
+	rejoin := d.rejoinSteps(m.Node, remedy.Seen())
 	if len(rejoin) == 0 {
 		return fix(
 			backUp,
@@ -148,9 +148,9 @@ func clearCorruptAlarm(d *Diagnosis, on scope, alarm cluster.Alarm) []remedy.Ste
 	)
 }
 
-// clearUnattributedCorruptAlarm handles an alarm without a member ID, which means that no quorum of
-// members has the same data (checkPeerHashes in etcd v3.7.4 server/etcdserver/corrupt.go).
-func clearUnattributedCorruptAlarm(on scope) []remedy.Step {
+// unattributedCorruptAlarmFix returns the steps for a CORRUPT alarm without a member ID. Such an alarm means
+// that no quorum of members has the same data (checkPeerHashes in etcd v3.7.4 server/etcdserver/corrupt.go).
+func unattributedCorruptAlarmFix(on scope) []remedy.Step {
 	backUp := advise("Take an etcd snapshot of each member first:")
 	for _, address := range on.reachableAddresses() {
 		backUp = fix(backUp, talosctl([]string{address}, "etcd snapshot %s", address+".db"))
@@ -166,18 +166,18 @@ func clearUnattributedCorruptAlarm(on scope) []remedy.Step {
 	)
 }
 
-// clearSpaceAlarm returns steps that free space in the databases and disarm the alarm.
-func clearSpaceAlarm(d *Diagnosis, on scope) []remedy.Step {
+// spaceAlarmFix returns steps that free space in the databases and disarm the alarm.
+func spaceAlarmFix(d *Diagnosis, on scope) []remedy.Step {
 	steps := fix(
 		advise("Defragment the members one at a time:"),
-		talosctlEach(on.reachableAddresses(), "etcd defrag"),
+		talosctlPerAddress(on.reachableAddresses(), "etcd defrag"),
 		advise("Then disarm the alarm:"),
 		talosctl(on.otherAddress(), "etcd alarm disarm"),
 	)
 	if d.Nodes.Count(analysis.IsFullOfData) == 0 {
 		return steps
 	}
-	return fix(steps, raiseQuota(on, "Live data fills the quota, so the alarm will soon return. Increase"))
+	return fix(steps, raiseQuotaSteps(on, "Live data fills the quota, so the alarm will soon return. Increase"))
 }
 
 func describeNearlyFullDatabase(n *cluster.Node) func(scope) message {
@@ -189,24 +189,24 @@ func describeNearlyFullDatabase(n *cluster.Node) func(scope) message {
 		}
 		if analysis.IsFullOfData(n) {
 			m.Evidence = fmt.Sprintf("Live data takes up more than 80%% of the %d MiB quota.", quotaMiB)
-			m.Fix = raiseQuota(on, "Defragmentation would not free enough space. Increase")
+			m.Fix = raiseQuotaSteps(on, "Defragmentation would not free enough space. Increase")
 			return m
 		}
 		m.Evidence = fmt.Sprintf("The quota is %d MiB.", quotaMiB)
 		m.Fix = fix(
 			advise("Defragment the members one at a time:"),
-			talosctlEach(on.addresses(), "etcd defrag"),
-			raiseQuota(on, "If defragmentation does not free enough space, increase"),
+			talosctlPerAddress(on.addresses(), "etcd defrag"),
+			raiseQuotaSteps(on, "If defragmentation does not free enough space, increase"),
 		)
 		return m
 	}
 }
 
-// raiseQuota returns the steps that raise the database quota. lead is the instruction up to the name of the setting.
-func raiseQuota(on scope, lead string) []remedy.Step {
+// raiseQuotaSteps returns the steps that raise the database quota. lead is the instruction up to the name of the setting.
+func raiseQuotaSteps(on scope, lead string) []remedy.Step {
 	return fix(
 		advise("%s quota-backend-bytes in cluster.etcd.extraArgs:", lead),
-		talosctlEach(on.reachableAddresses(), "edit machineconfig"),
+		talosctlPerAddress(on.reachableAddresses(), "edit machineconfig"),
 		advise(rebootToApplyEtcdSettings),
 	)
 }

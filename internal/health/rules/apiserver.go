@@ -53,7 +53,8 @@ var (
 	apiRestarting    = &symptomType{Check: APIServerReady, Severity: Warn, needs: apiServerNeeds | localAPIServer}
 	apiPodsInvisible = &symptomType{Check: APIServerReady, Severity: Note}
 
-	// In these three, the kube-apiserver may be working although this machine cannot reach it.
+	// With the following three symptom types, the kube-apiserver may be working although this machine cannot
+	// reach it.
 	apiPortBlocked = &symptomType{Check: APIServerReady, Severity: Note}
 	apiRefusesHere = &symptomType{Check: APIServerReady, Severity: Fail, breaks: localAPIServer, needs: apiServerNeeds}
 	apiSilentHere  = withSeverity(Unknown, apiRefusesHere)
@@ -89,7 +90,7 @@ func checkAPIServers(d *Diagnosis, found *Symptoms) {
 				describe: func(on scope) message { return describeAllAPIServersDown(on, state.evidence) },
 			})
 		case state.kind != nil:
-			reportAPIServer(d, found, n, state)
+			reportAPIServerSymptom(d, found, n, state)
 		case state.Serves == Pass && analysis.IsPortBlocked(n.APIServer, n.Reachable.Known()):
 			found.report(d, Symptom{symptomType: apiPortBlocked, nodes: []string{n.Name}, describe: describeBlockedAPIPort})
 		}
@@ -143,7 +144,7 @@ func reportOOMKill(d *Diagnosis, found *Symptoms, n *cluster.Node) {
 	}
 	var handover []remedy.Step
 	if d.Nodes.Count(isKilled) == 1 {
-		handover = handOverVIPs(d, n)
+		handover = allVIPsHandoverSteps(d, n)
 	}
 	found.report(d, Symptom{
 		symptomType: kind, nodes: []string{n.Name},
@@ -168,7 +169,7 @@ func reportEarlierOOMKills(d *Diagnosis, found *Symptoms) {
 		return message{
 			Summary: fmt.Sprintf("the kube-apiserver on %s was OOM-killed earlier", on.names()),
 			Evidence: fmt.Sprintf("The last OOM kill was %s ago, and the same client load can cause another. "+
-				"To see the memory usage, run talosctl -n %s processes --sort rss.", roughlyInSeconds(latest), text.ShellJoin(on.firstAddress())),
+				"To see the memory usage, run talosctl -n %s processes --sort rss.", formatRoughDuration(latest), text.ShellJoin(on.firstAddress())),
 		}
 	}})
 }
@@ -181,19 +182,19 @@ func reportAPIServerRestarts(d *Diagnosis, found *Symptoms, n *cluster.Node) {
 	found.report(d, Symptom{symptomType: apiRestarting, nodes: []string{n.Name}, describe: func(on scope) message {
 		m := message{
 			Summary:  fmt.Sprintf("the kube-apiserver on %s keeps restarting", on.names()),
-			Evidence: fmt.Sprintf("The container has restarted %d times, most recently %s ago.", n.StaticPod.Value.Restarts, roughlyInSeconds(ago)),
+			Evidence: fmt.Sprintf("The container has restarted %d times, most recently %s ago.", n.StaticPod.Value.Restarts, formatRoughDuration(ago)),
 			Impact:   "While the node owns the VIP, the Kubernetes API is down during each restart.",
 		}
 		if analysis.HasRelease(n, talosOOMHandlerSince) {
 			m.Fix = fix(advise("Check whether Talos killed the kube-apiserver to free memory:"), talosctl(on.addresses(), "get oomactions"))
 		}
-		m.Fix = fix(m.Fix, readServiceLog(on, "kubelet"))
+		m.Fix = fix(m.Fix, readServiceLogSteps(on, "kubelet"))
 		return m
 	}})
 }
 
-// reportAPIServer reports the symptom of a kube-apiserver whose state has a symptom type.
-func reportAPIServer(d *Diagnosis, found *Symptoms, n *cluster.Node, state Server) *Symptom {
+// reportAPIServerSymptom reports the symptom of a kube-apiserver whose state has a symptom type.
+func reportAPIServerSymptom(d *Diagnosis, found *Symptoms, n *cluster.Node, state Server) *Symptom {
 	return found.report(d, Symptom{
 		symptomType: state.kind,
 		nodes:       []string{n.Name},
@@ -202,7 +203,7 @@ func reportAPIServer(d *Diagnosis, found *Symptoms, n *cluster.Node, state Serve
 			m := describeAPIServer(on, state.kind)
 			m.Evidence = state.evidence
 			if state.Serves == Fail {
-				m.Fix = fix(m.Fix, recoverAPIServers(on, state.kind))
+				m.Fix = fix(m.Fix, apiServerRecoverySteps(on, state.kind))
 			}
 			return m
 		},
@@ -237,17 +238,17 @@ func describeAPIServer(on scope, kind *symptomType) message {
 	}
 }
 
-// recoverAPIServers returns the steps that move the VIPs away from failed kube-apiservers and then
+// apiServerRecoverySteps returns the steps that move the VIPs away from failed kube-apiservers and then
 // find the cause.
-func recoverAPIServers(on scope, kind *symptomType) (steps []remedy.Step) {
+func apiServerRecoverySteps(on scope, kind *symptomType) (steps []remedy.Step) {
 	if len(on.nodes) == 0 {
 		return nil
 	}
 	for _, name := range slices.Backward(on.nodes) {
-		steps = fix(steps, handOverVIPs(on.d, on.d.Snapshot.Node(name)))
+		steps = fix(steps, allVIPsHandoverSteps(on.d, on.d.Snapshot.Node(name)))
 	}
 	if kind != apiPortFiltered && !hasSpecificCause(kind) {
-		steps = fix(steps, readAPIServerLog(on))
+		steps = fix(steps, readAPIServerLogSteps(on))
 	}
 	first := on.d.Snapshot.Node(on.nodes[0])
 	if isHung := kind == apiUnresponsive && analysis.KubeAPILayer(first.APIServer) == analysis.PortOpen; isHung {
@@ -273,7 +274,7 @@ func recoverAPIServers(on scope, kind *symptomType) (steps []remedy.Step) {
 	return steps
 }
 
-func readAPIServerLog(on scope) []remedy.Step {
+func readAPIServerLogSteps(on scope) []remedy.Step {
 	return fix(
 		advise("Find the ID of the kube-apiserver container, then check its log:"),
 		talosctl(on.firstAddress(), "containers -k"),
@@ -289,7 +290,7 @@ func describeAllAPIServersDown(on scope, evidence string) message {
 		Fix: fix(
 			advise("Retry in 30s. Talos restarts all kube-apiservers when their configuration changes."),
 			advise("If the problem persists, review recent changes to cluster.apiServer, which is the same on every node."),
-			readAPIServerLog(on),
+			readAPIServerLogSteps(on),
 			advise("Common causes are a flag that this Kubernetes version does not support, a failing webhook, and a client that overloads the API."),
 		),
 	}
@@ -386,8 +387,8 @@ func describeInvisiblePods(scope) message {
 	}
 }
 
-// roughlyInSeconds formats a duration approximately, without fractions of a second.
-func roughlyInSeconds(duration time.Duration) string {
+// formatRoughDuration formats a duration approximately, without fractions of a second.
+func formatRoughDuration(duration time.Duration) string {
 	return text.Roughly(duration.Round(time.Second))
 }
 

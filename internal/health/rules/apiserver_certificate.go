@@ -56,7 +56,7 @@ func expiringCertificateSymptom(n *cluster.Node, expiry time.Time) Symptom {
 	return Symptom{symptomType: certificateExpiring, nodes: []string{n.Name}, describe: func(on scope) message {
 		return message{
 			Summary: fmt.Sprintf("the serving certificate of %s expires on %s", on.names(), expiry.UTC().Format(time.DateOnly)),
-			Fix:     inspectCertificateRenewal(on),
+			Fix:     inspectCertificateRenewalSteps(on),
 		}
 	}}
 }
@@ -65,11 +65,11 @@ func describeExpiredServingCertificate(on scope) message {
 	return message{
 		Summary: fmt.Sprintf("the serving certificate of %s has expired", on.names()),
 		Impact:  "Clients refuse to connect to the kube-apiserver.",
-		Fix:     inspectCertificateRenewal(on),
+		Fix:     inspectCertificateRenewalSteps(on),
 	}
 }
 
-func inspectCertificateRenewal(on scope) []remedy.Step {
+func inspectCertificateRenewalSteps(on scope) []remedy.Step {
 	return fix(
 		advise("Talos normally renews the certificate after six months. Find out why the renewal failed:"),
 		talosctl(on.addresses(), "logs controller-runtime"),
@@ -80,11 +80,11 @@ func loopbackCertificateSymptom(n *cluster.Node, uptime time.Duration) Symptom {
 	return Symptom{
 		symptomType: loopbackCertificateAging, nodes: []string{n.Name}, mergeKey: "any uptime",
 		describe: func(on scope) message {
-			reboot := on.d.reboot(n, remedy.OnlyIf("the node runs Kubernetes 1.32 or older"), "Reboot the node to restart the kube-apiserver:")
+			reboot := on.d.guardedRebootSteps(n, remedy.OnlyIf("the node runs Kubernetes 1.32 or older"), "Reboot the node to restart the kube-apiserver:")
 			return message{
 				Summary: fmt.Sprintf("the kube-apiserver on %s has been running for %.0f days", on.names(), uptime.Hours()/24),
 				Impact:  "In Kubernetes 1.32 and older, the kube-apiserver's loopback certificate expires after a year. New pods then fail.",
-				Fix:     oneAtATime(on, n, reboot),
+				Fix:     waitForPreviousNodeSteps(on, n, reboot),
 			}
 		},
 	}

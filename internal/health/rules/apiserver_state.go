@@ -14,8 +14,8 @@ import (
 // indicates a failure, which is weaker than analysis.IsServerReady.
 type Server struct {
 	Serves   Status       // Pass, Fail or Unknown
-	kind     *symptomType // nil if nothing is wrong, or nothing is known
-	evidence string       // in full sentences
+	kind     *symptomType // the symptom type; nil if the kube-apiserver is healthy or its state is unknown
+	evidence string       // the supporting observations, in full sentences
 }
 
 func failedServer(kind *symptomType, evidence string) Server {
@@ -46,11 +46,11 @@ func (d *Diagnosis) ServerOf(n *cluster.Node) Server {
 	case probe.Answered && !analysis.IsServingStatus(probe.Status):
 		return failedServer(apiNotReady, fmt.Sprintf("/readyz returned HTTP %d.", probe.Status))
 	case !probe.Answered && d.Nodes.APIServers.LacksPod(n):
-		return serverWithoutPod(d, n)
+		return evaluateServerWithoutPod(d, n)
 	case hasAPIProbeFailed(n):
-		return unresponsiveServer(d, n)
+		return evaluateUnresponsiveServer(d, n)
 	default:
-		return serverByPodStatus(n)
+		return evaluateServerByPodStatus(n)
 	}
 }
 
@@ -60,7 +60,7 @@ func hasAPIProbeFailed(n *cluster.Node) bool {
 	return wasProbed && !n.APIServer.Value.Answered && !n.APIServer.Value.HandshakeOnly()
 }
 
-func serverWithoutPod(d *Diagnosis, n *cluster.Node) Server {
+func evaluateServerWithoutPod(d *Diagnosis, n *cluster.Node) Server {
 	if n.APIServerPort.Reason == cluster.Absent && d.Etcd.HasHealthyMember(n) {
 		return failedServer(apiPodNotDefined, "The node's etcd member is healthy, but the kubelet has no static pod for the kube-apiserver.")
 	}
@@ -74,8 +74,8 @@ func serverWithoutPod(d *Diagnosis, n *cluster.Node) Server {
 	}
 }
 
-// unresponsiveServer distinguishes a failed kube-apiserver from a network problem between this machine and the node.
-func unresponsiveServer(d *Diagnosis, n *cluster.Node) Server {
+// evaluateUnresponsiveServer distinguishes a failed kube-apiserver from a network problem between this machine and the node.
+func evaluateUnresponsiveServer(d *Diagnosis, n *cluster.Node) Server {
 	hasBadPath := analysis.LosesPackets(n) || d.Nodes.Paths.HasHighLatency(n)
 	if hasBadPath && !analysis.IsServerUnready(n) { // the network problem has its own symptom
 		return Server{Serves: Unknown}
@@ -85,7 +85,7 @@ func unresponsiveServer(d *Diagnosis, n *cluster.Node) Server {
 	// If another kube-apiserver is already unready, all of them may be restarting, and the ready status is stale.
 	mayAllRestart := isRefused && d.Nodes.Count(analysis.IsServerUnready) > 0
 	responding := d.Nodes.Count(func(other *cluster.Node) bool { return other.APIServer.Value.Answered })
-	readyStatus := reportedReadiness(n)
+	readyStatus := readinessEvidence(n)
 	if len(d.Snapshot.Nodes) < 2 || responding > 0 || readyStatus == "" || mayAllRestart {
 		return failedServer(apiUnresponsive, failure)
 	}
@@ -96,8 +96,8 @@ func unresponsiveServer(d *Diagnosis, n *cluster.Node) Server {
 	return Server{Serves: Unknown, kind: kind, evidence: joinSentences([]string{failure, readyStatus})}
 }
 
-// reportedReadiness returns the evidence, apart from its port, that a kube-apiserver is ready, or "" if there is none.
-func reportedReadiness(n *cluster.Node) string {
+// readinessEvidence returns the evidence, apart from its port, that a kube-apiserver is ready, or "" if there is none.
+func readinessEvidence(n *cluster.Node) string {
 	pod, hasPodStatus := n.StaticPod.Get()
 	if pod.Ready {
 		return "However, the kubelet reports that the kube-apiserver pod is ready."
@@ -108,8 +108,8 @@ func reportedReadiness(n *cluster.Node) string {
 	return ""
 }
 
-// serverByPodStatus evaluates a kube-apiserver whose port proves neither readiness nor a failure.
-func serverByPodStatus(n *cluster.Node) Server {
+// evaluateServerByPodStatus evaluates a kube-apiserver whose port proves neither readiness nor a failure.
+func evaluateServerByPodStatus(n *cluster.Node) Server {
 	pod, hasPodStatus := n.StaticPod.Get()
 	if hasPodStatus && !pod.Ready {
 		return failedServer(apiNotReady, fmt.Sprintf("The kubelet reports that the pod is not ready (phase %s).", cmp.Or(pod.Phase, "unknown")))

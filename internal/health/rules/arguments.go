@@ -56,7 +56,7 @@ func checkInvalidArguments(d *Diagnosis, found *Symptoms) {
 		}
 		describe := describeInvalidArguments(invalid)
 		if hasExited(n) {
-			describe = withRepair(describe, repairEtcd(n, analysis.InvalidArgument))
+			describe = withRepair(describe, etcdRepairFor(n, analysis.InvalidArgument))
 		}
 		found.report(d, Symptom{symptomType: t, nodes: []string{n.Name}, describe: describe})
 	}
@@ -98,7 +98,7 @@ func describeInvalidArguments(arguments []string) func(scope) message {
 			Summary:     fmt.Sprintf("etcd on %s has %s", on.names(), text.Verb(arguments, "an invalid argument", "invalid arguments")),
 			Evidence:    fmt.Sprintf("cluster.etcd.extraArgs contains %s.", text.List(arguments)),
 			Impact:      "etcd cannot start with this configuration. A member that is still running will fail at its next restart.",
-			Fix:         fixServiceFailure(on, "etcd", analysis.InvalidArgument),
+			Fix:         serviceFailureFix(on, "etcd", analysis.InvalidArgument),
 			BlockReason: fmt.Sprintf("etcd would not restart until you correct %s in cluster.etcd.extraArgs", text.List(arguments)),
 		}
 	}
@@ -121,7 +121,7 @@ func describeRemovedFlags(flags []string, release int) func(scope) message {
 		return message{
 			Summary:     fmt.Sprintf("etcd on %s is configured with %s", on.names(), text.Verb(flags, "a removed flag", "removed flags")),
 			Evidence:    removedFlagsEvidence(flags, release),
-			Fix:         removeEtcdFlags(on, flags),
+			Fix:         removeEtcdFlagsSteps(on, flags),
 			BlockReason: fmt.Sprintf("etcd would not restart until you remove %s from cluster.etcd.extraArgs", text.List(flags)),
 		}
 	}
@@ -133,7 +133,7 @@ func describeDeprecatedFlags(flags []string, release int) func(scope) message {
 			Summary:     fmt.Sprintf("etcd on %s is configured with %s", on.names(), text.Verb(flags, "a deprecated flag", "deprecated flags")),
 			Evidence:    removedFlagsEvidence(flags, release),
 			Impact:      fmt.Sprintf("etcd will not start after an upgrade to Talos 1.%d.", release),
-			Fix:         removeEtcdFlags(on, flags),
+			Fix:         removeEtcdFlagsSteps(on, flags),
 			BlockReason: fmt.Sprintf("etcd would not start on Talos 1.%d or later until you remove %s from cluster.etcd.extraArgs", release, text.List(flags)),
 		}
 	}
@@ -143,11 +143,11 @@ func removedFlagsEvidence(flags []string, release int) string {
 	return fmt.Sprintf("cluster.etcd.extraArgs contains %s, which etcd rejects in Talos 1.%d and later.", text.List(flags), release)
 }
 
-// removeEtcdFlags returns the steps that remove flags, and names their replacements if there are any.
-func removeEtcdFlags(on scope, flags []string) []remedy.Step {
+// removeEtcdFlagsSteps returns the steps that remove flags, and names their replacements if there are any.
+func removeEtcdFlagsSteps(on scope, flags []string) []remedy.Step {
 	steps := fix(
 		advise("Remove %s from cluster.etcd.extraArgs:", text.List(flags)),
-		talosctlEach(on.addresses(), "edit machineconfig"),
+		talosctlPerAddress(on.addresses(), "edit machineconfig"),
 	)
 	var replacements []string
 	for _, name := range flags {

@@ -9,7 +9,7 @@ import (
 
 // blockRule names the actions that a symptom makes unsafe. The zero value blocks nothing.
 type blockRule struct {
-	actions   []string // the names that can-i takes
+	actions   []string // action names, as passed to "vipctl can-i"
 	certainty Status   // Fail if the action would do harm, or Unknown if it might
 }
 
@@ -25,7 +25,7 @@ var (
 func (d *Diagnosis) Blocking(action, node string) Symptoms {
 	var blocking Symptoms
 	for _, f := range d.Symptoms() {
-		if f.Blocks(action) && slices.Contains(f.blockedOn(), node) {
+		if f.Blocks(action) && slices.Contains(f.effectiveBlockedNodes(), node) {
 			blocking = append(blocking, f)
 		}
 	}
@@ -51,16 +51,16 @@ func (d *Diagnosis) BlocksCertainly(f *Symptom, node string) bool {
 	return f.blocks.certainty == Fail && !mayBeDown
 }
 
-// blockedOn returns the nodes on which the symptom blocks actions.
-func (f *Symptom) blockedOn() []string {
+// effectiveBlockedNodes returns the nodes on which the symptom blocks actions.
+func (f *Symptom) effectiveBlockedNodes() []string {
 	if f.blockedNodes != nil {
 		return f.blockedNodes
 	}
 	return f.nodes
 }
 
-// blockOn makes the symptom block actions on the given nodes instead of its own.
-func (f *Symptom) blockOn(nodes []string) *Symptom {
+// setBlockedNodes makes the symptom block actions on the given nodes instead of its own.
+func (f *Symptom) setBlockedNodes(nodes []string) *Symptom {
 	f.blockedNodes = append(append([]string{}, f.blockedNodes...), nodes...)
 	return f
 }

@@ -47,7 +47,8 @@ func checkBootstrapped(d *Diagnosis, found *Symptoms) {
 	found.report(d, Symptom{symptomType: notBootstrapped, describe: describe})
 }
 
-// isBootingWithoutEtcd covers snapshots that have the machine stage but no services.
+// isBootingWithoutEtcd reports whether the machine stage shows a booting node whose etcd is not running. It
+// is used for snapshots that have no service list.
 func isBootingWithoutEtcd(n *cluster.Node) bool {
 	return n.Services.Reason == cluster.NotAsked && n.Stage.Value.Stage == "booting" && analysis.IsEtcdStopped(n)
 }
@@ -74,7 +75,7 @@ func describeNotBootstrapped(on scope) message {
 		Summary:  "etcd is waiting to be bootstrapped",
 		Evidence: "No node has etcd data.",
 		Impact:   unavailableUntilEtcdStarts,
-		Fix:      bootstrapEtcd(on),
+		Fix:      bootstrapEtcdSteps(on),
 	}
 }
 
@@ -94,12 +95,12 @@ func describePossiblyNotBootstrapped(on scope) message {
 		Impact:   unavailableUntilEtcdStarts,
 		Fix: fix(
 			advise("If the nodes have just booted, check again in a minute. etcd starts automatically if it has data."),
-			bootstrapEtcd(on),
+			bootstrapEtcdSteps(on),
 		),
 	}
 }
 
-func bootstrapEtcd(on scope) []remedy.Step {
+func bootstrapEtcdSteps(on scope) []remedy.Step {
 	return fix(
 		advise("For a new cluster, bootstrap etcd once, on one node only:"),
 		talosctl(on.otherAddress(), "bootstrap"),

@@ -11,7 +11,8 @@ func (f Symptoms) Causes(allNodes []string) (roots Symptoms) {
 		unlinked.cause, unlinked.consequences = nil, nil
 		all[i] = &unlinked
 	}
-	// Going backward makes the earlier of two symptoms that explain each other the cause.
+	// The symptoms are visited in reverse order, so that if two symptoms explain each other, the earlier
+	// symptom becomes the cause.
 	for _, symptom := range slices.Backward(all) {
 		symptom.cause = all.causeOf(symptom, allNodes)
 	}

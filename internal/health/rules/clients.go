@@ -60,7 +60,7 @@ func checkClusterEndpoint(d *Diagnosis, found *Symptoms) {
 	}
 
 	endpoint := resolvedClusterEndpoint(d)
-	if len(configured) == 1 && !checkClientPath(d, found, endpoint, pointEndpointAtVIP) && bypassesVIPs(d, endpoint) {
+	if len(configured) == 1 && !checkClientPath(d, found, endpoint, pointEndpointAtVIPSteps) && bypassesVIPs(d, endpoint) {
 		if node := d.Nodes.ClientEndpoints.OnlyNodeAt(endpoint.Addresses); node != "" {
 			found.report(d, endpointIsSingleNodeSymptom(endpoint, node))
 		} else if len(endpoint.Addresses) > 0 {
@@ -85,7 +85,7 @@ func checkKubeconfigServer(d *Diagnosis, found *Symptoms) {
 		return
 	}
 	server, endpoint := *d.Snapshot.Kubeconfig, resolvedClusterEndpoint(d)
-	if slices.ContainsFunc(server.Addresses, netip.Addr.IsLoopback) { // a tunnel
+	if slices.ContainsFunc(server.Addresses, netip.Addr.IsLoopback) { // a loopback address indicates a tunnel
 		return
 	}
 	isKnown := func(addr netip.Addr) bool {
@@ -95,7 +95,7 @@ func checkKubeconfigServer(d *Diagnosis, found *Symptoms) {
 		found.report(d, kubeconfigUnknownHostSymptom(server))
 		return
 	}
-	if checkClientPath(d, found, server, fetchKubeconfig) || !bypassesVIPs(d, server) {
+	if checkClientPath(d, found, server, fetchKubeconfigSteps) || !bypassesVIPs(d, server) {
 		return
 	}
 	// A new kubeconfig only helps if the cluster endpoint is a VIP.
@@ -146,14 +146,15 @@ func checkClientPath(d *Diagnosis, found *Symptoms, endpoint cluster.Endpoint, u
 	if working == "" {
 		return false
 	}
-	return checkEndpointServes(d, found, endpoint, working, useVIP) || checkEndpointAccepts(d, found, endpoint, working)
+	return checkEndpointServes(d, found, endpoint, working, useVIP) || checkEndpointPortAndCertificates(d, found, endpoint, working)
 }
 
 // checkEndpointServes reports an endpoint that does not reach a working kube-apiserver.
 func checkEndpointServes(d *Diagnosis, found *Symptoms, endpoint cluster.Endpoint, working string, useVIP func(scope) []remedy.Step) (failed bool) {
 	if node := d.Nodes.ClientEndpoints.OnlyNodeAt(endpoint.Addresses); node != "" && d.ServerOf(d.Snapshot.Node(node)).Serves == Fail {
 		symptom := endpointNodeDownSymptom(endpoint, node, working, useVIP)
-		// If the cluster endpoint and the kubeconfig have this symptom, the kubeconfig's fallback applies.
+		// If both the cluster endpoint and the kubeconfig server have this symptom, the fallback steps for
+		// the kubeconfig are shown.
 		found.report(d, symptom).describe = symptom.describe
 		return true
 	}
@@ -177,9 +178,9 @@ func checkEndpointServes(d *Diagnosis, found *Symptoms, endpoint cluster.Endpoin
 	return true
 }
 
-// checkEndpointAccepts reports an endpoint that reaches the kube-apiservers but fails because of its
+// checkEndpointPortAndCertificates reports an endpoint that reaches the kube-apiservers but fails because of its
 // port or, for kubectl, because of the server certificate or the client certificate.
-func checkEndpointAccepts(d *Diagnosis, found *Symptoms, endpoint cluster.Endpoint, working string) (failed bool) {
+func checkEndpointPortAndCertificates(d *Diagnosis, found *Symptoms, endpoint cluster.Endpoint, working string) (failed bool) {
 	isDirect := slices.ContainsFunc(endpoint.Addresses, d.Nodes.ClientEndpoints.IsClusterAddress)
 	isPassedThrough := slices.Contains(d.Snapshot.EndpointServer.Value.Certificate.DNSNames, "kubernetes")
 	u, err := url.Parse(endpoint.Name)
@@ -302,19 +303,19 @@ func identifyForeignServer(d *Diagnosis, server cluster.APIServer, endpoint stri
 	return identity
 }
 
-// useOtherServer returns the steps that point kubectl at a working server, or nothing if server is "".
-func useOtherServer(server string) []remedy.Step {
+// useOtherServerSteps returns the steps that point kubectl at a working server, or nothing if server is "".
+func useOtherServerSteps(server string) []remedy.Step {
 	if server == "" {
 		return nil
 	}
 	return fix(advise("Until this is fixed, point kubectl at a working address:"), command("kubectl --server %s get nodes", "https://"+server))
 }
 
-func pointEndpointAtVIP(on scope) []remedy.Step {
-	return editNodes(on.reachableAddresses(), "Set %s to https://%s:", endpointSetting.location(on.d), on.server())
+func pointEndpointAtVIPSteps(on scope) []remedy.Step {
+	return editMachineConfigSteps(on.reachableAddresses(), "Set %s to https://%s:", endpointSetting.location(on.d), on.server())
 }
 
-func fetchKubeconfig(on scope) []remedy.Step {
+func fetchKubeconfigSteps(on scope) []remedy.Step {
 	return withIntro(talosctl(on.otherAddress(), "kubeconfig"), "Fetch a new kubeconfig:")
 }
 
@@ -335,7 +336,7 @@ func clusterEndpointsDifferSymptom(configured []string) Symptom {
 				Summary:  "the nodes have different cluster endpoints",
 				Evidence: fmt.Sprintf("The cluster endpoint is %s.", strings.Join(configured, ", ")),
 				Impact:   "Components on different nodes connect to different addresses.",
-				Fix:      pointEndpointAtVIP(on),
+				Fix:      pointEndpointAtVIPSteps(on),
 			}
 		},
 	}
@@ -348,7 +349,7 @@ func endpointIsSingleNodeSymptom(endpoint cluster.Endpoint, node string) Symptom
 			return message{
 				Summary:  fmt.Sprintf("the cluster endpoint points at %s, not at the VIP", node),
 				Evidence: fmt.Sprintf("The cluster endpoint is %s, which bypasses %s.", endpoint.Name, on.vips()),
-				Fix:      pointEndpointAtVIP(on),
+				Fix:      pointEndpointAtVIPSteps(on),
 			}
 		},
 	}
@@ -375,7 +376,7 @@ func endpointNotServingSymptom(endpoint cluster.Endpoint, failure, working strin
 					advise("Check the load balancer or proxy at that address. It must pass TCP through to the kube-apiservers without terminating TLS."),
 					advise("If the address belongs to an unrelated host, correct the cluster endpoint or its DNS record."),
 				),
-				Fallback: useOtherServer(working),
+				Fallback: useOtherServerSteps(working),
 			}
 		},
 	}
@@ -389,7 +390,7 @@ func endpointUnresolvedSymptom(endpoint cluster.Endpoint, working string) Sympto
 				Summary:  endpoint.Name + " does not resolve on this machine",
 				Impact:   endpointOutageImpact(working),
 				Fix:      advise("Check the DNS record and this machine's DNS servers."),
-				Fallback: useOtherServer(working),
+				Fallback: useOtherServerSteps(working),
 			}
 		},
 	}
@@ -411,7 +412,7 @@ func endpointNodeDownSymptom(endpoint cluster.Endpoint, node, working string, us
 				Impact:   endpointOutageImpact(working),
 				Effect: fmt.Sprintf("kubectl fails because %s only reaches %s. The Kubernetes API is still available at %s.",
 					endpoint.Name, on.names(), working),
-				Fallback: fix(useOtherServer(working), prevention),
+				Fallback: fix(useOtherServerSteps(working), prevention),
 			}
 		},
 	}
@@ -431,7 +432,7 @@ func endpointBackendDownSymptom(endpoint cluster.Endpoint, down []string, workin
 				Effect: fmt.Sprintf("%s probably still forwards connections to %s, so %s", endpoint.Name, on.names(), impact),
 				Fallback: fix(
 					advise("Add a health check for port %d to the load balancer. Until then, remove %s from its backends.", on.port(), on.names()),
-					useOtherServer(working),
+					useOtherServerSteps(working),
 				),
 			}
 		},
@@ -461,10 +462,10 @@ func endpointHasWrongPortSymptom(host, port, listening, working string) Symptom 
 				Evidence: fmt.Sprintf("Clients connect to port %s of %s, but the kube-apiservers listen on port %s.", port, host, listening),
 				Impact:   fmt.Sprintf("kubectl cannot connect unless another program forwards port %s.", port),
 				Fix: fix(
-					editNodes(on.reachableAddresses(), "Use port %s in %s on all nodes, including the workers:", listening, endpointSetting.location(on.d)),
-					fetchKubeconfig(on),
+					editMachineConfigSteps(on.reachableAddresses(), "Use port %s in %s on all nodes, including the workers:", listening, endpointSetting.location(on.d)),
+					fetchKubeconfigSteps(on),
 				),
-				Fallback: useOtherServer(working),
+				Fallback: useOtherServerSteps(working),
 			}
 		},
 	}
@@ -479,8 +480,8 @@ func certificateLacksNameSymptom(nodes []string, host, working string) Symptom {
 				Summary:  "the kube-apiserver certificate is not valid for " + host,
 				Evidence: fmt.Sprintf("The kubeconfig uses this name, but it is missing from the certificate on %s.", on.names()),
 				Impact:   "kubectl fails with an x509 error, although the cluster is working.",
-				Fix:      editNodes(on.reachableAddresses(), "Add %s to %s. No reboot is required:", host, sansSetting.location(on.d)),
-				Fallback: useOtherServer(working),
+				Fix:      editMachineConfigSteps(on.reachableAddresses(), "Add %s to %s. No reboot is required:", host, sansSetting.location(on.d)),
+				Fallback: useOtherServerSteps(working),
 			}
 		},
 	}
@@ -494,7 +495,7 @@ func kubeconfigIsSingleNodeSymptom(server cluster.Endpoint, node string) Symptom
 				Summary:  fmt.Sprintf("the kubeconfig points at %s, not at the VIP", node),
 				Evidence: fmt.Sprintf("The kubeconfig server is %s.", server.Name),
 				Impact:   fmt.Sprintf("kubectl fails while %s is down, even if the VIP fails over.", node),
-				Fix:      fetchKubeconfig(on),
+				Fix:      fetchKubeconfigSteps(on),
 			}
 		},
 	}
@@ -521,7 +522,7 @@ func kubeconfigRejectedSymptom(evidence string) Symptom {
 				Summary:  "the kubeconfig's client certificate is rejected",
 				Evidence: "The kube-apiservers return HTTP 401. " + evidence,
 				Impact:   "kubectl cannot authenticate, although the cluster is working.",
-				Fix:      fetchKubeconfig(on),
+				Fix:      fetchKubeconfigSteps(on),
 			}
 		},
 	}

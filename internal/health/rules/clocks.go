@@ -195,14 +195,15 @@ func clockSkewSymptom(severity *symptomType, node string, ahead float64, inSync 
 	return Symptom{symptomType: severity, nodes: []string{node}, describe: func(on scope) message {
 		return message{
 			Summary:  fmt.Sprintf("the %s on %s %s out of sync", on.plural("clock", "clocks"), on.names(), on.plural("is", "are")),
-			Evidence: fmt.Sprintf("%s %s %s %s.", on.names(), on.plural("is", "are"), clockOffset(ahead), text.List(inSync)),
+			Evidence: fmt.Sprintf("%s %s %s %s.", on.names(), on.plural("is", "are"), formatClockOffset(ahead), text.List(inSync)),
 			Impact:   impact,
 			Fix:      fix(advise("Compare each node's clock with its time server:"), talosctl(on.reachableAddresses(), "time")),
 		}
 	}}
 }
 
-// localClockSkewSymptom takes the number of seconds by which this machine is ahead of the nodes.
+// localClockSkewSymptom returns the symptom of a wrong clock on this machine. ahead is the offset from the
+// node clocks in seconds.
 func localClockSkewSymptom(ahead float64) Symptom {
 	validity := "expired"
 	if ahead < 0 {
@@ -210,7 +211,7 @@ func localClockSkewSymptom(ahead float64) Symptom {
 	}
 	return Symptom{symptomType: localClockSkew, describe: func(on scope) message {
 		return message{
-			Summary: fmt.Sprintf("this machine's clock is %s the cluster", clockOffset(ahead)),
+			Summary: fmt.Sprintf("this machine's clock is %s the cluster", formatClockOffset(ahead)),
 			Impact:  fmt.Sprintf("The nodes' certificates can appear %s on this machine.", validity),
 			Fix:     wrongClockFix(on.d),
 		}
@@ -228,7 +229,7 @@ func wrongClockFix(d *Diagnosis) []remedy.Step {
 	if math.Abs(median.Ahead) <= analysis.MaxTokenClockSkew {
 		return advise("Check the node's clock on its console. This machine's clock is correct.")
 	}
-	offset := clockOffset(-median.Ahead)
+	offset := formatClockOffset(-median.Ahead)
 	if len(clocks) == 1 {
 		return advise("Compare this machine's clock with an independent source. This machine is %s %s, and either clock may be wrong.", offset, median.Node)
 	}
@@ -238,8 +239,8 @@ func wrongClockFix(d *Diagnosis) []remedy.Step {
 	return advise("Correct this machine's clock, which is %s the nodes, and keep it synchronized. In WSL, run sudo hwclock -s.", offset)
 }
 
-// clockOffset formats an offset in seconds as "2.5s ahead of" or "2.5s behind".
-func clockOffset(ahead float64) string {
+// formatClockOffset formats an offset in seconds as "2.5s ahead of" or "2.5s behind".
+func formatClockOffset(ahead float64) string {
 	if ahead < 0 {
 		return text.Roughly(analysis.Seconds(-ahead)) + " behind"
 	}

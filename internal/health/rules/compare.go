@@ -10,7 +10,7 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// Nodes whose etcd or kubelet uses a different subnet than most nodes.
+// Symptom types for nodes whose etcd or kubelet uses a different subnet than most nodes.
 var (
 	etcdInOtherSubnet            = &symptomType{Check: EtcdPlaces, Severity: Warn, IsLatent: true, breaks: peerAddress}
 	etcdUnreachableInOtherSubnet = &symptomType{Check: EtcdPlaces, Severity: Fail, breaks: peerAddress}
@@ -93,7 +93,7 @@ func (o subnetOutlier) symptom(severity *symptomType, impact string) Symptom {
 			Impact:   impact,
 			Fix: fix(
 				advise("Before any node reboots, set cluster.etcd.advertisedSubnets and %s to %s:", nodeIPSetting.location(on.d), o.usual),
-				talosctlEach(on.reachableAddresses(), "edit machineconfig"),
+				talosctlPerAddress(on.reachableAddresses(), "edit machineconfig"),
 			),
 		}
 	}}

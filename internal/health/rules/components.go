@@ -67,10 +67,10 @@ const (
 	responseNeeds  = machine | network | localEtcd | localAPIServer | linkUp | vipSubnet | vipOwner | vipARP | etcdQuorum | etcdData
 )
 
-// unmetNeeds returns the components that a node needs to meet its unmet Talos readiness conditions, such as
+// componentsForUnmetConditions returns the components that a node needs to meet its unmet Talos readiness conditions, such as
 // "services: etcd not running, kubelet not running". If a service that no check covers is failing, only a
 // fault of the machine can explain the conditions.
-func unmetNeeds(unmet []string) components {
+func componentsForUnmetConditions(unmet []string) components {
 	if len(unmet) == 0 { // the reason is unknown
 		return allOfNode
 	}

@@ -46,12 +46,12 @@ const sameMoment = 15 * time.Second
 
 // checkSimultaneousReboots reports nodes that shut down together, or booted together after a crash, within the last day.
 func checkSimultaneousReboots(d *Diagnosis, found *Symptoms) {
-	reportSimultaneous(d, found, Symptom{symptomType: bootedTogether, describe: describeBootedTogether}, d.Nodes.Boots.HasCrashed)
-	reportSimultaneous(d, found, Symptom{symptomType: shutDownTogether, describe: describeShutDownTogether}, d.Nodes.Boots.WasShutDown)
+	reportSimultaneousEvents(d, found, Symptom{symptomType: bootedTogether, describe: describeBootedTogether}, d.Nodes.Boots.LastCrash)
+	reportSimultaneousEvents(d, found, Symptom{symptomType: shutDownTogether, describe: describeShutDownTogether}, d.Nodes.Boots.LastGracefulShutdown)
 }
 
-// reportSimultaneous reports each group of nodes on which an event occurred less than sameMoment after the previous one.
-func reportSimultaneous(d *Diagnosis, found *Symptoms, symptom Symptom, event func(*cluster.Node) (ago time.Duration, occurred bool)) {
+// reportSimultaneousEvents reports each group of nodes on which an event occurred less than sameMoment after the previous one.
+func reportSimultaneousEvents(d *Diagnosis, found *Symptoms, symptom Symptom, event func(*cluster.Node) (ago time.Duration, occurred bool)) {
 	times := map[string]time.Time{}
 	for _, n := range d.Snapshot.Each() {
 		if ago, occurred := event(n); occurred && ago < pastDay {
@@ -73,7 +73,7 @@ func reportSimultaneous(d *Diagnosis, found *Symptoms, symptom Symptom, event fu
 		}
 		if size > 1 {
 			symptom.nodes = group
-			found.reportPast(d, span{from: from, to: to}, symptom)
+			found.reportPastSymptom(d, span{from: from, to: to}, symptom)
 		}
 		names = names[size:]
 	}
@@ -82,23 +82,23 @@ func reportSimultaneous(d *Diagnosis, found *Symptoms, symptom Symptom, event fu
 // checkFollowUpReboots reports nodes that shut down cleanly within a minute after another node.
 func checkFollowUpReboots(d *Diagnosis, found *Symptoms) {
 	for _, n := range d.Snapshot.Each() {
-		ago, wasShutDown := d.Nodes.Boots.WasShutDown(n)
+		ago, wasShutDown := d.Nodes.Boots.LastGracefulShutdown(n)
 		if !wasShutDown || ago >= pastDay {
 			continue
 		}
 		for _, first := range d.Snapshot.Each() {
-			firstAgo, firstWasShutDown := d.Nodes.Boots.WasShutDown(first)
+			firstAgo, firstWasShutDown := d.Nodes.Boots.LastGracefulShutdown(first)
 			gap := firstAgo - ago
 			if !firstWasShutDown || gap < sameMoment || gap >= time.Minute {
 				continue
 			}
 			symptom := followUpRebootSymptom(n, first, gap)
 			if ago < analysis.CrashLoopWindow {
-				found.report(d, symptom).blockOn(d.neededForQuorumWithout(n.Name))
+				found.report(d, symptom).setBlockedNodes(d.neededForQuorumWithout(n.Name))
 				continue
 			}
 			symptom.symptomType = pastFollowUpReboot
-			found.reportPast(d, instant(d.Snapshot.TakenAt.Add(-ago)), symptom)
+			found.reportPastSymptom(d, instant(d.Snapshot.TakenAt.Add(-ago)), symptom)
 		}
 	}
 }
@@ -115,19 +115,20 @@ func checkCrashes(d *Diagnosis, found *Symptoms) {
 		reportCrash(d, found, n, needed)
 		// A stopped etcd member has its own symptom.
 		if ago, exitsAgain := d.Nodes.LastEtcdExit(n); exitsAgain && !analysis.IsEtcdStopped(n) {
-			found.report(d, etcdKeepsExitingSymptom(n, ago, needed)).blockOn(needed)
+			found.report(d, etcdKeepsExitingSymptom(n, ago, needed)).setBlockedNodes(needed)
 		}
 	}
 }
 
-// reportCrash reports the last crash of a node. needed are the nodes that etcd needs if it recurs.
+// reportCrash reports the last crash of a node. needed lists the nodes that etcd needs for quorum if the node
+// crashes again.
 func reportCrash(d *Diagnosis, found *Symptoms, n *cluster.Node, needed []string) {
-	ago, crashed := d.Nodes.Boots.HasCrashed(n)
+	ago, crashed := d.Nodes.Boots.LastCrash(n)
 	if !crashed {
 		return
 	}
 	if crash, isRepeated := repeatedCrashOf(d, n); isRepeated {
-		found.report(d, repeatedCrashSymptom(n, crash, needed)).blockOn(needed)
+		found.report(d, repeatedCrashSymptom(n, crash, needed)).setBlockedNodes(needed)
 		return
 	}
 	if ago >= pastDay {
@@ -135,11 +136,11 @@ func reportCrash(d *Diagnosis, found *Symptoms, n *cluster.Node, needed []string
 	}
 	// An upgrade creates new containers, so several restarts mean that this is not the first crash on this release.
 	if uptime := previousUptime(n); n.StaticPod.Value.Restarts > 1 && uptime > 0 && uptime < pastDay {
-		found.report(d, crashAfterBootSymptom(n, ago, uptime)).blockOn(d.Nodes.Names())
+		found.report(d, crashAfterBootSymptom(n, ago, uptime)).setBlockedNodes(d.Nodes.Names())
 		return
 	}
 	found.report(d, Symptom{symptomType: crashedOnce, nodes: []string{n.Name}, describe: func(on scope) message {
-		return message{Summary: fmt.Sprintf("%s booted %s ago after a crash or power loss", on.names(), roughlyInSeconds(ago))}
+		return message{Summary: fmt.Sprintf("%s booted %s ago after a crash or power loss", on.names(), formatRoughDuration(ago))}
 	}})
 }
 
@@ -152,7 +153,7 @@ func previousUptime(n *cluster.Node) time.Duration {
 // repeatedCrash is a crash that is likely to recur.
 type repeatedCrash struct {
 	bootedAgo time.Duration
-	// timing relates the crash to the previous boot, such as "2h after".
+	// timing describes when the crash occurred relative to the previous boot, such as "2h after".
 	timing string
 	// probation is how long the node must stay up before other nodes may go down.
 	probation string
@@ -161,7 +162,7 @@ type repeatedCrash struct {
 // repeatedCrashOf returns the last crash of a node if the node may crash again soon. A node that
 // crashes often can still run for hours between crashes.
 func repeatedCrashOf(d *Diagnosis, n *cluster.Node) (crash repeatedCrash, isRepeated bool) {
-	ago, crashed := d.Nodes.Boots.HasCrashed(n)
+	ago, crashed := d.Nodes.Boots.LastCrash(n)
 	if blockingService, _ := d.Nodes.Boots.BlockingServices(n); !crashed || blockingService != "" { // a blocked boot explains the reboot
 		return repeatedCrash{}, false
 	}
@@ -193,7 +194,7 @@ func repeatedCrashSymptom(n *cluster.Node, crash repeatedCrash, needed []string)
 		return message{
 			Summary: summary,
 			Evidence: joinSentences([]string{
-				fmt.Sprintf("The last boot was %s ago.", roughlyInSeconds(crash.bootedAgo)),
+				fmt.Sprintf("The last boot was %s ago.", formatRoughDuration(crash.bootedAgo)),
 				keepNodesUpWarning(needed, fmt.Sprintf("%s %s been up for %s", on.names(), on.plural("has", "have"), crash.probation)),
 			}),
 			Fix: fix(
@@ -202,18 +203,18 @@ func repeatedCrashSymptom(n *cluster.Node, crash repeatedCrash, needed []string)
 				advise("If it is not, check the power supply, the console and the BMC log. The kernel's last messages are not recorded anywhere else."),
 			),
 			BlockReason: fmt.Sprintf("%s and booted %s ago; wait until %s been up for %s",
-				summary, roughlyInSeconds(crash.bootedAgo), on.plural("it has", "they have"), crash.probation),
+				summary, formatRoughDuration(crash.bootedAgo), on.plural("it has", "they have"), crash.probation),
 		}
 	}}
 }
 
 func crashAfterBootSymptom(n *cluster.Node, bootedAgo, uptime time.Duration) Symptom {
 	return Symptom{symptomType: crashedAfterBoot, nodes: []string{n.Name}, describe: func(on scope) message {
-		summary := fmt.Sprintf("%s crashed within %s of the previous boot", on.names(), roughlyInSeconds(uptime))
+		summary := fmt.Sprintf("%s crashed within %s of the previous boot", on.names(), formatRoughDuration(uptime))
 		return message{
 			Summary:     summary,
-			Evidence:    fmt.Sprintf("The last boot was %s ago. Find the cause of the crash before upgrading another node.", roughlyInSeconds(bootedAgo)),
-			BlockReason: fmt.Sprintf("%s and booted %s ago; find the cause before upgrading another node", summary, roughlyInSeconds(bootedAgo)),
+			Evidence:    fmt.Sprintf("The last boot was %s ago. Find the cause of the crash before upgrading another node.", formatRoughDuration(bootedAgo)),
+			BlockReason: fmt.Sprintf("%s and booted %s ago; find the cause before upgrading another node", summary, formatRoughDuration(bootedAgo)),
 		}
 	}}
 }
@@ -224,11 +225,11 @@ func etcdKeepsExitingSymptom(n *cluster.Node, lastExitAgo time.Duration, needed 
 		return message{
 			Summary: summary,
 			Evidence: joinSentences([]string{
-				fmt.Sprintf("The last exit was %s ago.", roughlyInSeconds(lastExitAgo)),
+				fmt.Sprintf("The last exit was %s ago.", formatRoughDuration(lastExitAgo)),
 				keepNodesUpWarning(needed, fmt.Sprintf("etcd on %s has run for ten minutes", on.names())),
 			}),
-			Fix:         inspectEtcdExits(on),
-			BlockReason: fmt.Sprintf("%s, most recently %s ago; wait until it has run for ten minutes", summary, roughlyInSeconds(lastExitAgo)),
+			Fix:         inspectEtcdExitsSteps(on),
+			BlockReason: fmt.Sprintf("%s, most recently %s ago; wait until it has run for ten minutes", summary, formatRoughDuration(lastExitAgo)),
 		}
 	}}
 }
@@ -243,7 +244,7 @@ func keepNodesUpWarning(needed []string, until string) string {
 
 func followUpRebootSymptom(n, first *cluster.Node, gap time.Duration) Symptom {
 	return Symptom{symptomType: followUpReboot, nodes: []string{n.Name}, describe: func(on scope) message {
-		summary := fmt.Sprintf("%s rebooted %s after %s", on.names(), roughlyInSeconds(gap), first.Name)
+		summary := fmt.Sprintf("%s rebooted %s after %s", on.names(), formatRoughDuration(gap), first.Name)
 		return message{
 			Summary:     summary,
 			Evidence:    "If the reboot was not planned, find its cause before taking another node down.",

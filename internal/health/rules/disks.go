@@ -54,7 +54,7 @@ func storageFailureSymptom(n *cluster.Node, serviceError string) Symptom {
 		kind = etcdStorageFailure
 	}
 	return Symptom{symptomType: kind, nodes: []string{n.Name}, mergeKey: "any error", describe: func(on scope) message {
-		reboot := fix(advise("Force a reboot of %s:", n.Name), talosctlOn(n, "reboot --mode force"))
+		reboot := fix(advise("Force a reboot of %s:", n.Name), talosctlForNode(n, "reboot --mode force"))
 		return message{
 			Summary:  fmt.Sprintf("a service on %s failed with a storage error", on.names()),
 			Evidence: quoteError("The service reports", serviceError),
@@ -63,7 +63,7 @@ func storageFailureSymptom(n *cluster.Node, serviceError string) Symptom {
 				advise("Check the kernel log for errors on the system disk:"),
 				talosctl(on.addresses(), "dmesg"),
 				advise("If there are any, replace the disk, its cable or its controller, and reinstall the node. The node then rejoins etcd."),
-				on.d.takeDown(n, remedy.OnlyIf("the disk has no errors and only its file system was shut down"), reboot...),
+				on.d.takeDownSteps(n, remedy.OnlyIf("the disk has no errors and only its file system was shut down"), reboot...),
 			),
 			BlockReason: "the node reports storage errors and may not boot again",
 		}

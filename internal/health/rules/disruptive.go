@@ -14,14 +14,14 @@ import (
 // This file builds the steps that stop, wipe or restore something. Each step is only suggested if
 // it is proven to be necessary and etcd can tolerate it.
 
-// talosctlOn returns a talosctl command for exactly one node.
-func talosctlOn(n *cluster.Node, subcommand string) []remedy.Step {
+// talosctlForNode returns a talosctl command for exactly one node.
+func talosctlForNode(n *cluster.Node, subcommand string) []remedy.Step {
 	return talosctl([]string{n.At()}, subcommand)
 }
 
-// takeDown returns steps that take a node down if etcd tolerates the loss of the node. Otherwise it
-// returns what to wait for.
-func (d *Diagnosis) takeDown(n *cluster.Node, proof remedy.Proof, steps ...remedy.Step) []remedy.Step {
+// takeDownSteps returns the given steps, which take a node down, if etcd tolerates the loss of the node.
+// Otherwise it returns advice on what to wait for.
+func (d *Diagnosis) takeDownSteps(n *cluster.Node, proof remedy.Proof, steps ...remedy.Step) []remedy.Step {
 	if d.Etcd.Quorum.Tolerates(n) == quorum.Won {
 		return remedy.Disrupt(proof, quorum.Won, steps...)
 	}
@@ -34,29 +34,30 @@ func (d *Diagnosis) takeDown(n *cluster.Node, proof remedy.Proof, steps ...remed
 	)
 }
 
-// reboot is takeDown for a reboot. The explanation introduces the command.
-func (d *Diagnosis) reboot(n *cluster.Node, proof remedy.Proof, explanation string) []remedy.Step {
-	return d.takeDown(n, proof, rebootSteps(n, explanation)...)
+// guardedRebootSteps returns the steps that reboot a node, subject to the conditions of takeDownSteps. The
+// explanation introduces the command.
+func (d *Diagnosis) guardedRebootSteps(n *cluster.Node, proof remedy.Proof, explanation string) []remedy.Step {
+	return d.takeDownSteps(n, proof, rebootSteps(n, explanation)...)
 }
 
 func rebootSteps(n *cluster.Node, explanation string) []remedy.Step {
-	return fix(advise("%s", explanation), talosctlOn(n, "reboot"))
+	return fix(advise("%s", explanation), talosctlForNode(n, "reboot"))
 }
 
-// dropAddresses returns the steps that remove addresses which another program added to a node. If
+// dropAddressesSteps returns the steps that remove addresses which another program added to a node. If
 // etcd has already lost quorum, the reboot does no further harm.
-func (d *Diagnosis) dropAddresses(n *cluster.Node) []remedy.Step {
+func (d *Diagnosis) dropAddressesSteps(n *cluster.Node) []remedy.Step {
 	const explanation = "Reboot the node to remove the addresses:"
 	proof := remedy.OnlyIf("the addresses remain on the node")
 	if d.Etcd.Quorum.Current() == quorum.Lost {
 		return remedy.Disrupt(proof, quorum.Won, rebootSteps(n, explanation)...)
 	}
-	return d.reboot(n, proof, explanation)
+	return d.guardedRebootSteps(n, proof, explanation)
 }
 
-// oneAtATime delays the steps that take a node down until the nodes before it in the scope have
+// waitForPreviousNodeSteps delays the steps that take a node down until the nodes before it in the scope have
 // recovered, unless etcd tolerates the loss of all of them at once.
-func oneAtATime(on scope, n *cluster.Node, steps []remedy.Step) []remedy.Step {
+func waitForPreviousNodeSteps(on scope, n *cluster.Node, steps []remedy.Step) []remedy.Step {
 	down := on.nodes[:slices.Index(on.nodes, n.Name)+1]
 	if len(down) < 2 || on.d.Etcd.Quorum.Without(down...) == quorum.Won {
 		return steps
@@ -64,9 +65,9 @@ func oneAtATime(on scope, n *cluster.Node, steps []remedy.Step) []remedy.Step {
 	return fix(advise("Wait until the next reboot is safe:"), command("vipctl can-i reboot %s", n.Name), steps)
 }
 
-// removeMember returns the steps that permanently remove an etcd member. It returns none for a
+// removeMemberSteps returns the steps that permanently remove an etcd member. It returns none for a
 // member that may still be running.
-func (d *Diagnosis) removeMember(m *analysis.Member, proof remedy.Proof) []remedy.Step {
+func (d *Diagnosis) removeMemberSteps(m *analysis.Member, proof remedy.Proof) []remedy.Step {
 	var memberNodes []string
 	if m.State != analysis.Replaced && m.Node != nil {
 		if !d.Etcd.Liveness.IsDown(m.Node) && m.Node.Reachable.Reason != cluster.Maintenance {
@@ -78,10 +79,10 @@ func (d *Diagnosis) removeMember(m *analysis.Member, proof remedy.Proof) []remed
 	return remedy.Disrupt(proof, d.Etcd.Quorum.Current(), remove...)
 }
 
-// rejoin returns the steps that make a node rejoin etcd with an empty data directory. The other
-// members must have quorum, and therefore the data. Talos refuses to wipe ETCD unless it is a separate
-// partition (Reset in internal/app/machined/internal/server/v1alpha1/v1alpha1_server.go).
-func (d *Diagnosis) rejoin(n *cluster.Node, proof remedy.Proof) []remedy.Step {
+// rejoinSteps returns the steps that make a node rejoin etcd with an empty data directory. The other members
+// must have quorum, and therefore the data. Talos refuses to wipe ETCD unless it is a separate partition
+// (Reset in internal/app/machined/internal/server/v1alpha1/v1alpha1_server.go).
+func (d *Diagnosis) rejoinSteps(n *cluster.Node, proof remedy.Proof) []remedy.Step {
 	if !n.Services.Known() || analysis.IsRequestFailure(n.Stage) { // the node may still be starting
 		return nil
 	}
@@ -91,31 +92,31 @@ func (d *Diagnosis) rejoin(n *cluster.Node, proof remedy.Proof) []remedy.Step {
 	}
 	steps := fix(
 		advise("%s:", explanation),
-		talosctlOn(n, "reset --system-labels-to-wipe EPHEMERAL --reboot --graceful=false"),
+		talosctlForNode(n, "reset --system-labels-to-wipe EPHEMERAL --reboot --graceful=false"),
 	)
 	return remedy.Disrupt(proof, d.Etcd.Quorum.Without(n.Name), steps...)
 }
 
-// handOverVIPs returns the steps that move each VIP away from an owner that is not serving. Talos
+// allVIPsHandoverSteps returns the steps that move each VIP away from an owner that is not serving. Talos
 // leaves a VIP on its owner for as long as the owner can renew its etcd lease. A handover requires
 // that the owner reaches etcd and that every possible successor is serving.
-func handOverVIPs(d *Diagnosis, owner *cluster.Node) (steps []remedy.Step) {
+func allVIPsHandoverSteps(d *Diagnosis, owner *cluster.Node) (steps []remedy.Step) {
 	for i := range d.VIPs {
 		v := &d.VIPs[i]
 		if v.SoleOwner() != owner.Name || d.Etcd.Quorum.Without(owner.Name) != quorum.Won {
 			continue
 		}
 		if successorsServe, _ := d.PredictMove(v, owner.Name).Verdict(); successorsServe == Pass {
-			steps = fix(steps, handOverVIP(d, v, owner))
+			steps = fix(steps, vipHandoverSteps(d, v, owner))
 		}
 	}
 	return steps
 }
 
-func handOverVIP(d *Diagnosis, v *analysis.VIP, owner *cluster.Node) []remedy.Step {
+func vipHandoverSteps(d *Diagnosis, v *analysis.VIP, owner *cluster.Node) []remedy.Step {
 	switch canResign, reason := d.CanResign(owner.Name); canResign {
 	case Pass:
-		restart := fix(advise("Restart the kubelet to move %s to another node:", v.Addr), talosctlOn(owner, "service kubelet restart"))
+		restart := fix(advise("Restart the kubelet to move %s to another node:", v.Addr), talosctlForNode(owner, "service kubelet restart"))
 		return remedy.Disrupt(remedy.Seen(), quorum.Won, restart...)
 	case Fail:
 		downtime := text.Seconds(d.MaxDowntime(v, owner.Name).Truncate(time.Second))
@@ -177,7 +178,7 @@ func (d *Diagnosis) restoreSteps() []remedy.Step {
 	if source == nil {
 		return nil
 	}
-	backUp := fix(talosctlOn(source, "cp /var/lib/etcd/member/snap/db ."), command("vipctl doctor explain %s", EtcdQuorum))
+	backUp := fix(talosctlForNode(source, "cp /var/lib/etcd/member/snap/db ."), command("vipctl doctor explain %s", EtcdQuorum))
 	members := d.Etcd.Quorum.VoterCount()
 	if recoverable := members - d.Nodes.Count(d.Etcd.MustRejoin); recoverable < quorum.Size(members) {
 		return remedy.Disrupt(remedy.Seen(), quorum.Won, fix(

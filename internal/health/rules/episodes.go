@@ -10,12 +10,12 @@ import (
 )
 
 const (
-	// detectionSkew is how much later than another member an etcd member can log the same loss. etcd probes
-	// its peers every 30s.
+	// detectionSkew is the maximum delay between two etcd members logging the loss of the same peer. etcd
+	// probes its peers every 30s.
 	detectionSkew = 30 * time.Second
-	// electionTime is longer than an election takes among members that can reach each other.
+	// electionTime is an upper bound for a leader election among members that can reach each other.
 	electionTime = 5 * time.Second
-	// momentary is longer than a stream reset or a leadership transfer takes.
+	// momentary is an upper bound for the duration of a peer stream reset or a leadership transfer.
 	momentary = time.Second
 )
 
@@ -30,7 +30,7 @@ type pastEvent struct {
 	cluster.Event           // with times converted to this machine's clock
 	by            string    // the node that logged the event
 	of            string    // the node of the lost member, or "" if the member has been removed
-	loggedAt      time.Time // From, by the clock of the node that logged the event
+	loggedAt      time.Time // the start of the event, by the clock of the node that logged it
 }
 
 // groupEpisodes groups the unplanned peer and leader losses of the last day by time.
@@ -60,7 +60,7 @@ func groupEpisodes(d *Diagnosis) (all []episode) {
 
 func (e *episode) span() span { return span{from: e.from, to: e.to} }
 
-// add appends an event, which must not start before the previous one.
+// add appends an event to the episode. Events must be added in the order of their start times.
 func (e *episode) add(event pastEvent) {
 	if len(e.events) == 0 {
 		e.from = event.From
@@ -136,8 +136,8 @@ func (e *episode) commonNodes(d *Diagnosis) []string {
 	})
 }
 
-// leaderlessFor returns the nodes that had no leader for longer than the given duration.
-func (e *episode) leaderlessFor(duration time.Duration) (names []string) {
+// nodesLeaderlessFor returns the nodes that had no leader for longer than the given duration.
+func (e *episode) nodesLeaderlessFor(duration time.Duration) (names []string) {
 	for _, event := range e.events {
 		if event.What == cluster.LeaderLost && event.duration() > duration {
 			names = text.Add(names, event.by)
@@ -171,8 +171,8 @@ func (e *episode) withoutRestarts(d *Diagnosis) *episode {
 
 func (e pastEvent) duration() time.Duration { return e.To.Sub(e.From) }
 
-// bootedSince returns the nodes that booted between the given time and the end of the episode.
-func (e *episode) bootedSince(d *Diagnosis, at time.Time) []string {
+// nodesBootedSince returns the nodes that booted between the given time and the end of the episode.
+func (e *episode) nodesBootedSince(d *Diagnosis, at time.Time) []string {
 	return d.Nodes.NamesOf(func(n *cluster.Node) bool {
 		return n.BootTime.Known() && n.BootTime.Value.After(at) && n.BootTime.Value.Before(e.to.Add(time.Minute))
 	})
@@ -182,7 +182,7 @@ func (e *episode) bootedSince(d *Diagnosis, at time.Time) []string {
 // it returns nil.
 func (e *episode) quorumLoss(d *Diagnosis, booted []string) *pastEvent {
 	isLeaderless := func(e pastEvent) bool { return e.What == cluster.LeaderLost && e.duration() > time.Minute }
-	leaderless := e.leaderlessFor(time.Minute)
+	leaderless := e.nodesLeaderlessFor(time.Minute)
 	hadLeader := func(n *cluster.Node) bool {
 		return !slices.Contains(booted, n.Name) && !slices.Contains(leaderless, n.Name)
 	}

@@ -78,7 +78,7 @@ func (d *Diagnosis) Impact(cause *Symptom, checkImpact string) string {
 		if symptom != cause && m.Effect != "" {
 			effects = text.Add(effects, m.Effect)
 		}
-		if m.Warning != "" && len(symptom.blockedOn()) > 0 {
+		if m.Warning != "" && len(symptom.effectiveBlockedNodes()) > 0 {
 			warnings = text.Add(warnings, m.Warning)
 		}
 	}

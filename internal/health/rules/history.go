@@ -48,7 +48,7 @@ func checkHistory(d *Diagnosis, found *Symptoms) {
 func reportEtcdExits(d *Diagnosis, found *Symptoms) {
 	for _, n := range d.Snapshot.Each() {
 		for _, exit := range etcdExitsOf(d, n) {
-			found.mergePast(d, instant(exit.To), etcdExitSymptom(n, analysis.ShortenError(exit.Of)))
+			found.mergePastSymptom(d, instant(exit.To), etcdExitSymptom(n, analysis.ShortenError(exit.Of)))
 		}
 	}
 }
@@ -62,7 +62,7 @@ func reportPastSpaceAlarms(d *Diagnosis, found *Symptoms) {
 		for _, event := range n.Past.Value {
 			at := d.Nodes.Clocks.ToLocal(n, event.From)
 			if event.What == cluster.SpaceAlarm && d.Snapshot.TakenAt.Sub(at) < pastDay {
-				found.reportPast(d, instant(at), pastNote(hadNoSpace, []string{n.Name},
+				found.reportPastSymptom(d, instant(at), pastEventSymptom(hadNoSpace, []string{n.Name},
 					"etcd on %s reached its quota and rejected writes until the NOSPACE alarm was disarmed", n.Name))
 			}
 		}
@@ -84,7 +84,7 @@ func reportPastAPIServerRestarts(d *Diagnosis, found *Symptoms) {
 			return slices.ContainsFunc(f.past, func(s span) bool { return s.covers(at) })
 		})
 		if together[0] == n.Name && !isExplained {
-			found.reportPast(d, instant(at), apiServerRestartSymptom(together, n.StaticPod.Value.Ended.ExitCode))
+			found.reportPastSymptom(d, instant(at), apiServerRestartSymptom(together, n.StaticPod.Value.Ended.ExitCode))
 		}
 	}
 }
@@ -111,18 +111,18 @@ func lastAPIServerRestart(d *Diagnosis, n *cluster.Node) time.Time {
 func reportEpisode(d *Diagnosis, found *Symptoms, e *episode) {
 	hasCertificateError := slices.ContainsFunc(e.events, func(event pastEvent) bool { return event.Why != "" })
 	if common := e.commonNodes(d); hasCertificateError && len(common) == 1 {
-		found.reportPast(d, e.span(), pastNote(hadCertificateErrors, common,
+		found.reportPastSymptom(d, e.span(), pastEventSymptom(hadCertificateErrors, common,
 			"etcd peer connections of %s failed certificate validation (likely cause: an expired certificate or a wrong clock)", common[0]))
 		return
 	}
-	if len(e.bootedSince(d, e.from.Add(-detectionSkew))) > 0 {
+	if len(e.nodesBootedSince(d, e.from.Add(-detectionSkew))) > 0 {
 		reportReboots(d, found, e)
 		return
 	}
 	for _, n := range d.Snapshot.Each() {
 		since, wasLost := e.lostSince(n.Name)
 		if wasLost && n.BootTime.Value.After(e.to) && e.to.Sub(since) > analysis.CrashLoopWindow {
-			found.reportPast(d, span{from: since, to: e.to}, pastNote(wasUnreachable, []string{n.Name},
+			found.reportPastSymptom(d, span{from: since, to: e.to}, pastEventSymptom(wasUnreachable, []string{n.Name},
 				"other etcd members could not reach %s, which has since rebooted", n.Name))
 		}
 	}
@@ -136,10 +136,10 @@ func reportEpisode(d *Diagnosis, found *Symptoms, e *episode) {
 
 // reportLostPeers reports an episode in which running members could not reach each other.
 func reportLostPeers(d *Diagnosis, found *Symptoms, e *episode) {
-	common, leaderless := e.commonNodes(d), e.leaderlessFor(electionTime)
+	common, leaderless := e.commonNodes(d), e.nodesLeaderlessFor(electionTime)
 	allLeaderless := len(d.Snapshot.Nodes) > 2 && len(leaderless) == len(d.Snapshot.Nodes)
 	if len(common) == 0 || allLeaderless {
-		found.reportPast(d, e.span(), pastNote(membersLostContact, nil,
+		found.reportPastSymptom(d, e.span(), pastEventSymptom(membersLostContact, nil,
 			"several etcd members lost contact with each other (likely cause: a network failure)"))
 		return
 	}
@@ -149,40 +149,40 @@ func reportLostPeers(d *Diagnosis, found *Symptoms, e *episode) {
 	}
 	switch {
 	case len(common) == 2:
-		found.reportPast(d, e.span(), pastNote(pairLostContact, common,
+		found.reportPastSymptom(d, e.span(), pastEventSymptom(pairLostContact, common,
 			"the etcd members on %s lost contact with each other", text.List(common)))
 	case e.wasDetectedPromptlyBy(common[0]):
-		found.reportPast(d, e.span(), pastNote(wasIsolated, common,
+		found.reportPastSymptom(d, e.span(), pastEventSymptom(wasIsolated, common,
 			"etcd on %s kept running but lost contact with other members (likely cause: the node's network connection)", text.List(common)))
 	case d.Snapshot.Node(common[0]).Past.Known(): // without its log, a stall cannot be told from a network failure
-		found.reportPast(d, e.span(), pastNote(wasStalled, common,
+		found.reportPastSymptom(d, e.span(), pastEventSymptom(wasStalled, common,
 			"other etcd members could not reach %s, which did not reboot (likely cause: the node or its etcd stalled)", text.List(common)))
 	}
 }
 
 // reportLostLeader reports an episode that consists of leader losses. The logs do not show their cause.
 func reportLostLeader(d *Diagnosis, found *Symptoms, e *episode) {
-	leaderless, first := e.leaderlessFor(electionTime), e.events[0]
+	leaderless, first := e.nodesLeaderlessFor(electionTime), e.events[0]
 	hasOneObserver := !slices.ContainsFunc(e.events, func(event pastEvent) bool { return event.by != first.by })
 	switch {
 	case len(leaderless) == len(d.Snapshot.Nodes):
-		found.reportPast(d, e.span(), pastNote(hadNoLeader, nil, "etcd had no leader, although no node rebooted"))
+		found.reportPastSymptom(d, e.span(), pastEventSymptom(hadNoLeader, nil, "etcd had no leader, although no node rebooted"))
 	case len(leaderless) > 0:
-		found.reportPast(d, e.span(), lostLeaderSymptom(leaderless))
+		found.reportPastSymptom(d, e.span(), lostLeaderSymptom(leaderless))
 	case hasOneObserver:
-		found.reportPast(d, e.span(), lostLeaderSymptom([]string{first.by}))
+		found.reportPastSymptom(d, e.span(), lostLeaderSymptom([]string{first.by}))
 	default:
-		found.mergePast(d, e.span(), Symptom{symptomType: leaderReplaced, nodes: []string{first.of}, describe: describeReplacedLeader})
+		found.mergePastSymptom(d, e.span(), Symptom{symptomType: leaderReplaced, nodes: []string{first.of}, describe: describeReplacedLeader})
 	}
 }
 
 // reportReboots reports an episode in which nodes booted: a loss of quorum, and nodes that crashed or were unreachable
 // for long. A planned reboot or shutdown that kept the quorum is not reported.
 func reportReboots(d *Diagnosis, found *Symptoms, e *episode) {
-	booted := e.bootedSince(d, e.from)
+	booted := e.nodesBootedSince(d, e.from)
 	noQuorum := e.quorumLoss(d, booted)
 	if noQuorum != nil {
-		found.reportPast(d, span{from: noQuorum.From, to: noQuorum.To}, pastNote(hadNoQuorum, booted,
+		found.reportPastSymptom(d, span{from: noQuorum.From, to: noQuorum.To}, pastEventSymptom(hadNoQuorum, booted,
 			"etcd had no quorum until %s booted, so the Kubernetes API was unavailable", text.List(booted)))
 	}
 	for _, name := range booted {
@@ -195,17 +195,17 @@ func reportReboots(d *Diagnosis, found *Symptoms, e *episode) {
 			continue
 		}
 		downtime := span{from: since, to: n.BootTime.Value}
-		if _, crashed := d.Nodes.Boots.HasCrashed(n); crashed {
-			found.reportPast(d, downtime, pastNote(wasDownUntilBoot, []string{name},
+		if _, crashed := d.Nodes.Boots.LastCrash(n); crashed {
+			found.reportPastSymptom(d, downtime, pastEventSymptom(wasDownUntilBoot, []string{name},
 				"other etcd members could not reach %s until it booted after a crash or power loss", name))
 			continue
 		}
 		unexplainedUntil := n.BootTime.Value
-		if ago, wasShutDown := d.Nodes.Boots.WasShutDown(n); wasShutDown {
+		if ago, wasShutDown := d.Nodes.Boots.LastGracefulShutdown(n); wasShutDown {
 			unexplainedUntil = d.Snapshot.TakenAt.Add(-ago)
 		}
 		if unexplainedUntil.Sub(since) > analysis.CrashLoopWindow {
-			found.reportPast(d, downtime, pastNote(wasDownUntilBoot, []string{name},
+			found.reportPastSymptom(d, downtime, pastEventSymptom(wasDownUntilBoot, []string{name},
 				"other etcd members could not reach %s until it booted", name))
 		}
 	}
@@ -214,14 +214,14 @@ func reportReboots(d *Diagnosis, found *Symptoms, e *episode) {
 // instant returns the span of an event without a duration.
 func instant(at time.Time) span { return span{from: at, to: at} }
 
-// pastNote returns a symptom that has only a summary, and is not merged with those of other nodes.
-func pastNote(kind *symptomType, nodes []string, format string, args ...any) Symptom {
+// pastEventSymptom returns a symptom that has only a summary, and is not merged with those of other nodes.
+func pastEventSymptom(kind *symptomType, nodes []string, format string, args ...any) Symptom {
 	summary := fmt.Sprintf(format, args...)
 	return Symptom{symptomType: kind, nodes: nodes, describe: func(scope) message { return message{Summary: summary} }}
 }
 
 func lostLeaderSymptom(nodes []string) Symptom {
-	return pastNote(lostLeader, nodes, "etcd on %s temporarily had no leader", text.List(nodes))
+	return pastEventSymptom(lostLeader, nodes, "etcd on %s temporarily had no leader", text.List(nodes))
 }
 
 func describeReplacedLeader(on scope) message {

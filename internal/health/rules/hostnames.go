@@ -83,7 +83,7 @@ func duplicateHostnameSymptom(n, other *cluster.Node) Symptom {
 }
 
 func uniqueHostnameFix(on scope) []remedy.Step {
-	return fix(advise("Set a unique hostname in the machine configuration:"), talosctlEach(on.addresses(), "edit machineconfig"))
+	return fix(advise("Set a unique hostname in the machine configuration:"), talosctlPerAddress(on.addresses(), "edit machineconfig"))
 }
 
 func generatedHostnameSymptom(generated, assigned []string) Symptom {
@@ -95,7 +95,7 @@ func generatedHostnameSymptom(generated, assigned []string) Symptom {
 			Fix: fix(
 				advise("Before upgrading another node, set machine.network.hostname (or HostnameConfig) on every node. "+
 					"Use the previous hostname for %s, and the current hostname for the other nodes:", on.names()),
-				talosctlEach(on.reachableAddresses(), "edit machineconfig"),
+				talosctlPerAddress(on.reachableAddresses(), "edit machineconfig"),
 				advise("Check whether Kubernetes still lists the previous hostname of %s:", on.names()),
 				command("kubectl get nodes"),
 				advise("If the previous hostname is listed, remove it with kubectl delete node FORMER-NAME."),

@@ -157,8 +157,8 @@ func (k kubeletFailure) describeUnhealthyRuntime(on scope) message {
 	m := message{Summary: k.summary(on), Evidence: "The container runtime (cri) is unhealthy.", Impact: blockedKubeletImpact}
 	if isLastNode(on, k.node) {
 		m.Fix = fix(
-			inspectService(on, k.node, "cri", "kubelet"),
-			on.d.reboot(k.node, remedy.OnlyIf("the cri service is hung"), "Reboot the node to restart both services:"),
+			inspectServiceSteps(on, k.node, "cri", "kubelet"),
+			on.d.guardedRebootSteps(k.node, remedy.OnlyIf("the cri service is hung"), "Reboot the node to restart both services:"),
 		)
 	}
 	return m
@@ -167,7 +167,7 @@ func (k kubeletFailure) describeUnhealthyRuntime(on scope) message {
 func (k kubeletFailure) describeBlocked(on scope) message {
 	m := message{Summary: k.summary(on), Evidence: k.evidence(), Impact: blockedKubeletImpact}
 	if isLastNode(on, k.node) {
-		m.Fix = repairService(on, k.node, "kubelet", analysis.ServiceFailureCause(k.service))
+		m.Fix = repairServiceSteps(on, k.node, "kubelet", analysis.ServiceFailureCause(k.service))
 	}
 	return m
 }
@@ -177,9 +177,9 @@ func (k kubeletFailure) describeCrashLoop(on scope) message {
 		Summary:  fmt.Sprintf("the kubelet on %s exits right after it starts", on.names()),
 		Evidence: k.evidence(),
 		Fix: fix(
-			readServiceLog(on, "kubelet"),
+			readServiceLogSteps(on, "kubelet"),
 			advise("If the log names a flag or setting, revert the last change to machine.kubelet:"),
-			talosctlEach(on.addresses(), "edit machineconfig"),
+			talosctlPerAddress(on.addresses(), "edit machineconfig"),
 		),
 	}
 }
@@ -217,19 +217,19 @@ func coreServicesSymptom(n *cluster.Node, cause analysis.FailureCause, evidence 
 		if overlapsClusterSubnets {
 			m.Evidence = fmt.Sprintf("%s is in a pod or service subnet (by default 10.244.0.0/16 and 10.96.0.0/12). "+
 				"Talos does not use such an address for etcd or the kubelet.", n.Addr)
-			m.Fix = fixSubnetOverlap(on)
+			m.Fix = subnetOverlapFix(on)
 		} else if len(on.nodes) > 0 && on.nodes[0] == n.Name { // suggest disrupting only one node
-			m.Fix = repairServiceFor(on, n, "etcd", "kubelet", cause)
+			m.Fix = repairDependencySteps(on, n, "etcd", "kubelet", cause)
 		}
 		return m
 	}}
 }
 
-func fixSubnetOverlap(on scope) []remedy.Step {
+func subnetOverlapFix(on scope) []remedy.Step {
 	return fix(
 		advise("On all nodes, set cluster.network.podSubnets and serviceSubnets to subnets that do not overlap the node network. "+
 			"Alternatively, change the nodes' addresses:"),
-		talosctlEach(on.addresses(), "edit machineconfig"),
+		talosctlPerAddress(on.addresses(), "edit machineconfig"),
 		advise("Talos then starts both services automatically."),
 	)
 }
@@ -242,7 +242,7 @@ func staleNodeIPSymptom(n *cluster.Node, nodeIP netip.Addr) Symptom {
 			Impact:   "Kubernetes cannot reach the kubelet and marks the node NotReady.",
 			Fix: fix(
 				advise("Set %s to the subnet of the node's current address:", nodeIPSetting.location(on.d)),
-				talosctlEach(on.addresses(), "edit machineconfig"),
+				talosctlPerAddress(on.addresses(), "edit machineconfig"),
 			),
 		}
 	}}
@@ -253,7 +253,7 @@ func describeKubeletOnVIP(on scope) message {
 		Summary: fmt.Sprintf("the kubelet on %s uses the VIP %s as its node IP", on.names(), on.vips()),
 		Fix: fix(
 			advise("Set %s to the node subnet, and exclude %s:", nodeIPSetting.location(on.d), on.vips()),
-			talosctlEach(on.addresses(), "edit machineconfig"),
+			talosctlPerAddress(on.addresses(), "edit machineconfig"),
 		),
 	}
 }

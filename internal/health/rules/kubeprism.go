@@ -75,6 +75,6 @@ func describeKubePrismPartlyDisabled(on scope) message {
 		Summary:  "KubePrism is disabled on " + on.names(),
 		Evidence: "KubePrism is enabled on other control plane nodes.",
 		Impact:   fmt.Sprintf("Components on %s cannot reach the Kubernetes API during a VIP failover.", on.names()),
-		Fix:      editNodes(on.addresses(), "Set %s to match the other nodes:", prismSetting.location(on.d)),
+		Fix:      editMachineConfigSteps(on.addresses(), "Set %s to match the other nodes:", prismSetting.location(on.d)),
 	}
 }

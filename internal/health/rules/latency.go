@@ -10,7 +10,7 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// Nodes that work, but more slowly than the others.
+// Symptom types for nodes that work, but more slowly than the other nodes.
 var (
 	slowEtcdDisk = &symptomType{Check: EtcdVoters, Severity: Warn, needs: memberNeeds | localEtcd, impactMode: impactAndEffects}
 
@@ -69,7 +69,8 @@ func nodesWithSlowEtcd(d *Diagnosis) []string {
 	return d.Nodes.NamesOf(func(n *cluster.Node) bool { return d.Etcd.SlowResponseTime(n) > 0 })
 }
 
-// slowEtcdDiskSymptom takes the summary of the waits that logline.DescribeSlowDisk returns.
+// slowEtcdDiskSymptom returns the symptom of a node with a slow etcd disk. waits is the result of
+// logline.DescribeSlowDisk.
 func slowEtcdDiskSymptom(n *cluster.Node, waits string) Symptom {
 	return Symptom{symptomType: slowEtcdDisk, nodes: []string{n.Name}, mergeKey: "slow disk", describe: func(on scope) message {
 		return message{

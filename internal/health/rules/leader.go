@@ -128,7 +128,7 @@ const retryAfterElection = "Check again in a few seconds. A leader election take
 func leaderlessSymptom(d *Diagnosis, m *analysis.Member) *Symptom {
 	summary := func(on scope) string { return fmt.Sprintf("etcd on %s has no leader", on.names()) }
 	if d.Etcd.Quorum.Current() == quorum.Lost {
-		describe := func(on scope) message { return message{Summary: summary(on), Fix: showEtcdMembers()} }
+		describe := func(on scope) message { return message{Summary: summary(on), Fix: showEtcdMembersSteps()} }
 		return memberSymptom(m, leaderlessWithoutQuorum, describe, nil)
 	}
 	describe := func(on scope) message {

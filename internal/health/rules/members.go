@@ -99,12 +99,12 @@ func diagnoseMember(d *Diagnosis, m *analysis.Member) *Symptom {
 	}
 }
 
-// memberSymptom returns a symptom on a member's node. It merges with those of other members whose
-// state has the same detail. The repair steps follow the fix of the message. They are replaced if
-// the member's certificates have the wrong issuer, because no other repair can succeed then.
+// memberSymptom returns a symptom on a member's node. Symptoms of members with the same state detail are
+// merged. The repair steps are appended to the fix in the message. If the member's certificates have the
+// wrong issuer, the steps to correct the certificates are used instead, because no other repair can succeed.
 func memberSymptom(m *analysis.Member, t *symptomType, describe func(on scope) message, repair repairFunc) *Symptom {
 	if m.Node != nil && analysis.EtcdFailureCause(m.Node) == analysis.UnknownAuthority {
-		repair = fixedRepair(useSameSecrets())
+		repair = constantRepair(useSameSecretsSteps())
 	}
 	symptom := &Symptom{symptomType: t, mergeKey: m.Detail, describe: withRepair(describe, repair)}
 	if m.Node != nil && m.State != analysis.Replaced {
@@ -123,14 +123,14 @@ func namedMemberSymptom(m *analysis.Member, t *symptomType, describe func(on sco
 // repairFunc returns repair steps for the final scope of a symptom.
 type repairFunc func(on scope) []remedy.Step
 
-// fixedRepair returns a repairFunc for steps that do not depend on the scope.
-func fixedRepair(steps []remedy.Step) repairFunc {
+// constantRepair returns a repairFunc for steps that do not depend on the scope.
+func constantRepair(steps []remedy.Step) repairFunc {
 	return func(scope) []remedy.Step { return steps }
 }
 
-// repairEtcd returns a repairFunc for the known cause of a node's etcd failure.
-func repairEtcd(n *cluster.Node, cause analysis.FailureCause) repairFunc {
-	return func(on scope) []remedy.Step { return repairService(on, n, "etcd", cause) }
+// etcdRepairFor returns a repairFunc for the known cause of a node's etcd failure.
+func etcdRepairFor(n *cluster.Node, cause analysis.FailureCause) repairFunc {
+	return func(on scope) []remedy.Step { return repairServiceSteps(on, n, "etcd", cause) }
 }
 
 // withRepair appends the repair steps, if any, to the fix of a message.
@@ -145,7 +145,7 @@ func withRepair(describe func(on scope) message, repair repairFunc) func(on scop
 	}
 }
 
-func useSameSecrets() []remedy.Step {
+func useSameSecretsSteps() []remedy.Step {
 	return advise("The etcd members reject each other's certificates. Generate every node's machine configuration from the same secrets.")
 }
 
@@ -157,7 +157,7 @@ func learnerSymptom(d *Diagnosis, m *analysis.Member, t *symptomType, describe f
 		return msg
 	}
 	others := slices.DeleteFunc(d.Nodes.Names(), func(name string) bool { return name == m.Name() })
-	return namedMemberSymptom(m, t, withBlockReason, repair).blockOn(others)
+	return namedMemberSymptom(m, t, withBlockReason, repair).setBlockedNodes(others)
 }
 
 func staleMemberSymptom(d *Diagnosis, m *analysis.Member) *Symptom {
@@ -171,7 +171,7 @@ func staleMemberSymptom(d *Diagnosis, m *analysis.Member) *Symptom {
 			Evidence: fmt.Sprintf("Its node, %s, is now member %s at %s.", m.ReplacedBy.Name, m.Detail, m.ReplacedBy.At()),
 		}
 	}
-	return namedMemberSymptom(m, staleMember, describe, fixedRepair(d.removeMember(m, remedy.Seen())))
+	return namedMemberSymptom(m, staleMember, describe, constantRepair(d.removeMemberSteps(m, remedy.Seen())))
 }
 
 func neverStartedSymptom(d *Diagnosis, m *analysis.Member) *Symptom {
@@ -181,8 +181,8 @@ func neverStartedSymptom(d *Diagnosis, m *analysis.Member) *Symptom {
 			Impact:  "No other node can join etcd, which allows only one learner at a time.",
 		}
 	}
-	remove := d.removeMember(m, remedy.OnlyIf("no node is currently joining etcd"))
-	return learnerSymptom(d, m, memberNeverStarted, describe, fixedRepair(remove))
+	remove := d.removeMemberSteps(m, remedy.OnlyIf("no node is currently joining etcd"))
+	return learnerSymptom(d, m, memberNeverStarted, describe, constantRepair(remove))
 }
 
 func catchingUpSymptom(d *Diagnosis, m *analysis.Member) *Symptom {
@@ -212,7 +212,7 @@ func stuckLearnerSymptom(d *Diagnosis, m *analysis.Member) *Symptom {
 			Summary:  fmt.Sprintf("etcd learner %s is not catching up", m.Label()),
 			Evidence: "Its Raft log is not advancing.",
 			Impact:   impact,
-			Fix:      fix(checkPeerPortAndMTU(), readServiceLog(on, "etcd")),
+			Fix:      fix(verifyPeerPortAndMTUSteps(), readServiceLogSteps(on, "etcd")),
 		}
 	}
 	symptom := learnerSymptom(d, m, learnerStuck, describe, nil)
@@ -222,15 +222,15 @@ func stuckLearnerSymptom(d *Diagnosis, m *analysis.Member) *Symptom {
 
 func unreachableLearnerSymptom(m *analysis.Member) *Symptom {
 	describe := func(scope) message {
-		return message{Summary: fmt.Sprintf("etcd learner %s is not responding", m.Label()), Fix: showEtcdMembers()}
+		return message{Summary: fmt.Sprintf("etcd learner %s is not responding", m.Label()), Fix: showEtcdMembersSteps()}
 	}
 	return namedMemberSymptom(m, learnerUnreachable, describe, nil)
 }
 
-func showEtcdMembers() []remedy.Step {
+func showEtcdMembersSteps() []remedy.Step {
 	return fix(advise("Check the state of each etcd member:"), command("vipctl etcd"))
 }
 
-func checkPeerPortAndMTU() []remedy.Step {
+func verifyPeerPortAndMTUSteps() []remedy.Step {
 	return advise("Check that port %d is open in both directions between the nodes, and that the network carries full-size packets (MTU).", analysis.PeerPort)
 }

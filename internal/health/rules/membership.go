@@ -65,7 +65,7 @@ func isNonMember(d *Diagnosis, name string) bool {
 func diagnoseNonMember(d *Diagnosis, o analysis.NonMember) Symptom {
 	n := o.Node
 	trouble, waited := analysis.EtcdFailureCause(n), d.Nodes.JoinWaitTime(o)
-	hasKnownCause := waited > analysis.StartingLimit && len(fixServiceFailure(scope{d: d, nodes: []string{n.Name}}, "etcd", trouble)) > 0
+	hasKnownCause := waited > analysis.StartingLimit && len(serviceFailureFix(scope{d: d, nodes: []string{n.Name}}, "etcd", trouble)) > 0
 	isOverdue := waited > analysis.JoiningLimit || hasKnownCause
 	hasBadCertificate := trouble == analysis.BadCertificate || trouble == analysis.UnknownAuthority
 
@@ -81,41 +81,41 @@ func diagnoseNonMember(d *Diagnosis, o analysis.NonMember) Symptom {
 	var repair repairFunc
 	switch {
 	case o.State == analysis.Joining && hasBadCertificate:
-		repair = fixedRepair(useSameSecrets())
+		repair = constantRepair(useSameSecretsSteps())
 	case hasKnownCause:
-		repair = repairEtcd(n, trouble)
+		repair = etcdRepairFor(n, trouble)
 	case isOverdue:
-		repair = investigateJoin
+		repair = investigateJoinSteps
 	default:
-		repair = fixedRepair(rejoinNonMember(d, o))
+		repair = constantRepair(rejoinNonMemberSteps(d, o))
 	}
 	symptom.describe = withRepair(symptom.describe, repair)
 	return symptom
 }
 
-// rejoinNonMember returns the steps that make a node an etcd member again. They wipe its data only
+// rejoinNonMemberSteps returns the steps that make a node an etcd member again. They wipe its data only
 // if that is proven to be obsolete, and otherwise state the condition to verify first.
-func rejoinNonMember(d *Diagnosis, o analysis.NonMember) []remedy.Step {
+func rejoinNonMemberSteps(d *Diagnosis, o analysis.NonMember) []remedy.Step {
 	n := o.Node
 	switch o.State {
 	case analysis.Removed:
-		return d.rejoin(n, remedy.Seen())
+		return d.rejoinSteps(n, remedy.Seen())
 	case analysis.OwnCluster:
 		// After a cluster ID mismatch, the smaller cluster may be the one with the right data.
 		isSmaller := len(n.Members.Value) < len(d.Etcd.Members)
 		if isSmaller && analysis.EtcdFailureCause(n) != analysis.ForeignClusterData {
-			return d.rejoin(n, remedy.Seen())
+			return d.rejoinSteps(n, remedy.Seen())
 		}
-		return d.rejoin(n, remedy.OnlyIf("the other etcd cluster has the data that you want to keep"))
+		return d.rejoinSteps(n, remedy.OnlyIf("the other etcd cluster has the data that you want to keep"))
 	case analysis.Copied:
-		return d.rejoin(n, remedy.OnlyIf("%s has the cloned disk and %s has the original", n.Name, d.Etcd.Member(o.Detail).Name()))
+		return d.rejoinSteps(n, remedy.OnlyIf("%s has the cloned disk and %s has the original", n.Name, d.Etcd.Member(o.Detail).Name()))
 	case analysis.Outside:
-		return d.rejoin(n, remedy.OnlyIf(`the etcd log contains "permanently removed from the cluster", which means that the node's data is obsolete`))
+		return d.rejoinSteps(n, remedy.OnlyIf(`the etcd log contains "permanently removed from the cluster", which means that the node's data is obsolete`))
 	case analysis.Left:
 		if d.IsInTransition(n) {
 			return nil
 		}
-		return d.reboot(n, remedy.Seen(), "Reboot the node so that it rejoins etcd:")
+		return d.guardedRebootSteps(n, remedy.Seen(), "Reboot the node so that it rejoins etcd:")
 	default:
 		return nil
 	}
@@ -132,7 +132,7 @@ func checkMemberLists(d *Diagnosis, found *Symptoms) {
 		for _, m := range zombies {
 			zombieIDs = append(zombieIDs, m.ID)
 		}
-		found.report(d, zombieMembersSymptom(d, n, zombies)).blockOn(d.Nodes.Names())
+		found.report(d, zombieMembersSymptom(d, n, zombies)).setBlockedNodes(d.Nodes.Names())
 	}
 	for _, difference := range analysis.Differences(d.Snapshot) {
 		nodes := slices.Concat(difference.ListedBy, difference.MissingFrom)
@@ -210,7 +210,7 @@ func describeOverdueJoin(waited time.Duration, evidence string) func(scope) mess
 	}
 }
 
-func investigateJoin(on scope) []remedy.Step {
+func investigateJoinSteps(on scope) []remedy.Step {
 	return fix(
 		advise("Find the join error in the kernel log:"),
 		talosctl(on.addresses(), "dmesg"),

@@ -32,10 +32,11 @@ type message struct {
 	Warning string
 }
 
-// fix joins steps.
+// fix concatenates lists of steps into one fix.
 func fix(steps ...[]remedy.Step) []remedy.Step { return slices.Concat(steps...) }
 
-// advise returns an instruction in full sentences. One that introduces a command ends with a colon.
+// advise returns a step that is an instruction in full sentences. An instruction that introduces a command
+// must end with a colon.
 func advise(format string, args ...any) []remedy.Step {
 	return []remedy.Step{remedy.Instruction(fmt.Sprintf(format, args...))}
 }
@@ -54,8 +55,8 @@ func talosctl(addresses []string, format string, words ...string) []remedy.Step 
 	return command("talosctl -n %s "+format, append([]string{strings.Join(addresses, ",")}, words...)...)
 }
 
-// talosctlEach returns a separate talosctl command for each address.
-func talosctlEach(addresses []string, subcommand string) (steps []remedy.Step) {
+// talosctlPerAddress returns a separate talosctl command for each address.
+func talosctlPerAddress(addresses []string, subcommand string) (steps []remedy.Step) {
 	for _, address := range addresses {
 		steps = append(steps, talosctl([]string{address}, subcommand)...)
 	}
@@ -71,7 +72,7 @@ func withIntro(commands []remedy.Step, format string, args ...any) []remedy.Step
 	return fix(advise(format, args...), commands)
 }
 
-// editNodes returns an instruction followed by the command that edits each node's machine configuration.
-func editNodes(addresses []string, format string, args ...any) []remedy.Step {
-	return withIntro(talosctlEach(addresses, "edit machineconfig"), format, args...)
+// editMachineConfigSteps returns an instruction followed by the command that edits each node's machine configuration.
+func editMachineConfigSteps(addresses []string, format string, args ...any) []remedy.Step {
+	return withIntro(talosctlPerAddress(addresses, "edit machineconfig"), format, args...)
 }

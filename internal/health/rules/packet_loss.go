@@ -40,14 +40,14 @@ func checkSharedPacketLoss(d *Diagnosis, found *Symptoms) {
 
 // checkPathToNode reports faults on the path to a node that responds at least some of the time.
 func checkPathToNode(d *Diagnosis, found *Symptoms, n *cluster.Node) {
-	stallsLocally, stalledPeers := d.Nodes.Paths.HasPacketLoss(n), d.Etcd.Peers.StalledWith(n)
+	stallsLocally, stalledPeers := d.Nodes.Paths.HasPacketLoss(n), d.Etcd.Peers.StalledPeers(n)
 	if len(stalledPeers) > 0 && (stallsLocally || d.Nodes.Paths.IsSlow(n)) {
 		symptom := found.report(d, nodePacketLossSymptom(n, stalledPeers))
 		symptom.affected = slices.Concat(stalledPeers, nodesWithSlowEtcd(d))
 		return
 	}
 	if stallsLocally {
-		if waitingPeers := d.Etcd.Peers.AllWaitingFor(n); len(waitingPeers) > 0 {
+		if waitingPeers := d.Etcd.Peers.PeersWaitingOnlyFor(n); len(waitingPeers) > 0 {
 			found.report(d, nodePacketLossSymptom(n, waitingPeers))
 			return
 		}
@@ -64,7 +64,7 @@ func reportIndirectAccess(d *Diagnosis, found *Symptoms, n *cluster.Node) {
 	switch {
 	case analysis.RejectsClientCertificate(n):
 		accepting := d.Nodes.NamesOf(func(n *cluster.Node) bool { return !analysis.RejectsClientCertificate(n) })
-		found.report(d, talosconfigPartlyRejectedSymptom(d, n)).blockOn(accepting)
+		found.report(d, talosconfigPartlyRejectedSymptom(d, n)).setBlockedNodes(accepting)
 	case n.ViaCause == cluster.NoConnection && wasReachedDirectly(d, n):
 		found.report(d, flappingConnectivitySymptom(n))
 	default:
@@ -98,13 +98,13 @@ func describeLargePacketLoss(on scope) message {
 		Fix: fix(
 			advise("Compare the interface MTU of %s with the MTU of the switch, any tunnel and the other nodes.", on.names()),
 			advise("Test the path. If the ping fails, 1500-byte packets are being dropped:"),
-			pingWithFullPackets(on.addresses()),
+			fullSizePingSteps(on.addresses()),
 		),
 	}
 }
 
-// pingWithFullPackets returns a ping for each address that sends unfragmented 1500-byte packets.
-func pingWithFullPackets(addresses []string) (steps []remedy.Step) {
+// fullSizePingSteps returns a ping for each address that sends unfragmented 1500-byte packets.
+func fullSizePingSteps(addresses []string) (steps []remedy.Step) {
 	for _, address := range addresses {
 		steps = fix(steps, command("ping -M do -s 1472 %s", address))
 	}

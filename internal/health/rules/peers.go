@@ -132,11 +132,11 @@ func reportWrongPeerAddresses(d *Diagnosis, found *Symptoms, members []*analysis
 		}
 		addresses = append(addresses, wrong.String())
 		symptom.nodes = append(symptom.nodes, m.Node.Name)
-		reboot := d.reboot(m.Node, remedy.Seen(), "Reboot one node at a time, so that Talos updates the peer address in etcd:")
-		reboots = fix(reboots, oneAtATime(d.scopeOf(&symptom), m.Node, reboot))
+		reboot := d.guardedRebootSteps(m.Node, remedy.Seen(), "Reboot one node at a time, so that Talos updates the peer address in etcd:")
+		reboots = fix(reboots, waitForPreviousNodeSteps(d.scopeOf(&symptom), m.Node, reboot))
 	}
 	if len(addresses) > 0 {
-		symptom.describe = withRepair(describeWrongPeerAddress(addresses), fixedRepair(reboots))
+		symptom.describe = withRepair(describeWrongPeerAddress(addresses), constantRepair(reboots))
 		found.report(d, symptom)
 	}
 }
@@ -215,7 +215,7 @@ func describeSharedPeerAddress(addr netip.Addr) func(scope) message {
 			Summary:  fmt.Sprintf("etcd on %s advertises a shared address", on.names()),
 			Evidence: fmt.Sprintf("Every node has the address %s.", addr),
 			Impact:   "A member that dials this address connects to itself.",
-			Fix:      advertiseNodeSubnet(on),
+			Fix:      advertiseNodeSubnetSteps(on),
 		}
 	}
 }
@@ -236,19 +236,19 @@ func describePublicPeerAddress(on scope) message {
 		Summary:  fmt.Sprintf("etcd on %s advertises a public address", on.names()),
 		Evidence: fmt.Sprintf("The %s.", on.plural("node also has a private address", "nodes also have private addresses")),
 		Impact:   "Traffic between the etcd members crosses the internet, or may be blocked by a firewall.",
-		Fix:      advertiseNodeSubnet(on),
+		Fix:      advertiseNodeSubnetSteps(on),
 	}
 }
 
-func advertiseNodeSubnet(on scope) []remedy.Step {
+func advertiseNodeSubnetSteps(on scope) []remedy.Step {
 	return fix(
 		advise("Set cluster.etcd.advertisedSubnets to the nodes' subnet:"),
-		talosctlEach(on.reachableAddresses(), "edit machineconfig"),
+		talosctlPerAddress(on.reachableAddresses(), "edit machineconfig"),
 	)
 }
 
 func describePartitionedPeers(d *Diagnosis, gap analysis.Partition) func(scope) message {
-	steps := checkPeerPortAndMTU()
+	steps := verifyPeerPortAndMTUSteps()
 	for _, name := range slices.Concat(gap.Here, gap.There) {
 		n := d.Snapshot.Node(name)
 		m := d.Etcd.MemberOn(n)
@@ -344,7 +344,7 @@ func describeEtcdOnVIP(vip netip.Addr) func(scope) message {
 			Summary: fmt.Sprintf("etcd on %s advertises the VIP %s", on.names(), vip),
 			Fix: fix(
 				advise("Set cluster.etcd.advertisedSubnets to the nodes' subnet, and add !%s to exclude the VIP:", netip.PrefixFrom(vip, vip.BitLen())),
-				talosctlEach(on.reachableAddresses(), "edit machineconfig"),
+				talosctlPerAddress(on.reachableAddresses(), "edit machineconfig"),
 				advise(rebootToApplyEtcdSettings),
 			),
 		}

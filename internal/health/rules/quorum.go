@@ -114,14 +114,14 @@ func checkEtcdQuorum(d *Diagnosis, found *Symptoms) {
 			symptomType: t,
 			nodes:       d.Etcd.Quorum.MissingNodes(),
 			describe:    describeQuorumAtRisk(d, required, "would"),
-		}).blockOn(nodesOfMembers(d, required))
+		}).setBlockedNodes(nodesOfMembers(d, required))
 	}
 	if len(possiblyRequired) > 0 && voters > 1 {
 		found.report(d, Symptom{
 			symptomType: quorumUncertain,
 			nodes:       text.Add(d.Etcd.Quorum.MissingNodes(), nodesWithUnknownPeers(d.Etcd)...),
 			describe:    describeQuorumAtRisk(d, possiblyRequired, "may"),
-		}).blockOn(nodesOfMembers(d, possiblyRequired))
+		}).setBlockedNodes(nodesOfMembers(d, possiblyRequired))
 	}
 }
 
@@ -158,7 +158,7 @@ func nodesWithUnknownPeers(etcd *analysis.Etcd) []string {
 // QuorumLossEvidence returns a clause that states how the snapshot shows that etcd has lost quorum.
 func QuorumLossEvidence(d *Diagnosis) string {
 	if d.Etcd.Quorum.Without() == quorum.Lost {
-		return healthyVoterCount(d)
+		return describeHealthyVoters(d)
 	}
 	var leaderless []string
 	var logged string // the first error only, because the others may be its consequences
@@ -179,7 +179,7 @@ func QuorumLossEvidence(d *Diagnosis) string {
 	return evidence
 }
 
-func healthyVoterCount(d *Diagnosis) string {
+func describeHealthyVoters(d *Diagnosis) string {
 	healthy, _ := d.Etcd.Quorum.Remaining()
 	verb := "are"
 	if healthy == 1 {
@@ -204,17 +204,17 @@ func describeQuorumLost(d *Diagnosis) func(scope) message {
 			Evidence: QuorumLossEvidence(d) + ".",
 			Impact:   "etcd accepts no writes, and no node can acquire the VIP.",
 			Effect:   "etcd has lost quorum.",
-			Fix:      regainQuorum(d, on, recoverable),
+			Fix:      regainQuorumSteps(d, on, recoverable),
 			Fallback: fallback,
 		}
 	}
 }
 
-func regainQuorum(d *Diagnosis, on scope, recoverable []string) []remedy.Step {
+func regainQuorumSteps(d *Diagnosis, on scope, recoverable []string) []remedy.Step {
 	rejectsPeers := func(n *cluster.Node) bool { return analysis.EtcdFailureCause(n) == analysis.UnknownAuthority }
 	switch {
 	case d.Nodes.Count(rejectsPeers) > 0:
-		return useSameSecrets()
+		return useSameSecretsSteps()
 	case len(recoverable) > 0:
 		return advise("Bring etcd back up on %s.", text.List(recoverable))
 	case len(d.Etcd.Quorum.MissingNodes()) > 0:
@@ -234,9 +234,9 @@ func describeQuorumAtRisk(d *Diagnosis, members []string, modal string) func(sco
 	return func(scope) message {
 		return message{
 			Summary:     fmt.Sprintf("etcd %s lose quorum without %s", modal, text.Any(members)),
-			Evidence:    healthyVoterCount(d) + ".",
-			Fix:         showEtcdMembers(),
-			BlockReason: fmt.Sprintf("etcd %s lose quorum (%s)", modal, healthyVoterCount(d)),
+			Evidence:    describeHealthyVoters(d) + ".",
+			Fix:         showEtcdMembersSteps(),
+			BlockReason: fmt.Sprintf("etcd %s lose quorum (%s)", modal, describeHealthyVoters(d)),
 			Warning:     fmt.Sprintf("Do not reboot %s now: etcd %s lose quorum.", text.Any(members), modal),
 		}
 	}

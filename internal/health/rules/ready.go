@@ -57,9 +57,9 @@ func checkNodeReadiness(d *Diagnosis, found *Symptoms) {
 			continue
 		}
 		symptom := found.report(d, Symptom{symptomType: notReady, nodes: []string{n.Name}, describe: describe})
-		symptom.unmet = unmetNeeds(n.Stage.Value.Unmet)
+		symptom.unmet = componentsForUnmetConditions(n.Stage.Value.Unmet)
 		if notReady == bootIncomplete {
-			symptom.blockOn(d.neededForQuorumWithout(n.Name))
+			symptom.setBlockedNodes(d.neededForQuorumWithout(n.Name))
 		}
 	}
 }
@@ -89,7 +89,7 @@ func classifyReadiness(d *Diagnosis, n *cluster.Node) (*symptomType, func(scope)
 	if !isRunning || !n.KubernetesReady.Value {
 		return nodeNotReady, func(on scope) message { return describeNodeNotReady(on, n) }
 	}
-	if analysis.OnlyUnmetConditions(n, "staticPods") && !analysis.OnlyUnmetConditions(n, "kube-apiserver") {
+	if analysis.HasOnlyUnmetConditions(n, "staticPods") && !analysis.HasOnlyUnmetConditions(n, "kube-apiserver") {
 		return staticPodsNotReady, func(on scope) message { return describeStaticPodsNotReady(on, n) }
 	}
 	return notReadyOnlyInTalos, func(on scope) message { return describeNotReadyOnlyInTalos(on, n) }
@@ -98,16 +98,16 @@ func classifyReadiness(d *Diagnosis, n *cluster.Node) (*symptomType, func(scope)
 // hasStalePodStatus reports whether Talos has not refreshed the status of a node's pods since the
 // kubelet or kube-apiserver started.
 func hasStalePodStatus(d *Diagnosis, n *cluster.Node) bool {
-	serverJustStarted := n.APIServer.Value.Status == statusOK && analysis.OnlyUnmetConditions(n, "kube-apiserver")
-	return (serverJustStarted || d.Nodes.IsKubeletRestarting(n)) && analysis.OnlyUnmetConditions(n, "staticPods", "nodeReady")
+	serverJustStarted := n.APIServer.Value.Status == statusOK && analysis.HasOnlyUnmetConditions(n, "kube-apiserver")
+	return (serverJustStarted || d.Nodes.IsKubeletRestarting(n)) && analysis.HasOnlyUnmetConditions(n, "staticPods", "nodeReady")
 }
 
 func isOnlyNotReadyInKubernetes(n *cluster.Node) bool {
-	return analysis.OnlyUnmetConditions(n, "nodeReady") && n.KubernetesReady.Known() && !n.KubernetesReady.Value
+	return analysis.HasOnlyUnmetConditions(n, "nodeReady") && n.KubernetesReady.Known() && !n.KubernetesReady.Value
 }
 
 func hasJustStartedServices(d *Diagnosis, n *cluster.Node) bool {
-	kubeletJustStarted := d.Nodes.IsKubeletRestarting(n) && analysis.OnlyUnmetConditions(n, "staticPods", "nodeReady", "services: kubelet")
+	kubeletJustStarted := d.Nodes.IsKubeletRestarting(n) && analysis.HasOnlyUnmetConditions(n, "staticPods", "nodeReady", "services: kubelet")
 	return kubeletJustStarted || d.Etcd.IsHealthStale(n)
 }
 
@@ -115,7 +115,7 @@ func hasJustStartedServices(d *Diagnosis, n *cluster.Node) bool {
 // one, it is more likely that Talos cannot read them.
 func isUnregisteredNode(d *Diagnosis, n *cluster.Node) bool {
 	isRegistered := func(n *cluster.Node) bool { return n.KubernetesReady.Known() }
-	return analysis.OnlyUnmetConditions(n, "nodeReady") && n.KubernetesReady.Reason == cluster.Absent && d.Nodes.Count(isRegistered) > 0
+	return analysis.HasOnlyUnmetConditions(n, "nodeReady") && n.KubernetesReady.Reason == cluster.Absent && d.Nodes.Count(isRegistered) > 0
 }
 
 func describeCordoned(on scope) message {
@@ -232,7 +232,7 @@ func unmetConditionsEvidence(n *cluster.Node) string {
 func unmetConditionsFix(on scope) (steps []remedy.Step) {
 	n := on.firstNode()
 	for _, service := range analysis.FailingServices(n) {
-		steps = fix(steps, inspectService(on, n, service.ID, service.ID))
+		steps = fix(steps, inspectServiceSteps(on, n, service.ID, service.ID))
 	}
 	for _, unmet := range n.Stage.Value.Unmet {
 		switch condition, _, _ := strings.Cut(unmet, ": "); condition {
@@ -271,7 +271,7 @@ func nodeReadyConditionFix(on scope, n *cluster.Node) []remedy.Step {
 			advise("List the registered nodes:"),
 			command("kubectl get nodes"),
 			advise("If %s is missing, restart the kubelet to register the node again. Manually set labels and taints are not restored:", n.InKubernetes()),
-			talosctlEach(addresses, "service kubelet restart"),
+			talosctlPerAddress(addresses, "service kubelet restart"),
 			advise("If the node is still missing, check the logs:"),
 			talosctl(addresses, "logs kubelet"),
 			talosctl(addresses, "logs controller-runtime"),

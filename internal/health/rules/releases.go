@@ -52,8 +52,8 @@ var (
 	releaseHasBugs = &symptomType{Check: VIPRelease, Severity: Warn}
 	mixedVersions  = &symptomType{Check: VersionsAlike, Severity: Warn}
 
-	// These two replace the types above while a node is unhealthy. An upgrade takes nodes down one at a
-	// time, and may be what broke the node.
+	// The following two symptom types replace the types above while a node is unhealthy. An upgrade is then
+	// risky, because it takes nodes down one at a time and may have caused the failure.
 	releaseUpgradeDeferred = &symptomType{Check: VIPRelease, Severity: Note, blocks: blockRule{actions: onlyUpgrade, certainty: Fail}}
 	mixedVersionsDeferred  = &symptomType{Check: VersionsAlike, Severity: Warn, blocks: blockRule{actions: onlyUpgrade, certainty: Fail}}
 
@@ -82,7 +82,7 @@ func checkReleases(d *Diagnosis, found *Symptoms) {
 			checkRolledBackUpgrades(d, found)
 		}
 		if versions := d.groupNodesBy(func(n *cluster.Node) string { return n.Version.Value.Tag }); len(versions) > 1 {
-			found.report(d, mixedVersionsSymptom(versions, obstacle)).blockOn(healthy)
+			found.report(d, mixedVersionsSymptom(versions, obstacle)).setBlockedNodes(healthy)
 		}
 	}
 
@@ -103,7 +103,7 @@ func checkReleases(d *Diagnosis, found *Symptoms) {
 		if killsAPIServer && d.ServerOf(n).Serves != Pass { // the upgrade is the fix
 			waitFor = nil
 		}
-		found.report(d, releaseBugsSymptom(n, bugs, fixedIn, waitFor)).blockOn(healthy)
+		found.report(d, releaseBugsSymptom(n, bugs, fixedIn, waitFor)).setBlockedNodes(healthy)
 	}
 }
 
@@ -133,7 +133,7 @@ func checkRolledBackUpgrades(d *Diagnosis, found *Symptoms) {
 			return isNewer(other) && other.Kernel.Known() && n.Kernel.Value.BootedAt.After(other.Kernel.Value.BootedAt)
 		})
 		if upgraded != nil {
-			found.report(d, rolledBackUpgradeSymptom(n, upgraded)).blockOn(d.Nodes.NamesOf(isNewer))
+			found.report(d, rolledBackUpgradeSymptom(n, upgraded)).setBlockedNodes(d.Nodes.NamesOf(isNewer))
 		}
 	}
 }

@@ -12,38 +12,38 @@ import (
 // This file builds the steps that repair a Talos service. Commands that only read address all nodes
 // of the scope. Disruptive commands address one node.
 
-// repairService returns the steps that repair a service on node n and then start the service again.
-func repairService(on scope, n *cluster.Node, service string, cause analysis.FailureCause) []remedy.Step {
-	return repairServiceFor(on, n, service, service, cause)
+// repairServiceSteps returns the steps that repair a service on node n and then start the service again.
+func repairServiceSteps(on scope, n *cluster.Node, service string, cause analysis.FailureCause) []remedy.Step {
+	return repairDependencySteps(on, n, service, service, cause)
 }
 
-// repairServiceFor is repairService for a cause that also stops the affected service. The steps that
+// repairDependencySteps is repairServiceSteps for a cause that also stops the affected service. The steps that
 // are specific to the cause inspect the affected service.
-func repairServiceFor(on scope, n *cluster.Node, service, affected string, cause analysis.FailureCause) []remedy.Step {
+func repairDependencySteps(on scope, n *cluster.Node, service, affected string, cause analysis.FailureCause) []remedy.Step {
 	if dependency := analysis.AwaitedService(analysis.Service(n, service)); dependency != "" {
-		return inspectService(on, n, dependency, affected)
+		return inspectServiceSteps(on, n, dependency, affected)
 	}
-	steps := fixServiceFailure(on, affected, cause)
+	steps := serviceFailureFix(on, affected, cause)
 	if steps == nil && !analysis.HasStarted(n, service) {
-		return inspectService(on, n, service, affected)
+		return inspectServiceSteps(on, n, service, affected)
 	}
 	if cause == analysis.KernelLimit {
-		reboot := on.d.reboot(n, remedy.Seen(), "Reboot the node to free those kernel resources:")
+		reboot := on.d.guardedRebootSteps(n, remedy.Seen(), "Reboot the node to free those kernel resources:")
 		return slices.Insert(steps, 1, reboot...)
 	}
 	if isUnexplainedEtcdFailure(n, service, cause) {
-		steps = inspectEtcdExits(on)
+		steps = inspectEtcdExitsSteps(on)
 	} else if steps == nil {
 		steps = fix(
-			readServiceLog(on, service),
+			readServiceLogSteps(on, service),
 			advise("Compare the latest changes on %s with a node where the %s service is running.", on.names(), service),
 		)
 	}
 	mayBeCausedByUpgrade := cause == "" || cause == analysis.TooManyLearners || cause == analysis.DataSuspect
 	if service == "etcd" && mayBeCausedByUpgrade && runsNewerTalos(on.d, n) {
-		return fix(rollBackTalos(on.d, n), steps)
+		return fix(rollBackTalosSteps(on.d, n), steps)
 	}
-	return fix(steps, restartService(on, n, service, cause))
+	return fix(steps, restartServiceSteps(on, n, service, cause))
 }
 
 // runsNewerTalos reports whether a node runs a newer Talos release than a node whose etcd is still
@@ -56,30 +56,30 @@ func runsNewerTalos(d *Diagnosis, n *cluster.Node) bool {
 	})
 }
 
-func rollBackTalos(d *Diagnosis, n *cluster.Node) []remedy.Step {
-	return d.takeDown(n, remedy.OnlyIf("etcd has not run on %s since the upgrade", n.Name), fix(
+func rollBackTalosSteps(d *Diagnosis, n *cluster.Node) []remedy.Step {
+	return d.takeDownSteps(n, remedy.OnlyIf("etcd has not run on %s since the upgrade", n.Name), fix(
 		advise("Do not upgrade any other node. Roll this node back to its previous Talos release:"),
-		talosctlOn(n, "rollback"),
+		talosctlForNode(n, "rollback"),
 	)...)
 }
 
-// restartService returns the steps that start a service after the cause of its failure is fixed.
-func restartService(on scope, n *cluster.Node, service string, cause analysis.FailureCause) []remedy.Step {
+// restartServiceSteps returns the steps that start a service after the cause of its failure is fixed.
+func restartServiceSteps(on scope, n *cluster.Node, service string, cause analysis.FailureCause) []remedy.Step {
 	state := analysis.Service(n, service)
 	hasFailed := state.State == "Failed"
 	isWaiting := strings.HasPrefix(state.Why, "Waiting")
 	keepsOldSettings := cause == analysis.InvalidArgument || cause == analysis.UsageOnly || (cause == analysis.NoAddress && !isWaiting)
 	switch {
 	case cause == analysis.DataCorrupt, cause == analysis.RemovedMemberData:
-		return on.d.rejoin(n, remedy.Seen())
+		return on.d.rejoinSteps(n, remedy.Seen())
 	case cause == analysis.NoContainer:
-		return on.d.reboot(n, remedy.OnlyIf("no container can start on the node"), "Reboot the node to reinitialize the container runtime:")
+		return on.d.guardedRebootSteps(n, remedy.OnlyIf("no container can start on the node"), "Reboot the node to reinitialize the container runtime:")
 	case service == "etcd" && (hasFailed || keepsOldSettings):
-		return on.d.reboot(n, remedy.Seen(), "After the fix, reboot "+n.Name+", because only a reboot restarts etcd:")
+		return on.d.guardedRebootSteps(n, remedy.Seen(), "After the fix, reboot "+n.Name+", because only a reboot restarts etcd:")
 	case hasFailed:
 		return fix(advise("After the fix, start the service:"), talosctl(on.addresses(), "service %s start", service))
 	case cause == analysis.DataSuspect, isUnexplainedEtcdFailure(n, service, cause):
-		return on.d.rejoin(n, remedy.OnlyIf("the etcd log shows a panic or a checksum mismatch, which means that the member's data is corrupt"))
+		return on.d.rejoinSteps(n, remedy.OnlyIf("the etcd log shows a panic or a checksum mismatch, which means that the member's data is corrupt"))
 	default:
 		return advise("After the fix, Talos restarts the service automatically.")
 	}
@@ -91,11 +91,11 @@ func isUnexplainedEtcdFailure(n *cluster.Node, service string, cause analysis.Fa
 	return service == "etcd" && cause == "" && n.EtcdError.Value == ""
 }
 
-// inspectService returns the steps that find out why a service is not running on node n. affected is
+// inspectServiceSteps returns the steps that find out why a service is not running on node n. affected is
 // the service that the symptom is about: the service itself, or a service that waits for it.
-func inspectService(on scope, n *cluster.Node, service, affected string) []remedy.Step {
+func inspectServiceSteps(on scope, n *cluster.Node, service, affected string) []remedy.Step {
 	status := fix(advise("Check the status of the %s service:", service), talosctl(on.addresses(), "service %s", service))
-	knownFix := fixServiceFailure(on, affected, analysis.ServiceFailureCause(analysis.Service(n, service)))
+	knownFix := serviceFailureFix(on, affected, analysis.ServiceFailureCause(analysis.Service(n, service)))
 	if analysis.HasStarted(n, service) { // a service that has never run has no log
 		return fix(status, talosctl(on.addresses(), "logs %s", service), knownFix)
 	}
@@ -109,27 +109,27 @@ func inspectService(on scope, n *cluster.Node, service, affected string) []remed
 	)
 }
 
-func readServiceLog(on scope, service string) []remedy.Step {
+func readServiceLogSteps(on scope, service string) []remedy.Step {
 	return fix(advise("Check the %s log:", service), talosctl(on.addresses(), "logs %s", service))
 }
 
-// inspectEtcdExits returns the steps that find out why etcd exited.
-func inspectEtcdExits(on scope) []remedy.Step {
+// inspectEtcdExitsSteps returns the steps that find out why etcd exited.
+func inspectEtcdExitsSteps(on scope) []remedy.Step {
 	return fix(
-		readServiceLog(on, "etcd"),
+		readServiceLogSteps(on, "etcd"),
 		advise("Check whether the kernel OOM-killed etcd:"),
 		talosctl(on.addresses(), "dmesg"),
 	)
 }
 
-// fixServiceFailure returns the steps that remove the cause of a service's failure, or nil if no fix
+// serviceFailureFix returns the steps that remove the cause of a service's failure, or nil if no fix
 // is known for the cause.
-func fixServiceFailure(on scope, service string, cause analysis.FailureCause) []remedy.Step {
-	return fix(fixResourceFailure(on, cause), fixNetworkFailure(on, service, cause), fixSoftwareFailure(on, service, cause))
+func serviceFailureFix(on scope, service string, cause analysis.FailureCause) []remedy.Step {
+	return fix(resourceFailureFix(on, cause), networkFailureFix(on, service, cause), softwareFailureFix(on, service, cause))
 }
 
-// fixResourceFailure covers the causes in a node's hardware, disks and kernel.
-func fixResourceFailure(on scope, cause analysis.FailureCause) []remedy.Step {
+// resourceFailureFix returns the steps for a failure caused by a node's hardware, disks or kernel.
+func resourceFailureFix(on scope, cause analysis.FailureCause) []remedy.Step {
 	switch cause {
 	case analysis.KernelLimit:
 		return fix(
@@ -141,7 +141,7 @@ func fixResourceFailure(on scope, cause analysis.FailureCause) []remedy.Step {
 		return fix(
 			advise("The machine lacks the device. Either install an image without the extension, or add the device in the hypervisor or firmware settings."),
 			advise("Adding the device requires a power cycle. First check that it is safe:"),
-			canRebootFirstNode(on),
+			canIRebootSteps(on),
 		)
 	case analysis.DiskFull:
 		return fix(
@@ -170,15 +170,16 @@ func fixResourceFailure(on scope, cause analysis.FailureCause) []remedy.Step {
 	}
 }
 
-func canRebootFirstNode(on scope) (steps []remedy.Step) {
+func canIRebootSteps(on scope) (steps []remedy.Step) {
 	for _, address := range on.firstAddress() {
 		steps = fix(steps, command("vipctl can-i reboot %s", address))
 	}
 	return steps
 }
 
-// fixNetworkFailure covers the causes in a node's addresses and in the servers that it depends on.
-func fixNetworkFailure(on scope, service string, cause analysis.FailureCause) []remedy.Step {
+// networkFailureFix returns the steps for a failure caused by a node's addresses or by a server that the node
+// depends on.
+func networkFailureFix(on scope, service string, cause analysis.FailureCause) []remedy.Step {
 	switch cause {
 	case analysis.NoAddress:
 		return fix(
@@ -186,7 +187,7 @@ func fixNetworkFailure(on scope, service string, cause analysis.FailureCause) []
 				"Talos also excludes the pod and service subnets (excludeSubnets):", nodeIPSetting.location(on.d)),
 			talosctl(on.addresses(), "get addresses"),
 			talosctl(on.addresses(), "get nodeipconfigs -o yaml"),
-			talosctlEach(on.addresses(), "edit machineconfig"),
+			talosctlPerAddress(on.addresses(), "edit machineconfig"),
 		)
 	case analysis.PortInUse:
 		return fix(
@@ -219,9 +220,9 @@ func fixNetworkFailure(on scope, service string, cause analysis.FailureCause) []
 	}
 }
 
-// fixSoftwareFailure covers the causes in a service's configuration, version and data.
-func fixSoftwareFailure(on scope, service string, cause analysis.FailureCause) []remedy.Step {
-	edit := talosctlEach(on.addresses(), "edit machineconfig")
+// softwareFailureFix returns the steps for a failure caused by a service's configuration, version or data.
+func softwareFailureFix(on scope, service string, cause analysis.FailureCause) []remedy.Step {
+	edit := talosctlPerAddress(on.addresses(), "edit machineconfig")
 	arguments := "cluster.etcd.extraArgs"
 	if service == "kubelet" {
 		arguments = "machine.kubelet"
@@ -239,7 +240,7 @@ func fixSoftwareFailure(on scope, service string, cause analysis.FailureCause) [
 			edit,
 		)
 	case analysis.DataCorrupt, analysis.DataSuspect:
-		return readServiceLog(on, service)
+		return readServiceLogSteps(on, service)
 	case analysis.Outdated:
 		return advise("The other members run a newer etcd version. Upgrade %s to the same Talos release as the other nodes.", on.names())
 	case analysis.UsageOnly:

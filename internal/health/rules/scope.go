@@ -11,8 +11,8 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// scope is where a symptom was found. Equal symptoms on several nodes are merged, so a message is
-// only built once its scope is complete.
+// scope identifies the nodes and the VIP on which a symptom was found. Equal symptoms on several nodes are
+// merged, so a message is built only after merging.
 type scope struct {
 	d     *Diagnosis
 	nodes []string   // empty for a cluster-wide symptom

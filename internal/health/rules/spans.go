@@ -12,9 +12,9 @@ import (
 // span is a period of time.
 type span struct{ from, to time.Time }
 
-// reportPast adds a symptom that has ended. If the same symptom occurred before on the same nodes,
+// reportPastSymptom adds a symptom that has ended. If the same symptom occurred before on the same nodes,
 // it only adds the period.
-func (f *Symptoms) reportPast(d *Diagnosis, during span, symptom Symptom) {
+func (f *Symptoms) reportPastSymptom(d *Diagnosis, during span, symptom Symptom) {
 	for _, other := range *f {
 		if isSamePastSymptom(d, other, &symptom) && slices.Equal(other.nodes, symptom.nodes) {
 			other.past = append(other.past, during)
@@ -25,16 +25,16 @@ func (f *Symptoms) reportPast(d *Diagnosis, during span, symptom Symptom) {
 	*f = append(*f, &symptom)
 }
 
-// mergePast is like reportPast, but also merges the symptom with equal ones on other nodes, even if
+// mergePastSymptom is like reportPastSymptom, but also merges the symptom with equal ones on other nodes, even if
 // they occurred at other times.
-func (f *Symptoms) mergePast(d *Diagnosis, during span, symptom Symptom) {
+func (f *Symptoms) mergePastSymptom(d *Diagnosis, during span, symptom Symptom) {
 	for _, other := range *f {
 		if isSamePastSymptom(d, other, &symptom) {
 			other.nodes, other.past = text.Add(other.nodes, symptom.nodes...), append(other.past, during)
 			return
 		}
 	}
-	f.reportPast(d, during, symptom)
+	f.reportPastSymptom(d, during, symptom)
 }
 
 func isSamePastSymptom(d *Diagnosis, known, symptom *Symptom) bool {

@@ -184,7 +184,7 @@ func stuckGoingDownSymptom(n *cluster.Node, elapsed time.Duration, stuckService 
 			Fix: fix(
 				advise("Check the kernel log for progress:"),
 				talosctl(on.addresses(), "dmesg"),
-				on.d.takeDown(n, remedy.OnlyIf("the log shows no more progress"), forceDownFix(n)...),
+				on.d.takeDownSteps(n, remedy.OnlyIf("the log shows no more progress"), forceDownFix(n)...),
 			),
 		}
 		if stuckService != "" {

@@ -166,7 +166,7 @@ func regenerateTalosconfigFix(d *Diagnosis) []remedy.Step {
 		advise("Generate a new talosconfig from the cluster secrets:"),
 		command("talosctl gen config %s https://ENDPOINT:6443 --with-secrets secrets.yaml --output-types talosconfig --output talosconfig",
 			cmp.Or(d.Snapshot.Context, "NAME")),
-		setTalosEndpoints(d, "--talosconfig", "talosconfig"),
+		setTalosEndpointsSteps(d, "--talosconfig", "talosconfig"),
 		advise("If secrets.yaml is lost, recreate it from the machine configuration of a control plane node with "+
 			"talosctl gen secrets --from-controlplane-config FILE."),
 		advise("Alternatively, ask someone with a valid talosconfig to run talosctl config new for you."),
@@ -194,11 +194,11 @@ func talosEndpointIsNotNodeSymptom(endpoint cluster.Endpoint) Symptom {
 }
 
 func talosEndpointsFix(d *Diagnosis) []remedy.Step {
-	return fix(advise("Use the control plane nodes as endpoints:"), setTalosEndpoints(d))
+	return fix(advise("Use the control plane nodes as endpoints:"), setTalosEndpointsSteps(d))
 }
 
-// setTalosEndpoints returns the command that makes all nodes the endpoints of the current context.
-func setTalosEndpoints(d *Diagnosis, flags ...string) []remedy.Step {
+// setTalosEndpointsSteps returns the command that makes all nodes the endpoints of the current context.
+func setTalosEndpointsSteps(d *Diagnosis, flags ...string) []remedy.Step {
 	var context []string
 	if d.Snapshot.Context != "" {
 		context = []string{"--context", d.Snapshot.Context}

@@ -83,7 +83,7 @@ func checkNodeReachability(d *Diagnosis, found *Symptoms, n *cluster.Node) {
 		return
 	}
 	if d.Etcd.Liveness.IsRunningButUnreachable(n) {
-		reportRunningNode(d, found, n)
+		reportRunningButUnreachableNode(d, found, n)
 		return
 	}
 	if n.Reachable.Reason == cluster.WrongCertificate && d.Etcd.MemberOn(n) != nil {
@@ -102,9 +102,9 @@ func isReplacedMemberAddress(d *Diagnosis, n *cluster.Node) bool {
 	})
 }
 
-// reportRunningNode reports a node that is running although its Talos API is unreachable.
-func reportRunningNode(d *Diagnosis, found *Symptoms, n *cluster.Node) {
-	const anyEvidence = "running" // merges nodes whatever shows that they are running
+// reportRunningButUnreachableNode reports a node that is running although its Talos API is unreachable.
+func reportRunningButUnreachableNode(d *Diagnosis, found *Symptoms, n *cluster.Node) {
+	const anyEvidence = "running" // a shared merge key, so that running nodes are merged even if their evidence differs
 
 	reason, reached, nodes := n.Reachable.Reason, analysis.TalosAPILayer(n), []string{n.Name}
 	switch {
@@ -144,9 +144,9 @@ func preventsEtcdJoin(d *Diagnosis, n *cluster.Node) bool {
 	return n.Reachable.Reason == cluster.NoConnection && d.Etcd.IsJoiningLate()
 }
 
-// overdueTalosAPI returns how long the node has refused connections, or 0 if a normal boot can
+// talosAPIRefusalDuration returns how long the node has refused connections, or 0 if a normal boot can
 // explain the refusal.
-func overdueTalosAPI(d *Diagnosis, n *cluster.Node) time.Duration {
+func talosAPIRefusalDuration(d *Diagnosis, n *cluster.Node) time.Duration {
 	if d.Snapshot.Forwarded || n.Reachable.Reason != cluster.Refused || n.SilentSince.IsZero() {
 		return 0
 	}
@@ -170,7 +170,7 @@ func describeUnreachableNodes(on scope) message {
 		Impact:   fmt.Sprintf("%s cannot take over the VIP.", on.names()),
 		Fix:      unreachableNodeFix(on),
 	}
-	if refused := overdueTalosAPI(d, first); refused > 0 {
+	if refused := talosAPIRefusalDuration(d, first); refused > 0 {
 		m.Evidence += fmt.Sprintf(" %s has been unreachable for at least %s.", first.Name, text.Roughly(refused.Round(time.Second)))
 	}
 	if first.Reachable.Reason == cluster.Refused {
@@ -226,7 +226,7 @@ func unreachableNodeFix(on scope) []remedy.Step {
 		return fix(
 			advise("Use the talosconfig of the cluster that the node belongs to."),
 			advise("If the node has lost its machine configuration, apply the configuration again:"),
-			applyConfigInsecurely(on),
+			insecureApplyConfigSteps(on),
 		)
 	}
 	if len(first.ARP.Value) > 0 {
@@ -240,7 +240,7 @@ func refusedConnectionFix(on scope) []remedy.Step {
 		advise("Talos may still be starting. Retry in a minute."),
 		advise("If connections are still refused, check the console of %s.", on.names()),
 	)
-	if overdueTalosAPI(on.d, on.firstNode()) > 0 {
+	if talosAPIRefusalDuration(on.d, on.firstNode()) > 0 {
 		steps = advise("Check the console of %s. The machine is up, but Talos is not starting.", on.names())
 	}
 	steps = fix(steps,
@@ -260,7 +260,7 @@ func refusedConnectionFix(on scope) []remedy.Step {
 func stalledConnectionFix(on scope) []remedy.Step {
 	return fix(
 		advise("Test whether 1500-byte packets get through:"),
-		pingWithFullPackets(on.firstAddress()),
+		fullSizePingSteps(on.firstAddress()),
 		advise("If the ping succeeds, %s %s hung. Check the console.", on.names(), on.plural("is", "are")),
 		advise("If the ping fails, large packets are being dropped. Compare the MTU of the interfaces, the switch and any tunnel."),
 	)
@@ -269,7 +269,7 @@ func stalledConnectionFix(on scope) []remedy.Step {
 func maintenanceModeFix(on scope) []remedy.Step {
 	steps := fix(
 		advise("Check that the disk is present, then apply the configuration:"),
-		applyConfigInsecurely(on),
+		insecureApplyConfigSteps(on),
 	)
 	if len(on.nodes) > 1 && on.coversCluster() {
 		steps = fix(steps,
@@ -280,7 +280,7 @@ func maintenanceModeFix(on scope) []remedy.Step {
 	return steps
 }
 
-func applyConfigInsecurely(on scope) (steps []remedy.Step) {
+func insecureApplyConfigSteps(on scope) (steps []remedy.Step) {
 	for _, address := range on.addresses() {
 		steps = fix(steps, command("talosctl apply-config --insecure -n %s -f FILE", address))
 	}
@@ -321,11 +321,11 @@ func lostMemberFix(d *Diagnosis, n *cluster.Node) []remedy.Step {
 		return nil
 	}
 	if n.Reachable.Reason == cluster.Maintenance {
-		return d.removeMember(member, remedy.OnlyIf("the node rejoins under a new hostname"))
+		return d.removeMemberSteps(member, remedy.OnlyIf("the node rejoins under a new hostname"))
 	}
 	offline := d.Nodes.Count(func(n *cluster.Node) bool { return n.Reachable.Reason == cluster.NoConnection })
 	if preventsEtcdJoin(d, n) || (offline > 1 && d.Etcd.Quorum.Current() == quorum.Won) {
-		return d.removeMember(member, remedy.OnlyIf("%s is permanently lost, because etcd rejects the data of a removed member", n.Name))
+		return d.removeMemberSteps(member, remedy.OnlyIf("%s is permanently lost, because etcd rejects the data of a removed member", n.Name))
 	}
 	return nil
 }
@@ -338,7 +338,7 @@ func describeForeignCA(on scope) message {
 		Impact: fmt.Sprintf("%s %s not participating in etcd.", on.names(), on.plural("is an etcd member, but is", "are etcd members, but are")),
 		Fix: fix(
 			advise("Apply the machine configuration:"),
-			applyConfigInsecurely(on),
+			insecureApplyConfigSteps(on),
 			advise("If a node rejects the request, it has different secrets. Generate its configuration from this cluster's secrets "+
 				"(talosctl gen config --with-secrets), boot the node from the installation media, and apply the configuration again."),
 			advise("Do not bootstrap %s. Bootstrapping would create a second cluster with the same VIP.", on.names()),
@@ -376,7 +376,7 @@ func describeTalosAPIDown(on scope) message {
 	next := kubernetesStatusFix(on)
 	if next == nil {
 		first := on.firstNode()
-		next = on.d.takeDown(first, remedy.OnlyIf("the console of %s is frozen too", first.Name), command("vipctl power cycle %s", first.Name)...)
+		next = on.d.takeDownSteps(first, remedy.OnlyIf("the console of %s is frozen too", first.Name), command("vipctl power cycle %s", first.Name)...)
 	}
 	return message{
 		Summary:  fmt.Sprintf("the Talos API on %s is not responding", on.labels()),

@@ -274,14 +274,14 @@ func routedEndpointSymptom(endpoint netip.Addr) Symptom {
 func describeVIPNotConfigured(on scope) message {
 	return message{
 		Summary: fmt.Sprintf("%s is not configured on %s", on.vips(), on.names()),
-		Fix:     editNodes(on.addresses(), "Add the VIP to the machine configuration:"),
+		Fix:     editMachineConfigSteps(on.addresses(), "Add the VIP to the machine configuration:"),
 	}
 }
 
 func describeNotInVIPSubnet(on scope) message {
 	m := message{
 		Summary: fmt.Sprintf("%s %s no address in the subnet of %s", on.names(), on.plural("has", "have"), on.vips()),
-		Fix:     fixVIPSubnet(on),
+		Fix:     vipSubnetFix(on),
 	}
 	if on.vip.Is6() {
 		m.Impact = fmt.Sprintf("The VIP may become unreachable when it moves to %s.", text.Any(on.nodes))
@@ -296,13 +296,13 @@ func vipSubnetMismatchSymptom(subnet, usual netip.Prefix) Symptom {
 			return message{
 				Summary:  fmt.Sprintf("%s %s in a different subnet (%s)", on.names(), on.plural("is", "are"), subnet),
 				Evidence: fmt.Sprintf("The other control plane nodes are in %s.", usual),
-				Fix:      fixVIPSubnet(on),
+				Fix:      vipSubnetFix(on),
 			}
 		},
 	}
 }
 
-func fixVIPSubnet(on scope) []remedy.Step {
+func vipSubnetFix(on scope) []remedy.Step {
 	return fix(
 		advise("Check the node addresses:"),
 		talosctl(on.addresses(), "get addresses"),
@@ -318,7 +318,7 @@ func vipOnWrongLinkSymptom(links []string, subnet netip.Prefix, subnetLink strin
 				Summary:  fmt.Sprintf("%s is on the wrong interface of %s", on.vips(), on.names()),
 				Evidence: fmt.Sprintf("The VIP is configured on %s, but its subnet %s is on %s.", text.List(links), subnet, subnetLink),
 				Impact:   fmt.Sprintf("Hosts in %s cannot reach the VIP.", subnet),
-				Fix: editNodes(on.addresses(),
+				Fix: editMachineConfigSteps(on.addresses(),
 					"Move the VIP to %s. Set link in Layer2VIPConfig, or put the vip setting under that interface or VLAN:", subnetLink),
 			}
 		},
@@ -348,7 +348,7 @@ func vipLinkDownSymptom(link cluster.Link) Symptom {
 		describe: func(on scope) message {
 			return message{
 				Summary: fmt.Sprintf("interface %s on %s is %s", link.Name, on.names(), link.State),
-				Fix:     fix(listInterfaces(on), advise("Check the cable, the bond and the VLAN.")),
+				Fix:     fix(listInterfacesSteps(on), advise("Check the cable, the bond and the VLAN.")),
 			}
 		},
 	}
@@ -362,12 +362,12 @@ func bondMemberDownSymptom(n *cluster.Node, member cluster.Link) Symptom {
 			return message{
 				Summary: fmt.Sprintf("%s member %s on %s is %s", member.Master, member.Name, on.names(), member.State),
 				Impact:  fmt.Sprintf("If the remaining members of %s fail, the node will be disconnected.", member.Master),
-				Fix:     fix(listInterfaces(on), advise("Check the cable and the switch port.")),
+				Fix:     fix(listInterfacesSteps(on), advise("Check the cable and the switch port.")),
 			}
 		},
 	}
 }
 
-func listInterfaces(on scope) []remedy.Step {
+func listInterfacesSteps(on scope) []remedy.Step {
 	return withIntro(talosctl(on.addresses(), "get links"), "List the interfaces and their states:")
 }

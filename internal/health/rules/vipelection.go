@@ -138,7 +138,7 @@ func notInElectionSymptom(d *Diagnosis, n *cluster.Node, addr netip.Addr) Sympto
 		m := message{
 			Summary:  fmt.Sprintf("%s %s not in the election for %s", on.names(), on.plural("is", "are"), on.vips()),
 			Evidence: "Likely cause: the VIP is configured on an interface that does not exist or is down.",
-			Fix:      fix(listInterfaces(on), editNodes(on.addresses(), "Configure the VIP on an interface that is up:")),
+			Fix:      fix(listInterfacesSteps(on), editMachineConfigSteps(on.addresses(), "Configure the VIP on an interface that is up:")),
 		}
 		if missingLink != "" {
 			m.Evidence = fmt.Sprintf("%s uses %s for the VIP, but that interface is missing or down on %s.", otherNode, missingLink, on.names())
@@ -150,7 +150,7 @@ func notInElectionSymptom(d *Diagnosis, n *cluster.Node, addr netip.Addr) Sympto
 				advise("Look for the cloud API error from OperatorVIPConfigController. "+
 					"The token may be invalid, or %s or the private network may be in another project:", on.vips()),
 				talosctl(on.addresses(), "dmesg"),
-				editNodes(on.addresses(), "Put a valid API token with write access into the VIP configuration:"),
+				editMachineConfigSteps(on.addresses(), "Put a valid API token with write access into the VIP configuration:"),
 			)
 		}
 		if len(on.nodes) == 1 {
@@ -193,7 +193,7 @@ func inFewerElectionsSymptom(links []string) Symptom {
 				Summary:  fmt.Sprintf("%s %s not in the election for every VIP", on.names(), on.plural("is", "are")),
 				Evidence: fmt.Sprintf("The election runs only on %s. Other nodes run it on more interfaces.", text.List(links)),
 				Impact:   fmt.Sprintf("%s cannot take over every VIP.", on.names()),
-				Fix:      fix(listInterfaces(on), editNodes(on.addresses(), "Configure each VIP on an interface that is up:")),
+				Fix:      fix(listInterfacesSteps(on), editMachineConfigSteps(on.addresses(), "Configure each VIP on an interface that is up:")),
 			}
 		},
 	}

@@ -18,11 +18,12 @@ var (
 )
 
 const (
-	// minFlappingMoves is more moves than an upgrade or a drill causes within vipFlappingWindow.
+	// minFlappingMoves is the number of VIP moves within vipFlappingWindow that counts as flapping. An
+	// upgrade or a drill causes fewer moves.
 	minFlappingMoves  = 4
 	vipFlappingWindow = 10 * time.Minute
-	// maxUsualRaftTerm is more elections than several years of reboots cause. Of 416 saved clusters,
-	// only unhealthy ones had a term above 41.
+	// maxUsualRaftTerm is the highest Raft term that counts as normal. Several years of reboots cause fewer
+	// elections. Of 416 saved clusters, only unhealthy clusters had a term above 41.
 	maxUsualRaftTerm = 100
 )
 

@@ -39,7 +39,7 @@ func (d *Diagnosis) PredictMove(v *analysis.VIP, down ...string) Move {
 		case serves == Fail:
 		case d.Nodes.Paths.HasPacketLoss(n):
 			serves, why = Unknown, "where some connections stall"
-		case !reportsElections(n):
+		case !hasElectionFacts(n):
 			serves, why = Unknown, "whose VIP election status is unknown"
 		}
 		move.To = append(move.To, Successor{Node: n.Name, Serves: serves, Why: why})
@@ -47,14 +47,14 @@ func (d *Diagnosis) PredictMove(v *analysis.VIP, down ...string) Move {
 	return move
 }
 
-func reportsElections(n *cluster.Node) bool { return n.Campaigns.Known() && n.VIPs.Known() }
+func hasElectionFacts(n *cluster.Node) bool { return n.Campaigns.Known() && n.VIPs.Known() }
 
 // mayBeCandidate reports whether a node is in the election for the VIP, or may be.
 func mayBeCandidate(d *Diagnosis, n *cluster.Node, v *analysis.VIP) bool {
 	if d.Etcd.Liveness.IsDown(n) || n.Reachable.Reason == cluster.Maintenance {
 		return false
 	}
-	if !reportsElections(n) {
+	if !hasElectionFacts(n) {
 		return true
 	}
 	return len(n.Campaigns.Value) > 0 && slices.Contains(n.VIPs.Value, v.Addr) && !analysis.CampaignsOnlyForOtherVIPs(n, v.Addr)

@@ -159,7 +159,7 @@ func multipleOwnersSymptom(d *Diagnosis, v *analysis.VIP) Symptom {
 	if mayElectTwoOwners(d, v) {
 		symptomType = multipleElected
 	}
-	steps := fixAllFindings(d, v)
+	steps := allFindingsFix(d, v)
 	return Symptom{
 		symptomType: symptomType,
 		nodes:       d.WrongOwners(v),
@@ -179,7 +179,7 @@ func multipleOwnersSymptom(d *Diagnosis, v *analysis.VIP) Symptom {
 }
 
 func ownerDisputedSymptom(d *Diagnosis, v *analysis.VIP) Symptom {
-	steps := fixAllFindings(d, v)
+	steps := allFindingsFix(d, v)
 	return Symptom{
 		symptomType: ownerDisputed,
 		vip:         v.Addr,
@@ -198,7 +198,7 @@ func noOwnerSymptom(d *Diagnosis, v *analysis.VIP) Symptom {
 	nonCandidates := d.Nodes.NamesOf(func(n *cluster.Node) bool {
 		return slices.Contains(n.VIPs.Value, v.Addr) && analysis.HasNoCampaigns(n)
 	})
-	impact, steps := unownedVIPImpact(d, v), fixAllFindings(d, v)
+	impact, steps := unownedVIPImpact(d, v), allFindingsFix(d, v)
 	return Symptom{
 		symptomType: noOwner,
 		nodes:       nonCandidates,
@@ -210,7 +210,7 @@ func noOwnerSymptom(d *Diagnosis, v *analysis.VIP) Symptom {
 }
 
 func ownerUnknownSymptom(d *Diagnosis, v *analysis.VIP) Symptom {
-	impact, steps := unownedVIPImpact(d, v), fixAllFindings(d, v)
+	impact, steps := unownedVIPImpact(d, v), allFindingsFix(d, v)
 	return Symptom{
 		symptomType: ownerUnknown,
 		nodes:       possibleOwners(v),
@@ -239,13 +239,13 @@ func ownerCannotRenewLeaseSymptom(d *Diagnosis, v *analysis.VIP) *Symptom {
 				Evidence: "The VIP owner cannot renew its etcd lease, because etcd has no quorum.",
 				Impact:   "The VIP will be down until etcd regains quorum.",
 				Effect:   release + ", and the VIP will then be down until etcd regains quorum.",
-				Fix:      inspectEtcdMembers(),
+				Fix:      inspectEtcdMembersSteps(),
 			}
 		},
 	}
 }
 
-func inspectEtcdMembers() []remedy.Step {
+func inspectEtcdMembersSteps() []remedy.Step {
 	return fix(advise("Check the etcd members:"), command("vipctl etcd"))
 }
 

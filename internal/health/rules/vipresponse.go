@@ -78,7 +78,7 @@ func checkVIPResponse(d *Diagnosis, found *Symptoms, v *analysis.VIP, facts *clu
 	}
 	symptom.vip = v.Addr
 	if symptom.Severity == Fail || symptom.symptomType == vipOwnerEtcdFailing {
-		describe, workaround := symptom.describe, useOtherServer(workingServer(d, v.Addr))
+		describe, workaround := symptom.describe, useOtherServerSteps(workingServer(d, v.Addr))
 		symptom.describe = func(on scope) message {
 			m := describe(on)
 			m.Fallback = workaround
@@ -210,7 +210,7 @@ func unreachableVIPSymptom(d *Diagnosis, v *analysis.VIP, facts *cluster.VIP) *S
 		symptomType: symptomType,
 		nodes:       possibleOwners(v),
 		describe: func(on scope) message {
-			steps := fixPathToVIP(on, facts)
+			steps := pathToVIPFix(on, facts)
 			if owner != nil && owner.Version.Value.Platform == "openstack" {
 				steps = fix(
 					advise("OpenStack drops packets from unknown addresses. Allow %s on the port of each control plane node:", on.vips()),
@@ -222,18 +222,18 @@ func unreachableVIPSymptom(d *Diagnosis, v *analysis.VIP, facts *cluster.VIP) *S
 				Evidence: evidence,
 				Impact:   "kubectl fails on this machine, and other clients of the VIP may also fail.",
 				Effect:   effect,
-				Fix:      fix(retryFromOtherMachine("vipctl owner"), steps),
+				Fix:      fix(retryFromOtherMachineSteps("vipctl owner"), steps),
 			}
 		},
 	}
 }
 
-func retryFromOtherMachine(commandLine string) []remedy.Step {
+func retryFromOtherMachineSteps(commandLine string) []remedy.Step {
 	return fix(advise("To rule out a local network problem, run this on another machine:"), command(commandLine))
 }
 
-// fixPathToVIP lists what can be wrong with the network path to a VIP.
-func fixPathToVIP(on scope, facts *cluster.VIP) []remedy.Step {
+// pathToVIPFix lists what can be wrong with the network path to a VIP.
+func pathToVIPFix(on scope, facts *cluster.VIP) []remedy.Step {
 	// Older snapshots have no Tried, and also report Silent if no connection was established.
 	if server := facts.APIServer.Value; server.Reason == cluster.Silent && server.Tried > 0 {
 		return advise("The VIP accepts connections, but no response arrives. " +
@@ -293,7 +293,7 @@ func vipLosesConnectionsSymptom(v *analysis.VIP, server cluster.APIServer) *Symp
 				Fix: fix(
 					advise("Check the hypervisor firewall and each bond or trunk member on the path to %s. "+
 						"Connections are hashed by TCP source port, so one broken path affects only some of them.", cmp.Or(on.labels(), "the VIP owner")),
-					retryFromOtherMachine("vipctl doctor"),
+					retryFromOtherMachineSteps("vipctl doctor"),
 				),
 			}
 		},
@@ -339,7 +339,7 @@ func describeVIPOwnerEtcdFailing(on scope) message {
 		Summary:  fmt.Sprintf("the kube-apiserver on %s may not be ready", on.vips()),
 		Evidence: fmt.Sprintf("The etcd member on the VIP owner %s is down, has no leader or timed out.", on.names()),
 		Effect:   fmt.Sprintf("Requests to %s may fail, because %s owns the VIP.", on.vips(), on.names()),
-		Fix:      inspectEtcdMembers(),
+		Fix:      inspectEtcdMembersSteps(),
 	}
 }
 
@@ -354,7 +354,7 @@ func describeUnknownHostResponds(on scope) message {
 	return message{
 		Summary:  "an unknown host responds on " + on.vips(),
 		Evidence: "The certificate served on the VIP does not belong to a control plane node.",
-		Fix:      showVIPNeighbor(on),
+		Fix:      showVIPNeighborSteps(on),
 	}
 }
 
@@ -367,13 +367,13 @@ func nonOwnerRespondsSymptom(v *analysis.VIP, responder string) Symptom {
 			return message{
 				Summary:  fmt.Sprintf("%s responds on %s instead of the VIP owner", responder, on.vips()),
 				Evidence: fmt.Sprintf("The VIP is owned by %s, but the certificate served on the VIP belongs to %s.", text.List(v.Owners), responder),
-				Fix:      showVIPNeighbor(on),
+				Fix:      showVIPNeighborSteps(on),
 			}
 		},
 	}
 }
 
-func showVIPNeighbor(on scope) []remedy.Step {
+func showVIPNeighborSteps(on scope) []remedy.Step {
 	return fix(advise("Check which MAC address this machine uses for the VIP:"), command("ip neigh show %s", on.vips()))
 }
 
@@ -381,6 +381,6 @@ func describeCertificateLacksVIP(on scope) message {
 	return message{
 		Summary:  "the kube-apiserver certificate is not valid for " + on.vips(),
 		Evidence: "The VIP is missing from the subject alternative names of the certificate served on the VIP.",
-		Fix:      editNodes(on.reachableAddresses(), "Add %s to %s on each control plane node:", on.vips(), sansSetting.location(on.d)),
+		Fix:      editMachineConfigSteps(on.reachableAddresses(), "Add %s to %s on each control plane node:", on.vips(), sansSetting.location(on.d)),
 	}
 }

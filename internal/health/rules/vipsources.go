@@ -54,7 +54,7 @@ func checkVIPFindings(d *Diagnosis, found *Symptoms, v *analysis.VIP) {
 // addFindings adds the findings that do not affect the ownership verdict, and sorts all findings by severity.
 func addFindings(d *Diagnosis, v *analysis.VIP, facts *cluster.VIP) {
 	addProxyARPFindings(v, d.Snapshot.Each())
-	if names, link := analysis.OnServiceLink(d.Snapshot, v.Addr); len(names) > 0 {
+	if names, link := analysis.NodesWithServiceAddress(d.Snapshot, v.Addr); len(names) > 0 {
 		v.AddFinding(vip.ServiceAddress, "", "Service address: Kubernetes also added the VIP to %s on %s", link, text.List(names))
 	}
 	for _, owner := range v.Owners {
@@ -153,7 +153,7 @@ func (d *Diagnosis) SymptomOfFinding(v *analysis.VIP, finding vip.Finding) *Symp
 	switch finding.Kind {
 	case vip.OwnerNotServing:
 		n := d.Snapshot.Node(finding.Node)
-		return reportAPIServer(d, &Symptoms{}, n, d.ServerOf(n))
+		return reportAPIServerSymptom(d, &Symptoms{}, n, d.ServerOf(n))
 	case vip.NoMajority:
 		return ownerCannotRenewLeaseSymptom(d, v)
 	}
@@ -171,7 +171,7 @@ func (d *Diagnosis) SymptomOfFinding(v *analysis.VIP, finding vip.Finding) *Symp
 		m := message{
 			Summary:  summarizeFinding(on, finding.Kind),
 			Evidence: clauseAsSentence(d, finding.Text),
-			Fix:      fixFinding(on, v, finding),
+			Fix:      findingFix(on, v, finding),
 		}
 		if finding.Kind == vip.GhostKey {
 			m.Impact = "The next failover will take longer."
@@ -245,16 +245,16 @@ func describeUnmanagedVIP(on scope, v *analysis.VIP, finding vip.Finding) messag
 		Summary:  on.vips() + " is not managed by Talos",
 		Evidence: fmt.Sprintf("%s has the address, but no node has it configured as a VIP. Likely cause: kube-vip or keepalived manages the address.", on.names()),
 		Impact:   "vipctl cannot move the VIP or predict its next owner.",
-		Fix:      fix(findVIPManagerPod(), fixFinding(on, v, finding)),
+		Fix:      fix(findVIPManagerPodSteps(), findingFix(on, v, finding)),
 	}
 }
 
-func findVIPManagerPod() []remedy.Step {
+func findVIPManagerPodSteps() []remedy.Step {
 	return fix(advise("Find the pod that manages the address:"), command("kubectl get pods -A -o wide"))
 }
 
-// fixAllFindings returns the steps for all findings of a VIP.
-func fixAllFindings(d *Diagnosis, v *analysis.VIP) []remedy.Step {
+// allFindingsFix returns the steps for all findings of a VIP.
+func allFindingsFix(d *Diagnosis, v *analysis.VIP) []remedy.Step {
 	var steps []remedy.Step
 	for _, finding := range v.Findings {
 		steps = append(steps, d.Steps(d.SymptomOfFinding(v, finding))...)
@@ -262,42 +262,42 @@ func fixAllFindings(d *Diagnosis, v *analysis.VIP) []remedy.Step {
 	return steps
 }
 
-// fixFinding returns the steps for one finding of a VIP.
-func fixFinding(on scope, v *analysis.VIP, finding vip.Finding) []remedy.Step {
+// findingFix returns the steps for one finding of a VIP.
+func findingFix(on scope, v *analysis.VIP, finding vip.Finding) []remedy.Step {
 	d := on.d
 	n, facts := d.Snapshot.Node(finding.Node), d.Snapshot.VIP(v.Addr)
 	switch finding.Kind {
 	case vip.TwoOwners:
-		return fixMultipleOwners(on, v, facts)
+		return multipleOwnersFix(on, v, facts)
 	case vip.NoOwner:
-		return fixNoOwner(on)
+		return noOwnerFix(on)
 	case vip.ForeignHost:
-		return fixForeignHost(on, facts)
+		return foreignHostFix(on, facts)
 	case vip.LeftoverAddress:
-		return fixLeftoverAddress(on, v, n)
+		return leftoverAddressFix(on, v, n)
 	case vip.StaticAddress:
-		return editNodes(on.addresses(), "Remove %s from the static addresses of %s, and keep it only as a VIP:", on.vips(), on.names())
+		return editMachineConfigSteps(on.addresses(), "Remove %s from the static addresses of %s, and keep it only as a VIP:", on.vips(), on.names())
 	case vip.StaleARP:
-		return fix(flushVIPNeighbor(on), advise("Start with the router, then repeat on each host that still reaches the wrong node."))
+		return fix(flushVIPNeighborSteps(on), advise("Start with the router, then repeat on each host that still reaches the wrong node."))
 	case vip.ProxyARP:
 		return fix(
-			withIntro(talosctlEach(on.addresses(), "get kernelparamstatus"), "List the sysctls that Talos sets on %s:", on.names()),
+			withIntro(talosctlPerAddress(on.addresses(), "get kernelparamstatus"), "List the sysctls that Talos sets on %s:", on.names()),
 			advise("Remove proxy_arp and proxy_arp_pvlan from machine.sysctls. If neither is listed, a pod enabled proxy ARP."),
 		)
 	case vip.AnsweredElsewhere:
-		return fix(flushVIPNeighbor(on),
+		return fix(flushVIPNeighborSteps(on),
 			advise("If a load balancer or a router forwards traffic to %s, run vipctl again from the nodes' own network.", on.vips()))
 	case vip.OwnerWithoutKey: // the election was already read, so reading it again would not help
 		stillOwns := remedy.OnlyIf("%s still owns %s after one minute, when its etcd lease has expired", n.Name, on.vips())
-		return d.reboot(n, stillOwns, fmt.Sprintf("Reboot %s to remove the address:", n.Name))
+		return d.guardedRebootSteps(n, stillOwns, fmt.Sprintf("Reboot %s to remove the address:", n.Name))
 	case vip.KeyWithoutOwner:
 		return withIntro(talosctl(on.addresses(), "logs controller-runtime"), "Find out why %s has not acquired the VIP:", on.names())
 	case vip.DuplicateAddress:
-		return locateForeignHost(on)
+		return locateForeignHostSteps(on)
 	case vip.ServiceAddress:
-		return fixServiceAddress(on, facts)
+		return serviceAddressFix(on, facts)
 	case vip.Unreachable:
-		return fix(retryFromOtherMachine("vipctl owner"), fixPathToVIP(on, facts))
+		return fix(retryFromOtherMachineSteps("vipctl owner"), pathToVIPFix(on, facts))
 	case vip.GhostKey:
 		return fix(
 			advise("Wait for the etcd lease of the stale key to expire. Until then, the key blocks all candidates behind it. To see the queue:"),
@@ -308,7 +308,7 @@ func fixFinding(on scope, v *analysis.VIP, finding vip.Finding) []remedy.Step {
 	}
 }
 
-func flushVIPNeighbor(on scope) []remedy.Step {
+func flushVIPNeighborSteps(on scope) []remedy.Step {
 	return fix(advise("Flush the ARP entry for the VIP:"), command("ip neigh flush to %s", on.vips()))
 }
 
@@ -322,9 +322,9 @@ func wrongOwnerFinding(v *analysis.VIP) *vip.Finding {
 	return nil
 }
 
-func fixMultipleOwners(on scope, v *analysis.VIP, facts *cluster.VIP) []remedy.Step {
+func multipleOwnersFix(on scope, v *analysis.VIP, facts *cluster.VIP) []remedy.Step {
 	if wrong := wrongOwnerFinding(v); wrong != nil {
-		return fix(advise("%s should not own the VIP.", wrong.Node), fixFinding(on, v, *wrong))
+		return fix(advise("%s should not own the VIP.", wrong.Node), findingFix(on, v, *wrong))
 	}
 	if len(facts.Elections) > 0 { // the election was read, but is inconclusive
 		return fix(
@@ -339,17 +339,17 @@ func fixMultipleOwners(on scope, v *analysis.VIP, facts *cluster.VIP) []remedy.S
 	return fix(advise("Only the elected node should own the VIP. Check which node etcd elected:"), command("vipctl owner --election"))
 }
 
-func fixNoOwner(on scope) []remedy.Step {
+func noOwnerFix(on scope) []remedy.Step {
 	if on.d.willVIPsRecover() {
 		return fix(advise("Wait up to a minute after etcd has started, then check %s again:", on.vips()), command("vipctl owner"))
 	}
 	return fix(
-		inspectEtcdMembers(),
+		inspectEtcdMembersSteps(),
 		withIntro(talosctl(on.reachableAddresses(), "logs controller-runtime"), "Look for VIP errors in the Talos controller log:"),
 	)
 }
 
-func fixLeftoverAddress(on scope, v *analysis.VIP, n *cluster.Node) []remedy.Step {
+func leftoverAddressFix(on scope, v *analysis.VIP, n *cluster.Node) []remedy.Step {
 	if on.d.Nodes.IsExternallyManaged(v) { // describeUnmanagedVIP has the steps
 		return nil
 	}
@@ -360,40 +360,40 @@ func fixLeftoverAddress(on scope, v *analysis.VIP, n *cluster.Node) []remedy.Ste
 		}
 	}
 	if leftovers < 2 {
-		return on.d.reboot(n, remedy.Seen(), fmt.Sprintf("Clients may reach either node until the address is removed. Reboot %s to remove it:", n.Name))
+		return on.d.guardedRebootSteps(n, remedy.Seen(), fmt.Sprintf("Clients may reach either node until the address is removed. Reboot %s to remove it:", n.Name))
 	}
 	return fix(
 		advise("A program such as kube-vip or keepalived adds %s to several nodes, so a reboot will not help.", on.vips()),
-		findVIPManagerPod(),
+		findVIPManagerPodSteps(),
 		advise("Remove %s from that pod's configuration.", on.vips()),
 	)
 }
 
-func fixServiceAddress(on scope, facts *cluster.VIP) []remedy.Step {
+func serviceAddressFix(on scope, facts *cluster.VIP) []remedy.Step {
 	if namespace, name, isKnown := strings.Cut(facts.Service.Value, "/"); isKnown {
 		return fix(
 			advise("Remove %s from the external addresses of the Service:", on.vips()),
 			command("kubectl -n %s edit service %s", namespace, name),
 		)
 	}
-	return fix(findServiceWithVIP(on), advise("Remove %s from the external addresses of that Service.", on.vips()))
+	return fix(findServiceWithVIPSteps(on), advise("Remove %s from the external addresses of that Service.", on.vips()))
 }
 
-func findServiceWithVIP(on scope) []remedy.Step {
+func findServiceWithVIPSteps(on scope) []remedy.Step {
 	return fix(advise("Look for a Service that uses %s:", on.vips()), command("kubectl get services -A"))
 }
 
-func locateForeignHost(on scope) []remedy.Step {
+func locateForeignHostSteps(on scope) []remedy.Step {
 	return fix(
-		showVIPNeighbor(on),
+		showVIPNeighborSteps(on),
 		advise("Find the host with that MAC address. If that host needs %s, give this cluster another VIP. "+
 			"Otherwise, remove the address from that host.", on.vips()),
 	)
 }
 
-// fixForeignHost returns the steps for a host that uses the VIP but is not a control plane node.
+// foreignHostFix returns the steps for a host that uses the VIP but is not a control plane node.
 // Most often, that host is one of the cluster's own load balancers.
-func fixForeignHost(on scope, facts *cluster.VIP) []remedy.Step {
+func foreignHostFix(on scope, facts *cluster.VIP) []remedy.Step {
 	if namespace, name, isKnown := strings.Cut(facts.Service.Value, "/"); isKnown {
 		return fix(
 			advise("Inspect the Service that uses the VIP:"),
@@ -405,17 +405,17 @@ func fixForeignHost(on scope, facts *cluster.VIP) []remedy.Step {
 	if slices.Contains(server.Certificate.DNSNames, "kubernetes") && identifyForeignServer(on.d, server, "") != "" {
 		return fix(
 			advise("Do not change the other host unless it is a former node of this cluster. Its own cluster needs %s.", on.vips()),
-			editNodes(on.reachableAddresses(), "Give this cluster another VIP, and update %s on all nodes, including the workers:", endpointSetting.location(on.d)),
-			fetchKubeconfig(on),
-			useOtherServer(workingServer(on.d, facts.Addr)),
+			editMachineConfigSteps(on.reachableAddresses(), "Give this cluster another VIP, and update %s on all nodes, including the workers:", endpointSetting.location(on.d)),
+			fetchKubeconfigSteps(on),
+			useOtherServerSteps(workingServer(on.d, facts.Addr)),
 		)
 	}
 	if facts.Service.Known() {
-		return locateForeignHost(on)
+		return locateForeignHostSteps(on)
 	}
 	return fix(
-		findServiceWithVIP(on),
+		findServiceWithVIPSteps(on),
 		advise("If there is such a Service, remove %s from the address pool of its load balancer.", on.vips()),
-		locateForeignHost(on),
+		locateForeignHostSteps(on),
 	)
 }

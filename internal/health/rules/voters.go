@@ -21,7 +21,8 @@ var etcdVotersCheck = Check{
 	Impact:   "etcd's fault tolerance is reduced.",
 	Requires: withEtcdMembers(requireFacts(nodeEtcdStatus)),
 	Rules:    []Rule{checkVoters, checkLeaderElections, checkRaftProgress},
-	// A member in an old term is the cause of elections, rather than their effect.
+	// checkLeaderAgreement runs first, because a member in an old Raft term is the cause of leader elections
+	// rather than their effect.
 	After: []Rule{checkLeaderAgreement},
 	Details: []string{
 		"If etcd has exited, doctor quotes the error from etcd or Talos and suggests a fix for that error.",
@@ -73,8 +74,8 @@ func checkRaftProgress(d *Diagnosis, found *Symptoms) {
 // diagnoseVoter returns the symptom of a member that should be voting, or nil if it has no known problem.
 func diagnoseVoter(d *Diagnosis, m *analysis.Member) *Symptom {
 	if m.Hangs() {
-		reboot := d.reboot(m.Node, remedy.OnlyIf("etcd is still not responding after a minute"), "Reboot the node to restart etcd:")
-		return memberSymptom(m, memberHung, describeHungMember, fixedRepair(reboot))
+		reboot := d.guardedRebootSteps(m.Node, remedy.OnlyIf("etcd is still not responding after a minute"), "Reboot the node to restart etcd:")
+		return memberSymptom(m, memberHung, describeHungMember, constantRepair(reboot))
 	}
 	switch m.State {
 	case analysis.NoNode:
@@ -159,16 +160,16 @@ func classifyStoppedMember(d *Diagnosis, m *analysis.Member, evidence string) *S
 	if d.Etcd.MustRejoin(n) && d.Etcd.Quorum.VoterCount() > 1 {
 		switch d.Etcd.Quorum.Current() {
 		case quorum.Lost:
-			return memberSymptom(m, memberNeedsQuorum, withRepair(describeStoppedMember(evidence), fixedRepair(showEtcdMembers())), nil)
+			return memberSymptom(m, memberNeedsQuorum, withRepair(describeStoppedMember(evidence), constantRepair(showEtcdMembersSteps())), nil)
 		case quorum.Pending:
-			return memberSymptom(m, memberStopped, describeStoppedMember(evidence), fixedRepair(showEtcdMembers()))
+			return memberSymptom(m, memberStopped, describeStoppedMember(evidence), constantRepair(showEtcdMembersSteps()))
 		case quorum.Won:
 		}
 	}
 	if state == "Running" {
-		return memberSymptom(m, memberUnhealthy, describeUnhealthyMember(etcdLogEvidence(n)), repairUnhealthyMember(d, n))
+		return memberSymptom(m, memberUnhealthy, describeUnhealthyMember(etcdLogEvidence(n)), unhealthyMemberRepair(d, n))
 	}
-	return memberSymptom(m, memberStopped, describeStoppedMember(evidence), repairEtcd(n, analysis.EtcdFailureCause(n)))
+	return memberSymptom(m, memberStopped, describeStoppedMember(evidence), etcdRepairFor(n, analysis.EtcdFailureCause(n)))
 }
 
 // stoppedMemberEvidence returns the most specific known reason why a member is not running.
@@ -198,16 +199,16 @@ func etcdLogEvidence(n *cluster.Node) string {
 	return fmt.Sprintf(`etcd logged "%s".`, logged)
 }
 
-func repairUnhealthyMember(d *Diagnosis, n *cluster.Node) repairFunc {
+func unhealthyMemberRepair(d *Diagnosis, n *cluster.Node) repairFunc {
 	trouble := analysis.EtcdFailureCause(n)
 	if trouble == analysis.BadCertificate {
-		return fixedRepair(d.reboot(n, remedy.Seen(), "The other members reject this member's certificate. Reboot the node to renew it:"))
+		return constantRepair(d.guardedRebootSteps(n, remedy.Seen(), "The other members reject this member's certificate. Reboot the node to renew it:"))
 	}
 	if n.EtcdError.Value != "" {
-		return func(on scope) []remedy.Step { return fixServiceFailure(on, "etcd", trouble) }
+		return func(on scope) []remedy.Step { return serviceFailureFix(on, "etcd", trouble) }
 	}
 	proof := remedy.OnlyIf("the log shows that the member's certificate has expired")
-	return fixedRepair(d.reboot(n, proof, "Reboot the node to renew the certificate:"))
+	return constantRepair(d.guardedRebootSteps(n, proof, "Reboot the node to renew the certificate:"))
 }
 
 func memberWithoutNodeSymptom(d *Diagnosis, m *analysis.Member) *Symptom {
@@ -222,7 +223,7 @@ func memberWithoutNodeSymptom(d *Diagnosis, m *analysis.Member) *Symptom {
 		}
 	}
 	proof := remedy.OnlyIf("the member's node will never return (a removed member cannot rejoin with its data)")
-	return namedMemberSymptom(m, t, describe, fixedRepair(d.removeMember(m, proof)))
+	return namedMemberSymptom(m, t, describe, constantRepair(d.removeMemberSteps(m, proof)))
 }
 
 const reducedUntilRecovery = "etcd's fault tolerance is reduced until the member is running again."
@@ -255,7 +256,7 @@ func describeStartingMember(on scope) message {
 
 func describeUnhealthyMember(evidence string) func(scope) message {
 	return func(on scope) message {
-		return message{Summary: fmt.Sprintf("etcd on %s is running but unhealthy", on.names()), Evidence: evidence, Fix: readServiceLog(on, "etcd")}
+		return message{Summary: fmt.Sprintf("etcd on %s is running but unhealthy", on.names()), Evidence: evidence, Fix: readServiceLogSteps(on, "etcd")}
 	}
 }
 
@@ -263,7 +264,7 @@ func describeHungMember(on scope) message {
 	return message{
 		Summary: fmt.Sprintf("etcd on %s is running but not responding", on.names()),
 		Impact:  "The kube-apiserver on the same node depends on this etcd member.",
-		Fix:     readServiceLog(on, "etcd"),
+		Fix:     readServiceLogSteps(on, "etcd"),
 	}
 }
 
@@ -298,7 +299,7 @@ func describeFaultyMember(errors string) func(scope) message {
 		return message{
 			Summary:  fmt.Sprintf("etcd on %s reports an error", on.names()),
 			Evidence: fmt.Sprintf(`The member status contains "%s".`, errors),
-			Fix:      readServiceLog(on, "etcd"),
+			Fix:      readServiceLogSteps(on, "etcd"),
 		}
 	}
 }
@@ -345,6 +346,6 @@ func describeStalledRaftLog(on scope) message {
 	return message{
 		Summary:  fmt.Sprintf("the etcd Raft log on %s is not advancing", on.names()),
 		Evidence: "Other members have a higher Raft index.",
-		Fix:      readServiceLog(on, "etcd"),
+		Fix:      readServiceLogSteps(on, "etcd"),
 	}
 }

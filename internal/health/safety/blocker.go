@@ -27,8 +27,8 @@ type Blocker struct {
 //
 //	the checks in requiredChecks  checkRequired
 //	endpoint-not-vip              checkDirectPaths
-//	vip-answers                   checkMeasurable
-//	etcd-alarms                   checkRequired, checkSymptoms, checkReturn
+//	vip-answers                   checkVIPsRespond
+//	etcd-alarms                   checkRequired, checkSymptoms, checkServesAfterBoot
 //	time-server-answers           checkSymptoms
 //	upgrade, reset, remove        checkSymptoms, checkRemoval
 const (
@@ -73,13 +73,13 @@ const (
 	BlockerDrill = "drill"
 )
 
-// certain returns a blocker that the facts prove.
-func certain(id, format string, args ...any) Blocker {
+// certainBlocker returns a blocker that the facts prove.
+func certainBlocker(id, format string, args ...any) Blocker {
 	return Blocker{ID: id, Reason: fmt.Sprintf(format, args...), Certain: true}
 }
 
-// uncertain returns a blocker that the facts cannot rule out.
-func uncertain(id, format string, args ...any) Blocker {
+// uncertainBlocker returns a blocker that the facts cannot rule out.
+func uncertainBlocker(id, format string, args ...any) Blocker {
 	return Blocker{ID: id, Reason: fmt.Sprintf(format, args...)}
 }
 

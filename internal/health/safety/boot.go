@@ -8,8 +8,8 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// checkReturn returns the reasons why the node could not own and serve a VIP again after the action.
-func (p *Policy) checkReturn(action Action, node string) []Blocker {
+// checkServesAfterBoot returns the reasons why the node could not own and serve a VIP again after the action.
+func (p *Policy) checkServesAfterBoot(action Action, node string) []Blocker {
 	n := p.snapshot.Node(node)
 	if n != nil && p.etcd.Liveness.IsDown(n) { // the node is already down
 		return nil
@@ -19,7 +19,7 @@ func (p *Policy) checkReturn(action Action, node string) []Blocker {
 		blockers = p.checkBoot(n)
 	}
 	if p.nodes.AreAlarmsForbidden() {
-		blockers = append(blockers, uncertain(rules.EtcdAlarms, "%s", rules.AlarmsHidden))
+		blockers = append(blockers, uncertainBlocker(rules.EtcdAlarms, "%s", rules.AlarmsHidden))
 	}
 	return blockers
 }
@@ -29,15 +29,15 @@ func (p *Policy) checkBoot(n *cluster.Node) []Blocker {
 	var blockers []Blocker
 	isConfigUnknown := analysis.IsRequestFailure(n.EtcdConfig) || (analysis.IsRequestFailure(n.Stage) && !n.Services.Known())
 	if isConfigUnknown && p.etcd.HasHealthyMember(n) { // a reboot cannot make an unhealthy member worse
-		blockers = append(blockers, uncertain(BlockerReturn, "cannot verify that etcd and kube-apiserver would start again on %s after a boot", n.Name))
+		blockers = append(blockers, uncertainBlocker(BlockerReturn, "cannot verify that etcd and kube-apiserver would start again on %s after a boot", n.Name))
 	}
 	if !p.needsKubelet(n) {
 		return blockers
 	}
 	if n.Services.Known() && !analysis.MayGoDown(n) {
-		return append(blockers, certain(BlockerReturn, "kube-apiserver would not start again on %s because the kubelet is not running", n.Name))
+		return append(blockers, certainBlocker(BlockerReturn, "kube-apiserver would not start again on %s because the kubelet is not running", n.Name))
 	}
-	return append(blockers, uncertain(BlockerReturn, "kube-apiserver may not start again on %s because the kubelet is not running", n.Name))
+	return append(blockers, uncertainBlocker(BlockerReturn, "kube-apiserver may not start again on %s because the kubelet is not running", n.Name))
 }
 
 // needsKubelet reports whether a node's kube-apiserver is serving without a running kubelet. Such a kube-apiserver would

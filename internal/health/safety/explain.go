@@ -25,7 +25,7 @@ func (p *Policy) WhySafe(action Action, name string) (why string) {
 	if n != nil && !analysis.IsUnreachable(n) {
 		why += p.caveats(n, action, certain == voters.Majority())
 	}
-	if names := p.nodes.Boots.RecentlyBooted(name); len(names) > 0 {
+	if names := p.nodes.Boots.RecentlyBootedNodes(name); len(names) > 0 {
 		why += "; " + text.List(names) + " booted recently"
 	}
 	for i := range p.diagnosis.VIPs {
@@ -34,12 +34,13 @@ func (p *Policy) WhySafe(action Action, name string) (why string) {
 		}
 	}
 	if action.Name == Upgrade.Name && n != nil {
-		why += beforeUpgrade(n)
+		why += preUpgradeSteps(n)
 	}
 	return why
 }
 
-// caveats returns the notes on a safe action. isLast is true if etcd then needs all remaining members for quorum.
+// caveats returns the warnings that accompany a safe action. isLast is true if etcd needs all remaining
+// members for quorum after the action.
 func (p *Policy) caveats(n *cluster.Node, action Action, isLast bool) (notes string) {
 	unreachable := p.nodes.NamesOf(analysis.IsUnreachable)
 	if len(unreachable) > 0 && !action.Leaves && isLast {
@@ -51,8 +52,8 @@ func (p *Policy) caveats(n *cluster.Node, action Action, isLast bool) (notes str
 	return notes
 }
 
-// beforeUpgrade returns the steps that must precede a Talos upgrade of the node, or "" if there are none.
-func beforeUpgrade(n *cluster.Node) (steps string) {
+// preUpgradeSteps returns the steps that must precede a Talos upgrade of the node, or "" if there are none.
+func preUpgradeSteps(n *cluster.Node) (steps string) {
 	removed := analysis.UnsupportedArguments(n)
 	for _, release := range slices.Sorted(maps.Keys(removed)) {
 		if !analysis.HasRelease(n, release) {

@@ -14,12 +14,12 @@ func (p *Policy) checkDirectPaths() []Blocker {
 	var blockers []Blocker
 	for _, symptom := range p.diagnosis.Symptoms() {
 		if symptom.Check == rules.Endpoints && symptom.Severity == rules.Fail { // an endpoint is the VIP
-			blockers = append(blockers, certain(rules.Endpoints, "%s", p.diagnosis.Describe(symptom)).withFix(p.diagnosis.FixText(symptom)...))
+			blockers = append(blockers, certainBlocker(rules.Endpoints, "%s", p.diagnosis.Describe(symptom)).withFix(p.diagnosis.FixText(symptom)...))
 		}
 	}
 	for _, n := range p.snapshot.Each() {
 		if n.Via != "" && !p.snapshot.Forwarded {
-			blockers = append(blockers, certain(BlockerReachable, "%s is not directly reachable from this machine: %s", n.Name, n.ViaReason))
+			blockers = append(blockers, certainBlocker(BlockerReachable, "%s is not directly reachable from this machine: %s", n.Name, n.ViaReason))
 		}
 	}
 	return blockers
@@ -34,15 +34,15 @@ func (p *Policy) checkElections(vips []netip.Addr) []Blocker {
 		for _, f := range v.Findings {
 			if f.Kind == vip.GhostKey && slices.Contains(vips, v.Addr) {
 				fix := p.diagnosis.FixText(p.diagnosis.SymptomOfFinding(v, f))
-				blockers = append(blockers, certain(BlockerElection, "%s", f.Text).withFix(fix...))
+				blockers = append(blockers, certainBlocker(BlockerElection, "%s", f.Text).withFix(fix...))
 			}
 		}
 	}
 	return blockers
 }
 
-// checkMeasurable requires that each VIP responds to probes from this machine.
-func (p *Policy) checkMeasurable(vips []netip.Addr) []Blocker {
+// checkVIPsRespond requires that each VIP responds to probes from this machine.
+func (p *Policy) checkVIPsRespond(vips []netip.Addr) []Blocker {
 	var blockers []Blocker
 	for _, addr := range vips {
 		v := p.snapshot.VIP(addr)
@@ -50,7 +50,7 @@ func (p *Policy) checkMeasurable(vips []netip.Addr) []Blocker {
 			continue
 		}
 		at := p.diagnosis.APIServerAt(addr)
-		b := certain(rules.VIPAnswers, "cannot measure downtime because %s is unreachable from this machine: %s", at, v.APIServer.Value.Error)
+		b := certainBlocker(rules.VIPAnswers, "cannot measure downtime because %s is unreachable from this machine: %s", at, v.APIServer.Value.Error)
 		blockers = append(blockers, b.withFix("run the command from a machine that can reach "+at))
 	}
 	return blockers

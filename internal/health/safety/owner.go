@@ -15,18 +15,18 @@ import (
 
 // checkOwner requires that the VIP has one undisputed owner, which must be want if that is set.
 func (p *Policy) checkOwner(addr netip.Addr, want string) []Blocker {
-	switch v := p.vip(addr); {
+	switch v := p.findVIP(addr); {
 	case v == nil:
-		return []Blocker{certain(BlockerOwner, "VIP %s was not found", addr)}
+		return []Blocker{certainBlocker(BlockerOwner, "VIP %s was not found", addr)}
 	case v.Ownership != vip.Owned:
 		isCertain := v.Ownership == vip.SplitBrain || v.Ownership == vip.Unowned
 		b := Blocker{ID: BlockerOwner, Reason: fmt.Sprintf("%s: %s", addr, v.Reason), Certain: isCertain}
 		return []Blocker{b.withFix("vipctl owner -o wide")}
 	case len(v.Silent) > 0:
-		b := uncertain(BlockerOwner, "%s owns %s, but %s could not be queried and may also have the address", v.SoleOwner(), addr, text.List(v.Silent))
+		b := uncertainBlocker(BlockerOwner, "%s owns %s, but %s could not be queried and may also have the address", v.SoleOwner(), addr, text.List(v.Silent))
 		return []Blocker{b.withFix("vipctl owner -o wide")}
 	case want != "" && v.SoleOwner() != want:
-		return []Blocker{certain(BlockerOwner, "%s has moved from %s to %s", addr, want, v.SoleOwner()).withFix("vipctl owner")}
+		return []Blocker{certainBlocker(BlockerOwner, "%s has moved from %s to %s", addr, want, v.SoleOwner()).withFix("vipctl owner")}
 	}
 	return nil
 }
@@ -35,7 +35,7 @@ func (p *Policy) checkOwner(addr netip.Addr, want string) []Blocker {
 func (p *Policy) checkHandover(v *analysis.VIP, node string) []Blocker {
 	resigns, why := p.diagnosis.CanResign(node)
 	if resigns == rules.Unknown {
-		return []Blocker{uncertain(BlockerOwner, "%s may be unable to release the VIP: %s", node, why)}
+		return []Blocker{uncertainBlocker(BlockerOwner, "%s may be unable to release the VIP: %s", node, why)}
 	}
 	n := p.snapshot.Node(node)
 	isUnreachable := n != nil && analysis.IsUnreachable(n) // waiting for a handover would not help
@@ -43,7 +43,7 @@ func (p *Policy) checkHandover(v *analysis.VIP, node string) []Blocker {
 		return nil
 	}
 	within := text.Seconds(p.diagnosis.MaxDowntime(v, node).Truncate(time.Second))
-	return []Blocker{certain(BlockerOwner, "%s cannot release %s: %s. Wait up to %s for another node to acquire the VIP", node, v.Addr, why, within)}
+	return []Blocker{certainBlocker(BlockerOwner, "%s cannot release %s: %s. Wait up to %s for another node to acquire the VIP", node, v.Addr, why, within)}
 }
 
 // checkSharedVIP is checkMove for a node that shares a VIP with other nodes. The node that was not elected must go down
@@ -53,11 +53,11 @@ func (p *Policy) checkSharedVIP(v *analysis.VIP, node string) (*Move, []Blocker)
 	moved := &Move{VIP: v.Addr, To: others}
 	wrong := p.diagnosis.WrongOwners(v)
 	if len(wrong) == len(v.Owners) {
-		return moved, []Blocker{uncertain(BlockerOwner, "%s also %s %s. Find the elected node with vipctl owner --election, and reboot the node that was not elected",
+		return moved, []Blocker{uncertainBlocker(BlockerOwner, "%s also %s %s. Find the elected node with vipctl owner --election, and reboot the node that was not elected",
 			text.List(others), text.Verb(others, "has", "have"), v.Addr)}
 	}
 	if !slices.Contains(wrong, node) {
-		return moved, []Blocker{uncertain(BlockerOwner, "%[2]s is also assigned to %[1]s by mistake. Remove the address from %[1]s first", text.List(wrong), v.Addr)}
+		return moved, []Blocker{uncertainBlocker(BlockerOwner, "%[2]s is also assigned to %[1]s by mistake. Remove the address from %[1]s first", text.List(wrong), v.Addr)}
 	}
 	timing := p.nodes.TimingOf(v.Addr)
 	timing.Untold = true // the remaining owner announces nothing
@@ -71,7 +71,7 @@ func (p *Policy) checkFailoverOwner(r Request, v *analysis.VIP) []Blocker {
 	if r.Node != "" && (r.ByLease || isNode) {
 		return nil
 	}
-	return []Blocker{uncertain(BlockerOwner, "%s: %s", v.Addr, v.Reason).withFix("vipctl doctor")}
+	return []Blocker{uncertainBlocker(BlockerOwner, "%s: %s", v.Addr, v.Reason).withFix("vipctl doctor")}
 }
 
 // hasName reports whether name is the node's name or its hostname, which identifies the node in the election.

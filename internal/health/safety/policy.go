@@ -63,13 +63,13 @@ func (p *Policy) Blockers(r Request) []Blocker {
 // disruption could not be measured or its recovery could not be verified.
 func (p *Policy) checkDrill(r Request) []Blocker {
 	blockers := slices.Concat(p.checkInvariants(r.VIPs, r.Owner), checkDrillSize(p.etcd))
-	// The invariants list every etcd alarm, so the target's blockers would only repeat them in other words.
+	// checkInvariants already reports every etcd alarm, so the target's alarm blockers would be duplicates.
 	isAlarm := func(b Blocker) bool { return b.ID == rules.EtcdAlarms && b.Certain }
 	target := p.checkTarget(r)
 	if slices.ContainsFunc(blockers, isAlarm) {
 		target = slices.DeleteFunc(target, isAlarm)
 	}
-	return slices.Concat(blockers, p.checkDirectPaths(), p.checkElections(r.VIPs), target, p.checkMeasurable(r.VIPs))
+	return slices.Concat(blockers, p.checkDirectPaths(), p.checkElections(r.VIPs), target, p.checkVIPsRespond(r.VIPs))
 }
 
 // checkInvariants returns the violations of the conditions that must hold before and after a drill. If owner is set,
@@ -90,11 +90,11 @@ func (p *Policy) checkTarget(r Request) []Blocker {
 	}
 	n := p.snapshot.Node(r.Node)
 	if n == nil {
-		return []Blocker{certain(BlockerTarget, "control plane node %q not found", r.Node)}
+		return []Blocker{certainBlocker(BlockerTarget, "control plane node %q not found", r.Node)}
 	}
 	var blockers []Blocker
 	if !n.BootTime.Known() {
-		blockers = append(blockers, uncertain(BlockerUptime, "cannot read the boot time of %s: %s", n.Name, n.BootTime.Why()))
+		blockers = append(blockers, uncertainBlocker(BlockerUptime, "cannot read the boot time of %s: %s", n.Name, n.BootTime.Why()))
 	}
 	for _, b := range p.checkDisruption(r) {
 		blockers = append(blockers, b.withFix("vipctl can-i reboot "+text.ShellQuote(r.Node)))
@@ -106,7 +106,7 @@ func (p *Policy) checkTarget(r Request) []Blocker {
 func (p *Policy) checkDisruption(r Request) []Blocker {
 	etcd := p.checkEtcd(r.Action, r.Node)
 	current, recent := p.checkSymptoms(r.Action, r.Node, etcd)
-	blockers := slices.Concat(etcd, current, p.checkReturn(r.Action, r.Node))
+	blockers := slices.Concat(etcd, current, p.checkServesAfterBoot(r.Action, r.Node))
 	isOnlyNode := len(p.snapshot.Nodes) == 1 && slices.ContainsFunc(blockers, func(b Blocker) bool { return b.Permanent })
 	if isOnlyNode { // the quorum blocker already reports that nothing can take over
 		return blockers
@@ -143,8 +143,8 @@ func (p *Policy) checkFailover(r Request) []Blocker {
 	return blockers
 }
 
-// vip returns the analysis of the VIP with the given address, or nil if the snapshot has no such VIP.
-func (p *Policy) vip(addr netip.Addr) *analysis.VIP {
+// findVIP returns the analysis of the VIP with the given address, or nil if the snapshot has no such VIP.
+func (p *Policy) findVIP(addr netip.Addr) *analysis.VIP {
 	for i := range p.diagnosis.VIPs {
 		if p.diagnosis.VIPs[i].Addr == addr {
 			return &p.diagnosis.VIPs[i]

@@ -25,7 +25,7 @@ func (p *Policy) checkEtcd(action Action, node string) []Blocker {
 	if action.Name == Reset.Name {
 		reason += ". Recovery may require the etcd data on " + node
 	}
-	return append([]Blocker{certain(BlockerQuorum, "%s", reason)}, removal...)
+	return append([]Blocker{certainBlocker(BlockerQuorum, "%s", reason)}, removal...)
 }
 
 // checkQuorum blocks an action after which etcd would have no quorum, or might have none.
@@ -35,9 +35,9 @@ func (p *Policy) checkQuorum(action Action, node string) []Blocker {
 	mayBeMember := func(o analysis.NonMember) bool { return o.State != analysis.Joining && o.State != analysis.Left }
 	switch {
 	case size == 0:
-		return []Blocker{uncertain(BlockerQuorum, "the etcd member list is unavailable")}
+		return []Blocker{uncertainBlocker(BlockerQuorum, "the etcd member list is unavailable")}
 	case size == 1 && slices.ContainsFunc(p.etcd.NonMembers, mayBeMember):
-		return []Blocker{uncertain(BlockerQuorum, "only 1 of %d nodes is known to be an etcd member", nodes)}
+		return []Blocker{uncertainBlocker(BlockerQuorum, "only 1 of %d nodes is known to be an etcd member", nodes)}
 	case size == 1 && isHealthyVoter(p.etcd, node):
 		return checkOnlyVoter(action, node, nodes)
 	}
@@ -49,16 +49,16 @@ func (p *Policy) checkQuorum(action Action, node string) []Blocker {
 	case after == quorum.Won:
 		return nil
 	case after == quorum.Lost && isHealthyPair:
-		b := certain(BlockerQuorum, "etcd needs both members for quorum. %s. Add a third control plane node to avoid this outage", totalOutage)
+		b := certainBlocker(BlockerQuorum, "etcd needs both members for quorum. %s. Add a third control plane node to avoid this outage", totalOutage)
 		b.Permanent = true
 		return []Blocker{b}
 	case after == quorum.Lost:
 		sentences := slices.Concat([]string{"etcd would lose quorum without " + node}, describeMissingMembers(p.etcd, node), []string{needs})
-		return []Blocker{certain(BlockerQuorum, "%s", strings.Join(sentences, ". "))}
+		return []Blocker{certainBlocker(BlockerQuorum, "%s", strings.Join(sentences, ". "))}
 	case len(unreliable) > 0:
-		return []Blocker{uncertain(BlockerQuorum, "etcd may lose quorum without %s. etcd on %s may be unreliable. %s", node, text.List(unreliable), needs)}
+		return []Blocker{uncertainBlocker(BlockerQuorum, "etcd may lose quorum without %s. etcd on %s may be unreliable. %s", node, text.List(unreliable), needs)}
 	default:
-		return []Blocker{uncertain(BlockerQuorum, "etcd may lose quorum without %s. vipctl cannot verify that %s can reach each other. %s",
+		return []Blocker{uncertainBlocker(BlockerQuorum, "etcd may lose quorum without %s. vipctl cannot verify that %s can reach each other. %s",
 			node, text.List(unverifiedPeers(p.etcd, node)), needs)}
 	}
 }
@@ -83,17 +83,17 @@ func checkDrillSize(etcd *analysis.Etcd) []Blocker {
 	if voters == 0 || voters >= quorum.MinVoters {
 		return nil
 	}
-	b := certain(BlockerQuorum, "etcd has %s, but a drill requires at least %d", text.Count(voters, "voting member", "voting members"), quorum.MinVoters)
+	b := certainBlocker(BlockerQuorum, "etcd has %s, but a drill requires at least %d", text.Count(voters, "voting member", "voting members"), quorum.MinVoters)
 	return []Blocker{b.withFix("add control plane nodes until etcd has three members, the minimum to tolerate a failure")}
 }
 
 // checkFailoverQuorum blocks a failover unless etcd has quorum, which the election of the next owner requires.
 func checkFailoverQuorum(etcd *analysis.Etcd, addr netip.Addr) []Blocker {
 	if etcd.Quorum.Current() == quorum.Lost {
-		return []Blocker{certain(BlockerQuorum, "no node can acquire %s because etcd has no quorum", addr).withFix("vipctl etcd")}
+		return []Blocker{certainBlocker(BlockerQuorum, "no node can acquire %s because etcd has no quorum", addr).withFix("vipctl etcd")}
 	}
 	if !quorum.IsMajority(etcd.Quorum.HealthyVoters(), len(etcd.Quorum.Voters.Votes)) {
-		return []Blocker{uncertain(BlockerQuorum, "cannot verify etcd quorum, which is required to move %s", addr).withFix("vipctl etcd")}
+		return []Blocker{uncertainBlocker(BlockerQuorum, "cannot verify etcd quorum, which is required to move %s", addr).withFix("vipctl etcd")}
 	}
 	return nil
 }

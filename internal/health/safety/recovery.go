@@ -19,10 +19,10 @@ func (p *Policy) CheckRecovery(before *cluster.Snapshot, addr netip.Addr, target
 	unmet := p.checkInvariants([]netip.Addr{addr}, "")
 	was, is := analysis.Of(before), p.etcd
 	if len(is.Members) > 0 && !hasSameMembers(was, is) { // checkInvariants reports an unknown member list
-		unmet = append(unmet, certain(rules.EtcdMembersAgree, "etcd membership changed from %s to %s", describeMembers(was), describeMembers(is)))
+		unmet = append(unmet, certainBlocker(rules.EtcdMembersAgree, "etcd membership changed from %s to %s", describeMembers(was), describeMembers(is)))
 	}
-	if why := notRebooted(before, p.snapshot, target); mustReboot && why != "" {
-		unmet = append(unmet, certain(BlockerUptime, "%s", why))
+	if why := whyNotRebooted(before, p.snapshot, target); mustReboot && why != "" {
+		unmet = append(unmet, certainBlocker(BlockerUptime, "%s", why))
 	}
 	for i := range unmet {
 		unmet[i].Overridable = slices.Contains(Acceptable(), unmet[i].ID)
@@ -44,8 +44,8 @@ func describeMembers(s *analysis.Etcd) string {
 	return strings.Join(members, ", ")
 }
 
-// notRebooted returns the reason why the target does not count as rebooted between two snapshots, or "" if it rebooted.
-func notRebooted(before, now *cluster.Snapshot, target string) string {
+// whyNotRebooted returns the reason why the target does not count as rebooted between two snapshots, or "" if it rebooted.
+func whyNotRebooted(before, now *cluster.Snapshot, target string) string {
 	was, is := before.Node(target), now.Node(target)
 	switch {
 	case is == nil:

@@ -9,11 +9,11 @@ func (p *Policy) checkRemoval(action Action, node string) []Blocker {
 	n := p.snapshot.Node(node)
 	switch {
 	case isHealthyVoter(p.etcd, node):
-		return []Blocker{certain(action.Name, "%s is a healthy etcd member. "+crashLoop+". Use talosctl reset, which removes the member and wipes the node", node)}
+		return []Blocker{certainBlocker(action.Name, "%s is a healthy etcd member. "+crashLoop+". Use talosctl reset, which removes the member and wipes the node", node)}
 	case n != nil && p.etcd.Liveness.IsRunningButUnreachable(n):
-		return []Blocker{certain(action.Name, "%s is still running, and only its Talos API is unreachable. "+crashLoop, node)}
+		return []Blocker{certainBlocker(action.Name, "%s is still running, and only its Talos API is unreachable. "+crashLoop, node)}
 	case n != nil && p.etcd.MayHaveMember(n):
-		return []Blocker{uncertain(action.Name, "etcd may still be running on %s. "+crashLoop, node)}
+		return []Blocker{uncertainBlocker(action.Name, "etcd may still be running on %s. "+crashLoop, node)}
 	}
 	return nil
 }

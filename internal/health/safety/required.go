@@ -62,7 +62,7 @@ func (p *Policy) checkRequired() []Blocker {
 		}
 		isOptional := r.ID == rules.EtcdPeers // older Talos releases do not report connections
 		if r.SkipReason != "" && !isOptional {
-			blockers = append(blockers, uncertain(r.ID, "%s", r.SkipReason))
+			blockers = append(blockers, uncertainBlocker(r.ID, "%s", r.SkipReason))
 		}
 	}
 	return blockers

@@ -44,14 +44,14 @@ func (p *Policy) checkMove(v *analysis.VIP, node string) (*Move, []Blocker) {
 	if !isOwner {
 		mayOwn := len(v.Owners) == 0 && slices.Contains(v.Silent, node)
 		if mayOwn && served != rules.Pass {
-			return nil, []Blocker{uncertain(BlockerSuccessor, "%s may own %s, and a failover may not succeed: %s", node, v.Addr, why)}
+			return nil, []Blocker{uncertainBlocker(BlockerSuccessor, "%s may own %s, and a failover may not succeed: %s", node, v.Addr, why)}
 		}
 		return nil, nil
 	}
 
 	moved := &Move{VIP: v.Addr, To: next.Names()}
 	if p.nodes.IsExternallyManaged(v) {
-		return moved, []Blocker{uncertain(BlockerSuccessor, "the next owner of %s is unknown because Talos does not manage this VIP", v.Addr)}
+		return moved, []Blocker{uncertainBlocker(BlockerSuccessor, "the next owner of %s is unknown because Talos does not manage this VIP", v.Addr)}
 	}
 	isAPIDown, mayAPIBeDown := p.isAPIDown()
 	if served == rules.Fail && isAPIDown { // the move cannot make the outage worse
@@ -86,7 +86,7 @@ func (p *Policy) isAPIDown() (certainly, possibly bool) {
 // checkFailoverSuccessor blocks a failover if no other node would acquire the VIP and serve the Kubernetes API.
 func (p *Policy) checkFailoverSuccessor(r Request, addr netip.Addr) []Blocker {
 	if r.ByLease && r.Successor == "" {
-		return []Blocker{certain(BlockerSuccessor, "no other node is in the election for %s", addr).withFix("vipctl owner --election")}
+		return []Blocker{certainBlocker(BlockerSuccessor, "no other node is in the election for %s", addr).withFix("vipctl owner --election")}
 	}
 	isReady := func(server cluster.APIServer) bool {
 		return server.Answered && server.Status != statusNotReady
@@ -103,7 +103,7 @@ func (p *Policy) checkFailoverSuccessor(r Request, addr netip.Addr) []Blocker {
 		}
 	}
 	if r.Successor == "" {
-		return []Blocker{certain(BlockerSuccessor, "no other node is serving the Kubernetes API").withFix("vipctl doctor")}
+		return []Blocker{certainBlocker(BlockerSuccessor, "no other node is serving the Kubernetes API").withFix("vipctl doctor")}
 	}
-	return []Blocker{certain(BlockerSuccessor, "the next candidate, %s, is not serving the Kubernetes API", r.Successor).withFix("vipctl doctor")}
+	return []Blocker{certainBlocker(BlockerSuccessor, "the next candidate, %s, is not serving the Kubernetes API", r.Successor).withFix("vipctl doctor")}
 }

@@ -6,8 +6,9 @@ import (
 	"github.com/vipctl/vipctl/internal/health/rules"
 )
 
-// checkSymptoms returns the blockers that doctor's findings declare. The recent blockers come from failures that are
-// over but may recur. A finding of the quorum check is left out if it only repeats one of the etcd blockers.
+// checkSymptoms returns the blockers for the symptoms that block the action. current holds the blockers of
+// ongoing problems, and recent those of past failures that may recur. A symptom of the quorum check is
+// omitted if it duplicates one of the given etcd blockers.
 func (p *Policy) checkSymptoms(action Action, node string, etcd []Blocker) (current, recent []Blocker) {
 	for _, symptom := range p.diagnosis.Blocking(action.Name, node) {
 		b := Blocker{
