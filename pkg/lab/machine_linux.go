@@ -43,9 +43,9 @@ type machine struct {
 	power       PowerState
 	cutPower    context.CancelFunc // cuts the power; nil when off
 	off         chan struct{}      // closed when the power is off
-	boot        *bootInstance      // nil unless on
+	boot        *bootInstance      // current boot; nil unless the machine is on
 	boots       int
-	clockOffset time.Duration // clock offset for the next boot; positive is ahead
+	clockOffset time.Duration // clock offset for the next boot; a positive offset puts the clock ahead
 }
 
 // machineEnv holds the lab components that all machines share.

@@ -18,7 +18,7 @@ type readiness struct {
 	booting    []string     // nodes that have not booted yet
 	unowned    []netip.Addr // VIPs that have no owner yet
 	agents     []string     // nodes whose agent has not started yet
-	waitForAPI bool         // a node counts as booted once its Talos API is listening
+	waitForAPI bool         // if true, a node counts as booted once its Talos API is listening
 }
 
 func newReadiness(s Spec) *readiness {

@@ -47,7 +47,7 @@ type request struct {
 type response struct {
 	Error  string        `json:"error,omitempty"`
 	Hint   string        `json:"hint,omitempty"`
-	Usage  bool          `json:"usage,omitempty"` // the error is a UsageError
+	Usage  bool          `json:"usage,omitempty"` // true if the error is a UsageError
 	Last   bool          `json:"last,omitempty"`
 	Status *Status       `json:"status,omitempty"`
 	Event  *truth.Event  `json:"event,omitempty"`
@@ -201,7 +201,7 @@ func parseReceivedFiles(oob []byte) (files []*os.File, err error) {
 	for _, m := range messages {
 		fds, err := unix.ParseUnixRights(&m)
 		if err != nil {
-			continue // some other kind of message
+			continue // skip control messages that carry no file descriptors
 		}
 		for _, fd := range fds {
 			files = append(files, os.NewFile(uintptr(fd), fmt.Sprintf("received-%d", len(files))))

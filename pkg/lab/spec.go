@@ -112,11 +112,11 @@ const Self = "/proc/self/exe"
 
 // Defaults and limits of a Spec.
 const (
-	defaultLeaseTTL = 60 * time.Second // Talos: VIP operator, lease of the election
+	defaultLeaseTTL = 60 * time.Second // TTL of the election lease in the Talos VIP operator
 	minLeaseTTL     = 2 * time.Second
 	maxLeaseTTL     = 10 * time.Minute
 	maxBootTime     = 10 * time.Minute
-	maxNodes        = 5 // per role
+	maxNodes        = 5 // maximum number of nodes per role
 	maxVLAN         = 4094
 	broadcastHost   = 255
 )

@@ -38,7 +38,7 @@ const (
 // api serves the REST endpoints for Kubernetes objects.
 type api struct {
 	store    *store
-	protobuf runtime.Decoder // kubectl sends new objects in this format
+	protobuf runtime.Decoder // decodes the objects that kubectl creates, which are sent as protobuf
 	shutdown <-chan struct{} // closed on shutdown, which ends all watches
 }
 
@@ -54,7 +54,7 @@ func newAPI(client *clientv3.Client, ending <-chan struct{}) *api {
 type request struct {
 	*http.Request
 	kind            *kind
-	namespace, name string // "" for all
+	namespace, name string // empty to select all namespaces or all names
 	labels          labels.Selector
 	fields          fields.Selector
 }

@@ -28,8 +28,8 @@ type Config struct {
 	Etcd  pki.EtcdFiles      `json:"etcd"`
 	// KubernetesVersion is the version that /version reports: "v1.36.3".
 	KubernetesVersion string `json:"kubernetesVersion"`
-	// Advertise is the address and port that the server advertises. Listen defaults to the same port on all
-	// addresses.
+	// Advertise is the address and port that the server advertises. Listen is the address to listen on. By
+	// default, the server listens on the advertised port on all addresses.
 	Advertise netip.AddrPort `json:"advertise"`
 	Listen    string         `json:"listen,omitempty"`
 	// EtcdEndpoint is the URL of the node's own etcd.

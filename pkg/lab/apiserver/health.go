@@ -18,14 +18,14 @@ const (
 	// etcdTimeout is the timeout for the etcd check (the kube-apiserver default for --etcd-readycheck-timeout
 	// and --etcd-healthcheck-timeout).
 	etcdTimeout = 2 * time.Second
-	// healthKey is the key that kube-apiserver reads.
+	// healthKey is the etcd key that kube-apiserver reads to check etcd's health.
 	healthKey = "/registry/health"
 )
 
 // health serves /livez, /readyz and /healthz.
 type health struct {
 	etcd        *clientv3.Client
-	unreadyFile string // makes readyz fail while it exists; "" means none
+	unreadyFile string // path of a marker file that makes /readyz fail; optional
 }
 
 // check is the result of a single health check. Check names match the real kube-apiserver.

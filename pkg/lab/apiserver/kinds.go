@@ -84,7 +84,7 @@ func registerDiscovery(mux *http.ServeMux) {
 		}
 		var categories []string
 		if slices.Contains([]string{"pods", "services", "daemonsets", "deployments"}, k.plural) {
-			categories = []string{"all"} // "kubectl get all"
+			categories = []string{"all"} // includes the kind in the output of "kubectl get all"
 		}
 		lists[gv].APIResources = append(lists[gv].APIResources, metav1.APIResource{
 			Categories: categories, Name: k.plural, SingularName: strings.ToLower(k.Kind), Namespaced: k.namespaced, Kind: k.Kind,

@@ -55,8 +55,8 @@ func logFatal(err error) int {
 	return 1
 }
 
-// Serve runs the API server in this process until ctx is done. It records
-// truth.Listening.
+// Serve runs the API server in this process until ctx is done. It records a truth.Listening event once the
+// server is listening.
 func Serve(ctx context.Context, cfg Config, events truth.Recorder) error {
 	cert, authorities, err := cfg.Files.ServerTLS()
 	if err != nil {
@@ -74,7 +74,7 @@ func Serve(ctx context.Context, cfg Config, events truth.Recorder) error {
 	events.Record(truth.Event{Kind: truth.Listening, Detail: listener.Addr().String()})
 
 	mux := http.NewServeMux()
-	open := http.NewServeMux() // without authentication
+	open := http.NewServeMux() // routes that require no authentication
 	state := &health{etcd: client, unreadyFile: cfg.UnreadyFile}
 	for _, report := range []string{"livez", "readyz", "healthz"} {
 		handler := state.handler(report)
@@ -95,7 +95,7 @@ func Serve(ctx context.Context, cfg Config, events truth.Recorder) error {
 	server := &http.Server{
 		Handler:           open,
 		ReadHeaderTimeout: 10 * time.Second,
-		ErrorLog:          log.New(io.Discard, "", 0), // every TCP probe is a failed handshake
+		ErrorLog:          log.New(io.Discard, "", 0), // each TCP probe would otherwise log a failed TLS handshake
 		TLSConfig: &tls.Config{
 			MinVersion:   tls.VersionTLS12,
 			Certificates: []tls.Certificate{cert},

@@ -132,8 +132,9 @@ func compareModRevision(key, version string) clientv3.Cmp {
 	return clientv3.Compare(clientv3.ModRevision(key), "=", revision)
 }
 
-// update replaces an object with the result of change. If the result has a resource version, that version
-// must be current. Otherwise, update calls change again after a concurrent write.
+// update replaces an object with the object that change returns. If the new object specifies a resource
+// version, the version must match the stored object. If the new object specifies no version, update retries
+// after a concurrent write.
 func (s *store) update(ctx context.Context, k *kind, namespace, name string, change func(old *object) (*object, error)) (*object, error) {
 	for {
 		old, err := s.get(ctx, k, namespace, name)

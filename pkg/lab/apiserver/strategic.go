@@ -15,8 +15,8 @@ import (
 
 // Directives in a strategic merge patch.
 const (
-	patchDirective  = "$patch"      // delete or replace
-	retainKeys      = "$retainKeys" // all other fields are removed
+	patchDirective  = "$patch"      // its value is "delete" or "replace"
+	retainKeys      = "$retainKeys" // lists the fields to keep; all other fields are removed
 	deleteFromList  = "$deleteFromPrimitiveList/"
 	setElementOrder = "$setElementOrder/"
 )
@@ -155,9 +155,9 @@ func mergeList(old, patch []any, f field) ([]any, error) {
 // field is a field of an object, with the merge strategy from its struct tags.
 type field struct {
 	reflect.Type        // the element type if the field is a list
-	merged       bool   // a list whose elements are merged instead of replaced
-	replaced     bool   // an object that is replaced instead of merged
-	key          string // identifies the elements of a list; "" if they are plain values
+	merged       bool   // true for a list whose elements are merged instead of replaced
+	replaced     bool   // true for an object that is replaced instead of merged
+	key          string // name of the field that identifies a list element; empty for lists of scalars
 }
 
 func lookupField(t reflect.Type, name string) (field, error) {

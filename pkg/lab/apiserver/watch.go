@@ -32,7 +32,7 @@ type watchStream struct {
 func (a *api) watch(w http.ResponseWriter, q *request) error {
 	query := q.URL.Query()
 	if query.Get("sendInitialEvents") == "true" {
-		return apierrors.NewBadRequest("sendInitialEvents is not supported") // client-go then lists first
+		return apierrors.NewBadRequest("sendInitialEvents is not supported") // client-go falls back to a list request
 	}
 	timeout := defaultWatchTimeout
 	if seconds, err := strconv.Atoi(query.Get("timeoutSeconds")); err == nil && seconds > 0 {
@@ -52,7 +52,7 @@ func (a *api) watch(w http.ResponseWriter, q *request) error {
 	}
 	w.Header().Set("Content-Type", "application/json")
 	s := &watchStream{request: q, out: json.NewEncoder(w), flush: http.NewResponseController(w).Flush}
-	open := s.flush() == nil // the client waits for the header
+	open := s.flush() == nil // send the response header now, because the client waits for it
 	for _, o := range present {
 		open = open && s.write(watch.Added, s.render(o))
 	}

@@ -18,7 +18,7 @@ import (
 	"github.com/vipctl/vipctl/pkg/lab/process"
 )
 
-// The ports of etcd (IANA).
+// The IANA-assigned etcd client and peer ports.
 const (
 	ClientPort = 2379
 	PeerPort   = 2380
@@ -32,13 +32,14 @@ type Config struct {
 	Addr netip.Addr `json:"addr"` // address advertised to peers and remote clients
 	// Listen lists the addresses to listen on. The default is Addr. Loopback addresses serve only clients.
 	Listen []netip.Addr  `json:"listen,omitempty"`
-	Peers  []Peer        `json:"peers"` // the initial cluster, this member included
+	Peers  []Peer        `json:"peers"` // members of the initial cluster, including this member
 	Files  pki.EtcdFiles `json:"files"`
 	// ClientPort and PeerPort default to the standard etcd ports. Setting them lets several members share an
 	// address.
 	ClientPort uint16 `json:"clientPort,omitempty"`
 	PeerPort   uint16 `json:"peerPort,omitempty"`
-	// Join makes a member without data join a running cluster, to which it has already been added.
+	// Join makes a member without data join a running cluster. The member must already be in the cluster's
+	// member list.
 	Join bool `json:"join,omitempty"`
 	// Stalled makes the member drop all peer messages once it is ready, so that its log does not advance.
 	Stalled bool `json:"stalled,omitempty"`
@@ -53,7 +54,7 @@ type Config struct {
 type Peer struct {
 	Name string     `json:"name"`
 	Addr netip.Addr `json:"addr"`
-	Port uint16     `json:"port,omitempty"` // 0 means PeerPort
+	Port uint16     `json:"port,omitempty"` // 0 selects the default, PeerPort
 }
 
 // Command writes cfg to configPath and returns a command that runs the member as a child process. The caller

@@ -36,7 +36,7 @@ type electionRecorder struct {
 	server *etcdserver.EtcdServer
 
 	mu         sync.Mutex            // guards the following fields
-	candidates map[string]candidate  // by key
+	candidates map[string]candidate  // election candidates, by election key
 	leases     map[int64]*leaseState // the candidates' leases, by ID
 }
 
@@ -47,8 +47,8 @@ type candidate struct {
 
 // leaseState is the state of a lease at the leader's last check.
 type leaseState struct {
-	ending bool      // less than a second was left
-	next   time.Time // when to check again
+	ending bool      // true if the lease had less than a second left
+	next   time.Time // time of the next check
 }
 
 // recordElections records election events until ctx is done. The caller must call stop before closing the
@@ -217,7 +217,7 @@ type keepAliveStream struct {
 
 // SendMsg sends a response and records an event if the response confirms a keep-alive.
 func (s keepAliveStream) SendMsg(m any) error {
-	if r, ok := m.(*pb.LeaseKeepAliveResponse); ok && r.TTL > 0 { // 0: the lease does not exist
+	if r, ok := m.(*pb.LeaseKeepAliveResponse); ok && r.TTL > 0 { // a TTL of 0 means that the lease does not exist
 		s.truth.Record(truth.Event{Kind: truth.LeaseKeptAlive, Detail: fmt.Sprintf("%x", r.ID)})
 	}
 	return s.ServerStream.SendMsg(m)

@@ -27,9 +27,9 @@ const maxClusters = 255 * 256
 
 // Cluster describes the control plane of a cluster in the fleet.
 type Cluster struct {
-	// Name is also the name of the cluster's context: "cluster-0001".
+	// Name is the name of the cluster and of its talosconfig context, such as "cluster-0001".
 	Name string
-	// Nodes are called "cluster-0001-cp-1" and so on.
+	// Nodes lists the control plane nodes, which have names such as "cluster-0001-cp-1".
 	Nodes []Node
 	// VIP is owned by the node at index Owner.
 	VIP   netip.Addr

@@ -13,7 +13,7 @@ type machineService struct {
 	machine.UnimplementedMachineServiceServer
 	cluster *Cluster
 	node    int
-	boot    uint64 // in Unix seconds
+	boot    uint64 // boot time in Unix seconds
 }
 
 func (s *machineService) Hostname(context.Context, *emptypb.Empty) (*machine.HostnameResponse, error) {

@@ -64,7 +64,7 @@ func (s *nodeServers) listen(addr netip.Addr) error {
 	if err != nil {
 		return err
 	}
-	go func() { _ = s.talos.Serve(apid) }() // until close stops it
+	go func() { _ = s.talos.Serve(apid) }() // runs until close is called
 	kube, err := net.Listen("tcp", net.JoinHostPort(addr.String(), strconv.Itoa(constants.DefaultControlPlanePort)))
 	if err != nil {
 		return err
@@ -83,7 +83,7 @@ func newAPIServer(cert tls.Certificate) *http.Server {
 	return &http.Server{
 		TLSConfig:         &tls.Config{Certificates: []tls.Certificate{cert}, ClientAuth: tls.RequestClientCert, MinVersion: tls.VersionTLS12},
 		ReadHeaderTimeout: 5 * time.Second,
-		ErrorLog:          log.New(io.Discard, "", 0), // clients that close the connection after the handshake
+		ErrorLog:          log.New(io.Discard, "", 0), // suppress errors about clients that disconnect after the handshake
 		Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if r.URL.Path != "/readyz" {
 				w.WriteHeader(http.StatusNotFound)

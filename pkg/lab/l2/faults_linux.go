@@ -16,7 +16,7 @@ import (
 
 // cable is the connection between a host and its port.
 type cable struct {
-	lines     [2]line // by Way
+	lines     [2]line // one line per direction, indexed by Way
 	unplugged bool    // guarded by the switch's mu
 }
 

@@ -34,7 +34,8 @@ const maxQueue = 10_000
 
 // line is one direction of a cable.
 type line struct {
-	// impaired is false if frames can be forwarded immediately, without taking the lock.
+	// impaired is true if the line may delay or drop frames. If it is false, frames are forwarded immediately
+	// without taking the lock.
 	impaired atomic.Bool
 
 	mu         sync.Mutex // guards the following fields

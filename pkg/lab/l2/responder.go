@@ -33,7 +33,7 @@ func (a *responderTracker) observe(addr netip.AddrPort, port string) bool {
 	return true
 }
 
-// forget makes the next response on the port count as a first response again.
+// forget clears the port's recorded responses, so that the port's next response counts as a first response.
 func (a *responderTracker) forget(port string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()

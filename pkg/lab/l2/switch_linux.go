@@ -31,9 +31,9 @@ type Switch struct {
 	// lostARP holds the addresses whose gratuitous ARP packets are dropped, by port. The key "" applies to
 	// all ports.
 	lostARP map[string][]netip.Addr
-	refused map[string][]netip.Addr // see Refuse, by port
+	refused map[string][]netip.Addr // source addresses that port security blocks, by port name
 
-	learned sync.Map // MAC -> *Port
+	learned sync.Map // forwarding table that maps each learned MAC to its *Port
 }
 
 // direction is one direction of the traffic between two ports. It refers to the ports by name, because a

@@ -16,8 +16,8 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/constants"
 )
 
-// The exit code of a machine process determines what the supervisor does next. Any other code means a crash,
-// after which the machine stays off.
+// Exit codes of a machine process, which determine what the supervisor does next. Any other exit code is
+// treated as a crash, and the machine stays off.
 const (
 	ExitReboot   = 10 // boot again after the boot time
 	ExitPowerOff = 11 // stay off
@@ -58,8 +58,8 @@ type Config struct {
 	// TalosTiming enables the delays of a real Talos node. The first etcd health check runs after 5s, and
 	// static pod statuses are refreshed every 15s.
 	TalosTiming       bool   `json:"talosTiming"`
-	TalosVersion      string `json:"talosVersion"`      // v1.13.9
-	KubernetesVersion string `json:"kubernetesVersion"` // v1.36.3
+	TalosVersion      string `json:"talosVersion"`      // for example, v1.13.9
+	KubernetesVersion string `json:"kubernetesVersion"` // for example, v1.36.3
 	// ConfigStyle is StyleLegacy or StyleDocuments. The default is StyleDocuments if the release supports it.
 	ConfigStyle string `json:"configStyle,omitempty"`
 	// EtcdArgs holds extra etcd arguments by name, as in etcd.Config.
@@ -108,7 +108,7 @@ const (
 // Link is a network interface of a node and its addresses, excluding VIPs.
 type Link struct {
 	Name  string         `json:"name"`
-	Addrs []netip.Prefix `json:"addrs"` // IPv4 first
+	Addrs []netip.Prefix `json:"addrs"` // IPv4 addresses precede IPv6 addresses
 	// VLAN is the VLAN ID, or 0 if the interface is not a VLAN. The parent of a VLAN is the node's primary
 	// interface.
 	VLAN uint16 `json:"vlan,omitempty"`
@@ -257,7 +257,8 @@ type Order struct {
 	// Clock is the machine's clock offset for this boot. It is sent with LinkReady. A positive offset puts
 	// the clock ahead.
 	Clock time.Duration `json:"clock,omitempty"`
-	// Fault names a fault to inject (On) or undo.
+	// Fault is the name of a fault. The machine injects the fault if On is true, and undoes the fault
+	// otherwise.
 	Fault string            `json:"fault,omitempty"`
 	On    bool              `json:"on,omitempty"`
 	Args  map[string]string `json:"args,omitempty"`

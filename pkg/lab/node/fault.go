@@ -13,8 +13,8 @@ import (
 	"time"
 )
 
-// Fault implements a fault that a node injects itself. Undo receives the same arguments as Inject. If the
-// fault survives reboots, Undo can run in a later boot.
+// Fault holds the functions that inject and undo a fault from inside a node. Undo receives the same arguments
+// as Inject. If the fault survives reboots, Undo can run in a later boot.
 type Fault struct {
 	Inject, Undo func(context.Context, FaultArgs) error
 	// OnWorkers allows the fault on workers. Always allows the fault on any node, including a node in

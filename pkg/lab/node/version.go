@@ -26,16 +26,16 @@ func introducedIn(versions ...string) (c Change) {
 
 // Changes in Talos behavior that are visible to VIP clients.
 var (
-	NoUserDisks = introducedIn("1.10.0-0") // a reboot has no unmountUser phase
+	NoUserDisks = introducedIn("1.10.0-0") // the reboot sequence no longer has an unmountUser phase
 	altNames    = introducedIn("1.10.0-0") // a VIP can refer to an interface by an alternative name, such as enx020000000002 (siderolabs/talos d45eaeb74)
 	NoBroadcast = introducedIn("1.11.3")   // an IPv4 VIP is not its own broadcast address (siderolabs/talos#11902)
 	// Documents adds the VIP configuration documents, which allow multiple VIPs per interface.
 	Documents  = introducedIn("1.12.0-alpha.2")
 	etcdAtIPv4 = introducedIn("1.12.2")        // etcd listens on 127.0.0.1 even if the node has IPv6 addresses (siderolabs/talos#12542)
-	Force      = introducedIn("1.12.0-beta.0") // the reboot mode FORCE, which older releases treat as a normal reboot
+	Force      = introducedIn("1.12.0-beta.0") // adds the FORCE reboot mode, which older releases treat as a normal reboot
 	KeepsLogs  = introducedIn("1.12.0")        // the logs of Talos's controllers survive a reboot (siderolabs/talos#12115)
 	OpenHealth = introducedIn("1.14.0-0")      // a new cluster's kube-apiserver serves /readyz and similar paths without authentication
-	BootIDs    = introducedIn("1.14.0-0")      // the boot ID is a resource
+	BootIDs    = introducedIn("1.14.0-0")      // Talos publishes the boot ID as a resource
 	// RevokesLease makes a candidate revoke its lease when its operator is stopped. In older releases, the
 	// candidate's key stays in the election until the lease expires (siderolabs/talos f7790816e).
 	RevokesLease = introducedIn("1.12.11", "1.13.8", "1.14.0-beta.1")

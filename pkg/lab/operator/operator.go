@@ -27,7 +27,7 @@ const (
 type operator struct {
 	Config
 	hostname string // hostname used in the current campaign
-	added    bool   // the address is assigned, and this operator must remove it
+	added    bool   // true if this operator assigned the address and must remove it
 }
 
 // Run campaigns for the VIP until ctx is done. It starts a new campaign immediately after withdrawing, or one

@@ -13,9 +13,9 @@ type EtcdFiles struct {
 	CA         string `json:"ca"`
 	Cert       string `json:"cert"` // serving certificate for the client port
 	Key        string `json:"key"`
-	PeerCert   string `json:"peerCert"` // both ends of a peer connection
+	PeerCert   string `json:"peerCert"` // used as both server and client certificate for peer connections
 	PeerKey    string `json:"peerKey"`
-	ClientCert string `json:"clientCert"` // for clients on this node
+	ClientCert string `json:"clientCert"` // client certificate for etcd clients on this node
 	ClientKey  string `json:"clientKey"`
 }
 

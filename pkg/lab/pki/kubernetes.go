@@ -13,7 +13,7 @@ import (
 	clientcmdapi "k8s.io/client-go/tools/clientcmd/api"
 )
 
-// masters is the group with all permissions (Kubernetes RBAC).
+// masters is the Kubernetes RBAC group that has all permissions.
 const masters = "system:masters"
 
 // NodeFiles holds a node's certificates and keys.
@@ -30,7 +30,7 @@ type APIServerFiles struct {
 	CA         string `json:"ca"` // signs both the serving and the client certificates
 	Cert       string `json:"cert"`
 	Key        string `json:"key"`
-	ClientCert string `json:"clientCert"` // for probes by the node itself, group system:masters
+	ClientCert string `json:"clientCert"` // client certificate in group system:masters, used for the node's own probes
 	ClientKey  string `json:"clientKey"`
 }
 

@@ -65,7 +65,7 @@ func (c *Cluster) TalosServerTLS(hostname string, ips []netip.Addr) (*tls.Config
 var errNotOnlyClientAuth = errors.New("client certificate must have the extended key usage clientAuth and no other")
 
 func verifyClientAuthOnly(state tls.ConnectionState) error {
-	cert := state.PeerCertificates[0] // ClientAuth requires one
+	cert := state.PeerCertificates[0] // the ClientAuth setting guarantees a client certificate
 	if !slices.Equal(cert.ExtKeyUsage, clientAuth) || len(cert.UnknownExtKeyUsage) > 0 {
 		return errNotOnlyClientAuth
 	}

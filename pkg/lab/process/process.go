@@ -22,8 +22,8 @@ const (
 
 // File descriptors that lab processes inherit.
 const (
-	TruthFD   = 3 // write end of the event log; every process below the supervisor
-	ControlFD = 4 // socket to the supervisor; machines only
+	TruthFD   = 3 // write end of the event log, inherited by all of the supervisor's descendants
+	ControlFD = 4 // control socket to the supervisor, inherited only by machine processes
 )
 
 // Self returns a command that runs this binary in the role. The caller sets ExtraFiles and

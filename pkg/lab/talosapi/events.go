@@ -47,7 +47,7 @@ var eventIDs = base32.NewEncoding("0123456789abcdefghijklmnopqrstuv").WithPaddin
 func (l *EventLog) nextID(at time.Time) string {
 	var raw [12]byte
 	l.count++
-	binary.BigEndian.PutUint32(raw[8:], l.count) // its first byte is overwritten
+	binary.BigEndian.PutUint32(raw[8:], l.count) // the counter's most significant byte is overwritten below
 	binary.BigEndian.PutUint32(raw[:], uint32(at.Unix()))
 	copy(raw[4:], l.source[:])
 	return eventIDs.EncodeToString(raw[:])

@@ -86,7 +86,7 @@ type faultyConn struct {
 	net.Conn
 	faults  *Faults
 	stage   Stage
-	garbage bool          // the garbage fault was active when the connection was opened
+	garbage bool          // true if the garbage fault was active when the connection was opened
 	closed  chan struct{} // unblocks pending reads and writes
 	once    sync.Once
 }
@@ -185,7 +185,7 @@ func (f *Faults) serverCredentials(cfg *tls.Config) credentials.TransportCredent
 	cfg.GetConfigForClient = func(*tls.ClientHelloInfo) (*tls.Config, error) {
 		cert := f.certificate.Load()
 		if cert == nil {
-			return nil, nil // use cfg itself
+			return nil, nil // a nil config makes the TLS server use cfg
 		}
 		other := own.Clone()
 		other.Certificates, other.GetCertificate = []tls.Certificate{*cert}, nil

@@ -27,10 +27,10 @@ import (
 // metadata.
 type router struct {
 	cfg   Config
-	local *grpc.ClientConn // to this node's machined
+	local *grpc.ClientConn // connection to this node's machined
 
 	mu    sync.Mutex                  // guards conns
-	conns map[string]*grpc.ClientConn // to other nodes' apid, by target
+	conns map[string]*grpc.ClientConn // connections to the apid of other nodes, by target
 }
 
 // selectBackends is the proxy's director function. A call that another apid has already forwarded, as

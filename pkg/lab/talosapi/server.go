@@ -46,7 +46,7 @@ type Config struct {
 	BootID   string
 	// State holds the node's resources and their definitions.
 	State state.State
-	// Events and Logs are the node's events and logs.
+	// Events holds the node's Talos events. Logs holds the node's kernel, service and container logs.
 	Events *EventLog
 	Logs   *Logs
 	// Sequencer and Services execute client requests on the machine.

@@ -28,9 +28,9 @@ type Log struct {
 	settled  []Event       // events with sequence numbers, in sequence order
 	seq      uint64        // sequence number of the last settled event
 	last     time.Duration // latest timestamp of any settled event
-	late     bool          // settled is not in timestamp order
+	late     bool          // true if the settled events are not in timestamp order
 	once     map[string]struct{}
-	timer    *time.Timer   // calls settle
+	timer    *time.Timer   // fires when the oldest waiting event is due for a sequence number
 	more     chan struct{} // closed when settled grows; nil if no Follow is waiting
 	onRecord func(Event)
 }

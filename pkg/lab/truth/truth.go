@@ -22,57 +22,116 @@ type Event struct {
 	Seq uint64 `json:"seq,omitempty"`
 	// At is the reading of CLOCK_MONOTONIC, in nanoseconds.
 	At time.Duration `json:"atNanoseconds"`
-	// Took is the event's duration, if known. In that case, At is the start time.
+	// Took is the event's duration, if known. If Took is set, At is the event's start time.
 	Took time.Duration `json:"tookNanoseconds,omitempty"`
 	// Node is the node that recorded the event, or "" for the lab itself.
 	Node string `json:"node,omitempty"`
-	// Kind is one of the constants below.
+	// Kind is the type of the event.
 	Kind Kind `json:"kind"`
 	// Detail holds additional information, such as an address or a process name.
 	Detail string `json:"detail,omitempty"`
 	// Late is true if the event was recorded after newer events had already received sequence numbers.
 	Late bool `json:"late,omitempty"`
-	// Once, if not empty, identifies an event that several processes record. A Log keeps only the first event
-	// with each value.
+	// Once is an optional deduplication key for an event that several processes record. A Log keeps only the
+	// first event with each key.
 	Once string `json:"once,omitempty"`
 }
 
-// Kind is the kind of an event: one of the constants below.
+// Kind identifies the type of an event.
 type Kind string
 
-// Event kinds. "Late" means that the timestamp is slightly after the actual event, and "early" means that it
-// is slightly before.
+// Event kinds. A timestamp cannot be taken at the exact moment of an event. A "late" timestamp is taken
+// slightly after the event, and an "early" timestamp is taken slightly before the event.
 const (
-	LinkCut        Kind = "link-cut"         // a switch port was disconnected. Late, but no frame passed after the actual event
-	LinkRestored   Kind = "link-restored"    // a switch port passes frames again. Late
-	PowerOff       Kind = "power-off"        // all processes of a node have exited. Late, by the kernel's cleanup time
-	PowerOn        Kind = "power-on"         // a node starts to boot. Early
-	Booted         Kind = "booted"           // a node's boot sequence ended. Late
-	ProcessStarted Kind = "process-started"  // a process of the node started. Late. Detail: etcd, apiserver, ...
-	ProcessKilled  Kind = "process-killed"   // a process exited for any reason. Late, by the time until it was reaped. Detail: etcd, apiserver, ...
-	EtcdReady      Kind = "etcd-ready"       // the node's etcd member serves linearizable reads. Late
-	LeaderElected  Kind = "leader-elected"   // the node's etcd became the raft leader. Late, by microseconds
-	LeaseGranted   Kind = "lease-granted"    // the operator was granted its lease. Late, by etcd's response time. Detail: the lease ID in hex
-	LeaseKeptAlive Kind = "lease-kept-alive" // the operator's etcd member is about to confirm the keep-alive. Late for the lease in the raft leader, early for the client. Detail: the lease ID in hex
-	LeaseExpired   Kind = "lease-expired"    // the raft leader revoked an expired lease. Late, by microseconds. Detail: the lease ID in hex
-	LeaseRevoked   Kind = "lease-revoked"    // the operator revoked its own lease. Late, by etcd's response time. Detail: the lease ID in hex
-	LeaseLost      Kind = "lease-lost"       // the lease expired for its client. Late, because the client checks it once a second. Detail: the lease ID in hex
-	KeyWritten     Kind = "key-written"      // a candidate's key was written. Node is the first member that applied it. Late, by microseconds. Detail: the key, and its value in brackets
-	KeyDeleted     Kind = "key-deleted"      // a candidate's key was deleted, by any client. Node and time as for KeyWritten. Detail: the key, and its value in brackets
-	Elected        Kind = "elected"          // the operator learned that it won the election. Late for etcd, early for the address. Detail: the key
-	Resigned       Kind = "resigned"         // etcd confirmed that the operator deleted its key. Late. Detail: the key
-	AddressAdded   Kind = "address-added"    // a VIP's address was added. Late, by the return from the kernel. Detail: the prefix
-	AddressRemoved Kind = "address-removed"  // a VIP's address was removed. Early, by up to Took. Detail: the prefix
-	ARPSent        Kind = "arp-sent"         // the operator sent a gratuitous ARP. Late. Detail: the address
-	ARPLost        Kind = "arp-lost"         // the switch dropped a gratuitous ARP of the node. Early. Detail: the address
-	Listening      Kind = "listening"        // the apiserver or the Talos API listens. Late. Detail: the address and port
-	Answered       Kind = "answered"         // the first SYN-ACK from VIP:6443 through this node's switch port after one through another port, or after the address moved. Early for the client. Detail: the address
-	SequenceStart  Kind = "sequence-started" // a Talos sequence started. Early. Detail: reboot, shutdown, boot, ...
-	PhaseStart     Kind = "phase-started"    // a phase of a sequence started. Early. Detail: the phase
-	PhaseEnd       Kind = "phase-ended"      // a phase of a sequence ended. Late. Detail: the phase
-	FaultInjected  Kind = "fault-injected"   // a fault was injected. Early. Detail: the fault's name
-	FaultUndone    Kind = "fault-undone"     // a fault was undone. Early. Detail: the fault's name
-	EventsDropped  Kind = "events-dropped"   // a process had to drop events because the log was not read in time. Detail: how many
+	// LinkCut records that a switch port was disconnected. The timestamp is late, but no frame passed after
+	// the disconnection.
+	LinkCut Kind = "link-cut"
+	// LinkRestored records that a switch port forwards frames again. The timestamp is late.
+	LinkRestored Kind = "link-restored"
+	// PowerOff records that all processes of a node have exited. The timestamp is late by the kernel's cleanup
+	// time.
+	PowerOff Kind = "power-off"
+	// PowerOn records that a node starts to boot. The timestamp is early.
+	PowerOn Kind = "power-on"
+	// Booted records that a node's boot sequence ended. The timestamp is late.
+	Booted Kind = "booted"
+	// ProcessStarted records that a process started on the node. The timestamp is late. Detail is the process
+	// name, such as etcd or apiserver.
+	ProcessStarted Kind = "process-started"
+	// ProcessKilled records that a process exited for any reason. The timestamp is late by the time taken to
+	// reap the process. Detail is the process name.
+	ProcessKilled Kind = "process-killed"
+	// EtcdReady records that the node's etcd member serves linearizable reads. The timestamp is late.
+	EtcdReady Kind = "etcd-ready"
+	// LeaderElected records that the node's etcd member became the Raft leader. The timestamp is microseconds
+	// late.
+	LeaderElected Kind = "leader-elected"
+	// LeaseGranted records that etcd granted the VIP operator's lease. The timestamp is late by etcd's
+	// response time. Detail is the lease ID in hex.
+	LeaseGranted Kind = "lease-granted"
+	// LeaseKeptAlive records that the VIP operator's etcd member is about to confirm a keep-alive. The
+	// timestamp is after the Raft leader renewed the lease and before the client receives the response. Detail
+	// is the lease ID in hex.
+	LeaseKeptAlive Kind = "lease-kept-alive"
+	// LeaseExpired records that the Raft leader revoked an expired lease. The timestamp is microseconds late.
+	// Detail is the lease ID in hex.
+	LeaseExpired Kind = "lease-expired"
+	// LeaseRevoked records that the VIP operator revoked its own lease. The timestamp is late by etcd's
+	// response time. Detail is the lease ID in hex.
+	LeaseRevoked Kind = "lease-revoked"
+	// LeaseLost records that the etcd client detected the expiration of its lease. The timestamp is late,
+	// because the client checks the lease once a second. Detail is the lease ID in hex.
+	LeaseLost Kind = "lease-lost"
+	// KeyWritten records that a candidate's election key was written. Node is the first etcd member that
+	// applied the write. The timestamp is microseconds late. Detail is the key, followed by its value in
+	// brackets.
+	KeyWritten Kind = "key-written"
+	// KeyDeleted records that any client deleted a candidate's election key. Node, Detail and the timestamp
+	// have the same meaning as for KeyWritten.
+	KeyDeleted Kind = "key-deleted"
+	// Elected records that the VIP operator won the election. The timestamp is after the result was decided in
+	// etcd and before the address is added. Detail is the election key.
+	Elected Kind = "elected"
+	// Resigned records that etcd confirmed the deletion of the VIP operator's election key. The timestamp is
+	// late. Detail is the election key.
+	Resigned Kind = "resigned"
+	// AddressAdded records that a VIP was added to an interface. The timestamp is late, because it is taken
+	// after the kernel responds. Detail is the address in CIDR notation.
+	AddressAdded Kind = "address-added"
+	// AddressRemoved records that a VIP was removed from an interface. The timestamp is early by up to
+	// Event.Took. Detail is the address in CIDR notation.
+	AddressRemoved Kind = "address-removed"
+	// ARPSent records that the VIP operator sent a gratuitous ARP. The timestamp is late. Detail is the
+	// announced address.
+	ARPSent Kind = "arp-sent"
+	// ARPLost records that the switch dropped a gratuitous ARP from the node. The timestamp is early. Detail
+	// is the announced address.
+	ARPLost Kind = "arp-lost"
+	// Listening records that the kube-apiserver or the Talos API started listening. The timestamp is late.
+	// Detail is the address and port.
+	Listening Kind = "listening"
+	// Answered records that the node started accepting connections to VIP:6443. The event marks the first
+	// SYN-ACK on the node's switch port since another port sent one or the VIP moved. The timestamp is before
+	// the client receives the SYN-ACK. Detail is the address.
+	Answered Kind = "answered"
+	// SequenceStart records that a Talos sequence started. The timestamp is early. Detail is the sequence
+	// name, such as boot, reboot or shutdown.
+	SequenceStart Kind = "sequence-started"
+	// PhaseStart records that a phase of a Talos sequence started. The timestamp is early. Detail is the phase
+	// name.
+	PhaseStart Kind = "phase-started"
+	// PhaseEnd records that a phase of a Talos sequence ended. The timestamp is late. Detail is the phase
+	// name.
+	PhaseEnd Kind = "phase-ended"
+	// FaultInjected records that a fault was injected. The timestamp precedes the fault's effects. Detail is
+	// the fault name.
+	FaultInjected Kind = "fault-injected"
+	// FaultUndone records that a fault was undone. The timestamp is taken before the undo starts. Detail is
+	// the fault name.
+	FaultUndone Kind = "fault-undone"
+	// EventsDropped records that a process dropped events because the log was not read in time. Detail is the
+	// number of dropped events.
+	EventsDropped Kind = "events-dropped"
 )
 
 // Now reads CLOCK_MONOTONIC, the clock used for all events. The clock is shared by all processes on a host,

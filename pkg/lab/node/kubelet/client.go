@@ -37,7 +37,7 @@ const (
 // It emulates KubePrism by connecting to the control plane nodes in round-robin order. Without KubePrism, it
 // connects to the local kube-apiserver or, on a worker, to the cluster endpoint.
 type kubeClient struct {
-	servers []string // HOST:PORT
+	servers []string // API server addresses in HOST:PORT form
 	next    atomic.Uint32
 	http    func() (*http.Client, error)
 }

@@ -75,7 +75,8 @@ func (k *Kubelet) setAPIServerUnready(on bool, _ node.FaultArgs) error {
 	return node.SetFile(k.unreadyMarkerPath(), on)
 }
 
-// useVIPAsNodeIP makes the kubelet use the VIP as the node's address. Talos would restart the kubelet for that.
+// useVIPAsNodeIP makes the kubelet use the VIP as the node's address. On Talos, this change would also
+// restart the kubelet.
 func (k *Kubelet) useVIPAsNodeIP(on bool, args node.FaultArgs) error {
 	if !on {
 		k.vipAsNodeIP.Store(nil)

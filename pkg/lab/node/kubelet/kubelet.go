@@ -55,12 +55,12 @@ type Kubelet struct {
 	PodRefresh  time.Duration              // interval between pod status updates; shorter in tests
 	vipAsNodeIP atomic.Pointer[netip.Addr] // the VIP that is used as the node IP, or nil
 	ready       atomic.Bool                // result of the last probe of the kube-apiserver
-	oomKilled   atomic.Bool                // the next kube-apiserver exit is reported as an OOM kill
+	oomKilled   atomic.Bool                // true if the next kube-apiserver exit must be reported as an OOM kill
 
 	mu      sync.Mutex // guards the following fields
 	running bool
-	down    bool               // a fault prevents the kubelet from starting
-	absent  bool               // a fault removed the kube-apiserver's static pod
+	down    bool               // true while a fault prevents the kubelet from starting
+	absent  bool               // true while a fault has removed the kube-apiserver's static pod
 	cancel  context.CancelFunc // stops the tasks of a running kubelet
 }
 

@@ -24,7 +24,7 @@ import (
 )
 
 const (
-	// The defaults of a kubelet (Kubernetes v1.36 pkg/kubelet/apis/config/v1beta1/defaults.go).
+	// Default kubelet settings (Kubernetes v1.36 pkg/kubelet/apis/config/v1beta1/defaults.go).
 	leaseDuration   = 40 * time.Second
 	leaseRenewEvery = leaseDuration / 4
 	// registerRetry is the pause after a failed attempt to reach the kube-apiserver; registerPoll is how often
@@ -69,7 +69,8 @@ func (k *Kubelet) register(ctx context.Context) {
 	}
 }
 
-// report sends the updates that have changed or are due for renewal.
+// report updates the Node object and its lease if the lease is due for renewal or the node IP has changed. It
+// also updates the mirror pods whose readiness has changed.
 func (r *registration) report(ctx context.Context) error {
 	if address := r.k.nodeIP(); time.Since(r.renewed) >= leaseRenewEvery || r.address != address {
 		if err := errors.Join(r.k.reportNode(ctx, address), r.k.renewLease(ctx)); err != nil {
@@ -116,7 +117,8 @@ func apply[T any, P interface {
 	return c.do(ctx, http.MethodPut, path+"/status", &updated, nil)
 }
 
-// reportNode reports the node as ready. It also uncordons the node if a previous shutdown cordoned it.
+// reportNode creates or updates the Node object and marks the node as ready. It also uncordons the node if a
+// previous shutdown cordoned it.
 func (k *Kubelet) reportNode(ctx context.Context, address netip.Addr) error {
 	return apply(ctx, k.kubernetes, nodesPath, k.Config.Name, func(n *corev1.Node) {
 		if n.Labels == nil {
@@ -134,7 +136,7 @@ func (k *Kubelet) reportNode(ctx context.Context, address netip.Addr) error {
 			{Type: corev1.NodeInternalIP, Address: address.String()}, {Type: corev1.NodeHostName, Address: k.Config.Name},
 		}
 		systemUUID, _ := k.Config.Hardware()
-		kernel, _ := os.ReadFile("/proc/sys/kernel/osrelease") // if this fails, the column is empty
+		kernel, _ := os.ReadFile("/proc/sys/kernel/osrelease") // on failure, the kernel version is reported as empty
 		n.Status.NodeInfo = corev1.NodeSystemInfo{
 			MachineID: k.Config.NodeID(), SystemUUID: systemUUID, BootID: k.bootID, KubeletVersion: k.Config.KubernetesVersion,
 			OSImage: "Talos (" + k.Config.TalosVersion + ")", OperatingSystem: "linux", Architecture: runtime.GOARCH,
@@ -173,7 +175,7 @@ func (k *Kubelet) renewLease(ctx context.Context) error {
 	return k.kubernetes.do(ctx, http.MethodPut, path, &lease, nil)
 }
 
-// reportPod reports a static pod, as a mirror pod.
+// reportPod creates or updates the mirror pod that represents a static pod in Kubernetes.
 func (k *Kubelet) reportPod(ctx context.Context, name string, ready bool) error {
 	condition := corev1.ConditionFalse
 	if ready {
@@ -246,7 +248,7 @@ func (c *kubeClient) monitorNodes(ctx context.Context) {
 	for background.Pause(ctx, nodeMonitorPeriod) {
 		var leases coordinationv1.LeaseList
 		if c.do(ctx, http.MethodGet, leasesPath, nil, &leases) != nil {
-			clear(last) // the kube-apiserver may have failed rather than the nodes
+			clear(last) // restart the grace periods, because the kube-apiserver may have failed rather than the nodes
 			continue
 		}
 		for _, lease := range leases.Items {
@@ -257,7 +259,7 @@ func (c *kubeClient) monitorNodes(ctx context.Context) {
 			if known.at.Equal(renewed) && apply(ctx, c, nodesPath, lease.Name, func(n *corev1.Node) {
 				setReady(n, corev1.ConditionUnknown, "NodeStatusUnknown", "Kubelet stopped posting node status.")
 			}) != nil {
-				continue // try again
+				continue // retried in the next iteration
 			}
 			last[lease.Name] = renewal{*renewed, time.Now()}
 		}

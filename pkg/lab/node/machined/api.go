@@ -28,8 +28,8 @@ type apiService struct {
 
 	mu      sync.Mutex // guards the following fields
 	running bool
-	refused bool   // a fault closed the port
-	close   func() // nil while the port is closed
+	refused bool   // true while a fault keeps the port closed
+	close   func() // closes the port; nil if the port is already closed
 }
 
 func (a *apiService) start() {

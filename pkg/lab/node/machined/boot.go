@@ -27,7 +27,7 @@ import (
 // bootInfo identifies a single boot of the machine.
 type bootInfo struct {
 	Started time.Time
-	Time    uint64 // Started in Unix seconds, increased if necessary to exceed the previous boot's value
+	Time    uint64 // start time in Unix seconds, increased if necessary to exceed the previous boot's value
 	ID      string
 	// LosesRace is true if a VIP owner fails to resign during a forced reboot. See losesResignRace.
 	LosesRace bool
@@ -155,6 +155,6 @@ func (m *machine) startAllServices(ctx context.Context) {
 	m.kubelet.Start()
 	m.operators.start()
 	if !m.Config.Worker {
-		_, _ = m.State.WatchFor(ctx, v1alpha1.NewService("etcd").Metadata(), state.WithCondition(isEtcdHealthy)) // or until ctx is canceled
+		_, _ = m.State.WatchFor(ctx, v1alpha1.NewService("etcd").Metadata(), state.WithCondition(isEtcdHealthy)) // fails only if ctx is canceled or the watch ends
 	}
 }

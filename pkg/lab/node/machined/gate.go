@@ -24,7 +24,7 @@ type gate struct {
 	unwatch context.CancelFunc
 	waiting chan struct{} // closed when a candidate must stop waiting
 	lost    chan struct{} // closed when an owner must resign
-	owner   atomic.Bool   // set when Lost is called
+	owner   atomic.Bool   // true once Lost has been called, which means that the node owns the VIP
 }
 
 func kubeletLifecycle() resource.Pointer {
@@ -121,7 +121,7 @@ func mustWithdraw(e state.Event) (all, owner bool) {
 		return true, true
 	}
 	if e.Resource == nil {
-		return false, false // a bookmark
+		return false, false // bookmark events have no effect
 	}
 	md, destroyed := e.Resource.Metadata(), e.Type == state.Destroyed
 	switch md.Type() {

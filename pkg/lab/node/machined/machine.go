@@ -47,7 +47,7 @@ type machine struct {
 	owned           ownedVIPs
 	operatorClients operatorClients
 	etcdUnreachable atomic.Bool   // blocks the VIP operators' etcd requests during a forced reboot
-	refuseTime      time.Duration // 0 in tests
+	refuseTime      time.Duration // how long connections are refused after the API closes; 0 in tests
 
 	exit chan int // buffered; receives the exit code
 }

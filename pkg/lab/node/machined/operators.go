@@ -33,7 +33,7 @@ type operatorManager struct {
 	mu     sync.Mutex // guards the following fields
 	cancel context.CancelFunc
 	done   chan struct{}
-	runs   sync.Map // VIP's index -> context.CancelFunc of its running operator
+	runs   sync.Map // maps a VIP's index to the context.CancelFunc of its running operator
 }
 
 // start starts all operators.
@@ -71,7 +71,7 @@ func (o *operatorManager) stop() {
 // restart restarts all operators, as a configuration change does on Talos.
 func (o *operatorManager) restart() {
 	o.runs.Range(func(_, cancel any) bool {
-		cancel.(context.CancelFunc)() // the map has no other values
+		cancel.(context.CancelFunc)() // the map contains only cancel functions
 		return true
 	})
 }
@@ -113,7 +113,7 @@ func (o *operatorManager) waitForLinkState(ctx context.Context, link string, up 
 func isLinkUp(r resource.Resource) bool {
 	link, ok := r.(*network.LinkStatus)
 	if !ok {
-		return false // a tombstone
+		return false // the resource is a tombstone for a deleted link
 	}
 	op := link.TypedSpec().OperationalState
 	return op == nethelpers.OperStateUp || op == nethelpers.OperStateUnknown
@@ -192,7 +192,7 @@ func (c *addressController) log(message, address string) {
 // ownedVIPs tracks the addresses that the node's VIP operators have assigned.
 type ownedVIPs struct {
 	mu    sync.Mutex                // guards addrs; held while an address is added or removed
-	addrs map[string][]netip.Prefix // by link
+	addrs map[string][]netip.Prefix // assigned addresses, by interface name
 }
 
 // has reports whether an operator has assigned the address to any interface. The caller must hold mu.

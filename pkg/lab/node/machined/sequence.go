@@ -23,7 +23,7 @@ type sequence struct {
 	stage    runtime.MachineStage // the machine's stage while the sequence runs
 	after    runtime.MachineStage // the stage after the sequence; MachineStageUnknown leaves the stage unchanged
 	preempts []string             // names of the running sequences that this sequence can cancel
-	down     bool                 // the sequence ends in a reboot or shutdown
+	down     bool                 // true if the sequence ends in a reboot or shutdown
 	phases   []phase
 }
 

@@ -128,7 +128,7 @@ func (m *machine) stopPhases(kexec bool) []phase {
 // kubelet, vipctl's agent and the kube-apiserver.
 func (m *machine) stopAllPods(ctx context.Context) {
 	if err := m.tearDownLifecycle(ctx); err != nil {
-		m.Log.Printf("failed to tear down the kubelet lifecycle resource: %v", err) // Talos continues, too
+		m.Log.Printf("failed to tear down the kubelet lifecycle resource: %v", err) // Talos also continues after this error
 	}
 	m.kubelet.ShutDown(ctx)
 }

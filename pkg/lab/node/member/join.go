@@ -52,7 +52,7 @@ func (e *Member) needsCluster() bool {
 // joinState tracks the background attempt to join an etcd cluster.
 type joinState struct {
 	mu      sync.Mutex // guards the following fields
-	started bool       // Start was called in this boot
+	started bool       // true once Start has been called in this boot
 	cancel  func()     // cancels the attempt; nil if no attempt is running
 }
 

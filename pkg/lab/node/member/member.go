@@ -86,7 +86,7 @@ func (e *Member) Connect(files pki.EtcdFiles, own *clientv3.Client) {
 	e.files = files
 	e.Parts = Parts{
 		Health: func(ctx context.Context) (uint64, error) {
-			resp, err := own.Get(ctx, "health") // as Talos does
+			resp, err := own.Get(ctx, "health") // Talos reads the same key
 			if err != nil {
 				return 0, err
 			}
@@ -186,7 +186,7 @@ func (e *Member) advertise(ctx context.Context, client *clientv3.Client) error {
 	for _, a := range addrs {
 		urls = append(urls, labetcd.PeerURL(a))
 	}
-	slices.Sort(urls) // as etcd returns them
+	slices.Sort(urls) // etcd returns the URLs in sorted order
 	member, err := e.findLocalMember(ctx, client)
 	if err != nil || slices.Equal(member.PeerURLs, urls) {
 		return err

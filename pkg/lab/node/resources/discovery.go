@@ -43,7 +43,7 @@ func (s *Store) Discover(ctx context.Context, tls *tls.Config) {
 
 func (s *Store) followPeer(ctx context.Context, tls *tls.Config, p node.Peer) {
 	for ctx.Err() == nil {
-		_ = s.watchPeer(ctx, tls, p) // try again
+		_ = s.watchPeer(ctx, tls, p) // errors are retried after a delay
 		background.Pause(ctx, discoveryRetry)
 	}
 }

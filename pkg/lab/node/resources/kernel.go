@@ -34,7 +34,7 @@ func (a *Addresses) FollowKernel(ctx context.Context) error {
 		default:
 		}
 	}
-	lost := func(error) { notify() } // the socket's buffer was full
+	lost := func(error) { notify() } // called if the socket buffer overflowed and updates were lost
 	links, addrs, routes := make(chan netlink.LinkUpdate, 64), make(chan netlink.AddrUpdate, 64), make(chan netlink.RouteUpdate, 64)
 	if err := netlink.LinkSubscribeWithOptions(links, ctx.Done(), netlink.LinkSubscribeOptions{ErrorCallback: lost}); err != nil {
 		return fmt.Errorf("failed to subscribe to link updates: %w", err)
@@ -77,7 +77,7 @@ func (a *Addresses) publishKernelState() error {
 	if err != nil {
 		return err
 	}
-	var usable []netip.Prefix // on links that are up
+	var usable []netip.Prefix // addresses on interfaces that are up
 	keep := map[resource.ID]bool{}
 	for _, l := range links {
 		name := l.Attrs().Name
@@ -192,7 +192,7 @@ func routeStatus(r netlink.Route, links []netlink.Link) network.RouteStatusSpec 
 }
 
 func toAddr(ip net.IP) netip.Addr {
-	a, _ := netip.AddrFromSlice(ip) // the zero Addr for none
+	a, _ := netip.AddrFromSlice(ip) // yields the zero Addr if ip is nil
 	return a.Unmap()
 }
 

@@ -96,7 +96,7 @@ func (j *Journal) Controller(name string) *slog.Logger {
 // level also go to the machined log.
 type controllerHandler struct {
 	j      *Journal
-	fields string // "component": "controller-runtime", ...
+	fields string // formatted log fields, such as "component": "controller-runtime"
 }
 
 // Enabled reports true for every level.

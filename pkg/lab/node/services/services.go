@@ -82,7 +82,7 @@ func (s *Services) SetIf(when func(*machineapi.ServiceInfo) bool, id string, act
 	if info == nil {
 		info = &machineapi.ServiceInfo{Id: id, Events: &machineapi.ServiceEvents{}}
 		s.info[id] = info
-		s.journal.Logs.Service(id) // so that a service without output has a log, too
+		s.journal.Logs.Service(id) // create the log now, so that a service without output also has a log
 	}
 	info.State = serviceStates[action]
 	info.Health = &machineapi.ServiceHealth{Unknown: health == Unknown, Healthy: health == Good, LastChange: now}

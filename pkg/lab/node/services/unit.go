@@ -66,7 +66,7 @@ type Unit struct {
 
 	mu      sync.Mutex // guards the following fields
 	wanted  bool
-	held    bool // a fault prevents the process from starting
+	held    bool // true while a fault prevents the process from starting
 	running Proc
 	starts  int           // number of starts in this boot
 	changed chan struct{} // closed and replaced at each change
@@ -190,7 +190,7 @@ func (u *Unit) update(do func()) {
 // Want marks the process as one that should be running. Run then starts the process.
 func (u *Unit) Want() { u.update(func() { u.wanted = true }) }
 
-// Hold kills the process and keeps it down if on is true. Otherwise, it allows the process to start again.
+// Hold kills the process and prevents restarts if on is true. If on is false, the process can start again.
 func (u *Unit) Hold(on bool) {
 	u.update(func() {
 		u.held = on
