@@ -33,7 +33,7 @@ type demo struct {
 
 func newDemo(t *testing.T, flags ...string) *demo {
 	t.Helper()
-	labtest.NeedLab(t)
+	labtest.RequireLab(t)
 	name := fmt.Sprintf("demo-%d-%d", os.Getpid(), labs.Add(1))
 	home := t.TempDir()
 	cmd := command(t, append([]string{"lab", "demo", "--name", name}, flags...)...)
@@ -148,7 +148,7 @@ func TestInterruptedDemoLeavesNothing(t *testing.T) {
 // Namespace limits belong to a user namespace, so the test lowers them in a new one without affecting the host.
 func TestDemoExplainsDisabledNamespaces(t *testing.T) {
 	t.Parallel()
-	labtest.NeedLab(t)
+	labtest.RequireLab(t)
 	self, err := os.Executable()
 	if err != nil {
 		t.Fatal(err)

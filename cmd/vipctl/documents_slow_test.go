@@ -18,7 +18,7 @@ import (
 // TestLabsAsPrinted runs each "vipctl lab run" command in the documentation verbatim. Only the last line of
 // the documented output must appear, because the earlier lines vary between runs.
 func TestLabsAsPrinted(t *testing.T) {
-	labtest.NeedLab(t)
+	labtest.RequireLab(t)
 	self, err := os.Executable()
 	if err != nil {
 		t.Fatal(err)

@@ -180,7 +180,7 @@ func testInterruptTwice(t *testing.T, lab *testLab) {
 // "lab run" forwards a signal to its command once, and waits for the command to exit.
 func TestLabRunPassesOneInterrupt(t *testing.T) {
 	t.Parallel()
-	labtest.NeedLab(t)
+	labtest.RequireLab(t)
 	script := `n=0; trap 'n=$((n+1)); echo interrupted >&2' INT; trap 'exit $((40+n))' TERM; echo ready >&2; while :; do sleep 0.05; done`
 	r := start(t, "", "lab", "run", "--", "sh", "-c", script)
 	r.waitForStderr("ready\n")

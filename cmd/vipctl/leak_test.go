@@ -37,7 +37,7 @@ func TestLabRunLeavesNothing(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
-			labtest.NeedLab(t)
+			labtest.RequireLab(t)
 			before := hostState(t)
 			name := fmt.Sprintf("leak-%d-%d", os.Getpid(), labs.Add(1))
 			client := start(t, "", slices.Concat([]string{"lab", "run", "--name", name, "--", "vipctl"}, tolerantFlags, []string{"--mode", "graceful", "--baseline", "10m"})...)
@@ -77,7 +77,7 @@ func TestLabOfAnInterruptedTest(t *testing.T) {
 		select {}
 	}
 	t.Parallel()
-	labtest.NeedLab(t)
+	labtest.RequireLab(t)
 	tests := exec.Command("/proc/self/exe", "-test.run=^"+t.Name()+"$")
 	tests.Env = append(os.Environ(), holding+"=1", "TMPDIR="+t.TempDir()) // the child cannot clean up its temporary files
 	out, noOut := tests.StdoutPipe()

@@ -25,7 +25,7 @@ func TestMain(m *testing.M) {
 	if run := programs[filepath.Base(os.Args[0])]; run != nil {
 		os.Exit(run())
 	}
-	labtest.SideBySide()
+	labtest.RaiseParallelism()
 	os.Exit(m.Run())
 }
 

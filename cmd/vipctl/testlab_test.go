@@ -46,7 +46,7 @@ func reserveDrillSlot(t *testing.T) {
 // so the lab stops however this process exits.
 func newLab(t *testing.T, flags ...string) *testLab {
 	t.Helper()
-	labtest.NeedLab(t)
+	labtest.RequireLab(t)
 	l := &testLab{t: t, Lab: &lab.Lab{Name: fmt.Sprintf("test-%d-%d", os.Getpid(), labs.Add(1))}}
 	// If a flag is given twice, the last one counts.
 	run := command(t, slices.Concat([]string{"lab", "run", "--name", l.Name, "--boot-time", "500ms"}, flags, []string{"--", "sh", "-c", "echo up; cat"})...)

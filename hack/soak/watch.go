@@ -177,7 +177,7 @@ func watchInLab(ctx context.Context, args []string) error {
 		return err
 	}
 	defer func() { _ = os.RemoveAll(dir) }()
-	files, err := cluster.EtcdFiles(dir, workstation, nil)
+	files, err := cluster.WriteEtcdFiles(dir, workstation, nil)
 	if err != nil {
 		return err
 	}
@@ -203,7 +203,7 @@ func watchInLab(ctx context.Context, args []string) error {
 	running.Go(func() { probeAPI(vipTarget, args[0]) })
 	for _, arg := range args[1:] {
 		name, addr, _ := strings.Cut(arg, "=")
-		client, err := etcd.Client(files, etcd.ClientURL(netip.MustParseAddr(addr)))
+		client, err := etcd.NewClient(files, etcd.ClientURL(netip.MustParseAddr(addr)))
 		if err != nil {
 			return err
 		}

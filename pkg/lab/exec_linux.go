@@ -39,7 +39,7 @@ func (w *workstation) start(c Command, stdio []*os.File) (*exec.Cmd, error) {
 		return nil, err
 	}
 	cmd := &exec.Cmd{
-		Path: path, Args: c.Args, Env: env, Dir: dirOrRoot(c.Dir),
+		Path: path, Args: c.Args, Env: env, Dir: accessibleDirOrRoot(c.Dir),
 		Stdin: stdio[0], Stdout: stdio[1], Stderr: stdio[2],
 		SysProcAttr: &syscall.SysProcAttr{Setsid: true},
 	}
@@ -94,8 +94,8 @@ func lookPath(name, dir, path string) (string, error) {
 	return "", fmt.Errorf("%s: %w", name, exec.ErrNotFound)
 }
 
-// dirOrRoot returns dir if the directory is accessible inside the lab, and "/" otherwise.
-func dirOrRoot(dir string) string {
+// accessibleDirOrRoot returns dir if the directory is accessible inside the lab, and "/" otherwise.
+func accessibleDirOrRoot(dir string) string {
 	if info, err := os.Stat(dir); err == nil && info.IsDir() && unix.Access(dir, unix.X_OK) == nil {
 		return dir
 	}

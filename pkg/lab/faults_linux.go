@@ -106,7 +106,7 @@ func (f *faultInjector) inject(ctx context.Context, req FaultRequest) error {
 		return withHint(fmt.Errorf("fault %s is already active on %s", a.Fault, a.location()),
 			`run "%s" to undo the fault`, strings.TrimSpace("vipctl lab fault undo "+a.Fault+" "+a.Node))
 	}
-	if err := f.set(ctx, a, true); err != nil {
+	if err := f.setFault(ctx, a, true); err != nil {
 		return fmt.Errorf("failed to inject %s on %s: %w", a.Fault, a.location(), err)
 	}
 	f.mu.Lock()
@@ -115,9 +115,9 @@ func (f *faultInjector) inject(ctx context.Context, req FaultRequest) error {
 	return nil
 }
 
-// set injects or undoes a fault and records an event. The timestamp is taken first, so that the event
+// setFault injects or undoes a fault and records an event. The timestamp is taken first, so that the event
 // precedes all effects of the fault.
-func (f *faultInjector) set(ctx context.Context, a ActiveFault, on bool) error {
+func (f *faultInjector) setFault(ctx context.Context, a ActiveFault, on bool) error {
 	fault, err := findFault(a.Fault)
 	if err != nil {
 		return err
@@ -159,7 +159,7 @@ func (f *faultInjector) undo(ctx context.Context, req FaultRequest) error {
 }
 
 func (f *faultInjector) undoOne(ctx context.Context, a ActiveFault) error {
-	if err := f.set(ctx, a, false); err != nil {
+	if err := f.setFault(ctx, a, false); err != nil {
 		return fmt.Errorf("failed to undo %s on %s: %w", a.Fault, a.location(), err)
 	}
 	f.remove(a.sameFaultAndNode)
@@ -171,9 +171,9 @@ func (a ActiveFault) sameFaultAndNode(b ActiveFault) bool {
 	return a.Fault == b.Fault && a.Node == b.Node
 }
 
-// activeAfter returns the faults that will be active after the given fault is injected (on is true) or
+// activeFaultsAfter returns the faults that will be active after the given fault is injected (on is true) or
 // undone.
-func (f *faultInjector) activeAfter(a ActiveFault, on bool) []ActiveFault {
+func (f *faultInjector) activeFaultsAfter(a ActiveFault, on bool) []ActiveFault {
 	list := slices.DeleteFunc(f.list(), a.sameFaultAndNode)
 	if on {
 		list = append(list, a)

@@ -46,7 +46,7 @@ func TestMain(m *testing.M) {
 			os.Exit(runProber(os.Args[2], os.Args[3]))
 		}
 	}
-	labtest.SideBySide()
+	labtest.RaiseParallelism()
 	code := m.Run()
 	if sharedLab.lab != nil {
 		_ = sharedLab.lab.Down(context.Background())
@@ -65,7 +65,7 @@ var sharedLab struct {
 func shared(t *testing.T) *Lab {
 	t.Helper()
 	t.Parallel()
-	labtest.NeedLab(t)
+	labtest.RequireLab(t)
 	sharedLab.start.Do(func() {
 		sharedLab.lab, sharedLab.err = Up(context.Background(), testSpec(fmt.Sprintf("t%d-shared", os.Getpid())), Options{Bound: true})
 	})
@@ -137,7 +137,7 @@ func start(t *testing.T, changes ...func(*Spec)) *Lab {
 // startAlone is start for a test that measures: no other test of this package runs meanwhile.
 func startAlone(t *testing.T, changes ...func(*Spec)) *Lab {
 	t.Helper()
-	labtest.NeedLab(t)
+	labtest.RequireLab(t)
 	name := testName(t)
 	spec := testSpec(name)
 	for _, change := range changes {

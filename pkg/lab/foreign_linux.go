@@ -63,7 +63,7 @@ func newForeignHost(sw *l2.Switch) (*foreignHost, error) {
 		return nil, explainNamespaceError(err, readSysctl)
 	}
 	h := &foreignHost{ns: ns}
-	if err := netns.Plug(netns.Cable{Name: foreignLink, PeerNS: ns, Peer: nodeLink, PeerMAC: foreignMAC()}); err != nil {
+	if err := netns.CreateVethPair(netns.Cable{Name: foreignLink, PeerNS: ns, Peer: nodeLink, PeerMAC: foreignMAC()}); err != nil {
 		return nil, errors.Join(err, h.remove())
 	}
 	if h.port, err = sw.Attach(foreignName, foreignLink); err != nil {
@@ -77,7 +77,7 @@ func (h *foreignHost) remove() error {
 	if h.port != nil {
 		errs = append(errs, h.port.Close())
 	}
-	return errors.Join(append(errs, netns.Unplug(foreignLink), h.ns.Close())...)
+	return errors.Join(append(errs, netns.DeleteVethPair(foreignLink), h.ns.Close())...)
 }
 
 // assignVIP waits for carrier and then assigns the VIP to the interface in the current network namespace. If

@@ -292,7 +292,7 @@ func hostState(t *testing.T) string {
 
 func TestNothingIsLeft(t *testing.T) {
 	t.Parallel()
-	labtest.NeedLab(t)
+	labtest.RequireLab(t)
 	bound := func(t *testing.T, name string) *exec.Cmd {
 		cmd := exec.Command("/proc/self/exe", "test-bound", name)
 		out, err := cmd.StdoutPipe()
@@ -347,7 +347,7 @@ func TestNothingIsLeft(t *testing.T) {
 
 func TestClientKilledWhileTheLabComesUp(t *testing.T) {
 	t.Parallel()
-	labtest.NeedLab(t)
+	labtest.RequireLab(t)
 	name := testName(t)
 	client := exec.Command("/proc/self/exe", "test-starting", name)
 	out, err := client.StdoutPipe()

@@ -50,7 +50,7 @@ func launch(spec Spec) (*supervisorProcess, error) {
 	if err != nil {
 		return nil, err
 	}
-	cmd := process.Self(process.Supervisor, arg)
+	cmd := process.NewCommand(process.Supervisor, arg)
 	cmd.Env = supervisorEnv()
 	cmd.Stdout, cmd.Stderr = stderr, stderr
 	cmd.Dir = "/"

@@ -22,7 +22,7 @@ func pipes() (list []string) {
 }
 
 func TestDownClosesTheLifeline(t *testing.T) {
-	labtest.NeedLab(t)
+	labtest.RequireLab(t)
 	before := pipes()
 	spec := testSpec(testName(t))
 	small(&spec)

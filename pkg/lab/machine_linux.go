@@ -129,7 +129,7 @@ func (m *machine) disconnectPorts(why string) {
 // resetResponseTracking makes the switches record the machine's next responses from a VIP as new events.
 func (m *machine) resetResponseTracking() {
 	for _, sw := range m.lab.segments {
-		sw.Forget(m.layout.Name)
+		sw.ResetResponseTracking(m.layout.Name)
 	}
 }
 
@@ -200,7 +200,7 @@ func (m *machine) runOnce(ctx context.Context) (at time.Duration, err error) {
 		_ = p.Close()
 	}
 	for i := range m.layout.Links {
-		_ = netns.Unplug(vethName(b.vethPrefix, i)) // usually already deleted with the machine's namespace
+		_ = netns.DeleteVethPair(vethName(b.vethPrefix, i)) // usually already deleted with the machine's namespace
 	}
 	if exit, ok := errors.AsType[*exec.ExitError](err); ok && exit.Exited() {
 		return at, err // the exit code is more informative than the connection error
@@ -215,7 +215,7 @@ func (m *machine) start() (*bootInstance, error) {
 		return nil, err
 	}
 	defer func() { _ = childEnd.Close() }()
-	cmd := process.Self(process.Machine, m.config)
+	cmd := process.NewCommand(process.Machine, m.config)
 	cmd.Stdout, cmd.Stderr = &m.console, &m.console
 	cmd.ExtraFiles = []*os.File{m.lab.events, childEnd} // process.TruthFD, process.ControlFD
 	cmd.SysProcAttr = namespaceAttrs(false)
@@ -241,7 +241,7 @@ func vethName(host string, link int) string {
 func (m *machine) connect(b *bootInstance) error {
 	for i, l := range m.layout.Links {
 		name := vethName(b.vethPrefix, i)
-		err := netns.Plug(netns.Cable{Name: name, PeerPID: b.cmd.Process.Pid, Peer: l.Name, PeerMAC: l.MAC})
+		err := netns.CreateVethPair(netns.Cable{Name: name, PeerPID: b.cmd.Process.Pid, Peer: l.Name, PeerMAC: l.MAC})
 		if err != nil {
 			return err
 		}

@@ -75,7 +75,7 @@ func (p nodeLayout) hasLink(linkName string, release node.Release) bool {
 	for _, l := range p.Links {
 		links = append(links, l.Link)
 	}
-	linkName = release.LinkNamed(linkName, links)
+	linkName = release.ResolveLinkName(linkName, links)
 	return linkName == "" || linkName == "lo" || slices.ContainsFunc(p.Links, func(l link) bool { return l.Name == linkName })
 }
 
@@ -238,9 +238,9 @@ func (s Spec) eligibleNodes(vip netip.Addr) (names []string) {
 	return names
 }
 
-// vipNote explains why no node can own the VIP, or why the VIP can be unreachable. It returns "" if there is
-// no such problem.
-func (s Spec) vipNote(vip netip.Addr) string {
+// describeVIPProblem explains why no node can own the VIP, or why the VIP can be unreachable. It returns ""
+// if there is no such problem.
+func (s Spec) describeVIPProblem(vip netip.Addr) string {
 	segments := s.segments()
 	at := slices.IndexFunc(segments, func(seg segment) bool { return seg.contains(vip) })
 	able := s.eligibleNodes(vip)

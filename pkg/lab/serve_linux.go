@@ -70,7 +70,7 @@ func (s *supervisor) handleRequest(ctx context.Context, c *conn, r request) erro
 		if r.Follow {
 			return s.log.Follow(ctx, send)
 		}
-		for _, e := range s.log.Settled(ctx) {
+		for _, e := range s.log.SettledEvents(ctx) {
 			if err := send(e); err != nil {
 				return err
 			}
@@ -154,7 +154,7 @@ func (s *supervisor) status() Status {
 	for _, vip := range s.spec.VIPs {
 		nodes := vipOwners(events, vip)
 		st.VIPs = append(st.VIPs, VIPStatus{Address: vip.String(), Holders: nodes,
-			Eligible: append([]string{}, s.spec.eligibleNodes(vip)...), Note: s.spec.vipNote(vip)})
+			Eligible: append([]string{}, s.spec.eligibleNodes(vip)...), Note: s.spec.describeVIPProblem(vip)})
 		for _, n := range nodes {
 			held[n] = append(held[n], vip.String())
 		}

@@ -205,13 +205,13 @@ func (s Spec) Validate() error {
 	switch {
 	case !slices.Contains([]string{"", node.StyleLegacy, node.StyleDocuments}, s.ConfigStyle):
 		addError("config-style", "%q is not supported: use %s or %s", s.ConfigStyle, node.StyleLegacy, node.StyleDocuments)
-	case s.ConfigStyle == node.StyleDocuments && !release.Has(node.Documents):
+	case s.ConfigStyle == node.StyleDocuments && !release.HasChange(node.Documents):
 		addError("config-style", "Talos %s does not support VIP configuration documents, which require v1.12 or later", s.TalosVersion)
 	}
 	if _, err := netip.ParseAddr(s.Endpoint); s.Endpoint != "" && err != nil && !hostPattern().MatchString(s.Endpoint) {
 		addError("endpoint", "%q is not a valid IP address or hostname", s.Endpoint)
 	}
-	if _, _, err := etcd.Times(s.EtcdArgs); err != nil {
+	if _, _, err := etcd.ParseTimingArgs(s.EtcdArgs); err != nil {
 		addError("etcd-arg", "%v", err)
 	}
 	if slices.Contains([]uint16{0, 2379, 2380, constants.ApidPort}, s.APIServerPort) {
@@ -319,7 +319,7 @@ func (s Spec) configStyle() string {
 	switch {
 	case s.ConfigStyle != "":
 		return s.ConfigStyle
-	case release.Has(node.Documents) && s.NetworkCards != 2:
+	case release.HasChange(node.Documents) && s.NetworkCards != 2:
 		return node.StyleDocuments
 	default:
 		return node.StyleLegacy

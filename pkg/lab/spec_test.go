@@ -195,7 +195,7 @@ func TestEligibleNodes(t *testing.T) {
 			if err := spec.Validate(); err != nil {
 				t.Fatal(err)
 			}
-			able, note := strings.Join(spec.eligibleNodes(row.vip), " "), spec.vipNote(row.vip)
+			able, note := strings.Join(spec.eligibleNodes(row.vip), " "), spec.describeVIPProblem(row.vip)
 			if able != row.able || !strings.Contains(note, row.note) || (note == "") != (row.note == "") {
 				t.Errorf("eligibleNodes(%v) = %s, note %q; want %s, %q", row.vip, able, note, row.able, row.note)
 			}

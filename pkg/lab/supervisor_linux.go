@@ -174,7 +174,7 @@ func (s *supervisor) handleEvent(e truth.Event) {
 	switch e.Kind {
 	case truth.AddressRemoved:
 		for _, sw := range s.segments {
-			sw.Forget(e.Node)
+			sw.ResetResponseTracking(e.Node)
 		}
 	case truth.PowerOn:
 		go s.faults.handlePowerOn(e.Node) // asynchronous, because the machine holds its lock while recording the event
@@ -189,7 +189,7 @@ func (s *supervisor) buildWorkstation() error {
 		return err
 	}
 	if s.spec.Subnets == 2 {
-		if err := ns.Do(netns.Forward); err != nil {
+		if err := ns.Do(netns.EnableForwarding); err != nil {
 			return err
 		}
 	}
@@ -213,7 +213,7 @@ func (s *supervisor) buildHost(name string, n int, links ...link) (*netns.Namesp
 	}
 	for i, l := range links {
 		end := vethName(fmt.Sprintf("host.%d", n), i)
-		if err := netns.Plug(netns.Cable{Name: end, PeerNS: ns, Peer: l.Name, PeerMAC: s.spec.mac(n)}); err != nil {
+		if err := netns.CreateVethPair(netns.Cable{Name: end, PeerNS: ns, Peer: l.Name, PeerMAC: s.spec.mac(n)}); err != nil {
 			return nil, explainNamespaceError(err, readSysctl)
 		}
 		if err := ns.Do(func() error { return netns.Configure(l.Name, l.Addrs...) }); err != nil {
@@ -256,12 +256,12 @@ func (s *supervisor) buildNode(p nodeLayout, events *os.File, password string) e
 		return err
 	}
 	if s.spec.NoBootstrap && !p.Worker {
-		if err := member.EmptyEtcd(cfg.Dir); err != nil {
+		if err := member.WipeEtcdData(cfg.Dir); err != nil {
 			return err
 		}
 	}
 	s.faults.machines[p.Name] = m
-	systemUUID, serial := cfg.Hardware()
+	systemUUID, serial := cfg.HardwareIDs()
 	return s.buildBMC(p, bmc.New(bmc.System{Name: p.Name, UUID: systemUUID, Serial: serial}, m, bmcUser, password))
 }
 

@@ -31,7 +31,7 @@ func (f *faultInjector) setPartition(_ context.Context, a ActiveFault, on bool) 
 		return err
 	}
 	drop := make(map[hostPair]bool)
-	for _, b := range f.activeAfter(a, on) {
+	for _, b := range f.activeFaultsAfter(a, on) {
 		if b.Fault == faultPartition {
 			ways, _ := partitionedPairs(b, hosts) // the arguments were validated at injection
 			for _, w := range ways {
@@ -44,7 +44,7 @@ func (f *faultInjector) setPartition(_ context.Context, a ActiveFault, on bool) 
 			if drop[w] {
 				sw.Partition(w.from, w.to)
 			} else {
-				sw.Heal(w.from, w.to)
+				sw.HealPartition(w.from, w.to)
 			}
 		}
 	}
@@ -93,7 +93,7 @@ func (f *faultInjector) setLinkDown(_ context.Context, a ActiveFault, on bool) e
 		sw := f.segments[segment]
 		if on {
 			errs = append(errs, sw.Unplug(a.Node))
-			sw.Forget(a.Node)
+			sw.ResetResponseTracking(a.Node)
 		} else {
 			errs = append(errs, sw.Plug(a.Node))
 		}
@@ -103,7 +103,7 @@ func (f *faultInjector) setLinkDown(_ context.Context, a ActiveFault, on bool) e
 
 // setImpairment updates the delay and loss on the node's switch ports to match the node's active faults.
 func (f *faultInjector) setImpairment(_ context.Context, a ActiveFault, on bool) error {
-	after := f.activeAfter(a, on)
+	after := f.activeFaultsAfter(a, on)
 	for _, way := range []l2.Way{l2.In, l2.Out} {
 		i, err := combinedImpairment(after, a.Node, way)
 		if err != nil {
@@ -143,12 +143,12 @@ func combinedImpairment(active []ActiveFault, node string, way l2.Way) (i l2.Imp
 // setGARPLoss drops a node's gratuitous ARP packets. If no node is specified, it drops the packets of all
 // nodes, independently of any per-node fault.
 func (f *faultInjector) setGARPLoss(_ context.Context, a ActiveFault, on bool) error {
-	return f.setVIPFilter(a, on, (*l2.Switch).LoseARP)
+	return f.setVIPFilter(a, on, (*l2.Switch).DropGratuitousARP)
 }
 
 // setPortSecurity drops the frames that the node sends with a VIP as the source address.
 func (f *faultInjector) setPortSecurity(_ context.Context, a ActiveFault, on bool) error {
-	return f.setVIPFilter(a, on, (*l2.Switch).Refuse)
+	return f.setVIPFilter(a, on, (*l2.Switch).BlockSourceAddrs)
 }
 
 // setVIPFilter applies a switch port filter to the VIP in the fault's arguments, or to all VIPs by default.

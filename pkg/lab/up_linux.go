@@ -69,7 +69,7 @@ func Up(ctx context.Context, spec Spec, opts Options) (*Lab, error) {
 	}
 	if opts.Progress != nil {
 		for _, vip := range spec.VIPs {
-			if note := spec.vipNote(vip); note != "" {
+			if note := spec.describeVIPProblem(vip); note != "" {
 				opts.Progress(fmt.Sprintf("VIP %s: %s", vip, note))
 			}
 		}

@@ -32,7 +32,7 @@ func TestCommandsOnARunningLab(t *testing.T) {
 	spec := lab.Spec{Name: name, ControlPlanes: 1, LeaseTTL: 20 * time.Second}.Default()
 	l, err := lab.Up(t.Context(), spec, lab.Options{Bound: true})
 	if err != nil {
-		labtest.Unavailable(t, err)
+		labtest.SkipUnavailable(t, err)
 	}
 	t.Cleanup(func() { _ = l.Down(context.Background()) })
 	completed := func(typed string, want ...string) {

@@ -117,8 +117,8 @@ func (q *request) isWatch() bool {
 	return on
 }
 
-// matches reports whether the object matches the selectors.
-func (q *request) matches(o *object) bool {
+// matchesSelectors reports whether the object matches the selectors.
+func (q *request) matchesSelectors(o *object) bool {
 	return q.labels.Matches(labels.Set(o.GetLabels())) && q.fields.Matches(objectFields{o})
 }
 
@@ -155,7 +155,7 @@ func (a *api) create(w http.ResponseWriter, q *request) error {
 	if err != nil {
 		return err
 	}
-	o, err := a.decode(q, q.Header.Get("Content-Type"), body)
+	o, err := a.decodeRequestBody(q, q.Header.Get("Content-Type"), body)
 	if err != nil {
 		return err
 	}
@@ -177,13 +177,13 @@ func (a *api) update(w http.ResponseWriter, q *request) error {
 	}
 	o, err := a.store.update(q.Context(), q.kind, q.namespace, q.name, func(old *object) (*object, error) {
 		if q.Method != http.MethodPatch {
-			return a.decode(q, q.Header.Get("Content-Type"), body)
+			return a.decodeRequestBody(q, q.Header.Get("Content-Type"), body)
 		}
 		data, err := applyPatch(q, old, body)
 		if err != nil {
 			return nil, err
 		}
-		return a.decode(q, runtime.ContentTypeJSON, data)
+		return a.decodeRequestBody(q, runtime.ContentTypeJSON, data)
 	})
 	if err != nil {
 		return err
@@ -208,8 +208,8 @@ func (q *request) readBody() ([]byte, error) {
 	return body, nil
 }
 
-// decode converts a client's request body to an object.
-func (a *api) decode(q *request, media string, body []byte) (*object, error) {
+// decodeRequestBody converts a client's request body to an object.
+func (a *api) decodeRequestBody(q *request, media string, body []byte) (*object, error) {
 	o := &object{}
 	var err error
 	if media == runtime.ContentTypeProtobuf {

@@ -220,7 +220,7 @@ func testWatchEvents(t *testing.T, _ *cluster, kube stock) {
 }
 
 func testCompacted(t *testing.T, c *cluster, kube stock) {
-	client, err := etcd.Client(c.Etcd, c.EtcdEndpoint)
+	client, err := etcd.NewClient(c.Etcd, c.EtcdEndpoint)
 	if err != nil {
 		t.Fatal(err)
 	}

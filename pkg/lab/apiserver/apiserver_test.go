@@ -54,11 +54,11 @@ func newCluster(t *testing.T) *cluster {
 	}
 	dir := t.TempDir()
 	ips := []netip.Addr{loopback}
-	etcdFiles, err := secrets.EtcdFiles(filepath.Join(dir, "etcd"), "cp-1", ips)
+	etcdFiles, err := secrets.WriteEtcdFiles(filepath.Join(dir, "etcd"), "cp-1", ips)
 	if err != nil {
 		t.Fatal(err)
 	}
-	files, err := secrets.APIServerFiles(filepath.Join(dir, "kubernetes"), "cp-1", ips)
+	files, err := secrets.WriteAPIServerFiles(filepath.Join(dir, "kubernetes"), "cp-1", ips)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -44,7 +44,9 @@ type Config struct {
 // Command writes cfg to configPath and returns a command that runs the API server as a child process. The
 // caller must set ExtraFiles and start the command.
 func Command(cfg Config, configPath string) (*exec.Cmd, error) {
-	return process.Configured(process.APIServer, configPath, cfg)
+	return process.CommandWithConfig(process.APIServer, configPath, cfg)
 }
 
-func (c Config) listen() string { return cmp.Or(c.Listen, fmt.Sprintf(":%d", c.Advertise.Port())) }
+func (c Config) listenAddress() string {
+	return cmp.Or(c.Listen, fmt.Sprintf(":%d", c.Advertise.Port()))
+}

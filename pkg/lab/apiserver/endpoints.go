@@ -74,7 +74,7 @@ func (e endpointReconciler) renew(ctx context.Context) error {
 	if _, err := e.etcd.Put(ctx, e.key(), value, clientv3.WithLease(lease.ID)); err != nil {
 		return err
 	}
-	return e.publish(ctx)
+	return e.updateEndpointSlice(ctx)
 }
 
 // withdraw removes the endpoint during shutdown. It uses a short timeout, because etcd may have stopped as
@@ -91,11 +91,11 @@ func (e endpointReconciler) remove(ctx context.Context) error {
 	if err != nil || resp.Deleted == 0 {
 		return err
 	}
-	return e.publish(ctx)
+	return e.updateEndpointSlice(ctx)
 }
 
-// publish updates the service's EndpointSlice with the addresses of all registered servers.
-func (e endpointReconciler) publish(ctx context.Context) error {
+// updateEndpointSlice updates the service's EndpointSlice with the addresses of all registered servers.
+func (e endpointReconciler) updateEndpointSlice(ctx context.Context) error {
 	entries, err := e.etcd.Get(ctx, masterLeases, clientv3.WithPrefix(), clientv3.WithKeysOnly())
 	if err != nil {
 		return err

@@ -20,7 +20,7 @@ import (
 // TestEndpoints reads in etcd what a server writes there from its start to its end.
 func TestEndpoints(t *testing.T) {
 	c := newCluster(t)
-	client, err := etcd.Client(c.Etcd, c.EtcdEndpoint)
+	client, err := etcd.NewClient(c.Etcd, c.EtcdEndpoint)
 	if err != nil {
 		t.Fatal(err)
 	}

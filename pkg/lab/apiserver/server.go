@@ -41,9 +41,9 @@ func Main(configPath string) int {
 	signal.Ignore(syscall.SIGINT)
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
 	defer stop()
-	events := process.Truth()
+	events := process.InheritedEventLog()
 	defer func() { _ = events.Close() }()
-	fmt.Fprintf(os.Stderr, "%s       1 server.go:1] the lab's stand-in for kube-apiserver serves on %s\n", time.Now().UTC().Format("I0102 15:04:05.000000"), cfg.listen())
+	fmt.Fprintf(os.Stderr, "%s       1 server.go:1] the lab's stand-in for kube-apiserver serves on %s\n", time.Now().UTC().Format("I0102 15:04:05.000000"), cfg.listenAddress())
 	if err := Serve(ctx, cfg, truth.NewWriter(cfg.Node, events)); err != nil {
 		return logFatal(err)
 	}
@@ -62,12 +62,12 @@ func Serve(ctx context.Context, cfg Config, events truth.Recorder) error {
 	if err != nil {
 		return fmt.Errorf("certificates: %w", err)
 	}
-	client, err := etcd.Client(cfg.Etcd, cfg.EtcdEndpoint)
+	client, err := etcd.NewClient(cfg.Etcd, cfg.EtcdEndpoint)
 	if err != nil {
 		return err
 	}
 	defer func() { _ = client.Close() }()
-	listener, err := net.Listen("tcp", cfg.listen())
+	listener, err := net.Listen("tcp", cfg.listenAddress())
 	if err != nil {
 		return err
 	}

@@ -43,13 +43,13 @@ func (f objectFields) Get(field string) string {
 // revision, and a list's resource version is the revision of the read.
 type store struct{ *clientv3.Client }
 
-// key returns an object's etcd key. With an empty name, it returns the prefix for the namespace. With an
+// etcdKey returns an object's etcd key. With an empty name, it returns the prefix for the namespace. With an
 // empty namespace as well, it returns the prefix for the kind.
-func (k *kind) key(namespace, name string) string {
+func (k *kind) etcdKey(namespace, name string) string {
 	return path.Join("/registry", k.Group, k.plural, namespace) + "/" + name
 }
 
-func decode(kv *mvccpb.KeyValue) (*object, error) {
+func decodeStoredObject(kv *mvccpb.KeyValue) (*object, error) {
 	o := &object{}
 	if err := o.UnmarshalJSON(kv.Value); err != nil {
 		return nil, fmt.Errorf("%s: %w", kv.Key, err)
@@ -59,28 +59,28 @@ func decode(kv *mvccpb.KeyValue) (*object, error) {
 }
 
 func (s *store) get(ctx context.Context, k *kind, namespace, name string) (*object, error) {
-	resp, err := s.Get(ctx, k.key(namespace, name))
+	resp, err := s.Get(ctx, k.etcdKey(namespace, name))
 	if err != nil {
 		return nil, err
 	}
 	if len(resp.Kvs) == 0 {
 		return nil, apierrors.NewNotFound(k.groupResource(), name)
 	}
-	return decode(resp.Kvs[0])
+	return decodeStoredObject(resp.Kvs[0])
 }
 
 // list returns the objects that match the request, and the revision of the read.
 func (s *store) list(ctx context.Context, q *request) (all []*object, revision int64, err error) {
-	resp, err := s.Get(ctx, q.kind.key(q.namespace, ""), clientv3.WithPrefix())
+	resp, err := s.Get(ctx, q.kind.etcdKey(q.namespace, ""), clientv3.WithPrefix())
 	if err != nil {
 		return nil, 0, err
 	}
 	for _, kv := range resp.Kvs {
-		o, err := decode(kv)
+		o, err := decodeStoredObject(kv)
 		if err != nil {
 			return nil, 0, err
 		}
-		if q.matches(o) {
+		if q.matchesSelectors(o) {
 			all = append(all, o)
 		}
 	}
@@ -103,22 +103,22 @@ func (s *store) createNamespaces(ctx context.Context) {
 func (s *store) create(ctx context.Context, k *kind, o *object) error {
 	o.SetUID(types.UID(uuid.NewString()))
 	o.SetCreationTimestamp(metav1.NewTime(time.Now()))
-	done, err := s.put(ctx, k, o, "0")
+	done, err := s.putIfVersionMatches(ctx, k, o, "0")
 	if err == nil && !done {
 		return apierrors.NewAlreadyExists(k.groupResource(), o.GetName())
 	}
 	return err
 }
 
-// put writes the object if its key is still at the given version, and reports whether the write happened.
-// Version "0" requires that the key does not exist.
-func (s *store) put(ctx context.Context, k *kind, o *object, version string) (bool, error) {
+// putIfVersionMatches writes the object if its key is still at the given version, and reports whether the
+// write happened. Version "0" requires that the key does not exist.
+func (s *store) putIfVersionMatches(ctx context.Context, k *kind, o *object, version string) (bool, error) {
 	o.SetResourceVersion("")
 	value, err := o.MarshalJSON()
 	if err != nil {
 		return false, err
 	}
-	key := k.key(o.GetNamespace(), o.GetName())
+	key := k.etcdKey(o.GetNamespace(), o.GetName())
 	resp, err := s.Txn(ctx).If(compareModRevision(key, version)).Then(clientv3.OpPut(key, string(value))).Commit()
 	if err != nil {
 		return false, err
@@ -153,14 +153,14 @@ func (s *store) update(ctx context.Context, k *kind, namespace, name string, cha
 		o.SetName(name)
 		o.SetUID(old.GetUID())
 		o.SetCreationTimestamp(old.GetCreationTimestamp())
-		if done, err := s.put(ctx, k, o, version); done || err != nil {
+		if done, err := s.putIfVersionMatches(ctx, k, o, version); done || err != nil {
 			return o, err
 		}
 	}
 }
 
 func (s *store) delete(ctx context.Context, k *kind, namespace, name string) error {
-	resp, err := s.Delete(ctx, k.key(namespace, name))
+	resp, err := s.Delete(ctx, k.etcdKey(namespace, name))
 	if err == nil && resp.Deleted == 0 {
 		return apierrors.NewNotFound(k.groupResource(), name)
 	}

@@ -74,7 +74,7 @@ func mergeObject(old, patch map[string]any, t reflect.Type) (map[string]any, err
 			if err != nil {
 				return nil, err
 			}
-			f.sort(old[list], order)
+			f.sortList(old[list], order)
 		}
 	}
 	return old, nil
@@ -113,8 +113,8 @@ func (f field) merge(old, patch any) (any, error) {
 	return patch, nil
 }
 
-// sort sorts a list according to order. Elements that are not in order go last.
-func (f field) sort(list, order any) {
+// sortList sorts a list according to order. Elements that are not in order go last.
+func (f field) sortList(list, order any) {
 	elements, _ := list.([]any)
 	places, _ := order.([]any)
 	slices.SortStableFunc(elements, func(a, b any) int { return f.indexOf(places, a) - f.indexOf(places, b) })
@@ -185,14 +185,14 @@ func lookupField(t reflect.Type, name string) (field, error) {
 
 // indexOf returns the index of e in the list, or len(list) if e is not present.
 func (f field) indexOf(list []any, e any) int {
-	i := slices.IndexFunc(list, func(other any) bool { return reflect.DeepEqual(f.id(other), f.id(e)) })
+	i := slices.IndexFunc(list, func(other any) bool { return reflect.DeepEqual(f.mergeKeyValue(other), f.mergeKeyValue(e)) })
 	if i < 0 {
 		return len(list)
 	}
 	return i
 }
 
-func (f field) id(e any) any {
+func (f field) mergeKeyValue(e any) any {
 	if m, ok := e.(map[string]any); ok {
 		return m[f.key]
 	}

@@ -56,13 +56,13 @@ func (t *table) build(objects []*object, version string) *metav1.Table {
 	return all
 }
 
-// age returns the object's age as kubectl shows it.
-func age(o metav1.ObjectMeta) string {
+// formatAge returns the object's age as kubectl shows it.
+func formatAge(o metav1.ObjectMeta) string {
 	return duration.HumanDuration(time.Since(o.CreationTimestamp.Time))
 }
 
 func namespaceTable() *table {
-	return newTable("Name Status Age", func(n *corev1.Namespace) []any { return []any{n.Name, string(n.Status.Phase), age(n.ObjectMeta)} })
+	return newTable("Name Status Age", func(n *corev1.Namespace) []any { return []any{n.Name, string(n.Status.Phase), formatAge(n.ObjectMeta)} })
 }
 
 func nodeTable() *table {
@@ -82,13 +82,13 @@ func nodeTable() *table {
 		}
 		info := n.Status.NodeInfo
 		return []any{
-			n.Name, nodeState(n), strings.Join(roles, ","), age(n.ObjectMeta), info.KubeletVersion,
+			n.Name, formatNodeStatus(n), strings.Join(roles, ","), formatAge(n.ObjectMeta), info.KubeletVersion,
 			address, "<none>", info.OSImage, info.KernelVersion, info.ContainerRuntimeVersion,
 		}
 	})
 }
 
-func nodeState(n *corev1.Node) string {
+func formatNodeStatus(n *corev1.Node) string {
 	state := "Unknown"
 	for _, c := range n.Status.Conditions {
 		switch {
@@ -115,7 +115,7 @@ func podTable() *table {
 			}
 		}
 		return []any{
-			p.Name, fmt.Sprintf("%d/%d", ready, len(p.Spec.Containers)), string(p.Status.Phase), restarts, age(p.ObjectMeta),
+			p.Name, fmt.Sprintf("%d/%d", ready, len(p.Spec.Containers)), string(p.Status.Phase), restarts, formatAge(p.ObjectMeta),
 			p.Status.PodIP, p.Spec.NodeName,
 		}
 	})
@@ -127,6 +127,6 @@ func leaseTable() *table {
 		if l.Spec.HolderIdentity != nil {
 			holder = *l.Spec.HolderIdentity
 		}
-		return []any{l.Name, holder, age(l.ObjectMeta)}
+		return []any{l.Name, holder, formatAge(l.ObjectMeta)}
 	})
 }

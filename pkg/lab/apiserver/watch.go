@@ -54,9 +54,9 @@ func (a *api) watch(w http.ResponseWriter, q *request) error {
 	s := &watchStream{request: q, out: json.NewEncoder(w), flush: http.NewResponseController(w).Flush}
 	open := s.flush() == nil // send the response header now, because the client waits for it
 	for _, o := range present {
-		open = open && s.write(watch.Added, s.render(o))
+		open = open && s.writeEvent(watch.Added, s.render(o))
 	}
-	changes := a.store.Watch(ctx, q.kind.key(q.namespace, ""), clientv3.WithPrefix(), clientv3.WithRev(revision+1), clientv3.WithPrevKV())
+	changes := a.store.Watch(ctx, q.kind.etcdKey(q.namespace, ""), clientv3.WithPrefix(), clientv3.WithRev(revision+1), clientv3.WithPrevKV())
 	for open {
 		select {
 		case <-a.shutdown:
@@ -74,16 +74,16 @@ func (s *watchStream) sendEvents(resp clientv3.WatchResponse) bool {
 		if errors.Is(err, rpctypes.ErrCompacted) {
 			err = apierrors.NewResourceExpired("too old resource version")
 		}
-		s.write(watch.Error, toStatus(err))
+		s.writeEvent(watch.Error, toStatus(err))
 		return false
 	}
 	for _, event := range resp.Events {
 		kind, o, err := s.convertEvent(event)
 		if err != nil {
-			s.write(watch.Error, toStatus(err))
+			s.writeEvent(watch.Error, toStatus(err))
 			return false
 		}
-		if o != nil && !s.write(kind, s.render(o)) {
+		if o != nil && !s.writeEvent(kind, s.render(o)) {
 			return false
 		}
 	}
@@ -95,16 +95,16 @@ func (s *watchStream) sendEvents(resp clientv3.WatchResponse) bool {
 func (s *watchStream) convertEvent(event *clientv3.Event) (kind watch.EventType, o *object, err error) {
 	var before, after *object
 	if event.PrevKv != nil {
-		if before, err = decode(event.PrevKv); err != nil {
+		if before, err = decodeStoredObject(event.PrevKv); err != nil {
 			return "", nil, err
 		}
 	}
 	if event.Type == clientv3.EventTypePut {
-		if after, err = decode(event.Kv); err != nil {
+		if after, err = decodeStoredObject(event.Kv); err != nil {
 			return "", nil, err
 		}
 	}
-	had, has := before != nil && s.matches(before), after != nil && s.matches(after)
+	had, has := before != nil && s.matchesSelectors(before), after != nil && s.matchesSelectors(after)
 	switch {
 	case had && has:
 		return watch.Modified, after, nil
@@ -118,7 +118,7 @@ func (s *watchStream) convertEvent(event *clientv3.Event) (kind watch.EventType,
 	return "", nil, nil
 }
 
-// write sends an event, and reports whether the client is still connected.
-func (s *watchStream) write(kind watch.EventType, v any) bool {
+// writeEvent sends an event, and reports whether the client is still connected.
+func (s *watchStream) writeEvent(kind watch.EventType, v any) bool {
 	return s.out.Encode(map[string]any{"type": kind, "object": v}) == nil && s.flush() == nil
 }

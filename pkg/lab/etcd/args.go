@@ -12,10 +12,10 @@ const (
 	maxElection      = 50000
 )
 
-// Times parses the heartbeat-interval and election-timeout arguments and returns their values in
-// milliseconds. A missing argument gets the etcd default. Times returns an error for any other argument, and
-// for values that etcd would reject.
-func Times(args map[string]string) (heartbeat, election uint, err error) {
+// ParseTimingArgs parses the heartbeat-interval and election-timeout arguments and returns their values in
+// milliseconds. A missing argument gets the etcd default. ParseTimingArgs returns an error for any other
+// argument, and for values that etcd would reject.
+func ParseTimingArgs(args map[string]string) (heartbeat, election uint, err error) {
 	heartbeat, election = defaultHeartbeat, defaultElection
 	places := map[string]*uint{"heartbeat-interval": &heartbeat, "election-timeout": &election}
 	for name, value := range args {

@@ -14,10 +14,10 @@ import (
 	"github.com/vipctl/vipctl/pkg/lab/pki"
 )
 
-// Client returns a client for the etcd members at the endpoints, which have the form "https://HOST:PORT". The
+// NewClient returns a client for the etcd members at the endpoints, which have the form "https://HOST:PORT". The
 // client connects in the background, and calls block until it is connected or their context is done. It
 // retries about once a second, because lab nodes boot within a few seconds.
-func Client(files pki.EtcdFiles, endpoints ...string) (*clientv3.Client, error) {
+func NewClient(files pki.EtcdFiles, endpoints ...string) (*clientv3.Client, error) {
 	tls, err := files.ClientTLS()
 	if err != nil {
 		return nil, fmt.Errorf("etcd client: %w", err)

@@ -46,7 +46,7 @@ type Config struct {
 	// Clock is the node's clock offset when the member starts. The offset is visible in lease IDs, which
 	// encode the member's start time.
 	Clock time.Duration `json:"clock,omitempty"`
-	// Args holds extra etcd arguments by name. See Times.
+	// Args holds extra etcd arguments by name. See ParseTimingArgs.
 	Args map[string]string `json:"args,omitempty"`
 }
 
@@ -60,7 +60,7 @@ type Peer struct {
 // Command writes cfg to configPath and returns a command that runs the member as a child process. The caller
 // must set ExtraFiles and start the command.
 func Command(cfg Config, configPath string) (*exec.Cmd, error) {
-	return process.Configured(process.Etcd, configPath, cfg)
+	return process.CommandWithConfig(process.Etcd, configPath, cfg)
 }
 
 // PeerURL returns a member's URL for its peers.

@@ -199,9 +199,9 @@ func (r *electionRecorder) checkLease(ctx context.Context, at time.Duration, id 
 	}
 }
 
-// recordKeepAlives returns a server option that records an event for each keep-alive response that the member
-// sends.
-func recordKeepAlives(rec truth.Recorder) grpc.ServerOption {
+// keepAliveRecorderOption returns a server option that records an event for each keep-alive response that the
+// member sends.
+func keepAliveRecorderOption(rec truth.Recorder) grpc.ServerOption {
 	return grpc.ChainStreamInterceptor(func(srv any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
 		if info.FullMethod == "/etcdserverpb.Lease/LeaseKeepAlive" {
 			stream = keepAliveStream{stream, rec}

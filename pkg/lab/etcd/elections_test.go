@@ -39,7 +39,7 @@ func gather(t *testing.T, members []*member) *truth.Log {
 // eventsAbout returns the events of these kinds whose detail has the prefix, in their order.
 func eventsAbout(t *testing.T, log *truth.Log, detail string, kinds ...truth.Kind) (list []truth.Event) {
 	t.Helper()
-	for _, e := range log.Settled(t.Context()) {
+	for _, e := range log.SettledEvents(t.Context()) {
 		if slices.Contains(kinds, e.Kind) && len(e.Detail) >= len(detail) && e.Detail[:len(detail)] == detail {
 			list = append(list, e)
 		}

@@ -59,7 +59,7 @@ func newMembers(t *testing.T, n int) []*member {
 	var members []*member
 	for i := range n {
 		name := fmt.Sprintf("cp-%d", i+1)
-		files, err := cluster.EtcdFiles(filepath.Join(dir, name, "pki"), name, []netip.Addr{loopback})
+		files, err := cluster.WriteEtcdFiles(filepath.Join(dir, name, "pki"), name, []netip.Addr{loopback})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -137,7 +137,7 @@ func (m *member) awaitReady(t *testing.T) {
 
 func (m *member) client(t *testing.T) *clientv3.Client {
 	t.Helper()
-	client, err := etcd.Client(m.Files, m.endpoint)
+	client, err := etcd.NewClient(m.Files, m.endpoint)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -218,12 +218,12 @@ func TestMemberRejectsUnknownClientsAndUsesLittleDisk(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	strangers, err := other.EtcdFiles(t.TempDir(), "cp-1", []netip.Addr{loopback})
+	strangers, err := other.WriteEtcdFiles(t.TempDir(), "cp-1", []netip.Addr{loopback})
 	if err != nil {
 		t.Fatal(err)
 	}
 	strangers.CA = m.Files.CA // they trust the server, but the server does not trust them
-	stranger, err := etcd.Client(strangers, m.endpoint)
+	stranger, err := etcd.NewClient(strangers, m.endpoint)
 	if err != nil {
 		t.Fatal(err)
 	}

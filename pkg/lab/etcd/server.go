@@ -45,7 +45,7 @@ func Main(configPath string) int {
 	signal.Ignore(syscall.SIGINT)
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
 	defer stop()
-	log := process.Truth()
+	log := process.InheritedEventLog()
 	defer func() { _ = log.Close() }()
 	wal.SegmentSizeBytes = segmentBytes
 	events := truth.NewWriter(cfg.Name, log)
@@ -72,15 +72,15 @@ func logFatal(err error) int {
 func Serve(ctx context.Context, cfg Config, rec truth.Recorder, ready func()) error {
 	embedded := embedConfig(cfg)
 	var err error
-	if embedded.TickMs, embedded.ElectionMs, err = Times(cfg.Args); err != nil {
+	if embedded.TickMs, embedded.ElectionMs, err = ParseTimingArgs(cfg.Args); err != nil {
 		return err
 	}
 	if rec != nil {
-		embedded.GRPCAdditionalServerOptions = append(embedded.GRPCAdditionalServerOptions, recordKeepAlives(rec))
+		embedded.GRPCAdditionalServerOptions = append(embedded.GRPCAdditionalServerOptions, keepAliveRecorderOption(rec))
 	}
 	started := make(chan uint64, 1) // receives the member's ID
 	if cfg.Clock != 0 {
-		embedded.GRPCAdditionalServerOptions = append(embedded.GRPCAdditionalServerOptions, setLeaseClock(cfg.Clock, started))
+		embedded.GRPCAdditionalServerOptions = append(embedded.GRPCAdditionalServerOptions, leaseClockOption(cfg.Clock, started))
 	}
 	server, err := embed.StartEtcd(embedded)
 	if err != nil {
@@ -116,9 +116,9 @@ func Serve(ctx context.Context, cfg Config, rec truth.Recorder, ready func()) er
 	}
 }
 
-// setLeaseClock returns a server option that generates lease IDs as if the member's clock had been offset
+// leaseClockOption returns a server option that generates lease IDs as if the member's clock had been offset
 // when the member started.
-func setLeaseClock(offset time.Duration, started <-chan uint64) grpc.ServerOption {
+func leaseClockOption(offset time.Duration, started <-chan uint64) grpc.ServerOption {
 	ids := sync.OnceValue(func() *idutil.Generator {
 		return idutil.NewGenerator(uint16(<-started), time.Now().Add(offset)) //nolint:gosec // as in etcd
 	})

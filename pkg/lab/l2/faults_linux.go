@@ -37,8 +37,8 @@ func (s *Switch) Partition(from, to string) {
 	s.partitions[direction{from, to}] = struct{}{}
 }
 
-// Heal undoes Partition, in the same direction only.
-func (s *Switch) Heal(from, to string) {
+// HealPartition undoes Partition, in the same direction only.
+func (s *Switch) HealPartition(from, to string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.partitions, direction{from, to})
@@ -49,20 +49,21 @@ func (s *Switch) Heal(from, to string) {
 func (s *Switch) Impair(port string, way Way, i Impairment) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.cableFor(port).lines[way].impair(i)
+	s.cableFor(port).lines[way].setImpairment(i)
 }
 
-// LoseARP drops gratuitous ARP packets for addrs that arrive on the port, and records each as truth.ARPLost.
-// An empty port name matches every port. Calling LoseARP without addresses removes the filter.
-func (s *Switch) LoseARP(port string, addrs ...netip.Addr) {
+// DropGratuitousARP drops gratuitous ARP packets for addrs that arrive on the port, and records each as
+// truth.ARPLost. An empty port name matches every port. Calling DropGratuitousARP without addresses removes
+// the filter.
+func (s *Switch) DropGratuitousARP(port string, addrs ...netip.Addr) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.lostARP[port] = addrs
 }
 
-// dropsGratuitousARP reports whether a frame that arrived on the port is a gratuitous ARP that must be
+// shouldDropGratuitousARP reports whether a frame that arrived on the port is a gratuitous ARP that must be
 // dropped. The caller must hold mu.
-func (s *Switch) dropsGratuitousARP(port string, frame []byte) (netip.Addr, bool) {
+func (s *Switch) shouldDropGratuitousARP(port string, frame []byte) (netip.Addr, bool) {
 	if len(s.lostARP) == 0 {
 		return netip.Addr{}, false
 	}
@@ -70,9 +71,9 @@ func (s *Switch) dropsGratuitousARP(port string, frame []byte) (netip.Addr, bool
 	return addr, ok && (slices.Contains(s.lostARP[port], addr) || slices.Contains(s.lostARP[""], addr))
 }
 
-// Refuse emulates port security by dropping the frames that arrive on the port with one of addrs as their
-// source. Calling Refuse without addresses removes the filter.
-func (s *Switch) Refuse(port string, addrs ...netip.Addr) {
+// BlockSourceAddrs emulates port security by dropping the frames that arrive on the port with one of addrs as
+// their source. Calling BlockSourceAddrs without addresses removes the filter.
+func (s *Switch) BlockSourceAddrs(port string, addrs ...netip.Addr) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.refused[port] = addrs
@@ -93,7 +94,7 @@ func (s *Switch) violatesPortSecurity(port string, frame []byte) bool {
 func (s *Switch) Unplug(port string) error {
 	s.mu.Lock()
 	s.cableFor(port).unplugged = true
-	links := s.linksOf(port)
+	links := s.interfacesForPort(port)
 	for _, link := range links {
 		s.ports[link].disconnects++
 	}
@@ -106,14 +107,14 @@ func (s *Switch) Unplug(port string) error {
 func (s *Switch) Plug(port string) error {
 	s.mu.Lock()
 	s.cableFor(port).unplugged = false
-	links := s.linksOf(port)
+	links := s.interfacesForPort(port)
 	s.mu.Unlock()
 	s.truth.Record(truth.Event{Node: port, Kind: truth.LinkRestored, Detail: "plugged in"})
 	return forEachLink(links, netns.SetUp)
 }
 
-// linksOf returns the interfaces of the ports with the given name. The caller must hold mu.
-func (s *Switch) linksOf(port string) (links []string) {
+// interfacesForPort returns the interfaces of the ports with the given name. The caller must hold mu.
+func (s *Switch) interfacesForPort(port string) (links []string) {
 	for link, p := range s.ports {
 		if p.name == port {
 			links = append(links, link)
@@ -130,9 +131,9 @@ func forEachLink(links []string, do func(string) error) error {
 	return errors.Join(errs...)
 }
 
-// delay queues a frame on the line. The frame is dropped if its source or destination port is disconnected
+// delayFrame queues a frame on the line. The frame is dropped if its source or destination port is disconnected
 // before delivery. to is nil if the destination has not been determined yet. The caller must hold mu.
-func (s *Switch) delay(l *line, wait time.Duration, from, to *Port, frame []byte) {
+func (s *Switch) delayFrame(l *line, wait time.Duration, from, to *Port, frame []byte) {
 	frame = bytes.Clone(frame)
 	sent, expected := from.disconnects, uint64(0)
 	if to != nil {

@@ -226,12 +226,12 @@ func TestLoseARP(t *testing.T) {
 		comes bool
 	}{
 		{"no fault", func() {}, garp, true},
-		{"of another port", func() { s.sw.LoseARP("c", watched) }, garp, true},
-		{"of this port", func() { s.sw.LoseARP("a", watched) }, garp, false},
+		{"of another port", func() { s.sw.DropGratuitousARP("c", watched) }, garp, true},
+		{"of this port", func() { s.sw.DropGratuitousARP("a", watched) }, garp, false},
 		{"another address", func() {}, other, true},
-		{"undone", func() { s.sw.LoseARP("a"); s.sw.LoseARP("c") }, garp, true},
-		{"of every port", func() { s.sw.LoseARP("", watched) }, garp, false},
-		{"undone again", func() { s.sw.LoseARP("") }, garp, true},
+		{"undone", func() { s.sw.DropGratuitousARP("a"); s.sw.DropGratuitousARP("c") }, garp, true},
+		{"of every port", func() { s.sw.DropGratuitousARP("", watched) }, garp, false},
+		{"undone again", func() { s.sw.DropGratuitousARP("") }, garp, true},
 	} {
 		step.do()
 		from.write(step.frame)

@@ -59,16 +59,16 @@ const (
 	actionDrop
 )
 
-func (l *line) impair(i Impairment) {
+func (l *line) setImpairment(i Impairment) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.impairment, l.rand = i, rand.New(rand.NewPCG(i.Seed, 0))
 	l.impaired.Store(!i.isZero() || len(l.queue) > 0)
 }
 
-// admit decides whether an arriving frame is forwarded, delayed or dropped. The caller must pass a delayed
-// frame to enqueue.
-func (l *line) admit() (wait time.Duration, f frameAction) {
+// decideFrameAction decides whether an arriving frame is forwarded, delayed or dropped. The caller must pass
+// a delayed frame to enqueue.
+func (l *line) decideFrameAction() (wait time.Duration, f frameAction) {
 	if !l.impaired.Load() {
 		return 0, actionForward
 	}
@@ -104,15 +104,15 @@ func (l *line) enqueue(wait time.Duration, deliver func()) {
 
 // run delivers the frames when they are due, until the queue is empty.
 func (l *line) run() {
-	for first := l.next(false); first != nil; first = l.next(true) {
+	for first := l.nextFrame(false); first != nil; first = l.nextFrame(true) {
 		time.Sleep(time.Until(first.due))
 		first.deliver()
 	}
 }
 
-// next returns the first frame in the queue, or nil if there is none. If delivered is true, it first removes
+// nextFrame returns the first frame in the queue, or nil if there is none. If delivered is true, it first removes
 // the frame that was delivered.
-func (l *line) next(delivered bool) *delayedFrame {
+func (l *line) nextFrame(delivered bool) *delayedFrame {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if delivered {

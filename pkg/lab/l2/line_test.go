@@ -11,9 +11,9 @@ import (
 func TestLineLosesSameFrames(t *testing.T) {
 	lost := func(i Impairment) (which []int) {
 		var l line
-		l.impair(i)
+		l.setImpairment(i)
 		for n := range 1000 {
-			if _, f := l.admit(); f == actionDrop {
+			if _, f := l.decideFrameAction(); f == actionDrop {
 				which = append(which, n)
 			}
 		}
@@ -46,7 +46,7 @@ func TestLineKeepsFramesInOrder(t *testing.T) {
 		want []int
 	)
 	add := func(n int) {
-		wait, f := l.admit()
+		wait, f := l.decideFrameAction()
 		if f != actionDelay {
 			t.Fatalf("admit(frame %d) = %v, %v; want it to wait", n, wait, f)
 		}
@@ -60,11 +60,11 @@ func TestLineKeepsFramesInOrder(t *testing.T) {
 		})
 	}
 	begin := time.Now()
-	l.impair(Impairment{Delay: 50 * time.Millisecond, Jitter: 20 * time.Millisecond, Seed: 1})
+	l.setImpairment(Impairment{Delay: 50 * time.Millisecond, Jitter: 20 * time.Millisecond, Seed: 1})
 	for n := range 100 {
 		add(n)
 	}
-	l.impair(Impairment{})
+	l.setImpairment(Impairment{})
 	add(100) // behind the frames on the line, although the impairment has ended
 	wg.Wait()
 	if took := time.Since(begin); !slices.Equal(got, want) || took < 50*time.Millisecond {
@@ -79,9 +79,9 @@ func TestLineKeepsFramesInOrder(t *testing.T) {
 
 func TestLineHasLimit(t *testing.T) {
 	var l line
-	l.impair(Impairment{Delay: time.Hour})
+	l.setImpairment(Impairment{Delay: time.Hour})
 	l.queue = make([]delayedFrame, maxQueue)
-	if _, f := l.admit(); f != actionDrop {
+	if _, f := l.decideFrameAction(); f != actionDrop {
 		t.Errorf("admit() on a full line = %v; want actionDrop", f)
 	}
 }

@@ -20,9 +20,9 @@ func newResponderTracker(watch []netip.AddrPort) *responderTracker {
 	return a
 }
 
-// observe records a response from addr on the port. It returns true if addr is watched and the previous
+// recordResponse records a response from addr on the port. It returns true if addr is watched and the previous
 // response came from another port or was forgotten.
-func (a *responderTracker) observe(addr netip.AddrPort, port string) bool {
+func (a *responderTracker) recordResponse(addr netip.AddrPort, port string) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	last, watched := a.last[addr]
@@ -33,8 +33,8 @@ func (a *responderTracker) observe(addr netip.AddrPort, port string) bool {
 	return true
 }
 
-// forget clears the port's recorded responses, so that the port's next response counts as a first response.
-func (a *responderTracker) forget(port string) {
+// forgetPort clears the port's recorded responses, so that the port's next response counts as a first response.
+func (a *responderTracker) forgetPort(port string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for addr, last := range a.last {

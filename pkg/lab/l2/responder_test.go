@@ -94,9 +94,9 @@ func TestResponderTrackerDetectsFirstResponse(t *testing.T) {
 		{forget: "cp-1", port: "cp-1", from: vip, want: true},
 	} {
 		if step.forget != "" {
-			a.forget(step.forget)
+			a.forgetPort(step.forget)
 		}
-		if got := a.observe(step.from, step.port); got != step.want {
+		if got := a.recordResponse(step.from, step.port); got != step.want {
 			t.Errorf("after forget(%q), first(%s, %s) = %v; want %v", step.forget, step.from, step.port, got, step.want)
 		}
 	}

@@ -41,7 +41,7 @@ type Switch struct {
 type direction struct{ from, to string }
 
 // New returns a switch without ports. The switch records the first SYN-ACK from each watched address as
-// truth.Answered. It records another event when a different port responds, or after Forget.
+// truth.Answered. It records another event when a different port responds, or after ResetResponseTracking.
 func New(recorder truth.Recorder, watch ...netip.AddrPort) *Switch {
 	return &Switch{
 		truth: recorder, responders: newResponderTracker(watch),
@@ -82,9 +82,9 @@ func (s *Switch) Attach(name, link string) (*Port, error) {
 	return p, nil
 }
 
-// Forget makes the switch record the port's next response as a first response, for example after the host has
-// released the watched address.
-func (s *Switch) Forget(port string) { s.responders.forget(port) }
+// ResetResponseTracking makes the switch record the port's next response as a first response, for example
+// after the host has released the watched address.
+func (s *Switch) ResetResponseTracking(port string) { s.responders.forgetPort(port) }
 
 // forward applies the ingress faults to a frame that arrived on p, and then distributes the frame.
 func (s *Switch) forward(p *Port, frame []byte) {
@@ -93,7 +93,7 @@ func (s *Switch) forward(p *Port, frame []byte) {
 	if len(frame) < headerLen || !s.isActive(p) {
 		return
 	}
-	if addr, lost := s.dropsGratuitousARP(p.name, frame); lost {
+	if addr, lost := s.shouldDropGratuitousARP(p.name, frame); lost {
 		s.truth.Record(truth.Event{Node: p.name, Kind: truth.ARPLost, Detail: addr.String()})
 		return
 	}
@@ -101,11 +101,11 @@ func (s *Switch) forward(p *Port, frame []byte) {
 		return
 	}
 	line := &p.cable.lines[Out]
-	switch wait, action := line.admit(); action {
+	switch wait, action := line.decideFrameAction(); action {
 	case actionForward:
 		s.distribute(p, frame)
 	case actionDelay:
-		s.delay(line, wait, p, nil, frame)
+		s.delayFrame(line, wait, p, nil, frame)
 	}
 }
 
@@ -117,7 +117,7 @@ func (s *Switch) distribute(p *Port, frame []byte) {
 		s.learned.Store(src, p)
 	}
 	// Record the event before forwarding, so that it precedes the client's receipt of the response.
-	if from, ok := parseSYNACK(frame); ok && s.responders.observe(from, p.name) {
+	if from, ok := parseSYNACK(frame); ok && s.responders.recordResponse(from, p.name) {
 		s.truth.Record(truth.Event{Node: p.name, Kind: truth.Answered, Detail: from.Addr().String()})
 	}
 	if to, ok := s.learned.Load(dst); ok && !dst.isMulticast() {
@@ -135,11 +135,11 @@ func (s *Switch) deliver(from, to *Port, frame []byte) {
 		return
 	}
 	line := &to.cable.lines[In]
-	switch wait, action := line.admit(); action {
+	switch wait, action := line.decideFrameAction(); action {
 	case actionForward:
 		to.send(frame)
 	case actionDelay:
-		s.delay(line, wait, from, to, frame)
+		s.delayFrame(line, wait, from, to, frame)
 	}
 }
 

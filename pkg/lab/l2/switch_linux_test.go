@@ -22,7 +22,7 @@ func needNamespaces(t testing.TB) {
 	t.Helper()
 	ns, err := netns.New()
 	if err != nil {
-		labtest.Unavailable(t, fmt.Errorf("network namespaces cannot be made: %w", err))
+		labtest.SkipUnavailable(t, fmt.Errorf("network namespaces cannot be made: %w", err))
 	}
 	_ = ns.Close()
 }
@@ -74,7 +74,7 @@ func newSegment(t testing.TB) *segment {
 		}
 		_ = ns.Do(quiet)
 		link := "t" + name
-		s.must(netns.Plug(netns.Cable{Name: link, PeerNS: ns, Peer: "eth0", PeerMAC: net.HardwareAddr{2, 0, 0, 0, 0, byte(i + 1)}}))
+		s.must(netns.CreateVethPair(netns.Cable{Name: link, PeerNS: ns, Peer: "eth0", PeerMAC: net.HardwareAddr{2, 0, 0, 0, 0, byte(i + 1)}}))
 		addr := netip.PrefixFrom(netip.AddrFrom4([4]byte{10, 9, 0, byte(i + 1)}), 24)
 		s.must(ns.Do(func() error { return netns.Configure("eth0", addr) }))
 		s.hosts[name] = ns
@@ -98,7 +98,7 @@ func quiet() error {
 func (s *segment) close() {
 	for name, ns := range s.hosts {
 		_ = s.ports[name].Close()
-		_ = netns.Unplug("t" + name)
+		_ = netns.DeleteVethPair("t" + name)
 		_ = ns.Close()
 	}
 }
@@ -176,7 +176,7 @@ func TestSwitchForwardsCutsAndPartitions(t *testing.T) {
 	s.sw.Partition("c", "a") // one direction is enough to break TCP
 	s.wantSilence("10.9.0.3")
 	s.wantAnswer("10.9.0.2", "b")
-	s.sw.Heal("c", "a")
+	s.sw.HealPartition("c", "a")
 	s.wantAnswer("10.9.0.3", "c")
 
 	s.must(s.ports["b"].Close())
@@ -234,7 +234,7 @@ func TestSwitchRecordsFirstResponses(t *testing.T) {
 	if got := s.log.nodes(); !slices.Equal(got, []string{"b"}) {
 		t.Errorf("answered = %v; want b once", got)
 	}
-	s.sw.Forget("b")
+	s.sw.ResetResponseTracking("b")
 	s.wantAnswer(vip, "b")
 	if got := s.log.nodes(); !slices.Equal(got, []string{"b", "b"}) {
 		t.Errorf("answered after Forget = %v; want b twice", got)

@@ -13,9 +13,9 @@ import (
 	"testing"
 )
 
-// Unavailable skips a test that cannot run here because of err. With
+// SkipUnavailable skips a test that cannot run here because of err. With
 // VIPCTL_LAB=required, as in CI, the test fails instead.
-func Unavailable(t testing.TB, err error) {
+func SkipUnavailable(t testing.TB, err error) {
 	t.Helper()
 	if os.Getenv("VIPCTL_LAB") == "required" {
 		t.Fatalf("VIPCTL_LAB=required, but the lab cannot run: %v", err)
@@ -34,9 +34,9 @@ func FreePort(t testing.TB) uint16 {
 	return l.Addr().(*net.TCPAddr).AddrPort().Port()
 }
 
-// SideBySide raises the test parallelism on hosts with few CPUs, because lab tests mostly wait. It has no
+// RaiseParallelism raises the test parallelism on hosts with few CPUs, because lab tests mostly wait. It has no
 // effect if -parallel is specified.
-func SideBySide() {
+func RaiseParallelism() {
 	const enough = 4
 	flag.Parse()
 	given := false

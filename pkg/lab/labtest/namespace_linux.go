@@ -47,21 +47,21 @@ func InNamespace(t *testing.T, f func(*testing.T)) {
 	}
 	out, err := isolatedCommand("/proc/self/exe", "-test.run=^"+regexp.QuoteMeta(t.Name())+"$", "-test.v").CombinedOutput()
 	if _, ran := errors.AsType[*exec.ExitError](err); err != nil && !ran {
-		Unavailable(t, fmt.Errorf("failed to create a network namespace: %w", err))
+		SkipUnavailable(t, fmt.Errorf("failed to create a network namespace: %w", err))
 	}
 	if err != nil || !strings.Contains(string(out), "--- PASS") {
 		t.Fatalf("in a namespace: %v\n%s", err, out)
 	}
 }
 
-// NeedLab skips the test if labs cannot run on this machine, as Unavailable does, or with -short.
-func NeedLab(t testing.TB) {
+// RequireLab skips the test if labs cannot run on this machine, as SkipUnavailable does, or with -short.
+func RequireLab(t testing.TB) {
 	t.Helper()
 	if testing.Short() {
 		t.Skip("skipping lab test in short mode")
 	}
 	if err := isolatedCommand("/bin/true").Run(); err != nil {
-		Unavailable(t, fmt.Errorf("failed to create a network namespace: %w", err))
+		SkipUnavailable(t, fmt.Errorf("failed to create a network namespace: %w", err))
 	}
 }
 

@@ -7,9 +7,9 @@ import (
 	"os"
 )
 
-// Forward enables IPv4 forwarding in the calling thread's network namespace. It also enables IPv6 forwarding
-// if the kernel supports IPv6.
-func Forward() error {
+// EnableForwarding enables IPv4 forwarding in the calling thread's network namespace. It also enables IPv6
+// forwarding if the kernel supports IPv6.
+func EnableForwarding() error {
 	if err := os.WriteFile("/proc/sys/net/ipv4/ip_forward", []byte("1"), 0); err != nil {
 		return fmt.Errorf("failed to enable IPv4 forwarding: %w", err)
 	}

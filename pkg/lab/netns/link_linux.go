@@ -21,10 +21,10 @@ type Cable struct {
 	PeerMAC net.HardwareAddr // the peer's MAC address
 }
 
-// Plug creates the veth pair and brings up the local end. The peer stays down until it is configured. Plug
-// disables all offloads on both ends, because a userspace switch requires every frame to have valid checksums
-// and to fit the MTU.
-func Plug(c Cable) error {
+// CreateVethPair creates the veth pair and brings up the local end. The peer stays down until it is
+// configured. CreateVethPair disables all offloads on both ends, because a userspace switch requires every
+// frame to have valid checksums and to fit the MTU.
+func CreateVethPair(c Cable) error {
 	peer := c.PeerNS
 	if peer == nil {
 		var err error
@@ -50,9 +50,9 @@ func Plug(c Cable) error {
 	return SetUp(c.Name)
 }
 
-// Unplug deletes the named interface and its veth peer. It returns nil if the interface no longer exists, for
-// example because the peer's namespace was deleted.
-func Unplug(name string) error {
+// DeleteVethPair deletes the named interface and its veth peer. It returns nil if the interface no longer
+// exists, for example because the peer's namespace was deleted.
+func DeleteVethPair(name string) error {
 	link, err := netlink.LinkByName(name)
 	if notFound := (netlink.LinkNotFoundError{}); errors.As(err, &notFound) {
 		return nil
@@ -90,9 +90,9 @@ func SetDown(name string) error {
 	return nil
 }
 
-// Address converts a prefix to a netlink address. As on Talos, an IPv4 subnet gets a broadcast address and a
-// /32 does not. Duplicate address detection is disabled, so that an IPv6 address is usable immediately.
-func Address(p netip.Prefix) *netlink.Addr {
+// ToNetlinkAddr converts a prefix to a netlink address. As on Talos, an IPv4 subnet gets a broadcast address
+// and a /32 does not. Duplicate address detection is disabled, so that an IPv6 address is usable immediately.
+func ToNetlinkAddr(p netip.Prefix) *netlink.Addr {
 	a := &netlink.Addr{IPNet: &net.IPNet{IP: p.Addr().AsSlice(), Mask: net.CIDRMask(p.Bits(), p.Addr().BitLen())}}
 	if p.Addr().Is6() {
 		a.Flags = unix.IFA_F_NODAD
@@ -107,7 +107,7 @@ func Configure(name string, addrs ...netip.Prefix) error {
 		return fmt.Errorf("failed to find interface %s: %w", name, err)
 	}
 	for _, addr := range addrs {
-		if err := netlink.AddrAdd(link, Address(addr)); err != nil {
+		if err := netlink.AddrAdd(link, ToNetlinkAddr(addr)); err != nil {
 			return fmt.Errorf("failed to add %s to interface %s: %w", addr, name, err)
 		}
 	}

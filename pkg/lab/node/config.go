@@ -64,7 +64,7 @@ type Config struct {
 	ConfigStyle string `json:"configStyle,omitempty"`
 	// EtcdArgs holds extra etcd arguments by name, as in etcd.Config.
 	EtcdArgs map[string]string `json:"etcdArgs,omitempty"`
-	// EtcdListenSubnets restricts the addresses on which etcd listens. See EtcdListen.
+	// EtcdListenSubnets restricts the addresses on which etcd listens. See EtcdListenAddrs.
 	EtcdListenSubnets bool `json:"etcdListenSubnets,omitempty"`
 	// APIServerPort is the port of every kube-apiserver and of the cluster endpoint. Zero selects the Talos
 	// default. See APIPort.
@@ -116,8 +116,8 @@ type Link struct {
 	AltNames []string `json:"altNames,omitempty"`
 }
 
-// Hardware returns the machine's SMBIOS UUID and serial number. Both are stable across reboots.
-func (c Config) Hardware() (systemUUID, serial string) {
+// HardwareIDs returns the machine's SMBIOS UUID and serial number. Both are stable across reboots.
+func (c Config) HardwareIDs() (systemUUID, serial string) {
 	id := uuid.NewSHA1(uuid.NameSpaceOID, []byte(c.NodeID()))
 	return id.String(), fmt.Sprintf("LAB%X", id[:4])
 }
@@ -143,15 +143,15 @@ func (c Config) AllLinks() []Link {
 // APIPort returns the port of the kube-apiservers.
 func (c Config) APIPort() uint16 { return cmp.Or(c.APIServerPort, constants.DefaultControlPlanePort) }
 
-// APIServer returns the address and the port of the node's own kube-apiserver.
-func (c Config) APIServer() netip.AddrPort { return netip.AddrPortFrom(c.Addr.Addr(), c.APIPort()) }
+// APIServerAddr returns the address and the port of the node's own kube-apiserver.
+func (c Config) APIServerAddr() netip.AddrPort { return netip.AddrPortFrom(c.Addr.Addr(), c.APIPort()) }
 
-// EtcdListen returns the addresses on which etcd listens for clients (Talos v1.12.1
+// EtcdListenAddrs returns the addresses on which etcd listens for clients (Talos v1.12.1
 // internal/app/machined/pkg/controllers/etcd/spec.go). By default, etcd listens on the wildcard address. With
 // EtcdListenSubnets, etcd listens on a loopback address and on the node's addresses in its primary subnet.
-func (c Config) EtcdListen() (all []netip.Addr) {
+func (c Config) EtcdListenAddrs() (all []netip.Addr) {
 	everywhere, loopback := netip.IPv4Unspecified(), netip.AddrFrom4([4]byte{127, 0, 0, 1})
-	if !c.Has(etcdAtIPv4) && slices.ContainsFunc(c.Addrs(), netip.Addr.Is6) {
+	if !c.HasChange(etcdAtIPv4) && slices.ContainsFunc(c.Addrs(), netip.Addr.Is6) {
 		everywhere, loopback = netip.IPv6Unspecified(), netip.IPv6Loopback()
 	}
 	if !c.EtcdListenSubnets {
@@ -161,10 +161,10 @@ func (c Config) EtcdListen() (all []netip.Addr) {
 	return append([]netip.Addr{loopback}, own...)
 }
 
-// EtcdLocal returns the loopback address that local clients use to connect to etcd. Real Talos resolves
+// EtcdLoopbackAddr returns the loopback address that local clients use to connect to etcd. Real Talos resolves
 // localhost instead.
-func (c Config) EtcdLocal() netip.Addr {
-	if at := c.EtcdListen()[0]; at.IsLoopback() {
+func (c Config) EtcdLoopbackAddr() netip.Addr {
+	if at := c.EtcdListenAddrs()[0]; at.IsLoopback() {
 		return at
 	}
 	return netip.AddrFrom4([4]byte{127, 0, 0, 1})
@@ -173,8 +173,8 @@ func (c Config) EtcdLocal() netip.Addr {
 // movedAddressOffset is added to the last octet of the node's address by the new-address fault.
 const movedAddressOffset = 150
 
-// Moved returns the address that replaces Addr while the new-address fault is active.
-func (c Config) Moved() netip.Prefix {
+// ReplacementAddr returns the address that replaces Addr while the new-address fault is active.
+func (c Config) ReplacementAddr() netip.Prefix {
 	b := c.Addr.Addr().AsSlice()
 	b[len(b)-1] += movedAddressOffset
 	addr, _ := netip.AddrFromSlice(b)
@@ -194,25 +194,25 @@ func (c Config) Addrs() []netip.Addr {
 	return all
 }
 
-// LinkNamed resolves the interface name in a VIP's configuration. On releases that support alternative names,
-// it maps an alternative name to the primary name. Other names are returned unchanged.
-func (r Release) LinkNamed(name string, links []Link) string {
+// ResolveLinkName resolves the interface name in a VIP's configuration. On releases that support alternative
+// names, it maps an alternative name to the primary name. Other names are returned unchanged.
+func (r Release) ResolveLinkName(name string, links []Link) string {
 	for _, l := range links {
-		if r.Has(altNames) && slices.Contains(l.AltNames, name) {
+		if r.HasChange(altNames) && slices.Contains(l.AltNames, name) {
 			return l.Name
 		}
 	}
 	return name
 }
 
-// Resolved returns a copy of the configuration in which every VIP refers to a single interface by its primary
-// name. A VIP whose deviceSelector matches every NIC is expanded into one entry per NIC.
-func (c Config) Resolved() Config {
+// WithResolvedVIPLinks returns a copy of the configuration in which every VIP refers to a single interface by
+// its primary name. A VIP whose deviceSelector matches every NIC is expanded into one entry per NIC.
+func (c Config) WithResolvedVIPLinks() Config {
 	release, _ := ParseRelease(c.TalosVersion)
 	var vips []VIP
 	for _, vip := range c.VIPs {
 		if vip.Link != "" {
-			vips = append(vips, VIP{vip.Addr, release.LinkNamed(vip.Link, c.AllLinks())})
+			vips = append(vips, VIP{vip.Addr, release.ResolveLinkName(vip.Link, c.AllLinks())})
 			continue
 		}
 		for _, l := range c.AllLinks() {
@@ -225,10 +225,10 @@ func (c Config) Resolved() Config {
 	return c
 }
 
-// LinkOf returns the interface for an address. It prefers the first interface on which the address is
+// LinkForAddr returns the interface for an address. It prefers the first interface on which the address is
 // configured as a VIP, then the first interface whose subnet contains the address, and finally the primary
 // interface.
-func (c Config) LinkOf(addr netip.Addr) string {
+func (c Config) LinkForAddr(addr netip.Addr) string {
 	for _, vip := range c.VIPs {
 		if vip.Addr == addr {
 			return vip.Link

@@ -22,7 +22,7 @@ func TestLinkOf(t *testing.T) {
 		"a VIP configured on another link": {"10.5.0.60", "eth1"},
 		"a VIP outside the node's subnets": {"10.9.0.50", "eth0"},
 	} {
-		if got := c.LinkOf(addr(row.addr)); got != row.link {
+		if got := c.LinkForAddr(addr(row.addr)); got != row.link {
 			t.Errorf("LinkOf(%s), %s = %s; want %s", row.addr, what, got, row.link)
 		}
 	}

@@ -25,18 +25,18 @@ type Fault struct {
 // ForWorkers returns a copy of the fault that is also allowed on workers.
 func (n Fault) ForWorkers() Fault { n.OnWorkers = true; return n }
 
-// Either returns a Fault that is implemented by a single function. The function's first argument is true to
+// NewFault returns a Fault that is implemented by a single function. The function's first argument is true to
 // inject the fault and false to undo the fault.
-func Either(set func(on bool, args FaultArgs) error) Fault {
+func NewFault(set func(on bool, args FaultArgs) error) Fault {
 	return Fault{
 		Inject: func(_ context.Context, args FaultArgs) error { return set(true, args) },
 		Undo:   func(_ context.Context, args FaultArgs) error { return set(false, args) },
 	}
 }
 
-// Toggle is like Either, but for a function that takes no fault arguments and cannot fail.
-func Toggle(set func(on bool)) Fault {
-	return Either(func(on bool, _ FaultArgs) error { set(on); return nil })
+// NewToggleFault is like NewFault, but for a function that takes no fault arguments and cannot fail.
+func NewToggleFault(set func(on bool)) Fault {
+	return NewFault(func(on bool, _ FaultArgs) error { set(on); return nil })
 }
 
 // FaultArgs holds a fault's arguments by name. The supervisor has already validated them.
@@ -76,14 +76,14 @@ func (c Config) Path(elem ...string) string {
 	return filepath.Join(append([]string{c.Dir}, elem...)...)
 }
 
-// HasFile reports whether a marker file exists. See SetFile.
-func HasFile(path string) bool {
+// MarkerFileExists reports whether a marker file exists. See SetMarkerFile.
+func MarkerFileExists(path string) bool {
 	_, err := os.Stat(path)
 	return err == nil
 }
 
-// SetFile creates an empty marker file if exists is true, and removes the file otherwise.
-func SetFile(path string, exists bool) error {
+// SetMarkerFile creates an empty marker file if exists is true, and removes the file otherwise.
+func SetMarkerFile(path string, exists bool) error {
 	if exists {
 		return os.WriteFile(path, nil, 0o600)
 	}

@@ -86,7 +86,7 @@ func configStyle(cfg Config) string {
 	if cfg.ConfigStyle != "" {
 		return cfg.ConfigStyle
 	}
-	if !cfg.Has(Documents) {
+	if !cfg.HasChange(Documents) {
 		return StyleLegacy
 	}
 	return StyleDocuments
@@ -100,7 +100,7 @@ func generateBaseDocuments(cfg Config, bundle *secrets.Bundle) ([]confdoc.Docume
 		contract = config.TalosVersionCurrent
 	}
 	input, err := generate.NewInput(cfg.Cluster, cfg.EndpointURL(), strings.TrimPrefix(cfg.KubernetesVersion, "v"),
-		generate.WithSecretsBundle(bundle), generate.WithVersionContract(contract), generate.WithEndpointList(cfg.ControlPlanes()),
+		generate.WithSecretsBundle(bundle), generate.WithVersionContract(contract), generate.WithEndpointList(cfg.ControlPlaneAddrs()),
 		generate.WithInstallDisk(installDisk),
 		generate.WithClusterCNIConfig(&v1alpha1.CNIConfig{CNIName: constants.NoneCNI}),
 		generate.WithInstallImage("ghcr.io/siderolabs/installer:"+cfg.TalosVersion))
@@ -114,8 +114,8 @@ func generateBaseDocuments(cfg Config, bundle *secrets.Bundle) ([]confdoc.Docume
 	return provider.Documents(), nil
 }
 
-// ControlPlanes returns the addresses of the control plane nodes.
-func (c Config) ControlPlanes() (hosts []string) {
+// ControlPlaneAddrs returns the addresses of the control plane nodes.
+func (c Config) ControlPlaneAddrs() (hosts []string) {
 	for _, p := range c.Peers {
 		hosts = append(hosts, p.Addr.String())
 	}

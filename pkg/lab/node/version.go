@@ -55,15 +55,15 @@ func ParseRelease(s string) (Release, error) {
 	return Release{version: version, known: true}, nil
 }
 
-// Has reports whether the node's Talos release includes the change. An invalid version is treated as the
+// HasChange reports whether the node's Talos release includes the change. An invalid version is treated as the
 // newest release.
-func (c Config) Has(change Change) bool {
+func (c Config) HasChange(change Change) bool {
 	r, _ := ParseRelease(c.TalosVersion)
-	return r.Has(change)
+	return r.HasChange(change)
 }
 
-// Has reports whether the release includes the change.
-func (r Release) Has(c Change) bool {
+// HasChange reports whether the release includes the change.
+func (r Release) HasChange(c Change) bool {
 	for _, first := range c {
 		if r.known && r.version.Major == first.Major && r.version.Minor == first.Minor {
 			return r.version.GTE(first)

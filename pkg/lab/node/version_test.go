@@ -32,11 +32,11 @@ func TestReleases(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			for _, v := range slices.Concat(row.with, row.without) {
 				r, err := ParseRelease(v)
-				if want := slices.Contains(row.with, v); err != nil || r.Has(row.change) != want {
-					t.Errorf("%s has the change: %v, %v; want %v", v, r.Has(row.change), err, want)
+				if want := slices.Contains(row.with, v); err != nil || r.HasChange(row.change) != want {
+					t.Errorf("%s has the change: %v, %v; want %v", v, r.HasChange(row.change), err, want)
 				}
 			}
-			if !(Release{}).Has(row.change) {
+			if !(Release{}).HasChange(row.change) {
 				t.Error("the zero Release lacks the change; want it to be the newest")
 			}
 		})

@@ -43,7 +43,7 @@ func runCandidate(data string) int {
 	err := operator.Run(context.Background(), operator.Config{
 		VIP: vip, Link: "eth0", Hostname: named("cp-1"), TTL: ttl, Gate: newGate(), Truth: &journal{},
 		Kernel: &link{wire: &wire{held: map[string]bool{}}, name: "cp-1"}, Log: slog.New(slog.DiscardHandler),
-		Client: func(context.Context) (*clientv3.Client, error) { return etcd.Client(cfg.Files, cfg.Endpoint) },
+		Client: func(context.Context) (*clientv3.Client, error) { return etcd.NewClient(cfg.Files, cfg.Endpoint) },
 	})
 	if err != nil {
 		return 1

@@ -63,7 +63,7 @@ func (o *operator) campaign(ctx context.Context) error {
 	if err := o.Gate.Enter(ctx); err != nil {
 		return fmt.Errorf("wait for preconditions: %w", err)
 	}
-	defer o.cleanup(ctx, "remove the finalizer", o.Gate.Leave)
+	defer o.runCleanupStep(ctx, "remove the finalizer", o.Gate.Leave)
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 
@@ -81,10 +81,10 @@ func (o *operator) campaign(ctx context.Context) error {
 		return fmt.Errorf("etcd session: %w", err)
 	}
 	o.record(truth.LeaseGranted, leaseID(session))
-	defer o.revoke(ctx, session)
+	defer o.revokeLease(ctx, session)
 
 	election := concurrency.NewElection(session, ElectionPrefix(o.VIP))
-	if err := o.resignPrevious(ctx, client, election); err != nil {
+	if err := o.deleteLeftoverLeaderKey(ctx, client, election); err != nil {
 		return err
 	}
 	elected, err := o.awaitElection(ctx, session, election)
@@ -92,15 +92,15 @@ func (o *operator) campaign(ctx context.Context) error {
 		return err
 	}
 	o.record(truth.Elected, election.Key())
-	defer o.cleanup(ctx, "resign", func(ctx context.Context) error {
+	defer o.runCleanupStep(ctx, "resign", func(ctx context.Context) error {
 		return o.deleteKey(ctx, client, election.Key(), election.Rev())
 	})
 	return o.holdVIP(ctx, session, election)
 }
 
-// resignPrevious deletes the leader's election key if the key has this node's hostname. Such a key can be
-// left over from a crash.
-func (o *operator) resignPrevious(ctx context.Context, client *clientv3.Client, election *concurrency.Election) error {
+// deleteLeftoverLeaderKey deletes the leader's election key if the key has this node's hostname. Such a key
+// can be left over from a crash.
+func (o *operator) deleteLeftoverLeaderKey(ctx context.Context, client *clientv3.Client, election *concurrency.Election) error {
 	leader, err := election.Leader(ctx)
 	if errors.Is(err, concurrency.ErrElectionNoLeader) {
 		return nil
@@ -207,9 +207,9 @@ func (o *operator) simulateHCloudCall(ctx context.Context) error {
 	}
 }
 
-// cleanup runs one cleanup step, even if ctx is done. Errors are only logged, so that the remaining steps run
-// when etcd is unreachable.
-func (o *operator) cleanup(ctx context.Context, step string, do func(context.Context) error) {
+// runCleanupStep runs one cleanup step, even if ctx is done. Errors are only logged, so that the remaining
+// steps run when etcd is unreachable.
+func (o *operator) runCleanupStep(ctx context.Context, step string, do func(context.Context) error) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
 	defer cancel()
 	if err := do(ctx); err != nil {
@@ -227,14 +227,14 @@ func (o *operator) deleteKey(ctx context.Context, client *clientv3.Client, key s
 	return err
 }
 
-// revoke revokes the lease, which also deletes any remaining key. Older Talos releases fail to revoke the
+// revokeLease revokes the lease, which also deletes any remaining key. Older Talos releases fail to revoke the
 // lease if ctx is already canceled, and LeavesLease emulates that behavior.
-func (o *operator) revoke(ctx context.Context, session *concurrency.Session) {
+func (o *operator) revokeLease(ctx context.Context, session *concurrency.Session) {
 	if o.LeavesLease && ctx.Err() != nil {
 		session.Orphan()
 		return
 	}
-	o.cleanup(ctx, "revoke the lease", func(ctx context.Context) error {
+	o.runCleanupStep(ctx, "revoke the lease", func(ctx context.Context) error {
 		session.Orphan() // stops the keep-alives
 		_, err := session.Client().Revoke(ctx, session.Lease())
 		if err == nil {

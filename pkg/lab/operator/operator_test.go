@@ -43,7 +43,7 @@ func startEtcd(t *testing.T) server {
 	}
 	loopback := netip.MustParseAddr("127.0.0.1")
 	dir := t.TempDir()
-	files, err := cluster.EtcdFiles(filepath.Join(dir, "pki"), "cp-1", []netip.Addr{loopback})
+	files, err := cluster.WriteEtcdFiles(filepath.Join(dir, "pki"), "cp-1", []netip.Addr{loopback})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -74,7 +74,7 @@ func startEtcd(t *testing.T) server {
 
 func (s server) client(t *testing.T) *clientv3.Client {
 	t.Helper()
-	client, err := etcd.Client(s.files, s.endpoint)
+	client, err := etcd.NewClient(s.files, s.endpoint)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -86,7 +86,7 @@ func (s server) client(t *testing.T) *clientv3.Client {
 func (s server) run(t *testing.T, name string, w *wire, gate operator.Gate, dial func(context.Context) (*clientv3.Client, error), changes ...func(*operator.Config)) *node {
 	t.Helper()
 	if dial == nil {
-		dial = func(context.Context) (*clientv3.Client, error) { return etcd.Client(s.files, s.endpoint) }
+		dial = func(context.Context) (*clientv3.Client, error) { return etcd.NewClient(s.files, s.endpoint) }
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	n := &node{name: name, log: &journal{}, stop: cancel, done: make(chan error, 1)}
@@ -207,7 +207,7 @@ func TestOwnerWithoutLeaseRemovesAddressFirst(t *testing.T) {
 	t.Parallel()
 	s, w := startEtcd(t), newWire(t)
 	cable := newCable(t, s.endpoint)
-	dial := func(context.Context) (*clientv3.Client, error) { return etcd.Client(s.files, cable.endpoint) }
+	dial := func(context.Context) (*clientv3.Client, error) { return etcd.NewClient(s.files, cable.endpoint) }
 	owner := s.run(t, "cp-1", w, newGate(), dial)
 	await(t, "cp-1 owns the VIP", w.ownedBy("cp-1"))
 	successor := s.run(t, "cp-2", w, newGate(), nil)

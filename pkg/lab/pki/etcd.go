@@ -19,10 +19,10 @@ type EtcdFiles struct {
 	ClientKey  string `json:"clientKey"`
 }
 
-// EtcdFiles issues a node's etcd certificates and writes them to dir, creating it if needed. ips must list
+// WriteEtcdFiles issues a node's etcd certificates and writes them to dir, creating it if needed. ips must list
 // the node's addresses, because an etcd member rejects a peer whose certificate does not include the peer's
 // source address.
-func (c *Cluster) EtcdFiles(dir, hostname string, ips []netip.Addr) (EtcdFiles, error) {
+func (c *Cluster) WriteEtcdFiles(dir, hostname string, ips []netip.Addr) (EtcdFiles, error) {
 	authority := c.bundle.Certs.Etcd
 	hosts, addrs := nodeSANs(hostname, ips)
 	// The server certificate also allows client authentication, because etcd's gRPC gateway uses it to
@@ -48,9 +48,9 @@ func (c *Cluster) EtcdFiles(dir, hostname string, ips []netip.Addr) (EtcdFiles, 
 	return files, d.err
 }
 
-// RenewPeer issues a new etcd peer certificate and overwrites the files. A negative ttl yields a certificate
-// that expired that long ago.
-func (c *Cluster) RenewPeer(files EtcdFiles, hostname string, ips []netip.Addr, ttl time.Duration) error {
+// RenewEtcdPeerCertificate issues a new etcd peer certificate and overwrites the files. A negative ttl yields
+// a certificate that expired that long ago.
+func (c *Cluster) RenewEtcdPeerCertificate(files EtcdFiles, hostname string, ips []netip.Addr, ttl time.Duration) error {
 	hosts, addrs := nodeSANs(hostname, ips)
 	peer, err := issue(c.bundle.Certs.Etcd, leaf{commonName: hostname, hosts: hosts, ips: addrs, usage: bothAuth, ttl: ttl})
 	if err != nil {

@@ -34,10 +34,10 @@ type APIServerFiles struct {
 	ClientKey  string `json:"clientKey"`
 }
 
-// APIServerFiles issues a node's kube-apiserver certificates and writes them to dir, which it creates if
+// WriteAPIServerFiles issues a node's kube-apiserver certificates and writes them to dir, which it creates if
 // needed. The serving certificate has the hostname, kubernetes, kubernetes.default, kubernetes.default.svc,
 // localhost, the loopback addresses and ips.
-func (c *Cluster) APIServerFiles(dir, hostname string, ips []netip.Addr) (APIServerFiles, error) {
+func (c *Cluster) WriteAPIServerFiles(dir, hostname string, ips []netip.Addr) (APIServerFiles, error) {
 	authority := c.bundle.Certs.K8s
 	server, err := c.issueAPIServer(hostname, ips)
 	if err != nil {
@@ -56,7 +56,8 @@ func (c *Cluster) APIServerFiles(dir, hostname string, ips []netip.Addr) (APISer
 	return files, d.err
 }
 
-// APIServerCertificate issues the same serving certificate as APIServerFiles, but does not write it to a file.
+// APIServerCertificate issues the same serving certificate as WriteAPIServerFiles, but does not write it to a
+// file.
 func (c *Cluster) APIServerCertificate(hostname string, ips []netip.Addr) (tls.Certificate, error) {
 	pair, err := c.issueAPIServer(hostname, ips)
 	if err != nil {
@@ -85,9 +86,9 @@ func (c *Cluster) KubernetesClientTLS() (*tls.Config, error) {
 	return &tls.Config{MinVersion: tls.VersionTLS12, Certificates: []tls.Certificate{*pair.Certificate}, RootCAs: roots}, err
 }
 
-// ServiceAccountFile writes the cluster's key for service account tokens to dir, which it creates if needed,
+// WriteServiceAccountKey writes the cluster's key for service account tokens to dir, which it creates if needed,
 // and returns the file's path.
-func (c *Cluster) ServiceAccountFile(dir string) (string, error) {
+func (c *Cluster) WriteServiceAccountKey(dir string) (string, error) {
 	d := directory{path: dir}
 	path := d.write("service-account.key", c.bundle.Certs.K8sServiceAccount.Key)
 	return path, d.err

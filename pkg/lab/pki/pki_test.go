@@ -214,11 +214,11 @@ func TestSecretsFile(t *testing.T) {
 func TestNodeCertificates(t *testing.T) {
 	cluster := newCluster(t)
 	dir := t.TempDir()
-	one, err := cluster.APIServerFiles(filepath.Join(dir, "1"), "cp-1", nodeIPs)
+	one, err := cluster.WriteAPIServerFiles(filepath.Join(dir, "1"), "cp-1", nodeIPs)
 	if err != nil {
 		t.Fatal(err)
 	}
-	two, err := cluster.APIServerFiles(filepath.Join(dir, "2"), "cp-2", nodeIPs)
+	two, err := cluster.WriteAPIServerFiles(filepath.Join(dir, "2"), "cp-2", nodeIPs)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -262,7 +262,7 @@ func TestKubeconfigIsForAdministrator(t *testing.T) {
 	if !slices.Contains(pair.Leaf.Subject.Organization, "system:masters") {
 		t.Errorf("kubeconfig's groups = %v; want system:masters", pair.Leaf.Subject.Organization)
 	}
-	files, err := cluster.APIServerFiles(t.TempDir(), "cp-1", nil)
+	files, err := cluster.WriteAPIServerFiles(t.TempDir(), "cp-1", nil)
 	if err != nil {
 		t.Fatal(err)
 	}

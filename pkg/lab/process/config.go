@@ -19,13 +19,13 @@ func WriteConfig(role, path string, cfg any) error {
 	return nil
 }
 
-// Configured writes cfg to path and returns a command that runs this binary in the given role with that
+// CommandWithConfig writes cfg to path and returns a command that runs this binary in the given role with that
 // configuration.
-func Configured(role, path string, cfg any) (*exec.Cmd, error) {
+func CommandWithConfig(role, path string, cfg any) (*exec.Cmd, error) {
 	if err := WriteConfig(role, path, cfg); err != nil {
 		return nil, err
 	}
-	return Self(role, path), nil
+	return NewCommand(role, path), nil
 }
 
 // ReadConfig reads a configuration that WriteConfig wrote. The role is used only in error messages.

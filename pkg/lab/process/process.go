@@ -26,13 +26,13 @@ const (
 	ControlFD = 4 // control socket to the supervisor, inherited only by machine processes
 )
 
-// Self returns a command that runs this binary in the role. The caller sets ExtraFiles and
+// NewCommand returns a command that runs this binary in the role. The caller sets ExtraFiles and
 // namespaces.
-func Self(role string, args ...string) *exec.Cmd {
+func NewCommand(role string, args ...string) *exec.Cmd {
 	cmd := exec.Command("/proc/self/exe", append([]string{Command, role}, args...)...)
 	cmd.Args[0] = "vipctl"
 	return cmd
 }
 
-// Truth returns the inherited event log.
-func Truth() *os.File { return os.NewFile(TruthFD, "truth") }
+// InheritedEventLog returns the inherited event log.
+func InheritedEventLog() *os.File { return os.NewFile(TruthFD, "truth") }

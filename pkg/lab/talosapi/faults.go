@@ -32,33 +32,33 @@ type Faults struct {
 	certificate         atomic.Pointer[tls.Certificate]
 }
 
-// Hang sets whether new and open connections hang, starting at the given stage.
-func (f *Faults) Hang(from Stage, on bool) { f.hang[from].Store(on) }
+// SetHanging sets whether new and open connections hang, starting at the given stage.
+func (f *Faults) SetHanging(from Stage, on bool) { f.hang[from].Store(on) }
 
-// Slow sets whether new and open connections are throttled to four bytes per second, starting at the given
-// stage.
-func (f *Faults) Slow(from Stage, on bool) { f.slow[from].Store(on) }
+// SetThrottled sets whether new and open connections are throttled to four bytes per second, starting at the
+// given stage.
+func (f *Faults) SetThrottled(from Stage, on bool) { f.slow[from].Store(on) }
 
-// Garbage sets whether the API responds with invalid bytes instead of TLS records or, after the handshake,
-// HTTP/2 frames. Connections that were opened before the change are closed on their next use.
-func (f *Faults) Garbage(from Stage, on bool) { f.garbage[from].Store(on) }
+// SetGarbageResponses sets whether the API responds with invalid bytes instead of TLS records or, after the
+// handshake, HTTP/2 frames. Connections that were opened before the change are closed on their next use.
+func (f *Faults) SetGarbageResponses(from Stage, on bool) { f.garbage[from].Store(on) }
 
-// Reset sets whether the API closes connections with a TCP reset.
-func (f *Faults) Reset(on bool) { f.reset.Store(on) }
+// SetConnectionReset sets whether the API closes connections with a TCP reset.
+func (f *Faults) SetConnectionReset(on bool) { f.reset.Store(on) }
 
-// Oversize sets whether every response is padded by 40 MiB, which exceeds the 32 MiB limit of Talos clients
-// (constants.GRPCMaxMessageSize).
-func (f *Faults) Oversize(on bool) { f.oversize.Store(on) }
+// SetOversizeResponses sets whether every response is padded by 40 MiB, which exceeds the 32 MiB limit of
+// Talos clients (constants.GRPCMaxMessageSize).
+func (f *Faults) SetOversizeResponses(on bool) { f.oversize.Store(on) }
 
-// ShowCertificate makes the API present cert on new connections. Passing nil restores the regular
+// OverrideCertificate makes the API present cert on new connections. Passing nil restores the regular
 // certificate.
-func (f *Faults) ShowCertificate(cert *tls.Certificate) { f.certificate.Store(cert) }
+func (f *Faults) OverrideCertificate(cert *tls.Certificate) { f.certificate.Store(cert) }
 
-// ShowsCertificate reports whether ShowCertificate has replaced the regular certificate.
-func (f *Faults) ShowsCertificate() bool { return f.certificate.Load() != nil }
+// HasCertificateOverride reports whether OverrideCertificate has replaced the regular certificate.
+func (f *Faults) HasCertificateOverride() bool { return f.certificate.Load() != nil }
 
-// Listener wraps ln so that the faults apply to its connections.
-func (f *Faults) Listener(ln net.Listener) net.Listener { return &faultyListener{ln, f} }
+// WrapListener wraps ln so that the faults apply to its connections.
+func (f *Faults) WrapListener(ln net.Listener) net.Listener { return &faultyListener{ln, f} }
 
 type faultyListener struct {
 	net.Listener

@@ -56,7 +56,7 @@ func newFaulty(t *testing.T, change func(*Config)) (*fleet, *Faults) {
 		t.Fatal(err)
 	}
 	served := make(chan error, 1)
-	go func() { served <- s.Serve(faults.Listener(ln)) }()
+	go func() { served <- s.Serve(faults.WrapListener(ln)) }()
 	t.Cleanup(func() {
 		s.Stop()
 		if err := <-served; err != nil {
@@ -114,9 +114,9 @@ func TestFaultOnTheWire(t *testing.T) {
 	show := func(cert tls.Certificate) func(bool) {
 		return func(on bool) {
 			if on {
-				faults.ShowCertificate(&cert)
+				faults.OverrideCertificate(&cert)
 			} else {
-				faults.ShowCertificate(nil)
+				faults.OverrideCertificate(nil)
 			}
 		}
 	}
@@ -127,16 +127,16 @@ func TestFaultOnTheWire(t *testing.T) {
 		says string // in the error of a new connection
 		open codes.Code
 	}{
-		{"it hangs before TLS", func(on bool) { faults.Hang(FromAccept, on) }, codes.DeadlineExceeded, "", codes.DeadlineExceeded},
-		{"it hangs after the handshake", func(on bool) { faults.Hang(FromHandshake, on) }, codes.DeadlineExceeded, "", codes.DeadlineExceeded},
-		{"it is slow before TLS", func(on bool) { faults.Slow(FromAccept, on) }, codes.DeadlineExceeded, "", codes.DeadlineExceeded},
-		{"it is slow after the handshake", func(on bool) { faults.Slow(FromHandshake, on) }, codes.DeadlineExceeded, "", codes.DeadlineExceeded},
-		{"it does not speak TLS", func(on bool) { faults.Garbage(FromAccept, on) }, codes.Unavailable, "first record does not look like a TLS handshake", codes.Unavailable},
-		{"it does not speak HTTP/2", func(on bool) { faults.Garbage(FromHandshake, on) }, codes.Unavailable, "server preface", codes.Unavailable},
+		{"it hangs before TLS", func(on bool) { faults.SetHanging(FromAccept, on) }, codes.DeadlineExceeded, "", codes.DeadlineExceeded},
+		{"it hangs after the handshake", func(on bool) { faults.SetHanging(FromHandshake, on) }, codes.DeadlineExceeded, "", codes.DeadlineExceeded},
+		{"it is slow before TLS", func(on bool) { faults.SetThrottled(FromAccept, on) }, codes.DeadlineExceeded, "", codes.DeadlineExceeded},
+		{"it is slow after the handshake", func(on bool) { faults.SetThrottled(FromHandshake, on) }, codes.DeadlineExceeded, "", codes.DeadlineExceeded},
+		{"it does not speak TLS", func(on bool) { faults.SetGarbageResponses(FromAccept, on) }, codes.Unavailable, "first record does not look like a TLS handshake", codes.Unavailable},
+		{"it does not speak HTTP/2", func(on bool) { faults.SetGarbageResponses(FromHandshake, on) }, codes.Unavailable, "server preface", codes.Unavailable},
 		{"its certificate expired", show(expired), codes.Unavailable, "certificate has expired", codes.OK},
 		{"its certificate is from another cluster", show(alien), codes.Unavailable, "certificate signed by unknown authority", codes.OK},
 		{"its certificate has no names", show(nameless), codes.Unavailable, "doesn't contain any IP SANs", codes.OK},
-		{"its answers are too long", faults.Oversize, codes.ResourceExhausted, "received message larger than max (4194", codes.ResourceExhausted},
+		{"its answers are too long", faults.SetOversizeResponses, codes.ResourceExhausted, "received message larger than max (4194", codes.ResourceExhausted},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			open := c.client("127.0.0.1", "os:reader")
@@ -181,7 +181,7 @@ func TestFaultAfterHandshakeKeepsTLS(t *testing.T) {
 		}
 		return tls.Client(conn, &tls.Config{InsecureSkipVerify: true, Certificates: []tls.Certificate{*creds}, NextProtos: []string{"h2"}}).Handshake()
 	}
-	for name, set := range map[string]func(Stage, bool){"Hang": faults.Hang, "Slow": faults.Slow, "Garbage": faults.Garbage} {
+	for name, set := range map[string]func(Stage, bool){"Hang": faults.SetHanging, "Slow": faults.SetThrottled, "Garbage": faults.SetGarbageResponses} {
 		set(FromHandshake, true)
 		if err := handshake(codes.OK); err != nil {
 			t.Errorf("TLS under %s(FromHandshake) = %v; want nil", name, err)
@@ -197,7 +197,7 @@ func TestFaultAfterHandshakeKeepsTLS(t *testing.T) {
 
 func TestReset(t *testing.T) {
 	c, faults := newFaulty(t, nil)
-	faults.Reset(true)
+	faults.SetConnectionReset(true)
 	conn, err := net.Dial("tcp", netip.AddrPortFrom(loopback, c.port).String())
 	if err != nil {
 		t.Fatal(err)
@@ -214,7 +214,7 @@ func TestReset(t *testing.T) {
 
 func TestOversizeResponseIsComplete(t *testing.T) {
 	c, faults := newFaulty(t, nil)
-	faults.Oversize(true)
+	faults.SetOversizeResponses(true)
 	v, err := c.client("127.0.0.1", "os:reader").Version(t.Context(), grpc.MaxCallRecvMsgSize(64<<20))
 	if err != nil {
 		t.Fatal(err)
@@ -229,7 +229,7 @@ func TestTimeReportsSkew(t *testing.T) {
 	c, _ := newFaulty(t, func(cfg *Config) { cfg.Clock = clock })
 	cl := c.client("127.0.0.1", "os:reader")
 	for _, offset := range []time.Duration{0, 90 * time.Second, -2 * time.Minute} {
-		clock.Set(offset)
+		clock.SetOffset(offset)
 		resp, err := cl.Time(t.Context())
 		if err != nil {
 			t.Fatal(err)
@@ -247,7 +247,7 @@ func TestTimeReportsSkew(t *testing.T) {
 	if _, err := cl.TimeCheck(t.Context(), ""); status.Code(err) != codes.InvalidArgument || status.Convert(err).Message() != "ntp server is required" {
 		t.Errorf("TimeCheck(\"\") = %v; want InvalidArgument: ntp server is required", err)
 	}
-	clock.LoseServers(true)
+	clock.SetTimeServersUnreachable(true)
 	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 	defer cancel()
 	if _, err := cl.Time(ctx); status.Code(err) != codes.DeadlineExceeded {
@@ -295,7 +295,7 @@ func TestMaintenanceMode(t *testing.T) {
 
 func TestOversizeResponsesNeedLittleMemory(t *testing.T) {
 	var faults Faults
-	faults.Oversize(true)
+	faults.SetOversizeResponses(true)
 	c := faults.wrapCodec(proxy.Codec())
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)

@@ -43,15 +43,15 @@ type Logs struct {
 // NewLogs returns empty logs.
 func NewLogs() *Logs { return &Logs{kernel: newLineLog(), services: map[string]*lineLog{}} }
 
-// Kernel adds a line to the kernel log in the format that Dmesg returns. Messages that user space writes to
-// /dev/kmsg have the warning level.
-func (l *Logs) Kernel(text string) {
+// AppendKernelLine adds a line to the kernel log in the format that Dmesg returns. Messages that user space
+// writes to /dev/kmsg have the warning level.
+func (l *Logs) AppendKernelLine(text string) {
 	_, _ = fmt.Fprintf(l.kernel, "user: warning: [%s]: %s\n", time.Now().UTC().Format(time.RFC3339Nano), text) // never fails
 }
 
-// Service returns the log of a service or container, which it creates if needed. Each write must consist of
+// ServiceWriter returns the log of a service or container, which it creates if needed. Each write must consist of
 // complete lines.
-func (l *Logs) Service(id string) io.Writer {
+func (l *Logs) ServiceWriter(id string) io.Writer {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.services[id] == nil {
@@ -60,10 +60,10 @@ func (l *Logs) Service(id string) io.Writer {
 	return l.services[id]
 }
 
-// Container creates the log for a new container with a name such as
+// NewContainerWriter creates the log for a new container with a name such as
 // "kube-system/kube-apiserver-cp-1:kube-apiserver:ID". A request without the ID selects the newest
 // container's log. Each write must consist of complete lines.
-func (l *Logs) Container(display string) io.Writer {
+func (l *Logs) NewContainerWriter(display string) io.Writer {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	log := newLineLog()

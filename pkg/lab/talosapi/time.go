@@ -34,14 +34,14 @@ func (c *Clock) Offset() time.Duration {
 	return time.Duration(c.offset.Load())
 }
 
-// Set sets the clock ahead by offset, or behind if offset is negative.
-func (c *Clock) Set(offset time.Duration) { c.offset.Store(int64(offset)) }
+// SetOffset sets the clock ahead by offset, or behind if offset is negative.
+func (c *Clock) SetOffset(offset time.Duration) { c.offset.Store(int64(offset)) }
 
-// LoseServers makes every time server unreachable, or reachable again.
-func (c *Clock) LoseServers(lost bool) { c.noServers.Store(lost) }
+// SetTimeServersUnreachable makes every time server unreachable, or reachable again.
+func (c *Clock) SetTimeServersUnreachable(lost bool) { c.noServers.Store(lost) }
 
-// HasServers reports whether time servers are reachable.
-func (c *Clock) HasServers() bool { return c == nil || !c.noServers.Load() }
+// TimeServersReachable reports whether time servers are reachable.
+func (c *Clock) TimeServersReachable() bool { return c == nil || !c.noServers.Load() }
 
 // timeService compares the node's clock with a time server's clock.
 //
@@ -65,7 +65,7 @@ func (s *timeService) TimeCheck(ctx context.Context, req *timeapi.TimeRequest) (
 	if req.GetServer() == "" {
 		return nil, status.Error(codes.InvalidArgument, "ntp server is required")
 	}
-	if !s.clock.HasServers() {
+	if !s.clock.TimeServersReachable() {
 		select {
 		case <-ctx.Done():
 			return nil, ctx.Err()

@@ -20,14 +20,14 @@ func (s *machineService) Upgrade(_ context.Context, req *machine.UpgradeRequest)
 		return nil, status.Error(codes.InvalidArgument, "the installer image is missing")
 	}
 	message := fmt.Sprintf("the lab simulates the upgrade with a reboot and does not install %s", req.GetImage())
-	s.cfg.Logs.Kernel("[talos] " + message)
+	s.cfg.Logs.AppendKernelLine("[talos] " + message)
 	actor := s.cfg.Sequencer.Reboot(machine.RebootRequest_DEFAULT)
 	return &machine.UpgradeResponse{Messages: []*machine.Upgrade{{Ack: message, ActorId: actor}}}, nil
 }
 
 // Rollback simulates a rollback by rebooting the node.
 func (s *machineService) Rollback(context.Context, *machine.RollbackRequest) (*machine.RollbackResponse, error) {
-	s.cfg.Logs.Kernel("[talos] the lab simulates the rollback with a reboot")
+	s.cfg.Logs.AppendKernelLine("[talos] the lab simulates the rollback with a reboot")
 	s.cfg.Sequencer.Reboot(machine.RebootRequest_DEFAULT)
 	return &machine.RollbackResponse{Messages: []*machine.Rollback{{}}}, nil
 }

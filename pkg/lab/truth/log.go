@@ -53,7 +53,7 @@ func (l *Log) Record(e Event) {
 	if l.onRecord != nil {
 		l.onRecord(e)
 	}
-	l.scheduleSettle()
+	l.scheduleSequencing()
 }
 
 // isDuplicate reports whether an event with the given Once key has already been recorded, and remembers the
@@ -72,20 +72,20 @@ func (l *Log) isDuplicate(once string) bool {
 	return false
 }
 
-// scheduleSettle sets the timer for the oldest waiting event. The caller must hold mu.
-func (l *Log) scheduleSettle() {
+// scheduleSequencing sets the timer for the oldest waiting event. The caller must hold mu.
+func (l *Log) scheduleSequencing() {
 	if len(l.waiting) == 0 {
 		return
 	}
 	due := max(0, l.waiting[0].At+HoldBack-Now())
 	if l.timer == nil {
-		l.timer = time.AfterFunc(due, l.settle)
+		l.timer = time.AfterFunc(due, l.assignSequenceNumbers)
 	}
 	l.timer.Reset(due)
 }
 
-// settle assigns sequence numbers to the events that are older than HoldBack.
-func (l *Log) settle() {
+// assignSequenceNumbers assigns sequence numbers to the events that are older than HoldBack.
+func (l *Log) assignSequenceNumbers() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	due, n := Now()-HoldBack, 0
@@ -105,7 +105,7 @@ func (l *Log) settle() {
 		close(l.more)
 		l.more = nil
 	}
-	l.scheduleSettle()
+	l.scheduleSequencing()
 }
 
 // ReadLines records the events that Writers wrote to r, until EOF. It ignores lines that are not events.
@@ -132,16 +132,16 @@ func (l *Log) Events() []Event {
 	return all
 }
 
-// Settled returns a copy of all events that occurred before the call, in timestamp order and with sequence
+// SettledEvents returns a copy of all events that occurred before the call, in timestamp order and with sequence
 // numbers. It first waits for HoldBack, or until ctx is done.
-func (l *Log) Settled(ctx context.Context) []Event {
+func (l *Log) SettledEvents(ctx context.Context) []Event {
 	timer := time.NewTimer(HoldBack)
 	defer timer.Stop()
 	select {
 	case <-ctx.Done():
 	case <-timer.C:
 	}
-	l.settle() // the Log's own timer can expire a little later than this one
+	l.assignSequenceNumbers() // the Log's own timer can expire a little later than this one
 	return slices.DeleteFunc(l.Events(), func(e Event) bool { return e.Seq == 0 })
 }
 

@@ -71,7 +71,7 @@ func TestLogMarksLateEvents(t *testing.T) {
 	var l Log
 	now := Now()
 	l.Record(Event{At: now, Kind: LinkCut})
-	if got := l.Settled(t.Context()); len(got) != 1 || got[0].Seq != 1 {
+	if got := l.SettledEvents(t.Context()); len(got) != 1 || got[0].Seq != 1 {
 		t.Fatalf("Settled() = %v; want the event with its number", got)
 	}
 	l.Record(Event{At: now - 1, Kind: PowerOff}) // for example because its process was frozen
@@ -79,7 +79,7 @@ func TestLogMarksLateEvents(t *testing.T) {
 	if e := got[1]; e.Kind != PowerOff || e.Seq != 2 || !e.Late {
 		t.Errorf("followed %+v last; want the event before it, marked late", e)
 	}
-	if got := at(l.Settled(t.Context())); !slices.Equal(got, []time.Duration{now - 1, now}) {
+	if got := at(l.SettledEvents(t.Context())); !slices.Equal(got, []time.Duration{now - 1, now}) {
 		t.Errorf("Settled() at %v; want them sorted by time nevertheless", got)
 	}
 }

@@ -57,9 +57,9 @@ func newKubeClient(servers []string, config func() (*tls.Config, error)) *kubeCl
 	return c
 }
 
-// kubeServers returns the addresses of the API servers that the node's kubelet connects to.
-func kubeServers(cfg node.Config) (servers []string) {
-	hosts := cfg.ControlPlanes()
+// apiServerAddresses returns the addresses of the API servers that the node's kubelet connects to.
+func apiServerAddresses(cfg node.Config) (servers []string) {
+	hosts := cfg.ControlPlaneAddrs()
 	switch {
 	case cfg.NoKubePrism && cfg.Worker:
 		return []string{strings.TrimPrefix(cfg.EndpointURL(), "https://")}

@@ -14,13 +14,13 @@ import (
 // Faults returns the faults of the kubelet and its pods, by name.
 func (k *Kubelet) Faults() map[string]node.Fault {
 	return map[string]node.Fault{
-		"agent-kill":        node.Either(k.killAgent),
-		"apiserver-absent":  node.Toggle(k.removeAPIServer),
-		"apiserver-hang":    node.Toggle(k.hangAPIServer),
-		"apiserver-kill":    node.Either(k.killAPIServer),
-		"apiserver-unready": node.Either(k.setAPIServerUnready),
-		"kubelet-stop":      node.Toggle(k.setCrashed).ForWorkers(),
-		"node-ip-vip":       node.Either(k.useVIPAsNodeIP).ForWorkers(),
+		"agent-kill":        node.NewFault(k.killAgent),
+		"apiserver-absent":  node.NewToggleFault(k.setAPIServerRemoved),
+		"apiserver-hang":    node.NewToggleFault(k.setAPIServerHanging),
+		"apiserver-kill":    node.NewFault(k.killAPIServer),
+		"apiserver-unready": node.NewFault(k.setAPIServerUnready),
+		"kubelet-stop":      node.NewToggleFault(k.setCrashed).ForWorkers(),
+		"node-ip-vip":       node.NewFault(k.useVIPAsNodeIP).ForWorkers(),
 	}
 }
 
@@ -30,7 +30,7 @@ func setKilled(u *services.Unit, on bool, args node.FaultArgs) error {
 	if on {
 		u.Kill(!args.Flag("once"))
 	} else {
-		u.Hold(false)
+		u.SetHeldDown(false)
 	}
 	return nil
 }
@@ -53,15 +53,15 @@ func (k *Kubelet) killAgent(on bool, args node.FaultArgs) error {
 // restarted, or resumed by undoing the freeze fault.
 const hangInterval = 500 * time.Millisecond
 
-// hangAPIServer pauses or resumes the kube-apiserver. The kernel keeps accepting connections for the paused
+// setAPIServerHanging pauses or resumes the kube-apiserver. The kernel keeps accepting connections for the paused
 // process.
-func (k *Kubelet) hangAPIServer(on bool) {
+func (k *Kubelet) setAPIServerHanging(on bool) {
 	if !on {
-		k.APIServer.Steady()
+		k.APIServer.StopPausing()
 		return
 	}
-	_ = k.APIServer.Signal(syscall.SIGSTOP) // if the process is not running, Stutter stops it later
-	k.APIServer.Stutter(hangInterval, hangInterval)
+	_ = k.APIServer.Signal(syscall.SIGSTOP) // if the process is not running, PausePeriodically stops it later
+	k.APIServer.PausePeriodically(hangInterval, hangInterval)
 }
 
 // unreadyMarkerPath returns the path of the marker file that keeps the kube-apiserver unready, even across
@@ -72,7 +72,7 @@ func (k *Kubelet) setAPIServerUnready(on bool, _ node.FaultArgs) error {
 	if k.Config.KubeAPIServer != "" {
 		return errors.New("this fault is not supported with a real kube-apiserver (--kube-apiserver)")
 	}
-	return node.SetFile(k.unreadyMarkerPath(), on)
+	return node.SetMarkerFile(k.unreadyMarkerPath(), on)
 }
 
 // useVIPAsNodeIP makes the kubelet use the VIP as the node's address. On Talos, this change would also

@@ -36,8 +36,8 @@ func (k *Kubelet) apiserverCommand() (*exec.Cmd, error) {
 	}
 	return apiserver.Command(apiserver.Config{
 		Node: k.Config.Name, Files: k.files.APIServer, Etcd: k.files.Etcd, KubernetesVersion: k.Config.KubernetesVersion,
-		Advertise: k.Config.APIServer(), EtcdEndpoint: etcd.ClientURL(k.Config.EtcdLocal()),
-		UnreadyFile: k.unreadyMarkerPath(), OpenHealth: k.Config.Has(node.OpenHealth),
+		Advertise: k.Config.APIServerAddr(), EtcdEndpoint: etcd.ClientURL(k.Config.EtcdLoopbackAddr()),
+		UnreadyFile: k.unreadyMarkerPath(), OpenHealth: k.Config.HasChange(node.OpenHealth),
 	}, k.Config.Path("apiserver.json"))
 }
 
@@ -48,7 +48,7 @@ func realAPIServerCommand(cfg node.Config, s pki.NodeFiles) (*exec.Cmd, error) {
 		return nil, err
 	}
 	args := append(resources.APIServerArgs(cfg, cfg.Addr.Addr().String()),
-		"--authorization-mode=Node,RBAC", "--etcd-servers="+etcd.ClientURL(cfg.EtcdLocal()), "--etcd-cafile="+s.Etcd.CA,
+		"--authorization-mode=Node,RBAC", "--etcd-servers="+etcd.ClientURL(cfg.EtcdLoopbackAddr()), "--etcd-cafile="+s.Etcd.CA,
 		"--etcd-certfile="+s.Etcd.ClientCert, "--etcd-keyfile="+s.Etcd.ClientKey,
 		"--client-ca-file="+s.APIServer.CA, "--tls-cert-file="+s.APIServer.Cert, "--tls-private-key-file="+s.APIServer.Key,
 		"--service-account-key-file="+s.ServiceAccount, "--service-account-signing-key-file="+s.ServiceAccount,
@@ -78,9 +78,9 @@ func writeAdmissionConfig(cfg node.Config, cluster *pki.Cluster) (path string, e
 	return path, os.WriteFile(path, data, 0o600)
 }
 
-// recordListening returns start and exit hooks for a real kube-apiserver. The hooks record an event when the
+// newListeningHooks returns start and exit hooks for a real kube-apiserver. The hooks record an event when the
 // server starts listening.
-func recordListening(ctx context.Context, cfg node.Config, rec truth.Recorder) (up func(), down func(wanted bool)) {
+func newListeningHooks(ctx context.Context, cfg node.Config, rec truth.Recorder) (up func(), down func(wanted bool)) {
 	var stop context.CancelFunc
 	up = func() {
 		var run context.Context
@@ -91,7 +91,7 @@ func recordListening(ctx context.Context, cfg node.Config, rec truth.Recorder) (
 }
 
 func awaitListening(ctx context.Context, cfg node.Config, rec truth.Recorder) {
-	addr := cfg.APIServer().String()
+	addr := cfg.APIServerAddr().String()
 	for background.Pause(ctx, listenPollInterval) {
 		conn, err := net.DialTimeout("tcp", addr, listenPollInterval)
 		if err == nil {
@@ -104,7 +104,7 @@ func awaitListening(ctx context.Context, cfg node.Config, rec truth.Recorder) {
 
 // readinessProbe returns a function that probes the kube-apiserver's /readyz endpoint.
 func readinessProbe(cfg node.Config, files pki.APIServerFiles) func(context.Context) error {
-	url := "https://" + cfg.APIServer().String() + "/readyz"
+	url := "https://" + cfg.APIServerAddr().String() + "/readyz"
 	client := sync.OnceValues(func() (*http.Client, error) {
 		tls, err := files.ClientTLS()
 		return &http.Client{Transport: &http.Transport{TLSClientConfig: tls}}, err

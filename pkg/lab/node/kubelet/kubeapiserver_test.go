@@ -19,9 +19,9 @@ func (r recorder) Record(e truth.Event) { r <- e }
 
 func TestRecordListening(t *testing.T) {
 	cfg := node.Config{Addr: netip.MustParsePrefix("127.0.77.1/8")}
-	addr := cfg.APIServer().String()
+	addr := cfg.APIServerAddr().String()
 	events := make(recorder, 1)
-	up, down := recordListening(t.Context(), cfg, events)
+	up, down := newListeningHooks(t.Context(), cfg, events)
 	up()
 	down(true) // it died before it listened
 	ln, err := net.Listen("tcp", addr)

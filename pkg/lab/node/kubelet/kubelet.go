@@ -49,7 +49,7 @@ type Kubelet struct {
 	APIServer, agent *services.Unit
 	// APIServerReady queries /readyz on the local kube-apiserver. Tests replace it.
 	APIServerReady func(context.Context) error
-	// kubernetes is the Kubernetes API client. It is nil until Connect is called.
+	// kubernetes is the Kubernetes API client. It is nil until ConfigureClients is called.
 	kubernetes *kubeClient
 
 	PodRefresh  time.Duration              // interval between pod status updates; shorter in tests
@@ -78,24 +78,24 @@ func New(r *services.Runtime, bootID string, etcd *services.Unit) *Kubelet {
 		if err != nil {
 			return nil, err
 		}
-		return k.Launch(cmd, k.Journal.Logs.Container(k.apiserverPod().displayName(nth)))
+		return k.Launch(cmd, k.Journal.Logs.NewContainerWriter(k.apiserverPod().displayName(nth)))
 	})
 	k.agent = r.NewUnit("agent", containerRestartDelay, func(nth int) (services.Proc, error) {
-		return k.Launch(k.agentCommand(), k.Journal.Logs.Container(k.agentPod().displayName(nth)))
+		return k.Launch(k.agentCommand(), k.Journal.Logs.NewContainerWriter(k.agentPod().displayName(nth)))
 	})
 	return k
 }
 
-// Connect provides the certificates that the kubelet uses to connect to Kubernetes.
-func (k *Kubelet) Connect(files pki.NodeFiles) {
+// ConfigureClients sets up the Kubernetes client and the readiness probe with the given certificates.
+func (k *Kubelet) ConfigureClients(files pki.NodeFiles) {
 	k.files, k.APIServerReady = files, readinessProbe(k.Config, files.APIServer)
-	k.kubernetes = newKubeClient(kubeServers(k.Config), files.Cluster.KubernetesClientTLS)
+	k.kubernetes = newKubeClient(apiServerAddresses(k.Config), files.Cluster.KubernetesClientTLS)
 }
 
 // Run runs the pods' processes and publishes the pod statuses until ctx is done.
 func (k *Kubelet) Run(ctx context.Context) {
 	if k.Config.KubeAPIServer != "" {
-		k.APIServer.Up, k.APIServer.Down = recordListening(ctx, k.Config, k.Truth)
+		k.APIServer.Up, k.APIServer.Down = newListeningHooks(ctx, k.Config, k.Truth)
 	}
 	var wg sync.WaitGroup
 	wg.Go(func() { k.APIServer.Run(ctx) })
@@ -136,9 +136,9 @@ func (k *Kubelet) Start() {
 	go k.probeAPIServer(ctx)
 }
 
-// EtcdStarted notifies the kubelet that etcd has started. As on Talos, the kube-apiserver static pod starts
+// NotifyEtcdStarted notifies the kubelet that etcd has started. As on Talos, the kube-apiserver static pod starts
 // only after etcd.
-func (k *Kubelet) EtcdStarted() {
+func (k *Kubelet) NotifyEtcdStarted() {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.startAPIServer()
@@ -147,7 +147,7 @@ func (k *Kubelet) EtcdStarted() {
 // startAPIServer starts the kube-apiserver if it should run. The caller holds mu.
 func (k *Kubelet) startAPIServer() {
 	if k.running && !k.absent && k.etcd.IsWanted() {
-		k.APIServer.Want()
+		k.APIServer.RequestStart()
 	}
 }
 
@@ -157,7 +157,7 @@ func (k *Kubelet) startAgent() {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if k.running && k.Config.Agent != "" && !k.Config.Worker && !k.agent.IsWanted() {
-		k.agent.Want()
+		k.agent.RequestStart()
 	}
 }
 
@@ -235,7 +235,7 @@ func (k *Kubelet) StaticPodStatus(name string) *k8s.StaticPodStatus {
 func (k *Kubelet) podStatus(container string, ready bool) map[string]any {
 	status := map[string]any{"name": container, "ready": ready}
 	if container == k8s.APIServerID {
-		c, err := k.readContainer()
+		c, err := k.readContainerState()
 		if err != nil {
 			k.Log.Printf("failed to read the kube-apiserver container state: %v", err)
 		}
@@ -266,7 +266,7 @@ func (k *Kubelet) publishNodeStatus() {
 
 // ShutDown stops the kubelet, vipctl's agent and the kube-apiserver.
 func (k *Kubelet) ShutDown(ctx context.Context) {
-	k.reportShutdown(ctx)
+	k.markNodeNotReady(ctx)
 	k.Stop()
 	k.agent.Stop()
 	k.APIServer.Stop()
@@ -296,8 +296,8 @@ func (k *Kubelet) reportCrash() {
 		"Error running Containerd(kubelet), going to restart forever: task \"kubelet\" failed: exit code 1", services.Unknown)
 }
 
-// removeAPIServer removes the kube-apiserver's static pod, or restores it.
-func (k *Kubelet) removeAPIServer(on bool) {
+// setAPIServerRemoved removes the kube-apiserver's static pod, or restores it.
+func (k *Kubelet) setAPIServerRemoved(on bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.absent = on

@@ -56,7 +56,7 @@ func (p podProcess) displayName(n int) string {
 // containers returns the pod's entries in containerd: the sandbox, the previous container, which the kubelet
 // retains, and the current container.
 func (p podProcess) containers() (all []*machineapi.ContainerInfo) {
-	last, running, pid := p.unit.Last()
+	last, running, pid := p.unit.ProcessStatus()
 	if last == 0 {
 		return nil
 	}
@@ -87,12 +87,12 @@ type podContainer struct {
 	Before    map[string]any `json:",omitempty"` // last termination state, in the Kubernetes format
 }
 
-// ContainerFile returns the path of the file that stores the kube-apiserver container's state.
-func (k *Kubelet) ContainerFile() string { return k.Config.Path("apiserver-container.json") }
+// ContainerStatePath returns the path of the file that stores the kube-apiserver container's state.
+func (k *Kubelet) ContainerStatePath() string { return k.Config.Path("apiserver-container.json") }
 
-// readContainer reads the container's state. It returns the zero value if the container has never run.
-func (k *Kubelet) readContainer() (c podContainer, err error) {
-	data, err := os.ReadFile(k.ContainerFile())
+// readContainerState reads the container's state. It returns the zero value if the container has never run.
+func (k *Kubelet) readContainerState() (c podContainer, err error) {
+	data, err := os.ReadFile(k.ContainerStatePath())
 	if errors.Is(err, fs.ErrNotExist) {
 		return c, nil
 	}
@@ -102,19 +102,19 @@ func (k *Kubelet) readContainer() (c podContainer, err error) {
 	return c, err
 }
 
-func (k *Kubelet) writeContainer(c podContainer) error {
+func (k *Kubelet) writeContainerState(c podContainer) error {
 	data, err := json.Marshal(c)
 	if err != nil {
 		return err
 	}
-	return os.WriteFile(k.ContainerFile(), data, 0o600)
+	return os.WriteFile(k.ContainerStatePath(), data, 0o600)
 }
 
 // recordContainerStart records that the container is running, along with how the previous container
 // terminated. After a node crash, containerd cannot determine the cause and records exit code 255 with the
 // reason Unknown (v2.1 internal/cri/server/restart.go).
 func (k *Kubelet) recordContainerStart(now time.Time) error {
-	previous, err := k.readContainer()
+	previous, err := k.readContainerState()
 	if err != nil {
 		return err
 	}
@@ -133,15 +133,15 @@ func (k *Kubelet) recordContainerStart(now time.Time) error {
 		current.Restarts = previous.Restarts + 1
 		current.Before = map[string]any{"exitCode": code, "reason": reason, "startedAt": previous.StartedAt.UTC().Format(time.RFC3339), "finishedAt": ended.UTC().Format(time.RFC3339)}
 	}
-	return k.writeContainer(current)
+	return k.writeContainerState(current)
 }
 
 // recordContainerStop records that the container was stopped gracefully.
 func (k *Kubelet) recordContainerStop(now time.Time) error {
-	c, err := k.readContainer()
+	c, err := k.readContainerState()
 	if err != nil || c.StartedAt.IsZero() {
 		return err
 	}
 	c.StoppedAt = now
-	return k.writeContainer(c)
+	return k.writeContainerState(c)
 }

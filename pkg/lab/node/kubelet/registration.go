@@ -56,7 +56,7 @@ func (k *Kubelet) register(ctx context.Context) {
 	r := &registration{k: k, pods: map[string]bool{}}
 	refused := ""
 	for wait := time.Duration(0); background.Pause(ctx, wait); {
-		err := r.report(ctx)
+		err := r.syncNodeAndPods(ctx)
 		if wait = registerPoll; err != nil {
 			wait = registerRetry
 		} else {
@@ -69,11 +69,11 @@ func (k *Kubelet) register(ctx context.Context) {
 	}
 }
 
-// report updates the Node object and its lease if the lease is due for renewal or the node IP has changed. It
-// also updates the mirror pods whose readiness has changed.
-func (r *registration) report(ctx context.Context) error {
+// syncNodeAndPods updates the Node object and its lease if the lease is due for renewal or the node IP has
+// changed. It also updates the mirror pods whose readiness has changed.
+func (r *registration) syncNodeAndPods(ctx context.Context) error {
 	if address := r.k.nodeIP(); time.Since(r.renewed) >= leaseRenewEvery || r.address != address {
-		if err := errors.Join(r.k.reportNode(ctx, address), r.k.renewLease(ctx)); err != nil {
+		if err := errors.Join(r.k.applyReadyNode(ctx, address), r.k.renewLease(ctx)); err != nil {
 			return err
 		}
 		r.renewed, r.address = time.Now(), address
@@ -86,7 +86,7 @@ func (r *registration) report(ctx context.Context) error {
 		if was, reported := r.pods[name]; reported && was == ready {
 			continue
 		}
-		if err := r.k.reportPod(ctx, name, ready); err != nil {
+		if err := r.k.applyMirrorPod(ctx, name, ready); err != nil {
 			return err
 		}
 		r.pods[name] = ready
@@ -94,8 +94,8 @@ func (r *registration) report(ctx context.Context) error {
 	return nil
 }
 
-// apply creates or updates an object. The status subresource is updated in a separate request.
-func apply[T any, P interface {
+// applyObject creates or updates an object. The status subresource is updated in a separate request.
+func applyObject[T any, P interface {
 	*T
 	metav1.Object
 }](ctx context.Context, c *kubeClient, collection, name string, change func(P)) error {
@@ -117,10 +117,10 @@ func apply[T any, P interface {
 	return c.do(ctx, http.MethodPut, path+"/status", &updated, nil)
 }
 
-// reportNode creates or updates the Node object and marks the node as ready. It also uncordons the node if a
+// applyReadyNode creates or updates the Node object and marks the node as ready. It also uncordons the node if a
 // previous shutdown cordoned it.
-func (k *Kubelet) reportNode(ctx context.Context, address netip.Addr) error {
-	return apply(ctx, k.kubernetes, nodesPath, k.Config.Name, func(n *corev1.Node) {
+func (k *Kubelet) applyReadyNode(ctx context.Context, address netip.Addr) error {
+	return applyObject(ctx, k.kubernetes, nodesPath, k.Config.Name, func(n *corev1.Node) {
 		if n.Labels == nil {
 			n.Labels = map[string]string{}
 		}
@@ -135,19 +135,19 @@ func (k *Kubelet) reportNode(ctx context.Context, address netip.Addr) error {
 		n.Status.Addresses = []corev1.NodeAddress{
 			{Type: corev1.NodeInternalIP, Address: address.String()}, {Type: corev1.NodeHostName, Address: k.Config.Name},
 		}
-		systemUUID, _ := k.Config.Hardware()
+		systemUUID, _ := k.Config.HardwareIDs()
 		kernel, _ := os.ReadFile("/proc/sys/kernel/osrelease") // on failure, the kernel version is reported as empty
 		n.Status.NodeInfo = corev1.NodeSystemInfo{
 			MachineID: k.Config.NodeID(), SystemUUID: systemUUID, BootID: k.bootID, KubeletVersion: k.Config.KubernetesVersion,
 			OSImage: "Talos (" + k.Config.TalosVersion + ")", OperatingSystem: "linux", Architecture: runtime.GOARCH,
 			KernelVersion: strings.TrimSpace(string(kernel)), ContainerRuntimeVersion: "containerd://2.1.4",
 		}
-		setReady(n, corev1.ConditionTrue, "KubeletReady", "kubelet is posting ready status")
+		setReadyCondition(n, corev1.ConditionTrue, "KubeletReady", "kubelet is posting ready status")
 	})
 }
 
-// setReady sets the node's Ready condition.
-func setReady(n *corev1.Node, status corev1.ConditionStatus, reason, message string) {
+// setReadyCondition sets the node's Ready condition.
+func setReadyCondition(n *corev1.Node, status corev1.ConditionStatus, reason, message string) {
 	now := metav1.Now()
 	ready := corev1.NodeCondition{Type: corev1.NodeReady, Status: status, Reason: reason, Message: message, LastHeartbeatTime: now, LastTransitionTime: now}
 	for _, c := range n.Status.Conditions {
@@ -175,14 +175,14 @@ func (k *Kubelet) renewLease(ctx context.Context) error {
 	return k.kubernetes.do(ctx, http.MethodPut, path, &lease, nil)
 }
 
-// reportPod creates or updates the mirror pod that represents a static pod in Kubernetes.
-func (k *Kubelet) reportPod(ctx context.Context, name string, ready bool) error {
+// applyMirrorPod creates or updates the mirror pod that represents a static pod in Kubernetes.
+func (k *Kubelet) applyMirrorPod(ctx context.Context, name string, ready bool) error {
 	condition := corev1.ConditionFalse
 	if ready {
 		condition = corev1.ConditionTrue
 	}
 	addr := k.Config.Addr.Addr().String()
-	return apply(ctx, k.kubernetes, podsPath, name+"-"+k.Config.Name, func(p *corev1.Pod) {
+	return applyObject(ctx, k.kubernetes, podsPath, name+"-"+k.Config.Name, func(p *corev1.Pod) {
 		p.Namespace, p.Labels = metav1.NamespaceSystem, map[string]string{"k8s-app": name}
 		p.Annotations = map[string]string{corev1.MirrorPodAnnotationKey: "talos", "kubernetes.io/config.hash": k.bootID}
 		if p.Spec.NodeName == "" {
@@ -212,10 +212,10 @@ func (k *Kubelet) Cordon(ctx context.Context) {
 	})
 }
 
-// reportShutdown reports the node as not ready (Kubernetes v1.36 pkg/kubelet/nodestatus/setters.go).
-func (k *Kubelet) reportShutdown(ctx context.Context) {
+// markNodeNotReady reports the node as not ready (Kubernetes v1.36 pkg/kubelet/nodestatus/setters.go).
+func (k *Kubelet) markNodeNotReady(ctx context.Context) {
 	k.updateNode(ctx, finalReportTimeout, func(n *corev1.Node) {
-		setReady(n, corev1.ConditionFalse, "KubeletNotReady", "node is shutting down")
+		setReadyCondition(n, corev1.ConditionFalse, "KubeletNotReady", "node is shutting down")
 	})
 }
 
@@ -226,7 +226,7 @@ func (k *Kubelet) updateNode(ctx context.Context, timeout time.Duration, change 
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	for apply(ctx, k.kubernetes, nodesPath, k.Config.Name, change) != nil && background.Pause(ctx, registerRetry) {
+	for applyObject(ctx, k.kubernetes, nodesPath, k.Config.Name, change) != nil && background.Pause(ctx, registerRetry) {
 	}
 }
 
@@ -256,8 +256,8 @@ func (c *kubeClient) monitorNodes(ctx context.Context) {
 			if renewed == nil || (known.at.Equal(renewed) && time.Since(known.seen) <= nodeMonitorGracePeriod) {
 				continue
 			}
-			if known.at.Equal(renewed) && apply(ctx, c, nodesPath, lease.Name, func(n *corev1.Node) {
-				setReady(n, corev1.ConditionUnknown, "NodeStatusUnknown", "Kubelet stopped posting node status.")
+			if known.at.Equal(renewed) && applyObject(ctx, c, nodesPath, lease.Name, func(n *corev1.Node) {
+				setReadyCondition(n, corev1.ConditionUnknown, "NodeStatusUnknown", "Kubelet stopped posting node status.")
 			}) != nil {
 				continue // retried in the next iteration
 			}

@@ -35,8 +35,8 @@ func TestMachineStatusFollowsTheStaticPods(t *testing.T) {
 		list.Start(id)
 	}
 	k := New(&services.Runtime{Config: cfg, State: s, Services: list}, "one", nil)
-	status.Enter(runtime.MachineStageRunning)
-	go status.Follow(t.Context())
+	status.SetStage(runtime.MachineStageRunning)
+	go status.WatchReadiness(t.Context())
 	unmet := func() []runtime.UnmetCondition {
 		r, err := safe.StateGet[*runtime.MachineStatus](t.Context(), s, runtime.NewMachineStatus().Metadata())
 		if err != nil {

@@ -56,7 +56,7 @@ func (a *apiService) setRefused(on bool) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.refused = on
-	a.faults.Reset(on)
+	a.faults.SetConnectionReset(on)
 	if on {
 		a.closePort()
 	}
@@ -93,7 +93,7 @@ func newAPIListener(server, proxy *tls.Config, member *clientv3.Client, local fu
 			NoLeaderAfter: noLeaderAfter,
 			Hostname:      os.Hostname, TalosVersion: m.Config.TalosVersion, Started: m.boot.Started, BootTime: m.boot.Time, BootID: m.boot.ID,
 			State: m.State, Events: m.events, Logs: m.Journal.Logs, Sequencer: m, Services: apiServices{m}, Containers: m.kubelet.Containers, Dir: m.Config.Dir,
-			Etcd: member, EtcdCluster: func() (*clientv3.Client, error) { return m.etcd.Client(true) }, Capture: capturePackets,
+			Etcd: member, EtcdCluster: func() (*clientv3.Client, error) { return m.etcd.NewClusterClient(true) }, Capture: capturePackets,
 			Kubeconfig: func() ([]byte, error) { return m.secrets.Cluster.Kubeconfig(m.Config.Cluster, m.Config.EndpointURL()) }, ServerTLS: server, ProxyTLS: proxy,
 			Talosconfig: func(role string, ttl time.Duration) ([]byte, error) {
 				return m.secrets.Cluster.Talosconfig(m.Config.Cluster, []string{m.Config.Addr.Addr().String()}, nil, role, ttl)
@@ -117,7 +117,7 @@ func newAPIListener(server, proxy *tls.Config, member *clientv3.Client, local fu
 		}
 		m.Truth.Record(truth.Event{Kind: truth.Listening, Detail: netip.AddrPortFrom(m.Config.Addr.Addr(), talosapi.Port).String()})
 		go func() {
-			if err := s.Serve(m.api.faults.Listener(ln)); err != nil {
+			if err := s.Serve(m.api.faults.WrapListener(ln)); err != nil {
 				m.Log.Printf("failed to serve the Talos API: %v", err)
 			}
 		}()

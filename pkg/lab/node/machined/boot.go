@@ -73,13 +73,13 @@ func (m *machine) runBootSequence(ctx context.Context) {
 
 // publishConfigResources publishes the resources that are derived from the machine configuration.
 func (m *machine) publishConfigResources() {
-	m.State.PublishCommon(node.MachineType(m.Config.Worker), m.boot.ID, m.clock.HasServers())
+	m.State.PublishBaseResources(node.MachineType(m.Config.Worker), m.boot.ID, m.clock.TimeServersReachable())
 	m.kubelet.PublishNodeIP()
-	m.State.PublishConfigured(m.etcd.Advertised())
+	m.State.PublishConfigResources(m.etcd.AdvertisedAddrs())
 	if m.secrets == nil { // machines in unit tests have no secrets
 		return
 	}
-	err := m.State.ForwardIPv4()
+	err := m.State.EnableIPv4Forwarding()
 	asWritten := m.Config
 	asWritten.VIPs = m.configuredVIPs
 	cfg, configErr := node.MachineConfig(asWritten, m.secrets.Cluster.Bundle())
@@ -100,7 +100,7 @@ func (m *machine) awaitBooted(ctx context.Context) error {
 	if !m.Config.Worker {
 		ready := func(r resource.Resource) (bool, error) {
 			pod, ok := r.(*k8s.StaticPodStatus)
-			return ok && services.PodReady(pod), nil
+			return ok && services.IsPodReady(pod), nil
 		}
 		if _, err := m.State.WatchFor(ctx, m.kubelet.StaticPodStatus(k8s.APIServerID).Metadata(), state.WithCondition(ready)); err != nil {
 			return err
@@ -120,7 +120,7 @@ const timeServerPollInterval = 100 * time.Millisecond
 // awaitTimeSync waits until the node's time is synchronized, which Talos requires before starting etcd or the
 // kubelet. It returns false if ctx is done first.
 func (m *machine) awaitTimeSync(ctx context.Context) bool {
-	if m.clock.HasServers() {
+	if m.clock.TimeServersReachable() {
 		return true
 	}
 	for _, id := range []string{"etcd", "kubelet"} {
@@ -128,12 +128,12 @@ func (m *machine) awaitTimeSync(ctx context.Context) bool {
 			m.Services.Set(id, machineapi.ServiceStateEvent_WAITING, "Waiting for time sync", services.Unknown)
 		}
 	}
-	for !m.clock.HasServers() {
+	for !m.clock.TimeServersReachable() {
 		if !background.Pause(ctx, timeServerPollInterval) {
 			return false
 		}
 	}
-	m.State.PublishTime(true)
+	m.State.PublishTimeStatus(true)
 	m.status.Update()
 	return true
 }
@@ -155,6 +155,6 @@ func (m *machine) startAllServices(ctx context.Context) {
 	m.kubelet.Start()
 	m.operators.start()
 	if !m.Config.Worker {
-		_, _ = m.State.WatchFor(ctx, v1alpha1.NewService("etcd").Metadata(), state.WithCondition(isEtcdHealthy)) // fails only if ctx is canceled or the watch ends
+		_, _ = m.State.WatchFor(ctx, v1alpha1.NewService("etcd").Metadata(), state.WithCondition(isEtcdHealthy)) // also returns if ctx is canceled
 	}
 }

@@ -60,7 +60,7 @@ func (m *machine) writeAPIServerFiles(cluster *pki.Cluster, addrs []netip.Addr) 
 	if endpoint, err := netip.ParseAddr(m.Config.EndpointHost()); err == nil && !slices.Contains(addrs, endpoint) {
 		addrs = append(slices.Clone(addrs), endpoint)
 	}
-	return cluster.APIServerFiles(m.Config.Path("pki", "apiserver"), m.Config.Name, addrs)
+	return cluster.WriteAPIServerFiles(m.Config.Path("pki", "apiserver"), m.Config.Name, addrs)
 }
 
 // renewCertificates reissues the node's server certificates. addrs lists every address that the node has had

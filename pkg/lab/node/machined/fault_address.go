@@ -44,10 +44,12 @@ func (f *faultInjector) addressFault(inject, undo func(netip.Addr) error) node.F
 // hostPrefix returns the VIP as a /32 or /128 prefix, the form in which VIP operators assign it.
 func hostPrefix(vip netip.Addr) netip.Prefix { return netip.PrefixFrom(vip, vip.BitLen()) }
 
-// addLeftover assigns the VIP without sending a gratuitous ARP or publishing an address spec.
-func (f *faultInjector) addLeftover(vip netip.Addr) error { return f.addAddress(hostPrefix(vip)) }
+// addLeftoverVIP assigns the VIP without sending a gratuitous ARP or publishing an address spec.
+func (f *faultInjector) addLeftoverVIP(vip netip.Addr) error { return f.addAddress(hostPrefix(vip)) }
 
-func (f *faultInjector) removeLeftover(vip netip.Addr) error { return f.removeAddress(hostPrefix(vip)) }
+func (f *faultInjector) removeLeftoverVIP(vip netip.Addr) error {
+	return f.removeAddress(hostPrefix(vip))
+}
 
 // addSecondOwner makes the node act like an elected VIP owner. It adds the address, publishes the address
 // specs and sends a gratuitous ARP.
@@ -55,11 +57,11 @@ func (f *faultInjector) addSecondOwner(vip netip.Addr) error {
 	if err := f.addAddress(hostPrefix(vip)); err != nil {
 		return err
 	}
-	f.m.State.PublishAddressSpec(f.m.Config.LinkOf(vip), hostPrefix(vip), network.ConfigOperator)
+	f.m.State.PublishAddressSpec(f.m.Config.LinkForAddr(vip), hostPrefix(vip), network.ConfigOperator)
 	if !vip.Is4() {
 		return nil
 	}
-	k := operator.NewKernel(f.m.Config.LinkOf(vip), false)
+	k := operator.NewKernel(f.m.Config.LinkForAddr(vip), false)
 	if err := k.AddAddress(hostPrefix(vip)); err != nil && !errors.Is(err, fs.ErrExist) { // makes k look up the interface for Announce
 		return err
 	}
@@ -72,7 +74,7 @@ func (f *faultInjector) addSecondOwner(vip netip.Addr) error {
 
 func (f *faultInjector) removeSecondOwner(vip netip.Addr) error {
 	if !f.m.owned.has(hostPrefix(vip)) {
-		f.m.State.DropAddressSpec(f.m.Config.LinkOf(vip), hostPrefix(vip), network.ConfigOperator)
+		f.m.State.DropAddressSpec(f.m.Config.LinkForAddr(vip), hostPrefix(vip), network.ConfigOperator)
 	}
 	return f.removeAddress(hostPrefix(vip))
 }
@@ -82,7 +84,7 @@ func (f *faultInjector) removeSecondOwner(vip netip.Addr) error {
 func (f *faultInjector) staticPrefix(vip netip.Addr) netip.Prefix {
 	for _, l := range f.m.Config.AllLinks() {
 		for _, p := range l.Addrs {
-			if l.Name == f.m.Config.LinkOf(vip) && p.Addr().BitLen() == vip.BitLen() {
+			if l.Name == f.m.Config.LinkForAddr(vip) && p.Addr().BitLen() == vip.BitLen() {
 				return netip.PrefixFrom(vip, p.Bits())
 			}
 		}
@@ -90,16 +92,16 @@ func (f *faultInjector) staticPrefix(vip netip.Addr) netip.Prefix {
 	return hostPrefix(vip)
 }
 
-func (f *faultInjector) addStatic(vip netip.Addr) error {
+func (f *faultInjector) addStaticVIP(vip netip.Addr) error {
 	err := f.addAddress(f.staticPrefix(vip))
 	if err == nil {
-		f.m.State.PublishAddressSpec(f.m.Config.LinkOf(vip), f.staticPrefix(vip), network.ConfigMachineConfiguration)
+		f.m.State.PublishAddressSpec(f.m.Config.LinkForAddr(vip), f.staticPrefix(vip), network.ConfigMachineConfiguration)
 	}
 	return err
 }
 
-func (f *faultInjector) removeStatic(vip netip.Addr) error {
-	f.m.State.DropAddressSpec(f.m.Config.LinkOf(vip), f.staticPrefix(vip), network.ConfigMachineConfiguration)
+func (f *faultInjector) removeStaticVIP(vip netip.Addr) error {
+	f.m.State.DropAddressSpec(f.m.Config.LinkForAddr(vip), f.staticPrefix(vip), network.ConfigMachineConfiguration)
 	return f.removeAddress(f.staticPrefix(vip))
 }
 
@@ -122,13 +124,13 @@ func (f *faultInjector) removeAddress(prefix netip.Prefix) error {
 }
 
 func (f *faultInjector) applyAddressChange(prefix netip.Prefix, kind truth.Kind, do func(netlink.Link, *netlink.Addr) error, done error) error {
-	name := f.m.Config.LinkOf(prefix.Addr())
+	name := f.m.Config.LinkForAddr(prefix.Addr())
 	link, err := netlink.LinkByName(name)
 	if err != nil {
 		return fmt.Errorf("link %s: %w", name, err)
 	}
 	at := truth.Now()
-	err = do(link, netns.Address(prefix))
+	err = do(link, netns.ToNetlinkAddr(prefix))
 	if kind == truth.AddressAdded {
 		at = truth.Now()
 	}
@@ -162,7 +164,7 @@ func (f *faultInjector) setWrongLink(on bool, _ node.FaultArgs) error {
 	if f.m.GoingDown() {
 		return errShuttingDown
 	}
-	err := node.SetFile(wrongLinkMarkerPath(f.m.Config.Dir), on)
+	err := node.SetMarkerFile(wrongLinkMarkerPath(f.m.Config.Dir), on)
 	if err == nil {
 		f.m.Reboot(machineapi.RebootRequest_DEFAULT)
 	}
@@ -172,18 +174,18 @@ func (f *faultInjector) setWrongLink(on bool, _ node.FaultArgs) error {
 // changeAddress replaces the node's primary address. As on Talos, etcd advertises the new address, while
 // kube-apiserver keeps advertising the old address.
 func (f *faultInjector) changeAddress(ctx context.Context, _ node.FaultArgs) error {
-	now := f.m.Config.Moved()
+	now := f.m.Config.ReplacementAddr()
 	if err := f.replaceAddress(f.m.Config.Addr, now); err != nil {
 		return err
 	}
-	return f.m.etcd.Move(ctx, new(now.Addr()))
+	return f.m.etcd.SetPeerAddress(ctx, new(now.Addr()))
 }
 
 func (f *faultInjector) restoreAddress(ctx context.Context, _ node.FaultArgs) error {
-	if err := f.replaceAddress(f.m.Config.Moved(), f.m.Config.Addr); err != nil {
+	if err := f.replaceAddress(f.m.Config.ReplacementAddr(), f.m.Config.Addr); err != nil {
 		return err
 	}
-	return f.m.etcd.Move(ctx, nil)
+	return f.m.etcd.SetPeerAddress(ctx, nil)
 }
 
 // replaceAddress replaces an address on the primary interface. It then restores the default routes, which the
@@ -193,10 +195,10 @@ func (f *faultInjector) replaceAddress(old, now netip.Prefix) error {
 	if err != nil {
 		return fmt.Errorf("link %s: %w", f.m.Config.Link, err)
 	}
-	if err := netlink.AddrDel(link, netns.Address(old)); err != nil && !errors.Is(err, unix.EADDRNOTAVAIL) {
+	if err := netlink.AddrDel(link, netns.ToNetlinkAddr(old)); err != nil && !errors.Is(err, unix.EADDRNOTAVAIL) {
 		return fmt.Errorf("remove %v: %w", old, err)
 	}
-	if err := netlink.AddrAdd(link, netns.Address(now)); err != nil && !errors.Is(err, unix.EEXIST) {
+	if err := netlink.AddrAdd(link, netns.ToNetlinkAddr(now)); err != nil && !errors.Is(err, unix.EEXIST) {
 		return fmt.Errorf("add %v: %w", now, err)
 	}
 	return addDefaultRoutes(f.m.Config)
@@ -223,7 +225,7 @@ func (f *faultInjector) duplicateHostname(_ context.Context, args node.FaultArgs
 	return f.setHostname(name)
 }
 
-func (f *faultInjector) rename(_ context.Context, args node.FaultArgs) error {
+func (f *faultInjector) changeHostname(_ context.Context, args node.FaultArgs) error {
 	return f.setHostname(cmp.Or(args["to"], f.m.Config.Name+"-renamed"))
 }
 

@@ -29,28 +29,28 @@ func (f *faultInjector) faultsByName() map[string]node.Fault {
 	all := map[string]node.Fault{
 		"duplicate-hostname": {Inject: f.duplicateHostname, Undo: f.restoreHostname, OnWorkers: true},
 		"ghost":              {Inject: f.addStaleKey, Undo: f.removeStaleKey},
-		"leftover-vip":       f.addressFault(f.addLeftover, f.removeLeftover),
+		"leftover-vip":       f.addressFault(f.addLeftoverVIP, f.removeLeftoverVIP),
 		"new-address":        {Inject: f.changeAddress, Undo: f.restoreAddress},
-		"rename":             {Inject: f.rename, Undo: f.restoreHostname, OnWorkers: true},
+		"rename":             {Inject: f.changeHostname, Undo: f.restoreHostname, OnWorkers: true},
 		"split-brain":        f.addressFault(f.addSecondOwner, f.removeSecondOwner),
-		"static-vip":         f.addressFault(f.addStatic, f.removeStatic),
-		"wrong-link":         node.Either(f.setWrongLink),
+		"static-vip":         f.addressFault(f.addStaticVIP, f.removeStaticVIP),
+		"wrong-link":         node.NewFault(f.setWrongLink),
 	}
 	maps.Copy(all, f.m.etcd.Faults())
 	maps.Copy(all, f.m.kubelet.Faults())
 	api := f.m.api.faults
 	for name, fault := range map[string]node.Fault{
-		"api-hang":         f.connectionFault(api.Hang),
-		"api-garbage":      f.connectionFault(api.Garbage),
-		"api-drip":         f.connectionFault(api.Slow),
-		"api-refuse":       node.Either(func(on bool, _ node.FaultArgs) error { return f.m.api.setRefused(on) }),
-		"api-oversize":     node.Toggle(api.Oversize),
+		"api-hang":         f.connectionFault(api.SetHanging),
+		"api-garbage":      f.connectionFault(api.SetGarbageResponses),
+		"api-drip":         f.connectionFault(api.SetThrottled),
+		"api-refuse":       node.NewFault(func(on bool, _ node.FaultArgs) error { return f.m.api.setRefused(on) }),
+		"api-oversize":     node.NewToggleFault(api.SetOversizeResponses),
 		"api-expired-cert": f.certificateFault(-24*time.Hour, false, f.m.Config.Name),
 		"api-foreign-cert": f.certificateFault(time.Hour, true, f.m.Config.Name),
 		"api-wrong-name":   f.certificateFault(time.Hour, false, ""),
-		"clock-skew":       node.Either(f.setClockSkew),
-		"no-time-server":   node.Either(f.setTimeServersUnreachable),
-		faultMaintenance:   node.Either(func(on bool, _ node.FaultArgs) error { return f.setMaintenance(on) }),
+		"clock-skew":       node.NewFault(f.setClockSkew),
+		"no-time-server":   node.NewFault(f.setTimeServersUnreachable),
+		faultMaintenance:   node.NewFault(func(on bool, _ node.FaultArgs) error { return f.setMaintenance(on) }),
 	} {
 		fault.Always = true
 		all[name] = fault
@@ -84,7 +84,7 @@ func (f *faultInjector) handleOrder(o node.Order) error {
 // connectionFault returns a fault that affects Talos API connections, starting at the stage that the "after"
 // argument selects.
 func (f *faultInjector) connectionFault(set func(talosapi.Stage, bool)) node.Fault {
-	return node.Either(func(on bool, args node.FaultArgs) error {
+	return node.NewFault(func(on bool, args node.FaultArgs) error {
 		from := talosapi.FromAccept
 		if args["after"] == "handshake" {
 			from = talosapi.FromHandshake
@@ -98,19 +98,19 @@ func (f *faultInjector) connectionFault(set func(talosapi.Stage, bool)) node.Fau
 // issueInvalidCertificate for the parameters.
 func (f *faultInjector) certificateFault(ttl time.Duration, foreign bool, hostname string) node.Fault {
 	api := f.m.api.faults
-	return node.Either(func(on bool, _ node.FaultArgs) error {
+	return node.NewFault(func(on bool, _ node.FaultArgs) error {
 		switch {
 		case !on:
-			api.ShowCertificate(nil)
+			api.OverrideCertificate(nil)
 			return nil
 		case f.m.maintenance:
 			return errInMaintenance
-		case api.ShowsCertificate():
+		case api.HasCertificateOverride():
 			return errors.New("another Talos API certificate fault is already active on the node")
 		}
 		cert, err := f.m.issueInvalidCertificate(ttl, foreign, hostname)
 		if err == nil {
-			api.ShowCertificate(&cert)
+			api.OverrideCertificate(&cert)
 		}
 		return err
 	})
@@ -126,7 +126,7 @@ func (f *faultInjector) setClockSkew(on bool, args node.FaultArgs) error {
 	case err != nil || offset == 0:
 		return fmt.Errorf("invalid offset %q: must be a duration such as 90s or -2m", args["offset"])
 	}
-	f.m.clock.Set(offset)
+	f.m.clock.SetOffset(offset)
 	return nil
 }
 
@@ -136,6 +136,6 @@ func noTimeServerMarkerPath(dir string) string { return filepath.Join(dir, "no-t
 // setTimeServersUnreachable makes the node's time servers unreachable, or reachable again. Services are not
 // affected until the next boot, which waits for time synchronization.
 func (f *faultInjector) setTimeServersUnreachable(on bool, _ node.FaultArgs) error {
-	f.m.clock.LoseServers(on)
-	return node.SetFile(noTimeServerMarkerPath(f.m.Config.Dir), on)
+	f.m.clock.SetTimeServersUnreachable(on)
+	return node.SetMarkerFile(noTimeServerMarkerPath(f.m.Config.Dir), on)
 }

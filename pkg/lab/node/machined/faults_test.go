@@ -69,7 +69,7 @@ func startJob(t *testing.T, delay time.Duration) (*services.Unit, <-chan *job) {
 	var running sync.WaitGroup
 	running.Go(func() { u.Run(ctx) })
 	t.Cleanup(func() { cancel(); running.Wait() })
-	u.Want()
+	u.RequestStart()
 	return u, jobs
 }
 

@@ -33,7 +33,7 @@ func (m *machine) forceReboot(ctx context.Context) {
 	m.Services.Stop("machined")
 	var wg sync.WaitGroup
 	wg.Go(func() {
-		m.etcd.ShowStopping() // makes the VIP operators release their VIPs
+		m.etcd.MarkStopping() // makes the VIP operators release their VIPs
 		if !m.boot.LosesRace {
 			ctx, cancel := context.WithTimeout(ctx, services.KillAfter)
 			defer cancel()

@@ -76,16 +76,16 @@ func sendFromVIPs(ctx context.Context, cfg node.Config) {
 		for _, vip := range cfg.VIPs {
 			for _, l := range cfg.AllLinks() {
 				if l.Name == vip.Link && vip.Addr.Is4() {
-					sendFrom(vip.Addr, l.Addrs[0])
+					sendPacketFrom(vip.Addr, l.Addrs[0])
 				}
 			}
 		}
 	}
 }
 
-// sendFrom sends a packet from addr to an unused address in the subnet. It does nothing if addr is not
+// sendPacketFrom sends a packet from addr to an unused address in the subnet. It does nothing if addr is not
 // assigned to the node.
-func sendFrom(addr netip.Addr, network netip.Prefix) {
+func sendPacketFrom(addr netip.Addr, network netip.Prefix) {
 	const discard = 9
 	unused := network.Masked().Addr().As4()
 	unused[3] = 254

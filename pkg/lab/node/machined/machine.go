@@ -65,7 +65,7 @@ func newMachine(cfg node.Config, rec truth.Recorder, logger *log.Logger, mark bo
 	if err != nil {
 		return nil, err
 	}
-	if node.HasFile(wrongLinkMarkerPath(cfg.Dir)) {
+	if node.MarkerFileExists(wrongLinkMarkerPath(cfg.Dir)) {
 		cfg.VIPs = withMissingLink(cfg.VIPs)
 	}
 	journal, err := services.NewJournal(cfg, logger.Writer())
@@ -73,11 +73,11 @@ func newMachine(cfg node.Config, rec truth.Recorder, logger *log.Logger, mark bo
 		return nil, err
 	}
 	clock := &talosapi.Clock{}
-	clock.Set(cfg.Clock)
-	clock.LoseServers(node.HasFile(noTimeServerMarkerPath(cfg.Dir)))
-	r := &services.Runtime{Config: cfg.Resolved(), Truth: rec, Log: logger, Journal: journal}
+	clock.SetOffset(cfg.Clock)
+	clock.SetTimeServersUnreachable(node.MarkerFileExists(noTimeServerMarkerPath(cfg.Dir)))
+	r := &services.Runtime{Config: cfg.WithResolvedVIPLinks(), Truth: rec, Log: logger, Journal: journal}
 	m := &machine{
-		Runtime: r, configuredVIPs: cfg.VIPs, boot: mark, clock: clock, maintenance: node.HasFile(maintenanceMarkerPath(cfg.Dir)),
+		Runtime: r, configuredVIPs: cfg.VIPs, boot: mark, clock: clock, maintenance: node.MarkerFileExists(maintenanceMarkerPath(cfg.Dir)),
 		events: talosapi.NewEventLog(clock), owned: ownedVIPs{addrs: map[string][]netip.Prefix{}}, exit: make(chan int, 1),
 	}
 	m.State = &resources.Store{State: st, Config: m.Config, Log: logger, Maintenance: m.maintenance}
@@ -86,7 +86,7 @@ func newMachine(cfg node.Config, rec truth.Recorder, logger *log.Logger, mark bo
 	m.GoingDown = m.sequencer.isShuttingDown
 	m.etcd = member.New(r)
 	m.kubelet = kubelet.New(r, mark.ID, m.etcd.Process)
-	m.etcd.Started = m.kubelet.EtcdStarted
+	m.etcd.Started = m.kubelet.NotifyEtcdStarted
 	m.operators = &operatorManager{m: m}
 	m.api = &apiService{m: m, faults: &talosapi.Faults{}}
 	return m, nil
@@ -98,7 +98,7 @@ func (m *machine) run(ctx context.Context) int {
 	var wg sync.WaitGroup
 	wg.Go(func() { m.etcd.Process.Run(ctx) })
 	wg.Go(func() { m.kubelet.Run(ctx) })
-	wg.Go(func() { m.status.Follow(ctx) })
+	wg.Go(func() { m.status.WatchReadiness(ctx) })
 	wg.Go(func() { m.runBootSequence(ctx) })
 	if m.Config.VIPTraffic {
 		wg.Go(func() { sendFromVIPs(ctx, m.Config) })

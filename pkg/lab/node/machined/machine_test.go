@@ -114,7 +114,7 @@ func switchOn(t *testing.T, config string, secrets *pki.Cluster) *powered {
 	if err != nil {
 		t.Fatal(err)
 	}
-	p.cmd = process.Self(process.Machine, config)
+	p.cmd = process.NewCommand(process.Machine, config)
 	p.cmd.ExtraFiles = []*os.File{w, theirs}
 	p.cmd.Stderr = os.Stderr
 	p.cmd.SysProcAttr = &syscall.SysProcAttr{

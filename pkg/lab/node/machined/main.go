@@ -49,7 +49,7 @@ func powerOn(configPath string, logger *log.Logger) (int, error) {
 	if err != nil {
 		return 1, err
 	}
-	truthLog := process.Truth()
+	truthLog := process.InheritedEventLog()
 	unix.CloseOnExec(process.TruthFD) // child processes receive it explicitly through ExtraFiles
 	rec := truth.NewWriter(cfg.Name, truthLog)
 	ctl, err := newControlConn(os.NewFile(process.ControlFD, "control"))
@@ -93,7 +93,7 @@ func (m *machine) startAndRun(ctl *controlConn, truthLog *os.File) (int, error) 
 			m.requestExit(1)
 		}
 	}
-	go run(func() error { return addresses.FollowKernel(ctx) })
+	go run(func() error { return addresses.WatchKernelState(ctx) })
 	go run(func() error { return ctl.serve((&faultInjector{m: m}).handleOrder) })
 	return m.run(ctx), nil
 }
@@ -107,21 +107,23 @@ func (m *machine) setUpConfiguredNode(ctx context.Context, truthLog *os.File, ad
 	m.secrets = secrets
 	var member *clientv3.Client
 	if !m.Config.Worker {
-		if member, err = etcd.Client(secrets.Etcd, etcd.ClientURL(m.Config.EtcdLocal())); err != nil {
+		if member, err = etcd.NewClient(secrets.Etcd, etcd.ClientURL(m.Config.EtcdLoopbackAddr())); err != nil {
 			return err
 		}
 	}
-	m.Launch = func(cmd *exec.Cmd, log io.Writer) (services.Proc, error) { return m.Journal.Start(cmd, log, truthLog) }
-	m.etcd.Connect(secrets.Etcd, member)
-	m.etcd.RenewPeer = func(ttl time.Duration) error {
-		return secrets.Cluster.RenewPeer(secrets.Etcd, m.Config.Name, m.Config.Addrs(), ttl)
+	m.Launch = func(cmd *exec.Cmd, log io.Writer) (services.Proc, error) {
+		return m.Journal.StartProcess(cmd, log, truthLog)
 	}
-	m.kubelet.Connect(secrets.NodeFiles)
+	m.etcd.ConfigureClient(secrets.Etcd, member)
+	m.etcd.RenewPeer = func(ttl time.Duration) error {
+		return secrets.Cluster.RenewEtcdPeerCertificate(secrets.Etcd, m.Config.Name, m.Config.Addrs(), ttl)
+	}
+	m.kubelet.ConfigureClients(secrets.NodeFiles)
 	m.deps.operator = func(ctx context.Context, vip int) error {
 		return operator.Run(ctx, m.operatorConfig(m.Config.VIPs[vip]))
 	}
 	m.deps.listen = newAPIListener(secrets.server, secrets.proxy, member, addresses.Has)
-	go m.State.Discover(ctx, secrets.proxy)
+	go m.State.DiscoverPeers(ctx, secrets.proxy)
 	return nil
 }
 
@@ -173,7 +175,7 @@ func (m *machine) issueCertificates() (*secretFiles, error) {
 	if m.Config.Worker {
 		return s, nil
 	}
-	if s.Etcd, err = cluster.EtcdFiles(m.Config.Path("pki", "etcd"), m.Config.Name, append(own, m.Config.Moved().Addr())); err != nil {
+	if s.Etcd, err = cluster.WriteEtcdFiles(m.Config.Path("pki", "etcd"), m.Config.Name, append(own, m.Config.ReplacementAddr().Addr())); err != nil {
 		return nil, fmt.Errorf("etcd certificates: %w", err)
 	}
 	if m.Config.Agent != "" {
@@ -184,7 +186,7 @@ func (m *machine) issueCertificates() (*secretFiles, error) {
 	if s.APIServer, err = m.writeAPIServerFiles(cluster, own); err != nil {
 		return nil, fmt.Errorf("kube-apiserver certificates: %w", err)
 	}
-	if s.ServiceAccount, err = cluster.ServiceAccountFile(m.Config.Path("pki", "apiserver")); err != nil {
+	if s.ServiceAccount, err = cluster.WriteServiceAccountKey(m.Config.Path("pki", "apiserver")); err != nil {
 		return nil, fmt.Errorf("service account key: %w", err)
 	}
 	return s, nil

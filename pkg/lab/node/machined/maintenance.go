@@ -33,7 +33,7 @@ func (f *faultInjector) setMaintenance(on bool) error {
 	if on && down {
 		return errShuttingDown
 	}
-	if err := node.SetFile(maintenanceMarkerPath(f.m.Config.Dir), on); err != nil {
+	if err := node.SetMarkerFile(maintenanceMarkerPath(f.m.Config.Dir), on); err != nil {
 		return err
 	}
 	switch {
@@ -72,7 +72,7 @@ func (m *machine) setUpMaintenanceNode(_ context.Context, _ *os.File, addresses 
 // loadConfig task blocks while it waits for a configuration (Talos v1.13.9
 // internal/app/machined/pkg/controllers/config/acquire.go).
 func (m *machine) runMaintenanceSequence(ctx context.Context) {
-	m.State.PublishCommon(machinetype.TypeUnknown, m.boot.ID, m.clock.HasServers())
+	m.State.PublishBaseResources(machinetype.TypeUnknown, m.boot.ID, m.clock.TimeServersReachable())
 	m.sequencer.run(ctx, sequence{name: "initialize", stage: runtime.MachineStageBooting, phases: []phase{
 		singleTask("earlyServices", "startMachined", func(context.Context) {
 			for _, id := range []string{"udevd", "machined", "containerd"} {
@@ -80,7 +80,7 @@ func (m *machine) runMaintenanceSequence(ctx context.Context) {
 			}
 		}),
 		singleTask("config", "loadConfig", func(ctx context.Context) {
-			m.status.Enter(runtime.MachineStageMaintenance)
+			m.status.SetStage(runtime.MachineStageMaintenance)
 			m.api.start()
 			<-ctx.Done()
 		}),

@@ -74,7 +74,7 @@ func TestMaintenanceEnds(t *testing.T) {
 					t.Errorf("the machine had a service %s; want nothing like that in maintenance", service.GetId())
 				}
 			}
-			if hidden, want := node.HasFile(maintenanceMarkerPath(m.Config.Dir)), !strings.Contains(tt.name, "undone"); hidden != want {
+			if hidden, want := node.MarkerFileExists(maintenanceMarkerPath(m.Config.Dir)), !strings.Contains(tt.name, "undone"); hidden != want {
 				t.Errorf("its configuration is hidden afterwards: %v; want %v", hidden, want)
 			}
 		})
@@ -105,7 +105,7 @@ func TestMaintenanceStartsWithReboot(t *testing.T) {
 	if code := <-exit; code != node.ExitReboot || !d.has("vip released") {
 		t.Errorf("exit code = %d, VIP released: %v; want %d, true", code, d.has("vip released"), node.ExitReboot)
 	}
-	if !node.HasFile(maintenanceMarkerPath(m.Config.Dir)) {
+	if !node.MarkerFileExists(maintenanceMarkerPath(m.Config.Dir)) {
 		t.Error("its configuration is not hidden")
 	}
 }

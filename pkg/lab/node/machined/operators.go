@@ -123,7 +123,7 @@ func (m *machine) operatorConfig(vip node.VIP) operator.Config {
 	return operator.Config{
 		VIP: vip.Addr, Link: vip.Link, Hostname: os.Hostname, TTL: m.Config.LeaseTTL, HCloudCall: m.Config.HCloudCall,
 		Client: func(context.Context) (*clientv3.Client, error) {
-			client, err := etcd.Client(m.secrets.Etcd, etcd.ClientURL(m.Config.EtcdLocal()))
+			client, err := etcd.NewClient(m.secrets.Etcd, etcd.ClientURL(m.Config.EtcdLoopbackAddr()))
 			if err == nil {
 				m.operatorClients.set(vip, client)
 				client.KV, client.Lease = stoppableKV{client.KV, m}, stoppableLease{client.Lease, m}
@@ -132,9 +132,9 @@ func (m *machine) operatorConfig(vip node.VIP) operator.Config {
 		},
 		Gate:        &gate{state: m.State, finalizer: "vip/" + vip.Link},
 		Truth:       m.Truth,
-		Kernel:      &addressController{Kernel: operator.NewKernel(vip.Link, !m.Config.Has(node.NoBroadcast)), m: m, link: vip.Link},
-		LeavesLease: !m.Config.Has(node.RevokesLease),
-		Log:         m.Journal.Controller(resources.OperatorSpecOwner).With("operator", "vip"),
+		Kernel:      &addressController{Kernel: operator.NewKernel(vip.Link, !m.Config.HasChange(node.NoBroadcast)), m: m, link: vip.Link},
+		LeavesLease: !m.Config.HasChange(node.RevokesLease),
+		Log:         m.Journal.ControllerLogger(resources.OperatorSpecOwner).With("operator", "vip"),
 	}
 }
 
@@ -186,7 +186,7 @@ func (c *addressController) Announce(ip netip.Addr) error {
 }
 
 func (c *addressController) log(message, address string) {
-	c.m.Journal.Controller("network.AddressSpecController").Info(message, "address", address, "link", c.link)
+	c.m.Journal.ControllerLogger("network.AddressSpecController").Info(message, "address", address, "link", c.link)
 }
 
 // ownedVIPs tracks the addresses that the node's VIP operators have assigned.

@@ -113,7 +113,7 @@ func (q *sequencer) run(ctx context.Context, s sequence, actor string) {
 	q.journal.Printf("%s sequence: %d phase(s)", s.name, len(s.phases))
 	began := time.Now()
 	emit(machineapi.SequenceEvent_START, 0, "")
-	q.status.Enter(s.stage)
+	q.status.SetStage(s.stage)
 	for i, p := range s.phases {
 		q.truth.Record(truth.Event{Kind: truth.PhaseStart, Detail: p.name})
 		q.journal.Printf("phase %s (%d/%d): %d tasks(s)", p.name, i+1, len(s.phases), len(p.tasks))
@@ -138,6 +138,6 @@ func (q *sequencer) run(ctx context.Context, s sequence, actor string) {
 	q.journal.Printf("%s sequence: done: %s", s.name, time.Since(began))
 	emit(machineapi.SequenceEvent_STOP, 0, "")
 	if s.after != runtime.MachineStageUnknown {
-		q.status.Enter(s.after)
+		q.status.SetStage(s.after)
 	}
 }

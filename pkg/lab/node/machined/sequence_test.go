@@ -103,7 +103,7 @@ func TestKubeletRestartReleasesVIPOnly(t *testing.T) {
 func TestExitedProcessesAreRestarted(t *testing.T) {
 	m, d, _ := newFake(t, nil)
 	eventually(t, "a booted machine with the VIP", func() bool { return d.has("booted ") && d.has("vip taken") })
-	m.kubelet.APIServer.Hold(true)
+	m.kubelet.APIServer.SetHeldDown(true)
 	eventually(t, "the exit of the apiserver", func() bool { return d.has("process-killed apiserver") })
 	if d.has("vip released") {
 		t.Error("VIP released when the apiserver was killed; want it kept")
@@ -114,7 +114,7 @@ func TestExitedProcessesAreRestarted(t *testing.T) {
 	if got := starts(); got != 1 {
 		t.Errorf("apiserver started %d times while held down; want 1", got)
 	}
-	m.kubelet.APIServer.Hold(false)
+	m.kubelet.APIServer.SetHeldDown(false)
 	eventually(t, "the restart of the apiserver", func() bool { return starts() == 2 })
 }
 

@@ -27,7 +27,7 @@ const flushTime = 20 * time.Millisecond
 
 // Reboot starts the reboot sequence and returns its actor ID.
 func (m *machine) Reboot(mode machineapi.RebootRequest_Mode) string {
-	if mode == machineapi.RebootRequest_FORCE && !m.Config.Has(node.Force) {
+	if mode == machineapi.RebootRequest_FORCE && !m.Config.HasChange(node.Force) {
 		mode = machineapi.RebootRequest_DEFAULT
 	}
 	s := sequence{
@@ -37,7 +37,7 @@ func (m *machine) Reboot(mode machineapi.RebootRequest_Mode) string {
 	if mode == machineapi.RebootRequest_FORCE {
 		s.phases = []phase{singleTask("reboot", "reboot", m.forceReboot)}
 	} else {
-		s.phases = append(m.stopPhases(mode != machineapi.RebootRequest_POWERCYCLE), singleTask("reboot", "reboot", func(context.Context) { m.requestExit(node.ExitReboot) }))
+		s.phases = append(m.gracefulStopPhases(mode != machineapi.RebootRequest_POWERCYCLE), singleTask("reboot", "reboot", func(context.Context) { m.requestExit(node.ExitReboot) }))
 	}
 	return m.startSequence(s)
 }
@@ -49,7 +49,7 @@ func (m *machine) Shutdown(force bool) string {
 	if !force {
 		phases = append(phases, singleTask("drain", "cordonAndDrainNode", m.kubelet.Cordon))
 	}
-	phases = append(phases, m.stopPhases(false)...)
+	phases = append(phases, m.gracefulStopPhases(false)...)
 	phases = append(phases, singleTask("shutdown", "shutdown", func(context.Context) { m.requestExit(node.ExitPowerOff) }))
 	return m.startSequence(sequence{
 		name: "shutdown", stage: runtime.MachineStageShuttingDown, down: true, phases: phases,
@@ -60,13 +60,13 @@ func (m *machine) Shutdown(force bool) string {
 // Reset wipes the etcd data and reboots, like a Talos reset of the EPHEMERAL partition. If graceful is true,
 // the node leaves the etcd cluster first.
 func (m *machine) Reset(graceful bool) string {
-	phases := m.stopPhases(false)
+	phases := m.gracefulStopPhases(false)
 	if graceful {
 		phases = slices.Insert(phases, 2, singleTask("leave", "leaveEtcd", m.leaveEtcd))
 	}
 	phases = append(phases,
 		singleTask("resetSystemDisk", "resetSystemDiskSpec", func(context.Context) {
-			if err := errors.Join(member.EmptyEtcd(m.Config.Dir), os.RemoveAll(m.kubelet.ContainerFile())); err != nil {
+			if err := errors.Join(member.WipeEtcdData(m.Config.Dir), os.RemoveAll(m.kubelet.ContainerStatePath())); err != nil {
 				m.Log.Printf("wipe: %v", err)
 			}
 		}),
@@ -100,16 +100,16 @@ func (m *machine) startSequence(s sequence) (actor string) {
 	return actor
 }
 
-// stopPhases returns all but the last phase of a graceful reboot or shutdown (Talos v1.13.9
+// gracefulStopPhases returns all but the last phase of a graceful reboot or shutdown (Talos v1.13.9
 // internal/app/machined/pkg/runtime/v1alpha1/v1alpha1_sequencer.go). The VIP is released at the start of the
 // first phase, while etcd is still running. The API is available until the stopEverything phase.
-func (m *machine) stopPhases(kexec bool) []phase {
+func (m *machine) gracefulStopPhases(kexec bool) []phase {
 	phases := []phase{
 		singleTask("cleanup", "stopAllPods", m.stopAllPods),
 		singleTask("dbus", "stopDBus", noopTask),
 		singleTask("stopServices", "stopServicesForUpgrade", m.stopServices),
 	}
-	if !m.Config.Has(node.NoUserDisks) {
+	if !m.Config.HasChange(node.NoUserDisks) {
 		phases = append(phases, singleTask("unmountUser", "unmountUserDisks", noopTask))
 	}
 	phases = append(phases,

@@ -33,7 +33,7 @@ func (e *Member) Faults() map[string]node.Fault {
 		"etcd-kill": {
 			Inject: e.kill,
 			Undo: func(ctx context.Context, args node.FaultArgs) error {
-				e.Process.Hold(false)
+				e.Process.SetHeldDown(false)
 				if args.Flag("expired-cert") {
 					return errors.Join(e.RenewPeer(24*time.Hour), e.Process.AwaitRunning(ctx))
 				}
@@ -44,10 +44,10 @@ func (e *Member) Faults() map[string]node.Fault {
 		"etcd-peer-address": {Inject: e.injectWrongPeerAddress, Undo: func(ctx context.Context, _ node.FaultArgs) error { return e.overridePeerAddress(ctx, nil) }},
 		"etcd-peer-vip":     {Inject: e.advertiseVIP, Undo: e.stopAdvertisingVIP},
 		"learner":           {Inject: e.addLearner, Undo: e.removeLearner},
-		"learner-stuck":     {Inject: e.replaceMember(e.startStalled), Undo: e.rejoin},
+		"learner-stuck":     {Inject: e.replaceMember(e.startStalledLearner), Undo: e.rejoin},
 		"member-removed":    {Inject: func(ctx context.Context, _ node.FaultArgs) error { return e.Leave(ctx) }, Undo: e.rejoin},
-		"own-etcd":          {Inject: e.replaceMember(e.startAlone), Undo: e.rejoin},
-		"slow-disk":         {Inject: e.slowDisk, Undo: func(context.Context, node.FaultArgs) error { e.Process.Steady(); return nil }},
+		"own-etcd":          {Inject: e.replaceMember(e.startSingleMemberCluster), Undo: e.rejoin},
+		"slow-disk":         {Inject: e.injectSlowDisk, Undo: func(context.Context, node.FaultArgs) error { e.Process.StopPausing(); return nil }},
 	}
 }
 
@@ -76,7 +76,7 @@ func (e *Member) kill(ctx context.Context, args node.FaultArgs) error {
 // writeLog writes a line to the etcd log in the format of etcd v3.7.4.
 func (e *Member) writeLog(level, caller, fields string) {
 	at := time.Now().UTC().Format("2006-01-02T15:04:05.000000Z0700")
-	_, _ = fmt.Fprintf(e.Journal.Logs.Service("etcd"), `{"level":%q,"ts":%q,"caller":%q,%s}`+"\n", level, at, caller, fields)
+	_, _ = fmt.Fprintf(e.Journal.Logs.ServiceWriter("etcd"), `{"level":%q,"ts":%q,"caller":%q,%s}`+"\n", level, at, caller, fields)
 }
 
 // setNoSpaceAlarm returns a function that raises or disarms the member's NOSPACE alarm. While the alarm is
@@ -162,9 +162,9 @@ func (e *Member) replaceMember(start func()) func(context.Context, node.FaultArg
 	}
 }
 
-// startStalled starts etcd as a learner that joins the cluster but never receives entries from the leader.
-func (e *Member) startStalled() {
-	if err := node.SetFile(stalledMarkerPath(e.Config.Dir), true); err != nil {
+// startStalledLearner starts etcd as a learner that joins the cluster but never receives entries from the leader.
+func (e *Member) startStalledLearner() {
+	if err := node.SetMarkerFile(stalledMarkerPath(e.Config.Dir), true); err != nil {
 		e.Log.Printf("stall etcd: %v", err)
 	}
 	e.Start()
@@ -177,7 +177,7 @@ func (e *Member) wipeAndRestart(ctx context.Context, start func()) error {
 	}
 	e.Process.Kill(false) // a graceful stop would wait up to 7s for clients, and the data is wiped anyway
 	e.Stop()
-	if err := EmptyEtcd(e.Config.Dir); err != nil {
+	if err := WipeEtcdData(e.Config.Dir); err != nil {
 		return err
 	}
 	start()
@@ -221,14 +221,14 @@ func (e *Member) injectWrongPeerAddress(ctx context.Context, args node.FaultArgs
 	return nil
 }
 
-// slowDisk simulates a slow disk by pausing etcd periodically. Unlike a real slow disk, the pauses also delay
-// responses that are served from memory.
-func (e *Member) slowDisk(_ context.Context, args node.FaultArgs) error {
+// injectSlowDisk simulates a slow disk by pausing etcd periodically. Unlike a real slow disk, the pauses also
+// delay responses that are served from memory.
+func (e *Member) injectSlowDisk(_ context.Context, args node.FaultArgs) error {
 	length, interval := args.Duration("pause", slowDiskPause), args.Duration("every", slowDiskInterval)
 	if length >= interval {
 		return fmt.Errorf("--pause (%v) must be shorter than --every (%v)", length, interval)
 	}
-	e.Process.Stutter(length, interval)
+	e.Process.PausePeriodically(length, interval)
 	return nil
 }
 

@@ -32,10 +32,10 @@ import (
 // the members of a new lab form a static cluster together instead. The data directory distinguishes the two
 // cases: it is missing in a new lab, and empty on a node that must join.
 
-// EmptyEtcd wipes the etcd data on a node's disk, so that etcd joins a cluster at its next start.
-func EmptyEtcd(disk string) error {
+// WipeEtcdData wipes the etcd data on a node's disk, so that etcd joins a cluster at its next start.
+func WipeEtcdData(disk string) error {
 	dir := filepath.Join(disk, "etcd")
-	return errors.Join(os.RemoveAll(dir), node.SetFile(stalledMarkerPath(disk), false), os.Mkdir(dir, 0o700))
+	return errors.Join(os.RemoveAll(dir), node.SetMarkerFile(stalledMarkerPath(disk), false), os.Mkdir(dir, 0o700))
 }
 
 // stalledMarkerPath returns the path of the marker file that keeps the node's etcd member a learner that
@@ -96,11 +96,11 @@ func (e *Member) startJoining() {
 // bootstraps a new cluster.
 func (e *Member) startMember(cluster []labetcd.Peer) {
 	e.cluster.Store(&cluster)
-	e.Process.Want()
+	e.Process.RequestStart()
 }
 
-// startAlone starts an empty etcd member as a new single-member cluster.
-func (e *Member) startAlone() {
+// startSingleMemberCluster starts an empty etcd member as a new single-member cluster.
+func (e *Member) startSingleMemberCluster() {
 	e.startMember([]labetcd.Peer{{Name: e.Config.Name, Addr: e.Config.Addr.Addr()}})
 }
 
@@ -113,7 +113,7 @@ func (e *Member) Bootstrap() error {
 		return status.Error(codes.AlreadyExists, "etcd data directory is not empty")
 	}
 	e.joining.stop()
-	e.startAlone()
+	e.startSingleMemberCluster()
 	return nil
 }
 
@@ -125,7 +125,7 @@ const joinTimeout = 5 * time.Second
 func (e *Member) addMember(ctx context.Context) ([]labetcd.Peer, error) {
 	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
 	defer cancel()
-	client, err := e.Client(false)
+	client, err := e.NewClusterClient(false)
 	if err != nil {
 		return nil, err
 	}
@@ -164,8 +164,8 @@ func (e *Member) initialCluster(members []*etcdserverpb.Member) ([]labetcd.Peer,
 	return peers, nil
 }
 
-// promote promotes the node's learner to a voting member once the learner has caught up.
-func (e *Member) promote(ctx context.Context) error {
+// promoteLearner promotes the node's learner to a voting member once the learner has caught up.
+func (e *Member) promoteLearner(ctx context.Context) error {
 	return e.withClient(false, func(client *clientv3.Client) error {
 		member, err := e.findLocalMember(ctx, client)
 		if err != nil {
@@ -178,9 +178,10 @@ func (e *Member) promote(ctx context.Context) error {
 	})
 }
 
-// Client returns a client for the etcd members on all control plane nodes. If own is false, the local member
-// is excluded. Each call creates a new client to avoid reusing a stale connection to a node that is down.
-func (e *Member) Client(own bool) (*clientv3.Client, error) {
+// NewClusterClient returns a client for the etcd members on all control plane nodes. If own is false, the
+// local member is excluded. Each call creates a new client to avoid reusing a stale connection to a node that
+// is down.
+func (e *Member) NewClusterClient(own bool) (*clientv3.Client, error) {
 	var urls []string
 	for _, p := range e.Config.Peers {
 		if own || p.Name != e.Config.Name {
@@ -190,12 +191,12 @@ func (e *Member) Client(own bool) (*clientv3.Client, error) {
 	if len(urls) == 0 {
 		return nil, errors.New("the etcd cluster has no other members")
 	}
-	return labetcd.Client(e.files, urls...)
+	return labetcd.NewClient(e.files, urls...)
 }
 
-// withClient calls do with a new client (see Client) and closes the client afterward.
+// withClient calls do with a new client (see NewClusterClient) and closes the client afterward.
 func (e *Member) withClient(own bool, do func(*clientv3.Client) error) error {
-	client, err := e.Client(own)
+	client, err := e.NewClusterClient(own)
 	if err != nil {
 		return err
 	}

@@ -75,14 +75,14 @@ func New(r *services.Runtime) *Member {
 		if err != nil {
 			return nil, err
 		}
-		return e.Launch(cmd, e.Journal.Logs.Service("etcd"))
+		return e.Launch(cmd, e.Journal.Logs.ServiceWriter("etcd"))
 	})
 	e.trackServiceState()
 	return e
 }
 
-// Connect provides the member's certificates and a client for the local etcd member.
-func (e *Member) Connect(files pki.EtcdFiles, own *clientv3.Client) {
+// ConfigureClient provides the member's certificates and a client for the local etcd member.
+func (e *Member) ConfigureClient(files pki.EtcdFiles, own *clientv3.Client) {
 	e.files = files
 	e.Parts = Parts{
 		Health: func(ctx context.Context) (uint64, error) {
@@ -92,14 +92,14 @@ func (e *Member) Connect(files pki.EtcdFiles, own *clientv3.Client) {
 			}
 			return resp.Header.GetMemberId(), nil
 		},
-		Advertise: func(ctx context.Context) error { return e.advertise(ctx, own) },
+		Advertise: func(ctx context.Context) error { return e.syncPeerURLs(ctx, own) },
 	}
 }
 
 func (e *Member) config() labetcd.Config {
 	cfg := labetcd.Config{
-		Name: e.Config.Name, Dir: e.Config.Path("etcd"), Addr: e.Config.Addr.Addr(), Listen: e.Config.EtcdListen(), Files: e.files,
-		Args: e.Config.EtcdArgs, Clock: e.Config.Clock, Stalled: node.HasFile(stalledMarkerPath(e.Config.Dir)),
+		Name: e.Config.Name, Dir: e.Config.Path("etcd"), Addr: e.Config.Addr.Addr(), Listen: e.Config.EtcdListenAddrs(), Files: e.files,
+		Args: e.Config.EtcdArgs, Clock: e.Config.Clock, Stalled: node.MarkerFileExists(stalledMarkerPath(e.Config.Dir)),
 	}
 	if cluster := e.cluster.Load(); cluster != nil {
 		cfg.Peers, cfg.Join = *cluster, len(*cluster) > 1
@@ -119,7 +119,7 @@ func (e *Member) trackServiceState() {
 	e.Process.Up = func() {
 		e.Started()
 		health := services.Unknown
-		if starts, _, _ := e.Process.Last(); e.Config.TalosTiming && starts > 1 {
+		if starts, _, _ := e.Process.ProcessStatus(); e.Config.TalosTiming && starts > 1 {
 			health = services.Bad // Talos reports "not running" until the next successful check
 		}
 		e.Services.Set("etcd", machineapi.ServiceStateEvent_RUNNING, "Started task etcd", health)
@@ -146,9 +146,9 @@ func (e *Member) trackServiceState() {
 // peerVIPPath returns the path of the file that stores the VIP advertised by the etcd-peer-vip fault.
 func (e *Member) peerVIPPath() string { return e.Config.Path("etcd-peer-vip") }
 
-// Advertised returns the addresses that the member advertises to its peers. These are the node's address and,
-// while the etcd-peer-vip fault is active, a VIP.
-func (e *Member) Advertised() []netip.Addr {
+// AdvertisedAddrs returns the addresses that the member advertises to its peers. These are the node's address
+// and, while the etcd-peer-vip fault is active, a VIP.
+func (e *Member) AdvertisedAddrs() []netip.Addr {
 	addrs := []netip.Addr{e.Config.Addr.Addr()}
 	if moved := e.moved.Load(); moved != nil {
 		addrs[0] = *moved
@@ -160,25 +160,25 @@ func (e *Member) Advertised() []netip.Addr {
 	return addrs
 }
 
-// Move updates the member's peer URLs after the node's address has changed. A nil addr restores the
+// SetPeerAddress updates the member's peer URLs after the node's address has changed. A nil addr restores the
 // configured address.
-func (e *Member) Move(ctx context.Context, addr *netip.Addr) error {
+func (e *Member) SetPeerAddress(ctx context.Context, addr *netip.Addr) error {
 	e.moved.Store(addr)
 	return e.updatePeerURLs(ctx)
 }
 
 func (e *Member) updatePeerURLs(ctx context.Context) error {
-	err := e.withClient(true, func(client *clientv3.Client) error { return e.advertise(ctx, client) })
+	err := e.withClient(true, func(client *clientv3.Client) error { return e.syncPeerURLs(ctx, client) })
 	if err == nil {
-		e.State.ChangeEtcdSpec(func(s *etcd.SpecSpec) { s.AdvertisedAddresses = e.Advertised() })
+		e.State.ChangeEtcdSpec(func(s *etcd.SpecSpec) { s.AdvertisedAddresses = e.AdvertisedAddrs() })
 	}
 	return err
 }
 
-// advertise updates the member's peer URLs in etcd if they are outdated. Talos does this whenever etcd
+// syncPeerURLs updates the member's peer URLs in etcd if they are outdated. Talos does this whenever etcd
 // becomes healthy (v1.13.9 internal/app/machined/pkg/controllers/etcd/advertised_peer.go).
-func (e *Member) advertise(ctx context.Context, client *clientv3.Client) error {
-	addrs := e.Advertised()
+func (e *Member) syncPeerURLs(ctx context.Context, client *clientv3.Client) error {
+	addrs := e.AdvertisedAddrs()
 	if wrong := e.peerOverride.Load(); wrong != nil {
 		addrs = []netip.Addr{*wrong}
 	}
@@ -210,20 +210,20 @@ func (e *Member) Start() {
 	if e.needsCluster() {
 		e.startJoining()
 	} else {
-		e.Process.Want()
+		e.Process.RequestStart()
 	}
 }
 
 // Stop stops etcd and cancels any attempt to join a cluster.
 func (e *Member) Stop() {
-	e.ShowStopping()
+	e.MarkStopping()
 	e.joining.stop()
 	e.Process.Stop()
 }
 
-// ShowStopping marks the etcd service as stopping. This removes the service's resource, which makes the VIP
+// MarkStopping marks the etcd service as stopping. This removes the service's resource, which makes the VIP
 // operators resign.
-func (e *Member) ShowStopping() {
+func (e *Member) MarkStopping() {
 	exists := func(info *machineapi.ServiceInfo) bool { return info != nil }
 	e.Services.SetIf(exists, "etcd", machineapi.ServiceStateEvent_STOPPING, "Sending SIGTERM to task etcd", services.Unknown)
 }
@@ -249,16 +249,16 @@ func (e *Member) runHealthChecks(ctx context.Context) {
 		case ctx.Err() != nil:
 			return
 		case err != nil:
-			e.Services.Health("etcd", services.Bad, err.Error())
-			if errors.Is(err, errLearner) && !node.HasFile(stalledMarkerPath(e.Config.Dir)) {
-				_ = e.promote(ctx) // on failure, the next check retries
+			e.Services.SetHealth("etcd", services.Bad, err.Error())
+			if errors.Is(err, errLearner) && !node.MarkerFileExists(stalledMarkerPath(e.Config.Dir)) {
+				_ = e.promoteLearner(ctx) // on failure, the next check retries
 			}
 		default:
 			if !everUp {
-				e.publishID(id)
+				e.publishMemberID(id)
 			}
 			everUp = true
-			e.Services.Health("etcd", services.Good, "Health check successful")
+			e.Services.SetHealth("etcd", services.Good, "Health check successful")
 		}
 		if wait = untilUp; everUp {
 			wait = every
@@ -266,6 +266,6 @@ func (e *Member) runHealthChecks(ctx context.Context) {
 	}
 }
 
-func (e *Member) publishID(id uint64) {
+func (e *Member) publishMemberID(id uint64) {
 	resources.Set(e.State, "etcd.MemberController", etcd.NewMember(etcd.NamespaceName, etcd.LocalMemberID), etcd.MemberSpec{MemberID: etcd.FormatMemberID(id)})
 }

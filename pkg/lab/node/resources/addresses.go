@@ -56,7 +56,7 @@ func (a *Addresses) set(all []netip.Prefix) {
 		a.Grown(addrsOf(a.accumulative))
 	}
 	main := a.State.Config.Addr
-	if moved := a.State.Config.Moved(); slices.Contains(a.current, moved) {
+	if moved := a.State.Config.ReplacementAddr(); slices.Contains(a.current, moved) {
 		main = moved
 	}
 	a.publish(network.NodeAddressDefaultID, []netip.Prefix{main})

@@ -29,9 +29,9 @@ import (
 // discoveryRetry is the delay before reconnecting to an unreachable node.
 const discoveryRetry = 2 * time.Second
 
-// Discover emulates the Talos discovery service by watching the other nodes' addresses through their Talos
+// DiscoverPeers emulates the Talos discovery service by watching the other nodes' addresses through their Talos
 // APIs. Like the real service, it keeps the last known addresses of an unreachable node.
-func (s *Store) Discover(ctx context.Context, tls *tls.Config) {
+func (s *Store) DiscoverPeers(ctx context.Context, tls *tls.Config) {
 	var wg sync.WaitGroup
 	for _, p := range slices.Concat(s.Config.Peers, s.Config.Workers) {
 		if p.Name != s.Config.Name {

@@ -24,9 +24,9 @@ const (
 	routeStatusOwner   = "network.RouteStatusController"
 )
 
-// FollowKernel publishes the links, addresses and routes of the machine's network namespace until ctx is
+// WatchKernelState publishes the links, addresses and routes of the machine's network namespace until ctx is
 // done. It rereads the full state after each change, so that a lost netlink message has no lasting effect.
-func (a *Addresses) FollowKernel(ctx context.Context) error {
+func (a *Addresses) WatchKernelState(ctx context.Context) error {
 	changed := make(chan struct{}, 1)
 	notify := func() {
 		select {

@@ -81,24 +81,24 @@ func Exists(s *Store, ptr resource.Pointer) bool {
 // The owners of resources are the controllers of Talos v1.13.9 that publish them
 // (internal/app/machined/pkg/controllers).
 
-// PublishCommon publishes the resources that a node has even without a configuration.
-func (s *Store) PublishCommon(kind machinetype.Type, bootID string, synced bool) {
+// PublishBaseResources publishes the resources that a node has even without a configuration.
+func (s *Store) PublishBaseResources(kind machinetype.Type, bootID string, synced bool) {
 	Put(s, "config.MachineTypeController", config.NewMachineType(), func(r *config.MachineType) { r.SetMachineType(kind) })
 	Set(s, "runtime.VersionController", runtime.NewVersion(), runtime.VersionSpec{Name: "Talos", Version: s.Config.TalosVersion})
-	if s.Config.Has(node.BootIDs) {
+	if s.Config.HasChange(node.BootIDs) {
 		Set(s, "runtime.BootIDController", talosapi.NewBootID(), talosapi.BootIDSpec{BootID: bootID})
 	}
-	s.PublishTime(synced)
+	s.PublishTimeStatus(synced)
 	Set(s, "network.TimeServerSpecController", network.NewTimeServerStatus(network.NamespaceName, network.TimeServerID),
 		network.TimeServerStatusSpec{NTPServers: []string{constants.DefaultNTPServer}})
-	uuid, serial := s.Config.Hardware()
+	uuid, serial := s.Config.HardwareIDs()
 	Set(s, "hardware.SystemInfoController", hardware.NewSystemInformation(hardware.SystemInformationID),
 		hardware.SystemInformationSpec{Manufacturer: "vipctl", ProductName: "lab", UUID: uuid, SerialNumber: serial})
 	s.PublishHostname(s.Config.Name)
 }
 
-// PublishTime publishes whether the node's time is synchronized.
-func (s *Store) PublishTime(synced bool) {
+// PublishTimeStatus publishes whether the node's time is synchronized.
+func (s *Store) PublishTimeStatus(synced bool) {
 	Set(s, "time.SyncController", time.NewStatus(), time.StatusSpec{Synced: synced})
 }
 
@@ -108,9 +108,9 @@ func (s *Store) PublishHostname(name string) {
 		network.HostnameStatusSpec{Hostname: name})
 }
 
-// PublishConfigured publishes the resources that are derived from the machine configuration. advertised lists
-// the addresses that etcd advertises to its peers.
-func (s *Store) PublishConfigured(advertised []netip.Addr) {
+// PublishConfigResources publishes the resources that are derived from the machine configuration. advertised
+// lists the addresses that etcd advertises to its peers.
+func (s *Store) PublishConfigResources(advertised []netip.Addr) {
 	Set(s, "k8s.NodenameController", k8s.NewNodename(k8s.NamespaceName, k8s.NodenameID), k8s.NodenameSpec{Nodename: s.Config.Name})
 	Set(s, "cluster.NodeIdentityController", cluster.NewIdentity(cluster.NamespaceName, cluster.LocalIdentity),
 		cluster.IdentitySpec{NodeID: s.Config.NodeID()})
@@ -155,7 +155,7 @@ func (s *Store) publishEtcd(advertised []netip.Addr) {
 		args[name] = etcd.ArgValues{Values: []string{value}}
 	}
 	cfg := etcd.ConfigSpec{AdvertiseExcludeSubnets: s.Config.VIPAddresses(), Image: etcdImage, ExtraArgs: args}
-	listen := s.Config.EtcdListen()
+	listen := s.Config.EtcdListenAddrs()
 	peers := listen
 	if s.Config.EtcdListenSubnets {
 		cfg.ListenValidSubnets, peers = []string{s.Config.Addr.Masked().String()}, listen[1:]
@@ -210,9 +210,9 @@ func APIServerArgs(cfg node.Config, advertise string) []string {
 	}
 }
 
-// ForwardIPv4 enables IPv4 forwarding, as Talos does. A former VIP owner therefore forwards the VIP traffic
-// that neighbors still send to it.
-func (s *Store) ForwardIPv4() error {
+// EnableIPv4Forwarding enables IPv4 forwarding, as Talos does. A former VIP owner therefore forwards the VIP
+// traffic that neighbors still send to it.
+func (s *Store) EnableIPv4Forwarding() error {
 	const key = "proc.sys.net.ipv4.ip_forward"
 	if err := os.WriteFile("/"+strings.ReplaceAll(key, ".", "/"), []byte("1"), 0); err != nil {
 		return err
@@ -230,7 +230,7 @@ func (s *Store) PublishMachineConfig(cfg talosconfig.Provider) {
 	}
 	Set(s, "cluster.InfoController", cluster.NewInfo(), cluster.InfoSpec{ClusterID: cfg.Cluster().ID(), ClusterName: cfg.Cluster().Name()})
 	var endpoints []k8s.KubePrismEndpoint
-	for _, host := range append([]string{cfg.Cluster().Endpoint().Hostname()}, s.Config.ControlPlanes()...) {
+	for _, host := range append([]string{cfg.Cluster().Endpoint().Hostname()}, s.Config.ControlPlaneAddrs()...) {
 		endpoints = append(endpoints, k8s.KubePrismEndpoint{Host: host, Port: uint32(s.Config.APIPort())})
 	}
 	Set(s, "k8s.KubePrismEndpointsController", k8s.NewKubePrismEndpoints(k8s.NamespaceName, k8s.KubePrismEndpointsID),

@@ -35,7 +35,7 @@ func TestMaintenancePublishesNoMember(t *testing.T) {
 
 func TestRenamedWorkerHasNoEtcd(t *testing.T) {
 	s := newStore(t, node.Config{Name: "worker-1", Worker: true})
-	s.PublishConfigured(nil)
+	s.PublishConfigResources(nil)
 	s.PublishHostname("cp-1")
 	s.ChangeEtcdSpec(func(spec *etcd.SpecSpec) { spec.Name = "cp-1" })
 	if !Exists(s, network.NewHostnameStatus(network.NamespaceName, network.HostnameID).Metadata()) {

@@ -64,7 +64,7 @@ func (w *delayedWriter) flush() {
 // existing file.
 func NewJournal(cfg node.Config, console io.Writer) (*Journal, error) {
 	j := &Journal{Logs: talosapi.NewLogs(), console: console, disk: io.Discard, Sync: func() {}}
-	if cfg.Has(node.KeepsLogs) {
+	if cfg.HasChange(node.KeepsLogs) {
 		j.Logs.File = filepath.Join(cfg.Dir, "controller-runtime.log")
 		file, err := os.OpenFile(j.Logs.File, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 		if err != nil {
@@ -75,20 +75,20 @@ func NewJournal(cfg node.Config, console io.Writer) (*Journal, error) {
 			j.disk, j.Sync = late, late.flush
 		}
 	}
-	j.Controller(resources.OperatorSpecOwner).Debug("controller starting")
+	j.ControllerLogger(resources.OperatorSpecOwner).Debug("controller starting")
 	return j, nil
 }
 
 // Printf logs a machined message to both the machined log and the kernel log.
 func (j *Journal) Printf(format string, args ...any) {
 	line := "[talos] " + strings.TrimSpace(fmt.Sprintf(format, args...))
-	j.Logs.Kernel(line)
-	_, _ = fmt.Fprintln(j.Logs.Service("machined"), line)
+	j.Logs.AppendKernelLine(line)
+	_, _ = fmt.Fprintln(j.Logs.ServiceWriter("machined"), line)
 	_, _ = fmt.Fprintln(j.console, line)
 }
 
-// Controller returns the logger of a Talos controller.
-func (j *Journal) Controller(name string) *slog.Logger {
+// ControllerLogger returns the logger of a Talos controller.
+func (j *Journal) ControllerLogger(name string) *slog.Logger {
 	return slog.New(controllerHandler{j: j}).With("component", "controller-runtime", "controller", name)
 }
 
@@ -106,7 +106,7 @@ func (h controllerHandler) Enabled(context.Context, slog.Level) bool { return tr
 func (h controllerHandler) Handle(_ context.Context, r slog.Record) error {
 	r.Attrs(func(a slog.Attr) bool { h.fields += formatField(a); return true })
 	text := fmt.Sprintf("%s {%s}", r.Message, strings.TrimSuffix(h.fields, ", "))
-	_, err := fmt.Fprintf(io.MultiWriter(h.j.Logs.Service("controller-runtime"), h.j.disk), "%s \x1b[34m%s\x1b[0m %s\n", r.Time.UTC().Format(time.RFC3339Nano), r.Level, text)
+	_, err := fmt.Fprintf(io.MultiWriter(h.j.Logs.ServiceWriter("controller-runtime"), h.j.disk), "%s \x1b[34m%s\x1b[0m %s\n", r.Time.UTC().Format(time.RFC3339Nano), r.Level, text)
 	if r.Level >= slog.LevelInfo {
 		h.j.Printf("%s", text)
 	}
@@ -149,8 +149,8 @@ func (j *Journal) newLogPipe(to io.Writer) (*os.File, error) {
 	return w, nil
 }
 
-// Start starts a process that writes to the log and inherits the extra file.
-func (j *Journal) Start(cmd *exec.Cmd, log io.Writer, extra *os.File) (Proc, error) {
+// StartProcess starts a process that writes to the log and inherits the extra file.
+func (j *Journal) StartProcess(cmd *exec.Cmd, log io.Writer, extra *os.File) (Proc, error) {
 	out, err := j.newLogPipe(log)
 	if err != nil {
 		return nil, err

@@ -27,7 +27,7 @@ func TestDiskLogIsDelayedWithTalosTiming(t *testing.T) {
 			}
 			return strings.Contains(string(data), "elected")
 		}
-		if j.Controller("vip").Info("elected"); has() == isLate {
+		if j.ControllerLogger("vip").Info("elected"); has() == isLate {
 			t.Errorf("late %t: the line is on the disk: %t", isLate, has())
 		}
 		if j.Sync(); !has() {

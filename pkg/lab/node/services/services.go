@@ -82,7 +82,7 @@ func (s *Services) SetIf(when func(*machineapi.ServiceInfo) bool, id string, act
 	if info == nil {
 		info = &machineapi.ServiceInfo{Id: id, Events: &machineapi.ServiceEvents{}}
 		s.info[id] = info
-		s.journal.Logs.Service(id) // create the log now, so that a service without output also has a log
+		s.journal.Logs.ServiceWriter(id) // create the log now, so that a service without output also has a log
 	}
 	info.State = serviceStates[action]
 	info.Health = &machineapi.ServiceHealth{Unknown: health == Unknown, Healthy: health == Good, LastChange: now}
@@ -108,8 +108,9 @@ func (s *Services) publish(id string, running bool, health Health) {
 	resources.Set(s.state, serviceOwner, v1alpha1.NewService(id), v1alpha1.ServiceSpec{Running: true, Healthy: health == Good, Unknown: health == Unknown})
 }
 
-// Health sets the result of a service's health check. It ignores the result if the service is no longer running.
-func (s *Services) Health(id string, health Health, msg string) {
+// SetHealth sets the result of a service's health check. It ignores the result if the service is no longer
+// running.
+func (s *Services) SetHealth(id string, health Health, msg string) {
 	changes := func(info *machineapi.ServiceInfo) bool {
 		return isRunning(info) && (info.GetHealth().GetUnknown() != (health == Unknown) || info.GetHealth().GetHealthy() != (health == Good))
 	}

@@ -24,12 +24,12 @@ func TestHealthOfStoppingServiceIsIgnored(t *testing.T) {
 	s, _ := New(state, talosapi.NewEventLog(clock), clock, &Journal{Logs: talosapi.NewLogs(), console: io.Discard})
 	s.Start("trustd")
 	ptr := v1alpha1.NewService("trustd").Metadata()
-	s.Health("trustd", Bad, "it is slow")
+	s.SetHealth("trustd", Bad, "it is slow")
 	if !resources.Exists(state, ptr) {
 		t.Fatal("the resource of a running service is missing")
 	}
 	s.Set("trustd", machineapi.ServiceStateEvent_STOPPING, "", Unknown)
-	s.Health("trustd", Good, "")
+	s.SetHealth("trustd", Good, "")
 	if resources.Exists(state, ptr) {
 		t.Error("the resource of a service that is being stopped is back")
 	}

@@ -42,8 +42,8 @@ var stageEvents = map[runtime.MachineStage]machineapi.MachineStatusEvent_Machine
 	runtime.MachineStageShuttingDown: machineapi.MachineStatusEvent_SHUTTING_DOWN,
 }
 
-// Enter moves the machine to a stage.
-func (s *Status) Enter(stage runtime.MachineStage) {
+// SetStage moves the machine to a stage.
+func (s *Status) SetStage(stage runtime.MachineStage) {
 	s.mu.Lock()
 	s.stage = stage
 	s.mu.Unlock()
@@ -74,8 +74,8 @@ func (s *Status) Update() {
 	s.events.Publish(&machineapi.MachineStatusEvent{Stage: stageEvents[spec.Stage], Status: status}, "")
 }
 
-// Follow updates the status whenever a static pod status or the node status changes, until ctx is done.
-func (s *Status) Follow(ctx context.Context) {
+// WatchReadiness updates the status whenever a static pod status or the node status changes, until ctx is done.
+func (s *Status) WatchReadiness(ctx context.Context) {
 	events := make(chan state.Event, 16)
 	for _, typ := range []resource.Type{k8s.StaticPodStatusType, k8s.NodeStatusType} {
 		if err := s.state.WatchKind(ctx, resource.NewMetadata(k8s.NamespaceName, typ, "", resource.VersionUndefined), events); err != nil {
@@ -107,30 +107,30 @@ func (s *Status) unmetConditions() []runtime.UnmetCondition {
 		add("time", "time is not synced")
 	}
 	add("services", strings.Join(s.services.unmetConditions(), ", "))
-	add("staticPods", strings.Join(s.podsNotReady(), ", "))
+	add("staticPods", strings.Join(s.unreadyPodMessages(), ", "))
 	if !resources.Exists(s.state, k8s.NewNodeStatus(k8s.NamespaceName, s.state.Config.Name).Metadata()) {
 		add("nodeReady", fmt.Sprintf("node %q status is not available yet", s.state.Config.Name))
 	}
 	return unmet
 }
 
-// podsNotReady returns a message for each static pod that is not ready. The result is empty while the kubelet
-// is stopped, because no pod has a status.
-func (s *Status) podsNotReady() (reasons []string) {
+// unreadyPodMessages returns a message for each static pod that is not ready. The result is empty while the
+// kubelet is stopped, because no pod has a status.
+func (s *Status) unreadyPodMessages() (reasons []string) {
 	pods, err := safe.StateListAll[*k8s.StaticPodStatus](context.Background(), s.state)
 	if err != nil {
 		return []string{err.Error()}
 	}
 	for pod := range pods.All() {
-		if !PodReady(pod) {
+		if !IsPodReady(pod) {
 			reasons = append(reasons, pod.Metadata().ID()+" not ready")
 		}
 	}
 	return reasons
 }
 
-// PodReady reports whether the pod's Ready condition is true.
-func PodReady(pod *k8s.StaticPodStatus) bool {
+// IsPodReady reports whether the pod's Ready condition is true.
+func IsPodReady(pod *k8s.StaticPodStatus) bool {
 	conditions, _ := pod.TypedSpec().PodStatus["conditions"].([]any)
 	return slices.ContainsFunc(conditions, func(c any) bool {
 		condition, _ := c.(map[string]any)

@@ -62,7 +62,7 @@ type Unit struct {
 	Up    func()            // called after each start
 	Down  func(wanted bool) // called after each exit; wanted is true if the process will be restarted
 
-	Steady func() // stops the pauses that Stutter started
+	StopPausing func() // stops the pauses that PausePeriodically started
 
 	mu      sync.Mutex // guards the following fields
 	wanted  bool
@@ -76,7 +76,7 @@ type Unit struct {
 func (r *Runtime) NewUnit(name string, delay time.Duration, start func(n int) (Proc, error)) *Unit {
 	return &Unit{
 		name: name, start: start, delay: delay, truth: r.Truth, log: r.Log,
-		Up: func() {}, Down: func(bool) {}, Steady: func() {}, changed: make(chan struct{}),
+		Up: func() {}, Down: func(bool) {}, StopPausing: func() {}, changed: make(chan struct{}),
 	}
 }
 
@@ -109,9 +109,9 @@ func (u *Unit) IsWanted() bool {
 	return u.wanted
 }
 
-// Last returns the number of starts, whether the process is running, and its PID. The PID is 0 for a fake
-// process.
-func (u *Unit) Last() (starts int, running bool, pid int) {
+// ProcessStatus returns the number of starts, whether the process is running, and its PID. The PID is 0 for a
+// fake process.
+func (u *Unit) ProcessStatus() (starts int, running bool, pid int) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if c, ok := u.running.(child); ok {
@@ -187,11 +187,11 @@ func (u *Unit) update(do func()) {
 	u.changed = make(chan struct{})
 }
 
-// Want marks the process as one that should be running. Run then starts the process.
-func (u *Unit) Want() { u.update(func() { u.wanted = true }) }
+// RequestStart marks the process as one that should be running. Run then starts the process.
+func (u *Unit) RequestStart() { u.update(func() { u.wanted = true }) }
 
-// Hold kills the process and prevents restarts if on is true. If on is false, the process can start again.
-func (u *Unit) Hold(on bool) {
+// SetHeldDown kills the process and prevents restarts if on is true. If on is false, the process can start again.
+func (u *Unit) SetHeldDown(on bool) {
 	u.update(func() {
 		u.held = on
 		if on && u.running != nil {
@@ -203,7 +203,7 @@ func (u *Unit) Hold(on bool) {
 // Kill kills the process. The process is restarted after the delay unless hold is true.
 func (u *Unit) Kill(hold bool) {
 	if hold {
-		u.Hold(true)
+		u.SetHeldDown(true)
 		return
 	}
 	_ = u.Signal(syscall.SIGKILL)
@@ -220,7 +220,7 @@ func (u *Unit) Signal(sig syscall.Signal) error {
 }
 
 // Stop sends SIGTERM, followed by SIGKILL after KillAfter, and waits for the process to exit. The process is
-// not restarted until Want is called.
+// not restarted until RequestStart is called.
 func (u *Unit) Stop() {
 	var p Proc
 	u.update(func() { u.wanted, p = false, u.running })
@@ -238,10 +238,10 @@ func (u *Unit) Stop() {
 	<-p.Done()
 }
 
-// Stutter pauses the process for the given length once per interval, until Steady is called. The process does
-// not have to be running.
-func (u *Unit) Stutter(length, interval time.Duration) {
-	u.Steady = background.Start(func(ctx context.Context) {
+// PausePeriodically pauses the process for the given length once per interval, until StopPausing is called.
+// The process does not have to be running.
+func (u *Unit) PausePeriodically(length, interval time.Duration) {
+	u.StopPausing = background.Start(func(ctx context.Context) {
 		defer func() { _ = u.Signal(syscall.SIGCONT) }()
 		for {
 			_ = u.Signal(syscall.SIGSTOP)

@@ -37,7 +37,7 @@ func TestKilledProcess(t *testing.T) {
 	var running sync.WaitGroup
 	running.Go(func() { u.Run(run) })
 	t.Cleanup(func() { stop(); running.Wait() })
-	u.Want()
+	u.RequestStart()
 	<-jobs
 	if err := u.AwaitRunning(t.Context()); err != nil {
 		t.Fatalf("awaitRunning() of a running process = %v", err)
@@ -57,7 +57,7 @@ func TestKilledProcess(t *testing.T) {
 	case <-jobs:
 		t.Error("a process that is held down was started again")
 	}
-	u.Hold(false)
+	u.SetHeldDown(false)
 	if err := u.AwaitRunning(t.Context()); err != nil {
 		t.Errorf("awaitRunning() after the hold ended = %v", err)
 	}
