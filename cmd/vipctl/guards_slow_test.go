@@ -31,7 +31,7 @@ func TestGuards(t *testing.T) {
 		{"quorum", "power-off NODE", "", ""},
 		{"successor", "apiserver-unready NODE,apiserver-unready LEADER", "", ""},
 		{"election", "ghost NODE", "", "stale election key"},
-		{"", "foreign-host", "", "10.5.0.50 is disputed"},
+		{"owner", "foreign-host", "", "10.5.0.50: foreign host"},
 		{"", "", "--target nobody", `"nobody"`},
 		{"", "", "--mode hard --config " + swapped, "different machine"},
 		{"", "", "--talosconfig $TALOSCONFIG-reader", "os:operator"},

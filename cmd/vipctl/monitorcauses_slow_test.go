@@ -111,7 +111,7 @@ func TestMonitorBeforeBootstrap(t *testing.T) {
 	if r := lab.sh("sleep 12; PATH=" + withTalosctl(t) + ":$PATH talosctl -n 10.5.0.2 bootstrap"); r.code != 0 {
 		t.Fatal(r)
 	}
-	watching.waitForStderr("Watching 10.5.0.50")
+	watching.waitForStderr("Watching VIP 10.5.0.50")
 	if said := watching.stderrText(); strings.Contains(said, " down ") {
 		t.Errorf("it reports an outage before there was a VIP\n%s", said)
 	}

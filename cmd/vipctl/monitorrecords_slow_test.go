@@ -28,7 +28,7 @@ func TestMonitorIsKilled(t *testing.T) {
 			wait $monitor
 			sleep 0.2
 		done >&2`)
-	killed.waitForStderr("Watching 10.5.0.50")
+	killed.waitForStderr("Watching VIP 10.5.0.50")
 
 	var kept report.WatchedVIP
 	outages, away := 0, 50*200*time.Millisecond // the minimum time without a monitor
@@ -84,7 +84,7 @@ func TestMonitorOnAFullDisk(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	watching.waitForStderr("Watching 10.5.0.50")
+	watching.waitForStderr("Watching VIP 10.5.0.50")
 	say("fill")
 	outages := 0
 	for isFull := false; !isFull; outages++ {

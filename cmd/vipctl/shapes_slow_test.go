@@ -28,7 +28,7 @@ var shapes = []string{
 
 var (
 	nodeName = regexp.MustCompile(`cp-\d`)
-	figure   = regexp.MustCompile(`\d+(\.\d+)? (ms|s)\b`)
+	figure   = regexp.MustCompile(`\b\d+(\.\d+)?(ms|s)\b`)
 )
 
 // TestShapes runs doctor on each healthy configuration and compares the output with testdata/shapes.txt.
@@ -44,7 +44,7 @@ func TestShapes(t *testing.T) {
 				// A node that has just booted can have transient problems, so wait for two identical results.
 				for end := time.Now().Add(30 * time.Second); time.Now().Before(end); time.Sleep(time.Second) {
 					r := lab.runVipctl("doctor")
-					now := figure.ReplaceAllString(nodeName.ReplaceAllString(r.stdout, "cp-N"), "N $2")
+					now := figure.ReplaceAllString(nodeName.ReplaceAllString(r.stdout, "cp-N"), "N$2")
 					if r.code == 0 && now == text {
 						break
 					}

@@ -88,7 +88,7 @@ func runProberRounds(ctx context.Context, dir string, commands []string, out io.
 		ended := make(chan error, 1)
 		go func() { ended <- cmd.Wait() }()
 		most, err := measurePeakMemory(cmd.Process.Pid, ended)
-		if err != nil && (!strings.Contains(command, "--dry-run") || !strings.Contains(text.String(), "probes failed before the fault")) { // failed baseline probes in a dry run do not affect the figures
+		if err != nil && (!strings.Contains(command, "--dry-run") || !strings.Contains(text.String(), "baseline probes failed")) { // failed baseline probes in a dry run do not affect the figures
 			return fmt.Errorf("%w\n%s", err, text.String())
 		}
 		took[command] = []float64{(cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()).Seconds(), most, parseLiveHeap(text.String())}

@@ -304,7 +304,7 @@ func (t *trial) recordViolation(ctx context.Context, p permission, snapshot, why
 // doctorWarnings maps a space-separated list of actions to the pattern of the doctor messages that warn
 // against them.
 var doctorWarnings = map[string]*regexp.Regexp{
-	"reboot shutdown upgrade reset": regexp.MustCompile(`(?i)do not reboot (.+?) now|leave (.+?) up until`),
+	"reboot shutdown upgrade reset": regexp.MustCompile(`(?i)do not reboot (.+?) now|keep (\S+?(?:(?:, | and )\S+?)*) up until`),
 	"reset":                         regexp.MustCompile(`(?i)do not reset (\S+?(?:(?:, | and )\S+?)*)[:;,.](?:\s|$)`),
 }
 

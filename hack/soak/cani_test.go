@@ -55,11 +55,17 @@ func TestVerifyPrediction(t *testing.T) {
 }
 
 func TestFindDoctorWarning(t *testing.T) {
-	const output = "Do not reboot cp-1 or cp-2 now, because etcd would lose quorum. do not reset cp-3: it has the data"
+	const output = "Do not reboot cp-1 or cp-2 now, because etcd would lose quorum.\n" +
+		"Do not reset cp-3. The data is still on the disk.\n" +
+		"Keep cp-4 and cp-5 up until etcd on cp-6 has run for ten minutes."
 	for _, tt := range []struct {
 		action, node string
 		want         bool
-	}{{"reboot", "cp-1", true}, {"reset", "cp-2", true}, {"remove", "cp-2", false}, {"reboot", "cp-3", false}, {"reset", "cp-3", true}} {
+	}{
+		{"reboot", "cp-1", true}, {"reset", "cp-2", true}, {"remove", "cp-2", false},
+		{"reboot", "cp-3", false}, {"reset", "cp-3", true},
+		{"reboot", "cp-4", true}, {"upgrade", "cp-5", true}, {"reboot", "cp-6", false},
+	} {
 		if got := findDoctorWarning(output, permission{Action: tt.action, Node: tt.node}); (got != "") != tt.want {
 			t.Errorf("%s %s: doctor warns with %q; want a warning: %v", tt.action, tt.node, got, tt.want)
 		}
