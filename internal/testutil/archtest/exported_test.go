@@ -158,6 +158,9 @@ func exportedAPI(t *testing.T) (lines []string) {
 		if !ours || !strings.HasPrefix(dir, "pkg/") || strings.HasPrefix(dir, "pkg/lab/") || dir == "pkg/talos/talostest" {
 			continue
 		}
+		if strings.Contains(dir, "/internal/") {
+			continue
+		}
 		if _, err := os.ReadDir(path.Join(root, dir)); err != nil { // reading the directory invalidates the test cache when files change
 			t.Fatal(err)
 		}
