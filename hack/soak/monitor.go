@@ -255,7 +255,7 @@ func (s *monitorSoak) fillOutageFromEventLog(ctx context.Context, m *injectedOut
 			if e.Kind == truth.FaultUndone {
 				m.back, m.to = wall(e.At), m.from
 			}
-		case m.kind == "apiserver-kill" && e.Node == m.from && e.Kind == truth.Listening && strings.HasSuffix(e.Detail, ":6443"),
+		case m.kind == "apiserver-kill" && e.Node == m.from && e.Kind == truth.APIServerReady,
 			m.kind != "apiserver-kill" && e.Kind == truth.Answered:
 			m.back, m.to = wall(e.At), e.Node
 		}

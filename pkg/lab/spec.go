@@ -46,6 +46,11 @@ type Spec struct {
 	LeaseTTL time.Duration `json:"leaseTTL"`
 	// BootTime is the firmware delay at power-on and reboot. The first boot of a lab has no delay.
 	BootTime time.Duration `json:"bootTime"`
+	// APIServerStartTime is how long the simulated kube-apiserver takes to become ready after a boot or a
+	// restart. The static pod status lags behind the server by at least half of this time. Zero selects
+	// BootTime, limited to 2.5-25s, and a negative value disables both delays. The first start of a lab has no
+	// delay.
+	APIServerStartTime time.Duration `json:"apiServerStartTime,omitempty"`
 	// VIPNodes lists the nodes that have the VIPs configured. The default is all control plane nodes. As on
 	// Talos, a worker with a VIP never joins the election.
 	VIPNodes []string `json:"vipNodes,omitempty"`
@@ -122,6 +127,22 @@ const (
 	maxVLAN         = 4094
 	broadcastHost   = 255
 )
+
+// Limits of the default kube-apiserver start time. At the minimum, a client that polls every 500ms observes
+// each of the four startup stages. A real kube-apiserver takes 5-25s.
+const (
+	minAPIServerStartTime = 2500 * time.Millisecond
+	maxAPIServerStartTime = 25 * time.Second
+)
+
+// apiServerStartTime resolves APIServerStartTime. Default cannot do so, because callers change BootTime
+// afterward.
+func (s Spec) apiServerStartTime() time.Duration {
+	if s.APIServerStartTime != 0 {
+		return max(0, s.APIServerStartTime)
+	}
+	return min(max(s.BootTime, minAPIServerStartTime), maxAPIServerStartTime)
+}
 
 // SpecError describes an invalid field of a Spec.
 type SpecError struct {

@@ -33,7 +33,7 @@ func addSpecFlags(cmd *cobra.Command) *specFlags {
 	fl.IntVar(&f.spec.Workers, "workers", 0, "number of worker nodes, from 0 to 5")
 	fl.StringSliceVar(&f.vips, "vip", []string{lab.DefaultVIP.String()}, "VIP address in 10.5.0.0/24 or fd10:5::/64 (repeatable)")
 	fl.DurationVar(&f.spec.LeaseTTL, "lease-ttl", f.spec.LeaseTTL, leaseTTLUsage)
-	fl.DurationVar(&f.spec.BootTime, "boot-time", f.spec.BootTime, "simulated firmware delay when a node powers on or reboots")
+	fl.DurationVar(&f.spec.BootTime, "boot-time", f.spec.BootTime, "simulated firmware delay when a node powers on or reboots. A restarted kube-apiserver takes equally long to become ready, within 2.5-25s")
 	fl.StringSliceVar(&f.spec.VIPNodes, "vip-nodes", nil, "nodes to configure the VIP on (default: all control plane nodes)")
 	fl.StringSliceVar(&f.links, "vip-link", nil, "interface to configure the VIP on, as NAME or NODE=NAME. The name is not validated against the node's interfaces. enx<MAC> is an alias for eth0 (default: eth0, or the VLAN interface if the VIP is in the VLAN)")
 	fl.Uint16Var(&f.spec.VLAN, "vlan", 0, "add a VLAN with this ID to all nodes, as eth0.ID with subnets 10.6.0.0/24 and fd10:6::/64")

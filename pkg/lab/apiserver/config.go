@@ -16,6 +16,7 @@ import (
 	"fmt"
 	"net/netip"
 	"os/exec"
+	"time"
 
 	"github.com/vipctl/vipctl/pkg/lab/pki"
 	"github.com/vipctl/vipctl/pkg/lab/process"
@@ -39,6 +40,8 @@ type Config struct {
 	UnreadyFile string `json:"unreadyFile,omitempty"`
 	// OpenHealth serves /livez, /readyz and /healthz without authentication.
 	OpenHealth bool `json:"openHealth,omitempty"`
+	// StartTime is how long the server takes to become ready. See startup for the stages.
+	StartTime time.Duration `json:"startTime,omitempty"`
 }
 
 // Command writes cfg to configPath and returns a command that runs the API server as a child process. The

@@ -25,7 +25,9 @@ const (
 // health serves /livez, /readyz and /healthz.
 type health struct {
 	etcd        *clientv3.Client
-	unreadyFile string // path of a marker file that makes /readyz fail; optional
+	unreadyFile string    // path of a marker file that makes /readyz fail; optional
+	readyAt     time.Time // all health checks fail until this time
+	onReady     func()    // called whenever the checks of /readyz pass
 }
 
 // check is the result of a single health check. Check names match the real kube-apiserver.
@@ -40,16 +42,27 @@ func (h *health) runChecks(ctx context.Context, report string) []check {
 	defer cancel()
 	_, err := h.etcd.Get(ctx, healthKey)
 	checks := []check{{"ping", true}, {"etcd", err == nil}}
-	if report == "readyz" {
-		_, err := os.Stat(h.unreadyFile)
-		checks = append(checks, check{"informer-sync", err != nil})
+	if time.Now().Before(h.readyAt) {
+		checks = append(checks, check{"poststarthook/rbac/bootstrap-roles", false})
+	}
+	if report != "readyz" {
+		return checks
+	}
+	_, err = os.Stat(h.unreadyFile)
+	checks = append(checks, check{"informer-sync", err != nil})
+	if allPassed(checks) {
+		h.onReady()
 	}
 	return checks
 }
 
+func allPassed(checks []check) bool {
+	return !slices.ContainsFunc(checks, func(c check) bool { return !c.passed })
+}
+
 // isReady reports whether every check of /readyz passes.
 func (h *health) isReady(ctx context.Context) bool {
-	return !slices.ContainsFunc(h.runChecks(ctx, "readyz"), func(c check) bool { return !c.passed })
+	return allPassed(h.runChecks(ctx, "readyz"))
 }
 
 // handler returns the handler for a health endpoint. Like kube-apiserver, it responds with "ok", or with one

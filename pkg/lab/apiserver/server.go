@@ -16,6 +16,7 @@ import (
 	"os/signal"
 	"runtime"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
 
@@ -56,8 +57,9 @@ func reportFatalError(err error) int {
 }
 
 // Serve runs the API server in this process until ctx is done. It records a truth.Listening event once the
-// server is listening.
+// server is listening, and a truth.APIServerReady event once the server is ready.
 func Serve(ctx context.Context, cfg Config, events truth.Recorder) error {
+	start := newStartup(time.Now(), cfg.StartTime)
 	cert, authorities, err := cfg.Files.ServerTLS()
 	if err != nil {
 		return fmt.Errorf("certificates: %w", err)
@@ -67,23 +69,32 @@ func Serve(ctx context.Context, cfg Config, events truth.Recorder) error {
 		return err
 	}
 	defer func() { _ = client.Close() }()
+	if !background.Sleep(ctx, time.Until(start.listenAt)) {
+		return nil
+	}
 	listener, err := net.Listen("tcp", cfg.listenAddress())
 	if err != nil {
 		return err
 	}
 	events.Record(truth.Event{Kind: truth.Listening, Detail: listener.Addr().String()})
+	if !background.Sleep(ctx, time.Until(start.serveAt)) {
+		return listener.Close()
+	}
 
 	mux := http.NewServeMux()
-	open := http.NewServeMux() // routes that require no authentication
-	state := &health{etcd: client, unreadyFile: cfg.UnreadyFile}
+	anonymous := http.NewServeMux()
+	anonymous.HandleFunc("/", rejectAnonymous)
+	state := &health{
+		etcd: client, unreadyFile: cfg.UnreadyFile, readyAt: start.readyAt,
+		onReady: sync.OnceFunc(func() { events.Record(truth.Event{At: truth.Now(), Kind: truth.APIServerReady}) }),
+	}
 	for _, report := range []string{"livez", "readyz", "healthz"} {
 		handler := state.handler(report)
 		mux.HandleFunc("GET /"+report, handler)
 		if cfg.OpenHealth {
-			open.HandleFunc("GET /"+report, handler)
+			anonymous.Handle("GET /"+report, start.authorizeAnonymous(handler))
 		}
 	}
-	open.Handle("/", requireClientCert(authorities, mux))
 	registerStaticJSON(mux, "/version", versionInfo(cfg.KubernetesVersion))
 	registerDiscovery(mux)
 	api := newAPI(client, ctx.Done())
@@ -93,7 +104,7 @@ func Serve(ctx context.Context, cfg Config, events truth.Recorder) error {
 	stopRenewing := background.Start(func(ctx context.Context) { entry.run(ctx, state.isReady) })
 	defer stopRenewing()
 	server := &http.Server{
-		Handler:           open,
+		Handler:           routeByClientCert(authorities, mux, anonymous),
 		ReadHeaderTimeout: 10 * time.Second,
 		ErrorLog:          log.New(io.Discard, "", 0), // each TCP probe would otherwise log a failed TLS handshake
 		TLSConfig: &tls.Config{
@@ -131,15 +142,19 @@ func versionInfo(version string) map[string]string {
 	}
 }
 
-// requireClientCert responds with HTTP 401 to clients without a certificate from one of the CAs.
-func requireClientCert(authorities *x509.CertPool, next http.Handler) http.Handler {
+// routeByClientCert treats a client as authenticated if it has a certificate from one of the CAs.
+func routeByClientCert(authorities *x509.CertPool, authenticated, anonymous http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if !isTrusted(authorities, r.TLS.PeerCertificates) {
-			writeError(w, apierrors.NewUnauthorized("Unauthorized"))
+			anonymous.ServeHTTP(w, r)
 			return
 		}
-		next.ServeHTTP(w, r)
+		authenticated.ServeHTTP(w, r)
 	})
+}
+
+func rejectAnonymous(w http.ResponseWriter, _ *http.Request) {
+	writeError(w, apierrors.NewUnauthorized("Unauthorized"))
 }
 
 func isTrusted(authorities *x509.CertPool, chain []*x509.Certificate) bool {

@@ -69,6 +69,11 @@ type Config struct {
 	// APIServerPort is the port of every kube-apiserver and of the cluster endpoint. Zero selects the Talos
 	// default. See APIPort.
 	APIServerPort uint16 `json:"apiServerPort,omitempty"`
+	// APIServerStartTime is how long the emulated kube-apiserver takes to become ready, except at its first
+	// start in the first boot.
+	APIServerStartTime time.Duration `json:"apiServerStartTime,omitempty"`
+	// FirstBoot is true during the boot that starts the lab.
+	FirstBoot bool `json:"-"`
 	// Clock is the clock offset for this boot, copied from the first Order.
 	Clock time.Duration `json:"-"`
 	// NoKubePrism disables KubePrism in the machine configuration.

@@ -110,6 +110,9 @@ const (
 	// Listening records that the kube-apiserver or the Talos API started listening. The timestamp is late.
 	// Detail is the address and port.
 	Listening Kind = "listening"
+	// APIServerReady records that a kube-apiserver process passed the checks of /readyz for the first time. The
+	// timestamp is late by up to 100ms. For the simulated server, it precedes the first successful response.
+	APIServerReady Kind = "apiserver-ready"
 	// Answered records that the node started accepting connections to VIP:6443. The event marks the first
 	// SYN-ACK on the node's switch port since another port sent one or the VIP moved. The timestamp is before
 	// the client receives the SYN-ACK. Detail is the address.

@@ -25,12 +25,20 @@ import (
 	"github.com/vipctl/vipctl/pkg/lab/truth"
 )
 
-// listenPollInterval is how often the lab checks whether a real kube-apiserver is listening. The emulated
-// kube-apiserver records that event itself.
+// listenPollInterval is how often the lab checks whether a real kube-apiserver is listening or ready. The
+// emulated kube-apiserver records those events itself.
 const listenPollInterval = 20 * time.Millisecond
 
-// apiserverCommand returns the command that runs the real or the emulated kube-apiserver.
-func (k *Kubelet) apiserverCommand() (*exec.Cmd, error) {
+// apiserverStartTime returns how long the nth kube-apiserver process of this boot takes to become ready.
+func (k *Kubelet) apiserverStartTime(nth int) time.Duration {
+	if k.Config.FirstBoot && nth <= 1 {
+		return 0
+	}
+	return k.Config.APIServerStartTime
+}
+
+// apiserverCommand returns the command that runs the real or the emulated kube-apiserver for the nth time.
+func (k *Kubelet) apiserverCommand(nth int) (*exec.Cmd, error) {
 	if k.Config.KubeAPIServer != "" {
 		return realAPIServerCommand(k.Config, k.files)
 	}
@@ -38,6 +46,7 @@ func (k *Kubelet) apiserverCommand() (*exec.Cmd, error) {
 		Node: k.Config.Name, Files: k.files.APIServer, Etcd: k.files.Etcd, KubernetesVersion: k.Config.KubernetesVersion,
 		Advertise: k.Config.APIServerAddr(), EtcdEndpoint: etcd.ClientURL(k.Config.EtcdLoopbackAddr()),
 		UnreadyFile: k.unreadyMarkerPath(), OpenHealth: k.Config.HasChange(node.OpenHealth),
+		StartTime: k.apiserverStartTime(nth),
 	}, k.Config.Path("apiserver.json"))
 }
 
@@ -79,13 +88,18 @@ func writeAdmissionConfig(cfg node.Config, cluster *pki.Cluster) (path string, e
 }
 
 // newListenEventHooks returns start and exit hooks for a real kube-apiserver. The hooks record an event when the
-// server starts listening.
-func newListenEventHooks(ctx context.Context, cfg node.Config, rec truth.Recorder) (up func(), down func(wanted bool)) {
+// server starts listening, and another event when the readiness probe first succeeds.
+func newListenEventHooks(
+	ctx context.Context, cfg node.Config, rec truth.Recorder, probe func(context.Context) error,
+) (up func(), down func(wanted bool)) {
 	var stop context.CancelFunc
 	up = func() {
 		var run context.Context
 		run, stop = context.WithCancel(ctx)
-		go awaitListening(run, cfg, rec)
+		go func() {
+			awaitListening(run, cfg, rec)
+			awaitReady(run, probe, rec)
+		}()
 	}
 	return up, func(bool) { stop() }
 }
@@ -97,6 +111,15 @@ func awaitListening(ctx context.Context, cfg node.Config, rec truth.Recorder) {
 		if err == nil {
 			_ = conn.Close()
 			rec.Record(truth.Event{Kind: truth.Listening, Detail: addr})
+			return
+		}
+	}
+}
+
+func awaitReady(ctx context.Context, probe func(context.Context) error, rec truth.Recorder) {
+	for background.Sleep(ctx, listenPollInterval) {
+		if probe(ctx) == nil {
+			rec.Record(truth.Event{Kind: truth.APIServerReady})
 			return
 		}
 	}

@@ -3,6 +3,7 @@
 package kubelet
 
 import (
+	"context"
 	"net"
 	"net/netip"
 	"testing"
@@ -21,7 +22,7 @@ func TestRecordListening(t *testing.T) {
 	cfg := node.Config{Addr: netip.MustParsePrefix("127.0.77.1/8")}
 	addr := cfg.APIServerAddr().String()
 	events := make(recorder, 1)
-	up, down := newListenEventHooks(t.Context(), cfg, events)
+	up, down := newListenEventHooks(t.Context(), cfg, events, func(context.Context) error { return nil })
 	up()
 	down(true) // it died before it listened
 	ln, err := net.Listen("tcp", addr)
@@ -42,6 +43,9 @@ func TestRecordListening(t *testing.T) {
 			t.Errorf("event %+v; want that the server listens on %s", e, addr)
 		}
 	case <-time.After(time.Minute):
-		t.Error("there is no event that the server listens")
+		t.Fatal("there is no event that the server listens")
+	}
+	if e := <-events; e.Kind != truth.APIServerReady {
+		t.Errorf("event %+v; want %s", e, truth.APIServerReady)
 	}
 }

@@ -54,7 +54,7 @@ type Kubelet struct {
 
 	PodRefresh  time.Duration              // interval between pod status updates; shorter in tests
 	vipAsNodeIP atomic.Pointer[netip.Addr] // the VIP that is used as the node IP, or nil
-	ready       atomic.Bool                // result of the last probe of the kube-apiserver
+	ready       atomic.Bool                // readiness of the kube-apiserver pod
 	oomKilled   atomic.Bool                // true if the next kube-apiserver exit must be reported as an OOM kill
 
 	mu      sync.Mutex // guards the following fields
@@ -74,7 +74,7 @@ func New(r *services.Runtime, bootID string, etcd *services.Unit) *Kubelet {
 		if err := k.recordContainerStart(time.Now()); err != nil {
 			return nil, err
 		}
-		cmd, err := k.apiserverCommand()
+		cmd, err := k.apiserverCommand(nth)
 		if err != nil {
 			return nil, err
 		}
@@ -95,7 +95,7 @@ func (k *Kubelet) ConfigureClients(files pki.NodeFiles) {
 // Run runs the pods' processes and publishes the pod statuses until ctx is done.
 func (k *Kubelet) Run(ctx context.Context) {
 	if k.Config.KubeAPIServer != "" {
-		k.APIServer.Up, k.APIServer.Down = newListenEventHooks(ctx, k.Config, k.Truth)
+		k.APIServer.Up, k.APIServer.Down = newListenEventHooks(ctx, k.Config, k.Truth, k.APIServerReady)
 	}
 	var wg sync.WaitGroup
 	wg.Go(func() { k.APIServer.Run(ctx) })
@@ -195,6 +195,7 @@ func (k *Kubelet) Restart() {
 // probeAPIServer probes the kube-apiserver until ctx is done. Once the server is ready, it publishes the node
 // status, which Talos reads from Kubernetes.
 func (k *Kubelet) probeAPIServer(ctx context.Context) {
+	passed, since := k.ready.Load(), time.Now()
 	for wait := time.Duration(0); background.Sleep(ctx, wait); {
 		attempt, cancel := context.WithTimeout(ctx, time.Second)
 		err := k.APIServerReady(attempt)
@@ -202,7 +203,12 @@ func (k *Kubelet) probeAPIServer(ctx context.Context) {
 		if ctx.Err() != nil {
 			return
 		}
-		k.ready.Store(err == nil)
+		if passed != (err == nil) {
+			passed, since = err == nil, time.Now()
+		}
+		if time.Since(since) >= k.readinessLag(passed) {
+			k.ready.Store(passed)
+		}
 		if wait = probePeriod; err != nil {
 			wait = probeUntilReady
 			continue
@@ -211,10 +217,22 @@ func (k *Kubelet) probeAPIServer(ctx context.Context) {
 	}
 }
 
+// readinessLag returns how long the probe must keep its result before the pod's readiness follows. A real
+// kubelet lags in the same way, because it probes every few seconds and tolerates several failures.
+func (k *Kubelet) readinessLag(passed bool) time.Duration {
+	if !passed {
+		return k.Config.APIServerStartTime / 2
+	}
+	starts, _, _ := k.APIServer.ProcessStatus()
+	return k.apiserverStartTime(starts) / 2
+}
+
 // refreshPodStatuses publishes the static pod statuses periodically until ctx is done. The statuses are therefore
-// missing for up to one interval after the kubelet starts, and can lag by one interval.
+// missing for up to one interval after the kubelet starts, and can lag by one interval. After a reboot, they
+// are missing while the kube-apiserver starts, which is the worst case on Talos.
 func (k *Kubelet) refreshPodStatuses(ctx context.Context) {
-	for background.Sleep(ctx, k.PodRefresh) {
+	firstRefresh := max(k.PodRefresh, min(k.apiserverStartTime(1), talosPodRefresh))
+	for wait := firstRefresh; background.Sleep(ctx, wait); wait = k.PodRefresh {
 		k.mu.Lock()
 		for _, name := range resources.ControlPlanePods {
 			isAPIServer := name == k8s.APIServerID

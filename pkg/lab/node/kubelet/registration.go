@@ -60,6 +60,7 @@ func (k *Kubelet) runRegistrationLoop(ctx context.Context) {
 		if wait = registerPoll; err != nil {
 			wait = registerRetry
 		} else {
+			k.publishNodeStatus() // through KubePrism, this does not require the local kube-apiserver
 			k.startAgent()
 		}
 		if status, ok := errors.AsType[*apierrors.StatusError](err); ok && status.Error() != refused {

@@ -29,6 +29,7 @@ type bootInfo struct {
 	Started time.Time
 	Time    uint64 // start time in Unix seconds, increased if necessary to exceed the previous boot's value
 	ID      string
+	First   bool // true for the boot that starts the lab
 	// LosesRace is true if a VIP owner fails to resign during a forced reboot. See shouldStopEtcdBeforeResign.
 	LosesRace bool
 }
@@ -45,6 +46,7 @@ func recordBoot(dir, link string, now time.Time) (bootInfo, error) {
 	}
 	boots++
 	mark := bootInfo{Started: now, Time: max(uint64(now.Unix()), last+1), ID: uuid.NewString(), LosesRace: shouldStopEtcdBeforeResign(link, boots)}
+	mark.First = boots == 1
 	return mark, os.WriteFile(path, fmt.Appendln(nil, mark.Time, boots), 0o600)
 }
 

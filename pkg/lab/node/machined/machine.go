@@ -65,6 +65,7 @@ func newMachine(cfg node.Config, rec truth.Recorder, logger *log.Logger, mark bo
 	if err != nil {
 		return nil, err
 	}
+	cfg.FirstBoot = mark.First
 	if node.MarkerFileExists(wrongLinkMarkerPath(cfg.Dir)) {
 		cfg.VIPs = moveVIPsToNonexistentLink(cfg.VIPs)
 	}
