@@ -76,6 +76,7 @@ var faultCases = []faultCase{
 	{"rename NODE", "", "", "The node rejoins the VIP election under its new hostname.", ""},
 	{"apiserver-firewall NODE", "", "", "Only connections between nodes are affected.", ""},
 	{"ghost NODE", "", "", "`vipctl owner --election` shows the stale key.", ""},
+	{"upgrade-rollback NODE", "", "", "The fault only takes effect during an upgrade.", ""},
 }
 
 // memberID matches an etcd member ID as talosctl prints it.

@@ -23,7 +23,7 @@ import (
 
 // harmlessFaults affect neither the VIP nor fast failover. The same is true of the api-* faults, which are
 // filtered by prefix.
-var harmlessFaults = strings.Fields("agent-kill apiserver-firewall clock-skew etcd-peer-address etcd-peer-vip learner no-time-server node-ip-vip")
+var harmlessFaults = strings.Fields("agent-kill apiserver-firewall clock-skew etcd-peer-address etcd-peer-vip learner no-time-server node-ip-vip upgrade-rollback")
 
 // soakFailover injects the same random fault into two labs with the default Talos lease, one with fast
 // failover and one without. It compares the Kubernetes API downtime of the two labs.

@@ -170,6 +170,8 @@ func Faults() []Fault { //nolint:funlen // a table
 			What: "make the node's NTP servers unreachable. After the next boot, etcd and the kubelet do not start"},
 		{Name: "wrong-link", Scope: ScopeNode, Lasting: true,
 			What: "reboot the node with its VIPs configured on a nonexistent interface (undoing the fault reboots the node again)"},
+		{Name: "upgrade-rollback", Scope: ScopeNode, Lasting: true,
+			What: "make every upgrade of the node roll back, so that the node reboots into its previous Talos version"},
 		{Name: "maintenance", Scope: ScopeNode, Lasting: true,
 			What: "reboot the node into maintenance mode (undoing the fault restores the configuration and reboots the node)"},
 	}

@@ -68,7 +68,8 @@ type Spec struct {
 	// Subnets is the number of subnets, 1 or 2. With two subnets, half of the control plane nodes (rounded
 	// down) are in the second subnet, and the workstation acts as the router.
 	Subnets int `json:"subnets,omitempty"`
-	// TalosVersion is the Talos release that the nodes report and emulate. It must be v1.8 or later.
+	// TalosVersion is the Talos release that the nodes report and emulate until they are upgraded. It
+	// must be v1.8 or later.
 	TalosVersion string `json:"talosVersion"`
 	// ConfigStyle is node.StyleLegacy or node.StyleDocuments. The default is node.StyleDocuments if
 	// TalosVersion supports it and the nodes have one NIC.

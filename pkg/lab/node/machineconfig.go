@@ -32,6 +32,7 @@ const HCloudToken = "token-of-the-lab"
 // MachineConfig returns the node's machine configuration. It is equivalent to the output of "talosctl gen
 // config" for the node's release and the cluster's secrets, plus the node's network settings.
 func MachineConfig(cfg Config, bundle *secrets.Bundle) (config.Provider, error) {
+	cfg = cfg.AsConfigured()
 	docs, err := generateBaseDocuments(cfg, bundle)
 	if err != nil {
 		return nil, fmt.Errorf("failed to generate the machine configuration: %w", err)

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 
@@ -36,6 +37,8 @@ var (
 	KeepsLogs  = changeIntroducedIn("1.12.0")        // the logs of Talos's controllers survive a reboot (siderolabs/talos#12115)
 	OpenHealth = changeIntroducedIn("1.14.0-0")      // a new cluster's kube-apiserver serves /readyz and similar paths without authentication
 	BootIDs    = changeIntroducedIn("1.14.0-0")      // Talos publishes the boot ID as a resource
+	// LifecycleAPI adds the ImageService and the LifecycleService, which replace MachineService.Upgrade.
+	LifecycleAPI = changeIntroducedIn("1.13.0-0")
 	// RevokesLease makes a candidate revoke its lease when its operator is stopped. In older releases, the
 	// candidate's key stays in the election until the lease expires (siderolabs/talos f7790816e).
 	RevokesLease = changeIntroducedIn("1.12.11", "1.13.8", "1.14.0-beta.1")
@@ -60,6 +63,13 @@ func ParseRelease(s string) (Release, error) {
 func (c Config) HasChange(change Change) bool {
 	r, _ := ParseRelease(c.TalosVersion)
 	return r.HasChange(change)
+}
+
+// AsConfigured returns a copy of the configuration with the Talos version for which the node's machine
+// configuration was generated. An upgrade does not change the machine configuration.
+func (c Config) AsConfigured() Config {
+	c.TalosVersion = cmp.Or(c.InitialTalosVersion, c.TalosVersion)
+	return c
 }
 
 // HasChange reports whether the release includes the change.

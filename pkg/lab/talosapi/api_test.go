@@ -25,12 +25,17 @@ import (
 )
 
 // fakeNode replaces the machine behind the API.
-type fakeNode struct{ kubelets int }
+type fakeNode struct {
+	kubelets  int
+	installed string
+}
 
 func (f *fakeNode) Reboot(mode machine.RebootRequest_Mode) string { return "reboot-" + mode.String() }
 func (f *fakeNode) Shutdown(bool) string                          { return "shutdown" }
 func (f *fakeNode) Reset(graceful bool) string                    { return fmt.Sprintf("reset-%v", graceful) }
 func (f *fakeNode) Bootstrap() error                              { return nil }
+func (f *fakeNode) Install(version string) error                  { f.installed = version; return nil }
+func (f *fakeNode) SelectPrevious() error                         { return nil }
 func (f *fakeNode) RestartKubelet() error                         { f.kubelets++; return nil }
 func (f *fakeNode) StartKubelet() error                           { f.kubelets++; return nil }
 func (f *fakeNode) List() []*machine.ServiceInfo {

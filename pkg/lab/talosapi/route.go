@@ -116,7 +116,10 @@ func (r *router) close() {
 
 // isServerStreaming reports whether the method returns a stream.
 func isServerStreaming(method string) bool {
-	for _, service := range []grpc.ServiceDesc{machine.MachineService_ServiceDesc, clusterapi.ClusterService_ServiceDesc} {
+	for _, service := range []grpc.ServiceDesc{
+		machine.MachineService_ServiceDesc, machine.ImageService_ServiceDesc, machine.LifecycleService_ServiceDesc,
+		clusterapi.ClusterService_ServiceDesc,
+	} {
 		for _, stream := range service.Streams {
 			if stream.ServerStreams && method == "/"+service.ServiceName+"/"+stream.StreamName {
 				return true

@@ -28,6 +28,8 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/test/bufconn"
+
+	labnode "github.com/vipctl/vipctl/pkg/lab/node"
 )
 
 // Port is the port of every Talos API (Talos: constants.ApidPort).
@@ -103,6 +105,9 @@ type Sequencer interface {
 	// Bootstrap starts a new etcd cluster with this node as its only member. If etcd already has data, it
 	// returns the same gRPC status as Talos.
 	Bootstrap() error
+	// Install and SelectPrevious choose the Talos version of the next boot. They do not reboot the machine.
+	Install(version string) error
+	SelectPrevious() error
 }
 
 // Services lists and controls the machine's services.
@@ -153,6 +158,10 @@ func newMachined(cfg Config, r *router) *grpc.Server {
 		grpc.StreamInterceptor(cfg.authorizeStream),
 	)
 	machine.RegisterMachineServiceServer(machined, &machineService{cfg: cfg})
+	if release, _ := labnode.ParseRelease(cfg.TalosVersion); release.HasChange(labnode.LifecycleAPI) {
+		machine.RegisterImageServiceServer(machined, imageService{})
+		machine.RegisterLifecycleServiceServer(machined, &lifecycleService{cfg: cfg})
+	}
 	timeapi.RegisterTimeServiceServer(machined, &timeService{clock: cfg.Clock})
 	clusterapi.RegisterClusterServiceServer(machined, &clusterService{cfg: cfg, router: r})
 	cosiv1alpha1.RegisterStateServer(machined, server.NewState(state.Filter(cfg.State, accessPolicy(cfg.State))))

@@ -3,31 +3,64 @@ package talosapi
 import (
 	"context"
 	"fmt"
+	"path"
+	"strings"
 
 	"github.com/siderolabs/talos/pkg/machinery/api/machine"
 	clientconfig "github.com/siderolabs/talos/pkg/machinery/client/config"
 	"github.com/siderolabs/talos/pkg/machinery/config/configloader"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+
+	labnode "github.com/vipctl/vipctl/pkg/lab/node"
 )
 
-// Lab nodes cannot install another release or apply configuration changes. They still accept these requests,
-// so that users can try every command that vipctl recommends. Each handler reports what the lab does instead.
+// Lab nodes cannot download a release or apply configuration changes. They still accept these requests, so
+// that users can try every command that vipctl recommends. Each handler reports what the lab does instead.
 
-// Upgrade simulates an upgrade by rebooting the node.
-func (s *machineService) Upgrade(_ context.Context, req *machine.UpgradeRequest) (*machine.UpgradeResponse, error) {
-	if req.GetImage() == "" {
-		return nil, status.Error(codes.InvalidArgument, "the installer image is missing")
+var errNoImage = status.Error(codes.InvalidArgument, "the installer image is missing")
+
+// imageTag returns the tag of an image reference, or "" if the reference has no tag.
+func imageTag(image string) string {
+	image, _, _ = strings.Cut(image, "@")
+	_, tag, _ := strings.Cut(path.Base(image), ":")
+	return tag
+}
+
+// install selects the version in the image's tag for the next boot, and returns a message for the client. If
+// the lab cannot emulate that version, the running version is installed again.
+func (cfg Config) install(image string) (message string, err error) {
+	if image == "" {
+		return "", errNoImage
 	}
-	message := fmt.Sprintf("the lab simulates the upgrade with a reboot and does not install %s", req.GetImage())
-	s.cfg.Logs.AppendKernelLine("[talos] " + message)
+	version := imageTag(image)
+	message = fmt.Sprintf("the lab emulates Talos %s from the next boot and does not download %s", version, image)
+	if _, err := labnode.ParseRelease(version); err != nil {
+		version = cfg.TalosVersion
+		message = fmt.Sprintf("the lab keeps Talos %s, because the tag of %s is not a supported version", version, image)
+	}
+	if err := cfg.Sequencer.Install(version); err != nil {
+		return "", err
+	}
+	cfg.Logs.AppendKernelLine("[talos] " + message)
+	return message, nil
+}
+
+// Upgrade reboots the node into the image's version.
+func (s *machineService) Upgrade(_ context.Context, req *machine.UpgradeRequest) (*machine.UpgradeResponse, error) {
+	message, err := s.cfg.install(req.GetImage())
+	if err != nil {
+		return nil, err
+	}
 	actor := s.cfg.Sequencer.Reboot(machine.RebootRequest_DEFAULT)
 	return &machine.UpgradeResponse{Messages: []*machine.Upgrade{{Ack: message, ActorId: actor}}}, nil
 }
 
-// Rollback simulates a rollback by rebooting the node.
+// Rollback reboots the node into its previous version. A node that was never upgraded only reboots.
 func (s *machineService) Rollback(context.Context, *machine.RollbackRequest) (*machine.RollbackResponse, error) {
-	s.cfg.Logs.AppendKernelLine("[talos] the lab simulates the rollback with a reboot")
+	if err := s.cfg.Sequencer.SelectPrevious(); err != nil {
+		return nil, err
+	}
 	s.cfg.Sequencer.Reboot(machine.RebootRequest_DEFAULT)
 	return &machine.RollbackResponse{Messages: []*machine.Rollback{{}}}, nil
 }

@@ -52,3 +52,23 @@ func TestUpgradeAndConfigChangesAreSimulated(t *testing.T) {
 		t.Errorf("the new talosconfig: %v; want one with the certificate of the answer", err)
 	}
 }
+
+func TestInstallSelectsTheVersionInTheTag(t *testing.T) {
+	const running = "v1.13.9"
+	for _, test := range []struct{ name, image, want string }{
+		{name: "tag", image: "ghcr.io/siderolabs/installer:v1.14.1", want: "v1.14.1"},
+		{name: "registry port", image: "registry.test:5000/installer:v1.14.0-beta.1", want: "v1.14.0-beta.1"},
+		{name: "tag and digest", image: "registry.test/installer:v1.14.1@sha256:0123", want: "v1.14.1"},
+		{name: "digest only", image: "registry.test:5000/installer@sha256:0123", want: running},
+		{name: "tag without a version", image: "registry.test/installer:latest", want: running},
+		{name: "unsupported version", image: "registry.test/installer:v1.7.6", want: running},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			fake := &fakeNode{}
+			_, err := Config{TalosVersion: running, Sequencer: fake, Logs: NewLogs()}.install(test.image)
+			if err != nil || fake.installed != test.want {
+				t.Errorf("install(%q) installed %q, %v; want %s", test.image, fake.installed, err, test.want)
+			}
+		})
+	}
+}

@@ -45,7 +45,7 @@ func (k *Kubelet) apiserverCommand(nth int) (*exec.Cmd, error) {
 	return apiserver.Command(apiserver.Config{
 		Node: k.Config.Name, Files: k.files.APIServer, Etcd: k.files.Etcd, KubernetesVersion: k.Config.KubernetesVersion,
 		Advertise: k.Config.APIServerAddr(), EtcdEndpoint: etcd.ClientURL(k.Config.EtcdLoopbackAddr()),
-		UnreadyFile: k.unreadyMarkerPath(), OpenHealth: k.Config.HasChange(node.OpenHealth),
+		UnreadyFile: k.unreadyMarkerPath(), OpenHealth: k.Config.AsConfigured().HasChange(node.OpenHealth),
 		StartTime: k.apiserverStartTime(nth),
 	}, k.Config.Path("apiserver.json"))
 }

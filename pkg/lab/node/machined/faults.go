@@ -46,6 +46,7 @@ func (f *faultInjector) faultsByName() map[string]node.Fault {
 		"api-wrong-name":   f.newCertificateFault(time.Hour, false, ""),
 		"clock-skew":       node.NewFault(f.setClockSkew),
 		"no-time-server":   node.NewFault(f.setTimeServersUnreachable),
+		"upgrade-rollback": node.NewFault(f.setUpgradeRollback),
 		faultMaintenance:   node.NewFault(func(on bool, _ node.FaultArgs) error { return f.setMaintenance(on) }),
 	} {
 		fault.Always = true

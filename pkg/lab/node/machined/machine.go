@@ -49,6 +49,8 @@ type machine struct {
 	etcdUnreachable atomic.Bool   // blocks the VIP operators' etcd requests during a forced reboot
 	refuseTime      time.Duration // how long connections are refused after the API closes; 0 in tests
 
+	bootEntriesMu sync.Mutex // serializes changes to the boot entries
+
 	exit chan int // buffered; receives the exit code
 }
 

@@ -66,6 +66,10 @@ func powerOn(configPath string, logger *log.Logger) (int, error) {
 	if err != nil {
 		return 1, fmt.Errorf("failed to record the boot: %w", err)
 	}
+	cfg.InitialTalosVersion = cfg.TalosVersion
+	if cfg.TalosVersion, err = selectBootVersion(cfg); err != nil {
+		return 1, err
+	}
 	m, err := newMachine(cfg, rec, logger, mark)
 	if err != nil {
 		return 1, err

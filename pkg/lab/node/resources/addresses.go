@@ -68,7 +68,7 @@ func (a *Addresses) publishCurrent(all []netip.Prefix) {
 		a.publishNodeAddress(network.FilteredNodeAddressID(id, "no-k8s"), list)
 		a.publishNodeAddress(network.FilteredNodeAddressID(id, "only-k8s"), nil)
 	}
-	a.State.publishMember(node.Peer{Name: a.State.Config.Name, Addr: a.State.Config.Addr.Addr()}, addrsOf(a.current))
+	a.State.publishMember(node.Peer{Name: a.State.Config.Name, Addr: a.State.Config.Addr.Addr()}, a.State.Config.TalosVersion, addrsOf(a.current))
 	a.publishAddressEvent()
 }
 
@@ -120,11 +120,11 @@ func (a *Addresses) Has(ip netip.Addr) bool {
 
 // publishMember publishes a cluster member as the discovery service would report it. The addresses of a VIP
 // owner include the VIP.
-func (s *Store) publishMember(p node.Peer, addrs []netip.Addr) {
+func (s *Store) publishMember(p node.Peer, talosVersion string, addrs []netip.Addr) {
 	if s.Maintenance {
 		return // the node does not belong to a cluster yet
 	}
-	id, os, worker := node.NodeID(s.Config.Cluster, p.Name), "Talos ("+s.Config.TalosVersion+")", slices.Contains(s.Config.Workers, p)
+	id, os, worker := node.NodeID(s.Config.Cluster, p.Name), "Talos ("+talosVersion+")", slices.Contains(s.Config.Workers, p)
 	var controlPlane *cluster.ControlPlane
 	if !worker {
 		controlPlane = &cluster.ControlPlane{APIServerPort: int(s.Config.APIPort())}

@@ -17,6 +17,7 @@ import (
 	"github.com/cosi-project/runtime/pkg/state"
 	"github.com/cosi-project/runtime/pkg/state/protobuf/client"
 	"github.com/siderolabs/talos/pkg/machinery/resources/network"
+	"github.com/siderolabs/talos/pkg/machinery/resources/runtime"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/metadata"
@@ -59,6 +60,10 @@ func (s *Store) watchPeer(ctx context.Context, tls *tls.Config, p node.Peer) err
 	ctx, cancel := context.WithCancel(metadata.AppendToOutgoingContext(ctx, talosapi.ReaderMetadata()...))
 	defer cancel()
 	peer := state.WrapCore(client.NewAdapter(cosiv1alpha1.NewStateClient(conn), client.WithDisableWatchRetry()))
+	version, err := safe.StateGet[*runtime.Version](ctx, peer, runtime.NewVersion().Metadata())
+	if err != nil {
+		return err
+	}
 	events := make(chan safe.WrappedStateEvent[*network.NodeAddress])
 	ptr := network.NewNodeAddress(network.NamespaceName, network.FilteredNodeAddressID(network.NodeAddressCurrentID, "no-k8s")).Metadata()
 	if err := safe.StateWatch(ctx, peer, ptr, events); err != nil {
@@ -79,7 +84,7 @@ func (s *Store) watchPeer(ctx context.Context, tls *tls.Config, p node.Peer) err
 			if err != nil {
 				return fmt.Errorf("addresses of %s: %w", p.Name, err)
 			}
-			s.publishMember(p, addrsOf(r.TypedSpec().Addresses))
+			s.publishMember(p, version.TypedSpec().Version, addrsOf(r.TypedSpec().Addresses))
 		}
 	}
 }

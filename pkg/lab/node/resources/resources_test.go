@@ -26,7 +26,7 @@ func newStore(t *testing.T, cfg node.Config) *Store {
 func TestMaintenancePublishesNoMember(t *testing.T) {
 	s := newStore(t, node.Config{Name: "cp-1"})
 	for _, s.Maintenance = range []bool{true, false} {
-		s.publishMember(node.Peer{Name: "cp-1"}, nil)
+		s.publishMember(node.Peer{Name: "cp-1"}, "v1.14.1", nil)
 		if got := Exists(s, cluster.NewMember(cluster.NamespaceName, "cp-1").Metadata()); got == s.Maintenance {
 			t.Errorf("in maintenance: %v; the node has published a member: %v", s.Maintenance, got)
 		}

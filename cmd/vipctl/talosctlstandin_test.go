@@ -1,10 +1,12 @@
-//go:build linux && slow
+//go:build linux
 
 package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -15,10 +17,11 @@ import (
 	machineapi "github.com/siderolabs/talos/pkg/machinery/api/machine"
 	talosclient "github.com/siderolabs/talos/pkg/machinery/client"
 	"github.com/spf13/pflag"
+	"google.golang.org/grpc/codes"
 )
 
 // The test binary can also act as a minimal talosctl. It accepts the real flags and makes the API calls of
-// the commands that doctor suggests.
+// "upgrade" and of the commands that doctor suggests. It does not wait for a node to reboot.
 func init() {
 	programs["talosctl"] = func() int {
 		if err := talosctl(os.Args[1:]); err != nil {
@@ -35,6 +38,7 @@ func talosctl(args []string) error {
 	wipe := flags.StringSlice("system-labels-to-wipe", nil, "")
 	reboot := flags.Bool("reboot", false, "")
 	graceful := flags.Bool("graceful", true, "")
+	image := flags.StringP("image", "i", "", "")
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
@@ -51,6 +55,8 @@ func talosctl(args []string) error {
 		return c.Bootstrap(ctx, &machineapi.BootstrapRequest{})
 	case "reboot":
 		return c.Reboot(ctx)
+	case "upgrade":
+		return upgradeNode(ctx, c, *image)
 	case "reset":
 		req := &machineapi.ResetRequest{Graceful: *graceful, Reboot: *reboot}
 		for _, label := range *wipe {
@@ -70,6 +76,23 @@ func talosctl(args []string) error {
 		return c.EtcdRemoveMemberByID(ctx, &machineapi.EtcdRemoveMemberByIDRequest{MemberId: id})
 	default: // a read-only command
 		return nil
+	}
+	return err
+}
+
+// upgradeNode installs the image and reboots the node. Like talosctl, it uses the legacy API on a node that has
+// no LifecycleService.
+func upgradeNode(ctx context.Context, c *talosclient.Client, image string) error {
+	req := &machineapi.LifecycleServiceUpgradeRequest{Source: &machineapi.InstallArtifactsSource{ImageName: image}}
+	stream, err := c.LifecycleClient.Upgrade(ctx, req)
+	for err == nil {
+		_, err = stream.Recv()
+	}
+	switch {
+	case errors.Is(err, io.EOF):
+		return c.Reboot(ctx)
+	case talosclient.StatusCode(err) == codes.Unimplemented:
+		_, err = c.UpgradeWithOptions(ctx, talosclient.WithUpgradeImage(image)) //nolint:staticcheck // for Talos v1.12
 	}
 	return err
 }
