@@ -36,14 +36,37 @@ func (p pair) appearsPartitioned() bool {
 	return len(p.connections(isOpening)) >= manyAttempts || len(p.connections(isCloseStalled)) >= manyAttempts || p.isDisconnected()
 }
 
-// isDisconnected reports whether two healthy members have no connection, or each has a wrong address for the other.
+// isDisconnected reports whether two healthy members have no working connection, or each has a wrong address for the other.
 func (p pair) isDisconnected() bool {
 	from, to := p.nodes()
 	if UnassignedPeerAddress(p.snapshot, p.b, to).IsValid() && UnassignedPeerAddress(p.snapshot, p.a, from).IsValid() {
 		return true
 	}
 	wereQueried := from.Peers.Known() && to.Peers.Known()
-	return wereQueried && p.a.IsHealthy() && p.b.IsHealthy() && len(p.connections(isAlive)) == 0
+	if !wereQueried || !p.a.IsHealthy() || !p.b.IsHealthy() {
+		return false
+	}
+	return len(p.connections(isAlive)) == 0 || (p.areBothDialing() && !p.hasSharedConnection())
+}
+
+// hasSharedConnection reports whether both nodes list the same connection as working. One end alone proves nothing,
+// because a partition also hides the close of the other end. Only the ports are compared, because a cloud may translate
+// the addresses.
+func (p pair) hasSharedConnection() bool {
+	from, to := p.nodes()
+	theirPorts := map[[2]uint16]bool{}
+	for _, c := range p.connectionsOf(to, from, isAlive) {
+		theirPorts[[2]uint16{c.Remote.Port(), c.Local.Port()}] = true
+	}
+	return slices.ContainsFunc(p.connectionsOf(from, to, isAlive), func(c cluster.Connection) bool {
+		return theirPorts[[2]uint16{c.Local.Port(), c.Remote.Port()}]
+	})
+}
+
+// areBothDialing reports whether each member is waiting for a new connection to the other.
+func (p pair) areBothDialing() bool {
+	from, to := p.nodes()
+	return len(p.connectionsOf(from, to, isOpening)) > 0 && len(p.connectionsOf(to, from, isOpening)) > 0
 }
 
 // The kernel needs more than a second for manyRetransmits, while connected members retransmit only
@@ -61,6 +84,11 @@ func isClosing(c cluster.Connection) bool { return c.State == "FIN_WAIT1" }
 func isAlive(c cluster.Connection) bool   { return c.State == "ESTABLISHED" && !isStalled(c) }
 func isStalled(c cluster.Connection) bool {
 	return c.State == "ESTABLISHED" && c.Timer == "ON" && c.Retransmits >= manyRetransmits
+}
+
+// isRetransmitting reports whether any data had to be sent again. It is the first sign of a partition.
+func isRetransmitting(c cluster.Connection) bool {
+	return c.State == "ESTABLISHED" && c.Retransmits > 0
 }
 
 // isAcknowledged reports whether a connection is known not to be stalled. Older snapshots do not record

@@ -77,8 +77,8 @@ func (pc *PeerConnections) ArePeersConnectedTo(n *cluster.Node) quorum.VoteResul
 	}
 }
 
-// findPartitions fills in Partitioned, Unverified and Filtered. A pair is unverified if one side did not report,
-// because a dead connection may be visible at only one end. If no node can report its connections, as with older Talos
+// findPartitions fills in Partitioned, Unverified and Filtered. A pair is unverified if its connections are stale,
+// or if one side did not report, because a dead connection may be visible at only one end. If no node can report its connections, as with older Talos
 // releases, all members are assumed to reach each other.
 func (pc *PeerConnections) findPartitions() {
 	areReported := pc.canAnyNodeReportConnections()
@@ -93,10 +93,28 @@ func (pc *PeerConnections) findPartitions() {
 			pc.recordBlockedDirection(b, a)
 		case pc.isPartitioned(a, b):
 			pc.Partitioned = append(pc.Partitioned, p)
-		case areReported && !isFollowed && !bothReported:
+		case isFollowed: // the leader's heartbeats are fresh evidence
+		case areReported && !bothReported, bothReported && pc.hasOnlyStaleConnections(a, b):
 			pc.Unverified = append(pc.Unverified, p)
 		}
 	}
+}
+
+// hasOnlyStaleConnections reports whether no data is known to have crossed between two members recently. etcd redials a
+// stream after 5s without data, so if both members are dialing, their open connections are idle ones from earlier.
+func (pc *PeerConnections) hasOnlyStaleConnections(a, b *Member) bool {
+	now := pair{pc.etcd.index, a, b}
+	if !a.IsHealthy() || !b.IsHealthy() { // the member's vote does not count anyway
+		return false
+	}
+	if !now.hasSharedConnection() {
+		return true
+	}
+	before := pair{pc.etcd.earlier, a, b}
+	if pc.etcd.Earlier == nil || !before.areBothReachable() {
+		return now.areBothDialing()
+	}
+	return (now.areBothDialing() || before.areBothDialing()) && !now.haveConnectedSince(before)
 }
 
 // canAnyNodeReportConnections reports whether the Talos release of any node can report connections.
@@ -108,7 +126,8 @@ func (pc *PeerConnections) canAnyNodeReportConnections() bool {
 func (pc *PeerConnections) MayBePartitioned() bool {
 	return slices.ContainsFunc(pc.candidatePairs(), func(p [2]*Member) bool {
 		now := pair{pc.etcd.index, p[0], p[1]}
-		return len(now.connections(isOpening))+len(now.connections(isClosing))+len(now.connections(isStalled)) > 0 || now.isDisconnected()
+		isWaiting := func(c cluster.Connection) bool { return isOpening(c) || isClosing(c) || isRetransmitting(c) }
+		return len(now.connections(isWaiting)) > 0 || now.isDisconnected()
 	})
 }
 
@@ -157,7 +176,10 @@ func (pc *PeerConnections) isBlockedByFirewall(from, to *Member) bool {
 		dials := func(is func(cluster.Connection) bool) bool {
 			return slices.ContainsFunc(p.connectionsOf(here, there, is), func(c cluster.Connection) bool { return c.Remote.Port() == PeerPort })
 		}
-		return p.areBothReachable() && dials(isOpening) && !dials(isAlive) && len(p.connectionsOf(there, here, isIdle)) > 0
+		if !p.areBothReachable() || !dials(isOpening) || dials(isAlive) {
+			return false
+		}
+		return p.hasSharedConnection() && !p.areBothDialing()
 	}
 	return isTried(pair{pc.etcd.index, from, to}) && isTried(pair{pc.etcd.earlier, from, to})
 }

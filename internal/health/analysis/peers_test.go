@@ -21,7 +21,11 @@ func TestPartitions(t *testing.T) {
 			})
 		})
 	})
-	notReportedBy3 := snap.EditNode(3, func(n *cluster.Node) { n.Peers.Value = n.Peers.Value[:len(n.Peers.Value)-1] })
+	notReportedBy3 := snap.EditNode(3, func(n *cluster.Node) {
+		n.Peers.Value = slices.DeleteFunc(n.Peers.Value, func(c cluster.Connection) bool {
+			return c == reverseConnection(snap.Connection(1, 3, "ESTABLISHED"))
+		})
+	})
 	for _, tt := range []struct {
 		name        string
 		before, now sample

@@ -56,6 +56,16 @@ func ChangeNodeAddresses(which ...int) Change {
 	}
 }
 
+// Reconnected adds a connection from node i's current address to node j's etcd, which both nodes report.
+func Reconnected(i, j int) Change {
+	return func(s *cluster.Snapshot) {
+		from, to := &s.Nodes[i-1], &s.Nodes[j-1]
+		client, server := netip.AddrPortFrom(from.Addr, 62000), netip.AddrPortFrom(to.Addr, 2380)
+		from.Peers.Value = append(from.Peers.Value, cluster.Connection{Local: client, Remote: server, State: "ESTABLISHED"})
+		to.Peers.Value = append(to.Peers.Value, cluster.Connection{Local: server, Remote: client, State: "ESTABLISHED"})
+	}
+}
+
 // SetMTU sets the MTU of node i's first interface.
 func SetMTU(i int, size uint32) Change {
 	return EditNode(i, func(n *cluster.Node) {

@@ -104,8 +104,9 @@ func Connections(i int, members []cluster.Member) []cluster.Connection {
 	list := []cluster.Connection{}
 	for j := range members {
 		if j+1 != i {
-			list = append(list, Connection(i, j+1, "ESTABLISHED"),
-				cluster.Connection{Local: netip.AddrPortFrom(NodeAddr(i), 2380), Remote: netip.AddrPortFrom(NodeAddr(j+1), 40000), State: "ESTABLISHED"})
+			inbound := Connection(j+1, i, "ESTABLISHED")
+			inbound.Local, inbound.Remote = inbound.Remote, inbound.Local
+			list = append(list, Connection(i, j+1, "ESTABLISHED"), inbound)
 		}
 	}
 	return list
@@ -170,7 +171,6 @@ func Retransmitting(i, j int, times uint64) Change {
 		for k := range s.Nodes[i-1].Peers.Value {
 			if c := &s.Nodes[i-1].Peers.Value[k]; *c == Connection(i, j, "ESTABLISHED") {
 				c.Timer, c.Retransmits = "ON", times
-				s.Nodes[j-1].Peers.Value = append(s.Nodes[j-1].Peers.Value, cluster.Connection{Local: c.Remote, Remote: c.Local, State: "ESTABLISHED"})
 			}
 		}
 	}
