@@ -16,7 +16,7 @@ import (
 )
 
 // plan selects the target and runs the preflight checks. If the drill requires a different etcd leader, plan
-// transfers leadership first.
+// then transfers leadership and repeats the checks.
 func (r *run) plan(ctx context.Context) (err error) {
 	if err := r.enterPhase(Planned, ""); err != nil {
 		return err
@@ -24,11 +24,21 @@ func (r *run) plan(ctx context.Context) (err error) {
 	if r.before, err = r.World.Look(ctx); err != nil {
 		return err
 	}
-	if leader := r.requiredLeader(); leader != "" {
-		if err := r.transferLeadership(ctx, leader); err != nil {
-			return err
-		}
+	if err := r.checkTarget(); err != nil {
+		return err
 	}
+	leader := r.requiredLeader()
+	if leader == "" {
+		return nil
+	}
+	if err := r.transferLeadership(ctx, leader); err != nil {
+		return err
+	}
+	return r.checkTarget()
+}
+
+// checkTarget selects the target in the current cluster state, and refuses the drill unless the target is safe to disrupt.
+func (r *run) checkTarget() error {
 	target, err := SelectTarget(r.Drill, r.before)
 	if err != nil {
 		return err
@@ -99,9 +109,6 @@ func (r *run) requiredLeader() string {
 func (r *run) transferLeadership(ctx context.Context, to string) error {
 	if r.DryRun {
 		return r.record(KindArranged, "Would transfer etcd leadership to "+to)
-	}
-	if err := r.World.Guard(r.before, to); err != nil {
-		return err
 	}
 	if err := r.World.MoveLeader(ctx, r.before, to); err != nil {
 		return err
