@@ -1,6 +1,7 @@
 package checks
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 
@@ -18,8 +19,17 @@ type Blocker struct {
 	// Overridable is true if --accept can override the blocker.
 	Overridable bool `json:"overridable"`
 
+	nodes     string // the nodes whose state causes the blocker, joined by nodeSeparator to keep Blocker comparable
+	restates  string // the ID of another blocker on the same nodes, if this blocker is only its consequence
 	fix       string // the first step to try, if any
 	permanent bool   // the cluster is too small, so waiting does not help
+}
+
+const nodeSeparator = "\x00"
+
+// IsSame reports whether two blockers have the same ID, reason and nodes. The fix can differ between targets.
+func (b Blocker) IsSame(other Blocker) bool {
+	return b.ID == other.ID && b.Reason == other.Reason && b.nodes == other.nodes
 }
 
 // Blocker IDs. The doctor checks that a drill requires are blocker IDs too. docs/drills.md lists all of them.
@@ -35,17 +45,6 @@ const (
 	BlockerTarget    = safety.BlockerTarget    // the node does not exist
 	BlockerDrill     = safety.BlockerDrill     // a drill or roll is running; reported by the commands, which hold the locks
 )
-
-// Acceptable returns the IDs of the blockers that a drill can override. A roll of one or two control plane nodes can
-// also override BlockerQuorum.
-func Acceptable() []string { return safety.OverridableBlockerIDs() }
-
-// Override splits blockers into the overridable blockers whose ID is in accept, and the remaining blockers. For
-// compatibility, BlockerSuccessor also accepts BlockerReturn if no blocker has the ID BlockerSuccessor.
-func Override(blockers []Blocker, accept []string) (accepted, remaining []Blocker) {
-	overridden, left := safety.SplitAcceptedBlockers(toSafetyBlockers(blockers), accept)
-	return fromSafetyBlockers(overridden), fromSafetyBlockers(left)
-}
 
 // BlockedError is the refusal of an action.
 type BlockedError struct {
@@ -73,7 +72,7 @@ func (e *BlockedError) Lines() []string {
 			label, allOverridable = "not overridable", false
 		}
 		lines = append(lines, fmt.Sprintf("  %s (%s): %s", b.ID, label, text.OneLine(b.Reason)))
-		ids = text.AppendUnique(ids, b.ID)
+		ids = text.AppendUnique(ids, cmp.Or(b.restates, b.ID))
 	}
 	if allOverridable {
 		lines = append(lines, "To proceed anyway, add --accept "+strings.Join(ids, ","))
@@ -95,17 +94,14 @@ func fromSafetyBlockers(blockers []safety.Blocker) []Blocker {
 	var converted []Blocker
 	for _, b := range blockers {
 		converted = append(converted, Blocker{
-			ID: b.ID, Reason: b.Reason, Certain: b.Certain, Overridable: b.Overridable, fix: b.Fix, permanent: b.Permanent,
-		})
-	}
-	return converted
-}
-
-func toSafetyBlockers(blockers []Blocker) []safety.Blocker {
-	var converted []safety.Blocker
-	for _, b := range blockers {
-		converted = append(converted, safety.Blocker{
-			ID: b.ID, Reason: b.Reason, Certain: b.Certain, Overridable: b.Overridable, Fix: b.fix, Permanent: b.permanent,
+			ID:          b.ID,
+			Reason:      b.Reason,
+			Certain:     b.Certain,
+			Overridable: b.Overridable,
+			nodes:       strings.Join(b.Nodes, nodeSeparator),
+			restates:    b.Restates,
+			fix:         b.Fix,
+			permanent:   b.Permanent,
 		})
 	}
 	return converted

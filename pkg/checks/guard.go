@@ -14,14 +14,15 @@ type Objection struct {
 	Guard  string `json:"guard"`
 	Reason string `json:"reason"`
 
-	fix string
+	restates string
+	fix      string
 }
 
 // Objections converts blockers to the form that drill reports record.
 func Objections(blockers []Blocker) []Objection {
 	var objections []Objection
 	for _, b := range blockers {
-		objections = append(objections, Objection{Guard: b.ID, Reason: b.Reason, fix: b.fix})
+		objections = append(objections, Objection{Guard: b.ID, Reason: b.Reason, restates: b.restates, fix: b.fix})
 	}
 	return objections
 }
@@ -65,7 +66,8 @@ func (a *Assessment) Guard(aim Aim) error {
 func (e *GuardError) blockers() []Blocker {
 	var blockers []Blocker
 	for _, o := range e.Objections {
-		blockers = append(blockers, Blocker{ID: o.Guard, Reason: o.Reason, Overridable: slices.Contains(Acceptable(), o.Guard), fix: o.fix})
+		isOverridable := slices.Contains(Acceptable(), o.Guard)
+		blockers = append(blockers, Blocker{ID: o.Guard, Reason: o.Reason, Overridable: isOverridable, restates: o.restates, fix: o.fix})
 	}
 	return blockers
 }

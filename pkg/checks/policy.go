@@ -71,7 +71,7 @@ func (a *Assessment) runChecksForPolicy(ids ...string) (results []safety.CheckRe
 			reason += ". " + strings.TrimSuffix(p.Evidence, ".")
 		}
 		isActive := p.Severity != string(Note) && !p.isLatent
-		problems = append(problems, safety.Problem{ID: p.ID, Reason: reason, Fix: p.Do, IsActive: isActive})
+		problems = append(problems, safety.Problem{ID: p.ID, Nodes: p.Nodes, Reason: reason, Fix: p.Do, Explains: p.Explains, IsActive: isActive})
 	}
 	return results, problems
 }

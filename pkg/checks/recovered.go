@@ -13,16 +13,30 @@ type Aim struct {
 	Target string
 	// Owner, if set, is the node that must own the VIP before the drill.
 	Owner string
-	// Accept lists the IDs of the overridden blockers. Recovered does not wait for them. Guard still reports them.
+	// Accept lists the IDs of the overridden blockers. Recovered does not wait for them on the nodes where they existed
+	// before the drill. Guard still reports them.
 	Accept []string
+	// MayChangeMembers allows etcd to have other members than before the drill, as after a node was replaced.
+	MayChangeMembers bool
 }
 
-// Recovered returns nil once the cluster has recovered from a drill: the required checks pass, any one node owns the
-// VIP, and etcd has the same members as before. If reboots is true, the target must also have rebooted. If a
-// condition is unmet, Recovered returns the first such condition as a *GuardError.
+// Recovered returns nil once the cluster has recovered from a drill: the required checks pass, every kube-apiserver
+// was seen serving, any one node owns the VIP, and etcd has the same members as before. If reboots is true, the target
+// must also have rebooted. If a condition is unmet, Recovered returns the first such condition as a *GuardError.
 func (a *Assessment) Recovered(before *cluster.Snapshot, aim Aim, reboots bool) error {
-	unmet := fromSafetyBlockers(a.policy.CheckRecovery(before, aim.VIP, aim.Target, reboots))
-	_, remaining := Override(unmet, aim.Accept)
+	earlier := Assess(before).policy
+	existing := Scope{}
+	if len(aim.Accept) > 0 {
+		existing.Add(fromSafetyBlockers(earlier.CheckHealth(aim.VIP, ""))...)
+	}
+	unmet := a.policy.CheckHealth(aim.VIP, aim.Target)
+	if !aim.MayChangeMembers {
+		unmet = append(unmet, a.policy.CheckSameMembers(earlier)...)
+	}
+	if reboots {
+		unmet = append(unmet, a.policy.CheckRebooted(earlier, aim.Target)...)
+	}
+	remaining := existing.Override(fromSafetyBlockers(unmet), aim.Accept)
 	if len(remaining) == 0 {
 		return nil
 	}

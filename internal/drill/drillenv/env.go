@@ -10,6 +10,7 @@ import (
 
 	"github.com/vipctl/vipctl/internal/cli"
 	"github.com/vipctl/vipctl/internal/drill/clusterlock"
+	"github.com/vipctl/vipctl/internal/drill/runstate"
 	"github.com/vipctl/vipctl/internal/observer"
 	"github.com/vipctl/vipctl/pkg/chaos"
 	"github.com/vipctl/vipctl/pkg/cluster"
@@ -38,6 +39,10 @@ type Env struct {
 	// a node is disrupted.
 	OtherVIPs []netip.Addr
 	Clock     probe.Clock
+	// Overrides limits Accept to the blockers that the user has seen. CheckDrills sets it.
+	Overrides runstate.Overrides
+	// MayChangeMembers makes CheckRecovered allow other etcd members than before the fault.
+	MayChangeMembers bool
 	// Lock is nil until the cluster is locked, and in a dry run.
 	Lock *clusterlock.Lock
 	// UnverifiedNodes are the nodes whose power controller reports no machine identity.

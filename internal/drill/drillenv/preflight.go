@@ -45,17 +45,22 @@ func (e *Env) InitialState(ctx context.Context) (chaos.State, error) {
 	return now, err
 }
 
-// preflight refuses if any target has a blocker that --accept does not override. It returns the overridden blockers.
-func (e *Env) preflight(now chaos.State, targets ...string) ([]checks.Blocker, error) {
+// checkTarget refuses if the target has a blocker that the overrides do not cover.
+func (e *Env) checkTarget(now chaos.State, target string) error {
+	if err := e.checkTargetInNodesFlag(now, target); err != nil {
+		return err
+	}
+	return ErrorForBlockers(e.Overrides.Scope.Override(e.blockersOf(now, target), e.Accept))
+}
+
+// blockersOf returns the blockers of all targets. A blocker that applies to only some of the targets names them.
+func (e *Env) blockersOf(now chaos.State, targets ...string) []checks.Blocker {
 	assessment := checks.Assess(now.Snapshot)
 	var blockers []checks.Blocker
 	affected := map[checks.Blocker][]string{}
 	for _, target := range targets {
-		if err := e.checkTargetInNodesFlag(now, target); err != nil {
-			return nil, err
-		}
 		for _, b := range assessment.Blockers(e.policyRequest(target, now.Owner)) {
-			i := slices.IndexFunc(blockers, func(other checks.Blocker) bool { return other.ID == b.ID && other.Reason == b.Reason })
+			i := slices.IndexFunc(blockers, b.IsSame)
 			if i < 0 {
 				i, blockers = len(blockers), append(blockers, b)
 			}
@@ -67,8 +72,7 @@ func (e *Env) preflight(now chaos.State, targets ...string) ([]checks.Blocker, e
 			blockers[i].Reason = text.List(nodes) + ": " + b.Reason
 		}
 	}
-	accepted, remaining := checks.Override(blockers, e.Accept)
-	return accepted, ErrorForBlockers(remaining)
+	return blockers
 }
 
 // checkTargetInNodesFlag refuses a target that --nodes omits.
@@ -84,26 +88,35 @@ func (e *Env) checkTargetInNodesFlag(now chaos.State, target string) error {
 }
 
 // CheckDrills runs the preflight checks of all drills before the plan is shown, and opens the power controllers that the
-// drills need. It returns the overridden blockers.
+// drills need. It returns the overridden blockers. From then on, --accept covers only those blockers.
 func (e *Env) CheckDrills(ctx context.Context, now chaos.State, drills []chaos.Drill) ([]checks.Blocker, error) {
-	var targets, needPower []string
+	var targets, possibleTargets, needPower []string
 	for i, d := range drills {
 		target, err := chaos.SelectTarget(d, now)
 		if err != nil {
 			return nil, cli.Refusef("%w", err)
 		}
+		if err := e.checkTargetInNodesFlag(now, target.Name); err != nil {
+			return nil, err
+		}
 		targets = text.AppendUnique(targets, target.Name)
 		anyNode := i > 0 && d.Target == "" // an earlier drill can move the VIP to any node
 		for _, n := range now.Snapshot.Nodes {
-			if d.Mode.NeedsPower && (anyNode || n.Name == target.Name) {
+			if !anyNode && n.Name != target.Name {
+				continue
+			}
+			possibleTargets = text.AppendUnique(possibleTargets, n.Name)
+			if d.Mode.NeedsPower {
 				needPower = text.AppendUnique(needPower, n.Name)
 			}
 		}
 	}
-	accepted, err := e.preflight(now, targets...)
-	if err != nil {
-		return nil, err
+	possible := e.blockersOf(now, possibleTargets...)
+	e.Overrides.Bind(possible, e.Accept)
+	if remaining := e.Overrides.Scope.Override(e.blockersOf(now, targets...), e.Accept); len(remaining) > 0 {
+		return nil, ErrorForBlockers(remaining)
 	}
+	accepted, _ := checks.Override(possible, e.Accept)
 	for _, name := range needPower {
 		if _, err := e.openPowerController(ctx, *now.Snapshot.Node(name)); err != nil {
 			return nil, err

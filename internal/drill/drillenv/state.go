@@ -1,6 +1,7 @@
 package drillenv
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -37,19 +38,16 @@ func (e *Env) stateFromAssessment(now *checks.Assessment) (chaos.State, error) {
 	}
 }
 
-// CheckRecovered queries the cluster, and returns an error that describes what has not yet recovered from the fault. If
-// before is the zero value, the etcd membership is allowed to have changed.
+// CheckRecovered queries the cluster, and returns an error that describes what has not yet recovered from the fault.
 func (e *Env) CheckRecovered(ctx context.Context, before chaos.State, target string, rebooted bool) (chaos.State, error) {
 	now, err := e.collectState(ctx)
 	if err != nil {
 		return now, err
 	}
-	if before.Snapshot == nil {
-		before = now
-	}
+	assessment := checks.Assess(now.Snapshot)
 	for _, addr := range e.allVIPs() {
-		aim := checks.Aim{VIP: addr, Target: target, Accept: e.Accept}
-		if err := checks.Assess(now.Snapshot).Recovered(before.Snapshot, aim, rebooted); err != nil {
+		aim := checks.Aim{VIP: addr, Target: target, Accept: e.Accept, MayChangeMembers: e.MayChangeMembers}
+		if err := assessment.Recovered(cmp.Or(before.Snapshot, now.Snapshot), aim, rebooted); err != nil {
 			return now, err
 		}
 	}

@@ -31,16 +31,13 @@ func (e *Env) World(r Recorder) chaos.World {
 	return chaos.World{
 		VIP:        e.VIP,
 		Start:      e.Clock.Start,
+		Guard:      e.checkTarget,
 		Whole:      e.CheckRecovered,
 		MoveLeader: e.moveLeader,
 		Power:      e.openPowerController,
 		Look: func(ctx context.Context) (chaos.State, error) {
 			now, err := e.collectState(ctx)
 			return now, cmp.Or(e.Lock.Renew(ctx), err) // a lost lock takes precedence: another drill may have caused err
-		},
-		Guard: func(now chaos.State, target string) error {
-			_, err := e.preflight(now, target)
-			return err
 		},
 		Talos: func(n cluster.Node) chaos.TalosAPI { return talosNode{api: e.Talos.Node(n)} },
 		StandBy: func(ctx context.Context, drill chaos.Drill, before chaos.State, target cluster.Node) (func(), error) {

@@ -74,6 +74,7 @@ func (r Recoverer) undo(ctx context.Context, run *runs.Run, u runstate.Undo) err
 		return err
 	}
 	env.VIP, env.Accept = u.VIP, u.Accept
+	env.MayChangeMembers = true // a node may have been replaced since
 	lock, err := clusterlock.AcquireHostLock(u.Before, u.VIP)
 	if err != nil {
 		return err // the drill is still running
@@ -154,7 +155,7 @@ func (r Recoverer) recoverDrill(ctx context.Context, env *drillenv.Env, run *run
 				powerErr = chaos.SwitchOn(waiting, "", controller)
 			}
 		}
-		now, pending := env.CheckRecovered(waiting, chaos.State{}, u.Target, false) // a node may have been replaced since
+		now, pending := env.CheckRecovered(waiting, chaos.State{Snapshot: u.Before}, u.Target, false)
 		if pending == nil && controller != nil {
 			if chaos.HasBooted(u.Before, now.Snapshot, u.Target) {
 				controller.CutCame()

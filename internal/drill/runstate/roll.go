@@ -16,6 +16,8 @@ type Progress struct {
 	Cluster     string   `json:"cluster"`           // the cluster ID
 	Command     []string `json:"command,omitempty"` // the command that runs for each node instead of a reboot
 	NoReboot    bool     `json:"noReboot,omitempty"`
+	// Overrides is empty if the roll has no --accept flag, or an earlier release saved it.
+	Overrides Overrides `json:"overrides,omitzero"`
 	// Current is the state of the node in progress, recorded before the fault. The node counts as done if it
 	// has booted since then. Current is nil between nodes, and until Command has succeeded.
 	Current *cluster.Node `json:"current,omitempty"`

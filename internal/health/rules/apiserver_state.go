@@ -10,8 +10,8 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// Server is the state of a node's kube-apiserver. Pass means that the kube-apiserver is running and that nothing
-// indicates a failure, which is weaker than analysis.IsAPIServerReady.
+// Server is the state of a node's kube-apiserver. Pass requires positive evidence: /readyz returned 200, or the pod is
+// ready and the port does not contradict that. The latter is weaker than analysis.IsAPIServerReady.
 type Server struct {
 	Serves   Status       // Pass, Fail or Unknown
 	kind     *symptomType // the symptom type; nil if the kube-apiserver is healthy or its state is unknown
@@ -121,7 +121,8 @@ func evaluateServerByPodStatus(n *cluster.Node) Server {
 	if hasPodStatus && !pod.Ready {
 		return failedServer(apiNotReady, fmt.Sprintf("The kubelet reports that the pod is not ready (phase %s).", cmp.Or(pod.Phase, "unknown")))
 	}
-	if !hasPodStatus && (n.StaticPod.Reason != cluster.Absent || !n.APIServer.Value.Answered) {
+	// A starting kube-apiserver returns 403 until it has loaded the RBAC rules, and the pod status may be stale.
+	if !hasPodStatus || n.APIServer.Value.Status == statusForbidden {
 		return Server{Serves: Unknown}
 	}
 	if analysis.IsLocalEtcdFailing(n) {
@@ -154,5 +155,8 @@ func quoteError(introduction, errorMessage string) string {
 	return joinSentences([]string{introduction + ": " + errorMessage})
 }
 
-// statusOK is the HTTP status of a ready kube-apiserver. This package does no I/O, so it does not import net/http.
-const statusOK = 200
+// HTTP statuses of /readyz. This package does no I/O, so it does not import net/http.
+const (
+	statusOK        = 200
+	statusForbidden = 403
+)

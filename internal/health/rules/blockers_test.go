@@ -36,7 +36,7 @@ type outcome struct {
 }
 
 // checkOverrides verifies for each node that a roll has all the blockers of can-i, and that accepting one blocker
-// removes no blocker with another ID.
+// removes no blocker with another ID, except on the same nodes.
 func checkOverrides(t *testing.T, name string, s *cluster.Snapshot) outcome {
 	t.Helper()
 	a, result := checks.Assess(s), outcome{blockers: map[string][]checks.Blocker{}}
@@ -52,9 +52,18 @@ func checkOverrides(t *testing.T, name string, s *cluster.Snapshot) outcome {
 			}
 		}
 		for _, id := range idsOf(blockers) {
-			want := slices.DeleteFunc(slices.Clone(blockers), func(b checks.Blocker) bool { return b.ID == id && b.Overridable })
-			if _, got := checks.Override(blockers, []string{id}); !slices.Equal(got, want) {
-				t.Errorf("%s: --accept %s for %s leaves %+v; want %+v", name, id, n.Name, got, want)
+			accepted, remaining := checks.Override(blockers, []string{id})
+			isListed := func(b checks.Blocker) bool { return b.ID == id && b.Overridable }
+			if slices.ContainsFunc(remaining, isListed) {
+				t.Errorf("%s: --accept %s for %s leaves %+v", name, id, n.Name, remaining)
+			}
+			nodesByID := checks.Scope{}
+			nodesByID.Add(accepted...)
+			for other, nodes := range nodesByID {
+				isElsewhere := func(node string) bool { return node == "" || !slices.Contains(nodesByID[id], node) }
+				if other != id && slices.ContainsFunc(nodes, isElsewhere) {
+					t.Errorf("%s: --accept %s on %q also removes %s on %q", name, id, nodesByID[id], other, nodes)
+				}
 			}
 		}
 	}

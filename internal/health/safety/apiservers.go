@@ -2,6 +2,7 @@ package safety
 
 import (
 	"slices"
+	"time"
 
 	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/internal/health/rules"
@@ -9,11 +10,16 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
+// apiServerStartup is the longest time that a kube-apiserver took to become ready on Talos's own code.
+const apiServerStartup = 25 * time.Second
+
 // apiServers is the state of the kube-apiservers from the point of view of one node.
 type apiServers struct {
 	own          rules.Status // whether the node's own kube-apiserver serves
-	hasReliable  bool         // another kube-apiserver may serve and is not crash-looping
-	crashLooping []string     // other nodes whose kube-apiserver may serve but keeps exiting
+	hasReliable  bool         // another kube-apiserver serves and is not crash-looping
+	crashLooping []string     // other nodes whose kube-apiserver serves but keeps exiting
+	unverified   []string     // other nodes whose kube-apiserver is in an unknown state
+	failed       []string     // other nodes whose kube-apiserver does not serve
 }
 
 func (p *Policy) classifyAPIServers(node string) apiServers {
@@ -26,6 +32,9 @@ func (p *Policy) classifyAPIServers(node string) apiServers {
 		case n.Name == node:
 			servers.own = serves
 		case serves == rules.Fail:
+			servers.failed = append(servers.failed, n.Name)
+		case serves != rules.Pass:
+			servers.unverified = append(servers.unverified, n.Name)
 		case pod.Restarts >= analysis.CrashLoopRestarts && hasCrashed && isRecent:
 			servers.crashLooping = append(servers.crashLooping, n.Name)
 		default:
@@ -35,19 +44,57 @@ func (p *Policy) classifyAPIServers(node string) apiServers {
 	return servers
 }
 
-// checkLastAPIServer blocks an action on the node with the last serving kube-apiserver. An unreachable node may still
+// checkLastAPIServer blocks an action unless another kube-apiserver was seen serving. An unreachable node may still
 // serve, which makes the blocker uncertain unless isOnlyConcern reports that all other facts are known to be safe.
 func (p *Policy) checkLastAPIServer(servers apiServers, isOnlyConcern bool) []Blocker {
 	if servers.hasReliable || len(servers.crashLooping) > 0 || servers.own == rules.Fail {
 		return nil
 	}
+	others := slices.Concat(servers.failed, servers.unverified)
+	if len(servers.unverified) > 0 {
+		b := uncertainBlocker(BlockerSuccessor, "cannot verify that the kube-apiserver on %s is serving", text.List(servers.unverified))
+		return []Blocker{b.causedBy(others...)}
+	}
 	isObserved := func(n *cluster.Node) bool { return analysis.TalosAPIResponds(n) || p.etcd.Liveness.IsDown(n) }
 	allObserved := p.nodes.Count(isObserved) == len(p.snapshot.Nodes)
 	return []Blocker{{
 		ID:      BlockerSuccessor,
+		Nodes:   others,
 		Reason:  "no other kube-apiserver is serving. The Kubernetes API would be down. Repair kube-apiserver on another node first",
 		Certain: servers.own == rules.Pass && (allObserved || isOnlyConcern),
 	}}
+}
+
+// checkAPIServersSeenServing returns a blocker for each reachable node whose kube-apiserver is not known to serve. A
+// starting kube-apiserver causes no symptom, so a passing check is not enough. The nodes in reported already have a
+// blocker.
+func (p *Policy) checkAPIServersSeenServing(reported []string) []Blocker {
+	var blockers []Blocker
+	for _, n := range p.nodes.Each() {
+		isServing := p.diagnosis.EvaluateAPIServer(n).Serves == rules.Pass
+		if isServing || analysis.IsUnreachable(n) || slices.Contains(reported, n.Name) {
+			continue
+		}
+		b := uncertainBlocker(rules.APIServerReady, "the kube-apiserver on %s has not reported that it is ready", n.Name)
+		blockers = append(blockers, b.causedBy(n.Name).withFix("retry in 30s, with the kubeconfig of this cluster in --kubeconfig"))
+	}
+	return blockers
+}
+
+// checkAPIServerStartup blocks while the kube-apiserver of a disrupted node may still be starting. Where anonymous
+// authentication is disabled, a starting kube-apiserver returns 401 and its pod is ready, as if it were serving.
+func (p *Policy) checkAPIServerStartup(node string) []Blocker {
+	n := p.snapshot.Node(node)
+	if n == nil || analysis.IsAPIServerReady(n.APIServer) {
+		return nil
+	}
+	startedAt := n.StaticPod.Value.StartedAt
+	if startedAt.IsZero() || p.nodes.Clocks.Since(n, startedAt) >= apiServerStartup {
+		return nil
+	}
+	b := uncertainBlocker(rules.APIServerReady, "the kube-apiserver on %s started less than %s ago, and its readiness cannot be verified",
+		node, text.Seconds(apiServerStartup))
+	return []Blocker{b.causedBy(node)}
 }
 
 // checkCrashLoops blocks an action that would leave only crash-looping kube-apiservers.

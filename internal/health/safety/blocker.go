@@ -2,6 +2,7 @@ package safety
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -9,6 +10,10 @@ import (
 type Blocker struct {
 	// ID is the value that --accept takes. Several blockers can share an ID.
 	ID string
+	// Nodes are the nodes whose state causes the blocker. It is empty if the cause is cluster-wide.
+	Nodes []string
+	// Restates is the ID of another blocker on the same nodes, if this blocker is only its consequence.
+	Restates string
 	// Reason is a lower-case summary. Evidence, impact and fix may follow as sentences, without a final period.
 	Reason string
 	// Certain is false if the facts are incomplete.
@@ -26,6 +31,7 @@ type Blocker struct {
 // Any other ID is the ID of a doctor check or the name of an action:
 //
 //	the checks in requiredChecks  requiredCheckBlockers
+//	apiserver-ready               also checkAPIServersSeenServing, checkAPIServerStartup
 //	endpoint-not-vip              checkDirectPaths
 //	vip-answers                   checkVIPsRespond
 //	etcd-alarms                   requiredCheckBlockers, checkSymptoms, checkServesAfterBoot
@@ -61,7 +67,7 @@ const (
 	BlockerReachable = "reachable"
 
 	// BlockerUptime means that a reboot cannot be detected, or has not happened.
-	// Rules: checkTarget, CheckRecovery.
+	// Rules: checkTarget, CheckRebooted.
 	BlockerUptime = "uptime"
 
 	// BlockerTarget means that the node does not exist.
@@ -81,6 +87,16 @@ func certainBlocker(id, format string, args ...any) Blocker {
 // uncertainBlocker returns a blocker that the facts cannot rule out.
 func uncertainBlocker(id, format string, args ...any) Blocker {
 	return Blocker{ID: id, Reason: fmt.Sprintf(format, args...)}
+}
+
+func (b Blocker) isDuplicateOf(other Blocker) bool {
+	return b.ID == other.ID && b.Reason == other.Reason && slices.Equal(b.Nodes, other.Nodes)
+}
+
+// causedBy returns the blocker with the nodes whose state causes it.
+func (b Blocker) causedBy(nodes ...string) Blocker {
+	b.Nodes = nodes
+	return b
 }
 
 // withFix returns the blocker with the first step of a fix. A line that ends with a colon continues on the next line.

@@ -16,7 +16,9 @@ func (p *Policy) checkServesAfterBoot(action Action, node string) []Blocker {
 	}
 	var blockers []Blocker
 	if n != nil && !action.Leaves {
-		blockers = p.checkServicesStartAfterBoot(n)
+		for _, b := range p.checkServicesStartAfterBoot(n) {
+			blockers = append(blockers, b.causedBy(n.Name))
+		}
 	}
 	if p.nodes.AreAlarmsForbidden() {
 		blockers = append(blockers, uncertainBlocker(rules.EtcdAlarms, "%s", rules.AlarmsHidden))

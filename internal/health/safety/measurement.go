@@ -19,7 +19,8 @@ func (p *Policy) checkDirectPaths() []Blocker {
 	}
 	for _, n := range p.snapshot.Each() {
 		if n.Via != "" && !p.snapshot.Forwarded {
-			blockers = append(blockers, certainBlocker(BlockerReachable, "%s is not directly reachable from this machine: %s", n.Name, n.ViaReason))
+			b := certainBlocker(BlockerReachable, "%s is not directly reachable from this machine: %s", n.Name, n.ViaReason)
+			blockers = append(blockers, b.causedBy(n.Name))
 		}
 	}
 	return blockers
@@ -34,7 +35,7 @@ func (p *Policy) checkElections(vips []netip.Addr) []Blocker {
 		for _, f := range v.Findings {
 			if f.Kind == vip.GhostKey && slices.Contains(vips, v.Addr) {
 				fix := p.diagnosis.FixText(p.diagnosis.SymptomOfFinding(v, f))
-				blockers = append(blockers, certainBlocker(BlockerElection, "%s", f.Text).withFix(fix...))
+				blockers = append(blockers, certainBlocker(BlockerElection, "%s", f.Text).causedBy(f.Node).withFix(fix...))
 			}
 		}
 	}

@@ -13,25 +13,6 @@ func OverridableBlockerIDs() []string {
 	return slices.Concat(requiredChecks, []string{rules.Endpoints, BlockerSuccessor, BlockerReturn, BlockerElection, BlockerReachable})
 }
 
-// SplitAcceptedBlockers splits blockers into the overridable blockers whose ID is in accept, and the remaining blockers.
-//
-// BlockerSuccessor was the ID of BlockerReturn in earlier releases. It keeps that meaning only if no blocker has the ID
-// BlockerSuccessor, so that accepting one blocker never removes another.
-func SplitAcceptedBlockers(blockers []Blocker, accept []string) (accepted, remaining []Blocker) {
-	hasSuccessor := slices.ContainsFunc(blockers, func(b Blocker) bool { return b.ID == BlockerSuccessor })
-	if !hasSuccessor && slices.Contains(accept, BlockerSuccessor) {
-		accept = append(slices.Clone(accept), BlockerReturn)
-	}
-	for _, b := range blockers {
-		if b.Overridable && slices.Contains(accept, b.ID) {
-			accepted = append(accepted, b)
-		} else {
-			remaining = append(remaining, b)
-		}
-	}
-	return accepted, remaining
-}
-
 // isOverridable reports whether --accept can override a blocker. For a manual action, the result is that of a roll.
 func (p *Policy) isOverridable(r Request, id string) bool {
 	if r.Action == Failover || r.Action.Leaves {

@@ -29,7 +29,7 @@ func NewPolicy(d *rules.Diagnosis, doctor Doctor) *Policy {
 }
 
 // Blockers returns every reason why the request is unsafe now, certain blockers first. It is the only safety policy:
-// overrides are not an input, but a filter on the result (see SplitAcceptedBlockers).
+// overrides are not an input, but a filter on the result (see checks.Override).
 func (p *Policy) Blockers(r Request) []Blocker {
 	var found []Blocker
 	switch {
@@ -44,8 +44,7 @@ func (p *Policy) Blockers(r Request) []Blocker {
 	var blockers []Blocker
 	for _, b := range found {
 		b.Overridable = p.isOverridable(r, b.ID)
-		isDuplicate := func(other Blocker) bool { return other.ID == b.ID && other.Reason == b.Reason }
-		if !slices.ContainsFunc(blockers, isDuplicate) {
+		if !slices.ContainsFunc(blockers, b.isDuplicateOf) {
 			blockers = append(blockers, b)
 		}
 	}
@@ -137,7 +136,7 @@ func (p *Policy) checkFailover(r Request) []Blocker {
 	var blockers []Blocker
 	for i := range p.diagnosis.VIPs {
 		if v := &p.diagnosis.VIPs[i]; slices.Contains(r.VIPs, v.Addr) {
-			blockers = slices.Concat(blockers, checkFailoverQuorum(p.etcd, v.Addr), p.checkFailoverOwner(r, v), p.checkFailoverSuccessor(r, v.Addr))
+			blockers = slices.Concat(blockers, checkFailoverQuorum(p.etcd, v.Addr), p.checkFailoverOwner(r, v), p.checkFailoverSuccessor(r, v))
 		}
 	}
 	return blockers

@@ -12,22 +12,33 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// CheckRecovery returns the conditions that the cluster must still meet to have recovered from a drill: the required
-// checks pass, one node owns the VIP, and etcd has the same members as before. If mustReboot is true, the target must
-// also have rebooted.
-func (p *Policy) CheckRecovery(before *cluster.Snapshot, addr netip.Addr, target string, mustReboot bool) []Blocker {
-	unmet := p.checkInvariants([]netip.Addr{addr}, "")
-	was, is := analysis.Analyze(before), p.etcd
-	if len(is.Members) > 0 && !hasSameMembers(was, is) { // checkInvariants reports an unknown member list
-		unmet = append(unmet, certainBlocker(rules.EtcdMembersAgree, "etcd membership changed from %s to %s", describeMembers(was), describeMembers(is)))
-	}
-	if why := whyNotRebooted(before, p.snapshot, target); mustReboot && why != "" {
-		unmet = append(unmet, certainBlocker(BlockerUptime, "%s", why))
-	}
+// CheckHealth returns the conditions that must hold before and after a drill, and that the cluster does not meet: the
+// required checks pass, every kube-apiserver serves, and one node owns the VIP.
+func (p *Policy) CheckHealth(addr netip.Addr, target string) []Blocker {
+	unmet := slices.Concat(p.checkInvariants([]netip.Addr{addr}, ""), p.checkAPIServerStartup(target))
 	for i := range unmet {
 		unmet[i].Overridable = slices.Contains(OverridableBlockerIDs(), unmet[i].ID)
 	}
 	return unmet
+}
+
+// CheckSameMembers requires that etcd has the same members as before. No override applies, because the user cannot
+// have seen the change beforehand.
+func (p *Policy) CheckSameMembers(before *Policy) []Blocker {
+	was, is := before.etcd, p.etcd
+	if len(is.Members) == 0 || hasSameMembers(was, is) { // CheckHealth reports an unknown member list
+		return nil
+	}
+	return []Blocker{certainBlocker(rules.EtcdMembersAgree, "etcd membership changed from %s to %s", describeMembers(was), describeMembers(is))}
+}
+
+// CheckRebooted requires that the target has rebooted since before.
+func (p *Policy) CheckRebooted(before *Policy, target string) []Blocker {
+	why := whyNotRebooted(before.snapshot, p.snapshot, target)
+	if why == "" {
+		return nil
+	}
+	return []Blocker{certainBlocker(BlockerUptime, "%s", why)}
 }
 
 // hasSameMembers reports whether two member lists have the same IDs, regardless of the members' health.

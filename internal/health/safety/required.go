@@ -41,31 +41,66 @@ type CheckResult struct {
 type Problem struct {
 	// ID is the ID of the check that found the problem.
 	ID     string
+	Nodes  []string
 	Reason string
 	Fix    []string
+	// Explains lists the other checks that fail because of the problem.
+	Explains []string
 	// IsActive is false for a note, and for a problem that does not affect the cluster yet.
 	IsActive bool
 }
 
-// requiredCheckBlockers returns a blocker for each required check that does not pass, causes first. Unlike doctor, it does not
-// fold a consequence into its cause, because accepting the cause would then also accept the consequence.
+// requiredCheckBlockers returns a blocker for each required check that does not pass, causes first. Unlike doctor, it
+// also lists the consequences, because accepting a cause must not accept its consequences on other nodes.
 func (p *Policy) requiredCheckBlockers() []Blocker {
-	results, problems := p.doctor(requiredChecks...)
-	blockers := p.problemBlockers(results, problems)
-	has := func(id string) bool {
-		return slices.ContainsFunc(blockers, func(b Blocker) bool { return b.ID == id })
-	}
+	results, causes := p.doctor(requiredChecks...)
+	blockers := p.problemBlockers(results, causes)
+	unreachable := nodesWithBlocker(blockers, rules.NodesAnswer)
 	for _, r := range results {
-		repeatsUnreachable := r.IsUnknown && has(rules.NodesAnswer) // no check can evaluate an unreachable node
-		if !has(r.ID) && !repeatsUnreachable {
-			blockers = append(blockers, p.problemBlockers(p.doctor(r.ID))...)
+		for _, b := range p.problemBlockers(p.doctor(r.ID)) {
+			// No check can evaluate an unreachable node.
+			repeatsUnreachable := r.IsUnknown && len(unreachable) > 0 && containsAll(unreachable, b.Nodes)
+			if repeatsUnreachable || slices.ContainsFunc(blockers, b.isDuplicateOf) {
+				continue
+			}
+			b.Restates = causeOnSameNodes(b, causes)
+			blockers = append(blockers, b)
 		}
 		isOptional := r.ID == rules.EtcdPeers // older Talos releases do not report connections
 		if r.SkipReason != "" && !isOptional {
 			blockers = append(blockers, uncertainBlocker(r.ID, "%s", r.SkipReason))
 		}
 	}
-	return blockers
+	return append(blockers, p.checkAPIServersSeenServing(nodesWithBlocker(blockers, rules.APIServerReady))...)
+}
+
+// causeOnSameNodes returns the ID of the problem that explains a blocker on all of the blocker's nodes, or "" if there
+// is none.
+func causeOnSameNodes(b Blocker, causes []Problem) string {
+	if len(b.Nodes) == 0 {
+		return ""
+	}
+	for _, cause := range causes {
+		if cause.IsActive && slices.Contains(cause.Explains, b.ID) && containsAll(cause.Nodes, b.Nodes) {
+			return cause.ID
+		}
+	}
+	return ""
+}
+
+// nodesWithBlocker returns the nodes that cause a blocker with the given ID.
+func nodesWithBlocker(blockers []Blocker, id string) []string {
+	var nodes []string
+	for _, b := range blockers {
+		if b.ID == id {
+			nodes = append(nodes, b.Nodes...)
+		}
+	}
+	return nodes
+}
+
+func containsAll(list, wanted []string) bool {
+	return !slices.ContainsFunc(wanted, func(item string) bool { return !slices.Contains(list, item) })
 }
 
 // problemBlockers returns a blocker for each problem that affects the cluster now.
@@ -77,7 +112,7 @@ func (p *Policy) problemBlockers(results []CheckResult, problems []Problem) []Bl
 			continue
 		}
 		isUnknown := slices.ContainsFunc(results, func(r CheckResult) bool { return r.ID == problem.ID && r.IsUnknown })
-		b := Blocker{ID: problem.ID, Reason: problem.Reason, Certain: !isUnknown}
+		b := Blocker{ID: problem.ID, Nodes: problem.Nodes, Reason: problem.Reason, Certain: !isUnknown}
 		blockers = append(blockers, b.withFix(problem.Fix...))
 	}
 	return blockers

@@ -1,16 +1,15 @@
 package safety
 
 import (
+	"fmt"
 	"net/netip"
 	"slices"
 
 	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/internal/health/rules"
+	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
-
-// statusNotReady is the HTTP status of a kube-apiserver that is running but not ready.
-const statusNotReady = 500
 
 // Move is the expected failover of a VIP whose owner goes down.
 type Move struct {
@@ -48,7 +47,8 @@ func (p *Policy) checkMove(v *analysis.VIP, node string) (*Move, []Blocker) {
 	}
 	next := p.diagnosis.PredictMove(v, node)
 	if served, why := next.Verdict(); served != rules.Pass {
-		return nil, []Blocker{uncertainBlocker(BlockerSuccessor, "%s may own %s, and a failover may not succeed: %s", node, v.Addr, why)}
+		b := uncertainBlocker(BlockerSuccessor, "%s may own %s, and a failover may not succeed: %s", node, v.Addr, why)
+		return nil, []Blocker{b.causedBy(notServing(next)...)}
 	}
 	return nil, nil
 }
@@ -68,7 +68,7 @@ func (p *Policy) checkMoveFromOwner(v *analysis.VIP, node string) (*Move, []Bloc
 
 	var blockers []Blocker
 	if served != rules.Pass {
-		blockers = append(blockers, Blocker{ID: BlockerSuccessor, Reason: why, Certain: served == rules.Fail})
+		blockers = append(blockers, Blocker{ID: BlockerSuccessor, Nodes: notServing(next), Reason: why, Certain: served == rules.Fail})
 	}
 	blockers = append(blockers, p.checkHandover(v, node)...)
 	if served == rules.Fail && mayAPIBeDown {
@@ -82,6 +82,17 @@ func (p *Policy) checkMoveFromOwner(v *analysis.VIP, node string) (*Move, []Bloc
 	return moved, blockers
 }
 
+// notServing returns the possible successors that are not known to serve clients.
+func notServing(move rules.Move) []string {
+	var nodes []string
+	for _, successor := range move.To {
+		if successor.Serves != rules.Pass {
+			nodes = append(nodes, successor.Node)
+		}
+	}
+	return nodes
+}
+
 // isAPIDown reports whether every kube-apiserver refuses connections, and whether none is known to respond.
 func (p *Policy) isAPIDown() (certainly, possibly bool) {
 	refuses := func(n *cluster.Node) bool { return analysis.KubeAPILayerReached(n.APIServer) == analysis.HostReached }
@@ -91,27 +102,47 @@ func (p *Policy) isAPIDown() (certainly, possibly bool) {
 	return p.nodes.Count(refuses) == len(p.snapshot.Nodes), p.nodes.Count(responds) == 0
 }
 
-// checkFailoverSuccessor blocks a failover if no other node would acquire the VIP and serve the Kubernetes API.
-func (p *Policy) checkFailoverSuccessor(r Request, addr netip.Addr) []Blocker {
+// checkFailoverSuccessor blocks a failover unless every node that could be elected was seen serving. If the VIP is
+// already down, the move cannot make the outage worse, and one node whose kube-apiserver responds is enough: after a
+// crash, no kube-apiserver is ready until etcd has a new leader.
+func (p *Policy) checkFailoverSuccessor(r Request, v *analysis.VIP) []Blocker {
 	if r.ByLease && r.Successor == "" {
-		return []Blocker{certainBlocker(BlockerSuccessor, "no other node is in the election for %s", addr).withFix("vipctl owner --election")}
+		return []Blocker{certainBlocker(BlockerSuccessor, "no other node is in the election for %s", v.Addr).withFix("vipctl owner --election")}
 	}
-	isReady := func(server cluster.APIServer) bool {
-		return server.Answered && server.Status != statusNotReady
-	}
-	isServed := isReady(p.snapshot.VIP(addr).APIServer.Value)
-	for _, n := range p.snapshot.Each() {
-		isCandidate := r.Successor == "" || n.Hostname.Value == r.Successor
-		if !isCandidate || hasNameOrHostname(n, r.Node) || !n.Reachable.Known() {
+	var responding, unready []string
+	for _, successor := range p.diagnosis.PredictMove(v).To {
+		n := p.snapshot.Node(successor.Node)
+		isNext := r.Successor == "" || hasNameOrHostname(n, r.Successor)
+		if !isNext || hasNameOrHostname(n, r.Node) {
 			continue
 		}
-		// After a crash no kube-apiserver is ready until etcd has a new leader, so any response is enough then.
-		if isReady(n.APIServer.Value) || (n.APIServer.Value.Answered && !isServed) {
-			return nil
+		serves := successor.Serves == rules.Pass && p.diagnosis.EvaluateAPIServer(n).Serves == rules.Pass
+		if !serves {
+			unready = append(unready, n.Name)
+		}
+		if serves || (n.Reachable.Known() && n.APIServer.Value.Answered) {
+			responding = append(responding, n.Name)
 		}
 	}
-	if r.Successor == "" {
-		return []Blocker{certainBlocker(BlockerSuccessor, "no other node is serving the Kubernetes API").withFix("vipctl doctor")}
+	if len(responding) > 0 && (len(unready) == 0 || p.isVIPDown(v)) {
+		return nil
 	}
-	return []Blocker{certainBlocker(BlockerSuccessor, "the next candidate, %s, is not serving the Kubernetes API", r.Successor).withFix("vipctl doctor")}
+	reason := "no other node is serving the Kubernetes API"
+	switch {
+	case r.Successor != "":
+		reason = fmt.Sprintf("the next candidate, %s, is not serving the Kubernetes API", r.Successor)
+	case len(responding) > 0:
+		reason = fmt.Sprintf("%s may move to %s, where the Kubernetes API is not known to be ready", v.Addr, text.List(unready))
+	}
+	return []Blocker{certainBlocker(BlockerSuccessor, "%s", reason).withFix("vipctl doctor")}
+}
+
+// isVIPDown reports whether there is evidence that the Kubernetes API is not served at the VIP.
+func (p *Policy) isVIPDown(v *analysis.VIP) bool {
+	probe, wasProbed := p.snapshot.VIP(v.Addr).APIServer.Get()
+	if wasProbed {
+		return !analysis.IsServingStatus(probe.Status)
+	}
+	owner := p.snapshot.Node(v.SoleOwner())
+	return owner == nil || p.diagnosis.EvaluateAPIServer(owner).Serves == rules.Fail
 }

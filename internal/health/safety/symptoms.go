@@ -13,8 +13,12 @@ func (p *Policy) checkSymptoms(action Action, node string, etcd []Blocker) (curr
 	for _, symptom := range p.diagnosis.BlockingSymptoms(action.Name, node) {
 		b := Blocker{
 			ID:      symptomBlockerID(symptom, action, node),
+			Nodes:   symptom.Nodes(),
 			Reason:  p.diagnosis.BlockReason(symptom),
 			Certain: p.diagnosis.IsCertainBlocker(symptom, node),
+		}
+		if b.ID == BlockerReturn { // the same symptom on other nodes does not keep this node from starting
+			b.Nodes = []string{node}
 		}
 		covers := func(other Blocker) bool { return other.ID == b.ID && (other.Certain || !b.Certain) }
 		if symptom.Check == rules.EtcdQuorum && slices.ContainsFunc(etcd, covers) {
