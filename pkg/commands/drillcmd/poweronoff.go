@@ -12,13 +12,10 @@ import (
 	"github.com/vipctl/vipctl/internal/cli/cobrautil"
 	"github.com/vipctl/vipctl/internal/cli/factory"
 	"github.com/vipctl/vipctl/internal/drill/clusterlock"
-	"github.com/vipctl/vipctl/internal/drill/powerctl"
 	"github.com/vipctl/vipctl/internal/drill/runstate"
 	"github.com/vipctl/vipctl/internal/util/pause"
-	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/cluster"
-	"github.com/vipctl/vipctl/pkg/power"
 )
 
 const (
@@ -100,18 +97,12 @@ func newPowerCutCommand(f *factory.Factory, cmd *cobra.Command, consequence stri
 		if err != nil {
 			return err
 		}
-		snapshot, err := checkPowerCut(cmd.Context(), f, sw, restores)
-		if err != nil {
+		WarnOfUnfinished(f.Streams, sw.node)
+		cut := &powerCut{Factory: f, controller: sw, restores: restores, seen: checks.Scope{}}
+		if err := cut.checkAndConfirm(cmd.Context(), fmt.Sprintf(consequence, sw.node), yes); err != nil {
 			return err
 		}
-		WarnOfUnfinished(f.Streams, sw.node)
-		warnAboutBlockers(f.Streams, snapshot, sw.node)
-		if !yes {
-			f.Streams.Errorf(consequence, sw.node)
-			if err := confirmNode(cmd.Context(), f.Streams, sw.node); err != nil {
-				return err
-			}
-		}
+		snapshot := cut.snapshot
 		if len(accept) == 0 { // lock only after the prompt, because the Lease could be lost while waiting for input
 			unlock, err := lockClusterForPowerCut(cmd.Context(), f, snapshot, sw.node)
 			if err != nil {
@@ -149,58 +140,6 @@ func lockClusterForPowerCut(ctx context.Context, f *factory.Factory, snapshot *c
 		return nil, err
 	}
 	return lock.Release, nil
-}
-
-// warnAboutBlockers prints the blockers of a reboot of the node as warnings. Blockers do not prevent a power
-// cut, which is the last resort for a broken cluster. The snapshot is nil if the cluster is unreachable.
-func warnAboutBlockers(streams *cli.Streams, snapshot *cluster.Snapshot, node string) {
-	if snapshot == nil || snapshot.Node(node) == nil {
-		return
-	}
-	for _, b := range checks.Assess(snapshot).Blockers(checks.Request{Action: checks.Reboot, Node: node}) {
-		streams.Errorf("warning: %s: %s", b.ID, b.Reason)
-	}
-}
-
-// checkPowerCut refuses a power cut if the controller belongs to another machine, or if restores is true and
-// the controller cannot power the node back on. It prints a warning if the controller's machine cannot be
-// identified. It returns a snapshot of the cluster, or nil if the cluster is unreachable.
-func checkPowerCut(ctx context.Context, f *factory.Factory, sw *powerController, restores bool) (*cluster.Snapshot, error) {
-	defer f.Streams.Waiting("Querying the power controller and the nodes")()
-	state, err := sw.Read(ctx)
-	if err != nil && !state.CanOff { // with CanOff set, the machine is merely neither on nor off, for example because it hangs
-		return nil, err
-	}
-	if restores && power.TakesFailureForOff(ctx, sw.Switch) {
-		return nil, powerctl.VerificationError(sw.node, powerctl.UnreliableStatus)
-	}
-	snapshot, queryErr := collectNodeSnapshot(ctx, f)
-	if !restores {
-		state.CanOn = true // power off does not require the ability to power on
-	}
-	node := cluster.Node{Name: sw.node, Machine: cluster.Fact[cluster.Machine]{Detail: "the cluster is unreachable"}}
-	if snapshot != nil {
-		for _, n := range snapshot.Nodes {
-			if n.Name == sw.node {
-				node = n
-			} else if same, _ := state.Machine.Is(n.Machine.Value); same {
-				return nil, cli.WithCommandHint(cli.Refusef("the power controller configured for %s belongs to %s", sw.node, n.Name), "for details, run", "vipctl power test "+text.ShellQuote(sw.node))
-			}
-		}
-	}
-	switch verdict, reason := powerctl.Verify(state, sw.config.Verified, node); verdict {
-	case powerctl.Fail:
-		return nil, powerctl.VerificationError(sw.node, reason)
-	case powerctl.Unknown:
-		switch {
-		case queryErr != nil:
-			reason = queryErr.Error()
-		case !node.Reachable.Known():
-			reason = "the node is unreachable"
-		}
-		f.Streams.Errorf("warning: cannot verify that the power controller belongs to %s: %s", sw.node, reason)
-	}
-	return snapshot, nil
 }
 
 // setAndWait changes a node's power state at the user's request and waits for the controller to confirm the

@@ -1,0 +1,248 @@
+package drillcmd
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/vipctl/vipctl/internal/cli"
+	"github.com/vipctl/vipctl/internal/drill/drillenv"
+	"github.com/vipctl/vipctl/internal/failover"
+	"github.com/vipctl/vipctl/internal/observer"
+	"github.com/vipctl/vipctl/internal/util/pause"
+	"github.com/vipctl/vipctl/internal/util/text"
+	"github.com/vipctl/vipctl/pkg/checks"
+	"github.com/vipctl/vipctl/pkg/cluster"
+	"github.com/vipctl/vipctl/pkg/etcd"
+	"github.com/vipctl/vipctl/pkg/outage"
+	"github.com/vipctl/vipctl/pkg/probe"
+	"github.com/vipctl/vipctl/pkg/report"
+	"github.com/vipctl/vipctl/pkg/talos"
+)
+
+// vipMove is a planned move of one VIP.
+type vipMove struct {
+	*observer.Observer
+	vip      netip.AddrPort
+	from, to string   // the current and next owner; to is "" if unknown
+	alsoOn   []string // other nodes that have the VIP assigned without having won the election
+	owner    *cluster.Node
+	others   []cluster.Node // the reachable nodes other than the owner
+	// leases are the owner's etcd leases, one per interface with the VIP. The list is empty without the
+	// os:admin role.
+	leases []string
+	// etcdConn is the connection that revoked the leases. It is nil until they are revoked.
+	etcdConn *etcd.Conn
+}
+
+// planMove determines the current and next owner of a VIP. It returns an error if the preflight checks block
+// the move.
+func planMove(o *observer.Observer, assessment *checks.Assessment, v checks.VIP) (*vipMove, error) {
+	m := &vipMove{Observer: o, vip: netip.AddrPortFrom(v.Addr, cluster.APIServerPort(assessment.Snapshot.Nodes, v.Addr)), from: v.Owner}
+	queue := liveCandidates(assessment.Snapshot.VIP(v.Addr).Elections, assessment.Snapshot.TakenAt)
+	for _, c := range queue {
+		switch {
+		case c.Hostname == queue[0].Hostname:
+			m.from, m.leases = c.Hostname, append(m.leases, c.Lease)
+		case m.to == "":
+			m.to = c.Hostname
+		}
+	}
+	for i, n := range assessment.Snapshot.Nodes {
+		switch {
+		case n.Name == m.from || n.Hostname.Value == m.from:
+			m.owner = &assessment.Snapshot.Nodes[i]
+		case n.Reachable.Known():
+			m.others = append(m.others, n)
+		}
+	}
+	m.alsoOn = slices.DeleteFunc(slices.Clone(v.Owners), func(name string) bool {
+		return name == m.from || (m.owner != nil && name == m.owner.Name)
+	})
+	return m, m.preflight(assessment)
+}
+
+// recheckAndExecute plans the move again, because the cluster may have changed during the prompt or an earlier move. It
+// executes the move only if the plan is still safe and names the same nodes. An earlier move may have moved this VIP too,
+// because a kubelet restart releases all VIPs.
+func (m *vipMove) recheckAndExecute(ctx context.Context, followsMove bool) (report.Move, error) {
+	assessment, err := m.Collect(ctx)
+	if err != nil {
+		return report.Move{}, err
+	}
+	i := slices.IndexFunc(assessment.VIPs, func(v checks.VIP) bool { return v.Addr == m.vip.Addr() })
+	if i < 0 {
+		return report.Move{}, cli.Refusef("VIP %s was not found on any node", m.vip.Addr())
+	}
+	now, err := planMove(m.Observer, assessment, assessment.VIPs[i])
+	if followsMove && now.from != "" && now.from != m.from {
+		return report.Move{VIP: m.vip.Addr().String(), From: m.from, To: now.from}, nil
+	}
+	if err != nil {
+		return report.Move{}, err
+	}
+	if now.from != m.from || now.to != m.to {
+		return report.Move{}, cli.WithHint(cli.Refusef("the election for %s changed after the move was planned", m.vip.Addr()), "run the command again")
+	}
+	return now.execute(ctx)
+}
+
+// preflight refuses the move if the safety policy reports a blocker.
+func (m *vipMove) preflight(assessment *checks.Assessment) error {
+	blockers := assessment.Blockers(checks.Request{
+		Action:    checks.Failover,
+		Node:      m.from,
+		VIPs:      []netip.Addr{m.vip.Addr()},
+		ByLease:   len(m.leases) > 0,
+		Successor: m.to,
+	})
+	isOwnerUnknown := len(blockers) == 1 && blockers[0].ID == checks.BlockerOwner
+	if isOwnerUnknown && !observer.HasRole(m.Talosconfig, "os:admin") {
+		return cli.WithHint(drillenv.ErrorForBlockers(blockers), "use a talosconfig with the os:admin role, so that vipctl can read the VIP owner from the etcd election")
+	}
+	return drillenv.ErrorForBlockers(blockers)
+}
+
+// liveCandidates returns the candidates in the most recent view of the election, excluding stale keys left by
+// a crash. The result is empty if no node reported the election.
+func liveCandidates(views []cluster.ElectionView, at time.Time) []cluster.Candidate {
+	var newest cluster.Election
+	for _, v := range views {
+		if v.Election.Value.Revision > newest.Revision {
+			newest = v.Election.Value
+		}
+	}
+	queue := slices.Clone(newest.Candidates)
+	for old := failover.FindLeftoverKey(queue, at); old != nil; old = failover.FindLeftoverKey(queue, at) {
+		queue = slices.DeleteFunc(queue, func(c cluster.Candidate) bool { return c.Lease == old.Lease })
+	}
+	return queue
+}
+
+const (
+	// moveTimeout is how long to wait for the VIP to become reachable on the next node.
+	moveTimeout = 30 * time.Second
+	// moveSettleTime is how long the VIP must then stay reachable.
+	moveSettleTime = 2 * time.Second
+)
+
+// execute moves the VIP, waits until the VIP is reachable on the next node, and measures the downtime.
+func (m *vipMove) execute(ctx context.Context) (done report.Move, err error) {
+	waiting, cancel := context.WithTimeout(ctx, moveTimeout)
+	defer cancel()
+	clock, pacer, samples := probe.NewClock(), probe.Pacer{Interval: 10 * time.Millisecond, Timeout: 200 * time.Millisecond}, &probe.Recorder{}
+	go probe.Run(waiting, clock, pacer, probe.TCP{Addr: m.vip}, samples.Add)
+	if err := pause.For(waiting, 10*pacer.Interval); err != nil {
+		return done, err
+	}
+	began := clock.Now()
+	if err := m.forceRelease(waiting); err != nil {
+		return done, cmp.Or(ctx.Err(), err)
+	}
+	if m.etcdConn != nil {
+		defer func() { _ = m.etcdConn.Close() }()
+	}
+	done = report.Move{VIP: m.vip.Addr().String(), From: m.from}
+	for done.To == "" || !outage.Lasting(samples.Samples(0), began, moveSettleTime, clock.Now()) {
+		switch err := pause.For(waiting, 100*time.Millisecond); {
+		case ctx.Err() != nil:
+			return done, ctx.Err()
+		case err != nil:
+			return done, cli.WithCommandHint(fmt.Errorf("%s was released by %s but did not become reachable on another node within %s", m.vip.Addr(), m.from, text.Seconds(moveTimeout)), "to find the cause, run", "vipctl doctor")
+		}
+		if done.To == "" {
+			done.To = m.nextOwner(waiting)
+		}
+	}
+	least, most := outage.Measure(samples.Samples(0), outage.Config{Fault: began, Settle: moveSettleTime / 2, Interval: pacer.Interval, Timeout: pacer.Timeout}).Longest()
+	if most != outage.Unbounded { // an unbounded outage means that the VIP was already down
+		done.LowerSeconds, done.UpperSeconds = new(least.Seconds()), new(most.Seconds())
+	}
+	return done, nil
+}
+
+// nextOwner returns the new owner of the VIP, or "" if the VIP has not moved yet or the owner is unknown.
+func (m *vipMove) nextOwner(ctx context.Context) string {
+	if m.etcdConn != nil {
+		ctx, cancel := context.WithTimeout(ctx, m.Talosconfig.Timeout)
+		defer cancel()
+		if queue, err := m.etcdConn.Queue(ctx, m.vip.Addr()); err == nil && len(queue) > 0 && queue[0].Hostname != m.from {
+			return queue[0].Hostname
+		}
+		return ""
+	}
+	again := *m.Observer
+	again.Facts, again.NodesOnly, again.StopEarly = talos.Ownership, true, true
+	assessment, err := again.Collect(ctx)
+	if err != nil {
+		return ""
+	}
+	i := slices.IndexFunc(assessment.VIPs, func(v checks.VIP) bool { return v.Addr == m.vip.Addr() && v.Owner != m.from })
+	if i < 0 {
+		return ""
+	}
+	return assessment.VIPs[i].Owner
+}
+
+// forceRelease makes the current owner release the VIP, by revoking its leases or restarting its kubelet.
+func (m *vipMove) forceRelease(ctx context.Context) error {
+	ownerResponds := m.owner != nil && m.owner.Reachable.Known()
+	if len(m.leases) > 0 && ownerResponds && m.revokeLeasesViaNode(ctx, *m.owner) == nil {
+		return nil
+	}
+	// If the owner's etcd member hangs, the owner does not notice that its lease was revoked. Without a
+	// kubelet restart, it would keep the address alongside the next owner.
+	if len(m.leases) == 0 || ownerResponds {
+		if err := m.Talos.Node(*m.owner).RestartService(ctx, "kubelet"); err != nil || len(m.leases) == 0 {
+			return err
+		}
+	}
+	err := errors.New("no other node is reachable")
+	for _, n := range m.others {
+		if err = m.revokeLeasesViaNode(ctx, n); err == nil {
+			return nil
+		}
+	}
+	return err
+}
+
+// revokeLeasesViaNode revokes the owner's leases through the etcd member on the given node.
+func (m *vipMove) revokeLeasesViaNode(ctx context.Context, through cluster.Node) error {
+	ctx, cancel := context.WithTimeout(ctx, m.Talosconfig.Timeout)
+	defer cancel()
+	conn, err := m.Etcd().Open(ctx, through.Addr)
+	if err != nil {
+		return err
+	}
+	if err = m.revokeLeases(ctx, conn); err != nil {
+		_ = conn.Close()
+		return err
+	}
+	m.etcdConn = conn
+	return nil
+}
+
+// revokeLeases revokes stale leases, which would delay the election, and then the owner's leases until
+// another node is elected.
+func (m *vipMove) revokeLeases(ctx context.Context, conn *etcd.Conn) error {
+	for ; ; _ = pause.For(ctx, 20*time.Millisecond) { // the pause lets the owner notice that its next lease has won
+		queue, err := conn.Queue(ctx, m.vip.Addr())
+		if err != nil {
+			return err
+		}
+		old := failover.FindLeftoverKey(queue, time.Now())
+		switch {
+		case old == nil && (len(queue) == 0 || !slices.Contains(m.leases, queue[0].Lease)):
+			return nil
+		case old == nil:
+			old = &queue[0]
+		}
+		if _, err := conn.Revoke(ctx, old.Lease); err != nil {
+			return err
+		}
+	}
+}
