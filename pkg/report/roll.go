@@ -17,6 +17,28 @@ import (
 type Roll struct {
 	Done []string `json:"done"`
 	Left []string `json:"left"`
+	// Versions has an entry for each node after which the cluster recovered.
+	Versions []NodeVersions `json:"versions,omitempty"`
+}
+
+// NodeVersions are the Talos versions of a node before and after a roll. A version is "" if it is unknown.
+type NodeVersions struct {
+	Node   string `json:"node"`
+	Before string `json:"before"`
+	After  string `json:"after"`
+}
+
+// formatVersions formats the Talos versions of a node. It returns "" if the roll did not record them.
+func (r *Roll) formatVersions(node string) string {
+	i := slices.IndexFunc(r.Versions, func(v NodeVersions) bool { return v.Node == node })
+	if i < 0 {
+		return ""
+	}
+	before, after := cmp.Or(r.Versions[i].Before, "?"), cmp.Or(r.Versions[i].After, "?")
+	if before == after {
+		return after
+	}
+	return before + " -> " + after
 }
 
 // Back reports the result for the most recent node: when it was back, and the downtime of the VIPs.
@@ -82,13 +104,20 @@ func (o *Outage) maxDowntime() float64 {
 
 // rollResultGrid returns a table with a row for each node. Nodes that pass a dry run have no row.
 func (r *DrillReport) rollResultGrid() Grid {
-	g := Grid{Header: []string{"NODE", "BACK AFTER", "VIP OWNER", "VIP DOWNTIME", "RESULT"}}
+	g := Grid{Header: []string{"NODE", "TALOS", "BACK AFTER", "VIP OWNER", "VIP DOWNTIME", "RESULT"}}
 	for _, d := range r.Drills {
 		result := formatResult(d.Result, r.DryRun)
 		if d.faultInjected() {
-			g.Rows = append(g.Rows, []string{d.Target, cmp.Or(d.formatRecoveryTime(), "-"), cmp.Or(d.NewOwner, "?"), cmp.Or(d.formatDowntime(), "none"), result})
+			g.Rows = append(g.Rows, []string{
+				d.Target,
+				cmp.Or(r.Roll.formatVersions(d.Target), "-"),
+				cmp.Or(d.formatRecoveryTime(), "-"),
+				cmp.Or(d.NewOwner, "?"),
+				cmp.Or(d.formatDowntime(), "none"),
+				result,
+			})
 		} else if d.Result != chaos.ResultPass {
-			g.Rows = append(g.Rows, []string{d.Target, "-", "-", "-", result})
+			g.Rows = append(g.Rows, []string{d.Target, "-", "-", "-", "-", result})
 		}
 	}
 	return g

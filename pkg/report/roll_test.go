@@ -15,6 +15,10 @@ import (
 func sampleRoll() *DrillReport {
 	r := NewDrillReport("192.0.2.50", "01JNABCDEF", "", false, Anchor{Wall: sampleTime})
 	r.Roll, r.Result = &Roll{Done: []string{"cp-1", "cp-2"}, Left: []string{"cp-3"}}, chaos.ResultStopped
+	r.Roll.Versions = []NodeVersions{
+		{Node: "cp-1", Before: "v1.13.9", After: "v1.14.1"},
+		{Node: "cp-2", Before: "v1.14.1", After: "v1.14.1"},
+	}
 	moved, stayed := sampleOutcome(), sampleOutcome()
 	moved.Probes = append(moved.Probes, chaos.Probe{Name: "tcp 192.0.2.51", Measurement: outage.Measurement{State: outage.Closed, Samples: 9, Outage: outage.Window{Lost: 3, Value: 70 * time.Millisecond, Upper: 90 * time.Millisecond}}})
 	moved.Moments = append(moved.Moments, chaos.Moment{What: chaos.TargetAnswers, Node: "cp-1", At: 77400 * time.Millisecond})
@@ -52,7 +56,7 @@ func TestRollReport(t *testing.T) {
 	}
 	for format, want := range map[string][]string{
 		JUnit: {`name="cp-3" classname="vipctl.roll"`, `<failure message="stopped: cp-1 does not answer`},
-		HTML:  {"<h1>STOPPED: 2 of 3"}, Markdown: {"| cp-1 | 72s |", "\n    $ vipctl roll --continue\n"}, JSON: {`"left": [`, `"result": "stopped"`}, Wide: {"reboot cp-1"},
+		HTML:  {"<h1>STOPPED: 2 of 3"}, Markdown: {"| cp-1 | v1.13.9 -", "v1.14.1 | 72s |", "\n    $ vipctl roll --continue\n"}, JSON: {`"left": [`, `"result": "stopped"`}, Wide: {"reboot cp-1"},
 	} {
 		out := render(t, Style{}, format, r)
 		for _, text := range want {

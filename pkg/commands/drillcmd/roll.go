@@ -43,7 +43,8 @@ either fails, roll stops and lists the remaining nodes. Resume with --continue.
 A COMMAND after -- replaces the reboot, for example to upgrade Talos. COMMAND
 runs once per node, with {} replaced by the node's address and with a
 talosconfig that targets only that node. Add --no-reboot if COMMAND does not
-reboot the node.
+reboot the node. If COMMAND is "talosctl upgrade --image IMAGE:VERSION", each
+node must come back with that version.
 
 Ctrl-C stops after the current node. A second Ctrl-C exits immediately.
 See docs/roll.md for more examples.`,

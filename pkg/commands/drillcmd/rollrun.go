@@ -11,7 +11,6 @@ import (
 
 	"github.com/vipctl/vipctl/internal/cli"
 	"github.com/vipctl/vipctl/internal/cli/factory"
-	"github.com/vipctl/vipctl/internal/drill/drillenv"
 	"github.com/vipctl/vipctl/internal/drill/runstate"
 	"github.com/vipctl/vipctl/internal/health/quorum"
 	"github.com/vipctl/vipctl/internal/util/pause"
@@ -45,9 +44,11 @@ func (o *rollOptions) run(ctx context.Context, f *factory.Factory) error {
 		if len(drills) == 0 {
 			return nil
 		}
+		d.Overrides = o.Overrides
 		if err := d.confirmPlan(ctx, drills, o.describePlan(d.initial)); err != nil {
 			return withQuorumHint(err)
 		}
+		o.Overrides = d.Overrides
 		if !o.DryRun {
 			_ = d.run.KeepRoll(o.Progress) // for --continue; if saving fails, the first step fails too, before it disrupts its node
 		}
@@ -110,7 +111,7 @@ func (o *rollOptions) resume(ctx context.Context, f *factory.Factory) error {
 }
 
 // orderNodes determines the remaining nodes and sorts them so that the VIP owner is last. The node that was
-// in progress counts as done if it has rebooted since.
+// in progress counts as done if it has since rebooted into the requested version.
 func (o *rollOptions) orderNodes(assessment *checks.Assessment) error {
 	var requested []string
 	for _, name := range o.Left {
@@ -124,15 +125,23 @@ func (o *rollOptions) orderNodes(assessment *checks.Assessment) error {
 	all, err := assessment.InOrder(checks.Reboot)
 	o.Cluster, o.Done, o.Left = runstate.ClusterID(assessment.Snapshot), append([]string{}, o.Done...), []string{}
 	for _, p := range all {
-		isCurrent := o.Current != nil && o.Current.Name == p.Node
-		switch {
-		case isCurrent && !o.NoReboot && assessment.Snapshot.Node(p.Node).BootedSince(o.Current):
+		switch n := assessment.Snapshot.Node(p.Node); {
+		case o.hasFinishedSinceInterrupt(n):
+			o.recordVersions(o.Current, n)
 			o.Done, o.Current = append(o.Done, p.Node), nil
 		case o.All || slices.Contains(requested, p.Node):
 			o.Left = append(o.Left, p.Node)
 		}
 	}
 	return err
+}
+
+// hasFinishedSinceInterrupt reports whether n was in progress when the roll stopped, and needs no further attempt.
+func (o *rollOptions) hasFinishedSinceInterrupt(n *cluster.Node) bool {
+	if o.Current == nil || o.Current.Name != n.Name || o.NoReboot {
+		return false
+	}
+	return n.BootedSince(o.Current) && o.checkVersion(n) == nil
 }
 
 // buildDrills returns one drill for each remaining node.
@@ -201,111 +210,4 @@ func withQuorumHint(err error) error {
 		return cli.WithHint(err, "with --accept quorum, the Kubernetes API is down while each node reboots")
 	}
 	return err
-}
-
-// rollStep holds the state of a roll while it processes one node.
-type rollStep struct {
-	*rollOptions
-	env         *drillenv.Env
-	dir         string     // the run directory
-	commandDone chan error // receives the command's exit error; nil unless the command is running
-	commandErr  error      // the error to report if the command failed
-	incomplete  error      // why the node is not done although the cluster has recovered
-	waitStart   time.Time  // when the wait for recovery began
-}
-
-// rollNode reboots one node, or runs the command for it, and waits for recovery. The node is done if the
-// result is a pass.
-func (o *rollOptions) rollNode(ctx context.Context, w *drillenv.Env, run *runs.Run, d chaos.Drill) (out chaos.Outcome) {
-	t := &rollStep{rollOptions: o, env: w, dir: run.Path}
-	running, end := context.WithCancel(context.WithoutCancel(ctx)) // Ctrl-C does not terminate the command
-	if len(o.Command) > 0 {
-		d.Mode.New = func(target chaos.Target) (chaos.Fault, error) {
-			return chaos.Fault{Inject: func(context.Context) error { return t.startCommand(running, target.Node) }}, nil
-		}
-	}
-	standBy := d.World.StandBy
-	d.World.StandBy = func(ctx context.Context, d chaos.Drill, before chaos.State, target cluster.Node) (func(), error) {
-		o.Current = before.Snapshot.Node(target.Name)
-		if len(o.Command) > 0 { // a reboot proves nothing until the command has succeeded
-			o.Current = nil
-		}
-		if err := run.KeepRoll(o.Progress); err != nil {
-			return nil, runstate.WrapSaveError(err)
-		}
-		return standBy(ctx, d, before, target)
-	}
-	d.World.Whole = t.checkRecovered
-	for range 5 { // retry the baseline, because one lost probe must not end a roll
-		out = d.Run(ctx)
-		if refused, ok := errors.AsType[*chaos.RefusedError](out.Err); !ok || refused.Guard != chaos.GuardBaseline {
-			break
-		}
-	}
-	end()
-	if t.commandDone != nil {
-		<-t.commandDone //nolint:errcheck // the command's log has the details
-	}
-	out = t.finish(d, out)
-	if !d.DryRun {
-		_ = run.KeepRoll(o.Progress) // if saving fails, the next step fails too, before it disrupts its node
-	}
-	return out
-}
-
-// checkRecovered queries the cluster and returns an error that explains why the roll cannot proceed to the
-// next node yet. If further waiting cannot help, it returns nil and stores the reason in t.incomplete.
-func (t *rollStep) checkRecovered(ctx context.Context, before chaos.State, target string, _ bool) (now chaos.State, err error) {
-	if t.waitStart.IsZero() {
-		t.waitStart = time.Now()
-	}
-	select {
-	case err := <-t.commandDone:
-		if t.commandDone = nil; err == nil {
-			t.Current = before.Snapshot.Node(target)
-		} else {
-			t.commandErr = cli.WithHint(fmt.Errorf("the command failed: %w", err), "the command's output is in %s", runstate.CommandLogPath(t.dir, target))
-		}
-	default:
-	}
-	if now, err = t.env.CheckRecovered(ctx, before, target, false); err != nil {
-		return now, err
-	}
-	t.incomplete = nil
-	switch {
-	case t.commandDone != nil:
-		t.incomplete = errors.New("the command is still running")
-	case t.commandErr != nil:
-		t.incomplete = t.commandErr
-	case !t.NoReboot && !chaos.HasBooted(before.Snapshot, now.Snapshot, target):
-		t.incomplete = errors.New(target + " has not rebooted (add --no-reboot if the command is not meant to reboot the node)")
-	}
-	mustStop := t.commandErr != nil || time.Since(t.waitStart) > t.NodeTimeout
-	if t.incomplete == nil || !mustStop {
-		return now, t.incomplete
-	}
-	if name := before.Snapshot.Node(target).InKubernetes(); t.env.Kube.Cordoned(ctx, runstate.NodeAddresses(now.Snapshot), name) {
-		t.incomplete = fmt.Errorf("%w. %s is still cordoned, possibly because draining the node timed out. To uncordon the node, run: kubectl uncordon %s", t.incomplete, target, text.ShellQuote(name))
-	}
-	return now, nil
-}
-
-// finish adjusts the drill's outcome so that the result is a pass if the node is done, and updates the
-// progress of the roll.
-func (t *rollStep) finish(d chaos.Drill, out chaos.Outcome) chaos.Outcome {
-	hasRecovered := out.Phase == chaos.Recovered && !out.SplitBrain
-	switch {
-	case hasRecovered && t.incomplete == nil:
-		out.Result, out.Err = chaos.ResultPass, nil
-		t.Done, t.Left, t.Current = append(t.Done, d.Target), t.Left[1:], nil
-	case hasRecovered:
-		out.Result, out.Err = chaos.ResultStopped, t.incomplete
-	case out.Result == chaos.ResultRefused && d.Round > 1:
-		out.Result = chaos.ResultStopped
-	}
-	if !hasRecovered {
-		out.Err = errors.Join(out.Err, t.commandErr)
-	}
-	out.Target = d.Target // even if the drill ended before selecting a target
-	return out
 }

@@ -1,0 +1,64 @@
+package drillcmd
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/vipctl/vipctl/internal/drill/runstate"
+	"github.com/vipctl/vipctl/pkg/checks"
+	"github.com/vipctl/vipctl/pkg/cluster"
+)
+
+func TestRequestedVersion(t *testing.T) {
+	shell := func(script string) []string { return []string{"sh", "-c", script} }
+	for _, tt := range []struct {
+		name    string
+		command []string
+		want    string
+	}{
+		{name: "separate value", command: strings.Fields("talosctl -n {} upgrade --image example.org/installer:v1.14.1"), want: "v1.14.1"},
+		{name: "joined value", command: strings.Fields("/bin/talosctl upgrade -n {} --image=example.org/installer:v1.14.1"), want: "v1.14.1"},
+		{name: "short flag", command: strings.Fields("talosctl upgrade -i example.org/installer:v1.14.0-rc.1 -n {}"), want: "v1.14.0-rc.1"},
+		{name: "registry port and digest", command: strings.Fields("talosctl upgrade --image example.org:5000/i:v1.14.1@sha256:00"), want: "v1.14.1"},
+		{name: "custom suffix", command: strings.Fields("talosctl upgrade --image example.org/installer:1.14.1-rpi5"), want: "v1.14.1"},
+		{name: "shell script", command: shell("./drain {} && talosctl -n {} upgrade \\\n --image 'example.org/i:v1.14.1'; ./wait"), want: "v1.14.1"},
+		{name: "tag is not a version", command: strings.Fields("talosctl upgrade --image example.org/installer:latest")},
+		{name: "no tag", command: strings.Fields("talosctl upgrade --image 192.0.2.1:5000/installer")},
+		{name: "Kubernetes upgrade", command: strings.Fields("talosctl upgrade-k8s --image example.org/kubelet:v1.36.0")},
+		{name: "image of another command", command: shell("talosctl -n {} upgrade && ./notify --image example.org/i:v1.0.0")},
+		{name: "another program", command: strings.Fields("./firmware upgrade --image example.org/bios:v2.0.0")},
+	} {
+		if got := requestedVersion(tt.command); got != tt.want {
+			t.Errorf("%s: requestedVersion = %q; want %q", tt.name, got, tt.want)
+		}
+	}
+}
+
+// A node that rebooted while vipctl was not running is done only if it runs the requested version.
+func TestContinuedRollRepeatsRolledBackNode(t *testing.T) {
+	for _, tt := range []struct {
+		running  string
+		wantDone bool
+	}{
+		{running: "v1.14.1", wantDone: true},
+		{running: "v1.13.9"},
+	} {
+		now := healthyCluster(t)
+		node := &now.Snapshot.Nodes[0]
+		before := *node
+		before.BootID, node.BootID = cluster.Got("first"), cluster.Got("second")
+		node.Version.Value.Tag = tt.running
+		o := rollOptions{Progress: runstate.Progress{
+			Roll:    rollWithRemaining(node.Name),
+			Current: &before,
+			Command: strings.Fields("talosctl -n {} upgrade --image example.org/installer:v1.14.1"),
+		}}
+		if err := o.orderNodes(checks.Assess(now.Snapshot)); err != nil {
+			t.Fatal(err)
+		}
+		if isDone := slices.Contains(o.Done, node.Name); isDone != tt.wantDone {
+			t.Errorf("node runs %s: done = %v, left = %v; want done: %t", tt.running, o.Done, o.Left, tt.wantDone)
+		}
+	}
+}
