@@ -3,7 +3,7 @@ version: "2"
 
 run:
   timeout: 10m
-  build-tags: [slow]
+  build-tags: [slow, integration]
 
 linters:
   default: none

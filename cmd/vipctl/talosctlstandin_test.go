@@ -21,7 +21,7 @@ import (
 )
 
 // The test binary can also act as a minimal talosctl. It accepts the real flags and makes the API calls of
-// "upgrade" and of the commands that doctor suggests. It does not wait for a node to reboot.
+// "upgrade", "shutdown" and the commands that doctor suggests. It does not wait for a node to reboot.
 func init() {
 	programs["talosctl"] = func() int {
 		if err := talosctl(os.Args[1:]); err != nil {
@@ -55,6 +55,8 @@ func talosctl(args []string) error {
 		return c.Bootstrap(ctx, &machineapi.BootstrapRequest{})
 	case "reboot":
 		return c.Reboot(ctx)
+	case "shutdown":
+		return c.Shutdown(ctx)
 	case "upgrade":
 		return upgradeNode(ctx, c, *image)
 	case "reset":

@@ -10,7 +10,6 @@
 //   - monitor causes outages and compares the records of "vipctl monitor" with the lab's event log.
 //   - failover injects the same faults into labs with and without fast failover, in several cluster variants.
 //   - roll interrupts "vipctl roll" and resumes it.
-//   - can-i performs the actions that "vipctl can-i" allows during a fault, and checks that etcd, the VIP and the node recover.
 package main
 
 import (
@@ -36,7 +35,7 @@ func main() {
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), unix.SIGINT, unix.SIGTERM)
 	var code int
-	switch commands := map[string]func(context.Context, []string) int{"owner": soakOwner, "monitor": soakMonitor, "roll": soakRoll, "failover": soakFailover, "can-i": soakCanI}; {
+	switch commands := map[string]func(context.Context, []string) int{"owner": soakOwner, "monitor": soakMonitor, "roll": soakRoll, "failover": soakFailover}; {
 	case len(os.Args) > 1 && commands[os.Args[1]] != nil:
 		code = commands[os.Args[1]](ctx, os.Args[2:])
 	default:
