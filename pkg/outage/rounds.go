@@ -1,6 +1,7 @@
 package outage
 
 import (
+	"math"
 	"slices"
 	"time"
 )
@@ -47,15 +48,13 @@ func Sum(rounds []Bounds, expected Bounds) Typical {
 // confidenceRank returns how many of n sorted values can be dropped from each end so that the remaining range
 // contains the median with 95% confidence. This is the order statistic interval.
 func confidenceRank(n int) int {
-	below, term := 0.0, 1.0 // the CDF and PMF of the binomial distribution with p = 1/2
-	for range n {
-		term /= 2
-	}
+	// below is the CDF of the binomial distribution with p = 1/2. The PMF is kept as a logarithm, because 2^-n underflows.
+	below, logTerm := 0.0, -float64(n)*math.Ln2
 	for k := 0; ; k++ {
-		if below += term; below > 0.025 {
+		if below += math.Exp(logTerm); below > 0.025 {
 			return max(0, k-1)
 		}
-		term *= float64(n-k) / float64(k+1)
+		logTerm += math.Log(float64(n-k) / float64(k+1))
 	}
 }
 

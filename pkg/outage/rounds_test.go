@@ -41,3 +41,12 @@ func TestConfidenceRank(t *testing.T) {
 		}
 	}
 }
+
+// The expected ranks were calculated with exact integer arithmetic.
+func TestConfidenceRankOfManyRounds(t *testing.T) {
+	for rounds, want := range map[int]int{6: 0, 9: 1, 100: 39, 1075: 504, 2000: 955} {
+		if got := confidenceRank(rounds); got != want {
+			t.Errorf("confidenceRank(%d) = %d; want %d", rounds, got, want)
+		}
+	}
+}
