@@ -28,13 +28,6 @@ func Refusef(format string, args ...any) error {
 	return &RefusedError{Err: fmt.Errorf(format, args...)}
 }
 
-// PrintedError wraps an error that accompanies a printed result, such as a failure to save a snapshot. No
-// error document is written for it, because stdout already contains a document.
-type PrintedError struct{ Err error }
-
-func (e *PrintedError) Error() string { return e.Err.Error() }
-func (e *PrintedError) Unwrap() error { return e.Err }
-
 // Hinted is an error that suggests a fix. Packages that cannot import cli implement the interface with their
 // own error types.
 type Hinted interface {

@@ -69,7 +69,7 @@ func (s *snapshotFlags) validate(cmd *cobra.Command) error {
 // collectOrLoad assesses the snapshot in the --from file. Without --from, it collects a snapshot from the
 // cluster and also returns the Observer. If --save is set, the snapshot is written to that file.
 //
-// An error comes with a non-nil assessment in two cases: saving failed (*cli.PrintedError), or every Talos
+// An error comes with a non-nil assessment in two cases: saving failed, or every Talos
 // node is unreachable and AllowUnreachable is set.
 func (s *snapshotFlags) collectOrLoad(ctx context.Context, f *factory.Factory, q observer.CollectOptions) (assessment *checks.Assessment, o *observer.Observer, err error) {
 	if s.From == "" {
@@ -90,7 +90,7 @@ func (s *snapshotFlags) collectOrLoad(ctx context.Context, f *factory.Factory, q
 	}
 	if s.Save != "" {
 		if err := saveSnapshot(s.Save, assessment.Snapshot); err != nil {
-			return assessment, o, &cli.PrintedError{Err: explainSaveError(err)}
+			return assessment, o, explainSaveError(err)
 		}
 	}
 	return assessment, o, err

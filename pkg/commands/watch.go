@@ -54,7 +54,7 @@ func watchOwner(ctx context.Context, f *factory.Factory) error {
 // newEventWriter returns a function that prints an event as a table row, or as a document in a machine-readable format.
 func newEventWriter(f *factory.Factory, format string, first *checks.Assessment) func(report.OwnershipEvent) error {
 	if !f.IsTableOutput() {
-		return func(e report.OwnershipEvent) error { return f.Style().WriteLine(f.Streams.Out, format, e) }
+		return func(e report.OwnershipEvent) error { return f.WriteStreamDocument(format, e) }
 	}
 	table := report.NewEventTable(f.Style(), report.NewOwnership(first), format == report.Wide)
 	return func(e report.OwnershipEvent) error { return table.Write(f.Streams.Out, e) }

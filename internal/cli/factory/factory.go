@@ -40,11 +40,13 @@ type Factory struct {
 
 	Flags      Flags
 	Interrupts *Interrupts
+
+	stdout *documentState
 }
 
 // New returns a Factory for one invocation of vipctl.
 func New(streams *cli.Streams, interrupts *Interrupts) *Factory {
-	f := &Factory{Streams: streams, Interrupts: interrupts, LabExec: func() string { return "" }}
+	f := &Factory{Streams: streams, Interrupts: interrupts, LabExec: func() string { return "" }, stdout: &documentState{}}
 	f.Talosconfig = func() (*talos.Config, error) {
 		opts, err := f.Flags.singleContextOptions()
 		if err != nil {
@@ -142,11 +144,6 @@ func loadConfig(flag string) (*config.Config, error) {
 // Style returns the color and width settings for tables on stdout.
 func (f *Factory) Style() report.Style {
 	return report.Style{Color: f.Streams.Color && !f.Flags.NoColor, Width: f.Streams.Width()}
-}
-
-// WriteDocument prints a document to stdout.
-func (f *Factory) WriteDocument(doc any) error {
-	return f.Style().Write(f.Streams.Out, f.Flags.Output, doc)
 }
 
 // IsTableOutput reports whether the output format is table or wide.

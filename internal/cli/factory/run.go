@@ -19,7 +19,6 @@ import (
 	"github.com/vipctl/vipctl/internal/util/pause"
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/internal/util/typo"
-	"github.com/vipctl/vipctl/pkg/report"
 	"github.com/vipctl/vipctl/pkg/talos"
 )
 
@@ -99,8 +98,9 @@ func completeTopics(root, help *cobra.Command) {
 }
 
 // Execute runs root with args and returns the exit code. An error is printed to stderr. With JSON or YAML
-// output, it is also written to stdout as a document.
+// output, it is also written to stdout as a document, unless the command has printed its result.
 func (f *Factory) Execute(ctx context.Context, root *cobra.Command, args []string) cli.ExitCode {
+	f.stdout = &documentState{}
 	root.SetArgs(args)
 	err := root.ExecuteContext(ctx)
 	if err == nil {
@@ -117,11 +117,7 @@ func (f *Factory) Execute(ctx context.Context, root *cobra.Command, args []strin
 	if errors.As(err, &silent) && silent.Err == nil {
 		return code // the command has already printed the reason
 	}
-	_, printed := errors.AsType[*cli.PrintedError](err)
-	if format := requestedFormat(f.Flags.Output, args); !printed && (format == report.JSON || format == report.YAML) {
-		doc := report.NewError(err.Error(), cli.HintOf(err), int(code))
-		_ = report.Write(f.Streams.Out, format, doc)
-	}
+	f.writeErrorDocument(requestedFormat(f.Flags.Output, args), err)
 	f.Streams.Report(err)
 	return code
 }
