@@ -37,11 +37,15 @@ type Grid struct {
 
 func (g Grid) isEmpty() bool { return g.Title == "" && len(g.Rows)+len(g.Footer)+len(g.Drawing) == 0 }
 
-// maxTableSize limits the paddedSize of a table. A single long cell widens every row.
-const maxTableSize = 64 << 20
+// A single long cell widens every row, so a damaged record could exhaust the memory. A table is refused if it exceeds
+// both limits, which are in bytes. The number of ordinary rows is not limited.
+const (
+	maxTableSize = 64 << 20
+	maxRowWidth  = 4 << 10
+)
 
-// paddedSize estimates the size of the rows in bytes once each cell is padded to the width of its column.
-func (g Grid) paddedSize() (size int64) {
+// paddedWidth estimates the size of a row in bytes once each cell is padded to the width of its column.
+func (g Grid) paddedWidth() (size int64) {
 	var widths []int
 	for _, row := range g.Rows {
 		for c, cell := range row {
@@ -52,7 +56,7 @@ func (g Grid) paddedSize() (size int64) {
 		}
 	}
 	for _, width := range widths {
-		size += int64(width) * int64(len(g.Rows))
+		size += int64(width)
 	}
 	return size
 }
@@ -115,7 +119,7 @@ func (s Style) writeTable(out io.Writer, g Grid) error {
 	if len(g.Rows) == 0 {
 		return nil
 	}
-	if g.paddedSize() > maxTableSize {
+	if width := g.paddedWidth(); width > maxRowWidth && width*int64(len(g.Rows)) > maxTableSize {
 		return fmt.Errorf("the table exceeds the limit of %d MiB. Use -o json instead", maxTableSize>>20)
 	}
 	var printed bytes.Buffer
