@@ -12,12 +12,15 @@ import (
 // empty node takes 3 bytes in the file and kilobytes in memory.
 const (
 	// maxSnapshotSize is in bytes. A snapshot needs about 10 KiB per control plane node, and 300 bytes per
-	// worker for each control plane node.
-	maxSnapshotSize = 16 << 20
-	// maxSnapshotEntries limits the entries of all lists together. A real snapshot reaches the size limit first.
-	maxSnapshotEntries = 250_000
-	maxSnapshotDepth   = 32
-	maxShortList       = 1000
+	// worker for each control plane node, and can contain an earlier snapshot. The limit allows for 40 control plane
+	// nodes with 5,000 workers, which is the most that Kubernetes supports.
+	maxSnapshotSize = 128 << 20
+	// maxSnapshotEntries limits the entries of all lists together, unless they average at least minSnapshotEntrySize
+	// bytes, as the entries of every real snapshot do.
+	maxSnapshotEntries   = 250_000
+	minSnapshotEntrySize = 16
+	maxSnapshotDepth     = 32
+	maxShortList         = 1000
 )
 
 // snapshotListLimits limits the length of the lists with these JSON keys.
@@ -49,7 +52,7 @@ func checkSnapshotLimits(data []byte) error {
 	if len(data) > maxSnapshotSize {
 		return newSnapshotLimitError("is too large to be a vipctl snapshot (limit %d MiB)", maxSnapshotSize>>20)
 	}
-	scanner := &snapshotScanner{decoder: json.NewDecoder(bytes.NewReader(data))}
+	scanner := &snapshotScanner{decoder: json.NewDecoder(bytes.NewReader(data)), maxEntries: max(maxSnapshotEntries, len(data)/minSnapshotEntrySize)}
 	scanner.decoder.UseNumber() // a number that overflows a float64 must not end the scan
 	if exceeded, ok := errors.AsType[*snapshotLimitError](scanner.scanValue("", 0)); ok {
 		return exceeded
@@ -59,8 +62,8 @@ func checkSnapshotLimits(data []byte) error {
 
 // snapshotScanner measures a JSON document without storing its values.
 type snapshotScanner struct {
-	decoder *json.Decoder
-	entries int
+	decoder             *json.Decoder
+	entries, maxEntries int
 }
 
 // scanValue reads the next value, which belongs to the given key.
@@ -102,7 +105,7 @@ func (s *snapshotScanner) scanObject(parentKey string, depth int) error {
 }
 
 func (s *snapshotScanner) scanList(key string, depth int) error {
-	limit := maxSnapshotEntries
+	limit := s.maxEntries
 	for name, length := range snapshotListLimits {
 		if strings.EqualFold(name, key) { // as in encoding/json
 			limit = length
@@ -110,8 +113,8 @@ func (s *snapshotScanner) scanList(key string, depth int) error {
 	}
 	for length := 1; s.decoder.More(); length++ {
 		s.entries++
-		if s.entries > maxSnapshotEntries {
-			return newSnapshotLimitError("has too many list entries for a vipctl snapshot (limit %d)", maxSnapshotEntries)
+		if s.entries > s.maxEntries {
+			return newSnapshotLimitError("has too many list entries for a vipctl snapshot (limit %d)", s.maxEntries)
 		}
 		if length > limit {
 			return newSnapshotLimitError("has too many entries in %q for a vipctl snapshot (limit %d)", key, limit)

@@ -1,6 +1,7 @@
 package runs
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"io/fs"
@@ -27,23 +28,18 @@ type event struct {
 	at time.Time
 }
 
-// events yields the events in the journal. An error, if any, is yielded last.
+// events yields the events in the journal. It yields an error for each damaged line, and ends after any other error.
 func (r *Run) events() iter.Seq2[event, error] {
 	return func(yield func(event, error) bool) {
-		if err := r.checkJournalSize(0); err != nil {
-			yield(event{}, err)
-			return
-		}
 		began := r.Began()
 		for line, err := range r.lines(journalName) {
-			if err != nil {
-				yield(event{}, err)
-				return
-			}
 			var e event
-			isTruncated := json.Unmarshal(line, &e) != nil // a crash can truncate a line
+			err = cmp.Or(err, line.Damage)
+			if err == nil && json.Unmarshal(line.Text, &e) != nil { // a crash can truncate a line
+				continue
+			}
 			e.at = began.Add(time.Duration(e.RunSeconds * float64(time.Second)))
-			if !isTruncated && !yield(e, nil) {
+			if !yield(e, err) {
 				return
 			}
 		}
@@ -51,11 +47,11 @@ func (r *Run) events() iter.Seq2[event, error] {
 }
 
 // lines yields the lines of a file of the run. An error, if any, is yielded last.
-func (r *Run) lines(name string) iter.Seq2[[]byte, error] {
-	return func(yield func([]byte, error) bool) {
+func (r *Run) lines(name string) iter.Seq2[statefile.Line, error] {
+	return func(yield func(statefile.Line, error) bool) {
 		f, err := statefile.Open(r.pathOf(name))
 		if err != nil {
-			yield(nil, err)
+			yield(statefile.Line{}, err)
 			return
 		}
 		defer func() { _ = f.Close() }()
@@ -70,19 +66,19 @@ func (r *Run) OpenFault() (last Fault, open bool) {
 }
 
 // LastFault returns the last fault in the journal and reports whether that fault has yet to be undone. It
-// supports runs of older vipctl releases, which did not write undo.json. If the journal cannot be read to its end,
-// LastFault returns the state up to that point and an error. A missing journal is not an error.
+// supports runs of older vipctl releases, which did not write undo.json. If a part of the journal that could
+// change the result is unreadable, LastFault also returns an error. A missing journal is not an error.
 func (r *Run) LastFault() (last Fault, open bool, err error) {
-	for e, err := range r.events() {
+	for e, readErr := range r.events() {
 		switch {
-		case errors.Is(err, fs.ErrNotExist):
-		case err != nil:
-			return last, open, withRefusalHint(err)
+		case errors.Is(readErr, fs.ErrNotExist):
+		case readErr != nil:
+			err = withRefusalHint(readErr)
 		case e.Kind == "injecting":
-			last, open = e.Fault, true
+			last, open, err = e.Fault, true, nil
 		case e.Kind == "recovered", e.Kind == "forgotten", e.Phase == "whole", e.Phase == "refused", e.Phase == "aborted":
-			open = false
+			open, err = false, nil
 		}
 	}
-	return last, open, nil
+	return last, open, err
 }

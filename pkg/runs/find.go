@@ -140,7 +140,7 @@ func (r *Run) Began() time.Time {
 }
 
 // Unfinished reports whether the run has a fault that is not recorded as undone. A run whose journal is not a
-// regular file or exceeds a limit counts as unfinished.
+// regular file or is damaged counts as unfinished.
 func (r *Run) Unfinished() bool {
 	if _, err := os.Stat(r.pathOf(undoName)); err == nil {
 		return true

@@ -55,15 +55,13 @@ func Begin() (*Run, error) {
 }
 
 // Open opens a run for writing. The argument is a run ID or the path of a run directory. If the journal is
-// not a regular file or exceeds its limit, Open succeeds, so that the fault can still be undone, and Journal fails.
+// not a regular file, Open succeeds, so that the fault can still be undone, and Journal fails.
 func Open(run string) (*Run, error) {
 	r, err := Find(run)
 	if err != nil {
 		return nil, err
 	}
-	if err = r.checkJournalSize(len("\n")); !statefile.IsRefused(err) {
-		r.journal, err = r.openForAppend(journalName)
-	}
+	r.journal, err = r.openForAppend(journalName)
 	if statefile.IsRefused(err) {
 		r.journalErr, err = withRefusalHint(err), nil
 	}
@@ -83,15 +81,6 @@ func (r *Run) Close() error {
 		return nil
 	}
 	return r.journal.Close()
-}
-
-// checkJournalSize returns an error if the journal would exceed its limit with the given number of additional bytes.
-func (r *Run) checkJournalSize(added int) error {
-	info, err := statefile.Stat(r.pathOf(journalName))
-	if err != nil {
-		return err
-	}
-	return statefile.CheckSize(r.pathOf(journalName), info.Size()+int64(added), maxJournalSize)
 }
 
 // openForAppend opens a line-oriented file for appending. If a crash truncated the last line, openForAppend
@@ -118,10 +107,7 @@ func (r *Run) Journal(event any) error {
 		return err
 	}
 	line = append(line, '\n')
-	if err := cmp.Or(r.journalErr, statefile.CheckLineSize(r.pathOf(journalName), len(line))); err != nil {
-		return err
-	}
-	if err := r.checkJournalSize(len(line)); statefile.IsRefused(err) {
+	if err := cmp.Or(r.journalErr, statefile.CheckLineSize(r.pathOf(journalName), line)); err != nil {
 		return err
 	}
 	if _, err := r.journal.Write(line); err != nil {
@@ -169,9 +155,5 @@ func (r *Run) writeJSON(name string, doc any) error {
 	if err != nil {
 		return err
 	}
-	data = append(data, '\n')
-	if err := jsonLimits[name].Check(r.pathOf(name), data); err != nil {
-		return err
-	}
-	return maybe.WriteFile(r.pathOf(name), data, 0o600)
+	return maybe.WriteFile(r.pathOf(name), append(data, '\n'), 0o600)
 }

@@ -2,6 +2,7 @@ package runs
 
 import (
 	"bufio"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -72,7 +73,7 @@ func (r *Run) ReadSamples() (list []Sample, err error) {
 
 // Samples streams samples.ndjson, because the samples of a long run may not fit in memory. The samples are
 // sorted by drill, and nearly sorted by send time within each drill. An error, if any, is yielded last. A
-// line that a crash truncated is an error only if it is the last line.
+// truncated or damaged line is an error only if it is the last line.
 func (r *Run) Samples() iter.Seq2[Sample, error] {
 	return func(yield func(Sample, error) bool) {
 		n := 0
@@ -83,7 +84,7 @@ func (r *Run) Samples() iter.Seq2[Sample, error] {
 				return
 			}
 			var s Sample
-			parseErr = json.Unmarshal(line, &s)
+			parseErr = cmp.Or(line.Damage, json.Unmarshal(line.Text, &s))
 			if parseErr != nil {
 				continue
 			}

@@ -3,19 +3,19 @@
 package journal
 
 import (
+	"bufio"
 	"bytes"
-	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
+	"math"
 	"os"
 	"path/filepath"
 	"time"
 
 	"github.com/gofrs/flock"
-	"github.com/google/renameio/v2/maybe"
 
 	"github.com/vipctl/vipctl/internal/util/statefile"
 )
@@ -25,7 +25,11 @@ const (
 	entriesFile = "events.jsonl"
 	markFile    = "alive" // the last time at which the writer was running
 	lockFile    = "lock"
+	prunedFile  = "events.jsonl.tmp" // replaces entriesFile once Prune has written it
 )
+
+// maxMarkSize limits the mark file, which holds one timestamp.
+const maxMarkSize = 1 << 20
 
 // markLayout has a fixed length, so that a mark can be overwritten in place even on a full disk.
 const markLayout = "2006-01-02T15:04:05.000Z"
@@ -60,7 +64,7 @@ type Journal[E any] struct {
 	file    *os.File
 	mark    *os.File
 	lock    *flock.Flock
-	extent           // of file
+	size    int64    // of the complete lines in file, in bytes
 	pending [][]byte // lines that could not be written yet
 }
 
@@ -108,13 +112,20 @@ func (j *Journal[E]) open() (err error) {
 	if j.file, err = statefile.OpenFile(filepath.Join(j.dir, entriesFile), os.O_RDWR|os.O_CREATE, 0o600); err != nil {
 		return err
 	}
-	if j.extent, err = scan(j.file, j.header, func([]byte, E, bool) {}); err != nil {
+	isTerminated := true
+	if j.size, err = scan(j.file, j.header, func(line statefile.Line) { isTerminated = line.IsTerminated }); err != nil {
 		return err
 	}
-	if err := j.file.Truncate(j.size); err != nil || j.size > 0 { // a partial line was never reported as stored
+	if err := j.file.Truncate(j.size); err != nil { // a partial line was never reported as stored
 		return err
 	}
-	return j.write(j.header.marshalLine())
+	switch {
+	case j.size == 0:
+		return j.write(j.header.marshalLine())
+	case !isTerminated: // the last line is damaged, and must not absorb the next entry
+		return j.write([]byte("\n"))
+	}
+	return nil
 }
 
 // areFilesIntact reports whether the open files are still the files in the directory. Writes to a deleted or
@@ -134,15 +145,14 @@ func (j *Journal[E]) reopen() error {
 	if err := j.lock.Unlock(); err != nil {
 		return err
 	}
-	contents := make([]byte, j.size)
-	_, readErr := j.file.ReadAt(contents, 0)
+	_, readErr := j.file.ReadAt(make([]byte, 1), j.size-1) // fails if the old file was truncated
 	reopened, err := Open[E](j.dir, j.header)
 	if err != nil {
 		return err
 	}
-	if isEmpty := reopened.size == int64(len(j.header.marshalLine())); isEmpty && readErr == nil && j.size > 0 {
-		reopened.extent = extent{}
-		if err := reopened.write(contents); err != nil {
+	if isEmpty := reopened.size == int64(len(j.header.marshalLine())); isEmpty && readErr == nil {
+		reopened.size = 0
+		if err := reopened.writeFrom(io.NewSectionReader(j.file, 0, j.size)); err != nil {
 			return errors.Join(err, reopened.closeAndUnlock())
 		}
 	}
@@ -164,7 +174,7 @@ func (j *Journal[E]) Add(entry E) error {
 		return err
 	}
 	line = append(line, '\n')
-	if err := statefile.CheckLineSize(j.file.Name(), len(line)); err != nil {
+	if err := statefile.CheckLineSize(j.file.Name(), line); err != nil {
 		return err
 	}
 	j.pending = append(j.pending, line)
@@ -193,13 +203,11 @@ func (j *Journal[E]) flush() error {
 	return nil
 }
 
-// write appends complete lines to the file, unless the file would then exceed a limit.
-func (j *Journal[E]) write(lines []byte) error {
-	grown := extent{size: j.size + int64(len(lines)), lines: j.lines + bytes.Count(lines, []byte("\n"))}
-	if err := grown.checkLimits(j.file.Name()); err != nil {
-		return err
-	}
-	_, err := j.file.WriteAt(lines, j.size)
+// write appends complete lines to the file.
+func (j *Journal[E]) write(lines []byte) error { return j.writeFrom(bytes.NewReader(lines)) }
+
+func (j *Journal[E]) writeFrom(lines io.Reader) error {
+	written, err := io.Copy(io.NewOffsetWriter(j.file, j.size), lines)
 	if err == nil {
 		err = j.file.Sync()
 	}
@@ -207,7 +215,7 @@ func (j *Journal[E]) write(lines []byte) error {
 		_ = j.file.Truncate(j.size)
 		return err
 	}
-	j.extent = grown
+	j.size += written
 	return nil
 }
 
@@ -218,31 +226,51 @@ func (j *Journal[E]) Prune(keep func(E) bool) error {
 	if err := j.flush(); err != nil {
 		return err
 	}
-	if _, err := j.file.Seek(0, io.SeekStart); err != nil {
+	path, pruned := filepath.Join(j.dir, entriesFile), filepath.Join(j.dir, prunedFile)
+	defer func() { _ = os.Remove(pruned) }()
+	size, err := j.writePruned(pruned, keep)
+	if err != nil || size == j.size {
 		return err
 	}
-	kept, dropped := bytes.NewBuffer(j.header.marshalLine()), false
-	kept.Grow(int(j.size))
-	if _, err := scan(j.file, j.header, func(line []byte, e E, ok bool) {
-		if ok && !keep(e) {
-			dropped = true
-		} else {
-			kept.Write(line)
-		}
-	}); err != nil || !dropped {
-		return err
-	}
-	path := filepath.Join(j.dir, entriesFile)
-	if err := maybe.WriteFile(path, kept.Bytes(), 0o600); err != nil {
+	_ = j.file.Close() // Windows cannot replace an open file. After an error, the next write reopens the journal.
+	if err := os.Rename(pruned, path); err != nil {
 		return err
 	}
 	file, err := statefile.OpenFile(path, os.O_RDWR, 0o600)
 	if err != nil {
 		return err
 	}
-	_ = j.file.Close()
-	j.file, j.extent = file, extent{size: int64(kept.Len()), lines: bytes.Count(kept.Bytes(), []byte("\n"))}
+	j.file, j.size = file, size
 	return nil
+}
+
+// writePruned durably writes the lines that Prune preserves to a file, and returns the size of that file.
+func (j *Journal[E]) writePruned(path string, keep func(E) bool) (size int64, err error) {
+	info, err := j.file.Stat()
+	if err != nil {
+		return 0, err
+	}
+	file, err := statefile.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+	if err != nil {
+		return 0, err
+	}
+	_ = file.Chmod(info.Mode().Perm()) // some file systems have no permissions
+	out := bufio.NewWriter(file)       // Flush returns write errors
+	headerSize, _ := out.Write(j.header.marshalLine())
+	size = int64(headerSize)
+	var copyErr error
+	_, err = scan(j.file, j.header, func(line statefile.Line) {
+		if e, ok := decode[E](line); ok && !keep(e) {
+			return
+		}
+		size += line.Size
+		if line.Damage == nil {
+			_, _ = out.Write(line.Text)
+		} else if _, err := io.CopyN(out, io.NewSectionReader(j.file, line.Offset, line.Size), line.Size); err != nil {
+			copyErr = err
+		}
+	})
+	return size, errors.Join(err, copyErr, out.Flush(), file.Sync(), file.Close())
 }
 
 // Close writes any queued entries and releases the lock.
@@ -262,16 +290,21 @@ type Contents[E any] struct {
 }
 
 // Read returns the contents of the journal in a directory. It returns fs.ErrNotExist if there is no journal.
-// If the journal exceeds a limit, Read returns the entries up to the limit and an error that wraps statefile.ErrLimit.
-func Read[E any](dir string, header Header) (c Contents[E], err error) {
+func Read[E any](dir string, header Header) (Contents[E], error) {
+	return ReadFunc(dir, header, func(entries []E, e E) []E { return append(entries, e) })
+}
+
+// ReadFunc is like Read, but calls appendEntry in place of append. A caller that needs only some entries can discard the
+// others while the journal is read.
+func ReadFunc[E any](dir string, header Header, appendEntry func([]E, E) []E) (c Contents[E], err error) {
 	file, err := statefile.Open(filepath.Join(dir, entriesFile))
 	if err != nil {
 		return c, err
 	}
 	defer func() { _ = file.Close() }()
-	if _, err = scan(file, header, func(_ []byte, e E, ok bool) {
-		if ok {
-			c.Entries = append(c.Entries, e)
+	if _, err = scan(file, header, func(line statefile.Line) {
+		if e, ok := decode[E](line); ok {
+			c.Entries = appendEntry(c.Entries, e)
 		} else {
 			c.Broken++
 		}
@@ -286,30 +319,37 @@ func Read[E any](dir string, header Header) (c Contents[E], err error) {
 	return c, nil
 }
 
-// scan calls visit with each line and its entry, where ok is false for a corrupted line. The line is valid only during
-// the call. scan returns the extent of the complete lines, and stops with an error at the first line beyond a limit.
-func scan[E any](file *os.File, want Header, visit func(line []byte, e E, ok bool)) (read extent, err error) {
-	for line, err := range statefile.Lines(file.Name(), file) {
-		if err == nil && !bytes.HasSuffix(line, []byte("\n")) { // ignore a partial last line
+// scan checks the header and calls visit with each later line. It ignores a partial last line that an interrupted write
+// may have left, and returns the size of the file without that line.
+func scan(file *os.File, want Header, visit func(statefile.Line)) (size int64, err error) {
+	for line, err := range statefile.Lines(file.Name(), io.NewSectionReader(file, 0, math.MaxInt64)) {
+		if err != nil {
+			return 0, err
+		}
+		if !line.IsTerminated && line.Damage == nil {
 			break
 		}
-		read = read.withLine(len(line))
-		if err := cmp.Or(err, read.checkLimits(file.Name())); err != nil {
-			return extent{}, err
-		}
-		if read.lines == 1 {
-			var has Header
-			if err := json.Unmarshal(line, &has); err != nil || has != want {
-				return extent{}, &VersionError{file.Name(), has.APIVersion + " " + has.Kind, want.APIVersion + " " + want.Kind}
-			}
+		size += line.Size
+		if line.Offset > 0 {
+			visit(line)
 			continue
 		}
-		var e E
-		ok := json.Unmarshal(line, &e) == nil
-		if checked, can := any(&e).(interface{ Valid() bool }); can {
-			ok = ok && checked.Valid()
+		if line.Damage != nil {
+			return 0, line.Damage
 		}
-		visit(line, e, ok)
+		var has Header
+		if err := json.Unmarshal(line.Text, &has); err != nil || has != want {
+			return 0, &VersionError{Path: file.Name(), Has: has.APIVersion + " " + has.Kind, Want: want.APIVersion + " " + want.Kind}
+		}
 	}
-	return read, nil
+	return size, nil
+}
+
+// decode returns the entry in a line. ok is false for a corrupted line.
+func decode[E any](line statefile.Line) (e E, ok bool) {
+	if json.Unmarshal(line.Text, &e) != nil {
+		return e, false
+	}
+	checked, canValidate := any(&e).(interface{ Valid() bool })
+	return e, !canValidate || checked.Valid()
 }

@@ -36,9 +36,6 @@ const (
 	shutdownTimeout = 15 * time.Second
 )
 
-// stateLimit limits Options.File. A VIP that flaps for maxMessageAge queues about 3,000 messages, or 1 MB, per service.
-var stateLimit = statefile.JSONLimit{Size: 64 << 20, Items: 400_000}
-
 // unconfirmedBackoffs are the retry delays for a message that was sent but got no response. The retries are
 // limited, because the service may have accepted the message each time.
 var unconfirmedBackoffs = []time.Duration{time.Minute, 5 * time.Minute, 15 * time.Minute, time.Hour}
@@ -103,7 +100,7 @@ func New(o Options) *Notifier {
 	n := &Notifier{Options: o, wakeups: map[string]chan struct{}{}, delayed: map[string]*time.Timer{}}
 	n.state.FlapCounters = map[string]flapCounter{}
 	n.closing, n.close = context.WithCancel(context.Background())
-	file, err := stateLimit.Read(o.File)
+	file, err := statefile.ReadJSON(o.File)
 	if err == nil {
 		err = json.Unmarshal(file, &n.state)
 	}
@@ -227,9 +224,9 @@ func WithClusterName(cluster, message string) string {
 }
 
 // saveState persists the state. It ignores errors, because the journal in the same directory already reports a
-// full disk. While the state exceeds stateLimit, new messages are queued in memory only.
+// full disk.
 func (n *Notifier) saveState() {
-	if data, err := json.Marshal(n.state); err == nil && stateLimit.Check(n.File, data) == nil {
+	if data, err := json.Marshal(n.state); err == nil {
 		_ = maybe.WriteFile(n.File, data, 0o600)
 	}
 }

@@ -1,5 +1,7 @@
 // Package statefile opens the files that vipctl writes for itself: run directories, monitor records and locks. Other
-// programs can damage or replace these files, so the package accepts only regular files and limits what it reads.
+// programs can damage or replace these files, so the package accepts only regular files, and detects content that
+// vipctl cannot have written. The size of a file that grows with use is not limited.
+//
 // Package userfile is the counterpart for files that a user specifies, which may be pipes.
 package statefile
 
@@ -15,25 +17,16 @@ import (
 var (
 	// ErrNotRegular indicates a directory, named pipe, socket or device in place of a file.
 	ErrNotRegular = errors.New("not a regular file")
-	// ErrLimit indicates that a file exceeds a limit.
-	ErrLimit = errors.New("exceeds the limit")
+	// ErrDamaged indicates content that vipctl cannot have written, and that would exhaust the memory if it were decoded.
+	ErrDamaged = errors.New("is damaged")
 )
 
-// IsRefused reports whether err is caused by a file that is not regular or exceeds a limit.
-func IsRefused(err error) bool { return errors.Is(err, ErrNotRegular) || errors.Is(err, ErrLimit) }
+// IsRefused reports whether err is caused by a file that is not regular or is damaged.
+func IsRefused(err error) bool { return errors.Is(err, ErrNotRegular) || errors.Is(err, ErrDamaged) }
 
-// NewLimitError returns an error that wraps ErrLimit and names the file and the limit, such as "100 records".
-func NewLimitError(path, limit string) error {
-	return fmt.Errorf("%s %w of %s", path, ErrLimit, limit)
-}
-
-// CheckSize returns an error if size, which is the current or intended size of a file, exceeds limit. The limit must be
-// a multiple of 1 MiB.
-func CheckSize(path string, size, limit int64) error {
-	if size > limit {
-		return NewLimitError(path, fmt.Sprintf("%d MiB", limit>>20))
-	}
-	return nil
+// newDamageError returns an error that wraps ErrDamaged and names the file and the damage.
+func newDamageError(path, damage string) error {
+	return fmt.Errorf("%s %w: %s", path, ErrDamaged, damage)
 }
 
 // Stat is like os.Stat, but returns an error unless the file is regular.
@@ -75,7 +68,8 @@ func OpenFile(path string, flag int, perm fs.FileMode) (*os.File, error) {
 	return file, nil
 }
 
-// Read returns the content of a regular file of at most limit bytes. A larger file is refused without being read.
+// Read returns the content of a regular file of at most limit bytes. A larger file is refused without being read. Use
+// Read only for files that do not grow.
 func Read(path string, limit int64) ([]byte, error) {
 	file, err := Open(path)
 	if err != nil {
@@ -86,8 +80,8 @@ func Read(path string, limit int64) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := CheckSize(path, info.Size(), limit); err != nil {
-		return nil, err
+	if info.Size() > limit {
+		return nil, newDamageError(path, fmt.Sprintf("the file is larger than %d MiB", limit>>20))
 	}
 	data := make([]byte, info.Size())
 	n, err := file.ReadAt(data, 0)

@@ -4,9 +4,10 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
+
+	"github.com/google/go-cmp/cmp"
 )
 
 func TestReadEnforcesTheSizeLimit(t *testing.T) {
@@ -21,46 +22,63 @@ func TestReadEnforcesTheSizeLimit(t *testing.T) {
 	if err := os.Truncate(path, limit+1); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := Read(path, limit); !errors.Is(err, ErrLimit) || !strings.Contains(err.Error(), path) {
-		t.Errorf("Read beyond the limit = %v; want ErrLimit and the path", err)
+	if _, err := Read(path, limit); !errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), path) {
+		t.Errorf("Read beyond the limit = %v; want ErrDamaged and the path", err)
 	}
 }
 
-func TestLinesEnforcesTheLineLimit(t *testing.T) {
+func TestLinesContinuesAfterADamagedLine(t *testing.T) {
+	type summary struct {
+		Offset, Size            int64
+		IsDamaged, IsTerminated bool
+	}
 	longest := strings.Repeat("x", MaxLineSize-1) + "\n"
-	for _, tt := range []struct {
-		content string
-		sizes   []int
-		err     error
-	}{
-		{content: ""},
-		{content: "a\n\npartial", sizes: []int{2, 1, 7}},
-		{content: longest + "a\n", sizes: []int{MaxLineSize, 2}},
-		{content: "a\nx" + longest + "a\n", sizes: []int{2}, err: ErrLimit},
-	} {
-		var sizes []int
-		var last error
-		for line, err := range Lines("state", strings.NewReader(tt.content)) {
-			if last = err; err == nil {
-				sizes = append(sizes, len(line))
-			}
+	content := longest + "x" + longest + "\npartial"
+	var got []summary
+	for line, err := range Lines("state", strings.NewReader(content)) {
+		if err != nil {
+			t.Fatal(err)
 		}
-		if !slices.Equal(sizes, tt.sizes) || !errors.Is(last, tt.err) {
-			t.Errorf("got lines of %v bytes and %v; want %v and %v", sizes, last, tt.sizes, tt.err)
+		if line.Damage == nil && string(line.Text) != content[line.Offset:line.Offset+line.Size] {
+			t.Errorf("the text of the line at offset %d differs from the file", line.Offset)
 		}
+		got = append(got, summary{Offset: line.Offset, Size: line.Size, IsDamaged: IsRefused(line.Damage), IsTerminated: line.IsTerminated})
+	}
+	want := []summary{
+		{Size: MaxLineSize, IsTerminated: true},
+		{Offset: MaxLineSize, Size: MaxLineSize + 1, IsDamaged: true, IsTerminated: true},
+		{Offset: 2*MaxLineSize + 1, Size: 1, IsTerminated: true},
+		{Offset: 2*MaxLineSize + 2, Size: 7},
+	}
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Errorf("lines (-want +got):\n%s", diff)
 	}
 }
 
-func TestCountArrayItems(t *testing.T) {
-	for document, want := range map[string]int{
-		`{"a":1,"b":2}`:           0,
-		`[{},0,null]`:             3,
-		`[{"a":1,"b":[1,2]},"x"]`: 4,
-		`["[,\",", "\\", 1]`:      3,
-		`]],[1,2`:                 2,
+func TestReadJSONRefusesOnlyDamage(t *testing.T) {
+	for _, tt := range []struct {
+		name, content string
+		want          error
+	}{
+		{name: "many items", content: "[" + strings.Repeat(`{"name":"cp-1","n":1},`, 500_000) + "{}]"},
+		{name: "long string with brackets and quotes", content: `["` + strings.Repeat(`[,\"\\`, maxFiller) + `"]`},
+		{name: "short syntax error", content: `]],[1,2`},
+		{name: "empty items", content: "[" + strings.Repeat("{},", 100_000) + "{}]", want: ErrDamaged},
+		{name: "zeros in a string", content: `{"a` + strings.Repeat("\x00", 2*maxFiller), want: ErrDamaged},
+		{name: "text", content: strings.Repeat("x\n", maxFiller), want: ErrDamaged},
 	} {
-		if got := countArrayItems([]byte(document)); got != want {
-			t.Errorf("%s has %d items; want %d", document, got, want)
-		}
+		t.Run(tt.name, func(t *testing.T) {
+			path := filepath.Join(t.TempDir(), "state")
+			if err := Write(path, []byte(tt.content), 0o600); err != nil {
+				t.Fatal(err)
+			}
+			data, err := ReadJSON(path)
+			if !errors.Is(err, tt.want) {
+				t.Fatalf("ReadJSON = %v; want %v", err, tt.want)
+			}
+			if err == nil && string(data) != tt.content {
+				t.Errorf("ReadJSON returned %d bytes; want the %d bytes of the file", len(data), len(tt.content))
+			}
+		})
 	}
 }

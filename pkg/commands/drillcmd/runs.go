@@ -58,29 +58,29 @@ func newRunsListCommand(f *factory.Factory) *cobra.Command {
 }
 
 func listRuns(f *factory.Factory) error {
-	list, unreadable := &boundedRunList{RunList: report.NewRunList()}, runs.Unreadable()
-	var refused error // an exit code, because each error is reported at once
+	list, unreadable := report.NewRunList(), runs.Unreadable()
+	var refused error // the error of the newest run with a refused file
 	for _, id := range slices.Backward(runs.All()) {
 		run, doc, err := readRun(id)
 		if run == nil || errors.Is(err, fs.ErrPermission) {
 			continue
 		}
 		if err == nil || errors.Is(err, fs.ErrNotExist) {
-			list.add(run, doc)
+			list.Add(run.ID, run.Began(), run.Unfinished(), doc)
 			err = nil
 		}
-		if err = cmp.Or(run.Check(), err); err != nil {
+		err = cmp.Or(run.Check(), err)
+		if statefile.IsRefused(err) && cmp.Or(unreadable, refused) == nil {
+			refused = err
+		} else if err != nil {
 			f.Streams.Report(err)
 		}
-		if statefile.IsRefused(err) {
-			refused = cli.Exit(cli.ExitFailed)
-		}
 	}
-	err := cmp.Or(unreadable, list.err(), refused)
+	err := cmp.Or(unreadable, refused)
 	if err != nil && len(list.Items) == 0 { // an empty list would wrongly suggest that there are no runs
 		return err
 	}
-	return cmp.Or(f.WriteDocument(list.RunList), err)
+	return cmp.Or(f.WriteDocument(list), err)
 }
 
 func newRunsShowCommand(f *factory.Factory) *cobra.Command {
@@ -151,7 +151,7 @@ any differences from the original report. The run is not modified.`,
 			if err != nil {
 				return explainRunError(args[0], run, err)
 			}
-			stored := &sampleReader{run: run, doc: doc}
+			stored := &sampleReader{doc: doc}
 			var stop func()
 			stored.next, stop = iter.Pull2(run.Samples())
 			defer stop()
@@ -177,15 +177,13 @@ any differences from the original report. The run is not modified.`,
 
 // sampleReader reads the stored samples of a run one drill at a time, which limits memory use.
 type sampleReader struct {
-	run   *runs.Run
 	doc   *report.DrillReport
 	next  func() (runs.Sample, error, bool)
 	ahead runs.Sample // the lookahead: the first sample of a later drill
 	err   error
 
-	drill     int // the drill that series belongs to
-	series    *report.Series
-	unchecked int64 // the size of the samples that were added since the last check of the limit
+	drill  int // the drill that series belongs to
+	series *report.Series
 }
 
 // samplesFor returns the samples of one prober in one drill. Drills must be requested in ascending order.
@@ -194,28 +192,12 @@ func (s *sampleReader) samplesFor(drill int, probe string) []outage.Sample {
 		s.drill, s.series = drill, report.NewSeries(s.doc, drill)
 		for more := true; more && s.err == nil && s.ahead.Drill <= drill; {
 			if s.ahead.Drill == drill {
-				if s.err = s.add(s.ahead); s.err != nil {
-					break
-				}
+				s.series.Add(s.ahead.Probe, s.ahead.Judgeable())
 			}
 			s.ahead, s.err, more = s.next()
 		}
 	}
-	if errors.Is(s.err, statefile.ErrLimit) { // analyzing that many samples would exhaust the memory
-		return nil
-	}
 	return s.series.Of(probe)
-}
-
-// add adds a sample to the series of the current drill. It returns an error if the series has become too large.
-func (s *sampleReader) add(stored runs.Sample) error {
-	sample := stored.Judgeable()
-	s.series.Add(stored.Probe, sample)
-	if s.unchecked += sampleSize(sample); s.unchecked < sampleCheckInterval {
-		return nil
-	}
-	s.unchecked = 0
-	return checkRetainedSampleLimit(s.run, s.doc.Drills[s.drill-1], s.series)
 }
 
 func newRunsCompareCommand(f *factory.Factory) *cobra.Command {

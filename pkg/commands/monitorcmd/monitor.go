@@ -127,7 +127,13 @@ var journalHeader = journal.Header{APIVersion: report.APIVersion, Kind: "Monitor
 // running. A later event advances the mark, because the stored mark may be missing or may predate a clock
 // correction.
 func readJournal(f *factory.Factory, dir string) (journal.Contents[monitor.Event], error) {
-	contents, err := journal.Read[monitor.Event](dir, journalHeader)
+	return readJournalSince(f, dir, time.Time{})
+}
+
+// readJournalSince is like readJournal, but may omit the events that do not affect a report on the period since from.
+func readJournalSince(f *factory.Factory, dir string, from time.Time) (journal.Contents[monitor.Event], error) {
+	recent := monitor.RecentFilter{From: from, Now: time.Now()}
+	contents, err := journal.ReadFunc(dir, journalHeader, recent.Append)
 	if contents.MarkErr != nil {
 		f.Streams.Errorf("warning: cannot determine when the monitor last ran: %v", contents.MarkErr)
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"net"
 	"path/filepath"
 	"runtime/debug"
@@ -107,7 +108,11 @@ type recorder struct {
 // openRecorder opens the journal and closes the events that the previous monitor left open.
 func openRecorder(f *factory.Factory, opts *monitorOptions, format string, keep time.Duration) (*recorder, error) {
 	dir := opts.stateDir()
-	opened, contents, err := openJournal(f, dir)
+	contents, err := readJournal(f, dir)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
+	}
+	opened, err := journal.Open[monitor.Event](dir, journalHeader)
 	if errors.Is(err, journal.ErrInUse) {
 		return nil, cli.WithHint(&cli.UsageError{Err: err}, "another monitor is using this state directory. Use --state to choose a different directory")
 	}
@@ -119,7 +124,7 @@ func openRecorder(f *factory.Factory, opts *monitorOptions, format string, keep 
 		ongoing: map[string][]monitor.Event{}, journal: opened, stored: contents.Entries, ranAt: time.Now(),
 	}
 	r.subscribers = append(r.subscribers, newSubscriber("stdout", f.Streams, func(e report.MonitorEvent) {
-		_ = f.Style().WriteLine(f.Streams.Out, format, e) // a full disk is not a reason to stop watching
+		_ = f.WriteStreamDocument(format, e) // a full disk is not a reason to stop watching
 	}))
 	if opts.Exec != "" {
 		r.subscribers = append(r.subscribers, newHook(opts.Exec, f.Streams))
@@ -164,7 +169,6 @@ func (r *recorder) store(e monitor.Event) {
 
 // storeLocked appends an event to the journal. The caller must hold mu.
 func (r *recorder) storeLocked(e monitor.Event) {
-	r.archiveIfFull()
 	r.stored = append(r.stored, e)
 	r.reportWriteResult(r.journal.Add(e))
 }
@@ -218,7 +222,6 @@ func (r *recorder) recordLiveness() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.recordGapIfSuspended()
-	r.archiveIfFull()
 	r.reportWriteResult(r.journal.RecordAliveAt(time.Now()))
 }
 

@@ -8,22 +8,7 @@ import (
 	"github.com/vipctl/vipctl/internal/util/statefile"
 )
 
-// maxJournalSize limits journal.ndjson. A drill writes about 3 KB, or 1 MB if the reason for waiting changes at every
-// poll of a 30-minute recovery.
-//
-// samples.ndjson has no size limit, because it grows by 1.5 GB per day of drills and is only streamed.
-const maxJournalSize = 256 << 20
-
-// jsonLimits holds the limit of each JSON file in a run directory.
-var jsonLimits = map[string]statefile.JSONLimit{
-	// A drill adds about 7 KB and 30 items, so the limit allows for a week of drills at one drill per minute.
-	reportName: {Size: 64 << 20, Items: 400_000},
-	// The undo record contains a snapshot, and the progress of a roll contains one node of a snapshot.
-	undoName: {Size: 16 << 20, Items: 50_000},
-	rollName: {Size: 16 << 20, Items: 50_000},
-}
-
-// refusedFileError indicates that a file in a run directory is not regular or exceeds a limit.
+// refusedFileError indicates that a file in a run directory is not regular or is damaged.
 type refusedFileError struct{ error }
 
 func (e refusedFileError) Unwrap() error { return e.error }
@@ -41,17 +26,14 @@ func withRefusalHint(err error) error {
 	return err
 }
 
-// Check returns an error that names each file of the run that cannot be read, is not a regular file or exceeds a limit.
+// Check returns an error that names each file of the run that cannot be read, is not a regular file or is damaged.
 // A missing file is not an error. Check does not read the content of the report and the samples.
 func (r *Run) Check() error {
 	_, _, journalErr := r.LastFault()
 	_, undoErr := r.readFile(undoName)
 	_, rollErr := r.readFile(rollName)
 	_, samplesErr := statefile.Stat(r.pathOf(samplesName))
-	info, reportErr := statefile.Stat(r.pathOf(reportName))
-	if reportErr == nil {
-		reportErr = statefile.CheckSize(r.pathOf(reportName), info.Size(), jsonLimits[reportName].Size)
-	}
+	_, reportErr := statefile.Stat(r.pathOf(reportName))
 	var errs []error
 	for _, err := range []error{journalErr, undoErr, rollErr, samplesErr, reportErr} {
 		if !errors.Is(err, fs.ErrNotExist) {
@@ -63,7 +45,7 @@ func (r *Run) Check() error {
 
 // readFile returns the content of one of the JSON files of the run.
 func (r *Run) readFile(name string) ([]byte, error) {
-	data, err := jsonLimits[name].Read(r.pathOf(name))
+	data, err := statefile.ReadJSON(r.pathOf(name))
 	return data, withRefusalHint(err)
 }
 

@@ -9,37 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/vipctl/vipctl/internal/cli"
-	"github.com/vipctl/vipctl/internal/monitor/journal"
 	"github.com/vipctl/vipctl/internal/monitor/notify"
 )
-
-func TestHugeJournalIsReportedInPartAndArchived(t *testing.T) {
-	dir, began := t.TempDir(), time.Now().Add(-time.Hour)
-	path := writeJournal(t, dir, newOutage("a", began))
-	if err := os.Truncate(path, 8<<30); err != nil {
-		t.Fatal(err)
-	}
-	expectPartialReport := func(dir string) {
-		t.Helper()
-		out, stderr, code := newHarness(t).RunLine("monitor report --state " + dir)
-		if code != cli.ExitFailed || !strings.Contains(out, began.Format(time.DateTime)) || !strings.Contains(stderr, filepath.Join(dir, "events.jsonl")) {
-			t.Errorf("monitor report = %d\n%s%s\nwant 1, the outage and the path", code, out, stderr)
-		}
-	}
-	expectPartialReport(dir)
-	if err := mustOpenRecorder(t, newHarness(t), dir).close(); err != nil {
-		t.Fatal(err)
-	}
-	archives := journal.ListArchives(dir)
-	if len(archives) != 1 {
-		t.Fatalf("the archives are %q; want one", archives)
-	}
-	expectPartialReport(archives[0])
-	if _, stderr, code := newHarness(t).RunLine("monitor report --state " + dir); code != 0 || !strings.Contains(stderr, archives[0]) {
-		t.Errorf("monitor report = %d\n%s\nwant 0 and the archive", code, stderr)
-	}
-}
 
 func TestNamedPipeInStateDirectory(t *testing.T) {
 	for _, tt := range []struct {

@@ -7,7 +7,6 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -36,36 +35,33 @@ func writeJournal(tb testing.TB, dir string, events ...monitor.Event) string {
 	return path
 }
 
-func TestWatchedVIPsAndOpenOutagesAreCarriedOver(t *testing.T) {
-	now := time.Now()
-	state := eventsToCarryOver([]monitor.Event{
-		{Type: monitor.Watching, VIP: "a", NewOwner: "cp-1"},
-		{Type: monitor.Down, ID: "closed", VIP: "a"},
-		{Type: monitor.Outage, ID: "closed", VIP: "a", Seconds: new(1.0)},
-		{Type: monitor.Watching, VIP: "a", NewOwner: "cp-2"},
-		{Type: monitor.Down, ID: "open", VIP: "a"},
-	}, now)
-	want := []monitor.Event{{Type: monitor.Watching, At: now, VIP: "a", NewOwner: "cp-2"}, {Type: monitor.Down, At: now, ID: "open", VIP: "a"}}
-	if !slices.Equal(state, want) {
-		t.Errorf("eventsToCarryOver = %+v; want %+v", state, want)
+func TestReportListsOutagesAfterADamagedLine(t *testing.T) {
+	dir, began := t.TempDir(), time.Now().Add(-time.Hour)
+	damaged := newOutage("damaged", began.Add(time.Minute))
+	damaged.Reason = strings.Repeat("x", 2<<20)
+	writeJournal(t, dir, newOutage("older", began), damaged, newOutage("newer", began.Add(2*time.Minute)))
+	if err := mustOpenRecorder(t, newHarness(t), dir).close(); err != nil {
+		t.Fatal(err)
+	}
+	stdout, stderr, code := newHarness(t).RunLine("monitor report -o json --state " + dir)
+	var doc report.MonitorReport
+	if err := json.Unmarshal([]byte(stdout), &doc); err != nil || code != cli.ExitOK {
+		t.Fatalf("monitor report = %d, %v\n%s", code, err, stderr)
+	}
+	if len(doc.VIPs) != 1 || len(doc.VIPs[0].Outages) != 2 || !strings.Contains(stderr, "1 unreadable record") {
+		t.Errorf("monitor report printed\n%s%s\nwant two outages and a warning", stdout, stderr)
 	}
 }
 
-func TestLargeReportKeepsTheNewestOutages(t *testing.T) {
-	outageAt := func(hour int) monitor.Event {
-		return newOutage(fmt.Sprint(hour), time.Date(2026, 3, 3, hour, 0, 0, 0, time.UTC))
+func TestReportNamesTheArchivesOfOlderReleases(t *testing.T) {
+	dir := t.TempDir()
+	archive := filepath.Join(dir, "archive-2026-03-03-1")
+	if err := os.Mkdir(archive, 0o700); err != nil {
+		t.Fatal(err)
 	}
-	encoded, _ := json.Marshal(outageAt(1))
-	doc := &report.MonitorReport{VIPs: []report.WatchedVIP{
-		{Outages: []monitor.Event{outageAt(1), outageAt(3), outageAt(4)}},
-		{Outages: []monitor.Event{outageAt(2)}},
-	}}
-	if omitted := omitOldestEvents(doc, 4*len(encoded)); omitted != 0 {
-		t.Errorf("omitted %d outages of a report that fits", omitted)
-	}
-	omitted := omitOldestEvents(doc, 2*len(encoded))
-	if kept := doc.VIPs[0].Outages; omitted != 2 || len(kept) != 2 || kept[0].ID != "3" {
-		t.Errorf("omitted %d outages and kept %+v; want 3 and 4 to be kept", omitted, doc.VIPs)
+	writeJournal(t, dir)
+	if _, stderr, code := newHarness(t).RunLine("monitor report --state " + dir); code != cli.ExitOK || !strings.Contains(stderr, archive) {
+		t.Errorf("monitor report = %d\n%s\nwant 0 and the archive", code, stderr)
 	}
 }
 

@@ -12,33 +12,10 @@ import (
 
 	"github.com/vipctl/vipctl/internal/cli"
 	"github.com/vipctl/vipctl/internal/cli/factory"
-	"github.com/vipctl/vipctl/internal/util/statefile"
 	"github.com/vipctl/vipctl/pkg/outage"
 	"github.com/vipctl/vipctl/pkg/report"
 	"github.com/vipctl/vipctl/pkg/runs"
 )
-
-func TestRunListOmitsRunsBeyondItsLimit(t *testing.T) {
-	list := &boundedRunList{RunList: report.NewRunList(), size: maxListSize - 1000}
-	list.add(&runs.Run{ID: "large", Path: t.TempDir()}, &report.DrillReport{Drills: make([]report.Drill, 100)})
-	list.add(&runs.Run{ID: "small", Path: t.TempDir()}, nil)
-	if err := list.err(); len(list.Items) != 1 || list.Items[0].RunID != "small" || err == nil || !strings.Contains(err.Error(), "large") {
-		t.Errorf("the list has %q and the error %v; want the small run, and an error about the large run", list.Names(), err)
-	}
-}
-
-func TestAnalysisLimitsRetainedSamples(t *testing.T) {
-	doc := &report.DrillReport{Drills: []report.Drill{{FaultAt: &report.Instant{}, Probes: []report.Probe{{Name: "tcp"}}}}}
-	sample := runs.Sample{Drill: 1, Probe: "tcp", Result: string(outage.Timeout), By: strings.Repeat("x", 1<<20)}
-	left := 1000
-	reader := &sampleReader{run: &runs.Run{}, doc: doc, next: func() (runs.Sample, error, bool) {
-		left--
-		return sample, nil, left > 0
-	}}
-	if reader.samplesFor(1, "tcp"); !errors.Is(reader.err, statefile.ErrLimit) {
-		t.Errorf("reading 1 GB of failed samples = %v; want ErrLimit", reader.err)
-	}
-}
 
 // storeRun stores a run with the given number of drills. The first drill has the given number of samples.
 func storeRun(b *testing.B, drills, samples int) {

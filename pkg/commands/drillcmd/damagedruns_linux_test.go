@@ -2,6 +2,7 @@ package drillcmd
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -17,8 +18,8 @@ import (
 
 // corruptions maps a name to a function that makes a file unreadable.
 var corruptions = map[string]func(path string) error{
-	"pipe": func(path string) error { return errors.Join(os.RemoveAll(path), syscall.Mkfifo(path, 0o600)) },
-	"8 GB": func(path string) error { return errors.Join(os.WriteFile(path, nil, 0o600), os.Truncate(path, 8<<30)) },
+	"pipe":  func(path string) error { return errors.Join(os.RemoveAll(path), syscall.Mkfifo(path, 0o600)) },
+	"zeros": func(path string) error { return os.WriteFile(path, make([]byte, 2<<20), 0o600) },
 }
 
 // damagedRun creates a finished run, damages one of its files, and returns the run and the path of that file.
@@ -46,6 +47,12 @@ func TestDamagedRunHidesNoOtherRun(t *testing.T) {
 				if code != cli.ExitFailed || !strings.Contains(stdout, older.ID) || !strings.Contains(stderr, path) {
 					t.Errorf("vipctl runs = %d\n%s%s\nwant 1, the other run and the path", code, stdout, stderr)
 				}
+				if kind == "zeros" && name == "report.json" { // recover does not read the report
+					if _, stderr, code = newHarness(t).RunLine("recover"); code != cli.ExitOK {
+						t.Errorf("vipctl recover = %d\n%s\nwant 0", code, stderr)
+					}
+					return
+				}
 				for _, line := range []string{"recover", "recover " + damaged.ID} {
 					_, stderr, code = newHarness(t).RunLine(line)
 					if code != cli.ExitInconclusive || strings.Count(stderr, path) != 1 || requests() != "on cp-2" {
@@ -54,6 +61,21 @@ func TestDamagedRunHidesNoOtherRun(t *testing.T) {
 				}
 			})
 		}
+	}
+}
+
+func TestRunListWithADamagedRunIsOneDocument(t *testing.T) {
+	for _, name := range []string{"journal.ndjson", "report.json"} {
+		t.Run(name, func(t *testing.T) {
+			other, _, _ := beginPowerCycle(t, "cp-2")
+			if err := other.Remove(); err != nil {
+				t.Fatal(err)
+			}
+			damagedRun(t, name, corruptions["zeros"])
+			if stdout, _, code := newHarness(t).RunLine("runs -o json"); code != cli.ExitFailed || !json.Valid([]byte(stdout)) {
+				t.Errorf("vipctl runs = %d\n%s\nwant 1 and one JSON document", code, stdout)
+			}
+		})
 	}
 }
 
