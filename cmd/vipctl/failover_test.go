@@ -4,6 +4,7 @@ package main
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -66,7 +67,13 @@ func TestFailover(t *testing.T) {
 	queue := lab.electionQueue("10.5.0.50")
 	lab.fault("inject", "apiserver-kill", queue[1])
 	assertCommand(4, "next candidate, "+queue[1], "vipctl failover --yes --vip 10.5.0.50")
+	restarted := truth.Now()
 	lab.fault("undo", "apiserver-kill", queue[1])
+	eventually(t, "the kube-apiserver to be ready", func() (string, bool) {
+		return queue[1], slices.ContainsFunc(lab.events(), func(e truth.Event) bool {
+			return e.Kind == truth.APIServerReady && e.Node == queue[1] && e.At > restarted
+		})
+	})
 	lab.waitForExitCode(0, "owner")
 
 	lab.fault("inject", "power-off", queue[2])
