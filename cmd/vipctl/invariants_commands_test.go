@@ -244,7 +244,7 @@ func (l *historyLab) runDrillOrRoll() decision {
 		d.invocations, d.actions = append(d.invocations, run), l.actionsOf(run)
 	}
 	var doc report.DrillReport
-	if err := json.Unmarshal([]byte(run.stdout), &doc); err != nil && run.code == 0 && !run.timedOut {
+	if err := json.Unmarshal([]byte(run.stdout), &doc); err != nil && run.code == 0 {
 		l.t.Fatalf("the report is invalid: %v\n%s", err, run)
 	}
 	for _, drill := range doc.Drills {

@@ -27,11 +27,11 @@ func chooseUniform[T any](random *rand.Rand, values ...T) T { return values[rand
 
 // commandWeights makes rolls rare, because a roll takes at least 20s per node.
 var commandWeights = []weighted[string]{
-	{value: commandCanI, weight: 32},
-	{value: commandDrill, weight: 20},
-	{value: commandFailover, weight: 20},
-	{value: commandPower, weight: 20},
-	{value: commandRoll, weight: 8},
+	{value: commandCanI, weight: 28},
+	{value: commandDrill, weight: 18},
+	{value: commandFailover, weight: 24},
+	{value: commandPower, weight: 23},
+	{value: commandRoll, weight: 7},
 }
 
 // faultWeights omits lose-garp and port-security, which cannot be detected before the VIP moves.
@@ -92,7 +92,7 @@ func generateHistory(seed uint64) history {
 			h.faults = append(h.faults, f)
 		}
 	}
-	if len(h.faultsAt(beforeCommand)) > 0 && random.IntN(4) == 0 {
+	if len(h.faultsAt(beforeCommand)) > 0 && random.IntN(6) == 0 {
 		h.userDelay = 3 * time.Second
 	}
 	return h

@@ -53,7 +53,8 @@ var regressions = []regression{
 				{kind: apiServerKill, node: roleSuccessor, stage: beforeCommand},
 				{kind: apiServerKill, node: roleCurrent, stage: byRollCommand},
 			},
-			userDelay: 3 * time.Second, acceptsSuggestion: true,
+			// The failure of a kube-apiserver eventually makes its node unready, too.
+			flags: []string{"--accept", "apiserver-ready,nodes-ready,successor"},
 		},
 		mustAct: true,
 	},

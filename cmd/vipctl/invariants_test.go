@@ -84,7 +84,7 @@ func runHistory(t *testing.T, h history, mustAct bool, replay string) historyRes
 	if len(d.actions) == 0 && mustAct {
 		r.violations = append(r.violations, "vipctl did not act")
 	}
-	if run := d.lastInvocation(); len(l.injections) == 0 && (run.timedOut || !isExpectedWithoutFaults(run.code)) {
+	if len(l.injections) == 0 && !isExpectedWithoutFaults(d.lastInvocation().code) {
 		r.violations = append(r.violations, "the command failed in a cluster without faults")
 	}
 	r.took = time.Since(start)

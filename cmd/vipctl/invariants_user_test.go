@@ -128,6 +128,9 @@ func (l *historyLab) invoke(args []string) invocation {
 	if run.timedOut = errors.Is(err, context.DeadlineExceeded); err != nil && !run.timedOut {
 		l.t.Fatalf("%q: %v", args, err)
 	}
+	if run.timedOut {
+		run.code = -1 // as in os.ProcessState for a killed process
+	}
 	terminal.close()
 	output, err := os.ReadFile(stdout.Name())
 	if err != nil {
