@@ -27,10 +27,8 @@ type Blocker struct {
 
 const nodeSeparator = "\x00"
 
-// IsSame reports whether two blockers have the same ID, reason and nodes. The fix can differ between targets.
-func (b Blocker) IsSame(other Blocker) bool {
-	return b.ID == other.ID && b.Reason == other.Reason && b.nodes == other.nodes
-}
+// nodeList returns the nodes whose state causes the blocker, or a single "" if the cause is cluster-wide.
+func (b Blocker) nodeList() []string { return strings.Split(b.nodes, nodeSeparator) }
 
 // Blocker IDs. The doctor checks that a drill requires are blocker IDs too. docs/drills.md lists all of them.
 const (

@@ -2,11 +2,9 @@ package checks
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/vipctl/vipctl/internal/health/rules"
 	"github.com/vipctl/vipctl/internal/health/safety"
-	"github.com/vipctl/vipctl/internal/util/text"
 )
 
 // Acceptable returns the IDs of the blockers that a drill can override. A roll of one or two control plane nodes can
@@ -34,30 +32,53 @@ func Override(blockers []Blocker, accept []string) (accepted, remaining []Blocke
 	return accepted, remaining
 }
 
-// Scope is the set of blockers that a user has seen. It limits an override to those blockers on those nodes. It maps
-// each blocker ID to the nodes that cause the blocker, where "" stands for a cluster-wide cause.
-type Scope map[string][]string
+// Scope is the set of blockers that a user has seen. It limits an override to those blockers on those nodes.
+type Scope []ScopeEntry
 
-// Add adds blockers to the scope.
-func (s Scope) Add(blockers ...Blocker) {
+// ScopeEntry is a blocker on one node.
+type ScopeEntry struct {
+	ID string `json:"id"`
+	// Node is "" if the cause is cluster-wide.
+	Node    string `json:"node,omitempty"`
+	Certain bool   `json:"certain"`
+}
+
+// With returns the scope extended by the blockers.
+func (s Scope) With(blockers ...Blocker) Scope {
+	s = slices.Clone(s)
 	for _, b := range blockers {
-		s[b.ID] = text.AppendUnique(s[b.ID], strings.Split(b.nodes, nodeSeparator)...)
+		for _, node := range b.nodeList() {
+			if !s.has(b.ID, node, b.Certain) {
+				s = append(s, ScopeEntry{ID: b.ID, Node: node, Certain: b.Certain})
+			}
+		}
 	}
+	return s
 }
 
-// Covers reports whether the scope has the blocker on all of the blocker's nodes.
+// Covers reports whether the scope has the blocker on all of the blocker's nodes. A blocker that was only uncertain
+// does not cover a proven failure.
 func (s Scope) Covers(b Blocker) bool {
-	isUncovered := func(node string) bool {
+	for _, node := range b.nodeList() {
 		// The machine status only summarizes the other checks, and can lag behind them by 15s.
-		repeatsCoveredCause := b.ID == rules.NodesReady && slices.Contains(s[b.restates], node)
-		return !slices.Contains(s[b.ID], node) && !repeatsCoveredCause
+		repeatsCoveredCause := b.ID == rules.NodesReady && s.has(b.restates, node, b.Certain)
+		if !s.has(b.ID, node, b.Certain) && !repeatsCoveredCause {
+			return false
+		}
 	}
-	return !slices.ContainsFunc(strings.Split(b.nodes, nodeSeparator), isUncovered)
+	return true
 }
 
-// Override is like the function Override, but accepts only the blockers that the scope covers. The other blockers with
-// an accepted ID remain, and are no longer overridable.
-func (s Scope) Override(blockers []Blocker, accept []string) (remaining []Blocker) {
+func (s Scope) has(id, node string, mustBeCertain bool) bool {
+	return slices.ContainsFunc(s, func(e ScopeEntry) bool {
+		return e.ID == id && e.Node == node && (e.Certain || !mustBeCertain)
+	})
+}
+
+// Remaining returns the blockers that accept does not override within the scope. A blocker that has an accepted ID but
+// is outside the scope is returned as not overridable.
+func (s Scope) Remaining(blockers []Blocker, accept []string) []Blocker {
+	var remaining []Blocker
 	accepted, _ := Override(blockers, accept)
 	for _, b := range blockers {
 		if slices.Contains(accepted, b) {

@@ -51,6 +51,14 @@ func TestRecoveryRequiresServingAPIServer(t *testing.T) {
 	}
 }
 
+// Kubelets report no pods to Talos while their certificate signing requests are pending.
+func TestClusterWithoutPodStatusAllowsDrills(t *testing.T) {
+	s := snap.Healthy(3, snap.ForEachNode(func(i int) snap.Change { return apiServerState(i, snap.APIServerResponse(i, 401), noPod) }))
+	if blockers := Assess(s).Blockers(rebootOfOwner(Drill)); len(blockers) > 0 {
+		t.Errorf("blockers = %+v; want none", blockers)
+	}
+}
+
 // The VIP's owner is not the target, so only the rule about the last kube-apiserver applies.
 func TestUnverifiedAPIServerIsNoReplacement(t *testing.T) {
 	starting := func(i int) snap.Change { return apiServerState(i, snap.APIServerResponse(i, 403), readyPod(time.Hour)) }
@@ -62,6 +70,7 @@ func TestUnverifiedAPIServerIsNoReplacement(t *testing.T) {
 
 func TestFailoverRequiresServingSuccessors(t *testing.T) {
 	starting := apiServerState(2, snap.APIServerResponse(2, 403), noPod)
+	justStarted := apiServerState(2, snap.APIServerResponse(2, 401), readyPod(time.Second))
 	vipDown := snap.SetVIPResponse(snap.APIServerResponse(1, 500))
 	for _, tt := range []struct {
 		name        string
@@ -72,6 +81,8 @@ func TestFailoverRequiresServingSuccessors(t *testing.T) {
 		{name: "the next candidate is starting", snapshot: snap.Healthy(3, starting), successor: "cp-2", wantBlocked: true},
 		{name: "a later candidate is starting", snapshot: snap.Healthy(3, starting), successor: "cp-3"},
 		{name: "any candidate may win, and one is starting", snapshot: snap.Healthy(3, starting), wantBlocked: true},
+		{name: "the next candidate has just started", snapshot: snap.Healthy(3, justStarted), successor: "cp-2", wantBlocked: true},
+		{name: "the VIP does not respond to this machine", snapshot: snap.Healthy(3, starting, snap.VIPUnreachable), wantBlocked: true},
 		{name: "the VIP is already down", snapshot: snap.Healthy(3, starting, vipDown), successor: "cp-2"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
@@ -209,6 +220,12 @@ func TestOverrideCoversOnlyWhatWasSeen(t *testing.T) {
 			wantRemaining: []string{rules.APIServerReady, rules.NodesReady, BlockerSuccessor},
 		},
 		{
+			name:          "an unverified kube-apiserver fails",
+			start:         snap.Healthy(3, apiServerState(2, snap.APIServerResponse(2, 403), noPod)),
+			later:         snap.Healthy(3, killedAPIServer(2)),
+			wantRemaining: []string{rules.APIServerReady, rules.NodesReady, BlockerSuccessor},
+		},
+		{
 			name:          "the target would no longer start after a reboot",
 			start:         snap.Healthy(3),
 			later:         snap.Healthy(3, snap.SetEtcdArgument(1, "enable-v2")),
@@ -217,9 +234,7 @@ func TestOverrideCoversOnlyWhatWasSeen(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			seen, _ := Override(Assess(tt.start).Blockers(rebootOfOwner(Roll)), accept)
-			scope := Scope{}
-			scope.Add(seen...)
-			remaining := scope.Override(Assess(tt.later).Blockers(rebootOfOwner(Roll)), accept)
+			remaining := Scope{}.With(seen...).Remaining(Assess(tt.later).Blockers(rebootOfOwner(Roll)), accept)
 			if diff := cmp.Diff(tt.wantRemaining, blockerIDs(remaining)); diff != "" {
 				t.Errorf("remaining blocker IDs (-want +got):\n%s", diff)
 			}

@@ -25,18 +25,18 @@ type Aim struct {
 // must also have rebooted. If a condition is unmet, Recovered returns the first such condition as a *GuardError.
 func (a *Assessment) Recovered(before *cluster.Snapshot, aim Aim, reboots bool) error {
 	earlier := Assess(before).policy
-	existing := Scope{}
+	var existing Scope
 	if len(aim.Accept) > 0 {
-		existing.Add(fromSafetyBlockers(earlier.CheckHealth(aim.VIP, ""))...)
+		existing = existing.With(fromSafetyBlockers(earlier.CheckHealth(aim.VIP))...)
 	}
-	unmet := a.policy.CheckHealth(aim.VIP, aim.Target)
+	unmet := a.policy.CheckHealth(aim.VIP)
 	if !aim.MayChangeMembers {
 		unmet = append(unmet, a.policy.CheckSameMembers(earlier)...)
 	}
 	if reboots {
 		unmet = append(unmet, a.policy.CheckRebooted(earlier, aim.Target)...)
 	}
-	remaining := existing.Override(fromSafetyBlockers(unmet), aim.Accept)
+	remaining := existing.Remaining(fromSafetyBlockers(unmet), aim.Accept)
 	if len(remaining) == 0 {
 		return nil
 	}

@@ -50,7 +50,7 @@ func (e *Env) checkTarget(now chaos.State, target string) error {
 	if err := e.checkTargetInNodesFlag(now, target); err != nil {
 		return err
 	}
-	return ErrorForBlockers(e.Overrides.Scope.Override(e.blockersOf(now, target), e.Accept))
+	return ErrorForBlockers(e.Overrides.Scope.Remaining(e.blockersOf(now, target), e.Accept))
 }
 
 // blockersOf returns the blockers of all targets. A blocker that applies to only some of the targets names them.
@@ -60,7 +60,10 @@ func (e *Env) blockersOf(now chaos.State, targets ...string) []checks.Blocker {
 	affected := map[checks.Blocker][]string{}
 	for _, target := range targets {
 		for _, b := range assessment.Blockers(e.policyRequest(target, now.Owner)) {
-			i := slices.IndexFunc(blockers, b.IsSame)
+			isSame := func(other checks.Blocker) bool {
+				return other.ID == b.ID && other.Reason == b.Reason && checks.Scope{}.With(other).Covers(b)
+			}
+			i := slices.IndexFunc(blockers, isSame)
 			if i < 0 {
 				i, blockers = len(blockers), append(blockers, b)
 			}
@@ -113,10 +116,11 @@ func (e *Env) CheckDrills(ctx context.Context, now chaos.State, drills []chaos.D
 	}
 	possible := e.blockersOf(now, possibleTargets...)
 	e.Overrides.Bind(possible, e.Accept)
-	if remaining := e.Overrides.Scope.Override(e.blockersOf(now, targets...), e.Accept); len(remaining) > 0 {
+	if remaining := e.Overrides.Scope.Remaining(e.blockersOf(now, targets...), e.Accept); len(remaining) > 0 {
 		return nil, ErrorForBlockers(remaining)
 	}
 	accepted, _ := checks.Override(possible, e.Accept)
+	accepted = slices.DeleteFunc(accepted, func(b checks.Blocker) bool { return !e.Overrides.Scope.Covers(b) })
 	for _, name := range needPower {
 		if _, err := e.openPowerController(ctx, *now.Snapshot.Node(name)); err != nil {
 			return nil, err

@@ -17,9 +17,6 @@ type Overrides struct {
 func (o *Overrides) Bind(blockers []checks.Blocker, accept []string) {
 	unbound := slices.DeleteFunc(slices.Clone(accept), func(id string) bool { return slices.Contains(o.IDs, id) })
 	accepted, _ := checks.Override(blockers, unbound)
-	if o.Scope == nil {
-		o.Scope = checks.Scope{}
-	}
-	o.Scope.Add(accepted...)
+	o.Scope = o.Scope.With(accepted...)
 	o.IDs = append(o.IDs, unbound...)
 }

@@ -27,7 +27,7 @@ func TestSavedOverridesBindEachIDOnce(t *testing.T) {
 	}
 	continued.Overrides.Bind([]checks.Blocker{noReturn, election}, []string{checks.BlockerSuccessor, checks.BlockerElection})
 
-	want := checks.Scope{checks.BlockerSuccessor: {""}, checks.BlockerElection: {""}}
+	want := checks.Scope{{ID: checks.BlockerSuccessor}, {ID: checks.BlockerElection}}
 	if diff := cmp.Diff(want, continued.Overrides.Scope); diff != "" {
 		t.Errorf("scope (-want +got):\n%s", diff)
 	}

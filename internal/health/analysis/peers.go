@@ -78,8 +78,8 @@ func (pc *PeerConnections) ArePeersConnectedTo(n *cluster.Node) quorum.VoteResul
 }
 
 // findPartitions fills in Partitioned, Unverified and Filtered. A pair is unverified if its connections are stale,
-// or if one side did not report, because a dead connection may be visible at only one end. If no node can report its connections, as with older Talos
-// releases, all members are assumed to reach each other.
+// or if one side did not report, because a dead connection may be visible at only one end. If no node can report its
+// connections, as with older Talos releases, all members are assumed to reach each other.
 func (pc *PeerConnections) findPartitions() {
 	areReported := pc.canAnyNodeReportConnections()
 	for _, p := range pc.candidatePairs() {

@@ -31,9 +31,9 @@ var apiServerReadyCheck = Check{
 		"| Observation | Result |\n" +
 			"|---|---|\n" +
 			"| `/readyz` returns 200 | pass, summarized as \"ready\" |\n" +
-			"| `/readyz` returns 401, or was not queried, and the pod is ready | pass, summarized as \"running; readiness not verified\" |\n" +
+			"| `/readyz` returns 401, or was not queried, and the pod is ready and at least 25s old | pass, summarized as \"running; readiness not verified\" |\n" +
 			"| The same, but the node's etcd member is stopped, has no leader or times out | unknown, and reported with the etcd problem |\n" +
-			"| `/readyz` returns 403, as during startup, or Talos reports no pod | not counted as serving by `can-i`, drills and rolls |\n" +
+			"| `/readyz` returns 403, or the pod is younger or not reported yet, as during startup | not counted as serving by `can-i`, drills and rolls |\n" +
 			"| `/readyz` returns another status, or, without a 200, the kubelet reports that the pod is not ready | fail |",
 		"Talos leaves the VIP on a node whose kube-apiserver is down. `talosctl -n NODE service kubelet " +
 			"restart` moves the VIP, but only if the owner's etcd member has a leader. Otherwise, wait up to a minute " +

@@ -54,7 +54,7 @@ func evaluateAPIServer(d *Diagnosis, n *cluster.Node) Server {
 	case hasAPIProbeFailed(n):
 		return evaluateUnresponsiveServer(d, n)
 	default:
-		return evaluateServerByPodStatus(n)
+		return evaluateServerByPodStatus(d, n)
 	}
 }
 
@@ -116,19 +116,36 @@ func readinessEvidence(n *cluster.Node) string {
 }
 
 // evaluateServerByPodStatus evaluates a kube-apiserver whose port proves neither readiness nor a failure.
-func evaluateServerByPodStatus(n *cluster.Node) Server {
+func evaluateServerByPodStatus(d *Diagnosis, n *cluster.Node) Server {
 	pod, hasPodStatus := n.StaticPod.Get()
 	if hasPodStatus && !pod.Ready {
 		return failedServer(apiNotReady, fmt.Sprintf("The kubelet reports that the pod is not ready (phase %s).", cmp.Or(pod.Phase, "unknown")))
 	}
-	// A starting kube-apiserver returns 403 until it has loaded the RBAC rules, and the pod status may be stale.
-	if !hasPodStatus || n.APIServer.Value.Status == statusForbidden {
+	if mayBeStarting(d, n) {
 		return Server{Serves: Unknown}
 	}
 	if analysis.IsLocalEtcdFailing(n) {
 		return Server{Serves: Unknown, kind: apiEtcdFailing, evidence: "The etcd member on the same node is down, has no leader or timed out."}
 	}
 	return Server{Serves: Pass}
+}
+
+// apiServerStartup is the longest time that a kube-apiserver took to become ready on Talos's own code.
+const apiServerStartup = 25 * time.Second
+
+// mayBeStarting reports whether nothing shows that a kube-apiserver has finished starting. During startup it returns 403
+// until it has loaded the RBAC rules. Without anonymous authentication it returns 401 and its pod is ready from the
+// start, so only the age of the pod is evidence.
+func mayBeStarting(d *Diagnosis, n *cluster.Node) bool {
+	pod, hasPodStatus := n.StaticPod.Get()
+	switch {
+	case n.APIServer.Value.Status == statusForbidden:
+		return true
+	case hasPodStatus:
+		return !pod.StartedAt.IsZero() && d.Nodes.Clocks.Since(n, pod.StartedAt) < apiServerStartup
+	default: // the pod status is usually only late, but some clusters never report it
+		return !n.APIServer.Value.Answered || !areAllStaticPodsUnreported(d)
+	}
 }
 
 // IsOwnerEtcdFailing reports whether the kube-apiserver on a VIP did not confirm its readiness, and depends on an etcd

@@ -57,12 +57,11 @@ func checkOverrides(t *testing.T, name string, s *cluster.Snapshot) outcome {
 			if slices.ContainsFunc(remaining, isListed) {
 				t.Errorf("%s: --accept %s for %s leaves %+v", name, id, n.Name, remaining)
 			}
-			nodesByID := checks.Scope{}
-			nodesByID.Add(accepted...)
-			for other, nodes := range nodesByID {
-				isElsewhere := func(node string) bool { return node == "" || !slices.Contains(nodesByID[id], node) }
-				if other != id && slices.ContainsFunc(nodes, isElsewhere) {
-					t.Errorf("%s: --accept %s on %q also removes %s on %q", name, id, nodesByID[id], other, nodes)
+			scope := checks.Scope{}.With(accepted...)
+			for _, entry := range scope {
+				isCause := func(e checks.ScopeEntry) bool { return e.ID == id && e.Node == entry.Node && e.Node != "" }
+				if entry.ID != id && !slices.ContainsFunc(scope, isCause) {
+					t.Errorf("%s: --accept %s for %s also removes %+v", name, id, n.Name, entry)
 				}
 			}
 		}

@@ -2,16 +2,12 @@ package safety
 
 import (
 	"slices"
-	"time"
 
 	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/internal/health/rules"
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
-
-// apiServerStartup is the longest time that a kube-apiserver took to become ready on Talos's own code.
-const apiServerStartup = 25 * time.Second
 
 // apiServers is the state of the kube-apiservers from the point of view of one node.
 type apiServers struct {
@@ -76,25 +72,9 @@ func (p *Policy) checkAPIServersSeenServing(reported []string) []Blocker {
 			continue
 		}
 		b := uncertainBlocker(rules.APIServerReady, "the kube-apiserver on %s has not reported that it is ready", n.Name)
-		blockers = append(blockers, b.causedBy(n.Name).withFix("retry in 30s, with the kubeconfig of this cluster in --kubeconfig"))
+		blockers = append(blockers, b.causedBy(n.Name).withFix("retry in 30s, or pass a --kubeconfig with a client certificate so that vipctl can query /readyz"))
 	}
 	return blockers
-}
-
-// checkAPIServerStartup blocks while the kube-apiserver of a disrupted node may still be starting. Where anonymous
-// authentication is disabled, a starting kube-apiserver returns 401 and its pod is ready, as if it were serving.
-func (p *Policy) checkAPIServerStartup(node string) []Blocker {
-	n := p.snapshot.Node(node)
-	if n == nil || analysis.IsAPIServerReady(n.APIServer) {
-		return nil
-	}
-	startedAt := n.StaticPod.Value.StartedAt
-	if startedAt.IsZero() || p.nodes.Clocks.Since(n, startedAt) >= apiServerStartup {
-		return nil
-	}
-	b := uncertainBlocker(rules.APIServerReady, "the kube-apiserver on %s started less than %s ago, and its readiness cannot be verified",
-		node, text.Seconds(apiServerStartup))
-	return []Blocker{b.causedBy(node)}
 }
 
 // checkCrashLoops blocks an action that would leave only crash-looping kube-apiservers.

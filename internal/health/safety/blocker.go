@@ -31,7 +31,7 @@ type Blocker struct {
 // Any other ID is the ID of a doctor check or the name of an action:
 //
 //	the checks in requiredChecks  requiredCheckBlockers
-//	apiserver-ready               also checkAPIServersSeenServing, checkAPIServerStartup
+//	apiserver-ready               also checkAPIServersSeenServing
 //	endpoint-not-vip              checkDirectPaths
 //	vip-answers                   checkVIPsRespond
 //	etcd-alarms                   requiredCheckBlockers, checkSymptoms, checkServesAfterBoot

@@ -14,8 +14,8 @@ import (
 
 // CheckHealth returns the conditions that must hold before and after a drill, and that the cluster does not meet: the
 // required checks pass, every kube-apiserver serves, and one node owns the VIP.
-func (p *Policy) CheckHealth(addr netip.Addr, target string) []Blocker {
-	unmet := slices.Concat(p.checkInvariants([]netip.Addr{addr}, ""), p.checkAPIServerStartup(target))
+func (p *Policy) CheckHealth(addr netip.Addr) []Blocker {
+	unmet := p.checkInvariants([]netip.Addr{addr}, "")
 	for i := range unmet {
 		unmet[i].Overridable = slices.Contains(OverridableBlockerIDs(), unmet[i].ID)
 	}

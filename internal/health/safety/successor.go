@@ -68,7 +68,11 @@ func (p *Policy) checkMoveFromOwner(v *analysis.VIP, node string) (*Move, []Bloc
 
 	var blockers []Blocker
 	if served != rules.Pass {
-		blockers = append(blockers, Blocker{ID: BlockerSuccessor, Nodes: notServing(next), Reason: why, Certain: served == rules.Fail})
+		b := Blocker{ID: BlockerSuccessor, Nodes: notServing(next), Reason: why, Certain: served == rules.Fail}
+		if len(b.Nodes) > 1 { // an override covers all of these nodes, so the user must see them
+			b.Reason += fmt.Sprintf(". Affected nodes: %s", text.List(b.Nodes))
+		}
+		blockers = append(blockers, b)
 	}
 	blockers = append(blockers, p.checkHandover(v, node)...)
 	if served == rules.Fail && mayAPIBeDown {
@@ -109,40 +113,41 @@ func (p *Policy) checkFailoverSuccessor(r Request, v *analysis.VIP) []Blocker {
 	if r.ByLease && r.Successor == "" {
 		return []Blocker{certainBlocker(BlockerSuccessor, "no other node is in the election for %s", v.Addr).withFix("vipctl owner --election")}
 	}
-	var responding, unready []string
+	var blockers []Blocker
+	anyResponds := false
 	for _, successor := range p.diagnosis.PredictMove(v).To {
 		n := p.snapshot.Node(successor.Node)
 		isNext := r.Successor == "" || hasNameOrHostname(n, r.Successor)
 		if !isNext || hasNameOrHostname(n, r.Node) {
 			continue
 		}
-		serves := successor.Serves == rules.Pass && p.diagnosis.EvaluateAPIServer(n).Serves == rules.Pass
-		if !serves {
-			unready = append(unready, n.Name)
+		if p.diagnosis.IsAPIServerEtcdFailing(n) {
+			successor.Serves, successor.Why = rules.Unknown, "whose etcd member is failing"
 		}
-		if serves || (n.Reachable.Known() && n.APIServer.Value.Answered) {
-			responding = append(responding, n.Name)
+		if successor.Serves != rules.Pass {
+			reason := fmt.Sprintf("%s may move to %s, %s", v.Addr, n.Name, successor.Why)
+			blockers = append(blockers, Blocker{ID: BlockerSuccessor, Reason: reason, Certain: successor.Serves == rules.Fail}.withFix("vipctl doctor"))
 		}
+		anyResponds = anyResponds || successor.Serves == rules.Pass || (n.Reachable.Known() && n.APIServer.Value.Answered)
 	}
-	if len(responding) > 0 && (len(unready) == 0 || p.isVIPDown(v)) {
-		return nil
-	}
-	reason := "no other node is serving the Kubernetes API"
 	switch {
+	case anyResponds && p.isVIPDown(v):
+		return nil
+	case anyResponds || len(blockers) > 0:
+		return blockers
 	case r.Successor != "":
-		reason = fmt.Sprintf("the next candidate, %s, is not serving the Kubernetes API", r.Successor)
-	case len(responding) > 0:
-		reason = fmt.Sprintf("%s may move to %s, where the Kubernetes API is not known to be ready", v.Addr, text.List(unready))
+		return []Blocker{certainBlocker(BlockerSuccessor, "the next candidate, %s, is not serving the Kubernetes API", r.Successor).withFix("vipctl doctor")}
+	default:
+		return []Blocker{certainBlocker(BlockerSuccessor, "no other node is serving the Kubernetes API").withFix("vipctl doctor")}
 	}
-	return []Blocker{certainBlocker(BlockerSuccessor, "%s", reason).withFix("vipctl doctor")}
 }
 
-// isVIPDown reports whether there is evidence that the Kubernetes API is not served at the VIP.
+// isVIPDown reports whether there is evidence that the Kubernetes API is not served at the VIP. A probe without a
+// response is not enough, because the port may be filtered only for this machine.
 func (p *Policy) isVIPDown(v *analysis.VIP) bool {
-	probe, wasProbed := p.snapshot.VIP(v.Addr).APIServer.Get()
-	if wasProbed {
+	if probe := p.snapshot.VIP(v.Addr).APIServer.Value; probe.Answered {
 		return !analysis.IsServingStatus(probe.Status)
 	}
 	owner := p.snapshot.Node(v.SoleOwner())
-	return owner == nil || p.diagnosis.EvaluateAPIServer(owner).Serves == rules.Fail
+	return owner == nil || analysis.IsUnreachable(owner) || p.diagnosis.EvaluateAPIServer(owner).Serves == rules.Fail
 }

@@ -20,7 +20,6 @@ import (
 	"github.com/vipctl/vipctl/internal/drill/hostlock"
 	"github.com/vipctl/vipctl/internal/drill/powerctl"
 	"github.com/vipctl/vipctl/internal/drill/restorer"
-	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/config"
 	"github.com/vipctl/vipctl/pkg/power"
@@ -273,7 +272,7 @@ func TestCheckPowerCut(t *testing.T) {
 		before := len(h.Err.String())
 		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 		controller := &powerController{stubController{State: tt.state}, tt.node, &config.Power{}, &config.Config{}}
-		cut := &powerCut{Factory: h.F, controller: controller, restores: tt.restoresPower, seen: checks.Scope{}}
+		cut := &powerCut{Factory: h.F, controller: controller, restores: tt.restoresPower}
 		err := cut.checkAndConfirm(ctx, "", true)
 		cancel()
 		if got := errorText(err); !strings.Contains(got, tt.refusal) || (tt.refusal == "" && got != "") || !strings.Contains(h.Err.String()[before:], tt.warning) {

@@ -55,7 +55,7 @@ func (c *powerCut) printNewWarnings(warnings []checks.Blocker) (printed bool) {
 			printed = true
 		}
 	}
-	c.seen.Add(warnings...)
+	c.seen = c.seen.With(warnings...)
 	return printed
 }
 

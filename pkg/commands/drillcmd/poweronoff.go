@@ -98,7 +98,7 @@ func newPowerCutCommand(f *factory.Factory, cmd *cobra.Command, consequence stri
 			return err
 		}
 		WarnOfUnfinished(f.Streams, sw.node)
-		cut := &powerCut{Factory: f, controller: sw, restores: restores, seen: checks.Scope{}}
+		cut := &powerCut{Factory: f, controller: sw, restores: restores}
 		if err := cut.checkAndConfirm(cmd.Context(), fmt.Sprintf(consequence, sw.node), yes); err != nil {
 			return err
 		}

@@ -16,20 +16,23 @@ var (
 	// upgradeImagePattern captures the image of "talosctl upgrade", also if that is one command of a shell script.
 	upgradeImagePattern = regexp.MustCompile(`\btalosctl\b[^;&|\n]*\supgrade\s(?:[^;&|\n]*\s)?(?:--image[=\s]|-i=?)\s*["']?([^\s"';&|)]+)`)
 	// releasePattern captures the Talos release at the start of a version or image tag. A custom image can add a suffix.
-	releasePattern = regexp.MustCompile(`^v?(\d+\.\d+\.\d+(?:-(?:alpha|beta|rc)\.\d+)?)`)
+	releasePattern = regexp.MustCompile(`^v?(1\.\d+\.\d+(?:-(?:alpha|beta|rc)\.\d+)?)`)
 )
 
 // requestedVersion returns the Talos version that a roll's command installs. It returns "" unless the command is a
-// talosctl upgrade to an image whose tag is a version.
+// talosctl upgrade to an image whose tag is a Talos version. A script with several such versions is ambiguous.
 func requestedVersion(command []string) string {
 	script := strings.ReplaceAll(strings.Join(command, " "), "\\\n", " ")
-	found := upgradeImagePattern.FindStringSubmatch(script)
-	if found == nil {
+	var versions []string
+	for _, found := range upgradeImagePattern.FindAllStringSubmatch(script, -1) {
+		image, _, _ := strings.Cut(found[1], "@") // remove the digest
+		_, tag, _ := strings.Cut(image[strings.LastIndex(image, "/")+1:], ":")
+		versions = append(versions, talosRelease(tag))
+	}
+	if versions = slices.Compact(versions); len(versions) != 1 {
 		return ""
 	}
-	image, _, _ := strings.Cut(found[1], "@") // remove the digest
-	_, tag, _ := strings.Cut(image[strings.LastIndex(image, "/")+1:], ":")
-	return talosRelease(tag)
+	return versions[0]
 }
 
 // talosRelease returns the release in a version or image tag, such as v1.14.1, or "" if there is none.
@@ -54,7 +57,7 @@ func (o *rollOptions) checkVersion(n *cluster.Node) error {
 		"Talos may have rolled back the upgrade. To read the boot log, run", text.ShellJoin([]string{"talosctl", "-n", n.At(), "dmesg"}))
 }
 
-// recordVersions records the Talos version of a node before and after its turn, replacing the record of an earlier attempt.
+// recordVersions records the Talos version of a node before and after the roll, replacing the record of an earlier attempt.
 func (o *rollOptions) recordVersions(before, after *cluster.Node) {
 	o.Versions = slices.DeleteFunc(o.Versions, func(v report.NodeVersions) bool { return v.Node == before.Name })
 	o.Versions = append(o.Versions, report.NodeVersions{Node: before.Name, Before: before.Version.Value.Tag, After: after.Version.Value.Tag})

@@ -24,6 +24,8 @@ func TestRequestedVersion(t *testing.T) {
 		{name: "custom suffix", command: strings.Fields("talosctl upgrade --image example.org/installer:1.14.1-rpi5"), want: "v1.14.1"},
 		{name: "shell script", command: shell("./drain {} && talosctl -n {} upgrade \\\n --image 'example.org/i:v1.14.1'; ./wait"), want: "v1.14.1"},
 		{name: "tag is not a version", command: strings.Fields("talosctl upgrade --image example.org/installer:latest")},
+		{name: "tag is a date", command: strings.Fields("talosctl upgrade --image example.org/installer:2026.01.15")},
+		{name: "two versions", command: shell("talosctl upgrade -i example.org/i:v1.13.9 && talosctl upgrade -i example.org/i:v1.14.1")},
 		{name: "no tag", command: strings.Fields("talosctl upgrade --image 192.0.2.1:5000/installer")},
 		{name: "Kubernetes upgrade", command: strings.Fields("talosctl upgrade-k8s --image example.org/kubelet:v1.36.0")},
 		{name: "image of another command", command: shell("talosctl -n {} upgrade && ./notify --image example.org/i:v1.0.0")},

@@ -80,13 +80,13 @@ func (m *vipMove) recheckAndExecute(ctx context.Context, followsMove bool) (repo
 	}
 	now, err := planMove(m.Observer, assessment, assessment.VIPs[i])
 	if followsMove && now.from != "" && now.from != m.from {
-		return report.Move{VIP: m.vip.Addr().String(), From: m.from, To: now.from}, nil
+		return m.measure(ctx, func(context.Context) error { return nil })
 	}
 	if err != nil {
 		return report.Move{}, err
 	}
-	if now.from != m.from || now.to != m.to {
-		return report.Move{}, cli.WithHint(cli.Refusef("the election for %s changed after the move was planned", m.vip.Addr()), "run the command again")
+	if now.from != m.from || now.to != m.to || !slices.Equal(now.alsoOn, m.alsoOn) {
+		return report.Move{}, cli.WithHint(cli.Refusef("the owner or next candidate of %s changed after the move was planned", m.vip.Addr()), "run the command again")
 	}
 	return now.execute(ctx)
 }
@@ -130,8 +130,13 @@ const (
 	moveSettleTime = 2 * time.Second
 )
 
-// execute moves the VIP, waits until the VIP is reachable on the next node, and measures the downtime.
-func (m *vipMove) execute(ctx context.Context) (done report.Move, err error) {
+// execute moves the VIP.
+func (m *vipMove) execute(ctx context.Context) (report.Move, error) {
+	return m.measure(ctx, m.forceRelease)
+}
+
+// measure calls release, waits until the VIP is reachable on another node, and measures the downtime.
+func (m *vipMove) measure(ctx context.Context, release func(context.Context) error) (done report.Move, err error) {
 	waiting, cancel := context.WithTimeout(ctx, moveTimeout)
 	defer cancel()
 	clock, pacer, samples := probe.NewClock(), probe.Pacer{Interval: 10 * time.Millisecond, Timeout: 200 * time.Millisecond}, &probe.Recorder{}
@@ -140,7 +145,7 @@ func (m *vipMove) execute(ctx context.Context) (done report.Move, err error) {
 		return done, err
 	}
 	began := clock.Now()
-	if err := m.forceRelease(waiting); err != nil {
+	if err := release(waiting); err != nil {
 		return done, cmp.Or(ctx.Err(), err)
 	}
 	if m.etcdConn != nil {
