@@ -43,7 +43,7 @@ func TestLimitsMatchTheCode(t *testing.T) {
 		{"Service logs", "pkg/talos/digests.go", "maxServiceLogs", "per node"},
 		{"Line of a log", "pkg/talos/viplog.go", "maxLineLength", "KiB"},
 		{"Log line", "internal/health/logline/redact.go", "maxLineLength", "bytes"},
-		{"Text of a Talos", "pkg/talos/resources.go", "maxDetailBytes", "bytes"},
+		{"Text of a Talos", "internal/health/logline/redact_snapshot.go", "maxDetailLength", "bytes"},
 		{"Response headers", "pkg/kube/client.go", "maxHeaderBytes", "KiB"},
 		{"Response of a Redfish", "pkg/power/http.go", "maxResponseSize", "MiB"},
 		{"Response of a notification", "internal/monitor/notify/post.go", "maxResponseSize", "KiB"},

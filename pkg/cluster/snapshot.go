@@ -1,6 +1,6 @@
 // Package cluster describes the state of a Talos control plane at one point in time. A Snapshot is plain data
-// that can be saved and read back. Collectors fill it in, and pkg/checks evaluates it. A snapshot never
-// contains a secret.
+// that can be saved and read back. Collectors fill it in, and pkg/checks evaluates it. Collectors store no
+// credentials and redact the text from nodes, but a log excerpt can still contain a secret that looks like an ordinary word.
 package cluster
 
 import (

@@ -13,6 +13,7 @@ import (
 
 	"github.com/vipctl/vipctl/internal/cli"
 	"github.com/vipctl/vipctl/internal/cli/factory"
+	"github.com/vipctl/vipctl/internal/health/logline"
 	"github.com/vipctl/vipctl/internal/observer"
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/internal/util/userfile"
@@ -27,7 +28,7 @@ type snapshotFlags struct {
 }
 
 func (s *snapshotFlags) registerFlags(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&s.Save, "save", "", "save the collected cluster state to this file as a vipctl snapshot (contains no secrets)")
+	cmd.Flags().StringVar(&s.Save, "save", "", "save the collected cluster state to this file as a vipctl snapshot (log excerpts are redacted, but review it before sharing)")
 	cmd.Flags().StringVar(&s.From, "from", "", "analyze a vipctl snapshot written by --save instead of a live cluster (- for stdin)")
 }
 
@@ -170,6 +171,7 @@ func readSnapshot(ctx context.Context, stdin io.Reader, path string) (*cluster.S
 	if err != nil {
 		return nil, invalidSnapshotError(fmt.Errorf("--from: %s: %w", path, err))
 	}
+	logline.RedactSnapshot(snap)
 	return snap, nil
 }
 

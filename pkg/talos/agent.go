@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/vipctl/vipctl/internal/failover/agentlog"
+	"github.com/vipctl/vipctl/internal/health/logline"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
@@ -88,6 +89,7 @@ func (c *Client) AgentMoves(ctx context.Context, n cluster.Node) (moves []agentl
 	}
 	add := func(line []byte) {
 		if m, ok := agentlog.Parse(string(line)); ok {
+			m.Reason = logline.Redact(m.Reason)
 			moves = append(moves, m)
 		}
 	}

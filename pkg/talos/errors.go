@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/vipctl/vipctl/internal/health/logline"
 	"github.com/vipctl/vipctl/internal/util/neterror"
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/cluster"
@@ -69,17 +70,17 @@ func (c *connection) classifyError(err error) error {
 	}
 	message := err.Error()
 	if s, ok := status.FromError(err); ok {
-		message = text.OneLine(s.Message())
+		message = s.Message()
 	}
 	switch code := status.Code(err); {
 	case state.IsNotFoundError(err) && !strings.Contains(message, "doesn't exist"): // this error comes from a proxy that does not have the cluster
-		return newMissingError(cluster.Absent, message)
+		return newMissingError(cluster.Absent, logline.Redact(message))
 	case state.IsNotFoundError(err):
 		return newMissingError(cluster.Absent, "the Talos resource does not exist on the node yet")
 	case errors.Is(err, context.Canceled) || code == codes.Canceled:
 		return newMissingError(cluster.Silent, "interrupted")
 	case code == codes.Unimplemented && !strings.Contains(message, "unknown "): // a worker rejects calls that only control plane nodes serve
-		return newMissingError(cluster.Unsupported, message)
+		return newMissingError(cluster.Unsupported, logline.Redact(message))
 	case code == codes.PermissionDenied && strings.Contains(message, "is not supported"), code == codes.Unimplemented:
 		return newMissingError(cluster.Unsupported, "not supported by this Talos version")
 	case code == codes.PermissionDenied:
@@ -87,9 +88,9 @@ func (c *connection) classifyError(err error) error {
 	case code == codes.Unauthenticated:
 		return newMissingError(cluster.Unauthorized, "the proxy rejected the credentials")
 	case code != codes.Unavailable && code != codes.DeadlineExceeded && !errors.Is(err, context.DeadlineExceeded):
-		return newMissingError(cluster.Failed, message)
+		return newMissingError(cluster.Failed, logline.Redact(message))
 	}
-	return &connectError{c.classifyConnectError(message)}
+	return &connectError{c.classifyConnectError(text.OneLine(message))}
 }
 
 // connectError marks a failure to connect to the endpoint, or from the endpoint to the node.

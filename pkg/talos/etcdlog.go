@@ -11,7 +11,6 @@ import (
 	machineapi "github.com/siderolabs/talos/pkg/machinery/api/machine"
 
 	"github.com/vipctl/vipctl/internal/health/logline"
-	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
@@ -22,9 +21,6 @@ const (
 	// etcdTraceLines is the number of lines to read after a crash has filled the log with hundreds of
 	// goroutine traces.
 	etcdTraceLines = 5000
-	// etcdErrorLength limits the error stored in a snapshot, in bytes. The longest useful etcd error has
-	// about 200.
-	etcdErrorLength = 500
 )
 
 // readEtcdError returns the reason why etcd is stopped or unhealthy. The reason comes from the etcd log, or
@@ -58,11 +54,11 @@ func readEtcdError(ctx context.Context, c *connection) (string, error) {
 		}
 		failed = cmp.Or(message, failed)
 	}
-	last := logline.Redact(text.OneLine(cmp.Or(fatal, failed)))
+	last := cmp.Or(fatal, failed)
 	if last == "" {
 		return "", err
 	}
-	return strings.ToValidUTF8(last[:min(len(last), etcdErrorLength)], ""), nil
+	return last, nil
 }
 
 // findLastEtcdErrors returns the fatal message and the last error message in an etcd log. Either can be "". Errors

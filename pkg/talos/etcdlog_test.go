@@ -41,7 +41,7 @@ func TestReadEtcdError(t *testing.T) {
 		{"etcd was stopped and Talos reports no event", "Failed", "", peerRejectedLine + shutdownLine, cluster.Got("rejected connection on peer endpoint: remote error: tls: bad certificate")},
 		{"etcd has recovered from an earlier fatal error", "Running", "Health check failed", diskFullLine + readyLine + infoLine, cluster.Got("")},
 		{"a log without errors", "Running", "", infoLine, cluster.Got("")},
-		{"a long error", "Waiting", strings.Repeat("x", etcdErrorLength-1) + "é", "", cluster.Got(strings.Repeat("x", etcdErrorLength-1))},
+		{"a long error", "Waiting", strings.Repeat("o", 499) + "é", "", cluster.Got(strings.Repeat("o", 499) + "...")},
 		{"the log of a healthy etcd is not read", "", "", diskFullLine, cluster.Fact[string]{}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {

@@ -34,8 +34,8 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/emptypb"
 
+	"github.com/vipctl/vipctl/internal/health/logline"
 	"github.com/vipctl/vipctl/internal/util/pause"
-	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
@@ -321,7 +321,7 @@ func convertServiceInfo(s *machineapi.ServiceInfo) cluster.Service {
 			continue
 		}
 		if state != "Running" {
-			service.Why = text.OneLine(e.GetMsg())
+			service.Why = e.GetMsg()
 		}
 		if e.GetTs() != nil && service.Since.IsZero() {
 			service.Since = e.GetTs().AsTime()
@@ -334,12 +334,12 @@ func convertServiceInfo(s *machineapi.ServiceInfo) cluster.Service {
 // they would otherwise look like a refusal or timeout of the node itself.
 func classifyEtcdError(err error) error {
 	grpcStatus, ok := status.FromError(err)
-	message := text.OneLine(grpcStatus.Message())
+	message := grpcStatus.Message()
 	switch of := strings.Index(message, "etcdserver: "); {
 	case errors.Is(err, context.DeadlineExceeded) || grpcStatus.Code() == codes.DeadlineExceeded:
 		return newMissingError(cluster.Silent, "the etcd request timed out")
 	case ok && of >= 0:
-		return newMissingError(cluster.Failed, message[of:])
+		return newMissingError(cluster.Failed, logline.Redact(message[of:]))
 	case ok && strings.Contains(message, ":"+strconv.Itoa(constants.EtcdClientPort)):
 		return newMissingError(cluster.Absent, "etcd is not running (connection failed)")
 	default:

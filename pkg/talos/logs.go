@@ -27,7 +27,7 @@ const (
 
 // Log returns the end of a log. The name is a service such as kubelet, a control plane container such as
 // kube-apiserver, or cluster.KernelLog. For a container that has restarted, Log returns the log of the
-// previous instance. It takes at most a few seconds, and requires the os:reader role.
+// previous instance. It takes at most a few seconds, and requires the os:reader role. The log is not redacted.
 func (c *Client) Log(ctx context.Context, n cluster.Node, name string) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, tailTimeout)
 	defer cancel()

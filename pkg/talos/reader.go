@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/vipctl/vipctl/internal/health/logline"
 	"github.com/vipctl/vipctl/internal/util/pause"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
@@ -73,7 +74,7 @@ func (c *Client) ReadInTurn(ctx context.Context, route Route, want Facts, rest <
 		select {
 		case a := <-r.results:
 			if r.storeResult(a) {
-				report(r.reading)
+				report(r.redactedReading())
 			}
 		case <-rest:
 			r.startDeferredQueries()
@@ -100,6 +101,13 @@ type queryResult struct {
 	step  Step
 	store func(*cluster.Node)
 	err   error
+}
+
+// redactedReading returns the current reading. Queries store text as the node sent it, so every reading must pass through here.
+func (r *reader) redactedReading() Reading {
+	reading := r.reading
+	reading.Node = logline.RedactNode(reading.Node)
+	return reading
 }
 
 func (r *reader) startQuery(q query) {

@@ -3,6 +3,7 @@ package talos
 import (
 	"context"
 
+	"github.com/vipctl/vipctl/internal/health/logline"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
@@ -18,6 +19,7 @@ func (c *Client) ResampleEtcd(ctx context.Context, n *cluster.Node) {
 	defer func() { _ = conn.Close() }()
 	store, _ := secondEtcdStatusQuery().run(ctx, conn) // store records the error too
 	store(n)
+	n.EtcdLater = logline.RedactNode(cluster.Node{EtcdLater: n.EtcdLater}).EtcdLater
 }
 
 // secondEtcdStatusQuery returns the query for the second sample of an etcd member's status.

@@ -12,23 +12,12 @@ import (
 	"go.yaml.in/yaml/v4"
 	"google.golang.org/protobuf/types/known/emptypb"
 
-	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// maxDetailBytes limits each text of a diagnostic or volume. A list of pending CSRs can have thousands of
-// entries.
-const maxDetailBytes = 400
-
-func shortenDetail(detail string) string { return text.Truncate(text.OneLine(detail), maxDetailBytes) }
-
 // readDiagnostics reads the problems that Talos has detected. It requires Talos 1.8 or later.
 var readDiagnostics = listResources(runtime.NamespaceName, runtime.DiagnosticType, func(r *runtime.Diagnostic) cluster.Diagnostic {
-	diagnostic := cluster.Diagnostic{ID: r.Metadata().ID(), Message: shortenDetail(r.TypedSpec().Message)}
-	for _, detail := range r.TypedSpec().Details {
-		diagnostic.Details = append(diagnostic.Details, shortenDetail(detail))
-	}
-	return diagnostic
+	return cluster.Diagnostic{ID: r.Metadata().ID(), Message: r.TypedSpec().Message, Details: r.TypedSpec().Details}
 })
 
 // readVolumes reads the volumes that are on a block device or have failed. It requires Talos 1.8 or later.
@@ -67,7 +56,7 @@ func decodeVolume(r resource.Resource) (cluster.Volume, error) {
 		err = yaml.Unmarshal(data, &spec)
 	}
 	return cluster.Volume{
-		ID: r.Metadata().ID(), Phase: spec.Phase, Error: shortenDetail(spec.ErrorMessage), Size: spec.Size, Disk: spec.ParentLocation,
+		ID: r.Metadata().ID(), Phase: spec.Phase, Error: spec.ErrorMessage, Size: spec.Size, Disk: spec.ParentLocation,
 	}, err
 }
 

@@ -40,7 +40,7 @@ func TestReadDiagnosticsAndVolumes(t *testing.T) {
 
 		got := readNode(t, newTestClient(t, w, "10.5.0.2"), Direct(cp1), Everything)
 		diagnostics := cluster.Got([]cluster.Diagnostic{
-			{ID: "kubelet-csr", Message: "CSR is not approved", Details: []string{"kubelet API error: tls", csrs[:maxDetailBytes] + "..."}},
+			{ID: "kubelet-csr", Message: "CSR is not approved", Details: []string{"kubelet API error: tls", csrs[:400] + "..."}},
 		})
 		if !reflect.DeepEqual(got.Diagnostics, diagnostics) {
 			t.Errorf("diagnostics = %+v; want %+v", got.Diagnostics, diagnostics)

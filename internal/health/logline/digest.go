@@ -87,19 +87,25 @@ var unspecific = regexp.MustCompile(`connect: |EOF\)$|: timeout$|: failed$`)
 // groupEntries groups the warnings and errors, in the order of their first occurrence.
 func groupEntries(entries []entry, isKernelLog bool) (groups []cluster.LogGroup) {
 	var latest []entry // by group, with the highest severity of the group
-	index := map[string]int{}
+	indexByKey, keyByTemplate := map[string]int{}, map[string]string{}
 	for _, e := range entries {
 		if e.severity < warning || e.message == "" {
 			continue
 		}
-		template := normalize(e.message)
+		kind := ""
 		if isKernelLog && !isFromTalos(e.message) && IsDiskError(e.message) { // keep apart from errors of other devices
-			template += " (disk)"
+			kind = " (disk)"
 		}
-		i, ok := index[template]
+		template := normalize(e.message) + kind
+		key, ok := keyByTemplate[template]
+		if !ok { // a short password could be recovered from a hash of the original message
+			key = hash(normalize(Redact(e.message)) + kind)
+			keyByTemplate[template] = key
+		}
+		i, ok := indexByKey[key]
 		if !ok {
-			i, index[template] = len(groups), len(groups)
-			groups, latest = append(groups, cluster.LogGroup{Key: hash(template)}), append(latest, e)
+			i, indexByKey[key] = len(groups), len(groups)
+			groups, latest = append(groups, cluster.LogGroup{Key: key}), append(latest, e)
 		}
 		e.severity = max(e.severity, latest[i].severity)
 		latest[i] = e
@@ -107,7 +113,7 @@ func groupEntries(entries []entry, isKernelLog bool) (groups []cluster.LogGroup)
 	}
 	for i, e := range latest {
 		g := &groups[i]
-		g.Line, g.Level = sanitize(e.message+describeFields(e.fields)), logLevels[e.severity]
+		g.Line, g.Level = redactLine(Redact(e.message)+describeFields(e.fields)), logLevels[e.severity]
 		if !isKernelLog || (isFromTalos(e.message) && e.severity < fatal) { // a hardware timeout or a failed boot task is primary
 			message := strings.Join(strings.Fields(e.message), " ")
 			g.Secondary = consequences.MatchString(message) || unspecific.MatchString(message)
@@ -152,7 +158,7 @@ func normalize(message string) string {
 	return template.String()
 }
 
-// hash returns a short key for a template, which can contain secrets. It is the 64-bit FNV-1a hash.
+// hash returns a short key for a template. It is the 64-bit FNV-1a hash.
 func hash(template string) string {
 	const offset, prime = 14695981039346656037, 1099511628211
 	sum := uint64(offset)
@@ -165,7 +171,7 @@ func hash(template string) string {
 // headerFields lists the structured fields that are part of the header or the message.
 var headerFields = []string{"level", "ts", "time", "logger", "caller", "component", "msg", "error", "err", "stacktrace"}
 
-// describeFields formats the first short values of a JSON object, as in " (took=2s)". It returns "" if there are none.
+// describeFields formats the first short, public values of a JSON object, as in " (took=2s)". It returns "" if there are none.
 func describeFields(object string) string {
 	decoder := json.NewDecoder(strings.NewReader(object))
 	if _, err := decoder.Token(); err != nil {
@@ -179,7 +185,8 @@ func describeFields(object string) string {
 			break
 		}
 		name, text := fmt.Sprint(key), unquote(string(value))
-		if text != "" && len(text) <= maxFieldLength && !strings.ContainsAny(text, `{["`) && !slices.Contains(headerFields, name) {
+		isShort := text != "" && len(text) <= maxFieldLength && !strings.ContainsAny(text, "{[\"\n")
+		if isShort && !slices.Contains(headerFields, name) && isPublicField(name, text) {
 			fields = append(fields, name+"="+text)
 		}
 	}

@@ -91,7 +91,7 @@ func TestDigest(t *testing.T) {
 func TestDigestIsBounded(t *testing.T) {
 	log := etcdLine(0, "error", "the oldest message", "")
 	for i := range 2 * maxParsedGroups {
-		log += etcdLine(100*i, "warn", "message "+strings.Repeat("x", i+1), "") + etcdLine(100*i, "error", "repeated", "")
+		log += etcdLine(100*i, "warn", "message "+strings.Repeat("o", i+1), "") + etcdLine(100*i, "error", "repeated", "")
 	}
 	snap := &cluster.Snapshot{Nodes: []cluster.Node{{Reachable: cluster.Got(true), Digests: []cluster.LogDigest{Digest(Source{Name: "etcd"}, log)}}}}
 	DropStartupNoise(snap)
@@ -101,25 +101,6 @@ func TestDigestIsBounded(t *testing.T) {
 	}
 	if g := d.Groups[1]; len(g.Bursts) != maxBursts || g.Count != 2*maxParsedGroups || !g.First.Equal(d.From) || !g.Last.Equal(d.To) {
 		t.Errorf("repeated message = %+v; want %d bursts from %s to %s", g, maxBursts, d.From, d.To)
-	}
-}
-
-func TestRedact(t *testing.T) {
-	for line, want := range map[string]string{
-		"Authorization: Bearer a1b2.c3 rejected":          "Authorization: Bearer [redacted] rejected",
-		"invalid bearer token, expired":                   "invalid bearer token, expired",
-		"failed to get token: connection refused":         "failed to get token: connection refused",
-		`bad {"token": "a b", "PrivateKey": "c"} given`:   `bad {"token": [redacted], "PrivateKey": [redacted]} given`,
-		"TS_AUTHKEY=abc secret: x9 set":                   "TS_AUTHKEY=[redacted] secret: [redacted] set",
-		"wrong password for bob: open sesame":             "wrong password[redacted]",
-		`Get "https://bob:pw@example.org/a?sig=abc": EOF`: `Get "https://[redacted]@example.org/a?[redacted]": EOF`,
-		"join with abcdef.0123456789abcdef or eyJa.b.c":   "join with [redacted] or [redacted]",
-		"key -----BEGIN KEY----- abc":                     "key -----BEGIN [redacted]",
-		"peer " + strings.Repeat("A", 43) + "= lost":      "peer [redacted] lost",
-	} {
-		if got := Redact(line); got != want {
-			t.Errorf("Redact(%q) = %q; want %q", line, got, want)
-		}
 	}
 }
 

@@ -46,9 +46,9 @@ func parseKernelLog(log string) (entries []entry) {
 		switch last := len(entries) - 1; {
 		case facility == "kern:":
 			e.severity = kernelSeverity(level, e.message)
-		case last >= 0 && isContinuationLine(entries[last], e.message):
-			if len(entries[last].message) < maxLineLength {
-				entries[last].message += " " + e.message
+		case isContinuationLine(facility, e.message):
+			if last >= 0 && isFromTalos(entries[last].message) {
+				entries[last].appendLine(e.message)
 			}
 			continue
 		default:
@@ -59,12 +59,14 @@ func parseKernelLog(log string) (entries []entry) {
 	return entries
 }
 
-// isContinuationLine reports whether message is a further line of the Talos error in previous.
-func isContinuationLine(previous entry, message string) bool {
-	if previous.severity < warning || !isFromTalos(previous.message) || isFromTalos(message) {
-		return false
+// isContinuationLine reports whether message is a further line of a multi-line message. Talos writes each line as a
+// separate record, and starts only the first with its prefix. Its image puller writes logfmt.
+func isContinuationLine(facility, message string) bool {
+	if strings.IndexAny(message, " \t") == 0 {
+		return true
 	}
-	return strings.HasSuffix(previous.message, ":") || strings.IndexAny(message, " \t") == 0
+	isLogfmt := strings.HasPrefix(message, "level=") || strings.HasPrefix(message, "time=")
+	return facility == "user:" && !isFromTalos(message) && !isLogfmt
 }
 
 func isFromTalos(message string) bool { return strings.HasPrefix(message, talosPrefix) }
@@ -101,7 +103,7 @@ func isProse(message string) bool {
 // closing quotation mark can be missing.
 var controllerError = regexp.MustCompile(`"error": "((?:\\.|[^"\\])*)`)
 
-var unescape = strings.NewReplacer(`\"`, `"`, `\n`, " ", `\t`, " ", `\\`, `\`)
+var unescape = strings.NewReplacer(`\"`, `"`, `\n`, "\n", `\t`, "\t", `\\`, `\`)
 
 // parseUserMessage splits the fields from a message that Talos or another program wrote to the kernel log, and sets its severity.
 func parseUserMessage(e entry) entry {

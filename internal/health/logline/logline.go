@@ -28,12 +28,23 @@ type entry struct {
 	isBare   bool      // the line had no header, like usage text and stack traces
 }
 
+// appendLine adds a continuation line to a message that can be shown. Redact decides which lines to keep.
+func (e *entry) appendLine(line string) {
+	if e.severity >= plain && e.message != "" && len(e.message) < maxTextLength {
+		e.message += "\n" + line
+	}
+}
+
 // ExitReason returns the log line that explains why a program exited, or "" if there is none. isFatal is true
 // if the line itself is a fatal error. The log can be from a container or a Talos service. Call ExitReason
 // only for a program that has exited, because a running program always logs some errors.
 func ExitReason(log string) (line string, isFatal bool) {
-	var best entry
-	for _, e := range parseProgramLog(log) {
+	reason := findExitReason(parseProgramLog(log))
+	return redactLine(reason.message), reason.severity == fatal
+}
+
+func findExitReason(entries []entry) (best entry) {
+	for _, e := range entries {
 		switch {
 		case e.message == EtcdReady: // earlier errors did not cause the exit
 			best = entry{}
@@ -43,7 +54,7 @@ func ExitReason(log string) (line string, isFatal bool) {
 			best = e
 		}
 	}
-	return sanitize(best.message), best.severity == fatal
+	return best
 }
 
 // consequences matches secondary errors, which result from an unreachable dependency or from the exit itself.

@@ -11,7 +11,7 @@ import (
 
 // Patterns for log headers, and for messages that are fatal regardless of their level.
 var (
-	runtimeHeader = regexp.MustCompile(`^(\S+Z) std(?:out|err) [FP] `)
+	runtimeHeader = regexp.MustCompile(`^(\S+Z) std(?:out|err) ([FP]) `)
 	klogHeader    = regexp.MustCompile(`^([IWEF])\d{4} [\d:.]+ +\d+ \S+\] `)
 	etcd34Header  = regexp.MustCompile(`^\d{4}-\d\d-\d\d [\d:.]+ ([A-Z]) \| `)
 	goLogHeader   = regexp.MustCompile(`^\d{4}/\d\d/\d\d [\d:.]+ (\S+\.go:\d+: )?`)
@@ -22,11 +22,23 @@ var (
 	field         = regexp.MustCompile(`\b(time|level|msg|error|err)=("(?:\\.|[^"\\])*"|\S+)`)
 )
 
-// parseProgramLog parses the log of a service or container. It omits usage text and stack traces.
+// usagePrefix starts the help text that a program prints after it has rejected its arguments.
+const usagePrefix = "Usage:"
+
+// parseProgramLog parses the log of a service or container. It omits usage text and stack traces, and joins the lines
+// of a multi-line message.
 func parseProgramLog(log string) (entries []entry) {
-	isHelp := false
+	isHelp, isSplit := false, false
 	var previous time.Time
 	for line := range strings.Lines(log) {
+		content, isRemainder := line, isSplit
+		isSplit = false
+		if m := runtimeHeader.FindStringSubmatch(line); m != nil {
+			content, isSplit = line[len(m[0]):], m[2] == "P" // the container runtime splits lines at 16 KiB
+		}
+		if isRemainder {
+			continue
+		}
 		e := parse(line)
 		if e.isBare && e.at.IsZero() {
 			e.at = previous
@@ -37,7 +49,7 @@ func parseProgramLog(log string) (entries []entry) {
 			isHelp = false
 		case isHelp:
 			continue
-		case strings.HasPrefix(e.message, "Usage:"): // the previous line has the error
+		case strings.HasPrefix(e.message, usagePrefix): // the previous line has the error
 			isHelp, e.message = true, ""
 			if len(entries) > 0 {
 				entries[len(entries)-1].severity = fatal
@@ -46,10 +58,23 @@ func parseProgramLog(log string) (entries []entry) {
 			isHelp = true
 		case strings.HasPrefix(e.message, "goroutine "): // a stack trace
 			isHelp, e.message = true, ""
+		case e.severity < fatal && len(entries) > 0 && continuesMessage(entries[len(entries)-1].message, content):
+			entries[len(entries)-1].appendLine(strings.TrimRight(content, "\r\n"))
+			continue
 		}
 		entries = append(entries, e)
 	}
 	return entries
+}
+
+// continuesMessage reports whether a line without a header belongs to the previous message. Indented lines and single
+// words are parts of a document, such as YAML, a PEM block or a list of environment variables.
+func continuesMessage(previous, line string) bool {
+	line = strings.TrimRight(line, " \r\n")
+	if line == "" {
+		return false
+	}
+	return strings.HasSuffix(previous, ":") || strings.IndexAny(line, " \t") == 0 || !strings.Contains(line, " ")
 }
 
 // parse splits a log line into its severity, time and message.

@@ -1,35 +1,162 @@
 package logline
 
 import (
+	"regexp"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/vipctl/vipctl/internal/util/text"
 )
 
-// maxLineLength is the length in bytes at which a line is truncated.
-const maxLineLength = 500
+const (
+	// maxLineLength is the length in bytes at which a log line is truncated.
+	maxLineLength = 500
+	// maxTextLength limits any other text, in bytes. An image pull error can have over 1,000, and ends with its cause.
+	maxTextLength = 4000
 
-const redacted = "[redacted]"
+	redacted = "[redacted]"
+	// lastLogPrefix introduces the end of a service's log, which Talos 1.12 and later quotes in the service's events.
+	lastLogPrefix = ` (last log "`
+	lastLogSuffix = `")`
+)
 
-// secrets matches the secrets in a line. The group "keep" is the text before the secret.
-var secrets = text.LazyRegexp(strings.Join([]string{
-	`(?P<keep>BEGIN |(?i:passw|passphrase)[A-Za-z]*).+`, // the end of these values is unknown
-	`(?P<keep>(?i:bearer|basic) )[\w.~+/=-]*[\dA-Z][\w.~+/=-]*`,
-	`(?P<keep>(?i:token|secret|[a-z_-]key)(?:=|\\?": ?))(?:\\?"[^"]*"?|\S+)`,
-	`(?P<keep>(?i:token|secret|[a-z_-]key): ?)\S*[\dA-Z]\S*`, // a lowercase word continues an error message
-	`(?P<keep>://)[^/\s]*(?P<at>@)`,
-	`(?P<keep>/[^\s"?]*\?)[^\s"]+`,     // a URL query
-	`\beyJ[\w.-]+`,                     // a JSON web token
-	`\b[a-z\d]{6}\.[a-z\d]{16}\b`,      // a Talos or Kubernetes join token
-	`[A-Za-z\d+/]{42,}=+[A-Za-z\d+/]*`, // a base64 key
-}, "|"))
-
-// Redact replaces the passwords, tokens, keys, URL credentials and URL queries in a single line.
-func Redact(line string) string {
-	return secrets().ReplaceAllString(line, "${keep}"+redacted+"${at}")
+// Redact reduces text from a node to one printable line, without the parts that can hold a secret: payloads, URL
+// credentials and queries, the values of named fields, and random-looking words. The text must still have its line
+// breaks. Redact cannot recognize a secret that looks like an ordinary word and has no name next to it.
+func Redact(message string) string {
+	if message == "" {
+		return ""
+	}
+	parts := strings.SplitN(stripColors(message), lastLogPrefix, 3) // vipctl can append a second log to that of Talos
+	line := redactMessage(parts[0])
+	for _, part := range parts[1:] {
+		log, isClosed := strings.CutSuffix(strings.TrimSpace(part), lastLogSuffix)
+		line += lastLogPrefix + redactMessage(reduceLastLog(log))
+		if isClosed {
+			line += lastLogSuffix
+		}
+	}
+	return text.Truncate(line, maxTextLength)
 }
 
-// sanitize makes a message safe to display and store.
-func sanitize(message string) string {
-	return text.Truncate(text.Printable(Redact(text.OneLine(message))), maxLineLength)
+// redactLine is Redact for a log line, which has a lower length limit.
+func redactLine(message string) string { return text.Truncate(Redact(message), maxLineLength) }
+
+func redactMessage(message string) string {
+	line := dropStructures(dropContinuationLines(message))
+	line = text.Printable(text.Truncate(text.OneLine(line), 2*maxTextLength))
+	line = redactURLs(line)
+	mentionsCredential := credentialMention().MatchString(line) // the next steps can remove the mention
+	line = dropUnboundedValue(line)
+	line = redactArguments(line)
+	line = redactNamedValues(line)
+	if mentionsCredential {
+		line = redactNearCredentials(line)
+	}
+	return redactRandomWords(line)
+}
+
+// reduceLastLog returns the line that explains an exit, from the escaped log lines in a service event.
+func reduceLastLog(escaped string) string {
+	log := unescape.Replace(escaped)
+	entries := parseProgramLog(log)
+	if len(entries) == 1 && entries[0].isBare && entries[0].message != "" {
+		return log
+	}
+	if reason := findExitReason(entries); reason.message != "" {
+		return reason.message
+	}
+	if strings.Contains(log, usagePrefix) { // shows that the program rejected its arguments
+		return usagePrefix
+	}
+	last := ""
+	for _, e := range entries {
+		if e.severity >= plain && e.message != "" {
+			last = e.message
+		}
+	}
+	return last
+}
+
+var (
+	lineBreak = text.LazyRegexp(`\r?\n|\\+n`)
+	// errorIntroduction matches a line whose error is on the next line. klog starts a multi-line value with "=<".
+	errorIntroduction = text.LazyRegexp(`((occurred|errors?|failed):|err=<)\s*$`)
+	// errorListItem matches a line of a list of Go errors. The kernel log has a space in place of the tab.
+	errorListItem = text.LazyRegexp(`^(\t|\\+t| )\S`)
+)
+
+// dropContinuationLines keeps the first line of a message, and the following lines for as long as they are errors.
+// Other lines are documents, command output or stack traces.
+func dropContinuationLines(message string) string {
+	if !strings.ContainsAny(message, "\n\\") {
+		return message
+	}
+	const maxLines = 10
+	lines := lineBreak().Split(strings.TrimSpace(message), maxLines+1)
+	isList := strings.Contains(lines[0], "occurred:")
+	end := 1
+	for ; end < min(len(lines), maxLines); end++ {
+		isItem := (isList || strings.HasSuffix(lines[end-1], ":")) && errorListItem().MatchString(lines[end])
+		if !isItem && !errorIntroduction().MatchString(lines[end-1]) {
+			break
+		}
+	}
+	return strings.Join(lines[:end], " ")
+}
+
+// dropStructures drops everything from the first brace to the last, which covers Go structs, protobuf messages and JSON.
+// It does not match pairs of braces, because Go prints the strings in a struct without quotes.
+func dropStructures(line string) string {
+	first, last := strings.IndexAny(line, "{}"), strings.LastIndex(line, "}")
+	if first < 0 || (last == first+1 && strings.Count(line, "{") == 1) {
+		return line
+	}
+	before, after := line[:first], line[last+1:]
+	if line[first] == '}' { // the start of the structure was cut off
+		before = ""
+	}
+	if strings.Count(line, "{") > strings.Count(line, "}") || strings.Contains(after, "{") { // the end was cut off
+		after = ""
+	}
+	return before + "{" + redacted + "}" + after
+}
+
+// unboundedValue matches the text before a value whose end is unknown: a password, the configuration that Talos echoes, a
+// PEM block, a Go map, or an HTML or XML document. The last character of a match is the first one to drop.
+var unboundedValue = text.LazyRegexp(`(?i:passw(or)?ds?|passphrase)([=: ]+.|[^\pL/-])|unknown keys found( during decoding)?:? ?.|` +
+	`-BEGIN .|\bmap\[|<(\?xml.|!(?i:doctype).|html.|\w+><)`)
+
+// dropUnboundedValue drops the rest of a line from the first value whose end is unknown.
+func dropUnboundedValue(line string) string {
+	const harmless = "/etc/passwd"
+	match := unboundedValue().FindStringIndex(strings.ReplaceAll(line, harmless, strings.Repeat("_", len(harmless))))
+	if match == nil {
+		return line
+	}
+	_, size := utf8.DecodeLastRuneInString(line[:match[1]])
+	start := match[1] - size
+	if strings.Trim(line[start:], `\"':.) `) == "" {
+		return line
+	}
+	return line[:start] + redacted
+}
+
+// urlSecrets matches the parts of a URL that can be secret. The groups are the text to keep before and after.
+var urlSecrets = []func() *regexp.Regexp{
+	// A password can contain any character, so the userinfo extends to the last "@". An image digest is not a host.
+	text.LazyRegexp(`(://)(?:[^\s/:"]*:[^\d"/][^"]*|\S*)(@(?:[^s]|s[^h]|sh[^a]|sha\D))`),
+	text.LazyRegexp(`(^|[\s"'=(])[\w.-]+:[^\s/]\S*(@(?:[^s]|s[^h]|sh[^a]|sha\D))`), // userinfo without a scheme
+	text.LazyRegexp(`(://)[\w.-]+:[^\d\s/"\\][^\s"]*()`),                           // userinfo that was cut off
+	text.LazyRegexp(`(/[^\s"?#]*[?#])[^\s"]*[^\s"\\:]()`),                          // a query or fragment
+}
+
+func redactURLs(line string) string {
+	if !strings.ContainsAny(line, "/@") {
+		return line
+	}
+	for _, pattern := range urlSecrets {
+		line = pattern().ReplaceAllString(line, "${1}"+redacted+"${2}")
+	}
+	return line
 }

@@ -35,19 +35,21 @@ func (n *Node) SystemStat(context.Context, *emptypb.Empty) (*machineapi.SystemSt
 	}}}, nil
 }
 
-// ServiceList returns etcd, a running service without a health check, and a service that is still preparing.
+// ServiceList returns etcd, a running service without a health check, a service that is still preparing, and the
+// services from AddUnhealthyService.
 func (n *Node) ServiceList(context.Context, *emptypb.Empty) (*machineapi.ServiceListResponse, error) {
 	n.mu.Lock()
 	etcd := &machineapi.ServiceInfo{Id: "etcd", State: cmp.Or(n.etcdState, "Running"), Health: &machineapi.ServiceHealth{Healthy: n.etcdState == ""}}
 	if n.etcdState != "" {
 		etcd.Events = &machineapi.ServiceEvents{Events: []*machineapi.ServiceEvent{{Msg: "Starting service", State: "Starting"}, {Msg: n.etcdEvent, State: n.etcdState}}}
 	}
-	n.mu.Unlock()
-	return &machineapi.ServiceListResponse{Messages: []*machineapi.ServiceList{{Services: []*machineapi.ServiceInfo{
+	defer n.mu.Unlock()
+	services := []*machineapi.ServiceInfo{
 		etcd,
 		{Id: "machined", State: "Running", Health: &machineapi.ServiceHealth{Unknown: true}},
 		{Id: "udevd", State: "Preparing"},
-	}}}}, nil
+	}
+	return &machineapi.ServiceListResponse{Messages: []*machineapi.ServiceList{{Services: append(services, n.services...)}}}, nil
 }
 
 // EtcdMemberList returns the members from SetMembers. It rejects a request without QueryLocal.

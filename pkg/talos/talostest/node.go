@@ -49,6 +49,7 @@ type Node struct {
 	blank     bool
 	etcdState string // the state of the etcd service if it is unhealthy
 	etcdEvent string // the message of the etcd service's last event
+	services  []*machineapi.ServiceInfo
 	sockets   []*machineapi.ConnectRecord
 	mounts    []*machineapi.MountStat
 	memory    *machineapi.MemInfo
@@ -177,6 +178,15 @@ func (n *Node) SetEtcdStatus(status *machineapi.EtcdMemberStatus) {
 // SetEtcdUnhealthy marks the etcd service as unhealthy, with the given state and last event message.
 func (n *Node) SetEtcdUnhealthy(state, event string) {
 	n.withLock(func() { n.etcdState, n.etcdEvent = state, event })
+}
+
+// AddUnhealthyService adds a service with the given state and last event message.
+func (n *Node) AddUnhealthyService(id, state, event string) {
+	service := &machineapi.ServiceInfo{
+		Id: id, State: state, Health: &machineapi.ServiceHealth{LastMessage: event},
+		Events: &machineapi.ServiceEvents{Events: []*machineapi.ServiceEvent{{Msg: event, State: state}}},
+	}
+	n.withLock(func() { n.services = append(n.services, service) })
 }
 
 // SetSockets sets the TCP connections of the node.

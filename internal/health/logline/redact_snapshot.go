@@ -1,0 +1,110 @@
+package logline
+
+import (
+	"maps"
+	"net/url"
+	"reflect"
+	"slices"
+	"strings"
+
+	"github.com/vipctl/vipctl/internal/health/etcdflags"
+	"github.com/vipctl/vipctl/internal/util/text"
+	"github.com/vipctl/vipctl/pkg/cluster"
+)
+
+// maxDetailLength limits each text of a diagnostic or volume, in bytes. A list of pending CSRs can have thousands of entries.
+const maxDetailLength = 400
+
+// RedactSnapshot redacts a snapshot that was read from a file, because older releases redacted less.
+func RedactSnapshot(snap *cluster.Snapshot) {
+	for s := snap; s != nil; s = s.Earlier {
+		for i, n := range s.Nodes {
+			s.Nodes[i] = RedactNode(n)
+		}
+		for _, v := range s.VIPs {
+			for i, move := range v.History {
+				v.History[i].Reason = Redact(move.Reason)
+			}
+		}
+	}
+}
+
+// RedactNode returns a copy of a node in which all free-form text is redacted. It keeps names, addresses and IDs. It does
+// not write to the slices and maps of n, which earlier readings share.
+func RedactNode(n cluster.Node) cluster.Node {
+	redactFactErrors(&n)
+	n.AgentTrouble = Redact(n.AgentTrouble)
+	n.EtcdError.Value = redactLine(n.EtcdError.Value)
+	n.Endpoint.Value = stripURL(n.Endpoint.Value)
+	n.EtcdConfig.Value.ExtraArgs = redactEtcdArgs(n.EtcdConfig.Value.ExtraArgs)
+	n.Stage.Value.Unmet = mapStrings(n.Stage.Value.Unmet, Redact)
+	n.Etcd.Value.Errors = mapStrings(n.Etcd.Value.Errors, Redact)
+	n.EtcdLater.Value.Errors = mapStrings(n.EtcdLater.Value.Errors, Redact)
+	n.Services.Value = editCopy(n.Services.Value, func(s *cluster.Service) { s.Why = Redact(s.Why) })
+	n.Volumes.Value = editCopy(n.Volumes.Value, func(v *cluster.Volume) { v.Error = redactDetail(v.Error) })
+	n.Logs = editCopy(n.Logs, func(l *cluster.LogLine) { l.Line = redactLine(l.Line) })
+	n.Past.Value = editCopy(n.Past.Value, func(e *cluster.Event) { e.Of, e.Why = redactLine(e.Of), redactLine(e.Why) })
+	n.Members.Value = editCopy(n.Members.Value, func(m *cluster.Member) {
+		m.PeerURLs, m.ClientURLs = mapStrings(m.PeerURLs, stripURL), mapStrings(m.ClientURLs, stripURL)
+	})
+	n.Diagnostics.Value = editCopy(n.Diagnostics.Value, func(d *cluster.Diagnostic) {
+		d.Message, d.Details = redactDetail(d.Message), mapStrings(d.Details, redactDetail)
+	})
+	n.Digests = editCopy(n.Digests, func(d *cluster.LogDigest) {
+		d.Error = Redact(d.Error)
+		d.Groups = editCopy(d.Groups, func(g *cluster.LogGroup) { g.Line = redactLine(g.Line) })
+	})
+	return n
+}
+
+func redactDetail(detail string) string { return text.Truncate(Redact(detail), maxDetailLength) }
+
+// redactFactErrors redacts the Detail of each cluster.Fact of a node, which can quote an error from the node.
+func redactFactErrors(n *cluster.Node) {
+	node := reflect.ValueOf(n).Elem()
+	for i := range node.NumField() {
+		if field := node.Field(i); strings.HasPrefix(field.Type().Name(), "Fact[") {
+			detail := field.FieldByName("Detail")
+			detail.SetString(Redact(detail.String()))
+		}
+	}
+}
+
+// redactEtcdArgs redacts the values of credential flags, and of unknown flags, which can be misspelled credential flags.
+func redactEtcdArgs(args map[string]string) map[string]string {
+	args = maps.Clone(args)
+	for name, value := range args {
+		isOrdinaryFlag := etcdflags.IsKnown(name) && !credentialName().MatchString(name)
+		args[name] = redacted
+		if isOrdinaryFlag || value == "" || isPublicField(name, value) {
+			args[name] = Redact(value)
+		}
+	}
+	return args
+}
+
+// stripURL removes the userinfo and query from a URL that must remain valid.
+func stripURL(address string) string {
+	u, err := url.Parse(address)
+	if err != nil {
+		return redactURLs(address)
+	}
+	if u.User == nil && u.RawQuery == "" {
+		return address
+	}
+	u.User, u.RawQuery = nil, ""
+	return u.String()
+}
+
+// editCopy returns a copy of list in which edit has changed each element.
+func editCopy[T any](list []T, edit func(*T)) []T {
+	list = slices.Clone(list)
+	for i := range list {
+		edit(&list[i])
+	}
+	return list
+}
+
+func mapStrings(list []string, convert func(string) string) []string {
+	return editCopy(list, func(s *string) { *s = convert(*s) })
+}
