@@ -21,15 +21,6 @@ const (
 	olderAgentID = "kube-system/vipctl-agent-x8k2p:vipctl-agent"
 )
 
-func failRequest(method string, err error) func(context.Context, string) error {
-	return func(_ context.Context, request string) error {
-		if request == method {
-			return err
-		}
-		return nil
-	}
-}
-
 func TestReadDetectsRunningAgent(t *testing.T) {
 	for _, tt := range []struct {
 		name string
@@ -37,19 +28,43 @@ func TestReadDetectsRunningAgent(t *testing.T) {
 		hook func(context.Context, string) error
 		want cluster.Fact[bool]
 	}{
-		{"the agent is running", []string{"kube-system/vipctl-agent-x8k2p", agentID}, nil, cluster.Got(true)},
-		{"the agent is running on an older Talos release", []string{olderAgentID}, nil, cluster.Got(true)},
-		{"only the agent's sandbox and similarly named pods exist", []string{"kube-system/vipctl-agent-x8k2p", "default/vipctl-agent:web:01", "vipctl/vipctl-agent-check:vipctl-agent-check:01"}, nil, cluster.Got(false)},
-		{"no containers are running", nil, nil, cluster.Got(false)},
-		{"permission denied", []string{agentID}, failRequest("Containers", status.Error(codes.PermissionDenied, "not authorized")), cluster.Fact[bool]{Reason: cluster.Unauthorized, Detail: "not authorized"}},
-		{"Talos does not implement the call", nil, failRequest("Containers", status.Error(codes.Unimplemented, "unknown method Containers")),
-			cluster.Fact[bool]{Reason: cluster.Unsupported, Detail: "not supported by this Talos version"}},
-		{"the container runtime hangs", []string{agentID}, func(ctx context.Context, request string) error {
-			if request == "Containers" {
-				return talostest.Hang(ctx, request)
-			}
-			return nil
-		}, cluster.Fact[bool]{Reason: cluster.Silent, Detail: "the request to list containers timed out"}},
+		{
+			name: "the agent is running",
+			pods: []string{"kube-system/vipctl-agent-x8k2p", agentID},
+			want: cluster.Got(true),
+		},
+		{
+			name: "the agent is running on an older Talos release",
+			pods: []string{olderAgentID},
+			want: cluster.Got(true),
+		},
+		{
+			name: "only the agent's sandbox and similarly named pods exist",
+			pods: []string{
+				"kube-system/vipctl-agent-x8k2p",
+				"default/vipctl-agent:web:01",
+				"vipctl/vipctl-agent-check:vipctl-agent-check:01",
+			},
+			want: cluster.Got(false),
+		},
+		{name: "no containers are running", want: cluster.Got(false)},
+		{
+			name: "permission denied",
+			pods: []string{agentID},
+			hook: failRequest("Containers", status.Error(codes.PermissionDenied, "not authorized")),
+			want: cluster.Fact[bool]{Reason: cluster.Unauthorized, Detail: "not authorized"},
+		},
+		{
+			name: "Talos does not implement the call",
+			hook: failRequest("Containers", status.Error(codes.Unimplemented, "unknown method Containers")),
+			want: cluster.Fact[bool]{Reason: cluster.Unsupported, Detail: "not supported by this Talos version"},
+		},
+		{
+			name: "the container runtime hangs",
+			pods: []string{agentID},
+			hook: hangRequest("Containers"),
+			want: cluster.Fact[bool]{Reason: cluster.Silent, Detail: "the request to list containers timed out"},
+		},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			runWithNetwork(t, func(t *testing.T, w *talostest.Network) {

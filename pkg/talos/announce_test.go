@@ -41,18 +41,22 @@ func TestFilterAcceptsGratuitousARP(t *testing.T) {
 	ip := arpRequest(hw, "10.5.0.50", "10.5.0.50")
 	ip[13] = 0
 	for _, tt := range []struct {
-		name       string
-		frame      []byte
-		isAccepted bool
+		name         string
+		frame        []byte
+		wantAccepted bool
 	}{
-		{"gratuitous ARP for the VIP", arpRequest(hw, "10.5.0.50", "10.5.0.50"), true},
-		{"gratuitous ARP for another address", arpRequest(hw, "10.5.0.51", "10.5.0.51"), false},
-		{"ARP request for the VIP", arpRequest(hw, "10.5.0.2", "10.5.0.50"), false},
-		{"ARP request from the VIP", arpRequest(hw, "10.5.0.50", "10.5.0.2"), false},
-		{"an IP packet", ip, false},
+		{name: "gratuitous ARP for the VIP", frame: arpRequest(hw, "10.5.0.50", "10.5.0.50"), wantAccepted: true},
+		{
+			name:         "gratuitous ARP for another address",
+			frame:        arpRequest(hw, "10.5.0.51", "10.5.0.51"),
+			wantAccepted: false,
+		},
+		{name: "ARP request for the VIP", frame: arpRequest(hw, "10.5.0.2", "10.5.0.50"), wantAccepted: false},
+		{name: "ARP request from the VIP", frame: arpRequest(hw, "10.5.0.50", "10.5.0.2"), wantAccepted: false},
+		{name: "an IP packet", frame: ip, wantAccepted: false},
 	} {
-		if n, err := vm.Run(tt.frame); err != nil || (n == arpFrame) != tt.isAccepted {
-			t.Errorf("%s: the filter keeps %d bytes, %v; want accepted: %v", tt.name, n, err, tt.isAccepted)
+		if n, err := vm.Run(tt.frame); err != nil || (n == arpFrame) != tt.wantAccepted {
+			t.Errorf("%s: the filter keeps %d bytes, %v; want accepted: %v", tt.name, n, err, tt.wantAccepted)
 		}
 	}
 }
@@ -60,7 +64,9 @@ func TestFilterAcceptsGratuitousARP(t *testing.T) {
 func TestAnnouncements(t *testing.T) {
 	vip, hw := netip.MustParseAddr("10.5.0.50"), net.HardwareAddr{2, 0, 0, 0, 0, 3}
 	at := cluster.Node{Name: "cp-1", Addr: cp1, Addresses: cluster.Got([]cluster.Address{
-		{Prefix: netip.MustParsePrefix("10.5.0.50/32"), Link: "lo"}, {Prefix: netip.MustParsePrefix("10.0.0.2/8"), Link: "eth1"}, {Prefix: netip.MustParsePrefix("10.5.0.2/24"), Link: "bond0"},
+		{Prefix: netip.MustParsePrefix("10.5.0.50/32"), Link: "lo"},
+		{Prefix: netip.MustParsePrefix("10.0.0.2/8"), Link: "eth1"},
+		{Prefix: netip.MustParsePrefix("10.5.0.2/24"), Link: "bond0"},
 	})}
 	runWithNetwork(t, func(t *testing.T, w *talostest.Network) {
 		n := w.StartNode("cp-1", "10.5.0.2")
@@ -77,12 +83,7 @@ func TestAnnouncements(t *testing.T) {
 		if !slices.Equal(senders, []string{"", hw.String(), hw.String()}) {
 			t.Errorf("Announcements reported %v, %v; want an empty address when the capture starts, then %s twice", senders, err, hw)
 		}
-		n.SetResponseHook(func(_ context.Context, request string) error {
-			if request == "PacketCapture" {
-				return status.Error(codes.PermissionDenied, "not authorized")
-			}
-			return nil
-		})
+		n.SetResponseHook(failRequest("PacketCapture", status.Error(codes.PermissionDenied, "not authorized")))
 		err = newTestClient(t, w, "10.5.0.2").Announcements(t.Context(), at, vip, nil)
 		if missing, ok := errors.AsType[*cluster.MissingError](err); !ok || missing.Reason != cluster.Unauthorized {
 			t.Errorf("Announcements with the os:reader role: %v; want Unauthorized", err)
@@ -119,7 +120,8 @@ func TestLeadersReportsEachNewLeader(t *testing.T) {
 			return nil
 		})
 		var leaders []string
-		err := newTestClient(t, w, "10.5.0.2").Leaders(t.Context(), cluster.Node{Name: "cp-1", Addr: cp1}, func(member string) { leaders = append(leaders, member) })
+		record := func(member string) { leaders = append(leaders, member) }
+		err := newTestClient(t, w, "10.5.0.2").Leaders(t.Context(), cluster.Node{Name: "cp-1", Addr: cp1}, record)
 		if want := []string{"0000000000000001", "0000000000000002"}; !slices.Equal(leaders, want) || err == nil {
 			t.Errorf("Leaders = %v, %v; want %v and an error", leaders, err, want)
 		}

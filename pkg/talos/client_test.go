@@ -31,10 +31,18 @@ func newFailingDialer(err error) func(context.Context) (net.Conn, error) {
 
 // newTLSHandler returns a connection handler that completes a TLS handshake with a certificate from the CA,
 // and then calls handle.
-func newTLSHandler(t *testing.T, ca *x509.PEMEncodedCertificateAndKey, validity time.Duration, auth tls.ClientAuthType, handle func(net.Conn), addrs ...string) func(net.Conn) {
+func newTLSHandler(
+	t *testing.T, ca *x509.PEMEncodedCertificateAndKey, validity time.Duration, auth tls.ClientAuthType,
+	handle func(net.Conn), addrs ...string,
+) func(net.Conn) {
 	pair := talostest.IssueCertificate(t, ca, validity, stdx509.ExtKeyUsageServerAuth, addrs...)
 	return func(c net.Conn) {
-		s := tls.Server(c, &tls.Config{Certificates: []tls.Certificate{*pair.Certificate}, ClientAuth: auth, ClientCAs: stdx509.NewCertPool(), NextProtos: []string{"h2"}})
+		s := tls.Server(c, &tls.Config{
+			Certificates: []tls.Certificate{*pair.Certificate},
+			ClientAuth:   auth,
+			ClientCAs:    stdx509.NewCertPool(),
+			NextProtos:   []string{"h2"},
+		})
 		if s.Handshake() == nil {
 			handle(s)
 		} else { // keep the connection open for the client's write; see TestRejectedCertificateIsReported
@@ -48,62 +56,151 @@ func TestConnectionErrorReasons(t *testing.T) {
 	const at = "10.5.0.2:50000"
 	var messages strings.Builder
 	for _, tt := range []struct {
-		name    string
-		arrange func(*testing.T, *talostest.Network)
-		want    cluster.Reason
-		after   time.Duration
+		name      string
+		arrange   func(*testing.T, *talostest.Network)
+		want      cluster.Reason
+		wantAfter time.Duration
 	}{
-		{"the port is closed", func(*testing.T, *talostest.Network) {}, cluster.Refused, 0},
-		{"the node is powered off", func(_ *testing.T, w *talostest.Network) {
-			w.SetDialer(at, newFailingDialer(talostest.NewDialError(syscall.EHOSTUNREACH)))
-		}, cluster.NoConnection, 0},
-		{"the network is unreachable", func(_ *testing.T, w *talostest.Network) {
-			w.SetDialer(at, newFailingDialer(talostest.NewDialError(syscall.ENETUNREACH)))
-		}, cluster.NoConnection, 0},
-		{"the hostname does not resolve", func(_ *testing.T, w *talostest.Network) {
-			w.SetDialer(at, newFailingDialer(&net.DNSError{Err: "no such host", Name: "cp-1"}))
-		}, cluster.NoConnection, 0},
-		{"the DNS server refuses the connection", func(_ *testing.T, w *talostest.Network) {
-			w.SetDialer(at, newFailingDialer(&net.DNSError{Err: "read udp 127.0.0.1:4711->127.0.0.1:53: read: connection refused", Name: "cp-1", Server: "127.0.0.1:53"}))
-		}, cluster.NoConnection, 0},
-		{"the DNS query times out", func(_ *testing.T, w *talostest.Network) {
-			w.SetDialer(at, newFailingDialer(&net.DNSError{Err: "read udp 127.0.0.1:4711->127.0.0.1:53: i/o timeout", Name: "cp-1", Server: "127.0.0.1:53"}))
-		}, cluster.NoConnection, 0},
-		{"the DNS server fails", func(_ *testing.T, w *talostest.Network) {
-			w.SetDialer(at, newFailingDialer(&net.DNSError{Err: "server misbehaving", Name: "cp-1"}))
-		}, cluster.NoConnection, 0},
-		{"the DNS server is unreachable", func(_ *testing.T, w *talostest.Network) {
-			unresponsive := &net.Resolver{PreferGo: true, Dial: func(ctx context.Context, _, _ string) (net.Conn, error) { return talostest.DialBlackhole(ctx) }}
-			w.SetDialer(at, func(ctx context.Context) (net.Conn, error) {
-				return (&net.Dialer{Resolver: unresponsive}).DialContext(ctx, "tcp", "cp-1.example:50000")
-			})
-		}, cluster.NoConnection, 2500 * time.Millisecond},
-		{"a firewall drops everything", func(_ *testing.T, w *talostest.Network) { w.SetDialer(at, talostest.DialBlackhole) }, cluster.NoConnection, 2500 * time.Millisecond},
-		{"the node hangs before the TLS handshake", func(_ *testing.T, w *talostest.Network) { w.ServeTCP(at, discard) }, cluster.Silent, 2500 * time.Millisecond},
-		{"SSH", func(_ *testing.T, w *talostest.Network) {
-			w.ServeTCP(at, func(c net.Conn) { _, _ = io.WriteString(c, "SSH-2.0-OpenSSH_9.9\r\n"); discard(c) })
-		}, cluster.Failed, 0},
-		{"a web server", func(t *testing.T, w *talostest.Network) {
-			w.ServeTCP(at, newTLSHandler(t, w.CA, time.Hour, tls.NoClientCert, func(c net.Conn) { _, _ = io.WriteString(c, "HTTP/1.1 400 Bad Request\r\n\r\n"); discard(c) }, "10.5.0.2"))
-		}, cluster.Failed, 0},
-		{"another cluster's node", func(t *testing.T, w *talostest.Network) {
-			w.ServeTCP(at, newTLSHandler(t, talostest.NewCA(t), time.Hour, tls.RequireAnyClientCert, discard, "10.5.0.2"))
-		}, cluster.WrongCertificate, 0},
-		{"a certificate that has expired", func(t *testing.T, w *talostest.Network) {
-			w.ServeTCP(at, newTLSHandler(t, w.CA, -time.Hour, tls.RequireAnyClientCert, discard, "10.5.0.2"))
-		}, cluster.Expired, 0},
-		{"another node's certificate", func(t *testing.T, w *talostest.Network) {
-			w.ServeTCP(at, newTLSHandler(t, w.CA, time.Hour, tls.RequireAnyClientCert, discard, "10.5.0.9"))
-		}, cluster.WrongName, 0},
-		{"a certificate without SANs", func(t *testing.T, w *talostest.Network) {
-			w.ServeTCP(at, newTLSHandler(t, w.CA, time.Hour, tls.RequireAnyClientCert, discard))
-		}, cluster.WrongName, 0},
-		{"the node does not trust the client's CA", func(t *testing.T, w *talostest.Network) {
-			w.ServeTCP(at, newTLSHandler(t, w.CA, time.Hour, tls.RequireAndVerifyClientCert, discard, "10.5.0.2"))
-		}, cluster.WrongCertificate, 0},
-		{"maintenance mode", func(t *testing.T, w *talostest.Network) {
-			w.ServeTCP(at, newTLSHandler(t, talostest.NewCA(t), time.Hour, tls.NoClientCert, discard, "10.5.0.2"))
-		}, cluster.Maintenance, 0},
+		{name: "the port is closed", arrange: func(*testing.T, *talostest.Network) {}, want: cluster.Refused},
+		{
+			name: "the node is powered off",
+			arrange: func(_ *testing.T, w *talostest.Network) {
+				w.SetDialer(at, newFailingDialer(talostest.NewDialError(syscall.EHOSTUNREACH)))
+			},
+			want: cluster.NoConnection,
+		},
+		{
+			name: "the network is unreachable",
+			arrange: func(_ *testing.T, w *talostest.Network) {
+				w.SetDialer(at, newFailingDialer(talostest.NewDialError(syscall.ENETUNREACH)))
+			},
+			want: cluster.NoConnection,
+		},
+		{
+			name: "the hostname does not resolve",
+			arrange: func(_ *testing.T, w *talostest.Network) {
+				w.SetDialer(at, newFailingDialer(&net.DNSError{Err: "no such host", Name: "cp-1"}))
+			},
+			want: cluster.NoConnection,
+		},
+		{
+			name: "the DNS server refuses the connection",
+			arrange: func(_ *testing.T, w *talostest.Network) {
+				w.SetDialer(at, newFailingDialer(&net.DNSError{
+					Err:    "read udp 127.0.0.1:4711->127.0.0.1:53: read: connection refused",
+					Name:   "cp-1",
+					Server: "127.0.0.1:53",
+				}))
+			},
+			want: cluster.NoConnection,
+		},
+		{
+			name: "the DNS query times out",
+			arrange: func(_ *testing.T, w *talostest.Network) {
+				w.SetDialer(at, newFailingDialer(&net.DNSError{
+					Err:    "read udp 127.0.0.1:4711->127.0.0.1:53: i/o timeout",
+					Name:   "cp-1",
+					Server: "127.0.0.1:53",
+				}))
+			},
+			want: cluster.NoConnection,
+		},
+		{
+			name: "the DNS server fails",
+			arrange: func(_ *testing.T, w *talostest.Network) {
+				w.SetDialer(at, newFailingDialer(&net.DNSError{Err: "server misbehaving", Name: "cp-1"}))
+			},
+			want: cluster.NoConnection,
+		},
+		{
+			name: "the DNS server is unreachable",
+			arrange: func(_ *testing.T, w *talostest.Network) {
+				unresponsive := &net.Resolver{
+					PreferGo: true,
+					Dial: func(ctx context.Context, _, _ string) (net.Conn, error) {
+						return talostest.DialBlackhole(ctx)
+					},
+				}
+				w.SetDialer(at, func(ctx context.Context) (net.Conn, error) {
+					return (&net.Dialer{Resolver: unresponsive}).DialContext(ctx, "tcp", "cp-1.example:50000")
+				})
+			},
+			want:      cluster.NoConnection,
+			wantAfter: 2500 * time.Millisecond,
+		},
+		{
+			name:      "a firewall drops everything",
+			arrange:   func(_ *testing.T, w *talostest.Network) { w.SetDialer(at, talostest.DialBlackhole) },
+			want:      cluster.NoConnection,
+			wantAfter: 2500 * time.Millisecond,
+		},
+		{
+			name:      "the node hangs before the TLS handshake",
+			arrange:   func(_ *testing.T, w *talostest.Network) { w.ServeTCP(at, discard) },
+			want:      cluster.Silent,
+			wantAfter: 2500 * time.Millisecond,
+		},
+		{
+			name: "SSH",
+			arrange: func(_ *testing.T, w *talostest.Network) {
+				w.ServeTCP(at, func(c net.Conn) { _, _ = io.WriteString(c, "SSH-2.0-OpenSSH_9.9\r\n"); discard(c) })
+			},
+			want: cluster.Failed,
+		},
+		{
+			name: "a web server",
+			arrange: func(t *testing.T, w *talostest.Network) {
+				respond := func(c net.Conn) {
+					_, _ = io.WriteString(c, "HTTP/1.1 400 Bad Request\r\n\r\n")
+					discard(c)
+				}
+				w.ServeTCP(at, newTLSHandler(t, w.CA, time.Hour, tls.NoClientCert, respond, "10.5.0.2"))
+			},
+			want: cluster.Failed,
+		},
+		{
+			name: "another cluster's node",
+			arrange: func(t *testing.T, w *talostest.Network) {
+				otherCA := talostest.NewCA(t)
+				w.ServeTCP(at, newTLSHandler(t, otherCA, time.Hour, tls.RequireAnyClientCert, discard, "10.5.0.2"))
+			},
+			want: cluster.WrongCertificate,
+		},
+		{
+			name: "a certificate that has expired",
+			arrange: func(t *testing.T, w *talostest.Network) {
+				w.ServeTCP(at, newTLSHandler(t, w.CA, -time.Hour, tls.RequireAnyClientCert, discard, "10.5.0.2"))
+			},
+			want: cluster.Expired,
+		},
+		{
+			name: "another node's certificate",
+			arrange: func(t *testing.T, w *talostest.Network) {
+				w.ServeTCP(at, newTLSHandler(t, w.CA, time.Hour, tls.RequireAnyClientCert, discard, "10.5.0.9"))
+			},
+			want: cluster.WrongName,
+		},
+		{
+			name: "a certificate without SANs",
+			arrange: func(t *testing.T, w *talostest.Network) {
+				w.ServeTCP(at, newTLSHandler(t, w.CA, time.Hour, tls.RequireAnyClientCert, discard))
+			},
+			want: cluster.WrongName,
+		},
+		{
+			name: "the node does not trust the client's CA",
+			arrange: func(t *testing.T, w *talostest.Network) {
+				w.ServeTCP(at, newTLSHandler(t, w.CA, time.Hour, tls.RequireAndVerifyClientCert, discard, "10.5.0.2"))
+			},
+			want: cluster.WrongCertificate,
+		},
+		{
+			name: "maintenance mode",
+			arrange: func(t *testing.T, w *talostest.Network) {
+				w.ServeTCP(at, newTLSHandler(t, talostest.NewCA(t), time.Hour, tls.NoClientCert, discard, "10.5.0.2"))
+			},
+			want: cluster.Maintenance,
+		},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			runWithNetwork(t, func(t *testing.T, w *talostest.Network) {
@@ -111,8 +208,11 @@ func TestConnectionErrorReasons(t *testing.T) {
 				all := read(t, newTestClient(t, w, "10.5.0.2"), Direct(cp1), Everything, 0)
 				got := all[0].Node.Reachable
 				fmt.Fprintf(&messages, "%s\n  %s\n", tt.name, got.Detail)
-				if got.Reason != tt.want || all[0].after != tt.after || len(all) != 1 {
-					t.Errorf("reachable: %q after %s; want %q after %s", why(got), all[0].after, tt.want, tt.after)
+				if got.Reason != tt.want {
+					t.Errorf("reachable = %+v; want the reason %s", got, tt.want)
+				}
+				if all[0].after != tt.wantAfter || len(all) != 1 {
+					t.Errorf("%d readings, the first after %s; want one after %s", len(all), all[0].after, tt.wantAfter)
 				}
 			})
 		})
@@ -127,7 +227,7 @@ func TestMaintenanceModeIsDetectedAtEndpoint(t *testing.T) {
 		for _, endpoint := range []string{"10.5.0.2", "10.5.0.2:50000", "https://10.5.0.2:50000"} {
 			got := readNode(t, newTestClient(t, w, endpoint), Route{Addr: endpoint}, Ownership).Reachable
 			if got.Reason != cluster.Maintenance {
-				t.Errorf("%s: %q; want maintenance", endpoint, why(got))
+				t.Errorf("%s: %+v; want maintenance", endpoint, got)
 			}
 		}
 	})
@@ -142,16 +242,21 @@ func TestRejectedCertificateIsReported(t *testing.T) {
 		t.Fatal(err)
 	}
 	pair := talostest.IssueCertificate(t, w.CA, time.Hour, stdx509.ExtKeyUsageServerAuth, "10.5.0.2")
-	s := grpc.NewServer(grpc.Creds(credentials.NewTLS(&tls.Config{Certificates: []tls.Certificate{*pair.Certificate}, ClientAuth: tls.RequireAndVerifyClientCert, ClientCAs: stdx509.NewCertPool()})))
+	s := grpc.NewServer(grpc.Creds(credentials.NewTLS(&tls.Config{
+		Certificates: []tls.Certificate{*pair.Certificate},
+		ClientAuth:   tls.RequireAndVerifyClientCert,
+		ClientCAs:    stdx509.NewCertPool(),
+	})))
 	t.Cleanup(s.Stop)
 	go func() { _ = s.Serve(l) }()
 	c := newTestClient(t, w, "10.5.0.2")
 	c.cfg.Dial = func(ctx context.Context, _ string) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, "tcp", l.Addr().String())
 	}
+	want := factStatus{Reason: cluster.WrongCertificate, Detail: cluster.DetailCertificateRejected}
 	for range 30 {
-		if got, want := why(readNode(t, c, Direct(cp1), Ownership).Reachable), "wrongCertificate: "+cluster.DetailCertificateRejected; got != want {
-			t.Fatalf("reachable: %q; want %q", got, want)
+		if got := statusOf(readNode(t, c, Direct(cp1), Ownership).Reachable); got != want {
+			t.Fatalf("reachable = %+v; want %+v", got, want)
 		}
 	}
 }
@@ -162,7 +267,7 @@ func TestNodeTimesOutAfterHandshake(t *testing.T) {
 		w.StartNode("cp-1", "10.5.0.2").SetResponseHook(talostest.Hang)
 		got := readNode(t, newTestClient(t, w, "10.5.0.2"), Direct(cp1), Everything)
 		if want := cluster.Silent; got.Reachable.Reason != want {
-			t.Errorf("reachable: %q; want %q", why(got.Reachable), want)
+			t.Errorf("reachable = %+v; want the reason %s", got.Reachable, want)
 		}
 	})
 }
@@ -196,21 +301,35 @@ func TestRouteToSnapshotNode(t *testing.T) {
 	via := node
 	via.Via = "10.5.0.3"
 	for _, tt := range []struct {
-		name      string
-		forwarded bool
-		node      cluster.Node
-		want      Route
-		err       cluster.Reason
+		name       string
+		forwarded  bool
+		node       cluster.Node
+		want       Route
+		wantReason cluster.Reason
 	}{
-		{"direct connection", false, node, Route{Addr: "10.5.0.2:50000"}, ""},
-		{"through the endpoint recorded in the snapshot", false, via, Route{Addr: "10.5.0.3", Node: "10.5.0.2"}, ""},
-		{"through a proxy", true, node, Route{Node: "10.5.0.2"}, ""},
-		{"through a proxy, by node name", true, cluster.Node{Name: "cp-1"}, Route{Node: "cp-1"}, ""},
-		{"no address and no proxy", false, cluster.Node{Name: "cp-1"}, Route{}, cluster.NoConnection},
+		{name: "direct connection", node: node, want: Route{Addr: "10.5.0.2:50000"}},
+		{
+			name: "through the endpoint recorded in the snapshot",
+			node: via,
+			want: Route{Addr: "10.5.0.3", Node: "10.5.0.2"},
+		},
+		{name: "through a proxy", forwarded: true, node: node, want: Route{Node: "10.5.0.2"}},
+		{
+			name:      "through a proxy, by node name",
+			forwarded: true,
+			node:      cluster.Node{Name: "cp-1"},
+			want:      Route{Node: "cp-1"},
+		},
+		{
+			name:       "no address and no proxy",
+			node:       cluster.Node{Name: "cp-1"},
+			want:       Route{},
+			wantReason: cluster.NoConnection,
+		},
 	} {
 		got, err := (&Client{cfg: &Config{Forwarded: tt.forwarded}}).routeTo(tt.node)
-		if got != tt.want || (err == nil) != (tt.err == "") || (err != nil && !hasReason(err, tt.err)) {
-			t.Errorf("%s: routeTo = %+v, %v; want %+v, %q", tt.name, got, err, tt.want, tt.err)
+		if got != tt.want || (err == nil) != (tt.wantReason == "") || (err != nil && !hasReason(err, tt.wantReason)) {
+			t.Errorf("%s: routeTo = %+v, %v; want %+v, %q", tt.name, got, err, tt.want, tt.wantReason)
 		}
 	}
 }
@@ -222,13 +341,25 @@ func TestNewRejectsInvalidCredentials(t *testing.T) {
 		edit func(*clientconfig.Context)
 		want string
 	}{
-		{"valid credentials", func(*clientconfig.Context) {}, ""},
-		{"no CA", func(c *clientconfig.Context) { c.CA = "" }, ""},
-		{"a CA that is not base64", func(c *clientconfig.Context) { c.CA = "%" }, "base64"},
-		{"a CA that is not a certificate", func(c *clientconfig.Context) { c.CA = base64.StdEncoding.EncodeToString([]byte("x")) }, "no certificate"},
-		{"no key", func(c *clientconfig.Context) { c.Key = "" }, "could not load client key pair"},
-		{"Omni authentication skips the CA check", func(c *clientconfig.Context) { c.CA, c.Auth.SideroV1 = "%", &clientconfig.SideroV1{} }, ""},
-		{"basic authentication skips the CA check", func(c *clientconfig.Context) { c.CA, c.Auth.Basic = "%", &clientconfig.Basic{} }, ""},
+		{name: "valid credentials", edit: func(*clientconfig.Context) {}, want: ""},
+		{name: "no CA", edit: func(c *clientconfig.Context) { c.CA = "" }, want: ""},
+		{name: "a CA that is not base64", edit: func(c *clientconfig.Context) { c.CA = "%" }, want: "base64"},
+		{
+			name: "a CA that is not a certificate",
+			edit: func(c *clientconfig.Context) { c.CA = base64.StdEncoding.EncodeToString([]byte("x")) },
+			want: "no certificate",
+		},
+		{name: "no key", edit: func(c *clientconfig.Context) { c.Key = "" }, want: "could not load client key pair"},
+		{
+			name: "Omni authentication skips the CA check",
+			edit: func(c *clientconfig.Context) { c.CA, c.Auth.SideroV1 = "%", &clientconfig.SideroV1{} },
+			want: "",
+		},
+		{
+			name: "basic authentication skips the CA check",
+			edit: func(c *clientconfig.Context) { c.CA, c.Auth.Basic = "%", &clientconfig.Basic{} },
+			want: "",
+		},
 	} {
 		cfg, err := Load(Options{Talosconfig: w.WriteTalosconfig(time.Hour, "10.5.0.2")})
 		if err != nil {
@@ -238,7 +369,13 @@ func TestNewRejectsInvalidCredentials(t *testing.T) {
 		if err = cfg.validate(cfg.file.Contexts["lab"], time.Now()); err == nil { // as Load does
 			_, err = New(cfg)
 		}
-		if _, ok := errors.AsType[*FileError](err); ok != (tt.want != "") || ok && (!strings.Contains(err.Error(), tt.want) || !strings.Contains(err.Error(), cfg.Path)) {
+		if _, isFileError := errors.AsType[*FileError](err); isFileError != (tt.want != "") {
+			t.Errorf("%s: New = %v; want a FileError: %t", tt.name, err, tt.want != "")
+		}
+		if tt.want == "" {
+			continue
+		}
+		if text := errText(err); !strings.Contains(text, tt.want) || !strings.Contains(text, cfg.Path) {
 			t.Errorf("%s: New = %v; want %q and the file path", tt.name, err, tt.want)
 		}
 	}

@@ -29,19 +29,38 @@ func TestTalosconfigSearchOrder(t *testing.T) {
 		name, flag, env, talosHome string
 		want                       string // the path of the talosconfig, or a prefix of the error
 	}{
-		{"the flag overrides TALOSCONFIG", flagPath, envPath, "", flagPath},
-		{"TALOSCONFIG overrides TALOS_HOME", "", envPath, filepath.Dir(homePath), envPath},
-		{"TALOS_HOME is used if the TALOSCONFIG file is missing", "", missing, filepath.Dir(homePath), homePath},
-		{"the flag names a missing file", missing, envPath, "", "talosconfig " + missing + ": no such file or directory"},
-		{"no talosconfig exists", "", missing, "", "no talosconfig found: tried " + missing + ", " + home},
+		{name: "the flag overrides TALOSCONFIG", flag: flagPath, env: envPath, want: flagPath},
+		{name: "TALOSCONFIG overrides TALOS_HOME", env: envPath, talosHome: filepath.Dir(homePath), want: envPath},
+		{
+			name:      "TALOS_HOME is used if the TALOSCONFIG file is missing",
+			env:       missing,
+			talosHome: filepath.Dir(homePath),
+			want:      homePath,
+		},
+		{
+			name: "the flag names a missing file",
+			flag: missing,
+			env:  envPath,
+			want: "talosconfig " + missing + ": no such file or directory",
+		},
+		{name: "no talosconfig exists", env: missing, want: "no talosconfig found: tried " + missing + ", " + home},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Setenv("HOME", home)
 			t.Setenv("TALOS_HOME", tt.talosHome)
 			t.Setenv("TALOSCONFIG", tt.env)
 			cfg, err := Load(Options{Talosconfig: tt.flag})
-			if err == nil && cfg.Path != tt.want || err != nil && (!strings.HasPrefix(err.Error(), tt.want) || !strings.Contains(hint(err), "--talosconfig or TALOSCONFIG") || strings.Contains(hint(err), "config info")) {
-				t.Errorf("Load = %+v, %v (hint %q); want %s", cfg, err, hint(err), tt.want)
+			if err == nil && cfg.Path != tt.want {
+				t.Errorf("Load read %s; want %s", cfg.Path, tt.want)
+			}
+			if err != nil {
+				checkError(t, err, tt.want, "--talosconfig or TALOSCONFIG")
+				if !strings.HasPrefix(err.Error(), tt.want) {
+					t.Errorf("Load = %v; want the prefix %q", err, tt.want)
+				}
+				if strings.Contains(hint(err), "config info") {
+					t.Errorf("hint = %q; want no advice to inspect a missing file", hint(err))
+				}
 			}
 			if created, _ := os.ReadDir(home); len(created) > 0 {
 				t.Errorf("Load created %v; want no files", created)
@@ -62,24 +81,82 @@ func TestLoadRejectsInvalidTalosconfig(t *testing.T) {
 	path := filepath.Join(dir, "talosconfig")
 	good, expired := w.WriteTalosconfig(time.Hour, "10.5.0.2"), w.WriteTalosconfig(-time.Hour, "10.5.0.2")
 	for _, tt := range []struct {
-		name, text string // text is an absolute path or the file content
-		opts       Options
-		err, hint  string // substrings of the error and of the hint
+		name, text        string // text is an absolute path or the file content
+		opts              Options
+		wantErr, wantHint string // substrings of the error and of the hint
 	}{
-		{"empty", "", Options{}, "empty", "talosctl --talosconfig " + path + " config info"},
-		{"invalid YAML", "{{", Options{}, "line 1: a value is missing", "--talosconfig"},
-		{"control characters", "a: \x01", Options{}, "line 1: control characters are not allowed", "--talosconfig"},
-		{"wrong field types", "contexts: [1]\ncontext: {}\n", Options{}, "line 1", "--talosconfig"},
-		{"no contexts", "context: a", Options{}, "no contexts", "--talosconfig"},
-		{"an empty context", "contexts: {a: }", Options{}, "talosconfig " + path + `: context "a" is empty`, "--talosconfig"},
-		{"no current context", "contexts: {a: {}, b: {}}", Options{}, "talosconfig " + path + " has no current context", ": a, b"},
-		{"an unknown context", good, Options{Context: "x"}, "talosconfig " + good + ` has no context "x"`, ": lab"},
-		{"no endpoints", "context: a\ncontexts: {a: {}}", Options{}, path + " has no endpoints", "talosctl config endpoint --context a ADDRESS..."},
-		{"an invalid endpoint", good, Options{Endpoints: []string{"a b"}}, `endpoint "a b"`, "--endpoints"},
-		{"an invalid port", good, Options{Endpoints: []string{"a:0"}}, `endpoint "a:0"`, "--endpoints"},
-		{"an invalid certificate", "context: a\ncontexts: {a: {endpoints: [a], crt: AAAA, key: AAAA}}", Options{}, "talosconfig " + path + `: context "a": could not load`, "--talosconfig"},
-		{"a certificate that has expired", expired, Options{}, `the client certificate of context "lab" in ` + expired + " expired at 20", "talosctl -n NODE config new FILE"},
-		{"a directory", dir, Options{}, "talosconfig " + dir + ": is a directory", "--talosconfig"},
+		{name: "empty", wantErr: "empty", wantHint: "talosctl --talosconfig " + path + " config info"},
+		{name: "invalid YAML", text: "{{", wantErr: "line 1: a value is missing", wantHint: "--talosconfig"},
+		{
+			name:     "control characters",
+			text:     "a: \x01",
+			wantErr:  "line 1: control characters are not allowed",
+			wantHint: "--talosconfig",
+		},
+		{
+			name:     "wrong field types",
+			text:     "contexts: [1]\ncontext: {}\n",
+			wantErr:  "line 1",
+			wantHint: "--talosconfig",
+		},
+		{name: "no contexts", text: "context: a", wantErr: "no contexts", wantHint: "--talosconfig"},
+		{
+			name:     "an empty context",
+			text:     "contexts: {a: }",
+			wantErr:  "talosconfig " + path + `: context "a" is empty`,
+			wantHint: "--talosconfig",
+		},
+		{
+			name:     "no current context",
+			text:     "contexts: {a: {}, b: {}}",
+			wantErr:  "talosconfig " + path + " has no current context",
+			wantHint: ": a, b",
+		},
+		{
+			name:     "an unknown context",
+			text:     good,
+			opts:     Options{Context: "x"},
+			wantErr:  "talosconfig " + good + ` has no context "x"`,
+			wantHint: ": lab",
+		},
+		{
+			name:     "no endpoints",
+			text:     "context: a\ncontexts: {a: {}}",
+			wantErr:  path + " has no endpoints",
+			wantHint: "talosctl config endpoint --context a ADDRESS...",
+		},
+		{
+			name:     "an invalid endpoint",
+			text:     good,
+			opts:     Options{Endpoints: []string{"a b"}},
+			wantErr:  `endpoint "a b"`,
+			wantHint: "--endpoints",
+		},
+		{
+			name:     "an invalid port",
+			text:     good,
+			opts:     Options{Endpoints: []string{"a:0"}},
+			wantErr:  `endpoint "a:0"`,
+			wantHint: "--endpoints",
+		},
+		{
+			name:     "an invalid certificate",
+			text:     "context: a\ncontexts: {a: {endpoints: [a], crt: AAAA, key: AAAA}}",
+			wantErr:  "talosconfig " + path + `: context "a": could not load`,
+			wantHint: "--talosconfig",
+		},
+		{
+			name:     "a certificate that has expired",
+			text:     expired,
+			wantErr:  `the client certificate of context "lab" in ` + expired + " expired at 20",
+			wantHint: "talosctl -n NODE config new FILE",
+		},
+		{
+			name:     "a directory",
+			text:     dir,
+			wantErr:  "talosconfig " + dir + ": is a directory",
+			wantHint: "--talosconfig",
+		},
 	} {
 		tt.opts.Talosconfig = tt.text
 		if !filepath.IsAbs(tt.text) {
@@ -88,10 +165,13 @@ func TestLoadRejectsInvalidTalosconfig(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		_, err := Load(tt.opts)
-		if err == nil || !strings.Contains(err.Error(), tt.err) || !strings.Contains(hint(err), tt.hint) || strings.Contains(err.Error(), "\n") {
-			t.Errorf("%s: Load = %v (hint %q); want %q (hint %q)", tt.name, err, hint(err), tt.err, tt.hint)
-		}
+		t.Run(tt.name, func(t *testing.T) {
+			_, err := Load(tt.opts)
+			checkError(t, err, tt.wantErr, tt.wantHint)
+			if strings.Contains(errText(err), "\n") {
+				t.Errorf("Load = %q; want a single line", err)
+			}
+		})
 	}
 }
 
@@ -111,21 +191,44 @@ contexts:
 		t.Errorf("Contexts of a missing file = %q; want an error", got)
 	}
 	for _, tt := range []struct {
+		name string
 		opts Options
 		want Config
 	}{
-		{Options{}, Config{Context: "b", Endpoints: []string{"10.5.0.2"}, Nodes: []string{"10.5.0.3"}, Timeout: DefaultTimeout}},
-		{Options{Context: "a", Timeout: -1, Cluster: "c"}, Config{Context: "a", Endpoints: []string{"10.5.0.9"}, Timeout: DefaultTimeout, Forwarded: true, cluster: "c"}},
-		{Options{Endpoints: []string{"x"}, Nodes: []string{"y"}, Timeout: 1}, Config{Context: "b", Endpoints: []string{"x"}, Nodes: []string{"y"}, Timeout: 1}},
+		{
+			name: "the current context",
+			want: Config{
+				Context:   "b",
+				Endpoints: []string{"10.5.0.2"},
+				Nodes:     []string{"10.5.0.3"},
+				Timeout:   DefaultTimeout,
+			},
+		},
+		{
+			name: "a context with Omni authentication",
+			opts: Options{Context: "a", Timeout: -1, Cluster: "c"},
+			want: Config{
+				Context:   "a",
+				Endpoints: []string{"10.5.0.9"},
+				Timeout:   DefaultTimeout,
+				Forwarded: true,
+				cluster:   "c",
+			},
+		},
+		{
+			name: "the options override the context",
+			opts: Options{Endpoints: []string{"x"}, Nodes: []string{"y"}, Timeout: 1},
+			want: Config{Context: "b", Endpoints: []string{"x"}, Nodes: []string{"y"}, Timeout: 1},
+		},
 	} {
 		tt.opts.Talosconfig, tt.want.Path = path, path
 		got, err := Load(tt.opts)
 		if err != nil {
-			t.Fatalf("Load(%+v) = %v", tt.opts, err)
+			t.Fatalf("%s: Load = %v", tt.name, err)
 		}
 		got.file, got.dial, got.keysDir = nil, nil, ""
 		if !reflect.DeepEqual(*got, tt.want) {
-			t.Errorf("Load(%+v) = %+v; want %+v", tt.opts, *got, tt.want)
+			t.Errorf("%s: Load = %+v; want %+v", tt.name, *got, tt.want)
 		}
 	}
 }
@@ -137,18 +240,27 @@ func TestCertificateValidityPeriod(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, tt := range []struct {
-		name      string
-		now       time.Time
-		err, hint string
+		name              string
+		now               time.Time
+		wantErr, wantHint string
 	}{
-		{"within the validity period", time.Now(), "", ""},
-		{"the local clock is years behind", time.Now().AddDate(-9, 0, 0), "is not valid before 20", "clock"},
-		{"the certificate has expired", time.Now().Add(2 * time.Hour), "expired at 20", "talosctl -n NODE config new FILE"},
+		{name: "within the validity period", now: time.Now()},
+		{
+			name:     "the local clock is years behind",
+			now:      time.Now().AddDate(-9, 0, 0),
+			wantErr:  "is not valid before 20",
+			wantHint: "clock",
+		},
+		{
+			name:     "the certificate has expired",
+			now:      time.Now().Add(2 * time.Hour),
+			wantErr:  "expired at 20",
+			wantHint: "talosctl -n NODE config new FILE",
+		},
 	} {
-		err := cfg.validate(cfg.file.Contexts["lab"], tt.now)
-		if (err == nil) != (tt.err == "") || !strings.Contains(errText(err), tt.err) || !strings.Contains(hint(err), tt.hint) {
-			t.Errorf("%s: validate = %v (hint %q); want %q (hint %q)", tt.name, err, hint(err), tt.err, tt.hint)
-		}
+		t.Run(tt.name, func(t *testing.T) {
+			checkError(t, cfg.validate(cfg.file.Contexts["lab"], tt.now), tt.wantErr, tt.wantHint)
+		})
 	}
 }
 

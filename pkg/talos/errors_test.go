@@ -36,7 +36,9 @@ func TestIsUnreachable(t *testing.T) {
 func TestPoweredOffNodeBehindProxy(t *testing.T) {
 	c := &connection{}
 	c.accepted.Store(true)
-	err := c.classifyError(status.Error(codes.Unavailable, `last connection error: connection error: desc = "transport: Error while dialing: dial tcp 10.5.0.3:50000: i/o timeout"`))
+	const message = `last connection error: connection error: ` +
+		`desc = "transport: Error while dialing: dial tcp 10.5.0.3:50000: i/o timeout"`
+	err := c.classifyError(status.Error(codes.Unavailable, message))
 	missing, ok := errors.AsType[*cluster.MissingError](err)
 	if !ok || missing.Reason != cluster.NoConnection {
 		t.Errorf("classifyError = %v; want NoConnection", err)

@@ -1,6 +1,8 @@
 package talos
 
 import (
+	"context"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -29,4 +31,35 @@ func newTestClient(t *testing.T, w *talostest.Network, endpoints ...string) *Cli
 		t.Fatal(err)
 	}
 	return c
+}
+
+// failRequest returns a response hook that fails the requests for one method or resource type.
+func failRequest(method string, err error) func(context.Context, string) error {
+	return func(_ context.Context, request string) error {
+		if request == method {
+			return err
+		}
+		return nil
+	}
+}
+
+// hangRequest returns a response hook that blocks the requests for one method or resource type.
+func hangRequest(method string) func(context.Context, string) error {
+	return func(ctx context.Context, request string) error {
+		if request == method {
+			return talostest.Hang(ctx, request)
+		}
+		return nil
+	}
+}
+
+// checkError checks that err and its hint contain the given texts. If wantErr is empty, err must be nil.
+func checkError(t *testing.T, err error, wantErr, wantHint string) {
+	t.Helper()
+	if (err == nil) != (wantErr == "") || !strings.Contains(errText(err), wantErr) {
+		t.Errorf("error = %v; want %q", err, wantErr)
+	}
+	if got := hint(err); !strings.Contains(got, wantHint) {
+		t.Errorf("hint = %q; want %q", got, wantHint)
+	}
 }

@@ -20,12 +20,24 @@ func TestReadKubeSpanFromOwnAffiliate(t *testing.T) {
 		spec     clusterres.KubeSpanAffiliateSpec
 		want     cluster.KubeSpan
 	}{
-		{"disabled", "id-of-cp-1", clusterres.KubeSpanAffiliateSpec{}, cluster.KubeSpan{}},
-		{"enabled", "id-of-cp-1", clusterres.KubeSpanAffiliateSpec{PublicKey: "key"}, cluster.KubeSpan{Enabled: true}},
-		{"enabled on another node", "id-of-cp-2", clusterres.KubeSpanAffiliateSpec{PublicKey: "key"}, cluster.KubeSpan{}},
+		{name: "disabled", id: "id-of-cp-1", spec: clusterres.KubeSpanAffiliateSpec{}, want: cluster.KubeSpan{}},
 		{
-			"filtered", "id-of-cp-1", clusterres.KubeSpanAffiliateSpec{PublicKey: "key", ExcludeAdvertisedNetworks: excluded},
-			cluster.KubeSpan{Enabled: true, ExcludedNetworks: excluded},
+			name: "enabled",
+			id:   "id-of-cp-1",
+			spec: clusterres.KubeSpanAffiliateSpec{PublicKey: "key"},
+			want: cluster.KubeSpan{Enabled: true},
+		},
+		{
+			name: "enabled on another node",
+			id:   "id-of-cp-2",
+			spec: clusterres.KubeSpanAffiliateSpec{PublicKey: "key"},
+			want: cluster.KubeSpan{},
+		},
+		{
+			name: "filtered",
+			id:   "id-of-cp-1",
+			spec: clusterres.KubeSpanAffiliateSpec{PublicKey: "key", ExcludeAdvertisedNetworks: excluded},
+			want: cluster.KubeSpan{Enabled: true, ExcludedNetworks: excluded},
 		},
 	} {
 		runWithNetwork(t, func(t *testing.T, w *talostest.Network) {

@@ -27,80 +27,130 @@ func TestNodeActions(t *testing.T) {
 	}
 	shutdown := (*NodeClient).Shutdown
 	failCall := func(call string, err error) func(*talostest.Network, *talostest.Node) {
-		return func(_ *talostest.Network, n *talostest.Node) {
-			n.SetResponseHook(func(_ context.Context, request string) error {
-				if request == call {
-					return err
-				}
-				return nil
-			})
-		}
+		return func(_ *talostest.Network, n *talostest.Node) { n.SetResponseHook(failRequest(call, err)) }
 	}
-	noSetup := func(*talostest.Network, *talostest.Node) {}
 	for _, tt := range []struct {
 		name       string
 		action     func(*NodeClient, context.Context) error
 		arrange    func(*talostest.Network, *talostest.Node)
 		wantAction string // on cp-1
-		err        string // a substring of the error
-		hint       string // a substring of the hint
-		isUnsure   bool
+		wantErr    string // a substring of the error
+		wantHint   string // a substring of the hint
+		wantUnsure bool
 	}{
-		{"reboot", reboot("default"), noSetup, "reboot DEFAULT", "", "", false},
-		{"power cycle", reboot("powercycle"), noSetup, "reboot POWERCYCLE", "", "", false},
-		{"forced reboot", reboot("force"), noSetup, "reboot FORCE", "", "", false},
-		{"unknown mode", reboot("hard"), noSetup, "", `"hard"`, "", false},
-		{"shutdown", shutdown, noSetup, "shutdown", "", "", false},
-		{"etcd leadership transfer", (*NodeClient).ForfeitLeadership, noSetup, "forfeit", "", "", false},
-		{"restart", func(n *NodeClient, ctx context.Context) error { return n.RestartService(ctx, "kubelet") }, noSetup, "restart kubelet", "", "", false},
-		{"restart that fails", func(n *NodeClient, ctx context.Context) error { return n.RestartService(ctx, "x") }, failCall("ServiceRestart", errors.New("no such service")), "",
-			"cp-1: no such service", "", false},
-		{"reboot without the required role", reboot("default"), failCall("Reboot", status.Error(codes.PermissionDenied, "not authorized")), "", "cp-1: not authorized", "os:operator", false},
-		{"shutdown in container mode", shutdown, failCall("Shutdown", status.Error(codes.FailedPrecondition, "method is not supported in container mode")), "",
-			"cp-1: method is not supported in container mode", "vipctl lab", false},
-		{"shutdown with a failed precondition", shutdown, failCall("Shutdown", status.Error(codes.FailedPrecondition, "locked")), "", "cp-1: locked", "", false},
-		{"the node hangs after receiving the request", reboot("default"), func(_ *talostest.Network, n *talostest.Node) {
-			n.SetResponseHook(func(ctx context.Context, request string) error {
-				if request == "Reboot" {
-					return talostest.Hang(ctx, request)
-				}
-				return nil
-			})
-		}, "", "timed out", "", true},
-		{"interrupted during the request", func(n *NodeClient, ctx context.Context) error {
-			ctx, cancel := context.WithCancel(ctx)
-			time.AfterFunc(time.Second, cancel)
-			return n.Reboot(ctx, "default")
-		}, func(_ *talostest.Network, n *talostest.Node) {
-			n.SetResponseHook(func(ctx context.Context, request string) error {
-				if request == "Reboot" {
-					return talostest.Hang(ctx, request)
-				}
-				return nil
-			})
-		}, "", "cp-1: interrupted", "", true},
-		{"the node hangs before the request", reboot("default"), func(_ *talostest.Network, n *talostest.Node) { n.SetResponseHook(talostest.Hang) }, "", "timed out", "vipctl owner", false},
-		{"connection refused", reboot("default"), func(w *talostest.Network, _ *talostest.Node) { w.SetDialer("10.5.0.2:50000", nil) }, "", "cp-1: connection refused", "vipctl owner", false},
-		{"another machine has the node's address", reboot("default"), func(w *talostest.Network, _ *talostest.Node) {
-			w.Redirect("10.5.0.2:50000", "10.5.0.3:50000")
-		}, "", errOtherMachine.Error(), "vipctl owner", false},
-		{"a node that does not report its identity", reboot("default"), func(_ *talostest.Network, n *talostest.Node) {
-			n.DestroyResource(clusterres.NewIdentity(clusterres.NamespaceName, clusterres.LocalIdentity))
-		}, "reboot DEFAULT", "", "", false},
+		{name: "reboot", action: reboot("default"), wantAction: "reboot DEFAULT"},
+		{name: "power cycle", action: reboot("powercycle"), wantAction: "reboot POWERCYCLE"},
+		{name: "forced reboot", action: reboot("force"), wantAction: "reboot FORCE"},
+		{name: "unknown mode", action: reboot("hard"), wantErr: `"hard"`},
+		{name: "shutdown", action: shutdown, wantAction: "shutdown"},
+		{name: "etcd leadership transfer", action: (*NodeClient).ForfeitLeadership, wantAction: "forfeit"},
+		{
+			name:       "restart",
+			action:     func(n *NodeClient, ctx context.Context) error { return n.RestartService(ctx, "kubelet") },
+			wantAction: "restart kubelet",
+		},
+		{
+			name:    "restart that fails",
+			action:  func(n *NodeClient, ctx context.Context) error { return n.RestartService(ctx, "x") },
+			arrange: failCall("ServiceRestart", errors.New("no such service")),
+			wantErr: "cp-1: no such service",
+		},
+		{
+			name:     "reboot without the required role",
+			action:   reboot("default"),
+			arrange:  failCall("Reboot", status.Error(codes.PermissionDenied, "not authorized")),
+			wantErr:  "cp-1: not authorized",
+			wantHint: "os:operator",
+		},
+		{
+			name:   "shutdown in container mode",
+			action: shutdown,
+			arrange: failCall(
+				"Shutdown",
+				status.Error(codes.FailedPrecondition, "method is not supported in container mode"),
+			),
+			wantErr:  "cp-1: method is not supported in container mode",
+			wantHint: "vipctl lab",
+		},
+		{
+			name:    "shutdown with a failed precondition",
+			action:  shutdown,
+			arrange: failCall("Shutdown", status.Error(codes.FailedPrecondition, "locked")),
+			wantErr: "cp-1: locked",
+		},
+		{
+			name:   "the node hangs after receiving the request",
+			action: reboot("default"),
+			arrange: func(_ *talostest.Network, n *talostest.Node) {
+				n.SetResponseHook(hangRequest("Reboot"))
+			},
+			wantErr:    "timed out",
+			wantUnsure: true,
+		},
+		{
+			name: "interrupted during the request",
+			action: func(n *NodeClient, ctx context.Context) error {
+				ctx, cancel := context.WithCancel(ctx)
+				time.AfterFunc(time.Second, cancel)
+				return n.Reboot(ctx, "default")
+			},
+			arrange: func(_ *talostest.Network, n *talostest.Node) {
+				n.SetResponseHook(hangRequest("Reboot"))
+			},
+			wantErr:    "cp-1: interrupted",
+			wantUnsure: true,
+		},
+		{
+			name:     "the node hangs before the request",
+			action:   reboot("default"),
+			arrange:  func(_ *talostest.Network, n *talostest.Node) { n.SetResponseHook(talostest.Hang) },
+			wantErr:  "timed out",
+			wantHint: "vipctl owner",
+		},
+		{
+			name:     "connection refused",
+			action:   reboot("default"),
+			arrange:  func(w *talostest.Network, _ *talostest.Node) { w.SetDialer("10.5.0.2:50000", nil) },
+			wantErr:  "cp-1: connection refused",
+			wantHint: "vipctl owner",
+		},
+		{
+			name:   "another machine has the node's address",
+			action: reboot("default"),
+			arrange: func(w *talostest.Network, _ *talostest.Node) {
+				w.Redirect("10.5.0.2:50000", "10.5.0.3:50000")
+			},
+			wantErr:  errOtherMachine.Error(),
+			wantHint: "vipctl owner",
+		},
+		{
+			name:   "a node that does not report its identity",
+			action: reboot("default"),
+			arrange: func(_ *talostest.Network, n *talostest.Node) {
+				n.DestroyResource(clusterres.NewIdentity(clusterres.NamespaceName, clusterres.LocalIdentity))
+			},
+			wantAction: "reboot DEFAULT",
+		},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			runWithNetwork(t, func(t *testing.T, w *talostest.Network) {
 				n, other := w.StartNode("cp-1", "10.5.0.2"), w.StartNode("cp-2", "10.5.0.3")
-				tt.arrange(w, n)
+				if tt.arrange != nil {
+					tt.arrange(w, n)
+				}
 				err := tt.action(newTestClient(t, w, "10.5.0.3").Node(snapshotNode), t.Context())
-				if text := errText(err); (err == nil) != (tt.err == "") || !strings.Contains(text, tt.err) || !strings.Contains(hint(err), tt.hint) || tt.hint == "" && hint(err) != "" {
-					t.Errorf("error %q, hint %q; want %q, %q", text, hint(err), tt.err, tt.hint)
+				checkError(t, err, tt.wantErr, tt.wantHint)
+				if tt.wantHint == "" && hint(err) != "" {
+					t.Errorf("hint = %q; want none", hint(err))
 				}
-				if call, ok := errors.AsType[*CallError](err); ok && call.Unsure != tt.isUnsure {
-					t.Errorf("CallError.Unsure = %t; want %t", call.Unsure, tt.isUnsure)
+				if call, ok := errors.AsType[*CallError](err); ok && call.Unsure != tt.wantUnsure {
+					t.Errorf("CallError.Unsure = %t; want %t", call.Unsure, tt.wantUnsure)
 				}
-				if got := strings.Join(n.RequestedActions(), ", "); got != tt.wantAction || len(other.RequestedActions()) > 0 {
-					t.Errorf("actions on cp-1: %q, on cp-2: %q; want %q on cp-1 only", got, other.RequestedActions(), tt.wantAction)
+				if got := strings.Join(n.RequestedActions(), ", "); got != tt.wantAction {
+					t.Errorf("actions on cp-1 = %q; want %q", got, tt.wantAction)
+				}
+				if got := other.RequestedActions(); len(got) > 0 {
+					t.Errorf("actions on cp-2 = %q; want none", got)
 				}
 			})
 		})
@@ -168,12 +218,7 @@ func TestEtcdCredentials(t *testing.T) {
 			expect("cannot read the etcd certificates")
 		}
 		for _, denied := range []string{root.Metadata().Type(), certs.Metadata().Type()} {
-			n.SetResponseHook(func(_ context.Context, request string) error {
-				if request == denied {
-					return status.Error(codes.PermissionDenied, "not authorized")
-				}
-				return nil
-			})
+			n.SetResponseHook(failRequest(denied, status.Error(codes.PermissionDenied, "not authorized")))
 			expect("reading the etcd certificates requires the os:admin role")
 		}
 		w.SetDialer("10.5.0.2:50000", nil)

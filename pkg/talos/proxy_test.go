@@ -55,7 +55,8 @@ func TestContextProxyURL(t *testing.T) {
 	target := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "the node") }))
 	defer target.Close()
 	httpProxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if name, password, ok := (&http.Request{Header: http.Header{"Authorization": r.Header["Proxy-Authorization"]}}).BasicAuth(); !ok || name != "anna" || password != "secret" {
+		credentials := &http.Request{Header: http.Header{"Authorization": r.Header["Proxy-Authorization"]}}
+		if name, password, ok := credentials.BasicAuth(); !ok || name != "anna" || password != "secret" {
 			http.Error(w, "who are you?", http.StatusProxyAuthRequired)
 			return
 		}

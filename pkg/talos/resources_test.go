@@ -118,6 +118,9 @@ func TestOwnerFactsExcludeNodeHealth(t *testing.T) {
 }
 
 func TestHungMountsCallIsRarelyRepeated(t *testing.T) {
+	if testing.Short() {
+		t.Skip("reads the node 60 times")
+	}
 	runWithNetwork(t, func(t *testing.T, w *talostest.Network) {
 		var calls atomic.Int32
 		n := w.StartNode("node-with-nfs", "10.5.0.2")

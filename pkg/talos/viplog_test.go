@@ -2,13 +2,14 @@ package talos
 
 import (
 	"context"
-	"fmt"
 	"net/netip"
 	"os"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -19,67 +20,63 @@ import (
 // Lines in the format that Talos v1.13 writes to the controller-runtime and kernel logs. The test nodes
 // booted on 2023-11-14 at 22:13:20.
 const (
-	booted    = "2023-11-14T22:13:25.101Z \x1b[34mINFO\x1b[0m controller starting {\"component\": \"controller-runtime\", \"controller\": \"network.OperatorSpecController\"}\n"
-	noTime    = "panic: {\n\n"
-	enabled   = "2023-11-15T08:00:00.012Z \x1b[34mINFO\x1b[0m enabled shared IP {\"component\": \"controller-runtime\", \"controller\": \"network.OperatorSpecController\", \"operator\": \"vip\", \"link\": \"eth0\", \"ip\": \"10.5.0.50\"}\n"
-	assigned  = "2023-11-15T08:00:00.014Z \x1b[34mINFO\x1b[0m assigned address {\"component\": \"controller-runtime\", \"controller\": \"network.AddressSpecController\", \"address\": \"10.5.0.50/32\", \"link\": \"eth0\"}\n"
-	closed    = "2023-11-16T09:00:00.001Z \x1b[34mINFO\x1b[0m etcd session closed {\"component\": \"controller-runtime\", \"controller\": \"network.OperatorSpecController\", \"operator\": \"vip\"}\n"
-	removing  = "2023-11-16T09:00:00.002Z \x1b[34mINFO\x1b[0m removing shared IP {\"component\": \"controller-runtime\", \"controller\": \"network.OperatorSpecController\", \"operator\": \"vip\", \"link\": \"eth0\", \"ip\": \"10.5.0.50\"}\n"
-	newLeader = "2023-11-16T09:00:00.001Z \x1b[34mINFO\x1b[0m detected new leader {\"component\": \"controller-runtime\", \"controller\": \"network.OperatorSpecController\", \"operator\": \"vip\", \"leader\": \"cp-2\"}\n"
-	enabled6  = "2023-11-17T10:00:00.5Z INFO enabled shared IP {\"controller\": \"network.OperatorSpecController\", \"operator\": \"vip\", \"link\": \"eth0.7\", \"ip\": \"fd00::50\"}\n"
+	vipOperator = `"component": "controller-runtime", "controller": "network.OperatorSpecController", "operator": "vip"`
 
-	firstBoot     = "2023-11-01T08:00:00Z DEBUG controller starting {\"controller\": \"network.OperatorSpecController\"}\n"
-	firstEnabled  = "2023-11-02T08:00:00Z INFO enabled shared IP {\"controller\": \"network.OperatorSpecController\", \"operator\": \"vip\", \"ip\": \"10.5.0.50\"}\n"
+	booted = "2023-11-14T22:13:25.101Z \x1b[34mINFO\x1b[0m controller starting " +
+		`{"component": "controller-runtime", "controller": "network.OperatorSpecController"}` + "\n"
+	noTime  = "panic: {\n\n"
+	enabled = "2023-11-15T08:00:00.012Z \x1b[34mINFO\x1b[0m enabled shared IP " +
+		`{` + vipOperator + `, "link": "eth0", "ip": "10.5.0.50"}` + "\n"
+	assigned = "2023-11-15T08:00:00.014Z \x1b[34mINFO\x1b[0m assigned address " +
+		`{"component": "controller-runtime", "controller": "network.AddressSpecController", ` +
+		`"address": "10.5.0.50/32", "link": "eth0"}` + "\n"
+	closed = "2023-11-16T09:00:00.001Z \x1b[34mINFO\x1b[0m etcd session closed " +
+		`{` + vipOperator + `}` + "\n"
+	removing = "2023-11-16T09:00:00.002Z \x1b[34mINFO\x1b[0m removing shared IP " +
+		`{` + vipOperator + `, "link": "eth0", "ip": "10.5.0.50"}` + "\n"
+	newLeader = "2023-11-16T09:00:00.001Z \x1b[34mINFO\x1b[0m detected new leader " +
+		`{` + vipOperator + `, "leader": "cp-2"}` + "\n"
+	enabled6 = "2023-11-17T10:00:00.5Z INFO enabled shared IP " +
+		`{"controller": "network.OperatorSpecController", "operator": "vip", "link": "eth0.7", "ip": "fd00::50"}` + "\n"
+
+	firstBoot    = "2023-11-01T08:00:00Z DEBUG controller starting {\"controller\": \"network.OperatorSpecController\"}\n"
+	firstEnabled = "2023-11-02T08:00:00Z INFO enabled shared IP " +
+		`{"controller": "network.OperatorSpecController", "operator": "vip", "ip": "10.5.0.50"}` + "\n"
 	firstOther    = "2023-11-02T09:00:00Z INFO setting hostname {\"controller\": \"network.HostnameSpecController\"}\n"
-	firstRemoving = "2023-11-03T08:00:00Z INFO removing shared IP {\"controller\": \"network.OperatorSpecController\", \"operator\": \"vip\", \"ip\": \"10.5.0.50\"}\n"
+	firstRemoving = "2023-11-03T08:00:00Z INFO removing shared IP " +
+		`{"controller": "network.OperatorSpecController", "operator": "vip", "ip": "10.5.0.50"}` + "\n"
 
 	kernel = "kern:    info: [2023-11-14T22:13:20.5Z]: Linux version 6.18.2-talos\n" +
-		"user: warning: [2023-11-14T22:14:00.5Z]: [talos] enabled shared IP {\"component\": \"controller-runtime\", \"controller\": \"network.OperatorSpecController\", \"operator\": \"vip\", \"link\": \"eth0\", \"ip\": \"10.5.0.50\"}\n" +
-		"user: warning: [2023-11-16T09:00:00.9Z]: [talos] removing shared IP {\"component\": \"controller-runtime\", \"controller\": \"network.OperatorSpecController\", \"operator\": \"vip\", \"link\": \"eth0\", \"ip\": \"10.5.0.50\"}\n"
+		"user: warning: [2023-11-14T22:14:00.5Z]: [talos] enabled shared IP " +
+		`{` + vipOperator + `, "link": "eth0", "ip": "10.5.0.50"}` + "\n" +
+		"user: warning: [2023-11-16T09:00:00.9Z]: [talos] removing shared IP " +
+		`{` + vipOperator + `, "link": "eth0", "ip": "10.5.0.50"}` + "\n"
 )
 
-// formatLog formats a log as one line.
-func formatLog(l vip.Log) string {
-	const clock = "02T15:04:05.999"
-	text := l.Error
-	if !l.Since.IsZero() {
-		text = "since " + l.Since.UTC().Format(clock)
+// parseUTC parses a time such as 2023-11-14T22:13:20.5.
+func parseUTC(t *testing.T, text string) time.Time {
+	t.Helper()
+	at, err := time.Parse(time.RFC3339, text+"Z")
+	if err != nil {
+		t.Fatal(err)
 	}
-	for _, t := range l.Turns {
-		sign := "-"
-		if t.Took {
-			sign = "+"
-		}
-		text += fmt.Sprintf(", %s%v %s", sign, t.VIP, t.At.UTC().Format(clock))
-		if t.SessionLost {
-			text += " without etcd"
-		}
-		if t.Replaced {
-			text += " to a new leader"
-		}
-		if t.Crashed {
-			text += " crashed"
-		}
-		if t.Fault != "" {
-			text += " (" + t.Fault + ")"
-		}
+	return at
+}
+
+// checkLog compares a log of cp-1 with want, except for the interface names.
+func checkLog(t *testing.T, got, want vip.Log) {
+	t.Helper()
+	want.Node = "cp-1"
+	diff := cmp.Diff(want, got,
+		cmpopts.IgnoreFields(vip.Turn{}, "Link"), cmpopts.EquateComparable(netip.Addr{}), cmpopts.EquateEmpty())
+	if diff != "" {
+		t.Errorf("VIPLog (-want +got):\n%s", diff)
 	}
-	for _, g := range l.Gaps {
-		text += fmt.Sprintf(", nothing %s to %s", g.From.UTC().Format(clock), g.To.UTC().Format(clock))
-	}
-	return text
 }
 
 func TestVIPLog(t *testing.T) {
 	failCall := func(call string, err error) func(*talostest.Network, *talostest.Node) {
-		return func(_ *talostest.Network, n *talostest.Node) {
-			n.SetResponseHook(func(_ context.Context, request string) error {
-				if request == call {
-					return err
-				}
-				return nil
-			})
-		}
+		return func(_ *talostest.Network, n *talostest.Node) { n.SetResponseHook(failRequest(call, err)) }
 	}
 	delayLogs := func(pause time.Duration) func(*talostest.Network, *talostest.Node) {
 		return func(_ *talostest.Network, n *talostest.Node) {
@@ -101,60 +98,217 @@ func TestVIPLog(t *testing.T) {
 			n.SetLog(logFile, newer)
 		}
 	}
-	noSetup := func(*talostest.Network, *talostest.Node) {}
-	const sinceBoot = "since 14T22:13:20"
+	setKernelLog := func(text string) func(*talostest.Network, *talostest.Node) {
+		return func(_ *talostest.Network, n *talostest.Node) { n.SetLog("kernel", text) }
+	}
+	const (
+		earlierLinkDown = "kern:    info: [2023-11-14T23:00:00.5Z]: e1000e 0000:00:1f.6 eno1: NIC Link is Down\n"
+		nicHang         = "kern:     err: [2023-11-16T08:59:01.5Z]: e1000e 0000:00:1f.6 eno1: Detected Hardware Unit Hang\n"
+		linkDown        = "kern:    info: [2023-11-16T08:59:02.5Z]: e1000e 0000:00:1f.6 eno1: NIC Link is Down\n"
+	)
+	var (
+		bootedIn1970 = strings.Replace(booted, "2023", "1970", 1)
+		addr         = talostest.VIP
+
+		firstBootAt       = parseUTC(t, "2023-11-01T08:00:00")
+		firstEnabledAt    = parseUTC(t, "2023-11-02T08:00:00")
+		firstOtherAt      = parseUTC(t, "2023-11-02T09:00:00")
+		firstRemovingAt   = parseUTC(t, "2023-11-03T08:00:00")
+		bootAt            = parseUTC(t, "2023-11-14T22:13:20")
+		controllerStartAt = parseUTC(t, "2023-11-14T22:13:25.101")
+		removingAt        = parseUTC(t, "2023-11-16T09:00:00.002")
+
+		firstAcquired = vip.Turn{VIP: addr, At: firstEnabledAt, Took: true}
+		acquired      = vip.Turn{VIP: addr, At: parseUTC(t, "2023-11-15T08:00:00.012"), Took: true}
+		released      = vip.Turn{VIP: addr, At: removingAt}
+	)
 	for _, tt := range []struct {
-		name    string
-		log     string
-		arrange func(*talostest.Network, *talostest.Node)
-		want    string
-		took    time.Duration
+		name     string
+		log      string
+		arrange  func(*talostest.Network, *talostest.Node)
+		want     vip.Log
+		wantTook time.Duration
 	}{
-		{"the node acquired and released the VIP", booted + enabled + assigned + removing, noSetup, sinceBoot + ", +10.5.0.50 15T08:00:00.012, -10.5.0.50 16T09:00:00.002", 0},
-		{"the etcd session was closed", booted + enabled + closed + removing, noSetup, sinceBoot + ", +10.5.0.50 15T08:00:00.012, -10.5.0.50 16T09:00:00.002 without etcd", 0},
-		{"the NIC hung before the session was closed", booted + enabled + closed + removing, func(_ *talostest.Network, n *talostest.Node) {
-			n.SetLog("kernel", "kern:    info: [2023-11-14T23:00:00.5Z]: e1000e 0000:00:1f.6 eno1: NIC Link is Down\nkern:     err: [2023-11-16T08:59:01.5Z]: e1000e 0000:00:1f.6 eno1: Detected Hardware Unit Hang\n"+
-				"kern:    info: [2023-11-16T08:59:02.5Z]: e1000e 0000:00:1f.6 eno1: NIC Link is Down\n")
-		}, sinceBoot + ", +10.5.0.50 15T08:00:00.012, -10.5.0.50 16T09:00:00.002 without etcd (e1000e 0000:00:1f.6 eno1: Detected Hardware Unit Hang)", 0},
-		{"the interface went down before the session was closed", booted + enabled + closed + removing, func(_ *talostest.Network, n *talostest.Node) {
-			n.SetLog("kernel", "kern:    info: [2023-11-16T08:59:02.5Z]: e1000e 0000:00:1f.6 eno1: NIC Link is Down\n")
-		}, sinceBoot + ", +10.5.0.50 15T08:00:00.012, -10.5.0.50 16T09:00:00.002 without etcd (e1000e 0000:00:1f.6 eno1: NIC Link is Down)", 0},
-		{"another node won the election", booted + enabled + newLeader + removing, noSetup, sinceBoot + ", +10.5.0.50 15T08:00:00.012, -10.5.0.50 16T09:00:00.002 to a new leader", 0},
-		{"a session was closed before the node acquired the VIP", booted + closed + enabled6, noSetup, sinceBoot + ", +fd00::50 17T10:00:00.5", 0},
-		{"malformed, overlong and unterminated lines", booted + noTime + strings.Repeat("x", 2*maxLineLength) + "\n" + strings.TrimSuffix(enabled, "\n"), noSetup, sinceBoot + ", +10.5.0.50 15T08:00:00.012", 0},
-		{"the clock was not set yet", strings.Replace(booted, "2023", "1970", 1) + booted + enabled, setLogFiles(firstBoot+firstEnabled, strings.Replace(booted, "2023", "1970", 1)+booted+enabled),
-			"since 01T08:00:00, +10.5.0.50 02T08:00:00, -10.5.0.50 02T08:00:00 crashed, +10.5.0.50 15T08:00:00.012, nothing 02T08:00:00 to 14T22:13:25.101", 0},
-		{"the clock was set back", strings.Replace(booted, "2023", "2031", 1) + booted + enabled, noSetup, sinceBoot + ", +10.5.0.50 15T08:00:00.012", 0},
-		{"only the kernel log goes back to the boot", closed + removing, noSetup, "since 14T22:13:20.5, +10.5.0.50 14T22:14:00.5, -10.5.0.50 16T09:00:00.002 without etcd", 0},
-		{"neither log goes back to the boot", assigned + removing, func(_ *talostest.Network, n *talostest.Node) { n.SetLog("kernel", closed) }, "since 15T08:00:00.014, -10.5.0.50 16T09:00:00.002", 0},
-		{"a log file shows a release during the previous boot", booted + enabled, setLogFiles("", firstBoot+firstEnabled+firstRemoving+booted+enabled),
-			"since 01T08:00:00, +10.5.0.50 02T08:00:00, -10.5.0.50 03T08:00:00, +10.5.0.50 15T08:00:00.012, nothing 03T08:00:00 to 14T22:13:25.101", 0},
-		{"two log files show a crash during the previous boot", booted + enabled, setLogFiles(firstBoot+firstEnabled, firstOther+booted),
-			"since 01T08:00:00, +10.5.0.50 02T08:00:00, -10.5.0.50 02T09:00:00 crashed, +10.5.0.50 15T08:00:00.012, nothing 02T09:00:00 to 14T22:13:25.101", 0},
-		{"the log file has no lines from the current boot yet", booted, setLogFiles("", firstBoot+firstEnabled+firstOther),
-			"since 01T08:00:00, +10.5.0.50 02T08:00:00, -10.5.0.50 02T09:00:00 crashed, nothing 02T09:00:00 to 14T22:13:20", 0},
-		{"the newer file cannot be read", booted, func(_ *talostest.Network, n *talostest.Node) { n.SetLog(logFile+".1", firstBoot+firstEnabled) }, sinceBoot, 0},
-		{"the log streams slowly", booted + enabled, delayLogs(4 * time.Second), sinceBoot + ", +10.5.0.50 15T08:00:00.012", 20 * time.Second},
-		{"the log stream exceeds the time limit", strings.Repeat(booted, 100), delayLogs(4 * time.Second), "reading the log timed out after 60s", time.Minute},
-		{"the log request hangs", booted, delayLogs(time.Hour), "connected, but the request timed out", DefaultTimeout},
-		{"permission denied for the controller log", booted, failCall("Logs", status.Error(codes.PermissionDenied, "not authorized")), "not authorized", 0},
-		{"permission denied for the kernel log", removing, failCall("Dmesg", status.Error(codes.PermissionDenied, "not authorized")),
-			"since 16T09:00:00.002, -10.5.0.50 16T09:00:00.002", 0},
-		{"connection refused", booted, func(w *talostest.Network, _ *talostest.Node) { w.SetDialer("10.5.0.2:50000", nil) }, "connection refused", 0},
+		{
+			name: "the node acquired and released the VIP",
+			log:  booted + enabled + assigned + removing,
+			want: vip.Log{Since: bootAt, Turns: []vip.Turn{acquired, released}},
+		},
+		{
+			name: "the etcd session was closed",
+			log:  booted + enabled + closed + removing,
+			want: vip.Log{Since: bootAt, Turns: []vip.Turn{acquired, {VIP: addr, At: removingAt, SessionLost: true}}},
+		},
+		{
+			name:    "the NIC hung before the session was closed",
+			log:     booted + enabled + closed + removing,
+			arrange: setKernelLog(earlierLinkDown + nicHang + linkDown),
+			want: vip.Log{
+				Since: bootAt,
+				Turns: []vip.Turn{
+					acquired,
+					{
+						VIP:         addr,
+						At:          removingAt,
+						SessionLost: true,
+						Fault:       "e1000e 0000:00:1f.6 eno1: Detected Hardware Unit Hang",
+					},
+				},
+			},
+		},
+		{
+			name:    "the interface went down before the session was closed",
+			log:     booted + enabled + closed + removing,
+			arrange: setKernelLog(linkDown),
+			want: vip.Log{
+				Since: bootAt,
+				Turns: []vip.Turn{
+					acquired,
+					{VIP: addr, At: removingAt, SessionLost: true, Fault: "e1000e 0000:00:1f.6 eno1: NIC Link is Down"},
+				},
+			},
+		},
+		{
+			name: "another node won the election",
+			log:  booted + enabled + newLeader + removing,
+			want: vip.Log{Since: bootAt, Turns: []vip.Turn{acquired, {VIP: addr, At: removingAt, Replaced: true}}},
+		},
+		{
+			name: "a session was closed before the node acquired the VIP",
+			log:  booted + closed + enabled6,
+			want: vip.Log{
+				Since: bootAt,
+				Turns: []vip.Turn{
+					{VIP: netip.MustParseAddr("fd00::50"), At: parseUTC(t, "2023-11-17T10:00:00.5"), Took: true},
+				},
+			},
+		},
+		{
+			name: "malformed, overlong and unterminated lines",
+			log:  booted + noTime + strings.Repeat("x", 2*maxLineLength) + "\n" + strings.TrimSuffix(enabled, "\n"),
+			want: vip.Log{Since: bootAt, Turns: []vip.Turn{acquired}},
+		},
+		{
+			name:    "the clock was not set yet",
+			log:     bootedIn1970 + booted + enabled,
+			arrange: setLogFiles(firstBoot+firstEnabled, bootedIn1970+booted+enabled),
+			want: vip.Log{
+				Since: firstBootAt,
+				Turns: []vip.Turn{firstAcquired, {VIP: addr, At: firstEnabledAt, Crashed: true}, acquired},
+				Gaps:  []vip.Gap{{From: firstEnabledAt, To: controllerStartAt}},
+			},
+		},
+		{
+			name: "the clock was set back",
+			log:  strings.Replace(booted, "2023", "2031", 1) + booted + enabled,
+			want: vip.Log{Since: bootAt, Turns: []vip.Turn{acquired}},
+		},
+		{
+			name: "only the kernel log goes back to the boot",
+			log:  closed + removing,
+			want: vip.Log{
+				Since: parseUTC(t, "2023-11-14T22:13:20.5"),
+				Turns: []vip.Turn{
+					{VIP: addr, At: parseUTC(t, "2023-11-14T22:14:00.5"), Took: true},
+					{VIP: addr, At: removingAt, SessionLost: true},
+				},
+			},
+		},
+		{
+			name:    "neither log goes back to the boot",
+			log:     assigned + removing,
+			arrange: setKernelLog(closed),
+			want:    vip.Log{Since: parseUTC(t, "2023-11-15T08:00:00.014"), Turns: []vip.Turn{released}},
+		},
+		{
+			name:    "a log file shows a release during the previous boot",
+			log:     booted + enabled,
+			arrange: setLogFiles("", firstBoot+firstEnabled+firstRemoving+booted+enabled),
+			want: vip.Log{
+				Since: firstBootAt,
+				Turns: []vip.Turn{firstAcquired, {VIP: addr, At: firstRemovingAt}, acquired},
+				Gaps:  []vip.Gap{{From: firstRemovingAt, To: controllerStartAt}},
+			},
+		},
+		{
+			name:    "two log files show a crash during the previous boot",
+			log:     booted + enabled,
+			arrange: setLogFiles(firstBoot+firstEnabled, firstOther+booted),
+			want: vip.Log{
+				Since: firstBootAt,
+				Turns: []vip.Turn{firstAcquired, {VIP: addr, At: firstOtherAt, Crashed: true}, acquired},
+				Gaps:  []vip.Gap{{From: firstOtherAt, To: controllerStartAt}},
+			},
+		},
+		{
+			name:    "the log file has no lines from the current boot yet",
+			log:     booted,
+			arrange: setLogFiles("", firstBoot+firstEnabled+firstOther),
+			want: vip.Log{
+				Since: firstBootAt,
+				Turns: []vip.Turn{firstAcquired, {VIP: addr, At: firstOtherAt, Crashed: true}},
+				Gaps:  []vip.Gap{{From: firstOtherAt, To: bootAt}},
+			},
+		},
+		{
+			name:    "the newer file cannot be read",
+			log:     booted,
+			arrange: func(_ *talostest.Network, n *talostest.Node) { n.SetLog(logFile+".1", firstBoot+firstEnabled) },
+			want:    vip.Log{Since: bootAt},
+		},
+		{
+			name:     "the log streams slowly",
+			log:      booted + enabled,
+			arrange:  delayLogs(4 * time.Second),
+			want:     vip.Log{Since: bootAt, Turns: []vip.Turn{acquired}},
+			wantTook: 20 * time.Second,
+		},
+		{
+			name:     "the log stream exceeds the time limit",
+			log:      strings.Repeat(booted, 100),
+			arrange:  delayLogs(4 * time.Second),
+			want:     vip.Log{Error: "reading the log timed out after 60s"},
+			wantTook: time.Minute,
+		},
+		{
+			name:     "the log request hangs",
+			log:      booted,
+			arrange:  delayLogs(time.Hour),
+			want:     vip.Log{Error: "connected, but the request timed out"},
+			wantTook: DefaultTimeout,
+		},
+		{
+			name:    "permission denied for the controller log",
+			log:     booted,
+			arrange: failCall("Logs", status.Error(codes.PermissionDenied, "not authorized")),
+			want:    vip.Log{Error: "not authorized"},
+		},
+		{
+			name:    "permission denied for the kernel log",
+			log:     removing,
+			arrange: failCall("Dmesg", status.Error(codes.PermissionDenied, "not authorized")),
+			want:    vip.Log{Since: removingAt, Turns: []vip.Turn{released}},
+		},
+		{
+			name:    "connection refused",
+			log:     booted,
+			arrange: func(w *talostest.Network, _ *talostest.Node) { w.SetDialer("10.5.0.2:50000", nil) },
+			want:    vip.Log{Error: "connection refused"},
+		},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			runWithNetwork(t, func(t *testing.T, w *talostest.Network) {
 				n := w.StartNode("cp-1", "10.5.0.2")
 				n.SetLog("controller-runtime", tt.log)
 				n.SetLog("kernel", kernel)
-				tt.arrange(w, n)
+				if tt.arrange != nil {
+					tt.arrange(w, n)
+				}
 				start := time.Now()
 				got := newTestClient(t, w, "10.5.0.2").VIPLog(t.Context(), snapshotNode)
-				if formatLog(got) != tt.want || got.Node != "cp-1" {
-					t.Errorf("the log of %s is\n%s\nwant this log of cp-1\n%s", got.Node, formatLog(got), tt.want)
-				}
-				if took := time.Since(start).Round(time.Second); took != tt.took {
-					t.Errorf("VIPLog took %v; want %v", took, tt.took)
+				checkLog(t, got, tt.want)
+				if took := time.Since(start).Round(time.Second); took != tt.wantTook {
+					t.Errorf("VIPLog took %v; want %v", took, tt.wantTook)
 				}
 			})
 		})
@@ -169,14 +323,53 @@ func TestVIPLogDetectsCrashes(t *testing.T) {
 		t.Fatal(err)
 	}
 	const secondBoot, thirdBoot, lastBoot = "2026-12-20T18:47:29", "2026-12-20T18:52:01", "2026-12-20T18:54:27"
+	var (
+		addr  = netip.MustParseAddr("10.7.0.50")
+		since = parseUTC(t, "2026-12-20T18:30:33.576")
+
+		firstAcquired  = vip.Turn{VIP: addr, At: parseUTC(t, "2026-12-20T18:35:00.966"), Took: true}
+		firstCrash     = vip.Turn{VIP: addr, At: parseUTC(t, "2026-12-20T18:47:17.752"), Crashed: true}
+		secondAcquired = vip.Turn{VIP: addr, At: parseUTC(t, "2026-12-20T18:49:55.657"), Took: true}
+		secondCrash    = vip.Turn{VIP: addr, At: parseUTC(t, "2026-12-20T18:50:43.521"), Crashed: true}
+
+		firstGap  = vip.Gap{From: firstCrash.At, To: parseUTC(t, "2026-12-20T18:47:29.034")}
+		secondGap = vip.Gap{From: secondCrash.At, To: parseUTC(t, "2026-12-20T18:52:01.655")}
+		rebootGap = vip.Gap{From: parseUTC(t, "2026-12-20T18:52:46.668"), To: parseUTC(t, "2026-12-20T18:54:27.663")}
+	)
 	for _, tt := range []struct {
 		name, boot string // the current boot when the logs are read
 		until      string // the end of the file at that time
-		want       string
+		want       vip.Log
 	}{
-		{"after the first crash", secondBoot, thirdBoot, "since 20T18:30:33.576, +10.7.0.50 20T18:35:00.966, -10.7.0.50 20T18:47:17.752 crashed, +10.7.0.50 20T18:49:55.657, nothing 20T18:47:17.752 to 20T18:47:29.034"},
-		{"after the second crash", thirdBoot, lastBoot, "since 20T18:30:33.576, +10.7.0.50 20T18:35:00.966, -10.7.0.50 20T18:47:17.752 crashed, +10.7.0.50 20T18:49:55.657, -10.7.0.50 20T18:50:43.521 crashed, nothing 20T18:47:17.752 to 20T18:47:29.034, nothing 20T18:50:43.521 to 20T18:52:01.655"},
-		{"after two crashes and a reboot", lastBoot, "", "since 20T18:30:33.576, +10.7.0.50 20T18:35:00.966, -10.7.0.50 20T18:47:17.752 crashed, +10.7.0.50 20T18:49:55.657, -10.7.0.50 20T18:50:43.521 crashed, nothing 20T18:47:17.752 to 20T18:47:29.034, nothing 20T18:50:43.521 to 20T18:52:01.655, nothing 20T18:52:46.668 to 20T18:54:27.663"},
+		{
+			name:  "after the first crash",
+			boot:  secondBoot,
+			until: thirdBoot,
+			want: vip.Log{
+				Since: since,
+				Turns: []vip.Turn{firstAcquired, firstCrash, secondAcquired},
+				Gaps:  []vip.Gap{firstGap},
+			},
+		},
+		{
+			name:  "after the second crash",
+			boot:  thirdBoot,
+			until: lastBoot,
+			want: vip.Log{
+				Since: since,
+				Turns: []vip.Turn{firstAcquired, firstCrash, secondAcquired, secondCrash},
+				Gaps:  []vip.Gap{firstGap, secondGap},
+			},
+		},
+		{
+			name: "after two crashes and a reboot",
+			boot: lastBoot,
+			want: vip.Log{
+				Since: since,
+				Turns: []vip.Turn{firstAcquired, firstCrash, secondAcquired, secondCrash},
+				Gaps:  []vip.Gap{firstGap, secondGap, rebootGap},
+			},
+		},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			runWithNetwork(t, func(t *testing.T, w *talostest.Network) {
@@ -189,9 +382,7 @@ func TestVIPLogDetectsCrashes(t *testing.T) {
 				before, _, _ := strings.Cut(text, tt.boot)
 				n.SetLog("controller-runtime", text[len(before):])
 				got := newTestClient(t, w, "10.5.0.2").VIPLog(t.Context(), snapshotNode)
-				if formatLog(got) != tt.want {
-					t.Errorf("the log is\n%s\nwant\n%s", formatLog(got), tt.want)
-				}
+				checkLog(t, got, tt.want)
 			})
 		})
 	}
@@ -207,29 +398,33 @@ func TestMovesAfterCrashes(t *testing.T) {
 	for line := range strings.Lines(string(file)) {
 		crashed.parseLine([]byte(line))
 	}
-	for _, line := range []string{"18:30:33Z DEBUG controller starting", "18:48:27.2Z INFO enabled shared IP", "18:49:55.65Z INFO removing shared IP", "18:52:12.7Z INFO enabled shared IP"} {
+	for _, line := range []string{
+		"18:30:33Z DEBUG controller starting", "18:48:27.2Z INFO enabled shared IP",
+		"18:49:55.65Z INFO removing shared IP", "18:52:12.7Z INFO enabled shared IP",
+	} {
 		other.parseLine([]byte("2026-12-20T" + line + ` {"controller": "network.OperatorSpecController", "ip": "10.7.0.50"}`))
 	}
 	crashed.Node, other.Node = "cp-3", "cp-2"
-	got := ""
-	for _, m := range vip.Moves(netip.MustParseAddr("10.7.0.50"), "cp-2", []vip.Log{crashed.Log, other.Log}, 0, other.last.Add(time.Minute)) {
-		got += fmt.Sprintf("%s-%s", m.From, m.To)
-		if m.GoneSeconds != nil {
-			got += fmt.Sprintf(" %.1f", *m.GoneSeconds)
-		}
-		if m.GoneAtMostSeconds != nil {
-			got += fmt.Sprintf(" up to %.1f", *m.GoneAtMostSeconds)
-		}
-		got += "; "
+	logs := []vip.Log{crashed.Log, other.Log}
+	got := vip.Moves(netip.MustParseAddr("10.7.0.50"), "cp-2", logs, 0, other.last.Add(time.Minute))
+	want := []vip.Move{
+		{To: "cp-3"},
+		{From: "cp-3", To: "cp-2", GoneAtMostSeconds: new(69.4)},
+		{From: "cp-2", To: "cp-3", GoneSeconds: new(0.0)},
+		{From: "cp-3", To: "cp-2", GoneAtMostSeconds: new(89.2)},
 	}
-	if want := "-cp-3; cp-3-cp-2 up to 69.4; cp-2-cp-3 0.0; cp-3-cp-2 up to 89.2; "; got != want {
-		t.Errorf("the moves are %s; want %s", got, want)
+	ignored := cmpopts.IgnoreFields(vip.Move{}, "At", "PerhapsFrom", "PerhapsTo", "OverlapSeconds", "Reason")
+	if diff := cmp.Diff(want, got, ignored, cmpopts.EquateApprox(0, 0.05)); diff != "" {
+		t.Errorf("Moves (-want +got):\n%s", diff)
 	}
 }
 
 // FuzzLog checks that every parsed ownership change has an address and a time from the log.
 func FuzzLog(f *testing.F) {
-	for _, text := range []string{booted + enabled + removing, firstEnabled + firstOther + booted, closed + removing + enabled6, kernel, noTime, enabled + booted, firstEnabled + booted + firstEnabled} {
+	for _, text := range []string{
+		booted + enabled + removing, firstEnabled + firstOther + booted, closed + removing + enabled6, kernel, noTime,
+		enabled + booted, firstEnabled + booted + firstEnabled,
+	} {
 		f.Add([]byte(text))
 	}
 	f.Fuzz(func(t *testing.T, text []byte) {

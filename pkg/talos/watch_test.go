@@ -3,14 +3,13 @@ package talos
 import (
 	"context"
 	"errors"
-	"fmt"
 	"net/netip"
-	"slices"
 	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/google/go-cmp/cmp"
 	clusterres "github.com/siderolabs/talos/pkg/machinery/resources/cluster"
 	"github.com/siderolabs/talos/pkg/machinery/resources/network"
 
@@ -18,11 +17,40 @@ import (
 	"github.com/vipctl/vipctl/pkg/talos/talostest"
 )
 
-// watchRecorder records the reports of a watch of cp-1, with the seconds since its start.
+// watchReport is an AddressChange with times relative to the start of the watch.
+type watchReport struct {
+	At                time.Duration
+	Present           []string
+	Gap               cluster.Reason
+	SinceLastResponse time.Duration
+	NeverResponded    bool
+}
+
+// The addresses of cp-1.
+var (
+	withoutVIP = []string{"10.5.0.2/24"}
+	withVIP    = []string{"10.5.0.2/24", "10.5.0.50/32"}
+)
+
+func newWatchReport(change AddressChange, start time.Time) watchReport {
+	report := watchReport{At: change.At.Sub(start), NeverResponded: change.LastAnswer.IsZero()}
+	for _, prefix := range change.Present {
+		report.Present = append(report.Present, prefix.String())
+	}
+	if change.Gap != nil {
+		report.Gap = cluster.See(0, change.Gap).Reason
+	}
+	if !report.NeverResponded {
+		report.SinceLastResponse = change.At.Sub(change.LastAnswer)
+	}
+	return report
+}
+
+// watchRecorder records the reports of a watch of cp-1.
 type watchRecorder struct {
 	start   time.Time
 	mu      sync.Mutex // guards reports
-	reports []string
+	reports []watchReport
 }
 
 func startWatch(t *testing.T, c *Client, n cluster.Node) (*watchRecorder, func()) {
@@ -32,30 +60,23 @@ func startWatch(t *testing.T, c *Client, n cluster.Node) (*watchRecorder, func()
 	go func() {
 		defer close(done)
 		c.Watch(ctx, n, func(a AddressChange) {
-			text := fmt.Sprintf("%.1f %v", a.At.Sub(w.start).Seconds(), a.Present)
-			if a.Gap != nil {
-				text = fmt.Sprintf("%.1f lost (%v)", a.At.Sub(w.start).Seconds(), cluster.See(0, a.Gap).Reason)
-			}
-			if !a.LastAnswer.Equal(a.At) {
-				text += fmt.Sprintf(" answered %.1f", max(a.LastAnswer.Sub(w.start).Seconds(), -1))
-			}
 			w.mu.Lock()
 			defer w.mu.Unlock()
-			w.reports = append(w.reports, text)
+			w.reports = append(w.reports, newWatchReport(a, w.start))
 		})
 	}()
 	return w, func() { cancel(); <-done }
 }
 
 // expect advances the time and checks the reports received until then.
-func (w *watchRecorder) expect(t *testing.T, after time.Duration, want ...string) {
+func (w *watchRecorder) expect(t *testing.T, after time.Duration, want ...watchReport) {
 	t.Helper()
 	time.Sleep(after)
 	synctest.Wait()
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if !slices.Equal(w.reports, want) {
-		t.Errorf("Watch reported %q; want %q", w.reports, want)
+	if diff := cmp.Diff(want, w.reports); diff != "" {
+		t.Errorf("Watch reports (-want +got):\n%s", diff)
 	}
 	w.reports = nil
 }
@@ -65,18 +86,22 @@ func TestWatch(t *testing.T) {
 		n := w.StartNode("cp-1", "10.5.0.2")
 		n.AddAddress("10.5.0.50/32")
 		recorder, stop := startWatch(t, newTestClient(t, w, "10.5.0.3"), snapshotNode)
-		recorder.expect(t, time.Second, "0.0 [10.5.0.2/24 10.5.0.50/32]")
+		recorder.expect(t, time.Second, watchReport{Present: withVIP})
 		n.RemoveAddress("10.5.0.50/32")
-		recorder.expect(t, time.Second, "1.0 [10.5.0.2/24]")
+		recorder.expect(t, time.Second, watchReport{At: time.Second, Present: withoutVIP})
 		n.AddAddress("10.5.0.50/32")
-		recorder.expect(t, 250*time.Millisecond, "2.0 [10.5.0.2/24 10.5.0.50/32]")
+		recorder.expect(t, 250*time.Millisecond, watchReport{At: 2 * time.Second, Present: withVIP})
 
 		w.Redirect("spare", "10.5.0.2:50000")
 		w.SetDialer("10.5.0.2:50000", nil) // a restart is reported as one outage, despite the retries
 		w.CloseConnections("10.5.0.2:50000")
-		recorder.expect(t, 5*time.Second, "2.2 lost (silent) answered 2.0")
+		recorder.expect(t, 5*time.Second, watchReport{
+			At:                2250 * time.Millisecond,
+			Gap:               cluster.Silent,
+			SinceLastResponse: 250 * time.Millisecond,
+		})
 		w.Redirect("10.5.0.2:50000", "spare")
-		recorder.expect(t, time.Second, "7.8 [10.5.0.2/24 10.5.0.50/32]")
+		recorder.expect(t, time.Second, watchReport{At: 7750 * time.Millisecond, Present: withVIP})
 		stop()
 		recorder.expect(t, time.Minute)
 	})
@@ -87,12 +112,16 @@ func TestWatchReportsUnresponsiveNode(t *testing.T) {
 		n := w.StartNode("cp-1", "10.5.0.2")
 		recorder, stop := startWatch(t, newTestClient(t, w, "10.5.0.3"), snapshotNode)
 		defer stop()
-		recorder.expect(t, 750*time.Millisecond, "0.0 [10.5.0.2/24]")
+		recorder.expect(t, 750*time.Millisecond, watchReport{Present: withoutVIP})
 		n.SetResponseHook(talostest.Hang)
-		recorder.expect(t, 20*time.Second, "2.5 lost (silent) answered 0.5")
+		recorder.expect(t, 20*time.Second, watchReport{
+			At:                2500 * time.Millisecond,
+			Gap:               cluster.Silent,
+			SinceLastResponse: 2 * time.Second,
+		})
 		n.SetResponseHook(nil)
 		n.AddAddress("10.5.0.50/32")
-		recorder.expect(t, 5*time.Second, "21.0 [10.5.0.2/24 10.5.0.50/32]")
+		recorder.expect(t, 5*time.Second, watchReport{At: 21 * time.Second, Present: withVIP})
 	})
 }
 
@@ -107,7 +136,11 @@ func TestWatchFailsToStart(t *testing.T) {
 		})
 		recorder, stop := startWatch(t, newTestClient(t, w, "10.5.0.3"), snapshotNode)
 		defer stop()
-		recorder.expect(t, 1750*time.Millisecond, "1.5 lost (silent) answered -1.0")
+		recorder.expect(t, 1750*time.Millisecond, watchReport{
+			At:             1500 * time.Millisecond,
+			Gap:            cluster.Silent,
+			NeverResponded: true,
+		})
 	})
 }
 
@@ -120,23 +153,18 @@ func TestWatchDetectsAnotherMachineAtNodeAddress(t *testing.T) {
 		w.Redirect("10.5.0.2:50000", "10.5.0.3:50000")
 		recorder, stop := startWatch(t, newTestClient(t, w, "10.5.0.3"), snapshotNode)
 		defer stop()
-		recorder.expect(t, 1250*time.Millisecond, "0.0 lost (failed) answered -1.0")
+		recorder.expect(t, 1250*time.Millisecond, watchReport{Gap: cluster.Failed, NeverResponded: true})
 		w.Redirect("10.5.0.2:50000", "old")
-		recorder.expect(t, time.Second, "1.5 [10.5.0.2/24]")
+		recorder.expect(t, time.Second, watchReport{At: 1500 * time.Millisecond, Present: withoutVIP})
 	})
 }
 
 func TestWatchReportsRejectedRequest(t *testing.T) {
 	runWithNetwork(t, func(t *testing.T, w *talostest.Network) {
-		w.StartNode("cp-1", "10.5.0.2").SetResponseHook(func(_ context.Context, request string) error {
-			if request == network.AddressStatusType {
-				return errors.New("no")
-			}
-			return nil
-		})
+		w.StartNode("cp-1", "10.5.0.2").SetResponseHook(failRequest(network.AddressStatusType, errors.New("no")))
 		recorder, stop := startWatch(t, newTestClient(t, w, "10.5.0.3"), snapshotNode)
 		defer stop()
-		recorder.expect(t, time.Second, "0.0 lost (failed) answered -1.0")
+		recorder.expect(t, time.Second, watchReport{Gap: cluster.Failed, NeverResponded: true})
 	})
 }
 
