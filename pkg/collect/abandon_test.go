@@ -13,29 +13,52 @@ import (
 	"github.com/vipctl/vipctl/pkg/talos/talostest"
 )
 
+// newPeerConnection returns a connection to etcd on cp-3.
+func newPeerConnection(localPort uint32, state machineapi.ConnectRecord_State) *machineapi.ConnectRecord {
+	return &machineapi.ConnectRecord{
+		Localip:    "10.5.0.2",
+		Localport:  localPort,
+		Remoteip:   "10.5.0.4",
+		Remoteport: 2380,
+		State:      state,
+	}
+}
+
 // cp-3 never responds. Only the connections of the other nodes show whether it is down or merely slow.
 func TestLostNodeIsAbandonedEarly(t *testing.T) {
 	const established, connecting = machineapi.ConnectRecord_ESTABLISHED, machineapi.ConnectRecord_SYN_SENT
 	for _, tt := range []struct {
-		name        string
-		cp1, cp2    machineapi.ConnectRecord_State // the state of each node's connections to etcd on cp-3
-		isAbandoned bool
+		name          string
+		cp1, cp2      machineapi.ConnectRecord_State // the state of each node's connections to etcd on cp-3
+		wantAbandoned bool
 	}{
-		{"neither peer reaches cp-3", connecting, connecting, true},
-		{"one peer still reaches cp-3", established, connecting, false},
-		{"both peers reach cp-3, which is slow only for the client", established, established, false},
+		{name: "neither peer reaches cp-3", cp1: connecting, cp2: connecting, wantAbandoned: true},
+		{name: "one peer still reaches cp-3", cp1: established, cp2: connecting, wantAbandoned: false},
+		{
+			name:          "both peers reach cp-3, which is slow only for the client",
+			cp1:           established,
+			cp2:           established,
+			wantAbandoned: false,
+		},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			runWithCluster(t, func(t *testing.T, l *fixture) {
 				for i, state := range []machineapi.ConnectRecord_State{tt.cp1, tt.cp2} {
-					idle := &machineapi.ConnectRecord{Localip: "10.5.0.2", Localport: 39999, Remoteip: "10.5.0.4", Remoteport: 2380, State: established} // stays open after the node fails
-					l.nodes[i].SetSockets(idle, &machineapi.ConnectRecord{Localip: "10.5.0.2", Localport: 40000, Remoteip: "10.5.0.4", Remoteport: 2380, State: state})
+					idle := newPeerConnection(39999, established) // stays open after the node fails
+					l.nodes[i].SetSockets(idle, newPeerConnection(40000, state))
 				}
 				l.SetDialer("10.5.0.4:50000", talostest.DialBlackhole)
 				l.opts.Facts = talos.Elections
 				snap, err := l.collect(t.Context(), "10.5.0.2", "10.5.0.3")
-				if isAbandoned := l.took < 2*time.Second; err != nil || isAbandoned != tt.isAbandoned || snap.Node("cp-3").Reachable.Known() == tt.isAbandoned {
-					t.Errorf("Collect = %v after %s, and cp-3 is %+v; want cp-3 abandoned within 2s: %t (otherwise read through another node)", err, l.took, snap.Node("cp-3"), tt.isAbandoned)
+				if err != nil {
+					t.Fatal(err)
+				}
+				if isAbandoned := l.took < 2*time.Second; isAbandoned != tt.wantAbandoned {
+					t.Errorf("Collect took %s; want cp-3 abandoned within 2s: %t", l.took, tt.wantAbandoned)
+				}
+				// Unless cp-3 is abandoned, it is read through another node.
+				if got := snap.Node("cp-3").Reachable; got.Known() == tt.wantAbandoned {
+					t.Errorf("cp-3 reachable = %+v; want cp-3 abandoned: %t", got, tt.wantAbandoned)
 				}
 			})
 		})
@@ -46,7 +69,9 @@ func TestLostNodeIsAbandonedEarly(t *testing.T) {
 func TestRecentlyLostNodeIsAbandoned(t *testing.T) {
 	runWithCluster(t, func(t *testing.T, l *fixture) {
 		connection := func(retransmits uint64) *machineapi.ConnectRecord {
-			return &machineapi.ConnectRecord{Localip: "10.5.0.2", Localport: 40000, Remoteip: "10.5.0.4", Remoteport: 2380, State: machineapi.ConnectRecord_ESTABLISHED, Retrnsmt: retransmits}
+			record := newPeerConnection(40000, machineapi.ConnectRecord_ESTABLISHED)
+			record.Retrnsmt = retransmits
+			return record
 		}
 		l.nodes[0].SetSockets(connection(0))
 		l.nodes[1].SetSockets(connection(0))
@@ -69,9 +94,12 @@ func TestUnownedVIPIsAbandonedEarly(t *testing.T) {
 		change func(*fixture)
 		want   time.Duration
 	}{
-		"no node owns the VIP":                  {func(l *fixture) { l.nodes[0].ReleaseVIP("10.5.0.50") }, synRetryWait},
-		"a node owns the VIP":                   {func(*fixture) {}, 6 * time.Second},
-		"the addresses of one node are unknown": {func(l *fixture) { l.nodes[0].ReleaseVIP("10.5.0.50"); l.nodes[1].SetResponseHook(denyAddresses) }, 6 * time.Second},
+		"no node owns the VIP": {change: func(l *fixture) { l.nodes[0].ReleaseVIP("10.5.0.50") }, want: synRetryWait},
+		"a node owns the VIP":  {change: func(*fixture) {}, want: 6 * time.Second},
+		"the addresses of one node are unknown": {
+			change: func(l *fixture) { l.nodes[0].ReleaseVIP("10.5.0.50"); l.nodes[1].SetResponseHook(denyAddresses) },
+			want:   6 * time.Second,
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			runWithCluster(t, func(t *testing.T, l *fixture) {

@@ -5,7 +5,6 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
-	"fmt"
 	"io"
 	"net"
 	"net/netip"
@@ -17,6 +16,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
 	machinetype "github.com/siderolabs/talos/pkg/machinery/config/machine"
 	clusterres "github.com/siderolabs/talos/pkg/machinery/resources/cluster"
 	"github.com/siderolabs/talos/pkg/machinery/resources/config"
@@ -103,17 +104,40 @@ func blockMemberList(ctx context.Context, request string) error {
 	return nil
 }
 
-// describeNodes returns one line per node, with its route or the reason why it is unreachable.
-func describeNodes(snap *cluster.Snapshot) (list []string) {
+// nodeSummary is a node with its route, or with the reason why it is unreachable.
+type nodeSummary struct {
+	Name, Addr     string
+	Via, ViaReason string
+	Unreachable    string
+}
+
+// The nodes of the fixture, when they are reachable directly.
+var (
+	cp1 = nodeSummary{Name: "cp-1", Addr: "10.5.0.2"}
+	cp2 = nodeSummary{Name: "cp-2", Addr: "10.5.0.3"}
+	cp3 = nodeSummary{Name: "cp-3", Addr: "10.5.0.4"}
+)
+
+func (n nodeSummary) via(endpoint, reason string) nodeSummary {
+	n.Via, n.ViaReason = endpoint, reason
+	return n
+}
+
+func (n nodeSummary) unreachable(detail string) nodeSummary {
+	n.Unreachable = detail
+	return n
+}
+
+func summarizeNodes(snap *cluster.Snapshot) (list []nodeSummary) {
 	for _, n := range snap.Nodes {
-		text := n.Name + " " + n.Addr.String()
+		summary := nodeSummary{Name: n.Name, Unreachable: n.Reachable.Why()}
+		if n.Addr.IsValid() {
+			summary.Addr = n.Addr.String()
+		}
 		if n.Via != "" {
-			text += " via " + n.Via + " (" + n.ViaReason + ")"
+			summary = summary.via(n.Via, n.ViaReason)
 		}
-		if !n.Reachable.Known() {
-			text += ": " + n.Reachable.Why()
-		}
-		list = append(list, text)
+		list = append(list, summary)
 	}
 	return list
 }
@@ -123,222 +147,450 @@ const (
 	detailNoRoute        = cluster.DetailNoRoute
 	detailConnectTimeout = "connection timed out"
 	detailRequestTimeout = "connected, but the request timed out"
+	detailMaintenance    = "the node is in maintenance mode and has no machine configuration"
+	detailNoReadAccess   = `the Talos role of context "lab" does not allow read access`
+
+	noNodePrefix = "cannot query any control plane node: "
 )
 
 func TestCollectDiscoversNodes(t *testing.T) {
-	all := []string{"cp-1 10.5.0.2", "cp-2 10.5.0.3", "cp-3 10.5.0.4"}
+	all := []nodeSummary{cp1, cp2, cp3}
 	for _, tt := range []struct {
 		name      string
-		endpoints string
+		endpoints []string
 		arrange   func(*fixture)
-		want      []string
-		took      time.Duration
+		want      []nodeSummary
+		wantTook  time.Duration
 	}{
-		{"one endpoint lists the other nodes", "10.5.0.3", nil, all, 0},
-		{"every endpoint is a node", "10.5.0.2 10.5.0.3 10.5.0.4", nil, all, 0},
-		{"the endpoint is the VIP", "10.5.0.50", nil, all, 0},
-		{"the endpoint is a tunnel to a node", "127.0.0.1:1", func(l *fixture) { l.Redirect("127.0.0.1:1", "10.5.0.4:50000") }, all, 0},
-		{"the endpoint is a Service that first routes to a powered-off node", "localhost", func(l *fixture) {
-			l.nodes[2].RejectForwardedRequests()
-			l.SetDialer("10.5.0.4:50000", talostest.DialBlackhole)
-			l.SetDialer("127.0.0.1:50000", l.dialInSequence("10.5.0.4:50000", "10.5.0.4:50000", "10.5.0.3:50000"))
-		}, []string{all[0], all[1], all[2] + ": " + detailConnectTimeout}, 4200 * time.Millisecond},
-		{"the endpoint is a Service that first routes to a rebooting node", "localhost", func(l *fixture) {
-			l.nodes[2].RejectForwardedRequests()
-			l.SetDialer("10.5.0.4:50000", nil)
-			l.SetDialer("127.0.0.1:50000", l.dialInSequence("10.5.0.4:50000", "10.5.0.4:50000", "10.5.0.3:50000"))
-		}, []string{all[0], all[1], all[2] + ": " + detailRefused}, 0},
-		{"a node is reachable only through a tunnel", "10.5.0.2 127.0.0.1:1", func(l *fixture) {
-			l.Redirect("127.0.0.1:1", "10.5.0.4:50000")
-			l.nodes[2].RejectForwardedRequests()
-			l.SetDialer("10.5.0.4:50000", nil)
-		}, []string{all[0], all[1], all[2] + " via 127.0.0.1:1 (" + detailRefused + ")"}, 0},
-		{"two nodes share an address that is not a VIP", "10.5.0.2", func(l *fixture) {
-			l.nodes[0].AddAddress("10.5.0.77/32")
-			l.nodes[1].AddAddress("10.5.0.77/32")
-		}, all, 0},
-		{"an unreachable VIP is not listed as a node", "10.5.0.50 10.5.0.2", func(l *fixture) {
-			l.nodes[0].SetMembers()
-			l.SetDialer("10.5.0.50:50000", nil)
-		}, all[:1], 0},
-		{"discovery supplies the address of a node whose address queries fail", "localhost", func(l *fixture) {
-			l.Redirect("127.0.0.1:50000", "10.5.0.2:50000")
-			l.nodes[0].SetMembers()
-			l.nodes[0].AddDiscoveredMember("cp-1", machinetype.TypeControlPlane, "10.5.0.2")
-			l.nodes[0].SetResponseHook(func(_ context.Context, request string) error {
-				if request == network.AddressStatusType || request == k8s.NodeIPType {
-					return errors.New("no")
+		{name: "one endpoint lists the other nodes", endpoints: []string{"10.5.0.3"}, want: all},
+		{name: "every endpoint is a node", endpoints: []string{"10.5.0.2", "10.5.0.3", "10.5.0.4"}, want: all},
+		{name: "the endpoint is the VIP", endpoints: []string{"10.5.0.50"}, want: all},
+		{
+			name:      "the endpoint is a tunnel to a node",
+			endpoints: []string{"127.0.0.1:1"},
+			arrange:   func(l *fixture) { l.Redirect("127.0.0.1:1", "10.5.0.4:50000") },
+			want:      all,
+		},
+		{
+			name:      "the endpoint is a Service that first routes to a powered-off node",
+			endpoints: []string{"localhost"},
+			arrange: func(l *fixture) {
+				l.nodes[2].RejectForwardedRequests()
+				l.SetDialer("10.5.0.4:50000", talostest.DialBlackhole)
+				l.SetDialer("127.0.0.1:50000", l.dialInSequence("10.5.0.4:50000", "10.5.0.4:50000", "10.5.0.3:50000"))
+			},
+			want:     []nodeSummary{cp1, cp2, cp3.unreachable(detailConnectTimeout)},
+			wantTook: 4200 * time.Millisecond,
+		},
+		{
+			name:      "the endpoint is a Service that first routes to a rebooting node",
+			endpoints: []string{"localhost"},
+			arrange: func(l *fixture) {
+				l.nodes[2].RejectForwardedRequests()
+				l.SetDialer("10.5.0.4:50000", nil)
+				l.SetDialer("127.0.0.1:50000", l.dialInSequence("10.5.0.4:50000", "10.5.0.4:50000", "10.5.0.3:50000"))
+			},
+			want: []nodeSummary{cp1, cp2, cp3.unreachable(detailRefused)},
+		},
+		{
+			name:      "a node is reachable only through a tunnel",
+			endpoints: []string{"10.5.0.2", "127.0.0.1:1"},
+			arrange: func(l *fixture) {
+				l.Redirect("127.0.0.1:1", "10.5.0.4:50000")
+				l.nodes[2].RejectForwardedRequests()
+				l.SetDialer("10.5.0.4:50000", nil)
+			},
+			want: []nodeSummary{cp1, cp2, cp3.via("127.0.0.1:1", detailRefused)},
+		},
+		{
+			name:      "two nodes share an address that is not a VIP",
+			endpoints: []string{"10.5.0.2"},
+			arrange: func(l *fixture) {
+				l.nodes[0].AddAddress("10.5.0.77/32")
+				l.nodes[1].AddAddress("10.5.0.77/32")
+			},
+			want: all,
+		},
+		{
+			name:      "an unreachable VIP is not listed as a node",
+			endpoints: []string{"10.5.0.50", "10.5.0.2"},
+			arrange: func(l *fixture) {
+				l.nodes[0].SetMembers()
+				l.SetDialer("10.5.0.50:50000", nil)
+			},
+			want: []nodeSummary{cp1},
+		},
+		{
+			name:      "discovery supplies the address of a node whose address queries fail",
+			endpoints: []string{"localhost"},
+			arrange: func(l *fixture) {
+				l.Redirect("127.0.0.1:50000", "10.5.0.2:50000")
+				l.nodes[0].SetMembers()
+				l.nodes[0].AddDiscoveredMember("cp-1", machinetype.TypeControlPlane, "10.5.0.2")
+				l.nodes[0].SetResponseHook(denyAddresses)
+			},
+			want: []nodeSummary{cp1},
+		},
+		{
+			name:      "discovery lists a node that etcd does not",
+			endpoints: []string{"10.5.0.2"},
+			arrange: func(l *fixture) {
+				l.nodes[0].SetMembers()
+				l.nodes[0].AddDiscoveredMember("cp-2", machinetype.TypeControlPlane,
+					"169.254.116.108", "192.168.7.3", "10.5.0.50", "10.5.0.3")
+				l.nodes[0].AddDiscoveredMember("worker-1", machinetype.TypeWorker, "10.5.0.9")
+				l.nodes[1].SetMembers()
+			},
+			want: []nodeSummary{cp1, cp2},
+		},
+		{
+			name:      "a worker is not a control plane node",
+			endpoints: []string{"10.5.0.2", "10.5.0.9"},
+			arrange:   func(l *fixture) { l.startWorker("10.5.0.9") },
+			want:      all,
+		},
+		{
+			name:      "a worker lists a control plane node",
+			endpoints: []string{"10.5.0.9"},
+			arrange: func(l *fixture) {
+				l.startWorker("10.5.0.9").AddDiscoveredMember("cp-2", machinetype.TypeControlPlane, "10.5.0.3")
+			},
+			want: all,
+		},
+		{
+			name:      "the VIP is not used as a node address",
+			endpoints: []string{"10.5.0.50"},
+			arrange: func(l *fixture) {
+				l.nodes[0].SetMembers()
+				l.nodes[0].SetResponseHook(denyAddresses)
+			},
+			want: []nodeSummary{{Name: "cp-1", Via: "10.5.0.50"}},
+		},
+		{
+			name:      "a node whose address queries fail gets the endpoint address",
+			endpoints: []string{"10.5.0.2"},
+			arrange: func(l *fixture) {
+				l.nodes[0].SetMembers()
+				l.nodes[0].SetResponseHook(denyAddresses)
+			},
+			want: []nodeSummary{cp1},
+		},
+		{
+			name:      "a node with several addresses is queried at its kubelet address",
+			endpoints: []string{"10.5.0.50"},
+			arrange:   func(l *fixture) { l.nodes[0].AddAddress("10.4.0.2/24") },
+			want:      all,
+		},
+		{
+			name:      "a broken tunnel is not listed as a node",
+			endpoints: []string{"10.5.0.2", "127.0.0.1:1"},
+			arrange:   func(l *fixture) { l.nodes[0].SetMembers() },
+			want:      []nodeSummary{cp1},
+		},
+		{
+			name:      "a member that never started has no name",
+			endpoints: []string{"10.5.0.2"},
+			arrange: func(l *fixture) {
+				l.nodes[0].SetMembers(append(l.nodes, &talostest.Node{Addr: "10.5.0.9"})...)
+			},
+			want: all,
+		},
+		{
+			name:      "members listed only at the VIP are ignored",
+			endpoints: []string{"10.5.0.2"},
+			arrange: func(l *fixture) {
+				l.nodes[0].SetMembers(append(l.nodes, &talostest.Node{Name: "cp-9", Addr: "10.5.0.50"})...)
+				l.nodes[0].AddDiscoveredMember("cp-8", machinetype.TypeControlPlane, "10.5.0.50")
+			},
+			want: all,
+		},
+		{
+			name:      "permission denied for the hostnames",
+			endpoints: []string{"10.5.0.2"},
+			arrange: func(l *fixture) {
+				for _, n := range l.nodes {
+					n.SetResponseHook(func(_ context.Context, request string) error {
+						if request == "Hostname" {
+							return status.Error(codes.PermissionDenied, "not authorized")
+						}
+						return nil
+					})
 				}
-				return nil
-			})
-		}, all[:1], 0},
-		{"discovery lists a node that etcd does not", "10.5.0.2", func(l *fixture) {
-			l.nodes[0].SetMembers()
-			l.nodes[0].AddDiscoveredMember("cp-2", machinetype.TypeControlPlane, "169.254.116.108", "192.168.7.3", "10.5.0.50", "10.5.0.3")
-			l.nodes[0].AddDiscoveredMember("worker-1", machinetype.TypeWorker, "10.5.0.9")
-			l.nodes[1].SetMembers()
-		}, all[:2], 0},
-		{"a worker is not a control plane node", "10.5.0.2 10.5.0.9", func(l *fixture) { l.startWorker("10.5.0.9") }, all, 0},
-		{"a worker lists a control plane node", "10.5.0.9", func(l *fixture) {
-			l.startWorker("10.5.0.9").AddDiscoveredMember("cp-2", machinetype.TypeControlPlane, "10.5.0.3")
-		}, all, 0},
-		{"the VIP is not used as a node address", "10.5.0.50", func(l *fixture) {
-			l.nodes[0].SetMembers()
-			l.nodes[0].SetResponseHook(denyAddresses)
-		}, []string{"cp-1 invalid IP via 10.5.0.50 ()"}, 0},
-		{"a node whose address queries fail gets the endpoint address", "10.5.0.2", func(l *fixture) {
-			l.nodes[0].SetMembers()
-			l.nodes[0].SetResponseHook(denyAddresses)
-		}, all[:1], 0},
-		{"a node with several addresses is queried at its kubelet address", "10.5.0.50", func(l *fixture) { l.nodes[0].AddAddress("10.4.0.2/24") }, all, 0},
-		{"a broken tunnel is not listed as a node", "10.5.0.2 127.0.0.1:1", func(l *fixture) { l.nodes[0].SetMembers() }, all[:1], 0},
-		{"a member that never started has no name", "10.5.0.2", func(l *fixture) {
-			l.nodes[0].SetMembers(append(l.nodes, &talostest.Node{Addr: "10.5.0.9"})...)
-		}, all, 0},
-		{"members listed only at the VIP are ignored", "10.5.0.2", func(l *fixture) {
-			l.nodes[0].SetMembers(append(l.nodes, &talostest.Node{Name: "cp-9", Addr: "10.5.0.50"})...)
-			l.nodes[0].AddDiscoveredMember("cp-8", machinetype.TypeControlPlane, "10.5.0.50")
-		}, all, 0},
-		{"permission denied for the hostnames", "10.5.0.2", func(l *fixture) {
-			for _, n := range l.nodes {
-				n.SetResponseHook(func(_ context.Context, request string) error {
-					if request == "Hostname" {
-						return status.Error(codes.PermissionDenied, "not authorized")
+			},
+			want: all,
+		},
+		{
+			name:      "etcd lists a node at a wrong address",
+			endpoints: []string{"10.5.0.2", "10.5.0.3"},
+			arrange: func(l *fixture) {
+				l.nodes[0].SetMembers(l.nodes[0], &talostest.Node{Name: "cp-2", Addr: "10.5.0.33"}, l.nodes[2])
+				l.nodes[1].SetMembers()
+				l.nodes[2].SetMembers()
+			},
+			want: all,
+		},
+		{
+			name:      "a node is down",
+			endpoints: []string{"10.5.0.2"},
+			arrange: func(l *fixture) {
+				l.nodes[2].RejectForwardedRequests()
+				l.SetDialer("10.5.0.4:50000", nil)
+			},
+			want: []nodeSummary{cp1, cp2, cp3.unreachable(detailRefused)},
+		},
+		{
+			name:      "a node is in maintenance mode",
+			endpoints: []string{"10.5.0.2"},
+			arrange: func(l *fixture) {
+				l.nodes[2].RejectForwardedRequests()
+				ca := talostest.NewCA(l.t)
+				pair := talostest.IssueCertificate(l.t, ca, time.Hour, x509.ExtKeyUsageServerAuth, "10.5.0.4")
+				l.ServeTCP("10.5.0.4:50000", func(c net.Conn) {
+					server := tls.Server(c, &tls.Config{
+						Certificates: []tls.Certificate{*pair.Certificate},
+						NextProtos:   []string{"h2"},
+					})
+					_, _ = io.Copy(io.Discard, server)
+					_, _ = io.Copy(io.Discard, c)
+				})
+			},
+			want: []nodeSummary{cp1, cp2, cp3.unreachable(detailMaintenance)},
+		},
+		{
+			name:      "a node is reachable only through an endpoint",
+			endpoints: []string{"10.5.0.2"},
+			arrange:   func(l *fixture) { l.SetDialer("10.5.0.4:50000", nil) },
+			want:      []nodeSummary{cp1, cp2, cp3.via("10.5.0.2", detailRefused)},
+		},
+		{
+			name:      "requests are not forwarded through a worker or the VIP",
+			endpoints: []string{"10.5.0.9", "10.5.0.50", "10.5.0.3"},
+			arrange: func(l *fixture) {
+				l.startWorker("10.5.0.9")
+				l.SetDialer("10.5.0.4:50000", nil)
+			},
+			want: []nodeSummary{cp1, cp2, cp3.via("10.5.0.3", detailRefused)},
+		},
+		{
+			name:      "a node is behind a firewall that drops all packets",
+			endpoints: []string{"10.5.0.2"},
+			arrange:   func(l *fixture) { l.SetDialer("10.5.0.4:50000", talostest.DialBlackhole) },
+			want:      []nodeSummary{cp1, cp2, cp3.via("10.5.0.2", "request timed out")},
+			wantTook:  2 * time.Second,
+		},
+		{
+			name:      "a slow node is reachable only through an endpoint",
+			endpoints: []string{"10.5.0.2"},
+			arrange: func(l *fixture) {
+				l.SetDialer("10.5.0.4:50000", nil)
+				l.nodes[2].SetResponseHook(func(context.Context, string) error {
+					time.Sleep(2500 * time.Millisecond)
+					return nil
+				})
+			},
+			want:     []nodeSummary{cp1, cp2, cp3.via("10.5.0.2", detailRefused)},
+			wantTook: 2500 * time.Millisecond,
+		},
+		{
+			name:      "a forwarded response ends the wait for the direct connection",
+			endpoints: []string{"10.5.0.2"},
+			arrange: func(l *fixture) {
+				l.nodes[0].SetMembers()
+				l.nodes[0].AddDiscoveredMember("cp-3", machinetype.TypeControlPlane, "10.5.0.4")
+				l.nodes[2].SetMembers()
+				l.SetDialer("10.5.0.4:50000", talostest.DialBlackhole)
+			},
+			want:     []nodeSummary{cp1, cp3.via("10.5.0.2", "request timed out")},
+			wantTook: 2 * time.Second,
+		},
+		{
+			name:      "a tunnel that has returned more data is preferred to forwarding",
+			endpoints: []string{"127.0.0.1:1"},
+			arrange: func(l *fixture) {
+				l.Redirect("127.0.0.1:1", "10.5.0.2:50000")
+				l.SetDialer("10.5.0.2:50000", talostest.DialBlackhole)
+				l.nodes[0].SetMembers()
+				l.nodes[0].SetResponseHook(func(ctx context.Context, request string) error {
+					if request != "EtcdMemberList" {
+						return nil
+					}
+					slow, cancel := context.WithTimeout(ctx, 2500*time.Millisecond)
+					defer cancel()
+					return talostest.Hang(slow, request)
+				})
+			},
+			want:     []nodeSummary{cp1.via("127.0.0.1:1", "request timed out")},
+			wantTook: 2500 * time.Millisecond,
+		},
+		{
+			name:      "with a node down, Collect waits for etcd on every other node",
+			endpoints: []string{"10.5.0.2"},
+			arrange: func(l *fixture) {
+				l.nodes[2].RejectForwardedRequests()
+				l.SetDialer("10.5.0.4:50000", nil)
+				l.nodes[1].SetResponseHook(blockMemberList)
+			},
+			want:     []nodeSummary{cp1, cp2, cp3.unreachable(detailRefused)},
+			wantTook: 3 * time.Second,
+		},
+		{
+			name:      "with a node down, an endpoint that matches no node gets a shorter timeout",
+			endpoints: []string{"10.5.0.9", "10.5.0.2"},
+			arrange: func(l *fixture) {
+				l.nodes[2].RejectForwardedRequests()
+				l.SetDialer("10.5.0.4:50000", nil)
+				l.SetDialer("10.5.0.9:50000", talostest.DialBlackhole)
+			},
+			want:     []nodeSummary{cp1, cp2, cp3.unreachable(detailRefused)},
+			wantTook: 2 * time.Second,
+		},
+		{
+			name:      "a node refuses connections at one address and is slow at another",
+			endpoints: []string{"10.5.0.22", "10.5.0.2", "10.5.0.3"},
+			arrange: func(l *fixture) {
+				l.nodes[1].AddDiscoveredMember("cp-1", machinetype.TypeControlPlane, "10.5.0.22", "10.5.0.2")
+				l.nodes[0].RejectForwardedRequests()
+				l.nodes[0].SetResponseHook(func(context.Context, string) error { time.Sleep(time.Second); return nil })
+			},
+			want:     all,
+			wantTook: time.Second,
+		},
+		{
+			name:      "Collect does not wait for etcd on a forwarded node if another node lists the members",
+			endpoints: []string{"10.5.0.2"},
+			arrange: func(l *fixture) {
+				l.SetDialer("10.5.0.4:50000", talostest.DialBlackhole)
+				l.nodes[2].SetResponseHook(blockMemberList)
+			},
+			want:     []nodeSummary{cp1, cp2, cp3.via("10.5.0.2", "request timed out")},
+			wantTook: 2 * time.Second,
+		},
+		{
+			name:      "Collect waits for a slow endpoint that etcd lists at a wrong address",
+			endpoints: []string{"10.5.0.2", "10.5.0.3"},
+			arrange: func(l *fixture) {
+				l.nodes[0].SetMembers(l.nodes[0], &talostest.Node{Name: "cp-2", Addr: "10.5.0.33"}, l.nodes[2])
+				l.nodes[1].SetMembers()
+				l.nodes[2].SetMembers()
+				l.nodes[1].SetResponseHook(func(context.Context, string) error { time.Sleep(time.Second); return nil })
+			},
+			want:     all,
+			wantTook: time.Second,
+		},
+		{
+			name:      "the wait for a powered-off node ends at the timeout",
+			endpoints: []string{"10.5.0.2", "10.5.0.4"},
+			arrange: func(l *fixture) {
+				l.nodes[2].RejectForwardedRequests()
+				l.SetDialer("10.5.0.4:50000", talostest.DialBlackhole)
+			},
+			want:     []nodeSummary{cp1, cp2, cp3.unreachable(detailConnectTimeout)},
+			wantTook: 3 * time.Second,
+		},
+		{
+			name:      "a node hangs",
+			endpoints: []string{"10.5.0.2"},
+			arrange:   func(l *fixture) { l.nodes[2].SetResponseHook(talostest.Hang) },
+			want:      []nodeSummary{cp1, cp2, cp3.unreachable(detailRequestTimeout)},
+			wantTook:  6 * time.Second,
+		},
+		{
+			name:      "Collect does not wait for an endpoint that matches no node",
+			endpoints: []string{"10.5.0.9", "10.5.0.2"},
+			arrange:   func(l *fixture) { l.SetDialer("10.5.0.9:50000", talostest.DialBlackhole) },
+			want:      all,
+		},
+		{
+			name:      "two nodes have the same hostname",
+			endpoints: []string{"10.5.0.2"},
+			arrange: func(l *fixture) {
+				l.nodes[1].SetMembers(l.nodes[1])
+				l.nodes[0].SetMembers(l.nodes[0])
+				l.nodes[1].Name = "cp-1"
+				l.nodes[0].AddDiscoveredMember("cp-2", machinetype.TypeControlPlane, "10.5.0.3")
+			},
+			want: []nodeSummary{
+				{Name: "cp-1 (10.5.0.2)", Addr: "10.5.0.2"},
+				{Name: "cp-1 (10.5.0.3)", Addr: "10.5.0.3"},
+			},
+		},
+		{
+			name:      "a node is down and another node now has its hostname",
+			endpoints: []string{"10.5.0.2"},
+			arrange: func(l *fixture) {
+				l.nodes[0].AddDiscoveredMember("cp-3", machinetype.TypeControlPlane, "10.5.0.4")
+				l.nodes[2].RejectForwardedRequests()
+				l.SetDialer("10.5.0.4:50000", nil)
+				l.nodes[1].Name = "cp-3"
+			},
+			want: []nodeSummary{
+				cp1,
+				{Name: "cp-3 (10.5.0.3)", Addr: "10.5.0.3"},
+				{Name: "cp-3 (10.5.0.4)", Addr: "10.5.0.4", Unreachable: detailRefused},
+			},
+		},
+		{
+			name:      "discovery still lists a replaced node",
+			endpoints: []string{"10.5.0.2"},
+			arrange: func(l *fixture) {
+				l.nodes[0].AddDiscoveredMember("cp-9", machinetype.TypeControlPlane, "10.5.0.4")
+			},
+			want: all,
+		},
+		{
+			name:      "a request forwarded to an unreachable node reaches a different node",
+			endpoints: []string{"10.5.0.2"},
+			arrange: func(l *fixture) {
+				twin := l.StartNode("cp-2", "10.5.0.4")
+				twin.RemoveAddress("10.5.0.4/24")
+				twin.AddAddress("10.5.0.3/24")
+				twin.SetResponseHook(func(_ context.Context, request string) error {
+					if request == k8s.NodeIPType {
+						return errors.New("no")
 					}
 					return nil
 				})
-			}
-		}, all, 0},
-		{"etcd lists a node at a wrong address", "10.5.0.2 10.5.0.3", func(l *fixture) {
-			l.nodes[0].SetMembers(l.nodes[0], &talostest.Node{Name: "cp-2", Addr: "10.5.0.33"}, l.nodes[2])
-			l.nodes[1].SetMembers()
-			l.nodes[2].SetMembers()
-		}, all, 0},
-		{"a node is down", "10.5.0.2", func(l *fixture) {
-			l.nodes[2].RejectForwardedRequests()
-			l.SetDialer("10.5.0.4:50000", nil)
-		}, []string{all[0], all[1], all[2] + ": " + detailRefused}, 0},
-		{"a node is in maintenance mode", "10.5.0.2", func(l *fixture) {
-			l.nodes[2].RejectForwardedRequests()
-			pair := talostest.IssueCertificate(l.t, talostest.NewCA(l.t), time.Hour, x509.ExtKeyUsageServerAuth, "10.5.0.4")
-			l.ServeTCP("10.5.0.4:50000", func(c net.Conn) {
-				server := tls.Server(c, &tls.Config{Certificates: []tls.Certificate{*pair.Certificate}, NextProtos: []string{"h2"}})
-				_, _ = io.Copy(io.Discard, server)
-				_, _ = io.Copy(io.Discard, c)
-			})
-		}, []string{all[0], all[1], all[2] + ": the node is in maintenance mode and has no machine configuration"}, 0},
-		{"a node is reachable only through an endpoint", "10.5.0.2", func(l *fixture) { l.SetDialer("10.5.0.4:50000", nil) },
-			[]string{all[0], all[1], all[2] + " via 10.5.0.2 (" + detailRefused + ")"}, 0},
-		{"requests are not forwarded through a worker or the VIP", "10.5.0.9 10.5.0.50 10.5.0.3", func(l *fixture) {
-			l.startWorker("10.5.0.9")
-			l.SetDialer("10.5.0.4:50000", nil)
-		}, []string{all[0], all[1], all[2] + " via 10.5.0.3 (" + detailRefused + ")"}, 0},
-		{"a node is behind a firewall that drops all packets", "10.5.0.2", func(l *fixture) { l.SetDialer("10.5.0.4:50000", talostest.DialBlackhole) },
-			[]string{all[0], all[1], all[2] + " via 10.5.0.2 (request timed out)"}, 2 * time.Second},
-		{"a slow node is reachable only through an endpoint", "10.5.0.2", func(l *fixture) {
-			l.SetDialer("10.5.0.4:50000", nil)
-			l.nodes[2].SetResponseHook(func(context.Context, string) error { time.Sleep(2500 * time.Millisecond); return nil })
-		}, []string{all[0], all[1], all[2] + " via 10.5.0.2 (" + detailRefused + ")"}, 2500 * time.Millisecond},
-		{"a forwarded response ends the wait for the direct connection", "10.5.0.2", func(l *fixture) {
-			l.nodes[0].SetMembers()
-			l.nodes[0].AddDiscoveredMember("cp-3", machinetype.TypeControlPlane, "10.5.0.4")
-			l.nodes[2].SetMembers()
-			l.SetDialer("10.5.0.4:50000", talostest.DialBlackhole)
-		}, []string{all[0], all[2] + " via 10.5.0.2 (request timed out)"}, 2 * time.Second},
-		{"a tunnel that has returned more data is preferred to forwarding", "127.0.0.1:1", func(l *fixture) {
-			l.Redirect("127.0.0.1:1", "10.5.0.2:50000")
-			l.SetDialer("10.5.0.2:50000", talostest.DialBlackhole)
-			l.nodes[0].SetMembers()
-			l.nodes[0].SetResponseHook(func(ctx context.Context, request string) error {
-				if request != "EtcdMemberList" {
-					return nil
-				}
-				slow, cancel := context.WithTimeout(ctx, 2500*time.Millisecond)
-				defer cancel()
-				return talostest.Hang(slow, request)
-			})
-		}, []string{all[0] + " via 127.0.0.1:1 (request timed out)"}, 2500 * time.Millisecond},
-		{"with a node down, Collect waits for etcd on every other node", "10.5.0.2", func(l *fixture) {
-			l.nodes[2].RejectForwardedRequests()
-			l.SetDialer("10.5.0.4:50000", nil)
-			l.nodes[1].SetResponseHook(blockMemberList)
-		}, []string{all[0], all[1], all[2] + ": " + detailRefused}, 3 * time.Second},
-		{"with a node down, an endpoint that matches no node gets a shorter timeout", "10.5.0.9 10.5.0.2", func(l *fixture) {
-			l.nodes[2].RejectForwardedRequests()
-			l.SetDialer("10.5.0.4:50000", nil)
-			l.SetDialer("10.5.0.9:50000", talostest.DialBlackhole)
-		}, []string{all[0], all[1], all[2] + ": " + detailRefused}, 2 * time.Second},
-		{"a node refuses connections at one address and is slow at another", "10.5.0.22 10.5.0.2 10.5.0.3", func(l *fixture) {
-			l.nodes[1].AddDiscoveredMember("cp-1", machinetype.TypeControlPlane, "10.5.0.22", "10.5.0.2")
-			l.nodes[0].RejectForwardedRequests()
-			l.nodes[0].SetResponseHook(func(context.Context, string) error { time.Sleep(time.Second); return nil })
-		}, all, time.Second},
-		{"Collect does not wait for etcd on a forwarded node if another node lists the members", "10.5.0.2", func(l *fixture) {
-			l.SetDialer("10.5.0.4:50000", talostest.DialBlackhole)
-			l.nodes[2].SetResponseHook(blockMemberList)
-		}, []string{all[0], all[1], all[2] + " via 10.5.0.2 (request timed out)"}, 2 * time.Second},
-		{"Collect waits for a slow endpoint that etcd lists at a wrong address", "10.5.0.2 10.5.0.3", func(l *fixture) {
-			l.nodes[0].SetMembers(l.nodes[0], &talostest.Node{Name: "cp-2", Addr: "10.5.0.33"}, l.nodes[2])
-			l.nodes[1].SetMembers()
-			l.nodes[2].SetMembers()
-			l.nodes[1].SetResponseHook(func(context.Context, string) error { time.Sleep(time.Second); return nil })
-		}, all, time.Second},
-		{"the wait for a powered-off node ends at the timeout", "10.5.0.2 10.5.0.4", func(l *fixture) {
-			l.nodes[2].RejectForwardedRequests()
-			l.SetDialer("10.5.0.4:50000", talostest.DialBlackhole)
-		}, []string{all[0], all[1], all[2] + ": " + detailConnectTimeout}, 3 * time.Second},
-		{"a node hangs", "10.5.0.2", func(l *fixture) { l.nodes[2].SetResponseHook(talostest.Hang) }, []string{all[0], all[1], all[2] + ": " + detailRequestTimeout}, 6 * time.Second},
-		{"Collect does not wait for an endpoint that matches no node", "10.5.0.9 10.5.0.2", func(l *fixture) { l.SetDialer("10.5.0.9:50000", talostest.DialBlackhole) }, all, 0},
-		{"two nodes have the same hostname", "10.5.0.2", func(l *fixture) {
-			l.nodes[1].SetMembers(l.nodes[1])
-			l.nodes[0].SetMembers(l.nodes[0])
-			l.nodes[1].Name = "cp-1"
-			l.nodes[0].AddDiscoveredMember("cp-2", machinetype.TypeControlPlane, "10.5.0.3")
-		}, []string{"cp-1 (10.5.0.2) 10.5.0.2", "cp-1 (10.5.0.3) 10.5.0.3"}, 0},
-		{"a node is down and another node now has its hostname", "10.5.0.2", func(l *fixture) {
-			l.nodes[0].AddDiscoveredMember("cp-3", machinetype.TypeControlPlane, "10.5.0.4")
-			l.nodes[2].RejectForwardedRequests()
-			l.SetDialer("10.5.0.4:50000", nil)
-			l.nodes[1].Name = "cp-3"
-		}, []string{"cp-1 10.5.0.2", "cp-3 (10.5.0.3) 10.5.0.3", "cp-3 (10.5.0.4) 10.5.0.4: " + detailRefused}, 0},
-		{"discovery still lists a replaced node", "10.5.0.2", func(l *fixture) {
-			l.nodes[0].AddDiscoveredMember("cp-9", machinetype.TypeControlPlane, "10.5.0.4")
-		}, all, 0},
-		{"a request forwarded to an unreachable node reaches a different node", "10.5.0.2", func(l *fixture) {
-			twin := l.StartNode("cp-2", "10.5.0.4")
-			twin.RemoveAddress("10.5.0.4/24")
-			twin.AddAddress("10.5.0.3/24")
-			twin.SetResponseHook(func(_ context.Context, request string) error {
-				if request == k8s.NodeIPType {
-					return errors.New("no")
-				}
-				return nil
-			})
-			l.SetDialer("10.5.0.4:50000", nil)
-		}, []string{all[0], all[1], all[2] + ": " + detailRefused}, 0},
-		{"discovery lists two nodes at the address of a node that is down", "10.5.0.2", func(l *fixture) {
-			l.nodes[0].AddDiscoveredMember("cp-3", machinetype.TypeControlPlane, "10.5.0.4")
-			l.nodes[0].AddDiscoveredMember("cp-9", machinetype.TypeControlPlane, "10.5.0.4")
-			l.nodes[2].RejectForwardedRequests()
-			l.SetDialer("10.5.0.4:50000", nil)
-		}, []string{all[0], all[1], all[2] + ": " + detailRefused}, 0},
-		{"two nodes have the same identity after a disk was cloned", "10.5.0.2 10.5.0.3", func(l *fixture) {
-			identity := clusterres.NewIdentity(clusterres.NamespaceName, clusterres.LocalIdentity)
-			identity.TypedSpec().NodeID = "id-of-cp-1"
-			l.nodes[1].PutResources(identity)
-		}, all, 0},
+				l.SetDialer("10.5.0.4:50000", nil)
+			},
+			want: []nodeSummary{cp1, cp2, cp3.unreachable(detailRefused)},
+		},
+		{
+			name:      "discovery lists two nodes at the address of a node that is down",
+			endpoints: []string{"10.5.0.2"},
+			arrange: func(l *fixture) {
+				l.nodes[0].AddDiscoveredMember("cp-3", machinetype.TypeControlPlane, "10.5.0.4")
+				l.nodes[0].AddDiscoveredMember("cp-9", machinetype.TypeControlPlane, "10.5.0.4")
+				l.nodes[2].RejectForwardedRequests()
+				l.SetDialer("10.5.0.4:50000", nil)
+			},
+			want: []nodeSummary{cp1, cp2, cp3.unreachable(detailRefused)},
+		},
+		{
+			name:      "two nodes have the same identity after a disk was cloned",
+			endpoints: []string{"10.5.0.2", "10.5.0.3"},
+			arrange: func(l *fixture) {
+				identity := clusterres.NewIdentity(clusterres.NamespaceName, clusterres.LocalIdentity)
+				identity.TypedSpec().NodeID = "id-of-cp-1"
+				l.nodes[1].PutResources(identity)
+			},
+			want: all,
+		},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			runWithCluster(t, func(t *testing.T, l *fixture) {
 				if tt.arrange != nil {
 					tt.arrange(l)
 				}
-				snap, err := l.collect(t.Context(), strings.Fields(tt.endpoints)...)
-				if got := describeNodes(snap); err != nil || !slices.Equal(got, tt.want) || l.took != tt.took {
-					t.Errorf("Collect = %q, %v after %s; want %q after %s", got, err, l.took, tt.want, tt.took)
+				snap, err := l.collect(t.Context(), tt.endpoints...)
+				if err != nil || l.took != tt.wantTook {
+					t.Errorf("Collect = %v after %s; want success after %s", err, l.took, tt.wantTook)
+				}
+				if diff := cmp.Diff(tt.want, summarizeNodes(snap)); diff != "" {
+					t.Errorf("nodes (-want +got):\n%s", diff)
 				}
 				for _, e := range snap.Endpoints {
-					if node := slices.ContainsFunc(snap.Nodes, func(n cluster.Node) bool { return slices.Contains(e.Addresses, n.Addr) }); node && e.Error != "" {
+					isAtEndpoint := func(n cluster.Node) bool { return slices.Contains(e.Addresses, n.Addr) }
+					if e.Error != "" && slices.ContainsFunc(snap.Nodes, isAtEndpoint) {
 						t.Errorf("endpoint %+v is a node; want the error on the node only", e)
 					}
 				}
@@ -362,8 +614,17 @@ func TestCollectFillsSnapshot(t *testing.T) {
 		if err != nil || l.took != 500*time.Millisecond {
 			t.Fatalf("Collect = %v after %s; want success after 500ms", err, l.took)
 		}
-		if snap.Kind != cluster.Kind || snap.APIVersion != cluster.APIVersion || snap.Context != "lab" || snap.Forwarded || !snap.TakenAt.Equal(time.Now()) || snap.EtcdLaterAfter != 0.5 {
-			t.Errorf("snapshot = %+v; want its kind, context, time, and etcd 0.5s later", snap)
+		if snap.Kind != cluster.Kind || snap.APIVersion != cluster.APIVersion {
+			t.Errorf("snapshot is %s %s; want %s %s", snap.APIVersion, snap.Kind, cluster.APIVersion, cluster.Kind)
+		}
+		if snap.Context != "lab" || snap.Forwarded {
+			t.Errorf("context = %q, forwarded: %t; want lab, not forwarded", snap.Context, snap.Forwarded)
+		}
+		if !snap.TakenAt.Equal(time.Now()) {
+			t.Errorf("TakenAt = %s; want %s", snap.TakenAt, time.Now())
+		}
+		if snap.EtcdLaterAfter != 0.5 {
+			t.Errorf("EtcdLaterAfter = %v; want 0.5", snap.EtcdLaterAfter)
 		}
 		if len(snap.VIPs) != 2 || snap.VIPs[0].Addr != given || snap.VIPs[1].Addr != talostest.VIP {
 			t.Errorf("VIPs = %+v; want the VIP from the options and the configured VIP", snap.VIPs)
@@ -372,8 +633,8 @@ func TestCollectFillsSnapshot(t *testing.T) {
 			{Name: "10.5.0.9", Addresses: []netip.Addr{netip.MustParseAddr("10.5.0.9")}, Error: detailRefused},
 			{Name: "10.5.0.2", Addresses: []netip.Addr{netip.MustParseAddr("10.5.0.2")}},
 		}
-		if got, want := fmt.Sprint(snap.Endpoints), fmt.Sprint(want); got != want {
-			t.Errorf("endpoints = %s; want %s", got, want)
+		if diff := cmp.Diff(want, snap.Endpoints, cmpopts.EquateComparable(netip.Addr{})); diff != "" {
+			t.Errorf("endpoints (-want +got):\n%s", diff)
 		}
 		for _, n := range snap.Nodes {
 			if !n.Services.Known() || !n.EtcdLater.Known() {
@@ -387,12 +648,7 @@ func TestCollectFillsSnapshot(t *testing.T) {
 func TestCollectWaitsForEtcdOnlyIfNeeded(t *testing.T) {
 	for facts, want := range map[talos.Facts]time.Duration{talos.Ownership: 0, talos.Everything: 3 * time.Second} {
 		runWithCluster(t, func(t *testing.T, l *fixture) {
-			l.nodes[2].SetResponseHook(func(ctx context.Context, request string) error {
-				if request == "EtcdMemberList" {
-					return talostest.Hang(ctx, request)
-				}
-				return nil
-			})
+			l.nodes[2].SetResponseHook(blockMemberList)
 			l.opts.Facts = facts
 			if _, err := l.collect(t.Context(), "10.5.0.2"); err != nil || l.took != want {
 				t.Errorf("Collect with facts %d = %v after %s; want success after %s", facts, err, l.took, want)
@@ -405,25 +661,47 @@ func TestAllNodesUnreachable(t *testing.T) {
 	t.Setenv("HTTPS_PROXY", "")
 	t.Setenv("https_proxy", "")
 	for _, tt := range []struct {
-		name    string
-		arrange func(*fixture)
-		want    string
-		brief   string
-		hint    string
+		name      string
+		arrange   func(*fixture)
+		wantErr   string
+		wantBrief string
+		wantHint  string
 	}{
-		{"connection refused and no route to host", func(l *fixture) {
-			l.SetDialer("10.5.0.2:50000", nil)
-			l.SetDialer("10.5.0.3:50000", func(context.Context) (net.Conn, error) { return nil, talostest.NewDialError(syscall.EHOSTUNREACH) })
-		}, "cannot query any control plane node: 10.5.0.2: " + detailRefused + "; 10.5.0.3: " + detailNoRoute, detailRefused + " (10.5.0.2); " + detailNoRoute + " (10.5.0.3)", "port 50000"},
-		{"all nodes hang", func(l *fixture) {
-			l.nodes[0].SetResponseHook(talostest.Hang)
-			l.nodes[1].SetResponseHook(talostest.Hang)
-		}, "cannot query any control plane node: 10.5.0.2: " + detailRequestTimeout + "; 10.5.0.3: " + detailRequestTimeout, detailRequestTimeout + " (10.5.0.2, 10.5.0.3)", "--timeout"},
-		{"the role has no read access", func(l *fixture) {
-			for _, n := range l.nodes {
-				n.SetResponseHook(func(context.Context, string) error { return status.Error(codes.PermissionDenied, "not authorized") })
-			}
-		}, `cannot query any control plane node: 10.5.0.2: the Talos role of context "lab" does not allow read access; 10.5.0.3: the Talos role of context "lab" does not allow read access`, `the Talos role of context "lab" does not allow read access (10.5.0.2, 10.5.0.3)`, "os:reader"},
+		{
+			name: "connection refused and no route to host",
+			arrange: func(l *fixture) {
+				l.SetDialer("10.5.0.2:50000", nil)
+				l.SetDialer("10.5.0.3:50000", func(context.Context) (net.Conn, error) {
+					return nil, talostest.NewDialError(syscall.EHOSTUNREACH)
+				})
+			},
+			wantErr:   noNodePrefix + "10.5.0.2: " + detailRefused + "; 10.5.0.3: " + detailNoRoute,
+			wantBrief: detailRefused + " (10.5.0.2); " + detailNoRoute + " (10.5.0.3)",
+			wantHint:  "port 50000",
+		},
+		{
+			name: "all nodes hang",
+			arrange: func(l *fixture) {
+				l.nodes[0].SetResponseHook(talostest.Hang)
+				l.nodes[1].SetResponseHook(talostest.Hang)
+			},
+			wantErr:   noNodePrefix + "10.5.0.2: " + detailRequestTimeout + "; 10.5.0.3: " + detailRequestTimeout,
+			wantBrief: detailRequestTimeout + " (10.5.0.2, 10.5.0.3)",
+			wantHint:  "--timeout",
+		},
+		{
+			name: "the role has no read access",
+			arrange: func(l *fixture) {
+				for _, n := range l.nodes {
+					n.SetResponseHook(func(context.Context, string) error {
+						return status.Error(codes.PermissionDenied, "not authorized")
+					})
+				}
+			},
+			wantErr:   noNodePrefix + "10.5.0.2: " + detailNoReadAccess + "; 10.5.0.3: " + detailNoReadAccess,
+			wantBrief: detailNoReadAccess + " (10.5.0.2, 10.5.0.3)",
+			wantHint:  "os:reader",
+		},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			runWithCluster(t, func(t *testing.T, l *fixture) {
@@ -433,8 +711,20 @@ func TestAllNodesUnreachable(t *testing.T) {
 				if !ok {
 					t.Fatalf("Collect = %v; want a NoNodeAvailableError", err)
 				}
-				if err.Error() != tt.want || noNode.Brief() != tt.brief || !strings.Contains(noNode.Hint(), tt.hint) || l.took > 6*time.Second || len(snap.Nodes) != 2 {
-					t.Errorf("Collect = %v, Brief %q, after %s; want %q, %q (hint %q) within 6s and two nodes; got nodes %q", err, noNode.Brief(), l.took, tt.want, tt.brief, tt.hint, describeNodes(snap))
+				if err.Error() != tt.wantErr {
+					t.Errorf("Collect = %q; want %q", err, tt.wantErr)
+				}
+				if got := noNode.Brief(); got != tt.wantBrief {
+					t.Errorf("Brief = %q; want %q", got, tt.wantBrief)
+				}
+				if got := noNode.Hint(); !strings.Contains(got, tt.wantHint) {
+					t.Errorf("Hint = %q; want %q", got, tt.wantHint)
+				}
+				if l.took > 6*time.Second {
+					t.Errorf("Collect took %s; want at most the timeout of 6s", l.took)
+				}
+				if len(snap.Nodes) != 2 {
+					t.Errorf("nodes = %+v; want two", summarizeNodes(snap))
 				}
 			})
 		})
@@ -447,26 +737,49 @@ func TestEndpointUnreachable(t *testing.T) {
 		name     string
 		endpoint string
 		arrange  func(*fixture)
-		want     string
-		hint     string
+		wantErr  string
+		wantHint string
 	}{
-		{"the role has no read access", "localhost", func(l *fixture) {
-			l.Redirect("127.0.0.1:50000", "10.5.0.2:50000")
-			l.nodes[0].SetResponseHook(func(context.Context, string) error { return status.Error(codes.PermissionDenied, "not authorized") })
-		}, `localhost: the Talos role of context "lab" does not allow read access`, "os:reader"},
-		{"the endpoint belongs to another cluster", "localhost", func(l *fixture) {
-			l.Redirect("127.0.0.1:50000", "10.5.0.2:50000")
-			l.CA = talostest.NewCA(l.t)
-		}, "localhost: server certificate is signed by an unknown authority", "talosctl config info"},
-		{"the endpoint is a worker", "10.5.0.9", func(l *fixture) { l.startWorker("10.5.0.9") }, "10.5.0.9: the Talos endpoint is a worker, not a control plane node", "--endpoints"},
+		{
+			name:     "the role has no read access",
+			endpoint: "localhost",
+			arrange: func(l *fixture) {
+				l.Redirect("127.0.0.1:50000", "10.5.0.2:50000")
+				l.nodes[0].SetResponseHook(func(context.Context, string) error {
+					return status.Error(codes.PermissionDenied, "not authorized")
+				})
+			},
+			wantErr:  `localhost: the Talos role of context "lab" does not allow read access`,
+			wantHint: "os:reader",
+		},
+		{
+			name:     "the endpoint belongs to another cluster",
+			endpoint: "localhost",
+			arrange: func(l *fixture) {
+				l.Redirect("127.0.0.1:50000", "10.5.0.2:50000")
+				l.CA = talostest.NewCA(l.t)
+			},
+			wantErr:  "localhost: server certificate is signed by an unknown authority",
+			wantHint: "talosctl config info",
+		},
+		{
+			name:     "the endpoint is a worker",
+			endpoint: "10.5.0.9",
+			arrange:  func(l *fixture) { l.startWorker("10.5.0.9") },
+			wantErr:  "10.5.0.9: the Talos endpoint is a worker, not a control plane node",
+			wantHint: "--endpoints",
+		},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			runWithCluster(t, func(t *testing.T, l *fixture) {
 				tt.arrange(l)
 				_, err := l.collect(t.Context(), tt.endpoint)
 				noNode, ok := errors.AsType[*NoNodeAvailableError](err)
-				if !ok || !strings.HasPrefix(err.Error(), "cannot query any control plane node: "+tt.want) || !strings.Contains(noNode.Hint(), tt.hint) {
-					t.Errorf("Collect = %v; want %q (hint %q)", err, tt.want, tt.hint)
+				if !ok || !strings.HasPrefix(err.Error(), noNodePrefix+tt.wantErr) {
+					t.Fatalf("Collect = %v; want a NoNodeAvailableError with %q", err, tt.wantErr)
+				}
+				if got := noNode.Hint(); !strings.Contains(got, tt.wantHint) {
+					t.Errorf("Hint = %q; want %q", got, tt.wantHint)
 				}
 			})
 		})
@@ -500,7 +813,8 @@ func TestInterruptedCollectReturnsPartialSnapshot(t *testing.T) {
 		time.AfterFunc(time.Second, cancel) // a deadline would propagate to the nodes, which might report it first
 		snap, err := l.collect(ctx, "10.5.0.2")
 		if !errors.Is(err, context.Canceled) || len(snap.Nodes) != 3 || l.took != time.Second {
-			t.Errorf("Collect = %q, %v after %s; want a partial snapshot and context.Canceled after 1s", describeNodes(snap), err, l.took)
+			t.Errorf("Collect = %+v, %v after %s; want a partial snapshot and context.Canceled after 1s",
+				summarizeNodes(snap), err, l.took)
 		}
 	})
 }
@@ -535,12 +849,17 @@ func TestCollectThroughProxy(t *testing.T) {
 			return nil
 		}}
 		snap, err := l.collect(t.Context(), "127.0.0.1")
-		if got, want := describeNodes(snap), []string{"cp-1 10.5.0.2", "cp-2 10.5.0.3", "cp-3 10.5.0.4"}; err != nil || !slices.Equal(got, want) || !snap.Forwarded {
-			t.Errorf("Collect = %q, %v, forwarded %t; want %q, forwarded", got, err, snap.Forwarded, want)
+		if err != nil || !snap.Forwarded {
+			t.Errorf("Collect = %v, forwarded: %t; want a forwarded snapshot", err, snap.Forwarded)
+		}
+		if diff := cmp.Diff([]nodeSummary{cp1, cp2, cp3}, summarizeNodes(snap)); diff != "" {
+			t.Errorf("nodes (-want +got):\n%s", diff)
 		}
 		l.cfg.Nodes = nil
-		if _, err := l.collect(t.Context(), "127.0.0.1"); err == nil || err.Error() != "cannot query any control plane node: no nodes specified (when connecting through a proxy, list the control plane nodes with --nodes)" {
-			t.Errorf("Collect without nodes = %v; want an error that no nodes are specified", err)
+		const wantErr = noNodePrefix +
+			"no nodes specified (when connecting through a proxy, list the control plane nodes with --nodes)"
+		if _, err := l.collect(t.Context(), "127.0.0.1"); err == nil || err.Error() != wantErr {
+			t.Errorf("Collect without nodes = %v; want %q", err, wantErr)
 		}
 	})
 }
@@ -551,7 +870,8 @@ func TestAllNodesUnreachableBehindProxy(t *testing.T) {
 		l.cfg = &talos.Config{Forwarded: true, Nodes: []string{"cp-1", "10.5.0.3"}}
 		l.SetDialer("127.0.0.1:50000", talostest.DialBlackhole)
 		_, err := l.collect(t.Context(), "127.0.0.1")
-		if want := "cannot query any control plane node: 10.5.0.3: " + detailConnectTimeout + "; cp-1: " + detailConnectTimeout; err == nil || err.Error() != want || l.took != 3*time.Second {
+		want := noNodePrefix + "10.5.0.3: " + detailConnectTimeout + "; cp-1: " + detailConnectTimeout
+		if err == nil || err.Error() != want || l.took != 3*time.Second {
 			t.Errorf("Collect = %v after %s; want %q after 3s", err, l.took, want)
 		}
 	})
@@ -561,7 +881,7 @@ func TestAllNodesUnreachableBehindProxy(t *testing.T) {
 func TestSourcesAreQueriedOncePerAddress(t *testing.T) {
 	runWithCluster(t, func(t *testing.T, l *fixture) {
 		start := time.Now()
-		var queried []string
+		var queried []cluster.Subject
 		l.opts.Sources = []Source{
 			func(_ context.Context, subject cluster.Subject) func(*cluster.Snapshot) {
 				after := time.Since(start)
@@ -574,14 +894,23 @@ func TestSourcesAreQueriedOncePerAddress(t *testing.T) {
 				}
 			},
 			func(_ context.Context, subject cluster.Subject) func(*cluster.Snapshot) {
-				return func(*cluster.Snapshot) { queried = append(queried, fmt.Sprint(subject.Addr, subject.VIP)) }
+				return func(*cluster.Snapshot) { queried = append(queried, subject) }
 			},
 		}
 		l.nodes[2].SetResponseHook(func(context.Context, string) error { time.Sleep(time.Second); return nil })
 		snap, err := l.collect(t.Context(), "10.5.0.2", "10.5.0.50")
-		slices.Sort(queried)
-		if want := []string{"10.5.0.2 false", "10.5.0.3 false", "10.5.0.4 false", "10.5.0.50 true"}; err != nil || !slices.Equal(queried, want) {
-			t.Errorf("a source was queried for %q, %v; want %q", queried, err, want)
+		if err != nil {
+			t.Fatal(err)
+		}
+		slices.SortFunc(queried, func(a, b cluster.Subject) int { return a.Addr.Compare(b.Addr) })
+		want := []cluster.Subject{
+			{Addr: netip.MustParseAddr("10.5.0.2")},
+			{Addr: netip.MustParseAddr("10.5.0.3")},
+			{Addr: netip.MustParseAddr("10.5.0.4")},
+			{Addr: talostest.VIP, VIP: true},
+		}
+		if !slices.Equal(queried, want) {
+			t.Errorf("a source was queried for %+v; want %+v", queried, want)
 		}
 		if got := snap.VIPs[0].Neighbour.Value.Link; got != "0s" || l.took != 2*time.Second {
 			t.Errorf("the VIP was queried after %q, and Collect took %s; want 0s and 2s", got, l.took)
@@ -609,7 +938,8 @@ func TestEnoughCancelsSources(t *testing.T) {
 			l.opts.Enough = func(snap *cluster.Snapshot) bool { return tt.enough && strings.Count(snap.NoKubeconfig, "told") >= 3 }
 			snap, err := l.collect(t.Context(), "10.5.0.2")
 			if err != nil || l.took != tt.want || strings.Count(snap.NoKubeconfig, "told") != 4 {
-				t.Errorf("enough %t: Collect = %v after %s, with %q; want success after %s and results from all four queries", tt.enough, err, l.took, snap.NoKubeconfig, tt.want)
+				t.Errorf("enough %t: Collect = %v after %s, with %q; want success after %s and all four results",
+					tt.enough, err, l.took, snap.NoKubeconfig, tt.want)
 			}
 		})
 	}
@@ -618,13 +948,19 @@ func TestEnoughCancelsSources(t *testing.T) {
 // If Enough returns true, the deferred facts are never queried.
 func TestSparingDefersFacts(t *testing.T) {
 	for name, tt := range map[string]struct {
-		isEnough, wantsAll bool
-		change             func(*fixture)
+		isEnough, wantAll bool
+		change            func(*fixture)
 	}{
-		"Enough returns true":            {true, false, func(*fixture) {}},
-		"Enough returns false":           {false, true, func(*fixture) {}},
-		"a node is powered off":          {false, true, func(l *fixture) { l.SetDialer("10.5.0.4:50000", talostest.DialBlackhole) }},
-		"a node hangs until the timeout": {false, true, func(l *fixture) { l.nodes[2].SetResponseHook(talostest.Hang) }},
+		"Enough returns true":  {isEnough: true, wantAll: false, change: func(*fixture) {}},
+		"Enough returns false": {wantAll: true, change: func(*fixture) {}},
+		"a node is powered off": {
+			wantAll: true,
+			change:  func(l *fixture) { l.SetDialer("10.5.0.4:50000", talostest.DialBlackhole) },
+		},
+		"a node hangs until the timeout": {
+			wantAll: true,
+			change:  func(l *fixture) { l.nodes[2].SetResponseHook(talostest.Hang) },
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			runWithCluster(t, func(t *testing.T, l *fixture) {
@@ -632,8 +968,9 @@ func TestSparingDefersFacts(t *testing.T) {
 				l.opts = Options{Facts: talos.Elections, Sparing: true, Enough: func(*cluster.Snapshot) bool { return tt.isEnough }}
 				snap, err := l.collect(t.Context(), "10.5.0.2")
 				for _, n := range snap.Nodes[:2] {
-					if err != nil || !n.Addresses.Known() || n.Services.Known() != tt.wantsAll {
-						t.Errorf("Collect = %v; %s has addresses %+v and services %+v; want the services: %t", err, n.Name, n.Addresses, n.Services, tt.wantsAll)
+					if err != nil || !n.Addresses.Known() || n.Services.Known() != tt.wantAll {
+						t.Errorf("Collect = %v; %s has addresses %+v and services %+v; want the services: %t",
+							err, n.Name, n.Addresses, n.Services, tt.wantAll)
 					}
 				}
 			})
@@ -676,7 +1013,8 @@ func TestSourcesReceiveAPIServerPort(t *testing.T) {
 		}}
 		for _, n := range l.nodes {
 			server := k8s.NewStaticPod(k8s.NamespaceName, "kube-apiserver")
-			server.TypedSpec().Pod = map[string]any{"spec": map[string]any{"containers": []any{map[string]any{"command": []any{"kube-apiserver", "--secure-port=7443"}}}}}
+			container := map[string]any{"command": []any{"kube-apiserver", "--secure-port=7443"}}
+			server.TypedSpec().Pod = map[string]any{"spec": map[string]any{"containers": []any{container}}}
 			n.PutResources(server)
 		}
 		_, err := l.collect(t.Context(), "10.5.0.2")
@@ -710,8 +1048,13 @@ func TestSourcesAreQueriedForUnreachableNodes(t *testing.T) {
 		}}
 		snap, err := l.collect(t.Context(), "10.5.0.2", "10.5.0.3")
 		noNode, ok := errors.AsType[*NoNodeAvailableError](err)
-		if !ok || !noNode.IsSilence(snap) || len(snap.Nodes) != 2 || snap.Nodes[0].APIServer.Value.Status != 200 || snap.Nodes[1].APIServer.Value.Status != 200 {
-			t.Errorf("Collect = %v with %+v; want two unresponsive nodes whose kube-apiservers respond", err, snap.Nodes)
+		if !ok || !noNode.IsSilence(snap) || len(snap.Nodes) != 2 {
+			t.Fatalf("Collect = %v with %+v; want two unresponsive nodes", err, snap.Nodes)
+		}
+		for _, n := range snap.Nodes {
+			if n.APIServer.Value.Status != 200 {
+				t.Errorf("the kube-apiserver of %s is %+v; want status 200", n.Name, n.APIServer)
+			}
 		}
 	})
 }

@@ -2,12 +2,11 @@ package collect
 
 import (
 	"context"
-	"fmt"
-	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
 
+	"github.com/google/go-cmp/cmp"
 	"github.com/siderolabs/talos/pkg/machinery/resources/k8s"
 	"github.com/siderolabs/talos/pkg/machinery/resources/runtime"
 
@@ -34,21 +33,27 @@ func serveHealthyLogs(l *fixture) {
 	}
 }
 
-func describeDigests(n *cluster.Node) (lines []string) {
+// digestSummary is a log digest without its times.
+type digestSummary struct {
+	Log                   string
+	Truncated, Unreadable bool
+	Groups                []groupSummary
+}
+
+type groupSummary struct {
+	Count int
+	Line  string
+}
+
+func summarizeDigests(n *cluster.Node) (list []digestSummary) {
 	for _, d := range n.Digests {
-		line := d.Log
-		if d.Truncated {
-			line += ", truncated"
-		}
-		if d.Error != "" {
-			line += ", unreadable"
-		}
+		summary := digestSummary{Log: d.Log, Truncated: d.Truncated, Unreadable: d.Error != ""}
 		for _, g := range d.Groups {
-			line += fmt.Sprintf(", %dx %s", g.Count, g.Line)
+			summary.Groups = append(summary.Groups, groupSummary{Count: g.Count, Line: g.Line})
 		}
-		lines = append(lines, line)
+		list = append(list, summary)
 	}
-	return lines
+	return list
 }
 
 func TestCollectDigestsLogs(t *testing.T) {
@@ -63,7 +68,8 @@ func TestCollectDigestsLogs(t *testing.T) {
 		l.nodes[1].SetLog("udevd", "failed to load rules\n")    // the service is not running
 		l.nodes[1].SetLog("machined", "failed, but harmless\n") // the service is running
 		l.nodes[1].SetLog("kernel", healthyKernelLog+"kern:     err: [2023-11-15T01:00:00Z]: Out of memory: Killed process 7 (etcd)\n")
-		l.nodes[2].SetLog("etcd", strings.Repeat(`{"level":"info","msg":"a"}`+"\n", 3000)+`{"level":"warn","ts":"2023-11-15T01:00:00Z","msg":"slow fdatasync"}`+"\n")
+		const warning = `{"level":"warn","ts":"2023-11-15T01:00:00Z","msg":"slow fdatasync"}` + "\n"
+		l.nodes[2].SetLog("etcd", strings.Repeat(`{"level":"info","msg":"a"}`+"\n", 3000)+warning)
 		l.nodes[2].SetResponseHook(func(ctx context.Context, call string) error {
 			if call == "Dmesg" {
 				return talostest.Hang(ctx, call)
@@ -75,13 +81,24 @@ func TestCollectDigestsLogs(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		for name, want := range map[string][]string{
-			"cp-1": {"etcd", "kernel"},
-			"cp-2": {"etcd", "kernel, 1x Out of memory: Killed process 7 (etcd)", "kube-scheduler, 1x cannot reach https://[redacted]@example.org", "udevd, 1x failed to load rules"},
-			"cp-3": {"etcd, truncated, 1x slow fdatasync", "kernel, unreadable"},
+		for name, want := range map[string][]digestSummary{
+			"cp-1": {{Log: "etcd"}, {Log: "kernel"}},
+			"cp-2": {
+				{Log: "etcd"},
+				{Log: "kernel", Groups: []groupSummary{{Count: 1, Line: "Out of memory: Killed process 7 (etcd)"}}},
+				{
+					Log:    "kube-scheduler",
+					Groups: []groupSummary{{Count: 1, Line: "cannot reach https://[redacted]@example.org"}},
+				},
+				{Log: "udevd", Groups: []groupSummary{{Count: 1, Line: "failed to load rules"}}},
+			},
+			"cp-3": {
+				{Log: "etcd", Truncated: true, Groups: []groupSummary{{Count: 1, Line: "slow fdatasync"}}},
+				{Log: "kernel", Unreadable: true},
+			},
 		} {
-			if got := describeDigests(snap.Node(name)); !slices.Equal(got, want) {
-				t.Errorf("digests of %s:\ngot  %q\nwant %q", name, got, want)
+			if diff := cmp.Diff(want, summarizeDigests(snap.Node(name))); diff != "" {
+				t.Errorf("digests of %s (-want +got):\n%s", name, diff)
 			}
 		}
 	})
