@@ -49,7 +49,7 @@ func TestMeasureAgreesWithLasting(t *testing.T) {
 		seen := samples[:n+1]
 		ok := Lasting(seen, fault, cfg.Settle, time.Minute)
 		if m := Measure(seen, cfg); (m.State == Closed) != ok {
-			t.Errorf("after %d samples: Lasting = %t; Measure = %s", n+1, ok, describe(m))
+			t.Errorf("after %d samples: Lasting = %t; Measure = %+v", n+1, ok, summarize(m))
 		}
 		agreed = agreed || ok
 	}

@@ -1,11 +1,12 @@
 package outage
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/google/go-cmp/cmp"
 )
 
 func TestMeasure(t *testing.T) {
@@ -13,179 +14,225 @@ func TestMeasure(t *testing.T) {
 	tests := []struct {
 		name    string
 		pattern string
-		want    string
+		want    summary
 	}{
 		{
-			"consecutive lost samples are one outage",
-			"10+ | 100- 10+",
-			"closed 2.001 (1.780 - 2.021), 100 lost",
+			name:    "consecutive lost samples are one outage",
+			pattern: "10+ | 100- 10+",
+			want:    summary{State: Closed, Value: 2001 * ms, Lower: 1780 * ms, Upper: 2021 * ms, Lost: 100},
 		},
 		{
-			"immediate refusals give narrow bounds",
-			"10+ | 100r 10+",
-			"closed 2.001 (1.979 - 2.021), 100 lost",
+			name:    "immediate refusals give narrow bounds",
+			pattern: "10+ | 100r 10+",
+			want:    summary{State: Closed, Value: 2001 * ms, Lower: 1979 * ms, Upper: 2021 * ms, Lost: 100},
 		},
 		{
-			"one lost sample has a lower bound of zero",
-			"10+ | - 20+",
-			"closed 0.021 (0.000 - 0.041), 1 lost",
+			name:    "one lost sample has a lower bound of zero",
+			pattern: "10+ | - 20+",
+			want:    summary{State: Closed, Value: 21 * ms, Upper: 41 * ms, Lost: 1},
 		},
 		{
-			"without loss, the upper bound is an interval plus a round trip",
-			"10+ | 10+",
-			"none 0.000 (0.000 - 0.021), 0 lost",
+			name:    "without loss, the upper bound is an interval plus a round trip",
+			pattern: "10+ | 10+",
+			want:    summary{State: None, Upper: 21 * ms},
 		},
 		{
-			"without loss, queued responses extend the upper bound",
-			"10+ | 5q 10+",
-			"none 0.000 (0.000 - 0.121), 0 lost",
+			name:    "without loss, queued responses extend the upper bound",
+			pattern: "10+ | 5q 10+",
+			want:    summary{State: None, Upper: 121 * ms},
 		},
 		{
-			"queued responses before the losses do not prove uptime",
-			"10+ | 3q 20- 10+",
-			"closed 0.401 (0.180 - 0.481), 20 lost",
+			name:    "queued responses before the losses do not prove uptime",
+			pattern: "10+ | 3q 20- 10+",
+			want:    summary{State: Closed, Value: 401 * ms, Lower: 180 * ms, Upper: 481 * ms, Lost: 20},
 		},
 		{
-			"queued responses after the losses extend the outage",
-			"10+ | 20- 3q 10+",
-			"closed 0.461 (0.180 - 0.481), 20 lost",
+			name:    "queued responses after the losses extend the outage",
+			pattern: "10+ | 20- 3q 10+",
+			want:    summary{State: Closed, Value: 461 * ms, Lower: 180 * ms, Upper: 481 * ms, Lost: 20},
 		},
 		{
-			"queued responses between losses make the outage partial",
-			"10+ | 10- 4q 10- 10+",
-			"closed 0.481 (0.260 - 0.501), 20 lost, partial",
+			name:    "queued responses between losses make the outage partial",
+			pattern: "10+ | 10- 4q 10- 10+",
+			want:    summary{State: Closed, Value: 481 * ms, Lower: 260 * ms, Upper: 501 * ms, Lost: 20, Partial: true},
 		},
 		{
-			"late responses are failures",
-			"10+ | 100l 10+",
-			"closed 2.001 (1.770 - 2.021), 100 lost, 100 late",
+			name:    "late responses are failures",
+			pattern: "10+ | 100l 10+",
+			want:    summary{State: Closed, Value: 2001 * ms, Lower: 1770 * ms, Upper: 2021 * ms, Lost: 100, Late: 100},
 		},
 		{
-			"a sample in flight at the fault starts the outage",
-			"10+ - | 99- 10+",
-			"closed 2.001 (1.780 - 2.021), 100 lost",
+			name:    "a sample in flight at the fault starts the outage",
+			pattern: "10+ - | 99- 10+",
+			want:    summary{State: Closed, Value: 2001 * ms, Lower: 1780 * ms, Upper: 2021 * ms, Lost: 100},
 		},
 		{
-			"a failure that ended before the fault is ignored",
-			"10+ r 5+ | 10+",
-			"none 0.000 (0.000 - 0.021), 0 lost",
+			name:    "a failure that ended before the fault is ignored",
+			pattern: "10+ r 5+ | 10+",
+			want:    summary{State: None, Upper: 21 * ms},
 		},
 		{
-			"uptime shorter than the settle time gives one flapping outage",
-			"10+ | 20r 3+ 20r 10+",
-			"closed 0.861 (0.839 - 0.881), 40 lost, partial, flapping [0.401 0.401]",
+			name:    "uptime shorter than the settle time gives one flapping outage",
+			pattern: "10+ | 20r 3+ 20r 10+",
+			want: summary{
+				State:    Closed,
+				Value:    861 * ms,
+				Lower:    839 * ms,
+				Upper:    881 * ms,
+				Lost:     40,
+				Partial:  true,
+				Flapping: []time.Duration{401 * ms, 401 * ms},
+			},
 		},
 		{
-			"the upper bound of a flapping outage includes earlier queued responses",
-			"10+ | 3q 10r 2+ 10r 10+",
-			"closed 0.441 (0.419 - 0.521), 20 lost, partial, flapping [0.201 0.201]",
+			name:    "the upper bound of a flapping outage includes earlier queued responses",
+			pattern: "10+ | 3q 10r 2+ 10r 10+",
+			want: summary{
+				State:    Closed,
+				Value:    441 * ms,
+				Lower:    419 * ms,
+				Upper:    521 * ms,
+				Lost:     20,
+				Partial:  true,
+				Flapping: []time.Duration{201 * ms, 201 * ms},
+			},
 		},
 		{
-			"uptime of the settle time separates two outages",
-			"10+ | 20r 12+ 20r 12+",
-			"closed 0.401 (0.379 - 0.421), 20 lost, later [0.401]",
+			name:    "uptime of the settle time separates two outages",
+			pattern: "10+ | 20r 12+ 20r 12+",
+			want: summary{
+				State: Closed,
+				Value: 401 * ms,
+				Lower: 379 * ms,
+				Upper: 421 * ms,
+				Lost:  20,
+				Later: []time.Duration{401 * ms},
+			},
 		},
 		{
-			"an outage without recovery is open and has no upper bound",
-			"10+ | 100-",
-			"open 2.180 (1.780 - ), 100 lost",
+			name:    "an outage without recovery is open and has no upper bound",
+			pattern: "10+ | 100-",
+			want:    summary{State: Open, Value: 2180 * ms, Lower: 1780 * ms, Upper: Unbounded, Lost: 100},
 		},
 		{
-			"an outage that resumes after a brief recovery is open",
-			"10+ | 10r 2+ 10r",
-			"open 0.421 (0.419 - ), 20 lost, partial, flapping [0.201 0.181]",
+			name:    "an outage that resumes after a brief recovery is open",
+			pattern: "10+ | 10r 2+ 10r",
+			want: summary{
+				State:    Open,
+				Value:    421 * ms,
+				Lower:    419 * ms,
+				Upper:    Unbounded,
+				Lost:     20,
+				Partial:  true,
+				Flapping: []time.Duration{201 * ms, 181 * ms},
+			},
 		},
 		{
-			"a new failure at the end of the run is inconclusive",
-			"10+ | 10r 12+ r",
-			"inconclusive 0.201 (0.179 - 0.221), 10 lost, later [0.001]",
+			name:    "a new failure at the end of the run is inconclusive",
+			pattern: "10+ | 10r 12+ r",
+			want: summary{
+				State: Inconclusive,
+				Value: 201 * ms,
+				Lower: 179 * ms,
+				Upper: 221 * ms,
+				Lost:  10,
+				Later: []time.Duration{1 * ms},
+			},
 		},
 		{
-			"the run ended before the service had settled",
-			"10+ | 10r 3+",
-			"inconclusive 0.201 (0.179 - 0.221), 10 lost",
+			name:    "the run ended before the service had settled",
+			pattern: "10+ | 10r 3+",
+			want:    summary{State: Inconclusive, Value: 201 * ms, Lower: 179 * ms, Upper: 221 * ms, Lost: 10},
 		},
 		{
-			"a run without failures that ends too early is inconclusive",
-			"10+ | 3+",
-			"inconclusive 0.000 (0.000 - 0.021), 0 lost",
+			name:    "a run without failures that ends too early is inconclusive",
+			pattern: "10+ | 3+",
+			want:    summary{State: Inconclusive, Upper: 21 * ms},
 		},
 		{
-			"an outage without an earlier success has no upper bound",
-			"| 10r 20+",
-			"inconclusive 0.201 (0.179 - ), 10 lost",
+			name:    "an outage without an earlier success has no upper bound",
+			pattern: "| 10r 20+",
+			want:    summary{State: Inconclusive, Value: 201 * ms, Lower: 179 * ms, Upper: Unbounded, Lost: 10},
 		},
 		{
-			"a run without samples after the fault is inconclusive",
-			"10+ |",
-			"inconclusive 0.000 (0.000 - ), 0 lost",
+			name:    "a run without samples after the fault is inconclusive",
+			pattern: "10+ |",
+			want:    summary{State: Inconclusive, Upper: Unbounded},
 		},
 		{
-			"suspect samples are not failures, but widen the bounds",
-			"10+ | 5? 10+",
-			"none 0.000 (0.000 - 0.121), 0 lost, 5 suspect",
+			name:    "suspect samples are not failures, but widen the bounds",
+			pattern: "10+ | 5? 10+",
+			want:    summary{State: None, Upper: 121 * ms, Suspect: 5},
 		},
 		{
-			"suspect samples in the outage may have been lost, so it is not partial",
-			"10+ | 10r 5? 10r 10+",
-			"closed 0.501 (0.479 - 0.521), 20 lost, 5 suspect",
+			name:    "suspect samples in the outage may have been lost, so it is not partial",
+			pattern: "10+ | 10r 5? 10r 10+",
+			want:    summary{State: Closed, Value: 501 * ms, Lower: 479 * ms, Upper: 521 * ms, Lost: 20, Suspect: 5},
 		},
 		{
-			"suspect samples at the edges widen the bounds",
-			"10+ | ? 10r ? 20+",
-			"closed 0.221 (0.179 - 0.261), 10 lost, 2 suspect",
+			name:    "suspect samples at the edges widen the bounds",
+			pattern: "10+ | ? 10r ? 20+",
+			want:    summary{State: Closed, Value: 221 * ms, Lower: 179 * ms, Upper: 261 * ms, Lost: 10, Suspect: 2},
 		},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			if got := describe(measurePattern(t, tt.pattern, 150*ms)); got != tt.want {
-				t.Errorf("Measure(%q):\n got %s\nwant %s", tt.pattern, got, tt.want)
+			if diff := cmp.Diff(tt.want, summarize(measurePattern(t, tt.pattern, 150*ms))); diff != "" {
+				t.Errorf("Measure(%q) (-want +got):\n%s", tt.pattern, diff)
 			}
 		})
 	}
 }
 
-// describe formats a measurement as one line, with times in seconds.
-func describe(m Measurement) string {
-	seconds := func(d time.Duration) string {
-		if d == Unbounded {
-			return ""
-		}
-		return fmt.Sprintf("%.3f", d.Seconds())
-	}
-	lengths := func(name string, windows []Window) string {
-		if len(windows) == 0 {
-			return ""
-		}
-		var list []string
-		for _, w := range windows {
-			list = append(list, seconds(w.Value))
-		}
-		return fmt.Sprintf(", %s %v", name, list)
-	}
-	o := m.Outage
-	text := fmt.Sprintf("%s %s (%s - %s), %d lost", m.State, seconds(o.Value), seconds(o.Lower), seconds(o.Upper), o.Lost)
-	if m.Late > 0 {
-		text += fmt.Sprintf(", %d late", m.Late)
-	}
-	if m.Suspect > 0 {
-		text += fmt.Sprintf(", %d suspect", m.Suspect)
-	}
-	if m.Partial {
-		text += ", partial"
+// summary holds the lengths and counts of a measurement.
+type summary struct {
+	State               State
+	Value, Lower, Upper time.Duration
+	Lost, Late, Suspect int
+	Partial             bool
+	Flapping            []time.Duration // the length of each period of failure, if the outage is flapping
+	Later               []time.Duration // the length of each other outage
+}
+
+func summarize(m Measurement) summary {
+	s := summary{
+		State:   m.State,
+		Value:   m.Outage.Value,
+		Lower:   m.Outage.Lower,
+		Upper:   m.Outage.Upper,
+		Lost:    m.Outage.Lost,
+		Late:    m.Late,
+		Suspect: m.Suspect,
+		Partial: m.Partial,
+		Later:   windowLengths(m.Later),
 	}
 	if m.Flapping {
-		text += lengths("flapping", m.Windows)
+		s.Flapping = windowLengths(m.Windows)
 	}
-	return text + lengths("later", m.Later)
+	return s
+}
+
+func windowLengths(windows []Window) (lengths []time.Duration) {
+	for _, w := range windows {
+		lengths = append(lengths, w.Value)
+	}
+	return lengths
 }
 
 // If outages were merged, a brief outage during the handover and another ten seconds later would look like a
 // ten-second failover.
 func TestMeasureReportsLaterOutagesSeparately(t *testing.T) {
 	m := measurePattern(t, "10+ | 3r 500+ 50r 10+ 2r 800+", 15*time.Second)
-	if got, want := describe(m), "closed 0.061 (0.039 - 0.081), 3 lost, later [1.241]"; got != want {
-		t.Errorf("two outages ten seconds apart are\n%s; want\n%s", got, want)
+	want := summary{
+		State: Closed,
+		Value: 61 * ms,
+		Lower: 39 * ms,
+		Upper: 81 * ms,
+		Lost:  3,
+		Later: []time.Duration{1241 * ms},
+	}
+	if diff := cmp.Diff(want, summarize(m)); diff != "" {
+		t.Errorf("two outages ten seconds apart (-want +got):\n%s", diff)
 	}
 	if _, got := m.Longest(); got != 1261*ms {
 		t.Errorf("the longest is %v; want the upper bound of the second, 1.261s", got)
@@ -196,21 +243,35 @@ func TestMeasureReportsLaterOutagesSeparately(t *testing.T) {
 func TestMeasureSelectsOutageInWhichAddressMoved(t *testing.T) {
 	const pattern = "10+ | - 100+ 3r 100+ 2r 800+" // the samples after the fault are sent from 200 ms on
 	samples, fault := parsePattern(t, strings.ReplaceAll(pattern, " ", ""))
-	singleLoss, failover := "0.021 (0.000 - 0.041), 1 lost", "0.061 (0.039 - 0.081), 3 lost"
+	singleLoss := summary{
+		State: Closed,
+		Value: 21 * ms,
+		Upper: 41 * ms,
+		Lost:  1,
+		Later: []time.Duration{61 * ms, 41 * ms},
+	}
+	failover := summary{
+		State: Closed,
+		Value: 61 * ms,
+		Lower: 39 * ms,
+		Upper: 81 * ms,
+		Lost:  3,
+		Later: []time.Duration{21 * ms, 41 * ms},
+	}
 	for _, tt := range []struct {
 		name  string
 		moved time.Duration
-		want  string
+		want  summary
 	}{
-		{"move not observed", 0, singleLoss + ", later [0.061 0.041]"},
-		{"moved right after the fault", 215 * ms, singleLoss + ", later [0.061 0.041]"},
-		{"moved just before a sample failed", 2219 * ms, failover + ", later [0.021 0.041]"},
-		{"moved while samples were failing", 2240 * ms, failover + ", later [0.021 0.041]"},
-		{"move observed late", 3 * time.Second, failover + ", later [0.021 0.041]"},
+		{name: "move not observed", moved: 0, want: singleLoss},
+		{name: "moved right after the fault", moved: 215 * ms, want: singleLoss},
+		{name: "moved just before a sample failed", moved: 2219 * ms, want: failover},
+		{name: "moved while samples were failing", moved: 2240 * ms, want: failover},
+		{name: "move observed late", moved: 3 * time.Second, want: failover},
 	} {
 		m := Measure(samples, Config{Fault: fault, Moved: tt.moved, Settle: time.Second, Interval: interval, Timeout: timeout})
-		if got := describe(m); got != "closed "+tt.want {
-			t.Errorf("%s: the failover is\n%s; want\nclosed %s", tt.name, got, tt.want)
+		if diff := cmp.Diff(tt.want, summarize(m)); diff != "" {
+			t.Errorf("%s: measurement (-want +got):\n%s", tt.name, diff)
 		}
 	}
 }
@@ -218,13 +279,13 @@ func TestMeasureSelectsOutageInWhichAddressMoved(t *testing.T) {
 func TestMeasureAcceptsSamplesInAnyOrder(t *testing.T) {
 	samples, fault := parsePattern(t, "10+|20-3q10+")
 	cfg := Config{Fault: fault, Interval: interval, Timeout: timeout}
-	want := describe(Measure(samples, cfg))
+	want := summarize(Measure(samples, cfg))
 
 	given := slices.Clone(samples)
 	slices.Reverse(given)
 	before := slices.Clone(given)
-	if got := describe(Measure(given, cfg)); got != want {
-		t.Errorf("Measure(reversed) = %s; want %s", got, want)
+	if diff := cmp.Diff(want, summarize(Measure(given, cfg))); diff != "" {
+		t.Errorf("Measure(reversed) (-want +got):\n%s", diff)
 	}
 	if !slices.Equal(given, before) {
 		t.Error("Measure changed the samples it was given")

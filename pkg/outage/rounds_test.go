@@ -19,13 +19,28 @@ func TestCompare(t *testing.T) {
 		before, after []Bounds
 		want          Change
 	}{
-		{"single rounds within the predicted range", rounds(41), rounds(59), Same},
-		{"the later round exceeds the predicted range", rounds(45), rounds(90), Worse},
-		{"the earlier round exceeds the predicted range", rounds(90), rounds(45), Better},
-		{"both runs exceed the predicted range", rounds(90, 70), rounds(80), Unclear},
-		{"six rounds each without overlap", rounds(41, 42, 43, 44, 45, 46), rounds(50, 51, 52, 53, 54, 55), Worse},
-		{"six rounds that overlap", rounds(41, 42, 43, 44, 45, 52), rounds(50, 51, 52, 53, 54, 55), Same},
-		{"nine rounds ignore one outlier on each side", rounds(41, 42, 43, 44, 45, 46, 47, 48, 59), rounds(40, 51, 52, 53, 54, 55, 56, 57, 58), Worse},
+		{name: "single rounds within the predicted range", before: rounds(41), after: rounds(59), want: Same},
+		{name: "the later round exceeds the predicted range", before: rounds(45), after: rounds(90), want: Worse},
+		{name: "the earlier round exceeds the predicted range", before: rounds(90), after: rounds(45), want: Better},
+		{name: "both runs exceed the predicted range", before: rounds(90, 70), after: rounds(80), want: Unclear},
+		{
+			name:   "six rounds each without overlap",
+			before: rounds(41, 42, 43, 44, 45, 46),
+			after:  rounds(50, 51, 52, 53, 54, 55),
+			want:   Worse,
+		},
+		{
+			name:   "six rounds that overlap",
+			before: rounds(41, 42, 43, 44, 45, 52),
+			after:  rounds(50, 51, 52, 53, 54, 55),
+			want:   Same,
+		},
+		{
+			name:   "nine rounds ignore one outlier on each side",
+			before: rounds(41, 42, 43, 44, 45, 46, 47, 48, 59),
+			after:  rounds(40, 51, 52, 53, 54, 55, 56, 57, 58),
+			want:   Worse,
+		},
 	} {
 		if got := Compare(Sum(tt.before, crash), Sum(tt.after, crash)); got != tt.want {
 			t.Errorf("%s: %s; want %s", tt.name, got, tt.want)

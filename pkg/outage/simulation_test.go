@@ -88,8 +88,13 @@ func (w simulation) sample(sent time.Duration, r *rand.Rand) Sample {
 	return Sample{Sent: sent, Done: done, Result: OK}
 }
 
-// simulations is the number of simulations per property.
-const simulations = 5_000
+// simulations returns the number of simulations per property.
+func simulations() int {
+	if testing.Short() {
+		return 500
+	}
+	return 5_000
+}
 
 // measure runs the simulation with the given seed, and fails the test if the true outage is outside the
 // measured bounds.
@@ -101,11 +106,11 @@ func measure(t *testing.T, seed uint64, c conditions) (simulation, Measurement) 
 	o := m.Outage
 	switch {
 	case w.length() < o.Lower || w.length() > o.Upper:
-		t.Fatalf("seed %d: the outage of %v is outside its bounds: %s; %+v", seed, w.length(), describe(m), w)
+		t.Fatalf("seed %d: the outage of %v is outside its bounds: %+v; %+v", seed, w.length(), summarize(m), w)
 	case o.Value < o.Lower || o.Value > o.Upper:
-		t.Fatalf("seed %d: the value is outside its bounds: %s", seed, describe(m))
+		t.Fatalf("seed %d: the value is outside its bounds: %+v", seed, summarize(m))
 	case m.State == Open || o.Upper == Unbounded:
-		t.Fatalf("seed %d: a service that recovered was measured as %s", seed, describe(m))
+		t.Fatalf("seed %d: a service that recovered was measured as %+v", seed, summarize(m))
 	}
 	return w, m
 }
@@ -120,13 +125,14 @@ func TestBoundsContainTrueDowntime(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			undetected := 0
-			for seed := range uint64(simulations) {
+			for seed := range uint64(simulations()) {
 				if _, m := measure(t, seed, c); m.Outage.Lost == 0 {
 					undetected++
 				}
 			}
-			if undetected == 0 || undetected > simulations/2 {
-				t.Errorf("%d of %d outages lost no sample; want at least one and at most half", undetected, simulations)
+			if undetected == 0 || undetected > simulations()/2 {
+				t.Errorf("%d of %d outages lost no sample; want at least one and at most half",
+					undetected, simulations())
 			}
 		})
 	}
@@ -135,17 +141,17 @@ func TestBoundsContainTrueDowntime(t *testing.T) {
 // This test assumes that no responses are queued and that a packet takes up to a millisecond.
 func TestValueIsAccurateToOneInterval(t *testing.T) {
 	t.Parallel()
-	for seed := range uint64(simulations) {
+	for seed := range uint64(simulations()) {
 		w, m := measure(t, seed, conditions{})
 		if off := (m.Outage.Value - w.length()).Abs(); off > w.interval+5*ms {
-			t.Fatalf("seed %d: the outage of %v was measured as %s, wrong by %v; the interval is %v",
-				seed, w.length(), describe(m), off, w.interval)
+			t.Fatalf("seed %d: the outage of %v was measured as %+v, wrong by %v; the interval is %v",
+				seed, w.length(), summarize(m), off, w.interval)
 		}
 		if m.State != Closed && w.length() > w.interval+w.timeout {
-			t.Fatalf("seed %d: the outage of %v was not detected: %s", seed, w.length(), describe(m))
+			t.Fatalf("seed %d: the outage of %v was not detected: %+v", seed, w.length(), summarize(m))
 		}
 		if m.Flapping || m.Partial {
-			t.Fatalf("seed %d: a continuous outage was measured as %s", seed, describe(m))
+			t.Fatalf("seed %d: a continuous outage was measured as %+v", seed, summarize(m))
 		}
 	}
 }
@@ -153,7 +159,7 @@ func TestValueIsAccurateToOneInterval(t *testing.T) {
 // The bounds of a flapping outage extend from the first period of failure to the last.
 func TestBoundsContainTrueDowntimeWhenFlapping(t *testing.T) {
 	t.Parallel()
-	for seed := range uint64(simulations / 10) {
+	for seed := range uint64(simulations() / 10) {
 		r := rand.New(rand.NewPCG(seed, 2))
 		first := newSimulation(r, conditions{})
 		// Both periods of failure are long enough to lose a sample. The uptime between
@@ -172,7 +178,7 @@ func TestBoundsContainTrueDowntimeWhenFlapping(t *testing.T) {
 		m := Measure(samples, Config{Fault: first.down, Settle: 300 * ms, Interval: first.interval, Timeout: first.timeout})
 		truth := second.up - first.down
 		if truth < m.Outage.Lower || truth > m.Outage.Upper || !m.Flapping || len(m.Windows) != 2 {
-			t.Fatalf("seed %d: two periods of failure that span %v were measured as %s", seed, truth, describe(m))
+			t.Fatalf("seed %d: two periods of failure that span %v were measured as %+v", seed, truth, summarize(m))
 		}
 	}
 }

@@ -13,7 +13,7 @@ import (
 func TestThinPreservesMeasurement(t *testing.T) {
 	t.Parallel()
 	total, retained := 0, 0
-	for seed := range uint64(simulations / 5) {
+	for seed := range uint64(simulations() / 5) {
 		r := rand.New(rand.NewPCG(seed, 3))
 		w := newSimulation(r, conditions{latency: r.IntN(50), queued: 30, suspect: r.IntN(3)})
 		cfg := Config{Fault: w.down, Settle: 300 * ms, Interval: w.interval, Timeout: w.timeout}
@@ -42,7 +42,8 @@ func TestThinPreservesMeasurement(t *testing.T) {
 		}
 		compacted = Thin(compacted, never, cfg)
 		if got, want := Measure(compacted, cfg), Measure(samples, cfg); !reflect.DeepEqual(got, want) {
-			t.Fatalf("seed %d: %d of %d samples give %s; want %s", seed, len(compacted), len(samples), describe(got), describe(want))
+			t.Fatalf("seed %d: %d of %d samples give %+v; want %+v",
+				seed, len(compacted), len(samples), summarize(got), summarize(want))
 		}
 		total, retained = total+len(samples), retained+len(compacted)
 	}
@@ -59,6 +60,6 @@ func TestThinBoundsSampleCount(t *testing.T) {
 		t.Errorf("%d of %d samples are left; want at most %d", len(compacted), len(samples), limit)
 	}
 	if got, want := Measure(compacted, cfg), Measure(samples, cfg); !reflect.DeepEqual(got, want) {
-		t.Errorf("the compacted samples give %s; want %s", describe(got), describe(want))
+		t.Errorf("the compacted samples give %+v; want %+v", summarize(got), summarize(want))
 	}
 }
