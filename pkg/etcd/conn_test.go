@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/google/go-cmp/cmp"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/server/v3/embed"
 	discovery "k8s.io/api/discovery/v1"
@@ -33,18 +34,19 @@ func TestConn(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { _ = conn.Close() }()
-	formatQueue := func() (hosts string) {
+	type queueEntry struct{ Hostname, Lease string }
+	readQueue := func() (entries []queueEntry) {
 		queue, err := conn.Queue(t.Context(), vip4)
 		if err != nil {
 			t.Fatal(err)
 		}
 		for _, c := range queue {
-			hosts += c.Hostname + "/" + c.Lease + " "
+			entries = append(entries, queueEntry{Hostname: c.Hostname, Lease: c.Lease})
 		}
-		return strings.TrimSpace(hosts)
+		return entries
 	}
-	if got := formatQueue(); got != "cp-1/1a0" {
-		t.Errorf("Queue = %q; want cp-1/1a0", got)
+	if diff := cmp.Diff([]queueEntry{{Hostname: "cp-1", Lease: "1a0"}}, readQueue()); diff != "" {
+		t.Errorf("Queue (-want +got):\n%s", diff)
 	}
 	elections, err := conn.Elections(t.Context())
 	if err != nil || len(elections) != 2 || len(elections[vip4]) != 1 || elections[vip4][0].Lease != "1a0" {
@@ -65,8 +67,8 @@ func TestConn(t *testing.T) {
 			t.Errorf("Revoke = %t, %v; want %t", existed, err, want)
 		}
 	}
-	if got := formatQueue(); got != "" {
-		t.Errorf("Queue = %q after the lease was revoked; want none", got)
+	if got := readQueue(); len(got) > 0 {
+		t.Errorf("Queue = %+v after the lease was revoked; want none", got)
 	}
 	if _, err := conn.Revoke(t.Context(), "x"); err == nil {
 		t.Error("Revoke with the invalid lease ID x = nil; want an error")

@@ -21,6 +21,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -92,8 +94,16 @@ func startEtcd(t *testing.T, cert tls.Certificate) *embed.Etcd {
 	if err != nil {
 		t.Fatal(err)
 	}
-	files := transport.TLSInfo{CertFile: filepath.Join(dir, "crt"), KeyFile: filepath.Join(dir, "key"), TrustedCAFile: filepath.Join(dir, "crt"), ClientCertAuth: true}
-	for path, block := range map[string]*pem.Block{files.CertFile: {Type: "CERTIFICATE", Bytes: cert.Certificate[0]}, files.KeyFile: {Type: "PRIVATE KEY", Bytes: der}} {
+	files := transport.TLSInfo{
+		CertFile:       filepath.Join(dir, "crt"),
+		KeyFile:        filepath.Join(dir, "key"),
+		TrustedCAFile:  filepath.Join(dir, "crt"),
+		ClientCertAuth: true,
+	}
+	for path, block := range map[string]*pem.Block{
+		files.CertFile: {Type: "CERTIFICATE", Bytes: cert.Certificate[0]},
+		files.KeyFile:  {Type: "PRIVATE KEY", Bytes: der},
+	} {
 		if err := os.WriteFile(path, pem.EncodeToMemory(block), 0o600); err != nil {
 			t.Fatal(err)
 		}
@@ -103,6 +113,7 @@ func startEtcd(t *testing.T, cert tls.Certificate) *embed.Etcd {
 	clients, peers := []url.URL{{Scheme: "https", Host: "127.0.0.1:0"}}, []url.URL{{Scheme: "http", Host: "127.0.0.1:0"}}
 	cfg.ListenClientUrls, cfg.ListenPeerUrls, cfg.AdvertiseClientUrls, cfg.AdvertisePeerUrls = clients, peers, clients, peers
 	cfg.InitialCluster = cfg.InitialClusterFromName(cfg.Name)
+	cfg.TickMs, cfg.ElectionMs = 10, 100 // the default delays the first election by up to 1s
 	member, err := embed.StartEtcd(cfg)
 	if err != nil {
 		t.Fatal(err)
@@ -121,10 +132,26 @@ func collectElections(t *testing.T, c *Client) *cluster.Snapshot {
 	snap := &cluster.Snapshot{Nodes: []cluster.Node{{Name: "cp-1", Addr: node}, {Name: "cp-2"}}, VIPs: []cluster.VIP{{Addr: vip4}, {Addr: vip6}}}
 	snap.VIPs[0].Elections = []cluster.ElectionView{{Node: "cp-0"}, {Node: "cp-3"}} // earlier responses
 	c.Source(t.Context(), cluster.Subject{Addr: node})(snap)
-	if names := snap.VIPs[0].Elections; len(names) != 3 || names[0].Node != "cp-0" || names[1].Node != "cp-1" || names[2].Node != "cp-3" || len(snap.VIPs[1].Elections) != 1 {
-		t.Fatalf("elections = %+v; want cp-1's view inserted in node order", snap.VIPs)
+	var viewers []string
+	for _, view := range snap.VIPs[0].Elections {
+		viewers = append(viewers, view.Node)
+	}
+	if want := []string{"cp-0", "cp-1", "cp-3"}; !slices.Equal(viewers, want) {
+		t.Fatalf("the IPv4 VIP has the views of %q; want %q", viewers, want)
+	}
+	if views := snap.VIPs[1].Elections; len(views) != 1 {
+		t.Fatalf("the IPv6 VIP has the views %+v; want one view", views)
 	}
 	return snap
+}
+
+// checkElectionFails checks the reason why the client cannot read an election, and a substring of the detail.
+func checkElectionFails(t *testing.T, c *Client, wantReason cluster.Reason, wantDetail string) {
+	t.Helper()
+	got := collectElections(t, c).VIPs[1].Elections[0].Election
+	if got.Reason != wantReason || !strings.Contains(got.Detail, wantDetail) {
+		t.Errorf("election = %+v; want the reason %s and a detail with %q", got, wantReason, wantDetail)
+	}
 }
 
 func TestElections(t *testing.T) {
@@ -135,14 +162,24 @@ func TestElections(t *testing.T) {
 		key, host string
 		lease     int64
 	}{
-		{"10.5.0.50/1a0", "cp-2", 0x1a0}, {"10.5.0.50/1a1", "cp-1", 0x1a1}, {"fd10:5::50/1a2", "cp-3", 0x1a2}, {"10.5.0.50/0", "cp-4", 0}, {"10.5.0.5/1", "other", 0}, {"x/1", "other", 0},
+		{key: "10.5.0.50/1a0", host: "cp-2", lease: 0x1a0},
+		{key: "10.5.0.50/1a1", host: "cp-1", lease: 0x1a1},
+		{key: "fd10:5::50/1a2", host: "cp-3", lease: 0x1a2},
+		{key: "10.5.0.50/0", host: "cp-4"},
+		{key: "10.5.0.5/1", host: "other"},
+		{key: "x/1", host: "other"},
 	} {
 		if put.lease > 0 {
 			if _, err := member.Server.LeaseGrant(t.Context(), &pb.LeaseGrantRequest{ID: put.lease, TTL: int64(600 + i)}); err != nil {
 				t.Fatal(err)
 			}
 		}
-		if _, err := member.Server.Put(t.Context(), &pb.PutRequest{Key: []byte("talos:v1:vip:election:" + put.key), Value: []byte(put.host), Lease: put.lease}); err != nil {
+		request := &pb.PutRequest{
+			Key:   []byte("talos:v1:vip:election:" + put.key),
+			Value: []byte(put.host),
+			Lease: put.lease,
+		}
+		if _, err := member.Server.Put(t.Context(), request); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -152,33 +189,61 @@ func TestElections(t *testing.T) {
 		}
 	}
 	snap := collectElections(t, c)
-	for i, want := range [][]string{{"cp-2 1a0 2 600", "cp-1 1a1 3 601", "cp-4 0 5 the VIP election key has no etcd lease and will never expire"}, {"cp-3 1a2 4 602"}} {
+	noLease := cluster.Fact[float64]{
+		Reason: cluster.Failed,
+		Detail: "the VIP election key has no etcd lease and will never expire",
+	}
+	for addr, want := range map[netip.Addr][]cluster.Candidate{
+		vip4: {
+			{
+				Key:            "talos:v1:vip:election:10.5.0.50/1a0",
+				Hostname:       "cp-2",
+				Lease:          "1a0",
+				CreateRevision: 2,
+				TTL:            cluster.Got(600.0),
+			},
+			{
+				Key:            "talos:v1:vip:election:10.5.0.50/1a1",
+				Hostname:       "cp-1",
+				Lease:          "1a1",
+				CreateRevision: 3,
+				TTL:            cluster.Got(601.0),
+			},
+			{Key: "talos:v1:vip:election:10.5.0.50/0", Hostname: "cp-4", Lease: "0", CreateRevision: 5, TTL: noLease},
+		},
+		vip6: {
+			{
+				Key:            "talos:v1:vip:election:fd10:5::50/1a2",
+				Hostname:       "cp-3",
+				Lease:          "1a2",
+				CreateRevision: 4,
+				TTL:            cluster.Got(602.0),
+			},
+		},
+	} {
 		var view cluster.ElectionView
-		for _, v := range snap.VIPs[i].Elections {
+		for _, v := range snap.VIP(addr).Elections {
 			if v.Node == "cp-1" {
 				view = v
 			}
 		}
-		var got []string
-		for _, candidate := range view.Election.Value.Candidates {
-			ttl := candidate.TTL.Why()
-			if candidate.TTL.Known() {
-				ttl = fmt.Sprint(candidate.TTL.Value)
-				if candidate.Remaining.Value < 500 || candidate.Remaining.Value > candidate.TTL.Value {
-					t.Errorf("%s has %vs remaining of %v; want slightly less than the TTL", candidate.Hostname, candidate.Remaining, candidate.TTL)
-				}
-			}
-			got = append(got, fmt.Sprintf("%s %s %d %s", candidate.Hostname, candidate.Lease, candidate.CreateRevision, ttl))
-			if want := fmt.Sprintf("talos:v1:vip:election:%s/%s", snap.VIPs[i].Addr, candidate.Lease); candidate.Key != want {
-				t.Errorf("key of %s = %q; want %q", candidate.Hostname, candidate.Key, want)
-			}
+		got := view.Election.Value
+		if got.Revision != 10 {
+			t.Errorf("election of %s = %+v; want revision 10", addr, view.Election)
 		}
-		if !slices.Equal(got, want) || view.Election.Value.Revision != 10 {
-			t.Errorf("election of %s = %q at revision %d, %s; want %q at 10", snap.VIPs[i].Addr, got, view.Election.Value.Revision, view.Election.Why(), want)
+		if diff := cmp.Diff(want, got.Candidates, cmpopts.IgnoreFields(cluster.Candidate{}, "Remaining")); diff != "" {
+			t.Errorf("candidates for %s (-want +got):\n%s", addr, diff)
+		}
+		for _, candidate := range got.Candidates {
+			remaining, ttl := candidate.Remaining.Value, candidate.TTL.Value
+			if candidate.TTL.Known() && (remaining < 500 || remaining > ttl) {
+				t.Errorf("%s has %vs remaining; want slightly less than %vs", candidate.Hostname, remaining, ttl)
+			}
 		}
 	}
 	t.Run("expired lease", func(t *testing.T) {
-		conn, err := grpc.NewClient(member.Clients[0].Addr().String(), grpc.WithTransportCredentials(credentials.NewTLS(&tls.Config{RootCAs: pool, Certificates: []tls.Certificate{cert}})))
+		creds := credentials.NewTLS(&tls.Config{RootCAs: pool, Certificates: []tls.Certificate{cert}})
+		conn, err := grpc.NewClient(member.Clients[0].Addr().String(), grpc.WithTransportCredentials(creds))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -190,14 +255,11 @@ func TestElections(t *testing.T) {
 	})
 	t.Run("rejected certificates", func(t *testing.T) {
 		otherPool, other := newCertificate(t)
+		addr := member.Clients[0].Addr()
 		for range 10 { // the TLS alert and the close can arrive in either order
-			if got := collectElections(t, newTestClient(member.Clients[0].Addr(), pool, other)).VIPs[1].Elections[0].Election; got.Reason != cluster.WrongCertificate || !strings.Contains(got.Detail, "rejected") {
-				t.Fatalf("election with an untrusted client certificate = %+v; want the certificate rejected", got)
-			}
+			checkElectionFails(t, newTestClient(addr, pool, other), cluster.WrongCertificate, "rejected")
 		}
-		if got := collectElections(t, newTestClient(member.Clients[0].Addr(), otherPool, cert)).VIPs[1].Elections[0].Election; got.Reason != cluster.WrongCertificate || !strings.Contains(got.Detail, "authority") {
-			t.Errorf("election with an untrusted server certificate = %+v; want an unknown authority error", got)
-		}
+		checkElectionFails(t, newTestClient(addr, otherPool, cert), cluster.WrongCertificate, "authority")
 	})
 }
 
@@ -267,9 +329,7 @@ func TestMemberWithoutALeader(t *testing.T) {
 	t.Cleanup(s.Stop)
 	pb.RegisterKVServer(s, &leaderlessServer{})
 	go func() { _ = s.Serve(l) }()
-	if got := collectElections(t, newTestClient(l.Addr(), pool, cert)).VIPs[1].Elections[0].Election; got.Reason != cluster.Failed || !strings.Contains(got.Detail, "quorum") {
-		t.Errorf("election = %+v; want a quorum error", got)
-	}
+	checkElectionFails(t, newTestClient(l.Addr(), pool, cert), cluster.Failed, "quorum")
 }
 
 func TestUnresponsiveMemberTimesOut(t *testing.T) {
@@ -281,9 +341,7 @@ func TestUnresponsiveMemberTimesOut(t *testing.T) {
 	defer func() { _ = l.Close() }()
 	c := newTestClient(l.Addr(), pool, cert)
 	c.Timeout = 100 * time.Millisecond
-	if got := collectElections(t, c).VIPs[1].Elections[0].Election; got.Reason != cluster.Silent || !strings.Contains(got.Detail, "within 0.") {
-		t.Errorf("election = %+v; want a timeout", got)
-	}
+	checkElectionFails(t, c, cluster.Silent, "within 0.")
 }
 
 func TestMemberErrorReasons(t *testing.T) {
