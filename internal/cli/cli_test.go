@@ -19,14 +19,26 @@ func TestCodeOf(t *testing.T) {
 		err  error
 		want cli.ExitCode
 	}{
-		{"no error", nil, cli.ExitOK},
-		{"any error", io.ErrUnexpectedEOF, cli.ExitFailed},
-		{"a usage error", cli.Usagef("unknown mode %q", "soft-ish"), cli.ExitUsage},
-		{"a usage error with a hint, wrapped", fmt.Errorf("config: %w", cli.WithHint(cli.Usagef("bad key"), "see docs")), cli.ExitUsage},
-		{"a bare code", cli.Exit(cli.ExitProblemFound), cli.ExitProblemFound},
-		{"a code that wraps an error", &cli.CodeError{Code: cli.ExitRefused, Err: io.EOF}, cli.ExitRefused},
-		{"a code takes precedence over the usage error that it wraps", &cli.CodeError{Code: cli.ExitRefused, Err: cli.Usagef("x")}, cli.ExitRefused},
-		{"ExitOK is not an error", cli.Exit(cli.ExitOK), cli.ExitOK},
+		{name: "no error", want: cli.ExitOK},
+		{name: "any error", err: io.ErrUnexpectedEOF, want: cli.ExitFailed},
+		{name: "a usage error", err: cli.Usagef("unknown mode %q", "soft-ish"), want: cli.ExitUsage},
+		{
+			name: "a usage error with a hint, wrapped",
+			err:  fmt.Errorf("config: %w", cli.WithHint(cli.Usagef("bad key"), "see docs")),
+			want: cli.ExitUsage,
+		},
+		{name: "a bare code", err: cli.Exit(cli.ExitProblemFound), want: cli.ExitProblemFound},
+		{
+			name: "a code that wraps an error",
+			err:  &cli.CodeError{Code: cli.ExitRefused, Err: io.EOF},
+			want: cli.ExitRefused,
+		},
+		{
+			name: "a code takes precedence over the usage error that it wraps",
+			err:  &cli.CodeError{Code: cli.ExitRefused, Err: cli.Usagef("x")},
+			want: cli.ExitRefused,
+		},
+		{name: "ExitOK is not an error", err: cli.Exit(cli.ExitOK), want: cli.ExitOK},
 	}
 	for _, tt := range tests {
 		if got := cli.CodeOf(tt.err); got != tt.want {
@@ -72,16 +84,40 @@ func TestReport(t *testing.T) {
 		err  error
 		want string
 	}{
-		{"no error", nil, ""},
-		{"a bare code prints nothing", cli.Exit(cli.ExitProblemFound), ""},
-		{"an error", errors.New("node cp-1: no answer"), "error: node cp-1: no answer\n"},
-		{"a code that wraps an error", &cli.CodeError{Code: cli.ExitRefused, Err: errors.New("etcd has 2 of 3 voters")}, "error: etcd has 2 of 3 voters\n"},
-		{"a wrapped bare code is printed", fmt.Errorf("round 2: %w", cli.Exit(cli.ExitProblemFound)), "error: round 2: exit code 3\n"},
-		{"a hint", cli.WithHint(errors.New("no nodes"), "use %s", "--nodes"), "error: no nodes\nhint: use --nodes\n"},
-		{"the outermost of two hints", cli.WithHint(cli.WithHint(errors.New("no nodes"), "inner"), "outer"), "error: no nodes\nhint: outer\n"},
-		{"a wrapped hint from another package", fmt.Errorf("drill: %w", externalError{}), "error: drill: no switch\nhint: add one\n"},
-		{"a hint that ends in a command", cli.WithCommandHint(errors.New("no nodes"), "list them", "vipctl owner"), "error: no nodes\nhint: list them:\n  $ vipctl owner\n"},
-		{"no hint without an error", cli.WithHint(nil, "nothing"), ""},
+		{name: "no error", want: ""},
+		{name: "a bare code prints nothing", err: cli.Exit(cli.ExitProblemFound), want: ""},
+		{name: "an error", err: errors.New("node cp-1: no answer"), want: "error: node cp-1: no answer\n"},
+		{
+			name: "a code that wraps an error",
+			err:  &cli.CodeError{Code: cli.ExitRefused, Err: errors.New("etcd has 2 of 3 voters")},
+			want: "error: etcd has 2 of 3 voters\n",
+		},
+		{
+			name: "a wrapped bare code is printed",
+			err:  fmt.Errorf("round 2: %w", cli.Exit(cli.ExitProblemFound)),
+			want: "error: round 2: exit code 3\n",
+		},
+		{
+			name: "a hint",
+			err:  cli.WithHint(errors.New("no nodes"), "use %s", "--nodes"),
+			want: "error: no nodes\nhint: use --nodes\n",
+		},
+		{
+			name: "the outermost of two hints",
+			err:  cli.WithHint(cli.WithHint(errors.New("no nodes"), "inner"), "outer"),
+			want: "error: no nodes\nhint: outer\n",
+		},
+		{
+			name: "a wrapped hint from another package",
+			err:  fmt.Errorf("drill: %w", externalError{}),
+			want: "error: drill: no switch\nhint: add one\n",
+		},
+		{
+			name: "a hint that ends in a command",
+			err:  cli.WithCommandHint(errors.New("no nodes"), "list them", "vipctl owner"),
+			want: "error: no nodes\nhint: list them:\n  $ vipctl owner\n",
+		},
+		{name: "no hint without an error", err: cli.WithHint(nil, "nothing"), want: ""},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {

@@ -92,8 +92,10 @@ func TestSegment(t *testing.T) {
 	})
 	t.Run("local and off-link addresses", func(t *testing.T) {
 		for addr, want := range map[string]string{
-			"10.9.0.53": "10.9.0.53 is assigned to this host's interface eth0", "fd00:9::53": "fd00:9::53 is assigned to this host's interface eth0",
-			"10.5.0.50": "10.5.0.50 is not on a network directly attached to this host", "fd05::50": "fd05::50 is not on a network directly attached to this host",
+			"10.9.0.53":  "10.9.0.53 is assigned to this host's interface eth0",
+			"fd00:9::53": "fd00:9::53 is assigned to this host's interface eth0",
+			"10.5.0.50":  "10.5.0.50 is not on a network directly attached to this host",
+			"fd05::50":   "fd05::50 is not on a network directly attached to this host",
 		} {
 			_, whoHasErr := local.whoHas(Options{}, addr)
 			_, neighborErr := local.lookupNeighbor(addr)
@@ -164,7 +166,8 @@ func testWithoutCapNetRaw(t *testing.T, local *host) {
 		}
 		for _, addr := range []string{"10.9.0.50", "fd00:9::50"} {
 			_, err := New(Options{}).WhoHas(t.Context(), netip.MustParseAddr(addr))
-			if missing, ok := errors.AsType[*cluster.MissingError](err); !ok || missing.Reason != cluster.Unauthorized || !strings.Contains(missing.Detail, "CAP_NET_RAW") {
+			missing, ok := errors.AsType[*cluster.MissingError](err)
+			if !ok || missing.Reason != cluster.Unauthorized || !strings.Contains(missing.Detail, "CAP_NET_RAW") {
 				t.Errorf("WhoHas(%s) without CAP_NET_RAW = %v; want an error that names the capability", addr, err)
 			}
 			if n, err := New(Options{}).Neighbour(netip.MustParseAddr(addr)); err != nil || n.Link != "eth0" {
@@ -224,8 +227,12 @@ func testProxyARP(t *testing.T, local, b, c *host) {
 	vip := netip.MustParseAddr("10.9.0.50")
 	local.setNeighbor(netlink.NUD_PERMANENT, vip.String(), c.hw)
 	c.do(func() error {
-		return errors.Join(os.WriteFile("/proc/sys/net/ipv4/ip_forward", []byte("1"), 0), os.WriteFile("/proc/sys/net/ipv4/conf/eth0/proxy_arp_pvlan", []byte("1"), 0),
-			os.WriteFile("/proc/sys/net/ipv4/neigh/eth0/proxy_delay", []byte("100000"), 0)) // up to 1000s, so that c replies only to unicast requests
+		return errors.Join(
+			os.WriteFile("/proc/sys/net/ipv4/ip_forward", []byte("1"), 0),
+			os.WriteFile("/proc/sys/net/ipv4/conf/eth0/proxy_arp_pvlan", []byte("1"), 0),
+			// The delay is up to 1000s, so that c replies only to unicast requests.
+			os.WriteFile("/proc/sys/net/ipv4/neigh/eth0/proxy_delay", []byte("100000"), 0),
+		)
 	})
 	defer c.do(func() error { return os.WriteFile("/proc/sys/net/ipv4/conf/eth0/proxy_arp_pvlan", []byte("0"), 0) })
 	snap := &cluster.Snapshot{VIPs: []cluster.VIP{{Addr: vip}}}

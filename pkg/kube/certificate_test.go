@@ -66,11 +66,23 @@ func TestCertificateReturnsServerCertificate(t *testing.T) {
 		listen string
 		cfg    *tls.Config
 	}{
-		{"no client certificate is requested", "127.0.0.1:0", &tls.Config{}},
-		{"the server listens on IPv6", "[::1]:0", &tls.Config{}},
-		{"a client certificate is required, as by apid", "127.0.0.1:0", &tls.Config{ClientAuth: tls.RequireAndVerifyClientCert, MinVersion: tls.VersionTLS13}},
-		{"a client certificate is required in TLS 1.2", "127.0.0.1:0", &tls.Config{ClientAuth: tls.RequireAndVerifyClientCert, MaxVersion: tls.VersionTLS12}},
-		{"a client certificate is optional, as in kube-apiserver", "127.0.0.1:0", &tls.Config{ClientAuth: tls.RequestClientCert, NextProtos: []string{"h2"}}},
+		{name: "no client certificate is requested", listen: "127.0.0.1:0", cfg: &tls.Config{}},
+		{name: "the server listens on IPv6", listen: "[::1]:0", cfg: &tls.Config{}},
+		{
+			name:   "a client certificate is required, as by apid",
+			listen: "127.0.0.1:0",
+			cfg:    &tls.Config{ClientAuth: tls.RequireAndVerifyClientCert, MinVersion: tls.VersionTLS13},
+		},
+		{
+			name:   "a client certificate is required in TLS 1.2",
+			listen: "127.0.0.1:0",
+			cfg:    &tls.Config{ClientAuth: tls.RequireAndVerifyClientCert, MaxVersion: tls.VersionTLS12},
+		},
+		{
+			name:   "a client certificate is optional, as in kube-apiserver",
+			listen: "127.0.0.1:0",
+			cfg:    &tls.Config{ClientAuth: tls.RequestClientCert, NextProtos: []string{"h2"}},
+		},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			clientCertCounts := make(chan int, 9)
@@ -99,26 +111,47 @@ func TestCertificateReturnsServerCertificate(t *testing.T) {
 // Certificate and Look report a failure with the same message.
 func TestConnectionErrorReasons(t *testing.T) {
 	for _, tt := range []struct {
-		name    string
-		at      netip.AddrPort
-		timeout time.Duration
-		reason  cluster.Reason
-		detail  string // the expected prefix
+		name       string
+		at         netip.AddrPort
+		timeout    time.Duration
+		wantReason cluster.Reason
+		wantDetail string // the expected prefix
 	}{
-		{"the port is closed", closedPort(t), 5 * time.Second, cluster.Refused, "connection refused"},
-		{"the server never responds", listen(t, func(c net.Conn) { _, _ = io.Copy(io.Discard, c) }), 100 * time.Millisecond, cluster.Silent, "no response from 127.0.0.1:"},
-		{"SSH", listen(t, func(c net.Conn) { _, _ = io.WriteString(c, "SSH-2.0-OpenSSH_9.9\r\n"); _, _ = io.Copy(io.Discard, c) }), 5 * time.Second,
-			cluster.Failed, "tls: first record does not look like a TLS handshake"},
+		{
+			name:       "the port is closed",
+			at:         closedPort(t),
+			timeout:    5 * time.Second,
+			wantReason: cluster.Refused,
+			wantDetail: "connection refused",
+		},
+		{
+			name:       "the server never responds",
+			at:         listen(t, func(c net.Conn) { _, _ = io.Copy(io.Discard, c) }),
+			timeout:    100 * time.Millisecond,
+			wantReason: cluster.Silent,
+			wantDetail: "no response from 127.0.0.1:",
+		},
+		{
+			name: "SSH",
+			at: listen(t, func(c net.Conn) {
+				_, _ = io.WriteString(c, "SSH-2.0-OpenSSH_9.9\r\n")
+				_, _ = io.Copy(io.Discard, c)
+			}),
+			timeout:    5 * time.Second,
+			wantReason: cluster.Failed,
+			wantDetail: "tls: first record does not look like a TLS handshake",
+		},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			c := newClient(t, &Config{}, tt.timeout)
 			_, err := c.Certificate(t.Context(), tt.at)
 			missing, ok := errors.AsType[*cluster.MissingError](err)
-			if !ok || missing.Reason != tt.reason || !strings.HasPrefix(missing.Detail, tt.detail) {
-				t.Errorf("Certificate = %#v; want %s: %s", err, tt.reason, tt.detail)
+			if !ok || missing.Reason != tt.wantReason || !strings.HasPrefix(missing.Detail, tt.wantDetail) {
+				t.Errorf("Certificate = %#v; want %s: %s", err, tt.wantReason, tt.wantDetail)
 			}
-			if got := c.Look(t.Context(), tt.at); got.Answered || got.Reason != tt.reason || !strings.HasPrefix(got.Error, tt.detail) {
-				t.Errorf("Look = %+v; want %s: %s", got, tt.reason, tt.detail)
+			got := c.Look(t.Context(), tt.at)
+			if got.Answered || got.Reason != tt.wantReason || !strings.HasPrefix(got.Error, tt.wantDetail) {
+				t.Errorf("Look = %+v; want %s: %s", got, tt.wantReason, tt.wantDetail)
 			}
 		})
 	}
@@ -137,14 +170,44 @@ func TestClassifyError(t *testing.T) {
 		reason cluster.Reason
 		detail string
 	}{
-		{t.Context(), dialError(syscall.ECONNRESET), cluster.Refused, "connection reset by peer"},
-		{t.Context(), dialError(syscall.EHOSTUNREACH), cluster.NoConnection, "no route to host"},
-		{t.Context(), dialError(syscall.ENETUNREACH), cluster.NoConnection, "network is unreachable"},
-		{t.Context(), dialError(syscall.ETIMEDOUT), cluster.NoConnection, "connection to 10.5.0.2:6443 timed out after 2s"},
-		{expiredCtx, &net.OpError{Op: "dial", Net: "tcp", Err: context.DeadlineExceeded}, cluster.NoConnection, "connection to 10.5.0.2:6443 timed out after 2s"},
-		{expiredCtx, &net.OpError{Op: "read", Net: "tcp", Err: context.DeadlineExceeded}, cluster.Silent, "no response from 10.5.0.2:6443 within 2s"},
-		{expiredCtx, io.EOF, cluster.Silent, "no response from 10.5.0.2:6443 within 2s"},
-		{t.Context(), errors.New("a\n b"), cluster.Failed, "a b"},
+		{
+			ctx:    t.Context(),
+			err:    dialError(syscall.ECONNRESET),
+			reason: cluster.Refused,
+			detail: "connection reset by peer",
+		},
+		{
+			ctx:    t.Context(),
+			err:    dialError(syscall.EHOSTUNREACH),
+			reason: cluster.NoConnection,
+			detail: "no route to host",
+		},
+		{
+			ctx:    t.Context(),
+			err:    dialError(syscall.ENETUNREACH),
+			reason: cluster.NoConnection,
+			detail: "network is unreachable",
+		},
+		{
+			ctx:    t.Context(),
+			err:    dialError(syscall.ETIMEDOUT),
+			reason: cluster.NoConnection,
+			detail: "connection to 10.5.0.2:6443 timed out after 2s",
+		},
+		{
+			ctx:    expiredCtx,
+			err:    &net.OpError{Op: "dial", Net: "tcp", Err: context.DeadlineExceeded},
+			reason: cluster.NoConnection,
+			detail: "connection to 10.5.0.2:6443 timed out after 2s",
+		},
+		{
+			ctx:    expiredCtx,
+			err:    &net.OpError{Op: "read", Net: "tcp", Err: context.DeadlineExceeded},
+			reason: cluster.Silent,
+			detail: "no response from 10.5.0.2:6443 within 2s",
+		},
+		{ctx: expiredCtx, err: io.EOF, reason: cluster.Silent, detail: "no response from 10.5.0.2:6443 within 2s"},
+		{ctx: t.Context(), err: errors.New("a\n b"), reason: cluster.Failed, detail: "a b"},
 	} {
 		got, _ := errors.AsType[*cluster.MissingError](classifyError(tt.ctx, at, time.Now().Add(-2*time.Second), tt.err))
 		if got.Reason != tt.reason || got.Detail != tt.detail {

@@ -13,10 +13,19 @@ func TestLeaseUnavailableReasons(t *testing.T) {
 	const head = "apiVersion: v1\nkind: Config\ncurrent-context: a\ncontexts: [{name: a, context: {cluster: a, user: a}}]\n" +
 		"clusters: [{name: a, cluster: {server: 'https://127.0.0.1:6443'}}]\n"
 	for _, tt := range []struct{ name, users, want string }{
-		{"an exec plugin", "users: [{name: a, user: {exec: {apiVersion: client.authentication.k8s.io/v1, command: aws, args: [hunter2], interactiveMode: Never}}}]", "plugin aws"},
-		{"an auth provider", "users: [{name: a, user: {auth-provider: {name: oidc, config: {id-token: hunter2}}}}]", "provider oidc"},
-		{"an invalid kubeconfig", "users: hunter2", invalidKubeconfig},
-		{"no kubeconfig", "", errNoCredentials.Error()},
+		{
+			name: "an exec plugin",
+			users: "users: [{name: a, user: {exec: {apiVersion: client.authentication.k8s.io/v1, " +
+				"command: aws, args: [hunter2], interactiveMode: Never}}}]",
+			want: "plugin aws",
+		},
+		{
+			name:  "an auth provider",
+			users: "users: [{name: a, user: {auth-provider: {name: oidc, config: {id-token: hunter2}}}}]",
+			want:  "provider oidc",
+		},
+		{name: "an invalid kubeconfig", users: "users: hunter2", want: invalidKubeconfig},
+		{name: "no kubeconfig", want: errNoCredentials.Error()},
 	} {
 		t.Setenv("KUBECONFIG", "")
 		path := ""

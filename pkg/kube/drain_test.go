@@ -12,12 +12,18 @@ import (
 	core "k8s.io/api/core/v1"
 	policy "k8s.io/api/policy/v1"
 	meta "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/client-go/rest"
 )
 
 func TestBlockingListsBudgetsThatPreventDrain(t *testing.T) {
 	pod := func(app string, phase core.PodPhase, owner string) core.Pod {
-		return core.Pod{ObjectMeta: meta.ObjectMeta{Namespace: "a", Labels: map[string]string{"app": app}, OwnerReferences: []meta.OwnerReference{{Kind: owner}}}, Status: core.PodStatus{Phase: phase}}
+		return core.Pod{
+			ObjectMeta: meta.ObjectMeta{
+				Namespace:       "a",
+				Labels:          map[string]string{"app": app},
+				OwnerReferences: []meta.OwnerReference{{Kind: owner}},
+			},
+			Status: core.PodStatus{Phase: phase},
+		}
 	}
 	budget := func(namespace, app string, allowed int32) policy.PodDisruptionBudget {
 		return policy.PodDisruptionBudget{
@@ -39,14 +45,36 @@ func TestBlockingListsBudgetsThatPreventDrain(t *testing.T) {
 	always.Spec.UnhealthyPodEvictionPolicy = new(policy.AlwaysAllow)
 	responses := map[string]any{
 		"/api/v1/pods?cp-1": core.PodList{TypeMeta: meta.TypeMeta{Kind: "PodList", APIVersion: "v1"}, Items: []core.Pod{
-			pod("db", core.PodRunning, "StatefulSet"), pod("web", core.PodRunning, "ReplicaSet"), pod("job", core.PodSucceeded, "Job"), pod("agent", core.PodRunning, "DaemonSet"), pod("apiserver", core.PodRunning, "Node"),
-			terminating, ready, pod("broken", core.PodRunning, "ReplicaSet"), pod("always", core.PodRunning, "ReplicaSet"),
+			pod("db", core.PodRunning, "StatefulSet"),
+			pod("web", core.PodRunning, "ReplicaSet"),
+			pod("job", core.PodSucceeded, "Job"),
+			pod("agent", core.PodRunning, "DaemonSet"),
+			pod("apiserver", core.PodRunning, "Node"),
+			terminating,
+			ready,
+			pod("broken", core.PodRunning, "ReplicaSet"),
+			pod("always", core.PodRunning, "ReplicaSet"),
 		}},
-		"/api/v1/nodes?cp-1": core.NodeList{TypeMeta: meta.TypeMeta{Kind: "NodeList", APIVersion: "v1"}, Items: []core.Node{{Spec: core.NodeSpec{Unschedulable: true}}}},
-		"/apis/policy/v1/poddisruptionbudgets?": policy.PodDisruptionBudgetList{TypeMeta: meta.TypeMeta{Kind: "PodDisruptionBudgetList", APIVersion: "policy/v1"}, Items: []policy.PodDisruptionBudget{
-			budget("a", "db", 0), budget("b", "db", 0), budget("a", "web", 1), budget("a", "job", 0), budget("a", "agent", 0), budget("a", "apiserver", 0), budget("a", "elsewhere", 0),
-			budget("a", "leaving", 0), budgetAtMinimum("ready"), budgetAtMinimum("broken"), always,
-		}},
+		"/api/v1/nodes?cp-1": core.NodeList{
+			TypeMeta: meta.TypeMeta{Kind: "NodeList", APIVersion: "v1"},
+			Items:    []core.Node{{Spec: core.NodeSpec{Unschedulable: true}}},
+		},
+		"/apis/policy/v1/poddisruptionbudgets?": policy.PodDisruptionBudgetList{
+			TypeMeta: meta.TypeMeta{Kind: "PodDisruptionBudgetList", APIVersion: "policy/v1"},
+			Items: []policy.PodDisruptionBudget{
+				budget("a", "db", 0),
+				budget("b", "db", 0),
+				budget("a", "web", 1),
+				budget("a", "job", 0),
+				budget("a", "agent", 0),
+				budget("a", "apiserver", 0),
+				budget("a", "elsewhere", 0),
+				budget("a", "leaving", 0),
+				budgetAtMinimum("ready"),
+				budgetAtMinimum("broken"),
+				always,
+			},
+		},
 	}
 	_, at := serve(t, func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
@@ -54,12 +82,11 @@ func TestBlockingListsBudgetsThatPreventDrain(t *testing.T) {
 		response, ok := responses[r.URL.Path+"?"+node]
 		if !ok {
 			w.WriteHeader(http.StatusForbidden)
-			response = meta.Status{TypeMeta: meta.TypeMeta{Kind: "Status", APIVersion: "v1"}, Status: "Failure", Code: http.StatusForbidden, Reason: meta.StatusReasonForbidden}
+			response = newFailureStatus(http.StatusForbidden, meta.StatusReasonForbidden)
 		}
 		_ = json.NewEncoder(w).Encode(response)
 	})
-	c := newClient(t, &Config{full: &rest.Config{BearerToken: "x", TLSClientConfig: rest.TLSClientConfig{Insecure: true}, ContentConfig: rest.ContentConfig{ContentType: "application/json"}}}, 5*time.Second)
-	c.port = at.Port()
+	c := newTokenClient(t, at.Port())
 	if got, err := c.Blocking(t.Context(), []netip.Addr{at.Addr()}, "cp-1"); err != nil || !slices.Equal(got, []string{"a/db", "a/ready"}) {
 		t.Errorf("Blocking = %v, %v; want a/db and a/ready", got, err)
 	}

@@ -5,6 +5,7 @@ import (
 	"crypto/x509"
 	"encoding/base64"
 	"encoding/pem"
+	"fmt"
 	"math"
 	"net"
 	"net/http"
@@ -176,35 +177,54 @@ func TestLoad(t *testing.T) {
 		}
 		return path
 	}
-	token := write("token", `{"current-context":"a","contexts":[{"name":"a","context":{"cluster":"a","user":"a"}}],"clusters":[{"name":"a","cluster":{"server":"https://127.0.0.1:6443"}}],"users":[{"name":"a","user":{"token":"secret"}}]}`)
+	token := write("token", kubeconfigWithUser(`{"token":"secret"}`))
 	for _, tt := range []struct {
 		name, flag, env string
-		err             string
+		wantErr         string
 	}{
-		{"anonymous without the flag or KUBECONFIG", "", "", ""},
-		{"a token is not used", token, "", ""},
-		{"KUBECONFIG names the file", "", token, ""},
-		{"one of two KUBECONFIG files is missing", "", filepath.Join(dir, "none") + string(os.PathListSeparator) + token, ""},
-		{"a missing file", filepath.Join(dir, "none"), "", "none: file does not exist"},
-		{"KUBECONFIG names a missing file", "", filepath.Join(dir, "none"), "none: file does not exist"},
-		{"a directory", "", dir, dir + ": is a directory"},
-		{"a file that contains a single word", "", write("word", "cp-1"), "word: " + invalidKubeconfig},
-		{"the second KUBECONFIG path is a directory", "", token + string(os.PathListSeparator) + dir, ": " + dir + ": is a directory"},
-		{"an unknown current context", write("context", `{"current-context":"b"}`), "", "context"},
-		{"a certificate whose file is missing", write("missing", `{"current-context":"a","contexts":[{"name":"a","context":{"cluster":"a","user":"a"}}],"clusters":[{"name":"a","cluster":{"server":"https://127.0.0.1:6443"}}],"users":[{"name":"a","user":{"client-certificate":"gone.crt","client-key":"gone.key"}}]}`), "", "gone.crt"},
-		{"a binary file", write("garbage", "\x00"), "", "garbage"},
+		{name: "anonymous without the flag or KUBECONFIG"},
+		{name: "a token is not used", flag: token},
+		{name: "KUBECONFIG names the file", env: token},
+		{
+			name: "one of two KUBECONFIG files is missing",
+			env:  filepath.Join(dir, "none") + string(os.PathListSeparator) + token,
+		},
+		{name: "a missing file", flag: filepath.Join(dir, "none"), wantErr: "none: file does not exist"},
+		{
+			name:    "KUBECONFIG names a missing file",
+			env:     filepath.Join(dir, "none"),
+			wantErr: "none: file does not exist",
+		},
+		{name: "a directory", env: dir, wantErr: dir + ": is a directory"},
+		{
+			name:    "a file that contains a single word",
+			env:     write("word", "cp-1"),
+			wantErr: "word: " + invalidKubeconfig,
+		},
+		{
+			name:    "the second KUBECONFIG path is a directory",
+			env:     token + string(os.PathListSeparator) + dir,
+			wantErr: ": " + dir + ": is a directory",
+		},
+		{name: "an unknown current context", flag: write("context", `{"current-context":"b"}`), wantErr: "context"},
+		{
+			name:    "a certificate whose file is missing",
+			flag:    write("missing", kubeconfigWithUser(`{"client-certificate":"gone.crt","client-key":"gone.key"}`)),
+			wantErr: "gone.crt",
+		},
+		{name: "a binary file", flag: write("garbage", "\x00"), wantErr: "garbage"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Setenv("KUBECONFIG", tt.env)
 			cfg, err := Load(tt.flag)
-			if tt.err == "" {
+			if tt.wantErr == "" {
 				if err != nil || isAuthenticated(newClient(t, cfg, time.Second)) {
 					t.Errorf("Load(%q) = %+v, %v; want an anonymous config", tt.flag, cfg, err)
 				}
 				return
 			}
-			if err == nil || !strings.Contains(err.Error(), tt.err) || strings.Contains(err.Error(), "Go value") {
-				t.Errorf("Load(%q) = %v; want an error with %q, and no Go type names", tt.flag, err, tt.err)
+			if err == nil || !strings.Contains(err.Error(), tt.wantErr) || strings.Contains(err.Error(), "Go value") {
+				t.Errorf("Load(%q) = %v; want an error with %q, and no Go type names", tt.flag, err, tt.wantErr)
 			}
 		})
 	}
@@ -238,8 +258,8 @@ func TestLoadReadsClientCertificate(t *testing.T) {
 			return base64.StdEncoding.EncodeToString(pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: data}))
 		}
 		path := filepath.Join(t.TempDir(), "kubeconfig")
-		text := `{"current-context":"a","contexts":[{"name":"a","context":{"cluster":"a","user":"a"}}],"clusters":[{"name":"a","cluster":{"server":"https://127.0.0.1:6443"}}],` +
-			`"users":[{"name":"a","user":{"client-certificate-data":"` + encode("CERTIFICATE", cert.Certificate[0]) + `","client-key-data":"` + encode("PRIVATE KEY", der) + `"}}]}`
+		text := kubeconfigWithUser(fmt.Sprintf(`{"client-certificate-data":%q,"client-key-data":%q}`,
+			encode("CERTIFICATE", cert.Certificate[0]), encode("PRIVATE KEY", der)))
 		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
@@ -265,4 +285,11 @@ func TestLoadReadsClientCertificate(t *testing.T) {
 func isAuthenticated(c *Client) bool {
 	_, ok := c.ProbeTLS()
 	return ok
+}
+
+// kubeconfigWithUser returns a kubeconfig whose only user has the credentials, which are a JSON object.
+func kubeconfigWithUser(credentials string) string {
+	return `{"current-context":"a","contexts":[{"name":"a","context":{"cluster":"a","user":"a"}}],` +
+		`"clusters":[{"name":"a","cluster":{"server":"https://127.0.0.1:6443"}}],` +
+		`"users":[{"name":"a","user":` + credentials + `}]}`
 }

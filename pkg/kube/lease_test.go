@@ -32,7 +32,7 @@ func (s *leaseStore) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	writeStatus := func(code int, reason meta.StatusReason) {
 		w.Header().Set("Content-Type", "application/json")
 		w.WriteHeader(code)
-		_ = json.NewEncoder(w).Encode(meta.Status{TypeMeta: meta.TypeMeta{Kind: "Status", APIVersion: "v1"}, Status: "Failure", Code: int32(code), Reason: reason})
+		_ = json.NewEncoder(w).Encode(newFailureStatus(code, reason))
 	}
 	var sent coordination.Lease
 	if r.Method == http.MethodPost || r.Method == http.MethodPut {
@@ -64,12 +64,34 @@ func (s *leaseStore) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	_ = json.NewEncoder(w).Encode(s.lease)
 }
 
+// newFailureStatus returns the body of an error response from the kube-apiserver.
+func newFailureStatus(code int, reason meta.StatusReason) meta.Status {
+	return meta.Status{
+		TypeMeta: meta.TypeMeta{Kind: "Status", APIVersion: "v1"},
+		Status:   "Failure",
+		Code:     int32(code),
+		Reason:   reason,
+	}
+}
+
+// newTokenClient returns a client with a bearer token for a fake kube-apiserver at the port.
+func newTokenClient(t *testing.T, port uint16) *Client {
+	t.Helper()
+	full := &rest.Config{
+		BearerToken:     "x",
+		TLSClientConfig: rest.TLSClientConfig{Insecure: true},
+		ContentConfig:   rest.ContentConfig{ContentType: "application/json"},
+	}
+	c := newClient(t, &Config{full: full}, 5*time.Second)
+	c.port = port
+	return c
+}
+
 // newLeaseClient returns a client with credentials for the leaseStore.
 func newLeaseClient(t *testing.T, s *leaseStore) (*Client, []netip.Addr) {
 	t.Helper()
 	_, at := serve(t, s.ServeHTTP)
-	c := newClient(t, &Config{full: &rest.Config{BearerToken: "x", TLSClientConfig: rest.TLSClientConfig{Insecure: true}, ContentConfig: rest.ContentConfig{ContentType: "application/json"}}}, 5*time.Second)
-	c.port = at.Port()
+	c := newTokenClient(t, at.Port())
 	return c, []netip.Addr{netip.MustParseAddr("127.0.0.2"), at.Addr()} // the first address has no listener
 }
 

@@ -9,7 +9,6 @@ import (
 
 	core "k8s.io/api/core/v1"
 	meta "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/client-go/rest"
 
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
@@ -17,7 +16,14 @@ import (
 func TestServiceAt(t *testing.T) {
 	list := core.ServiceList{TypeMeta: meta.TypeMeta{Kind: "ServiceList", APIVersion: "v1"}, Items: []core.Service{
 		{ObjectMeta: meta.ObjectMeta{Namespace: "default", Name: "kubernetes"}},
-		{ObjectMeta: meta.ObjectMeta{Namespace: "web", Name: "ingress"}, Status: core.ServiceStatus{LoadBalancer: core.LoadBalancerStatus{Ingress: []core.LoadBalancerIngress{{Hostname: "x"}, {IP: "10.5.0.50"}}}}},
+		{
+			ObjectMeta: meta.ObjectMeta{Namespace: "web", Name: "ingress"},
+			Status: core.ServiceStatus{
+				LoadBalancer: core.LoadBalancerStatus{
+					Ingress: []core.LoadBalancerIngress{{Hostname: "x"}, {IP: "10.5.0.50"}},
+				},
+			},
+		},
 		{ObjectMeta: meta.ObjectMeta{Namespace: "web", Name: "old"}, Spec: core.ServiceSpec{ExternalIPs: []string{"10.5.0.51"}}},
 	}}
 	code := http.StatusOK
@@ -25,13 +31,12 @@ func TestServiceAt(t *testing.T) {
 		w.Header().Set("Content-Type", "application/json")
 		w.WriteHeader(code)
 		if r.URL.Path != "/api/v1/services" || code != http.StatusOK {
-			_ = json.NewEncoder(w).Encode(meta.Status{TypeMeta: meta.TypeMeta{Kind: "Status", APIVersion: "v1"}, Status: "Failure", Code: int32(code), Reason: meta.StatusReasonForbidden})
+			_ = json.NewEncoder(w).Encode(newFailureStatus(code, meta.StatusReasonForbidden))
 			return
 		}
 		_ = json.NewEncoder(w).Encode(list)
 	})
-	c := newClient(t, &Config{full: &rest.Config{BearerToken: "x", TLSClientConfig: rest.TLSClientConfig{Insecure: true}, ContentConfig: rest.ContentConfig{ContentType: "application/json"}}}, 5*time.Second)
-	c.port = at.Port()
+	c := newTokenClient(t, at.Port())
 	nodes := []netip.Addr{netip.MustParseAddr("127.0.0.2"), at.Addr()} // the first address has no listener
 	for addr, want := range map[string]string{"10.5.0.50": "web/ingress", "10.5.0.51": "web/old", "10.5.0.52": ""} {
 		if got := c.ServiceAt(t.Context(), nodes, netip.MustParseAddr(addr)); got != cluster.Got(want) {

@@ -3,6 +3,7 @@ package kube
 import (
 	"context"
 	"crypto/tls"
+	"fmt"
 	"io"
 	"net"
 	"net/http"
@@ -20,7 +21,9 @@ func startControlPlane(t *testing.T, handle func(net.Conn)) (c *Client, at netip
 	at = netip.MustParseAddr("127.0.0.2")
 	c = newClient(t, &Config{Unused: "why"}, 4*time.Second)
 	cert := newCertificate(t)
-	c.talosPort, apid = serveTLS(t, "127.0.0.2:0", &tls.Config{Certificates: []tls.Certificate{cert}, ClientAuth: tls.RequireAndVerifyClientCert}).Port(), Fingerprint(cert.Leaf)
+	apidConfig := &tls.Config{Certificates: []tls.Certificate{cert}, ClientAuth: tls.RequireAndVerifyClientCert}
+	c.talosPort = serveTLS(t, "127.0.0.2:0", apidConfig).Port()
+	apid = Fingerprint(cert.Leaf)
 	l, err := net.Listen("tcp", "127.0.0.2:0")
 	if err != nil {
 		t.Skipf("cannot listen on 127.0.0.2: %v", err)
@@ -56,8 +59,15 @@ func TestSourceRecordsCertificates(t *testing.T) {
 			if !isVIP {
 				got, apid, other = snap.Nodes[0].APIServer, snap.Nodes[0].Apid, snap.VIPs[0].APIServer
 			}
-			if got.Value.Certificate.Fingerprint != server || got.Value.Status != status || got.Value.Error != "" || apid.Reason != cluster.NotAsked || other.Reason != cluster.NotAsked {
-				t.Errorf("VIP %t, readyz %t: %+v, apid %+v, other subject %+v; want the certificate %s, status %d, and no query of apid or the other subject", isVIP, readyz, got, apid, other, server, status)
+			name := fmt.Sprintf("VIP %t, readyz %t", isVIP, readyz)
+			if got.Value.Certificate.Fingerprint != server {
+				t.Errorf("%s: kube-apiserver = %+v; want the certificate %s", name, got, server)
+			}
+			if got.Value.Status != status || got.Value.Error != "" {
+				t.Errorf("%s: kube-apiserver = %+v; want status %d and no error", name, got, status)
+			}
+			if apid.Reason != cluster.NotAsked || other.Reason != cluster.NotAsked {
+				t.Errorf("%s: apid = %+v, other subject = %+v; want no queries", name, apid, other)
 			}
 		}
 	}
@@ -73,6 +83,9 @@ func TestSourceFallsBackToApid(t *testing.T) {
 		"the kube-apiserver closes the connection": {func(c net.Conn) { _, _ = c.Read(make([]byte, 1<<12)); _ = c.Close() }, cluster.Failed},
 	} {
 		t.Run(name, func(t *testing.T) {
+			if testing.Short() && tt.reason == cluster.Silent {
+				t.Skip("waits several seconds for a timeout")
+			}
 			t.Parallel()
 			c, at, _, apid := startControlPlane(t, tt.handle)
 			for _, readyz := range []bool{true, false} {

@@ -42,7 +42,12 @@ type bmc struct {
 }
 
 func newBMC(ids ...string) *bmc {
-	b := &bmc{ids: ids, resetTypes: []string{"On", "ForceOff", "GracefulShutdown", "ForceRestart", "PowerCycle"}, state: map[string]string{}, gets: map[string]int{}}
+	b := &bmc{
+		ids:        ids,
+		resetTypes: []string{"On", "ForceOff", "GracefulShutdown", "ForceRestart", "PowerCycle"},
+		state:      map[string]string{},
+		gets:       map[string]int{},
+	}
 	for _, id := range ids {
 		b.state[id] = "On"
 	}

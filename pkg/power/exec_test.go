@@ -38,7 +38,12 @@ func newScriptSettings(t *testing.T) (s Settings, dir string) {
 			t.Fatal(err)
 		}
 	}
-	s = Settings{Driver: "exec", OnCommand: []string{"./pdu", "on", "outlet 4; $(x)"}, OffCommand: []string{"./pdu", "off"}, StatusCommand: []string{"./pdu", "status"}}
+	s = Settings{
+		Driver:        "exec",
+		OnCommand:     []string{"./pdu", "on", "outlet 4; $(x)"},
+		OffCommand:    []string{"./pdu", "off"},
+		StatusCommand: []string{"./pdu", "status"},
+	}
 	s.From(dir)
 	return s, dir
 }
@@ -74,11 +79,21 @@ func TestExecErrors(t *testing.T) {
 		unsure      bool
 		want        string
 	}{
-		{"offCommand fails", []string{program, "broken"}, nil, true, "exit status 3: the outlet is locked"},
-		{"offCommand fails with a message on stdout", []string{program, "complain"}, nil, true, "exit status 1: Error, status 401."},
-		{"offCommand does not exist", []string{"/nowhere/pdu"}, nil, false, "no such file"},
-		{"statusCommand fails", nil, []string{program, "broken"}, false, "exit status 3"},
-		{"statusCommand prints nothing", nil, []string{program, "silent"}, false, "statusCommand"},
+		{
+			name:   "offCommand fails",
+			off:    []string{program, "broken"},
+			unsure: true,
+			want:   "exit status 3: the outlet is locked",
+		},
+		{
+			name:   "offCommand fails with a message on stdout",
+			off:    []string{program, "complain"},
+			unsure: true,
+			want:   "exit status 1: Error, status 401.",
+		},
+		{name: "offCommand does not exist", off: []string{"/nowhere/pdu"}, want: "no such file"},
+		{name: "statusCommand fails", status: []string{program, "broken"}, want: "exit status 3"},
+		{name: "statusCommand prints nothing", status: []string{program, "silent"}, want: "statusCommand"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			s := s

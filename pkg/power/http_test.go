@@ -63,11 +63,21 @@ func TestServerCertificateVerification(t *testing.T) {
 		server, trusted *keyPair
 		want            string // in the error
 	}{
-		{"signed by the CA", newCertificate(t, "127.0.0.1", authority), authority, ""},
-		{"self-signed without a SAN, pinned in caFile", selfSigned, selfSigned, ""},
-		{"self-signed, not in caFile", selfSigned, authority, "x509: "},
-		{"signed by the CA for another address", newCertificate(t, "127.0.0.2", authority), authority, "127.0.0.2, not 127.0.0.1"},
-		{"signed by the CA without a SAN", newCertificate(t, "", authority), authority, "x509: "},
+		{name: "signed by the CA", server: newCertificate(t, "127.0.0.1", authority), trusted: authority, want: ""},
+		{name: "self-signed without a SAN, pinned in caFile", server: selfSigned, trusted: selfSigned, want: ""},
+		{name: "self-signed, not in caFile", server: selfSigned, trusted: authority, want: "x509: "},
+		{
+			name:    "signed by the CA for another address",
+			server:  newCertificate(t, "127.0.0.2", authority),
+			trusted: authority,
+			want:    "127.0.0.2, not 127.0.0.1",
+		},
+		{
+			name:    "signed by the CA without a SAN",
+			server:  newCertificate(t, "", authority),
+			trusted: authority,
+			want:    "x509: ",
+		},
 	} {
 		srv := httptest.NewUnstartedServer(http.NotFoundHandler())
 		srv.TLS = &tls.Config{Certificates: []tls.Certificate{{Certificate: [][]byte{tt.server.Raw}, PrivateKey: tt.server.key}}}

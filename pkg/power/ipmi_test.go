@@ -70,9 +70,9 @@ func TestIPMIErrors(t *testing.T) {
 	})
 	checkSetFails(t, open(t, s), true, false, "0xd5", "") // the machine is off, so Set sends a request
 	for _, tt := range []struct{ name, user, password, want, hint string }{
-		{"wrong password", user, "x", "password", credentialsHint},
-		{"unknown user", "nobody", password, "password", credentialsHint},
-		{"read-only user", "looker", password, ": Unauthorized role", "Operator"},
+		{name: "wrong password", user: user, password: "x", want: "password", hint: credentialsHint},
+		{name: "unknown user", user: "nobody", password: password, want: "password", hint: credentialsHint},
+		{name: "read-only user", user: "looker", password: password, want: ": Unauthorized role", hint: "Operator"},
 	} {
 		s.Username = tt.user
 		sw, err := New(s, tt.password)

@@ -68,28 +68,120 @@ func TestCheck(t *testing.T) {
 		password bool
 		want     string // a substring of the error, or "" for no error
 	}{
-		{"redfish", Settings{Driver: "redfish", URL: "https://bmc.example/x", Username: "u", CAFile: "ca", SystemID: "1"}, true, ""},
-		{"redfish without credentials", Settings{Driver: "redfish", URL: "http://[::1]:8080"}, false, ""},
-		{"ipmi", Settings{Driver: "ipmi", URL: "ipmi://192.0.2.1:6230", Username: "u"}, true, ""},
-		{"proxmox", Settings{Driver: "proxmox", URL: "https://pve.example:8006", VMID: 104, Username: "u@pve!t"}, true, ""},
-		{"local libvirt", Settings{Driver: "libvirt", URL: "qemu+unix:///system", Domain: "cp-1"}, false, ""},
-		{"libvirt over SSH with a key", Settings{Driver: "libvirt", URL: "qemu+ssh://kvm.example/system?keyfile=/k", Username: "u", Domain: "cp-1"}, false, ""},
-		{"exec", Settings{Driver: "exec", OnCommand: []string{"a"}, OffCommand: []string{"b"}, StatusCommand: []string{"c"}}, true, ""},
+		{
+			name: "redfish",
+			settings: Settings{
+				Driver:   "redfish",
+				URL:      "https://bmc.example/x",
+				Username: "u",
+				CAFile:   "ca",
+				SystemID: "1",
+			},
+			password: true,
+			want:     "",
+		},
+		{
+			name:     "redfish without credentials",
+			settings: Settings{Driver: "redfish", URL: "http://[::1]:8080"},
+			want:     "",
+		},
+		{
+			name:     "ipmi",
+			settings: Settings{Driver: "ipmi", URL: "ipmi://192.0.2.1:6230", Username: "u"},
+			password: true,
+			want:     "",
+		},
+		{
+			name:     "proxmox",
+			settings: Settings{Driver: "proxmox", URL: "https://pve.example:8006", VMID: 104, Username: "u@pve!t"},
+			password: true,
+			want:     "",
+		},
+		{
+			name:     "local libvirt",
+			settings: Settings{Driver: "libvirt", URL: "qemu+unix:///system", Domain: "cp-1"},
+			want:     "",
+		},
+		{
+			name: "libvirt over SSH with a key",
+			settings: Settings{
+				Driver:   "libvirt",
+				URL:      "qemu+ssh://kvm.example/system?keyfile=/k",
+				Username: "u",
+				Domain:   "cp-1",
+			},
+			want: "",
+		},
+		{
+			name: "exec",
+			settings: Settings{
+				Driver:        "exec",
+				OnCommand:     []string{"a"},
+				OffCommand:    []string{"b"},
+				StatusCommand: []string{"c"},
+			},
+			password: true,
+			want:     "",
+		},
 
-		{"no driver", Settings{URL: "https://bmc.example"}, false, "driver"},
-		{"another driver's key", Settings{Driver: "redfish", URL: "https://b", VMID: 1}, false, "vmID"},
-		{"a password that the driver does not use", Settings{Driver: "libvirt", URL: "qemu+unix:///system", Domain: "cp-1"}, true, "username"},
-		{"no url", Settings{Driver: "ipmi", Username: "u"}, true, "url"},
-		{"another driver's url", Settings{Driver: "ipmi", URL: "https://b", Username: "u"}, true, "ipmi"},
-		{"a url without a host", Settings{Driver: "redfish", URL: "https://"}, false, "url"},
-		{"a password in the url", Settings{Driver: "redfish", URL: "https://u:p@b"}, false, "credentials"},
-		{"no password", Settings{Driver: "proxmox", URL: "https://b", Username: "u", VMID: 1}, false, "password"},
-		{"no vmID", Settings{Driver: "proxmox", URL: "https://b", Username: "u"}, true, "vmID"},
-		{"no domain", Settings{Driver: "libvirt", URL: "qemu+unix:///system"}, false, "domain"},
-		{"a username without a password", Settings{Driver: "redfish", URL: "https://b", Username: "u"}, false, "password"},
-		{"caFile with insecureSkipVerify", Settings{Driver: "redfish", URL: "https://b", CAFile: "c", InsecureSkipVerify: true}, false, "caFile"},
-		{"an empty command", Settings{Driver: "exec", OnCommand: []string{}, OffCommand: []string{"b"}, StatusCommand: []string{"c"}}, false, "onCommand"},
-		{"no offCommand", Settings{Driver: "exec", OnCommand: []string{"a"}, StatusCommand: []string{"c"}}, false, "offCommand"},
+		{name: "no driver", settings: Settings{URL: "https://bmc.example"}, want: "driver"},
+		{name: "another driver's key", settings: Settings{Driver: "redfish", URL: "https://b", VMID: 1}, want: "vmID"},
+		{
+			name:     "a password that the driver does not use",
+			settings: Settings{Driver: "libvirt", URL: "qemu+unix:///system", Domain: "cp-1"},
+			password: true,
+			want:     "username",
+		},
+		{name: "no url", settings: Settings{Driver: "ipmi", Username: "u"}, password: true, want: "url"},
+		{
+			name:     "another driver's url",
+			settings: Settings{Driver: "ipmi", URL: "https://b", Username: "u"},
+			password: true,
+			want:     "ipmi",
+		},
+		{name: "a url without a host", settings: Settings{Driver: "redfish", URL: "https://"}, want: "url"},
+		{
+			name:     "a password in the url",
+			settings: Settings{Driver: "redfish", URL: "https://u:p@b"},
+			want:     "credentials",
+		},
+		{
+			name:     "no password",
+			settings: Settings{Driver: "proxmox", URL: "https://b", Username: "u", VMID: 1},
+			want:     "password",
+		},
+		{
+			name:     "no vmID",
+			settings: Settings{Driver: "proxmox", URL: "https://b", Username: "u"},
+			password: true,
+			want:     "vmID",
+		},
+		{name: "no domain", settings: Settings{Driver: "libvirt", URL: "qemu+unix:///system"}, want: "domain"},
+		{
+			name:     "a username without a password",
+			settings: Settings{Driver: "redfish", URL: "https://b", Username: "u"},
+			want:     "password",
+		},
+		{
+			name:     "caFile with insecureSkipVerify",
+			settings: Settings{Driver: "redfish", URL: "https://b", CAFile: "c", InsecureSkipVerify: true},
+			want:     "caFile",
+		},
+		{
+			name: "an empty command",
+			settings: Settings{
+				Driver:        "exec",
+				OnCommand:     []string{},
+				OffCommand:    []string{"b"},
+				StatusCommand: []string{"c"},
+			},
+			want: "onCommand",
+		},
+		{
+			name:     "no offCommand",
+			settings: Settings{Driver: "exec", OnCommand: []string{"a"}, StatusCommand: []string{"c"}},
+			want:     "offCommand",
+		},
 	}
 	for _, tt := range tests {
 		err := tt.settings.Check(tt.password)

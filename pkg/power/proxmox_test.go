@@ -73,7 +73,8 @@ func (p *pve) start(t *testing.T) Settings {
 	}
 	const machine = "/api2/json/nodes/pve2/qemu/104"
 	handle("GET /api2/json/cluster/resources", func() string {
-		return `[{"id":"lxc/103","type":"lxc","vmid":103,"node":"pve1","status":"running"},{"id":"qemu/104","type":"qemu","vmid":104,"node":"pve2","name":"cp-1","status":"unknown"}]`
+		return `[{"id":"lxc/103","type":"lxc","vmid":103,"node":"pve1","status":"running"},` +
+			`{"id":"qemu/104","type":"qemu","vmid":104,"node":"pve2","name":"cp-1","status":"unknown"}]`
 	})
 	handle("GET "+machine+"/status/current", func() string {
 		ha := `{"managed":0}`

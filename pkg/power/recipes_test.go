@@ -90,7 +90,8 @@ func TestRecipeForTasmota(t *testing.T) {
 	secret = password
 	checkSetFails(t, open(t, s), false, false, "statusCommand", "")
 	withPassword := loadRecipe(t, "Plugs", "cp-1", "http://tasmota.example", srv.URL,
-		"[curl, -fsS", "[curl, -fsS, -G, -d, user=admin, --data-urlencode, password@-", "curl -fsS '", "curl -fsS -G -d user=admin --data-urlencode password@- '")
+		"[curl, -fsS", "[curl, -fsS, -G, -d, user=admin, --data-urlencode, password@-",
+		"curl -fsS '", "curl -fsS -G -d user=admin --data-urlencode password@- '")
 	checkPowerCycle(t, open(t, withPassword), cluster.Machine{})
 	checkUnreachableIsNotOff(t, open(t, s), srv)
 }
@@ -115,7 +116,9 @@ func TestRecipeForShelly(t *testing.T) {
 		for _, pair := range regexp.MustCompile(`(\w+)="?([^",]*)`).FindAllStringSubmatch(r.Header.Get("Authorization"), -1) {
 			params[pair[1]] = pair[2]
 		}
-		if want := sum(sum("admin", "shellyplus1-a8032abe54dc", password), "60dc59c6", params["nc"], params["cnonce"], "auth", sum(r.Method, r.URL.RequestURI())); params["response"] != want {
+		secret := sum("admin", "shellyplus1-a8032abe54dc", password)
+		want := sum(secret, "60dc59c6", params["nc"], params["cnonce"], "auth", sum(r.Method, r.URL.RequestURI()))
+		if params["response"] != want {
 			w.Header().Set("WWW-Authenticate", `Digest qop="auth", realm="shellyplus1-a8032abe54dc", nonce="60dc59c6", algorithm=SHA-256`)
 			w.WriteHeader(http.StatusUnauthorized)
 			return
@@ -168,7 +171,13 @@ func TestRecipeForPiKVM(t *testing.T) {
 			case r.Method == http.MethodPost && busyRequests > 0:
 				busyRequests--
 				w.WriteHeader(http.StatusConflict)
-				reply(w, map[string]any{"ok": false, "result": map[string]any{"error": "AtxIsBusyError", "error_msg": "Performing another ATX operation, please try again later"}})
+				reply(w, map[string]any{
+					"ok": false,
+					"result": map[string]any{
+						"error":     "AtxIsBusyError",
+						"error_msg": "Performing another ATX operation, please try again later",
+					},
+				})
 			default:
 				if r.URL.Path == "/redfish/v1" {
 					r.URL.Path = "/redfish/v1/" // the path that the fake BMC serves

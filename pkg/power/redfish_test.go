@@ -99,12 +99,12 @@ func TestRedfishStates(t *testing.T) {
 		err   string
 		sent  []string // the resets sent by Set(true) and then Set(false)
 	}{
-		{"On", true, "", []string{"1 ForceOff"}},
-		{"Off", false, "", []string{"1 On"}},
-		{"PoweringOn", true, "", []string{"1 ForceOff"}},
-		{"Paused", true, "", []string{"1 ForceOff"}},
-		{"PoweringOff", true, poweringOff, []string{"1 On", "1 ForceOff"}},
-		{"", true, "not report", []string{"1 On", "1 ForceOff"}},
+		{state: "On", on: true, sent: []string{"1 ForceOff"}},
+		{state: "Off", sent: []string{"1 On"}},
+		{state: "PoweringOn", on: true, sent: []string{"1 ForceOff"}},
+		{state: "Paused", on: true, sent: []string{"1 ForceOff"}},
+		{state: "PoweringOff", on: true, err: poweringOff, sent: []string{"1 On", "1 ForceOff"}},
+		{state: "", on: true, err: "not report", sent: []string{"1 On", "1 ForceOff"}},
 	} {
 		b := newBMC("1")
 		b.state["1"], b.ignoresResets = tt.state, true
@@ -179,18 +179,31 @@ func TestRedfishErrors(t *testing.T) {
 		want     string // in the error
 		hint     string // in the hint
 	}{
-		{name: "wrong user", settings: func(s *Settings) { s.Username = "nobody" },
-			want: "HTTP 401 Unauthorized: no valid session", hint: credentialsHint},
-		{name: "unknown system", settings: func(s *Settings) { s.SystemID = "7" },
-			want: `"7"`, hint: ": 1"},
-		{name: "two systems and no systemID", systems: []string{"1", "2"},
-			want: "(1, 2)", hint: "systemID"},
-		{name: "ForceOff not offered", bmc: func(b *bmc) { b.resetTypes = []string{"On", "GracefulShutdown"} },
-			want: "ForceOff", hint: "[On GracefulShutdown]"},
-		{name: "unknown authority", settings: func(s *Settings) { s.CAFile = "" },
-			want: "certificate", hint: "insecureSkipVerify"},
-		{name: "missing CA file", settings: func(s *Settings) { s.CAFile = "/nowhere/ca.pem" },
-			want: "/nowhere/ca.pem"},
+		{
+			name:     "wrong user",
+			settings: func(s *Settings) { s.Username = "nobody" },
+			want:     "HTTP 401 Unauthorized: no valid session",
+			hint:     credentialsHint,
+		},
+		{name: "unknown system", settings: func(s *Settings) { s.SystemID = "7" }, want: `"7"`, hint: ": 1"},
+		{name: "two systems and no systemID", systems: []string{"1", "2"}, want: "(1, 2)", hint: "systemID"},
+		{
+			name: "ForceOff not offered",
+			bmc:  func(b *bmc) { b.resetTypes = []string{"On", "GracefulShutdown"} },
+			want: "ForceOff",
+			hint: "[On GracefulShutdown]",
+		},
+		{
+			name:     "unknown authority",
+			settings: func(s *Settings) { s.CAFile = "" },
+			want:     "certificate",
+			hint:     "insecureSkipVerify",
+		},
+		{
+			name:     "missing CA file",
+			settings: func(s *Settings) { s.CAFile = "/nowhere/ca.pem" },
+			want:     "/nowhere/ca.pem",
+		},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {

@@ -78,7 +78,10 @@ func TestWatchEndsWithItsConnection(t *testing.T) {
 	}
 	refuse.Store(true)
 	err := p.Watch(t.Context(), func() { t.Error("a forbidden watch was reported as open") })
-	if refused, ok := errors.AsType[*StatusError](err); !ok || refused.Status != http.StatusForbidden || err.Error() != "kube-apiserver returned 403 Forbidden" {
-		t.Errorf("Watch = %v; want 403", err)
+	if refused, ok := errors.AsType[*StatusError](err); !ok || refused.Status != http.StatusForbidden {
+		t.Fatalf("Watch = %v; want a StatusError with status 403", err)
+	}
+	if want := "kube-apiserver returned 403 Forbidden"; err.Error() != want {
+		t.Errorf("Watch = %q; want %q", err, want)
 	}
 }

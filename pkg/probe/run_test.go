@@ -94,15 +94,40 @@ func TestRunClassifiesEachSample(t *testing.T) {
 		result  outage.Result
 		suspect bool
 	}{
-		{"response within the timeout", func(ctx context.Context) (outage.Result, string) { return respondAfter(ctx, 199*ms) }, outage.OK, false},
-		{"response after the timeout", func(context.Context) (outage.Result, string) { return respondAfter(context.Background(), 210*ms) }, outage.Late, false},
-		{"no response", func(ctx context.Context) (outage.Result, string) { return respondAfter(ctx, time.Hour) }, outage.Timeout, false},
-		{"refused", func(context.Context) (outage.Result, string) { return outage.Refused, "" }, outage.Refused, false},
-		{"the prober stalled past the timeout", func(context.Context) (outage.Result, string) {
-			time.Sleep(250 * ms)
-			return outage.Timeout, ""
-		}, outage.Timeout, true},
-		{"the host could not send the probe", func(context.Context) (outage.Result, string) { return "", "" }, "", true},
+		{
+			name:   "response within the timeout",
+			prober: func(ctx context.Context) (outage.Result, string) { return respondAfter(ctx, 199*ms) },
+			result: outage.OK,
+		},
+		{
+			name:   "response after the timeout",
+			prober: func(context.Context) (outage.Result, string) { return respondAfter(context.Background(), 210*ms) },
+			result: outage.Late,
+		},
+		{
+			name:   "no response",
+			prober: func(ctx context.Context) (outage.Result, string) { return respondAfter(ctx, time.Hour) },
+			result: outage.Timeout,
+		},
+		{
+			name:   "refused",
+			prober: func(context.Context) (outage.Result, string) { return outage.Refused, "" },
+			result: outage.Refused,
+		},
+		{
+			name: "the prober stalled past the timeout",
+			prober: func(context.Context) (outage.Result, string) {
+				time.Sleep(250 * ms)
+				return outage.Timeout, ""
+			},
+			result:  outage.Timeout,
+			suspect: true,
+		},
+		{
+			name:    "the host could not send the probe",
+			prober:  func(context.Context) (outage.Result, string) { return "", "" },
+			suspect: true,
+		},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {

@@ -147,16 +147,16 @@ func TestHTTPSClassifiesStatus(t *testing.T) {
 		client *tls.Config
 		want   outage.Result
 	}{
-		{"ready", 200, nil, outage.OK},
-		{"ready, to a client with credentials", 200, client, outage.OK},
-		{"anonymous authentication disabled", 401, nil, outage.OK},
-		{"anonymous request forbidden", 403, nil, outage.OK},
-		{"credentials rejected", 401, client, outage.BadStatus},
-		{"credentials lack permission", 403, client, outage.BadStatus},
-		{"not ready", 500, nil, outage.BadStatus},
-		{"unavailable", 503, nil, outage.BadStatus},
-		{"rate limited", 429, nil, outage.BadStatus},
-		{"redirect", 302, nil, outage.BadStatus},
+		{name: "ready", status: 200, want: outage.OK},
+		{name: "ready, to a client with credentials", status: 200, client: client, want: outage.OK},
+		{name: "anonymous authentication disabled", status: 401, want: outage.OK},
+		{name: "anonymous request forbidden", status: 403, want: outage.OK},
+		{name: "credentials rejected", status: 401, client: client, want: outage.BadStatus},
+		{name: "credentials lack permission", status: 403, client: client, want: outage.BadStatus},
+		{name: "not ready", status: 500, want: outage.BadStatus},
+		{name: "unavailable", status: 503, want: outage.BadStatus},
+		{name: "rate limited", status: 429, want: outage.BadStatus},
+		{name: "redirect", status: 302, want: outage.BadStatus},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			addr := startAPIServer(t, cert, status(tt.status))
@@ -228,12 +228,12 @@ func TestHTTPSFailures(t *testing.T) {
 		timeout time.Duration
 		want    outage.Result
 	}{
-		{"closed port", closedPort(t), 5 * time.Second, outage.Refused},
-		{"no response to the handshake", unresponsive, 100 * ms, outage.Timeout},
-		{"no response to the request", hangs, 500 * ms, outage.Timeout},
-		{"connection closed", closes, 5 * time.Second, outage.Reset},
-		{"connection reset", resets, 5 * time.Second, outage.Reset},
-		{"not a TLS server", plain, 5 * time.Second, outage.Failed},
+		{name: "closed port", addr: closedPort(t), timeout: 5 * time.Second, want: outage.Refused},
+		{name: "no response to the handshake", addr: unresponsive, timeout: 100 * ms, want: outage.Timeout},
+		{name: "no response to the request", addr: hangs, timeout: 500 * ms, want: outage.Timeout},
+		{name: "connection closed", addr: closes, timeout: 5 * time.Second, want: outage.Reset},
+		{name: "connection reset", addr: resets, timeout: 5 * time.Second, want: outage.Reset},
+		{name: "not a TLS server", addr: plain, timeout: 5 * time.Second, want: outage.Failed},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			by := map[bool]string{true: "cp-1"}[tt.addr == hangs] // the only server that presents a certificate
@@ -351,14 +351,56 @@ func TestAPIRequiresHTTPResponse(t *testing.T) {
 		want    outage.Result
 		by      string
 	}{
-		{"ready", API{Addr: startAPIServer(t, cert, status(200))}, 5 * time.Second, outage.OK, sum},
-		{"credentials required", API{Addr: startAPIServer(t, cert, status(401))}, 5 * time.Second, outage.OK, sum},
-		{"credentials lack permission", API{startAPIServer(t, cert, status(403)), client, true}, 5 * time.Second, outage.BadStatus, sum},
-		{"not ready", API{Addr: startAPIServer(t, cert, status(500))}, 5 * time.Second, outage.BadStatus, sum},
-		{"no response to the handshake", API{Addr: unresponsive}, 100 * time.Millisecond, outage.Silent, ""},
-		{"no response to the request", API{Addr: startAPIServer(t, cert, func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() })}, time.Second, outage.Silent, sum},
-		{"connection closed", API{Addr: listen(t, func(c net.Conn) { _ = c.Close() })}, 5 * time.Second, outage.Reset, ""},
-		{"closed port", API{Addr: closedPort(t)}, 5 * time.Second, outage.Refused, ""},
+		{
+			name:    "ready",
+			API:     API{Addr: startAPIServer(t, cert, status(200))},
+			timeout: 5 * time.Second,
+			want:    outage.OK,
+			by:      sum,
+		},
+		{
+			name:    "credentials required",
+			API:     API{Addr: startAPIServer(t, cert, status(401))},
+			timeout: 5 * time.Second,
+			want:    outage.OK,
+			by:      sum,
+		},
+		{
+			name:    "credentials lack permission",
+			API:     API{startAPIServer(t, cert, status(403)), client, true},
+			timeout: 5 * time.Second,
+			want:    outage.BadStatus,
+			by:      sum,
+		},
+		{
+			name:    "not ready",
+			API:     API{Addr: startAPIServer(t, cert, status(500))},
+			timeout: 5 * time.Second,
+			want:    outage.BadStatus,
+			by:      sum,
+		},
+		{
+			name:    "no response to the handshake",
+			API:     API{Addr: unresponsive},
+			timeout: 100 * time.Millisecond,
+			want:    outage.Silent,
+		},
+		{
+			name: "no response to the request",
+			API: API{
+				Addr: startAPIServer(t, cert, func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() }),
+			},
+			timeout: time.Second,
+			want:    outage.Silent,
+			by:      sum,
+		},
+		{
+			name:    "connection closed",
+			API:     API{Addr: listen(t, func(c net.Conn) { _ = c.Close() })},
+			timeout: 5 * time.Second,
+			want:    outage.Reset,
+		},
+		{name: "closed port", API: API{Addr: closedPort(t)}, timeout: 5 * time.Second, want: outage.Refused},
 	} {
 		t.Run(tt.name, func(t *testing.T) { checkProbe(t, tt.API, tt.timeout, tt.want, tt.by) })
 	}

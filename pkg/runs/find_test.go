@@ -20,7 +20,10 @@ func TestStoredRunsCanBeRead(t *testing.T) {
 		t.Error("Find(Last) succeeded without any runs")
 	}
 	first := beginRun(t)
-	samples := []outage.Sample{{Sent: 123456789, Done: 3600 * time.Second, Result: outage.OK, By: "cp-1"}, {Sent: 1, Done: 2, Result: outage.Late, Suspect: true}}
+	samples := []outage.Sample{
+		{Sent: 123456789, Done: 3600 * time.Second, Result: outage.OK, By: "cp-1"},
+		{Sent: 1, Done: 2, Result: outage.Late, Suspect: true},
+	}
 	file, err := first.KeepSamples()
 	if err != nil {
 		t.Fatal(err)

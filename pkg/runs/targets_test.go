@@ -34,12 +34,30 @@ func TestTargets(t *testing.T) {
 		booted              time.Duration // after the run began
 		want                bool
 	}{
-		{"node rebooted during the drill", "home", "cp-1", 20 * time.Second, true},
-		{"node with the same name in another cluster", "work", "cp-1", 20 * time.Second, false},
-		{"node booted before the drill", "home", "cp-1", -time.Hour, false},
-		{"node rebooted hours after the drill", "home", "cp-1", 3 * time.Hour, false},
-		{"journal records no cluster", "home", "cp-4", 320 * time.Second, true},
-		{"node booted before its fault was injected", "home", "cp-4", 20 * time.Second, false},
+		{name: "node rebooted during the drill", cluster: "home", node: "cp-1", booted: 20 * time.Second, want: true},
+		{
+			name:    "node with the same name in another cluster",
+			cluster: "work",
+			node:    "cp-1",
+			booted:  20 * time.Second,
+			want:    false,
+		},
+		{name: "node booted before the drill", cluster: "home", node: "cp-1", booted: -time.Hour, want: false},
+		{
+			name:    "node rebooted hours after the drill",
+			cluster: "home",
+			node:    "cp-1",
+			booted:  3 * time.Hour,
+			want:    false,
+		},
+		{name: "journal records no cluster", cluster: "home", node: "cp-4", booted: 320 * time.Second, want: true},
+		{
+			name:    "node booted before its fault was injected",
+			cluster: "home",
+			node:    "cp-4",
+			booted:  20 * time.Second,
+			want:    false,
+		},
 	} {
 		if got := Disturbed(test.cluster, test.node, r.Began().Add(test.booted)); got != test.want {
 			t.Errorf("%s: Disturbed = %v", test.name, got)

@@ -25,37 +25,72 @@ func TestQueriesMatchProblems(t *testing.T) {
 		return func(s *cluster.Snapshot) { s.VIPs[0].APIServer.Value.Tried, s.VIPs[0].APIServer.Value.Lost = 8, lost }
 	}
 	for _, tt := range []struct {
-		name        string
-		s           *cluster.Snapshot
-		logs        []string
-		shouldRetry bool
-		hasMoved    bool
+		name      string
+		s         *cluster.Snapshot
+		wantLogs  []string
+		wantRetry bool
+		wantMove  bool
 	}{
 		{name: "a healthy cluster needs no follow-up queries", s: snap.Healthy(3)},
-		{name: "a powered-off node, whose failure time is in the etcd log", s: snap.Healthy(3, snap.PoweredOff(2)), logs: []string{"cp-1 etcd"}},
-		{name: "every connection to an unowned VIP fails", s: snap.Healthy(3, snap.PoweredOff(1), loseConnections(8)), logs: []string{"cp-2 etcd"}},
-		{name: "some connections to an owned VIP fail", s: snap.Healthy(3, loseConnections(3)), shouldRetry: true},
-		{name: "a kubelet that exits", s: changed(failed("kubelet")), logs: []string{"cp-2 kubelet"}},
-		{name: "a slow etcd", s: snap.Healthy(3, snap.SetEtcdResponseTime(1, 0.01), snap.SetEtcdResponseTime(2, 2.5), snap.SetEtcdResponseTime(3, 0.01)), logs: []string{"cp-2 etcd"}, shouldRetry: true},
-		{name: "a node queried through another node", s: changed(func(n *cluster.Node) { n.Via, n.ViaCause = "10.5.0.2", cluster.Silent }), shouldRetry: true},
-		{name: "a proxied node whose connections were already retried", s: changed(func(n *cluster.Node) {
-			n.Via, n.ViaCause, n.Tries = "10.5.0.2", cluster.Silent, []cluster.Tries{{Port: 50000, Tried: 8}}
-		})},
-		{name: "the VIP was acquired a minute ago", s: snap.Healthy(3, func(s *cluster.Snapshot) {
-			for i := range s.Nodes {
-				for j := range s.Nodes[i].Addresses.Value {
-					s.Nodes[i].Addresses.Value[j].Since = s.TakenAt.Add(-time.Minute)
+		{
+			name:     "a powered-off node, whose failure time is in the etcd log",
+			s:        snap.Healthy(3, snap.PoweredOff(2)),
+			wantLogs: []string{"cp-1 etcd"},
+		},
+		{
+			name:     "every connection to an unowned VIP fails",
+			s:        snap.Healthy(3, snap.PoweredOff(1), loseConnections(8)),
+			wantLogs: []string{"cp-2 etcd"},
+		},
+		{name: "some connections to an owned VIP fail", s: snap.Healthy(3, loseConnections(3)), wantRetry: true},
+		{name: "a kubelet that exits", s: changed(failed("kubelet")), wantLogs: []string{"cp-2 kubelet"}},
+		{
+			name: "a slow etcd",
+			s: snap.Healthy(
+				3,
+				snap.SetEtcdResponseTime(1, 0.01),
+				snap.SetEtcdResponseTime(2, 2.5),
+				snap.SetEtcdResponseTime(3, 0.01),
+			),
+			wantLogs:  []string{"cp-2 etcd"},
+			wantRetry: true,
+		},
+		{
+			name:      "a node queried through another node",
+			s:         changed(func(n *cluster.Node) { n.Via, n.ViaCause = "10.5.0.2", cluster.Silent }),
+			wantRetry: true,
+		},
+		{
+			name: "a proxied node whose connections were already retried",
+			s: changed(func(n *cluster.Node) {
+				n.Via, n.ViaCause, n.Tries = "10.5.0.2", cluster.Silent, []cluster.Tries{{Port: 50000, Tried: 8}}
+			}),
+		},
+		{
+			name: "the VIP was acquired a minute ago",
+			s: snap.Healthy(3, func(s *cluster.Snapshot) {
+				for i := range s.Nodes {
+					for j := range s.Nodes[i].Addresses.Value {
+						s.Nodes[i].Addresses.Value[j].Since = s.TakenAt.Add(-time.Minute)
+					}
+					s.Nodes[i].BootTime = cluster.Got(s.TakenAt.Add(-time.Hour))
 				}
-				s.Nodes[i].BootTime = cluster.Got(s.TakenAt.Add(-time.Hour))
-			}
-		}), hasMoved: true},
+			}),
+			wantMove: true,
+		},
 	} {
 		d, logs := rules.Diagnose(tt.s), []string(nil)
 		for _, log := range logsToRead(d) {
 			logs = append(logs, log.node.Name+" "+log.name)
 		}
-		if shouldRetry, moved := shouldRetryConnections(d), hasRecentMove(d); !slices.Equal(logs, tt.logs) || shouldRetry != tt.shouldRetry || moved != tt.hasMoved {
-			t.Errorf("%s: logs %q, retry connections %t, recent move %t; want %q, %t, %t", tt.name, logs, shouldRetry, moved, tt.logs, tt.shouldRetry, tt.hasMoved)
+		if !slices.Equal(logs, tt.wantLogs) {
+			t.Errorf("%s: logsToRead = %q; want %q", tt.name, logs, tt.wantLogs)
+		}
+		if got := shouldRetryConnections(d); got != tt.wantRetry {
+			t.Errorf("%s: shouldRetryConnections = %t; want %t", tt.name, got, tt.wantRetry)
+		}
+		if got := hasRecentMove(d); got != tt.wantMove {
+			t.Errorf("%s: hasRecentMove = %t; want %t", tt.name, got, tt.wantMove)
 		}
 	}
 }

@@ -19,16 +19,37 @@ func TestMatchesOnOS(t *testing.T) {
 		targets []syscall.Errno
 		want    bool
 	}{
-		{"linux", dialError(syscall.ECONNREFUSED), []syscall.Errno{syscall.ECONNRESET, syscall.ECONNREFUSED}, true},
-		{"linux", dialError(syscall.ECONNREFUSED), []syscall.Errno{syscall.ECONNRESET}, false},
-		{"linux", dialError(64), []syscall.Errno{syscall.ECONNRESET}, false}, // errno 64 has a different meaning on Linux
-		{"linux", os.ErrClosed, []syscall.Errno{syscall.ECONNRESET}, false},
-		{"windows", dialError(10061), []syscall.Errno{syscall.ECONNREFUSED}, true},
-		{"windows", dialError(10061), []syscall.Errno{syscall.ECONNRESET, syscall.ETIMEDOUT}, false},
-		{"windows", dialError(10054), []syscall.Errno{syscall.EPIPE, syscall.ECONNRESET}, true},
-		{"windows", dialError(10051), []syscall.Errno{syscall.ENETUNREACH}, true},
-		{"windows", dialError(10065), []syscall.Errno{syscall.EHOSTUNREACH}, true},
-		{"windows", dialError(10060), []syscall.Errno{syscall.ETIMEDOUT}, true},
+		{
+			system:  "linux",
+			err:     dialError(syscall.ECONNREFUSED),
+			targets: []syscall.Errno{syscall.ECONNRESET, syscall.ECONNREFUSED},
+			want:    true,
+		},
+		{
+			system:  "linux",
+			err:     dialError(syscall.ECONNREFUSED),
+			targets: []syscall.Errno{syscall.ECONNRESET},
+			want:    false,
+		},
+		// errno 64 has a different meaning on Linux
+		{system: "linux", err: dialError(64), targets: []syscall.Errno{syscall.ECONNRESET}, want: false},
+		{system: "linux", err: os.ErrClosed, targets: []syscall.Errno{syscall.ECONNRESET}, want: false},
+		{system: "windows", err: dialError(10061), targets: []syscall.Errno{syscall.ECONNREFUSED}, want: true},
+		{
+			system:  "windows",
+			err:     dialError(10061),
+			targets: []syscall.Errno{syscall.ECONNRESET, syscall.ETIMEDOUT},
+			want:    false,
+		},
+		{
+			system:  "windows",
+			err:     dialError(10054),
+			targets: []syscall.Errno{syscall.EPIPE, syscall.ECONNRESET},
+			want:    true,
+		},
+		{system: "windows", err: dialError(10051), targets: []syscall.Errno{syscall.ENETUNREACH}, want: true},
+		{system: "windows", err: dialError(10065), targets: []syscall.Errno{syscall.EHOSTUNREACH}, want: true},
+		{system: "windows", err: dialError(10060), targets: []syscall.Errno{syscall.ETIMEDOUT}, want: true},
 	} {
 		if got := matchesOnOS(tt.system, tt.err, tt.targets); got != tt.want {
 			t.Errorf("on %s, %v is one of %v: %v; want %v", tt.system, tt.err, tt.targets, got, tt.want)
@@ -55,12 +76,14 @@ func TestRefusedConnection(t *testing.T) {
 }
 
 func TestNormalizeMessage(t *testing.T) {
-	for text, want := range map[string]string{
-		"dial tcp 10.5.0.2:50000: connectex: No connection could be made because the target machine actively refused it.": "dial tcp 10.5.0.2:50000: connect: connection refused",
-		"dial tcp 10.5.0.2:50000: connect: connection refused":                                                            "dial tcp 10.5.0.2:50000: connect: connection refused",
-	} {
-		if got := NormalizeMessage(text); got != want {
-			t.Errorf("NormalizeMessage(%q) = %q; want %q", text, got, want)
+	const (
+		unixMessage    = "dial tcp 10.5.0.2:50000: connect: connection refused"
+		windowsMessage = "dial tcp 10.5.0.2:50000: connectex: " +
+			"No connection could be made because the target machine actively refused it."
+	)
+	for _, text := range []string{windowsMessage, unixMessage} {
+		if got := NormalizeMessage(text); got != unixMessage {
+			t.Errorf("NormalizeMessage(%q) = %q; want %q", text, got, unixMessage)
 		}
 	}
 }

@@ -29,7 +29,10 @@ func TestShellQuoteKeepsPlainWords(t *testing.T) {
 }
 
 func TestShellDecodesQuotedWords(t *testing.T) {
-	words := []string{"", "my cluster", "it's", `a\b"c`, "$HOME", "`echo x`", "a;b|c&", "*", "~", "#a", "=ls", "{a,b}", "[fd00::1]:6443", "zürich", "a\n", "a\tb"}
+	words := []string{
+		"", "my cluster", "it's", `a\b"c`, "$HOME", "`echo x`", "a;b|c&", "*", "~", "#a", "=ls", "{a,b}",
+		"[fd00::1]:6443", "zürich", "a\n", "a\tb",
+	}
 	for b := 1; b < 256; b++ {
 		char := string([]byte{byte(b)})
 		words = append(words, "a"+char+"1", "\n"+char+"1")
