@@ -48,14 +48,16 @@ func TestChart(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			helm(t, slices.Concat([]string{"lint", "--strict", "../../deploy/vipctl"}, tt.options)...)
-			lab.forSubtest(t).apply(writeTempFile(t, "chart.yaml", helm(t, slices.Concat([]string{"template", "vipctl", "../../deploy/vipctl", "--namespace", "vipctl"}, tt.options)...)))
+			rendered := helm(t, slices.Concat([]string{"template", "vipctl", "../../deploy/vipctl", "--namespace", "vipctl"}, tt.options)...)
+			lab.forSubtest(t).apply(writeTempFile(t, "chart.yaml", rendered))
 		})
 	}
 	t.Run("agent passes Pod Security admission", func(t *testing.T) {
 		lab := lab.forSubtest(t)
 		for name, manifest := range map[string]string{
 			"deploy/agent.yaml": readRepoFile(t, "deploy/agent.yaml"),
-			"with capabilities": helm(t, "template", "../../deploy/vipctl", "--set", "agent.enabled=true,monitor.enabled=false,agent.networkCapabilities=true,agent.resetConnections=true"),
+			"with capabilities": helm(t, "template", "../../deploy/vipctl",
+				"--set", "agent.enabled=true,monitor.enabled=false,agent.networkCapabilities=true,agent.resetConnections=true"),
 		} {
 			lab.apply(writeTempFile(t, "agent.yaml", manifest))
 			r := lab.sh("kubectl -n kube-system get daemonset vipctl-agent -o json")

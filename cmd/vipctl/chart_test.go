@@ -198,7 +198,8 @@ func TestAgentCanReadCertificates(t *testing.T) {
 			t.Fatal(err)
 		}
 		daemonSet := chartObject(t, "agent.yaml", "agent:\n  enabled: false", "agent:\n  enabled: true",
-			"networkCapabilities: false", fmt.Sprintf("networkCapabilities: %v", tt.capabilities), "certificates: /system/secrets/etcd", "certificates: "+tt.folder)
+			"networkCapabilities: false", fmt.Sprintf("networkCapabilities: %v", tt.capabilities),
+			"certificates: /system/secrets/etcd", "certificates: "+tt.folder)
 		container := agentContainer(t, daemonSet)["securityContext"].(map[string]any)
 		pod := daemonSet["spec"].(map[string]any)["template"].(map[string]any)["spec"].(map[string]any)["securityContext"].(map[string]any)
 		bounds := "-all"

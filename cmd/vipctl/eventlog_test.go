@@ -48,9 +48,12 @@ func (l *testLab) verifyAgainstEventLog(doc report.DrillReport) {
 			l.t.Errorf("%s: owner %q, then %q; in truth then %q", d.Mode, d.OldOwner, d.NewOwner, by)
 		}
 		if d.Outage.UpperSeconds == nil || d.Outage.Seconds == nil || longest < d.Outage.LowerSeconds || shortest > *d.Outage.UpperSeconds {
-			l.t.Errorf("%s: measured %s; the truth is %.6f to %.6fs (%+v to %v, fault %v), outside its bounds", d.Mode, d.Outage, shortest, longest, lost, back, fault)
+			l.t.Errorf("%s: measured %s; the truth is %.6f to %.6fs (%+v to %v, fault %v), outside its bounds",
+				d.Mode, d.Outage, shortest, longest, lost, back, fault)
 		}
-		if longest < d.Predicted.LowerSeconds-earlyTolerance.Seconds() || longest > d.Predicted.UpperSeconds+lateTolerance.Seconds() || d.Predicted.Basis == "" {
+		isEarly := longest < d.Predicted.LowerSeconds-earlyTolerance.Seconds()
+		isLate := longest > d.Predicted.UpperSeconds+lateTolerance.Seconds()
+		if isEarly || isLate || d.Predicted.Basis == "" {
 			l.t.Errorf("%s: predicted %+v; the truth is %.3fs", d.Mode, d.Predicted, longest)
 		}
 		if want := 0.22; d.ResolutionSeconds != want {

@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux && (integration || slow)
 
 package main
 
@@ -31,7 +31,8 @@ func TestFailover(t *testing.T) {
 		r := lab.sh("vipctl failover --yes -o json --vip 10.5.0.50 " + flags)
 		r.assertSchema(t, "failoverreport")
 		r.decode(t, &doc)
-		if r.code != 0 || len(doc.Moves) != 1 || doc.Moves[0].From != before[0] || doc.Moves[0].To != before[1] || lab.electionQueue("10.5.0.50")[0] != before[1] {
+		reportsMove := len(doc.Moves) == 1 && doc.Moves[0].From == before[0] && doc.Moves[0].To == before[1]
+		if r.code != 0 || !reportsMove || lab.electionQueue("10.5.0.50")[0] != before[1] {
 			t.Fatalf("the election was %v; want one move to the next\n%s", before, r)
 		}
 		return before[0], before[1]

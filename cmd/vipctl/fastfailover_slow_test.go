@@ -39,7 +39,9 @@ func TestFastFailoverAfterMonitorDisconnect(t *testing.T) {
 	owner, _, _ := lab.roles()
 	lab.startFastFailover(t.TempDir())
 	// As behind a router, the kernel gets no indication that the nodes are unreachable.
-	if r := lab.sh(`ip neigh flush to 10.5.0.50 && ip neigh | awk '$1 != "10.5.0.50" {print "neigh replace", $1, "dev", $3, "lladdr", $5, "nud permanent"}' | ip -batch -`); r.code != 0 {
+	const pinNeighbors = `ip neigh flush to 10.5.0.50 && ip neigh |
+		awk '$1 != "10.5.0.50" {print "neigh replace", $1, "dev", $3, "lladdr", $5, "nud permanent"}' | ip -batch -`
+	if r := lab.sh(pinNeighbors); r.code != 0 {
 		t.Fatal(r)
 	}
 

@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux && (integration || slow)
 
 package main
 
@@ -84,7 +84,8 @@ func TestFastFailoverOfALiveOwner(t *testing.T) {
 		}
 		time.Sleep(time.Second) // gives the other monitor time to cause a second move
 		if moved := lab.acquirers(began); len(moved) != 2 {
-			t.Errorf("the VIP went to %v; want one move away from %s, and one more when that was back\n%s\n%s", moved, owner, monitors[0].stderrText(), monitors[1].stderrText())
+			t.Errorf("the VIP went to %v; want one move away from %s, and one more when that was back\n%s\n%s",
+				moved, owner, monitors[0].stderrText(), monitors[1].stderrText())
 		}
 		if r := lab.runOnNode("worker-1", "ip neigh show 10.5.0.50; ip neigh show; exec 3<>/dev/tcp/10.5.0.50/6443"); r.code != 0 {
 			t.Errorf("a client that was cut off with %s does not find %s\n%s", owner, next, r)
@@ -107,7 +108,8 @@ func TestFastFailoverOfALiveOwner(t *testing.T) {
 // before it has connected to every node, so a test must not inject a fault immediately.
 func (l *testLab) startFastFailover(state string) *run {
 	l.t.Helper()
-	r := start(l.t, state, "lab", "exec", "--name", l.Name, "--", "sh", "-c", "echo $$ >"+state+"/pid; exec vipctl monitor --fast-failover -o json --look-every 5s >&2")
+	script := "echo $$ >" + state + "/pid; exec vipctl monitor --fast-failover -o json --look-every 5s >&2"
+	r := start(l.t, state, "lab", "exec", "--name", l.Name, "--", "sh", "-c", script)
 	r.waitForStderr(`"type":"watching"`)
 	return r
 }

@@ -89,9 +89,25 @@ const powerOffDelay = 25 * time.Second
 // delayedPowerOffs lists the drills whose BMC delays the power-off.
 var delayedPowerOffs = []disruption{
 	{name: "the power is cut 25s late", delaysPowerOff: true},
-	{name: "the power is cut 25s late, after Ctrl-C", delaysPowerOff: true, line: inTerminal, at: 3 * time.Second, inject: func(t *testing.T, a *drillProcess) { a.press(t, "\x03") }},
-	{name: "the power is cut 25s late, after vipctl was killed", delaysPowerOff: true, at: 3 * time.Second, inject: func(_ *testing.T, a *drillProcess) { a.signal("KILL", "$drill") }},
-	{name: "the power is cut 25s late, and the power restorer was killed", delaysPowerOff: true, at: 3 * time.Second, inject: func(_ *testing.T, a *drillProcess) { a.signal("KILL", "$restorer") }},
+	{
+		name:           "the power is cut 25s late, after Ctrl-C",
+		delaysPowerOff: true,
+		line:           inTerminal,
+		at:             3 * time.Second,
+		inject:         func(t *testing.T, a *drillProcess) { a.press(t, "\x03") },
+	},
+	{
+		name:           "the power is cut 25s late, after vipctl was killed",
+		delaysPowerOff: true,
+		at:             3 * time.Second,
+		inject:         func(_ *testing.T, a *drillProcess) { a.signal("KILL", "$drill") },
+	},
+	{
+		name:           "the power is cut 25s late, and the power restorer was killed",
+		delaysPowerOff: true,
+		at:             3 * time.Second,
+		inject:         func(_ *testing.T, a *drillProcess) { a.signal("KILL", "$restorer") },
+	},
 }
 
 // bmcDisruptions lists power controller failures that start once the node is off.

@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux && (integration || slow)
 
 package main
 
@@ -75,7 +75,9 @@ func TestHistory(t *testing.T) {
 	lab.fault("undo", "power-off", two)
 	lab.waitForRecovery(three)
 	moves = lab.history("--talosconfig $TALOSCONFIG-reader")
-	if len(moves) != 3 || moves[0].To != one || moves[1].From != one || !slices.Equal(moves[1].PerhapsTo, []string{two}) || !slices.Equal(moves[2].PerhapsFrom, []string{two}) || moves[2].To != three {
+	if len(moves) != 3 || moves[0].To != one ||
+		moves[1].From != one || !slices.Equal(moves[1].PerhapsTo, []string{two}) ||
+		!slices.Equal(moves[2].PerhapsFrom, []string{two}) || moves[2].To != three {
 		t.Fatalf("the moves are %+v; want those to %s, perhaps to %s, and to %s", moves, one, two, three)
 	}
 	if a, b := offsetFromEvent(moves[1].At, one, truth.AddressRemoved), offsetFromEvent(moves[2].At, three, truth.AddressAdded); a > near || b > near {

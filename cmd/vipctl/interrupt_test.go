@@ -1,10 +1,9 @@
-//go:build linux
+//go:build linux && (integration || slow)
 
 package main
 
 import (
 	"encoding/json"
-	"errors"
 	"os"
 	"path/filepath"
 	"slices"
@@ -18,7 +17,7 @@ import (
 	"github.com/vipctl/vipctl/pkg/report"
 )
 
-// TestDrillsInRounds verifies the measurements of an interrupted drill.
+// TestInterrupt covers signals. TestDrillsInRounds verifies the measurements of an interrupted drill.
 func TestInterrupt(t *testing.T) {
 	t.Parallel()
 	reserveDrillSlot(t)
@@ -113,11 +112,13 @@ func testKilled(t *testing.T, lab *testLab) {
 	if !slices.Contains(got, chaos.KindInjecting) || slices.Contains(got, chaos.KindRecovered) {
 		t.Errorf("the journal has %v; want the fault, and not its end", got)
 	}
-	if r := lab.start(state, "failover-test", "--mode", "graceful", "--dry-run", "--timeout", "2s").wait(); strings.Contains(r.stderr, "running on this cluster") {
-		t.Errorf("the dead drill still has the Lease\n%s", r)
+	dryRun := lab.start(state, "failover-test", "--mode", "graceful", "--dry-run", "--timeout", "2s").wait()
+	if strings.Contains(dryRun.stderr, "running on this cluster") {
+		t.Errorf("the dead drill still has the Lease\n%s", dryRun)
 	}
 	assertRecovers(t, lab, state)
-	if again := lab.start(state, append(tolerantFlags, "--mode", "graceful", "--dry-run")...).wait(); again.code != 0 || strings.Contains(again.stderr, "vipctl recover") {
+	again := lab.start(state, append(tolerantFlags, "--mode", "graceful", "--dry-run")...).wait()
+	if again.code != 0 || strings.Contains(again.stderr, "vipctl recover") {
 		t.Errorf("want that another drill could follow, without a warning\n%s", again)
 	}
 }
@@ -132,8 +133,9 @@ func testKilledOldRelease(t *testing.T, lab *testLab) {
 	if r := lab.start(state, "power", "off", "cp-3", "--yes").wait(); r.code != 0 {
 		t.Fatal(r)
 	}
-	if r := lab.start(state, "failover-test", "--mode", "graceful", "--dry-run", "--timeout", "2s").wait(); r.code != 4 || !strings.Contains(r.stderr, "vipctl recover "+id) {
-		t.Errorf("want a refusal that names the run\n%s", r)
+	dryRun := lab.start(state, "failover-test", "--mode", "graceful", "--dry-run", "--timeout", "2s").wait()
+	if dryRun.code != 4 || !strings.Contains(dryRun.stderr, "vipctl recover "+id) {
+		t.Errorf("want a refusal that names the run\n%s", dryRun)
 	}
 	assertRecovers(t, lab, state)
 }
@@ -189,43 +191,5 @@ func TestLabRunPassesOneInterrupt(t *testing.T) {
 	r.signal(syscall.SIGTERM)
 	if exited := r.wait(); exited.code != 41 {
 		t.Errorf("one interrupt and SIGTERM; want exit code 41\n%s", exited)
-	}
-}
-
-// The input of --from may be a pipe that is never written to.
-func TestInterruptWhileReadingSnapshot(t *testing.T) {
-	t.Parallel()
-	pipe := filepath.Join(t.TempDir(), "snapshot")
-	if err := syscall.Mkfifo(pipe, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	for _, command := range []string{"owner", "etcd", "doctor"} {
-		r := start(t, "", command, "--from", pipe, "-o", "json")
-		writer := openPipeWriter(t, pipe) // never writes
-		r.signal(syscall.SIGINT)
-		exited := r.wait()
-		_ = writer.Close()
-		var doc struct {
-			Kind, Error string
-			ExitCode    int
-		}
-		exited.decode(t, &doc)
-		if exited.code != 130 || doc.Kind != "Error" || doc.Error != "interrupted" || doc.ExitCode != 130 || exited.stderr != "error: interrupted\n" {
-			t.Errorf("want it interrupted, exit code 130\n%s", exited)
-		}
-	}
-}
-
-// openPipeWriter waits until the named pipe has a reader, and opens it for writing.
-func openPipeWriter(t *testing.T, pipe string) *os.File {
-	t.Helper()
-	for end := time.Now().Add(time.Minute); ; time.Sleep(5 * time.Millisecond) {
-		file, err := os.OpenFile(pipe, os.O_WRONLY|syscall.O_NONBLOCK, 0)
-		if err == nil {
-			return file
-		}
-		if !errors.Is(err, syscall.ENXIO) || time.Now().After(end) {
-			t.Fatalf("the pipe has no reader: %v", err)
-		}
 	}
 }

@@ -17,14 +17,17 @@ import (
 	"github.com/vipctl/vipctl/pkg/report"
 )
 
-// TestLab runs end-to-end tests in one lab, for behavior that package tests cannot cover. The output of each
-// command for each fault is covered by package tests.
+// TestLab runs owner, etcd, doctor, failover-test and completion end to end, in one lab. It is the only lab test
+// that needs no build tag. Package tests cover the output of each command for each fault.
 func TestLab(t *testing.T) {
 	t.Parallel()
-	lab := newLab(t, "--lease-ttl", "5s")
-	owner, _, bystander := lab.roles()
+	lab := newLab(t, "--lease-ttl", "8s") // long enough for two polls while the owner is down
+	owner, _, _ := lab.roles()
 	t.Run("healthy cluster", func(t *testing.T) { testHealthy(t, lab.forSubtest(t), owner) })
 	t.Run("snapshot contains no secrets", func(t *testing.T) { testNoSecret(t, lab.forSubtest(t)) })
+	t.Run("completion lists the nodes", func(t *testing.T) { testCompletion(t, lab.forSubtest(t)) })
+	t.Run("graceful and hard drills", func(t *testing.T) { testGracefulAndHardDrills(t, lab.forSubtest(t)) })
+	owner, _, bystander := lab.roles()
 	t.Run("split brain", func(t *testing.T) {
 		lab := lab.forSubtest(t)
 		lab.fault("inject", "leftover-vip", bystander)
@@ -43,18 +46,6 @@ func TestLab(t *testing.T) {
 		lab.runVipctl("etcd", "--timeout", "2s").assertOutput(t, 3, "2/3 healthy")
 		lab.runVipctl("doctor", "--timeout", "2s").assertOutput(t, 3, "\n\nFAIL  "+down+" (10.5.0.")
 	})
-}
-
-// TestLabStaysUp starts a lab that outlives its command. The lab is nested in another lab, which guarantees
-// cleanup.
-func TestLabStaysUp(t *testing.T) {
-	t.Parallel()
-	lab := newLab(t, "--control-planes", "1")
-	name := lab.Name + "-stays"
-	lab.runVipctl("lab", "up", "--name", name, "--control-planes", "1", "-o", "json").assertOutput(t, 0, `"ready": true`)
-	lab.runVipctl("lab", "exec", "--name", name, "--", "vipctl", "owner").assertOutput(t, 0, "10.5.0.50  cp-1   eth0       Healthy")
-	lab.runVipctl("lab", "down", name).assertOutput(t, 0, "")
-	lab.runVipctl("lab", "exec", "--name", name, "--", "true").assertOutput(t, 1, "")
 }
 
 func testHealthy(t *testing.T, lab *testLab, owner string) {
@@ -82,6 +73,14 @@ func testHealthy(t *testing.T, lab *testLab, owner string) {
 	}
 }
 
+func testCompletion(t *testing.T, lab *testLab) {
+	want := []string{"cp-1", "cp-2", "cp-3"}
+	eventually(t, "the completions "+strings.Join(want, ", "), func() (result, bool) { // completion gives up on a busy machine
+		r := lab.runVipctl("__complete", "can-i", "reboot", "cp-")
+		return r, slices.Equal(regexp.MustCompile(`(?m)^cp-\d`).FindAllString(r.stdout, -1), want)
+	})
+}
+
 // testNoSecret searches a saved snapshot for every key and token of the lab, both encoded and decoded.
 func testNoSecret(t *testing.T, lab *testLab) {
 	path := filepath.Join(t.TempDir(), "snapshot.json")
@@ -91,10 +90,13 @@ func testNoSecret(t *testing.T, lab *testLab) {
 		t.Fatalf("%v\n%s", err, live)
 	}
 	result{stdout: string(data)}.assertSchema(t, "snapshot")
-	if again := vipctl(t, "owner", "--from", path, "-o", "json"); again.code != live.code || again.stdout != live.stdout { // outside the lab, without a talosconfig
+	again := vipctl(t, "owner", "--from", path, "-o", "json") // outside the lab, without a talosconfig
+	if again.code != live.code || again.stdout != live.stdout {
 		t.Errorf("from the snapshot: %s\nwant the same as\n%s", again, live)
 	}
-	secrets := lab.sh(`d="$(dirname "$TALOSCONFIG")"; cat "$d"/talosconfig* "$d"/kubeconfig* "$d"/secrets.yaml "$d"/bmc-password; find "$d" -name '*.key' -exec cat {} +`)
+	secrets := lab.sh(`d="$(dirname "$TALOSCONFIG")"
+		cat "$d"/talosconfig* "$d"/kubeconfig* "$d"/secrets.yaml "$d"/bmc-password
+		find "$d" -name '*.key' -exec cat {} +`)
 	words := regexp.MustCompile(`[A-Za-z0-9+/=._-]{20,}`).FindAllString(secrets.stdout, -1)
 	if secrets.code != 0 || len(words) < 20 {
 		t.Fatalf("the lab's secrets cannot be read: there are %d\n%s", len(words), secrets.stderr)

@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux && (integration || slow)
 
 package main
 
@@ -40,7 +40,8 @@ func TestLabRunLeavesNothing(t *testing.T) {
 			labtest.RequireLab(t)
 			before := hostState(t)
 			name := fmt.Sprintf("leak-%d-%d", os.Getpid(), labs.Add(1))
-			client := start(t, "", slices.Concat([]string{"lab", "run", "--name", name, "--", "vipctl"}, tolerantFlags, []string{"--mode", "graceful", "--baseline", "10m"})...)
+			drill := slices.Concat(tolerantFlags, []string{"--mode", "graceful", "--baseline", "10m"})
+			client := start(t, "", slices.Concat([]string{"lab", "run", "--name", name, "--", "vipctl"}, drill)...)
 			client.waitForStderr("Probing ")
 			lab := processTreeOf(client.cmd.Process.Pid)
 			if len(lab.started) < 12 || len(lab.namespaces) < 20 || len(lab.supervisor) != 1 || len(lab.drill) != 1 || !hasLabSocket(t, name) {

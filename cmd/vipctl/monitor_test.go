@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux && (integration || slow)
 
 package main
 
@@ -89,7 +89,8 @@ func TestMonitorRestarts(t *testing.T) {
 	watch := func(until ...func(*run)) {
 		t.Helper()
 		// Nothing listens at this address, so all notifications stay queued.
-		monitorRun := start(t, state, "lab", "exec", "--name", lab.Name, "--", "sh", "-c", "exec vipctl monitor -o json --notify generic+http://127.0.0.1:9/ >&2")
+		monitorRun := start(t, state, "lab", "exec", "--name", lab.Name, "--", "sh", "-c",
+			"exec vipctl monitor -o json --notify generic+http://127.0.0.1:9/ >&2")
 		for _, wait := range until {
 			wait(monitorRun)
 		}

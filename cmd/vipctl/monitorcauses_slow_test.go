@@ -57,9 +57,11 @@ func TestMonitorIdentifiesCauses(t *testing.T) {
 		{"monitor runs on the VIP owner", `run $inside
 			fault inject port-security owner; sleep 5; fault undo port-security`, "", "this machine owns the VIP", [2]float64{}},
 		{"foreign host uses the VIP", `run
-			fault inject foreign-host --announce=true; until_recorded down 1; fault undo foreign-host; until_recorded "$known" 1; sleep 5`, "foreignHost*", "", [2]float64{0.1, 0.99}},
+			fault inject foreign-host --announce=true; until_recorded down 1; fault undo foreign-host; until_recorded "$known" 1; sleep 5`,
+			"foreignHost*", "", [2]float64{0.1, 0.99}},
 		{"planned reboot", `run
-			vipctl failover-test --mode graceful --yes --baseline 1s --settle 2s >/dev/null; until_recorded "$known" 1; sleep 12`, "rebooted", "", [2]float64{0.95, 1}},
+			vipctl failover-test --mode graceful --yes --baseline 1s --settle 2s >/dev/null; until_recorded "$known" 1; sleep 12`,
+			"rebooted", "", [2]float64{0.95, 1}},
 		{"split brain", `run
 			other=$(vipctl owner -o json | jq -r '[.nodes[].node] - [.vips[0].owner] | first'); fault inject leftover-vip "$other"
 			until [ "$(vipctl owner -o json | jq -r '.vips[0].verdict')" = splitBrain ]; do sleep 0.1; done
@@ -74,14 +76,16 @@ func TestMonitorIdentifiesCauses(t *testing.T) {
 			kill -INT $monitor; wait $monitor || :
 			run; sleep 5
 			for node in cp-1 cp-2 cp-3; do fault undo power-off $node; done
-			until_recorded "$known" 1; sleep 10`, "unknown", "cp-1, cp-2 and cp-3 booted at about the same time, each after a crash or power loss", [2]float64{0.1, 0.99}},
+			until_recorded "$known" 1; sleep 10`,
+			"unknown", "cp-1, cp-2 and cp-3 booted at about the same time, each after a crash or power loss", [2]float64{0.1, 0.99}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			lab := lab.forSubtest(t)
 			owner, _, _ := lab.roles()
 			lab.waitForRecovery(owner)
 			state := t.TempDir()
-			r := vipctl(t, "lab", "exec", "--name", lab.Name, "--", "timeout", "100", "bash", "-c", monitorHelpers+tt.script+"\nkill -INT $monitor; wait $monitor || [ $? = 130 ]", state)
+			script := monitorHelpers + tt.script + "\nkill -INT $monitor; wait $monitor || [ $? = 130 ]"
+			r := vipctl(t, "lab", "exec", "--name", lab.Name, "--", "timeout", "100", "bash", "-c", script, state)
 			if wantOutput := strings.ReplaceAll(tt.wantOutput, "OWNER", owner); r.code != 0 || !strings.Contains(r.stderr, wantOutput) {
 				t.Errorf("want exit code 0, and %q\n%s", wantOutput, r)
 			}

@@ -96,8 +96,9 @@ func TestPastIncidents(t *testing.T) {
 			if !regexp.MustCompile(x.event).MatchString(timeline) {
 				t.Errorf("want %q in the timeline\n%s", x.event, r)
 			}
-			if r := l.runVipctl("can-i", "upgrade", in.Replace("LEADER")); x.blocksUpgrade != strings.HasPrefix(r.stdout, "cannot tell\n") || (!x.blocksUpgrade && r.code != 0) {
-				t.Errorf("want the upgrade blocked: %v\n%s", x.blocksUpgrade, r)
+			upgrade := l.runVipctl("can-i", "upgrade", in.Replace("LEADER"))
+			if x.blocksUpgrade != strings.HasPrefix(upgrade.stdout, "cannot tell\n") || (!x.blocksUpgrade && upgrade.code != 0) {
+				t.Errorf("want the upgrade blocked: %v\n%s", x.blocksUpgrade, upgrade)
 			}
 		})
 	}

@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux && (integration || slow)
 
 package main
 
@@ -23,7 +23,8 @@ func (l *testLab) assertNodeUndisrupted(node string, f func()) {
 	from := truth.Now()
 	f()
 	for _, e := range l.events() {
-		if e.At > from && (node == "" || e.Node == node) && slices.Contains([]truth.Kind{truth.SequenceStart, truth.LinkCut, truth.PowerOff, truth.ProcessKilled}, e.Kind) {
+		disruptions := []truth.Kind{truth.SequenceStart, truth.LinkCut, truth.PowerOff, truth.ProcessKilled}
+		if e.At > from && (node == "" || e.Node == node) && slices.Contains(disruptions, e.Kind) {
 			l.t.Errorf("%s of %s (%s); want nothing touched", e.Kind, e.Node, e.Detail)
 		}
 	}
@@ -78,7 +79,8 @@ func testDryRun(t *testing.T, lab *testLab) {
 func testOtherNodes(t *testing.T, lab *testLab) {
 	owner, _, other := lab.roles()
 	lab.assertUndisrupted(func() {
-		if doc := lab.runWithoutFault(4, "--mode", "graceful", "--nodes", other); !strings.Contains(doc.Error, owner) || !strings.Contains(doc.Error, "--nodes") {
+		doc := lab.runWithoutFault(4, "--mode", "graceful", "--nodes", other)
+		if !strings.Contains(doc.Error, owner) || !strings.Contains(doc.Error, "--nodes") {
 			t.Errorf("%+v; want it refused for its target", doc)
 		}
 		lab.runWithoutFault(0, "--mode", "graceful", "--dry-run", "--nodes", other+","+owner)

@@ -84,11 +84,24 @@ var memberID = regexp.MustCompile(`\b[0-9a-f]{16}\b`)
 
 // faultPairs lists pairs of independent faults. Doctor must report both.
 var faultPairs = [][2]string{
-	{"power-off NODE", "port-security OWNER"}, {"power-off NODE", "foreign-host"}, {"power-off NODE", "apiserver-unready OWNER"}, {"power-off NODE", "clock-skew OWNER --offset 90s"},
-	{"freeze NODE", "node-ip-vip OWNER"}, {"partition NODE", "apiserver-hang OWNER"}, {"api-hang NODE", "port-security OWNER"}, {"api-foreign-cert NODE", "apiserver-unready OWNER"},
-	{"member-removed NODE", "clock-skew OWNER --offset 90s"}, {"member-removed NODE", "port-security OWNER"}, {"own-etcd NODE", "clock-skew OWNER --offset 90s"},
-	{"learner NODE", "apiserver-unready OWNER"}, {"learner NODE", "kubelet-stop NODE"}, {"etcd-nospace NODE", "foreign-host"}, {"etcd-nospace NODE", "apiserver-hang NODE"},
-	{"etcd-kill NODE --hold", "port-security OWNER"}, {"etcd-peer-address NODE", "apiserver-unready OWNER"}, {"kubelet-stop NODE", "clock-skew OWNER --offset 90s"},
+	{"power-off NODE", "port-security OWNER"},
+	{"power-off NODE", "foreign-host"},
+	{"power-off NODE", "apiserver-unready OWNER"},
+	{"power-off NODE", "clock-skew OWNER --offset 90s"},
+	{"freeze NODE", "node-ip-vip OWNER"},
+	{"partition NODE", "apiserver-hang OWNER"},
+	{"api-hang NODE", "port-security OWNER"},
+	{"api-foreign-cert NODE", "apiserver-unready OWNER"},
+	{"member-removed NODE", "clock-skew OWNER --offset 90s"},
+	{"member-removed NODE", "port-security OWNER"},
+	{"own-etcd NODE", "clock-skew OWNER --offset 90s"},
+	{"learner NODE", "apiserver-unready OWNER"},
+	{"learner NODE", "kubelet-stop NODE"},
+	{"etcd-nospace NODE", "foreign-host"},
+	{"etcd-nospace NODE", "apiserver-hang NODE"},
+	{"etcd-kill NODE --hold", "port-security OWNER"},
+	{"etcd-peer-address NODE", "apiserver-unready OWNER"},
+	{"kubelet-stop NODE", "clock-skew OWNER --offset 90s"},
 	{"wrong-link NODE", "node-ip-vip OWNER"}, {"static-vip NODE", "apiserver-unready NODE"},
 }
 
@@ -129,7 +142,8 @@ func TestRemedies(t *testing.T) {
 	// node that now presents a wrong certificate.
 	normalize := func(s string) string {
 		s = regexp.MustCompile(`\b(OWNER|OTHER)\b`).ReplaceAllString(s, "NODE")
-		return strings.ReplaceAll(s, "is healthy, but only reachable through NODE. The direct connection from this machine failed:", "is unreachable. The Talos API request failed:")
+		return strings.ReplaceAll(s, "is healthy, but only reachable through NODE. The direct connection from this machine failed:",
+			"is unreachable. The Talos API request failed:")
 	}
 	text := faultsHeader
 	for i, problem := range problems {

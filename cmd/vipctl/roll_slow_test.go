@@ -105,34 +105,40 @@ func TestRoll(t *testing.T) {
 			r.waitForStderr("Rebooting ")
 			lab.fault("inject", "power-off", lab.waitForReboot(since))
 		}},
-		{"roll is killed and its node rejoins etcd", "vipctl roll --all --yes & until test -e $XDG_STATE_HOME/x; do sleep 0.1; done; kill -9 $!; exit 9", 9, "", func(lab *testLab, r *run) {
-			_, since := lab.rebootOrder(0)
-			r.waitForStderr("Rebooting ")
-			node := lab.waitForReboot(since)
-			if err := os.WriteFile(filepath.Join(r.state, "x"), nil, 0o600); err != nil {
-				r.t.Fatal(err)
-			}
-			lab.waitForNoProblems()
-			lab.fault("inject", "member-removed", node)
-		}},
-		{"a command fails", path + `vipctl roll --all --yes -- sh -c 'echo no room; test -e $XDG_STATE_HOME/x && exec talosctl -n {} reboot; touch $XDG_STATE_HOME/x; exit 9'`, 3, "exit status 9: no room", nil},
+		{"roll is killed and its node rejoins etcd",
+			"vipctl roll --all --yes & until test -e $XDG_STATE_HOME/x; do sleep 0.1; done; kill -9 $!; exit 9",
+			9, "", func(lab *testLab, r *run) {
+				_, since := lab.rebootOrder(0)
+				r.waitForStderr("Rebooting ")
+				node := lab.waitForReboot(since)
+				if err := os.WriteFile(filepath.Join(r.state, "x"), nil, 0o600); err != nil {
+					r.t.Fatal(err)
+				}
+				lab.waitForNoProblems()
+				lab.fault("inject", "member-removed", node)
+			}},
+		{"a command fails", path + `vipctl roll --all --yes -- sh -c 'echo no room
+			test -e $XDG_STATE_HOME/x && exec talosctl -n {} reboot; touch $XDG_STATE_HOME/x; exit 9'`,
+			3, "exit status 9: no room", nil},
 		{"Ctrl-C between two nodes", "exec vipctl roll --all --yes -o json", 130, "error: interrupted after cp-", func(_ *testLab, r *run) {
 			r.waitForStderr("is back after") // the next node reboots at least 5s later
 			r.signal(syscall.SIGINT)
 		}},
 		{"the change window is too short", `vipctl roll --all --yes --until "$(date -u -d '1 minute' +%FT%TZ)"`, 3, "vipctl roll --continue", nil},
-		{"a second Ctrl-C", path + `exec vipctl roll --all --yes -- sh -c 'test -e $XDG_STATE_HOME/x && exec talosctl -n {} reboot; touch $XDG_STATE_HOME/x; exec sleep 600'`, 5, "vipctl roll --continue", func(lab *testLab, r *run) {
-			r.waitForStderr("Running the command")
-			r.signal(syscall.SIGINT)
-			r.waitForStderr("Ctrl-C again")
-			time.Sleep(1100 * time.Millisecond) // two signals within a second count as one
-			r.signal(syscall.SIGINT)
-			r.wait()
-			_, node, _ := strings.Cut(r.stderrText(), "Running the command for ")
-			if cycled := lab.runVipctl("power", "cycle", strings.Fields(node)[0], "--yes"); cycled.code != 0 { // the roll command does not boot the node
-				r.t.Fatal(cycled)
-			}
-		}},
+		{"a second Ctrl-C", path + `exec vipctl roll --all --yes -- sh -c '
+			test -e $XDG_STATE_HOME/x && exec talosctl -n {} reboot; touch $XDG_STATE_HOME/x; exec sleep 600'`,
+			5, "vipctl roll --continue", func(lab *testLab, r *run) {
+				r.waitForStderr("Running the command")
+				r.signal(syscall.SIGINT)
+				r.waitForStderr("Ctrl-C again")
+				time.Sleep(1100 * time.Millisecond) // two signals within a second count as one
+				r.signal(syscall.SIGINT)
+				r.wait()
+				_, node, _ := strings.Cut(r.stderrText(), "Running the command for ")
+				if cycled := lab.runVipctl("power", "cycle", strings.Fields(node)[0], "--yes"); cycled.code != 0 { // the roll command does not boot the node
+					r.t.Fatal(cycled)
+				}
+			}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			lab := lab.forSubtest(t)

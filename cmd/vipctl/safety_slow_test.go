@@ -91,7 +91,8 @@ func randomSignals(seed uint64) (list []disruption) {
 			}
 			at := time.Duration(float64(i)/float64(points)*9000-500) * time.Millisecond // from before the fault until the node is back
 			list = append(list, disruption{
-				mode: mode, name: "a signal terminates or stops " + names[targets], at: at, needsRecover: targets == "$drill $restorer" && (name == "KILL" || name == "SEGV"),
+				mode: mode, name: "a signal terminates or stops " + names[targets], at: at,
+				needsRecover: targets == "$drill $restorer" && (name == "KILL" || name == "SEGV"),
 				inject: func(t *testing.T, a *drillProcess) {
 					t.Logf("SIG%s to %s %v after the fault", name, targets, at)
 					a.signal(name, targets)
@@ -236,7 +237,9 @@ func (a *drillProcess) waitForStart(t *testing.T, journals string, before []stri
 	for end := time.Now().Add(time.Minute); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
 		for _, path := range glob(journals) {
 			text, _ := os.ReadFile(path)
-			if !slices.Contains(before, path) && (strings.Contains(string(text), `"kind":"injecting"`) || (early && strings.Contains(string(text), `"phase":"baseline"`))) {
+			isInjecting := strings.Contains(string(text), `"kind":"injecting"`)
+			isInBaseline := strings.Contains(string(text), `"phase":"baseline"`)
+			if !slices.Contains(before, path) && (isInjecting || (early && isInBaseline)) {
 				return
 			}
 		}

@@ -17,7 +17,8 @@ var topologies = []string{
 	"--control-planes 1", "--control-planes 2", "--control-planes 3", "--control-planes 5",
 	"--config-style legacy", "--config-style documents",
 	"--vip fd10:5::50", "--vip 10.5.0.50,fd10:5::50", "--vlan 100 --vip 10.6.0.50", "--vip 10.5.0.50,10.5.0.51",
-	"--talos-version v1.8.4", "--talos-version v1.9.5", "--talos-version v1.10.8", "--talos-version v1.11.6", "--talos-version v1.12.11", "--talos-version v1.13.9",
+	"--talos-version v1.8.4", "--talos-version v1.9.5", "--talos-version v1.10.8",
+	"--talos-version v1.11.6", "--talos-version v1.12.11", "--talos-version v1.13.9",
 	"--talos-version v1.16.0-alpha.0", // newer than any version that vipctl supports
 	"--control-planes 1 --vip fd10:5::50 --config-style legacy",
 	"--control-planes 5 --vlan 100 --vip 10.5.0.50,10.6.0.50 --talos-version v1.12.11",

@@ -31,7 +31,8 @@ func TestFigures(t *testing.T) {
 		})
 	}
 	var out strings.Builder
-	if err := (report{Bench: "b", Figures: []figure{newFigure("x", "s", 0, 1)}}).write(&out, "table"); err != nil || !strings.HasSuffix(out.String(), "s     -\n") {
+	withoutGoal := report{Bench: "b", Figures: []figure{newFigure("x", "s", 0, 1)}}
+	if err := withoutGoal.write(&out, "table"); err != nil || !strings.HasSuffix(out.String(), "s     -\n") {
 		t.Errorf("write() = %q, %v; want a row without a goal", out.String(), err)
 	}
 }

@@ -35,7 +35,11 @@ func TestEvaluateFailoverOutcome(t *testing.T) {
 		{"the outage was longer", taken, 5 * time.Second, false, "increased the API downtime"},
 		{"the outage was longer, and no monitor did anything", nil, 5 * time.Second, false, ""},
 		{"the VIP moved twice", append(taken, after("cp-3", truth.Elected, "vip/c1")), 0, false, ""},
-		{"the VIP moved three times", append(taken, after("cp-3", truth.Elected, "vip/c1"), after("cp-2", truth.Elected, "vip/b2")), 0, false, "changed owners too often"},
+		{
+			name:   "the VIP moved three times",
+			events: append(taken, after("cp-3", truth.Elected, "vip/c1"), after("cp-2", truth.Elected, "vip/b2")),
+			wrong:  "changed owners too often",
+		},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			fast, alone := outcome{downtime: tt.downtime, owners: []string{"cp-1"}}, outcome{downtime: 3 * time.Second, owners: []string{"cp-1"}}
@@ -51,7 +55,7 @@ func TestEvaluateFailoverOutcome(t *testing.T) {
 		fast := outcome{owners: []string{"cp-1"}, movesAgain: movesAgain}
 		fast.analyzeEvents(again, fault, func(node string, _ time.Duration) bool { return node != "cp-1" })
 		if fast.wronglyRevoked != want {
-			t.Errorf("the next owner lost the VIP, too, although it served the API (by monitors: %t): %q was robbed; want %q", movesAgain, fast.wronglyRevoked, want)
+			t.Errorf("movesAgain %t: wronglyRevoked = %q; want %q", movesAgain, fast.wronglyRevoked, want)
 		}
 	}
 	for again, want := range map[time.Duration]bool{time.Second: false, 2 * time.Second: true} {
@@ -64,8 +68,9 @@ func TestEvaluateFailoverOutcome(t *testing.T) {
 	if err := (scenario{fault: "partition"}).checkFastFailoverOutcome(moved, outcome{downtime: time.Minute, owners: []string{"cp-1", "cp-2"}}); err == nil {
 		t.Error("after a cut, agents moved the VIP twice, and that is fine; want a complaint")
 	}
-	robbed, same := outcome{wronglyRevoked: "cp-1", revoked: []string{"cp-1"}, owners: []string{"cp-1"}}, outcome{revoked: []string{"cp-1"}, owners: []string{"cp-1"}}
-	if err := (scenario{}).checkFastFailoverOutcome(robbed, same); err != nil {
+	withFastFailover := outcome{wronglyRevoked: "cp-1", revoked: []string{"cp-1"}, owners: []string{"cp-1"}}
+	without := outcome{revoked: []string{"cp-1"}, owners: []string{"cp-1"}}
+	if err := (scenario{}).checkFastFailoverOutcome(withFastFailover, without); err != nil {
 		t.Errorf("the fault itself ends the lease, with fast failover and without: %v; want no complaint", err)
 	}
 }
