@@ -19,7 +19,7 @@ import (
 
 // A node with packet loss does not count toward quorum, although it reports itself healthy.
 func TestNodeWithPacketLoss(t *testing.T) {
-	a := Assess(snapshot(t, "card-loses-large-packets"))
+	a := Assess(snapshot(t, "nic-drops-large-packets"))
 	for node, want := range map[string]string{"cp-1": CannotSay, "cp-2": CannotSay, "cp-3": Yes} {
 		if permission, err := a.CanI(Reboot, node); err != nil || permission.Answer != want {
 			t.Errorf("can I reboot %s? %+v, %v; want %s", node, permission, err, want)

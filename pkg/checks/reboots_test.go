@@ -20,9 +20,9 @@ func TestRebootOfUnhealthyOwner(t *testing.T) {
 		blocker        string // the ID of a blocker
 		seconds        float64
 	}{
-		{"../owners/cut-off-from-etcd", "cp-1", No, BlockerOwner, 0},       // down for 28s
-		{"../owners/cut-off-and-etcd-silent", "cp-2", No, BlockerOwner, 0}, // down for 49s
-		{"../owners/just-cut-off", "cp-2", CannotSay, BlockerOwner, 0},
+		{"../owners/partitioned-from-etcd", "cp-1", No, BlockerOwner, 0},        // down for 28s
+		{"../owners/partitioned-and-etcd-timeout", "cp-2", No, BlockerOwner, 0}, // down for 49s
+		{"../owners/recently-partitioned", "cp-2", CannotSay, BlockerOwner, 0},
 		{"leftover-vip-other", "cp-2", CannotSay, BlockerOwner, 0}, // down for 12s
 		{"leftover-vip-other", "cp-1", Yes, "", 53},                // the doctor's advice
 		{"static-vip-other", "cp-3", CannotSay, BlockerOwner, 0},

@@ -78,7 +78,7 @@ func TestTimelineOfSnapshots(t *testing.T) {
 		{"an eventful night", night, "24h"},
 		{"a quiet hour", night, "1h"},
 		{"an older snapshot with log lines", oldLines, "1m"},
-		{"an older snapshot with etcd events", snapshots + "talos-main-was-cut-off.json", "1d"},
+		{"an older snapshot with etcd events", snapshots + "talos-main-after-partition.json", "1d"},
 		{"an older snapshot with reboots", snapshots + "talos-main-leadership-transferred.json", "1d"},
 		{"an unreachable node", snapshots + "power-off-owner.json", "1h"},
 	} {
@@ -96,7 +96,7 @@ func TestTimelineOfSnapshots(t *testing.T) {
 
 func TestPastEtcdDisruptionPointsToTimeline(t *testing.T) {
 	const disruption = "No problems found now, but etcd on cp-1 lost contact with other members"
-	stdout, _, _ := vipctl(t, "doctor --from "+snapshots+"talos-main-was-cut-off.json")
+	stdout, _, _ := vipctl(t, "doctor --from "+snapshots+"talos-main-after-partition.json")
 	if !strings.Contains(stdout, disruption) || !strings.Contains(stdout, "--since 24h") {
 		t.Errorf("want %q and a hint about --since\n%s", disruption, stdout)
 	}

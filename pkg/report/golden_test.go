@@ -145,7 +145,7 @@ func TestScreens(t *testing.T) {
 		screen{"etcd --without cp-3 --from healthy", terminal, Table, etcdWithout(t, loadSnapshot(t, "healthy"), "cp-3")},
 		screen{"etcd --without cp-1,cp-3 --from healthy", terminal, Table, etcdWithout(t, loadSnapshot(t, "healthy"), "cp-1", "cp-3")},
 		screen{"etcd --without cp-1 --from power-off-owner", terminal, Table, etcdWithout(t, loadSnapshot(t, "power-off-owner"), "cp-1")},
-		screen{"etcd --without cp-1,cp-3 --from two-of-three-gone", terminal, Table, etcdWithout(t, loadSnapshot(t, "two-of-three-gone"), "cp-1", "cp-3")},
+		screen{"etcd --without cp-1,cp-3 --from two-of-three-down", terminal, Table, etcdWithout(t, loadSnapshot(t, "two-of-three-down"), "cp-1", "cp-3")},
 	)
 	all := doctorOf(loadSnapshot(t, "apiserver-kill-owner"))
 	all.all = true

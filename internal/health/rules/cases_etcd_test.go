@@ -16,7 +16,7 @@ import (
 
 // The peer addresses of a node's etcd show that the snapshot has every control plane node.
 func TestPeerAddressesProveNodeListIsComplete(t *testing.T) {
-	if silent := checks.Assess(snapshot(t, "power-back-on-one-node")).VIPs[0].Silent; slices.Contains(silent, analysis.Others) {
+	if silent := checks.Assess(snapshot(t, "power-restored-on-one-node")).VIPs[0].Silent; slices.Contains(silent, analysis.Others) {
 		t.Errorf("%q may have the VIP; want the two nodes that etcd looks for, and no others", silent)
 	}
 }
@@ -73,7 +73,7 @@ func TestEtcdFaults(t *testing.T) {
 		return snap.EditNode(i, func(n *cluster.Node) { n.Peers = snap.Missing[[]cluster.Connection](cluster.Silent) })
 	}
 	timesOut := func(n *cluster.Node) { n.Reachable.Reason = cluster.Silent }
-	expectProblems(t, "answers-etcd.txt", []doctorCase{
+	expectProblems(t, "doctor-etcd.txt", []doctorCase{
 		{"the quota has just been raised", snap.Healthy(3, snap.SetEtcdArgumentOnAll("quota-backend-bytes", "8589934592"), snap.ForEachNode(func(i int) snap.Change {
 			return snap.EditNode(i, func(n *cluster.Node) {
 				n.Services.Value[0].Since, n.EtcdConfig.Value.ChangedAt = snap.TestTime.Add(-time.Hour), snap.TestTime.Add(-time.Minute)

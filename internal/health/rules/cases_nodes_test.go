@@ -12,7 +12,7 @@ import (
 )
 
 // TestNodeFaultDiagnoses covers node and kube-apiserver faults that operators reported, and similar faults.
-// The doctor's output is in testdata/answers-nodes.txt.
+// The doctor's output is in testdata/doctor-nodes.txt.
 func TestNodeFaultDiagnoses(t *testing.T) {
 	portFiltered := func(i int) snap.Change {
 		return snap.EditNode(i, func(n *cluster.Node) {
@@ -57,7 +57,7 @@ func TestNodeFaultDiagnoses(t *testing.T) {
 	expired.Certificate.NotAfter = snap.TestTime.Add(-48 * time.Hour)
 	rebooting, upgrading := snap.SetStage(3, cluster.Stage{Stage: "rebooting"}), snap.SetStage(3, cluster.Stage{Stage: "upgrading"})
 	startedYearAgo := func(n *cluster.Node) { n.StaticPod.Value.StartedAt = snap.TestTime.Add(-366 * 24 * time.Hour) }
-	expectProblems(t, "answers-nodes.txt", []doctorCase{
+	expectProblems(t, "doctor-nodes.txt", []doctorCase{
 		{"two kube-apiservers have run for a year", snap.Healthy(3, snap.EditNode(1, startedYearAgo), snap.EditNode(2, startedYearAgo)), "warn apiserver-certificate-lasts [cp-1 cp-2]"},
 		{"two nodes lost power together", snap.Healthy(3, snap.BootedAfterCrash(1, 1, 9*time.Hour), snap.BootedAfterCrash(2, 1, 9*time.Hour)), "note nodes-up [cp-1 cp-2]"},
 		{"a UPS shut down two nodes", snap.Healthy(3, snap.BootedAfterShutdown(1), snap.BootedAfterShutdown(2)), "note nodes-up [cp-1 cp-2]"},

@@ -130,7 +130,7 @@ func TestPastEvents(t *testing.T) {
 			"note nodes-up [cp-1 cp-2]"},
 		{"a peer was lost two days ago", snap.Healthy(3, losesPeer(1, 3, -40*time.Hour, -40*time.Hour+30*s)), ""},
 	}
-	expectProblems(t, "answers-past.txt", cases)
+	expectProblems(t, "doctor-history.txt", cases)
 
 	var reasons strings.Builder
 	for _, tt := range cases {
@@ -162,10 +162,10 @@ func TestDescribeEventAt(t *testing.T) {
 // These snapshots were taken of nodes that ran real Talos code.
 func TestPastEventsInSavedSnapshots(t *testing.T) {
 	const settings = "note time-server-answers [cp-1 cp-2 cp-3]; note vip-used [cp-1 cp-2 cp-3]" // no time server and no discovery
-	expectProblems(t, "answers-past-saved.txt", []doctorCase{
+	expectProblems(t, "doctor-history-saved.txt", []doctorCase{
 		{"members joined a new cluster", snapshot(t, "talos-main-just-bootstrapped"), settings},
 		{"all nodes were rebooted, and later the leadership was transferred", snapshot(t, "talos-main-leadership-transferred"), "note nodes-up [cp-1 cp-2 cp-3]; " + settings},
-		{"the owner was partitioned for 20s", snapshot(t, "talos-main-was-cut-off"), settings},
+		{"the owner was partitioned for 20s", snapshot(t, "talos-main-after-partition"), settings},
 	})
 }
 
@@ -175,7 +175,7 @@ func TestKernelMessagesDoNotHideFailedServices(t *testing.T) {
 			n.Logs = []cluster.LogLine{{Of: cluster.KernelLog, Line: line}}
 		}))
 	}
-	expectProblems(t, "answers-disks.txt", []doctorCase{
+	expectProblems(t, "doctor-disks.txt", []doctorCase{
 		{"a storage volume", logged("EXT4-fs error (device sde): ext4_find_entry:1683: inode #2"), "fail kubelet-runs [cp-3]"},
 		{"an optical drive", logged("I/O error, dev sr0, sector 0"), "fail kubelet-runs [cp-3]"},
 		{"an NVMe setting", logged("nvme nvme0: Shutdown timeout set to 8 seconds"), "fail kubelet-runs [cp-3]"},

@@ -10,7 +10,7 @@ import (
 )
 
 // TestIntermittentFaults covers intermittent and slow behavior, which only follow-up queries detect. The
-// doctor's output is in testdata/answers-restless.txt.
+// doctor's output is in testdata/doctor-intermittent.txt.
 func TestIntermittentFaults(t *testing.T) {
 	// connectionResults sets the results of repeated connections. Each string has one character per connection to a node:
 	// . good, s slow, x lost, - stalled.
@@ -49,7 +49,7 @@ func TestIntermittentFaults(t *testing.T) {
 			return snap.EditNode(i, func(n1 *cluster.Node) { n1.Etcd.Value.Term = n })
 		})
 	}
-	expectProblems(t, "answers-restless.txt", []doctorCase{
+	expectProblems(t, "doctor-intermittent.txt", []doctorCase{
 		{"one node loses half of the connections", snap.Healthy(3, connectionResults("........", "........", ".-x.-.x.")), "warn nodes-answer [cp-3]"},
 		{"one node accepts few new connections", snap.Healthy(3, connectionResults("........", "xxx.xxxx", "........")), "fail nodes-answer [cp-2]"},
 		{"all nodes lose connections at the same rate", snap.Healthy(3, connectionResults(".x.x....", "..x.x...", "x.x.....")), "fail nodes-answer [cp-1 cp-2 cp-3]"},

@@ -77,14 +77,14 @@ var factLosses = map[string]func(s *cluster.Snapshot, n *cluster.Node){
 // singleFactSnapshots lists the snapshots whose diagnosis depends on a single fact, with the reason why no other
 // fact can replace it.
 var singleFactSnapshots = map[string]string{
-	"firewall-next-owner.json":                         needsLocalProbe,
-	"delay-owner.json":                                 needsDirectProbe,
-	"talos-main-majority-just-back.json":               needsDirectProbe,
-	"partition-that-lasts.json":                        needsBothPeers,
-	"large-packets-lost-between-etcds-leader-off.json": needsPeerConnections,
-	"talos-main-partition.json":                        needsPartitionedNode,
-	"talos-1.14-partition.json":                        needsPartitionedNode,
-	"talos-1.14-partition-on-one-side.json":            needsPartitionedNode,
+	"firewall-next-owner.json":                           needsLocalProbe,
+	"delay-owner.json":                                   needsDirectProbe,
+	"talos-main-quorum-just-restored.json":               needsDirectProbe,
+	"partition-persistent.json":                          needsBothPeers,
+	"large-packets-lost-between-members-leader-off.json": needsPeerConnections,
+	"talos-main-partition.json":                          needsPartitionedNode,
+	"talos-1.14-partition.json":                          needsPartitionedNode,
+	"talos-1.14-partition-on-one-side.json":              needsPartitionedNode,
 }
 
 const (

@@ -28,7 +28,7 @@ func formatProblems(problems []checks.Problem) string {
 func TestOnlyRootCausesAreReported(t *testing.T) {
 	secondOwner := snap.AddAddress(2, "192.0.2.50/32", "eth0")
 	noStage := snap.EditNode(3, func(n *cluster.Node) { n.Stage = snap.Missing[cluster.Stage](cluster.Failed) })
-	expectProblems(t, "answers.txt", []doctorCase{
+	expectProblems(t, "doctor.txt", []doctorCase{
 		{"a node has taken the address of another node", snap.Healthy(1, snap.AddAddress(1, "192.0.2.2/32", "eth0"), snap.EditNode(1, func(n *cluster.Node) {
 			n.Discovery = cluster.Got([]cluster.PeerAddress{{NodeID: "b", Hostname: "cp-2", ControlPlane: true, Addresses: []netip.Addr{netip.MustParseAddr("192.0.2.2")}}})
 		})), "fail nodes-answer [cp-1]; note etcd-quorum []"},

@@ -50,7 +50,7 @@ func problemsOf(s *cluster.Snapshot) []checks.Problem {
 
 // The node whose upgrade failed may be upgraded again. The other nodes must wait until then.
 func TestFailedUpgradeIsRetriedFirst(t *testing.T) {
-	a := checks.Assess(snap.Load(t, sharedTestdata+"reported/upgrade-fell-back.json"))
+	a := checks.Assess(snap.Load(t, sharedTestdata+"reported/upgrade-rolled-back.json"))
 	for node, want := range map[string]string{
 		"node0": "yes: ",
 		"node1": "no: node0 still runs Talos v1.12.6",

@@ -10,10 +10,10 @@ import (
 // An owner that cannot reach etcd cannot hand over the VIP.
 func TestNoAdviceToHandOverWithoutEtcd(t *testing.T) {
 	for file, want := range map[string]string{
-		"../owners/cut-off-from-etcd":       "Wait up to 60s for its etcd lease to expire",
-		"../owners/cut-off-and-etcd-silent": "Wait up to 60s for its etcd lease to expire",
-		"../owners/just-cut-off":            "vipctl etcd",
-		"apiserver-kill-owner":              "Restart the kubelet to move 10.5.0.50", // etcd is healthy
+		"../owners/partitioned-from-etcd":        "Wait up to 60s for its etcd lease to expire",
+		"../owners/partitioned-and-etcd-timeout": "Wait up to 60s for its etcd lease to expire",
+		"../owners/recently-partitioned":         "vipctl etcd",
+		"apiserver-kill-owner":                   "Restart the kubelet to move 10.5.0.50", // etcd is healthy
 	} {
 		a := checks.Assess(snapshot(t, file))
 		advice := ""
