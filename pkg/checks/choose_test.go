@@ -11,37 +11,56 @@ import (
 	"github.com/vipctl/vipctl/internal/health/rules"
 )
 
-func joinIDs(list []Check) string {
+func checkIDs(list []Check) []string {
 	var ids []string
 	for _, c := range list {
 		ids = append(ids, c.ID)
 	}
-	return strings.Join(ids, " ")
+	return ids
 }
 
 func TestChoose(t *testing.T) {
 	for _, tt := range []struct {
-		name   string
-		choice Choice
-		want   string // IDs, or the error
+		name    string
+		choice  Choice
+		want    []string
+		wantErr string
 	}{
-		{"all checks", Choice{}, joinIDs(All())},
-		{"two checks, in registry order", Choice{Only: []string{"etcd-quorum", "vip-answers"}}, "vip-answers etcd-quorum"},
-		{"a category with one check skipped", Choice{Categories: []string{"kubernetes"}, Skip: []string{"apiserver-ready"}}, "kubelet-runs apiserver-certificate apiserver-certificate-lasts node-ip-not-vip"},
-		{"a deprecated check name", Choice{Only: []string{"etcd-no-learner-or-alarm"}}, "etcd-learners etcd-alarms"},
-		{"a deprecated check name to skip", Choice{Only: []string{"etcd-quorum", "etcd-alarms"}, Skip: []string{"etcd-no-learner-or-alarm"}}, "etcd-quorum"},
-		{"an unknown check", Choice{Only: []string{"vip-oner"}}, `unknown check "vip-oner"`},
-		{"an unknown check to skip", Choice{Skip: []string{"x"}}, `unknown check "x"`},
-		{"an unknown category", Choice{Categories: []string{"dns"}}, `unknown category "dns"`},
-		{"every selected check is skipped", Choice{Only: []string{"vip-answers"}, Skip: []string{"vip-answers"}}, fmt.Sprintf("the selection excludes all %d checks", len(All()))},
+		{name: "all checks", choice: Choice{}, want: checkIDs(All())},
+		{
+			name:   "two checks, in registry order",
+			choice: Choice{Only: []string{"etcd-quorum", "vip-answers"}},
+			want:   []string{"vip-answers", "etcd-quorum"},
+		},
+		{
+			name:   "a category with one check skipped",
+			choice: Choice{Categories: []string{"kubernetes"}, Skip: []string{"apiserver-ready"}},
+			want:   []string{"kubelet-runs", "apiserver-certificate", "apiserver-certificate-lasts", "node-ip-not-vip"},
+		},
+		{
+			name:   "a deprecated check name",
+			choice: Choice{Only: []string{"etcd-no-learner-or-alarm"}},
+			want:   []string{"etcd-learners", "etcd-alarms"},
+		},
+		{
+			name:   "a deprecated check name to skip",
+			choice: Choice{Only: []string{"etcd-quorum", "etcd-alarms"}, Skip: []string{"etcd-no-learner-or-alarm"}},
+			want:   []string{"etcd-quorum"},
+		},
+		{name: "an unknown check", choice: Choice{Only: []string{"vip-oner"}}, wantErr: `unknown check "vip-oner"`},
+		{name: "an unknown check to skip", choice: Choice{Skip: []string{"x"}}, wantErr: `unknown check "x"`},
+		{name: "an unknown category", choice: Choice{Categories: []string{"dns"}}, wantErr: `unknown category "dns"`},
+		{
+			name:    "every selected check is skipped",
+			choice:  Choice{Only: []string{"vip-answers"}, Skip: []string{"vip-answers"}},
+			wantErr: fmt.Sprintf("the selection excludes all %d checks", len(All())),
+		},
 	} {
 		list, err := Choose(tt.choice)
-		got := joinIDs(list)
-		if err != nil {
-			got = err.Error()
-		}
-		if got != tt.want {
-			t.Errorf("%s: Choose(%+v) = %s; want %s", tt.name, tt.choice, got, tt.want)
+		assertError(t, tt.name, err, tt.wantErr)
+		got := checkIDs(list)
+		if !slices.Equal(got, tt.want) {
+			t.Errorf("%s: checks = %q; want %q", tt.name, got, tt.want)
 		}
 	}
 	_, err := Choose(Choice{Categories: []string{"x"}})
@@ -52,7 +71,7 @@ func TestChoose(t *testing.T) {
 
 // Each check has a unique ID, a title and an impact.
 func TestCheckMetadata(t *testing.T) {
-	known := strings.Fields(joinIDs(All()))
+	known := checkIDs(All())
 	for i, c := range All() {
 		if !regexp.MustCompile(`^[a-z]+(-[a-z]+)+$`).MatchString(c.ID) || slices.Index(known, c.ID) != i {
 			t.Errorf("ID %q is not in kebab-case, or is a duplicate", c.ID)
@@ -65,7 +84,11 @@ func TestCheckMetadata(t *testing.T) {
 
 func TestWithRenamed(t *testing.T) {
 	for _, tt := range []struct{ learners, alarms, want Status }{
-		{Pass, Pass, Pass}, {Pass, Fail, Fail}, {Warn, Unknown, Warn}, {Unknown, Pass, Unknown}, {Skip, Skip, Skip},
+		{learners: Pass, alarms: Pass, want: Pass},
+		{learners: Pass, alarms: Fail, want: Fail},
+		{learners: Warn, alarms: Unknown, want: Warn},
+		{learners: Unknown, alarms: Pass, want: Unknown},
+		{learners: Skip, alarms: Skip, want: Skip},
 	} {
 		got := WithRenamed([]Result{{ID: rules.EtcdLearners, Status: tt.learners}, {ID: rules.EtcdAlarms, Status: tt.alarms}})
 		if len(got) != 3 || got[2].ID != "etcd-no-learner-or-alarm" || got[2].Status != tt.want {

@@ -27,7 +27,8 @@ func TestAllCommandsReportSameCause(t *testing.T) {
 			"can-i": a.Concerning(Etcd),
 		} {
 			if len(problems) > 0 && (len(doctor) == 0 || formatProblems(problems[:1]) != formatProblems(doctor[:1])) {
-				t.Errorf("%s: %s reports %s: %s\ndoctor reports %s", name, command, formatProblems(problems), problems[0].What, formatProblems(doctor))
+				t.Errorf("%s: %s reports %s: %s\ndoctor reports %s",
+					name, command, formatProblems(problems), problems[0].What, formatProblems(doctor))
 			}
 		}
 	}
@@ -51,7 +52,8 @@ func TestCommandsReportOnlyDoctorProblems(t *testing.T) {
 			"can-i": a.Concerning(Etcd),
 		} {
 			if len(problems) > 0 && !hasProblem(doctor, problems[0]) {
-				t.Fatalf("%s reports %s: %s\ndoctor reports %s", command, formatProblems(problems), problems[0].What, formatProblems(doctor))
+				t.Fatalf("%s reports %s: %s\ndoctor reports %s",
+					command, formatProblems(problems), problems[0].What, formatProblems(doctor))
 			}
 		}
 	})

@@ -1,8 +1,9 @@
 package checks
 
 import (
-	"slices"
 	"testing"
+
+	"github.com/google/go-cmp/cmp"
 
 	"github.com/vipctl/vipctl/internal/testutil/snap"
 	"github.com/vipctl/vipctl/pkg/cluster"
@@ -14,13 +15,17 @@ func TestSightings(t *testing.T) {
 		s.Earlier = snap.Healthy(3, snap.AddAddress(3, "192.0.2.50/32", "eth0"))
 		s.Earlier.TakenAt = snap.TestTime.Add(-vip.ResampleAfter)
 	})
-	for i, want := range []Sighting{
-		{snap.TestTime.Add(-vip.ResampleAfter), vip.SplitBrain, []string{"cp-1", "cp-3"}, "cp-1 and cp-3 own the VIP"},
-		{snap.TestTime, vip.Owned, []string{"cp-1"}, "cp-1 owns the VIP"},
-	} {
-		if got := Assess(s).VIPs[0].Sightings[i]; !got.TakenAt.Equal(want.TakenAt) || got.Verdict != want.Verdict || !slices.Equal(got.Owners, want.Owners) || got.Reason != want.Reason {
-			t.Errorf("Sightings[%d] = %+v; want %+v", i, got, want)
-		}
+	want := []Sighting{
+		{
+			TakenAt: snap.TestTime.Add(-vip.ResampleAfter),
+			Verdict: vip.SplitBrain,
+			Owners:  []string{"cp-1", "cp-3"},
+			Reason:  "cp-1 and cp-3 own the VIP",
+		},
+		{TakenAt: snap.TestTime, Verdict: vip.Owned, Owners: []string{"cp-1"}, Reason: "cp-1 owns the VIP"},
+	}
+	if diff := cmp.Diff(want, Assess(s).VIPs[0].Sightings); diff != "" {
+		t.Errorf("Sightings (-want +got):\n%s", diff)
 	}
 }
 
@@ -29,27 +34,75 @@ func TestVIPNeedsConfirmation(t *testing.T) {
 	staleNeighbor := snap.EditVIP(func(v *cluster.VIP) {
 		v.Neighbour = cluster.Got(cluster.Neighbour{HardwareAddr: snap.MAC(2), State: "reachable"})
 	})
-	vipNotProbed := snap.EditVIP(func(v *cluster.VIP) { v.APIServer = cluster.Fact[cluster.APIServer]{} })
 	secondVIP := func(s *cluster.Snapshot) { s.VIPs = append(s.VIPs, cluster.VIP{Addr: snap.NodeAddr(51)}) }
 	for _, tt := range []struct {
 		name                            string
-		s                               *cluster.Snapshot
+		snapshot                        *cluster.Snapshot
 		needsConfirmation, isConclusive bool
 		agreeing, responding            int
 	}{
-		{"all sources agree", snap.Healthy(3, snap.SetARPReplies(snap.MAC(1))), false, true, 3, 3},
-		{"only the nodes were queried", snap.Healthy(3, vipNotProbed), false, false, 1, 1},
-		{"one node is off", snap.Healthy(3, snap.PoweredOff(3)), false, false, 2, 2},
-		{"two owners", snap.Healthy(3, snap.AddAddress(3, "192.0.2.50/32", "eth0")), true, false, 0, 2},
-		{"a stale local neighbor entry", snap.Healthy(3, staleNeighbor), false, false, 0, 3},
-		{"a foreign host", snap.Healthy(3, snap.SetARPReplies(snap.MAC(1), snap.MAC(9))), true, false, 0, 3},
-		{"one of two VIPs has no owner", snap.Healthy(3, secondVIP), false, false, 2, 2},
+		{
+			name:              "all sources agree",
+			snapshot:          snap.Healthy(3, snap.SetARPReplies(snap.MAC(1))),
+			needsConfirmation: false,
+			isConclusive:      true,
+			agreeing:          3,
+			responding:        3,
+		},
+		{
+			name:              "only the nodes were queried",
+			snapshot:          snap.Healthy(3, vipNotProbed),
+			needsConfirmation: false,
+			isConclusive:      false,
+			agreeing:          1,
+			responding:        1,
+		},
+		{
+			name:              "one node is off",
+			snapshot:          snap.Healthy(3, snap.PoweredOff(3)),
+			needsConfirmation: false,
+			isConclusive:      false,
+			agreeing:          2,
+			responding:        2,
+		},
+		{
+			name:              "two owners",
+			snapshot:          snap.Healthy(3, snap.AddAddress(3, "192.0.2.50/32", "eth0")),
+			needsConfirmation: true,
+			isConclusive:      false,
+			agreeing:          0,
+			responding:        2,
+		},
+		{
+			name:              "a stale local neighbor entry",
+			snapshot:          snap.Healthy(3, staleNeighbor),
+			needsConfirmation: false,
+			isConclusive:      false,
+			agreeing:          0,
+			responding:        3,
+		},
+		{
+			name:              "a foreign host",
+			snapshot:          snap.Healthy(3, snap.SetARPReplies(snap.MAC(1), snap.MAC(9))),
+			needsConfirmation: true,
+			isConclusive:      false,
+			agreeing:          0,
+			responding:        3,
+		},
+		{
+			name:              "one of two VIPs has no owner",
+			snapshot:          snap.Healthy(3, secondVIP),
+			needsConfirmation: false,
+			isConclusive:      false,
+			agreeing:          2,
+			responding:        2,
+		},
 	} {
-		v := Assess(tt.s).VIPs[0]
+		v := Assess(tt.snapshot).VIPs[0]
 		if got := v.LookAgain; got != tt.needsConfirmation {
 			t.Errorf("%s: LookAgain = %t; want %t", tt.name, got, tt.needsConfirmation)
 		}
-		if got := IsConclusive(tt.s); got != tt.isConclusive {
+		if got := IsConclusive(tt.snapshot); got != tt.isConclusive {
 			t.Errorf("%s: IsConclusive() = %t; want %t", tt.name, got, tt.isConclusive)
 		}
 		if agree, responded := v.Agreement(); agree != tt.agreeing || responded != tt.responding {
@@ -64,22 +117,46 @@ func TestVIPNeedsConfirmation(t *testing.T) {
 // A second snapshot can be required even if the VIP is healthy.
 func TestEtcdNeedsConfirmation(t *testing.T) {
 	for _, tt := range []struct {
-		name string
-		s    *cluster.Snapshot
-		want bool
+		name     string
+		snapshot *cluster.Snapshot
+		want     bool
 	}{
-		{"a healthy cluster", snap.Healthy(3), false},
-		{"two leaders during an election", snap.Healthy(3, snap.SetEtcdLeader(3, "a3")), true},
-		{"two members are partitioned", snap.Healthy(3, snap.Partitioned(2, 3)), true},
-		{"a peer connection is retransmitting", snap.Healthy(3, snap.Retransmitting(2, 3, 3)), true},
-		{"a peer connection is pending", snap.Healthy(3, snap.PendingConnections(2, 3, 1)), true},
-		{"a learner", snap.Healthy(4, snap.EditAllMemberLists(snap.LastIsLearner)), true},
-		{"a node does not campaign, for no reason", snap.Healthy(3, snap.SetCampaigningLinks(3)), true},
-		{"a node does not campaign without etcd", snap.Healthy(3, snap.SetCampaigningLinks(3), snap.EtcdStopped(3)), false},
-		{"a node just went down, and its connections are still open", snap.Healthy(3, snap.Down(3, cluster.NoConnection), snap.PeerTrafficAcknowledged(1)), true},
-		{"a disk stalls", snap.Healthy(3, snap.SetEtcdResponseTime(1, 2), snap.SetEtcdResponseTime(2, 0.01), snap.SetEtcdResponseTime(3, 0.01)), false},
+		{name: "a healthy cluster", snapshot: snap.Healthy(3), want: false},
+		{name: "two leaders during an election", snapshot: snap.Healthy(3, snap.SetEtcdLeader(3, "a3")), want: true},
+		{name: "two members are partitioned", snapshot: snap.Healthy(3, snap.Partitioned(2, 3)), want: true},
+		{
+			name:     "a peer connection is retransmitting",
+			snapshot: snap.Healthy(3, snap.Retransmitting(2, 3, 3)),
+			want:     true,
+		},
+		{name: "a peer connection is pending", snapshot: snap.Healthy(3, snap.PendingConnections(2, 3, 1)), want: true},
+		{name: "a learner", snapshot: snap.Healthy(4, snap.EditAllMemberLists(snap.LastIsLearner)), want: true},
+		{
+			name:     "a node does not campaign, for no reason",
+			snapshot: snap.Healthy(3, snap.SetCampaigningLinks(3)),
+			want:     true,
+		},
+		{
+			name:     "a node does not campaign without etcd",
+			snapshot: snap.Healthy(3, snap.SetCampaigningLinks(3), snap.EtcdStopped(3)),
+			want:     false,
+		},
+		{
+			name:     "a node just went down, and its connections are still open",
+			snapshot: snap.Healthy(3, snap.Down(3, cluster.NoConnection), snap.PeerTrafficAcknowledged(1)),
+			want:     true,
+		},
+		{
+			name: "a disk stalls",
+			snapshot: snap.Healthy(3,
+				snap.SetEtcdResponseTime(1, 2),
+				snap.SetEtcdResponseTime(2, 0.01),
+				snap.SetEtcdResponseTime(3, 0.01),
+			),
+			want: false,
+		},
 	} {
-		if got := Assess(tt.s).NeedsConfirmation(); got != tt.want {
+		if got := Assess(tt.snapshot).NeedsConfirmation(); got != tt.want {
 			t.Errorf("%s: NeedsConfirmation() = %t; want %t", tt.name, got, tt.want)
 		}
 	}

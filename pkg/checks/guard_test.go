@@ -3,6 +3,7 @@ package checks
 import (
 	"errors"
 	"net/netip"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -17,45 +18,168 @@ import (
 func TestGuard(t *testing.T) {
 	aim := Aim{VIP: snap.TestVIP, Target: "cp-1", Owner: "cp-1"}
 	for _, tt := range []struct {
-		name string
-		s    *cluster.Snapshot
-		aim  Aim
-		want string // the blocker IDs
+		name         string
+		snapshot     *cluster.Snapshot
+		aim          Aim
+		wantBlockers []string
 	}{
-		{"a healthy cluster", snap.Healthy(3), aim, ""},
-		{"the target is not the owner", snap.Healthy(3), Aim{VIP: snap.TestVIP, Target: "cp-2"}, ""},
-		{"an endpoint that belongs to no node is harmless", snap.Healthy(3, snap.SetTalosconfigEndpoint(cluster.Endpoint{Name: "old", Error: "nobody answers there"})), aim, ""},
-		{"a node is rebooting", snap.Healthy(3, snap.SetStage(2, cluster.Stage{Stage: "rebooting"})), aim, "nodes-up nodes-ready etcd-voters-healthy quorum"},
-		{"a voter is not healthy", snap.Healthy(3, snap.SetEtcdLeader(3, "")), aim, "etcd-one-leader quorum"},
-		{"two leaders", snap.Healthy(3, snap.SetEtcdLeader(3, "a3")), aim, "etcd-one-leader quorum"},
-		{"an alarm", snap.Healthy(3, snap.RaiseAlarm("a2", "NOSPACE")), aim, "etcd-alarms"},
-		{"a database that is nearly full", snap.Healthy(3, snap.SetEtcdQuota(2, "2147483648"), snap.SetDatabaseSize(2, 1900)), aim, ""},
-		{"two voters", snap.Healthy(2), aim, "quorum"},
-		{"no owner", snap.Healthy(3, snap.ReleaseVIP(), snap.VIPUnreachable), aim, "owner vip-answers"},
-		{"two owners", snap.Healthy(3, snap.AddAddress(3, "192.0.2.50/32", "eth0")), aim, "owner"},
-		{"the owner has changed", snap.Healthy(3, snap.MoveVIP(2)), aim, "owner"},
-		{"a node's addresses are unknown", snap.Healthy(3, snap.EditNode(3, func(n *cluster.Node) { n.Addresses = snap.Missing[[]cluster.Address](cluster.Silent) })), aim, "etcd-peer-addresses owner successor"},
-		{"two nodes have the same hostname", snap.Healthy(3, snap.EditNode(2, func(n *cluster.Node) { n.Hostname = cluster.Got("cp-1") })), aim, "hostnames-differ"},
-		{"a stale key in the election", snap.Healthy(3, snap.AddElectionView(1, "cp-1", "cp-9", "cp-2")), aim, "election successor"},
-		{"an endpoint is the VIP", snap.Healthy(3, snap.SetTalosconfigEndpoint(cluster.Endpoint{Name: "vip", Addresses: []netip.Addr{snap.TestVIP}})), aim, "endpoint-not-vip"},
-		{"a node has a generated hostname", snap.Healthy(3, snap.SetHostname(3, "talos-u4e-prh")), aim, ""},
-		{"the target is not a node", snap.Healthy(3), Aim{VIP: snap.TestVIP, Target: "cp-9"}, "target"},
-		{"the VIP is not in the snapshot", snap.Healthy(3), Aim{VIP: snap.NodeAddr(77), Target: "cp-1"}, "owner"},
-		{"boot time not known", snap.Healthy(3, snap.EditNode(1, func(n *cluster.Node) { n.BootTime = snap.Missing[time.Time](cluster.Silent) })), aim, "uptime"},
-		{"one of three is off", snap.Healthy(3, snap.PoweredOff(3)), aim, "nodes-answer quorum owner"},
-		{"two members can reach only the owner", snap.Healthy(3, snap.Partitioned(2, 3)), aim, "etcd-peers-connected quorum"},
-		{"two members have wrong peer addresses", snap.Healthy(3, snap.WrongPeerAddress("198.51.100.", 2, 3)), aim, "etcd-peer-addresses etcd-peers-connected quorum"},
-		{"a node is reachable only through another node", snap.Healthy(3, snap.QueriedThroughFirstNode(2)), aim, "reachable"},
-		{"the next owner may be in another subnet", snap.Healthy(3, snap.InOtherSubnet(3)), aim, "successor"},
-		{"the VIP is unreachable from here in an otherwise healthy cluster", snap.Healthy(3, snap.SetVIPResponse(cluster.APIServer{Reason: cluster.NoConnection, Error: "no connection within 5s"})), aim, "vip-answers"},
-		{"no other kube-apiserver is ready", snap.Healthy(3, snap.SetNodeResponse(2, snap.APIServerResponse(2, 500)), snap.SetNodeResponse(3, snap.APIServerResponse(3, 500))), aim, "apiserver-ready successor"},
+		{name: "a healthy cluster", snapshot: snap.Healthy(3), aim: aim},
+		{name: "the target is not the owner", snapshot: snap.Healthy(3), aim: Aim{VIP: snap.TestVIP, Target: "cp-2"}},
+		{
+			name: "an endpoint that belongs to no node is harmless",
+			snapshot: snap.Healthy(3,
+				snap.SetTalosconfigEndpoint(cluster.Endpoint{Name: "old", Error: "nobody answers there"}),
+			),
+			aim: aim,
+		},
+		{
+			name:         "a node is rebooting",
+			snapshot:     snap.Healthy(3, snap.SetStage(2, cluster.Stage{Stage: "rebooting"})),
+			aim:          aim,
+			wantBlockers: []string{"nodes-up", "nodes-ready", "etcd-voters-healthy", "quorum"},
+		},
+		{
+			name:         "a voter is not healthy",
+			snapshot:     snap.Healthy(3, snap.SetEtcdLeader(3, "")),
+			aim:          aim,
+			wantBlockers: []string{"etcd-one-leader", "quorum"},
+		},
+		{
+			name:         "two leaders",
+			snapshot:     snap.Healthy(3, snap.SetEtcdLeader(3, "a3")),
+			aim:          aim,
+			wantBlockers: []string{"etcd-one-leader", "quorum"},
+		},
+		{
+			name:         "an alarm",
+			snapshot:     snap.Healthy(3, snap.RaiseAlarm("a2", "NOSPACE")),
+			aim:          aim,
+			wantBlockers: []string{"etcd-alarms"},
+		},
+		{
+			name:     "a database that is nearly full",
+			snapshot: snap.Healthy(3, snap.SetEtcdQuota(2, "2147483648"), snap.SetDatabaseSize(2, 1900)),
+			aim:      aim,
+		},
+		{name: "two voters", snapshot: snap.Healthy(2), aim: aim, wantBlockers: []string{"quorum"}},
+		{
+			name:         "no owner",
+			snapshot:     snap.Healthy(3, snap.ReleaseVIP(), snap.VIPUnreachable),
+			aim:          aim,
+			wantBlockers: []string{"owner", "vip-answers"},
+		},
+		{
+			name:         "two owners",
+			snapshot:     snap.Healthy(3, snap.AddAddress(3, "192.0.2.50/32", "eth0")),
+			aim:          aim,
+			wantBlockers: []string{"owner"},
+		},
+		{
+			name:         "the owner has changed",
+			snapshot:     snap.Healthy(3, snap.MoveVIP(2)),
+			aim:          aim,
+			wantBlockers: []string{"owner"},
+		},
+		{
+			name:         "a node's addresses are unknown",
+			snapshot:     snap.Healthy(3, addressesMissing(3, cluster.Silent)),
+			aim:          aim,
+			wantBlockers: []string{"etcd-peer-addresses", "owner", "successor"},
+		},
+		{
+			name:         "two nodes have the same hostname",
+			snapshot:     snap.Healthy(3, snap.EditNode(2, func(n *cluster.Node) { n.Hostname = cluster.Got("cp-1") })),
+			aim:          aim,
+			wantBlockers: []string{"hostnames-differ"},
+		},
+		{
+			name:         "a stale key in the election",
+			snapshot:     snap.Healthy(3, snap.AddElectionView(1, "cp-1", "cp-9", "cp-2")),
+			aim:          aim,
+			wantBlockers: []string{"election", "successor"},
+		},
+		{
+			name: "an endpoint is the VIP",
+			snapshot: snap.Healthy(3,
+				snap.SetTalosconfigEndpoint(cluster.Endpoint{Name: "vip", Addresses: []netip.Addr{snap.TestVIP}}),
+			),
+			aim:          aim,
+			wantBlockers: []string{"endpoint-not-vip"},
+		},
+		{
+			name:     "a node has a generated hostname",
+			snapshot: snap.Healthy(3, snap.SetHostname(3, "talos-u4e-prh")),
+			aim:      aim,
+		},
+		{
+			name:         "the target is not a node",
+			snapshot:     snap.Healthy(3),
+			aim:          Aim{VIP: snap.TestVIP, Target: "cp-9"},
+			wantBlockers: []string{"target"},
+		},
+		{
+			name:         "the VIP is not in the snapshot",
+			snapshot:     snap.Healthy(3),
+			aim:          Aim{VIP: snap.NodeAddr(77), Target: "cp-1"},
+			wantBlockers: []string{"owner"},
+		},
+		{
+			name:         "boot time not known",
+			snapshot:     snap.Healthy(3, bootTimeMissing(1, cluster.Silent)),
+			aim:          aim,
+			wantBlockers: []string{"uptime"},
+		},
+		{
+			name:         "one of three is off",
+			snapshot:     snap.Healthy(3, snap.PoweredOff(3)),
+			aim:          aim,
+			wantBlockers: []string{"nodes-answer", "quorum", "owner"},
+		},
+		{
+			name:         "two members can reach only the owner",
+			snapshot:     snap.Healthy(3, snap.Partitioned(2, 3)),
+			aim:          aim,
+			wantBlockers: []string{"etcd-peers-connected", "quorum"},
+		},
+		{
+			name:         "two members have wrong peer addresses",
+			snapshot:     snap.Healthy(3, snap.WrongPeerAddress("198.51.100.", 2, 3)),
+			aim:          aim,
+			wantBlockers: []string{"etcd-peer-addresses", "etcd-peers-connected", "quorum"},
+		},
+		{
+			name:         "a node is reachable only through another node",
+			snapshot:     snap.Healthy(3, snap.QueriedThroughFirstNode(2)),
+			aim:          aim,
+			wantBlockers: []string{"reachable"},
+		},
+		{
+			name:         "the next owner may be in another subnet",
+			snapshot:     snap.Healthy(3, snap.InOtherSubnet(3)),
+			aim:          aim,
+			wantBlockers: []string{"successor"},
+		},
+		{
+			name: "the VIP is unreachable from here in an otherwise healthy cluster",
+			snapshot: snap.Healthy(3,
+				snap.SetVIPResponse(cluster.APIServer{Reason: cluster.NoConnection, Error: "no connection within 5s"}),
+			),
+			aim:          aim,
+			wantBlockers: []string{"vip-answers"},
+		},
+		{
+			name:         "no other kube-apiserver is ready",
+			snapshot:     snap.Healthy(3, apiServerReturns(2, 500), apiServerReturns(3, 500)),
+			aim:          aim,
+			wantBlockers: []string{"apiserver-ready", "successor"},
+		},
 	} {
-		var ids []string
-		if refused, ok := errors.AsType[*GuardError](Assess(tt.s).Guard(tt.aim)); ok {
-			ids = blockerIDs(refused.blockers())
+		var got []string
+		if refused, ok := errors.AsType[*GuardError](Assess(tt.snapshot).Guard(tt.aim)); ok {
+			got = blockerIDs(refused.blockers())
 		}
-		if got := strings.Join(ids, " "); got != tt.want {
-			t.Errorf("%s: blockers = %q; want %q", tt.name, got, tt.want)
+		if !slices.Equal(got, tt.wantBlockers) {
+			t.Errorf("%s: blockers = %q; want %q", tt.name, got, tt.wantBlockers)
 		}
 	}
 }
@@ -64,34 +188,83 @@ func TestGuard(t *testing.T) {
 func TestRecovered(t *testing.T) {
 	booted := func(after time.Duration) snap.Change {
 		return snap.EditNode(1, func(n *cluster.Node) {
-			n.BootTime, n.Kernel = cluster.Got(snap.TestTime.Add(after)), cluster.Got(cluster.Kernel{BootedAt: snap.TestTime.Add(after)})
+			n.BootTime = cluster.Got(snap.TestTime.Add(after))
+			n.Kernel = cluster.Got(cluster.Kernel{BootedAt: snap.TestTime.Add(after)})
 		})
 	}
 	bootID := func(id string) snap.Change {
 		return snap.EditNode(1, func(n *cluster.Node) { n.BootID = cluster.Got(id) })
 	}
-	bootTimeUnknown := snap.EditNode(1, func(n *cluster.Node) { n.BootTime = snap.Missing[time.Time](cluster.Silent) })
+	bootTimeUnknown := bootTimeMissing(1, cluster.Silent)
 	for _, tt := range []struct {
 		name    string
 		now     *cluster.Snapshot
 		reboots bool
-		want    string
+		wantErr string
 	}{
-		{"rebooted, with another owner", snap.Healthy(3, booted(time.Minute), snap.MoveVIP(2)), true, ""},
-		{"unchanged", snap.Healthy(3), false, ""},
-		{"unchanged, although a reboot was expected", snap.Healthy(3), true, "cp-1 has not rebooted since 2026-03-01T12:00:00Z"},
-		{"the boot time derived from the uptime drifts", snap.Healthy(3, snap.EditNode(1, func(n *cluster.Node) { n.BootTime = cluster.Got(snap.TestTime.Add(time.Minute - time.Hour)) })), true, "cp-1 has not rebooted since 2026-03-01T12:00:00Z"},
-		{"the clock was set, and the boot ID is unchanged", snap.Healthy(3, booted(time.Minute), bootID("one")), true, "cp-1 has not rebooted since 2026-03-01T12:00:00Z"},
-		{"the boot ID changed, and the boot time did not", snap.Healthy(3, bootID("two")), true, ""},
-		{"boot time not known", snap.Healthy(3, bootTimeUnknown), true, "cannot read the boot time of cp-1: because of silent"},
-		{"the target is missing from the node list", snap.Healthy(3, booted(time.Minute), func(s *cluster.Snapshot) { s.Nodes[0].Name = "cp-9" }), true, "cp-1 is no longer in the node list"},
-		{"a kube-apiserver is not ready", snap.Healthy(3, snap.SetNodeResponse(3, snap.APIServerResponse(3, 500))), false, "the kube-apiserver on cp-3 is not ready. /readyz returned HTTP 500"},
-		{"a member rejoined with a new ID", snap.Healthy(3, snap.EditEtcdStatus(3, func(e *cluster.EtcdStatus) { e.MemberID = "b3" }), snap.EditAllMemberLists(func(l []cluster.Member) []cluster.Member {
-			l[2].ID = "b3"
-			return l
-		})), false, "etcd membership changed from cp-1 (a1), cp-2 (a2), cp-3 (a3) to cp-1 (a1), cp-2 (a2), cp-3 (b3)"},
+		{
+			name:    "rebooted, with another owner",
+			now:     snap.Healthy(3, booted(time.Minute), snap.MoveVIP(2)),
+			reboots: true,
+		},
+		{name: "unchanged", now: snap.Healthy(3), reboots: false},
+		{
+			name:    "unchanged, although a reboot was expected",
+			now:     snap.Healthy(3),
+			reboots: true,
+			wantErr: "cp-1 has not rebooted since 2026-03-01T12:00:00Z",
+		},
+		{
+			name: "the boot time derived from the uptime drifts",
+			now: snap.Healthy(3,
+				snap.EditNode(1, func(n *cluster.Node) {
+					n.BootTime = cluster.Got(snap.TestTime.Add(time.Minute - time.Hour))
+				}),
+			),
+			reboots: true,
+			wantErr: "cp-1 has not rebooted since 2026-03-01T12:00:00Z",
+		},
+		{
+			name:    "the clock was set, and the boot ID is unchanged",
+			now:     snap.Healthy(3, booted(time.Minute), bootID("one")),
+			reboots: true,
+			wantErr: "cp-1 has not rebooted since 2026-03-01T12:00:00Z",
+		},
+		{name: "the boot ID changed, and the boot time did not", now: snap.Healthy(3, bootID("two")), reboots: true},
+		{
+			name:    "boot time not known",
+			now:     snap.Healthy(3, bootTimeUnknown),
+			reboots: true,
+			wantErr: "cannot read the boot time of cp-1: because of silent",
+		},
+		{
+			name:    "the target is missing from the node list",
+			now:     snap.Healthy(3, booted(time.Minute), func(s *cluster.Snapshot) { s.Nodes[0].Name = "cp-9" }),
+			reboots: true,
+			wantErr: "cp-1 is no longer in the node list",
+		},
+		{
+			name:    "a kube-apiserver is not ready",
+			now:     snap.Healthy(3, apiServerReturns(3, 500)),
+			reboots: false,
+			wantErr: "the kube-apiserver on cp-3 is not ready. /readyz returned HTTP 500",
+		},
+		{
+			name: "a member rejoined with a new ID",
+			now: snap.Healthy(3,
+				snap.EditEtcdStatus(3, func(e *cluster.EtcdStatus) { e.MemberID = "b3" }),
+				snap.EditAllMemberLists(func(l []cluster.Member) []cluster.Member {
+					l[2].ID = "b3"
+					return l
+				}),
+			),
+			reboots: false,
+			wantErr: "etcd membership changed from cp-1 (a1), cp-2 (a2), cp-3 (a3) to cp-1 (a1), cp-2 (a2), cp-3 (b3)",
+		},
 	} {
-		assertError(t, tt.name, Assess(tt.now).Recovered(snap.Healthy(3, bootID("one")), Aim{VIP: snap.TestVIP, Target: "cp-1", Owner: "cp-1"}, tt.reboots), tt.want)
+		before := snap.Healthy(3, bootID("one"))
+		aim := Aim{VIP: snap.TestVIP, Target: "cp-1", Owner: "cp-1"}
+		assertError(t, tt.name, Assess(tt.now).Recovered(before, aim, tt.reboots), tt.wantErr)
 	}
 }
 
@@ -116,7 +289,8 @@ func assertError(t *testing.T, name string, err error, want string) {
 }
 
 func TestGuardHintComesFromFirstBlocker(t *testing.T) {
-	err := Assess(snap.Healthy(3, snap.RaiseAlarm("a1", "NOSPACE"), snap.ReleaseVIP(), snap.VIPUnreachable)).Guard(Aim{VIP: snap.TestVIP, Target: "cp-9"})
+	s := snap.Healthy(3, snap.RaiseAlarm("a1", "NOSPACE"), snap.ReleaseVIP(), snap.VIPUnreachable)
+	err := Assess(s).Guard(Aim{VIP: snap.TestVIP, Target: "cp-9"})
 	guard, ok := errors.AsType[*GuardError](err)
 	if !ok || len(guard.Objections) != 4 || !strings.HasSuffix(guard.Hint(), "talosctl -n 192.0.2.1 etcd defrag") {
 		t.Errorf("Guard = %#v; want four blockers, and the fix for the first as the hint", err)
@@ -125,17 +299,22 @@ func TestGuardHintComesFromFirstBlocker(t *testing.T) {
 
 // Most blockers of a drill can be overridden, but the quorum blocker cannot.
 func TestAccept(t *testing.T) {
-	guard, _ := errors.AsType[*GuardError](Assess(snap.Healthy(3, snap.PoweredOff(3), snap.RaiseAlarm("a1", "NOSPACE"))).Guard(Aim{VIP: snap.TestVIP, Target: "cp-1"}))
+	s := snap.Healthy(3, snap.PoweredOff(3), snap.RaiseAlarm("a1", "NOSPACE"))
+	guard, _ := errors.AsType[*GuardError](Assess(s).Guard(Aim{VIP: snap.TestVIP, Target: "cp-1"}))
 	accepted, remaining := guard.Accept([]string{rules.NodesAnswer, rules.EtcdAlarms, BlockerQuorum, BlockerOwner})
 	var names []string
 	for _, o := range accepted {
 		names = text.AppendUnique(names, o.Guard)
 	}
-	if got := strings.Join(names, " "); got != "nodes-answer etcd-alarms" || remaining == nil || !strings.Contains(remaining.Error(), "cp-3") {
-		t.Errorf("accepted %s, remaining %v; want only the two overridable blockers accepted", got, remaining)
+	if want := []string{"nodes-answer", "etcd-alarms"}; !slices.Equal(names, want) {
+		t.Errorf("accepted %q; want only the overridable blockers %q", names, want)
 	}
-	if rest := remaining.(*GuardError); strings.Join(blockerIDs(rest.blockers()), " ") != "quorum owner" { //nolint:errorlint,forcetypeassert // Accept returns a *GuardError
-		t.Errorf("remaining blockers = %+v; want owner and quorum", rest.Objections)
+	rest, ok := errors.AsType[*GuardError](remaining)
+	if !ok || !strings.Contains(remaining.Error(), "cp-3") {
+		t.Fatalf("remaining = %v; want a *GuardError that names cp-3", remaining)
+	}
+	if got, want := blockerIDs(rest.blockers()), []string{"quorum", "owner"}; !slices.Equal(got, want) {
+		t.Errorf("remaining blockers = %q; want %q", got, want)
 	}
 }
 

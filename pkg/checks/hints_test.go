@@ -13,13 +13,18 @@ import (
 
 // talosctlCommands lists the talosctl v1.13.9 commands that hints use.
 var talosctlCommands = []string{
-	"apply-config", "bootstrap", "config endpoint", "config info", "config new", "containers", "cp", "dmesg", "edit machineconfig", "etcd alarm", "etcd defrag", "etcd forfeit-leadership",
-	"etcd members", "etcd remove-member", "etcd snapshot", "gen config", "gen secrets", "get", "kubeconfig", "logs", "memory", "mounts", "netstat", "processes", "read", "reboot", "reset", "service", "time", "upgrade", "usage", "version",
+	"apply-config", "bootstrap", "config endpoint", "config info", "config new", "containers", "cp", "dmesg",
+	"edit machineconfig", "etcd alarm", "etcd defrag", "etcd forfeit-leadership", "etcd members", "etcd remove-member",
+	"etcd snapshot", "gen config", "gen secrets", "get", "kubeconfig", "logs", "memory", "mounts", "netstat",
+	"processes", "read", "reboot", "reset", "service", "time", "upgrade", "usage", "version",
 }
 
 // singleNodeCommands lists the commands that talosctl accepts for only one node, or that must not run on
 // several nodes at once.
-var singleNodeCommands = []string{"bootstrap", "cp", "edit machineconfig", "etcd defrag", "etcd remove-member", "etcd snapshot", "read", "reset", "upgrade"}
+var singleNodeCommands = []string{
+	"bootstrap", "cp", "edit machineconfig", "etcd defrag", "etcd remove-member", "etcd snapshot", "read", "reset",
+	"upgrade",
+}
 
 // Operators paste commands unchanged, so each command must exist and name its target node.
 func TestHintsAreValidCommands(t *testing.T) {
@@ -33,7 +38,8 @@ func TestHintsAreValidCommands(t *testing.T) {
 			case strings.HasPrefix(command, "config "), strings.HasPrefix(command, "gen "): // these commands use only local files
 			case slices.ContainsFunc(nodes, func(s string) bool { _, err := netip.ParseAddr(s); return err != nil }),
 				len(nodes) > 1 && slices.Contains(singleNodeCommands, command):
-				t.Errorf("%s: talosctl %s targets %q; want IP addresses, and only one for a single-node command; hint: %q", label, command, target, hint)
+				t.Errorf("%s: talosctl %s targets %q; want IP addresses, and only one for a single-node command; hint: %q",
+					label, command, target, hint)
 			}
 		}
 	}
@@ -54,7 +60,7 @@ func TestHintsAreValidCommands(t *testing.T) {
 	for _, rows := range []map[string][]row{talosRows, vipRows, kubernetesRows, etcdRows} {
 		for id, list := range rows {
 			for _, r := range list {
-				checkAllHints(id+" of "+r.name, r.s)
+				checkAllHints(id+" of "+r.name, r.snapshot)
 			}
 		}
 	}

@@ -44,14 +44,60 @@ func TestOverrideLeavesOtherBlockers(t *testing.T) {
 		accept    string
 		want      []string
 	}{
-		{"an alarm does not hide a missing successor", snap.Healthy(3, onlyOwnerHasVIP, noSpace), Drill, rules.EtcdAlarms, []string{BlockerSuccessor}},
-		{"a missing successor does not hide a failing boot", snap.Healthy(3, onlyOwnerHasVIP, badArgument), Drill, BlockerSuccessor, []string{BlockerReturn}},
-		{"a missing successor does not hide a failing handover", snap.Healthy(5, snap.InOtherSubnet(2), snap.SetEtcdLeader(1, "")), Manual, BlockerSuccessor, []string{BlockerOwner}},
-		{"quorum does not hide a failing boot", snap.Healthy(2, badArgument), Roll, BlockerQuorum, []string{BlockerReturn}},
-		{"a roll of one node needs only quorum", snap.Healthy(1), Roll, BlockerQuorum, nil},
-		{"a roll of two nodes needs only quorum", snap.Healthy(2), Roll, BlockerQuorum, nil},
-		{"a drill cannot override quorum", snap.Healthy(2), Drill, BlockerQuorum, []string{BlockerQuorum}},
-		{"a roll of three nodes cannot override quorum", snap.Healthy(3, snap.Partitioned(2, 3)), Roll, BlockerQuorum, []string{rules.EtcdPeers, BlockerQuorum}},
+		{
+			name:      "an alarm does not hide a missing successor",
+			snapshot:  snap.Healthy(3, onlyOwnerHasVIP, noSpace),
+			procedure: Drill,
+			accept:    rules.EtcdAlarms,
+			want:      []string{BlockerSuccessor},
+		},
+		{
+			name:      "a missing successor does not hide a failing boot",
+			snapshot:  snap.Healthy(3, onlyOwnerHasVIP, badArgument),
+			procedure: Drill,
+			accept:    BlockerSuccessor,
+			want:      []string{BlockerReturn},
+		},
+		{
+			name:      "a missing successor does not hide a failing handover",
+			snapshot:  snap.Healthy(5, snap.InOtherSubnet(2), snap.SetEtcdLeader(1, "")),
+			procedure: Manual,
+			accept:    BlockerSuccessor,
+			want:      []string{BlockerOwner},
+		},
+		{
+			name:      "quorum does not hide a failing boot",
+			snapshot:  snap.Healthy(2, badArgument),
+			procedure: Roll,
+			accept:    BlockerQuorum,
+			want:      []string{BlockerReturn},
+		},
+		{
+			name:      "a roll of one node needs only quorum",
+			snapshot:  snap.Healthy(1),
+			procedure: Roll,
+			accept:    BlockerQuorum,
+		},
+		{
+			name:      "a roll of two nodes needs only quorum",
+			snapshot:  snap.Healthy(2),
+			procedure: Roll,
+			accept:    BlockerQuorum,
+		},
+		{
+			name:      "a drill cannot override quorum",
+			snapshot:  snap.Healthy(2),
+			procedure: Drill,
+			accept:    BlockerQuorum,
+			want:      []string{BlockerQuorum},
+		},
+		{
+			name:      "a roll of three nodes cannot override quorum",
+			snapshot:  snap.Healthy(3, snap.Partitioned(2, 3)),
+			procedure: Roll,
+			accept:    BlockerQuorum,
+			want:      []string{rules.EtcdPeers, BlockerQuorum},
+		},
 	} {
 		_, remaining := Override(Assess(tt.snapshot).Blockers(rebootOfOwner(tt.procedure)), []string{tt.accept})
 		if got := blockerIDs(remaining); !slices.Equal(got, tt.want) {

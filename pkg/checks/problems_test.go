@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/google/go-cmp/cmp"
+
 	"github.com/vipctl/vipctl/internal/testutil/golden"
 	"github.com/vipctl/vipctl/internal/testutil/snap"
 	"github.com/vipctl/vipctl/pkg/cluster"
@@ -23,32 +25,83 @@ func formatProblems(problems []Problem) string {
 // TestSummary checks the status of each row. A row that an unreachable node degrades must not pass.
 func TestSummary(t *testing.T) {
 	var texts strings.Builder
+	type statuses struct{ Nodes, VIP, Kubernetes, Etcd, FastFailover Status }
 	for _, tt := range []struct {
-		s    *cluster.Snapshot
-		want string
+		name     string
+		snapshot *cluster.Snapshot
+		want     statuses
 	}{
-		{snap.Healthy(3), "pass pass pass pass"},
-		{snap.Healthy(5), "pass pass pass pass"},
-		{snap.Healthy(3, snap.PoweredOff(3)), "fail pass warn warn"},
-		{snap.Healthy(3, snap.PoweredOff(1), snap.VIPUnreachable), "fail fail warn warn"},
-		{snap.Healthy(3, snap.PoweredOff(1)), "fail unknown warn warn"},
-		{snap.Healthy(3, snap.RaiseAlarm("a1", "NOSPACE")), "pass pass pass fail"},
-		{snap.Healthy(1, snap.VIPUnreachable), "pass fail pass pass"},
-		{snap.Healthy(1, snap.NoVIPs, snap.PoweredOff(1)), "fail unknown unknown unknown"},
-		{snap.Healthy(3, snap.SetAgentsRunning(true, true, true)), "pass pass pass pass pass"},
-		{snap.Healthy(3, snap.SetAgentsRunning(true, true, false)), "pass warn pass pass warn"},
-		{snap.Healthy(3, snap.SetAgentsRunning(false, false, false)), "pass pass pass pass skip"},
-		{snap.Healthy(3, snap.SetAgentsRunning(false, false), snap.PoweredOff(3)), "fail pass warn warn skip"},
+		{
+			name:     "three healthy nodes",
+			snapshot: snap.Healthy(3),
+			want:     statuses{Nodes: Pass, VIP: Pass, Kubernetes: Pass, Etcd: Pass},
+		},
+		{
+			name:     "five healthy nodes",
+			snapshot: snap.Healthy(5),
+			want:     statuses{Nodes: Pass, VIP: Pass, Kubernetes: Pass, Etcd: Pass},
+		},
+		{
+			name:     "a node is powered off",
+			snapshot: snap.Healthy(3, snap.PoweredOff(3)),
+			want:     statuses{Nodes: Fail, VIP: Pass, Kubernetes: Warn, Etcd: Warn},
+		},
+		{
+			name:     "the owner is powered off, and the VIP is unreachable",
+			snapshot: snap.Healthy(3, snap.PoweredOff(1), snap.VIPUnreachable),
+			want:     statuses{Nodes: Fail, VIP: Fail, Kubernetes: Warn, Etcd: Warn},
+		},
+		{
+			name:     "the owner is powered off, but the VIP responds",
+			snapshot: snap.Healthy(3, snap.PoweredOff(1)),
+			want:     statuses{Nodes: Fail, VIP: Unknown, Kubernetes: Warn, Etcd: Warn},
+		},
+		{
+			name:     "an etcd alarm",
+			snapshot: snap.Healthy(3, snap.RaiseAlarm("a1", "NOSPACE")),
+			want:     statuses{Nodes: Pass, VIP: Pass, Kubernetes: Pass, Etcd: Fail},
+		},
+		{
+			name:     "the VIP of a single node is unreachable",
+			snapshot: snap.Healthy(1, snap.VIPUnreachable),
+			want:     statuses{Nodes: Pass, VIP: Fail, Kubernetes: Pass, Etcd: Pass},
+		},
+		{
+			name:     "the only node is powered off, and no VIP is known",
+			snapshot: snap.Healthy(1, snap.NoVIPs, snap.PoweredOff(1)),
+			want:     statuses{Nodes: Fail, VIP: Unknown, Kubernetes: Unknown, Etcd: Unknown},
+		},
+		{
+			name:     "every node has an agent",
+			snapshot: snap.Healthy(3, snap.SetAgentsRunning(true, true, true)),
+			want:     statuses{Nodes: Pass, VIP: Pass, Kubernetes: Pass, Etcd: Pass, FastFailover: Pass},
+		},
+		{
+			name:     "a node has no agent",
+			snapshot: snap.Healthy(3, snap.SetAgentsRunning(true, true, false)),
+			want:     statuses{Nodes: Pass, VIP: Warn, Kubernetes: Pass, Etcd: Pass, FastFailover: Warn},
+		},
+		{
+			name:     "no node has an agent",
+			snapshot: snap.Healthy(3, snap.SetAgentsRunning(false, false, false)),
+			want:     statuses{Nodes: Pass, VIP: Pass, Kubernetes: Pass, Etcd: Pass, FastFailover: Skip},
+		},
+		{
+			name:     "no node has an agent, and a node is powered off",
+			snapshot: snap.Healthy(3, snap.SetAgentsRunning(false, false), snap.PoweredOff(3)),
+			want:     statuses{Nodes: Fail, VIP: Pass, Kubernetes: Warn, Etcd: Warn, FastFailover: Skip},
+		},
 	} {
-		a := Assess(tt.s)
-		var words []string
-		for _, l := range a.Summary(a.Run(All())) {
-			words = append(words, string(l.Status))
+		a := Assess(tt.snapshot)
+		var got statuses
+		inOrder := []*Status{&got.Nodes, &got.VIP, &got.Kubernetes, &got.Etcd, &got.FastFailover}
+		for i, l := range a.Summary(a.Run(All())) {
+			*inOrder[i] = l.Status
 			fmt.Fprintln(&texts, l.Status, l.Text)
 		}
 		texts.WriteString("\n")
-		if got := strings.Join(words, " "); got != tt.want {
-			t.Errorf("Summary() = %s; want %s", got, tt.want)
+		if diff := cmp.Diff(tt.want, got); diff != "" {
+			t.Errorf("%s: Summary() (-want +got):\n%s", tt.name, diff)
 		}
 	}
 	golden.Compare(t, "testdata/summary.txt", texts.String())
@@ -60,15 +113,15 @@ func TestFaultTolerance(t *testing.T) {
 		return snap.EditNode(i, func(n *cluster.Node) { n.VIPs = cluster.Got([]netip.Addr{}) })
 	}
 	for name, tt := range map[string]struct {
-		s    *cluster.Snapshot
-		want int
+		snapshot *cluster.Snapshot
+		want     int
 	}{
-		"one node":                     {snap.Healthy(1), 0},
-		"four nodes":                   {snap.Healthy(4), 1},
-		"five nodes":                   {snap.Healthy(5), 2},
-		"five nodes, two with the VIP": {snap.Healthy(5, withoutVIP(3), withoutVIP(4), withoutVIP(5)), 1},
+		"one node":                     {snapshot: snap.Healthy(1), want: 0},
+		"four nodes":                   {snapshot: snap.Healthy(4), want: 1},
+		"five nodes":                   {snapshot: snap.Healthy(5), want: 2},
+		"five nodes, two with the VIP": {snapshot: snap.Healthy(5, withoutVIP(3), withoutVIP(4), withoutVIP(5)), want: 1},
 	} {
-		if got := faultTolerance(Assess(tt.s)); got != tt.want {
+		if got := faultTolerance(Assess(tt.snapshot)); got != tt.want {
 			t.Errorf("%s: fault tolerance = %d; want %d", name, got, tt.want)
 		}
 	}
@@ -80,7 +133,13 @@ func TestSuppress(t *testing.T) {
 	results := a.Run(All())
 	Suppress(results, "etcd-voters-odd", "no third machine")
 	problems := a.Problems(results)
-	if verdict := Verdict(results, problems); formatProblems(problems) != "note etcd-voters-odd []" || verdict != Pass {
-		t.Errorf("problems are %s, verdict %s; want a note, and a pass", formatProblems(problems), verdict)
+	if verdict := Verdict(results, problems); verdict != Pass {
+		t.Errorf("verdict = %s; want a pass", verdict)
+	}
+	if len(problems) != 1 {
+		t.Fatalf("problems = %+v; want one", problems)
+	}
+	if p := problems[0]; p.ID != "etcd-voters-odd" || p.Severity != string(Note) || len(p.Nodes) > 0 {
+		t.Errorf("problem = %+v; want a cluster-wide note from etcd-voters-odd", p)
 	}
 }

@@ -16,21 +16,47 @@ import (
 func TestRebootOfUnhealthyOwner(t *testing.T) {
 	for _, tt := range []struct {
 		snapshot, node string
-		answer         string
-		blocker        string // the ID of a blocker
-		seconds        float64
+		want           string
+		wantBlocker    string  // the ID of one of the blockers
+		wantSeconds    float64 // the predicted downtime
 	}{
-		{"../owners/partitioned-from-etcd", "cp-1", No, BlockerOwner, 0},        // down for 28s
-		{"../owners/partitioned-and-etcd-timeout", "cp-2", No, BlockerOwner, 0}, // down for 49s
-		{"../owners/recently-partitioned", "cp-2", CannotSay, BlockerOwner, 0},
-		{"leftover-vip-other", "cp-2", CannotSay, BlockerOwner, 0}, // down for 12s
-		{"leftover-vip-other", "cp-1", Yes, "", 53},                // the doctor's advice
-		{"static-vip-other", "cp-3", CannotSay, BlockerOwner, 0},
-		{"split-brain-other", "cp-1", CannotSay, BlockerOwner, 0},
-		{"split-brain-other", "cp-2", CannotSay, BlockerOwner, 0},
-		{"split-brain-other", "cp-3", Yes, "", 0},
-		{"time-servers-lost", "cp-1", CannotSay, rules.TimeServers, 1}, // the node did not recover
-		{"talos-healthy", "cp-1", Yes, "", 1},
+		{
+			snapshot:    "../owners/partitioned-from-etcd",
+			node:        "cp-1",
+			wantBlocker: BlockerOwner,
+			want:        No, // down for 28s
+		},
+		{
+			snapshot:    "../owners/partitioned-and-etcd-timeout",
+			node:        "cp-2",
+			wantBlocker: BlockerOwner,
+			want:        No, // down for 49s
+		},
+		{snapshot: "../owners/recently-partitioned", node: "cp-2", wantBlocker: BlockerOwner, want: CannotSay},
+		{
+			snapshot:    "leftover-vip-other",
+			node:        "cp-2",
+			wantBlocker: BlockerOwner,
+			want:        CannotSay, // down for 12s
+		},
+		{
+			snapshot:    "leftover-vip-other",
+			node:        "cp-1",
+			wantSeconds: 53,
+			want:        Yes, // the doctor's advice
+		},
+		{snapshot: "static-vip-other", node: "cp-3", wantBlocker: BlockerOwner, want: CannotSay},
+		{snapshot: "split-brain-other", node: "cp-1", wantBlocker: BlockerOwner, want: CannotSay},
+		{snapshot: "split-brain-other", node: "cp-2", wantBlocker: BlockerOwner, want: CannotSay},
+		{snapshot: "split-brain-other", node: "cp-3", want: Yes},
+		{
+			snapshot:    "time-servers-lost",
+			node:        "cp-1",
+			wantSeconds: 1,
+			wantBlocker: rules.TimeServers,
+			want:        CannotSay, // the node did not recover
+		},
+		{snapshot: "talos-healthy", node: "cp-1", wantSeconds: 1, want: Yes},
 	} {
 		a := Assess(snapshot(t, tt.snapshot))
 		p, err := a.CanI(Reboot, tt.node)
@@ -43,9 +69,15 @@ func TestRebootOfUnhealthyOwner(t *testing.T) {
 				seconds = *v.Seconds
 			}
 		}
-		hasBlocker := tt.blocker == "" || slices.ContainsFunc(p.Blockers, func(b Blocker) bool { return b.ID == tt.blocker })
-		if p.Answer != tt.answer || !hasBlocker || seconds != tt.seconds {
-			t.Errorf("%s: can I reboot %s? %s: %+v (downtime %vs); want %s: blocker %q (%vs)", tt.snapshot, tt.node, p.Answer, p.Blockers, seconds, tt.answer, tt.blocker, tt.seconds)
+		label := fmt.Sprintf("%s, reboot of %s", tt.snapshot, tt.node)
+		if p.Answer != tt.want {
+			t.Errorf("%s: Answer = %s; want %s", label, p.Answer, tt.want)
+		}
+		if tt.wantBlocker != "" && !slices.Contains(blockerIDs(p.Blockers), tt.wantBlocker) {
+			t.Errorf("%s: blockers = %+v; want %s among them", label, p.Blockers, tt.wantBlocker)
+		}
+		if seconds != tt.wantSeconds {
+			t.Errorf("%s: downtime = %vs; want %vs", label, seconds, tt.wantSeconds)
 		}
 		if p.Answer == Yes {
 			continue
