@@ -26,21 +26,41 @@ func TestMedianClockOffset(t *testing.T) {
 		return snap.EditNode(i, func(n *cluster.Node) { n.Clock, n.APIServer.Value.Clock.Ahead = cluster.Fact[cluster.Clock]{}, 120 })
 	})
 	for _, tt := range []struct {
-		name    string
-		s       *cluster.Snapshot
-		ahead   time.Duration
-		expired bool
+		name     string
+		snapshot *cluster.Snapshot
+		ahead    time.Duration
+		expired  bool
 	}{
-		{"all nodes match the local clock", clocks(0, 0, 0), 0, false},
-		{"one node is two minutes ahead and is outvoted", clocks(0, 0, 120), 0, false},
-		{"two nodes are two minutes ahead and outvote the local clock", clocks(0, 120, 120), 2 * time.Minute, true},
-		{"one of two nodes matches the local clock", clocks(120, 0), 0, false},
-		{"both nodes are ahead, and the smaller offset is used", clocks(120, 90), 90 * time.Second, true},
-		{"all are 59s ahead, which clients tolerate", clocks(59, 59, 59), 59 * time.Second, false},
-		{"only the kube-apiservers report the time", snap.Healthy(3, onlyAPIServerClocks), 2 * time.Minute, true},
-		{"no node reports the time", noTimeServer, 0, false},
+		{name: "all nodes match the local clock", snapshot: clocks(0, 0, 0), ahead: 0, expired: false},
+		{name: "one node is two minutes ahead and is outvoted", snapshot: clocks(0, 0, 120), ahead: 0, expired: false},
+		{
+			name:     "two nodes are two minutes ahead and outvote the local clock",
+			snapshot: clocks(0, 120, 120),
+			ahead:    2 * time.Minute,
+			expired:  true,
+		},
+		{name: "one of two nodes matches the local clock", snapshot: clocks(120, 0), ahead: 0, expired: false},
+		{
+			name:     "both nodes are ahead, and the smaller offset is used",
+			snapshot: clocks(120, 90),
+			ahead:    90 * time.Second,
+			expired:  true,
+		},
+		{
+			name:     "all are 59s ahead, which clients tolerate",
+			snapshot: clocks(59, 59, 59),
+			ahead:    59 * time.Second,
+			expired:  false,
+		},
+		{
+			name:     "only the kube-apiservers report the time",
+			snapshot: snap.Healthy(3, onlyAPIServerClocks),
+			ahead:    2 * time.Minute,
+			expired:  true,
+		},
+		{name: "no node reports the time", snapshot: noTimeServer, ahead: 0, expired: false},
 	} {
-		s := Analyze(tt.s)
+		s := Analyze(tt.snapshot)
 		expired := s.Clocks.HasExpired(cluster.Certificate{NotAfter: snap.TestTime.Add(time.Minute)})
 		if got := s.Clocks.MedianOffset(); got != tt.ahead || expired != tt.expired {
 			t.Errorf("%s: %v ahead, certificate expired: %t; want %v, %t", tt.name, got, expired, tt.ahead, tt.expired)

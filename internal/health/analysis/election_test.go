@@ -1,11 +1,12 @@
 package analysis
 
 import (
-	"cmp"
 	"fmt"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/google/go-cmp/cmp"
 
 	"github.com/vipctl/vipctl/internal/testutil/golden"
 	"github.com/vipctl/vipctl/internal/testutil/snap"
@@ -21,23 +22,63 @@ func lease(member uint64, started time.Duration, requests int64) string {
 func TestFindLeftoverKey(t *testing.T) {
 	const day = 24 * time.Hour
 	for _, tt := range []struct {
-		name  string
-		queue string // hostnames
-		lease []string
-		want  string // the lease of the leftover key
+		name      string
+		hostnames []string
+		leases    []string
+		want      string // the lease of the leftover key
 	}{
-		{"one key for each node", "cp-1 cp-2", []string{lease(1, day, 5), lease(2, time.Hour, 5)}, ""},
-		{"two interfaces on one node, with leases a busy day apart", "cp-1 cp-2 cp-1", []string{lease(1, day, 5), lease(2, day, 5), lease(1, day, 86400*5000)}, ""},
-		{"the node crashed and rebooted", "cp-1 cp-2 cp-1", []string{lease(1, day, 5), lease(2, day, 5), lease(1, time.Minute, 5)}, lease(1, day, 5)},
-		{"etcd crashed soon after starting", "cp-1 cp-1", []string{lease(1, 40*time.Second, 5), lease(1, 20*time.Second, 5)}, lease(1, 40*time.Second, 5)},
-		{"the node clock is ahead of the local clock", "cp-1 cp-1", []string{lease(1, day, 5), lease(1, -2*time.Second, 5)}, lease(1, day, 5)},
-		{"the node rebooted with its clock an hour behind", "cp-1 cp-1", []string{lease(1, time.Minute, 5), lease(1, time.Hour, 5)}, lease(1, time.Minute, 5)},
-		{"the local clock is days behind", "cp-1 cp-1", []string{lease(1, -day, 5), lease(1, -day, 86400*5000)}, ""},
-		{"two nodes with the same hostname", "cp-1 cp-1", []string{lease(1, day, 5), lease(2, time.Minute, 5)}, ""},
+		{
+			name:      "one key for each node",
+			hostnames: []string{"cp-1", "cp-2"},
+			leases:    []string{lease(1, day, 5), lease(2, time.Hour, 5)},
+			want:      "",
+		},
+		{
+			name:      "two interfaces on one node, with leases a busy day apart",
+			hostnames: []string{"cp-1", "cp-2", "cp-1"},
+			leases:    []string{lease(1, day, 5), lease(2, day, 5), lease(1, day, 86400*5000)},
+			want:      "",
+		},
+		{
+			name:      "the node crashed and rebooted",
+			hostnames: []string{"cp-1", "cp-2", "cp-1"},
+			leases:    []string{lease(1, day, 5), lease(2, day, 5), lease(1, time.Minute, 5)},
+			want:      lease(1, day, 5),
+		},
+		{
+			name:      "etcd crashed soon after starting",
+			hostnames: []string{"cp-1", "cp-1"},
+			leases:    []string{lease(1, 40*time.Second, 5), lease(1, 20*time.Second, 5)},
+			want:      lease(1, 40*time.Second, 5),
+		},
+		{
+			name:      "the node clock is ahead of the local clock",
+			hostnames: []string{"cp-1", "cp-1"},
+			leases:    []string{lease(1, day, 5), lease(1, -2*time.Second, 5)},
+			want:      lease(1, day, 5),
+		},
+		{
+			name:      "the node rebooted with its clock an hour behind",
+			hostnames: []string{"cp-1", "cp-1"},
+			leases:    []string{lease(1, time.Minute, 5), lease(1, time.Hour, 5)},
+			want:      lease(1, time.Minute, 5),
+		},
+		{
+			name:      "the local clock is days behind",
+			hostnames: []string{"cp-1", "cp-1"},
+			leases:    []string{lease(1, -day, 5), lease(1, -day, 86400*5000)},
+			want:      "",
+		},
+		{
+			name:      "two nodes with the same hostname",
+			hostnames: []string{"cp-1", "cp-1"},
+			leases:    []string{lease(1, day, 5), lease(2, time.Minute, 5)},
+			want:      "",
+		},
 	} {
 		var queue []cluster.Candidate
-		for i, host := range strings.Fields(tt.queue) {
-			queue = append(queue, cluster.Candidate{Hostname: host, Lease: tt.lease[i]})
+		for i, host := range tt.hostnames {
+			queue = append(queue, cluster.Candidate{Hostname: host, Lease: tt.leases[i]})
 		}
 		got := ""
 		if old := FindLeftoverKey(queue, snap.TestTime); old != nil {
@@ -67,49 +108,105 @@ var onTwoInterfaces = snap.ForEachNode(func(i int) snap.Change {
 func TestElectionQueue(t *testing.T) {
 	queue := snap.AddElectionView(9, "cp-1", "cp-2", "cp-3")
 	var messages strings.Builder
+	type key struct {
+		Node        string // empty if no node matches the hostname
+		Next, Stale bool
+	}
 	for _, tt := range []struct {
-		name string
-		s    *cluster.Snapshot
-		want string
+		name     string
+		snapshot *cluster.Snapshot
+		want     []key // the first key is the owner's
 	}{
-		{"three nodes", snap.Healthy(3, queue), "cp-1 owner, cp-2 next, cp-3 waiting"},
-		{"a host that is not a node", snap.Healthy(3, snap.AddElectionView(9, "cp-1", "old", "cp-2")), "cp-1 owner, ? waiting (stale), cp-2 next"},
-		{"a host that may be an unreachable node known only by address", snap.Healthy(3, snap.AddElectionView(9, "cp-1", "cp-3"), snap.Down(3, cluster.Silent), snap.EditNode(3, func(n *cluster.Node) { n.Name = "192.0.2.3" })), "cp-1 owner, ? next"},
-		{"a key without a lease", snap.Healthy(3, queue, snap.EditCandidate(2, func(c *cluster.Candidate) { c.Lease = "0" })), "cp-1 owner, cp-2 waiting (stale), cp-3 next"},
-		{"a node that rejoined the election", snap.Healthy(3, snap.AddElectionView(9, "cp-1", "cp-2", "cp-3", "cp-2")), "cp-1 owner, cp-2 waiting (stale), cp-3 next, cp-2 waiting"},
-		{"two interfaces with the VIP on each node", snap.Healthy(3, snap.AddElectionView(9, "cp-1", "cp-1", "cp-2", "cp-2"), onTwoInterfaces), "cp-1 owner, cp-1 waiting, cp-2 next, cp-2 waiting"},
-		{"one more key than interfaces", snap.Healthy(3, snap.AddElectionView(9, "cp-1", "cp-2", "cp-2", "cp-2"), onTwoInterfaces), "cp-1 owner, cp-2 waiting (stale), cp-2 next, cp-2 waiting"},
-		{"two interfaces, and a key from before a crash", snap.Healthy(3, snap.AddElectionView(9, "cp-1", "cp-2", "cp-2"), onTwoInterfaces, snap.EditCandidate(2, grantedBy(24*time.Hour)), snap.EditCandidate(3, grantedBy(time.Minute))),
-			"cp-1 owner, cp-2 waiting (stale), cp-2 next"},
-		{"the owner rejoined the election", snap.Healthy(3, snap.AddElectionView(9, "cp-1", "cp-2", "cp-1")), "cp-1 owner, cp-2 next, cp-1 waiting"},
-		{"a node that neither campaigns nor renews its lease", snap.Healthy(3, queue, snap.SetCampaigningLinks(2), snap.EditCandidate(2, withRemainingTTL(37))), "cp-1 owner, cp-2 waiting (stale), cp-3 next"},
-		{"a node that does not campaign, but whose renewal may just be late", snap.Healthy(3, queue, snap.SetCampaigningLinks(2), snap.EditCandidate(2, withRemainingTTL(38))), "cp-1 owner, cp-2 next, cp-3 waiting"},
-		{"a campaigning node that renews late", snap.Healthy(3, queue, snap.EditCandidate(2, withRemainingTTL(1))), "cp-1 owner, cp-2 next, cp-3 waiting"},
-		{"two nodes with the candidate's hostname", snap.Healthy(3, snap.AddElectionView(9, "cp-1", "cp-2"), snap.SetHostname(3, "cp-2")), "cp-1 owner, ? next"},
+		{
+			name:     "three nodes",
+			snapshot: snap.Healthy(3, queue),
+			want:     []key{{Node: "cp-1"}, {Node: "cp-2", Next: true}, {Node: "cp-3"}},
+		},
+		{
+			name:     "a host that is not a node",
+			snapshot: snap.Healthy(3, snap.AddElectionView(9, "cp-1", "old", "cp-2")),
+			want:     []key{{Node: "cp-1"}, {Stale: true}, {Node: "cp-2", Next: true}},
+		},
+		{
+			name: "a host that may be an unreachable node known only by address",
+			snapshot: snap.Healthy(3,
+				snap.AddElectionView(9, "cp-1", "cp-3"),
+				snap.Down(3, cluster.Silent),
+				snap.EditNode(3, func(n *cluster.Node) { n.Name = "192.0.2.3" }),
+			),
+			want: []key{{Node: "cp-1"}, {Next: true}},
+		},
+		{
+			name:     "a key without a lease",
+			snapshot: snap.Healthy(3, queue, snap.EditCandidate(2, func(c *cluster.Candidate) { c.Lease = "0" })),
+			want:     []key{{Node: "cp-1"}, {Node: "cp-2", Stale: true}, {Node: "cp-3", Next: true}},
+		},
+		{
+			name:     "a node that rejoined the election",
+			snapshot: snap.Healthy(3, snap.AddElectionView(9, "cp-1", "cp-2", "cp-3", "cp-2")),
+			want:     []key{{Node: "cp-1"}, {Node: "cp-2", Stale: true}, {Node: "cp-3", Next: true}, {Node: "cp-2"}},
+		},
+		{
+			name:     "two interfaces with the VIP on each node",
+			snapshot: snap.Healthy(3, snap.AddElectionView(9, "cp-1", "cp-1", "cp-2", "cp-2"), onTwoInterfaces),
+			want:     []key{{Node: "cp-1"}, {Node: "cp-1"}, {Node: "cp-2", Next: true}, {Node: "cp-2"}},
+		},
+		{
+			name:     "one more key than interfaces",
+			snapshot: snap.Healthy(3, snap.AddElectionView(9, "cp-1", "cp-2", "cp-2", "cp-2"), onTwoInterfaces),
+			want:     []key{{Node: "cp-1"}, {Node: "cp-2", Stale: true}, {Node: "cp-2", Next: true}, {Node: "cp-2"}},
+		},
+		{
+			name: "two interfaces, and a key from before a crash",
+			snapshot: snap.Healthy(3,
+				snap.AddElectionView(9, "cp-1", "cp-2", "cp-2"),
+				onTwoInterfaces,
+				snap.EditCandidate(2, grantedBy(24*time.Hour)),
+				snap.EditCandidate(3, grantedBy(time.Minute)),
+			),
+			want: []key{{Node: "cp-1"}, {Node: "cp-2", Stale: true}, {Node: "cp-2", Next: true}},
+		},
+		{
+			name:     "the owner rejoined the election",
+			snapshot: snap.Healthy(3, snap.AddElectionView(9, "cp-1", "cp-2", "cp-1")),
+			want:     []key{{Node: "cp-1"}, {Node: "cp-2", Next: true}, {Node: "cp-1"}},
+		},
+		{
+			name:     "a node that neither campaigns nor renews its lease",
+			snapshot: snap.Healthy(3, queue, snap.SetCampaigningLinks(2), snap.EditCandidate(2, withRemainingTTL(37))),
+			want:     []key{{Node: "cp-1"}, {Node: "cp-2", Stale: true}, {Node: "cp-3", Next: true}},
+		},
+		{
+			name:     "a node that does not campaign, but whose renewal may just be late",
+			snapshot: snap.Healthy(3, queue, snap.SetCampaigningLinks(2), snap.EditCandidate(2, withRemainingTTL(38))),
+			want:     []key{{Node: "cp-1"}, {Node: "cp-2", Next: true}, {Node: "cp-3"}},
+		},
+		{
+			name:     "a campaigning node that renews late",
+			snapshot: snap.Healthy(3, queue, snap.EditCandidate(2, withRemainingTTL(1))),
+			want:     []key{{Node: "cp-1"}, {Node: "cp-2", Next: true}, {Node: "cp-3"}},
+		},
+		{
+			name:     "two nodes with the candidate's hostname",
+			snapshot: snap.Healthy(3, snap.AddElectionView(9, "cp-1", "cp-2"), snap.SetHostname(3, "cp-2")),
+			want:     []key{{Node: "cp-1"}, {Next: true}},
+		},
 	} {
-		observed := &tt.s.VIPs[0]
+		observed := &tt.snapshot.VIPs[0]
+		candidates := observed.Elections[0].Election.Value.Candidates
 		v := VIP{}
-		for i := range observed.Elections[0].Election.Value.Candidates {
-			v.Queue = append(v.Queue, AnalyzeFirstKey(tt.s, observed, observed.Elections[0].Election.Value.Candidates[i:]))
+		for i := range candidates {
+			v.Queue = append(v.Queue, AnalyzeFirstKey(tt.snapshot, observed, candidates[i:]))
 		}
-		var words []string
-		for i, key := range v.Queue {
-			role := "waiting"
-			switch i {
-			case 0:
-				role = "owner"
-			case v.NextOwnerIndex():
-				role = "next"
+		var got []key
+		for i, k := range v.Queue {
+			got = append(got, key{Node: k.Node, Next: i == v.NextOwnerIndex(), Stale: k.StaleReason != ""})
+			if k.StaleReason != "" {
+				fmt.Fprintf(&messages, "%s\n  %s\n", tt.name, k.StaleReason)
 			}
-			word := cmp.Or(key.Node, "?") + " " + role
-			if key.StaleReason != "" {
-				word += " (stale)"
-				fmt.Fprintf(&messages, "%s\n  %s\n", tt.name, key.StaleReason)
-			}
-			words = append(words, word)
 		}
-		if got := strings.Join(words, ", "); got != tt.want {
-			t.Errorf("%s: %s; want %s", tt.name, got, tt.want)
+		if diff := cmp.Diff(tt.want, got); diff != "" {
+			t.Errorf("%s: queue (-want +got):\n%s", tt.name, diff)
 		}
 	}
 	golden.Compare(t, "testdata/stale-keys.txt", messages.String())

@@ -1,9 +1,8 @@
 package analysis
 
 import (
-	"fmt"
 	"net/netip"
-	"strings"
+	"slices"
 	"testing"
 
 	"github.com/vipctl/vipctl/internal/testutil/snap"
@@ -13,22 +12,34 @@ import (
 // TestSegmentOf checks which subnet and interface of cp-1 contain the VIP.
 func TestSegmentOf(t *testing.T) {
 	for _, tt := range []struct {
-		name    string
-		changes []snap.Change
-		want    string
+		name       string
+		changes    []snap.Change
+		wantSubnet netip.Prefix // zero if no subnet contains the VIP
+		wantLink   string
 	}{
-		{"the subnet of the only address", nil, "192.0.2.0/24 on eth0"},
-		{"the longest prefix wins, as in routing", []snap.Change{snap.AddAddress(1, "192.0.2.60/26", "eth1")}, "192.0.2.0/26 on eth1"},
-		{"the VIP's own prefix is ignored", []snap.Change{snap.SetOnlyAddress(1, "192.0.2.50/24", "eth0")}, ""},
-		{"a single address is not a subnet", []snap.Change{snap.SetOnlyAddress(1, "192.0.2.1/32", "eth0")}, ""},
-		{"the node is behind a router", []snap.Change{snap.InOtherSubnet(1)}, ""},
+		{name: "the subnet of the only address", wantSubnet: netip.MustParsePrefix("192.0.2.0/24"), wantLink: "eth0"},
+		{
+			name:       "the longest prefix wins, as in routing",
+			changes:    []snap.Change{snap.AddAddress(1, "192.0.2.60/26", "eth1")},
+			wantSubnet: netip.MustParsePrefix("192.0.2.0/26"),
+			wantLink:   "eth1",
+		},
+		{
+			name:    "the VIP's own prefix is ignored",
+			changes: []snap.Change{snap.SetOnlyAddress(1, "192.0.2.50/24", "eth0")},
+		},
+		{
+			name:    "a single address is not a subnet",
+			changes: []snap.Change{snap.SetOnlyAddress(1, "192.0.2.1/32", "eth0")},
+		},
+		{name: "the node is behind a router", changes: []snap.Change{snap.InOtherSubnet(1)}},
 	} {
-		got := ""
-		if segment, link := SegmentOf(&snap.Healthy(3, tt.changes...).Nodes[0], snap.TestVIP); segment.IsValid() {
-			got = fmt.Sprint(segment, " on ", link)
+		subnet, link := SegmentOf(&snap.Healthy(3, tt.changes...).Nodes[0], snap.TestVIP)
+		if subnet != tt.wantSubnet {
+			t.Errorf("%s: subnet = %v; want %v", tt.name, subnet, tt.wantSubnet)
 		}
-		if got != tt.want {
-			t.Errorf("%s: %q; want %q", tt.name, got, tt.want)
+		if subnet.IsValid() && link != tt.wantLink {
+			t.Errorf("%s: interface = %q; want %q", tt.name, link, tt.wantLink)
 		}
 	}
 }
@@ -41,17 +52,39 @@ func TestARPInterfaces(t *testing.T) {
 	for _, tt := range []struct {
 		name    string
 		changes []snap.Change
-		want    string
+		want    []string
 	}{
-		{"one interface", []snap.Change{snap.SetARPReplies(snap.MAC(1))}, "eth0"},
-		{"two interfaces in one subnet", []snap.Change{snap.AddSecondLink(1), snap.SetARPReplies(snap.MAC(11), snap.MAC(1))}, "eth0 eth1"},
-		{"a VLAN that shares its parent's MAC address", []snap.Change{link(cluster.Link{Name: "eth0.100", HardwareAddr: snap.MAC(1)}), snap.SetARPReplies(snap.MAC(1))}, "eth0"},
-		{"a bond, but not its member interface", []snap.Change{link(cluster.Link{Name: "eth1", Master: "bond0", HardwareAddr: snap.MAC(9)}), link(cluster.Link{Name: "bond0", HardwareAddr: snap.MAC(9)}), snap.SetARPReplies(snap.MAC(9))}, "bond0"},
-		{"another machine replies", []snap.Change{snap.SetARPReplies(snap.MAC(9))}, ""},
-		{"the node does not own the VIP", []snap.Change{snap.ReleaseVIP(), snap.SetARPReplies(snap.MAC(1))}, ""},
+		{name: "one interface", changes: []snap.Change{snap.SetARPReplies(snap.MAC(1))}, want: []string{"eth0"}},
+		{
+			name:    "two interfaces in one subnet",
+			changes: []snap.Change{snap.AddSecondLink(1), snap.SetARPReplies(snap.MAC(11), snap.MAC(1))},
+			want:    []string{"eth0", "eth1"},
+		},
+		{
+			name: "a VLAN that shares its parent's MAC address",
+			changes: []snap.Change{
+				link(cluster.Link{Name: "eth0.100", HardwareAddr: snap.MAC(1)}),
+				snap.SetARPReplies(snap.MAC(1)),
+			},
+			want: []string{"eth0"},
+		},
+		{
+			name: "a bond, but not its member interface",
+			changes: []snap.Change{
+				link(cluster.Link{Name: "eth1", Master: "bond0", HardwareAddr: snap.MAC(9)}),
+				link(cluster.Link{Name: "bond0", HardwareAddr: snap.MAC(9)}),
+				snap.SetARPReplies(snap.MAC(9)),
+			},
+			want: []string{"bond0"},
+		},
+		{name: "another machine replies", changes: []snap.Change{snap.SetARPReplies(snap.MAC(9))}},
+		{
+			name:    "the node does not own the VIP",
+			changes: []snap.Change{snap.ReleaseVIP(), snap.SetARPReplies(snap.MAC(1))},
+		},
 	} {
 		s := snap.Healthy(3, tt.changes...)
-		if got := strings.Join(InterfacesReplyingToARP(&s.Nodes[0], &s.VIPs[0]), " "); got != tt.want {
+		if got := InterfacesReplyingToARP(&s.Nodes[0], &s.VIPs[0]); !slices.Equal(got, tt.want) {
 			t.Errorf("%s: %q; want %q", tt.name, got, tt.want)
 		}
 	}
@@ -71,11 +104,27 @@ func TestSubnetOutliers(t *testing.T) {
 		changes []snap.Change
 		want    string
 	}{
-		{"uses the common subnet", []snap.Change{second}, ""},
-		{"uses another subnet despite having an address in the common subnet", []snap.Change{second, peerAddress("198.51.100.3")}, "192.0.2.0/24"},
-		{"has no address in the common subnet", []snap.Change{snap.InOtherSubnet(3), peerAddress("198.51.100.3")}, ""},
-		{"uses an address that the node does not have", []snap.Change{peerAddress("198.51.100.3")}, ""},
-		{"uses the VIP, which is a separate problem", []snap.Change{snap.AddAddress(3, "192.0.2.50/32", "eth0"), peerAddress("192.0.2.50")}, ""},
+		{name: "uses the common subnet", changes: []snap.Change{second}, want: ""},
+		{
+			name:    "uses another subnet despite having an address in the common subnet",
+			changes: []snap.Change{second, peerAddress("198.51.100.3")},
+			want:    "192.0.2.0/24",
+		},
+		{
+			name:    "has no address in the common subnet",
+			changes: []snap.Change{snap.InOtherSubnet(3), peerAddress("198.51.100.3")},
+			want:    "",
+		},
+		{
+			name:    "uses an address that the node does not have",
+			changes: []snap.Change{peerAddress("198.51.100.3")},
+			want:    "",
+		},
+		{
+			name:    "uses the VIP, which is a separate problem",
+			changes: []snap.Change{snap.AddAddress(3, "192.0.2.50/32", "eth0"), peerAddress("192.0.2.50")},
+			want:    "",
+		},
 	} {
 		s := Analyze(snap.Healthy(3, tt.changes...))
 		used := map[*cluster.Node]netip.Addr{}
@@ -102,12 +151,37 @@ func TestUsesPublicAddress(t *testing.T) {
 		addr    string
 		want    bool
 	}{
-		{"the node also has a private address", []snap.Change{snap.PublicAddress(1)}, "203.0.113.1", true},
-		{"advertisedSubnets selects the public address", []snap.Change{snap.PublicAddress(1), advertisesPublic}, "203.0.113.1", false},
-		{"the private address belongs to a container bridge", []snap.Change{snap.PublicAddress(1), onBridge}, "203.0.113.1", false},
-		{"the node has no private address", nil, "203.0.113.1", false},
-		{"etcd uses the private address", []snap.Change{snap.PublicAddress(1)}, "10.0.0.1", false},
-		{"etcd uses a VPN address, as with Tailscale", []snap.Change{snap.PublicAddress(1)}, "100.64.0.1", false},
+		{
+			name:    "the node also has a private address",
+			changes: []snap.Change{snap.PublicAddress(1)},
+			addr:    "203.0.113.1",
+			want:    true,
+		},
+		{
+			name:    "advertisedSubnets selects the public address",
+			changes: []snap.Change{snap.PublicAddress(1), advertisesPublic},
+			addr:    "203.0.113.1",
+			want:    false,
+		},
+		{
+			name:    "the private address belongs to a container bridge",
+			changes: []snap.Change{snap.PublicAddress(1), onBridge},
+			addr:    "203.0.113.1",
+			want:    false,
+		},
+		{name: "the node has no private address", addr: "203.0.113.1", want: false},
+		{
+			name:    "etcd uses the private address",
+			changes: []snap.Change{snap.PublicAddress(1)},
+			addr:    "10.0.0.1",
+			want:    false,
+		},
+		{
+			name:    "etcd uses a VPN address, as with Tailscale",
+			changes: []snap.Change{snap.PublicAddress(1)},
+			addr:    "100.64.0.1",
+			want:    false,
+		},
 	} {
 		if got := UsesPublicAddress(&snap.Healthy(3, tt.changes...).Nodes[0], netip.MustParseAddr(tt.addr)); got != tt.want {
 			t.Errorf("%s: %t; want %t", tt.name, got, tt.want)

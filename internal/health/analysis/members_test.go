@@ -1,13 +1,14 @@
 package analysis
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/vipctl/vipctl/internal/testutil/snap"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// TestMemberState checks the state of cp-3 as a member or non-member. "unsure" marks an unreliable member.
+// TestMemberState checks the state of cp-3 as a member or non-member.
 func TestMemberState(t *testing.T) {
 	statusTimesOut := snap.EditNode(3, func(n *cluster.Node) { n.Etcd = snap.Missing[cluster.EtcdStatus](cluster.Silent) })
 	unhealthy := snap.EditNode(3, snap.SetService("etcd", "Running", false))
@@ -23,62 +24,166 @@ func TestMemberState(t *testing.T) {
 		return l
 	})
 	for _, tt := range []struct {
-		name string
-		s    *cluster.Snapshot
-		want string
+		name           string
+		snapshot       *cluster.Snapshot
+		want           MemberState // empty if cp-3 is not a member
+		wantUnreliable bool
+		wantNonMembers []MemberState
 	}{
-		{"follower", snap.Healthy(3), "healthy"},
-		{"follower with an outdated Talos health check", snap.Healthy(3, unhealthy), "healthy"},
-		{"status times out, and Talos reports etcd as unhealthy", snap.Healthy(3, statusTimesOut, unhealthy), "stopped"},
-		{"status times out", snap.Healthy(3, statusTimesOut), "silent"},
-		{"status is forbidden, but the member list, which requires a leader, is available", snap.Healthy(3, snap.EtcdStatusForbidden(3)), "healthy"},
-		{"node is powered off", snap.Healthy(3, snap.PoweredOff(3)), "silent"},
-		{"etcd service is stopped", snap.Healthy(3, snap.EtcdStopped(3)), "stopped"},
-		{"node has become a worker", snap.Healthy(3, snap.EditNode(3, func(n *cluster.Node) { n.Type.Value = "worker" })), "stopped"},
-		{"node is rebooting, and etcd still responds", snap.Healthy(3, snap.SetStage(3, cluster.Stage{Stage: "rebooting"})), "leaving"},
+		{name: "follower", snapshot: snap.Healthy(3), want: Healthy},
+		{name: "follower with an outdated Talos health check", snapshot: snap.Healthy(3, unhealthy), want: Healthy},
+		{
+			name:     "status times out, and Talos reports etcd as unhealthy",
+			snapshot: snap.Healthy(3, statusTimesOut, unhealthy),
+			want:     Stopped,
+		},
+		{name: "status times out", snapshot: snap.Healthy(3, statusTimesOut), want: Unknown},
+		{
+			name:     "status is forbidden, but the member list, which requires a leader, is available",
+			snapshot: snap.Healthy(3, snap.EtcdStatusForbidden(3)),
+			want:     Healthy,
+		},
+		{name: "node is powered off", snapshot: snap.Healthy(3, snap.PoweredOff(3)), want: Unknown},
+		{name: "etcd service is stopped", snapshot: snap.Healthy(3, snap.EtcdStopped(3)), want: Stopped},
+		{
+			name:     "node has become a worker",
+			snapshot: snap.Healthy(3, snap.EditNode(3, func(n *cluster.Node) { n.Type.Value = "worker" })),
+			want:     Stopped,
+		},
+		{
+			name:     "node is rebooting, and etcd still responds",
+			snapshot: snap.Healthy(3, snap.SetStage(3, cluster.Stage{Stage: "rebooting"})),
+			want:     Leaving,
+		},
 
-		{"no leader", snap.Healthy(3, snap.SetEtcdLeader(3, "")), "noLeader"},
-		{"starting and waiting for quorum", snap.Healthy(3, snap.ForEachNode(snap.EtcdStarting)), "noLeader"},
-		{"reports itself as leader, while the other members report another leader", snap.Healthy(3, snap.SetEtcdLeader(3, "a3")), "healthy, unsure"},
-		{"reports an error", snap.Healthy(3, snap.EditEtcdStatus(3, func(e *cluster.EtcdStatus) { e.Errors = []string{"apply failed"} })), "faulty"},
-		{"5,000 unapplied entries", snap.Healthy(3, raftIndex(5900)), "healthy"},
-		{"5,001 unapplied entries, so requests are rejected", snap.Healthy(3, raftIndex(5901)), "behind"},
+		{name: "no leader", snapshot: snap.Healthy(3, snap.SetEtcdLeader(3, "")), want: NoLeader},
+		{
+			name:     "starting and waiting for quorum",
+			snapshot: snap.Healthy(3, snap.ForEachNode(snap.EtcdStarting)),
+			want:     NoLeader,
+		},
+		{
+			name:           "reports itself as leader, while the other members report another leader",
+			snapshot:       snap.Healthy(3, snap.SetEtcdLeader(3, "a3")),
+			want:           Healthy,
+			wantUnreliable: true,
+		},
+		{
+			name: "reports an error",
+			snapshot: snap.Healthy(3,
+				snap.EditEtcdStatus(3, func(e *cluster.EtcdStatus) { e.Errors = []string{"apply failed"} }),
+			),
+			want: Faulty,
+		},
+		{name: "5,000 unapplied entries", snapshot: snap.Healthy(3, raftIndex(5900)), want: Healthy},
+		{
+			name:     "5,001 unapplied entries, so requests are rejected",
+			snapshot: snap.Healthy(3, raftIndex(5901)),
+			want:     Behind,
+		},
 
-		{"responds in 1s, the other members immediately", snap.Healthy(3, responseTimes(0.01, 0.01, 1)), "slow, unsure"},
-		{"responds in 0.9s, the other members immediately", snap.Healthy(3, responseTimes(0.01, 0.01, 0.9)), "healthy"},
-		{"responds in 0.5s and another member in 2s, as with stalling disks", snap.Healthy(3, responseTimes(0.01, 2, 0.5)), "slow, unsure"},
-		{"reports a leader, but requests to the leader time out", snap.Healthy(3, noList, snap.SetNodeResponse(3, snap.APIServerResponse(3, 500))), "healthy, unsure"},
-		{"all members respond in 1s, as over a high-latency network", snap.Healthy(3, responseTimes(1, 1, 1)), "healthy"},
+		{
+			name:           "responds in 1s, the other members immediately",
+			snapshot:       snap.Healthy(3, responseTimes(0.01, 0.01, 1)),
+			want:           Slow,
+			wantUnreliable: true,
+		},
+		{
+			name:     "responds in 0.9s, the other members immediately",
+			snapshot: snap.Healthy(3, responseTimes(0.01, 0.01, 0.9)),
+			want:     Healthy,
+		},
+		{
+			name:           "responds in 0.5s and another member in 2s, as with stalling disks",
+			snapshot:       snap.Healthy(3, responseTimes(0.01, 2, 0.5)),
+			want:           Slow,
+			wantUnreliable: true,
+		},
+		{
+			name:           "reports a leader, but requests to the leader time out",
+			snapshot:       snap.Healthy(3, noList, snap.SetNodeResponse(3, snap.APIServerResponse(3, 500))),
+			want:           Healthy,
+			wantUnreliable: true,
+		},
+		{
+			name:     "all members respond in 1s, as over a high-latency network",
+			snapshot: snap.Healthy(3, responseTimes(1, 1, 1)),
+			want:     Healthy,
+		},
 
-		{"learner", snap.Healthy(3, snap.EditAllMemberLists(snap.LastIsLearner)), "learning"},
-		{"learner whose log does not advance", snap.Healthy(3, snap.LearnerStuck(3)), "stuck"},
-		{"learner on a powered-off node", snap.Healthy(3, snap.EditAllMemberLists(snap.LastIsLearner), snap.PoweredOff(3)), "silent"},
-		{"added but never started", snap.Healthy(3, neverStarted, snap.OnlyNodes(1, 2)), "neverStarted"},
-		{"no matching node", snap.Healthy(3, snap.OnlyNodes(1, 2)), "noNode"},
+		{name: "learner", snapshot: snap.Healthy(3, snap.EditAllMemberLists(snap.LastIsLearner)), want: Learning},
+		{name: "learner whose log does not advance", snapshot: snap.Healthy(3, snap.LearnerStuck(3)), want: Stuck},
+		{
+			name:     "learner on a powered-off node",
+			snapshot: snap.Healthy(3, snap.EditAllMemberLists(snap.LastIsLearner), snap.PoweredOff(3)),
+			want:     Unknown,
+		},
+		{
+			name:     "added but never started",
+			snapshot: snap.Healthy(3, neverStarted, snap.OnlyNodes(1, 2)),
+			want:     NeverStarted,
+		},
+		{name: "no matching node", snapshot: snap.Healthy(3, snap.OnlyNodes(1, 2)), want: NoNode},
 
-		{"removed, with its data still on disk", snap.Healthy(3, snap.NonMember(3, "Waiting"), snap.EtcdError(3, snap.WasRemoved)), "none: removed"},
-		{"left the cluster gracefully", snap.Healthy(3, snap.NonMember(3, "Finished")), "none: left"},
-		{"waiting to join", snap.Healthy(3, snap.NonMember(3, "Preparing")), "none: joining"},
-		{"waiting for another service, which implies nothing about membership", snap.Healthy(3, snap.NonMember(3, "Waiting")), "none: outside"},
-		{"node was bootstrapped separately", snap.Healthy(3, snap.EditAllMemberLists(snap.WithoutLast), snap.SeparateCluster(3)), "none: ownCluster"},
-		{"disk is a clone of cp-2's disk", snap.Healthy(3, snap.EditAllMemberLists(snap.WithoutLast), snap.EditEtcdStatus(3, func(e *cluster.EtcdStatus) { e.MemberID = "a2" })), "none: copied"},
-		{"node is powered off, and etcd has two members", snap.Healthy(3, snap.EditAllMemberLists(snap.WithoutLast), snap.PoweredOff(3)), "none: outside"},
+		{
+			name:           "removed, with its data still on disk",
+			snapshot:       snap.Healthy(3, snap.NonMember(3, "Waiting"), snap.EtcdError(3, snap.WasRemoved)),
+			wantNonMembers: []MemberState{Removed},
+		},
+		{
+			name:           "left the cluster gracefully",
+			snapshot:       snap.Healthy(3, snap.NonMember(3, "Finished")),
+			wantNonMembers: []MemberState{Left},
+		},
+		{
+			name:           "waiting to join",
+			snapshot:       snap.Healthy(3, snap.NonMember(3, "Preparing")),
+			wantNonMembers: []MemberState{Joining},
+		},
+		{
+			name:           "waiting for another service, which implies nothing about membership",
+			snapshot:       snap.Healthy(3, snap.NonMember(3, "Waiting")),
+			wantNonMembers: []MemberState{Outside},
+		},
+		{
+			name:           "node was bootstrapped separately",
+			snapshot:       snap.Healthy(3, snap.EditAllMemberLists(snap.WithoutLast), snap.SeparateCluster(3)),
+			wantNonMembers: []MemberState{OwnCluster},
+		},
+		{
+			name: "disk is a clone of cp-2's disk",
+			snapshot: snap.Healthy(3,
+				snap.EditAllMemberLists(snap.WithoutLast),
+				snap.EditEtcdStatus(3, func(e *cluster.EtcdStatus) { e.MemberID = "a2" }),
+			),
+			wantNonMembers: []MemberState{Copied},
+		},
+		{
+			name:           "node is powered off, and etcd has two members",
+			snapshot:       snap.Healthy(3, snap.EditAllMemberLists(snap.WithoutLast), snap.PoweredOff(3)),
+			wantNonMembers: []MemberState{Outside},
+		},
 	} {
-		got := ""
-		s := Analyze(tt.s)
+		s := Analyze(tt.snapshot)
+		var state MemberState
+		isUnreliable := false
 		for _, m := range s.MembersOrNodes() {
 			if m.ID == "a3" || m.ID == "new" || m.Name() == "cp-3" {
-				got = string(m.State)
-				if m.IsUnreliable {
-					got += ", unsure"
-				}
+				state, isUnreliable = m.State, m.IsUnreliable
 			}
 		}
-		for _, o := range s.NonMembers {
-			got += "none: " + string(o.State)
+		var nonMembers []MemberState
+		for _, n := range s.NonMembers {
+			nonMembers = append(nonMembers, n.State)
 		}
-		if got != tt.want {
-			t.Errorf("%s: %s; want %s", tt.name, got, tt.want)
+		if state != tt.want {
+			t.Errorf("%s: State = %q; want %q", tt.name, state, tt.want)
+		}
+		if isUnreliable != tt.wantUnreliable {
+			t.Errorf("%s: IsUnreliable = %t; want %t", tt.name, isUnreliable, tt.wantUnreliable)
+		}
+		if !slices.Equal(nonMembers, tt.wantNonMembers) {
+			t.Errorf("%s: non-members = %q; want %q", tt.name, nonMembers, tt.wantNonMembers)
 		}
 	}
 }
@@ -92,19 +197,53 @@ func TestMemberIsMatchedToNode(t *testing.T) {
 		return snap.EditAllMemberLists(func(l []cluster.Member) []cluster.Member { change(&l[i-1]); return l })
 	}
 	for _, tt := range []struct {
-		name string
-		s    *cluster.Snapshot
-		want string // the node of member a2
+		name     string
+		snapshot *cluster.Snapshot
+		want     string // the node of member a2
 	}{
-		{"by member ID", snap.Healthy(3, edit(2, func(m *cluster.Member) { m.Hostname, m.PeerURLs = "cp-3", nil })), "cp-2"},
-		{"by peer address", snap.Healthy(3, statusTimesOut(2), edit(2, func(m *cluster.Member) { m.Hostname = "other" })), "cp-2"},
-		{"by hostname", snap.Healthy(3, statusTimesOut(2), edit(2, func(m *cluster.Member) { m.PeerURLs = []string{"https://cp-2:2380", "%"} })), "cp-2"},
-		{"by a hostname that differs from the node name", snap.Healthy(3, statusTimesOut(2), edit(2, func(m *cluster.Member) { m.Hostname, m.PeerURLs = "two", nil }), snap.SetHostname(2, "two")), "cp-2"},
-		{"no match, because the node with that hostname runs another member", snap.Healthy(3, snap.EditEtcdStatus(2, func(e *cluster.EtcdStatus) { e.MemberID = "b2" })), ""},
-		{"no match", snap.Healthy(3, statusTimesOut(2), edit(2, func(m *cluster.Member) { m.Hostname, m.PeerURLs = "", nil })), ""},
+		{
+			name:     "by member ID",
+			snapshot: snap.Healthy(3, edit(2, func(m *cluster.Member) { m.Hostname, m.PeerURLs = "cp-3", nil })),
+			want:     "cp-2",
+		},
+		{
+			name:     "by peer address",
+			snapshot: snap.Healthy(3, statusTimesOut(2), edit(2, func(m *cluster.Member) { m.Hostname = "other" })),
+			want:     "cp-2",
+		},
+		{
+			name: "by hostname",
+			snapshot: snap.Healthy(3,
+				statusTimesOut(2),
+				edit(2, func(m *cluster.Member) { m.PeerURLs = []string{"https://cp-2:2380", "%"} }),
+			),
+			want: "cp-2",
+		},
+		{
+			name: "by a hostname that differs from the node name",
+			snapshot: snap.Healthy(3,
+				statusTimesOut(2),
+				edit(2, func(m *cluster.Member) { m.Hostname, m.PeerURLs = "two", nil }),
+				snap.SetHostname(2, "two"),
+			),
+			want: "cp-2",
+		},
+		{
+			name:     "no match, because the node with that hostname runs another member",
+			snapshot: snap.Healthy(3, snap.EditEtcdStatus(2, func(e *cluster.EtcdStatus) { e.MemberID = "b2" })),
+			want:     "",
+		},
+		{
+			name: "no match",
+			snapshot: snap.Healthy(3,
+				statusTimesOut(2),
+				edit(2, func(m *cluster.Member) { m.Hostname, m.PeerURLs = "", nil }),
+			),
+			want: "",
+		},
 	} {
 		got := ""
-		if n := Analyze(tt.s).Member("a2").Node; n != nil {
+		if n := Analyze(tt.snapshot).Member("a2").Node; n != nil {
 			got = n.Name
 		}
 		if got != tt.want {

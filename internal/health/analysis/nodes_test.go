@@ -1,7 +1,7 @@
 package analysis
 
 import (
-	"strings"
+	"slices"
 	"testing"
 	"time"
 
@@ -27,29 +27,66 @@ func TestRecentFailures(t *testing.T) {
 	for _, tt := range []struct {
 		name    string
 		changes []snap.Change
-		want    string
+		want    []string
 	}{
-		{"no failures", nil, ""},
-		{"containers were running until the node booted", []snap.Change{crashed}, "node"},
-		{"a graceful reboot stopped the containers first", []snap.Change{crashed, editContainerEnd(func(end *cluster.ContainerEnd) { end.Reason = "Completed" })}, ""},
-		{"containers were running until an earlier boot", []snap.Change{crashed, editContainerEnd(func(end *cluster.ContainerEnd) { end.At = snap.TestTime.Add(-time.Hour) })}, ""},
-		{"a drill powered off the node", []snap.Change{crashed, snap.EditNode(3, func(n *cluster.Node) { n.Drilled = true })}, ""},
+		{name: "no failures"},
+		{
+			name:    "containers were running until the node booted",
+			changes: []snap.Change{crashed},
+			want:    []string{"node"},
+		},
+		{
+			name: "a graceful reboot stopped the containers first",
+			changes: []snap.Change{
+				crashed,
+				editContainerEnd(func(end *cluster.ContainerEnd) { end.Reason = "Completed" }),
+			},
+		},
+		{
+			name: "containers were running until an earlier boot",
+			changes: []snap.Change{
+				crashed,
+				editContainerEnd(func(end *cluster.ContainerEnd) { end.At = snap.TestTime.Add(-time.Hour) }),
+			},
+		},
+		{
+			name:    "a drill powered off the node",
+			changes: []snap.Change{crashed, snap.EditNode(3, func(n *cluster.Node) { n.Drilled = true })},
+		},
 
-		{"etcd exited", []snap.Change{snap.EtcdExits(3, 20*time.Second)}, ""},
-		{"etcd exited twice within ten minutes", []snap.Change{snap.EtcdExits(3, 9*time.Minute, 20*time.Second)}, "etcd"},
-		{"etcd exited twice within an hour", []snap.Change{snap.EtcdExits(3, time.Hour, 20*time.Second)}, ""},
+		{name: "etcd exited", changes: []snap.Change{snap.EtcdExits(3, 20*time.Second)}},
+		{
+			name:    "etcd exited twice within ten minutes",
+			changes: []snap.Change{snap.EtcdExits(3, 9*time.Minute, 20*time.Second)},
+			want:    []string{"etcd"},
+		},
+		{
+			name:    "etcd exited twice within an hour",
+			changes: []snap.Change{snap.EtcdExits(3, time.Hour, 20*time.Second)},
+		},
 
-		{"the kube-apiserver started for the third time", []snap.Change{restarts(3, 10*time.Second)}, "kube-apiserver"},
-		{"the kube-apiserver started twice, as in an upgrade", []snap.Change{restarts(2, 10*time.Second)}, ""},
-		{"the kube-apiserver had run for an hour", []snap.Change{restarts(3, time.Hour)}, ""},
-		{"a new kubelet has started the kube-apiserver", []snap.Change{restarts(3, 10*time.Second), kubeletRestarted}, ""},
+		{
+			name:    "the kube-apiserver started for the third time",
+			changes: []snap.Change{restarts(3, 10*time.Second)},
+			want:    []string{"kube-apiserver"},
+		},
+		{
+			name:    "the kube-apiserver started twice, as in an upgrade",
+			changes: []snap.Change{restarts(2, 10*time.Second)},
+		},
+		{name: "the kube-apiserver had run for an hour", changes: []snap.Change{restarts(3, time.Hour)}},
+		{
+			name:    "a new kubelet has started the kube-apiserver",
+			changes: []snap.Change{restarts(3, 10*time.Second), kubeletRestarted},
+		},
 	} {
 		s := Analyze(snap.Healthy(3, tt.changes...))
-		n, got := s.Node("cp-3"), ""
+		n := s.Node("cp-3")
+		var got []string
 		record := func(component string) func(time.Duration, bool) {
 			return func(ago time.Duration, hasFailed bool) {
 				if hasFailed {
-					got += component
+					got = append(got, component)
 				}
 				if hasFailed && ago.Round(time.Second) != 20*time.Second {
 					t.Errorf("%s: %s failed %v ago; want 20s", tt.name, component, ago)
@@ -59,7 +96,7 @@ func TestRecentFailures(t *testing.T) {
 		record("node")(s.Boots.LastCrash(n))
 		record("etcd")(s.LastEtcdExit(n))
 		record("kube-apiserver")(s.APIServers.LastRestart(n))
-		if got != tt.want {
+		if !slices.Equal(got, tt.want) {
 			t.Errorf("%s: failed components = %q; want %q", tt.name, got, tt.want)
 		}
 	}
@@ -68,21 +105,28 @@ func TestRecentFailures(t *testing.T) {
 // A node that has just booted could fail again while cp-1 is down.
 func TestRecentlyBooted(t *testing.T) {
 	for _, tt := range []struct {
-		name string
-		ago  []time.Duration // the uptime of each node
-		want string
+		name    string
+		uptimes []time.Duration
+		want    []string
 	}{
-		{"no recent boot", []time.Duration{time.Hour, time.Hour, time.Hour}, ""},
-		{"one node booted 30s ago", []time.Duration{time.Hour, time.Hour, 30 * time.Second}, "cp-3"},
-		{"one node booted a minute ago", []time.Duration{time.Hour, time.Hour, time.Minute}, ""},
-		{"only cp-1 booted recently", []time.Duration{time.Second, time.Hour, time.Hour}, ""},
-		{"all other nodes booted recently, as after a power outage", []time.Duration{time.Hour, time.Second, time.Second}, ""},
+		{name: "no recent boot", uptimes: []time.Duration{time.Hour, time.Hour, time.Hour}},
+		{
+			name:    "one node booted 30s ago",
+			uptimes: []time.Duration{time.Hour, time.Hour, 30 * time.Second},
+			want:    []string{"cp-3"},
+		},
+		{name: "one node booted a minute ago", uptimes: []time.Duration{time.Hour, time.Hour, time.Minute}},
+		{name: "only cp-1 booted recently", uptimes: []time.Duration{time.Second, time.Hour, time.Hour}},
+		{
+			name:    "all other nodes booted recently, as after a power outage",
+			uptimes: []time.Duration{time.Hour, time.Second, time.Second},
+		},
 	} {
 		s := snap.Healthy(3)
-		for i, ago := range tt.ago {
+		for i, ago := range tt.uptimes {
 			s.Nodes[i].BootTime = cluster.Got(snap.TestTime.Add(-ago))
 		}
-		if got := strings.Join(Analyze(s).Boots.RecentlyBootedNodes("cp-1"), " "); got != tt.want {
+		if got := Analyze(s).Boots.RecentlyBootedNodes("cp-1"); !slices.Equal(got, tt.want) {
 			t.Errorf("%s: %q; want %q", tt.name, got, tt.want)
 		}
 	}

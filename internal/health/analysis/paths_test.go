@@ -2,7 +2,7 @@ package analysis
 
 import (
 	"net/netip"
-	"strings"
+	"slices"
 	"testing"
 
 	"github.com/vipctl/vipctl/internal/testutil/snap"
@@ -27,23 +27,33 @@ func TestSoleNodeWithAddress(t *testing.T) {
 	const shared = "203.0.113.7"
 	everywhere := snap.ForEachNode(func(i int) snap.Change { return snap.AddAddress(i, shared+"/32", "lo") })
 	for _, tt := range []struct {
-		name  string
-		s     *cluster.Snapshot
-		addrs string
-		want  string
+		name     string
+		snapshot *cluster.Snapshot
+		addrs    []string
+		want     string
 	}{
-		{"a node address", snap.Healthy(3), "192.0.2.2", "cp-2"},
-		{"a name with the addresses of two nodes", snap.Healthy(3), "192.0.2.1 192.0.2.2", ""},
-		{"the VIP, which can move", snap.Healthy(3), "192.0.2.50", ""},
-		{"an address on every node, as with BGP", snap.Healthy(3, everywhere), shared, ""},
-		{"a load balancer address", snap.Healthy(3), "198.51.100.9", ""},
-		{"a name without an address", snap.Healthy(3), "", ""},
+		{name: "a node address", snapshot: snap.Healthy(3), addrs: []string{"192.0.2.2"}, want: "cp-2"},
+		{
+			name:     "a name with the addresses of two nodes",
+			snapshot: snap.Healthy(3),
+			addrs:    []string{"192.0.2.1", "192.0.2.2"},
+			want:     "",
+		},
+		{name: "the VIP, which can move", snapshot: snap.Healthy(3), addrs: []string{"192.0.2.50"}, want: ""},
+		{
+			name:     "an address on every node, as with BGP",
+			snapshot: snap.Healthy(3, everywhere),
+			addrs:    []string{shared},
+			want:     "",
+		},
+		{name: "a load balancer address", snapshot: snap.Healthy(3), addrs: []string{"198.51.100.9"}, want: ""},
+		{name: "a name without an address", snapshot: snap.Healthy(3), want: ""},
 	} {
 		var addrs []netip.Addr
-		for _, addr := range strings.Fields(tt.addrs) {
+		for _, addr := range tt.addrs {
 			addrs = append(addrs, netip.MustParseAddr(addr))
 		}
-		if got := Analyze(tt.s).ClientEndpoints.SoleNodeWithAddress(addrs); got != tt.want {
+		if got := Analyze(tt.snapshot).ClientEndpoints.SoleNodeWithAddress(addrs); got != tt.want {
 			t.Errorf("%s: %q; want %q", tt.name, got, tt.want)
 		}
 	}
@@ -60,19 +70,39 @@ func TestNodesWithoutSAN(t *testing.T) {
 	}
 	without, with := withSANs("kubernetes"), withSANs("kubernetes", name)
 	for _, tt := range []struct {
-		name string
-		s    *cluster.Snapshot
-		at   []netip.Addr
-		want string
+		name     string
+		snapshot *cluster.Snapshot
+		addrs    []netip.Addr
+		want     []string
 	}{
-		{"no certificate has the name, which resolves to the VIP", snap.Healthy(3, snap.ForEachNode(without)), toVIP, "cp-1 cp-2 cp-3"},
-		{"no certificate has the name, which resolves to one node", snap.Healthy(3, snap.ForEachNode(without)), toCP2, "cp-2"},
-		{"one certificate was issued before the name was added", snap.Healthy(3, snap.ForEachNode(with), without(3)), toVIP, "cp-3"},
-		{"every certificate has the name", snap.Healthy(3, snap.ForEachNode(with)), toVIP, ""},
-		{"another program responds on one node", snap.Healthy(3, snap.ForEachNode(with), withSANs("proxy.example.com")(3)), toVIP, ""},
+		{
+			name:     "no certificate has the name, which resolves to the VIP",
+			snapshot: snap.Healthy(3, snap.ForEachNode(without)),
+			addrs:    toVIP,
+			want:     []string{"cp-1", "cp-2", "cp-3"},
+		},
+		{
+			name:     "no certificate has the name, which resolves to one node",
+			snapshot: snap.Healthy(3, snap.ForEachNode(without)),
+			addrs:    toCP2,
+			want:     []string{"cp-2"},
+		},
+		{
+			name:     "one certificate was issued before the name was added",
+			snapshot: snap.Healthy(3, snap.ForEachNode(with), without(3)),
+			addrs:    toVIP,
+			want:     []string{"cp-3"},
+		},
+		{name: "every certificate has the name", snapshot: snap.Healthy(3, snap.ForEachNode(with)), addrs: toVIP},
+		{
+			name:     "another program responds on one node",
+			snapshot: snap.Healthy(3, snap.ForEachNode(with), withSANs("proxy.example.com")(3)),
+			addrs:    toVIP,
+		},
 	} {
-		if got := strings.Join(Analyze(tt.s).ClientEndpoints.NodesWithoutSAN(name, cluster.Endpoint{Addresses: tt.at}), " "); got != tt.want {
-			t.Errorf("%s: %q; want %q", tt.name, got, tt.want)
+		got := Analyze(tt.snapshot).ClientEndpoints.NodesWithoutSAN(name, cluster.Endpoint{Addresses: tt.addrs})
+		if !slices.Equal(got, tt.want) {
+			t.Errorf("%s: NodesWithoutSAN() = %q; want %q", tt.name, got, tt.want)
 		}
 	}
 }
@@ -85,11 +115,27 @@ func TestKubeAPILayerReached(t *testing.T) {
 		response cluster.APIServer
 		want     Layer
 	}{
-		{"no response", cluster.APIServer{Reason: cluster.NoConnection}, NoResponse},
-		{"connection refused, so the host is up", cluster.APIServer{Reason: cluster.Refused}, HostReached},
-		{"timeout after connecting, as when large packets are dropped", cluster.APIServer{Reason: cluster.Silent}, PortOpen},
-		{"timeout after receiving the certificate", cluster.APIServer{Reason: cluster.Silent, Certificate: certificate}, CertificateReceived},
-		{"server error", cluster.APIServer{Answered: true, Status: 500, Certificate: certificate}, Responded},
+		{name: "no response", response: cluster.APIServer{Reason: cluster.NoConnection}, want: NoResponse},
+		{
+			name:     "connection refused, so the host is up",
+			response: cluster.APIServer{Reason: cluster.Refused},
+			want:     HostReached,
+		},
+		{
+			name:     "timeout after connecting, as when large packets are dropped",
+			response: cluster.APIServer{Reason: cluster.Silent},
+			want:     PortOpen,
+		},
+		{
+			name:     "timeout after receiving the certificate",
+			response: cluster.APIServer{Reason: cluster.Silent, Certificate: certificate},
+			want:     CertificateReceived,
+		},
+		{
+			name:     "server error",
+			response: cluster.APIServer{Answered: true, Status: 500, Certificate: certificate},
+			want:     Responded,
+		},
 	} {
 		if got := KubeAPILayerReached(cluster.Got(tt.response)); got != tt.want {
 			t.Errorf("%s: layer %d; want %d", tt.name, got, tt.want)
@@ -101,18 +147,40 @@ func TestKubeAPILayerReached(t *testing.T) {
 func TestIsClusterUnreachable(t *testing.T) {
 	unreachable := snap.ForEachNode(func(i int) snap.Change { return snap.Down(i, cluster.NoConnection) })
 	for _, tt := range []struct {
-		name string
-		s    *cluster.Snapshot
-		want bool
+		name     string
+		snapshot *cluster.Snapshot
+		want     bool
 	}{
-		{"one of three nodes responds", snap.Healthy(3, snap.PoweredOff(1), snap.PoweredOff(2)), false},
-		{"every node is unreachable", snap.Healthy(3, unreachable), true},
-		{"connections open, but large packets are dropped", snap.Healthy(3, snap.ForEachNode(func(i int) snap.Change { return snap.Down(i, cluster.Silent) })), true},
-		{"one node refuses connections", snap.Healthy(3, unreachable, snap.Down(2, cluster.Refused)), false},
-		{"one kube-apiserver responds", snap.Healthy(3, unreachable, snap.SetNodeResponse(2, snap.APIServerResponse(2, 200))), false},
-		{"the only node is unreachable and may be powered off", snap.Healthy(1, unreachable), false},
+		{
+			name:     "one of three nodes responds",
+			snapshot: snap.Healthy(3, snap.PoweredOff(1), snap.PoweredOff(2)),
+			want:     false,
+		},
+		{name: "every node is unreachable", snapshot: snap.Healthy(3, unreachable), want: true},
+		{
+			name: "connections open, but large packets are dropped",
+			snapshot: snap.Healthy(3,
+				snap.ForEachNode(func(i int) snap.Change { return snap.Down(i, cluster.Silent) }),
+			),
+			want: true,
+		},
+		{
+			name:     "one node refuses connections",
+			snapshot: snap.Healthy(3, unreachable, snap.Down(2, cluster.Refused)),
+			want:     false,
+		},
+		{
+			name:     "one kube-apiserver responds",
+			snapshot: snap.Healthy(3, unreachable, snap.SetNodeResponse(2, snap.APIServerResponse(2, 200))),
+			want:     false,
+		},
+		{
+			name:     "the only node is unreachable and may be powered off",
+			snapshot: snap.Healthy(1, unreachable),
+			want:     false,
+		},
 	} {
-		if got := Analyze(tt.s).Liveness.IsClusterUnreachable(); got != tt.want {
+		if got := Analyze(tt.snapshot).Liveness.IsClusterUnreachable(); got != tt.want {
 			t.Errorf("%s: %t; want %t", tt.name, got, tt.want)
 		}
 	}
@@ -123,25 +191,85 @@ func TestPacketLossFromFailedConnections(t *testing.T) {
 		return cluster.Tries{Port: port, Tried: 8, Lost: lost, Stalled: stalled}
 	}
 	for _, tt := range []struct {
-		name         string
-		tries        []cluster.Tries
-		lost, tried  int
-		losesPackets bool
-		dropsNew     bool
+		name                           string
+		tries                          []cluster.Tries
+		wantLost, wantTried            int
+		wantLosesPackets, wantDropsNew bool
 	}{
-		{"no failures", []cluster.Tries{tries(50000, 0, 0), tries(6443, 0, 0)}, 0, 16, false, false},
-		{"one random failure", []cluster.Tries{tries(50000, 0, 0), tries(6443, 1, 0)}, 1, 16, false, false},
-		{"one port is closed", []cluster.Tries{tries(50000, 8, 0), tries(6443, 0, 0)}, 0, 8, false, false},
-		{"a server accepts connections and then hangs", []cluster.Tries{tries(50000, 0, 0), tries(6443, 0, 8)}, 0, 8, false, false},
-		{"all connections to one port fail, and most to the other", []cluster.Tries{tries(50000, 8, 0), tries(6443, 5, 0)}, 13, 16, true, true},
-		{"large packets are lost", []cluster.Tries{tries(50000, 0, 4), tries(6443, 1, 3)}, 8, 16, true, false},
-		{"every connection fails or stalls", []cluster.Tries{tries(50000, 3, 5), tries(6443, 4, 4)}, 16, 16, true, false},
-		{"all connections fail, as if the node were powered off", []cluster.Tries{tries(50000, 8, 0), tries(6443, 8, 0)}, 16, 16, false, false},
+		{
+			name:             "no failures",
+			tries:            []cluster.Tries{tries(50000, 0, 0), tries(6443, 0, 0)},
+			wantLost:         0,
+			wantTried:        16,
+			wantLosesPackets: false,
+			wantDropsNew:     false,
+		},
+		{
+			name:             "one random failure",
+			tries:            []cluster.Tries{tries(50000, 0, 0), tries(6443, 1, 0)},
+			wantLost:         1,
+			wantTried:        16,
+			wantLosesPackets: false,
+			wantDropsNew:     false,
+		},
+		{
+			name:             "one port is closed",
+			tries:            []cluster.Tries{tries(50000, 8, 0), tries(6443, 0, 0)},
+			wantLost:         0,
+			wantTried:        8,
+			wantLosesPackets: false,
+			wantDropsNew:     false,
+		},
+		{
+			name:             "a server accepts connections and then hangs",
+			tries:            []cluster.Tries{tries(50000, 0, 0), tries(6443, 0, 8)},
+			wantLost:         0,
+			wantTried:        8,
+			wantLosesPackets: false,
+			wantDropsNew:     false,
+		},
+		{
+			name:             "all connections to one port fail, and most to the other",
+			tries:            []cluster.Tries{tries(50000, 8, 0), tries(6443, 5, 0)},
+			wantLost:         13,
+			wantTried:        16,
+			wantLosesPackets: true,
+			wantDropsNew:     true,
+		},
+		{
+			name:             "large packets are lost",
+			tries:            []cluster.Tries{tries(50000, 0, 4), tries(6443, 1, 3)},
+			wantLost:         8,
+			wantTried:        16,
+			wantLosesPackets: true,
+			wantDropsNew:     false,
+		},
+		{
+			name:             "every connection fails or stalls",
+			tries:            []cluster.Tries{tries(50000, 3, 5), tries(6443, 4, 4)},
+			wantLost:         16,
+			wantTried:        16,
+			wantLosesPackets: true,
+			wantDropsNew:     false,
+		},
+		{
+			name:             "all connections fail, as if the node were powered off",
+			tries:            []cluster.Tries{tries(50000, 8, 0), tries(6443, 8, 0)},
+			wantLost:         16,
+			wantTried:        16,
+			wantLosesPackets: false,
+			wantDropsNew:     false,
+		},
 	} {
 		n := &cluster.Node{Tries: tt.tries}
-		lost, tried := CountFailedConnections(n)
-		if lost != tt.lost || tried != tt.tried || LosesPackets(n) != tt.losesPackets || DropsNewConnections(n) != tt.dropsNew {
-			t.Errorf("%s: %d of %d failed, loses packets: %t, drops new connections: %t; want %d of %d, %t, %t", tt.name, lost, tried, LosesPackets(n), DropsNewConnections(n), tt.lost, tt.tried, tt.losesPackets, tt.dropsNew)
+		if lost, tried := CountFailedConnections(n); lost != tt.wantLost || tried != tt.wantTried {
+			t.Errorf("%s: %d of %d connections failed; want %d of %d", tt.name, lost, tried, tt.wantLost, tt.wantTried)
+		}
+		if LosesPackets(n) != tt.wantLosesPackets {
+			t.Errorf("%s: LosesPackets() = %t; want %t", tt.name, LosesPackets(n), tt.wantLosesPackets)
+		}
+		if DropsNewConnections(n) != tt.wantDropsNew {
+			t.Errorf("%s: DropsNewConnections() = %t; want %t", tt.name, DropsNewConnections(n), tt.wantDropsNew)
 		}
 	}
 }

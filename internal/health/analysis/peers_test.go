@@ -2,7 +2,6 @@ package analysis
 
 import (
 	"slices"
-	"strings"
 	"testing"
 
 	"github.com/vipctl/vipctl/internal/testutil/snap"
@@ -29,42 +28,99 @@ func TestPartitions(t *testing.T) {
 	for _, tt := range []struct {
 		name        string
 		before, now sample
-		want        string
+		want        [][2]string // the partitioned pairs
 	}{
-		{"all members are connected", nil, sample{}, ""},
-		{"many pending connections on both sides", nil, sample{partitioned}, "cp-1 cp-3"},
-		{"many pending connections on one side", nil, sample{snap.PendingConnections(1, 3, 6)}, "cp-1 cp-3"},
-		{"many pending connections, but none in the earlier sample", sample{}, sample{partitioned}, ""},
-		{"only two pending connections", nil, sample{snap.PendingConnections(1, 3, 2)}, ""},
-		{"two different pending connections in each sample", sample{snap.PendingConnections(3, 1, 2)}, sample{snap.PendingConnections(1, 3, 2)}, ""},
-		{"the same connection is pending in both samples", sample{snap.PendingConnections(1, 3, 1)}, sample{snap.PendingConnections(1, 3, 2)}, "cp-1 cp-3"},
-		{"no connections between two members", nil, sample{disconnected}, "cp-1 cp-3"},
+		{name: "all members are connected", now: sample{}},
+		{name: "many pending connections on both sides", now: sample{partitioned}, want: [][2]string{{"cp-1", "cp-3"}}},
+		{
+			name: "many pending connections on one side",
+			now:  sample{snap.PendingConnections(1, 3, 6)},
+			want: [][2]string{{"cp-1", "cp-3"}},
+		},
+		{name: "many pending connections, but none in the earlier sample", before: sample{}, now: sample{partitioned}},
+		{name: "only two pending connections", now: sample{snap.PendingConnections(1, 3, 2)}},
+		{
+			name:   "two different pending connections in each sample",
+			before: sample{snap.PendingConnections(3, 1, 2)},
+			now:    sample{snap.PendingConnections(1, 3, 2)},
+		},
+		{
+			name:   "the same connection is pending in both samples",
+			before: sample{snap.PendingConnections(1, 3, 1)},
+			now:    sample{snap.PendingConnections(1, 3, 2)},
+			want:   [][2]string{{"cp-1", "cp-3"}},
+		},
+		{name: "no connections between two members", now: sample{disconnected}, want: [][2]string{{"cp-1", "cp-3"}}},
 
-		{"closing connection in both samples, as shortly after a partition heals", sample{closing}, sample{closing}, ""},
-		{"closing connection in both samples, and a pending connection", sample{closing}, sample{closing, snap.PendingConnections(1, 3, 1)}, "cp-1 cp-3"},
-		{"closing and pending connections, but another was established between samples", sample{closing}, sample{closing, snap.PendingConnections(1, 3, 1), snap.AddEstablishedConnection(1, 3)}, ""},
-		{"closing and pending connections, but the peer has rebooted and lost the old connection", sample{closing, snap.DropClosingConnections(3)}, sample{closing, snap.PendingConnections(1, 3, 1), snap.DropClosingConnections(3)}, ""},
+		{
+			name:   "closing connection in both samples, as shortly after a partition heals",
+			before: sample{closing},
+			now:    sample{closing},
+		},
+		{
+			name:   "closing connection in both samples, and a pending connection",
+			before: sample{closing},
+			now:    sample{closing, snap.PendingConnections(1, 3, 1)},
+			want:   [][2]string{{"cp-1", "cp-3"}},
+		},
+		{
+			name:   "closing and pending connections, but another was established between samples",
+			before: sample{closing},
+			now:    sample{closing, snap.PendingConnections(1, 3, 1), snap.AddEstablishedConnection(1, 3)},
+		},
+		{
+			name:   "closing and pending connections, but the peer has rebooted and lost the old connection",
+			before: sample{closing, snap.DropClosingConnections(3)},
+			now:    sample{closing, snap.PendingConnections(1, 3, 1), snap.DropClosingConnections(3)},
+		},
 
-		{"one retransmission after a lost packet", nil, sample{snap.Retransmitting(1, 3, 1)}, ""},
-		{"three unacknowledged retransmissions", nil, sample{snap.Retransmitting(1, 3, 3)}, "cp-1 cp-3"},
-		{"unacknowledged data in both samples", sample{snap.Retransmitting(1, 3, 10)}, sample{snap.Retransmitting(1, 3, 11)}, "cp-1 cp-3"},
-		{"unacknowledged data only in the earlier sample", sample{snap.Retransmitting(1, 3, 11)}, sample{}, ""},
-		{"unacknowledged data in both samples, but a connection was established between them", sample{snap.Retransmitting(1, 3, 11)}, sample{snap.Retransmitting(1, 3, 11), snap.AddEstablishedConnection(1, 3)}, ""},
-		{"unacknowledged data because the peer has rebooted", nil, sample{snap.Retransmitting(1, 3, 11), snap.AddEstablishedConnection(1, 3), notReportedBy3}, ""},
+		{name: "one retransmission after a lost packet", now: sample{snap.Retransmitting(1, 3, 1)}},
+		{
+			name: "three unacknowledged retransmissions",
+			now:  sample{snap.Retransmitting(1, 3, 3)},
+			want: [][2]string{{"cp-1", "cp-3"}},
+		},
+		{
+			name:   "unacknowledged data in both samples",
+			before: sample{snap.Retransmitting(1, 3, 10)},
+			now:    sample{snap.Retransmitting(1, 3, 11)},
+			want:   [][2]string{{"cp-1", "cp-3"}},
+		},
+		{
+			name:   "unacknowledged data only in the earlier sample",
+			before: sample{snap.Retransmitting(1, 3, 11)},
+			now:    sample{},
+		},
+		{
+			name:   "unacknowledged data in both samples, but a connection was established between them",
+			before: sample{snap.Retransmitting(1, 3, 11)},
+			now:    sample{snap.Retransmitting(1, 3, 11), snap.AddEstablishedConnection(1, 3)},
+		},
+		{
+			name: "unacknowledged data because the peer has rebooted",
+			now:  sample{snap.Retransmitting(1, 3, 11), snap.AddEstablishedConnection(1, 3), notReportedBy3},
+		},
 
-		{"both members have outdated peer addresses", nil, sample{snap.WrongPeerAddress("198.51.100.", 1, 3)}, "cp-1 cp-3"},
-		{"one member has an outdated peer address and still reaches its peers", nil, sample{snap.WrongPeerAddress("198.51.100.", 3)}, ""},
-		{"a powered-off node is not a partition", nil, sample{snap.PoweredOff(3)}, ""},
+		{
+			name: "both members have outdated peer addresses",
+			now:  sample{snap.WrongPeerAddress("198.51.100.", 1, 3)},
+			want: [][2]string{{"cp-1", "cp-3"}},
+		},
+		{
+			name: "one member has an outdated peer address and still reaches its peers",
+			now:  sample{snap.WrongPeerAddress("198.51.100.", 3)},
+		},
+		{name: "a powered-off node is not a partition", now: sample{snap.PoweredOff(3)}},
 	} {
 		s := snap.Healthy(3, tt.now...)
 		if tt.before != nil {
 			s.Earlier = snap.Healthy(3, tt.before...)
 		}
-		var got []string
+		var got [][2]string
 		for _, pair := range Analyze(s).Peers.Partitioned {
-			got = append(got, pair[0].Name()+" "+pair[1].Name())
+			got = append(got, [2]string{pair[0].Name(), pair[1].Name()})
 		}
-		if strings.Join(got, ", ") != tt.want {
+		if !slices.Equal(got, tt.want) {
 			t.Errorf("%s: %q; want %q", tt.name, got, tt.want)
 		}
 	}

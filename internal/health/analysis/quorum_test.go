@@ -1,8 +1,7 @@
 package analysis
 
 import (
-	"fmt"
-	"strings"
+	"slices"
 	"testing"
 
 	"github.com/vipctl/vipctl/internal/health/quorum"
@@ -21,29 +20,109 @@ func TestCurrentQuorum(t *testing.T) {
 	cp3IsLearner := snap.EditEtcdStatus(3, func(e *cluster.EtcdStatus) { e.Learner = true })
 	apiServerReady := snap.SetNodeResponse(3, snap.APIServerResponse(3, 200))
 	for _, tt := range []struct {
-		name string
-		s    *cluster.Snapshot
-		want string
+		name          string
+		snapshot      *cluster.Snapshot
+		want          quorum.VoteResult
+		wantShortfall int // checked only if quorum is lost
 	}{
-		{"all three members are healthy", snap.Healthy(3), "yes"},
-		{"one of three is off", snap.Healthy(3, snap.PoweredOff(3)), "yes"},
-		{"two of three are off, and the third reports no leader", snap.Healthy(3, snap.PoweredOff(2), snap.PoweredOff(3), snap.Leaderless(1)), "no, it lacks 1"},
-		{"two of three are off, and the third still reports a leader", snap.Healthy(3, snap.PoweredOff(2), snap.PoweredOff(3)), "unknown"},
-		{"three of five are off", snap.Healthy(5, snap.PoweredOff(3), snap.PoweredOff(4), snap.PoweredOff(5), snap.Leaderless(1), snap.Leaderless(2)), "no, it lacks 1"},
-		{"two of three time out, but acknowledge traffic from the leaderless third", snap.Healthy(3, snap.PeerTrafficAcknowledged(1), snap.Down(2, cluster.Silent), snap.Down(3, cluster.Silent), snap.Leaderless(1)), "unknown"},
-		{"all members run, but none has a leader", snap.Healthy(3, snap.ForEachNode(snap.Leaderless)), "no, it lacks 0"},
-		{"etcd is stopped on every node", snap.Healthy(3, snap.ForEachNode(snap.EtcdStopped), snap.SetDiscoveredNodeCount(3)), "no, it lacks 2"},
-		{"etcd is stopped on the only known node", snap.Healthy(1, snap.EtcdStopped(1)), "unknown"},
-		{"four members are partitioned in half", snap.Healthy(4, splitInHalf, snap.ForEachNode(snap.Leaderless)), "no, it lacks 0"},
-		{"no node responds, but a kube-apiserver is ready", snap.Healthy(3, snap.ForEachNode(snap.PoweredOff), apiServerReady), "unknown"},
-		{"one of two voters is off, and a learner does not count", snap.Healthy(3, snap.EditAllMemberLists(snap.LastIsLearner), snap.PoweredOff(2), snap.SetEtcdLeader(1, ""), snap.SetEtcdLeader(3, "")), "no, it lacks 1"},
-		{"one of two voters is off, with a learner and no member list", snap.Healthy(3, snap.PoweredOff(2), snap.ForEachNode(snap.Leaderless), cp3IsLearner), "no, it lacks 1"},
-		{"two of three voters are off, with a learner", snap.Healthy(4, snap.PoweredOff(1), snap.PoweredOff(2), snap.ForEachNode(snap.Leaderless), snap.EditEtcdStatus(4, func(e *cluster.EtcdStatus) { e.Learner = true })), "no, it lacks 1"},
+		{name: "all three members are healthy", snapshot: snap.Healthy(3), want: quorum.Won},
+		{name: "one of three is off", snapshot: snap.Healthy(3, snap.PoweredOff(3)), want: quorum.Won},
+		{
+			name:          "two of three are off, and the third reports no leader",
+			snapshot:      snap.Healthy(3, snap.PoweredOff(2), snap.PoweredOff(3), snap.Leaderless(1)),
+			want:          quorum.Lost,
+			wantShortfall: 1,
+		},
+		{
+			name:     "two of three are off, and the third still reports a leader",
+			snapshot: snap.Healthy(3, snap.PoweredOff(2), snap.PoweredOff(3)),
+			want:     quorum.Pending,
+		},
+		{
+			name: "three of five are off",
+			snapshot: snap.Healthy(5,
+				snap.PoweredOff(3),
+				snap.PoweredOff(4),
+				snap.PoweredOff(5),
+				snap.Leaderless(1),
+				snap.Leaderless(2),
+			),
+			want:          quorum.Lost,
+			wantShortfall: 1,
+		},
+		{
+			name: "two of three time out, but acknowledge traffic from the leaderless third",
+			snapshot: snap.Healthy(3,
+				snap.PeerTrafficAcknowledged(1),
+				snap.Down(2, cluster.Silent),
+				snap.Down(3, cluster.Silent),
+				snap.Leaderless(1),
+			),
+			want: quorum.Pending,
+		},
+		{
+			name:          "all members run, but none has a leader",
+			snapshot:      snap.Healthy(3, snap.ForEachNode(snap.Leaderless)),
+			want:          quorum.Lost,
+			wantShortfall: 0,
+		},
+		{
+			name:          "etcd is stopped on every node",
+			snapshot:      snap.Healthy(3, snap.ForEachNode(snap.EtcdStopped), snap.SetDiscoveredNodeCount(3)),
+			want:          quorum.Lost,
+			wantShortfall: 2,
+		},
+		{
+			name:     "etcd is stopped on the only known node",
+			snapshot: snap.Healthy(1, snap.EtcdStopped(1)),
+			want:     quorum.Pending,
+		},
+		{
+			name:          "four members are partitioned in half",
+			snapshot:      snap.Healthy(4, splitInHalf, snap.ForEachNode(snap.Leaderless)),
+			want:          quorum.Lost,
+			wantShortfall: 0,
+		},
+		{
+			name:     "no node responds, but a kube-apiserver is ready",
+			snapshot: snap.Healthy(3, snap.ForEachNode(snap.PoweredOff), apiServerReady),
+			want:     quorum.Pending,
+		},
+		{
+			name: "one of two voters is off, and a learner does not count",
+			snapshot: snap.Healthy(3,
+				snap.EditAllMemberLists(snap.LastIsLearner),
+				snap.PoweredOff(2),
+				snap.SetEtcdLeader(1, ""),
+				snap.SetEtcdLeader(3, ""),
+			),
+			want:          quorum.Lost,
+			wantShortfall: 1,
+		},
+		{
+			name:          "one of two voters is off, with a learner and no member list",
+			snapshot:      snap.Healthy(3, snap.PoweredOff(2), snap.ForEachNode(snap.Leaderless), cp3IsLearner),
+			want:          quorum.Lost,
+			wantShortfall: 1,
+		},
+		{
+			name: "two of three voters are off, with a learner",
+			snapshot: snap.Healthy(4,
+				snap.PoweredOff(1),
+				snap.PoweredOff(2),
+				snap.ForEachNode(snap.Leaderless),
+				snap.EditEtcdStatus(4, func(e *cluster.EtcdStatus) { e.Learner = true }),
+			),
+			want:          quorum.Lost,
+			wantShortfall: 1,
+		},
 	} {
-		s := Analyze(tt.s)
-		got := map[quorum.VoteResult]string{quorum.Won: "yes", quorum.Pending: "unknown", quorum.Lost: fmt.Sprint("no, it lacks ", s.Quorum.Shortfall())}[s.Quorum.CurrentStatus()]
-		if got != tt.want {
-			t.Errorf("%s: %s; want %s", tt.name, got, tt.want)
+		q := Analyze(tt.snapshot).Quorum
+		if q.CurrentStatus() != tt.want {
+			t.Errorf("%s: CurrentStatus() = %v; want %v", tt.name, q.CurrentStatus(), tt.want)
+		}
+		if tt.want == quorum.Lost && q.Shortfall() != tt.wantShortfall {
+			t.Errorf("%s: Shortfall() = %d; want %d", tt.name, q.Shortfall(), tt.wantShortfall)
 		}
 	}
 }
@@ -51,21 +130,49 @@ func TestCurrentQuorum(t *testing.T) {
 // TestCriticalMembers checks the members without which etcd loses quorum, or may lose it.
 func TestCriticalMembers(t *testing.T) {
 	for _, tt := range []struct {
-		name string
-		s    *cluster.Snapshot
-		want string // needed | possibly needed
+		name               string
+		snapshot           *cluster.Snapshot
+		wantNeeded         []string
+		wantPossiblyNeeded []string
 	}{
-		{"all three members are healthy", snap.Healthy(3), "|"},
-		{"one of three has no leader", snap.Healthy(3, snap.SetEtcdLeader(3, "")), "cp-1,cp-2|"},
-		{"one of three is off", snap.Healthy(3, snap.PoweredOff(3)), "cp-1,cp-2|"},
-		{"one of three is unreachable", snap.Healthy(3, snap.Down(3, cluster.NoConnection)), "|cp-1,cp-2"},
-		{"two of three are off", snap.Healthy(3, snap.PoweredOff(2), snap.PoweredOff(3)), "cp-1|"},
-		{"a stale member is never critical", snap.Healthy(3, snap.PoweredOff(2), snap.AddStaleMember("192.0.2.33")), "cp-1,cp-3|"},
-		{"one voter and a learner", snap.Healthy(2, snap.EditAllMemberLists(snap.LastIsLearner)), "cp-1|"},
+		{name: "all three members are healthy", snapshot: snap.Healthy(3)},
+		{
+			name:       "one of three has no leader",
+			snapshot:   snap.Healthy(3, snap.SetEtcdLeader(3, "")),
+			wantNeeded: []string{"cp-1", "cp-2"},
+		},
+		{
+			name:       "one of three is off",
+			snapshot:   snap.Healthy(3, snap.PoweredOff(3)),
+			wantNeeded: []string{"cp-1", "cp-2"},
+		},
+		{
+			name:               "one of three is unreachable",
+			snapshot:           snap.Healthy(3, snap.Down(3, cluster.NoConnection)),
+			wantPossiblyNeeded: []string{"cp-1", "cp-2"},
+		},
+		{
+			name:       "two of three are off",
+			snapshot:   snap.Healthy(3, snap.PoweredOff(2), snap.PoweredOff(3)),
+			wantNeeded: []string{"cp-1"},
+		},
+		{
+			name:       "a stale member is never critical",
+			snapshot:   snap.Healthy(3, snap.PoweredOff(2), snap.AddStaleMember("192.0.2.33")),
+			wantNeeded: []string{"cp-1", "cp-3"},
+		},
+		{
+			name:       "one voter and a learner",
+			snapshot:   snap.Healthy(2, snap.EditAllMemberLists(snap.LastIsLearner)),
+			wantNeeded: []string{"cp-1"},
+		},
 	} {
-		needed, possiblyNeeded := Analyze(tt.s).Quorum.CriticalMembers()
-		if got := strings.Join(needed, ",") + "|" + strings.Join(possiblyNeeded, ","); got != tt.want {
-			t.Errorf("%s: needed|possiblyNeeded = %s; want %s", tt.name, got, tt.want)
+		needed, possiblyNeeded := Analyze(tt.snapshot).Quorum.CriticalMembers()
+		if !slices.Equal(needed, tt.wantNeeded) {
+			t.Errorf("%s: needed = %q; want %q", tt.name, needed, tt.wantNeeded)
+		}
+		if !slices.Equal(possiblyNeeded, tt.wantPossiblyNeeded) {
+			t.Errorf("%s: possibly needed = %q; want %q", tt.name, possiblyNeeded, tt.wantPossiblyNeeded)
 		}
 	}
 }

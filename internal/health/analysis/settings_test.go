@@ -1,9 +1,11 @@
 package analysis
 
 import (
-	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
 
 	"github.com/vipctl/vipctl/internal/testutil/snap"
 	"github.com/vipctl/vipctl/pkg/cluster"
@@ -11,7 +13,7 @@ import (
 
 // TestRejectedEtcdArgs checks which arguments prevent etcd on cp-1 from starting, now or in a later Talos
 // release.
-func TestArguments(t *testing.T) {
+func TestRejectedEtcdArgs(t *testing.T) {
 	setArgs := func(i int, args ...string) snap.Change {
 		return snap.EditNode(i, func(n *cluster.Node) {
 			n.EtcdConfig.Value.ExtraArgs = map[string]string{}
@@ -23,32 +25,89 @@ func TestArguments(t *testing.T) {
 	}
 	const badValue, onlyUsage = `invalid value "never" for flag -auto-compaction-mode`, "Usage:\n  etcd [flags]"
 	for _, tt := range []struct {
-		name    string
-		changes []snap.Change
-		want    string
+		name            string
+		changes         []snap.Change
+		wantRejected    []string
+		wantUnsupported map[int][]string // by the first Talos minor release that rejects the arguments
 	}{
-		{"no extra arguments", nil, ""},
-		{"valid flag", []snap.Change{setArgs(1, "heartbeat-interval=200")}, ""},
-		{"Talos manages this flag", []snap.Change{setArgs(1, "data-dir=/var")}, "data-dir (Talos manages this flag)"},
-		{"non-numeric value", []snap.Change{setArgs(1, "quota-backend-bytes=8G")}, "quota-backend-bytes: 8G (expected a whole number of bytes without a unit suffix)"},
-		{"flag removed in etcd 3.6", []snap.Change{setArgs(1, "enable-v2=true")}, "from Talos 1.11 on: enable-v2"},
-		{"flag renamed in etcd 3.7", []snap.Change{setArgs(1, "experimental-memory-mlock=true")}, "from Talos 1.14 on: experimental-memory-mlock"},
+		{name: "no extra arguments"},
+		{name: "valid flag", changes: []snap.Change{setArgs(1, "heartbeat-interval=200")}},
+		{
+			name:         "Talos manages this flag",
+			changes:      []snap.Change{setArgs(1, "data-dir=/var")},
+			wantRejected: []string{"data-dir (Talos manages this flag)"},
+		},
+		{
+			name:         "non-numeric value",
+			changes:      []snap.Change{setArgs(1, "quota-backend-bytes=8G")},
+			wantRejected: []string{"quota-backend-bytes: 8G (expected a whole number of bytes without a unit suffix)"},
+		},
+		{
+			name:            "flag removed in etcd 3.6",
+			changes:         []snap.Change{setArgs(1, "enable-v2=true")},
+			wantUnsupported: map[int][]string{11: {"enable-v2"}},
+		},
+		{
+			name:            "flag renamed in etcd 3.7",
+			changes:         []snap.Change{setArgs(1, "experimental-memory-mlock=true")},
+			wantUnsupported: map[int][]string{14: {"experimental-memory-mlock"}},
+		},
 
-		{"misspelled flag", []snap.Change{setArgs(1, "hartbeat-interval=200")}, "hartbeat-interval (unknown etcd flag)"},
-		{"unknown flag that a newer etcd may support", []snap.Change{setArgs(1, "hartbeat-interval=200"), snap.SetTalosRelease(1, "v1.15.0")}, ""},
-		{"invalid value that only etcd can detect", []snap.Change{setArgs(1, "auto-compaction-mode=never")}, ""},
-		{"etcd exited because of the value", []snap.Change{setArgs(1, "auto-compaction-mode=never", "max-wals=5"), snap.EtcdError(1, badValue)}, "auto-compaction-mode: never"},
-		{"etcd on another node exited because of the same value", []snap.Change{setArgs(1, "auto-compaction-mode=never"), setArgs(2, "auto-compaction-mode=never"), snap.EtcdError(2, badValue)}, "auto-compaction-mode: never"},
-		{"etcd on another node exited, but runs a different Talos release", []snap.Change{setArgs(1, "auto-compaction-mode=never"), setArgs(2, "auto-compaction-mode=never"), snap.EtcdError(2, badValue), snap.SetTalosRelease(2, "v1.14.0")}, ""},
-		{"etcd exited without naming the rejected flag", []snap.Change{setArgs(1, "auto-compaction-mode=never", "max-wals=5"), snap.EtcdError(1, onlyUsage)}, "auto-compaction-mode: never, max-wals: 5"},
+		{
+			name:         "misspelled flag",
+			changes:      []snap.Change{setArgs(1, "hartbeat-interval=200")},
+			wantRejected: []string{"hartbeat-interval (unknown etcd flag)"},
+		},
+		{
+			name:    "unknown flag that a newer etcd may support",
+			changes: []snap.Change{setArgs(1, "hartbeat-interval=200"), snap.SetTalosRelease(1, "v1.15.0")},
+		},
+		{
+			name:    "invalid value that only etcd can detect",
+			changes: []snap.Change{setArgs(1, "auto-compaction-mode=never")},
+		},
+		{
+			name: "etcd exited because of the value",
+			changes: []snap.Change{
+				setArgs(1, "auto-compaction-mode=never", "max-wals=5"),
+				snap.EtcdError(1, badValue),
+			},
+			wantRejected: []string{"auto-compaction-mode: never"},
+		},
+		{
+			name: "etcd on another node exited because of the same value",
+			changes: []snap.Change{
+				setArgs(1, "auto-compaction-mode=never"),
+				setArgs(2, "auto-compaction-mode=never"),
+				snap.EtcdError(2, badValue),
+			},
+			wantRejected: []string{"auto-compaction-mode: never"},
+		},
+		{
+			name: "etcd on another node exited, but runs a different Talos release",
+			changes: []snap.Change{
+				setArgs(1, "auto-compaction-mode=never"),
+				setArgs(2, "auto-compaction-mode=never"),
+				snap.EtcdError(2, badValue),
+				snap.SetTalosRelease(2, "v1.14.0"),
+			},
+		},
+		{
+			name: "etcd exited without naming the rejected flag",
+			changes: []snap.Change{
+				setArgs(1, "auto-compaction-mode=never", "max-wals=5"),
+				snap.EtcdError(1, onlyUsage),
+			},
+			wantRejected: []string{"auto-compaction-mode: never", "max-wals: 5"},
+		},
 	} {
 		s := Analyze(snap.Healthy(3, tt.changes...))
-		got := strings.Join(s.RejectedEtcdArgs(s.Node("cp-1")), ", ")
-		for release, names := range UnsupportedEtcdArgs(s.Node("cp-1")) {
-			got += fmt.Sprintf("from Talos 1.%d on: %s", release, strings.Join(names, ", "))
+		n := s.Node("cp-1")
+		if diff := cmp.Diff(tt.wantRejected, s.RejectedEtcdArgs(n), cmpopts.EquateEmpty()); diff != "" {
+			t.Errorf("%s: rejected arguments (-want +got):\n%s", tt.name, diff)
 		}
-		if got != tt.want {
-			t.Errorf("%s: %q; want %q", tt.name, got, tt.want)
+		if diff := cmp.Diff(tt.wantUnsupported, UnsupportedEtcdArgs(n), cmpopts.EquateEmpty()); diff != "" {
+			t.Errorf("%s: unsupported arguments (-want +got):\n%s", tt.name, diff)
 		}
 	}
 }
@@ -57,33 +116,55 @@ func TestArguments(t *testing.T) {
 // The default quota is 2 GiB.
 func TestDatabaseNearQuota(t *testing.T) {
 	for _, tt := range []struct {
-		name   string
-		size   int64 // in MiB
-		inUse  int64 // MiB in use
-		change snap.Change
-		want   string
+		name                string
+		size, inUse         int64 // in MiB
+		change              snap.Change
+		wantNearQuota       bool
+		wantNearAfterDefrag bool
 	}{
-		{"80% of the quota", 1638, 1638, nil, ""},
-		{"over 80% of the quota", 1639, 1639, nil, "nearly full of data"},
-		{"over 80% of the quota, but mostly free pages", 1639, 100, nil, "nearly full"},
-		{"the quota is 8 GiB", 1639, 1639, snap.SetEtcdQuota(2, "8589934592"), ""},
-		{"the quota is 8 GiB in hexadecimal", 1639, 1639, snap.SetEtcdQuota(2, "0x200000000"), ""},
-		{"there is no quota", 100000, 100000, snap.SetEtcdQuota(2, "-1"), ""},
-		{"another member has already raised a NOSPACE alarm", 1639, 100, snap.RaiseAlarm("a1", "NOSPACE"), ""},
+		{name: "80% of the quota", size: 1638, inUse: 1638, wantNearQuota: false},
+		{name: "over 80% of the quota", size: 1639, inUse: 1639, wantNearQuota: true, wantNearAfterDefrag: true},
+		{name: "over 80% of the quota, but mostly free pages", size: 1639, inUse: 100, wantNearQuota: true},
+		{
+			name:          "the quota is 8 GiB",
+			size:          1639,
+			inUse:         1639,
+			change:        snap.SetEtcdQuota(2, "8589934592"),
+			wantNearQuota: false,
+		},
+		{
+			name:          "the quota is 8 GiB in hexadecimal",
+			size:          1639,
+			inUse:         1639,
+			change:        snap.SetEtcdQuota(2, "0x200000000"),
+			wantNearQuota: false,
+		},
+		{
+			name:          "there is no quota",
+			size:          100000,
+			inUse:         100000,
+			change:        snap.SetEtcdQuota(2, "-1"),
+			wantNearQuota: false,
+		},
+		{
+			name:          "another member has already raised a NOSPACE alarm",
+			size:          1639,
+			inUse:         100,
+			change:        snap.RaiseAlarm("a1", "NOSPACE"),
+			wantNearQuota: false,
+		},
 	} {
 		s := snap.Healthy(3, snap.SetDatabaseSize(2, tt.size), snap.SetDatabaseSizeInUse(2, tt.inUse))
 		if tt.change != nil {
 			tt.change(s)
 		}
-		n, got := s.Node("cp-2"), ""
-		if Analyze(s).IsDatabaseNearQuota(n) {
-			got = "nearly full"
+		n := s.Node("cp-2")
+		isNear, isNearAfterDefrag := Analyze(s).IsDatabaseNearQuota(n), IsNearQuotaAfterDefrag(n)
+		if isNear != tt.wantNearQuota {
+			t.Errorf("%s: IsDatabaseNearQuota() = %t; want %t", tt.name, isNear, tt.wantNearQuota)
 		}
-		if IsNearQuotaAfterDefrag(n) {
-			got += " of data"
-		}
-		if got != tt.want {
-			t.Errorf("%s: %q; want %q", tt.name, got, tt.want)
+		if isNearAfterDefrag != tt.wantNearAfterDefrag {
+			t.Errorf("%s: IsNearQuotaAfterDefrag() = %t; want %t", tt.name, isNearAfterDefrag, tt.wantNearAfterDefrag)
 		}
 	}
 }

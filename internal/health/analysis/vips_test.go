@@ -11,31 +11,65 @@ import (
 // TestVIPOwnership checks the owner of the VIP, or the last owner if no node reports the address.
 func TestVIPOwnership(t *testing.T) {
 	discovered := snap.EditNode(2, func(n *cluster.Node) {
-		n.Discovery = cluster.Got([]cluster.PeerAddress{{Hostname: "cp-1.example.com", Addresses: []netip.Addr{snap.NodeAddr(1), snap.TestVIP}}})
+		n.Discovery = cluster.Got([]cluster.PeerAddress{
+			{Hostname: "cp-1.example.com", Addresses: []netip.Addr{snap.NodeAddr(1), snap.TestVIP}},
+		})
 	})
 	for _, tt := range []struct {
-		name string
-		s    *cluster.Snapshot
-		want string
+		name          string
+		snapshot      *cluster.Snapshot
+		wantOwner     string
+		wantLastOwner string
 	}{
-		{"one owner", snap.Healthy(3), "cp-1"},
-		{"one owner, but another node responds on the VIP", snap.Healthy(3, snap.SetVIPResponse(snap.APIServerResponse(2, 200))), "cp-1"},
-		{"two owners", snap.Healthy(3, snap.AddAddress(3, "192.0.2.50/32", "eth0")), ""},
-		{"no owner", snap.Healthy(3, snap.ReleaseVIP(), snap.VIPUnreachable), ""},
-		{"no owner, but a node still responds on the VIP", snap.Healthy(3, snap.ReleaseVIP()), "last cp-1"},
-		{"a node responds on the VIP, but its Talos API is down", snap.Healthy(3, snap.TalosAPIDown(1)), "last cp-1"},
-		{"etcd elected a node that is off", snap.Healthy(3, snap.PoweredOff(1), snap.VIPUnreachable, snap.AddElectionView(9, "cp-1", "cp-2")), "last cp-1"},
-		{"etcd elected a reachable node that has not acquired the VIP yet", snap.Healthy(3, snap.PoweredOff(1), snap.VIPUnreachable, snap.AddElectionView(9, "cp-2")), ""},
-		{"discovery lists the VIP on a powered-off node", snap.Healthy(3, snap.PoweredOff(1), snap.VIPUnreachable, discovered), "last cp-1"},
-		{"outdated discovery data lists the VIP on a reachable node", snap.Healthy(3, snap.ReleaseVIP(), snap.VIPUnreachable, discovered), ""},
+		{name: "one owner", snapshot: snap.Healthy(3), wantOwner: "cp-1"},
+		{
+			name:      "one owner, but another node responds on the VIP",
+			snapshot:  snap.Healthy(3, snap.SetVIPResponse(snap.APIServerResponse(2, 200))),
+			wantOwner: "cp-1",
+		},
+		{name: "two owners", snapshot: snap.Healthy(3, snap.AddAddress(3, "192.0.2.50/32", "eth0")), wantOwner: ""},
+		{name: "no owner", snapshot: snap.Healthy(3, snap.ReleaseVIP(), snap.VIPUnreachable), wantOwner: ""},
+		{
+			name:          "no owner, but a node still responds on the VIP",
+			snapshot:      snap.Healthy(3, snap.ReleaseVIP()),
+			wantLastOwner: "cp-1",
+		},
+		{
+			name:          "a node responds on the VIP, but its Talos API is down",
+			snapshot:      snap.Healthy(3, snap.TalosAPIDown(1)),
+			wantLastOwner: "cp-1",
+		},
+		{
+			name: "etcd elected a node that is off",
+			snapshot: snap.Healthy(3,
+				snap.PoweredOff(1),
+				snap.VIPUnreachable,
+				snap.AddElectionView(9, "cp-1", "cp-2"),
+			),
+			wantLastOwner: "cp-1",
+		},
+		{
+			name:      "etcd elected a reachable node that has not acquired the VIP yet",
+			snapshot:  snap.Healthy(3, snap.PoweredOff(1), snap.VIPUnreachable, snap.AddElectionView(9, "cp-2")),
+			wantOwner: "",
+		},
+		{
+			name:          "discovery lists the VIP on a powered-off node",
+			snapshot:      snap.Healthy(3, snap.PoweredOff(1), snap.VIPUnreachable, discovered),
+			wantLastOwner: "cp-1",
+		},
+		{
+			name:      "outdated discovery data lists the VIP on a reachable node",
+			snapshot:  snap.Healthy(3, snap.ReleaseVIP(), snap.VIPUnreachable, discovered),
+			wantOwner: "",
+		},
 	} {
-		v := NewVIP(tt.s, &tt.s.VIPs[0])
-		got := v.SoleOwner()
-		if v.LastOwner != "" {
-			got += "last " + v.LastOwner
+		v := NewVIP(tt.snapshot, &tt.snapshot.VIPs[0])
+		if v.SoleOwner() != tt.wantOwner {
+			t.Errorf("%s: SoleOwner() = %q; want %q", tt.name, v.SoleOwner(), tt.wantOwner)
 		}
-		if got != tt.want {
-			t.Errorf("%s: %q; want %q", tt.name, got, tt.want)
+		if v.LastOwner != tt.wantLastOwner {
+			t.Errorf("%s: LastOwner = %q; want %q", tt.name, v.LastOwner, tt.wantLastOwner)
 		}
 	}
 }

@@ -32,7 +32,9 @@ func TestUnsupportedFlagsMatchEtcdParser(t *testing.T) {
 	}
 	for _, name := range names {
 		unsupported, _ := FindUnsupported(name)
-		if err := parse(name); (err == nil) != (slices.Contains(slices.Concat(managedSince14, alwaysManaged), name) && !strings.HasPrefix(name, "experimental-")) {
+		isManaged := slices.Contains(managedSince14, name) || slices.Contains(alwaysManaged, name)
+		wantAccepted := isManaged && !strings.HasPrefix(name, "experimental-")
+		if err := parse(name); (err == nil) != wantAccepted {
 			t.Errorf("etcd 3.7 returned %v for --%s; FindUnsupported returned %q", err, name, unsupported.Reason)
 		}
 		if unsupported.Replacement != "" {
