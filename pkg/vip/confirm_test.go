@@ -9,55 +9,114 @@ import (
 )
 
 func TestNeedsConfirmation(t *testing.T) {
-	for witnesses, want := range map[string]bool{
-		"cp-1 has, cp-2 free":                                     false,
-		"cp-1 free, cp-2 silent":                                  false,
-		"cp-1 free, cp-2 free":                                    true,
-		"cp-1 has, cp-2 has":                                      true,
-		"cp-1 has, cp-2 free, arp cp-2":                           true,
-		"cp-1 has, cp-2 free, neighbour cp-2":                     false, // the first check refreshes this machine's neighbor entry
-		"cp-1 has, cp-2 free, neighbour cp-2, arp cp-2":           true,
-		"cp-1 has, cp-2 free, neighbour cp-2, certificate cp-2":   true,
-		"cp-1 has, cp-2 free, neighbour !02:99, certificate cp-1": false,
+	for _, tt := range []struct {
+		name      string
+		witnesses []Witness
+		want      bool
+	}{
+		{name: "one owner", witnesses: []Witness{hasVIP("cp-1"), lacksVIP("cp-2")}, want: false},
+		{
+			name:      "no owner and an unreachable node",
+			witnesses: []Witness{lacksVIP("cp-1"), unreachable("cp-2")},
+			want:      false,
+		},
+		{name: "no owner", witnesses: []Witness{lacksVIP("cp-1"), lacksVIP("cp-2")}, want: true},
+		{name: "two owners", witnesses: []Witness{hasVIP("cp-1"), hasVIP("cp-2")}, want: true},
+		{
+			name:      "ARP reply from another node",
+			witnesses: []Witness{hasVIP("cp-1"), lacksVIP("cp-2"), reportsOwner(ARP, "cp-2")},
+			want:      true,
+		},
+		{
+			name:      "neighbor entry for another node, which the first check refreshes",
+			witnesses: []Witness{hasVIP("cp-1"), lacksVIP("cp-2"), reportsOwner(Neighbour, "cp-2")},
+			want:      false,
+		},
+		{
+			name: "neighbor entry and ARP reply for another node",
+			witnesses: []Witness{
+				hasVIP("cp-1"), lacksVIP("cp-2"), reportsOwner(Neighbour, "cp-2"), reportsOwner(ARP, "cp-2"),
+			},
+			want: true,
+		},
+		{
+			name: "neighbor entry and certificate of another node",
+			witnesses: []Witness{
+				hasVIP("cp-1"), lacksVIP("cp-2"), reportsOwner(Neighbour, "cp-2"), reportsOwner(Certificate, "cp-2"),
+			},
+			want: true,
+		},
+		{
+			name: "neighbor entry for a foreign host, and the owner's certificate",
+			witnesses: []Witness{
+				hasVIP("cp-1"),
+				lacksVIP("cp-2"),
+				reportsForeignHost(Neighbour, "02:99"),
+				reportsOwner(Certificate, "cp-1"),
+			},
+			want: false,
+		},
 	} {
-		if got := NeedsConfirmation(Evaluate(parseWitnesses(t, witnesses))); got != want {
-			t.Errorf("NeedsConfirmation(%s) = %t; want %t", witnesses, got, want)
+		got := NeedsConfirmation(Evaluate(tt.witnesses))
+		if got != tt.want {
+			t.Errorf("%s: NeedsConfirmation() = %t; want %t", tt.name, got, tt.want)
 		}
 	}
 }
 
 func TestConfirm(t *testing.T) {
-	const (
-		one        = "cp-1 free, cp-2 has, cp-3 free"
-		two        = "cp-1 has, cp-2 has, cp-3 free"
-		unowned    = "cp-1 free, cp-2 free, cp-3 free"
-		arp        = "cp-1 free, cp-2 has, arp cp-1"
-		staleEntry = "cp-1 free, cp-2 has, neighbour cp-1"
+	var (
+		one        = []Witness{lacksVIP("cp-1"), hasVIP("cp-2"), lacksVIP("cp-3")}
+		two        = []Witness{hasVIP("cp-1"), hasVIP("cp-2"), lacksVIP("cp-3")}
+		unowned    = []Witness{lacksVIP("cp-1"), lacksVIP("cp-2"), lacksVIP("cp-3")}
+		arp        = []Witness{lacksVIP("cp-1"), hasVIP("cp-2"), reportsOwner(ARP, "cp-1")}
+		staleEntry = []Witness{lacksVIP("cp-1"), hasVIP("cp-2"), reportsOwner(Neighbour, "cp-1")}
 	)
 	var messages strings.Builder
 	for _, tt := range []struct {
-		name, first, second string
-		want                Ownership
+		name          string
+		first, second []Witness
+		want          Ownership
 	}{
-		{"the same two owners both times", two, two, SplitBrain},
-		{"two owners, then three", two, "cp-1 has, cp-2 has, cp-3 has", SplitBrain},
-		{"a different pair of owners", two, "cp-1 free, cp-2 has, cp-3 has", Disputed},
-		{"one owner, then two", one, two, Disputed},
-		{"one of two owners released the VIP", two, one, Owned},
-		{"no owner, both times", unowned, unowned, Unowned},
-		{"no owner, then the elected node", unowned, one, Owned},
-		{"one owner, then none", one, unowned, Unowned},
-		{"a contradiction, both times", arp, arp, Disputed},
-		{"a different contradiction the second time", arp, "cp-1 free, cp-2 has, arp cp-2, arp cp-1", Disputed},
-		{"a contradiction, then none", arp, one, Owned},
-		{"a stale neighbor entry that the first check refreshed", staleEntry, one, Disputed},
-		{"a stale neighbor entry, and the VIP moved", staleEntry, "cp-1 has, cp-2 free", Owned},
-		{"a stale neighbor entry, both times", staleEntry, staleEntry, Disputed},
-		{"one owner, both times", one, one, Owned},
+		{name: "the same two owners both times", first: two, second: two, want: SplitBrain},
+		{
+			name:   "two owners, then three",
+			first:  two,
+			second: []Witness{hasVIP("cp-1"), hasVIP("cp-2"), hasVIP("cp-3")},
+			want:   SplitBrain,
+		},
+		{
+			name:   "a different pair of owners",
+			first:  two,
+			second: []Witness{lacksVIP("cp-1"), hasVIP("cp-2"), hasVIP("cp-3")},
+			want:   Disputed,
+		},
+		{name: "one owner, then two", first: one, second: two, want: Disputed},
+		{name: "one of two owners released the VIP", first: two, second: one, want: Owned},
+		{name: "no owner, both times", first: unowned, second: unowned, want: Unowned},
+		{name: "no owner, then the elected node", first: unowned, second: one, want: Owned},
+		{name: "one owner, then none", first: one, second: unowned, want: Unowned},
+		{name: "a contradiction, both times", first: arp, second: arp, want: Disputed},
+		{
+			name:   "a different contradiction the second time",
+			first:  arp,
+			second: []Witness{lacksVIP("cp-1"), hasVIP("cp-2"), reportsOwner(ARP, "cp-2"), reportsOwner(ARP, "cp-1")},
+			want:   Disputed,
+		},
+		{name: "a contradiction, then none", first: arp, second: one, want: Owned},
+		{name: "a stale neighbor entry that the first check refreshed", first: staleEntry, second: one, want: Disputed},
+		{
+			name:   "a stale neighbor entry, and the VIP moved",
+			first:  staleEntry,
+			second: []Witness{hasVIP("cp-1"), lacksVIP("cp-2")},
+			want:   Owned,
+		},
+		{name: "a stale neighbor entry, both times", first: staleEntry, second: staleEntry, want: Disputed},
+		{name: "one owner, both times", first: one, second: one, want: Owned},
 	} {
-		got := Confirm(Evaluate(parseWitnesses(t, tt.first)), Evaluate(parseWitnesses(t, tt.second)))
+		got := Confirm(Evaluate(tt.first), Evaluate(tt.second))
 		if got.Ownership != tt.want {
-			t.Errorf("%s: Confirm(%s; %s) = %v, %q; want %v", tt.name, tt.first, tt.second, got.Ownership, got.Reason, tt.want)
+			t.Errorf("%s: Confirm() = %v, %q; want %v", tt.name, got.Ownership, got.Reason, tt.want)
 		}
 		fmt.Fprintf(&messages, "%s\n  %s\n", tt.name, got.Reason)
 	}

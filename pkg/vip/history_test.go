@@ -1,256 +1,769 @@
 package vip
 
 import (
-	"fmt"
 	"net/netip"
-	"slices"
-	"strconv"
-	"strings"
 	"testing"
 	"time"
+
+	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
 )
 
-var historyStart = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
+var (
+	historyStart = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
+	historyVIP   = netip.MustParseAddr("10.5.0.50")
+	otherVIP     = netip.MustParseAddr("10.5.0.51")
+)
 
-// atSecond parses a test time given in seconds.
-func atSecond(t *testing.T, text string) time.Time {
-	t.Helper()
-	s, err := strconv.ParseFloat(text, 64)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return historyStart.Add(time.Duration(s * float64(time.Second)))
+// equateMoves ignores rounding errors in durations.
+var equateMoves = cmp.Options{cmpopts.EquateApprox(0, 1e-6), cmpopts.EquateEmpty()}
+
+// at returns the time that many seconds after historyStart.
+func at(seconds float64) time.Time {
+	return historyStart.Add(time.Duration(seconds * float64(time.Second)))
 }
 
-// parseLog parses a log such as "cp-1 since 0: +10 -20.5!", in which the node acquired the VIP at 10s and
-// released it at 20.5s after losing its etcd session. "x30" is a crash some time after 30s. An address before
-// an event selects another VIP, and "/eth1" after it the interface. "?480-560" is a gap between two boots.
-func parseLog(t *testing.T, text string) Log {
-	t.Helper()
-	head, turns, _ := strings.Cut(text, ":")
-	node, since, readable := strings.Cut(head, " since ")
-	l := Log{Node: node}
-	if readable {
-		l.Since = atSecond(t, since)
-	}
-	for word := range strings.FieldsSeq(turns) {
-		if from, to, isGap := strings.Cut(word, "-"); isGap && word[0] == '?' {
-			l.Gaps = append(l.Gaps, Gap{atSecond(t, from[1:]), atSecond(t, to)})
-			continue
-		}
-		word, link, _ := strings.Cut(word, "/")
-		addr, at, other := strings.Cut(word, "=")
-		if !other {
-			addr, at = "10.5.0.50", word
-		}
-		when, lost := strings.CutSuffix(at[1:], "!")
-		l.Turns = append(l.Turns, Turn{VIP: netip.MustParseAddr(addr), Link: link, At: atSecond(t, when), Took: at[0] == '+', SessionLost: lost, Crashed: at[0] == 'x'})
-	}
-	return l
+func acquired(seconds float64) Turn {
+	return Turn{VIP: historyVIP, At: at(seconds), Took: true}
 }
 
-// formatMove formats a move as "10 cp-1 -> cp-2 gone 0.01 s (why)".
-func formatMove(m Move) string {
-	side := func(node string, possibleNodes []string) string {
-		if node == "" && len(possibleNodes) == 0 {
-			return "-"
-		}
-		if node == "" {
-			return strings.Join(possibleNodes, ",") + "?"
-		}
-		return node
-	}
-	text := fmt.Sprint(m.At.Sub(historyStart).Seconds(), " ", side(m.From, m.PerhapsFrom), " -> ", side(m.To, m.PerhapsTo))
-	if m.GoneSeconds != nil {
-		text += fmt.Sprintf(" gone %.3g", *m.GoneSeconds)
-	}
-	if m.GoneAtMostSeconds != nil {
-		text += fmt.Sprintf(" gone at most %.3g", *m.GoneAtMostSeconds)
-	}
-	if m.OverlapSeconds != nil {
-		text += fmt.Sprintf(" both %.3g", *m.OverlapSeconds)
-	}
-	if m.Reason != "" {
-		text += " (" + m.Reason + ")"
-	}
-	return text
+func released(seconds float64) Turn {
+	return Turn{VIP: historyVIP, At: at(seconds)}
 }
+
+// lostSession is a release after the node lost its etcd session.
+func lostSession(seconds float64) Turn {
+	return Turn{VIP: historyVIP, At: at(seconds), SessionLost: true}
+}
+
+// crashedAfter is a crash of the owner at an unknown time after its last log line.
+func crashedAfter(seconds float64) Turn {
+	return Turn{VIP: historyVIP, At: at(seconds), Crashed: true}
+}
+
+func onLink(link string, turn Turn) Turn {
+	turn.Link = link
+	return turn
+}
+
+func ofOtherVIP(turn Turn) Turn {
+	turn.VIP = otherVIP
+	return turn
+}
+
+// These are parts of the expected reasons.
+const (
+	cp1Crashed   = "cp-1 rebooted without logging a VIP release (probably a crash)"
+	noLogs       = " has no logs for that period"
+	mayHaveOwned = noLogs + " and may have owned the VIP in between"
+)
 
 // Times are seconds, the history ends at 10000, and the lease is 60s.
 func TestMoves(t *testing.T) {
 	for _, tt := range []struct {
-		name  string
-		owner string
-		logs  []string
-		since string // when the owner acquired the VIP, or "" if unknown
-		want  []string
+		name      string
+		owner     string
+		logs      []Log
+		want      []Move
+		wantSince time.Time // when the owner acquired the VIP, or zero if unknown
 	}{
-		{"the first owner of a new cluster", "cp-1", []string{"cp-1 since 0: +30", "cp-2 since 1", "cp-3 since 2"}, "30", []string{"30 - -> cp-1"}},
-		{"no move since the logs begin", "cp-1", []string{"cp-1 since 0", "cp-2 since 0", "cp-3 since 0"}, "", nil},
-		{"a graceful move", "cp-2", []string{"cp-1 since 0: +30 -500", "cp-2 since 0: +500.009", "cp-3 since 0"}, "500.009",
-			[]string{"30 - -> cp-1", "500.009 cp-1 -> cp-2 gone 0.009"}},
-		{"the next owner's clock is a little behind", "cp-2", []string{"cp-1 since 0: +30 -500", "cp-2 since 0: +499.95", "cp-3 since 0"}, "499.95",
-			[]string{"30 - -> cp-1", "499.95 cp-1 -> cp-2 both 0.05"}},
-		{"a kubelet restart on the only control plane node", "cp-1", []string{"cp-1 since 0: +30 -500 +500.5"}, "500.5",
-			[]string{"30 - -> cp-1", "500.5 cp-1 -> cp-1 gone 0.5"}},
-		{"the crashed owner's log starts after the move", "cp-3", []string{"cp-1 since 900", "cp-2 since 0", "cp-3 since 0: +800"}, "800",
-			[]string{"800 cp-1? -> cp-3 (cp-1 has no logs for that period)"}},
-		{"the crashed owner reboots before its lease expires", "cp-3", []string{"cp-1 since 770", "cp-2 since 0", "cp-3 since 0: +800"}, "800",
-			[]string{"800 cp-1? -> cp-3 (cp-1 has no logs for that period)"}},
-		{"a graceful move, and then a crash", "cp-3", []string{"cp-1 since 0: +30 -500", "cp-2 since 900", "cp-3 since 0: +800"}, "800",
-			[]string{"30 - -> cp-1", "500 cp-1 -> cp-2? (cp-2 has no logs for that period)", "800 cp-2? -> cp-3 (cp-2 has no logs for that period)"}},
-		{"the owner that crashed is still off", "cp-3", []string{"cp-1 since 0: +30 -500", "cp-2", "cp-3 since 0: +800"}, "800",
-			[]string{"30 - -> cp-1", "500 cp-1 -> cp-2? (cp-2 has no logs for that period)", "800 cp-2? -> cp-3 (cp-2 has no logs for that period)"}},
-		{"a node without a log may have owned the VIP for a few seconds", "cp-3", []string{"cp-1 since 0: +130 -500", "cp-2 since 900", "cp-3 since 0: +505"}, "505",
-			[]string{"130 cp-2? -> cp-1 (cp-2 has no logs for that period)", "505 cp-1 -> cp-3 gone at most 5 (cp-2 has no logs for that period and may have owned the VIP in between)"}},
-		{"a handover is too quick for a node without a log", "cp-3", []string{"cp-1 since 0: -500", "cp-2", "cp-3 since 0: +500.01"}, "500.01",
-			[]string{"500.01 cp-1 -> cp-3 gone 0.01"}},
-		{"a previous owner's second interface wins briefly", "cp-3",
-			[]string{"cp-1 since 0: -510/eth0 +510.01/eth1 -510.04/eth1", "cp-2 since 0: +509.5/eth0 -520/eth0", "cp-3 since 0: +520.5/eth0"}, "520.5",
-			[]string{"509.5 cp-1 -> cp-2 both 0.5", "520.5 cp-2 -> cp-3 gone 0.5"}},
-		{"a second owner appears briefly", "cp-3", []string{"cp-1 since 0: +505 -510", "cp-2 since 0: +100 -520", "cp-3 since 0: +520.5"}, "520.5",
-			[]string{"100 - -> cp-2", "505 cp-2 -> cp-1 both 5 (both nodes had the VIP assigned for 5s)", "520.5 cp-2 -> cp-3 gone 0.5"}},
-		{"no quorum for a while", "cp-2", []string{"cp-1 since 0: +100 -500!", "cp-2 since 0: +800", "cp-3 since 0"}, "800",
-			[]string{"100 - -> cp-1", "800 cp-1 -> cp-2 gone 300 (cp-1 lost its etcd session)"}},
-		{"a partitioned owner overlaps with its successor", "cp-2", []string{"cp-1 since 0: +100 -550.8!", "cp-2 since 0: +550", "cp-3 since 0"}, "550",
-			[]string{"100 - -> cp-1", "550 cp-1 -> cp-2 gone at most 60 both 0.8 (cp-1 lost its etcd session)"}},
-		{"two owners", "cp-2", []string{"cp-1 since 0: +100 -560", "cp-2 since 0: +550", "cp-3 since 0"}, "550",
-			[]string{"100 - -> cp-1", "550 cp-1 -> cp-2 both 10 (both nodes had the VIP assigned for 10s)"}},
-		{"two owners until now", "", []string{"cp-1 since 0: +100", "cp-2 since 0: +9990", "cp-3 since 0"}, "",
-			[]string{"100 - -> cp-1", "9990 cp-1 -> cp-2 both 10 (both nodes had the VIP assigned for 10s)"}},
-		{"no current owner", "", []string{"cp-1 since 0: +100 -9990", "cp-2 since 0", "cp-3 since 0"}, "",
-			[]string{"100 - -> cp-1", "9990 cp-1 -> - gone 10 (no node has acquired the VIP since then)"}},
-		{"the new owner is unreachable", "", []string{"cp-1 since 0: +130 -9990", "cp-2", "cp-3 since 0"}, "",
-			[]string{"130 cp-2? -> cp-1 (cp-2 has no logs for that period)", "9990 cp-1 -> cp-2? (cp-2 has no logs for that period)"}},
-		{"the new owner reports the address but no log", "cp-2", []string{"cp-1 since 0: +100 -500", "cp-2", "cp-3"}, "500",
-			[]string{"100 - -> cp-1", "500 cp-1 -> cp-2? (cp-2 has no logs for that period)"}},
-		{"a log has lost the beginning of a tenure", "cp-3", []string{"cp-1 since 0: +30 -500", "cp-2 since 600: -800", "cp-3 since 0: +800.01"}, "800.01",
-			[]string{"30 - -> cp-1", "500 cp-1 -> cp-2? (cp-2 has no logs for that period)", "800.01 cp-2 -> cp-3 gone 0.01"}},
-		{"the first tenure began before the logs", "cp-2", []string{"cp-1 since 0: -500", "cp-2 since 0: +500.01", "cp-3 since 0"}, "500.01",
-			[]string{"500.01 cp-1 -> cp-2 gone 0.01"}},
-		{"two logs record the same events", "cp-2", []string{"cp-1 since 0: +100 +100.4 -500 -500.3", "cp-2 since 0: +500.01 +500.2", "cp-3 since 0"}, "500.01",
-			[]string{"100 - -> cp-1", "500.01 cp-1 -> cp-2 gone 0.01"}},
-		{"a clock that was set back", "cp-2", []string{"cp-1 since 0: +4100 -500", "cp-2 since 0: +500.01", "cp-3 since 0"}, "500.01",
-			[]string{"500 - -> cp-1", "500.01 cp-1 -> cp-2 gone 0.01"}},
-		{"a crash minutes after the last log line of that boot", "cp-2", []string{"cp-1 since 0: +130 x300", "cp-2 since 0: +800", "cp-3 since 900"}, "800",
-			[]string{"130 cp-3? -> cp-1 (cp-3 has no logs for that period)", "800 cp-1 -> cp-2 (cp-1 rebooted without logging a VIP release (probably a crash); cp-3 has no logs for that period and may have owned the VIP in between)"}},
-		{"a crash, and an etcd election before the lease expired", "cp-2", []string{"cp-1 since 0: +100 x711", "cp-2 since 0: +800", "cp-3 since 0"}, "800",
-			[]string{"100 - -> cp-1", "800 cp-1 -> cp-2 gone at most 89 (cp-1 rebooted without logging a VIP release (probably a crash))"}},
-		{"a crash right after a log line", "cp-2", []string{"cp-1 since 0: +100 x755", "cp-2 since 0: +800", "cp-3 since 0"}, "800",
-			[]string{"100 - -> cp-1", "800 cp-1 -> cp-2 gone at most 45 (cp-1 rebooted without logging a VIP release (probably a crash))"}},
-		{"a quick failover does not show that the lease was revoked", "cp-2", []string{"cp-1 since 0: +100 x785", "cp-2 since 0: +800", "cp-3 since 0"}, "800",
-			[]string{"100 - -> cp-1", "800 cp-1 -> cp-2 gone at most 15 (cp-1 rebooted without logging a VIP release (probably a crash))"}},
-		{"a crash of the only control plane node", "cp-1", []string{"cp-1 since 0: +100 x300 +800"}, "800",
-			[]string{"100 - -> cp-1", "800 cp-1 -> cp-1 gone at most 500 (cp-1 rebooted without logging a VIP release (probably a crash))"}},
-		{"a crash, and no quorum since", "", []string{"cp-1 since 0: +100 x9000", "cp-2 since 0", "cp-3 since 0"}, "",
-			[]string{"100 - -> cp-1", "9000 cp-1 -> - gone at most 1e+03 (cp-1 rebooted without logging a VIP release (probably a crash); no node has acquired the VIP since then)"}},
-		{"a node was reset after briefly owning the VIP", "cp-2", []string{"cp-1 since 0: +100 -500", "cp-2 since 0: +568.3", "cp-3 since 0: ?470-540"}, "568.3",
-			[]string{"100 - -> cp-1", "568.3 cp-1 -> cp-2 gone at most 68.3 (cp-3 has no logs for that period and may have owned the VIP in between)"}},
-		{"the owner released the VIP and was reset before its log was flushed", "cp-2", []string{"cp-1 since 0: +100 x437.3 ?437.3-530", "cp-2 since 0: +505.6", "cp-3 since 0"}, "505.6",
-			[]string{"100 - -> cp-1", "505.6 cp-1 -> cp-2 gone at most 68.3 (cp-1 rebooted without logging a VIP release (probably a crash))"}},
-		{"the owner rebooted before another node took over", "cp-2", []string{"cp-1 since 0: +100 x437.3 ?437.3-480", "cp-2 since 0: +505.6", "cp-3 since 0"}, "505.6",
-			[]string{"100 - -> cp-1", "505.6 cp-1 -> cp-2 gone at most 68.3 (cp-1 rebooted without logging a VIP release (probably a crash))"}},
-		{"a node that was reset later", "cp-2", []string{"cp-1 since 0: +100 -500", "cp-2 since 0: +505.6", "cp-3 since 0: ?501-600"}, "505.6",
-			[]string{"100 - -> cp-1", "505.6 cp-1 -> cp-2 gone 5.6"}},
-		{"the VIP on two interfaces of one node", "cp-2", []string{"cp-1 since 0: +100/eth0 +500/eth1 -500.02/eth0 -900/eth1", "cp-2 since 0: +900.01/eth0", "cp-3 since 0"}, "900.01",
-			[]string{"100 - -> cp-1", "900.01 cp-1 -> cp-2 gone 0.01"}},
-		{"a crash of a node with two interfaces", "cp-2", []string{"cp-1 since 0: +100/eth0 +500/eth1 -500.02/eth0 x755/eth1", "cp-2 since 0: +800", "cp-3 since 0"}, "800",
-			[]string{"100 - -> cp-1", "800 cp-1 -> cp-2 gone at most 45 (cp-1 rebooted without logging a VIP release (probably a crash))"}},
-		{"another VIP", "cp-1", []string{"cp-1 since 0: +100 10.5.0.51=+100 10.5.0.51=-300", "cp-2 since 0: 10.5.0.51=+300.01", "cp-3 since 0"}, "100",
-			[]string{"100 - -> cp-1"}},
+		{
+			name:  "the first owner of a new cluster",
+			owner: "cp-1",
+			logs: []Log{
+				{Node: "cp-1", Since: at(0), Turns: []Turn{acquired(30)}},
+				{Node: "cp-2", Since: at(1)},
+				{Node: "cp-3", Since: at(2)},
+			},
+			want:      []Move{{At: at(30), To: "cp-1"}},
+			wantSince: at(30),
+		},
+		{
+			name:  "no move since the logs begin",
+			owner: "cp-1",
+			logs:  []Log{{Node: "cp-1", Since: at(0)}, {Node: "cp-2", Since: at(0)}, {Node: "cp-3", Since: at(0)}},
+		},
+		{
+			name:  "a graceful move",
+			owner: "cp-2",
+			logs: []Log{
+				{Node: "cp-1", Since: at(0), Turns: []Turn{acquired(30), released(500)}},
+				{Node: "cp-2", Since: at(0), Turns: []Turn{acquired(500.009)}},
+				{Node: "cp-3", Since: at(0)},
+			},
+			want: []Move{
+				{At: at(30), To: "cp-1"},
+				{At: at(500.009), From: "cp-1", To: "cp-2", GoneSeconds: new(0.009)},
+			},
+			wantSince: at(500.009),
+		},
+		{
+			name:  "the next owner's clock is a little behind",
+			owner: "cp-2",
+			logs: []Log{
+				{Node: "cp-1", Since: at(0), Turns: []Turn{acquired(30), released(500)}},
+				{Node: "cp-2", Since: at(0), Turns: []Turn{acquired(499.95)}},
+				{Node: "cp-3", Since: at(0)},
+			},
+			want: []Move{
+				{At: at(30), To: "cp-1"},
+				{At: at(499.95), From: "cp-1", To: "cp-2", OverlapSeconds: new(0.05)},
+			},
+			wantSince: at(499.95),
+		},
+		{
+			name:  "a kubelet restart on the only control plane node",
+			owner: "cp-1",
+			logs:  []Log{{Node: "cp-1", Since: at(0), Turns: []Turn{acquired(30), released(500), acquired(500.5)}}},
+			want: []Move{
+				{At: at(30), To: "cp-1"},
+				{At: at(500.5), From: "cp-1", To: "cp-1", GoneSeconds: new(0.5)},
+			},
+			wantSince: at(500.5),
+		},
+		{
+			name:  "the crashed owner's log starts after the move",
+			owner: "cp-3",
+			logs: []Log{
+				{Node: "cp-1", Since: at(900)},
+				{Node: "cp-2", Since: at(0)},
+				{Node: "cp-3", Since: at(0), Turns: []Turn{acquired(800)}},
+			},
+			want:      []Move{{At: at(800), PerhapsFrom: []string{"cp-1"}, To: "cp-3", Reason: "cp-1" + noLogs}},
+			wantSince: at(800),
+		},
+		{
+			name:  "the crashed owner reboots before its lease expires",
+			owner: "cp-3",
+			logs: []Log{
+				{Node: "cp-1", Since: at(770)},
+				{Node: "cp-2", Since: at(0)},
+				{Node: "cp-3", Since: at(0), Turns: []Turn{acquired(800)}},
+			},
+			want:      []Move{{At: at(800), PerhapsFrom: []string{"cp-1"}, To: "cp-3", Reason: "cp-1" + noLogs}},
+			wantSince: at(800),
+		},
+		{
+			name:  "a graceful move, and then a crash",
+			owner: "cp-3",
+			logs: []Log{
+				{Node: "cp-1", Since: at(0), Turns: []Turn{acquired(30), released(500)}},
+				{Node: "cp-2", Since: at(900)},
+				{Node: "cp-3", Since: at(0), Turns: []Turn{acquired(800)}},
+			},
+			want: []Move{
+				{At: at(30), To: "cp-1"},
+				{At: at(500), From: "cp-1", PerhapsTo: []string{"cp-2"}, Reason: "cp-2" + noLogs},
+				{At: at(800), PerhapsFrom: []string{"cp-2"}, To: "cp-3", Reason: "cp-2" + noLogs},
+			},
+			wantSince: at(800),
+		},
+		{
+			name:  "the owner that crashed is still off",
+			owner: "cp-3",
+			logs: []Log{
+				{Node: "cp-1", Since: at(0), Turns: []Turn{acquired(30), released(500)}},
+				{Node: "cp-2"},
+				{Node: "cp-3", Since: at(0), Turns: []Turn{acquired(800)}},
+			},
+			want: []Move{
+				{At: at(30), To: "cp-1"},
+				{At: at(500), From: "cp-1", PerhapsTo: []string{"cp-2"}, Reason: "cp-2" + noLogs},
+				{At: at(800), PerhapsFrom: []string{"cp-2"}, To: "cp-3", Reason: "cp-2" + noLogs},
+			},
+			wantSince: at(800),
+		},
+		{
+			name:  "a node without a log may have owned the VIP for a few seconds",
+			owner: "cp-3",
+			logs: []Log{
+				{Node: "cp-1", Since: at(0), Turns: []Turn{acquired(130), released(500)}},
+				{Node: "cp-2", Since: at(900)},
+				{Node: "cp-3", Since: at(0), Turns: []Turn{acquired(505)}},
+			},
+			want: []Move{
+				{At: at(130), PerhapsFrom: []string{"cp-2"}, To: "cp-1", Reason: "cp-2" + noLogs},
+				{At: at(505), From: "cp-1", To: "cp-3", GoneAtMostSeconds: new(5.0), Reason: "cp-2" + mayHaveOwned},
+			},
+			wantSince: at(505),
+		},
+		{
+			name:  "a handover is too quick for a node without a log",
+			owner: "cp-3",
+			logs: []Log{
+				{Node: "cp-1", Since: at(0), Turns: []Turn{released(500)}},
+				{Node: "cp-2"},
+				{Node: "cp-3", Since: at(0), Turns: []Turn{acquired(500.01)}},
+			},
+			want:      []Move{{At: at(500.01), From: "cp-1", To: "cp-3", GoneSeconds: new(0.01)}},
+			wantSince: at(500.01),
+		},
+		{
+			name:  "a previous owner's second interface wins briefly",
+			owner: "cp-3",
+			logs: []Log{
+				{
+					Node:  "cp-1",
+					Since: at(0),
+					Turns: []Turn{
+						onLink("eth0", released(510)),
+						onLink("eth1", acquired(510.01)),
+						onLink("eth1", released(510.04)),
+					},
+				},
+				{
+					Node:  "cp-2",
+					Since: at(0),
+					Turns: []Turn{onLink("eth0", acquired(509.5)), onLink("eth0", released(520))},
+				},
+				{Node: "cp-3", Since: at(0), Turns: []Turn{onLink("eth0", acquired(520.5))}},
+			},
+			want: []Move{
+				{At: at(509.5), From: "cp-1", To: "cp-2", OverlapSeconds: new(0.5)},
+				{At: at(520.5), From: "cp-2", To: "cp-3", GoneSeconds: new(0.5)},
+			},
+			wantSince: at(520.5),
+		},
+		{
+			name:  "a second owner appears briefly",
+			owner: "cp-3",
+			logs: []Log{
+				{Node: "cp-1", Since: at(0), Turns: []Turn{acquired(505), released(510)}},
+				{Node: "cp-2", Since: at(0), Turns: []Turn{acquired(100), released(520)}},
+				{Node: "cp-3", Since: at(0), Turns: []Turn{acquired(520.5)}},
+			},
+			want: []Move{
+				{At: at(100), To: "cp-2"},
+				{
+					At:             at(505),
+					From:           "cp-2",
+					To:             "cp-1",
+					OverlapSeconds: new(5.0),
+					Reason:         "both nodes had the VIP assigned for 5s",
+				},
+				{At: at(520.5), From: "cp-2", To: "cp-3", GoneSeconds: new(0.5)},
+			},
+			wantSince: at(520.5),
+		},
+		{
+			name:  "no quorum for a while",
+			owner: "cp-2",
+			logs: []Log{
+				{Node: "cp-1", Since: at(0), Turns: []Turn{acquired(100), lostSession(500)}},
+				{Node: "cp-2", Since: at(0), Turns: []Turn{acquired(800)}},
+				{Node: "cp-3", Since: at(0)},
+			},
+			want: []Move{
+				{At: at(100), To: "cp-1"},
+				{At: at(800), From: "cp-1", To: "cp-2", GoneSeconds: new(300.0), Reason: "cp-1 lost its etcd session"},
+			},
+			wantSince: at(800),
+		},
+		{
+			name:  "a partitioned owner overlaps with its successor",
+			owner: "cp-2",
+			logs: []Log{
+				{Node: "cp-1", Since: at(0), Turns: []Turn{acquired(100), lostSession(550.8)}},
+				{Node: "cp-2", Since: at(0), Turns: []Turn{acquired(550)}},
+				{Node: "cp-3", Since: at(0)},
+			},
+			want: []Move{
+				{At: at(100), To: "cp-1"},
+				{
+					At:                at(550),
+					From:              "cp-1",
+					To:                "cp-2",
+					GoneAtMostSeconds: new(60.0),
+					OverlapSeconds:    new(0.8),
+					Reason:            "cp-1 lost its etcd session",
+				},
+			},
+			wantSince: at(550),
+		},
+		{
+			name:  "two owners",
+			owner: "cp-2",
+			logs: []Log{
+				{Node: "cp-1", Since: at(0), Turns: []Turn{acquired(100), released(560)}},
+				{Node: "cp-2", Since: at(0), Turns: []Turn{acquired(550)}},
+				{Node: "cp-3", Since: at(0)},
+			},
+			want: []Move{
+				{At: at(100), To: "cp-1"},
+				{
+					At:             at(550),
+					From:           "cp-1",
+					To:             "cp-2",
+					OverlapSeconds: new(10.0),
+					Reason:         "both nodes had the VIP assigned for 10s",
+				},
+			},
+			wantSince: at(550),
+		},
+		{
+			name: "two owners until now",
+			logs: []Log{
+				{Node: "cp-1", Since: at(0), Turns: []Turn{acquired(100)}},
+				{Node: "cp-2", Since: at(0), Turns: []Turn{acquired(9990)}},
+				{Node: "cp-3", Since: at(0)},
+			},
+			want: []Move{
+				{At: at(100), To: "cp-1"},
+				{
+					At:             at(9990),
+					From:           "cp-1",
+					To:             "cp-2",
+					OverlapSeconds: new(10.0),
+					Reason:         "both nodes had the VIP assigned for 10s",
+				},
+			},
+		},
+		{
+			name: "no current owner",
+			logs: []Log{
+				{Node: "cp-1", Since: at(0), Turns: []Turn{acquired(100), released(9990)}},
+				{Node: "cp-2", Since: at(0)},
+				{Node: "cp-3", Since: at(0)},
+			},
+			want: []Move{
+				{At: at(100), To: "cp-1"},
+				{At: at(9990), From: "cp-1", GoneSeconds: new(10.0), Reason: "no node has acquired the VIP since then"},
+			},
+		},
+		{
+			name: "the new owner is unreachable",
+			logs: []Log{
+				{Node: "cp-1", Since: at(0), Turns: []Turn{acquired(130), released(9990)}},
+				{Node: "cp-2"},
+				{Node: "cp-3", Since: at(0)},
+			},
+			want: []Move{
+				{At: at(130), PerhapsFrom: []string{"cp-2"}, To: "cp-1", Reason: "cp-2" + noLogs},
+				{At: at(9990), From: "cp-1", PerhapsTo: []string{"cp-2"}, Reason: "cp-2" + noLogs},
+			},
+		},
+		{
+			name:  "the new owner reports the address but no log",
+			owner: "cp-2",
+			logs: []Log{
+				{Node: "cp-1", Since: at(0), Turns: []Turn{acquired(100), released(500)}},
+				{Node: "cp-2"},
+				{Node: "cp-3"},
+			},
+			want: []Move{
+				{At: at(100), To: "cp-1"},
+				{At: at(500), From: "cp-1", PerhapsTo: []string{"cp-2"}, Reason: "cp-2" + noLogs},
+			},
+			wantSince: at(500),
+		},
+		{
+			name:  "a log has lost the beginning of a tenure",
+			owner: "cp-3",
+			logs: []Log{
+				{Node: "cp-1", Since: at(0), Turns: []Turn{acquired(30), released(500)}},
+				{Node: "cp-2", Since: at(600), Turns: []Turn{released(800)}},
+				{Node: "cp-3", Since: at(0), Turns: []Turn{acquired(800.01)}},
+			},
+			want: []Move{
+				{At: at(30), To: "cp-1"},
+				{At: at(500), From: "cp-1", PerhapsTo: []string{"cp-2"}, Reason: "cp-2" + noLogs},
+				{At: at(800.01), From: "cp-2", To: "cp-3", GoneSeconds: new(0.01)},
+			},
+			wantSince: at(800.01),
+		},
+		{
+			name:  "the first tenure began before the logs",
+			owner: "cp-2",
+			logs: []Log{
+				{Node: "cp-1", Since: at(0), Turns: []Turn{released(500)}},
+				{Node: "cp-2", Since: at(0), Turns: []Turn{acquired(500.01)}},
+				{Node: "cp-3", Since: at(0)},
+			},
+			want:      []Move{{At: at(500.01), From: "cp-1", To: "cp-2", GoneSeconds: new(0.01)}},
+			wantSince: at(500.01),
+		},
+		{
+			name:  "two logs record the same events",
+			owner: "cp-2",
+			logs: []Log{
+				{
+					Node:  "cp-1",
+					Since: at(0),
+					Turns: []Turn{acquired(100), acquired(100.4), released(500), released(500.3)},
+				},
+				{Node: "cp-2", Since: at(0), Turns: []Turn{acquired(500.01), acquired(500.2)}},
+				{Node: "cp-3", Since: at(0)},
+			},
+			want: []Move{
+				{At: at(100), To: "cp-1"},
+				{At: at(500.01), From: "cp-1", To: "cp-2", GoneSeconds: new(0.01)},
+			},
+			wantSince: at(500.01),
+		},
+		{
+			name:  "a clock that was set back",
+			owner: "cp-2",
+			logs: []Log{
+				{Node: "cp-1", Since: at(0), Turns: []Turn{acquired(4100), released(500)}},
+				{Node: "cp-2", Since: at(0), Turns: []Turn{acquired(500.01)}},
+				{Node: "cp-3", Since: at(0)},
+			},
+			want: []Move{
+				{At: at(500), To: "cp-1"},
+				{At: at(500.01), From: "cp-1", To: "cp-2", GoneSeconds: new(0.01)},
+			},
+			wantSince: at(500.01),
+		},
+		{
+			name:  "a crash minutes after the last log line of that boot",
+			owner: "cp-2",
+			logs: []Log{
+				{Node: "cp-1", Since: at(0), Turns: []Turn{acquired(130), crashedAfter(300)}},
+				{Node: "cp-2", Since: at(0), Turns: []Turn{acquired(800)}},
+				{Node: "cp-3", Since: at(900)},
+			},
+			want: []Move{
+				{At: at(130), PerhapsFrom: []string{"cp-3"}, To: "cp-1", Reason: "cp-3" + noLogs},
+				{At: at(800), From: "cp-1", To: "cp-2", Reason: cp1Crashed + "; cp-3" + mayHaveOwned},
+			},
+			wantSince: at(800),
+		},
+		{
+			name:  "a crash, and an etcd election before the lease expired",
+			owner: "cp-2",
+			logs: []Log{
+				{Node: "cp-1", Since: at(0), Turns: []Turn{acquired(100), crashedAfter(711)}},
+				{Node: "cp-2", Since: at(0), Turns: []Turn{acquired(800)}},
+				{Node: "cp-3", Since: at(0)},
+			},
+			want: []Move{
+				{At: at(100), To: "cp-1"},
+				{At: at(800), From: "cp-1", To: "cp-2", GoneAtMostSeconds: new(89.0), Reason: cp1Crashed},
+			},
+			wantSince: at(800),
+		},
+		{
+			name:  "a crash right after a log line",
+			owner: "cp-2",
+			logs: []Log{
+				{Node: "cp-1", Since: at(0), Turns: []Turn{acquired(100), crashedAfter(755)}},
+				{Node: "cp-2", Since: at(0), Turns: []Turn{acquired(800)}},
+				{Node: "cp-3", Since: at(0)},
+			},
+			want: []Move{
+				{At: at(100), To: "cp-1"},
+				{At: at(800), From: "cp-1", To: "cp-2", GoneAtMostSeconds: new(45.0), Reason: cp1Crashed},
+			},
+			wantSince: at(800),
+		},
+		{
+			name:  "a quick failover does not show that the lease was revoked",
+			owner: "cp-2",
+			logs: []Log{
+				{Node: "cp-1", Since: at(0), Turns: []Turn{acquired(100), crashedAfter(785)}},
+				{Node: "cp-2", Since: at(0), Turns: []Turn{acquired(800)}},
+				{Node: "cp-3", Since: at(0)},
+			},
+			want: []Move{
+				{At: at(100), To: "cp-1"},
+				{At: at(800), From: "cp-1", To: "cp-2", GoneAtMostSeconds: new(15.0), Reason: cp1Crashed},
+			},
+			wantSince: at(800),
+		},
+		{
+			name:  "a crash of the only control plane node",
+			owner: "cp-1",
+			logs: []Log{
+				{Node: "cp-1", Since: at(0), Turns: []Turn{acquired(100), crashedAfter(300), acquired(800)}},
+			},
+			want: []Move{
+				{At: at(100), To: "cp-1"},
+				{At: at(800), From: "cp-1", To: "cp-1", GoneAtMostSeconds: new(500.0), Reason: cp1Crashed},
+			},
+			wantSince: at(800),
+		},
+		{
+			name: "a crash, and no quorum since",
+			logs: []Log{
+				{Node: "cp-1", Since: at(0), Turns: []Turn{acquired(100), crashedAfter(9000)}},
+				{Node: "cp-2", Since: at(0)},
+				{Node: "cp-3", Since: at(0)},
+			},
+			want: []Move{
+				{At: at(100), To: "cp-1"},
+				{
+					At:                at(9000),
+					From:              "cp-1",
+					GoneAtMostSeconds: new(1000.0),
+					Reason:            cp1Crashed + "; no node has acquired the VIP since then",
+				},
+			},
+		},
+		{
+			name:  "a node was reset after briefly owning the VIP",
+			owner: "cp-2",
+			logs: []Log{
+				{Node: "cp-1", Since: at(0), Turns: []Turn{acquired(100), released(500)}},
+				{Node: "cp-2", Since: at(0), Turns: []Turn{acquired(568.3)}},
+				{Node: "cp-3", Since: at(0), Gaps: []Gap{{From: at(470), To: at(540)}}},
+			},
+			want: []Move{
+				{At: at(100), To: "cp-1"},
+				{At: at(568.3), From: "cp-1", To: "cp-2", GoneAtMostSeconds: new(68.3), Reason: "cp-3" + mayHaveOwned},
+			},
+			wantSince: at(568.3),
+		},
+		{
+			name:  "the owner released the VIP and was reset before its log was flushed",
+			owner: "cp-2",
+			logs: []Log{
+				{
+					Node:  "cp-1",
+					Since: at(0),
+					Turns: []Turn{acquired(100), crashedAfter(437.3)},
+					Gaps:  []Gap{{From: at(437.3), To: at(530)}},
+				},
+				{Node: "cp-2", Since: at(0), Turns: []Turn{acquired(505.6)}},
+				{Node: "cp-3", Since: at(0)},
+			},
+			want: []Move{
+				{At: at(100), To: "cp-1"},
+				{At: at(505.6), From: "cp-1", To: "cp-2", GoneAtMostSeconds: new(68.3), Reason: cp1Crashed},
+			},
+			wantSince: at(505.6),
+		},
+		{
+			name:  "the owner rebooted before another node took over",
+			owner: "cp-2",
+			logs: []Log{
+				{
+					Node:  "cp-1",
+					Since: at(0),
+					Turns: []Turn{acquired(100), crashedAfter(437.3)},
+					Gaps:  []Gap{{From: at(437.3), To: at(480)}},
+				},
+				{Node: "cp-2", Since: at(0), Turns: []Turn{acquired(505.6)}},
+				{Node: "cp-3", Since: at(0)},
+			},
+			want: []Move{
+				{At: at(100), To: "cp-1"},
+				{At: at(505.6), From: "cp-1", To: "cp-2", GoneAtMostSeconds: new(68.3), Reason: cp1Crashed},
+			},
+			wantSince: at(505.6),
+		},
+		{
+			name:  "a node that was reset later",
+			owner: "cp-2",
+			logs: []Log{
+				{Node: "cp-1", Since: at(0), Turns: []Turn{acquired(100), released(500)}},
+				{Node: "cp-2", Since: at(0), Turns: []Turn{acquired(505.6)}},
+				{Node: "cp-3", Since: at(0), Gaps: []Gap{{From: at(501), To: at(600)}}},
+			},
+			want: []Move{
+				{At: at(100), To: "cp-1"},
+				{At: at(505.6), From: "cp-1", To: "cp-2", GoneSeconds: new(5.6)},
+			},
+			wantSince: at(505.6),
+		},
+		{
+			name:  "the VIP on two interfaces of one node",
+			owner: "cp-2",
+			logs: []Log{
+				{
+					Node:  "cp-1",
+					Since: at(0),
+					Turns: []Turn{
+						onLink("eth0", acquired(100)), onLink("eth1", acquired(500)), onLink("eth0", released(500.02)),
+						onLink("eth1", released(900)),
+					},
+				},
+				{Node: "cp-2", Since: at(0), Turns: []Turn{onLink("eth0", acquired(900.01))}},
+				{Node: "cp-3", Since: at(0)},
+			},
+			want: []Move{
+				{At: at(100), To: "cp-1"},
+				{At: at(900.01), From: "cp-1", To: "cp-2", GoneSeconds: new(0.01)},
+			},
+			wantSince: at(900.01),
+		},
+		{
+			name:  "a crash of a node with two interfaces",
+			owner: "cp-2",
+			logs: []Log{
+				{
+					Node:  "cp-1",
+					Since: at(0),
+					Turns: []Turn{
+						onLink("eth0", acquired(100)), onLink("eth1", acquired(500)), onLink("eth0", released(500.02)),
+						onLink("eth1", crashedAfter(755)),
+					},
+				},
+				{Node: "cp-2", Since: at(0), Turns: []Turn{acquired(800)}},
+				{Node: "cp-3", Since: at(0)},
+			},
+			want: []Move{
+				{At: at(100), To: "cp-1"},
+				{At: at(800), From: "cp-1", To: "cp-2", GoneAtMostSeconds: new(45.0), Reason: cp1Crashed},
+			},
+			wantSince: at(800),
+		},
+		{
+			name:  "another VIP",
+			owner: "cp-1",
+			logs: []Log{
+				{
+					Node:  "cp-1",
+					Since: at(0),
+					Turns: []Turn{acquired(100), ofOtherVIP(acquired(100)), ofOtherVIP(released(300))},
+				},
+				{Node: "cp-2", Since: at(0), Turns: []Turn{ofOtherVIP(acquired(300.01))}},
+				{Node: "cp-3", Since: at(0)},
+			},
+			want:      []Move{{At: at(100), To: "cp-1"}},
+			wantSince: at(100),
+		},
 	} {
-		var logs []Log
-		for _, l := range tt.logs {
-			logs = append(logs, parseLog(t, l))
+		moves := Moves(historyVIP, tt.owner, tt.logs, 0, at(10000))
+		if diff := cmp.Diff(tt.want, moves, equateMoves); diff != "" {
+			t.Errorf("%s: Moves() (-want +got):\n%s", tt.name, diff)
 		}
-		moves := Moves(netip.MustParseAddr("10.5.0.50"), tt.owner, logs, 0, historyStart.Add(10000*time.Second))
-		var got []string
-		for _, m := range moves {
-			got = append(got, formatMove(m))
-		}
-		if strings.Join(got, "\n") != strings.Join(tt.want, "\n") {
-			t.Errorf("%s: got moves\n%s\nwant\n%s", tt.name, strings.Join(got, "\n"), strings.Join(tt.want, "\n"))
-		}
-		since := time.Time{}
-		if tt.since != "" {
-			since = atSecond(t, tt.since)
-		}
-		if got := OwnerSince(tt.owner, moves); !got.Equal(since) {
-			t.Errorf("%s: %q has owned the VIP since %v; want %v", tt.name, tt.owner, got, since)
+		if got := OwnerSince(tt.owner, moves); !got.Equal(tt.wantSince) {
+			t.Errorf("%s: %q has owned the VIP since %v; want %v", tt.name, tt.owner, got, tt.wantSince)
 		}
 	}
 }
 
 func TestMovesUseAgentLogs(t *testing.T) {
-	addr := netip.MustParseAddr("10.5.0.50")
-	moved := func(second, from, to string) AgentMove {
-		return AgentMove{At: atSecond(t, second), VIP: addr, From: from, To: to, Downtime: 500 * time.Millisecond, Reason: "why"}
+	moved := func(seconds float64, from, to string) AgentMove {
+		return AgentMove{
+			At:       at(seconds),
+			VIP:      historyVIP,
+			From:     from,
+			To:       to,
+			Downtime: 500 * time.Millisecond,
+			Reason:   "why",
+		}
 	}
-	otherVIP := moved("500", "cp-1", "cp-2")
-	otherVIP.VIP = addr.Next()
-	const byAgent = " (moved by an agent: why)"
+	moveOfOtherVIP := moved(500, "cp-1", "cp-2")
+	moveOfOtherVIP.VIP = otherVIP
+	const byAgent = "moved by an agent: why"
 	for _, tt := range []struct {
 		name  string
-		logs  []string
+		logs  []Log
 		agent []AgentMove
-		want  []string
+		want  []Move
 	}{
 		{
-			name:  "two moves through a node that is down",
-			logs:  []string{"cp-1 since 0: +100 x300", "cp-2", "cp-3 since 0: +520"},
-			agent: []AgentMove{moved("500", "cp-1", "cp-2"), moved("520.01", "cp-2", "cp-3")},
-			want:  []string{"100 - -> cp-1", "500 cp-1 -> cp-2 gone at most 0.5" + byAgent, "520 cp-2 -> cp-3 gone at most 0.5" + byAgent},
+			name: "two moves through a node that is down",
+			logs: []Log{
+				{Node: "cp-1", Since: at(0), Turns: []Turn{acquired(100), crashedAfter(300)}},
+				{Node: "cp-2"},
+				{Node: "cp-3", Since: at(0), Turns: []Turn{acquired(520)}},
+			},
+			agent: []AgentMove{moved(500, "cp-1", "cp-2"), moved(520.01, "cp-2", "cp-3")},
+			want: []Move{
+				{At: at(100), To: "cp-1"},
+				{At: at(500), From: "cp-1", To: "cp-2", GoneAtMostSeconds: new(0.5), Reason: byAgent},
+				{At: at(520), From: "cp-2", To: "cp-3", GoneAtMostSeconds: new(0.5), Reason: byAgent},
+			},
 		},
 		{
-			name:  "only the second move is in an agent's log",
-			logs:  []string{"cp-1 since 0: -500", "cp-2", "cp-3 since 0: +520"},
-			agent: []AgentMove{moved("520.01", "cp-2", "cp-3")},
-			want:  []string{"500 cp-1 -> cp-2? (cp-2 has no logs for that period)", "520 cp-2 -> cp-3 gone at most 0.5" + byAgent},
+			name: "only the second move is in an agent's log",
+			logs: []Log{
+				{Node: "cp-1", Since: at(0), Turns: []Turn{released(500)}},
+				{Node: "cp-2"},
+				{Node: "cp-3", Since: at(0), Turns: []Turn{acquired(520)}},
+			},
+			agent: []AgentMove{moved(520.01, "cp-2", "cp-3")},
+			want: []Move{
+				{At: at(500), From: "cp-1", PerhapsTo: []string{"cp-2"}, Reason: "cp-2" + noLogs},
+				{At: at(520), From: "cp-2", To: "cp-3", GoneAtMostSeconds: new(0.5), Reason: byAgent},
+			},
 		},
 		{
-			name:  "only the first move is in an agent's log",
-			logs:  []string{"cp-1 since 510", "cp-2", "cp-3 since 0: +520"},
-			agent: []AgentMove{moved("500", "cp-1", "cp-2")},
-			want:  []string{"500 cp-1 -> cp-2 gone at most 0.5" + byAgent, "520 cp-2? -> cp-3 (cp-2 has no logs for that period)"},
+			name: "only the first move is in an agent's log",
+			logs: []Log{
+				{Node: "cp-1", Since: at(510)},
+				{Node: "cp-2"},
+				{Node: "cp-3", Since: at(0), Turns: []Turn{acquired(520)}},
+			},
+			agent: []AgentMove{moved(500, "cp-1", "cp-2")},
+			want: []Move{
+				{At: at(500), From: "cp-1", To: "cp-2", GoneAtMostSeconds: new(0.5), Reason: byAgent},
+				{At: at(520), PerhapsFrom: []string{"cp-2"}, To: "cp-3", Reason: "cp-2" + noLogs},
+			},
 		},
 		{
-			name:  "the new owner's log begins during its tenure",
-			logs:  []string{"cp-1 since 510", "cp-2 since 600: -700", "cp-3 since 0: +700.01"},
-			agent: []AgentMove{moved("500", "cp-1", "cp-2")},
-			want:  []string{"500 cp-1 -> cp-2 gone at most 0.5" + byAgent, "700.01 cp-2 -> cp-3 gone 0.01"},
+			name: "the new owner's log begins during its tenure",
+			logs: []Log{
+				{Node: "cp-1", Since: at(510)},
+				{Node: "cp-2", Since: at(600), Turns: []Turn{released(700)}},
+				{Node: "cp-3", Since: at(0), Turns: []Turn{acquired(700.01)}},
+			},
+			agent: []AgentMove{moved(500, "cp-1", "cp-2")},
+			want: []Move{
+				{At: at(500), From: "cp-1", To: "cp-2", GoneAtMostSeconds: new(0.5), Reason: byAgent},
+				{At: at(700.01), From: "cp-2", To: "cp-3", GoneSeconds: new(0.01)},
+			},
 		},
 		{
-			name:  "an agent's reason belongs to one move",
-			logs:  []string{"cp-1 since 0: -500 +510 -520", "cp-2 since 0: +500.01 -509.99 +520.01"},
-			agent: []AgentMove{moved("500.02", "cp-1", "cp-2")},
-			want:  []string{"500.01 cp-1 -> cp-2 gone 0.01" + byAgent, "510 cp-2 -> cp-1 gone 0.01", "520.01 cp-1 -> cp-2 gone 0.01"},
+			name: "an agent's reason belongs to one move",
+			logs: []Log{
+				{Node: "cp-1", Since: at(0), Turns: []Turn{released(500), acquired(510), released(520)}},
+				{Node: "cp-2", Since: at(0), Turns: []Turn{acquired(500.01), released(509.99), acquired(520.01)}},
+			},
+			agent: []AgentMove{moved(500.02, "cp-1", "cp-2")},
+			want: []Move{
+				{At: at(500.01), From: "cp-1", To: "cp-2", GoneSeconds: new(0.01), Reason: byAgent},
+				{At: at(510), From: "cp-2", To: "cp-1", GoneSeconds: new(0.01)},
+				{At: at(520.01), From: "cp-1", To: "cp-2", GoneSeconds: new(0.01)},
+			},
 		},
 		{
-			name:  "an owner with two interfaces is disconnected, and its successor crashes",
-			logs:  []string{"cp-1 since 0: -510/eth0 +510.01/eth1 -510.04/eth1", "cp-2 since 0: +500/eth0 x501/eth0", "cp-3 since 0: +520.5/eth0"},
-			agent: []AgentMove{moved("500.01", "cp-1", "cp-2"), moved("520.51", "cp-2", "cp-3")},
-			want:  []string{"500 cp-1 -> cp-2 gone at most 0.5 both 1" + byAgent, "520.5 cp-2 -> cp-3 gone at most 0.5" + byAgent},
+			name: "an owner with two interfaces is disconnected, and its successor crashes",
+			logs: []Log{
+				{
+					Node:  "cp-1",
+					Since: at(0),
+					Turns: []Turn{
+						onLink("eth0", released(510)),
+						onLink("eth1", acquired(510.01)),
+						onLink("eth1", released(510.04)),
+					},
+				},
+				{
+					Node:  "cp-2",
+					Since: at(0),
+					Turns: []Turn{onLink("eth0", acquired(500)), onLink("eth0", crashedAfter(501))},
+				},
+				{Node: "cp-3", Since: at(0), Turns: []Turn{onLink("eth0", acquired(520.5))}},
+			},
+			agent: []AgentMove{moved(500.01, "cp-1", "cp-2"), moved(520.51, "cp-2", "cp-3")},
+			want: []Move{
+				{
+					At:                at(500),
+					From:              "cp-1",
+					To:                "cp-2",
+					GoneAtMostSeconds: new(0.5),
+					OverlapSeconds:    new(1.0),
+					Reason:            byAgent,
+				},
+				{At: at(520.5), From: "cp-2", To: "cp-3", GoneAtMostSeconds: new(0.5), Reason: byAgent},
+			},
 		},
 		{
-			name:  "the agent moved another VIP",
-			logs:  []string{"cp-1 since 0: -500", "cp-2 since 0: +500.01"},
-			agent: []AgentMove{otherVIP},
-			want:  []string{"500.01 cp-1 -> cp-2 gone 0.01"},
+			name: "the agent moved another VIP",
+			logs: []Log{
+				{Node: "cp-1", Since: at(0), Turns: []Turn{released(500)}},
+				{Node: "cp-2", Since: at(0), Turns: []Turn{acquired(500.01)}},
+			},
+			agent: []AgentMove{moveOfOtherVIP},
+			want:  []Move{{At: at(500.01), From: "cp-1", To: "cp-2", GoneSeconds: new(0.01)}},
 		},
 	} {
-		t.Run(tt.name, func(t *testing.T) {
-			var logs []Log
-			for _, l := range tt.logs {
-				logs = append(logs, parseLog(t, l))
-			}
-			logs[len(logs)-1].AgentMoves = tt.agent
-			var got []string
-			for _, m := range Moves(addr, "", logs, 0, atSecond(t, "10000")) {
-				got = append(got, formatMove(m))
-			}
-			if !slices.Equal(got, tt.want) {
-				t.Errorf("got moves\n%s\nwant\n%s", strings.Join(got, "\n"), strings.Join(tt.want, "\n"))
-			}
-		})
+		tt.logs[len(tt.logs)-1].AgentMoves = tt.agent
+		if diff := cmp.Diff(tt.want, Moves(historyVIP, "", tt.logs, 0, at(10000)), equateMoves); diff != "" {
+			t.Errorf("%s: Moves() (-want +got):\n%s", tt.name, diff)
+		}
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/google/go-cmp/cmp"
 	"pgregory.net/rapid"
 )
 
@@ -11,11 +12,28 @@ import (
 var anyWitnesses = rapid.Custom(func(t *rapid.T) []Witness {
 	var witnesses []Witness
 	for _, node := range []string{"cp-1", "cp-2", "cp-3"} {
-		witnesses = append(witnesses, parseWitness(node, rapid.SampledFrom([]string{"has", "won", "static", "leftover", "free", "free", "silent"}).Draw(t, node)))
+		choices := []Witness{
+			hasVIP(node),
+			hasVIPFrom(node, ByElection),
+			hasVIPFrom(node, ByConfig),
+			hasVIPFrom(node, ByNobody),
+			lacksVIP(node),
+			lacksVIP(node), // twice as likely
+			unreachable(node),
+		}
+		witnesses = append(witnesses, rapid.SampledFrom(choices).Draw(t, node))
 	}
 	for range rapid.IntRange(0, 5).Draw(t, "others") {
 		source := rapid.SampledFrom(Sources[1:]).Draw(t, "source")
-		witnesses = append(witnesses, parseWitness(string(source), rapid.SampledFrom([]string{"cp-1", "cp-2", "cp-3", "nobody", "silent", "!02:99"}).Draw(t, "result")))
+		choices := []Witness{
+			reportsOwner(source, "cp-1"),
+			reportsOwner(source, "cp-2"),
+			reportsOwner(source, "cp-3"),
+			reportsNoOwner(source),
+			timedOut(source),
+			reportsForeignHost(source, "02:99"),
+		}
+		witnesses = append(witnesses, rapid.SampledFrom(choices).Draw(t, "result"))
 	}
 	return witnesses
 })
@@ -56,7 +74,7 @@ func TestInconclusiveObservationsProveNothing(t *testing.T) {
 		witnesses := anyWitnesses.Draw(t, "witnesses")
 		before := Evaluate(witnesses)
 		i := rapid.IntRange(0, 2).Draw(t, "node")
-		witnesses[i] = parseWitness(witnesses[i].From, "silent")
+		witnesses[i] = unreachable(witnesses[i].From)
 		now := Evaluate(witnesses)
 		if now.Ownership == Unowned || (now.Ownership == Owned && before.Ownership == Unowned) {
 			t.Fatalf("after %s became unreachable, the verdict is %+v; before, it was %+v", witnesses[i].From, now, before)
@@ -69,8 +87,11 @@ func TestObservationOrderDoesNotMatter(t *testing.T) {
 		witnesses := anyWitnesses.Draw(t, "witnesses")
 		got := Evaluate(witnesses)
 		again := Evaluate(rapid.Permutation(witnesses).Draw(t, "in another order"))
-		if again.Ownership != got.Ownership || formatFindings(again.Findings) != formatFindings(got.Findings) {
+		if again.Ownership != got.Ownership {
 			t.Fatalf("in another order: %+v; want %+v", again, got)
+		}
+		if diff := cmp.Diff(got.Findings, again.Findings, findingsByKindAndNode); diff != "" {
+			t.Fatalf("findings in another order (-want +got):\n%s", diff)
 		}
 	})
 }
