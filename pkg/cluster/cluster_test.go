@@ -17,8 +17,16 @@ var testVIP = netip.MustParseAddr("10.5.0.50")
 func exampleSnapshot() *Snapshot {
 	return &Snapshot{
 		APIVersion: APIVersion, Kind: Kind, TakenAt: time.Date(2026, 11, 21, 3, 0, 0, 5, time.UTC), Context: "lab",
-		Endpoints: []Endpoint{{Name: "cp.example", Addresses: []netip.Addr{netip.MustParseAddr("10.5.0.2")}, Error: "nobody answers there"}},
-		VIPs:      []VIP{{Addr: testVIP, ARP: Got([]ARPReply{}), APIServer: Got(APIServer{Reason: Refused, Error: "connection refused"})}},
+		Endpoints: []Endpoint{{
+			Name:      "cp.example",
+			Addresses: []netip.Addr{netip.MustParseAddr("10.5.0.2")},
+			Error:     "nobody answers there",
+		}},
+		VIPs: []VIP{{
+			Addr:      testVIP,
+			ARP:       Got([]ARPReply{}),
+			APIServer: Got(APIServer{Reason: Refused, Error: "connection refused"}),
+		}},
 		Nodes: []Node{
 			{Name: "cp-1", Addr: netip.MustParseAddr("10.5.0.2"), Addresses: Got([]Address{
 				{Prefix: netip.MustParsePrefix("10.5.0.2/24"), Link: "eth0"}, {Prefix: netip.MustParsePrefix("10.5.0.50/32"), Link: "eth1"},
@@ -42,21 +50,59 @@ func TestSnapshotRoundTrip(t *testing.T) {
 
 func TestParseRejectsInvalidInput(t *testing.T) {
 	const head = `{"apiVersion":"vipctl.dev/v1alpha1","kind":"Snapshot",`
-	for _, tt := range []struct{ name, data, err string }{
-		{"empty input", ``, "not a vipctl snapshot: unexpected end of JSON input"},
-		{"an array", `[1]`, "not a vipctl snapshot: expected a JSON object, got array"},
-		{"a kind that is a number", `{"kind":7}`, "not a vipctl snapshot: unexpected JSON number in kind"},
-		{"another kind", `{"apiVersion":"vipctl.dev/v1alpha1","kind":"DoctorReport"}`, `not a vipctl snapshot: expected kind "Snapshot", got "DoctorReport"`},
-		{"another version with different fields", `{"apiVersion":"vipctl.dev/v9","kind":"Snapshot","nodes":7}`, `unsupported vipctl snapshot version "vipctl.dev/v9" (expected vipctl.dev/v1alpha1)`},
-		{"nodes that are a number", head + `"nodes":7}`, "not a vipctl snapshot: unexpected JSON number in nodes"},
-		{"a fact that is known and missing", head + `"nodes":[{"name":"a","hostname":{"value":"a","error":"b"}}]}`, "not a vipctl snapshot: a field in the vipctl snapshot has both a value and an error"},
-		{"a duplicate node", head + `"nodes":[{"name":"a"},{"name":"a"}]}`, "invalid vipctl snapshot: duplicate node a"},
-		{"a node without a name", head + `"nodes":[{}]}`, "invalid vipctl snapshot: a node has no name"},
-		{"a duplicate node in the earlier snapshot", head + `"earlier":{"nodes":[{"name":"a"},{"name":"a"}]}}`, "invalid vipctl snapshot: duplicate node a"},
-		{"nested earlier snapshots", head + `"earlier":{"earlier":{}}}`, "invalid vipctl snapshot: earlier snapshots are nested more than one level deep"},
+	for _, tt := range []struct {
+		name, data, wantErr string
+	}{
+		{name: "empty input", data: ``, wantErr: "not a vipctl snapshot: unexpected end of JSON input"},
+		{name: "an array", data: `[1]`, wantErr: "not a vipctl snapshot: expected a JSON object, got array"},
+		{
+			name:    "a kind that is a number",
+			data:    `{"kind":7}`,
+			wantErr: "not a vipctl snapshot: unexpected JSON number in kind",
+		},
+		{
+			name:    "another kind",
+			data:    `{"apiVersion":"vipctl.dev/v1alpha1","kind":"DoctorReport"}`,
+			wantErr: `not a vipctl snapshot: expected kind "Snapshot", got "DoctorReport"`,
+		},
+		{
+			name:    "another version with different fields",
+			data:    `{"apiVersion":"vipctl.dev/v9","kind":"Snapshot","nodes":7}`,
+			wantErr: `unsupported vipctl snapshot version "vipctl.dev/v9" (expected vipctl.dev/v1alpha1)`,
+		},
+		{
+			name:    "nodes that are a number",
+			data:    head + `"nodes":7}`,
+			wantErr: "not a vipctl snapshot: unexpected JSON number in nodes",
+		},
+		{
+			name:    "a fact that is known and missing",
+			data:    head + `"nodes":[{"name":"a","hostname":{"value":"a","error":"b"}}]}`,
+			wantErr: "not a vipctl snapshot: a field in the vipctl snapshot has both a value and an error",
+		},
+		{
+			name:    "a duplicate node",
+			data:    head + `"nodes":[{"name":"a"},{"name":"a"}]}`,
+			wantErr: "invalid vipctl snapshot: duplicate node a",
+		},
+		{
+			name:    "a node without a name",
+			data:    head + `"nodes":[{}]}`,
+			wantErr: "invalid vipctl snapshot: a node has no name",
+		},
+		{
+			name:    "a duplicate node in the earlier snapshot",
+			data:    head + `"earlier":{"nodes":[{"name":"a"},{"name":"a"}]}}`,
+			wantErr: "invalid vipctl snapshot: duplicate node a",
+		},
+		{
+			name:    "nested earlier snapshots",
+			data:    head + `"earlier":{"earlier":{}}}`,
+			wantErr: "invalid vipctl snapshot: earlier snapshots are nested more than one level deep",
+		},
 	} {
-		if _, err := Parse([]byte(tt.data)); err == nil || err.Error() != tt.err {
-			t.Errorf("%s: Parse(%s) = %v; want %q", tt.name, tt.data, err, tt.err)
+		if _, err := Parse([]byte(tt.data)); err == nil || err.Error() != tt.wantErr {
+			t.Errorf("%s: Parse(%s) = %v; want %q", tt.name, tt.data, err, tt.wantErr)
 		}
 	}
 	// The error names the fact in Go 1.26, but not in Go 1.27.
@@ -84,20 +130,32 @@ func TestOlderSnapshots(t *testing.T) {
 		"the kubelet reports no kube-apiserver pod":                                           Absent,
 		"the answer is larger than 8 MiB":                                                     Failed,
 	} {
-		s, err := Parse(fmt.Appendf(nil, `{"apiVersion":"vipctl.dev/v1alpha1","kind":"Snapshot","vips":[{"addr":"10.5.0.50","apiServer":{"value":{"error":%[1]q}}}],
+		s, err := Parse(fmt.Appendf(nil, `{"apiVersion":"vipctl.dev/v1alpha1","kind":"Snapshot",
+			"vips":[{"addr":"10.5.0.50","apiServer":{"value":{"error":%[1]q}}}],
 			"nodes":[{"name":"cp-1","hostname":{"error":%[1]q},"apiServer":{"value":{"error":%[1]q}}}]}`, text))
 		if err != nil {
 			t.Fatal(err)
 		}
-		if n := s.Nodes[0]; n.Hostname.Reason != want || n.Hostname.Why() != text || n.APIServer.Value.Reason != want || s.VIPs[0].APIServer.Value.Reason != want {
-			t.Errorf("%q is parsed as %q for the hostname, %q for the node's kube-apiserver and %q for the VIP's kube-apiserver; want %q",
-				text, n.Hostname.Reason, n.APIServer.Value.Reason, s.VIPs[0].APIServer.Value.Reason, want)
+		n := s.Nodes[0]
+		for fact, got := range map[string]Reason{
+			"hostname":              n.Hostname.Reason,
+			"node's kube-apiserver": n.APIServer.Value.Reason,
+			"VIP's kube-apiserver":  s.VIPs[0].APIServer.Value.Reason,
+		} {
+			if got != want {
+				t.Errorf("%q is parsed as %q for the %s; want %q", text, got, fact, want)
+			}
+		}
+		if got := n.Hostname.Why(); got != text {
+			t.Errorf("Why() = %q; want %q", got, text)
 		}
 		if s.Nodes[0].Apid.Reason != NotAsked {
 			t.Errorf("an omitted fact has reason %q; want NotAsked", s.Nodes[0].Apid.Reason)
 		}
 	}
-	s, err := Parse([]byte(`{"apiVersion":"vipctl.dev/v1alpha1","kind":"Snapshot","nodes":[{"name":"cp-1","hostname":{"reason":"absent","error":"no answer"},"apiServer":{"value":{"reason":"silent","error":"refused"}}}]}`))
+	s, err := Parse([]byte(`{"apiVersion":"vipctl.dev/v1alpha1","kind":"Snapshot","nodes":[{"name":"cp-1",
+		"hostname":{"reason":"absent","error":"no answer"},
+		"apiServer":{"value":{"reason":"silent","error":"refused"}}}]}`))
 	if err != nil || s.Nodes[0].Hostname.Reason != Absent || s.Nodes[0].APIServer.Value.Reason != Silent {
 		t.Errorf("a snapshot with reasons = %+v, %v; want its own reasons", s, err)
 	}
@@ -107,44 +165,79 @@ func TestOlderSnapshots(t *testing.T) {
 // are known. Otherwise it may be a node without power.
 func TestParseDropsUnreachableEndpoints(t *testing.T) {
 	const head = `{"apiVersion":"vipctl.dev/v1alpha1","kind":"Snapshot","endpoints":[{"name":"10.5.0.4","addresses":["10.5.0.4"]}],
-		"nodes":[{"name":"10.5.0.4","addr":"10.5.0.4","reachable":{"reason":"noConnection","error":"no route to it"}},{"name":"cp-1","addr":"10.5.0.2",
+		"nodes":[{"name":"10.5.0.4","addr":"10.5.0.4","reachable":{"reason":"noConnection","error":"no route to it"}},
+		{"name":"cp-1","addr":"10.5.0.2",
 		"discovery":{"value":[{"hostname":"cp-1","controlPlane":true,"addresses":["10.5.0.2"]}]},"members":`
-	for members, want := range map[string]struct {
-		nodes int
-		err   string
+	const (
+		member1 = `{"id":"a1","hostname":"cp-1","peerURLs":["https://10.5.0.2:2380"]}`
+		member3 = `{"id":"a3","hostname":"cp-3","peerURLs":["https://10.5.0.4:2380"]}`
+	)
+	for _, tt := range []struct {
+		name              string
+		members           string
+		wantNodes         int
+		wantEndpointError string
 	}{
-		`{"value":[{"id":"a1","hostname":"cp-1","peerURLs":["https://10.5.0.2:2380"]}]}`:                                                                    {1, "unreachable: no route to it"},
-		`{"value":[{"id":"a1","hostname":"cp-1","peerURLs":["https://10.5.0.2:2380"]},{"id":"a3","hostname":"cp-3","peerURLs":["https://10.5.0.4:2380"]}]}`: {2, ""},
-		`{"reason":"silent","error":"etcd does not answer"}`:                                                                                                {2, ""},
+		{
+			name:              "the endpoint is not an etcd member",
+			members:           `{"value":[` + member1 + `]}`,
+			wantNodes:         1,
+			wantEndpointError: "unreachable: no route to it",
+		},
+		{name: "the endpoint is an etcd member", members: `{"value":[` + member1 + `,` + member3 + `]}`, wantNodes: 2},
+		{name: "the members are unknown", members: `{"reason":"silent","error":"etcd does not answer"}`, wantNodes: 2},
 	} {
-		s, err := Parse([]byte(head + members + "}]}"))
+		s, err := Parse([]byte(head + tt.members + "}]}"))
 		if err != nil {
 			t.Fatal(err)
 		}
-		if len(s.Nodes) != want.nodes || s.Endpoints[0].Error != want.err {
-			t.Errorf("with the members %s: %d nodes, endpoint %+v; want %d, and the error %q", members, len(s.Nodes), s.Endpoints[0], want.nodes, want.err)
+		if len(s.Nodes) != tt.wantNodes {
+			t.Errorf("%s: number of nodes = %d; want %d", tt.name, len(s.Nodes), tt.wantNodes)
+		}
+		if s.Endpoints[0].Error != tt.wantEndpointError {
+			t.Errorf("%s: endpoint error = %q; want %q", tt.name, s.Endpoints[0].Error, tt.wantEndpointError)
 		}
 	}
 }
 
 func TestFact(t *testing.T) {
 	for _, tt := range []struct {
-		name  string
-		fact  Fact[string]
-		known bool
-		why   string
-		json  string
+		name      string
+		fact      Fact[string]
+		wantKnown bool
+		wantWhy   string
+		wantJSON  string
 	}{
-		{"known", See("a", nil), true, "", `{"value":"a"}`},
-		{"known to be empty", Got(""), true, "", `{"value":""}`},
-		{"not collected", Fact[string]{}, false, "not collected", `null`},
-		{"missing for a reason", See("a", fmt.Errorf("cp-1: %w", &MissingError{Refused, "connection refused"})), false, "connection refused", `{"reason":"refused","error":"connection refused"}`},
-		{"missing for any other reason", See("a", errors.New("boom")), false, "boom", `{"reason":"failed","error":"boom"}`},
+		{name: "known", fact: See("a", nil), wantKnown: true, wantWhy: "", wantJSON: `{"value":"a"}`},
+		{name: "known to be empty", fact: Got(""), wantKnown: true, wantWhy: "", wantJSON: `{"value":""}`},
+		{name: "not collected", fact: Fact[string]{}, wantKnown: false, wantWhy: "not collected", wantJSON: `null`},
+		{
+			name:      "missing for a reason",
+			fact:      See("a", fmt.Errorf("cp-1: %w", &MissingError{Refused, "connection refused"})),
+			wantKnown: false,
+			wantWhy:   "connection refused",
+			wantJSON:  `{"reason":"refused","error":"connection refused"}`,
+		},
+		{
+			name:      "missing for any other reason",
+			fact:      See("a", errors.New("boom")),
+			wantKnown: false,
+			wantWhy:   "boom",
+			wantJSON:  `{"reason":"failed","error":"boom"}`,
+		},
 	} {
-		data, err := json.Marshal(tt.fact)
 		value, known := tt.fact.Get()
-		if known != tt.known || tt.fact.Known() != tt.known || (!known && value != "") || tt.fact.Why() != tt.why || string(data) != tt.json || err != nil {
-			t.Errorf("%s: Get() = %q, %t; Why() = %q; JSON %s, %v; want %t, %q, %s", tt.name, value, known, tt.fact.Why(), data, err, tt.known, tt.why, tt.json)
+		if known != tt.wantKnown || (!known && value != "") {
+			t.Errorf("%s: Get() = %q, %t; want %t, and no value if unknown", tt.name, value, known, tt.wantKnown)
+		}
+		if tt.fact.Known() != tt.wantKnown {
+			t.Errorf("%s: Known() = %t; want %t", tt.name, tt.fact.Known(), tt.wantKnown)
+		}
+		if tt.fact.Why() != tt.wantWhy {
+			t.Errorf("%s: Why() = %q; want %q", tt.name, tt.fact.Why(), tt.wantWhy)
+		}
+		if data, err := json.Marshal(tt.fact); err != nil || string(data) != tt.wantJSON {
+			t.Errorf("%s: JSON = %s, %v; want %s", tt.name, data, err, tt.wantJSON)
 		}
 	}
 }
@@ -187,10 +280,10 @@ func TestHandshakeOnly(t *testing.T) {
 		server APIServer
 		want   bool
 	}{
-		{APIServer{Certificate: cert}, true},
-		{APIServer{Certificate: cert, Answered: true, Status: 200}, false},
-		{APIServer{Certificate: cert, Error: "reset"}, false},
-		{APIServer{}, false},
+		{server: APIServer{Certificate: cert}, want: true},
+		{server: APIServer{Certificate: cert, Answered: true, Status: 200}, want: false},
+		{server: APIServer{Certificate: cert, Error: "reset"}, want: false},
+		{server: APIServer{}, want: false},
 	} {
 		if got := tt.server.HandshakeOnly(); got != tt.want {
 			t.Errorf("%+v.HandshakeOnly() = %t; want %t", tt.server, got, tt.want)
@@ -216,20 +309,90 @@ func TestBootedSince(t *testing.T) {
 		before, now *Node
 		want        bool
 	}{
-		{"the node rebooted", before, node(queriedAt.Add(time.Hour), time.Minute, queriedAt.Add(59*time.Minute)), true},
-		{"the node was only unreachable", before, node(queriedAt.Add(time.Hour), 100*day+time.Hour, booted), false},
-		{"the uptime drifts by 0.5%", before, node(queriedAt.Add(time.Hour), (100*day+time.Hour)*995/1000, booted), false},
-		{"the node's clock was set", before, node(queriedAt.Add(time.Hour), 100*day+time.Hour, booted.Add(time.Minute)), false},
-		{"the node's clock was set, and the uptime drifts", before, node(queriedAt.Add(time.Hour), 100*day+time.Hour-18*time.Second, booted.Add(time.Minute)), false},
-		{"the machine was paused", before, node(queriedAt.Add(time.Hour), 100*day+time.Second, booted.Add(time.Hour)), false},
-		{"the local clock was set ahead", before, node(queriedAt.Add(400*day), 100*day+time.Hour, booted), false},
-		{"the node rebooted, and the local clock was set back", before, node(queriedAt.Add(-day), time.Minute, queriedAt.Add(59*time.Minute)), true},
-		{"the node rebooted with a clock that is behind", before, node(queriedAt.Add(time.Hour), time.Minute, time.Unix(0, 0)), true},
-		{"the node rebooted shortly after the previous boot", node(queriedAt, 20*time.Second, queriedAt.Add(-20*time.Second)), node(queriedAt.Add(5*time.Minute), 4*time.Minute, queriedAt.Add(time.Minute)), true},
-		{"the boot ID changed", withBootID(node(queriedAt, day, booted), "a"), withBootID(node(queriedAt.Add(time.Hour), day, booted), "b"), true},
-		{"the boot ID is unchanged", withBootID(node(queriedAt, day, booted), "a"), withBootID(node(queriedAt.Add(time.Hour), time.Minute, queriedAt), "a"), false},
-		{"the earlier snapshot is from an older release", withoutKernel(node(queriedAt, day, booted)), node(queriedAt.Add(time.Hour), time.Minute, queriedAt), true},
-		{"the earlier state is unknown", &Node{}, node(queriedAt.Add(time.Hour), time.Minute, queriedAt), false},
+		{
+			name:   "the node rebooted",
+			before: before,
+			now:    node(queriedAt.Add(time.Hour), time.Minute, queriedAt.Add(59*time.Minute)),
+			want:   true,
+		},
+		{
+			name:   "the node was only unreachable",
+			before: before,
+			now:    node(queriedAt.Add(time.Hour), 100*day+time.Hour, booted),
+			want:   false,
+		},
+		{
+			name:   "the uptime drifts by 0.5%",
+			before: before,
+			now:    node(queriedAt.Add(time.Hour), (100*day+time.Hour)*995/1000, booted),
+			want:   false,
+		},
+		{
+			name:   "the node's clock was set",
+			before: before,
+			now:    node(queriedAt.Add(time.Hour), 100*day+time.Hour, booted.Add(time.Minute)),
+			want:   false,
+		},
+		{
+			name:   "the node's clock was set, and the uptime drifts",
+			before: before,
+			now:    node(queriedAt.Add(time.Hour), 100*day+time.Hour-18*time.Second, booted.Add(time.Minute)),
+			want:   false,
+		},
+		{
+			name:   "the machine was paused",
+			before: before,
+			now:    node(queriedAt.Add(time.Hour), 100*day+time.Second, booted.Add(time.Hour)),
+			want:   false,
+		},
+		{
+			name:   "the local clock was set ahead",
+			before: before,
+			now:    node(queriedAt.Add(400*day), 100*day+time.Hour, booted),
+			want:   false,
+		},
+		{
+			name:   "the node rebooted, and the local clock was set back",
+			before: before,
+			now:    node(queriedAt.Add(-day), time.Minute, queriedAt.Add(59*time.Minute)),
+			want:   true,
+		},
+		{
+			name:   "the node rebooted with a clock that is behind",
+			before: before,
+			now:    node(queriedAt.Add(time.Hour), time.Minute, time.Unix(0, 0)),
+			want:   true,
+		},
+		{
+			name:   "the node rebooted shortly after the previous boot",
+			before: node(queriedAt, 20*time.Second, queriedAt.Add(-20*time.Second)),
+			now:    node(queriedAt.Add(5*time.Minute), 4*time.Minute, queriedAt.Add(time.Minute)),
+			want:   true,
+		},
+		{
+			name:   "the boot ID changed",
+			before: withBootID(node(queriedAt, day, booted), "a"),
+			now:    withBootID(node(queriedAt.Add(time.Hour), day, booted), "b"),
+			want:   true,
+		},
+		{
+			name:   "the boot ID is unchanged",
+			before: withBootID(node(queriedAt, day, booted), "a"),
+			now:    withBootID(node(queriedAt.Add(time.Hour), time.Minute, queriedAt), "a"),
+			want:   false,
+		},
+		{
+			name:   "the earlier snapshot is from an older release",
+			before: withoutKernel(node(queriedAt, day, booted)),
+			now:    node(queriedAt.Add(time.Hour), time.Minute, queriedAt),
+			want:   true,
+		},
+		{
+			name:   "the earlier state is unknown",
+			before: &Node{},
+			now:    node(queriedAt.Add(time.Hour), time.Minute, queriedAt),
+			want:   false,
+		},
 	} {
 		if got := tt.now.BootedSince(tt.before); got != tt.want {
 			t.Errorf("%s: BootedSince = %t; want %t", tt.name, got, tt.want)
@@ -241,14 +404,17 @@ func TestBootedSince(t *testing.T) {
 // name.
 func TestInKubernetes(t *testing.T) {
 	for _, tt := range []struct {
-		n    Node
+		node Node
 		want string
 	}{
-		{Node{Name: "10.5.0.2", Hostname: Got("cp-1"), KubernetesName: Got("cp-1.example.com")}, "cp-1.example.com"},
-		{Node{Name: "10.5.0.2", Hostname: Got("cp-1")}, "cp-1"},
-		{Node{Name: "10.5.0.2"}, "10.5.0.2"},
+		{
+			node: Node{Name: "10.5.0.2", Hostname: Got("cp-1"), KubernetesName: Got("cp-1.example.com")},
+			want: "cp-1.example.com",
+		},
+		{node: Node{Name: "10.5.0.2", Hostname: Got("cp-1")}, want: "cp-1"},
+		{node: Node{Name: "10.5.0.2"}, want: "10.5.0.2"},
 	} {
-		if got := tt.n.InKubernetes(); got != tt.want {
+		if got := tt.node.InKubernetes(); got != tt.want {
 			t.Errorf("InKubernetes = %q; want %q", got, tt.want)
 		}
 	}
