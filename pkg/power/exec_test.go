@@ -109,6 +109,9 @@ func TestExecErrors(t *testing.T) {
 }
 
 func TestExecTimesOut(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for a timeout")
+	}
 	s, _ := newScriptSettings(t)
 	s.OffCommand = []string{s.OffCommand[0], "hang"}
 	sw := open(t, s)

@@ -208,6 +208,9 @@ func (f *disconnectingSession) setPower(context.Context, bool) error {
 }
 
 func TestErrorIsUnsureAfterEarlierRequest(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for a retry")
+	}
 	t.Parallel()
 	f := &disconnectingSession{}
 	checkSetFails(t, &device{timeout: Timeout, open: func(context.Context, Settings, string) (session, error) {

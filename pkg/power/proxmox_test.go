@@ -122,6 +122,9 @@ func (p *pve) start(t *testing.T) Settings {
 const requiredPrivileges = `"VM.Audit":1,"VM.PowerMgmt":0`
 
 func TestProxmoxPowerCycle(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for Proxmox tasks")
+	}
 	s := (&pve{on: true, privileges: requiredPrivileges}).start(t)
 	checkPowerCycle(t, open(t, s), cluster.Machine{UUID: "4c4c4544-0042-3510-8053-b7c04f4e4732", Serial: "B5S4G72", Name: "cp-1"})
 }

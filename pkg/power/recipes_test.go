@@ -75,6 +75,9 @@ func checkUnreachableIsNotOff(t *testing.T, sw Switch, srv *httptest.Server) {
 
 // The fake Tasmota follows https://tasmota.github.io/docs/Commands/, and takes its web password as an argument.
 func TestRecipeForTasmota(t *testing.T) {
+	if testing.Short() {
+		t.Skip("starts many processes")
+	}
 	power, secret := "ON", ""
 	srv := serve(t, httptest.NewServer, "/cm", func(r *http.Request) string {
 		if r.FormValue("password") != secret {
@@ -98,6 +101,9 @@ func TestRecipeForTasmota(t *testing.T) {
 
 // The fake Shelly follows https://shelly-api-docs.shelly.cloud/gen2, with digest authentication (RFC 7616).
 func TestRecipeForShelly(t *testing.T) {
+	if testing.Short() {
+		t.Skip("starts many processes")
+	}
 	on := true
 	srv := serve(t, httptest.NewServer, "/rpc/{method}", func(r *http.Request) string {
 		if r.PathValue("method") == "Switch.Set" {
@@ -138,6 +144,9 @@ func TestRecipeForShelly(t *testing.T) {
 
 // The fake Turing Pi behaves like bmcd (src/api/legacy.rs).
 func TestRecipeForTuringPi(t *testing.T) {
+	if testing.Short() {
+		t.Skip("starts many processes")
+	}
 	power := map[string]string{"node1": "1", "node2": "0", "node3": "1", "node4": "0"}
 	srv := serve(t, httptest.NewTLSServer, "/api/bmc", func(r *http.Request) string {
 		if r.FormValue("opt") == "set" {
