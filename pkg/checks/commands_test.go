@@ -13,6 +13,9 @@ import (
 
 // Every command reports the doctor's first cause, or no cause at all.
 func TestAllCommandsReportSameCause(t *testing.T) {
+	if testing.Short() {
+		t.Skip("evaluates every saved snapshot")
+	}
 	files, err := filepath.Glob("testdata/snapshots/*.json")
 	if err != nil || len(files) == 0 {
 		t.Fatalf("snapshots: %d, %v; want some", len(files), err)
