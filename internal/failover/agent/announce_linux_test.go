@@ -2,18 +2,21 @@ package agent
 
 import (
 	"encoding/binary"
-	"errors"
 	"net/netip"
-	"runtime"
+	"os"
 	"testing"
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
+
+	"github.com/vipctl/vipctl/internal/testutil/netnstest"
 )
+
+func TestMain(m *testing.M) { os.Exit(netnstest.Main(m)) }
 
 // The node has two interfaces in the same subnet. The test reads the ARP packets sent on each interface.
 func TestAnnouncesOnBothInterfaces(t *testing.T) {
-	enterNetworkNamespace(t)
+	netnstest.Enter(t)
 	vip := netip.MustParseAddr("10.5.0.50")
 	first := newLink(t, "eth0", "10.5.0.2/24", "10.5.0.50/32")
 	second := newLink(t, "eth1", "10.5.0.202/24")
@@ -33,7 +36,7 @@ func TestAnnouncesOnBothInterfaces(t *testing.T) {
 
 // A neighbor entry for the VIP suppresses the gratuitous ARP of announceOnSiblingInterfaces.
 func TestGratuitousARPDespiteAStaleNeighborEntry(t *testing.T) {
-	enterNetworkNamespace(t)
+	netnstest.Enter(t)
 	vip := netip.MustParseAddr("10.5.0.50")
 	first := newLink(t, "eth0", "10.5.0.2/24", "10.5.0.50/32")
 	newLink(t, "eth1", "10.5.0.202/24")
@@ -56,17 +59,6 @@ func TestGratuitousARPDespiteAStaleNeighborEntry(t *testing.T) {
 	}
 	if from, to := readARP(t, first); from != vip || to != vip {
 		t.Errorf("got an ARP request from %v for %v, want gratuitous ARP for the VIP", from, to)
-	}
-}
-
-// enterNetworkNamespace moves the test's thread into a new network namespace.
-func enterNetworkNamespace(t *testing.T) {
-	t.Helper()
-	runtime.LockOSThread() // never unlocked, so that the thread exits with its namespace
-	if err := unix.Unshare(unix.CLONE_NEWNET); errors.Is(err, unix.EPERM) {
-		t.Skip("this test requires a network namespace:", err)
-	} else if err != nil {
-		t.Fatal(err)
 	}
 }
 

@@ -6,11 +6,13 @@ import (
 	"testing"
 
 	"github.com/vishvananda/netlink"
+
+	"github.com/vipctl/vipctl/internal/testutil/netnstest"
 )
 
 // Only etcd peer connections are closed. Client connections and connections to other hosts stay open.
 func TestCloseConnections(t *testing.T) {
-	enterNetworkNamespace(t)
+	netnstest.Enter(t)
 	lo, err := netlink.LinkByName("lo")
 	if err != nil {
 		t.Fatal(err)

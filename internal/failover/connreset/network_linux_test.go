@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"os"
 	"runtime"
 	"slices"
 	"strings"
@@ -14,7 +15,11 @@ import (
 	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
+
+	"github.com/vipctl/vipctl/internal/testutil/netnstest"
 )
+
+func TestMain(m *testing.M) { os.Exit(netnstest.Main(m)) }
 
 // testNetwork is a node with a VIP, connected to a client host. The test's goroutine runs on the node.
 type testNetwork struct {
@@ -31,16 +36,14 @@ type connection struct{ client, server *net.TCPConn }
 func forEachFamily(t *testing.T, test func(*testing.T, *testNetwork)) {
 	t.Helper()
 	for _, tt := range []struct{ name, listen, vip, client string }{
-		{"IPv4", "tcp4", "10.5.0.50/24", "10.5.0.90/24"},
-		{"IPv4 on an IPv6 socket", "tcp", "10.5.0.50/24", "10.5.0.90/24"},
-		{"IPv6", "tcp", "fd10:5::50/64", "fd10:5::90/64"},
+		{name: "IPv4", listen: "tcp4", vip: "10.5.0.50/24", client: "10.5.0.90/24"},
+		{name: "IPv4 on an IPv6 socket", listen: "tcp", vip: "10.5.0.50/24", client: "10.5.0.90/24"},
+		{name: "IPv6", listen: "tcp", vip: "fd10:5::50/64", client: "fd10:5::90/64"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			runtime.LockOSThread() // never unlocked, so that the thread exits with its namespace
-			clientHost, err := netns.New()
-			if err != nil {
-				t.Skip("this test requires a network namespace:", err)
-			}
+			netnstest.Enter(t)
+			clientHost, err := netns.Get()
+			must(t, err)
 			node, err := netns.New()
 			must(t, err)
 			defer func() { _, _ = clientHost.Close(), node.Close() }()
@@ -201,7 +204,7 @@ func TestFormerOwnerClosesLocalClientsAndCannotSend(t *testing.T) {
 		}
 		err = kernel{}.closeSocket(sockets[0])
 		if errors.Is(err, unix.EOPNOTSUPP) {
-			t.Skip("the kernel lacks CONFIG_INET_DIAG_DESTROY")
+			netnstest.SkipUnavailable(t, fmt.Errorf("the kernel lacks CONFIG_INET_DIAG_DESTROY: %w", err))
 		}
 		must(t, err)
 		if _, err := local.client.Read([]byte{0}); !errors.Is(err, unix.ECONNABORTED) {
