@@ -51,18 +51,32 @@ func newHealthyObservation() Observation {
 	return s
 }
 
-// describeAction returns the action of a decision. Reasons are compared with golden files.
-func (s Decision) describeAction() string {
-	lease := strings.ReplaceAll(s.Lease, "0", "")
+// action is a Decision without its reason. Reasons are compared with golden files.
+type action struct {
+	Verb  string
+	Host  string
+	Lease string // as passed to newQueue
+}
+
+var (
+	nothing = action{}
+	wait    = action{Verb: "wait"}
+)
+
+func revoke(host, lease string) action { return action{Verb: "revoke", Host: host, Lease: lease} }
+
+func restartKubelet(host string) action { return action{Verb: "restart kubelet", Host: host} }
+
+func actionOf(d Decision) action {
 	switch {
-	case s.Restart:
-		return "restart " + s.Host
-	case s.Lease != "":
-		return "revoke " + s.Host + "/" + lease
-	case s.Reason != "":
-		return "wait"
+	case d.Restart:
+		return restartKubelet(d.Host)
+	case d.Lease != "":
+		return revoke(d.Host, strings.ReplaceAll(d.Lease, "0", ""))
+	case d.Reason != "":
+		return wait
 	}
-	return ""
+	return nothing
 }
 
 // compareReasons compares the reasons of each case's steps with the test's golden file.
@@ -90,87 +104,194 @@ func TestDecideForSingleObservations(t *testing.T) {
 	for _, tt := range []struct {
 		name   string
 		change func(*Observation)
-		want   string
+		want   action
 	}{
-		{"healthy cluster", func(*Observation) {}, ""},
-		{"owner is down", func(s *Observation) { s.TCP = failing; markDown(&s.Nodes[0]) },
-			"revoke cp-1/a1"},
-		{"one connection was lost", func(s *Observation) { s.TCP = ProbeHistory{LastSuccess: now - 1, FailingSince: now, LastFailure: now} }, ""},
-		{"standby node is down", func(s *Observation) { markDown(&s.Nodes[1]) }, ""},
-		{"monitor is disconnected", func(s *Observation) {
-			s.TCP = failing
-			for i := range s.Nodes {
-				markDown(&s.Nodes[i])
-			}
-		}, "wait"},
-		{"two of three nodes are down", func(s *Observation) { s.TCP = failing; markDown(&s.Nodes[0]); markDown(&s.Nodes[1]) },
-			"wait"},
-		{"other nodes reach the owner", func(s *Observation) { s.TCP = failing; markDown(&s.Nodes[0]); s.Nodes[0].Indirect = succeeding },
-			"wait"},
-		{"other nodes reached the owner until it failed", func(s *Observation) {
-			s.TCP = failing
-			markDown(&s.Nodes[0])
-			s.Nodes[0].Indirect = ProbeHistory{LastSuccess: now - 280*time.Millisecond, FailingSince: now - 250*time.Millisecond, LastFailure: now}
+		{name: "healthy cluster", change: func(*Observation) {}, want: nothing},
+		{
+			name: "owner is down",
+			change: func(s *Observation) {
+				s.TCP = failing
+				markDown(&s.Nodes[0])
+			},
+			want: revoke("cp-1", "a1"),
 		},
-			"revoke cp-1/a1"},
-		{"no indirect probe of the owner yet", func(s *Observation) { s.TCP = failing; markDown(&s.Nodes[0]); s.Nodes[0].Indirect = ProbeHistory{} },
-			"wait"},
-		{"etcd has no leader yet", func(s *Observation) { s.TCP, s.Queue = failing, nil; markDown(&s.Nodes[0]) },
-			"wait"},
-		{"no standby node is serving", func(s *Observation) {
-			s.TCP = failing
-			markDown(&s.Nodes[0])
-			s.Nodes[1].Ready, s.Nodes[2].Ready = unready, ProbeHistory{}
+		{
+			name: "one connection was lost",
+			change: func(s *Observation) {
+				s.TCP = ProbeHistory{LastSuccess: now - 1, FailingSince: now, LastFailure: now}
+			},
+			want: nothing,
 		},
-			"wait"},
-		{"standby nodes are unready while etcd elects a leader", func(s *Observation) {
-			s.TCP = failing
-			markDown(&s.Nodes[0])
-			s.Nodes[1].Ready = failing
-			s.Nodes[2].Ready = failing
+		{name: "standby node is down", change: func(s *Observation) { markDown(&s.Nodes[1]) }, want: nothing},
+		{
+			name: "monitor is disconnected",
+			change: func(s *Observation) {
+				s.TCP = failing
+				for i := range s.Nodes {
+					markDown(&s.Nodes[i])
+				}
+			},
+			want: wait,
 		},
-			"revoke cp-1/a1"},
-		{"no other candidate in the election", func(s *Observation) { s.TCP = failing; markDown(&s.Nodes[0]); s.Queue = s.Queue[:1] },
-			"wait"},
-
-		{"stale key behind the owner", func(s *Observation) {
-			s.Queue = append(newQueue("cp-1/a1 cp-2/b1 cp-3/c1"), newRestartedCandidate("cp-2", "b"))
+		{
+			name: "two of three nodes are down",
+			change: func(s *Observation) {
+				s.TCP = failing
+				markDown(&s.Nodes[0])
+				markDown(&s.Nodes[1])
+			},
+			want: wait,
 		},
-			"revoke cp-2/b1"},
-		{"each node has the VIP on two interfaces", func(s *Observation) { s.Queue = newQueue("cp-1/a1 cp-1/a2 cp-2/b1 cp-2/b2") }, ""},
-		{"stale key wins the election after all nodes lost power", func(s *Observation) {
-			s.TCP = failing
-			s.Queue = append(newQueue("cp-1/a1 cp-2/b1"), newRestartedCandidate("cp-2", "b"), newRestartedCandidate("cp-1", "a"))
+		{
+			name: "other nodes reach the owner",
+			change: func(s *Observation) {
+				s.TCP = failing
+				markDown(&s.Nodes[0])
+				s.Nodes[0].Indirect = succeeding
+			},
+			want: wait,
 		},
-			"revoke cp-1/a1"},
-		{"two nodes with the same hostname", func(s *Observation) { s.Queue = newQueue("cp-1/a1 cp-1/b1 cp-3/c1") }, ""},
-
-		{"owner's kube-apiserver is down", func(s *Observation) { s.Ready, s.Nodes[0].Ready = unready, unready },
-			"revoke cp-1/a1"},
-		{"owner's kube-apiserver restarts", func(s *Observation) { s.Ready, s.Nodes[0].Ready = failing, failing }, ""},
-		{"every kube-apiserver is down", func(s *Observation) {
-			s.Ready = unready
-			for i := range s.Nodes {
-				s.Nodes[i].Ready = unready
-			}
-		}, "wait"},
-		{"only the network path to the VIP is broken", func(s *Observation) { s.TCP, s.Ready = unready, unready },
-			"wait"},
-		{"owner's etcd hangs", func(s *Observation) { s.Ready, s.Nodes[0].Ready, s.Nodes[0].Etcd = unready, unready, unready },
-			"restart cp-1"},
-		{"owner is not serving and its etcd fails intermittently", func(s *Observation) {
-			s.Ready, s.Nodes[0].Ready, s.Nodes[0].Etcd = unready, unready, ProbeHistory{LastSuccess: now, LastFailure: now - time.Second}
-		}, "revoke cp-1/a1"},
-		{"owner is not serving and its etcd has just failed", func(s *Observation) { s.Ready, s.Nodes[0].Ready, s.Nodes[0].Etcd = unready, unready, failing },
-			"wait"},
-		{"election winner is not a known node", func(s *Observation) { s.TCP = failing; s.Queue = newQueue("old/d1 cp-2/b1") },
-			"wait"},
+		{
+			name: "other nodes reached the owner until it failed",
+			change: func(s *Observation) {
+				s.TCP = failing
+				markDown(&s.Nodes[0])
+				s.Nodes[0].Indirect = ProbeHistory{
+					LastSuccess:  now - 280*time.Millisecond,
+					FailingSince: now - 250*time.Millisecond,
+					LastFailure:  now,
+				}
+			},
+			want: revoke("cp-1", "a1"),
+		},
+		{
+			name: "no indirect probe of the owner yet",
+			change: func(s *Observation) {
+				s.TCP = failing
+				markDown(&s.Nodes[0])
+				s.Nodes[0].Indirect = ProbeHistory{}
+			},
+			want: wait,
+		},
+		{
+			name: "etcd has no leader yet",
+			change: func(s *Observation) {
+				s.TCP, s.Queue = failing, nil
+				markDown(&s.Nodes[0])
+			},
+			want: wait,
+		},
+		{
+			name: "no standby node is serving",
+			change: func(s *Observation) {
+				s.TCP = failing
+				markDown(&s.Nodes[0])
+				s.Nodes[1].Ready, s.Nodes[2].Ready = unready, ProbeHistory{}
+			},
+			want: wait,
+		},
+		{
+			name: "standby nodes are unready while etcd elects a leader",
+			change: func(s *Observation) {
+				s.TCP = failing
+				markDown(&s.Nodes[0])
+				s.Nodes[1].Ready = failing
+				s.Nodes[2].Ready = failing
+			},
+			want: revoke("cp-1", "a1"),
+		},
+		{
+			name: "no other candidate in the election",
+			change: func(s *Observation) {
+				s.TCP = failing
+				markDown(&s.Nodes[0])
+				s.Queue = s.Queue[:1]
+			},
+			want: wait,
+		},
+		{
+			name: "stale key behind the owner",
+			change: func(s *Observation) {
+				s.Queue = append(newQueue("cp-1/a1 cp-2/b1 cp-3/c1"), newRestartedCandidate("cp-2", "b"))
+			},
+			want: revoke("cp-2", "b1"),
+		},
+		{
+			name:   "each node has the VIP on two interfaces",
+			change: func(s *Observation) { s.Queue = newQueue("cp-1/a1 cp-1/a2 cp-2/b1 cp-2/b2") },
+			want:   nothing,
+		},
+		{
+			name: "stale key wins the election after all nodes lost power",
+			change: func(s *Observation) {
+				s.TCP = failing
+				s.Queue = newQueue("cp-1/a1 cp-2/b1")
+				s.Queue = append(s.Queue, newRestartedCandidate("cp-2", "b"), newRestartedCandidate("cp-1", "a"))
+			},
+			want: revoke("cp-1", "a1"),
+		},
+		{
+			name:   "two nodes with the same hostname",
+			change: func(s *Observation) { s.Queue = newQueue("cp-1/a1 cp-1/b1 cp-3/c1") },
+			want:   nothing,
+		},
+		{
+			name:   "owner's kube-apiserver is down",
+			change: func(s *Observation) { s.Ready, s.Nodes[0].Ready = unready, unready },
+			want:   revoke("cp-1", "a1"),
+		},
+		{
+			name:   "owner's kube-apiserver restarts",
+			change: func(s *Observation) { s.Ready, s.Nodes[0].Ready = failing, failing },
+			want:   nothing,
+		},
+		{
+			name: "every kube-apiserver is down",
+			change: func(s *Observation) {
+				s.Ready = unready
+				for i := range s.Nodes {
+					s.Nodes[i].Ready = unready
+				}
+			},
+			want: wait,
+		},
+		{
+			name:   "only the network path to the VIP is broken",
+			change: func(s *Observation) { s.TCP, s.Ready = unready, unready },
+			want:   wait,
+		},
+		{
+			name:   "owner's etcd hangs",
+			change: func(s *Observation) { s.Ready, s.Nodes[0].Ready, s.Nodes[0].Etcd = unready, unready, unready },
+			want:   restartKubelet("cp-1"),
+		},
+		{
+			name: "owner is not serving and its etcd fails intermittently",
+			change: func(s *Observation) {
+				s.Ready, s.Nodes[0].Ready = unready, unready
+				s.Nodes[0].Etcd = ProbeHistory{LastSuccess: now, LastFailure: now - time.Second}
+			},
+			want: revoke("cp-1", "a1"),
+		},
+		{
+			name:   "owner is not serving and its etcd has just failed",
+			change: func(s *Observation) { s.Ready, s.Nodes[0].Ready, s.Nodes[0].Etcd = unready, unready, failing },
+			want:   wait,
+		},
+		{
+			name: "election winner is not a known node",
+			change: func(s *Observation) {
+				s.TCP = failing
+				s.Queue = newQueue("old/d1 cp-2/b1")
+			},
+			want: wait,
+		},
 	} {
 		s, ctl := newHealthyObservation(), Controller{}
 		tt.change(&s)
 		decision := ctl.Decide(s)
-		if got := decision.describeAction(); got != tt.want {
-			t.Errorf("%s: %q; want %q", tt.name, got, tt.want)
+		if got := actionOf(decision); got != tt.want {
+			t.Errorf("%s: %+v; want %+v", tt.name, got, tt.want)
 		}
 		reasons[tt.name] = []string{decision.Reason}
 	}
@@ -183,79 +304,287 @@ func TestDecideOverTime(t *testing.T) {
 	reasons := map[string][]string{}
 	type scenarioStep struct {
 		after  time.Duration
-		change func(*Observation)
-		want   string
+		change func(*Observation) // nil if nothing changes
+		want   action
 	}
 	const ms = time.Millisecond
-	none := func(*Observation) {}
-	ownerDies := scenarioStep{0, func(s *Observation) { s.TCP = failing; markDown(&s.Nodes[0]) }, "revoke cp-1/a1"}
-	replaced := scenarioStep{100 * ms, func(s *Observation) { s.TCP = succeeding; s.Queue = newQueue("cp-2/b1 cp-3/c1") }, ""}
+	ownerFails := scenarioStep{
+		change: func(s *Observation) {
+			s.TCP = failing
+			markDown(&s.Nodes[0])
+		},
+		want: revoke("cp-1", "a1"),
+	}
+	replaced := scenarioStep{
+		after: 100 * ms,
+		change: func(s *Observation) {
+			s.TCP = succeeding
+			s.Queue = newQueue("cp-2/b1 cp-3/c1")
+		},
+		want: nothing,
+	}
 	// reconnect makes the former owner reachable with the VIP still assigned. releaseVIP removes the VIP.
 	reconnect := func(s *Observation) { s.Nodes[0].TCP = succeeding; setStatus(s, 0, longAgo, true) }
 	releaseVIP := func(s *Observation) { setStatus(s, 0, longAgo, false) }
-	const reannounce = "revoke cp-2/b1"
-	ownerNotServing := scenarioStep{0, func(s *Observation) { s.Ready, s.Nodes[0].Ready = unready, unready }, "revoke cp-1/a1"}
+	reannounce := revoke("cp-2", "b1")
+	ownerNotServing := scenarioStep{
+		change: func(s *Observation) { s.Ready, s.Nodes[0].Ready = unready, unready },
+		want:   revoke("cp-1", "a1"),
+	}
 	for name, steps := range map[string][]scenarioStep{
-		"revocation is retried until it succeeds":      {ownerDies, {20 * ms, none, ownerDies.want}},
-		"former owner reconnects and releases the VIP": {ownerDies, replaced, {5000 * ms, reconnect, ""}, {5200 * ms, releaseVIP, reannounce}, {5300 * ms, none, ""}},
-		"former owner reconnects and keeps the VIP": {ownerDies, replaced, {5000 * ms, reconnect, ""}, {5200 * ms, reconnect, ""},
-			{5300 * ms, reconnect, "restart cp-1"}, {5400 * ms, reconnect, ""}, {5500 * ms, releaseVIP, reannounce}},
-		"monitor sends VIP traffic to the former owner": {ownerDies, replaced, {5000 * ms, func(s *Observation) { reconnect(s); s.TCP = failing }, "wait"},
-			{5300 * ms, reconnect, "restart cp-1"}, {5500 * ms, releaseVIP, reannounce}},
-		"former owner has rebooted":                             {ownerDies, replaced, {5000 * ms, func(s *Observation) { reconnect(s); setStatus(s, 0, 2*time.Second, false) }, ""}, {6000 * ms, none, ""}},
-		"former owner removed the VIP during a long partition":  {ownerDies, replaced, {100 * time.Second, func(s *Observation) { reconnect(s); releaseVIP(s) }, ""}, {101 * time.Second, none, ""}},
-		"former owner removed the VIP 60s into a 70s partition": {ownerDies, replaced, {70 * time.Second, func(s *Observation) { reconnect(s); releaseVIP(s) }, ""}, {71 * time.Second, none, ""}},
-		"new owner has a second interface that can announce the VIP": {ownerDies, {100 * ms, func(s *Observation) { s.TCP = succeeding; s.Queue = newQueue("cp-2/b1 cp-2/b2 cp-3/c1") }, ""},
-			{1000 * ms, reconnect, ""}, {1100 * ms, releaseVIP, reannounce}, {1200 * ms, func(s *Observation) { s.Queue = s.Queue[1:] }, ""}},
-		"another monitor has announced the VIP again": {ownerDies, replaced, {5000 * ms, reconnect, ""}, {5200 * ms, func(s *Observation) { releaseVIP(s); s.Queue = newQueue("cp-3/c1 cp-2/b2") }, ""}, {6000 * ms, none, ""}},
-		"another monitor moves the VIP before the former owner reports the release": {ownerDies, replaced, {5000 * ms, func(s *Observation) { s.Nodes[0].TCP = succeeding }, ""},
-			{6000 * ms, func(s *Observation) { s.Queue = newQueue("cp-3/c1 cp-2/b2") }, ""}, {15 * time.Second, releaseVIP, ""}, {16 * time.Second, none, ""}},
-		"another monitor has replaced the owner": {{0, none, ""}, {100 * ms, func(s *Observation) { markDown(&s.Nodes[0]); s.Queue = newQueue("cp-2/b1 cp-3/c1") }, ""}, {5000 * ms, reconnect, ""},
-			{5300 * ms, releaseVIP, reannounce}},
-		"owner released the VIP while the monitor was disconnected": {{0, none, ""}, {60 * time.Second, func(s *Observation) { markDown(&s.Nodes[0]); s.Queue = newQueue("cp-2/b1 cp-3/c1 cp-1/a2") }, ""},
-			{60100 * ms, func(s *Observation) { reconnect(s); releaseVIP(s) }, ""}, {60500 * ms, none, ""}},
-		"next candidate is unreachable when the former owner releases the VIP": {ownerDies, replaced, {5000 * ms, reconnect, ""}, {6000 * ms, func(s *Observation) { releaseVIP(s); markDown(&s.Nodes[2]) }, ""}},
-		"cloud provider takes several seconds to move the address": {ownerDies,
-			{100 * ms, func(s *Observation) { s.Queue = newQueue("cp-2/b1 cp-3/c1"); setStatus(s, 1, longAgo, false) }, "wait"},
-			{5000 * ms, func(s *Observation) { setStatus(s, 1, longAgo, false) }, "wait"},
-			{6000 * ms, func(s *Observation) { s.TCP = succeeding; setStatus(s, 1, longAgo, true) }, ""}},
+		"revocation is retried until it succeeds": {
+			ownerFails,
+			{after: 20 * ms, want: ownerFails.want},
+		},
+		"former owner reconnects and releases the VIP": {
+			ownerFails,
+			replaced,
+			{after: 5000 * ms, change: reconnect, want: nothing},
+			{after: 5200 * ms, change: releaseVIP, want: reannounce},
+			{after: 5300 * ms, want: nothing},
+		},
+		"former owner reconnects and keeps the VIP": {
+			ownerFails,
+			replaced,
+			{after: 5000 * ms, change: reconnect, want: nothing},
+			{after: 5200 * ms, change: reconnect, want: nothing},
+			{after: 5300 * ms, change: reconnect, want: restartKubelet("cp-1")},
+			{after: 5400 * ms, change: reconnect, want: nothing},
+			{after: 5500 * ms, change: releaseVIP, want: reannounce},
+		},
+		"monitor sends VIP traffic to the former owner": {
+			ownerFails,
+			replaced,
+			{
+				after: 5000 * ms,
+				change: func(s *Observation) {
+					reconnect(s)
+					s.TCP = failing
+				},
+				want: wait,
+			},
+			{after: 5300 * ms, change: reconnect, want: restartKubelet("cp-1")},
+			{after: 5500 * ms, change: releaseVIP, want: reannounce},
+		},
+		"former owner has rebooted": {
+			ownerFails,
+			replaced,
+			{
+				after: 5000 * ms,
+				change: func(s *Observation) {
+					reconnect(s)
+					setStatus(s, 0, 2*time.Second, false)
+				},
+				want: nothing,
+			},
+			{after: 6000 * ms, want: nothing},
+		},
+		"former owner removed the VIP during a long partition": {
+			ownerFails,
+			replaced,
+			{
+				after: 100 * time.Second,
+				change: func(s *Observation) {
+					reconnect(s)
+					releaseVIP(s)
+				},
+				want: nothing,
+			},
+			{after: 101 * time.Second, want: nothing},
+		},
+		"former owner removed the VIP 60s into a 70s partition": {
+			ownerFails,
+			replaced,
+			{
+				after: 70 * time.Second,
+				change: func(s *Observation) {
+					reconnect(s)
+					releaseVIP(s)
+				},
+				want: nothing,
+			},
+			{after: 71 * time.Second, want: nothing},
+		},
+		"new owner has a second interface that can announce the VIP": {
+			ownerFails,
+			{
+				after: 100 * ms,
+				change: func(s *Observation) {
+					s.TCP = succeeding
+					s.Queue = newQueue("cp-2/b1 cp-2/b2 cp-3/c1")
+				},
+				want: nothing,
+			},
+			{after: 1000 * ms, change: reconnect, want: nothing},
+			{after: 1100 * ms, change: releaseVIP, want: reannounce},
+			{after: 1200 * ms, change: func(s *Observation) { s.Queue = s.Queue[1:] }, want: nothing},
+		},
+		"another monitor has announced the VIP again": {
+			ownerFails,
+			replaced,
+			{after: 5000 * ms, change: reconnect, want: nothing},
+			{
+				after: 5200 * ms,
+				change: func(s *Observation) {
+					releaseVIP(s)
+					s.Queue = newQueue("cp-3/c1 cp-2/b2")
+				},
+				want: nothing,
+			},
+			{after: 6000 * ms, want: nothing},
+		},
+		"another monitor moves the VIP before the former owner reports the release": {
+			ownerFails,
+			replaced,
+			{after: 5000 * ms, change: func(s *Observation) { s.Nodes[0].TCP = succeeding }, want: nothing},
+			{after: 6000 * ms, change: func(s *Observation) { s.Queue = newQueue("cp-3/c1 cp-2/b2") }, want: nothing},
+			{after: 15 * time.Second, change: releaseVIP, want: nothing},
+			{after: 16 * time.Second, want: nothing},
+		},
+		"another monitor has replaced the owner": {
+			{want: nothing},
+			{
+				after: 100 * ms,
+				change: func(s *Observation) {
+					markDown(&s.Nodes[0])
+					s.Queue = newQueue("cp-2/b1 cp-3/c1")
+				},
+				want: nothing,
+			},
+			{after: 5000 * ms, change: reconnect, want: nothing},
+			{after: 5300 * ms, change: releaseVIP, want: reannounce},
+		},
+		"owner released the VIP while the monitor was disconnected": {
+			{want: nothing},
+			{
+				after: 60 * time.Second,
+				change: func(s *Observation) {
+					markDown(&s.Nodes[0])
+					s.Queue = newQueue("cp-2/b1 cp-3/c1 cp-1/a2")
+				},
+				want: nothing,
+			},
+			{
+				after: 60100 * ms,
+				change: func(s *Observation) {
+					reconnect(s)
+					releaseVIP(s)
+				},
+				want: nothing,
+			},
+			{after: 60500 * ms, want: nothing},
+		},
+		"next candidate is unreachable when the former owner releases the VIP": {
+			ownerFails,
+			replaced,
+			{after: 5000 * ms, change: reconnect, want: nothing},
+			{
+				after: 6000 * ms,
+				change: func(s *Observation) {
+					releaseVIP(s)
+					markDown(&s.Nodes[2])
+				},
+				want: nothing,
+			},
+		},
+		"cloud provider takes several seconds to move the address": {
+			ownerFails,
+			{
+				after: 100 * ms,
+				change: func(s *Observation) {
+					s.Queue = newQueue("cp-2/b1 cp-3/c1")
+					setStatus(s, 1, longAgo, false)
+				},
+				want: wait,
+			},
+			{after: 5000 * ms, change: func(s *Observation) { setStatus(s, 1, longAgo, false) }, want: wait},
+			{
+				after: 6000 * ms,
+				change: func(s *Observation) {
+					s.TCP = succeeding
+					setStatus(s, 1, longAgo, true)
+				},
+				want: nothing,
+			},
+		},
 		"election winner never acquires the VIP": {
-			{0, func(s *Observation) { s.TCP = failing }, "wait"},
-			{29 * time.Second, func(s *Observation) { setStatus(s, 0, longAgo, false) }, "wait"},
-			{30 * time.Second, func(s *Observation) { setStatus(s, 0, longAgo, false) }, "revoke cp-1/a1"},
+			{change: func(s *Observation) { s.TCP = failing }, want: wait},
+			{after: 29 * time.Second, change: func(s *Observation) { setStatus(s, 0, longAgo, false) }, want: wait},
+			{
+				after:  30 * time.Second,
+				change: func(s *Observation) { setStatus(s, 0, longAgo, false) },
+				want:   revoke("cp-1", "a1"),
+			},
 		},
 		"first key predates a power loss on all nodes": {
-			{0, func(s *Observation) { s.TCP = failing }, "wait"},
-			{100 * ms, func(s *Observation) { setStatus(s, 0, time.Minute, false) }, "revoke cp-1/a1"}},
+			{change: func(s *Observation) { s.TCP = failing }, want: wait},
+			{
+				after:  100 * ms,
+				change: func(s *Observation) { setStatus(s, 0, time.Minute, false) },
+				want:   revoke("cp-1", "a1"),
+			},
+		},
 		"owner has one key for each of two interfaces": {
-			{0, func(s *Observation) { s.Queue = newQueue("cp-1/a1 cp-1/a2 cp-2/b1 cp-2/b2 cp-3/c1 cp-3/c2") }, ""},
-			{100 * ms, func(s *Observation) { s.Ready, s.Nodes[0].Ready = unready, unready }, "revoke cp-1/a1"},
-			{200 * ms, func(s *Observation) { s.Queue = s.Queue[1:] }, "revoke cp-1/a2"},
-			{300 * ms, func(s *Observation) { s.Queue = s.Queue[1:]; s.Ready = succeeding }, ""}},
-		"VIP does not flap between two nodes that are not serving": {ownerNotServing, {100 * ms, func(s *Observation) { s.Queue = newQueue("cp-2/b1 cp-3/c1") }, "wait"},
-			{60 * time.Second, func(s *Observation) { s.Queue = newQueue("cp-1/a2 cp-2/b2 cp-3/c1") }, "wait"},
-			{11 * time.Minute, none, "revoke cp-1/a2"}},
+			{
+				change: func(s *Observation) { s.Queue = newQueue("cp-1/a1 cp-1/a2 cp-2/b1 cp-2/b2 cp-3/c1 cp-3/c2") },
+				want:   nothing,
+			},
+			{
+				after:  100 * ms,
+				change: func(s *Observation) { s.Ready, s.Nodes[0].Ready = unready, unready },
+				want:   revoke("cp-1", "a1"),
+			},
+			{after: 200 * ms, change: func(s *Observation) { s.Queue = s.Queue[1:] }, want: revoke("cp-1", "a2")},
+			{
+				after: 300 * ms,
+				change: func(s *Observation) {
+					s.Queue = s.Queue[1:]
+					s.Ready = succeeding
+				},
+				want: nothing,
+			},
+		},
+		"VIP does not flap between two nodes that are not serving": {
+			ownerNotServing,
+			{after: 100 * ms, change: func(s *Observation) { s.Queue = newQueue("cp-2/b1 cp-3/c1") }, want: wait},
+			{
+				after:  60 * time.Second,
+				change: func(s *Observation) { s.Queue = newQueue("cp-1/a2 cp-2/b2 cp-3/c1") },
+				want:   wait,
+			},
+			{after: 11 * time.Minute, want: revoke("cp-1", "a2")},
+		},
 		"owner hangs and cannot release the VIP": {
-			{0, func(s *Observation) { s.Ready, s.Nodes[0].Ready, s.Nodes[0].Etcd = unready, unready, unready }, "restart cp-1"},
-			{9 * time.Second, none, "wait"},
-			{10 * time.Second, none, "revoke cp-1/a1"}},
+			{
+				change: func(s *Observation) { s.Ready, s.Nodes[0].Ready, s.Nodes[0].Etcd = unready, unready, unready },
+				want:   restartKubelet("cp-1"),
+			},
+			{after: 9 * time.Second, want: wait},
+			{after: 10 * time.Second, want: revoke("cp-1", "a1")},
+		},
 		"owner's etcd hangs": {
-			{0, func(s *Observation) { s.Ready, s.Nodes[0].Ready, s.Nodes[0].Etcd = unready, unready, unready }, "restart cp-1"},
-			{100 * ms, none, "wait"},
-			{900 * ms, func(s *Observation) { s.TCP = failing }, "revoke cp-1/a1"}},
+			{
+				change: func(s *Observation) { s.Ready, s.Nodes[0].Ready, s.Nodes[0].Etcd = unready, unready, unready },
+				want:   restartKubelet("cp-1"),
+			},
+			{after: 100 * ms, want: wait},
+			{after: 900 * ms, change: func(s *Observation) { s.TCP = failing }, want: revoke("cp-1", "a1")},
+		},
 	} {
 		s, ctl := newHealthyObservation(), Controller{}
 		for _, step := range steps {
 			s.Now, s.Time = now+step.after, time.UnixMilli(1<<38).Add(step.after)
-			step.change(&s)
+			if step.change != nil {
+				step.change(&s)
+			}
 			for i := range s.Nodes { // reachable nodes stay reachable
 				if s.Nodes[i].Ready.IsUp() {
 					s.Nodes[i].Ready.LastSuccess = s.Now
 				}
 			}
 			decision := ctl.Decide(s)
-			if got := decision.describeAction(); got != step.want {
-				t.Errorf("%s, after %v: %q; want %q", name, step.after, got, step.want)
+			if got := actionOf(decision); got != step.want {
+				t.Errorf("%s, after %v: %+v; want %+v", name, step.after, got, step.want)
 			}
 			reasons[name] = append(reasons[name], decision.Reason)
 		}
@@ -274,8 +603,8 @@ func TestFormerOwnerIsIgnoredWhenOwnerAnnounces(t *testing.T) {
 		s.Now = now + ago
 		s.Nodes[0].TCP = succeeding
 		setStatus(&s, 0, longAgo, false)
-		if got := ctl.Decide(s).describeAction(); got != "" {
-			t.Errorf("after %v: %q; want the VIP left where it is", ago, got)
+		if got := actionOf(ctl.Decide(s)); got != nothing {
+			t.Errorf("after %v: %+v; want the VIP left where it is", ago, got)
 		}
 	}
 }
@@ -285,16 +614,16 @@ func TestFormerOwnerReconnectsBeforeElectionIsRead(t *testing.T) {
 	for _, tt := range []struct {
 		name      string
 		nextOwner time.Duration // how long after the revocation the next owner is observed
-		want      string
+		want      action
 	}{
-		{"the revocation moved the VIP", time.Second, "restart cp-1"},
-		{"the revocation failed, and the VIP moved later", 30 * time.Second, ""},
+		{name: "the revocation moved the VIP", nextOwner: time.Second, want: restartKubelet("cp-1")},
+		{name: "the revocation failed, and the VIP moved later", nextOwner: 30 * time.Second, want: nothing},
 	} {
 		s, ctl := newHealthyObservation(), Controller{}
 		s.TCP = failing
 		markDown(&s.Nodes[0])
-		if got := ctl.Decide(s).describeAction(); got != "revoke cp-1/a1" {
-			t.Fatalf("%s: %q; want a revocation", tt.name, got)
+		if got := actionOf(ctl.Decide(s)); got != revoke("cp-1", "a1") {
+			t.Fatalf("%s: %+v; want a revocation", tt.name, got)
 		}
 		s = newHealthyObservation()
 		s.Now += tt.nextOwner
@@ -302,8 +631,8 @@ func TestFormerOwnerReconnectsBeforeElectionIsRead(t *testing.T) {
 		ctl.Decide(s)
 		s.Now += time.Second
 		setStatus(&s, 0, longAgo, true)
-		if got := ctl.Decide(s).describeAction(); got != tt.want {
-			t.Errorf("%s: %q; want %q", tt.name, got, tt.want)
+		if got := actionOf(ctl.Decide(s)); got != tt.want {
+			t.Errorf("%s: %+v; want %+v", tt.name, got, tt.want)
 		}
 	}
 }
@@ -312,13 +641,13 @@ func TestFormerOwnerReconnectsBeforeElectionIsRead(t *testing.T) {
 func TestRevokesOnceOwnerReportsRelease(t *testing.T) {
 	s, ctl := newHealthyObservation(), Controller{}
 	s.Ready, s.Nodes[0].Ready, s.Nodes[0].Etcd = unready, unready, unready
-	if got := ctl.Decide(s).describeAction(); got != "restart cp-1" {
-		t.Fatalf("%q; want a kubelet restart", got)
+	if got := actionOf(ctl.Decide(s)); got != restartKubelet("cp-1") {
+		t.Fatalf("%+v; want a kubelet restart", got)
 	}
 	s.Now += time.Second
 	s.TCP = failing
 	setStatus(&s, 0, longAgo, false)
-	if got := ctl.Decide(s); got.describeAction() != "revoke cp-1/a1" || got.Fault != NotServing {
+	if got := ctl.Decide(s); actionOf(got) != revoke("cp-1", "a1") || got.Fault != NotServing {
 		t.Errorf("%+v; want a revocation because the owner was not serving", got)
 	}
 }
@@ -344,8 +673,8 @@ func TestMonitorReconnectsToOwnerLast(t *testing.T) {
 		}
 	}
 	s.TCP, s.Ready = vip.TCP, vip.Ready
-	if got := ctl.Decide(s).describeAction(); got != "" {
-		t.Errorf("%q; want the VIP left where it is", got)
+	if got := actionOf(ctl.Decide(s)); got != nothing {
+		t.Errorf("%+v; want the VIP left where it is", got)
 	}
 }
 
@@ -358,17 +687,21 @@ func TestWaitsForAPIServerAfterEtcdRecovers(t *testing.T) {
 	for _, tt := range []struct {
 		after time.Duration
 		etcd  ProbeHistory
-		want  string
+		want  action
 	}{
-		{0, unready, "wait"},
-		{time.Second, ProbeHistory{LastSuccess: now + time.Second}, "wait"},
-		{apiServerRecoveryTimeout, ProbeHistory{LastSuccess: now + apiServerRecoveryTimeout}, "revoke cp-1/a1"},
+		{after: 0, etcd: unready, want: wait},
+		{after: time.Second, etcd: ProbeHistory{LastSuccess: now + time.Second}, want: wait},
+		{
+			after: apiServerRecoveryTimeout,
+			etcd:  ProbeHistory{LastSuccess: now + apiServerRecoveryTimeout},
+			want:  revoke("cp-1", "a1"),
+		},
 	} {
 		s.Now, s.Nodes[0].Etcd = now+tt.after, tt.etcd
 		s.Nodes[1].Ready, s.Nodes[2].Ready = ProbeHistory{LastSuccess: s.Now}, ProbeHistory{LastSuccess: s.Now}
 		decision := ctl.Decide(s)
-		if got := decision.describeAction(); got != tt.want {
-			t.Errorf("after %v: %q; want %q", tt.after, got, tt.want)
+		if got := actionOf(decision); got != tt.want {
+			t.Errorf("after %v: %+v; want %+v", tt.after, got, tt.want)
 		}
 		reasons["after "+tt.after.String()] = []string{decision.Reason}
 	}
@@ -377,44 +710,61 @@ func TestWaitsForAPIServerAfterEtcdRecovers(t *testing.T) {
 
 func TestLeasesToRevoke(t *testing.T) {
 	for _, tt := range []struct {
-		queue string
-		fault Fault
-		want  int // number of leases, from the head of the queue
+		name      string
+		queue     string
+		fault     Fault
+		wantCount int // number of leases, from the head of the queue
 	}{
-		{"cp-1/a1 cp-2/b1 cp-1/a2", Unreachable, 1},
-		{"cp-1/a1 cp-1/a2 cp-2/b1 cp-2/b2", Unreachable, 2},
-		{"cp-1/a1 cp-1/a2 cp-2/b1 cp-2/b2", LeftoverLease, 1},
-		{"cp-1/a1 cp-1/a2", NotServing, 2},
-		{"cp-1/a1 cp-1/a2 cp-2/b1", StaleNeighbors, 1},
+		{
+			name:      "owner's second key is behind another node",
+			queue:     "cp-1/a1 cp-2/b1 cp-1/a2",
+			fault:     Unreachable,
+			wantCount: 1,
+		},
+		{
+			name:      "owner has two keys at the head",
+			queue:     "cp-1/a1 cp-1/a2 cp-2/b1 cp-2/b2",
+			fault:     Unreachable,
+			wantCount: 2,
+		},
+		{name: "stale lease", queue: "cp-1/a1 cp-1/a2 cp-2/b1 cp-2/b2", fault: LeftoverLease, wantCount: 1},
+		{name: "owner is the only candidate", queue: "cp-1/a1 cp-1/a2", fault: NotServing, wantCount: 2},
+		{name: "VIP is announced again", queue: "cp-1/a1 cp-1/a2 cp-2/b1", fault: StaleNeighbors, wantCount: 1},
 	} {
 		all := newQueue(tt.queue)
 		var want []string
-		for _, c := range all[:tt.want] {
+		for _, c := range all[:tt.wantCount] {
 			want = append(want, c.Lease)
 		}
 		if got := (Decision{Lease: all[0].Lease, Fault: tt.fault}).LeasesToRevoke(all); !slices.Equal(got, want) {
-			t.Errorf("%s in %q: revokes %q; want %q", tt.fault, tt.queue, got, want)
+			t.Errorf("%s: LeasesToRevoke() = %q; want %q", tt.name, got, want)
 		}
 	}
 }
 
 func TestProbeHistoryTracksFailures(t *testing.T) {
 	for _, tt := range []struct {
-		attempts string // probes 100ms apart: + succeeded, - failed
-		order    []int  // completion order, or nil for the order of sending
-		failing  time.Duration
-		isUp     bool
+		name           string
+		attempts       string // probes 100ms apart: + succeeded, - failed
+		order          []int  // completion order, or nil for the order of sending
+		wantFailingFor time.Duration
+		wantUp         bool
 	}{
-		{"", nil, 0, false},
-		{"+", nil, 0, true},
-		{"+-", nil, 0, false},
-		{"+---", nil, 200 * time.Millisecond, false},
-		{"---", nil, 200 * time.Millisecond, false},
-		{"---+", nil, 0, true},
-		{"--+--", nil, 100 * time.Millisecond, false},
-		{"+---", []int{0, 3, 2, 1}, 200 * time.Millisecond, false},
-		{"--+", []int{2, 0, 1}, 0, true},
-		{"-+-", []int{0, 2, 1}, 0, false},
+		{name: "no probes"},
+		{name: "one success", attempts: "+", wantUp: true},
+		{name: "one failure", attempts: "+-"},
+		{name: "three failures", attempts: "+---", wantFailingFor: 200 * time.Millisecond},
+		{name: "no success yet", attempts: "---", wantFailingFor: 200 * time.Millisecond},
+		{name: "recovery", attempts: "---+", wantUp: true},
+		{name: "success between failures", attempts: "--+--", wantFailingFor: 100 * time.Millisecond},
+		{
+			name:           "failures complete in reverse order",
+			attempts:       "+---",
+			order:          []int{0, 3, 2, 1},
+			wantFailingFor: 200 * time.Millisecond,
+		},
+		{name: "success completes before earlier failures", attempts: "--+", order: []int{2, 0, 1}, wantUp: true},
+		{name: "success completes after a later failure", attempts: "-+-", order: []int{0, 2, 1}},
 	} {
 		var p ProbeHistory
 		order := tt.order
@@ -426,8 +776,11 @@ func TestProbeHistoryTracksFailures(t *testing.T) {
 		for _, i := range order {
 			p.Add(time.Duration(i)*100*time.Millisecond, tt.attempts[i] == '+')
 		}
-		if got := p.FailingFor().Round(time.Millisecond); got != tt.failing || p.IsUp() != tt.isUp {
-			t.Errorf("%q in the order %v: failing for %v, up %t; want %v, %t", tt.attempts, order, got, p.IsUp(), tt.failing, tt.isUp)
+		if got := p.FailingFor().Round(time.Millisecond); got != tt.wantFailingFor {
+			t.Errorf("%s: FailingFor() = %v; want %v", tt.name, got, tt.wantFailingFor)
+		}
+		if got := p.IsUp(); got != tt.wantUp {
+			t.Errorf("%s: IsUp() = %t; want %t", tt.name, got, tt.wantUp)
 		}
 	}
 }
@@ -439,17 +792,37 @@ func TestDecideWhenOwnerEtcdHasExited(t *testing.T) {
 		change func(*Observation, *Node)
 		want   bool
 	}{
-		{"agent", func(_ *Observation, owner *Node) { owner.TrustLocalProbes = true }, true},
-		{"monitor, confirmed by the owner", func(s *Observation, _ *Node) { setStatus(s, 0, longAgo, false) }, true},
-		{"monitor, not confirmed yet", func(*Observation, *Node) {}, false},
-		{"monitor behind a firewall", func(s *Observation, _ *Node) { setStatus(s, 0, longAgo, true) }, false},
-		{"the VIP still responds", func(s *Observation, owner *Node) { owner.TrustLocalProbes, s.TCP = true, succeeding }, false},
-		{"etcd hangs", func(_ *Observation, owner *Node) {
-			owner.TrustLocalProbes, owner.EtcdRefusedAt, owner.Etcd = true, 0, unready
-		}, false},
-		{"the refusal predates the outage", func(_ *Observation, owner *Node) {
-			owner.TrustLocalProbes, owner.EtcdRefusedAt = true, now-time.Second
-		}, false},
+		{name: "agent", change: func(_ *Observation, owner *Node) { owner.TrustLocalProbes = true }, want: true},
+		{
+			name:   "monitor, confirmed by the owner",
+			change: func(s *Observation, _ *Node) { setStatus(s, 0, longAgo, false) },
+			want:   true,
+		},
+		{name: "monitor, not confirmed yet", change: func(*Observation, *Node) {}, want: false},
+		{
+			name:   "monitor behind a firewall",
+			change: func(s *Observation, _ *Node) { setStatus(s, 0, longAgo, true) },
+			want:   false,
+		},
+		{
+			name:   "the VIP still responds",
+			change: func(s *Observation, owner *Node) { owner.TrustLocalProbes, s.TCP = true, succeeding },
+			want:   false,
+		},
+		{
+			name: "etcd hangs",
+			change: func(_ *Observation, owner *Node) {
+				owner.TrustLocalProbes, owner.EtcdRefusedAt, owner.Etcd = true, 0, unready
+			},
+			want: false,
+		},
+		{
+			name: "the refusal predates the outage",
+			change: func(_ *Observation, owner *Node) {
+				owner.TrustLocalProbes, owner.EtcdRefusedAt = true, now-time.Second
+			},
+			want: false,
+		},
 	} {
 		s, ctl := newHealthyObservation(), Controller{}
 		s.Now -= 5 * time.Second

@@ -52,7 +52,12 @@ func (s *leaseServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	if s.lease == nil {
 		w.WriteHeader(http.StatusNotFound)
-		_ = json.NewEncoder(w).Encode(meta.Status{TypeMeta: meta.TypeMeta{Kind: "Status", APIVersion: "v1"}, Status: "Failure", Code: http.StatusNotFound, Reason: meta.StatusReasonNotFound})
+		_ = json.NewEncoder(w).Encode(meta.Status{
+			TypeMeta: meta.TypeMeta{Kind: "Status", APIVersion: "v1"},
+			Status:   "Failure",
+			Code:     http.StatusNotFound,
+			Reason:   meta.StatusReasonNotFound,
+		})
 		return
 	}
 	_ = json.NewEncoder(w).Encode(s.lease)
@@ -64,7 +69,10 @@ func (s *leaseServer) setHolder(holder string) {
 	defer s.mu.Unlock()
 	if s.lease = nil; holder != "" {
 		now := &meta.MicroTime{Time: time.Now()}
-		s.lease = &coordination.Lease{ObjectMeta: meta.ObjectMeta{Name: "vipctl-drill", ResourceVersion: "1"}, Spec: coordination.LeaseSpec{HolderIdentity: &holder, AcquireTime: now, RenewTime: now}}
+		s.lease = &coordination.Lease{
+			ObjectMeta: meta.ObjectMeta{Name: "vipctl-drill", ResourceVersion: "1"},
+			Spec:       coordination.LeaseSpec{HolderIdentity: &holder, AcquireTime: now, RenewTime: now},
+		}
 	}
 }
 
@@ -90,8 +98,13 @@ func newLockTestEnv(t *testing.T) (*Env, *leaseServer, *cluster.Snapshot) {
 	server := httptest.NewTLSServer(s)
 	t.Cleanup(server.Close)
 	at := netip.MustParseAddrPort(server.Listener.Addr().String())
-	cfg, err := kube.Load(factorytest.WriteTempFile(t, "kubeconfig", `{apiVersion: v1, kind: Config, current-context: c, contexts: [{name: c, context: {cluster: c, user: u}}],
-users: [{name: u, user: {token: x}}], clusters: [{name: c, cluster: {server: "`+server.URL+`", insecure-skip-tls-verify: true}}]}`))
+	cfg, err := kube.Load(factorytest.WriteTempFile(t, "kubeconfig", `apiVersion: v1
+kind: Config
+current-context: c
+contexts: [{name: c, context: {cluster: c, user: u}}]
+users: [{name: u, user: {token: x}}]
+clusters: [{name: c, cluster: {server: "`+server.URL+`", insecure-skip-tls-verify: true}}]
+`))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -200,7 +213,8 @@ func TestRollCommandOfAnOlderRelease(t *testing.T) {
 	}
 	defer func() { _ = run.Close() }()
 	log := runstate.CommandLogPath(run.Path, "cp-1")
-	if err := errors.Join(run.KeepRoll(runstate.Progress{Cluster: runstate.ClusterID(snapshot), Current: &snapshot.Nodes[0]}), os.WriteFile(log, nil, 0o600)); err != nil {
+	progress := runstate.Progress{Cluster: runstate.ClusterID(snapshot), Current: &snapshot.Nodes[0]}
+	if err := errors.Join(run.KeepRoll(progress), os.WriteFile(log, nil, 0o600)); err != nil {
 		t.Fatal(err)
 	}
 	lock := flock.New(log)

@@ -8,6 +8,9 @@ import (
 
 // Release deletes the lock file and the next Acquire creates a new one. The lock must stay exclusive throughout.
 func TestLockIsExclusive(t *testing.T) {
+	if testing.Short() {
+		t.Skip("makes 64,000 attempts to acquire the lock")
+	}
 	var (
 		holders atomic.Int32
 		all     sync.WaitGroup

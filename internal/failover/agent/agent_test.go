@@ -63,32 +63,48 @@ func TestDecideWhichNodeLosesItsLease(t *testing.T) {
 		}
 	}
 	for _, tt := range []struct {
-		name   string
-		change func(*Agent, *vip)
-		want   string // host that loses its lease
+		name        string
+		change      func(*Agent, *vip)
+		wantRevoked string // host that loses its lease, or "" for no revocation
 	}{
-		{"healthy cluster", func(*Agent, *vip) {}, ""},
-		{"owner is down", func(a *Agent, v *vip) {
-			a.markUnresponsive(&v.host, 400*ms)
-			a.markUnresponsive(&a.nodes[1].host, 400*ms)
-		}, "cp-1"},
-		{"owner stalls briefly", func(a *Agent, v *vip) {
-			a.markUnresponsive(&v.host, 200*ms)
-			a.markUnresponsive(&a.nodes[1].host, 200*ms)
-		}, ""},
-		{"another node is the etcd leader", func(a *Agent, v *vip) {
-			a.leadership.Leader = 3
-			a.markUnresponsive(&v.host, 400*ms)
-			a.markUnresponsive(&a.nodes[1].host, 400*ms)
-		}, ""},
-		{"VIP is unreachable but its owner is reachable", func(a *Agent, v *vip) { a.markUnresponsive(&v.host, 400*ms) }, ""},
-		{"all other nodes are unreachable", func(a *Agent, v *vip) {
-			a.markUnresponsive(&v.host, 400*ms)
-			a.markUnresponsive(&a.nodes[1].host, 400*ms)
-			a.markUnresponsive(&a.nodes[3].host, 400*ms)
-		}, ""},
-		{"etcd on this node was restarted", restartEtcd("cp-2"), "cp-2"},
-		{"etcd restart on another node is left to the leader's agent", restartEtcd("cp-1"), ""},
+		{name: "healthy cluster", change: func(*Agent, *vip) {}},
+		{
+			name: "owner is down",
+			change: func(a *Agent, v *vip) {
+				a.markUnresponsive(&v.host, 400*ms)
+				a.markUnresponsive(&a.nodes[1].host, 400*ms)
+			},
+			wantRevoked: "cp-1",
+		},
+		{
+			name: "owner stalls briefly",
+			change: func(a *Agent, v *vip) {
+				a.markUnresponsive(&v.host, 200*ms)
+				a.markUnresponsive(&a.nodes[1].host, 200*ms)
+			},
+		},
+		{
+			name: "another node is the etcd leader",
+			change: func(a *Agent, v *vip) {
+				a.leadership.Leader = 3
+				a.markUnresponsive(&v.host, 400*ms)
+				a.markUnresponsive(&a.nodes[1].host, 400*ms)
+			},
+		},
+		{
+			name:   "VIP is unreachable but its owner is reachable",
+			change: func(a *Agent, v *vip) { a.markUnresponsive(&v.host, 400*ms) },
+		},
+		{
+			name: "all other nodes are unreachable",
+			change: func(a *Agent, v *vip) {
+				a.markUnresponsive(&v.host, 400*ms)
+				a.markUnresponsive(&a.nodes[1].host, 400*ms)
+				a.markUnresponsive(&a.nodes[3].host, 400*ms)
+			},
+		},
+		{name: "etcd on this node was restarted", change: restartEtcd("cp-2"), wantRevoked: "cp-2"},
+		{name: "etcd restart on another node is left to the leader's agent", change: restartEtcd("cp-1")},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			a := newLeaderAgent(t)
@@ -96,8 +112,12 @@ func TestDecideWhichNodeLosesItsLease(t *testing.T) {
 				n.lastSuccess = a.clock.Now()
 			}
 			tt.change(a, a.vips[address])
-			if decision := a.decideAction(address, a.vips[address].queue); (decision.Lease != "") != (tt.want != "") || (decision.Lease != "" && decision.Host != tt.want) {
-				t.Errorf("decision = %+v; want a revocation for %q", decision, tt.want)
+			decision := a.decideAction(address, a.vips[address].queue)
+			if isRevocation := decision.Lease != ""; isRevocation != (tt.wantRevoked != "") {
+				t.Fatalf("decision = %+v; want a revocation for %q", decision, tt.wantRevoked)
+			}
+			if tt.wantRevoked != "" && decision.Host != tt.wantRevoked {
+				t.Errorf("revoked the lease of %s; want %s", decision.Host, tt.wantRevoked)
 			}
 		})
 	}

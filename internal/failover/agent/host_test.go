@@ -29,6 +29,9 @@ func disableProbes(a *Agent) {
 
 // The VIP has been down for an hour. The test counts the connections to another node's etcd member.
 func TestProbesSlowDownDuringLongOutage(t *testing.T) {
+	if testing.Short() {
+		t.Skip("counts probes for 1.5s")
+	}
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
