@@ -3,9 +3,10 @@ package monitor
 import (
 	"fmt"
 	"slices"
-	"strings"
 	"testing"
 	"time"
+
+	"github.com/google/go-cmp/cmp"
 )
 
 // Outages are found regardless of the clock at the time of recording. The monitor started at noon, and the
@@ -26,35 +27,172 @@ func TestRecordsSurviveWrongClock(t *testing.T) {
 	}
 	const years, weeks = -20 * 365 * day, -50 * day // 50 days back is still after the first vipctl release
 	for _, tt := range []struct {
-		name    string
-		events  []Event
-		watched float64 // minutes
-		want    string  // outage start times, in minutes after noon
+		name          string
+		events        []Event
+		wantMonitored float64   // minutes
+		wantStarts    []float64 // outage start times, in minutes after noon
 	}{
-		{"correct clock", []Event{watching(0), newTimedEvent(Outage, "a", 10, 1), sleepGap(20, 30), newTimedEvent(Outage, "b", 40, 1)}, 50, "10 40"},
-		{"two clusters recorded at the same moment", []Event{watching(0), newTimedEvent(Outage, "a", 10, 1), newTimedEvent(Outage, "b", 9.99, 1), newTimedEvent(Outage, "c", 40, 1)}, 60, "9.99 10 40"},
-		{"clock set back slightly", []Event{watching(0), newTimedEvent(Outage, "a", 10, 1), newTimedEvent(Outage, "b", 9.8, 1), newTimedEvent(Outage, "c", 9.9, 1), newTimedEvent(Outage, "d", 40, 1)}, 60, "9.8 9.9 10 40"},
-		{"clock ahead for one minute", []Event{watching(0), newTimedEvent(Outage, "a", 10, 1), sleepGap(20, 400*day), sleepGap(21, 21), newTimedEvent(Outage, "b", 40, 1)}, 59, "10 40"},
-		{"outage while the clock was ahead", []Event{watching(0), newTimedEvent(Outage, "a", 10, 1), sleepGap(20, 400*day), newTimedEvent(Outage, "b", 400*day+1, 1), sleepGap(23, 23)}, 57, "10 22"},
-		{"clock one day ahead at monitor startup", []Event{watching(day), sleepGap(1, 1), newTimedEvent(Outage, "a", 10, 1)}, 59, "10"},
-		{"monitor killed while the clock was ahead", []Event{watching(0), newTimedEvent(Outage, "a", 10, 1), sleepGap(20, day), watching(30), newTimedEvent(Outage, "b", 40, 1)}, 50, "10 40"},
-		{"clock years behind at boot", []Event{watching(0), newTimedEvent(Outage, "a", 10, 1), watching(years), newTimedEvent(Outage, "b", years+1, 1), sleepGap(years+3, 30), newTimedEvent(Outage, "c", 40, 1)}, 41, "10 29 40"},
-		{"clock years behind when the first monitor started", []Event{watching(years), settled(newTimedEvent(Outage, "a", years+1, 1)), sleepGap(years+5, 30), newTimedEvent(Outage, "b", 40, 1)}, 30, "28 40"},
-		{"clock weeks behind at boot", []Event{watching(0), newTimedEvent(Outage, "a", 10, 1), watching(weeks), watching(weeks), newTimedEvent(Outage, "b", weeks+1, 1), newTimedEvent(Outage, "c", weeks+2.5, 0.5), sleepGap(weeks+4, 30), newTimedEvent(Outage, "d", 40, 1)}, 41, "10 29 29.5 40"},
-		{"clock weeks behind for longer than the earlier monitored time", []Event{watching(0), newTimedEvent(Outage, "a", 3, 1), newTimedEvent(Outage, "b", 5, 1), watching(weeks), newTimedEvent(Outage, "c", weeks+20, 1), sleepGap(weeks+25, 30), newTimedEvent(Outage, "d", 40, 1)}, 36, "3 5 29 40"},
-		{"monitor restarted while the clock was weeks behind", []Event{watching(0), newTimedEvent(Outage, "a", 10, 1), watching(weeks), sleepGap(weeks+1, weeks+2), watching(weeks + 2), sleepGap(weeks+3, weeks+4), watching(weeks + 4), sleepGap(11, 30), watching(30), newTimedEvent(Outage, "b", 40, 1)}, 41, "10 40"},
+		{
+			name: "correct clock",
+			events: []Event{
+				watching(0),
+				newTimedEvent(Outage, "a", 10, 1),
+				sleepGap(20, 30),
+				newTimedEvent(Outage, "b", 40, 1),
+			},
+			wantMonitored: 50,
+			wantStarts:    []float64{10, 40},
+		},
+		{
+			name: "two clusters recorded at the same moment",
+			events: []Event{
+				watching(0),
+				newTimedEvent(Outage, "a", 10, 1),
+				newTimedEvent(Outage, "b", 9.99, 1),
+				newTimedEvent(Outage, "c", 40, 1),
+			},
+			wantMonitored: 60,
+			wantStarts:    []float64{9.99, 10, 40},
+		},
+		{
+			name: "clock set back slightly",
+			events: []Event{
+				watching(0),
+				newTimedEvent(Outage, "a", 10, 1),
+				newTimedEvent(Outage, "b", 9.8, 1),
+				newTimedEvent(Outage, "c", 9.9, 1),
+				newTimedEvent(Outage, "d", 40, 1),
+			},
+			wantMonitored: 60,
+			wantStarts:    []float64{9.8, 9.9, 10, 40},
+		},
+		{
+			name: "clock ahead for one minute",
+			events: []Event{
+				watching(0),
+				newTimedEvent(Outage, "a", 10, 1),
+				sleepGap(20, 400*day),
+				sleepGap(21, 21),
+				newTimedEvent(Outage, "b", 40, 1),
+			},
+			wantMonitored: 59,
+			wantStarts:    []float64{10, 40},
+		},
+		{
+			name: "outage while the clock was ahead",
+			events: []Event{
+				watching(0),
+				newTimedEvent(Outage, "a", 10, 1),
+				sleepGap(20, 400*day),
+				newTimedEvent(Outage, "b", 400*day+1, 1),
+				sleepGap(23, 23),
+			},
+			wantMonitored: 57,
+			wantStarts:    []float64{10, 22},
+		},
+		{
+			name:          "clock one day ahead at monitor startup",
+			events:        []Event{watching(day), sleepGap(1, 1), newTimedEvent(Outage, "a", 10, 1)},
+			wantMonitored: 59,
+			wantStarts:    []float64{10},
+		},
+		{
+			name: "monitor killed while the clock was ahead",
+			events: []Event{
+				watching(0),
+				newTimedEvent(Outage, "a", 10, 1),
+				sleepGap(20, day),
+				watching(30),
+				newTimedEvent(Outage, "b", 40, 1),
+			},
+			wantMonitored: 50,
+			wantStarts:    []float64{10, 40},
+		},
+		{
+			name: "clock years behind at boot",
+			events: []Event{
+				watching(0),
+				newTimedEvent(Outage, "a", 10, 1),
+				watching(years),
+				newTimedEvent(Outage, "b", years+1, 1),
+				sleepGap(years+3, 30),
+				newTimedEvent(Outage, "c", 40, 1),
+			},
+			wantMonitored: 41,
+			wantStarts:    []float64{10, 29, 40},
+		},
+		{
+			name: "clock years behind when the first monitor started",
+			events: []Event{
+				watching(years),
+				settled(newTimedEvent(Outage, "a", years+1, 1)),
+				sleepGap(years+5, 30),
+				newTimedEvent(Outage, "b", 40, 1),
+			},
+			wantMonitored: 30,
+			wantStarts:    []float64{28, 40},
+		},
+		{
+			name: "clock weeks behind at boot",
+			events: []Event{
+				watching(0),
+				newTimedEvent(Outage, "a", 10, 1),
+				watching(weeks),
+				watching(weeks),
+				newTimedEvent(Outage, "b", weeks+1, 1),
+				newTimedEvent(Outage, "c", weeks+2.5, 0.5),
+				sleepGap(weeks+4, 30),
+				newTimedEvent(Outage, "d", 40, 1),
+			},
+			wantMonitored: 41,
+			wantStarts:    []float64{10, 29, 29.5, 40},
+		},
+		{
+			name: "clock weeks behind for longer than the earlier monitored time",
+			events: []Event{
+				watching(0),
+				newTimedEvent(Outage, "a", 3, 1),
+				newTimedEvent(Outage, "b", 5, 1),
+				watching(weeks),
+				newTimedEvent(Outage, "c", weeks+20, 1),
+				sleepGap(weeks+25, 30),
+				newTimedEvent(Outage, "d", 40, 1),
+			},
+			wantMonitored: 36,
+			wantStarts:    []float64{3, 5, 29, 40},
+		},
+		{
+			name: "monitor restarted while the clock was weeks behind",
+			events: []Event{
+				watching(0),
+				newTimedEvent(Outage, "a", 10, 1),
+				watching(weeks),
+				sleepGap(weeks+1, weeks+2),
+				watching(weeks + 2),
+				sleepGap(weeks+3, weeks+4),
+				watching(weeks + 4),
+				sleepGap(11, 30),
+				watching(30),
+				newTimedEvent(Outage, "b", 40, 1),
+			},
+			wantMonitored: 41,
+			wantStarts:    []float64{10, 40},
+		},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			records := BuildRecords(tt.events, at(-60), at(60))
 			if len(records) != 1 {
 				t.Fatalf("%d records; want one", len(records))
 			}
-			var began []string
+			var starts []float64
 			for _, o := range records[0].Outages {
-				began = append(began, fmt.Sprint(o.StartedAt.Sub(noon).Minutes()))
+				starts = append(starts, o.StartedAt.Sub(noon).Minutes())
 			}
-			if got := strings.Join(began, " "); got != tt.want || records[0].Watched.Minutes() != tt.watched {
-				t.Errorf("outages started at minutes %s, monitored time %v; want %s and %v", got, records[0].Watched, tt.want, tt.watched)
+			if diff := cmp.Diff(tt.wantStarts, starts); diff != "" {
+				t.Errorf("outage start times (-want +got):\n%s", diff)
+			}
+			if got := records[0].Watched.Minutes(); got != tt.wantMonitored {
+				t.Errorf("monitored for %v minutes; want %v", got, tt.wantMonitored)
 			}
 		})
 	}
@@ -119,10 +257,10 @@ func TestRetentionCutoffExcludesGaps(t *testing.T) {
 		events []Event
 		want   float64
 	}{
-		{"no gap", nil, 30},
-		{"gap before the retention period", []Event{gap(0, 20)}, 30},
-		{"two gaps in the retention period", []Event{gap(35, 5), gap(50, 5)}, 20},
-		{"ongoing gap", []Event{gap(50, 100)}, 20},
+		{name: "no gap", want: 30},
+		{name: "gap before the retention period", events: []Event{gap(0, 20)}, want: 30},
+		{name: "two gaps in the retention period", events: []Event{gap(35, 5), gap(50, 5)}, want: 20},
+		{name: "ongoing gap", events: []Event{gap(50, 100)}, want: 20},
 	} {
 		if got := RetentionCutoff(tt.events, at(60), 30*time.Minute); !got.Equal(at(tt.want)) {
 			t.Errorf("%s: RetentionCutoff() = %v; want %v", tt.name, got, at(tt.want))

@@ -1,11 +1,11 @@
 package monitor
 
 import (
-	"cmp"
-	"fmt"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/google/go-cmp/cmp"
 
 	"github.com/vipctl/vipctl/pkg/outage"
 )
@@ -61,25 +61,54 @@ func newRequestEvidence(pattern string) Evidence {
 
 func TestCountLostProbes(t *testing.T) {
 	for _, tt := range []struct {
-		Evidence
-		lost, total int
+		name                string
+		evidence            Evidence
+		wantLost, wantTotal int
 	}{
-		{Evidence{Samples: parseSamples(0, Interval, "++-+--+?+-+")}, 3, 7}, // counted from 3s
-		{Evidence{Samples: parseSamples(0, FastInterval, repeat("+", 200)+repeat("-", 100)+repeat("+", 200))}, 0, 350},
-		{Evidence{Samples: parseSamples(0, Interval, "++-+--+++"), Disconnected: []Span{{2 * time.Second, 3 * time.Second}}}, 0, 4},
+		{
+			name:      "probes are counted from 3s",
+			evidence:  Evidence{Samples: parseSamples(0, Interval, "++-+--+?+-+")},
+			wantLost:  3,
+			wantTotal: 7,
+		},
+		{
+			name: "probes lost in an outage are excluded",
+			evidence: Evidence{
+				Samples: parseSamples(0, FastInterval, repeat("+", 200)+repeat("-", 100)+repeat("+", 200)),
+			},
+			wantLost:  0,
+			wantTotal: 350,
+		},
+		{
+			name: "probes lost while disconnected are excluded",
+			evidence: Evidence{
+				Samples:      parseSamples(0, Interval, "++-+--+++"),
+				Disconnected: []Span{{2 * time.Second, 3 * time.Second}},
+			},
+			wantLost:  0,
+			wantTotal: 4,
+		},
 	} {
-		if lost, total := tt.CountLostProbes(3 * time.Second); lost != tt.lost || total != tt.total {
-			t.Errorf("CountLostProbes() = %d of %d; want %d of %d", lost, total, tt.lost, tt.total)
+		lost, total := tt.evidence.CountLostProbes(3 * time.Second)
+		if lost != tt.wantLost || total != tt.wantTotal {
+			t.Errorf("%s: CountLostProbes() = %d of %d; want %d of %d", tt.name, lost, total, tt.wantLost, tt.wantTotal)
 		}
 	}
 }
 
 // An outage of an hour needs no more memory than a short one, and compaction does not change its duration.
 func TestCompactPreservesOutageBounds(t *testing.T) {
-	for _, e := range []Evidence{newRequestEvidence("AAA" + repeat("s", 3600) + "AAAA"), {Samples: parseSamples(0, Interval, "+++"+repeat("-", 3600)+"++++")}} {
+	for name, e := range map[string]Evidence{
+		"requests time out": newRequestEvidence("AAA" + repeat("s", 3600) + "AAAA"),
+		"probes are lost":   {Samples: parseSamples(0, Interval, "+++"+repeat("-", 3600)+"++++")},
+	} {
 		compacted := Evidence{Samples: e.Compact()}
-		if want, got := e.Outages(), compacted.Outages(); len(compacted.Samples) > 200 || len(got) != 1 || got[0].Value != want[0].Value || got[0].Upper != want[0].Upper {
-			t.Errorf("%d compacted samples yield %+v; want at most 200 that yield %+v", len(compacted.Samples), got, want)
+		if len(compacted.Samples) > 200 {
+			t.Errorf("%s: %d compacted samples; want at most 200", name, len(compacted.Samples))
+		}
+		want, got := e.Outages(), compacted.Outages()
+		if len(got) != 1 || got[0].Value != want[0].Value || got[0].Upper != want[0].Upper {
+			t.Errorf("%s: compacted samples yield %+v; want %+v", name, got, want)
 		}
 	}
 }
@@ -93,70 +122,235 @@ func TestOutages(t *testing.T) {
 	acquired := func(node string, at time.Duration) OwnershipChange {
 		return OwnershipChange{Node: node, Acquired: true, At: at}
 	}
+	// measured holds the fields of a Downtime that the test compares.
+	type measured struct {
+		Value, Lower, Upper     time.Duration
+		From, To                string
+		Refused, RequestsFailed bool
+	}
 	tests := []struct {
-		name string
-		Evidence
-		want string
+		name     string
+		evidence Evidence
+		want     []measured
 	}{
-		{"no failures", Evidence{Samples: after("")}, ""},
-		{"one probe is lost", Evidence{Samples: after("-")}, ""},
-		{"four consecutive probes are lost", Evidence{Samples: after("----")}, ""},
-		{"network path is down for 0.2s between two node probes", Evidence{Samples: after(repeat("-", 10))}, ""},
-		{"four probes sent a second apart are lost", Evidence{Samples: parseSamples(0, Interval, "++++----++++++")}, ""},
-		{"every other probe is lost", Evidence{Samples: after(repeat("-+", 20))}, ""},
-		{"half of the probes are lost, including eight in a row at 200ms intervals", Evidence{Samples: parseSamples(0, 200*ms, repeat("+-", 20)+repeat("-", 8)+repeat("+-", 20))}, ""},
-		{"probes time out for a second", Evidence{Samples: after(repeat("-", 50))}, "1.001s (0.48 - 2.001) ? -> ?"},
-		{"connections are briefly refused", Evidence{Samples: after("rr")}, "0.041s (0.019 - 1.041) ? -> ? refused"},
-		{"VIP and all nodes are unreachable", Evidence{Samples: after(repeat("-", 50)), Disconnected: []Span{{5 * time.Second, 6 * time.Second}}}, ""},
-		{"VIP recovers a second after the monitor reconnects", Evidence{Samples: after(repeat("-", 100)), Disconnected: []Span{{5 * time.Second, 6 * time.Second}}}, ""},
-		{"VIP stays down long after the monitor reconnects", Evidence{Samples: after(repeat("-", 500)), Disconnected: []Span{{0, 6 * time.Second}}}, "6.981s (6.46 - 11.001) ? -> ?"},
-		{"monitor host stalled", Evidence{Samples: after(repeat("?", 50))}, ""},
-		{"reboot detected by a probe", Evidence{Samples: after("--"), Changes: []OwnershipChange{released("cp-1", 5005*ms), acquired("cp-2", 5030*ms)}}, "0.041s (0 - 0.286) cp-1 -> cp-2"},
-		{"reboot between two probes", Evidence{Samples: after(""), Changes: []OwnershipChange{released("cp-1", 5005*ms), acquired("cp-2", 5015*ms)}}, "0.01s (0 - 0.266) cp-1 -> cp-2"},
-		{"VIP is acquired before it is released", Evidence{Samples: after(""), Changes: []OwnershipChange{acquired("cp-2", 5005*ms), released("cp-1", 5015*ms)}}, "0s (0 - 0.266) cp-1 -> cp-2"},
-		{"some probes are lost, and later the VIP moves", Evidence{Samples: append(parseSamples(0, Interval, "+-+-+-+-+-+-+"), parseSamples(13*time.Second, FastInterval, "--"+repeat("+", 200))...),
-			Changes: []OwnershipChange{released("cp-1", 13005*ms), acquired("cp-2", 13030*ms)}}, "0.041s (0 - 0.286) cp-1 -> cp-2"},
-		{"two moves that no probe detects", Evidence{Samples: after(""), Changes: []OwnershipChange{released("cp-1", 5005*ms), acquired("cp-2", 5015*ms), released("cp-2", 6505*ms), acquired("cp-3", 6525*ms)}},
-			"0.01s (0 - 0.266) cp-1 -> cp-2; 0.02s (0 - 0.286) cp-2 -> cp-3"},
-		{"three consecutive moves, one detected by a probe", Evidence{Samples: after(repeat("+", 120) + "--"), Changes: []OwnershipChange{
-			released("cp-1", 5005*ms), acquired("cp-2", 5015*ms), released("cp-2", 7405*ms), acquired("cp-3", 7430*ms), released("cp-3", 9905*ms), acquired("cp-1", 9915*ms)}},
-			"0.01s (0 - 0.266) cp-1 -> cp-2; 0.041s (0 - 0.061) cp-2 -> cp-3; 0.01s (0 - 0.266) cp-3 -> cp-1"},
-		{"a crash", Evidence{Samples: after(repeat("-", 500)), Changes: []OwnershipChange{acquired("cp-2", 14990*ms)}}, "10.001s (9.48 - 11.001) ? -> cp-2"},
-		{"two crashes, the first detected by a probe", Evidence{Samples: after(repeat("-", 50) + repeat("+", 200)), Changes: []OwnershipChange{acquired("cp-2", 5990*ms), acquired("cp-3", 9500*ms)}},
-			"1.001s (0.48 - 2.001) ? -> cp-2; 0s (0 - unknown) ? -> cp-3"},
-		{"10s partition followed by a crash with 0.5s of downtime", Evidence{Samples: after(repeat("-", 500) + repeat("+", 150) + repeat("-", 25))},
-			"10.001s (9.48 - 11.001) ? -> ?; 0.501s (0 - 0.521) ? -> ?"},
-		{"owner releases the VIP but no probe fails", Evidence{Samples: after(""), Changes: []OwnershipChange{released("cp-1", 5005*ms)}}, ""},
-		{"no samples", Evidence{}, ""},
-		{"port is open but requests time out", newRequestEvidence("AAssssssssssAAAAAA"), "10.001s (7 - 11.001) ? -> ? unanswered"},
-		{"requests time out and then connections are refused", Evidence{Samples: parseSamples(0, Interval, "AAssssrrrrrrAAAAAA")}, "10.001s (7 - 11.001) ? -> ? refused"},
-		{"last request of the outage succeeds when the outage ends", Evidence{Samples: append(newRequestEvidence("AAssssssss  AAAAAA").Samples, outage.Sample{Sent: 10 * time.Second, Done: 12 * time.Second, Result: outage.OK, By: "A"})}, "10s (5 - 11) ? -> ? unanswered"},
-		{"requests sent during the outage succeed a second later", Evidence{Samples: append(after(repeat("-", 25)),
-			outage.Sample{Sent: 5101 * ms, Done: 6101 * ms, Result: outage.OK, By: "A"}, outage.Sample{Sent: 5301 * ms, Done: 6301 * ms, Result: outage.OK, By: "A"})}, "0.501s (0 - 1.501) ? -> ?"},
-		{"a crash, and the new owner's API fails at first", Evidence{Samples: append(parseSamples(0, Interval, "A++++"), parseSamples(5*time.Second, FastInterval, repeat("-", 50)+"+s"+repeat("+", 100)+repeat("A", 200))...)}, "3.041s (0.52 - 4.041) ? -> ?"},
-		{"occasional requests time out", newRequestEvidence("AAsAAssAAsAAAAAAA"), ""},
-		{"foreign host responds", Evidence{Samples: newRequestEvidence("AAXXXXXXXXXXAAAAAA").Samples, ForeignCerts: map[string]bool{"X": true}}, "10.001s (8.999 - 11.001) ? -> ? unanswered"},
-		{"node with a new certificate responds", newRequestEvidence("AAXXXXXXXXXXAAAAAA"), ""},
+		{name: "no failures", evidence: Evidence{Samples: after("")}},
+		{name: "one probe is lost", evidence: Evidence{Samples: after("-")}},
+		{name: "four consecutive probes are lost", evidence: Evidence{Samples: after("----")}},
+		{
+			name:     "network path is down for 0.2s between two node probes",
+			evidence: Evidence{Samples: after(repeat("-", 10))},
+		},
+		{
+			name:     "four probes sent a second apart are lost",
+			evidence: Evidence{Samples: parseSamples(0, Interval, "++++----++++++")},
+		},
+		{name: "every other probe is lost", evidence: Evidence{Samples: after(repeat("-+", 20))}},
+		{
+			name:     "half of the probes are lost, including eight in a row at 200ms intervals",
+			evidence: Evidence{Samples: parseSamples(0, 200*ms, repeat("+-", 20)+repeat("-", 8)+repeat("+-", 20))},
+		},
+		{
+			name:     "probes time out for a second",
+			evidence: Evidence{Samples: after(repeat("-", 50))},
+			want:     []measured{{Value: 1001 * ms, Lower: 480 * ms, Upper: 2001 * ms}},
+		},
+		{
+			name:     "connections are briefly refused",
+			evidence: Evidence{Samples: after("rr")},
+			want:     []measured{{Value: 41 * ms, Lower: 19 * ms, Upper: 1041 * ms, Refused: true}},
+		},
+		{
+			name: "VIP and all nodes are unreachable",
+			evidence: Evidence{
+				Samples:      after(repeat("-", 50)),
+				Disconnected: []Span{{5 * time.Second, 6 * time.Second}},
+			},
+		},
+		{
+			name: "VIP recovers a second after the monitor reconnects",
+			evidence: Evidence{
+				Samples:      after(repeat("-", 100)),
+				Disconnected: []Span{{5 * time.Second, 6 * time.Second}},
+			},
+		},
+		{
+			name:     "VIP stays down long after the monitor reconnects",
+			evidence: Evidence{Samples: after(repeat("-", 500)), Disconnected: []Span{{0, 6 * time.Second}}},
+			want:     []measured{{Value: 6981 * ms, Lower: 6460 * ms, Upper: 11001 * ms}},
+		},
+		{name: "monitor host stalled", evidence: Evidence{Samples: after(repeat("?", 50))}},
+		{
+			name: "reboot detected by a probe",
+			evidence: Evidence{
+				Samples: after("--"),
+				Changes: []OwnershipChange{released("cp-1", 5005*ms), acquired("cp-2", 5030*ms)},
+			},
+			want: []measured{{Value: 41 * ms, Lower: 0, Upper: 286 * ms, From: "cp-1", To: "cp-2"}},
+		},
+		{
+			name: "reboot between two probes",
+			evidence: Evidence{
+				Samples: after(""),
+				Changes: []OwnershipChange{released("cp-1", 5005*ms), acquired("cp-2", 5015*ms)},
+			},
+			want: []measured{{Value: 10 * ms, Lower: 0, Upper: 266 * ms, From: "cp-1", To: "cp-2"}},
+		},
+		{
+			name: "VIP is acquired before it is released",
+			evidence: Evidence{
+				Samples: after(""),
+				Changes: []OwnershipChange{acquired("cp-2", 5005*ms), released("cp-1", 5015*ms)},
+			},
+			want: []measured{{Value: 0, Lower: 0, Upper: 266 * ms, From: "cp-1", To: "cp-2"}},
+		},
+		{
+			name: "some probes are lost, and later the VIP moves",
+			evidence: Evidence{
+				Samples: append(
+					parseSamples(0, Interval, "+-+-+-+-+-+-+"),
+					parseSamples(13*time.Second, FastInterval, "--"+repeat("+", 200))...,
+				),
+				Changes: []OwnershipChange{released("cp-1", 13005*ms), acquired("cp-2", 13030*ms)},
+			},
+			want: []measured{{Value: 41 * ms, Lower: 0, Upper: 286 * ms, From: "cp-1", To: "cp-2"}},
+		},
+		{
+			name: "two moves that no probe detects",
+			evidence: Evidence{
+				Samples: after(""),
+				Changes: []OwnershipChange{
+					released("cp-1", 5005*ms),
+					acquired("cp-2", 5015*ms),
+					released("cp-2", 6505*ms),
+					acquired("cp-3", 6525*ms),
+				},
+			},
+			want: []measured{
+				{Value: 10 * ms, Lower: 0, Upper: 266 * ms, From: "cp-1", To: "cp-2"},
+				{Value: 20 * ms, Lower: 0, Upper: 286 * ms, From: "cp-2", To: "cp-3"},
+			},
+		},
+		{
+			name: "three consecutive moves, one detected by a probe",
+			evidence: Evidence{
+				Samples: after(repeat("+", 120) + "--"),
+				Changes: []OwnershipChange{
+					released("cp-1", 5005*ms),
+					acquired("cp-2", 5015*ms),
+					released("cp-2", 7405*ms),
+					acquired("cp-3", 7430*ms),
+					released("cp-3", 9905*ms),
+					acquired("cp-1", 9915*ms),
+				},
+			},
+			want: []measured{
+				{Value: 10 * ms, Lower: 0, Upper: 266 * ms, From: "cp-1", To: "cp-2"},
+				{Value: 41 * ms, Lower: 0, Upper: 61 * ms, From: "cp-2", To: "cp-3"},
+				{Value: 10 * ms, Lower: 0, Upper: 266 * ms, From: "cp-3", To: "cp-1"},
+			},
+		},
+		{
+			name: "a crash",
+			evidence: Evidence{
+				Samples: after(repeat("-", 500)),
+				Changes: []OwnershipChange{acquired("cp-2", 14990*ms)},
+			},
+			want: []measured{{Value: 10001 * ms, Lower: 9480 * ms, Upper: 11001 * ms, To: "cp-2"}},
+		},
+		{
+			name: "two crashes, the first detected by a probe",
+			evidence: Evidence{
+				Samples: after(repeat("-", 50) + repeat("+", 200)),
+				Changes: []OwnershipChange{acquired("cp-2", 5990*ms), acquired("cp-3", 9500*ms)},
+			},
+			want: []measured{
+				{Value: 1001 * ms, Lower: 480 * ms, Upper: 2001 * ms, To: "cp-2"},
+				{Value: 0, Lower: 0, Upper: outage.Unbounded, To: "cp-3"},
+			},
+		},
+		{
+			name:     "10s partition followed by a crash with 0.5s of downtime",
+			evidence: Evidence{Samples: after(repeat("-", 500) + repeat("+", 150) + repeat("-", 25))},
+			want: []measured{
+				{Value: 10001 * ms, Lower: 9480 * ms, Upper: 11001 * ms},
+				{Value: 501 * ms, Lower: 0, Upper: 521 * ms},
+			},
+		},
+		{
+			name:     "owner releases the VIP but no probe fails",
+			evidence: Evidence{Samples: after(""), Changes: []OwnershipChange{released("cp-1", 5005*ms)}},
+		},
+		{name: "no samples", evidence: Evidence{}},
+		{
+			name:     "port is open but requests time out",
+			evidence: newRequestEvidence("AAssssssssssAAAAAA"),
+			want:     []measured{{Value: 10001 * ms, Lower: 7 * time.Second, Upper: 11001 * ms, RequestsFailed: true}},
+		},
+		{
+			name:     "requests time out and then connections are refused",
+			evidence: Evidence{Samples: parseSamples(0, Interval, "AAssssrrrrrrAAAAAA")},
+			want:     []measured{{Value: 10001 * ms, Lower: 7 * time.Second, Upper: 11001 * ms, Refused: true}},
+		},
+		{
+			name: "last request of the outage succeeds when the outage ends",
+			evidence: Evidence{
+				Samples: append(
+					newRequestEvidence("AAssssssss  AAAAAA").Samples,
+					outage.Sample{Sent: 10 * time.Second, Done: 12 * time.Second, Result: outage.OK, By: "A"},
+				),
+			},
+			want: []measured{
+				{Value: 10 * time.Second, Lower: 5 * time.Second, Upper: 11 * time.Second, RequestsFailed: true},
+			},
+		},
+		{
+			name: "requests sent during the outage succeed a second later",
+			evidence: Evidence{
+				Samples: append(
+					after(repeat("-", 25)),
+					outage.Sample{Sent: 5101 * ms, Done: 6101 * ms, Result: outage.OK, By: "A"},
+					outage.Sample{Sent: 5301 * ms, Done: 6301 * ms, Result: outage.OK, By: "A"},
+				),
+			},
+			want: []measured{{Value: 501 * ms, Lower: 0, Upper: 1501 * ms}},
+		},
+		{
+			name: "a crash, and the new owner's API fails at first",
+			evidence: Evidence{
+				Samples: append(
+					parseSamples(0, Interval, "A++++"),
+					parseSamples(
+						5*time.Second,
+						FastInterval,
+						repeat("-", 50)+"+s"+repeat("+", 100)+repeat("A", 200),
+					)...,
+				),
+			},
+			want: []measured{{Value: 3041 * ms, Lower: 520 * ms, Upper: 4041 * ms}},
+		},
+		{name: "occasional requests time out", evidence: newRequestEvidence("AAsAAssAAsAAAAAAA")},
+		{
+			name: "foreign host responds",
+			evidence: Evidence{
+				Samples:      newRequestEvidence("AAXXXXXXXXXXAAAAAA").Samples,
+				ForeignCerts: map[string]bool{"X": true},
+			},
+			want: []measured{{Value: 10001 * ms, Lower: 8999 * ms, Upper: 11001 * ms, RequestsFailed: true}},
+		},
+		{name: "node with a new certificate responds", evidence: newRequestEvidence("AAXXXXXXXXXXAAAAAA")},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			var got []string
-			for _, g := range tt.Outages() {
-				upper := fmt.Sprint(g.Upper.Seconds())
-				if g.Upper == outage.Unbounded {
-					upper = "unknown"
-				}
-				text := fmt.Sprintf("%vs (%v - %v) %s -> %s", g.Value.Seconds(), g.Lower.Seconds(), upper, cmp.Or(g.From, "?"), cmp.Or(g.To, "?"))
-				if g.Refused {
-					text += " refused"
-				}
-				if g.RequestsFailed {
-					text += " unanswered"
-				}
-				got = append(got, text)
+			var got []measured
+			for _, d := range tt.evidence.Outages() {
+				got = append(got, measured{
+					Value: d.Value, Lower: d.Lower, Upper: d.Upper,
+					From: d.From, To: d.To,
+					Refused: d.Refused, RequestsFailed: d.RequestsFailed,
+				})
 			}
-			if strings.Join(got, "; ") != tt.want {
-				t.Errorf("Outages() = %q; want %q", strings.Join(got, "; "), tt.want)
+			if diff := cmp.Diff(tt.want, got); diff != "" {
+				t.Errorf("Outages() (-want +got):\n%s", diff)
 			}
 		})
 	}

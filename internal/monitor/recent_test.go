@@ -11,6 +11,9 @@ import (
 )
 
 func TestRecentFilterPreservesTheRecords(t *testing.T) {
+	if testing.Short() {
+		t.Skip("builds records from 150,000 events")
+	}
 	const (
 		day     = 24 * time.Hour
 		outages = 15_000

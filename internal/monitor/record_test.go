@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/google/go-cmp/cmp"
 )
 
 var noon = time.Date(2026, 3, 3, 12, 0, 0, 0, time.UTC)
@@ -14,7 +16,15 @@ func at(minutes float64) time.Time { return noon.Add(time.Duration(minutes * flo
 
 // newTimedEvent returns an event with the given start and duration, both in minutes.
 func newTimedEvent(eventType Type, id string, from, duration float64) Event {
-	return Event{Type: eventType, ID: id, VIP: "10.5.0.50", At: at(from + duration), StartedAt: new(at(from)), Seconds: new(60 * duration), LowerSeconds: new(60 * duration)}
+	return Event{
+		Type:         eventType,
+		ID:           id,
+		VIP:          "10.5.0.50",
+		At:           at(from + duration),
+		StartedAt:    new(at(from)),
+		Seconds:      new(60 * duration),
+		LowerSeconds: new(60 * duration),
+	}
 }
 
 func TestBuildRecords(t *testing.T) {
@@ -26,21 +36,66 @@ func TestBuildRecords(t *testing.T) {
 	moved.OldOwner, moved.NewOwner = "cp-1", "cp-2"
 	causeUpdate := moved
 	causeUpdate.Type, causeUpdate.Cause = CauseUpdate, Crashed
+	type summary struct {
+		Monitored, Downtime float64 // minutes
+		Outages, Moves      int
+	}
 	tests := []struct {
-		name              string
-		events            []Event
-		from, to          float64
-		watched, downtime float64 // minutes
-		outages, moves    int
+		name     string
+		events   []Event
+		from, to float64
+		want     summary
 	}{
-		{"no outages", []Event{watching}, 0, 60, 60, 0, 0, 0},
-		{"monitored for only part of the period", []Event{watching}, -60, 60, 60, 0, 0, 0},
-		{"outage with a cause update counts once", []Event{watching, moved, causeUpdate}, 0, 60, 60, 1, 1, 1},
-		{"outage before the period is excluded", []Event{watching, moved}, 20, 60, 40, 0, 0, 0},
-		{"outage that overlaps the start of the period counts in part", []Event{watching, moved}, 10.5, 60, 49.5, 0.5, 1, 1},
-		{"gap is excluded from the monitored time", []Event{watching, gap}, 0, 60, 50, 0, 0, 0},
-		{"ongoing outage", []Event{watching, down}, 0, 60, 60, 10, 1, 0},
-		{"down event followed by the end of the outage", []Event{watching, down, newTimedEvent(Outage, "b", 50, 2)}, 0, 60, 60, 2, 1, 0},
+		{name: "no outages", events: []Event{watching}, from: 0, to: 60, want: summary{Monitored: 60}},
+		{
+			name:   "monitored for only part of the period",
+			events: []Event{watching},
+			from:   -60,
+			to:     60,
+			want:   summary{Monitored: 60},
+		},
+		{
+			name:   "outage with a cause update counts once",
+			events: []Event{watching, moved, causeUpdate},
+			from:   0,
+			to:     60,
+			want:   summary{Monitored: 60, Downtime: 1, Outages: 1, Moves: 1},
+		},
+		{
+			name:   "outage before the period is excluded",
+			events: []Event{watching, moved},
+			from:   20,
+			to:     60,
+			want:   summary{Monitored: 40},
+		},
+		{
+			name:   "outage that overlaps the start of the period counts in part",
+			events: []Event{watching, moved},
+			from:   10.5,
+			to:     60,
+			want:   summary{Monitored: 49.5, Downtime: 0.5, Outages: 1, Moves: 1},
+		},
+		{
+			name:   "gap is excluded from the monitored time",
+			events: []Event{watching, gap},
+			from:   0,
+			to:     60,
+			want:   summary{Monitored: 50},
+		},
+		{
+			name:   "ongoing outage",
+			events: []Event{watching, down},
+			from:   0,
+			to:     60,
+			want:   summary{Monitored: 60, Downtime: 10, Outages: 1},
+		},
+		{
+			name:   "down event followed by the end of the outage",
+			events: []Event{watching, down, newTimedEvent(Outage, "b", 50, 2)},
+			from:   0,
+			to:     60,
+			want:   summary{Monitored: 60, Downtime: 2, Outages: 1},
+		},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -49,11 +104,18 @@ func TestBuildRecords(t *testing.T) {
 				t.Fatalf("%d records; want one", len(records))
 			}
 			r := records[0]
-			if r.Watched.Minutes() != tt.watched || r.Gone.Minutes() != tt.downtime || len(r.Outages) != tt.outages || r.Moves() != tt.moves {
-				t.Errorf("monitored %v, downtime %v, %d outages, %d moves; want %v and %v minutes, %d, %d", r.Watched, r.Gone, len(r.Outages), r.Moves(), tt.watched, tt.downtime, tt.outages, tt.moves)
+			got := summary{
+				Monitored: r.Watched.Minutes(),
+				Downtime:  r.Gone.Minutes(),
+				Outages:   len(r.Outages),
+				Moves:     r.Moves(),
 			}
-			if availability, ok := r.Availability(); !ok || availability != 1-tt.downtime/tt.watched {
-				t.Errorf("Availability() = %v, %t; want %v", availability, ok, 1-tt.downtime/tt.watched)
+			if diff := cmp.Diff(tt.want, got); diff != "" {
+				t.Errorf("record (-want +got):\n%s", diff)
+			}
+			wantAvailability := 1 - tt.want.Downtime/tt.want.Monitored
+			if availability, ok := r.Availability(); !ok || availability != wantAvailability {
+				t.Errorf("Availability() = %v, %t; want %v", availability, ok, wantAvailability)
 			}
 		})
 	}

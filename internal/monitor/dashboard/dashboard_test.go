@@ -66,13 +66,33 @@ func TestScreens(t *testing.T) {
 	down := healthy
 	down.VIPs = []watch.VIP{{Address: "10.5.0.50", Reachability: watch.Down, DownSince: now.Add(-7 * time.Second)}}
 	down.ChangedAt, down.Unreachable = now.Add(-7*time.Second), map[string]time.Time{healthy.VIPs[0].Owner: now.Add(-7 * time.Second)}
-	unreachable := watch.State{Context: "far", Error: &collect.NoNodeAvailableError{Causes: []string{"10.7.0.2: no route to host"}, Reasons: []cluster.Reason{cluster.Silent}}}
+	unreachable := watch.State{
+		Context: "far",
+		Error: &collect.NoNodeAvailableError{
+			Causes:  []string{"10.7.0.2: no route to host"},
+			Reasons: []cluster.Reason{cluster.Silent},
+		},
+	}
 	down.Context, down.Row.Context = "gone", "gone"
 	watching := monitor.Event{Type: monitor.Watching, At: now.Add(-9 * time.Minute), Context: "prod", VIP: "10.5.0.50", NewOwner: healthy.VIPs[0].Owner}
-	gap := monitor.Event{Type: monitor.Gap, At: now.Add(-3 * time.Minute), StartedAt: new(now.Add(-6 * time.Minute)), Seconds: new(180.0), Reason: "no monitor was running"}
+	gap := monitor.Event{
+		Type:      monitor.Gap,
+		At:        now.Add(-3 * time.Minute),
+		StartedAt: new(now.Add(-6 * time.Minute)),
+		Seconds:   new(180.0),
+		Reason:    "no monitor was running",
+	}
 	lost := monitor.Event{
-		ID: "lost", Type: monitor.Losses, At: now.Add(-4 * time.Minute), Context: "prod", VIP: "10.5.0.50", StartedAt: new(now.Add(-5 * time.Minute)), Seconds: new(60.0),
-		Lost: 3, Connections: 60, Reason: "part of the network path may be faulty or overloaded",
+		ID:          "lost",
+		Type:        monitor.Losses,
+		At:          now.Add(-4 * time.Minute),
+		Context:     "prod",
+		VIP:         "10.5.0.50",
+		StartedAt:   new(now.Add(-5 * time.Minute)),
+		Seconds:     new(60.0),
+		Lost:        3,
+		Connections: 60,
+		Reason:      "part of the network path may be faulty or overloaded",
 	}
 	tests := []struct {
 		name          string
@@ -81,14 +101,53 @@ func TestScreens(t *testing.T) {
 		states        []watch.State
 		events        []monitor.Event
 	}{
-		{"healthy cluster", 80, 24, now, []watch.State{healthy}, []monitor.Event{watching}},
-		{"owner has just lost power", 80, 24, now, []watch.State{down}, nil},
-		{"VIP has recovered and a node is powered off", 80, 24, offNow, []watch.State{off}, nil},
-		{"powered-off node in a small window", 60, 12, offNow, []watch.State{off}, nil},
-		{"before the first poll", 80, 24, now, []watch.State{{Context: "prod"}}, nil},
-		{"monitoring gap", 80, 24, now, []watch.State{healthy}, []monitor.Event{watching, gap}},
-		{"some connections were lost", 80, 24, now, []watch.State{healthy}, []monitor.Event{watching, lost}},
-		{"several clusters", 80, 24, now, []watch.State{healthy, down, unreachable}, nil},
+		{
+			name:   "healthy cluster",
+			width:  80,
+			height: 24,
+			now:    now,
+			states: []watch.State{healthy},
+			events: []monitor.Event{watching},
+		},
+		{name: "owner has just lost power", width: 80, height: 24, now: now, states: []watch.State{down}},
+		{
+			name:   "VIP has recovered and a node is powered off",
+			width:  80,
+			height: 24,
+			now:    offNow,
+			states: []watch.State{off},
+		},
+		{
+			name:   "powered-off node in a small window",
+			width:  60,
+			height: 12,
+			now:    offNow,
+			states: []watch.State{off},
+		},
+		{name: "before the first poll", width: 80, height: 24, now: now, states: []watch.State{{Context: "prod"}}},
+		{
+			name:   "monitoring gap",
+			width:  80,
+			height: 24,
+			now:    now,
+			states: []watch.State{healthy},
+			events: []monitor.Event{watching, gap},
+		},
+		{
+			name:   "some connections were lost",
+			width:  80,
+			height: 24,
+			now:    now,
+			states: []watch.State{healthy},
+			events: []monitor.Event{watching, lost},
+		},
+		{
+			name:   "several clusters",
+			width:  80,
+			height: 24,
+			now:    now,
+			states: []watch.State{healthy, down, unreachable},
+		},
 	}
 	var all strings.Builder
 	for _, tt := range tests {
@@ -143,7 +202,15 @@ func TestKeys(t *testing.T) {
 	b, c := a, a
 	b.Context, b.Row.Context, c.Context, c.Row.Context = "b", "b", "c", "c"
 	m := newTestModel(80, 24, []watch.State{c, b, a})
-	for _, step := range []struct{ key, want string }{{"down", "> b"}, {"enter", "b   "}, {"esc", "> b"}, {"end", "> c"}, {"down", "> c"}, {"up", "> b"}, {"home", "> a"}} {
+	for _, step := range []struct{ key, want string }{
+		{key: "down", want: "> b"},
+		{key: "enter", want: "b   "},
+		{key: "esc", want: "> b"},
+		{key: "end", want: "> c"},
+		{key: "down", want: "> c"},
+		{key: "up", want: "> b"},
+		{key: "home", want: "> a"},
+	} {
 		m.handleKey(step.key)
 		if got := m.render(now); !strings.Contains("\n"+got, "\n"+step.want) && !strings.Contains(got, step.want) {
 			t.Errorf("after %s no line begins with %q:\n%s", step.key, step.want, got)

@@ -85,45 +85,108 @@ func TestWhichEventsAreNotified(t *testing.T) {
 	causeUpdate := newOutageEvent("1", 60)
 	causeUpdate.Type = monitor.CauseUpdate
 	fastFailover, reannounced := newOutageEvent("1", 0.6), newOutageEvent("1", 0.1)
-	fastFailover.RevokedAfterSeconds, fastFailover.Cause, fastFailover.Reason, fastFailover.OldOwner, fastFailover.NewOwner = new(0.5), monitor.Silent, "cp-1 does not answer", "cp-1", "cp-2"
+	fastFailover.RevokedAfterSeconds = new(0.5)
+	fastFailover.Cause, fastFailover.Reason = monitor.Silent, "cp-1 does not answer"
+	fastFailover.OldOwner, fastFailover.NewOwner = "cp-1", "cp-2"
 	reannounced.RevokedAfterSeconds, reannounced.Cause = new(0.0), monitor.Revoked
 	crashed := fastFailover
 	crashed.Type, crashed.Cause = monitor.CauseUpdate, monitor.Crashed
 	watching := monitor.Event{Type: monitor.Watching, VIP: "10.5.0.50"}
 	unexplained := newOutageEvent("1", 60)
 	unexplained.Cause = ""
-	for name, tt := range map[string]struct {
-		after  time.Duration
-		events []monitor.Event
-		want   []bool // whether each event is notified
+	for _, tt := range []struct {
+		name         string
+		threshold    time.Duration
+		events       []monitor.Event
+		wantNotified []bool // for each event
 	}{
-		"short move":                   {5 * time.Second, []monitor.Event{newOutageEvent("1", 0.3)}, []bool{false}},
-		"an outage":                    {5 * time.Second, []monitor.Event{newDownEvent("1", 5), newOutageEvent("1", 60)}, []bool{true, true}},
-		"cause update after an outage": {5 * time.Second, []monitor.Event{newOutageEvent("1", 60), causeUpdate}, []bool{true, false}},
-		"outage turns out to be a monitoring gap": {5 * time.Second, []monitor.Event{newDownEvent("1", 5), gap}, []bool{true, true}},
-		"gap without an outage":                   {5 * time.Second, []monitor.Event{gap}, []bool{false}},
-		"outage below the threshold":              {90 * time.Second, []monitor.Event{newDownEvent("1", 5), newOutageEvent("1", 60)}, []bool{false, false}},
-		"outage without a cause yet":              {5 * time.Second, []monitor.Event{newDownEvent("1", 5), unexplained, newOutageEvent("1", 60)}, []bool{true, false, true}},
-		"zero threshold notifies every move":      {0, []monitor.Event{newOutageEvent("1", 0.3)}, []bool{true}},
-		"outage ended by fast failover":           {5 * time.Second, []monitor.Event{fastFailover, crashed}, []bool{true, false}},
-		"the VIP is announced again":              {5 * time.Second, []monitor.Event{reannounced}, []bool{false}},
-		"ongoing outage reaches the threshold":    {7 * time.Second, []monitor.Event{newDownEvent("1", 5)}, []bool{true}},
-		"monitor starts watching":                 {5 * time.Second, []monitor.Event{watching}, []bool{false}},
+		{
+			name:         "short move",
+			threshold:    5 * time.Second,
+			events:       []monitor.Event{newOutageEvent("1", 0.3)},
+			wantNotified: []bool{false},
+		},
+		{
+			name:         "an outage",
+			threshold:    5 * time.Second,
+			events:       []monitor.Event{newDownEvent("1", 5), newOutageEvent("1", 60)},
+			wantNotified: []bool{true, true},
+		},
+		{
+			name:         "cause update after an outage",
+			threshold:    5 * time.Second,
+			events:       []monitor.Event{newOutageEvent("1", 60), causeUpdate},
+			wantNotified: []bool{true, false},
+		},
+		{
+			name:         "outage turns out to be a monitoring gap",
+			threshold:    5 * time.Second,
+			events:       []monitor.Event{newDownEvent("1", 5), gap},
+			wantNotified: []bool{true, true},
+		},
+		{
+			name:         "gap without an outage",
+			threshold:    5 * time.Second,
+			events:       []monitor.Event{gap},
+			wantNotified: []bool{false},
+		},
+		{
+			name:         "outage below the threshold",
+			threshold:    90 * time.Second,
+			events:       []monitor.Event{newDownEvent("1", 5), newOutageEvent("1", 60)},
+			wantNotified: []bool{false, false},
+		},
+		{
+			name:         "outage without a cause yet",
+			threshold:    5 * time.Second,
+			events:       []monitor.Event{newDownEvent("1", 5), unexplained, newOutageEvent("1", 60)},
+			wantNotified: []bool{true, false, true},
+		},
+		{
+			name:         "zero threshold notifies every move",
+			threshold:    0,
+			events:       []monitor.Event{newOutageEvent("1", 0.3)},
+			wantNotified: []bool{true},
+		},
+		{
+			name:         "outage ended by fast failover",
+			threshold:    5 * time.Second,
+			events:       []monitor.Event{fastFailover, crashed},
+			wantNotified: []bool{true, false},
+		},
+		{
+			name:         "the VIP is announced again",
+			threshold:    5 * time.Second,
+			events:       []monitor.Event{reannounced},
+			wantNotified: []bool{false},
+		},
+		{
+			name:         "ongoing outage reaches the threshold",
+			threshold:    7 * time.Second,
+			events:       []monitor.Event{newDownEvent("1", 5)},
+			wantNotified: []bool{true},
+		},
+		{
+			name:         "monitor starts watching",
+			threshold:    5 * time.Second,
+			events:       []monitor.Event{watching},
+			wantNotified: []bool{false},
+		},
 	} {
 		file := filepath.Join(t.TempDir(), "messages.json")
 		synctest.Test(t, func(t *testing.T) {
 			p := &fakeService{}
-			n := newTestNotifier(file, tt.after, p)
+			n := newTestNotifier(file, tt.threshold, p)
 			for i, e := range tt.events {
 				e.StartedAt = new(time.Now().Add(-5 * time.Second)) // on the synctest clock
 				n.Notify(e)
 				time.Sleep(3 * time.Second)
 				want := ""
-				if tt.want[i] {
+				if tt.wantNotified[i] {
 					want = strings.TrimPrefix(e.Message(), "10.5.0.50 ")
 				}
 				if got := p.received(); got != want {
-					t.Errorf("%s: the message about event %d is %q; want %q", name, i+1, got, want)
+					t.Errorf("%s: the message about event %d is %q; want %q", tt.name, i+1, got, want)
 				}
 			}
 			n.Close()
@@ -372,7 +435,9 @@ func TestFlapCounterFromWrongClockIsReset(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "messages.json")
 	synctest.Test(t, func(t *testing.T) {
 		p := &fakeService{}
-		if err := os.WriteFile(file, fmt.Appendf(nil, `{"rows":{"prod 10.5.0.50":{"sent":10,"at":%q}}}`, time.Now().AddDate(1, 0, 0).Format(time.RFC3339)), 0o600); err != nil {
+		nextYear := time.Now().AddDate(1, 0, 0).Format(time.RFC3339)
+		state := fmt.Appendf(nil, `{"rows":{"prod 10.5.0.50":{"sent":10,"at":%q}}}`, nextYear)
+		if err := os.WriteFile(file, state, 0o600); err != nil {
 			t.Fatal(err)
 		}
 		n := newTestNotifier(file, 5*time.Second, p)

@@ -75,7 +75,9 @@ func TestRequestsMatchShoutrrr(t *testing.T) {
 	serverAddress.Store(s.Listener.Addr().String())
 	for _, raw := range []string{
 		"ntfy://HOST/vip?disabletlsverification=yes",
-		"ntfy://me:" + secret + "@HOST/vip?disabletlsverification=yes&title=VIP&tags=a,b&priority=5&delay=5m&actions=view,a,https://b;http,c,d&click=https://a&attach=https://b&filename=c&email=a@b.de&icon=https://c&cache=no&firebase=no",
+		"ntfy://me:" + secret + "@HOST/vip?disabletlsverification=yes&title=VIP&tags=a,b&priority=5&delay=5m" +
+			"&actions=view,a,https://b;http,c,d&click=https://a&attach=https://b" +
+			"&filename=c&email=a@b.de&icon=https://c&cache=no&firebase=no",
 		"pushover://shoutrrr:" + secret + "@user?devices=a,b&priority=-1&title=VIP",
 		"discord://" + secret + "@1234",
 		"discord://" + secret + "@1234?username=me&avatar=https://a&title=VIP&color=0x50D9ff&splitlines=no&thread_id=7",
@@ -147,23 +149,77 @@ func TestRedirectsDoNotLoseMessage(t *testing.T) {
 }
 
 func TestResponseDeterminesRetry(t *testing.T) {
-	const pushover, telegram, webhook = "pushover://shoutrrr:" + secret + "@user", "telegram://123:" + secret + "@telegram?chats=42", "generic+https://HOST/hook"
+	const (
+		pushover = "pushover://shoutrrr:" + secret + "@user"
+		telegram = "telegram://123:" + secret + "@telegram?chats=42"
+		webhook  = "generic+https://HOST/hook"
+	)
 	for _, tt := range []struct {
-		name, url, after, body string
-		status                 int
-		want                   failure
+		name, url        string
+		status           int
+		retryAfter, body string
+		want             failure
 	}{
-		{"invalid Pushover user", pushover, "", `{"user":"invalid","errors":["user identifier is invalid"],"status":0}`, 400, failure{reason: "400 Bad Request: [user identifier is invalid]", permanent: true}},
-		{"Pushover quota exhausted", pushover, "", "", 429, failure{reason: "429 Too Many Requests", permanent: true}},
-		{"Pushover server error", pushover, "", "", 500, failure{reason: "500 Internal Server Error"}},
-		{"Telegram rate limit", telegram, "", `{"ok":false,"description":"Too Many Requests: retry after 35","parameters":{"retry_after":35}}`, 429, failure{reason: "429 Too Many Requests: Too Many Requests: retry after 35", retryAfter: 35 * time.Second}},
-		{"webhook rate limit", webhook, "120", "", 429, failure{reason: "429 Too Many Requests", retryAfter: 2 * time.Minute}},
-		{"webhook temporarily unavailable", webhook, "1.5", "<html>", 503, failure{reason: "503 Service Unavailable", retryAfter: 1500 * time.Millisecond}},
-		{"reverse proxy has no route to the webhook", webhook, "", "", 404, failure{reason: "404 Not Found"}},
-		{"Retry-After is too large", webhook, "1e300", "", 503, failure{reason: "503 Service Unavailable", retryAfter: maxMessageAge}},
+		{
+			name:   "invalid Pushover user",
+			url:    pushover,
+			status: 400,
+			body:   `{"user":"invalid","errors":["user identifier is invalid"],"status":0}`,
+			want:   failure{reason: "400 Bad Request: [user identifier is invalid]", permanent: true},
+		},
+		{
+			name:   "Pushover quota exhausted",
+			url:    pushover,
+			status: 429,
+			want:   failure{reason: "429 Too Many Requests", permanent: true},
+		},
+		{
+			name:   "Pushover server error",
+			url:    pushover,
+			status: 500,
+			want:   failure{reason: "500 Internal Server Error"},
+		},
+		{
+			name:   "Telegram rate limit",
+			url:    telegram,
+			status: 429,
+			body:   `{"ok":false,"description":"Too Many Requests: retry after 35","parameters":{"retry_after":35}}`,
+			want: failure{
+				reason:     "429 Too Many Requests: Too Many Requests: retry after 35",
+				retryAfter: 35 * time.Second,
+			},
+		},
+		{
+			name:       "webhook rate limit",
+			url:        webhook,
+			status:     429,
+			retryAfter: "120",
+			want:       failure{reason: "429 Too Many Requests", retryAfter: 2 * time.Minute},
+		},
+		{
+			name:       "webhook temporarily unavailable",
+			url:        webhook,
+			status:     503,
+			retryAfter: "1.5",
+			body:       "<html>",
+			want:       failure{reason: "503 Service Unavailable", retryAfter: 1500 * time.Millisecond},
+		},
+		{
+			name:   "reverse proxy has no route to the webhook",
+			url:    webhook,
+			status: 404,
+			want:   failure{reason: "404 Not Found"},
+		},
+		{
+			name:       "Retry-After is too large",
+			url:        webhook,
+			status:     503,
+			retryAfter: "1e300",
+			want:       failure{reason: "503 Service Unavailable", retryAfter: maxMessageAge},
+		},
 	} {
 		f := sendToHandler(t, tt.url, func(w http.ResponseWriter, _ *http.Request) {
-			w.Header().Set("Retry-After", tt.after)
+			w.Header().Set("Retry-After", tt.retryAfter)
 			w.WriteHeader(tt.status)
 			_, _ = io.WriteString(w, tt.body)
 		})
@@ -178,19 +234,6 @@ func TestResponseDeterminesRetry(t *testing.T) {
 	})
 	if f == nil || f.retryAfter < 4*time.Minute || f.retryAfter > 5*time.Minute {
 		t.Errorf("Retry-After: %s: %+v; want 5 minutes", in5Minutes, f)
-	}
-}
-
-// A service that responds after 12s has accepted the message and must not receive it again.
-func TestSlowResponseCountsAsDelivered(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes several seconds")
-	}
-	t.Parallel()
-	s := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { time.Sleep(12 * time.Second) }))
-	defer s.Close()
-	if err := send(t, "generic+"+s.URL); err != nil {
-		t.Errorf("Send = %v; want nil", err)
 	}
 }
 
@@ -215,7 +258,13 @@ func TestOnlySentRequestIsUnconfirmed(t *testing.T) {
 }
 
 func TestResponseSizeIsLimited(t *testing.T) {
-	for _, raw := range []string{"generic+https://HOST/hook", "ntfy://HOST/vip?disabletlsverification=yes", "gotify://HOST/Ahunter2hunter2?insecureskipverify=yes", "telegram://123:" + secret + "@telegram?chats=42"} {
+	urls := []string{
+		"generic+https://HOST/hook",
+		"ntfy://HOST/vip?disabletlsverification=yes",
+		"gotify://HOST/Ahunter2hunter2?insecureskipverify=yes",
+		"telegram://123:" + secret + "@telegram?chats=42",
+	}
+	for _, raw := range urls {
 		const size = 100 << 20
 		written := 0
 		sendToHandler(t, raw, func(w http.ResponseWriter, _ *http.Request) {
@@ -279,10 +328,19 @@ func TestPushoverEmergency(t *testing.T) {
 
 // A server may quote the URL in any encoding.
 func TestSecretsInResponsesAreMasked(t *testing.T) {
-	for _, path := range []string{"/hunter2%20hunter2", "/hunter2%2dhunter2", "/hunter2%2Fhunter2", "/a?token=hunter2+hunter2", "/a?token=hunter2%22hunter2", "/a?token=hunter2%2Bhunter2"} {
+	paths := []string{
+		"/hunter2%20hunter2",
+		"/hunter2%2dhunter2",
+		"/hunter2%2Fhunter2",
+		"/a?token=hunter2+hunter2",
+		"/a?token=hunter2%22hunter2",
+		"/a?token=hunter2%2Bhunter2",
+	}
+	for _, path := range paths {
 		f := sendToHandler(t, "generic+https://HOST"+path, func(w http.ResponseWriter, r *http.Request) {
 			w.WriteHeader(http.StatusNotFound)
-			quoted, _ := json.Marshal(map[string]string{"error": fmt.Sprint(r.RequestURI, " ", r.URL.Path, " ", r.URL.Query(), " ", strings.TrimPrefix(path, "/"))})
+			echo := fmt.Sprint(r.RequestURI, " ", r.URL.Path, " ", r.URL.Query(), " ", strings.TrimPrefix(path, "/"))
+			quoted, _ := json.Marshal(map[string]string{"error": echo})
 			_, _ = w.Write(quoted)
 		})
 		if f == nil || strings.Contains(f.reason, "hunter2") {

@@ -168,16 +168,49 @@ func TestServices(t *testing.T) {
 // A node can have any name. No service may interpret the name as a mention, a link or formatting.
 func TestClusterTextIsEscaped(t *testing.T) {
 	const name = "<!channel> @everyone *_[cp-1](https://x)"
-	for _, tt := range []struct{ url, response, want string }{
-		{"slack://hook:AAAAAAAAA-BBBBBBBBB-" + secret + "@webhook", "ok", "&lt;!channel&gt; @everyone *_[cp-1](https://x)"},
-		{"discord://" + secret + "@1234", "", `\<!channel\> \@everyone \*\_\[cp-1\](https://x)`},
-		{"discord://" + secret + "@1234", "", `"allowed_mentions":{"parse":[]}`},
-		{"discord://" + secret + "@1234?title=VIP", "", `\<!channel\> \@everyone \*\_\[cp-1\](https://x)`},
-		{"telegram://123:" + secret + "@telegram?chats=42", `{"ok":true}`, "<!channel> @\u2060everyone *_[cp-1](https://x)"},
-		{"telegram://123:" + secret + "@telegram?chats=42&title=VIP", `{"ok":true}`, "&lt;!channel&gt; @\u2060everyone *_[cp-1](https://x)"},
-		{"gotify://HOST/Ahunter2hunter2?insecureskipverify=yes", "{}", name},
-		{"gotify://HOST/Ahunter2hunter2?insecureskipverify=yes&extras=" + url.QueryEscape(`{"client::display":{"contentType":"text/markdown"}}`), "{}", `\<!channel\> \@everyone \*\_\[cp-1\](https://x)`},
-		{"ntfy://HOST/vip?disabletlsverification=yes", "{}", name},
+	markdownExtras := url.QueryEscape(`{"client::display":{"contentType":"text/markdown"}}`)
+	for _, tt := range []struct{ name, url, response, want string }{
+		{
+			name:     "Slack",
+			url:      "slack://hook:AAAAAAAAA-BBBBBBBBB-" + secret + "@webhook",
+			response: "ok",
+			want:     "&lt;!channel&gt; @everyone *_[cp-1](https://x)",
+		},
+		{
+			name: "Discord",
+			url:  "discord://" + secret + "@1234",
+			want: `\<!channel\> \@everyone \*\_\[cp-1\](https://x)`,
+		},
+		{
+			name: "Discord disables mentions",
+			url:  "discord://" + secret + "@1234",
+			want: `"allowed_mentions":{"parse":[]}`,
+		},
+		{
+			name: "Discord with a title",
+			url:  "discord://" + secret + "@1234?title=VIP",
+			want: `\<!channel\> \@everyone \*\_\[cp-1\](https://x)`,
+		},
+		{
+			name:     "Telegram",
+			url:      "telegram://123:" + secret + "@telegram?chats=42",
+			response: `{"ok":true}`,
+			want:     "<!channel> @\u2060everyone *_[cp-1](https://x)",
+		},
+		{
+			name:     "Telegram with a title",
+			url:      "telegram://123:" + secret + "@telegram?chats=42&title=VIP",
+			response: `{"ok":true}`,
+			want:     "&lt;!channel&gt; @\u2060everyone *_[cp-1](https://x)",
+		},
+		{name: "Gotify", url: "gotify://HOST/Ahunter2hunter2?insecureskipverify=yes", response: "{}", want: name},
+		{
+			name:     "Gotify with Markdown",
+			url:      "gotify://HOST/Ahunter2hunter2?insecureskipverify=yes&extras=" + markdownExtras,
+			response: "{}",
+			want:     `\<!channel\> \@everyone \*\_\[cp-1\](https://x)`,
+		},
+		{name: "ntfy", url: "ntfy://HOST/vip?disabletlsverification=yes", response: "{}", want: name},
 	} {
 		s, received := startWebServer(t, http.StatusOK, tt.response)
 		services, err := ParseServices(strings.Replace(tt.url, "HOST", s.Listener.Addr().String(), 1))
@@ -185,11 +218,11 @@ func TestClusterTextIsEscaped(t *testing.T) {
 			t.Fatal(err)
 		}
 		if err := services[0].Send(t.Context(), name); err != nil {
-			t.Fatalf("%s: %v", tt.url, err)
+			t.Fatalf("%s: %v", tt.name, err)
 		}
 		body := strings.NewReplacer(`\u003c`, "<", `\u003e`, ">", `\u0026`, "&", `\\`, `\`).Replace((<-received).body) // undoes JSON escaping
 		if !strings.Contains(body, tt.want) {
-			t.Errorf("%s: the service receives %s; want %s", tt.url, body, tt.want)
+			t.Errorf("%s: the service receives %s; want %s", tt.name, body, tt.want)
 		}
 	}
 	address, received := startMailServer(t, "127.0.0.1:0")
@@ -207,8 +240,13 @@ func TestClusterTextIsEscaped(t *testing.T) {
 
 // A response from something other than the service is a failure too, and so is an unreachable server.
 func TestRejectionsAreFailures(t *testing.T) {
+	responses := map[string]string{
+		"JSON error":       `{"ok":false,"description":"Unauthorized","error":"unauthorized"}`,
+		"proxy error page": "<html>",
+		"empty response":   "",
+	}
 	for _, tt := range services {
-		for name, response := range map[string]string{"a refusal": `{"ok":false,"description":"Unauthorized","error":"unauthorized"}`, "a proxy's page": "<html>", "nothing": ""} {
+		for name, response := range responses {
 			t.Run(name+" from "+tt.url, func(t *testing.T) {
 				s, _ := startWebServer(t, http.StatusUnauthorized, response)
 				url := strings.Replace(tt.url, "HOST", s.Listener.Addr().String(), 1)
@@ -221,7 +259,7 @@ func TestRejectionsAreFailures(t *testing.T) {
 					}
 				}
 				check()
-				if s.Close(); name == "nothing" {
+				if s.Close(); response == "" {
 					check()
 				}
 			})
@@ -241,8 +279,15 @@ func TestMail(t *testing.T) {
 	if err := services[1].Send(t.Context(), sentence); err != nil {
 		t.Fatalf("Send = %v", err)
 	}
-	if r := <-received; !strings.Contains(r.path, "a@example.org") || !strings.Contains(r.body, "Subject: vipctl\n") || !strings.HasSuffix(r.body, "\n\n"+sentence+"\n") || r.authorization == "" {
-		t.Errorf("the server received %+v; want the message for a@example.org", r)
+	mail := <-received
+	if !strings.Contains(mail.path, "a@example.org") {
+		t.Errorf("recipient = %q; want a@example.org", mail.path)
+	}
+	if !strings.Contains(mail.body, "Subject: vipctl\n") || !strings.HasSuffix(mail.body, "\n\n"+sentence+"\n") {
+		t.Errorf("mail = %q; want the subject vipctl and the message as the body", mail.body)
+	}
+	if mail.authorization == "" {
+		t.Error("the client did not authenticate")
 	}
 }
 

@@ -1,10 +1,10 @@
 package watch
 
 import (
-	"fmt"
-	"slices"
 	"testing"
 	"time"
+
+	"github.com/google/go-cmp/cmp"
 
 	"github.com/vipctl/vipctl/internal/monitor"
 )
@@ -12,7 +12,14 @@ import (
 // The next owner also crashes, at any time after acquiring the VIP. Each crash must be attributed to one
 // outage, whether the node boots before the VIP moves or long after.
 func TestTwoOwnersCrash(t *testing.T) {
+	if testing.Short() {
+		t.Skip("runs 72 simulations")
+	}
 	const ms = time.Millisecond
+	want := []recordedOutage{
+		{From: "cp-1", To: "cp-2", Cause: monitor.Crashed},
+		{From: "cp-2", To: "cp-3", Cause: monitor.Crashed},
+	}
 	for _, crash := range []time.Duration{30100 * ms, 30400 * ms, 30900 * ms} { // between two probes
 		for _, downtime := range []time.Duration{200 * ms, 800 * ms, 3 * time.Second} {
 			for _, ownedFor := range []time.Duration{1200 * ms, 2 * time.Second, 4 * time.Second, 7 * time.Second} {
@@ -31,8 +38,9 @@ func TestTwoOwnersCrash(t *testing.T) {
 						}
 						w.run(at + 20*ms)
 					}
-					if got, want := w.outages(), []string{"cp-1 crashed, cp-2 took it", "cp-2 crashed, cp-3 took it"}; !slices.Equal(got, want) {
-						t.Errorf("crash at %v, downtime %v, next owner crashes after %v, boot after %v: %q; want %q", crash, downtime, ownedFor, boot, got, want)
+					if diff := cmp.Diff(want, w.outages()); diff != "" {
+						t.Errorf("crash at %v, downtime %v, next crash after %v, boot after %v (-want +got):\n%s",
+							crash, downtime, ownedFor, boot, diff)
 					}
 				}
 			}
@@ -40,8 +48,14 @@ func TestTwoOwnersCrash(t *testing.T) {
 	}
 }
 
+// recordedOutage holds the owners and the cause of an outage.
+type recordedOutage struct {
+	From, To string
+	Cause    monitor.Cause
+}
+
 // outages returns a summary of the last event recorded for each outage.
-func (w *simulation) outages() (all []string) {
+func (w *simulation) outages() (all []recordedOutage) {
 	last := map[string]monitor.Event{}
 	var ids []string
 	for _, e := range w.events {
@@ -53,7 +67,7 @@ func (w *simulation) outages() (all []string) {
 		}
 	}
 	for _, id := range ids {
-		all = append(all, fmt.Sprintf("%s %s, %s took it", last[id].OldOwner, last[id].Cause, last[id].NewOwner))
+		all = append(all, recordedOutage{From: last[id].OldOwner, To: last[id].NewOwner, Cause: last[id].Cause})
 	}
 	return all
 }

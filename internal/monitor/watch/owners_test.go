@@ -4,30 +4,83 @@ import (
 	"errors"
 	"net/netip"
 	"slices"
-	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/vipctl/vipctl/internal/monitor"
 	"github.com/vipctl/vipctl/internal/observer/eventloop"
 	"github.com/vipctl/vipctl/pkg/talos"
 )
 
-// Nodes report that they have the VIP (+), report that they do not (-), or become unreachable (?).
 func TestOwnerFollowsAddressReports(t *testing.T) {
-	for _, tt := range []struct{ name, reports, moves, owner string }{
-		{"VIP moves", "-cp-1 +cp-2", "cp-1 cp-2", "cp-2"},
-		{"new owner reports first", "+cp-2 -cp-1", "cp-1 cp-2", "cp-2"},
-		{"VIP moves and returns", "-cp-1 +cp-2 -cp-2 +cp-1", "cp-1 cp-2, cp-2 cp-1", "cp-1"},
-		{"owner becomes unreachable", "?cp-1 +cp-2", "cp-1 cp-2", "cp-2"},
-		{"owner is found unreachable after the new owner reports", "+cp-2 ?cp-1", "cp-1 cp-2", "cp-2"},
-		{"second node also has the VIP", "+cp-2", "", "cp-1"},
-		{"second node has the VIP temporarily", "+cp-2 wait -cp-2", "", "cp-1"},
-		{"second node has the VIP and the owner later releases it", "+cp-2 wait -cp-1", "cp-1 cp-2", "cp-2"},
+	// report is a node's address report. The zero value lets 5s pass without a report.
+	type report struct {
+		node      string
+		addresses []netip.Prefix
+		err       error
+	}
+	acquired := func(node string) report {
+		return report{node: node, addresses: []netip.Prefix{netip.PrefixFrom(theVIP, 32)}}
+	}
+	released := func(node string) report { return report{node: node} }
+	unreachable := func(node string) report { return report{node: node, err: errors.New("timed out")} }
+	var wait report
+	type move struct{ From, To string }
+	for _, tt := range []struct {
+		name      string
+		reports   []report
+		wantMoves []move
+		wantOwner string
+	}{
+		{
+			name:      "VIP moves",
+			reports:   []report{released("cp-1"), acquired("cp-2")},
+			wantMoves: []move{{From: "cp-1", To: "cp-2"}},
+			wantOwner: "cp-2",
+		},
+		{
+			name:      "new owner reports first",
+			reports:   []report{acquired("cp-2"), released("cp-1")},
+			wantMoves: []move{{From: "cp-1", To: "cp-2"}},
+			wantOwner: "cp-2",
+		},
+		{
+			name:      "VIP moves and returns",
+			reports:   []report{released("cp-1"), acquired("cp-2"), released("cp-2"), acquired("cp-1")},
+			wantMoves: []move{{From: "cp-1", To: "cp-2"}, {From: "cp-2", To: "cp-1"}},
+			wantOwner: "cp-1",
+		},
+		{
+			name:      "owner becomes unreachable",
+			reports:   []report{unreachable("cp-1"), acquired("cp-2")},
+			wantMoves: []move{{From: "cp-1", To: "cp-2"}},
+			wantOwner: "cp-2",
+		},
+		{
+			name:      "owner is found unreachable after the new owner reports",
+			reports:   []report{acquired("cp-2"), unreachable("cp-1")},
+			wantMoves: []move{{From: "cp-1", To: "cp-2"}},
+			wantOwner: "cp-2",
+		},
+		{name: "second node also has the VIP", reports: []report{acquired("cp-2")}, wantOwner: "cp-1"},
+		{
+			name:      "second node has the VIP temporarily",
+			reports:   []report{acquired("cp-2"), wait, released("cp-2")},
+			wantOwner: "cp-1",
+		},
+		{
+			name:      "second node has the VIP and the owner later releases it",
+			reports:   []report{acquired("cp-2"), wait, released("cp-1")},
+			wantMoves: []move{{From: "cp-1", To: "cp-2"}},
+			wantOwner: "cp-2",
+		},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			var (
-				moves []string
+				moves []move
 				now   time.Duration
 			)
 			first := netip.MustParseAddr("10.5.0.2")
@@ -37,27 +90,24 @@ func TestOwnerFollowsAddressReports(t *testing.T) {
 			tracker.view.nodes["cp-1"], tracker.view.nodes["cp-2"] = &watchedNode{name: "cp-1", addr: first}, &watchedNode{name: "cp-2", addr: first.Next()}
 			deliver := func(input any, after time.Duration) {
 				for _, r := range tracker.handle(now, start.Add(now), input) {
-					moves = append(moves, r.OldOwner+" "+r.NewOwner)
+					moves = append(moves, move{From: r.OldOwner, To: r.NewOwner})
 				}
 				now += after
 			}
-			for _, r := range append([]string{"+cp-1"}, append(strings.Fields(tt.reports), "wait")...) {
-				if r == "wait" {
+			for _, r := range slices.Concat([]report{acquired("cp-1")}, tt.reports, []report{wait}) {
+				if r.node == "" {
 					now += 5 * time.Second
 					deliver(nil, 0)
 					continue
 				}
-				c := talos.AddressChange{At: start.Add(now)}
-				switch r[0] {
-				case '+':
-					c.Present = []netip.Prefix{netip.PrefixFrom(v.addr, 32)}
-				case '?':
-					c.Gap = errors.New("no answer")
-				}
-				deliver(eventloop.AddressChange{Node: r[1:], AddressChange: c}, 50*time.Millisecond)
+				c := talos.AddressChange{At: start.Add(now), Present: r.addresses, Gap: r.err}
+				deliver(eventloop.AddressChange{Node: r.node, AddressChange: c}, 50*time.Millisecond)
 			}
-			if got := strings.Join(slices.Compact(moves), ", "); got != tt.moves || v.owner != tt.owner {
-				t.Errorf("moves %q, and the owner is %s; want %q and %s", got, v.owner, tt.moves, tt.owner)
+			if diff := cmp.Diff(tt.wantMoves, slices.Compact(moves)); diff != "" {
+				t.Errorf("moves (-want +got):\n%s", diff)
+			}
+			if v.owner != tt.wantOwner {
+				t.Errorf("owner = %s; want %s", v.owner, tt.wantOwner)
 			}
 		})
 	}
@@ -83,7 +133,8 @@ func TestMoveBeforeFirstReports(t *testing.T) {
 	w.run(20 * time.Millisecond)
 	w.owner = "cp-2"
 	w.run(30 * time.Second)
-	if got, want := w.outages(), []string{"cp-1 released, cp-2 took it"}; !slices.Equal(got, want) {
-		t.Errorf("recorded %q; want %q", got, want)
+	want := []recordedOutage{{From: "cp-1", To: "cp-2", Cause: monitor.Released}}
+	if diff := cmp.Diff(want, w.outages()); diff != "" {
+		t.Errorf("outages (-want +got):\n%s", diff)
 	}
 }

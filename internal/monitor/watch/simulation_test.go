@@ -4,12 +4,15 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"net/netip"
 	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/google/go-cmp/cmp"
 
 	"github.com/vipctl/vipctl/internal/failover"
 	"github.com/vipctl/vipctl/internal/failover/agentlog"
@@ -48,15 +51,20 @@ type simulation struct {
 	lastReport      map[string]string        // each node's last address report
 	probes          map[target]time.Duration // when probing of each target started
 	messages        []string                 // published events, as messages
-	published       []string                 // published events, as fields
+	published       []publishedEvent
 	events          []monitor.Event
 }
 
 func newSimulation() *simulation {
 	var suspectCount atomic.Int32
 	return &simulation{
-		tracker: newTracker("prod", &suspectCount, alwaysTestable),
-		owner:   "cp-1", poweredOff: map[string]time.Duration{}, unready: map[string]bool{}, booted: map[string]time.Duration{}, lastReport: map[string]string{}, probes: map[target]time.Duration{},
+		tracker:    newTracker("prod", &suspectCount, alwaysTestable),
+		owner:      "cp-1",
+		poweredOff: map[string]time.Duration{},
+		unready:    map[string]bool{},
+		booted:     map[string]time.Duration{},
+		lastReport: map[string]string{},
+		probes:     map[target]time.Duration{},
 	}
 }
 
@@ -66,17 +74,30 @@ func (w *simulation) addr(node string) netip.Addr {
 	return netip.AddrFrom4([4]byte{10, 5, 0, byte(2 + slices.Index(w.nodes(), node))})
 }
 
-// fieldsOf returns the type and cause of an event, and where an outage moved the VIP.
-func fieldsOf(e monitor.Event) string {
-	fields := strings.TrimSpace(string(e.Type) + " " + string(e.Cause))
-	if e.Type != monitor.Outage || !e.Moved() {
-		return fields
+// publishedEvent holds the fields of a published event that the tests compare.
+type publishedEvent struct {
+	Second  int // time of publication since the start of the simulation
+	Type    monitor.Type
+	Cause   monitor.Cause
+	MovedTo string // the new owner, if an outage moved the VIP
+	ByAgent bool
+}
+
+func newPublishedEvent(at time.Duration, e monitor.Event) publishedEvent {
+	p := publishedEvent{Second: int(math.RoundToEven(at.Seconds())), Type: e.Type, Cause: e.Cause}
+	if e.Type == monitor.Outage && e.Moved() {
+		p.MovedTo, p.ByAgent = e.NewOwner, e.MovedByAgentAfterSeconds != nil
 	}
-	fields += " to " + e.NewOwner
-	if e.MovedByAgentAfterSeconds != nil {
-		fields += " by agent"
+	return p
+}
+
+// compareEvents checks that the monitor published the initial Watching event, followed by want.
+func (w *simulation) compareEvents(t *testing.T, want []publishedEvent) {
+	t.Helper()
+	want = append([]publishedEvent{{Type: monitor.Watching}}, want...)
+	if diff := cmp.Diff(want, w.published); diff != "" {
+		t.Errorf("published events (-want +got):\n%s", diff)
 	}
-	return fields
 }
 
 // compareMessages compares the published messages, which include the measured downtime, with the test's golden file.
@@ -91,7 +112,7 @@ func (w *simulation) send(input any) {
 		w.events = append(w.events, r)
 		if !r.IsUnexplained() {
 			w.messages = append(w.messages, fmt.Sprintf("%.0fs: %s", w.now.Seconds(), r.Sentence()))
-			w.published = append(w.published, fmt.Sprintf("%.0fs: %s", w.now.Seconds(), fieldsOf(r)))
+			w.published = append(w.published, newPublishedEvent(w.now, r))
 		}
 	}
 }
@@ -218,7 +239,13 @@ func (w *simulation) poll() pollResult {
 		n.Addresses, n.Members = cluster.Got(own), cluster.Got(members)
 		for _, m := range members {
 			if m.Hostname != name && w.partition[1] > 0 && w.tracker.explainer.shouldRepoll() {
-				n.Past = cluster.Got(append(n.Past.Value, cluster.Event{What: cluster.PeerLost, From: start.Add(w.partition[0]), To: start.Add(w.partition[1]), Of: m.ID}))
+				peerLost := cluster.Event{
+					What: cluster.PeerLost,
+					From: start.Add(w.partition[0]),
+					To:   start.Add(w.partition[1]),
+					Of:   m.ID,
+				}
+				n.Past = cluster.Got(append(n.Past.Value, peerLost))
 			}
 		}
 		snap.Nodes = append(snap.Nodes, n)
@@ -248,89 +275,229 @@ func TestPublishedMessages(t *testing.T) {
 			w.moves = []agentlog.Move{{At: start.Add(w.now), VIP: theVIP, From: "cp-1", To: "cp-2", Gone: 357 * time.Millisecond, Reason: reason}}
 		}
 	}
-	for name, tt := range map[string]struct {
+	together := func(changes ...change) change {
+		return func(w *simulation) {
+			for _, apply := range changes {
+				apply(w)
+			}
+		}
+	}
+	for _, tt := range []struct {
+		name    string
 		changes map[time.Duration]change
-		want    []string
+		want    []publishedEvent
 	}{
-		"nothing happens":          {},
-		"another node is rebooted": {map[time.Duration]change{30 * s: powerOff("cp-2"), 60 * s: powerOn("cp-2")}, nil},
-		"the owner crashes": {map[time.Duration]change{30 * s: powerOff("cp-1"), 80 * s: moveTo("cp-2"), 120 * s: powerOn("cp-1")}, []string{
-			"35s: down silent",
-			"84s: outage silent to cp-2",
-			"120s: cause crashed",
-		}},
-		"the owner crashes, and another monitor moves the VIP": {map[time.Duration]change{30 * s: powerOff("cp-1"), 31 * s: moveTo("cp-2"), 60 * s: powerOn("cp-1")}, []string{
-			"35s: outage silent to cp-2",
-			"60s: cause crashed",
-		}},
-		"the owner crashes, and an agent moves the VIP": {map[time.Duration]change{30 * s: powerOff("cp-1"), 31 * s: movedByAgent("cp-1 was unreachable"), 60 * s: powerOn("cp-1")}, []string{
-			"35s: outage silent to cp-2 by agent",
-			"60s: cause crashed",
-		}},
-		"only the other nodes cannot reach the owner, and an agent moves the VIP": {map[time.Duration]change{30 * s: movedByAgent("cp-1 was unreachable")}, []string{
-			"34s: outage revoked to cp-2 by agent",
-		}},
-		"an agent moves the VIP between two probes, and the next owner crashes as well": {map[time.Duration]change{
-			30 * s: func(w *simulation) { powerOff("cp-1")(w); w.owner = "cp-2" }, 36 * s: powerOff("cp-2"), 38 * s: moveTo("cp-3"), 60 * s: powerOn("cp-1"), 61 * s: powerOn("cp-2")}, []string{
-			"35s: outage silent to cp-2",
-			"42s: outage silent to cp-3",
-			"60s: cause crashed",
-			"61s: cause crashed",
-		}},
-		"the owner reboots": {map[time.Duration]change{30 * s: moveTo("cp-2"), 35 * s: powerOff("cp-1"), 60 * s: powerOn("cp-1")}, []string{
-			"34s: outage released to cp-2",
-			"40s: cause shutDown",
-			"60s: cause rebooted",
-		}},
-		"another monitor or vipctl failover revokes the lease": {map[time.Duration]change{30 * s: func(w *simulation) {
-			w.owner, w.logs = "cp-2", map[string]vip.Log{"cp-1": {Turns: []vip.Turn{{VIP: theVIP, At: start.Add(w.now), Replaced: true}}}}
-		}}, []string{
-			"34s: outage revoked to cp-2",
-		}},
-		"kubelet is restarted on the owner": {map[time.Duration]change{30 * s: func(w *simulation) {
-			w.owner, w.kubeletRestarts = "cp-2", map[string]time.Duration{"cp-1": w.now}
-		}}, []string{
-			"34s: outage released to cp-2",
-		}},
-		"kube-apiserver exits on the owner": {map[time.Duration]change{30 * s: setServing("cp-1", false), 60 * s: setServing("cp-1", true)}, []string{
-			"35s: down notServing",
-			"64s: outage notServing",
-		}},
-		"the monitor is disconnected": {map[time.Duration]change{30 * s: setConnected(false), 60 * s: setConnected(true)}, []string{
-			"35s: down",
-			"64s: gap",
-		}},
-		"the monitor is disconnected soon after a move": {map[time.Duration]change{30 * s: moveTo("cp-2"), 40 * s: setConnected(false), 60 * s: setConnected(true)}, []string{
-			"34s: outage released to cp-2",
-			"45s: down",
-			"64s: gap",
-		}},
-		"the VIP moves while the monitor is disconnected": {map[time.Duration]change{30 * s: setConnected(false), 45 * s: moveTo("cp-2"), 60 * s: setConnected(true)}, []string{
-			"35s: down",
-			"64s: gap",
-			"64s: outage released to cp-2",
-		}},
-		"the VIP has no owner for 30s": {map[time.Duration]change{30 * s: moveTo(""), 60 * s: moveTo("cp-3")}, []string{
-			"35s: down",
-			"64s: outage released to cp-3",
-		}},
-		"all nodes lose power at once": {map[time.Duration]change{30 * s: func(w *simulation) { powerOff("cp-1")(w); powerOff("cp-2")(w); powerOff("cp-3")(w) },
-			90 * s: func(w *simulation) { powerOn("cp-1")(w); powerOn("cp-2")(w); powerOn("cp-3")(w) }, 100 * s: moveTo("cp-2")}, []string{
-			"35s: down",
-			"104s: outage crashed to cp-2",
-		}},
-		"the VIP is down when the monitor reconnects": {map[time.Duration]change{30 * s: setConnected(false), 55 * s: setServing("cp-1", false), 60 * s: setConnected(true), 70 * s: setServing("cp-1", true)}, []string{
-			"35s: down",
-			"74s: gap",
-			"74s: outage notServing",
-		}},
-		"all nodes lose power": {map[time.Duration]change{30 * s: powerOff("cp-1"), 31 * s: powerOff("cp-2"), 32 * s: powerOff("cp-3"),
-			90 * s: powerOn("cp-1"), 91 * s: powerOn("cp-2"), 92 * s: powerOn("cp-3"), 150 * s: moveTo("cp-1")}, []string{
-			"35s: down",
-			"154s: outage crashed",
-		}},
+		{name: "nothing happens"},
+		{
+			name: "another node is rebooted",
+			changes: map[time.Duration]change{
+				30 * s: powerOff("cp-2"),
+				60 * s: powerOn("cp-2"),
+			},
+		},
+		{
+			name: "the owner crashes",
+			changes: map[time.Duration]change{
+				30 * s:  powerOff("cp-1"),
+				80 * s:  moveTo("cp-2"),
+				120 * s: powerOn("cp-1"),
+			},
+			want: []publishedEvent{
+				{Second: 35, Type: monitor.Down, Cause: monitor.Silent},
+				{Second: 84, Type: monitor.Outage, Cause: monitor.Silent, MovedTo: "cp-2"},
+				{Second: 120, Type: monitor.CauseUpdate, Cause: monitor.Crashed},
+			},
+		},
+		{
+			name: "the owner crashes, and another monitor moves the VIP",
+			changes: map[time.Duration]change{
+				30 * s: powerOff("cp-1"),
+				31 * s: moveTo("cp-2"),
+				60 * s: powerOn("cp-1"),
+			},
+			want: []publishedEvent{
+				{Second: 35, Type: monitor.Outage, Cause: monitor.Silent, MovedTo: "cp-2"},
+				{Second: 60, Type: monitor.CauseUpdate, Cause: monitor.Crashed},
+			},
+		},
+		{
+			name: "the owner crashes, and an agent moves the VIP",
+			changes: map[time.Duration]change{
+				30 * s: powerOff("cp-1"),
+				31 * s: movedByAgent("cp-1 was unreachable"),
+				60 * s: powerOn("cp-1"),
+			},
+			want: []publishedEvent{
+				{Second: 35, Type: monitor.Outage, Cause: monitor.Silent, MovedTo: "cp-2", ByAgent: true},
+				{Second: 60, Type: monitor.CauseUpdate, Cause: monitor.Crashed},
+			},
+		},
+		{
+			name: "only the other nodes cannot reach the owner, and an agent moves the VIP",
+			changes: map[time.Duration]change{
+				30 * s: movedByAgent("cp-1 was unreachable"),
+			},
+			want: []publishedEvent{
+				{Second: 34, Type: monitor.Outage, Cause: monitor.Revoked, MovedTo: "cp-2", ByAgent: true},
+			},
+		},
+		{
+			name: "an agent moves the VIP between two probes, and the next owner crashes as well",
+			changes: map[time.Duration]change{
+				30 * s: together(powerOff("cp-1"), moveTo("cp-2")),
+				36 * s: powerOff("cp-2"),
+				38 * s: moveTo("cp-3"),
+				60 * s: powerOn("cp-1"),
+				61 * s: powerOn("cp-2"),
+			},
+			want: []publishedEvent{
+				{Second: 35, Type: monitor.Outage, Cause: monitor.Silent, MovedTo: "cp-2"},
+				{Second: 42, Type: monitor.Outage, Cause: monitor.Silent, MovedTo: "cp-3"},
+				{Second: 60, Type: monitor.CauseUpdate, Cause: monitor.Crashed},
+				{Second: 61, Type: monitor.CauseUpdate, Cause: monitor.Crashed},
+			},
+		},
+		{
+			name: "the owner reboots",
+			changes: map[time.Duration]change{
+				30 * s: moveTo("cp-2"),
+				35 * s: powerOff("cp-1"),
+				60 * s: powerOn("cp-1"),
+			},
+			want: []publishedEvent{
+				{Second: 34, Type: monitor.Outage, Cause: monitor.Released, MovedTo: "cp-2"},
+				{Second: 40, Type: monitor.CauseUpdate, Cause: monitor.ShutDown},
+				{Second: 60, Type: monitor.CauseUpdate, Cause: monitor.Rebooted},
+			},
+		},
+		{
+			name: "another monitor or vipctl failover revokes the lease",
+			changes: map[time.Duration]change{
+				30 * s: func(w *simulation) {
+					w.owner = "cp-2"
+					w.logs = map[string]vip.Log{
+						"cp-1": {Turns: []vip.Turn{{VIP: theVIP, At: start.Add(w.now), Replaced: true}}},
+					}
+				},
+			},
+			want: []publishedEvent{
+				{Second: 34, Type: monitor.Outage, Cause: monitor.Revoked, MovedTo: "cp-2"},
+			},
+		},
+		{
+			name: "kubelet is restarted on the owner",
+			changes: map[time.Duration]change{
+				30 * s: func(w *simulation) {
+					w.owner, w.kubeletRestarts = "cp-2", map[string]time.Duration{"cp-1": w.now}
+				},
+			},
+			want: []publishedEvent{
+				{Second: 34, Type: monitor.Outage, Cause: monitor.Released, MovedTo: "cp-2"},
+			},
+		},
+		{
+			name: "kube-apiserver exits on the owner",
+			changes: map[time.Duration]change{
+				30 * s: setServing("cp-1", false),
+				60 * s: setServing("cp-1", true),
+			},
+			want: []publishedEvent{
+				{Second: 35, Type: monitor.Down, Cause: monitor.NotServing},
+				{Second: 64, Type: monitor.Outage, Cause: monitor.NotServing},
+			},
+		},
+		{
+			name: "the monitor is disconnected",
+			changes: map[time.Duration]change{
+				30 * s: setConnected(false),
+				60 * s: setConnected(true),
+			},
+			want: []publishedEvent{
+				{Second: 35, Type: monitor.Down},
+				{Second: 64, Type: monitor.Gap},
+			},
+		},
+		{
+			name: "the monitor is disconnected soon after a move",
+			changes: map[time.Duration]change{
+				30 * s: moveTo("cp-2"),
+				40 * s: setConnected(false),
+				60 * s: setConnected(true),
+			},
+			want: []publishedEvent{
+				{Second: 34, Type: monitor.Outage, Cause: monitor.Released, MovedTo: "cp-2"},
+				{Second: 45, Type: monitor.Down},
+				{Second: 64, Type: monitor.Gap},
+			},
+		},
+		{
+			name: "the VIP moves while the monitor is disconnected",
+			changes: map[time.Duration]change{
+				30 * s: setConnected(false),
+				45 * s: moveTo("cp-2"),
+				60 * s: setConnected(true),
+			},
+			want: []publishedEvent{
+				{Second: 35, Type: monitor.Down},
+				{Second: 64, Type: monitor.Gap},
+				{Second: 64, Type: monitor.Outage, Cause: monitor.Released, MovedTo: "cp-2"},
+			},
+		},
+		{
+			name: "the VIP has no owner for 30s",
+			changes: map[time.Duration]change{
+				30 * s: moveTo(""),
+				60 * s: moveTo("cp-3"),
+			},
+			want: []publishedEvent{
+				{Second: 35, Type: monitor.Down},
+				{Second: 64, Type: monitor.Outage, Cause: monitor.Released, MovedTo: "cp-3"},
+			},
+		},
+		{
+			name: "all nodes lose power at once",
+			changes: map[time.Duration]change{
+				30 * s:  together(powerOff("cp-1"), powerOff("cp-2"), powerOff("cp-3")),
+				90 * s:  together(powerOn("cp-1"), powerOn("cp-2"), powerOn("cp-3")),
+				100 * s: moveTo("cp-2"),
+			},
+			want: []publishedEvent{
+				{Second: 35, Type: monitor.Down},
+				{Second: 104, Type: monitor.Outage, Cause: monitor.Crashed, MovedTo: "cp-2"},
+			},
+		},
+		{
+			name: "the VIP is down when the monitor reconnects",
+			changes: map[time.Duration]change{
+				30 * s: setConnected(false),
+				55 * s: setServing("cp-1", false),
+				60 * s: setConnected(true),
+				70 * s: setServing("cp-1", true),
+			},
+			want: []publishedEvent{
+				{Second: 35, Type: monitor.Down},
+				{Second: 74, Type: monitor.Gap},
+				{Second: 74, Type: monitor.Outage, Cause: monitor.NotServing},
+			},
+		},
+		{
+			name: "all nodes lose power",
+			changes: map[time.Duration]change{
+				30 * s:  powerOff("cp-1"),
+				31 * s:  powerOff("cp-2"),
+				32 * s:  powerOff("cp-3"),
+				90 * s:  powerOn("cp-1"),
+				91 * s:  powerOn("cp-2"),
+				92 * s:  powerOn("cp-3"),
+				150 * s: moveTo("cp-1"),
+			},
+			want: []publishedEvent{
+				{Second: 35, Type: monitor.Down},
+				{Second: 154, Type: monitor.Outage, Cause: monitor.Crashed},
+			},
+		},
 	} {
-		t.Run(name, func(t *testing.T) {
+		t.Run(tt.name, func(t *testing.T) {
 			w := newSimulation()
 			for at := time.Duration(0); at < 5*time.Minute; at += time.Second {
 				if change := tt.changes[at]; change != nil {
@@ -338,9 +505,7 @@ func TestPublishedMessages(t *testing.T) {
 				}
 				w.run(at + time.Second)
 			}
-			if want := append([]string{"0s: watching"}, tt.want...); !slices.Equal(w.published, want) {
-				t.Errorf("published %q; want %q", w.published, want)
-			}
+			w.compareEvents(t, tt.want)
 			w.compareMessages(t)
 		})
 	}
@@ -356,9 +521,10 @@ func TestMonitorStartsDuringOutage(t *testing.T) {
 	w.run(30 * time.Second)
 	w.boot("cp-1")
 	w.run(time.Minute)
-	if want := []string{"0s: watching", "5s: outage silent to cp-2", "30s: cause crashed"}; !slices.Equal(w.published, want) {
-		t.Errorf("published %q; want %q", w.published, want)
-	}
+	w.compareEvents(t, []publishedEvent{
+		{Second: 5, Type: monitor.Outage, Cause: monitor.Silent, MovedTo: "cp-2"},
+		{Second: 30, Type: monitor.CauseUpdate, Cause: monitor.Crashed},
+	})
 	w.compareMessages(t)
 }
 
@@ -368,13 +534,24 @@ func TestAgentLogSuppliesDowntime(t *testing.T) {
 	w.run(10100 * time.Millisecond)
 	w.owner, w.poweredOff["cp-1"] = "", w.now
 	w.run(10500 * time.Millisecond)
-	w.owner, w.moves = "cp-2", []agentlog.Move{{At: start.Add(w.now), VIP: theVIP, From: "cp-1", To: "cp-2", Gone: 357 * time.Millisecond, Reason: "cp-1 was unreachable"}}
+	w.owner = "cp-2"
+	w.moves = []agentlog.Move{
+		{
+			At:     start.Add(w.now),
+			VIP:    theVIP,
+			From:   "cp-1",
+			To:     "cp-2",
+			Gone:   357 * time.Millisecond,
+			Reason: "cp-1 was unreachable",
+		},
+	}
 	w.run(17 * time.Second)
 	w.boot("cp-1")
 	w.run(30 * time.Second)
-	if want := []string{"0s: watching", "15s: outage silent to cp-2 by agent", "17s: cause crashed"}; !slices.Equal(w.published, want) {
-		t.Errorf("published %q; want %q", w.published, want)
-	}
+	w.compareEvents(t, []publishedEvent{
+		{Second: 15, Type: monitor.Outage, Cause: monitor.Silent, MovedTo: "cp-2", ByAgent: true},
+		{Second: 17, Type: monitor.CauseUpdate, Cause: monitor.Crashed},
+	})
 	w.compareMessages(t)
 }
 
@@ -404,8 +581,14 @@ func TestReasonFromCombinedLogs(t *testing.T) {
 	w.partition = [2]time.Duration{45 * time.Second, 60 * time.Second}
 	w.run(3 * time.Minute)
 	n := len(w.messages)
-	if !strings.HasSuffix(w.published[n-2], "outage released to cp-3") || !strings.Contains(w.published[n-1], ": cause ") || !strings.Contains(w.messages[n-1], "etcd members") {
-		t.Errorf("want a move to cp-3 and then a cause that mentions etcd members; messages:\n%s", strings.Join(w.messages, "\n"))
+	if got := w.published[n-2]; got.Cause != monitor.Released || got.MovedTo != "cp-3" || got.ByAgent {
+		t.Errorf("second to last event = %+v; want a release and a move to cp-3", got)
+	}
+	if got := w.published[n-1]; got.Type != monitor.CauseUpdate || got.Cause == "" {
+		t.Errorf("last event = %+v; want a cause update", got)
+	}
+	if got := w.messages[n-1]; !strings.Contains(got, "etcd members") {
+		t.Errorf("last message = %q; want a cause that mentions etcd members", got)
 	}
 }
 
@@ -415,17 +598,20 @@ func TestBusyMachineDetectsEveryMove(t *testing.T) {
 	w := newSimulation()
 	w.isOverloaded = true
 	w.run(30 * time.Second)
-	var want []string
+	var want []recordedOutage
 	for i := range 10 {
 		old := w.owner
 		w.owner = w.nodes()[(i+1)%3]
-		want = append(want, old+" released, "+w.owner+" took it")
+		want = append(want, recordedOutage{From: old, To: w.owner, Cause: monitor.Released})
 		w.run(w.now + 2500*time.Millisecond)
 	}
 	w.run(w.now + 10*time.Second)
+	if diff := cmp.Diff(want, w.outages()); diff != "" {
+		t.Errorf("outages (-want +got):\n%s", diff)
+	}
 	blamesNetwork := func(e monitor.Event) bool { return e.Type == monitor.Gap || e.Type == monitor.Down }
-	if got := w.outages(); !slices.Equal(got, want) || slices.ContainsFunc(w.events, blamesNetwork) {
-		t.Errorf("recorded %q; want %q\nmessages:\n%s", got, want, strings.Join(w.messages, "\n"))
+	if slices.ContainsFunc(w.events, blamesNetwork) {
+		t.Errorf("the monitor reported a network problem:\n%s", strings.Join(w.messages, "\n"))
 	}
 }
 
@@ -433,7 +619,17 @@ func TestResumedOutageKeepsStartTime(t *testing.T) {
 	w := newSimulation()
 	w.unready["cp-1"] = true
 	since := start.Add(-time.Minute)
-	w.tracker.registry.unfinished = []monitor.Event{{ID: "left", Type: monitor.Outage, VIP: theVIP.String(), StartedAt: &since, Seconds: new(50.0), LowerSeconds: new(50.0), OldOwner: "cp-1"}}
+	w.tracker.registry.unfinished = []monitor.Event{
+		{
+			ID:           "left",
+			Type:         monitor.Outage,
+			VIP:          theVIP.String(),
+			StartedAt:    &since,
+			Seconds:      new(50.0),
+			LowerSeconds: new(50.0),
+			OldOwner:     "cp-1",
+		},
+	}
 	w.run(2 * time.Second)
 	if vips, _ := w.tracker.vipStatesAndUnreachableNodes(); len(vips) != 1 || !vips[0].DownSince.Equal(since) {
 		t.Errorf("the VIPs are %+v; want one that has been down since %v", vips, since)
@@ -462,7 +658,12 @@ func TestIsRecoveringBeforeOutageEnds(t *testing.T) {
 		owner string
 		until time.Duration
 		want  bool
-	}{{"", 20 * time.Second, false}, {"cp-1", 21 * time.Second, true}, {"", 22 * time.Second, false}, {"cp-1", 30 * time.Second, false}} {
+	}{
+		{owner: "", until: 20 * time.Second, want: false},
+		{owner: "cp-1", until: 21 * time.Second, want: true},
+		{owner: "", until: 22 * time.Second, want: false},
+		{owner: "cp-1", until: 30 * time.Second, want: false},
+	} {
 		w.owner = step.owner
 		w.run(step.until)
 		if vips, _ := w.tracker.vipStatesAndUnreachableNodes(); vips[0].IsRecovering != step.want {

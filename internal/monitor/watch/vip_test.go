@@ -70,7 +70,10 @@ func TestVIPIsWatchedBeforeFirstPoll(t *testing.T) {
 		Store: ignore, Publish: ignore, SuspectedOutages: new(atomic.Int32), PollInterval: time.Minute, FastFailover: true, Warn: t.Logf,
 		Discover: func(context.Context) (Observation, error) {
 			return Observation{Nodes: client, Assessment: checks.Assess(&cluster.Snapshot{
-				VIPs: []cluster.VIP{{Addr: at.Addr()}}, Nodes: []cluster.Node{{Name: "cp-1", Addr: netip.MustParseAddr("127.0.0.4"), APIServerPort: cluster.Got(at.Port())}},
+				VIPs: []cluster.VIP{{Addr: at.Addr()}},
+				Nodes: []cluster.Node{
+					{Name: "cp-1", Addr: netip.MustParseAddr("127.0.0.4"), APIServerPort: cluster.Got(at.Port())},
+				},
 			})}, nil
 		},
 		Poll: func(ctx context.Context, _ talos.Facts) (Observation, error) {
@@ -114,7 +117,11 @@ func TestKubeletRestartIsAttributedToFastFailover(t *testing.T) {
 // The talosconfig expires and is then renewed.
 func TestFastFailoverUnavailableWithExpiredTalosconfig(t *testing.T) {
 	var logged []string
-	w := New(Cluster{Context: "prod", SuspectedOutages: new(atomic.Int32), Warn: func(format string, args ...any) { logged = append(logged, fmt.Sprintf(format, args...)) }})
+	w := New(Cluster{
+		Context:          "prod",
+		SuspectedOutages: new(atomic.Int32),
+		Warn:             func(format string, args ...any) { logged = append(logged, fmt.Sprintf(format, args...)) },
+	})
 	w.fastFailover = watchdog.New(w.clock, nil, nil)
 	for _, l := range []pollResult{
 		{err: &talos.CertificateError{Path: "talosconfig", Context: "prod", NotAfter: start, Now: start.Add(time.Hour)}},
@@ -124,8 +131,14 @@ func TestFastFailoverUnavailableWithExpiredTalosconfig(t *testing.T) {
 		w.updateState()
 	}
 	isWarning := func(s string) bool { return strings.HasPrefix(s, "warning: ") }
-	if len(logged) != 2 || !isWarning(logged[0]) || !strings.Contains(logged[0], "2026-03-02") || isWarning(logged[1]) || !strings.Contains(logged[1], "prod") {
-		t.Errorf("logged %q; want a warning with the expiry date, then the recovery of prod", logged)
+	if len(logged) != 2 {
+		t.Fatalf("logged %q; want two lines", logged)
+	}
+	if !isWarning(logged[0]) || !strings.Contains(logged[0], "2026-03-02") {
+		t.Errorf("first line = %q; want a warning with the expiry date", logged[0])
+	}
+	if isWarning(logged[1]) || !strings.Contains(logged[1], "prod") {
+		t.Errorf("second line = %q; want the recovery of prod", logged[1])
 	}
 }
 
@@ -155,7 +168,10 @@ func TestForeignHostIsBlamedOnlyIfRecentlyDetected(t *testing.T) {
 		tracker := newTracker("prod", new(atomic.Int32), whyUntestable)
 		tracker.view.last.Assessment = checks.Assess(&cluster.Snapshot{})
 		tracker.view.vips[theVIP] = &watchedVIP{addr: theVIP, foreign: finding{10 * time.Second, monitor.ForeignHost, "another host has it"}}
-		x := &explanation{Event: monitor.Event{VIP: theVIP.String(), StartedAt: new(start.Add(began))}, downtime: monitor.Downtime{Window: outage.Window{Start: began}}}
+		x := &explanation{
+			Event:    monitor.Event{VIP: theVIP.String(), StartedAt: new(start.Add(began))},
+			downtime: monitor.Downtime{Window: outage.Window{Start: began}},
+		}
 		tracker.explainer.reportCause(x, monitor.Owner{Name: "cp-1", Reachable: true, NodesReachable: true})
 		if reported := tracker.log.records[0]; reported.Cause != want {
 			t.Errorf("%v after the start the cause is %s, %s; want %s", began, reported.Cause, reported.Reason, want)

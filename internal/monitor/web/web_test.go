@@ -148,24 +148,86 @@ func TestPage(t *testing.T) {
 		events []monitor.Event
 		want   []string
 	}{
-		{"before the first poll", []watch.State{{Context: "prod"}}, nil, []string{`<h1 class="none">`}},
-		{"healthy cluster", []watch.State{healthy}, []monitor.Event{watched}, []string{`<h1 class="good">`, "100%"}},
-		{"owner reports when it acquired the VIP", []watch.State{moving}, nil, []string{"cp-1 since 2026-03-03 12:00:00"}},
-		{"past outage", []watch.State{healthy}, []monitor.Event{watched, newCrashEvent("prod", 26*time.Hour, 52.4)},
-			[]string{"52.4s (52.2-52.7s)", "cp-1 → cp-2", "cp-1 crashed or lost power", "99.993%"}},
-		{"outage ended by fast failover", []watch.State{failoverEnabled}, []monitor.Event{watched, fastFailover}, []string{"Fast failover", fastFailover.Explanation()}},
-		{"fast failover cannot act", []watch.State{failoverBlocked}, nil, []string{`<h1 class="doubt">`, "etcd does not answer"}},
-		{"VIP is down", []watch.State{down}, nil, []string{`<h1 class="bad">`, `10.5.0.50</strong> <span class="bad">`}},
-		{"suspected outage", []watch.State{suspected}, nil, []string{`<h1 class="bad">`, `10.5.0.50</strong> <span class="bad">`}},
-		{"one of two clusters is down", []watch.State{healthy, down}, nil, []string{`<h1 class="bad">`, "1 of 2", `<a href="#lab">lab</a></td><td>10.5.0.50</td>`, "[nodes-answer]"}},
-		{"one of two clusters is unreachable", []watch.State{healthy, {Context: "far", Error: errors.New("no route to host")}}, nil, []string{`<h1 class="bad">`, "1 of 2", "no route to host</td>"}},
-		{"two healthy clusters", []watch.State{healthy, other}, nil, []string{`<h1 class="good">`}},
-		{"cluster is unreachable", []watch.State{{Context: "far", Error: errors.New("no route to host")}}, nil, []string{`<h1 class="bad">`, "no route to host"}},
-		{"cluster has no VIP", []watch.State{noVIP}, nil, []string{`<h1 class="doubt">`}},
-		{"VIP is not probed and a node is powered off", []watch.State{unprobed}, nil, []string{`<h1 class="doubt">`, `10.5.0.50</strong> <span class="none">`}},
-		{"VIP has just moved", []watch.State{moved}, nil, []string{`<h1 class="doubt">`, moved.RecheckMessage()}},
-		{"VIP is up but the poll failed", []watch.State{{Context: "prod", VIPs: healthy.VIPs, Error: errors.New("certificate <expired>")}}, nil,
-			[]string{`<h1 class="doubt">`, "certificate &lt;expired&gt;"}},
+		{
+			name:   "before the first poll",
+			states: []watch.State{{Context: "prod"}},
+			want:   []string{`<h1 class="none">`},
+		},
+		{
+			name:   "healthy cluster",
+			states: []watch.State{healthy},
+			events: []monitor.Event{watched},
+			want:   []string{`<h1 class="good">`, "100%"},
+		},
+		{
+			name:   "owner reports when it acquired the VIP",
+			states: []watch.State{moving},
+			want:   []string{"cp-1 since 2026-03-03 12:00:00"},
+		},
+		{
+			name:   "past outage",
+			states: []watch.State{healthy},
+			events: []monitor.Event{watched, newCrashEvent("prod", 26*time.Hour, 52.4)},
+			want:   []string{"52.4s (52.2-52.7s)", "cp-1 → cp-2", "cp-1 crashed or lost power", "99.993%"},
+		},
+		{
+			name:   "outage ended by fast failover",
+			states: []watch.State{failoverEnabled},
+			events: []monitor.Event{watched, fastFailover},
+			want:   []string{"Fast failover", fastFailover.Explanation()},
+		},
+		{
+			name:   "fast failover cannot act",
+			states: []watch.State{failoverBlocked},
+			want:   []string{`<h1 class="doubt">`, "etcd does not answer"},
+		},
+		{
+			name:   "VIP is down",
+			states: []watch.State{down},
+			want:   []string{`<h1 class="bad">`, `10.5.0.50</strong> <span class="bad">`},
+		},
+		{
+			name:   "suspected outage",
+			states: []watch.State{suspected},
+			want:   []string{`<h1 class="bad">`, `10.5.0.50</strong> <span class="bad">`},
+		},
+		{
+			name:   "one of two clusters is down",
+			states: []watch.State{healthy, down},
+			want: []string{
+				`<h1 class="bad">`,
+				"1 of 2",
+				`<a href="#lab">lab</a></td><td>10.5.0.50</td>`,
+				"[nodes-answer]",
+			},
+		},
+		{
+			name:   "one of two clusters is unreachable",
+			states: []watch.State{healthy, {Context: "far", Error: errors.New("no route to host")}},
+			want:   []string{`<h1 class="bad">`, "1 of 2", "no route to host</td>"},
+		},
+		{name: "two healthy clusters", states: []watch.State{healthy, other}, want: []string{`<h1 class="good">`}},
+		{
+			name:   "cluster is unreachable",
+			states: []watch.State{{Context: "far", Error: errors.New("no route to host")}},
+			want:   []string{`<h1 class="bad">`, "no route to host"},
+		},
+		{name: "cluster has no VIP", states: []watch.State{noVIP}, want: []string{`<h1 class="doubt">`}},
+		{
+			name:   "VIP is not probed and a node is powered off",
+			states: []watch.State{unprobed},
+			want:   []string{`<h1 class="doubt">`, `10.5.0.50</strong> <span class="none">`},
+		},
+		{
+			name:   "VIP has just moved",
+			states: []watch.State{moved},
+			want:   []string{`<h1 class="doubt">`, moved.RecheckMessage()},
+		},
+		{
+			name:   "VIP is up but the poll failed",
+			states: []watch.State{{Context: "prod", VIPs: healthy.VIPs, Error: errors.New("certificate <expired>")}},
+			want:   []string{`<h1 class="doubt">`, "certificate &lt;expired&gt;"},
+		},
 	}
 	var headlines strings.Builder
 	for _, tt := range tests {
@@ -180,8 +242,11 @@ func TestPage(t *testing.T) {
 		})
 	}
 	golden.Compare(t, "testdata/headlines.txt", headlines.String())
-	if page, old := get(t, newTestSite([]watch.State{moved}), "/"), moved.Problems[0].What; strings.Contains(page, old) || strings.Contains(page, "<li><strong>cp-") {
-		t.Errorf("after a move the page still shows earlier findings, such as %q:\n%s", old, page)
+	page := get(t, newTestSite([]watch.State{moved}), "/")
+	for _, outdated := range []string{moved.Problems[0].What, "<li><strong>cp-"} {
+		if strings.Contains(page, outdated) {
+			t.Errorf("after a move the page still shows the earlier finding %q:\n%s", outdated, page)
+		}
 	}
 }
 
@@ -199,23 +264,67 @@ func TestDayIsGoodOnlyIfVIPWasUp(t *testing.T) {
 	unprobed := watching
 	unprobed.Unprobed = true
 	event := func(kind monitor.Type, seconds float64) monitor.Event {
-		return monitor.Event{Type: kind, At: noon.Add(time.Hour), VIP: "10.5.0.50", StartedAt: new(noon.Add(time.Minute)), Seconds: &seconds, LowerSeconds: &seconds, Lost: 5, Connections: 100}
+		return monitor.Event{
+			Type:         kind,
+			At:           noon.Add(time.Hour),
+			VIP:          "10.5.0.50",
+			StartedAt:    new(noon.Add(time.Minute)),
+			Seconds:      &seconds,
+			LowerSeconds: &seconds,
+			Lost:         5,
+			Connections:  100,
+		}
 	}
 	for _, tt := range []struct {
-		events        []monitor.Event
-		status, title string
+		name                  string
+		events                []monitor.Event
+		wantStatus, wantTitle string
 	}{
-		{[]monitor.Event{watching}, statusGood, "no downtime"},
-		{[]monitor.Event{watching, event(monitor.Outage, 0.5)}, statusGood, "at least 0.5s"},
-		{[]monitor.Event{watching, event(monitor.Outage, 52)}, statusBad, "at least 52s"},
-		{[]monitor.Event{watching, event(monitor.Losses, 60)}, statusWarn, "connections failed"},
-		{[]monitor.Event{unprobed}, statusNone, "not probed"},
-		{[]monitor.Event{unprobed, event(monitor.Outage, 0.5)}, statusNone, "not probed"},
-		{[]monitor.Event{unprobed, event(monitor.Outage, 52)}, statusBad, "at least 52s"},
+		{name: "no outage", events: []monitor.Event{watching}, wantStatus: statusGood, wantTitle: "no downtime"},
+		{
+			name:       "short outage",
+			events:     []monitor.Event{watching, event(monitor.Outage, 0.5)},
+			wantStatus: statusGood,
+			wantTitle:  "at least 0.5s",
+		},
+		{
+			name:       "long outage",
+			events:     []monitor.Event{watching, event(monitor.Outage, 52)},
+			wantStatus: statusBad,
+			wantTitle:  "at least 52s",
+		},
+		{
+			name:       "lost connections",
+			events:     []monitor.Event{watching, event(monitor.Losses, 60)},
+			wantStatus: statusWarn,
+			wantTitle:  "connections failed",
+		},
+		{
+			name:       "VIP is not probed",
+			events:     []monitor.Event{unprobed},
+			wantStatus: statusNone,
+			wantTitle:  "not probed",
+		},
+		{
+			name:       "short outage of a VIP that is not probed",
+			events:     []monitor.Event{unprobed, event(monitor.Outage, 0.5)},
+			wantStatus: statusNone,
+			wantTitle:  "not probed",
+		},
+		{
+			name:       "long outage of a VIP that is not probed",
+			events:     []monitor.Event{unprobed, event(monitor.Outage, 52)},
+			wantStatus: statusBad,
+			wantTitle:  "at least 52s",
+		},
 	} {
 		record := monitor.BuildRecords(tt.events, noon, noon.Add(2*time.Hour))[0]
-		if got := summarizeDay(record, noon); got.Status != tt.status || !strings.HasPrefix(got.Title, "2026-03-03") || !strings.HasSuffix(got.Title, tt.title) {
-			t.Errorf("summarizeDay() = %v; want %s, %q", got, tt.status, tt.title)
+		got := summarizeDay(record, noon)
+		if got.Status != tt.wantStatus {
+			t.Errorf("%s: status = %s; want %s", tt.name, got.Status, tt.wantStatus)
+		}
+		if !strings.HasPrefix(got.Title, "2026-03-03") || !strings.HasSuffix(got.Title, tt.wantTitle) {
+			t.Errorf("%s: title = %q; want the date and %q", tt.name, got.Title, tt.wantTitle)
 		}
 		if v := newVIPView(watch.VIP{}, record, noon); v.Availability == "unknown" {
 			t.Error("the page shows the availability as unknown")
