@@ -11,6 +11,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/google/go-cmp/cmp"
+
 	"github.com/vipctl/vipctl/internal/testutil/golden"
 	"github.com/vipctl/vipctl/pkg/outage"
 	"github.com/vipctl/vipctl/pkg/vip"
@@ -42,82 +44,266 @@ func TestDrill(t *testing.T) {
 		// order of events is deterministic.
 		cancel, abandon time.Duration
 
-		phase  Phase
-		result Result
-		err    error  // nil if no error is expected
-		calls  string // inject and recover, in order
+		wantPhase  Phase
+		wantResult Result
+		wantErr    error    // nil if no error is expected
+		wantCalls  []string // inject and recover, in order
 	}{
-		{name: "all goes well", env: fakeEnv{takeover: 7 * time.Second, boot: 2 * time.Second},
-			phase: Recovered, result: ResultPass, calls: "inject recover"},
-		{name: "the service is never gone", env: fakeEnv{boot: time.Second},
-			phase: Recovered, result: ResultPass, calls: "inject recover"},
-		{name: "the objective is missed", env: fakeEnv{takeover: 7 * time.Second},
-			drill: func(d *Drill) { d.Objective = 6 * time.Second },
-			phase: Recovered, result: ResultObjectiveMissed, calls: "inject recover"},
-		{name: "the objective is met", env: fakeEnv{takeover: 7 * time.Second},
-			drill: func(d *Drill) { d.Objective = 8 * time.Second },
-			phase: Recovered, result: ResultPass, calls: "inject recover"},
-		{name: "the fault lands late", env: fakeEnv{rebootDelay: 30 * time.Second},
-			phase: Recovered, result: ResultPass, calls: "inject recover"},
-
-		{name: "the inject is slow", env: fakeEnv{injectDuration: 10 * time.Second, takeover: 5 * time.Second},
-			phase: Recovered, result: ResultPass, calls: "inject recover"},
-
-		{name: "the guard refuses", env: fakeEnv{guardErr: errGuard},
-			phase: Refused, result: ResultRefused, err: errGuard},
-		{name: "the guard sees a split brain", env: fakeEnv{collectErr: fmt.Errorf("cp-1 and cp-2: %w", ErrSplitBrain)},
-			phase: Refused, result: ResultSplitBrain, err: ErrSplitBrain},
-		{name: "the fault cannot be used", env: fakeEnv{newFaultErr: errUnavailable},
-			phase: Refused, result: ResultRefused, err: errUnavailable},
-		{name: "the baseline is bad", env: fakeEnv{failedSampleAt: 600 * time.Millisecond},
-			phase: Refused, result: ResultRefused, err: errAny},
-		{name: "the guard refuses after the baseline", drill: withSecondState("cp-1", errGuard),
-			phase: Refused, result: ResultRefused, err: errGuard},
-		{name: "the VIP moves during the baseline", drill: withSecondState("cp-2", nil),
-			phase: Refused, result: ResultRefused, err: errAny},
-		{name: "the prober does not keep up", env: fakeEnv{suspect: true},
-			phase: Refused, result: ResultRefused, err: errAny},
-		{name: "the prober falls silent", env: fakeEnv{proberStopsAt: 300 * time.Millisecond},
-			phase: Refused, result: ResultRefused, err: errAny},
-		{name: "the prober falls silent after the fault", env: fakeEnv{proberStopsAt: 3 * time.Second},
-			phase: NotRecovered, result: ResultNotRecovered, err: errAny, calls: "inject recover"},
-		{name: "the disk is full before the fault", env: fakeEnv{journalFailsFrom: 4},
-			phase: Refused, result: ResultRefused, err: errDisk},
-		{name: "a dry run", drill: func(d *Drill) { d.DryRun = true },
-			phase: Aborted, result: ResultPass},
-		{name: "cancelled before the fault", cancel: 550 * time.Millisecond,
-			phase: Aborted, result: ResultInterrupted, err: errAny},
-
-		{name: "nobody can stand by", env: fakeEnv{restorerErr: errUnavailable},
-			phase: Refused, result: ResultRefused, err: errUnavailable},
-		{name: "the request is rejected", env: fakeEnv{injectErr: &RejectedError{errInject}},
-			phase: Refused, result: ResultRefused, err: errInject, calls: "inject"},
-		{name: "the inject fails", env: fakeEnv{injectErr: errInject},
-			phase: Recovered, result: ResultInconclusive, err: errInject, calls: "inject recover"},
-		{name: "the inject half happens", env: fakeEnv{injectErr: errInject, appliesDespiteError: true, takeover: 5 * time.Second, boot: time.Second},
-			phase: Recovered, result: ResultInconclusive, err: errInject, calls: "inject recover"},
-		{name: "the inject never returns", env: fakeEnv{injectHangs: true},
-			phase: Recovered, result: ResultInconclusive, err: context.DeadlineExceeded, calls: "inject recover"},
-		{name: "the disk is full after the fault", env: fakeEnv{journalFailsFrom: 5, takeover: time.Second},
-			phase: Recovered, result: ResultInconclusive, err: errDisk, calls: "inject recover"},
-		{name: "cancelled after the fault", env: fakeEnv{takeover: 7 * time.Second, boot: 2 * time.Second}, cancel: 3050 * time.Millisecond,
-			phase: Recovered, result: ResultInterrupted, calls: "inject recover"},
-		{name: "cancelled and then abandoned", env: fakeEnv{takeover: 7 * time.Second}, cancel: 3050 * time.Millisecond, abandon: 4050 * time.Millisecond,
-			phase: NotRecovered, result: ResultNotRecovered, err: errAbandoned, calls: "inject recover"},
-		{name: "left during the inject", env: fakeEnv{injectDuration: 5 * time.Second}, cancel: 3050 * time.Millisecond, abandon: 4050 * time.Millisecond,
-			phase: NotRecovered, result: ResultNotRecovered, err: errAbandoned, calls: "inject"},
-		{name: "abandoned while the cluster recovers", env: fakeEnv{takeover: time.Second, boot: time.Minute}, abandon: 20050 * time.Millisecond,
-			phase: NotRecovered, result: ResultNotRecovered, err: errAbandoned, calls: "inject recover"},
-		{name: "the drill times out", env: fakeEnv{takeover: 25 * time.Second},
-			phase: Recovered, result: ResultObjectiveMissed, calls: "inject recover"},
-		{name: "nothing fails, and the settle time is longer than the drill timeout", drill: func(d *Drill) { d.Settle = 30 * time.Second },
-			phase: Recovered, result: ResultPass, calls: "inject recover"},
-		{name: "the service never comes back", env: fakeEnv{takeover: time.Hour},
-			phase: NotRecovered, result: ResultNotRecovered, err: errAny, calls: "inject recover"},
-		{name: "the recovery fails", env: fakeEnv{takeover: time.Second, recoverErr: errRecover},
-			phase: NotRecovered, result: ResultNotRecovered, err: errRecover, calls: "inject recover"},
-		{name: "the cluster is never whole", env: fakeEnv{takeover: time.Second, verifyErr: errNodeDown},
-			phase: NotRecovered, result: ResultNotRecovered, err: errNodeDown, calls: "inject recover"},
+		{
+			name:       "successful failover",
+			env:        fakeEnv{takeover: 7 * time.Second, boot: 2 * time.Second},
+			wantPhase:  Recovered,
+			wantResult: ResultPass,
+			wantCalls:  []string{"inject", "recover"},
+		},
+		{
+			name:       "no outage",
+			env:        fakeEnv{boot: time.Second},
+			wantPhase:  Recovered,
+			wantResult: ResultPass,
+			wantCalls:  []string{"inject", "recover"},
+		},
+		{
+			name:       "the objective is missed",
+			env:        fakeEnv{takeover: 7 * time.Second},
+			drill:      func(d *Drill) { d.Objective = 6 * time.Second },
+			wantPhase:  Recovered,
+			wantResult: ResultObjectiveMissed,
+			wantCalls:  []string{"inject", "recover"},
+		},
+		{
+			name:       "the objective is met",
+			env:        fakeEnv{takeover: 7 * time.Second},
+			drill:      func(d *Drill) { d.Objective = 8 * time.Second },
+			wantPhase:  Recovered,
+			wantResult: ResultPass,
+			wantCalls:  []string{"inject", "recover"},
+		},
+		{
+			name:       "the reboot is delayed",
+			env:        fakeEnv{rebootDelay: 30 * time.Second},
+			wantPhase:  Recovered,
+			wantResult: ResultPass,
+			wantCalls:  []string{"inject", "recover"},
+		},
+		{
+			name:       "injection is slow",
+			env:        fakeEnv{injectDuration: 10 * time.Second, takeover: 5 * time.Second},
+			wantPhase:  Recovered,
+			wantResult: ResultPass,
+			wantCalls:  []string{"inject", "recover"},
+		},
+		{
+			name:       "the preflight check refuses",
+			env:        fakeEnv{guardErr: errGuard},
+			wantPhase:  Refused,
+			wantResult: ResultRefused,
+			wantErr:    errGuard,
+		},
+		{
+			name:       "the preflight check detects a split brain",
+			env:        fakeEnv{collectErr: fmt.Errorf("cp-1 and cp-2: %w", ErrSplitBrain)},
+			wantPhase:  Refused,
+			wantResult: ResultSplitBrain,
+			wantErr:    ErrSplitBrain,
+		},
+		{
+			name:       "the fault is unavailable",
+			env:        fakeEnv{newFaultErr: errUnavailable},
+			wantPhase:  Refused,
+			wantResult: ResultRefused,
+			wantErr:    errUnavailable,
+		},
+		{
+			name:       "a baseline probe fails",
+			env:        fakeEnv{failedSampleAt: 600 * time.Millisecond},
+			wantPhase:  Refused,
+			wantResult: ResultRefused,
+			wantErr:    errAny,
+		},
+		{
+			name:       "the preflight check refuses after the baseline",
+			drill:      withSecondState("cp-1", errGuard),
+			wantPhase:  Refused,
+			wantResult: ResultRefused,
+			wantErr:    errGuard,
+		},
+		{
+			name:       "the VIP moves during the baseline",
+			drill:      withSecondState("cp-2", nil),
+			wantPhase:  Refused,
+			wantResult: ResultRefused,
+			wantErr:    errAny,
+		},
+		{
+			name:       "the prober is overloaded",
+			env:        fakeEnv{suspect: true},
+			wantPhase:  Refused,
+			wantResult: ResultRefused,
+			wantErr:    errAny,
+		},
+		{
+			name:       "the prober stops",
+			env:        fakeEnv{proberStopsAt: 300 * time.Millisecond},
+			wantPhase:  Refused,
+			wantResult: ResultRefused,
+			wantErr:    errAny,
+		},
+		{
+			name:       "the prober stops after the fault",
+			env:        fakeEnv{proberStopsAt: 3 * time.Second},
+			wantPhase:  NotRecovered,
+			wantResult: ResultNotRecovered,
+			wantErr:    errAny,
+			wantCalls:  []string{"inject", "recover"},
+		},
+		{
+			name:       "the disk is full before the fault",
+			env:        fakeEnv{journalFailsFrom: 4},
+			wantPhase:  Refused,
+			wantResult: ResultRefused,
+			wantErr:    errDisk,
+		},
+		{
+			name:       "dry run",
+			drill:      func(d *Drill) { d.DryRun = true },
+			wantPhase:  Aborted,
+			wantResult: ResultPass,
+		},
+		{
+			name:       "canceled before the fault",
+			cancel:     550 * time.Millisecond,
+			wantPhase:  Aborted,
+			wantResult: ResultInterrupted,
+			wantErr:    errAny,
+		},
+		{
+			name:       "the power restorer cannot start",
+			env:        fakeEnv{restorerErr: errUnavailable},
+			wantPhase:  Refused,
+			wantResult: ResultRefused,
+			wantErr:    errUnavailable,
+		},
+		{
+			name:       "the request is rejected",
+			env:        fakeEnv{injectErr: &RejectedError{errInject}},
+			wantPhase:  Refused,
+			wantResult: ResultRefused,
+			wantErr:    errInject,
+			wantCalls:  []string{"inject"},
+		},
+		{
+			name:       "injection fails",
+			env:        fakeEnv{injectErr: errInject},
+			wantPhase:  Recovered,
+			wantResult: ResultInconclusive,
+			wantErr:    errInject,
+			wantCalls:  []string{"inject", "recover"},
+		},
+		{
+			name: "injection fails but takes effect",
+			env: fakeEnv{
+				injectErr:           errInject,
+				appliesDespiteError: true,
+				takeover:            5 * time.Second,
+				boot:                time.Second,
+			},
+			wantPhase:  Recovered,
+			wantResult: ResultInconclusive,
+			wantErr:    errInject,
+			wantCalls:  []string{"inject", "recover"},
+		},
+		{
+			name:       "injection hangs",
+			env:        fakeEnv{injectHangs: true},
+			wantPhase:  Recovered,
+			wantResult: ResultInconclusive,
+			wantErr:    context.DeadlineExceeded,
+			wantCalls:  []string{"inject", "recover"},
+		},
+		{
+			name:       "the disk is full after the fault",
+			env:        fakeEnv{journalFailsFrom: 5, takeover: time.Second},
+			wantPhase:  Recovered,
+			wantResult: ResultInconclusive,
+			wantErr:    errDisk,
+			wantCalls:  []string{"inject", "recover"},
+		},
+		{
+			name:       "canceled after the fault",
+			env:        fakeEnv{takeover: 7 * time.Second, boot: 2 * time.Second},
+			cancel:     3050 * time.Millisecond,
+			wantPhase:  Recovered,
+			wantResult: ResultInterrupted,
+			wantCalls:  []string{"inject", "recover"},
+		},
+		{
+			name:       "canceled and then abandoned",
+			env:        fakeEnv{takeover: 7 * time.Second},
+			cancel:     3050 * time.Millisecond,
+			abandon:    4050 * time.Millisecond,
+			wantPhase:  NotRecovered,
+			wantResult: ResultNotRecovered,
+			wantErr:    errAbandoned,
+			wantCalls:  []string{"inject", "recover"},
+		},
+		{
+			name:       "abandoned during injection",
+			env:        fakeEnv{injectDuration: 5 * time.Second},
+			cancel:     3050 * time.Millisecond,
+			abandon:    4050 * time.Millisecond,
+			wantPhase:  NotRecovered,
+			wantResult: ResultNotRecovered,
+			wantErr:    errAbandoned,
+			wantCalls:  []string{"inject"},
+		},
+		{
+			name:       "abandoned while the cluster recovers",
+			env:        fakeEnv{takeover: time.Second, boot: time.Minute},
+			abandon:    20050 * time.Millisecond,
+			wantPhase:  NotRecovered,
+			wantResult: ResultNotRecovered,
+			wantErr:    errAbandoned,
+			wantCalls:  []string{"inject", "recover"},
+		},
+		{
+			name:       "the drill times out",
+			env:        fakeEnv{takeover: 25 * time.Second},
+			wantPhase:  Recovered,
+			wantResult: ResultObjectiveMissed,
+			wantCalls:  []string{"inject", "recover"},
+		},
+		{
+			name:       "the settle time exceeds the drill timeout",
+			drill:      func(d *Drill) { d.Settle = 30 * time.Second },
+			wantPhase:  Recovered,
+			wantResult: ResultPass,
+			wantCalls:  []string{"inject", "recover"},
+		},
+		{
+			name:       "the VIP never recovers",
+			env:        fakeEnv{takeover: time.Hour},
+			wantPhase:  NotRecovered,
+			wantResult: ResultNotRecovered,
+			wantErr:    errAny,
+			wantCalls:  []string{"inject", "recover"},
+		},
+		{
+			name:       "the recovery fails",
+			env:        fakeEnv{takeover: time.Second, recoverErr: errRecover},
+			wantPhase:  NotRecovered,
+			wantResult: ResultNotRecovered,
+			wantErr:    errRecover,
+			wantCalls:  []string{"inject", "recover"},
+		},
+		{
+			name:       "the cluster never recovers",
+			env:        fakeEnv{takeover: time.Second, verifyErr: errNodeDown},
+			wantPhase:  NotRecovered,
+			wantResult: ResultNotRecovered,
+			wantErr:    errNodeDown,
+			wantCalls:  []string{"inject", "recover"},
+		},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -128,16 +314,18 @@ func TestDrill(t *testing.T) {
 					tt.drill(d)
 				}
 				out := runWithInterrupts(d, tt.cancel, tt.abandon)
-				if out.Phase != tt.phase || out.Result != tt.result {
-					t.Errorf("phase, result = %s, %s; want %s, %s", out.Phase, out.Result, tt.phase, tt.result)
+				if out.Phase != tt.wantPhase || out.Result != tt.wantResult {
+					t.Errorf("phase, result = %s, %s; want %s, %s", out.Phase, out.Result, tt.wantPhase, tt.wantResult)
 				}
-				acceptsAnyError := errors.Is(tt.err, errAny)
-				if (tt.err == nil && out.Err != nil) || (acceptsAnyError && out.Err == nil) ||
-					(!acceptsAnyError && !errors.Is(out.Err, tt.err)) {
-					t.Errorf("Err = %v; want %v", out.Err, tt.err)
+				if errors.Is(tt.wantErr, errAny) {
+					if out.Err == nil {
+						t.Error("Err = nil; want an error")
+					}
+				} else if !errors.Is(out.Err, tt.wantErr) {
+					t.Errorf("Err = %v; want %v", out.Err, tt.wantErr)
 				}
-				if got := w.faultCalls(); got != tt.calls {
-					t.Errorf("fault calls = %q; want %q", got, tt.calls)
+				if diff := cmp.Diff(tt.wantCalls, w.faultCalls()); diff != "" {
+					t.Errorf("fault calls (-want +got):\n%s", diff)
 				}
 				if err := w.checkInvariants(d, out, tt.abandon > 0); err != nil {
 					t.Error(err)
@@ -166,15 +354,15 @@ func runWithInterrupts(d *Drill, cancelAt, abandonAt time.Duration) Outcome {
 	return d.Run(ctx)
 }
 
-// faultCalls returns the inject and recover calls in order, separated by spaces.
-func (w *fakeEnv) faultCalls() string {
+// faultCalls returns the inject and recover calls in order.
+func (w *fakeEnv) faultCalls() []string {
 	var seen []string
 	for _, call := range w.calls {
 		if call == "inject" || call == "recover" {
 			seen = append(seen, call)
 		}
 	}
-	return strings.Join(seen, " ")
+	return seen
 }
 
 // A cluster has not recovered while its API accepts connections but fails every request. Otherwise a roll
@@ -198,19 +386,33 @@ func TestDrillMeasuresFailover(t *testing.T) {
 		if m.Lower > w.takeover || m.Upper < w.takeover || m.Upper-m.Lower > time.Second {
 			t.Errorf("outage is %s to %s; want narrow bounds around %s", m.Lower, m.Upper, w.takeover)
 		}
-		if out.Owner != "cp-1" || out.NewOwner != "cp-2" || out.Predicted != (vip.Timing{}).Crash(vip.OwnerFollows) {
-			t.Errorf("the VIP moved from %q to %q, predicted %+v; want cp-1, cp-2 and the prediction for a follower crash", out.Owner, out.NewOwner, out.Predicted)
+		if out.Owner != "cp-1" || out.NewOwner != "cp-2" {
+			t.Errorf("the VIP moved from %q to %q; want cp-1 to cp-2", out.Owner, out.NewOwner)
 		}
-		if out.FaultAt != w.injectedAt || out.AckAt != w.injectedAt+w.injectDuration {
-			t.Errorf("FaultAt, AckAt = %s, %s; want %s, when Inject was called, and %s, when it returned", out.FaultAt, out.AckAt, w.injectedAt, w.injectedAt+w.injectDuration)
+		if want := (vip.Timing{}).Crash(vip.OwnerFollows); out.Predicted != want {
+			t.Errorf("Predicted = %+v; want %+v, the prediction for a follower crash", out.Predicted, want)
 		}
-		var seen []string
+		if out.FaultAt != w.injectedAt {
+			t.Errorf("FaultAt = %s; want %s, when Inject was called", out.FaultAt, w.injectedAt)
+		}
+		if want := w.injectedAt + w.injectDuration; out.AckAt != want {
+			t.Errorf("AckAt = %s; want %s, when Inject returned", out.AckAt, want)
+		}
+		var timeline []Moment // without times
 		for _, m := range out.Moments {
-			seen = append(seen, strings.TrimSpace(m.What+" "+m.Node))
+			timeline = append(timeline, Moment{What: m.What, Node: m.Node})
 		}
-		want := "address gone cp-1, fault accepted, address added cp-2, TCP connects, TLS handshake done, /readyz good, cluster whole"
-		if got := strings.Join(seen, ", "); got != want {
-			t.Errorf("timeline = %s; want %s", got, want)
+		wantTimeline := []Moment{
+			{What: AddressGone, Node: "cp-1"},
+			{What: FaultAccepted},
+			{What: AddressAdded, Node: "cp-2"},
+			{What: TCPConnects},
+			{What: TLSAnswers},
+			{What: ReadyzGood},
+			{What: ClusterWhole},
+		}
+		if diff := cmp.Diff(wantTimeline, timeline); diff != "" {
+			t.Errorf("timeline (-want +got):\n%s", diff)
 		}
 		down := slices.IndexFunc(w.events, func(e Event) bool { return e.Kind == KindDown })
 		if down < 0 || w.events[down].Predicted != out.Predicted {
@@ -244,8 +446,8 @@ func TestOverloadedHostDoesNotFailBaseline(t *testing.T) {
 		lag  time.Duration // extra latency of cp-3 when the VIP probe fails
 		want Result
 	}{
-		{"cp-3 responds late at the same time", 150 * time.Millisecond, ResultPass},
-		{"cp-3 responds on time", 10 * time.Millisecond, ResultRefused},
+		{name: "cp-3 responds late at the same time", lag: 150 * time.Millisecond, want: ResultPass},
+		{name: "cp-3 responds on time", lag: 10 * time.Millisecond, want: ResultRefused},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -340,7 +542,7 @@ func TestDrillUndoesFaultWhenInjectPanics(t *testing.T) {
 			if recover() == nil {
 				t.Error("the panic was not propagated")
 			}
-			if w.faultCalls() != "recover" {
+			if !slices.Equal(w.faultCalls(), []string{"recover"}) {
 				t.Errorf("fault calls = %q; want only recover", w.faultCalls())
 			}
 		}()

@@ -197,7 +197,8 @@ func TestDrillChecksPowerControllerBeforeFault(t *testing.T) {
 		w := &fakeEnv{}
 		d := w.drill()
 		d.World.Power = func(context.Context, cluster.Node) (PowerSwitch, error) { return nil, errBusy }
-		if out := runWithInterrupts(d, 0, 0); out.Result != ResultRefused || !errors.Is(out.Err, errBusy) || w.faultCalls() != "" {
+		out := runWithInterrupts(d, 0, 0)
+		if out.Result != ResultRefused || !errors.Is(out.Err, errBusy) || len(w.faultCalls()) > 0 {
 			t.Errorf("%s, %v, fault calls %q; want a refusal with %v", out.Result, out.Err, w.faultCalls(), errBusy)
 		}
 	})

@@ -25,19 +25,57 @@ func TestLaterOutageDoesNotChangeResult(t *testing.T) {
 		return samples
 	}
 	for _, tt := range []struct {
-		name        string
-		vip         []period
-		result      outage.Result // of the VIP's samples in those periods; OK stands for a suspect sample, which was sent late
-		cp2, cp3    []period
-		want        outage.State
-		maxUpper    time.Duration
-		laterOutage bool
+		name            string
+		vip             []period
+		result          outage.Result // of the VIP's samples in those periods; OK stands for a suspect sample, which was sent late
+		cp2, cp3        []period
+		wantState       outage.State
+		wantMaxUpper    time.Duration
+		wantLaterOutage bool
 	}{
-		{"the new owner's kube-apiserver crashes", []period{gap, later}, outage.Refused, []period{later}, nil, outage.Closed, 200 * time.Millisecond, true},
-		{"the new owner's kube-apiserver crashes after a lossless failover", []period{later}, outage.Refused, []period{later}, nil, outage.None, 100 * time.Millisecond, true},
-		{"this host loses its network", []period{gap, later}, outage.Refused, []period{later}, []period{later}, outage.Closed, 200 * time.Millisecond, false},
-		{"this host loses its network after a lossless failover", []period{later}, outage.Refused, []period{later}, []period{later}, outage.None, 100 * time.Millisecond, false},
-		{"this host stalls after a lossless failover", []period{later}, outage.OK, nil, nil, outage.None, 100 * time.Millisecond, false},
+		{
+			name:            "the new owner's kube-apiserver crashes",
+			vip:             []period{gap, later},
+			result:          outage.Refused,
+			cp2:             []period{later},
+			wantState:       outage.Closed,
+			wantMaxUpper:    200 * time.Millisecond,
+			wantLaterOutage: true,
+		},
+		{
+			name:            "the new owner's kube-apiserver crashes after a lossless failover",
+			vip:             []period{later},
+			result:          outage.Refused,
+			cp2:             []period{later},
+			wantState:       outage.None,
+			wantMaxUpper:    100 * time.Millisecond,
+			wantLaterOutage: true,
+		},
+		{
+			name:         "this host loses its network",
+			vip:          []period{gap, later},
+			result:       outage.Refused,
+			cp2:          []period{later},
+			cp3:          []period{later},
+			wantState:    outage.Closed,
+			wantMaxUpper: 200 * time.Millisecond,
+		},
+		{
+			name:         "this host loses its network after a lossless failover",
+			vip:          []period{later},
+			result:       outage.Refused,
+			cp2:          []period{later},
+			cp3:          []period{later},
+			wantState:    outage.None,
+			wantMaxUpper: 100 * time.Millisecond,
+		},
+		{
+			name:         "this host stalls after a lossless failover",
+			vip:          []period{later},
+			result:       outage.OK,
+			wantState:    outage.None,
+			wantMaxUpper: 100 * time.Millisecond,
+		},
 	} {
 		probes := []Probe{
 			{Name: "tcp", Samples: simulateProbes(0, tt.result, tt.vip...)},
@@ -47,8 +85,14 @@ func TestLaterOutageDoesNotChangeResult(t *testing.T) {
 		}
 		Measure(probes, "cp-1", outage.Config{Fault: fault, Settle: 5 * time.Second, Interval: interval, Timeout: timeout, Moved: moved + 50*time.Millisecond})
 		m := probes[0].Measurement
-		if m.State != tt.want || m.Outage.Upper > tt.maxUpper || len(m.Later) > 0 != tt.laterOutage {
-			t.Errorf("%s: %s, %+v, later %+v; want %s, at most %v, and a later outage: %t", tt.name, m.State, m.Outage, m.Later, tt.want, tt.maxUpper, tt.laterOutage)
+		if m.State != tt.wantState {
+			t.Errorf("%s: state = %s; want %s", tt.name, m.State, tt.wantState)
+		}
+		if m.Outage.Upper > tt.wantMaxUpper {
+			t.Errorf("%s: outage = %+v; want at most %v", tt.name, m.Outage, tt.wantMaxUpper)
+		}
+		if hasLater := len(m.Later) > 0; hasLater != tt.wantLaterOutage {
+			t.Errorf("%s: later outages = %+v; want any: %t", tt.name, m.Later, tt.wantLaterOutage)
 		}
 	}
 }

@@ -44,8 +44,13 @@ func drawScenario(rt *rapid.T) *fakeEnv {
 		injectErr = &RejectedError{reject}
 	}
 	return &fakeEnv{
-		collectErr: fails(errCollect), restorerErr: fails(errRestorer), guardErr: fails(errGuard), newFaultErr: fails(errUnavailable), verifyErr: fails(errNodeDown),
-		injectErr: injectErr, recoverErr: fails(errRecover),
+		collectErr:          fails(errCollect),
+		restorerErr:         fails(errRestorer),
+		guardErr:            fails(errGuard),
+		newFaultErr:         fails(errUnavailable),
+		verifyErr:           fails(errNodeDown),
+		injectErr:           injectErr,
+		recoverErr:          fails(errRecover),
 		appliesDespiteError: rapid.Bool().Draw(rt, "half"),
 		injectHangs:         rapid.IntRange(0, 19).Draw(rt, "stuck") == 0,
 		injectDuration:      drawTime(rt, "injectTakes", 3),

@@ -14,7 +14,12 @@ import (
 // journals. requestedAt is the time of the power-off request, or zero if there was none.
 func newTestRestorer(mode string, power PowerSwitch, requestedAt time.Time) (PowerRestorer, *[]Kind) {
 	journaled := &[]Kind{}
-	return PowerRestorer{Mode: mode, Target: "cp-1", Power: NewTrackedSwitch(power, requestedAt), Note: func(kind Kind, _ string) { *journaled = append(*journaled, kind) }}, journaled
+	return PowerRestorer{
+		Mode:   mode,
+		Target: "cp-1",
+		Power:  NewTrackedSwitch(power, requestedAt),
+		Note:   func(kind Kind, _ string) { *journaled = append(*journaled, kind) },
+	}, journaled
 }
 
 // A slow boot or a long BMC failure can keep a drill running for half an hour.

@@ -18,18 +18,68 @@ func TestOverallResult(t *testing.T) {
 		out  Outcome
 		want Result
 	}{
-		{"recovered within the objective", Outcome{Phase: Recovered, Probes: measured(closed(1e9, 1.1e9, 1.2e9))}, ResultPass},
-		{"both bounds exceed the objective", Outcome{Phase: Recovered, Probes: measured(closed(2.1e9, 2.2e9, 2.3e9))}, ResultObjectiveMissed},
-		{"bounds straddle the objective", Outcome{Phase: Recovered, Probes: measured(closed(1.8e9, 1.9e9, 2.1e9))}, ResultInconclusive},
-		{"a later outage is the longest", Outcome{Phase: Recovered, Probes: measured(outage.Measurement{State: outage.Closed, Later: []outage.Window{{Lower: 2.5e9, Upper: 3e9}}})}, ResultObjectiveMissed},
-		{"no outage seen", Outcome{Phase: Recovered, Probes: measured(outage.Measurement{State: outage.None})}, ResultPass},
-		{"nothing measured", Outcome{Phase: Recovered}, ResultInconclusive},
-		{"an open outage", Outcome{Phase: Recovered, Probes: measured(outage.Measurement{State: outage.Open})}, ResultInconclusive},
-		{"drill still running", Outcome{Phase: Verifying, Probes: measured(closed(1e9, 1e9, 1e9))}, ResultInconclusive},
-		{"interrupted and recovered", Outcome{Phase: Recovered, Interrupted: true, Probes: measured(closed(1e9, 1e9, 1e9))}, ResultInterrupted},
-		{"interrupted and not recovered", Outcome{Phase: NotRecovered, Interrupted: true}, ResultNotRecovered},
-		{"split brain and interrupted", Outcome{Phase: Recovered, SplitBrain: true, Interrupted: true}, ResultSplitBrain},
-		{"not recovered and split brain", Outcome{Phase: NotRecovered, SplitBrain: true}, ResultNotRecovered},
+		{
+			name: "recovered within the objective",
+			out:  Outcome{Phase: Recovered, Probes: measured(closed(1e9, 1.1e9, 1.2e9))},
+			want: ResultPass,
+		},
+		{
+			name: "both bounds exceed the objective",
+			out:  Outcome{Phase: Recovered, Probes: measured(closed(2.1e9, 2.2e9, 2.3e9))},
+			want: ResultObjectiveMissed,
+		},
+		{
+			name: "bounds straddle the objective",
+			out:  Outcome{Phase: Recovered, Probes: measured(closed(1.8e9, 1.9e9, 2.1e9))},
+			want: ResultInconclusive,
+		},
+		{
+			name: "a later outage is the longest",
+			out: Outcome{
+				Phase: Recovered,
+				Probes: measured(outage.Measurement{
+					State: outage.Closed,
+					Later: []outage.Window{{Lower: 2.5e9, Upper: 3e9}},
+				}),
+			},
+			want: ResultObjectiveMissed,
+		},
+		{
+			name: "no outage seen",
+			out:  Outcome{Phase: Recovered, Probes: measured(outage.Measurement{State: outage.None})},
+			want: ResultPass,
+		},
+		{name: "nothing measured", out: Outcome{Phase: Recovered}, want: ResultInconclusive},
+		{
+			name: "an open outage",
+			out:  Outcome{Phase: Recovered, Probes: measured(outage.Measurement{State: outage.Open})},
+			want: ResultInconclusive,
+		},
+		{
+			name: "drill still running",
+			out:  Outcome{Phase: Verifying, Probes: measured(closed(1e9, 1e9, 1e9))},
+			want: ResultInconclusive,
+		},
+		{
+			name: "interrupted and recovered",
+			out:  Outcome{Phase: Recovered, Interrupted: true, Probes: measured(closed(1e9, 1e9, 1e9))},
+			want: ResultInterrupted,
+		},
+		{
+			name: "interrupted and not recovered",
+			out:  Outcome{Phase: NotRecovered, Interrupted: true},
+			want: ResultNotRecovered,
+		},
+		{
+			name: "split brain and interrupted",
+			out:  Outcome{Phase: Recovered, SplitBrain: true, Interrupted: true},
+			want: ResultSplitBrain,
+		},
+		{
+			name: "not recovered and split brain",
+			out:  Outcome{Phase: NotRecovered, SplitBrain: true},
+			want: ResultNotRecovered,
+		},
 	}
 	for _, tt := range tests {
 		tt.out.Objective, tt.out.Predicted.Upper = 2*time.Second, time.Minute
@@ -55,8 +105,17 @@ func TestPersistentConnectionOutageStartsWithVIPOutage(t *testing.T) {
 	probes := []Probe{{Name: "tcp", Samples: simulateProbes(testInterval, up)}, {Name: Reused, Samples: simulateProbes(time.Second, reconnected)}}
 	Measure(probes, "cp-1", outage.Config{Fault: 10 * time.Second, Settle: time.Second, Interval: testInterval, Timeout: testTimeout})
 	vip, open := probes[0].Outage, probes[1].Outage
-	if open.Start != vip.Start || open.Value != reconnected+time.Millisecond-down || open.Lower < vip.Lower || open.Lower > open.Value || open.Value > open.Upper {
-		t.Errorf("VIP outage = %+v, persistent connection outage = %+v; want the same start, and an end at the reconnect", vip, open)
+	if open.Start != vip.Start {
+		t.Errorf("persistent connection outage starts at %v; want %v, with the VIP outage", open.Start, vip.Start)
+	}
+	if want := reconnected + time.Millisecond - down; open.Value != want {
+		t.Errorf("persistent connection outage lasts %v; want %v, until the reconnect", open.Value, want)
+	}
+	if open.Lower < vip.Lower {
+		t.Errorf("lower bound = %v; want at least %v, as for the VIP outage", open.Lower, vip.Lower)
+	}
+	if open.Lower > open.Value || open.Value > open.Upper {
+		t.Errorf("persistent connection outage = %+v; want a value within the bounds", open)
 	}
 	if first := probes[1].Windows[0]; first != open {
 		t.Errorf("first window = %+v; want it to equal the persistent connection's outage", first)

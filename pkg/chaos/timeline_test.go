@@ -14,7 +14,7 @@ import (
 func TestCause(t *testing.T) {
 	const fault = 10 * time.Second
 	at := func(what, node string, seconds float64) Moment {
-		return Moment{what, node, fault + time.Duration(seconds*float64(time.Second))}
+		return Moment{What: what, Node: node, At: fault + time.Duration(seconds*float64(time.Second))}
 	}
 	added, connects := at(AddressAdded, "cp-2", 4), at(TCPConnects, "", 6)
 	for _, tt := range []struct {
@@ -23,14 +23,40 @@ func TestCause(t *testing.T) {
 		unwatched map[string]string
 		want      string
 	}{
-		{"VIP reachable immediately", []Moment{added, at(TCPConnects, "", 4.1)}, nil, ""},
-		{"no gratuitous ARP observed", []Moment{added, connects}, nil, "cp-2 acquired the VIP after 4s, but this host reached the VIP only 2s later. No gratuitous ARP was observed. Likely cause: the ARP packet was lost."},
-		{"another node received the gratuitous ARP", []Moment{added, at(Announced, "cp-2", 4), connects}, nil, "cp-2 acquired the VIP after 4s, but this host reached the VIP only 2s later. Another node received the gratuitous ARP. Likely cause: this host missed the ARP packet."},
-		{"ARP capture unavailable", []Moment{added, connects}, map[string]string{Announced: "not authorized"}, "cp-2 acquired the VIP after 4s, but this host reached the VIP only 2s later."},
-		{"the old owner forwards traffic until the neighbor entry changes", []Moment{added, connects, at(NeighbourMoved, "cp-2", 12)}, nil, "cp-2 acquired the VIP after 4s, but this host reached the VIP only 8s later. No gratuitous ARP was observed. Likely cause: the ARP packet was lost."},
-		{"neighbor entry updated immediately, slow kube-apiserver", []Moment{added, at(NeighbourMoved, "cp-2", 4), connects}, nil, ""},
-		{"another node acquired the VIP first", []Moment{at(AddressAdded, "cp-3", 1), added, at(TCPConnects, "", 4.1)}, nil, ""},
-		{"no outage observed", []Moment{added, at(NeighbourMoved, "cp-2", 12)}, nil, ""},
+		{name: "VIP reachable immediately", moments: []Moment{added, at(TCPConnects, "", 4.1)}},
+		{
+			name:    "no gratuitous ARP observed",
+			moments: []Moment{added, connects},
+			want: "cp-2 acquired the VIP after 4s, but this host reached the VIP only 2s later. " +
+				"No gratuitous ARP was observed. Likely cause: the ARP packet was lost.",
+		},
+		{
+			name:    "another node received the gratuitous ARP",
+			moments: []Moment{added, at(Announced, "cp-2", 4), connects},
+			want: "cp-2 acquired the VIP after 4s, but this host reached the VIP only 2s later. " +
+				"Another node received the gratuitous ARP. Likely cause: this host missed the ARP packet.",
+		},
+		{
+			name:      "ARP capture unavailable",
+			moments:   []Moment{added, connects},
+			unwatched: map[string]string{Announced: "not authorized"},
+			want:      "cp-2 acquired the VIP after 4s, but this host reached the VIP only 2s later.",
+		},
+		{
+			name:    "the old owner forwards traffic until the neighbor entry changes",
+			moments: []Moment{added, connects, at(NeighbourMoved, "cp-2", 12)},
+			want: "cp-2 acquired the VIP after 4s, but this host reached the VIP only 8s later. " +
+				"No gratuitous ARP was observed. Likely cause: the ARP packet was lost.",
+		},
+		{
+			name:    "neighbor entry updated immediately, slow kube-apiserver",
+			moments: []Moment{added, at(NeighbourMoved, "cp-2", 4), connects},
+		},
+		{
+			name:    "another node acquired the VIP first",
+			moments: []Moment{at(AddressAdded, "cp-3", 1), added, at(TCPConnects, "", 4.1)},
+		},
+		{name: "no outage observed", moments: []Moment{added, at(NeighbourMoved, "cp-2", 12)}},
 	} {
 		if got := (Outcome{NewOwner: "cp-2", FaultAt: fault, Moments: tt.moments, Unwatched: tt.unwatched}).Cause(); got != tt.want {
 			t.Errorf("%s: Cause = %q; want %q", tt.name, got, tt.want)
@@ -53,8 +79,12 @@ func TestCauseOfAShortOutage(t *testing.T) {
 			t.Errorf("interrupted %t: Cause = %q, Length = %q; want no cause for a shorter outage", interrupted, got, o.Length())
 		}
 	}
-	o := Outcome{Mode: Modes[slices.Index(ModeNames(), "hard")], Owner: "cp-1", NewOwner: "cp-2", AckAt: 1, Probes: outageOf(400 * time.Millisecond), Predicted: vip.Prediction{Upper: time.Second},
-		Agent: &AgentMove{"cp-3", 357 * time.Millisecond, "cp-1 was dead or cut off"}}
+	o := Outcome{
+		Mode: Modes[slices.Index(ModeNames(), "hard")], Owner: "cp-1", NewOwner: "cp-2",
+		AckAt: 1, Probes: outageOf(400 * time.Millisecond),
+		Predicted: vip.Prediction{Upper: time.Second},
+		Agent:     &AgentMove{Node: "cp-3", Gone: 357 * time.Millisecond, Reason: "cp-1 was dead or cut off"},
+	}
 	if got := o.Cause(); !strings.Contains(got, "agent on cp-3") || !strings.Contains(got, "0.36s") || !strings.Contains(got, o.Agent.Reason) {
 		t.Errorf("with an agent: Cause = %q; want the agent's node, downtime and reason", got)
 	}

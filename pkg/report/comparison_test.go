@@ -4,6 +4,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/google/go-cmp/cmp"
+
 	"github.com/vipctl/vipctl/pkg/chaos"
 	"github.com/vipctl/vipctl/pkg/outage"
 )
@@ -24,8 +26,13 @@ func TestRoundsWithoutFailedProbes(t *testing.T) {
 	for _, r := range []*DrillReport{short, long} {
 		r.Drills = append(r.Drills, noFailedProbes(0.199), noFailedProbes(0.136))
 	}
-	if got, want := short.summaryLines()[0]+"; "+long.summaryLines()[0], "hard, new connections: 3 rounds, each less than 0.2s; hard, new connections: 3 rounds, min <0.14s, max 19.4s, median <0.2s"; got != want {
-		t.Errorf("%q; want %q", got, want)
+	got := []string{short.summaryLines()[0], long.summaryLines()[0]}
+	want := []string{
+		"hard, new connections: 3 rounds, each less than 0.2s",
+		"hard, new connections: 3 rounds, min <0.14s, max 19.4s, median <0.2s",
+	}
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Errorf("summaries (-want +got):\n%s", diff)
 	}
 }
 

@@ -22,7 +22,9 @@ func TestDrillReport(t *testing.T) {
 		t.Error("the schema accepts null for a list of drills")
 	}
 	run = sampleRun()
-	golden.Compare(t, "testdata/drill.txt", "$ vipctl failover-test\n"+render(t, Style{Width: 80}, Table, run)+"\n$ vipctl failover-test -o wide\n"+render(t, Style{Width: 80}, Wide, run))
+	screens := "$ vipctl failover-test\n" + render(t, Style{Width: 80}, Table, run) +
+		"\n$ vipctl failover-test -o wide\n" + render(t, Style{Width: 80}, Wide, run)
+	golden.Compare(t, "testdata/drill.txt", screens)
 }
 
 // sampleRun returns a run of three drills: one that passed, one with an open outage, and one that was refused.
@@ -38,7 +40,15 @@ func sampleRun() *DrillReport {
 			State: outage.Open, Samples: 9000, Outage: open, Windows: []outage.Window{open},
 		}}},
 	})
-	r.Add(chaos.Outcome{Mode: mode("hard"), Round: 2, Target: "cp-2", Owner: "cp-2", Phase: chaos.Refused, Result: chaos.ResultRefused, Err: errors.New("cp-2 is down")})
+	r.Add(chaos.Outcome{
+		Mode:   mode("hard"),
+		Round:  2,
+		Target: "cp-2",
+		Owner:  "cp-2",
+		Phase:  chaos.Refused,
+		Result: chaos.ResultRefused,
+		Err:    errors.New("cp-2 is down"),
+	})
 	r.Result, r.FinishedAt = chaos.ResultNotRecovered, sampleTime.Add(3*time.Minute)
 	return r
 }

@@ -94,7 +94,15 @@ func TestInitialEvents(t *testing.T) {
 	doc.VIPs = append(doc.VIPs, doc.VIPs[0])
 	doc.VIPs[1].Owner = "cp-9"
 	got := NewInitialEvents(doc)
-	if len(got) != 2 || len(got[1].Ownership.VIPs) != 1 || got[1].Ownership.VIPs[0].Owner != "cp-9" || got[0].Ownership.VIPs[0].Owner != "cp-3" || got[0].Owner != "cp-3" {
-		t.Errorf("NewInitialEvents of two VIPs = %+v; want two events, of cp-3 and of cp-9", got)
+	if len(got) != 2 {
+		t.Fatalf("NewInitialEvents() = %+v; want one event for each of two VIPs", got)
+	}
+	if got[0].Owner != "cp-3" {
+		t.Errorf("owner of the first event = %q; want cp-3", got[0].Owner)
+	}
+	for i, wantOwner := range []string{"cp-3", "cp-9"} {
+		if vips := got[i].Ownership.VIPs; len(vips) != 1 || vips[0].Owner != wantOwner {
+			t.Errorf("VIPs of event %d = %+v; want one that %s owns", i, vips, wantOwner)
+		}
 	}
 }

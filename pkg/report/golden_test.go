@@ -108,7 +108,16 @@ type screen struct {
 func TestScreens(t *testing.T) {
 	terminal, pipe := Style{Width: 80}, Style{}
 	var owner, etcd, doctor []screen
-	for _, name := range []string{"healthy", "power-off-owner", "api-hang-owner", "leftover-vip-other", "foreign-host", "port-security-owner", "apiserver-kill-owner"} {
+	snapshots := []string{
+		"healthy",
+		"power-off-owner",
+		"api-hang-owner",
+		"leftover-vip-other",
+		"foreign-host",
+		"port-security-owner",
+		"apiserver-kill-owner",
+	}
+	for _, name := range snapshots {
 		owner = append(owner, screen{"owner --from " + name, terminal, Table, ownershipOf(loadSnapshot(t, name))})
 		doctor = append(doctor, screen{"doctor --from " + name, terminal, Table, doctorOf(loadSnapshot(t, name))})
 	}
@@ -214,6 +223,9 @@ func TestDoctorFitsOneScreen(t *testing.T) {
 // Only a command, which must stay pasteable, or a single word may exceed the terminal width. The words must
 // be the same on any terminal, in a pipe and in color.
 func TestNothingIsWiderThanTheTerminal(t *testing.T) {
+	if testing.Short() {
+		t.Skip("renders every snapshot nine times")
+	}
 	for _, name := range snapshotNames(t) {
 		s := loadSnapshot(t, name)
 		for _, doc := range []Tabular{ownershipOf(s), etcdOf(s), doctorOf(s)} {

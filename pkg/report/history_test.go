@@ -33,9 +33,26 @@ func sampleLogs() []vip.Log {
 	sessionLost := ownershipChange(false, at(5, 4, 0.8))
 	sessionLost.SessionLost, sessionLost.Fault = true, "e1000e eno1: Detected Hardware Unit Hang"
 	return []vip.Log{
-		{Node: "cp-1", Since: at(1, 8, 0), Turns: []vip.Turn{ownershipChange(true, at(1, 9, 0)), ownershipChange(false, at(2, 9, 0)), ownershipChange(true, at(4, 2, 0.1)), sessionLost}},
+		{
+			Node:  "cp-1",
+			Since: at(1, 8, 0),
+			Turns: []vip.Turn{
+				ownershipChange(true, at(1, 9, 0)),
+				ownershipChange(false, at(2, 9, 0)),
+				ownershipChange(true, at(4, 2, 0.1)),
+				sessionLost,
+			},
+		},
 		{Node: "cp-2", Since: at(4, 3, 0)},
-		{Node: "cp-3", Since: at(1, 8, 0.5), Turns: []vip.Turn{ownershipChange(true, at(2, 9, 0.008)), ownershipChange(false, at(3, 9, 0)), ownershipChange(true, at(5, 4, 52.4))}},
+		{
+			Node:  "cp-3",
+			Since: at(1, 8, 0.5),
+			Turns: []vip.Turn{
+				ownershipChange(true, at(2, 9, 0.008)),
+				ownershipChange(false, at(3, 9, 0)),
+				ownershipChange(true, at(5, 4, 52.4)),
+			},
+		},
 	}
 }
 

@@ -39,6 +39,9 @@ func TestOversizedTableIsRejected(t *testing.T) {
 }
 
 func TestTableOfManyOrdinaryRowsIsPrinted(t *testing.T) {
+	if testing.Short() {
+		t.Skip("renders a very large table")
+	}
 	rows := slices.Repeat([][]string{{"a", "b"}}, maxTableSize/(maxRowWidth/2)+1)
 	rows[0] = []string{"a", strings.Repeat("x", maxRowWidth/2)}
 	if err := (Style{}).WriteGrids(io.Discard, []Grid{{Rows: rows}}); err != nil {

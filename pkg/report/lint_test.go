@@ -82,12 +82,26 @@ func TestSARIF(t *testing.T) {
 	if err := json.Unmarshal([]byte(render(t, Style{}, SARIF, sampleFindings)), &log); err != nil {
 		t.Fatal(err)
 	}
+	if log.Version != "2.1.0" {
+		t.Errorf("version = %q; want 2.1.0", log.Version)
+	}
 	run := log.Runs[0]
+	if got := len(run.Tool.Driver.Rules); got != len(lint.Rules) {
+		t.Errorf("%d rules; want %d", got, len(lint.Rules))
+	}
+	if len(run.Results) != 2 {
+		t.Fatalf("results = %+v; want both findings", run.Results)
+	}
 	first := run.Results[0]
+	if first.RuleID != "vip-link" || first.Level != "error" {
+		t.Errorf("rule, level = %s, %s; want vip-link, error", first.RuleID, first.Level)
+	}
+	if want := "\n  vip:\n    ip: 10.5.0.50"; !strings.HasSuffix(first.Message.Text, want) {
+		t.Errorf("message = %q; want the suffix %q", first.Message.Text, want)
+	}
 	at := first.Locations[0].PhysicalLocation
-	if log.Version != "2.1.0" || len(run.Tool.Driver.Rules) != len(lint.Rules) || len(run.Results) != 2 || first.RuleID != "vip-link" || first.Level != "error" ||
-		!strings.HasSuffix(first.Message.Text, "\n  vip:\n    ip: 10.5.0.50") || at.ArtifactLocation.URI != "talos/a%20b.yaml" || at.Region.StartLine != 17 || at.Region.StartColumn != 7 {
-		t.Errorf("the log is %+v; want both findings, with their locations", log)
+	if at.ArtifactLocation.URI != "talos/a%20b.yaml" || at.Region.StartLine != 17 || at.Region.StartColumn != 7 {
+		t.Errorf("location = %+v; want line 17, column 7 of talos/a%%20b.yaml", at)
 	}
 	if got := fileURI("/a b/c.yaml"); got != "file:///a%20b/c.yaml" {
 		t.Errorf("fileURI(/a b/c.yaml) = %s", got)
@@ -132,13 +146,19 @@ func TestJUnit(t *testing.T) {
 	if got := read(sampleFindings); got.Tests != 2*len(lint.Rules) || got.Failures != 1 || got.Suites[0].Name != "talos/a b.yaml" {
 		t.Errorf("lint has %d tests and %d failures; want a test for each rule and file, and one failure", got.Tests, got.Failures)
 	}
-	inPatch := NewLint(&lint.Result{Findings: []lint.Finding{{File: "patch.yaml", Line: 1, Column: 1, Severity: lint.Error, ID: lint.Invalid, What: "unknown key"}}, Judged: []string{"cp-1.yaml"}})
+	inPatch := NewLint(&lint.Result{
+		Findings: []lint.Finding{
+			{File: "patch.yaml", Line: 1, Column: 1, Severity: lint.Error, ID: lint.Invalid, What: "unknown key"},
+		},
+		Judged: []string{"cp-1.yaml"},
+	})
 	if got := read(inPatch); got.Failures != 1 || len(got.Suites) != 2 || got.Suites[1].Name != "patch.yaml" {
 		t.Errorf("an error in a patch produces %d failures in %d suites; want one, in a suite of its own", got.Failures, len(got.Suites))
 	}
 	lab, dead := doctorOf(loadSnapshot(t, "healthy")), NewError("no Talos node answered", "", 1)
 	lab.Context, dead.Context = "lab", "dead"
-	if got := read(NewList(KindDoctor, []Item[DoctorReport]{{Failure: dead}, {Document: lab}})); got.Errors != 1 || got.Suites[0].Name != "dead" || got.Suites[1].Name != "lab: talos" {
+	got := read(NewList(KindDoctor, []Item[DoctorReport]{{Failure: dead}, {Document: lab}}))
+	if got.Errors != 1 || got.Suites[0].Name != "dead" || got.Suites[1].Name != "lab: talos" {
 		t.Errorf("the report for two clusters is %+v; want an error for the first, and the checks of the second", got)
 	}
 }
@@ -146,16 +166,39 @@ func TestJUnit(t *testing.T) {
 // The error for an unsupported format lists the supported formats.
 func TestUnsupportedFormats(t *testing.T) {
 	for _, tt := range []struct {
-		doc          any
-		format, hint string
+		name             string
+		doc              any
+		format, wantHint string
 	}{
-		{&VersionReport{}, JUnit, "expected one of table, wide, json, yaml"},
-		{&DoctorReport{}, SARIF, "expected one of table, wide, json, yaml, junit"},
-		{&LintReport{}, "xml", "expected one of table, wide, json, yaml, junit, sarif"},
+		{
+			name:     "version as JUnit",
+			doc:      &VersionReport{},
+			format:   JUnit,
+			wantHint: "expected one of table, wide, json, yaml",
+		},
+		{
+			name:     "doctor as SARIF",
+			doc:      &DoctorReport{},
+			format:   SARIF,
+			wantHint: "expected one of table, wide, json, yaml, junit",
+		},
+		{
+			name:     "unknown format",
+			doc:      &LintReport{},
+			format:   "xml",
+			wantHint: "expected one of table, wide, json, yaml, junit, sarif",
+		},
 	} {
 		var formatErr *FormatError
-		if err := CheckFormat(tt.format, tt.doc); !errors.As(err, &formatErr) || formatErr.Hint() != tt.hint || !strings.Contains(formatErr.Error(), tt.format) {
-			t.Errorf("CheckFormat(%s, %T) = %v; want a FormatError with the hint %q", tt.format, tt.doc, err, tt.hint)
+		if err := CheckFormat(tt.format, tt.doc); !errors.As(err, &formatErr) {
+			t.Errorf("%s: CheckFormat() = %v; want a FormatError", tt.name, err)
+			continue
+		}
+		if got := formatErr.Hint(); got != tt.wantHint {
+			t.Errorf("%s: hint = %q; want %q", tt.name, got, tt.wantHint)
+		}
+		if !strings.Contains(formatErr.Error(), tt.format) {
+			t.Errorf("%s: error %q does not name the format", tt.name, formatErr)
 		}
 	}
 }

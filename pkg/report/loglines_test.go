@@ -24,24 +24,34 @@ func TestLogLineScreens(t *testing.T) {
 		n.Digests = []cluster.LogDigest{{Log: cluster.KernelLog, Error: "permission denied"}}
 		n.TimeSync, n.Memory = snap.Missing[cluster.TimeSync](cluster.Unsupported), snap.Missing[cluster.Capacity](cluster.Unauthorized)
 	})
-	pullError := snap.AddLogGroups(2, cluster.KernelLog, snap.NewLogGroup(cluster.LogError,
-		`[talos] retrying error: failed to pull image "registry.example.org/etcd:v3.6.5": failed to resolve reference "registry.example.org/etcd:v3.6.5": `+
-			`failed to do request: Head "https://registry.example.org/v2/etcd/manifests/v3.6.5?ns=registry.example.org": x509: certificate signed by unknown authority`, 12, 0))
+	const pullMessage = `[talos] retrying error: failed to pull image "registry.example.org/etcd:v3.6.5": ` +
+		`failed to resolve reference "registry.example.org/etcd:v3.6.5": failed to do request: ` +
+		`Head "https://registry.example.org/v2/etcd/manifests/v3.6.5?ns=registry.example.org": ` +
+		`x509: certificate signed by unknown authority`
+	pullError := snap.AddLogGroups(2, cluster.KernelLog, snap.NewLogGroup(cluster.LogError, pullMessage, 12, 0))
 	walError := snap.AddLogGroups(2, "etcd", snap.NewLogGroup(cluster.LogFatal, "failed to open WAL: permission denied", 40, 4*time.Second))
 	var out strings.Builder
 	for _, tt := range []struct {
-		name    string
-		changes []snap.Change
-		verdict checks.Status
+		name        string
+		changes     []snap.Change
+		wantVerdict checks.Status
 	}{
-		{"slow disk", []snap.Change{slowDisk}, checks.Pass},
-		{"restarts and an OOM kill", []snap.Change{slowDisk, oomKill, restarts}, checks.Pass},
-		{"unreadable data", []snap.Change{unreadable}, checks.Pass},
-		{"stopped etcd", []snap.Change{snap.EtcdStopped(2), slowDisk, pullError, walError}, checks.Fail},
+		{name: "slow disk", changes: []snap.Change{slowDisk}, wantVerdict: checks.Pass},
+		{
+			name:        "restarts and an OOM kill",
+			changes:     []snap.Change{slowDisk, oomKill, restarts},
+			wantVerdict: checks.Pass,
+		},
+		{name: "unreadable data", changes: []snap.Change{unreadable}, wantVerdict: checks.Pass},
+		{
+			name:        "stopped etcd",
+			changes:     []snap.Change{snap.EtcdStopped(2), slowDisk, pullError, walError},
+			wantVerdict: checks.Fail,
+		},
 	} {
 		doc := doctorOf(snap.Healthy(3, append([]snap.Change{snap.SetUptimeOnAll(90 * 24 * time.Hour)}, tt.changes...)...))
-		if doc.Verdict != tt.verdict {
-			t.Errorf("%s: the verdict is %s, want %s", tt.name, doc.Verdict, tt.verdict)
+		if doc.Verdict != tt.wantVerdict {
+			t.Errorf("%s: the verdict is %s, want %s", tt.name, doc.Verdict, tt.wantVerdict)
 		}
 		out.WriteString("# " + tt.name + "\n" + render(t, Style{Width: 80}, Table, doc) + "\n")
 	}

@@ -20,13 +20,36 @@ func sampleRoll() *DrillReport {
 		{Node: "cp-2", Before: "v1.14.1", After: "v1.14.1"},
 	}
 	moved, stayed := sampleOutcome(), sampleOutcome()
-	moved.Probes = append(moved.Probes, chaos.Probe{Name: "tcp 192.0.2.51", Measurement: outage.Measurement{State: outage.Closed, Samples: 9, Outage: outage.Window{Lost: 3, Value: 70 * time.Millisecond, Upper: 90 * time.Millisecond}}})
+	moved.Probes = append(moved.Probes, chaos.Probe{
+		Name: "tcp 192.0.2.51",
+		Measurement: outage.Measurement{
+			State:   outage.Closed,
+			Samples: 9,
+			Outage:  outage.Window{Lost: 3, Value: 70 * time.Millisecond, Upper: 90 * time.Millisecond},
+		},
+	})
 	moved.Moments = append(moved.Moments, chaos.Moment{What: chaos.TargetAnswers, Node: "cp-1", At: 77400 * time.Millisecond})
 	stayed.Target, stayed.Owner, stayed.NewOwner = "cp-2", "cp-2", "cp-2"
-	stayed.Probes = []chaos.Probe{{Name: "tcp", Measurement: outage.Measurement{State: outage.None, Samples: 9, Outage: outage.Window{Upper: 40 * time.Millisecond}}}}
+	stayed.Probes = []chaos.Probe{
+		{
+			Name: "tcp",
+			Measurement: outage.Measurement{
+				State:   outage.None,
+				Samples: 9,
+				Outage:  outage.Window{Upper: 40 * time.Millisecond},
+			},
+		},
+	}
 	r.Add(moved)
 	r.Add(stayed)
-	r.Add(chaos.Outcome{Mode: mode("graceful"), Round: 3, Target: "cp-3", Phase: chaos.Refused, Result: chaos.ResultStopped, Err: &chaos.RefusedError{Reason: "cp-1 does not answer", Remedy: "vipctl doctor"}})
+	r.Add(chaos.Outcome{
+		Mode:   mode("graceful"),
+		Round:  3,
+		Target: "cp-3",
+		Phase:  chaos.Refused,
+		Result: chaos.ResultStopped,
+		Err:    &chaos.RefusedError{Reason: "cp-1 does not answer", Remedy: "vipctl doctor"},
+	})
 	return r
 }
 
@@ -55,8 +78,11 @@ func TestRollReport(t *testing.T) {
 		}
 	}
 	for format, want := range map[string][]string{
-		JUnit: {`name="cp-3" classname="vipctl.roll"`, `<failure message="stopped: cp-1 does not answer`},
-		HTML:  {"<h1>STOPPED: 2 of 3"}, Markdown: {"| cp-1 | v1.13.9 -", "v1.14.1 | 72s |", "\n    $ vipctl roll --continue\n"}, JSON: {`"left": [`, `"result": "stopped"`}, Wide: {"reboot cp-1"},
+		JUnit:    {`name="cp-3" classname="vipctl.roll"`, `<failure message="stopped: cp-1 does not answer`},
+		HTML:     {"<h1>STOPPED: 2 of 3"},
+		Markdown: {"| cp-1 | v1.13.9 -", "v1.14.1 | 72s |", "\n    $ vipctl roll --continue\n"},
+		JSON:     {`"left": [`, `"result": "stopped"`},
+		Wide:     {"reboot cp-1"},
 	} {
 		out := render(t, Style{}, format, r)
 		for _, text := range want {

@@ -165,6 +165,9 @@ func itemSchema(t reflect.Type) *generate.Schema {
 // TestDocumentsMatchTheirSchemas validates every lab snapshot, the output of each command for that snapshot,
 // and the remaining documents. Events are validated in their own tests.
 func TestDocumentsMatchTheirSchemas(t *testing.T) {
+	if testing.Short() {
+		t.Skip("validates four documents for every snapshot")
+	}
 	checkValid := func(name, schema string, doc any) {
 		t.Helper()
 		if err := validateSchema(t, schema, doc); err != nil {
@@ -208,17 +211,37 @@ func TestSchemasRejectInvalidDocuments(t *testing.T) {
 	badVerdict.Verdict, nullNodes.Nodes = "unknown", nil
 	for _, tt := range []struct {
 		name, schema string
-		v            any
+		doc          any
 	}{
-		{"another kind", "ownership", doctorOf(healthy)},
-		{"an invalid verdict", "doctorreport", badVerdict},
-		{"null for a list", "ownership", nullNodes},
-		{"an item of another kind", "etcdreportlist", map[string]any{"apiVersion": APIVersion, "kind": KindEtcd + "List", "items": []any{ownershipOf(healthy)}}},
-		{"a failed item without its context", "ownershiplist", NewList(KindOwnership, []Item[Ownership]{{Failure: NewError("x", "", 1)}})},
-		{"a missing field", "error", map[string]any{"apiVersion": APIVersion, "kind": KindError, "error": "x"}},
-		{"an unknown key in the configuration", "config", map[string]any{"apiVersion": APIVersion, "vip": "x"}},
+		{name: "another kind", schema: "ownership", doc: doctorOf(healthy)},
+		{name: "an invalid verdict", schema: "doctorreport", doc: badVerdict},
+		{name: "null for a list", schema: "ownership", doc: nullNodes},
+		{
+			name:   "an item of another kind",
+			schema: "etcdreportlist",
+			doc: map[string]any{
+				"apiVersion": APIVersion,
+				"kind":       KindEtcd + "List",
+				"items":      []any{ownershipOf(healthy)},
+			},
+		},
+		{
+			name:   "a failed item without its context",
+			schema: "ownershiplist",
+			doc:    NewList(KindOwnership, []Item[Ownership]{{Failure: NewError("x", "", 1)}}),
+		},
+		{
+			name:   "a missing field",
+			schema: "error",
+			doc:    map[string]any{"apiVersion": APIVersion, "kind": KindError, "error": "x"},
+		},
+		{
+			name:   "an unknown key in the configuration",
+			schema: "config",
+			doc:    map[string]any{"apiVersion": APIVersion, "vip": "x"},
+		},
 	} {
-		if err := validateSchema(t, tt.schema, tt.v); err == nil {
+		if err := validateSchema(t, tt.schema, tt.doc); err == nil {
 			t.Errorf("%s: schema %s accepts the document; want an error", tt.name, tt.schema)
 		}
 	}

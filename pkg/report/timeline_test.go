@@ -34,7 +34,8 @@ func TestDrawingsIncludeLastEvent(t *testing.T) {
 			}
 			last := all[len(all)-1]
 			if n := len(last.Events); last.To < d.lastEventTime() || n == 0 || last.Events[n-1].Last != len(d.Phases) {
-				t.Errorf("%s: the last drawing ends at %g s with the events %v; want all %d, until %g s", name, last.To, last.Events, len(d.Phases), d.lastEventTime())
+				t.Errorf("%s: the last drawing ends at %g s with the events %v; want all %d, until %g s",
+					name, last.To, last.Events, len(d.Phases), d.lastEventTime())
 			}
 		}
 	}

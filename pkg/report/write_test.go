@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"sigs.k8s.io/yaml"
+
+	"github.com/google/go-cmp/cmp"
 )
 
 func TestWrapSentence(t *testing.T) {
@@ -51,18 +53,50 @@ func TestTables(t *testing.T) {
 		style Style
 		want  string
 	}{
-		{"columns are two spaces apart, and an empty cell is a dash", Grid{Header: []string{"A", "LONG"}, Rows: [][]string{{"one", ""}, {"", "x"}}}, Style{},
-			"A    LONG\none  -\n-    x\n"},
-		{"without a header", Grid{Title: "above", Rows: [][]string{{"name", "value"}}, Footer: []string{"below"}}, Style{}, "above\nname  value\nbelow\n"},
-		{"without rows there is no header", Grid{Title: "above", Header: []string{"A"}}, Style{}, "above\n"},
-		{"the last column is wrapped between words", Grid{Rows: [][]string{{"name", "some words that are more than fit"}}}, Style{Width: 30},
-			"name  some words that are more\n      than fit\n"},
-		{"a command is not wrapped", Grid{Footer: []string{"warning: it goes on: see it: vipctl runs show last"}}, Style{Width: 40},
-			"warning: it goes on: see it:\n  vipctl runs show last\n"},
-		{"the last column is at least 20 characters wide", Grid{Rows: [][]string{{"a name that is rather long", "some words that are more"}}}, Style{Width: 30},
-			"a name that is rather long  some words that are\n                            more\n"},
-		{"newlines and tabs in a cell become spaces", Grid{Rows: [][]string{{"a\n b", "c\td"}}}, Style{}, "a b  c d\n"},
-		{"only verdicts are colored", Grid{Rows: [][]string{{"FAIL: two", "no ok", "ok"}}}, Style{Color: true}, "\x1b[31mFAIL:\x1b[0m two  no ok  \x1b[32mok\x1b[0m\n"},
+		{
+			name: "columns are two spaces apart, and an empty cell is a dash",
+			grid: Grid{Header: []string{"A", "LONG"}, Rows: [][]string{{"one", ""}, {"", "x"}}},
+			want: "A    LONG\none  -\n-    x\n",
+		},
+		{
+			name: "without a header",
+			grid: Grid{Title: "above", Rows: [][]string{{"name", "value"}}, Footer: []string{"below"}},
+			want: "above\nname  value\nbelow\n",
+		},
+		{
+			name: "without rows there is no header",
+			grid: Grid{Title: "above", Header: []string{"A"}},
+			want: "above\n",
+		},
+		{
+			name:  "the last column is wrapped between words",
+			grid:  Grid{Rows: [][]string{{"name", "some words that are more than fit"}}},
+			style: Style{Width: 30},
+			want:  "name  some words that are more\n      than fit\n",
+		},
+		{
+			name:  "a command is not wrapped",
+			grid:  Grid{Footer: []string{"warning: it goes on: see it: vipctl runs show last"}},
+			style: Style{Width: 40},
+			want:  "warning: it goes on: see it:\n  vipctl runs show last\n",
+		},
+		{
+			name:  "the last column is at least 20 characters wide",
+			grid:  Grid{Rows: [][]string{{"a name that is rather long", "some words that are more"}}},
+			style: Style{Width: 30},
+			want:  "a name that is rather long  some words that are\n                            more\n",
+		},
+		{
+			name: "newlines and tabs in a cell become spaces",
+			grid: Grid{Rows: [][]string{{"a\n b", "c\td"}}},
+			want: "a b  c d\n",
+		},
+		{
+			name:  "only verdicts are colored",
+			grid:  Grid{Rows: [][]string{{"FAIL: two", "no ok", "ok"}}},
+			style: Style{Color: true},
+			want:  "\x1b[31mFAIL:\x1b[0m two  no ok  \x1b[32mok\x1b[0m\n",
+		},
 	} {
 		if got := render(t, tt.style, Table, table{tt.grid}); got != tt.want {
 			t.Errorf("%s:\n%q\nwant\n%q", tt.name, got, tt.want)
@@ -90,7 +124,15 @@ func TestControlCharactersAreEscapedInEveryFormat(t *testing.T) {
 
 func TestFormats(t *testing.T) {
 	doc := NewVersion("v0.1.0", "<abc>", "", "go1.26", "linux/amd64")
-	want := "{\n  \"apiVersion\": \"vipctl.dev/v1alpha1\",\n  \"kind\": \"VersionReport\",\n  \"version\": \"v0.1.0\",\n  \"commit\": \"<abc>\",\n  \"go\": \"go1.26\",\n  \"platform\": \"linux/amd64\"\n}\n"
+	want := `{
+  "apiVersion": "vipctl.dev/v1alpha1",
+  "kind": "VersionReport",
+  "version": "v0.1.0",
+  "commit": "<abc>",
+  "go": "go1.26",
+  "platform": "linux/amd64"
+}
+`
 	if got := render(t, Style{}, JSON, doc); got != want {
 		t.Errorf("as JSON:\n%s\nwant\n%s", got, want)
 	}
@@ -136,16 +178,26 @@ dead: error: no Talos node answered
 	if got := render(t, Style{}, Table, list); got != want {
 		t.Errorf("the table is\n%s\nwant\n%s", got, want)
 	}
-	var decoded struct {
+	type item struct{ Kind, Context, Error string }
+	type decodedList struct {
 		Kind  string
-		Items []struct{ Kind, Context, Error string }
+		Items []item
 	}
 	data, err := yaml.YAMLToJSON([]byte(render(t, Style{}, YAML, list)))
-	if err == nil {
-		err = json.Unmarshal(data, &decoded)
+	if err != nil {
+		t.Fatal(err)
 	}
-	if err != nil || decoded.Kind != "OwnershipList" || len(decoded.Items) != 3 || decoded.Items[0].Error != dead.Error || decoded.Items[1].Kind != KindOwnership || decoded.Items[1].Context != "lab" {
-		t.Errorf("the YAML reads as %+v, %v; want the error for context dead and the document for context lab", decoded, err)
+	var decoded decodedList
+	if err := json.Unmarshal(data, &decoded); err != nil {
+		t.Fatal(err)
+	}
+	failure := item{Kind: KindError, Context: "dead", Error: dead.Error}
+	wantList := decodedList{
+		Kind:  "OwnershipList",
+		Items: []item{failure, {Kind: KindOwnership, Context: "lab"}, failure},
+	}
+	if diff := cmp.Diff(wantList, decoded); diff != "" {
+		t.Errorf("decoded YAML (-want +got):\n%s", diff)
 	}
 	if got := render(t, Style{}, JSON, NewList[Ownership](KindOwnership, nil)); !strings.Contains(got, `"items": []`) {
 		t.Errorf("a nil list renders as %s; want an empty list", got)
