@@ -16,7 +16,6 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"testing"
 	"time"
 
@@ -26,11 +25,13 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"golang.org/x/sys/unix"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
 
 	"github.com/vipctl/vipctl/internal/failover"
 	"github.com/vipctl/vipctl/pkg/cluster"
+	"github.com/vipctl/vipctl/pkg/etcd"
 	"github.com/vipctl/vipctl/pkg/outage"
 	"github.com/vipctl/vipctl/pkg/probe"
 	"github.com/vipctl/vipctl/pkg/talos"
@@ -38,51 +39,43 @@ import (
 )
 
 // port is a loopback port that can make the kernel drop connection attempts, as if the host had no power.
-type port struct {
-	*net.TCPListener
-	mu sync.Mutex // held while connections are dropped
-}
+type port struct{ *net.TCPListener }
 
 func listen(t *testing.T, addr string) *port {
 	t.Helper()
-	l, err := net.Listen("tcp", addr)
+	var config net.ListenConfig
+	config.SetMultipathTCP(false) // Multipath TCP sockets do not support socket filters
+	l, err := config.Listen(t.Context(), "tcp", addr)
 	if err != nil {
 		t.Fatal(err)
 	}
 	return &port{TCPListener: l.(*net.TCPListener)}
 }
 
-func (p *port) Accept() (net.Conn, error) {
-	conn, err := p.TCPListener.Accept()
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return conn, err
-}
-
+// dropConnections attaches a socket filter that drops every packet. Established connections are not affected.
 func (p *port) dropConnections(t *testing.T) {
 	t.Helper()
-	p.mu.Lock()
-	p.setBacklog(t, 0) // the first probes fill it
-	t.Cleanup(func() { // a failed test must not block forever while the servers shut down
-		p.mu.TryLock()
-		p.mu.Unlock()
+	dropAll := &unix.SockFprog{Len: 1, Filter: &unix.SockFilter{Code: unix.BPF_RET | unix.BPF_K, K: 0}}
+	p.control(t, func(fd int) error {
+		return unix.SetsockoptSockFprog(fd, unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, dropAll)
 	})
 }
 
+// acceptConnections undoes dropConnections. It fails the test if the port already accepts connections.
 func (p *port) acceptConnections(t *testing.T) {
 	t.Helper()
-	p.setBacklog(t, 128)
-	p.mu.Unlock()
+	p.control(t, func(fd int) error { return unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_DETACH_FILTER, 0) })
 }
 
-// setBacklog sets how many connections the kernel completes before they are accepted.
-func (p *port) setBacklog(t *testing.T, length int) {
+func (p *port) control(t *testing.T, setOption func(fd int) error) {
 	t.Helper()
 	raw, err := p.SyscallConn()
-	if err == nil {
-		err = errors.Join(raw.Control(func(fd uintptr) { err = syscall.Listen(int(fd), length) }), err)
-	}
 	if err != nil {
+		t.Fatal(err)
+	}
+	var optionErr error
+	err = raw.Control(func(fd uintptr) { optionErr = setOption(int(fd)) })
+	if err := errors.Join(err, optionErr); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -136,9 +129,26 @@ type fakeCluster struct {
 	isUnready atomic.Bool
 }
 
+// clusterCount is the number of fake clusters that this process has created.
+var clusterCount atomic.Uint32
+
+// reserveAddresses returns the first of four unused loopback addresses. The ports are fixed, so each test
+// process and each fake cluster needs its own addresses.
+func reserveAddresses() netip.Addr {
+	pid := os.Getpid()
+	block := clusterCount.Add(1) % 62 // blocks are reused with -count, long after their cluster has stopped
+	return netip.AddrFrom4([4]byte{127, byte(1 + pid>>8%254), byte(pid), byte(4 + 4*block)})
+}
+
 func newFakeCluster(t *testing.T) *fakeCluster {
 	t.Helper()
-	c := &fakeCluster{api: map[string]*port{}, kube: map[string]*port{}, etcd: map[string]*port{}, network: talostest.New(t), nodes: map[string]*talostest.Node{}}
+	c := &fakeCluster{
+		api:     map[string]*port{},
+		kube:    map[string]*port{},
+		etcd:    map[string]*port{},
+		network: talostest.New(t),
+		nodes:   map[string]*talostest.Node{},
+	}
 	serve := func(l *port) {
 		s := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			switch {
@@ -155,19 +165,20 @@ func newFakeCluster(t *testing.T) *fakeCluster {
 		s.StartTLS()
 		t.Cleanup(s.Close)
 	}
-	pid := os.Getpid() // the ports are fixed, so each test process uses its own addresses
-	host := func(n byte) netip.Addr { return netip.AddrFrom4([4]byte{127, byte(1 + pid>>8%254), byte(pid), n}) }
-	c.VIPs = []netip.Addr{host(50)}
+	addr := reserveAddresses()
+	c.VIPs = []netip.Addr{addr}
 	ca := talostest.NewCA(t)
-	c.vip = listen(t, host(50).String()+":6443")
+	c.vip = listen(t, addr.String()+":6443")
 	serve(c.vip)
 	for i, name := range []string{"cp-1", "cp-2", "cp-3"} {
-		addr := host(byte(2 + i))
+		addr = addr.Next()
 		c.Nodes = append(c.Nodes, cluster.Node{Name: name, Addr: addr, Hostname: cluster.Got(name)})
 		c.nodes[name] = c.network.StartNode(name, addr.String())
 		c.nodes[name].PutResources(append(etcdCredentials(t, ca), kubernetesCredentials(t, ca))...)
 		c.keys = append(c.keys, &mvccpb.KeyValue{Value: []byte(name), Lease: int64(i+1)<<48 + 1})
-		c.api[name], c.kube[name], c.etcd[name] = listen(t, addr.String()+":50000"), listen(t, addr.String()+":6443"), listen(t, addr.String()+":2379")
+		c.api[name] = listen(t, addr.String()+":50000")
+		c.kube[name] = listen(t, addr.String()+":6443")
+		c.etcd[name] = listen(t, addr.String()+":2379")
 		serve(c.api[name])
 		serve(c.kube[name])
 		own := talostest.IssueCertificate(t, ca, time.Hour, stdx509.ExtKeyUsageServerAuth, addr.String())
@@ -199,7 +210,8 @@ func etcdCredentials(t *testing.T, ca *x509.PEMEncodedCertificateAndKey) []resou
 func kubernetesCredentials(t *testing.T, ca *x509.PEMEncodedCertificateAndKey) resource.Resource {
 	t.Helper()
 	certs := secrets.NewKubernetesDynamicCerts()
-	certs.TypedSpec().APIServerKubeletClient = x509.NewCertificateAndKeyFromKeyPair(talostest.IssueCertificate(t, ca, time.Hour, stdx509.ExtKeyUsageClientAuth))
+	client := talostest.IssueCertificate(t, ca, time.Hour, stdx509.ExtKeyUsageClientAuth)
+	certs.TypedSpec().APIServerKubeletClient = x509.NewCertificateAndKeyFromKeyPair(client)
 	return certs
 }
 
@@ -229,11 +241,16 @@ func (c *fakeCluster) watch(t *testing.T, since time.Duration) (w *Watchdog, act
 	w = New(clock, func(a Action) { actions <- a }, func(netip.Addr, outage.Sample) {})
 	w.SetTargets(t.Context(), c.Cluster)
 	w.startedAt = 0
-	var running sync.WaitGroup
-	ctx, cancel := context.WithCancel(t.Context())
-	running.Go(func() { w.Run(ctx) })
-	t.Cleanup(func() { cancel(); running.Wait() })
+	// Run immediately requests credentials from the reachable nodes. Without any, it waits before retrying.
+	waitFor(t, "a node is reachable", func() bool { return w.LastContact() > 0 })
+	runUntilTestEnds(t, w)
 	return w, actions
+}
+
+func runUntilTestEnds(t *testing.T, w *Watchdog) {
+	var running sync.WaitGroup
+	running.Go(func() { w.Run(t.Context()) })
+	t.Cleanup(running.Wait)
 }
 
 // disconnectOwner makes the VIP and its owner, cp-1, unreachable from this host.
@@ -244,6 +261,15 @@ func (c *fakeCluster) disconnectOwner(t *testing.T) {
 	}
 }
 
+// runInParallelUnlessShort marks a test that spends most of its time waiting for real probe timeouts.
+func runInParallelUnlessShort(t *testing.T) {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("waits for real probe timeouts")
+	}
+	t.Parallel()
+}
+
 // waitFor waits for a condition.
 func waitFor(t *testing.T, description string, condition func() bool) {
 	t.Helper()
@@ -252,6 +278,24 @@ func waitFor(t *testing.T, description string, condition func() bool) {
 			t.Fatal("timed out waiting until: " + description)
 		}
 	}
+}
+
+// waitUntilHealthy waits until the watchdog has found every node serving. It reads the election from all nodes,
+// because an idle watchdog reads from a random node and takes seconds to reach each one.
+func (c *fakeCluster) waitUntilHealthy(t *testing.T, w *Watchdog) {
+	t.Helper()
+	waitFor(t, "all nodes serve", func() bool {
+		w.mu.Lock()
+		v, conns := w.vips[c.VIPs[0]], map[*node]*etcd.Conn{}
+		for _, n := range w.selectNodesToQuery(true) {
+			conns[n] = n.etcd
+		}
+		w.mu.Unlock()
+		for n, conn := range conns {
+			w.reconcile(t.Context(), v, n, conn)
+		}
+		return w.allNodesServing()
+	})
 }
 
 func (w *Watchdog) allNodesServing() bool {
@@ -267,14 +311,13 @@ func (w *Watchdog) allNodesServing() bool {
 
 // The owner becomes unreachable while two watchdogs are running.
 func TestTwoWatchdogsMoveVIPOnce(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes several seconds")
-	}
+	runInParallelUnlessShort(t)
 	c := newFakeCluster(t)
 	c.onNewOwner = func() { c.vip.acceptConnections(t) }
 	w, actions := c.watch(t, 0)
-	_, others := c.watch(t, 0)
-	waitFor(t, "all nodes serve", w.allNodesServing)
+	other, others := c.watch(t, 0)
+	c.waitUntilHealthy(t, w)
+	c.waitUntilHealthy(t, other)
 	c.nodes["cp-1"].RejectForwardedRequests()
 	c.disconnectOwner(t)
 	var action Action
@@ -301,13 +344,11 @@ func TestTwoWatchdogsMoveVIPOnce(t *testing.T) {
 // The owner becomes unreachable in a cluster whose firewalls prevent the nodes from proxying requests to each
 // other.
 func TestOwnerFailsWithoutTalosProxying(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes several seconds")
-	}
+	runInParallelUnlessShort(t)
 	c := newFakeCluster(t)
 	c.onNewOwner = func() { c.vip.acceptConnections(t) }
 	w, actions := c.watch(t, 0)
-	waitFor(t, "all nodes serve", w.allNodesServing)
+	c.waitUntilHealthy(t, w)
 	for _, n := range c.nodes {
 		n.RejectForwardedRequests()
 	}
@@ -318,15 +359,14 @@ func TestOwnerFailsWithoutTalosProxying(t *testing.T) {
 // The other nodes still reach the owner, but cannot confirm that if they reject the talosconfig, for example
 // because it has expired.
 func TestOwnerUnreachableOnlyFromWatchdog(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes several seconds")
-	}
+	runInParallelUnlessShort(t)
 	for name, isRejected := range map[string]bool{"with a valid talosconfig": false, "with a rejected talosconfig": true} {
 		t.Run(name, func(t *testing.T) {
+			t.Parallel()
 			c := newFakeCluster(t)
 			c.onNewOwner = func() {}
 			w, actions := c.watch(t, 0)
-			waitFor(t, "all nodes serve", w.allNodesServing)
+			c.waitUntilHealthy(t, w)
 			if isRejected {
 				c.Talos = newTalosClient(t, c.network, talostest.New(t))
 				w.SetTargets(t.Context(), c.Cluster)
@@ -346,14 +386,12 @@ func TestOwnerUnreachableOnlyFromWatchdog(t *testing.T) {
 
 // etcd revokes the owner's lease, but the response never arrives.
 func TestRevocationWithLostResponse(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes several seconds")
-	}
+	runInParallelUnlessShort(t)
 	c := newFakeCluster(t)
 	c.dropsResponses = true
 	c.onNewOwner = func() { c.vip.acceptConnections(t) }
 	w, actions := c.watch(t, 0)
-	waitFor(t, "all nodes serve", w.allNodesServing)
+	c.waitUntilHealthy(t, w)
 	c.nodes["cp-1"].RejectForwardedRequests()
 	c.disconnectOwner(t)
 	select {
@@ -367,10 +405,10 @@ func TestRevocationWithLostResponse(t *testing.T) {
 }
 
 func TestEtcdBlockedByFirewall(t *testing.T) {
+	runInParallelUnlessShort(t)
 	c := newFakeCluster(t)
 	for _, p := range c.etcd {
 		p.dropConnections(t)
-		defer p.acceptConnections(t)
 	}
 	w, _ := c.watch(t, warningThreshold)
 	waitFor(t, "the watchdog reports that port 2379 is unreachable", func() bool {
@@ -379,7 +417,6 @@ func TestEtcdBlockedByFirewall(t *testing.T) {
 	})
 	for _, p := range c.api {
 		p.dropConnections(t)
-		defer p.acceptConnections(t)
 	}
 	waitFor(t, "the watchdog reports that all nodes are unreachable", func() bool {
 		return strings.Contains(w.Err().Error(), "all control plane nodes")
@@ -404,9 +441,7 @@ func TestNodeFailsDuringCredentialsRequest(t *testing.T) {
 
 // The cluster is rebuilt with new certificates.
 func TestReconnectsAfterClusterRebuild(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes several seconds")
-	}
+	runInParallelUnlessShort(t)
 	c := newFakeCluster(t)
 	current, old := map[*talostest.Node][]resource.Resource{}, talostest.NewCA(t)
 	for _, n := range c.nodes {
@@ -445,13 +480,11 @@ func TestOldErrorIsNotReported(t *testing.T) {
 
 // The owner is partitioned for a while and still has the address when it reconnects.
 func TestFormerOwnerReconnectsWithVIP(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes several seconds")
-	}
+	runInParallelUnlessShort(t)
 	c := newFakeCluster(t)
 	c.onNewOwner = sync.OnceFunc(func() { c.vip.acceptConnections(t) })
 	w, actions := c.watch(t, 0)
-	waitFor(t, "all nodes serve", w.allNodesServing)
+	c.waitUntilHealthy(t, w)
 	old, vip := c.nodes["cp-1"], c.VIPs[0].String()
 	old.AcquireVIP(vip)
 	old.RejectForwardedRequests()
@@ -464,7 +497,9 @@ func TestFormerOwnerReconnectsWithVIP(t *testing.T) {
 	old.ReleaseVIP(vip)
 	waitFor(t, "the VIP is announced again", func() bool { return len(actions) == 3 })
 	for _, want := range []failover.Decision{
-		{Host: "cp-1", Fault: failover.Unreachable}, {Host: "cp-1", Fault: failover.StaleNeighbors, Restart: true}, {Host: "cp-2", Fault: failover.StaleNeighbors},
+		{Host: "cp-1", Fault: failover.Unreachable},
+		{Host: "cp-1", Fault: failover.StaleNeighbors, Restart: true},
+		{Host: "cp-2", Fault: failover.StaleNeighbors},
 	} {
 		action := (<-actions).Decision
 		if action.Reason, action.Lease = "", ""; action != want {
@@ -476,62 +511,97 @@ func TestFormerOwnerReconnectsWithVIP(t *testing.T) {
 // As in Talos up to 1.13, the kube-apiserver reports that it is not ready only to a client with a
 // certificate.
 func TestReadinessProbeUsesClientCertificate(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes several seconds")
-	}
 	c := newFakeCluster(t)
 	c.isUnready.Store(true)
 	w, _ := c.watch(t, 0)
+	c.waitForUnreadyAPIServer(t, w)
+}
+
+func (c *fakeCluster) waitForUnreadyAPIServer(t *testing.T, w *Watchdog) {
+	t.Helper()
 	waitFor(t, "kube-apiserver reports that it is not ready", func() bool {
 		result, _ := readinessProber{w, netip.AddrPortFrom(c.VIPs[0], 6443)}.Probe(t.Context())
 		return result == outage.BadStatus
 	})
 }
 
+// watchBeforeDiscovery returns a watchdog whose first requests for credentials found no node.
+func (c *fakeCluster) watchBeforeDiscovery(t *testing.T) *Watchdog {
+	t.Helper()
+	w := New(probe.NewClock(), func(Action) {}, func(netip.Addr, outage.Sample) {})
+	runUntilTestEnds(t, w)
+	time.Sleep(idleInterval) // leaves time for the first requests, which have no observable effect
+	w.SetTargets(t.Context(), c.Cluster)
+	return w
+}
+
+func TestRetriesEtcdCredentials(t *testing.T) {
+	runInParallelUnlessShort(t)
+	w := newFakeCluster(t).watchBeforeDiscovery(t)
+	waitFor(t, "all nodes serve", w.allNodesServing)
+}
+
 // Several nodes respond to the revocation of the same lease, in any order.
 func TestConcurrentRevocationResponses(t *testing.T) {
-	lost, refused := &cluster.MissingError{Reason: cluster.Silent}, &cluster.MissingError{Reason: cluster.Failed}
+	type response struct {
+		existed bool // whether the lease existed
+		err     error
+	}
+	var (
+		revoked  = response{existed: true}
+		notFound = response{}
+		lost     = response{err: &cluster.MissingError{Reason: cluster.Silent}}
+		refused  = response{err: &cluster.MissingError{Reason: cluster.Failed}}
+	)
 	for _, tt := range []struct {
-		name      string
-		responses []any // true if the lease existed, false if it was not found, or an error
-		reported  int
+		name        string
+		responses   []response
+		wantReports int
 	}{
-		{"one node revokes the lease", []any{true}, 1},
-		{"later requests find no lease", []any{true, false, false}, 1},
-		{"a later request responds first", []any{false, true}, 1},
-		{"another monitor revoked the lease first", []any{false, false}, 0},
-		{"first response is lost", []any{lost, false, false}, 1},
-		{"a request times out after another finds no lease", []any{false, lost}, 1},
-		{"all requests time out", []any{lost, lost}, 0},
-		{"etcd rejects the request and the lease expires", []any{refused, false}, 0},
+		{name: "one node revokes the lease", responses: []response{revoked}, wantReports: 1},
+		{name: "later requests find no lease", responses: []response{revoked, notFound, notFound}, wantReports: 1},
+		{name: "a later request responds first", responses: []response{notFound, revoked}, wantReports: 1},
+		{
+			name:        "another monitor revoked the lease first",
+			responses:   []response{notFound, notFound},
+			wantReports: 0,
+		},
+		{name: "first response is lost", responses: []response{lost, notFound, notFound}, wantReports: 1},
+		{
+			name:        "a request times out after another finds no lease",
+			responses:   []response{notFound, lost},
+			wantReports: 1,
+		},
+		{name: "all requests time out", responses: []response{lost, lost}, wantReports: 0},
+		{
+			name:        "etcd rejects the request and the lease expires",
+			responses:   []response{refused, notFound},
+			wantReports: 0,
+		},
 	} {
 		reported := 0
 		w := New(probe.NewClock(), func(Action) { reported++ }, func(netip.Addr, outage.Sample) {})
 		v, queue := &vip{revoked: map[string]*revocation{}}, []cluster.Candidate{{Lease: "1"}}
-		for _, a := range tt.responses {
-			err, _ := a.(error)
-			existed, _ := a.(bool)
-			w.recordRevocation(v, failover.Decision{Lease: "1"}, existed, err)
-			if err == nil {
+		for _, r := range tt.responses {
+			w.recordRevocation(v, failover.Decision{Lease: "1"}, r.existed, r.err)
+			if r.err == nil {
 				queue = nil
 			}
 			w.reportRevocations(v, queue)
 		}
-		if reported != tt.reported {
-			t.Errorf("%s: reported %d times; want %d", tt.name, reported, tt.reported)
+		if reported != tt.wantReports {
+			t.Errorf("%s: reported %d times; want %d", tt.name, reported, tt.wantReports)
 		}
 	}
 }
 
 // The owner is reachable, has removed the address, and refuses connections to etcd.
 func TestOwnerEtcdExits(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes several seconds")
-	}
+	runInParallelUnlessShort(t)
 	c := newFakeCluster(t)
 	c.onNewOwner = sync.OnceFunc(func() { c.vip.acceptConnections(t) })
 	w, actions := c.watch(t, 0)
-	waitFor(t, "all nodes serve", w.allNodesServing)
+	c.waitUntilHealthy(t, w)
 	if err := c.etcd["cp-1"].Close(); err != nil {
 		t.Fatal(err)
 	}
