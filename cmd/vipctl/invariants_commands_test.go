@@ -126,6 +126,11 @@ func (l *historyLab) runCanI() decision {
 	l.t.Helper()
 	run := l.invoke(l.arguments())
 	d := decision{invocations: []invocation{run}}
+	// Without quorum, vipctl knows a node that is down only by its address.
+	if strings.Contains(run.stderr, "unknown node or etcd member") {
+		d.refusedBy = refusalReasons(run)
+		return d
+	}
 	var permission checks.Permission
 	if err := json.Unmarshal([]byte(run.stdout), &permission); err != nil || permission.Answer == "" {
 		l.t.Fatalf("can-i printed no answer: %v\n%s", err, run)
