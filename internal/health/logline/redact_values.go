@@ -84,9 +84,9 @@ func secretLength(name, separator, rest string) int {
 	isCredential := credentialName().MatchString(lower)
 	isPayload := payloadName().MatchString(lower)
 	isQuotedPayload := quotation != "" && (isPayload || quotedPayloadName().MatchString(lower))
-	isAssignment := separator == "=" || (quotation != "" && separator != ": " && strings.Contains(separator, ":"))
 	switch {
 	case strings.HasSuffix(separator, ": ") && errorStart().MatchString(rest):
+		return 0
 	case isQuotedPayload && strings.ContainsAny(quotation, " ,=&") && !strings.Contains(word, "HTTP/"):
 		return len(quotation)
 	case separator == " ":
@@ -99,17 +99,29 @@ func secretLength(name, separator, rest string) int {
 		return len(word)
 	case isCredential: // YAML values, headers and environment variables can contain spaces
 		return lengthBeforeError(rest)
-	case isAssignment && quotation != "":
-		if !isPublicField(name, strings.Trim(quotation, `\"'`)) {
-			return len(quotation)
-		}
-	case isAssignment:
-		value, _, _ := strings.Cut(word, ",")
-		if !isPublicField(name, strings.TrimRight(value, `\":;)]`)) {
-			return len(strings.TrimRight(word, ",:)"))
-		}
+	default:
+		return assignedSecretLength(name, separator, rest)
 	}
-	return 0
+}
+
+// assignedSecretLength is secretLength for a name that is not known to hold a secret. The value of such an assignment
+// is kept only if it is known to be public.
+func assignedSecretLength(name, separator, rest string) int {
+	quotation := quotationAt(rest)
+	isAssignment := separator == "=" || (quotation != "" && separator != ": " && strings.Contains(separator, ":"))
+	if !isAssignment {
+		return 0
+	}
+	word, _, _ := strings.Cut(rest, " ")
+	value, _, _ := strings.Cut(word, ",")
+	value, length := strings.TrimRight(value, `\":;)]`), len(strings.TrimRight(word, ",:)"))
+	if quotation != "" {
+		value, length = strings.Trim(quotation, `\"'`), len(quotation)
+	}
+	if isPublicField(name, value) {
+		return 0
+	}
+	return length
 }
 
 // nextWordSecretLength is secretLength for a value that only a space separates from its name.

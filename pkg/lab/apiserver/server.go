@@ -81,22 +81,11 @@ func Serve(ctx context.Context, cfg Config, events truth.Recorder) error {
 		return listener.Close()
 	}
 
-	mux := http.NewServeMux()
-	anonymous := http.NewServeMux()
-	anonymous.HandleFunc("/", rejectAnonymous)
 	state := &health{
 		etcd: client, unreadyFile: cfg.UnreadyFile, readyAt: start.readyAt,
 		onReady: sync.OnceFunc(func() { events.Record(truth.Event{At: truth.Now(), Kind: truth.APIServerReady}) }),
 	}
-	for _, report := range []string{"livez", "readyz", "healthz"} {
-		handler := state.handler(report)
-		mux.HandleFunc("GET /"+report, handler)
-		if cfg.OpenHealth {
-			anonymous.Handle("GET /"+report, start.authorizeAnonymous(handler))
-		}
-	}
-	registerStaticJSON(mux, "/version", versionInfo(cfg.KubernetesVersion))
-	registerDiscovery(mux)
+	mux, anonymous := newStatusHandlers(cfg, state, start)
 	api := newAPI(client, ctx.Done())
 	api.register(mux)
 	go api.store.createNamespaces(ctx)
@@ -130,6 +119,22 @@ func Serve(ctx context.Context, cfg Config, events truth.Recorder) error {
 		return server.Close()
 	}
 	return nil
+}
+
+// newStatusHandlers returns the health, version and discovery endpoints for authenticated and for anonymous clients.
+func newStatusHandlers(cfg Config, state *health, start startup) (authenticated, anonymous *http.ServeMux) {
+	authenticated, anonymous = http.NewServeMux(), http.NewServeMux()
+	anonymous.HandleFunc("/", rejectAnonymous)
+	for _, report := range []string{"livez", "readyz", "healthz"} {
+		handler := state.handler(report)
+		authenticated.HandleFunc("GET /"+report, handler)
+		if cfg.OpenHealth {
+			anonymous.Handle("GET /"+report, start.authorizeAnonymous(handler))
+		}
+	}
+	registerStaticJSON(authenticated, "/version", versionInfo(cfg.KubernetesVersion))
+	registerDiscovery(authenticated)
+	return authenticated, anonymous
 }
 
 // versionInfo returns Kubernetes' version.Info for a release such as "v1.36.3".
