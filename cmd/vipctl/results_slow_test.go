@@ -48,7 +48,7 @@ func TestEveryResult(t *testing.T) {
 			lab.waitForRecovery(owner)
 			return r
 		}, nil},
-		{"not-whole", chaos.ResultNotRecovered, func() *run { return drill("--mode", "graceful", "--recovery-timeout", "1s") }, nil},
+		{"not-recovered", chaos.ResultNotRecovered, func() *run { return drill("--mode", "graceful", "--recovery-timeout", "1s") }, nil},
 		{"dry-run", chaos.ResultPass, func() *run { return drill("--mode", "hard", "--dry-run") }, nil},
 		{"refused", chaos.ResultRefused, func() *run {
 			_, _, other := lab.roles()
